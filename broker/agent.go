@@ -355,7 +355,7 @@ func copyMessage(payload []byte, maxBody int) Message {
 func (b *Broker) NodeName() string { return b.initial.NodeName }
 
 // ID returns the node's identifier. Unlike the name, it never changes.
-func (b *Broker) ID() string { return b.id }
+func (b *Broker) ID() string { return b.node.ID() }
 
 // NodeOf returns the name of the node that hosts a queue.
 func (b *Broker) NodeOf(q *meta.Queue) string {

@@ -165,7 +165,7 @@ func TestCluster_AgentLosesANode(t *testing.T) {
 	nodes := new(testCluster).settle(t, 2)
 	k := dial(t, nodes[1]).guest()
 	k.durable(1, "q", nil)
-	nodes[1].handleShared(serviceRelay, func(_ cluster.Peer, conn net.Conn) {
+	nodes[1].node.handleShared(serviceRelay, func(_ cluster.Peer, conn net.Conn) {
 		_, _ = conn.Read(make([]byte, 1))
 	})
 	if _, err := agentOf(t, nodes[0], "guest").PurgeQueue("q"); err == nil {
@@ -225,7 +225,7 @@ func TestAgent_PublishToFrozenNode(t *testing.T) {
 		return f.sent == 1
 	})
 	w.leave(nodes[1])
-	put(t, nodes[0], meta.FenceNode{ID: nodes[1].id, Process: nodes[1].cluster.(*testNode).process})
+	put(t, nodes[0], meta.FenceNode{ID: nodes[1].node.ID(), Process: nodes[1].cluster.(*testNode).process})
 	known := time.Now()
 	if p := <-told; !p.Away || time.Since(known) >= forwardTimeout {
 		t.Errorf("%+v, after %s", p, time.Since(known))

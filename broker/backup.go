@@ -69,7 +69,7 @@ func (b *Broker) Backup(ctx context.Context, w io.Writer, partial bool) error {
 // ExportState writes an archive for a migration. It has the state that no client can read: remembered keys, retained
 // messages, wills and sessions. It fails with errors.ErrUnsupported until all nodes are upgraded.
 func (b *Broker) ExportState(ctx context.Context, w io.Writer) error {
-	if b.cluster != nil && !b.enabled(featureHoldings) {
+	if !b.node.allows(featureHoldings) {
 		return errors.ErrUnsupported
 	}
 	return b.writeArchive(ctx, w, true, true)
@@ -102,10 +102,10 @@ func (b *Broker) writeArchive(ctx context.Context, w io.Writer, partial, stateOn
 
 // CheckBackups returns an ErrUnavailable while a node is of a release that has no backups.
 func (b *Broker) CheckBackups() error {
-	if b.cluster == nil || b.enabled(featureBackup) {
+	if b.node.allows(featureBackup) {
 		return nil
 	}
-	old := cluster.Lacking(b.cluster.Members(), featureNames[featureBackup])
+	old := b.node.lacking(featureBackup)
 	return unavailableError("backup and restore need all nodes to be upgraded; not yet upgraded: " + strings.Join(old, ", "))
 }
 
@@ -136,15 +136,15 @@ type backupNode struct {
 // a failure may pass within seconds.
 func (k *backup) prepare() (retry bool, err error) {
 	b := k.b
-	if err := b.catchUpContext(k.ctx); err != nil {
+	if err := b.node.catchUpContext(k.ctx); err != nil {
 		return false, err
 	}
 	before := b.state.View()
-	k.nodes = []*backupNode{{id: b.id, name: b.NodeName()}}
+	k.nodes = []*backupNode{{id: b.node.ID(), name: b.NodeName()}}
 	var missing []string
 	for n := range before.Nodes() {
 		switch {
-		case n.ID == b.id:
+		case n.ID == b.node.ID():
 		case n.Alive:
 			k.nodes = append(k.nodes, &backupNode{id: n.ID, name: n.Name})
 		case before.HoldsDelayed(n.ID):
@@ -311,14 +311,14 @@ func (k *backup) each(f func(*backupNode) error) (first error) {
 
 // connect starts a node's side of the backup, and waits for the end of its first step.
 func (k *backup) connect(n *backupNode) (err error) {
-	if n.id == k.b.id {
+	if n.id == k.b.node.ID() {
 		var theirs net.Conn
 		n.conn, theirs = net.Pipe()
-		go k.b.serveBackup(cluster.Peer{}, theirs)
+		go k.b.node.track(k.b.serveBackup)(cluster.Peer{}, theirs)
 	} else {
 		ctx, cancel := context.WithTimeout(k.ctx, backupStepTimeout)
 		defer cancel()
-		if n.conn, err = k.b.cluster.Dial(ctx, n.id, serviceBackup); err != nil {
+		if n.conn, err = k.b.node.dial(ctx, n.id, serviceBackup); err != nil {
 			return err
 		}
 	}

@@ -57,10 +57,6 @@ type backupServer struct {
 
 func (b *Broker) serveBackup(_ cluster.Peer, conn net.Conn) {
 	defer conn.Close()
-	if !b.peers.incoming.add(conn) {
-		return
-	}
-	defer b.peers.incoming.remove(conn)
 	s := &backupServer{b: b, conn: conn, in: gob.NewDecoder(conn), out: gob.NewEncoder(conn)}
 	err := s.prepare()
 	if err == nil && s.messages {
@@ -84,13 +80,13 @@ func (b *Broker) serveBackup(_ cluster.Peer, conn net.Conn) {
 
 // prepare runs the first three steps, and returns on the order for the last.
 func (s *backupServer) prepare() error {
-	if err := s.b.catchUp(); err != nil {
+	if err := s.b.node.catchUp(); err != nil {
 		return err
 	}
 	if err := s.endStep(nil); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(s.b.life.ending, backupStepTimeout)
+	ctx, cancel := context.WithTimeout(s.b.node.Context(), backupStepTimeout)
 	defer cancel()
 	t := s.b.acquire()
 	defer s.b.release(t)

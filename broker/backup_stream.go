@@ -40,7 +40,7 @@ func (q *localQueue) streamSnapshot() snapshot {
 // awaitStreams waits until the streams' snapshots are committed. They include the messages that were
 // not, because a dead letter may have left its queue for one of those.
 func (s *backupServer) awaitStreams() error {
-	ctx, cancel := context.WithTimeout(s.b.life.ending, backupFailoverWait)
+	ctx, cancel := context.WithTimeout(s.b.node.Context(), backupFailoverWait)
 	defer cancel()
 	for i := range s.snapshots {
 		from := s.snapshots[i].stream

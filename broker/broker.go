@@ -22,7 +22,7 @@ import (
 type Broker struct {
 	initial Options                 // as passed to Open
 	options atomic.Pointer[Options] // initial with the changes of Tune
-	id      string                  // permanent ID of the node
+	node    *localNode
 	log     *slog.Logger
 	started time.Time
 	life    lifecycle
@@ -71,16 +71,13 @@ type Broker struct {
 
 	stats    stats
 	watchers watchers
-	warnings warnings
 }
 
 // lifecycle holds what Stop needs to end the broker's goroutines in order.
 type lifecycle struct {
-	readers    sync.WaitGroup     // connection readers
-	background sync.WaitGroup     // watchConsumers, watchSpace, watchSpill, clusterMonitor, pauseMinority
-	ending     context.Context    // ends all waits for other nodes
-	endWaits   context.CancelFunc // cancels ending; may be called twice
-	asking     context.Context    // ends all waits for login backends
+	readers    sync.WaitGroup  // connection readers
+	background sync.WaitGroup  // watchConsumers, watchSpace, watchSpill, clusterMonitor, pauseMinority
+	asking     context.Context // ends all waits for login backends
 	endAsking  context.CancelFunc
 	done       chan struct{} // closed once clients and other nodes are disconnected
 	held       heldAtStop
@@ -108,7 +105,6 @@ type workers struct {
 	emptying  timer.Worker[*batch] // finishes changes that other nodes proposed
 	detached  timer.Worker[*batch] // requeues what clients held of queues that their nodes found elsewhere
 	abandoned timer.Worker[*batch] // deletes auto-delete queues whose consumers have disappeared
-	probes    timer.Worker[*batch] // probes nodes that are down; see isSilent
 	consumed  timer.Worker[*batch] // tells other nodes which auto-delete queues have had a consumer
 	policies  timer.Worker[*batch] // applies policies that other nodes changed
 }
@@ -128,10 +124,11 @@ func Open(o Options) (*Broker, error) {
 			listeners: make(map[net.Listener]string), channelsOf: make(map[string]int),
 			connsTo: make(map[*vhost]int), connsOf: make(map[string]int),
 		},
-		peers: peers{incoming: incoming{conns: make(map[net.Conn]struct{})}},
 	}
-	b.life.ending, b.life.endWaits = context.WithCancel(context.Background())
-	b.life.asking, b.life.endAsking = context.WithCancel(b.life.ending)
+	b.node = newLocalNode(nodeOptions{
+		Name: o.NodeName, Log: o.Log, State: b.state, Witness: o.Witness, PauseMinority: o.PauseMinority, NetTickTime: o.NetTickTime,
+	})
+	b.life.asking, b.life.endAsking = context.WithCancel(b.node.Context())
 	b.options.Store(&o)
 	b.batches.New = func() any { return newBatch(b) }
 	b.timers.Init(batchPool{b})
@@ -143,7 +140,7 @@ func Open(o Options) (*Broker, error) {
 	b.runner.init(b)
 	b.definitions.agreement = localAgreement{b}
 	w := &b.workers
-	for _, w := range []*timer.Worker[*batch]{&w.deletions, &w.emptying, &w.policies, &w.detached, &w.consumed, &w.abandoned, &w.probes, &b.syncWatch.worker} {
+	for _, w := range []*timer.Worker[*batch]{&w.deletions, &w.emptying, &w.policies, &w.detached, &w.consumed, &w.abandoned, &b.syncWatch.worker} {
 		w.Init(batchPool{b})
 	}
 	b.peers.forwarders.b, b.outputBudget.b = b, b
@@ -160,7 +157,8 @@ func Open(o Options) (*Broker, error) {
 	if err != nil {
 		return nil, err
 	}
-	b.id, b.mirrors.in.Log = b.store.Node(), b.store
+	b.node.setID(b.store.Node())
+	b.mirrors.in.Log = b.store
 	if err := b.streams.open(b); err != nil {
 		return nil, errors.Join(err, b.store.Close())
 	}
@@ -282,9 +280,9 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.runner.running.Wait()
 	b.streams.drain()
 	b.peers.forwarders.drain()
-	b.life.endWaits()
-	b.peers.incoming.close()
-	b.peers.incoming.all.Wait()
+	b.node.endWaits()
+	b.node.disconnect()
+	b.node.awaitHandlers()
 	b.peers.clients.stop()
 	close(b.life.done)
 	b.streams.mail.work.Wait()
@@ -296,7 +294,6 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.workers.detached.Stop()
 	b.workers.consumed.Stop()
 	b.workers.abandoned.Stop()
-	b.workers.probes.Stop()
 	b.syncWatch.worker.Stop()
 	b.timers.Stop()
 	b.workers.deletions.Stop()
@@ -306,7 +303,7 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.requeueHeld()
 	b.mirrors.stop()
 	b.taps.writers.work.Wait()
-	b.peers.shared.Close()
+	b.node.close()
 	inTime()
 	if b.cluster != nil {
 		if err := b.cluster.Close(); err != nil {
@@ -323,7 +320,7 @@ func (b *Broker) abandon() {
 	for _, c := range b.connections() {
 		c.hangUp()
 	}
-	b.peers.incoming.close()
-	b.life.endWaits()
+	b.node.disconnect()
+	b.node.endWaits()
 	b.store.Interrupt()
 }

@@ -80,7 +80,7 @@ func (ch *channel) newExchange(x exchange.Exchange) error {
 	if err := exchange.Validate(x, c.vhost.name); err != nil {
 		return c.b.typeError(err)
 	}
-	if t, _ := x.RoutesAs(); t.Name == exchange.FederationUpstream && c.b.cluster != nil && !c.b.enabled(featureLinks) {
+	if t, _ := x.RoutesAs(); t.Name == exchange.FederationUpstream && !c.b.node.allows(featureLinks) {
 		// Some node would route nothing through it. After this error a downstream declares a fanout.
 		return c.b.typeError(exchange.UnknownType(exchange.FederationUpstream))
 	}
@@ -117,7 +117,7 @@ func (b *Broker) localRandomRefusal(x exchange.Exchange) *amqp.Error {
 	case t.Name != exchange.LocalRandom:
 	case b.options.Load().NoLocalRandom:
 		return amqp.PreconditionFailed(id, "x-local-random exchange is disabled by configuration")
-	case b.cluster != nil && !b.enabled(featureRabbitMQ4):
+	case !b.node.allows(featureRabbitMQ4):
 		return amqp.PreconditionFailed(id, "x-local-random exchanges need all nodes of the cluster to be upgraded")
 	}
 	return nil

@@ -48,7 +48,7 @@ func (b *Broker) replyName() string {
 	raw := make([]byte, replyNode+replyRandom)
 	_, _ = rand.Read(raw)
 	raw[0] = 0
-	if n, ok := b.state.View().Node(b.id); ok {
+	if n, ok := b.state.View().Node(b.node.ID()); ok {
 		raw[0] = n.Number
 	}
 	encode := base64.URLEncoding.EncodeToString
@@ -67,7 +67,7 @@ func (b *Broker) remoteRequester(key string) *queueRef {
 		return nil
 	}
 	n, ok := b.state.View().NodeNumbered(raw[0])
-	if !ok || n.ID == b.id || !n.Alive {
+	if !ok || n.ID == b.node.ID() || !n.Alive {
 		return nil
 	}
 	way := &queueRef{}

@@ -35,7 +35,7 @@ func TestReplyToARequesterThatIsGone(t *testing.T) {
 			asks.bye()
 			if gone == "node" {
 				stop(t, nodes[1])
-				eventually(t, "the node counts as down", func() bool { return !isUp(nodes[0].state.View(), nodes[1].id) })
+				eventually(t, "the node counts as down", func() bool { return !isUp(nodes[0].state.View(), nodes[1].node.ID()) })
 			}
 			serves.confirms(1)
 			serves.publish(1, "", address, nil, "answer")

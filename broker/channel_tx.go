@@ -373,7 +373,7 @@ func (t *batch) commit(settled []txGroup) store.LSN {
 func lockAll(queues []*localQueue, u use) {
 	for i := 0; i < len(queues); i++ {
 		queues[i].mu.Lock()
-		if s := queues[i].barrier; s != nil && s.forbids&u != 0 && queues[i].b.life.ending.Err() == nil {
+		if s := queues[i].barrier; s != nil && s.forbids&u != 0 && queues[i].b.node.Context().Err() == nil {
 			b := queues[i].b
 			for ; i >= 0; i-- {
 				queues[i].mu.Unlock()

@@ -20,7 +20,6 @@ import (
 	"amqpd/cluster/meta"
 	"amqpd/disk"
 	"amqpd/internal/holdings"
-	"amqpd/internal/mux"
 	"amqpd/store"
 )
 
@@ -46,30 +45,24 @@ type Cluster interface {
 
 // peers holds a cluster member's state about the other nodes.
 type peers struct {
-	joined          atomic.Bool // the node has joined and serves them
 	mayHaveLostData bool        // see dataLossKey; set before the node registers
 	outdated        bool        // the data directory is older than the previous process; likewise
-	isolation       isolation
 	paused          atomic.Bool // see pauseMinority; set under registry.mu
 
-	features        atomic.Uint64 // one bit for each feature that is on
-	readingFeatures sync.Mutex    // orders the calls of readFeatures and logGenerations
-	otherGeneration string        // guarded by readingFeatures; the nodes that logGenerations last logged
+	loggingGenerations sync.Mutex // orders the calls of logGenerations
+	otherGeneration    string     // guarded by loggingGenerations; the nodes that logGenerations last logged
 
 	predecessor atomic.Pointer[meta.Node] // the node whose name this one took; see cluster_lost.go
 
 	moves atomic.Uint64 // how often a queue has changed its node
 
-	incoming   incoming
 	forwarders forwarders
 	arrivals   arrivals
 	uploads    uploads
-	silence    silence
 	lateAcks   lateAcks
 	relays     relays
 	clients    clientPeers
 	ownRelays  ownRelays
-	shared     mux.Pool[sharedKey]
 
 	// noHistoryFrom holds, by node number, the process whose failure to return a history was already logged.
 	noHistoryFrom [meta.MaxNodes + 1]atomic.Uint64
@@ -138,11 +131,11 @@ func (b *Broker) join() error {
 		return fmt.Errorf("cluster: %w", err)
 	}
 	b.cluster = node
-	b.handleShared(serviceServing, serveRequests(b, servingTimeout, func(bool) bool { return b.peers.joined.Load() }))
+	b.node.joinCluster(node)
 	if err := b.startMember(a); err != nil {
 		return fmt.Errorf("cluster: %w", err)
 	}
-	b.peers.joined.Store(true)
+	b.node.beginServing()
 	b.readFeatures()
 	b.logGenerations()
 	b.readPeerAlarms()
@@ -156,14 +149,21 @@ func (b *Broker) join() error {
 	return nil
 }
 
+// readFeatures follows the features of the members.
+func (b *Broker) readFeatures() {
+	if slices.Contains(b.node.readFeatures(), featureDelivery) {
+		b.workers.policies.Add(b.reconfigureQueues)
+	}
+}
+
 // clusterConfig returns the node's identity and its callbacks for package cluster.
 func (b *Broker) clusterConfig() cluster.Config {
 	around, mark := memberWatch{b: b}, b.store.Began()
 	return cluster.Config{
-		ID: b.id, Name: b.initial.NodeName, Version: b.Version(), Dir: b.consensusDir(), Log: b.log, Fatal: b.initial.Fatal,
+		ID: b.node.ID(), Name: b.initial.NodeName, Version: b.Version(), Dir: b.consensusDir(), Log: b.log, Fatal: b.initial.Fatal,
 		Features: b.announcedFeatures(), Failover: b.failover(),
 		Register: func(process uint64) []byte {
-			e := raftEntry{command: meta.RegisterNode{ID: b.id, Name: b.initial.NodeName, Process: process, Witness: b.initial.Witness, Lost: b.peers.mayHaveLostData}}
+			e := raftEntry{command: meta.RegisterNode{ID: b.node.ID(), Name: b.initial.NodeName, Process: process, Witness: b.initial.Witness, Lost: b.peers.mayHaveLostData}}
 			return e.encode()
 		},
 		Found: uint64(mark),
@@ -181,7 +181,7 @@ func (b *Broker) clusterConfig() cluster.Config {
 			return e.encode()
 		},
 		Changed: func() {
-			if b.peers.joined.Load() {
+			if b.node.serving() {
 				b.readFeatures()
 				b.logGenerations()
 				b.readPeerAlarms()
@@ -225,35 +225,31 @@ func (b *Broker) startMember(a *raftAgreement) error {
 
 // serveNodes registers the services that other nodes call.
 func (b *Broker) serveNodes() {
-	b.cluster.Handle(serviceMirror, b.mirrors.serve)
-	b.cluster.Handle(serviceForward, b.serveForward)
-	b.cluster.Handle(serviceUpload, b.serveUpload)
-	b.cluster.Handle(serviceBackup, b.serveBackup)
-	b.cluster.Handle(serviceTable, b.table.serve)
-	b.cluster.Handle(serviceClients, b.peers.clients.serve)
-	for service, serve := range map[string]func(cluster.Peer, net.Conn){
-		serviceRelay:         b.serveRelay,
-		serviceReplicaEnds:   serveRequests(b, replicaEndsTimeout, b.mirrors.ends),
-		serviceMoveLeaders:   serveRequests(b, moveLeadersTimeout, b.moveLeaders),
-		serviceOpenCounts:    serveRequests(b, openCountsTimeout, b.openLocally),
-		serviceMessage:       serveRequests(b, repairTimeout, b.mirrors.message),
-		serviceTakeover:      serveRequests(b, takeoverTimeout, b.answerTakeover),
-		serviceConsumed:      serveRequests(b, consumedTimeout, b.noteConsumed),
-		serviceDelayed:       serveRequests(b, delayedCountTimeout, b.countDelayed),
-		serviceRetainedCount: serveRequests(b, retainedCountTimeout, b.countRetained),
-		serviceChunks:        b.serveChunks,
-		serviceNotes:         serveRequests(b, notesTimeout, b.takeNotes),
-		serviceQuery:         serveRequests(b, 2*queryAttempt, b.answerQuery),
-		serviceStreamAddress: serveRequests(b, streamAddressTimeout, b.ownAddresses),
-		serviceStreamReplica: serveRequests(b, streamReplicaTimeout, b.ownReplica),
-		serviceLinks:         serveRequests(b, linkRequestTimeout, func(bool) []LinkStatus { return b.LocalLinks() }),
-		serviceRestartLink:   serveRequests(b, linkRequestTimeout, b.restartLocalLink),
-		serviceLinksAtRest:   serveRequests(b, linkRequestTimeout, b.linksAtRest),
-		serviceConnected:     serveRequests(b, retainedCountTimeout, b.connectedAmong),
-		serviceHistory:       serveRequests(b, historyTimeout, b.localHistory),
-	} {
-		b.handleShared(service, serve)
-	}
+	b.node.handle(serviceMirror, b.mirrors.serve)
+	b.node.handle(serviceForward, b.serveForward)
+	b.node.handle(serviceUpload, b.serveUpload)
+	b.node.handle(serviceBackup, b.serveBackup)
+	b.node.handle(serviceTable, b.table.serve)
+	b.node.handle(serviceClients, b.peers.clients.serve)
+	b.node.handleShared(serviceRelay, b.serveRelay)
+	serveRequests(b.node, serviceReplicaEnds, replicaEndsTimeout, b.mirrors.ends)
+	serveRequests(b.node, serviceMoveLeaders, moveLeadersTimeout, b.moveLeaders)
+	serveRequests(b.node, serviceOpenCounts, openCountsTimeout, b.openLocally)
+	serveRequests(b.node, serviceMessage, repairTimeout, b.mirrors.message)
+	serveRequests(b.node, serviceTakeover, takeoverTimeout, b.answerTakeover)
+	serveRequests(b.node, serviceConsumed, consumedTimeout, b.noteConsumed)
+	serveRequests(b.node, serviceDelayed, delayedCountTimeout, b.countDelayed)
+	serveRequests(b.node, serviceRetainedCount, retainedCountTimeout, b.countRetained)
+	b.node.handleShared(serviceChunks, b.serveChunks)
+	serveRequests(b.node, serviceNotes, notesTimeout, b.takeNotes)
+	serveRequests(b.node, serviceQuery, 2*queryAttempt, b.answerQuery)
+	serveRequests(b.node, serviceStreamAddress, streamAddressTimeout, b.ownAddresses)
+	serveRequests(b.node, serviceStreamReplica, streamReplicaTimeout, b.ownReplica)
+	serveRequests(b.node, serviceLinks, linkRequestTimeout, func(bool) []LinkStatus { return b.LocalLinks() })
+	serveRequests(b.node, serviceRestartLink, linkRequestTimeout, b.restartLocalLink)
+	serveRequests(b.node, serviceLinksAtRest, linkRequestTimeout, b.linksAtRest)
+	serveRequests(b.node, serviceConnected, retainedCountTimeout, b.connectedAmong)
+	serveRequests(b.node, serviceHistory, historyTimeout, b.localHistory)
 }
 
 // dataLossKey is a node-local definition. It means that the node may have lost data that it
@@ -273,38 +269,6 @@ func (b *Broker) awaitRegistered() error {
 		defer cancel()
 	}
 	return b.cluster.Registered(ctx)
-}
-
-const (
-	// plannedNodesTimeout limits awaitPlannedNodes, because a listed node may never start.
-	plannedNodesTimeout = 10 * time.Second
-	// plannedNodesPause is the time between two checks of awaitPlannedNodes.
-	plannedNodesPause = 20 * time.Millisecond
-)
-
-// awaitPlannedNodes waits until the nodes that start together with this one have registered. A queue
-// is placed once, on the nodes that the cluster has at that moment, so the first node of a new cluster
-// would otherwise lead every queue of a definitions file.
-func (b *Broker) awaitPlannedNodes() {
-	c, estimates := b.cluster.(interface{ PlannedSize(context.Context) int })
-	if !estimates {
-		return
-	}
-	ctx, cancel := context.WithTimeout(b.life.ending, plannedNodesTimeout)
-	defer cancel()
-	for planned := c.PlannedSize(ctx); ; {
-		nodes := len(slices.Collect(b.state.View().Nodes()))
-		if nodes >= planned {
-			return
-		}
-		select {
-		case <-time.After(plannedNodesPause):
-		case <-ctx.Done():
-			b.log.Info("some nodes have not joined yet: the queues of the definitions file are placed without them",
-				slog.Int("nodes", nodes), slog.Int("expected", planned))
-			return
-		}
-	}
 }
 
 // createsQueue reports whether c declares a queue that does not exist yet.
@@ -360,28 +324,15 @@ func (b *Broker) awaitQueue(id uint64) (*queueRef, error) {
 	if r := b.queueByID(id); r != nil || id == 0 {
 		return r, nil
 	}
-	if err := b.catchUp(); err != nil {
+	if err := b.node.catchUp(); err != nil {
 		return nil, err
 	}
 	return b.queueByID(id), nil
 }
 
 // deleted reports whether a queue has been deleted, after catching up with the cluster.
-func (b *Broker) deleted(q *queueRef) bool { return b.catchUp() == nil && b.queueByID(q.id) == nil }
-
-// isUp reports whether the cluster considers a node alive.
-func isUp(view *meta.View, id string) bool {
-	n, known := view.Node(id)
-	return known && n.Alive
-}
-
-// nodeName returns the display name of a node, or its ID if it has none.
-func (b *Broker) nodeName(id string) string {
-	view := b.state.View()
-	if n, ok := view.Node(id); ok {
-		return view.NameOf(n)
-	}
-	return id
+func (b *Broker) deleted(q *queueRef) bool {
+	return b.node.catchUp() == nil && b.queueByID(q.id) == nil
 }
 
 // HeldAlone names the kinds of state of which the node with the given ID may have the only replica, apart from those
@@ -476,20 +427,6 @@ func (n *memberWatch) update(members []cluster.Member) {
 	n.known = now
 }
 
-// unreachableNodes returns the names of the nodes that the cluster considers up but that this node
-// cannot reach.
-func (b *Broker) unreachableNodes() (names []string) {
-	if b.cluster == nil {
-		return nil
-	}
-	for _, m := range b.cluster.Members() {
-		if m.Present && !m.Self && !m.Heard {
-			names = append(names, m.Name)
-		}
-	}
-	return names
-}
-
 // Link describes the traffic between this node and another.
 type Link struct {
 	Node      string
@@ -532,7 +469,7 @@ func (b *Broker) logMoves(c meta.Command, before *meta.View, r *meta.Result) {
 	default:
 		return
 	}
-	node := slog.String("node", b.nodeName(id))
+	node := slog.String("node", b.node.nodeName(id))
 	waiting, moved, back := 0, 0, 0
 	for _, p := range r.Placed {
 		was, known := before.Placement(p.Queue)
@@ -559,3 +496,6 @@ func (b *Broker) logMoves(c meta.Command, before *meta.View, r *meta.Result) {
 		b.log.Info("non-durable queues were deleted because their node went down", node, slog.Int("queues", n))
 	}
 }
+
+// SharedSessions is the feature of the members that share console sessions, which package mgmt does.
+const SharedSessions = sharedSessionsName

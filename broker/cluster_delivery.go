@@ -15,7 +15,7 @@ import (
 // every node has featureDelivery, stored ones have no effect and new ones are refused.
 
 // hasDelivery reports whether the arguments and policy keys of policy.IsDelivery take effect.
-func (b *Broker) hasDelivery() bool { return b.cluster == nil || b.enabled(featureDelivery) }
+func (b *Broker) hasDelivery() bool { return b.node.allows(featureDelivery) }
 
 // checkDelivery refuses a command that sets such an argument or policy key before it can take effect.
 func (b *Broker) checkDelivery(who Actor, c meta.Command) error {

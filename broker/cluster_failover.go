@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"amqpd/amqp"
@@ -17,21 +16,13 @@ import (
 // A node that is down may only be paused, with its clients still connected. What lives as long as its
 // process, the exclusive and non-durable queues, is therefore deleted later than its leaderships move.
 
-const (
-	// defaultNetTickTime is the default of Options.NetTickTime.
-	defaultNetTickTime = time.Minute
-	// serviceServing reports whether a node's process has finished starting.
-	serviceServing = "serving"
-	// servingTimeout limits a request to serviceServing.
-	servingTimeout = time.Second
-	// absentPause is the time between two checks of a node that does not answer.
-	absentPause = 20 * time.Millisecond
-)
+// defaultNetTickTime is the default of Options.NetTickTime.
+const defaultNetTickTime = time.Minute
 
 // failover returns the commands with which the Raft leader deals with a process that is down.
 func (b *Broker) failover() *cluster.Failover {
 	return &cluster.Failover{
-		Feature: featureNames[featureQuickFailover], ExpireAfter: b.initial.NetTickTime,
+		Feature: featureQuickFailover.String(), ExpireAfter: b.initial.NetTickTime,
 		Used: func() bool { return b.state.View().UsesSplitFence() },
 		Suspend: func(id string, process uint64) []byte {
 			e := raftEntry{command: meta.SuspendNode{ID: id, Process: process}}
@@ -45,11 +36,6 @@ func (b *Broker) failover() *cluster.Failover {
 			return e.encode()
 		},
 	}
-}
-
-// askServing asks another node whether it serves clients.
-func (b *Broker) askServing(node string) (bool, error) {
-	return ask[bool](b, node, serviceServing, servingTimeout, true)
 }
 
 // closeBereftOwners closes the connections whose exclusive queues the cluster has deleted because it took
@@ -82,7 +68,7 @@ func (b *Broker) closeBereftOwners(command meta.Command, removed []*meta.Queue) 
 func outlastingAbsentNodes(h handler) handler {
 	return func(ch *channel, method amqp.Method) error {
 		m, c := method.(*amqp.QueueDeclare), ch.c
-		if !c.b.enabled(featureQuickFailover) || c.origin.relayed {
+		if !c.b.node.enabled(featureQuickFailover) || c.origin.relayed {
 			return h(ch, m)
 		}
 		for {
@@ -125,13 +111,13 @@ func (b *Broker) outlast(ctx context.Context, q *queueRef) (changed bool) {
 		n, _, _ := b.state.View().HomeOf(q.id)
 		switch {
 		case n == nil:
-			return b.catchUpContext(ctx) == nil // until the queue is unlisted too
-		case n.ID == b.id || b.cutOff():
+			return b.node.catchUpContext(ctx) == nil // until the queue is unlisted too
+		case n.ID == b.node.ID() || b.node.cutOff():
 			return false
 		case n.Alive && (wasDown || time.Since(began) > commitTimeout):
 			return wasDown
 		case n.Alive:
-			if serving, _ := b.askServing(n.ID); serving {
+			if serving, _ := b.node.askServing(n.ID); serving {
 				return false
 			}
 		case q.def.Load().Exclusive:
@@ -152,45 +138,10 @@ func (b *Broker) outlast(ctx context.Context, q *queueRef) (changed bool) {
 func (b *Broker) dropTransientExchanges() error {
 	b.readFeatures()
 	view := b.state.View()
-	self, known := view.Node(b.id)
-	if !known || !b.enabled(featureQuickFailover) || len(view.TransientExchanges()) == 0 || b.othersMayServe(view) {
+	self, known := view.Node(b.node.ID())
+	if !known || !b.node.enabled(featureQuickFailover) || len(view.TransientExchanges()) == 0 || b.node.othersMayServe(view) {
 		return nil
 	}
-	_, err := b.definitions.agreement.propose(proposal{who: nodeActor, command: meta.RestartCluster{ID: b.id, Process: self.Process}})
+	_, err := b.definitions.agreement.propose(proposal{who: nodeActor, command: meta.RestartCluster{ID: b.node.ID(), Process: self.Process}})
 	return err
-}
-
-// othersMayServe reports whether another node serves clients, or is up and does not say.
-func (b *Broker) othersMayServe(view *meta.View) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), commitTimeout)
-	defer cancel()
-	var asking sync.WaitGroup
-	for n := range view.Nodes() {
-		if n.ID == b.id {
-			continue
-		}
-		asking.Go(func() {
-			for ctx.Err() == nil {
-				serving, err := b.askServing(n.ID)
-				switch {
-				case serving:
-					cancel()
-				case err == nil || !isUp(b.state.View(), n.ID):
-					return
-				default:
-					time.Sleep(absentPause)
-				}
-			}
-		})
-	}
-	over := make(chan struct{})
-	go func() {
-		asking.Wait()
-		close(over)
-	}()
-	select {
-	case <-over:
-	case <-ctx.Done(): // the remaining requests end by themselves
-	}
-	return ctx.Err() != nil
 }

@@ -31,14 +31,14 @@ func (w *testCluster) suspend(t *testing.T, b, by *Broker) (resume, expire func(
 		}
 	}
 	w.leave(b)
-	commit(leader.config.Failover.Suspend(b.id, n.process))
+	commit(leader.config.Failover.Suspend(b.node.ID(), n.process))
 	resume = func() {
 		_ = n.Barrier(t.Context())
 		commit(n.config.Register(n.process))
 	}
 	return resume, func() {
-		commit(leader.config.Failover.Expire(b.id, n.process))
-		if leader.config.Failover.Expire(b.id, n.process) != nil {
+		commit(leader.config.Failover.Expire(b.node.ID(), n.process))
+		if leader.config.Failover.Expire(b.node.ID(), n.process) != nil {
 			t.Error("something is left to expire")
 		}
 	}
@@ -139,7 +139,7 @@ func TestFailover_ExclusiveQueueIsTakenOverOnlyFromAFencedNode(t *testing.T) {
 	refused(&amqp.QueueDeclare{Queue: "own", Exclusive: true})
 
 	nodes[0].cluster.(*testNode).unreachable.Store(true) // the owner's node has crashed, and is not fenced yet
-	nodes[0].dropShared(nodes[1].id)
+	nodes[0].node.dropShared(nodes[1].node.ID())
 	other.send(1, &amqp.QueueDeclare{Queue: "own", Exclusive: true})
 	awaitHeldConnection(t, nodes[0])
 	resume, _ := w.suspend(t, nodes[1], nodes[0])
@@ -160,7 +160,7 @@ func TestFailover_TransientExchangesEndWithTheLastNode(t *testing.T) {
 		t.Fatal("the exchange is gone although one node kept running")
 	}
 	stop(t, first)
-	put(t, second, meta.FenceNode{ID: second.id, Process: second.cluster.(*testNode).process})
+	put(t, second, meta.FenceNode{ID: second.node.ID(), Process: second.cluster.(*testNode).process})
 	stop(t, second)
 	if first = w.open(t, "amqpd@1", dirs[0]); len(first.state.View().TransientExchanges()) != 0 {
 		t.Fatal("the exchange has outlived all nodes")

@@ -14,8 +14,8 @@ import (
 // notePredecessor remembers which node loses its name to this one, if c is this node's registration.
 // REQUIRES definitions.
 func (b *Broker) notePredecessor(c meta.Command, before *meta.View) {
-	if c, registers := c.(meta.RegisterNode); registers && c.ID == b.id {
-		if old, taken := before.NodeNamed(c.Name); taken && old.ID != b.id {
+	if c, registers := c.(meta.RegisterNode); registers && c.ID == b.node.ID() {
+		if old, taken := before.NodeNamed(c.Name); taken && old.ID != b.node.ID() {
 			b.peers.predecessor.Store(old)
 		}
 	}
@@ -46,7 +46,7 @@ func (q *queueRef) errHomeDown(id amqp.MethodID, node string) error {
 	if b.isLost(q) {
 		why = ": the queue's only replica was lost with that node"
 	}
-	return amqp.NotFound(id, "home node '%s' of durable %s is down or inaccessible%s", b.nodeName(node), q.resource(), why)
+	return amqp.NotFound(id, "home node '%s' of durable %s is down or inaccessible%s", b.node.nodeName(node), q.resource(), why)
 }
 
 // describe is meta.Describe with a node's name in place of its ID.

@@ -47,14 +47,14 @@ func (u *clusterMonitor) run() {
 		case <-u.b.life.done:
 			return
 		}
-		if u.b.cutOff() {
+		if u.b.node.cutOff() {
 			u.b.peers.relays.disconnectUnreachable(u.b)
 		}
-		if n, known := u.b.state.View().Node(u.b.id); known && n.Draining && time.Since(u.lastDrain) >= drainInterval {
+		if n, known := u.b.state.View().Node(u.b.node.ID()); known && n.Draining && time.Since(u.lastDrain) >= drainInterval {
 			u.b.SpreadLeads()
 			u.lastDrain = time.Now()
 		}
-		if u.b.cluster.Status().Leader != u.b.id {
+		if !u.b.node.leadsCluster() {
 			u.waiting = nil
 			continue
 		}
@@ -183,10 +183,10 @@ func (u *clusterMonitor) mostComplete(view *meta.View, queues []*meta.Placement)
 
 // askReplicaEnds calls mirrors.ends on the given node.
 func (b *Broker) askReplicaEnds(node string, queues []uint64) (ends map[uint64]uint64, err error) {
-	if node == b.id {
+	if node == b.node.ID() {
 		return b.mirrors.ends(queues), nil
 	}
-	return ask[map[uint64]uint64](b, node, serviceReplicaEnds, replicaEndsTimeout, queues)
+	return ask[map[uint64]uint64](b.node, node, serviceReplicaEnds, replicaEndsTimeout, queues)
 }
 
 // ends returns, by queue ID, the next sequence number of each local replica.
@@ -206,7 +206,7 @@ func (m *mirrors) ends(queues []uint64) map[uint64]uint64 {
 // draining node it moves every leader that another node can take.
 func (b *Broker) SpreadLeads() {
 	view := b.state.View()
-	self, known := view.Node(b.id)
+	self, known := view.Node(b.node.ID())
 	if !known {
 		return
 	}

@@ -118,7 +118,7 @@ func TestFailover_SettlementsThatNoReplicaHas(t *testing.T) {
 		eventually(t, "the leader has done its part", func() bool { _, n := nodes[0].queue("/", name).extent(); return n == 0 })
 	}
 	old := nodes[0].cluster.(*testNode)
-	if _, err := nodes[1].cluster.Propose(t.Context(), old.config.Fence(nodes[0].id, old.process)); err != nil {
+	if _, err := nodes[1].cluster.Propose(t.Context(), old.config.Fence(nodes[0].node.ID(), old.process)); err != nil {
 		t.Fatal(err)
 	}
 	want[amqp.QueuePurgeOk](k, 1)

@@ -4,125 +4,25 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"sync"
 	"time"
 
 	"amqpd/amqp"
 	"amqpd/cluster"
 )
 
-// isolation is a period in which this node has no lease, because it was partitioned or suspended. The
-// cluster may have changed definitions that the node does not know yet.
-type isolation struct {
-	mu    sync.Mutex
-	lease time.Time // guarded by mu: expiry of the last lease, which identifies the period
-	until time.Time // guarded by mu: when requests stop waiting for the cluster
-}
-
-// deadline returns the time at which requests stop waiting for the cluster. It counts from the first
-// request of the period, because a suspended node has not seen the time pass.
-func (i *isolation) deadline(lease time.Time) time.Time {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	if !i.lease.Equal(lease) || i.until.IsZero() {
-		i.lease, i.until = lease, time.Now().Add(commitTimeout)
-	}
-	return i.until
-}
-
-// isolated reports whether the node has no lease, so that its definitions may be stale. Another node
-// may then lead its queues, and any delivery may be repeated there.
-func (b *Broker) isolated() bool {
-	held, _ := b.lease()
-	return !held
-}
-
-// pacedCluster is a Cluster in which the others do not wait for a slow node, like *cluster.Node.
-type pacedCluster interface {
-	Lease() (held, current bool)
-	CatchUp(ctx context.Context) error
-}
-
-// lease reports whether the node has a lease, and whether it also has every definition that any client
-// may have seen. A slow node has only the lease.
-func (b *Broker) lease() (held, current bool) {
-	switch c := b.cluster.(type) {
-	case nil:
-		return true, true
-	case pacedCluster:
-		return c.Lease()
-	default:
-		held = c.Leased()
-		return held, held
-	}
-}
-
-// holdsLease reports whether no other node can have taken over this node's work. That is also true of a slow node.
-func (b *Broker) holdsLease() bool {
-	held, _ := b.lease()
-	return held
-}
-
 // CatchUpIfSlow waits until a node that the others do not wait for, because it is slow, has every
 // definition that any client may have seen. Other nodes return at once.
 func (b *Broker) CatchUpIfSlow() {
-	if held, current := b.lease(); held && !current {
-		_ = b.catchUp()
+	if held, current := b.node.lease(); held && !current {
+		_ = b.node.catchUp()
 	}
-}
-
-// mustCatchUp reports whether the broker's own publishes must be put off. That is the case while the
-// node is isolated, until the deadline. A slow node catches up during the call instead, because it may
-// stay slow for good.
-func (b *Broker) mustCatchUp() bool {
-	if held, current := b.lease(); held {
-		return !current && b.catchUp() != nil
-	}
-	return b.waitsInIsolation()
-}
-
-// waitsInIsolation reports whether an isolated node still holds back publishes. With PauseMinority there
-// is no deadline.
-func (b *Broker) waitsInIsolation() bool {
-	return b.initial.PauseMinority || b.withinIsolationTimeout()
-}
-
-// withinIsolationTimeout reports whether requests still wait for the cluster. The node must be
-// isolated.
-func (b *Broker) withinIsolationTimeout() bool {
-	return time.Now().Before(b.peers.isolation.deadline(b.cluster.LeaseUntil()))
-}
-
-// cutOff reports whether the node has been isolated past the deadline. Its clients are better served
-// by other nodes.
-func (b *Broker) cutOff() bool { return b.isolated() && !b.withinIsolationTimeout() }
-
-// catchUp waits until this node has applied all changes committed before the call, or until
-// commitTimeout.
-func (b *Broker) catchUp() error { return b.catchUpContext(context.Background()) }
-
-// catchUpContext is like catchUp, but also ends with ctx.
-func (b *Broker) catchUpContext(ctx context.Context) error {
-	if b.cluster == nil {
-		return nil
-	}
-	deadline := time.Now().Add(commitTimeout)
-	if b.isolated() {
-		deadline = b.peers.isolation.deadline(b.cluster.LeaseUntil())
-	}
-	ctx, cancel := context.WithDeadline(ctx, deadline)
-	defer cancel()
-	if c, paced := b.cluster.(pacedCluster); paced {
-		return c.CatchUp(ctx)
-	}
-	return b.cluster.Barrier(ctx)
 }
 
 // awaitCatchUp makes an isolated or slow node wait until it knows every definition that any client may have
 // seen, or until ctx ends. After a timeout the node continues with the definitions that it has. With
 // PauseMinority it returns ErrPaused instead.
 func (b *Broker) awaitCatchUp(ctx context.Context) error {
-	if _, current := b.lease(); !current && b.catchUpContext(ctx) != nil && b.initial.PauseMinority {
+	if _, current := b.node.lease(); !current && b.node.catchUpContext(ctx) != nil && b.initial.PauseMinority {
 		return ErrPaused
 	}
 	return nil
@@ -132,7 +32,7 @@ func (b *Broker) awaitCatchUp(ctx context.Context) error {
 // that the client knew of was committed before the read, and a node that holds a lease after the read
 // has applied it.
 func (c *conn) awaitCatchUp() error {
-	if held, current := c.b.lease(); current || !held && !c.b.waitsInIsolation() {
+	if held, current := c.b.node.lease(); current || !held && !c.b.node.waitsInIsolation() {
 		return nil
 	}
 	c.noteBlocked(false)
@@ -159,17 +59,6 @@ func (c *conn) holdDuring(wait func(context.Context)) error {
 	return err
 }
 
-// awaitPeers waits until all nodes have applied the definitions that this node has. A client that gets
-// a reply here may use another node next, and must find the same definitions there.
-func (b *Broker) awaitPeers() {
-	if b.cluster == nil || b.isolated() {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), commitTimeout)
-	defer cancel()
-	b.cluster.Spread(ctx)
-}
-
 // withCurrentDefinitions wraps a handler that depends on definitions. The node catches up first, and
 // an error is returned only once it holds on all nodes. A handler that succeeds without a change must
 // call awaitPeers itself before it replies.
@@ -180,7 +69,7 @@ func withCurrentDefinitions(h handler) handler {
 		}
 		err := h(ch, m)
 		if err != nil {
-			ch.c.b.awaitPeers()
+			ch.c.b.node.awaitPeers()
 		}
 		return err
 	}
@@ -212,8 +101,8 @@ func (b *Broker) pauseMinority() {
 		case <-b.life.done:
 			return
 		}
-		switch isolated := b.isolated(); {
-		case isolated && !b.Paused() && !b.withinIsolationTimeout():
+		switch isolated := b.node.isolated(); {
+		case isolated && !b.Paused() && !b.node.withinIsolationTimeout():
 			b.pause()
 		case !isolated && b.Paused():
 			b.peers.paused.Store(false)
@@ -234,6 +123,6 @@ func (b *Broker) pause() {
 		}
 	}
 	b.log.Error("this node cannot reach a majority of its cluster and serves no clients until it can (cluster-partition-handling)",
-		slog.Int("connections", len(own)), slog.Any("nodes_not_heard", b.unreachableNodes()))
+		slog.Int("connections", len(own)), slog.Any("nodes_not_heard", b.node.unreachableNodes()))
 	forceClose(own, pausedText)
 }

@@ -37,7 +37,7 @@ func TestCluster_QueueThatIsNewToItsNode(t *testing.T) {
 	} {
 		t.Run(use.name, func(t *testing.T) {
 			w.leave(nodes[1])
-			put(t, nodes[0], meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: use.name, Durable: true, Kind: "classic", Home: nodes[1].id}})
+			put(t, nodes[0], meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: use.name, Durable: true, Kind: "classic", Home: nodes[1].node.ID()}})
 			use.do(use.name)
 		})
 	}
@@ -195,11 +195,7 @@ func TestCluster_CutOffNodeEndsConsumers(t *testing.T) {
 	remote.consume(1, "alone", true)
 	remote.consume(1, "copied", false) // with acks, so that the old relay cannot take a message for good
 	w.cutOff(nodes[1])
-	nodes[1].withinIsolationTimeout() // starts the timeout
-	i := &nodes[1].peers.isolation
-	i.mu.Lock()
-	i.until = time.Now()
-	i.mu.Unlock()
+	eventually(t, "the isolation has timed out", nodes[1].node.cutOff)
 	nodes[1].peers.relays.disconnectUnreachable(nodes[1])
 	home.publish(1, "", "alone", persistent, "m")
 	if d := remote.deliver(1); d.body != "m" {

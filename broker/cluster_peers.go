@@ -2,19 +2,16 @@ package broker
 
 import (
 	"context"
-	"encoding/gob"
-	"fmt"
 	"net"
 	"sync"
-	"time"
 
 	"amqpd/cluster"
 )
 
-// incoming tracks the connections from other nodes, so that Stop can close them and wait.
+// incoming tracks the connections from other nodes, so that a stop can close them and wait.
 type incoming struct {
 	mu     sync.Mutex
-	conns  map[net.Conn]struct{}    // guarded by mu; nil once the broker has stopped
+	conns  map[net.Conn]struct{}    // guarded by mu; nil once the node has stopped
 	latest map[string]*incomingConn // guarded by mu: by purpose and node ID
 	all    sync.WaitGroup
 }
@@ -27,7 +24,8 @@ type incomingConn struct {
 
 // replace closes a node's previous connection for the same purpose, and waits until all its input has
 // been processed. The caller calls end once the same is true of conn.
-func (s *incoming) replace(purpose string, peer cluster.Peer, conn net.Conn) (end func()) {
+func (n *localNode) replace(purpose string, peer cluster.Peer, conn net.Conn) (end func()) {
+	s := &n.incoming
 	key, now := purpose+" "+peer.ID, &incomingConn{conn, make(chan struct{})}
 	s.mu.Lock()
 	before := s.latest[key]
@@ -43,7 +41,7 @@ func (s *incoming) replace(purpose string, peer cluster.Peer, conn net.Conn) (en
 	return func() { close(now.ended) }
 }
 
-// add registers a connection. It returns false if the broker is stopping.
+// add registers a connection. It returns false if the node is stopping.
 func (s *incoming) add(conn net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -72,61 +70,30 @@ func (s *incoming) close() {
 	s.mu.Unlock()
 }
 
-// askRoundTrips is the number of round trips that a request takes on a new encrypted connection.
-const askRoundTrips = 5
-
-// ask sends a request to another node and returns the reply. It gives up when the broker stops or the
-// timeout expires. The timeout is extended by the round trips to that node, so a distant node has as
-// long to reply as a near one.
-func ask[A, Q any](b *Broker, node, service string, timeout time.Duration, question Q) (answer A, err error) {
-	for _, m := range b.cluster.Members() {
-		if m.ID == node {
-			timeout += askRoundTrips * m.RoundTrip
-		}
-	}
-	ctx, cancel := context.WithTimeout(b.life.ending, timeout)
-	defer cancel()
-	conn, err := b.dialShared(ctx, node, service)
-	if err != nil {
-		return answer, err
-	}
-	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	defer conn.Close()
-	if err = gob.NewEncoder(conn).Encode(question); err == nil {
-		err = gob.NewDecoder(conn).Decode(&answer)
-	}
-	if err != nil && ctx.Err() != nil { // the timeout closed the connection
-		err = ctx.Err()
-	}
-	return answer, err
-}
-
-// askOthers asks all other nodes that are up, one after another. It stops at the first that does not answer.
-func askOthers[A, Q any](b *Broker, service string, timeout time.Duration, question Q) (answers []A, err error) {
-	for n := range b.state.View().Nodes() {
-		if !n.Alive || n.ID == b.id {
-			continue
-		}
-		answer, err := ask[A](b, n.ID, service, timeout, question)
-		if err != nil {
-			return nil, fmt.Errorf("node '%s' did not answer: %w", n.Name, err)
-		}
-		answers = append(answers, answer)
-	}
-	return answers, nil
-}
-
-// serveRequests returns the server side of ask. It replies to each request with the result of answer.
-func serveRequests[Q, A any](b *Broker, timeout time.Duration, answer func(Q) A) func(cluster.Peer, net.Conn) {
-	return func(_ cluster.Peer, conn net.Conn) {
-		if !b.peers.incoming.add(conn) {
+// track makes disconnect close the connections that serve handles, and awaitHandlers wait for it.
+func (n *localNode) track(serve func(cluster.Peer, net.Conn)) func(cluster.Peer, net.Conn) {
+	return func(from cluster.Peer, conn net.Conn) {
+		if !n.incoming.add(conn) {
+			_ = conn.Close()
 			return
 		}
-		defer b.peers.incoming.remove(conn)
-		_ = conn.SetDeadline(time.Now().Add(timeout))
-		var question Q
-		if gob.NewDecoder(conn).Decode(&question) == nil {
-			_ = gob.NewEncoder(conn).Encode(answer(question))
-		}
+		defer n.incoming.remove(conn)
+		serve(from, conn)
 	}
 }
+
+// handle offers a service to the other nodes.
+func (n *localNode) handle(service string, serve func(cluster.Peer, net.Conn)) {
+	n.cluster.Handle(service, n.track(serve))
+}
+
+// dial opens a connection of its own to another node's service.
+func (n *localNode) dial(ctx context.Context, node, service string) (net.Conn, error) {
+	return n.cluster.Dial(ctx, node, service)
+}
+
+// disconnect closes the connections from other nodes, and refuses new ones. It does not block.
+func (n *localNode) disconnect() { n.incoming.close() }
+
+// awaitHandlers waits for the handlers of the connections that disconnect has closed.
+func (n *localNode) awaitHandlers() { n.incoming.all.Wait() }

@@ -41,10 +41,10 @@ func (b *Broker) Rebalance(who Actor, selected func(*meta.Queue) bool) error {
 	}
 	var failed error
 	for node, moves := range byLeader {
-		if node == b.id {
+		if node == b.node.ID() {
 			b.moveLeaders(moves)
-		} else if _, err := ask[bool](b, node, serviceMoveLeaders, moveLeadersTimeout, moves); err != nil {
-			failed = errors.Join(failed, fmt.Errorf("node '%s' is down or runs a release that can only rebalance all queues: %w", b.nodeName(node), err))
+		} else if _, err := ask[bool](b.node, node, serviceMoveLeaders, moveLeadersTimeout, moves); err != nil {
+			failed = errors.Join(failed, fmt.Errorf("node '%s' is down or runs a release that can only rebalance all queues: %w", b.node.nodeName(node), err))
 		}
 	}
 	return failed

@@ -8,7 +8,7 @@ func TestShared_ConnectionsDoNotGrowWithClients(t *testing.T) {
 	for on, want := range map[bool]int{true: 2, false: 2 * clients} {
 		nodes := new(testCluster).settle(t, 2)
 		if !on {
-			nodes[1].peers.features.Store(0)
+			nodes[1].hideFeatures(allFeatures()...)
 		}
 		declareOn(t, nodes[0], "q")
 		home := nodes[0].cluster.(*testNode)
@@ -21,7 +21,7 @@ func TestShared_ConnectionsDoNotGrowWithClients(t *testing.T) {
 		for range clients {
 			k := dial(t, nodes[1]).guest()
 			k.consume(1, "q", false)
-			if _, err := ask[openCounts](nodes[1], nodes[0].id, serviceOpenCounts, testTimeout, clientOf{}); err != nil {
+			if _, err := ask[openCounts](nodes[1].node, nodes[0].node.ID(), serviceOpenCounts, testTimeout, clientOf{}); err != nil {
 				t.Fatal(err)
 			}
 			k.bye()
@@ -56,7 +56,7 @@ func TestShared_FirstRelaysHaveOwnConnections(t *testing.T) {
 	nodes := new(testCluster).settle(t, 2)
 	own := &nodes[1].peers.ownRelays
 	for range maxOwnRelays {
-		own.release(nodes[0].id)
+		own.release(nodes[0].node.ID())
 	}
 	declareOn(t, nodes[0], "q")
 	r := &nodes[0].registry
@@ -78,7 +78,7 @@ func TestShared_FirstRelaysHaveOwnConnections(t *testing.T) {
 	eventually(t, "the first relay's place is free", func() bool {
 		own.mu.Lock()
 		defer own.mu.Unlock()
-		return own.to[nodes[0].id] == maxOwnRelays-1
+		return own.to[nodes[0].node.ID()] == maxOwnRelays-1
 	})
 	dial(t, nodes[1]).guest().consume(1, "q", false)
 	eventually(t, "the new relay has its own connection", has(maxOwnRelays+2, maxOwnRelays))

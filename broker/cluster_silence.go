@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"amqpd/broker/internal/timer"
 	"amqpd/cluster"
 )
 
@@ -20,6 +21,8 @@ const silenceProbePause = 250 * time.Millisecond
 
 // silence holds what this node has found out about the nodes that are down.
 type silence struct {
+	probes timer.Worker[timer.NoBatch]
+
 	mu      sync.Mutex
 	probing map[string]bool      // guarded by mu: by node ID
 	refused map[string]time.Time // guarded by mu: by node ID, the Member.Since of the outage in which it refused
@@ -27,11 +30,11 @@ type silence struct {
 
 // isSilent reports whether a member is silent. It does not block: it probes in the background, so a
 // later call has the result.
-func (b *Broker) isSilent(m cluster.Member) bool {
-	if m.Present || time.Since(m.Since) >= b.initial.NetTickTime {
+func (n *localNode) isSilent(m cluster.Member) bool {
+	if m.Present || time.Since(m.Since) >= n.options.NetTickTime {
 		return false
 	}
-	s := &b.peers.silence
+	s := &n.silence
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.refused[m.ID].Equal(m.Since) {
@@ -42,24 +45,24 @@ func (b *Broker) isSilent(m cluster.Member) bool {
 	}
 	if !s.probing[m.ID] {
 		s.probing[m.ID] = true
-		b.workers.probes.Add(func(*batch) { b.probeSilent(m) })
+		s.probes.Add(func(timer.NoBatch) { n.probeSilent(m) })
 	}
 	return true
 }
 
 // probeSilent records whether a member's port refuses connections.
-func (b *Broker) probeSilent(m cluster.Member) {
-	ctx, cancel := context.WithTimeout(b.life.ending, servingTimeout)
+func (n *localNode) probeSilent(m cluster.Member) {
+	ctx, cancel := context.WithTimeout(n.ending, servingTimeout)
 	defer cancel()
-	conn, err := b.cluster.Dial(ctx, m.ID, serviceServing)
+	conn, err := n.cluster.Dial(ctx, m.ID, serviceServing)
 	if err == nil {
 		_ = conn.Close()
 	}
 	refused := errors.Is(err, syscall.ECONNREFUSED)
 	if !refused {
-		b.sleep(silenceProbePause)
+		n.sleep(silenceProbePause)
 	}
-	s := &b.peers.silence
+	s := &n.silence
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if delete(s.probing, m.ID); refused {
@@ -67,16 +70,7 @@ func (b *Broker) probeSilent(m cluster.Member) {
 	}
 }
 
-// member returns the member with the given ID, or the zero value.
-func (b *Broker) member(id string) cluster.Member {
-	members := b.cluster.Members()
-	if i := slices.IndexFunc(members, func(m cluster.Member) bool { return m.ID == id }); i >= 0 {
-		return members[i]
-	}
-	return cluster.Member{}
-}
-
 // anyNodeSilent reports whether another node is silent, or this one is isolated.
-func (b *Broker) anyNodeSilent() bool {
-	return b.isolated() || slices.ContainsFunc(b.cluster.Members(), b.isSilent)
+func (n *localNode) anyNodeSilent() bool {
+	return n.isolated() || slices.ContainsFunc(n.cluster.Members(), n.isSilent)
 }

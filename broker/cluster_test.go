@@ -57,6 +57,7 @@ type testNode struct {
 	spreads     atomic.Int32                  // number of calls to Spread
 	everywhere  atomic.Uint64                 // result of AppliedEverywhere
 	applied     int                           // guarded by testCluster.turn: number of entries applied
+	hidden      []string                      // guarded by testCluster.mu: features that it does not see
 	news        []byte                        // guarded by testCluster.mu
 	mu          sync.Mutex
 	services    map[string]func(cluster.Peer, net.Conn) // guarded by mu
@@ -174,7 +175,8 @@ func (n *testNode) Members() (list []cluster.Member) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, other := range w.nodes {
-		list = append(list, cluster.Member{ID: other.config.ID, Name: other.config.Name, Self: other == n, Present: true, News: other.news, Features: other.config.Features})
+		features := slices.DeleteFunc(slices.Clone(other.config.Features), func(f string) bool { return slices.Contains(n.hidden, f) })
+		list = append(list, cluster.Member{ID: other.config.ID, Name: other.config.Name, Self: other == n, Present: true, News: other.news, Features: features})
 	}
 	return list
 }
@@ -339,7 +341,7 @@ func (w *testCluster) settle(t testing.TB, n int) []*Broker {
 	for _, b := range list { // these tests have few clients, and are to cover shared connections
 		for _, other := range list {
 			for range maxOwnRelays {
-				b.peers.ownRelays.take(other.id)
+				b.peers.ownRelays.take(other.node.ID())
 			}
 		}
 	}
@@ -741,7 +743,7 @@ func TestCluster_ExclusiveQueueThatComesLate(t *testing.T) {
 	nodes := new(testCluster).settle(t, 2)
 	k := dial(t, nodes[0]).guest()
 	late := func(name, owner string) meta.Command {
-		return meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: name, Exclusive: true, Owner: owner, Kind: "classic", Home: nodes[0].id}}
+		return meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: name, Exclusive: true, Owner: owner, Kind: "classic", Home: nodes[0].node.ID()}}
 	}
 	put(t, nodes[1], late("mine", nodes[0].theOnly(t).name))
 	put(t, nodes[1], late("nobody's", "gone -> gone"))
@@ -808,7 +810,7 @@ func TestCluster_TransactionIsTakenApart(t *testing.T) {
 		k.bye()
 	}
 	stays, moves := nodes[2].vhost("/").queue("stays").id, nodes[2].vhost("/").queue("moves").id
-	f := nodes[2].peers.forwarders.to(nodes[0].id)
+	f := nodes[2].peers.forwarders.to(nodes[0].node.ID())
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	payload := make([]byte, 2+message.PropertiesAt) // an empty message without exchange or key
@@ -841,7 +843,7 @@ func TestCluster_ForgottenNodeIsLeftAlone(t *testing.T) {
 	k.publish(1, "", "q", persistent, "m")
 	answers(t, k, 1)
 	home.bye()
-	f := nodes[0].peers.forwarders.to(nodes[1].id)
+	f := nodes[0].peers.forwarders.to(nodes[1].node.ID())
 	stop(t, nodes[1])
 	if err := nodes[0].Forget(t.Context(), nodeActor, "amqpd@2", true); err != nil {
 		t.Fatal(err)
@@ -905,7 +907,7 @@ func TestCluster_DeletedQueueIsNotHeld(t *testing.T) {
 	home := dial(t, nodes[1]).guest()
 	home.durable(1, "q", nil)
 	r, f := nodes[0].vhost("/").queue("q"), nodes[0].peers.forwarders.to("lost")
-	r.place.Store(&place{node: nodes[1].id})
+	r.place.Store(&place{node: nodes[1].node.ID()})
 	f.holds = map[*queueRef]uint64{r: 1}
 	call[amqp.QueueDeleteOk](home, 1, &amqp.QueueDelete{Queue: "q"})
 	f.mu.Lock()
@@ -924,7 +926,7 @@ func TestCluster_MessageForAQueueUnheardOf(t *testing.T) {
 	home, other := nodes[0], nodes[1]
 	w.leave(home)
 	w.reach(home, false)
-	put(t, other, meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: "q", Durable: true, Kind: "classic", Home: home.id}})
+	put(t, other, meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: "q", Durable: true, Kind: "classic", Home: home.node.ID()}})
 	forwarded := binary.BigEndian.AppendUint16(make([]byte, 8+1), 1)
 	forwarded = binary.BigEndian.AppendUint64(forwarded, other.vhost("/").queue("q").id)
 	forwarded = append(forwarded, make([]byte, 2+message.PropertiesAt)...)

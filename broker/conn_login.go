@@ -449,7 +449,7 @@ func (b *Broker) openOnPeers(who clientOf) (sum openCounts) {
 			continue
 		}
 		asking.Go(func() {
-			if n, err := ask[openCounts](b, m.ID, serviceOpenCounts, openCountsTimeout, who); err == nil {
+			if n, err := ask[openCounts](b.node, m.ID, serviceOpenCounts, openCountsTimeout, who); err == nil {
 				mu.Lock()
 				defer mu.Unlock()
 				sum.add(n)

@@ -442,3 +442,6 @@ func (p *bufferPool) Put(b []byte) {
 		p[class].Put(unsafe.SliceData(b))
 	}
 }
+
+// sharedStream is a stream of a shared connection. Like a socket, it can be written without blocking.
+type sharedStream interface{ WriteNow(buffers [][]byte) int }

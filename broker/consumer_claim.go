@@ -29,12 +29,6 @@ type claim struct {
 	Durable   bool          `json:",omitempty"` // a commit waits for the settlements
 }
 
-// issuer is the process that made a claim's deliveries.
-type issuer struct {
-	Node    string
-	Process uint64
-}
-
 // claimResult is the leader's answer to a claim.
 type claimResult struct {
 	Accepted   bool     `json:",omitempty"` // this node leads the queue; the other fields are set only then
@@ -64,7 +58,7 @@ func (ch *channel) serveClaims(claims []claim) []claimResult {
 	for i := range claims {
 		c := &claims[i]
 		if here(c.Queue) == nil && !caughtUp { // the other node may know that the queue has moved here
-			_, caughtUp = b.catchUp(), true
+			_, caughtUp = b.node.catchUp(), true
 		}
 		if q := here(c.Queue); q != nil {
 			_, results[i] = ch.acceptClaim(q, c)
@@ -236,7 +230,7 @@ func (ch *channel) detachQueues(ids []uint64) {
 	b := ch.c.b
 	if l.list = slices.DeleteFunc(l.list, func(part leaving) bool { return part.queue.deposed() }); len(l.list) > 0 {
 		b.workers.detached.Add(func(t *batch) {
-			_ = b.catchUp()
+			_ = b.node.catchUp()
 			for i := range l.list {
 				l.list[i].queue.leave(t, &l.list[i])
 			}

@@ -222,17 +222,9 @@ func (ch *channel) strand() {
 // issuerOf returns the process that makes a source's deliveries.
 func (b *Broker) issuerOf(s *source) issuer {
 	if s.remote != nil {
-		return issuer{s.remote.r.node, s.remote.r.process}
+		return issuer{Node: s.remote.r.node, Process: s.remote.r.process}
 	}
-	return issuer{b.id, b.processOf(b.id)}
-}
-
-// processOf returns the latest process of a node that this node knows of, or 0.
-func (b *Broker) processOf(node string) uint64 {
-	if n, known := b.state.View().Node(node); known {
-		return n.Process
-	}
-	return 0
+	return b.node.self()
 }
 
 // replaceSources gives each unacknowledged delivery and each recent settlement the source that f
@@ -265,7 +257,7 @@ func (ch *channel) reattach() {
 		return
 	}
 	ch.c.batch.tick()
-	claims, cutOff := ch.claims(), b.cutOff()
+	claims, cutOff := ch.claims(), b.node.cutOff()
 	byNode, reached := map[string][]*stranded{}, map[string]bool{}
 	reaches := func(q *queueRef, at place) bool {
 		if _, tried := reached[at.node]; !tried && at.led && !cutOff {
@@ -306,8 +298,8 @@ func (p *stranded) outlastsItsNode(b *Broker) bool {
 	if !p.ref.durable {
 		return true
 	}
-	m := b.member(p.from.Node)
-	return p.fenced && (m.Present || b.isSilent(m)) // the member is back before its queues are
+	m := b.node.member(p.from.Node)
+	return p.fenced && (m.Present || b.node.isSilent(m)) // the member is back before its queues are
 }
 
 // cancelsOnFailover reports whether the client asked for basic.cancel at a failover of q. As in

@@ -267,7 +267,7 @@ func (t *batch) finishDeadLetter(d *deadLetter, gone []store.Range) []store.Rang
 
 // offer publishes dead letters and records the result in each.
 func (t *batch) offer(letters []deadLetter) {
-	if t.b.mustCatchUp() {
+	if t.b.node.mustCatchUp() {
 		for i := range letters {
 			letters[i].result = unrouted
 		}
@@ -349,7 +349,7 @@ func (t *batch) addDeadLetter(d *deadLetter) {
 	}
 	t.addRouted(m, slices.DeleteFunc(queues, func(q *queueRef) bool {
 		if q.prepared && !d.Undecided && isRolledBack(m.header) { // on its way back from a dead-letter queue
-			q.warnOfRollback(t.now)
+			q.warnOfRollback()
 			return true
 		}
 		return deaths.Cycle(q.name, d.Reason.String())

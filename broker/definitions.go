@@ -321,7 +321,7 @@ func (b *Broker) addDelayed(added *meta.Objects) {
 // addQueue creates the reference to a queue, and the queue itself if this node leads it. REQUIRES
 // definitions.
 func (v *vhost) addQueue(d *meta.Queue, f *matchedPolicies, owner *conn) *queueRef {
-	if owner == nil && d.Exclusive && d.Home == v.b.id {
+	if owner == nil && d.Exclusive && d.Home == v.b.node.ID() {
 		owner = v.b.connection(d.Owner)
 	}
 	r := newQueueRef(v, d, f, owner)
@@ -432,3 +432,6 @@ func (b *Broker) closeWhere(f func(*conn) bool, text, name string) {
 	b.registry.mu.Unlock()
 	forceClose(conns, text, name)
 }
+
+// awaitPeersFor waits until all nodes know the named queue or exchange.
+func (b *Broker) awaitPeersFor(name string) { b.node.awaitPeersFor(&b.definitions.declared, name) }

@@ -8,16 +8,11 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"math"
 	"slices"
 	"sync"
-	"time"
 
 	"amqpd/cluster/meta"
 )
-
-// commitTimeout limits the wait for the cluster to commit a change of definitions.
-const commitTimeout = 10 * time.Second
 
 // raftAgreement is the agreement of a cluster member: every node applies the same commands in the same
 // order. It implements cluster.Machine.
@@ -187,7 +182,7 @@ func (a *raftAgreement) Restore(r io.Reader) error {
 		}
 		r = bytes.NewReader(snapshot)
 	}
-	b.definitions.declared.all.Store(math.MaxUint64)
+	b.definitions.declared.noteSnapshot()
 	old, now, err := b.state.Replace(readDefinitions(r))
 	if err != nil || !a.started {
 		return err

@@ -69,7 +69,7 @@ func (b *Broker) renewIdentity(own *meta.View) error {
 		return nil
 	}
 	err = b.store.RenewNode()
-	b.id = b.store.Node()
+	b.node.setID(b.store.Node())
 	return err
 }
 
@@ -183,7 +183,7 @@ func (b *Broker) recoverUndefined() error {
 	var commands []meta.Command
 	var queues []uint64
 	addQueues := func(last uint64) {
-		commands, queues = append(commands, meta.RecoverQueues{Vhost: vhost, Home: b.id, IDs: queues, Last: last}), nil
+		commands, queues = append(commands, meta.RecoverQueues{Vhost: vhost, Home: b.node.ID(), IDs: queues, Last: last}), nil
 	}
 	lost := b.undefined(view.LastIDs())
 	for _, id := range slices.Sorted(maps.Keys(lost)) { // an ID below the last one assigned would be skipped

@@ -1,7 +1,7 @@
 package broker
 
 import (
-	"hash/maphash"
+	"hash/crc32"
 	"math"
 	"sync/atomic"
 
@@ -19,13 +19,11 @@ type declaredAt struct {
 	all atomic.Uint64
 }
 
-var declaredSeed = maphash.MakeSeed()
-
 func (d *declaredAt) of(name string) *atomic.Uint64 {
-	return &d.byName[maphash.String(declaredSeed, name)%uint64(len(d.byName))]
+	return &d.byName[crc32.ChecksumIEEE([]byte(name))%uint32(len(d.byName))]
 }
 
-// note records an entry's result, before clients can see it. REQUIRES definitions.
+// note records an entry's result, before clients can see it. Calls must not overlap.
 func (d *declaredAt) note(index uint64, r *meta.Result) {
 	if d.all.Load() == math.MaxUint64 {
 		d.all.Store(index)
@@ -42,10 +40,12 @@ func (d *declaredAt) note(index uint64, r *meta.Result) {
 }
 
 // awaitPeersFor is awaitPeers for a reply that only says that the named queue or exchange exists.
-func (b *Broker) awaitPeersFor(name string) {
-	d := &b.definitions.declared
-	c, knows := b.cluster.(interface{ AppliedEverywhere() uint64 })
+func (n *localNode) awaitPeersFor(d *declaredAt, name string) {
+	c, knows := n.cluster.(interface{ AppliedEverywhere() uint64 })
 	if !knows || max(d.all.Load(), d.of(name).Load()) > c.AppliedEverywhere() {
-		b.awaitPeers()
+		n.awaitPeers()
 	}
 }
+
+// noteSnapshot records that a snapshot has replaced the definitions.
+func (d *declaredAt) noteSnapshot() { d.all.Store(math.MaxUint64) }

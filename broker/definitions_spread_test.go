@@ -23,12 +23,8 @@ func TestCluster_RedeclareWaitsOnlyForItsObject(t *testing.T) {
 	w.turn.Lock()
 	n.everywhere.Store(uint64(len(w.entries)))
 	w.turn.Unlock()
-	name := "new"
-	for d := &nodes[0].definitions.declared; d.of(name) == d.of("old"); {
-		name += "er"
-	}
-	declare(name)
-	if old, young := declare("old"), declare(name); old != 0 || young != 4 {
+	declare("new")
+	if old, young := declare("old"), declare("new"); old != 0 || young != 4 {
 		t.Errorf("%d waits for objects that all nodes have and %d for new ones, want 0 and 4", old, young)
 	}
 }

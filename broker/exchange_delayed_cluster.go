@@ -31,7 +31,7 @@ const (
 // start. A cluster without such exchanges is left able to return to an earlier release.
 func (b *Broker) useDelayQueues(c meta.Command) error {
 	put, is := c.(meta.PutExchange)
-	if !is || put.Exchange.Type != exchange.DelayedMessage || !b.enabled(featureDelayQueues) || b.state.View().UsesDelayQueues() {
+	if !is || put.Exchange.Type != exchange.DelayedMessage || !b.node.enabled(featureDelayQueues) || b.state.View().UsesDelayQueues() {
 		return nil
 	}
 	return b.Apply(meta.AddDelayQueues{})
@@ -40,7 +40,7 @@ func (b *Broker) useDelayQueues(c meta.Command) error {
 // addDelayQueues gives a shared delay queue to exchanges that predate them, or that lost theirs with a node.
 func (u *clusterMonitor) addDelayQueues() {
 	lacks := func(d *delayedExchange) bool { return d.shared.Load() == nil }
-	if u.b.enabled(featureDelayQueues) && slices.ContainsFunc(u.b.delayedExchanges(), lacks) {
+	if u.b.node.enabled(featureDelayQueues) && slices.ContainsFunc(u.b.delayedExchanges(), lacks) {
 		u.apply(meta.AddDelayQueues{})
 	}
 }
@@ -52,14 +52,14 @@ func (b *Broker) watchDelayed() {
 	defer tick.Stop()
 	var lastHeld time.Time
 	for {
-		self, known := b.state.View().Node(b.id)
+		self, known := b.state.View().Node(b.node.ID())
 		holds := b.unreplicatedDelayed() > 0
 		if holds {
 			lastHeld = time.Now()
 		}
 		recent := time.Since(lastHeld) < delayedQuiet && known && !self.Draining && !b.state.View().UsesDelayQueues()
 		if holds || !recent {
-			_ = b.recordDelayed(b.life.ending, b.id, holds) // the next tick retries
+			_ = b.recordDelayed(b.node.Context(), b.node.ID(), holds) // the next tick retries
 		}
 		if holds {
 			b.handOverDelayed()
@@ -70,7 +70,7 @@ func (b *Broker) watchDelayed() {
 			lastHeld = time.Now()
 		case <-b.life.done:
 			n := b.unreplicatedDelayed()
-			if err := b.recordDelayed(context.Background(), b.id, n > 0); err != nil {
+			if err := b.recordDelayed(context.Background(), b.node.ID(), n > 0); err != nil {
 				b.log.Warn("could not tell the cluster whether this node holds delayed messages", slog.Int("messages", n), slog.Any("error", err))
 			}
 			return
@@ -175,15 +175,15 @@ func (b *Broker) countDelayed(x exchangeName) int {
 
 // DelayedInCluster is like DelayedBy, but adds the messages on the other nodes that answer.
 func (b *Broker) DelayedInCluster(vhost, exchange string) (messages int, ok bool) {
-	if messages, _, ok = b.DelayedBy(vhost, exchange); !ok || !b.enabled(featureBackup) {
+	if messages, _, ok = b.DelayedBy(vhost, exchange); !ok || !b.node.enabled(featureBackup) {
 		return messages, ok
 	}
 	var elsewhere atomic.Int64
 	var asking sync.WaitGroup
 	for n := range b.state.View().Nodes() {
-		if n.Alive && n.ID != b.id {
+		if n.Alive && n.ID != b.node.ID() {
 			asking.Go(func() {
-				held, _ := ask[int](b, n.ID, serviceDelayed, delayedCountTimeout, exchangeName{vhost, exchange})
+				held, _ := ask[int](b.node, n.ID, serviceDelayed, delayedCountTimeout, exchangeName{vhost, exchange})
 				elsewhere.Add(int64(held))
 			})
 		}

@@ -36,14 +36,14 @@ func TestCluster_DelayedMessagesAreHandedOver(t *testing.T) {
 		return list
 	}
 	before := dueTimes(b.vhost("/").delayedExchange("later").own)
-	eventually(t, "the cluster knows of them", func() bool { return b.state.View().HoldsDelayed(b.id) })
+	eventually(t, "the cluster knows of them", func() bool { return b.state.View().HoldsDelayed(b.node.ID()) })
 	if err := b.Forget(context.Background(), nodeActor, b.NodeName(), false); !errors.Is(err, meta.ErrInUse) {
 		t.Errorf("removing the node: %v", err)
 	}
 	for _, b := range nodes {
-		b.readFeatures()
+		b.hideFeatures()
 	}
-	eventually(t, "they have left", func() bool { return !b.state.View().HoldsDelayed(b.id) })
+	eventually(t, "they have left", func() bool { return !b.state.View().HoldsDelayed(b.node.ID()) })
 	var after []int64
 	for _, b := range nodes {
 		if q := b.vhost("/").delayedExchange("later").shared.Load().here(); q != nil {

@@ -272,14 +272,14 @@ func (b *Broker) fetchHistories(w historyRequest) (all []nodeHistory) {
 	var asking sync.WaitGroup
 	var mu sync.Mutex
 	for n := range b.state.View().Nodes() {
-		if n.ID == b.id || !n.Alive || n.Witness {
+		if n.ID == b.node.ID() || !n.Alive || n.Witness {
 			continue
 		}
 		asking.Go(func() {
 			r, err := b.fetchHistory(n, w)
 			if err != nil {
 				b.store.ReleaseAll(positions(r.messages))
-				if b.peers.noHistoryFrom[n.Number].Swap(n.Process) != n.Process && b.life.ending.Err() == nil {
+				if b.peers.noHistoryFrom[n.Number].Swap(n.Process) != n.Process && b.node.Context().Err() == nil {
 					b.log.Warn("could not fetch an exchange's history from a node: new bindings get only the other nodes' messages",
 						slog.String("vhost", w.Vhost), slog.String("exchange", w.Exchange), slog.String("node", n.Name), slog.Any("error", err))
 				}
@@ -299,7 +299,7 @@ func (b *Broker) fetchHistories(w historyRequest) (all []nodeHistory) {
 // far, for the caller to release.
 func (b *Broker) fetchHistory(n *meta.Node, w historyRequest) (r nodeHistory, err error) {
 	for end := time.Now().Add(fetchHistoryTimeout); ; {
-		part, err := ask[historyPart](b, n.ID, serviceHistory, min(historyTimeout, time.Until(end)), w)
+		part, err := ask[historyPart](b.node, n.ID, serviceHistory, min(historyTimeout, time.Until(end)), w)
 		if err != nil {
 			return r, err
 		}

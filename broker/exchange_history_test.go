@@ -119,19 +119,19 @@ func TestHistories_WithoutANode(t *testing.T) {
 		logged int
 	}{
 		{"it is down", func(b *Broker) { stop(t, b) }, 0},
-		{"it is of a release without histories", func(b *Broker) { b.cluster.Handle(sharedPrefix+serviceHistory, nil) }, 1},
+		{"it is of a release without histories", func(b *Broker) { b.cluster.Handle("shared/"+serviceHistory, nil) }, 1},
 		{"it ends in the middle", func(b *Broker) {
-			b.handleShared(serviceHistory, serveRequests(b, testTimeout, func(w historyRequest) historyPart {
+			serveRequests(b.node, serviceHistory, testTimeout, func(w historyRequest) historyPart {
 				if w.From > 0 {
 					b.cluster.(*testNode).cut()
 				}
 				part := b.localHistory(w)
 				part.Next = 1
 				return part
-			}))
+			})
 		}, 1},
 		{"it says nothing", func(b *Broker) {
-			b.handleShared(serviceHistory, func(_ cluster.Peer, conn net.Conn) { _, _ = io.Copy(io.Discard, conn) })
+			b.node.handleShared(serviceHistory, func(_ cluster.Peer, conn net.Conn) { _, _ = io.Copy(io.Discard, conn) })
 		}, 1},
 	} {
 		t.Run(row.name, func(t *testing.T) {
@@ -212,10 +212,10 @@ func TestHistories_Long(t *testing.T) {
 	}
 	answers(t, other, small+large)
 	var asked atomic.Int32
-	nodes[1].handleShared(serviceHistory, serveRequests(nodes[1], testTimeout, func(w historyRequest) historyPart {
+	serveRequests(nodes[1].node, serviceHistory, testTimeout, func(w historyRequest) historyPart {
 		asked.Add(1)
 		return nodes[1].localHistory(w)
-	}))
+	})
 	err := nodes[0].Import(Actor{}, strings.NewReader(`{"queues": [
 		{"vhost": "/", "name": "q", "durable": true, "auto_delete": false, "arguments": {}},
 		{"vhost": "/", "name": "r", "durable": true, "auto_delete": false, "arguments": {}}],

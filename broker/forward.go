@@ -66,10 +66,7 @@ const (
 	forwardDrainTimeout = 5 * time.Second
 )
 
-var (
-	errNodeDown = errors.New("the queue's node is down")
-	errBadReply = errors.New("invalid reply from another node")
-)
+var errNodeDown = errors.New("the queue's node is down")
 
 // forwarder sends messages to one other node, and keeps them until they are acknowledged.
 type forwarder struct {
@@ -273,7 +270,7 @@ func (f *forwarder) shed(t *batch) {
 		case !f.overflowed:
 			f.overflowed = true
 			f.b.log.Warn("the buffer for a node that is down is full: publishes to its queues are nacked",
-				slog.String("node", f.b.nodeName(f.node)))
+				slog.String("node", f.b.node.nodeName(f.node)))
 		}
 		l.by = nil
 		m.refuseForNodeDown()
@@ -287,7 +284,7 @@ func (f *forwarder) overflows(q *queueRef) bool {
 }
 
 // unreachable reports whether the last attempt to connect to another node failed. REQUIRES mu.
-func (f *forwarder) unreachable() bool { return !f.downSince.IsZero() && f.node != f.b.id }
+func (f *forwarder) unreachable() bool { return !f.downSince.IsZero() && f.node != f.b.node.ID() }
 
 // fenced reports whether the cluster considers the forwarder's node down.
 func (f *forwarder) fenced() bool { return !isUp(f.b.state.View(), f.node) }
@@ -315,11 +312,11 @@ func (f *forwarder) add(t *batch, m *batchMessage, links []remoteLink, grouped b
 			f.ids = append(f.ids, links[i].q.id)
 		}
 	}
-	if f.ids[0] != 0 && f.b.enabled(featureResendOnce) { // 0 stands for a direct reply
+	if f.ids[0] != 0 && f.b.node.enabled(featureResendOnce) { // 0 stands for a direct reply
 		flags |= forwardStamped
 		f.ids = f.appendStamps(f.ids, t, links)
 	}
-	if mayExpire(m, links) && f.b.enabled(featureForwardTimes) {
+	if mayExpire(m, links) && f.b.node.enabled(featureForwardTimes) {
 		flags |= forwardTimed
 		f.ids = append(f.ids, uint64(f.now-int64(m.waited)))
 	}
@@ -459,7 +456,7 @@ func (s *forwarders) all() []*forwarder {
 func (s *forwarders) drain() {
 	var least uint64
 	var deadline time.Time
-	for s.b.life.ending.Err() == nil {
+	for s.b.node.Context().Err() == nil {
 		var left uint64
 		for _, f := range s.all() {
 			left += f.awaited()

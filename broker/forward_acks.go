@@ -146,7 +146,7 @@ func (b *Broker) awaitAcks(a *remoteAcks, hopeless func() bool) bool {
 		case <-look:
 		case <-late.C:
 			return false
-		case <-b.life.ending.Done():
+		case <-b.node.Context().Done():
 			return false
 		}
 	}

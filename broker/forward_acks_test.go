@@ -35,7 +35,7 @@ func revive(b *Broker) {
 func fence(t *testing.T, by, node *Broker) {
 	t.Helper()
 	n := node.cluster.(*testNode)
-	if _, err := by.cluster.Propose(t.Context(), n.config.Fence(node.id, n.process)); err != nil {
+	if _, err := by.cluster.Propose(t.Context(), n.config.Fence(node.node.ID(), n.process)); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -292,7 +292,7 @@ func fillForwarder(t *testing.T, fenced bool) {
 	if got, _ := nodes[0].queue("/", "healthy").counters(); got != n {
 		t.Errorf("the healthy queue has %d of %d messages", got, n)
 	}
-	f := nodes[0].peers.forwarders.to(nodes[1].id)
+	f := nodes[0].peers.forwarders.to(nodes[1].node.ID())
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.bytes > forwardHigh+2*batchBytes {
@@ -328,8 +328,7 @@ func TestStop_SendsBufferedPublishes(t *testing.T) {
 func TestAckWriter_PostponesEarlyOnlyForOthers(t *testing.T) {
 	for others, want := range map[bool]time.Duration{false: postponeAfter * time.Millisecond, true: postponeEarly * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
-			b := new(Broker)
-			b.life.ending = t.Context()
+			b := &Broker{node: newLocalNode(nodeOptions{})}
 			s, began := newAckWriter(b, nil), time.Now()
 			w := queueWait{queue: 1, numbers: appendSeq(nil, 1), replicas: newRemoteAcks(nil)}
 			if others {

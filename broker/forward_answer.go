@@ -192,7 +192,7 @@ func (s *ackWriter) await(list []pendingAck) bool {
 			a.refused = append(a.refused, m.number)
 		}
 	}
-	return s.b.life.ending.Err() == nil // without an ack the sender keeps them for the next leader
+	return s.b.node.Context().Err() == nil // without an ack the sender keeps them for the next leader
 }
 
 // inTime waits for the replicas of one queue in the batch list[0], until its ack should be postponed. It
@@ -209,7 +209,7 @@ func (s *ackWriter) inTime(list []pendingAck, w queueWait) bool {
 			return true
 		case <-time.After(time.Duration(pause) * time.Millisecond):
 			waited += pause
-		case <-s.b.life.ending.Done():
+		case <-s.b.node.Context().Done():
 			return false
 		}
 	}

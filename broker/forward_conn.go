@@ -49,13 +49,13 @@ func (f *forwarder) run() {
 			return
 		}
 		f.b.log.Warn("lost the connection to another node: unacknowledged messages will be resent",
-			slog.String("node", f.b.nodeName(f.node)), slog.Any("error", err))
+			slog.String("node", f.b.node.nodeName(f.node)), slog.Any("error", err))
 		time.Sleep(forwardPause)
 	}
 }
 
 func (f *forwarder) connect() (net.Conn, error) {
-	if f.node == f.b.id {
+	if f.node == f.b.node.ID() {
 		return nil, errNodeDown // the queue is moving to this node
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
@@ -67,7 +67,7 @@ func (f *forwarder) connect() (net.Conn, error) {
 	if ended {
 		return nil, errNodeDown
 	}
-	return f.b.cluster.Dial(ctx, f.node, serviceForward)
+	return f.b.node.dial(ctx, f.node, serviceForward)
 }
 
 // wait pauses after a failed connection attempt, and nacks messages that have waited for
@@ -75,7 +75,7 @@ func (f *forwarder) connect() (net.Conn, error) {
 func (f *forwarder) wait(err error) bool {
 	f.mu.Lock()
 	f.inlineUploads()
-	if f.node == f.b.id && len(f.chunks) == 0 {
+	if f.node == f.b.node.ID() && len(f.chunks) == 0 {
 		f.downSince = time.Now() // the queue that was moving here has arrived
 	}
 	first := f.downSince.IsZero()
@@ -83,7 +83,7 @@ func (f *forwarder) wait(err error) bool {
 		f.downSince, f.mayReroute = time.Now(), true // reroute gives internal messages back
 		if f.mayReturn() {
 			f.b.log.Warn("another node is unreachable: publishes to its queues are buffered",
-				slog.String("node", f.b.nodeName(f.node)), slog.Any("error", err))
+				slog.String("node", f.b.node.nodeName(f.node)), slog.Any("error", err))
 		}
 	}
 	over := time.Since(f.downSince) > forwardTimeout
@@ -109,7 +109,7 @@ func (f *forwarder) wait(err error) bool {
 // mayReturn reports whether the target is another node that is still a cluster member.
 func (f *forwarder) mayReturn() bool {
 	_, member := f.b.state.View().Node(f.node)
-	return member && f.node != f.b.id
+	return member && f.node != f.b.node.ID()
 }
 
 // stopIfIdle ends the connection attempts if the node will not return and no message waits for it.

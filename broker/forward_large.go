@@ -52,7 +52,7 @@ type upload struct {
 
 // uploadLarge uploads the large messages of clients that the batch is about to forward.
 func (t *batch) uploadLarge() {
-	if t.bytes < link.LargeMessage || !t.b.enabled(featureSplitMessages) {
+	if t.bytes < link.LargeMessage || !t.b.node.enabled(featureSplitMessages) {
 		return
 	}
 	var payload []byte
@@ -95,19 +95,19 @@ func (f *forwarder) upload(u *upload) error {
 	f.uploading.Lock()
 	defer f.uploading.Unlock()
 	f.mu.Lock()
-	down := f.unreachable() || f.fenced() || f.node == f.b.id
+	down := f.unreachable() || f.fenced() || f.node == f.b.node.ID()
 	f.mu.Unlock()
 	if down {
 		return errNodeDown
 	}
-	ctx, cancel := context.WithTimeout(f.b.life.ending, uploadTimeout)
+	ctx, cancel := context.WithTimeout(f.b.node.Context(), uploadTimeout)
 	defer cancel()
-	conn, err := f.b.cluster.Dial(ctx, f.node, serviceUpload)
+	conn, err := f.b.node.dial(ctx, f.node, serviceUpload)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	defer context.AfterFunc(f.b.life.ending, func() { _ = conn.Close() })()
+	defer context.AfterFunc(f.b.node.Context(), func() { _ = conn.Close() })()
 	head := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, u.token), uint64(len(u.payload)))
 	for _, step := range slices.AppendSeq([][]byte{head}, slices.Chunk(u.payload, uploadStep)) {
 		_ = conn.SetDeadline(time.Now().Add(uploadTimeout))
@@ -215,11 +215,7 @@ func (s *uploads) take(from cluster.Peer, token []byte) *arrivedUpload {
 }
 
 // serveUpload receives one message, and keeps it until its token arrives.
-func (b *Broker) serveUpload(peer cluster.Peer, conn net.Conn) {
-	if !b.peers.incoming.add(conn) {
-		return
-	}
-	defer b.peers.incoming.remove(conn)
+func (b *Broker) serveUpload(from cluster.Peer, conn net.Conn) {
 	read := func(p []byte) bool {
 		_ = conn.SetDeadline(time.Now().Add(uploadKept))
 		_, err := io.ReadFull(conn, p)
@@ -237,7 +233,7 @@ func (b *Broker) serveUpload(peer cluster.Peer, conn net.Conn) {
 			return
 		}
 	}
-	key := uploadKey{peer, binary.BigEndian.Uint64(head[:])}
+	key := uploadKey{from, binary.BigEndian.Uint64(head[:])}
 	u.expiry = time.AfterFunc(uploadKept, func() { b.peers.uploads.waiting.Delete(key) })
 	b.peers.uploads.waiting.Store(key, u)
 	_, _ = conn.Write(head[:1])

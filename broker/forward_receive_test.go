@@ -21,7 +21,7 @@ func TestForwarded_RepeatsWaitForDecisions(t *testing.T) {
 	k.durable(1, "q", nil)
 	inSync(t, nodes[0], "q", 2)
 
-	conn, err := nodes[1].cluster.Dial(t.Context(), nodes[0].id, serviceForward)
+	conn, err := nodes[1].cluster.Dial(t.Context(), nodes[0].node.ID(), serviceForward)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -129,7 +129,7 @@ func (f *forwarder) reroute() {
 		for f.moving && !f.ended {
 			f.more.Wait()
 		}
-		if f.ended || !f.mayReroute && len(f.holds) == 0 && f.node != f.b.id {
+		if f.ended || !f.mayReroute && len(f.holds) == 0 && f.node != f.b.node.ID() {
 			f.mu.Unlock()
 			return
 		}

@@ -14,7 +14,7 @@ func TestForwarder_HoldsWhilePlacesChange(t *testing.T) {
 	k.durable(1, "q", nil)
 	k.bye()
 	s := &forwarders{m: map[string]*forwarder{}}
-	f, r := &forwarder{b: nodes[0], node: nodes[1].id}, nodes[0].vhost("/").queue("q")
+	f, r := &forwarder{b: nodes[0], node: nodes[1].node.ID()}, nodes[0].vhost("/").queue("q")
 	s.m[f.node] = f
 	r.forwarder.Store(f)
 	f.holds = map[*queueRef]uint64{r: 1}

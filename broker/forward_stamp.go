@@ -36,8 +36,8 @@ func originOf(node string, process uint64) uint64 {
 
 // origin returns the origin of the messages that this process forwards.
 func (b *Broker) origin() uint64 {
-	if n, ok := b.state.View().Node(b.id); ok {
-		return originOf(b.id, n.Process)
+	if n, ok := b.state.View().Node(b.node.ID()); ok {
+		return originOf(b.node.ID(), n.Process)
 	}
 	return 0
 }

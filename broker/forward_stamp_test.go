@@ -203,7 +203,7 @@ func forceMove(t *testing.T, from, to *Broker, name string) {
 	t.Helper()
 	view := from.state.View()
 	p, _ := view.Placement(from.vhost("/").queue(name).id)
-	n, _ := view.Node(to.id)
+	n, _ := view.Node(to.node.ID())
 	put(t, to, meta.MoveLead{Moves: []meta.LeadMove{{Queue: p.Queue, Epoch: p.Epoch, Version: p.Version, To: n.Number}}})
 }
 

@@ -52,7 +52,7 @@ func TestForward_NobodyWaitsForReroutedMessages(t *testing.T) {
 	handOver(t, nodes[0], nodes[1], "q")
 	want[amqp.BasicAck](k, 1)
 	nodes[0].cluster.Handle(serviceForward, nodes[0].serveForward)
-	eventually(t, "the old leader is past the message", func() bool { return nodes[1].peers.forwarders.to(nodes[0].id).isAcked(1) })
+	eventually(t, "the old leader is past the message", func() bool { return nodes[1].peers.forwarders.to(nodes[0].node.ID()).isAcked(1) })
 	k.bye()
 }
 
@@ -281,7 +281,7 @@ func TestCluster_TransactionWithoutAnAnswer(t *testing.T) {
 	k.publish(1, "", "q", persistent, d.body)
 	k.send(1, &amqp.BasicAck{DeliveryTag: d.DeliveryTag}, &amqp.TxCommit{})
 	<-sent
-	nodes[0].life.endWaits() // as after forwardTimeout
+	nodes[0].node.endWaits() // as after forwardTimeout
 	if m := want[amqp.ChannelClose](k, 1); m.ReplyText != "PRECONDITION_FAILED - partial tx completion" {
 		t.Errorf("%+v", m)
 	}
@@ -328,7 +328,7 @@ func TestCluster_ReplyToANodeThatFreezes(t *testing.T) {
 	freeze(nodes[1])
 	serves.confirms(1)
 	serves.publish(1, "", address, nil, "answer")
-	f := nodes[0].peers.forwarders.to(nodes[1].id)
+	f := nodes[0].peers.forwarders.to(nodes[1].node.ID())
 	connected := func(yes bool) func() bool {
 		return func() bool {
 			f.mu.Lock()

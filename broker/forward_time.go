@@ -44,7 +44,7 @@ func publishTime(list []byte) int64 { return int64(binary.BigEndian.Uint64(list[
 // withClock puts a report before the pieces of a write, unless it is before *next, which it then advances.
 func (f *forwarder) withClock(pieces net.Buffers, next *int64) net.Buffers {
 	now := f.b.uptime()
-	if now < *next || !f.b.enabled(featureForwardTimes) {
+	if now < *next || !f.b.node.enabled(featureForwardTimes) {
 		return pieces
 	}
 	*next = now + leastWait

@@ -37,9 +37,9 @@ const generation4 = "rabbitmq-generation-4"
 // announcedFeatures returns the features with which the node registers.
 func (b *Broker) announcedFeatures() []string {
 	if b.Generation() == 4 {
-		return slices.Concat(featureNames[:], []string{generation4})
+		return slices.Concat(allFeatures(), []string{generation4})
 	}
-	return featureNames[:]
+	return allFeatures()
 }
 
 // OtherGeneration returns the names of the members whose generation differs from this node's. Such a
@@ -67,8 +67,8 @@ func generationOf(m *cluster.Member) int {
 
 // logGenerations logs each change of OtherGeneration.
 func (b *Broker) logGenerations() {
-	b.peers.readingFeatures.Lock()
-	defer b.peers.readingFeatures.Unlock()
+	b.peers.loggingGenerations.Lock()
+	defer b.peers.loggingGenerations.Unlock()
 	others := strings.Join(b.OtherGeneration(), ",")
 	switch {
 	case others == b.peers.otherGeneration:

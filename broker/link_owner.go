@@ -85,12 +85,12 @@ func (o *linkOwners) propose(ctx context.Context, commands []meta.Command) {
 // assign those without an owner. REQUIRES mu.
 func (r *linkRunner) settleOwners(view *meta.View, now time.Time) []meta.Command {
 	var release, assign []meta.Link
-	leads := len(r.wanted) > 0 && r.b.cluster.Status().Leader == r.b.id
+	leads := len(r.wanted) > 0 && r.b.node.leadsCluster()
 	for l := range view.Links() {
 		key := linkKey{LinkKey: l.LinkKey}
 		w, run := r.wanted[key], r.runs[key]
 		switch {
-		case l.Node != r.b.id || !view.OwnerRuns(l):
+		case l.Node != r.b.node.ID() || !view.OwnerRuns(l):
 			if w == nil && r.knows(l.Kind) && r.owners.abandoned(view, l, now) {
 				release = append(release, *l)
 			}
@@ -188,14 +188,14 @@ func linkCommands(release, assign []meta.Link) (commands []meta.Command) {
 // handOver gives this node's links, whose runs are over, to other nodes. It chooses them itself, because
 // the Raft leader does not know yet that this node stops.
 func (r *linkRunner) handOver(ctx context.Context) {
-	if r.b.cluster == nil || !r.b.holdsLease() {
+	if r.b.cluster == nil || !r.b.node.holdsLease() {
 		return
 	}
 	r.mu.Lock()
 	view := r.derive()
 	var release, open []meta.Link
 	for l := range view.Links() {
-		if l.Node != r.b.id {
+		if l.Node != r.b.node.ID() {
 			continue
 		}
 		release = append(release, *l)
@@ -203,7 +203,7 @@ func (r *linkRunner) handOver(ctx context.Context) {
 			open = append(open, meta.Link{LinkKey: l.LinkKey})
 		}
 	}
-	commands := linkCommands(release, r.place(view, open, r.b.id))
+	commands := linkCommands(release, r.place(view, open, r.b.node.ID()))
 	r.mu.Unlock()
 	r.owners.propose(ctx, commands)
 }

@@ -17,7 +17,7 @@ import (
 func (l *LinkRun) positionName() string {
 	node := ""
 	if l.key.static {
-		node = l.b.id
+		node = l.b.node.ID()
 	}
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q", []string{l.key.Vhost, l.key.Kind, l.key.Name, node}))
 	return fmt.Sprintf("%x", sum[:16])
@@ -39,7 +39,7 @@ func (l *LinkRun) SavePosition(value json.RawMessage) error {
 
 // SetLinkPositions stores positions by their names, as an archive has them.
 func (b *Broker) SetLinkPositions(positions map[string]json.RawMessage) error {
-	if b.cluster != nil && !b.enabled(featureHoldings) {
+	if !b.node.allows(featureHoldings) {
 		return nil
 	}
 	for names := range slices.Chunk(slices.Sorted(maps.Keys(positions)), commandsPerProposal) {

@@ -178,7 +178,7 @@ func (r *linkRunner) run() {
 func (r *linkRunner) stillSteady() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	steady := r.steady == r.b.state.View() && r.b.holdsLease()
+	steady := r.steady == r.b.state.View() && r.b.node.holdsLease()
 	if steady {
 		r.leased = time.Now()
 	}
@@ -190,7 +190,7 @@ func (r *linkRunner) pass(now time.Time) (commands []meta.Command, busy bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	view := r.derive()
-	if r.b.holdsLease() {
+	if r.b.node.holdsLease() {
 		r.leased = now
 	}
 	for key, l := range r.runs {
@@ -202,7 +202,7 @@ func (r *linkRunner) pass(now time.Time) (commands []meta.Command, busy bool) {
 			delete(r.runs, key)
 		}
 	}
-	allowed := r.b.cluster == nil || r.b.enabled(featureLinks)
+	allowed := r.b.node.allows(featureLinks)
 	if allowed {
 		for key, w := range r.wanted {
 			if r.runs[key] != nil {
@@ -288,10 +288,10 @@ func (r *linkRunner) placedHere(view *meta.View, key linkKey, w *wantedLink) (re
 		return record, true
 	case w.Pinned:
 		n := queueLeader(view, w.Vhost, w.Queue)
-		return record, n != nil && n.ID == r.b.id
+		return record, n != nil && n.ID == r.b.node.ID()
 	}
 	l, owned := view.Link(key.LinkKey)
-	self, known := view.Node(r.b.id)
+	self, known := view.Node(r.b.node.ID())
 	if !owned || !known || l.Node != self.ID || l.Process != self.Process || self.Draining || self.Leaving {
 		return record, false
 	}

@@ -110,8 +110,8 @@ func (b *Broker) awaitedStatus(view *meta.View, key linkKey, w *wantedLink) Link
 	case b.cluster == nil:
 		s.Node = b.initial.NodeName
 	case owned && view.OwnerRuns(l):
-		s.Node = b.nodeName(l.Node)
-	case !b.enabled(featureLinks):
+		s.Node = b.node.nodeName(l.Node)
+	case !b.node.enabled(featureLinks):
 		s.Error, s.ErrorAt = "links run only once all nodes of the cluster are upgraded", s.Since
 	case w.Pinned:
 		if n := queueLeader(view, w.Vhost, w.Queue); n != nil {
@@ -124,15 +124,15 @@ func (b *Broker) awaitedStatus(view *meta.View, key linkKey, w *wantedLink) Link
 // reportedLinks returns the LocalLinks of all nodes that answer.
 func (b *Broker) reportedLinks(view *meta.View) []LinkStatus {
 	list := b.LocalLinks()
-	if b.cluster == nil || !b.enabled(featureLinks) {
+	if b.cluster == nil || !b.node.enabled(featureLinks) {
 		return list
 	}
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	for n := range view.Nodes() {
-		if n.Alive && n.ID != b.id {
+		if n.Alive && n.ID != b.node.ID() {
 			asking.Go(func() {
-				theirs, _ := ask[[]LinkStatus](b, n.ID, serviceLinks, linkRequestTimeout, true)
+				theirs, _ := ask[[]LinkStatus](b.node, n.ID, serviceLinks, linkRequestTimeout, true)
 				mu.Lock()
 				defer mu.Unlock()
 				list = append(list, theirs...)
@@ -148,9 +148,9 @@ func (b *Broker) reportedLinks(view *meta.View) []LinkStatus {
 // An error means that its node or the cluster did not answer.
 func (b *Broker) RestartLink(who Actor, s LinkStatus) error {
 	s = LinkStatus{Kind: s.Kind, Vhost: s.Vhost, Name: s.Name, Static: s.Static, Node: s.Node}
-	if n, member := b.state.View().NodeNamed(s.Node); !member || n.ID == b.id {
+	if n, member := b.state.View().NodeNamed(s.Node); !member || n.ID == b.node.ID() {
 		b.restartLocalLink(s)
-	} else if _, err := ask[bool](b, n.ID, serviceRestartLink, linkRequestTimeout, s); err != nil {
+	} else if _, err := ask[bool](b.node, n.ID, serviceRestartLink, linkRequestTimeout, s); err != nil {
 		return fmt.Errorf("node '%s' did not answer: %w", s.Node, err)
 	}
 	b.runner.mu.Lock()

@@ -78,7 +78,7 @@ func putTestLink(name, value string) meta.Command {
 func TestLinks_ChangeRestartAndFinish(t *testing.T) {
 	nodes := new(testCluster).settle(t, 2)
 	k := runTestLinks(t, nodes...)
-	k.apply(nodes[1], meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: "l", Durable: true, Kind: "classic", Home: nodes[1].id}}, putTestLink("l", "1"))
+	k.apply(nodes[1], meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: "l", Durable: true, Kind: "classic", Home: nodes[1].node.ID()}}, putTestLink("l", "1"))
 	first := k.await(1, anyRun)[0]
 	if first.b != nodes[1] {
 		t.Errorf("the link runs on %s, and not with its queue", first.b.NodeName())
@@ -120,12 +120,12 @@ func TestLinks_SpreadAndLeaveNodesThatDrainOrStop(t *testing.T) {
 			return len(list) != n || slices.ContainsFunc(list, func(s LinkStatus) bool { return s.State != "running" })
 		})
 	})
-	k.apply(nodes[0], meta.DrainNode{ID: nodes[2].id, Draining: true})
+	k.apply(nodes[0], meta.DrainNode{ID: nodes[2].node.ID(), Draining: true})
 	k.await(0, on(nodes[2]))
 	k.await(n, anyRun)
 	stop(t, nodes[1])
 	for l := range nodes[0].Definitions().Links() {
-		if l.Node != nodes[0].id {
+		if l.Node != nodes[0].node.ID() {
 			t.Fatalf("after the stop, %+v is not handed over", l)
 		}
 	}
@@ -136,7 +136,7 @@ func TestLinks_PartitionedOwner(t *testing.T) {
 	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	k := runTestLinks(t, nodes...)
-	k.apply(nodes[1], meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: "l", Durable: true, Kind: "classic", Home: nodes[1].id}}, putTestLink("l", "1"))
+	k.apply(nodes[1], meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: "l", Durable: true, Kind: "classic", Home: nodes[1].node.ID()}}, putTestLink("l", "1"))
 	old := k.await(1, anyRun)[0]
 
 	w.cutOff(nodes[1])
@@ -144,7 +144,7 @@ func TestLinks_PartitionedOwner(t *testing.T) {
 		t.Fatalf("without a lease the link is %+v", s)
 	}
 	suspended := time.Now()
-	k.apply(nodes[0], meta.SuspendNode{ID: nodes[1].id, Process: old.record.Process})
+	k.apply(nodes[0], meta.SuspendNode{ID: nodes[1].node.ID(), Process: old.record.Process})
 	k.await(1, func(l *LinkRun) bool { return l.b == nodes[0] })
 	if waited := time.Since(suspended); waited < 2*time.Second {
 		t.Errorf("the link moved after %v, while its owner could still have a lease", waited)
@@ -162,7 +162,7 @@ func TestLinks_RunOnASlowNode(t *testing.T) {
 	nodes := new(testCluster).settle(t, 2)
 	k := runTestLinks(t, nodes...)
 	nodes[1].cluster.(*testNode).slow.Store(true)
-	k.apply(nodes[1], meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: "l", Durable: true, Kind: "classic", Home: nodes[1].id}}, putTestLink("l", "1"))
+	k.apply(nodes[1], meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: "l", Durable: true, Kind: "classic", Home: nodes[1].node.ID()}}, putTestLink("l", "1"))
 	k.await(1, func(l *LinkRun) bool { return l.b == nodes[1] && l.Leased() })
 }
 
@@ -170,7 +170,7 @@ func TestLinks_RemovedLinkWaitsForTheLeaseToCleanUp(t *testing.T) {
 	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	k := runTestLinks(t, nodes...)
-	k.apply(nodes[1], meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: "l", Durable: true, Kind: "classic", Home: nodes[1].id}}, putTestLink("l", "1"))
+	k.apply(nodes[1], meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: "l", Durable: true, Kind: "classic", Home: nodes[1].node.ID()}}, putTestLink("l", "1"))
 	run := k.await(1, anyRun)[0]
 	w.cutOff(nodes[1])
 	run.end(ErrLinkRemoved)
@@ -184,13 +184,12 @@ func TestLinks_RemovedLinkWaitsForTheLeaseToCleanUp(t *testing.T) {
 
 func TestLinks_WaitForAnUpgradedCluster(t *testing.T) {
 	b := new(testCluster).settle(t, 1)[0]
-	all := b.peers.features.Load()
-	b.peers.features.Store(all &^ (1 << featureLinks))
+	withoutFeature(featureLinks, b)
 	k := runTestLinks(t, b)
 	k.apply(b, putTestLink("l", "1"))
 	if commands, _ := b.runner.pass(time.Now()); len(commands) > 0 || b.Links()[0].Error == "" {
 		t.Fatalf("before the upgrade: commands %v, links %v", commands, b.Links())
 	}
-	b.peers.features.Store(all)
+	b.hideFeatures()
 	k.await(1, anyRun)
 }

@@ -160,17 +160,13 @@ func (m *mirrors) Unreadable(id, seq uint64, pos store.Pos, err error) (message 
 }
 
 // serve replicates the queues that this node leads to one follower node.
-func (m *mirrors) serve(peer cluster.Peer, conn net.Conn) {
-	if !m.b.peers.incoming.add(conn) {
-		return
-	}
-	defer m.b.peers.incoming.remove(conn)
-	n, ok := m.b.state.View().Node(peer.ID)
+func (m *mirrors) serve(from cluster.Peer, conn net.Conn) {
+	n, ok := m.b.state.View().Node(from.ID)
 	if !ok {
 		return
 	}
-	defer m.b.peers.incoming.replace(serviceMirror, peer, conn)()
-	s := link.NewSender(n.Number, peer.Process, conn, m.b.store, m)
+	defer m.b.node.replace(serviceMirror, from, conn)()
+	s := link.NewSender(n.Number, from.Process, conn, m.b.store, m)
 	s.SetOptions(m.linkOptions(n.Number))
 	m.senders[n.Number].Store(s)
 	err := s.Run()

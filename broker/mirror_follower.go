@@ -97,7 +97,7 @@ func (m *mirrors) follow(c *follower, p *meta.Placement) {
 	c.at = p
 	c.mu.Unlock()
 	n, ok := m.b.state.View().NodeNumbered(p.Leader)
-	if !ok || n.ID == m.b.id {
+	if !ok || n.ID == m.b.node.ID() {
 		return
 	}
 	m.mu.Lock()
@@ -131,7 +131,7 @@ const fullPause = 2 * time.Second
 // followAgain renews a replica's subscription on a link, unless it has moved on to another link or epoch.
 func (m *mirrors) followAgain(id uint64, r *link.Receiver) {
 	c := m.followerOf(id)
-	if c == nil || m.b.life.ending.Err() != nil {
+	if c == nil || m.b.node.Context().Err() != nil {
 		return
 	}
 	c.mu.Lock()
@@ -148,16 +148,16 @@ func (l *leaderNode) run() {
 		conn, err := l.dial()
 		if err == nil {
 			err = l.serve(conn)
-			m.logEnd(m.b.nodeName(l.id), err)
+			m.logEnd(m.b.node.nodeName(l.id), err)
 		}
 		time.Sleep(mirrorPause)
 	}
 }
 
 func (l *leaderNode) dial() (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(l.m.b.life.ending, 3*time.Second)
+	ctx, cancel := context.WithTimeout(l.m.b.node.Context(), 3*time.Second)
 	defer cancel()
-	return l.m.b.cluster.Dial(ctx, l.id, serviceMirror)
+	return l.m.b.node.dial(ctx, l.id, serviceMirror)
 }
 
 // wanted reports whether the node leads a queue with a replica here. If not, it unlists the node, so
@@ -265,7 +265,7 @@ func (m *mirrors) recoverReplica(r *queueRef, p *recoveryProgress) {
 
 // hasReplica reports whether the placement lists this node as a target or as in sync.
 func (m *mirrors) hasReplica(p *meta.Placement) bool {
-	n, ok := m.b.state.View().Node(m.b.id)
+	n, ok := m.b.state.View().Node(m.b.node.ID())
 	return ok && (p.InSync | p.Target).Has(n.Number)
 }
 

@@ -194,7 +194,7 @@ func (q *localQueue) awaitBriefly(t *batch, await func(*mirror.Leader, int64, mi
 	select {
 	case <-w.acks.done:
 	case <-late.C:
-	case <-q.b.life.ending.Done():
+	case <-q.b.node.Context().Done():
 	}
 }
 
@@ -212,13 +212,13 @@ func (q *localQueue) announceDeparture(t *batch, last uint64) (known bool) {
 	}
 	known = !q.moved && (q.leader == nil || q.leader.Known(last))
 	q.mu.Unlock()
-	return known && !t.b.isolated()
+	return known && !t.b.node.isolated()
 }
 
 // getHeld takes a message for basic.get when the ready messages are beyond the delivery horizon that
 // the replicas know. REQUIRES q.mu, which it releases while it waits.
 func (q *localQueue) getHeld(t *batch, noAck bool) (d queue.Delivery, ok bool) {
-	for q.leader != nil && q.core.Held() && q.b.life.ending.Err() == nil {
+	for q.leader != nil && q.core.Held() && q.b.node.Context().Err() == nil {
 		q.leader.Get(t.now, &t.leaderFx)
 		t.perform(q)
 		q.awaitHorizon(t)

@@ -37,7 +37,7 @@ func (b *Broker) locate(r *queueRef) (here bool) {
 	r.hadReplicas.Store(r.hadReplicas.Load() || r.replicated.Load())
 	// Any node with a replica may become the next leader. So a queue without a leader is served only
 	// if this node has its only replica.
-	return n.ID == b.id && (led || p.InSync.Len() == 1)
+	return n.ID == b.node.ID() && (led || p.InSync.Len() == 1)
 }
 
 // relocateAll applies changed placements. REQUIRES definitions.
@@ -137,7 +137,7 @@ func (b *Broker) becomeLeader(t *batch, r *queueRef) {
 func (q *localQueue) startLeader(t *batch) {
 	view := q.b.state.View()
 	p, placed := view.Placement(q.id)
-	self, known := view.Node(q.b.id)
+	self, known := view.Node(q.b.node.ID())
 	if !placed || !known {
 		return
 	}

@@ -82,8 +82,8 @@ func (b *Broker) servesStream(r *queueRef) bool {
 // follows reports whether this node's replica of a stream is in sync and connected to its leader.
 func (m *mirrors) follows(id uint64) bool {
 	c := m.followerOf(id)
-	self, known := m.b.state.View().Node(m.b.id)
-	if c == nil || !known || m.b.isolated() {
+	self, known := m.b.state.View().Node(m.b.node.ID())
+	if c == nil || !known || m.b.node.isolated() {
 		return false
 	}
 	c.mu.Lock()
@@ -142,7 +142,7 @@ func (m *mirrors) reportLosses() error {
 	})
 	b.definitions.Unlock()
 	for some := range slices.Chunk(slices.Sorted(maps.Keys(lost)), commandsPerProposal) {
-		c := meta.LoseReplicas{ID: b.id, Streams: some}
+		c := meta.LoseReplicas{ID: b.node.ID(), Streams: some}
 		if _, err := b.definitions.agreement.propose(proposal{who: nodeActor, command: c, internal: true}); err != nil {
 			return err
 		}
@@ -170,7 +170,7 @@ func (m *mirrors) rescueStream(id, number uint64) (c meta.RecoverStream, message
 	l := b.streams.set.Load().Log(number)
 	s, epochs := l.Stats(), l.Epochs()
 	return meta.RecoverStream{
-		Vhost: b.initial.Default.Vhost, Home: b.id, ID: id,
+		Vhost: b.initial.Default.Vhost, Home: b.node.ID(), ID: id,
 		Epoch: uint32(min(epochs[len(epochs)-1].Epoch+epochGap, meta.MaxEpoch)), Jumps: uint32(s.EndOffset/lossJump) + 1,
 	}, s.Messages + s.Pending
 }

@@ -280,7 +280,7 @@ func TestMirrored_LeaderFreezes(t *testing.T) {
 	first := nodes[0].cluster.(*testNode)
 	ice, thaw, stuck := make(chan struct{}), make(chan struct{}), make(chan struct{}, 100)
 	defer close(thaw)
-	nodes[0].handleShared(serviceRelay, func(peer cluster.Peer, conn net.Conn) { nodes[0].serveRelay(peer, freezable{conn, ice, thaw, stuck}) })
+	nodes[0].node.handleShared(serviceRelay, func(peer cluster.Peer, conn net.Conn) { nodes[0].serveRelay(peer, freezable{conn, ice, thaw, stuck}) })
 	away := dial(t, nodes[1]).guest()
 	home := dial(t, nodes[0]).guest()
 	home.durable(1, "q", nil)
@@ -316,7 +316,7 @@ func TestMirrored_LeaderFreezes(t *testing.T) {
 		<-stuck
 	}
 	w.leave(nodes[0])
-	if _, err := nodes[2].cluster.Propose(t.Context(), first.config.Fence(nodes[0].id, first.process)); err != nil {
+	if _, err := nodes[2].cluster.Propose(t.Context(), first.config.Fence(nodes[0].node.ID(), first.process)); err != nil {
 		t.Fatal(err)
 	}
 	away.publish(1, "", "q", persistent, "1")

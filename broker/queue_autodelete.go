@@ -35,7 +35,7 @@ type autoDeletes struct {
 // deleteUnused deletes auto-delete queues that lost their last consumer, unless they have a new one.
 func (b *Broker) deleteUnused(t *batch, queues ...*localQueue) {
 	queues = slices.DeleteFunc(queues, func(q *localQueue) bool {
-		elsewhere := q.replicated.Load() && (b.isolated() || b.life.held.halting.Load()) // the next leader may have consumers
+		elsewhere := q.replicated.Load() && (b.node.isolated() || b.life.held.halting.Load()) // the next leader may have consumers
 		if elsewhere {
 			b.deleteAbandoned(q)
 		}
@@ -49,7 +49,7 @@ func (b *Broker) deleteAbandoned(queues ...*localQueue) {
 	s := &b.autoDeletes
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.abandoned) == 0 && len(queues) > 0 && b.life.ending.Err() == nil {
+	if len(s.abandoned) == 0 && len(queues) > 0 && b.node.Context().Err() == nil {
 		b.workers.abandoned.Add(b.checkAbandoned)
 	}
 	s.abandoned = append(s.abandoned, queues...)
@@ -58,14 +58,14 @@ func (b *Broker) deleteAbandoned(queues ...*localQueue) {
 // checkAbandoned deletes the queues from deleteAbandoned after a pause in which no node was silent, and
 // otherwise tries again.
 func (b *Broker) checkAbandoned(t *batch) {
-	b.sleep(abandonedPause / 2) // a crashed node is fenced meanwhile
+	b.node.sleep(abandonedPause / 2) // a crashed node is fenced meanwhile
 	s := &b.autoDeletes
 	s.mu.Lock()
 	queues := s.abandoned
 	s.abandoned = nil
 	s.mu.Unlock()
-	if !b.anyNodeSilent() {
-		if b.sleep(abandonedPause); !b.anyNodeSilent() && b.life.ending.Err() == nil {
+	if !b.node.anyNodeSilent() {
+		if b.node.sleep(abandonedPause); !b.node.anyNodeSilent() && b.node.Context().Err() == nil {
 			t.tick()
 			b.deleteAll(queues, t, condition{ifUnused: true})
 			return
@@ -94,7 +94,7 @@ func (q *localQueue) markConsumed() (sent <-chan struct{}) {
 // become its leader. The result is closed when that is done, and is nil if there is nothing to tell.
 func (q *localQueue) shareConsumed() (sent <-chan struct{}) {
 	b := q.b
-	if !q.autoDelete || !q.consumed.Load() || !q.replicated.Load() || !b.enabled(featureReattach) {
+	if !q.autoDelete || !q.consumed.Load() || !q.replicated.Load() || !b.node.enabled(featureReattach) {
 		return nil
 	}
 	s := &b.autoDeletes
@@ -119,8 +119,8 @@ func (b *Broker) sendConsumed(*batch) {
 	s.mu.Unlock()
 	var sending sync.WaitGroup
 	for n := range b.state.View().Nodes() {
-		if n.Alive && n.ID != b.id {
-			sending.Go(func() { _, _ = ask[bool](b, n.ID, serviceConsumed, consumedTimeout, ids) })
+		if n.Alive && n.ID != b.node.ID() {
+			sending.Go(func() { _, _ = ask[bool](b.node, n.ID, serviceConsumed, consumedTimeout, ids) })
 		}
 	}
 	sending.Wait()

@@ -140,7 +140,7 @@ func (r *queueRef) fetch(seq uint64, err error) ([]byte, error) {
 	}
 	for number := range (p.InSync | p.Target).All() {
 		n, there := b.state.View().NodeNumbered(number)
-		if !there || n.ID == b.id {
+		if !there || n.ID == b.node.ID() {
 			continue
 		}
 		message, err1 := b.askMessage(n, messageRequest{r.id, seq})
@@ -163,7 +163,7 @@ func (b *Broker) askMessage(n *meta.Node, w messageRequest) (message []byte, err
 	if !n.Alive || last != nil && last.process == n.Process && b.clock() < last.until {
 		return nil, errors.New("it is down")
 	}
-	if message, err = ask[[]byte](b, n.ID, serviceMessage, repairTimeout, w); err != nil {
+	if message, err = ask[[]byte](b.node, n.ID, serviceMessage, repairTimeout, w); err != nil {
 		b.mirrors.backoff[n.Number].Store(&backoff{n.Process, b.clock() + repairBackoff})
 	}
 	return message, err
@@ -335,7 +335,7 @@ func (m *repair) retry(*batch) {
 
 // run fetches the open messages one by one.
 func (m *repair) run(t *batch) {
-	for m.q.b.life.ending.Err() == nil {
+	for m.q.b.node.Context().Err() == nil {
 		d, ok := m.next()
 		if !ok {
 			return

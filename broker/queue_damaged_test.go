@@ -241,7 +241,7 @@ func newAiling(t *testing.T) *repairRig {
 	a.Cleanup(a.mayAnswer)
 	looked := make(chan struct{})
 	var questions atomic.Int32
-	a.other.handleShared(serviceMessage, serveRequests(a.other, testTimeout, func(m messageRequest) []byte {
+	serveRequests(a.other.node, serviceMessage, testTimeout, func(m messageRequest) []byte {
 		switch questions.Add(1) {
 		case 1: // the node scans its replicas at start
 			close(looked)
@@ -253,7 +253,7 @@ func newAiling(t *testing.T) *repairRig {
 			return nil
 		}
 		return a.other.mirrors.message(m)
-	}))
+	})
 	a.leader = w.open(t, "amqpd@1", nodes[0].initial.DataDir)
 	<-looked
 	a.lead(a.leader)

@@ -75,7 +75,7 @@ func (q *localQueue) check(c condition, now int64) error {
 // cluster without a majority may never decide. The caller must hold no other lock.
 func (q *localQueue) lockFor(u use) {
 	q.mu.Lock()
-	for q.barrier != nil && q.barrier.forbids&u != 0 && q.b.life.ending.Err() == nil {
+	for q.barrier != nil && q.barrier.forbids&u != 0 && q.b.node.Context().Err() == nil {
 		seal := q.barrier
 		q.mu.Unlock()
 		seal.wait(q.b)
@@ -87,7 +87,7 @@ func (q *localQueue) lockFor(u use) {
 func (s *barrier) wait(b *Broker) {
 	select {
 	case <-s.decided:
-	case <-b.life.ending.Done():
+	case <-b.node.Context().Done():
 	}
 }
 
@@ -293,7 +293,7 @@ func (b *Broker) registerExclusive(q *localQueue) {
 			c.exclusive.queues = make(map[*localQueue]struct{})
 		}
 		c.exclusive.queues[q] = struct{}{}
-	case d.Exclusive && d.Home == b.id:
+	case d.Exclusive && d.Home == b.node.ID():
 		b.workers.deletions.Add(func(t *batch) { b.deleteAll([]*localQueue{q}, t, condition{}) })
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"hash/fnv"
 	"log/slog"
 	"strconv"
-	"sync"
 
 	"amqpd/amqp"
 	"amqpd/exchange"
@@ -150,8 +149,8 @@ func isRolledBack(header []byte) bool {
 }
 
 // warnOfRollback logs that a queue with prepared messages does not take one that isRolledBack.
-func (r *queueRef) warnOfRollback(now int64) {
-	r.warn(now, "dropped a message", "it expired undecided before it was moved here, which counts as a rollback")
+func (r *queueRef) warnOfRollback() {
+	r.warn("dropped a message", "it expired undecided before it was moved here, which counts as a rollback")
 }
 
 // groupOf returns the hash of a message's group, or 0 if it is in none.
@@ -224,14 +223,14 @@ func (q *localQueue) publishByHeaders(t *batch, m *batchMessage) bool {
 	var h handling
 	if fault := cmp.Or(q.headers, &noHeaderRules).read(&h, m, t.now); fault != "" {
 		m.refused = true
-		q.warn(t.now, "refused a message", fault)
+		q.warn("refused a message", fault)
 		return true
 	}
 	if h == (handling{}) {
 		return false
 	}
 	if h.rolledBack {
-		q.warnOfRollback(t.now)
+		q.warnOfRollback()
 		return true
 	}
 	offered := queue.Message{Due: h.due, Group: h.group, Key: h.key, Role: h.role}
@@ -251,42 +250,9 @@ func (q *localQueue) publishByHeaders(t *batch, m *batchMessage) bool {
 	return true
 }
 
-// warnPeriod is the shortest time, in ms, between two equal warnings about a queue's messages, and
-// warnMost is the number of different ones in that time.
-const (
-	warnPeriod = 10_000
-	warnMost   = 100
-)
-
-// warnings limits what clients can make the node log by publishing.
-type warnings struct {
-	mu    sync.Mutex
-	since int64            // guarded by mu: start of the period in unix ms
-	given map[warning]bool // guarded by mu
-}
-
-type warning struct {
-	queue uint64
-	why   string
-}
-
-// admit reports whether w may be logged now.
-func (s *warnings) admit(now int64, w warning) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.given == nil || now-s.since >= warnPeriod || now < s.since-warnPeriod {
-		s.since, s.given = now, map[warning]bool{}
-	}
-	if s.given[w] || len(s.given) == warnMost {
-		return false
-	}
-	s.given[w] = true
-	return true
-}
-
 // warn logs a problem with one of the queue's messages, unless it has just been logged.
-func (r *queueRef) warn(now int64, text, why string) {
-	if b := r.vhost.b; b.warnings.admit(now, warning{r.id, why}) {
+func (r *queueRef) warn(text, why string) {
+	if b := r.vhost.b; b.node.mayWarn(r.id, why) {
 		b.log.LogAttrs(context.Background(), slog.LevelWarn, text,
 			slog.String("vhost", r.vhost.name), slog.String("queue", r.name), slog.String("why", why))
 	}

@@ -34,7 +34,7 @@ func queuePolicy(d policy.Definition) meta.PutPolicy {
 
 // storedQueue returns the command with which an earlier release declared "q", without checking args.
 func storedQueue(b *Broker, args amqp.Table) meta.PutQueue {
-	return meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: "q", Durable: true, Kind: "classic", Home: b.id, Arguments: args}}
+	return meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: "q", Durable: true, Kind: "classic", Home: b.node.ID(), Arguments: args}}
 }
 
 // The hashes are in logs and backups.
@@ -241,7 +241,7 @@ func TestPrepared_RefusalsAreLoggedWithALimit(t *testing.T) {
 			if text := log.text(); strings.Count(text, `"queue":"plain"`) != round || strings.Count(text, "its ID is not a string") != round {
 				t.Fatalf("after round %d the log is\n%s", round, text)
 			}
-			elapse(warnPeriod * time.Millisecond)
+			elapse(10 * time.Second)
 		}
 	})
 }
@@ -293,7 +293,7 @@ func TestCluster_DeliveryWaitsForTheLastNode(t *testing.T) {
 	k.wantDrained(interval(1, 3))
 
 	for _, b := range nodes {
-		b.readFeatures()
+		b.hideFeatures()
 	}
 	q := b.queue("/", "q")
 	eventually(t, "the queue is reconfigured", func() bool {

@@ -40,12 +40,12 @@ func (t *batch) restrictPrepared(m *batchMessage, headers []byte, queues []*queu
 	case role == queue.Plain:
 		return queues
 	case fault != "":
-		queues[i].warn(t.b.clock(), "refused a message", fault)
+		queues[i].warn("refused a message", fault)
 	case decides(role):
 		t.targets = slices.DeleteFunc(append(t.targets[:0], queues...), other) // queues may be a cached route
 		return t.targets
 	default:
-		queues[i].warn(t.b.clock(), "refused a prepared message", "it is also routed to this queue, which lacks x-prepared-messages")
+		queues[i].warn("refused a prepared message", "it is also routed to this queue, which lacks x-prepared-messages")
 	}
 	m.refused, m.routed = true, true
 	return nil
@@ -85,7 +85,7 @@ func (t *batch) gatherQuestions(q *localQueue, undecided []store.Entry) {
 	for i := range undecided {
 		payload, err := t.reader.Read(undecided[i].Pos)
 		if err != nil {
-			q.warn(t.now, "cannot ask about an undecided message", err.Error())
+			q.warn("cannot ask about an undecided message", err.Error())
 			continue
 		}
 		env, header, _, _ := message.SplitWithBCC(payload)
@@ -102,7 +102,7 @@ func (t *batch) gatherQuestions(q *localQueue, undecided []store.Entry) {
 
 // ask publishes questions. No lock may be held.
 func (t *batch) ask(questions []question) {
-	if t.b.mustCatchUp() || t.b.store.Full() { // the bindings may be stale, and a timer must not wait for space
+	if t.b.node.mustCatchUp() || t.b.store.Full() { // the bindings may be stale, and a timer must not wait for space
 		return
 	}
 	t.b.throttleMoves()
@@ -119,9 +119,9 @@ func (t *batch) ask(questions []question) {
 		queues, err := t.routeInternal(a.q.vhost, a.to.exchange, &m)
 		switch {
 		case err != nil:
-			a.q.warn(t.now, "cannot ask about an undecided message", "the check exchange '"+a.to.exchange+"' does not exist")
+			a.q.warn("cannot ask about an undecided message", "the check exchange '"+a.to.exchange+"' does not exist")
 		case len(queues) == 0 && m.taps == nil:
-			a.q.warn(t.now, "cannot ask about an undecided message", "the check exchange '"+a.to.exchange+"' routes the question to no queue")
+			a.q.warn("cannot ask about an undecided message", "the check exchange '"+a.to.exchange+"' routes the question to no queue")
 		default:
 			t.addInternal(m, queues)
 		}

@@ -97,7 +97,7 @@ func (b *Broker) repack(queues []*localQueue) (more bool) {
 // eachTransient calls locked with the transient messages that q has now, and unlocked after each repackStep entries.
 func (q *localQueue) eachTransient(locked func(store.Entry), unlocked func()) {
 	var from, end uint64
-	for n := repackStep; n == repackStep && q.b.life.ending.Err() == nil; unlocked() {
+	for n := repackStep; n == repackStep && q.b.node.Context().Err() == nil; unlocked() {
 		n = 0
 		q.mu.Lock()
 		if !q.gone {

@@ -60,7 +60,7 @@ func (q *localQueue) beginTakeover() {
 	b, s := q.b, &q.b.takeovers
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.stopped || q.leader == nil || !b.enabled(featureReattach) {
+	if s.stopped || q.leader == nil || !b.node.enabled(featureReattach) {
 		return
 	}
 	q.tookOver = make(chan struct{})
@@ -80,9 +80,9 @@ func (b *Broker) runTakeovers() {
 	s.next = nil
 	s.mu.Unlock()
 	b.definitions.Unlock()
-	nodes := []string{b.id}
+	nodes := []string{b.node.ID()}
 	for n := range b.state.View().Nodes() {
-		if n.Alive && n.ID != b.id {
+		if n.Alive && n.ID != b.node.ID() {
 			nodes = append(nodes, n.ID)
 		}
 	}
@@ -106,15 +106,15 @@ func (b *Broker) awaitClients(node string, pending map[uint64]*takeover) {
 	late := time.Now().Add(takeoverTimeout)
 	for len(pending) > 0 {
 		var answer takeoverAnswer
-		request := takeoverRequest{b.id, slices.Collect(maps.Keys(pending))}
+		request := takeoverRequest{b.node.ID(), slices.Collect(maps.Keys(pending))}
 		switch {
-		case time.Now().After(late), b.life.ending.Err() != nil:
-		case node == b.id:
+		case time.Now().After(late), b.node.Context().Err() != nil:
+		case node == b.node.ID():
 			answer = b.answerTakeover(request)
 		case isUp(b.state.View(), node):
 			var err error
-			if answer, err = ask[takeoverAnswer](b, node, serviceTakeover, takeoverAskTimeout, request); err != nil {
-				b.sleep(rejoinPause * time.Millisecond)
+			if answer, err = ask[takeoverAnswer](b.node, node, serviceTakeover, takeoverAskTimeout, request); err != nil {
+				b.node.sleep(rejoinPause * time.Millisecond)
 				continue
 			}
 		}
@@ -151,14 +151,6 @@ func (q *localQueue) awaitTakeover() bool {
 		return true
 	case <-time.After(takeoverWait):
 		return false
-	}
-}
-
-// sleep waits for d, or until the broker stops.
-func (b *Broker) sleep(d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-b.life.ending.Done():
 	}
 }
 
@@ -212,7 +204,7 @@ func (b *Broker) answerTakeover(request takeoverRequest) (answer takeoverAnswer)
 		return q != nil && q.home() != place{request.Node, true}
 	}
 	if slices.ContainsFunc(request.Queues, unknown) {
-		_ = b.catchUp()
+		_ = b.node.catchUp()
 	}
 	queues := map[*queueRef]bool{}
 	answer.Terms = map[uint64]mirror.Term{}
@@ -226,10 +218,10 @@ func (b *Broker) answerTakeover(request takeoverRequest) (answer takeoverAnswer)
 	}
 	b.definitions.Unlock()
 	conns := b.connections()
-	for late := time.Now().Add(takeoverWait); ; b.sleep(takeoverPoll) {
+	for late := time.Now().Add(takeoverWait); ; b.node.sleep(takeoverPoll) {
 		pending := map[uint64]bool{}
 		conns = slices.DeleteFunc(conns, func(c *conn) bool { return !c.mustReattach(queues, pending) })
-		if len(pending) == 0 || time.Now().After(late) || b.life.ending.Err() != nil {
+		if len(pending) == 0 || time.Now().After(late) || b.node.Context().Err() != nil {
 			answer.Pending = slices.Collect(maps.Keys(pending))
 			return answer
 		}

@@ -16,7 +16,7 @@ import (
 // withoutFeature makes nodes behave as if another member lacked f.
 func withoutFeature(f feature, nodes ...*Broker) {
 	for _, b := range nodes {
-		b.peers.features.And(^uint64(1 << f))
+		b.hideFeatures(f.String())
 	}
 }
 
@@ -318,12 +318,12 @@ func TestTakeover_CommitOfALostDelivery(t *testing.T) {
 // Numbers from before a restart may mean other messages, unless they are from a replicated epoch.
 func TestClaim_NumbersOfAnEarlierProcess(t *testing.T) {
 	nodes := filledQueue(t, 0, nil)
-	q, process := leaderOf(t, nodes), nodes[0].processOf(nodes[0].id)
+	q, process := leaderOf(t, nodes), nodes[0].node.processOf(nodes[0].node.ID())
 	for _, c := range []struct {
 		process, seq uint64
 		want         bool
 	}{{process, 5, true}, {process - 1, 5, false}, {process - 1, mirror.FirstNumber(1), true}} {
-		got := q.recognizes(&claim{Issuer: issuer{nodes[0].id, c.process}, Acked: []store.Range{{From: c.seq, To: c.seq}}})
+		got := q.recognizes(&claim{Issuer: issuer{nodes[0].node.ID(), c.process}, Acked: []store.Range{{From: c.seq, To: c.seq}}})
 		if got != c.want {
 			t.Errorf("%+v: recognized %t", c, got)
 		}
@@ -400,4 +400,13 @@ func TestTakeover_CrashFlagsNothingUnseen(t *testing.T) {
 		k.fresh(fmt.Sprint(i))
 	}
 	k.bye()
+}
+
+// hideFeatures makes the node see the members without the named features, and with all others.
+func (b *Broker) hideFeatures(names ...string) {
+	n := b.cluster.(*testNode)
+	n.cluster.mu.Lock()
+	n.hidden = names
+	n.cluster.mu.Unlock()
+	b.readFeatures()
 }

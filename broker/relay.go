@@ -70,13 +70,13 @@ type relay struct {
 func (c *conn) connectRelay(node string) (*relay, error) {
 	ctx, cancel := context.WithTimeout(c.b.peers.relays.whileUp(c.b, node), relayTimeout)
 	defer cancel()
-	process := c.b.processOf(node)
+	process := c.b.node.processOf(node)
 	nc, own, err := c.b.dialRelay(ctx, node)
 	if err != nil {
 		return nil, err
 	}
 	r := &relay{c: c, node: node, nc: nc, own: own, channels: make(map[uint16]*relayChannel), gone: make(chan struct{})}
-	r.process, r.extended, r.wake = process, c.b.enabled(featureReattach), make(chan struct{}, 1)
+	r.process, r.extended, r.wake = process, c.b.node.enabled(featureReattach), make(chan struct{}, 1)
 	r.out.conn, r.out.raw = nc, socket.Raw(nc)
 	r.out.resume = func() {}
 	r.out.failed = func(error) { _ = nc.Close() }
@@ -115,7 +115,7 @@ func (r *relay) read() {
 	if r.own {
 		c.b.peers.ownRelays.release(r.node)
 	}
-	fenced := !r.closedByPeer && !c.b.member(r.node).Present
+	fenced := !r.closedByPeer && !c.b.node.member(r.node).Present
 	c.out.mu.Lock()
 	ended := r.ended
 	r.fenced = fenced
@@ -126,7 +126,7 @@ func (r *relay) read() {
 	c.out.mu.Unlock()
 	if !ended {
 		c.Log().Warn("lost the relay to the node of a client's queues",
-			slog.String("node", c.b.nodeName(r.node)), slog.Any("error", err))
+			slog.String("node", c.b.node.nodeName(r.node)), slog.Any("error", err))
 		c.post(r.failOver)
 	}
 }
@@ -435,7 +435,7 @@ func (s *relays) whileUp(b *Broker, node string) context.Context {
 	if known {
 		return p
 	}
-	p.Context, p.end = context.WithCancel(b.life.ending)
+	p.Context, p.end = context.WithCancel(b.node.Context())
 	if !isUp(b.state.View(), node) {
 		p.end()
 		return p
@@ -496,11 +496,11 @@ func (s *relays) disconnectDown(view *meta.View) {
 // node that is cut off cannot learn which nodes are down, and TCP takes a long time to notice.
 func (s *relays) disconnectUnreachable(b *Broker) {
 	for _, node := range s.nodes() {
-		ctx, cancel := context.WithTimeout(b.life.ending, probeTimeout)
-		nc, err := b.cluster.Dial(ctx, node, serviceReplicaEnds)
+		ctx, cancel := context.WithTimeout(b.node.Context(), probeTimeout)
+		nc, err := b.node.dial(ctx, node, serviceReplicaEnds)
 		cancel()
 		if err != nil {
-			b.dropShared(node)
+			b.node.dropShared(node)
 			s.end(node)
 			continue
 		}

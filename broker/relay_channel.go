@@ -77,7 +77,7 @@ func (ch *channel) relayTo(id amqp.MethodID, q *queueRef) (*relayChannel, error)
 		}
 		if err != nil {
 			c.Log().Warn("a queue's node is unreachable", slog.String("queue", q.name),
-				slog.String("node", c.b.nodeName(at.node)), slog.Any("error", err))
+				slog.String("node", c.b.node.nodeName(at.node)), slog.Any("error", err))
 			return nil, q.errHomeDown(id, at.node)
 		}
 	}
@@ -208,8 +208,8 @@ func (rc *relayChannel) call(m protocol.Method, echo bool) (relayReply, error) {
 func (rc *relayChannel) findLeader() error {
 	c := rc.ch.c
 	moves := c.b.peers.moves.Load()
-	if c.b.catchUp() != nil {
-		return amqp.NotFound(0, "the queue has left node '%s', and its new node is unknown", c.b.nodeName(rc.r.node))
+	if c.b.node.catchUp() != nil {
+		return amqp.NotFound(0, "the queue has left node '%s', and its new node is unknown", c.b.node.nodeName(rc.r.node))
 	}
 	if moves == c.remote.movesSeen && moves == c.b.peers.moves.Load() && !c.pause() { // the other node is not ready yet
 		return protocol.ErrHangUp
@@ -476,7 +476,7 @@ func (rc *relayChannel) cancelled(args []byte) error {
 	if !rc.r.extended && k.ref.hadReplicas.Load() {
 		k.cancelled = true
 		ch.c.post(func() {
-			_ = ch.c.b.catchUp()
+			_ = ch.c.b.node.catchUp()
 			ch.c.followMoves()
 		})
 		return nil

@@ -190,7 +190,7 @@ func (ch *channel) find(q *queueRef) *localQueue {
 	c := ch.c
 	if c.origin.extended {
 		if q.here() == nil { // the other node may know that the queue has moved here
-			_ = c.b.catchUp()
+			_ = c.b.node.catchUp()
 		}
 		if here := q.here(); here != nil && here.awaitTakeover() {
 			return here
@@ -203,13 +203,13 @@ func (ch *channel) find(q *queueRef) *localQueue {
 		}
 	}
 	if q.here() == nil && c.origin.relayed {
-		_ = c.b.catchUp()
+		_ = c.b.node.catchUp()
 	}
 	if c.remote.movesSeen != c.b.peers.moves.Load() {
 		c.followMoves()
 	}
 	here := q.here()
-	for ; here != nil && !here.awaitTakeover() && c.b.life.ending.Err() == nil; here = q.here() {
+	for ; here != nil && !here.awaitTakeover() && c.b.node.Context().Err() == nil; here = q.here() {
 		c.followMoves()
 	}
 	return here
@@ -222,7 +222,7 @@ func (ch *channel) reaches(q *queueRef) bool {
 	if r := ch.c.remote.relays[at.node]; r != nil && !r.lost() {
 		return at.led
 	}
-	if !at.led || at.node == ch.c.b.id {
+	if !at.led || at.node == ch.c.b.node.ID() {
 		return false
 	}
 	_, err := ch.c.connectRelay(at.node)

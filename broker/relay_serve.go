@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"encoding/binary"
 	"net"
-	"sync"
-	"time"
 
 	"amqpd/amqp"
 	"amqpd/cluster"
@@ -56,9 +54,9 @@ func (r *relay) appendIntroduction(b []byte) []byte {
 }
 
 // serveRelay serves a client of another node on this node's queues.
-func (b *Broker) serveRelay(peer cluster.Peer, nc net.Conn) {
+func (b *Broker) serveRelay(from cluster.Peer, nc net.Conn) {
 	c := newConn(b, nc, amqp091.Protocol()) // decodeIntroduction replaces the codec
-	c.origin.relayed, c.origin.peer, c.origin.node = true, peer, b.nodeName(peer.ID)
+	c.origin.relayed, c.origin.peer, c.origin.node = true, from, b.node.nodeName(from.ID)
 	c.out.writeTimeout = 0 // the client's node applies the timeout, and stops reading while the client is slow
 	b.registry.mu.Lock()
 	if b.registry.stopping {
@@ -126,70 +124,6 @@ func (c *conn) adoptClient(t amqp.Table) bool {
 //
 //	basic.publish ─► forwarder: number 7 ─────► receiver ─► arrivals
 //	basic.get     ─► relay: after 7, basic.get ─► await ◄──────┘
-
-// arrivals tracks the last forwarded message from each node.
-type arrivals struct {
-	mu sync.Mutex
-	m  map[string]*arrival // guarded by mu: by node ID
-}
-
-// arrival holds the number of a node's last forwarded message that has reached its queues.
-type arrival struct {
-	process  uint64 // the sender's process; numbers restart with each
-	number   uint64
-	advanced chan struct{} // closed when number increases
-}
-
-// reach records that the messages up to number have arrived.
-func (s *arrivals) reach(from cluster.Peer, number uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	a := s.of(from)
-	if a.process == from.Process && number > a.number {
-		a.number = number
-		close(a.advanced)
-		a.advanced = make(chan struct{})
-	}
-}
-
-// of returns a node's arrival, and resets it if the node has restarted. REQUIRES mu.
-func (s *arrivals) of(from cluster.Peer) *arrival {
-	a := s.m[from.ID]
-	if a == nil || a.process < from.Process {
-		if a != nil {
-			close(a.advanced)
-		}
-		a = &arrival{process: from.Process, advanced: make(chan struct{})}
-		if s.m == nil {
-			s.m = map[string]*arrival{}
-		}
-		s.m[from.ID] = a
-	}
-	return a
-}
-
-// await waits for a forwarded message. It gives up after relayTimeout, because the sender may have
-// dropped the message.
-func (s *arrivals) await(from cluster.Peer, number uint64, gone <-chan struct{}) {
-	late := time.NewTimer(relayTimeout)
-	defer late.Stop()
-	for {
-		s.mu.Lock()
-		a := s.of(from)
-		over, rose := a.process != from.Process || a.number >= number, a.advanced
-		s.mu.Unlock()
-		if over {
-			return
-		}
-		select {
-		case <-rose:
-		case <-gone:
-			return
-		case <-late.C:
-			return
-		}
-	}
-}
 
 // noteForwarded records the connection's latest forwarded message to a node.
 func (c *conn) noteForwarded(node string, number uint64) {

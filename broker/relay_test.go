@@ -44,7 +44,7 @@ func TestCluster_RelayOfBothSorts(t *testing.T) {
 	call[amqp.BasicQosOk](k, 1, &amqp.BasicQos{})
 	nodes[1].peers.relays.mu.Lock()
 	defer nodes[1].peers.relays.mu.Unlock()
-	for r := range nodes[1].peers.relays.to[nodes[0].id] {
+	for r := range nodes[1].peers.relays.to[nodes[0].node.ID()] {
 		r.c.out.mu.Lock()
 		defer r.c.out.mu.Unlock()
 		if rc := r.channels[1]; rc.settled != 200 || len(rc.early) != 0 {
@@ -89,7 +89,7 @@ func TestRelay_IsLostBeforeItsAnswer(t *testing.T) {
 	nodes := new(testCluster).settle(t, 2)
 	ice, thaw, stuck := make(chan struct{}), make(chan struct{}), make(chan struct{}, 100)
 	defer close(thaw)
-	nodes[0].handleShared(serviceRelay, func(peer cluster.Peer, conn net.Conn) { nodes[0].serveRelay(peer, freezable{conn, ice, thaw, stuck}) })
+	nodes[0].node.handleShared(serviceRelay, func(peer cluster.Peer, conn net.Conn) { nodes[0].serveRelay(peer, freezable{conn, ice, thaw, stuck}) })
 	home, k, tx := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest(), dial(t, nodes[1]).guest()
 	home.durable(1, "q", nil)
 	home.bye()

@@ -32,7 +32,7 @@ func (c *conn) Sessions() protocol.Sessions {
 }
 
 // hasSessions reports whether every node knows client IDs, taps and long keys.
-func (b *Broker) hasSessions() bool { return b.cluster == nil || b.enabled(featureMQTT) }
+func (b *Broker) hasSessions() bool { return b.node.allows(featureMQTT) }
 
 func (n *namedClient) Queue(name string) (info protocol.QueueInfo, exists bool) {
 	v := n.c.vhost

@@ -86,7 +86,7 @@ func (s *clientIDs) add(k *idClaim) (older []*idClaim) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.clock = max(s.clock+1, uint64(time.Now().UnixNano()))
-	k.stamp = claimStamp{s.clock, k.c.b.id}
+	k.stamp = claimStamp{s.clock, k.c.b.node.ID()}
 	if s.claims == nil {
 		s.claims = map[clientID][]*idClaim{}
 	}
@@ -135,12 +135,12 @@ func (k *idClaim) giveUp(relays map[string]*relay) {
 	}
 	b.life.readers.Go(func() {
 		defer b.clientIDs.release(k)
-		ctx, cancel := context.WithTimeout(b.life.ending, claimTimeout)
+		ctx, cancel := context.WithTimeout(b.node.Context(), claimTimeout)
 		defer cancel()
 		awaitClosed(ctx, waits)
 		for node, number := range forwarded {
 			for ctx.Err() == nil && peers.answers(node) && !b.peers.forwarders.to(node).isAcked(number) {
-				b.sleep(forwardPoll)
+				b.node.sleep(forwardPoll)
 			}
 		}
 	})

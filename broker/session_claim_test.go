@@ -121,7 +121,7 @@ func TestClientID_ClockBehind(t *testing.T) {
 
 func TestClientID_NeedsTheFeature(t *testing.T) {
 	b := new(testCluster).settle(t, 1)[0]
-	b.peers.features.And(^uint64(1 << featureMQTT))
+	withoutFeature(featureMQTT, b)
 	d := dialIDClient(t, b, "d")
 	if err := receive(t, d.opened); err == nil || !strings.Contains(err.Error(), "upgraded") {
 		t.Errorf("claim: %v", err)
@@ -171,10 +171,10 @@ func TestClientID_NodesThatLeaveAndJoin(t *testing.T) {
 	}
 	for _, b := range []*Broker{w.open(t, "amqpd@2", dir), w.open(t, "amqpd@3", t.TempDir())} {
 		eventually(t, "the node has the key", func() bool { return b.taps.Has("/", "amq.topic") })
-		d.listen("z" + b.id) // and all before it
+		d.listen("z" + b.node.ID()) // and all before it
 		k := dial(t, b).guest()
-		k.publish(1, "amq.topic", "x", persistent, b.id)
-		d.expect("x " + b.id)
+		k.publish(1, "amq.topic", "x", persistent, b.node.ID())
+		d.expect("x " + b.node.ID())
 		k.bye()
 	}
 }
@@ -204,7 +204,7 @@ func TestClientID_FrozenNodeIsAwaitedOnce(t *testing.T) {
 	connectIDClient(t, nodes[0], "first")
 	frozen.Store(true)
 	connectIDClient(t, nodes[0], "stale")
-	eventually(t, "the link has timed out", func() bool { return !nodes[0].peers.clients.answers(nodes[2].id) })
+	eventually(t, "the link has timed out", func() bool { return !nodes[0].peers.clients.answers(nodes[2].node.ID()) })
 	began := time.Now()
 	for range 10 {
 		old := connectIDClient(t, nodes[0], "d").listen("x")

@@ -55,12 +55,12 @@ type membership struct {
 
 // reapSessions runs until the broker stops.
 func (b *Broker) reapSessions() {
-	for r := (sessionReaper{b: b}); b.life.ending.Err() == nil; b.sleep(reapInterval) {
+	for r := (sessionReaper{b: b}); b.node.Context().Err() == nil; b.node.sleep(reapInterval) {
 		r.read(b.state.View())
 		if len(r.shared) == 0 && !r.anyNodeDown() && len(r.down) == 0 {
 			continue
 		}
-		if b.cluster != nil && (b.anyNodeSilent() || !b.enabled(featureHoldings)) { // a client may be connected unseen
+		if b.cluster != nil && (b.node.anyNodeSilent() || !b.node.enabled(featureHoldings)) { // a client may be connected unseen
 			r.restartClocks()
 			continue
 		}
@@ -134,7 +134,7 @@ func (r *sessionReaper) anyNodeDown() bool {
 func (r *sessionReaper) leads() bool {
 	for n := range r.view.Nodes() {
 		if r.b.cluster != nil && n.Alive && !n.Witness {
-			return n.ID == r.b.id
+			return n.ID == r.b.node.ID()
 		}
 	}
 	return r.b.cluster == nil

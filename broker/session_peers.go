@@ -64,7 +64,7 @@ func (s *clientPeers) dialAll() {
 	for n := range s.b.state.View().Nodes() {
 		if p := s.to[n.ID]; p != nil {
 			p.kick()
-		} else if n.ID != s.b.id && s.b.life.ending.Err() == nil {
+		} else if n.ID != s.b.node.ID() && s.b.node.Context().Err() == nil {
 			p = &clientPeer{node: n.ID, wake: make(chan struct{}, 1), claims: map[uint64]chan struct{}{}}
 			s.to[n.ID] = p
 			s.work.Go(func() { s.run(p) })
@@ -171,12 +171,12 @@ func (s *clientPeers) unlisten(k exchange.TapKey) {
 // run keeps a link to p for as long as that is a member.
 func (s *clientPeers) run(p *clientPeer) {
 	b := s.b
-	for b.life.ending.Err() == nil {
+	for b.node.Context().Err() == nil {
 		began := time.Now()
 		heard, err := s.connect(p)
 		silent := errors.Is(err, os.ErrDeadlineExceeded) || !heard && time.Since(began) > linkQuickFailure
-		if heard && b.life.ending.Err() == nil {
-			b.log.Info("lost the link for client IDs and subscribers without a queue", slog.String("node", b.nodeName(p.node)), slog.Any("error", err))
+		if heard && b.node.Context().Err() == nil {
+			b.log.Info("lost the link for client IDs and subscribers without a queue", slog.String("node", b.node.nodeName(p.node)), slog.Any("error", err))
 		}
 		if !s.unlink(p, heard && !silent, silent) {
 			return
@@ -188,7 +188,7 @@ func (s *clientPeers) run(p *clientPeer) {
 		select {
 		case <-time.After(pause):
 		case <-p.wake:
-		case <-b.life.ending.Done():
+		case <-b.node.Context().Done():
 		}
 	}
 }
@@ -217,12 +217,12 @@ func (s *clientPeers) unlink(p *clientPeer, retry, silent bool) (member bool) {
 
 // connect dials p and serves the link until it ends. heard means that p has answered on it.
 func (s *clientPeers) connect(p *clientPeer) (heard bool, err error) {
-	ctx, cancel := context.WithTimeout(s.b.life.ending, claimTimeout)
-	nc, err := s.b.cluster.Dial(ctx, p.node, serviceClients)
+	ctx, cancel := context.WithTimeout(s.b.node.Context(), claimTimeout)
+	nc, err := s.b.node.dial(ctx, p.node, serviceClients)
 	if cancel(); err != nil {
 		return false, err
 	}
-	defer context.AfterFunc(s.b.life.ending, func() { _ = nc.Close() })()
+	defer context.AfterFunc(s.b.node.Context(), func() { _ = nc.Close() })()
 	l := newClientLink(nc)
 	s.begin(p, l)
 	in := &linkDialer{s: s, p: p, t: s.b.acquire()}
@@ -327,6 +327,6 @@ func (d *linkDialer) finish(read int) {
 		return
 	}
 	if o := d.t.feed.takeBehind(read); o != nil {
-		awaitDrained(o.drained(), d.s.b.life.ending.Done())
+		awaitDrained(o.drained(), d.s.b.node.Context().Done())
 	}
 }

@@ -25,23 +25,19 @@ type linkServer struct {
 }
 
 // serve serves a link that another node has dialled.
-func (s *clientPeers) serve(peer cluster.Peer, nc net.Conn) {
+func (s *clientPeers) serve(from cluster.Peer, nc net.Conn) {
 	b := s.b
-	if !b.peers.incoming.add(nc) {
-		return
-	}
-	defer b.peers.incoming.remove(nc)
-	defer b.peers.incoming.replace(serviceClients, peer, nc)()
-	ctx, cancel := context.WithCancel(b.life.ending)
+	defer b.node.replace(serviceClients, from, nc)()
+	ctx, cancel := context.WithCancel(b.node.Context())
 	l := newClientLink(nc)
-	h := &linkServer{b: b, node: peer.ID, link: l, tap: tap{out: &l.out, link: l}, keys: map[exchange.TapKey]struct{}{}, ctx: ctx}
+	h := &linkServer{b: b, node: from.ID, link: l, tap: tap{out: &l.out, link: l}, keys: map[exchange.TapKey]struct{}{}, ctx: ctx}
 	h.tap.Owner = &h.tap
 	s.mu.Lock()
 	if s.served == nil {
 		s.served = map[*clientLink]struct{}{}
 	}
 	s.served[l] = struct{}{}
-	if p := s.to[peer.ID]; p != nil && p.link == nil { // it is back, and may have clients from now on
+	if p := s.to[from.ID]; p != nil && p.link == nil { // it is back, and may have clients from now on
 		p.silent = false
 		p.kick()
 	}

@@ -98,7 +98,7 @@ func (r *streamRef) assign(name string, g *stream.Group) {
 		delete(l.groups, name)
 		return
 	}
-	if q == nil || len(l.uncounted) > 0 || r.b.clock()-r.b.streams.fencedAt.Load() <= leaseLength.Milliseconds() || r.b.isolated() {
+	if q == nil || len(l.uncounted) > 0 || r.b.clock()-r.b.streams.fencedAt.Load() <= leaseLength.Milliseconds() || r.b.node.isolated() {
 		l.postponed = true
 		return
 	}
@@ -172,7 +172,7 @@ func (s *streams) followNodes(all bool) {
 
 // nodeChanged forgets the members and readers of a node that was fenced or has registered.
 func (r *streamRef) nodeChanged(node string, alive bool) {
-	if q := r.here(); q != nil && node != r.b.id {
+	if q := r.here(); q != nil && node != r.b.node.ID() {
 		q.mu.Lock()
 		if delete(q.led.readers, node); !q.gone {
 			r.b.stats.changes.touch(q)
@@ -181,7 +181,7 @@ func (r *streamRef) nodeChanged(node string, alive bool) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if node == r.b.id {
+	if node == r.b.node.ID() {
 		if !alive { // a leader that has yet to learn of the fence must not take the members back
 			r.census = 0
 		}

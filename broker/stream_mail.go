@@ -137,17 +137,17 @@ func (m *mail) send(node string, o *outbox) {
 	b := m.b
 	for more := true; more; {
 		m.mu.Lock()
-		batch := noteBatch{issuer{b.id, b.processOf(b.id)}, o.first, o.notes[:min(len(o.notes), notesPerBatch)]}
+		batch := noteBatch{b.node.self(), o.first, o.notes[:min(len(o.notes), notesPerBatch)]}
 		m.mu.Unlock()
 		switch {
-		case node == b.id:
+		case node == b.node.ID():
 			b.takeNotes(batch)
-		case b.life.ending.Err() != nil:
+		case b.node.Context().Err() != nil:
 		case !isUp(b.state.View(), node):
 			b.redirect(batch.Notes)
 		default:
-			if taken, _ := ask[bool](b, node, serviceNotes, notesTimeout, batch); !taken {
-				b.sleep(notesPause)
+			if taken, _ := ask[bool](b.node, node, serviceNotes, notesTimeout, batch); !taken {
+				b.node.sleep(notesPause)
 				continue
 			}
 		}
@@ -192,7 +192,7 @@ func (m *mail) await(ctx context.Context, node string) error {
 
 // drain waits briefly for the notes posted so far, and takes no more.
 func (m *mail) drain() {
-	ctx, cancel := context.WithTimeout(m.b.life.ending, notesDrainTimeout)
+	ctx, cancel := context.WithTimeout(m.b.node.Context(), notesDrainTimeout)
 	defer cancel()
 	m.mu.Lock()
 	m.stopped = true
@@ -211,7 +211,7 @@ func (b *Broker) takeNotes(batch noteBatch) bool {
 		// A census may follow a fence and a return of this node. Applying the fence afterwards would void the answer.
 		return r == nil || r.stream.currentEpoch() < n.Epoch || n.Kind == noteCensus
 	}
-	if batch.From.Node != b.id && slices.ContainsFunc(batch.Notes, ahead) && b.catchUp() != nil {
+	if batch.From.Node != b.node.ID() && slices.ContainsFunc(batch.Notes, ahead) && b.node.catchUp() != nil {
 		return false
 	}
 	in := b.streams.mail.inbox(batch.From.Node)
@@ -315,7 +315,7 @@ func (r *streamRef) paceOffsets() {
 	}
 	r.mu.Unlock()
 	if due {
-		ctx, cancel := context.WithTimeout(r.b.life.ending, notesTimeout)
+		ctx, cancel := context.WithTimeout(r.b.node.Context(), notesTimeout)
 		defer cancel()
 		_ = r.b.streams.mail.await(ctx, leader) // after a timeout the notes are still sent
 	}

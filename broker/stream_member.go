@@ -45,7 +45,7 @@ func (s *streams) newMemberID() stream.MemberID {
 	for {
 		last := s.joined.Load()
 		if next := max(time.Now().UnixMicro(), last+1); s.joined.CompareAndSwap(last, next) {
-			return stream.MemberID{Time: next, Node: s.b.id}
+			return stream.MemberID{Time: next, Node: s.b.node.ID()}
 		}
 	}
 }
@@ -105,7 +105,7 @@ func (m *groupMember) current() memberTurn {
 // mayDeliver reports whether the member may deliver in the given turn. The lease is checked first: a node
 // that has one again has already revoked the turns that it lost meanwhile.
 func (m *groupMember) mayDeliver(turn uint64) bool {
-	paused := m.ref.b.isolated()
+	paused := m.ref.b.node.isolated()
 	m.paused.Store(paused)
 	now := m.current()
 	return !paused && turn != 0 && now.number == turn && !now.recalled

@@ -74,9 +74,9 @@ var errGroupConflict = errors.New("the group's members do not allow this")
 func (c *conn) query(r *streamRef, q streamQuery) (a streamAnswer, err error) {
 	b := c.b
 	c.batch.flush()
-	ctx, cancel := context.WithTimeout(b.life.ending, queryTimeout)
+	ctx, cancel := context.WithTimeout(b.node.Context(), queryTimeout)
 	defer cancel()
-	for ; ctx.Err() == nil && !c.life.ending.Load(); b.sleep(queryPause) {
+	for ; ctx.Err() == nil && !c.life.ending.Load(); b.node.sleep(queryPause) {
 		r.mu.Lock()
 		leader, deleted := r.leader, r.deleted
 		r.sendOffsets()
@@ -84,16 +84,16 @@ func (c *conn) query(r *streamRef, q streamQuery) (a streamAnswer, err error) {
 			m.sendAcked()
 		}
 		r.mu.Unlock()
-		q.Queue, q.From, q.After = r.id, issuer{b.id, b.processOf(b.id)}, c.remote.lastForwarded[leader]
+		q.Queue, q.From, q.After = r.id, b.node.self(), c.remote.lastForwarded[leader]
 		switch {
 		case deleted:
 			return a, errQueueGone
 		case leader == "" || b.streams.mail.await(ctx, leader) != nil:
-		case leader == b.id:
+		case leader == b.node.ID():
 			q.After = 0
 			a = b.answerQuery(q)
 		default:
-			a, _ = ask[streamAnswer](b, leader, serviceQuery, queryAttempt, q)
+			a, _ = ask[streamAnswer](b.node, leader, serviceQuery, queryAttempt, q)
 		}
 		switch {
 		case a.Conflict:
@@ -109,7 +109,7 @@ func (c *conn) query(r *streamRef, q streamQuery) (a streamAnswer, err error) {
 
 // answerQuery is the leader's side of query.
 func (b *Broker) answerQuery(request streamQuery) (a streamAnswer) {
-	ctx, cancel := context.WithTimeout(b.life.ending, queryAttempt)
+	ctx, cancel := context.WithTimeout(b.node.Context(), queryAttempt)
 	defer cancel()
 	if request.After != 0 {
 		b.peers.arrivals.await(cluster.Peer{ID: request.From.Node, Process: request.From.Process}, request.After, ctx.Done())

@@ -53,7 +53,7 @@ type remoteChunks struct {
 
 // readRemote starts to read at offset. wake is called after each batch.
 func (r *streamRef) readRemote(offset uint64, wake func()) *remoteChunks {
-	ctx, cancel := context.WithCancel(r.b.life.ending)
+	ctx, cancel := context.WithCancel(r.b.node.Context())
 	k := &remoteChunks{ref: r, wake: wake, close: cancel, batches: make(chan chunkBatch, 1), offset: offset}
 	r.b.streams.readers.Go(func() { k.run(ctx) })
 	return k
@@ -76,7 +76,7 @@ func (k *remoteChunks) next() (chunk stream.Record) {
 // run tries the in-sync replicas in turn. It begins with a random one, to spread the load.
 func (k *remoteChunks) run(ctx context.Context) {
 	for turn := rand.Uint32(); ctx.Err() == nil; turn++ {
-		nodes := slices.DeleteFunc(k.ref.inSync(), func(id string) bool { return id == k.ref.b.id })
+		nodes := slices.DeleteFunc(k.ref.inSync(), func(id string) bool { return id == k.ref.b.node.ID() })
 		if len(nodes) > 0 {
 			_ = k.readFrom(ctx, nodes[turn%uint32(len(nodes))])
 		}
@@ -103,7 +103,7 @@ func (r *streamRef) inSync() (nodes []string) {
 func (k *remoteChunks) readFrom(ctx context.Context, node string) error {
 	dialling, cancel := context.WithTimeout(ctx, chunksTimeout)
 	defer cancel()
-	conn, err := k.ref.b.dialShared(dialling, node, serviceChunks)
+	conn, err := k.ref.b.node.dialShared(dialling, node, serviceChunks)
 	if err != nil {
 		return err
 	}
@@ -168,10 +168,6 @@ func readChunkBatch(r io.Reader) (batch chunkBatch, err error) {
 
 // serveChunks is the other end of remoteChunks.
 func (b *Broker) serveChunks(_ cluster.Peer, conn net.Conn) {
-	if !b.peers.incoming.add(conn) {
-		return
-	}
-	defer b.peers.incoming.remove(conn)
 	var request [16]byte
 	if _, err := io.ReadFull(progressReader{conn}, request[:]); err != nil {
 		return
@@ -201,7 +197,7 @@ func (b *Broker) serveChunks(_ cluster.Peer, conn net.Conn) {
 			select {
 			case <-more:
 			case <-keepAlive.C:
-			case <-b.life.ending.Done():
+			case <-b.node.Context().Done():
 				return
 			}
 		}

@@ -155,7 +155,7 @@ func (s *streamSession) secure() bool {
 }
 
 func (s *streamSession) Address() protocol.Address {
-	a, ok := s.c.b.streamAddress(s.c.b.id, s.secure())
+	a, ok := s.c.b.streamAddress(s.c.b.node.ID(), s.secure())
 	if !ok {
 		host, port := hostPort(s.c.nc.LocalAddr())
 		return protocol.Address{Host: host, Port: uint16(port)}
@@ -380,7 +380,7 @@ func (c *conn) awaitLull() {
 			return
 		}
 		before = published
-		c.b.sleep(lullTime)
+		c.b.node.sleep(lullTime)
 	}
 }
 

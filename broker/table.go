@@ -171,7 +171,7 @@ func (x *table) open(b *Broker) (failed error) {
 
 // start activates the table if it has entries, or its record says so. The node has the current definitions by now.
 func (x *table) start() {
-	if len(x.entries.Scopes()) > 0 || x.b.state.View().TableOf(x.b.id).Filled {
+	if len(x.entries.Scopes()) > 0 || x.b.state.View().TableOf(x.b.node.ID()).Filled {
 		x.activate()
 	}
 }
@@ -210,7 +210,7 @@ func (x *table) run() {
 		x.mu.Unlock()
 		x.dropDeleted()
 		select {
-		case <-x.b.life.ending.Done():
+		case <-x.b.node.Context().Done():
 			return
 		case now := <-tick.C:
 			if ticks%sweepTicks == 0 {
@@ -251,10 +251,10 @@ func (x *table) beforeChange(c meta.Command) error {
 	if _, deletes := c.(meta.DeleteVhost); !deletes || !x.active.Load() && !b.initial.Witness || b.state.View().CountsBirths() {
 		return nil
 	}
-	if b.cluster != nil && !b.enabled(featureMQTT) {
+	if !b.node.allows(featureMQTT) {
 		return nil
 	}
-	return b.record(b.life.ending, commitTimeout, meta.CountBirths())
+	return b.record(b.node.Context(), commitTimeout, meta.CountBirths())
 }
 
 // errNotDurable means that the store has failed or was interrupted.

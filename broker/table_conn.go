@@ -133,7 +133,7 @@ func (x *table) retain(scope string, r *protocol.Retained) (seq uint64, err erro
 	}
 	x.refused.Add(1)
 	vhost := decodeScope(scope).vhost
-	if x.b.warnings.admit(now.UnixMilli(), warning{tableQueue, scope}) {
+	if x.b.node.mayWarn(tableQueue, scope) {
 		x.b.log.Warn("messages are not retained, because the virtual host has reached mqtt-retained-max-bytes",
 			slog.String("vhost", vhost), slog.String("topic", r.Topic), slog.Int64("limit", limit))
 	}
@@ -225,7 +225,7 @@ func (k *connTable) DelayWill(w *protocol.Retained, delay time.Duration) error {
 		return err
 	}
 	now := time.Now()
-	d := delayedWill{Retained: *w, due: now.Add(delay).UnixMilli() + 1, node: x.b.id} // rounded up, so that it is never early
+	d := delayedWill{Retained: *w, due: now.Add(delay).UnixMilli() + 1, node: x.b.node.ID()} // rounded up, so that it is never early
 	seq, _ := x.entries.Put(&lww.Write{Key: k.own(k.will), Value: d.appendHead(nil), Rest: w.Body}, now.UnixNano())
 	k.wrote(seq)
 	return nil

@@ -63,13 +63,13 @@ func (x *table) followMembers() {
 	var others []string
 	live := map[string]uint64{}
 	for n := range b.state.View().Nodes() {
-		if n.ID != b.id && !n.Witness {
+		if n.ID != b.node.ID() && !n.Witness {
 			if others = append(others, n.ID); n.Alive {
 				live[n.ID] = n.Process
 			}
 		}
 	}
-	x.entries.SetMembers(b.id, others)
+	x.entries.SetMembers(b.node.ID(), others)
 	for id, l := range x.links {
 		if process, alive := live[id]; !alive || process != l.process {
 			l.cancel()
@@ -80,7 +80,7 @@ func (x *table) followMembers() {
 	}
 	for id, process := range live {
 		if x.links[id] == nil {
-			ctx, cancel := context.WithCancel(b.life.ending)
+			ctx, cancel := context.WithCancel(b.node.Context())
 			l := &tableLink{node: id, process: process, cancel: cancel, wake: make(chan struct{}, 1)}
 			x.links[id] = l
 			first := x.entries.Link(id, l.signal)
@@ -104,7 +104,7 @@ func (x *table) keepLinked(ctx context.Context, l *tableLink, out *lww.Link) {
 		out.Close()
 		x.mu.Lock()
 		if ctx.Err() == nil && !l.lagging {
-			x.b.log.Debug("cannot send retained messages and sessions to a node", slog.String("node", x.b.nodeName(l.node)), slog.Any("error", err))
+			x.b.log.Debug("cannot send retained messages and sessions to a node", slog.String("node", x.b.node.nodeName(l.node)), slog.Any("error", err))
 		}
 		l.lagging, l.covered = true, false
 		x.announce()
@@ -127,7 +127,7 @@ func (x *table) keepLinked(ctx context.Context, l *tableLink, out *lww.Link) {
 // send connects to the link's node and sends requests until one fails.
 func (x *table) send(ctx context.Context, l *tableLink, out *lww.Link) error {
 	dialing, cancel := context.WithTimeout(ctx, tableCatchUpTimeout)
-	conn, err := x.b.cluster.Dial(dialing, l.node, serviceTable)
+	conn, err := x.b.node.dial(dialing, l.node, serviceTable)
 	if cancel(); err != nil {
 		return err
 	}
@@ -192,7 +192,7 @@ func (x *table) awaitLinks(done func(*tableLink) bool) error {
 		case <-changed:
 		case <-timeout:
 			late = true
-		case <-x.b.life.ending.Done():
+		case <-x.b.node.Context().Done():
 			return errNotDurable
 		}
 	}
@@ -210,9 +210,9 @@ func (x *table) awaited(done func(*tableLink) bool, late bool) <-chan struct{} {
 			delete(x.shared, l.node)
 			l.lagging = true
 			x.announce()
-			if x.b.warnings.admit(x.b.clock(), warning{tableQueue, l.node}) {
+			if x.b.node.mayWarn(tableQueue, l.node) {
 				x.b.log.Warn("a node is slow to store retained messages and sessions: clients do not wait for it until it has caught up",
-					slog.String("node", x.b.nodeName(l.node)))
+					slog.String("node", x.b.node.nodeName(l.node)))
 			}
 		default:
 			if x.changed == nil {
@@ -225,16 +225,15 @@ func (x *table) awaited(done func(*tableLink) bool, late bool) <-chan struct{} {
 }
 
 // serve handles the requests of another node's link.
-func (x *table) serve(peer cluster.Peer, conn net.Conn) {
+func (x *table) serve(from cluster.Peer, conn net.Conn) {
 	b := x.b
-	if b.initial.Witness || !b.peers.incoming.add(conn) {
+	if b.initial.Witness {
 		return
 	}
-	defer b.peers.incoming.remove(conn)
-	defer b.peers.incoming.replace(serviceTable, peer, conn)()
+	defer b.node.replace(serviceTable, from, conn)()
 	x.activate()
-	x.noteServed(peer.ID, true)
-	defer x.noteServed(peer.ID, false)
+	x.noteServed(from.ID, true)
+	defer x.noteServed(from.ID, false)
 	defer x.entries.Repair()
 	requests, replies := gob.NewDecoder(bufio.NewReader(conn)), gob.NewEncoder(conn)
 	for {
@@ -249,17 +248,17 @@ func (x *table) serve(peer cluster.Peer, conn net.Conn) {
 		if size > tableSmallRequest {
 			b.store.Throttle()
 		}
-		reply, err := x.entries.Handle(peer.ID, &request, tableReceiver{x})
+		reply, err := x.entries.Handle(from.ID, &request, tableReceiver{x})
 		if err != nil {
-			b.log.Debug("cannot store the retained messages and sessions of a node", slog.String("node", b.nodeName(peer.ID)), slog.Any("error", err))
+			b.log.Debug("cannot store the retained messages and sessions of a node", slog.String("node", b.node.nodeName(from.ID)), slog.Any("error", err))
 			return
 		}
 		if request.Covered != (lww.Mark{}) {
-			x.catchUp.end(peer.ID)
+			x.catchUp.end(from.ID)
 		} else if size > 0 {
-			x.catchUp.progress(peer.ID)
+			x.catchUp.progress(from.ID)
 		}
-		x.noteHandled(peer.ID, x.entries.Pulled(&request))
+		x.noteHandled(from.ID, x.entries.Pulled(&request))
 		if replies.Encode(reply) != nil {
 			return
 		}
@@ -302,7 +301,7 @@ func (r tableReceiver) Wants(scope string) (bool, error) {
 	if s.exists(b.state.View()) {
 		return true, nil
 	}
-	err := b.catchUp()
+	err := b.node.catchUp()
 	return s.exists(b.state.View()), err
 }
 
@@ -367,7 +366,7 @@ func (x *table) awaitCurrent() {
 	if done := x.catchUp.done.Load(); done != nil {
 		select {
 		case <-*done:
-		case <-x.b.life.ending.Done():
+		case <-x.b.node.Context().Done():
 		}
 	}
 }

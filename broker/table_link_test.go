@@ -159,7 +159,7 @@ func TestTableCluster_WriteOfADeadNodeSpreads(t *testing.T) {
 	nodes := new(testCluster).settle(t, 3)
 	deaf := nodes[2]
 	deaf.cluster.Handle(serviceTable, func(p cluster.Peer, c net.Conn) {
-		if p.ID != nodes[0].id {
+		if p.ID != nodes[0].node.ID() {
 			deaf.table.serve(p, c)
 		}
 	})

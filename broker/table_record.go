@@ -23,11 +23,11 @@ const ownDoubt = ""
 // that the data directory is older than that process.
 func (x *table) readRecord(outdated bool) error {
 	view := x.b.state.View()
-	r := view.TableOf(x.b.id)
+	r := view.TableOf(x.b.node.ID())
 	if r.Removed {
 		r.With = nil
 		for n := range view.Nodes() {
-			if n.ID != x.b.id && !n.Witness {
+			if n.ID != x.b.node.ID() && !n.Witness {
 				r.With = append(r.With, n.ID)
 			}
 		}
@@ -42,7 +42,7 @@ func (x *table) readRecord(outdated bool) error {
 	}
 	if outdated && len(r.With) > 0 {
 		r.Outdated = time.Now().UnixNano()
-		if err := x.b.record(x.b.life.ending, commitTimeout, meta.RecordTable(x.b.id, r)); err != nil { // the next start will look current
+		if err := x.b.record(x.b.node.Context(), commitTimeout, meta.RecordTable(x.b.node.ID(), r)); err != nil { // the next start will look current
 			return err
 		}
 	}
@@ -67,7 +67,7 @@ func (x *table) noteShared() (seq uint64) {
 // updateRecord brings the node's record up to date.
 func (x *table) updateRecord(ctx context.Context) error {
 	b := x.b
-	if !b.enabled(featureHoldings) || x.entries.InDoubt() {
+	if !b.node.enabled(featureHoldings) || x.entries.InDoubt() {
 		return nil
 	}
 	r := meta.TableRecord{Filled: len(x.entries.Scopes()) > 0}
@@ -80,7 +80,7 @@ func (x *table) updateRecord(ctx context.Context) error {
 	}
 	x.mu.Unlock()
 	slices.Sort(r.With)
-	was := b.state.View().TableOf(b.id)
+	was := b.state.View().TableOf(b.node.ID())
 	if reflect.DeepEqual(r, was) {
 		return nil
 	}
@@ -89,7 +89,7 @@ func (x *table) updateRecord(ctx context.Context) error {
 			return err
 		}
 	}
-	return b.record(ctx, tableRecordTimeout, meta.RecordTable(b.id, r))
+	return b.record(ctx, tableRecordTimeout, meta.RecordTable(b.node.ID(), r))
 }
 
 // keepRecord calls updateRecord until the broker stops, and once more then.
@@ -97,8 +97,8 @@ func (x *table) keepRecord() {
 	for tick := time.Tick(tableTick); ; {
 		select {
 		case <-tick:
-			_ = x.updateRecord(x.b.life.ending) // the next tick retries
-		case <-x.b.life.ending.Done():
+			_ = x.updateRecord(x.b.node.Context()) // the next tick retries
+		case <-x.b.node.Context().Done():
 			if err := x.updateRecord(context.Background()); err != nil {
 				x.b.log.Info("could not tell the cluster which nodes have this node's retained messages", slog.Any("error", err))
 			}

@@ -117,7 +117,7 @@ func (s *wills) run(t *batch) {
 	s.ready = nil
 	s.mu.Unlock()
 	for some := range slices.Chunk(ready, batchMessages) {
-		stale := s.x.b.mustCatchUp() || s.x.entries.InDoubt()
+		stale := s.x.b.node.mustCatchUp() || s.x.entries.InDoubt()
 		t.tick()
 		var turns []willTurn
 		for _, w := range some {
@@ -176,13 +176,13 @@ func (s *wills) read(key lww.Key) (turn willTurn, found bool, err error) {
 
 // answersFor reports whether this node publishes the wills that a node has stored.
 func (x *table) answersFor(node string) bool {
-	if node == x.b.id {
+	if node == x.b.node.ID() {
 		return true
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for id, l := range x.links {
-		if !l.lagging && (id == node || id < x.b.id) {
+		if !l.lagging && (id == node || id < x.b.node.ID()) {
 			return false
 		}
 	}

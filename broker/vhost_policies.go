@@ -221,7 +221,7 @@ func (b *Broker) withPolicies(c meta.Command) meta.Command {
 // checkLocators refuses a new classic queue with a leader locator while some node is not upgraded. That
 // node would ignore the locator, and so compute another leader than the others. c must have its policies.
 func (b *Broker) checkLocators(c meta.Command) error {
-	if b.cluster == nil || b.enabled(featureRabbitMQ4) {
+	if b.node.allows(featureRabbitMQ4) {
 		return nil
 	}
 	for _, c := range flatten(c, nil) {

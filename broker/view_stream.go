@@ -37,8 +37,8 @@ func (q *localQueue) readersByNode() map[string]int {
 	r := q.stream
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if delete(q.led.readers, q.b.id); len(r.readers) > 0 {
-		q.led.readers[q.b.id] = len(r.readers)
+	if delete(q.led.readers, q.b.node.ID()); len(r.readers) > 0 {
+		q.led.readers[q.b.node.ID()] = len(r.readers)
 	}
 	return q.led.readers
 }
@@ -55,10 +55,10 @@ func (q *localQueue) streamState() *StreamState {
 
 // memberName is nodeName that also knows a single node.
 func (b *Broker) memberName(id string) string {
-	if id == b.id {
+	if id == b.node.ID() {
 		return b.initial.NodeName
 	}
-	return b.nodeName(id)
+	return b.node.nodeName(id)
 }
 
 // StreamConsumerView is a snapshot of a reader of one stream, in any protocol.
@@ -271,9 +271,9 @@ func (b *Broker) StreamReplicas(q *meta.Queue) map[string]*StreamReplica {
 	}
 	add(b.initial.NodeName, b.ownReplica(q.ID))
 	for n := range b.state.View().Nodes() {
-		if n.Alive && n.ID != b.id && b.cluster != nil {
+		if n.Alive && n.ID != b.node.ID() && b.cluster != nil {
 			asking.Go(func() {
-				v, _ := ask[StreamReplica](b, n.ID, serviceStreamReplica, streamReplicaTimeout, q.ID)
+				v, _ := ask[StreamReplica](b.node, n.ID, serviceStreamReplica, streamReplicaTimeout, q.ID)
 				add(n.Name, v)
 			})
 		}

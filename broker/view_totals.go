@@ -122,7 +122,7 @@ func (b *Broker) Totals() Totals {
 	t := b.stats.ledger.read()
 	s := b.store.Stats()
 	t.Stats[DiskReads] = s.DiskReads
-	t.Queues = b.state.View().LedBy(b.id)
+	t.Queues = b.state.View().LedBy(b.node.ID())
 	return t
 }
 

@@ -1,0 +1,75 @@
+package broker
+
+import (
+	"sync"
+	"time"
+
+	"amqpd/cluster"
+)
+
+// arrivalTimeout limits the wait for a forwarded message.
+const arrivalTimeout = 10 * time.Second
+
+// arrivals tracks the last forwarded message from each node.
+type arrivals struct {
+	mu sync.Mutex
+	m  map[string]*arrival // guarded by mu: by node ID
+}
+
+// arrival holds the number of a node's last forwarded message that has reached its queues.
+type arrival struct {
+	process  uint64 // the sender's process; numbers restart with each
+	number   uint64
+	advanced chan struct{} // closed when number increases
+}
+
+// reach records that the messages up to number have arrived.
+func (s *arrivals) reach(from cluster.Peer, number uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a := s.of(from)
+	if a.process == from.Process && number > a.number {
+		a.number = number
+		close(a.advanced)
+		a.advanced = make(chan struct{})
+	}
+}
+
+// of returns a node's arrival, and resets it if the node has restarted. REQUIRES mu.
+func (s *arrivals) of(from cluster.Peer) *arrival {
+	a := s.m[from.ID]
+	if a == nil || a.process < from.Process {
+		if a != nil {
+			close(a.advanced)
+		}
+		a = &arrival{process: from.Process, advanced: make(chan struct{})}
+		if s.m == nil {
+			s.m = map[string]*arrival{}
+		}
+		s.m[from.ID] = a
+	}
+	return a
+}
+
+// await waits for a forwarded message. It gives up after arrivalTimeout, because the sender may have
+// dropped the message.
+func (s *arrivals) await(from cluster.Peer, number uint64, gone <-chan struct{}) {
+	late := time.NewTimer(arrivalTimeout)
+	defer late.Stop()
+	for {
+		s.mu.Lock()
+		a := s.of(from)
+		over, rose := a.process != from.Process || a.number >= number, a.advanced
+		s.mu.Unlock()
+		if over {
+			return
+		}
+		select {
+		case <-rose:
+		case <-gone:
+			return
+		case <-late.C:
+			return
+		}
+	}
+}
