@@ -165,7 +165,7 @@ func TestCluster_AgentLosesANode(t *testing.T) {
 	nodes := new(testCluster).settle(t, 2)
 	k := dial(t, nodes[1]).guest()
 	k.durable(1, "q", nil)
-	nodes[1].node.handleShared(serviceRelay, func(_ cluster.Peer, conn net.Conn) {
+	nodes[1].node.HandleShared(serviceRelay, func(_ cluster.Peer, conn net.Conn) {
 		_, _ = conn.Read(make([]byte, 1))
 	})
 	if _, err := agentOf(t, nodes[0], "guest").PurgeQueue("q"); err == nil {

@@ -87,7 +87,7 @@ func (x *transfer) await() bool {
 			continue
 		}
 		early := time.Until(x.next)
-		if x.agent.b.node.mustCatchUp() {
+		if x.agent.b.node.MustCatchUp() {
 			early = time.Second / stepsPerSecond
 		}
 		if early <= 0 {

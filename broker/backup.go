@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/internal/archive"
@@ -69,7 +70,7 @@ func (b *Broker) Backup(ctx context.Context, w io.Writer, partial bool) error {
 // ExportState writes an archive for a migration. It has the state that no client can read: remembered keys, retained
 // messages, wills and sessions. It fails with errors.ErrUnsupported until all nodes are upgraded.
 func (b *Broker) ExportState(ctx context.Context, w io.Writer) error {
-	if !b.node.allows(featureHoldings) {
+	if !b.node.Allows(peer.FeatureHoldings) {
 		return errors.ErrUnsupported
 	}
 	return b.writeArchive(ctx, w, true, true)
@@ -102,10 +103,10 @@ func (b *Broker) writeArchive(ctx context.Context, w io.Writer, partial, stateOn
 
 // CheckBackups returns an ErrUnavailable while a node is of a release that has no backups.
 func (b *Broker) CheckBackups() error {
-	if b.node.allows(featureBackup) {
+	if b.node.Allows(peer.FeatureBackup) {
 		return nil
 	}
-	old := b.node.lacking(featureBackup)
+	old := b.node.Lacking(peer.FeatureBackup)
 	return unavailableError("backup and restore need all nodes to be upgraded; not yet upgraded: " + strings.Join(old, ", "))
 }
 
@@ -136,7 +137,7 @@ type backupNode struct {
 // a failure may pass within seconds.
 func (k *backup) prepare() (retry bool, err error) {
 	b := k.b
-	if err := b.node.catchUpContext(k.ctx); err != nil {
+	if err := b.node.CatchUpContext(k.ctx); err != nil {
 		return false, err
 	}
 	before := b.state.View()
@@ -314,11 +315,11 @@ func (k *backup) connect(n *backupNode) (err error) {
 	if n.id == k.b.node.ID() {
 		var theirs net.Conn
 		n.conn, theirs = net.Pipe()
-		go k.b.node.track(k.b.serveBackup)(cluster.Peer{}, theirs)
+		go k.b.node.Track(k.b.serveBackup)(cluster.Peer{}, theirs)
 	} else {
 		ctx, cancel := context.WithTimeout(k.ctx, backupStepTimeout)
 		defer cancel()
-		if n.conn, err = k.b.node.dial(ctx, n.id, serviceBackup); err != nil {
+		if n.conn, err = k.b.node.Dial(ctx, n.id, serviceBackup); err != nil {
 			return err
 		}
 	}

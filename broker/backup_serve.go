@@ -80,7 +80,7 @@ func (b *Broker) serveBackup(_ cluster.Peer, conn net.Conn) {
 
 // prepare runs the first three steps, and returns on the order for the last.
 func (s *backupServer) prepare() error {
-	if err := s.b.node.catchUp(); err != nil {
+	if err := s.b.node.CatchUp(); err != nil {
 		return err
 	}
 	if err := s.endStep(nil); err != nil {

@@ -63,7 +63,7 @@ func (m *batchMessage) takeTraits() amqp.Properties {
 // refuseIfIsolated nacks an unroutable message on an isolated node, because the cluster may have a queue for
 // it by now.
 func (m *batchMessage) refuseIfIsolated(b *Broker) {
-	if b.node.isolated() {
+	if b.node.Isolated() {
 		m.refused, m.routed = true, true
 	}
 }
@@ -103,7 +103,7 @@ func (t *batch) deliverAll(q *localQueue) {
 
 // performDeliveries writes the deliveries in the effects. REQUIRES q.mu.
 func (t *batch) performDeliveries(q *localQueue) {
-	if q.leader != nil && len(t.fx.Deliver) > 0 && t.b.node.isolated() {
+	if q.leader != nil && len(t.fx.Deliver) > 0 && t.b.node.Isolated() {
 		for i := range t.fx.Deliver {
 			t.fx.Deliver[i].Redelivered = true
 		}

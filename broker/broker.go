@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"amqpd/broker/auth"
+	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/timer"
 	"amqpd/cluster/meta"
 	"amqpd/store"
@@ -22,7 +23,7 @@ import (
 type Broker struct {
 	initial Options                 // as passed to Open
 	options atomic.Pointer[Options] // initial with the changes of Tune
-	node    *localNode
+	node    *peer.Node
 	log     *slog.Logger
 	started time.Time
 	life    lifecycle
@@ -125,7 +126,7 @@ func Open(o Options) (*Broker, error) {
 			connsTo: make(map[*vhost]int), connsOf: make(map[string]int),
 		},
 	}
-	b.node = newLocalNode(nodeOptions{
+	b.node = peer.New(peer.Options{
 		Name: o.NodeName, Log: o.Log, State: b.state, Witness: o.Witness, PauseMinority: o.PauseMinority, NetTickTime: o.NetTickTime,
 	})
 	b.life.asking, b.life.endAsking = context.WithCancel(b.node.Context())
@@ -157,7 +158,7 @@ func Open(o Options) (*Broker, error) {
 	if err != nil {
 		return nil, err
 	}
-	b.node.setID(b.store.Node())
+	b.node.SetID(b.store.Node())
 	b.mirrors.in.Log = b.store
 	if err := b.streams.open(b); err != nil {
 		return nil, errors.Join(err, b.store.Close())
@@ -280,9 +281,9 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.runner.running.Wait()
 	b.streams.drain()
 	b.peers.forwarders.drain()
-	b.node.endWaits()
-	b.node.disconnect()
-	b.node.awaitHandlers()
+	b.node.EndWaits()
+	b.node.Disconnect()
+	b.node.AwaitHandlers()
 	b.peers.clients.stop()
 	close(b.life.done)
 	b.streams.mail.work.Wait()
@@ -303,7 +304,7 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.requeueHeld()
 	b.mirrors.stop()
 	b.taps.writers.work.Wait()
-	b.node.close()
+	b.node.Close()
 	inTime()
 	if b.cluster != nil {
 		if err := b.cluster.Close(); err != nil {
@@ -320,7 +321,7 @@ func (b *Broker) abandon() {
 	for _, c := range b.connections() {
 		c.hangUp()
 	}
-	b.node.disconnect()
-	b.node.endWaits()
+	b.node.Disconnect()
+	b.node.EndWaits()
 	b.store.Interrupt()
 }

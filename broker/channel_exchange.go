@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
 	"amqpd/policy"
@@ -80,7 +81,7 @@ func (ch *channel) newExchange(x exchange.Exchange) error {
 	if err := exchange.Validate(x, c.vhost.name); err != nil {
 		return c.b.typeError(err)
 	}
-	if t, _ := x.RoutesAs(); t.Name == exchange.FederationUpstream && !c.b.node.allows(featureLinks) {
+	if t, _ := x.RoutesAs(); t.Name == exchange.FederationUpstream && !c.b.node.Allows(peer.FeatureLinks) {
 		// Some node would route nothing through it. After this error a downstream declares a fanout.
 		return c.b.typeError(exchange.UnknownType(exchange.FederationUpstream))
 	}
@@ -117,7 +118,7 @@ func (b *Broker) localRandomRefusal(x exchange.Exchange) *amqp.Error {
 	case t.Name != exchange.LocalRandom:
 	case b.options.Load().NoLocalRandom:
 		return amqp.PreconditionFailed(id, "x-local-random exchange is disabled by configuration")
-	case !b.node.allows(featureRabbitMQ4):
+	case !b.node.Allows(peer.FeatureRabbitMQ4):
 		return amqp.PreconditionFailed(id, "x-local-random exchanges need all nodes of the cluster to be upgraded")
 	}
 	return nil

@@ -3,6 +3,8 @@ package broker
 import (
 	"encoding/binary"
 	"sync/atomic"
+
+	"amqpd/broker/internal/peer"
 )
 
 // A channel-wide prefetch limit (basic.qos with global) is enforced by the node of the queues, as long
@@ -144,7 +146,7 @@ func (rc *relayChannel) count(src *source) {
 // allowed handles a noticeAllowance. REQUIRES output.mu.
 func (rc *relayChannel) allowed(body []byte) error {
 	if len(body) != 5 {
-		return errBadReply
+		return peer.ErrBadReply
 	}
 	rc.share.wanted = body[4] != 0
 	rc.unreserve(int64(binary.BigEndian.Uint32(body)))

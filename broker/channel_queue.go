@@ -31,7 +31,7 @@ func (c *conn) findQueue(name string) *queueRef {
 	case q != nil:
 		return q
 	case c.origin.relayed:
-		_ = c.b.node.catchUp()
+		_ = c.b.node.CatchUp()
 	default:
 		_ = c.b.awaitCatchUp(context.Background()) // if the node pauses, the connection is closed shortly
 	}
@@ -329,7 +329,7 @@ func (ch *channel) queueDelete(m *amqp.QueueDelete) error {
 	}
 	q := c.findQueue(name)
 	if q == nil {
-		c.b.node.awaitPeers()
+		c.b.node.AwaitPeers()
 		return ch.answer(m.NoWait, &amqp.QueueDeleteOk{})
 	}
 	if q.lockedFor(c) {

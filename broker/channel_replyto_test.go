@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 )
 
 // A reply to a channel that has just closed is dropped, because the channel number may be reused.
@@ -35,7 +36,7 @@ func TestReplyToARequesterThatIsGone(t *testing.T) {
 			asks.bye()
 			if gone == "node" {
 				stop(t, nodes[1])
-				eventually(t, "the node counts as down", func() bool { return !isUp(nodes[0].state.View(), nodes[1].node.ID()) })
+				eventually(t, "the node counts as down", func() bool { return !peer.IsUp(nodes[0].state.View(), nodes[1].node.ID()) })
 			}
 			serves.confirms(1)
 			serves.publish(1, "", address, nil, "answer")

@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/disk"
@@ -57,7 +58,7 @@ type peers struct {
 	moves atomic.Uint64 // how often a queue has changed its node
 
 	forwarders forwarders
-	arrivals   arrivals
+	arrivals   peer.Arrivals
 	uploads    uploads
 	lateAcks   lateAcks
 	relays     relays
@@ -131,11 +132,11 @@ func (b *Broker) join() error {
 		return fmt.Errorf("cluster: %w", err)
 	}
 	b.cluster = node
-	b.node.joinCluster(node)
+	b.node.Join(node)
 	if err := b.startMember(a); err != nil {
 		return fmt.Errorf("cluster: %w", err)
 	}
-	b.node.beginServing()
+	b.node.BeginServing()
 	b.readFeatures()
 	b.logGenerations()
 	b.readPeerAlarms()
@@ -151,7 +152,7 @@ func (b *Broker) join() error {
 
 // readFeatures follows the features of the members.
 func (b *Broker) readFeatures() {
-	if slices.Contains(b.node.readFeatures(), featureDelivery) {
+	if slices.Contains(b.node.ReadFeatures(), peer.FeatureDelivery) {
 		b.workers.policies.Add(b.reconfigureQueues)
 	}
 }
@@ -181,7 +182,7 @@ func (b *Broker) clusterConfig() cluster.Config {
 			return e.encode()
 		},
 		Changed: func() {
-			if b.node.serving() {
+			if b.node.Serving() {
 				b.readFeatures()
 				b.logGenerations()
 				b.readPeerAlarms()
@@ -225,31 +226,31 @@ func (b *Broker) startMember(a *raftAgreement) error {
 
 // serveNodes registers the services that other nodes call.
 func (b *Broker) serveNodes() {
-	b.node.handle(serviceMirror, b.mirrors.serve)
-	b.node.handle(serviceForward, b.serveForward)
-	b.node.handle(serviceUpload, b.serveUpload)
-	b.node.handle(serviceBackup, b.serveBackup)
-	b.node.handle(serviceTable, b.table.serve)
-	b.node.handle(serviceClients, b.peers.clients.serve)
-	b.node.handleShared(serviceRelay, b.serveRelay)
-	serveRequests(b.node, serviceReplicaEnds, replicaEndsTimeout, b.mirrors.ends)
-	serveRequests(b.node, serviceMoveLeaders, moveLeadersTimeout, b.moveLeaders)
-	serveRequests(b.node, serviceOpenCounts, openCountsTimeout, b.openLocally)
-	serveRequests(b.node, serviceMessage, repairTimeout, b.mirrors.message)
-	serveRequests(b.node, serviceTakeover, takeoverTimeout, b.answerTakeover)
-	serveRequests(b.node, serviceConsumed, consumedTimeout, b.noteConsumed)
-	serveRequests(b.node, serviceDelayed, delayedCountTimeout, b.countDelayed)
-	serveRequests(b.node, serviceRetainedCount, retainedCountTimeout, b.countRetained)
-	b.node.handleShared(serviceChunks, b.serveChunks)
-	serveRequests(b.node, serviceNotes, notesTimeout, b.takeNotes)
-	serveRequests(b.node, serviceQuery, 2*queryAttempt, b.answerQuery)
-	serveRequests(b.node, serviceStreamAddress, streamAddressTimeout, b.ownAddresses)
-	serveRequests(b.node, serviceStreamReplica, streamReplicaTimeout, b.ownReplica)
-	serveRequests(b.node, serviceLinks, linkRequestTimeout, func(bool) []LinkStatus { return b.LocalLinks() })
-	serveRequests(b.node, serviceRestartLink, linkRequestTimeout, b.restartLocalLink)
-	serveRequests(b.node, serviceLinksAtRest, linkRequestTimeout, b.linksAtRest)
-	serveRequests(b.node, serviceConnected, retainedCountTimeout, b.connectedAmong)
-	serveRequests(b.node, serviceHistory, historyTimeout, b.localHistory)
+	b.node.Handle(serviceMirror, b.mirrors.serve)
+	b.node.Handle(serviceForward, b.serveForward)
+	b.node.Handle(serviceUpload, b.serveUpload)
+	b.node.Handle(serviceBackup, b.serveBackup)
+	b.node.Handle(serviceTable, b.table.serve)
+	b.node.Handle(serviceClients, b.peers.clients.serve)
+	b.node.HandleShared(serviceRelay, b.serveRelay)
+	peer.Answer(b.node, serviceReplicaEnds, replicaEndsTimeout, b.mirrors.ends)
+	peer.Answer(b.node, serviceMoveLeaders, moveLeadersTimeout, b.moveLeaders)
+	peer.Answer(b.node, serviceOpenCounts, openCountsTimeout, b.openLocally)
+	peer.Answer(b.node, serviceMessage, repairTimeout, b.mirrors.message)
+	peer.Answer(b.node, serviceTakeover, takeoverTimeout, b.answerTakeover)
+	peer.Answer(b.node, serviceConsumed, consumedTimeout, b.noteConsumed)
+	peer.Answer(b.node, serviceDelayed, delayedCountTimeout, b.countDelayed)
+	peer.Answer(b.node, serviceRetainedCount, retainedCountTimeout, b.countRetained)
+	b.node.HandleShared(serviceChunks, b.serveChunks)
+	peer.Answer(b.node, serviceNotes, notesTimeout, b.takeNotes)
+	peer.Answer(b.node, serviceQuery, 2*queryAttempt, b.answerQuery)
+	peer.Answer(b.node, serviceStreamAddress, streamAddressTimeout, b.ownAddresses)
+	peer.Answer(b.node, serviceStreamReplica, streamReplicaTimeout, b.ownReplica)
+	peer.Answer(b.node, serviceLinks, linkRequestTimeout, func(bool) []LinkStatus { return b.LocalLinks() })
+	peer.Answer(b.node, serviceRestartLink, linkRequestTimeout, b.restartLocalLink)
+	peer.Answer(b.node, serviceLinksAtRest, linkRequestTimeout, b.linksAtRest)
+	peer.Answer(b.node, serviceConnected, retainedCountTimeout, b.connectedAmong)
+	peer.Answer(b.node, serviceHistory, historyTimeout, b.localHistory)
 }
 
 // dataLossKey is a node-local definition. It means that the node may have lost data that it
@@ -324,7 +325,7 @@ func (b *Broker) awaitQueue(id uint64) (*queueRef, error) {
 	if r := b.queueByID(id); r != nil || id == 0 {
 		return r, nil
 	}
-	if err := b.node.catchUp(); err != nil {
+	if err := b.node.CatchUp(); err != nil {
 		return nil, err
 	}
 	return b.queueByID(id), nil
@@ -332,7 +333,7 @@ func (b *Broker) awaitQueue(id uint64) (*queueRef, error) {
 
 // deleted reports whether a queue has been deleted, after catching up with the cluster.
 func (b *Broker) deleted(q *queueRef) bool {
-	return b.node.catchUp() == nil && b.queueByID(q.id) == nil
+	return b.node.CatchUp() == nil && b.queueByID(q.id) == nil
 }
 
 // HeldAlone names the kinds of state of which the node with the given ID may have the only replica, apart from those
@@ -382,7 +383,7 @@ func (b *Broker) Forget(ctx context.Context, who Actor, name string, withQueues 
 	if err := b.recordRemoval(ctx, id); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
+	ctx, cancel := context.WithTimeout(ctx, peer.CommitTimeout)
 	defer cancel()
 	if err := b.cluster.Forget(ctx, id); err != nil && !errors.Is(err, cluster.ErrNoMember) {
 		return err
@@ -469,7 +470,7 @@ func (b *Broker) logMoves(c meta.Command, before *meta.View, r *meta.Result) {
 	default:
 		return
 	}
-	node := slog.String("node", b.node.nodeName(id))
+	node := slog.String("node", b.node.NameOf(id))
 	waiting, moved, back := 0, 0, 0
 	for _, p := range r.Placed {
 		was, known := before.Placement(p.Queue)
@@ -498,4 +499,4 @@ func (b *Broker) logMoves(c meta.Command, before *meta.View, r *meta.Result) {
 }
 
 // SharedSessions is the feature of the members that share console sessions, which package mgmt does.
-const SharedSessions = sharedSessionsName
+const SharedSessions = peer.SharedSessions

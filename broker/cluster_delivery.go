@@ -6,16 +6,17 @@ import (
 	"slices"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/policy"
 )
 
 // Retries, delays, deduplication, groups and prepared messages need log entries that earlier releases
 // cannot read. Those releases also stored the arguments and policy keys without looking at them. So until
-// every node has featureDelivery, stored ones have no effect and new ones are refused.
+// every node has peer.FeatureDelivery, stored ones have no effect and new ones are refused.
 
 // hasDelivery reports whether the arguments and policy keys of policy.IsDelivery take effect.
-func (b *Broker) hasDelivery() bool { return b.node.allows(featureDelivery) }
+func (b *Broker) hasDelivery() bool { return b.node.Allows(peer.FeatureDelivery) }
 
 // checkDelivery refuses a command that sets such an argument or policy key before it can take effect.
 func (b *Broker) checkDelivery(who Actor, c meta.Command) error {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
 )
@@ -22,7 +23,7 @@ const defaultNetTickTime = time.Minute
 // failover returns the commands with which the Raft leader deals with a process that is down.
 func (b *Broker) failover() *cluster.Failover {
 	return &cluster.Failover{
-		Feature: featureQuickFailover.String(), ExpireAfter: b.initial.NetTickTime,
+		Feature: peer.FeatureQuickFailover.String(), ExpireAfter: b.initial.NetTickTime,
 		Used: func() bool { return b.state.View().UsesSplitFence() },
 		Suspend: func(id string, process uint64) []byte {
 			e := raftEntry{command: meta.SuspendNode{ID: id, Process: process}}
@@ -68,7 +69,7 @@ func (b *Broker) closeBereftOwners(command meta.Command, removed []*meta.Queue) 
 func outlastingAbsentNodes(h handler) handler {
 	return func(ch *channel, method amqp.Method) error {
 		m, c := method.(*amqp.QueueDeclare), ch.c
-		if !c.b.node.enabled(featureQuickFailover) || c.origin.relayed {
+		if !c.b.node.Enabled(peer.FeatureQuickFailover) || c.origin.relayed {
 			return h(ch, m)
 		}
 		for {
@@ -111,13 +112,13 @@ func (b *Broker) outlast(ctx context.Context, q *queueRef) (changed bool) {
 		n, _, _ := b.state.View().HomeOf(q.id)
 		switch {
 		case n == nil:
-			return b.node.catchUpContext(ctx) == nil // until the queue is unlisted too
-		case n.ID == b.node.ID() || b.node.cutOff():
+			return b.node.CatchUpContext(ctx) == nil // until the queue is unlisted too
+		case n.ID == b.node.ID() || b.node.CutOff():
 			return false
-		case n.Alive && (wasDown || time.Since(began) > commitTimeout):
+		case n.Alive && (wasDown || time.Since(began) > peer.CommitTimeout):
 			return wasDown
 		case n.Alive:
-			if serving, _ := b.node.askServing(n.ID); serving {
+			if serving, _ := b.node.AskServing(n.ID); serving {
 				return false
 			}
 		case q.def.Load().Exclusive:
@@ -126,7 +127,7 @@ func (b *Broker) outlast(ctx context.Context, q *queueRef) (changed bool) {
 			wasDown = true
 		}
 		select {
-		case <-time.After(absentPause):
+		case <-time.After(peer.AbsentPause):
 		case <-ctx.Done():
 			return false
 		}
@@ -139,7 +140,7 @@ func (b *Broker) dropTransientExchanges() error {
 	b.readFeatures()
 	view := b.state.View()
 	self, known := view.Node(b.node.ID())
-	if !known || !b.node.enabled(featureQuickFailover) || len(view.TransientExchanges()) == 0 || b.node.othersMayServe(view) {
+	if !known || !b.node.Enabled(peer.FeatureQuickFailover) || len(view.TransientExchanges()) == 0 || b.node.OthersMayServe(view) {
 		return nil
 	}
 	_, err := b.definitions.agreement.propose(proposal{who: nodeActor, command: meta.RestartCluster{ID: b.node.ID(), Process: self.Process}})

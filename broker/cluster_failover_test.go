@@ -139,7 +139,7 @@ func TestFailover_ExclusiveQueueIsTakenOverOnlyFromAFencedNode(t *testing.T) {
 	refused(&amqp.QueueDeclare{Queue: "own", Exclusive: true})
 
 	nodes[0].cluster.(*testNode).unreachable.Store(true) // the owner's node has crashed, and is not fenced yet
-	nodes[0].node.dropShared(nodes[1].node.ID())
+	nodes[0].node.DropShared(nodes[1].node.ID())
 	other.send(1, &amqp.QueueDeclare{Queue: "own", Exclusive: true})
 	awaitHeldConnection(t, nodes[0])
 	resume, _ := w.suspend(t, nodes[1], nodes[0])

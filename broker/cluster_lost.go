@@ -46,7 +46,7 @@ func (q *queueRef) errHomeDown(id amqp.MethodID, node string) error {
 	if b.isLost(q) {
 		why = ": the queue's only replica was lost with that node"
 	}
-	return amqp.NotFound(id, "home node '%s' of durable %s is down or inaccessible%s", b.node.nodeName(node), q.resource(), why)
+	return amqp.NotFound(id, "home node '%s' of durable %s is down or inaccessible%s", b.node.NameOf(node), q.resource(), why)
 }
 
 // describe is meta.Describe with a node's name in place of its ID.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/mirror"
 )
@@ -47,14 +48,14 @@ func (u *clusterMonitor) run() {
 		case <-u.b.life.done:
 			return
 		}
-		if u.b.node.cutOff() {
+		if u.b.node.CutOff() {
 			u.b.peers.relays.disconnectUnreachable(u.b)
 		}
 		if n, known := u.b.state.View().Node(u.b.node.ID()); known && n.Draining && time.Since(u.lastDrain) >= drainInterval {
 			u.b.SpreadLeads()
 			u.lastDrain = time.Now()
 		}
-		if !u.b.node.leadsCluster() {
+		if !u.b.node.LeadsCluster() {
 			u.waiting = nil
 			continue
 		}
@@ -186,7 +187,7 @@ func (b *Broker) askReplicaEnds(node string, queues []uint64) (ends map[uint64]u
 	if node == b.node.ID() {
 		return b.mirrors.ends(queues), nil
 	}
-	return ask[map[uint64]uint64](b.node, node, serviceReplicaEnds, replicaEndsTimeout, queues)
+	return peer.Ask[map[uint64]uint64](b.node, node, serviceReplicaEnds, replicaEndsTimeout, queues)
 }
 
 // ends returns, by queue ID, the next sequence number of each local replica.

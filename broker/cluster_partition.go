@@ -13,8 +13,8 @@ import (
 // CatchUpIfSlow waits until a node that the others do not wait for, because it is slow, has every
 // definition that any client may have seen. Other nodes return at once.
 func (b *Broker) CatchUpIfSlow() {
-	if held, current := b.node.lease(); held && !current {
-		_ = b.node.catchUp()
+	if held, current := b.node.Lease(); held && !current {
+		_ = b.node.CatchUp()
 	}
 }
 
@@ -22,7 +22,7 @@ func (b *Broker) CatchUpIfSlow() {
 // seen, or until ctx ends. After a timeout the node continues with the definitions that it has. With
 // PauseMinority it returns ErrPaused instead.
 func (b *Broker) awaitCatchUp(ctx context.Context) error {
-	if _, current := b.node.lease(); !current && b.node.catchUpContext(ctx) != nil && b.initial.PauseMinority {
+	if _, current := b.node.Lease(); !current && b.node.CatchUpContext(ctx) != nil && b.initial.PauseMinority {
 		return ErrPaused
 	}
 	return nil
@@ -32,7 +32,7 @@ func (b *Broker) awaitCatchUp(ctx context.Context) error {
 // that the client knew of was committed before the read, and a node that holds a lease after the read
 // has applied it.
 func (c *conn) awaitCatchUp() error {
-	if held, current := c.b.node.lease(); current || !held && !c.b.node.waitsInIsolation() {
+	if held, current := c.b.node.Lease(); current || !held && !c.b.node.WaitsInIsolation() {
 		return nil
 	}
 	c.noteBlocked(false)
@@ -69,7 +69,7 @@ func withCurrentDefinitions(h handler) handler {
 		}
 		err := h(ch, m)
 		if err != nil {
-			ch.c.b.node.awaitPeers()
+			ch.c.b.node.AwaitPeers()
 		}
 		return err
 	}
@@ -101,8 +101,8 @@ func (b *Broker) pauseMinority() {
 		case <-b.life.done:
 			return
 		}
-		switch isolated := b.node.isolated(); {
-		case isolated && !b.Paused() && !b.node.withinIsolationTimeout():
+		switch isolated := b.node.Isolated(); {
+		case isolated && !b.Paused() && !b.node.WithinIsolationTimeout():
 			b.pause()
 		case !isolated && b.Paused():
 			b.peers.paused.Store(false)
@@ -123,6 +123,6 @@ func (b *Broker) pause() {
 		}
 	}
 	b.log.Error("this node cannot reach a majority of its cluster and serves no clients until it can (cluster-partition-handling)",
-		slog.Int("connections", len(own)), slog.Any("nodes_not_heard", b.node.unreachableNodes()))
+		slog.Int("connections", len(own)), slog.Any("nodes_not_heard", b.node.UnreachableNodes()))
 	forceClose(own, pausedText)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
 )
@@ -160,7 +161,7 @@ func TestCluster_CutOffNodeRoutesLater(t *testing.T) {
 			w := new(testCluster)
 			nodes := w.settle(t, 2)
 			other, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
-			withoutFeature(featureDelayQueues, nodes...) // so that the message is on the node that is cut off
+			withoutFeature(peer.FeatureDelayQueues, nodes...) // so that the message is on the node that is cut off
 			declareDelayed(other)
 			bind := func(queue string) {
 				other.durable(1, queue, nil)
@@ -195,7 +196,7 @@ func TestCluster_CutOffNodeEndsConsumers(t *testing.T) {
 	remote.consume(1, "alone", true)
 	remote.consume(1, "copied", false) // with acks, so that the old relay cannot take a message for good
 	w.cutOff(nodes[1])
-	eventually(t, "the isolation has timed out", nodes[1].node.cutOff)
+	eventually(t, "the isolation has timed out", nodes[1].node.CutOff)
 	nodes[1].peers.relays.disconnectUnreachable(nodes[1])
 	home.publish(1, "", "alone", persistent, "m")
 	if d := remote.deliver(1); d.body != "m" {
@@ -231,7 +232,7 @@ func TestCluster_NodeWithoutMajorityPauses(t *testing.T) {
 				t.Errorf("the client is told %+v", m)
 			}
 		}
-		if d := time.Since(began); d < commitTimeout || d > commitTimeout+2*pauseTick {
+		if d := time.Since(began); d < peer.CommitTimeout || d > peer.CommitTimeout+2*pauseTick {
 			t.Errorf("it pauses after %s", d)
 		}
 		if _, err := b.As(Actor{User: "guest"}, "/"); !errors.Is(err, cluster.ErrNoLeader) || !b.Paused() {

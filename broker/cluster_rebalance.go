@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 )
 
@@ -43,8 +44,8 @@ func (b *Broker) Rebalance(who Actor, selected func(*meta.Queue) bool) error {
 	for node, moves := range byLeader {
 		if node == b.node.ID() {
 			b.moveLeaders(moves)
-		} else if _, err := ask[bool](b.node, node, serviceMoveLeaders, moveLeadersTimeout, moves); err != nil {
-			failed = errors.Join(failed, fmt.Errorf("node '%s' is down or runs a release that can only rebalance all queues: %w", b.node.nodeName(node), err))
+		} else if _, err := peer.Ask[bool](b.node, node, serviceMoveLeaders, moveLeadersTimeout, moves); err != nil {
+			failed = errors.Join(failed, fmt.Errorf("node '%s' is down or runs a release that can only rebalance all queues: %w", b.node.NameOf(node), err))
 		}
 	}
 	return failed

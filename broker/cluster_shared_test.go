@@ -1,6 +1,10 @@
 package broker
 
-import "testing"
+import (
+	"testing"
+
+	"amqpd/broker/internal/peer"
+)
 
 // Relays and requests share one connection per service, unless a node is of an earlier release.
 func TestShared_ConnectionsDoNotGrowWithClients(t *testing.T) {
@@ -8,7 +12,7 @@ func TestShared_ConnectionsDoNotGrowWithClients(t *testing.T) {
 	for on, want := range map[bool]int{true: 2, false: 2 * clients} {
 		nodes := new(testCluster).settle(t, 2)
 		if !on {
-			nodes[1].hideFeatures(allFeatures()...)
+			nodes[1].hideFeatures(peer.AllFeatures()...)
 		}
 		declareOn(t, nodes[0], "q")
 		home := nodes[0].cluster.(*testNode)
@@ -21,7 +25,7 @@ func TestShared_ConnectionsDoNotGrowWithClients(t *testing.T) {
 		for range clients {
 			k := dial(t, nodes[1]).guest()
 			k.consume(1, "q", false)
-			if _, err := ask[openCounts](nodes[1].node, nodes[0].node.ID(), serviceOpenCounts, testTimeout, clientOf{}); err != nil {
+			if _, err := peer.Ask[openCounts](nodes[1].node, nodes[0].node.ID(), serviceOpenCounts, testTimeout, clientOf{}); err != nil {
 				t.Fatal(err)
 			}
 			k.bye()

@@ -13,6 +13,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/auth"
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
 	"amqpd/internal/quota"
@@ -449,7 +450,7 @@ func (b *Broker) openOnPeers(who clientOf) (sum openCounts) {
 			continue
 		}
 		asking.Go(func() {
-			if n, err := ask[openCounts](b.node, m.ID, serviceOpenCounts, openCountsTimeout, who); err == nil {
+			if n, err := peer.Ask[openCounts](b.node, m.ID, serviceOpenCounts, openCountsTimeout, who); err == nil {
 				mu.Lock()
 				defer mu.Unlock()
 				sum.add(n)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/mirror"
 	"amqpd/queue"
 	"amqpd/store"
@@ -16,7 +17,7 @@ import (
 // ranges hold sequence numbers, which mean the same on every leader.
 type claim struct {
 	Queue  uint64
-	Issuer issuer
+	Issuer peer.Process
 
 	Consume  []byte `json:",omitempty"` // the arguments of basic.consume; empty if there is no consumer
 	Prefetch uint16 `json:",omitempty"`
@@ -58,7 +59,7 @@ func (ch *channel) serveClaims(claims []claim) []claimResult {
 	for i := range claims {
 		c := &claims[i]
 		if here(c.Queue) == nil && !caughtUp { // the other node may know that the queue has moved here
-			_, caughtUp = b.node.catchUp(), true
+			_, caughtUp = b.node.CatchUp(), true
 		}
 		if q := here(c.Queue); q != nil {
 			_, results[i] = ch.acceptClaim(q, c)
@@ -230,7 +231,7 @@ func (ch *channel) detachQueues(ids []uint64) {
 	b := ch.c.b
 	if l.list = slices.DeleteFunc(l.list, func(part leaving) bool { return part.queue.deposed() }); len(l.list) > 0 {
 		b.workers.detached.Add(func(t *batch) {
-			_ = b.node.catchUp()
+			_ = b.node.CatchUp()
 			for i := range l.list {
 				l.list[i].queue.leave(t, &l.list[i])
 			}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/timer"
 	"amqpd/policy"
 	"amqpd/queue"
@@ -38,7 +39,7 @@ type subscription struct {
 type stranded struct {
 	source
 	sub    *subscription // nil if there is no consumer
-	from   issuer
+	from   peer.Process
 	fenced bool // see relay.fenced
 
 	durable bool // a commit waits for the settlements
@@ -220,11 +221,11 @@ func (ch *channel) strand() {
 }
 
 // issuerOf returns the process that makes a source's deliveries.
-func (b *Broker) issuerOf(s *source) issuer {
+func (b *Broker) issuerOf(s *source) peer.Process {
 	if s.remote != nil {
-		return issuer{Node: s.remote.r.node, Process: s.remote.r.process}
+		return peer.Process{Node: s.remote.r.node, Process: s.remote.r.process}
 	}
-	return b.node.self()
+	return b.node.Self()
 }
 
 // replaceSources gives each unacknowledged delivery and each recent settlement the source that f
@@ -257,7 +258,7 @@ func (ch *channel) reattach() {
 		return
 	}
 	ch.c.batch.tick()
-	claims, cutOff := ch.claims(), b.node.cutOff()
+	claims, cutOff := ch.claims(), b.node.CutOff()
 	byNode, reached := map[string][]*stranded{}, map[string]bool{}
 	reaches := func(q *queueRef, at place) bool {
 		if _, tried := reached[at.node]; !tried && at.led && !cutOff {
@@ -298,8 +299,8 @@ func (p *stranded) outlastsItsNode(b *Broker) bool {
 	if !p.ref.durable {
 		return true
 	}
-	m := b.node.member(p.from.Node)
-	return p.fenced && (m.Present || b.node.isSilent(m)) // the member is back before its queues are
+	m := b.node.Member(p.from.Node)
+	return p.fenced && (m.Present || b.node.IsSilent(m)) // the member is back before its queues are
 }
 
 // cancelsOnFailover reports whether the client asked for basic.cancel at a failover of q. As in

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 )
 
@@ -65,7 +66,7 @@ func TestFailover_QuorumConsumerUnderALaterLimit(t *testing.T) {
 // the next one.
 func TestFailover_ConsumerIsRefused(t *testing.T) {
 	nodes := new(testCluster).settle(t, 2)
-	withoutFeature(featureReattach, nodes...)
+	withoutFeature(peer.FeatureReattach, nodes...)
 	mirrorAll(t, nodes[0])
 	k, there := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	k.durable(1, "moves", nil)

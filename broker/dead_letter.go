@@ -267,7 +267,7 @@ func (t *batch) finishDeadLetter(d *deadLetter, gone []store.Range) []store.Rang
 
 // offer publishes dead letters and records the result in each.
 func (t *batch) offer(letters []deadLetter) {
-	if t.b.node.mustCatchUp() {
+	if t.b.node.MustCatchUp() {
 		for i := range letters {
 			letters[i].result = unrouted
 		}

@@ -80,7 +80,7 @@ func (q *localQueue) retryLater(t *batch, letters []deadLetter) bool {
 		q.addWaiting(t, d)
 	}
 	q.mu.Unlock()
-	if first && !q.b.node.isolated() {
+	if first && !q.b.node.Isolated() {
 		q.b.log.Warn("dead letters wait for a retry: they are unroutable, or a target queue does not accept them",
 			slog.String("vhost", q.vhost.name), slog.String("queue", q.name), slog.String("exchange", letters[0].from.exchange))
 	}
@@ -169,7 +169,7 @@ func (q *localQueue) dropDeadLetters(t *batch) {
 
 // tick retries windows of messages for as long as some succeed.
 func (x *retryList) tick(t *batch) {
-	if t.b.node.mustCatchUp() {
+	if t.b.node.MustCatchUp() {
 		t.b.timers.Set(&x.timer, t.now+retryPause)
 		return
 	}

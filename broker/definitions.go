@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/store"
 )
@@ -23,7 +24,7 @@ type definitions struct {
 	// another client has just made, so it waits until this position is durable.
 	lsn atomic.Uint64
 	// declared is used only in a cluster.
-	declared declaredAt
+	declared peer.DeclaredAt
 }
 
 // followUp is the work that a change leaves for finish: emptying queues, replaying histories and
@@ -434,4 +435,4 @@ func (b *Broker) closeWhere(f func(*conn) bool, text, name string) {
 }
 
 // awaitPeersFor waits until all nodes know the named queue or exchange.
-func (b *Broker) awaitPeersFor(name string) { b.node.awaitPeersFor(&b.definitions.declared, name) }
+func (b *Broker) awaitPeersFor(name string) { b.node.AwaitPeersFor(&b.definitions.declared, name) }

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"sync"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 )
 
@@ -63,7 +64,7 @@ type pendingProposal struct {
 }
 
 func (a *raftAgreement) propose(p proposal) (followUp, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), commitTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), peer.CommitTimeout)
 	defer cancel()
 	w := &pendingProposal{proposal: p, endWait: cancel}
 	a.mu.Lock()
@@ -93,7 +94,7 @@ func (a *raftAgreement) Apply(index uint64, data []byte) any {
 	defer b.definitions.Unlock()
 	before := b.state.View()
 	result, err := b.state.Apply(e.command)
-	b.definitions.declared.note(index, &result)
+	b.definitions.declared.Note(index, &result)
 	b.notePredecessor(e.command, before)
 	var todo followUp
 	if err == nil && a.started {
@@ -182,7 +183,7 @@ func (a *raftAgreement) Restore(r io.Reader) error {
 		}
 		r = bytes.NewReader(snapshot)
 	}
-	b.definitions.declared.noteSnapshot()
+	b.definitions.declared.NoteSnapshot()
 	old, now, err := b.state.Replace(readDefinitions(r))
 	if err != nil || !a.started {
 		return err

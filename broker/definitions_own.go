@@ -69,7 +69,7 @@ func (b *Broker) renewIdentity(own *meta.View) error {
 		return nil
 	}
 	err = b.store.RenewNode()
-	b.node.setID(b.store.Node())
+	b.node.SetID(b.store.Node())
 	return err
 }
 

@@ -424,7 +424,7 @@ const importedHash = "imported_definition_hash"
 
 // importDefinitions imports each file of Options.Definitions.
 func (b *Broker) importDefinitions() error {
-	awaitNodes := sync.OnceFunc(b.node.awaitPlannedNodes)
+	awaitNodes := sync.OnceFunc(b.node.AwaitPlannedNodes)
 	return b.eachDefinitionsFile(func(name string, f io.Reader) error {
 		commands, err := b.readDefinitions(f, ImportOptions{})
 		if err != nil {

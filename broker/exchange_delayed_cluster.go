@@ -8,12 +8,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
 )
 
 // In a cluster a delayed exchange has one shared delay queue, which is replicated. A node has messages in its
-// own delay queue only from before it joined, or from before all nodes had featureDelayQueues. It hands them
+// own delay queue only from before it joined, or from before all nodes had peer.FeatureDelayQueues. It hands them
 // over as dead letters that keep their due time.
 //
 // A node is removed only while it is down and cannot be asked. Each node therefore records in the cluster's
@@ -31,7 +32,7 @@ const (
 // start. A cluster without such exchanges is left able to return to an earlier release.
 func (b *Broker) useDelayQueues(c meta.Command) error {
 	put, is := c.(meta.PutExchange)
-	if !is || put.Exchange.Type != exchange.DelayedMessage || !b.node.enabled(featureDelayQueues) || b.state.View().UsesDelayQueues() {
+	if !is || put.Exchange.Type != exchange.DelayedMessage || !b.node.Enabled(peer.FeatureDelayQueues) || b.state.View().UsesDelayQueues() {
 		return nil
 	}
 	return b.Apply(meta.AddDelayQueues{})
@@ -40,7 +41,7 @@ func (b *Broker) useDelayQueues(c meta.Command) error {
 // addDelayQueues gives a shared delay queue to exchanges that predate them, or that lost theirs with a node.
 func (u *clusterMonitor) addDelayQueues() {
 	lacks := func(d *delayedExchange) bool { return d.shared.Load() == nil }
-	if u.b.node.enabled(featureDelayQueues) && slices.ContainsFunc(u.b.delayedExchanges(), lacks) {
+	if u.b.node.Enabled(peer.FeatureDelayQueues) && slices.ContainsFunc(u.b.delayedExchanges(), lacks) {
 		u.apply(meta.AddDelayQueues{})
 	}
 }
@@ -175,7 +176,7 @@ func (b *Broker) countDelayed(x exchangeName) int {
 
 // DelayedInCluster is like DelayedBy, but adds the messages on the other nodes that answer.
 func (b *Broker) DelayedInCluster(vhost, exchange string) (messages int, ok bool) {
-	if messages, _, ok = b.DelayedBy(vhost, exchange); !ok || !b.node.enabled(featureBackup) {
+	if messages, _, ok = b.DelayedBy(vhost, exchange); !ok || !b.node.Enabled(peer.FeatureBackup) {
 		return messages, ok
 	}
 	var elsewhere atomic.Int64
@@ -183,7 +184,7 @@ func (b *Broker) DelayedInCluster(vhost, exchange string) (messages int, ok bool
 	for n := range b.state.View().Nodes() {
 		if n.Alive && n.ID != b.node.ID() {
 			asking.Go(func() {
-				held, _ := ask[int](b.node, n.ID, serviceDelayed, delayedCountTimeout, exchangeName{vhost, exchange})
+				held, _ := peer.Ask[int](b.node, n.ID, serviceDelayed, delayedCountTimeout, exchangeName{vhost, exchange})
 				elsewhere.Add(int64(held))
 			})
 		}

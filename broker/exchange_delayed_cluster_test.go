@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/store"
 )
@@ -17,7 +18,7 @@ import (
 // the shared delay queue with their due times.
 func TestCluster_DelayedMessagesAreHandedOver(t *testing.T) {
 	nodes := new(testCluster).settle(t, 3)
-	withoutFeature(featureDelayQueues, nodes...)
+	withoutFeature(peer.FeatureDelayQueues, nodes...)
 	b := nodes[2]
 	k := dial(t, b).guest()
 	later(k)

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
 	"amqpd/message"
@@ -299,7 +300,7 @@ func (b *Broker) fetchHistories(w historyRequest) (all []nodeHistory) {
 // far, for the caller to release.
 func (b *Broker) fetchHistory(n *meta.Node, w historyRequest) (r nodeHistory, err error) {
 	for end := time.Now().Add(fetchHistoryTimeout); ; {
-		part, err := ask[historyPart](b.node, n.ID, serviceHistory, min(historyTimeout, time.Until(end)), w)
+		part, err := peer.Ask[historyPart](b.node, n.ID, serviceHistory, min(historyTimeout, time.Until(end)), w)
 		if err != nil {
 			return r, err
 		}

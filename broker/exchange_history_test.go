@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
 )
@@ -121,7 +122,7 @@ func TestHistories_WithoutANode(t *testing.T) {
 		{"it is down", func(b *Broker) { stop(t, b) }, 0},
 		{"it is of a release without histories", func(b *Broker) { b.cluster.Handle("shared/"+serviceHistory, nil) }, 1},
 		{"it ends in the middle", func(b *Broker) {
-			serveRequests(b.node, serviceHistory, testTimeout, func(w historyRequest) historyPart {
+			peer.Answer(b.node, serviceHistory, testTimeout, func(w historyRequest) historyPart {
 				if w.From > 0 {
 					b.cluster.(*testNode).cut()
 				}
@@ -131,7 +132,7 @@ func TestHistories_WithoutANode(t *testing.T) {
 			})
 		}, 1},
 		{"it says nothing", func(b *Broker) {
-			b.node.handleShared(serviceHistory, func(_ cluster.Peer, conn net.Conn) { _, _ = io.Copy(io.Discard, conn) })
+			b.node.HandleShared(serviceHistory, func(_ cluster.Peer, conn net.Conn) { _, _ = io.Copy(io.Discard, conn) })
 		}, 1},
 	} {
 		t.Run(row.name, func(t *testing.T) {
@@ -212,7 +213,7 @@ func TestHistories_Long(t *testing.T) {
 	}
 	answers(t, other, small+large)
 	var asked atomic.Int32
-	serveRequests(nodes[1].node, serviceHistory, testTimeout, func(w historyRequest) historyPart {
+	peer.Answer(nodes[1].node, serviceHistory, testTimeout, func(w historyRequest) historyPart {
 		asked.Add(1)
 		return nodes[1].localHistory(w)
 	})

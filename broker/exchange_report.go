@@ -54,7 +54,7 @@ func (x *reports) add(r *report, size int) {
 
 // publish is the timer function.
 func (x *reports) publish(t *batch) {
-	if t.b.node.mustCatchUp() || t.b.store.Full() { // waiting for space here would stop the timers that free some
+	if t.b.node.MustCatchUp() || t.b.store.Full() { // waiting for space here would stop the timers that free some
 		t.b.timers.Set(&x.timer, t.now+retryPause)
 		return
 	}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/internal/block"
 	"amqpd/internal/budget"
 )
@@ -270,7 +271,7 @@ func (f *forwarder) shed(t *batch) {
 		case !f.overflowed:
 			f.overflowed = true
 			f.b.log.Warn("the buffer for a node that is down is full: publishes to its queues are nacked",
-				slog.String("node", f.b.node.nodeName(f.node)))
+				slog.String("node", f.b.node.NameOf(f.node)))
 		}
 		l.by = nil
 		m.refuseForNodeDown()
@@ -287,7 +288,7 @@ func (f *forwarder) overflows(q *queueRef) bool {
 func (f *forwarder) unreachable() bool { return !f.downSince.IsZero() && f.node != f.b.node.ID() }
 
 // fenced reports whether the cluster considers the forwarder's node down.
-func (f *forwarder) fenced() bool { return !isUp(f.b.state.View(), f.node) }
+func (f *forwarder) fenced() bool { return !peer.IsUp(f.b.state.View(), f.node) }
 
 // add buffers m for those links that belong to this forwarder. It returns the offset of the message's
 // flags in the last chunk. REQUIRES mu.
@@ -312,11 +313,11 @@ func (f *forwarder) add(t *batch, m *batchMessage, links []remoteLink, grouped b
 			f.ids = append(f.ids, links[i].q.id)
 		}
 	}
-	if f.ids[0] != 0 && f.b.node.enabled(featureResendOnce) { // 0 stands for a direct reply
+	if f.ids[0] != 0 && f.b.node.Enabled(peer.FeatureResendOnce) { // 0 stands for a direct reply
 		flags |= forwardStamped
 		f.ids = f.appendStamps(f.ids, t, links)
 	}
-	if mayExpire(m, links) && f.b.node.enabled(featureForwardTimes) {
+	if mayExpire(m, links) && f.b.node.Enabled(peer.FeatureForwardTimes) {
 		flags |= forwardTimed
 		f.ids = append(f.ids, uint64(f.now-int64(m.waited)))
 	}

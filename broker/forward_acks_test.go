@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster"
 	"amqpd/protocol/amqp091"
 )
@@ -328,7 +329,7 @@ func TestStop_SendsBufferedPublishes(t *testing.T) {
 func TestAckWriter_PostponesEarlyOnlyForOthers(t *testing.T) {
 	for others, want := range map[bool]time.Duration{false: postponeAfter * time.Millisecond, true: postponeEarly * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
-			b := &Broker{node: newLocalNode(nodeOptions{})}
+			b := &Broker{node: peer.New(peer.Options{})}
 			s, began := newAckWriter(b, nil), time.Now()
 			w := queueWait{queue: 1, numbers: appendSeq(nil, 1), replicas: newRemoteAcks(nil)}
 			if others {

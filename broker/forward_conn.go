@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 )
 
 // This file is a forwarder's connection. It writes the buffered messages, reads acks, and after a
@@ -49,7 +50,7 @@ func (f *forwarder) run() {
 			return
 		}
 		f.b.log.Warn("lost the connection to another node: unacknowledged messages will be resent",
-			slog.String("node", f.b.node.nodeName(f.node)), slog.Any("error", err))
+			slog.String("node", f.b.node.NameOf(f.node)), slog.Any("error", err))
 		time.Sleep(forwardPause)
 	}
 }
@@ -67,7 +68,7 @@ func (f *forwarder) connect() (net.Conn, error) {
 	if ended {
 		return nil, errNodeDown
 	}
-	return f.b.node.dial(ctx, f.node, serviceForward)
+	return f.b.node.Dial(ctx, f.node, serviceForward)
 }
 
 // wait pauses after a failed connection attempt, and nacks messages that have waited for
@@ -83,7 +84,7 @@ func (f *forwarder) wait(err error) bool {
 		f.downSince, f.mayReroute = time.Now(), true // reroute gives internal messages back
 		if f.mayReturn() {
 			f.b.log.Warn("another node is unreachable: publishes to its queues are buffered",
-				slog.String("node", f.b.node.nodeName(f.node)), slog.Any("error", err))
+				slog.String("node", f.b.node.NameOf(f.node)), slog.Any("error", err))
 		}
 	}
 	over := time.Since(f.downSince) > forwardTimeout
@@ -215,7 +216,7 @@ func (f *forwarder) readAcks(conn net.Conn) error {
 			head := binary.BigEndian.Uint16(b[8:])
 			size := ackHead + 8*int(head&ackCountMask)
 			if size > len(buf) {
-				return errBadReply
+				return peer.ErrBadReply
 			}
 			if len(b) < size {
 				break
@@ -245,7 +246,7 @@ func (f *forwarder) handleAck(kind uint16, number uint64, list []byte) error {
 	case ackReplicated, ackUnknown:
 		f.lateAck(number, kind == ackReplicated)
 	default:
-		return errBadReply
+		return peer.ErrBadReply
 	}
 	return nil
 }
@@ -256,7 +257,7 @@ func (f *forwarder) ack(upTo uint64, refused []byte) error {
 	f.mu.Lock()
 	if upTo > f.last || upTo < f.acked {
 		f.mu.Unlock()
-		return fmt.Errorf("%w: %d, between %d and %d", errBadReply, upTo, f.acked, f.last)
+		return fmt.Errorf("%w: %d, between %d and %d", peer.ErrBadReply, upTo, f.acked, f.last)
 	}
 	var over []ackRange
 	f.acked = upTo

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster"
 	"amqpd/internal/block"
 	"amqpd/mirror/link"
@@ -52,7 +53,7 @@ type upload struct {
 
 // uploadLarge uploads the large messages of clients that the batch is about to forward.
 func (t *batch) uploadLarge() {
-	if t.bytes < link.LargeMessage || !t.b.node.enabled(featureSplitMessages) {
+	if t.bytes < link.LargeMessage || !t.b.node.Enabled(peer.FeatureSplitMessages) {
 		return
 	}
 	var payload []byte
@@ -102,7 +103,7 @@ func (f *forwarder) upload(u *upload) error {
 	}
 	ctx, cancel := context.WithTimeout(f.b.node.Context(), uploadTimeout)
 	defer cancel()
-	conn, err := f.b.node.dial(ctx, f.node, serviceUpload)
+	conn, err := f.b.node.Dial(ctx, f.node, serviceUpload)
 	if err != nil {
 		return err
 	}

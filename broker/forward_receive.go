@@ -31,14 +31,14 @@ var errMisrouted = errors.New("the queue is led by another node")
 func (b *Broker) serveForward(from cluster.Peer, conn net.Conn) {
 	in := &receiver{b: b, from: from, out: newAckWriter(b, conn), t: newBatch(b)}
 	in.t.use, in.t.origin = toForward, originOf(from.ID, from.Process)
-	end := b.node.replace(serviceForward, from, conn)
+	end := b.node.Replace(serviceForward, from, conn)
 	written := make(chan struct{})
 	go func() { in.out.run(); close(written) }()
 	err := in.read(conn)
 	in.t.reset() // unacknowledged messages will be resent, and must not be enqueued after their duplicates
 	end()
 	if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) && !errors.Is(err, errMisrouted) {
-		b.log.Warn("connection from another node ended", slog.String("node", b.node.nodeName(from.ID)), slog.Any("error", err))
+		b.log.Warn("connection from another node ended", slog.String("node", b.node.NameOf(from.ID)), slog.Any("error", err))
 	}
 	close(in.out.ended)
 	<-written
@@ -105,7 +105,7 @@ func (in *receiver) take(b []byte) (used int, err error) {
 			break
 		}
 		if size == clockSize {
-			in.clock.report(int64(binary.BigEndian.Uint64(b[used+4:])), in.b.node.isolated())
+			in.clock.report(int64(binary.BigEndian.Uint64(b[used+4:])), in.b.node.Isolated())
 		} else if err := in.message(b[used+4 : used+4+size : used+4+size]); err != nil {
 			return used, err
 		}
@@ -147,13 +147,13 @@ func (in *receiver) message(b []byte) error {
 		known = in.lookUp(ids)
 	}
 	queues := in.queues
-	if flags&forwardResent != 0 && in.b.node.isolated() && in.replicated() && !in.caughtUp() {
+	if flags&forwardResent != 0 && in.b.node.Isolated() && in.replicated() && !in.caughtUp() {
 		// The sender may know of a newer leader. If this node led before that one and leads again, it
 		// must learn of both changes first. Otherwise the original could arrive from the other node's
 		// replica after this duplicate.
 		known, queues = false, nil
 	}
-	if in.misrouted() && (in.b.node.catchUp() != nil || in.misrouted()) {
+	if in.misrouted() && (in.b.node.CatchUp() != nil || in.misrouted()) {
 		return errMisrouted
 	}
 	if flags&forwardGroup != 0 { // the rest of the group may come with a later read
@@ -230,7 +230,7 @@ func (in *receiver) lookUp(ids []byte) (known bool) {
 // caughtUp reports whether the node has applied all changes committed before the last read.
 func (in *receiver) caughtUp() bool {
 	if !in.catchUpTried {
-		in.catchUpTried, in.catchUpDone = true, in.b.node.catchUp() == nil
+		in.catchUpTried, in.catchUpDone = true, in.b.node.CatchUp() == nil
 	}
 	return in.catchUpDone
 }
@@ -269,7 +269,7 @@ func (in *receiver) flush() {
 		t.publishToQueues()
 	}
 	t.receiver = nil
-	t.b.peers.arrivals.reach(in.from, in.numbers[len(in.numbers)-1])
+	t.b.peers.arrivals.Reach(in.from, in.numbers[len(in.numbers)-1])
 	a := in.pendingAck()
 	t.reportOutcomes()
 	t.reset()

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/store"
 )
@@ -70,7 +71,7 @@ func (s *forwarders) moved() {
 // come from them, and lets the publishers continue that wait for those nodes.
 func (s *forwarders) disconnectDown(view *meta.View) {
 	for _, f := range s.all() {
-		if isUp(view, f.node) {
+		if peer.IsUp(view, f.node) {
 			continue
 		}
 		f.mu.Lock()

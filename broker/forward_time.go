@@ -6,6 +6,8 @@ import (
 	"net"
 	"slices"
 	"time"
+
+	"amqpd/broker/internal/peer"
 )
 
 // The time that a message waits for its queue's node counts against its TTL. The clocks of two nodes need not agree,
@@ -44,7 +46,7 @@ func publishTime(list []byte) int64 { return int64(binary.BigEndian.Uint64(list[
 // withClock puts a report before the pieces of a write, unless it is before *next, which it then advances.
 func (f *forwarder) withClock(pieces net.Buffers, next *int64) net.Buffers {
 	now := f.b.uptime()
-	if now < *next || !f.b.node.enabled(featureForwardTimes) {
+	if now < *next || !f.b.node.Enabled(peer.FeatureForwardTimes) {
 		return pieces
 	}
 	*next = now + leastWait

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster"
 	"amqpd/rabbitmq"
 )
@@ -37,9 +38,9 @@ const generation4 = "rabbitmq-generation-4"
 // announcedFeatures returns the features with which the node registers.
 func (b *Broker) announcedFeatures() []string {
 	if b.Generation() == 4 {
-		return slices.Concat(allFeatures(), []string{generation4})
+		return slices.Concat(peer.AllFeatures(), []string{generation4})
 	}
-	return allFeatures()
+	return peer.AllFeatures()
 }
 
 // OtherGeneration returns the names of the members whose generation differs from this node's. Such a

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/policy"
 )
@@ -159,7 +160,7 @@ func TestGeneration_LeaderLocatorOfClassicQueues(t *testing.T) {
 // What a node of an earlier release would misread is refused until all nodes are upgraded.
 func TestUpgrade_NewDefinitionsWait(t *testing.T) {
 	nodes := new(testCluster).settle(t, 2)
-	withoutFeature(featureRabbitMQ4, nodes...)
+	withoutFeature(peer.FeatureRabbitMQ4, nodes...)
 	k := dial(t, nodes[0]).guest()
 	k.channel(2)
 	k.send(1, &amqp.ExchangeDeclare{Exchange: "x", Type: "x-local-random"})

@@ -96,7 +96,7 @@ type LinkRun struct {
 // Leased reports whether the link may publish now, because no other node can be running it.
 func (l *LinkRun) Leased() bool {
 	// The lease comes first: with it, the view has any fence of this process and what followed from it.
-	return l.record.Epoch == 0 || l.b.node.holdsLease() && l.b.state.View().Owns(l.record)
+	return l.record.Epoch == 0 || l.b.node.HoldsLease() && l.b.state.View().Owns(l.record)
 }
 
 // MayAcknowledge reports whether the link may remove from its source what its destination has confirmed so far.

@@ -85,7 +85,7 @@ func (o *linkOwners) propose(ctx context.Context, commands []meta.Command) {
 // assign those without an owner. REQUIRES mu.
 func (r *linkRunner) settleOwners(view *meta.View, now time.Time) []meta.Command {
 	var release, assign []meta.Link
-	leads := len(r.wanted) > 0 && r.b.node.leadsCluster()
+	leads := len(r.wanted) > 0 && r.b.node.LeadsCluster()
 	for l := range view.Links() {
 		key := linkKey{LinkKey: l.LinkKey}
 		w, run := r.wanted[key], r.runs[key]
@@ -188,7 +188,7 @@ func linkCommands(release, assign []meta.Link) (commands []meta.Command) {
 // handOver gives this node's links, whose runs are over, to other nodes. It chooses them itself, because
 // the Raft leader does not know yet that this node stops.
 func (r *linkRunner) handOver(ctx context.Context) {
-	if r.b.cluster == nil || !r.b.node.holdsLease() {
+	if r.b.cluster == nil || !r.b.node.HoldsLease() {
 		return
 	}
 	r.mu.Lock()

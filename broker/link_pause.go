@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 )
 
@@ -61,7 +62,7 @@ func (w *wantedLink) pause(view *meta.View) error {
 // BeginRestore pauses all links of the cluster, and waits until they have closed their connections. unfinished
 // says that an earlier restore had paused them. It fails with errors.ErrUnsupported until all nodes are upgraded.
 func (b *Broker) BeginRestore(ctx context.Context, who Actor) (unfinished bool, err error) {
-	if !b.node.allows(featureHoldings) {
+	if !b.node.Allows(peer.FeatureHoldings) {
 		return false, errors.ErrUnsupported
 	}
 	unfinished = b.state.View().Restoring()
@@ -71,7 +72,7 @@ func (b *Broker) BeginRestore(ctx context.Context, who Actor) (unfinished bool, 
 	ctx, cancel := context.WithTimeout(ctx, linkPauseTimeout)
 	defer cancel()
 	for {
-		others, err := askOthers[bool](b.node, serviceLinksAtRest, linkRequestTimeout, true)
+		others, err := peer.AskOthers[bool](b.node, serviceLinksAtRest, linkRequestTimeout, true)
 		if err == nil && !slices.Contains(others, false) && b.linksAtRest(true) {
 			return unfinished, nil
 		}

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 )
 
@@ -39,7 +40,7 @@ func (l *LinkRun) SavePosition(value json.RawMessage) error {
 
 // SetLinkPositions stores positions by their names, as an archive has them.
 func (b *Broker) SetLinkPositions(positions map[string]json.RawMessage) error {
-	if !b.node.allows(featureHoldings) {
+	if !b.node.Allows(peer.FeatureHoldings) {
 		return nil
 	}
 	for names := range slices.Chunk(slices.Sorted(maps.Keys(positions)), commandsPerProposal) {

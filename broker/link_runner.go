@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 )
 
@@ -178,7 +179,7 @@ func (r *linkRunner) run() {
 func (r *linkRunner) stillSteady() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	steady := r.steady == r.b.state.View() && r.b.node.holdsLease()
+	steady := r.steady == r.b.state.View() && r.b.node.HoldsLease()
 	if steady {
 		r.leased = time.Now()
 	}
@@ -190,7 +191,7 @@ func (r *linkRunner) pass(now time.Time) (commands []meta.Command, busy bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	view := r.derive()
-	if r.b.node.holdsLease() {
+	if r.b.node.HoldsLease() {
 		r.leased = now
 	}
 	for key, l := range r.runs {
@@ -202,7 +203,7 @@ func (r *linkRunner) pass(now time.Time) (commands []meta.Command, busy bool) {
 			delete(r.runs, key)
 		}
 	}
-	allowed := r.b.node.allows(featureLinks)
+	allowed := r.b.node.Allows(peer.FeatureLinks)
 	if allowed {
 		for key, w := range r.wanted {
 			if r.runs[key] != nil {

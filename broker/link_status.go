@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 )
 
@@ -110,8 +111,8 @@ func (b *Broker) awaitedStatus(view *meta.View, key linkKey, w *wantedLink) Link
 	case b.cluster == nil:
 		s.Node = b.initial.NodeName
 	case owned && view.OwnerRuns(l):
-		s.Node = b.node.nodeName(l.Node)
-	case !b.node.enabled(featureLinks):
+		s.Node = b.node.NameOf(l.Node)
+	case !b.node.Enabled(peer.FeatureLinks):
 		s.Error, s.ErrorAt = "links run only once all nodes of the cluster are upgraded", s.Since
 	case w.Pinned:
 		if n := queueLeader(view, w.Vhost, w.Queue); n != nil {
@@ -124,7 +125,7 @@ func (b *Broker) awaitedStatus(view *meta.View, key linkKey, w *wantedLink) Link
 // reportedLinks returns the LocalLinks of all nodes that answer.
 func (b *Broker) reportedLinks(view *meta.View) []LinkStatus {
 	list := b.LocalLinks()
-	if b.cluster == nil || !b.node.enabled(featureLinks) {
+	if b.cluster == nil || !b.node.Enabled(peer.FeatureLinks) {
 		return list
 	}
 	var mu sync.Mutex
@@ -132,7 +133,7 @@ func (b *Broker) reportedLinks(view *meta.View) []LinkStatus {
 	for n := range view.Nodes() {
 		if n.Alive && n.ID != b.node.ID() {
 			asking.Go(func() {
-				theirs, _ := ask[[]LinkStatus](b.node, n.ID, serviceLinks, linkRequestTimeout, true)
+				theirs, _ := peer.Ask[[]LinkStatus](b.node, n.ID, serviceLinks, linkRequestTimeout, true)
 				mu.Lock()
 				defer mu.Unlock()
 				list = append(list, theirs...)
@@ -150,7 +151,7 @@ func (b *Broker) RestartLink(who Actor, s LinkStatus) error {
 	s = LinkStatus{Kind: s.Kind, Vhost: s.Vhost, Name: s.Name, Static: s.Static, Node: s.Node}
 	if n, member := b.state.View().NodeNamed(s.Node); !member || n.ID == b.node.ID() {
 		b.restartLocalLink(s)
-	} else if _, err := ask[bool](b.node, n.ID, serviceRestartLink, linkRequestTimeout, s); err != nil {
+	} else if _, err := peer.Ask[bool](b.node, n.ID, serviceRestartLink, linkRequestTimeout, s); err != nil {
 		return fmt.Errorf("node '%s' did not answer: %w", s.Node, err)
 	}
 	b.runner.mu.Lock()

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 )
 
@@ -184,7 +185,7 @@ func TestLinks_RemovedLinkWaitsForTheLeaseToCleanUp(t *testing.T) {
 
 func TestLinks_WaitForAnUpgradedCluster(t *testing.T) {
 	b := new(testCluster).settle(t, 1)[0]
-	withoutFeature(featureLinks, b)
+	withoutFeature(peer.FeatureLinks, b)
 	k := runTestLinks(t, b)
 	k.apply(b, putTestLink("l", "1"))
 	if commands, _ := b.runner.pass(time.Now()); len(commands) > 0 || b.Links()[0].Error == "" {

@@ -165,7 +165,7 @@ func (m *mirrors) serve(from cluster.Peer, conn net.Conn) {
 	if !ok {
 		return
 	}
-	defer m.b.node.replace(serviceMirror, from, conn)()
+	defer m.b.node.Replace(serviceMirror, from, conn)()
 	s := link.NewSender(n.Number, from.Process, conn, m.b.store, m)
 	s.SetOptions(m.linkOptions(n.Number))
 	m.senders[n.Number].Store(s)

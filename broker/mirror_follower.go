@@ -148,7 +148,7 @@ func (l *leaderNode) run() {
 		conn, err := l.dial()
 		if err == nil {
 			err = l.serve(conn)
-			m.logEnd(m.b.node.nodeName(l.id), err)
+			m.logEnd(m.b.node.NameOf(l.id), err)
 		}
 		time.Sleep(mirrorPause)
 	}
@@ -157,7 +157,7 @@ func (l *leaderNode) run() {
 func (l *leaderNode) dial() (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(l.m.b.node.Context(), 3*time.Second)
 	defer cancel()
-	return l.m.b.node.dial(ctx, l.id, serviceMirror)
+	return l.m.b.node.Dial(ctx, l.id, serviceMirror)
 }
 
 // wanted reports whether the node leads a queue with a replica here. If not, it unlists the node, so

@@ -3,6 +3,7 @@ package broker
 import (
 	"log/slog"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/mirror/link"
 )
 
@@ -12,8 +13,8 @@ import (
 // linkOptions returns the options for the link to the mirrors on a node.
 func (m *mirrors) linkOptions(node uint8) link.Options {
 	return link.Options{
-		Receipts: func() bool { return m.b.node.enabled(featureResendOnce) },
-		Pieces:   func() bool { return m.b.node.enabled(featureSplitMessages) },
+		Receipts: func() bool { return m.b.node.Enabled(peer.FeatureResendOnce) },
+		Pieces:   func() bool { return m.b.node.Enabled(peer.FeatureSplitMessages) },
 		Busy:     func(size int) { m.speeds.Busy(m.b.clock(), node, size) },
 		Unreadable: func(id, position uint64, err error) {
 			if r := m.b.queueByID(id); r != nil {
@@ -26,7 +27,7 @@ func (m *mirrors) linkOptions(node uint8) link.Options {
 // storesLarge announces that this node is about to store a large message. Any lock may be held.
 func (m *mirrors) storesLarge(size int) {
 	m.speeds.Busy(m.b.clock(), 0, size)
-	if list := m.receivers.Load(); list != nil && m.b.node.enabled(featureSplitMessages) {
+	if list := m.receivers.Load(); list != nil && m.b.node.Enabled(peer.FeatureSplitMessages) {
 		for _, r := range *list {
 			r.Busy(size)
 		}

@@ -212,7 +212,7 @@ func (q *localQueue) announceDeparture(t *batch, last uint64) (known bool) {
 	}
 	known = !q.moved && (q.leader == nil || q.leader.Known(last))
 	q.mu.Unlock()
-	return known && !t.b.node.isolated()
+	return known && !t.b.node.Isolated()
 }
 
 // getHeld takes a message for basic.get when the ready messages are beyond the delivery horizon that

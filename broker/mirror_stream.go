@@ -83,7 +83,7 @@ func (b *Broker) servesStream(r *queueRef) bool {
 func (m *mirrors) follows(id uint64) bool {
 	c := m.followerOf(id)
 	self, known := m.b.state.View().Node(m.b.node.ID())
-	if c == nil || !known || m.b.node.isolated() {
+	if c == nil || !known || m.b.node.Isolated() {
 		return false
 	}
 	c.mu.Lock()

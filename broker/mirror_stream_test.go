@@ -430,7 +430,7 @@ func TestReplicatedStream_SlowLeaderAndFencedMember(t *testing.T) {
 	if err := errors.Join(s.nodes[1].streams.mail.await(t.Context(), s.nodes[0].node.ID()), s.nodes[0].streams.mail.await(t.Context(), s.nodes[1].node.ID())); err != nil || active() {
 		t.Errorf("the member is active before the leader knows of the fence: %v", err)
 	}
-	if err := s.nodes[0].node.catchUp(); err != nil {
+	if err := s.nodes[0].node.CatchUp(); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the member is active again", active)
@@ -449,7 +449,7 @@ func TestReplicatedStream_CensusOvertakesAFence(t *testing.T) {
 	s.fence(1, 2)
 	n := slow.cluster.(*testNode)
 	put(t, s.nodes[2], meta.RegisterNode{ID: n.config.ID, Name: n.config.Name, Process: n.process})
-	if err := errors.Join(leader.streams.mail.await(t.Context(), slow.node.ID()), slow.node.catchUp()); err != nil {
+	if err := errors.Join(leader.streams.mail.await(t.Context(), slow.node.ID()), slow.node.CatchUp()); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the member has a turn again", func() bool {

@@ -280,7 +280,7 @@ func TestMirrored_LeaderFreezes(t *testing.T) {
 	first := nodes[0].cluster.(*testNode)
 	ice, thaw, stuck := make(chan struct{}), make(chan struct{}), make(chan struct{}, 100)
 	defer close(thaw)
-	nodes[0].node.handleShared(serviceRelay, func(peer cluster.Peer, conn net.Conn) { nodes[0].serveRelay(peer, freezable{conn, ice, thaw, stuck}) })
+	nodes[0].node.HandleShared(serviceRelay, func(peer cluster.Peer, conn net.Conn) { nodes[0].serveRelay(peer, freezable{conn, ice, thaw, stuck}) })
 	away := dial(t, nodes[1]).guest()
 	home := dial(t, nodes[0]).guest()
 	home.durable(1, "q", nil)

@@ -89,7 +89,7 @@ func (r *queueRef) requireLocal(id amqp.MethodID) (*localQueue, error) {
 
 // elsewhere returns the 406 that names the queue's node.
 func (r *queueRef) elsewhere(id amqp.MethodID) error {
-	return amqp.PreconditionFailed(id, "%s is on node '%s'", r.resource(), r.vhost.b.node.nodeName(r.home().node))
+	return amqp.PreconditionFailed(id, "%s is on node '%s'", r.resource(), r.vhost.b.node.NameOf(r.home().node))
 }
 
 // home returns the queue's location. It is the zero value on a single node.
@@ -379,7 +379,7 @@ func (q *localQueue) get(t *batch, noAck bool, found func(d queue.Delivery, rema
 			if q.gone { // getHeld released the lock, and core may now belong to a replica
 				return false
 			}
-			d.Redelivered = d.Redelivered || t.b.node.isolated()
+			d.Redelivered = d.Redelivered || t.b.node.Isolated()
 		}
 		if !ok {
 			break

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"amqpd/broker/internal/peer"
 )
 
 // An auto-delete queue is deleted when its last consumer leaves. In a cluster, a consumer can also
@@ -35,7 +37,7 @@ type autoDeletes struct {
 // deleteUnused deletes auto-delete queues that lost their last consumer, unless they have a new one.
 func (b *Broker) deleteUnused(t *batch, queues ...*localQueue) {
 	queues = slices.DeleteFunc(queues, func(q *localQueue) bool {
-		elsewhere := q.replicated.Load() && (b.node.isolated() || b.life.held.halting.Load()) // the next leader may have consumers
+		elsewhere := q.replicated.Load() && (b.node.Isolated() || b.life.held.halting.Load()) // the next leader may have consumers
 		if elsewhere {
 			b.deleteAbandoned(q)
 		}
@@ -58,14 +60,14 @@ func (b *Broker) deleteAbandoned(queues ...*localQueue) {
 // checkAbandoned deletes the queues from deleteAbandoned after a pause in which no node was silent, and
 // otherwise tries again.
 func (b *Broker) checkAbandoned(t *batch) {
-	b.node.sleep(abandonedPause / 2) // a crashed node is fenced meanwhile
+	b.node.Sleep(abandonedPause / 2) // a crashed node is fenced meanwhile
 	s := &b.autoDeletes
 	s.mu.Lock()
 	queues := s.abandoned
 	s.abandoned = nil
 	s.mu.Unlock()
-	if !b.node.anyNodeSilent() {
-		if b.node.sleep(abandonedPause); !b.node.anyNodeSilent() && b.node.Context().Err() == nil {
+	if !b.node.AnyNodeSilent() {
+		if b.node.Sleep(abandonedPause); !b.node.AnyNodeSilent() && b.node.Context().Err() == nil {
 			t.tick()
 			b.deleteAll(queues, t, condition{ifUnused: true})
 			return
@@ -94,7 +96,7 @@ func (q *localQueue) markConsumed() (sent <-chan struct{}) {
 // become its leader. The result is closed when that is done, and is nil if there is nothing to tell.
 func (q *localQueue) shareConsumed() (sent <-chan struct{}) {
 	b := q.b
-	if !q.autoDelete || !q.consumed.Load() || !q.replicated.Load() || !b.node.enabled(featureReattach) {
+	if !q.autoDelete || !q.consumed.Load() || !q.replicated.Load() || !b.node.Enabled(peer.FeatureReattach) {
 		return nil
 	}
 	s := &b.autoDeletes
@@ -120,7 +122,7 @@ func (b *Broker) sendConsumed(*batch) {
 	var sending sync.WaitGroup
 	for n := range b.state.View().Nodes() {
 		if n.Alive && n.ID != b.node.ID() {
-			sending.Go(func() { _, _ = ask[bool](b.node, n.ID, serviceConsumed, consumedTimeout, ids) })
+			sending.Go(func() { _, _ = peer.Ask[bool](b.node, n.ID, serviceConsumed, consumedTimeout, ids) })
 		}
 	}
 	sending.Wait()

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/timer"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
@@ -163,7 +164,7 @@ func (b *Broker) askMessage(n *meta.Node, w messageRequest) (message []byte, err
 	if !n.Alive || last != nil && last.process == n.Process && b.clock() < last.until {
 		return nil, errors.New("it is down")
 	}
-	if message, err = ask[[]byte](b.node, n.ID, serviceMessage, repairTimeout, w); err != nil {
+	if message, err = peer.Ask[[]byte](b.node, n.ID, serviceMessage, repairTimeout, w); err != nil {
 		b.mirrors.backoff[n.Number].Store(&backoff{n.Process, b.clock() + repairBackoff})
 	}
 	return message, err

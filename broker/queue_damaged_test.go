@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/mirror"
 )
 
@@ -241,7 +242,7 @@ func newAiling(t *testing.T) *repairRig {
 	a.Cleanup(a.mayAnswer)
 	looked := make(chan struct{})
 	var questions atomic.Int32
-	serveRequests(a.other.node, serviceMessage, testTimeout, func(m messageRequest) []byte {
+	peer.Answer(a.other.node, serviceMessage, testTimeout, func(m messageRequest) []byte {
 		switch questions.Add(1) {
 		case 1: // the node scans its replicas at start
 			close(looked)

@@ -252,7 +252,7 @@ func (q *localQueue) publishByHeaders(t *batch, m *batchMessage) bool {
 
 // warn logs a problem with one of the queue's messages, unless it has just been logged.
 func (r *queueRef) warn(text, why string) {
-	if b := r.vhost.b; b.node.mayWarn(r.id, why) {
+	if b := r.vhost.b; b.node.MayWarn(r.id, why) {
 		b.log.LogAttrs(context.Background(), slog.LevelWarn, text,
 			slog.String("vhost", r.vhost.name), slog.String("queue", r.name), slog.String("why", why))
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/policy"
 	"amqpd/queue"
@@ -210,7 +211,7 @@ func TestRelay_RejectIsAFailure(t *testing.T) {
 	for _, extended := range []bool{true, false} {
 		nodes := new(testCluster).settle(t, 2)
 		if !extended {
-			withoutFeature(featureReattach, nodes...)
+			withoutFeature(peer.FeatureReattach, nodes...)
 		}
 		home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 		home.durable(1, "q", fields("x-delayed-retry-min", hour, "x-delayed-retry-type", "failed"))
@@ -272,7 +273,7 @@ func TestPrepared_Defaults(t *testing.T) {
 func TestCluster_DeliveryWaitsForTheLastNode(t *testing.T) {
 	nodes := new(testCluster).settle(t, 2)
 	b := nodes[0]
-	withoutFeature(featureDelivery, nodes...)
+	withoutFeature(peer.FeatureDelivery, nodes...)
 	stored := storedQueue(b, fields("x-delayed-delivery", true, "x-prepared-messages", true, "x-group-by", "routing_key"))
 	a := agentOf(t, b, "guest")
 	_, declared := a.DeclareQueue(amqp.QueueDeclare{Queue: "new", Arguments: fields("x-cache-ttl", 1)})

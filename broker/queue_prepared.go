@@ -102,7 +102,7 @@ func (t *batch) gatherQuestions(q *localQueue, undecided []store.Entry) {
 
 // ask publishes questions. No lock may be held.
 func (t *batch) ask(questions []question) {
-	if t.b.node.mustCatchUp() || t.b.store.Full() { // the bindings may be stale, and a timer must not wait for space
+	if t.b.node.MustCatchUp() || t.b.store.Full() { // the bindings may be stale, and a timer must not wait for space
 		return
 	}
 	t.b.throttleMoves()

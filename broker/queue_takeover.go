@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/mirror"
 )
 
@@ -60,7 +61,7 @@ func (q *localQueue) beginTakeover() {
 	b, s := q.b, &q.b.takeovers
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.stopped || q.leader == nil || !b.node.enabled(featureReattach) {
+	if s.stopped || q.leader == nil || !b.node.Enabled(peer.FeatureReattach) {
 		return
 	}
 	q.tookOver = make(chan struct{})
@@ -111,10 +112,10 @@ func (b *Broker) awaitClients(node string, pending map[uint64]*takeover) {
 		case time.Now().After(late), b.node.Context().Err() != nil:
 		case node == b.node.ID():
 			answer = b.answerTakeover(request)
-		case isUp(b.state.View(), node):
+		case peer.IsUp(b.state.View(), node):
 			var err error
-			if answer, err = ask[takeoverAnswer](b.node, node, serviceTakeover, takeoverAskTimeout, request); err != nil {
-				b.node.sleep(rejoinPause * time.Millisecond)
+			if answer, err = peer.Ask[takeoverAnswer](b.node, node, serviceTakeover, takeoverAskTimeout, request); err != nil {
+				b.node.Sleep(rejoinPause * time.Millisecond)
 				continue
 			}
 		}
@@ -204,7 +205,7 @@ func (b *Broker) answerTakeover(request takeoverRequest) (answer takeoverAnswer)
 		return q != nil && q.home() != place{request.Node, true}
 	}
 	if slices.ContainsFunc(request.Queues, unknown) {
-		_ = b.node.catchUp()
+		_ = b.node.CatchUp()
 	}
 	queues := map[*queueRef]bool{}
 	answer.Terms = map[uint64]mirror.Term{}
@@ -218,7 +219,7 @@ func (b *Broker) answerTakeover(request takeoverRequest) (answer takeoverAnswer)
 	}
 	b.definitions.Unlock()
 	conns := b.connections()
-	for late := time.Now().Add(takeoverWait); ; b.node.sleep(takeoverPoll) {
+	for late := time.Now().Add(takeoverWait); ; b.node.Sleep(takeoverPoll) {
 		pending := map[uint64]bool{}
 		conns = slices.DeleteFunc(conns, func(c *conn) bool { return !c.mustReattach(queues, pending) })
 		if len(pending) == 0 || time.Now().After(late) || b.node.Context().Err() != nil {

@@ -8,13 +8,14 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/mirror"
 	"amqpd/store"
 )
 
 // withoutFeature makes nodes behave as if another member lacked f.
-func withoutFeature(f feature, nodes ...*Broker) {
+func withoutFeature(f peer.Feature, nodes ...*Broker) {
 	for _, b := range nodes {
 		b.hideFeatures(f.String())
 	}
@@ -318,12 +319,12 @@ func TestTakeover_CommitOfALostDelivery(t *testing.T) {
 // Numbers from before a restart may mean other messages, unless they are from a replicated epoch.
 func TestClaim_NumbersOfAnEarlierProcess(t *testing.T) {
 	nodes := filledQueue(t, 0, nil)
-	q, process := leaderOf(t, nodes), nodes[0].node.processOf(nodes[0].node.ID())
+	q, process := leaderOf(t, nodes), nodes[0].node.ProcessOf(nodes[0].node.ID())
 	for _, c := range []struct {
 		process, seq uint64
 		want         bool
 	}{{process, 5, true}, {process - 1, 5, false}, {process - 1, mirror.FirstNumber(1), true}} {
-		got := q.recognizes(&claim{Issuer: issuer{nodes[0].node.ID(), c.process}, Acked: []store.Range{{From: c.seq, To: c.seq}}})
+		got := q.recognizes(&claim{Issuer: peer.Process{nodes[0].node.ID(), c.process}, Acked: []store.Range{{From: c.seq, To: c.seq}}})
 		if got != c.want {
 			t.Errorf("%+v: recognized %t", c, got)
 		}
@@ -335,7 +336,7 @@ func TestFailover_WithoutClaims(t *testing.T) {
 	for _, at := range []int{0, 2} {
 		t.Run(clientPlaces[at], func(t *testing.T) {
 			nodes := filledQueue(t, 1, nil)
-			withoutFeature(featureReattach, nodes...)
+			withoutFeature(peer.FeatureReattach, nodes...)
 			k := dial(t, nodes[at]).guest()
 			k.consume(1, "q", false)
 			old := k.fresh("0")

@@ -106,7 +106,7 @@ func (b *Broker) takeQuota(kind quotaKind, a *quota.Account, size int64, owner s
 	if b.access.quotas.pools[kind].Admit(s, a, size) {
 		return true
 	}
-	if b.node.mayWarn(0, kind.setting()) {
+	if b.node.MayWarn(0, kind.setting()) {
 		b.log.Warn("requests are refused, because a memory quota is used up",
 			slog.String("setting", kind.setting()), slog.Int64("limit", s.Limit()), slog.String("by", owner))
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/internal/socket"
 	"amqpd/message"
@@ -70,13 +71,13 @@ type relay struct {
 func (c *conn) connectRelay(node string) (*relay, error) {
 	ctx, cancel := context.WithTimeout(c.b.peers.relays.whileUp(c.b, node), relayTimeout)
 	defer cancel()
-	process := c.b.node.processOf(node)
+	process := c.b.node.ProcessOf(node)
 	nc, own, err := c.b.dialRelay(ctx, node)
 	if err != nil {
 		return nil, err
 	}
 	r := &relay{c: c, node: node, nc: nc, own: own, channels: make(map[uint16]*relayChannel), gone: make(chan struct{})}
-	r.process, r.extended, r.wake = process, c.b.node.enabled(featureReattach), make(chan struct{}, 1)
+	r.process, r.extended, r.wake = process, c.b.node.Enabled(peer.FeatureReattach), make(chan struct{}, 1)
 	r.out.conn, r.out.raw = nc, socket.Raw(nc)
 	r.out.resume = func() {}
 	r.out.failed = func(error) { _ = nc.Close() }
@@ -115,7 +116,7 @@ func (r *relay) read() {
 	if r.own {
 		c.b.peers.ownRelays.release(r.node)
 	}
-	fenced := !r.closedByPeer && !c.b.node.member(r.node).Present
+	fenced := !r.closedByPeer && !c.b.node.Member(r.node).Present
 	c.out.mu.Lock()
 	ended := r.ended
 	r.fenced = fenced
@@ -126,7 +127,7 @@ func (r *relay) read() {
 	c.out.mu.Unlock()
 	if !ended {
 		c.Log().Warn("lost the relay to the node of a client's queues",
-			slog.String("node", c.b.node.nodeName(r.node)), slog.Any("error", err))
+			slog.String("node", c.b.node.NameOf(r.node)), slog.Any("error", err))
 		c.post(r.failOver)
 	}
 }
@@ -235,7 +236,7 @@ func (m *relayedMethod) parse(b []byte) (n int, complete bool, err error) {
 		return n, true, nil
 	}
 	if m.body, n, err = relayedFrame(b, n, amqp.FrameBody); m.body != nil && len(m.body) != size {
-		return 0, false, errBadReply
+		return 0, false, peer.ErrBadReply
 	}
 	return n, m.body != nil, err
 }
@@ -250,7 +251,7 @@ func relayedFrame(b []byte, at int, want byte) (payload []byte, end int, err err
 	case size == 0:
 		return nil, at + int(amqp.FrameSize(b[at:])), nil
 	case f.Type != want:
-		return nil, 0, errBadReply
+		return nil, 0, peer.ErrBadReply
 	}
 	return f.Payload, at + size, nil
 }
@@ -436,7 +437,7 @@ func (s *relays) whileUp(b *Broker, node string) context.Context {
 		return p
 	}
 	p.Context, p.end = context.WithCancel(b.node.Context())
-	if !isUp(b.state.View(), node) {
+	if !peer.IsUp(b.state.View(), node) {
 		p.end()
 		return p
 	}
@@ -479,14 +480,14 @@ func (s *relays) nodes() []string {
 func (s *relays) disconnectDown(view *meta.View) {
 	s.mu.Lock()
 	for node, p := range s.up {
-		if !isUp(view, node) {
+		if !peer.IsUp(view, node) {
 			p.end()
 			delete(s.up, node)
 		}
 	}
 	s.mu.Unlock()
 	for _, node := range s.nodes() {
-		if !isUp(view, node) {
+		if !peer.IsUp(view, node) {
 			s.end(node)
 		}
 	}
@@ -497,10 +498,10 @@ func (s *relays) disconnectDown(view *meta.View) {
 func (s *relays) disconnectUnreachable(b *Broker) {
 	for _, node := range s.nodes() {
 		ctx, cancel := context.WithTimeout(b.node.Context(), probeTimeout)
-		nc, err := b.node.dial(ctx, node, serviceReplicaEnds)
+		nc, err := b.node.Dial(ctx, node, serviceReplicaEnds)
 		cancel()
 		if err != nil {
-			b.node.dropShared(node)
+			b.node.DropShared(node)
 			s.end(node)
 			continue
 		}

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/protocol"
 	"amqpd/queue"
 	"amqpd/store"
@@ -77,7 +78,7 @@ func (ch *channel) relayTo(id amqp.MethodID, q *queueRef) (*relayChannel, error)
 		}
 		if err != nil {
 			c.Log().Warn("a queue's node is unreachable", slog.String("queue", q.name),
-				slog.String("node", c.b.node.nodeName(at.node)), slog.Any("error", err))
+				slog.String("node", c.b.node.NameOf(at.node)), slog.Any("error", err))
 			return nil, q.errHomeDown(id, at.node)
 		}
 	}
@@ -208,8 +209,8 @@ func (rc *relayChannel) call(m protocol.Method, echo bool) (relayReply, error) {
 func (rc *relayChannel) findLeader() error {
 	c := rc.ch.c
 	moves := c.b.peers.moves.Load()
-	if c.b.node.catchUp() != nil {
-		return amqp.NotFound(0, "the queue has left node '%s', and its new node is unknown", c.b.node.nodeName(rc.r.node))
+	if c.b.node.CatchUp() != nil {
+		return amqp.NotFound(0, "the queue has left node '%s', and its new node is unknown", c.b.node.NameOf(rc.r.node))
 	}
 	if moves == c.remote.movesSeen && moves == c.b.peers.moves.Load() && !c.pause() { // the other node is not ready yet
 		return protocol.ErrHangUp
@@ -360,7 +361,7 @@ func (rc *relayChannel) take(m *relayedMethod) (err error) {
 // takeMoved handles a noticeMoved. REQUIRES output.mu.
 func (rc *relayChannel) takeMoved(body []byte) error {
 	if len(body) != 8 {
-		return errBadReply
+		return peer.ErrBadReply
 	}
 	rc.noteMoved(binary.BigEndian.Uint64(body))
 	rc.ch.c.followMovesSoon()
@@ -382,7 +383,7 @@ var (
 func (rc *relayChannel) deliver(m *relayedMethod) error {
 	tag, ok := m.consumerTag(rc.r)
 	if !ok {
-		return errBadReply
+		return peer.ErrBadReply
 	}
 	// Otherwise the consumer is ending, and the other node requeues the message.
 	if k := rc.consumers[string(tag)]; k != nil && !rc.ch.ended {
@@ -402,7 +403,7 @@ func (rc *relayChannel) deliverTo(k *remoteConsumer, m *relayedMethod) {
 func (rc *relayChannel) getOk(m *relayedMethod) error {
 	countAt := len(m.args) - 4
 	if countAt < tagAndFlag+rc.r.seqSize() || rc.getSource == nil {
-		return errBadReply
+		return peer.ErrBadReply
 	}
 	if !rc.ch.ended {
 		rc.r.delivery.Consumer, rc.r.delivery.Left = "", binary.BigEndian.Uint32(m.args[countAt:])
@@ -452,7 +453,7 @@ func (r *relay) seqSize() int {
 func (rc *relayChannel) echo(m *relayedMethod) error {
 	parsed := amqp.NewMethod(m.id)
 	if parsed == nil {
-		return errBadReply
+		return peer.ErrBadReply
 	}
 	if err := parsed.Parse(m.args); err != nil {
 		return err
@@ -476,7 +477,7 @@ func (rc *relayChannel) cancelled(args []byte) error {
 	if !rc.r.extended && k.ref.hadReplicas.Load() {
 		k.cancelled = true
 		ch.c.post(func() {
-			_ = ch.c.b.node.catchUp()
+			_ = ch.c.b.node.CatchUp()
 			ch.c.followMoves()
 		})
 		return nil

@@ -11,7 +11,7 @@ import (
 	"amqpd/store"
 )
 
-// An extended relay (featureReattach) says what AMQP cannot. Each delivery has its sequence number
+// An extended relay (peer.FeatureReattach) says what AMQP cannot. Each delivery has its sequence number
 // after the envelope, and both nodes have messages of their own:
 //
 //	request, from the client's node   a body frame on channel 0: kind uint8, channel uint16, body

@@ -4,6 +4,8 @@ import (
 	"context"
 	"net"
 	"sync"
+
+	"amqpd/broker/internal/peer"
 )
 
 // maxOwnRelays is the number of relays to a node that have a connection of their own. Sharing pays only
@@ -40,12 +42,12 @@ func (o *ownRelays) release(node string) {
 
 // dialRelay connects a relay to a node. If own is true, the caller must release its count in ownRelays.
 func (b *Broker) dialRelay(ctx context.Context, node string) (nc net.Conn, own bool, err error) {
-	if b.node.enabled(featureSharedRelays) && b.peers.ownRelays.take(node) {
-		if nc, err = b.node.dial(ctx, node, serviceRelay); err == nil {
+	if b.node.Enabled(peer.FeatureSharedRelays) && b.peers.ownRelays.take(node) {
+		if nc, err = b.node.Dial(ctx, node, serviceRelay); err == nil {
 			return nc, true, nil
 		}
-		b.peers.ownRelays.release(node) // the node may only be slow, which dialShared waits for
+		b.peers.ownRelays.release(node) // the node may only be slow, which DialShared waits for
 	}
-	nc, err = b.node.dialShared(ctx, node, serviceRelay)
+	nc, err = b.node.DialShared(ctx, node, serviceRelay)
 	return nc, false, err
 }

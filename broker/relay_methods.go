@@ -190,7 +190,7 @@ func (ch *channel) find(q *queueRef) *localQueue {
 	c := ch.c
 	if c.origin.extended {
 		if q.here() == nil { // the other node may know that the queue has moved here
-			_ = c.b.node.catchUp()
+			_ = c.b.node.CatchUp()
 		}
 		if here := q.here(); here != nil && here.awaitTakeover() {
 			return here
@@ -203,7 +203,7 @@ func (ch *channel) find(q *queueRef) *localQueue {
 		}
 	}
 	if q.here() == nil && c.origin.relayed {
-		_ = c.b.node.catchUp()
+		_ = c.b.node.CatchUp()
 	}
 	if c.remote.movesSeen != c.b.peers.moves.Load() {
 		c.followMoves()

@@ -56,7 +56,7 @@ func (r *relay) appendIntroduction(b []byte) []byte {
 // serveRelay serves a client of another node on this node's queues.
 func (b *Broker) serveRelay(from cluster.Peer, nc net.Conn) {
 	c := newConn(b, nc, amqp091.Protocol()) // decodeIntroduction replaces the codec
-	c.origin.relayed, c.origin.peer, c.origin.node = true, from, b.node.nodeName(from.ID)
+	c.origin.relayed, c.origin.peer, c.origin.node = true, from, b.node.NameOf(from.ID)
 	c.out.writeTimeout = 0 // the client's node applies the timeout, and stops reading while the client is slow
 	b.registry.mu.Lock()
 	if b.registry.stopping {
@@ -172,7 +172,7 @@ func (c *conn) awaitArrival(number []byte) error {
 	if len(number) != 8 {
 		return protocol.ErrHangUp
 	}
-	c.b.peers.arrivals.await(c.origin.peer, binary.BigEndian.Uint64(number), c.life.gone)
+	c.b.peers.arrivals.Await(c.origin.peer, binary.BigEndian.Uint64(number), c.life.gone)
 	return nil
 }
 

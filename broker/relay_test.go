@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster"
 	"amqpd/store"
 )
@@ -29,7 +30,7 @@ func TestRelay_RemembersWhatIsSettled(t *testing.T) {
 // Deliveries with automatic acknowledgement count as settled.
 func TestCluster_RelayOfBothSorts(t *testing.T) {
 	nodes := new(testCluster).settle(t, 2)
-	withoutFeature(featureReattach, nodes...)
+	withoutFeature(peer.FeatureReattach, nodes...)
 	home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	home.durable(1, "quick", nil)
 	home.durable(1, "slow", nil)
@@ -89,7 +90,7 @@ func TestRelay_IsLostBeforeItsAnswer(t *testing.T) {
 	nodes := new(testCluster).settle(t, 2)
 	ice, thaw, stuck := make(chan struct{}), make(chan struct{}), make(chan struct{}, 100)
 	defer close(thaw)
-	nodes[0].node.handleShared(serviceRelay, func(peer cluster.Peer, conn net.Conn) { nodes[0].serveRelay(peer, freezable{conn, ice, thaw, stuck}) })
+	nodes[0].node.HandleShared(serviceRelay, func(peer cluster.Peer, conn net.Conn) { nodes[0].serveRelay(peer, freezable{conn, ice, thaw, stuck}) })
 	home, k, tx := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest(), dial(t, nodes[1]).guest()
 	home.durable(1, "q", nil)
 	home.bye()

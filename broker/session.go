@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
 	"amqpd/protocol"
@@ -32,7 +33,7 @@ func (c *conn) Sessions() protocol.Sessions {
 }
 
 // hasSessions reports whether every node knows client IDs, taps and long keys.
-func (b *Broker) hasSessions() bool { return b.node.allows(featureMQTT) }
+func (b *Broker) hasSessions() bool { return b.node.Allows(peer.FeatureMQTT) }
 
 func (n *namedClient) Queue(name string) (info protocol.QueueInfo, exists bool) {
 	v := n.c.vhost

@@ -140,7 +140,7 @@ func (k *idClaim) giveUp(relays map[string]*relay) {
 		awaitClosed(ctx, waits)
 		for node, number := range forwarded {
 			for ctx.Err() == nil && peers.answers(node) && !b.peers.forwarders.to(node).isAcked(number) {
-				b.node.sleep(forwardPoll)
+				b.node.Sleep(forwardPoll)
 			}
 		}
 	})

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster"
 	"amqpd/protocol"
 )
@@ -121,7 +122,7 @@ func TestClientID_ClockBehind(t *testing.T) {
 
 func TestClientID_NeedsTheFeature(t *testing.T) {
 	b := new(testCluster).settle(t, 1)[0]
-	withoutFeature(featureMQTT, b)
+	withoutFeature(peer.FeatureMQTT, b)
 	d := dialIDClient(t, b, "d")
 	if err := receive(t, d.opened); err == nil || !strings.Contains(err.Error(), "upgraded") {
 		t.Errorf("claim: %v", err)

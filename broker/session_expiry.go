@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/internal/lww"
 	"amqpd/protocol"
@@ -55,12 +56,12 @@ type membership struct {
 
 // reapSessions runs until the broker stops.
 func (b *Broker) reapSessions() {
-	for r := (sessionReaper{b: b}); b.node.Context().Err() == nil; b.node.sleep(reapInterval) {
+	for r := (sessionReaper{b: b}); b.node.Context().Err() == nil; b.node.Sleep(reapInterval) {
 		r.read(b.state.View())
 		if len(r.shared) == 0 && !r.anyNodeDown() && len(r.down) == 0 {
 			continue
 		}
-		if b.cluster != nil && (b.node.anyNodeSilent() || !b.node.enabled(featureHoldings)) { // a client may be connected unseen
+		if b.cluster != nil && (b.node.AnyNodeSilent() || !b.node.Enabled(peer.FeatureHoldings)) { // a client may be connected unseen
 			r.restartClocks()
 			continue
 		}

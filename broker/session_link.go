@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/exchange"
 	"amqpd/internal/socket"
 	"amqpd/message"
@@ -179,7 +180,7 @@ func (l *clientLink) serve(h linkHandler) error {
 		}
 		used, need, valid := l.frames(b, h)
 		if h.finish(in.lastRead); !valid {
-			return errBadReply
+			return peer.ErrBadReply
 		}
 		l.out.flush()
 		clear(l.fields)

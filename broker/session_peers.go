@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/exchange"
 )
 
@@ -83,7 +84,7 @@ func (s *clientPeers) stop() {
 // awaited reports whether clients wait for p. They do for a node without a link if it is up, because it may
 // have just started and the dial is quick. REQUIRES mu.
 func (s *clientPeers) awaited(p *clientPeer) bool {
-	return !p.silent && (p.link != nil || isUp(s.b.state.View(), p.node))
+	return !p.silent && (p.link != nil || peer.IsUp(s.b.state.View(), p.node))
 }
 
 // answers reports whether a node is worth waiting for.
@@ -176,13 +177,13 @@ func (s *clientPeers) run(p *clientPeer) {
 		heard, err := s.connect(p)
 		silent := errors.Is(err, os.ErrDeadlineExceeded) || !heard && time.Since(began) > linkQuickFailure
 		if heard && b.node.Context().Err() == nil {
-			b.log.Info("lost the link for client IDs and subscribers without a queue", slog.String("node", b.node.nodeName(p.node)), slog.Any("error", err))
+			b.log.Info("lost the link for client IDs and subscribers without a queue", slog.String("node", b.node.NameOf(p.node)), slog.Any("error", err))
 		}
 		if !s.unlink(p, heard && !silent, silent) {
 			return
 		}
 		pause := linkPause
-		if !isUp(b.state.View(), p.node) {
+		if !peer.IsUp(b.state.View(), p.node) {
 			pause = linkPauseDown
 		}
 		select {
@@ -218,7 +219,7 @@ func (s *clientPeers) unlink(p *clientPeer, retry, silent bool) (member bool) {
 // connect dials p and serves the link until it ends. heard means that p has answered on it.
 func (s *clientPeers) connect(p *clientPeer) (heard bool, err error) {
 	ctx, cancel := context.WithTimeout(s.b.node.Context(), claimTimeout)
-	nc, err := s.b.node.dial(ctx, p.node, serviceClients)
+	nc, err := s.b.node.Dial(ctx, p.node, serviceClients)
 	if cancel(); err != nil {
 		return false, err
 	}

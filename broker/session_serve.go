@@ -27,7 +27,7 @@ type linkServer struct {
 // serve serves a link that another node has dialled.
 func (s *clientPeers) serve(from cluster.Peer, nc net.Conn) {
 	b := s.b
-	defer b.node.replace(serviceClients, from, nc)()
+	defer b.node.Replace(serviceClients, from, nc)()
 	ctx, cancel := context.WithCancel(b.node.Context())
 	l := newClientLink(nc)
 	h := &linkServer{b: b, node: from.ID, link: l, tap: tap{out: &l.out, link: l}, keys: map[exchange.TapKey]struct{}{}, ctx: ctx}

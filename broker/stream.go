@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/policy"
 	"amqpd/protocol"
@@ -237,7 +238,7 @@ func (r *streamRef) end() {
 
 // checkStreams refuses to create a stream while some node would not know what to do with it.
 func (b *Broker) checkStreams(q *meta.Queue) error {
-	if q.Kind != policy.Stream.String() || b.node.allows(featureStreams) {
+	if q.Kind != policy.Stream.String() || b.node.Allows(peer.FeatureStreams) {
 		return nil
 	}
 	return amqp.PreconditionFailed(amqp.MethodQueueDeclare, "cannot declare %s: a stream needs all nodes of the cluster to be upgraded",
@@ -290,12 +291,12 @@ func (b *Broker) ownAddresses(bool) advertised {
 // streamAddress returns the address that a node advertises. ok is false if it has none or does not answer.
 func (b *Broker) streamAddress(node string, secure bool) (a protocol.Address, ok bool) {
 	var both advertised
-	key := issuer{Node: node, Process: b.node.processOf(node)}
+	key := peer.Process{Node: node, Process: b.node.ProcessOf(node)}
 	if cached, is := b.streams.addresses.others.Load(key); is {
 		both = cached.(advertised)
 	} else if node == b.node.ID() {
 		both = b.ownAddresses(true)
-	} else if both, _ = ask[advertised](b.node, node, serviceStreamAddress, streamAddressTimeout, true); both != (advertised{}) {
+	} else if both, _ = peer.Ask[advertised](b.node, node, serviceStreamAddress, streamAddressTimeout, true); both != (advertised{}) {
 		b.streams.addresses.others.Store(key, both)
 	}
 	if a = both.Plain; secure {

@@ -98,7 +98,7 @@ func (r *streamRef) assign(name string, g *stream.Group) {
 		delete(l.groups, name)
 		return
 	}
-	if q == nil || len(l.uncounted) > 0 || r.b.clock()-r.b.streams.fencedAt.Load() <= leaseLength.Milliseconds() || r.b.node.isolated() {
+	if q == nil || len(l.uncounted) > 0 || r.b.clock()-r.b.streams.fencedAt.Load() <= leaseLength.Milliseconds() || r.b.node.Isolated() {
 		l.postponed = true
 		return
 	}

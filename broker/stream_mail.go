@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/stream"
 )
 
@@ -63,7 +64,7 @@ type streamUsage struct {
 
 // noteBatch is a request to serviceNotes. The sender repeats it until it is answered with true.
 type noteBatch struct {
-	From  issuer
+	From  peer.Process
 	First uint64 // number of Notes[0]; a process numbers its notes to each node from 0
 	Notes []note
 }
@@ -137,17 +138,17 @@ func (m *mail) send(node string, o *outbox) {
 	b := m.b
 	for more := true; more; {
 		m.mu.Lock()
-		batch := noteBatch{b.node.self(), o.first, o.notes[:min(len(o.notes), notesPerBatch)]}
+		batch := noteBatch{b.node.Self(), o.first, o.notes[:min(len(o.notes), notesPerBatch)]}
 		m.mu.Unlock()
 		switch {
 		case node == b.node.ID():
 			b.takeNotes(batch)
 		case b.node.Context().Err() != nil:
-		case !isUp(b.state.View(), node):
+		case !peer.IsUp(b.state.View(), node):
 			b.redirect(batch.Notes)
 		default:
-			if taken, _ := ask[bool](b.node, node, serviceNotes, notesTimeout, batch); !taken {
-				b.node.sleep(notesPause)
+			if taken, _ := peer.Ask[bool](b.node, node, serviceNotes, notesTimeout, batch); !taken {
+				b.node.Sleep(notesPause)
 				continue
 			}
 		}
@@ -211,7 +212,7 @@ func (b *Broker) takeNotes(batch noteBatch) bool {
 		// A census may follow a fence and a return of this node. Applying the fence afterwards would void the answer.
 		return r == nil || r.stream.currentEpoch() < n.Epoch || n.Kind == noteCensus
 	}
-	if batch.From.Node != b.node.ID() && slices.ContainsFunc(batch.Notes, ahead) && b.node.catchUp() != nil {
+	if batch.From.Node != b.node.ID() && slices.ContainsFunc(batch.Notes, ahead) && b.node.CatchUp() != nil {
 		return false
 	}
 	in := b.streams.mail.inbox(batch.From.Node)

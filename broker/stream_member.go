@@ -105,7 +105,7 @@ func (m *groupMember) current() memberTurn {
 // mayDeliver reports whether the member may deliver in the given turn. The lease is checked first: a node
 // that has one again has already revoked the turns that it lost meanwhile.
 func (m *groupMember) mayDeliver(turn uint64) bool {
-	paused := m.ref.b.node.isolated()
+	paused := m.ref.b.node.Isolated()
 	m.paused.Store(paused)
 	now := m.current()
 	return !paused && turn != 0 && now.number == turn && !now.recalled

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster"
 	"amqpd/protocol"
 	"amqpd/stream"
@@ -51,7 +52,7 @@ type streamQuery struct {
 	Partition int
 
 	// The query waits for the message that From forwarded with the number After.
-	From  issuer
+	From  peer.Process
 	After uint64
 }
 
@@ -76,7 +77,7 @@ func (c *conn) query(r *streamRef, q streamQuery) (a streamAnswer, err error) {
 	c.batch.flush()
 	ctx, cancel := context.WithTimeout(b.node.Context(), queryTimeout)
 	defer cancel()
-	for ; ctx.Err() == nil && !c.life.ending.Load(); b.node.sleep(queryPause) {
+	for ; ctx.Err() == nil && !c.life.ending.Load(); b.node.Sleep(queryPause) {
 		r.mu.Lock()
 		leader, deleted := r.leader, r.deleted
 		r.sendOffsets()
@@ -84,7 +85,7 @@ func (c *conn) query(r *streamRef, q streamQuery) (a streamAnswer, err error) {
 			m.sendAcked()
 		}
 		r.mu.Unlock()
-		q.Queue, q.From, q.After = r.id, b.node.self(), c.remote.lastForwarded[leader]
+		q.Queue, q.From, q.After = r.id, b.node.Self(), c.remote.lastForwarded[leader]
 		switch {
 		case deleted:
 			return a, errQueueGone
@@ -93,7 +94,7 @@ func (c *conn) query(r *streamRef, q streamQuery) (a streamAnswer, err error) {
 			q.After = 0
 			a = b.answerQuery(q)
 		default:
-			a, _ = ask[streamAnswer](b.node, leader, serviceQuery, queryAttempt, q)
+			a, _ = peer.Ask[streamAnswer](b.node, leader, serviceQuery, queryAttempt, q)
 		}
 		switch {
 		case a.Conflict:
@@ -112,7 +113,7 @@ func (b *Broker) answerQuery(request streamQuery) (a streamAnswer) {
 	ctx, cancel := context.WithTimeout(b.node.Context(), queryAttempt)
 	defer cancel()
 	if request.After != 0 {
-		b.peers.arrivals.await(cluster.Peer{ID: request.From.Node, Process: request.From.Process}, request.After, ctx.Done())
+		b.peers.arrivals.Await(cluster.Peer{ID: request.From.Node, Process: request.From.Process}, request.After, ctx.Done())
 	}
 	r, _ := b.awaitQueue(request.Queue)
 	if r == nil || r.here() == nil {

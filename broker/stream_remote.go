@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster"
 	"amqpd/stream"
 )
@@ -103,7 +104,7 @@ func (r *streamRef) inSync() (nodes []string) {
 func (k *remoteChunks) readFrom(ctx context.Context, node string) error {
 	dialling, cancel := context.WithTimeout(ctx, chunksTimeout)
 	defer cancel()
-	conn, err := k.ref.b.node.dialShared(dialling, node, serviceChunks)
+	conn, err := k.ref.b.node.DialShared(dialling, node, serviceChunks)
 	if err != nil {
 		return err
 	}
@@ -145,7 +146,7 @@ func readChunkBatch(r io.Reader) (batch chunkBatch, err error) {
 	}
 	size := binary.BigEndian.Uint32(head[:])
 	if size > maxForwarded {
-		return batch, errBadReply
+		return batch, peer.ErrBadReply
 	}
 	batch.end, batch.lastChunk = binary.BigEndian.Uint64(head[4:]), binary.BigEndian.Uint64(head[12:])
 	b := make([]byte, size)
@@ -154,7 +155,7 @@ func readChunkBatch(r io.Reader) (batch chunkBatch, err error) {
 	}
 	for len(b) > 0 {
 		if len(b) < 4 || int(binary.BigEndian.Uint32(b)) > len(b)-4 {
-			return batch, errBadReply
+			return batch, peer.ErrBadReply
 		}
 		end := 4 + binary.BigEndian.Uint32(b)
 		chunk, err := stream.ParseRecord(b[4:end])

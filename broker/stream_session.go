@@ -380,7 +380,7 @@ func (c *conn) awaitLull() {
 			return
 		}
 		before = published
-		c.b.node.sleep(lullTime)
+		c.b.node.Sleep(lullTime)
 	}
 }
 

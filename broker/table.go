@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/internal/lww"
 	"amqpd/store"
@@ -251,10 +252,10 @@ func (x *table) beforeChange(c meta.Command) error {
 	if _, deletes := c.(meta.DeleteVhost); !deletes || !x.active.Load() && !b.initial.Witness || b.state.View().CountsBirths() {
 		return nil
 	}
-	if !b.node.allows(featureMQTT) {
+	if !b.node.Allows(peer.FeatureMQTT) {
 		return nil
 	}
-	return b.record(b.node.Context(), commitTimeout, meta.CountBirths())
+	return b.record(b.node.Context(), peer.CommitTimeout, meta.CountBirths())
 }
 
 // errNotDurable means that the store has failed or was interrupted.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/internal/archive"
 	"amqpd/internal/holdings"
 	"amqpd/internal/lww"
@@ -43,9 +44,9 @@ type tablePart struct {
 // listTable adds the table's entries to the manifest. It returns what the backup will lack.
 func (k *backup) listTable() (missing []string) {
 	b, x := k.b, &k.b.table
-	if b.initial.Witness && b.node.enabled(featureMQTT) {
+	if b.initial.Witness && b.node.Enabled(peer.FeatureMQTT) {
 		for _, n := range k.nodes[1:] {
-			if count, _ := ask[int](b.node, n.id, serviceRetainedCount, retainedCountTimeout, true); count > 0 {
+			if count, _ := peer.Ask[int](b.node, n.id, serviceRetainedCount, retainedCountTimeout, true); count > 0 {
 				return []string{"the retained messages, unless the backup is taken through a node that is no witness"}
 			}
 		}
@@ -112,7 +113,7 @@ func (b *Broker) restoreTable(ctx context.Context, to RestoreTarget, kind tableK
 		return amqp.NotFound(0, "no vhost '%s'", to.Vhost)
 	case b.initial.Witness:
 		return errWitness
-	case !b.node.allows(featureMQTT):
+	case !b.node.Allows(peer.FeatureMQTT):
 		return amqp.PreconditionFailed(0, "retained messages need all nodes to be upgraded")
 	}
 	if err := b.awaitRoomToRestore(ctx); err != nil {
@@ -178,8 +179,8 @@ func (b *Broker) withoutConnected(vhost string, list []lww.Item) (_ []lww.Item, 
 // connectedAnywhere returns the set of those clients that are connected to a live node.
 func (b *Broker) connectedAnywhere(clients clientList) (_ map[string]bool, err error) {
 	var others [][]string
-	if b.node.enabled(featureHoldings) {
-		others, err = askOthers[[]string](b.node, serviceConnected, retainedCountTimeout, clients)
+	if b.node.Enabled(peer.FeatureHoldings) {
+		others, err = peer.AskOthers[[]string](b.node, serviceConnected, retainedCountTimeout, clients)
 	}
 	connected := map[string]bool{}
 	for _, id := range append(slices.Concat(others...), b.connectedAmong(clients)...) {

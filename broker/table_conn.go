@@ -133,7 +133,7 @@ func (x *table) retain(scope string, r *protocol.Retained) (seq uint64, err erro
 	}
 	x.refused.Add(1)
 	vhost := decodeScope(scope).vhost
-	if x.b.node.mayWarn(tableQueue, scope) {
+	if x.b.node.MayWarn(tableQueue, scope) {
 		x.b.log.Warn("messages are not retained, because the virtual host has reached mqtt-retained-max-bytes",
 			slog.String("vhost", vhost), slog.String("topic", r.Topic), slog.Int64("limit", limit))
 	}

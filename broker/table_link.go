@@ -104,7 +104,7 @@ func (x *table) keepLinked(ctx context.Context, l *tableLink, out *lww.Link) {
 		out.Close()
 		x.mu.Lock()
 		if ctx.Err() == nil && !l.lagging {
-			x.b.log.Debug("cannot send retained messages and sessions to a node", slog.String("node", x.b.node.nodeName(l.node)), slog.Any("error", err))
+			x.b.log.Debug("cannot send retained messages and sessions to a node", slog.String("node", x.b.node.NameOf(l.node)), slog.Any("error", err))
 		}
 		l.lagging, l.covered = true, false
 		x.announce()
@@ -127,7 +127,7 @@ func (x *table) keepLinked(ctx context.Context, l *tableLink, out *lww.Link) {
 // send connects to the link's node and sends requests until one fails.
 func (x *table) send(ctx context.Context, l *tableLink, out *lww.Link) error {
 	dialing, cancel := context.WithTimeout(ctx, tableCatchUpTimeout)
-	conn, err := x.b.node.dial(dialing, l.node, serviceTable)
+	conn, err := x.b.node.Dial(dialing, l.node, serviceTable)
 	if cancel(); err != nil {
 		return err
 	}
@@ -210,9 +210,9 @@ func (x *table) awaited(done func(*tableLink) bool, late bool) <-chan struct{} {
 			delete(x.shared, l.node)
 			l.lagging = true
 			x.announce()
-			if x.b.node.mayWarn(tableQueue, l.node) {
+			if x.b.node.MayWarn(tableQueue, l.node) {
 				x.b.log.Warn("a node is slow to store retained messages and sessions: clients do not wait for it until it has caught up",
-					slog.String("node", x.b.node.nodeName(l.node)))
+					slog.String("node", x.b.node.NameOf(l.node)))
 			}
 		default:
 			if x.changed == nil {
@@ -230,7 +230,7 @@ func (x *table) serve(from cluster.Peer, conn net.Conn) {
 	if b.initial.Witness {
 		return
 	}
-	defer b.node.replace(serviceTable, from, conn)()
+	defer b.node.Replace(serviceTable, from, conn)()
 	x.activate()
 	x.noteServed(from.ID, true)
 	defer x.noteServed(from.ID, false)
@@ -250,7 +250,7 @@ func (x *table) serve(from cluster.Peer, conn net.Conn) {
 		}
 		reply, err := x.entries.Handle(from.ID, &request, tableReceiver{x})
 		if err != nil {
-			b.log.Debug("cannot store the retained messages and sessions of a node", slog.String("node", b.node.nodeName(from.ID)), slog.Any("error", err))
+			b.log.Debug("cannot store the retained messages and sessions of a node", slog.String("node", b.node.NameOf(from.ID)), slog.Any("error", err))
 			return
 		}
 		if request.Covered != (lww.Mark{}) {
@@ -301,7 +301,7 @@ func (r tableReceiver) Wants(scope string) (bool, error) {
 	if s.exists(b.state.View()) {
 		return true, nil
 	}
-	err := b.node.catchUp()
+	err := b.node.CatchUp()
 	return s.exists(b.state.View()), err
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 )
 
@@ -42,7 +43,7 @@ func (x *table) readRecord(outdated bool) error {
 	}
 	if outdated && len(r.With) > 0 {
 		r.Outdated = time.Now().UnixNano()
-		if err := x.b.record(x.b.node.Context(), commitTimeout, meta.RecordTable(x.b.node.ID(), r)); err != nil { // the next start will look current
+		if err := x.b.record(x.b.node.Context(), peer.CommitTimeout, meta.RecordTable(x.b.node.ID(), r)); err != nil { // the next start will look current
 			return err
 		}
 	}
@@ -67,7 +68,7 @@ func (x *table) noteShared() (seq uint64) {
 // updateRecord brings the node's record up to date.
 func (x *table) updateRecord(ctx context.Context) error {
 	b := x.b
-	if !b.node.enabled(featureHoldings) || x.entries.InDoubt() {
+	if !b.node.Enabled(peer.FeatureHoldings) || x.entries.InDoubt() {
 		return nil
 	}
 	r := meta.TableRecord{Filled: len(x.entries.Scopes()) > 0}
@@ -112,5 +113,5 @@ func (b *Broker) recordRemoval(ctx context.Context, node string) error {
 	if !b.state.View().TableOf(node).Filled {
 		return nil
 	}
-	return b.record(ctx, commitTimeout, meta.RecordTable(node, meta.TableRecord{Outdated: time.Now().UnixNano(), Removed: true}))
+	return b.record(ctx, peer.CommitTimeout, meta.RecordTable(node, meta.TableRecord{Outdated: time.Now().UnixNano(), Removed: true}))
 }

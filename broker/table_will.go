@@ -117,7 +117,7 @@ func (s *wills) run(t *batch) {
 	s.ready = nil
 	s.mu.Unlock()
 	for some := range slices.Chunk(ready, batchMessages) {
-		stale := s.x.b.node.mustCatchUp() || s.x.entries.InDoubt()
+		stale := s.x.b.node.MustCatchUp() || s.x.entries.InDoubt()
 		t.tick()
 		var turns []willTurn
 		for _, w := range some {

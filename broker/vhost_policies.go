@@ -9,6 +9,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/auth"
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
 	"amqpd/policy"
@@ -221,7 +222,7 @@ func (b *Broker) withPolicies(c meta.Command) meta.Command {
 // checkLocators refuses a new classic queue with a leader locator while some node is not upgraded. That
 // node would ignore the locator, and so compute another leader than the others. c must have its policies.
 func (b *Broker) checkLocators(c meta.Command) error {
-	if b.node.allows(featureRabbitMQ4) {
+	if b.node.Allows(peer.FeatureRabbitMQ4) {
 		return nil
 	}
 	for _, c := range flatten(c, nil) {

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"slices"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 )
 
@@ -14,7 +15,7 @@ const protectionUnavailable = "virtual hosts cannot be protected from deletion u
 // checkProtection returns an error if c is a meta.ProtectVhost that some member could not apply.
 func (b *Broker) checkProtection(c meta.Command) error {
 	protect, is := c.(meta.ProtectVhost)
-	if !is || b.node.allows(featureRabbitMQ4) {
+	if !is || b.node.Allows(peer.FeatureRabbitMQ4) {
 		return nil
 	}
 	return &meta.Error{Err: meta.ErrInvalid, Kind: "vhost", Name: protect.Name, Why: protectionUnavailable}

@@ -127,7 +127,7 @@ func (b *Broker) Node() NodeView {
 	v.Memory.Resident = m.resident
 	v.readRuntime()
 	v.MessageSizes = b.stats.sizes.read()
-	v.Unheard, v.Links = b.node.unreachableNodes(), m.links
+	v.Unheard, v.Links = b.node.UnreachableNodes(), m.links
 	v.Memory.Messages = uint64(max(b.store.Stats().Memory, 0))
 	return v
 }

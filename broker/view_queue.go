@@ -191,7 +191,7 @@ func (r *queueRef) outline(v *QueueView) {
 		Exclusive: d.Exclusive, Arguments: d.Arguments, State: "running", SingleActive: r.singleActive,
 	}
 	if p := r.place.Load(); p != nil {
-		v.Node = r.vhost.b.node.nodeName(p.node)
+		v.Node = r.vhost.b.node.NameOf(p.node)
 		if !p.led {
 			v.State = "down"
 		}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/policy"
 	"amqpd/stream"
@@ -53,12 +54,12 @@ func (q *localQueue) streamState() *StreamState {
 	return v
 }
 
-// memberName is nodeName that also knows a single node.
+// memberName is NameOf that also knows a single node.
 func (b *Broker) memberName(id string) string {
 	if id == b.node.ID() {
 		return b.initial.NodeName
 	}
-	return b.node.nodeName(id)
+	return b.node.NameOf(id)
 }
 
 // StreamConsumerView is a snapshot of a reader of one stream, in any protocol.
@@ -273,7 +274,7 @@ func (b *Broker) StreamReplicas(q *meta.Queue) map[string]*StreamReplica {
 	for n := range b.state.View().Nodes() {
 		if n.Alive && n.ID != b.node.ID() && b.cluster != nil {
 			asking.Go(func() {
-				v, _ := ask[StreamReplica](b.node, n.ID, serviceStreamReplica, streamReplicaTimeout, q.ID)
+				v, _ := peer.Ask[StreamReplica](b.node, n.ID, serviceStreamReplica, streamReplicaTimeout, q.ID)
 				add(n.Name, v)
 			})
 		}

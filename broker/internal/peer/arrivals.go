@@ -1,4 +1,4 @@
-package broker
+package peer
 
 import (
 	"sync"
@@ -10,8 +10,8 @@ import (
 // arrivalTimeout limits the wait for a forwarded message.
 const arrivalTimeout = 10 * time.Second
 
-// arrivals tracks the last forwarded message from each node.
-type arrivals struct {
+// Arrivals tracks the last forwarded message from each node.
+type Arrivals struct {
 	mu sync.Mutex
 	m  map[string]*arrival // guarded by mu: by node ID
 }
@@ -23,8 +23,8 @@ type arrival struct {
 	advanced chan struct{} // closed when number increases
 }
 
-// reach records that the messages up to number have arrived.
-func (s *arrivals) reach(from cluster.Peer, number uint64) {
+// Reach records that the messages up to number have arrived.
+func (s *Arrivals) Reach(from cluster.Peer, number uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	a := s.of(from)
@@ -36,7 +36,7 @@ func (s *arrivals) reach(from cluster.Peer, number uint64) {
 }
 
 // of returns a node's arrival, and resets it if the node has restarted. REQUIRES mu.
-func (s *arrivals) of(from cluster.Peer) *arrival {
+func (s *Arrivals) of(from cluster.Peer) *arrival {
 	a := s.m[from.ID]
 	if a == nil || a.process < from.Process {
 		if a != nil {
@@ -51,9 +51,9 @@ func (s *arrivals) of(from cluster.Peer) *arrival {
 	return a
 }
 
-// await waits for a forwarded message. It gives up after arrivalTimeout, because the sender may have
+// Await waits for a forwarded message. It gives up after arrivalTimeout, because the sender may have
 // dropped the message.
-func (s *arrivals) await(from cluster.Peer, number uint64, gone <-chan struct{}) {
+func (s *Arrivals) Await(from cluster.Peer, number uint64, gone <-chan struct{}) {
 	late := time.NewTimer(arrivalTimeout)
 	defer late.Stop()
 	for {

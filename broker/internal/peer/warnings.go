@@ -1,4 +1,4 @@
-package broker
+package peer
 
 import (
 	"sync"
@@ -24,8 +24,8 @@ type warning struct {
 	why   string
 }
 
-// mayWarn reports whether a warning about a queue, or about none if that is 0, may be logged now.
-func (n *localNode) mayWarn(queue uint64, why string) bool {
+// MayWarn reports whether a warning about a queue, or about none if that is 0, may be logged now.
+func (n *Node) MayWarn(queue uint64, why string) bool {
 	s, w, now := &n.warnings, warning{queue, why}, time.Now().UnixMilli()
 	s.mu.Lock()
 	defer s.mu.Unlock()

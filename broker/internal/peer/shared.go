@@ -1,4 +1,4 @@
-package broker
+package peer
 
 import (
 	"context"
@@ -18,19 +18,19 @@ const sharedPrefix = "shared/"
 // sharedKey identifies a shared connection.
 type sharedKey struct{ node, service string }
 
-// handleShared offers a service in both forms.
-func (n *localNode) handleShared(service string, serve func(cluster.Peer, net.Conn)) {
-	serve = n.track(serve)
+// HandleShared offers a service in both forms.
+func (n *Node) HandleShared(service string, serve func(cluster.Peer, net.Conn)) {
+	serve = n.Track(serve)
 	n.cluster.Handle(service, serve)
 	n.cluster.Handle(sharedPrefix+service, func(peer cluster.Peer, conn net.Conn) {
 		mux.Serve(conn, func(stream net.Conn) { serve(peer, stream) })
 	})
 }
 
-// dialShared connects to a service that a node offers with handleShared. Success does not show that
+// DialShared connects to a service that a node offers with HandleShared. Success does not show that
 // the node is responsive, because opening a stream takes no round trip.
-func (n *localNode) dialShared(ctx context.Context, node, service string) (net.Conn, error) {
-	if !n.enabled(featureSharedRelays) {
+func (n *Node) DialShared(ctx context.Context, node, service string) (net.Conn, error) {
+	if !n.Enabled(FeatureSharedRelays) {
 		return n.cluster.Dial(ctx, node, service)
 	}
 	return n.shared.Open(ctx, sharedKey{node, service}, func(ctx context.Context) (net.Conn, error) {
@@ -38,8 +38,8 @@ func (n *localNode) dialShared(ctx context.Context, node, service string) (net.C
 	})
 }
 
-// dropShared closes the shared connections to a node that is down or unreachable, so that the next
+// DropShared closes the shared connections to a node that is down or unreachable, so that the next
 // stream does not use a connection that is dead.
-func (n *localNode) dropShared(node string) {
+func (n *Node) DropShared(node string) {
 	n.shared.Drop(func(k sharedKey) bool { return k.node == node })
 }

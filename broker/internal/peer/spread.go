@@ -1,4 +1,4 @@
-package broker
+package peer
 
 import (
 	"hash/crc32"
@@ -8,10 +8,10 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// declaredAt remembers the Raft index at which each queue and exchange was last defined. A declare that
+// DeclaredAt remembers the Raft index at which each queue and exchange was last defined. A declare that
 // changes nothing must wait until all nodes have that entry, but not for later ones: while a node is
 // frozen, any other client's change would hold it up.
-type declaredAt struct {
+type DeclaredAt struct {
 	// byName is indexed by a hash of the name. A collision only causes a wait that was not needed.
 	byName [1024]atomic.Uint64
 	// all applies to every name. It is math.MaxUint64 from a snapshot, whose index is not known, to the
@@ -19,12 +19,12 @@ type declaredAt struct {
 	all atomic.Uint64
 }
 
-func (d *declaredAt) of(name string) *atomic.Uint64 {
+func (d *DeclaredAt) of(name string) *atomic.Uint64 {
 	return &d.byName[crc32.ChecksumIEEE([]byte(name))%uint32(len(d.byName))]
 }
 
-// note records an entry's result, before clients can see it. Calls must not overlap.
-func (d *declaredAt) note(index uint64, r *meta.Result) {
+// Note records an entry's result, before clients can see it. Calls must not overlap.
+func (d *DeclaredAt) Note(index uint64, r *meta.Result) {
 	if d.all.Load() == math.MaxUint64 {
 		d.all.Store(index)
 	}
@@ -39,13 +39,13 @@ func (d *declaredAt) note(index uint64, r *meta.Result) {
 	}
 }
 
-// awaitPeersFor is awaitPeers for a reply that only says that the named queue or exchange exists.
-func (n *localNode) awaitPeersFor(d *declaredAt, name string) {
+// AwaitPeersFor is awaitPeers for a reply that only says that the named queue or exchange exists.
+func (n *Node) AwaitPeersFor(d *DeclaredAt, name string) {
 	c, knows := n.cluster.(interface{ AppliedEverywhere() uint64 })
 	if !knows || max(d.all.Load(), d.of(name).Load()) > c.AppliedEverywhere() {
-		n.awaitPeers()
+		n.AwaitPeers()
 	}
 }
 
-// noteSnapshot records that a snapshot has replaced the definitions.
-func (d *declaredAt) noteSnapshot() { d.all.Store(math.MaxUint64) }
+// NoteSnapshot records that a snapshot has replaced the definitions.
+func (d *DeclaredAt) NoteSnapshot() { d.all.Store(math.MaxUint64) }

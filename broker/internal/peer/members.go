@@ -1,4 +1,4 @@
-package broker
+package peer
 
 import (
 	"context"
@@ -10,14 +10,14 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// isUp reports whether the cluster considers a node alive.
-func isUp(view *meta.View, id string) bool {
+// IsUp reports whether the cluster considers a node alive.
+func IsUp(view *meta.View, id string) bool {
 	other, known := view.Node(id)
 	return known && other.Alive
 }
 
-// nodeName returns the display name of a node, or its ID if it has none.
-func (n *localNode) nodeName(id string) string {
+// NameOf returns the display name of a node, or its ID if it has none.
+func (n *Node) NameOf(id string) string {
 	view := n.View()
 	if other, ok := view.Node(id); ok {
 		return view.NameOf(other)
@@ -25,22 +25,22 @@ func (n *localNode) nodeName(id string) string {
 	return id
 }
 
-// processOf returns the latest process of a node that this node knows of, or 0.
-func (n *localNode) processOf(node string) uint64 {
+// ProcessOf returns the latest process of a node that this node knows of, or 0.
+func (n *Node) ProcessOf(node string) uint64 {
 	if other, known := n.View().Node(node); known {
 		return other.Process
 	}
 	return 0
 }
 
-// issuer identifies one run of a node. Its field names are sent to other nodes.
-type issuer struct {
+// Process identifies one run of a node. Its field names are sent to other nodes.
+type Process struct {
 	Node    string
 	Process uint64
 }
 
-// member returns the member with the given ID, or the zero value.
-func (n *localNode) member(id string) cluster.Member {
+// Member returns the member with the given ID, or the zero value.
+func (n *Node) Member(id string) cluster.Member {
 	members := n.cluster.Members()
 	if i := slices.IndexFunc(members, func(m cluster.Member) bool { return m.ID == id }); i >= 0 {
 		return members[i]
@@ -48,9 +48,9 @@ func (n *localNode) member(id string) cluster.Member {
 	return cluster.Member{}
 }
 
-// unreachableNodes returns the names of the nodes that the cluster considers up but that this node
+// UnreachableNodes returns the names of the nodes that the cluster considers up but that this node
 // cannot reach.
-func (n *localNode) unreachableNodes() (names []string) {
+func (n *Node) UnreachableNodes() (names []string) {
 	if n.cluster == nil {
 		return nil
 	}
@@ -63,16 +63,16 @@ func (n *localNode) unreachableNodes() (names []string) {
 }
 
 const (
-	// plannedNodesTimeout limits awaitPlannedNodes, because a listed node may never start.
+	// plannedNodesTimeout limits AwaitPlannedNodes, because a listed node may never start.
 	plannedNodesTimeout = 10 * time.Second
-	// plannedNodesPause is the time between two checks of awaitPlannedNodes.
+	// plannedNodesPause is the time between two checks of AwaitPlannedNodes.
 	plannedNodesPause = 20 * time.Millisecond
 )
 
-// awaitPlannedNodes waits until the nodes that start together with this one have registered. A queue
+// AwaitPlannedNodes waits until the nodes that start together with this one have registered. A queue
 // is placed once, on the nodes that the cluster has at that moment, so the first node of a new cluster
 // would otherwise lead every queue of a definitions file.
-func (n *localNode) awaitPlannedNodes() {
+func (n *Node) AwaitPlannedNodes() {
 	c, estimates := n.cluster.(interface{ PlannedSize(context.Context) int })
 	if !estimates {
 		return
@@ -94,8 +94,8 @@ func (n *localNode) awaitPlannedNodes() {
 	}
 }
 
-// self returns this node's process.
-func (n *localNode) self() issuer { return issuer{n.id, n.processOf(n.id)} }
+// Self returns this node's process.
+func (n *Node) Self() Process { return Process{n.id, n.ProcessOf(n.id)} }
 
-// leadsCluster reports whether this member is the Raft leader.
-func (n *localNode) leadsCluster() bool { return n.cluster.Status().Leader == n.id }
+// LeadsCluster reports whether this member is the Raft leader.
+func (n *Node) LeadsCluster() bool { return n.cluster.Status().Leader == n.id }

@@ -1,4 +1,4 @@
-package broker
+package peer
 
 import (
 	"context"
@@ -13,10 +13,10 @@ import (
 // askRoundTrips is the number of round trips that a request takes on a new encrypted connection.
 const askRoundTrips = 5
 
-// ask sends a request to another node and returns the reply. It gives up when the node stops or the
+// Ask sends a request to another node and returns the reply. It gives up when the node stops or the
 // timeout expires. The timeout is extended by the round trips to that node, so a distant node has as
 // long to reply as a near one.
-func ask[A, Q any](n *localNode, node, service string, timeout time.Duration, question Q) (answer A, err error) {
+func Ask[A, Q any](n *Node, node, service string, timeout time.Duration, question Q) (answer A, err error) {
 	for _, m := range n.cluster.Members() {
 		if m.ID == node {
 			timeout += askRoundTrips * m.RoundTrip
@@ -24,7 +24,7 @@ func ask[A, Q any](n *localNode, node, service string, timeout time.Duration, qu
 	}
 	ctx, cancel := context.WithTimeout(n.ending, timeout)
 	defer cancel()
-	conn, err := n.dialShared(ctx, node, service)
+	conn, err := n.DialShared(ctx, node, service)
 	if err != nil {
 		return answer, err
 	}
@@ -39,13 +39,13 @@ func ask[A, Q any](n *localNode, node, service string, timeout time.Duration, qu
 	return answer, err
 }
 
-// askOthers asks all other nodes that are up, one after another. It stops at the first that does not answer.
-func askOthers[A, Q any](n *localNode, service string, timeout time.Duration, question Q) (answers []A, err error) {
+// AskOthers asks all other nodes that are up, one after another. It stops at the first that does not answer.
+func AskOthers[A, Q any](n *Node, service string, timeout time.Duration, question Q) (answers []A, err error) {
 	for other := range n.View().Nodes() {
 		if !other.Alive || other.ID == n.id {
 			continue
 		}
-		answer, err := ask[A](n, other.ID, service, timeout, question)
+		answer, err := Ask[A](n, other.ID, service, timeout, question)
 		if err != nil {
 			return nil, fmt.Errorf("node '%s' did not answer: %w", other.Name, err)
 		}
@@ -54,9 +54,9 @@ func askOthers[A, Q any](n *localNode, service string, timeout time.Duration, qu
 	return answers, nil
 }
 
-// serveRequests is the server side of ask. It replies to each request for a service with the result of answer.
-func serveRequests[Q, A any](n *localNode, service string, timeout time.Duration, answer func(Q) A) {
-	n.handleShared(service, func(_ cluster.Peer, conn net.Conn) {
+// Answer is the server side of ask. It replies to each request for a service with the result of answer.
+func Answer[Q, A any](n *Node, service string, timeout time.Duration, answer func(Q) A) {
+	n.HandleShared(service, func(_ cluster.Peer, conn net.Conn) {
 		_ = conn.SetDeadline(time.Now().Add(timeout))
 		var question Q
 		if gob.NewDecoder(conn).Decode(&question) == nil {

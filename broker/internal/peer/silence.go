@@ -1,4 +1,4 @@
-package broker
+package peer
 
 import (
 	"context"
@@ -28,9 +28,9 @@ type silence struct {
 	refused map[string]time.Time // guarded by mu: by node ID, the Member.Since of the outage in which it refused
 }
 
-// isSilent reports whether a member is silent. It does not block: it probes in the background, so a
+// IsSilent reports whether a member is silent. It does not block: it probes in the background, so a
 // later call has the result.
-func (n *localNode) isSilent(m cluster.Member) bool {
+func (n *Node) IsSilent(m cluster.Member) bool {
 	if m.Present || time.Since(m.Since) >= n.options.NetTickTime {
 		return false
 	}
@@ -51,7 +51,7 @@ func (n *localNode) isSilent(m cluster.Member) bool {
 }
 
 // probeSilent records whether a member's port refuses connections.
-func (n *localNode) probeSilent(m cluster.Member) {
+func (n *Node) probeSilent(m cluster.Member) {
 	ctx, cancel := context.WithTimeout(n.ending, servingTimeout)
 	defer cancel()
 	conn, err := n.cluster.Dial(ctx, m.ID, serviceServing)
@@ -60,7 +60,7 @@ func (n *localNode) probeSilent(m cluster.Member) {
 	}
 	refused := errors.Is(err, syscall.ECONNREFUSED)
 	if !refused {
-		n.sleep(silenceProbePause)
+		n.Sleep(silenceProbePause)
 	}
 	s := &n.silence
 	s.mu.Lock()
@@ -70,7 +70,7 @@ func (n *localNode) probeSilent(m cluster.Member) {
 	}
 }
 
-// anyNodeSilent reports whether another node is silent, or this one is isolated.
-func (n *localNode) anyNodeSilent() bool {
-	return n.isolated() || slices.ContainsFunc(n.cluster.Members(), n.isSilent)
+// AnyNodeSilent reports whether another node is silent, or this one is isolated.
+func (n *Node) AnyNodeSilent() bool {
+	return n.Isolated() || slices.ContainsFunc(n.cluster.Members(), n.IsSilent)
 }

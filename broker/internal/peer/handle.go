@@ -1,4 +1,4 @@
-package broker
+package peer
 
 import (
 	"context"
@@ -22,9 +22,9 @@ type incomingConn struct {
 	ended chan struct{}
 }
 
-// replace closes a node's previous connection for the same purpose, and waits until all its input has
+// Replace closes a node's previous connection for the same purpose, and waits until all its input has
 // been processed. The caller calls end once the same is true of conn.
-func (n *localNode) replace(purpose string, peer cluster.Peer, conn net.Conn) (end func()) {
+func (n *Node) Replace(purpose string, peer cluster.Peer, conn net.Conn) (end func()) {
 	s := &n.incoming
 	key, now := purpose+" "+peer.ID, &incomingConn{conn, make(chan struct{})}
 	s.mu.Lock()
@@ -70,8 +70,8 @@ func (s *incoming) close() {
 	s.mu.Unlock()
 }
 
-// track makes disconnect close the connections that serve handles, and awaitHandlers wait for it.
-func (n *localNode) track(serve func(cluster.Peer, net.Conn)) func(cluster.Peer, net.Conn) {
+// Track makes disconnect close the connections that serve handles, and AwaitHandlers wait for it.
+func (n *Node) Track(serve func(cluster.Peer, net.Conn)) func(cluster.Peer, net.Conn) {
 	return func(from cluster.Peer, conn net.Conn) {
 		if !n.incoming.add(conn) {
 			_ = conn.Close()
@@ -82,18 +82,18 @@ func (n *localNode) track(serve func(cluster.Peer, net.Conn)) func(cluster.Peer,
 	}
 }
 
-// handle offers a service to the other nodes.
-func (n *localNode) handle(service string, serve func(cluster.Peer, net.Conn)) {
-	n.cluster.Handle(service, n.track(serve))
+// Handle offers a service to the other nodes.
+func (n *Node) Handle(service string, serve func(cluster.Peer, net.Conn)) {
+	n.cluster.Handle(service, n.Track(serve))
 }
 
-// dial opens a connection of its own to another node's service.
-func (n *localNode) dial(ctx context.Context, node, service string) (net.Conn, error) {
+// Dial opens a connection of its own to another node's service.
+func (n *Node) Dial(ctx context.Context, node, service string) (net.Conn, error) {
 	return n.cluster.Dial(ctx, node, service)
 }
 
-// disconnect closes the connections from other nodes, and refuses new ones. It does not block.
-func (n *localNode) disconnect() { n.incoming.close() }
+// Disconnect closes the connections from other nodes, and refuses new ones. It does not block.
+func (n *Node) Disconnect() { n.incoming.close() }
 
-// awaitHandlers waits for the handlers of the connections that disconnect has closed.
-func (n *localNode) awaitHandlers() { n.incoming.all.Wait() }
+// AwaitHandlers waits for the handlers of the connections that disconnect has closed.
+func (n *Node) AwaitHandlers() { n.incoming.all.Wait() }

@@ -1,0 +1,107 @@
+package peer
+
+import (
+	"log/slog"
+	"slices"
+	"strings"
+
+	"amqpd/cluster"
+)
+
+// Feature is a change to what nodes say to each other. A node always understands its features, but
+// uses one only while every member has it (Node.Enabled). The answer can change at any time, and
+// nodes learn of that at different moments, so a connection keeps the form in which it was opened.
+type Feature uint8
+
+// The features.
+const (
+	FeatureQuickFailover Feature = iota
+	FeatureSharedRelays
+	FeatureReattach
+	FeatureResendOnce
+	FeatureSplitMessages
+	FeatureSharedSessions
+	FeatureRabbitMQ4 // x-local-random exchanges, leader locators of classic queues, and protected virtual hosts
+	FeatureBackup
+	FeatureStreams
+	FeatureDelivery     // retries, delays, keys, groups and prepared messages
+	FeatureMQTT         // client IDs, subscriptions without a queue, retained messages, and keys of over 255 bytes
+	FeatureLinks        // owners of shovels and federation links, and x-federation-upstream exchanges
+	FeatureHoldings     // paused links, records of the table, and exports without messages
+	FeatureDelayQueues  // replicas for delayed exchanges
+	FeatureForwardTimes // forwarded messages say how long they have waited
+)
+
+// SharedSessions is the name of FeatureSharedSessions.
+const SharedSessions = "shared-sessions"
+
+// featureNames has the names by which nodes announce their features. A name is never reused.
+var featureNames = [...]string{
+	FeatureQuickFailover:  "quick-failover",
+	FeatureSharedRelays:   "shared-relays",
+	FeatureReattach:       "reattach",
+	FeatureResendOnce:     "resend-once",
+	FeatureSplitMessages:  "split-messages",
+	FeatureSharedSessions: SharedSessions,
+	FeatureRabbitMQ4:      "rabbitmq-4-definitions",
+	FeatureBackup:         "backup",
+	FeatureStreams:        "streams",
+	FeatureDelivery:       "delivery",
+	FeatureMQTT:           "mqtt",
+	FeatureLinks:          "links",
+	FeatureHoldings:       "holdings",
+	FeatureDelayQueues:    "delay-queues",
+	FeatureForwardTimes:   "forward-times",
+}
+
+// Enabled reports whether every member of the cluster has f.
+func (n *Node) Enabled(f Feature) bool { return n.features.Load()&(1<<f) != 0 }
+
+// ReadFeatures updates the result of enabled from the cluster's members. It returns the features that were
+// switched on or off since the last call.
+func (n *Node) ReadFeatures() (switched []Feature) {
+	n.readingFeatures.Lock()
+	defer n.readingFeatures.Unlock()
+	members := n.cluster.Members()
+	var on uint64
+	var off, lacking []string
+	for f, name := range featureNames {
+		nodes := cluster.Lacking(members, name)
+		if len(nodes) == 0 {
+			on |= 1 << f
+			continue
+		}
+		if off = append(off, name); len(nodes) > len(lacking) {
+			lacking = nodes
+		}
+	}
+	const read = 1 << 63 // tells the first call from later ones
+	before := n.features.Swap(on | read)
+	for f := range Feature(len(featureNames)) {
+		if before != 0 && (before^on)&(1<<f) != 0 {
+			switched = append(switched, f)
+		}
+	}
+	switch {
+	case before == on|read:
+	case len(off) > 0:
+		n.Log().Info("some cluster features are off until all nodes are upgraded",
+			slog.String("features", strings.Join(off, ",")), slog.String("nodes", strings.Join(lacking, ",")))
+	case before != 0:
+		n.Log().Info("all nodes are upgraded: all cluster features are on")
+	}
+	return switched
+}
+
+func (f Feature) String() string { return featureNames[f] }
+
+// AllFeatures returns the names of this build's features.
+func AllFeatures() []string { return slices.Clone(featureNames[:]) }
+
+// Allows reports whether this node may use f, because it is a single node or every member has it.
+func (n *Node) Allows(f Feature) bool { return n.cluster == nil || n.Enabled(f) }
+
+// Lacking returns the names of the members without f.
+func (n *Node) Lacking(f Feature) []string {
+	return cluster.Lacking(n.cluster.Members(), f.String())
+}
