@@ -76,7 +76,7 @@ func (a *Agent) withChannel(f func(ch *channel) error) error {
 		b: a.b, name: "management of " + a.user.Name, protocol: a.who.Via, codec: discardCodec{}, state: running,
 		login: login{user: a.user, operator: a.who.Operator}, vhost: a.vhost, batch: t, agent: new(agentPublish),
 	}
-	c.out.closed = true
+	c.out.close()
 	c.life.gone = make(chan struct{})
 	c.routes.v = a.vhost
 	ch := newChannel(c, 1)

@@ -225,7 +225,7 @@ func (c *conn) blockOnAlarm() error {
 
 // throttle blocks while the store accepts no publishes, and notifies the client if the disk is full.
 func (c *conn) throttle() {
-	c.intake.published = true
+	c.in.notePublish()
 	c.b.store.ThrottleTelling(func() {
 		c.notifyDiskFull()
 		c.out.flush()

@@ -87,7 +87,7 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 		k.send(1, &amqp.BasicGet{Queue: "q", NoAck: true})
 	}
 	eventually(t, "the reader is held", func() bool { return c.flow.blocked.Load() })
-	if waits := c.out.size.Load(); waits > most+2*size {
+	if waits := c.out.Size(); waits > most+2*size {
 		t.Errorf("%d bytes wait for a client that reads nothing", waits)
 	}
 	for i := range messages {
@@ -104,7 +104,7 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 func TestUnread_IsSharedByAll(t *testing.T) {
 	const clients, size, budget = 16, 32 << 10, 8 << 20
 	b := open(t, Options{})
-	b.SetLimits(Limits{Memory: budget * budgetShare})
+	b.SetLimits(Limits{Memory: 8 * budget}) // outputs get an eighth
 	body := strings.Repeat("x", size)
 	for range clients {
 		k := pipe(t, b).guest()
@@ -127,7 +127,7 @@ func TestUnread_IsSharedByAll(t *testing.T) {
 		return n
 	}
 	eventually(t, "all are held", func() bool { return held() == clients })
-	if waits := b.outputBudget.bytes.Load(); waits < budget || waits > 4*budget {
+	if waits, _ := b.outputBudget.usage(); waits < budget || waits > 4*budget {
 		t.Errorf("%d bytes wait for all, with a budget of %d", waits, budget)
 	}
 	k := dial(t, b).guest()
@@ -138,7 +138,7 @@ func TestUnread_IsSharedByAll(t *testing.T) {
 	k.content()
 	k.bye()
 	stop(t, b)
-	if waits, outputs := b.outputBudget.bytes.Load(), b.outputBudget.outputs.Load(); waits != 0 || outputs != 0 {
+	if waits, outputs := b.outputBudget.usage(); waits != 0 || outputs != 0 {
 		t.Errorf("%d bytes of %d connections are still counted", waits, outputs)
 	}
 }

@@ -71,7 +71,7 @@ type batch struct {
 	released    []store.Pos
 	acked       []*remoteAcks // waits that the replicas have satisfied
 	idle        []*localQueue // expired queues to delete
-	dirty       []*output     // outputs to flush
+	dirty       dirtyOutputs  // outputs to flush
 	appended    []*stream.Log // streams that were written to
 	pumps       []*pump       // readers of streams to wake
 
@@ -337,20 +337,7 @@ func (t *batch) flushDirty() (behind *output) {
 		t.pumps[i] = nil
 	}
 	t.pumps = t.pumps[:0]
-	for i, o := range t.dirty {
-		o.mu.Lock()
-		if o.dirtyBy == t {
-			o.dirtyBy = nil
-		}
-		o.mu.Unlock()
-		o.flush()
-		if behind == nil && o.size.Load() >= outputHigh {
-			behind = o
-		}
-		t.dirty[i] = nil
-	}
-	t.dirty = t.dirty[:0]
-	return behind
+	return t.dirty.flush()
 }
 
 // end flushes the batch and its outputs. Goroutines other than connection readers call it last.
@@ -418,10 +405,7 @@ func (t *batch) lock(o *output) {
 	t.unlock()
 	o.mu.Lock()
 	t.locked = o
-	if o.dirtyBy != t {
-		o.dirtyBy = t
-		t.dirty = append(t.dirty, o)
-	}
+	t.dirty.add(o)
 }
 
 // unlock unlocks the output that the batch holds, if any.

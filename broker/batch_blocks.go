@@ -1,10 +1,6 @@
 package broker
 
-import (
-	"slices"
-
-	"amqpd/internal/block"
-)
+import "amqpd/internal/block"
 
 // A large body is not copied from where it was received. Whoever needs it beyond the batch takes a reference to its
 // block:
@@ -27,16 +23,6 @@ func (t *batch) blockOf(body []byte) *block.Block {
 	return blockAmong(t.blocks, body)
 }
 
-// blockAmong returns the block that holds body, or nil.
-func blockAmong(blocks []*block.Block, body []byte) *block.Block {
-	for _, b := range blocks {
-		if b.Contains(body) {
-			return b
-		}
-	}
-	return nil
-}
-
 // borrow gives the batch a reference to a block, which may be nil, until its messages are dropped.
 func (t *batch) borrow(b *block.Block) {
 	if b != nil {
@@ -50,69 +36,4 @@ func (t *batch) releaseBlocks() {
 		b.Release()
 	}
 	t.blocks = emptied(t.blocks)
-}
-
-// bodyMemory is the amqp.Memory of a connection's codec. It supplies blocks for large bodies, and lists them until they
-// are put back.
-type bodyMemory []*block.Block
-
-func (m *bodyMemory) Get(n int) []byte {
-	if n < block.Large {
-		return buffers.Get(n)
-	}
-	return m.list(block.ForBody(n))
-}
-
-func (m *bodyMemory) Spare(n int) []byte {
-	if n < block.Large {
-		return buffers.Spare(n)
-	}
-	return m.list(block.SpareForBody(n))
-}
-
-func (m *bodyMemory) list(b *block.Block, body []byte) []byte {
-	if b != nil {
-		*m = append(*m, b)
-	}
-	return body
-}
-
-func (m *bodyMemory) Put(body []byte) {
-	b := blockAmong(*m, body)
-	if b == nil {
-		buffers.Put(body)
-		return
-	}
-	*m = slices.DeleteFunc(*m, func(listed *block.Block) bool { return listed == b })
-	b.Release()
-}
-
-// peerBuffer is a readBuffer for input from another node, where a whole message is one frame. It reads a frame that
-// exceeds readLarge into a block of its own.
-type peerBuffer struct {
-	readBuffer
-	block *block.Block // holds buf during such a frame; otherwise nil
-	usual []byte       // buf at other times
-}
-
-// consume is readBuffer.consume.
-func (r *peerBuffer) consume(used, need int) {
-	old, rest := r.block, r.buf[used:r.end]
-	switch {
-	case old == nil && need <= readLarge:
-		r.readBuffer.consume(used, need)
-		return
-	case old == nil:
-		r.usual = r.buf
-	case used == 0 && need <= len(r.buf) && len(rest) < len(r.buf):
-		return
-	}
-	if need = max(need, len(rest)); need > readLarge {
-		r.block = block.Get(need + readSmall) // the start of the following frame shows where that belongs
-		r.buf = r.block.Bytes()[:need+readSmall]
-	} else if r.block, r.buf = nil, r.usual; len(r.buf) <= need {
-		r.buf = make([]byte, need+readSmall)
-	}
-	r.end = copy(r.buf, rest)
-	old.Release()
 }

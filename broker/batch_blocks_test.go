@@ -1,53 +1,22 @@
 package broker
 
 import (
-	"bytes"
-	"crypto/ed25519"
-	"crypto/rand"
-	"crypto/tls"
-	"crypto/x509"
 	"fmt"
-	"math/big"
-	"net"
+	"reflect"
 	"slices"
-	"strings"
 	"testing"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/parttest"
 	"amqpd/internal/block"
-	"amqpd/internal/socket"
 	"amqpd/protocol/amqp091"
+	"amqpd/stream"
 )
 
-// tlsPair is like tcpPair, after a TLS handshake.
-func tlsPair(t testing.TB) (client, server net.Conn) {
-	t.Helper()
-	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
-	template := &x509.Certificate{SerialNumber: big.NewInt(1)}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	mine, theirs := tcpPair(t)
-	c := tls.Client(mine, &tls.Config{InsecureSkipVerify: true})
-	s := socket.Server(theirs, &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}})
-	shaken := make(chan error)
-	go func() { shaken <- c.Handshake() }()
-	if a, b := s.Handshake(), <-shaken; a != nil || b != nil {
-		t.Fatal(a, b)
-	}
-	return c, s
-}
-
 func dialTLS(t testing.TB, b *Broker) *client {
-	mine, theirs := tlsPair(t)
+	mine, theirs := parttest.TLSPair(t)
 	b.start(theirs, amqp091.Protocol())
 	return newClient(t, mine)
-}
-
-// patterned returns a body that differs from others in every part, so that a block which is reused too early shows.
-func patterned(i, size int) string {
-	return strings.Repeat(fmt.Sprintf("<%04d>.", i), size/7+1)[:size]
 }
 
 // A consumer reads only after the last publish, so its bodies wait in their blocks while later ones are received.
@@ -63,7 +32,7 @@ func TestLargeBodiesOutlastTheirMessages(t *testing.T) {
 	}{
 		{0, 0, dial, 131072, true, nil},
 		{0, 0, dialTLS, 32768, false, persistent},
-		{0, 0, pipe, 131072, false, &amqp.PropertyList{Headers: amqp.Table{{Key: "long", Value: amqp.LongStr(patterned(0, 5000))}}}},
+		{0, 0, pipe, 131072, false, &amqp.PropertyList{Headers: amqp.Table{{Key: "long", Value: amqp.LongStr(parttest.Patterned(0, 5000))}}}},
 		{1, 1, dial, 131072, true, nil},
 		{1, 1, dialTLS, 131072, false, persistent},
 	} {
@@ -74,11 +43,11 @@ func TestLargeBodiesOutlastTheirMessages(t *testing.T) {
 		consumer.guest().consume(1, name, c.noAck)
 		publisher.confirms(1)
 		for n, size := range sizes {
-			publisher.publish(1, "", name, c.props, patterned(n, size))
+			publisher.publish(1, "", name, c.props, parttest.Patterned(n, size))
 			want[amqp.BasicAck](publisher, 1)
 		}
 		for n, size := range sizes {
-			if d := consumer.deliver(1); d.body != patterned(n, size) {
+			if d := consumer.deliver(1); d.body != parttest.Patterned(n, size) {
 				t.Fatalf("case %d: message %d has changed", i, n)
 			}
 		}
@@ -87,17 +56,20 @@ func TestLargeBodiesOutlastTheirMessages(t *testing.T) {
 	}
 }
 
-// lenders returns the blocks that a connection's waiting output refers to.
-func lenders(c *conn) []*block.Block {
+// lenders returns the addresses of the blocks that a connection's waiting output refers to.
+func lenders(c *conn) (blocks []uintptr) {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
-	return slices.DeleteFunc(slices.Compact(slices.Clone(c.out.lenders)), func(b *block.Block) bool { return b == nil })
+	for _, b := range reflect.ValueOf(&c.out).Elem().FieldByName("waiting").FieldByName("lenders").Seq2() {
+		blocks = append(blocks, b.Pointer())
+	}
+	return slices.DeleteFunc(slices.Compact(blocks), func(b uintptr) bool { return b == 0 })
 }
 
 // holdWriter stops all writes to a connection until the result is called.
 func holdWriter(c *conn) (resume func()) {
 	c.out.claim()
-	return func() { c.out.mu.Lock(); c.out.stopWriting(); c.out.mu.Unlock(); c.out.flush() }
+	return func() { c.out.sendFile(backlog{}, stream.Extent{}) }
 }
 
 func TestLargeBodyIsSharedAndCounted(t *testing.T) {
@@ -114,11 +86,11 @@ func TestLargeBodyIsSharedAndCounted(t *testing.T) {
 		k.consume(1, "passes", true)
 		k.consume(2, "stores", false)
 		resume := holdWriter(c)
-		body := patterned(1, 200_000)
+		body := parttest.Patterned(1, 200_000)
 		k.publish(1, "amq.fanout", "", props, body)
-		eventually(t, "both deliveries are counted", func() bool { return c.out.size.Load() > 2*int64(len(body)) })
+		eventually(t, "both deliveries are counted", func() bool { return c.out.Size() > 2*int64(len(body)) })
 		if got := lenders(c); len(got) != 2 || got[0] != got[1] {
-			t.Errorf("the deliveries refer to the blocks %p", got)
+			t.Errorf("the deliveries refer to the blocks %x", got)
 		}
 		resume()
 		for range 2 {
@@ -140,7 +112,7 @@ func TestLargeDeliveriesThatWereNeverSent(t *testing.T) {
 	k := dial(t, b).guest()
 	k.durable(1, "q", nil)
 	dead.consume(1, "q", false)
-	body := string(amqp.AppendDeliver(nil, 1, "c", 1, false, []byte{0, 0})) + patterned(1, 200_000)
+	body := string(amqp.AppendDeliver(nil, 1, "c", 1, false, []byte{0, 0})) + parttest.Patterned(1, 200_000)
 	k.publish(1, "", "q", nil, body)
 	dead.deliver(1)
 	resume := holdWriter(c)
@@ -156,36 +128,4 @@ func TestLargeDeliveriesThatWereNeverSent(t *testing.T) {
 		}
 	}
 	k.bye()
-}
-
-func TestPeerBufferLeavesSharedBlocksAlone(t *testing.T) {
-	sizes := []int{10, readLarge + 1, readLarge + 1, 100, 2 << 20, readLarge, 20, 1 << 20}
-	var stream bytes.Buffer
-	for i, size := range sizes {
-		stream.WriteString(patterned(i, size))
-	}
-	r := peerBuffer{readBuffer: newReadBuffer(readSmall)}
-	var kept []string
-	var frames [][]byte
-	for i := 0; i < len(sizes); {
-		b, err := r.read(&stream)
-		if err != nil {
-			t.Fatal(err)
-		}
-		used := 0
-		for ; i < len(sizes) && len(b)-used >= sizes[i]; i++ {
-			frame := b[used : used+sizes[i]]
-			if used += sizes[i]; string(frame) != patterned(i, sizes[i]) {
-				t.Fatalf("frame %d has changed", i)
-			}
-			if sizes[i] > readLarge {
-				r.block.Retain(1)
-				kept, frames = append(kept, string(frame)), append(frames, frame)
-			}
-		}
-		r.consume(used, append(sizes, 0)[i])
-	}
-	if !slices.EqualFunc(kept, frames, func(a string, b []byte) bool { return a == string(b) }) || r.block != nil {
-		t.Error("a retained frame was overwritten, or the buffer keeps a block")
-	}
 }

@@ -178,7 +178,7 @@ func (t *batch) write(q *localQueue, c *consumer, seq uint64, redelivered bool, 
 	}
 	o := &c.ch.c.out
 	t.lock(o)
-	if (o.closed || c.ch.ended) && !c.NoAck {
+	if (o.Closed() || c.ch.ended) && !c.NoAck {
 		c.unsent = appendSeq(c.unsent, seq) // requeued when the consumer leaves
 		return
 	}

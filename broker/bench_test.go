@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"bytes"
 	"fmt"
 	"net"
 	"strings"
@@ -23,10 +24,19 @@ func (discard) RemoteAddr() net.Addr             { return &net.TCPAddr{} }
 func (discard) LocalAddr() net.Addr              { return &net.TCPAddr{} }
 func (discard) Close() error                     { return nil }
 
+// WriteNow makes a flush complete in its caller's goroutine.
+func (discard) WriteNow(buffers [][]byte) (n int) {
+	for _, b := range buffers {
+		n += len(b)
+	}
+	return n
+}
+
 // rig is a connection without a reader goroutine. The benchmark makes the reader's calls itself.
 type rig struct {
-	b *Broker
-	c *conn
+	b     *Broker
+	c     *conn
+	input bytes.Reader
 }
 
 func newRig(b testing.TB, o Options) *rig {
@@ -38,42 +48,18 @@ func newRig(b testing.TB, o Options) *rig {
 	r.c.login.user.Name = "guest"
 	r.c.run(r.b.vhost("/"), nodeActor)
 	r.do(b, amqp.ChannelOpen{}.Append(nil, 1))
-	b.Cleanup(r.finish)
+	b.Cleanup(r.c.finish)
 	return r
 }
 
-// finish closes the connection, after ending the writer's turn if the test took it.
-func (r *rig) finish() {
-	r.c.out.mu.Lock()
-	r.c.out.stopWriting()
-	r.c.out.mu.Unlock()
-	r.c.finish()
-}
-
-// do processes input as the result of one socket read.
+// do processes input, in one read once the buffer has grown to its size.
 func (r *rig) do(t testing.TB, input []byte) {
-	in := &r.c.in
-	if len(input) > len(in.buf) {
-		in.buf = make([]byte, len(input))
+	for r.input.Reset(input); r.input.Len() > 0; {
+		read, _ := r.c.in.read(&r.input)
+		if err := r.c.process(read); err != nil || r.c.state != running {
+			t.Fatalf("state %d, %v", r.c.state, err)
+		}
 	}
-	in.end = copy(in.buf, input)
-	in.lastRead = len(in.buf) / 2 // keeps the buffer's size
-	if err := r.c.process(in.buf[:in.end]); err != nil || r.c.state != running {
-		t.Fatalf("state %d, %v", r.c.state, err)
-	}
-	r.drop()
-}
-
-// drop discards the output, as if it had been written.
-func (r *rig) drop() {
-	o := &r.c.out
-	o.mu.Lock()
-	for _, c := range o.chunks {
-		o.size.Add(-int64(len(c)))
-		buffers.Put(c)
-	}
-	o.chunks = o.chunks[:0]
-	o.mu.Unlock()
 }
 
 // BenchmarkPublishToConsumer measures the path from the read buffer to the consumer's output, in
@@ -102,7 +88,6 @@ func BenchmarkPublishToConsumer(b *testing.B) {
 				setup = amqp.ConfirmSelect{}.Append(setup, 1)
 			}
 			r.do(b, setup)
-			r.c.out.writing = true // the benchmark drains the output itself
 			var input []byte
 			for range batch {
 				input = append(input, publishing(1, "", "q", false, row.p, strings.Repeat("b", row.size))...)
@@ -139,14 +124,6 @@ func TestNoAllocationPerMessage(t *testing.T) {
 			setup := amqp.QueueDeclare{Queue: "q"}.Append(nil, 1)
 			setup = amqp.BasicConsume{Queue: "q", ConsumerTag: "c", NoAck: noAck}.Append(setup, 1)
 			r.do(t, setup)
-			o := &r.c.out
-			eventually(t, "the output is mine", func() bool {
-				o.mu.Lock()
-				defer o.mu.Unlock()
-				mine := !o.writing
-				o.writing = true
-				return mine
-			})
 			var input []byte
 			for range batch {
 				input = append(input, publishing(1, "", "q", false, nil, "body")...)

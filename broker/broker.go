@@ -144,7 +144,7 @@ func Open(o Options) (*Broker, error) {
 	for _, w := range []*timer.Worker[*batch]{&w.deletions, &w.emptying, &w.policies, &w.detached, &w.consumed, &w.abandoned, &b.syncWatch.worker} {
 		w.Init(batchPool{b})
 	}
-	b.peers.forwarders.b, b.outputBudget.b = b, b
+	b.peers.forwarders.b = b
 	b.peers.clients.b = b
 	b.stats.changes.epoch.Store(1)
 	b.stats.logins.counts = []LoginCounts{{Protocol: "amqp091"}, {Protocol: "http"}}

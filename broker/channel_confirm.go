@@ -237,7 +237,7 @@ func (c *conn) checkOvertaking() {
 	o.mu.Lock()
 	c.lists.overtaking = false
 	for _, ch := range c.lists.awaiting {
-		if len(ch.confirms.late) > 0 && !o.closed {
+		if len(ch.confirms.late) > 0 && !o.Closed() {
 			o.setTail(ch.confirms.emitLate(o.tail(confirmRoom), c.codec, ch.id, durable))
 		}
 	}
@@ -300,7 +300,7 @@ func (c *confirms) nextLSN() store.LSN {
 func (c *conn) confirmDurable(durable store.LSN) {
 	o := &c.out
 	o.mu.Lock()
-	if o.closed {
+	if o.Closed() {
 		o.mu.Unlock()
 		return
 	}

@@ -98,7 +98,7 @@ func (ch *channel) publish(p *amqp.Publish, header, body []byte) error {
 	}
 	t := c.batch
 	if len(body) >= block.Large {
-		t.borrow(blockAmong(c.bodies, body))
+		t.borrow(c.in.blockOf(body))
 	}
 	t.countRouted(r.into, len(queues))
 	t.addStamped(&m, queues, stamps)
@@ -214,7 +214,7 @@ func (ch *channel) routeByContent(r *route, p *amqp.Publish, m *batchMessage, t 
 func (ch *channel) sendReturn(t *batch, m *batchMessage) {
 	o := &ch.c.out
 	t.lock(o)
-	if o.closed {
+	if o.Closed() {
 		return
 	}
 	ch.writeReturn(m)

@@ -48,8 +48,7 @@ type conn struct {
 	who     Actor                   // for the audit log
 	session atomic.Pointer[session] // nil until the connection is open
 
-	in      readBuffer
-	intake  intake
+	in      intake
 	out     output
 	beat    heartbeat
 	inbox   inbox
@@ -61,7 +60,6 @@ type conn struct {
 	batch     *batch // nil in the handshake, and while the reader waits for input
 	routes    routeCache
 	targets   publishTargets
-	bodies    bodyMemory
 	remote    remoteState
 	exclusive exclusiveQueues
 	table     *connTable     // nil unless its protocol has asked for it
@@ -154,14 +152,10 @@ func newConn(b *Broker, nc net.Conn, p protocol.Protocol) *conn {
 	c := &conn{
 		b: b, nc: nc, name: nc.RemoteAddr().String() + " -> " + nc.LocalAddr().String(), since: time.Now(), protocol: p.Name,
 		life: connLife{gone: make(chan struct{})}, origin: origin{node: b.initial.NodeName},
-		in: newReadBuffer(readSmall), inbox: inbox{wake: make(chan struct{}, 1)}, flow: flow{replyMax: repliesHigh},
+		inbox: inbox{wake: make(chan struct{}, 1)}, flow: flow{replyMax: repliesHigh},
 	}
-	c.out.conn, c.out.writeTimeout, c.out.budget = nc, clientWriteTimeout, &b.outputBudget
-	c.out.resume = c.resume
-	c.out.failed = c.unwritable
-	c.out.raw = socket.Raw(nc)
-	c.in.lendWhileIdle(nc)
-	c.in.budget = clientInput
+	c.out.initClient(nc, &b.outputBudget, c.resume, c.unwritable)
+	c.in.init(nc, claimOwner{c})
 	c.login.anyMechanism = p.OwnLogins
 	c.codec = p.NewCodec(c)
 	return c
@@ -236,7 +230,7 @@ func (c *conn) readOnce() bool {
 	input, err := c.readInput()
 	c.flow.busy.Store(true)
 	c.takeBatch()
-	if n := c.in.lastRead; n > 0 {
+	if n := c.in.LastRead(); n > 0 {
 		c.traffic.received.Add(int64(n))
 		c.traffic.reads.Add(1)
 		began := time.Since(c.since) // cheaper than time.Now
@@ -257,11 +251,11 @@ func (c *conn) readOnce() bool {
 // limitReplies stops reading from a client that keeps causing replies without reading them. The
 // replies that count are basic.get results, returned messages, and all that the codec passes to Send.
 func (c *conn) limitReplies() error {
-	waiting := int(c.out.size.Load())
+	waiting := int(c.out.Size())
 	if waiting < outputLow {
 		c.flow.replyBytes = 0
 	}
-	if most := c.out.budget.limit(c.flow.replyMax); c.flow.replyBytes < most || waiting < most || c.life.codecEnding {
+	if most := c.out.Limit(c.flow.replyMax); c.flow.replyBytes < most || waiting < most || c.life.codecEnding {
 		return nil
 	}
 	c.endBatch()
@@ -275,7 +269,7 @@ func (c *conn) limitReplies() error {
 
 // process decodes the contents of the read buffer as one batch, and then applies back-pressure.
 func (c *conn) process(input []byte) error {
-	c.countBuffer(len(c.in.buf))
+	c.in.holdBuffer()
 	p, err := c.decode(input)
 	c.noteUnfinished(p.Held)
 	c.endBatch()
@@ -285,7 +279,7 @@ func (c *conn) process(input []byte) error {
 	if err := c.awaitForwarder(); err != nil { // first, so that its claim still covers the forwarded message
 		return err
 	}
-	if err := c.prepareRead(p); err != nil {
+	if err := c.in.prepareRead(p, c.state == running && !c.origin.relayed); err != nil {
 		return err
 	}
 	return c.limitReplies()
@@ -306,7 +300,7 @@ func (c *conn) endBatch() {
 		behind := c.batch.flushDirty()
 		c.out.flush()
 		c.awaitLog()
-		if behind = cmp.Or(c.batch.feed.takeBehind(c.in.lastRead), behind); behind != nil {
+		if behind = cmp.Or(c.batch.feed.takeBehind(c.in.LastRead()), behind); behind != nil {
 			c.stall(behind)
 		}
 		return
@@ -398,9 +392,8 @@ func (c *conn) finish() {
 	c.life.deadline.Stop()
 	c.beat.stop()
 	c.hangUp()
-	c.out.awaitWriter()
-	c.out.budget.forget(&c.out)
-	c.countBuffer(0)
+	c.out.finish()
+	c.in.releaseBuffer()
 	c.release()
 	c.returnBatch()
 	v, _ := c.report()
@@ -416,7 +409,7 @@ func (c *conn) finish() {
 
 // release closes the channels and deletes the exclusive queues. It may be called twice.
 func (c *conn) release() {
-	c.releaseClaim()
+	c.in.releaseClaim()
 	if c.batch == nil {
 		return
 	}
@@ -469,7 +462,7 @@ func (c *conn) resume() {
 func (c *conn) unwritable(err error) {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		c.Log().Warn("write timeout: closing the connection of a client that does not read", slog.Duration("for", clientWriteTimeout),
-			slog.Int64("octets_waiting", c.out.size.Load()))
+			slog.Int64("octets_waiting", c.out.Size()))
 	}
 	c.hangUp()
 }

@@ -67,15 +67,15 @@ func (h *heartbeat) keepAlive(c *conn, send, timeout time.Duration) {
 		if h.stopped {
 			return
 		}
-		if unsent += step; c.out.written.Load()+c.out.size.Load() != h.sent {
+		if unsent += step; c.out.Written()+c.out.Size() != h.sent {
 			unsent = step // the write may be that old
 		}
-		if send > 0 && unsent+step > send && c.out.size.Load() == 0 {
+		if send > 0 && unsent+step > send && c.out.Size() == 0 {
 			c.out.append(methodRoom, c.codec.AppendHeartbeat)
 			c.out.flush()
 			unsent = 0
 		}
-		h.sent = c.out.written.Load() + c.out.size.Load()
+		h.sent = c.out.Written() + c.out.Size()
 		if received := c.traffic.received.Load(); received != h.received || c.flow.busy.Load() {
 			h.received, unheard = received, 0
 		} else if unheard += step; timeout > 0 && unheard >= timeout {
@@ -106,11 +106,11 @@ func (h *heartbeat) tick(c *conn) {
 	if h.stopped {
 		return
 	}
-	if written := c.out.written.Load(); (written == h.sent || h.first) && c.out.size.Load() == 0 {
+	if written := c.out.Written(); (written == h.sent || h.first) && c.out.Size() == 0 {
 		c.out.append(methodRoom, c.codec.AppendHeartbeat)
 		c.out.flush()
 	}
-	h.sent, h.first = c.out.written.Load()+c.out.size.Load(), false
+	h.sent, h.first = c.out.Written()+c.out.Size(), false
 	now := time.Since(c.since)
 	if c.flow.busy.Load() { // the reader is not reading, and may stay so until just before the next tick
 		h.heard.Store(int64(now + h.half))

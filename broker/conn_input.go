@@ -41,7 +41,7 @@ type readBuffer struct {
 	try    func(fd uintptr) bool // tryRead, bound once
 	size   int                   // of buf, while that is nil
 	err    error                 // of the last tryRead
-	space  []byte                // filled before buf; see conn.readInput
+	space  []byte                // filled before buf; see readDirect
 }
 
 // lendWhileIdle makes read return an empty buffer to the pool while it waits, so that an idle client holds none,
@@ -88,19 +88,15 @@ func (r *readBuffer) receive(fd int) (int, error) {
 	return socket.ReadBoth(fd, r.space, r.buf[:min(len(r.buf), readBehind)])
 }
 
-// readInput reads once from the client and returns all input that is yet to be decoded. If the codec has a place for the next
-// bytes, those go there instead.
-func (c *conn) readInput() (input []byte, err error) {
-	r := &c.in
-	if r.socket == nil || r.end > 0 || c.flow.unfinished.Load() == 0 {
-		return r.read(c.nc)
-	}
-	d, direct := c.codec.(protocol.DirectDecoder)
-	if !direct {
-		return r.read(c.nc)
+// readDirect is read for a codec with an incomplete message. If that has a place for the next bytes, those go there
+// instead.
+func (r *readBuffer) readDirect(from io.Reader, codec protocol.Codec) (input []byte, err error) {
+	d, direct := codec.(protocol.DirectDecoder)
+	if !direct || r.socket == nil || r.end > 0 {
+		return r.read(from)
 	}
 	r.space = d.Space()
-	input, err = r.read(c.nc)
+	input, err = r.read(from)
 	d.Filled(min(r.lastRead, len(r.space)))
 	r.space = nil
 	return input, err
@@ -141,6 +137,10 @@ func pooledBuffer(size int) []byte {
 	return buffers.Get(size)[:size]
 }
 
+// LastRead returns the number of bytes that the last read got.
+func (r *readBuffer) LastRead() int { return r.lastRead }
+
+// newReadBuffer returns a buffer that begins with size bytes.
 func newReadBuffer(size int) readBuffer { return readBuffer{buf: pooledBuffer(size)} }
 
 // read reads once and returns all unconsumed input, which is valid until consume.

@@ -5,8 +5,11 @@ import (
 	"encoding/binary"
 	"io"
 	"runtime"
+	"slices"
 	"testing"
 	"weak"
+
+	"amqpd/broker/internal/parttest"
 )
 
 // Frames of any size arrive intact, and the buffer shrinks after a large one.
@@ -69,7 +72,7 @@ func TestReadBuffer_GrowsUnderLoad(t *testing.T) {
 
 // A connection that waits for input holds no buffer unless a frame is incomplete, and continues where it was.
 func TestReadBuffer_IsLentWhileIdle(t *testing.T) {
-	ours, theirs := tcpPair(t)
+	ours, theirs := parttest.TCPPair(t)
 	defer theirs.Close()
 	r := newReadBuffer(readLarge)
 	r.lendWhileIdle(theirs)
@@ -97,7 +100,7 @@ func TestReadBuffer_IsLentWhileIdle(t *testing.T) {
 }
 
 func TestReadBuffer_IsLentWhileTLSWaits(t *testing.T) {
-	ours, theirs := tlsPair(t)
+	ours, theirs := parttest.TLSPair(t)
 	defer ours.Close()
 	r := newReadBuffer(readLarge + 1) // not from a pool, so that it is collected
 	buffer, got := weak.Make(&r.buf[0]), make(chan string)
@@ -105,9 +108,41 @@ func TestReadBuffer_IsLentWhileTLSWaits(t *testing.T) {
 		input, _ := r.read(theirs)
 		got <- string(input)
 	}()
-	eventually(t, "the buffer is free", func() bool { runtime.GC(); return buffer.Value() == nil })
+	parttest.Eventually(t, "the buffer is free", func() bool { runtime.GC(); return buffer.Value() == nil })
 	ours.Write([]byte("abc"))
 	if input := <-got; input != "abc" {
 		t.Errorf("read %q", input)
+	}
+}
+
+func TestPeerBufferLeavesSharedBlocksAlone(t *testing.T) {
+	sizes := []int{10, readLarge + 1, readLarge + 1, 100, 2 << 20, readLarge, 20, 1 << 20}
+	var stream bytes.Buffer
+	for i, size := range sizes {
+		stream.WriteString(parttest.Patterned(i, size))
+	}
+	r := peerBuffer{readBuffer: newReadBuffer(readSmall)}
+	var kept []string
+	var frames [][]byte
+	for i := 0; i < len(sizes); {
+		b, err := r.read(&stream)
+		if err != nil {
+			t.Fatal(err)
+		}
+		used := 0
+		for ; i < len(sizes) && len(b)-used >= sizes[i]; i++ {
+			frame := b[used : used+sizes[i]]
+			if used += sizes[i]; string(frame) != parttest.Patterned(i, sizes[i]) {
+				t.Fatalf("frame %d has changed", i)
+			}
+			if sizes[i] > readLarge {
+				r.block.Retain(1)
+				kept, frames = append(kept, string(frame)), append(frames, frame)
+			}
+		}
+		r.consume(used, append(sizes, 0)[i])
+	}
+	if !slices.EqualFunc(kept, frames, func(a string, b []byte) bool { return a == string(b) }) || r.block != nil {
+		t.Error("a retained frame was overwritten, or the buffer keeps a block")
 	}
 }

@@ -1,10 +1,12 @@
 package broker
 
 import (
-	"log/slog"
 	"math"
+	"net"
 	"sync/atomic"
 
+	"amqpd/amqp"
+	"amqpd/internal/block"
 	"amqpd/internal/budget"
 	"amqpd/protocol"
 )
@@ -40,101 +42,123 @@ func (u *intakeBudget) scarce() bool {
 	return u != nil && (u.bodies.Contended() || u.buffers.Load() > int64(budget.Fit(math.MaxInt, buffersShare)))
 }
 
-// intake is a connection's part of the intakeBudget.
+// intakeOwner is the connection of an intake.
+type intakeOwner interface {
+	budget.Owner
+	// AwaitDisk waits until the disk has what was published so far.
+	AwaitDisk()
+	// AwaitMemory waits until granted is closed. An error ends the connection.
+	AwaitMemory(granted <-chan struct{}) error
+}
+
+// intake is a client's input, with its part of the intakeBudget. Only the connection's reader uses it.
 type intake struct {
+	readBuffer
+	bodies bodyMemory
+	owner  intakeOwner
+
 	claim     *budget.Claim // nil until it is needed
 	claimed   int           // bytes
 	buffer    int           // bytes counted in intakeBudget.buffers
 	published bool          // a message was completed since the claim last changed
 }
 
+// init prepares a zero value for reading from nc.
+func (c *intake) init(nc net.Conn, owner intakeOwner) {
+	c.readBuffer, c.owner = newReadBuffer(readSmall), owner
+	c.budget = clientInput
+	c.lendWhileIdle(nc)
+}
+
+// memory returns the memory for the bodies that the connection's codec assembles.
+func (c *intake) memory() amqp.Memory { return claimedMemory{&c.bodies, c} }
+
+// blockOf returns the block of a large body that the codec has assembled, or nil.
+func (c *intake) blockOf(body []byte) *block.Block { return blockAmong(c.bodies, body) }
+
+// notePublish notes that a message is complete.
+func (c *intake) notePublish() { c.published = true }
+
+// holdBuffer counts the read buffer, while its input is processed.
+func (c *intake) holdBuffer() { c.countBuffer(len(c.buf)) }
+
+// releaseBuffer undoes holdBuffer.
+func (c *intake) releaseBuffer() { c.countBuffer(0) }
+
 // countBuffer notes that the connection holds a read buffer of size bytes. What exceeds readLarge is claimed.
-func (c *conn) countBuffer(size int) {
+func (c *intake) countBuffer(size int) {
 	if size <= readScarce {
 		size = 0
 	}
-	if change := min(size, readLarge) - c.intake.buffer; change != 0 {
-		c.intake.buffer += change
+	if change := min(size, readLarge) - c.buffer; change != 0 {
+		c.buffer += change
 		clientInput.buffers.Add(int64(change))
 	}
 }
 
 // prepareRead drops the decoded input, and waits until the node has memory for more of an incomplete message.
-// Each message queues anew, so publishers take turns.
-func (c *conn) prepareRead(p protocol.Progress) error {
-	rest := c.in.end - p.Used
-	need := c.in.stepTowards(p.Need, rest)
+// Each message queues anew, so publishers take turns. Input that is not budgeted never waits.
+func (c *intake) prepareRead(p protocol.Progress, budgeted bool) error {
+	rest := c.end - p.Used
+	need := c.stepTowards(p.Need, rest)
 	want := need + min(p.Expected, claimAhead*(p.Held+need))
 	if p.Need == 0 { // the frame's size is not known, so its buffer doubles
 		want += 2 * rest
 	}
-	if want < claimFrom || c.state != running || c.origin.relayed {
+	if want < claimFrom || !budgeted {
 		want = 0
 	}
-	if c.intake.published && c.intake.claimed > budget.Fit(math.MaxInt, bodiesShare) {
-		c.b.store.Pace(0) // two such messages may not fit, so the next waits until the disk has this one
+	if c.published && c.claimed > budget.Fit(math.MaxInt, bodiesShare) {
+		c.owner.AwaitDisk() // two such messages may not fit, so the next waits until the disk has this one
 	}
-	if want == 0 || c.intake.published {
+	if want == 0 || c.published {
 		c.releaseClaim()
 	}
 	if granted := c.growClaim(want); granted != nil {
-		c.in.consume(p.Used, 0)
-		c.countBuffer(len(c.in.buf))
+		c.consume(p.Used, 0)
+		c.holdBuffer()
 		p.Used = 0
-		c.noteBlocked(false)
-		if err := c.hold(granted); err != nil {
+		if err := c.owner.AwaitMemory(granted); err != nil {
 			return err
 		}
 	}
-	c.in.consume(p.Used, need)
+	c.consume(p.Used, need)
 	if rest > 0 {
-		c.countBuffer(len(c.in.buf))
+		c.holdBuffer()
 	} else {
-		c.countBuffer(0)
+		c.releaseBuffer()
 	}
 	return nil
 }
 
-func (c *conn) growClaim(want int) (granted <-chan struct{}) {
-	in := &c.intake
-	if want <= in.claimed {
+func (c *intake) growClaim(want int) (granted <-chan struct{}) {
+	if want <= c.claimed {
 		return nil
 	}
-	if in.claim == nil {
-		in.claim = clientInput.bodies.NewClaim(claimOwner{c})
+	if c.claim == nil {
+		c.claim = clientInput.bodies.NewClaim(c.owner)
 	}
-	in.claimed = want
-	return in.claim.Grow(want)
+	c.claimed = want
+	return c.claim.Grow(want)
 }
 
-func (c *conn) releaseClaim() {
-	if c.intake.claimed > 0 {
-		c.intake.claim.Release()
+// releaseClaim returns the memory for an incomplete message to the budget.
+func (c *intake) releaseClaim() {
+	if c.claimed > 0 {
+		c.claim.Release()
 	}
-	c.intake.claimed, c.intake.published = 0, false
-}
-
-// claimOwner is a connection as a budget.Owner.
-type claimOwner struct{ c *conn }
-
-func (o claimOwner) Progress() (received int64, reading bool) {
-	return o.c.traffic.received.Load(), !o.c.flow.busy.Load()
-}
-
-func (o claimOwner) Evict() {
-	o.c.b.log.Warn("closing a connection that has stalled in a large message while others wait for memory", slog.String("connection", o.c.name))
-	forceClose([]*conn{o.c}, "stalled in a large message while other publishers wait for memory")
+	c.claimed, c.published = 0, false
 }
 
 // claimedMemory is the amqp.Memory of a connection's codec.
 type claimedMemory struct {
 	*bodyMemory
-	c *conn
+	c *intake
 }
 
 // Spare refuses more than is claimed while memory is scarce, because the connection would hold it while it waits.
 func (m claimedMemory) Spare(n int) []byte {
-	if in := &m.c.intake; (n > in.claimed || in.published) && clientInput.scarce() {
+	if in := m.c; (n > in.claimed || in.published) && clientInput.scarce() {
 		return nil
 	}
 	return m.bodyMemory.Spare(n)

@@ -1,15 +1,27 @@
 package broker
 
 import (
-	"math/bits"
 	"net"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
-	"unsafe"
 
 	"amqpd/internal/socket"
+)
+
+// The limits of an output. Sizes are in bytes.
+const (
+	// outputChunk is the size of an output buffer. outputSmall is the size of the first one, which is
+	// all that a quiet connection needs.
+	outputChunk = 64 << 10
+	outputSmall = 1 << 10
+	// A connection's consumers pause when its unwritten output exceeds outputHigh, and resume when it
+	// falls below outputLow.
+	outputHigh = 1 << 20
+	outputLow  = 256 << 10
+	// inlineWrites limits the socket writes that a publisher's goroutine does for another connection.
+	inlineWrites = 4
 )
 
 // output is the sending half of a connection. Any goroutine may append frames: the connection's
@@ -47,39 +59,80 @@ type output struct {
 	// claimants orders the goroutines in claim. It comes before mu.
 	claimants sync.Mutex
 
+	// mu also guards the state of the connection's channels, so that a frame and its bookkeeping need one lock.
 	mu      sync.Mutex
-	backlog               // guarded by mu; frames are appended to the last chunk
+	waiting backlog       // guarded by mu; frames are appended to the last chunk
 	writing bool          // guarded by mu: a goroutine is the writer
 	claimed bool          // guarded by mu: a goroutine waits in claim, and will write what is left
 	closed  bool          // guarded by mu: nothing more is written
 	unsent  [][]byte      // guarded by mu: chunks that were wholly unwritten at the close
 	ended   chan struct{} // guarded by mu: closed when the writer stops; nil if no one waits
 	waiters []chan struct{}
-	dirtyBy *batch // guarded by mu: the batch that will flush this output
+	dirtyBy *dirtyOutputs // guarded by mu: the list that will flush this output
 }
+
+// initClient prepares a zero output for a client. resume is called when there is room again, and failed after a
+// write error. u may be nil.
+func (o *output) initClient(nc net.Conn, u *outputBudget, resume func(), failed func(error)) {
+	o.conn, o.raw, o.writeTimeout = nc, socket.Raw(nc), clientWriteTimeout
+	o.budget, o.resume, o.failed = u, resume, failed
+}
+
+// initPeer prepares a zero output for another node. It has no budget or timeout, and closes nc after a write error.
+func (o *output) initPeer(nc net.Conn) {
+	o.conn, o.raw = nc, socket.Raw(nc)
+	o.resume, o.failed = func() {}, func(error) { _ = nc.Close() }
+}
+
+// disableTimeout lets the client stop reading for any time. Call it before the first write.
+func (o *output) disableTimeout() { o.writeTimeout = 0 }
+
+// Size returns the number of unwritten bytes.
+func (o *output) Size() int64 { return o.size.Load() }
+
+// Written returns the number of bytes that the socket has taken.
+func (o *output) Written() int64 { return o.written.Load() }
+
+// Writes returns the number of socket writes.
+func (o *output) Writes() uint64 { return o.writes.Load() }
+
+// Closed reports whether nothing more is written. REQUIRES mu.
+func (o *output) Closed() bool { return o.closed }
+
+// Limit returns the backlog that the output may have: high bytes, or less while the budget is exceeded.
+func (o *output) Limit(high int) int { return o.budget.limit(high) }
 
 // tail returns the last chunk, with room for n more bytes. The caller appends to it and passes it to
 // setTail. REQUIRES mu.
 func (o *output) tail(n int) []byte {
-	if k := len(o.chunks); k > 0 {
-		if c := o.chunks[k-1]; len(c)+n <= cap(c) {
+	if k := len(o.waiting.chunks); k > 0 {
+		if c := o.waiting.chunks[k-1]; len(c)+n <= cap(c) {
 			return c
 		}
 	}
 	room := max(n, outputChunk)
-	if len(o.chunks) == 0 && n <= outputSmall {
+	if len(o.waiting.chunks) == 0 && n <= outputSmall {
 		room = outputSmall
 	}
 	c := buffers.Get(room)
-	o.chunks = append(o.chunks, c)
+	o.waiting.chunks = append(o.waiting.chunks, c)
 	return c
+}
+
+// smallTail is like tail, but the chunks grow with the backlog, because thousands of outputs may get a few
+// messages at the same time. REQUIRES mu.
+func (o *output) smallTail(n int) []byte {
+	if k := len(o.waiting.chunks); k == 0 || len(o.waiting.chunks[k-1])+n > cap(o.waiting.chunks[k-1]) {
+		o.waiting.chunks = append(o.waiting.chunks, buffers.Get(max(n, outputSmall, min(int(o.size.Load()), outputChunk))))
+	}
+	return o.waiting.chunks[len(o.waiting.chunks)-1]
 }
 
 // setTail stores the chunk from tail after frames were appended. REQUIRES mu.
 func (o *output) setTail(c []byte) {
-	k := len(o.chunks) - 1
-	grown := len(c) - len(o.chunks[k])
-	o.chunks[k] = c
+	k := len(o.waiting.chunks) - 1
+	grown := len(c) - len(o.waiting.chunks[k])
+	o.waiting.chunks[k] = c
 	o.size.Add(int64(grown))
 	o.budget.count(o)
 }
@@ -100,7 +153,7 @@ func (o *output) flush() {
 		return
 	}
 	o.mu.Lock()
-	if o.writing || o.closed || len(o.chunks) == 0 {
+	if o.writing || o.closed || len(o.waiting.chunks) == 0 {
 		o.mu.Unlock()
 		return
 	}
@@ -124,11 +177,11 @@ func (o *output) flush() {
 func (o *output) take() (taken backlog) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if len(o.chunks) == 0 || o.closed || o.claimed {
+	if len(o.waiting.chunks) == 0 || o.closed || o.claimed {
 		o.stopWriting()
 		return taken
 	}
-	taken, o.backlog = o.backlog, backlog{}
+	taken, o.waiting = o.waiting, backlog{}
 	return taken
 }
 
@@ -314,7 +367,7 @@ func (o *output) awaitWriter() {
 func (o *output) close() {
 	o.mu.Lock()
 	o.closed = true
-	o.unsent = append(o.unsent, o.abandon()...)
+	o.unsent = append(o.unsent, o.waiting.abandon()...)
 	waiters := o.waiters
 	o.waiters = nil
 	o.mu.Unlock()
@@ -323,125 +376,17 @@ func (o *output) close() {
 	}
 }
 
-const (
-	// The unwritten output of all clients together may take 1/budgetShare of the memory limit, or
-	// budgetDefault bytes if there is no limit.
-	budgetShare   = 8
-	budgetDefault = 512 << 20
-	// budgetStep is the precision, in bytes, with which each output is counted.
-	budgetStep = 64 << 10
-)
-
-// outputBudget counts the unwritten output of all clients. While it is exceeded, connections with more
-// than their share get no deliveries and are not read from.
-type outputBudget struct {
-	b       *Broker
-	bytes   atomic.Int64
-	outputs atomic.Int64 // number of outputs with counted bytes
-}
-
-// limit returns the backlog allowed for one client: high, or its share if the budget is exceeded.
-func (u *outputBudget) limit(high int) int {
-	if u == nil {
-		return high
-	}
-	budget := u.size()
-	if u.bytes.Load() < budget {
-		return high
-	}
-	return min(high, max(int(budget/max(u.outputs.Load(), 1)), budgetStep))
-}
-
-func (u *outputBudget) size() int64 {
-	if limit := u.b.Limits().Memory; limit > 0 {
-		return int64(limit / budgetShare)
-	}
-	return budgetDefault
-}
-
-// count updates o's part of the total. Call it after every change of o.size.
-func (u *outputBudget) count(o *output) {
-	for u != nil {
-		now, was := o.size.Load(), o.counted.Load()
-		if near := now-was < budgetStep && was-now < budgetStep; near && (now > 0 || was == 0) {
-			return
-		}
-		if o.counted.CompareAndSwap(was, now) {
-			u.add(was, now)
-		}
-	}
-}
-
-// forget removes a closed output from the total.
-func (u *outputBudget) forget(o *output) {
-	if u != nil {
-		u.add(o.counted.Swap(0), 0)
-	}
-}
-
-func (u *outputBudget) add(was, now int64) {
-	u.bytes.Add(now - was)
-	switch {
-	case was == 0 && now > 0:
-		u.outputs.Add(1)
-	case was > 0 && now == 0:
-		u.outputs.Add(-1)
-	}
-}
-
-// bufferPool recycles buffers in powers of two from 512 bytes to 16 MiB. They are used to read, and to collect
-// output and messages for other nodes.
-type bufferPool [maxBufferBits - minBufferBits + 1]sync.Pool // of pointers to the first byte, because a slice would need an allocation
-
-const (
-	minBufferBits = 9
-	maxBufferBits = 24
-)
-
-// buffers is the process-wide pool.
-var buffers bufferPool
-
-// bufferClass returns the index of the pool for n bytes, or -1 if n is too small or too large for any.
-func bufferClass(n int) int {
-	class := bits.Len(uint(n-1)) - minBufferBits
-	if n <= 0 || class < 0 || class > maxBufferBits-minBufferBits {
-		return -1
-	}
-	return class
-}
-
-// Get returns an empty buffer with a capacity between n and 2n bytes. The caller owns it until Put.
-func (p *bufferPool) Get(n int) []byte {
-	class := bufferClass(n)
-	if class < 0 {
-		return make([]byte, 0, n)
-	}
-	if b := p.Spare(n); b != nil {
-		return b
-	}
-	return make([]byte, 0, 1<<(class+minBufferBits))
-}
-
-// Spare is like Get, but returns nil instead of allocating.
-func (p *bufferPool) Spare(n int) []byte {
-	class := bufferClass(n)
-	if class < 0 {
-		return nil
-	}
-	b, _ := p[class].Get().(*byte)
-	if b == nil {
-		return nil
-	}
-	return unsafe.Slice(b, 1<<(class+minBufferBits))[:0]
-}
-
-// Put returns a buffer to the pool, after which it must not be used. A buffer of any other size is
-// left to the garbage collector.
-func (p *bufferPool) Put(b []byte) {
-	if class := bufferClass(cap(b)); class >= 0 && cap(b) == 1<<(class+minBufferBits) {
-		p[class].Put(unsafe.SliceData(b))
-	}
-}
-
 // sharedStream is a stream of a shared connection. Like a socket, it can be written without blocking.
 type sharedStream interface{ WriteNow(buffers [][]byte) int }
+
+// finish waits for the last writer, and leaves the budget. The output and its socket must be closed.
+func (o *output) finish() {
+	o.awaitWriter()
+	o.budget.forget(o)
+}
+
+// takeUnsent removes and returns the chunks that were wholly unwritten at the close. REQUIRES mu.
+func (o *output) takeUnsent() (chunks [][]byte) {
+	chunks, o.unsent = o.unsent, nil
+	return chunks
+}

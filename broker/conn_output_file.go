@@ -30,6 +30,15 @@ func (o *output) claim() bool {
 	}
 }
 
+// takesFiles reports whether sendFile can be used, which needs a plain socket.
+func (o *output) takesFiles() bool { return o.raw != nil }
+
+// takeBacklog removes and returns the waiting chunks, for sendFile. REQUIRES mu.
+func (o *output) takeBacklog() (taken backlog) {
+	taken, o.waiting = o.waiting, backlog{}
+	return taken
+}
+
 // sendFile writes chunks that the writer has taken from the output and then the extent, and ends the writer's
 // turn. Without chunks it writes nothing.
 func (o *output) sendFile(taken backlog, e stream.Extent) {

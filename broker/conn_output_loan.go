@@ -59,15 +59,15 @@ func (l *backlog) abandon() (unsent [][]byte) {
 func (o *output) lend(frames []byte, gaps []protocol.Gap, body []byte, from *block.Block) {
 	o.size.Add(int64(len(frames) + len(body)))
 	o.budget.count(o)
-	o.chunks = append(o.chunks, frames[:gaps[0].At:gaps[0].At])
-	o.lenders = append(o.lenders, make([]*block.Block, len(o.chunks)-len(o.lenders))...)
+	o.waiting.chunks = append(o.waiting.chunks, frames[:gaps[0].At:gaps[0].At])
+	o.waiting.lenders = append(o.waiting.lenders, make([]*block.Block, len(o.waiting.chunks)-len(o.waiting.lenders))...)
 	for i, g := range gaps {
 		next := len(frames)
 		if i+1 < len(gaps) {
 			next = gaps[i+1].At
 		}
-		o.chunks = append(o.chunks, body[:g.Size:g.Size], frames[g.At:next:next])
-		o.lenders = append(o.lenders, from, from)
+		o.waiting.chunks = append(o.waiting.chunks, body[:g.Size:g.Size], frames[g.At:next:next])
+		o.waiting.lenders = append(o.waiting.lenders, from, from)
 		body = body[g.Size:]
 	}
 	from.Retain(2 * len(gaps))

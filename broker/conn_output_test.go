@@ -10,7 +10,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"amqpd/broker/internal/parttest"
+	"amqpd/stream"
 )
 
 // sink is an output on one end of a connection. The test reads the other end.
@@ -25,7 +29,7 @@ type sink struct {
 // with a tls.Conn.
 func newSink(t testing.TB, raw bool) *sink {
 	t.Helper()
-	far, near := tcpPair(t)
+	far, near := parttest.TCPPair(t)
 	return sinkOn(t, far, near, raw)
 }
 
@@ -42,7 +46,7 @@ func sinkOn(t testing.TB, far, near net.Conn, raw bool) *sink {
 		s.raw = rc
 	}
 	t.Cleanup(func() { _ = far.Close(); _ = near.Close() })
-	_ = far.SetDeadline(time.Now().Add(testTimeout))
+	_ = far.SetDeadline(time.Now().Add(parttest.Timeout))
 	return s
 }
 
@@ -54,7 +58,7 @@ func ways(t *testing.T, f func(*testing.T, *sink)) {
 	t.Run("raw", func(t *testing.T) { f(t, newSink(t, true)) })
 	t.Run("conn", func(t *testing.T) { f(t, newSink(t, false)) })
 	t.Run("tls", func(t *testing.T) {
-		far, near := tlsPair(t)
+		far, near := parttest.TLSPair(t)
 		f(t, sinkOn(t, far, near, false))
 	})
 }
@@ -87,7 +91,7 @@ func TestOutputKeepsBytes(t *testing.T) {
 		if !bytes.Equal(got, sent) {
 			t.Fatal("bytes changed")
 		}
-		eventually(t, "nothing waits", func() bool { return s.size.Load() == 0 })
+		parttest.Eventually(t, "nothing waits", func() bool { return s.size.Load() == 0 })
 		if s.written.Load() != int64(len(sent)) {
 			t.Errorf("written %d, want %d", s.written.Load(), len(sent))
 		}
@@ -161,7 +165,7 @@ func TestOutputWakesWhenDrained(t *testing.T) {
 			t.Fatal(err)
 		}
 		<-drained
-		eventually(t, "resume", func() bool { return s.resumed.Load() == 1 })
+		parttest.Eventually(t, "resume", func() bool { return s.resumed.Load() == 1 })
 		if !s.room() || s.drained() != nil {
 			t.Error("no room in an empty output")
 		}
@@ -181,14 +185,14 @@ func TestOutputCloseWakesWaiters(t *testing.T) {
 	}
 	s.put([]byte("late"))
 	s.flush()
-	if len(s.chunks) != 0 {
+	if len(s.waiting.chunks) != 0 {
 		t.Error("a closed output takes bytes")
 	}
 }
 
 // With TLS too, a flush writes in its caller's goroutine.
 func TestOutputWritesTLSInline(t *testing.T) {
-	far, near := tlsPair(t)
+	far, near := parttest.TLSPair(t)
 	s := sinkOn(t, far, near, false)
 	for i := range 100 {
 		s.put([]byte("frame"))
@@ -211,7 +215,7 @@ func TestOutputReportsFailure(t *testing.T) {
 			if !errors.Is(err, net.ErrClosed) {
 				t.Errorf("got %v", err)
 			}
-		case <-time.After(testTimeout):
+		case <-time.After(parttest.Timeout):
 			t.Fatal("no report")
 		}
 		s.flush()
@@ -265,4 +269,34 @@ func TestPutBuffer_OfAnotherSize(t *testing.T) {
 			t.Fatalf("a buffer of %d bytes where %d are asked for", cap(b), 1<<17)
 		}
 	}
+}
+
+// A subscription that wants to send a file gets its turn, although the output never becomes empty.
+func TestOutputGivesWayToAFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := new(sink)
+		s.far, s.conn = net.Pipe()
+		defer s.far.Close()
+		arrives := func(want string) {
+			t.Helper()
+			got := make([]byte, len(want))
+			if _, err := io.ReadFull(s.far, got); err != nil || string(got) != want {
+				t.Fatalf("got %q, %v", got, err)
+			}
+			synctest.Wait()
+		}
+		s.put([]byte("first"))
+		s.flush()
+		synctest.Wait()
+		var claimed atomic.Bool
+		go func() { claimed.Store(s.claim()) }()
+		synctest.Wait()
+		s.put([]byte("second"))
+		if arrives("first"); claimed.Load() {
+			s.sendFile(backlog{}, stream.Extent{})
+		} else {
+			t.Error("the writer has not given way")
+		}
+		arrives("second")
+	})
 }

@@ -276,8 +276,7 @@ func (c *conn) detach(chs []*channel) (l leavingSet) {
 	aboutToGo := func(q *localQueue) bool { return q.exclusive == c && c.life.ending.Load() }
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
-	unsent := c.codec.Unsent(c.out.unsent)
-	c.out.unsent = nil
+	unsent := c.codec.Unsent(c.out.takeUnsent())
 	for _, ch := range chs {
 		ch.mute()
 		first, missed := unsent[ch.id]

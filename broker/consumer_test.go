@@ -51,7 +51,7 @@ func TestBacklogDoesNotFloodAConsumer(t *testing.T) {
 			eventually(t, "a delivery", func() bool { ready, _ := q.counters(); return ready < n })
 			limit := int64(2*outputHigh + 2*size)
 			for c := range connections(b) {
-				if got := c.out.size.Load(); got > limit {
+				if got := c.out.Size(); got > limit {
 					t.Errorf("%d bytes wait for one socket, want at most %d", got, limit)
 				}
 			}

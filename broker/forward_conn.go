@@ -383,7 +383,7 @@ func (f *forwarder) returnUnconfirmed() (to []*conn) {
 			ch := left[0].ch
 			o := &ch.c.out
 			o.mu.Lock()
-			if !o.closed && !ch.ended {
+			if !o.Closed() && !ch.ended {
 				ch.writeReturn(&m)
 				if !slices.Contains(to, ch.c) {
 					to = append(to, ch.c)

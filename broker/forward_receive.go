@@ -71,10 +71,10 @@ type receiver struct {
 
 // read receives messages until the connection ends.
 func (in *receiver) read(conn io.Reader) error {
-	from := peerBuffer{readBuffer: newReadBuffer(readLarge)}
+	from := newPeerBuffer(readLarge)
 	for {
 		b, err := from.read(conn)
-		in.catchUpTried, in.block = false, from.block
+		in.catchUpTried, in.block = false, from.Block()
 		in.clock.now = in.b.uptime()
 		used, terr := in.take(b)
 		if terr != nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/parttest"
 	"amqpd/cluster/meta"
 	"amqpd/message"
 	"amqpd/protocol"
@@ -84,7 +85,7 @@ func pipe(t testing.TB, b *Broker) *client {
 // dial connects to b by TCP over loopback.
 func dial(t testing.TB, b *Broker) *client {
 	t.Helper()
-	mine, theirs := tcpPair(t)
+	mine, theirs := parttest.TCPPair(t)
 	b.start(theirs, amqp091.Protocol())
 	return newClient(t, mine)
 }
@@ -103,25 +104,6 @@ func (k *client) wait() {
 	if k.timeout > 0 {
 		_ = k.nc.SetDeadline(time.Now().Add(k.timeout))
 	}
-}
-
-// tcpPair returns the two ends of a loopback TCP connection.
-func tcpPair(t testing.TB) (mine, theirs net.Conn) {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	mine, err = net.Dial("tcp", l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	theirs, err = l.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return mine, theirs
 }
 
 // write sends raw bytes.
@@ -416,15 +398,7 @@ func put(t testing.TB, b *Broker, c meta.Command) {
 	}
 }
 
-// eventually polls until a condition holds.
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(testTimeout); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("never: %s", what)
-		}
-	}
-}
+var eventually = parttest.Eventually
 
 // awaitLog waits until everything in the store is durable.
 func awaitLog(b *Broker) store.LSN {

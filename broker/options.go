@@ -224,21 +224,11 @@ const (
 	batchMessages = 512
 	batchBytes    = 1 << 20
 
-	// outputChunk is the size of an output buffer. outputSmall is the size of the first one, which is
-	// all that a quiet connection needs.
-	outputChunk = 64 << 10
-	outputSmall = 1 << 10
-	// A connection's consumers pause when its unwritten output exceeds outputHigh, and resume when it
-	// falls below outputLow.
-	outputHigh = 1 << 20
-	outputLow  = 256 << 10
 	// repliesHigh is the amount of unread replies at which the broker stops reading from a client. It
 	// is large because a client may send all its requests before it reads the first reply.
 	repliesHigh = 64 << 20
 	// typicalMessage is the assumed message size for a consumer that has had no delivery yet.
 	typicalMessage = 8 << 10
-	// inlineWrites limits the socket writes that a publisher's goroutine does for another connection.
-	inlineWrites = 4
 	// publishStall is the longest that a publisher waits, per batch, for a consumer socket that it
 	// filled. The wait lets consumers keep up.
 	publishStall = 20 * time.Millisecond

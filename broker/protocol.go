@@ -24,7 +24,7 @@ func (c *conn) Settings() protocol.Settings {
 	o := c.b.options.Load()
 	return protocol.Settings{
 		Tune:           amqp.ConnectionTune{ChannelMax: o.ChannelMax, FrameMax: o.FrameMax, Heartbeat: o.Heartbeat},
-		MaxMessageSize: o.MaxMessageSize, Memory: claimedMemory{&c.bodies, c},
+		MaxMessageSize: o.MaxMessageSize, Memory: c.in.memory(),
 	}
 }
 
@@ -129,9 +129,9 @@ const methodRoom = 128
 
 func (c *conn) Send(channel uint16, m protocol.Method) {
 	c.out.mu.Lock()
-	before := c.out.size.Load()
+	before := c.out.Size()
 	c.writeMethod(channel, m)
-	c.flow.replyBytes += max(int(c.out.size.Load()-before), 0)
+	c.flow.replyBytes += max(int(c.out.Size()-before), 0)
 	c.out.mu.Unlock()
 }
 
@@ -248,7 +248,7 @@ func (c *conn) clientError(err error) error {
 
 // writeMethod encodes m into the connection's output. REQUIRES output.mu.
 func (c *conn) writeMethod(channel uint16, m protocol.Method) {
-	if o := &c.out; !o.closed {
+	if o := &c.out; !o.Closed() {
 		o.setTail(c.codec.AppendMethod(o.tail(methodRoom), channel, m))
 	}
 }
@@ -256,7 +256,7 @@ func (c *conn) writeMethod(channel uint16, m protocol.Method) {
 // writeDelivery encodes d into the connection's output. d escapes through the Encoder interface,
 // so callers pass a field of a long-lived struct to avoid an allocation. REQUIRES output.mu.
 func (ch *channel) writeDelivery(d *protocol.Delivery) {
-	if o := &ch.c.out; !o.closed {
+	if o := &ch.c.out; !o.Closed() {
 		o.setTail(ch.c.codec.AppendDelivery(o.tail(len(d.Consumer)+frameRoom(&d.Message)), ch.id, d))
 	}
 }
@@ -273,7 +273,7 @@ func (ch *channel) lendDelivery(d *protocol.Delivery, from *block.Block) {
 // output.mu.
 func (c *conn) lendDelivery(channel uint16, d *protocol.Delivery, from *block.Block) bool {
 	e, ok := c.codec.(protocol.GapEncoder)
-	if !ok || !from.Lends(d.Body) || c.out.closed {
+	if !ok || !from.Lends(d.Body) || c.out.Closed() {
 		return false
 	}
 	frames, gaps := e.AppendDeliveryAround(make([]byte, 0, 2*methodRoom+len(d.Header)), channel, d)
@@ -285,7 +285,7 @@ func (c *conn) lendDelivery(channel uint16, d *protocol.Delivery, from *block.Bl
 
 // writeReturn encodes the return of an unroutable message. REQUIRES output.mu.
 func (ch *channel) writeReturn(m *batchMessage) {
-	if o := &ch.c.out; !o.closed {
+	if o := &ch.c.out; !o.Closed() {
 		returned := protocol.Message{Envelope: m.env, Header: m.header, Body: m.body}
 		o.setTail(ch.c.codec.AppendReturn(o.tail(frameRoom(&returned)), ch.id, protocol.Return{Message: returned, Number: m.tag}))
 	}

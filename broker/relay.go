@@ -17,7 +17,6 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
-	"amqpd/internal/socket"
 	"amqpd/message"
 	"amqpd/protocol"
 )
@@ -78,9 +77,7 @@ func (c *conn) connectRelay(node string) (*relay, error) {
 	}
 	r := &relay{c: c, node: node, nc: nc, own: own, channels: make(map[uint16]*relayChannel), gone: make(chan struct{})}
 	r.process, r.extended, r.wake = process, c.b.node.Enabled(peer.FeatureReattach), make(chan struct{}, 1)
-	r.out.conn, r.out.raw = nc, socket.Raw(nc)
-	r.out.resume = func() {}
-	r.out.failed = func(error) { _ = nc.Close() }
+	r.out.initPeer(nc)
 	r.out.append(methodRoom, r.appendIntroduction)
 	r.out.flush()
 	if c.remote.relays == nil {
@@ -133,7 +130,7 @@ func (r *relay) read() {
 }
 
 func (r *relay) serve() error {
-	r.in.readBuffer = newReadBuffer(readSmall)
+	r.in = newPeerBuffer(readSmall)
 	defer func() { r.in = peerBuffer{} }()
 	for {
 		b, err := r.in.read(r.nc)

@@ -438,7 +438,7 @@ func (rc *relayChannel) pass(src *source, m *relayedMethod, args []byte, noAck b
 		ch.counts[Redeliver]++
 	}
 	d.Envelope, d.Header, d.Body = args[tagAndFlag:], m.header, m.body
-	ch.lendDelivery(d, rc.r.in.block)
+	ch.lendDelivery(d, rc.r.in.Block())
 }
 
 // seqSize returns the number of bytes that follow the envelope of a delivery.

@@ -57,7 +57,7 @@ func (r *relay) appendIntroduction(b []byte) []byte {
 func (b *Broker) serveRelay(from cluster.Peer, nc net.Conn) {
 	c := newConn(b, nc, amqp091.Protocol()) // decodeIntroduction replaces the codec
 	c.origin.relayed, c.origin.peer, c.origin.node = true, from, b.node.NameOf(from.ID)
-	c.out.writeTimeout = 0 // the client's node applies the timeout, and stops reading while the client is slow
+	c.out.disableTimeout() // the client's node applies the timeout, and stops reading while the client is slow
 	b.registry.mu.Lock()
 	if b.registry.stopping {
 		b.registry.mu.Unlock()

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/parttest"
 	"amqpd/protocol"
 )
 
@@ -38,7 +39,7 @@ type idClient struct {
 
 // dialIDClient starts to connect an idClient. Each of setup is called first.
 func dialIDClient(t testing.TB, b *Broker, id string, setup ...func(*idClient)) *idClient {
-	mine, theirs := tcpPair(t)
+	mine, theirs := parttest.TCPPair(t)
 	d := &idClient{
 		t: t, id: id, nc: mine, lines: bufio.NewReader(mine), will: func() {},
 		opened: make(chan error, 1), closed: make(chan *amqp.Error, 2), ended: make(chan struct{}),

@@ -9,7 +9,6 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
 	"amqpd/exchange"
-	"amqpd/internal/socket"
 	"amqpd/message"
 	"amqpd/policy"
 )
@@ -70,14 +69,13 @@ type linkSync struct {
 
 func newClientLink(nc net.Conn) *clientLink {
 	l := &clientLink{nc: nc}
-	l.out.conn, l.out.raw, l.out.resume = nc, socket.Raw(nc), func() {}
-	l.out.failed = func(error) { _ = nc.Close() }
+	l.out.initPeer(nc)
 	return l
 }
 
 // writeFrame appends a frame to a link's output. REQUIRES out.mu.
 func writeFrame[S string | []byte](l *clientLink, kind linkFrame, number uint64, fields ...S) {
-	if l.out.closed {
+	if l.out.Closed() {
 		return
 	}
 	room := linkFrameHead + binary.MaxVarintLen64
@@ -125,7 +123,7 @@ func (l *clientLink) writeMessage(m *batchMessage) {
 func (l *clientLink) sync() <-chan struct{} {
 	l.out.mu.Lock()
 	defer l.out.mu.Unlock()
-	if l.unsynced && !l.out.closed {
+	if l.unsynced && !l.out.Closed() {
 		l.ping(make(chan struct{}))
 	}
 	if len(l.syncs) == 0 {
@@ -165,7 +163,7 @@ func (l *clientLink) serve(h linkHandler) error {
 	defer func() {
 		_ = l.nc.Close()
 		l.out.close()
-		l.out.awaitWriter()
+		l.out.finish()
 		l.ponged(^uint64(0))
 	}()
 	for in := newReadBuffer(readSmall); ; {
@@ -179,7 +177,7 @@ func (l *clientLink) serve(h linkHandler) error {
 			return os.ErrDeadlineExceeded
 		}
 		used, need, valid := l.frames(b, h)
-		if h.finish(in.lastRead); !valid {
+		if h.finish(in.LastRead()); !valid {
 			return peer.ErrBadReply
 		}
 		l.out.flush()

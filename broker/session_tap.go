@@ -188,11 +188,11 @@ func (p *tap) take(t *batch, run []batchMessage) {
 	f, o := &t.feed, p.out
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.closed || p.client != nil && p.client.life.ending.Load() {
+	if o.Closed() || p.client != nil && p.client.life.ending.Load() {
 		return
 	}
 	for i := range run {
-		waiting := o.size.Load()
+		waiting := o.Size()
 		if waiting >= budgetStep && waiting >= p.limit() {
 			p.lagging, f.dropped = true, f.dropped+uint64(len(run)-i)
 			break
@@ -204,7 +204,7 @@ func (p *tap) take(t *batch, run []batchMessage) {
 			p.link.writeMessage(&run[i])
 		}
 	}
-	if !p.lagging && o.size.Load() >= tapStall {
+	if !p.lagging && o.Size() >= tapStall {
 		f.behind = o
 	}
 	if !p.due.Load() {
@@ -218,7 +218,7 @@ func (p *tap) limit() int64 {
 	if p.client == nil {
 		return int64(budget.Fit(linkLimit, 16))
 	}
-	return int64(p.out.budget.limit(tapLimit))
+	return int64(p.out.Limit(tapLimit))
 }
 
 // deliver encodes a message for the tap's client. REQUIRES out.mu.
@@ -230,15 +230,6 @@ func (p *tap) deliver(t *batch, m *batchMessage) {
 	if len(m.body) < block.Large || !p.client.lendDelivery(0, d, t.blockOf(m.body)) {
 		o.setTail(p.client.codec.AppendDelivery(o.smallTail(frameRoom(&d.Message)), 0, d))
 	}
-}
-
-// smallTail is like tail, but the chunks grow with the backlog, because thousands of outputs may get a few
-// messages at the same time. REQUIRES mu.
-func (o *output) smallTail(n int) []byte {
-	if k := len(o.chunks); k == 0 || len(o.chunks[k-1])+n > cap(o.chunks[k-1]) {
-		o.chunks = append(o.chunks, buffers.Get(max(n, outputSmall, min(int(o.size.Load()), outputChunk))))
-	}
-	return o.chunks[len(o.chunks)-1]
 }
 
 // takeBehind returns the output of a tap that the reader should stall for after a read of n bytes, or nil.

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/parttest"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
@@ -192,7 +193,7 @@ func TestTap_ClientThatDoesNotRead(t *testing.T) {
 			d.expect(line)
 			sent++
 		}
-		if waiting := stuck.c.(*conn).out.size.Load(); waiting > tapLimit+int64(len(line))+1 {
+		if waiting := stuck.c.(*conn).out.Size(); waiting > tapLimit+int64(len(line))+1 {
 			t.Errorf("%d bytes wait for the client", waiting)
 		}
 		source.write("t sync\n")
@@ -248,7 +249,7 @@ func TestClientLink_InvalidFrames(t *testing.T) {
 // A node that is busy with a long list of keys must not seem silent.
 func TestClientLink_AnswersBeforeAPing(t *testing.T) {
 	b := open(t, Options{})
-	mine, theirs := tcpPair(t)
+	mine, theirs := parttest.TCPPair(t)
 	go b.peers.clients.serve(cluster.Peer{ID: "other"}, theirs)
 	l := newClientLink(mine)
 	l.sendKey(linkListen, exchange.TapKey{Vhost: "/", Exchange: "amq.topic", Key: "k"})

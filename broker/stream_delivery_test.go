@@ -3,8 +3,6 @@ package broker
 import (
 	"encoding/binary"
 	"fmt"
-	"io"
-	"net"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -65,36 +63,6 @@ func TestStream_ConvertedHeaderFitsTheConsumersFrame(t *testing.T) {
 			}
 		}
 	}
-}
-
-// A subscription that wants to send a file gets its turn, although the output never becomes empty.
-func TestOutputGivesWayToAFile(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := new(sink)
-		s.far, s.conn = net.Pipe()
-		defer s.far.Close()
-		arrives := func(want string) {
-			t.Helper()
-			got := make([]byte, len(want))
-			if _, err := io.ReadFull(s.far, got); err != nil || string(got) != want {
-				t.Fatalf("got %q, %v", got, err)
-			}
-			synctest.Wait()
-		}
-		s.put([]byte("first"))
-		s.flush()
-		synctest.Wait()
-		var claimed atomic.Bool
-		go func() { claimed.Store(s.claim()) }()
-		synctest.Wait()
-		s.put([]byte("second"))
-		if arrives("first"); claimed.Load() {
-			s.sendFile(backlog{}, stream.Extent{})
-		} else {
-			t.Error("the writer has not given way")
-		}
-		arrives("second")
-	})
 }
 
 // A member whose turn ends while it waits for the disk does not deliver what it has read.

@@ -222,14 +222,14 @@ func (k *streamSubscription) work() bool {
 		if k.cursor.seek(offset); first {
 			k.cursor.choose()
 		}
-		chunk, in := k.cursor.next(out.raw != nil)
+		chunk, in := k.cursor.next(out.takesFiles())
 		if k.member != nil && !k.member.mayDeliver(turn) {
 			continue // a slow disk has outlasted the turn
 		}
 		if !k.send(offset, chunk, in) {
 			return true
 		}
-		if out.size.Load() >= outputChunk {
+		if out.Size() >= outputChunk {
 			out.flush()
 		}
 	}
@@ -250,14 +250,14 @@ func (k *streamSubscription) send(offset uint64, chunk stream.Record, in stream.
 	var before backlog
 	if current = current && chunk != nil; current {
 		k.credit--
-		wire := chunk.Chunk()
+		encoded := chunk.Chunk()
 		out.mu.Lock()
-		if !out.closed {
-			b := k.codec.AppendChunkHead(out.tail(methodRoom+len(wire)), k.id, k.cursor.lastChunk.Load(), len(wire)+in.Size)
-			out.setTail(append(b, wire...))
+		if !out.Closed() {
+			b := k.codec.AppendChunkHead(out.tail(methodRoom+len(encoded)), k.id, k.cursor.lastChunk.Load(), len(encoded)+in.Size)
+			out.setTail(append(b, encoded...))
 		}
 		if in.Size > 0 {
-			before, out.backlog = out.backlog, backlog{}
+			before = out.takeBacklog()
 		}
 		out.mu.Unlock()
 	}

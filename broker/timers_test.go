@@ -236,7 +236,8 @@ func TestConsumerTimeout(t *testing.T) {
 func TestStall(t *testing.T) {
 	full := func() *output {
 		o := new(output)
-		o.size.Store(outputHigh)
+		o.initPeer(discard{})
+		o.append(outputHigh, func(b []byte) []byte { return b[:outputHigh] })
 		return o
 	}
 	for _, row := range []struct {
@@ -247,7 +248,7 @@ func TestStall(t *testing.T) {
 	}{
 		{"room", new(output), nil, 0},
 		{"never drained", full(), nil, publishStall},
-		{"drained", full(), func(_ *conn, o *output) { o.progress(outputHigh) }, publishStall / 4},
+		{"drained", full(), func(_ *conn, o *output) { o.flush() }, publishStall / 4},
 		{"closed", full(), func(_ *conn, o *output) { o.close() }, publishStall / 4},
 		{"publisher gone", full(), func(c *conn, _ *output) { c.hangUp() }, publishStall / 4},
 	} {

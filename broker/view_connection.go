@@ -172,8 +172,8 @@ func (c *conn) view(v *ConnectionView) bool {
 		Mechanism: s.mechanism, Type: "network", Host: s.host, Port: s.port, TLS: s.tls,
 		ClientProperties: s.client.Properties, ProvidedName: s.provided,
 		ChannelMax: int(s.client.ChannelMax), FrameMax: int(s.client.FrameMax), Heartbeat: s.heartbeat, ConnectedAt: c.since,
-		Received: uint64(c.traffic.received.Load()), Sent: uint64(c.out.written.Load()),
-		ReceivedPackets: c.traffic.reads.Load(), SentPackets: c.out.writes.Load(), SendPending: c.out.size.Load(),
+		Received: uint64(c.traffic.received.Load()), Sent: uint64(c.out.Written()),
+		ReceivedPackets: c.traffic.reads.Load(), SentPackets: c.out.Writes(), SendPending: c.out.Size(),
 	}
 	v.State, v.LastBlockedBy = c.flowState()
 	if at := c.flow.blockedAt.Load(); at != 0 {

@@ -400,7 +400,7 @@ func (c *conn) report() (v *vhost, channels int) {
 	for _, ch := range c.lists.channels {
 		ch.reportLocked(s.in)
 	}
-	now := connTraffic{uint64(c.traffic.received.Load()), uint64(c.out.written.Load()), c.traffic.reads.Load(), c.out.writes.Load()}
+	now := connTraffic{uint64(c.traffic.received.Load()), uint64(c.out.Written()), c.traffic.reads.Load(), c.out.Writes()}
 	was := c.traffic.reported
 	c.traffic.reported = now
 	d := Totals{

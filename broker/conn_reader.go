@@ -1,0 +1,30 @@
+package broker
+
+import "log/slog"
+
+// readInput reads once from the client and returns all input that is yet to be decoded.
+func (c *conn) readInput() (input []byte, err error) {
+	if c.flow.unfinished.Load() == 0 {
+		return c.in.read(c.nc)
+	}
+	return c.in.readDirect(c.nc, c.codec)
+}
+
+// claimOwner is a connection as an intakeOwner.
+type claimOwner struct{ c *conn }
+
+func (o claimOwner) Progress() (received int64, reading bool) {
+	return o.c.traffic.received.Load(), !o.c.flow.busy.Load()
+}
+
+func (o claimOwner) Evict() {
+	o.c.b.log.Warn("closing a connection that has stalled in a large message while others wait for memory", slog.String("connection", o.c.name))
+	forceClose([]*conn{o.c}, "stalled in a large message while other publishers wait for memory")
+}
+
+func (o claimOwner) AwaitDisk() { o.c.b.store.Pace(0) }
+
+func (o claimOwner) AwaitMemory(granted <-chan struct{}) error {
+	o.c.noteBlocked(false)
+	return o.c.hold(granted)
+}
