@@ -76,7 +76,7 @@ func (a *Agent) withChannel(f func(ch *channel) error) error {
 		b: a.b, name: "management of " + a.user.Name, protocol: a.who.Via, codec: discardCodec{}, state: running,
 		login: login{user: a.user, operator: a.who.Operator}, vhost: a.vhost, batch: t, agent: new(agentPublish),
 	}
-	c.out.close()
+	c.out.Close()
 	c.life.gone = make(chan struct{})
 	c.routes.v = a.vhost
 	ch := newChannel(c, 1)
@@ -84,9 +84,9 @@ func (a *Agent) withChannel(f func(ch *channel) error) error {
 	t.flush()
 	c.life.ending.Store(true)
 	c.endRelays(nil)
-	c.out.mu.Lock()
+	c.out.Mu.Lock()
 	ch.reportLocked(a.vhost)
-	c.out.mu.Unlock()
+	c.out.Mu.Unlock()
 	return a.clientError(definitionsError(0, err))
 }
 
@@ -252,8 +252,8 @@ func (a *Agent) Publish(m Message) (p Publishing, err error) {
 // nil.
 func (ch *channel) pendingRemoteAcks() *ackList {
 	o := &ch.c.out
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Mu.Lock()
+	defer o.Mu.Unlock()
 	if len(ch.confirms.pending) == 0 {
 		return nil
 	}
@@ -263,8 +263,8 @@ func (ch *channel) pendingRemoteAcks() *ackList {
 // publishOutcome returns the outcome of the channel's only publish, once that is durable.
 func (ch *channel) publishOutcome() Publishing {
 	o := &ch.c.out
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Mu.Lock()
+	defer o.Mu.Unlock()
 	ch.confirms.emit(nil, ch.c.codec, ch.id, ch.c.b.store.Durable())
 	return Publishing{Routed: ch.published.returned.Load() == 0, Refused: ch.confirms.refused > 0}
 }

@@ -225,10 +225,10 @@ func (c *conn) blockOnAlarm() error {
 
 // throttle blocks while the store accepts no publishes, and notifies the client if the disk is full.
 func (c *conn) throttle() {
-	c.in.notePublish()
+	c.in.NotePublish()
 	c.b.store.ThrottleTelling(func() {
 		c.notifyDiskFull()
-		c.out.flush()
+		c.out.Flush()
 	})
 }
 

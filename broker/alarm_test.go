@@ -127,7 +127,7 @@ func TestUnread_IsSharedByAll(t *testing.T) {
 		return n
 	}
 	eventually(t, "all are held", func() bool { return held() == clients })
-	if waits, _ := b.outputBudget.usage(); waits < budget || waits > 4*budget {
+	if waits, _ := b.outputBudget.Usage(); waits < budget || waits > 4*budget {
 		t.Errorf("%d bytes wait for all, with a budget of %d", waits, budget)
 	}
 	k := dial(t, b).guest()
@@ -138,7 +138,7 @@ func TestUnread_IsSharedByAll(t *testing.T) {
 	k.content()
 	k.bye()
 	stop(t, b)
-	if waits, outputs := b.outputBudget.usage(); waits != 0 || outputs != 0 {
+	if waits, outputs := b.outputBudget.Usage(); waits != 0 || outputs != 0 {
 		t.Errorf("%d bytes of %d connections are still counted", waits, outputs)
 	}
 }

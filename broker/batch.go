@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"amqpd/broker/internal/wire"
 	"amqpd/exchange"
 	"amqpd/internal/block"
 	"amqpd/mirror"
@@ -63,7 +64,7 @@ type batch struct {
 	// Effects of the locked queue and of its replication leader.
 	fx       queue.Effects
 	leaderFx mirror.Effects
-	locked   *output // the output that this batch has locked, or nil
+	locked   *wire.Output // the output that this batch has locked, or nil
 
 	// Work for when no queue is locked: see publishDeadLetters, finish and flushDirty.
 	deadLetters []deadLetter
@@ -71,7 +72,7 @@ type batch struct {
 	released    []store.Pos
 	acked       []*remoteAcks // waits that the replicas have satisfied
 	idle        []*localQueue // expired queues to delete
-	dirty       dirtyOutputs  // outputs to flush
+	dirty       wire.Dirty    // outputs to flush
 	appended    []*stream.Log // streams that were written to
 	pumps       []*pump       // readers of streams to wake
 
@@ -330,14 +331,14 @@ func (t *batch) finish() {
 }
 
 // flushDirty wakes the batch's readers of streams, and flushes every output that it has written to. It returns
-// one that is still over outputHigh, or nil.
-func (t *batch) flushDirty() (behind *output) {
+// one that is still over wire.OutputHigh, or nil.
+func (t *batch) flushDirty() (behind *wire.Output) {
 	for i, p := range t.pumps {
 		p.kick()
 		t.pumps[i] = nil
 	}
 	t.pumps = t.pumps[:0]
-	return t.dirty.flush()
+	return t.dirty.Flush()
 }
 
 // end flushes the batch and its outputs. Goroutines other than connection readers call it last.
@@ -398,20 +399,20 @@ func (t *batch) retain(m *batchMessage, pos store.Pos) {
 }
 
 // lock locks o, after unlocking any other output, and marks it to be flushed with the batch.
-func (t *batch) lock(o *output) {
+func (t *batch) lock(o *wire.Output) {
 	if t.locked == o {
 		return
 	}
 	t.unlock()
-	o.mu.Lock()
+	o.Mu.Lock()
 	t.locked = o
-	t.dirty.add(o)
+	t.dirty.Add(o)
 }
 
 // unlock unlocks the output that the batch holds, if any.
 func (t *batch) unlock() {
 	if t.locked != nil {
-		t.locked.mu.Unlock()
+		t.locked.Mu.Unlock()
 		t.locked = nil
 	}
 }

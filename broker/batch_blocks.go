@@ -1,6 +1,9 @@
 package broker
 
-import "amqpd/internal/block"
+import (
+	"amqpd/broker/internal/wire"
+	"amqpd/internal/block"
+)
 
 // A large body is not copied from where it was received. Whoever needs it beyond the batch takes a reference to its
 // block:
@@ -20,7 +23,7 @@ func (t *batch) blockOf(body []byte) *block.Block {
 	if b := t.reader.Block(); b.Contains(body) {
 		return b
 	}
-	return blockAmong(t.blocks, body)
+	return wire.BlockAmong(t.blocks, body)
 }
 
 // borrow gives the batch a reference to a block, which may be nil, until its messages are dropped.

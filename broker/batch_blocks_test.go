@@ -8,6 +8,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/parttest"
+	"amqpd/broker/internal/wire"
 	"amqpd/internal/block"
 	"amqpd/protocol/amqp091"
 	"amqpd/stream"
@@ -58,8 +59,8 @@ func TestLargeBodiesOutlastTheirMessages(t *testing.T) {
 
 // lenders returns the addresses of the blocks that a connection's waiting output refers to.
 func lenders(c *conn) (blocks []uintptr) {
-	c.out.mu.Lock()
-	defer c.out.mu.Unlock()
+	c.out.Mu.Lock()
+	defer c.out.Mu.Unlock()
 	for _, b := range reflect.ValueOf(&c.out).Elem().FieldByName("waiting").FieldByName("lenders").Seq2() {
 		blocks = append(blocks, b.Pointer())
 	}
@@ -68,8 +69,8 @@ func lenders(c *conn) (blocks []uintptr) {
 
 // holdWriter stops all writes to a connection until the result is called.
 func holdWriter(c *conn) (resume func()) {
-	c.out.claim()
-	return func() { c.out.sendFile(backlog{}, stream.Extent{}) }
+	c.out.Claim()
+	return func() { c.out.SendFile(wire.Backlog{}, stream.Extent{}) }
 }
 
 func TestLargeBodyIsSharedAndCounted(t *testing.T) {
@@ -119,7 +120,7 @@ func TestLargeDeliveriesThatWereNeverSent(t *testing.T) {
 	k.publish(1, "", "q", nil, body)
 	k.publish(1, "", "q", nil, body)
 	eventually(t, "two bodies wait", func() bool { return len(lenders(c)) == 2 })
-	c.out.close()
+	c.out.Close()
 	resume()
 	c.hangUp()
 	for i := range 3 {

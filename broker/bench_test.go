@@ -55,7 +55,7 @@ func newRig(b testing.TB, o Options) *rig {
 // do processes input, in one read once the buffer has grown to its size.
 func (r *rig) do(t testing.TB, input []byte) {
 	for r.input.Reset(input); r.input.Len() > 0; {
-		read, _ := r.c.in.read(&r.input)
+		read, _ := r.c.in.Read(&r.input)
 		if err := r.c.process(read); err != nil || r.c.state != running {
 			t.Fatalf("state %d, %v", r.c.state, err)
 		}

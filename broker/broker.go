@@ -15,6 +15,7 @@ import (
 	"amqpd/broker/auth"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/timer"
+	"amqpd/broker/internal/wire"
 	"amqpd/cluster/meta"
 	"amqpd/store"
 )
@@ -38,7 +39,7 @@ type Broker struct {
 	// Back-pressure and replies for clients.
 	alarms       alarms
 	waiters      waiters
-	outputBudget outputBudget
+	outputBudget wire.Budget
 	replies      sync.Map // *replyConsumer by reply address
 
 	// Work on queues that no client waits for.

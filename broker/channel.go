@@ -14,7 +14,7 @@ import (
 )
 
 // channel is one channel of a connection. The connection's reader owns all fields except those guarded
-// by output.mu, which goroutines that deliver to the channel also use.
+// by out.Mu, which goroutines that deliver to the channel also use.
 type channel struct {
 	listIndex
 	c  *conn
@@ -31,7 +31,7 @@ type channel struct {
 	tx        *transaction // nil outside transaction mode
 
 	consumers   map[string]*consumer
-	remote      map[string]*remoteConsumer // consumers of queues on other nodes, by tag; written under output.mu
+	remote      map[string]*remoteConsumer // consumers of queues on other nodes, by tag; written under out.Mu
 	rotation    []*consumer                // local consumers, in the order in which they get room under limit
 	prefetch    uint16                     // limit for new consumers
 	limit       atomic.Int64               // channel-wide prefetch (basic.qos with global), or 0
@@ -46,16 +46,16 @@ type channel struct {
 	producers       map[producerKey]*producerChain
 	publisher       *streamPublisher // set if it belongs to a publisher of the stream protocol
 
-	unacked  unacked  // guarded by output.mu
-	counts   Counters // guarded by output.mu; publishes are counted in published
-	reported Counters // guarded by output.mu: counts already added to the totals
+	unacked  unacked  // guarded by out.Mu
+	counts   Counters // guarded by out.Mu; publishes are counted in published
+	reported Counters // guarded by out.Mu: counts already added to the totals
 	// reportedConfirm is the number of publishes in confirm mode already added to the totals. Guarded
-	// by output.mu.
+	// by out.Mu.
 	reportedConfirm uint64
-	// activeAt is when the counts were last seen to change, in unix ms. Guarded by output.mu.
+	// activeAt is when the counts were last seen to change, in unix ms. Guarded by out.Mu.
 	activeAt int64
-	marks    []ackMark // guarded by output.mu
-	ended    bool      // guarded by output.mu: see mute
+	marks    []ackMark // guarded by out.Mu
+	ended    bool      // guarded by out.Mu: see mute
 
 	reportedConsumers map[string]string // queues by consumer tag, if the event exchange is on
 
@@ -73,9 +73,9 @@ func newChannel(c *conn, id uint16) *channel {
 
 // send sends a method on this channel.
 func (ch *channel) send(m protocol.Method) {
-	ch.c.out.mu.Lock()
+	ch.c.out.Mu.Lock()
 	ch.c.writeMethod(ch.id, m)
-	ch.c.out.mu.Unlock()
+	ch.c.out.Mu.Unlock()
 }
 
 // closeWith closes the channel for an error that no method of the client caused.
@@ -90,10 +90,10 @@ func (c *conn) dropChannel(ch *channel) {
 	if ch.publisher == nil {
 		c.b.releaseChannels(c, 1)
 	}
-	c.out.mu.Lock()
+	c.out.Mu.Lock()
 	ch.reportLocked(c.vhost)
 	c.lists.channels.remove(ch)
-	c.out.mu.Unlock()
+	c.out.Mu.Unlock()
 }
 
 // handler runs one method on an open channel. The connection's batch is empty and has the current
@@ -318,7 +318,7 @@ func (t *batch) countPublished() {
 	t.b.stats.sizes.add(&sizes)
 }
 
-// countsLocked returns the channel's counters. REQUIRES output.mu.
+// countsLocked returns the channel's counters. REQUIRES out.Mu.
 func (ch *channel) countsLocked() Counters {
 	c, p := ch.counts, &ch.published
 	c[Publish], c[ReturnUnroutable], c[DropUnroutable] = p.all.Load(), p.returned.Load(), p.dropped.Load()
@@ -332,9 +332,9 @@ func (ch *channel) countsLocked() Counters {
 // countEmpty counts a basic.get on an empty queue.
 func (ch *channel) countEmpty() {
 	o := &ch.c.out
-	o.mu.Lock()
+	o.Mu.Lock()
 	ch.counts[GetEmpty]++
-	o.mu.Unlock()
+	o.Mu.Unlock()
 }
 
 // viewState mirrors the reader-owned fields that views need. It is packed into two atomic words that

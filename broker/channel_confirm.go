@@ -40,23 +40,23 @@ type confirms struct {
 	selected  bool
 	published uint64
 
-	pending []confirmRun // guarded by output.mu; upTo increases, and lsn never decreases
-	sent    uint64       // guarded by output.mu: last tag confirmed, nacked or overtaken
-	late    []lateRun    // guarded by output.mu: overtaken runs, in order
-	stalled map[any]bool // guarded by output.mu: destinations that late waits for; see remoteAcks.to
-	waits   bool         // guarded by output.mu: the channel is in conn.lists.awaiting
-	nacked  []uint64     // guarded by output.mu: tags that other nodes nacked, in order
+	pending []confirmRun // guarded by out.Mu; upTo increases, and lsn never decreases
+	sent    uint64       // guarded by out.Mu: last tag confirmed, nacked or overtaken
+	late    []lateRun    // guarded by out.Mu: overtaken runs, in order
+	stalled map[any]bool // guarded by out.Mu: destinations that late waits for; see remoteAcks.to
+	waits   bool         // guarded by out.Mu: the channel is in conn.lists.awaiting
+	nacked  []uint64     // guarded by out.Mu: tags that other nodes nacked, in order
 
-	// Numbers of confirmed and nacked publishes, for statistics. Guarded by output.mu.
+	// Numbers of confirmed and nacked publishes, for statistics. Guarded by out.Mu.
 	acked, refused uint64
 
-	// Hooks for publishers to streams, or nil. They are called under output.mu, which guards them.
+	// Hooks for publishers to streams, or nil. They are called under out.Mu, which guards them.
 	afterNack func()                    // called once
 	counted   func(n uint64, nack bool) // called for each run
 }
 
 // add records the outcome of the publishes up to tag upTo. A run waits for the store at least as long
-// as the run before it. REQUIRES output.mu.
+// as the run before it. REQUIRES out.Mu.
 func (c *confirms) add(upTo uint64, lsn store.LSN, nack bool, remote *ackList) {
 	if k := len(c.pending); k > 0 {
 		last := &c.pending[k-1]
@@ -75,11 +75,11 @@ func (r *confirmRun) ready(durable store.LSN) bool {
 	return r.lsn <= durable && r.remote == nil
 }
 
-// outstanding reports whether some publishes have no outcome yet. REQUIRES output.mu.
+// outstanding reports whether some publishes have no outcome yet. REQUIRES out.Mu.
 func (c *confirms) outstanding() bool { return len(c.pending)+len(c.late) > 0 }
 
 // emit encodes the acks and nacks for channel ch that are ready once the store is durable up to
-// durable, and appends them to b. Of the late runs it checks only the oldest. REQUIRES output.mu.
+// durable, and appends them to b. Of the late runs it checks only the oldest. REQUIRES out.Mu.
 func (c *confirms) emit(b []byte, enc protocol.Encoder, ch uint16, durable store.LSN) []byte {
 	for len(c.late) > 0 && c.late[0].ready(durable) {
 		b = c.appendRun(b, enc, ch, c.late[0], false)
@@ -108,7 +108,7 @@ func (c *confirms) emit(b []byte, enc protocol.Encoder, ch uint16, durable store
 }
 
 // overtake moves the first unanswered run to late if it has waited too long for a destination, or if an
-// earlier run still waits for the same one. REQUIRES output.mu.
+// earlier run still waits for the same one. REQUIRES out.Mu.
 func (c *confirms) overtake(run *confirmRun) bool {
 	if run.remote == nil {
 		return false // it only waits for the local disk, as the later runs do
@@ -122,7 +122,7 @@ func (c *confirms) overtake(run *confirmRun) bool {
 }
 
 // addLate appends a run that is not ready to late. A destination counts as stalled only while one of its
-// runs is overdue, so the order returns when it recovers. REQUIRES output.mu.
+// runs is overdue, so the order returns when it recovers. REQUIRES out.Mu.
 func (c *confirms) addLate(run lateRun) {
 	c.late = append(c.late, run)
 	if run.remote != nil && run.remote.acks.overdue() {
@@ -134,7 +134,7 @@ func (c *confirms) addLate(run lateRun) {
 }
 
 // emitLate is emit for all late runs, which complete in any order if they wait for several
-// destinations. REQUIRES output.mu.
+// destinations. REQUIRES out.Mu.
 func (c *confirms) emitLate(b []byte, enc protocol.Encoder, ch uint16, durable store.LSN) []byte {
 	all := c.late
 	c.late = all[:0]
@@ -151,7 +151,7 @@ func (c *confirms) emitLate(b []byte, enc protocol.Encoder, ch uint16, durable s
 }
 
 // appendRun appends the outcome of a run, with a nack for each of its publishes that another node
-// nacked. overtakes means that an earlier publish has no outcome yet. REQUIRES output.mu.
+// nacked. overtakes means that an earlier publish has no outcome yet. REQUIRES out.Mu.
 func (c *confirms) appendRun(b []byte, enc protocol.Encoder, ch uint16, run lateRun, overtakes bool) []byte {
 	report := func(upTo uint64, nack bool) {
 		if upTo < run.from {
@@ -190,7 +190,7 @@ func (c *confirms) appendRun(b []byte, enc protocol.Encoder, ch uint16, run late
 	return b
 }
 
-// nack records that another node nacked a publish. REQUIRES output.mu.
+// nack records that another node nacked a publish. REQUIRES out.Mu.
 func (c *confirms) nack(tag uint64) {
 	if i, known := slices.BinarySearch(c.nacked, tag); !known {
 		c.nacked = slices.Insert(c.nacked, i, tag)
@@ -198,16 +198,16 @@ func (c *confirms) nack(tag uint64) {
 }
 
 // sendConfirms writes the confirms that are ready on the given channels, and lists the channels that
-// still wait. REQUIRES c's output.mu.
+// still wait. REQUIRES c's out.Mu.
 func (c *conn) sendConfirms(chs []*channel) {
 	durable := c.b.store.Durable()
 	for _, ch := range chs {
-		c.out.setTail(ch.confirms.emit(c.out.tail(confirmRoom), c.codec, ch.id, durable))
+		c.out.SetTail(ch.confirms.emit(c.out.Tail(confirmRoom), c.codec, ch.id, durable))
 		c.await(ch)
 	}
 }
 
-// await keeps ch in c.awaiting for as long as it has pending confirms. REQUIRES c's output.mu.
+// await keeps ch in c.awaiting for as long as it has pending confirms. REQUIRES c's out.Mu.
 func (c *conn) await(ch *channel) {
 	c.scheduleOvertaking(ch)
 	waits := ch.confirms.outstanding()
@@ -221,7 +221,7 @@ func (c *conn) await(ch *channel) {
 }
 
 // scheduleOvertaking starts the periodic check if one of ch's runs is late or may become so. REQUIRES c's
-// output.mu.
+// out.Mu.
 func (c *conn) scheduleOvertaking(ch *channel) {
 	k := &ch.confirms
 	if !c.lists.overtaking && (len(k.late) > 0 || len(k.pending) > 1 && k.pending[0].remote != nil) {
@@ -234,20 +234,20 @@ func (c *conn) scheduleOvertaking(ch *channel) {
 // become late, and those of late runs other than the oldest.
 func (c *conn) checkOvertaking() {
 	o, durable := &c.out, c.b.store.Durable()
-	o.mu.Lock()
+	o.Mu.Lock()
 	c.lists.overtaking = false
 	for _, ch := range c.lists.awaiting {
 		if len(ch.confirms.late) > 0 && !o.Closed() {
-			o.setTail(ch.confirms.emitLate(o.tail(confirmRoom), c.codec, ch.id, durable))
+			o.SetTail(ch.confirms.emitLate(o.Tail(confirmRoom), c.codec, ch.id, durable))
 		}
 	}
-	o.mu.Unlock()
+	o.Mu.Unlock()
 	c.confirmDurable(durable)
 	c.awaitLog()
 }
 
 // mute stops other goroutines from sending replies, cancels and confirms on a closing channel, because
-// its number may have been reused by then. REQUIRES output.mu.
+// its number may have been reused by then. REQUIRES out.Mu.
 func (ch *channel) mute() {
 	ch.ended = true
 	ch.confirms.pending, ch.confirms.late, ch.confirms.stalled, ch.confirms.nacked = nil, nil, nil, nil
@@ -274,8 +274,8 @@ func (c *conn) awaitLog() {
 
 // firstAwaited returns the lowest store position that one of c's confirms waits for.
 func (c *conn) firstAwaited() (lsn store.LSN, waits bool) {
-	c.out.mu.Lock()
-	defer c.out.mu.Unlock()
+	c.out.Mu.Lock()
+	defer c.out.Mu.Unlock()
 	for _, ch := range c.lists.awaiting {
 		if first := ch.confirms.nextLSN(); !waits || first < lsn {
 			lsn, waits = first, true
@@ -284,7 +284,7 @@ func (c *conn) firstAwaited() (lsn store.LSN, waits bool) {
 	return lsn, waits
 }
 
-// nextLSN returns the store position that the next run in order waits for. REQUIRES output.mu.
+// nextLSN returns the store position that the next run in order waits for. REQUIRES out.Mu.
 func (c *confirms) nextLSN() store.LSN {
 	switch {
 	case len(c.pending) > 0:
@@ -299,14 +299,14 @@ func (c *confirms) nextLSN() store.LSN {
 // called by the store's committer, by the last ack from another node, or by the reader.
 func (c *conn) confirmDurable(durable store.LSN) {
 	o := &c.out
-	o.mu.Lock()
+	o.Mu.Lock()
 	if o.Closed() {
-		o.mu.Unlock()
+		o.Mu.Unlock()
 		return
 	}
 	still := c.lists.awaiting[:0]
 	for _, ch := range c.lists.awaiting {
-		o.setTail(ch.confirms.emit(o.tail(confirmRoom), c.codec, ch.id, durable))
+		o.SetTail(ch.confirms.emit(o.Tail(confirmRoom), c.codec, ch.id, durable))
 		if ch.confirms.waits = ch.confirms.outstanding(); ch.confirms.waits {
 			c.scheduleOvertaking(ch)
 			still = append(still, ch)
@@ -314,8 +314,8 @@ func (c *conn) confirmDurable(durable store.LSN) {
 	}
 	clear(c.lists.awaiting[len(still):])
 	c.lists.awaiting = still
-	o.mu.Unlock()
-	o.flush()
+	o.Mu.Unlock()
+	o.Flush()
 	if len(still) > 0 {
 		c.b.waiters.add(c)
 	}

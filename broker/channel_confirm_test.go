@@ -46,15 +46,15 @@ func TestLogFasterThanItsCommitter(t *testing.T) {
 	c := b.theOnly(t)
 	ch := newChannel(c, 7)
 	durable := awaitLog(b)
-	c.out.mu.Lock()
+	c.out.Mu.Lock()
 	ch.confirms.add(1, durable, false, nil)
 	ch.confirms.waits, c.lists.awaiting = true, append(c.lists.awaiting, ch) // from an earlier batch
 	ch.confirms.add(2, 0, false, nil)
 	c.sendConfirms([]*channel{ch})
-	c.out.mu.Unlock()
+	c.out.Mu.Unlock()
 	c.awaitLog()
-	c.out.mu.Lock()
-	defer c.out.mu.Unlock()
+	c.out.Mu.Lock()
+	defer c.out.Mu.Unlock()
 	if ch.confirms.sent != 2 || len(ch.confirms.pending) != 0 {
 		t.Errorf("sent %d, pending %+v", ch.confirms.sent, ch.confirms.pending)
 	}

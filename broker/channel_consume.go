@@ -135,9 +135,9 @@ func (ch *channel) newConsumer(q *localQueue, m *amqp.BasicConsume, prefetch uin
 	ch.consumers[k.Tag] = k
 	ch.rotation = append(ch.rotation, k)
 	o := &ch.c.out
-	o.mu.Lock()
+	o.Mu.Lock()
 	ch.c.lists.consumers.add(k)
-	o.mu.Unlock()
+	o.Mu.Unlock()
 	if ch.c.life.ending.Load() {
 		k.retired.Store(true)
 	}

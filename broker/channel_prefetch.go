@@ -29,8 +29,8 @@ type allowance struct {
 // share is the state of a relay's channel on the client's node.
 type share struct {
 	metered  bool  // requestMeter was sent
-	wanted   bool  // guarded by output.mu: the other node waits for room
-	reserved int64 // guarded by output.mu: room that it was given and has neither used nor returned
+	wanted   bool  // guarded by out.Mu: the other node waits for room
+	reserved int64 // guarded by out.Mu: room that it was given and has neither used nor returned
 }
 
 // takeAllowance reserves one delivery on a metered channel, or asks the client's node for room.
@@ -104,12 +104,12 @@ func (ch *channel) allowRemote() {
 	o := &ch.c.out
 	for rc := range ch.relayChannels() {
 		var n int64
-		o.mu.Lock()
+		o.Mu.Lock()
 		if rc.share.wanted && !rc.isLost() {
 			n = ch.reserveRoom()
 			rc.share.wanted, rc.share.reserved = n == 0, rc.share.reserved+n
 		}
-		o.mu.Unlock()
+		o.Mu.Unlock()
 		if n > 0 {
 			rc.send(request{requestAllow, binary.BigEndian.AppendUint32(nil, uint32(n))})
 			rc.flushWithBatch()
@@ -132,7 +132,7 @@ func (ch *channel) reserveRoom() int64 {
 }
 
 // count counts a delivery from the other node against the limit, unless room was reserved for it.
-// REQUIRES output.mu.
+// REQUIRES out.Mu.
 func (rc *relayChannel) count(src *source) {
 	switch {
 	case !src.counted:
@@ -143,7 +143,7 @@ func (rc *relayChannel) count(src *source) {
 	}
 }
 
-// allowed handles a noticeAllowance. REQUIRES output.mu.
+// allowed handles a noticeAllowance. REQUIRES out.Mu.
 func (rc *relayChannel) allowed(body []byte) error {
 	if len(body) != 5 {
 		return peer.ErrBadReply
@@ -154,7 +154,7 @@ func (rc *relayChannel) allowed(body []byte) error {
 }
 
 // unreserve takes back up to n of the room that the other node was given, and offers the free room to
-// the channel's consumers. REQUIRES output.mu.
+// the channel's consumers. REQUIRES out.Mu.
 func (rc *relayChannel) unreserve(n int64) {
 	ch := rc.ch
 	n = min(n, rc.share.reserved)

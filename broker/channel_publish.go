@@ -98,7 +98,7 @@ func (ch *channel) publish(p *amqp.Publish, header, body []byte) error {
 	}
 	t := c.batch
 	if len(body) >= block.Large {
-		t.borrow(c.in.blockOf(body))
+		t.borrow(c.in.BlockOf(body))
 	}
 	t.countRouted(r.into, len(queues))
 	t.addStamped(&m, queues, stamps)

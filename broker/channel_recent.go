@@ -31,7 +31,7 @@ const (
 	recentMax = 4096
 )
 
-// remember records the settlement of a delivery, if a new leader may need it. REQUIRES output.mu.
+// remember records the settlement of a delivery, if a new leader may need it. REQUIRES out.Mu.
 func (ch *channel) remember(src *source, seq uint64, how queue.Settlement) {
 	if how.Requeues() || src.stranded == nil && !(src.claimable && src.ref.hadReplicas.Load()) {
 		return
@@ -48,7 +48,7 @@ func (ch *channel) remember(src *source, seq uint64, how queue.Settlement) {
 
 // forgetOld drops the older generation if the newer is complete. A client may settle all that it holds
 // while its leader is down, however long that takes, so a generation has room for that many. REQUIRES
-// output.mu.
+// out.Mu.
 func (ch *channel) forgetOld(now int64) {
 	r := &ch.failover.recent
 	newer := len(r.list) - r.older

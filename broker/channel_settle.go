@@ -19,20 +19,20 @@ type settled struct {
 // settles nothing (amqp-behaviour §5.5).
 func (ch *channel) settle(id amqp.MethodID, tag uint64, multiple bool, how queue.Settlement) error {
 	o := &ch.c.out
-	o.mu.Lock()
+	o.Mu.Lock()
 	from, to, ok := ch.unacked.span(tag, multiple)
 	if !ok {
-		o.mu.Unlock()
+		o.Mu.Unlock()
 		return amqp.PreconditionFailed(id, "unknown delivery tag %d", tag)
 	}
 	ch.gatherSpan(from, to, how)
-	o.mu.Unlock()
+	o.Mu.Unlock()
 	ch.settleGathered(how)
 	return nil
 }
 
 // gatherSpan adds the deliveries in the slots [from, to) to the current settlement, or to the
-// transaction. REQUIRES output.mu.
+// transaction. REQUIRES out.Mu.
 func (ch *channel) gatherSpan(from, to int, how queue.Settlement) {
 	u := &ch.unacked
 	ch.forgetOld(ch.c.batch.now)
@@ -60,7 +60,7 @@ func (ch *channel) gatherSpan(from, to int, how queue.Settlement) {
 // has settled.
 func (ch *channel) requeueAll() {
 	o := &ch.c.out
-	o.mu.Lock()
+	o.Mu.Lock()
 	u := &ch.unacked
 	for i := u.first; u.live > 0 && i < len(u.list); i++ {
 		if u.list[i].waits() {
@@ -68,7 +68,7 @@ func (ch *channel) requeueAll() {
 			u.remove(i)
 		}
 	}
-	o.mu.Unlock()
+	o.Mu.Unlock()
 	ch.settleGathered(queue.Requeue)
 }
 
@@ -159,8 +159,8 @@ type source struct {
 	counted    bool // the delivery counts against the channel-wide prefetch limit
 	subscribed bool // it is a consumer's, and not from basic.get
 	claimable  bool // this node claims the delivery from the queue's next leader
-	served     bool // guarded by output.mu: the consumer has had a delivery
-	cancelled  bool // guarded by output.mu: a relay that is not extended has cancelled the consumer
+	served     bool // guarded by out.Mu: the consumer has had a delivery
+	cancelled  bool // guarded by out.Mu: a relay that is not extended has cancelled the consumer
 }
 
 // newSource returns a source for deliveries from a local queue to k, which is nil for basic.get.
@@ -205,7 +205,7 @@ func (o *outstanding) number() uint64 {
 // acknowledgement get a tag but no slot.
 //
 // Tags ascend, and list[first] is unacknowledged unless the list is empty. Guarded by the connection's
-// output.mu.
+// out.Mu.
 type unacked struct {
 	next  uint64 // the next tag; tags start at 1
 	list  []outstanding

@@ -54,7 +54,7 @@ func (ch *channel) replaceTx(next *transaction) {
 }
 
 // hold records a settlement for the commit, and keeps the client from settling o again. REQUIRES
-// output.mu.
+// out.Mu.
 func (tx *transaction) hold(o *outstanding, how queue.Settlement) {
 	o.held = true
 	tx.settled = append(tx.settled, txSettlement{tag: o.tag, how: how})
@@ -129,8 +129,8 @@ func (ch *channel) awaitLeaders(tx *transaction) bool {
 		return true
 	}
 	settles := func(match func(*source) bool) bool {
-		ch.c.out.mu.Lock()
-		defer ch.c.out.mu.Unlock()
+		ch.c.out.Mu.Lock()
+		defer ch.c.out.Mu.Unlock()
 		return slices.ContainsFunc(tx.settled, func(s txSettlement) bool { return match(ch.unacked.list[ch.unacked.find(s.tag)].src) })
 	}
 	ready := func() bool {
@@ -148,13 +148,13 @@ func (ch *channel) settleMoved(settled []txGroup) bool {
 		return true
 	}
 	moved := map[*queueRef]bool{}
-	c.out.mu.Lock()
+	c.out.Mu.Lock()
 	for _, g := range settled {
 		if (g.src.claimable || g.src.queue != nil) && g.src.stale() {
 			moved[g.src.ref] = true
 		}
 	}
-	c.out.mu.Unlock()
+	c.out.Mu.Unlock()
 	if c.origin.extended {
 		for q := range moved {
 			ch.send(movedNotice(q))
@@ -230,8 +230,8 @@ func (ch *channel) isReplicated(tx *transaction) bool {
 	if ch.c.b.cluster == nil {
 		return false
 	}
-	ch.c.out.mu.Lock()
-	defer ch.c.out.mu.Unlock()
+	ch.c.out.Mu.Lock()
+	defer ch.c.out.Mu.Unlock()
 	return slices.ContainsFunc(ch.c.batch.touched, func(x queueChain) bool { return x.q.replicated.Load() }) ||
 		slices.ContainsFunc(tx.settled, func(s txSettlement) bool {
 			q := ch.unacked.list[ch.unacked.find(s.tag)].src.queue
@@ -293,11 +293,11 @@ func (ch *channel) txRollback(*amqp.TxRollback) error {
 		return amqp.PreconditionFailed(amqp.MethodTxRollback, "channel is not transactional")
 	}
 	o := &ch.c.out
-	o.mu.Lock()
+	o.Mu.Lock()
 	for _, s := range ch.tx.settled {
 		ch.unacked.list[ch.unacked.find(s.tag)].held = false
 	}
-	o.mu.Unlock()
+	o.Mu.Unlock()
 	ch.replaceTx(&transaction{})
 	ch.send(&amqp.TxRollbackOk{})
 	return nil
@@ -314,8 +314,8 @@ type txGroup struct {
 // the order in which they were settled.
 func (ch *channel) releaseHeld(tx *transaction) (groups []txGroup) {
 	o := &ch.c.out
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Mu.Lock()
+	defer o.Mu.Unlock()
 	ch.forgetOld(ch.c.batch.now)
 	for _, s := range tx.settled {
 		i := ch.unacked.find(s.tag)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/wire"
 	"amqpd/cluster"
 	"amqpd/internal/socket"
 	"amqpd/protocol"
@@ -48,8 +49,8 @@ type conn struct {
 	who     Actor                   // for the audit log
 	session atomic.Pointer[session] // nil until the connection is open
 
-	in      intake
-	out     output
+	in      wire.ClientInput
+	out     wire.Output
 	beat    heartbeat
 	inbox   inbox
 	flow    flow
@@ -64,7 +65,7 @@ type conn struct {
 	exclusive exclusiveQueues
 	table     *connTable     // nil unless its protocol has asked for it
 	streams   *streamSession // nil unless its protocol works on streams directly
-	named     *namedClient   // nil unless its protocol has client IDs; set under output.mu
+	named     *namedClient   // nil unless its protocol has client IDs; set under out.Mu
 }
 
 // connLife holds the state of a connection's start and end.
@@ -108,10 +109,10 @@ type flow struct {
 type traffic struct {
 	received atomic.Int64  // bytes
 	reads    atomic.Uint64 // socket reads
-	reported connTraffic   // guarded by output.mu
+	reported connTraffic   // guarded by out.Mu
 }
 
-// connLists holds the parts of a connection that other goroutines iterate over. Guarded by output.mu.
+// connLists holds the parts of a connection that other goroutines iterate over. Guarded by out.Mu.
 type connLists struct {
 	channels   indexedList[*channel]
 	consumers  indexedList[*consumer] // local consumers of all channels
@@ -154,8 +155,8 @@ func newConn(b *Broker, nc net.Conn, p protocol.Protocol) *conn {
 		life: connLife{gone: make(chan struct{})}, origin: origin{node: b.initial.NodeName},
 		inbox: inbox{wake: make(chan struct{}, 1)}, flow: flow{replyMax: repliesHigh},
 	}
-	c.out.initClient(nc, &b.outputBudget, c.resume, c.unwritable)
-	c.in.init(nc, claimOwner{c})
+	c.out.InitClient(nc, &b.outputBudget, c.resume, c.unwritable)
+	c.in.Init(nc, claimOwner{c})
 	c.login.anyMechanism = p.OwnLogins
 	c.codec = p.NewCodec(c)
 	return c
@@ -239,7 +240,7 @@ func (c *conn) readOnce() bool {
 			c.drop(perr)
 			return false
 		}
-		c.in.takeTurns(time.Since(c.since) - began)
+		c.in.TakeTurns(time.Since(c.since) - began)
 	}
 	if err != nil && !c.interrupted(err) {
 		c.logEnd(err)
@@ -252,7 +253,7 @@ func (c *conn) readOnce() bool {
 // replies that count are basic.get results, returned messages, and all that the codec passes to Send.
 func (c *conn) limitReplies() error {
 	waiting := int(c.out.Size())
-	if waiting < outputLow {
+	if waiting < wire.OutputLow {
 		c.flow.replyBytes = 0
 	}
 	if most := c.out.Limit(c.flow.replyMax); c.flow.replyBytes < most || waiting < most || c.life.codecEnding {
@@ -260,7 +261,7 @@ func (c *conn) limitReplies() error {
 	}
 	c.endBatch()
 	c.flow.replyBytes = 0
-	if drained := c.out.drained(); drained != nil {
+	if drained := c.out.Drained(); drained != nil {
 		c.noteBlocked(false)
 		return c.hold(drained)
 	}
@@ -269,7 +270,7 @@ func (c *conn) limitReplies() error {
 
 // process decodes the contents of the read buffer as one batch, and then applies back-pressure.
 func (c *conn) process(input []byte) error {
-	c.in.holdBuffer()
+	c.in.HoldBuffer()
 	p, err := c.decode(input)
 	c.noteUnfinished(p.Held)
 	c.endBatch()
@@ -279,7 +280,7 @@ func (c *conn) process(input []byte) error {
 	if err := c.awaitForwarder(); err != nil { // first, so that its claim still covers the forwarded message
 		return err
 	}
-	if err := c.in.prepareRead(p, c.state == running && !c.origin.relayed); err != nil {
+	if err := c.in.PrepareRead(p, c.state == running && !c.origin.relayed); err != nil {
 		return err
 	}
 	return c.limitReplies()
@@ -298,14 +299,14 @@ func (c *conn) endBatch() {
 	if c.batch != nil {
 		c.batch.flush()
 		behind := c.batch.flushDirty()
-		c.out.flush()
+		c.out.Flush()
 		c.awaitLog()
 		if behind = cmp.Or(c.batch.feed.takeBehind(c.in.LastRead()), behind); behind != nil {
 			c.stall(behind)
 		}
 		return
 	}
-	c.out.flush()
+	c.out.Flush()
 }
 
 // awaitForwarder blocks a publisher while a forwarder's buffer is full. The client gets
@@ -331,7 +332,7 @@ func (c *conn) awaitForwarder() error {
 	waits = false
 	if c.flow.toldBlocked {
 		c.notifyUnblocked()
-		c.out.flush()
+		c.out.Flush()
 	}
 	return err
 }
@@ -340,8 +341,8 @@ func (c *conn) awaitForwarder() error {
 const blockedNoticeAfter = time.Second
 
 // stall pauses a publisher for up to publishStall while the output o drains.
-func (c *conn) stall(o *output) {
-	drained := o.drained()
+func (c *conn) stall(o *wire.Output) {
+	drained := o.Drained()
 	if drained == nil || o == &c.out {
 		return
 	}
@@ -382,7 +383,7 @@ func (c *conn) hangUp() {
 	c.life.closeOnce.Do(func() {
 		close(c.life.gone)
 		c.retire()
-		c.out.close()
+		c.out.Close()
 		_ = c.nc.Close()
 	})
 }
@@ -392,8 +393,8 @@ func (c *conn) finish() {
 	c.life.deadline.Stop()
 	c.beat.stop()
 	c.hangUp()
-	c.out.finish()
-	c.in.releaseBuffer()
+	c.out.Finish()
+	c.in.ReleaseBuffer()
 	c.release()
 	c.returnBatch()
 	v, _ := c.report()
@@ -409,7 +410,7 @@ func (c *conn) finish() {
 
 // release closes the channels and deletes the exclusive queues. It may be called twice.
 func (c *conn) release() {
-	c.in.releaseClaim()
+	c.in.ReleaseClaim()
 	if c.batch == nil {
 		return
 	}
@@ -444,12 +445,12 @@ func (c *conn) endCodec() {
 // goroutine wrote to the socket, which may be the store's committer. So it must not publish, and
 // postpones any dead letters to a timer.
 func (c *conn) resume() {
-	c.out.mu.Lock()
+	c.out.Mu.Lock()
 	consumers := append([]*consumer(nil), c.lists.consumers...)
 	for _, k := range c.lists.readers {
 		k.pump.kick()
 	}
-	c.out.mu.Unlock()
+	c.out.Mu.Unlock()
 	t := c.b.acquire()
 	for _, k := range consumers {
 		k.queue.wake(t, k)
@@ -461,7 +462,7 @@ func (c *conn) resume() {
 // unwritable closes the connection after a write error.
 func (c *conn) unwritable(err error) {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		c.Log().Warn("write timeout: closing the connection of a client that does not read", slog.Duration("for", clientWriteTimeout),
+		c.Log().Warn("write timeout: closing the connection of a client that does not read", slog.Duration("for", wire.ClientWriteTimeout),
 			slog.Int64("octets_waiting", c.out.Size()))
 	}
 	c.hangUp()

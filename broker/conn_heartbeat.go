@@ -71,8 +71,8 @@ func (h *heartbeat) keepAlive(c *conn, send, timeout time.Duration) {
 			unsent = step // the write may be that old
 		}
 		if send > 0 && unsent+step > send && c.out.Size() == 0 {
-			c.out.append(methodRoom, c.codec.AppendHeartbeat)
-			c.out.flush()
+			c.out.Append(methodRoom, c.codec.AppendHeartbeat)
+			c.out.Flush()
 			unsent = 0
 		}
 		h.sent = c.out.Written() + c.out.Size()
@@ -107,8 +107,8 @@ func (h *heartbeat) tick(c *conn) {
 		return
 	}
 	if written := c.out.Written(); (written == h.sent || h.first) && c.out.Size() == 0 {
-		c.out.append(methodRoom, c.codec.AppendHeartbeat)
-		c.out.flush()
+		c.out.Append(methodRoom, c.codec.AppendHeartbeat)
+		c.out.Flush()
 	}
 	h.sent, h.first = c.out.Written()+c.out.Size(), false
 	now := time.Since(c.since)

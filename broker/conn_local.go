@@ -28,7 +28,7 @@ func (b *Broker) DialLocal(user string) (net.Conn, error) {
 	newCodec := p.NewCodec
 	p.NewCodec = func(pc protocol.Conn) protocol.Codec {
 		c := pc.(*conn)
-		c.out.disableTimeout() // a link stops reading for as long as its destination is blocked
+		c.out.DisableTimeout() // a link stops reading for as long as its destination is blocked
 		end.server.Store(c)
 		return newCodec(localConn{c, user})
 	}

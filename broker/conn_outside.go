@@ -258,8 +258,8 @@ func (ch *channel) consumedQueues() (names []string) {
 		}
 		k.mu.Unlock()
 	}
-	ch.c.out.mu.Lock()
-	defer ch.c.out.mu.Unlock()
+	ch.c.out.Mu.Lock()
+	defer ch.c.out.Mu.Unlock()
 	for _, k := range ch.remote {
 		names = append(names, k.ref.name)
 	}

@@ -6,7 +6,7 @@ import "slices"
 // routed, so a publish with a cached route pays nothing for it.
 type publishTargets struct {
 	known map[uint64]struct{} // the elements of ids; only the reader uses it
-	// ids is guarded by output.mu. Its elements never change, so views share it.
+	// ids is guarded by out.Mu. Its elements never change, so views share it.
 	ids     []uint64
 	pruneAt int // the length at which deleted queues are next removed
 }
@@ -31,9 +31,9 @@ func (c *conn) notePublish(queues []*queueRef) {
 			}
 		}
 		t.known[q.id] = struct{}{}
-		c.out.mu.Lock()
+		c.out.Mu.Lock()
 		t.ids = append(ids, q.id)
-		c.out.mu.Unlock()
+		c.out.Mu.Unlock()
 	}
 }
 
@@ -53,9 +53,9 @@ func (b *Broker) EachPublisher(f func(*PublisherView) bool) {
 		if s == nil || c.origin.relayed {
 			continue
 		}
-		c.out.mu.Lock()
+		c.out.Mu.Lock()
 		v = PublisherView{s.id.Name, c.targets.ids}
-		c.out.mu.Unlock()
+		c.out.Mu.Unlock()
 		if len(v.Queues) > 0 && !f(&v) {
 			return
 		}

@@ -5,12 +5,12 @@ import "log/slog"
 // readInput reads once from the client and returns all input that is yet to be decoded.
 func (c *conn) readInput() (input []byte, err error) {
 	if c.flow.unfinished.Load() == 0 {
-		return c.in.read(c.nc)
+		return c.in.Read(c.nc)
 	}
-	return c.in.readDirect(c.nc, c.codec)
+	return c.in.ReadDirect(c.nc, c.codec)
 }
 
-// claimOwner is a connection as an intakeOwner.
+// claimOwner is a connection as a wire.Client.
 type claimOwner struct{ c *conn }
 
 func (o claimOwner) Progress() (received int64, reading bool) {

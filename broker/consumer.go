@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/wire"
 	"amqpd/queue"
 	"amqpd/store"
 )
@@ -82,14 +83,14 @@ func (c *consumer) Take() bool {
 	if c.retired.Load() {
 		return false
 	}
-	if (c.chosen >= batchMessages || c.chosen*c.typical >= outputHigh) && !c.queue.publishing {
+	if (c.chosen >= batchMessages || c.chosen*c.typical >= wire.OutputHigh) && !c.queue.publishing {
 		c.queue.behind = append(c.queue.behind, c)
 		return false
 	}
-	if !c.ch.c.out.room() || c.credit != nil && c.credit.Load() <= 0 {
+	if !c.ch.c.out.Room() || c.credit != nil && c.credit.Load() <= 0 {
 		return false
 	}
-	if c.typical >= outputHigh/2 && !c.ch.c.out.roomForLarge() || !c.withinLimit() {
+	if c.typical >= wire.OutputHigh/2 && !c.ch.c.out.RoomForLarge() || !c.withinLimit() {
 		return false
 	}
 	if c.credit != nil {
@@ -150,8 +151,8 @@ func (ch *channel) unlist(k *consumer) {
 		ch.updateView()
 	}
 	o := &ch.c.out
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Mu.Lock()
+	defer o.Mu.Unlock()
 	ch.c.lists.consumers.remove(k)
 }
 
@@ -223,8 +224,8 @@ func (l *leavingSet) of(q *localQueue) *leaving {
 // It is safe for concurrent use.
 func (c *conn) retire() {
 	c.life.ending.Store(true)
-	c.out.mu.Lock()
-	defer c.out.mu.Unlock()
+	c.out.Mu.Lock()
+	defer c.out.Mu.Unlock()
 	for _, k := range c.lists.consumers {
 		k.retired.Store(true)
 	}
@@ -274,9 +275,9 @@ func (c *conn) endChannels(chs ...*channel) {
 // skips the exclusive queues of a closing connection, because those are about to be deleted.
 func (c *conn) detach(chs []*channel) (l leavingSet) {
 	aboutToGo := func(q *localQueue) bool { return q.exclusive == c && c.life.ending.Load() }
-	c.out.mu.Lock()
-	defer c.out.mu.Unlock()
-	unsent := c.codec.Unsent(c.out.takeUnsent())
+	c.out.Mu.Lock()
+	defer c.out.Mu.Unlock()
+	unsent := c.codec.Unsent(c.out.TakeUnsent())
 	for _, ch := range chs {
 		ch.mute()
 		first, missed := unsent[ch.id]

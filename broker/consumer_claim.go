@@ -161,8 +161,8 @@ func (q *localQueue) claim(k *consumer, held []store.Range) []uint64 {
 // client's channel still has their slots. REQUIRES the queue's mu.
 func (ch *channel) giveBack(src *source, held []store.Range, taken []uint64, r *claimResult) {
 	o := &ch.c.out
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Mu.Lock()
+	defer o.Mu.Unlock()
 	r.FirstTag = ch.unacked.next
 	for _, some := range held {
 		for seq := some.From; seq <= some.To; seq++ {
@@ -213,7 +213,7 @@ func (ch *channel) detachQueues(ids []uint64) {
 		}
 	}
 	o, u := &ch.c.out, &ch.unacked
-	o.mu.Lock()
+	o.Mu.Lock()
 	for i := u.first; u.live > 0 && i < len(u.list); i++ {
 		if src := u.list[i].src; src != nil && listed(src.queue) {
 			part := l.of(src.queue)
@@ -224,7 +224,7 @@ func (ch *channel) detachQueues(ids []uint64) {
 			}
 		}
 	}
-	o.mu.Unlock()
+	o.Mu.Unlock()
 	ch.redispatch()
 	// This node may not know of the move yet. If it requeued the deliveries now, it would give them to
 	// other consumers.

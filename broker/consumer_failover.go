@@ -53,16 +53,16 @@ type stranded struct {
 
 // failover holds a channel's state for changes of leader.
 type failover struct {
-	waiting []*stranded          // written by the reader under output.mu
+	waiting []*stranded          // written by the reader under out.Mu
 	byTag   map[string]*stranded // those that have a consumer
 	retry   *timer.Timer[*batch]
-	recent  recentSettlements // guarded by output.mu
+	recent  recentSettlements // guarded by out.Mu
 }
 
 // rejoinPause is the time between two checks for a new leader, in milliseconds.
 const rejoinPause = 50
 
-// stale reports whether the source's queue is no longer where the source has it. REQUIRES output.mu.
+// stale reports whether the source's queue is no longer where the source has it. REQUIRES out.Mu.
 func (s *source) stale() bool {
 	if rc := s.remote; rc != nil && rc.r.extended {
 		_, moved := rc.moved[s.ref.id]
@@ -71,7 +71,7 @@ func (s *source) stale() bool {
 	return s.detached()
 }
 
-// detached reports whether a stale source can have no more deliveries. REQUIRES output.mu.
+// detached reports whether a stale source can have no more deliveries. REQUIRES out.Mu.
 func (s *source) detached() bool {
 	if rc := s.remote; rc != nil {
 		return s.cancelled || rc.moved[s.ref.id] || rc.isLost()
@@ -85,7 +85,7 @@ func (s *source) followed() bool {
 }
 
 // sources iterates over the sources that this node reattaches, some of them repeatedly. REQUIRES
-// output.mu.
+// out.Mu.
 func (c *conn) sources() iter.Seq2[*channel, *source] {
 	return func(yield func(*channel, *source) bool) {
 		var last *source
@@ -138,7 +138,7 @@ func (c *conn) followMoves() {
 func (c *conn) strandMoved() {
 	c.remote.movesSeen = c.b.peers.moves.Load()
 	affected := map[*channel]struct{}{}
-	c.out.mu.Lock()
+	c.out.Mu.Lock()
 	for ch, s := range c.sources() {
 		if !s.stale() {
 			continue
@@ -155,7 +155,7 @@ func (c *conn) strandMoved() {
 			}
 		}
 	}
-	c.out.mu.Unlock()
+	c.out.Mu.Unlock()
 	for ch := range affected {
 		for rc := range ch.relayChannels() {
 			rc.detachMoved()
@@ -176,7 +176,7 @@ func (ch *channel) strand() {
 		return p
 	}
 	var local []*consumer
-	o.mu.Lock()
+	o.Mu.Lock()
 	for _, k := range ch.rotation {
 		if k.claimable && k.detached() {
 			add(&k.source, k.subscription())
@@ -206,7 +206,7 @@ func (ch *channel) strand() {
 			maps.DeleteFunc(rc.moved, func(_ uint64, detached bool) bool { return detached })
 		}
 	}
-	o.mu.Unlock()
+	o.Mu.Unlock()
 	for _, k := range local {
 		ch.unlist(k)
 	}
@@ -229,7 +229,7 @@ func (b *Broker) issuerOf(s *source) peer.Process {
 }
 
 // replaceSources gives each unacknowledged delivery and each recent settlement the source that f
-// returns. d is nil for a settlement. REQUIRES output.mu.
+// returns. d is nil for a settlement. REQUIRES out.Mu.
 func (ch *channel) replaceSources(f func(s *source, d *outstanding) *source) {
 	for i := range ch.unacked.list {
 		d := &ch.unacked.list[i]
@@ -323,8 +323,8 @@ func (ch *channel) claims() map[*stranded]*claim {
 		}
 		claims[p] = c
 	}
-	ch.c.out.mu.Lock()
-	defer ch.c.out.mu.Unlock()
+	ch.c.out.Mu.Lock()
+	defer ch.c.out.Mu.Unlock()
 	for _, d := range ch.unacked.list {
 		if d.src != nil && d.src.stranded != nil {
 			c := claims[d.src.stranded]
@@ -403,7 +403,7 @@ func (ch *channel) release() {
 	if !slices.ContainsFunc(f.waiting, func(p *stranded) bool { return p.ended }) {
 		return
 	}
-	o.mu.Lock()
+	o.Mu.Lock()
 	ch.replaceSources(func(s *source, d *outstanding) *source {
 		p := s.stranded
 		switch {
@@ -424,7 +424,7 @@ func (ch *channel) release() {
 		}
 		return p.ended
 	})
-	o.mu.Unlock()
+	o.Mu.Unlock()
 	for _, p := range ended {
 		if p.settled = p.result.Accepted && !p.result.Unsettled; p.sub == nil {
 			continue

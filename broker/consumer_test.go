@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/wire"
 )
 
 // A delivery to a socket that is already closed is requeued when the connection ends.
@@ -18,7 +19,7 @@ func TestDeliveryToAClosedSocketIsRequeued(t *testing.T) {
 	deaf.durable(1, "q", nil)
 	deaf.consume(1, "q", false)
 	c := b.theOnly(t)
-	c.out.close() // as hangUp does before the reader notices
+	c.out.Close() // as hangUp does before the reader notices
 	k := dial(t, b).guest()
 	k.confirms(1)
 	k.publish(1, "", "q", nil, "m")
@@ -39,7 +40,7 @@ func TestBacklogDoesNotFloodAConsumer(t *testing.T) {
 			k.durable(1, "q", nil)
 			const outputs = 4 // number of outputs that the messages would fill
 			messages := bytes.Repeat(publishing(1, "", "q", false, nil, strings.Repeat("b", size)), outputs)
-			writes := outputHigh / max(size, 100)
+			writes := wire.OutputHigh / max(size, 100)
 			for range writes {
 				k.write(messages)
 			}
@@ -49,7 +50,7 @@ func TestBacklogDoesNotFloodAConsumer(t *testing.T) {
 			slow.send(1, &amqp.BasicConsume{Queue: "q", NoAck: true, NoWait: true})
 			q := b.queue("/", "q")
 			eventually(t, "a delivery", func() bool { ready, _ := q.counters(); return ready < n })
-			limit := int64(2*outputHigh + 2*size)
+			limit := int64(2*wire.OutputHigh + 2*size)
 			for c := range connections(b) {
 				if got := c.out.Size(); got > limit {
 					t.Errorf("%d bytes wait for one socket, want at most %d", got, limit)
@@ -82,9 +83,9 @@ func TestCancelledConsumer_OfAnEarlierChannel(t *testing.T) {
 	call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: "q"})
 	k.consume(1, "q", false)
 	c := b.theOnly(t)
-	c.out.mu.Lock()
+	c.out.Mu.Lock()
 	old := c.lists.consumers[0]
-	c.out.mu.Unlock()
+	c.out.Mu.Unlock()
 	call[amqp.ChannelCloseOk](k, 1, &amqp.ChannelClose{ReplyCode: 200})
 	k.channel(1)
 	w := b.acquire()
@@ -117,7 +118,7 @@ func TestLeave_WhatWasNotSentIsNotFlagged(t *testing.T) {
 	for _, kind := range []string{"classic", "quorum"} {
 		t.Run(kind, func(t *testing.T) {
 			timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
-				const n, size = 100, outputChunk
+				const n, size = 100, wire.OutputChunk
 				k.guest()
 				k.durable(1, "q", amqp.Table{{Key: "x-queue-type", Value: amqp.LongStr(kind)}})
 				for i := range n {

@@ -106,8 +106,8 @@ func (b *Broker) checkConsumers(now time.Time) {
 // overdue returns the channels that have exceeded a timeout, with that timeout. It retires their
 // consumers.
 func (c *conn) overdue(now time.Time) (late map[*channel]time.Duration) {
-	c.out.mu.Lock()
-	defer c.out.mu.Unlock()
+	c.out.Mu.Lock()
+	defer c.out.Mu.Unlock()
 	for _, ch := range c.lists.channels {
 		ch.markOldest(now)
 		for _, m := range ch.marks {
@@ -127,7 +127,7 @@ func (c *conn) overdue(now time.Time) (late map[*channel]time.Duration) {
 	return late
 }
 
-// markOldest brings the channel's marks up to date. REQUIRES output.mu.
+// markOldest brings the channel's marks up to date. REQUIRES out.Mu.
 func (ch *channel) markOldest(now time.Time) {
 	b, u := ch.c.b, &ch.unacked
 	node, before := b.options.Load().ConsumerTimeout, ch.marks

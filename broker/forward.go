@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/wire"
 	"amqpd/internal/block"
 	"amqpd/internal/budget"
 )
@@ -117,7 +118,7 @@ func (c *forwardBuffer) free() {
 	if c.block != nil {
 		c.block.Release()
 	} else {
-		buffers.Put(c.bytes)
+		wire.Buffers.Put(c.bytes)
 	}
 }
 
@@ -367,7 +368,7 @@ func appendForwardHead(b []byte, size int, number uint64, flags byte, queues []u
 // chunkFor returns the last chunk, after adding one if it has no room for size bytes. REQUIRES mu.
 func (f *forwarder) chunkFor(size int) *forwardBuffer {
 	if k := len(f.chunks) - 1; k < 0 || len(f.chunks[k].bytes)+size > cap(f.chunks[k].bytes) {
-		f.chunks = append(f.chunks, forwardBuffer{bytes: buffers.Get(max(forwardChunk, size))})
+		f.chunks = append(f.chunks, forwardBuffer{bytes: wire.Buffers.Get(max(forwardChunk, size))})
 	}
 	return &f.chunks[len(f.chunks)-1]
 }

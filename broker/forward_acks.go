@@ -104,9 +104,9 @@ func (w *ackRange) refuse(number uint64) {
 	tag := w.tag + number - w.from
 	if w.ch != nil {
 		o := &w.ch.c.out
-		o.mu.Lock()
+		o.Mu.Lock()
 		w.ch.confirms.nack(tag)
-		o.mu.Unlock()
+		o.Mu.Unlock()
 		return
 	}
 	w.acks.mu.Lock()

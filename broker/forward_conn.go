@@ -333,7 +333,7 @@ func (f *forwarder) refuseAll() {
 	f.mu.Unlock()
 	_ = f.ack(last, refused)
 	for _, c := range returned {
-		c.out.flush()
+		c.out.Flush()
 	}
 }
 
@@ -382,14 +382,14 @@ func (f *forwarder) returnUnconfirmed() (to []*conn) {
 			m.take(one[forwardHead+8*int(binary.BigEndian.Uint16(one[9:])):])
 			ch := left[0].ch
 			o := &ch.c.out
-			o.mu.Lock()
+			o.Mu.Lock()
 			if !o.Closed() && !ch.ended {
 				ch.writeReturn(&m)
 				if !slices.Contains(to, ch.c) {
 					to = append(to, ch.c)
 				}
 			}
-			o.mu.Unlock()
+			o.Mu.Unlock()
 		}
 	}
 	return to

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/wire"
 	"amqpd/cluster"
 	"amqpd/internal/block"
 	"amqpd/message"
@@ -71,9 +72,9 @@ type receiver struct {
 
 // read receives messages until the connection ends.
 func (in *receiver) read(conn io.Reader) error {
-	from := newPeerBuffer(readLarge)
+	from := wire.NewPeerInput(wire.ReadLarge)
 	for {
-		b, err := from.read(conn)
+		b, err := from.Read(conn)
 		in.catchUpTried, in.block = false, from.Block()
 		in.clock.now = in.b.uptime()
 		used, terr := in.take(b)
@@ -90,7 +91,7 @@ func (in *receiver) read(conn io.Reader) error {
 				return errForwarded
 			}
 		}
-		from.consume(used, need)
+		from.Consume(used, need)
 		if err != nil {
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"amqpd/broker/internal/wire"
 	"amqpd/internal/socket"
 	"amqpd/protocol"
 	"amqpd/protocol/amqp091"
@@ -140,7 +141,7 @@ func (b *Broker) start(nc net.Conn, p protocol.Protocol) {
 func (b *Broker) forget(c *conn) {
 	b.registry.mu.Lock()
 	defer b.registry.mu.Unlock()
-	if _, shared := c.nc.(sharedStream); shared {
+	if _, shared := c.nc.(wire.SharedStream); shared {
 		b.registry.streams--
 	}
 	delete(b.registry.conns, c)
@@ -149,7 +150,7 @@ func (b *Broker) forget(c *conn) {
 
 // add lists a connection. REQUIRES mu.
 func (r *registry) add(c *conn) {
-	if _, shared := c.nc.(sharedStream); shared {
+	if _, shared := c.nc.(wire.SharedStream); shared {
 		r.streams++
 	}
 	r.conns[c] = struct{}{}

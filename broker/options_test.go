@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/wire"
 )
 
 // A full queue drops no message that a consumer has room for, whatever the size of the batch and of
@@ -18,7 +19,7 @@ func TestFullQueueServesBeforeItDrops(t *testing.T) {
 			k := dial(t, b).guest()
 			k.durable(1, "q", amqp.Table{{Key: "x-max-length", Value: amqp.Int32(1)}, {Key: "x-queue-type", Value: amqp.LongStr(kind)}})
 			k.consume(1, "q", false)
-			k.publish(1, "", "q", nil, strings.Repeat("b", outputHigh*3/4)) // raises the estimated message size
+			k.publish(1, "", "q", nil, strings.Repeat("b", wire.OutputHigh*3/4)) // raises the estimated message size
 			k.deliver(1)
 			k.write(bytes.Repeat(publishing(1, "", "q", false, nil, "m"), n))
 			for range n {

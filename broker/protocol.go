@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/wire"
 	"amqpd/internal/block"
 	"amqpd/protocol"
 	"amqpd/queue"
@@ -24,7 +25,7 @@ func (c *conn) Settings() protocol.Settings {
 	o := c.b.options.Load()
 	return protocol.Settings{
 		Tune:           amqp.ConnectionTune{ChannelMax: o.ChannelMax, FrameMax: o.FrameMax, Heartbeat: o.Heartbeat},
-		MaxMessageSize: o.MaxMessageSize, Memory: c.in.memory(),
+		MaxMessageSize: o.MaxMessageSize, Memory: c.in.Memory(),
 	}
 }
 
@@ -67,7 +68,7 @@ func (c *conn) KeepAlive(send, timeout time.Duration) { c.beat.keepAlive(c, send
 func (c *conn) Post(f func()) { c.post(f) }
 
 func (c *conn) PostWhenDrained(f func()) {
-	drained := c.out.drained()
+	drained := c.out.Drained()
 	if drained == nil {
 		c.post(f)
 		return
@@ -106,9 +107,9 @@ func (c *conn) Channel(number uint16) (protocol.Channel, error) {
 	c.forgetAnswers() // as in RabbitMQ, a new channel sees what a login backend has revoked
 	ch := newChannel(c, number)
 	c.channels[number] = ch
-	c.out.mu.Lock()
+	c.out.Mu.Lock()
 	c.lists.channels.add(ch)
-	c.out.mu.Unlock()
+	c.out.Mu.Unlock()
 	ch.channelEvent("channel.created")
 	return ch, nil
 }
@@ -128,11 +129,11 @@ func (c *conn) Flush() { c.batch.flush() }
 const methodRoom = 128
 
 func (c *conn) Send(channel uint16, m protocol.Method) {
-	c.out.mu.Lock()
+	c.out.Mu.Lock()
 	before := c.out.Size()
 	c.writeMethod(channel, m)
 	c.flow.replyBytes += max(int(c.out.Size()-before), 0)
-	c.out.mu.Unlock()
+	c.out.Mu.Unlock()
 }
 
 func (c *conn) Close(last protocol.Method, linger time.Duration) {
@@ -145,7 +146,7 @@ func (c *conn) Close(last protocol.Method, linger time.Duration) {
 	c.release()
 	if last != nil {
 		c.Send(0, last)
-		c.out.flush()
+		c.out.Flush()
 		c.life.deadline.Stop()
 	}
 	c.state = closing
@@ -163,7 +164,7 @@ func (ch *channel) Publish(p *amqp.Publish, header, body []byte) error {
 	if err := ch.publish(p, header, body); err != nil {
 		return ch.c.clientError(err)
 	}
-	if ch.c.flow.replyBytes >= outputHigh { // returned messages are piling up
+	if ch.c.flow.replyBytes >= wire.OutputHigh { // returned messages are piling up
 		return ch.c.limitReplies()
 	}
 	return nil
@@ -246,23 +247,23 @@ func (c *conn) clientError(err error) error {
 	return e
 }
 
-// writeMethod encodes m into the connection's output. REQUIRES output.mu.
+// writeMethod encodes m into the connection's output. REQUIRES out.Mu.
 func (c *conn) writeMethod(channel uint16, m protocol.Method) {
 	if o := &c.out; !o.Closed() {
-		o.setTail(c.codec.AppendMethod(o.tail(methodRoom), channel, m))
+		o.SetTail(c.codec.AppendMethod(o.Tail(methodRoom), channel, m))
 	}
 }
 
 // writeDelivery encodes d into the connection's output. d escapes through the Encoder interface,
-// so callers pass a field of a long-lived struct to avoid an allocation. REQUIRES output.mu.
+// so callers pass a field of a long-lived struct to avoid an allocation. REQUIRES out.Mu.
 func (ch *channel) writeDelivery(d *protocol.Delivery) {
 	if o := &ch.c.out; !o.Closed() {
-		o.setTail(ch.c.codec.AppendDelivery(o.tail(len(d.Consumer)+frameRoom(&d.Message)), ch.id, d))
+		o.SetTail(ch.c.codec.AppendDelivery(o.Tail(len(d.Consumer)+frameRoom(&d.Message)), ch.id, d))
 	}
 }
 
 // lendDelivery is like writeDelivery, but does not copy a large body that is in from, which may be nil.
-// REQUIRES output.mu.
+// REQUIRES out.Mu.
 func (ch *channel) lendDelivery(d *protocol.Delivery, from *block.Block) {
 	if !ch.c.lendDelivery(ch.id, d, from) {
 		ch.writeDelivery(d)
@@ -270,7 +271,7 @@ func (ch *channel) lendDelivery(d *protocol.Delivery, from *block.Block) {
 }
 
 // lendDelivery encodes d without copying its body, and returns false if that is not possible. REQUIRES
-// output.mu.
+// out.Mu.
 func (c *conn) lendDelivery(channel uint16, d *protocol.Delivery, from *block.Block) bool {
 	e, ok := c.codec.(protocol.GapEncoder)
 	if !ok || !from.Lends(d.Body) || c.out.Closed() {
@@ -278,16 +279,16 @@ func (c *conn) lendDelivery(channel uint16, d *protocol.Delivery, from *block.Bl
 	}
 	frames, gaps := e.AppendDeliveryAround(make([]byte, 0, 2*methodRoom+len(d.Header)), channel, d)
 	if len(gaps) > 0 {
-		c.out.lend(frames, gaps, d.Body, from)
+		c.out.Lend(frames, gaps, d.Body, from)
 	}
 	return true
 }
 
-// writeReturn encodes the return of an unroutable message. REQUIRES output.mu.
+// writeReturn encodes the return of an unroutable message. REQUIRES out.Mu.
 func (ch *channel) writeReturn(m *batchMessage) {
 	if o := &ch.c.out; !o.Closed() {
 		returned := protocol.Message{Envelope: m.env, Header: m.header, Body: m.body}
-		o.setTail(ch.c.codec.AppendReturn(o.tail(frameRoom(&returned)), ch.id, protocol.Return{Message: returned, Number: m.tag}))
+		o.SetTail(ch.c.codec.AppendReturn(o.Tail(frameRoom(&returned)), ch.id, protocol.Return{Message: returned, Number: m.tag}))
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/timer"
+	"amqpd/broker/internal/wire"
 	"amqpd/cluster/meta"
 	"amqpd/mirror"
 	"amqpd/policy"
@@ -238,7 +239,7 @@ func (q *localQueue) enqueueChain(t *batch, first int32) {
 		} else {
 			q.publishOne(t, m)
 		}
-		if size += len(m.body) + deliverOverhead; size >= outputHigh {
+		if size += len(m.body) + deliverOverhead; size >= wire.OutputHigh {
 			t.performDeliveries(q)
 			size = 0
 		}

@@ -235,13 +235,13 @@ func (c *conn) mustReattach(queues map[*queueRef]bool, pending map[uint64]bool) 
 	if c.life.ending.Load() {
 		return false
 	}
-	c.out.mu.Lock()
+	c.out.Mu.Lock()
 	for _, s := range c.sources() {
 		if queues[s.ref] && (s.stranded != nil || s.claimable && s.stale()) {
 			pending[s.ref.id], must = true, true
 		}
 	}
-	c.out.mu.Unlock()
+	c.out.Mu.Unlock()
 	if must {
 		c.followMovesSoon()
 	}

@@ -178,7 +178,7 @@ func (b *Broker) measureDefinitions() int64 {
 func (b *Broker) measureSubscriptions() int64 {
 	sum := b.taps.memory.Load()
 	for _, c := range b.connections() {
-		c.out.mu.Lock()
+		c.out.Mu.Lock()
 		sum += int64(len(c.lists.readers)) * consumerMemory
 		for _, k := range c.lists.consumers {
 			sum += memoryOf(consumerMemory, k.Tag, k.arguments)
@@ -188,7 +188,7 @@ func (b *Broker) measureSubscriptions() int64 {
 				sum += memoryOf(consumerMemory, tag, k.consume.Arguments)
 			}
 		}
-		c.out.mu.Unlock()
+		c.out.Mu.Unlock()
 	}
 	return sum
 }

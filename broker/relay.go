@@ -16,6 +16,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/wire"
 	"amqpd/cluster/meta"
 	"amqpd/message"
 	"amqpd/protocol"
@@ -35,27 +36,27 @@ import (
 const serviceRelay = "relay"
 
 // relay is one client's connection to another node. The client's reader owns the fields that are not
-// guarded by the client's output.mu. A separate goroutine reads from the other node.
+// guarded by the client's out.Mu. A separate goroutine reads from the other node.
 type relay struct {
 	c        *conn
 	node     string // node ID
 	process  uint64 // that node's process, or an earlier one
 	extended bool   // see relay_control.go
 	nc       net.Conn
-	own      bool       // nc is counted in ownRelays
-	in       peerBuffer // only the goroutine uses it
-	out      output     // frames for the other node
-	consumed bool       // a channel has used it for deliveries
-	behind   uint64     // last forwarded message that the other node was told to wait for
+	own      bool           // nc is counted in ownRelays
+	in       wire.PeerInput // only the goroutine uses it
+	out      wire.Output    // frames for the other node
+	consumed bool           // a channel has used it for deliveries
+	behind   uint64         // last forwarded message that the other node was told to wait for
 
-	channels     map[uint16]*relayChannel   // guarded by c.out.mu
-	closing      map[uint16][]chan struct{} // guarded by c.out.mu: one channel per expected close-ok, closed on its arrival
-	ended        bool                       // guarded by c.out.mu: the client is done with the relay
-	fenced       bool                       // guarded by c.out.mu: the connection ended because the other node was declared down
+	channels     map[uint16]*relayChannel   // guarded by c.out.Mu
+	closing      map[uint16][]chan struct{} // guarded by c.out.Mu: one channel per expected close-ok, closed on its arrival
+	ended        bool                       // guarded by c.out.Mu: the client is done with the relay
+	fenced       bool                       // guarded by c.out.Mu: the connection ended because the other node was declared down
 	gone         chan struct{}              // closed when the connection is lost
 	closedByPeer bool                       // the other node has sent connection.close or close-ok; only the goroutine uses it
-	delivery     protocol.Delivery          // guarded by c.out.mu: argument of writeDelivery
-	now          int64                      // guarded by c.out.mu: time of the last read, in unix ms
+	delivery     protocol.Delivery          // guarded by c.out.Mu: argument of writeDelivery
+	now          int64                      // guarded by c.out.Mu: time of the last read, in unix ms
 	// While frames runs, these are the channel and consumer of the last method, if that was a delivery.
 	receiving *relayChannel
 	consumer  *remoteConsumer
@@ -77,9 +78,9 @@ func (c *conn) connectRelay(node string) (*relay, error) {
 	}
 	r := &relay{c: c, node: node, nc: nc, own: own, channels: make(map[uint16]*relayChannel), gone: make(chan struct{})}
 	r.process, r.extended, r.wake = process, c.b.node.Enabled(peer.FeatureReattach), make(chan struct{}, 1)
-	r.out.initPeer(nc)
-	r.out.append(methodRoom, r.appendIntroduction)
-	r.out.flush()
+	r.out.InitPeer(nc)
+	r.out.Append(methodRoom, r.appendIntroduction)
+	r.out.Flush()
 	if c.remote.relays == nil {
 		c.remote.relays = make(map[string]*relay)
 	}
@@ -108,20 +109,20 @@ func (r *relay) read() {
 	err := r.serve()
 	c := r.c
 	_ = r.nc.Close()
-	r.out.close()
+	r.out.Close()
 	c.b.peers.relays.remove(r)
 	if r.own {
 		c.b.peers.ownRelays.release(r.node)
 	}
 	fenced := !r.closedByPeer && !c.b.node.Member(r.node).Present
-	c.out.mu.Lock()
+	c.out.Mu.Lock()
 	ended := r.ended
 	r.fenced = fenced
 	close(r.gone)
 	for _, rc := range r.channels {
 		rc.unreserve(rc.share.reserved)
 	}
-	c.out.mu.Unlock()
+	c.out.Mu.Unlock()
 	if !ended {
 		c.Log().Warn("lost the relay to the node of a client's queues",
 			slog.String("node", c.b.node.NameOf(r.node)), slog.Any("error", err))
@@ -130,23 +131,23 @@ func (r *relay) read() {
 }
 
 func (r *relay) serve() error {
-	r.in = newPeerBuffer(readSmall)
-	defer func() { r.in = peerBuffer{} }()
+	r.in = wire.NewPeerInput(wire.ReadSmall)
+	defer func() { r.in = wire.PeerInput{} }()
 	for {
-		b, err := r.in.read(r.nc)
+		b, err := r.in.Read(r.nc)
 		used, need, ferr := r.frames(b)
 		if ferr != nil {
 			return ferr
 		}
-		r.c.out.flush()
-		if drained := r.c.out.drained(); drained != nil && !r.urgent.Load() {
+		r.c.out.Flush()
+		if drained := r.c.out.Drained(); drained != nil && !r.urgent.Load() {
 			select {
 			case <-drained:
 			case <-r.wake:
 			case <-r.c.life.gone:
 			}
 		}
-		r.in.consume(used, need)
+		r.in.Consume(used, need)
 		if errors.Is(err, io.EOF) {
 			return errNodeDown
 		}
@@ -160,8 +161,8 @@ func (r *relay) serve() error {
 // incomplete method that follows, or 0 if that is not known.
 func (r *relay) frames(b []byte) (used, need int, err error) {
 	c := r.c
-	c.out.mu.Lock()
-	defer c.out.mu.Unlock()
+	c.out.Mu.Lock()
+	defer c.out.Mu.Unlock()
 	r.now = c.b.clock()
 	defer func() { r.delivery, r.receiving, r.consumer = protocol.Delivery{}, nil, nil }() // delivery points into b
 	var m relayedMethod
@@ -197,7 +198,7 @@ func (r *relay) frames(b []byte) (used, need int, err error) {
 }
 
 // continuesDeliveries reports whether m is a delivery to the same consumer as the method before it. Most are, and
-// need no lookup of channel and consumer. REQUIRES output.mu.
+// need no lookup of channel and consumer. REQUIRES out.Mu.
 func (r *relay) continuesDeliveries(m *relayedMethod) bool {
 	if r.receiving == nil || m.id != amqp.MethodBasicDeliver || m.channel != r.receiving.ch.id {
 		return false
@@ -321,15 +322,15 @@ func (c *conn) endRelays(chs []*channel) {
 
 // end closes the relay. The other node requeues all its deliveries together.
 func (r *relay) end() {
-	r.c.out.mu.Lock()
+	r.c.out.Mu.Lock()
 	r.ended = true
-	r.c.out.mu.Unlock()
+	r.c.out.Mu.Unlock()
 	m := amqp.ConnectionClose{ReplyCode: amqp.CodeReplySuccess}
 	if r.c.b.life.held.halting.Load() {
 		m.ReplyCode = amqp.CodeConnectionForced // see relayed.PeerStops
 	}
-	r.out.append(methodRoom, func(b []byte) []byte { return m.Append(b, 0) })
-	r.out.flush()
+	r.out.Append(methodRoom, func(b []byte) []byte { return m.Append(b, 0) })
+	r.out.Flush()
 	_ = r.nc.SetReadDeadline(time.Now().Add(relayTimeout))
 }
 
@@ -337,10 +338,10 @@ func (r *relay) end() {
 // nothing to wait for.
 func (r *relay) endChannel(ch *channel) (done chan struct{}) {
 	o := &ch.c.out
-	o.mu.Lock()
+	o.Mu.Lock()
 	rc := r.channels[ch.id]
 	if rc == nil || rc.ch != ch {
-		o.mu.Unlock()
+		o.Mu.Unlock()
 		return nil
 	}
 	delete(r.channels, ch.id)
@@ -349,16 +350,16 @@ func (r *relay) endChannel(ch *channel) (done chan struct{}) {
 	}
 	done = make(chan struct{})
 	r.closing[ch.id] = append(r.closing[ch.id], done)
-	o.mu.Unlock()
+	o.Mu.Unlock()
 	rc.send(&amqp.ChannelClose{ReplyCode: amqp.CodeReplySuccess})
-	if r.out.flush(); !rc.consumed {
+	if r.out.Flush(); !rc.consumed {
 		return nil
 	}
 	return done
 }
 
 // closed handles connection.close from the other node. An internal error, such as a failed commit, is
-// returned to the pending calls. After any other close they are retried. REQUIRES output.mu.
+// returned to the pending calls. After any other close they are retried. REQUIRES out.Mu.
 func (r *relay) closed(id amqp.MethodID, args []byte) {
 	var m amqp.ConnectionClose
 	if id != amqp.MethodConnectionClose || m.Parse(args) != nil || m.ReplyCode != amqp.CodeInternalError {
@@ -372,13 +373,13 @@ func (r *relay) closed(id amqp.MethodID, args []byte) {
 }
 
 // closed handles channel.close from the other node, and passes the error on to the client. REQUIRES
-// output.mu.
+// out.Mu.
 func (rc *relayChannel) closed(args []byte) error {
 	var m amqp.ChannelClose
 	if err := m.Parse(args); err != nil {
 		return err
 	}
-	rc.r.out.append(methodRoom, func(b []byte) []byte { return amqp.ChannelCloseOk{}.Append(b, rc.ch.id) })
+	rc.r.out.Append(methodRoom, func(b []byte) []byte { return amqp.ChannelCloseOk{}.Append(b, rc.ch.id) })
 	delete(rc.r.channels, rc.ch.id)
 	rc.ended = true
 	rc.unreserve(rc.share.reserved)
@@ -395,7 +396,7 @@ func (rc *relayChannel) closed(args []byte) error {
 	return nil
 }
 
-// fail completes the pending call with e. It returns false if no call is pending. REQUIRES output.mu.
+// fail completes the pending call with e. It returns false if no call is pending. REQUIRES out.Mu.
 func (rc *relayChannel) fail(e *amqp.Error) bool {
 	asked := rc.pending
 	if asked != nil {

@@ -24,21 +24,21 @@ type relayChannel struct {
 	limit         int64
 	transactional bool // tx.select was sent
 	consumed      bool // it has been used for deliveries
-	getNoAck      bool // guarded by output.mu: no-ack of the pending basic.get
+	getNoAck      bool // guarded by out.Mu: no-ack of the pending basic.get
 
-	getSource *source // guarded by output.mu: for the pending basic.get
+	getSource *source // guarded by out.Mu: for the pending basic.get
 	share     share
 
-	consumers map[string]*remoteConsumer // guarded by output.mu
-	pending   *relayCall                 // guarded by output.mu: the call that awaits its reply, or nil
+	consumers map[string]*remoteConsumer // guarded by out.Mu
+	pending   *relayCall                 // guarded by out.Mu: the call that awaits its reply, or nil
 	// moved has the IDs of queues that have left the other node, with true once they are detached there.
-	// Guarded by output.mu.
+	// Guarded by out.Mu.
 	moved map[uint64]bool
 	// A relay that is not extended settles with basic.ack, whose flag multiple needs these two fields.
-	settled uint64        // guarded by output.mu: all of the other node's tags up to this are settled
-	early   []store.Range // guarded by output.mu: settled tags beyond that
+	settled uint64        // guarded by out.Mu: all of the other node's tags up to this are settled
+	early   []store.Range // guarded by out.Mu: settled tags beyond that
 	// ended means that the other node has closed the channel. Its successor reuses the number and the
-	// tags, so nothing more may be sent for this one. Guarded by output.mu.
+	// tags, so nothing more may be sent for this one. Guarded by out.Mu.
 	ended bool
 }
 
@@ -46,7 +46,7 @@ type relayChannel struct {
 type remoteConsumer struct {
 	source
 	subscription
-	deleted bool // guarded by output.mu: the queue is deleted, and the client knows
+	deleted bool // guarded by out.Mu: the queue is deleted, and the client knows
 }
 
 // relayCall is a method that awaits its reply.
@@ -86,9 +86,9 @@ func (ch *channel) relayTo(id amqp.MethodID, q *queueRef) (*relayChannel, error)
 		return rc, nil
 	}
 	rc := &relayChannel{r: r, ch: ch, consumers: make(map[string]*remoteConsumer)}
-	c.out.mu.Lock()
+	c.out.Mu.Lock()
 	r.channels[ch.id] = rc
-	c.out.mu.Unlock()
+	c.out.Mu.Unlock()
 	if _, err := rc.call(&amqp.ChannelOpen{}, false); err != nil {
 		return nil, err
 	}
@@ -97,8 +97,8 @@ func (ch *channel) relayTo(id amqp.MethodID, q *queueRef) (*relayChannel, error)
 
 // channel returns the relay channel for ch, or nil.
 func (r *relay) channel(ch *channel) *relayChannel {
-	r.c.out.mu.Lock()
-	defer r.c.out.mu.Unlock()
+	r.c.out.Mu.Lock()
+	defer r.c.out.Mu.Unlock()
 	if rc := r.channels[ch.id]; rc != nil && rc.ch == ch {
 		return rc
 	}
@@ -121,7 +121,7 @@ func (ch *channel) relayChannels() iter.Seq[*relayChannel] {
 // deliveries.
 func (rc *relayChannel) lost() bool { return rc.r.lost() || rc.r.channel(rc.ch) != rc }
 
-// isLost is like lost, for a client's channel that is still open. REQUIRES output.mu.
+// isLost is like lost, for a client's channel that is still open. REQUIRES out.Mu.
 func (rc *relayChannel) isLost() bool { return rc.ended || rc.r.lost() }
 
 // newSource returns a source for deliveries from q on the other node.
@@ -129,7 +129,7 @@ func (rc *relayChannel) newSource(q *queueRef, counted bool) *source {
 	return &source{ref: q, remote: rc, counted: counted, claimable: rc.r.extended}
 }
 
-// noteMoved records that the queue with the given ID has left the other node. REQUIRES output.mu.
+// noteMoved records that the queue with the given ID has left the other node. REQUIRES out.Mu.
 func (rc *relayChannel) noteMoved(id uint64) {
 	if rc.moved == nil {
 		rc.moved = map[uint64]bool{}
@@ -141,20 +141,20 @@ func (rc *relayChannel) noteMoved(id uint64) {
 // precede its reply, so they reach the client and are claimed with the others.
 func (rc *relayChannel) detachMoved() {
 	o := &rc.ch.c.out
-	o.mu.Lock()
+	o.Mu.Lock()
 	ids := slices.Collect(maps.Keys(rc.moved))
-	o.mu.Unlock()
+	o.Mu.Unlock()
 	if len(ids) == 0 {
 		return
 	}
 	rc.r.hurry()
 	_, _ = rc.call(request{requestDetach, toJSON(ids)}, false) // a lost relay has let go of everything
 	rc.r.urgent.Store(false)
-	o.mu.Lock()
+	o.Mu.Lock()
 	for _, id := range ids {
 		rc.moved[id] = true
 	}
-	o.mu.Unlock()
+	o.Mu.Unlock()
 }
 
 // transact puts the relay channel into transaction mode if the client's channel is, once.
@@ -172,17 +172,17 @@ func (rc *relayChannel) transact() error {
 func (rc *relayChannel) call(m protocol.Method, echo bool) (relayReply, error) {
 	asked := &relayCall{echo: echo, done: make(chan relayReply, 1)}
 	o := &rc.ch.c.out
-	o.mu.Lock()
+	o.Mu.Lock()
 	rc.pending = asked
 	ended := rc.ended
-	o.mu.Unlock()
+	o.Mu.Unlock()
 	if ended {
 		return relayReply{}, errRelayLost
 	}
 	rc.r.orderAfterPublishes()
 	rc.send(m)
-	rc.r.out.flush()
-	rc.ch.c.out.flush()
+	rc.r.out.Flush()
+	rc.ch.c.out.Flush()
 	select {
 	case a := <-asked.done:
 		if a.id == noticeNotLeader {
@@ -237,7 +237,7 @@ func retryOnNodeLoss(h handler) handler {
 
 // send appends a method to the relay's output without flushing it.
 func (rc *relayChannel) send(m protocol.Method) {
-	rc.r.out.append(methodRoom, func(b []byte) []byte { return m.Append(b, rc.ch.id) })
+	rc.r.out.Append(methodRoom, func(b []byte) []byte { return m.Append(b, rc.ch.id) })
 }
 
 // prepare readies the other node for deliveries. It sends the transaction mode, the prefetch for the
@@ -265,19 +265,19 @@ func (rc *relayChannel) settle(ranges []store.Range, how queue.Settlement) {
 		how = queue.Requeue
 	}
 	if rc.r.extended {
-		o.mu.Lock()
+		o.Mu.Lock()
 		ended := rc.ended
-		o.mu.Unlock()
+		o.Mu.Unlock()
 		if !ended {
-			rc.r.out.append(methodRoom, func(b []byte) []byte { return appendSettle(b, rc.ch.id, ranges, how) })
+			rc.r.out.Append(methodRoom, func(b []byte) []byte { return appendSettle(b, rc.ch.id, ranges, how) })
 		}
 		return
 	}
 	for _, r := range ranges {
-		o.mu.Lock()
+		o.Mu.Lock()
 		multiple, ended := r.From == rc.settled+1 && how != queue.Fail, rc.ended
 		rc.note(r)
-		o.mu.Unlock()
+		o.Mu.Unlock()
 		if ended {
 			return
 		}
@@ -304,7 +304,7 @@ func (rc *relayChannel) flushWithBatch() {
 	t.unlock()
 }
 
-// note records that the tags in r are settled. REQUIRES output.mu.
+// note records that the tags in r are settled. REQUIRES out.Mu.
 func (rc *relayChannel) note(r store.Range) {
 	if r.From == rc.settled+1 && len(rc.early) == 0 {
 		rc.settled = r.To
@@ -327,7 +327,7 @@ func (rc *relayChannel) note(r store.Range) {
 	}
 }
 
-// take handles a method from the other node. REQUIRES output.mu.
+// take handles a method from the other node. REQUIRES out.Mu.
 func (rc *relayChannel) take(m *relayedMethod) (err error) {
 	asked := rc.pending
 	switch m.id {
@@ -358,7 +358,7 @@ func (rc *relayChannel) take(m *relayedMethod) (err error) {
 	return err
 }
 
-// takeMoved handles a noticeMoved. REQUIRES output.mu.
+// takeMoved handles a noticeMoved. REQUIRES out.Mu.
 func (rc *relayChannel) takeMoved(body []byte) error {
 	if len(body) != 8 {
 		return peer.ErrBadReply
@@ -379,7 +379,7 @@ var (
 )
 
 // deliver passes a basic.deliver on to the client. It reads the arguments in place, because
-// amqp.BasicDeliver.Parse allocates. REQUIRES output.mu.
+// amqp.BasicDeliver.Parse allocates. REQUIRES out.Mu.
 func (rc *relayChannel) deliver(m *relayedMethod) error {
 	tag, ok := m.consumerTag(rc.r)
 	if !ok {
@@ -393,13 +393,13 @@ func (rc *relayChannel) deliver(m *relayedMethod) error {
 	return nil
 }
 
-// deliverTo passes on a valid basic.deliver for k. REQUIRES output.mu.
+// deliverTo passes on a valid basic.deliver for k. REQUIRES out.Mu.
 func (rc *relayChannel) deliverTo(k *remoteConsumer, m *relayedMethod) {
 	rc.r.delivery.Consumer, rc.r.delivery.Left = k.consume.ConsumerTag, 0
 	rc.pass(&k.source, m, m.args[1+int(m.args[0]):], k.consume.NoAck, deliverCounters)
 }
 
-// getOk passes a basic.get-ok on to the client. REQUIRES output.mu.
+// getOk passes a basic.get-ok on to the client. REQUIRES out.Mu.
 func (rc *relayChannel) getOk(m *relayedMethod) error {
 	countAt := len(m.args) - 4
 	if countAt < tagAndFlag+rc.r.seqSize() || rc.getSource == nil {
@@ -413,7 +413,7 @@ func (rc *relayChannel) getOk(m *relayedMethod) error {
 }
 
 // pass completes relay.delivery with a delivery tag of the client's channel and writes it. args
-// holds the other node's delivery tag, the redelivered flag and the envelope. REQUIRES output.mu.
+// holds the other node's delivery tag, the redelivered flag and the envelope. REQUIRES out.Mu.
 func (rc *relayChannel) pass(src *source, m *relayedMethod, args []byte, noAck bool, as [2]Counter) {
 	ch, d := rc.ch, &rc.r.delivery
 	theirs, seq := binary.BigEndian.Uint64(args), uint64(0)
@@ -449,7 +449,7 @@ func (r *relay) seqSize() int {
 	return 0
 }
 
-// echo passes a method without content on to the client. REQUIRES output.mu.
+// echo passes a method without content on to the client. REQUIRES out.Mu.
 func (rc *relayChannel) echo(m *relayedMethod) error {
 	parsed := amqp.NewMethod(m.id)
 	if parsed == nil {
@@ -463,7 +463,7 @@ func (rc *relayChannel) echo(m *relayedMethod) error {
 }
 
 // cancelled handles basic.cancel from the other node, which means that the queue was deleted. On a
-// relay that is not extended, it may also have moved. REQUIRES output.mu.
+// relay that is not extended, it may also have moved. REQUIRES out.Mu.
 func (rc *relayChannel) cancelled(args []byte) error {
 	var m amqp.BasicCancel
 	if err := m.Parse(args); err != nil {

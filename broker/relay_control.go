@@ -140,12 +140,12 @@ func (ch *channel) serveRequest(kind requestKind, body []byte) error {
 // settleTags settles the deliveries in the encoded ranges of a requestSettle.
 func (ch *channel) settleTags(ranges []byte, how queue.Settlement) {
 	o := &ch.c.out
-	o.mu.Lock()
+	o.Mu.Lock()
 	for ; len(ranges) > 0; ranges = ranges[16:] {
 		from, to := ch.unacked.between(binary.BigEndian.Uint64(ranges), binary.BigEndian.Uint64(ranges[8:]))
 		ch.gatherSpan(from, to, how)
 	}
-	o.mu.Unlock()
+	o.Mu.Unlock()
 	ch.settleGathered(how)
 }
 

@@ -33,8 +33,8 @@ func (rc *relayChannel) addConsumer(q *queueRef, sub *subscription) *remoteConsu
 	ch, tag := rc.ch, sub.consume.ConsumerTag
 	k := &remoteConsumer{source: *rc.newSource(q, q.limitApplies(&sub.consume)), subscription: *sub}
 	k.subscribed = true
-	ch.c.out.mu.Lock()
-	defer ch.c.out.mu.Unlock()
+	ch.c.out.Mu.Lock()
+	defer ch.c.out.Mu.Unlock()
 	if ch.remote == nil {
 		ch.remote = make(map[string]*remoteConsumer)
 	}
@@ -54,8 +54,8 @@ func (ch *channel) cancelRemote(m *amqp.BasicCancel) error {
 // forget unlists a remote consumer.
 func (rc *relayChannel) forget(tag string) {
 	o := &rc.ch.c.out
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Mu.Lock()
+	defer o.Mu.Unlock()
 	rc.forgetLocked(tag)
 }
 
@@ -72,12 +72,12 @@ func (ch *channel) getRemote(q *queueRef, noAck bool) error {
 	}
 	rc.prepare(rc.prefetch)
 	o := &ch.c.out
-	o.mu.Lock()
+	o.Mu.Lock()
 	if counted := ch.limit.Load() == 0; rc.getSource == nil || rc.getSource.ref != q || rc.getSource.counted != counted {
 		rc.getSource = rc.newSource(q, counted)
 	}
 	rc.getNoAck = noAck
-	o.mu.Unlock()
+	o.Mu.Unlock()
 	a, err := rc.call(&amqp.BasicGet{Queue: q.name, NoAck: noAck}, true)
 	if a.id == amqp.MethodBasicGetEmpty {
 		ch.countEmpty()

@@ -57,7 +57,7 @@ func (r *relay) appendIntroduction(b []byte) []byte {
 func (b *Broker) serveRelay(from cluster.Peer, nc net.Conn) {
 	c := newConn(b, nc, amqp091.Protocol()) // decodeIntroduction replaces the codec
 	c.origin.relayed, c.origin.peer, c.origin.node = true, from, b.node.NameOf(from.ID)
-	c.out.disableTimeout() // the client's node applies the timeout, and stops reading while the client is slow
+	c.out.DisableTimeout() // the client's node applies the timeout, and stops reading while the client is slow
 	b.registry.mu.Lock()
 	if b.registry.stopping {
 		b.registry.mu.Unlock()
@@ -140,7 +140,7 @@ func (r *relay) orderAfterPublishes() {
 		return
 	}
 	r.behind = number
-	r.out.append(methodRoom, func(b []byte) []byte {
+	r.out.Append(methodRoom, func(b []byte) []byte {
 		if r.extended {
 			return request{requestOrder, binary.BigEndian.AppendUint64(nil, number)}.Append(b, 0)
 		}

@@ -46,8 +46,8 @@ func TestCluster_RelayOfBothSorts(t *testing.T) {
 	nodes[1].peers.relays.mu.Lock()
 	defer nodes[1].peers.relays.mu.Unlock()
 	for r := range nodes[1].peers.relays.to[nodes[0].node.ID()] {
-		r.c.out.mu.Lock()
-		defer r.c.out.mu.Unlock()
+		r.c.out.Mu.Lock()
+		defer r.c.out.Mu.Unlock()
 		if rc := r.channels[1]; rc.settled != 200 || len(rc.early) != 0 {
 			t.Errorf("settled up to %d, and %d ranges behind that", rc.settled, len(rc.early))
 		}

@@ -25,9 +25,9 @@ func (c *conn) Sessions() protocol.Sessions {
 	if c.named == nil {
 		n := &namedClient{c: c, tap: tap{out: &c.out, client: c}}
 		n.tap.Owner = &n.tap
-		c.out.mu.Lock()
+		c.out.Mu.Lock()
 		c.named = n
-		c.out.mu.Unlock()
+		c.out.Mu.Unlock()
 	}
 	return c.named
 }

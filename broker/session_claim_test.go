@@ -12,6 +12,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/wire"
 	"amqpd/cluster"
 	"amqpd/protocol"
 )
@@ -61,7 +62,7 @@ func TestClientID_HolderThatIsStuck(t *testing.T) {
 	onOneAndThree(t, func(t *testing.T, a, b, _ *Broker) {
 		watcher := connectIDClient(t, b, "watcher").listen("state")
 		old := connectIDClient(t, a, "d", withWill("state", "offline")).listen("flood")
-		for old.c.(*conn).out.Size() < outputHigh { // it does not read
+		for old.c.(*conn).out.Size() < wire.OutputHigh { // it does not read
 			watcher.write("flood " + strings.Repeat("x", 100_000) + "\n")
 		}
 		watcher.write("state flooded\n")
@@ -230,7 +231,7 @@ func TestConn_EndAndPost(t *testing.T) {
 	var drained atomic.Bool
 	o := &watcher.c.(*conn).out
 	source, line, sent := connectIDClient(t, b, "source"), "state "+strings.Repeat("x", 500_000), 0
-	for ; o.Size() < 2*outputHigh; sent++ {
+	for ; o.Size() < 2*wire.OutputHigh; sent++ {
 		source.write(line + "\n")
 		eventually(t, "the message is delivered", func() bool { n, _ := b.QueuelessCounts(); return n > uint64(sent+1) })
 	}

@@ -8,6 +8,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/wire"
 	"amqpd/exchange"
 	"amqpd/message"
 	"amqpd/policy"
@@ -52,12 +53,12 @@ const (
 // clientLink is either end of such a connection.
 type clientLink struct {
 	nc  net.Conn
-	out output
+	out wire.Output
 
-	unsynced bool       // guarded by out.mu: a key or message was written after the last ping
-	pinged   uint64     // guarded by out.mu: number of the last ping
-	syncs    []linkSync // guarded by out.mu: oldest first
-	route    *tapRoute  // guarded by out.mu: of the last message written
+	unsynced bool       // guarded by out.Mu: a key or message was written after the last ping
+	pinged   uint64     // guarded by out.Mu: number of the last ping
+	syncs    []linkSync // guarded by out.Mu: oldest first
+	route    *tapRoute  // guarded by out.Mu: of the last message written
 	fields   [][]byte   // the reader's scratch space
 }
 
@@ -69,11 +70,11 @@ type linkSync struct {
 
 func newClientLink(nc net.Conn) *clientLink {
 	l := &clientLink{nc: nc}
-	l.out.initPeer(nc)
+	l.out.InitPeer(nc)
 	return l
 }
 
-// writeFrame appends a frame to a link's output. REQUIRES out.mu.
+// writeFrame appends a frame to a link's output. REQUIRES out.Mu.
 func writeFrame[S string | []byte](l *clientLink, kind linkFrame, number uint64, fields ...S) {
 	if l.out.Closed() {
 		return
@@ -82,20 +83,20 @@ func writeFrame[S string | []byte](l *clientLink, kind linkFrame, number uint64,
 	for _, f := range fields {
 		room += binary.MaxVarintLen32 + len(f)
 	}
-	b := l.out.tail(room)
+	b := l.out.Tail(room)
 	start := len(b)
 	b = binary.AppendUvarint(append(b, byte(kind), 0, 0, 0, 0), number)
 	for _, f := range fields {
 		b = append(binary.AppendUvarint(b, uint64(len(f))), f...)
 	}
 	binary.BigEndian.PutUint32(b[start+1:], uint32(len(b)-start-linkFrameHead))
-	l.out.setTail(b)
+	l.out.SetTail(b)
 }
 
 // send appends a frame. The caller sees to the flush.
 func (l *clientLink) send(kind linkFrame, number uint64, fields ...string) {
-	l.out.mu.Lock()
-	defer l.out.mu.Unlock()
+	l.out.Mu.Lock()
+	defer l.out.Mu.Unlock()
 	writeFrame(l, kind, number, fields...)
 	l.unsynced = l.unsynced || kind == linkListen
 }
@@ -104,7 +105,7 @@ func (l *clientLink) sendKey(kind linkFrame, k exchange.TapKey) {
 	l.send(kind, 0, k.Vhost, k.Exchange, k.Key)
 }
 
-// writeMessage appends a message for the other node's taps. REQUIRES out.mu.
+// writeMessage appends a message for the other node's taps. REQUIRES out.Mu.
 func (l *clientLink) writeMessage(m *batchMessage) {
 	if r := m.taps; r != l.route {
 		fields := [][]byte{[]byte(r.vhost)}
@@ -121,8 +122,8 @@ func (l *clientLink) writeMessage(m *batchMessage) {
 // sync returns a channel that is closed when the other node has handled the keys and messages written so far,
 // or the link has ended. It returns nil if that is already so. The caller sees to the flush.
 func (l *clientLink) sync() <-chan struct{} {
-	l.out.mu.Lock()
-	defer l.out.mu.Unlock()
+	l.out.Mu.Lock()
+	defer l.out.Mu.Unlock()
 	if l.unsynced && !l.out.Closed() {
 		l.ping(make(chan struct{}))
 	}
@@ -132,7 +133,7 @@ func (l *clientLink) sync() <-chan struct{} {
 	return l.syncs[len(l.syncs)-1].done
 }
 
-// ping appends a ping whose pong closes done. REQUIRES out.mu.
+// ping appends a ping whose pong closes done. REQUIRES out.Mu.
 func (l *clientLink) ping(done chan struct{}) {
 	l.pinged++
 	l.syncs, l.unsynced = append(l.syncs, linkSync{l.pinged, done}), false
@@ -141,8 +142,8 @@ func (l *clientLink) ping(done chan struct{}) {
 
 // ponged ends the waits up to a ping.
 func (l *clientLink) ponged(ping uint64) {
-	l.out.mu.Lock()
-	defer l.out.mu.Unlock()
+	l.out.Mu.Lock()
+	defer l.out.Mu.Unlock()
 	for len(l.syncs) > 0 && l.syncs[0].ping <= ping {
 		close(l.syncs[0].done)
 		l.syncs = l.syncs[1:]
@@ -162,14 +163,14 @@ type linkHandler interface {
 func (l *clientLink) serve(h linkHandler) error {
 	defer func() {
 		_ = l.nc.Close()
-		l.out.close()
-		l.out.finish()
+		l.out.Close()
+		l.out.Finish()
 		l.ponged(^uint64(0))
 	}()
-	for in := newReadBuffer(readSmall); ; {
+	for in := wire.NewInput(wire.ReadSmall); ; {
 		deadline := time.Now().Add(claimTimeout)
 		_ = l.nc.SetReadDeadline(deadline)
-		b, err := in.read(l.nc)
+		b, err := in.Read(l.nc)
 		if err != nil {
 			return err
 		}
@@ -180,9 +181,9 @@ func (l *clientLink) serve(h linkHandler) error {
 		if h.finish(in.LastRead()); !valid {
 			return peer.ErrBadReply
 		}
-		l.out.flush()
+		l.out.Flush()
 		clear(l.fields)
-		in.consume(used, need)
+		in.Consume(used, need)
 	}
 }
 

@@ -233,7 +233,7 @@ func (s *clientPeers) connect(p *clientPeer) (heard bool, err error) {
 	pings := time.NewTicker(linkPingInterval)
 	defer pings.Stop()
 	for {
-		l.out.flush() // here and not by the clients, so that all who come meanwhile share a write
+		l.out.Flush() // here and not by the clients, so that all who come meanwhile share a write
 		select {
 		case <-p.wake:
 		case <-pings.C:
@@ -269,9 +269,9 @@ func (s *clientPeers) begin(p *clientPeer, l *clientLink) {
 	if p.dialed == nil {
 		p.dialed = make(chan struct{})
 	}
-	l.out.mu.Lock()
+	l.out.Mu.Lock()
 	l.ping(p.dialed)
-	l.out.mu.Unlock()
+	l.out.Mu.Unlock()
 	p.link, p.dialed = l, nil
 }
 
@@ -328,6 +328,6 @@ func (d *linkDialer) finish(read int) {
 		return
 	}
 	if o := d.t.feed.takeBehind(read); o != nil {
-		awaitDrained(o.drained(), d.s.b.node.Context().Done())
+		awaitDrained(o.Drained(), d.s.b.node.Context().Done())
 	}
 }

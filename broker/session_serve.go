@@ -66,7 +66,7 @@ func (s *clientPeers) syncServed() (arrived []<-chan struct{}) {
 	}
 	s.mu.Unlock()
 	for _, l := range links {
-		l.out.flush()
+		l.out.Flush()
 	}
 	return arrived
 }
@@ -104,7 +104,7 @@ func (h *linkServer) answer(claim uint64, ended []<-chan struct{}) {
 	h.answers.Go(func() {
 		awaitClosed(h.ctx, ended)
 		h.link.send(linkAnswer, claim)
-		h.link.out.flush()
+		h.link.out.Flush()
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/wire"
 	"amqpd/exchange"
 	"amqpd/internal/block"
 	"amqpd/internal/budget"
@@ -35,13 +36,13 @@ const (
 // tap is the receiving end of subscriptions without a queue.
 type tap struct {
 	exchange.Tap
-	out    *output
+	out    *wire.Output
 	client *conn       // nil for another node
 	link   *clientLink // nil for a client
 	due    atomic.Bool // a batch or a tapWriter is about to flush out
 
-	lagging             bool   // guarded by out.mu: it has dropped messages, and not caught up since
-	delivered, reported uint64 // guarded by out.mu; reported is the part that is in the ledgers
+	lagging             bool   // guarded by out.Mu: it has dropped messages, and not caught up since
+	delivered, reported uint64 // guarded by out.Mu; reported is the part that is in the ledgers
 }
 
 // taps holds a node's taps.
@@ -105,9 +106,9 @@ func (t *batch) tapRoute(v *vhost, rm *exchange.Message, res *exchange.Result, i
 
 // tapFeed is a batch's state for taps.
 type tapFeed struct {
-	due    bool      // one of the collected messages has a tapRoute
-	behind *output   // of a tap that the publisher should wait for, or nil
-	last   *tapRoute // for reuse
+	due    bool         // one of the collected messages has a tapRoute
+	behind *wire.Output // of a tap that the publisher should wait for, or nil
+	last   *tapRoute    // for reuse
 
 	// Scratch space for feedTaps.
 	matched            exchange.TapResult
@@ -186,14 +187,14 @@ func (t *batch) shareBodies(msgs []batchMessage) {
 // take encodes messages into the tap's output, and drops those that it has no room for.
 func (p *tap) take(t *batch, run []batchMessage) {
 	f, o := &t.feed, p.out
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Mu.Lock()
+	defer o.Mu.Unlock()
 	if o.Closed() || p.client != nil && p.client.life.ending.Load() {
 		return
 	}
 	for i := range run {
 		waiting := o.Size()
-		if waiting >= budgetStep && waiting >= p.limit() {
+		if waiting >= wire.BudgetStep && waiting >= p.limit() {
 			p.lagging, f.dropped = true, f.dropped+uint64(len(run)-i)
 			break
 		}
@@ -221,19 +222,19 @@ func (p *tap) limit() int64 {
 	return int64(p.out.Limit(tapLimit))
 }
 
-// deliver encodes a message for the tap's client. REQUIRES out.mu.
+// deliver encodes a message for the tap's client. REQUIRES out.Mu.
 func (p *tap) deliver(t *batch, m *batchMessage) {
 	p.delivered++
 	t.feed.delivered++
 	d, o := &t.delivery, p.out
 	*d = protocol.Delivery{Message: protocol.Message{Envelope: m.env, Header: m.header, Body: m.body}}
 	if len(m.body) < block.Large || !p.client.lendDelivery(0, d, t.blockOf(m.body)) {
-		o.setTail(p.client.codec.AppendDelivery(o.smallTail(frameRoom(&d.Message)), 0, d))
+		o.SetTail(p.client.codec.AppendDelivery(o.SmallTail(frameRoom(&d.Message)), 0, d))
 	}
 }
 
 // takeBehind returns the output of a tap that the reader should stall for after a read of n bytes, or nil.
-func (f *tapFeed) takeBehind(n int) *output {
+func (f *tapFeed) takeBehind(n int) *wire.Output {
 	o := f.behind
 	if f.behind = nil; n < tapFlood {
 		return nil
@@ -244,7 +245,7 @@ func (f *tapFeed) takeBehind(n int) *output {
 func flushTaps(list []*tap) {
 	for _, p := range list {
 		p.due.Store(false)
-		p.out.flush()
+		p.out.Flush()
 	}
 }
 

@@ -253,7 +253,7 @@ func TestClientLink_AnswersBeforeAPing(t *testing.T) {
 	go b.peers.clients.serve(cluster.Peer{ID: "other"}, theirs)
 	l := newClientLink(mine)
 	l.sendKey(linkListen, exchange.TapKey{Vhost: "/", Exchange: "amq.topic", Key: "k"})
-	l.out.flush()
+	l.out.Flush()
 	var kind [1]byte
 	if _, err := mine.Read(kind[:]); err != nil || linkFrame(kind[0]) != linkPong {
 		t.Errorf("read %v, %v", kind, err)

@@ -95,7 +95,7 @@ func (k *streamConsumer) work() bool {
 		for i := range parts {
 			more = parts[(k.scratch.first+i)%len(parts)].deliverSome() || more
 		}
-		out.flush()
+		out.Flush()
 	}
 	k.scratch.delivery = protocol.Delivery{}
 	finished := k.finished()
@@ -176,7 +176,7 @@ func (p *streamPart) deliverSome() (more bool) {
 // hasRoom reports whether another message may be delivered. REQUIRES k.mu.
 func (k *streamConsumer) hasRoom() bool {
 	c := k.ch.c
-	return !k.cancelled && k.unsettled < k.prefetch && !c.life.ending.Load() && c.out.room()
+	return !k.cancelled && k.unsettled < k.prefetch && !c.life.ending.Load() && c.out.Room()
 }
 
 // takeTurn follows the changes of a member's turn, and reports whether it may deliver.
@@ -314,8 +314,8 @@ func (p *streamPart) write(m *streamMessage, number uint64, redelivered bool) {
 	if p.ref.vhost.traced.Load() {
 		p.ref.b.tracing.delivered(ch, p.ref.queueRef, redelivered, m.Envelope, k.scratch.header, m.Body)
 	}
-	ch.c.out.mu.Lock()
-	defer ch.c.out.mu.Unlock()
+	ch.c.out.Mu.Lock()
+	defer ch.c.out.Mu.Unlock()
 	if ch.counts[Deliver]++; redelivered {
 		ch.counts[Redeliver]++
 	}

@@ -145,8 +145,8 @@ func (ch *channel) chain(q *queueRef, name []byte) *producerChain {
 // afterNack makes the reader call f after the channel's next nack, unless the channel has closed by then.
 func (ch *channel) afterNack(f func()) {
 	c := ch.c
-	c.out.mu.Lock()
-	defer c.out.mu.Unlock()
+	c.out.Mu.Lock()
+	defer c.out.Mu.Unlock()
 	ch.confirms.afterNack = func() {
 		c.post(func() {
 			if !ch.closing {

@@ -135,9 +135,9 @@ func (k *streamReader) start(id amqp.MethodID) error {
 	}
 	r.reportLocked()
 	r.mu.Unlock()
-	k.c.out.mu.Lock()
+	k.c.out.Mu.Lock()
 	k.c.lists.readers = append(k.c.lists.readers, k)
-	k.c.out.mu.Unlock()
+	k.c.out.Mu.Unlock()
 	return nil
 }
 
@@ -148,9 +148,9 @@ func (k *streamReader) unlist() {
 	delete(r.readers, k)
 	r.reportLocked()
 	r.mu.Unlock()
-	k.c.out.mu.Lock()
+	k.c.out.Mu.Lock()
 	k.c.lists.readers = slices.DeleteFunc(k.c.lists.readers, func(other *streamReader) bool { return other == k })
-	k.c.out.mu.Unlock()
+	k.c.out.Mu.Unlock()
 }
 
 // count records that n messages were delivered, which end before the offset next.

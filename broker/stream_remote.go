@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/wire"
 	"amqpd/cluster"
 	"amqpd/stream"
 )
@@ -207,8 +208,8 @@ func (b *Broker) serveChunks(_ cluster.Peer, conn net.Conn) {
 
 // sendBatch writes the next batch, which may be empty. full means that more chunks may be waiting.
 func (k *streamCursor) sendBatch(conn net.Conn) (full bool, err error) {
-	pooled := buffers.Get(2 * chunkBatchBytes)
-	defer buffers.Put(pooled)
+	pooled := wire.Buffers.Get(2 * chunkBatchBytes)
+	defer wire.Buffers.Put(pooled)
 	b := pooled[:chunkBatchHead]
 	for len(b) < chunkBatchBytes {
 		chunk, _ := k.next(false)

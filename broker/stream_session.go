@@ -246,8 +246,8 @@ type streamPublisher struct {
 
 	// A frame counts as many messages, so the publisher keeps the channel's counts.
 	published          atomic.Uint64
-	sizes              []uint32 // guarded by output.mu: messages in each frame without an outcome, oldest first
-	confirmed, errored uint64   // guarded by output.mu
+	sizes              []uint32 // guarded by out.Mu: messages in each frame without an outcome, oldest first
+	confirmed, errored uint64   // guarded by out.Mu
 }
 
 func (s *streamSession) Publisher(id uint8, stream, name string) (protocol.Publisher, error) {
@@ -297,9 +297,9 @@ func (s *streamSession) newPublisher(id uint8, stream, name string) (*streamPubl
 	}
 	c.channels[number] = p.ch
 	c.notePublish(p.queues[:])
-	c.out.mu.Lock()
+	c.out.Mu.Lock()
 	c.lists.channels.add(p.ch)
-	c.out.mu.Unlock()
+	c.out.Mu.Unlock()
 	return p, nil
 }
 
@@ -321,9 +321,9 @@ func (p *streamPublisher) Publish(entries []byte, filtered bool) error {
 	ch.confirms.published++
 	p.published.Add(uint64(messages))
 	ch.c.b.streams.counters.published.Add(uint64(messages))
-	ch.c.out.mu.Lock()
+	ch.c.out.Mu.Lock()
 	p.sizes = append(p.sizes, messages)
-	ch.c.out.mu.Unlock()
+	ch.c.out.Mu.Unlock()
 	s := t.streamScratch()
 	if len(t.msgs) == 0 {
 		s.headers = s.headers[:0]
@@ -337,7 +337,7 @@ func (p *streamPublisher) Publish(entries []byte, filtered bool) error {
 	return nil
 }
 
-// count counts the messages of frames that have got their outcome. REQUIRES output.mu.
+// count counts the messages of frames that have got their outcome. REQUIRES out.Mu.
 func (p *streamPublisher) count(frames uint64, nack bool) {
 	var messages uint64
 	for _, n := range p.sizes[:frames] {
@@ -369,13 +369,13 @@ func (c *conn) awaitLull() {
 	var before uint64
 	for waited := time.Duration(0); waited < lullTimeout; waited += lullTime {
 		var publishers, published, answered uint64
-		c.out.mu.Lock()
+		c.out.Mu.Lock()
 		for _, ch := range c.lists.channels {
 			if p := ch.publisher; p != nil {
 				publishers, published, answered = publishers+1, published+p.published.Load(), answered+p.confirmed+p.errored
 			}
 		}
-		c.out.mu.Unlock()
+		c.out.Mu.Unlock()
 		if publishers == 0 || waited > 0 && published == before && answered == published {
 			return
 		}

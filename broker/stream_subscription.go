@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/wire"
 	"amqpd/protocol"
 	"amqpd/stream"
 )
@@ -203,7 +204,7 @@ func (k *streamSubscription) Close() {
 // work is the function of the subscription's pump.
 func (k *streamSubscription) work() bool {
 	out := &k.c.out
-	defer out.flush()
+	defer out.Flush()
 	for first := true; ; first = false {
 		k.mu.Lock()
 		closed, active, offset, credit := k.closed, k.active, k.offset, k.credit
@@ -213,7 +214,7 @@ func (k *streamSubscription) work() bool {
 			k.cursor.close()
 			return !closed
 		}
-		if credit == 0 || !out.room() {
+		if credit == 0 || !out.Room() {
 			if k.pump.stalled(!first) {
 				k.cursor.close()
 			}
@@ -222,15 +223,15 @@ func (k *streamSubscription) work() bool {
 		if k.cursor.seek(offset); first {
 			k.cursor.choose()
 		}
-		chunk, in := k.cursor.next(out.takesFiles())
+		chunk, in := k.cursor.next(out.TakesFiles())
 		if k.member != nil && !k.member.mayDeliver(turn) {
 			continue // a slow disk has outlasted the turn
 		}
 		if !k.send(offset, chunk, in) {
 			return true
 		}
-		if out.Size() >= outputChunk {
-			out.flush()
+		if out.Size() >= wire.OutputChunk {
+			out.Flush()
 		}
 	}
 }
@@ -239,7 +240,7 @@ func (k *streamSubscription) work() bool {
 // false if there was none.
 func (k *streamSubscription) send(offset uint64, chunk stream.Record, in stream.Extent) bool {
 	out := &k.c.out
-	if in.Size > 0 && !out.claim() {
+	if in.Size > 0 && !out.Claim() {
 		return false
 	}
 	k.mu.Lock()
@@ -247,19 +248,19 @@ func (k *streamSubscription) send(offset uint64, chunk stream.Record, in stream.
 	if current {
 		k.offset = k.cursor.offset
 	}
-	var before backlog
+	var before wire.Backlog
 	if current = current && chunk != nil; current {
 		k.credit--
 		encoded := chunk.Chunk()
-		out.mu.Lock()
+		out.Mu.Lock()
 		if !out.Closed() {
-			b := k.codec.AppendChunkHead(out.tail(methodRoom+len(encoded)), k.id, k.cursor.lastChunk.Load(), len(encoded)+in.Size)
-			out.setTail(append(b, encoded...))
+			b := k.codec.AppendChunkHead(out.Tail(methodRoom+len(encoded)), k.id, k.cursor.lastChunk.Load(), len(encoded)+in.Size)
+			out.SetTail(append(b, encoded...))
 		}
 		if in.Size > 0 {
-			before = out.takeBacklog()
+			before = out.TakeBacklog()
 		}
-		out.mu.Unlock()
+		out.Mu.Unlock()
 	}
 	k.mu.Unlock()
 	if current {
@@ -267,7 +268,7 @@ func (k *streamSubscription) send(offset uint64, chunk stream.Record, in stream.
 		k.ref.b.streams.counters.deliveredInChunks.Add(chunk.Next() - chunk.First())
 	}
 	if in.Size > 0 {
-		out.sendFile(before, in)
+		out.SendFile(before, in)
 	}
 	return chunk != nil
 }

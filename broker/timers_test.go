@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/wire"
 	"amqpd/cluster/meta"
 	"amqpd/protocol/amqp091"
 )
@@ -234,23 +235,23 @@ func TestConsumerTimeout(t *testing.T) {
 
 // A publisher briefly waits for an output that it has filled.
 func TestStall(t *testing.T) {
-	full := func() *output {
-		o := new(output)
-		o.initPeer(discard{})
-		o.append(outputHigh, func(b []byte) []byte { return b[:outputHigh] })
+	full := func() *wire.Output {
+		o := new(wire.Output)
+		o.InitPeer(discard{})
+		o.Append(wire.OutputHigh, func(b []byte) []byte { return b[:wire.OutputHigh] })
 		return o
 	}
 	for _, row := range []struct {
 		name      string
-		o         *output
-		meanwhile func(c *conn, o *output)
+		o         *wire.Output
+		meanwhile func(c *conn, o *wire.Output)
 		want      time.Duration
 	}{
-		{"room", new(output), nil, 0},
+		{"room", new(wire.Output), nil, 0},
 		{"never drained", full(), nil, publishStall},
-		{"drained", full(), func(_ *conn, o *output) { o.flush() }, publishStall / 4},
-		{"closed", full(), func(_ *conn, o *output) { o.close() }, publishStall / 4},
-		{"publisher gone", full(), func(c *conn, _ *output) { c.hangUp() }, publishStall / 4},
+		{"drained", full(), func(_ *conn, o *wire.Output) { o.Flush() }, publishStall / 4},
+		{"closed", full(), func(_ *conn, o *wire.Output) { o.Close() }, publishStall / 4},
+		{"publisher gone", full(), func(c *conn, _ *wire.Output) { c.hangUp() }, publishStall / 4},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -290,8 +291,8 @@ func TestClientThatReadsNothing(t *testing.T) {
 				t.Fatal("the connection is there after an hour")
 			}
 		}
-		if took := time.Since(since); took < clientWriteTimeout || took > clientWriteTimeout+5*time.Second {
-			t.Errorf("given up after %v, want %v", took, clientWriteTimeout)
+		if took := time.Since(since); took < wire.ClientWriteTimeout || took > wire.ClientWriteTimeout+5*time.Second {
+			t.Errorf("given up after %v, want %v", took, wire.ClientWriteTimeout)
 		}
 		slow.send(1, &amqp.BasicConsume{Queue: "q", NoAck: true})
 		got := 0

@@ -179,9 +179,9 @@ func (c *conn) view(v *ConnectionView) bool {
 	if at := c.flow.blockedAt.Load(); at != 0 {
 		v.LastBlocked = time.UnixMilli(at)
 	}
-	c.out.mu.Lock()
+	c.out.Mu.Lock()
 	v.Channels, v.Subscriptions = c.lists.openChannels(), c.lists.subscriptions()
-	c.out.mu.Unlock()
+	c.out.Mu.Unlock()
 	return true
 }
 
@@ -366,9 +366,9 @@ func (c *conn) eachChannel(v *ChannelView, f func(*ChannelView) bool) bool {
 		return true
 	}
 	state, _ := c.flowState()
-	c.out.mu.Lock()
+	c.out.Mu.Lock()
 	open := slices.Clone(c.lists.channels[:c.lists.openChannels()])
-	c.out.mu.Unlock()
+	c.out.Mu.Unlock()
 	slices.SortFunc(open, func(a, b *channel) int { return int(a.id) - int(b.id) })
 	for _, ch := range open {
 		ch.view(v, s)
@@ -390,8 +390,8 @@ func (ch *channel) view(v *ChannelView, s *session) {
 	}
 	ch.viewState.fill(v)
 	o := &ch.c.out
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	o.Mu.Lock()
+	defer o.Mu.Unlock()
 	ch.reportLocked(s.in)
 	if ch.c.b.clock()-ch.activeAt >= idleAfter.Milliseconds() {
 		v.IdleSince = time.UnixMilli(ch.activeAt)
@@ -495,9 +495,9 @@ func (c *conn) eachConsumer(v *ConsumerView, channel *string, f func(*ConsumerVi
 	if s == nil {
 		return true
 	}
-	c.out.mu.Lock()
+	c.out.Mu.Lock()
 	consumers := append([]*consumer(nil), c.lists.consumers...)
-	c.out.mu.Unlock()
+	c.out.Mu.Unlock()
 	for _, k := range consumers {
 		if channel != nil && channelName(s.id.Name, k.ch.id) != *channel {
 			continue

@@ -86,7 +86,7 @@ type Limits struct{ Memory, DiskFree uint64 }
 // does.
 func (b *Broker) SetLimits(l Limits) {
 	b.alarms.limits.Store(&l)
-	b.outputBudget.setMemoryLimit(l.Memory)
+	b.outputBudget.SetMemoryLimit(l.Memory)
 	base := &b.access.quotas.base
 	base.Store(max(base.Load(), int64(l.Memory)))
 }

@@ -90,9 +90,9 @@ func (b *Broker) EachSubscription(f func(*StreamConsumerView) bool) {
 }
 
 func (c *conn) eachStreamConsumer(f func(*StreamConsumerView) bool) bool {
-	c.out.mu.Lock()
+	c.out.Mu.Lock()
 	readers := slices.Clone(c.lists.readers)
-	c.out.mu.Unlock()
+	c.out.Mu.Unlock()
 	for _, k := range readers {
 		if v := k.snapshot(); !f(&v) {
 			return false
@@ -148,7 +148,7 @@ type StreamPublisherView struct {
 func (b *Broker) EachStreamPublisher(f func(*StreamPublisherView) bool) {
 	for _, c := range b.connections() {
 		var list []StreamPublisherView
-		c.out.mu.Lock()
+		c.out.Mu.Lock()
 		for _, ch := range c.lists.channels {
 			if p, s := ch.publisher, c.session.Load(); p != nil {
 				list = append(list, StreamPublisherView{
@@ -156,7 +156,7 @@ func (b *Broker) EachStreamPublisher(f func(*StreamPublisherView) bool) {
 				})
 			}
 		}
-		c.out.mu.Unlock()
+		c.out.Mu.Unlock()
 		for i := range list {
 			if !f(&list[i]) {
 				return
@@ -325,10 +325,10 @@ func (b *Broker) StreamTotals() StreamTotals {
 		Segments: set.Segments(), TailBytes: s.TailBytes, Damaged: s.Damaged, Repaired: s.Repaired, Skipped: s.Skipped, Overtaken: s.Overtaken,
 	}
 	for _, c := range b.connections() {
-		c.out.mu.Lock()
+		c.out.Mu.Lock()
 		v.Publishers += len(c.lists.channels) - c.lists.openChannels()
 		v.Subscriptions += c.lists.subscriptions()
-		c.out.mu.Unlock()
+		c.out.Mu.Unlock()
 	}
 	return v
 }

@@ -384,7 +384,7 @@ func (q *localQueue) reportLocked() {
 }
 
 // connTraffic holds the traffic of a connection that was already added to the ledgers. Guarded by
-// output.mu.
+// out.Mu.
 type connTraffic struct{ received, sent, reads, writes uint64 }
 
 // report adds the changes of the connection and its channels since the last call to the ledgers. It
@@ -395,8 +395,8 @@ func (c *conn) report() (v *vhost, channels int) {
 	if s == nil || c.origin.relayed {
 		return nil, 0
 	}
-	c.out.mu.Lock()
-	defer c.out.mu.Unlock()
+	c.out.Mu.Lock()
+	defer c.out.Mu.Unlock()
 	for _, ch := range c.lists.channels {
 		ch.reportLocked(s.in)
 	}
@@ -417,8 +417,8 @@ func (c *conn) report() (v *vhost, channels int) {
 
 // closeViews reports the final counts of the connection's channels and unlists them.
 func (c *conn) closeViews() {
-	c.out.mu.Lock()
-	defer c.out.mu.Unlock()
+	c.out.Mu.Lock()
+	defer c.out.Mu.Unlock()
 	for _, ch := range c.lists.channels {
 		ch.reportLocked(c.vhost)
 	}
@@ -429,7 +429,7 @@ func (c *conn) closeViews() {
 // queues.
 var channelCounters = [...]Counter{Publish, Confirm, ReturnUnroutable, DropUnroutable}
 
-// reportLocked adds the channel's changes since the last call to the ledgers. REQUIRES output.mu.
+// reportLocked adds the channel's changes since the last call to the ledgers. REQUIRES out.Mu.
 func (ch *channel) reportLocked(v *vhost) {
 	now := ch.countsLocked()
 	if now == ch.reported {

@@ -1,14 +1,14 @@
-package broker
+package wire
 
 import (
 	"amqpd/internal/block"
 	"amqpd/protocol"
 )
 
-// backlog is a sequence of unwritten chunks. Most are the output's own buffers, which start with a frame. The others are
+// Backlog is a sequence of unwritten chunks. Most are the output's own buffers, which start with a frame. The others are
 // loans: pieces of a large body that stays in its block, and the framing that follows each piece. A loan counts toward
 // the output's size like any other chunk, so the limits for slow consumers also limit the blocks that they keep alive.
-type backlog struct {
+type Backlog struct {
 	chunks [][]byte
 	// lenders[i] is the block to which chunks[i] has a reference, or nil. It ends with the last loan.
 	lenders []*block.Block
@@ -16,7 +16,7 @@ type backlog struct {
 }
 
 // advance drops n written bytes, and frees the chunks that they complete.
-func (l *backlog) advance(n int) {
+func (l *Backlog) advance(n int) {
 	for len(l.chunks) > 0 {
 		c := l.chunks[0]
 		if l.whole == nil {
@@ -29,7 +29,7 @@ func (l *backlog) advance(n int) {
 		if l.lent(0) {
 			l.lenders[0].Release()
 		} else {
-			buffers.Put(l.whole)
+			Buffers.Put(l.whole)
 		}
 		if len(l.lenders) > 0 {
 			l.lenders[0], l.lenders = nil, l.lenders[1:]
@@ -39,10 +39,10 @@ func (l *backlog) advance(n int) {
 	}
 }
 
-func (l *backlog) lent(i int) bool { return i < len(l.lenders) && l.lenders[i] != nil }
+func (l *Backlog) lent(i int) bool { return i < len(l.lenders) && l.lenders[i] != nil }
 
 // abandon releases the loans, and returns the output's own chunks of which nothing was written.
-func (l *backlog) abandon() (unsent [][]byte) {
+func (l *Backlog) abandon() (unsent [][]byte) {
 	for i, c := range l.chunks {
 		switch {
 		case l.lent(i):
@@ -51,12 +51,12 @@ func (l *backlog) abandon() (unsent [][]byte) {
 			unsent = append(unsent, c)
 		}
 	}
-	*l = backlog{}
+	*l = Backlog{}
 	return unsent
 }
 
-// lend appends frames, with the pieces of body in their gaps. It takes references to from, the body's block. REQUIRES mu.
-func (o *output) lend(frames []byte, gaps []protocol.Gap, body []byte, from *block.Block) {
+// Lend appends frames, with the pieces of body in their gaps. It takes references to from, the body's block. REQUIRES Mu.
+func (o *Output) Lend(frames []byte, gaps []protocol.Gap, body []byte, from *block.Block) {
 	o.size.Add(int64(len(frames) + len(body)))
 	o.budget.count(o)
 	o.waiting.chunks = append(o.waiting.chunks, frames[:gaps[0].At:gaps[0].At])

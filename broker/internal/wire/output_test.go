@@ -1,4 +1,4 @@
-package broker
+package wire
 
 import (
 	"bytes"
@@ -19,7 +19,7 @@ import (
 
 // sink is an output on one end of a connection. The test reads the other end.
 type sink struct {
-	output
+	Output
 	far     net.Conn
 	resumed atomic.Int64
 	broken  chan error
@@ -51,7 +51,7 @@ func sinkOn(t testing.TB, far, near net.Conn, raw bool) *sink {
 }
 
 // put appends bytes.
-func (s *sink) put(b []byte) { s.append(len(b), func(to []byte) []byte { return append(to, b...) }) }
+func (s *sink) put(b []byte) { s.Append(len(b), func(to []byte) []byte { return append(to, b...) }) }
 
 // ways runs a test with direct writes, with net.Conn writes and with TLS.
 func ways(t *testing.T, f func(*testing.T, *sink)) {
@@ -76,10 +76,10 @@ func TestOutputKeepsBytes(t *testing.T) {
 			sent = append(sent, b...)
 			s.put(b)
 			if rnd.IntN(3) == 0 {
-				s.flush()
+				s.Flush()
 			}
 		}
-		s.flush()
+		s.Flush()
 		got := make([]byte, len(sent))
 		for at := 0; at < len(got); {
 			n, err := s.far.Read(got[at:min(len(got), at+1+rnd.IntN(100_000))])
@@ -111,10 +111,10 @@ func TestOutputKeepsOrderOfEachWriter(t *testing.T) {
 					binary.BigEndian.PutUint64(b[8:], uint64(i))
 					s.put(b)
 					if i%7 == 0 {
-						s.flush()
+						s.Flush()
 					}
 				}
-				s.flush()
+				s.Flush()
 			})
 		}
 		var seen [writers]uint64
@@ -136,20 +136,20 @@ func TestOutputKeepsOrderOfEachWriter(t *testing.T) {
 // When a full output drains, it resumes its consumers and wakes a waiting publisher.
 func TestOutputWakesWhenDrained(t *testing.T) {
 	ways(t, func(t *testing.T, s *sink) {
-		if !s.room() || s.drained() != nil {
+		if !s.Room() || s.Drained() != nil {
 			t.Fatal("an empty output has no room")
 		}
-		block := make([]byte, outputChunk)
+		block := make([]byte, OutputChunk)
 		total := 0
-		for s.room() || total < 24<<20 { // more than the socket buffers hold
+		for s.Room() || total < 24<<20 { // more than the socket buffers hold
 			s.put(block)
 			total += len(block)
 		}
-		s.flush()
-		if s.room() {
+		s.Flush()
+		if s.Room() {
 			t.Fatalf("room with %d bytes waiting", s.size.Load())
 		}
-		drained := s.drained()
+		drained := s.Drained()
 		if drained == nil {
 			t.Fatal("drained while full")
 		}
@@ -166,7 +166,7 @@ func TestOutputWakesWhenDrained(t *testing.T) {
 		}
 		<-drained
 		parttest.Eventually(t, "resume", func() bool { return s.resumed.Load() == 1 })
-		if !s.room() || s.drained() != nil {
+		if !s.Room() || s.Drained() != nil {
 			t.Error("no room in an empty output")
 		}
 	})
@@ -174,17 +174,17 @@ func TestOutputWakesWhenDrained(t *testing.T) {
 
 func TestOutputCloseWakesWaiters(t *testing.T) {
 	s := newSink(t, true)
-	for range outputHigh/outputChunk + 1 {
-		s.put(make([]byte, outputChunk))
+	for range OutputHigh/OutputChunk + 1 {
+		s.put(make([]byte, OutputChunk))
 	}
-	drained := s.drained()
-	s.close()
+	drained := s.Drained()
+	s.Close()
 	<-drained
-	if s.drained() != nil {
+	if s.Drained() != nil {
 		t.Error("a closed output keeps its waiters")
 	}
 	s.put([]byte("late"))
-	s.flush()
+	s.Flush()
 	if len(s.waiting.chunks) != 0 {
 		t.Error("a closed output takes bytes")
 	}
@@ -196,7 +196,7 @@ func TestOutputWritesTLSInline(t *testing.T) {
 	s := sinkOn(t, far, near, false)
 	for i := range 100 {
 		s.put([]byte("frame"))
-		if s.flush(); s.written.Load() != int64(5*(i+1)) {
+		if s.Flush(); s.written.Load() != int64(5*(i+1)) {
 			t.Fatalf("write %d was left to another goroutine", i)
 		}
 	}
@@ -208,7 +208,7 @@ func TestOutputReportsFailure(t *testing.T) {
 		_ = s.conn.Close()
 		for range 5 {
 			s.put(make([]byte, 1000))
-			s.flush()
+			s.Flush()
 		}
 		select {
 		case err := <-s.broken:
@@ -218,7 +218,7 @@ func TestOutputReportsFailure(t *testing.T) {
 		case <-time.After(parttest.Timeout):
 			t.Fatal("no report")
 		}
-		s.flush()
+		s.Flush()
 		if len(s.broken) != 0 {
 			t.Error("reported twice")
 		}
@@ -226,10 +226,10 @@ func TestOutputReportsFailure(t *testing.T) {
 }
 
 func TestOutputTailHasRoom(t *testing.T) {
-	for _, n := range []int{1, outputSmall, outputSmall + 1, outputChunk, outputChunk + 1, 10 * outputChunk} {
+	for _, n := range []int{1, outputSmall, outputSmall + 1, OutputChunk, OutputChunk + 1, 10 * OutputChunk} {
 		s := newSink(t, true)
 		for range 3 {
-			if b := s.tail(n); cap(b)-len(b) < n {
+			if b := s.Tail(n); cap(b)-len(b) < n {
 				t.Errorf("room for %d bytes, want %d", cap(b)-len(b), n)
 			}
 			s.put(make([]byte, n))
@@ -243,7 +243,7 @@ func TestOutputTailHasRoom(t *testing.T) {
 func TestBuffers(t *testing.T) {
 	const most = 1 << maxBufferBits
 	for _, n := range []int{0, 1, 100, 256, 257, 1 << 16, 1<<16 + 1, 300_000, most - 1, most, most + 1} {
-		b := buffers.Get(n)
+		b := Buffers.Get(n)
 		if len(b) != 0 || cap(b) < n || cap(b) > 2*n {
 			t.Errorf("%d bytes asked for, %d of %d given", n, len(b), cap(b))
 		}
@@ -251,9 +251,9 @@ func TestBuffers(t *testing.T) {
 		if got := bufferClass(n) >= 0; got != pooled {
 			t.Errorf("%d bytes: recycled %t", n, got)
 		}
-		buffers.Put(append(b, make([]byte, n)...))
+		Buffers.Put(append(b, make([]byte, n)...))
 		for range 10 {
-			if again := buffers.Spare(n); len(again) != 0 || again != nil && (!pooled || cap(again) < n) {
+			if again := Buffers.Spare(n); len(again) != 0 || again != nil && (!pooled || cap(again) < n) {
 				t.Errorf("%d bytes asked for, %d of %d spare", n, len(again), cap(again))
 			}
 		}
@@ -262,10 +262,10 @@ func TestBuffers(t *testing.T) {
 
 // A buffer whose size matches no pool is not pooled.
 func TestPutBuffer_OfAnotherSize(t *testing.T) {
-	buffers.Put(nil)
+	Buffers.Put(nil)
 	for range 100 {
-		buffers.Put(make([]byte, 0, 100_000))
-		if b := buffers.Spare(1 << 17); b != nil && cap(b) < 1<<17 {
+		Buffers.Put(make([]byte, 0, 100_000))
+		if b := Buffers.Spare(1 << 17); b != nil && cap(b) < 1<<17 {
 			t.Fatalf("a buffer of %d bytes where %d are asked for", cap(b), 1<<17)
 		}
 	}
@@ -286,14 +286,14 @@ func TestOutputGivesWayToAFile(t *testing.T) {
 			synctest.Wait()
 		}
 		s.put([]byte("first"))
-		s.flush()
+		s.Flush()
 		synctest.Wait()
 		var claimed atomic.Bool
-		go func() { claimed.Store(s.claim()) }()
+		go func() { claimed.Store(s.Claim()) }()
 		synctest.Wait()
 		s.put([]byte("second"))
 		if arrives("first"); claimed.Load() {
-			s.sendFile(backlog{}, stream.Extent{})
+			s.SendFile(Backlog{}, stream.Extent{})
 		} else {
 			t.Error("the writer has not given way")
 		}

@@ -1,4 +1,4 @@
-package broker
+package wire
 
 import (
 	"math"
@@ -34,16 +34,16 @@ type intakeBudget struct {
 	buffers atomic.Int64 // bytes
 }
 
-// clientInput is process-wide, like the memory limit.
-var clientInput = &intakeBudget{bodies: budget.NewPool(func() int { return budget.Fit(math.MaxInt, bodiesShare) })}
+// allClients is process-wide, like the memory limit.
+var allClients = &intakeBudget{bodies: budget.NewPool(func() int { return budget.Fit(math.MaxInt, bodiesShare) })}
 
 // scarce reports whether either budget is used up. It is false if u is nil.
 func (u *intakeBudget) scarce() bool {
 	return u != nil && (u.bodies.Contended() || u.buffers.Load() > int64(budget.Fit(math.MaxInt, buffersShare)))
 }
 
-// intakeOwner is the connection of an intake.
-type intakeOwner interface {
+// Client is the connection of a ClientInput.
+type Client interface {
 	budget.Owner
 	// AwaitDisk waits until the disk has what was published so far.
 	AwaitDisk()
@@ -51,11 +51,11 @@ type intakeOwner interface {
 	AwaitMemory(granted <-chan struct{}) error
 }
 
-// intake is a client's input, with its part of the intakeBudget. Only the connection's reader uses it.
-type intake struct {
-	readBuffer
+// ClientInput is a client's input, with its part of the intakeBudget. Only the connection's reader uses it.
+type ClientInput struct {
+	Input
 	bodies bodyMemory
-	owner  intakeOwner
+	owner  Client
 
 	claim     *budget.Claim // nil until it is needed
 	claimed   int           // bytes
@@ -63,42 +63,42 @@ type intake struct {
 	published bool          // a message was completed since the claim last changed
 }
 
-// init prepares a zero value for reading from nc.
-func (c *intake) init(nc net.Conn, owner intakeOwner) {
-	c.readBuffer, c.owner = newReadBuffer(readSmall), owner
-	c.budget = clientInput
+// Init prepares a zero value for reading from nc.
+func (c *ClientInput) Init(nc net.Conn, owner Client) {
+	c.Input, c.owner = NewInput(ReadSmall), owner
+	c.budget = allClients
 	c.lendWhileIdle(nc)
 }
 
-// memory returns the memory for the bodies that the connection's codec assembles.
-func (c *intake) memory() amqp.Memory { return claimedMemory{&c.bodies, c} }
+// Memory returns the memory for the bodies that the connection's codec assembles.
+func (c *ClientInput) Memory() amqp.Memory { return claimedMemory{&c.bodies, c} }
 
-// blockOf returns the block of a large body that the codec has assembled, or nil.
-func (c *intake) blockOf(body []byte) *block.Block { return blockAmong(c.bodies, body) }
+// BlockOf returns the block of a large body that the codec has assembled, or nil.
+func (c *ClientInput) BlockOf(body []byte) *block.Block { return BlockAmong(c.bodies, body) }
 
-// notePublish notes that a message is complete.
-func (c *intake) notePublish() { c.published = true }
+// NotePublish notes that a message is complete.
+func (c *ClientInput) NotePublish() { c.published = true }
 
-// holdBuffer counts the read buffer, while its input is processed.
-func (c *intake) holdBuffer() { c.countBuffer(len(c.buf)) }
+// HoldBuffer counts the read buffer, while its input is processed.
+func (c *ClientInput) HoldBuffer() { c.countBuffer(len(c.buf)) }
 
-// releaseBuffer undoes holdBuffer.
-func (c *intake) releaseBuffer() { c.countBuffer(0) }
+// ReleaseBuffer undoes HoldBuffer.
+func (c *ClientInput) ReleaseBuffer() { c.countBuffer(0) }
 
-// countBuffer notes that the connection holds a read buffer of size bytes. What exceeds readLarge is claimed.
-func (c *intake) countBuffer(size int) {
+// countBuffer notes that the connection holds a read buffer of size bytes. What exceeds ReadLarge is claimed.
+func (c *ClientInput) countBuffer(size int) {
 	if size <= readScarce {
 		size = 0
 	}
-	if change := min(size, readLarge) - c.buffer; change != 0 {
+	if change := min(size, ReadLarge) - c.buffer; change != 0 {
 		c.buffer += change
-		clientInput.buffers.Add(int64(change))
+		allClients.buffers.Add(int64(change))
 	}
 }
 
-// prepareRead drops the decoded input, and waits until the node has memory for more of an incomplete message.
+// PrepareRead drops the decoded input, and waits until the node has memory for more of an incomplete message.
 // Each message queues anew, so publishers take turns. Input that is not budgeted never waits.
-func (c *intake) prepareRead(p protocol.Progress, budgeted bool) error {
+func (c *ClientInput) PrepareRead(p protocol.Progress, budgeted bool) error {
 	rest := c.end - p.Used
 	need := c.stepTowards(p.Need, rest)
 	want := need + min(p.Expected, claimAhead*(p.Held+need))
@@ -112,38 +112,38 @@ func (c *intake) prepareRead(p protocol.Progress, budgeted bool) error {
 		c.owner.AwaitDisk() // two such messages may not fit, so the next waits until the disk has this one
 	}
 	if want == 0 || c.published {
-		c.releaseClaim()
+		c.ReleaseClaim()
 	}
 	if granted := c.growClaim(want); granted != nil {
-		c.consume(p.Used, 0)
-		c.holdBuffer()
+		c.Consume(p.Used, 0)
+		c.HoldBuffer()
 		p.Used = 0
 		if err := c.owner.AwaitMemory(granted); err != nil {
 			return err
 		}
 	}
-	c.consume(p.Used, need)
+	c.Consume(p.Used, need)
 	if rest > 0 {
-		c.holdBuffer()
+		c.HoldBuffer()
 	} else {
-		c.releaseBuffer()
+		c.ReleaseBuffer()
 	}
 	return nil
 }
 
-func (c *intake) growClaim(want int) (granted <-chan struct{}) {
+func (c *ClientInput) growClaim(want int) (granted <-chan struct{}) {
 	if want <= c.claimed {
 		return nil
 	}
 	if c.claim == nil {
-		c.claim = clientInput.bodies.NewClaim(c.owner)
+		c.claim = allClients.bodies.NewClaim(c.owner)
 	}
 	c.claimed = want
 	return c.claim.Grow(want)
 }
 
-// releaseClaim returns the memory for an incomplete message to the budget.
-func (c *intake) releaseClaim() {
+// ReleaseClaim returns the memory for an incomplete message to the budget.
+func (c *ClientInput) ReleaseClaim() {
 	if c.claimed > 0 {
 		c.claim.Release()
 	}
@@ -153,12 +153,12 @@ func (c *intake) releaseClaim() {
 // claimedMemory is the amqp.Memory of a connection's codec.
 type claimedMemory struct {
 	*bodyMemory
-	c *intake
+	c *ClientInput
 }
 
 // Spare refuses more than is claimed while memory is scarce, because the connection would hold it while it waits.
 func (m claimedMemory) Spare(n int) []byte {
-	if in := m.c; (n > in.claimed || in.published) && clientInput.scarce() {
+	if in := m.c; (n > in.claimed || in.published) && allClients.scarce() {
 		return nil
 	}
 	return m.bodyMemory.Spare(n)

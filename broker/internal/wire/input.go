@@ -1,4 +1,4 @@
-package broker
+package wire
 
 import (
 	"io"
@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	// readSmall is the size in bytes of a quiet connection's read buffer, and readLarge that of a
-	// busy one. The buffer exceeds readLarge only while a single frame needs it.
-	readSmall = 512
-	readLarge = 256 << 10
+	// ReadSmall is the size in bytes of a quiet connection's read buffer, and ReadLarge that of a
+	// busy one. The buffer exceeds ReadLarge only while a single frame needs it.
+	ReadSmall = 512
+	ReadLarge = 256 << 10
 	// shrinkAfter is the number of consecutive short reads after which the buffer shrinks.
 	shrinkAfter = 16
 	// readBehind is the most that is read into the buffer behind a codec's own space. It is enough to find the
@@ -27,8 +27,8 @@ const (
 	floodRead = 4 << 10
 )
 
-// readBuffer collects input from a client or another node until a frame is complete.
-type readBuffer struct {
+// Input collects input from a client or another node until a frame is complete.
+type Input struct {
 	buf        []byte
 	end        int           // buf[:end] was read and not consumed
 	lastRead   int           // bytes
@@ -41,12 +41,12 @@ type readBuffer struct {
 	try    func(fd uintptr) bool // tryRead, bound once
 	size   int                   // of buf, while that is nil
 	err    error                 // of the last tryRead
-	space  []byte                // filled before buf; see readDirect
+	space  []byte                // filled before buf; see ReadDirect
 }
 
 // lendWhileIdle makes read return an empty buffer to the pool while it waits, so that an idle client holds none,
 // however busy it was before. That needs a plain TCP socket.
-func (r *readBuffer) lendWhileIdle(nc net.Conn) {
+func (r *Input) lendWhileIdle(nc net.Conn) {
 	if tcp, plain := nc.(*net.TCPConn); plain {
 		r.socket, _ = tcp.SyscallConn() // nil after an error
 		r.try = r.tryRead
@@ -54,7 +54,7 @@ func (r *readBuffer) lendWhileIdle(nc net.Conn) {
 }
 
 // tryRead reads without waiting, and returns false if the socket has nothing.
-func (r *readBuffer) tryRead(fd uintptr) bool {
+func (r *Input) tryRead(fd uintptr) bool {
 	if r.buf == nil {
 		r.buf = pooledBuffer(r.affordable(r.size))
 	}
@@ -65,7 +65,7 @@ func (r *readBuffer) tryRead(fd uintptr) bool {
 		case err == syscall.EAGAIN:
 			r.worked = 0
 			if r.end == 0 {
-				buffers.Put(r.buf)
+				Buffers.Put(r.buf)
 				r.buf, r.size = nil, len(r.buf)
 			}
 			return false
@@ -81,31 +81,31 @@ func (r *readBuffer) tryRead(fd uintptr) bool {
 }
 
 // receive makes the system call for tryRead.
-func (r *readBuffer) receive(fd int) (int, error) {
+func (r *Input) receive(fd int) (int, error) {
 	if len(r.space) == 0 {
 		return syscall.Read(fd, r.buf[r.end:])
 	}
 	return socket.ReadBoth(fd, r.space, r.buf[:min(len(r.buf), readBehind)])
 }
 
-// readDirect is read for a codec with an incomplete message. If that has a place for the next bytes, those go there
+// ReadDirect is read for a codec with an incomplete message. If that has a place for the next bytes, those go there
 // instead.
-func (r *readBuffer) readDirect(from io.Reader, codec protocol.Codec) (input []byte, err error) {
+func (r *Input) ReadDirect(from io.Reader, codec protocol.Codec) (input []byte, err error) {
 	d, direct := codec.(protocol.DirectDecoder)
 	if !direct || r.socket == nil || r.end > 0 {
-		return r.read(from)
+		return r.Read(from)
 	}
 	r.space = d.Space()
-	input, err = r.read(from)
+	input, err = r.Read(from)
 	d.Filled(min(r.lastRead, len(r.space)))
 	r.space = nil
 	return input, err
 }
 
 // awaitRecord returns the empty buffer to the pool until a connection with TLS has input.
-func (r *readBuffer) awaitRecord(from *socket.TLS) error {
+func (r *Input) awaitRecord(from *socket.TLS) error {
 	size := len(r.buf)
-	buffers.Put(r.buf)
+	Buffers.Put(r.buf)
 	r.buf, r.lastRead = nil, 0
 	err := from.Await(r.affordable(size))
 	r.buf = pooledBuffer(r.affordable(size))
@@ -113,7 +113,7 @@ func (r *readBuffer) awaitRecord(from *socket.TLS) error {
 }
 
 // affordable returns the size for an empty buffer that had size bytes.
-func (r *readBuffer) affordable(size int) int {
+func (r *Input) affordable(size int) int {
 	if size > readScarce && r.budget.scarce() {
 		return readScarce
 	}
@@ -122,29 +122,29 @@ func (r *readBuffer) affordable(size int) int {
 
 // stepTowards returns the room to make for a frame of need bytes, of which rest have arrived. A large frame gets its
 // buffer in steps.
-func (r *readBuffer) stepTowards(need, rest int) int {
-	if size := len(r.buf); size >= readLarge && rest < size {
+func (r *Input) stepTowards(need, rest int) int {
+	if size := len(r.buf); size >= ReadLarge && rest < size {
 		return min(need, size)
 	}
-	return min(need, max(claimAhead*rest, readLarge))
+	return min(need, max(claimAhead*rest, ReadLarge))
 }
 
 // pooledBuffer returns a buffer of size bytes. One for a single large frame is not rounded up for the pool.
 func pooledBuffer(size int) []byte {
-	if size > readLarge {
+	if size > ReadLarge {
 		return make([]byte, size)
 	}
-	return buffers.Get(size)[:size]
+	return Buffers.Get(size)[:size]
 }
 
 // LastRead returns the number of bytes that the last read got.
-func (r *readBuffer) LastRead() int { return r.lastRead }
+func (r *Input) LastRead() int { return r.lastRead }
 
-// newReadBuffer returns a buffer that begins with size bytes.
-func newReadBuffer(size int) readBuffer { return readBuffer{buf: pooledBuffer(size)} }
+// NewInput returns a buffer that begins with size bytes.
+func NewInput(size int) Input { return Input{buf: pooledBuffer(size)} }
 
-// read reads once and returns all unconsumed input, which is valid until consume.
-func (r *readBuffer) read(from io.Reader) (input []byte, err error) {
+// Read reads once and returns all unconsumed input, which is valid until consume.
+func (r *Input) Read(from io.Reader) (input []byte, err error) {
 	if encrypted, is := from.(*socket.TLS); is && r.end == 0 {
 		if err := r.awaitRecord(encrypted); err != nil {
 			return nil, err
@@ -162,10 +162,10 @@ func (r *readBuffer) read(from io.Reader) (input []byte, err error) {
 	return r.buf[:r.end], err
 }
 
-// takeTurns adds the time that the last input took, and yields at the end of a turn. Otherwise a few clients that
+// TakeTurns adds the time that the last input took, and yields at the end of a turn. Otherwise a few clients that
 // flood the node would hold its processors for 10 ms each, while the sockets of the others go unnoticed. A short read
 // is usually acknowledgements and does not count, so that consumers do not fall further behind.
-func (r *readBuffer) takeTurns(took time.Duration) {
+func (r *Input) TakeTurns(took time.Duration) {
 	if r.lastRead < floodRead {
 		return
 	}
@@ -175,12 +175,12 @@ func (r *readBuffer) takeTurns(took time.Duration) {
 	}
 }
 
-// consume drops the first used bytes and makes room for the next frame, whose size is need bytes,
+// Consume drops the first used bytes and makes room for the next frame, whose size is need bytes,
 // or unknown if need is 0.
-func (r *readBuffer) consume(used, need int) {
+func (r *Input) Consume(used, need int) {
 	rest := r.buf[used:r.end]
 	if size := r.nextSize(len(rest), need); size != len(r.buf) {
-		defer buffers.Put(r.buf)
+		defer Buffers.Put(r.buf)
 		r.buf = pooledBuffer(size)
 	} else if used == 0 {
 		return
@@ -190,28 +190,28 @@ func (r *readBuffer) consume(used, need int) {
 
 // nextSize grows the buffer for a large frame or after a read that filled it or nearly, and shrinks it
 // after a large frame or many short reads. rest is the size of the unconsumed input.
-func (r *readBuffer) nextSize(rest, need int) int {
+func (r *Input) nextSize(rest, need int) int {
 	size, least := len(r.buf), max(need, rest+1)
 	if r.shortReads++; r.lastRead >= size/8 {
 		r.shortReads = 0
 	}
 	switch {
 	case need > size:
-		return need + readSmall // the start of the following frame shows whether to keep the memory
+		return need + ReadSmall // the start of the following frame shows whether to keep the memory
 	case least <= size && size >= readScarce/8 && r.budget.scarce():
 		if least > size/4 {
 			return size
 		}
 		return min(size, max(2*least, readScarce))
-	case size > readLarge && least <= readLarge:
-		return readLarge
-	case size < readLarge && (least > size || r.end == size || r.lastRead >= size*3/4):
-		return min(size*8, readLarge)
+	case size > ReadLarge && least <= ReadLarge:
+		return ReadLarge
+	case size < ReadLarge && (least > size || r.end == size || r.lastRead >= size*3/4):
+		return min(size*8, ReadLarge)
 	case least > size:
 		return size * 2
-	case r.shortReads >= shrinkAfter && size > readSmall && least <= size/8:
+	case r.shortReads >= shrinkAfter && size > ReadSmall && least <= size/8:
 		r.shortReads = 0
-		return max(size/8, readSmall)
+		return max(size/8, ReadSmall)
 	}
 	return size
 }

@@ -1,4 +1,4 @@
-package broker
+package wire
 
 import (
 	"bytes"
@@ -20,7 +20,7 @@ func TestReadBuffer_LargeFrames(t *testing.T) {
 		sent = binary.BigEndian.AppendUint32(sent, uint32(size))
 		sent = append(sent, bytes.Repeat([]byte{byte(i)}, size)...)
 	}
-	p, from := newReadBuffer(readSmall), bytes.NewReader(sent)
+	p, from := NewInput(ReadSmall), bytes.NewReader(sent)
 	for i, size := range sizes {
 		for {
 			b, need := p.buf[:p.end], 0
@@ -32,13 +32,13 @@ func TestReadBuffer_LargeFrames(t *testing.T) {
 					t.Fatalf("piece %d is not what was sent", i)
 				}
 				before := &p.buf[0]
-				if p.consume(need, 0); size > readLarge && (len(p.buf) > readLarge || &p.buf[0] == before) {
+				if p.Consume(need, 0); size > ReadLarge && (len(p.buf) > ReadLarge || &p.buf[0] == before) {
 					t.Errorf("%d bytes are kept behind piece %d", len(p.buf), i)
 				}
 				break
 			}
-			p.consume(0, need)
-			if _, err := p.read(from); err != nil {
+			p.Consume(0, need)
+			if _, err := p.Read(from); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -48,22 +48,22 @@ func TestReadBuffer_LargeFrames(t *testing.T) {
 // A busy sender gets the large buffer, whatever the size of its messages and wherever the reads cut them.
 func TestReadBuffer_GrowsUnderLoad(t *testing.T) {
 	endless := bytes.NewReader(nil)
-	input := make([]byte, readLarge)
+	input := make([]byte, ReadLarge)
 	for body := 100; body < 3000; body += 61 {
 		frames := []int{22, 26, body}
-		for first := 1; first < readSmall; first += 7 {
-			r, next := newReadBuffer(readSmall), 0
+		for first := 1; first < ReadSmall; first += 7 {
+			r, next := NewInput(ReadSmall), 0
 			endless.Reset(input[:first])
-			for reads := 0; len(r.buf) < readLarge; reads++ {
+			for reads := 0; len(r.buf) < ReadLarge; reads++ {
 				if reads == 10 {
 					t.Fatalf("bodies of %d bytes, a first read of %d: the buffer stays at %d bytes", body, first, len(r.buf))
 				}
-				b, _ := r.read(endless)
+				b, _ := r.Read(endless)
 				used := 0
 				for ; used+frames[next] <= len(b); next = (next + 1) % len(frames) {
 					used += frames[next]
 				}
-				r.consume(used, frames[next])
+				r.Consume(used, frames[next])
 				endless.Reset(input)
 			}
 		}
@@ -74,7 +74,7 @@ func TestReadBuffer_GrowsUnderLoad(t *testing.T) {
 func TestReadBuffer_IsLentWhileIdle(t *testing.T) {
 	ours, theirs := parttest.TCPPair(t)
 	defer theirs.Close()
-	r := newReadBuffer(readLarge)
+	r := NewInput(ReadLarge)
 	r.lendWhileIdle(theirs)
 	waits := func() {
 		t.Helper()
@@ -87,14 +87,14 @@ func TestReadBuffer_IsLentWhileIdle(t *testing.T) {
 	}
 	for _, step := range []struct{ sent, want string }{{"ab", "ab"}, {"c", "bc"}} {
 		ours.Write([]byte(step.sent))
-		if input, err := r.read(theirs); string(input) != step.want || err != nil || len(r.buf) != readLarge {
+		if input, err := r.Read(theirs); string(input) != step.want || err != nil || len(r.buf) != ReadLarge {
 			t.Fatalf("read %q into %d bytes: %v", input, len(r.buf), err)
 		}
-		r.consume(1, 0)
+		r.Consume(1, 0)
 		waits()
 	}
 	ours.Close()
-	if input, err := r.read(theirs); string(input) != "c" || err != io.EOF {
+	if input, err := r.Read(theirs); string(input) != "c" || err != io.EOF {
 		t.Errorf("at the end: %q, %v", input, err)
 	}
 }
@@ -102,10 +102,10 @@ func TestReadBuffer_IsLentWhileIdle(t *testing.T) {
 func TestReadBuffer_IsLentWhileTLSWaits(t *testing.T) {
 	ours, theirs := parttest.TLSPair(t)
 	defer ours.Close()
-	r := newReadBuffer(readLarge + 1) // not from a pool, so that it is collected
+	r := NewInput(ReadLarge + 1) // not from a pool, so that it is collected
 	buffer, got := weak.Make(&r.buf[0]), make(chan string)
 	go func() {
-		input, _ := r.read(theirs)
+		input, _ := r.Read(theirs)
 		got <- string(input)
 	}()
 	parttest.Eventually(t, "the buffer is free", func() bool { runtime.GC(); return buffer.Value() == nil })
@@ -116,16 +116,16 @@ func TestReadBuffer_IsLentWhileTLSWaits(t *testing.T) {
 }
 
 func TestPeerBufferLeavesSharedBlocksAlone(t *testing.T) {
-	sizes := []int{10, readLarge + 1, readLarge + 1, 100, 2 << 20, readLarge, 20, 1 << 20}
+	sizes := []int{10, ReadLarge + 1, ReadLarge + 1, 100, 2 << 20, ReadLarge, 20, 1 << 20}
 	var stream bytes.Buffer
 	for i, size := range sizes {
 		stream.WriteString(parttest.Patterned(i, size))
 	}
-	r := peerBuffer{readBuffer: newReadBuffer(readSmall)}
+	r := PeerInput{Input: NewInput(ReadSmall)}
 	var kept []string
 	var frames [][]byte
 	for i := 0; i < len(sizes); {
-		b, err := r.read(&stream)
+		b, err := r.Read(&stream)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -135,12 +135,12 @@ func TestPeerBufferLeavesSharedBlocksAlone(t *testing.T) {
 			if used += sizes[i]; string(frame) != parttest.Patterned(i, sizes[i]) {
 				t.Fatalf("frame %d has changed", i)
 			}
-			if sizes[i] > readLarge {
+			if sizes[i] > ReadLarge {
 				r.block.Retain(1)
 				kept, frames = append(kept, string(frame)), append(frames, frame)
 			}
 		}
-		r.consume(used, append(sizes, 0)[i])
+		r.Consume(used, append(sizes, 0)[i])
 	}
 	if !slices.EqualFunc(kept, frames, func(a string, b []byte) bool { return a == string(b) }) || r.block != nil {
 		t.Error("a retained frame was overwritten, or the buffer keeps a block")

@@ -1,4 +1,4 @@
-package broker
+package wire
 
 import (
 	"math/bits"
@@ -6,17 +6,17 @@ import (
 	"unsafe"
 )
 
-// bufferPool recycles buffers in powers of two from 512 bytes to 16 MiB. They are used to read, and to collect
+// BufferPool recycles buffers in powers of two from 512 bytes to 16 MiB. They are used to read, and to collect
 // output and messages for other nodes.
-type bufferPool [maxBufferBits - minBufferBits + 1]sync.Pool // of pointers to the first byte, because a slice would need an allocation
+type BufferPool [maxBufferBits - minBufferBits + 1]sync.Pool // of pointers to the first byte, because a slice would need an allocation
 
 const (
 	minBufferBits = 9
 	maxBufferBits = 24
 )
 
-// buffers is the process-wide pool.
-var buffers bufferPool
+// Buffers is the process-wide pool.
+var Buffers BufferPool
 
 // bufferClass returns the index of the pool for n bytes, or -1 if n is too small or too large for any.
 func bufferClass(n int) int {
@@ -28,7 +28,7 @@ func bufferClass(n int) int {
 }
 
 // Get returns an empty buffer with a capacity between n and 2n bytes. The caller owns it until Put.
-func (p *bufferPool) Get(n int) []byte {
+func (p *BufferPool) Get(n int) []byte {
 	class := bufferClass(n)
 	if class < 0 {
 		return make([]byte, 0, n)
@@ -40,7 +40,7 @@ func (p *bufferPool) Get(n int) []byte {
 }
 
 // Spare is like Get, but returns nil instead of allocating.
-func (p *bufferPool) Spare(n int) []byte {
+func (p *BufferPool) Spare(n int) []byte {
 	class := bufferClass(n)
 	if class < 0 {
 		return nil
@@ -54,7 +54,7 @@ func (p *bufferPool) Spare(n int) []byte {
 
 // Put returns a buffer to the pool, after which it must not be used. A buffer of any other size is
 // left to the garbage collector.
-func (p *bufferPool) Put(b []byte) {
+func (p *BufferPool) Put(b []byte) {
 	if class := bufferClass(cap(b)); class >= 0 && cap(b) == 1<<(class+minBufferBits) {
 		p[class].Put(unsafe.SliceData(b))
 	}

@@ -1,4 +1,4 @@
-package broker
+package wire
 
 import (
 	"cmp"
@@ -13,16 +13,16 @@ import (
 // A large chunk of a stream goes from its file to the socket without passing through the process. The goroutine
 // that sends it becomes the output's writer for that time, so the output itself holds only bytes.
 
-// claim waits until the caller is the output's writer, which it stays until it calls sendFile. It returns false
+// Claim waits until the caller is the output's writer, which it stays until it calls SendFile. It returns false
 // if the output is closed. The current writer gives way after its next write, so no subscription starves.
-func (o *output) claim() bool {
+func (o *Output) Claim() bool {
 	o.claimants.Lock()
 	defer o.claimants.Unlock()
 	for {
-		o.mu.Lock()
+		o.Mu.Lock()
 		closed, free := o.closed, !o.writing
 		o.writing, o.claimed = o.writing || !closed, !closed && !free
-		o.mu.Unlock()
+		o.Mu.Unlock()
 		if closed || free {
 			return !closed
 		}
@@ -30,18 +30,18 @@ func (o *output) claim() bool {
 	}
 }
 
-// takesFiles reports whether sendFile can be used, which needs a plain socket.
-func (o *output) takesFiles() bool { return o.raw != nil }
+// TakesFiles reports whether SendFile can be used, which needs a plain socket.
+func (o *Output) TakesFiles() bool { return o.raw != nil }
 
-// takeBacklog removes and returns the waiting chunks, for sendFile. REQUIRES mu.
-func (o *output) takeBacklog() (taken backlog) {
-	taken, o.waiting = o.waiting, backlog{}
+// TakeBacklog removes and returns the waiting chunks, for SendFile. REQUIRES Mu.
+func (o *Output) TakeBacklog() (taken Backlog) {
+	taken, o.waiting = o.waiting, Backlog{}
 	return taken
 }
 
-// sendFile writes chunks that the writer has taken from the output and then the extent, and ends the writer's
+// SendFile writes chunks that the writer has taken from the output and then the extent, and ends the writer's
 // turn. Without chunks it writes nothing.
-func (o *output) sendFile(taken backlog, e stream.Extent) {
+func (o *Output) SendFile(taken Backlog, e stream.Extent) {
 	some := len(taken.chunks) > 0
 	err := o.writeSlowly(&taken)
 	if some && err == nil {
@@ -52,14 +52,14 @@ func (o *output) sendFile(taken backlog, e stream.Extent) {
 		return
 	}
 	_ = o.conn.SetWriteDeadline(time.Time{}) // the deadline must not affect writeNow
-	o.mu.Lock()
+	o.Mu.Lock()
 	o.stopWriting()
-	o.mu.Unlock()
-	o.flush()
+	o.Mu.Unlock()
+	o.Flush()
 }
 
 // writeExtent sends an extent, for as long as the peer keeps reading.
-func (o *output) writeExtent(e stream.Extent) error {
+func (o *Output) writeExtent(e stream.Extent) error {
 	for e.Size > 0 {
 		_ = o.conn.SetWriteDeadline(time.Now().Add(o.writeTimeout))
 		var n int

@@ -1,4 +1,4 @@
-package broker
+package wire
 
 import (
 	"slices"
@@ -6,8 +6,8 @@ import (
 	"amqpd/internal/block"
 )
 
-// blockAmong returns the block that holds body, or nil.
-func blockAmong(blocks []*block.Block, body []byte) *block.Block {
+// BlockAmong returns the block that holds body, or nil.
+func BlockAmong(blocks []*block.Block, body []byte) *block.Block {
 	for _, b := range blocks {
 		if b.Contains(body) {
 			return b
@@ -22,14 +22,14 @@ type bodyMemory []*block.Block
 
 func (m *bodyMemory) Get(n int) []byte {
 	if n < block.Large {
-		return buffers.Get(n)
+		return Buffers.Get(n)
 	}
 	return m.list(block.ForBody(n))
 }
 
 func (m *bodyMemory) Spare(n int) []byte {
 	if n < block.Large {
-		return buffers.Spare(n)
+		return Buffers.Spare(n)
 	}
 	return m.list(block.SpareForBody(n))
 }
@@ -42,46 +42,46 @@ func (m *bodyMemory) list(b *block.Block, body []byte) []byte {
 }
 
 func (m *bodyMemory) Put(body []byte) {
-	b := blockAmong(*m, body)
+	b := BlockAmong(*m, body)
 	if b == nil {
-		buffers.Put(body)
+		Buffers.Put(body)
 		return
 	}
 	*m = slices.DeleteFunc(*m, func(listed *block.Block) bool { return listed == b })
 	b.Release()
 }
 
-// peerBuffer is a readBuffer for input from another node, where a whole message is one frame. It reads a frame that
-// exceeds readLarge into a block of its own.
-type peerBuffer struct {
-	readBuffer
+// PeerInput is a Input for input from another node, where a whole message is one frame. It reads a frame that
+// exceeds ReadLarge into a block of its own.
+type PeerInput struct {
+	Input
 	block *block.Block // holds buf during such a frame; otherwise nil
 	usual []byte       // buf at other times
 }
 
-// newPeerBuffer returns a buffer that begins with size bytes.
-func newPeerBuffer(size int) peerBuffer { return peerBuffer{readBuffer: newReadBuffer(size)} }
+// NewPeerInput returns a buffer that begins with size bytes.
+func NewPeerInput(size int) PeerInput { return PeerInput{Input: NewInput(size)} }
 
 // Block returns the block that holds the input, or nil.
-func (r *peerBuffer) Block() *block.Block { return r.block }
+func (r *PeerInput) Block() *block.Block { return r.block }
 
-// consume is readBuffer.consume.
-func (r *peerBuffer) consume(used, need int) {
+// Consume is Input.consume.
+func (r *PeerInput) Consume(used, need int) {
 	old, rest := r.block, r.buf[used:r.end]
 	switch {
-	case old == nil && need <= readLarge:
-		r.readBuffer.consume(used, need)
+	case old == nil && need <= ReadLarge:
+		r.Input.Consume(used, need)
 		return
 	case old == nil:
 		r.usual = r.buf
 	case used == 0 && need <= len(r.buf) && len(rest) < len(r.buf):
 		return
 	}
-	if need = max(need, len(rest)); need > readLarge {
-		r.block = block.Get(need + readSmall) // the start of the following frame shows where that belongs
-		r.buf = r.block.Bytes()[:need+readSmall]
+	if need = max(need, len(rest)); need > ReadLarge {
+		r.block = block.Get(need + ReadSmall) // the start of the following frame shows where that belongs
+		r.buf = r.block.Bytes()[:need+ReadSmall]
 	} else if r.block, r.buf = nil, r.usual; len(r.buf) <= need {
-		r.buf = make([]byte, need+readSmall)
+		r.buf = make([]byte, need+ReadSmall)
 	}
 	r.end = copy(r.buf, rest)
 	old.Release()

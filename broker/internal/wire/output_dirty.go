@@ -1,0 +1,30 @@
+package wire
+
+// Dirty lists the outputs that one goroutine has appended to, so that it flushes each once.
+type Dirty struct{ list []*Output }
+
+// Add lists o, unless it is listed. REQUIRES o.Mu.
+func (d *Dirty) Add(o *Output) {
+	if o.dirtyBy != d {
+		o.dirtyBy = d
+		d.list = append(d.list, o)
+	}
+}
+
+// Flush flushes and unlists all outputs. It returns one that is still over OutputHigh, or nil.
+func (d *Dirty) Flush() (behind *Output) {
+	for i, o := range d.list {
+		o.Mu.Lock()
+		if o.dirtyBy == d {
+			o.dirtyBy = nil
+		}
+		o.Mu.Unlock()
+		o.Flush()
+		if behind == nil && o.size.Load() >= OutputHigh {
+			behind = o
+		}
+		d.list[i] = nil
+	}
+	d.list = d.list[:0]
+	return behind
+}
