@@ -37,14 +37,7 @@ const (
 )
 
 // ErrUnavailable means that a backup or restore is not possible now, for example because a node is down.
-var ErrUnavailable = errors.New("unavailable")
-
-// unavailableError is an ErrUnavailable with its own text.
-type unavailableError string
-
-func (e unavailableError) Error() string { return string(e) }
-
-func (unavailableError) Is(target error) bool { return target == ErrUnavailable }
+var ErrUnavailable = peer.ErrUnavailable
 
 // backedUp reports whether a backup includes the queue. It leaves out those that belong to one client:
 // exclusive ones, and server-named ones that are not meant to last.
@@ -91,7 +84,7 @@ func (b *Broker) writeArchive(ctx context.Context, w io.Writer, partial, stateOn
 			return err
 		}
 		if k.close(); !retry {
-			return unavailableError(err.Error())
+			return peer.Unavailable(err.Error())
 		}
 		select {
 		case <-time.After(backupPause):
@@ -107,7 +100,7 @@ func (b *Broker) CheckBackups() error {
 		return nil
 	}
 	old := b.node.Lacking(peer.FeatureBackup)
-	return unavailableError("backup and restore need all nodes to be upgraded; not yet upgraded: " + strings.Join(old, ", "))
+	return peer.Unavailable("backup and restore need all nodes to be upgraded; not yet upgraded: " + strings.Join(old, ", "))
 }
 
 // backup is the coordinator's state of one attempt.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/internal/archive"
 	"amqpd/message"
 )
@@ -67,7 +68,7 @@ func (b *Broker) Restore(ctx context.Context, to RestoreTarget, block []byte) er
 	default:
 		if q := v.queue(to.Name); q != nil {
 			if q.here() == nil || q.minority() {
-				return unavailableError(what.String() + " has no leader here, or too few replicas in sync")
+				return peer.Unavailable(what.String() + " has no leader here, or too few replicas in sync")
 			}
 			queues = append(queues, q)
 		}
@@ -95,7 +96,7 @@ func (b *Broker) Restore(ctx context.Context, to RestoreTarget, block []byte) er
 	t.reset()
 	t.end()
 	if b.awaitDurable(b.store.End()); !stored || b.life.held.halting.Load() {
-		return unavailableError(what.String() + " did not confirm the messages")
+		return peer.Unavailable(what.String() + " did not confirm the messages")
 	}
 	return nil
 }

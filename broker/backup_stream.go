@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/internal/archive"
 	"amqpd/message"
 	"amqpd/stream"
@@ -124,7 +125,7 @@ func (b *Broker) restoreStream(ctx context.Context, to RestoreTarget, block []by
 	}
 	q := r.here()
 	if q == nil || r.minority() {
-		return unavailableError(what.String() + " has no leader here, or too few replicas in sync")
+		return peer.Unavailable(what.String() + " has no leader here, or too few replicas in sync")
 	}
 	b.store.Throttle()
 	ctx, cancel := context.WithTimeout(ctx, restoreCommitWait)
@@ -138,7 +139,7 @@ func (b *Broker) restoreStream(ctx context.Context, to RestoreTarget, block []by
 			restoreItem(w, it, !to.Append)
 		}
 	}) {
-		return unavailableError(what.String() + " did not confirm the messages")
+		return peer.Unavailable(what.String() + " did not confirm the messages")
 	}
 	if !continues {
 		return amqp.PreconditionFailed(0, "%s has other messages at these offsets; stop its publishers", what)

@@ -59,7 +59,7 @@ type Broker struct {
 	transfers    transfers
 	moves        moveGate
 
-	runner linkRunner
+	runner *linkRunner
 
 	streams streams
 	table   table
@@ -139,7 +139,7 @@ func Open(o Options) (*Broker, error) {
 	b.tracing.init(b, traceExchange)
 	b.events.init(b, eventExchange)
 	b.mirrors.init(b)
-	b.runner.init(b)
+	b.runner = newRunner(b.node, jobHost{b})
 	b.definitions.agreement = localAgreement{b}
 	w := &b.workers
 	for _, w := range []*timer.Worker[*batch]{&w.deletions, &w.emptying, &w.policies, &w.detached, &w.consumed, &w.abandoned, &b.syncWatch.worker} {
@@ -279,7 +279,7 @@ func (b *Broker) Stop(ctx context.Context) error {
 	inTime := context.AfterFunc(ctx, b.abandon)
 	defer time.AfterFunc(lastQuestions, b.life.endAsking).Stop()
 	b.life.readers.Wait()
-	b.runner.running.Wait()
+	b.runner.wait()
 	b.streams.drain()
 	b.peers.forwarders.drain()
 	b.node.EndWaits()

@@ -246,9 +246,7 @@ func (b *Broker) serveNodes() {
 	peer.Answer(b.node, serviceQuery, 2*queryAttempt, b.answerQuery)
 	peer.Answer(b.node, serviceStreamAddress, streamAddressTimeout, b.ownAddresses)
 	peer.Answer(b.node, serviceStreamReplica, streamReplicaTimeout, b.ownReplica)
-	peer.Answer(b.node, serviceLinks, linkRequestTimeout, func(bool) []LinkStatus { return b.LocalLinks() })
-	peer.Answer(b.node, serviceRestartLink, linkRequestTimeout, b.restartLocalLink)
-	peer.Answer(b.node, serviceLinksAtRest, linkRequestTimeout, b.linksAtRest)
+	b.runner.serve()
 	peer.Answer(b.node, serviceConnected, retainedCountTimeout, b.connectedAmong)
 	peer.Answer(b.node, serviceHistory, historyTimeout, b.localHistory)
 }

@@ -60,7 +60,7 @@ func (b *Broker) MoveQueuesOff(who Actor, node string) error {
 // moveReplicas commits planned moves. It skips those that the cluster refuses, because their queue was
 // deleted or its policy or nodes changed after the plan was made.
 func (b *Broker) moveReplicas(who Actor, moves []meta.Command) error {
-	for some := range slices.Chunk(moves, commandsPerProposal) {
+	for some := range slices.Chunk(moves, peer.CommandsPerProposal) {
 		for len(some) > 0 {
 			err := b.ApplyFor(who, meta.Batch{Commands: some})
 			if err == nil {

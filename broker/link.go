@@ -3,26 +3,12 @@ package broker
 import (
 	"context"
 	"errors"
-	"strings"
 	"sync"
 	"time"
 
-	"amqpd/amqp"
 	"amqpd/cluster/meta"
 	"amqpd/policy"
 )
-
-// A link is a client that the node runs by itself, such as a shovel. The broker knows nothing of what a
-// link does. It decides when and on which node each runs (link_runner.go, link_owner.go), and collects
-// their statuses (link_status.go).
-
-// isLink reports whether a client is a shovel or a federation link, of amqpd or of RabbitMQ. Both name their
-// connections alike. The name grants nothing that a client could not get by editing and publishing messages itself.
-func isLink(properties amqp.Table) bool {
-	v, _ := properties.Get("connection_name")
-	name, _ := v.Str()
-	return strings.HasPrefix(name, "Shovel ") || strings.HasPrefix(name, "Federation link")
-}
 
 // LinkKind describes one kind of link to Broker.RunLinks.
 type LinkKind struct {
@@ -80,7 +66,7 @@ type LinkRun struct {
 	LinkSpec
 	Epoch uint64 // differs from that of every earlier run of the link since the node started
 
-	b      *Broker
+	runner *linkRunner
 	key    linkKey
 	record meta.Link // zero if the link needs no owner
 	pause  error     // why the run does nothing, or nil
@@ -96,12 +82,12 @@ type LinkRun struct {
 // Leased reports whether the link may publish now, because no other node can be running it.
 func (l *LinkRun) Leased() bool {
 	// The lease comes first: with it, the view has any fence of this process and what followed from it.
-	return l.record.Epoch == 0 || l.b.node.HoldsLease() && l.b.state.View().Owns(l.record)
+	return l.record.Epoch == 0 || l.runner.node.HoldsLease() && l.runner.node.View().Owns(l.record)
 }
 
 // MayAcknowledge reports whether the link may remove from its source what its destination has confirmed so far.
 // During a backup's snapshots it may not, or a message could be in the snapshot of neither.
-func (l *LinkRun) MayAcknowledge() bool { return l.b.moves.isOpen() }
+func (l *LinkRun) MayAcknowledge() bool { return l.runner.host.MayMove() }
 
 // Gate waits until the link is Leased, or ctx ends. A run that was ended keeps its link until it returns, so
 // with a context of its own it can still clean up.
@@ -142,10 +128,10 @@ func (l *LinkRun) Describe(f func(*LinkStatus)) {
 // meta.ErrChanged if the parameter has another value by now or the link has another owner, and with
 // meta.ErrNotFound if the parameter is gone. After any other error it may be called again.
 func (l *LinkRun) Finish(p *meta.Parameter) error {
-	err := l.b.Apply(meta.FinishLink{Link: l.record, Parameter: *p})
+	err := l.runner.host.Apply(meta.FinishLink{Link: l.record, Parameter: *p})
 	if err == nil {
 		l.end(ErrLinkRemoved)
-		l.b.runner.wake()
+		l.runner.wake()
 	}
 	return err
 }

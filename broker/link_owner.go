@@ -27,18 +27,12 @@ const (
 
 // linkOwners holds what the runner needs to change the owners of links.
 type linkOwners struct {
-	b            *Broker
 	proposing    context.Context
 	endProposals context.CancelFunc
 
 	mu      sync.Mutex
 	changed map[string]time.Time // guarded by mu: by node ID, when its record last changed
 	all     time.Time            // guarded by mu: when any record may last have changed unnoticed
-}
-
-func (o *linkOwners) init(b *Broker) {
-	o.b, o.changed = b, map[string]time.Time{}
-	o.proposing, o.endProposals = context.WithCancel(context.Background())
 }
 
 // follow notes that the records of nodes have changed.
@@ -68,14 +62,10 @@ func (o *linkOwners) abandoned(view *meta.View, l *meta.Link, now time.Time) boo
 
 // propose commits commands in order, until one fails. It bypasses the audit log, because no one changed
 // a definition.
-func (o *linkOwners) propose(ctx context.Context, commands []meta.Command) {
+func (r *linkRunner) propose(ctx context.Context, commands []meta.Command) {
 	for _, c := range commands {
-		attempt, cancel := context.WithTimeout(ctx, linkProposalTimeout)
-		e := raftEntry{command: c}
-		_, err := o.b.cluster.Propose(attempt, e.encode())
-		cancel()
-		if err != nil {
-			o.b.log.Debug("could not change the owners of links", slog.Any("error", err))
+		if err := r.host.Record(ctx, linkProposalTimeout, c); err != nil {
+			r.node.Log().Debug("could not change the owners of links", slog.Any("error", err))
 			return
 		}
 	}
@@ -85,12 +75,12 @@ func (o *linkOwners) propose(ctx context.Context, commands []meta.Command) {
 // assign those without an owner. REQUIRES mu.
 func (r *linkRunner) settleOwners(view *meta.View, now time.Time) []meta.Command {
 	var release, assign []meta.Link
-	leads := len(r.wanted) > 0 && r.b.node.LeadsCluster()
+	leads := len(r.wanted) > 0 && r.node.LeadsCluster()
 	for l := range view.Links() {
 		key := linkKey{LinkKey: l.LinkKey}
 		w, run := r.wanted[key], r.runs[key]
 		switch {
-		case l.Node != r.b.node.ID() || !view.OwnerRuns(l):
+		case l.Node != r.node.ID() || !view.OwnerRuns(l):
 			if w == nil && r.knows(l.Kind) && r.owners.abandoned(view, l, now) {
 				release = append(release, *l)
 			}
@@ -141,7 +131,7 @@ func (r *linkRunner) allOwned(view *meta.View) bool {
 	return true
 }
 
-// knows reports whether RunLinks was called for a kind. REQUIRES mu.
+// knows reports whether a kind was added. REQUIRES mu.
 func (r *linkRunner) knows(kind string) bool {
 	return slices.ContainsFunc(r.kinds, func(k *LinkKind) bool { return k.Name == kind })
 }
@@ -188,14 +178,14 @@ func linkCommands(release, assign []meta.Link) (commands []meta.Command) {
 // handOver gives this node's links, whose runs are over, to other nodes. It chooses them itself, because
 // the Raft leader does not know yet that this node stops.
 func (r *linkRunner) handOver(ctx context.Context) {
-	if r.b.cluster == nil || !r.b.node.HoldsLease() {
+	if r.node.Single() || !r.node.HoldsLease() {
 		return
 	}
 	r.mu.Lock()
 	view := r.derive()
 	var release, open []meta.Link
 	for l := range view.Links() {
-		if l.Node != r.b.node.ID() {
+		if l.Node != r.node.ID() {
 			continue
 		}
 		release = append(release, *l)
@@ -203,7 +193,7 @@ func (r *linkRunner) handOver(ctx context.Context) {
 			open = append(open, meta.Link{LinkKey: l.LinkKey})
 		}
 	}
-	commands := linkCommands(release, r.place(view, open, r.b.node.ID()))
+	commands := linkCommands(release, r.place(view, open, r.node.ID()))
 	r.mu.Unlock()
-	r.owners.propose(ctx, commands)
+	r.propose(ctx, commands)
 }

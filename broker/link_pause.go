@@ -59,36 +59,35 @@ func (w *wantedLink) pause(view *meta.View) error {
 	return nil
 }
 
-// BeginRestore pauses all links of the cluster, and waits until they have closed their connections. unfinished
+// beginRestore pauses all links of the cluster, and waits until they have closed their connections. unfinished
 // says that an earlier restore had paused them. It fails with errors.ErrUnsupported until all nodes are upgraded.
-func (b *Broker) BeginRestore(ctx context.Context, who Actor) (unfinished bool, err error) {
-	if !b.node.Allows(peer.FeatureHoldings) {
+func (r *linkRunner) beginRestore(ctx context.Context, apply applyFunc) (unfinished bool, err error) {
+	if !r.node.Allows(peer.FeatureHoldings) {
 		return false, errors.ErrUnsupported
 	}
-	unfinished = b.state.View().Restoring()
-	if err := b.ApplyFor(who, meta.RecordRestoring(true)); err != nil {
+	unfinished = r.node.View().Restoring()
+	if err := apply(meta.RecordRestoring(true)); err != nil {
 		return unfinished, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, linkPauseTimeout)
 	defer cancel()
 	for {
-		others, err := peer.AskOthers[bool](b.node, serviceLinksAtRest, linkRequestTimeout, true)
-		if err == nil && !slices.Contains(others, false) && b.linksAtRest(true) {
+		others, err := peer.AskOthers[bool](r.node, serviceLinksAtRest, linkRequestTimeout, true)
+		if err == nil && !slices.Contains(others, false) && r.linksAtRest(true) {
 			return unfinished, nil
 		}
 		select {
 		case <-time.After(linkGatePause):
 		case <-ctx.Done():
 			if !unfinished {
-				err = errors.Join(err, b.EndRestore(who, nil))
+				err = errors.Join(err, r.endRestore(apply, nil))
 			}
-			return unfinished, errors.Join(unavailableError("the shovels and federation links did not stop in time"), err)
+			return unfinished, errors.Join(peer.Unavailable("the shovels and federation links did not stop in time"), err)
 		}
 	}
 }
 
-func (b *Broker) linksAtRest(bool) bool {
-	r := &b.runner
+func (r *linkRunner) linksAtRest(bool) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, l := range r.runs {
@@ -96,7 +95,7 @@ func (b *Broker) linksAtRest(bool) bool {
 			return false
 		}
 	}
-	return b.state.View().Restoring()
+	return r.node.View().Restoring()
 }
 
 // LinkPause says whether the links of a parameter are to be paused.
@@ -105,35 +104,35 @@ type LinkPause struct {
 	Paused                 bool
 }
 
-// EndRestore undoes BeginRestore, after it has paused or resumed the links of some parameters.
-func (b *Broker) EndRestore(who Actor, pauses []LinkPause) error {
-	if err := b.setPauses(who, pauses); err != nil || !b.state.View().Restoring() {
+// endRestore undoes BeginRestore, after it has paused or resumed the links of some parameters.
+func (r *linkRunner) endRestore(apply applyFunc, pauses []LinkPause) error {
+	if err := r.setPauses(apply, pauses); err != nil || !r.node.View().Restoring() {
 		return err
 	}
-	return b.ApplyFor(who, meta.RecordRestoring(false))
+	return apply(meta.RecordRestoring(false))
 }
 
-// ResumeLinks starts all paused links, also those of an unfinished restore.
-func (b *Broker) ResumeLinks(who Actor) error {
+// resume starts all paused links, also those of an unfinished restore.
+func (r *linkRunner) resume(apply applyFunc) error {
 	var all []LinkPause
-	view := b.state.View()
+	view := r.node.View()
 	for v := range view.Vhosts() {
 		for p := range view.Parameters(v.Name) {
 			all = append(all, LinkPause{p.Vhost, p.Component, p.Name, false})
 		}
 	}
-	return b.EndRestore(who, all)
+	return r.endRestore(apply, all)
 }
 
 // resumeLinksOf starts the paused links of a parameter, unless a restore is unfinished.
-func (b *Broker) resumeLinksOf(who Actor, p *meta.Parameter) error {
-	return b.setPauses(who, []LinkPause{{p.Vhost, p.Component, p.Name, false}})
+func (r *linkRunner) resumeLinksOf(apply applyFunc, p *meta.Parameter) error {
+	return r.setPauses(apply, []LinkPause{{p.Vhost, p.Component, p.Name, false}})
 }
 
 // setPauses sets and deletes pause marks. It skips parameters that do not exist.
-func (b *Broker) setPauses(who Actor, pauses []LinkPause) error {
+func (r *linkRunner) setPauses(apply applyFunc, pauses []LinkPause) error {
 	var commands []meta.Command
-	view := b.state.View()
+	view := r.node.View()
 	for _, want := range pauses {
 		p, exists := view.Parameter(want.Vhost, want.Component, want.Name)
 		if !exists || isPaused(view, p) == want.Paused {
@@ -145,8 +144,8 @@ func (b *Broker) setPauses(who Actor, pauses []LinkPause) error {
 			commands = append(commands, meta.DeleteParameter{Vhost: mark.Vhost, Component: mark.Component, Name: mark.Name})
 		}
 	}
-	for some := range slices.Chunk(commands, commandsPerProposal) {
-		if err := b.ApplyFor(who, meta.Batch{Commands: some}); err != nil {
+	for some := range slices.Chunk(commands, peer.CommandsPerProposal) {
+		if err := apply(meta.Batch{Commands: some}); err != nil {
 			return fmt.Errorf("pause or resume links: %w", err)
 		}
 	}

@@ -18,14 +18,16 @@ import (
 func (l *LinkRun) positionName() string {
 	node := ""
 	if l.key.static {
-		node = l.b.node.ID()
+		node = l.runner.node.ID()
 	}
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q", []string{l.key.Vhost, l.key.Kind, l.key.Name, node}))
 	return fmt.Sprintf("%x", sum[:16])
 }
 
 // Position returns what the link has last passed to SavePosition, or nil.
-func (l *LinkRun) Position() json.RawMessage { return l.b.state.View().LinkPosition(l.positionName()) }
+func (l *LinkRun) Position() json.RawMessage {
+	return l.runner.node.View().LinkPosition(l.positionName())
+}
 
 // SavePosition stores a position, or deletes it for nil. It does nothing until all nodes are upgraded.
 func (l *LinkRun) SavePosition(value json.RawMessage) error {
@@ -35,20 +37,20 @@ func (l *LinkRun) SavePosition(value json.RawMessage) error {
 	if !l.Leased() {
 		return errLinkNoLease
 	}
-	return l.b.SetLinkPositions(map[string]json.RawMessage{l.positionName(): value})
+	return l.runner.setPositions(map[string]json.RawMessage{l.positionName(): value})
 }
 
-// SetLinkPositions stores positions by their names, as an archive has them.
-func (b *Broker) SetLinkPositions(positions map[string]json.RawMessage) error {
-	if !b.node.Allows(peer.FeatureHoldings) {
+// setPositions stores positions by their names, as an archive has them.
+func (r *linkRunner) setPositions(positions map[string]json.RawMessage) error {
+	if !r.node.Allows(peer.FeatureHoldings) {
 		return nil
 	}
-	for names := range slices.Chunk(slices.Sorted(maps.Keys(positions)), commandsPerProposal) {
+	for names := range slices.Chunk(slices.Sorted(maps.Keys(positions)), peer.CommandsPerProposal) {
 		var c meta.Batch
 		for _, name := range names {
 			c.Commands = append(c.Commands, meta.RecordLinkPosition(name, positions[name]))
 		}
-		if err := b.record(context.Background(), linkProposalTimeout, c); err != nil {
+		if err := r.host.Record(context.Background(), linkProposalTimeout, c); err != nil {
 			return err
 		}
 	}

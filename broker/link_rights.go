@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/internal/link"
 )
@@ -57,22 +58,22 @@ func CheckLinkParameter(view *meta.View, p *meta.Parameter) error {
 		"it runs once a user with access to that vhost sets it again", p.Component, p.Name, vhost)
 }
 
-// PutCheckedParameter stores a parameter. The caller must have checked that who may enter all its LocalVhosts.
+// putChecked stores a parameter. The caller must have checked that who may enter all its LocalVhosts.
 // Its links start even if a restore has left them paused.
-func (b *Broker) PutCheckedParameter(who Actor, p meta.Parameter) error {
-	if err := b.putWithMark(who, p); err != nil {
+func (r *linkRunner) putChecked(apply applyFunc, p meta.Parameter) error {
+	if err := r.putWithMark(apply, p); err != nil {
 		return err
 	}
-	return b.resumeLinksOf(who, &p)
+	return r.resumeLinksOf(apply, &p)
 }
 
-func (b *Broker) putWithMark(who Actor, p meta.Parameter) error {
+func (r *linkRunner) putWithMark(apply applyFunc, p meta.Parameter) error {
 	commands := withMarks([]meta.Command{meta.PutParameter{Parameter: p}})
 	if len(commands) == 1 {
-		return b.ApplyFor(who, commands[0])
+		return apply(commands[0])
 	}
-	b.deleteOrphanedMarks(p.Vhost)
-	return b.ApplyFor(who, meta.Batch{Commands: commands})
+	r.deleteOrphanedMarks(p.Vhost)
+	return apply(meta.Batch{Commands: commands})
 }
 
 // withMarks adds the marks of the parameters that commands set.
@@ -90,8 +91,8 @@ func withMarks(commands []meta.Command) []meta.Command {
 }
 
 // deleteOrphanedMarks deletes the marks of deleted parameters. They are harmless, but must not pile up.
-func (b *Broker) deleteOrphanedMarks(vhost string) {
-	view, used := b.state.View(), map[string]bool{}
+func (r *linkRunner) deleteOrphanedMarks(vhost string) {
+	view, used := r.node.View(), map[string]bool{}
 	for p := range view.Parameters(vhost) {
 		if slices.Contains(link.Components, p.Component) {
 			used[markOf(p).Name], used[pauseMarkOf(p).Name] = true, true
@@ -99,11 +100,11 @@ func (b *Broker) deleteOrphanedMarks(vhost string) {
 	}
 	var orphans []meta.Command
 	for p := range view.Parameters(vhost) {
-		if p.Component == meta.ComponentChecked && !used[p.Name] && len(orphans) < commandsPerProposal {
+		if p.Component == meta.ComponentChecked && !used[p.Name] && len(orphans) < peer.CommandsPerProposal {
 			orphans = append(orphans, meta.DeleteParameter{Vhost: vhost, Component: p.Component, Name: p.Name})
 		}
 	}
 	if orphans != nil {
-		_ = b.Apply(meta.Batch{Commands: orphans}) // the next call tries again
+		_ = r.host.Apply(meta.Batch{Commands: orphans}) // the next call tries again
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
+	"amqpd/policy"
 )
 
 const (
@@ -23,6 +24,22 @@ const (
 	linkRest    = 9
 	maxLinkRest = time.Second
 )
+
+// linkHost is what a linkRunner needs of the broker.
+type linkHost interface {
+	sync.Locker // held while definitions change
+	// Policies returns a virtual host's policies in view, or false if it does not exist.
+	Policies(view *meta.View, vhost string) (*policy.Matcher, bool)
+	// Apply changes definitions in the node's own name.
+	Apply(meta.Command) error
+	// Record commits a change to the cluster's own records, without an audit entry.
+	Record(ctx context.Context, timeout time.Duration, c meta.Command) error
+	// MayMove is false while a backup takes its snapshots.
+	MayMove() bool
+}
+
+// applyFunc changes definitions in the name of whoever has asked for it.
+type applyFunc func(meta.Command) error
 
 // linkKey identifies a link on this node. A static link may have the name of a derived one.
 type linkKey struct {
@@ -50,18 +67,19 @@ const (
 // linkRunner starts and ends the links of this node. Its goroutine compares, in passes, the links that
 // should run here with those that do.
 type linkRunner struct {
-	b       *Broker
+	node    *peer.Node
+	host    linkHost
 	woken   chan struct{}
 	quit    chan struct{}
 	loop    sync.WaitGroup
 	running sync.WaitGroup // the runs
 	owners  linkOwners
 
-	// changed holds, by virtual host, what has changed since the last derive. It is nil until RunLinks.
-	// Guarded by Broker.definitions.
+	// changed holds, by virtual host, what has changed since the last derive. It is nil until the first kind is added.
+	// Guarded by the host's lock.
 	changed map[string]linkChanges
 
-	// mu may be held while Broker.definitions is taken. It is not held while a proposal waits.
+	// mu may be held while the host's lock is taken. It is not held while a proposal waits.
 	mu       sync.Mutex
 	kinds    []*LinkKind             // guarded by mu
 	wanted   map[linkKey]*wantedLink // guarded by mu
@@ -72,16 +90,20 @@ type linkRunner struct {
 	steady   *meta.View              // guarded by mu: that of the last pass, if it left nothing to wait for
 }
 
-func (r *linkRunner) init(b *Broker) {
-	r.b, r.woken, r.quit = b, make(chan struct{}, 1), make(chan struct{})
-	r.wanted, r.runs = map[linkKey]*wantedLink{}, map[linkKey]*LinkRun{}
-	r.owners.init(b)
+// newRunner returns a runner without kinds, and so without a goroutine.
+func newRunner(node *peer.Node, host linkHost) *linkRunner {
+	r := &linkRunner{
+		node: node, host: host, woken: make(chan struct{}, 1), quit: make(chan struct{}),
+		wanted: map[linkKey]*wantedLink{}, runs: map[linkKey]*LinkRun{},
+		owners: linkOwners{changed: map[string]time.Time{}},
+	}
+	r.owners.proposing, r.owners.endProposals = context.WithCancel(context.Background())
+	return r
 }
 
-// RunLinks runs the links of a kind until the broker stops. Every node of a cluster must call it with
-// the same kinds, after Open.
-func (b *Broker) RunLinks(kind LinkKind) {
-	r := &b.runner
+// add runs the links of a kind until the runner stops. Every node of a cluster must call it with
+// the same kinds.
+func (r *linkRunner) add(kind LinkKind) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.stopping {
@@ -91,10 +113,10 @@ func (b *Broker) RunLinks(kind LinkKind) {
 	for _, s := range kind.Static {
 		r.wanted[linkKey{meta.LinkKey{Vhost: s.Vhost, Kind: kind.Name, Name: s.Name}, true}] = &wantedLink{s, &kind, time.Now(), false}
 	}
-	b.definitions.Lock()
+	r.host.Lock()
 	r.changed = map[string]linkChanges{}
 	r.changeAll()
-	b.definitions.Unlock()
+	r.host.Unlock()
 	if len(r.kinds) == 1 {
 		r.owners.follow(nil, true) // what happened to nodes before the start is unknown
 		r.loop.Go(r.run)
@@ -109,14 +131,14 @@ func (r *linkRunner) wake() {
 	}
 }
 
-// changeAll marks every virtual host as changed. REQUIRES definitions.
+// changeAll marks every virtual host as changed. REQUIRES the host's lock.
 func (r *linkRunner) changeAll() {
-	for v := range r.b.state.View().Vhosts() {
+	for v := range r.node.View().Vhosts() {
 		r.changed[v.Name] |= settingsChanged
 	}
 }
 
-// follow notes a change of definitions. REQUIRES definitions.
+// follow notes a change of definitions. REQUIRES the host's lock.
 func (r *linkRunner) follow(result *meta.Result, snapshot bool) {
 	r.owners.follow(result.Nodes, snapshot)
 	if r.changed == nil {
@@ -163,8 +185,8 @@ func (r *linkRunner) run() {
 		began := time.Now()
 		commands, busy := r.pass(began)
 		rest := min(linkRest*time.Since(began), maxLinkRest)
-		r.owners.propose(r.owners.proposing, commands)
-		if tick = nil; busy && r.b.cluster != nil {
+		r.propose(r.owners.proposing, commands)
+		if tick = nil; busy && !r.node.Single() {
 			tick = time.After(linkTick)
 		}
 		select {
@@ -179,7 +201,7 @@ func (r *linkRunner) run() {
 func (r *linkRunner) stillSteady() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	steady := r.steady == r.b.state.View() && r.b.node.HoldsLease()
+	steady := r.steady == r.node.View() && r.node.HoldsLease()
 	if steady {
 		r.leased = time.Now()
 	}
@@ -191,7 +213,7 @@ func (r *linkRunner) pass(now time.Time) (commands []meta.Command, busy bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	view := r.derive()
-	if r.b.node.HoldsLease() {
+	if r.node.HoldsLease() {
 		r.leased = now
 	}
 	for key, l := range r.runs {
@@ -203,7 +225,7 @@ func (r *linkRunner) pass(now time.Time) (commands []meta.Command, busy bool) {
 			delete(r.runs, key)
 		}
 	}
-	allowed := r.b.node.Allows(peer.FeatureLinks)
+	allowed := r.node.Allows(peer.FeatureLinks)
 	if allowed {
 		for key, w := range r.wanted {
 			if r.runs[key] != nil {
@@ -214,7 +236,7 @@ func (r *linkRunner) pass(now time.Time) (commands []meta.Command, busy bool) {
 			}
 		}
 	}
-	if r.steady = nil; r.b.cluster != nil && allowed && r.leased.Equal(now) {
+	if r.steady = nil; !r.node.Single() && allowed && r.leased.Equal(now) {
 		if commands = r.settleOwners(view, now); len(commands) == 0 && r.allOwned(view) {
 			r.steady = view
 		}
@@ -228,28 +250,24 @@ func (r *linkRunner) pass(now time.Time) (commands []meta.Command, busy bool) {
 
 // derive brings wanted up to date, and returns the definitions that it now reflects. REQUIRES mu.
 func (r *linkRunner) derive() *meta.View {
-	r.b.definitions.Lock()
-	view, changed := r.b.state.View(), maps.Clone(r.changed)
+	r.host.Lock()
+	view, changed := r.node.View(), maps.Clone(r.changed)
 	clear(r.changed)
-	r.b.definitions.Unlock()
+	r.host.Unlock()
 	if len(changed) == 0 {
 		return view
 	}
 	derived := map[linkKey]*wantedLink{}
 	for vhost, what := range changed {
-		v := r.b.vhost(vhost)
-		if _, exists := view.Vhost(vhost); !exists || v == nil {
+		policies, exists := r.host.Policies(view, vhost)
+		if !exists {
 			continue
-		}
-		ps := v.policies.Load()
-		if ps.sum != view.PoliciesSum(vhost) {
-			ps = r.b.recompile(ps, view, vhost)
 		}
 		for _, kind := range r.kinds {
 			if !kind.dependsOn(what) {
 				continue
 			}
-			for _, s := range kind.Derive(LinkDefinitions{vhost, view, ps.ordinary}) {
+			for _, s := range kind.Derive(LinkDefinitions{vhost, view, policies}) {
 				s.Vhost = vhost
 				derived[linkKey{LinkKey: meta.LinkKey{Vhost: vhost, Kind: kind.Name, Name: s.Name}}] = &wantedLink{s, kind, time.Now(), isPaused(view, s.Parameter)}
 			}
@@ -285,14 +303,14 @@ func (r *linkRunner) causeToEnd(view *meta.View, l *LinkRun, now time.Time) erro
 // placedHere reports whether a link should run on this node, and returns its record if it needs one.
 func (r *linkRunner) placedHere(view *meta.View, key linkKey, w *wantedLink) (record meta.Link, here bool) {
 	switch {
-	case r.b.cluster == nil || key.static:
+	case r.node.Single() || key.static:
 		return record, true
 	case w.Pinned:
 		n := queueLeader(view, w.Vhost, w.Queue)
-		return record, n != nil && n.ID == r.b.node.ID()
+		return record, n != nil && n.ID == r.node.ID()
 	}
 	l, owned := view.Link(key.LinkKey)
-	self, known := view.Node(r.b.node.ID())
+	self, known := view.Node(r.node.ID())
 	if !owned || !known || l.Node != self.ID || l.Process != self.Process || self.Draining || self.Leaving {
 		return record, false
 	}
@@ -312,12 +330,12 @@ func queueLeader(view *meta.View, vhost, name string) *meta.Node {
 
 // start begins a run. REQUIRES mu.
 func (r *linkRunner) start(key linkKey, w *wantedLink, record meta.Link, pause error) {
-	l := &LinkRun{LinkSpec: w.LinkSpec, Epoch: record.Epoch, b: r.b, key: key, record: record, pause: pause, status: w.status(key)}
+	l := &LinkRun{LinkSpec: w.LinkSpec, Epoch: record.Epoch, runner: r, key: key, record: record, pause: pause, status: w.status(key)}
 	if record.Epoch == 0 {
 		r.epochs++
 		l.Epoch = r.epochs
 	}
-	l.status.Node, l.status.Since = r.b.initial.NodeName, time.Now()
+	l.status.Node, l.status.Since = r.node.Name(), time.Now()
 	l.ctx, l.end = context.WithCancelCause(context.Background())
 	r.runs[key] = l
 	r.running.Go(func() {
@@ -334,7 +352,7 @@ func (r *linkRunner) start(key linkKey, w *wantedLink, record meta.Link, pause e
 }
 
 // stop ends all runs, and hands their links to other nodes. If ctx ends before the runs do, the links
-// move only when this node is fenced, and the caller must wait for running.
+// move only when this node is fenced, and the caller must call Wait.
 func (r *linkRunner) stop(ctx context.Context) {
 	r.mu.Lock()
 	again := r.stopping
@@ -359,3 +377,6 @@ func (r *linkRunner) stop(ctx context.Context) {
 	case <-ctx.Done():
 	}
 }
+
+// wait waits until all runs have returned.
+func (r *linkRunner) wait() { r.running.Wait() }

@@ -61,11 +61,11 @@ func (l *LinkRun) currentStatus() LinkStatus {
 	return s
 }
 
-// LocalLinks returns the statuses of the links that run on this node, in no order.
-func (b *Broker) LocalLinks() []LinkStatus {
-	b.runner.mu.Lock()
-	runs := slices.Collect(maps.Values(b.runner.runs))
-	b.runner.mu.Unlock()
+// local returns the statuses of the links that run on this node, in no order.
+func (r *linkRunner) local() []LinkStatus {
+	r.mu.Lock()
+	runs := slices.Collect(maps.Values(r.runs))
+	r.mu.Unlock()
 	list := make([]LinkStatus, 0, len(runs))
 	for _, l := range runs {
 		if l.ctx.Err() == nil {
@@ -75,22 +75,21 @@ func (b *Broker) LocalLinks() []LinkStatus {
 	return list
 }
 
-// Links returns the statuses of the links of all nodes, sorted by virtual host, kind and name. Each
+// all returns the statuses of the links of all nodes, sorted by virtual host, kind and name. Each
 // defined link has one, whether or not it runs, and a static link has one for each node that has it. The
 // maps in them must not be modified.
-func (b *Broker) Links() []LinkStatus {
-	r := &b.runner
+func (r *linkRunner) all() []LinkStatus {
 	r.mu.Lock()
 	view := r.derive()
 	rows := make(map[linkKey]LinkStatus, len(r.wanted))
 	for key, w := range r.wanted {
 		if !key.static {
-			rows[key] = b.awaitedStatus(view, key, w)
+			rows[key] = r.awaitedStatus(view, key, w)
 		}
 	}
 	r.mu.Unlock()
 	var list []LinkStatus
-	for _, s := range b.reportedLinks(view) {
+	for _, s := range r.reportedLinks(view) {
 		if s.Static {
 			list = append(list, s)
 		} else if row, defined := rows[s.key()]; defined && row.Node == s.Node { // not that of a former owner
@@ -99,20 +98,20 @@ func (b *Broker) Links() []LinkStatus {
 	}
 	list = slices.AppendSeq(list, maps.Values(rows))
 	slices.SortFunc(list, func(a, b LinkStatus) int {
-		return cmp.Or(a.key().Compare(b.key().LinkKey), oneIf(a.Static)-oneIf(b.Static), cmp.Compare(a.Node, b.Node))
+		return cmp.Or(a.key().Compare(b.key().LinkKey), staticLast(a.Static, b.Static), cmp.Compare(a.Node, b.Node))
 	})
 	return list
 }
 
 // awaitedStatus returns the status to show for a link if its node reports none.
-func (b *Broker) awaitedStatus(view *meta.View, key linkKey, w *wantedLink) LinkStatus {
+func (r *linkRunner) awaitedStatus(view *meta.View, key linkKey, w *wantedLink) LinkStatus {
 	s := w.status(key)
 	switch l, owned := view.Link(key.LinkKey); {
-	case b.cluster == nil:
-		s.Node = b.initial.NodeName
+	case r.node.Single():
+		s.Node = r.node.Name()
 	case owned && view.OwnerRuns(l):
-		s.Node = b.node.NameOf(l.Node)
-	case !b.node.Enabled(peer.FeatureLinks):
+		s.Node = r.node.NameOf(l.Node)
+	case !r.node.Enabled(peer.FeatureLinks):
 		s.Error, s.ErrorAt = "links run only once all nodes of the cluster are upgraded", s.Since
 	case w.Pinned:
 		if n := queueLeader(view, w.Vhost, w.Queue); n != nil {
@@ -122,18 +121,18 @@ func (b *Broker) awaitedStatus(view *meta.View, key linkKey, w *wantedLink) Link
 	return s
 }
 
-// reportedLinks returns the LocalLinks of all nodes that answer.
-func (b *Broker) reportedLinks(view *meta.View) []LinkStatus {
-	list := b.LocalLinks()
-	if b.cluster == nil || !b.node.Enabled(peer.FeatureLinks) {
+// reportedLinks returns the links of all nodes that answer.
+func (r *linkRunner) reportedLinks(view *meta.View) []LinkStatus {
+	list := r.local()
+	if r.node.Single() || !r.node.Enabled(peer.FeatureLinks) {
 		return list
 	}
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	for n := range view.Nodes() {
-		if n.Alive && n.ID != b.node.ID() {
+		if n.Alive && n.ID != r.node.ID() {
 			asking.Go(func() {
-				theirs, _ := peer.Ask[[]LinkStatus](b.node, n.ID, serviceLinks, linkRequestTimeout, true)
+				theirs, _ := peer.Ask[[]LinkStatus](r.node, n.ID, serviceLinks, linkRequestTimeout, true)
 				mu.Lock()
 				defer mu.Unlock()
 				list = append(list, theirs...)
@@ -144,31 +143,29 @@ func (b *Broker) reportedLinks(view *meta.View) []LinkStatus {
 	return list
 }
 
-// RestartLink ends the run of a link that Links has listed, which then starts again. A link that no node
+// restart ends the run of a link that is listed, which then starts again. A link that no node
 // runs is about to start anyway. One that a restore has left paused is resumed, with the others of its parameter.
 // An error means that its node or the cluster did not answer.
-func (b *Broker) RestartLink(who Actor, s LinkStatus) error {
+func (r *linkRunner) restart(apply applyFunc, s LinkStatus) error {
 	s = LinkStatus{Kind: s.Kind, Vhost: s.Vhost, Name: s.Name, Static: s.Static, Node: s.Node}
-	if n, member := b.state.View().NodeNamed(s.Node); !member || n.ID == b.node.ID() {
-		b.restartLocalLink(s)
-	} else if _, err := peer.Ask[bool](b.node, n.ID, serviceRestartLink, linkRequestTimeout, s); err != nil {
+	if n, member := r.node.View().NodeNamed(s.Node); !member || n.ID == r.node.ID() {
+		r.restartLocalLink(s)
+	} else if _, err := peer.Ask[bool](r.node, n.ID, serviceRestartLink, linkRequestTimeout, s); err != nil {
 		return fmt.Errorf("node '%s' did not answer: %w", s.Node, err)
 	}
-	b.runner.mu.Lock()
-	w := b.runner.wanted[s.key()]
-	b.runner.mu.Unlock()
+	r.mu.Lock()
+	w := r.wanted[s.key()]
+	r.mu.Unlock()
 	if w != nil && w.paused {
-		if err := b.resumeLinksOf(who, w.Parameter); err != nil {
+		if err := r.resumeLinksOf(apply, w.Parameter); err != nil {
 			return err
 		}
 	}
-	b.Audit(AuditEvent{Actor: who, Action: "link.restart", Vhost: s.Vhost, Object: s.Name, Detail: "kind=" + s.Kind})
 	return nil
 }
 
 // restartLocalLink reports whether this node was running the link.
-func (b *Broker) restartLocalLink(s LinkStatus) bool {
-	r := &b.runner
+func (r *linkRunner) restartLocalLink(s LinkStatus) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	l := r.runs[s.key()]
@@ -177,4 +174,22 @@ func (b *Broker) restartLocalLink(s LinkStatus) bool {
 		r.wake()
 	}
 	return l != nil
+}
+
+// staticLast orders a derived link before a static one.
+func staticLast(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return 1
+	}
+	return -1
+}
+
+// serve offers the runner's services to the other nodes.
+func (r *linkRunner) serve() {
+	peer.Answer(r.node, serviceLinks, linkRequestTimeout, func(bool) []LinkStatus { return r.local() })
+	peer.Answer(r.node, serviceRestartLink, linkRequestTimeout, r.restartLocalLink)
+	peer.Answer(r.node, serviceLinksAtRest, linkRequestTimeout, r.linksAtRest)
 }

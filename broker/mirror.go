@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/timer"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
@@ -235,10 +236,10 @@ func (m *mirrors) propose(t *batch) {
 	m.inSync, m.moves = map[uint64]meta.InSyncChange{}, map[uint64]meta.LeadMove{}
 	m.mu.Unlock()
 	var commands []meta.Command
-	for some := range slices.Chunk(inSync, commandsPerProposal) {
+	for some := range slices.Chunk(inSync, peer.CommandsPerProposal) {
 		commands = append(commands, meta.SetInSync{Changes: some})
 	}
-	for some := range slices.Chunk(moves, commandsPerProposal) {
+	for some := range slices.Chunk(moves, peer.CommandsPerProposal) {
 		commands = append(commands, meta.MoveLead{Moves: some})
 	}
 	for _, c := range commands {

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"slices"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/policy"
 )
@@ -30,7 +31,7 @@ func (u *clusterMonitor) growQueues() {
 				continue
 			}
 			f := r.policies.Load()
-			if f.by != ps || ps.sum != view.PoliciesSum(d.Name) || len(moves) == commandsPerProposal {
+			if f.by != ps || ps.sum != view.PoliciesSum(d.Name) || len(moves) == peer.CommandsPerProposal {
 				u.grown = nil // look again, when the queue has its current policies
 				continue
 			}

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/mirror"
 	"amqpd/policy"
@@ -290,7 +291,7 @@ func (v *vhost) placeQueues() {
 	defer v.applying.Unlock()
 	for v.placementsDue.Swap(false) {
 		ps := v.policies.Load()
-		commands := v.b.state.View().Aims(v.name, commandsPerProposal, func(q *meta.Queue) (ordinary, operator *policy.Policy) {
+		commands := v.b.state.View().Aims(v.name, peer.CommandsPerProposal, func(q *meta.Queue) (ordinary, operator *policy.Policy) {
 			f := &matchedPolicies{}
 			if r := v.queue(q.Name); r != nil {
 				f = r.policies.Load()

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/mirror"
 	"amqpd/store"
@@ -141,7 +142,7 @@ func (m *mirrors) reportLosses() error {
 		}
 	})
 	b.definitions.Unlock()
-	for some := range slices.Chunk(slices.Sorted(maps.Keys(lost)), commandsPerProposal) {
+	for some := range slices.Chunk(slices.Sorted(maps.Keys(lost)), peer.CommandsPerProposal) {
 		c := meta.LoseReplicas{ID: b.node.ID(), Streams: some}
 		if _, err := b.definitions.agreement.propose(proposal{who: nodeActor, command: c, internal: true}); err != nil {
 			return err

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/timer"
 	"amqpd/cluster/meta"
 )
@@ -179,10 +180,6 @@ func (q *localQueue) markDeleted() {
 	q.mu.Unlock()
 }
 
-// commandsPerProposal limits the size of a bulk change, so that other changes can be committed in
-// between.
-const commandsPerProposal = 1000
-
 // proposeDeleteAll is proposeDelete for many queues in one proposal. stay lists the queues that fail
 // the condition, or all of them if the proposal fails.
 func (b *Broker) proposeDeleteAll(queues []*localQueue, t *batch, c condition) (todo followUp, stay []*localQueue, err error) {
@@ -215,7 +212,7 @@ func (b *Broker) proposeDeleteAll(queues []*localQueue, t *batch, c condition) (
 // deleteAll deletes the queues for which the condition holds. It retries in the background for as long
 // as the cluster cannot commit.
 func (b *Broker) deleteAll(queues []*localQueue, t *batch, c condition) {
-	for some := range slices.Chunk(queues, commandsPerProposal) {
+	for some := range slices.Chunk(queues, peer.CommandsPerProposal) {
 		todo, stay, err := b.proposeDeleteAll(some, t, c)
 		if err != nil {
 			again := new(timer.New(func(*batch) { b.workers.deletions.Add(func(t *batch) { b.deleteAll(stay, t, c) }) }))
@@ -252,7 +249,7 @@ func (b *Broker) deleteExpired(t *batch) {
 	queues := b.expired.list
 	b.expired.list = nil
 	b.expired.mu.Unlock()
-	for some := range slices.Chunk(queues, commandsPerProposal) {
+	for some := range slices.Chunk(queues, peer.CommandsPerProposal) {
 		todo, stay, _ := b.proposeDeleteAll(some, t, condition{idle: true})
 		for _, q := range stay {
 			q.revive(t.now)

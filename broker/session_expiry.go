@@ -150,7 +150,7 @@ func (r *sessionReaper) expireMembers() {
 		}
 	}
 	for vhost, list := range due {
-		for some := range slices.Chunk(list, commandsPerProposal) {
+		for some := range slices.Chunk(list, peer.CommandsPerProposal) {
 			if r.checkMembers(vhost, some) != nil {
 				return // the next round retries
 			}
@@ -231,7 +231,7 @@ func (r *sessionReaper) expireUnavailable() {
 			}
 		}
 	}
-	for some := range slices.Chunk(ids, commandsPerProposal) {
+	for some := range slices.Chunk(ids, peer.CommandsPerProposal) {
 		if r.b.Apply(meta.DeleteQueues{IDs: some}) != nil {
 			return // the next round retries
 		}
@@ -255,7 +255,7 @@ func (r *sessionReaper) deleteUnused() {
 		_, consumers := q.counters()
 		was := w.unused
 		w.unused = consumers == 0 && (w.inherited || q.consumed.Load()) && !hasMembers(view, q.def.Load())
-		if was && w.unused && len(unused) < commandsPerProposal {
+		if was && w.unused && len(unused) < peer.CommandsPerProposal {
 			unused = append(unused, q)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
 	"amqpd/policy"
@@ -15,7 +16,7 @@ import (
 // It has no definition of its own.
 
 // MaxPartitions limits the partitions that a super stream is created with.
-const MaxPartitions = commandsPerProposal
+const MaxPartitions = peer.CommandsPerProposal
 
 // createSuper declares a super stream in one change, so that a crash leaves all of it or nothing.
 func (ch *channel) createSuper(name string, partitions, keys []string, args amqp.Table) error {

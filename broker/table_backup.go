@@ -124,7 +124,7 @@ func (b *Broker) restoreTable(ctx context.Context, to RestoreTarget, kind tableK
 	b.store.Throttle()
 	if kind != kindRetained {
 		if list, err = b.withoutConnected(to.Vhost, list); err != nil {
-			return unavailableError(err.Error())
+			return peer.Unavailable(err.Error())
 		}
 	}
 	for _, it := range list {
@@ -143,7 +143,7 @@ func (b *Broker) restoreTable(ctx context.Context, to RestoreTarget, kind tableK
 		}
 	}
 	if err := x.commit(seq); err != nil {
-		return unavailableError(err.Error())
+		return peer.Unavailable(err.Error())
 	}
 	return nil
 }

@@ -9,6 +9,10 @@ import (
 // CommitTimeout limits the wait for the cluster to commit a change of definitions.
 const CommitTimeout = 10 * time.Second
 
+// CommandsPerProposal limits the size of a bulk change, so that other changes can be committed in
+// between.
+const CommandsPerProposal = 1000
+
 // isolation is a period in which this node has no lease, because it was partitioned or suspended. The
 // cluster may have changed definitions that the node does not know yet.
 type isolation struct {

@@ -2,7 +2,6 @@ package peer
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"net"
 	"sync"
@@ -26,9 +25,6 @@ type Cluster interface {
 	Leased() bool
 	LeaseUntil() time.Time
 }
-
-// ErrBadReply means that another node has broken a service's format.
-var ErrBadReply = errors.New("invalid reply from another node")
 
 // Options describes a node.
 type Options struct {

@@ -1,0 +1,95 @@
+package broker
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+	"time"
+
+	"amqpd/amqp"
+	"amqpd/cluster/meta"
+	"amqpd/policy"
+)
+
+// jobHost implements linkHost.
+type jobHost struct{ *Broker }
+
+func (h jobHost) Lock()         { h.definitions.Lock() }
+func (h jobHost) Unlock()       { h.definitions.Unlock() }
+func (h jobHost) MayMove() bool { return h.moves.isOpen() }
+
+func (h jobHost) Record(ctx context.Context, timeout time.Duration, c meta.Command) error {
+	return h.record(ctx, timeout, c)
+}
+
+func (h jobHost) Policies(view *meta.View, vhost string) (*policy.Matcher, bool) {
+	v := h.vhost(vhost)
+	if _, exists := view.Vhost(vhost); !exists || v == nil {
+		return nil, false
+	}
+	ps := v.policies.Load()
+	if ps.sum != view.PoliciesSum(vhost) {
+		ps = h.recompile(ps, view, vhost)
+	}
+	return ps.ordinary, true
+}
+
+func (b *Broker) applyAs(who Actor) applyFunc {
+	return func(c meta.Command) error { return b.ApplyFor(who, c) }
+}
+
+// isLink reports whether a client is a shovel or a federation link, of amqpd or of RabbitMQ. Both name their
+// connections alike. The name grants nothing that a client could not get by editing and publishing messages itself.
+func isLink(properties amqp.Table) bool {
+	v, _ := properties.Get("connection_name")
+	name, _ := v.Str()
+	return strings.HasPrefix(name, "Shovel ") || strings.HasPrefix(name, "Federation link")
+}
+
+// RunLinks runs the links of a kind until the broker stops. Every node of a cluster must call it with
+// the same kinds, after Open.
+func (b *Broker) RunLinks(kind LinkKind) { b.runner.add(kind) }
+
+// LocalLinks returns the statuses of the links that run on this node, in no order.
+func (b *Broker) LocalLinks() []LinkStatus { return b.runner.local() }
+
+// Links returns the statuses of the links of all nodes, sorted by virtual host, kind and name. Each
+// defined link has one, whether or not it runs, and a static link has one for each node that has it. The
+// maps in them must not be modified.
+func (b *Broker) Links() []LinkStatus { return b.runner.all() }
+
+// RestartLink ends the run of a link that Links has listed, which then starts again. A link that no node
+// runs is about to start anyway. One that a restore has left paused is resumed, with the others of its parameter.
+// An error means that its node or the cluster did not answer.
+func (b *Broker) RestartLink(who Actor, s LinkStatus) error {
+	if err := b.runner.restart(b.applyAs(who), s); err != nil {
+		return err
+	}
+	b.Audit(AuditEvent{Actor: who, Action: "link.restart", Vhost: s.Vhost, Object: s.Name, Detail: "kind=" + s.Kind})
+	return nil
+}
+
+// BeginRestore pauses all links of the cluster, and waits until they have closed their connections. unfinished
+// says that an earlier restore had paused them. It fails with errors.ErrUnsupported until all nodes are upgraded.
+func (b *Broker) BeginRestore(ctx context.Context, who Actor) (unfinished bool, err error) {
+	return b.runner.beginRestore(ctx, b.applyAs(who))
+}
+
+// EndRestore undoes BeginRestore, after it has paused or resumed the links of some parameters.
+func (b *Broker) EndRestore(who Actor, pauses []LinkPause) error {
+	return b.runner.endRestore(b.applyAs(who), pauses)
+}
+
+// ResumeLinks starts all paused links, also those of an unfinished restore.
+func (b *Broker) ResumeLinks(who Actor) error { return b.runner.resume(b.applyAs(who)) }
+
+// SetLinkPositions stores positions by their names, as an archive has them.
+func (b *Broker) SetLinkPositions(positions map[string]json.RawMessage) error {
+	return b.runner.setPositions(positions)
+}
+
+// PutCheckedParameter stores a parameter. The caller must have checked that who may enter all its LocalVhosts.
+// Its links start even if a restore has left them paused.
+func (b *Broker) PutCheckedParameter(who Actor, p meta.Parameter) error {
+	return b.runner.putChecked(b.applyAs(who), p)
+}
