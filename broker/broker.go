@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"amqpd/broker/auth"
+	"amqpd/broker/internal/job"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/timer"
 	"amqpd/broker/internal/wire"
@@ -59,7 +60,7 @@ type Broker struct {
 	transfers    transfers
 	moves        moveGate
 
-	runner *linkRunner
+	runner *job.Runner
 
 	streams streams
 	table   table
@@ -139,7 +140,7 @@ func Open(o Options) (*Broker, error) {
 	b.tracing.init(b, traceExchange)
 	b.events.init(b, eventExchange)
 	b.mirrors.init(b)
-	b.runner = newRunner(b.node, jobHost{b})
+	b.runner = job.New(b.node, jobHost{b})
 	b.definitions.agreement = localAgreement{b}
 	w := &b.workers
 	for _, w := range []*timer.Worker[*batch]{&w.deletions, &w.emptying, &w.policies, &w.detached, &w.consumed, &w.abandoned, &b.syncWatch.worker} {
@@ -264,7 +265,7 @@ func (b *Broker) allVhosts() []*vhost {
 // Stop closes the listeners, closes every client connection with 320, waits for the clients until ctx
 // is done, and closes the store. Call it only once.
 func (b *Broker) Stop(ctx context.Context) error {
-	b.runner.stop(ctx)
+	b.runner.Stop(ctx)
 	b.registry.mu.Lock()
 	b.registry.stopping = true
 	for l := range b.registry.listeners {
@@ -279,7 +280,7 @@ func (b *Broker) Stop(ctx context.Context) error {
 	inTime := context.AfterFunc(ctx, b.abandon)
 	defer time.AfterFunc(lastQuestions, b.life.endAsking).Stop()
 	b.life.readers.Wait()
-	b.runner.wait()
+	b.runner.Wait()
 	b.streams.drain()
 	b.peers.forwarders.drain()
 	b.node.EndWaits()

@@ -246,7 +246,7 @@ func (b *Broker) serveNodes() {
 	peer.Answer(b.node, serviceQuery, 2*queryAttempt, b.answerQuery)
 	peer.Answer(b.node, serviceStreamAddress, streamAddressTimeout, b.ownAddresses)
 	peer.Answer(b.node, serviceStreamReplica, streamReplicaTimeout, b.ownReplica)
-	b.runner.serve()
+	b.runner.Serve()
 	peer.Answer(b.node, serviceConnected, retainedCountTimeout, b.connectedAmong)
 	peer.Answer(b.node, serviceHistory, historyTimeout, b.localHistory)
 }

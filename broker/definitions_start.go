@@ -20,6 +20,7 @@ import (
 	"sync"
 
 	"amqpd/broker/auth"
+	"amqpd/broker/internal/job"
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
@@ -320,7 +321,7 @@ func (b *Broker) Import(who Actor, r io.Reader, o ImportOptions) error {
 
 // importCommands applies the commands of a definitions file and waits for the store once.
 func (b *Broker) importCommands(t *batch, commands []meta.Command) error {
-	for some := range slices.Chunk(withMarks(b.withoutRefusedProtection(commands)), peer.CommandsPerProposal) {
+	for some := range slices.Chunk(job.WithMarks(b.withoutRefusedProtection(commands)), peer.CommandsPerProposal) {
 		if err := b.merge(t, some); err != nil {
 			return err
 		}

@@ -2,143 +2,128 @@ package broker
 
 import (
 	"context"
-	"errors"
-	"sync"
+	"encoding/json"
+	"strings"
 	"time"
 
+	"amqpd/amqp"
+	"amqpd/broker/internal/job"
 	"amqpd/cluster/meta"
 	"amqpd/policy"
 )
 
-// LinkKind describes one kind of link to Broker.RunLinks.
-type LinkKind struct {
-	Name string
-	// Derive lists the links that a virtual host should have. It is called again after parameters,
-	// policies or other settings have changed. It must give the same result on every node, and must not
-	// call Broker.Links.
-	Derive func(d LinkDefinitions) []LinkSpec
-	// PerExchange and PerQueue also call Derive when exchanges or queues are created or deleted.
-	PerExchange, PerQueue bool
-	// Static lists links from this node's configuration. They run here, whatever other nodes run.
-	Static []LinkSpec
-	// Run runs a link until ctx ends, and returns once it has closed its connections. It reconnects by
-	// itself. If it returns earlier, the link keeps its status until it is changed or restarted.
-	// context.Cause(ctx) is ErrLinkRemoved if the link is no longer defined.
-	Run func(ctx context.Context, l *LinkRun)
-}
-
-// LinkDefinitions is what the links of a virtual host are derived from.
-type LinkDefinitions struct {
-	Vhost    string
-	View     *meta.View
-	Policies *policy.Matcher // the policies of Vhost in View, without operator policies
-}
-
-// LinkSpec is a link that should run.
-type LinkSpec struct {
-	Vhost   string            // only for static links; set by the broker for the others
-	Name    string            // unique within its kind and virtual host
-	Version string            // the link restarts when this changes; it is never shown or sent
-	Queue   string            // a queue in Vhost whose leader is the best node for the link, or ""
-	Pinned  bool              // the link runs on the leader of Queue and nowhere else, without a lease
-	Details map[string]string // the first LinkStatus.Details; no secrets
-	Config  any               // for LinkKind.Run
-	// Parameter is the shovel or upstream that the link is derived from, and paused with. It may be nil.
-	Parameter *meta.Parameter
-}
-
-// ErrLinkRemoved is the cause of a link's end when its definition is gone.
-var ErrLinkRemoved = errors.New("the link is no longer defined")
-
-// The other causes of a link's end.
-var (
-	errLinkChanged  = errors.New("the link was changed or restarted")
-	errLinkMoved    = errors.New("the link moves to another node")
-	errLinkNoLease  = errors.New("this node has lost contact with its cluster")
-	errLinkShutdown = errors.New("the node stops")
+// A link is a client that the node runs by itself, such as a shovel. Package job decides when and where.
+type (
+	// LinkKind describes one kind of link to Broker.RunLinks.
+	LinkKind = job.LinkKind
+	// LinkDefinitions is what the links of a virtual host are derived from.
+	LinkDefinitions = job.LinkDefinitions
+	// LinkSpec is a link that should run.
+	LinkSpec = job.LinkSpec
+	// LinkRun is one run of a link on this node.
+	LinkRun = job.LinkRun
+	// LinkStatus describes a link.
+	LinkStatus = job.LinkStatus
+	// LinkPause says whether the links of a parameter are to be paused.
+	LinkPause = job.LinkPause
 )
 
-// linkGatePause is the time between two checks of LinkRun.Gate while the node has no lease.
-const linkGatePause = 50 * time.Millisecond
+// The states that the broker gives a link.
+const (
+	LinkStarting = job.LinkStarting // until it reports another, also while it waits for a node
+	LinkPaused   = job.LinkPaused   // it waits for the end of a restore, or for the operator
+)
 
-// LinkRun is one run of a link on this node, in one epoch. Its methods are safe for concurrent use.
-type LinkRun struct {
-	LinkSpec
-	Epoch uint64 // differs from that of every earlier run of the link since the node started
+// ErrLinkRemoved is the cause of a link's end when its definition is gone.
+var ErrLinkRemoved = job.ErrLinkRemoved
 
-	runner *linkRunner
-	key    linkKey
-	record meta.Link // zero if the link needs no owner
-	pause  error     // why the run does nothing, or nil
-	ctx    context.Context
-	end    context.CancelCauseFunc
+// LocalVhosts returns the virtual hosts of this cluster that a link's parameter enters without a password.
+func LocalVhosts(p *meta.Parameter) []string { return job.LocalVhosts(p) }
 
-	mu       sync.Mutex
-	status   LinkStatus        // guarded by mu
-	describe func(*LinkStatus) // guarded by mu
-	returned bool              // guarded by mu: LinkKind.Run has returned
+// CheckLinkParameter returns why the link of a parameter may not run, or nil.
+func CheckLinkParameter(view *meta.View, p *meta.Parameter) error {
+	return job.CheckLinkParameter(view, p)
 }
 
-// Leased reports whether the link may publish now, because no other node can be running it.
-func (l *LinkRun) Leased() bool {
-	// The lease comes first: with it, the view has any fence of this process and what followed from it.
-	return l.record.Epoch == 0 || l.runner.node.HoldsLease() && l.runner.node.View().Owns(l.record)
+// jobHost implements job.Host.
+type jobHost struct{ *Broker }
+
+func (h jobHost) Lock()         { h.definitions.Lock() }
+func (h jobHost) Unlock()       { h.definitions.Unlock() }
+func (h jobHost) MayMove() bool { return h.moves.isOpen() }
+
+func (h jobHost) Record(ctx context.Context, timeout time.Duration, c meta.Command) error {
+	return h.record(ctx, timeout, c)
 }
 
-// MayAcknowledge reports whether the link may remove from its source what its destination has confirmed so far.
-// During a backup's snapshots it may not, or a message could be in the snapshot of neither.
-func (l *LinkRun) MayAcknowledge() bool { return l.runner.host.MayMove() }
-
-// Gate waits until the link is Leased, or ctx ends. A run that was ended keeps its link until it returns, so
-// with a context of its own it can still clean up.
-func (l *LinkRun) Gate(ctx context.Context) error {
-	for !l.Leased() {
-		select {
-		case <-time.After(linkGatePause):
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
+func (h jobHost) Policies(view *meta.View, vhost string) (*policy.Matcher, bool) {
+	v := h.vhost(vhost)
+	if _, exists := view.Vhost(vhost); !exists || v == nil {
+		return nil, false
 	}
+	ps := v.policies.Load()
+	if ps.sum != view.PoliciesSum(vhost) {
+		ps = h.recompile(ps, view, vhost)
+	}
+	return ps.ordinary, true
+}
+
+func (b *Broker) applyAs(who Actor) job.Apply {
+	return func(c meta.Command) error { return b.ApplyFor(who, c) }
+}
+
+// isLink reports whether a client is a shovel or a federation link, of amqpd or of RabbitMQ. Both name their
+// connections alike. The name grants nothing that a client could not get by editing and publishing messages itself.
+func isLink(properties amqp.Table) bool {
+	v, _ := properties.Get("connection_name")
+	name, _ := v.Str()
+	return strings.HasPrefix(name, "Shovel ") || strings.HasPrefix(name, "Federation link")
+}
+
+// RunLinks runs the links of a kind until the broker stops. Every node of a cluster must call it with
+// the same kinds, after Open.
+func (b *Broker) RunLinks(kind LinkKind) { b.runner.Add(kind) }
+
+// LocalLinks returns the statuses of the links that run on this node, in no order.
+func (b *Broker) LocalLinks() []LinkStatus { return b.runner.Local() }
+
+// Links returns the statuses of the links of all nodes, sorted by virtual host, kind and name. Each
+// defined link has one, whether or not it runs, and a static link has one for each node that has it. The
+// maps in them must not be modified.
+func (b *Broker) Links() []LinkStatus { return b.runner.All() }
+
+// RestartLink ends the run of a link that Links has listed, which then starts again. A link that no node
+// runs is about to start anyway. One that a restore has left paused is resumed, with the others of its parameter.
+// An error means that its node or the cluster did not answer.
+func (b *Broker) RestartLink(who Actor, s LinkStatus) error {
+	if err := b.runner.Restart(b.applyAs(who), s); err != nil {
+		return err
+	}
+	b.Audit(AuditEvent{Actor: who, Action: "link.restart", Vhost: s.Vhost, Object: s.Name, Detail: "kind=" + s.Kind})
 	return nil
 }
 
-// SetState reports the link's state, unless that is "". err, unless nil, becomes its last error and must
-// hold no password.
-func (l *LinkRun) SetState(state string, err error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	now := time.Now()
-	if state != "" && state != l.status.State {
-		l.status.State, l.status.Since = state, now
-	}
-	if err != nil {
-		l.status.Error, l.status.ErrorAt = err.Error(), now
-	}
+// BeginRestore pauses all links of the cluster, and waits until they have closed their connections. unfinished
+// says that an earlier restore had paused them. It fails with errors.ErrUnsupported until all nodes are upgraded.
+func (b *Broker) BeginRestore(ctx context.Context, who Actor) (unfinished bool, err error) {
+	return b.runner.BeginRestore(ctx, b.applyAs(who))
 }
 
-// Describe sets the function that adds counters and details whenever the link's status is read. f gets
-// maps that it may write to, and must not block.
-func (l *LinkRun) Describe(f func(*LinkStatus)) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.describe = f
+// EndRestore undoes BeginRestore, after it has paused or resumed the links of some parameters.
+func (b *Broker) EndRestore(who Actor, pauses []LinkPause) error {
+	return b.runner.EndRestore(b.applyAs(who), pauses)
 }
 
-// Finish deletes p, the parameter that the link was derived from, and ends the run. It fails with
-// meta.ErrChanged if the parameter has another value by now or the link has another owner, and with
-// meta.ErrNotFound if the parameter is gone. After any other error it may be called again.
-func (l *LinkRun) Finish(p *meta.Parameter) error {
-	err := l.runner.host.Apply(meta.FinishLink{Link: l.record, Parameter: *p})
-	if err == nil {
-		l.end(ErrLinkRemoved)
-		l.runner.wake()
-	}
-	return err
+// ResumeLinks starts all paused links, also those of an unfinished restore.
+func (b *Broker) ResumeLinks(who Actor) error { return b.runner.Resume(b.applyAs(who)) }
+
+// SetLinkPositions stores positions by their names, as an archive has them.
+func (b *Broker) SetLinkPositions(positions map[string]json.RawMessage) error {
+	return b.runner.SetPositions(positions)
 }
 
-// over reports whether the run was ended and has returned.
-func (l *LinkRun) over() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.returned && l.ctx.Err() != nil
+// PutCheckedParameter stores a parameter. The caller must have checked that who may enter all its LocalVhosts.
+// Its links start even if a restore has left them paused.
+func (b *Broker) PutCheckedParameter(who Actor, p meta.Parameter) error {
+	return b.runner.PutChecked(b.applyAs(who), p)
 }

@@ -1,4 +1,4 @@
-package broker
+package job
 
 import (
 	"context"
@@ -62,7 +62,7 @@ func (o *linkOwners) abandoned(view *meta.View, l *meta.Link, now time.Time) boo
 
 // propose commits commands in order, until one fails. It bypasses the audit log, because no one changed
 // a definition.
-func (r *linkRunner) propose(ctx context.Context, commands []meta.Command) {
+func (r *Runner) propose(ctx context.Context, commands []meta.Command) {
 	for _, c := range commands {
 		if err := r.host.Record(ctx, linkProposalTimeout, c); err != nil {
 			r.node.Log().Debug("could not change the owners of links", slog.Any("error", err))
@@ -73,7 +73,7 @@ func (r *linkRunner) propose(ctx context.Context, commands []meta.Command) {
 
 // settleOwners returns the commands that release this node's finished links and, on the Raft leader,
 // assign those without an owner. REQUIRES mu.
-func (r *linkRunner) settleOwners(view *meta.View, now time.Time) []meta.Command {
+func (r *Runner) settleOwners(view *meta.View, now time.Time) []meta.Command {
 	var release, assign []meta.Link
 	leads := len(r.wanted) > 0 && r.node.LeadsCluster()
 	for l := range view.Links() {
@@ -117,7 +117,7 @@ func (r *linkRunner) settleOwners(view *meta.View, now time.Time) []meta.Command
 
 // allOwned reports whether every link that needs an owner has one, and no record is of a process that is gone.
 // REQUIRES mu.
-func (r *linkRunner) allOwned(view *meta.View) bool {
+func (r *Runner) allOwned(view *meta.View) bool {
 	for l := range view.Links() {
 		if !view.OwnerRuns(l) {
 			return false
@@ -132,13 +132,13 @@ func (r *linkRunner) allOwned(view *meta.View) bool {
 }
 
 // knows reports whether a kind was added. REQUIRES mu.
-func (r *linkRunner) knows(kind string) bool {
+func (r *Runner) knows(kind string) bool {
 	return slices.ContainsFunc(r.kinds, func(k *LinkKind) bool { return k.Name == kind })
 }
 
 // place chooses a node other than except for each of the wanted links: the leader of its queue, or else
 // the node with the fewest links. It returns nil if no node takes links. REQUIRES mu.
-func (r *linkRunner) place(view *meta.View, links []meta.Link, except string) []meta.Link {
+func (r *Runner) place(view *meta.View, links []meta.Link, except string) []meta.Link {
 	nodes := slices.DeleteFunc(slices.Collect(view.Nodes()), func(n *meta.Node) bool { return !n.TakesLinks() || n.ID == except })
 	if len(nodes) == 0 || len(links) == 0 {
 		return nil
@@ -177,7 +177,7 @@ func linkCommands(release, assign []meta.Link) (commands []meta.Command) {
 
 // handOver gives this node's links, whose runs are over, to other nodes. It chooses them itself, because
 // the Raft leader does not know yet that this node stops.
-func (r *linkRunner) handOver(ctx context.Context) {
+func (r *Runner) handOver(ctx context.Context) {
 	if r.node.Single() || !r.node.HoldsLease() {
 		return
 	}

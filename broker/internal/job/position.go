@@ -1,4 +1,4 @@
-package broker
+package job
 
 import (
 	"context"
@@ -37,11 +37,11 @@ func (l *LinkRun) SavePosition(value json.RawMessage) error {
 	if !l.Leased() {
 		return errLinkNoLease
 	}
-	return l.runner.setPositions(map[string]json.RawMessage{l.positionName(): value})
+	return l.runner.SetPositions(map[string]json.RawMessage{l.positionName(): value})
 }
 
-// setPositions stores positions by their names, as an archive has them.
-func (r *linkRunner) setPositions(positions map[string]json.RawMessage) error {
+// SetPositions stores positions by their names, as an archive has them.
+func (r *Runner) SetPositions(positions map[string]json.RawMessage) error {
 	if !r.node.Allows(peer.FeatureHoldings) {
 		return nil
 	}

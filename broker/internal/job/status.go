@@ -1,4 +1,4 @@
-package broker
+package job
 
 import (
 	"cmp"
@@ -61,8 +61,8 @@ func (l *LinkRun) currentStatus() LinkStatus {
 	return s
 }
 
-// local returns the statuses of the links that run on this node, in no order.
-func (r *linkRunner) local() []LinkStatus {
+// Local returns the statuses of the links that run on this node, in no order.
+func (r *Runner) Local() []LinkStatus {
 	r.mu.Lock()
 	runs := slices.Collect(maps.Values(r.runs))
 	r.mu.Unlock()
@@ -75,10 +75,10 @@ func (r *linkRunner) local() []LinkStatus {
 	return list
 }
 
-// all returns the statuses of the links of all nodes, sorted by virtual host, kind and name. Each
+// All returns the statuses of the links of all nodes, sorted by virtual host, kind and name. Each
 // defined link has one, whether or not it runs, and a static link has one for each node that has it. The
 // maps in them must not be modified.
-func (r *linkRunner) all() []LinkStatus {
+func (r *Runner) All() []LinkStatus {
 	r.mu.Lock()
 	view := r.derive()
 	rows := make(map[linkKey]LinkStatus, len(r.wanted))
@@ -104,7 +104,7 @@ func (r *linkRunner) all() []LinkStatus {
 }
 
 // awaitedStatus returns the status to show for a link if its node reports none.
-func (r *linkRunner) awaitedStatus(view *meta.View, key linkKey, w *wantedLink) LinkStatus {
+func (r *Runner) awaitedStatus(view *meta.View, key linkKey, w *wantedLink) LinkStatus {
 	s := w.status(key)
 	switch l, owned := view.Link(key.LinkKey); {
 	case r.node.Single():
@@ -122,8 +122,8 @@ func (r *linkRunner) awaitedStatus(view *meta.View, key linkKey, w *wantedLink) 
 }
 
 // reportedLinks returns the links of all nodes that answer.
-func (r *linkRunner) reportedLinks(view *meta.View) []LinkStatus {
-	list := r.local()
+func (r *Runner) reportedLinks(view *meta.View) []LinkStatus {
+	list := r.Local()
 	if r.node.Single() || !r.node.Enabled(peer.FeatureLinks) {
 		return list
 	}
@@ -143,10 +143,10 @@ func (r *linkRunner) reportedLinks(view *meta.View) []LinkStatus {
 	return list
 }
 
-// restart ends the run of a link that is listed, which then starts again. A link that no node
+// Restart ends the run of a link that is listed, which then starts again. A link that no node
 // runs is about to start anyway. One that a restore has left paused is resumed, with the others of its parameter.
 // An error means that its node or the cluster did not answer.
-func (r *linkRunner) restart(apply applyFunc, s LinkStatus) error {
+func (r *Runner) Restart(apply Apply, s LinkStatus) error {
 	s = LinkStatus{Kind: s.Kind, Vhost: s.Vhost, Name: s.Name, Static: s.Static, Node: s.Node}
 	if n, member := r.node.View().NodeNamed(s.Node); !member || n.ID == r.node.ID() {
 		r.restartLocalLink(s)
@@ -165,7 +165,7 @@ func (r *linkRunner) restart(apply applyFunc, s LinkStatus) error {
 }
 
 // restartLocalLink reports whether this node was running the link.
-func (r *linkRunner) restartLocalLink(s LinkStatus) bool {
+func (r *Runner) restartLocalLink(s LinkStatus) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	l := r.runs[s.key()]
@@ -187,9 +187,9 @@ func staticLast(a, b bool) int {
 	return -1
 }
 
-// serve offers the runner's services to the other nodes.
-func (r *linkRunner) serve() {
-	peer.Answer(r.node, serviceLinks, linkRequestTimeout, func(bool) []LinkStatus { return r.local() })
+// Serve offers the runner's services to the other nodes.
+func (r *Runner) Serve() {
+	peer.Answer(r.node, serviceLinks, linkRequestTimeout, func(bool) []LinkStatus { return r.Local() })
 	peer.Answer(r.node, serviceRestartLink, linkRequestTimeout, r.restartLocalLink)
 	peer.Answer(r.node, serviceLinksAtRest, linkRequestTimeout, r.linksAtRest)
 }

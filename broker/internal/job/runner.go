@@ -1,4 +1,4 @@
-package broker
+package job
 
 import (
 	"context"
@@ -25,8 +25,8 @@ const (
 	maxLinkRest = time.Second
 )
 
-// linkHost is what a linkRunner needs of the broker.
-type linkHost interface {
+// Host is what a Runner needs of the broker.
+type Host interface {
 	sync.Locker // held while definitions change
 	// Policies returns a virtual host's policies in view, or false if it does not exist.
 	Policies(view *meta.View, vhost string) (*policy.Matcher, bool)
@@ -38,8 +38,8 @@ type linkHost interface {
 	MayMove() bool
 }
 
-// applyFunc changes definitions in the name of whoever has asked for it.
-type applyFunc func(meta.Command) error
+// Apply changes definitions in the name of whoever has asked for it.
+type Apply func(meta.Command) error
 
 // linkKey identifies a link on this node. A static link may have the name of a derived one.
 type linkKey struct {
@@ -64,11 +64,11 @@ const (
 	queuesChanged
 )
 
-// linkRunner starts and ends the links of this node. Its goroutine compares, in passes, the links that
+// Runner starts and ends the links of this node. Its goroutine compares, in passes, the links that
 // should run here with those that do.
-type linkRunner struct {
+type Runner struct {
 	node    *peer.Node
-	host    linkHost
+	host    Host
 	woken   chan struct{}
 	quit    chan struct{}
 	loop    sync.WaitGroup
@@ -90,9 +90,9 @@ type linkRunner struct {
 	steady   *meta.View              // guarded by mu: that of the last pass, if it left nothing to wait for
 }
 
-// newRunner returns a runner without kinds, and so without a goroutine.
-func newRunner(node *peer.Node, host linkHost) *linkRunner {
-	r := &linkRunner{
+// New returns a runner without kinds, and so without a goroutine.
+func New(node *peer.Node, host Host) *Runner {
+	r := &Runner{
 		node: node, host: host, woken: make(chan struct{}, 1), quit: make(chan struct{}),
 		wanted: map[linkKey]*wantedLink{}, runs: map[linkKey]*LinkRun{},
 		owners: linkOwners{changed: map[string]time.Time{}},
@@ -101,9 +101,9 @@ func newRunner(node *peer.Node, host linkHost) *linkRunner {
 	return r
 }
 
-// add runs the links of a kind until the runner stops. Every node of a cluster must call it with
+// Add runs the links of a kind until the runner stops. Every node of a cluster must call it with
 // the same kinds.
-func (r *linkRunner) add(kind LinkKind) {
+func (r *Runner) Add(kind LinkKind) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.stopping {
@@ -124,7 +124,7 @@ func (r *linkRunner) add(kind LinkKind) {
 	r.wake()
 }
 
-func (r *linkRunner) wake() {
+func (r *Runner) wake() {
 	select {
 	case r.woken <- struct{}{}:
 	default:
@@ -132,14 +132,14 @@ func (r *linkRunner) wake() {
 }
 
 // changeAll marks every virtual host as changed. REQUIRES the host's lock.
-func (r *linkRunner) changeAll() {
+func (r *Runner) changeAll() {
 	for v := range r.node.View().Vhosts() {
 		r.changed[v.Name] |= settingsChanged
 	}
 }
 
-// follow notes a change of definitions. REQUIRES the host's lock.
-func (r *linkRunner) follow(result *meta.Result, snapshot bool) {
+// Follow notes a change of definitions. REQUIRES the host's lock.
+func (r *Runner) Follow(result *meta.Result, snapshot bool) {
 	r.owners.follow(result.Nodes, snapshot)
 	if r.changed == nil {
 		return
@@ -169,7 +169,7 @@ func (r *linkRunner) follow(result *meta.Result, snapshot bool) {
 }
 
 // run is the runner's goroutine.
-func (r *linkRunner) run() {
+func (r *Runner) run() {
 	var tick <-chan time.Time
 	for {
 		select {
@@ -198,7 +198,7 @@ func (r *linkRunner) run() {
 }
 
 // stillSteady reports whether a pass would find nothing to do, so that idle links cost the runner nothing.
-func (r *linkRunner) stillSteady() bool {
+func (r *Runner) stillSteady() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	steady := r.steady == r.node.View() && r.node.HoldsLease()
@@ -209,7 +209,7 @@ func (r *linkRunner) stillSteady() bool {
 }
 
 // pass ends and starts runs, and returns what the cluster should be told. busy is false if there are no links.
-func (r *linkRunner) pass(now time.Time) (commands []meta.Command, busy bool) {
+func (r *Runner) pass(now time.Time) (commands []meta.Command, busy bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	view := r.derive()
@@ -249,7 +249,7 @@ func (r *linkRunner) pass(now time.Time) (commands []meta.Command, busy bool) {
 }
 
 // derive brings wanted up to date, and returns the definitions that it now reflects. REQUIRES mu.
-func (r *linkRunner) derive() *meta.View {
+func (r *Runner) derive() *meta.View {
 	r.host.Lock()
 	view, changed := r.node.View(), maps.Clone(r.changed)
 	clear(r.changed)
@@ -284,7 +284,7 @@ func (k *LinkKind) dependsOn(what linkChanges) bool {
 }
 
 // causeToEnd returns why a run must end, or nil. REQUIRES mu.
-func (r *linkRunner) causeToEnd(view *meta.View, l *LinkRun, now time.Time) error {
+func (r *Runner) causeToEnd(view *meta.View, l *LinkRun, now time.Time) error {
 	w := r.wanted[l.key]
 	switch {
 	case w == nil:
@@ -301,7 +301,7 @@ func (r *linkRunner) causeToEnd(view *meta.View, l *LinkRun, now time.Time) erro
 }
 
 // placedHere reports whether a link should run on this node, and returns its record if it needs one.
-func (r *linkRunner) placedHere(view *meta.View, key linkKey, w *wantedLink) (record meta.Link, here bool) {
+func (r *Runner) placedHere(view *meta.View, key linkKey, w *wantedLink) (record meta.Link, here bool) {
 	switch {
 	case r.node.Single() || key.static:
 		return record, true
@@ -329,7 +329,7 @@ func queueLeader(view *meta.View, vhost, name string) *meta.Node {
 }
 
 // start begins a run. REQUIRES mu.
-func (r *linkRunner) start(key linkKey, w *wantedLink, record meta.Link, pause error) {
+func (r *Runner) start(key linkKey, w *wantedLink, record meta.Link, pause error) {
 	l := &LinkRun{LinkSpec: w.LinkSpec, Epoch: record.Epoch, runner: r, key: key, record: record, pause: pause, status: w.status(key)}
 	if record.Epoch == 0 {
 		r.epochs++
@@ -351,9 +351,9 @@ func (r *linkRunner) start(key linkKey, w *wantedLink, record meta.Link, pause e
 	})
 }
 
-// stop ends all runs, and hands their links to other nodes. If ctx ends before the runs do, the links
+// Stop ends all runs, and hands their links to other nodes. If ctx ends before the runs do, the links
 // move only when this node is fenced, and the caller must call Wait.
-func (r *linkRunner) stop(ctx context.Context) {
+func (r *Runner) Stop(ctx context.Context) {
 	r.mu.Lock()
 	again := r.stopping
 	r.stopping = true
@@ -378,5 +378,5 @@ func (r *linkRunner) stop(ctx context.Context) {
 	}
 }
 
-// wait waits until all runs have returned.
-func (r *linkRunner) wait() { r.running.Wait() }
+// Wait waits until all runs have returned.
+func (r *Runner) Wait() { r.running.Wait() }

@@ -1,4 +1,4 @@
-package broker
+package job
 
 import (
 	"context"
@@ -28,7 +28,7 @@ type testLinks struct {
 // fakeHost is a node with a runner and no broker.
 type fakeHost struct {
 	*parttest.Member
-	runner *linkRunner
+	runner *Runner
 }
 
 func (fakeHost) Policies(*meta.View, string) (*policy.Matcher, bool) { return nil, true }
@@ -41,11 +41,11 @@ func withLinks(t *testing.T, size int, test func(t *testing.T, k *testLinks, nod
 		var nodes []*fakeHost
 		for _, m := range parttest.NewCluster(t, size).Members {
 			h := &fakeHost{Member: m}
-			h.runner = newRunner(m.Node, h)
-			m.Follow = func(r *meta.Result) { h.runner.follow(r, false) }
-			h.runner.serve()
-			h.runner.add(LinkKind{Name: "test", Run: k.run, Derive: deriveTestLinks})
-			defer h.runner.stop(t.Context())
+			h.runner = New(m.Node, h)
+			m.Follow = func(r *meta.Result) { h.runner.Follow(r, false) }
+			h.runner.Serve()
+			h.runner.Add(LinkKind{Name: "test", Run: k.run, Derive: deriveTestLinks})
+			defer h.runner.Stop(t.Context())
 			nodes = append(nodes, h)
 		}
 		test(t, k, nodes)
@@ -111,7 +111,7 @@ func TestLinks_ChangeRestartAndFinish(t *testing.T) {
 		}
 		k.apply(nodes[0], putTestLink("l", "2"))
 		second := k.await(1, func(l *LinkRun) bool { return l.Epoch > first.Epoch })[0]
-		if err := nodes[0].runner.restart(nodes[0].Apply, nodes[0].runner.all()[0]); err != nil {
+		if err := nodes[0].runner.Restart(nodes[0].Apply, nodes[0].runner.All()[0]); err != nil {
 			t.Fatal(err)
 		}
 		third := k.await(1, func(l *LinkRun) bool { return l.Epoch > second.Epoch })[0]
@@ -122,8 +122,8 @@ func TestLinks_ChangeRestartAndFinish(t *testing.T) {
 			t.Fatal(err)
 		}
 		parttest.Eventually(t, "the record is gone", func() bool { return len(slices.Collect(nodes[0].Node.View().Links())) == 0 })
-		if want := []error{errLinkChanged, errLinkChanged, ErrLinkRemoved}; !slices.Equal(k.causes, want) || len(nodes[0].runner.all()) > 0 {
-			t.Errorf("the runs ended with %v, and the links are %v", k.causes, nodes[0].runner.all())
+		if want := []error{errLinkChanged, errLinkChanged, ErrLinkRemoved}; !slices.Equal(k.causes, want) || len(nodes[0].runner.All()) > 0 {
+			t.Errorf("the runs ended with %v, and the links are %v", k.causes, nodes[0].runner.All())
 		}
 	})
 }
@@ -142,14 +142,14 @@ func TestLinks_SpreadAndLeaveNodesThatDrainOrStop(t *testing.T) {
 		}
 		parttest.Eventually(t, "every node shows all links as running", func() bool {
 			return !slices.ContainsFunc(nodes, func(b *fakeHost) bool {
-				list := b.runner.all()
+				list := b.runner.All()
 				return len(list) != n || slices.ContainsFunc(list, func(s LinkStatus) bool { return s.State != "running" })
 			})
 		})
 		k.apply(nodes[0], meta.DrainNode{ID: nodes[2].Node.ID(), Draining: true})
 		k.await(0, on(nodes[2]))
 		k.await(n, anyRun)
-		nodes[1].runner.stop(t.Context())
+		nodes[1].runner.Stop(t.Context())
 		for l := range nodes[0].Node.View().Links() {
 			if l.Node != nodes[0].Node.ID() {
 				t.Fatalf("after the stop, %+v is not handed over", l)
@@ -165,7 +165,7 @@ func TestLinks_PartitionedOwner(t *testing.T) {
 		old := k.await(1, anyRun)[0]
 
 		nodes[1].CutOff()
-		if s := nodes[1].runner.local(); old.Leased() || len(s) != 1 || !s[0].Paused {
+		if s := nodes[1].runner.Local(); old.Leased() || len(s) != 1 || !s[0].Paused {
 			t.Fatalf("without a lease the link is %+v", s)
 		}
 		suspended := time.Now()
@@ -212,8 +212,8 @@ func TestLinks_WaitForAnUpgradedCluster(t *testing.T) {
 		b := nodes[0]
 		b.Lack(new(peer.FeatureLinks))
 		k.apply(b, putTestLink("l", "1"))
-		if commands, _ := b.runner.pass(time.Now()); len(commands) > 0 || b.runner.all()[0].Error == "" {
-			t.Fatalf("before the upgrade: commands %v, links %v", commands, b.runner.all())
+		if commands, _ := b.runner.pass(time.Now()); len(commands) > 0 || b.runner.All()[0].Error == "" {
+			t.Fatalf("before the upgrade: commands %v, links %v", commands, b.runner.All())
 		}
 		b.Lack(nil)
 		k.await(1, anyRun)
@@ -225,17 +225,17 @@ func TestLinks_RestorePausesThemOnAllNodes(t *testing.T) {
 		r, apply := nodes[0].runner, nodes[0].Apply
 		k.apply(nodes[0], putTestLink("near", "1"), putTestLink("far", "1"))
 		k.await(2, anyRun)
-		if unfinished, err := r.beginRestore(t.Context(), apply); err != nil || unfinished || len(k.runs) > 0 {
+		if unfinished, err := r.BeginRestore(t.Context(), apply); err != nil || unfinished || len(k.runs) > 0 {
 			t.Fatalf("the restore begins with %d runs: %t, %v", len(k.runs), unfinished, err)
 		}
-		if err := r.endRestore(apply, []LinkPause{{"/", "test", "far", true}}); err != nil {
+		if err := r.EndRestore(apply, []LinkPause{{"/", "test", "far", true}}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
 		if l := k.await(1, anyRun)[0]; l.Name != "near" {
 			t.Errorf("after the restore, %s runs", l.Name)
 		}
-		if err := r.resume(apply); err != nil {
+		if err := r.Resume(apply); err != nil {
 			t.Fatal(err)
 		}
 		k.await(2, anyRun)

@@ -1,4 +1,4 @@
-package broker
+package job
 
 import (
 	"context"
@@ -59,9 +59,9 @@ func (w *wantedLink) pause(view *meta.View) error {
 	return nil
 }
 
-// beginRestore pauses all links of the cluster, and waits until they have closed their connections. unfinished
+// BeginRestore pauses all links of the cluster, and waits until they have closed their connections. unfinished
 // says that an earlier restore had paused them. It fails with errors.ErrUnsupported until all nodes are upgraded.
-func (r *linkRunner) beginRestore(ctx context.Context, apply applyFunc) (unfinished bool, err error) {
+func (r *Runner) BeginRestore(ctx context.Context, apply Apply) (unfinished bool, err error) {
 	if !r.node.Allows(peer.FeatureHoldings) {
 		return false, errors.ErrUnsupported
 	}
@@ -80,14 +80,14 @@ func (r *linkRunner) beginRestore(ctx context.Context, apply applyFunc) (unfinis
 		case <-time.After(linkGatePause):
 		case <-ctx.Done():
 			if !unfinished {
-				err = errors.Join(err, r.endRestore(apply, nil))
+				err = errors.Join(err, r.EndRestore(apply, nil))
 			}
 			return unfinished, errors.Join(peer.Unavailable("the shovels and federation links did not stop in time"), err)
 		}
 	}
 }
 
-func (r *linkRunner) linksAtRest(bool) bool {
+func (r *Runner) linksAtRest(bool) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, l := range r.runs {
@@ -104,16 +104,16 @@ type LinkPause struct {
 	Paused                 bool
 }
 
-// endRestore undoes BeginRestore, after it has paused or resumed the links of some parameters.
-func (r *linkRunner) endRestore(apply applyFunc, pauses []LinkPause) error {
+// EndRestore undoes BeginRestore, after it has paused or resumed the links of some parameters.
+func (r *Runner) EndRestore(apply Apply, pauses []LinkPause) error {
 	if err := r.setPauses(apply, pauses); err != nil || !r.node.View().Restoring() {
 		return err
 	}
 	return apply(meta.RecordRestoring(false))
 }
 
-// resume starts all paused links, also those of an unfinished restore.
-func (r *linkRunner) resume(apply applyFunc) error {
+// Resume starts all paused links, also those of an unfinished restore.
+func (r *Runner) Resume(apply Apply) error {
 	var all []LinkPause
 	view := r.node.View()
 	for v := range view.Vhosts() {
@@ -121,16 +121,16 @@ func (r *linkRunner) resume(apply applyFunc) error {
 			all = append(all, LinkPause{p.Vhost, p.Component, p.Name, false})
 		}
 	}
-	return r.endRestore(apply, all)
+	return r.EndRestore(apply, all)
 }
 
 // resumeLinksOf starts the paused links of a parameter, unless a restore is unfinished.
-func (r *linkRunner) resumeLinksOf(apply applyFunc, p *meta.Parameter) error {
+func (r *Runner) resumeLinksOf(apply Apply, p *meta.Parameter) error {
 	return r.setPauses(apply, []LinkPause{{p.Vhost, p.Component, p.Name, false}})
 }
 
 // setPauses sets and deletes pause marks. It skips parameters that do not exist.
-func (r *linkRunner) setPauses(apply applyFunc, pauses []LinkPause) error {
+func (r *Runner) setPauses(apply Apply, pauses []LinkPause) error {
 	var commands []meta.Command
 	view := r.node.View()
 	for _, want := range pauses {

@@ -1,4 +1,4 @@
-package broker
+package job
 
 import (
 	"crypto/sha256"
@@ -58,17 +58,17 @@ func CheckLinkParameter(view *meta.View, p *meta.Parameter) error {
 		"it runs once a user with access to that vhost sets it again", p.Component, p.Name, vhost)
 }
 
-// putChecked stores a parameter. The caller must have checked that who may enter all its LocalVhosts.
+// PutChecked stores a parameter. The caller must have checked that who may enter all its LocalVhosts.
 // Its links start even if a restore has left them paused.
-func (r *linkRunner) putChecked(apply applyFunc, p meta.Parameter) error {
+func (r *Runner) PutChecked(apply Apply, p meta.Parameter) error {
 	if err := r.putWithMark(apply, p); err != nil {
 		return err
 	}
 	return r.resumeLinksOf(apply, &p)
 }
 
-func (r *linkRunner) putWithMark(apply applyFunc, p meta.Parameter) error {
-	commands := withMarks([]meta.Command{meta.PutParameter{Parameter: p}})
+func (r *Runner) putWithMark(apply Apply, p meta.Parameter) error {
+	commands := WithMarks([]meta.Command{meta.PutParameter{Parameter: p}})
 	if len(commands) == 1 {
 		return apply(commands[0])
 	}
@@ -76,8 +76,8 @@ func (r *linkRunner) putWithMark(apply applyFunc, p meta.Parameter) error {
 	return apply(meta.Batch{Commands: commands})
 }
 
-// withMarks adds the marks of the parameters that commands set.
-func withMarks(commands []meta.Command) []meta.Command {
+// WithMarks adds the marks of the parameters that commands set.
+func WithMarks(commands []meta.Command) []meta.Command {
 	all := make([]meta.Command, 0, len(commands))
 	for _, c := range commands {
 		if put, is := c.(meta.PutParameter); is {
@@ -91,7 +91,7 @@ func withMarks(commands []meta.Command) []meta.Command {
 }
 
 // deleteOrphanedMarks deletes the marks of deleted parameters. They are harmless, but must not pile up.
-func (r *linkRunner) deleteOrphanedMarks(vhost string) {
+func (r *Runner) deleteOrphanedMarks(vhost string) {
 	view, used := r.node.View(), map[string]bool{}
 	for p := range view.Parameters(vhost) {
 		if slices.Contains(link.Components, p.Component) {
