@@ -285,29 +285,27 @@ func (x *transfer) publish(ch *channel, picks []pick) (logged bool) {
 		}
 	}
 	t.tick()
-	t.publishToQueues()
-	t.awaitPeers(false)
-	for i := range picks {
-		p := &picks[i]
-		if p.at < 0 {
-			continue
+	t.publishGathered(func() {
+		for i := range picks {
+			p := &picks[i]
+			if p.at < 0 {
+				continue
+			}
+			m := &t.msgs[p.at]
+			logged = logged || m.logged
+			p.partlyDelivered = (m.refused || m.nodeDown) && (m.shared || m.redelivered)
+			switch {
+			case m.nodeDown:
+				p.err = errDestinationDown
+			case m.refused:
+				p.err = errFull
+			case !m.routed:
+				p.err = errNoQueue
+			default:
+				p.arrived = true
+			}
 		}
-		m := &t.msgs[p.at]
-		logged = logged || m.logged
-		p.partlyDelivered = (m.refused || m.nodeDown) && (m.shared || m.redelivered)
-		switch {
-		case m.nodeDown:
-			p.err = errDestinationDown
-		case m.refused:
-			p.err = errFull
-		case !m.routed:
-			p.err = errNoQueue
-		default:
-			p.arrived = true
-		}
-	}
-	t.reportOutcomes()
-	t.reset()
+	})
 	t.publishDeadLetters()
 	return logged
 }

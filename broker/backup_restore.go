@@ -86,14 +86,12 @@ func (b *Broker) Restore(ctx context.Context, to RestoreTarget, block []byte) er
 	for i := range list {
 		t.addRestored(&list[i], queues, to.Again)
 	}
-	t.publishToQueues()
-	t.awaitPeers(false)
 	stored := true
-	for i := range t.msgs {
-		stored = stored && t.msgs[i].routed && !t.msgs[i].refused
-	}
-	t.reportOutcomes()
-	t.reset()
+	t.publishGathered(func() {
+		for i := range t.msgs {
+			stored = stored && t.msgs[i].routed && !t.msgs[i].refused
+		}
+	})
 	t.end()
 	if b.awaitDurable(b.store.End()); !stored || b.life.held.halting.Load() {
 		return peer.Unavailable(what.String() + " did not confirm the messages")

@@ -249,16 +249,20 @@ func (t *batch) flush() {
 	if len(t.msgs) > 0 {
 		t.throttle()
 		t.tick()
-		t.publishGathered()
+		t.publishGathered(nil)
 	}
 	t.publishDeadLetters()
 	t.finish()
 }
 
 // publishGathered publishes the collected messages, reports their outcomes and empties the batch.
-func (t *batch) publishGathered() {
+// inspect, unless nil, may read the outcomes in t.msgs once the other nodes have answered.
+func (t *batch) publishGathered(inspect func()) {
 	t.publishToQueues()
 	t.awaitPeers(false)
+	if inspect != nil {
+		inspect()
+	}
 	t.reportOutcomes()
 	t.reset()
 }

@@ -291,10 +291,10 @@ func (t *batch) offer(letters []deadLetter) {
 	for i := range letters {
 		t.addDeadLetter(&letters[i])
 		if t.full() {
-			t.publishGathered()
+			t.publishGathered(nil)
 		}
 	}
-	t.publishGathered()
+	t.publishGathered(nil)
 	if replicated { // the replicas drop them next, and their disks may be faster than this one
 		t.b.awaitDurable(t.b.store.End())
 	}

@@ -82,8 +82,8 @@ func (x *reports) publish(t *batch) {
 			t.add(&m, queues)
 		}
 		if t.full() {
-			t.publishGathered()
+			t.publishGathered(nil)
 		}
 	}
-	t.publishGathered()
+	t.publishGathered(nil)
 }

@@ -126,8 +126,8 @@ func (t *batch) ask(questions []question) {
 			t.addInternal(m, queues)
 		}
 		if t.full() {
-			t.publishGathered()
+			t.publishGathered(nil)
 		}
 	}
-	t.publishGathered()
+	t.publishGathered(nil)
 }

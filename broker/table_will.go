@@ -219,17 +219,15 @@ func (s *wills) publish(t *batch, turns []willTurn) (seq uint64) {
 		seq = max(seq, s.add(t, turn))
 		turn.to, turn.owed = len(t.msgs), nil
 	}
-	t.publishToQueues()
-	t.awaitPeers(false)
-	for i := range turns {
-		for k, turn := turns[i].from, &turns[i]; k < turn.to; k++ {
-			if t.msgs[k].nodeDown {
-				turn.owed = append(turn.owed, t.queueOf(int32(k)).id)
+	t.publishGathered(func() {
+		for i := range turns {
+			for k, turn := turns[i].from, &turns[i]; k < turn.to; k++ {
+				if t.msgs[k].nodeDown {
+					turn.owed = append(turn.owed, t.queueOf(int32(k)).id)
+				}
 			}
 		}
-	}
-	t.reportOutcomes()
-	t.reset()
+	})
 	t.end()
 	if s.x.sync() != nil { // other nodes may get the deletion before this node's disk has the message
 		return seq
