@@ -65,8 +65,8 @@ type Broker struct {
 	streams streams
 	table   table
 
-	clientIDs clientIDs
-	taps      taps
+	clients *clientPeers
+	taps    taps
 
 	cluster Cluster // nil on a single node
 	peers   peers
@@ -147,7 +147,7 @@ func Open(o Options) (*Broker, error) {
 		w.Init(batchPool{b})
 	}
 	b.peers.forwarders.b = b
-	b.peers.clients.b = b
+	b.clients = newClientPeers(b.node, clientHost{b})
 	b.stats.changes.epoch.Store(1)
 	b.stats.logins.counts = []LoginCounts{{Protocol: "amqp091"}, {Protocol: "http"}}
 	b.access.authenticator = auth.NewAuthenticator(directory{b.state}, auth.Options{LoopbackUsers: o.LoopbackUsers})
@@ -286,7 +286,7 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.node.EndWaits()
 	b.node.Disconnect()
 	b.node.AwaitHandlers()
-	b.peers.clients.stop()
+	b.clients.stop()
 	close(b.life.done)
 	b.streams.mail.work.Wait()
 	b.transfers.stop()

@@ -294,7 +294,7 @@ func (rc *routeCache) reachesOnlyTaps(t *batch, p *amqp.Publish) bool {
 	}
 	t.routing = exchange.Message{Key: p.RoutingKey}
 	return rc.v.router.Route(r.exchange, &t.routing, &t.routed) == nil &&
-		t.routed.Cacheable && len(t.routed.Queues) == 0 && slices.Equal(t.routed.Tapped, r.taps.exchanges)
+		t.routed.Cacheable && len(t.routed.Queues) == 0 && slices.Equal(t.routed.Tapped, r.taps.Exchanges)
 }
 
 // writable returns an exchange that the connection's user may publish to.

@@ -62,7 +62,6 @@ type peers struct {
 	uploads    uploads
 	lateAcks   lateAcks
 	relays     relays
-	clients    clientPeers
 	ownRelays  ownRelays
 
 	// noHistoryFrom holds, by node number, the process whose failure to return a history was already logged.
@@ -231,7 +230,7 @@ func (b *Broker) serveNodes() {
 	b.node.Handle(serviceUpload, b.serveUpload)
 	b.node.Handle(serviceBackup, b.serveBackup)
 	b.node.Handle(serviceTable, b.table.serve)
-	b.node.Handle(serviceClients, b.peers.clients.serve)
+	b.clients.serve()
 	b.node.HandleShared(serviceRelay, b.serveRelay)
 	peer.Answer(b.node, serviceReplicaEnds, replicaEndsTimeout, b.mirrors.ends)
 	peer.Answer(b.node, serviceMoveLeaders, moveLeadersTimeout, b.moveLeaders)
@@ -247,7 +246,6 @@ func (b *Broker) serveNodes() {
 	peer.Answer(b.node, serviceStreamAddress, streamAddressTimeout, b.ownAddresses)
 	peer.Answer(b.node, serviceStreamReplica, streamReplicaTimeout, b.ownReplica)
 	b.runner.Serve()
-	peer.Answer(b.node, serviceConnected, retainedCountTimeout, b.connectedAmong)
 	peer.Answer(b.node, serviceHistory, historyTimeout, b.localHistory)
 }
 

@@ -947,3 +947,16 @@ func TestCluster_MessageForAQueueUnheardOf(t *testing.T) {
 		t.Errorf("the queue has %d messages, want 1", n)
 	}
 }
+
+// intercept makes a node serve a service on the connection that wrap returns, or refuse it if that is nil.
+func intercept(b *Broker, service string, wrap func(cluster.Peer, net.Conn) net.Conn) {
+	n := b.cluster.(*testNode)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	serve := n.services[service]
+	n.services[service] = func(from cluster.Peer, nc net.Conn) {
+		if wrapped := wrap(from, nc); wrapped != nil {
+			serve(from, wrapped)
+		}
+	}
+}

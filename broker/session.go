@@ -191,7 +191,7 @@ func (n *namedClient) Unlisten(source, key string) {
 func (n *namedClient) unlisten(k exchange.TapKey) {
 	delete(n.keys, k)
 	n.c.b.removeTap(&n.tap, k)
-	n.c.b.peers.clients.unlisten(k)
+	n.c.b.clients.unlisten(k)
 }
 
 // end removes the client's taps and gives up its client ID, after the connection has released all else. relays
@@ -205,6 +205,6 @@ func (n *namedClient) end(relays map[string]*relay) {
 	}
 	if k := n.claim; k != nil {
 		n.claim = nil
-		k.giveUp(relays)
+		n.c.giveUp(k, relays)
 	}
 }

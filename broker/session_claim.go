@@ -2,20 +2,11 @@ package broker
 
 import (
 	"context"
-	"errors"
-	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"amqpd/amqp"
-	"amqpd/protocol"
 )
-
-// A connection claims its client ID on its own node and on all others that answer. Each node closes its
-// connections with older claims to that ID, and answers when they have ended. Raft takes no part, so
-// clients can connect without a majority.
 
 // claimTimeout limits the wait for the previous holders of a client ID.
 const claimTimeout = 3 * time.Second
@@ -36,11 +27,11 @@ func (s claimStamp) before(o claimStamp) bool {
 
 // idClaim is a local connection's claim to a client ID.
 type idClaim struct {
-	c       *conn
+	close   func() // closes the connection
 	id      clientID
 	stamp   claimStamp
 	ended   chan struct{} // closed by release
-	granted atomic.Bool   // Claim has returned
+	granted atomic.Bool   // its connection no longer waits
 	// awaitedUntil is when the connection that takes over stops waiting for this one; nil until there is one.
 	awaitedUntil atomic.Pointer[time.Time]
 }
@@ -52,32 +43,23 @@ type clientIDs struct {
 	clock  uint64                  // guarded by mu: the latest claimStamp.time
 }
 
-func (n *namedClient) Claim() error {
-	c := n.c
-	if c.state != running || n.claim != nil {
-		return c.clientError(errors.New("the codec claims a client ID twice, or before the connection is open"))
-	}
-	if !c.b.hasSessions() {
-		return amqp.NotImplemented(0, "client IDs need all nodes of the cluster to be upgraded")
-	}
-	n.claim = &idClaim{c: c, id: clientID{c.vhost.name, c.login.allowed.ClientID}, ended: make(chan struct{})}
-	k := n.claim
-	waits := evict(c.b.clientIDs.add(k), claimTimeout)
-	err := c.holdFor(append(waits, c.b.peers.clients.claim(k)...))
-	if k.granted.Store(true); err != nil {
-		return err
-	}
-	if k.awaitedUntil.Load() != nil {
-		return protocol.ErrTakenOver
-	}
-	return nil
+// claim claims a client ID for a connection, and returns the channels that are closed when its previous holders have
+// ended. takenOver is called at most once, to close the connection for a newer one, and must not block.
+func (s *clientPeers) claim(vhost, id string, takenOver func()) (k *idClaim, waits []<-chan struct{}) {
+	k = &idClaim{close: takenOver, id: clientID{vhost, id}, stamp: claimStamp{node: s.node.ID()}, ended: make(chan struct{})}
+	waits = evict(s.ids.add(k), claimTimeout)
+	return k, append(waits, s.announce(k)...)
 }
 
-func (n *namedClient) Superseded() bool {
-	if n.claim == nil {
-		return false
-	}
-	until := n.claim.awaitedUntil.Load()
+// grant notes that the connection has stopped waiting. It returns false if a newer claim has come meanwhile.
+func (k *idClaim) grant() bool {
+	k.granted.Store(true)
+	return k.awaitedUntil.Load() == nil
+}
+
+// superseded reports whether a newer connection has the ID, and no longer waits for this one.
+func (k *idClaim) superseded() bool {
+	until := k.awaitedUntil.Load()
 	return until != nil && !time.Now().Before(*until)
 }
 
@@ -86,7 +68,7 @@ func (s *clientIDs) add(k *idClaim) (older []*idClaim) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.clock = max(s.clock+1, uint64(time.Now().UnixNano()))
-	k.stamp = claimStamp{s.clock, k.c.b.node.ID()}
+	k.stamp.time = s.clock
 	if s.claims == nil {
 		s.claims = map[clientID][]*idClaim{}
 	}
@@ -118,42 +100,14 @@ func (s *clientIDs) all() (list []*idClaim) {
 	return list
 }
 
-// giveUp releases the claim of a connection that has ended, once the other nodes have what it has published
-// and settled. relays are those that it had.
-func (k *idClaim) giveUp(relays map[string]*relay) {
-	b, forwarded := k.c.b, k.c.remote.lastForwarded
-	peers := &b.peers.clients
-	waits := peers.syncServed()
-	for node, r := range relays {
-		if r.consumed && peers.answers(node) {
-			waits = append(waits, r.gone)
-		}
-	}
-	if len(waits)+len(forwarded) == 0 {
-		b.clientIDs.release(k)
-		return
-	}
-	b.life.readers.Go(func() {
-		defer b.clientIDs.release(k)
-		ctx, cancel := context.WithTimeout(b.node.Context(), claimTimeout)
-		defer cancel()
-		awaitClosed(ctx, waits)
-		for node, number := range forwarded {
-			for ctx.Err() == nil && peers.answers(node) && !b.peers.forwarders.to(node).isAcked(number) {
-				b.node.Sleep(forwardPoll)
-			}
-		}
-	})
-}
-
 // release unlists the claim of a connection that has ended.
-func (s *clientIDs) release(k *idClaim) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if rest := slices.DeleteFunc(s.claims[k.id], func(o *idClaim) bool { return o == k }); len(rest) > 0 {
-		s.claims[k.id] = rest
+func (s *clientPeers) release(k *idClaim) {
+	s.ids.mu.Lock()
+	defer s.ids.mu.Unlock()
+	if rest := slices.DeleteFunc(s.ids.claims[k.id], func(o *idClaim) bool { return o == k }); len(rest) > 0 {
+		s.ids.claims[k.id] = rest
 	} else {
-		delete(s.claims, k.id)
+		delete(s.ids.claims, k.id)
 	}
 	close(k.ended)
 }
@@ -163,24 +117,11 @@ func (s *clientIDs) release(k *idClaim) {
 func evict(claims []*idClaim, wait time.Duration) (ended []<-chan struct{}) {
 	for _, k := range claims {
 		ended = append(ended, k.ended)
-		if !k.awaitedUntil.CompareAndSwap(nil, new(time.Now().Add(wait))) {
-			continue
+		if k.awaitedUntil.CompareAndSwap(nil, new(time.Now().Add(wait))) {
+			k.close()
 		}
-		k.c.retire()
-		k.c.post(func() {
-			k.c.Log().Info("closing the connection: another one has taken over its client ID", slog.String("client_id", amqp.Cut(k.id.id, amqp.MaxShortString)))
-			k.c.codec.Close(protocol.ErrTakenOver)
-		})
 	}
 	return ended
-}
-
-// holdFor is hold for several channels, and returns after claimTimeout at the latest.
-func (c *conn) holdFor(all []<-chan struct{}) error {
-	if len(all) == 0 {
-		return nil
-	}
-	return c.holdDuring(func(ctx context.Context) { awaitClosed(ctx, all) })
 }
 
 // awaitClosed waits until all channels are closed, ctx ends, or claimTimeout has passed.

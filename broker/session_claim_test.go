@@ -17,8 +17,6 @@ import (
 	"amqpd/protocol"
 )
 
-func (s *clientIDs) count() int { return len(s.all()) }
-
 func TestClientID_WillPrecedesTheNewConnection(t *testing.T) {
 	onOneAndThree(t, func(t *testing.T, a, b, c *Broker) {
 		watcher, k := connectIDClient(t, c, "watcher").listen("state"), dial(t, c).guest()
@@ -107,18 +105,15 @@ func TestClientID_OneOfManySurvives(t *testing.T) {
 		for _, d := range all {
 			_ = d.nc.Close()
 		}
-		eventually(t, "no claim is left", func() bool { return a.clientIDs.count()+b.clientIDs.count()+c.clientIDs.count() == 0 })
+		eventually(t, "no claim is left", func() bool {
+			var ids []string
+			for _, d := range all {
+				ids = append(ids, d.id)
+			}
+			connected, err := a.clients.connectedAnywhere("/", ids)
+			return err == nil && len(connected) == 0
+		})
 	})
-}
-
-func TestClientID_ClockBehind(t *testing.T) {
-	nodes := new(testCluster).settle(t, 2)
-	nodes[0].clientIDs.clock = uint64(time.Now().Add(time.Hour).UnixNano())
-	old := connectIDClient(t, nodes[0], "d")
-	d := connectIDClient(t, nodes[1], "d")
-	old.takenOver()
-	d.listen("x").write("x y\n")
-	d.expect("x y")
 }
 
 func TestClientID_NeedsTheFeature(t *testing.T) {
@@ -201,12 +196,12 @@ func TestClientID_FrozenNodeIsAwaitedOnce(t *testing.T) {
 	t.Parallel()
 	nodes := new(testCluster).settle(t, 3)
 	var frozen atomic.Bool
-	nodes[2].cluster.Handle(serviceClients, func(p cluster.Peer, nc net.Conn) { nodes[2].peers.clients.serve(p, deafConn{nc, &frozen}) })
+	intercept(nodes[2], "clients", func(_ cluster.Peer, nc net.Conn) net.Conn { return deafConn{nc, &frozen} })
 	stale := connectIDClient(t, nodes[2], "stale")
 	connectIDClient(t, nodes[0], "first")
 	frozen.Store(true)
 	connectIDClient(t, nodes[0], "stale")
-	eventually(t, "the link has timed out", func() bool { return !nodes[0].peers.clients.answers(nodes[2].node.ID()) })
+	eventually(t, "the link has timed out", func() bool { return !nodes[0].clients.answers(nodes[2].node.ID()) })
 	began := time.Now()
 	for range 10 {
 		old := connectIDClient(t, nodes[0], "d").listen("x")

@@ -160,11 +160,12 @@ func (r *sessionReaper) expireMembers() {
 
 // checkMembers removes those of the bindings whose sessions have expired.
 func (r *sessionReaper) checkMembers(vhost string, bindings []*meta.Binding) error {
-	b, clients := r.b, clientList{Vhost: vhost}
+	b := r.b
+	var ids []string
 	for _, d := range bindings {
-		clients.IDs = append(clients.IDs, r.members[d].client)
+		ids = append(ids, r.members[d].client)
 	}
-	connected, err := b.connectedAnywhere(clients)
+	connected, err := b.clients.connectedAnywhere(vhost, ids)
 	if err != nil {
 		return err
 	}

@@ -46,8 +46,6 @@ const (
 	// linkPingInterval is the time between the pings of the dialling node. A link that is silent for
 	// claimTimeout is closed.
 	linkPingInterval = 500 * time.Millisecond
-	// linkLimit is the tapLimit of a link, which serves all of a node's taps.
-	linkLimit = 64 << 20
 )
 
 // clientLink is either end of such a connection.
@@ -58,7 +56,7 @@ type clientLink struct {
 	unsynced bool       // guarded by out.Mu: a key or message was written after the last ping
 	pinged   uint64     // guarded by out.Mu: number of the last ping
 	syncs    []linkSync // guarded by out.Mu: oldest first
-	route    *tapRoute  // guarded by out.Mu: of the last message written
+	route    *idRoute   // guarded by out.Mu: of the last message written
 	fields   [][]byte   // the reader's scratch space
 }
 
@@ -73,6 +71,9 @@ func newClientLink(nc net.Conn) *clientLink {
 	l.out.InitPeer(nc)
 	return l
 }
+
+// output returns the sending half of the link.
+func (l *clientLink) output() *wire.Output { return &l.out }
 
 // writeFrame appends a frame to a link's output. REQUIRES out.Mu.
 func writeFrame[S string | []byte](l *clientLink, kind linkFrame, number uint64, fields ...S) {
@@ -106,16 +107,16 @@ func (l *clientLink) sendKey(kind linkFrame, k exchange.TapKey) {
 }
 
 // writeMessage appends a message for the other node's taps. REQUIRES out.Mu.
-func (l *clientLink) writeMessage(m *batchMessage) {
-	if r := m.taps; r != l.route {
-		fields := [][]byte{[]byte(r.vhost)}
-		for _, name := range r.exchanges {
+func (l *clientLink) writeMessage(r *idRoute, envelope, header, body []byte) {
+	if r != l.route {
+		fields := [][]byte{[]byte(r.Vhost)}
+		for _, name := range r.Exchanges {
 			fields = append(fields, []byte(name))
 		}
-		writeFrame(l, linkRoute, uint64(len(r.exchanges)), append(fields, r.keys...)...)
+		writeFrame(l, linkRoute, uint64(len(r.Exchanges)), append(fields, r.Keys...)...)
 		l.route = r
 	}
-	writeFrame(l, linkMessage, 0, m.env, m.header, m.body)
+	writeFrame(l, linkMessage, 0, envelope, header, body)
 	l.unsynced = true
 }
 

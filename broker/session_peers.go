@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"os"
 	"slices"
-	"sync"
 	"time"
 
 	"amqpd/broker/internal/peer"
@@ -20,18 +19,6 @@ const (
 	// linkQuickFailure is the longest failed dial after which clients still wait for the next one.
 	linkQuickFailure = 200 * time.Millisecond
 )
-
-// clientPeers holds a node's clientLinks. It dials from the first claim on, so a cluster without named
-// clients has none.
-type clientPeers struct {
-	b    *Broker
-	work sync.WaitGroup
-
-	mu     sync.Mutex
-	to     map[string]*clientPeer   // guarded by mu: by node ID; nil until the first claim
-	keys   map[exchange.TapKey]int  // guarded by mu: the number of local taps with each key
-	served map[*clientLink]struct{} // guarded by mu: the links that other nodes have dialled
-}
 
 // clientPeer is another node, as the one that dials it sees it. Guarded by clientPeers.mu.
 type clientPeer struct {
@@ -62,10 +49,10 @@ func (s *clientPeers) follow() {
 
 // dialAll makes sure that every other node is being dialled. REQUIRES mu.
 func (s *clientPeers) dialAll() {
-	for n := range s.b.state.View().Nodes() {
+	for n := range s.node.View().Nodes() {
 		if p := s.to[n.ID]; p != nil {
 			p.kick()
-		} else if n.ID != s.b.node.ID() && s.b.node.Context().Err() == nil {
+		} else if n.ID != s.node.ID() && s.node.Context().Err() == nil {
 			p = &clientPeer{node: n.ID, wake: make(chan struct{}, 1), claims: map[uint64]chan struct{}{}}
 			s.to[n.ID] = p
 			s.work.Go(func() { s.run(p) })
@@ -73,18 +60,10 @@ func (s *clientPeers) dialAll() {
 	}
 }
 
-// stop waits for the goroutines, which end with lifecycle.ending.
-func (s *clientPeers) stop() {
-	s.mu.Lock()
-	s.to = nil // orders the wait after the last dialAll
-	s.mu.Unlock()
-	s.work.Wait()
-}
-
 // awaited reports whether clients wait for p. They do for a node without a link if it is up, because it may
 // have just started and the dial is quick. REQUIRES mu.
 func (s *clientPeers) awaited(p *clientPeer) bool {
-	return !p.silent && (p.link != nil || peer.IsUp(s.b.state.View(), p.node))
+	return !p.silent && (p.link != nil || peer.IsUp(s.node.View(), p.node))
 }
 
 // answers reports whether a node is worth waiting for.
@@ -95,11 +74,11 @@ func (s *clientPeers) answers(node string) bool {
 	return p != nil && p.link != nil && !p.silent
 }
 
-// claim sends a claim to all nodes, and returns the channels that their answers close.
-func (s *clientPeers) claim(k *idClaim) (answers []<-chan struct{}) {
+// announce sends a claim to all nodes, and returns the channels that their answers close.
+func (s *clientPeers) announce(k *idClaim) (answers []<-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.to == nil && s.b.cluster != nil {
+	if s.to == nil && !s.node.Single() {
 		s.to = map[string]*clientPeer{}
 		s.dialAll()
 	}
@@ -119,7 +98,7 @@ func (s *clientPeers) claim(k *idClaim) (answers []<-chan struct{}) {
 
 // listen counts a local tap's key, and returns the channels that are closed when the other nodes have it.
 func (s *clientPeers) listen(k exchange.TapKey) (arrived []<-chan struct{}) {
-	if s.b.cluster == nil {
+	if s.node.Single() {
 		return nil
 	}
 	s.mu.Lock()
@@ -153,14 +132,16 @@ func (s *clientPeers) listen(k exchange.TapKey) (arrived []<-chan struct{}) {
 
 // unlisten undoes listen.
 func (s *clientPeers) unlisten(k exchange.TapKey) {
-	if s.b.cluster == nil {
+	if s.node.Single() {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if addCount(s.keys, k, -1); s.keys[k] > 0 {
+	s.keys[k]--
+	if s.keys[k] > 0 {
 		return
 	}
+	delete(s.keys, k)
 	for _, p := range s.to {
 		if p.link != nil {
 			p.link.sendKey(linkUnlisten, k)
@@ -171,25 +152,24 @@ func (s *clientPeers) unlisten(k exchange.TapKey) {
 
 // run keeps a link to p for as long as that is a member.
 func (s *clientPeers) run(p *clientPeer) {
-	b := s.b
-	for b.node.Context().Err() == nil {
+	for s.node.Context().Err() == nil {
 		began := time.Now()
 		heard, err := s.connect(p)
 		silent := errors.Is(err, os.ErrDeadlineExceeded) || !heard && time.Since(began) > linkQuickFailure
-		if heard && b.node.Context().Err() == nil {
-			b.log.Info("lost the link for client IDs and subscribers without a queue", slog.String("node", b.node.NameOf(p.node)), slog.Any("error", err))
+		if heard && s.node.Context().Err() == nil {
+			s.node.Log().Info("lost the link for client IDs and subscribers without a queue", slog.String("node", s.node.NameOf(p.node)), slog.Any("error", err))
 		}
 		if !s.unlink(p, heard && !silent, silent) {
 			return
 		}
 		pause := linkPause
-		if !peer.IsUp(b.state.View(), p.node) {
+		if !peer.IsUp(s.node.View(), p.node) {
 			pause = linkPauseDown
 		}
 		select {
 		case <-time.After(pause):
 		case <-p.wake:
-		case <-b.node.Context().Done():
+		case <-s.node.Context().Done():
 		}
 	}
 }
@@ -200,7 +180,7 @@ func (s *clientPeers) unlink(p *clientPeer, retry, silent bool) (member bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p.link, p.silent = nil, silent
-	if _, member = s.b.state.View().Node(p.node); !member {
+	if _, member = s.node.View().Node(p.node); !member {
 		delete(s.to, p.node)
 	} else if retry {
 		p.kick()
@@ -218,16 +198,16 @@ func (s *clientPeers) unlink(p *clientPeer, retry, silent bool) (member bool) {
 
 // connect dials p and serves the link until it ends. heard means that p has answered on it.
 func (s *clientPeers) connect(p *clientPeer) (heard bool, err error) {
-	ctx, cancel := context.WithTimeout(s.b.node.Context(), claimTimeout)
-	nc, err := s.b.node.Dial(ctx, p.node, serviceClients)
+	ctx, cancel := context.WithTimeout(s.node.Context(), claimTimeout)
+	nc, err := s.node.Dial(ctx, p.node, serviceClients)
 	if cancel(); err != nil {
 		return false, err
 	}
-	defer context.AfterFunc(s.b.node.Context(), func() { _ = nc.Close() })()
+	defer context.AfterFunc(s.node.Context(), func() { _ = nc.Close() })()
 	l := newClientLink(nc)
 	s.begin(p, l)
-	in := &linkDialer{s: s, p: p, t: s.b.acquire()}
-	defer s.b.release(in.t)
+	in := &linkDialer{s: s, p: p, sink: s.host.Sink()}
+	defer in.sink.Close()
 	ended := make(chan error, 1)
 	go func() { ended <- l.serve(in) }()
 	pings := time.NewTicker(linkPingInterval)
@@ -253,7 +233,7 @@ func (s *clientPeers) begin(p *clientPeer, l *clientLink) {
 	}
 	unanswered := p.claims
 	p.claims = map[uint64]chan struct{}{}
-	for _, k := range s.b.clientIDs.all() {
+	for _, k := range s.ids.all() {
 		kind, done := linkClaim, unanswered[k.stamp.time]
 		if k.granted.Load() {
 			kind = linkHeld
@@ -277,28 +257,27 @@ func (s *clientPeers) begin(p *clientPeer, l *clientLink) {
 
 // linkDialer is the linkHandler of the dialling node.
 type linkDialer struct {
-	s     *clientPeers
-	p     *clientPeer
-	t     *batch
-	route *tapRoute
-	heard bool
+	s      *clientPeers
+	p      *clientPeer
+	sink   idSink
+	routed bool // the sink has a route
+	heard  bool
 }
 
 func (d *linkDialer) handle(kind linkFrame, number uint64, fields [][]byte) bool {
 	switch {
-	case kind == linkMessage && d.route != nil && validLinkMessage(fields):
-		d.t.msgs = append(d.t.msgs, batchMessage{env: fields[0], header: fields[1], body: fields[2], taps: d.route})
-		if d.t.full() {
-			d.finish(0)
-		}
+	case kind == linkMessage && d.routed && validLinkMessage(fields):
+		d.sink.Add(fields[0], fields[1], fields[2])
 	case kind == linkRoute && number < uint64(len(fields)):
-		d.route = &tapRoute{vhost: string(fields[0]), forwarded: true}
+		route := idRoute{Vhost: string(fields[0])}
 		for _, name := range fields[1 : 1+number] {
-			d.route.exchanges = append(d.route.exchanges, string(name))
+			route.Exchanges = append(route.Exchanges, string(name))
 		}
 		for _, key := range fields[1+number:] {
-			d.route.keys = append(d.route.keys, slices.Clone(key))
+			route.Keys = append(route.Keys, slices.Clone(key))
 		}
+		d.sink.SetRoute(route)
+		d.routed = true
 	case kind == linkAnswer:
 		d.finish(0) // the previous holder's will is older than anything that the new one publishes
 		d.s.mu.Lock()
@@ -319,15 +298,5 @@ func (d *linkDialer) finish(read int) {
 		d.heard, d.p.silent = true, false
 		d.s.mu.Unlock()
 	}
-	if t := d.t; len(t.msgs) > 0 {
-		t.feedTaps()
-		t.reset()
-		t.finish()
-	}
-	if read == 0 {
-		return
-	}
-	if o := d.t.feed.takeBehind(read); o != nil {
-		awaitDrained(o.Drained(), d.s.b.node.Context().Done())
-	}
+	d.sink.Flush(read)
 }

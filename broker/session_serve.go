@@ -13,10 +13,10 @@ import (
 // linkServer is the linkHandler of the node that serves a clientLink. To its publishers, all taps of the other
 // node are one.
 type linkServer struct {
-	b     *Broker
+	ids   *clientIDs
 	node  string // ID of the other node
 	link  *clientLink
-	tap   tap
+	tap   func(k exchange.TapKey, on bool)
 	keys  map[exchange.TapKey]struct{}
 	alive time.Time // see finish
 
@@ -24,14 +24,12 @@ type linkServer struct {
 	answers sync.WaitGroup
 }
 
-// serve serves a link that another node has dialled.
-func (s *clientPeers) serve(from cluster.Peer, nc net.Conn) {
-	b := s.b
-	defer b.node.Replace(serviceClients, from, nc)()
-	ctx, cancel := context.WithCancel(b.node.Context())
+// serveLink serves a link that another node has dialled.
+func (s *clientPeers) serveLink(from cluster.Peer, nc net.Conn) {
+	defer s.node.Replace(serviceClients, from, nc)()
+	ctx, cancel := context.WithCancel(s.node.Context())
 	l := newClientLink(nc)
-	h := &linkServer{b: b, node: from.ID, link: l, tap: tap{out: &l.out, link: l}, keys: map[exchange.TapKey]struct{}{}, ctx: ctx}
-	h.tap.Owner = &h.tap
+	h := &linkServer{ids: &s.ids, node: from.ID, link: l, tap: s.host.Tap(l), keys: map[exchange.TapKey]struct{}{}, ctx: ctx}
 	s.mu.Lock()
 	if s.served == nil {
 		s.served = map[*clientLink]struct{}{}
@@ -48,7 +46,7 @@ func (s *clientPeers) serve(from cluster.Peer, nc net.Conn) {
 	cancel()
 	h.answers.Wait()
 	for k := range h.keys {
-		b.removeTap(&h.tap, k)
+		h.tap(k, false)
 	}
 	s.mu.Lock()
 	delete(s.served, l)
@@ -74,7 +72,7 @@ func (s *clientPeers) syncServed() (arrived []<-chan struct{}) {
 func (h *linkServer) handle(kind linkFrame, number uint64, fields [][]byte) bool {
 	switch {
 	case (kind == linkClaim || kind == linkHeld) && len(fields) == 2:
-		older := h.b.clientIDs.before(clientID{string(fields[0]), string(fields[1])}, claimStamp{number, h.node})
+		older := h.ids.before(clientID{string(fields[0]), string(fields[1])}, claimStamp{number, h.node})
 		if kind == linkHeld {
 			evict(older, 0)
 		} else {
@@ -84,10 +82,10 @@ func (h *linkServer) handle(kind linkFrame, number uint64, fields [][]byte) bool
 		k := exchange.TapKey{Vhost: string(fields[0]), Exchange: string(fields[1]), Key: string(fields[2])}
 		if _, has := h.keys[k]; kind == linkListen && !has {
 			h.keys[k] = struct{}{}
-			h.b.addTap(&h.tap, k)
+			h.tap(k, true)
 		} else if kind == linkUnlisten && has {
 			delete(h.keys, k)
-			h.b.removeTap(&h.tap, k)
+			h.tap(k, false)
 		}
 	default:
 		return false

@@ -23,6 +23,8 @@ import (
 const (
 	// tapLimit is the backlog, in bytes, at which messages for a tap are dropped.
 	tapLimit = 16 << 20
+	// linkLimit is the tapLimit of a link, which serves all of a node's taps.
+	linkLimit = 64 << 20
 	// From a backlog of tapStall bytes, a publisher whose last read had tapFlood bytes stalls for the tap. One
 	// that has dropped messages has shown that this does not help, and is not waited for until it has caught up.
 	tapStall = 4 << 20
@@ -76,9 +78,7 @@ func (b *Broker) removeTap(p *tap, k exchange.TapKey) {
 
 // tapRoute says which taps a message is matched against. It is immutable.
 type tapRoute struct {
-	vhost     string
-	exchanges []string
-	keys      [][]byte         // nil if the only key is the one in the message's envelope
+	idRoute
 	into      *exchangeCounter // of the exchange that a client has published to, or nil
 	forwarded bool             // another node has sent it, so it is only for clients
 }
@@ -94,10 +94,10 @@ func (t *batch) tapRoute(v *vhost, rm *exchange.Message, res *exchange.Result, i
 		for i := range keys {
 			keys[i] = slices.Clone(keys[i])
 		}
-	} else if r := t.feed.last; r != nil && r.vhost == v.name && r.into == into && slices.Equal(r.exchanges, res.Tapped) {
+	} else if r := t.feed.last; r != nil && r.Vhost == v.name && r.into == into && slices.Equal(r.Exchanges, res.Tapped) {
 		return r
 	}
-	r := &tapRoute{vhost: v.name, exchanges: slices.Clone(res.Tapped), keys: keys, into: into}
+	r := &tapRoute{idRoute: idRoute{Vhost: v.name, Exchanges: slices.Clone(res.Tapped), Keys: keys}, into: into}
 	if keys == nil {
 		t.feed.last = r
 	}
@@ -144,12 +144,12 @@ func (t *batch) feedTaps() {
 // feedRun is feedTaps for consecutive messages with the same route and keys.
 func (t *batch) feedRun(run []batchMessage) {
 	f, r := &t.feed, run[0].taps
-	keys := r.keys
+	keys := r.Keys
 	if keys == nil {
 		_, f.key[0], _ = amqp.SplitEnvelope(run[0].env)
 		keys = f.key[:]
 	}
-	t.b.taps.Match(r.vhost, r.exchanges, keys, &f.matched)
+	t.b.taps.Match(r.Vhost, r.Exchanges, keys, &f.matched)
 	if len(f.matched.Owners) > 1 {
 		t.shareBodies(run)
 	}
@@ -202,7 +202,7 @@ func (p *tap) take(t *batch, run []batchMessage) {
 		if p.client != nil {
 			p.deliver(t, &run[i])
 		} else {
-			p.link.writeMessage(&run[i])
+			p.link.writeMessage(&run[i].taps.idRoute, run[i].env, run[i].header, run[i].body)
 		}
 	}
 	if !p.lagging && o.Size() >= tapStall {

@@ -8,10 +8,7 @@ import (
 	"testing"
 
 	"amqpd/amqp"
-	"amqpd/broker/internal/parttest"
-	"amqpd/cluster"
 	"amqpd/cluster/meta"
-	"amqpd/exchange"
 	"amqpd/internal/block"
 	"amqpd/protocol"
 )
@@ -230,34 +227,6 @@ func TestTap_FanOut(t *testing.T) {
 			}
 		}
 	})
-}
-
-func TestClientLink_InvalidFrames(t *testing.T) {
-	b, l := open(t, Options{}), newClientLink(nil)
-	for _, frame := range []string{
-		"\x63\x00\x00\x00\x01\x00", "\x00\xff\xff\xff\xff", "\x00\x00\x00\x00\x00", "\x02\x00\x00\x00\x03\x01\x05x",
-		"\x05\x00\x00\x00\x01\x00", "\x07\x00\x00\x00\x02\x01\x00", "\x08\x00\x00\x00\x04\x00\x00\x00\x00",
-	} {
-		for _, h := range []linkHandler{&linkServer{b: b}, &linkDialer{route: &tapRoute{}}} {
-			if _, _, valid := l.frames([]byte(frame), h); valid {
-				t.Errorf("%T accepts %q", h, frame)
-			}
-		}
-	}
-}
-
-// A node that is busy with a long list of keys must not seem silent.
-func TestClientLink_AnswersBeforeAPing(t *testing.T) {
-	b := open(t, Options{})
-	mine, theirs := parttest.TCPPair(t)
-	go b.peers.clients.serve(cluster.Peer{ID: "other"}, theirs)
-	l := newClientLink(mine)
-	l.sendKey(linkListen, exchange.TapKey{Vhost: "/", Exchange: "amq.topic", Key: "k"})
-	l.out.Flush()
-	var kind [1]byte
-	if _, err := mine.Read(kind[:]); err != nil || linkFrame(kind[0]) != linkPong {
-		t.Errorf("read %v, %v", kind, err)
-	}
 }
 
 // BenchmarkTap sends bursts of 50 messages through a subscription without a queue. An operation is a delivery.

@@ -17,13 +17,10 @@ import (
 // Every node has the whole table, so the coordinator of a backup reads its own. It lists the names first, because
 // the manifest has their number, and reads each entry when it writes it.
 
-// The services that return the number of a node's entries for a backup, and which of some clients are connected to it.
-const (
-	serviceRetainedCount = "retained-count"
-	serviceConnected     = "connected-clients"
-)
+// serviceRetainedCount returns the number of a node's entries for a backup.
+const serviceRetainedCount = "retained-count"
 
-// retainedCountTimeout limits a request to those services.
+// retainedCountTimeout limits a request to that service.
 const retainedCountTimeout = 2 * time.Second
 
 func (b *Broker) countRetained(bool) int {
@@ -148,45 +145,14 @@ func (b *Broker) restoreTable(ctx context.Context, to RestoreTarget, kind tableK
 	return nil
 }
 
-// clientList names clients in a request to another node.
-type clientList struct {
-	Vhost string
-	IDs   []string
-}
-
-// connectedAmong returns those of the clients that are connected to this node.
-func (b *Broker) connectedAmong(clients clientList) (ids []string) {
-	b.clientIDs.mu.Lock()
-	defer b.clientIDs.mu.Unlock()
-	for _, id := range clients.IDs {
-		if len(b.clientIDs.claims[clientID{clients.Vhost, id}]) > 0 {
-			ids = append(ids, id)
-		}
-	}
-	return ids
-}
-
 // withoutConnected removes the entries of the clients that are connected to any node.
 func (b *Broker) withoutConnected(vhost string, list []lww.Item) (_ []lww.Item, err error) {
-	clients := clientList{Vhost: vhost}
+	var ids []string
 	for i := range list {
-		clients.IDs = append(clients.IDs, list[i].Name)
+		ids = append(ids, list[i].Name)
 	}
-	connected, err := b.connectedAnywhere(clients)
+	connected, err := b.clients.connectedAnywhere(vhost, ids)
 	return slices.DeleteFunc(list, func(it lww.Item) bool { return connected[it.Name] }), err
-}
-
-// connectedAnywhere returns the set of those clients that are connected to a live node.
-func (b *Broker) connectedAnywhere(clients clientList) (_ map[string]bool, err error) {
-	var others [][]string
-	if b.node.Enabled(peer.FeatureHoldings) {
-		others, err = peer.AskOthers[[]string](b.node, serviceConnected, retainedCountTimeout, clients)
-	}
-	connected := map[string]bool{}
-	for _, id := range append(slices.Concat(others...), b.connectedAmong(clients)...) {
-		connected[id] = true
-	}
-	return connected, err
 }
 
 // parseTableBlock returns the entries of a block that writeTable has written, without their scope.

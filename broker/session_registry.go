@@ -1,0 +1,68 @@
+package broker
+
+import (
+	"sync"
+
+	"amqpd/broker/internal/peer"
+	"amqpd/exchange"
+)
+
+// idHost is what a clientPeers needs of the broker.
+type idHost interface {
+	// Tap returns the function that subscribes another node to a key, or unsubscribes it. The host writes the
+	// matching messages to the link.
+	Tap(to *clientLink) func(k exchange.TapKey, on bool)
+	// Sink returns a sink for one link.
+	Sink() idSink
+}
+
+// idSink passes the messages from another node to this node's taps.
+type idSink interface {
+	// SetRoute sets the route of the messages that follow.
+	SetRoute(idRoute)
+	// Add adds a message, which is valid until the next Flush.
+	Add(envelope, header, body []byte)
+	// Flush delivers the messages. It may wait for slow subscribers if they came with a read of many bytes.
+	Flush(read int)
+	Close()
+}
+
+// idRoute says which taps a message is matched against. It is immutable.
+type idRoute struct {
+	Vhost     string
+	Exchanges []string
+	Keys      [][]byte // nil if the only key is the one in the message's envelope
+}
+
+// clientPeers holds a node's claims, and its links to the others. It dials from the first claim on, so a cluster without named
+// clients has none.
+type clientPeers struct {
+	node *peer.Node
+	host idHost
+	ids  clientIDs
+	work sync.WaitGroup
+
+	mu     sync.Mutex
+	to     map[string]*clientPeer   // guarded by mu: by node ID; nil until the first claim
+	keys   map[exchange.TapKey]int  // guarded by mu: the number of local taps with each key
+	served map[*clientLink]struct{} // guarded by mu: the links that other nodes have dialled
+}
+
+// newClientPeers returns a registry without claims, and so without a goroutine.
+func newClientPeers(node *peer.Node, host idHost) *clientPeers {
+	return &clientPeers{node: node, host: host}
+}
+
+// serve offers the registry's services to the other nodes.
+func (s *clientPeers) serve() {
+	s.node.Handle(serviceClients, s.serveLink)
+	peer.Answer(s.node, serviceConnected, connectedTimeout, s.connectedAmong)
+}
+
+// stop waits for the goroutines, which end with the node's context.
+func (s *clientPeers) stop() {
+	s.mu.Lock()
+	s.to = nil // orders the wait after the last dialAll
+	s.mu.Unlock()
+	s.work.Wait()
+}
