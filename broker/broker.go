@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"amqpd/broker/auth"
+	"amqpd/broker/internal/clientid"
 	"amqpd/broker/internal/job"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/timer"
@@ -65,7 +66,7 @@ type Broker struct {
 	streams streams
 	table   table
 
-	clients *clientPeers
+	clients *clientid.Registry
 	taps    taps
 
 	cluster Cluster // nil on a single node
@@ -147,7 +148,7 @@ func Open(o Options) (*Broker, error) {
 		w.Init(batchPool{b})
 	}
 	b.peers.forwarders.b = b
-	b.clients = newClientPeers(b.node, clientHost{b})
+	b.clients = clientid.New(b.node, clientHost{b})
 	b.stats.changes.epoch.Store(1)
 	b.stats.logins.counts = []LoginCounts{{Protocol: "amqp091"}, {Protocol: "http"}}
 	b.access.authenticator = auth.NewAuthenticator(directory{b.state}, auth.Options{LoopbackUsers: o.LoopbackUsers})
@@ -286,7 +287,7 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.node.EndWaits()
 	b.node.Disconnect()
 	b.node.AwaitHandlers()
-	b.clients.stop()
+	b.clients.Stop()
 	close(b.life.done)
 	b.streams.mail.work.Wait()
 	b.transfers.stop()

@@ -230,7 +230,7 @@ func (b *Broker) serveNodes() {
 	b.node.Handle(serviceUpload, b.serveUpload)
 	b.node.Handle(serviceBackup, b.serveBackup)
 	b.node.Handle(serviceTable, b.table.serve)
-	b.clients.serve()
+	b.clients.Serve()
 	b.node.HandleShared(serviceRelay, b.serveRelay)
 	peer.Answer(b.node, serviceReplicaEnds, replicaEndsTimeout, b.mirrors.ends)
 	peer.Answer(b.node, serviceMoveLeaders, moveLeadersTimeout, b.moveLeaders)

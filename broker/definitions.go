@@ -235,7 +235,7 @@ func (b *Broker) follow(owner *conn, command meta.Command, result *meta.Result, 
 		// A node that is down may only be suspended, in which case its sockets stay open.
 		b.peers.forwarders.disconnectDown(b.state.View())
 		b.peers.relays.disconnectDown(b.state.View())
-		b.clients.follow()
+		b.clients.Follow()
 	}
 	for _, d := range result.Redefined {
 		b.redefine(t, d)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/clientid"
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
@@ -15,7 +16,7 @@ import (
 // protocol.Sessions, which documents the methods.
 type namedClient struct {
 	c      *conn
-	claim  *idClaim // nil until Claim
+	claim  *clientid.Claim // nil until Claim
 	tap    tap
 	keys   map[exchange.TapKey]struct{} // of Listen
 	stored bool                         // Queue has found a durable queue
@@ -191,7 +192,7 @@ func (n *namedClient) Unlisten(source, key string) {
 func (n *namedClient) unlisten(k exchange.TapKey) {
 	delete(n.keys, k)
 	n.c.b.removeTap(&n.tap, k)
-	n.c.b.clients.unlisten(k)
+	n.c.b.clients.Unlisten(k)
 }
 
 // end removes the client's taps and gives up its client ID, after the connection has released all else. relays

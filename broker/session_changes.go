@@ -77,7 +77,7 @@ func (s *subscriptionChanges) Listen(queue, source, key string) error {
 	}
 	n.keys[k] = struct{}{}
 	c.b.addTap(&n.tap, k)
-	s.arrived = append(s.arrived, c.b.clients.listen(k)...)
+	s.arrived = append(s.arrived, c.b.clients.Listen(k)...)
 	return nil
 }
 

@@ -2,137 +2,125 @@ package broker
 
 import (
 	"context"
-	"slices"
-	"sync"
-	"sync/atomic"
-	"time"
+	"errors"
+	"log/slog"
+
+	"amqpd/amqp"
+	"amqpd/broker/internal/clientid"
+	"amqpd/exchange"
+	"amqpd/protocol"
 )
 
-// claimTimeout limits the wait for the previous holders of a client ID.
-const claimTimeout = 3 * time.Second
-
-// clientID identifies a client in the cluster.
-type clientID struct{ vhost, id string }
-
-// claimStamp orders claims. Its time is in unix ns, and later than that of every claim that the node has
-// seen, so that a clock that is behind does not make a new connection lose.
-type claimStamp struct {
-	time uint64
-	node string
-}
-
-func (s claimStamp) before(o claimStamp) bool {
-	return s.time < o.time || s.time == o.time && s.node < o.node
-}
-
-// idClaim is a local connection's claim to a client ID.
-type idClaim struct {
-	close   func() // closes the connection
-	id      clientID
-	stamp   claimStamp
-	ended   chan struct{} // closed by release
-	granted atomic.Bool   // its connection no longer waits
-	// awaitedUntil is when the connection that takes over stops waiting for this one; nil until there is one.
-	awaitedUntil atomic.Pointer[time.Time]
-}
-
-// clientIDs holds the claims of a node's connections.
-type clientIDs struct {
-	mu     sync.Mutex
-	claims map[clientID][]*idClaim // guarded by mu: oldest first; all but the last are ending
-	clock  uint64                  // guarded by mu: the latest claimStamp.time
-}
-
-// claim claims a client ID for a connection, and returns the channels that are closed when its previous holders have
-// ended. takenOver is called at most once, to close the connection for a newer one, and must not block.
-func (s *clientPeers) claim(vhost, id string, takenOver func()) (k *idClaim, waits []<-chan struct{}) {
-	k = &idClaim{close: takenOver, id: clientID{vhost, id}, stamp: claimStamp{node: s.node.ID()}, ended: make(chan struct{})}
-	waits = evict(s.ids.add(k), claimTimeout)
-	return k, append(waits, s.announce(k)...)
-}
-
-// grant notes that the connection has stopped waiting. It returns false if a newer claim has come meanwhile.
-func (k *idClaim) grant() bool {
-	k.granted.Store(true)
-	return k.awaitedUntil.Load() == nil
-}
-
-// superseded reports whether a newer connection has the ID, and no longer waits for this one.
-func (k *idClaim) superseded() bool {
-	until := k.awaitedUntil.Load()
-	return until != nil && !time.Now().Before(*until)
-}
-
-// add stamps and lists a new claim, and returns the older ones to its ID.
-func (s *clientIDs) add(k *idClaim) (older []*idClaim) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.clock = max(s.clock+1, uint64(time.Now().UnixNano()))
-	k.stamp.time = s.clock
-	if s.claims == nil {
-		s.claims = map[clientID][]*idClaim{}
+func (n *namedClient) Claim() error {
+	c := n.c
+	if c.state != running || n.claim != nil {
+		return c.clientError(errors.New("the codec claims a client ID twice, or before the connection is open"))
 	}
-	older = slices.Clone(s.claims[k.id])
-	s.claims[k.id] = append(s.claims[k.id], k)
-	return older
+	if !c.b.hasSessions() {
+		return amqp.NotImplemented(0, "client IDs need all nodes of the cluster to be upgraded")
+	}
+	k, waits := c.b.clients.Claim(c.vhost.name, c.login.allowed.ClientID, c.closeTakenOver)
+	n.claim = k
+	err := c.holdFor(waits)
+	if current := k.Grant(); err == nil && !current {
+		return protocol.ErrTakenOver
+	}
+	return err
 }
 
-// before returns the claims to an ID that are older than another node's.
-func (s *clientIDs) before(id clientID, stamp claimStamp) (older []*idClaim) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.clock = max(s.clock, stamp.time)
-	for _, k := range s.claims[id] {
-		if k.stamp.before(stamp) {
-			older = append(older, k)
+func (n *namedClient) Superseded() bool { return n.claim != nil && n.claim.Superseded() }
+
+// closeTakenOver closes a connection whose client ID another has claimed. It is safe for concurrent use.
+func (c *conn) closeTakenOver() {
+	c.retire()
+	c.post(func() {
+		c.Log().Info("closing the connection: another one has taken over its client ID",
+			slog.String("client_id", amqp.Cut(c.login.allowed.ClientID, amqp.MaxShortString)))
+		c.codec.Close(protocol.ErrTakenOver)
+	})
+}
+
+// giveUp releases the claim of a connection that has ended, once the other nodes have what it has published
+// and settled. relays are those that it had.
+func (c *conn) giveUp(k *clientid.Claim, relays map[string]*relay) {
+	b, forwarded := c.b, c.remote.lastForwarded
+	peers := b.clients
+	waits := peers.SyncServed()
+	for node, r := range relays {
+		if r.consumed && peers.Answers(node) {
+			waits = append(waits, r.gone)
 		}
 	}
-	return older
-}
-
-// all returns all claims.
-func (s *clientIDs) all() (list []*idClaim) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, claims := range s.claims {
-		list = append(list, claims...)
+	if len(waits)+len(forwarded) == 0 {
+		peers.Release(k)
+		return
 	}
-	return list
-}
-
-// release unlists the claim of a connection that has ended.
-func (s *clientPeers) release(k *idClaim) {
-	s.ids.mu.Lock()
-	defer s.ids.mu.Unlock()
-	if rest := slices.DeleteFunc(s.ids.claims[k.id], func(o *idClaim) bool { return o == k }); len(rest) > 0 {
-		s.ids.claims[k.id] = rest
-	} else {
-		delete(s.ids.claims, k.id)
-	}
-	close(k.ended)
-}
-
-// evict closes the connections of claims for a newer one, which waits for them as long as wait. It returns
-// the channels that are closed when they have ended.
-func evict(claims []*idClaim, wait time.Duration) (ended []<-chan struct{}) {
-	for _, k := range claims {
-		ended = append(ended, k.ended)
-		if k.awaitedUntil.CompareAndSwap(nil, new(time.Now().Add(wait))) {
-			k.close()
+	b.life.readers.Go(func() {
+		defer peers.Release(k)
+		ctx, cancel := context.WithTimeout(b.node.Context(), clientid.Timeout)
+		defer cancel()
+		clientid.Await(ctx, waits)
+		for node, number := range forwarded {
+			for ctx.Err() == nil && peers.Answers(node) && !b.peers.forwarders.to(node).isAcked(number) {
+				b.node.Sleep(forwardPoll)
+			}
 		}
-	}
-	return ended
+	})
 }
 
-// awaitClosed waits until all channels are closed, ctx ends, or claimTimeout has passed.
-func awaitClosed(ctx context.Context, all []<-chan struct{}) {
-	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
-	defer cancel()
-	for _, done := range all {
-		select {
-		case <-done:
-		case <-ctx.Done():
-			return
+// holdFor is hold for several channels, and returns after clientid.Timeout at the latest.
+func (c *conn) holdFor(all []<-chan struct{}) error {
+	if len(all) == 0 {
+		return nil
+	}
+	return c.holdDuring(func(ctx context.Context) { clientid.Await(ctx, all) })
+}
+
+// clientHost implements clientid.Host.
+type clientHost struct{ b *Broker }
+
+func (h clientHost) Tap(to *clientid.Conn) func(k exchange.TapKey, on bool) {
+	p := &tap{out: to.Output(), link: to}
+	p.Owner = p
+	return func(k exchange.TapKey, on bool) {
+		if on {
+			h.b.addTap(p, k)
+		} else {
+			h.b.removeTap(p, k)
 		}
 	}
 }
+
+func (h clientHost) Sink() clientid.Sink { return &tapSink{t: h.b.acquire()} }
+
+// tapSink implements clientid.Sink.
+type tapSink struct {
+	t     *batch
+	route *tapRoute
+}
+
+func (s *tapSink) SetRoute(r clientid.Route) { s.route = &tapRoute{Route: r, forwarded: true} }
+
+func (s *tapSink) Add(envelope, header, body []byte) {
+	s.t.msgs = append(s.t.msgs, batchMessage{env: envelope, header: header, body: body, taps: s.route})
+	if s.t.full() {
+		s.Flush(0)
+	}
+}
+
+func (s *tapSink) Flush(read int) {
+	t := s.t
+	if len(t.msgs) > 0 {
+		t.feedTaps()
+		t.reset()
+		t.finish()
+	}
+	if read == 0 {
+		return
+	}
+	if o := t.feed.takeBehind(read); o != nil {
+		awaitDrained(o.Drained(), t.b.node.Context().Done())
+	}
+}
+
+func (s *tapSink) Close() { s.t.b.release(s.t) }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/clientid"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/wire"
 	"amqpd/cluster"
@@ -110,7 +111,7 @@ func TestClientID_OneOfManySurvives(t *testing.T) {
 			for _, d := range all {
 				ids = append(ids, d.id)
 			}
-			connected, err := a.clients.connectedAnywhere("/", ids)
+			connected, err := a.clients.Connected("/", ids)
 			return err == nil && len(connected) == 0
 		})
 	})
@@ -163,7 +164,7 @@ func TestClientID_NodesThatLeaveAndJoin(t *testing.T) {
 	stop(t, b)
 	began := time.Now()
 	connectIDClient(t, a, "other").listen("y")
-	if took := time.Since(began); took >= claimTimeout {
+	if took := time.Since(began); took >= clientid.Timeout {
 		t.Errorf("a node that is down has cost %v", took)
 	}
 	for _, b := range []*Broker{w.open(t, "amqpd@2", dir), w.open(t, "amqpd@3", t.TempDir())} {
@@ -201,14 +202,14 @@ func TestClientID_FrozenNodeIsAwaitedOnce(t *testing.T) {
 	connectIDClient(t, nodes[0], "first")
 	frozen.Store(true)
 	connectIDClient(t, nodes[0], "stale")
-	eventually(t, "the link has timed out", func() bool { return !nodes[0].clients.answers(nodes[2].node.ID()) })
+	eventually(t, "the link has timed out", func() bool { return !nodes[0].clients.Answers(nodes[2].node.ID()) })
 	began := time.Now()
 	for range 10 {
 		old := connectIDClient(t, nodes[0], "d").listen("x")
 		connectIDClient(t, nodes[0], "d")
 		old.takenOver()
 	}
-	if took := time.Since(began); took >= claimTimeout {
+	if took := time.Since(began); took >= clientid.Timeout {
 		t.Errorf("later claims took %v", took)
 	}
 	frozen.Store(false)

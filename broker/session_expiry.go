@@ -165,7 +165,7 @@ func (r *sessionReaper) checkMembers(vhost string, bindings []*meta.Binding) err
 	for _, d := range bindings {
 		ids = append(ids, r.members[d].client)
 	}
-	connected, err := b.clients.connectedAnywhere(vhost, ids)
+	connected, err := b.clients.Connected(vhost, ids)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/clientid"
 	"amqpd/broker/internal/wire"
 	"amqpd/exchange"
 	"amqpd/internal/block"
@@ -39,9 +40,9 @@ const (
 type tap struct {
 	exchange.Tap
 	out    *wire.Output
-	client *conn       // nil for another node
-	link   *clientLink // nil for a client
-	due    atomic.Bool // a batch or a tapWriter is about to flush out
+	client *conn          // nil for another node
+	link   *clientid.Conn // nil for a client
+	due    atomic.Bool    // a batch or a tapWriter is about to flush out
 
 	lagging             bool   // guarded by out.Mu: it has dropped messages, and not caught up since
 	delivered, reported uint64 // guarded by out.Mu; reported is the part that is in the ledgers
@@ -78,7 +79,7 @@ func (b *Broker) removeTap(p *tap, k exchange.TapKey) {
 
 // tapRoute says which taps a message is matched against. It is immutable.
 type tapRoute struct {
-	idRoute
+	clientid.Route
 	into      *exchangeCounter // of the exchange that a client has published to, or nil
 	forwarded bool             // another node has sent it, so it is only for clients
 }
@@ -97,7 +98,7 @@ func (t *batch) tapRoute(v *vhost, rm *exchange.Message, res *exchange.Result, i
 	} else if r := t.feed.last; r != nil && r.Vhost == v.name && r.into == into && slices.Equal(r.Exchanges, res.Tapped) {
 		return r
 	}
-	r := &tapRoute{idRoute: idRoute{Vhost: v.name, Exchanges: slices.Clone(res.Tapped), Keys: keys}, into: into}
+	r := &tapRoute{Route: clientid.Route{Vhost: v.name, Exchanges: slices.Clone(res.Tapped), Keys: keys}, into: into}
 	if keys == nil {
 		t.feed.last = r
 	}
@@ -202,7 +203,7 @@ func (p *tap) take(t *batch, run []batchMessage) {
 		if p.client != nil {
 			p.deliver(t, &run[i])
 		} else {
-			p.link.writeMessage(&run[i].taps.idRoute, run[i].env, run[i].header, run[i].body)
+			p.link.WriteMessage(&run[i].taps.Route, run[i].env, run[i].header, run[i].body)
 		}
 	}
 	if !p.lagging && o.Size() >= tapStall {

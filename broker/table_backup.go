@@ -151,7 +151,7 @@ func (b *Broker) withoutConnected(vhost string, list []lww.Item) (_ []lww.Item, 
 	for i := range list {
 		ids = append(ids, list[i].Name)
 	}
-	connected, err := b.clients.connectedAnywhere(vhost, ids)
+	connected, err := b.clients.Connected(vhost, ids)
 	return slices.DeleteFunc(list, func(it lww.Item) bool { return connected[it.Name] }), err
 }
 

@@ -1,4 +1,4 @@
-package broker
+package clientid
 
 import (
 	"context"
@@ -10,12 +10,12 @@ import (
 	"amqpd/exchange"
 )
 
-// linkServer is the linkHandler of the node that serves a clientLink. To its publishers, all taps of the other
+// linkServer is the linkHandler of the node that serves a Conn. To its publishers, all taps of the other
 // node are one.
 type linkServer struct {
 	ids   *clientIDs
 	node  string // ID of the other node
-	link  *clientLink
+	link  *Conn
 	tap   func(k exchange.TapKey, on bool)
 	keys  map[exchange.TapKey]struct{}
 	alive time.Time // see finish
@@ -25,14 +25,14 @@ type linkServer struct {
 }
 
 // serveLink serves a link that another node has dialled.
-func (s *clientPeers) serveLink(from cluster.Peer, nc net.Conn) {
+func (s *Registry) serveLink(from cluster.Peer, nc net.Conn) {
 	defer s.node.Replace(serviceClients, from, nc)()
 	ctx, cancel := context.WithCancel(s.node.Context())
-	l := newClientLink(nc)
+	l := newConn(nc)
 	h := &linkServer{ids: &s.ids, node: from.ID, link: l, tap: s.host.Tap(l), keys: map[exchange.TapKey]struct{}{}, ctx: ctx}
 	s.mu.Lock()
 	if s.served == nil {
-		s.served = map[*clientLink]struct{}{}
+		s.served = map[*Conn]struct{}{}
 	}
 	s.served[l] = struct{}{}
 	if p := s.to[from.ID]; p != nil && p.link == nil { // it is back, and may have clients from now on
@@ -53,9 +53,9 @@ func (s *clientPeers) serveLink(from cluster.Peer, nc net.Conn) {
 	s.mu.Unlock()
 }
 
-// syncServed returns the channels that are closed when the other nodes' taps have what was published so far.
-func (s *clientPeers) syncServed() (arrived []<-chan struct{}) {
-	var links []*clientLink
+// SyncServed returns the channels that are closed when the other nodes' taps have what was published so far.
+func (s *Registry) SyncServed() (arrived []<-chan struct{}) {
+	var links []*Conn
 	s.mu.Lock()
 	for l := range s.served {
 		if done := l.sync(); done != nil {
@@ -76,7 +76,7 @@ func (h *linkServer) handle(kind linkFrame, number uint64, fields [][]byte) bool
 		if kind == linkHeld {
 			evict(older, 0)
 		} else {
-			h.answer(number, evict(older, claimTimeout))
+			h.answer(number, evict(older, Timeout))
 		}
 	case (kind == linkListen || kind == linkUnlisten) && len(fields) == 3:
 		k := exchange.TapKey{Vhost: string(fields[0]), Exchange: string(fields[1]), Key: string(fields[2])}
@@ -100,7 +100,7 @@ func (h *linkServer) answer(claim uint64, ended []<-chan struct{}) {
 		return
 	}
 	h.answers.Go(func() {
-		awaitClosed(h.ctx, ended)
+		Await(h.ctx, ended)
 		h.link.send(linkAnswer, claim)
 		h.link.out.Flush()
 	})

@@ -1,4 +1,4 @@
-package broker
+package clientid
 
 import (
 	"context"
@@ -20,11 +20,11 @@ const (
 	linkQuickFailure = 200 * time.Millisecond
 )
 
-// clientPeer is another node, as the one that dials it sees it. Guarded by clientPeers.mu.
+// clientPeer is another node, as the one that dials it sees it. Guarded by Registry.mu.
 type clientPeer struct {
 	node string
 	wake chan struct{} // capacity 1: makes its goroutine dial or flush
-	link *clientLink   // nil between two links
+	link *Conn         // nil between two links
 	// silent means that the node has let a link or a dial time out. No client waits for it until it answers.
 	silent bool
 	claims map[uint64]chan struct{} // unanswered, by time
@@ -38,8 +38,8 @@ func (p *clientPeer) kick() {
 	}
 }
 
-// follow starts dialling new members, and those that have come back.
-func (s *clientPeers) follow() {
+// Follow starts dialling new members, and those that have come back.
+func (s *Registry) Follow() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.to != nil {
@@ -48,7 +48,7 @@ func (s *clientPeers) follow() {
 }
 
 // dialAll makes sure that every other node is being dialled. REQUIRES mu.
-func (s *clientPeers) dialAll() {
+func (s *Registry) dialAll() {
 	for n := range s.node.View().Nodes() {
 		if p := s.to[n.ID]; p != nil {
 			p.kick()
@@ -62,12 +62,12 @@ func (s *clientPeers) dialAll() {
 
 // awaited reports whether clients wait for p. They do for a node without a link if it is up, because it may
 // have just started and the dial is quick. REQUIRES mu.
-func (s *clientPeers) awaited(p *clientPeer) bool {
+func (s *Registry) awaited(p *clientPeer) bool {
 	return !p.silent && (p.link != nil || peer.IsUp(s.node.View(), p.node))
 }
 
-// answers reports whether a node is worth waiting for.
-func (s *clientPeers) answers(node string) bool {
+// Answers reports whether a node is worth waiting for.
+func (s *Registry) Answers(node string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := s.to[node]
@@ -75,7 +75,7 @@ func (s *clientPeers) answers(node string) bool {
 }
 
 // announce sends a claim to all nodes, and returns the channels that their answers close.
-func (s *clientPeers) announce(k *idClaim) (answers []<-chan struct{}) {
+func (s *Registry) announce(k *Claim) (answers []<-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.to == nil && !s.node.Single() {
@@ -96,8 +96,8 @@ func (s *clientPeers) announce(k *idClaim) (answers []<-chan struct{}) {
 	return answers
 }
 
-// listen counts a local tap's key, and returns the channels that are closed when the other nodes have it.
-func (s *clientPeers) listen(k exchange.TapKey) (arrived []<-chan struct{}) {
+// Listen counts a local tap's key, and returns the channels that are closed when the other nodes have it.
+func (s *Registry) Listen(k exchange.TapKey) (arrived []<-chan struct{}) {
 	if s.node.Single() {
 		return nil
 	}
@@ -130,8 +130,8 @@ func (s *clientPeers) listen(k exchange.TapKey) (arrived []<-chan struct{}) {
 	return arrived
 }
 
-// unlisten undoes listen.
-func (s *clientPeers) unlisten(k exchange.TapKey) {
+// Unlisten undoes listen.
+func (s *Registry) Unlisten(k exchange.TapKey) {
 	if s.node.Single() {
 		return
 	}
@@ -151,7 +151,7 @@ func (s *clientPeers) unlisten(k exchange.TapKey) {
 }
 
 // run keeps a link to p for as long as that is a member.
-func (s *clientPeers) run(p *clientPeer) {
+func (s *Registry) run(p *clientPeer) {
 	for s.node.Context().Err() == nil {
 		began := time.Now()
 		heard, err := s.connect(p)
@@ -176,7 +176,7 @@ func (s *clientPeers) run(p *clientPeer) {
 
 // unlink notes the end of a link or a failed dial. Unless the next link is worth a try, it ends the waits for
 // p. It returns false if p is no member any more.
-func (s *clientPeers) unlink(p *clientPeer, retry, silent bool) (member bool) {
+func (s *Registry) unlink(p *clientPeer, retry, silent bool) (member bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p.link, p.silent = nil, silent
@@ -197,14 +197,14 @@ func (s *clientPeers) unlink(p *clientPeer, retry, silent bool) (member bool) {
 }
 
 // connect dials p and serves the link until it ends. heard means that p has answered on it.
-func (s *clientPeers) connect(p *clientPeer) (heard bool, err error) {
-	ctx, cancel := context.WithTimeout(s.node.Context(), claimTimeout)
+func (s *Registry) connect(p *clientPeer) (heard bool, err error) {
+	ctx, cancel := context.WithTimeout(s.node.Context(), Timeout)
 	nc, err := s.node.Dial(ctx, p.node, serviceClients)
 	if cancel(); err != nil {
 		return false, err
 	}
 	defer context.AfterFunc(s.node.Context(), func() { _ = nc.Close() })()
-	l := newClientLink(nc)
+	l := newConn(nc)
 	s.begin(p, l)
 	in := &linkDialer{s: s, p: p, sink: s.host.Sink()}
 	defer in.sink.Close()
@@ -225,7 +225,7 @@ func (s *clientPeers) connect(p *clientPeer) (heard bool, err error) {
 }
 
 // begin makes l the link to p, and writes all of this node's keys and claims to it.
-func (s *clientPeers) begin(p *clientPeer, l *clientLink) {
+func (s *Registry) begin(p *clientPeer, l *Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for k := range s.keys {
@@ -257,9 +257,9 @@ func (s *clientPeers) begin(p *clientPeer, l *clientLink) {
 
 // linkDialer is the linkHandler of the dialling node.
 type linkDialer struct {
-	s      *clientPeers
+	s      *Registry
 	p      *clientPeer
-	sink   idSink
+	sink   Sink
 	routed bool // the sink has a route
 	heard  bool
 }
@@ -269,7 +269,7 @@ func (d *linkDialer) handle(kind linkFrame, number uint64, fields [][]byte) bool
 	case kind == linkMessage && d.routed && validLinkMessage(fields):
 		d.sink.Add(fields[0], fields[1], fields[2])
 	case kind == linkRoute && number < uint64(len(fields)):
-		route := idRoute{Vhost: string(fields[0])}
+		route := Route{Vhost: string(fields[0])}
 		for _, name := range fields[1 : 1+number] {
 			route.Exchanges = append(route.Exchanges, string(name))
 		}

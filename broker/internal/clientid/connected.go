@@ -1,4 +1,4 @@
-package broker
+package clientid
 
 import (
 	"slices"
@@ -21,7 +21,7 @@ type clientList struct {
 }
 
 // connectedAmong returns those of the clients that are connected to this node.
-func (s *clientPeers) connectedAmong(clients clientList) (ids []string) {
+func (s *Registry) connectedAmong(clients clientList) (ids []string) {
 	s.ids.mu.Lock()
 	defer s.ids.mu.Unlock()
 	for _, id := range clients.IDs {
@@ -32,8 +32,8 @@ func (s *clientPeers) connectedAmong(clients clientList) (ids []string) {
 	return ids
 }
 
-// connectedAnywhere returns the set of those clients that are connected to a live node.
-func (s *clientPeers) connectedAnywhere(vhost string, ids []string) (_ map[string]bool, err error) {
+// Connected returns the set of those clients that are connected to a live node.
+func (s *Registry) Connected(vhost string, ids []string) (_ map[string]bool, err error) {
 	clients := clientList{vhost, ids}
 	var others [][]string
 	if s.node.Enabled(peer.FeatureHoldings) {

@@ -1,4 +1,4 @@
-package broker
+package clientid
 
 import (
 	"encoding/binary"
@@ -14,7 +14,7 @@ import (
 	"amqpd/policy"
 )
 
-// A node with named clients keeps a clientLink to every other node:
+// A node with named clients keeps a Conn to every other node:
 //
 //	dialling node ── claims, keys of its taps ──► serving node
 //	              ◄── answers, matching messages ──
@@ -23,10 +23,10 @@ import (
 // claims and keys. A frame is its kind u8, the size u32 of the rest, a number and any number of strings.
 // Numbers and the lengths of strings are varints.
 
-// serviceClients is the service that a clientLink connects to.
+// serviceClients is the service that a Conn connects to.
 const serviceClients = "clients"
 
-// linkFrame is the kind of a frame on a clientLink.
+// linkFrame is the kind of a frame on a Conn.
 type linkFrame uint8
 
 const (
@@ -44,19 +44,19 @@ const (
 const (
 	linkFrameHead = 1 + 4 // bytes
 	// linkPingInterval is the time between the pings of the dialling node. A link that is silent for
-	// claimTimeout is closed.
+	// Timeout is closed.
 	linkPingInterval = 500 * time.Millisecond
 )
 
-// clientLink is either end of such a connection.
-type clientLink struct {
+// Conn is either end of such a connection.
+type Conn struct {
 	nc  net.Conn
 	out wire.Output
 
 	unsynced bool       // guarded by out.Mu: a key or message was written after the last ping
 	pinged   uint64     // guarded by out.Mu: number of the last ping
 	syncs    []linkSync // guarded by out.Mu: oldest first
-	route    *idRoute   // guarded by out.Mu: of the last message written
+	route    *Route     // guarded by out.Mu: of the last message written
 	fields   [][]byte   // the reader's scratch space
 }
 
@@ -66,17 +66,17 @@ type linkSync struct {
 	done chan struct{}
 }
 
-func newClientLink(nc net.Conn) *clientLink {
-	l := &clientLink{nc: nc}
+func newConn(nc net.Conn) *Conn {
+	l := &Conn{nc: nc}
 	l.out.InitPeer(nc)
 	return l
 }
 
-// output returns the sending half of the link.
-func (l *clientLink) output() *wire.Output { return &l.out }
+// Output returns the sending half of the link.
+func (l *Conn) Output() *wire.Output { return &l.out }
 
 // writeFrame appends a frame to a link's output. REQUIRES out.Mu.
-func writeFrame[S string | []byte](l *clientLink, kind linkFrame, number uint64, fields ...S) {
+func writeFrame[S string | []byte](l *Conn, kind linkFrame, number uint64, fields ...S) {
 	if l.out.Closed() {
 		return
 	}
@@ -95,19 +95,19 @@ func writeFrame[S string | []byte](l *clientLink, kind linkFrame, number uint64,
 }
 
 // send appends a frame. The caller sees to the flush.
-func (l *clientLink) send(kind linkFrame, number uint64, fields ...string) {
+func (l *Conn) send(kind linkFrame, number uint64, fields ...string) {
 	l.out.Mu.Lock()
 	defer l.out.Mu.Unlock()
 	writeFrame(l, kind, number, fields...)
 	l.unsynced = l.unsynced || kind == linkListen
 }
 
-func (l *clientLink) sendKey(kind linkFrame, k exchange.TapKey) {
+func (l *Conn) sendKey(kind linkFrame, k exchange.TapKey) {
 	l.send(kind, 0, k.Vhost, k.Exchange, k.Key)
 }
 
-// writeMessage appends a message for the other node's taps. REQUIRES out.Mu.
-func (l *clientLink) writeMessage(r *idRoute, envelope, header, body []byte) {
+// WriteMessage appends a message for the other node's taps. REQUIRES out.Mu.
+func (l *Conn) WriteMessage(r *Route, envelope, header, body []byte) {
 	if r != l.route {
 		fields := [][]byte{[]byte(r.Vhost)}
 		for _, name := range r.Exchanges {
@@ -122,7 +122,7 @@ func (l *clientLink) writeMessage(r *idRoute, envelope, header, body []byte) {
 
 // sync returns a channel that is closed when the other node has handled the keys and messages written so far,
 // or the link has ended. It returns nil if that is already so. The caller sees to the flush.
-func (l *clientLink) sync() <-chan struct{} {
+func (l *Conn) sync() <-chan struct{} {
 	l.out.Mu.Lock()
 	defer l.out.Mu.Unlock()
 	if l.unsynced && !l.out.Closed() {
@@ -135,14 +135,14 @@ func (l *clientLink) sync() <-chan struct{} {
 }
 
 // ping appends a ping whose pong closes done. REQUIRES out.Mu.
-func (l *clientLink) ping(done chan struct{}) {
+func (l *Conn) ping(done chan struct{}) {
 	l.pinged++
 	l.syncs, l.unsynced = append(l.syncs, linkSync{l.pinged, done}), false
 	writeFrame[string](l, linkPing, l.pinged)
 }
 
 // ponged ends the waits up to a ping.
-func (l *clientLink) ponged(ping uint64) {
+func (l *Conn) ponged(ping uint64) {
 	l.out.Mu.Lock()
 	defer l.out.Mu.Unlock()
 	for len(l.syncs) > 0 && l.syncs[0].ping <= ping {
@@ -161,7 +161,7 @@ type linkHandler interface {
 }
 
 // serve handles the link's input until it fails, and then closes it.
-func (l *clientLink) serve(h linkHandler) error {
+func (l *Conn) serve(h linkHandler) error {
 	defer func() {
 		_ = l.nc.Close()
 		l.out.Close()
@@ -169,7 +169,7 @@ func (l *clientLink) serve(h linkHandler) error {
 		l.ponged(^uint64(0))
 	}()
 	for in := wire.NewInput(wire.ReadSmall); ; {
-		deadline := time.Now().Add(claimTimeout)
+		deadline := time.Now().Add(Timeout)
 		_ = l.nc.SetReadDeadline(deadline)
 		b, err := in.Read(l.nc)
 		if err != nil {
@@ -190,7 +190,7 @@ func (l *clientLink) serve(h linkHandler) error {
 
 // frames handles the complete frames in b. It returns the number of bytes used, and the size of the incomplete
 // frame that follows, or 0.
-func (l *clientLink) frames(b []byte, h linkHandler) (used, need int, valid bool) {
+func (l *Conn) frames(b []byte, h linkHandler) (used, need int, valid bool) {
 	for ; len(b)-used >= linkFrameHead; used += need {
 		kind, size := linkFrame(b[used]), binary.BigEndian.Uint32(b[used+1:])
 		if size > 2*policy.MaxMessage {
@@ -218,7 +218,7 @@ func (l *clientLink) frames(b []byte, h linkHandler) (used, need int, valid bool
 }
 
 // split returns the number in a frame's payload, and leaves its strings in fields.
-func (l *clientLink) split(b []byte) (number uint64, ok bool) {
+func (l *Conn) split(b []byte) (number uint64, ok bool) {
 	l.fields = l.fields[:0]
 	number, n := binary.Uvarint(b)
 	for n > 0 && n < len(b) {

@@ -1,4 +1,4 @@
-package broker
+package clientid
 
 import (
 	"context"
@@ -16,12 +16,12 @@ import (
 
 // fakeClients is a node with a registry. It is its host, and the sink of all its links.
 type fakeClients struct {
-	*clientPeers
-	taps sync.Map    // *clientLink by exchange.TapKey
+	*Registry
+	taps sync.Map    // *Conn by exchange.TapKey
 	got  chan string // routes and bodies
 }
 
-func (h *fakeClients) Tap(to *clientLink) func(exchange.TapKey, bool) {
+func (h *fakeClients) Tap(to *Conn) func(exchange.TapKey, bool) {
 	return func(k exchange.TapKey, on bool) {
 		if on {
 			h.taps.Store(k, to)
@@ -31,26 +31,26 @@ func (h *fakeClients) Tap(to *clientLink) func(exchange.TapKey, bool) {
 	}
 }
 
-func (h *fakeClients) Sink() idSink          { return h }
-func (h *fakeClients) SetRoute(r idRoute)    { h.got <- fmt.Sprintf("%s", r) }
+func (h *fakeClients) Sink() Sink            { return h }
+func (h *fakeClients) SetRoute(r Route)      { h.got <- fmt.Sprintf("%s", r) }
 func (h *fakeClients) Add(_, _, body []byte) { h.got <- string(body) }
 func (*fakeClients) Flush(int)               {}
 func (*fakeClients) Close()                  {}
 
 // connect claims an ID and waits for that, for a connection that takes a second to end.
-func (h *fakeClients) connect(id string) *idClaim {
+func (h *fakeClients) connect(id string) *Claim {
 	closing := make(chan struct{})
-	k, waits := h.claim("/", id, func() { close(closing) })
+	k, waits := h.Claim("/", id, func() { close(closing) })
 	go func() {
 		select {
 		case <-closing:
 			h.node.Sleep(time.Second)
-			h.release(k)
+			h.Release(k)
 		case <-h.node.Context().Done():
 		}
 	}()
-	awaitClosed(context.Background(), waits)
-	k.grant()
+	Await(context.Background(), waits)
+	k.Grant()
 	return k
 }
 
@@ -61,9 +61,9 @@ func withTwoRegistries(t *testing.T, test func(t *testing.T, c *parttest.Cluster
 		var nodes []*fakeClients
 		for _, m := range c.Members {
 			h := &fakeClients{got: make(chan string, 10)}
-			h.clientPeers = newClientPeers(m.Node, h)
-			h.serve()
-			defer h.stop()
+			h.Registry = New(m.Node, h)
+			h.Serve()
+			defer h.Stop()
 			defer m.Stop()
 			nodes = append(nodes, h)
 		}
@@ -77,10 +77,10 @@ func TestClaim_ClockBehind(t *testing.T) {
 		a.ids.clock = uint64(time.Now().Add(time.Hour).UnixNano())
 		old, began := a.connect("d"), time.Now()
 		k := b.connect("d")
-		if took := time.Since(began); old.grant() || !k.grant() || took != time.Second {
-			t.Errorf("after %v the old claim holds: %t, and the new one: %t", took, old.grant(), k.grant())
+		if took := time.Since(began); old.Grant() || !k.Grant() || took != time.Second {
+			t.Errorf("after %v the old claim holds: %t, and the new one: %t", took, old.Grant(), k.Grant())
 		}
-		if got, err := a.connectedAnywhere("/", []string{"d", "e"}); err != nil || len(got) != 1 || !got["d"] {
+		if got, err := a.Connected("/", []string{"d", "e"}); err != nil || len(got) != 1 || !got["d"] {
 			t.Errorf("connected are %v: %v", got, err)
 		}
 	})
@@ -90,13 +90,13 @@ func TestClaim_DuplicateEndsWithThePartition(t *testing.T) {
 	withTwoRegistries(t, func(t *testing.T, c *parttest.Cluster, a, b *fakeClients) {
 		c.Members[1].CutOff()
 		old, k := a.connect("d"), b.connect("d")
-		if !old.grant() || !k.grant() {
+		if !old.Grant() || !k.Grant() {
 			t.Fatal("a client was refused during the partition")
 		}
 		c.Members[1].Reconnect()
-		time.Sleep(claimTimeout)
-		if !old.superseded() || k.superseded() {
-			t.Errorf("superseded are the old claim: %t, and the new one: %t", old.superseded(), k.superseded())
+		time.Sleep(Timeout)
+		if !old.Superseded() || k.Superseded() {
+			t.Errorf("superseded are the old claim: %t, and the new one: %t", old.Superseded(), k.Superseded())
 		}
 	})
 }
@@ -105,22 +105,22 @@ func TestListen_LastsUntilTheLastTapEnds(t *testing.T) {
 	withTwoRegistries(t, func(t *testing.T, _ *parttest.Cluster, a, b *fakeClients) {
 		key := exchange.TapKey{Vhost: "/", Exchange: "x", Key: "k"}
 		a.connect("d")
-		awaitClosed(t.Context(), append(a.listen(key), a.listen(key)...))
-		a.unlisten(key)
+		Await(t.Context(), append(a.Listen(key), a.Listen(key)...))
+		a.Unlisten(key)
 		synctest.Wait()
 		to, tapped := b.taps.Load(key)
 		if !tapped {
 			t.Fatal("the other node lacks the key")
 		}
-		l := to.(*clientLink)
+		l := to.(*Conn)
 		l.out.Mu.Lock()
-		l.writeMessage(&idRoute{"/", []string{"x"}, [][]byte{[]byte("k")}}, []byte{0, 0}, make([]byte, message.PropertiesAt), []byte("m"))
+		l.WriteMessage(&Route{"/", []string{"x"}, [][]byte{[]byte("k")}}, []byte{0, 0}, make([]byte, message.PropertiesAt), []byte("m"))
 		l.out.Mu.Unlock()
-		awaitClosed(t.Context(), b.syncServed())
+		Await(t.Context(), b.SyncServed())
 		if len(a.got) != 2 || <-a.got != "{/ [x] [k]}" || <-a.got != "m" {
 			t.Error("the message has not arrived with its route")
 		}
-		a.unlisten(key)
+		a.Unlisten(key)
 		synctest.Wait()
 		if _, tapped := b.taps.Load(key); tapped {
 			t.Error("the other node keeps the key")
@@ -129,7 +129,7 @@ func TestListen_LastsUntilTheLastTapEnds(t *testing.T) {
 }
 
 func TestClientLink_InvalidFrames(t *testing.T) {
-	l := newClientLink(nil)
+	l := newConn(nil)
 	for _, frame := range []string{
 		"\x63\x00\x00\x00\x01\x00", "\x00\xff\xff\xff\xff", "\x00\x00\x00\x00\x00", "\x02\x00\x00\x00\x03\x01\x05x",
 		"\x05\x00\x00\x00\x01\x00", "\x07\x00\x00\x00\x02\x01\x00", "\x08\x00\x00\x00\x04\x00\x00\x00\x00",
@@ -144,11 +144,11 @@ func TestClientLink_InvalidFrames(t *testing.T) {
 
 // A node that is busy with a long list of keys must not seem silent.
 func TestClientLink_AnswersBeforeAPing(t *testing.T) {
-	s := newClientPeers(parttest.NewCluster(t, 1).Members[0].Node, new(fakeClients))
+	s := New(parttest.NewCluster(t, 1).Members[0].Node, new(fakeClients))
 	mine, theirs := parttest.TCPPair(t)
 	defer mine.Close()
 	go s.serveLink(cluster.Peer{ID: "other"}, theirs)
-	l := newClientLink(mine)
+	l := newConn(mine)
 	l.sendKey(linkListen, exchange.TapKey{Vhost: "/", Exchange: "amq.topic", Key: "k"})
 	l.out.Flush()
 	var kind [1]byte
