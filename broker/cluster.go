@@ -142,7 +142,7 @@ func (b *Broker) join() error {
 	b.serveNodes()
 	b.life.background.Go((&clusterMonitor{b: b}).run)
 	b.life.background.Go(b.watchDelayed)
-	b.life.background.Go(b.streams.watch)
+	b.life.background.Go(b.streams.reading.watch)
 	if b.initial.PauseMinority {
 		b.life.background.Go(b.pauseMinority)
 	}
@@ -240,10 +240,8 @@ func (b *Broker) serveNodes() {
 	peer.Answer(b.node, serviceConsumed, consumedTimeout, b.noteConsumed)
 	peer.Answer(b.node, serviceDelayed, delayedCountTimeout, b.countDelayed)
 	peer.Answer(b.node, serviceRetainedCount, retainedCountTimeout, b.countRetained)
-	b.node.HandleShared(serviceChunks, b.serveChunks)
-	peer.Answer(b.node, serviceNotes, notesTimeout, b.takeNotes)
+	b.streams.reading.serve()
 	peer.Answer(b.node, serviceQuery, 2*queryAttempt, b.answerQuery)
-	peer.Answer(b.node, serviceStreamAddress, streamAddressTimeout, b.ownAddresses)
 	peer.Answer(b.node, serviceStreamReplica, streamReplicaTimeout, b.ownReplica)
 	b.runner.Serve()
 	peer.Answer(b.node, serviceHistory, historyTimeout, b.localHistory)
@@ -311,6 +309,14 @@ func (b *Broker) queueByID(id uint64) *queueRef {
 	}
 	if r := v.queueOf(d); r != nil && r.id == id {
 		return r
+	}
+	return nil
+}
+
+// ledQueue returns the queue with the given ID if this node leads it, and otherwise nil.
+func (b *Broker) ledQueue(id uint64) *localQueue {
+	if r := b.queueByID(id); r != nil {
+		return r.here()
 	}
 	return nil
 }

@@ -98,7 +98,7 @@ func (b *Broker) startAll() {
 	}
 	b.streams.set.Load().RecoveryDone()
 	b.store.RecoveryDone()
-	b.streams.followNodes(false)
+	b.streams.reading.followNodes(false)
 	b.logIgnoredPatterns()
 	b.logIgnoredValues()
 }

@@ -18,7 +18,7 @@ func (m *mirrors) linkOptions(node uint8) link.Options {
 		Busy:     func(size int) { m.speeds.Busy(m.b.clock(), node, size) },
 		Unreadable: func(id, position uint64, err error) {
 			if r := m.b.queueByID(id); r != nil {
-				m.b.log.Warn("a stream's record cannot be read for a replica; retrying", r.stream.logged(slog.Uint64("position", position), slog.Any("error", err))...)
+				m.b.log.Warn("a stream's record cannot be read for a replica; retrying", r.stream.LogAttrs(slog.Uint64("position", position), slog.Any("error", err))...)
 			}
 		},
 	}

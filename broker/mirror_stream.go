@@ -49,7 +49,7 @@ func (m *mirrors) newStream(id, number uint64, head []byte) (mirror.StreamLog, e
 	if r := m.b.queueByID(id); r != nil {
 		r.stream.replica.followed.Store(0)
 		m.b.openLog(r, number)
-		m.b.log.Info("a stream's replica starts again at the leader's oldest segment", r.stream.logged()...)
+		m.b.log.Info("a stream's replica starts again at the leader's oldest segment", r.stream.LogAttrs()...)
 	}
 	return l, nil
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -416,18 +415,13 @@ func TestReplicatedStream_SlowLeaderAndFencedMember(t *testing.T) {
 	k := dial(t, s.nodes[1]).guest()
 	call[amqp.BasicQosOk](k, 1, &amqp.BasicQos{PrefetchCount: 1})
 	call[amqp.BasicConsumeOk](k, 1, &amqp.BasicConsume{Queue: "s", Arguments: amqp.Table{{Key: "x-stream-group", Value: amqp.LongStr("g")}}})
-	active := func() bool {
-		r := s.ref(1).stream
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		return slices.Collect(maps.Values(r.members))[0].turn.number != 0
-	}
+	active := func() bool { return s.ref(1).stream.turns()[0].number != 0 }
 	eventually(t, "the member is active", active)
 	s.leave(s.nodes[0])
 	s.fence(1, 2)
 	n := s.nodes[1].cluster.(*testNode)
 	put(t, s.nodes[2], meta.RegisterNode{ID: n.config.ID, Name: n.config.Name, Process: n.process})
-	if err := errors.Join(s.nodes[1].streams.mail.await(t.Context(), s.nodes[0].node.ID()), s.nodes[0].streams.mail.await(t.Context(), s.nodes[1].node.ID())); err != nil || active() {
+	if err := errors.Join(s.nodes[1].streams.reading.awaitNotes(t.Context(), s.nodes[0].node.ID()), s.nodes[0].streams.reading.awaitNotes(t.Context(), s.nodes[1].node.ID())); err != nil || active() {
 		t.Errorf("the member is active before the leader knows of the fence: %v", err)
 	}
 	if err := s.nodes[0].node.CatchUp(); err != nil {
@@ -445,19 +439,16 @@ func TestReplicatedStream_CensusOvertakesAFence(t *testing.T) {
 	k := dial(t, slow).guest().readStream("s", 1, argGroup, "g", argOffset, "first")
 	s.publish(0, 1)
 	k.deliver(1)
+	before := s.ref(1).stream.turns()[0].number
 	s.leave(slow)
 	s.fence(1, 2)
 	n := slow.cluster.(*testNode)
 	put(t, s.nodes[2], meta.RegisterNode{ID: n.config.ID, Name: n.config.Name, Process: n.process})
-	if err := errors.Join(leader.streams.mail.await(t.Context(), slow.node.ID()), slow.node.CatchUp()); err != nil {
+	if err := errors.Join(leader.streams.reading.awaitNotes(t.Context(), slow.node.ID()), slow.node.CatchUp()); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the member has a turn again", func() bool {
-		r := s.ref(1).stream
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		m := slices.Collect(maps.Values(r.members))[0]
-		return m.life > 0 && m.turn.number != 0
+		return s.ref(1).stream.turns()[0].number > before
 	})
 }
 

@@ -84,12 +84,12 @@ func (ch *channel) consumeStreams(m *amqp.BasicConsume, refs []*queueRef, super,
 	if invalid := k.takeArguments(); invalid != "" {
 		return amqp.PreconditionFailed(id, "invalid arg '%s' for %s", invalid, res)
 	}
-	k.member = c.b.streams.newMemberID()
+	k.member = c.b.streams.reading.newMemberID()
 	parts, err := k.newParts(refs)
 	if err != nil {
 		return err
 	}
-	k.pump = c.b.streams.newPump(k.work)
+	k.pump = c.b.streams.reading.newPump(k.work)
 	if ch.streams == nil {
 		ch.streams = map[string]*streamConsumer{}
 	}
@@ -195,7 +195,7 @@ func (k *streamConsumer) newPart(r *streamRef, partition int, start protocol.Sta
 	c := k.ch.c
 	p := &streamPart{k: k, streamReader: streamReader{ref: r, c: c}}
 	p.source = source{ref: r.queueRef, part: p, subscribed: true}
-	p.cursor.filter, p.deleted, p.describe = k.filter, func() { k.drop(p) }, p.view
+	p.filter, p.deleted, p.describe = k.filter, func() { k.drop(p) }, p.view
 	var err error
 	if k.group == "" {
 		p.start, err = c.startOffset(r, start)
@@ -203,7 +203,7 @@ func (k *streamConsumer) newPart(r *streamRef, partition int, start protocol.Sta
 		if k.super == "" {
 			partition = -1
 		}
-		p.member = &groupMember{ref: r, id: k.member, name: k.group, partition: partition, changed: func() { k.pump.kick() }}
+		p.member = r.reading.newMember(k.member, k.group, partition, func() { k.pump.kick() })
 		var a streamAnswer
 		a, err = c.query(r, streamQuery{Kind: queryNewGroup, Name: k.group, Start: start, Partition: partition})
 		p.start = a.Value
@@ -331,7 +331,7 @@ func (p *streamPart) settle(t *batch, numbers []store.Range, how queue.Settlemen
 	for _, r := range numbers {
 		n := r.To - r.From + 1
 		if k.unsettled -= int(n); how == queue.Ack {
-			p.ref.acked.Add(n)
+			p.ref.reading.countAcked(n)
 		}
 		byNumber := func(h heldMessage, number uint64) int { return cmp.Compare(h.number, number) }
 		from, _ := slices.BinarySearchFunc(p.held, r.From, byNumber)
@@ -349,7 +349,6 @@ func (p *streamPart) settle(t *batch, numbers []store.Range, how queue.Settlemen
 		}
 	}
 	p.saveProgress()
-	p.ref.reportSoon()
 	t.kickLater(k.pump)
 }
 

@@ -248,7 +248,7 @@ func (p *streamPart) read(want uint64) (m *streamMessage, next uint64) {
 		chunk, _ := p.cursor.next(false)
 		if chunk == nil {
 			r.decoder = nil
-			return nil, p.cursor.offset
+			return nil, p.cursor.Offset()
 		}
 		if r.decoder == nil {
 			r.decoder = &amqp10.Decoder{HeaderMax: p.c.convertedHeaderMax()}
@@ -287,7 +287,7 @@ func (p *streamPart) advance(m *streamMessage, next uint64) (delivered bool) {
 			return false
 		}
 		h.returned = false
-		p.ref.redelivered.Add(1)
+		p.ref.reading.countRedelivered()
 		p.write(m, h.number, true)
 		return true
 	}

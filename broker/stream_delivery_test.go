@@ -3,6 +3,7 @@ package broker
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -89,35 +90,11 @@ func TestStream_SlowReadOutlastsATurn(t *testing.T) {
 	<-reading
 	second.readStream("s", 1, argGroup, "g")
 	eventually(t, "the first member is recalled", func() bool {
-		r, recalled := b.vhost("/").queue("s-1").stream, false
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		for _, m := range r.members {
-			recalled = recalled || m.turn.recalled
-		}
-		return recalled
+		return slices.ContainsFunc(b.vhost("/").queue("s-1").stream.turns(), func(turn memberTurn) bool { return turn.recalled })
 	})
 	finish()
 	second.receives("0:a")
 	first.channel(2) // nothing has arrived
-}
-
-// Offsets that a former leader passes on keep their order, but do not replace one that a client has stored since.
-func TestStream_PassedOnOffsets(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := open(t, Options{})
-		k := pipe(t, b).guest().stream("s")
-		k.appendTo("s", "a b c d e f")
-		k.bye()
-		r := b.vhost("/").queue("s").stream
-		r.storeOffset("passed on", 1, false)
-		r.storeOffset("passed on", 2, false)
-		r.storeOffset("own", 3, false)
-		r.storeOffset("own", 5, true)
-		r.storeOffset("own", 4, false)
-		storedOffset(t, b, "s", "passed on", 2)
-		storedOffset(t, b, "s", "own", 5)
-	})
 }
 
 // A partition in which the filter matches nothing for a long time does not hold up the other.
@@ -140,8 +117,8 @@ func TestStream_FilterStarvesNoPartition(t *testing.T) {
 			add(0, 0, "a")
 			k := pipe(t, b).guest().readStream("s", 1, argGroup, "g", argOffset, 0, argFilter, "red")
 			tag := k.receives("0:a")
-			add(long, 8*chunksSkipped, "far")
-			add(1-long, 2*chunksSkipped, "near")
+			add(long, 8000, "far") // a cursor skips about a thousand chunks at a time
+			add(1-long, 2000, "near")
 			synctest.Wait()
 			k.ackAll(tag)
 			if d := k.deliver(1); d.body != "near" {
@@ -171,5 +148,14 @@ func TestStream_AlarmBlocksPublishersOnly(t *testing.T) {
 		want[amqp.ConnectionUnblocked](publisher, 0)
 		want[amqp.BasicAck](publisher, 1)
 		k.receives("2:c")
+	}
+}
+
+// Replays are paced by this count.
+func TestStream_AppendsAreCounted(t *testing.T) {
+	b := open(t, Options{})
+	pipe(t, b).guest().stream("s").appendTo("s", strings.Repeat("x", 1000))
+	if got := (streamHost{b}).Appended(); got < 1000 {
+		t.Errorf("%d bytes are counted as appended", got)
 	}
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // The groups of a stream are in the memory of its leader, and each member is on its client's node
-// (stream_member.go). Two members of a group never deliver at the same time, because the leader begins a
+// (member.go). Two members of a group never deliver at the same time, because the leader begins a
 // turn only if
 //
 //   - the last holder has released its turn, has left, or is on a node that was fenced,
@@ -19,7 +19,7 @@ import (
 // leaseLength is the longest time for which a node keeps its lease after another has learned of its fence.
 const leaseLength = 2 * time.Second
 
-// groupLeader is the leader's state of a stream's groups in one epoch. Guarded by streamRef.mu.
+// groupLeader is the leader's state of a stream's groups in one epoch. Guarded by readStream.mu.
 type groupLeader struct {
 	groups    map[string]*stream.Group
 	lives     map[stream.MemberID]uint32 // see groupMember.life
@@ -36,7 +36,7 @@ func (l *groupLeader) number() uint64 {
 }
 
 // lead handles a note from a member's node. REQUIRES mu.
-func (r *streamRef) lead(from string, n *note) {
+func (r *readStream) lead(from string, n *note) {
 	if r.groups == nil {
 		r.beginGroups()
 	}
@@ -71,13 +71,13 @@ func (r *streamRef) lead(from string, n *note) {
 }
 
 // beginGroups starts the census of an epoch. REQUIRES mu.
-func (r *streamRef) beginGroups() {
+func (r *readStream) beginGroups() {
 	r.groups = &groupLeader{
 		groups: map[string]*stream.Group{}, lives: map[stream.MemberID]uint32{}, census: map[string]uint64{},
 		uncounted: map[string]struct{}{}, numbers: uint64(r.epoch) << 40,
 	}
-	r.b.streams.use(r)
-	for n := range r.b.state.View().Nodes() {
+	r.set.use(r)
+	for n := range r.set.node.View().Nodes() {
 		if n.Alive { // a witness may have clients too
 			r.count(n.ID)
 		}
@@ -85,20 +85,20 @@ func (r *streamRef) beginGroups() {
 }
 
 // count asks a node for its members. REQUIRES mu.
-func (r *streamRef) count(node string) {
+func (r *readStream) count(node string) {
 	number := r.groups.number()
 	r.groups.census[node], r.groups.uncounted[node] = number, struct{}{}
 	r.tell(node, note{Kind: noteCensus, Turn: number})
 }
 
 // assign sends the order that is due in a group, or postpones it. REQUIRES mu.
-func (r *streamRef) assign(name string, g *stream.Group) {
-	l, q := r.groups, r.here()
+func (r *readStream) assign(name string, g *stream.Group) {
+	l, log := r.groups, r.replica.Led()
 	if len(g.Members()) == 0 {
 		delete(l.groups, name)
 		return
 	}
-	if q == nil || len(l.uncounted) > 0 || r.b.clock()-r.b.streams.fencedAt.Load() <= leaseLength.Milliseconds() || r.b.node.Isolated() {
+	if log == nil || len(l.uncounted) > 0 || time.Now().UnixMilli()-r.set.fencedAt.Load() <= leaseLength.Milliseconds() || r.set.node.Isolated() {
 		l.postponed = true
 		return
 	}
@@ -109,13 +109,13 @@ func (r *streamRef) assign(name string, g *stream.Group) {
 	n := note{Kind: noteDeactivate, Member: o.Member, Life: l.lives[o.Member], Turn: o.Turn}
 	if o.Active {
 		n.Kind = noteActivate
-		n.Offset, n.Stored = q.led.log.Offset(name)
+		n.Offset, n.Stored = log.Offset(name)
 	}
 	r.tell(o.Member.Node, n)
 }
 
 // assignAll repeats the postponed calls of assign. REQUIRES mu.
-func (r *streamRef) assignAll() {
+func (r *readStream) assignAll() {
 	if l := r.groups; l != nil && l.postponed {
 		l.postponed = false
 		for name, g := range l.groups {
@@ -126,13 +126,13 @@ func (r *streamRef) assignAll() {
 
 // isCurrent reports whether a node sent a note after its latest census. An earlier one may claim a turn that
 // has ended with a fence since, and the census makes the node repeat whatever still holds. REQUIRES mu.
-func (r *streamRef) isCurrent(from string, n *note) bool {
+func (r *readStream) isCurrent(from string, n *note) bool {
 	census, alive := r.groups.census[from]
-	return r.b.cluster == nil || alive && n.Census == census
+	return r.set.node.Single() || alive && n.Census == census
 }
 
 // isCurrentTurn reports whether a note is from the holder of its group's turn.
-func (r *streamRef) isCurrentTurn(n *note) bool {
+func (r *readStream) isCurrentTurn(n *note) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	g := r.group(n.Name)
@@ -140,18 +140,39 @@ func (r *streamRef) isCurrentTurn(n *note) bool {
 }
 
 // group returns a group that has members, or nil. REQUIRES mu.
-func (r *streamRef) group(name string) *stream.Group {
+func (r *readStream) group(name string) *stream.Group {
 	if r.groups == nil {
 		return nil
 	}
 	return r.groups.groups[name]
 }
 
+// groupPartition returns the partition that a group's members have named, or false if it has none.
+func (r *readStream) groupPartition(name string) (partition int, hasMembers bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if g := r.group(name); g != nil {
+		return g.Partition, true
+	}
+	return 0, false
+}
+
+// eachGroup calls f for each group that has members, under the stream's lock.
+func (r *readStream) eachGroup(f func(name string, g *stream.Group)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.groups != nil {
+		for name, g := range r.groups.groups {
+			f(name, g)
+		}
+	}
+}
+
 // followNodes applies the fences and starts of nodes. With all, every node may have been fenced and be back.
 // REQUIRES definitions.
-func (s *streams) followNodes(all bool) {
+func (s *readSet) followNodes(all bool) {
 	now := map[string]nodeState{}
-	for n := range s.b.state.View().Nodes() {
+	for n := range s.node.View().Nodes() {
 		now[n.ID] = nodeState{n.Process, n.Alive}
 	}
 	either := maps.Clone(s.nodes)
@@ -160,7 +181,7 @@ func (s *streams) followNodes(all bool) {
 		was, known := s.nodes[id]
 		if is := now[id]; all || is != was {
 			if !is.alive && (was.alive || !known) || all {
-				s.fencedAt.Store(s.b.clock())
+				s.fencedAt.Store(time.Now().UnixMilli())
 			}
 			for _, r := range s.list() {
 				r.nodeChanged(id, is.alive)
@@ -171,17 +192,13 @@ func (s *streams) followNodes(all bool) {
 }
 
 // nodeChanged forgets the members and readers of a node that was fenced or has registered.
-func (r *streamRef) nodeChanged(node string, alive bool) {
-	if q := r.here(); q != nil && node != r.b.node.ID() {
-		q.mu.Lock()
-		if delete(q.led.readers, node); !q.gone {
-			r.b.stats.changes.touch(q)
-		}
-		q.mu.Unlock()
+func (r *readStream) nodeChanged(node string, alive bool) {
+	if node != r.set.node.ID() {
+		r.replica.Forget(node)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if node == r.b.node.ID() {
+	if node == r.set.node.ID() {
 		if !alive { // a leader that has yet to learn of the fence must not take the members back
 			r.census = 0
 		}

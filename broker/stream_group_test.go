@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"reflect"
 	"strings"
 	"sync"
 	"testing"
@@ -130,10 +131,10 @@ func TestStream_StalledConsumerContinues(t *testing.T) {
 		k.bye()
 		k = pipe(t, b).guest().readStream("s", 1, argOffset, 0)
 		tag := k.receives("0:a")
-		time.Sleep(2 * stallTimeout)
+		time.Sleep(2 * time.Second)
 		synctest.Wait()
-		for reader := range b.vhost("/").queue("s").stream.readers {
-			if reader.cursor.reader != nil {
+		for _, k := range b.vhost("/").queue("s").stream.reading.owners() {
+			if !reflect.ValueOf(&k.(*streamReader).cursor).Elem().FieldByName("reader").IsNil() {
 				t.Error("the consumer still has its reader")
 			}
 		}
@@ -173,4 +174,12 @@ func TestStream_GroupReadsAPartitionAddedWhileItHadNoMember(t *testing.T) {
 	member.receives("0:a")
 	k.appendTo("s-1", "b")
 	member.receives("1:b")
+}
+
+// turns returns the turns of the stream's readers on this node, which must all be members.
+func (r *streamRef) turns() (list []memberTurn) {
+	for _, k := range r.reading.owners() {
+		list = append(list, k.(*streamReader).member.current())
+	}
+	return list
 }

@@ -83,7 +83,7 @@ const (
 
 // mail holds a node's notes to and from all nodes. Its mutex is a leaf.
 type mail struct {
-	b    *Broker
+	set  *readSet
 	work sync.WaitGroup
 
 	mu      sync.Mutex
@@ -135,20 +135,20 @@ func (m *mail) congested(node string) bool {
 // send delivers an outbox until it is empty. The notes for a node that is down are dropped: it has lost its
 // streams and members, and gets a census when it returns.
 func (m *mail) send(node string, o *outbox) {
-	b := m.b
+	s := m.set
 	for more := true; more; {
 		m.mu.Lock()
-		batch := noteBatch{b.node.Self(), o.first, o.notes[:min(len(o.notes), notesPerBatch)]}
+		batch := noteBatch{s.node.Self(), o.first, o.notes[:min(len(o.notes), notesPerBatch)]}
 		m.mu.Unlock()
 		switch {
-		case node == b.node.ID():
-			b.takeNotes(batch)
-		case b.node.Context().Err() != nil:
-		case !peer.IsUp(b.state.View(), node):
-			b.redirect(batch.Notes)
+		case node == s.node.ID():
+			s.takeNotes(batch)
+		case s.node.Context().Err() != nil:
+		case !peer.IsUp(s.node.View(), node):
+			s.redirect(batch.Notes)
 		default:
-			if taken, _ := peer.Ask[bool](b.node, node, serviceNotes, notesTimeout, batch); !taken {
-				b.node.Sleep(notesPause)
+			if taken, _ := peer.Ask[bool](s.node, node, serviceNotes, notesTimeout, batch); !taken {
+				s.node.Sleep(notesPause)
 				continue
 			}
 		}
@@ -163,10 +163,10 @@ func (m *mail) send(node string, o *outbox) {
 }
 
 // redirect keeps the offsets among undeliverable notes for their streams' next leaders.
-func (b *Broker) redirect(notes []note) {
+func (s *readSet) redirect(notes []note) {
 	for _, n := range slices.Backward(notes) {
-		if r := b.queueByID(n.Queue); r != nil && n.Kind == noteStore {
-			r.stream.storeOffset(n.Name, n.Offset, false)
+		if r := s.host.Find(n.Queue); r != nil && n.Kind == noteStore {
+			r.storeOffset(n.Name, n.Offset, false)
 		}
 	}
 }
@@ -193,7 +193,7 @@ func (m *mail) await(ctx context.Context, node string) error {
 
 // drain waits briefly for the notes posted so far, and takes no more.
 func (m *mail) drain() {
-	ctx, cancel := context.WithTimeout(m.b.node.Context(), notesDrainTimeout)
+	ctx, cancel := context.WithTimeout(m.set.node.Context(), notesDrainTimeout)
 	defer cancel()
 	m.mu.Lock()
 	m.stopped = true
@@ -206,31 +206,31 @@ func (m *mail) drain() {
 
 // takeNotes handles the notes of a batch that are new. It returns false if this node must first catch up
 // with the cluster and cannot.
-func (b *Broker) takeNotes(batch noteBatch) bool {
+func (s *readSet) takeNotes(batch noteBatch) bool {
 	ahead := func(n note) bool {
-		r := b.queueByID(n.Queue)
+		r := s.host.Find(n.Queue)
 		// A census may follow a fence and a return of this node. Applying the fence afterwards would void the answer.
-		return r == nil || r.stream.currentEpoch() < n.Epoch || n.Kind == noteCensus
+		return r == nil || r.currentEpoch() < n.Epoch || n.Kind == noteCensus
 	}
-	if batch.From.Node != b.node.ID() && slices.ContainsFunc(batch.Notes, ahead) && b.node.CatchUp() != nil {
+	if batch.From.Node != s.node.ID() && slices.ContainsFunc(batch.Notes, ahead) && s.node.CatchUp() != nil {
 		return false
 	}
-	in := b.streams.mail.inbox(batch.From.Node)
+	in := s.mail.inbox(batch.From.Node)
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if batch.From.Process > in.process {
 		in.process, in.next = batch.From.Process, 0
 	}
-	t := b.acquire()
-	defer b.release(t)
+	t := s.host.Batch()
+	defer t.End()
 	for i := range batch.Notes {
 		n, number := &batch.Notes[i], batch.First+uint64(i)
 		if batch.From.Process < in.process || number < in.next {
 			continue
 		}
 		in.next = number + 1
-		if r := b.queueByID(n.Queue); r != nil {
-			r.stream.takeNote(t, batch.From.Node, n)
+		if r := s.host.Find(n.Queue); r != nil {
+			r.takeNote(t, batch.From.Node, n)
 		}
 	}
 	return true
@@ -248,22 +248,14 @@ func (m *mail) inbox(node string) *noteInbox {
 	return m.in[node]
 }
 
-func (r *streamRef) currentEpoch() uint32 {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.epoch
-}
-
 // takeNote handles one note from a node.
-func (r *streamRef) takeNote(t *batch, from string, n *note) {
+func (r *readStream) takeNote(t notesBatch, from string, n *note) {
 	switch n.Kind {
 	case noteStore, noteAcked:
 		r.writeOffset(t, n)
 		return
 	case noteUsage:
-		if q := r.here(); q != nil {
-			q.noteUsage(t, from, n.Usage)
-		}
+		t.AddUsage(r.id, from, n.Usage)
 		return
 	}
 	r.mu.Lock()
@@ -278,127 +270,8 @@ func (r *streamRef) takeNote(t *batch, from string, n *note) {
 }
 
 // tell sends a note to a node in the stream's current epoch. REQUIRES mu.
-func (r *streamRef) tell(node string, n note) {
+func (r *readStream) tell(node string, n note) {
 	if n.Queue, n.Epoch, n.Census = r.id, r.epoch, r.census; !r.deleted {
-		r.b.streams.mail.post(node, n)
+		r.set.mail.post(node, n)
 	}
-}
-
-// waitingOffset is a stored offset on its way to the leader.
-type waitingOffset struct {
-	offset uint64
-	own    bool // it is from a client of this node, and not passed on from a former leader's notes
-}
-
-// storeOffset sends an offset to the leader soon. One that is passed on is older than a client's own that is
-// still waiting, and does not replace it.
-func (r *streamRef) storeOffset(name string, offset uint64, own bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if w, waits := r.offsets[name]; r.deleted || w.own && !own || !waits && len(r.offsets) >= notesBacklog {
-		return
-	}
-	if r.offsets == nil {
-		r.offsets = map[string]waitingOffset{}
-		r.b.streams.use(r)
-	}
-	r.offsets[name] = waitingOffset{offset, own}
-	r.reportSoon()
-}
-
-// paceOffsets makes a client that stores offsets under many names wait for the leader, so that they do not pile up.
-func (r *streamRef) paceOffsets() {
-	r.mu.Lock()
-	leader := r.leader
-	due := len(r.offsets) >= notesPerBatch && leader != "" && !r.b.streams.mail.congested(leader)
-	if due {
-		r.sendOffsets()
-	}
-	r.mu.Unlock()
-	if due {
-		ctx, cancel := context.WithTimeout(r.b.node.Context(), notesTimeout)
-		defer cancel()
-		_ = r.b.streams.mail.await(ctx, leader) // after a timeout the notes are still sent
-	}
-}
-
-// reportSoon calls report after reportDelay, unless that is already scheduled.
-func (r *streamRef) reportSoon() {
-	if !r.reportDue.Load() && !r.reportDue.Swap(true) {
-		time.AfterFunc(reportDelay, func() {
-			r.reportDue.Store(false)
-			r.report()
-		})
-	}
-}
-
-// report sends the gathered offsets and counts to the leader.
-func (r *streamRef) report() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.b.streams.mail.congested(r.leader) {
-		r.reportSoon()
-		return
-	}
-	r.reportLocked()
-}
-
-// reportLocked is report, also for a leader that is behind. Without a leader it waits for placed. REQUIRES mu.
-func (r *streamRef) reportLocked() {
-	if r.leader == "" {
-		return
-	}
-	r.sendOffsets()
-	for _, m := range r.members {
-		m.sendAcked()
-	}
-	r.tell(r.leader, note{Kind: noteUsage, Usage: &streamUsage{len(r.readers), r.delivered.Swap(0), r.acked.Swap(0), r.redelivered.Swap(0)}})
-}
-
-// sendOffsets sends the offsets that clients have stored. REQUIRES mu.
-func (r *streamRef) sendOffsets() {
-	if r.leader == "" {
-		return
-	}
-	for name, w := range r.offsets {
-		r.tell(r.leader, note{Kind: noteStore, Name: name, Offset: w.offset})
-	}
-	r.offsets = nil
-}
-
-// writeOffset appends the offset of a noteStore, or of a noteAcked whose turn is the current one.
-func (r *streamRef) writeOffset(t *batch, n *note) {
-	if q := r.here(); q != nil {
-		q.lockFor(toPublish)
-		defer q.mu.Unlock()
-		if !q.gone {
-			_, known := q.led.log.Offset(n.Name)
-			if (n.Kind == noteStore || r.isCurrentTurn(n)) && (known || q.admitName(n.Name)) {
-				q.write(t, func(w *stream.Writer) { w.StoreOffset(n.Name, n.Offset) })
-				t.perform(q)
-			}
-			return
-		}
-	}
-	if n.Kind == noteStore { // a member repeats its own
-		r.storeOffset(n.Name, n.Offset, false)
-	}
-}
-
-// noteUsage adds a node's report to the stream's counts.
-func (q *localQueue) noteUsage(t *batch, node string, u *streamUsage) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.gone {
-		return
-	}
-	s := q.led
-	s.stats[Deliver] += u.Delivered
-	s.stats[Ack] += u.Acked
-	s.stats[Redeliver] += u.Redelivered
-	if delete(s.readers, node); u.Readers > 0 {
-		s.readers[node] = u.Readers
-	}
-	q.usage.note(t.now, false)
-	t.b.stats.changes.touch(q)
 }

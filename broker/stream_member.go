@@ -4,17 +4,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"amqpd/amqp"
 	"amqpd/stream"
 )
 
-// handoverTimeout is how long a client may take to give up its turn, or to answer that it has one.
-const handoverTimeout = time.Minute
-
 // groupMember is a reader's membership in a group, on its client's node. The leader's side is in
-// stream_group.go.
+// group.go.
 type groupMember struct {
-	ref       *streamRef
+	ref       *readStream
 	id        stream.MemberID
 	name      string
 	partition int    // the stream's index in its super stream, or -1
@@ -41,14 +37,26 @@ type memberTurn struct {
 }
 
 // newMemberID returns the ID for a consumer's memberships.
-func (s *streams) newMemberID() stream.MemberID {
+func (s *readSet) newMemberID() stream.MemberID {
 	for {
 		last := s.joined.Load()
 		if next := max(time.Now().UnixMicro(), last+1); s.joined.CompareAndSwap(last, next) {
-			return stream.MemberID{Time: next, Node: s.b.node.ID()}
+			return stream.MemberID{Time: next, Node: s.node.ID()}
 		}
 	}
 }
+
+// newMember returns a member of a group, which joins when its reader attaches. partition is the stream's index in its
+// super stream, or -1. changed is called after each change of the turn, and must not block.
+func (r *readStream) newMember(id stream.MemberID, group string, partition int, changed func()) *groupMember {
+	return &groupMember{ref: r, id: id, name: group, partition: partition, changed: changed}
+}
+
+// Group returns the name of the member's group.
+func (m *groupMember) Group() string { return m.name }
+
+// Partition returns the stream's index in its super stream, or -1.
+func (m *groupMember) Partition() int { return m.partition }
 
 // join lists the member and reports it to the leader, with its turn and its progress. REQUIRES ref.mu.
 func (m *groupMember) join() {
@@ -60,7 +68,7 @@ func (m *groupMember) join() {
 }
 
 // joinAll reports all members to the leader. REQUIRES mu.
-func (r *streamRef) joinAll() {
+func (r *readStream) joinAll() {
 	for _, m := range r.members {
 		m.join()
 	}
@@ -105,7 +113,7 @@ func (m *groupMember) current() memberTurn {
 // mayDeliver reports whether the member may deliver in the given turn. The lease is checked first: a node
 // that has one again has already revoked the turns that it lost meanwhile.
 func (m *groupMember) mayDeliver(turn uint64) bool {
-	paused := m.ref.b.node.Isolated()
+	paused := m.ref.set.node.Isolated()
 	m.paused.Store(paused)
 	now := m.current()
 	return !paused && turn != 0 && now.number == turn && !now.recalled
@@ -130,7 +138,7 @@ func (m *groupMember) sendAcked() {
 }
 
 // obey handles a note from the leader. REQUIRES mu.
-func (r *streamRef) obey(n *note) {
+func (r *readStream) obey(n *note) {
 	switch m := r.members[n.Member.Time]; {
 	case n.Kind == noteCensus:
 		r.census = n.Turn
@@ -150,35 +158,11 @@ func (r *streamRef) obey(n *note) {
 }
 
 // revokeTurns ends the turns of all members, because this node was fenced. REQUIRES mu.
-func (r *streamRef) revokeTurns() {
+func (r *readStream) revokeTurns() {
 	for _, m := range r.members {
 		m.life++
 		m.turn = memberTurn{}
 		m.join()
 		m.changed()
-	}
-}
-
-// evict closes the connection of a member that holds up its group.
-func (k *streamReader) evict() {
-	k.c.codec.Close(amqp.ConnectionForced("a member of group '%s' of %s did not complete a handover within %d s",
-		k.member.name, k.ref.resource(), int(handoverTimeout.Seconds())))
-}
-
-// handoverDeadline limits how long a group waits for a client.
-type handoverDeadline struct{ timer *time.Timer }
-
-// start makes the connection's reader call expired after handoverTimeout, unless the wait has already begun.
-func (d *handoverDeadline) start(expired func(), c *conn) {
-	if d.timer == nil {
-		d.timer = time.AfterFunc(handoverTimeout, func() { c.post(expired) })
-	}
-}
-
-// stop ends the wait.
-func (d *handoverDeadline) stop() {
-	if d.timer != nil {
-		d.timer.Stop()
-		d.timer = nil
 	}
 }

@@ -60,12 +60,12 @@ func (p *replayPace) waits() bool {
 
 // pace counts a chunk that was read from this node's replica, and starts a pause if a replay is too fast.
 func (k *streamCursor) pace(size int, next uint64) {
-	p, streams := &k.replay, &k.ref.b.streams
+	p, streams := &k.replay, k.ref.set
 	if p.bytes += size; p.bytes < replayStep {
 		return
 	}
 	now := time.Now()
-	due := p.began.Add(replayTime(p.bytes, streams.appends.sample(now, streams.set.Load().Appended())))
+	due := p.began.Add(replayTime(p.bytes, streams.appends.sample(now, streams.host.Appended())))
 	*p = replayPace{began: now}
 	if s := k.log.Stats(); due.After(now) && k.log.Between(next, s.NextOffset)*(uint64(s.Bytes)/max(s.Messages, 1)) >= replayLag {
 		p.began, p.paused = due, true

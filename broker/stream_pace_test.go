@@ -2,34 +2,24 @@ package broker
 
 import (
 	"runtime"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"amqpd/amqp"
 	"amqpd/stream"
 )
 
 // Only a reader that is far behind on a busy node is slowed down, and it still reads faster than the streams grow.
 func TestStream_ReplayYieldsOnABusyNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	withStream(t, func(t *testing.T, leader, _ *fakeStreams) {
 		const chunk, paced = 128 << 10, 8 * replayStep
-		b := open(t, Options{})
-		pipe(t, b).guest().stream("s").bye()
-		e := entryOf(&amqp.PropertyList{}, strings.Repeat("x", chunk))
-		writeTo(t, b, "s", func(w *stream.Writer) {
-			for range (replayLag + paced) / chunk {
-				w.Add(e)
-			}
-		})
-		if got := b.streams.set.Load().Appended(); got < replayLag+paced {
-			t.Fatalf("%d bytes are counted as appended", got)
-		}
+		leader.log.Add((replayLag+paced)/chunk, chunk)
+		synctest.Wait()
+		meter := &leader.stream.set.appends
 		read := func(from uint64, appendRate float64) time.Duration {
-			b.streams.appends.at, b.streams.appends.rate = time.Now().Add(time.Hour), appendRate
+			meter.at, meter.rate = time.Now().Add(time.Hour), appendRate
 			woken, began := make(chan struct{}, 1), time.Now()
-			k := &streamCursor{ref: b.vhost("/").queue("s").stream, offset: from, watcher: stream.Watcher{Wake: func() { woken <- struct{}{} }}}
+			k := &streamCursor{ref: leader.stream, offset: from, watcher: stream.Watcher{Wake: func() { woken <- struct{}{} }}}
 			defer k.close()
 			for k.offset < (replayLag+paced)/chunk {
 				if record, _ := k.next(true); record == nil {

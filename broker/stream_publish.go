@@ -24,9 +24,6 @@ const (
 	headerFilterValue = "x-stream-filter-value"
 )
 
-// maxStreamName is the longest name of a stream, producer, group or stored offset, in bytes.
-const maxStreamName = 255
-
 // producerChain tracks the numbers that one publisher has sent under one name to one stream.
 type producerChain struct {
 	stamp uint64 // unchained, or chained plus the highest number; 0 before the first message

@@ -78,18 +78,12 @@ func (c *conn) query(r *streamRef, q streamQuery) (a streamAnswer, err error) {
 	ctx, cancel := context.WithTimeout(b.node.Context(), queryTimeout)
 	defer cancel()
 	for ; ctx.Err() == nil && !c.life.ending.Load(); b.node.Sleep(queryPause) {
-		r.mu.Lock()
-		leader, deleted := r.leader, r.deleted
-		r.sendOffsets()
-		for _, m := range r.members {
-			m.sendAcked()
-		}
-		r.mu.Unlock()
+		leader, deleted := r.reading.flushOffsets()
 		q.Queue, q.From, q.After = r.id, b.node.Self(), c.remote.lastForwarded[leader]
 		switch {
 		case deleted:
 			return a, errQueueGone
-		case leader == "" || b.streams.mail.await(ctx, leader) != nil:
+		case leader == "" || b.streams.reading.awaitNotes(ctx, leader) != nil:
 		case leader == b.node.ID():
 			q.After = 0
 			a = b.answerQuery(q)
@@ -137,7 +131,7 @@ func (b *Broker) answerQuery(request streamQuery) (a streamAnswer) {
 	}
 	var err error
 	if a.Value, err = resolveStart(q.led.log, request.Start, end); err != nil {
-		b.log.Warn("searching a stream by time failed", r.stream.logged(slog.Any("error", err))...)
+		b.log.Warn("searching a stream by time failed", r.stream.LogAttrs(slog.Any("error", err))...)
 		return streamAnswer{}
 	}
 	if request.Kind == queryStart {
@@ -158,10 +152,8 @@ func (b *Broker) answerQuery(request streamQuery) (a streamAnswer) {
 // conflicts reports whether a group's members rule out a request: a reset, or a member that would count the
 // partitions differently.
 func (r *streamRef) conflicts(request *streamQuery) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	g := r.group(request.Name)
-	return g != nil && (request.Kind == queryReset || (g.Partition < 0) != (request.Partition < 0))
+	partition, hasMembers := r.reading.groupPartition(request.Name)
+	return hasMembers && (request.Kind == queryReset || (partition < 0) != (request.Partition < 0))
 }
 
 // commit calls f under the queue's lock, and waits until the log is committed up to its end at that time. It
@@ -194,22 +186,6 @@ func (q *localQueue) commit(ctx context.Context, f func(w *stream.Writer)) bool 
 		}
 	}
 	return !gone && !w.acks.unknown.Load() && q.b.store.Durable() >= end
-}
-
-// awaitOffset waits until readers can see the messages before the offset end.
-func awaitOffset(ctx context.Context, l *stream.Log, end uint64) bool {
-	seen := make(chan struct{})
-	w := &stream.Watcher{Wake: func() { close(seen) }}
-	if end == 0 || !l.Watch(w, end-1) {
-		return true
-	}
-	defer l.Unwatch(w)
-	select {
-	case <-seen:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // resolveStart returns the offset that a start stands for. end is the offset of the next message.

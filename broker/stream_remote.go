@@ -12,6 +12,7 @@ import (
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/wire"
 	"amqpd/cluster"
+	"amqpd/policy"
 	"amqpd/stream"
 )
 
@@ -32,6 +33,7 @@ const serviceChunks = "stream-chunks"
 const (
 	chunkBatchHead  = 4 + 8 + 8
 	chunkBatchBytes = 256 << 10 // a batch takes no more records once it has this size
+	maxChunkBatch   = policy.MaxMessage + 1<<20
 	chunksKeepAlive = time.Second
 	chunksTimeout   = 3 * time.Second // without progress, after which the reader tries another node
 	chunksPause     = 100 * time.Millisecond
@@ -45,7 +47,7 @@ type chunkBatch struct {
 
 // remoteChunks reads a stream from other nodes, in a goroutine that stays one batch ahead.
 type remoteChunks struct {
-	ref     *streamRef
+	ref     *readStream
 	wake    func()
 	close   context.CancelFunc
 	batches chan chunkBatch
@@ -54,10 +56,10 @@ type remoteChunks struct {
 }
 
 // readRemote starts to read at offset. wake is called after each batch.
-func (r *streamRef) readRemote(offset uint64, wake func()) *remoteChunks {
-	ctx, cancel := context.WithCancel(r.b.node.Context())
+func (r *readStream) readRemote(offset uint64, wake func()) *remoteChunks {
+	ctx, cancel := context.WithCancel(r.set.node.Context())
 	k := &remoteChunks{ref: r, wake: wake, close: cancel, batches: make(chan chunkBatch, 1), offset: offset}
-	r.b.streams.readers.Go(func() { k.run(ctx) })
+	r.set.readers.Go(func() { k.run(ctx) })
 	return k
 }
 
@@ -78,7 +80,7 @@ func (k *remoteChunks) next() (chunk stream.Record) {
 // run tries the in-sync replicas in turn. It begins with a random one, to spread the load.
 func (k *remoteChunks) run(ctx context.Context) {
 	for turn := rand.Uint32(); ctx.Err() == nil; turn++ {
-		nodes := slices.DeleteFunc(k.ref.inSync(), func(id string) bool { return id == k.ref.b.node.ID() })
+		nodes := slices.DeleteFunc(k.ref.inSync(), func(id string) bool { return id == k.ref.set.node.ID() })
 		if len(nodes) > 0 {
 			_ = k.readFrom(ctx, nodes[turn%uint32(len(nodes))])
 		}
@@ -89,23 +91,10 @@ func (k *remoteChunks) run(ctx context.Context) {
 	}
 }
 
-// inSync returns the IDs of the live nodes with in-sync replicas.
-func (r *streamRef) inSync() (nodes []string) {
-	view := r.b.state.View()
-	if p, placed := view.Placement(r.id); placed {
-		for number := range p.InSync.All() {
-			if n, known := view.NodeNumbered(number); known && n.Alive {
-				nodes = append(nodes, n.ID)
-			}
-		}
-	}
-	return nodes
-}
-
 func (k *remoteChunks) readFrom(ctx context.Context, node string) error {
 	dialling, cancel := context.WithTimeout(ctx, chunksTimeout)
 	defer cancel()
-	conn, err := k.ref.b.node.DialShared(dialling, node, serviceChunks)
+	conn, err := k.ref.set.node.DialShared(dialling, node, serviceChunks)
 	if err != nil {
 		return err
 	}
@@ -146,7 +135,7 @@ func readChunkBatch(r io.Reader) (batch chunkBatch, err error) {
 		return batch, err
 	}
 	size := binary.BigEndian.Uint32(head[:])
-	if size > maxForwarded {
+	if size > maxChunkBatch {
 		return batch, peer.ErrBadReply
 	}
 	batch.end, batch.lastChunk = binary.BigEndian.Uint64(head[4:]), binary.BigEndian.Uint64(head[12:])
@@ -169,17 +158,21 @@ func readChunkBatch(r io.Reader) (batch chunkBatch, err error) {
 }
 
 // serveChunks is the other end of remoteChunks.
-func (b *Broker) serveChunks(_ cluster.Peer, conn net.Conn) {
+func (s *readSet) serveChunks(_ cluster.Peer, conn net.Conn) {
 	var request [16]byte
 	if _, err := io.ReadFull(progressReader{conn}, request[:]); err != nil {
 		return
 	}
-	r, _ := b.awaitQueue(binary.BigEndian.Uint64(request[:]))
-	if r == nil || r.stream == nil {
+	id := binary.BigEndian.Uint64(request[:])
+	r := s.host.Find(id)
+	if r == nil && s.node.CatchUp() == nil {
+		r = s.host.Find(id)
+	}
+	if r == nil {
 		return
 	}
 	more := make(chan struct{}, 1)
-	k := &streamCursor{ref: r.stream, offset: binary.BigEndian.Uint64(request[8:])}
+	k := &streamCursor{ref: r, offset: binary.BigEndian.Uint64(request[8:])}
 	k.watcher.Wake = func() {
 		select {
 		case more <- struct{}{}:
@@ -189,7 +182,7 @@ func (b *Broker) serveChunks(_ cluster.Peer, conn net.Conn) {
 	defer k.close()
 	keepAlive := time.NewTicker(chunksKeepAlive)
 	defer keepAlive.Stop()
-	for b.servesStream(r) {
+	for r.replica.Readable() != nil {
 		k.choose()
 		full, err := k.sendBatch(conn)
 		if err != nil || k.failed || k.remote != nil {
@@ -199,7 +192,7 @@ func (b *Broker) serveChunks(_ cluster.Peer, conn net.Conn) {
 			select {
 			case <-more:
 			case <-keepAlive.C:
-			case <-b.node.Context().Done():
+			case <-s.node.Context().Done():
 				return
 			}
 		}

@@ -155,7 +155,7 @@ func (s *streamSession) secure() bool {
 }
 
 func (s *streamSession) Address() protocol.Address {
-	a, ok := s.c.b.streamAddress(s.c.b.node.ID(), s.secure())
+	a, ok := s.c.b.streams.reading.streamAddress(s.c.b.node.ID(), s.secure())
 	if !ok {
 		host, port := hostPort(s.c.nc.LocalAddr())
 		return protocol.Address{Host: host, Port: uint16(port)}
@@ -169,16 +169,16 @@ func (s *streamSession) Locate(stream string) (leader protocol.Address, replicas
 	if err != nil {
 		return leader, nil, err
 	}
-	_, node := r.placement()
+	_, node := r.reading.placement()
 	if node == "" {
 		return leader, nil, protocol.ErrUnavailable
 	}
-	leader, reachable := b.streamAddress(node, s.secure())
+	leader, reachable := b.streams.reading.streamAddress(node, s.secure())
 	if !reachable { // this node forwards to it
 		leader = s.Address()
 	}
-	for _, other := range slices.DeleteFunc(r.inSync(), func(id string) bool { return id == node }) {
-		if a, reachable := b.streamAddress(other, s.secure()); reachable {
+	for _, other := range slices.DeleteFunc(r.reading.inSync(), func(id string) bool { return id == node }) {
+		if a, reachable := b.streams.reading.streamAddress(other, s.secure()); reachable {
 			replicas = append(replicas, a)
 		}
 	}
@@ -206,8 +206,7 @@ func (s *streamSession) StoreOffset(stream, name string, offset uint64) error {
 	if name == "" || len(name) > maxStreamName {
 		return amqp.PreconditionFailed(0, "the name of a stored offset must have 1 to %d bytes", maxStreamName)
 	}
-	r.storeOffset(name, offset, true)
-	r.paceOffsets()
+	r.reading.StoreOffset(name, offset)
 	return nil
 }
 

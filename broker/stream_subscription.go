@@ -63,7 +63,7 @@ func (k *streamSubscription) begin(s *streamSession) (err error) {
 		}
 	}
 	if len(request.Filter) > 0 {
-		k.cursor.filter = stream.NewFilter(request.Filter, request.Unfiltered)
+		k.filter = stream.NewFilter(request.Filter, request.Unfiltered)
 	}
 	if request.Group == "" {
 		k.offset, err = k.resolve(request.Start)
@@ -74,7 +74,7 @@ func (k *streamSubscription) begin(s *streamSession) (err error) {
 		return err
 	}
 	k.next.Store(k.offset)
-	k.pump = c.b.streams.newPump(k.work)
+	k.pump = c.b.streams.reading.newPump(k.work)
 	s.subscriptions[k.id] = k
 	k.subscriptionEvent("consumer.created")
 	if err := k.start(0); err != nil || k.member != nil {
@@ -105,9 +105,7 @@ func (k *streamSubscription) prepareMember() error {
 			return amqp.PreconditionFailed(0, "%s is not a partition of '%s'", k.ref.resource(), request.Super)
 		}
 	}
-	k.member = &groupMember{
-		ref: k.ref, id: k.c.b.streams.newMemberID(), name: request.Group, partition: partition, changed: func() { k.c.post(k.followTurn) },
-	}
+	k.member = k.ref.reading.newMember(k.c.b.streams.reading.newMemberID(), request.Group, partition, func() { k.c.post(k.followTurn) })
 	a, err := k.c.query(k.ref, streamQuery{Kind: queryJoin, Name: request.Group, Start: request.Start, Partition: partition})
 	if k.offset = min(a.Value, a.End); request.Start.Kind == protocol.StartFirst {
 		k.offset = 0
@@ -246,7 +244,7 @@ func (k *streamSubscription) send(offset uint64, chunk stream.Record, in stream.
 	k.mu.Lock()
 	current := !k.closed && k.active && k.offset == offset
 	if current {
-		k.offset = k.cursor.offset
+		k.offset = k.cursor.Offset()
 	}
 	var before wire.Backlog
 	if current = current && chunk != nil; current {
@@ -254,7 +252,7 @@ func (k *streamSubscription) send(offset uint64, chunk stream.Record, in stream.
 		encoded := chunk.Chunk()
 		out.Mu.Lock()
 		if !out.Closed() {
-			b := k.codec.AppendChunkHead(out.Tail(methodRoom+len(encoded)), k.id, k.cursor.lastChunk.Load(), len(encoded)+in.Size)
+			b := k.codec.AppendChunkHead(out.Tail(methodRoom+len(encoded)), k.id, k.cursor.LastChunk(), len(encoded)+in.Size)
 			out.SetTail(append(b, encoded...))
 		}
 		if in.Size > 0 {

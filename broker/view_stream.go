@@ -35,11 +35,9 @@ func (q *localQueue) streamCounts(c *QueueCounts) {
 
 // readersByNode returns the number of readers by node ID. This node's is exact. REQUIRES mu.
 func (q *localQueue) readersByNode() map[string]int {
-	r := q.stream
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if delete(q.led.readers, q.b.node.ID()); len(r.readers) > 0 {
-		q.led.readers[q.b.node.ID()] = len(r.readers)
+	delete(q.led.readers, q.b.node.ID())
+	if n := q.stream.reading.readerCount(); n > 0 {
+		q.led.readers[q.b.node.ID()] = n
 	}
 	return q.led.readers
 }
@@ -103,11 +101,8 @@ func (c *conn) eachStreamConsumer(f func(*StreamConsumerView) bool) bool {
 
 // consumers returns the views of the stream's readers on this node.
 func (r *streamRef) consumers() (list []ConsumerView) {
-	r.mu.Lock()
-	readers := slices.Collect(maps.Keys(r.readers))
-	r.mu.Unlock()
-	for _, k := range readers {
-		list = append(list, k.snapshot().ConsumerView)
+	for _, k := range r.reading.owners() {
+		list = append(list, k.(*streamReader).snapshot().ConsumerView)
 	}
 	slices.SortFunc(list, func(a, b ConsumerView) int {
 		return cmp.Or(cmp.Compare(a.Conn.Name, b.Conn.Name), cmp.Compare(a.Tag, b.Tag))
@@ -120,14 +115,14 @@ func (k *streamReader) snapshot() StreamConsumerView {
 	v := StreamConsumerView{Subscription: -1, Partition: -1, Consumed: k.consumed.Load(), Offset: max(next, 1) - 1}
 	v.ConsumerView = ConsumerView{Vhost: r.vhost.name, Queue: r.name, Node: r.b.initial.NodeName, User: s.user, Conn: s.id, Active: true, Status: "up", ReadsStream: true}
 	if m := k.member; m != nil {
-		v.Group, v.Partition, v.Status = m.name, m.partition, "single_active"
+		v.Group, v.Partition, v.Status = m.Group(), m.Partition(), "single_active"
 		if v.Active = m.current().number != 0; !v.Active {
 			v.Status = "waiting"
 		}
 	}
 	if l := r.log.Load(); l != nil && v.Active {
 		v.Lag = l.Between(next, l.Stats().NextOffset)
-	} else if end := k.cursor.end.Load(); end > next && v.Active {
+	} else if end := k.cursor.End(); end > next && v.Active {
 		v.Lag = end - next
 	}
 	k.describe(&v)
@@ -225,18 +220,13 @@ func ageAt(l *stream.Log, offset uint64, until time.Time) time.Duration {
 // groupViews describes the members of each group.
 func (r *streamRef) groupViews() map[string]StreamGroup {
 	views := map[string]StreamGroup{}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.groups == nil {
-		return views
-	}
-	for name, g := range r.groups.groups {
+	r.reading.eachGroup(func(name string, g *stream.Group) {
 		v := StreamGroup{Name: name, Members: len(g.Members()), Partition: g.Partition}
 		if m, held := g.Holder(); held {
 			v.Active = r.b.memberName(m.Node)
 		}
 		views[name] = v
-	}
+	})
 	return views
 }
 
@@ -294,9 +284,7 @@ func (b *Broker) ownReplica(id uint64) StreamReplica {
 		return StreamReplica{}
 	}
 	s := l.Stats()
-	r.stream.mu.Lock()
-	defer r.stream.mu.Unlock()
-	return StreamReplica{true, r.stream.epoch, s.FirstOffset, s.NextOffset, s.EndOffset, s.Segments, len(r.stream.readers)}
+	return StreamReplica{true, r.stream.reading.currentEpoch(), s.FirstOffset, s.NextOffset, s.EndOffset, s.Segments, r.stream.reading.readerCount()}
 }
 
 // streamCounters count the messages of this node's clients since its start.

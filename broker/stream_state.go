@@ -1,0 +1,169 @@
+package broker
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"amqpd/stream"
+)
+
+// readReplica is the engine's side of one stream.
+type readReplica interface {
+	// Readable returns this node's log, or nil if readers should use another node's.
+	Readable() *stream.Log
+	// Led returns the log if this node leads the stream, and otherwise nil. It takes no lock.
+	Led() *stream.Log
+	// Forget drops the count of another node's readers.
+	Forget(node string)
+	// LogAttrs returns the attributes that name the stream in the log, followed by more.
+	LogAttrs(more ...any) []any
+}
+
+// readStream holds this node's readers of one stream and, on its leader, the groups. Its mutex comes after a queue's
+// and a consumer's in the lock order.
+type readStream struct {
+	set     *readSet
+	id      uint64 // of the queue
+	replica readReplica
+
+	delivered, acked, redelivered atomic.Uint64 // by this node's readers, since the last report
+	reportDue                     atomic.Bool   // a call of report is scheduled
+
+	mu      sync.Mutex
+	deleted bool                         // guarded by mu
+	epoch   uint32                       // guarded by mu: that of the placement that leader is from
+	leader  string                       // guarded by mu: node ID, or "" while there is none
+	census  uint64                       // guarded by mu: see note.Census
+	readers map[*streamCursor]attachment // guarded by mu
+	members map[int64]*groupMember       // guarded by mu: this node's, by MemberID.Time
+	offsets map[string]waitingOffset     // guarded by mu: stored by clients and not yet sent
+	groups  *groupLeader                 // guarded by mu: nil unless this node leads the stream and a member has joined
+}
+
+// attachment is what a stream knows of a reader beyond its cursor.
+type attachment struct {
+	member *groupMember // nil outside a group
+	owner  any
+}
+
+// newStream returns the state of the stream with the given queue ID.
+func (s *readSet) newStream(id uint64, replica readReplica) *readStream {
+	r := &readStream{set: s, id: id, replica: replica}
+	r.epoch, r.leader = r.placement()
+	return r
+}
+
+// attach lists a reader, and makes m, unless nil, join its group. It returns false if the stream is deleted.
+func (r *readStream) attach(k *streamCursor, m *groupMember, owner any) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.deleted {
+		return false
+	}
+	if r.readers == nil {
+		r.readers, r.members = map[*streamCursor]attachment{}, map[int64]*groupMember{}
+	}
+	r.readers[k] = attachment{m, owner}
+	r.set.use(r)
+	if m != nil {
+		m.join()
+	}
+	r.reportLocked()
+	return true
+}
+
+// detach unlists a reader. Its member stays in the group until it leaves.
+func (r *readStream) detach(k *streamCursor) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.readers, k)
+	r.reportLocked()
+}
+
+// readerCount returns the number of this node's readers.
+func (r *readStream) readerCount() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.readers)
+}
+
+// owners returns the owners of this node's readers.
+func (r *readStream) owners() (list []any) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, a := range r.readers {
+		list = append(list, a.owner)
+	}
+	return list
+}
+
+// end notes that the stream is deleted. Its readers stay listed until they detach.
+func (r *readStream) end() {
+	r.mu.Lock()
+	r.deleted, r.groups, r.offsets = true, nil, nil
+	r.mu.Unlock()
+	r.set.mu.Lock()
+	defer r.set.mu.Unlock()
+	delete(r.set.inUse, r)
+}
+
+// currentEpoch returns the epoch of the leader that this node knows.
+func (r *readStream) currentEpoch() uint32 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.epoch
+}
+
+func (r *readStream) check() {
+	local := r.replica.Readable() != nil
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for k, a := range r.readers {
+		if k.local.Load() != local || a.member != nil && a.member.paused.Load() {
+			k.watcher.Wake()
+		}
+	}
+	r.assignAll()
+}
+
+// placement returns the stream's epoch and leader. A single node is the leader in epoch 0.
+func (r *readStream) placement() (epoch uint32, leader string) {
+	view := r.set.node.View()
+	p, placed := view.Placement(r.id)
+	if !placed {
+		return 0, r.set.node.ID()
+	}
+	if n, led := view.NodeNumbered(p.Leader); led {
+		leader = n.ID
+	}
+	return p.Epoch, leader
+}
+
+// placed reports this node's members and readers to the stream's leader, if that is a new one. REQUIRES
+// definitions.
+func (r *readStream) placed() {
+	epoch, leader := r.placement()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if epoch == r.epoch && leader == r.leader {
+		return
+	}
+	r.epoch, r.leader, r.census, r.groups = epoch, leader, 0, nil
+	r.joinAll()
+	if len(r.readers)+len(r.offsets) > 0 {
+		r.reportLocked()
+	}
+}
+
+// inSync returns the IDs of the live nodes with in-sync replicas.
+func (r *readStream) inSync() (nodes []string) {
+	view := r.set.node.View()
+	if p, placed := view.Placement(r.id); placed {
+		for number := range p.InSync.All() {
+			if n, known := view.NodeNumbered(number); known && n.Alive {
+				nodes = append(nodes, n.ID)
+			}
+		}
+	}
+	return nodes
+}
