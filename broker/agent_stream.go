@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/streamread"
 	"amqpd/internal/amqp10"
 	"amqpd/internal/budget"
 	"amqpd/protocol"
@@ -40,8 +41,8 @@ func (a *Agent) ResetGroup(stream, group string, start protocol.Start) (next uin
 		if err != nil {
 			return err
 		}
-		if group == "" || len(group) > maxStreamName {
-			return amqp.PreconditionFailed(0, "the name of a group must have 1 to %d bytes", maxStreamName)
+		if group == "" || len(group) > streamread.MaxName {
+			return amqp.PreconditionFailed(0, "the name of a group must have 1 to %d bytes", streamread.MaxName)
 		}
 		if start.Kind == protocol.StartOffset {
 			end, err := ch.c.startOffset(r, protocol.Start{Kind: protocol.StartNext})

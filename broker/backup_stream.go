@@ -10,6 +10,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/streamread"
 	"amqpd/internal/archive"
 	"amqpd/message"
 	"amqpd/stream"
@@ -49,7 +50,7 @@ func (s *backupServer) awaitStreams() error {
 			continue
 		}
 		q := from.q
-		committed := awaitOffset(ctx, q.led.log, from.end)
+		committed := streamread.AwaitOffset(ctx, q.led.log, from.end)
 		q.mu.Lock()
 		deposed := q.gone
 		q.mu.Unlock()
@@ -203,8 +204,8 @@ func parseStreamBlock(block []byte) ([]archive.Item, error) {
 			if err = checkChunk(it.Data); err == nil {
 				first, end = offsetsOf(it)
 			}
-		case len(it.Data) == 0 || len(it.Data) > maxStreamName:
-			err = fmt.Errorf("a name must have 1 to %d bytes", maxStreamName)
+		case len(it.Data) == 0 || len(it.Data) > streamread.MaxName:
+			err = fmt.Errorf("a name must have 1 to %d bytes", streamread.MaxName)
 		}
 		if first < next || end > maxRestoredOffset {
 			err = errors.New("its offset is out of order or too high")

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"amqpd/broker/internal/streamread"
 	"amqpd/broker/internal/wire"
 	"amqpd/exchange"
 	"amqpd/internal/block"
@@ -70,11 +71,11 @@ type batch struct {
 	deadLetters []deadLetter
 	marks       []deliveredMark
 	released    []store.Pos
-	acked       []*remoteAcks // waits that the replicas have satisfied
-	idle        []*localQueue // expired queues to delete
-	dirty       wire.Dirty    // outputs to flush
-	appended    []*stream.Log // streams that were written to
-	pumps       []*pump       // readers of streams to wake
+	acked       []*remoteAcks      // waits that the replicas have satisfied
+	idle        []*localQueue      // expired queues to delete
+	dirty       wire.Dirty         // outputs to flush
+	appended    []*stream.Log      // streams that were written to
+	pumps       []*streamread.Pump // readers of streams to wake
 
 	// Scratch space, each for one function.
 	delivery   protocol.Delivery // argument of writeDelivery; cleared by finish
@@ -338,7 +339,7 @@ func (t *batch) finish() {
 // one that is still over wire.OutputHigh, or nil.
 func (t *batch) flushDirty() (behind *wire.Output) {
 	for i, p := range t.pumps {
-		p.kick()
+		p.Kick()
 		t.pumps[i] = nil
 	}
 	t.pumps = t.pumps[:0]

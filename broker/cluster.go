@@ -142,7 +142,7 @@ func (b *Broker) join() error {
 	b.serveNodes()
 	b.life.background.Go((&clusterMonitor{b: b}).run)
 	b.life.background.Go(b.watchDelayed)
-	b.life.background.Go(b.streams.reading.watch)
+	b.life.background.Go(b.streams.reading.Watch)
 	if b.initial.PauseMinority {
 		b.life.background.Go(b.pauseMinority)
 	}
@@ -240,7 +240,7 @@ func (b *Broker) serveNodes() {
 	peer.Answer(b.node, serviceConsumed, consumedTimeout, b.noteConsumed)
 	peer.Answer(b.node, serviceDelayed, delayedCountTimeout, b.countDelayed)
 	peer.Answer(b.node, serviceRetainedCount, retainedCountTimeout, b.countRetained)
-	b.streams.reading.serve()
+	b.streams.reading.Serve()
 	peer.Answer(b.node, serviceQuery, 2*queryAttempt, b.answerQuery)
 	peer.Answer(b.node, serviceStreamReplica, streamReplicaTimeout, b.ownReplica)
 	b.runner.Serve()

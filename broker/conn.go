@@ -448,7 +448,7 @@ func (c *conn) resume() {
 	c.out.Mu.Lock()
 	consumers := append([]*consumer(nil), c.lists.consumers...)
 	for _, k := range c.lists.readers {
-		k.pump.kick()
+		k.pump.Kick()
 	}
 	c.out.Mu.Unlock()
 	t := c.b.acquire()

@@ -98,7 +98,7 @@ func (b *Broker) startAll() {
 	}
 	b.streams.set.Load().RecoveryDone()
 	b.store.RecoveryDone()
-	b.streams.reading.followNodes(false)
+	b.streams.reading.FollowNodes(false)
 	b.logIgnoredPatterns()
 	b.logIgnoredValues()
 }

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/streamread"
 	"amqpd/cluster/meta"
 	"amqpd/mirror"
 	"amqpd/store"
@@ -71,7 +72,7 @@ func (b *Broker) servesStream(r *queueRef) bool {
 		return false
 	}
 	now, followed := b.clock(), &r.stream.replica.followed
-	if now-followed.Load() < streamCheck.Milliseconds() { // readers ask often
+	if now-followed.Load() < streamread.CheckInterval.Milliseconds() { // readers ask often
 		return true
 	}
 	if r.here() != nil || b.mirrors.follows(r.id) {

@@ -415,13 +415,13 @@ func TestReplicatedStream_SlowLeaderAndFencedMember(t *testing.T) {
 	k := dial(t, s.nodes[1]).guest()
 	call[amqp.BasicQosOk](k, 1, &amqp.BasicQos{PrefetchCount: 1})
 	call[amqp.BasicConsumeOk](k, 1, &amqp.BasicConsume{Queue: "s", Arguments: amqp.Table{{Key: "x-stream-group", Value: amqp.LongStr("g")}}})
-	active := func() bool { return s.ref(1).stream.turns()[0].number != 0 }
+	active := func() bool { return s.ref(1).stream.turns()[0].Number != 0 }
 	eventually(t, "the member is active", active)
 	s.leave(s.nodes[0])
 	s.fence(1, 2)
 	n := s.nodes[1].cluster.(*testNode)
 	put(t, s.nodes[2], meta.RegisterNode{ID: n.config.ID, Name: n.config.Name, Process: n.process})
-	if err := errors.Join(s.nodes[1].streams.reading.awaitNotes(t.Context(), s.nodes[0].node.ID()), s.nodes[0].streams.reading.awaitNotes(t.Context(), s.nodes[1].node.ID())); err != nil || active() {
+	if err := errors.Join(s.nodes[1].streams.reading.AwaitNotes(t.Context(), s.nodes[0].node.ID()), s.nodes[0].streams.reading.AwaitNotes(t.Context(), s.nodes[1].node.ID())); err != nil || active() {
 		t.Errorf("the member is active before the leader knows of the fence: %v", err)
 	}
 	if err := s.nodes[0].node.CatchUp(); err != nil {
@@ -439,16 +439,16 @@ func TestReplicatedStream_CensusOvertakesAFence(t *testing.T) {
 	k := dial(t, slow).guest().readStream("s", 1, argGroup, "g", argOffset, "first")
 	s.publish(0, 1)
 	k.deliver(1)
-	before := s.ref(1).stream.turns()[0].number
+	before := s.ref(1).stream.turns()[0].Number
 	s.leave(slow)
 	s.fence(1, 2)
 	n := slow.cluster.(*testNode)
 	put(t, s.nodes[2], meta.RegisterNode{ID: n.config.ID, Name: n.config.Name, Process: n.process})
-	if err := errors.Join(leader.streams.reading.awaitNotes(t.Context(), slow.node.ID()), slow.node.CatchUp()); err != nil {
+	if err := errors.Join(leader.streams.reading.AwaitNotes(t.Context(), slow.node.ID()), slow.node.CatchUp()); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the member has a turn again", func() bool {
-		return s.ref(1).stream.turns()[0].number > before
+		return s.ref(1).stream.turns()[0].Number > before
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/streamread"
 	"amqpd/cluster/meta"
 	"amqpd/policy"
 	"amqpd/protocol"
@@ -19,8 +20,8 @@ import (
 //
 //	publish ─► localQueue on the leader ─► stream.Log ═══► the Logs of the other replicas
 //	                                           │
-//	client's node:  streamReader ◄─ streamCursor ◄─ this node's Log, or else another node's
-//	                     └─ groupMember, offsets ─ notes ─► leader: groups, stored offsets
+//	client's node:  streamReader ◄─ streamread.Cursor ◄─ this node's Log, or else another node's
+//	                     └─ streamread.Member, offsets ─ notes ─► leader: groups, stored offsets
 //
 // The leader is a localQueue whose state machine stays empty, so routing, confirms, transactions,
 // forwarding and failover are those of queues. A reader lives on its client's node and keeps its own
@@ -29,7 +30,7 @@ import (
 // streams holds the node's state for all streams.
 type streams struct {
 	set      atomic.Pointer[stream.Set] // nil until the store is open
-	reading  *readSet
+	reading  *streamread.Set
 	counters streamCounters
 
 	mu     sync.Mutex
@@ -41,7 +42,7 @@ type streamRef struct {
 	*queueRef
 	b       *Broker
 	replica streamReplica
-	reading *readStream
+	reading *streamread.Stream
 
 	mu         sync.Mutex
 	deleted    bool                          // guarded by mu
@@ -50,7 +51,7 @@ type streamRef struct {
 
 // open opens the streams' files. The store must be open.
 func (s *streams) open(b *Broker) error {
-	s.reading, s.supers = newReadSet(b.node, streamHost{b}), map[*streamConsumer]struct{}{}
+	s.reading, s.supers = streamread.New(b.node, streamHost{b}), map[*streamConsumer]struct{}{}
 	o := &b.initial
 	set, err := stream.Open(stream.Options{Dir: o.DataDir, FS: o.FS, Store: b.store, Log: o.Log, Lost: b.mirrors.lost, Fetch: b.mirrors.fetchRecord})
 	s.set.Store(set)
@@ -67,7 +68,7 @@ func (s *streams) durable(upTo store.LSN) {
 // follow applies a change of definitions that may concern streams. restored means that it came from a
 // snapshot, which may hide a fence. REQUIRES definitions.
 func (s *streams) follow(result *meta.Result, restored bool) {
-	s.reading.follow(result, restored)
+	s.reading.Follow(result, restored)
 	if len(result.Added.Bindings)+len(result.Removed.Bindings) > 0 {
 		s.followBindings(slices.Concat(result.Added.Bindings, result.Removed.Bindings))
 	}
@@ -76,7 +77,7 @@ func (s *streams) follow(result *meta.Result, restored bool) {
 // newStreamRef returns the stream's part of r.
 func newStreamRef(r *queueRef) *streamRef {
 	s := &streamRef{queueRef: r, b: r.vhost.b}
-	s.reading = s.b.streams.reading.newStream(r.id, s)
+	s.reading = s.b.streams.reading.NewStream(r.id, s)
 	return s
 }
 
@@ -103,8 +104,8 @@ func (r *queueRef) configureLog() {
 
 // end ends the readers and publishers of a stream that has left the definitions.
 func (r *streamRef) end() {
-	r.reading.end()
-	for _, owner := range r.reading.owners() {
+	r.reading.End()
+	for _, owner := range r.reading.Owners() {
 		k := owner.(*streamReader)
 		k.c.post(k.deleted)
 	}
@@ -137,5 +138,5 @@ func (r *queueRef) notForStreams(id amqp.MethodID, operation string) error {
 // SetStreamAddresses sets the addresses that the node advertises to clients of the stream protocol,
 // without and with TLS.
 func (b *Broker) SetStreamAddresses(plain, tls protocol.Address) {
-	b.streams.reading.advertise(plain, tls)
+	b.streams.reading.Advertise(plain, tls)
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/streamread"
 	"amqpd/policy"
 	"amqpd/protocol"
 	"amqpd/queue"
@@ -34,7 +35,7 @@ type streamConsumer struct {
 	group     string // or ""
 	super     string // name of the super stream, or ""
 	member    stream.MemberID
-	pump      *pump
+	pump      *streamread.Pump
 
 	// mu comes before a stream's and the output's in the lock order. It is not held while a chunk is read.
 	mu        sync.Mutex
@@ -84,12 +85,12 @@ func (ch *channel) consumeStreams(m *amqp.BasicConsume, refs []*queueRef, super,
 	if invalid := k.takeArguments(); invalid != "" {
 		return amqp.PreconditionFailed(id, "invalid arg '%s' for %s", invalid, res)
 	}
-	k.member = c.b.streams.reading.newMemberID()
+	k.member = c.b.streams.reading.NewMemberID()
 	parts, err := k.newParts(refs)
 	if err != nil {
 		return err
 	}
-	k.pump = c.b.streams.reading.newPump(k.work)
+	k.pump = c.b.streams.reading.NewPump(k.work)
 	if ch.streams == nil {
 		ch.streams = map[string]*streamConsumer{}
 	}
@@ -111,7 +112,7 @@ func (ch *channel) consumeStreams(m *amqp.BasicConsume, refs []*queueRef, super,
 // takeArguments reads the filter and the group. It returns the name of an invalid argument, or "".
 func (k *streamConsumer) takeArguments() (invalid string) {
 	if v, has := k.arguments.Get(argGroup); has {
-		if k.group, _ = v.Str(); k.group == "" || len(k.group) > maxStreamName {
+		if k.group, _ = v.Str(); k.group == "" || len(k.group) > streamread.MaxName {
 			return argGroup
 		}
 	}
@@ -203,7 +204,7 @@ func (k *streamConsumer) newPart(r *streamRef, partition int, start protocol.Sta
 		if k.super == "" {
 			partition = -1
 		}
-		p.member = r.reading.newMember(k.member, k.group, partition, func() { k.pump.kick() })
+		p.member = r.reading.NewMember(k.member, k.group, partition, func() { k.pump.Kick() })
 		var a streamAnswer
 		a, err = c.query(r, streamQuery{Kind: queryNewGroup, Name: k.group, Start: start, Partition: partition})
 		p.start = a.Value
@@ -236,7 +237,7 @@ func (k *streamConsumer) add(p *streamPart) {
 	k.mu.Lock()
 	k.parts = append(slices.Clip(k.parts), p)
 	k.mu.Unlock()
-	k.pump.kick()
+	k.pump.Kick()
 }
 
 // drop ends a part whose stream was deleted or is no longer a partition. Without parts the consumer is
@@ -246,7 +247,7 @@ func (k *streamConsumer) drop(p *streamPart) {
 	p.end()
 	last := !k.cancelled && !slices.ContainsFunc(k.parts, func(p *streamPart) bool { return !p.ended })
 	k.mu.Unlock()
-	if k.pump.kick(); !last {
+	if k.pump.Kick(); !last {
 		return
 	}
 	if k.cancel(); k.ch.c.caps.cancelNotify {
@@ -263,7 +264,7 @@ func (p *streamPart) end() {
 	p.ended, p.held, p.returned = true, nil, 0
 	p.handover.stop()
 	if p.member != nil {
-		p.member.leave()
+		p.member.Leave()
 	}
 	p.unlist()
 }
@@ -283,7 +284,7 @@ func (k *streamConsumer) cancel() {
 		}
 	}
 	k.mu.Unlock()
-	k.pump.kick()
+	k.pump.Kick()
 	ch.streamConsumers = slices.DeleteFunc(ch.streamConsumers, (*streamConsumer).finished)
 }
 
@@ -304,7 +305,7 @@ func (ch *channel) endStreams() {
 			p.end()
 		}
 		k.mu.Unlock()
-		k.pump.kick()
+		k.pump.Kick()
 	}
 	ch.streams, ch.streamConsumers = nil, nil
 }
@@ -331,7 +332,7 @@ func (p *streamPart) settle(t *batch, numbers []store.Range, how queue.Settlemen
 	for _, r := range numbers {
 		n := r.To - r.From + 1
 		if k.unsettled -= int(n); how == queue.Ack {
-			p.ref.reading.countAcked(n)
+			p.ref.reading.CountAcked(n)
 		}
 		byNumber := func(h heldMessage, number uint64) int { return cmp.Compare(h.number, number) }
 		from, _ := slices.BinarySearchFunc(p.held, r.From, byNumber)
@@ -362,7 +363,7 @@ func (p *streamPart) saveProgress() {
 	if len(p.held) > 0 {
 		done = p.held[0].offset
 	}
-	p.member.ack(p.turn, done-1)
+	p.member.Ack(p.turn, done-1)
 }
 
 // view implements streamReader.describe.

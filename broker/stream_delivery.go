@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/streamread"
 	"amqpd/internal/amqp10"
 	"amqpd/message"
 	"amqpd/protocol"
@@ -103,7 +104,7 @@ func (k *streamConsumer) work() bool {
 	k.mu.Lock()
 	full := !k.hasRoom()
 	k.mu.Unlock()
-	if full && !finished && k.pump.stalled(k.scratch.written != before) {
+	if full && !finished && k.pump.Stalled(k.scratch.written != before) {
 		for _, p := range parts {
 			p.rest()
 		}
@@ -130,7 +131,7 @@ func (k *streamConsumer) liveParts() []*streamPart {
 // rest frees what the part holds for reading.
 func (p *streamPart) rest() {
 	p.chunk.close()
-	p.cursor.close()
+	p.cursor.Close()
 	p.chunk.decoder = nil
 }
 
@@ -153,7 +154,7 @@ func (p *streamPart) deliverSome() (more bool) {
 		k.mu.Unlock()
 		m, next := p.read(want)
 		k.mu.Lock()
-		if more = m != nil || next > want; !more || loads && p.member != nil && !p.member.mayDeliver(p.turn) {
+		if more = m != nil || next > want; !more || loads && p.member != nil && !p.member.MayDeliver(p.turn) {
 			break // a slow disk may have outlasted the turn
 		}
 		if p.ended || k.cancelled || p.wanted() != want {
@@ -183,25 +184,25 @@ func (k *streamConsumer) hasRoom() bool {
 func (p *streamPart) takeTurn() bool {
 	p.k.mu.Lock()
 	defer p.k.mu.Unlock()
-	now := p.member.current()
-	if now.number != p.turn {
-		p.turn, p.held, p.returned, p.offset = now.number, nil, 0, p.start
-		if p.handover.stop(); now.stored {
-			p.offset = now.offset + 1
+	now := p.member.Current()
+	if now.Number != p.turn {
+		p.turn, p.held, p.returned, p.offset = now.Number, nil, 0, p.start
+		if p.handover.stop(); now.Stored {
+			p.offset = now.Offset + 1
 		}
 		p.next.Store(p.offset)
 	}
 	switch settled := len(p.held) == p.returned; {
 	case p.ended:
-	case !p.k.cancelled && !now.recalled:
-		return p.member.mayDeliver(p.turn)
+	case !p.k.cancelled && !now.Recalled:
+		return p.member.MayDeliver(p.turn)
 	case !settled:
 		p.handover.start(p.overdue, p.c)
 	case p.k.cancelled:
 		p.end()
 	default:
 		p.handover.stop()
-		p.member.release(p.turn)
+		p.member.Release(p.turn)
 	}
 	return false
 }
@@ -243,9 +244,9 @@ func (p *streamPart) read(want uint64) (m *streamMessage, next uint64) {
 	r := &p.chunk
 	if !r.isAt(want) {
 		r.close()
-		p.cursor.seek(want)
-		p.cursor.choose()
-		chunk, _ := p.cursor.next(false)
+		p.cursor.Seek(want)
+		p.cursor.Choose()
+		chunk, _ := p.cursor.Next(false)
 		if chunk == nil {
 			r.decoder = nil
 			return nil, p.cursor.Offset()
@@ -258,7 +259,7 @@ func (p *streamPart) read(want uint64) (m *streamMessage, next uint64) {
 	}
 	if m, _ = r.next(); m == nil {
 		if r.close(); r.decoder.Postponed() {
-			p.k.pump.kickIn(unpackRetry)
+			p.k.pump.KickIn(unpackRetry)
 			return nil, want
 		}
 		if r.end <= want { // the chunk was already used up
@@ -274,7 +275,7 @@ func (p *streamPart) read(want uint64) (m *streamMessage, next uint64) {
 // it has the offset and the partition. Some clients close the connection on a larger frame, and could never get past
 // that message.
 func (c *conn) convertedHeaderMax() int {
-	const added = 64 + maxStreamName
+	const added = 64 + streamread.MaxName
 	return max(int(c.session.Load().client.FrameMax)-amqp.FrameOverhead-added, 0)
 }
 
@@ -287,7 +288,7 @@ func (p *streamPart) advance(m *streamMessage, next uint64) (delivered bool) {
 			return false
 		}
 		h.returned = false
-		p.ref.reading.countRedelivered()
+		p.ref.reading.CountRedelivered()
 		p.write(m, h.number, true)
 		return true
 	}

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/streamread"
 	"amqpd/disk"
 	"amqpd/internal/amqp10"
 	"amqpd/stream"
@@ -90,7 +91,7 @@ func TestStream_SlowReadOutlastsATurn(t *testing.T) {
 	<-reading
 	second.readStream("s", 1, argGroup, "g")
 	eventually(t, "the first member is recalled", func() bool {
-		return slices.ContainsFunc(b.vhost("/").queue("s-1").stream.turns(), func(turn memberTurn) bool { return turn.recalled })
+		return slices.ContainsFunc(b.vhost("/").queue("s-1").stream.turns(), func(turn streamread.Turn) bool { return turn.Recalled })
 	})
 	finish()
 	second.receives("0:a")

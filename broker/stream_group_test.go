@@ -14,6 +14,7 @@ import (
 	client091 "github.com/rabbitmq/amqp091-go"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/streamread"
 	"amqpd/protocol/amqp091"
 )
 
@@ -133,7 +134,7 @@ func TestStream_StalledConsumerContinues(t *testing.T) {
 		tag := k.receives("0:a")
 		time.Sleep(2 * time.Second)
 		synctest.Wait()
-		for _, k := range b.vhost("/").queue("s").stream.reading.owners() {
+		for _, k := range b.vhost("/").queue("s").stream.reading.Owners() {
 			if !reflect.ValueOf(&k.(*streamReader).cursor).Elem().FieldByName("reader").IsNil() {
 				t.Error("the consumer still has its reader")
 			}
@@ -177,9 +178,9 @@ func TestStream_GroupReadsAPartitionAddedWhileItHadNoMember(t *testing.T) {
 }
 
 // turns returns the turns of the stream's readers on this node, which must all be members.
-func (r *streamRef) turns() (list []memberTurn) {
-	for _, k := range r.reading.owners() {
-		list = append(list, k.(*streamReader).member.current())
+func (r *streamRef) turns() (list []streamread.Turn) {
+	for _, k := range r.reading.Owners() {
+		list = append(list, k.(*streamReader).member.Current())
 	}
 	return list
 }

@@ -3,23 +3,24 @@ package broker
 import (
 	"log/slog"
 
+	"amqpd/broker/internal/streamread"
 	"amqpd/stream"
 )
 
-// streamHost implements readHost.
+// streamHost implements streamread.Host.
 type streamHost struct{ b *Broker }
 
-func (h streamHost) Appended() uint64  { return h.b.streams.set.Load().Appended() }
-func (h streamHost) Batch() notesBatch { return streamBatch{h.b.acquire()} }
+func (h streamHost) Appended() uint64        { return h.b.streams.set.Load().Appended() }
+func (h streamHost) Batch() streamread.Batch { return streamBatch{h.b.acquire()} }
 
-func (h streamHost) Find(id uint64) *readStream {
+func (h streamHost) Find(id uint64) *streamread.Stream {
 	if r := h.b.queueByID(id); r != nil && r.stream != nil {
 		return r.stream.reading
 	}
 	return nil
 }
 
-// streamBatch implements notesBatch.
+// streamBatch implements streamread.Batch.
 type streamBatch struct{ t *batch }
 
 func (s streamBatch) End() { s.t.b.release(s.t) }
@@ -41,14 +42,14 @@ func (s streamBatch) StoreOffset(id uint64, name string, offset uint64, valid fu
 	return true
 }
 
-func (s streamBatch) AddUsage(id uint64, node string, u *streamUsage) {
+func (s streamBatch) AddUsage(id uint64, node string, u *streamread.Usage) {
 	if q := s.t.b.ledQueue(id); q != nil {
 		q.noteUsage(s.t, node, u)
 	}
 }
 
 // noteUsage adds a node's report to the stream's counts.
-func (q *localQueue) noteUsage(t *batch, node string, u *streamUsage) {
+func (q *localQueue) noteUsage(t *batch, node string, u *streamread.Usage) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.gone {
@@ -65,7 +66,7 @@ func (q *localQueue) noteUsage(t *batch, node string, u *streamUsage) {
 	t.b.stats.changes.touch(q)
 }
 
-// Readable implements readReplica, like the methods that follow.
+// Readable implements streamread.Replica, like the methods that follow.
 func (r *streamRef) Readable() *stream.Log {
 	if r.b.servesStream(r.queueRef) {
 		return r.log.Load()

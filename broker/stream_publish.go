@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/streamread"
 	"amqpd/internal/amqp10"
 	"amqpd/message"
 	"amqpd/mirror"
@@ -60,7 +61,7 @@ func producerOf(headers []byte) (name []byte, sequence uint64, ok bool) {
 	name, _ = v.Str()
 	v, _ = amqp.Lookup(headers, headerSequence)
 	n, whole := v.Int()
-	return name, uint64(n), len(name) > 0 && len(name) <= maxStreamName && whole && n >= 0
+	return name, uint64(n), len(name) > 0 && len(name) <= streamread.MaxName && whole && n >= 0
 }
 
 // checkStreamHeaders validates the headers of a message, if one of its queues is a stream.
@@ -79,7 +80,7 @@ func (ch *channel) checkStreamHeaders(headers []byte, queues []*queueRef) error 
 	}
 	if _, _, ok := producerOf(headers); !ok {
 		return amqp.PreconditionFailed(id, "header '%s' must be a string of 1 to %d bytes, and come with '%s', an integer from 0",
-			headerProducer, maxStreamName, headerSequence)
+			headerProducer, streamread.MaxName, headerSequence)
 	}
 	if len(ch.producers) >= maxChannelProducers {
 		return amqp.PreconditionFailed(id, "a channel may use at most %d values of '%s'", maxChannelProducers, headerProducer)

@@ -9,6 +9,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/streamread"
 	"amqpd/cluster"
 	"amqpd/protocol"
 	"amqpd/stream"
@@ -78,12 +79,12 @@ func (c *conn) query(r *streamRef, q streamQuery) (a streamAnswer, err error) {
 	ctx, cancel := context.WithTimeout(b.node.Context(), queryTimeout)
 	defer cancel()
 	for ; ctx.Err() == nil && !c.life.ending.Load(); b.node.Sleep(queryPause) {
-		leader, deleted := r.reading.flushOffsets()
+		leader, deleted := r.reading.FlushOffsets()
 		q.Queue, q.From, q.After = r.id, b.node.Self(), c.remote.lastForwarded[leader]
 		switch {
 		case deleted:
 			return a, errQueueGone
-		case leader == "" || b.streams.reading.awaitNotes(ctx, leader) != nil:
+		case leader == "" || b.streams.reading.AwaitNotes(ctx, leader) != nil:
 		case leader == b.node.ID():
 			q.After = 0
 			a = b.answerQuery(q)
@@ -121,7 +122,7 @@ func (b *Broker) answerQuery(request streamQuery) (a streamAnswer) {
 		} else {
 			a.Value, a.Known = q.led.log.Offset(request.Name)
 		}
-	}) || !awaitOffset(ctx, q.led.log, end) {
+	}) || !streamread.AwaitOffset(ctx, q.led.log, end) {
 		return streamAnswer{}
 	}
 	s := q.led.log.Stats()
@@ -152,7 +153,7 @@ func (b *Broker) answerQuery(request streamQuery) (a streamAnswer) {
 // conflicts reports whether a group's members rule out a request: a reset, or a member that would count the
 // partitions differently.
 func (r *streamRef) conflicts(request *streamQuery) bool {
-	partition, hasMembers := r.reading.groupPartition(request.Name)
+	partition, hasMembers := r.reading.GroupPartition(request.Name)
 	return hasMembers && (request.Kind == queryReset || (partition < 0) != (request.Partition < 0))
 }
 

@@ -6,11 +6,12 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/streamread"
 	"amqpd/stream"
 )
 
 // kickLater kicks p when the batch ends, so that the acknowledgements of one read cause one kick.
-func (t *batch) kickLater(p *pump) {
+func (t *batch) kickLater(p *streamread.Pump) {
 	if n := len(t.pumps); n == 0 || t.pumps[n-1] != p {
 		t.pumps = append(t.pumps, p)
 	}
@@ -20,10 +21,10 @@ func (t *batch) kickLater(p *pump) {
 type streamReader struct {
 	ref    *streamRef
 	c      *conn
-	pump   *pump
+	pump   *streamread.Pump
 	filter *stream.Filter // or nil
-	cursor streamCursor
-	member *groupMember // nil outside a group
+	cursor streamread.Cursor
+	member *streamread.Member // nil outside a group
 
 	deleted  func()                    // called by the connection's reader after the stream's deletion
 	describe func(*StreamConsumerView) // fills in what only the owner knows
@@ -35,8 +36,8 @@ type streamReader struct {
 // start lists the reader with its stream and its connection, and joins its group.
 func (k *streamReader) start(id amqp.MethodID) error {
 	r := k.ref
-	k.cursor.init(r.reading, k.filter, k.pump.kick)
-	if !r.reading.attach(&k.cursor, k.member, k) {
+	k.cursor.Init(r.reading, k.filter, k.pump.Kick)
+	if !r.reading.Attach(&k.cursor, k.member, k) {
 		return k.c.noQueue(id, r.name)
 	}
 	k.c.out.Mu.Lock()
@@ -47,7 +48,7 @@ func (k *streamReader) start(id amqp.MethodID) error {
 
 // unlist undoes start, except that a member stays in its group until leave. It may be called twice.
 func (k *streamReader) unlist() {
-	k.ref.reading.detach(&k.cursor)
+	k.ref.reading.Detach(&k.cursor)
 	k.c.out.Mu.Lock()
 	k.c.lists.readers = slices.DeleteFunc(k.c.lists.readers, func(other *streamReader) bool { return other == k })
 	k.c.out.Mu.Unlock()
@@ -57,7 +58,7 @@ func (k *streamReader) unlist() {
 func (k *streamReader) count(n, next uint64) {
 	k.consumed.Add(n)
 	k.next.Store(next)
-	k.ref.reading.countDelivered(n)
+	k.ref.reading.CountDelivered(n)
 }
 
 // handoverTimeout is how long a client may take to give up its turn, or to answer that it has one.

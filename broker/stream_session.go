@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/streamread"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
 	"amqpd/internal/socket"
@@ -155,7 +156,7 @@ func (s *streamSession) secure() bool {
 }
 
 func (s *streamSession) Address() protocol.Address {
-	a, ok := s.c.b.streams.reading.streamAddress(s.c.b.node.ID(), s.secure())
+	a, ok := s.c.b.streams.reading.Address(s.c.b.node.ID(), s.secure())
 	if !ok {
 		host, port := hostPort(s.c.nc.LocalAddr())
 		return protocol.Address{Host: host, Port: uint16(port)}
@@ -169,16 +170,16 @@ func (s *streamSession) Locate(stream string) (leader protocol.Address, replicas
 	if err != nil {
 		return leader, nil, err
 	}
-	_, node := r.reading.placement()
+	_, node := r.reading.Placement()
 	if node == "" {
 		return leader, nil, protocol.ErrUnavailable
 	}
-	leader, reachable := b.streams.reading.streamAddress(node, s.secure())
+	leader, reachable := b.streams.reading.Address(node, s.secure())
 	if !reachable { // this node forwards to it
 		leader = s.Address()
 	}
-	for _, other := range slices.DeleteFunc(r.reading.inSync(), func(id string) bool { return id == node }) {
-		if a, reachable := b.streams.reading.streamAddress(other, s.secure()); reachable {
+	for _, other := range slices.DeleteFunc(r.reading.InSync(), func(id string) bool { return id == node }) {
+		if a, reachable := b.streams.reading.Address(other, s.secure()); reachable {
 			replicas = append(replicas, a)
 		}
 	}
@@ -203,8 +204,8 @@ func (s *streamSession) StoreOffset(stream, name string, offset uint64) error {
 	if err != nil {
 		return err
 	}
-	if name == "" || len(name) > maxStreamName {
-		return amqp.PreconditionFailed(0, "the name of a stored offset must have 1 to %d bytes", maxStreamName)
+	if name == "" || len(name) > streamread.MaxName {
+		return amqp.PreconditionFailed(0, "the name of a stored offset must have 1 to %d bytes", streamread.MaxName)
 	}
 	r.reading.StoreOffset(name, offset)
 	return nil
@@ -271,8 +272,8 @@ func (s *streamSession) newPublisher(id uint8, stream, name string) (*streamPubl
 		return nil, err
 	}
 	sameName := func(ch *channel) bool { return ch.publisher.ref == r && ch.publisher.name == name }
-	if len(name) > maxStreamName || name != "" && slices.ContainsFunc(c.lists.channels, sameName) {
-		return nil, amqp.PreconditionFailed(0, "a publisher's name must have at most %d bytes, and be unique on its connection", maxStreamName)
+	if len(name) > streamread.MaxName || name != "" && slices.ContainsFunc(c.lists.channels, sameName) {
+		return nil, amqp.PreconditionFailed(0, "a publisher's name must have at most %d bytes, and be unique on its connection", streamread.MaxName)
 	}
 	number := uint16(id) + 1
 	if c.channels[number] != nil {

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/streamread"
 	"amqpd/broker/internal/wire"
 	"amqpd/protocol"
 	"amqpd/stream"
@@ -74,7 +75,7 @@ func (k *streamSubscription) begin(s *streamSession) (err error) {
 		return err
 	}
 	k.next.Store(k.offset)
-	k.pump = c.b.streams.reading.newPump(k.work)
+	k.pump = c.b.streams.reading.NewPump(k.work)
 	s.subscriptions[k.id] = k
 	k.subscriptionEvent("consumer.created")
 	if err := k.start(0); err != nil || k.member != nil {
@@ -96,8 +97,8 @@ func (k *streamSubscription) resolve(start protocol.Start) (uint64, error) {
 // prepareMember checks that the subscription suits its group.
 func (k *streamSubscription) prepareMember() error {
 	request, partition := &k.request, -1
-	if len(request.Group) > maxStreamName {
-		return amqp.PreconditionFailed(0, "a group's name may have at most %d bytes", maxStreamName)
+	if len(request.Group) > streamread.MaxName {
+		return amqp.PreconditionFailed(0, "a group's name may have at most %d bytes", streamread.MaxName)
 	}
 	if request.Super != "" {
 		names, _ := k.c.vhost.router.Partitions(request.Super)
@@ -105,7 +106,7 @@ func (k *streamSubscription) prepareMember() error {
 			return amqp.PreconditionFailed(0, "%s is not a partition of '%s'", k.ref.resource(), request.Super)
 		}
 	}
-	k.member = k.ref.reading.newMember(k.c.b.streams.reading.newMemberID(), request.Group, partition, func() { k.c.post(k.followTurn) })
+	k.member = k.ref.reading.NewMember(k.c.b.streams.reading.NewMemberID(), request.Group, partition, func() { k.c.post(k.followTurn) })
 	a, err := k.c.query(k.ref, streamQuery{Kind: queryJoin, Name: request.Group, Start: request.Start, Partition: partition})
 	if k.offset = min(a.Value, a.End); request.Start.Kind == protocol.StartFirst {
 		k.offset = 0
@@ -119,7 +120,7 @@ func (k *streamSubscription) activate(turn, offset uint64) {
 	k.active, k.turn, k.offset = true, turn, offset
 	k.mu.Unlock()
 	k.next.Store(offset)
-	k.pump.kick()
+	k.pump.Kick()
 }
 
 // followTurn tells the client of a change of its turn, one question at a time.
@@ -127,17 +128,17 @@ func (k *streamSubscription) followTurn() {
 	if k.asked || k.c.streams.subscriptions[k.id] != k {
 		return
 	}
-	switch now := k.member.current(); {
-	case k.told != 0 && (k.told != now.number || now.recalled):
+	switch now := k.member.Current(); {
+	case k.told != 0 && (k.told != now.Number || now.Recalled):
 		k.mu.Lock()
 		k.active = false
 		k.mu.Unlock()
 		k.released, k.told = k.told, 0
-	case now.recalled:
-		k.member.release(now.number) // the client never knew of it
+	case now.Recalled:
+		k.member.Release(now.Number) // the client never knew of it
 		return
-	case k.told != now.number:
-		k.told = now.number
+	case k.told != now.Number:
+		k.told = now.Number
 	default:
 		return
 	}
@@ -153,8 +154,8 @@ func (k *streamSubscription) Answer(start protocol.Start) {
 	k.asked = false
 	k.handover.stop()
 	if k.told == 0 {
-		k.member.release(k.released)
-		k.pump.kick()
+		k.member.Release(k.released)
+		k.pump.Kick()
 		k.followTurn()
 		return
 	}
@@ -193,10 +194,10 @@ func (k *streamSubscription) Close() {
 	k.mu.Unlock()
 	k.handover.stop()
 	if k.member != nil {
-		k.member.leave()
+		k.member.Leave()
 	}
 	k.unlist()
-	k.pump.kick()
+	k.pump.Kick()
 }
 
 // work is the function of the subscription's pump.
@@ -208,21 +209,21 @@ func (k *streamSubscription) work() bool {
 		closed, active, offset, credit := k.closed, k.active, k.offset, k.credit
 		turn := k.turn
 		k.mu.Unlock()
-		if closed || !active || k.member != nil && !k.member.mayDeliver(turn) {
-			k.cursor.close()
+		if closed || !active || k.member != nil && !k.member.MayDeliver(turn) {
+			k.cursor.Close()
 			return !closed
 		}
 		if credit == 0 || !out.Room() {
-			if k.pump.stalled(!first) {
-				k.cursor.close()
+			if k.pump.Stalled(!first) {
+				k.cursor.Close()
 			}
 			return true
 		}
-		if k.cursor.seek(offset); first {
-			k.cursor.choose()
+		if k.cursor.Seek(offset); first {
+			k.cursor.Choose()
 		}
-		chunk, in := k.cursor.next(out.TakesFiles())
-		if k.member != nil && !k.member.mayDeliver(turn) {
+		chunk, in := k.cursor.Next(out.TakesFiles())
+		if k.member != nil && !k.member.MayDeliver(turn) {
 			continue // a slow disk has outlasted the turn
 		}
 		if !k.send(offset, chunk, in) {

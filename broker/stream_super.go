@@ -6,6 +6,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/streamread"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
 	"amqpd/policy"
@@ -23,7 +24,7 @@ func (ch *channel) createSuper(name string, partitions, keys []string, args amqp
 	const id = amqp.MethodExchangeDeclare
 	c := ch.c
 	switch {
-	case name == "" || exchange.Reserved(name) || len(name) > maxStreamName:
+	case name == "" || exchange.Reserved(name) || len(name) > streamread.MaxName:
 		return amqp.PreconditionFailed(id, "'%s' is not a valid name for a super stream", name)
 	case len(partitions) == 0 || len(partitions) > MaxPartitions || len(partitions) != len(keys):
 		return amqp.PreconditionFailed(id, "a super stream needs 1 to %d partitions, and a binding key for each", MaxPartitions)
@@ -46,8 +47,8 @@ func (ch *channel) createSuper(name string, partitions, keys []string, args amqp
 		args = args.With("x-queue-leader-locator", amqp.LongStr("balanced"))
 	}
 	for i, partition := range partitions {
-		if len(keys[i]) > maxStreamName {
-			return amqp.PreconditionFailed(id, "a binding key may have at most %d bytes", maxStreamName)
+		if len(keys[i]) > streamread.MaxName {
+			return amqp.PreconditionFailed(id, "a binding key may have at most %d bytes", streamread.MaxName)
 		}
 		q, err := ch.newStream(partition, args)
 		if err != nil {
@@ -68,7 +69,7 @@ func (ch *channel) createSuper(name string, partitions, keys []string, args amqp
 // newStream validates the definition of a stream. The error is protocol.ErrExists if there is an equivalent one.
 func (ch *channel) newStream(name string, args amqp.Table) (meta.Queue, error) {
 	const id = amqp.MethodQueueDeclare
-	if name == "" || name != stripLines(name) || exchange.Reserved(name) || len(name) > maxStreamName {
+	if name == "" || name != stripLines(name) || exchange.Reserved(name) || len(name) > streamread.MaxName {
 		return meta.Queue{}, amqp.PreconditionFailed(id, "'%s' is not a valid name for a stream", name)
 	}
 	if e := ch.c.authorize(id, configure, "queue", name); e != nil {

@@ -46,7 +46,7 @@ func (k *client) appendTo(queue, bodies string, headers ...any) {
 	call[amqp.TxCommitOk](k, 1, &amqp.TxCommit{})
 }
 
-// readStream starts a consumer on channel 1, whose tag is the stream's name.
+// streamread.Stream starts a consumer on channel 1, whose tag is the stream's name.
 func (k *client) readStream(name string, prefetch uint16, args ...any) *client {
 	k.t.Helper()
 	call[amqp.BasicQosOk](k, 1, &amqp.BasicQos{PrefetchCount: prefetch})

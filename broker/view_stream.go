@@ -36,7 +36,7 @@ func (q *localQueue) streamCounts(c *QueueCounts) {
 // readersByNode returns the number of readers by node ID. This node's is exact. REQUIRES mu.
 func (q *localQueue) readersByNode() map[string]int {
 	delete(q.led.readers, q.b.node.ID())
-	if n := q.stream.reading.readerCount(); n > 0 {
+	if n := q.stream.reading.ReaderCount(); n > 0 {
 		q.led.readers[q.b.node.ID()] = n
 	}
 	return q.led.readers
@@ -101,7 +101,7 @@ func (c *conn) eachStreamConsumer(f func(*StreamConsumerView) bool) bool {
 
 // consumers returns the views of the stream's readers on this node.
 func (r *streamRef) consumers() (list []ConsumerView) {
-	for _, k := range r.reading.owners() {
+	for _, k := range r.reading.Owners() {
 		list = append(list, k.(*streamReader).snapshot().ConsumerView)
 	}
 	slices.SortFunc(list, func(a, b ConsumerView) int {
@@ -116,7 +116,7 @@ func (k *streamReader) snapshot() StreamConsumerView {
 	v.ConsumerView = ConsumerView{Vhost: r.vhost.name, Queue: r.name, Node: r.b.initial.NodeName, User: s.user, Conn: s.id, Active: true, Status: "up", ReadsStream: true}
 	if m := k.member; m != nil {
 		v.Group, v.Partition, v.Status = m.Group(), m.Partition(), "single_active"
-		if v.Active = m.current().number != 0; !v.Active {
+		if v.Active = m.Current().Number != 0; !v.Active {
 			v.Status = "waiting"
 		}
 	}
@@ -220,7 +220,7 @@ func ageAt(l *stream.Log, offset uint64, until time.Time) time.Duration {
 // groupViews describes the members of each group.
 func (r *streamRef) groupViews() map[string]StreamGroup {
 	views := map[string]StreamGroup{}
-	r.reading.eachGroup(func(name string, g *stream.Group) {
+	r.reading.EachGroup(func(name string, g *stream.Group) {
 		v := StreamGroup{Name: name, Members: len(g.Members()), Partition: g.Partition}
 		if m, held := g.Holder(); held {
 			v.Active = r.b.memberName(m.Node)
@@ -284,7 +284,7 @@ func (b *Broker) ownReplica(id uint64) StreamReplica {
 		return StreamReplica{}
 	}
 	s := l.Stats()
-	return StreamReplica{true, r.stream.reading.currentEpoch(), s.FirstOffset, s.NextOffset, s.EndOffset, s.Segments, r.stream.reading.readerCount()}
+	return StreamReplica{true, r.stream.reading.CurrentEpoch(), s.FirstOffset, s.NextOffset, s.EndOffset, s.Segments, r.stream.reading.ReaderCount()}
 }
 
 // streamCounters count the messages of this node's clients since its start.

@@ -1,13 +1,13 @@
-package broker
+package streamread
 
 import (
 	"sync/atomic"
 	"time"
 )
 
-// pump runs a consumer's work in a goroutine that exists only while there is some. Reading a stream may
+// Pump runs a consumer's work in a goroutine that exists only while there is some. Reading a stream may
 // wait for the disk, which neither a connection's reader nor the committer may do for it.
-type pump struct {
+type Pump struct {
 	state atomic.Uint32
 	// work does all that can be done now. It returns false once the consumer has ended and freed its cursors.
 	work func() bool
@@ -26,14 +26,14 @@ const (
 	pumpEnded
 )
 
-// newPump returns an idle pump, for which Set.Drain waits until work has returned false.
-func (s *readSet) newPump(work func() bool) *pump {
+// NewPump returns an idle pump, for which Set.Drain waits until work has returned false.
+func (s *Set) NewPump(work func() bool) *Pump {
 	s.readers.Add(1)
-	return &pump{work: work, done: s.readers.Done}
+	return &Pump{work: work, done: s.readers.Done}
 }
 
-// kick makes the pump call work soon. It never blocks.
-func (p *pump) kick() {
+// Kick makes the pump call work soon. It never blocks.
+func (p *Pump) Kick() {
 	for {
 		switch state := p.state.Load(); {
 		case state >= pumpAgain:
@@ -47,17 +47,17 @@ func (p *pump) kick() {
 	}
 }
 
-// kickIn kicks the pump after d, unless such a kick is already due.
-func (p *pump) kickIn(d time.Duration) {
+// KickIn kicks the pump after d, unless such a kick is already due.
+func (p *Pump) KickIn(d time.Duration) {
 	if !p.kickDue.Swap(true) {
 		time.AfterFunc(d, func() {
 			p.kickDue.Store(false)
-			p.kick()
+			p.Kick()
 		})
 	}
 }
 
-func (p *pump) run() {
+func (p *Pump) run() {
 	for p.work() {
 		if p.state.CompareAndSwap(pumpRunning, pumpIdle) {
 			return
@@ -73,14 +73,14 @@ func (p *pump) run() {
 // stallTimeout is how long a consumer that has no room keeps its read buffer and its file.
 const stallTimeout = time.Second
 
-// stalled reports whether the consumer has had no room for stallTimeout. work calls it when it stops for that
+// Stalled reports whether the consumer has had no room for stallTimeout. work calls it when it stops for that
 // reason, and is called again when the time is up. progress says whether it has delivered anything this time.
-func (p *pump) stalled(progress bool) bool {
+func (p *Pump) Stalled(progress bool) bool {
 	switch {
 	case p.stall == nil:
 		p.stall = time.AfterFunc(stallTimeout, func() {
 			p.stallDue.Store(true)
-			p.kick()
+			p.Kick()
 		})
 	case progress:
 		p.stallDue.Store(false)

@@ -1,4 +1,4 @@
-package broker
+package streamread
 
 import (
 	"sync"
@@ -25,22 +25,22 @@ type streamAddresses struct {
 	others sync.Map // advertised by issuer
 }
 
-// advertise sets the addresses that the node advertises to clients of the stream protocol,
+// Advertise sets the addresses that the node advertises to clients of the stream protocol,
 // without and with TLS.
-func (s *readSet) advertise(plain, tls protocol.Address) {
+func (s *Set) Advertise(plain, tls protocol.Address) {
 	s.addresses.own.Store(&advertised{plain, tls})
 }
 
 // ownAddresses answers serviceStreamAddress.
-func (s *readSet) ownAddresses(bool) advertised {
+func (s *Set) ownAddresses(bool) advertised {
 	if a := s.addresses.own.Load(); a != nil {
 		return *a
 	}
 	return advertised{}
 }
 
-// streamAddress returns the address that a node advertises. ok is false if it has none or does not answer.
-func (s *readSet) streamAddress(node string, secure bool) (a protocol.Address, ok bool) {
+// Address returns the address that a node advertises. ok is false if it has none or does not answer.
+func (s *Set) Address(node string, secure bool) (a protocol.Address, ok bool) {
 	var both advertised
 	key := peer.Process{Node: node, Process: s.node.ProcessOf(node)}
 	if cached, is := s.addresses.others.Load(key); is {

@@ -1,4 +1,4 @@
-package broker
+package streamread
 
 import (
 	"sync"
@@ -7,8 +7,8 @@ import (
 	"amqpd/stream"
 )
 
-// readReplica is the engine's side of one stream.
-type readReplica interface {
+// Replica is the engine's side of one stream.
+type Replica interface {
 	// Readable returns this node's log, or nil if readers should use another node's.
 	Readable() *stream.Log
 	// Led returns the log if this node leads the stream, and otherwise nil. It takes no lock.
@@ -19,49 +19,49 @@ type readReplica interface {
 	LogAttrs(more ...any) []any
 }
 
-// readStream holds this node's readers of one stream and, on its leader, the groups. Its mutex comes after a queue's
+// Stream holds this node's readers of one stream and, on its leader, the groups. Its mutex comes after a queue's
 // and a consumer's in the lock order.
-type readStream struct {
-	set     *readSet
+type Stream struct {
+	set     *Set
 	id      uint64 // of the queue
-	replica readReplica
+	replica Replica
 
 	delivered, acked, redelivered atomic.Uint64 // by this node's readers, since the last report
 	reportDue                     atomic.Bool   // a call of report is scheduled
 
 	mu      sync.Mutex
-	deleted bool                         // guarded by mu
-	epoch   uint32                       // guarded by mu: that of the placement that leader is from
-	leader  string                       // guarded by mu: node ID, or "" while there is none
-	census  uint64                       // guarded by mu: see note.Census
-	readers map[*streamCursor]attachment // guarded by mu
-	members map[int64]*groupMember       // guarded by mu: this node's, by MemberID.Time
-	offsets map[string]waitingOffset     // guarded by mu: stored by clients and not yet sent
-	groups  *groupLeader                 // guarded by mu: nil unless this node leads the stream and a member has joined
+	deleted bool                     // guarded by mu
+	epoch   uint32                   // guarded by mu: that of the placement that leader is from
+	leader  string                   // guarded by mu: node ID, or "" while there is none
+	census  uint64                   // guarded by mu: see note.Census
+	readers map[*Cursor]attachment   // guarded by mu
+	members map[int64]*Member        // guarded by mu: this node's, by MemberID.Time
+	offsets map[string]waitingOffset // guarded by mu: stored by clients and not yet sent
+	groups  *groupLeader             // guarded by mu: nil unless this node leads the stream and a member has joined
 }
 
 // attachment is what a stream knows of a reader beyond its cursor.
 type attachment struct {
-	member *groupMember // nil outside a group
+	member *Member // nil outside a group
 	owner  any
 }
 
-// newStream returns the state of the stream with the given queue ID.
-func (s *readSet) newStream(id uint64, replica readReplica) *readStream {
-	r := &readStream{set: s, id: id, replica: replica}
-	r.epoch, r.leader = r.placement()
+// NewStream returns the state of the stream with the given queue ID.
+func (s *Set) NewStream(id uint64, replica Replica) *Stream {
+	r := &Stream{set: s, id: id, replica: replica}
+	r.epoch, r.leader = r.Placement()
 	return r
 }
 
-// attach lists a reader, and makes m, unless nil, join its group. It returns false if the stream is deleted.
-func (r *readStream) attach(k *streamCursor, m *groupMember, owner any) bool {
+// Attach lists a reader, and makes m, unless nil, join its group. It returns false if the stream is deleted.
+func (r *Stream) Attach(k *Cursor, m *Member, owner any) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.deleted {
 		return false
 	}
 	if r.readers == nil {
-		r.readers, r.members = map[*streamCursor]attachment{}, map[int64]*groupMember{}
+		r.readers, r.members = map[*Cursor]attachment{}, map[int64]*Member{}
 	}
 	r.readers[k] = attachment{m, owner}
 	r.set.use(r)
@@ -72,23 +72,23 @@ func (r *readStream) attach(k *streamCursor, m *groupMember, owner any) bool {
 	return true
 }
 
-// detach unlists a reader. Its member stays in the group until it leaves.
-func (r *readStream) detach(k *streamCursor) {
+// Detach unlists a reader. Its member stays in the group until it leaves.
+func (r *Stream) Detach(k *Cursor) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.readers, k)
 	r.reportLocked()
 }
 
-// readerCount returns the number of this node's readers.
-func (r *readStream) readerCount() int {
+// ReaderCount returns the number of this node's readers.
+func (r *Stream) ReaderCount() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return len(r.readers)
 }
 
-// owners returns the owners of this node's readers.
-func (r *readStream) owners() (list []any) {
+// Owners returns the owners of this node's readers.
+func (r *Stream) Owners() (list []any) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, a := range r.readers {
@@ -97,8 +97,8 @@ func (r *readStream) owners() (list []any) {
 	return list
 }
 
-// end notes that the stream is deleted. Its readers stay listed until they detach.
-func (r *readStream) end() {
+// End notes that the stream is deleted. Its readers stay listed until they detach.
+func (r *Stream) End() {
 	r.mu.Lock()
 	r.deleted, r.groups, r.offsets = true, nil, nil
 	r.mu.Unlock()
@@ -107,14 +107,14 @@ func (r *readStream) end() {
 	delete(r.set.inUse, r)
 }
 
-// currentEpoch returns the epoch of the leader that this node knows.
-func (r *readStream) currentEpoch() uint32 {
+// CurrentEpoch returns the epoch of the leader that this node knows.
+func (r *Stream) CurrentEpoch() uint32 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.epoch
 }
 
-func (r *readStream) check() {
+func (r *Stream) check() {
 	local := r.replica.Readable() != nil
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -126,8 +126,8 @@ func (r *readStream) check() {
 	r.assignAll()
 }
 
-// placement returns the stream's epoch and leader. A single node is the leader in epoch 0.
-func (r *readStream) placement() (epoch uint32, leader string) {
+// Placement returns the stream's epoch and leader. A single node is the leader in epoch 0.
+func (r *Stream) Placement() (epoch uint32, leader string) {
 	view := r.set.node.View()
 	p, placed := view.Placement(r.id)
 	if !placed {
@@ -141,8 +141,8 @@ func (r *readStream) placement() (epoch uint32, leader string) {
 
 // placed reports this node's members and readers to the stream's leader, if that is a new one. REQUIRES
 // definitions.
-func (r *readStream) placed() {
-	epoch, leader := r.placement()
+func (r *Stream) placed() {
+	epoch, leader := r.Placement()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if epoch == r.epoch && leader == r.leader {
@@ -155,8 +155,8 @@ func (r *readStream) placed() {
 	}
 }
 
-// inSync returns the IDs of the live nodes with in-sync replicas.
-func (r *readStream) inSync() (nodes []string) {
+// InSync returns the IDs of the live nodes with in-sync replicas.
+func (r *Stream) InSync() (nodes []string) {
 	view := r.set.node.View()
 	if p, placed := view.Placement(r.id); placed {
 		for number := range p.InSync.All() {

@@ -1,4 +1,4 @@
-package broker
+package streamread
 
 import (
 	"context"
@@ -9,10 +9,10 @@ import (
 	"amqpd/stream"
 )
 
-// streamCursor returns a stream's chunks in order, from this node's replica or else from another node.
+// Cursor returns a stream's chunks in order, from this node's replica or else from another node.
 // Only the pump uses it.
-type streamCursor struct {
-	ref     *readStream
+type Cursor struct {
+	ref     *Stream
 	filter  *stream.Filter
 	offset  uint64         // the chunk that holds it, or else the following one, is next
 	watcher stream.Watcher // its Wake kicks the pump
@@ -28,33 +28,33 @@ type streamCursor struct {
 	end, lastChunk atomic.Uint64
 }
 
-// init prepares a zero cursor. filter may be nil. wake is called when there may be another chunk, and must not block.
-func (k *streamCursor) init(r *readStream, filter *stream.Filter, wake func()) {
+// Init prepares a zero cursor. filter may be nil. wake is called when there may be another chunk, and must not block.
+func (k *Cursor) Init(r *Stream, filter *stream.Filter, wake func()) {
 	k.ref, k.filter, k.watcher.Wake = r, filter, wake
 }
 
 // Offset returns the offset that is read next.
-func (k *streamCursor) Offset() uint64 { return k.offset }
+func (k *Cursor) Offset() uint64 { return k.offset }
 
 // End returns the offset after the committed messages, as last seen. It is safe for concurrent use.
-func (k *streamCursor) End() uint64 { return k.end.Load() }
+func (k *Cursor) End() uint64 { return k.end.Load() }
 
 // LastChunk returns the first offset of the last committed chunk, as last seen.
-func (k *streamCursor) LastChunk() uint64 { return k.lastChunk.Load() }
+func (k *Cursor) LastChunk() uint64 { return k.lastChunk.Load() }
 
 // readRetry is the pause after a failed read.
 const readRetry = time.Second
 
-// seek makes the chunk that holds offset the next one.
-func (k *streamCursor) seek(offset uint64) {
+// Seek makes the chunk that holds offset the next one.
+func (k *Cursor) Seek(offset uint64) {
 	if offset != k.offset {
-		k.close()
+		k.Close()
 		k.offset = offset
 	}
 }
 
-// close frees the cursor's resources. It stays usable.
-func (k *streamCursor) close() {
+// Close frees the cursor's resources. It stays usable.
+func (k *Cursor) Close() {
 	if k.log != nil {
 		k.log.Unwatch(&k.watcher)
 		k.reader.Done()
@@ -65,27 +65,27 @@ func (k *streamCursor) close() {
 	k.log, k.reader, k.remote = nil, nil, nil
 }
 
-// choose switches to this node's replica if that is worth reading, and otherwise to another node's. The pump
+// Choose switches to this node's replica if that is worth reading, and otherwise to another node's. The pump
 // calls it when it starts to work, while it holds no chunk.
-func (k *streamCursor) choose() {
+func (k *Cursor) Choose() {
 	l := k.ref.replica.Readable()
 	k.local.Store(l != nil)
 	switch {
 	case l != nil && l != k.log:
-		k.close()
+		k.Close()
 		k.log, k.reader = l, l.Read(k.offset)
 	case l == nil && k.remote == nil && !k.ref.set.node.Single():
-		k.close()
+		k.Close()
 		k.remote = k.ref.readRemote(k.offset, k.watcher.Wake)
 	}
 }
 
-// next returns the next chunk that the filter does not rule out, which is valid until the next call. With
+// Next returns the next chunk that the filter does not rule out, which is valid until the next call. With
 // extents, the entries of a large chunk may be left in their file. If there is no chunk yet, it returns nil,
 // and the pump is kicked when there may be one.
-func (k *streamCursor) next(extents bool) (chunk stream.Record, in stream.Extent) {
+func (k *Cursor) Next(extents bool) (chunk stream.Record, in stream.Extent) {
 	if k.log == nil && k.remote == nil {
-		k.choose()
+		k.Choose()
 	}
 	for range chunksSkipped {
 		switch {
@@ -110,7 +110,7 @@ func (k *streamCursor) next(extents bool) (chunk stream.Record, in stream.Extent
 // chunksSkipped is how many chunks one call of next may skip, so that a rare filter value does not delay a cancel.
 const chunksSkipped = 1024
 
-func (k *streamCursor) nextLocal(extents bool) (chunk stream.Record, in stream.Extent) {
+func (k *Cursor) nextLocal(extents bool) (chunk stream.Record, in stream.Extent) {
 	if k.replay.waits() {
 		return nil, in
 	}
@@ -140,17 +140,17 @@ func (k *streamCursor) nextLocal(extents bool) (chunk stream.Record, in stream.E
 }
 
 // retry makes the pump try again after a failed read. If the replica was deleted, there may be another by then.
-func (k *streamCursor) retry(err error) {
+func (k *Cursor) retry(err error) {
 	if err != stream.ErrDeleted && !k.failed {
 		k.failed = true
 		k.ref.set.node.Log().Warn("reading a stream failed; retrying", k.ref.replica.LogAttrs(slog.Uint64("offset", k.offset), slog.Any("error", err))...)
 	}
-	k.close()
+	k.Close()
 	time.AfterFunc(readRetry, k.watcher.Wake)
 }
 
-// awaitOffset waits until readers can see the messages before the offset end.
-func awaitOffset(ctx context.Context, l *stream.Log, end uint64) bool {
+// AwaitOffset waits until readers can see the messages before the offset end.
+func AwaitOffset(ctx context.Context, l *stream.Log, end uint64) bool {
 	seen := make(chan struct{})
 	w := &stream.Watcher{Wake: func() { close(seen) }}
 	if end == 0 || !l.Watch(w, end-1) {

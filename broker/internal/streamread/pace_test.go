@@ -1,4 +1,4 @@
-package broker
+package streamread
 
 import (
 	"runtime"
@@ -19,10 +19,10 @@ func TestStream_ReplayYieldsOnABusyNode(t *testing.T) {
 		read := func(from uint64, appendRate float64) time.Duration {
 			meter.at, meter.rate = time.Now().Add(time.Hour), appendRate
 			woken, began := make(chan struct{}, 1), time.Now()
-			k := &streamCursor{ref: leader.stream, offset: from, watcher: stream.Watcher{Wake: func() { woken <- struct{}{} }}}
-			defer k.close()
+			k := &Cursor{ref: leader.stream, offset: from, watcher: stream.Watcher{Wake: func() { woken <- struct{}{} }}}
+			defer k.Close()
 			for k.offset < (replayLag+paced)/chunk {
-				if record, _ := k.next(true); record == nil {
+				if record, _ := k.Next(true); record == nil {
 					<-woken
 				}
 			}

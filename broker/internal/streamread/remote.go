@@ -1,4 +1,4 @@
-package broker
+package streamread
 
 import (
 	"context"
@@ -47,7 +47,7 @@ type chunkBatch struct {
 
 // remoteChunks reads a stream from other nodes, in a goroutine that stays one batch ahead.
 type remoteChunks struct {
-	ref     *readStream
+	ref     *Stream
 	wake    func()
 	close   context.CancelFunc
 	batches chan chunkBatch
@@ -56,7 +56,7 @@ type remoteChunks struct {
 }
 
 // readRemote starts to read at offset. wake is called after each batch.
-func (r *readStream) readRemote(offset uint64, wake func()) *remoteChunks {
+func (r *Stream) readRemote(offset uint64, wake func()) *remoteChunks {
 	ctx, cancel := context.WithCancel(r.set.node.Context())
 	k := &remoteChunks{ref: r, wake: wake, close: cancel, batches: make(chan chunkBatch, 1), offset: offset}
 	r.set.readers.Go(func() { k.run(ctx) })
@@ -80,7 +80,7 @@ func (k *remoteChunks) next() (chunk stream.Record) {
 // run tries the in-sync replicas in turn. It begins with a random one, to spread the load.
 func (k *remoteChunks) run(ctx context.Context) {
 	for turn := rand.Uint32(); ctx.Err() == nil; turn++ {
-		nodes := slices.DeleteFunc(k.ref.inSync(), func(id string) bool { return id == k.ref.set.node.ID() })
+		nodes := slices.DeleteFunc(k.ref.InSync(), func(id string) bool { return id == k.ref.set.node.ID() })
 		if len(nodes) > 0 {
 			_ = k.readFrom(ctx, nodes[turn%uint32(len(nodes))])
 		}
@@ -158,7 +158,7 @@ func readChunkBatch(r io.Reader) (batch chunkBatch, err error) {
 }
 
 // serveChunks is the other end of remoteChunks.
-func (s *readSet) serveChunks(_ cluster.Peer, conn net.Conn) {
+func (s *Set) serveChunks(_ cluster.Peer, conn net.Conn) {
 	var request [16]byte
 	if _, err := io.ReadFull(progressReader{conn}, request[:]); err != nil {
 		return
@@ -172,18 +172,18 @@ func (s *readSet) serveChunks(_ cluster.Peer, conn net.Conn) {
 		return
 	}
 	more := make(chan struct{}, 1)
-	k := &streamCursor{ref: r, offset: binary.BigEndian.Uint64(request[8:])}
+	k := &Cursor{ref: r, offset: binary.BigEndian.Uint64(request[8:])}
 	k.watcher.Wake = func() {
 		select {
 		case more <- struct{}{}:
 		default:
 		}
 	}
-	defer k.close()
+	defer k.Close()
 	keepAlive := time.NewTicker(chunksKeepAlive)
 	defer keepAlive.Stop()
 	for r.replica.Readable() != nil {
-		k.choose()
+		k.Choose()
 		full, err := k.sendBatch(conn)
 		if err != nil || k.failed || k.remote != nil {
 			return
@@ -200,12 +200,12 @@ func (s *readSet) serveChunks(_ cluster.Peer, conn net.Conn) {
 }
 
 // sendBatch writes the next batch, which may be empty. full means that more chunks may be waiting.
-func (k *streamCursor) sendBatch(conn net.Conn) (full bool, err error) {
+func (k *Cursor) sendBatch(conn net.Conn) (full bool, err error) {
 	pooled := wire.Buffers.Get(2 * chunkBatchBytes)
 	defer wire.Buffers.Put(pooled)
 	b := pooled[:chunkBatchHead]
 	for len(b) < chunkBatchBytes {
-		chunk, _ := k.next(false)
+		chunk, _ := k.Next(false)
 		if chunk == nil {
 			break
 		}

@@ -1,12 +1,12 @@
-package broker
+package streamread
 
 import (
 	"context"
 	"time"
 )
 
-// maxStreamName is the longest name of a stream, producer, group or stored offset, in bytes.
-const maxStreamName = 255
+// MaxName is the longest name of a stream, producer, group or stored offset, in bytes.
+const MaxName = 255
 
 // waitingOffset is a stored offset on its way to the leader.
 type waitingOffset struct {
@@ -16,7 +16,7 @@ type waitingOffset struct {
 
 // storeOffset sends an offset to the leader soon. One that is passed on is older than a client's own that is
 // still waiting, and does not replace it.
-func (r *readStream) storeOffset(name string, offset uint64, own bool) {
+func (r *Stream) storeOffset(name string, offset uint64, own bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if w, waits := r.offsets[name]; r.deleted || w.own && !own || !waits && len(r.offsets) >= notesBacklog {
@@ -31,7 +31,7 @@ func (r *readStream) storeOffset(name string, offset uint64, own bool) {
 }
 
 // paceOffsets makes a client that stores offsets under many names wait for the leader, so that they do not pile up.
-func (r *readStream) paceOffsets() {
+func (r *Stream) paceOffsets() {
 	r.mu.Lock()
 	leader := r.leader
 	due := len(r.offsets) >= notesPerBatch && leader != "" && !r.set.mail.congested(leader)
@@ -47,7 +47,7 @@ func (r *readStream) paceOffsets() {
 }
 
 // reportSoon calls report after reportDelay, unless that is already scheduled.
-func (r *readStream) reportSoon() {
+func (r *Stream) reportSoon() {
 	if !r.reportDue.Load() && !r.reportDue.Swap(true) {
 		time.AfterFunc(reportDelay, func() {
 			r.reportDue.Store(false)
@@ -57,7 +57,7 @@ func (r *readStream) reportSoon() {
 }
 
 // report sends the gathered offsets and counts to the leader.
-func (r *readStream) report() {
+func (r *Stream) report() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.set.mail.congested(r.leader) {
@@ -68,7 +68,7 @@ func (r *readStream) report() {
 }
 
 // reportLocked is report, also for a leader that is behind. Without a leader it waits for placed. REQUIRES mu.
-func (r *readStream) reportLocked() {
+func (r *Stream) reportLocked() {
 	if r.leader == "" {
 		return
 	}
@@ -76,11 +76,11 @@ func (r *readStream) reportLocked() {
 	for _, m := range r.members {
 		m.sendAcked()
 	}
-	r.tell(r.leader, note{Kind: noteUsage, Usage: &streamUsage{len(r.readers), r.delivered.Swap(0), r.acked.Swap(0), r.redelivered.Swap(0)}})
+	r.tell(r.leader, note{Kind: noteUsage, Usage: &Usage{len(r.readers), r.delivered.Swap(0), r.acked.Swap(0), r.redelivered.Swap(0)}})
 }
 
 // sendOffsets sends the offsets that clients have stored. REQUIRES mu.
-func (r *readStream) sendOffsets() {
+func (r *Stream) sendOffsets() {
 	if r.leader == "" {
 		return
 	}
@@ -91,7 +91,7 @@ func (r *readStream) sendOffsets() {
 }
 
 // writeOffset appends the offset of a noteStore, or of a noteAcked whose turn is the current one.
-func (r *readStream) writeOffset(t notesBatch, n *note) {
+func (r *Stream) writeOffset(t Batch, n *note) {
 	led := t.StoreOffset(r.id, n.Name, n.Offset, func() bool { return n.Kind == noteStore || r.isCurrentTurn(n) })
 	if !led && n.Kind == noteStore { // a member repeats its own
 		r.storeOffset(n.Name, n.Offset, false)
@@ -99,14 +99,14 @@ func (r *readStream) writeOffset(t notesBatch, n *note) {
 }
 
 // StoreOffset sends a client's offset to the leader soon.
-func (r *readStream) StoreOffset(name string, offset uint64) {
+func (r *Stream) StoreOffset(name string, offset uint64) {
 	r.storeOffset(name, offset, true)
 	r.paceOffsets()
 }
 
-// flushOffsets sends the offsets that this node's clients have stored so far to the leader. It returns the leader's
+// FlushOffsets sends the offsets that this node's clients have stored so far to the leader. It returns the leader's
 // ID, or "" if there is none.
-func (r *readStream) flushOffsets() (leader string, deleted bool) {
+func (r *Stream) FlushOffsets() (leader string, deleted bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.sendOffsets()
@@ -116,17 +116,17 @@ func (r *readStream) flushOffsets() (leader string, deleted bool) {
 	return r.leader, r.deleted
 }
 
-// countDelivered counts messages for the next report to the leader.
-func (r *readStream) countDelivered(n uint64) {
+// CountDelivered counts messages for the next report to the leader.
+func (r *Stream) CountDelivered(n uint64) {
 	r.delivered.Add(n)
 	r.reportSoon()
 }
 
-// countAcked counts acknowledged messages for the next report.
-func (r *readStream) countAcked(n uint64) {
+// CountAcked counts acknowledged messages for the next report.
+func (r *Stream) CountAcked(n uint64) {
 	r.acked.Add(n)
 	r.reportSoon()
 }
 
-// countRedelivered notes that one of the messages of the next countDelivered is a repeat.
-func (r *readStream) countRedelivered() { r.redelivered.Add(1) }
+// CountRedelivered notes that one of the messages of the next CountDelivered is a repeat.
+func (r *Stream) CountRedelivered() { r.redelivered.Add(1) }

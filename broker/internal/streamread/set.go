@@ -1,4 +1,4 @@
-package broker
+package streamread
 
 import (
 	"context"
@@ -12,30 +12,30 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// readHost is what a readSet needs of the broker.
-type readHost interface {
+// Host is what a Set needs of the broker.
+type Host interface {
 	// Find returns the stream with the given queue ID, or nil.
-	Find(id uint64) *readStream
+	Find(id uint64) *Stream
 	// Appended returns the number of bytes that this node has appended to all streams.
 	Appended() uint64
 	// Batch returns a batch for one list of notes.
-	Batch() notesBatch
+	Batch() Batch
 }
 
-// notesBatch changes the streams that this node leads, given their queue IDs.
-type notesBatch interface {
+// Batch changes the streams that this node leads, given their queue IDs.
+type Batch interface {
 	// StoreOffset appends an offset if valid, which it calls under the queue's lock, returns true. led is false if
 	// this node does not lead the stream.
 	StoreOffset(id uint64, name string, offset uint64, valid func() bool) (led bool)
 	// AddUsage adds a node's report to the stream's counts.
-	AddUsage(id uint64, node string, u *streamUsage)
+	AddUsage(id uint64, node string, u *Usage)
 	End()
 }
 
-// readSet holds the node's state for the readers of all streams.
-type readSet struct {
+// Set holds the node's state for the readers of all streams.
+type Set struct {
 	node      *peer.Node
-	host      readHost
+	host      Host
 	addresses streamAddresses
 	appends   appendMeter
 	mail      mail
@@ -45,7 +45,7 @@ type readSet struct {
 	nodes     map[string]nodeState // by ID, as of the last change; guarded by the lock of the definitions
 
 	mu    sync.Mutex
-	inUse map[*readStream]struct{} // guarded by mu: those that have had readers or groups
+	inUse map[*Stream]struct{} // guarded by mu: those that have had readers or groups
 }
 
 // nodeState is what groups need to know of a node.
@@ -54,38 +54,38 @@ type nodeState struct {
 	alive   bool
 }
 
-// newReadSet returns a set without streams.
-func newReadSet(node *peer.Node, host readHost) *readSet {
-	s := &readSet{node: node, host: host, inUse: map[*readStream]struct{}{}, nodes: map[string]nodeState{}}
+// New returns a set without streams.
+func New(node *peer.Node, host Host) *Set {
+	s := &Set{node: node, host: host, inUse: map[*Stream]struct{}{}, nodes: map[string]nodeState{}}
 	s.mail.set = s
 	return s
 }
 
-// serve offers the set's services to the other nodes.
-func (s *readSet) serve() {
+// Serve offers the set's services to the other nodes.
+func (s *Set) Serve() {
 	s.node.HandleShared(serviceChunks, s.serveChunks)
 	peer.Answer(s.node, serviceNotes, notesTimeout, s.takeNotes)
 	peer.Answer(s.node, serviceStreamAddress, streamAddressTimeout, s.ownAddresses)
 }
 
-// follow applies a change of definitions. restored means that it came from a snapshot, which may hide a fence.
+// Follow applies a change of definitions. restored means that it came from a snapshot, which may hide a fence.
 // REQUIRES definitions.
-func (s *readSet) follow(result *meta.Result, restored bool) {
+func (s *Set) Follow(result *meta.Result, restored bool) {
 	for _, p := range result.Placed {
 		if r := s.host.Find(p.Queue); r != nil {
 			r.placed()
 		}
 	}
 	if !s.node.Single() && (restored || len(result.Nodes) > 0) {
-		s.followNodes(restored)
+		s.FollowNodes(restored)
 	}
 }
 
-// awaitNotes waits until a node has handled what was sent to it so far, or is down.
-func (s *readSet) awaitNotes(ctx context.Context, node string) error { return s.mail.await(ctx, node) }
+// AwaitNotes waits until a node has handled what was sent to it so far, or is down.
+func (s *Set) AwaitNotes(ctx context.Context, node string) error { return s.mail.await(ctx, node) }
 
-// drain waits for the readers of closed connections, and for their last offsets to reach the leaders.
-func (s *readSet) drain() {
+// Drain waits for the readers of closed connections, and for their last offsets to reach the leaders.
+func (s *Set) Drain() {
 	s.readers.Wait()
 	for _, r := range s.list() {
 		r.report()
@@ -93,29 +93,29 @@ func (s *readSet) drain() {
 	s.mail.drain()
 }
 
-// wait waits for the goroutines that send notes. It comes after the node's context has ended.
-func (s *readSet) wait() { s.mail.work.Wait() }
+// Wait waits for the goroutines that send notes. It comes after the node's context has ended.
+func (s *Set) Wait() { s.mail.work.Wait() }
 
 // use lists a stream for the periodic checks and for changes of nodes.
-func (s *readSet) use(r *readStream) {
+func (s *Set) use(r *Stream) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.inUse[r] = struct{}{}
 }
 
-func (s *readSet) list() []*readStream {
+func (s *Set) list() []*Stream {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Keys(s.inUse))
 }
 
-// streamCheck is the interval of the checks that no event triggers.
-const streamCheck = 500 * time.Millisecond
+// CheckInterval is the interval of the checks that no event triggers.
+const CheckInterval = 500 * time.Millisecond
 
-// watch is the goroutine of a cluster member that notices when a lease returns, a fenced node's lease
+// Watch is the goroutine of a cluster member that notices when a lease returns, a fenced node's lease
 // has expired, or a replica stops or starts being worth reading.
-func (s *readSet) watch() {
-	tick := time.NewTicker(streamCheck)
+func (s *Set) Watch() {
+	tick := time.NewTicker(CheckInterval)
 	defer tick.Stop()
 	for {
 		select {

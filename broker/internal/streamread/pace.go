@@ -1,4 +1,4 @@
-package broker
+package streamread
 
 import (
 	"runtime"
@@ -45,7 +45,7 @@ func replayTime(bytes int, appendRate float64) time.Duration {
 	return time.Duration(float64(bytes) / max(replayFactor*appendRate, replayRate) * float64(time.Second))
 }
 
-// replayPace is a streamCursor's progress in the current step.
+// replayPace is a Cursor's progress in the current step.
 type replayPace struct {
 	bytes  int
 	began  time.Time // of the step; in the future during a pause
@@ -59,7 +59,7 @@ func (p *replayPace) waits() bool {
 }
 
 // pace counts a chunk that was read from this node's replica, and starts a pause if a replay is too fast.
-func (k *streamCursor) pace(size int, next uint64) {
+func (k *Cursor) pace(size int, next uint64) {
 	p, streams := &k.replay, k.ref.set
 	if p.bytes += size; p.bytes < replayStep {
 		return

@@ -1,4 +1,4 @@
-package broker
+package streamread
 
 import (
 	"maps"
@@ -14,19 +14,19 @@ import (
 // fakeStreams is a node with one stream. It is the host, the replica and every batch.
 type fakeStreams struct {
 	*parttest.Member
-	stream *readStream
+	stream *Stream
 	log    *parttest.Stream // empty unless the node is the leader
 }
 
-func (h *fakeStreams) Find(uint64) *readStream             { return h.stream }
-func (h *fakeStreams) Batch() notesBatch                   { return h }
-func (h *fakeStreams) Readable() *stream.Log               { return h.log.Log }
-func (h *fakeStreams) Led() *stream.Log                    { return h.log.Log }
-func (*fakeStreams) Appended() uint64                      { return 0 }
-func (*fakeStreams) AddUsage(uint64, string, *streamUsage) {}
-func (*fakeStreams) End()                                  {}
-func (*fakeStreams) Forget(string)                         {}
-func (*fakeStreams) LogAttrs(more ...any) []any            { return more }
+func (h *fakeStreams) Find(uint64) *Stream           { return h.stream }
+func (h *fakeStreams) Batch() Batch                  { return h }
+func (h *fakeStreams) Readable() *stream.Log         { return h.log.Log }
+func (h *fakeStreams) Led() *stream.Log              { return h.log.Log }
+func (*fakeStreams) Appended() uint64                { return 0 }
+func (*fakeStreams) AddUsage(uint64, string, *Usage) {}
+func (*fakeStreams) End()                            {}
+func (*fakeStreams) Forget(string)                   {}
+func (*fakeStreams) LogAttrs(more ...any) []any      { return more }
 
 func (h *fakeStreams) StoreOffset(_ uint64, name string, offset uint64, valid func() bool) bool {
 	if valid() {
@@ -36,12 +36,12 @@ func (h *fakeStreams) StoreOffset(_ uint64, name string, offset uint64, valid fu
 }
 
 // join adds a member of the group "g", and waits for the leader's answer.
-func (h *fakeStreams) join() *groupMember {
-	var k streamCursor
-	k.init(h.stream, nil, func() {})
-	m := h.stream.newMember(h.stream.set.newMemberID(), "g", -1, func() {})
-	h.stream.attach(&k, m, nil)
-	time.Sleep(streamCheck)
+func (h *fakeStreams) join() *Member {
+	var k Cursor
+	k.Init(h.stream, nil, func() {})
+	m := h.stream.NewMember(h.stream.set.NewMemberID(), "g", -1, func() {})
+	h.stream.Attach(&k, m, nil)
+	time.Sleep(CheckInterval)
 	return m
 }
 
@@ -53,12 +53,12 @@ func withStream(t *testing.T, test func(t *testing.T, leader, other *fakeStreams
 		nodes := []*fakeStreams{{Member: c.Members[0], log: parttest.NewStream(t)}, {Member: c.Members[1], log: new(parttest.Stream)}}
 		for _, h := range nodes {
 			q, _ := h.Node.View().Queue("/", "s")
-			s := newReadSet(h.Node, h)
-			h.stream = s.newStream(q.ID, h)
-			s.followNodes(false)
-			h.Follow = func(r *meta.Result) { s.follow(r, false) }
-			s.serve()
-			go s.watch()
+			s := New(h.Node, h)
+			h.stream = s.NewStream(q.ID, h)
+			s.FollowNodes(false)
+			h.Follow = func(r *meta.Result) { s.Follow(r, false) }
+			s.Serve()
+			go s.Watch()
 			defer h.Stop()
 		}
 		test(t, nodes[0], nodes[1])
@@ -68,14 +68,14 @@ func withStream(t *testing.T, test func(t *testing.T, leader, other *fakeStreams
 func TestCursor_ReadsFromAnotherNode(t *testing.T) {
 	withStream(t, func(t *testing.T, leader, other *fakeStreams) {
 		leader.log.Add(10, chunkBatchBytes/3)
-		var k streamCursor
-		k.init(other.stream, nil, func() {})
-		defer k.close()
-		k.seek(2)
+		var k Cursor
+		k.Init(other.stream, nil, func() {})
+		defer k.Close()
+		k.Seek(2)
 		for want := uint64(2); want < 10; want++ {
 			var chunk stream.Record
 			parttest.Eventually(t, "a chunk arrives", func() bool {
-				chunk, _ = k.next(false)
+				chunk, _ = k.Next(false)
 				return chunk != nil
 			})
 			if chunk.First() != want {
@@ -89,26 +89,26 @@ func TestCursor_ReadsFromAnotherNode(t *testing.T) {
 func TestGroup_TurnPassesAfterTheLease(t *testing.T) {
 	withStream(t, func(t *testing.T, leader, other *fakeStreams) {
 		first, second := other.join(), leader.join()
-		turn := first.current().number
-		if !first.mayDeliver(turn) || second.current().number != 0 {
-			t.Fatalf("the turns are %+v and %+v", first.current(), second.current())
+		turn := first.Current().Number
+		if !first.MayDeliver(turn) || second.Current().Number != 0 {
+			t.Fatalf("the turns are %+v and %+v", first.Current(), second.Current())
 		}
-		first.ack(turn, 7)
+		first.Ack(turn, 7)
 		time.Sleep(2 * reportDelay)
 		other.CutOff()
 		if err := leader.Apply(meta.FenceNode{ID: "1", Process: 1}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(leaseLength)
-		if first.mayDeliver(turn) || second.current().number != 0 {
+		if first.MayDeliver(turn) || second.Current().Number != 0 {
 			t.Error("a member may deliver while the lease runs out")
 		}
-		time.Sleep(2 * streamCheck)
-		if got := second.current(); got.number == 0 || !got.stored || got.offset != 7 {
+		time.Sleep(2 * CheckInterval)
+		if got := second.Current(); got.Number == 0 || !got.Stored || got.Offset != 7 {
 			t.Errorf("the successor's turn is %+v", got)
 		}
 		other.Reconnect()
-		if first.mayDeliver(turn) {
+		if first.MayDeliver(turn) {
 			t.Error("the first member has its turn back")
 		}
 	})

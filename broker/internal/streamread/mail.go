@@ -1,4 +1,4 @@
-package broker
+package streamread
 
 import (
 	"context"
@@ -48,16 +48,16 @@ type note struct {
 
 	Name      string
 	Member    stream.MemberID
-	Life      uint32 // see groupMember.life
+	Life      uint32 // see Member.life
 	Partition int
 	Turn      uint64
 	Offset    uint64
 	Stored    bool
-	Usage     *streamUsage
+	Usage     *Usage
 }
 
-// streamUsage is a node's number of readers, and what they have done since its last report.
-type streamUsage struct {
+// Usage is a node's number of readers, and what they have done since its last report.
+type Usage struct {
 	Readers                       int
 	Delivered, Acked, Redelivered uint64
 }
@@ -83,7 +83,7 @@ const (
 
 // mail holds a node's notes to and from all nodes. Its mutex is a leaf.
 type mail struct {
-	set  *readSet
+	set  *Set
 	work sync.WaitGroup
 
 	mu      sync.Mutex
@@ -163,7 +163,7 @@ func (m *mail) send(node string, o *outbox) {
 }
 
 // redirect keeps the offsets among undeliverable notes for their streams' next leaders.
-func (s *readSet) redirect(notes []note) {
+func (s *Set) redirect(notes []note) {
 	for _, n := range slices.Backward(notes) {
 		if r := s.host.Find(n.Queue); r != nil && n.Kind == noteStore {
 			r.storeOffset(n.Name, n.Offset, false)
@@ -206,11 +206,11 @@ func (m *mail) drain() {
 
 // takeNotes handles the notes of a batch that are new. It returns false if this node must first catch up
 // with the cluster and cannot.
-func (s *readSet) takeNotes(batch noteBatch) bool {
+func (s *Set) takeNotes(batch noteBatch) bool {
 	ahead := func(n note) bool {
 		r := s.host.Find(n.Queue)
 		// A census may follow a fence and a return of this node. Applying the fence afterwards would void the answer.
-		return r == nil || r.currentEpoch() < n.Epoch || n.Kind == noteCensus
+		return r == nil || r.CurrentEpoch() < n.Epoch || n.Kind == noteCensus
 	}
 	if batch.From.Node != s.node.ID() && slices.ContainsFunc(batch.Notes, ahead) && s.node.CatchUp() != nil {
 		return false
@@ -249,7 +249,7 @@ func (m *mail) inbox(node string) *noteInbox {
 }
 
 // takeNote handles one note from a node.
-func (r *readStream) takeNote(t notesBatch, from string, n *note) {
+func (r *Stream) takeNote(t Batch, from string, n *note) {
 	switch n.Kind {
 	case noteStore, noteAcked:
 		r.writeOffset(t, n)
@@ -270,7 +270,7 @@ func (r *readStream) takeNote(t notesBatch, from string, n *note) {
 }
 
 // tell sends a note to a node in the stream's current epoch. REQUIRES mu.
-func (r *readStream) tell(node string, n note) {
+func (r *Stream) tell(node string, n note) {
 	if n.Queue, n.Epoch, n.Census = r.id, r.epoch, r.census; !r.deleted {
 		r.set.mail.post(node, n)
 	}

@@ -1,4 +1,4 @@
-package broker
+package streamread
 
 import (
 	"maps"
@@ -19,10 +19,10 @@ import (
 // leaseLength is the longest time for which a node keeps its lease after another has learned of its fence.
 const leaseLength = 2 * time.Second
 
-// groupLeader is the leader's state of a stream's groups in one epoch. Guarded by readStream.mu.
+// groupLeader is the leader's state of a stream's groups in one epoch. Guarded by Stream.mu.
 type groupLeader struct {
 	groups    map[string]*stream.Group
-	lives     map[stream.MemberID]uint32 // see groupMember.life
+	lives     map[stream.MemberID]uint32 // see Member.life
 	census    map[string]uint64          // by ID of a live node: the number of its latest census
 	uncounted map[string]struct{}        // the nodes that have yet to answer it
 	numbers   uint64                     // the last number of a turn or census
@@ -36,7 +36,7 @@ func (l *groupLeader) number() uint64 {
 }
 
 // lead handles a note from a member's node. REQUIRES mu.
-func (r *readStream) lead(from string, n *note) {
+func (r *Stream) lead(from string, n *note) {
 	if r.groups == nil {
 		r.beginGroups()
 	}
@@ -71,7 +71,7 @@ func (r *readStream) lead(from string, n *note) {
 }
 
 // beginGroups starts the census of an epoch. REQUIRES mu.
-func (r *readStream) beginGroups() {
+func (r *Stream) beginGroups() {
 	r.groups = &groupLeader{
 		groups: map[string]*stream.Group{}, lives: map[stream.MemberID]uint32{}, census: map[string]uint64{},
 		uncounted: map[string]struct{}{}, numbers: uint64(r.epoch) << 40,
@@ -85,14 +85,14 @@ func (r *readStream) beginGroups() {
 }
 
 // count asks a node for its members. REQUIRES mu.
-func (r *readStream) count(node string) {
+func (r *Stream) count(node string) {
 	number := r.groups.number()
 	r.groups.census[node], r.groups.uncounted[node] = number, struct{}{}
 	r.tell(node, note{Kind: noteCensus, Turn: number})
 }
 
 // assign sends the order that is due in a group, or postpones it. REQUIRES mu.
-func (r *readStream) assign(name string, g *stream.Group) {
+func (r *Stream) assign(name string, g *stream.Group) {
 	l, log := r.groups, r.replica.Led()
 	if len(g.Members()) == 0 {
 		delete(l.groups, name)
@@ -115,7 +115,7 @@ func (r *readStream) assign(name string, g *stream.Group) {
 }
 
 // assignAll repeats the postponed calls of assign. REQUIRES mu.
-func (r *readStream) assignAll() {
+func (r *Stream) assignAll() {
 	if l := r.groups; l != nil && l.postponed {
 		l.postponed = false
 		for name, g := range l.groups {
@@ -126,13 +126,13 @@ func (r *readStream) assignAll() {
 
 // isCurrent reports whether a node sent a note after its latest census. An earlier one may claim a turn that
 // has ended with a fence since, and the census makes the node repeat whatever still holds. REQUIRES mu.
-func (r *readStream) isCurrent(from string, n *note) bool {
+func (r *Stream) isCurrent(from string, n *note) bool {
 	census, alive := r.groups.census[from]
 	return r.set.node.Single() || alive && n.Census == census
 }
 
 // isCurrentTurn reports whether a note is from the holder of its group's turn.
-func (r *readStream) isCurrentTurn(n *note) bool {
+func (r *Stream) isCurrentTurn(n *note) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	g := r.group(n.Name)
@@ -140,15 +140,15 @@ func (r *readStream) isCurrentTurn(n *note) bool {
 }
 
 // group returns a group that has members, or nil. REQUIRES mu.
-func (r *readStream) group(name string) *stream.Group {
+func (r *Stream) group(name string) *stream.Group {
 	if r.groups == nil {
 		return nil
 	}
 	return r.groups.groups[name]
 }
 
-// groupPartition returns the partition that a group's members have named, or false if it has none.
-func (r *readStream) groupPartition(name string) (partition int, hasMembers bool) {
+// GroupPartition returns the partition that a group's members have named, or false if it has none.
+func (r *Stream) GroupPartition(name string) (partition int, hasMembers bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if g := r.group(name); g != nil {
@@ -157,8 +157,8 @@ func (r *readStream) groupPartition(name string) (partition int, hasMembers bool
 	return 0, false
 }
 
-// eachGroup calls f for each group that has members, under the stream's lock.
-func (r *readStream) eachGroup(f func(name string, g *stream.Group)) {
+// EachGroup calls f for each group that has members, under the stream's lock.
+func (r *Stream) EachGroup(f func(name string, g *stream.Group)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.groups != nil {
@@ -168,9 +168,9 @@ func (r *readStream) eachGroup(f func(name string, g *stream.Group)) {
 	}
 }
 
-// followNodes applies the fences and starts of nodes. With all, every node may have been fenced and be back.
+// FollowNodes applies the fences and starts of nodes. With all, every node may have been fenced and be back.
 // REQUIRES definitions.
-func (s *readSet) followNodes(all bool) {
+func (s *Set) FollowNodes(all bool) {
 	now := map[string]nodeState{}
 	for n := range s.node.View().Nodes() {
 		now[n.ID] = nodeState{n.Process, n.Alive}
@@ -192,7 +192,7 @@ func (s *readSet) followNodes(all bool) {
 }
 
 // nodeChanged forgets the members and readers of a node that was fenced or has registered.
-func (r *readStream) nodeChanged(node string, alive bool) {
+func (r *Stream) nodeChanged(node string, alive bool) {
 	if node != r.set.node.ID() {
 		r.replica.Forget(node)
 	}
