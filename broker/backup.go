@@ -176,7 +176,10 @@ func (k *backup) prepare() (retry bool, err error) {
 		// It has just moved, or its replicas may be about to take over.
 		retry = retry || led || p.InSync.Len() > 1
 	}
-	missing = append(missing, k.listTable()...)
+	if b.table.heldElsewhere() {
+		missing = append(missing, "the retained messages, unless the backup is taken through a node that is no witness")
+	}
+	k.table = b.table.list(k.view, &k.manifest)
 	if k.manifest.Missing = missing; len(missing) == 0 {
 		return false, nil
 	}
@@ -277,7 +280,7 @@ func (k *backup) write(to io.Writer) error {
 		}
 	})
 	if failed == nil {
-		failed = k.writeTable(w)
+		failed = k.b.table.write(w, k.table)
 	}
 	return cmp.Or(failed, w.Close(failed))
 }

@@ -99,6 +99,22 @@ func (b *Broker) Restore(ctx context.Context, to RestoreTarget, block []byte) er
 	return nil
 }
 
+// restoreTable is Restore for a block of retained messages, wills or sessions.
+func (b *Broker) restoreTable(ctx context.Context, to RestoreTarget, kind tableKind, block []byte) error {
+	parsed, err := b.table.parse(kind, block)
+	if err != nil {
+		return err
+	}
+	v := b.vhost(to.Vhost)
+	if v == nil {
+		return amqp.NotFound(0, "no vhost '%s'", to.Vhost)
+	}
+	if err := b.awaitRoomToRestore(ctx); err != nil {
+		return err
+	}
+	return b.table.restore(v.identity(), parsed, to.KeepNewer, b.clients.Connected)
+}
+
 // checkDetails refuses messages whose due times, keys or states the target cannot keep. It would deliver them
 // early, or have no way to decide them.
 func (b *Broker) checkDetails(list []archive.Message, queues []*queueRef, what archive.Source) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
 	"net"
@@ -64,7 +65,7 @@ type Broker struct {
 	runner *job.Runner
 
 	streams streams
-	table   table
+	table   *table
 
 	clients *clientid.Registry
 	taps    taps
@@ -166,7 +167,8 @@ func Open(o Options) (*Broker, error) {
 	if err := b.streams.open(b); err != nil {
 		return nil, errors.Join(err, b.store.Close())
 	}
-	if err := b.table.open(b); err != nil {
+	if b.table, err = openTable(b.node, retainedHost{b}, b.store, o.Join == nil); err != nil {
+		err = fmt.Errorf("read retained messages and sessions in %s: %w", o.DataDir, err)
 		return nil, errors.Join(err, b.streams.set.Load().Close(), b.store.Close())
 	}
 	b.logSetAside()
@@ -186,7 +188,7 @@ func Open(o Options) (*Broker, error) {
 		return nil, errors.Join(err, b.Stop(context.Background()))
 	}
 	b.table.start()
-	b.table.work.Go(b.reapSessions)
+	b.life.background.Go(b.reapSessions)
 	b.timers.Start()
 	return b, nil
 }

@@ -229,7 +229,7 @@ func (b *Broker) serveNodes() {
 	b.node.Handle(serviceForward, b.serveForward)
 	b.node.Handle(serviceUpload, b.serveUpload)
 	b.node.Handle(serviceBackup, b.serveBackup)
-	b.node.Handle(serviceTable, b.table.serve)
+	b.table.serve()
 	b.clients.Serve()
 	b.node.HandleShared(serviceRelay, b.serveRelay)
 	peer.Answer(b.node, serviceReplicaEnds, replicaEndsTimeout, b.mirrors.ends)
@@ -239,7 +239,6 @@ func (b *Broker) serveNodes() {
 	peer.Answer(b.node, serviceTakeover, takeoverTimeout, b.answerTakeover)
 	peer.Answer(b.node, serviceConsumed, consumedTimeout, b.noteConsumed)
 	peer.Answer(b.node, serviceDelayed, delayedCountTimeout, b.countDelayed)
-	peer.Answer(b.node, serviceRetainedCount, retainedCountTimeout, b.countRetained)
 	b.streams.reading.Serve()
 	peer.Answer(b.node, serviceQuery, 2*queryAttempt, b.answerQuery)
 	peer.Answer(b.node, serviceStreamReplica, streamReplicaTimeout, b.ownReplica)
@@ -382,7 +381,7 @@ func (b *Broker) Forget(ctx context.Context, who Actor, name string, withQueues 
 	if id == "" {
 		return &meta.Error{Err: meta.ErrNotFound, Kind: "node", Name: name}
 	}
-	if err := b.recordRemoval(ctx, id); err != nil {
+	if err := b.table.recordRemoval(ctx, id); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, peer.CommitTimeout)

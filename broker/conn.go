@@ -63,7 +63,7 @@ type conn struct {
 	targets   publishTargets
 	remote    remoteState
 	exclusive exclusiveQueues
-	table     *connTable     // nil unless its protocol has asked for it
+	table     protocol.Table // nil unless its protocol has asked for it
 	streams   *streamSession // nil unless its protocol works on streams directly
 	named     *namedClient   // nil unless its protocol has client IDs; set under out.Mu
 }

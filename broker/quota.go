@@ -47,7 +47,6 @@ const (
 	levelMemory    = 100  // for each word of a key, in a topic trie
 	consumerMemory = 2000 // with a channel of its own, as in STOMP
 	fieldMemory    = 64
-	willMemory     = 300
 	textCopies     = 3 // names and arguments are also held in indexes and by protocols
 )
 
@@ -189,20 +188,6 @@ func (b *Broker) measureSubscriptions() int64 {
 			}
 		}
 		c.out.Mu.Unlock()
-	}
-	return sum
-}
-
-// memory returns the bytes of memory that the entries of a kind take.
-func (x *table) memory(kind tableKind) (sum int64) {
-	for scope, u := range x.entries.Scopes() {
-		if decodeScope(scope).kind != kind {
-			continue
-		}
-		sum += u.Memory
-		if kind == kindWill {
-			sum += int64(u.Entries) * willMemory
-		}
 	}
 	return sum
 }

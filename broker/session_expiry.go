@@ -11,7 +11,6 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
-	"amqpd/internal/lww"
 	"amqpd/protocol"
 )
 
@@ -170,11 +169,11 @@ func (r *sessionReaper) checkMembers(vhost string, bindings []*meta.Binding) err
 		return err
 	}
 	v, _ := r.view.Vhost(vhost)
-	scope, now := tableScope{kindSession, v.Birth, vhost}.encode(), time.Now()
+	scope, now := tableVhost{Name: vhost, Birth: v.Birth}, time.Now()
 	var binds, unbinds []meta.Command
 	for _, d := range bindings {
 		w := r.members[d]
-		if w.expired(now, connected[w.client], b.table.entries.Stamp(lww.Key{Scope: scope, Name: w.client})) {
+		if w.expired(now, connected[w.client], b.table.sessionStamp(scope, w.client)) {
 			plain := *d // for the members without a persistent session
 			plain.Arguments = nil
 			binds, unbinds = append(binds, meta.NewBind(plain)), append(unbinds, meta.Unbind{Binding: *d})

@@ -1,9 +1,9 @@
 package broker
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"slices"
@@ -17,17 +17,25 @@ import (
 	"amqpd/store"
 )
 
-// table is the node's replica of the retained messages, session states and delayed wills; package lww
-// explains how the replicas agree. It has no goroutine, connection or record until it is first used on some
-// node.
-//
-//	table_conn.go   what a protocol does with it
-//	table_link.go   the connections between nodes
-//	table_will.go   publishing delayed wills
-//	table_agent.go  what operators do with it, and table_backup.go
-//	table_record.go what the cluster knows about this replica
+// tableHost is what a table needs of the broker.
+type tableHost interface {
+	// Publish publishes wills and sets their Owed. It returns when other nodes have stored their part.
+	Publish(wills []*will)
+	// MaxBytes returns the limit of a virtual host's retained messages, or 0 for none.
+	MaxBytes() int64
+	// AdmitTopic returns an error if the new topic of a will may not take size bytes of memory.
+	AdmitTopic(size int64) error
+	// Unreadable logs a read error, and reports whether the record is lost for good.
+	Unreadable(err error, where ...slog.Attr) (lost bool)
+	// Record commits a change to the cluster's own records.
+	Record(ctx context.Context, timeout time.Duration, c meta.Command) error
+}
+
+// table is the node's replica of the retained messages, session states and delayed wills.
 type table struct {
-	b       *Broker
+	node    *peer.Node
+	host    tableHost
+	store   *store.Store
 	entries *lww.Table
 	wills   wills
 	refused atomic.Uint64 // retained messages over the limit
@@ -47,11 +55,21 @@ type table struct {
 // tableKind is the kind of an entry. The values are stored.
 type tableKind uint8
 
+// The kinds of entries.
 const (
 	kindRetained tableKind = 1 // by topic
 	kindSession  tableKind = 2 // by client ID
 	kindWill     tableKind = 3 // by client ID
 )
+
+// tableVhost identifies a virtual host. A new one with the name of a deleted one has another Birth.
+type tableVhost struct {
+	Name  string
+	Birth uint64 // meta.Vhost.Birth
+}
+
+// scope returns the virtual host's lww.Key.Scope for a kind of entries.
+func (v tableVhost) scope(kind tableKind) string { return tableScope{kind, v.Birth, v.Name}.encode() }
 
 // tableScope holds one kind of entries of one virtual host.
 type tableScope struct {
@@ -92,66 +110,19 @@ const (
 	repairTicks = 120
 )
 
-// tableQueue is the store's queue of the table's records. It is neither a queue ID nor one of mirrors.numbers.
-const tableQueue = firstNumber
-
-// tableLog keeps the table's records as the messages of a hidden queue. So they share the syncs of all
-// other data, and need no code of their own for recovery, checksums, compaction or a full disk. The price
-// is that a start reads every record, for its key.
-type tableLog struct {
-	b *Broker
-	// Scratch space, guarded by the lock of the lww.Table.
-	entry   [1]store.Entry
-	settled [1]store.Range
-}
-
-func (l *tableLog) Append(seq uint64, a, b, c []byte) uint64 {
-	pos := l.b.store.PutDurable(a, b, c)
-	// Any detail, such as a group, keeps out the releases that would drop the unknown queue.
-	l.entry[0] = store.Entry{Seq: seq, Pos: pos, Size: uint32(len(a) + len(b) + len(c)), Group: 1}
-	l.b.store.Enqueue(tableQueue, l.entry[:])
-	return uint64(pos)
-}
-
-func (l *tableLog) Remove(seq, pos uint64) {
-	l.settled[0] = store.Range{From: seq, To: seq}
-	l.b.store.Settle(tableQueue, l.settled[:])
-	l.b.store.Release(store.Pos(pos))
-}
-
-func (l *tableLog) Hold(pos uint64) { l.b.store.Retain(store.Pos(pos), 1) }
-
-func (l *tableLog) Take(pos uint64) ([]byte, error) {
-	defer l.b.store.Release(store.Pos(pos))
-	var r store.Reader
-	r.Init(l.b.store)
-	defer r.Done()
-	record, err := l.read(&r, store.Pos(pos))
-	return slices.Clone(record), err
-}
-
-// read returns a record as store.Reader.Read does, and logs a failure.
-func (l *tableLog) read(r *store.Reader, pos store.Pos) ([]byte, error) {
-	record, err := r.Read(pos)
-	if err != nil && l.b.unreadable(err, slog.String("in", "retained messages and sessions"), slog.Any("position", pos)) {
-		return nil, lww.ErrLost
-	}
-	return record, err
-}
-
-// open loads the stored entries. It comes before the store's recovery ends.
-func (x *table) open(b *Broker) (failed error) {
-	log := &tableLog{b: b}
-	x.b, x.links, x.served = b, map[string]*tableLink{}, map[string]bool{}
-	x.shared = map[string]uint64{}
+// openTable loads the stored entries. It comes before the store's recovery ends. alone says that the node will
+// join no cluster.
+func openTable(node *peer.Node, host tableHost, s *store.Store, alone bool) (x *table, failed error) {
+	log := &tableLog{host: host, store: s}
+	x = &table{node: node, host: host, store: s, links: map[string]*tableLink{}, served: map[string]bool{}, shared: map[string]uint64{}}
 	x.wills.init(x)
-	x.entries = lww.New(lww.Options{Log: log, Process: rand.Uint32(), Alone: b.initial.Join == nil, Changed: x.wills.changed})
-	if !slices.Contains(b.store.Found(), tableQueue) {
-		return nil
+	x.entries = lww.New(lww.Options{Log: log, Process: rand.Uint32(), Alone: alone, Changed: x.wills.changed})
+	if !slices.Contains(x.store.Found(), tableQueue) {
+		return x, nil
 	}
-	reader := b.store.NewReader()
+	reader := x.store.NewReader()
 	defer reader.Done()
-	x.entries.Restored(b.store.RecoveredEach(tableQueue, func(some []store.Entry) {
+	x.entries.Restored(x.store.RecoveredEach(tableQueue, func(some []store.Entry) {
 		for i := 0; i < len(some) && failed == nil; i++ {
 			record, err := log.read(reader, some[i].Pos)
 			switch {
@@ -164,17 +135,21 @@ func (x *table) open(b *Broker) (failed error) {
 			}
 		}
 	}))
-	if failed != nil {
-		return fmt.Errorf("read retained messages and sessions in %s: %w", b.initial.DataDir, failed)
-	}
-	return nil
+	return x, failed
+}
+
+// serve offers the table's services to the other nodes.
+func (x *table) serve() {
+	x.node.Handle(serviceTable, x.serveLink)
+	peer.Answer(x.node, serviceRetainedCount, retainedCountTimeout, x.countRetained)
 }
 
 // start activates the table if it has entries, or its record says so. The node has the current definitions by now.
 func (x *table) start() {
-	if len(x.entries.Scopes()) > 0 || x.b.state.View().TableOf(x.b.node.ID()).Filled {
+	if len(x.entries.Scopes()) > 0 || x.node.View().TableOf(x.node.ID()).Filled {
 		x.activate()
 	}
+	x.wills.timers.Start()
 }
 
 // activate starts the table's goroutines, unless they run. On return it has a link to each live member.
@@ -195,7 +170,7 @@ func (x *table) activate() {
 		x.catchUp.begin(ownDoubt)
 	}
 	x.work.Go(x.run)
-	if x.b.initial.Join != nil {
+	if !x.node.Single() {
 		x.work.Go(x.keepRecord)
 	}
 	x.active.Store(true)
@@ -211,7 +186,7 @@ func (x *table) run() {
 		x.mu.Unlock()
 		x.dropDeleted()
 		select {
-		case <-x.b.node.Context().Done():
+		case <-x.node.Context().Done():
 			return
 		case now := <-tick.C:
 			if ticks%sweepTicks == 0 {
@@ -227,7 +202,7 @@ func (x *table) run() {
 // dropDeleted drops the entries of deleted virtual hosts, which no one can reach any more.
 func (x *table) dropDeleted() {
 	scopes := x.entries.Scopes()
-	view := x.b.state.View() // afterwards, so that it has every virtual host that has been written to
+	view := x.node.View() // afterwards, so that it has every virtual host that has been written to
 	for scope := range scopes {
 		if !decodeScope(scope).exists(view) {
 			x.entries.DropScope(scope)
@@ -242,20 +217,20 @@ func (x *table) stop() {
 	x.mu.Unlock()
 	x.work.Wait()
 	x.catchUp.endAll()
+	x.wills.timers.Stop()
 	x.wills.worker.Stop()
 }
 
 // beforeChange prepares the definitions for the deletion of a virtual host that may have entries, so that
 // a new one of its name does not inherit them. A witness cannot know whether it has.
 func (x *table) beforeChange(c meta.Command) error {
-	b := x.b
-	if _, deletes := c.(meta.DeleteVhost); !deletes || !x.active.Load() && !b.initial.Witness || b.state.View().CountsBirths() {
+	if _, deletes := c.(meta.DeleteVhost); !deletes || !x.active.Load() && !x.node.Witness() || x.node.View().CountsBirths() {
 		return nil
 	}
-	if !b.node.Allows(peer.FeatureMQTT) {
+	if !x.node.Allows(peer.FeatureMQTT) {
 		return nil
 	}
-	return b.record(b.node.Context(), peer.CommitTimeout, meta.CountBirths())
+	return x.host.Record(x.node.Context(), peer.CommitTimeout, meta.CountBirths())
 }
 
 // errNotDurable means that the store has failed or was interrupted.
@@ -263,8 +238,12 @@ var errNotDurable = errors.New("the node stops before the data is on disk")
 
 // sync waits until everything in the store is durable.
 func (x *table) sync() error {
-	end := x.b.store.End()
-	if x.b.awaitDurable(end); x.b.store.Durable() < end {
+	end := x.store.End()
+	if x.store.Durable() < end {
+		x.store.Kick()
+		x.store.Wait(end)
+	}
+	if x.store.Durable() < end {
 		return errNotDurable
 	}
 	return nil

@@ -7,7 +7,6 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker/auth"
 	"amqpd/internal/budget"
-	"amqpd/internal/lww"
 	"amqpd/protocol"
 )
 
@@ -42,18 +41,13 @@ type RetainedPage struct {
 	MaxBytes int64 // the limit of Bytes; 0 means none
 }
 
-func anyTopic(string) bool { return true }
-
-// withRetained runs f with the scope of the virtual host's retained messages, once the node has caught up.
-// It does not activate the table: the other nodes do that as soon as they have anything.
-func (a *Agent) withRetained(f func(c *conn, scope string) error) error {
-	if a.b.initial.Witness {
-		return errWitness
+// withRetained runs f with the virtual host's retained messages.
+func (a *Agent) withRetained(f func(c *conn, all *tableMessages) error) error {
+	all, err := a.b.table.messages(a.vhost.identity())
+	if err != nil {
+		return err
 	}
-	if a.b.table.active.Load() {
-		a.b.table.awaitCurrent()
-	}
-	return a.withChannel(func(ch *channel) error { return f(ch.c, a.vhost.scope(kindRetained)) })
+	return a.withChannel(func(ch *channel) error { return f(ch.c, all) })
 }
 
 // authorizeRetained checks a permission for a message's exchange and key. The exchange may be gone.
@@ -86,12 +80,11 @@ func viewRetained(r *protocol.Retained, maxBody int) RetainedMessage {
 // ListRetained returns a page of retained messages. It leaves out those that the user could not subscribe
 // to, for lack of the read permission for their exchange or topic.
 func (a *Agent) ListRetained(q RetainedQuery) (page RetainedPage, err error) {
-	err = a.withRetained(func(c *conn, scope string) error {
-		x := &a.b.table
-		usage := x.entries.Usage(scope)
+	err = a.withRetained(func(c *conn, all *tableMessages) error {
+		usage := all.Usage()
 		page = RetainedPage{Total: usage.Entries, Bytes: usage.Bytes, MaxBytes: max(a.b.options.Load().RetainedMaxBytes, 0)}
 		for examined, size := 0, 0; ; examined++ {
-			r, found := x.nextRetained(scope, q.Prefix, q.After, anyTopic)
+			r, found := all.Next(q.Prefix, q.After)
 			if !found {
 				return nil
 			}
@@ -109,18 +102,18 @@ func (a *Agent) ListRetained(q RetainedQuery) (page RetainedPage, err error) {
 }
 
 // findRetained returns the retained message of a topic, or 404 or 403.
-func (c *conn) findRetained(access auth.Access, key lww.Key) (protocol.Retained, error) {
-	r, found := c.b.table.retained(key, time.Now().UnixNano())
+func (c *conn) findRetained(access auth.Access, all *tableMessages, topic string) (protocol.Retained, error) {
+	r, found := all.Get(topic)
 	if !found {
-		return r, amqp.NotFound(0, "no retained message for %s", resource("topic", c.vhost.name, key.Name))
+		return r, amqp.NotFound(0, "no retained message for %s", resource("topic", c.vhost.name, topic))
 	}
 	return r, c.authorizeRetained(access, &r)
 }
 
 // Retained returns the retained message of a topic. It needs the permissions of ListRetained.
 func (a *Agent) Retained(topic string, maxBody int) (m RetainedMessage, err error) {
-	err = a.withRetained(func(c *conn, scope string) error {
-		r, err := c.findRetained(read, lww.Key{Scope: scope, Name: topic})
+	err = a.withRetained(func(c *conn, all *tableMessages) error {
+		r, err := c.findRetained(read, all, topic)
 		if err == nil {
 			m = viewRetained(&r, maxBody)
 		}
@@ -132,67 +125,39 @@ func (a *Agent) Retained(topic string, maxBody int) (m RetainedMessage, err erro
 // DeleteRetained deletes the retained message of a topic. Like a client that does so, it needs the write
 // permission for the message's exchange and topic.
 func (a *Agent) DeleteRetained(topic string) error {
-	return a.withRetained(func(c *conn, scope string) error {
-		key := lww.Key{Scope: scope, Name: topic}
-		if _, err := c.findRetained(write, key); err != nil {
+	return a.withRetained(func(c *conn, all *tableMessages) error {
+		if _, err := c.findRetained(write, all, topic); err != nil {
 			return err
 		}
-		seq := a.b.table.entries.Clear(key, time.Now().UnixNano())
+		all.Delete(topic)
 		a.b.Audit(AuditEvent{Actor: a.who, Action: "retained.delete", Vhost: a.vhost.name, Object: topic})
-		return a.b.table.commit(seq)
+		return all.Commit()
 	})
 }
 
 // PurgeRetained is DeleteRetained for all topics with a prefix. It keeps and counts the messages that the
 // user may not delete.
 func (a *Agent) PurgeRetained(prefix string) (deleted, refused int, err error) {
-	err = a.withRetained(func(c *conn, scope string) error {
-		x, seq := &a.b.table, uint64(0)
-		for r, found := x.nextRetained(scope, prefix, "", anyTopic); found; r, found = x.nextRetained(scope, prefix, r.Topic, anyTopic) {
+	err = a.withRetained(func(c *conn, all *tableMessages) error {
+		for r, found := all.Next(prefix, ""); found; r, found = all.Next(prefix, r.Topic) {
 			if c.authorizeRetained(write, &r) != nil {
 				refused++
 				continue
 			}
-			seq = max(seq, x.entries.Clear(lww.Key{Scope: scope, Name: r.Topic}, time.Now().UnixNano()))
+			all.Delete(r.Topic)
 			deleted++
 		}
 		a.b.Audit(AuditEvent{
 			Actor: a.who, Action: "retained.purge", Vhost: a.vhost.name, Object: prefix,
 			Detail: fmt.Sprintf("deleted=%d refused=%d", deleted, refused),
 		})
-		return x.commit(seq)
+		return all.Commit()
 	})
 	return deleted, refused, err
 }
 
 // RetainedTotals counts what a node holds for MQTT, in all virtual hosts.
-type RetainedTotals struct {
-	Messages, Sessions, Wills int
-	Tombstones                int    // deletions that are kept until all nodes have them
-	Bytes, LargestBytes       int64  // of the messages; in total, and in the virtual host with the most
-	MaxBytes                  int64  // the limit of a virtual host; 0 means none
-	Refused                   uint64 // messages that were not retained because of the limit, since the start
-	Lagging                   int    // live nodes that clients do not wait for
-}
+type RetainedTotals = tableTotals
 
 // RetainedTotals is safe for concurrent use.
-func (b *Broker) RetainedTotals() RetainedTotals {
-	x := &b.table
-	t := RetainedTotals{Refused: x.refused.Load(), MaxBytes: max(b.options.Load().RetainedMaxBytes, 0)}
-	for scope, u := range x.entries.Scopes() {
-		switch t.Tombstones += u.Tombstones; decodeScope(scope).kind {
-		case kindRetained:
-			t.Messages, t.Bytes, t.LargestBytes = t.Messages+u.Entries, t.Bytes+u.Bytes, max(t.LargestBytes, u.Bytes)
-		case kindSession:
-			t.Sessions += u.Entries
-		case kindWill:
-			t.Wills += u.Entries
-		}
-	}
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for _, l := range x.links {
-		t.Lagging += oneIf(l.lagging)
-	}
-	return t
-}
+func (b *Broker) RetainedTotals() RetainedTotals { return b.table.Totals() }

@@ -1,13 +1,12 @@
 package broker
 
 import (
-	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
+	"amqpd/cluster/meta"
 	"amqpd/internal/archive"
 	"amqpd/internal/holdings"
 	"amqpd/internal/lww"
@@ -23,8 +22,8 @@ const serviceRetainedCount = "retained-count"
 // retainedCountTimeout limits a request to that service.
 const retainedCountTimeout = 2 * time.Second
 
-func (b *Broker) countRetained(bool) int {
-	t := b.RetainedTotals()
+func (x *table) countRetained(bool) int {
+	t := x.Totals()
 	return t.Messages + t.Wills
 }
 
@@ -38,26 +37,33 @@ type tablePart struct {
 	names  []string
 }
 
-// listTable adds the table's entries to the manifest. It returns what the backup will lack.
-func (k *backup) listTable() (missing []string) {
-	b, x := k.b, &k.b.table
-	if b.initial.Witness && b.node.Enabled(peer.FeatureMQTT) {
-		for _, n := range k.nodes[1:] {
-			if count, _ := peer.Ask[int](b.node, n.id, serviceRetainedCount, retainedCountTimeout, true); count > 0 {
-				return []string{"the retained messages, unless the backup is taken through a node that is no witness"}
+// heldElsewhere reports whether this node is a witness, and another has entries that a backup would lack.
+func (x *table) heldElsewhere() bool {
+	if !x.node.Witness() || !x.node.Enabled(peer.FeatureMQTT) {
+		return false
+	}
+	for n := range x.node.View().Nodes() {
+		if n.Alive && n.ID != x.node.ID() {
+			if count, _ := peer.Ask[int](x.node, n.ID, serviceRetainedCount, retainedCountTimeout, true); count > 0 {
+				return true
 			}
 		}
 	}
+	return false
+}
+
+// list adds the table's entries to a manifest, and returns them for Write.
+func (x *table) list(view *meta.View, manifest *archive.Manifest) (parts []tablePart) {
 	if !x.active.Load() {
 		return nil
 	}
 	x.awaitCurrent()
-	for v := range k.view.Vhosts() {
+	for v := range view.Vhosts() {
 		for kind, h := range tableHolders {
-			if h == nil || !h.Saved && !k.stateOnly {
+			if h == nil || !h.Saved && !manifest.StateOnly {
 				continue
 			}
-			part := tablePart{source: len(k.manifest.Sources), scope: tableScope{tableKind(kind), v.Birth, v.Name}.encode()}
+			part := tablePart{source: len(manifest.Sources), scope: tableScope{tableKind(kind), v.Birth, v.Name}.encode()}
 			x.entries.Seek(part.scope, "", "", time.Now().UnixNano(), func(name string) bool {
 				part.names = append(part.names, name)
 				return false
@@ -65,20 +71,20 @@ func (k *backup) listTable() (missing []string) {
 			if len(part.names) > 0 {
 				source := h.Named(v.Name, "")
 				source.Messages = int64(len(part.names))
-				k.table, k.manifest.Sources = append(k.table, part), append(k.manifest.Sources, source)
+				parts, manifest.Sources = append(parts, part), append(manifest.Sources, source)
 			}
 		}
 	}
-	return nil
+	return parts
 }
 
-// writeTable writes the entries that listTable has found.
-func (k *backup) writeTable(w *archive.Writer) error {
-	const ms = int64(time.Millisecond)
-	for _, part := range k.table {
+// write writes the entries that List has found.
+func (x *table) write(w *archive.Writer, parts []tablePart) error {
+	const ms, blockBytes = int64(time.Millisecond), 1 << 20
+	for _, part := range parts {
 		var block []byte
 		for i, name := range part.names {
-			switch it, found, err := k.b.table.entries.Get(lww.Key{Scope: part.scope, Name: name}, time.Now().UnixNano()); {
+			switch it, found, err := x.entries.Get(lww.Key{Scope: part.scope, Name: name}, time.Now().UnixNano()); {
 			case err != nil:
 				return err
 			case !found:
@@ -87,7 +93,7 @@ func (k *backup) writeTable(w *archive.Writer) error {
 				m := archive.Message{Payload: append(appendTableField(nil, name), it.Value...), Time: it.Expires / ms, Due: it.Stamp / ms}
 				block = m.Append(block)
 			}
-			if len(block) >= batchBytes || i == len(part.names)-1 {
+			if len(block) >= blockBytes || i == len(part.names)-1 {
 				if err := w.Block(part.source, block); err != nil {
 					return err
 				}
@@ -98,36 +104,49 @@ func (k *backup) writeTable(w *archive.Writer) error {
 	return nil
 }
 
-// restoreTable stores the entries of a block, in place of those with their names. It skips the will and the session
-// of a client that is connected, because those belong to an earlier connection.
-func (b *Broker) restoreTable(ctx context.Context, to RestoreTarget, kind tableKind, block []byte) error {
-	list, err := parseTableBlock(kind, block)
-	v := b.vhost(to.Vhost)
-	switch {
+// tableBlock is a checked block of a backup.
+type tableBlock struct {
+	kind  tableKind
+	items []lww.Item
+}
+
+// parse checks a block of a backup, and that this node can restore it. The error is an *amqp.Error.
+func (x *table) parse(kind tableKind, block []byte) (*tableBlock, error) {
+	switch items, err := parseTableBlock(kind, block); {
 	case err != nil:
-		return amqp.PreconditionFailed(0, "%v", err)
-	case v == nil:
-		return amqp.NotFound(0, "no vhost '%s'", to.Vhost)
-	case b.initial.Witness:
-		return errWitness
-	case !b.node.Allows(peer.FeatureMQTT):
-		return amqp.PreconditionFailed(0, "retained messages need all nodes to be upgraded")
+		return nil, amqp.PreconditionFailed(0, "%v", err)
+	case x.node.Witness():
+		return nil, errWitness
+	case !x.node.Allows(peer.FeatureMQTT):
+		return nil, amqp.PreconditionFailed(0, "retained messages need all nodes to be upgraded")
+	default:
+		return &tableBlock{kind, items}, nil
 	}
-	if err := b.awaitRoomToRestore(ctx); err != nil {
-		return err
-	}
-	x, scope, seq := &b.table, v.scope(kind), uint64(0)
+}
+
+// connectedFunc returns the set of those clients that are connected to any node.
+type connectedFunc func(vhost string, ids []string) (map[string]bool, error)
+
+// restore stores the entries of a block, in place of those with their names. It skips the will and the session
+// of a client that is connected, because those belong to an earlier connection.
+func (x *table) restore(v tableVhost, block *tableBlock, keepNewer bool, connected connectedFunc) (err error) {
+	kind, list, scope, seq := block.kind, block.items, v.scope(block.kind), uint64(0)
 	x.awaitCurrent()
-	b.store.Throttle()
+	x.store.Throttle()
+	var skipped map[string]bool
 	if kind != kindRetained {
-		if list, err = b.withoutConnected(to.Vhost, list); err != nil {
+		ids := make([]string, len(list))
+		for i := range list {
+			ids[i] = list[i].Name
+		}
+		if skipped, err = connected(v.Name, ids); err != nil {
 			return peer.Unavailable(err.Error())
 		}
 	}
 	for _, it := range list {
 		key, now := lww.Key{Scope: scope, Name: it.Name}, time.Now().UnixNano()
 		switch {
-		case to.KeepNewer && x.entries.Stamp(key) > it.Stamp:
+		case skipped[it.Name], keepNewer && x.entries.Stamp(key) > it.Stamp:
 		case kind == kindRetained:
 			r := (&tableFields{rest: it.Value}).message()
 			r.Topic, r.Expires = it.Name, timeOf(it.Expires)
@@ -145,17 +164,7 @@ func (b *Broker) restoreTable(ctx context.Context, to RestoreTarget, kind tableK
 	return nil
 }
 
-// withoutConnected removes the entries of the clients that are connected to any node.
-func (b *Broker) withoutConnected(vhost string, list []lww.Item) (_ []lww.Item, err error) {
-	var ids []string
-	for i := range list {
-		ids = append(ids, list[i].Name)
-	}
-	connected, err := b.clients.Connected(vhost, ids)
-	return slices.DeleteFunc(list, func(it lww.Item) bool { return connected[it.Name] }), err
-}
-
-// parseTableBlock returns the entries of a block that writeTable has written, without their scope.
+// parseTableBlock returns the entries of a block that Write has written, without their scope.
 func parseTableBlock(kind tableKind, block []byte) (list []lww.Item, err error) {
 	messages, err := archive.Parse(nil, block)
 	for i, m := range messages {
@@ -177,7 +186,10 @@ func parseTableBlock(kind tableKind, block []byte) (list []lww.Item, err error) 
 func validTableValue(kind tableKind, value []byte) bool {
 	valid := func(r protocol.Retained) bool {
 		h, err := amqp.ParseHeader(r.Header)
-		return err == nil && h.BodySize == uint64(len(r.Body)) && checkHeader(r.Header) == nil && len(r.Exchange) <= amqp.MaxShortString
+		if err == nil {
+			_, err = amqp.ParseProperties(h.Flags, h.Props)
+		}
+		return err == nil && h.BodySize == uint64(len(r.Body)) && len(r.Exchange) <= amqp.MaxShortString
 	}
 	switch kind {
 	case kindRetained:

@@ -124,7 +124,6 @@ func BenchmarkTable_Million(b *testing.B) {
 	})
 	timed("s-to-join", func() {
 		other := w.open(b, "amqpd@2", b.TempDir())
-		other.table.activate()
 		for tableSize(other) < topics {
 			time.Sleep(10 * time.Millisecond)
 		}

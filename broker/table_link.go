@@ -6,8 +6,6 @@ import (
 	"encoding/gob"
 	"log/slog"
 	"net"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"amqpd/cluster"
@@ -56,20 +54,19 @@ func (l *tableLink) signal() {
 
 // followMembers keeps a link to each live member that is no witness. REQUIRES mu.
 func (x *table) followMembers() {
-	b := x.b
-	if b.initial.Join == nil || x.stopped {
+	if x.node.Single() || x.stopped {
 		return
 	}
 	var others []string
 	live := map[string]uint64{}
-	for n := range b.state.View().Nodes() {
-		if n.ID != b.node.ID() && !n.Witness {
+	for n := range x.node.View().Nodes() {
+		if n.ID != x.node.ID() && !n.Witness {
 			if others = append(others, n.ID); n.Alive {
 				live[n.ID] = n.Process
 			}
 		}
 	}
-	x.entries.SetMembers(b.node.ID(), others)
+	x.entries.SetMembers(x.node.ID(), others)
 	for id, l := range x.links {
 		if process, alive := live[id]; !alive || process != l.process {
 			l.cancel()
@@ -80,7 +77,7 @@ func (x *table) followMembers() {
 	}
 	for id, process := range live {
 		if x.links[id] == nil {
-			ctx, cancel := context.WithCancel(b.node.Context())
+			ctx, cancel := context.WithCancel(x.node.Context())
 			l := &tableLink{node: id, process: process, cancel: cancel, wake: make(chan struct{}, 1)}
 			x.links[id] = l
 			first := x.entries.Link(id, l.signal)
@@ -104,7 +101,7 @@ func (x *table) keepLinked(ctx context.Context, l *tableLink, out *lww.Link) {
 		out.Close()
 		x.mu.Lock()
 		if ctx.Err() == nil && !l.lagging {
-			x.b.log.Debug("cannot send retained messages and sessions to a node", slog.String("node", x.b.node.NameOf(l.node)), slog.Any("error", err))
+			x.node.Log().Debug("cannot send retained messages and sessions to a node", slog.String("node", x.node.NameOf(l.node)), slog.Any("error", err))
 		}
 		l.lagging, l.covered = true, false
 		x.announce()
@@ -127,7 +124,7 @@ func (x *table) keepLinked(ctx context.Context, l *tableLink, out *lww.Link) {
 // send connects to the link's node and sends requests until one fails.
 func (x *table) send(ctx context.Context, l *tableLink, out *lww.Link) error {
 	dialing, cancel := context.WithTimeout(ctx, tableCatchUpTimeout)
-	conn, err := x.b.node.Dial(dialing, l.node, serviceTable)
+	conn, err := x.node.Dial(dialing, l.node, serviceTable)
 	if cancel(); err != nil {
 		return err
 	}
@@ -192,7 +189,7 @@ func (x *table) awaitLinks(done func(*tableLink) bool) error {
 		case <-changed:
 		case <-timeout:
 			late = true
-		case <-x.b.node.Context().Done():
+		case <-x.node.Context().Done():
 			return errNotDurable
 		}
 	}
@@ -210,9 +207,9 @@ func (x *table) awaited(done func(*tableLink) bool, late bool) <-chan struct{} {
 			delete(x.shared, l.node)
 			l.lagging = true
 			x.announce()
-			if x.b.node.MayWarn(tableQueue, l.node) {
-				x.b.log.Warn("a node is slow to store retained messages and sessions: clients do not wait for it until it has caught up",
-					slog.String("node", x.b.node.NameOf(l.node)))
+			if x.node.MayWarn(tableQueue, l.node) {
+				x.node.Log().Warn("a node is slow to store retained messages and sessions: clients do not wait for it until it has caught up",
+					slog.String("node", x.node.NameOf(l.node)))
 			}
 		default:
 			if x.changed == nil {
@@ -224,13 +221,12 @@ func (x *table) awaited(done func(*tableLink) bool, late bool) <-chan struct{} {
 	return nil
 }
 
-// serve handles the requests of another node's link.
-func (x *table) serve(from cluster.Peer, conn net.Conn) {
-	b := x.b
-	if b.initial.Witness {
+// serveLink handles the requests of another node's link.
+func (x *table) serveLink(from cluster.Peer, conn net.Conn) {
+	if x.node.Witness() {
 		return
 	}
-	defer b.node.Replace(serviceTable, from, conn)()
+	defer x.node.Replace(serviceTable, from, conn)()
 	x.activate()
 	x.noteServed(from.ID, true)
 	defer x.noteServed(from.ID, false)
@@ -246,11 +242,11 @@ func (x *table) serve(from cluster.Peer, conn net.Conn) {
 			size += len(record)
 		}
 		if size > tableSmallRequest {
-			b.store.Throttle()
+			x.store.Throttle()
 		}
 		reply, err := x.entries.Handle(from.ID, &request, tableReceiver{x})
 		if err != nil {
-			b.log.Debug("cannot store the retained messages and sessions of a node", slog.String("node", b.node.NameOf(from.ID)), slog.Any("error", err))
+			x.node.Log().Debug("cannot store the retained messages and sessions of a node", slog.String("node", x.node.NameOf(from.ID)), slog.Any("error", err))
 			return
 		}
 		if request.Covered != (lww.Mark{}) {
@@ -297,76 +293,10 @@ func (r tableReceiver) Sync() error { return r.x.sync() }
 
 // Wants refuses the entries of a deleted virtual host. An unknown one may also be new.
 func (r tableReceiver) Wants(scope string) (bool, error) {
-	b, s := r.x.b, decodeScope(scope)
-	if s.exists(b.state.View()) {
+	x, s := r.x, decodeScope(scope)
+	if s.exists(x.node.View()) {
 		return true, nil
 	}
-	err := b.node.CatchUp()
-	return s.exists(b.state.View()), err
-}
-
-// tableCatchUp makes reads wait while another node has yet to complete its first round after a start or
-// an interruption.
-type tableCatchUp struct {
-	done atomic.Pointer[chan struct{}] // closed when pending becomes empty; nil while it is
-
-	mu      sync.Mutex
-	pending map[string]bool // guarded by mu: by node ID
-	timeout *time.Timer     // guarded by mu
-	since   time.Time       // guarded by mu
-}
-
-func (u *tableCatchUp) begin(node string) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.pending == nil {
-		u.pending, u.timeout = map[string]bool{}, time.AfterFunc(tableCatchUpTimeout, u.endAll)
-		u.since = time.Now()
-		u.done.Store(new(make(chan struct{})))
-	}
-	u.pending[node] = true
-}
-
-// progress extends the wait, because a node is sending.
-func (u *tableCatchUp) progress(node string) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.pending[node] {
-		u.timeout.Reset(min(tableCatchUpTimeout, tableCatchUpMost-time.Since(u.since)))
-	}
-}
-
-func (u *tableCatchUp) end(node string) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if delete(u.pending, node); len(u.pending) == 0 {
-		u.release()
-	}
-}
-
-func (u *tableCatchUp) endAll() {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.release()
-}
-
-// release ends the waits. REQUIRES mu.
-func (u *tableCatchUp) release() {
-	if u.pending != nil {
-		u.pending = nil
-		u.timeout.Stop()
-		close(*u.done.Swap(nil))
-	}
-}
-
-// awaitCurrent activates the table, and waits until it has what the live nodes have, or until
-// that times out.
-func (x *table) awaitCurrent() {
-	x.activate()
-	if done := x.catchUp.done.Load(); done != nil {
-		select {
-		case <-*done:
-		case <-x.b.node.Context().Done():
-		}
-	}
+	err := x.node.CatchUp()
+	return s.exists(x.node.View()), err
 }

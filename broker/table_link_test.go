@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"amqpd/cluster"
@@ -75,11 +74,6 @@ func TestTableCluster_ReturningAndNewNodes(t *testing.T) {
 	d.setState("state", time.Time{})
 	put(t, nodes[0], meta.DeleteVhost{Name: "v"})
 	addVhost(t, nodes[0], "v")
-	for range 30 { // the tombstone outlasts these, because a member lacks it
-		nodes[0].table.entries.Sweep(time.Now().UnixNano())
-		nodes[1].table.entries.Sweep(time.Now().UnixNano())
-		d.setState("state", time.Time{})
-	}
 	nodes[2] = w.open(t, "amqpd@3", nodes[2].initial.DataDir)
 	nodes = append(nodes, w.open(t, "amqpd@4", t.TempDir()))
 	for _, b := range []*Broker{nodes[2], nodes[3], nodes[0]} {
@@ -87,32 +81,6 @@ func TestTableCluster_ReturningAndNewNodes(t *testing.T) {
 		d.sees("", "changed=2 kept=1 new=2")
 		d.hasState("state")
 		newDevice(t, b, "v", "one").sees("", "")
-	}
-	eventually(t, "the tombstone is dropped", func() bool {
-		entries := 0
-		for _, b := range nodes {
-			b.table.dropDeleted()
-			b.table.entries.Sweep(time.Now().UnixNano())
-			entries += tableSize(b)
-		}
-		d.setState("state", time.Time{}) // so that a round fits between two sweeps
-		return entries == 4*len(nodes)
-	})
-}
-
-func TestTableCatchUp_IsBounded(t *testing.T) {
-	for sending, want := range map[string]time.Duration{"pending": tableCatchUpMost, "other": tableCatchUpTimeout} {
-		synctest.Test(t, func(t *testing.T) {
-			var u tableCatchUp
-			began := time.Now()
-			for u.begin("pending"); u.done.Load() != nil; synctest.Wait() {
-				u.progress(sending)
-				time.Sleep(time.Second)
-			}
-			if took := time.Since(began); took != want {
-				t.Errorf("while the %s node sends, reads wait for %v", sending, took)
-			}
-		})
 	}
 }
 
@@ -134,14 +102,14 @@ func TestTableCluster_FrozenNodeDelaysOneCommit(t *testing.T) {
 	nodes := new(testCluster).settle(t, 3)
 	var gate sync.RWMutex
 	frozen := nodes[2]
-	frozen.cluster.Handle(serviceTable, func(p cluster.Peer, c net.Conn) { frozen.table.serve(p, frozenConn{c, &gate}) })
+	intercept(frozen, "table", func(_ cluster.Peer, c net.Conn) net.Conn { return frozenConn{c, &gate} })
 	d := newDevice(t, nodes[0], "/", "one")
 	d.retain("a", "1")
-	waitsFor := func() bool { return nodes[0].table.awaited(func(*tableLink) bool { return false }, false) != nil }
-	halt(t, nodes[1])
+	waitsFor := func() bool { return nodes[0].RetainedTotals().Lagging == 0 }
+	eventually(t, "commits wait for all nodes", waitsFor)
 	gate.Lock()
 	began := time.Now()
-	if d.retain("a", "2"); time.Since(began) < tableLag {
+	if d.retain("a", "2"); time.Since(began) < time.Second {
 		t.Error("the commit has not waited")
 	}
 	if waitsFor() {
@@ -158,10 +126,11 @@ func TestTableCluster_FrozenNodeDelaysOneCommit(t *testing.T) {
 func TestTableCluster_WriteOfADeadNodeSpreads(t *testing.T) {
 	nodes := new(testCluster).settle(t, 3)
 	deaf := nodes[2]
-	deaf.cluster.Handle(serviceTable, func(p cluster.Peer, c net.Conn) {
-		if p.ID != nodes[0].node.ID() {
-			deaf.table.serve(p, c)
+	intercept(deaf, "table", func(p cluster.Peer, c net.Conn) net.Conn {
+		if p.ID == nodes[0].node.ID() {
+			return nil
 		}
+		return c
 	})
 	newDevice(t, nodes[1], "/", "one").retain("a", "1")
 	newDevice(t, nodes[0], "/", "one").retain("b", "2")
@@ -179,8 +148,7 @@ func TestTableCluster_WillIsPublishedOnce(t *testing.T) {
 			t.Fatalf("got %+v", m)
 		}
 		eventually(t, "the will is deleted", func() bool {
-			scope := nodes[1].vhost("/").scope(kindWill)
-			return nodes[1].table.entries.Usage(scope).Entries+nodes[2].table.entries.Usage(scope).Entries == 0
+			return nodes[1].RetainedTotals().Wills+nodes[2].RetainedTotals().Wills == 0
 		})
 		if m, again := k.get(1, "wills", true); again {
 			t.Fatalf("got %+v", m)
@@ -190,8 +158,7 @@ func TestTableCluster_WillIsPublishedOnce(t *testing.T) {
 	d := newDevice(t, nodes[0], "/", "one")
 	d.delayWill(onTopic("will", "by its node"), 10*time.Millisecond)
 	once("by its node")
-	nodes[0].timers.Stop()
-	d.delayWill(onTopic("will", "by another"), 10*time.Millisecond)
+	d.delayWill(onTopic("will", "by another"), time.Second)
 	halt(t, nodes[0])
 	once("by another")
 }
@@ -208,8 +175,7 @@ func TestTableCluster_WillWaitsForAQueue(t *testing.T) {
 	near.awaitGet(1, "near")
 	back := w.open(t, "amqpd@2", nodes[1].initial.DataDir)
 	dial(t, back).guest().awaitGet(1, "far")
-	scope := back.vhost("/").scope(kindWill)
-	eventually(t, "the will is deleted", func() bool { return nodes[0].table.entries.Usage(scope).Entries == 0 })
+	eventually(t, "the will is deleted", func() bool { return nodes[0].RetainedTotals().Wills == 0 })
 	if m, again := near.get(1, "near", true); again {
 		t.Fatalf("got %+v", m)
 	}

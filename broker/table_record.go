@@ -23,12 +23,12 @@ const ownDoubt = ""
 // readRecord continues from the record of the node's previous process, before the table is active. outdated says
 // that the data directory is older than that process.
 func (x *table) readRecord(outdated bool) error {
-	view := x.b.state.View()
-	r := view.TableOf(x.b.node.ID())
+	view := x.node.View()
+	r := view.TableOf(x.node.ID())
 	if r.Removed {
 		r.With = nil
 		for n := range view.Nodes() {
-			if n.ID != x.b.node.ID() && !n.Witness {
+			if n.ID != x.node.ID() && !n.Witness {
 				r.With = append(r.With, n.ID)
 			}
 		}
@@ -43,7 +43,7 @@ func (x *table) readRecord(outdated bool) error {
 	}
 	if outdated && len(r.With) > 0 {
 		r.Outdated = time.Now().UnixNano()
-		if err := x.b.record(x.b.node.Context(), peer.CommitTimeout, meta.RecordTable(x.b.node.ID(), r)); err != nil { // the next start will look current
+		if err := x.host.Record(x.node.Context(), peer.CommitTimeout, meta.RecordTable(x.node.ID(), r)); err != nil { // the next start will look current
 			return err
 		}
 	}
@@ -67,8 +67,7 @@ func (x *table) noteShared() (seq uint64) {
 
 // updateRecord brings the node's record up to date.
 func (x *table) updateRecord(ctx context.Context) error {
-	b := x.b
-	if !b.node.Enabled(peer.FeatureHoldings) || x.entries.InDoubt() {
+	if !x.node.Enabled(peer.FeatureHoldings) || x.entries.InDoubt() {
 		return nil
 	}
 	r := meta.TableRecord{Filled: len(x.entries.Scopes()) > 0}
@@ -81,7 +80,7 @@ func (x *table) updateRecord(ctx context.Context) error {
 	}
 	x.mu.Unlock()
 	slices.Sort(r.With)
-	was := b.state.View().TableOf(b.node.ID())
+	was := x.node.View().TableOf(x.node.ID())
 	if reflect.DeepEqual(r, was) {
 		return nil
 	}
@@ -90,7 +89,7 @@ func (x *table) updateRecord(ctx context.Context) error {
 			return err
 		}
 	}
-	return b.record(ctx, tableRecordTimeout, meta.RecordTable(b.node.ID(), r))
+	return x.host.Record(ctx, tableRecordTimeout, meta.RecordTable(x.node.ID(), r))
 }
 
 // keepRecord calls updateRecord until the broker stops, and once more then.
@@ -98,10 +97,10 @@ func (x *table) keepRecord() {
 	for tick := time.Tick(tableTick); ; {
 		select {
 		case <-tick:
-			_ = x.updateRecord(x.b.node.Context()) // the next tick retries
-		case <-x.b.node.Context().Done():
+			_ = x.updateRecord(x.node.Context()) // the next tick retries
+		case <-x.node.Context().Done():
 			if err := x.updateRecord(context.Background()); err != nil {
-				x.b.log.Info("could not tell the cluster which nodes have this node's retained messages", slog.Any("error", err))
+				x.node.Log().Info("could not tell the cluster which nodes have this node's retained messages", slog.Any("error", err))
 			}
 			return
 		}
@@ -109,9 +108,9 @@ func (x *table) keepRecord() {
 }
 
 // recordRemoval notes that deletions no longer wait for a node, in case it joins again with its entries.
-func (b *Broker) recordRemoval(ctx context.Context, node string) error {
-	if !b.state.View().TableOf(node).Filled {
+func (x *table) recordRemoval(ctx context.Context, node string) error {
+	if !x.node.View().TableOf(node).Filled {
 		return nil
 	}
-	return b.record(ctx, peer.CommitTimeout, meta.RecordTable(node, meta.TableRecord{Outdated: time.Now().UnixNano(), Removed: true}))
+	return x.host.Record(ctx, peer.CommitTimeout, meta.RecordTable(node, meta.TableRecord{Outdated: time.Now().UnixNano(), Removed: true}))
 }

@@ -3,7 +3,6 @@ package broker
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -102,11 +101,9 @@ func (d *device) delayWill(w *protocol.Retained, delay time.Duration) {
 }
 
 // tableSize returns the number of a node's entries and tombstones.
-func tableSize(b *Broker) (n int) {
-	for u := range maps.Values(b.table.entries.Scopes()) {
-		n += u.Entries + u.Tombstones
-	}
-	return n
+func tableSize(b *Broker) int {
+	t := b.RetainedTotals()
+	return t.Messages + t.Sessions + t.Wills + t.Tombstones
 }
 
 // watching returns a client with a durable queue that is bound to amq.topic.
@@ -139,9 +136,6 @@ func TestTable_SurvivesARestart(t *testing.T) {
 	o := Options{DataDir: t.TempDir()}
 	b := open(t, o)
 	d := newDevice(t, b, "/", "one")
-	if b.table.active.Load() {
-		t.Fatal("the table is active before its first use")
-	}
 	long := onTopic("z/"+strings.Repeat("x", 400), "long")
 	long.Expires = time.Unix(time.Now().Unix()+3600, 0)
 	d.must(func(x protocol.Table) error { return x.Retain(long) })
@@ -190,15 +184,10 @@ func TestTable_DelayedWill(t *testing.T) {
 	if m := k.awaitGet(1, "wills"); m.body != "4" {
 		t.Fatalf("got %+v", m)
 	}
-	eventually(t, "the will is forgotten", func() bool {
-		b.table.wills.mu.Lock()
-		defer b.table.wills.mu.Unlock()
-		return len(b.table.wills.watches) == 0
-	})
+	eventually(t, "the will is deleted", func() bool { return b.RetainedTotals().Wills == 0 })
 	d.sees("", "will/due=4")
 
-	b.timers.Stop()
-	d.delayWill(onTopic("will/restart", "5"), 0)
+	d.delayWill(onTopic("will/restart", "5"), time.Second)
 	halt(t, b)
 	b = open(t, o)
 	if m := dial(t, b).guest().awaitGet(1, "wills"); m.body != "5" {
@@ -246,17 +235,18 @@ func TestTable_Permissions(t *testing.T) {
 }
 
 func TestTable_Expiry(t *testing.T) {
-	b := open(t, Options{})
-	d, r := newDevice(t, b, "/", "one"), onTopic("a", "1")
-	r.Expires = time.Now()
-	d.must(func(x protocol.Table) error { return x.Retain(r) })
-	d.retain("b", "2")
-	d.setState("state", time.Now())
-	d.sees("", "b=2")
-	d.hasState("")
-	eventually(t, "expired entries are freed", func() bool {
-		b.table.entries.Sweep(time.Now().UnixNano())
-		return tableSize(b) == 1
+	timed(t, Options{}, func(t *testing.T, b *Broker, _ *client) {
+		d, r := newDevice(t, b, "/", "one"), onTopic("a", "1")
+		r.Expires = time.Now()
+		d.must(func(x protocol.Table) error { return x.Retain(r) })
+		d.retain("b", "2")
+		d.setState("state", time.Now())
+		d.sees("", "b=2")
+		d.hasState("")
+		elapse(time.Minute)
+		if n := tableSize(b); n != 1 {
+			t.Errorf("%d entries are left", n)
+		}
 	})
 }
 
@@ -276,12 +266,12 @@ func TestTable_NewVhostInheritsNothing(t *testing.T) {
 		newDevice(t, b, "v", "one").sees("", "a=1")
 		put(t, b, meta.DeleteVhost{Name: "v"})
 	}
-	if b.table.dropDeleted(); tableSize(b) != 0 {
-		t.Fatalf("left: %v", b.table.entries.Scopes())
-	}
+	eventually(t, "the entries are dropped", func() bool { return tableSize(b) == 0 })
 	for p := range b.state.View().GlobalParameters() {
 		if strings.Contains(p.Name, "births") {
 			t.Fatalf("%s is listed", p.Name)
 		}
 	}
 }
+
+func anyTopic(string) bool { return true }

@@ -6,11 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"amqpd/amqp"
 	"amqpd/broker/internal/timer"
-	"amqpd/exchange"
 	"amqpd/internal/lww"
-	"amqpd/internal/quota"
 	"amqpd/protocol"
 )
 
@@ -20,6 +17,9 @@ import (
 
 // willRetry is the pause, in milliseconds, before a will that is due but still there is looked at again.
 const willRetry = 1000
+
+// willsPerBatch limits the wills that are published together.
+const willsPerBatch = 512
 
 // delayedWill is the value of an entry of kindWill.
 type delayedWill struct {
@@ -45,7 +45,8 @@ func decodeWill(value []byte) (d delayedWill, ok bool) {
 // wills publishes the table's delayed wills.
 type wills struct {
 	x      *table
-	worker timer.Worker[*batch]
+	timers timer.Set[timer.NoBatch]
+	worker timer.Worker[timer.NoBatch]
 
 	mu      sync.Mutex
 	watches map[lww.Key]*willWatch // guarded by mu
@@ -55,7 +56,7 @@ type wills struct {
 // willWatch is this node's state of one client ID's will.
 type willWatch struct {
 	key   lww.Key
-	timer timer.Timer[*batch]
+	timer timer.Timer[timer.NoBatch]
 
 	// Guarded by wills.mu.
 	begun   lww.Version // of the will that this node has begun to publish
@@ -64,20 +65,27 @@ type willWatch struct {
 	owed []uint64 // IDs of the queues that did not get begun; only the worker uses it
 }
 
+// will is a will for the host to publish.
+type will struct {
+	*protocol.Retained
+	Vhost tableVhost
+	// Owed has the IDs of the queues whose nodes were down at the last attempt. Unless it is nil, the will goes only to those.
+	Owed []uint64
+}
+
 // willTurn is a will that is being published.
 type willTurn struct {
 	delayedWill
-	key      lww.Key
-	version  lww.Version
-	watch    *willWatch
-	again    bool     // it goes only to owed
-	owed     []uint64 // afterwards, the queues whose nodes were down
-	from, to int      // its messages in the batch
+	key     lww.Key
+	version lww.Version
+	watch   *willWatch
+	owed    []uint64 // see Will.Owed
 }
 
 func (s *wills) init(x *table) {
 	s.x = x
-	s.worker.Init(batchPool{x.b})
+	s.timers.Init(timer.Unbatched)
+	s.worker.Init(timer.Unbatched)
 }
 
 // changed implements lww.Options.Changed.
@@ -90,14 +98,14 @@ func (s *wills) changed(key lww.Key) {
 	w := s.watches[key]
 	if w == nil {
 		w = &willWatch{key: key}
-		w.timer = timer.New(func(*batch) { s.wake(w) })
+		w.timer = timer.New(func(timer.NoBatch) { s.wake(w) })
 		if s.watches == nil {
 			s.watches = map[lww.Key]*willWatch{}
 		}
 		s.watches[key] = w
 	}
 	w.changes++
-	s.x.b.timers.Set(&w.timer, 1)
+	s.timers.Set(&w.timer, 1)
 }
 
 // wake hands a watch to the worker, because publishing may wait for the disk and for other nodes.
@@ -110,22 +118,22 @@ func (s *wills) wake(w *willWatch) {
 }
 
 // run looks at the ready watches, and publishes the wills that are due.
-func (s *wills) run(t *batch) {
+func (s *wills) run(timer.NoBatch) {
 	s.x.awaitCurrent() // another node may have ended them
 	s.mu.Lock()
 	ready := s.ready
 	s.ready = nil
 	s.mu.Unlock()
-	for some := range slices.Chunk(ready, batchMessages) {
-		stale := s.x.b.node.MustCatchUp() || s.x.entries.InDoubt()
-		t.tick()
+	for some := range slices.Chunk(ready, willsPerBatch) {
+		stale := s.x.node.MustCatchUp() || s.x.entries.InDoubt()
+		now := time.Now().UnixMilli()
 		var turns []willTurn
 		for _, w := range some {
-			if turn, due := s.look(w, t.now, stale); due {
+			if turn, due := s.look(w, now, stale); due {
 				turns = append(turns, turn)
 			}
 		}
-		s.publish(t, turns)
+		s.publish(turns)
 		for i := range turns {
 			turns[i].watch.owed = turns[i].owed
 		}
@@ -146,15 +154,16 @@ func (s *wills) look(w *willWatch, now int64, stale bool) (turn willTurn, due bo
 	case w.changes != changes || s.watches[w.key] != w:
 		return turn, false
 	case !found && err == nil:
-		s.x.b.timers.Cancel(&w.timer)
+		s.timers.Cancel(&w.timer)
 		delete(s.watches, w.key)
 		return turn, false
 	case turn.due > now:
-		s.x.b.timers.Set(&w.timer, turn.due)
+		s.timers.Set(&w.timer, turn.due)
 		return turn, false
 	}
-	s.x.b.timers.Set(&w.timer, now+willRetry)
-	if turn.watch, turn.again = w, w.begun == turn.version; turn.again {
+	s.timers.Set(&w.timer, now+willRetry)
+	turn.watch = w
+	if w.begun == turn.version {
 		turn.owed, w.owed = w.owed, nil
 		return turn, turn.owed != nil
 	}
@@ -176,13 +185,13 @@ func (s *wills) read(key lww.Key) (turn willTurn, found bool, err error) {
 
 // answersFor reports whether this node publishes the wills that a node has stored.
 func (x *table) answersFor(node string) bool {
-	if node == x.b.node.ID() {
+	if node == x.node.ID() {
 		return true
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for id, l := range x.links {
-		if !l.lagging && (id == node || id < x.b.node.ID()) {
+		if !l.lagging && (id == node || id < x.node.ID()) {
 			return false
 		}
 	}
@@ -201,34 +210,26 @@ func (s *wills) publishNow(key lww.Key) (seq uint64) {
 	if !found {
 		return 0
 	}
-	t := s.x.b.acquire()
-	defer s.x.b.release(t)
-	return s.publish(t, []willTurn{turn})
+	return s.publish([]willTurn{turn})
 }
 
 // publish publishes wills, and deletes those that all their queues have stored.
-func (s *wills) publish(t *batch, turns []willTurn) (seq uint64) {
+func (s *wills) publish(turns []willTurn) (seq uint64) {
 	if len(turns) == 0 {
 		return 0
 	}
-	t.throttle()
-	t.tick()
+	list := make([]*will, len(turns))
 	for i := range turns {
-		turn := &turns[i]
-		turn.from = len(t.msgs)
-		seq = max(seq, s.add(t, turn))
-		turn.to, turn.owed = len(t.msgs), nil
-	}
-	t.publishGathered(func() {
-		for i := range turns {
-			for k, turn := turns[i].from, &turns[i]; k < turn.to; k++ {
-				if t.msgs[k].nodeDown {
-					turn.owed = append(turn.owed, t.queueOf(int32(k)).id)
-				}
-			}
+		turn, scope := &turns[i], decodeScope(turns[i].key.Scope)
+		list[i] = &will{&turn.Retained, tableVhost{scope.vhost, scope.birth}, turn.owed}
+		if turn.owed == nil && turn.Topic != "" && scope.exists(s.x.node.View()) {
+			seq = max(seq, s.retain(list[i]))
 		}
-	})
-	t.end()
+	}
+	s.x.host.Publish(list)
+	for i := range turns {
+		turns[i].owed = list[i].Owed
+	}
 	if s.x.sync() != nil { // other nodes may get the deletion before this node's disk has the message
 		return seq
 	}
@@ -240,32 +241,10 @@ func (s *wills) publish(t *batch, turns []willTurn) (seq uint64) {
 	return seq
 }
 
-// add retains a will and adds it to the batch. It is dropped if its exchange or virtual host is gone.
-func (s *wills) add(t *batch, turn *willTurn) (seq uint64) {
-	b, scope := s.x.b, decodeScope(turn.key.Scope)
-	v := b.vhost(scope.vhost)
-	env, err := amqp.AppendEnvelope(nil, turn.Exchange, turn.Key[:min(len(turn.Key), amqp.MaxShortString)])
-	if v == nil || !scope.exists(b.state.View()) || err != nil {
-		return 0
-	}
-	m := batchMessage{env: env, header: turn.Header, body: turn.Body, ttl: -1}
-	p := m.takeTraits()
-	if turn.again {
-		m.redelivered = true
-		for _, id := range turn.owed {
-			if q := b.queueByID(id); q != nil {
-				t.addInternal(m, []*queueRef{q})
-			}
-		}
-		return 0
-	}
-	scope.kind = kindRetained
-	if turn.Topic != "" && s.x.admitTopic(scope.encode(), &turn.Retained, new(quota.Account), "a delayed will") {
-		seq, _ = s.x.retain(scope.encode(), &turn.Retained) // a refusal is counted and logged
-	}
-	t.routing = exchange.Message{Key: []byte(turn.Key), Headers: p.Headers}
-	if queues, err := v.route(t, turn.Exchange, &m, nil); err == nil {
-		t.addInternal(m, queues)
+// retain retains a will. A refusal is counted and logged.
+func (s *wills) retain(w *will) (seq uint64) {
+	if scope := w.Vhost.scope(kindRetained); s.x.admitTopic(scope, w.Retained, s.x.host) == nil {
+		seq, _ = s.x.retain(scope, w.Retained)
 	}
 	return seq
 }

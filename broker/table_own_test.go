@@ -1,0 +1,139 @@
+package broker
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"amqpd/broker/internal/parttest"
+	"amqpd/cluster/meta"
+	"amqpd/disk"
+	"amqpd/protocol"
+)
+
+// fakeTable is a node with a table. It is its host, and its only client.
+type fakeTable struct {
+	*parttest.Member
+	protocol.Table
+	x         *table
+	owed      []uint64    // the queues that miss the next will
+	published chan string // bodies, with the queues that they were owed to
+}
+
+func (*fakeTable) MaxBytes() int64                     { return 0 }
+func (*fakeTable) AdmitTopic(int64) error              { return nil }
+func (*fakeTable) AdmitSession(int64) error            { return nil }
+func (*fakeTable) Unreadable(error, ...slog.Attr) bool { return false }
+func (*fakeTable) ID() string                          { return "client" }
+func (*fakeTable) Authorize(*protocol.Retained) error  { return nil }
+func (*fakeTable) Throttle()                           {}
+
+func (h *fakeTable) Publish(wills []*will) {
+	for _, w := range wills {
+		h.published <- fmt.Sprint(string(w.Body), w.Owed)
+		w.Owed, h.owed = h.owed, nil
+	}
+}
+
+func (h *fakeTable) stop() {
+	h.Stop()
+	h.x.stop()
+}
+
+// commit commits a write, given its result.
+func (h *fakeTable) commit(t *testing.T, err error) {
+	t.Helper()
+	if err := cmp.Or(err, h.Commit()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// withTables runs a test on a fake clock, with three nodes.
+func withTables(t *testing.T, test func(t *testing.T, nodes []*fakeTable)) {
+	synctest.Test(t, func(t *testing.T) {
+		var nodes []*fakeTable
+		for _, m := range parttest.NewCluster(t, 3).Members {
+			h, s := &fakeTable{Member: m, published: make(chan string, 10)}, parttest.Store(t, disk.NewMemoryFS(), nil)
+			x, err := openTable(m.Node, h, s, false)
+			if err != nil {
+				t.Fatal(err)
+			}
+			s.RecoveryDone()
+			x.serve()
+			x.start()
+			h.x, h.Table = x, x.connect(tableVhost{Name: "/"}, h)
+			defer h.stop()
+			if x.active.Load() {
+				t.Fatal("the table is active before its first use")
+			}
+			nodes = append(nodes, h)
+		}
+		test(t, nodes)
+	})
+}
+
+func TestTombstone_StaysUntilAllMembersHaveIt(t *testing.T) {
+	withTables(t, func(t *testing.T, nodes []*fakeTable) {
+		const long = 3 * repairTicks * tableTick
+		h := nodes[0]
+		nodes[2].CutOff()
+		h.commit(t, h.Retain(&protocol.Retained{Topic: "a", Body: []byte("1")}))
+		h.commit(t, h.Retain(&protocol.Retained{Topic: "a"}))
+		time.Sleep(long)
+		if got := h.x.Totals(); got.Tombstones != 1 || got.Lagging != 1 {
+			t.Errorf("while a member lacks the deletion: %+v", got)
+		}
+		nodes[2].Reconnect()
+		time.Sleep(long)
+		for i, h := range nodes {
+			if got := h.x.Totals(); got != (tableTotals{}) {
+				t.Errorf("node %d keeps %+v", i, got)
+			}
+		}
+	})
+}
+
+// The first of the other nodes publishes the will of one that is down: on time, and again only for a queue that missed it.
+func TestWill_OutlivesItsNode(t *testing.T) {
+	withTables(t, func(t *testing.T, nodes []*fakeTable) {
+		nodes[1].owed = []uint64{7}
+		nodes[0].commit(t, nodes[0].DelayWill(&protocol.Retained{Topic: "a", Body: []byte("will")}, time.Minute))
+		began := time.Now()
+		nodes[0].stop()
+		if err := nodes[1].Apply(meta.FenceNode{ID: "0", Process: 1}); err != nil {
+			t.Fatal(err)
+		}
+		if got := <-nodes[1].published; got != "will[]" || time.Since(began).Truncate(time.Second) != time.Minute {
+			t.Errorf("got %q after %v", got, time.Since(began))
+		}
+		if got := <-nodes[1].published; got != "will[7]" {
+			t.Errorf("the second attempt is %q", got)
+		}
+		time.Sleep(time.Minute)
+		for _, h := range nodes[1:] {
+			h.stop()
+			if got := h.x.Totals(); len(h.published)+len(h.x.wills.watches)+got.Wills != 0 || got.Messages != 1 {
+				t.Errorf("%d more wills, %d watches, %+v", len(h.published), len(h.x.wills.watches), got)
+			}
+		}
+	})
+}
+
+func TestTableCatchUp_IsBounded(t *testing.T) {
+	for sending, want := range map[string]time.Duration{"pending": tableCatchUpMost, "other": tableCatchUpTimeout} {
+		synctest.Test(t, func(t *testing.T) {
+			var u tableCatchUp
+			began := time.Now()
+			for u.begin("pending"); u.done.Load() != nil; synctest.Wait() {
+				u.progress(sending)
+				time.Sleep(time.Second)
+			}
+			if took := time.Since(began); took != want {
+				t.Errorf("while the %s node sends, reads wait for %v", sending, took)
+			}
+		})
+	}
+}
