@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/retained"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/internal/archive"
@@ -111,7 +112,7 @@ type backup struct {
 	nodes     []*backupNode
 	view      *meta.View // taken after the snapshots
 	manifest  archive.Manifest
-	table     []tablePart
+	table     []retained.Part
 	stateOnly bool // see ExportState
 }
 
@@ -176,10 +177,10 @@ func (k *backup) prepare() (retry bool, err error) {
 		// It has just moved, or its replicas may be about to take over.
 		retry = retry || led || p.InSync.Len() > 1
 	}
-	if b.table.heldElsewhere() {
+	if b.table.HeldElsewhere() {
 		missing = append(missing, "the retained messages, unless the backup is taken through a node that is no witness")
 	}
-	k.table = b.table.list(k.view, &k.manifest)
+	k.table = b.table.List(k.view, &k.manifest)
 	if k.manifest.Missing = missing; len(missing) == 0 {
 		return false, nil
 	}
@@ -280,7 +281,7 @@ func (k *backup) write(to io.Writer) error {
 		}
 	})
 	if failed == nil {
-		failed = k.b.table.write(w, k.table)
+		failed = k.b.table.Write(w, k.table)
 	}
 	return cmp.Or(failed, w.Close(failed))
 }

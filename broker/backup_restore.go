@@ -8,6 +8,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/retained"
 	"amqpd/internal/archive"
 	"amqpd/message"
 )
@@ -44,11 +45,11 @@ func (b *Broker) Restore(ctx context.Context, to RestoreTarget, block []byte) er
 	case to.Stream:
 		return b.restoreStream(ctx, to, block)
 	case to.Retained:
-		return b.restoreTable(ctx, to, kindRetained, block)
+		return b.restoreTable(ctx, to, retained.KindMessage, block)
 	case to.Wills:
-		return b.restoreTable(ctx, to, kindWill, block)
+		return b.restoreTable(ctx, to, retained.KindWill, block)
 	case to.Sessions:
-		return b.restoreTable(ctx, to, kindSession, block)
+		return b.restoreTable(ctx, to, retained.KindSession, block)
 	}
 	list, err := parseBlock(block)
 	if err != nil {
@@ -100,8 +101,8 @@ func (b *Broker) Restore(ctx context.Context, to RestoreTarget, block []byte) er
 }
 
 // restoreTable is Restore for a block of retained messages, wills or sessions.
-func (b *Broker) restoreTable(ctx context.Context, to RestoreTarget, kind tableKind, block []byte) error {
-	parsed, err := b.table.parse(kind, block)
+func (b *Broker) restoreTable(ctx context.Context, to RestoreTarget, kind retained.Kind, block []byte) error {
+	parsed, err := b.table.Parse(kind, block)
 	if err != nil {
 		return err
 	}
@@ -112,7 +113,7 @@ func (b *Broker) restoreTable(ctx context.Context, to RestoreTarget, kind tableK
 	if err := b.awaitRoomToRestore(ctx); err != nil {
 		return err
 	}
-	return b.table.restore(v.identity(), parsed, to.KeepNewer, b.clients.Connected)
+	return b.table.Restore(v.identity(), parsed, to.KeepNewer, b.clients.Connected)
 }
 
 // checkDetails refuses messages whose due times, keys or states the target cannot keep. It would deliver them

@@ -17,6 +17,7 @@ import (
 	"amqpd/broker/internal/clientid"
 	"amqpd/broker/internal/job"
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/retained"
 	"amqpd/broker/internal/timer"
 	"amqpd/broker/internal/wire"
 	"amqpd/cluster/meta"
@@ -65,7 +66,7 @@ type Broker struct {
 	runner *job.Runner
 
 	streams streams
-	table   *table
+	table   *retained.Table
 
 	clients *clientid.Registry
 	taps    taps
@@ -167,7 +168,7 @@ func Open(o Options) (*Broker, error) {
 	if err := b.streams.open(b); err != nil {
 		return nil, errors.Join(err, b.store.Close())
 	}
-	if b.table, err = openTable(b.node, retainedHost{b}, b.store, o.Join == nil); err != nil {
+	if b.table, err = retained.Open(b.node, retainedHost{b}, b.store, o.Join == nil); err != nil {
 		err = fmt.Errorf("read retained messages and sessions in %s: %w", o.DataDir, err)
 		return nil, errors.Join(err, b.streams.set.Load().Close(), b.store.Close())
 	}
@@ -187,7 +188,7 @@ func Open(o Options) (*Broker, error) {
 	if err := b.loadDefinitions(); err != nil {
 		return nil, errors.Join(err, b.Stop(context.Background()))
 	}
-	b.table.start()
+	b.table.Start()
 	b.life.background.Go(b.reapSessions)
 	b.timers.Start()
 	return b, nil
@@ -295,7 +296,7 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.transfers.stop()
 	b.timeouts.ticker.Stop()
 	b.life.background.Wait()
-	b.table.stop()
+	b.table.Stop()
 	b.takeovers.stop()
 	b.workers.detached.Stop()
 	b.workers.consumed.Stop()

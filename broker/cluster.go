@@ -197,7 +197,7 @@ func (b *Broker) startMember(a *raftAgreement) error {
 	if err := b.awaitRegistered(); err != nil {
 		return err
 	}
-	if err := b.table.readRecord(b.peers.outdated); err != nil {
+	if err := b.table.ReadRecord(b.peers.outdated); err != nil {
 		return err
 	}
 	if err := b.recordPredecessor(); err != nil {
@@ -229,7 +229,7 @@ func (b *Broker) serveNodes() {
 	b.node.Handle(serviceForward, b.serveForward)
 	b.node.Handle(serviceUpload, b.serveUpload)
 	b.node.Handle(serviceBackup, b.serveBackup)
-	b.table.serve()
+	b.table.Serve()
 	b.clients.Serve()
 	b.node.HandleShared(serviceRelay, b.serveRelay)
 	peer.Answer(b.node, serviceReplicaEnds, replicaEndsTimeout, b.mirrors.ends)
@@ -381,7 +381,7 @@ func (b *Broker) Forget(ctx context.Context, who Actor, name string, withQueues 
 	if id == "" {
 		return &meta.Error{Err: meta.ErrNotFound, Kind: "node", Name: name}
 	}
-	if err := b.table.recordRemoval(ctx, id); err != nil {
+	if err := b.table.RecordRemoval(ctx, id); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, peer.CommitTimeout)

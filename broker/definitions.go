@@ -160,7 +160,7 @@ func (b *Broker) propose(t *batch, c meta.Command, owner *conn) (followUp, error
 		if err := b.checkProtection(c); err != nil {
 			return followUp{}, err
 		}
-		if err := b.table.beforeChange(c); err != nil {
+		if err := b.table.BeforeChange(c); err != nil {
 			return followUp{}, err
 		}
 		if err := b.useDelayQueues(c); err != nil {

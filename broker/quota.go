@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/retained"
 	"amqpd/cluster/meta"
 	"amqpd/internal/quota"
 	"amqpd/policy"
@@ -34,7 +35,7 @@ var quotaKinds = [quotaCount]struct {
 }{
 	quotaDefinitions:   {"definitions", 4, func(c *Caps) int64 { return c.DefinitionsMemory }, (*Broker).measureDefinitions},
 	quotaSubscriptions: {"subscriptions", 5, func(c *Caps) int64 { return c.SubscriptionsMemory }, (*Broker).measureSubscriptions},
-	quotaRetained:      {"retained", 5, func(c *Caps) int64 { return c.RetainedMemory }, func(b *Broker) int64 { return b.table.memory(kindRetained) }},
+	quotaRetained:      {"retained", 5, func(c *Caps) int64 { return c.RetainedMemory }, func(b *Broker) int64 { return b.table.Memory(retained.KindMessage) }},
 	quotaStreamNames:   {"stream-names", 8, func(c *Caps) int64 { return c.StreamNamesMemory }, func(b *Broker) int64 { return b.streams.set.Load().NameMemory() }},
 }
 
@@ -159,7 +160,7 @@ func memoryOfKey(key string, arguments amqp.Table) int64 {
 func memoryOfBinding(b *meta.Binding) int64 { return memoryOfKey(b.Key, b.Arguments) }
 
 func (b *Broker) measureDefinitions() int64 {
-	view, sum := b.state.View(), b.table.memory(kindSession)+b.table.memory(kindWill)
+	view, sum := b.state.View(), b.table.Memory(retained.KindSession)+b.table.Memory(retained.KindWill)
 	for v := range view.Vhosts() {
 		for q := range view.Queues(v.Name) {
 			sum += memoryOfQueue(q.Kind, q.Name, q.Arguments)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/retained"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
 	"amqpd/internal/quota"
@@ -18,7 +19,7 @@ const DefaultRetainedMaxBytes = 1 << 30
 
 func (c *conn) Table() protocol.Table {
 	if c.table == nil {
-		c.table = c.b.table.connect(c.vhost.identity(), retainedClient{c})
+		c.table = c.b.table.Connect(c.vhost.identity(), retainedClient{c})
 	}
 	return c.table
 }
@@ -31,15 +32,15 @@ func (c *conn) awaitTable() {
 }
 
 // identity names the virtual host in the table. A deleted one gets an identity that no other has.
-func (v *vhost) identity() tableVhost {
-	id := tableVhost{Name: v.name, Birth: math.MaxUint64}
+func (v *vhost) identity() retained.Vhost {
+	id := retained.Vhost{Name: v.name, Birth: math.MaxUint64}
 	if d, ok := v.b.state.View().Vhost(v.name); ok && v.b.vhost(v.name) == v {
 		id.Birth = d.Birth
 	}
 	return id
 }
 
-// retainedClient implements tableClient.
+// retainedClient implements retained.Client.
 type retainedClient struct{ c *conn }
 
 func (k retainedClient) ID() string { return k.c.login.allowed.ClientID }
@@ -75,7 +76,7 @@ func (b *Broker) admitTopic(a *quota.Account, size int64, owner string) error {
 	return amqp.ResourceError(amqp.MethodBasicPublish, "%s", quotaRetained.refusal(0).Text)
 }
 
-// retainedHost implements tableHost.
+// retainedHost implements retained.Host.
 type retainedHost struct{ b *Broker }
 
 func (h retainedHost) MaxBytes() int64 { return max(h.b.options.Load().RetainedMaxBytes, 0) }
@@ -92,12 +93,12 @@ func (h retainedHost) Record(ctx context.Context, timeout time.Duration, c meta.
 	return h.b.record(ctx, timeout, c)
 }
 
-func (h retainedHost) Publish(wills []*will) {
+func (h retainedHost) Publish(wills []*retained.Will) {
 	t := h.b.acquire()
 	defer h.b.release(t)
 	t.throttle()
 	t.tick()
-	var of []*will // by index in t.msgs
+	var of []*retained.Will // by index in t.msgs
 	for _, w := range wills {
 		t.addWill(w)
 		w.Owed = nil
@@ -115,7 +116,7 @@ func (h retainedHost) Publish(wills []*will) {
 }
 
 // addWill adds a will to the batch. It is dropped if its exchange or virtual host is gone.
-func (t *batch) addWill(w *will) {
+func (t *batch) addWill(w *retained.Will) {
 	v := t.b.vhost(w.Vhost.Name)
 	env, err := amqp.AppendEnvelope(nil, w.Exchange, w.Key[:min(len(w.Key), amqp.MaxShortString)])
 	if v == nil || v.identity() != w.Vhost || err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/retained"
 	"amqpd/cluster/meta"
 	"amqpd/protocol"
 )
@@ -169,11 +170,11 @@ func (r *sessionReaper) checkMembers(vhost string, bindings []*meta.Binding) err
 		return err
 	}
 	v, _ := r.view.Vhost(vhost)
-	scope, now := tableVhost{Name: vhost, Birth: v.Birth}, time.Now()
+	scope, now := retained.Vhost{Name: vhost, Birth: v.Birth}, time.Now()
 	var binds, unbinds []meta.Command
 	for _, d := range bindings {
 		w := r.members[d]
-		if w.expired(now, connected[w.client], b.table.sessionStamp(scope, w.client)) {
+		if w.expired(now, connected[w.client], b.table.SessionStamp(scope, w.client)) {
 			plain := *d // for the members without a persistent session
 			plain.Arguments = nil
 			binds, unbinds = append(binds, meta.NewBind(plain)), append(unbinds, meta.Unbind{Binding: *d})

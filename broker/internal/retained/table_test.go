@@ -1,4 +1,4 @@
-package broker
+package retained
 
 import (
 	"cmp"
@@ -18,7 +18,7 @@ import (
 type fakeTable struct {
 	*parttest.Member
 	protocol.Table
-	x         *table
+	x         *Table
 	owed      []uint64    // the queues that miss the next will
 	published chan string // bodies, with the queues that they were owed to
 }
@@ -31,7 +31,7 @@ func (*fakeTable) ID() string                          { return "client" }
 func (*fakeTable) Authorize(*protocol.Retained) error  { return nil }
 func (*fakeTable) Throttle()                           {}
 
-func (h *fakeTable) Publish(wills []*will) {
+func (h *fakeTable) Publish(wills []*Will) {
 	for _, w := range wills {
 		h.published <- fmt.Sprint(string(w.Body), w.Owed)
 		w.Owed, h.owed = h.owed, nil
@@ -40,7 +40,7 @@ func (h *fakeTable) Publish(wills []*will) {
 
 func (h *fakeTable) stop() {
 	h.Stop()
-	h.x.stop()
+	h.x.Stop()
 }
 
 // commit commits a write, given its result.
@@ -57,14 +57,14 @@ func withTables(t *testing.T, test func(t *testing.T, nodes []*fakeTable)) {
 		var nodes []*fakeTable
 		for _, m := range parttest.NewCluster(t, 3).Members {
 			h, s := &fakeTable{Member: m, published: make(chan string, 10)}, parttest.Store(t, disk.NewMemoryFS(), nil)
-			x, err := openTable(m.Node, h, s, false)
+			x, err := Open(m.Node, h, s, false)
 			if err != nil {
 				t.Fatal(err)
 			}
 			s.RecoveryDone()
-			x.serve()
-			x.start()
-			h.x, h.Table = x, x.connect(tableVhost{Name: "/"}, h)
+			x.Serve()
+			x.Start()
+			h.x, h.Table = x, x.Connect(Vhost{Name: "/"}, h)
 			defer h.stop()
 			if x.active.Load() {
 				t.Fatal("the table is active before its first use")
@@ -89,7 +89,7 @@ func TestTombstone_StaysUntilAllMembersHaveIt(t *testing.T) {
 		nodes[2].Reconnect()
 		time.Sleep(long)
 		for i, h := range nodes {
-			if got := h.x.Totals(); got != (tableTotals{}) {
+			if got := h.x.Totals(); got != (Totals{}) {
 				t.Errorf("node %d keeps %+v", i, got)
 			}
 		}

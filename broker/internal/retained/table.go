@@ -1,4 +1,4 @@
-package broker
+package retained
 
 import (
 	"context"
@@ -17,10 +17,10 @@ import (
 	"amqpd/store"
 )
 
-// tableHost is what a table needs of the broker.
-type tableHost interface {
+// Host is what a table needs of the broker.
+type Host interface {
 	// Publish publishes wills and sets their Owed. It returns when other nodes have stored their part.
-	Publish(wills []*will)
+	Publish(wills []*Will)
 	// MaxBytes returns the limit of a virtual host's retained messages, or 0 for none.
 	MaxBytes() int64
 	// AdmitTopic returns an error if the new topic of a will may not take size bytes of memory.
@@ -31,10 +31,10 @@ type tableHost interface {
 	Record(ctx context.Context, timeout time.Duration, c meta.Command) error
 }
 
-// table is the node's replica of the retained messages, session states and delayed wills.
-type table struct {
+// Table is the node's replica of the retained messages, session states and delayed wills.
+type Table struct {
 	node    *peer.Node
-	host    tableHost
+	host    Host
 	store   *store.Store
 	entries *lww.Table
 	wills   wills
@@ -45,35 +45,35 @@ type table struct {
 	catchUp tableCatchUp
 
 	mu      sync.Mutex
-	stopped bool                  // guarded by mu
-	links   map[string]*tableLink // guarded by mu: to the live members, by ID
-	served  map[string]bool       // guarded by mu: the nodes whose links are connected to this one
-	shared  map[string]uint64     // guarded by mu: by node ID, the last lww.Table.Seq at which it had all entries
-	changed chan struct{}         // guarded by mu: closed when a link's state changes; nil if no one waits
+	stopped bool               // guarded by mu
+	links   map[string]*sender // guarded by mu: to the live members, by ID
+	served  map[string]bool    // guarded by mu: the nodes whose links are connected to this one
+	shared  map[string]uint64  // guarded by mu: by node ID, the last lww.Table.Seq at which it had all entries
+	changed chan struct{}      // guarded by mu: closed when a link's state changes; nil if no one waits
 }
 
-// tableKind is the kind of an entry. The values are stored.
-type tableKind uint8
+// Kind is the kind of an entry. The values are stored.
+type Kind uint8
 
 // The kinds of entries.
 const (
-	kindRetained tableKind = 1 // by topic
-	kindSession  tableKind = 2 // by client ID
-	kindWill     tableKind = 3 // by client ID
+	KindMessage Kind = 1 // by topic
+	KindSession Kind = 2 // by client ID
+	KindWill    Kind = 3 // by client ID
 )
 
-// tableVhost identifies a virtual host. A new one with the name of a deleted one has another Birth.
-type tableVhost struct {
+// Vhost identifies a virtual host. A new one with the name of a deleted one has another Birth.
+type Vhost struct {
 	Name  string
 	Birth uint64 // meta.Vhost.Birth
 }
 
 // scope returns the virtual host's lww.Key.Scope for a kind of entries.
-func (v tableVhost) scope(kind tableKind) string { return tableScope{kind, v.Birth, v.Name}.encode() }
+func (v Vhost) scope(kind Kind) string { return tableScope{kind, v.Birth, v.Name}.encode() }
 
 // tableScope holds one kind of entries of one virtual host.
 type tableScope struct {
-	kind  tableKind
+	kind  Kind
 	birth uint64 // meta.Vhost.Birth
 	vhost string
 }
@@ -92,7 +92,7 @@ func decodeScope(s string) tableScope {
 	if n <= 0 {
 		return tableScope{}
 	}
-	return tableScope{tableKind(s[0]), birth, s[1+n:]}
+	return tableScope{Kind(s[0]), birth, s[1+n:]}
 }
 
 // exists reports whether the scope's virtual host does.
@@ -110,11 +110,11 @@ const (
 	repairTicks = 120
 )
 
-// openTable loads the stored entries. It comes before the store's recovery ends. alone says that the node will
+// Open loads the stored entries. It comes before the store's recovery ends. alone says that the node will
 // join no cluster.
-func openTable(node *peer.Node, host tableHost, s *store.Store, alone bool) (x *table, failed error) {
+func Open(node *peer.Node, host Host, s *store.Store, alone bool) (x *Table, failed error) {
 	log := &tableLog{host: host, store: s}
-	x = &table{node: node, host: host, store: s, links: map[string]*tableLink{}, served: map[string]bool{}, shared: map[string]uint64{}}
+	x = &Table{node: node, host: host, store: s, links: map[string]*sender{}, served: map[string]bool{}, shared: map[string]uint64{}}
 	x.wills.init(x)
 	x.entries = lww.New(lww.Options{Log: log, Process: rand.Uint32(), Alone: alone, Changed: x.wills.changed})
 	if !slices.Contains(x.store.Found(), tableQueue) {
@@ -138,14 +138,14 @@ func openTable(node *peer.Node, host tableHost, s *store.Store, alone bool) (x *
 	return x, failed
 }
 
-// serve offers the table's services to the other nodes.
-func (x *table) serve() {
+// Serve offers the table's services to the other nodes.
+func (x *Table) Serve() {
 	x.node.Handle(serviceTable, x.serveLink)
 	peer.Answer(x.node, serviceRetainedCount, retainedCountTimeout, x.countRetained)
 }
 
-// start activates the table if it has entries, or its record says so. The node has the current definitions by now.
-func (x *table) start() {
+// Start activates the table if it has entries, or its record says so. The node has the current definitions by now.
+func (x *Table) Start() {
 	if len(x.entries.Scopes()) > 0 || x.node.View().TableOf(x.node.ID()).Filled {
 		x.activate()
 	}
@@ -153,7 +153,7 @@ func (x *table) start() {
 }
 
 // activate starts the table's goroutines, unless they run. On return it has a link to each live member.
-func (x *table) activate() {
+func (x *Table) activate() {
 	if x.active.Load() {
 		return
 	}
@@ -177,7 +177,7 @@ func (x *table) activate() {
 }
 
 // run does the table's periodic work until the broker stops.
-func (x *table) run() {
+func (x *Table) run() {
 	tick := time.NewTicker(tableTick)
 	defer tick.Stop()
 	for ticks := 1; ; ticks++ {
@@ -200,7 +200,7 @@ func (x *table) run() {
 }
 
 // dropDeleted drops the entries of deleted virtual hosts, which no one can reach any more.
-func (x *table) dropDeleted() {
+func (x *Table) dropDeleted() {
 	scopes := x.entries.Scopes()
 	view := x.node.View() // afterwards, so that it has every virtual host that has been written to
 	for scope := range scopes {
@@ -210,8 +210,8 @@ func (x *table) dropDeleted() {
 	}
 }
 
-// stop waits for the table's goroutines. The broker's waits have ended.
-func (x *table) stop() {
+// Stop waits for the table's goroutines. The broker's waits have ended.
+func (x *Table) Stop() {
 	x.mu.Lock()
 	x.stopped = true
 	x.mu.Unlock()
@@ -221,9 +221,9 @@ func (x *table) stop() {
 	x.wills.worker.Stop()
 }
 
-// beforeChange prepares the definitions for the deletion of a virtual host that may have entries, so that
+// BeforeChange prepares the definitions for the deletion of a virtual host that may have entries, so that
 // a new one of its name does not inherit them. A witness cannot know whether it has.
-func (x *table) beforeChange(c meta.Command) error {
+func (x *Table) BeforeChange(c meta.Command) error {
 	if _, deletes := c.(meta.DeleteVhost); !deletes || !x.active.Load() && !x.node.Witness() || x.node.View().CountsBirths() {
 		return nil
 	}
@@ -237,7 +237,7 @@ func (x *table) beforeChange(c meta.Command) error {
 var errNotDurable = errors.New("the node stops before the data is on disk")
 
 // sync waits until everything in the store is durable.
-func (x *table) sync() error {
+func (x *Table) sync() error {
 	end := x.store.End()
 	if x.store.Durable() < end {
 		x.store.Kick()
@@ -250,9 +250,9 @@ func (x *table) sync() error {
 }
 
 // commit waits until the writes up to seq are on disk here and on the nodes that are alive.
-func (x *table) commit(seq uint64) error {
+func (x *Table) commit(seq uint64) error {
 	if err := x.sync(); err != nil {
 		return err
 	}
-	return x.awaitLinks(func(l *tableLink) bool { return l.acked >= seq })
+	return x.awaitLinks(func(l *sender) bool { return l.acked >= seq })
 }

@@ -1,4 +1,4 @@
-package broker
+package retained
 
 import (
 	"sync"
@@ -62,7 +62,7 @@ func (u *tableCatchUp) release() {
 
 // awaitCurrent activates the table, and waits until it has what the live nodes have, or until
 // that times out.
-func (x *table) awaitCurrent() {
+func (x *Table) awaitCurrent() {
 	x.activate()
 	if done := x.catchUp.done.Load(); done != nil {
 		select {

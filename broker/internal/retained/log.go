@@ -1,4 +1,4 @@
-package broker
+package retained
 
 import (
 	"log/slog"
@@ -15,7 +15,7 @@ const tableQueue = 1 << 63
 // other data, and need no code of their own for recovery, checksums, compaction or a full disk. The price
 // is that a start reads every record, for its key.
 type tableLog struct {
-	host  tableHost
+	host  Host
 	store *store.Store
 	// Scratch space, guarded by the lock of the lww.Table.
 	entry   [1]store.Entry

@@ -1,4 +1,4 @@
-package broker
+package retained
 
 import (
 	"encoding/binary"

@@ -1,4 +1,4 @@
-package broker
+package retained
 
 import (
 	"context"
@@ -20,9 +20,9 @@ const tableRecordTimeout = 2 * time.Second
 // ownDoubt stands in tableCatchUp for the round that settles this node's doubt. It is no node's ID.
 const ownDoubt = ""
 
-// readRecord continues from the record of the node's previous process, before the table is active. outdated says
+// ReadRecord continues from the record of the node's previous process, before the table is active. outdated says
 // that the data directory is older than that process.
-func (x *table) readRecord(outdated bool) error {
+func (x *Table) ReadRecord(outdated bool) error {
 	view := x.node.View()
 	r := view.TableOf(x.node.ID())
 	if r.Removed {
@@ -55,7 +55,7 @@ func (x *table) readRecord(outdated bool) error {
 
 // noteShared notes which nodes have this node's entries, apart from writes that no client has seen confirmed.
 // REQUIRES mu.
-func (x *table) noteShared() (seq uint64) {
+func (x *Table) noteShared() (seq uint64) {
 	seq = x.entries.Seq()
 	for id, l := range x.links {
 		if l.covered && !l.lagging {
@@ -66,7 +66,7 @@ func (x *table) noteShared() (seq uint64) {
 }
 
 // updateRecord brings the node's record up to date.
-func (x *table) updateRecord(ctx context.Context) error {
+func (x *Table) updateRecord(ctx context.Context) error {
 	if !x.node.Enabled(peer.FeatureHoldings) || x.entries.InDoubt() {
 		return nil
 	}
@@ -93,7 +93,7 @@ func (x *table) updateRecord(ctx context.Context) error {
 }
 
 // keepRecord calls updateRecord until the broker stops, and once more then.
-func (x *table) keepRecord() {
+func (x *Table) keepRecord() {
 	for tick := time.Tick(tableTick); ; {
 		select {
 		case <-tick:
@@ -107,8 +107,8 @@ func (x *table) keepRecord() {
 	}
 }
 
-// recordRemoval notes that deletions no longer wait for a node, in case it joins again with its entries.
-func (x *table) recordRemoval(ctx context.Context, node string) error {
+// RecordRemoval notes that deletions no longer wait for a node, in case it joins again with its entries.
+func (x *Table) RecordRemoval(ctx context.Context, node string) error {
 	if !x.node.View().TableOf(node).Filled {
 		return nil
 	}

@@ -1,4 +1,4 @@
-package broker
+package retained
 
 import (
 	"encoding/binary"
@@ -21,7 +21,7 @@ const willRetry = 1000
 // willsPerBatch limits the wills that are published together.
 const willsPerBatch = 512
 
-// delayedWill is the value of an entry of kindWill.
+// delayedWill is the value of an entry of KindWill.
 type delayedWill struct {
 	protocol.Retained
 	due  int64  // Unix milliseconds
@@ -44,7 +44,7 @@ func decodeWill(value []byte) (d delayedWill, ok bool) {
 
 // wills publishes the table's delayed wills.
 type wills struct {
-	x      *table
+	x      *Table
 	timers timer.Set[timer.NoBatch]
 	worker timer.Worker[timer.NoBatch]
 
@@ -65,10 +65,10 @@ type willWatch struct {
 	owed []uint64 // IDs of the queues that did not get begun; only the worker uses it
 }
 
-// will is a will for the host to publish.
-type will struct {
+// Will is a will for the host to publish.
+type Will struct {
 	*protocol.Retained
-	Vhost tableVhost
+	Vhost Vhost
 	// Owed has the IDs of the queues whose nodes were down at the last attempt. Unless it is nil, the will goes only to those.
 	Owed []uint64
 }
@@ -82,7 +82,7 @@ type willTurn struct {
 	owed    []uint64 // see Will.Owed
 }
 
-func (s *wills) init(x *table) {
+func (s *wills) init(x *Table) {
 	s.x = x
 	s.timers.Init(timer.Unbatched)
 	s.worker.Init(timer.Unbatched)
@@ -90,7 +90,7 @@ func (s *wills) init(x *table) {
 
 // changed implements lww.Options.Changed.
 func (s *wills) changed(key lww.Key) {
-	if key.Scope == "" || tableKind(key.Scope[0]) != kindWill {
+	if key.Scope == "" || Kind(key.Scope[0]) != KindWill {
 		return
 	}
 	s.mu.Lock()
@@ -184,7 +184,7 @@ func (s *wills) read(key lww.Key) (turn willTurn, found bool, err error) {
 }
 
 // answersFor reports whether this node publishes the wills that a node has stored.
-func (x *table) answersFor(node string) bool {
+func (x *Table) answersFor(node string) bool {
 	if node == x.node.ID() {
 		return true
 	}
@@ -218,10 +218,10 @@ func (s *wills) publish(turns []willTurn) (seq uint64) {
 	if len(turns) == 0 {
 		return 0
 	}
-	list := make([]*will, len(turns))
+	list := make([]*Will, len(turns))
 	for i := range turns {
 		turn, scope := &turns[i], decodeScope(turns[i].key.Scope)
-		list[i] = &will{&turn.Retained, tableVhost{scope.vhost, scope.birth}, turn.owed}
+		list[i] = &Will{&turn.Retained, Vhost{scope.vhost, scope.birth}, turn.owed}
 		if turn.owed == nil && turn.Topic != "" && scope.exists(s.x.node.View()) {
 			seq = max(seq, s.retain(list[i]))
 		}
@@ -242,8 +242,8 @@ func (s *wills) publish(turns []willTurn) (seq uint64) {
 }
 
 // retain retains a will. A refusal is counted and logged.
-func (s *wills) retain(w *will) (seq uint64) {
-	if scope := w.Vhost.scope(kindRetained); s.x.admitTopic(scope, w.Retained, s.x.host) == nil {
+func (s *wills) retain(w *Will) (seq uint64) {
+	if scope := w.Vhost.scope(KindMessage); s.x.admitTopic(scope, w.Retained, s.x.host) == nil {
 		seq, _ = s.x.retain(scope, w.Retained)
 	}
 	return seq

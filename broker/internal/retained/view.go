@@ -1,4 +1,4 @@
-package broker
+package retained
 
 import (
 	"time"
@@ -7,53 +7,53 @@ import (
 	"amqpd/protocol"
 )
 
-// tableMessages is the retained messages of one virtual host, for one request of an operator.
-type tableMessages struct {
-	x       *table
+// Messages is the retained messages of one virtual host, for one request of an operator.
+type Messages struct {
+	x       *Table
 	scope   string
 	written uint64 // sequence number of the last deletion
 }
 
-// messages returns a virtual host's retained messages, once the node has caught up. It does not activate the table:
+// Messages returns a virtual host's retained messages, once the node has caught up. It does not activate the table:
 // the other nodes do that as soon as they have anything.
-func (x *table) messages(v tableVhost) (*tableMessages, error) {
+func (x *Table) Messages(v Vhost) (*Messages, error) {
 	if x.node.Witness() {
 		return nil, errWitness
 	}
 	if x.active.Load() {
 		x.awaitCurrent()
 	}
-	return &tableMessages{x: x, scope: v.scope(kindRetained)}, nil
+	return &Messages{x: x, scope: v.scope(KindMessage)}, nil
 }
 
 // Usage returns the number and the size of the messages.
-func (m *tableMessages) Usage() lww.Usage { return m.x.entries.Usage(m.scope) }
+func (m *Messages) Usage() lww.Usage { return m.x.entries.Usage(m.scope) }
 
 // Next returns the first message after a topic that has the prefix.
-func (m *tableMessages) Next(prefix, after string) (protocol.Retained, bool) {
+func (m *Messages) Next(prefix, after string) (protocol.Retained, bool) {
 	return m.x.seekRetained(m.scope, prefix, after, func(string) bool { return true }, nil)
 }
 
 // Get returns the message of a topic.
-func (m *tableMessages) Get(topic string) (protocol.Retained, bool) {
+func (m *Messages) Get(topic string) (protocol.Retained, bool) {
 	return m.x.retained(lww.Key{Scope: m.scope, Name: topic}, time.Now().UnixNano())
 }
 
 // Delete deletes the message of a topic.
-func (m *tableMessages) Delete(topic string) {
+func (m *Messages) Delete(topic string) {
 	m.written = max(m.written, m.x.entries.Clear(lww.Key{Scope: m.scope, Name: topic}, time.Now().UnixNano()))
 }
 
 // Commit waits until the deletions are on disk here and on the live nodes.
-func (m *tableMessages) Commit() error { return m.x.commit(m.written) }
+func (m *Messages) Commit() error { return m.x.commit(m.written) }
 
-// sessionStamp returns when a client's session state was last written, or 0 if it has none.
-func (x *table) sessionStamp(v tableVhost, client string) int64 {
-	return x.entries.Stamp(lww.Key{Scope: v.scope(kindSession), Name: client})
+// SessionStamp returns when a client's session state was last written, or 0 if it has none.
+func (x *Table) SessionStamp(v Vhost, client string) int64 {
+	return x.entries.Stamp(lww.Key{Scope: v.scope(KindSession), Name: client})
 }
 
-// tableTotals counts what a node holds for MQTT, in all virtual hosts.
-type tableTotals struct {
+// Totals counts what a node holds for MQTT, in all virtual hosts.
+type Totals struct {
 	Messages, Sessions, Wills int
 	Tombstones                int    // deletions that are kept until all nodes have them
 	Bytes, LargestBytes       int64  // of the messages; in total, and in the virtual host with the most
@@ -63,15 +63,15 @@ type tableTotals struct {
 }
 
 // Totals is safe for concurrent use.
-func (x *table) Totals() tableTotals {
-	t := tableTotals{Refused: x.refused.Load(), MaxBytes: x.host.MaxBytes()}
+func (x *Table) Totals() Totals {
+	t := Totals{Refused: x.refused.Load(), MaxBytes: x.host.MaxBytes()}
 	for scope, u := range x.entries.Scopes() {
 		switch t.Tombstones += u.Tombstones; decodeScope(scope).kind {
-		case kindRetained:
+		case KindMessage:
 			t.Messages, t.Bytes, t.LargestBytes = t.Messages+u.Entries, t.Bytes+u.Bytes, max(t.LargestBytes, u.Bytes)
-		case kindSession:
+		case KindSession:
 			t.Sessions += u.Entries
-		case kindWill:
+		case KindWill:
 			t.Wills += u.Entries
 		}
 	}
@@ -88,14 +88,14 @@ func (x *table) Totals() tableTotals {
 // willMemory estimates the bytes of a willWatch.
 const willMemory = 300
 
-// memory returns the bytes of memory that the entries of a kind take.
-func (x *table) memory(kind tableKind) (sum int64) {
+// Memory returns the bytes of memory that the entries of a kind take.
+func (x *Table) Memory(kind Kind) (sum int64) {
 	for scope, u := range x.entries.Scopes() {
 		if decodeScope(scope).kind != kind {
 			continue
 		}
 		sum += u.Memory
-		if kind == kindWill {
+		if kind == KindWill {
 			sum += int64(u.Entries) * willMemory
 		}
 	}

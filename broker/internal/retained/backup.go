@@ -1,4 +1,4 @@
-package broker
+package retained
 
 import (
 	"fmt"
@@ -22,23 +22,23 @@ const serviceRetainedCount = "retained-count"
 // retainedCountTimeout limits a request to that service.
 const retainedCountTimeout = 2 * time.Second
 
-func (x *table) countRetained(bool) int {
+func (x *Table) countRetained(bool) int {
 	t := x.Totals()
 	return t.Messages + t.Wills
 }
 
-// tableHolders has the holder of each tableKind.
-var tableHolders = []*holdings.Holder{kindRetained: holdings.Retained, kindSession: holdings.Sessions, kindWill: holdings.Wills}
+// tableHolders has the holder of each Kind.
+var tableHolders = []*holdings.Holder{KindMessage: holdings.Retained, KindSession: holdings.Sessions, KindWill: holdings.Wills}
 
-// tablePart is the entries of one scope in a backup.
-type tablePart struct {
+// Part is the entries of one scope in a backup.
+type Part struct {
 	source int // index in the manifest
 	scope  string
 	names  []string
 }
 
-// heldElsewhere reports whether this node is a witness, and another has entries that a backup would lack.
-func (x *table) heldElsewhere() bool {
+// HeldElsewhere reports whether this node is a witness, and another has entries that a backup would lack.
+func (x *Table) HeldElsewhere() bool {
 	if !x.node.Witness() || !x.node.Enabled(peer.FeatureMQTT) {
 		return false
 	}
@@ -52,8 +52,8 @@ func (x *table) heldElsewhere() bool {
 	return false
 }
 
-// list adds the table's entries to a manifest, and returns them for Write.
-func (x *table) list(view *meta.View, manifest *archive.Manifest) (parts []tablePart) {
+// List adds the table's entries to a manifest, and returns them for Write.
+func (x *Table) List(view *meta.View, manifest *archive.Manifest) (parts []Part) {
 	if !x.active.Load() {
 		return nil
 	}
@@ -63,7 +63,7 @@ func (x *table) list(view *meta.View, manifest *archive.Manifest) (parts []table
 			if h == nil || !h.Saved && !manifest.StateOnly {
 				continue
 			}
-			part := tablePart{source: len(manifest.Sources), scope: tableScope{tableKind(kind), v.Birth, v.Name}.encode()}
+			part := Part{source: len(manifest.Sources), scope: tableScope{Kind(kind), v.Birth, v.Name}.encode()}
 			x.entries.Seek(part.scope, "", "", time.Now().UnixNano(), func(name string) bool {
 				part.names = append(part.names, name)
 				return false
@@ -78,8 +78,8 @@ func (x *table) list(view *meta.View, manifest *archive.Manifest) (parts []table
 	return parts
 }
 
-// write writes the entries that List has found.
-func (x *table) write(w *archive.Writer, parts []tablePart) error {
+// Write writes the entries that List has found.
+func (x *Table) Write(w *archive.Writer, parts []Part) error {
 	const ms, blockBytes = int64(time.Millisecond), 1 << 20
 	for _, part := range parts {
 		var block []byte
@@ -104,14 +104,14 @@ func (x *table) write(w *archive.Writer, parts []tablePart) error {
 	return nil
 }
 
-// tableBlock is a checked block of a backup.
-type tableBlock struct {
-	kind  tableKind
+// Block is a checked block of a backup.
+type Block struct {
+	kind  Kind
 	items []lww.Item
 }
 
-// parse checks a block of a backup, and that this node can restore it. The error is an *amqp.Error.
-func (x *table) parse(kind tableKind, block []byte) (*tableBlock, error) {
+// Parse checks a block of a backup, and that this node can restore it. The error is an *amqp.Error.
+func (x *Table) Parse(kind Kind, block []byte) (*Block, error) {
 	switch items, err := parseTableBlock(kind, block); {
 	case err != nil:
 		return nil, amqp.PreconditionFailed(0, "%v", err)
@@ -120,21 +120,21 @@ func (x *table) parse(kind tableKind, block []byte) (*tableBlock, error) {
 	case !x.node.Allows(peer.FeatureMQTT):
 		return nil, amqp.PreconditionFailed(0, "retained messages need all nodes to be upgraded")
 	default:
-		return &tableBlock{kind, items}, nil
+		return &Block{kind, items}, nil
 	}
 }
 
-// connectedFunc returns the set of those clients that are connected to any node.
-type connectedFunc func(vhost string, ids []string) (map[string]bool, error)
+// Connected returns the set of those clients that are connected to any node.
+type Connected func(vhost string, ids []string) (map[string]bool, error)
 
-// restore stores the entries of a block, in place of those with their names. It skips the will and the session
+// Restore stores the entries of a block, in place of those with their names. It skips the will and the session
 // of a client that is connected, because those belong to an earlier connection.
-func (x *table) restore(v tableVhost, block *tableBlock, keepNewer bool, connected connectedFunc) (err error) {
+func (x *Table) Restore(v Vhost, block *Block, keepNewer bool, connected Connected) (err error) {
 	kind, list, scope, seq := block.kind, block.items, v.scope(block.kind), uint64(0)
 	x.awaitCurrent()
 	x.store.Throttle()
 	var skipped map[string]bool
-	if kind != kindRetained {
+	if kind != KindMessage {
 		ids := make([]string, len(list))
 		for i := range list {
 			ids[i] = list[i].Name
@@ -147,7 +147,7 @@ func (x *table) restore(v tableVhost, block *tableBlock, keepNewer bool, connect
 		key, now := lww.Key{Scope: scope, Name: it.Name}, time.Now().UnixNano()
 		switch {
 		case skipped[it.Name], keepNewer && x.entries.Stamp(key) > it.Stamp:
-		case kind == kindRetained:
+		case kind == KindMessage:
 			r := (&tableFields{rest: it.Value}).message()
 			r.Topic, r.Expires = it.Name, timeOf(it.Expires)
 			seq, err = x.retain(scope, &r)
@@ -165,7 +165,7 @@ func (x *table) restore(v tableVhost, block *tableBlock, keepNewer bool, connect
 }
 
 // parseTableBlock returns the entries of a block that Write has written, without their scope.
-func parseTableBlock(kind tableKind, block []byte) (list []lww.Item, err error) {
+func parseTableBlock(kind Kind, block []byte) (list []lww.Item, err error) {
 	messages, err := archive.Parse(nil, block)
 	for i, m := range messages {
 		f := tableFields{rest: m.Payload}
@@ -183,7 +183,7 @@ func parseTableBlock(kind tableKind, block []byte) (list []lww.Item, err error) 
 }
 
 // validTableValue checks a value as far as its readers rely on it. A protocol checks its own session states.
-func validTableValue(kind tableKind, value []byte) bool {
+func validTableValue(kind Kind, value []byte) bool {
 	valid := func(r protocol.Retained) bool {
 		h, err := amqp.ParseHeader(r.Header)
 		if err == nil {
@@ -192,11 +192,11 @@ func validTableValue(kind tableKind, value []byte) bool {
 		return err == nil && h.BodySize == uint64(len(r.Body)) && len(r.Exchange) <= amqp.MaxShortString
 	}
 	switch kind {
-	case kindRetained:
+	case KindMessage:
 		f := tableFields{rest: value}
 		r := f.message()
 		return !f.short && len(r.Body) > 0 && valid(r)
-	case kindWill:
+	case KindWill:
 		d, whole := decodeWill(value)
 		return whole && valid(d.Retained)
 	default:

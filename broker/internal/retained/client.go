@@ -1,4 +1,4 @@
-package broker
+package retained
 
 import (
 	"log/slog"
@@ -9,8 +9,8 @@ import (
 	"amqpd/protocol"
 )
 
-// tableClient is a connection that uses the table.
-type tableClient interface {
+// Client is a connection that uses the table.
+type Client interface {
 	// ID returns its client ID.
 	ID() string
 	// Authorize checks the permissions for publishing r.
@@ -24,22 +24,22 @@ type tableClient interface {
 
 // connTable implements protocol.Table. It belongs to its connection's reader.
 type connTable struct {
-	x                       *table
-	c                       tableClient
+	x                       *Table
+	c                       Client
 	retained, session, will string // scopes
 	written                 uint64 // sequence number of the last write; 0 once that is committed
 }
 
-// connect returns the table as a client of a virtual host uses it.
-func (x *table) connect(v tableVhost, c tableClient) protocol.Table {
-	return &connTable{x: x, c: c, retained: v.scope(kindRetained), session: v.scope(kindSession), will: v.scope(kindWill)}
+// Connect returns the table as a client of a virtual host uses it.
+func (x *Table) Connect(v Vhost, c Client) protocol.Table {
+	return &connTable{x: x, c: c, retained: v.scope(KindMessage), session: v.scope(KindSession), will: v.scope(KindWill)}
 }
 
 // errWitness refuses the use of a witness's table.
 var errWitness = amqp.NotAllowed(0, "this node is a witness, which holds no retained messages or sessions: use another node")
 
 // writable returns the node's table, ready for a write.
-func (k *connTable) writable() (*table, error) {
+func (k *connTable) writable() (*Table, error) {
 	if k.x.node.Witness() {
 		return nil, errWitness
 	}
@@ -48,7 +48,7 @@ func (k *connTable) writable() (*table, error) {
 }
 
 // current returns the node's table once it has caught up with the others.
-func (k *connTable) current() (*table, error) {
+func (k *connTable) current() (*Table, error) {
 	x, err := k.writable()
 	if err == nil {
 		x.awaitCurrent()
@@ -86,7 +86,7 @@ func (k *connTable) Retain(r *protocol.Retained) error {
 }
 
 // admitTopic returns nil if the table has an entry for r's topic, or may get one.
-func (x *table) admitTopic(scope string, r *protocol.Retained, by interface{ AdmitTopic(int64) error }) error {
+func (x *Table) admitTopic(scope string, r *protocol.Retained, by interface{ AdmitTopic(int64) error }) error {
 	if x.entries.Stamp(lww.Key{Scope: scope, Name: r.Topic}) != 0 {
 		return nil
 	}
@@ -98,7 +98,7 @@ func (x *table) admitTopic(scope string, r *protocol.Retained, by interface{ Adm
 }
 
 // retain sets or deletes a retained message. The error says that the limit is reached.
-func (x *table) retain(scope string, r *protocol.Retained) (seq uint64, err error) {
+func (x *Table) retain(scope string, r *protocol.Retained) (seq uint64, err error) {
 	key, now := lww.Key{Scope: scope, Name: r.Topic}, time.Now()
 	if len(r.Body) == 0 {
 		return x.entries.Delete(key, now.UnixNano()), nil
@@ -136,7 +136,7 @@ func (k *connTable) SeekRetained(prefix, after string, match func(topic string) 
 }
 
 // seekRetained is protocol.RetainedSeeker.SeekRetained. It passes over a message that cannot be read, which is logged.
-func (x *table) seekRetained(scope, prefix, after string, match func(topic string) bool, skip func(topic string) string) (r protocol.Retained, found bool) {
+func (x *Table) seekRetained(scope, prefix, after string, match func(topic string) bool, skip func(topic string) string) (r protocol.Retained, found bool) {
 	for now := time.Now().UnixNano(); !found; {
 		if after, found = x.entries.SeekSkipping(scope, prefix, after, now, match, skip); !found {
 			break
@@ -147,7 +147,7 @@ func (x *table) seekRetained(scope, prefix, after string, match func(topic strin
 }
 
 // retained returns the retained message of a topic.
-func (x *table) retained(key lww.Key, now int64) (r protocol.Retained, found bool) {
+func (x *Table) retained(key lww.Key, now int64) (r protocol.Retained, found bool) {
 	it, found, _ := x.entries.Get(key, now)
 	if !found {
 		return r, false

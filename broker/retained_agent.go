@@ -6,6 +6,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/auth"
+	"amqpd/broker/internal/retained"
 	"amqpd/internal/budget"
 	"amqpd/protocol"
 )
@@ -42,8 +43,8 @@ type RetainedPage struct {
 }
 
 // withRetained runs f with the virtual host's retained messages.
-func (a *Agent) withRetained(f func(c *conn, all *tableMessages) error) error {
-	all, err := a.b.table.messages(a.vhost.identity())
+func (a *Agent) withRetained(f func(c *conn, all *retained.Messages) error) error {
+	all, err := a.b.table.Messages(a.vhost.identity())
 	if err != nil {
 		return err
 	}
@@ -80,7 +81,7 @@ func viewRetained(r *protocol.Retained, maxBody int) RetainedMessage {
 // ListRetained returns a page of retained messages. It leaves out those that the user could not subscribe
 // to, for lack of the read permission for their exchange or topic.
 func (a *Agent) ListRetained(q RetainedQuery) (page RetainedPage, err error) {
-	err = a.withRetained(func(c *conn, all *tableMessages) error {
+	err = a.withRetained(func(c *conn, all *retained.Messages) error {
 		usage := all.Usage()
 		page = RetainedPage{Total: usage.Entries, Bytes: usage.Bytes, MaxBytes: max(a.b.options.Load().RetainedMaxBytes, 0)}
 		for examined, size := 0, 0; ; examined++ {
@@ -102,7 +103,7 @@ func (a *Agent) ListRetained(q RetainedQuery) (page RetainedPage, err error) {
 }
 
 // findRetained returns the retained message of a topic, or 404 or 403.
-func (c *conn) findRetained(access auth.Access, all *tableMessages, topic string) (protocol.Retained, error) {
+func (c *conn) findRetained(access auth.Access, all *retained.Messages, topic string) (protocol.Retained, error) {
 	r, found := all.Get(topic)
 	if !found {
 		return r, amqp.NotFound(0, "no retained message for %s", resource("topic", c.vhost.name, topic))
@@ -112,7 +113,7 @@ func (c *conn) findRetained(access auth.Access, all *tableMessages, topic string
 
 // Retained returns the retained message of a topic. It needs the permissions of ListRetained.
 func (a *Agent) Retained(topic string, maxBody int) (m RetainedMessage, err error) {
-	err = a.withRetained(func(c *conn, all *tableMessages) error {
+	err = a.withRetained(func(c *conn, all *retained.Messages) error {
 		r, err := c.findRetained(read, all, topic)
 		if err == nil {
 			m = viewRetained(&r, maxBody)
@@ -125,7 +126,7 @@ func (a *Agent) Retained(topic string, maxBody int) (m RetainedMessage, err erro
 // DeleteRetained deletes the retained message of a topic. Like a client that does so, it needs the write
 // permission for the message's exchange and topic.
 func (a *Agent) DeleteRetained(topic string) error {
-	return a.withRetained(func(c *conn, all *tableMessages) error {
+	return a.withRetained(func(c *conn, all *retained.Messages) error {
 		if _, err := c.findRetained(write, all, topic); err != nil {
 			return err
 		}
@@ -138,7 +139,7 @@ func (a *Agent) DeleteRetained(topic string) error {
 // PurgeRetained is DeleteRetained for all topics with a prefix. It keeps and counts the messages that the
 // user may not delete.
 func (a *Agent) PurgeRetained(prefix string) (deleted, refused int, err error) {
-	err = a.withRetained(func(c *conn, all *tableMessages) error {
+	err = a.withRetained(func(c *conn, all *retained.Messages) error {
 		for r, found := all.Next(prefix, ""); found; r, found = all.Next(prefix, r.Topic) {
 			if c.authorizeRetained(write, &r) != nil {
 				refused++
@@ -157,7 +158,7 @@ func (a *Agent) PurgeRetained(prefix string) (deleted, refused int, err error) {
 }
 
 // RetainedTotals counts what a node holds for MQTT, in all virtual hosts.
-type RetainedTotals = tableTotals
+type RetainedTotals = retained.Totals
 
 // RetainedTotals is safe for concurrent use.
 func (b *Broker) RetainedTotals() RetainedTotals { return b.table.Totals() }

@@ -1,4 +1,4 @@
-package broker
+package retained
 
 import (
 	"bufio"
@@ -32,8 +32,8 @@ const (
 	tableSmallRequest = 64 << 10
 )
 
-// tableLink sends this node's writes to one process of another node, over one connection after another.
-type tableLink struct {
+// sender sends this node's writes to one process of another node, over one connection after another.
+type sender struct {
 	node    string
 	process uint64
 	cancel  context.CancelFunc
@@ -45,7 +45,7 @@ type tableLink struct {
 	covered bool   // guarded by table.mu: a round has ended on the current connection
 }
 
-func (l *tableLink) signal() {
+func (l *sender) signal() {
 	select {
 	case l.wake <- struct{}{}:
 	default:
@@ -53,7 +53,7 @@ func (l *tableLink) signal() {
 }
 
 // followMembers keeps a link to each live member that is no witness. REQUIRES mu.
-func (x *table) followMembers() {
+func (x *Table) followMembers() {
 	if x.node.Single() || x.stopped {
 		return
 	}
@@ -78,7 +78,7 @@ func (x *table) followMembers() {
 	for id, process := range live {
 		if x.links[id] == nil {
 			ctx, cancel := context.WithCancel(x.node.Context())
-			l := &tableLink{node: id, process: process, cancel: cancel, wake: make(chan struct{}, 1)}
+			l := &sender{node: id, process: process, cancel: cancel, wake: make(chan struct{}, 1)}
 			x.links[id] = l
 			first := x.entries.Link(id, l.signal)
 			x.work.Go(func() { x.keepLinked(ctx, l, first) })
@@ -87,7 +87,7 @@ func (x *table) followMembers() {
 }
 
 // announce wakes the commits that wait for links. REQUIRES mu.
-func (x *table) announce() {
+func (x *Table) announce() {
 	if x.changed != nil {
 		close(x.changed)
 		x.changed = nil
@@ -95,7 +95,7 @@ func (x *table) announce() {
 }
 
 // keepLinked runs a link until ctx ends. out has collected the writes since the link was created.
-func (x *table) keepLinked(ctx context.Context, l *tableLink, out *lww.Link) {
+func (x *Table) keepLinked(ctx context.Context, l *sender, out *lww.Link) {
 	for {
 		err := x.send(ctx, l, out)
 		out.Close()
@@ -122,7 +122,7 @@ func (x *table) keepLinked(ctx context.Context, l *tableLink, out *lww.Link) {
 }
 
 // send connects to the link's node and sends requests until one fails.
-func (x *table) send(ctx context.Context, l *tableLink, out *lww.Link) error {
+func (x *Table) send(ctx context.Context, l *sender, out *lww.Link) error {
 	dialing, cancel := context.WithTimeout(ctx, tableCatchUpTimeout)
 	conn, err := x.node.Dial(dialing, l.node, serviceTable)
 	if cancel(); err != nil {
@@ -169,13 +169,13 @@ func (x *table) send(ctx context.Context, l *tableLink, out *lww.Link) error {
 }
 
 // pull waits for the writes that other nodes have made and are still sending.
-func (x *table) pull() {
+func (x *Table) pull() {
 	ticket := x.entries.Pull()
-	_ = x.awaitLinks(func(l *tableLink) bool { return l.pulled >= ticket || !x.served[l.node] }) // it fails only if the node stops
+	_ = x.awaitLinks(func(l *sender) bool { return l.pulled >= ticket || !x.served[l.node] }) // it fails only if the node stops
 }
 
 // awaitLinks waits until each link is done or lagging. done is called with mu held.
-func (x *table) awaitLinks(done func(*tableLink) bool) error {
+func (x *Table) awaitLinks(done func(*sender) bool) error {
 	var timeout <-chan time.Time
 	for late := false; ; {
 		changed := x.awaited(done, late)
@@ -197,7 +197,7 @@ func (x *table) awaitLinks(done func(*tableLink) bool) error {
 
 // awaited returns a channel to wait for if a link is not done, and otherwise nil. With late it gives up
 // on such links.
-func (x *table) awaited(done func(*tableLink) bool, late bool) <-chan struct{} {
+func (x *Table) awaited(done func(*sender) bool, late bool) <-chan struct{} {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, l := range x.links {
@@ -222,7 +222,7 @@ func (x *table) awaited(done func(*tableLink) bool, late bool) <-chan struct{} {
 }
 
 // serveLink handles the requests of another node's link.
-func (x *table) serveLink(from cluster.Peer, conn net.Conn) {
+func (x *Table) serveLink(from cluster.Peer, conn net.Conn) {
 	if x.node.Witness() {
 		return
 	}
@@ -262,7 +262,7 @@ func (x *table) serveLink(from cluster.Peer, conn net.Conn) {
 }
 
 // noteServed records that another node's connection has begun or ended.
-func (x *table) noteServed(node string, served bool) {
+func (x *Table) noteServed(node string, served bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.followMembers(); served {
@@ -276,7 +276,7 @@ func (x *table) noteServed(node string, served bool) {
 }
 
 // noteHandled records that a node's request is stored, and its answer to pull.
-func (x *table) noteHandled(node string, ticket uint64) {
+func (x *Table) noteHandled(node string, ticket uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.noteShared()
@@ -287,7 +287,7 @@ func (x *table) noteHandled(node string, ticket uint64) {
 }
 
 // tableReceiver implements lww.Receiver.
-type tableReceiver struct{ x *table }
+type tableReceiver struct{ x *Table }
 
 func (r tableReceiver) Sync() error { return r.x.sync() }
 
