@@ -13,18 +13,12 @@ import (
 	"sync"
 	"time"
 
-	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/retained"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/internal/archive"
 	"amqpd/policy"
 )
-
-// A backup is a snapshot of every queue, taken by the queue's leader while no message moves between
-// queues (backup_gate.go). A snapshot copies the queue's index and holds a store reference to each
-// message, so clients carry on while the messages are read. The node that was asked coordinates the
-// others (backup_serve.go) and writes the archive.
 
 const (
 	// backupFailoverWait is how long a backup waits for all queues to have a leader that answers.
@@ -36,9 +30,6 @@ const (
 	// backupNamed limits the queues that an error names.
 	backupNamed = 10
 )
-
-// ErrUnavailable means that a backup or restore is not possible now, for example because a node is down.
-var ErrUnavailable = peer.ErrUnavailable
 
 // backedUp reports whether a backup includes the queue. It leaves out those that belong to one client:
 // exclusive ones, and server-named ones that are not meant to last.
@@ -53,67 +44,16 @@ func sourceOf(q *meta.Queue) archive.Source {
 	return archive.Source{Vhost: q.Vhost, Name: q.Name, Stream: q.Kind == policy.Stream.String()}
 }
 
-// Backup writes the definitions and messages of the whole cluster to w, as a tar file. It has every
-// message that was confirmed before the call and is still queued when it returns. If messages are on a
-// node that is down, it fails with ErrUnavailable before it writes anything; with partial it lists them
-// in the archive instead.
-func (b *Broker) Backup(ctx context.Context, w io.Writer, partial bool) error {
-	return b.writeArchive(ctx, w, partial, false)
-}
-
-// ExportState writes an archive for a migration. It has the state that no client can read: remembered keys, retained
-// messages, wills and sessions. It fails with errors.ErrUnsupported until all nodes are upgraded.
-func (b *Broker) ExportState(ctx context.Context, w io.Writer) error {
-	if !b.node.Allows(peer.FeatureHoldings) {
-		return errors.ErrUnsupported
-	}
-	return b.writeArchive(ctx, w, true, true)
-}
-
-func (b *Broker) writeArchive(ctx context.Context, w io.Writer, partial, stateOnly bool) error {
-	if err := b.CheckBackups(); err != nil {
-		return err
-	}
-	for deadline := time.Now().Add(backupFailoverWait); ; {
-		k := &backup{b: b, stateOnly: stateOnly}
-		k.ctx, k.close = context.WithCancel(ctx)
-		retry, err := k.prepare()
-		retry = retry && time.Now().Before(deadline)
-		if err == nil || partial && !retry && errors.Is(err, errMissing) {
-			err := k.write(w)
-			k.close()
-			return err
-		}
-		if k.close(); !retry {
-			return peer.Unavailable(err.Error())
-		}
-		select {
-		case <-time.After(backupPause):
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-}
-
-// CheckBackups returns an ErrUnavailable while a node is of a release that has no backups.
-func (b *Broker) CheckBackups() error {
-	if b.node.Allows(peer.FeatureBackup) {
-		return nil
-	}
-	old := b.node.Lacking(peer.FeatureBackup)
-	return peer.Unavailable("backup and restore need all nodes to be upgraded; not yet upgraded: " + strings.Join(old, ", "))
-}
-
-// backup is the coordinator's state of one attempt.
-type backup struct {
-	b         *Broker
-	ctx       context.Context
-	close     context.CancelFunc // ends ctx, and with it the connections to the nodes
-	nodes     []*backupNode
-	view      *meta.View // taken after the snapshots
-	manifest  archive.Manifest
-	table     []retained.Part
-	stateOnly bool // see ExportState
+// attempt is the coordinator's state of one attempt.
+type attempt struct {
+	*backupService
+	ctx        context.Context
+	close      context.CancelFunc // ends ctx, and with it the connections to the nodes
+	nodes      []*backupNode
+	view       *meta.View // taken after the snapshots
+	manifest   archive.Manifest
+	tableParts []retained.Part
+	stateOnly  bool // see Service.Write
 }
 
 // backupNode is the coordinator's connection to one node.
@@ -129,17 +69,16 @@ type backupNode struct {
 
 // prepare has all nodes that are up take their snapshots, and builds the manifest. retry reports whether
 // a failure may pass within seconds.
-func (k *backup) prepare() (retry bool, err error) {
-	b := k.b
-	if err := b.node.CatchUpContext(k.ctx); err != nil {
+func (k *attempt) prepare() (retry bool, err error) {
+	if err := k.node.CatchUpContext(k.ctx); err != nil {
 		return false, err
 	}
-	before := b.state.View()
-	k.nodes = []*backupNode{{id: b.node.ID(), name: b.NodeName()}}
+	before := k.node.View()
+	k.nodes = []*backupNode{{id: k.node.ID(), name: k.node.Name()}}
 	var missing []string
 	for n := range before.Nodes() {
 		switch {
-		case n.ID == b.node.ID():
+		case n.ID == k.node.ID():
 		case n.Alive:
 			k.nodes = append(k.nodes, &backupNode{id: n.ID, name: n.Name})
 		case before.HoldsDelayed(n.ID):
@@ -148,14 +87,14 @@ func (k *backup) prepare() (retry bool, err error) {
 			missing = append(missing, "the retained messages on "+before.NameOf(n))
 		}
 	}
-	k.manifest = archive.Manifest{Created: time.Now().UTC(), Cluster: b.ClusterName(), StateOnly: k.stateOnly, Positions: before.LinkPositions()}
+	k.manifest = archive.Manifest{Created: time.Now().UTC(), Cluster: k.host.ClusterName(), StateOnly: k.stateOnly, Positions: before.LinkPositions()}
 	send := func(n *backupNode) error { return n.order(!k.stateOnly) }
 	for _, step := range []func(*backupNode) error{k.connect, (*backupNode).step, (*backupNode).step, send} {
 		if err := k.each(step); err != nil {
 			return true, err
 		}
 	}
-	k.view = b.state.View()
+	k.view = k.node.View()
 	for _, n := range k.nodes {
 		for _, p := range n.parts {
 			if _, exists := k.view.QueueByID(p.ID); p.Departing && !exists {
@@ -177,10 +116,10 @@ func (k *backup) prepare() (retry bool, err error) {
 		// It has just moved, or its replicas may be about to take over.
 		retry = retry || led || p.InSync.Len() > 1
 	}
-	if b.table.HeldElsewhere() {
+	if k.table.HeldElsewhere() {
 		missing = append(missing, "the retained messages, unless the backup is taken through a node that is no witness")
 	}
-	k.table = b.table.List(k.view, &k.manifest)
+	k.tableParts = k.table.List(k.view, &k.manifest)
 	if k.manifest.Missing = missing; len(missing) == 0 {
 		return false, nil
 	}
@@ -195,7 +134,7 @@ var errMissing = errors.New("messages on a node that is down cannot be read")
 
 // listSources fills in the manifest's sources and maps the nodes' parts to them. It returns the queues
 // that no node has a snapshot of.
-func (k *backup) listSources() (uncovered []*meta.Queue) {
+func (k *attempt) listSources() (uncovered []*meta.Queue) {
 	index := map[uint64]int{}
 	var queues []*meta.Queue
 	for v := range k.view.Vhosts() {
@@ -247,9 +186,9 @@ func (k *backup) listSources() (uncovered []*meta.Queue) {
 }
 
 // write writes the archive, with the nodes' blocks in the order in which they arrive.
-func (k *backup) write(to io.Writer) error {
+func (k *attempt) write(to io.Writer) error {
 	var definitions bytes.Buffer
-	if err := meta.ExportWith(k.view, &definitions, meta.ExportOptions{RabbitMQVersion: k.b.RabbitMQVersion(), Typed: true}); err != nil {
+	if err := meta.ExportWith(k.view, &definitions, meta.ExportOptions{RabbitMQVersion: k.host.RabbitMQVersion(), Typed: true}); err != nil {
 		return err
 	}
 	w, err := archive.NewWriter(to, k.manifest, definitions.Bytes())
@@ -281,13 +220,13 @@ func (k *backup) write(to io.Writer) error {
 		}
 	})
 	if failed == nil {
-		failed = k.b.table.Write(w, k.table)
+		failed = k.table.Write(w, k.tableParts)
 	}
 	return cmp.Or(failed, w.Close(failed))
 }
 
 // each calls f for all nodes at the same time. The first error disconnects all of them, and is returned.
-func (k *backup) each(f func(*backupNode) error) (first error) {
+func (k *attempt) each(f func(*backupNode) error) (first error) {
 	results := make(chan error)
 	for _, n := range k.nodes {
 		go func() {
@@ -308,15 +247,15 @@ func (k *backup) each(f func(*backupNode) error) (first error) {
 }
 
 // connect starts a node's side of the backup, and waits for the end of its first step.
-func (k *backup) connect(n *backupNode) (err error) {
-	if n.id == k.b.node.ID() {
+func (k *attempt) connect(n *backupNode) (err error) {
+	if n.id == k.node.ID() {
 		var theirs net.Conn
 		n.conn, theirs = net.Pipe()
-		go k.b.node.Track(k.b.serveBackup)(cluster.Peer{}, theirs)
+		go k.node.Track(k.serveBackup)(cluster.Peer{}, theirs)
 	} else {
 		ctx, cancel := context.WithTimeout(k.ctx, backupStepTimeout)
 		defer cancel()
-		if n.conn, err = k.b.node.Dial(ctx, n.id, serviceBackup); err != nil {
+		if n.conn, err = k.node.Dial(ctx, n.id, serviceBackup); err != nil {
 			return err
 		}
 	}

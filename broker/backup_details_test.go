@@ -109,7 +109,7 @@ func TestBackup_RefusedLetterStaysUndecided(t *testing.T) {
 
 // A queue's remembered keys and decisions come back with their times, also if it has no message.
 func TestBackup_KeepsRememberedKeys(t *testing.T) {
-	const many = backupBlockMessages + 10
+	const many = blockMessages + 10
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest().durable(1, "q", fields("x-message-deduplication", true, "x-prepared-messages", true, "x-cache-ttl", 60_000))
 		expired, plain, committed, rolledBack := interval(0, 1), interval(1, 2), interval(2, 3), interval(3, many)

@@ -147,32 +147,6 @@ func (b *Broker) awaitRoomToRestore(ctx context.Context) error {
 	return nil
 }
 
-// parseBlock returns the messages of a block, after checking them as far as queues rely on it.
-func parseBlock(block []byte) ([]archive.Message, error) {
-	list, err := archive.Parse(nil, block)
-	for i := 0; err == nil && i < len(list); i++ {
-		if list[i].Remembered() {
-			continue
-		}
-		if !message.Valid(list[i].Payload) {
-			return nil, fmt.Errorf("message %d is malformed", i+1)
-		}
-		_, header, _, _ := message.SplitWithBCC(list[i].Payload)
-		if err = checkHeader(header); err != nil {
-			return nil, fmt.Errorf("message %d: %w", i+1, err)
-		}
-	}
-	return list, err
-}
-
-func checkHeader(header []byte) error {
-	h, err := amqp.ParseHeader(header)
-	if err == nil {
-		_, err = amqp.ParseProperties(h.Flags, h.Props)
-	}
-	return err
-}
-
 // addRestored adds a message of a backup to the batch, for its one queue.
 func (t *batch) addRestored(from *archive.Message, queues []*queueRef, again bool) {
 	m := batchMessage{ttl: -1, restored: true, verbatim: true, deliveries: from.Deliveries, redelivered: from.Redelivered || again}

@@ -47,7 +47,7 @@ type backupReport struct {
 
 // backupServer is the state of one connection to serviceBackup.
 type backupServer struct {
-	b         *Broker
+	*backupService
 	conn      net.Conn
 	in        *gob.Decoder
 	out       *gob.Encoder
@@ -55,9 +55,9 @@ type backupServer struct {
 	messages  bool // the latest order; without it the last step sends only remembered keys
 }
 
-func (b *Broker) serveBackup(_ cluster.Peer, conn net.Conn) {
+func (b *backupService) serveBackup(_ cluster.Peer, conn net.Conn) {
 	defer conn.Close()
-	s := &backupServer{b: b, conn: conn, in: gob.NewDecoder(conn), out: gob.NewEncoder(conn)}
+	s := &backupServer{backupService: b, conn: conn, in: gob.NewDecoder(conn), out: gob.NewEncoder(conn)}
 	err := s.prepare()
 	if err == nil && s.messages {
 		err = s.awaitStreams()
@@ -80,24 +80,22 @@ func (b *Broker) serveBackup(_ cluster.Peer, conn net.Conn) {
 
 // prepare runs the first three steps, and returns on the order for the last.
 func (s *backupServer) prepare() error {
-	if err := s.b.node.CatchUp(); err != nil {
+	if err := s.node.CatchUp(); err != nil {
 		return err
 	}
 	if err := s.endStep(nil); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(s.b.node.Context(), backupStepTimeout)
+	ctx, cancel := context.WithTimeout(s.node.Context(), backupStepTimeout)
 	defer cancel()
-	t := s.b.acquire()
-	defer s.b.release(t)
-	defer s.b.moves.open(t)
-	if s.b.moves.close(ctx) != nil {
+	defer s.host.ResumeMoves()
+	if s.host.StopMoves(ctx) != nil {
 		return errors.New("messages that are on their way to another queue did not arrive in time: a disk may be full, or a node slow")
 	}
 	if err := s.endStep(nil); err != nil {
 		return err
 	}
-	s.snapshots = s.b.snapshots()
+	s.snapshots = s.host.Snapshots()
 	parts := make([]backupPart, len(s.snapshots))
 	for i := range parts {
 		parts[i] = s.snapshots[i].backupPart
@@ -127,12 +125,12 @@ func (s *backupServer) send(reader *store.Reader, r *backupReport, failed error)
 		if failed == nil && (len(r.Block) > 0 || r.Unreadable > 0) {
 			failed = s.report(r, backupSendTimeout)
 		}
-		s.b.store.ReleaseAll(read)
+		s.store.ReleaseAll(read)
 		r.Block, r.Unreadable, read = r.Block[:0], 0, read[:0]
 	}
 	for e := range from.entries {
 		if !s.messages {
-			s.b.store.Release(e.Pos)
+			s.store.Release(e.Pos)
 			continue
 		}
 		var payload []byte

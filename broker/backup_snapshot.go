@@ -2,7 +2,6 @@ package broker
 
 import (
 	"cmp"
-	"iter"
 	"maps"
 	"slices"
 
@@ -12,25 +11,8 @@ import (
 	"amqpd/store"
 )
 
-// backupPart describes messages that one node has for one queue or delayed exchange.
-type backupPart struct {
-	ID       uint64 // of the queue or exchange
-	Messages int64
-	Leads    bool // the part is the queue or shared delay queue itself, which no other node may add again
-	Details  bool // it may have due times or keys
-	// Departing marks a part without messages. It says that the queue has dead letters behind the gate,
-	// which reach their targets even if the queue is deleted.
-	Departing bool
-}
-
-// snapshot is a backupPart with its messages. It holds a store reference for each of its entries.
-type snapshot struct {
-	backupPart
-	entries iter.Seq[store.Entry] // may be used once
-	keys    iter.Seq[store.Entry] // notes with remembered keys; may be nil
-	read    func(r *store.Reader, e *store.Entry) ([]byte, error)
-	stream  *streamSnapshot // of a stream, in place of entries and read
-
+// archiver converts the entries of a snapshot.
+type archiver struct {
 	taken int64 // when, in Unix ms
 	// doubtful has the dead letters that are no longer entries, and may have left the queue undecided.
 	doubtful map[store.Pos]bool
@@ -43,7 +25,7 @@ var archivedRoles = []queue.Role{
 }
 
 // archived returns an entry of the snapshot as a message of the archive.
-func (s *snapshot) archived(e *store.Entry, payload []byte) archive.Message {
+func (s archiver) archived(e *store.Entry, payload []byte) archive.Message {
 	m := archive.Message{Payload: payload, Time: e.Expiry, Deliveries: e.Deliveries, Redelivered: e.Flags&store.FlagRedelivered != 0}
 	h := handling{key: e.Key, role: queue.RoleOf(e)}
 	if s.doubtful[e.Pos] {
@@ -111,7 +93,7 @@ func (q *localQueue) appendSnapshot(list []snapshot) []snapshot {
 	}
 	return append(list, snapshot{
 		backupPart: backupPart{ID: q.id, Messages: int64(n), Leads: true, Details: details && n > 0 || q.core.Stats().Keys > 0},
-		taken:      q.b.clock(), doubtful: doubtful, keys: queued.Remembered(),
+		archived:   archiver{q.b.clock(), doubtful}.archived, keys: queued.Remembered(),
 		entries: func(yield func(store.Entry) bool) {
 			for _, e := range letters {
 				if !yield(e) {
@@ -177,11 +159,14 @@ func (q *localQueue) appendDelayed(list []snapshot) []snapshot {
 			q.b.store.Retain(l.Pos, 1)
 			entries[i], routed[l.Seq] = store.Entry{Pos: l.Pos, Flags: store.FlagRedelivered}, true
 		}
-		list = append(list, snapshot{backupPart: backupPart{ID: to, Messages: int64(len(entries))}, entries: slices.Values(entries), read: readReleased})
+		list = append(list, snapshot{
+			backupPart: backupPart{ID: to, Messages: int64(len(entries))}, entries: slices.Values(entries),
+			read: readReleased, archived: archiver{}.archived,
+		})
 	}
 	queued := q.core.Snapshot()
 	s := snapshot{
-		backupPart: backupPart{ID: q.id, Leads: q != q.delays.own},
+		backupPart: backupPart{ID: q.id, Leads: q != q.delays.own}, archived: archiver{}.archived,
 		entries: func(yield func(store.Entry) bool) {
 			for e := range queued.All() {
 				if !routed[e.Seq] && !yield(e) {

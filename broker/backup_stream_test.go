@@ -60,7 +60,7 @@ func TestBackup_CountsWhatLeavesAStreamMeanwhile(t *testing.T) {
 	b := open(t, Options{})
 	k := dial(t, b).guest().stream("s")
 	for range messages {
-		k.appendTo("s", strings.Repeat("x", backupBlockBytes/2))
+		k.appendTo("s", strings.Repeat("x", blockBytes/2))
 	}
 	var file bytes.Buffer
 	if err := b.Backup(t.Context(), writerFunc(func(p []byte) (int, error) {

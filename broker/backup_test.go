@@ -247,12 +247,11 @@ func TestBackup_RetriesForDeadLettersOfADeletedQueue(t *testing.T) {
 	}
 	m.fill(3, nil)
 	call[amqp.QueueDeleteOk](m.k, 1, &amqp.QueueDelete{Queue: "from"})
-	k := &backup{b: m.Broker}
-	k.ctx, k.close = context.WithCancel(t.Context())
-	if retry, err := k.prepare(); !retry || err == nil {
-		t.Errorf("got %t, %v; want a retry", retry, err)
+	retrying, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+	defer cancel()
+	if err := m.Backup(retrying, io.Discard, false); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("got %v; want retries until the timeout", err)
 	}
-	k.close()
 	batch := m.acquire()
 	m.moves.open(batch)
 	m.release(batch)
@@ -266,7 +265,7 @@ type writerFunc func(p []byte) (int, error)
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 func TestBackup_OutlivesItsQueue(t *testing.T) {
-	const messages = 3 * backupBlockMessages
+	const messages = 3 * blockMessages
 	for _, fails := range []bool{false, true} {
 		m := newMoving(t, Options{}, nil, nil)
 		m.fill(messages, func(i int, p *amqp.PropertyList) { p.DeliveryMode = byte(1 + i%2) })
@@ -327,3 +326,6 @@ func isClosed(c <-chan struct{}) bool {
 		return false
 	}
 }
+
+// The limits of a block.
+const blockBytes, blockMessages = 1 << 20, 4096

@@ -66,6 +66,7 @@ type Broker struct {
 	runner *job.Runner
 
 	streams streams
+	backups *backupService
 	table   *retained.Table
 
 	clients *clientid.Registry
@@ -172,6 +173,7 @@ func Open(o Options) (*Broker, error) {
 		err = fmt.Errorf("read retained messages and sessions in %s: %w", o.DataDir, err)
 		return nil, errors.Join(err, b.streams.set.Load().Close(), b.store.Close())
 	}
+	b.backups = newBackupService(b.node, backupHost{b}, b.store, b.table)
 	b.logSetAside()
 	start := b.recover
 	if o.Join != nil {

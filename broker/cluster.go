@@ -228,7 +228,7 @@ func (b *Broker) serveNodes() {
 	b.node.Handle(serviceMirror, b.mirrors.serve)
 	b.node.Handle(serviceForward, b.serveForward)
 	b.node.Handle(serviceUpload, b.serveUpload)
-	b.node.Handle(serviceBackup, b.serveBackup)
+	b.backups.serve()
 	b.table.Serve()
 	b.clients.Serve()
 	b.node.HandleShared(serviceRelay, b.serveRelay)

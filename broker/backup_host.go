@@ -1,0 +1,45 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"io"
+
+	"amqpd/broker/internal/peer"
+)
+
+// ErrUnavailable means that a backup or restore is not possible now, for example because a node is down.
+var ErrUnavailable = peer.ErrUnavailable
+
+// Backup writes the definitions and messages of the whole cluster to w, as a tar file. It has every
+// message that was confirmed before the call and is still queued when it returns. If messages are on a
+// node that is down, it fails with ErrUnavailable before it writes anything; with partial it lists them
+// in the archive instead.
+func (b *Broker) Backup(ctx context.Context, w io.Writer, partial bool) error {
+	return b.backups.write(ctx, w, partial, false)
+}
+
+// ExportState writes an archive for a migration. It has the state that no client can read: remembered keys, retained
+// messages, wills and sessions. It fails with errors.ErrUnsupported until all nodes are upgraded.
+func (b *Broker) ExportState(ctx context.Context, w io.Writer) error {
+	if !b.node.Allows(peer.FeatureHoldings) {
+		return errors.ErrUnsupported
+	}
+	return b.backups.write(ctx, w, true, true)
+}
+
+// CheckBackups returns an ErrUnavailable while a node is of a release that has no backups.
+func (b *Broker) CheckBackups() error { return b.backups.check() }
+
+// backupHost implements snapshotHost.
+type backupHost struct{ *Broker }
+
+func (h backupHost) Snapshots() []snapshot { return h.snapshots() }
+
+func (h backupHost) StopMoves(ctx context.Context) error { return h.moves.close(ctx) }
+
+func (h backupHost) ResumeMoves() {
+	t := h.acquire()
+	defer h.release(t)
+	h.moves.open(t)
+}

@@ -1,0 +1,87 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"io"
+	"strings"
+	"time"
+
+	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/retained"
+	"amqpd/cluster/meta"
+	"amqpd/internal/archive"
+	"amqpd/store"
+)
+
+// snapshotHost is what a backupService needs of the broker.
+type snapshotHost interface {
+	ClusterName() string
+	RabbitMQVersion() string
+	// StopMoves stops messages from moving between queues, and waits for those on their way. ResumeMoves follows,
+	// also after an error.
+	StopMoves(ctx context.Context) error
+	ResumeMoves()
+	// Snapshots returns all messages of the node. Moves are stopped.
+	Snapshots() []snapshot
+}
+
+// backupTable is the part of *retained.Table that a backup reads. The methods are documented there.
+type backupTable interface {
+	HeldElsewhere() bool
+	List(view *meta.View, manifest *archive.Manifest) []retained.Part
+	Write(w *archive.Writer, parts []retained.Part) error
+}
+
+// backupService takes backups, and takes part in those of other nodes.
+type backupService struct {
+	node  *peer.Node
+	host  snapshotHost
+	store *store.Store
+	table backupTable
+}
+
+// newBackupService returns the service of a node.
+func newBackupService(node *peer.Node, host snapshotHost, s *store.Store, table backupTable) *backupService {
+	return &backupService{node, host, s, table}
+}
+
+// serve offers the service to the other nodes.
+func (b *backupService) serve() { b.node.Handle(serviceBackup, b.serveBackup) }
+
+// write writes an archive of the whole cluster. If messages are on a node that is down, it fails with
+// peer.ErrUnavailable before it writes anything; with partial it lists them in the archive instead. stateOnly leaves
+// out the messages of queues and streams.
+func (b *backupService) write(ctx context.Context, w io.Writer, partial, stateOnly bool) error {
+	if err := b.check(); err != nil {
+		return err
+	}
+	for deadline := time.Now().Add(backupFailoverWait); ; {
+		k := &attempt{backupService: b, stateOnly: stateOnly}
+		k.ctx, k.close = context.WithCancel(ctx)
+		retry, err := k.prepare()
+		retry = retry && time.Now().Before(deadline)
+		if err == nil || partial && !retry && errors.Is(err, errMissing) {
+			err := k.write(w)
+			k.close()
+			return err
+		}
+		if k.close(); !retry {
+			return peer.Unavailable(err.Error())
+		}
+		select {
+		case <-time.After(backupPause):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// check returns a peer.ErrUnavailable while a node is of a release that has no backups.
+func (b *backupService) check() error {
+	if b.node.Allows(peer.FeatureBackup) {
+		return nil
+	}
+	old := b.node.Lacking(peer.FeatureBackup)
+	return peer.Unavailable("backup and restore need all nodes to be upgraded; not yet upgraded: " + strings.Join(old, ", "))
+}
