@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/backup"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/retained"
 	"amqpd/internal/archive"
@@ -51,7 +52,7 @@ func (b *Broker) Restore(ctx context.Context, to RestoreTarget, block []byte) er
 	case to.Sessions:
 		return b.restoreTable(ctx, to, retained.KindSession, block)
 	}
-	list, err := parseBlock(block)
+	list, err := backup.ParseBlock(block)
 	if err != nil {
 		return amqp.PreconditionFailed(0, "%v", err)
 	}

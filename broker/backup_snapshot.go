@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"amqpd/broker/internal/backup"
 	"amqpd/internal/archive"
 	"amqpd/message"
 	"amqpd/queue"
@@ -45,14 +46,14 @@ func (s archiver) archived(e *store.Entry, payload []byte) archive.Message {
 }
 
 // snapshots returns all messages of the node. The caller has closed the gate for moves.
-func (b *Broker) snapshots() (list []snapshot) {
+func (b *Broker) snapshots() (list []backup.Snapshot) {
 	for _, v := range b.allVhosts() {
 		v.mu.RLock()
 		queues, delayed := slices.Collect(maps.Values(v.queues)), slices.Collect(maps.Values(v.delayed))
 		v.mu.RUnlock()
 		slices.SortFunc(queues, func(a, b *queueRef) int { return cmp.Compare(a.id, b.id) })
 		for _, r := range queues {
-			if q := r.here(); q != nil && backedUp(r.def.Load()) {
+			if q := r.here(); q != nil && backup.Includes(r.def.Load()) {
 				list = q.appendSnapshot(list)
 			}
 		}
@@ -63,8 +64,8 @@ func (b *Broker) snapshots() (list []snapshot) {
 		}
 	}
 	for _, q := range b.moves.sources() {
-		if q.delays == nil && backedUp(q.def.Load()) {
-			list = append(list, snapshot{backupPart: backupPart{ID: q.id, Departing: true}, entries: slices.Values([]store.Entry{})})
+		if q.delays == nil && backup.Includes(q.def.Load()) {
+			list = append(list, backup.Snapshot{Part: backup.Part{ID: q.id, Departing: true}, Entries: slices.Values([]store.Entry{})})
 		}
 	}
 	return list
@@ -72,7 +73,7 @@ func (b *Broker) snapshots() (list []snapshot) {
 
 // appendSnapshot adds the queue's messages to list, unless it is gone. As after a restart, dead letters
 // that have not reached their targets count as messages of the queue.
-func (q *localQueue) appendSnapshot(list []snapshot) []snapshot {
+func (q *localQueue) appendSnapshot(list []backup.Snapshot) []backup.Snapshot {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.gone {
@@ -91,10 +92,10 @@ func (q *localQueue) appendSnapshot(list []snapshot) []snapshot {
 		q.b.store.RetainAll(positions)
 		n += len(positions)
 	}
-	return append(list, snapshot{
-		backupPart: backupPart{ID: q.id, Messages: int64(n), Leads: true, Details: details && n > 0 || q.core.Stats().Keys > 0},
-		archived:   archiver{q.b.clock(), doubtful}.archived, keys: queued.Remembered(),
-		entries: func(yield func(store.Entry) bool) {
+	return append(list, backup.Snapshot{
+		Part:     backup.Part{ID: q.id, Messages: int64(n), Leads: true, Details: details && n > 0 || q.core.Stats().Keys > 0},
+		Archived: archiver{q.b.clock(), doubtful}.archived, Keys: queued.Remembered(),
+		Entries: func(yield func(store.Entry) bool) {
 			for _, e := range letters {
 				if !yield(e) {
 					return
@@ -102,7 +103,7 @@ func (q *localQueue) appendSnapshot(list []snapshot) []snapshot {
 			}
 			queued.All()(yield)
 		},
-		read: func(r *store.Reader, e *store.Entry) ([]byte, error) { return q.read(r, e.Seq, e.Pos) },
+		Read: func(r *store.Reader, e *store.Entry) ([]byte, error) { return q.read(r, e.Seq, e.Pos) },
 	})
 }
 
@@ -142,7 +143,7 @@ func (q *localQueue) departedEntries() (list []store.Entry, doubtful map[store.P
 
 // appendDelayed is appendSnapshot for a delay queue. A message that is already routed and waits for some of its
 // queues counts as a message of each of those.
-func (q *localQueue) appendDelayed(list []snapshot) []snapshot {
+func (q *localQueue) appendDelayed(list []backup.Snapshot) []backup.Snapshot {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.gone {
@@ -159,24 +160,24 @@ func (q *localQueue) appendDelayed(list []snapshot) []snapshot {
 			q.b.store.Retain(l.Pos, 1)
 			entries[i], routed[l.Seq] = store.Entry{Pos: l.Pos, Flags: store.FlagRedelivered}, true
 		}
-		list = append(list, snapshot{
-			backupPart: backupPart{ID: to, Messages: int64(len(entries))}, entries: slices.Values(entries),
-			read: readReleased, archived: archiver{}.archived,
+		list = append(list, backup.Snapshot{
+			Part: backup.Part{ID: to, Messages: int64(len(entries))}, Entries: slices.Values(entries),
+			Read: readReleased, Archived: archiver{}.archived,
 		})
 	}
 	queued := q.core.Snapshot()
-	s := snapshot{
-		backupPart: backupPart{ID: q.id, Leads: q != q.delays.own}, archived: archiver{}.archived,
-		entries: func(yield func(store.Entry) bool) {
+	s := backup.Snapshot{
+		Part: backup.Part{ID: q.id, Leads: q != q.delays.own}, Archived: archiver{}.archived,
+		Entries: func(yield func(store.Entry) bool) {
 			for e := range queued.All() {
 				if !routed[e.Seq] && !yield(e) {
 					return
 				}
 			}
 		},
-		read: func(r *store.Reader, e *store.Entry) ([]byte, error) { return q.read(r, e.Seq, e.Pos) },
+		Read: func(r *store.Reader, e *store.Entry) ([]byte, error) { return q.read(r, e.Seq, e.Pos) },
 	}
-	for e := range s.entries {
+	for e := range s.Entries {
 		q.b.store.Retain(e.Pos, 1)
 		s.Messages++
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/backup"
 	"amqpd/broker/internal/peer"
 	"amqpd/internal/archive"
 	"amqpd/stream"
@@ -14,8 +15,8 @@ import (
 const restoreCommitWait = 30 * time.Second
 
 // streamSnapshot returns the snapshot of a stream. REQUIRES mu.
-func (q *localQueue) streamSnapshot() snapshot {
-	return snapshotOfStream(q.id, q.resource(), q.led.log, func() bool {
+func (q *localQueue) streamSnapshot() backup.Snapshot {
+	return backup.OfStream(q.id, q.resource(), q.led.log, func() bool {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		return q.gone
@@ -24,7 +25,7 @@ func (q *localQueue) streamSnapshot() snapshot {
 
 // restoreStream is Restore for a block of a stream.
 func (b *Broker) restoreStream(ctx context.Context, to RestoreTarget, block []byte) error {
-	items, err := parseStreamBlock(block)
+	items, err := backup.ParseStreamBlock(block)
 	if err != nil {
 		return amqp.PreconditionFailed(0, "%v", err)
 	}
@@ -49,10 +50,10 @@ func (b *Broker) restoreStream(ctx context.Context, to RestoreTarget, block []by
 	continues := true
 	if !q.commit(ctx, func(w *stream.Writer) {
 		if !to.Append {
-			items, continues = itemsAfter(items, q.led.log.Stats().EndOffset, to.Again)
+			items, continues = backup.ItemsAfter(items, q.led.log.Stats().EndOffset, to.Again)
 		}
 		for _, it := range items {
-			restoreItem(w, it, !to.Append)
+			backup.RestoreItem(w, it, !to.Append)
 		}
 	}) {
 		return peer.Unavailable(what.String() + " did not confirm the messages")

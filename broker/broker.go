@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"amqpd/broker/auth"
+	"amqpd/broker/internal/backup"
 	"amqpd/broker/internal/clientid"
 	"amqpd/broker/internal/job"
 	"amqpd/broker/internal/peer"
@@ -66,7 +67,7 @@ type Broker struct {
 	runner *job.Runner
 
 	streams streams
-	backups *backupService
+	backups *backup.Service
 	table   *retained.Table
 
 	clients *clientid.Registry
@@ -173,7 +174,7 @@ func Open(o Options) (*Broker, error) {
 		err = fmt.Errorf("read retained messages and sessions in %s: %w", o.DataDir, err)
 		return nil, errors.Join(err, b.streams.set.Load().Close(), b.store.Close())
 	}
-	b.backups = newBackupService(b.node, backupHost{b}, b.store, b.table)
+	b.backups = backup.New(b.node, backupHost{b}, b.store, b.table)
 	b.logSetAside()
 	start := b.recover
 	if o.Join != nil {

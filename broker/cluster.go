@@ -228,7 +228,7 @@ func (b *Broker) serveNodes() {
 	b.node.Handle(serviceMirror, b.mirrors.serve)
 	b.node.Handle(serviceForward, b.serveForward)
 	b.node.Handle(serviceUpload, b.serveUpload)
-	b.backups.serve()
+	b.backups.Serve()
 	b.table.Serve()
 	b.clients.Serve()
 	b.node.HandleShared(serviceRelay, b.serveRelay)

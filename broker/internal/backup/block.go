@@ -1,4 +1,4 @@
-package broker
+package backup
 
 import (
 	"errors"
@@ -15,8 +15,8 @@ import (
 // maxRestoredOffset keeps offsets exact in JSON, with room for jumps.
 const maxRestoredOffset = 1 << 52
 
-// parseBlock returns the messages of a block, after checking them as far as queues rely on it.
-func parseBlock(block []byte) ([]archive.Message, error) {
+// ParseBlock returns the messages of a block, after checking them as far as queues rely on it.
+func ParseBlock(block []byte) ([]archive.Message, error) {
 	list, err := archive.Parse(nil, block)
 	for i := 0; err == nil && i < len(list); i++ {
 		if list[i].Remembered() {
@@ -41,8 +41,8 @@ func checkHeader(header []byte) error {
 	return err
 }
 
-// parseStreamBlock returns the items of a block, after checking them as far as readers rely on it.
-func parseStreamBlock(block []byte) ([]archive.Item, error) {
+// ParseStreamBlock returns the items of a block, after checking them as far as readers rely on it.
+func ParseStreamBlock(block []byte) ([]archive.Item, error) {
 	items, _, err := archive.ParseItems(block)
 	next := uint64(0)
 	for i := 0; err == nil && i < len(items); i++ {
@@ -100,9 +100,9 @@ func validEnvelope(b []byte) bool {
 	return len(b) > 0 && len(b) > 1+int(b[0]) && len(b) == 2+int(b[0])+int(b[1+int(b[0])])
 }
 
-// itemsAfter returns the items that a stream which ends at an offset still needs, and whether they
+// ItemsAfter returns the items that a stream which ends at an offset still needs, and whether they
 // continue it. Only an earlier attempt may have stored some.
-func itemsAfter(items []archive.Item, end uint64, again bool) (rest []archive.Item, continues bool) {
+func ItemsAfter(items []archive.Item, end uint64, again bool) (rest []archive.Item, continues bool) {
 	behind, boundary := false, false
 	rest = slices.DeleteFunc(items, func(it archive.Item) bool {
 		first, next := offsetsOf(it)
@@ -125,8 +125,8 @@ func offsetsOf(it archive.Item) (first, next uint64) {
 	return it.Value, it.Value
 }
 
-// restoreItem appends an item. Unless the stream keeps the original offsets, only messages make sense.
-func restoreItem(w *stream.Writer, it archive.Item, original bool) {
+// RestoreItem appends an item. Unless the stream keeps the original offsets, only messages make sense.
+func RestoreItem(w *stream.Writer, it archive.Item, original bool) {
 	switch {
 	case it.Kind == archive.Chunk:
 		if original {

@@ -1,4 +1,4 @@
-package broker
+package backup
 
 import (
 	"context"
@@ -14,8 +14,8 @@ import (
 	"amqpd/store"
 )
 
-// snapshotHost is what a backupService needs of the broker.
-type snapshotHost interface {
+// Host is what a Service needs of the broker.
+type Host interface {
 	ClusterName() string
 	RabbitMQVersion() string
 	// StopMoves stops messages from moving between queues, and waits for those on their way. ResumeMoves follows,
@@ -23,41 +23,41 @@ type snapshotHost interface {
 	StopMoves(ctx context.Context) error
 	ResumeMoves()
 	// Snapshots returns all messages of the node. Moves are stopped.
-	Snapshots() []snapshot
+	Snapshots() []Snapshot
 }
 
-// backupTable is the part of *retained.Table that a backup reads. The methods are documented there.
-type backupTable interface {
+// Table is the part of *retained.Table that a backup reads. The methods are documented there.
+type Table interface {
 	HeldElsewhere() bool
 	List(view *meta.View, manifest *archive.Manifest) []retained.Part
 	Write(w *archive.Writer, parts []retained.Part) error
 }
 
-// backupService takes backups, and takes part in those of other nodes.
-type backupService struct {
+// Service takes backups, and takes part in those of other nodes.
+type Service struct {
 	node  *peer.Node
-	host  snapshotHost
+	host  Host
 	store *store.Store
-	table backupTable
+	table Table
 }
 
-// newBackupService returns the service of a node.
-func newBackupService(node *peer.Node, host snapshotHost, s *store.Store, table backupTable) *backupService {
-	return &backupService{node, host, s, table}
+// New returns the service of a node.
+func New(node *peer.Node, host Host, s *store.Store, table Table) *Service {
+	return &Service{node, host, s, table}
 }
 
-// serve offers the service to the other nodes.
-func (b *backupService) serve() { b.node.Handle(serviceBackup, b.serveBackup) }
+// Serve offers the service to the other nodes.
+func (b *Service) Serve() { b.node.Handle(serviceBackup, b.serveBackup) }
 
-// write writes an archive of the whole cluster. If messages are on a node that is down, it fails with
+// Write writes an archive of the whole cluster. If messages are on a node that is down, it fails with
 // peer.ErrUnavailable before it writes anything; with partial it lists them in the archive instead. stateOnly leaves
 // out the messages of queues and streams.
-func (b *backupService) write(ctx context.Context, w io.Writer, partial, stateOnly bool) error {
-	if err := b.check(); err != nil {
+func (b *Service) Write(ctx context.Context, w io.Writer, partial, stateOnly bool) error {
+	if err := b.Check(); err != nil {
 		return err
 	}
-	for deadline := time.Now().Add(backupFailoverWait); ; {
-		k := &attempt{backupService: b, stateOnly: stateOnly}
+	for deadline := time.Now().Add(failoverWait); ; {
+		k := &attempt{Service: b, stateOnly: stateOnly}
 		k.ctx, k.close = context.WithCancel(ctx)
 		retry, err := k.prepare()
 		retry = retry && time.Now().Before(deadline)
@@ -70,15 +70,15 @@ func (b *backupService) write(ctx context.Context, w io.Writer, partial, stateOn
 			return peer.Unavailable(err.Error())
 		}
 		select {
-		case <-time.After(backupPause):
+		case <-time.After(retryPause):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-// check returns a peer.ErrUnavailable while a node is of a release that has no backups.
-func (b *backupService) check() error {
+// Check returns a peer.ErrUnavailable while a node is of a release that has no backups.
+func (b *Service) Check() error {
 	if b.node.Allows(peer.FeatureBackup) {
 		return nil
 	}

@@ -1,4 +1,4 @@
-package broker
+package backup
 
 import (
 	"context"
@@ -23,19 +23,19 @@ type streamSnapshot struct {
 	sequences, offsets map[string]uint64
 }
 
-// snapshotOfStream takes the snapshot of a stream that this node leads, while nothing is appended to it. name is for
+// OfStream takes the snapshot of a stream that this node leads, while nothing is appended to it. name is for
 // errors, and deposed reports whether the node has stopped leading it since.
-func snapshotOfStream(id uint64, name string, l *stream.Log, deposed func() bool) snapshot {
+func OfStream(id uint64, name string, l *stream.Log, deposed func() bool) Snapshot {
 	now := l.Stats()
 	s := &streamSnapshot{id: id, name: name, log: l, deposed: deposed, first: now.FirstOffset, end: now.EndOffset}
 	s.sequences, s.offsets = l.Tracked()
-	return snapshot{backupPart: backupPart{ID: id, Messages: int64(now.Messages + now.Pending), Leads: true}, stream: s}
+	return Snapshot{Part: Part{ID: id, Messages: int64(now.Messages + now.Pending), Leads: true}, stream: s}
 }
 
 // awaitStreams waits until the streams' snapshots are committed. They include the messages that were
 // not, because a dead letter may have left its queue for one of those.
-func (s *backupServer) awaitStreams() error {
-	ctx, cancel := context.WithTimeout(s.node.Context(), backupFailoverWait)
+func (s *server) awaitStreams() error {
+	ctx, cancel := context.WithTimeout(s.node.Context(), failoverWait)
 	defer cancel()
 	for i := range s.snapshots {
 		from := s.snapshots[i].stream
@@ -52,13 +52,13 @@ func (s *backupServer) awaitStreams() error {
 }
 
 // sendStream sends the snapshot r.Part, which is that of a stream.
-func (s *backupServer) sendStream(r *backupReport) (err error) {
+func (s *server) sendStream(r *stepReport) (err error) {
 	from, left := s.snapshots[r.Part].stream, s.snapshots[r.Part].Messages
-	s.snapshots[r.Part] = snapshot{}
+	s.snapshots[r.Part] = Snapshot{}
 	add := func(it archive.Item) {
-		if err == nil && len(r.Block) > 0 && len(r.Block)+len(it.Data) > backupBlockBytes {
-			err = s.report(r, backupSendTimeout)
-			*r = backupReport{Part: r.Part, Block: r.Block[:0]}
+		if err == nil && len(r.Block) > 0 && len(r.Block)+len(it.Data) > blockBytes {
+			err = s.report(r, sendTimeout)
+			*r = stepReport{Part: r.Part, Block: r.Block[:0]}
 		}
 		r.Block = it.Append(r.Block)
 	}
@@ -91,8 +91,8 @@ func (s *backupServer) sendStream(r *backupReport) (err error) {
 	}
 	add(archive.Item{Kind: archive.End, Value: from.end})
 	if r.Expired = left; err == nil {
-		err = s.report(r, backupSendTimeout)
+		err = s.report(r, sendTimeout)
 	}
-	*r = backupReport{Block: r.Block[:0]}
+	*r = stepReport{Block: r.Block[:0]}
 	return err
 }

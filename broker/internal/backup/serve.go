@@ -1,4 +1,4 @@
-package broker
+package backup
 
 import (
 	"context"
@@ -24,19 +24,19 @@ import (
 const serviceBackup = "backup"
 
 const (
-	// backupStepTimeout limits each of the first three steps.
-	backupStepTimeout = 5 * time.Second
-	// backupSendTimeout is how long a node waits to send a block, while other nodes send theirs.
-	backupSendTimeout = 10 * time.Minute
-	// backupBlockBytes and backupBlockMessages limit a block. A larger message has a block of its own.
-	backupBlockBytes    = 1 << 20
-	backupBlockMessages = 4096
+	// stepTimeout limits each of the first three steps.
+	stepTimeout = 5 * time.Second
+	// sendTimeout is how long a node waits to send a block, while other nodes send theirs.
+	sendTimeout = 10 * time.Minute
+	// blockBytes and blockMessages limit a block. A larger message has a block of its own.
+	blockBytes    = 1 << 20
+	blockMessages = 4096
 )
 
-// backupReport is what a node sends: the end of a step or, in the last step, a block.
-type backupReport struct {
+// stepReport is what a node sends: the end of a step or, in the last step, a block.
+type stepReport struct {
 	Error string
-	Parts []backupPart // step 3
+	Parts []Part // step 3
 
 	Part       int // index in Parts
 	Block      []byte
@@ -45,26 +45,26 @@ type backupReport struct {
 	Done       bool  // there are no more blocks
 }
 
-// backupServer is the state of one connection to serviceBackup.
-type backupServer struct {
-	*backupService
+// server is the state of one connection to serviceBackup.
+type server struct {
+	*Service
 	conn      net.Conn
 	in        *gob.Decoder
 	out       *gob.Encoder
-	snapshots []snapshot
+	snapshots []Snapshot
 	messages  bool // the latest order; without it the last step sends only remembered keys
 }
 
-func (b *backupService) serveBackup(_ cluster.Peer, conn net.Conn) {
+func (b *Service) serveBackup(_ cluster.Peer, conn net.Conn) {
 	defer conn.Close()
-	s := &backupServer{backupService: b, conn: conn, in: gob.NewDecoder(conn), out: gob.NewEncoder(conn)}
+	s := &server{Service: b, conn: conn, in: gob.NewDecoder(conn), out: gob.NewEncoder(conn)}
 	err := s.prepare()
 	if err == nil && s.messages {
 		err = s.awaitStreams()
 	}
 	reader := b.store.NewReader()
 	defer reader.Done()
-	report := backupReport{}
+	report := stepReport{}
 	for i := range s.snapshots {
 		if report.Part = i; s.snapshots[i].stream == nil {
 			err = s.send(reader, &report, err)
@@ -72,21 +72,21 @@ func (b *backupService) serveBackup(_ cluster.Peer, conn net.Conn) {
 			err = s.sendStream(&report)
 		}
 	}
-	if report = (backupReport{Done: true}); err != nil {
+	if report = (stepReport{Done: true}); err != nil {
 		report.Error = err.Error()
 	}
-	_ = s.report(&report, backupSendTimeout) // if this fails, the coordinator misses Done
+	_ = s.report(&report, sendTimeout) // if this fails, the coordinator misses Done
 }
 
 // prepare runs the first three steps, and returns on the order for the last.
-func (s *backupServer) prepare() error {
+func (s *server) prepare() error {
 	if err := s.node.CatchUp(); err != nil {
 		return err
 	}
 	if err := s.endStep(nil); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(s.node.Context(), backupStepTimeout)
+	ctx, cancel := context.WithTimeout(s.node.Context(), stepTimeout)
 	defer cancel()
 	defer s.host.ResumeMoves()
 	if s.host.StopMoves(ctx) != nil {
@@ -96,39 +96,39 @@ func (s *backupServer) prepare() error {
 		return err
 	}
 	s.snapshots = s.host.Snapshots()
-	parts := make([]backupPart, len(s.snapshots))
+	parts := make([]Part, len(s.snapshots))
 	for i := range parts {
-		parts[i] = s.snapshots[i].backupPart
+		parts[i] = s.snapshots[i].Part
 	}
 	return s.endStep(parts)
 }
 
 // endStep reports the end of a step and waits for the order to continue.
-func (s *backupServer) endStep(parts []backupPart) error {
-	if err := s.report(&backupReport{Parts: parts}, 2*backupStepTimeout); err != nil {
+func (s *server) endStep(parts []Part) error {
+	if err := s.report(&stepReport{Parts: parts}, 2*stepTimeout); err != nil {
 		return err
 	}
 	return s.in.Decode(&s.messages)
 }
 
-func (s *backupServer) report(r *backupReport, timeout time.Duration) error {
+func (s *server) report(r *stepReport, timeout time.Duration) error {
 	_ = s.conn.SetDeadline(time.Now().Add(timeout))
 	return s.out.Encode(r)
 }
 
 // send sends the snapshot r.Part in blocks, and releases its references. After a failure, also an earlier
 // one, it only releases them.
-func (s *backupServer) send(reader *store.Reader, r *backupReport, failed error) error {
+func (s *server) send(reader *store.Reader, r *stepReport, failed error) error {
 	from := &s.snapshots[r.Part]
 	var read []store.Pos // of the messages in r
 	flush := func() {
 		if failed == nil && (len(r.Block) > 0 || r.Unreadable > 0) {
-			failed = s.report(r, backupSendTimeout)
+			failed = s.report(r, sendTimeout)
 		}
 		s.store.ReleaseAll(read)
 		r.Block, r.Unreadable, read = r.Block[:0], 0, read[:0]
 	}
-	for e := range from.entries {
+	for e := range from.Entries {
 		if !s.messages {
 			s.store.Release(e.Pos)
 			continue
@@ -136,30 +136,30 @@ func (s *backupServer) send(reader *store.Reader, r *backupReport, failed error)
 		var payload []byte
 		if failed == nil {
 			var err error
-			if payload, err = from.read(reader, &e); err != nil && !store.Lost(err) {
+			if payload, err = from.Read(reader, &e); err != nil && !store.Lost(err) {
 				failed = fmt.Errorf("a message cannot be read: %w", err)
 			}
 		}
-		if len(read) == backupBlockMessages || len(r.Block)+len(payload) > backupBlockBytes {
+		if len(read) == blockMessages || len(r.Block)+len(payload) > blockBytes {
 			flush()
 		}
 		if read = append(read, e.Pos); payload == nil {
 			r.Unreadable++
 			continue
 		}
-		m := from.archived(&e, payload)
+		m := from.Archived(&e, payload)
 		r.Block = m.Append(r.Block)
 	}
-	if flush(); from.keys != nil {
+	if flush(); from.Keys != nil {
 		n := 0
-		for e := range from.keys {
-			m := from.archived(&e, nil)
-			if r.Block, n = m.Append(r.Block), n+1; n%backupBlockMessages == 0 {
+		for e := range from.Keys {
+			m := from.Archived(&e, nil)
+			if r.Block, n = m.Append(r.Block), n+1; n%blockMessages == 0 {
 				flush()
 			}
 		}
 		flush()
 	}
-	*from = snapshot{}
+	*from = Snapshot{}
 	return failed
 }

@@ -1,0 +1,295 @@
+package backup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"sync"
+	"time"
+
+	"amqpd/broker/internal/retained"
+	"amqpd/cluster"
+	"amqpd/cluster/meta"
+	"amqpd/internal/archive"
+	"amqpd/policy"
+)
+
+const (
+	// failoverWait is how long a backup waits for all queues to have a leader that answers.
+	failoverWait = 15 * time.Second
+	// retryPause is the pause between two attempts to take the snapshots.
+	retryPause = 500 * time.Millisecond
+	// receiveTimeout is how long a node may take for its next block.
+	receiveTimeout = time.Minute
+	// maxNamed limits the queues that an error names.
+	maxNamed = 10
+)
+
+// Includes reports whether a backup includes the queue. It leaves out those that belong to one client:
+// exclusive ones, and server-named ones that are not meant to last.
+func Includes(q *meta.Queue) bool {
+	return !q.Exclusive && (q.Durable && !q.AutoDelete || !strings.HasPrefix(q.Name, "amq."))
+}
+
+func sourceOf(q *meta.Queue) archive.Source {
+	if q.DelaysFor != "" {
+		return archive.Source{Vhost: q.Vhost, Name: q.DelaysFor, Exchange: true}
+	}
+	return archive.Source{Vhost: q.Vhost, Name: q.Name, Stream: q.Kind == policy.Stream.String()}
+}
+
+// attempt is the coordinator's state of one attempt.
+type attempt struct {
+	*Service
+	ctx        context.Context
+	close      context.CancelFunc // ends ctx, and with it the connections to the nodes
+	nodes      []*member
+	view       *meta.View // taken after the snapshots
+	manifest   archive.Manifest
+	tableParts []retained.Part
+	stateOnly  bool // see Service.Write
+}
+
+// member is the coordinator's connection to one node.
+type member struct {
+	id      string
+	name    string
+	conn    net.Conn
+	in      *gob.Decoder
+	out     *gob.Encoder
+	parts   []Part
+	sources []int // for each part, its index in the manifest; -1 if it is not wanted
+}
+
+// prepare has all nodes that are up take their snapshots, and builds the manifest. retry reports whether
+// a failure may pass within seconds.
+func (k *attempt) prepare() (retry bool, err error) {
+	if err := k.node.CatchUpContext(k.ctx); err != nil {
+		return false, err
+	}
+	before := k.node.View()
+	k.nodes = []*member{{id: k.node.ID(), name: k.node.Name()}}
+	var missing []string
+	for n := range before.Nodes() {
+		switch {
+		case n.ID == k.node.ID():
+		case n.Alive:
+			k.nodes = append(k.nodes, &member{id: n.ID, name: n.Name})
+		case before.HoldsDelayed(n.ID):
+			missing = append(missing, "the delayed messages on "+before.NameOf(n))
+		case before.HoldsTableAlone(n.ID):
+			missing = append(missing, "the retained messages on "+before.NameOf(n))
+		}
+	}
+	k.manifest = archive.Manifest{Created: time.Now().UTC(), Cluster: k.host.ClusterName(), StateOnly: k.stateOnly, Positions: before.LinkPositions()}
+	send := func(n *member) error { return n.order(!k.stateOnly) }
+	for _, step := range []func(*member) error{k.connect, (*member).step, (*member).step, send} {
+		if err := k.each(step); err != nil {
+			return true, err
+		}
+	}
+	k.view = k.node.View()
+	for _, n := range k.nodes {
+		for _, p := range n.parts {
+			if _, exists := k.view.QueueByID(p.ID); p.Departing && !exists {
+				return true, errors.New("a queue was deleted while its dead letters were on their way")
+			}
+		}
+	}
+	for _, q := range k.listSources() {
+		if _, existed := before.QueueByID(q.ID); !existed {
+			continue // it has no message from before the backup
+		}
+		n, led, _ := k.view.HomeOf(q.ID)
+		p, _ := k.view.Placement(q.ID)
+		what := sourceOf(q).String()
+		if n != nil {
+			what += " on " + k.view.NameOf(n)
+		}
+		missing = append(missing, what)
+		// It has just moved, or its replicas may be about to take over.
+		retry = retry || led || p.InSync.Len() > 1
+	}
+	if k.table.HeldElsewhere() {
+		missing = append(missing, "the retained messages, unless the backup is taken through a node that is no witness")
+	}
+	k.tableParts = k.table.List(k.view, &k.manifest)
+	if k.manifest.Missing = missing; len(missing) == 0 {
+		return false, nil
+	}
+	named := strings.Join(missing[:min(len(missing), maxNamed)], ", ")
+	if more := len(missing) - maxNamed; more > 0 {
+		named += fmt.Sprintf(" and %d more", more)
+	}
+	return retry, fmt.Errorf("%w: %s", errMissing, named)
+}
+
+var errMissing = errors.New("messages on a node that is down cannot be read")
+
+// listSources fills in the manifest's sources and maps the nodes' parts to them. It returns the queues
+// that no node has a snapshot of.
+func (k *attempt) listSources() (uncovered []*meta.Queue) {
+	index := map[uint64]int{}
+	var queues []*meta.Queue
+	for v := range k.view.Vhosts() {
+		for q := range k.view.Queues(v.Name) {
+			if Includes(q) {
+				index[q.ID], queues = len(k.manifest.Sources), append(queues, q)
+				k.manifest.Sources = append(k.manifest.Sources, sourceOf(q))
+			}
+		}
+		for x := range k.view.Exchanges(v.Name) {
+			if x.ID != 0 {
+				index[x.ID] = len(k.manifest.Sources)
+				k.manifest.Sources = append(k.manifest.Sources, archive.Source{Vhost: v.Name, Name: x.Name, Exchange: true})
+			}
+		}
+		for q := range k.view.AllQueues(v.Name) {
+			if q.DelaysFor != "" {
+				x, _ := k.view.Exchange(v.Name, q.DelaysFor)
+				index[q.ID], queues = index[x.ID], append(queues, q)
+			}
+		}
+	}
+	covered := map[uint64]bool{} // a queue that moved between two snapshots is in both
+	for _, n := range k.nodes {
+		for _, p := range n.parts {
+			source, exists := index[p.ID]
+			if !exists || p.Leads && covered[p.ID] {
+				n.sources = append(n.sources, -1)
+				continue
+			}
+			if s := k.manifest.Sources[source]; s.Stream && !p.Leads { // delayed messages, which have no offset yet
+				source = len(k.manifest.Sources)
+				k.manifest.Sources = append(k.manifest.Sources, archive.Source{Vhost: s.Vhost, Name: s.Name})
+			}
+			covered[p.ID] = covered[p.ID] || p.Leads
+			n.sources = append(n.sources, source)
+			if !k.stateOnly {
+				k.manifest.Sources[source].Messages += p.Messages
+			}
+			k.manifest.Details = k.manifest.Details || p.Details
+		}
+	}
+	for _, q := range queues {
+		if !covered[q.ID] {
+			uncovered = append(uncovered, q)
+		}
+	}
+	return uncovered
+}
+
+// write writes the archive, with the nodes' blocks in the order in which they arrive.
+func (k *attempt) write(to io.Writer) error {
+	var definitions bytes.Buffer
+	if err := meta.ExportWith(k.view, &definitions, meta.ExportOptions{RabbitMQVersion: k.host.RabbitMQVersion(), Typed: true}); err != nil {
+		return err
+	}
+	w, err := archive.NewWriter(to, k.manifest, definitions.Bytes())
+	if err != nil {
+		return err
+	}
+	k.view = nil
+	var writing sync.Mutex
+	failed := k.each(func(n *member) error {
+		for r := (stepReport{}); ; {
+			r = stepReport{Block: r.Block[:0]}
+			if err := n.receive(&r, receiveTimeout); err != nil || r.Done {
+				return err
+			}
+			if source := n.sources[r.Part]; source >= 0 {
+				writing.Lock()
+				if r.Unreadable > 0 {
+					w.Unreadable(source, r.Unreadable)
+				}
+				if r.Expired > 0 {
+					w.Expired(source, r.Expired)
+				}
+				err := w.Block(source, r.Block)
+				writing.Unlock()
+				if err != nil {
+					return err
+				}
+			}
+		}
+	})
+	if failed == nil {
+		failed = k.table.Write(w, k.tableParts)
+	}
+	return cmp.Or(failed, w.Close(failed))
+}
+
+// each calls f for all nodes at the same time. The first error disconnects all of them, and is returned.
+func (k *attempt) each(f func(*member) error) (first error) {
+	results := make(chan error)
+	for _, n := range k.nodes {
+		go func() {
+			err := f(n)
+			if err != nil {
+				err = fmt.Errorf("node %s: %w", n.name, err)
+			}
+			results <- err
+		}()
+	}
+	for range k.nodes {
+		if err := <-results; err != nil && first == nil {
+			first = err
+			k.close()
+		}
+	}
+	return first
+}
+
+// connect starts a node's side of the backup, and waits for the end of its first step.
+func (k *attempt) connect(n *member) (err error) {
+	if n.id == k.node.ID() {
+		var theirs net.Conn
+		n.conn, theirs = net.Pipe()
+		go k.node.Track(k.serveBackup)(cluster.Peer{}, theirs)
+	} else {
+		ctx, cancel := context.WithTimeout(k.ctx, stepTimeout)
+		defer cancel()
+		if n.conn, err = k.node.Dial(ctx, n.id, serviceBackup); err != nil {
+			return err
+		}
+	}
+	context.AfterFunc(k.ctx, func() { _ = n.conn.Close() })
+	n.in, n.out = gob.NewDecoder(n.conn), gob.NewEncoder(n.conn)
+	return n.receive(new(stepReport), stepTimeout)
+}
+
+// step orders the next step and waits for its end.
+func (n *member) step() error {
+	if err := n.order(true); err != nil {
+		return err
+	}
+	var r stepReport
+	err := n.receive(&r, stepTimeout+time.Second) // so that the node's own timeout gives the reason
+	n.parts = r.Parts
+	return err
+}
+
+// order tells the node to begin the next step. messages matters only for the last.
+func (n *member) order(messages bool) error {
+	_ = n.conn.SetWriteDeadline(time.Now().Add(stepTimeout))
+	return n.out.Encode(messages)
+}
+
+func (n *member) receive(r *stepReport, timeout time.Duration) error {
+	_ = n.conn.SetReadDeadline(time.Now().Add(timeout))
+	switch err := n.in.Decode(r); {
+	case errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
+		return errors.New("the connection was lost")
+	case err != nil:
+		return err
+	case r.Error != "":
+		return errors.New(r.Error)
+	}
+	return nil
+}
