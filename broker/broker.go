@@ -192,7 +192,7 @@ func Open(o Options) (*Broker, error) {
 		return nil, errors.Join(err, b.Stop(context.Background()))
 	}
 	b.table.Start()
-	b.life.background.Go(b.reapSessions)
+	b.life.background.Go(func() { reapSessions(b.node, expiryHost{b}, forwardTimeout) })
 	b.timers.Start()
 	return b, nil
 }

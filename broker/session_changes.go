@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 	"errors"
-	"iter"
 	"strings"
 
 	"amqpd/amqp"
@@ -125,27 +124,4 @@ func (n *namedClient) Memberships() map[string]protocol.Binding {
 		}
 	}
 	return found
-}
-
-// queuesWithPrefix yields the queues of a virtual host whose names have the prefix.
-func queuesWithPrefix(view *meta.View, vhost, prefix string) iter.Seq[*meta.Queue] {
-	return func(yield func(*meta.Queue) bool) {
-		for q := range view.QueuesFrom(vhost, prefix) {
-			if !strings.HasPrefix(q.Name, prefix) || !yield(q) {
-				return
-			}
-		}
-	}
-}
-
-// membersOf yields the client IDs and bindings of a shared queue's persistent members.
-func membersOf(view *meta.View, q *meta.Queue) iter.Seq2[string, *meta.Binding] {
-	return func(yield func(string, *meta.Binding) bool) {
-		for b := range view.BindingsTo(q.Vhost, "queue", q.Name) {
-			v, _ := b.Arguments.Get(protocol.MemberArgument)
-			if client, is := v.Str(); is && !yield(client, b) {
-				return
-			}
-		}
-	}
 }

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"cmp"
+	"iter"
 	"log/slog"
 	"math"
 	"slices"
@@ -10,16 +11,9 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
-	"amqpd/broker/internal/retained"
 	"amqpd/cluster/meta"
 	"amqpd/protocol"
 )
-
-// A session that ends while its client is offline has no connection to clean up after it. Its own queues expire by
-// x-expires. sessionReaper removes the rest: its memberships in shared queues, shared queues without members, and
-// queues that cannot expire because their node is down.
-//
-// It counts time from its own observations. So a restart or a restore can delay a removal, but not hasten it.
 
 const (
 	// reapInterval is the time between two rounds.
@@ -28,9 +22,28 @@ const (
 	maxMemberCheck = time.Minute
 )
 
+// reaperHost is what the reaper needs of the broker.
+type reaperHost interface {
+	// Connected returns the set of those clients that are connected to any node.
+	Connected(vhost string, ids []string) (map[string]bool, error)
+	// SessionStamp returns when a client's session state was last written, or 0 if it has none.
+	SessionStamp(v *meta.Vhost, client string) int64
+	// Apply changes definitions.
+	Apply(meta.Command) error
+	// ChangeBindings commits commands as one change, without those that remove a missing binding.
+	ChangeBindings(commands []meta.Command) error
+	// Consumers returns a queue's number of consumers, and whether it has had any, if this node leads it.
+	Consumers(queue uint64) (n int, consumed, led bool)
+	// DeleteIfUnused deletes those of this node's queues that have no consumer. After a failure the next round retries.
+	DeleteIfUnused(queues []uint64)
+}
+
 // sessionReaper belongs to its goroutine.
 type sessionReaper struct {
-	b       *Broker
+	node          *peer.Node
+	host          reaperHost
+	promotionWait time.Duration
+
 	shared  map[uint64]*sharedWatch // by queue ID; nil before the first round
 	members map[*meta.Binding]*membership
 	down    map[uint64]time.Time // by queue ID: since when it has had no leader
@@ -54,14 +67,16 @@ type membership struct {
 	checkAt time.Time
 }
 
-// reapSessions runs until the broker stops.
-func (b *Broker) reapSessions() {
-	for r := (sessionReaper{b: b}); b.node.Context().Err() == nil; b.node.Sleep(reapInterval) {
-		r.read(b.state.View())
+// reapSessions runs until the node's context ends. promotionWait is how long the consumers of a replicated queue wait
+// for its next leader.
+func reapSessions(node *peer.Node, host reaperHost, promotionWait time.Duration) {
+	r := sessionReaper{node: node, host: host, promotionWait: promotionWait}
+	for ; r.node.Context().Err() == nil; r.node.Sleep(reapInterval) {
+		r.read(r.node.View())
 		if len(r.shared) == 0 && !r.anyNodeDown() && len(r.down) == 0 {
 			continue
 		}
-		if b.cluster != nil && (b.node.AnyNodeSilent() || !b.node.Enabled(peer.FeatureHoldings)) { // a client may be connected unseen
+		if !r.node.Single() && (r.node.AnyNodeSilent() || !r.node.Enabled(peer.FeatureHoldings)) { // a client may be connected unseen
 			r.restartClocks()
 			continue
 		}
@@ -134,11 +149,11 @@ func (r *sessionReaper) anyNodeDown() bool {
 // leads reports whether this node does the work for the whole cluster. That is the first live one with a table.
 func (r *sessionReaper) leads() bool {
 	for n := range r.view.Nodes() {
-		if r.b.cluster != nil && n.Alive && !n.Witness {
-			return n.ID == r.b.node.ID()
+		if !r.node.Single() && n.Alive && !n.Witness {
+			return n.ID == r.node.ID()
 		}
 	}
-	return r.b.cluster == nil
+	return r.node.Single()
 }
 
 // expireMembers checks the members that are due.
@@ -160,32 +175,29 @@ func (r *sessionReaper) expireMembers() {
 
 // checkMembers removes those of the bindings whose sessions have expired.
 func (r *sessionReaper) checkMembers(vhost string, bindings []*meta.Binding) error {
-	b := r.b
 	var ids []string
 	for _, d := range bindings {
 		ids = append(ids, r.members[d].client)
 	}
-	connected, err := b.clients.Connected(vhost, ids)
+	connected, err := r.host.Connected(vhost, ids)
 	if err != nil {
 		return err
 	}
 	v, _ := r.view.Vhost(vhost)
-	scope, now := retained.Vhost{Name: vhost, Birth: v.Birth}, time.Now()
+	now := time.Now()
 	var binds, unbinds []meta.Command
 	for _, d := range bindings {
 		w := r.members[d]
-		if w.expired(now, connected[w.client], b.table.SessionStamp(scope, w.client)) {
+		if w.expired(now, connected[w.client], r.host.SessionStamp(v, w.client)) {
 			plain := *d // for the members without a persistent session
 			plain.Arguments = nil
 			binds, unbinds = append(binds, meta.NewBind(plain)), append(unbinds, meta.Unbind{Binding: *d})
 		}
 	}
-	t := b.acquire()
-	defer b.release(t)
-	if err := b.changeBindings(t, binds); err != nil { // first, so that no message falls between
+	if err := r.host.ChangeBindings(binds); err != nil { // first, so that no message falls between
 		return err
 	}
-	return b.changeBindings(t, unbinds)
+	return r.host.ChangeBindings(unbinds)
 }
 
 // expired records a check, and reports whether the session has expired. stamp is 0 if it has no state.
@@ -205,7 +217,7 @@ func (w *membership) expired(now time.Time, connected bool, stamp int64) bool {
 // expireUnavailable deletes the queues without a leader that their sessions no longer need. Such a queue has no
 // consumer, and fails the publishers of its topics.
 func (r *sessionReaper) expireUnavailable() {
-	before, view, now := r.down, r.b.state.View(), time.Now()
+	before, view, now := r.down, r.node.View(), time.Now()
 	r.down = map[uint64]time.Time{}
 	if !r.anyNodeDown() {
 		return
@@ -225,7 +237,7 @@ func (r *sessionReaper) expireUnavailable() {
 				expires = reapInterval
 			}
 			if p, _ := view.Placement(q.ID); expires > 0 && p.Target.Len() > 1 { // its consumers wait for a promotion
-				expires += forwardTimeout
+				expires += r.promotionWait
 			}
 			if expires > 0 && now.Sub(r.down[q.ID]) >= expires {
 				ids = append(ids, q.ID)
@@ -233,36 +245,52 @@ func (r *sessionReaper) expireUnavailable() {
 		}
 	}
 	for some := range slices.Chunk(ids, peer.CommandsPerProposal) {
-		if r.b.Apply(meta.DeleteQueues{IDs: some}) != nil {
+		if r.host.Apply(meta.DeleteQueues{IDs: some}) != nil {
 			return // the next round retries
 		}
-		r.b.log.Info("deleted the queues of sessions that have ended while their node is down", slog.Int("queues", len(some)))
+		r.node.Log().Info("deleted the queues of sessions that have ended while their node is down", slog.Int("queues", len(some)))
 	}
 }
 
 // deleteUnused deletes this node's shared queues that have had neither members nor consumers in two rounds.
 func (r *sessionReaper) deleteUnused() {
-	b, view := r.b, r.b.state.View()
-	var unused []*localQueue
+	view := r.node.View()
+	var unused []uint64
 	for id, w := range r.shared {
-		var q *localQueue
-		if ref := b.queueByID(id); ref != nil {
-			q = ref.here()
-		}
-		if q == nil {
+		q, exists := view.QueueByID(id)
+		consumers, consumed, led := r.host.Consumers(id)
+		if !exists || !led {
 			w.inherited, w.unused = true, false
 			continue
 		}
-		_, consumers := q.counters()
 		was := w.unused
-		w.unused = consumers == 0 && (w.inherited || q.consumed.Load()) && !hasMembers(view, q.def.Load())
+		w.unused = consumers == 0 && (w.inherited || consumed) && !hasMembers(view, q)
 		if was && w.unused && len(unused) < peer.CommandsPerProposal {
-			unused = append(unused, q)
+			unused = append(unused, id)
 		}
 	}
-	t := b.acquire()
-	defer b.release(t)
-	if todo, _, err := b.proposeDeleteAll(unused, t, condition{ifUnused: true}); err == nil { // or the next round retries
-		b.finish(t, todo, nil)
+	r.host.DeleteIfUnused(unused)
+}
+
+// queuesWithPrefix yields the queues of a virtual host whose names have the prefix.
+func queuesWithPrefix(view *meta.View, vhost, prefix string) iter.Seq[*meta.Queue] {
+	return func(yield func(*meta.Queue) bool) {
+		for q := range view.QueuesFrom(vhost, prefix) {
+			if !strings.HasPrefix(q.Name, prefix) || !yield(q) {
+				return
+			}
+		}
+	}
+}
+
+// membersOf yields the client IDs and bindings of a shared queue's persistent members.
+func membersOf(view *meta.View, q *meta.Queue) iter.Seq2[string, *meta.Binding] {
+	return func(yield func(string, *meta.Binding) bool) {
+		for b := range view.BindingsTo(q.Vhost, "queue", q.Name) {
+			v, _ := b.Arguments.Get(protocol.MemberArgument)
+			if client, is := v.Str(); is && !yield(client, b) {
+				return
+			}
+		}
 	}
 }

@@ -1,0 +1,48 @@
+package broker
+
+import (
+	"amqpd/broker/internal/retained"
+	"amqpd/cluster/meta"
+)
+
+// expiryHost implements reaperHost.
+type expiryHost struct{ b *Broker }
+
+func (h expiryHost) Connected(vhost string, ids []string) (map[string]bool, error) {
+	return h.b.clients.Connected(vhost, ids)
+}
+
+func (h expiryHost) SessionStamp(v *meta.Vhost, client string) int64 {
+	return h.b.table.SessionStamp(retained.Vhost{Name: v.Name, Birth: v.Birth}, client)
+}
+
+func (h expiryHost) Apply(c meta.Command) error { return h.b.Apply(c) }
+
+func (h expiryHost) ChangeBindings(commands []meta.Command) error {
+	t := h.b.acquire()
+	defer h.b.release(t)
+	return h.b.changeBindings(t, commands)
+}
+
+func (h expiryHost) Consumers(id uint64) (n int, consumed, led bool) {
+	q := h.b.ledQueue(id)
+	if q == nil {
+		return 0, false, false
+	}
+	_, n = q.counters()
+	return n, q.consumed.Load(), true
+}
+
+func (h expiryHost) DeleteIfUnused(ids []uint64) {
+	var queues []*localQueue
+	for _, id := range ids {
+		if q := h.b.ledQueue(id); q != nil {
+			queues = append(queues, q)
+		}
+	}
+	t := h.b.acquire()
+	defer h.b.release(t)
+	if todo, _, err := h.b.proposeDeleteAll(queues, t, condition{ifUnused: true}); err == nil {
+		h.b.finish(t, todo, nil)
+	}
+}
