@@ -18,6 +18,7 @@ import (
 	"amqpd/broker/internal/clientid"
 	"amqpd/broker/internal/job"
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/reaper"
 	"amqpd/broker/internal/retained"
 	"amqpd/broker/internal/timer"
 	"amqpd/broker/internal/wire"
@@ -192,7 +193,7 @@ func Open(o Options) (*Broker, error) {
 		return nil, errors.Join(err, b.Stop(context.Background()))
 	}
 	b.table.Start()
-	b.life.background.Go(func() { reapSessions(b.node, expiryHost{b}, forwardTimeout) })
+	b.life.background.Go(func() { reaper.Run(b.node, expiryHost{b}, forwardTimeout) })
 	b.timers.Start()
 	return b, nil
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/reaper"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
 	"amqpd/protocol"
@@ -116,8 +117,8 @@ func (b *Broker) changeBindings(t *batch, commands []meta.Command) error {
 
 func (n *namedClient) Memberships() map[string]protocol.Binding {
 	view, found := n.c.b.state.View(), map[string]protocol.Binding{}
-	for q := range queuesWithPrefix(view, n.c.vhost.name, protocol.SharedQueuePrefix) {
-		for client, b := range membersOf(view, q) {
+	for q := range reaper.QueuesWithPrefix(view, n.c.vhost.name, protocol.SharedQueuePrefix) {
+		for client, b := range reaper.MembersOf(view, q) {
 			if client == n.c.login.allowed.ClientID {
 				found[q.Name] = protocol.Binding{Exchange: b.Source, Key: b.Key, Arguments: b.Arguments}
 			}
