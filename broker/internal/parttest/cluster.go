@@ -43,8 +43,8 @@ type Member struct {
 	services sync.Map
 }
 
-// Handler serves a connection from another node.
-type Handler = func(cluster.Peer, net.Conn)
+// handler serves a connection from another node.
+type handler = func(cluster.Peer, net.Conn)
 
 // NewCluster starts members with the IDs "0", "1" and so on, which stop at the end of the test.
 func NewCluster(t testing.TB, size int) *Cluster {
@@ -126,12 +126,6 @@ func (m *Member) Lack(f *peer.Feature) {
 	}
 }
 
-// Intercept replaces the handler of a service with what wrap makes of it.
-func (m *Member) Intercept(service string, wrap func(Handler) Handler) {
-	serve, _ := m.services.Load(service)
-	m.services.Store(service, wrap(serve.(Handler)))
-}
-
 // Stop ends the member's waits and connections. It may be called twice.
 func (m *Member) Stop() {
 	m.Node.EndWaits()
@@ -149,7 +143,7 @@ func (network) LeaseUntil() time.Time                  { return time.Time{} }
 func (n network) Leased() bool                         { return !n.cutOff.Load() && !n.Slow.Load() }
 func (n network) Lease() (held, current bool)          { return !n.cutOff.Load(), n.Leased() }
 func (n network) CatchUp(ctx context.Context) error    { return n.Barrier(ctx) }
-func (n network) Handle(service string, serve Handler) { n.services.Store(service, serve) }
+func (n network) Handle(service string, serve handler) { n.services.Store(service, serve) }
 
 func (n network) Barrier(ctx context.Context) error {
 	if n.cutOff.Load() {
@@ -182,7 +176,7 @@ func (n network) Dial(_ context.Context, id, service string) (net.Conn, error) {
 	mine, theirs := net.Pipe()
 	go func() {
 		defer theirs.Close()
-		serve.(Handler)(cluster.Peer{ID: n.Node.ID(), Process: 1}, theirs)
+		serve.(handler)(cluster.Peer{ID: n.Node.ID(), Process: 1}, theirs)
 	}()
 	return mine, nil
 }
