@@ -38,18 +38,22 @@
 //	conn*, channel*, consumer*    a client and its methods
 //	batch*                        publishing and delivering
 //	queue*, dead_letter*          running queues
-//	stream*                       streams: publishing, readers, groups
+//	stream*                       streams: publishing and delivering
 //	session*                      client IDs, and subscribers without a queue
 //	exchange*                     exchanges that hold messages, tracing and events
 //	vhost*, definitions*          what is declared, and how it changes
 //	cluster*                      membership and partitions
 //	forward*, relay*              queues on other nodes
 //	mirror*                       replication
-//	link*                         when and where shovels and federation links run
+//	link*, retained*, backup*     the engine's side of the parts job, retained and backup
 //	agent*, view*, events, audit  the management API's side
-//	alarm, timers                 back-pressure and deadlines
+//	alarm, quota                  back-pressure and limits on memory
 //
 // # What belongs elsewhere
+//
+// A part with its own state and its own goroutine or service is a package under internal. It gets a
+// *peer.Node and a small Host interface, which it declares itself and this package implements. Code
+// that takes a queue's lock or fills a batch stays here.
 //
 // The rules of ordering are in package queue, routing in exchange, the meaning of arguments in
 // policy, durability in store, and frames in protocol/amqp091.

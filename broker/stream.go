@@ -20,8 +20,7 @@ import (
 //
 //	publish ─► localQueue on the leader ─► stream.Log ═══► the Logs of the other replicas
 //	                                           │
-//	client's node:  streamReader ◄─ streamread.Cursor ◄─ this node's Log, or else another node's
-//	                     └─ streamread.Member, offsets ─ notes ─► leader: groups, stored offsets
+//	client's node:  streamReader ◄─ package streamread
 //
 // The leader is a localQueue whose state machine stays empty, so routing, confirms, transactions,
 // forwarding and failover are those of queues. A reader lives on its client's node and keeps its own

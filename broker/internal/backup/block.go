@@ -60,7 +60,8 @@ func ParseStreamBlock(block []byte) ([]archive.Item, error) {
 		if first < next || end > maxRestoredOffset {
 			err = errors.New("its offset is out of order or too high")
 		}
-		if next = end; err != nil {
+		next = end
+		if err != nil {
 			return nil, fmt.Errorf("item %d: %w", i+1, err)
 		}
 	}

@@ -120,7 +120,8 @@ func (k *attempt) prepare() (retry bool, err error) {
 		missing = append(missing, "the retained messages, unless the backup is taken through a node that is no witness")
 	}
 	k.tableParts = k.table.List(k.view, &k.manifest)
-	if k.manifest.Missing = missing; len(missing) == 0 {
+	k.manifest.Missing = missing
+	if len(missing) == 0 {
 		return false, nil
 	}
 	named := strings.Join(missing[:min(len(missing), maxNamed)], ", ")

@@ -66,13 +66,15 @@ func (b *Service) serveBackup(_ cluster.Peer, conn net.Conn) {
 	defer reader.Done()
 	report := stepReport{}
 	for i := range s.snapshots {
-		if report.Part = i; s.snapshots[i].stream == nil {
+		report.Part = i
+		if s.snapshots[i].stream == nil {
 			err = s.send(reader, &report, err)
 		} else if err == nil && s.messages {
 			err = s.sendStream(&report)
 		}
 	}
-	if report = (stepReport{Done: true}); err != nil {
+	report = (stepReport{Done: true})
+	if err != nil {
 		report.Error = err.Error()
 	}
 	_ = s.report(&report, sendTimeout) // if this fails, the coordinator misses Done
@@ -143,14 +145,16 @@ func (s *server) send(reader *store.Reader, r *stepReport, failed error) error {
 		if len(read) == blockMessages || len(r.Block)+len(payload) > blockBytes {
 			flush()
 		}
-		if read = append(read, e.Pos); payload == nil {
+		read = append(read, e.Pos)
+		if payload == nil {
 			r.Unreadable++
 			continue
 		}
 		m := from.Archived(&e, payload)
 		r.Block = m.Append(r.Block)
 	}
-	if flush(); from.Keys != nil {
+	flush()
+	if from.Keys != nil {
 		n := 0
 		for e := range from.Keys {
 			m := from.Archived(&e, nil)

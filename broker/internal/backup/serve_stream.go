@@ -90,7 +90,8 @@ func (s *server) sendStream(r *stepReport) (err error) {
 		}
 	}
 	add(archive.Item{Kind: archive.End, Value: from.end})
-	if r.Expired = left; err == nil {
+	r.Expired = left
+	if err == nil {
 		err = s.report(r, sendTimeout)
 	}
 	*r = stepReport{Block: r.Block[:0]}

@@ -66,7 +66,8 @@ func (b *Service) Write(ctx context.Context, w io.Writer, partial, stateOnly boo
 			k.close()
 			return err
 		}
-		if k.close(); !retry {
+		k.close()
+		if !retry {
 			return peer.Unavailable(err.Error())
 		}
 		select {

@@ -30,7 +30,7 @@ type Claim struct {
 	close   func() // closes the connection
 	id      clientID
 	stamp   claimStamp
-	ended   chan struct{} // closed by release
+	ended   chan struct{} // closed by Release
 	granted atomic.Bool   // its connection no longer waits
 	// awaitedUntil is when the connection that takes over stops waiting for this one; nil until there is one.
 	awaitedUntil atomic.Pointer[time.Time]

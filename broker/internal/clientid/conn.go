@@ -179,7 +179,8 @@ func (l *Conn) serve(h linkHandler) error {
 			return os.ErrDeadlineExceeded
 		}
 		used, need, valid := l.frames(b, h)
-		if h.finish(in.LastRead()); !valid {
+		h.finish(in.LastRead())
+		if !valid {
 			return peer.ErrBadReply
 		}
 		l.out.Flush()

@@ -123,14 +123,15 @@ func (s *Registry) Listen(k exchange.TapKey) (arrived []<-chan struct{}) {
 		if done == nil {
 			continue
 		}
-		if p.kick(); !p.silent {
+		p.kick()
+		if !p.silent {
 			arrived = append(arrived, done)
 		}
 	}
 	return arrived
 }
 
-// Unlisten undoes listen.
+// Unlisten undoes Listen.
 func (s *Registry) Unlisten(k exchange.TapKey) {
 	if s.node.Single() {
 		return
@@ -189,7 +190,8 @@ func (s *Registry) unlink(p *clientPeer, retry, silent bool) (member bool) {
 	for _, done := range p.claims {
 		close(done)
 	}
-	if clear(p.claims); p.dialed != nil {
+	clear(p.claims)
+	if p.dialed != nil {
 		close(p.dialed)
 		p.dialed = nil
 	}
@@ -200,7 +202,8 @@ func (s *Registry) unlink(p *clientPeer, retry, silent bool) (member bool) {
 func (s *Registry) connect(p *clientPeer) (heard bool, err error) {
 	ctx, cancel := context.WithTimeout(s.node.Context(), Timeout)
 	nc, err := s.node.Dial(ctx, p.node, serviceClients)
-	if cancel(); err != nil {
+	cancel()
+	if err != nil {
 		return false, err
 	}
 	defer context.AfterFunc(s.node.Context(), func() { _ = nc.Close() })()

@@ -186,7 +186,8 @@ func (r *Runner) run() {
 		commands, busy := r.pass(began)
 		rest := min(linkRest*time.Since(began), maxLinkRest)
 		r.propose(r.owners.proposing, commands)
-		if tick = nil; busy && !r.node.Single() {
+		tick = nil
+		if busy && !r.node.Single() {
 			tick = time.After(linkTick)
 		}
 		select {
@@ -236,7 +237,8 @@ func (r *Runner) pass(now time.Time) (commands []meta.Command, busy bool) {
 			}
 		}
 	}
-	if r.steady = nil; !r.node.Single() && allowed && r.leased.Equal(now) {
+	r.steady = nil
+	if !r.node.Single() && allowed && r.leased.Equal(now) {
 		if commands = r.settleOwners(view, now); len(commands) == 0 && r.allOwned(view) {
 			r.steady = view
 		}

@@ -54,7 +54,7 @@ func AskOthers[A, Q any](n *Node, service string, timeout time.Duration, questio
 	return answers, nil
 }
 
-// Answer is the server side of ask. It replies to each request for a service with the result of answer.
+// Answer is the server side of Ask. It replies to each request for a service with the result of answer.
 func Answer[Q, A any](n *Node, service string, timeout time.Duration, answer func(Q) A) {
 	n.HandleShared(service, func(_ cluster.Peer, conn net.Conn) {
 		_ = conn.SetDeadline(time.Now().Add(timeout))

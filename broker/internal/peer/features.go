@@ -57,7 +57,7 @@ var featureNames = [...]string{
 // Enabled reports whether every member of the cluster has f.
 func (n *Node) Enabled(f Feature) bool { return n.features.Load()&(1<<f) != 0 }
 
-// ReadFeatures updates the result of enabled from the cluster's members. It returns the features that were
+// ReadFeatures updates the result of Enabled from the cluster's members. It returns the features that were
 // switched on or off since the last call.
 func (n *Node) ReadFeatures() (switched []Feature) {
 	n.readingFeatures.Lock()
@@ -71,7 +71,8 @@ func (n *Node) ReadFeatures() (switched []Feature) {
 			on |= 1 << f
 			continue
 		}
-		if off = append(off, name); len(nodes) > len(lacking) {
+		off = append(off, name)
+		if len(nodes) > len(lacking) {
 			lacking = nodes
 		}
 	}

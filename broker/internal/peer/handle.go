@@ -70,7 +70,7 @@ func (s *incoming) close() {
 	s.mu.Unlock()
 }
 
-// Track makes disconnect close the connections that serve handles, and AwaitHandlers wait for it.
+// Track makes Disconnect close the connections that serve handles, and AwaitHandlers wait for it.
 func (n *Node) Track(serve func(cluster.Peer, net.Conn)) func(cluster.Peer, net.Conn) {
 	return func(from cluster.Peer, conn net.Conn) {
 		if !n.incoming.add(conn) {
@@ -95,5 +95,5 @@ func (n *Node) Dial(ctx context.Context, node, service string) (net.Conn, error)
 // Disconnect closes the connections from other nodes, and refuses new ones. It does not block.
 func (n *Node) Disconnect() { n.incoming.close() }
 
-// AwaitHandlers waits for the handlers of the connections that disconnect has closed.
+// AwaitHandlers waits for the handlers of the connections that Disconnect has closed.
 func (n *Node) AwaitHandlers() { n.incoming.all.Wait() }

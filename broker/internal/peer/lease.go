@@ -95,7 +95,7 @@ func (n *Node) CutOff() bool { return n.Isolated() && !n.WithinIsolationTimeout(
 // CommitTimeout.
 func (n *Node) CatchUp() error { return n.CatchUpContext(context.Background()) }
 
-// CatchUpContext is like catchUp, but also ends with ctx.
+// CatchUpContext is like CatchUp, but also ends with ctx.
 func (n *Node) CatchUpContext(ctx context.Context) error {
 	if n.cluster == nil {
 		return nil

@@ -46,7 +46,7 @@ type Node struct {
 	started atomic.Bool
 
 	features        atomic.Uint64 // one bit for each feature that is on
-	readingFeatures sync.Mutex    // orders the calls of readFeatures
+	readingFeatures sync.Mutex    // orders the calls of ReadFeatures
 
 	isolation isolation
 	silence   silence

@@ -65,7 +65,8 @@ func (n *Node) probeSilent(m cluster.Member) {
 	s := &n.silence
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if delete(s.probing, m.ID); refused {
+	delete(s.probing, m.ID)
+	if refused {
 		s.refused[m.ID] = m.Since
 	}
 }

@@ -39,7 +39,7 @@ func (d *DeclaredAt) Note(index uint64, r *meta.Result) {
 	}
 }
 
-// AwaitPeersFor is awaitPeers for a reply that only says that the named queue or exchange exists.
+// AwaitPeersFor is AwaitPeers for a reply that only says that the named queue or exchange exists.
 func (n *Node) AwaitPeersFor(d *DeclaredAt, name string) {
 	c, knows := n.cluster.(interface{ AppliedEverywhere() uint64 })
 	if !knows || max(d.all.Load(), d.of(name).Load()) > c.AppliedEverywhere() {

@@ -21,7 +21,7 @@ func (u *tableCatchUp) begin(node string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.pending == nil {
-		u.pending, u.timeout = map[string]bool{}, time.AfterFunc(tableCatchUpTimeout, u.endAll)
+		u.pending, u.timeout = map[string]bool{}, time.AfterFunc(catchUpTimeout, u.endAll)
 		u.since = time.Now()
 		u.done.Store(new(make(chan struct{})))
 	}
@@ -33,14 +33,15 @@ func (u *tableCatchUp) progress(node string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.pending[node] {
-		u.timeout.Reset(min(tableCatchUpTimeout, tableCatchUpMost-time.Since(u.since)))
+		u.timeout.Reset(min(catchUpTimeout, maxCatchUp-time.Since(u.since)))
 	}
 }
 
 func (u *tableCatchUp) end(node string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if delete(u.pending, node); len(u.pending) == 0 {
+	delete(u.pending, node)
+	if len(u.pending) == 0 {
 		u.release()
 	}
 }

@@ -14,8 +14,8 @@ import (
 // A node is removed while it is down and cannot be asked, and one that starts from an old directory cannot know what
 // it has missed. So each node keeps a meta.TableRecord in the definitions, which says who else has its entries.
 
-// tableRecordTimeout limits one attempt to update the record, and so what that adds to a stop.
-const tableRecordTimeout = 2 * time.Second
+// recordTimeout limits one attempt to update the record, and so what that adds to a stop.
+const recordTimeout = 2 * time.Second
 
 // ownDoubt stands in tableCatchUp for the round that settles this node's doubt. It is no node's ID.
 const ownDoubt = ""
@@ -89,7 +89,7 @@ func (x *Table) updateRecord(ctx context.Context) error {
 			return err
 		}
 	}
-	return x.host.Record(ctx, tableRecordTimeout, meta.RecordTable(x.node.ID(), r))
+	return x.host.Record(ctx, recordTimeout, meta.RecordTable(x.node.ID(), r))
 }
 
 // keepRecord calls updateRecord until the broker stops, and once more then.

@@ -16,20 +16,20 @@ import (
 const serviceTable = "table"
 
 const (
-	// tableLag is how long a commit waits for another node. A node that takes longer is not waited for
+	// maxLag is how long a commit waits for another node. A node that takes longer is not waited for
 	// until it has caught up.
-	tableLag = time.Second
-	// tableCatchUpTimeout is how long reads wait for the first round of another node while it sends
-	// nothing, and tableCatchUpMost how long in all.
-	tableCatchUpTimeout = 5 * time.Second
-	tableCatchUpMost    = 20 * time.Second
-	// tableRequestTimeout ends a connection whose request gets no reply.
-	tableRequestTimeout = time.Minute
-	// tableRedial is the pause between two attempts to connect.
-	tableRedial = 200 * time.Millisecond
-	// tableSmallRequest is the size in bytes up to which a request is stored even on a full disk, so that
+	maxLag = time.Second
+	// catchUpTimeout is how long reads wait for the first round of another node while it sends
+	// nothing, and maxCatchUp how long in all.
+	catchUpTimeout = 5 * time.Second
+	maxCatchUp     = 20 * time.Second
+	// requestTimeout ends a connection whose request gets no reply.
+	requestTimeout = time.Minute
+	// redialPause is the pause between two attempts to connect.
+	redialPause = 200 * time.Millisecond
+	// smallRequest is the size in bytes up to which a request is stored even on a full disk, so that
 	// consumers can still connect and drain their queues.
-	tableSmallRequest = 64 << 10
+	smallRequest = 64 << 10
 )
 
 // sender sends this node's writes to one process of another node, over one connection after another.
@@ -39,10 +39,10 @@ type sender struct {
 	cancel  context.CancelFunc
 	wake    chan struct{} // capacity 1
 
-	acked   uint64 // guarded by table.mu: the node has the writes up to this sequence number
-	pulled  uint64 // guarded by table.mu: the last ticket of lww.Table.Pull that it has answered
-	lagging bool   // guarded by table.mu: commits do not wait for the node
-	covered bool   // guarded by table.mu: a round has ended on the current connection
+	acked   uint64 // guarded by Table.mu: the node has the writes up to this sequence number
+	pulled  uint64 // guarded by Table.mu: the last ticket of lww.Table.Pull that it has answered
+	lagging bool   // guarded by Table.mu: commits do not wait for the node
+	covered bool   // guarded by Table.mu: a round has ended on the current connection
 }
 
 func (l *sender) signal() {
@@ -61,7 +61,8 @@ func (x *Table) followMembers() {
 	live := map[string]uint64{}
 	for n := range x.node.View().Nodes() {
 		if n.ID != x.node.ID() && !n.Witness {
-			if others = append(others, n.ID); n.Alive {
+			others = append(others, n.ID)
+			if n.Alive {
 				live[n.ID] = n.Process
 			}
 		}
@@ -109,7 +110,7 @@ func (x *Table) keepLinked(ctx context.Context, l *sender, out *lww.Link) {
 		x.mu.Unlock()
 		select {
 		case <-ctx.Done():
-		case <-time.After(tableRedial):
+		case <-time.After(redialPause):
 		}
 		x.mu.Lock() // or this could replace the link to the node's next process
 		if ctx.Err() != nil {
@@ -123,9 +124,10 @@ func (x *Table) keepLinked(ctx context.Context, l *sender, out *lww.Link) {
 
 // send connects to the link's node and sends requests until one fails.
 func (x *Table) send(ctx context.Context, l *sender, out *lww.Link) error {
-	dialing, cancel := context.WithTimeout(ctx, tableCatchUpTimeout)
+	dialing, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	conn, err := x.node.Dial(dialing, l.node, serviceTable)
-	if cancel(); err != nil {
+	cancel()
+	if err != nil {
 		return err
 	}
 	defer conn.Close()
@@ -145,7 +147,7 @@ func (x *Table) send(ctx context.Context, l *sender, out *lww.Link) error {
 			}
 		}
 		began := time.Now()
-		_ = conn.SetDeadline(began.Add(tableRequestTimeout))
+		_ = conn.SetDeadline(began.Add(requestTimeout))
 		var reply lww.Reply
 		if err := requests.Encode(request); err != nil {
 			return err
@@ -161,7 +163,7 @@ func (x *Table) send(ctx context.Context, l *sender, out *lww.Link) error {
 		l.covered = l.covered || request.Covered != (lww.Mark{})
 		l.acked = max(l.acked, acked)
 		// A commit may have to wait for two requests.
-		l.lagging = l.lagging && (out.Behind() || time.Since(began) > tableLag/4)
+		l.lagging = l.lagging && (out.Behind() || time.Since(began) > maxLag/4)
 		x.noteShared()
 		x.announce()
 		x.mu.Unlock()
@@ -183,7 +185,7 @@ func (x *Table) awaitLinks(done func(*sender) bool) error {
 			return nil
 		}
 		if timeout == nil {
-			timeout = time.After(tableLag)
+			timeout = time.After(maxLag)
 		}
 		select {
 		case <-changed:
@@ -241,7 +243,7 @@ func (x *Table) serveLink(from cluster.Peer, conn net.Conn) {
 		for _, record := range request.Records {
 			size += len(record)
 		}
-		if size > tableSmallRequest {
+		if size > smallRequest {
 			x.store.Throttle()
 		}
 		reply, err := x.entries.Handle(from.ID, &request, tableReceiver{x})
@@ -265,7 +267,8 @@ func (x *Table) serveLink(from cluster.Peer, conn net.Conn) {
 func (x *Table) noteServed(node string, served bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.followMembers(); served {
+	x.followMembers()
+	if served {
 		x.served[node] = true
 		x.catchUp.begin(node)
 		return

@@ -123,7 +123,7 @@ func TestWill_OutlivesItsNode(t *testing.T) {
 }
 
 func TestTableCatchUp_IsBounded(t *testing.T) {
-	for sending, want := range map[string]time.Duration{"pending": tableCatchUpMost, "other": tableCatchUpTimeout} {
+	for sending, want := range map[string]time.Duration{"pending": maxCatchUp, "other": catchUpTimeout} {
 		synctest.Test(t, func(t *testing.T) {
 			var u tableCatchUp
 			began := time.Now()

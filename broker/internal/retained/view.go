@@ -66,7 +66,8 @@ type Totals struct {
 func (x *Table) Totals() Totals {
 	t := Totals{Refused: x.refused.Load(), MaxBytes: x.host.MaxBytes()}
 	for scope, u := range x.entries.Scopes() {
-		switch t.Tombstones += u.Tombstones; decodeScope(scope).kind {
+		t.Tombstones += u.Tombstones
+		switch decodeScope(scope).kind {
 		case KindMessage:
 			t.Messages, t.Bytes, t.LargestBytes = t.Messages+u.Entries, t.Bytes+u.Bytes, max(t.LargestBytes, u.Bytes)
 		case KindSession:

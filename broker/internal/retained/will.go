@@ -65,7 +65,7 @@ type willWatch struct {
 	owed []uint64 // IDs of the queues that did not get begun; only the worker uses it
 }
 
-// Will is a will for the host to publish.
+// Will is a delayed will for the host to publish.
 type Will struct {
 	*protocol.Retained
 	Vhost Vhost
@@ -198,7 +198,7 @@ func (x *Table) answersFor(node string) bool {
 	return true
 }
 
-// publishNow publishes a key's will before it is due, unless that has begun. seq is for table.commit.
+// publishNow publishes a key's will before it is due, unless that has begun. seq is for Table.commit.
 func (s *wills) publishNow(key lww.Key) (seq uint64) {
 	turn, found, _ := s.read(key) // a failure is logged
 	s.mu.Lock()

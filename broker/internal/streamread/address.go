@@ -50,7 +50,8 @@ func (s *Set) Address(node string, secure bool) (a protocol.Address, ok bool) {
 	} else if both, _ = peer.Ask[advertised](s.node, node, serviceStreamAddress, streamAddressTimeout, true); both != (advertised{}) {
 		s.addresses.others.Store(key, both)
 	}
-	if a = both.Plain; secure {
+	a = both.Plain
+	if secure {
 		a = both.TLS
 	}
 	return a, a.Port != 0

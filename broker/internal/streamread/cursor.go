@@ -99,7 +99,8 @@ func (k *Cursor) Next(extents bool) (chunk stream.Record, in stream.Extent) {
 		if chunk == nil {
 			return nil, in
 		}
-		if k.offset = chunk.Next(); chunk.Matches(k.filter) {
+		k.offset = chunk.Next()
+		if chunk.Matches(k.filter) {
 			return chunk, in
 		}
 	}
@@ -107,7 +108,7 @@ func (k *Cursor) Next(extents bool) (chunk stream.Record, in stream.Extent) {
 	return nil, stream.Extent{}
 }
 
-// chunksSkipped is how many chunks one call of next may skip, so that a rare filter value does not delay a cancel.
+// chunksSkipped is how many chunks one call of Next may skip, so that a rare filter value does not delay a cancel.
 const chunksSkipped = 1024
 
 func (k *Cursor) nextLocal(extents bool) (chunk stream.Record, in stream.Extent) {
@@ -130,7 +131,8 @@ func (k *Cursor) nextLocal(extents bool) (chunk stream.Record, in stream.Extent)
 	k.lastChunk.Store(s.LastChunk)
 	if chunk == nil {
 		k.offset = k.reader.Offset() // it may have skipped chunks
-		if k.reader.Done(); !k.log.Watch(&k.watcher, k.offset) {
+		k.reader.Done()
+		if !k.log.Watch(&k.watcher, k.offset) {
 			k.watcher.Wake()
 		}
 	} else {

@@ -214,7 +214,8 @@ func (r *Stream) nodeChanged(node string, alive bool) {
 	}
 	maps.DeleteFunc(l.lives, func(m stream.MemberID, _ uint32) bool { return ofNode(m) })
 	delete(l.census, node)
-	if delete(l.uncounted, node); alive {
+	delete(l.uncounted, node)
+	if alive {
 		r.count(node)
 	}
 	l.postponed = true

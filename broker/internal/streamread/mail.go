@@ -115,7 +115,8 @@ func (m *mail) post(node string, n note) {
 	}
 	o := m.out[node]
 	if o == nil {
-		if o = (&outbox{sent: make(chan struct{})}); m.out == nil {
+		o = &outbox{sent: make(chan struct{})}
+		if m.out == nil {
 			m.out = map[string]*outbox{}
 		}
 		m.out[node] = o
@@ -271,7 +272,8 @@ func (r *Stream) takeNote(t Batch, from string, n *note) {
 
 // tell sends a note to a node in the stream's current epoch. REQUIRES mu.
 func (r *Stream) tell(node string, n note) {
-	if n.Queue, n.Epoch, n.Census = r.id, r.epoch, r.census; !r.deleted {
+	n.Queue, n.Epoch, n.Census = r.id, r.epoch, r.census
+	if !r.deleted {
 		r.set.mail.post(node, n)
 	}
 }

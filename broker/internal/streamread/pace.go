@@ -61,7 +61,8 @@ func (p *replayPace) waits() bool {
 // pace counts a chunk that was read from this node's replica, and starts a pause if a replay is too fast.
 func (k *Cursor) pace(size int, next uint64) {
 	p, streams := &k.replay, k.ref.set
-	if p.bytes += size; p.bytes < replayStep {
+	p.bytes += size
+	if p.bytes < replayStep {
 		return
 	}
 	now := time.Now()

@@ -64,7 +64,8 @@ func (p *Pump) run() {
 		}
 		p.state.Store(pumpRunning)
 	}
-	if p.state.Store(pumpEnded); p.stall != nil {
+	p.state.Store(pumpEnded)
+	if p.stall != nil {
 		p.stall.Stop()
 	}
 	p.done()

@@ -10,7 +10,7 @@ import (
 // goroutine, which exists only while something is due. So 50,000 queues that expire together cost one
 // loop with one batch, and not 50,000 goroutines.
 //
-// No timer runs before start or after stop.
+// No timer runs before Start or after Stop.
 type Set[B any] struct {
 	batches Batches[B]
 

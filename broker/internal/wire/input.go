@@ -11,6 +11,7 @@ import (
 	"amqpd/protocol"
 )
 
+// The limits of an Input.
 const (
 	// ReadSmall is the size in bytes of a quiet connection's read buffer, and ReadLarge that of a
 	// busy one. The buffer exceeds ReadLarge only while a single frame needs it.
@@ -44,7 +45,7 @@ type Input struct {
 	space  []byte                // filled before buf; see ReadDirect
 }
 
-// lendWhileIdle makes read return an empty buffer to the pool while it waits, so that an idle client holds none,
+// lendWhileIdle makes Read return an empty buffer to the pool while it waits, so that an idle client holds none,
 // however busy it was before. That needs a plain TCP socket.
 func (r *Input) lendWhileIdle(nc net.Conn) {
 	if tcp, plain := nc.(*net.TCPConn); plain {
@@ -88,7 +89,7 @@ func (r *Input) receive(fd int) (int, error) {
 	return socket.ReadBoth(fd, r.space, r.buf[:min(len(r.buf), readBehind)])
 }
 
-// ReadDirect is read for a codec with an incomplete message. If that has a place for the next bytes, those go there
+// ReadDirect is Read for a codec with an incomplete message. If that has a place for the next bytes, those go there
 // instead.
 func (r *Input) ReadDirect(from io.Reader, codec protocol.Codec) (input []byte, err error) {
 	d, direct := codec.(protocol.DirectDecoder)
@@ -143,7 +144,7 @@ func (r *Input) LastRead() int { return r.lastRead }
 // NewInput returns a buffer that begins with size bytes.
 func NewInput(size int) Input { return Input{buf: pooledBuffer(size)} }
 
-// Read reads once and returns all unconsumed input, which is valid until consume.
+// Read reads once and returns all unconsumed input, which is valid until Consume.
 func (r *Input) Read(from io.Reader) (input []byte, err error) {
 	if encrypted, is := from.(*socket.TLS); is && r.end == 0 {
 		if err := r.awaitRecord(encrypted); err != nil {
@@ -169,7 +170,8 @@ func (r *Input) TakeTurns(took time.Duration) {
 	if r.lastRead < floodRead {
 		return
 	}
-	if r.worked += took; r.worked >= readerTurn {
+	r.worked += took
+	if r.worked >= readerTurn {
 		r.worked = 0
 		socket.Yield()
 	}
@@ -192,7 +194,8 @@ func (r *Input) Consume(used, need int) {
 // after a large frame or many short reads. rest is the size of the unconsumed input.
 func (r *Input) nextSize(rest, need int) int {
 	size, least := len(r.buf), max(need, rest+1)
-	if r.shortReads++; r.lastRead >= size/8 {
+	r.shortReads++
+	if r.lastRead >= size/8 {
 		r.shortReads = 0
 	}
 	switch {

@@ -65,7 +65,7 @@ func NewPeerInput(size int) PeerInput { return PeerInput{Input: NewInput(size)} 
 // Block returns the block that holds the input, or nil.
 func (r *PeerInput) Block() *block.Block { return r.block }
 
-// Consume is Input.consume.
+// Consume is Input.Consume.
 func (r *PeerInput) Consume(used, need int) {
 	old, rest := r.block, r.buf[used:r.end]
 	switch {

@@ -32,7 +32,8 @@ func TestReadBuffer_LargeFrames(t *testing.T) {
 					t.Fatalf("piece %d is not what was sent", i)
 				}
 				before := &p.buf[0]
-				if p.Consume(need, 0); size > ReadLarge && (len(p.buf) > ReadLarge || &p.buf[0] == before) {
+				p.Consume(need, 0)
+				if size > ReadLarge && (len(p.buf) > ReadLarge || &p.buf[0] == before) {
 					t.Errorf("%d bytes are kept behind piece %d", len(p.buf), i)
 				}
 				break
@@ -82,7 +83,8 @@ func TestReadBuffer_IsLentWhileIdle(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if waits(); r.buf != nil {
+	waits()
+	if r.buf != nil {
 		t.Errorf("it waits with %d bytes", len(r.buf))
 	}
 	for _, step := range []struct{ sent, want string }{{"ab", "ab"}, {"c", "bc"}} {
@@ -132,7 +134,8 @@ func TestPeerBufferLeavesSharedBlocksAlone(t *testing.T) {
 		used := 0
 		for ; i < len(sizes) && len(b)-used >= sizes[i]; i++ {
 			frame := b[used : used+sizes[i]]
-			if used += sizes[i]; string(frame) != parttest.Patterned(i, sizes[i]) {
+			used += sizes[i]
+			if string(frame) != parttest.Patterned(i, sizes[i]) {
 				t.Fatalf("frame %d has changed", i)
 			}
 			if sizes[i] > ReadLarge {

@@ -56,14 +56,14 @@ type Output struct {
 	written atomic.Int64
 	// writes counts socket writes, for views.
 	writes atomic.Uint64
-	// claimants orders the goroutines in claim. It comes before Mu.
+	// claimants orders the goroutines in Claim. It comes before Mu.
 	claimants sync.Mutex
 
 	// Mu also guards the state of the connection's channels, so that a frame and its bookkeeping need one lock.
 	Mu      sync.Mutex
 	waiting Backlog       // guarded by Mu; frames are appended to the last chunk
 	writing bool          // guarded by Mu: a goroutine is the writer
-	claimed bool          // guarded by Mu: a goroutine waits in claim, and will write what is left
+	claimed bool          // guarded by Mu: a goroutine waits in Claim, and will write what is left
 	closed  bool          // guarded by Mu: nothing more is written
 	unsent  [][]byte      // guarded by Mu: chunks that were wholly unwritten at the close
 	ended   chan struct{} // guarded by Mu: closed when the writer stops; nil if no one waits
@@ -119,7 +119,7 @@ func (o *Output) Tail(n int) []byte {
 	return c
 }
 
-// SmallTail is like tail, but the chunks grow with the backlog, because thousands of outputs may get a few
+// SmallTail is like Tail, but the chunks grow with the backlog, because thousands of outputs may get a few
 // messages at the same time. REQUIRES Mu.
 func (o *Output) SmallTail(n int) []byte {
 	if k := len(o.waiting.chunks); k == 0 || len(o.waiting.chunks[k-1])+n > cap(o.waiting.chunks[k-1]) {
@@ -128,7 +128,7 @@ func (o *Output) SmallTail(n int) []byte {
 	return o.waiting.chunks[len(o.waiting.chunks)-1]
 }
 
-// SetTail stores the chunk from tail after frames were appended. REQUIRES Mu.
+// SetTail stores the chunk from Tail after frames were appended. REQUIRES Mu.
 func (o *Output) SetTail(c []byte) {
 	k := len(o.waiting.chunks) - 1
 	grown := len(c) - len(o.waiting.chunks[k])
@@ -164,7 +164,8 @@ func (o *Output) Flush() {
 		if taken.chunks == nil {
 			return
 		}
-		if o.writeNow(&taken); o.unfinished(&taken) {
+		o.writeNow(&taken)
+		if o.unfinished(&taken) {
 			go o.drain(taken)
 			return
 		}
@@ -253,7 +254,8 @@ func (o *Output) writeNow(taken *Backlog) {
 	} else if stream, shared := o.conn.(SharedStream); shared {
 		sent = stream.WriteNow(taken.chunks)
 	}
-	if taken.advance(sent); sent > 0 {
+	taken.advance(sent)
+	if sent > 0 {
 		o.progress(sent)
 	}
 }
@@ -288,7 +290,7 @@ func (o *Output) Room() bool {
 	return o.small()
 }
 
-// RoomForLarge reports whether a large message may be delivered. room allows every client one message, which for
+// RoomForLarge reports whether a large message may be delivered. Room allows every client one message, which for
 // many clients is far beyond the budget. If the result is false, resume is called a little later.
 func (o *Output) RoomForLarge() bool {
 	const fewOutputs, pause = 4, 20 * time.Millisecond // a few slow clients must not hold up all others

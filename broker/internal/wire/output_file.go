@@ -68,7 +68,8 @@ func (o *Output) writeExtent(e stream.Extent) error {
 			n, failure = e.File.SendTo(socket, e.Offset, e.Size)
 			return n > 0 || !errors.Is(failure, syscall.EAGAIN)
 		})
-		switch err = cmp.Or(err, failure); {
+		err = cmp.Or(err, failure)
+		switch {
 		case n > 0:
 			e.Offset, e.Size = e.Offset+int64(n), e.Size-n
 			o.written.Add(int64(n))

@@ -196,7 +196,8 @@ func TestOutputWritesTLSInline(t *testing.T) {
 	s := sinkOn(t, far, near, false)
 	for i := range 100 {
 		s.put([]byte("frame"))
-		if s.Flush(); s.written.Load() != int64(5*(i+1)) {
+		s.Flush()
+		if s.written.Load() != int64(5*(i+1)) {
 			t.Fatalf("write %d was left to another goroutine", i)
 		}
 	}
@@ -292,7 +293,8 @@ func TestOutputGivesWayToAFile(t *testing.T) {
 		go func() { claimed.Store(s.Claim()) }()
 		synctest.Wait()
 		s.put([]byte("second"))
-		if arrives("first"); claimed.Load() {
+		arrives("first")
+		if claimed.Load() {
 			s.SendFile(Backlog{}, stream.Extent{})
 		} else {
 			t.Error("the writer has not given way")
