@@ -76,7 +76,7 @@ func text(v any) string {
 		return ""
 	case string:
 		return v
-	case table:
+	case table, map[string]any:
 		return term(v)
 	case []any:
 		return "[" + strings.Join(texts(v), ", ") + "]"

@@ -56,3 +56,11 @@ func TestPrintCSV_LeavesTheColumns(t *testing.T) {
 		t.Errorf("printed %s", got)
 	}
 }
+
+// Tables among a message's headers, such as x-death, are printed like a queue's arguments.
+func TestText_NestedTables(t *testing.T) {
+	got := text([]any{map[string]any{"queue": "q", "routing-keys": []any{"k"}}})
+	if want := `[[{"queue","q"},{"routing-keys",["k"]}]]`; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
