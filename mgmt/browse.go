@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"unicode/utf8"
 
 	"amqpd/amqp"
@@ -90,9 +91,27 @@ func (c *call) bodyEncoding() (string, error) {
 	return encoding, nil
 }
 
+// checkBrowseNames rejects an unknown parameter, because ignoring a misspelt filter would present every
+// message as a match. It allows the login that any route takes, and "_", which clients add to defeat caches.
+func (c *call) checkBrowseNames() error {
+	var known []string
+	for _, in := range browseInputs {
+		known = append(known, in.name)
+	}
+	for name := range c.queries() {
+		if name != "auth" && name != "_" && !slices.Contains(known, name) {
+			return badRequest("Unknown parameter %.64q. Use %s.", name, strings.Join(known, ", "))
+		}
+	}
+	return nil
+}
+
 // browseQuery parses the query parameters.
 func (c *call) browseQuery() (query broker.BrowseQuery, err error) {
 	query = broker.BrowseQuery{Queue: c.path("queue")}
+	if err := c.checkBrowseNames(); err != nil {
+		return query, err
+	}
 	limit, err := c.queryNumber("limit", defaultBrowse)
 	if err != nil {
 		return query, err
