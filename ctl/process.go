@@ -101,8 +101,17 @@ func pidIn(file string) (int, error) {
 	return pid, nil
 }
 
-// alive reports whether a process with this PID exists.
-func alive(pid int) bool { return !errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) }
+// alive reports whether the process with this PID is running. On Linux a zombie does not count, because
+// its parent may never collect it: bash -c replaces itself with its last command, which may be this one.
+func alive(pid int) bool {
+	if errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) {
+		return false
+	}
+	status, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status")
+	// The files and ports stay open until the last thread has ended.
+	ended := strings.Contains(string(status), "\nState:\tZ") && strings.Contains(string(status), "\nThreads:\t1\n")
+	return !ended
+}
 
 // reset implements rabbitmqctl reset.
 func reset(c *call) error {
