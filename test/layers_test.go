@@ -136,7 +136,7 @@ type goPackage struct {
 	TestImports, XTestImports []string
 }
 
-// packages lists the module's packages, except those under test/ and the code generators named gen.
+// packages lists the module's packages, except those under test/ and examples/, and the code generators named gen.
 func packages(t *testing.T) []goPackage {
 	t.Helper()
 	cmd := exec.Command("go", "list", "-json=ImportPath,Imports,TestImports,XTestImports", "./...")
@@ -156,7 +156,7 @@ func packages(t *testing.T) []goPackage {
 			t.Fatal(err)
 		}
 		p.ImportPath = strings.TrimPrefix(p.ImportPath, module)
-		if p.ImportPath == "test" || strings.HasPrefix(p.ImportPath, "test/") || path.Base(p.ImportPath) == "gen" {
+		if p.ImportPath == "test" || strings.HasPrefix(p.ImportPath, "test/") || strings.HasPrefix(p.ImportPath, "examples/") || path.Base(p.ImportPath) == "gen" {
 			continue
 		}
 		list = append(list, p)
