@@ -10,9 +10,9 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "write the tables of docs/commands.md")
+var update = flag.Bool("update", false, "write the tables of docs/reference/commands.md")
 
-const docsPage = "../docs/commands.md"
+const docsPage = "../docs/reference/commands.md"
 
 // commandsTable returns the docs' table of commands.
 func commandsTable() string {

@@ -5,7 +5,7 @@
 #   docker compose -f packaging/compose.yaml up --wait
 #
 # The login is guest/guest, so the ports are published on loopback only.
-# docs/installation.md says how this file is tested.
+# docs/reference/containers.md says how this file is tested.
 name: amqpd
 
 x-node: &node

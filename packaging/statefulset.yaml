@@ -5,7 +5,7 @@
 #     --from-literal=password="$(openssl rand -hex 16)"
 #   kubectl apply -f packaging/statefulset.yaml
 #
-# Clients connect to amqpd:5672 as the user admin. docs/installation.md says how this file is tested.
+# Clients connect to amqpd:5672 as the user admin. docs/reference/containers.md says how this file is tested.
 apiVersion: v1
 kind: Service
 metadata:

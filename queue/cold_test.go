@@ -98,7 +98,7 @@ func (r *ring) footprint() int {
 	return n
 }
 
-// TestBacklogTakesLittle checks the memory per backlog message that docs/performance.md states.
+// TestBacklogTakesLittle checks the memory per backlog message that docs/reference/performance.md states.
 func TestBacklogTakesLittle(t *testing.T) {
 	useProductionEnds(t)
 	const n = 500_000

@@ -1,4 +1,4 @@
-// Package shovel moves messages from a queue or exchange of one broker to another. docs/links.md is its manual.
+// Package shovel moves messages from a queue or exchange of one broker to another. docs/reference/shovels-and-federation.md is its manual.
 //
 // A dynamic shovel is a parameter of the component "shovel". A static one comes from the node's settings, and has the
 // same keys and lists of declarations. Both become a definition (definition.go).

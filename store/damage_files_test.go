@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// These tests damage real files, one case for each row of the table in docs/operations.md.
+// These tests damage real files, one case for each row of the table in docs/reference/storage.md.
 
 // usedDir is a data directory after some work, together with its expected contents.
 type usedDir struct {

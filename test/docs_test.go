@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -22,6 +23,12 @@ const defaultPage = "amqp-behaviour"
 
 // texts calls f with every text file of the module and its path from the module's root.
 func texts(t *testing.T, f func(path, text string)) {
+	t.Helper()
+	textsIn(t, root, f)
+}
+
+// textsIn is texts for any directory.
+func textsIn(t *testing.T, root string, f func(path, text string)) {
 	t.Helper()
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -132,9 +139,33 @@ func TestDocs_NamedFilesExist(t *testing.T) {
 }
 
 // Every link between pages points to an existing file, and to an existing heading if it has an anchor.
-func TestDocs_LinksResolve(t *testing.T) {
-	anchors := map[string][]string{}
+func TestDocs_LinksResolve(t *testing.T) { checkLinks(t, root) }
+
+// The same holds for the manual in the Debian package and the archives.
+func TestDocs_PackagedLinksResolve(t *testing.T) {
+	dir := t.TempDir()
+	if out, err := exec.Command(filepath.Join(root, "packaging/manual"), dir).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	checkLinks(t, dir)
+}
+
+// Every page that an error message, the console, a script or a comment names exists.
+func TestDocs_NamedPagesExist(t *testing.T) {
+	named := regexp.MustCompile(`\bdocs/[\w/-]+\.md`)
 	texts(t, func(path, text string) {
+		for _, page := range named.FindAllString(text, -1) {
+			if _, err := os.Stat(filepath.Join(root, page)); err != nil {
+				t.Errorf("%s names %s, which does not exist", path, page)
+			}
+		}
+	})
+}
+
+// checkLinks checks the links of all pages below root.
+func checkLinks(t *testing.T, root string) {
+	anchors := map[string][]string{}
+	textsIn(t, root, func(path, text string) {
 		if strings.HasSuffix(path, ".md") {
 			for _, m := range mdHeading.FindAllStringSubmatch(codeBlock.ReplaceAllString(text, ""), -1) {
 				anchors[path] = append(anchors[path], anchor(m[1]))
@@ -142,7 +173,7 @@ func TestDocs_LinksResolve(t *testing.T) {
 		}
 	})
 	n := 0
-	texts(t, func(path, text string) {
+	textsIn(t, root, func(path, text string) {
 		if !strings.HasSuffix(path, ".md") {
 			return
 		}
@@ -182,24 +213,83 @@ func anchor(heading string) string {
 	}, heading)
 }
 
-// Every page is in the table of README.md, which is for users, or in that of CONTRIBUTING.md.
+// Every page is in the manual's index or, if it is for contributors, in CONTRIBUTING.md.
 func TestDocs_EveryPageIsListed(t *testing.T) {
-	tables := readPage(t, "README.md") + readPage(t, "CONTRIBUTING.md")
+	index, contributing := readPage(t, "docs/README.md"), readPage(t, "CONTRIBUTING.md")
 	texts(t, func(path, _ string) {
-		if strings.HasPrefix(path, "docs/") && strings.HasSuffix(path, ".md") && !strings.Contains(tables, "| ["+strings.TrimPrefix(path, "docs/")+"]("+path+")") {
-			t.Errorf("neither README.md nor CONTRIBUTING.md has a table row for %s", path)
+		page, found := strings.CutPrefix(path, "docs/")
+		if !found || !strings.HasSuffix(page, ".md") || page == "README.md" {
+			return
+		}
+		if !strings.Contains(index, "]("+page+")") && !strings.Contains(contributing, "]("+path+")") {
+			t.Errorf("neither docs/README.md nor CONTRIBUTING.md links to %s", path)
 		}
 	})
 }
 
-// The README's headline rate is the one-node result in docs/performance.md.
-func TestDocs_HeadlineRateIsTheMeasuredOne(t *testing.T) {
-	m := regexp.MustCompile(`\*\*Fast\.\*\* ([0-9,]+) `).FindStringSubmatch(readPage(t, "README.md"))
-	if m == nil {
-		t.Fatal("README.md has no headline rate")
+// The pages that people read from top to bottom stay short, and open with an example or a picture.
+// Words are counted as by wc, with the examples.
+func TestDocs_GuidesAreShort(t *testing.T) {
+	const pageWords, totalWords, wordsBeforeExample = 1200, 25000, 120
+	guide := regexp.MustCompile(`^(README|docs/(start|use|run)/.*)\.md$`)
+	example := regexp.MustCompile("(?m)^(```|    |!\\[)")
+	total := 0
+	texts(t, func(path, text string) {
+		if !guide.MatchString(path) {
+			return
+		}
+		words := len(strings.Fields(text))
+		total += words
+		if words > pageWords {
+			t.Errorf("%s has %d words, over %d: leave something out, or move it to docs/reference", path, words, pageWords)
+		}
+		if n := len(strings.Fields(example.Split(text, 2)[0])); n > wordsBeforeExample {
+			t.Errorf("%s has %d words before its first example, over %d", path, n, wordsBeforeExample)
+		}
+	})
+	if total < pageWords || total > totalWords {
+		t.Errorf("the guides have %d words; the limit is %d", total, totalWords)
 	}
-	if !strings.Contains(readPage(t, "docs/performance.md"), "persistent, with confirms and acknowledgements | "+m[1]+"/s") {
-		t.Errorf("README.md says %s messages a second, but docs/performance.md does not", m[1])
+}
+
+// Only the page on releases names commits or the behaviour of earlier releases.
+func TestDocs_DescribeThePresent(t *testing.T) {
+	manual := regexp.MustCompile(`^(README|docs/(start|use|run|reference)/.*)\.md$`)
+	history := regexp.MustCompile("`[0-9a-f]*[a-f][0-9a-f]{3,}[0-9]`|(earlier|older) release|nodes are upgraded")
+	texts(t, func(path, text string) {
+		if !manual.MatchString(path) || path == "docs/reference/releases.md" {
+			return
+		}
+		if found := history.FindString(strings.Join(strings.Fields(text), " ")); found != "" {
+			t.Errorf("%s says %q; that belongs in docs/reference/releases.md", path, found)
+		}
+	})
+}
+
+// The binary, the library and the manual have the version of the changelog's first entry.
+func TestDocs_VersionsAgree(t *testing.T) {
+	_, entries, _ := strings.Cut(readPage(t, "CHANGELOG.md"), "\n## ")
+	version, _, _ := strings.Cut(entries, "\n")
+	for path, want := range map[string]string{
+		"cmd/amqpd/version.go":       `version = "` + version + `"`,
+		"broker/options.go":          `Version = "` + version + `"`,
+		"README.md":                  "version " + version,
+		"docs/reference/releases.md": "| " + version + " |",
+	} {
+		if !strings.Contains(readPage(t, path), want) {
+			t.Errorf("%s lacks %s", path, want)
+		}
+	}
+}
+
+// The README's rates are those that were measured with the load generator and with a client library.
+func TestDocs_HeadlineRatesAreTheMeasuredOnes(t *testing.T) {
+	for _, scenario := range []string{"persistent", "amqp091-go"} {
+		row := regexp.MustCompile("`" + scenario + "`:[^|]*\\| ([0-9,]+)/s")
+		m := row.FindStringSubmatch(readPage(t, "docs/reference/performance.md"))
+		if m == nil || !strings.Contains(readPage(t, "README.md"), "**"+m[1]+"**") {
+			t.Errorf("README.md lacks the measured rate of the scenario %s", scenario)
+		}
 	}
 }
 

@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"amqpd/internal/config"
 )
 
 // helpWidth is the column at which --help wraps.
@@ -17,41 +19,6 @@ const helpWidth = 100
 const examples = `  amqpd                                  run a node: AMQP on :5672, the console on :15672
   amqpd --config /etc/amqpd/amqpd.yaml   run a node with a settings file
   amqpd ctl list_queues                  run a rabbitmqctl command on the running node`
-
-// flagGroups are the headings of --help. A flag belongs to the group with the longest
-// prefix of its name, or to the first group if no prefix matches.
-var flagGroups = []struct{ title, prefixes string }{
-	{"General", "config data-dir node-name node-tags rabbitmq-generation"},
-	{"AMQP", "amqp proxy-protocol channel-max frame-max heartbeat handshake-timeout consumer-timeout max-message-size message- local-random- event-exchange"},
-	{"Stream protocol", "stream-"},
-	{"MQTT", "mqtt- web-mqtt-"},
-	{"STOMP", "stomp- web-stomp-"},
-	{"Links", "static-shovels shovel- link- parameter-"},
-	{"Queues and storage", "default-queue-type queue-types relaxed-quorum- sync segment-size"},
-	{"Limits", "memory- disk-free-limit max-"},
-	{"New virtual hosts", "default-vhost-"},
-	{"Cluster", "cluster-"},
-	{"Logins", "auth- anonymous-login- ssl-cert-login- loopback-users password-"},
-	{"First start", "default-"},
-	{"Definitions", "definitions"},
-	{"TLS", "tls-"},
-	{"Management API and console", "management http"},
-	{"Metrics", "prometheus metrics-"},
-	{"Logging and debugging", "log- audit-log pprof-"},
-}
-
-// groupOf returns the index in flagGroups of a flag, and whether a prefix matched.
-func groupOf(name string) (group int, matched bool) {
-	longest := 0
-	for i, g := range flagGroups {
-		for prefix := range strings.FieldsSeq(g.prefixes) {
-			if strings.HasPrefix(name, prefix) && len(prefix) > longest {
-				group, longest = i, len(prefix)
-			}
-		}
-	}
-	return group, longest > 0
-}
 
 // printHelp prints a command's examples, description, subcommands and flags.
 func printHelp(cmd *cobra.Command, _ []string) {
@@ -66,16 +33,16 @@ func printHelp(cmd *cobra.Command, _ []string) {
 			fmt.Fprintf(&b, "  %-17s%s\n", sub.Name(), sub.Short)
 		}
 	}
-	groups := make([]string, len(flagGroups))
+	groups := make([]string, len(config.Groups))
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if f.Name != "help" {
-			i, _ := groupOf(f.Name)
+			i, _ := config.GroupOf(f.Name)
 			groups[i] += flagHelp(f)
 		}
 	})
 	for i, text := range groups {
 		if text != "" {
-			fmt.Fprintf(&b, "\n%s:\n%s", flagGroups[i].title, text)
+			fmt.Fprintf(&b, "\n%s:\n%s", config.Groups[i].Title, text)
 		}
 	}
 	fmt.Fprint(cmd.OutOrStdout(), b.String())

@@ -10,8 +10,8 @@ import (
 
 func TestHelp_EverySettingHasAGroup(t *testing.T) {
 	for key := range config.FromFlags(serveCommand().Flags()).Defaults {
-		if _, matched := groupOf(key); !matched {
-			t.Errorf("%s matches no prefix in flagGroups", key)
+		if _, matched := config.GroupOf(key); !matched {
+			t.Errorf("%s matches no prefix in config.Groups", key)
 		}
 	}
 }

@@ -23,7 +23,7 @@ const (
 		authorization_endpoint token_endpoint https.cacertfile https.peer_verification https.verify https.depth https.crl_check https.crl_sources.$n.path`
 )
 
-// backendRows configure the login backends. docs/logins.md explains their options.
+// backendRows configure the login backends. docs/reference/authentication.md explains their options.
 var backendRows = []setting{
 	chainRow("auth-backends", "auth_backends", "internal", func(c *Config) *[]login.Step { return &c.backends.Chain },
 		"where logins are tried, in order: internal, http, ldap, oauth2 or cache; with ldap+internal the first checks the password and the second gives the rights"),
@@ -82,7 +82,7 @@ func optionsRow(key, prefix, what, names string) setting {
 			o, err := login.ParseOptions(text)
 			for name := range o {
 				if !known(name) {
-					return fmt.Errorf("has the unknown option %s; %s", name, parse.Suggest("", name, patterns, "see docs/logins.md"))
+					return fmt.Errorf("has the unknown option %s; %s", name, parse.Suggest("", name, patterns, "see docs/reference/authentication.md"))
 				}
 			}
 			if c.backends.Options == nil {

@@ -11,20 +11,18 @@ import (
 	"amqpd/policy"
 )
 
-var update = flag.Bool("update", false, "write the tables of docs/configuration.md")
+var update = flag.Bool("update", false, "write the tables in docs/reference")
 
 // Each generated table is between two marker lines that carry its name. The rest of the page is
 // written by hand.
 const (
-	docsPage    = "../../docs/configuration.md"
-	tableBegins = "<!-- %s: written by `go test ./internal/config -run Docs -update` -->\n"
+	tableBegins = "<!-- %s: written by `make docs` -->\n"
 	tableEnds   = "<!-- %s end -->\n"
 )
 
-// settingsTable returns the docs' table of settings.
+// settingsTable returns a table of settings for each group of --help.
 func settingsTable() string {
-	var b strings.Builder
-	b.WriteString("| key and flag | value | default | a change applies | description | RabbitMQ keys |\n| --- | --- | --- | --- | --- | --- |\n")
+	rows := make([]string, len(Groups))
 	for _, s := range settings {
 		kind, def := strings.ReplaceAll(s.kind, "|", ", "), "`"+s.def+"`"
 		if s.unit != "" {
@@ -33,19 +31,27 @@ func settingsTable() string {
 		if s.def == "" {
 			def = "empty"
 		}
-		theirs := ""
-		for i, key := range strings.Fields(s.rabbit.keys) {
-			theirs += strings.Repeat(", ", min(i, 1)) + "`" + key + "`"
-		}
-		switch s.rabbit.keys {
-		case rabbitconf.PeerKeys:
-			theirs = "[see Clusters](#clusters)"
-		case distributionKeys:
-			theirs = "[`-proto_dist` and its options](#tls-between-nodes)"
-		}
-		fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s | %s |\n", s.key, kind, def, s.changes, strings.ReplaceAll(s.doc, "<", "\\<"), theirs)
+		i, _ := GroupOf(s.key)
+		rows[i] += fmt.Sprintf("| `%s` | %s | %s | %s | %s | %s |\n", s.key, kind, def, s.changes, strings.ReplaceAll(s.doc, "<", "\\<"), rabbitKeysCell(s.rabbit.keys))
+	}
+	var b strings.Builder
+	for i, g := range Groups {
+		fmt.Fprintf(&b, "\n## %s\n\n| key | value | default | a change applies | description | RabbitMQ keys |\n| --- | --- | --- | --- | --- | --- |\n%s", g.Title, rows[i])
 	}
 	return b.String()
+}
+
+// rabbitKeysCell formats the RabbitMQ keys of a setting.
+func rabbitKeysCell(keys string) string {
+	switch keys {
+	case "":
+		return ""
+	case rabbitconf.PeerKeys:
+		return "[peer discovery](rabbitmq-configuration.md#clusters)"
+	case distributionKeys:
+		return "[`-proto_dist`](rabbitmq-configuration.md#tls-between-nodes)"
+	}
+	return "`" + strings.Join(strings.Fields(keys), "`, `") + "`"
 }
 
 // boundsTable returns the docs' table of fixed limits.
@@ -64,6 +70,7 @@ func TestDocs_LimitsAreFresh(t *testing.T)   { freshTable(t, "limits", boundsTab
 // freshTable checks that a table on the page matches the code, or rewrites it with -update.
 func freshTable(t *testing.T, name, table string) {
 	t.Helper()
+	docsPage := "../../docs/reference/" + name + ".md"
 	begins, ends := fmt.Sprintf(tableBegins, name), fmt.Sprintf(tableEnds, name)
 	page, err := os.ReadFile(docsPage)
 	if err != nil {
@@ -79,7 +86,7 @@ func freshTable(t *testing.T, name, table string) {
 		return
 	}
 	if !*update {
-		t.Fatalf("the table of %s in %s is not what the code says; run go test ./internal/config -run Docs -update", name, docsPage)
+		t.Fatalf("the table of %s in %s is not what the code says; run make docs", name, docsPage)
 	}
 	if err := os.WriteFile(docsPage, []byte(fresh), 0o644); err != nil {
 		t.Fatal(err)

@@ -146,7 +146,7 @@ type setting struct {
 }
 
 // settings lists every setting, in the order of the docs. Flags, environment variables, file keys,
-// --help and docs/configuration.md are derived from it. A new setting needs a row here, a field in
+// --help and docs/reference/settings.md are derived from it. A new setting needs a row here, a field in
 // config and the code that uses it.
 var settings = slices.Concat(listenRows, streamRows, stompRows, mqttRows, tlsRows, loginRows, backendRows, anonymousRows, DefinitionsTLS.rows(), firstStartRows, accessRows, vhostRows, clientRows, eventRows, retainedRows, shovelRows, nodeRows, tagRows)
 
@@ -364,7 +364,7 @@ var nodeRows = []setting{
 	{
 		key: "cluster-listen", kind: "address",
 		changes: atStart,
-		doc:     "host:port for other nodes of the cluster, TCP and UDP; the next TCP port is also opened, for nodes of earlier releases; needs cluster-secret; empty runs a standalone node",
+		doc:     "host:port for other nodes of the cluster, TCP and UDP; the next TCP port is also opened, for rolling upgrades; needs cluster-secret; empty runs a standalone node",
 		rabbit:  rabbitKeys{keys: rabbitconf.PeerKeys, text: rabbitconf.ListenForPeers},
 		set:     into(func(c *Config) *string { return &c.Cluster.Listen }, parse.OptionalAddress),
 	},

@@ -18,7 +18,7 @@ var shovelRows = []setting{
 	{
 		key: "static-shovels", kind: "JSON", secret: true,
 		changes: atStart,
-		doc:     "the shovels that this node runs whatever the definitions say, as an object by name; see docs/links.md",
+		doc:     "the shovels that this node runs whatever the definitions say, as an object by name; see docs/reference/shovels-and-federation.md",
 		rabbit:  rabbitKeys{keys: "rabbitmq_shovel.shovels"},
 		set:     into(func(c *Config) *[]shovel.Static { return &c.Shovels.Static }, shovel.ParseStatic),
 	},

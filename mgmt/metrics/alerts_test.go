@@ -16,14 +16,14 @@ func TestAlerts_MetricsExist(t *testing.T) {
 		}
 		return string(text)
 	}
-	known := read("docs/metrics.md")
+	known := read("docs/reference/metrics.md")
 	names := regexp.MustCompile(`(rabbitmq|amqpd)_[a-z_]+`).FindAllString(read("packaging/alerts.yml"), -1)
 	if len(names) < 15 {
 		t.Fatalf("rules with %q", names)
 	}
 	for _, name := range names {
 		if !strings.Contains(known, "`"+strings.Replace(name, "rabbitmq_detailed_", "rabbitmq_", 1)+"`") {
-			t.Errorf("docs/metrics.md does not know %s", name)
+			t.Errorf("docs/reference/metrics.md does not know %s", name)
 		}
 	}
 }

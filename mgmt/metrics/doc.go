@@ -31,7 +31,7 @@
 // # Adding a metric
 //
 // Add a row next to similar ones, then run `go test ./mgmt/metrics -run Docs -update` to
-// regenerate docs/metrics.md.
+// regenerate docs/reference/metrics.md.
 //
 // The package keeps no counters except those about its own responses. Like RabbitMQ it requires
 // no password by default, so bind the listener to an address that only the monitoring can reach.

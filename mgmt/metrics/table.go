@@ -9,7 +9,7 @@ import (
 )
 
 // metric is a row of the metrics table. Names are RabbitMQ's, so that its dashboards and alerts
-// work (management-api §14); amqpd's own start with "amqpd_". The responses, docs/metrics.md and
+// work (management-api §14); amqpd's own start with "amqpd_". The responses, docs/reference/metrics.md and
 // the tests are all derived from the table.
 type metric struct {
 	space  space

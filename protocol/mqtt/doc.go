@@ -1,4 +1,4 @@
-// Package mqtt is the codec of MQTT 3.1, 3.1.1 and 5. docs/mqtt.md describes what users see.
+// Package mqtt is the codec of MQTT 3.1, 3.1.1 and 5. docs/use/mqtt.md describes what users see.
 //
 // A topic is a routing key of one topic exchange (topic.go), and a message is converted to the form of
 // AMQP when it is published and back when it is delivered (message.go).

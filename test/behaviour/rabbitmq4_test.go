@@ -7,7 +7,7 @@ import (
 )
 
 // This file records where RabbitMQ 4.2.5 differs from 3.10.8, and amqpd follows 3.10.8 in both
-// generations. docs/compatibility.md lists the same for users.
+// generations. docs/reference/differences.md lists the same for users.
 
 // namedPermission matches the start of a 403 of RabbitMQ 4, which names the missing permission.
 var namedPermission = regexp.MustCompile(`^(ACCESS_REFUSED - )(?:configure|write|read) (access to)`)

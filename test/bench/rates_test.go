@@ -181,7 +181,7 @@ func TestBesideRabbitMQ(t *testing.T) {
 	measure("one node", 1, append(all, libraryLoad()))
 	measure("three nodes", 3, clusterLoads())
 
-	const readme, page, chart = "../../README.md", "../../docs/performance.md", "../../docs/images/rates.svg"
+	const readme, page, chart = "../../README.md", "../../docs/reference/performance.md", "../../docs/images/rates.svg"
 	var table, svg bytes.Buffer
 	bench.WriteMarkdown(&table, rows)
 	bench.WriteChart(&svg, slices.DeleteFunc(slices.Clone(rows), func(r bench.Row) bool { return r.Scenario.Rate > 0 }))
@@ -189,7 +189,8 @@ func TestBesideRabbitMQ(t *testing.T) {
 		t.Fatal(err)
 	}
 	replace(t, page, `(<!-- make bench -->\n)(\|.*\n)+`, table.String())
-	replace(t, readme, `(\*\*Fast\.\*\* )[0-9,]+`, bench.Count(rows[0].Results[0].Delivered))
+	replace(t, readme, `(passes\s\*\*)[0-9,]+`, bench.Count(rows[0].Results[0].Delivered))
+	replace(t, readme, `(generator,\sand\s\*\*)[0-9,]+`, bench.Count(rows[len(all)].Results[0].Delivered)) // libraryLoad
 }
 
 // replace replaces what follows the first group of pattern in a file.

@@ -121,7 +121,7 @@ func remove(t *testing.T, name string) {
 }
 
 // damageCases lists kinds of file damage, the messages that each loses, and whether the node refuses
-// to start before a repair. Each is a row of the table in docs/operations.md.
+// to start before a repair. Each is a row of the table in docs/reference/storage.md.
 var damageCases = []struct {
 	name   string
 	damage func(t *testing.T, s *stored) (lost []int)

@@ -23,40 +23,36 @@ func TestMain(m *testing.M) { os.Exit(node.Main(m, &amqpd)) }
 const pageTimeout = 3 * time.Minute
 
 // prelude runs before the commands of a page, and replaces the directories that they write to. In
-// $1, etc is a copy of this machine's /etc, and bin holds amqpd and its links.
+// $1, etc is a copy of this machine's /etc, bin holds amqpd and its links, and here stands for a clone.
 const prelude = `set -e
+# Go keeps its toolchain, settings and caches, although HOME and PATH change.
+export GOENV=$(go env GOENV) GOCACHE=$(go env GOCACHE) GOMODCACHE=$(go env GOMODCACHE)
+ln -s "$(go env GOROOT)/bin/go" "$1/bin"
 ip link set lo up
 mount --bind "$1/etc" /etc
 mount -t tmpfs none /var
 mkdir -p /var/lib /var/log /var/backups /var/tmp
 mount --bind "$1/bin" /usr/local/bin
 cd "$1/here"
+ln -s ../bin/amqpd .
 export PATH=/usr/local/bin:/usr/bin:$PATH HOME=$1/here
-openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=localhost -keyout key.pem -out cert.pem 2>/dev/null
-
-# The reader would start a foreground node in another terminal, so it runs in the background here.
-amqpd() {
-	case $1 in
-	--*) command amqpd "$@" & command amqpd ctl await_startup ;;
-	*) command amqpd "$@" ;;
-	esac
-}
 `
 
-// promisedOutput matches a sentence of a page that names a line of the commands' output.
-var promisedOutput = regexp.MustCompile("It prints `([^`]+)`")
-
-var block = regexp.MustCompile("(?ms)^```sh\n(.*?)^```")
+var (
+	block = regexp.MustCompile("(?ms)^```sh\n(.*?)^```")
+	// promisedOutput matches a sentence or a text block that names lines of the commands' output.
+	promisedOutput = regexp.MustCompile("(?ms)It\\sprints\\s`([^`]+)`|^```text\n(.*?)^```")
+)
 
 // namespaces holds the flags of unshare that isolate a page.
 var namespaces = []string{"--map-root-user", "--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"}
 
 // The sh blocks of every page succeed when they are run in order.
 func TestManual_CommandsRun(t *testing.T) {
-	node.Apart(t, namespaces, "curl", "openssl", "python3")
-	pages, err := filepath.Glob("../../docs/*.md")
-	if err != nil || len(pages) == 0 {
-		t.Fatal("no pages", err)
+	node.Apart(t, namespaces, "curl", "jq", "openssl", "python3")
+	pages, err := filepath.Glob("../../docs/*/*.md")
+	if err != nil {
+		t.Fatal(err)
 	}
 	run := 0
 	for _, page := range append(pages, "../../README.md") {
@@ -64,30 +60,38 @@ func TestManual_CommandsRun(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var commands strings.Builder
-		for _, m := range block.FindAllStringSubmatch(string(text), -1) {
-			commands.WriteString(m[1])
+		if block.Match(text) {
 			run++
-		}
-		if commands.Len() > 0 {
 			t.Run(filepath.Base(page), func(t *testing.T) {
-				if strings.Contains(commands.String(), "import pika") && exec.Command("/usr/bin/python3", "-c", "import pika").Run() != nil {
-					t.Skip("needs pika for /usr/bin/python3 (Debian: apt-get install python3-pika)")
-				}
-				if _, err := exec.LookPath("mosquitto_sub"); err != nil && strings.Contains(commands.String(), "mosquitto_sub") {
-					t.Skip("needs mosquitto's clients (Debian: apt-get install mosquitto-clients)")
-				}
-				out := runCommands(t, commands.String())
-				for _, m := range promisedOutput.FindAllStringSubmatch(string(text), -1) {
-					if !slices.Contains(strings.Split(out, "\n"), m[1]) {
-						t.Errorf("the commands did not print %q", m[1])
-					}
-				}
+				t.Parallel()
+				runPage(t, string(text))
 			})
 		}
 	}
-	if run < 10 {
-		t.Errorf("only %d blocks of commands found", run)
+	if run < 25 {
+		t.Errorf("only %d pages with commands found", run)
+	}
+}
+
+// runPage runs the commands of a page, and looks for the output that it promises, ignoring the widths of columns.
+func runPage(t *testing.T, page string) {
+	if strings.Contains(page, "import pika") && exec.Command("/usr/bin/python3", "-c", "import pika").Run() != nil {
+		t.Skip("needs pika for /usr/bin/python3 (Debian: apt-get install python3-pika)")
+	}
+	if _, err := exec.LookPath("mosquitto_sub"); err != nil && strings.Contains(page, "mosquitto_sub") {
+		t.Skip("needs mosquitto's clients (Debian: apt-get install mosquitto-clients)")
+	}
+	var commands strings.Builder
+	for _, m := range block.FindAllStringSubmatch(page, -1) {
+		commands.WriteString(m[1])
+	}
+	printed := strings.Split(runCommands(t, commands.String()), "\n")
+	for _, m := range promisedOutput.FindAllStringSubmatch(page, -1) {
+		for want := range strings.Lines(m[1] + m[2]) {
+			if !slices.ContainsFunc(printed, func(line string) bool { return slices.Equal(strings.Fields(line), strings.Fields(want)) }) {
+				t.Errorf("the commands did not print %q", want)
+			}
+		}
 	}
 }
 
@@ -95,19 +99,15 @@ func TestManual_CommandsRun(t *testing.T) {
 // and finds their data again at the next start.
 func TestManual_MakeCluster(t *testing.T) {
 	node.Apart(t, namespaces, "curl", "openssl", "make")
-	tree, err := filepath.Abs("../..")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Setenv("TREE", tree)
+	t.Parallel()
 	runCommands(t, `
-ln -s "$TREE/Makefile" "$TREE/packaging" .
 set -m # a job gets its own process group, as in a terminal
 up() {
 	: >out
 	make -o build cluster >>out &
 	until grep -q 'cluster is ready' out; do kill -0 $!; sleep 0.2; done
 	AMQPD_DATA_DIR=amqpd-cluster/node1 amqpd ctl await_online_nodes 3
+	$(grep -o '\./amqpd ctl .*' out) # the command that it suggests
 }
 api() { curl -fsS -u guest:guest -H 'Content-Type: application/json' "$@"; }
 up
@@ -135,7 +135,9 @@ func runCommands(t *testing.T, commands string) string {
 	if out, err := exec.Command("../../packaging/install", binary, filepath.Join(dir, "bin")).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	if out, err := exec.Command("cp", binary, filepath.Join(dir, "here/amqpd")).CombinedOutput(); err != nil {
+	clone := exec.Command("cp", "-R", "Makefile", "go.mod", "go.sum", "examples", "packaging", filepath.Join(dir, "here"))
+	clone.Dir = "../.."
+	if out, err := clone.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), pageTimeout)

@@ -17,7 +17,7 @@ cp "$suites"/browser/* "$work"
 # The example of the docs runs as it is written, except for the port.
 {
 	echo "test('the example of stomp.md', async () => equal(await new Promise((log) => { const console = { log };"
-	sed -n '/^```js$/,/^```$/{/^```/!p}' "$top/docs/stomp.md" | sed "s|'ws://127.0.0.1:15674/ws'|urlOf('stomp')|"
+	sed -n '/^```js$/,/^```$/{/^```/!p}' "$top/docs/use/stomp.md" | sed "s|'ws://127.0.0.1:15674/ws'|urlOf('stomp')|"
 	echo "}), 'hello'));"
 } >"$work/docs.js"
 use_broker --web-stomp-listen 127.0.0.1:0 --web-mqtt-listen 127.0.0.1:0

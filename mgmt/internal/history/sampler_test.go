@@ -11,7 +11,7 @@ import (
 	"amqpd/broker"
 )
 
-// This test limits the heap used by one queue's history, overhead included. docs/performance.md quotes
+// This test limits the heap used by one queue's history, overhead included. docs/reference/performance.md quotes
 // these numbers.
 func TestSampler_MemoryOfAQueue(t *testing.T) {
 	for _, c := range []struct {
