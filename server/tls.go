@@ -121,7 +121,7 @@ func tlsForWebSocket(c *config.Config, g config.TLSGroup) (*serverTLS, error) {
 	return s, err
 }
 
-// loadTLS reads the files of a listener; see config.TLSSettings.options.
+// loadTLS reads the files of a listener; see config.TLSSettings.Options.
 func loadTLS(c *config.Config, s config.TLSSettings, prefix, pair string) (*pki.Material, error) {
 	o := s.Options(prefix, pair)
 	o.Names.CRLCheck = cmp.Or(c.Source(o.Names.CRLCheck), o.Names.CRLCheck)

@@ -53,7 +53,7 @@ type Config struct {
 	MetricsLogin     bool   // the metrics need a password
 
 	TLS, WebTLS, MetricsTLS, DefinitionsTLS TLSSettings
-	TLSVerifyPeer                           bool // AMQP clients need a certificate signed by tls.ca
+	TLSVerifyPeer                           bool // AMQP clients need a certificate signed by TLS.CA
 	DefinitionsVerify                       bool // verify the certificate of the definitions server
 
 	permission       auth.Permission // of the default user
@@ -109,7 +109,7 @@ type Config struct {
 	sources map[string]string      // where each value came from, by key
 	setHere map[string]bool        // keys that a flag, an AMQPD_ variable or the settings file sets
 	Unused  []rabbitconf.UnusedKey // keys of RabbitMQ's configuration that have no effect
-	// again rereads flags, environment and settings file. It is nil in tests.
+	// again rereads flags, environment and settings file.
 	again func() (*Config, error)
 }
 

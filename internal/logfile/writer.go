@@ -17,7 +17,7 @@ const (
 	lineBacklog = 1 << 20          // bytes of lines that may be pending
 	lineKept    = 64 << 10         // bytes of buffer kept for reuse
 	linePiece   = 4 << 10          // bytes per write, unless one line is longer; atomic on a pipe
-	lineTimeout = time.Second      // how long flush and close wait without progress
+	lineTimeout = time.Second      // how long Flush and Close wait without progress
 	lineRetry   = lineTimeout / 4  // between attempts after a failed write
 	linePause   = time.Millisecond // between turns, so that a burst of lines shares its writes
 )
