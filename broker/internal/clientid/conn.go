@@ -10,6 +10,7 @@ import (
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/wire"
 	"amqpd/exchange"
+	"amqpd/internal/varint"
 	"amqpd/message"
 	"amqpd/policy"
 )
@@ -221,17 +222,12 @@ func (l *Conn) frames(b []byte, h linkHandler) (used, need int, valid bool) {
 // split returns the number in a frame's payload, and leaves its strings in fields.
 func (l *Conn) split(b []byte) (number uint64, ok bool) {
 	l.fields = l.fields[:0]
-	number, n := binary.Uvarint(b)
-	for n > 0 && n < len(b) {
-		b = b[n:]
-		var size uint64
-		if size, n = binary.Uvarint(b); n <= 0 || size > uint64(len(b)-n) {
-			return 0, false
-		}
-		l.fields = append(l.fields, b[n:n+int(size)])
-		n += int(size)
+	r := varint.NewReader(b)
+	number = r.Uvarint()
+	for r.Len() > 0 {
+		l.fields = append(l.fields, r.Prefixed())
 	}
-	return number, n > 0
+	return number, !r.Failed()
 }
 
 // validLinkMessage reports whether the fields of a linkMessage are safe to pass to an encoder.

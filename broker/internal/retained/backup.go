@@ -10,6 +10,7 @@ import (
 	"amqpd/internal/archive"
 	"amqpd/internal/holdings"
 	"amqpd/internal/lww"
+	"amqpd/internal/varint"
 	"amqpd/protocol"
 )
 
@@ -148,7 +149,7 @@ func (x *Table) Restore(v Vhost, block *Block, keepNewer bool, connected Connect
 		switch {
 		case skipped[it.Name], keepNewer && x.entries.Stamp(key) > it.Stamp:
 		case kind == KindMessage:
-			r := (&tableFields{rest: it.Value}).message()
+			r := readMessage(new(varint.NewReader(it.Value)))
 			r.Topic, r.Expires = it.Name, timeOf(it.Expires)
 			seq, err = x.retain(scope, &r)
 		default:
@@ -168,10 +169,10 @@ func (x *Table) Restore(v Vhost, block *Block, keepNewer bool, connected Connect
 func parseTableBlock(kind Kind, block []byte) (list []lww.Item, err error) {
 	messages, err := archive.Parse(nil, block)
 	for i, m := range messages {
-		f := tableFields{rest: m.Payload}
-		it := lww.Item{Key: lww.Key{Name: string(f.bytes())}}
-		it.Value, it.Stamp = f.rest, nanoseconds(time.UnixMilli(m.Due))
-		if f.short || it.Name == "" || !validTableValue(kind, it.Value) {
+		f := varint.NewReader(m.Payload)
+		it := lww.Item{Key: lww.Key{Name: string(f.Prefixed())}}
+		it.Value, it.Stamp = f.Rest(), nanoseconds(time.UnixMilli(m.Due))
+		if f.Failed() || it.Name == "" || !validTableValue(kind, it.Value) {
 			return nil, fmt.Errorf("message %d is malformed", i+1)
 		}
 		if m.Time != 0 {
@@ -193,9 +194,9 @@ func validTableValue(kind Kind, value []byte) bool {
 	}
 	switch kind {
 	case KindMessage:
-		f := tableFields{rest: value}
-		r := f.message()
-		return !f.short && len(r.Body) > 0 && valid(r)
+		f := varint.NewReader(value)
+		r := readMessage(&f)
+		return !f.Failed() && len(r.Body) > 0 && valid(r)
 	case KindWill:
 		d, whole := decodeWill(value)
 		return whole && valid(d.Retained)

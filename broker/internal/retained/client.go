@@ -6,6 +6,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/internal/lww"
+	"amqpd/internal/varint"
 	"amqpd/protocol"
 )
 
@@ -152,10 +153,10 @@ func (x *Table) retained(key lww.Key, now int64) (r protocol.Retained, found boo
 	if !found {
 		return r, false
 	}
-	f := tableFields{rest: it.Value}
-	r = f.message()
+	f := varint.NewReader(it.Value)
+	r = readMessage(&f)
 	r.Topic, r.Expires = key.Name, timeOf(it.Expires)
-	return r, !f.short
+	return r, !f.Failed()
 }
 
 func (k *connTable) State() []byte {

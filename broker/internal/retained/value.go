@@ -5,6 +5,7 @@ import (
 	"math"
 	"time"
 
+	"amqpd/internal/varint"
 	"amqpd/protocol"
 )
 
@@ -36,34 +37,9 @@ func appendTableField[S string | []byte](b []byte, s S) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
-// tableFields reads the fields of a value.
-type tableFields struct {
-	rest  []byte
-	short bool // a field was incomplete
-}
-
-func (f *tableFields) number() uint64 {
-	v, n := binary.Uvarint(f.rest)
-	if n <= 0 {
-		f.short = true
-		return 0
-	}
-	f.rest = f.rest[n:]
-	return v
-}
-
-func (f *tableFields) bytes() (b []byte) {
-	if n := f.number(); n <= uint64(len(f.rest)) {
-		b, f.rest = f.rest[:n:n], f.rest[n:]
-	} else {
-		f.short = true
-	}
-	return b
-}
-
-// message reads the output of appendMessageHead and the body.
-func (f *tableFields) message() (r protocol.Retained) {
-	r.Exchange, r.Key, r.Header = string(f.bytes()), string(f.bytes()), f.bytes()
-	r.Body = f.rest
+// readMessage reads the output of appendMessageHead and the body.
+func readMessage(f *varint.Reader) (r protocol.Retained) {
+	r.Exchange, r.Key, r.Header = string(f.Prefixed()), string(f.Prefixed()), f.Prefixed()
+	r.Body = f.Rest()
 	return r
 }

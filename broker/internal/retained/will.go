@@ -8,6 +8,7 @@ import (
 
 	"amqpd/broker/internal/timer"
 	"amqpd/internal/lww"
+	"amqpd/internal/varint"
 	"amqpd/protocol"
 )
 
@@ -35,11 +36,11 @@ func (d *delayedWill) appendHead(b []byte) []byte {
 }
 
 func decodeWill(value []byte) (d delayedWill, ok bool) {
-	f := tableFields{rest: value}
-	due, expires, node, topic := f.number(), f.number(), f.bytes(), f.bytes()
-	d = delayedWill{Retained: f.message(), due: int64(due), node: string(node)}
+	f := varint.NewReader(value)
+	due, expires, node, topic := f.Uvarint(), f.Uvarint(), f.Prefixed(), f.Prefixed()
+	d = delayedWill{Retained: readMessage(&f), due: int64(due), node: string(node)}
 	d.Topic, d.Expires = string(topic), timeOf(int64(expires))
-	return d, !f.short
+	return d, !f.Failed()
 }
 
 // wills publishes the table's delayed wills.
