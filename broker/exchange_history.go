@@ -166,10 +166,10 @@ func (v *vhost) historyRange(source string, from, to uint64, most int) (all []nu
 const serviceHistory = "history"
 
 const (
-	// historyTimeout limits the request for one part of a history.
-	historyTimeout = time.Second
-	// fetchHistoryTimeout limits all requests to one node.
-	fetchHistoryTimeout = 10 * time.Second
+	// historyTimeout limits the request for one part of a history, to a node that stays up.
+	historyTimeout = 10 * time.Second
+	// historyRetryTimeout takes its place after a failure, so that such a node does not slow every bind.
+	historyRetryTimeout = time.Second
 )
 
 // historyRequest asks a node for its history of an exchange.
@@ -299,8 +299,12 @@ func (b *Broker) fetchHistories(w historyRequest) (all []nodeHistory) {
 // fetchHistory gets the history from one node. On an error it also returns the messages received so
 // far, for the caller to release.
 func (b *Broker) fetchHistory(n *meta.Node, w historyRequest) (r nodeHistory, err error) {
-	for end := time.Now().Add(fetchHistoryTimeout); ; {
-		part, err := peer.Ask[historyPart](b.node, n.ID, serviceHistory, min(historyTimeout, time.Until(end)), w)
+	timeout := historyTimeout
+	if b.peers.noHistoryFrom[n.Number].Load() == n.Process {
+		timeout = historyRetryTimeout
+	}
+	for ; ; timeout = historyTimeout {
+		part, err := peer.AskWhileUp[historyPart](b.node, n.ID, serviceHistory, timeout, w)
 		if err != nil {
 			return r, err
 		}

@@ -195,7 +195,7 @@ func TestHistories_EndWithTheBinding(t *testing.T) {
 	k.bye()
 }
 
-// A long history is fetched in parts, and only once for bindings that are created together.
+// A long history is fetched in parts, also from a slow node, and only once for bindings that are created together.
 func TestHistories_Long(t *testing.T) {
 	const small, large = 2*batchMessages + 10, 3
 	nodes := new(testCluster).settle(t, 2)
@@ -214,7 +214,9 @@ func TestHistories_Long(t *testing.T) {
 	answers(t, other, small+large)
 	var asked atomic.Int32
 	peer.Answer(nodes[1].node, serviceHistory, testTimeout, func(w historyRequest) historyPart {
-		asked.Add(1)
+		if asked.Add(1) == 2 {
+			nodes[1].node.Sleep(2 * historyRetryTimeout)
+		}
 		return nodes[1].localHistory(w)
 	})
 	err := nodes[0].Import(Actor{}, strings.NewReader(`{"queues": [

@@ -17,12 +17,34 @@ const askRoundTrips = 5
 // timeout expires. The timeout is extended by the round trips to that node, so a distant node has as
 // long to reply as a near one.
 func Ask[A, Q any](n *Node, node, service string, timeout time.Duration, question Q) (answer A, err error) {
+	return ask[A](n.ending, n, node, service, timeout, question)
+}
+
+// AskWhileUp is Ask for a reply that is worth a long timeout. It also gives up within a second once the other node
+// is down, or this one cannot know that.
+func AskWhileUp[A, Q any](n *Node, node, service string, timeout time.Duration, question Q) (answer A, err error) {
+	ctx, cancel := context.WithCancel(n.ending)
+	defer cancel()
+	go func() {
+		defer cancel()
+		for up := true; up; up = IsUp(n.View(), node) && n.HoldsLease() {
+			select {
+			case <-time.After(time.Second):
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+	return ask[A](ctx, n, node, service, timeout, question)
+}
+
+func ask[A, Q any](ctx context.Context, n *Node, node, service string, timeout time.Duration, question Q) (answer A, err error) {
 	for _, m := range n.cluster.Members() {
 		if m.ID == node {
 			timeout += askRoundTrips * m.RoundTrip
 		}
 	}
-	ctx, cancel := context.WithTimeout(n.ending, timeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	conn, err := n.DialShared(ctx, node, service)
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"amqpd/broker/internal/parttest"
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster"
+	"amqpd/cluster/meta"
 )
 
 // withPair runs a test on a fake clock. b offers the service "sleep", which replies after the time in the request.
@@ -121,6 +122,16 @@ func TestIsSilent_UntilThePortRefuses(t *testing.T) {
 		time.Sleep(time.Second)
 		if silent() {
 			t.Error("a node that has stopped counts as silent")
+		}
+	})
+}
+
+func TestAskWhileUp_EndsWithTheNode(t *testing.T) {
+	withPair(t, func(t *testing.T, a, _ *parttest.Member) {
+		began := time.Now()
+		time.AfterFunc(4500*time.Millisecond, func() { _ = a.Apply(meta.FenceNode{ID: "1", Process: 1}) })
+		if _, err := peer.AskWhileUp[string](a.Node, "1", "sleep", time.Hour, time.Minute); err == nil || time.Since(began) != 5*time.Second {
+			t.Errorf("got %v after %v", err, time.Since(began))
 		}
 	})
 }
