@@ -50,7 +50,8 @@ type batch struct {
 	feed    tapFeed
 	use     use // toPublish or toForward, for the queues' barriers
 
-	diskFull bool // read once for the dead letters being offered, so that they keep their order
+	diskFull bool         // read once for the dead letters being offered, so that they keep their order
+	noRoute  missingRoute // among those
 
 	// Publishes that involve other nodes.
 	remote      []remoteLink    // messages for remote queues, in publish order

@@ -295,6 +295,7 @@ func (t *batch) offer(letters []deadLetter) {
 		}
 	}
 	t.publishGathered(nil)
+	t.noRoute = missingRoute{}
 	if replicated { // the replicas drop them next, and their disks may be faster than this one
 		t.b.awaitDurable(t.b.store.End())
 	}
@@ -343,7 +344,12 @@ func (t *batch) addDeadLetter(d *deadLetter) {
 		t.addRetry(m)
 		return
 	}
+	generation := d.q.vhost.router.Generation()
 	queues, err := t.routeInternal(d.q.vhost, d.from.exchange, &m)
+	if d.from.atLeastOnce && t.noRoute.holdsBack(d.q, generation, len(queues) > 0) {
+		d.result = stuck
+		return
+	}
 	if err != nil {
 		return // no such exchange: dropped, or retried with at-least-once (amqp-behaviour §5.8)
 	}
@@ -354,6 +360,24 @@ func (t *batch) addDeadLetter(d *deadLetter) {
 		}
 		return deaths.Cycle(q.name, d.Reason.String())
 	}))
+}
+
+// missingRoute remembers the first dead letter of a queue that found no target, among those that are offered together.
+type missingRoute struct {
+	source     *localQueue
+	generation uint64 // of the router, before that attempt
+}
+
+// holdsBack notes the outcome of routing a dead letter. It reports whether that must wait, because a binding that was
+// made meanwhile would let it overtake an earlier one.
+func (r *missingRoute) holdsBack(source *localQueue, generation uint64, routed bool) bool {
+	if r.source == source {
+		return r.generation != source.vhost.router.Generation()
+	}
+	if !routed {
+		*r = missingRoute{source, generation}
+	}
+	return false
 }
 
 // addRetry adds the message of a dead letter that has only one target queue left.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"amqpd/amqp"
 	"amqpd/store"
@@ -239,4 +240,26 @@ func TestWithout(t *testing.T) {
 			t.Errorf("%v without %v: got %s, want %s", row.ranges, row.seqs, got, row.want)
 		}
 	}
+}
+
+// A binding that is made in the middle of a retry does not let the later dead letters overtake.
+func TestDeadLetters_NewBindingKeepsTheirOrder(t *testing.T) {
+	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
+		k.guest().durable(1, "dead", nil)
+		k.durable(1, "source", fields("x-queue-type", "quorum", "x-dead-letter-exchange", "amq.fanout",
+			"x-dead-letter-strategy", "at-least-once", "x-overflow", "reject-publish", "x-message-ttl", 1))
+		k.publish(1, "", "source", persistent, "first")
+		k.publish(1, "", "source", persistent, "second")
+		elapse(10 * time.Millisecond)
+		list, retry := b.queue("/", "source").waiting[0], b.acquire()
+		window := list.window()
+		retry.addDeadLetter(&window[0])
+		call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: "dead", Exchange: "amq.fanout"})
+		retry.offer(window[1:])
+		list.conclude(retry, window)
+		b.release(retry)
+		if d := k.awaitGet(1, "dead"); d.body != "first" {
+			t.Errorf("the %s arrives first", d.body)
+		}
+	})
 }
