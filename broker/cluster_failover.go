@@ -74,12 +74,13 @@ func outlastingAbsentNodes(h handler) handler {
 		}
 		for {
 			q := c.vhost.queue(stripLines(m.Queue))
+			before := c.b.state.View()
 			err := h(ch, m)
 			if q == nil || !blamesNode(q, m, err) {
 				return err
 			}
 			var again bool
-			if err := c.holdDuring(func(ctx context.Context) { again = c.b.outlast(ctx, q) }); err != nil {
+			if err := c.holdDuring(func(ctx context.Context) { again = c.b.outlast(ctx, q, before) }); err != nil {
 				return err
 			}
 			if c.state == closing || ch.closing {
@@ -106,9 +107,10 @@ func blamesNode(q *queueRef, m *amqp.QueueDeclare, err error) bool {
 }
 
 // outlast waits for the fate of a non-durable queue on another node, and deletes an exclusive one whose
-// node is fenced. It returns true if the queue is deleted or its node has come back.
-func (b *Broker) outlast(ctx context.Context, q *queueRef) (changed bool) {
-	for wasDown, began := false, time.Now(); ; {
+// node is fenced. It returns true if the queue is deleted or its node has come back since the view before.
+func (b *Broker) outlast(ctx context.Context, q *queueRef, before *meta.View) (changed bool) {
+	home, _, _ := before.HomeOf(q.id)
+	for wasDown, began := home != nil && !home.Alive, time.Now(); ; {
 		n, _, _ := b.state.View().HomeOf(q.id)
 		switch {
 		case n == nil:
