@@ -37,6 +37,7 @@ func bodiesOf(messages []Browsed) string {
 }
 
 func TestBrowse_PagesWithoutTaking(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k := dial(t, b).guest()
 	k.durable(1, "q", nil)
@@ -89,6 +90,7 @@ func TestBrowse_PagesWithoutTaking(t *testing.T) {
 // A search without matches ends its page after a limited amount of work, and the next page continues
 // there.
 func TestBrowse_SearchIsBounded(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k := dial(t, b).guest()
 	k.durable(1, "q", nil)
@@ -112,6 +114,7 @@ func TestBrowse_SearchIsBounded(t *testing.T) {
 }
 
 func TestFilter(t *testing.T) {
+	t.Parallel()
 	now := time.Unix(1_800_000_000, 0)
 	made := func(exchange, key string, p amqp.PropertyList, body string) []byte {
 		env, err := amqp.AppendEnvelope(nil, exchange, key)

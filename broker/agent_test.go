@@ -14,6 +14,7 @@ import (
 )
 
 func TestAgent_DefinesPublishesAndGets(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	a, err := b.As(Actor{User: "guest", Via: "http"}, "/")
 	if err != nil {
@@ -61,6 +62,7 @@ func TestAgent_DefinesPublishesAndGets(t *testing.T) {
 
 // GetMessages limits the total size of the messages that it returns.
 func TestAgent_GetsWhatFits(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k := dial(t, b).guest()
 	k.durable(1, "q", nil)
@@ -83,6 +85,7 @@ func TestAgent_GetsWhatFits(t *testing.T) {
 }
 
 func TestAgent_RefusesAsAMQPDoes(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	put(t, b, meta.PutUser{User: meta.User{Name: "u"}})
 	put(t, b, meta.PutPermission{Permission: meta.Permission{User: "u", Vhost: "/", Read: "^q$"}})
@@ -138,6 +141,7 @@ func (k *client) exclusive(name string) {
 
 // Arguments that are nested too deeply close the client's channel, and give an agent an error.
 func TestDeepArgumentsAreRefused(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	deep := amqp.Table{{Key: "a", Value: amqp.Long(1)}}
 	for range amqp.MaxDepth {
@@ -162,6 +166,7 @@ func TestDeepArgumentsAreRefused(t *testing.T) {
 
 // If a node goes down while an agent uses one of its queues, only that call fails.
 func TestCluster_AgentLosesANode(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	k := dial(t, nodes[1]).guest()
 	k.durable(1, "q", nil)
@@ -176,6 +181,7 @@ func TestCluster_AgentLosesANode(t *testing.T) {
 
 // Looking up a connection by name does not race with relays that are being set up.
 func TestConnection_BesideRelays(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	home := dial(t, nodes[1]).guest()
 	home.durable(1, "q", nil)
@@ -204,6 +210,7 @@ func TestConnection_BesideRelays(t *testing.T) {
 // A publish over HTTP to a queue on a frozen node fails as soon as the cluster declares that node
 // down.
 func TestAgent_PublishToFrozenNode(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	dial(t, nodes[1]).guest().durable(1, "q", nil)

@@ -128,6 +128,7 @@ func toExchange(name string) TransferRequest {
 }
 
 func TestTransfer_Moves(t *testing.T) {
+	t.Parallel()
 	for name, queues := range map[string]struct{ from, to amqp.Table }{
 		"classic": {},
 		"quorum":  {amqp.Table{{Key: "x-queue-type", Value: amqp.LongStr("quorum")}}, amqp.Table{{Key: "x-queue-type", Value: amqp.LongStr("quorum")}}},
@@ -161,6 +162,7 @@ func TestTransfer_Moves(t *testing.T) {
 }
 
 func TestTransfer_Filters(t *testing.T) {
+	t.Parallel()
 	m := newMoving(t, Options{}, nil, nil)
 	m.fill(40, func(i int, p *amqp.PropertyList) {
 		p.Headers = amqp.Table{{Key: "mod", Value: amqp.Long(int64(i % 4))}}
@@ -182,6 +184,7 @@ func TestTransfer_Filters(t *testing.T) {
 }
 
 func TestTransfer_Publishes(t *testing.T) {
+	t.Parallel()
 	m := newMoving(t, Options{}, nil, nil)
 	bind(t, m, "amq.topic", "to", "a.#")
 	bind(t, m, "amq.topic", "from", "a.#")
@@ -216,6 +219,7 @@ func bind(t *testing.T, m *transferRig, source, queue, key string) {
 
 // A message that cannot be moved stays in place unchanged, and the transfer continues.
 func TestTransfer_LeavesWhatFails(t *testing.T) {
+	t.Parallel()
 	m := newMoving(t, Options{}, nil, nil)
 	put(t, m.Broker, meta.Bind{Binding: meta.Binding{
 		Vhost: "/", Source: "amq.headers", Destination: "to", DestinationType: "queue",
@@ -236,6 +240,7 @@ func TestTransfer_LeavesWhatFails(t *testing.T) {
 // A full destination does not dead-letter or drop the transferred messages that it rejects, because
 // they stay in the source.
 func TestTransfer_PausesWhenFull(t *testing.T) {
+	t.Parallel()
 	for _, overflow := range []string{"reject-publish", "reject-publish-dlx"} {
 		t.Run(overflow, func(t *testing.T) { pausesWhenFull(t, overflow) })
 	}
@@ -272,6 +277,7 @@ func pausesWhenFull(t *testing.T, overflow string) {
 // If one of two target queues is full, the other gets the message again when the transfer resumes,
 // flagged as redelivered. A consumer of the source queue would see the flag too.
 func TestTransfer_MarksWhatSomeQueuesHave(t *testing.T) {
+	t.Parallel()
 	m := newMoving(t, Options{}, nil, amqp.Table{{Key: "x-max-length", Value: amqp.Int32(1)}, {Key: "x-overflow", Value: amqp.LongStr("reject-publish")}})
 	m.k.durable(1, "roomy", nil)
 	for _, name := range []string{"to", "roomy"} {
@@ -293,6 +299,7 @@ func TestTransfer_MarksWhatSomeQueuesHave(t *testing.T) {
 
 // A transfer moves only messages that were there when it started, and takes none from a consumer.
 func TestTransfer_BesideConsumers(t *testing.T) {
+	t.Parallel()
 	m := newMoving(t, Options{}, nil, nil)
 	const n = 3000
 	m.fill(n, nil)
@@ -344,6 +351,7 @@ func TestTransfer_BesideConsumers(t *testing.T) {
 }
 
 func TestTransfer_Redrives(t *testing.T) {
+	t.Parallel()
 	m := newMoving(t, Options{}, amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("")}, {Key: "x-dead-letter-routing-key", Value: amqp.LongStr("dead")}}, nil)
 	m.k.durable(1, "dead", nil)
 	put(t, m.Broker, meta.PutExchange{Exchange: meta.Exchange{Vhost: "/", Name: "x", Type: "direct", Durable: true}})
@@ -392,6 +400,7 @@ func TestTransfer_Redrives(t *testing.T) {
 }
 
 func TestTransfer_TopicPermissionsHoldForCC(t *testing.T) {
+	t.Parallel()
 	m := newMoving(t, Options{}, nil, nil)
 	m.fill(3, func(i int, p *amqp.PropertyList) {
 		p.Headers = amqp.Table{{Key: []string{"CC", "CC", "none"}[i], Value: amqp.ArrayOf(amqp.LongStr([]string{"secret", "open", "secret"}[i]))}}
@@ -405,6 +414,7 @@ func TestTransfer_TopicPermissionsHoldForCC(t *testing.T) {
 }
 
 func TestTransfer_Refuses(t *testing.T) {
+	t.Parallel()
 	m := newMoving(t, Options{}, nil, nil)
 	m.fill(1, nil)
 	put(t, m.Broker, meta.PutUser{User: meta.User{Name: "u"}})
@@ -453,6 +463,7 @@ func TestTransfer_Refuses(t *testing.T) {
 
 // A transfer fails if a queue or permission that it needs disappears.
 func TestTransfer_EndsWithWhatItNeeds(t *testing.T) {
+	t.Parallel()
 	for name, take := range map[string]func(m *transferRig){
 		"queue":       func(m *transferRig) { put(m.t, m.Broker, meta.DeleteQueue{Vhost: "/", Name: "from"}) },
 		"destination": func(m *transferRig) { put(m.t, m.Broker, meta.DeleteQueue{Vhost: "/", Name: "to"}) },
@@ -483,6 +494,7 @@ func TestTransfer_EndsWithWhatItNeeds(t *testing.T) {
 }
 
 func TestTransfer_IsAudited(t *testing.T) {
+	t.Parallel()
 	trail := &auditTrail{}
 	m := newMoving(t, Options{Audit: trail.logger(slog.LevelInfo)}, nil, nil)
 	m.fill(2, nil)
@@ -502,6 +514,7 @@ func TestTransfer_IsAudited(t *testing.T) {
 }
 
 func TestTransfer_Rate(t *testing.T) {
+	t.Parallel()
 	m := newMoving(t, Options{}, nil, nil)
 	m.fill(30, nil)
 	ask := toQueue("to")
@@ -514,6 +527,7 @@ func TestTransfer_Rate(t *testing.T) {
 }
 
 func TestTransfer_WaitsForAlarms(t *testing.T) {
+	t.Parallel()
 	m := newMoving(t, Options{}, nil, nil)
 	m.fill(10, nil)
 	m.SetAlarm(AlarmDisk, true)
@@ -528,6 +542,7 @@ func TestTransfer_WaitsForAlarms(t *testing.T) {
 }
 
 func TestTransfer_AreBounded(t *testing.T) {
+	t.Parallel()
 	m := newMoving(t, Options{}, nil, nil)
 	m.fill(3, nil)
 	m.SetAlarm(AlarmMemory, true)
@@ -562,6 +577,7 @@ func TestTransfer_AreBounded(t *testing.T) {
 
 // When the node stops, the messages in flight arrive and the rest stay in the source.
 func TestTransfer_StopsWithTheNode(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	m := newMoving(t, Options{DataDir: dir}, nil, nil)
 	const n = 5000
@@ -583,6 +599,7 @@ func TestTransfer_StopsWithTheNode(t *testing.T) {
 
 // A moved message keeps its BCC keys for dead-lettering.
 func TestTransfer_KeepsBCC(t *testing.T) {
+	t.Parallel()
 	m := newMoving(t, Options{}, nil, amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("amq.direct")}})
 	m.k.durable(1, "dead", nil)
 	call[amqp.QueueBindOk](m.k, 1, &amqp.QueueBind{Queue: "dead", Exchange: "amq.direct", RoutingKey: "b"})

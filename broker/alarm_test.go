@@ -25,6 +25,7 @@ func (n *slowNews) Tell(news []byte) error {
 
 // If two alarm changes are broadcast concurrently, the other nodes end up with the later one.
 func TestAlarms_OthersKnowTheLatest(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	other := w.settle(t, 1)[0]
 	slow := &slowNews{telling: make(chan struct{}), proceed: make(chan struct{})}
@@ -46,6 +47,7 @@ func TestAlarms_OthersKnowTheLatest(t *testing.T) {
 
 // A publisher that an alarm blocks still gets connection.close when its virtual host is deleted.
 func TestBlockedConnectionCanBeClosed(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	put(t, b, meta.PutVhost{Vhost: meta.Vhost{Name: "v"}})
 	put(t, b, meta.PutPermission{Permission: meta.Permission{User: "guest", Vhost: "v", Configure: ".*", Write: ".*", Read: ".*"}})
@@ -69,6 +71,7 @@ func TestBlockedConnectionCanBeClosed(t *testing.T) {
 // The broker stops reading from a client that repeats basic.get without reading the replies, and
 // resumes once it reads them.
 func TestUnreadAnswersAreBounded(t *testing.T) {
+	t.Parallel()
 	const messages, size, most = 24, 1 << 20, 4 << 20
 	b := open(t, Options{})
 	k := dial(t, b).guest()
@@ -102,6 +105,7 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 // Clients that never read their returned messages share one output budget, and other clients are still
 // served.
 func TestUnread_IsSharedByAll(t *testing.T) {
+	t.Parallel()
 	const clients, size, budget = 16, 32 << 10, 8 << 20
 	b := open(t, Options{})
 	b.SetLimits(Limits{Memory: 8 * budget}) // outputs get an eighth
@@ -146,6 +150,7 @@ func TestUnread_IsSharedByAll(t *testing.T) {
 // A blocked client cannot finish its message, so that memory would never be freed. The alarm closes
 // such connections and leaves the others open.
 func TestAlarm_EndsWhatCannotBeFinished(t *testing.T) {
+	t.Parallel()
 	const part = 1 << 20
 	body := strings.Repeat("x", part)
 	for name, begin := range map[string]func(k *client){

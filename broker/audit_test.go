@@ -79,6 +79,7 @@ func (a *auditTrail) one(t *testing.T, action, object string) map[string]string 
 }
 
 func TestAudit_OverAMQP(t *testing.T) {
+	t.Parallel()
 	trail := &auditTrail{}
 	b := open(t, Options{Audit: trail.logger(slog.LevelInfo)})
 	k := pipe(t, b).guest()
@@ -114,6 +115,7 @@ func TestAudit_OverAMQP(t *testing.T) {
 // A refused client chooses the name that is logged, so it is cut to the maximum name length and kept
 // valid text.
 func TestAudit_NamesOfAnyLength(t *testing.T) {
+	t.Parallel()
 	trail, log := &auditTrail{}, &auditTrail{}
 	b := open(t, Options{Audit: trail.logger(slog.LevelInfo), Log: log.logger(slog.LevelDebug)})
 	for _, name := range []string{strings.Repeat("u", 1<<20), strings.Repeat("\xff", 1<<20), strings.Repeat("é", 200)} {
@@ -146,6 +148,7 @@ func TestAudit_NamesOfAnyLength(t *testing.T) {
 }
 
 func TestAudit_TransientAtDebug(t *testing.T) {
+	t.Parallel()
 	trail := &auditTrail{}
 	b := open(t, Options{Audit: trail.logger(slog.LevelDebug)})
 	k := pipe(t, b).guest()
@@ -156,6 +159,7 @@ func TestAudit_TransientAtDebug(t *testing.T) {
 }
 
 func TestAudit_Refusals(t *testing.T) {
+	t.Parallel()
 	trail := &auditTrail{}
 	b := open(t, Options{Audit: trail.logger(slog.LevelInfo)})
 	const secret = "MARKED-SECRET"
@@ -179,6 +183,7 @@ func TestAudit_Refusals(t *testing.T) {
 
 // No command that contains a secret writes it to the audit log.
 func TestAudit_NoSecrets(t *testing.T) {
+	t.Parallel()
 	trail := &auditTrail{}
 	b := open(t, Options{Audit: trail.logger(slog.LevelDebug)})
 	const secret = "MARKED-SECRET"
@@ -218,6 +223,7 @@ func TestAudit_NoSecrets(t *testing.T) {
 }
 
 func TestAudit_LongDetailIsCut(t *testing.T) {
+	t.Parallel()
 	trail := &auditTrail{}
 	b := open(t, Options{Audit: trail.logger(slog.LevelInfo)})
 	b.Audit(AuditEvent{Action: "a", Object: "o", Detail: strings.Repeat("x", 1<<20)})

@@ -24,6 +24,7 @@ func (k *client) wantGets(queue string, bodies ...string) {
 var preparedArgument = amqp.Field{Key: "x-prepared-messages", Value: amqp.Bool(true)}
 
 func TestBackup_KeepsDueTimesKeysAndStates(t *testing.T) {
+	t.Parallel()
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest()
 		k.durable(1, "q", amqp.Table{
@@ -87,6 +88,7 @@ func TestBackup_KeepsDueTimesKeysAndStates(t *testing.T) {
 
 // A full queue dead-letters a prepared message instead of taking it, so there is no entry that says so.
 func TestBackup_RefusedLetterStaysUndecided(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k := dial(t, b).guest()
 	k.durable(1, "dead", nil)
@@ -109,6 +111,7 @@ func TestBackup_RefusedLetterStaysUndecided(t *testing.T) {
 
 // A queue's remembered keys and decisions come back with their times, also if it has no message.
 func TestBackup_KeepsRememberedKeys(t *testing.T) {
+	t.Parallel()
 	const many = blockMessages + 10
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest().durable(1, "q", fields("x-message-deduplication", true, "x-prepared-messages", true, "x-cache-ttl", 60_000))
@@ -144,6 +147,7 @@ func TestBackup_KeepsRememberedKeys(t *testing.T) {
 }
 
 func TestBackup_RestoredKeysSurviveAFailover(t *testing.T) {
+	t.Parallel()
 	from := open(t, Options{})
 	k := dial(t, from).guest()
 	args := replicated(fields("x-message-deduplication", true, "x-cache-size", 10))
@@ -166,6 +170,7 @@ func TestBackup_RestoredKeysSurviveAFailover(t *testing.T) {
 
 // A restored message waits for its retry. If its TTL ends first, it is not delivered at all.
 func TestBackup_KeepsRetries(t *testing.T) {
+	t.Parallel()
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest().durable(1, "q", deadLettersTo("dead", fields("x-delayed-retry-min", 60_000)...))
 		k.durable(1, "dead", nil)
@@ -188,6 +193,7 @@ func TestBackup_KeepsRetries(t *testing.T) {
 }
 
 func TestBackup_UndecidedMessageExpiresMeanwhile(t *testing.T) {
+	t.Parallel()
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest().durable(1, "q", deadLettersTo("dead", fields("x-prepared-messages", true, "x-message-ttl", 1000)...))
 		k.durable(1, "dead", nil)

@@ -16,6 +16,7 @@ import (
 func logOf(b *Broker, name string) *stream.Log { return b.vhost("/").queue(name).log.Load() }
 
 func TestBackup_KeepsTheStateOfStreams(t *testing.T) {
+	t.Parallel()
 	from := open(t, Options{})
 	k := dial(t, from).guest().stream("s", "x-max-length-bytes", 3500, "x-stream-max-segment-size-bytes", 1000).stream("empty")
 	for range 5 {
@@ -56,6 +57,7 @@ func TestBackup_KeepsTheStateOfStreams(t *testing.T) {
 }
 
 func TestBackup_CountsWhatLeavesAStreamMeanwhile(t *testing.T) {
+	t.Parallel()
 	const messages = 6
 	b := open(t, Options{})
 	k := dial(t, b).guest().stream("s")
@@ -81,6 +83,7 @@ func TestBackup_CountsWhatLeavesAStreamMeanwhile(t *testing.T) {
 }
 
 func TestRestore_RefusesMalformedChunks(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	dial(t, b).guest().stream("s").durable(1, "q", nil)
 	header := func(size uint64) []byte { return amqp.AppendHeaderPayload(nil, size, &amqp.PropertyList{}) }

@@ -80,6 +80,7 @@ func deadLettersTo(queue string, more ...amqp.Field) amqp.Table {
 var quorumType = amqp.Field{Key: "x-queue-type", Value: amqp.LongStr("quorum")}
 
 func TestBackup_KeepsTheStateOfMessages(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k := dial(t, b).guest()
 	k.durable(1, "classic", amqp.Table{{Key: "x-max-length", Value: amqp.Long(2)}, {Key: "x-overflow", Value: amqp.LongStr("reject-publish")}})
@@ -132,6 +133,7 @@ func TestBackup_KeepsTheStateOfMessages(t *testing.T) {
 // Messages circle through queues whose consumers reject them, and through a delayed exchange. Each backup
 // must have each message exactly once.
 func TestBackup_HasMessagesThatMove(t *testing.T) {
+	t.Parallel()
 	for name, start := range map[string]func(*testing.T) []*Broker{
 		"one node":    func(t *testing.T) []*Broker { return slices.Repeat([]*Broker{open(t, Options{})}, 3) },
 		"three nodes": func(t *testing.T) []*Broker { return new(testCluster).settle(t, 3) },
@@ -179,6 +181,7 @@ func TestBackup_HasMessagesThatMove(t *testing.T) {
 }
 
 func TestBackup_HasMessagesOfATransfer(t *testing.T) {
+	t.Parallel()
 	const messages = 5000
 	m := newMoving(t, Options{}, nil, nil)
 	m.fill(messages, nil)
@@ -195,6 +198,7 @@ func TestBackup_HasMessagesOfATransfer(t *testing.T) {
 // Dead letters of the time in which the gate is closed count as messages of their source, and then arrive
 // in order.
 func TestBackup_PutsDeadLettersAside(t *testing.T) {
+	t.Parallel()
 	m := newMoving(t, Options{}, deadLettersTo("to", amqp.Field{Key: "x-max-length", Value: amqp.Long(2)}), nil)
 	if err := m.moves.close(t.Context()); err != nil {
 		t.Fatal(err)
@@ -214,6 +218,7 @@ func TestBackup_PutsDeadLettersAside(t *testing.T) {
 // A dead letter is on its way when the gate closes. Its target is full and dead-letters it again, so that it
 // is an entry of no queue.
 func TestBackup_HasRefusedDeadLetters(t *testing.T) {
+	t.Parallel()
 	m := newMoving(t, Options{}, deadLettersTo("full"), nil)
 	m.k.durable(1, "full", deadLettersTo("to",
 		amqp.Field{Key: "x-max-length", Value: amqp.Long(0)}, amqp.Field{Key: "x-overflow", Value: amqp.LongStr("reject-publish-dlx")}))
@@ -241,6 +246,7 @@ func TestBackup_HasRefusedDeadLetters(t *testing.T) {
 
 // The dead letters of a deleted queue have no source in the archive, so the backup waits until they arrive.
 func TestBackup_RetriesForDeadLettersOfADeletedQueue(t *testing.T) {
+	t.Parallel()
 	m := newMoving(t, Options{}, deadLettersTo("to", amqp.Field{Key: "x-max-length", Value: amqp.Long(0)}), nil)
 	if err := m.moves.close(t.Context()); err != nil {
 		t.Fatal(err)
@@ -265,6 +271,7 @@ type writerFunc func(p []byte) (int, error)
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 func TestBackup_OutlivesItsQueue(t *testing.T) {
+	t.Parallel()
 	const messages = 3 * blockMessages
 	for _, fails := range []bool{false, true} {
 		m := newMoving(t, Options{}, nil, nil)
@@ -287,6 +294,7 @@ func TestBackup_OutlivesItsQueue(t *testing.T) {
 }
 
 func TestRestore_Refuses(t *testing.T) {
+	t.Parallel()
 	m := newMoving(t, Options{}, nil, nil)
 	m.fill(1, nil)
 	good := backUp(t, m.Broker).blocks[0].Data

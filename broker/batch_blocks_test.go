@@ -22,6 +22,7 @@ func dialTLS(t testing.TB, b *Broker) *client {
 
 // A consumer reads only after the last publish, so its bodies wait in their blocks while later ones are received.
 func TestLargeBodiesOutlastTheirMessages(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	sizes := []int{block.Large - 1, block.Large, 131064, 131065, 300_000, 300_000, 10, 1 << 20, 1 << 20, 1 << 20, 5 << 20, 5 << 20, 300_000}
 	for i, c := range []struct {
@@ -74,6 +75,7 @@ func holdWriter(c *conn) (resume func()) {
 }
 
 func TestLargeBodyIsSharedAndCounted(t *testing.T) {
+	t.Parallel()
 	for _, props := range []*amqp.PropertyList{nil, persistent} {
 		b := open(t, Options{})
 		k := dial(t, b).guest()
@@ -107,6 +109,7 @@ func TestLargeBodyIsSharedAndCounted(t *testing.T) {
 // Of the large deliveries to a client that dies, only those that were started come back as redelivered. Frames inside
 // a body do not count as deliveries.
 func TestLargeDeliveriesThatWereNeverSent(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	dead := dial(t, b).guest()
 	c := b.theOnly(t)

@@ -16,6 +16,7 @@ import (
 // redeclares, rebinds and dead-lettering. Every publish is confirmed, and no store reference remains
 // once the queues are drained.
 func TestFanout_UnderEverythingAtOnce(t *testing.T) {
+	t.Parallel()
 	const queues, publishers = 10, 6
 	messages := scaled(600, 20_000)
 	b := open(t, Options{})

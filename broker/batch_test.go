@@ -10,6 +10,7 @@ import (
 
 // A connection does not keep the memory that one operation on millions of messages needed.
 func TestBatchKeepsLittleMemory(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	q := b.classic(t, "q", nil)
 	w := newBatch(b)
@@ -35,6 +36,7 @@ func TestBatchKeepsLittleMemory(t *testing.T) {
 
 // Messages keep their order if their queue moves while the batch is being collected.
 func TestBatch_KeepsTheOrderWhileAQueueMoves(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	mirrorAll(t, nodes[0])
 	k := dial(t, nodes[0]).guest()
@@ -79,6 +81,7 @@ func TestBatch_KeepsTheOrderWhileAQueueMoves(t *testing.T) {
 // A message for two queues survives if the first queue drops it before the second has it. Here another
 // client purges the first in between.
 func TestMessageOfSeveralQueuesOutlivesTheFirst(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, Options{})
 	setup := amqp.QueueDeclare{Queue: "first"}.Append(nil, 1)
 	r.do(t, amqp.QueueDeclare{Queue: "second"}.Append(setup, 1))

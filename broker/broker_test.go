@@ -39,6 +39,7 @@ func TestNothingRunsAfterStop(t *testing.T) {
 }
 
 func TestStopTellsClients(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k, p := dial(t, b).guest(), pipe(t, b).guest()
 	stopped := make(chan error)
@@ -56,6 +57,7 @@ func TestStopTellsClients(t *testing.T) {
 
 // Stop does not wait for clients once ctx has ended.
 func TestStopCutsOffWhoDoesNotAnswer(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k := dial(t, b).guest()
 	stop(t, b)
@@ -69,6 +71,7 @@ func TestStopCutsOffWhoDoesNotAnswer(t *testing.T) {
 
 // An alarm does not prevent a stop.
 func TestStopWithAPublisherBlocked(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k := dial(t, b).guest()
 	b.SetAlarm(AlarmMemory, true)
@@ -85,6 +88,7 @@ func TestStopWithAPublisherBlocked(t *testing.T) {
 }
 
 func TestDefinitionsAndMessagesSurvive(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	b := open(t, Options{DataDir: dir})
 	k := dial(t, b).guest()
@@ -146,6 +150,7 @@ func TestDefinitionsAndMessagesSurvive(t *testing.T) {
 }
 
 func TestExclusiveQueueGoesWithItsOwner(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k, other := dial(t, b).guest(), dial(t, b).guest()
 	name := call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Exclusive: true}).Queue
@@ -158,6 +163,7 @@ func TestExclusiveQueueGoesWithItsOwner(t *testing.T) {
 }
 
 func TestAlarmBlocksPublishersOnly(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k, consumer := dial(t, b).guest(), dial(t, b).guest()
 	k.durable(1, "q", nil)
@@ -189,6 +195,7 @@ func TestAlarmBlocksPublishersOnly(t *testing.T) {
 }
 
 func TestDeletionClosesConnections(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	put(t, b, meta.PutVhost{Vhost: meta.Vhost{Name: "v"}})
 	put(t, b, meta.PutPermission{Permission: meta.Permission{User: "guest", Vhost: "v", Configure: ".*", Write: ".*", Read: ".*"}})
@@ -211,6 +218,7 @@ func TestDeletionClosesConnections(t *testing.T) {
 }
 
 func TestPoliciesActOnRunningQueues(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k := dial(t, b).guest()
 	k.durable(1, "q", nil)
@@ -244,6 +252,7 @@ func TestPoliciesActOnRunningQueues(t *testing.T) {
 
 // No store reference remains after everything is consumed and deleted.
 func TestReferencesAreReleased(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k, other := dial(t, b).guest(), dial(t, b).guest()
 	references := func() int { return b.store.Stats().References }
@@ -300,14 +309,13 @@ func TestReferencesAreReleased(t *testing.T) {
 }
 
 // answers reads until n publishes are acked or nacked.
-func answers(t *testing.T, k *client, n uint64) {
+func answers(t testing.TB, k *client, n uint64) {
 	t.Helper()
 	for last := uint64(0); last < n; {
-		tag, ok := k.verdict()
-		if !ok {
+		if _, ok := k.verdict(); !ok {
 			t.Fatal("that is neither an ack nor a nack")
 		}
-		last = max(last, tag)
+		last = k.confirmedUpTo
 	}
 }
 
@@ -326,6 +334,7 @@ func (k *client) verdict() (tag uint64, ok bool) {
 
 // The memory of messages is freed however they leave their queue.
 func TestMemoryIsFreed(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k, other := dial(t, b).guest(), dial(t, b).guest()
 	for queue, args := range map[string]amqp.Table{
@@ -348,6 +357,7 @@ func TestMemoryIsFreed(t *testing.T) {
 }
 
 func TestDeadLettersContinue(t *testing.T) {
+	t.Parallel()
 	k := dial(t, open(t, Options{})).guest()
 	to := func(key string, more ...amqp.Field) amqp.Table {
 		return append(amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("")},

@@ -16,6 +16,7 @@ import (
 
 // Pending confirms of a closed channel are dropped, because its number may be reused.
 func TestNoConfirmAfterChannelClose(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k := dial(t, b).guest()
 	k.durable(1, "q", nil)
@@ -41,6 +42,7 @@ func TestNoConfirmAfterChannelClose(t *testing.T) {
 // The store may be durable before the committer reports it. The channel then confirms by itself and
 // stops waiting.
 func TestLogFasterThanItsCommitter(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	dial(t, b).guest()
 	c := b.theOnly(t)
@@ -71,6 +73,7 @@ type outcome struct {
 }
 
 func TestConfirmRuns(t *testing.T) {
+	t.Parallel()
 	ack := func(tag uint64, multiple bool) amqp.Method {
 		return &amqp.BasicAck{DeliveryTag: tag, Multiple: multiple}
 	}
@@ -115,6 +118,7 @@ func TestConfirmRuns(t *testing.T) {
 }
 
 func TestConfirms_ConsecutiveNacksOfAnotherNodeShareAFrame(t *testing.T) {
+	t.Parallel()
 	var c confirms
 	c.add(6, 0, false, nil)
 	for _, tag := range []uint64{2, 3, 4, 6, 7} {
@@ -150,6 +154,7 @@ func methodsOf(t *testing.T, b []byte) (all []amqp.Method) {
 
 // Every tag is answered once and in order, whenever the store becomes durable.
 func TestConfirmsAnswerEachTagOnce(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(200) {
 		rnd := rand.New(rand.NewPCG(seed, 2))
 		var c confirms
@@ -206,6 +211,7 @@ func TestConfirmsAnswerEachTagOnce(t *testing.T) {
 
 // The confirm of a persistent message follows its return.
 func TestReturnComesBeforeItsConfirm(t *testing.T) {
+	t.Parallel()
 	k := dial(t, open(t, Options{})).guest()
 	k.durable(1, "q", nil)
 	k.confirms(1)
@@ -223,6 +229,7 @@ func TestReturnComesBeforeItsConfirm(t *testing.T) {
 // No reply is sent before the changes that it depends on are durable, even if another client made
 // them.
 func TestAnswersWaitForWhatTheyRestOn(t *testing.T) {
+	t.Parallel()
 	if inTestCluster() {
 		t.Skip("in a cluster it is not this disk that keeps definitions")
 	}

@@ -9,6 +9,7 @@ import (
 
 // A channel-wide limit holds across nodes, leaves the other messages ready, and starves no queue.
 func TestPrefetch_GlobalAcrossNodes(t *testing.T) {
+	t.Parallel()
 	const each = 20
 	for _, limit := range []int{1, 4} {
 		t.Run(fmt.Sprint(limit), func(t *testing.T) {
@@ -54,6 +55,7 @@ func TestPrefetch_GlobalAcrossNodes(t *testing.T) {
 
 // The room that a lost node was given, and the room of its deliveries, is free again.
 func TestPrefetch_GlobalAfterALostNode(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	k := dial(t, nodes[0]).guest()
 	call[amqp.BasicQosOk](k, 1, &amqp.BasicQos{PrefetchCount: 1, Global: true})

@@ -9,6 +9,7 @@ import (
 
 // A cached route is dropped when anything that it depends on changes.
 func TestRoutesAreForgotten(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k := dial(t, b).guest()
 	other := dial(t, b).guest()

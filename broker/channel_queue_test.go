@@ -11,6 +11,7 @@ import (
 )
 
 func TestSetQueueArguments_ActAtOnceAndStay(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	b := open(t, Options{DataDir: dir})
 	k := dial(t, b).guest()
@@ -59,6 +60,7 @@ func TestSetQueueArguments_ActAtOnceAndStay(t *testing.T) {
 }
 
 func TestSetQueueArguments_AreCheckedAsADeclareIs(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	b.classic(t, "q", amqp.Table{{Key: "x-max-priority", Value: amqp.Long(3)}, {Key: "x-dead-letter-exchange", Value: amqp.LongStr("x")},
 		{Key: "x-dead-letter-routing-key", Value: amqp.LongStr("k")}})
@@ -99,6 +101,7 @@ func TestSetQueueArguments_AreCheckedAsADeclareIs(t *testing.T) {
 
 // Concurrent argument changes on two nodes both take effect.
 func TestSetQueueArguments_FromTwoNodes(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	nodes[0].classic(t, "q", nil)
 	for i := range 100 {

@@ -9,6 +9,7 @@ import (
 
 // A reply to a channel that has just closed is dropped, because the channel number may be reused.
 func TestReplyToAChannelThatEnded(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k := dial(t, b).guest()
 	k.channel(2)
@@ -24,6 +25,7 @@ func TestReplyToAChannelThatEnded(t *testing.T) {
 
 // A server on another node can tell that its requester is gone, and its reply does not block.
 func TestReplyToARequesterThatIsGone(t *testing.T) {
+	t.Parallel()
 	for _, gone := range []string{"client", "node"} {
 		t.Run(gone, func(t *testing.T) {
 			nodes := new(testCluster).settle(t, 2)

@@ -49,6 +49,7 @@ func (m *unackedModel) any() uint64 {
 }
 
 func TestUnackedAgainstAMap(t *testing.T) {
+	t.Parallel()
 	src := &source{}
 	for seed := range uint64(10) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
@@ -98,6 +99,7 @@ func TestUnackedAgainstAMap(t *testing.T) {
 
 // A long list frees its memory once it is empty.
 func TestUnackedShrinks(t *testing.T) {
+	t.Parallel()
 	u := newUnacked()
 	for range 5000 {
 		u.push(&source{}, 0, 0)
@@ -118,6 +120,7 @@ func TestUnackedShrinks(t *testing.T) {
 // One old delivery does not keep a slot for every later one, whether those were acknowledged manually
 // or automatically.
 func TestUnackedForgetsGaps(t *testing.T) {
+	t.Parallel()
 	u, src := newUnacked(), &source{}
 	first := u.push(src, 0, 0)
 	for range 100_000 {

@@ -16,6 +16,7 @@ import (
 
 // Every error of package meta maps to an error for the client.
 func TestDefinitionsError_EveryReason(t *testing.T) {
+	t.Parallel()
 	object := meta.Error{Kind: "queue", Vhost: "v", Name: "q", Limit: 5}
 	for _, why := range meta.Reasons() {
 		want := map[error]string{
@@ -48,6 +49,7 @@ func TestDefinitionsError_EveryReason(t *testing.T) {
 // Clients that change the same objects concurrently get only replies that are also possible without a
 // race.
 func TestClientsThatRace(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{Sync: store.SyncOS})
 	put(t, b, meta.PutVhost{Vhost: meta.Vhost{Name: "v"}})
 	everything := meta.PutPermission{Permission: meta.Permission{User: "guest", Vhost: "v", Configure: ".*", Write: ".*", Read: ".*"}}
@@ -163,6 +165,7 @@ func (r *racer) note(said string) {
 
 // An import skips objects that others declare concurrently, as it skips existing ones.
 func TestImportsThatRace(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{Sync: store.SyncOS})
 	var queues, bindings []string
 	for i := range 50 {

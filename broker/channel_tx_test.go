@@ -19,6 +19,7 @@ func transacted(t *testing.T, k *client, n int) {
 
 // basic.recover does not requeue a delivery that the open transaction has settled.
 func TestRecoverLeavesSettledTagsToTheCommit(t *testing.T) {
+	t.Parallel()
 	k := dial(t, open(t, Options{})).guest()
 	transacted(t, k, 2)
 	for range 2 {
@@ -38,6 +39,7 @@ func TestRecoverLeavesSettledTagsToTheCommit(t *testing.T) {
 }
 
 func TestCommitToAConsumer(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k := dial(t, b).guest()
 	transacted(t, k, 0)
@@ -60,6 +62,7 @@ func TestCommitToAConsumer(t *testing.T) {
 }
 
 func TestRollbackRestoresTags(t *testing.T) {
+	t.Parallel()
 	k := dial(t, open(t, Options{})).guest()
 	transacted(t, k, 1)
 	if _, ok := k.get(1, "q", false); !ok {
@@ -80,6 +83,7 @@ func TestRollbackRestoresTags(t *testing.T) {
 
 // Closing a channel rolls back its transaction.
 func TestChannelCloseRollsBack(t *testing.T) {
+	t.Parallel()
 	k := dial(t, open(t, Options{})).guest()
 	transacted(t, k, 1)
 	if _, ok := k.get(1, "q", false); !ok {
@@ -99,6 +103,7 @@ func TestChannelCloseRollsBack(t *testing.T) {
 
 // A commit survives a restart completely.
 func TestCommitSurvives(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	b := open(t, Options{DataDir: dir})
 	k := dial(t, b).guest()
@@ -123,6 +128,7 @@ func TestCommitSurvives(t *testing.T) {
 
 // Transient messages from transactions spill to disk like any others.
 func TestCommitsSpill(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{TransientMemory: 1 << 20})
 	k := dial(t, b).guest()
 	transacted(t, k, 0)

@@ -52,6 +52,7 @@ func wantBereft(t *testing.T, owner *client) {
 }
 
 func TestFailover_SilentNodeKeepsItsQueues(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	other, owner := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
@@ -76,6 +77,7 @@ func TestFailover_SilentNodeKeepsItsQueues(t *testing.T) {
 }
 
 func TestFailover_ConsumerOutlastsTheSilenceOfItsQueuesNode(t *testing.T) {
+	t.Parallel()
 	for _, returns := range []bool{true, false} {
 		w := new(testCluster)
 		nodes := w.settle(t, 2)
@@ -104,6 +106,7 @@ func awaitHeldConnection(t *testing.T, b *Broker) {
 }
 
 func TestFailover_ExpiryEndsQueuesAndTheirOwners(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	other, owner, bystander := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest(), dial(t, nodes[1]).guest()
@@ -123,6 +126,7 @@ func TestFailover_ExpiryEndsQueuesAndTheirOwners(t *testing.T) {
 }
 
 func TestFailover_ExclusiveQueueIsTakenOverOnlyFromAFencedNode(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	other, owner := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
@@ -150,6 +154,7 @@ func TestFailover_ExclusiveQueueIsTakenOverOnlyFromAFencedNode(t *testing.T) {
 }
 
 func TestFailover_TransientExchangesEndWithTheLastNode(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	dirs := []string{t.TempDir(), t.TempDir()}
 	first, second := w.open(t, "amqpd@1", dirs[0]), w.open(t, "amqpd@2", dirs[1])
@@ -169,6 +174,7 @@ func TestFailover_TransientExchangesEndWithTheLastNode(t *testing.T) {
 
 // A slow node asks for changes before it relies on definitions, but its lease keeps deliveries unflagged.
 func TestSlowNode_AsksFirst(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	fast, slow := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()

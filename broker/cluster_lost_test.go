@@ -7,6 +7,7 @@ import (
 )
 
 func TestDescribe_NamesNodes(t *testing.T) {
+	t.Parallel()
 	s := meta.New()
 	if _, err := s.Apply(meta.RegisterNode{ID: "ID", Name: "amqpd@a", Process: 1}); err != nil {
 		t.Fatal(err)

@@ -44,6 +44,7 @@ func awaitBusy(t testing.TB, b *Broker, n int) {
 
 // A method that waits during a handover gets its reply from the next leader.
 func TestMoveLead_MethodsThatWait(t *testing.T) {
+	t.Parallel()
 	asks := []struct{ method, answer protocol.Method }{
 		{&amqp.BasicGet{Queue: "q0"}, &amqp.BasicGetOk{}},
 		{&amqp.QueueDeclare{Queue: "q1", Passive: true}, &amqp.QueueDeclareOk{}},
@@ -100,6 +101,7 @@ var bothReplicas = amqp.Table{{Key: "x-ha-min-in-sync", Value: amqp.Long(2)}}
 
 // A purge or commit that the replicas never received is completed by the next leader.
 func TestFailover_SettlementsThatNoReplicaHas(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	mirrorAll(t, nodes[0])
 	k, tx := dial(t, nodes[0]).guest(), dial(t, nodes[0]).guest()
@@ -136,6 +138,7 @@ func TestFailover_SettlementsThatNoReplicaHas(t *testing.T) {
 // basic.get waits until the replicas know of its delivery. Meanwhile a handover may start, or a
 // replica may never reply.
 func TestMirrored_GetThatWaitsForReplicas(t *testing.T) {
+	t.Parallel()
 	for _, then := range []string{"the leader moves", "the replica stays silent"} {
 		t.Run(then, func(t *testing.T) {
 			t.Parallel()
@@ -168,8 +171,9 @@ func TestMirrored_GetThatWaitsForReplicas(t *testing.T) {
 // After a machine crash, a node reports possible data loss to the cluster even if its first restart
 // failed to join.
 func TestLossIsToldByALaterStart(t *testing.T) {
+	t.Parallel()
 	fs := disk.NewMemoryFS()
-	s, err := store.Open(store.Options{Dir: "data", FS: fs})
+	s, err := store.Open(store.Options{Dir: "data", FS: fs, SegmentSize: 64 << 10})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -178,7 +182,7 @@ func TestLossIsToldByALaterStart(t *testing.T) {
 	t.Cleanup(func() { _ = s.Close() })
 	var told []bool
 	alone := errors.New("nobody is there")
-	o := Options{DataDir: "data", FS: fs.Crash(func(n int) int { return n - 1 }), Sync: store.SyncInterval, Join: func(c cluster.Config) (Cluster, error) {
+	o := Options{DataDir: "data", SegmentSize: 64 << 10, FS: fs.Crash(func(n int) int { return n - 1 }), Sync: store.SyncInterval, Join: func(c cluster.Config) (Cluster, error) {
 		e, err := decodeEntry(c.Register(1))
 		if err != nil {
 			t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 
 // A queue that one node knows can be used there, even if its leader has not learned of it yet.
 func TestCluster_QueueThatIsNewToItsNode(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	k := dial(t, nodes[0]).guest()
@@ -46,6 +47,7 @@ func TestCluster_QueueThatIsNewToItsNode(t *testing.T) {
 
 // A node that was cut off catches up before it replies about definitions.
 func TestCluster_CutOffNodeAsksFirst(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	a, b := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
@@ -74,6 +76,7 @@ func TestCluster_CutOffNodeAsksFirst(t *testing.T) {
 
 // A node that was cut off routes nothing until it knows the bindings that were added meanwhile.
 func TestCluster_CutOffNodeRoutesLater(t *testing.T) {
+	t.Parallel()
 	const hour = 3_600_000 // ms
 	for _, c := range []struct {
 		name string
@@ -187,6 +190,7 @@ func TestCluster_CutOffNodeRoutesLater(t *testing.T) {
 // A node that stays cut off cancels the consumers of unreplicated queues that it cannot reach. Those of
 // replicated queues wait, and continue when it is back.
 func TestCluster_CutOffNodeEndsConsumers(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	nodes := w.settle(t, 3)
 	home, remote := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
@@ -217,6 +221,7 @@ func TestCluster_CutOffNodeEndsConsumers(t *testing.T) {
 // With PauseMinority, a node without a majority closes its connections, confirms nothing and refuses
 // new connections until it reaches the others again.
 func TestCluster_NodeWithoutMajorityPauses(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	timed(t, Options{PauseMinority: true, Join: w.join}, func(t *testing.T, b *Broker, k *client) {
 		k.guest().durable(1, "q", nil)

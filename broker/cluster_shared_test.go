@@ -8,6 +8,7 @@ import (
 
 // Relays and requests share one connection per service, unless a node is of an earlier release.
 func TestShared_ConnectionsDoNotGrowWithClients(t *testing.T) {
+	t.Parallel()
 	const clients = 10
 	for on, want := range map[bool]int{true: 2, false: 2 * clients} {
 		nodes := new(testCluster).settle(t, 2)
@@ -38,6 +39,7 @@ func TestShared_ConnectionsDoNotGrowWithClients(t *testing.T) {
 
 // The relays of other nodes' clients do not use up a node's share of file descriptors.
 func TestShared_StreamsAreNoSockets(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	dial(t, nodes[0]).guest().durable(1, "q", nil)
 	k := dial(t, nodes[1]).guest()
@@ -57,6 +59,7 @@ func TestShared_StreamsAreNoSockets(t *testing.T) {
 
 // The first relays to a node have their own connections, and a later one takes the place of one that has ended.
 func TestShared_FirstRelaysHaveOwnConnections(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	own := &nodes[1].peers.ownRelays
 	for range maxOwnRelays {

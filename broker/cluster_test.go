@@ -363,6 +363,7 @@ func (w *testCluster) open(t testing.TB, name, dir string) *Broker {
 }
 
 func TestCluster_DefinitionsAreEverywhere(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 3)
 	a, b := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	a.durable(1, "q", nil)
@@ -398,6 +399,7 @@ func joinOwnTown(c cluster.Config) (Cluster, error) {
 
 // Queues on another node behave like local ones.
 func TestCluster_RemoteQueues(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 3)
 	home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	home.durable(1, "q", nil)
@@ -447,6 +449,7 @@ func TestCluster_RemoteQueues(t *testing.T) {
 }
 
 func TestCluster_TransactionsAndDeadLetters(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	a, b := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	a.durable(1, "in", amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("")}, {Key: "x-dead-letter-routing-key", Value: amqp.LongStr("dead")}})
@@ -489,6 +492,7 @@ func TestCluster_TransactionsAndDeadLetters(t *testing.T) {
 
 // A direct reply reaches its requester on any node.
 func TestCluster_DirectReplyTo(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 3)
 	home, asks, serves := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest(), dial(t, nodes[2]).guest()
 	home.durable(1, "work", nil)
@@ -508,6 +512,7 @@ func TestCluster_DirectReplyTo(t *testing.T) {
 
 // An alarm on one node blocks publishers on all nodes.
 func TestCluster_AlarmsAreEverywhere(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	k := dial(t, nodes[1]).guest()
 	nodes[0].SetAlarm(AlarmDisk, true)
@@ -525,6 +530,7 @@ func TestCluster_AlarmsAreEverywhere(t *testing.T) {
 
 // No Raft entry is spent on durability marks while a disk is full.
 func TestCluster_MarkStandsInADiskAlarm(t *testing.T) {
+	t.Parallel()
 	b := new(testCluster).settle(t, 2)[0]
 	mark := b.clusterConfig().Durable
 	before := mark()
@@ -541,6 +547,7 @@ func TestCluster_MarkStandsInADiskAlarm(t *testing.T) {
 // A queue whose node is down is unavailable: publishes wait and consumers are cancelled. Its messages
 // are there when the node returns.
 func TestCluster_NodeDownAndBack(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	nodes, dir := w.settle(t, 2), t.TempDir()
 	third := w.open(t, "amqpd@3", dir)
@@ -576,6 +583,7 @@ func TestCluster_NodeDownAndBack(t *testing.T) {
 
 // A publisher that is blocked by a full forwarder to a frozen node can still be closed.
 func TestCluster_PublisherThatWaitsCanBeClosed(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	home, k := dial(t, nodes[1]).guest(), dial(t, nodes[0]).guest()
@@ -598,6 +606,7 @@ func TestCluster_PublisherThatWaitsCanBeClosed(t *testing.T) {
 // A node with an empty disk replaces a lost one. The queues that only the lost node had can then be
 // deleted and declared again.
 func TestCluster_NodeIsReplaced(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	third := w.open(t, "amqpd@3", t.TempDir())
@@ -621,6 +630,7 @@ func TestCluster_NodeIsReplaced(t *testing.T) {
 
 // A node that has fallen behind restores a snapshot, and its running queues and exchanges follow it.
 func TestCluster_SnapshotForARunningNode(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	nodes := w.settle(t, 3)
 	first, late := nodes[0], nodes[2]
@@ -706,6 +716,7 @@ func TestCluster_SnapshotForARunningNode(t *testing.T) {
 // A closing connection's exclusive queues are deleted with one proposal, which is retried once there
 // is a majority again.
 func TestCluster_QueuesOfAConnectionEndTogether(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	agreed := func() int {
@@ -740,6 +751,7 @@ func TestCluster_QueuesOfAConnectionEndTogether(t *testing.T) {
 // An exclusive queue that is committed after its declare timed out belongs to its connection, or is
 // deleted if that has closed.
 func TestCluster_ExclusiveQueueThatComesLate(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	k := dial(t, nodes[0]).guest()
 	late := func(name, owner string) meta.Command {
@@ -757,6 +769,7 @@ func TestCluster_ExclusiveQueueThatComesLate(t *testing.T) {
 // A node that is cut off cannot know which queues exist, so it nacks an unroutable message instead of
 // confirming or returning it.
 func TestCluster_CutOffNodeRefusesWhatFindsNoQueue(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	a, b := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
@@ -782,6 +795,7 @@ func TestCluster_CutOffNodeRefusesWhatFindsNoQueue(t *testing.T) {
 
 // A transaction may be larger than one read of the other node.
 func TestCluster_LargeTransaction(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	home.durable(1, "q", nil)
@@ -803,6 +817,7 @@ func TestCluster_LargeTransaction(t *testing.T) {
 
 // If part of a transaction is rerouted to another node, the rest is still atomic.
 func TestCluster_TransactionIsTakenApart(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 3)
 	for i, name := range []string{"stays", "moves"} {
 		k := dial(t, nodes[i]).guest()
@@ -836,6 +851,7 @@ func TestCluster_TransactionIsTakenApart(t *testing.T) {
 
 // A node that was removed from the cluster is no longer dialled.
 func TestCluster_ForgottenNodeIsLeftAlone(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	home, k := dial(t, nodes[1]).guest(), dial(t, nodes[0]).guest()
 	home.durable(1, "q", nil)
@@ -903,6 +919,7 @@ func TestCluster_StartThatFailsLateLeavesNothing(t *testing.T) {
 
 // A forwarder releases a leaderless queue when that queue is deleted.
 func TestCluster_DeletedQueueIsNotHeld(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	home := dial(t, nodes[1]).guest()
 	home.durable(1, "q", nil)
@@ -921,6 +938,7 @@ func TestCluster_DeletedQueueIsNotHeld(t *testing.T) {
 // A forwarded message for an unknown queue is nacked while the node cannot catch up. It is not dropped
 // as if the queue had been deleted.
 func TestCluster_MessageForAQueueUnheardOf(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	home, other := nodes[0], nodes[1]

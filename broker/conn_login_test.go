@@ -10,6 +10,7 @@ import (
 
 // Limits on connections and channels count those on all nodes.
 func TestLimits_CountAllNodes(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	for _, limited := range []struct {
 		set, clear meta.Command

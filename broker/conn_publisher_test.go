@@ -10,6 +10,7 @@ import (
 
 // A connection that publishes to ever new queues does not remember the deleted ones.
 func TestPublishers_ForgetDeletedQueues(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	c := dial(t, b).guest()
 	c.durable(1, "kept", nil)

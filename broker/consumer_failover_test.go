@@ -20,6 +20,7 @@ func handOver(t testing.TB, from, to *Broker, name string) {
 
 // After a failover a consumer keeps its original prefetch, even if its channel has set another since.
 func TestFailover_ConsumerKeepsItsPrefetch(t *testing.T) {
+	t.Parallel()
 	for at, name := range []string{"old leader", "new leader", "third node"} {
 		t.Run(name, func(t *testing.T) {
 			nodes := new(testCluster).settle(t, 3)
@@ -50,6 +51,7 @@ func TestFailover_ConsumerKeepsItsPrefetch(t *testing.T) {
 // A channel-wide limit does not apply to a quorum queue's consumer that predates it, also after a
 // failover.
 func TestFailover_QuorumConsumerUnderALaterLimit(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 3)
 	k := dial(t, nodes[0]).guest()
 	k.durable(1, "q", replicated(nil))
@@ -65,6 +67,7 @@ func TestFailover_QuorumConsumerUnderALaterLimit(t *testing.T) {
 // closes the relay channel, and an old delivery tag must not settle the message that has the same tag on
 // the next one.
 func TestFailover_ConsumerIsRefused(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	withoutFeature(peer.FeatureReattach, nodes...)
 	mirrorAll(t, nodes[0])

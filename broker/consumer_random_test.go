@@ -23,6 +23,7 @@ import (
 // lost, messages that were released together return in their old order, a delivery count rises once
 // per failed holder, and only messages that reached a client are flagged as redelivered.
 func TestEndings(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(scaled(20, 3000)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -91,7 +92,7 @@ type subscriber struct {
 }
 
 func (w *endings) start() {
-	w.b = open(w.t, Options{DataDir: "data", FS: w.disk, SegmentSize: 1 << 20, ConsumerTimeout: 5 * time.Minute})
+	w.b = open(w.t, Options{DataDir: "data", FS: w.disk, SegmentSize: 64 << 10, ConsumerTimeout: 5 * time.Minute})
 	time.Sleep(time.Second) // keeps checks from coinciding with the consumer timeout's ticks
 	if w.queues != nil {
 		return

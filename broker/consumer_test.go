@@ -14,6 +14,7 @@ import (
 
 // A delivery to a socket that is already closed is requeued when the connection ends.
 func TestDeliveryToAClosedSocketIsRequeued(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	deaf := dial(t, b).guest()
 	deaf.durable(1, "q", nil)
@@ -33,6 +34,7 @@ func TestDeliveryToAClosedSocketIsRequeued(t *testing.T) {
 // A consumer that does not read gets no more than its output can hold, however many messages are
 // ready.
 func TestBacklogDoesNotFloodAConsumer(t *testing.T) {
+	t.Parallel()
 	for _, size := range []int{10, 1 << 10, 1 << 20} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			b := open(t, Options{})
@@ -78,6 +80,7 @@ func connections(b *Broker) map[*conn]struct{} {
 
 // Deleting a consumer's queue does not affect a new channel that reuses the old channel's number.
 func TestCancelledConsumer_OfAnEarlierChannel(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k := dial(t, b).guest()
 	call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: "q"})
@@ -96,6 +99,7 @@ func TestCancelledConsumer_OfAnEarlierChannel(t *testing.T) {
 
 // x-expires counts from the end of the last consumer's connection, however long that was idle before.
 func TestLeave_AfterALongSilence(t *testing.T) {
+	t.Parallel()
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest()
 		call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: "q", Arguments: amqp.Table{{Key: "x-expires", Value: amqp.Int32(60_000)}}})
@@ -115,6 +119,7 @@ func TestLeave_AfterALongSilence(t *testing.T) {
 
 // Only deliveries that were written to the socket are flagged as redelivered.
 func TestLeave_WhatWasNotSentIsNotFlagged(t *testing.T) {
+	t.Parallel()
 	for _, kind := range []string{"classic", "quorum"} {
 		t.Run(kind, func(t *testing.T) {
 			timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
@@ -154,6 +159,7 @@ func TestLeave_WhatWasNotSentIsNotFlagged(t *testing.T) {
 // Unflagged messages keep their order. So an unsent message is flagged too if another consumer has
 // received later ones.
 func TestLeave_WhatWasOvertakenIsFlagged(t *testing.T) {
+	t.Parallel()
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest()
 		k.durable(1, "q", nil)

@@ -23,6 +23,7 @@ func (k *client) timesOut(timeout time.Duration) {
 }
 
 func TestConsumerTimeout_OfAQueue(t *testing.T) {
+	t.Parallel()
 	const node = 30 * time.Minute
 	for name, c := range map[string]struct {
 		node   time.Duration
@@ -58,6 +59,7 @@ func TestConsumerTimeout_OfAQueue(t *testing.T) {
 
 // An older delivery with a long timeout does not shield one with a short timeout.
 func TestConsumerTimeout_TwoQueuesOnAChannel(t *testing.T) {
+	t.Parallel()
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest()
 		for _, timeout := range []time.Duration{time.Hour, time.Minute} {
@@ -71,6 +73,7 @@ func TestConsumerTimeout_TwoQueuesOnAChannel(t *testing.T) {
 
 // Both the client's node and the queue's use the queue's timeout.
 func TestConsumerTimeout_OfAQueueOnAnotherNode(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	home.durable(1, "q", nil)

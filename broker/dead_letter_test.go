@@ -27,6 +27,7 @@ func (s *settleSpy) Settle(queue uint64, rs []store.Range) {
 // references are released, and in the same transaction. They do not wait for the dead letters, which
 // another goroutine may publish.
 func TestDeadLetters_HoldBackNothingElse(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	b.timers.Stop()
 	k := dial(t, b).guest()
@@ -66,6 +67,7 @@ func TestDeadLetters_HoldBackNothingElse(t *testing.T) {
 // A dead letter is routed by all its original keys, including BCC and after a restart, and no client
 // sees the BCC keys.
 func TestDeadLettersGoByBCC(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	b := open(t, Options{DataDir: dir})
 	k := dial(t, b).guest()
@@ -117,6 +119,7 @@ func replicated(arguments amqp.Table) amqp.Table {
 // replicas keep it until that node has it on disk, because the order of one store says nothing about
 // other disks.
 func TestMirrored_ReplicasForgetAfterTheLeadersDisk(t *testing.T) {
+	t.Parallel()
 	for _, way := range []string{"dead letter", "transaction"} {
 		t.Run(way, func(t *testing.T) {
 			var slow stalled
@@ -157,6 +160,7 @@ func TestMirrored_ReplicasForgetAfterTheLeadersDisk(t *testing.T) {
 
 // Dead letters wait in their source queue while the target has too few replicas, and block no one.
 func TestMirrored_LettersForAQueueInMinority(t *testing.T) {
+	t.Parallel()
 	w, dir := new(testCluster), t.TempDir()
 	b := w.settle(t, 1)[0]
 	other := w.open(t, "amqpd@2", dir)
@@ -181,6 +185,7 @@ func TestMirrored_LettersForAQueueInMinority(t *testing.T) {
 // A nack from a deposed leader does not count as a full queue, so the dead letter is retried on the
 // next leader.
 func TestMirrored_LetterThatALeaderTakesAlong(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 3)
 	home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	home.durable(1, "to", replicated(nil))
@@ -204,6 +209,7 @@ func TestMirrored_LetterThatALeaderTakesAlong(t *testing.T) {
 
 // Rejections in one read are dead-lettered in order, before the client's next method.
 func TestMirrored_RejectionsInOneRead(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	k := dial(t, nodes[0]).guest()
 	k.durable(1, "from", replicated(lettersTo("to")))

@@ -52,6 +52,7 @@ func tryAgain(b *Broker) {
 }
 
 func TestAtLeastOnceLetters_WaitForTheirExchange(t *testing.T) {
+	t.Parallel()
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest()
 		atLeastOnceQueue(k, "later", 1000)
@@ -82,6 +83,7 @@ func TestAtLeastOnceLetters_WaitForTheirExchange(t *testing.T) {
 
 // If one of two targets is full, the other still gets each message only once.
 func TestAtLeastOnceLetters_AreNotRepeatedToWhoHasThem(t *testing.T) {
+	t.Parallel()
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest()
 		atLeastOnceQueue(k, "amq.fanout", 1000)
@@ -121,6 +123,7 @@ func TestAtLeastOnceLetters_AreNotRepeatedToWhoHasThem(t *testing.T) {
 
 // A delayed exchange also gets a dead letter only once while a queue rejects it.
 func TestAtLeastOnceLetters_AreDelayedOnce(t *testing.T) {
+	t.Parallel()
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest()
 		declareDelayed(k)
@@ -142,6 +145,7 @@ func TestAtLeastOnceLetters_AreDelayedOnce(t *testing.T) {
 // Waiting dead letters count toward their source queue's limit, are deleted with it, and are back in
 // it after a restart.
 func TestAtLeastOnceLetters_BelongToTheirQueue(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	b := open(t, Options{DataDir: dir})
 	k := dial(t, b).guest()
@@ -177,6 +181,7 @@ func TestAtLeastOnceLetters_BelongToTheirQueue(t *testing.T) {
 // A message that is dead-lettered on arrival is confirmed only once it is on disk, and is retried like
 // any other.
 func TestAtLeastOnceLetters_ThatNeverLivedSurvive(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	b := open(t, Options{DataDir: dir})
 	k := dial(t, b).guest()
@@ -197,6 +202,7 @@ func TestAtLeastOnceLetters_ThatNeverLivedSurvive(t *testing.T) {
 // A goroutine that resumes consumers after a socket write, such as the committer, leaves dead letters
 // to the timers.
 func TestResume_LeavesDeadLettersToTheTimers(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k := dial(t, b).guest()
 	k.durable(1, "dead", nil)
@@ -225,6 +231,7 @@ func TestResume_LeavesDeadLettersToTheTimers(t *testing.T) {
 }
 
 func TestWithout(t *testing.T) {
+	t.Parallel()
 	for _, row := range []struct {
 		ranges []store.Range
 		seqs   []uint64
@@ -244,6 +251,7 @@ func TestWithout(t *testing.T) {
 
 // A binding that is made in the middle of a retry does not let the later dead letters overtake.
 func TestDeadLetters_NewBindingKeepsTheirOrder(t *testing.T) {
+	t.Parallel()
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest().durable(1, "dead", nil)
 		k.durable(1, "source", fields("x-queue-type", "quorum", "x-dead-letter-exchange", "amq.fanout",

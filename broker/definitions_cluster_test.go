@@ -20,6 +20,7 @@ import (
 // The queues of a definitions file are spread over the nodes that start at about the same time, and a
 // listed node that never starts does not stop the others.
 func TestDefinitionsFile_SpreadOverNewNodes(t *testing.T) {
+	t.Parallel()
 	var queues []string
 	for i := range 6 {
 		queues = append(queues, fmt.Sprintf(`{"vhost":"/","name":"q%d","durable":true,"arguments":{}}`, i))

@@ -13,6 +13,7 @@ import (
 // Messages of queues and delayed exchanges whose definitions were lost move to recovery queues at the
 // next start, and stay there. No new queue gets an ID that the store has used.
 func TestRecoverUndefined(t *testing.T) {
+	t.Parallel()
 	w, dir := new(testCluster), t.TempDir()
 	b := w.open(t, "amqpd@1", dir)
 	k := dial(t, b).guest()
@@ -77,6 +78,7 @@ func TestRecoverUndefined(t *testing.T) {
 
 // A recovered queue gets its replicas back on the nodes that had them.
 func TestRecoverUndefined_Replicas(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	dirs := []string{t.TempDir(), t.TempDir()}
 	nodes := []*Broker{w.open(t, "amqpd@1", dirs[0]), w.open(t, "amqpd@2", dirs[1])}
@@ -121,6 +123,7 @@ func TestRecoverUndefined_Replicas(t *testing.T) {
 // Queues that a node declares after force_boot are not confused with queues that the others declared
 // without it. The others' messages for those go to recovery queues.
 func TestRecoverUndefined_OfOthers(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	dirs := []string{t.TempDir(), t.TempDir()}
 	nodes := []*Broker{w.open(t, "amqpd@1", dirs[0]), w.open(t, "amqpd@2", dirs[1])}
@@ -161,6 +164,7 @@ func TestRecoverUndefined_OfOthers(t *testing.T) {
 // A running node does not delete what a force-booted node never knew. It stops, and recovers the messages at its
 // next start. A node that stores none of them goes on, and so does one that has only missed a deletion.
 func TestRecoverUndefined_WhileRunning(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
 	nodes := []*Broker{w.open(t, "amqpd@1", dirs[0]), w.open(t, "amqpd@2", dirs[1]), w.open(t, "amqpd@3", dirs[2])}

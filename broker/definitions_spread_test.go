@@ -8,6 +8,7 @@ import (
 
 // A declare that changes nothing waits for the other nodes only if they may lack that very object.
 func TestCluster_RedeclareWaitsOnlyForItsObject(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	n, k := nodes[0].cluster.(*testNode), dial(t, nodes[0]).guest()

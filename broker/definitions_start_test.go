@@ -24,6 +24,7 @@ func defined(b *Broker) string {
 
 // The defaults of a first start depend on what the definitions file contains.
 func TestFirst_BesideDefinitions(t *testing.T) {
+	t.Parallel()
 	const boss = `{"users":[{"name":"boss","password":"s3cret","tags":"administrator"}]`
 	for _, c := range []struct {
 		name    string
@@ -67,6 +68,7 @@ func TestFirst_BesideDefinitions(t *testing.T) {
 
 // An invalid definitions file fails the start, is named in the error, and leaves nothing behind.
 func TestFirst_RefusedDefinitions(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "d.json")
 	for text, want := range map[string]string{
 		"{\n\"vhosts\": [}": "line 2, column 12",
@@ -90,6 +92,7 @@ func TestFirst_RefusedDefinitions(t *testing.T) {
 
 // With SkipUnchanged, a deleted user stays deleted after a restart until the definitions file changes.
 func TestDefinitions_SkipUnchanged(t *testing.T) {
+	t.Parallel()
 	o := Options{DataDir: t.TempDir(), Definitions: "text", SkipUnchanged: true}
 	for _, start := range []struct{ users, want string }{{"a", "a in /"}, {"a", "in /"}, {"b", "b in /"}} {
 		o.DefinitionsText = []byte(`{"users":[{"name":"` + start.users + `","password_hash":"","tags":""}]}`)

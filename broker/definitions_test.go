@@ -10,6 +10,7 @@ import (
 
 // A batch has the same effects as its commands: cached permissions are dropped.
 func TestBatch_CountsAsItsCommands(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	before := b.access.epoch.Load()
 	put(t, b, meta.Batch{Commands: []meta.Command{
@@ -50,6 +51,7 @@ func hold(b *Broker) *held {
 // While a conditional delete is pending, only operations that could break its condition wait. They
 // continue if the delete fails.
 func TestDeletionUnderWay(t *testing.T) {
+	t.Parallel()
 	message := Message{RoutingKey: "q", Body: []byte("m")}
 	for _, row := range []struct {
 		name              string

@@ -12,6 +12,7 @@ import (
 
 // Watchers get every event in order, and none after they stop.
 func TestWatch(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	apply := func(c meta.Command) {
 		t.Helper()

@@ -17,6 +17,7 @@ import (
 // Messages from before the upgrade of the last node keep their node from being removed, until they have moved to
 // the shared delay queue with their due times.
 func TestCluster_DelayedMessagesAreHandedOver(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 3)
 	withoutFeature(peer.FeatureDelayQueues, nodes...)
 	b := nodes[2]
@@ -63,6 +64,7 @@ func TestCluster_DelayedMessagesAreHandedOver(t *testing.T) {
 
 // A retry that an earlier release stored for one queue reaches that queue and no other.
 func TestDelayedRetryOfAnEarlierRelease(t *testing.T) {
+	t.Parallel()
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest()
 		later(k)
@@ -85,6 +87,7 @@ func TestDelayedRetryOfAnEarlierRelease(t *testing.T) {
 
 // A release writes entries but no message, and the queue still has the message after a restart.
 func TestDelayedMessageIsStoredOnce(t *testing.T) {
+	t.Parallel()
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest()
 		later(k)

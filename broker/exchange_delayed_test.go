@@ -43,6 +43,7 @@ func later(k *client) {
 // A delayed message arrives in the millisecond that it is due or the next, and never early. The
 // longest delay makes the message wait on disk.
 func TestDelaysAreKept(t *testing.T) {
+	t.Parallel()
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest()
 		later(k)
@@ -81,6 +82,7 @@ func TestDelaysAreKept(t *testing.T) {
 
 // x-delay is delivered negated, as a 32-bit integer if it fits, whatever its original type.
 func TestDelayIsNegated(t *testing.T) {
+	t.Parallel()
 	for _, row := range []struct {
 		value, want amqp.Value
 	}{
@@ -107,6 +109,7 @@ func TestDelayIsNegated(t *testing.T) {
 // Deleting an exchange drops its delayed messages in memory and on disk. They do not reappear in a new
 // exchange of the same name.
 func TestDelayedMessagesGoWithTheirExchange(t *testing.T) {
+	t.Parallel()
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest()
 		later(k)
@@ -146,6 +149,7 @@ func TestDelayedMessagesGoWithTheirExchange(t *testing.T) {
 
 // Delayed messages survive a restart.
 func TestDelayedMessagesSurvive(t *testing.T) {
+	t.Parallel()
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest()
 		later(k)
@@ -171,6 +175,7 @@ func TestDelayedMessagesSurvive(t *testing.T) {
 
 // A transaction hands messages to a delayed exchange only at the commit.
 func TestDelayedInATransaction(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k := dial(t, b).guest()
 	later(k)
@@ -204,6 +209,7 @@ func TestDelayedInATransaction(t *testing.T) {
 
 // BCC is applied when the message is due, and is hidden from consumers.
 func TestDelayedBCC(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k := dial(t, b).guest()
 	call[amqp.ExchangeDeclareOk](k, 1, &amqp.ExchangeDeclare{Exchange: "later", Type: "x-delayed-message",
@@ -225,6 +231,7 @@ func TestDelayedBCC(t *testing.T) {
 
 // A transient message with a long delay is stored like a persistent one.
 func TestLongDelaysAreStored(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	b := open(t, Options{DataDir: dir})
 	k := dial(t, b).guest()
@@ -247,6 +254,7 @@ func TestLongDelaysAreStored(t *testing.T) {
 
 // A few messages with long delays do not pin whole store segments.
 func TestDelayedMessagesPinNoSegments(t *testing.T) {
+	t.Parallel()
 	const segment = 64 << 10
 	timed(t, Options{SegmentSize: segment}, func(t *testing.T, b *Broker, k *client) {
 		k.guest()
@@ -406,6 +414,7 @@ func TestDelayedByTheMillion(t *testing.T) {
 // A delayed message is not returned or sent to the alternate exchange at publish. It is routed only
 // when it is due.
 func TestDelayedIsNotUnroutable(t *testing.T) {
+	t.Parallel()
 	timed(t, Options{}, func(t *testing.T, _ *Broker, k *client) {
 		k.guest()
 		call[amqp.ExchangeDeclareOk](k, 1, &amqp.ExchangeDeclare{Exchange: "other", Type: "fanout"})
@@ -427,6 +436,7 @@ func TestDelayedIsNotUnroutable(t *testing.T) {
 // A delayed message that reached some of its queues is released again after a restart. Queues that
 // already have it see the redelivered flag.
 func TestCluster_DelayedMessageIsRetriedAfterARestart(t *testing.T) {
+	t.Parallel()
 	w, dirs := new(testCluster), []string{t.TempDir(), t.TempDir()}
 	keeps, has, down := w.open(t, "amqpd@1", dirs[0]), w.open(t, "amqpd@2", t.TempDir()), w.open(t, "amqpd@3", dirs[1])
 	k, other, c := dial(t, keeps).guest(), dial(t, has).guest(), dial(t, down).guest()
@@ -469,6 +479,7 @@ func (mute) Write(b []byte) (int, error) { return len(b), nil }
 
 // A delayed message that is sent again after a crash is flagged as redelivered.
 func TestCluster_DelayedMessageAfterACrash(t *testing.T) {
+	t.Parallel()
 	w, dir, image := new(testCluster), t.TempDir(), t.TempDir()
 	keeps, has := w.open(t, "amqpd@1", dir), w.open(t, "amqpd@2", t.TempDir())
 	k, other := dial(t, keeps).guest(), dial(t, has).guest()
@@ -499,6 +510,7 @@ func TestCluster_DelayedMessageAfterACrash(t *testing.T) {
 
 // Retries for a queue arrive before newer messages, even if its node returns before the next attempt.
 func TestCluster_DelayedMessagesStayInOrder(t *testing.T) {
+	t.Parallel()
 	w, dir := new(testCluster), t.TempDir()
 	keeps, down := w.open(t, "amqpd@1", t.TempDir()), w.open(t, "amqpd@2", dir)
 	k, c := dial(t, keeps).guest(), dial(t, down).guest()
@@ -527,6 +539,7 @@ func TestCluster_DelayedMessagesStayInOrder(t *testing.T) {
 // Dead letters for a queue whose node was down keep their order, even if newer ones find the node
 // back. Other queues get theirs in the meantime.
 func TestCluster_DeadLettersStayInOrder(t *testing.T) {
+	t.Parallel()
 	w, dirs := new(testCluster), []string{t.TempDir(), t.TempDir()}
 	first := w.open(t, "amqpd@1", t.TempDir())
 	k := dial(t, first).guest()
@@ -572,6 +585,7 @@ func TestCluster_DeadLettersStayInOrder(t *testing.T) {
 // A dead letter that is still waiting for one target when the node stops is dead-lettered again after
 // the restart. Targets that already have it see the redelivered flag.
 func TestCluster_DeadLetterAfterARestart(t *testing.T) {
+	t.Parallel()
 	w, dirs := new(testCluster), []string{t.TempDir(), t.TempDir()}
 	first, down := w.open(t, "amqpd@1", dirs[0]), w.open(t, "amqpd@2", dirs[1])
 	k, c := dial(t, first).guest(), dial(t, down).guest()
@@ -615,6 +629,7 @@ func (q *localQueue) lacks() int {
 // Dead letters that a node held while it was cut off are published before those from after it caught
 // up.
 func TestCluster_DeadLettersOfANodeThatWasCutOff(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	k := dial(t, nodes[0]).guest()

@@ -49,6 +49,7 @@ func (k eventListener) expect(want string, wantFacts ...string) {
 }
 
 func TestEventExchange_ClientsAndDefinitions(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{EventVhost: "/"})
 	l := listenToEvents(t, b, "*.*.*", "*.closed", "*.deleted", "*.set", "*.cleared", "connection.*", "channel.*", "consumer.*", "queue.*", "user.*")
 	k := dial(t, b).guest()
@@ -86,6 +87,7 @@ func TestEventExchange_ClientsAndDefinitions(t *testing.T) {
 
 // Every node applies a change, but one sends its event.
 func TestEventExchange_OncePerCluster(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 3)
 	for _, b := range nodes {
 		o := *b.options.Load()
@@ -106,6 +108,7 @@ func TestEventExchange_OncePerCluster(t *testing.T) {
 
 // A definitions file may bind to the exchange at the first start.
 func TestEventExchange_ExistsForDefinitions(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "definitions.json")
 	err := os.WriteFile(file, []byte(`{"vhosts":[{"name":"ops"}],"queues":[{"vhost":"ops","name":"q","durable":true}],"bindings":[
 		{"vhost":"ops","source":"amq.rabbitmq.event","destination":"q","destination_type":"queue","routing_key":"#"}]}`), 0o600)
@@ -121,6 +124,7 @@ func TestEventExchange_ExistsForDefinitions(t *testing.T) {
 }
 
 func TestEventExchange_DeletedVhost(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{EventVhost: "/"})
 	put(t, b, meta.PutVhost{Vhost: meta.Vhost{Name: "v"}})
 	put(t, b, meta.PutPermission{Permission: meta.Permission{Vhost: "v", User: "guest"}})
@@ -140,6 +144,7 @@ func TestEventExchange_DeletedVhost(t *testing.T) {
 }
 
 func TestEventExchange_ConsumersOfEveryQueueType(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{EventVhost: "/"})
 	l := listenToEvents(t, b, "consumer.*")
 	for _, kind := range []string{"quorum", "stream"} {
@@ -154,6 +159,7 @@ func TestEventExchange_ConsumersOfEveryQueueType(t *testing.T) {
 }
 
 func TestEventExchange_DeletedOnlyWhenOff(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{EventVhost: "/"})
 	call[amqp.ChannelClose](dial(t, b).guest(), 1, &amqp.ExchangeDelete{Exchange: eventExchange})
 	o := *b.options.Load()

@@ -32,6 +32,7 @@ func (a *busy) propose(p proposal) (followUp, error) {
 
 // A message that is routed through a new binding is not also replayed to it.
 func TestHistory_EndsWithTheBinding(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k, other := dial(t, b).guest(), dial(t, b).guest()
 	call[amqp.ExchangeDeclareOk](k, 1, &amqp.ExchangeDeclare{Exchange: "old", Type: "x-recent-history"})
@@ -96,6 +97,7 @@ func bindOld(k *client, queue string) (got []string) {
 // A queue gets the latest messages from all nodes in order, whichever node binds it and whichever
 // leads it.
 func TestHistories_OfAllNodes(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 3)
 	k := dial(t, nodes[2]).guest()
 	declareOld(k, 5)
@@ -114,6 +116,7 @@ func TestHistories_OfAllNodes(t *testing.T) {
 
 // A node that fails to return its history is skipped, and logged once.
 func TestHistories_WithoutANode(t *testing.T) {
+	t.Parallel()
 	for _, row := range []struct {
 		name   string
 		lose   func(b *Broker)
@@ -168,6 +171,7 @@ func TestHistories_WithoutANode(t *testing.T) {
 
 // A message that another node routes through a new binding is not also replayed to it.
 func TestHistories_EndWithTheBinding(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	k, other := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	declareOld(k, 20)
@@ -197,6 +201,7 @@ func TestHistories_EndWithTheBinding(t *testing.T) {
 
 // A long history is fetched in parts, also from a slow node, and only once for bindings that are created together.
 func TestHistories_Long(t *testing.T) {
+	t.Parallel()
 	const small, large = 2*batchMessages + 10, 3
 	nodes := new(testCluster).settle(t, 2)
 	k, other := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()

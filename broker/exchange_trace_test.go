@@ -11,6 +11,7 @@ import (
 // Trace messages match RabbitMQ's firehose: one per publish and delivery, none for trace messages
 // themselves, and none once tracing is off.
 func TestTracing_CopiesPublishesAndDeliveries(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k, listener := dial(t, b).guest(), dial(t, b).guest()
 	listener.durable(1, "copies", nil)

@@ -12,6 +12,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster"
+	"amqpd/internal/budget"
 	"amqpd/protocol/amqp091"
 )
 
@@ -51,6 +52,7 @@ func declareOn(t *testing.T, b *Broker, name string) {
 
 // A message for a frozen node delays no confirm of a local queue or a third node, even in the same read.
 func TestConfirms_OvertakeAFrozenNode(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 3)
 	for i, name := range []string{"local", "healthy", "frozen"} {
 		declareOn(t, nodes[i], name)
@@ -86,6 +88,7 @@ func TestConfirms_OvertakeAFrozenNode(t *testing.T) {
 // Whatever the order in which destinations reply, each publish gets its own outcome once, and none before
 // its destinations have replied.
 func TestConfirms_OvertakingReportsEachPublishOnce(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(100) {
 		synctest.Test(t, func(t *testing.T) { overtakeAtRandom(t, seed) })
 	}
@@ -172,6 +175,7 @@ func overtakeAtRandom(t *testing.T, seed uint64) {
 
 // Confirms keep publish order while no destination is late.
 func TestConfirms_KeepOrderUntilADestinationIsLate(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var c confirms
 		enc := amqp091.Protocol().NewCodec(nil)
@@ -197,6 +201,7 @@ func TestConfirms_KeepOrderUntilADestinationIsLate(t *testing.T) {
 // A dead letter for a crashed node holds up neither the worker that rejected it nor the timers, before
 // the cluster has noticed the crash. It arrives once when the node is back.
 func TestDeadLetter_DoesNotWaitForACrashedNode(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	declareOn(t, nodes[1], "dead")
 	k := dial(t, nodes[0]).guest()
@@ -240,6 +245,7 @@ func (k *client) awaitHeld(ch uint16, queue string) uint64 {
 // A publish to a queue that went down with its node is confirmed as soon as the cluster has deleted the
 // queue.
 func TestForward_QueueDeletedWithItsNode(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	asks, serves := dial(t, nodes[1]).guest(), dial(t, nodes[0]).guest()
 	call[amqp.QueueDeclareOk](asks, 1, &amqp.QueueDeclare{Queue: "replies", Exclusive: true})
@@ -255,6 +261,8 @@ func TestForward_QueueDeletedWithItsNode(t *testing.T) {
 // A publisher that fills the buffer for a silent node is told that it is blocked. Once the cluster knows
 // that the node is down, it continues and its other queues get their messages.
 func TestForward_FullBufferForANodeThatIsDown(t *testing.T) {
+	budget.SetLimit(32 << 20) // so that even a slow machine fills the buffer within forwardTimeout
+	defer budget.SetLimit(0)
 	t.Run("the buffer fills first", func(t *testing.T) { fillForwarder(t, false) })
 	t.Run("the node is fenced first", func(t *testing.T) { fillForwarder(t, true) })
 }
@@ -272,7 +280,8 @@ func fillForwarder(t *testing.T, fenced bool) {
 	}
 	k.confirms(1)
 	const size = 64 << 10
-	const n = forwardHigh/size + 50
+	buffered := uint64(forwardLimit() / size)
+	n := buffered + 50
 	one := publishing(1, "amq.fanout", "", false, nil, strings.Repeat("m", size))
 	go func() {
 		for range n {
@@ -286,23 +295,24 @@ func fillForwarder(t *testing.T, fenced bool) {
 	}
 	for tag := uint64(0); tag < n; {
 		m := want[amqp.BasicNack](k, 1)
-		if tag = m.DeliveryTag; m.Multiple || tag < forwardHigh/size {
+		if tag = m.DeliveryTag; m.Multiple || tag < buffered {
 			t.Fatalf("%+v covers a message that is still buffered", m)
 		}
 	}
-	if got, _ := nodes[0].queue("/", "healthy").counters(); got != n {
+	if got, _ := nodes[0].queue("/", "healthy").counters(); uint64(got) != n {
 		t.Errorf("the healthy queue has %d of %d messages", got, n)
 	}
 	f := nodes[0].peers.forwarders.to(nodes[1].node.ID())
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.bytes > forwardHigh+2*batchBytes {
+	if f.bytes > forwardLimit()+2*batchBytes {
 		t.Errorf("the buffer has grown to %d bytes", f.bytes)
 	}
 }
 
 // An orderly stop first sends what clients without confirms have published.
 func TestStop_SendsBufferedPublishes(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	declareOn(t, nodes[1], "q")
 	nodes[1].cluster.Handle(serviceForward, func(peer cluster.Peer, conn net.Conn) {
@@ -327,6 +337,7 @@ func TestStop_SendsBufferedPublishes(t *testing.T) {
 
 // An ack is postponed early only if that lets the ack of another message through.
 func TestAckWriter_PostponesEarlyOnlyForOthers(t *testing.T) {
+	t.Parallel()
 	for others, want := range map[bool]time.Duration{false: postponeAfter * time.Millisecond, true: postponeEarly * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
 			b := &Broker{node: peer.New(peer.Options{})}
@@ -346,6 +357,7 @@ func TestAckWriter_PostponesEarlyOnlyForOthers(t *testing.T) {
 // Dead letters and delayed messages wait at their sources for a queue's replicas. Once the cluster knows
 // that too few are left, no more are published until there are enough.
 func TestInternalMessages_DoNotWaitForAMinority(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	mirrorAll(t, nodes[0])
 	k := dial(t, nodes[0]).guest()

@@ -34,6 +34,7 @@ func (k *client) onceInOrder(queue string, n int) {
 
 // Dead letters for a frozen node hold up neither a worker nor the timers, and are not sent twice.
 func TestDeadLetter_DoesNotWaitForAFrozenNode(t *testing.T) {
+	t.Parallel()
 	atLeastOnce := replicated(amqp.Table{
 		{Key: "x-dead-letter-strategy", Value: amqp.LongStr("at-least-once")}, {Key: "x-overflow", Value: amqp.LongStr("reject-publish")},
 	})
@@ -68,6 +69,7 @@ func TestDeadLetter_DoesNotWaitForAFrozenNode(t *testing.T) {
 
 // The same holds for delayed messages.
 func TestDelayed_DoesNotWaitForAFrozenNode(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	declareOn(t, nodes[1], "far")
 	declareOn(t, nodes[0], "near")

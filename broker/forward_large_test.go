@@ -17,7 +17,7 @@ var largeBody = strings.Repeat("0123456789abcdef", link.LargeMessage/16)
 func wantLargeInOrder(t *testing.T, k *client) {
 	t.Helper()
 	k.publish(1, "", "q", persistent, "after")
-	wantAcks(k, 2)
+	k.awaitConfirms(1, 2)
 	if got := drainBodies(k, "q"); len(got) != 2 || got[0] != largeBody || got[1] != "after" {
 		t.Errorf("the queue has %d messages, or the wrong ones", len(got))
 	}
@@ -26,6 +26,7 @@ func wantLargeInOrder(t *testing.T, k *client) {
 
 // Other clients' messages pass a large one that is on its way to the same node.
 func TestForward_LargeMessageHoldsUpNoOther(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	mirrorAll(t, nodes[0])
 	declareOn(t, nodes[0], "q")
@@ -56,6 +57,7 @@ func TestForward_LargeMessageHoldsUpNoOther(t *testing.T) {
 }
 
 func TestForward_LargeMessageAfterAFailure(t *testing.T) {
+	t.Parallel()
 	for _, failure := range []string{"no upload", "the upload is lost", "the ack is lost", "another leader"} {
 		t.Run(failure, func(t *testing.T) {
 			nodes := new(testCluster).settle(t, 3)

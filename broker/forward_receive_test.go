@@ -14,6 +14,7 @@ import (
 // An isolated node may no longer lead a queue, although it knows of no other leader. It nacks resent
 // messages until it has caught up.
 func TestForwarded_RepeatsWaitForDecisions(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	mirrorAll(t, nodes[0])

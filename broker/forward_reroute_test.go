@@ -9,6 +9,7 @@ import (
 // While placements change, a held queue still shows its old node. The forwarder must not take that as
 // the queue's return, or its messages would be left with a dead node.
 func TestForwarder_HoldsWhilePlacesChange(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	k := dial(t, nodes[1]).guest()
 	k.durable(1, "q", nil)
@@ -33,6 +34,7 @@ func TestForwarder_HoldsWhilePlacesChange(t *testing.T) {
 // Rerouted messages get no ack from the old node, but the hold on their queue still ends, however its
 // placement changes meanwhile.
 func TestForwarder_LetsGoOfWhatIsNotThere(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	k := dial(t, nodes[1]).guest()
 	k.durable(1, "q", nil)
@@ -74,6 +76,7 @@ func TestForwarder_LetsGoOfWhatIsNotThere(t *testing.T) {
 
 // If a queue moves while the first message to its node is in flight, newer messages wait for that one.
 func TestForwarder_HoldsBeforeTheFirstMessage(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	k := dial(t, nodes[1]).guest()
 	k.durable(1, "q", nil)
@@ -88,6 +91,7 @@ func TestForwarder_HoldsBeforeTheFirstMessage(t *testing.T) {
 
 // Acknowledged messages are not resent after a reconnect.
 func TestForwarder_RepeatsWhatIsNotAnswered(t *testing.T) {
+	t.Parallel()
 	for answered := range uint64(5) {
 		f := &forwarder{last: 4, sent: 3}
 		payload := make([]byte, forwardChunk/2) // a chunk holds one of these, or two small messages
@@ -116,6 +120,7 @@ func TestForwarder_RepeatsWhatIsNotAnswered(t *testing.T) {
 
 // Stop does not wait for another node because a client holds messages of a queue that waits for it.
 func TestStop_DoesNotWaitForOtherNodes(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{DataDir: t.TempDir()})
 	k := dial(t, b).guest()
 	k.durable(1, "q", nil)

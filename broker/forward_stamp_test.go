@@ -56,12 +56,8 @@ func drainBodies(k *client, queue string) (bodies []string) {
 	return bodies
 }
 
-func wantAcks(k *client, upTo uint64) {
-	for want[amqp.BasicAck](k, 1).DeliveryTag < upTo {
-	}
-}
-
 func TestResend_RecognisedByTheNextLeaders(t *testing.T) {
+	t.Parallel()
 	for name, leaders := range map[string][]int{"another node": {1}, "the publisher's node": {3}, "two failovers": {1, 2}, "there and back": {1, 0}} {
 		t.Run(name, func(t *testing.T) {
 			nodes := new(testCluster).settle(t, 4)
@@ -83,6 +79,7 @@ func TestResend_RecognisedByTheNextLeaders(t *testing.T) {
 			old := nodes[0]
 			for i, next := range leaders {
 				if i > 0 {
+					old.node.Sleep(2 * overtakeAfter) // so that the next ack may overtake
 					publishNumbers(k, "q", 4, 4)
 					awaitReceipts(t, nodes[next], nodes[3], "q", 4)
 				}
@@ -93,7 +90,7 @@ func TestResend_RecognisedByTheNextLeaders(t *testing.T) {
 				old.cluster.(*testNode).cut()
 				old = nodes[next]
 			}
-			wantAcks(k, uint64(2+len(leaders)))
+			k.awaitConfirms(1, uint64(2+len(leaders)))
 			if got := drainBodies(k, "q"); !slices.Equal(got, []string{"2", "3", "4"}[:1+len(leaders)]) {
 				t.Errorf("the queue has %v", got)
 			}
@@ -104,6 +101,7 @@ func TestResend_RecognisedByTheNextLeaders(t *testing.T) {
 
 // After a lost connection, each queue drops the resends that it had accepted and judges the others again.
 func TestResend_OfARefusedMessageIsNotConfirmed(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	home.durable(1, "deleted", nil)
@@ -136,6 +134,7 @@ func TestResend_OfARefusedMessageIsNotConfirmed(t *testing.T) {
 
 // A recognised resend waits for the replicas like its original, also after its ack was postponed.
 func TestResend_WaitsForTheReplicas(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	home, k, other := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest(), dial(t, nodes[1]).guest()
 	home.durable(1, "q", replicated(nil))
@@ -158,7 +157,7 @@ func TestResend_WaitsForTheReplicas(t *testing.T) {
 	}
 	call[amqp.BasicQosOk](k, 1, &amqp.BasicQos{})
 	resume()
-	wantAcks(k, 3)
+	k.awaitConfirms(1, 3)
 	if got := drainBodies(home, "q"); !slices.Equal(got, []string{"1", "2", "3"}) {
 		t.Errorf("the queue has %v", got)
 	}
@@ -170,6 +169,7 @@ func TestResend_WaitsForTheReplicas(t *testing.T) {
 // A leader that is deposed while forwarded messages wait for its replicas does not nack them. They reach
 // the next leader ahead of newer ones.
 func TestResend_AfterTheLeaderIsDeposed(t *testing.T) {
+	t.Parallel()
 	for _, postponed := range []bool{false, true} {
 		nodes := new(testCluster).settle(t, 3)
 		home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
@@ -190,7 +190,7 @@ func TestResend_AfterTheLeaderIsDeposed(t *testing.T) {
 		}
 		forceMove(t, nodes[0], nodes[2], "q")
 		k.publish(1, "", "q", persistent, "3")
-		wantAcks(k, 3)
+		k.awaitConfirms(1, 3)
 		if got := drainBodies(k, "q"); !slices.Equal(got, []string{"1", "2", "3"}) {
 			t.Errorf("postponed %t: the queue has %v", postponed, got)
 		}
@@ -209,6 +209,7 @@ func forceMove(t *testing.T, from, to *Broker, name string) {
 
 // Postponed messages beyond the limit are not kept, so they are nacked when the connection ends.
 func TestResend_PostponedWithinALimit(t *testing.T) {
+	t.Parallel()
 	f, a := &forwarder{last: 2}, newRemoteAcks(nil)
 	f.waiting = []ackRange{{from: 1, to: 2, tag: 1, acks: a}}
 	for n := uint64(1); n <= 2; n++ {

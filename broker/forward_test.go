@@ -19,6 +19,7 @@ import (
 
 // A message may have more queues on one node than fit into one wire message.
 func TestForward_ToVeryManyQueues(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	k := dial(t, nodes[1]).guest()
 	k.durable(1, "q", nil)
@@ -40,6 +41,7 @@ func TestForward_ToVeryManyQueues(t *testing.T) {
 // A client's methods wait on a node for the publishes forwarded there, but not for those that were
 // rerouted to a new leader.
 func TestForward_NobodyWaitsForReroutedMessages(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	mirrorAll(t, nodes[0])
 	home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
@@ -58,6 +60,7 @@ func TestForward_NobodyWaitsForReroutedMessages(t *testing.T) {
 
 // Messages before, in and after a transaction keep their order, wherever a read ends.
 func TestForward_ReadsEndAnywhere(t *testing.T) {
+	t.Parallel()
 	b := new(testCluster).settle(t, 1)[0]
 	k := dial(t, b).guest()
 	k.durable(1, "q", nil)
@@ -89,6 +92,7 @@ func TestForward_ReadsEndAnywhere(t *testing.T) {
 // A queue that waits for a replica does not delay confirms for other queues of its node, although they
 // share one connection. Its own confirms come only when the replica has the messages.
 func TestForward_QueueThatWaitsHoldsUpNoOther(t *testing.T) {
+	t.Parallel()
 	for _, end := range []string{"the replica returns", "the connection is lost"} {
 		t.Run(end, func(t *testing.T) {
 			t.Parallel()
@@ -113,7 +117,7 @@ func TestForward_QueueThatWaitsHoldsUpNoOther(t *testing.T) {
 				nodes[0].cluster.(*testNode).cut()
 			}
 			resume()
-			wantAcks(waits, n)
+			waits.awaitConfirms(1, n)
 			waits.bye()
 			other.bye()
 		})
@@ -122,6 +126,7 @@ func TestForward_QueueThatWaitsHoldsUpNoOther(t *testing.T) {
 
 // A ticket covers only the messages that it lists, and not others in the same batch.
 func TestForward_TicketForAPartOfABatch(t *testing.T) {
+	t.Parallel()
 	f, a := &forwarder{last: 19}, newRemoteAcks(nil)
 	f.waiting = []ackRange{{from: 10, to: 19, tag: 100, acks: a}}
 	s := new(ackWriter)
@@ -138,6 +143,7 @@ func TestForward_TicketForAPartOfABatch(t *testing.T) {
 
 // A transferred message stays in its source if the other node nacks it.
 func TestCluster_TransferThatIsRefused(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	k, other := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	k.durable(1, "from", nil)
@@ -159,6 +165,7 @@ func TestCluster_TransferThatIsRefused(t *testing.T) {
 
 // A delayed message waits for a queue whose node is down, and reaches its other queues only once.
 func TestCluster_DelayedMessageForANodeDown(t *testing.T) {
+	t.Parallel()
 	for _, others := range []bool{false, true} {
 		w, dir := new(testCluster), t.TempDir()
 		nodes := w.settle(t, 2)
@@ -232,6 +239,7 @@ func (q *localQueue) done() bool { return q.hurry() == 0 }
 
 // Retrying a dead letter for a queue whose node is down does not repeat it to the other queues.
 func TestCluster_DeadLetterForANodeDown(t *testing.T) {
+	t.Parallel()
 	w, dir := new(testCluster), t.TempDir()
 	nodes := w.settle(t, 2)
 	third := w.open(t, "amqpd@3", dir)
@@ -265,6 +273,7 @@ func TestCluster_DeadLetterForANodeDown(t *testing.T) {
 // A transaction does not commit while another node has not acknowledged its part. The message that it
 // acknowledges stays, because that may be the only copy of the data.
 func TestCluster_TransactionWithoutAnAnswer(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	home, k := dial(t, nodes[1]).guest(), dial(t, nodes[0]).guest()
 	home.durable(1, "q", nil)
@@ -293,6 +302,7 @@ func TestCluster_TransactionWithoutAnAnswer(t *testing.T) {
 
 // A full queue on another node does not dead-letter a message that its sender will retry.
 func TestCluster_AtLeastOnceLetterForAFullQueue(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	k, other := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	other.durable(1, "full", amqp.Table{
@@ -320,6 +330,7 @@ func TestCluster_AtLeastOnceLetterForAFullQueue(t *testing.T) {
 
 // Nothing waits for a frozen node once the cluster has declared it down, even if it has no queues.
 func TestCluster_ReplyToANodeThatFreezes(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	asks, serves := dial(t, nodes[1]).guest(), dial(t, nodes[0]).guest()
 	call[amqp.BasicConsumeOk](asks, 1, &amqp.BasicConsume{Queue: replyToAddress, ConsumerTag: "replies", NoAck: true})

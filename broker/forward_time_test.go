@@ -7,6 +7,7 @@ import (
 )
 
 func TestForward_WaitCountsAgainstTTL(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	home.durable(1, "dead", nil)
@@ -33,6 +34,7 @@ func TestForward_WaitCountsAgainstTTL(t *testing.T) {
 }
 
 func TestSenderClock(t *testing.T) {
+	t.Parallel()
 	// 7 s pass here and none for the sender: either this node was frozen, or the sender's machine was suspended.
 	for stalled, want := range map[bool]uint32{true: 6992, false: 0} {
 		c := senderClock{now: 1000}

@@ -43,6 +43,7 @@ func (k *client) fetches(queue, words string) {
 // A queue keeps all its messages when the generation is switched. Those that were stored with a high
 // priority have it whenever the generation is 4, and those from generation 3 never have.
 func TestGeneration_SwitchKeepsMessages(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	for i, run := range []struct {
 		generation       int
@@ -67,6 +68,7 @@ func TestGeneration_SwitchKeepsMessages(t *testing.T) {
 
 // A message that generation 3 has requeued more often than the default limit gets another delivery.
 func TestGeneration_SwitchDropsNoRequeuedMessage(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k := dial(t, b).guest()
 	k.durable(1, "q", replicated(nil))
@@ -83,6 +85,7 @@ func TestGeneration_SwitchDropsNoRequeuedMessage(t *testing.T) {
 }
 
 func TestGeneration_PrioritiesSurviveAFailover(t *testing.T) {
+	t.Parallel()
 	nodes := (&testCluster{generation: 4}).settle(t, 3)
 	k := dial(t, nodes[2]).guest()
 	k.durable(1, "q", replicated(nil))
@@ -97,6 +100,7 @@ func TestGeneration_PrioritiesSurviveAFailover(t *testing.T) {
 
 // A consumer that yields keeps the others waiting across a failover, until it has settled all.
 func TestGeneration_ActiveConsumerYieldsAcrossAFailover(t *testing.T) {
+	t.Parallel()
 	nodes := (&testCluster{generation: 4}).settle(t, 3)
 	home := dial(t, nodes[0]).guest()
 	home.durable(1, "q", replicated(amqp.Table{{Key: "x-single-active-consumer", Value: amqp.Bool(true)}}))
@@ -135,6 +139,7 @@ func putPolicy(t testing.TB, b *Broker, pattern string, d policy.Definition) {
 
 // The argument spreads classic queues in both generations, and the policy only in generation 4.
 func TestGeneration_LeaderLocatorOfClassicQueues(t *testing.T) {
+	t.Parallel()
 	for generation, byPolicy := range map[int]int{3: 1, 4: 3} {
 		nodes := (&testCluster{generation: generation}).settle(t, 3)
 		putPolicy(t, nodes[0], "policy", policy.Definition{"queue-leader-locator": "balanced"})
@@ -159,6 +164,7 @@ func TestGeneration_LeaderLocatorOfClassicQueues(t *testing.T) {
 
 // What a node of an earlier release would misread is refused until all nodes are upgraded.
 func TestUpgrade_NewDefinitionsWait(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	withoutFeature(peer.FeatureRabbitMQ4, nodes...)
 	k := dial(t, nodes[0]).guest()
@@ -174,6 +180,7 @@ func TestUpgrade_NewDefinitionsWait(t *testing.T) {
 }
 
 func TestLocalRandom_InACluster(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 3)
 	var ks []*client
 	for i, b := range nodes {
@@ -199,6 +206,7 @@ func TestLocalRandom_InACluster(t *testing.T) {
 }
 
 func TestTargetGroupSize(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	nodes := w.settle(t, 3)
 	k := dial(t, nodes[0]).guest()

@@ -5,6 +5,8 @@ import (
 	"context"
 	"net"
 	"reflect"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -18,7 +20,7 @@ import (
 )
 
 // testTimeout limits every wait of a test client.
-const testTimeout = 20 * time.Second
+const testTimeout = parttest.Timeout
 
 // open starts a broker, and stops it at the end of the test unless the test did.
 func open(t testing.TB, o Options) *Broker {
@@ -72,6 +74,9 @@ type client struct {
 	frame   uint32 // frame_max to ask for
 	beat    uint16
 	timeout time.Duration // for each read and write, or 0 for none
+
+	confirmedOn   map[uint16]*confirmed
+	confirmedUpTo uint64 // without a gap, on the channel of the last confirm
 }
 
 // pipe connects to b in memory.
@@ -91,7 +96,7 @@ func dial(t testing.TB, b *Broker) *client {
 }
 
 func newClient(t testing.TB, nc net.Conn) *client {
-	k := &client{t: t, nc: nc, frame: 131072, timeout: testTimeout}
+	k := &client{t: t, nc: nc, frame: 131072, timeout: testTimeout, confirmedOn: map[uint16]*confirmed{}}
 	for _, name := range []string{"consumer_cancel_notify", "connection.blocked", "basic.nack", "authentication_failure_close"} {
 		k.caps = append(k.caps, amqp.Field{Key: name, Value: amqp.Bool(true)})
 	}
@@ -141,10 +146,12 @@ func (k *client) frameOrEnd() (f amqp.Frame, ok bool) {
 			}
 			return f, true
 		}
-		chunk := make([]byte, 64<<10)
+		if cap(k.buf)-len(k.buf) < 64<<10 {
+			k.buf = slices.Grow(k.buf, 128<<10)
+		}
 		k.wait()
-		n, err = k.nc.Read(chunk)
-		k.buf = append(k.buf, chunk[:n]...)
+		n, err = k.nc.Read(k.buf[len(k.buf):cap(k.buf)])
+		k.buf = k.buf[:len(k.buf)+n]
 		if n == 0 && err != nil {
 			if ne, is := err.(net.Error); is && ne.Timeout() {
 				k.t.Fatalf("read: %v", err)
@@ -179,7 +186,47 @@ func (k *client) method() (uint16, amqp.Method) {
 	if err := m.Parse(args); err != nil {
 		k.t.Fatalf("%v: %v", id, err)
 	}
+	k.noteConfirm(f.Channel, m)
 	return f.Channel, m
+}
+
+// confirmed holds the tags that a channel has had an ack or nack for.
+type confirmed struct {
+	upTo   uint64
+	ahead  map[uint64]bool // they have overtaken one that waits for a slow node
+	nacked []uint64
+}
+
+func (k *client) noteConfirm(ch uint16, m amqp.Method) {
+	var tag uint64
+	var multiple bool
+	switch m := m.(type) {
+	case *amqp.BasicAck:
+		tag, multiple = m.DeliveryTag, m.Multiple
+	case *amqp.BasicNack:
+		tag, multiple = m.DeliveryTag, m.Multiple
+	case *amqp.ChannelOpenOk:
+		k.confirmedOn[ch] = &confirmed{ahead: map[uint64]bool{}}
+		return
+	default:
+		return
+	}
+	c := k.confirmedOn[ch]
+	if tag <= c.upTo || c.ahead[tag] {
+		k.t.Errorf("%+v confirms a message again", m)
+	}
+	_, nack := m.(*amqp.BasicNack)
+	for each := tag; each > c.upTo && (multiple || each == tag); each-- {
+		if nack && !c.ahead[each] {
+			c.nacked = append(c.nacked, each)
+		}
+		c.ahead[each] = true
+	}
+	for c.ahead[c.upTo+1] {
+		c.upTo++
+		delete(c.ahead, c.upTo)
+	}
+	k.confirmedUpTo = c.upTo
 }
 
 // want reads the next method, which must be an M on channel ch.
@@ -227,14 +274,17 @@ func (k *client) content() (header []byte, body string) {
 		k.t.Fatalf("frame type %d, want a content header", f.Type)
 	}
 	header = f.Payload
-	for size := message.BodySize(header); len(body) < size; {
+	var all strings.Builder
+	size := message.BodySize(header)
+	all.Grow(size)
+	for all.Len() < size {
 		f := k.next()
 		if f.Type != amqp.FrameBody {
 			k.t.Fatalf("frame type %d, want a body", f.Type)
 		}
-		body += string(f.Payload)
+		all.Write(f.Payload)
 	}
-	return header, body
+	return header, all.String()
 }
 
 // deliver reads a basic.deliver with its content.

@@ -145,6 +145,7 @@ func (s *replicatedStream) disconnect(node int) (reconnect func()) {
 
 // Consumers continue through a failover, on nodes with and without a replica, and the old leader catches up.
 func TestReplicatedStream_Failover(t *testing.T) {
+	t.Parallel()
 	s := newReplicatedStream(t, 4)
 	s.publish(3, 50)
 	if s.ref(3).log.Load() != nil {
@@ -165,6 +166,7 @@ func TestReplicatedStream_Failover(t *testing.T) {
 }
 
 func TestReplicatedStream_AllNodesRestart(t *testing.T) {
+	t.Parallel()
 	s := newReplicatedStream(t, 3, smallSegments)
 	s.publish(1, 100)
 	for _, b := range s.nodes {
@@ -181,6 +183,7 @@ func TestReplicatedStream_AllNodesRestart(t *testing.T) {
 
 // A message that only a deposed leader has is never delivered, and gives way to the next leader's.
 func TestReplicatedStream_UncommittedTailIsCut(t *testing.T) {
+	t.Parallel()
 	s := newReplicatedStream(t, 3)
 	s.publish(0, 10)
 	consumer, publisher := s.subscribe(0), dial(t, s.nodes[0]).guest()
@@ -204,6 +207,7 @@ func TestReplicatedStream_UncommittedTailIsCut(t *testing.T) {
 
 // A replica that retention has passed starts again at the leader's first segment, also across a restart.
 func TestReplicatedStream_BehindRetention(t *testing.T) {
+	t.Parallel()
 	s := newReplicatedStream(t, 3, smallSegments, amqp.Field{Key: "x-max-length-bytes", Value: amqp.Long(100_000)})
 	s.publish(0, 10)
 	stop(t, s.nodes[2])
@@ -219,6 +223,7 @@ func TestReplicatedStream_BehindRetention(t *testing.T) {
 }
 
 func TestReplicatedStream_LostDisk(t *testing.T) {
+	t.Parallel()
 	for name, lose := range map[string]func(s *replicatedStream) string{
 		"everything": func(s *replicatedStream) string { return s.nodes[0].initial.DataDir },
 		"a segment":  func(s *replicatedStream) string { return s.segments(0)[1] },
@@ -246,6 +251,7 @@ func TestReplicatedStream_LostDisk(t *testing.T) {
 }
 
 func TestReplicatedStream_DamagedRecord(t *testing.T) {
+	t.Parallel()
 	s := newReplicatedStream(t, 3, smallSegments)
 	s.publish(0, 400)
 	stop(t, s.nodes[2])
@@ -269,6 +275,7 @@ func TestReplicatedStream_DamagedRecord(t *testing.T) {
 }
 
 func TestReplicatedStream_Delete(t *testing.T) {
+	t.Parallel()
 	s := newReplicatedStream(t, 3, smallSegments)
 	s.publish(0, 400)
 	eventually(t, "the replicas have segments", func() bool { return len(s.segments(1)) > 0 && len(s.segments(2)) > 0 })
@@ -284,6 +291,7 @@ func TestReplicatedStream_Delete(t *testing.T) {
 
 // Replicas, the leader's included, move while a consumer reads them.
 func TestReplicatedStream_AddAndRemoveReplicas(t *testing.T) {
+	t.Parallel()
 	s := newReplicatedStream(t, 3, smallSegments, amqp.Field{Key: "x-initial-cluster-size", Value: amqp.Long(1)})
 	s.publish(0, 400)
 	k := s.subscribe(0)
@@ -301,6 +309,7 @@ func TestReplicatedStream_AddAndRemoveReplicas(t *testing.T) {
 
 // A single node's stream gets replicas when others join it.
 func TestReplicatedStream_NodesJoin(t *testing.T) {
+	t.Parallel()
 	if inTestCluster() {
 		t.Skip("the first node must not be a member of another cluster")
 	}
@@ -321,6 +330,7 @@ func TestReplicatedStream_NodesJoin(t *testing.T) {
 
 // Records that travel in pieces arrive whole, live and when a replica catches up.
 func TestReplicatedStream_LargeRecords(t *testing.T) {
+	t.Parallel()
 	s := newReplicatedStream(t, 3)
 	s.size = 4 << 20
 	stop(t, s.nodes[2])
@@ -332,6 +342,7 @@ func TestReplicatedStream_LargeRecords(t *testing.T) {
 
 // After ForceLead, no new message gets the offset of a lost one, and a replica that has those starts again.
 func TestReplicatedStream_ForceLead(t *testing.T) {
+	t.Parallel()
 	s := newReplicatedStream(t, 3, smallSegments)
 	s.publish(0, 10)
 	stop(t, s.nodes[2])
@@ -352,6 +363,7 @@ func TestReplicatedStream_ForceLead(t *testing.T) {
 
 // A replica of a stream whose messages have all expired still knows the next offset when it leads.
 func TestReplicatedStream_ExpiredKeepsItsOffset(t *testing.T) {
+	t.Parallel()
 	s := newReplicatedStream(t, 2, amqp.Field{Key: "x-initial-cluster-size", Value: amqp.Long(1)}, amqp.Field{Key: "x-max-age", Value: amqp.LongStr("1s")})
 	s.publish(0, 10)
 	eventually(t, "the messages have expired", func() bool { return s.ref(0).log.Load().Stats().Messages == 0 })
@@ -366,6 +378,7 @@ func TestReplicatedStream_ExpiredKeepsItsOffset(t *testing.T) {
 
 // A forwarded message that the next leader already has is not stored again when it is resent.
 func TestReplicatedStream_ResendIsRecognised(t *testing.T) {
+	t.Parallel()
 	s := newReplicatedStream(t, 3)
 	s.publish(1, 10)
 	k := dial(t, s.nodes[1]).guest()
@@ -390,6 +403,7 @@ func TestReplicatedStream_ResendIsRecognised(t *testing.T) {
 
 // A single node's offsets jump once after it has lost a segment.
 func TestStream_OffsetsJumpAfterALoss(t *testing.T) {
+	t.Parallel()
 	s, options := &replicatedStream{t: t, size: 1000}, Options{DataDir: t.TempDir()}
 	s.nodes = []*Broker{open(t, options)}
 	s.declare(smallSegments)
@@ -411,6 +425,7 @@ func TestStream_OffsetsJumpAfterALoss(t *testing.T) {
 
 // A leader that has not applied a node's fence does not activate its member, which it will drop with the fence.
 func TestReplicatedStream_SlowLeaderAndFencedMember(t *testing.T) {
+	t.Parallel()
 	s := newReplicatedStream(t, 3)
 	k := dial(t, s.nodes[1]).guest()
 	call[amqp.BasicQosOk](k, 1, &amqp.BasicQos{PrefetchCount: 1})
@@ -434,6 +449,7 @@ func TestReplicatedStream_SlowLeaderAndFencedMember(t *testing.T) {
 // The leader's census may reach a node that has yet to apply its own fence and return. That fence must not void
 // the answer, because no other census follows.
 func TestReplicatedStream_CensusOvertakesAFence(t *testing.T) {
+	t.Parallel()
 	s := newReplicatedStream(t, 3)
 	leader, slow := s.nodes[0], s.nodes[1]
 	k := dial(t, slow).guest().readStream("s", 1, argGroup, "g", argOffset, "first")
@@ -455,6 +471,7 @@ func TestReplicatedStream_CensusOvertakesAFence(t *testing.T) {
 // Streams whose definitions force_boot has lost come back under generated names, whether their records are in
 // segments or only in the store. The queues between them stay queues.
 func TestRecoverUndefined_Streams(t *testing.T) {
+	t.Parallel()
 	s := &replicatedStream{testCluster: new(testCluster), t: t, size: 1000}
 	s.nodes = s.settle(t, 1)
 	known := len(s.entries)
@@ -505,6 +522,7 @@ func TestRecoverUndefined_Streams(t *testing.T) {
 // The force-booted node never had the stream. It must not lead it, and the replica that returns last must not
 // take the new leader's records for its own.
 func TestRecoverUndefined_ReplicatedStream(t *testing.T) {
+	t.Parallel()
 	s := &replicatedStream{testCluster: new(testCluster), t: t, size: 1000}
 	s.nodes = s.settle(t, 4)
 	known := len(s.entries)

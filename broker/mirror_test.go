@@ -49,6 +49,7 @@ func announced(t testing.TB, leader *Broker, name string) {
 
 // Confirmed messages survive the loss of the leader in order, and clients of other nodes continue.
 func TestMirrored_Failover(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	nodes := w.settle(t, 3)
 	mirrorAll(t, nodes[0])
@@ -92,6 +93,7 @@ func TestMirrored_Failover(t *testing.T) {
 // Transactions, purges and dead-lettering reach every replica, and a consumer on the leader's own node
 // continues after a handover.
 func TestMirrored_EverythingElse(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	nodes := w.settle(t, 3)
 	mirrorAll(t, nodes[0])
@@ -152,6 +154,7 @@ func TestMirrored_EverythingElse(t *testing.T) {
 // Dead letters that were waiting before their queue got a replica are replicated too, and arrive after
 // their node is lost.
 func TestMirrored_LettersThatWaitedBefore(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	home, other := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	home.durable(1, "source", amqp.Table{
@@ -192,6 +195,7 @@ func TestMirrored_LettersThatWaitedBefore(t *testing.T) {
 // A dead letter that reached some targets before its source's leader was lost is sent to them again,
 // flagged as redelivered, because the replicas know that it may have left.
 func TestMirrored_LetterThatSomeQueuesHave(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 4)
 	put(t, nodes[0], meta.PutPolicy{Policy: meta.Policy{
 		Vhost: "/", Name: "ha", Pattern: "^in$", ApplyTo: "queues",
@@ -222,6 +226,7 @@ func TestMirrored_LetterThatSomeQueuesHave(t *testing.T) {
 // A message that a transfer had delivered to some targets before its source's leader was lost is
 // flagged as redelivered wherever it goes next.
 func TestMirrored_TransferThatSomeQueuesHave(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 4)
 	put(t, nodes[0], meta.PutPolicy{Policy: meta.Policy{
 		Vhost: "/", Name: "ha", Pattern: "^from$", ApplyTo: "queues",
@@ -274,6 +279,7 @@ func (c freezable) Write(b []byte) (int, error) {
 // Consumers fail over when their queue's leader freezes, although its connections stay open. Pending
 // requests get their reply from the next leader.
 func TestMirrored_LeaderFreezes(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	nodes := w.settle(t, 3)
 	mirrorAll(t, nodes[0])
@@ -332,6 +338,7 @@ func TestMirrored_LeaderFreezes(t *testing.T) {
 
 // A node can stop while its clients wait for a handover that the cluster cannot commit.
 func TestMirrored_StopWhileTheLeaderMoves(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	mirrorAll(t, nodes[0])
@@ -356,6 +363,7 @@ func TestMirrored_StopWhileTheLeaderMoves(t *testing.T) {
 
 // A follower may ask for a queue that has just been deleted.
 func TestCluster_MirrorOfADeletedQueue(t *testing.T) {
+	t.Parallel()
 	b := new(testCluster).settle(t, 1)[0]
 	dial(t, b).guest().durable(1, "q", nil)
 	q := b.queue("/", "q")
@@ -378,6 +386,7 @@ func TestCluster_MirrorOfADeletedQueue(t *testing.T) {
 // A node may be assigned a new replica right after the leader deleted its old one. The new replica
 // needs a new store number, because the store drops records under the old one.
 func TestMirrored_ReplicaAfterOneThatWasGivenUp(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	mirrorAll(t, nodes[0])
@@ -407,6 +416,7 @@ func TestMirrored_ReplicaAfterOneThatWasGivenUp(t *testing.T) {
 // A message that was delivered while the replica was down is flagged as redelivered by that replica
 // too, after both nodes restart.
 func TestMirrored_DeliveredBeforeARestart(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	w.settle(t, 1) // a third node without a replica
 	dirs := []string{t.TempDir(), t.TempDir()}
@@ -439,6 +449,7 @@ func TestMirrored_DeliveredBeforeARestart(t *testing.T) {
 // A transient message that a client held before its queue was replicated is flagged as redelivered by
 // the replicas.
 func TestMirrored_DeliveredBeforeThePolicy(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	k := dial(t, nodes[0]).guest()
 	k.durable(1, "q", nil)
@@ -455,6 +466,7 @@ func TestMirrored_DeliveredBeforeThePolicy(t *testing.T) {
 
 // A replica's store number is not reused, even if it was assigned while the clock was ahead.
 func TestCluster_NumbersOfReplicasAreNew(t *testing.T) {
+	t.Parallel()
 	const later = 1<<63 | 1<<62
 	dir := t.TempDir()
 	s, err := store.Open(store.Options{Dir: dir})
@@ -473,6 +485,7 @@ func TestCluster_NumbersOfReplicasAreNew(t *testing.T) {
 
 // Leaders repeat their requests while the cluster cannot commit, and these do not pile up.
 func TestAskedOnceForEachQueue(t *testing.T) {
+	t.Parallel()
 	m := mirrors{inSync: map[uint64]meta.InSyncChange{}, moves: map[uint64]meta.LeadMove{}}
 	m.requests.Stop()
 	for version := range uint64(3) {
@@ -488,6 +501,7 @@ func TestAskedOnceForEachQueue(t *testing.T) {
 // A ready consumer gets a new message without waiting for the replicas. So the message neither expires
 // nor fills the queue, just as without replicas.
 func TestMirrored_ReadyConsumer(t *testing.T) {
+	t.Parallel()
 	for name, arguments := range map[string]amqp.Table{
 		"no time to live": bothReplicas.With("x-message-ttl", amqp.Long(0)),
 		"room for one":    bothReplicas.With("x-max-length", amqp.Long(1)).With("x-overflow", amqp.LongStr("reject-publish")),

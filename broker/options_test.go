@@ -12,6 +12,7 @@ import (
 // A full queue drops no message that a consumer has room for, whatever the size of the batch and of
 // earlier messages.
 func TestFullQueueServesBeforeItDrops(t *testing.T) {
+	t.Parallel()
 	for _, kind := range []string{"classic", "quorum"} {
 		t.Run(kind, func(t *testing.T) {
 			const n = 400

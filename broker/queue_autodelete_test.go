@@ -39,6 +39,7 @@ func TestAutoDelete_AfterAFailover(t *testing.T) {
 
 // A lost connection between two nodes does not delete the queue of a consumer that is still there.
 func TestAutoDelete_SurvivesALostRelay(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	call[amqp.QueueDeclareOk](home, 1, &amqp.QueueDeclare{Queue: "q", AutoDelete: true})

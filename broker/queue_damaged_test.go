@@ -20,6 +20,7 @@ import (
 // TestDamagedMessagesGo damages a stored body and removes the message in each way that reads it. The
 // other messages arrive, the damaged one is counted, and it leaves nothing in the queue or the store.
 func TestDamagedMessagesGo(t *testing.T) {
+	t.Parallel()
 	dead := amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("")}, {Key: "x-dead-letter-routing-key", Value: amqp.LongStr("dead")}}
 	for _, row := range []struct {
 		name string
@@ -124,6 +125,7 @@ func nothingLeft(t *testing.T, b *Broker, queue string) {
 
 // A damaged message in a delayed exchange is dropped.
 func TestDamagedDelayedMessageGoes(t *testing.T) {
+	t.Parallel()
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest()
 		later(k)
@@ -180,6 +182,7 @@ func damage(t *testing.T, dir, text string) {
 
 // Files that were set aside are logged at start, and shown until they are deleted.
 func TestSetAside(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	for name, size := range map[string]int{"damaged/20260101T000000Z/log-1.idx": 100, "consensus/00000001.log.damaged": 20, "consensus/00000003.log": 3} {
 		path := filepath.Join(dir, name)
@@ -318,6 +321,7 @@ func (a *repairRig) publish(body string) {
 
 // A queue keeps delivering while a message is being repaired, and delivers that message afterwards.
 func TestRepair_QueueContinues(t *testing.T) {
+	t.Parallel()
 	for name, noAck := range map[string]bool{"acknowledged": false, "automatic": true} {
 		t.Run(name, func(t *testing.T) {
 			a := newAiling(t)
@@ -349,6 +353,7 @@ func TestRepair_QueueContinues(t *testing.T) {
 
 // Operations on a queue during a repair have the same result as with an intact message.
 func TestRepair_Meanwhile(t *testing.T) {
+	t.Parallel()
 	for _, row := range []struct {
 		name string
 		do   func(a *repairRig)
@@ -424,6 +429,7 @@ func TestRepair_Meanwhile(t *testing.T) {
 
 // A repair waits for a node that is down if only that node may have the message.
 func TestRepair_NodeComesBack(t *testing.T) {
+	t.Parallel()
 	a := newAiling(t)
 	a.mayAnswer()
 	stop(t, a.other)
@@ -438,6 +444,7 @@ func TestRepair_NodeComesBack(t *testing.T) {
 
 // A new replica is not in sync while it lacks a message that is waiting for repair.
 func TestRepair_NewReplica(t *testing.T) {
+	t.Parallel()
 	a := newAiling(t)
 	a.mayAnswer()
 	stop(t, a.other)

@@ -13,6 +13,7 @@ import (
 // A conditional delete is atomic: no publish is confirmed and no consumer is accepted on a queue that
 // is then deleted for being empty or unused.
 func TestDeleteIf_IsOneStep(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	agent, err := b.As(Actor{User: "guest", Via: "http"}, "/")
 	if err != nil {
@@ -73,6 +74,7 @@ func TestDeleteIf_IsOneStep(t *testing.T) {
 
 // A queue whose delete fails continues unchanged.
 func TestDeletionThatFails_LeavesTheQueueAlive(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	q := b.classic(t, "q", amqp.Table{{Key: "x-expires", Value: amqp.Long(60_000)}})
 	h := hold(b)
@@ -102,6 +104,7 @@ func TestDeletionThatFails_LeavesTheQueueAlive(t *testing.T) {
 
 // A queue that is used between its expiry and its deletion is kept.
 func TestExpiredQueue_IsLookedAtAgain(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	q := b.classic(t, "q", amqp.Table{{Key: "x-expires", Value: amqp.Long(60_000)}})
 	w := b.acquire()
@@ -127,6 +130,7 @@ func TestExpiredQueue_IsLookedAtAgain(t *testing.T) {
 
 // Deleting an exchange with if-unused is atomic with respect to new bindings.
 func TestExchangeDeleteIfUnused_IsOneStep(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	agent, err := b.As(Actor{User: "guest", Via: "http"}, "/")
 	if err != nil {
@@ -156,6 +160,7 @@ func TestExchangeDeleteIfUnused_IsOneStep(t *testing.T) {
 // Durable queues that expire together share disk syncs, and their store references are released
 // immediately.
 func TestManyQueuesAreDeletedAtOnce(t *testing.T) {
+	t.Parallel()
 	timed(t, Options{}, func(t *testing.T, b *Broker, _ *client) {
 		n := scaled(2000, 10_000)
 		var batch meta.Batch

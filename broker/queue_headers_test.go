@@ -54,6 +54,7 @@ func TestHeaders_HashesNeverChange(t *testing.T) {
 // A message that some queues have already stored in memory is stored again for its key, and one that
 // is dropped holds no reference.
 func TestHeaders_TransientMessageInSeveralQueues(t *testing.T) {
+	t.Parallel()
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest()
 		for _, name := range []string{"a", "q", "z"} {
@@ -74,6 +75,7 @@ func TestHeaders_TransientMessageInSeveralQueues(t *testing.T) {
 
 // A change affects what arrives or returns afterwards, and what waits keeps its time.
 func TestHeaders_ChangeOnARunningQueue(t *testing.T) {
+	t.Parallel()
 	on := policy.Definition{"delayed-delivery": true, "x-message-deduplication": true, "delayed-retry-min": int64(5000), "delivery-limit": int64(3)}
 	for name, change := range map[string]func(t *testing.T, b *Broker, set bool){
 		"policy": func(t *testing.T, b *Broker, set bool) {
@@ -124,6 +126,7 @@ func TestHeaders_ChangeOnARunningQueue(t *testing.T) {
 }
 
 func TestHeaders_InvalidValuesThatAreStoredOrImported(t *testing.T) {
+	t.Parallel()
 	var log auditTrail
 	o := Options{DataDir: t.TempDir(), Log: log.logger(slog.LevelWarn)}
 	b := open(t, o)
@@ -149,6 +152,7 @@ func TestHeaders_InvalidValuesThatAreStoredOrImported(t *testing.T) {
 
 // A transfer passes over waiting messages. What it moves is only grouped, also on another node.
 func TestHeaders_MeanNothingInATransfer(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	k, there := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	k.durable(1, "from", fields("x-delayed-retry-min", hour))
@@ -172,6 +176,7 @@ func TestHeaders_MeanNothingInATransfer(t *testing.T) {
 }
 
 func TestHeaders_MeanNothingInAMigration(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	user, _ := b.state.View().User("guest")
 	impersonator := *user
@@ -193,6 +198,7 @@ func TestHeaders_MeanNothingInAMigration(t *testing.T) {
 }
 
 func TestGetMessages_OnlyRejectingIsAFailure(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k := dial(t, b).guest()
 	k.durable(1, "q", fields("x-delayed-retry-min", hour, "x-delayed-retry-type", "failed"))
@@ -208,6 +214,7 @@ func TestGetMessages_OnlyRejectingIsAFailure(t *testing.T) {
 
 // Every form of relay tells basic.reject from basic.nack.
 func TestRelay_RejectIsAFailure(t *testing.T) {
+	t.Parallel()
 	for _, extended := range []bool{true, false} {
 		nodes := new(testCluster).settle(t, 2)
 		if !extended {
@@ -228,6 +235,7 @@ func TestRelay_RejectIsAFailure(t *testing.T) {
 }
 
 func TestPrepared_RefusalsAreLoggedWithALimit(t *testing.T) {
+	t.Parallel()
 	var log auditTrail
 	timed(t, Options{Log: log.logger(slog.LevelWarn)}, func(t *testing.T, _ *Broker, k *client) {
 		k.guest().durable(1, "q", fields("x-prepared-messages", true))
@@ -248,6 +256,7 @@ func TestPrepared_RefusalsAreLoggedWithALimit(t *testing.T) {
 }
 
 func TestPrepared_Defaults(t *testing.T) {
+	t.Parallel()
 	timed(t, Options{}, func(t *testing.T, _ *Broker, k *client) {
 		k.guest().durable(1, "q", fields("x-prepared-messages", true, "x-prepare-check-exchange", "amq.fanout"))
 		k.durable(1, "questions", nil)
@@ -271,6 +280,7 @@ func TestPrepared_Defaults(t *testing.T) {
 
 // While a member lacks the feature, stored arguments have no effect and new ones are refused.
 func TestCluster_DeliveryWaitsForTheLastNode(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	b := nodes[0]
 	withoutFeature(peer.FeatureDelivery, nodes...)

@@ -32,15 +32,9 @@ func (k *client) burst(queue string, numbers []int, properties func(i int) *amqp
 		frames = append(frames, publishing(ch, "", queue, true, properties(i), strconv.Itoa(i))...)
 	}
 	k.write(frames)
-	for done := uint64(0); done < uint64(len(numbers)); {
-		switch _, m := k.method(); m := m.(type) {
-		case *amqp.BasicAck:
-			done = m.DeliveryTag
-		case *amqp.BasicNack:
-			nacked, done = append(nacked, numbers[done:m.DeliveryTag]...), m.DeliveryTag
-		default:
-			k.t.Fatalf("got %T, want a confirm", m)
-		}
+	answers(k.t, k, uint64(len(numbers)))
+	for _, tag := range slices.Sorted(slices.Values(k.confirmedOn[ch].nacked)) {
+		nacked = append(nacked, numbers[tag-1])
 	}
 	call[amqp.ChannelCloseOk](k, ch, &amqp.ChannelClose{})
 	return nacked
@@ -67,6 +61,7 @@ func keyed(header string, others ...any) func(int) *amqp.PropertyList {
 
 // Nothing that depends on a key or a decision reaches a client before the disk has it.
 func TestSafety_WaitsForTheDisk(t *testing.T) {
+	t.Parallel()
 	key, prepare := withHeaders(defaultKeyHeader, "k"), withHeaders(prepareHeader, "k")
 	consume := func(k *client) { k.consume(1, "q", true) }
 	publish := func(p *amqp.PropertyList) func(*client) {
@@ -127,6 +122,7 @@ func TestSafety_WaitsForTheDisk(t *testing.T) {
 // A queue that is read with basic.get is not slowed down by the syncs for later messages, and a transaction
 // of duplicates waits for their originals.
 func TestSafety_OnlyWhatDependsOnASyncWaitsForIt(t *testing.T) {
+	t.Parallel()
 	var slow stalled
 	timed(t, Options{SegmentSize: 1 << 20, FS: &disk.FaultyFS{FS: disk.NewMemoryFS(), Before: slow.before}}, func(t *testing.T, _ *Broker, k *client) {
 		k.guest().durable(1, "q", fields("x-message-deduplication", true))
@@ -261,6 +257,7 @@ func wantNacked(t *testing.T, got, want []int) {
 
 // Delayed messages come without a further publish, not early, and not behind ones with a longer delay.
 func TestFailure_DelaysKeepTheirTimes(t *testing.T) {
+	t.Parallel()
 	const delay = 150
 	var published time.Time
 	throughFailures(t, fields("x-delayed-delivery", true), func(t *testing.T, k *client) {
@@ -279,6 +276,7 @@ func TestFailure_DelaysKeepTheirTimes(t *testing.T) {
 }
 
 func TestFailure_RetriesKeepTheirTimesAndCounts(t *testing.T) {
+	t.Parallel()
 	args := fields("x-delayed-retry-min", hour, "x-delayed-retry-type", "failed", "x-delivery-limit", 1)
 	throughFailures(t, args, func(t *testing.T, k *client) {
 		wantNacked(t, k.burst("q", interval(0, 40), keyed("n")), nil)
@@ -304,6 +302,7 @@ func TestFailure_RetriesKeepTheirTimesAndCounts(t *testing.T) {
 }
 
 func TestFailure_KeysStayKnown(t *testing.T) {
+	t.Parallel()
 	throughFailures(t, fields("x-message-deduplication", true, "x-cache-size", 40), func(t *testing.T, k *client) {
 		wantNacked(t, k.burst("q", slices.Concat(interval(0, 100), interval(0, 100)), keyed(defaultKeyHeader)), nil)
 		for range 50 {
@@ -317,6 +316,7 @@ func TestFailure_KeysStayKnown(t *testing.T) {
 
 // A key is free again once its message has been rejected, and does not make the dead letter a duplicate.
 func TestFailure_RejectedMessagesFreeTheirKeys(t *testing.T) {
+	t.Parallel()
 	throughFailures(t, append(lettersTo("dead"), fields("x-message-deduplication", true)...), func(t *testing.T, k *client) {
 		k.durable(1, "dead", fields("x-message-deduplication", true))
 		wantNacked(t, k.burst("dead", interval(0, 20), keyed(defaultKeyHeader)), nil)
@@ -336,6 +336,7 @@ func TestFailure_RejectedMessagesFreeTheirKeys(t *testing.T) {
 }
 
 func TestFailure_GroupsStayInOrder(t *testing.T) {
+	t.Parallel()
 	const groups = 10
 	throughFailures(t, fields("x-group-by", "g"), func(t *testing.T, k *client) {
 		wantNacked(t, k.burst("q", interval(0, 6*groups), func(i int) *amqp.PropertyList { return keyed("g")(i % groups) }), nil)
@@ -358,6 +359,7 @@ func TestFailure_GroupsStayInOrder(t *testing.T) {
 
 // A decision holds however often it or its opposite comes, and only undecided messages are asked about.
 func TestFailure_DecisionsHold(t *testing.T) {
+	t.Parallel()
 	consumed, committed, rolledBack, undecided, cancellable := interval(0, 10), interval(10, 30), interval(30, 50), interval(50, 70), interval(70, 80)
 	args := fields("x-prepared-messages", true, "x-delayed-delivery", true, "x-prepare-timeout", 100,
 		"x-prepare-check-exchange", "", "x-prepare-check-routing-key", "questions")
@@ -395,6 +397,7 @@ func TestFailure_DecisionsHold(t *testing.T) {
 // Consumers on other nodes keep what they hold through a failover, so no wait starts and no group is
 // released.
 func TestFailover_HeldMessageKeepsItsGroupBlocked(t *testing.T) {
+	t.Parallel()
 	nodes := filledQueue(t, 3, fields("x-group-by", "routing_key", "x-delayed-retry-min", hour))
 	announced(t, nodes[0], "q")
 	k, other := dial(t, nodes[2]).guest(), dial(t, nodes[1]).guest()
@@ -414,6 +417,7 @@ func TestFailover_HeldMessageKeepsItsGroupBlocked(t *testing.T) {
 }
 
 func TestStop_StartsNoRetry(t *testing.T) {
+	t.Parallel()
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest().durable(1, "q", fields("x-delayed-retry-min", hour))
 		k.publish(1, "", "q", persistent, "0")
@@ -427,6 +431,7 @@ func TestStop_StartsNoRetry(t *testing.T) {
 // A committed message whose dead letter waits for longer than its ID is remembered is still committed after a
 // restart, and a late rollback does not lose it.
 func TestPrepared_StuckDeadLetterOutlastsItsID(t *testing.T) {
+	t.Parallel()
 	for _, lateRollback := range []bool{false, true} {
 		timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 			k.guest().durable(1, "q", append(lettersTo("dead"), fields("x-queue-type", "quorum", "x-prepared-messages", true,

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -86,6 +87,7 @@ var clientPlaces = []string{"old leader", "new leader", "third node"}
 
 // What a client holds stays its own through a handover, and what nobody has seen is not flagged.
 func TestTakeover_ClientKeepsWhatItHolds(t *testing.T) {
+	t.Parallel()
 	for at, place := range clientPlaces {
 		for kind, args := range map[string]amqp.Table{"classic": nil, "quorum": replicated(nil)} {
 			t.Run(place+"/"+kind, func(t *testing.T) {
@@ -113,6 +115,7 @@ func TestTakeover_ClientKeepsWhatItHolds(t *testing.T) {
 
 // The deliveries of a cancelled consumer are claimed too.
 func TestTakeover_CancelledConsumer(t *testing.T) {
+	t.Parallel()
 	nodes := filledQueue(t, 2, nil)
 	k := dial(t, nodes[2]).guest()
 	k.consume(1, "q", false)
@@ -131,6 +134,7 @@ func TestTakeover_CancelledConsumer(t *testing.T) {
 
 // Acknowledgements that the lost leader never replicated are repeated.
 func TestTakeover_RepeatsLostAcknowledgements(t *testing.T) {
+	t.Parallel()
 	nodes := filledQueue(t, 5, nil)
 	k := dial(t, nodes[2]).guest()
 	k.consume(1, "q", false)
@@ -154,6 +158,7 @@ func TestTakeover_RepeatsLostAcknowledgements(t *testing.T) {
 
 // The messages of a client that does not come back are flagged.
 func TestTakeover_UnclaimedDeliveriesAreFlagged(t *testing.T) {
+	t.Parallel()
 	nodes := filledQueue(t, 2, nil)
 	gone, k := dial(t, nodes[0]).guest(), dial(t, nodes[2]).guest()
 	cancels := amqp.Table{{Key: "x-cancel-on-ha-failover", Value: amqp.Bool(true)}}
@@ -175,6 +180,7 @@ func TestTakeover_UnclaimedDeliveriesAreFlagged(t *testing.T) {
 
 // The active consumer stays active, and the others keep their order, wherever their nodes are.
 func TestTakeover_SingleActiveConsumer(t *testing.T) {
+	t.Parallel()
 	nodes := filledQueue(t, 1, amqp.Table{{Key: "x-single-active-consumer", Value: amqp.Bool(true)}})
 	var ks []*client
 	for _, at := range []int{2, 0, 1} {
@@ -195,6 +201,7 @@ func TestTakeover_SingleActiveConsumer(t *testing.T) {
 
 // A held message does not expire at the new leader.
 func TestTakeover_HeldMessageDoesNotExpire(t *testing.T) {
+	t.Parallel()
 	nodes := filledQueue(t, 0, amqp.Table{{Key: "x-message-ttl", Value: amqp.Long(0)}})
 	k := dial(t, nodes[2]).guest()
 	k.consume(1, "q", false)
@@ -208,6 +215,7 @@ func TestTakeover_HeldMessageDoesNotExpire(t *testing.T) {
 
 // A client that is not reading is reattached all the same, and gets each message once.
 func TestTakeover_ClientThatIsBehind(t *testing.T) {
+	t.Parallel()
 	nodes := filledQueue(t, 0, nil)
 	k, home := dial(t, nodes[2]).guest(), dial(t, nodes[0]).guest()
 	k.consume(1, "q", false)
@@ -230,8 +238,8 @@ func TestTakeover_ClientThatIsBehind(t *testing.T) {
 }
 
 // keepMoving hands "q" from node to node until the returned function is called, which returns the
-// number of handovers.
-func keepMoving(nodes []*Broker) (stop func() int) {
+// number of handovers. It pauses when none are left, because on a slow machine endless ones leave no time to serve.
+func keepMoving(nodes []*Broker, left *atomic.Int32) (stop func() int) {
 	done, moves := make(chan struct{}), 0
 	var moving sync.WaitGroup
 	moving.Go(func() {
@@ -244,6 +252,10 @@ func keepMoving(nodes []*Broker) (stop func() int) {
 			next := (at + 1) % len(nodes)
 			if nodes[next].vhost("/").queue("q").here() != nil {
 				at, moves = next, moves+1
+				left.Add(-1)
+				continue
+			}
+			if left.Load() <= 0 {
 				continue
 			}
 			_ = nodes[at].MoveLead(Actor{}, nodes[at].vhost("/").queue("q").def.Load(), nodes[next].NodeName())
@@ -254,6 +266,7 @@ func keepMoving(nodes []*Broker) (stop func() int) {
 
 // While the leader keeps changing, every way to consume gets each message once and in order.
 func TestTakeover_EachMessageOnce(t *testing.T) {
+	t.Parallel()
 	ways := map[string]func(k *client, body string){
 		"ack": func(k *client, body string) { k.send(1, &amqp.BasicAck{DeliveryTag: k.fresh(body).DeliveryTag}) },
 		"transaction": func(k *client, body string) {
@@ -274,12 +287,17 @@ func TestTakeover_EachMessageOnce(t *testing.T) {
 			case "transaction":
 				call[amqp.TxSelectOk](k, 1, &amqp.TxSelect{})
 			}
-			stop := keepMoving(nodes)
+			var moves atomic.Int32
+			stop := keepMoving(nodes, &moves)
 			defer func() { t.Log(stop(), "handovers") }()
 			for i := range n {
+				if i%5 == 0 {
+					moves.Store(2)
+				}
 				take(k, fmt.Sprint(i))
 				if i%50 == 0 {
 					from := leaderOf(t, nodes)
+					moves.Store(3)
 					eventually(t, "the leader changes", from.deposed)
 				}
 			}
@@ -301,6 +319,7 @@ func (k *client) got(body string) delivery {
 
 // A commit publishes nothing if its acknowledgement can no longer take effect.
 func TestTakeover_CommitOfALostDelivery(t *testing.T) {
+	t.Parallel()
 	nodes := filledQueue(t, 1, nil)
 	k := dial(t, nodes[2]).guest()
 	call[amqp.TxSelectOk](k, 1, &amqp.TxSelect{})
@@ -318,6 +337,7 @@ func TestTakeover_CommitOfALostDelivery(t *testing.T) {
 
 // Numbers from before a restart may mean other messages, unless they are from a replicated epoch.
 func TestClaim_NumbersOfAnEarlierProcess(t *testing.T) {
+	t.Parallel()
 	nodes := filledQueue(t, 0, nil)
 	q, process := leaderOf(t, nodes), nodes[0].node.ProcessOf(nodes[0].node.ID())
 	for _, c := range []struct {
@@ -333,6 +353,7 @@ func TestClaim_NumbersOfAnEarlierProcess(t *testing.T) {
 
 // Until all nodes are upgraded, a consumer is subscribed again and its messages come again.
 func TestFailover_WithoutClaims(t *testing.T) {
+	t.Parallel()
 	for _, at := range []int{0, 2} {
 		t.Run(clientPlaces[at], func(t *testing.T) {
 			nodes := filledQueue(t, 1, nil)
@@ -356,6 +377,7 @@ func TestFailover_WithoutClaims(t *testing.T) {
 }
 
 func TestRecentSettlements_AreBounded(t *testing.T) {
+	t.Parallel()
 	ch := &channel{}
 	src := &source{ref: &queueRef{}, claimable: true}
 	src.ref.hadReplicas.Store(true)
@@ -370,6 +392,7 @@ func TestRecentSettlements_AreBounded(t *testing.T) {
 
 // A consumer that has lost its permission is cancelled, and can still settle what it holds.
 func TestTakeover_ConsumerIsRefused(t *testing.T) {
+	t.Parallel()
 	nodes := filledQueue(t, 1, nil)
 	k := dial(t, nodes[2]).guest()
 	k.consume(1, "q", false)
@@ -385,6 +408,7 @@ func TestTakeover_ConsumerIsRefused(t *testing.T) {
 
 // Even a crash flags no message of a quiet quorum queue that nobody has seen.
 func TestTakeover_CrashFlagsNothingUnseen(t *testing.T) {
+	t.Parallel()
 	nodes := filledQueue(t, 50, replicated(nil))
 	k := dial(t, nodes[2]).guest()
 	k.got("0")

@@ -10,6 +10,7 @@ import (
 // As in RabbitMQ, a quorum queue persists every message, whatever its delivery mode and origin.
 // Confirmed messages survive a power cut.
 func TestQuorumQueueKeepsEveryMessage(t *testing.T) {
+	t.Parallel()
 	quorum := amqp.Table{{Key: "x-queue-type", Value: amqp.LongStr("quorum")}}
 	into := func(name, value string) amqp.Field { return amqp.Field{Key: name, Value: amqp.LongStr(value)} }
 	for _, way := range []struct {
@@ -91,6 +92,7 @@ func TestQuorumQueueKeepsEveryMessage(t *testing.T) {
 }
 
 func TestUsage_CapacityIsTheTimeWithoutWaiting(t *testing.T) {
+	t.Parallel()
 	u := usage{}
 	u.note(1000, false)
 	if c := u.capacity(1000); c != 1 {

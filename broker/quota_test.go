@@ -10,6 +10,7 @@ import (
 )
 
 func TestQuota_LeakIsRefusedAndOthersGoOn(t *testing.T) {
+	t.Parallel()
 	for kind, request := range map[string]func(name string) protocol.Method{
 		"queues":    func(name string) protocol.Method { return &amqp.QueueDeclare{Queue: name} },
 		"exchanges": func(name string) protocol.Method { return &amqp.ExchangeDeclare{Exchange: name, Type: "direct"} },
@@ -37,6 +38,7 @@ func TestQuota_LeakIsRefusedAndOthersGoOn(t *testing.T) {
 }
 
 func TestQuota_StoredStateAboveItWorks(t *testing.T) {
+	t.Parallel()
 	o := Options{DataDir: t.TempDir()}
 	use := func(b *Broker, sequence int) *client {
 		k := dial(t, b).guest().stream("s")
@@ -66,6 +68,7 @@ func TestQuota_StoredStateAboveItWorks(t *testing.T) {
 }
 
 func TestQuota_FollowsTheHighestMemoryLimit(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	b.SetLimits(Limits{Memory: 400 << 20})
 	b.SetLimits(Limits{Memory: 1})

@@ -13,6 +13,7 @@ import (
 
 // One delivery that is settled late or never does not make a relay remember every later tag.
 func TestRelay_RemembersWhatIsSettled(t *testing.T) {
+	t.Parallel()
 	rc := &relayChannel{}
 	order := rand.Perm(1000)
 	for _, i := range order {
@@ -29,6 +30,7 @@ func TestRelay_RemembersWhatIsSettled(t *testing.T) {
 
 // Deliveries with automatic acknowledgement count as settled.
 func TestCluster_RelayOfBothSorts(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	withoutFeature(peer.FeatureReattach, nodes...)
 	home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
@@ -56,6 +58,7 @@ func TestCluster_RelayOfBothSorts(t *testing.T) {
 
 // A cluster without a majority refuses to delete a queue, also through a relay.
 func TestRelay_DeletionWithoutAMajority(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
@@ -70,6 +73,7 @@ func TestRelay_DeletionWithoutAMajority(t *testing.T) {
 
 // A channel's consumers continue when it declares a queue that the other node has just deleted.
 func TestRelay_DeclareMeetsADeletion(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
@@ -87,6 +91,7 @@ func TestRelay_DeclareMeetsADeletion(t *testing.T) {
 
 // Methods that do not depend on a lost node succeed without it.
 func TestRelay_IsLostBeforeItsAnswer(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	ice, thaw, stuck := make(chan struct{}), make(chan struct{}), make(chan struct{}, 100)
 	defer close(thaw)
@@ -110,6 +115,7 @@ func TestRelay_IsLostBeforeItsAnswer(t *testing.T) {
 
 // After close-ok, clients on all nodes see that the consumer is gone and its message requeued.
 func TestRelay_CloseIsDoneEverywhere(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	home := dial(t, nodes[0]).guest()
 	home.durable(1, "q", nil)
@@ -134,6 +140,7 @@ func TestRelay_CloseIsDoneEverywhere(t *testing.T) {
 // basic.recover on a transactional channel redelivers immediately, wherever the queue is. It leaves alone
 // what the open transaction has settled.
 func TestRelay_RecoverInATransaction(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	declareOn(t, nodes[0], "q")
 	k := dial(t, nodes[1]).guest()
@@ -157,6 +164,7 @@ func TestRelay_RecoverInATransaction(t *testing.T) {
 
 // Stopping a consumer's node does not count towards the delivery limit, but closing its connection does.
 func TestRelay_StopIsNoFailedDelivery(t *testing.T) {
+	t.Parallel()
 	for stops, want := range map[bool]int{true: 1, false: 0} {
 		nodes := new(testCluster).settle(t, 2)
 		home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
@@ -181,6 +189,7 @@ func TestRelay_StopIsNoFailedDelivery(t *testing.T) {
 
 // A channel that has only declared a queue of another node does not wait for that node afterwards.
 func TestRelay_IdleChannelDoesNotWaitForItsNode(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	declareOn(t, nodes[1], "q")
 	k := dial(t, nodes[0]).guest()

@@ -13,6 +13,7 @@ import (
 )
 
 func TestTableCluster_CommitReachesAllNodes(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 3)
 	for i, b := range nodes {
 		d, value := newDevice(t, b, "/", "one"), b.NodeName()
@@ -31,6 +32,7 @@ func TestTableCluster_CommitReachesAllNodes(t *testing.T) {
 
 // A subscriber on another node never gets an older value than one that was routed before it subscribed.
 func TestTableCluster_ReadSeesUncommittedWrites(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	publisher, subscriber := newDevice(t, nodes[0], "/", "one"), newDevice(t, nodes[1], "/", "two")
 	for i := range 200 {
@@ -41,6 +43,7 @@ func TestTableCluster_ReadSeesUncommittedWrites(t *testing.T) {
 
 // The entries outlive a rolling restart in which every node comes back with an empty disk.
 func TestTableCluster_AllDisksAreReplaced(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	newDevice(t, nodes[0], "/", "one").retain("a", "1")
@@ -52,6 +55,7 @@ func TestTableCluster_AllDisksAreReplaced(t *testing.T) {
 
 // The end of a connection commits its writes.
 func TestTableCluster_EndOfAConnection(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	d := newDevice(t, nodes[0], "/", "one")
 	d.must(func(x protocol.Table) error { return x.SetState([]byte("last"), time.Time{}) })
@@ -63,6 +67,7 @@ func TestTableCluster_EndOfAConnection(t *testing.T) {
 
 // A node that was down, and one with an empty disk, answer only when they have caught up.
 func TestTableCluster_ReturningAndNewNodes(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	nodes := w.settle(t, 3)
 	addVhost(t, nodes[0], "v")
@@ -124,6 +129,7 @@ func TestTableCluster_FrozenNodeDelaysOneCommit(t *testing.T) {
 
 // A write that reached only some nodes before its own went down reaches the others through those.
 func TestTableCluster_WriteOfADeadNodeSpreads(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 3)
 	deaf := nodes[2]
 	intercept(deaf, "table", func(p cluster.Peer, c net.Conn) net.Conn {

@@ -15,6 +15,7 @@ import (
 
 // After a power cut each topic has its committed value or a later one, and a committed deletion stays.
 func TestTable_PowerCuts(t *testing.T) {
+	t.Parallel()
 	rnd, fs := rand.New(rand.NewPCG(1, 2)), disk.NewMemoryFS()
 	for round := range 10 {
 		b := open(t, Options{DataDir: "/data", FS: fs, SegmentSize: 64 << 10})
@@ -44,6 +45,7 @@ func TestTable_PowerCuts(t *testing.T) {
 
 // Overwritten values free their disk space, also while an old entry shares a segment with them.
 func TestTable_OverwritesDoNotFillTheDisk(t *testing.T) {
+	t.Parallel()
 	const segment = 64 << 10
 	b := open(t, Options{DataDir: "/data", FS: disk.NewMemoryFS(), SegmentSize: segment})
 	d, body := newDevice(t, b, "/", "one"), strings.Repeat("x", 1000)

@@ -133,6 +133,7 @@ func hasCode(err error, code uint16) bool {
 }
 
 func TestTable_SurvivesARestart(t *testing.T) {
+	t.Parallel()
 	o := Options{DataDir: t.TempDir()}
 	b := open(t, o)
 	d := newDevice(t, b, "/", "one")
@@ -163,6 +164,7 @@ func TestTable_SurvivesARestart(t *testing.T) {
 }
 
 func TestTable_DelayedWill(t *testing.T) {
+	t.Parallel()
 	o := Options{DataDir: t.TempDir()}
 	b := open(t, o)
 	k := watching(t, b, "wills", "will.#")
@@ -196,6 +198,7 @@ func TestTable_DelayedWill(t *testing.T) {
 }
 
 func TestTable_WillIsRoutedByItsWholeKey(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k := watching(t, b, "wills", "*.end")
 	newDevice(t, b, "/", "one").delayWill(onTopic(strings.Repeat("x", 300)+"/end", "1"), 0)
@@ -203,6 +206,7 @@ func TestTable_WillIsRoutedByItsWholeKey(t *testing.T) {
 }
 
 func TestTable_Limit(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{RetainedMaxBytes: 1000})
 	addVhost(t, b, "other")
 	d, big := newDevice(t, b, "/", "one"), strings.Repeat("x", 500)
@@ -219,6 +223,7 @@ func TestTable_Limit(t *testing.T) {
 }
 
 func TestTable_Permissions(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	put(t, b, meta.PutTopicPermission{Permission: meta.TopicPermission{User: "guest", Vhost: "/", Exchange: "amq.topic", Write: "^{client_id}$", Read: ".*"}})
 	d := newDevice(t, b, "/", "one")
@@ -235,6 +240,7 @@ func TestTable_Permissions(t *testing.T) {
 }
 
 func TestTable_Expiry(t *testing.T) {
+	t.Parallel()
 	timed(t, Options{}, func(t *testing.T, b *Broker, _ *client) {
 		d, r := newDevice(t, b, "/", "one"), onTopic("a", "1")
 		r.Expires = time.Now()
@@ -251,6 +257,7 @@ func TestTable_Expiry(t *testing.T) {
 }
 
 func TestTable_NewVhostInheritsNothing(t *testing.T) {
+	t.Parallel()
 	o := Options{DataDir: t.TempDir()}
 	b := open(t, o)
 	for range 3 {

@@ -19,6 +19,7 @@ import (
 )
 
 func TestClientID_WillPrecedesTheNewConnection(t *testing.T) {
+	t.Parallel()
 	onOneAndThree(t, func(t *testing.T, a, b, c *Broker) {
 		watcher, k := connectIDClient(t, c, "watcher").listen("state"), dial(t, c).guest()
 		k.durable(1, "states", nil)
@@ -42,6 +43,7 @@ func TestClientID_WillPrecedesTheNewConnection(t *testing.T) {
 }
 
 func TestClientID_DeliveriesAreBack(t *testing.T) {
+	t.Parallel()
 	onOneAndThree(t, func(t *testing.T, a, b, c *Broker) {
 		k := dial(t, c).guest()
 		k.durable(1, "q", nil)
@@ -58,6 +60,7 @@ func TestClientID_DeliveriesAreBack(t *testing.T) {
 }
 
 func TestClientID_HolderThatIsStuck(t *testing.T) {
+	t.Parallel()
 	onOneAndThree(t, func(t *testing.T, a, b, _ *Broker) {
 		watcher := connectIDClient(t, b, "watcher").listen("state")
 		old := connectIDClient(t, a, "d", withWill("state", "offline")).listen("flood")
@@ -81,6 +84,7 @@ func TestClientID_HolderThatIsStuck(t *testing.T) {
 }
 
 func TestClientID_OneOfManySurvives(t *testing.T) {
+	t.Parallel()
 	onOneAndThree(t, func(t *testing.T, a, b, c *Broker) {
 		const ids, each = 30, 6
 		var all []*idClient
@@ -118,6 +122,7 @@ func TestClientID_OneOfManySurvives(t *testing.T) {
 }
 
 func TestClientID_NeedsTheFeature(t *testing.T) {
+	t.Parallel()
 	b := new(testCluster).settle(t, 1)[0]
 	withoutFeature(peer.FeatureMQTT, b)
 	d := dialIDClient(t, b, "d")
@@ -134,6 +139,7 @@ func TestClientID_NeedsTheFeature(t *testing.T) {
 }
 
 func TestClientID_DuplicatesEndAfterAPartition(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	nodes := w.settle(t, 2)
 	old := connectIDClient(t, nodes[0], "d", withWill("state", "offline"))
@@ -158,6 +164,7 @@ func TestClientID_DuplicatesEndAfterAPartition(t *testing.T) {
 }
 
 func TestClientID_NodesThatLeaveAndJoin(t *testing.T) {
+	t.Parallel()
 	w, dir := new(testCluster), t.TempDir()
 	a, b := w.open(t, "amqpd@1", t.TempDir()), w.open(t, "amqpd@2", dir)
 	d := connectIDClient(t, a, "d").listen("x")
@@ -218,6 +225,7 @@ func TestClientID_FrozenNodeIsAwaitedOnce(t *testing.T) {
 }
 
 func TestConn_EndAndPost(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	watcher := connectIDClient(t, b, "watcher").listen("state")
 	lost := connectIDClient(t, b, "lost", withWill("state", "lost"))
@@ -245,6 +253,7 @@ func TestConn_EndAndPost(t *testing.T) {
 }
 
 func TestConn_KeepAlive(t *testing.T) {
+	t.Parallel()
 	const timeout = 100 * time.Millisecond
 	b := open(t, Options{})
 	keepAlive := func(d *idClient, send time.Duration) *idClient {

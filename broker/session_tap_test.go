@@ -14,6 +14,7 @@ import (
 )
 
 func TestTap_MatchesOnce(t *testing.T) {
+	t.Parallel()
 	onOneAndThree(t, func(t *testing.T, a, b, c *Broker) {
 		source := connectIDClient(t, a, "source")
 		source.write("a.b early\n")
@@ -47,6 +48,7 @@ func TestTap_MatchesOnce(t *testing.T) {
 }
 
 func TestTap_AnyPublisher(t *testing.T) {
+	t.Parallel()
 	onOneAndThree(t, func(t *testing.T, a, b, _ *Broker) {
 		k, none := dial(t, a).guest(), &amqp.PropertyList{}
 		declare := func(name, kind string, args amqp.Table) {
@@ -106,6 +108,7 @@ func TestTap_AnyPublisher(t *testing.T) {
 }
 
 func TestTap_OwnExchange(t *testing.T) {
+	t.Parallel()
 	onOneAndThree(t, func(t *testing.T, a, b, _ *Broker) {
 		k, d := dial(t, a).guest(), connectIDClient(t, b, "d")
 		k.durable(1, "lost", nil)
@@ -130,6 +133,7 @@ func TestTap_OwnExchange(t *testing.T) {
 }
 
 func TestTap_AtLeastOnceDeadLetter(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k, d := dial(t, b).guest(), connectIDClient(t, b, "d").listen("q")
 	k.durable(1, "q", amqp.Table{
@@ -144,6 +148,7 @@ func TestTap_AtLeastOnceDeadLetter(t *testing.T) {
 }
 
 func TestTap_GetsNoPreparedMessage(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k, d := dial(t, b).guest(), connectIDClient(t, b, "d").listen("k")
 	k.durable(1, "q", amqp.Table{{Key: "x-prepared-messages", Value: amqp.Bool(true)}})
@@ -155,6 +160,7 @@ func TestTap_GetsNoPreparedMessage(t *testing.T) {
 }
 
 func TestTap_OnAnIsolatedNode(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	b := w.settle(t, 2)[0]
 	k, d := dial(t, b).guest(), connectIDClient(t, b, "d").listen("k")
@@ -169,6 +175,7 @@ func TestTap_OnAnIsolatedNode(t *testing.T) {
 }
 
 func TestTap_BurstIsNotLost(t *testing.T) {
+	t.Parallel()
 	onOneAndThree(t, func(t *testing.T, a, b, _ *Broker) {
 		source, d := connectIDClient(t, a, "source"), connectIDClient(t, b, "d").listen("t.*")
 		var burst bytes.Buffer
@@ -181,6 +188,7 @@ func TestTap_BurstIsNotLost(t *testing.T) {
 }
 
 func TestTap_ClientThatDoesNotRead(t *testing.T) {
+	t.Parallel()
 	onOneAndThree(t, func(t *testing.T, a, b, _ *Broker) {
 		source, line := connectIDClient(t, a, "source"), "t "+strings.Repeat("x", 1<<20)
 		stuck, d := connectIDClient(t, b, "stuck").listen("t", "end"), connectIDClient(t, b, "d").listen("t")
@@ -209,6 +217,7 @@ func TestTap_ClientThatDoesNotRead(t *testing.T) {
 }
 
 func TestTap_FanOut(t *testing.T) {
+	t.Parallel()
 	onOneAndThree(t, func(t *testing.T, a, b, _ *Broker) {
 		var all []*idClient
 		for i := range 4 * inlineTaps {

@@ -31,6 +31,7 @@ func (d *idClient) refuses(code uint16, f func(s protocol.Sessions) error) {
 }
 
 func TestSessions_SetExpires(t *testing.T) {
+	t.Parallel()
 	onOneAndThree(t, func(t *testing.T, a, b, _ *Broker) {
 		home, d := connectIDClient(t, a, "home"), connectIDClient(t, b, "d")
 		for _, kind := range []string{"classic", "quorum"} {
@@ -51,6 +52,7 @@ func TestSessions_SetExpires(t *testing.T) {
 }
 
 func TestSessions_Discard(t *testing.T) {
+	t.Parallel()
 	onOneAndThree(t, func(t *testing.T, a, b, _ *Broker) {
 		own := &amqp.QueueDeclare{Queue: "q", Exclusive: true}
 		old, d := connectIDClient(t, a, "old").call(own), connectIDClient(t, b, "d")
@@ -68,6 +70,7 @@ func TestSessions_Discard(t *testing.T) {
 }
 
 func TestSessions_DiscardOnANodeThatIsDown(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	lasting := &amqp.QueueDeclare{Queue: "q", Durable: true}
 	connectIDClient(t, nodes[0], "d").call(lasting)
@@ -76,6 +79,7 @@ func TestSessions_DiscardOnANodeThatIsDown(t *testing.T) {
 }
 
 func TestSessions_Permissions(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	d := connectIDClient(t, b, "d.1").call(&amqp.QueueDeclare{Queue: "q"})
 	listen := func(x, key string) func(protocol.Sessions) error {
@@ -113,6 +117,7 @@ func TestSessions_Permissions(t *testing.T) {
 }
 
 func TestSessions_LongKeys(t *testing.T) {
+	t.Parallel()
 	onOneAndThree(t, func(t *testing.T, a, b, c *Broker) {
 		prefix := strings.Repeat("a.", 32_000)
 		cut := prefix[:amqp.MaxShortString]
@@ -134,6 +139,7 @@ func TestSessions_LongKeys(t *testing.T) {
 }
 
 func TestSessions_QueueSurvivesARestart(t *testing.T) {
+	t.Parallel()
 	o, key := Options{DataDir: t.TempDir()}, strings.Repeat("/", meta.MaxLongKey)
 	b := open(t, o)
 	connectIDClient(t, b, "d").

@@ -12,6 +12,7 @@ import (
 
 // A witness has no replicas, but clients may connect to it.
 func TestStream_GroupMemberOnAWitness(t *testing.T) {
+	t.Parallel()
 	w := new(testCluster)
 	k := dial(t, w.settle(t, 1)[0]).guest().stream("s")
 	k.appendTo("s", "a")
@@ -20,6 +21,7 @@ func TestStream_GroupMemberOnAWitness(t *testing.T) {
 }
 
 func TestStream_ChunksOfAFrame(t *testing.T) {
+	t.Parallel()
 	var list []byte
 	for i := range 504 {
 		if list = append(list, make([]byte, 8)...); i == 501 || i == 502 {
@@ -48,6 +50,7 @@ func TestStream_ChunksOfAFrame(t *testing.T) {
 
 // The stream protocol's port can be closed while the node runs.
 func TestListeners_AClosedOneIsNotListed(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	before := len(b.Listeners())
 	l, err := net.Listen("tcp", "127.0.0.1:0")

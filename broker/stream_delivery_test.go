@@ -40,6 +40,7 @@ func superStream(t *testing.T, b *Broker, args ...any) {
 }
 
 func TestStream_ConvertedHeaderFitsTheConsumersFrame(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	dial(t, b).guest().stream("s")
 	var sizes []int
@@ -69,6 +70,7 @@ func TestStream_ConvertedHeaderFitsTheConsumersFrame(t *testing.T) {
 
 // A member whose turn ends while it waits for the disk does not deliver what it has read.
 func TestStream_SlowReadOutlastsATurn(t *testing.T) {
+	t.Parallel()
 	var slow atomic.Bool
 	reading, done := make(chan struct{}), make(chan struct{})
 	finish := sync.OnceFunc(func() { close(done) })
@@ -100,6 +102,7 @@ func TestStream_SlowReadOutlastsATurn(t *testing.T) {
 
 // A partition in which the filter matches nothing for a long time does not hold up the other.
 func TestStream_FilterStarvesNoPartition(t *testing.T) {
+	t.Parallel()
 	for long := range 2 {
 		synctest.Test(t, func(t *testing.T) {
 			b := open(t, Options{})
@@ -132,6 +135,7 @@ func TestStream_FilterStarvesNoPartition(t *testing.T) {
 
 // An alarm blocks a stream's publishers, but its consumers go on, and their offsets are stored.
 func TestStream_AlarmBlocksPublishersOnly(t *testing.T) {
+	t.Parallel()
 	for _, alarm := range []Alarm{AlarmMemory, AlarmDisk} {
 		b := open(t, Options{})
 		dial(t, b).guest().stream("s").appendTo("s", "a b")
@@ -154,6 +158,7 @@ func TestStream_AlarmBlocksPublishersOnly(t *testing.T) {
 
 // Replays are paced by this count.
 func TestStream_AppendsAreCounted(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	pipe(t, b).guest().stream("s").appendTo("s", strings.Repeat("x", 1000))
 	if got := (streamHost{b}).Appended(); got < 1000 {

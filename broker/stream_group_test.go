@@ -21,6 +21,7 @@ import (
 // A rolling deployment starts and stops members in quick succession, which must leave no partition without one.
 // While one member holds a message of a partition, no other may get one.
 func TestStream_GroupSurvivesChurn(t *testing.T) {
+	t.Parallel()
 	const partitions, each, workers = 5, 150, 4
 	nodes := new(testCluster).settle(t, 2)
 	agent, _ := nodes[0].As(Actor{User: "guest"}, "/")
@@ -106,6 +107,7 @@ func beMember(t *testing.T, b *Broker, n int, finished <-chan struct{}, process 
 }
 
 func TestStream_MemberThatDoesNotHandOverIsClosed(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := open(t, Options{})
 		superStream(t, b)
@@ -125,6 +127,7 @@ func TestStream_MemberThatDoesNotHandOverIsClosed(t *testing.T) {
 
 // A consumer that has stalled gives up its buffers, and continues in the middle of its chunk.
 func TestStream_StalledConsumerContinues(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := open(t, Options{})
 		k := pipe(t, b).guest().stream("s")
@@ -146,6 +149,7 @@ func TestStream_StalledConsumerContinues(t *testing.T) {
 }
 
 func TestStream_RecalledMemberThatCancelsKeepsItsConnection(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := open(t, Options{})
 		superStream(t, b)
@@ -163,6 +167,7 @@ func TestStream_RecalledMemberThatCancelsKeepsItsConnection(t *testing.T) {
 }
 
 func TestStream_GroupReadsAPartitionAddedWhileItHadNoMember(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	superStream(t, b)
 	k := dial(t, b).guest()

@@ -108,6 +108,7 @@ func onEachNode(t *testing.T, f func(t *testing.T, leader, other *Broker)) {
 }
 
 func TestStream_Offsets(t *testing.T) {
+	t.Parallel()
 	onEachNode(t, func(t *testing.T, _, b *Broker) {
 		publisher := dial(t, b).guest()
 		publisher.appendTo("s", "a b c")
@@ -131,6 +132,7 @@ func TestStream_Offsets(t *testing.T) {
 }
 
 func TestStream_PrefetchIsExactInsideAChunk(t *testing.T) {
+	t.Parallel()
 	onEachNode(t, func(t *testing.T, _, b *Broker) {
 		dial(t, b).guest().appendTo("s", "a b c d e")
 		k := dial(t, b).guest().readStream("s", 2, argOffset, "first")
@@ -144,6 +146,7 @@ func TestStream_PrefetchIsExactInsideAChunk(t *testing.T) {
 }
 
 func TestStream_FiltersExactly(t *testing.T) {
+	t.Parallel()
 	onEachNode(t, func(t *testing.T, _, b *Broker) {
 		k := dial(t, b).guest()
 		call[amqp.TxSelectOk](k, 1, &amqp.TxSelect{})
@@ -162,6 +165,7 @@ func TestStream_FiltersExactly(t *testing.T) {
 }
 
 func TestStream_NamedProducer(t *testing.T) {
+	t.Parallel()
 	onEachNode(t, func(t *testing.T, leader, b *Broker) {
 		for _, numbers := range [][]int{{0, 1, 5}, {1, 5, 6}} {
 			k := dial(t, b).guest()
@@ -169,8 +173,7 @@ func TestStream_NamedProducer(t *testing.T) {
 			for _, n := range numbers {
 				k.publish(1, "", "s", &amqp.PropertyList{Headers: fields(headerProducer, "p", headerSequence, n)}, strconv.Itoa(n))
 			}
-			for want[amqp.BasicAck](k, 1).DeliveryTag < 3 {
-			}
+			k.awaitConfirms(1, 3)
 		}
 		dial(t, b).guest().readStream("s", 9, argOffset, 0).receives("0:0 1:1 2:5 3:6")
 		if v, _ := leader.StreamTracking("/", "s", time.Now().Add(time.Hour)); v.Producers["p"] != 6 {
@@ -181,6 +184,7 @@ func TestStream_NamedProducer(t *testing.T) {
 
 // If a message is lost on its way, a later one must not make its repeat look like a duplicate.
 func TestStream_RefusesWhatFollowsALostMessage(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k := dial(t, b).guest().stream("s")
 	k.confirms(1)
@@ -206,6 +210,7 @@ func TestStream_RefusesWhatFollowsALostMessage(t *testing.T) {
 }
 
 func TestStream_RollbackDoesNotBreakAProducer(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k := dial(t, b).guest().stream("s")
 	k.appendTo("s", "a", headerProducer, "p", headerSequence, 1)
@@ -216,6 +221,7 @@ func TestStream_RollbackDoesNotBreakAProducer(t *testing.T) {
 }
 
 func TestStream_GroupHandsOver(t *testing.T) {
+	t.Parallel()
 	onEachNode(t, func(t *testing.T, leader, b *Broker) {
 		publisher := dial(t, b).guest()
 		publisher.appendTo("s", "old")
@@ -237,6 +243,7 @@ func TestStream_GroupHandsOver(t *testing.T) {
 }
 
 func TestStream_CancelledMemberKeepsItsTurnUntilItHasSettled(t *testing.T) {
+	t.Parallel()
 	onEachNode(t, func(t *testing.T, leader, b *Broker) {
 		dial(t, b).guest().appendTo("s", "a b c")
 		first := dial(t, b).guest().readStream("s", 2, argGroup, "g", argOffset, 0)
@@ -250,6 +257,7 @@ func TestStream_CancelledMemberKeepsItsTurnUntilItHasSettled(t *testing.T) {
 }
 
 func TestStream_ResetGroup(t *testing.T) {
+	t.Parallel()
 	onEachNode(t, func(t *testing.T, leader, b *Broker) {
 		dial(t, b).guest().appendTo("s", "a b c")
 		k := dial(t, b).guest().readStream("s", 9, argGroup, "g", argOffset, 0)
@@ -276,6 +284,7 @@ func TestStream_ResetGroup(t *testing.T) {
 }
 
 func TestStream_SuperStreamIsShared(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	agent, _ := b.As(Actor{User: "guest"}, "/")
 	if err := agent.CreateSuperStream("s", []string{"0", "1"}, nil); err != nil {
@@ -318,6 +327,7 @@ func TestStream_SuperStreamIsShared(t *testing.T) {
 }
 
 func TestStream_TakesDeadLettersAndSurvivesARestart(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	b := open(t, Options{DataDir: dir})
 	k := dial(t, b).guest().stream("s")
@@ -333,6 +343,7 @@ func TestStream_TakesDeadLettersAndSurvivesARestart(t *testing.T) {
 }
 
 func TestStream_PolicyActsAtOnce(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k := dial(t, b).guest().stream("s", "x-stream-max-segment-size-bytes", 1000)
 	for range 10 {
@@ -346,6 +357,7 @@ func TestStream_PolicyActsAtOnce(t *testing.T) {
 }
 
 func TestStream_DeleteCancelsReaders(t *testing.T) {
+	t.Parallel()
 	onEachNode(t, func(t *testing.T, leader, b *Broker) {
 		k := dial(t, b).guest().readStream("s", 1)
 		eventually(t, "the leader counts the reader", func() bool { v, _ := leader.Queue("/", "s"); return v.Consumers == 1 })
@@ -355,6 +367,7 @@ func TestStream_DeleteCancelsReaders(t *testing.T) {
 }
 
 func TestStream_OffsetAsByteArray(t *testing.T) {
+	t.Parallel()
 	k := dial(t, open(t, Options{})).guest().stream("s")
 	k.appendTo("s", "a")
 	call[amqp.BasicQosOk](k, 1, &amqp.BasicQos{PrefetchCount: 1})

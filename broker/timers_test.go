@@ -61,6 +61,7 @@ func (k *client) beats(since time.Time, n int) (at []time.Duration, end time.Dur
 // The broker sends a heartbeat every half interval, and drops a silent client three intervals
 // after its last byte (amqp-behaviour §1.9).
 func TestHeartbeatsToASilentClient(t *testing.T) {
+	t.Parallel()
 	for _, interval := range []uint16{1, 2, 60} {
 		t.Run(fmt.Sprint(interval), func(t *testing.T) {
 			timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
@@ -88,6 +89,7 @@ func TestHeartbeatsToASilentClient(t *testing.T) {
 
 // A client has three whole intervals, wherever its last byte falls between two ticks.
 func TestHeartbeatTimeoutCountsFromTheLastByte(t *testing.T) {
+	t.Parallel()
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.beat = 10
 		k.login("guest", "guest", "/")
@@ -101,6 +103,7 @@ func TestHeartbeatTimeoutCountsFromTheLastByte(t *testing.T) {
 
 // Any input keeps a connection alive, not only heartbeats.
 func TestAnyBytesCountAsHeartbeat(t *testing.T) {
+	t.Parallel()
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.beat = 2
 		k.login("guest", "guest", "/")
@@ -124,6 +127,7 @@ func TestAnyBytesCountAsHeartbeat(t *testing.T) {
 // A client is not dropped for missed heartbeats while the broker is busy with its request and not
 // reading.
 func TestHeartbeatsWhileTheServerIsBusy(t *testing.T) {
+	t.Parallel()
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.beat = 1
 		k.guest()
@@ -145,6 +149,7 @@ func TestHeartbeatsWhileTheServerIsBusy(t *testing.T) {
 }
 
 func TestNoHeartbeats(t *testing.T) {
+	t.Parallel()
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.login("guest", "guest", "/")
 		time.Sleep(24 * time.Hour)
@@ -153,6 +158,7 @@ func TestNoHeartbeats(t *testing.T) {
 }
 
 func TestHandshakeTimeout(t *testing.T) {
+	t.Parallel()
 	stages := map[string]func(k *client){
 		"silent": func(k *client) {},
 		"header": func(k *client) { k.write([]byte(offeredHeader)); want[amqp.ConnectionStart](k, 0) },
@@ -176,6 +182,7 @@ func TestHandshakeTimeout(t *testing.T) {
 
 // An invalid tune-ok gets no reply (amqp-behaviour §1.4).
 func TestSilenceAfterABadTune(t *testing.T) {
+	t.Parallel()
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.frame = 100
 		k.tune("guest", "guest")
@@ -192,6 +199,7 @@ func TestSilenceAfterABadTune(t *testing.T) {
 // An overdue delivery closes its channel and is requeued. Channels that acknowledge in time or have no
 // deliveries stay open.
 func TestConsumerTimeout(t *testing.T) {
+	t.Parallel()
 	timed(t, Options{ConsumerTimeout: 10 * time.Minute}, func(t *testing.T, b *Broker, k *client) {
 		k.guest()
 		for ch, queue := range map[uint16]string{2: "late", 3: "prompt"} {
@@ -235,6 +243,7 @@ func TestConsumerTimeout(t *testing.T) {
 
 // A publisher briefly waits for an output that it has filled.
 func TestStall(t *testing.T) {
+	t.Parallel()
 	full := func() *wire.Output {
 		o := new(wire.Output)
 		o.InitPeer(discard{})
@@ -272,6 +281,7 @@ func TestStall(t *testing.T) {
 // A client that sends heartbeats but reads nothing is disconnected, and its messages go to other
 // consumers. A client that reads slowly is served for as long as it takes.
 func TestClientThatReadsNothing(t *testing.T) {
+	t.Parallel()
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest()
 		k.durable(1, "q", nil)

@@ -16,6 +16,7 @@ import (
 // Policies are matched without a lock. Despite concurrent changes, every queue ends up with the
 // policies that the definitions give it.
 func TestPolicies_ChangeWhileQueuesAreDeclared(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	const queues, changes = 40, 30
 	var work sync.WaitGroup
@@ -52,6 +53,7 @@ func TestPolicies_ChangeWhileQueuesAreDeclared(t *testing.T) {
 // Patterns are never matched while other changes of definitions have to wait: neither under their
 // locks nor in the goroutine that applies Raft entries. Replicas still follow the policy.
 func TestPolicies_NobodyWaitsForPatterns(t *testing.T) {
+	t.Parallel()
 	const queues = 100
 	w := new(testCluster)
 	nodes := w.settle(t, 3)
@@ -138,6 +140,7 @@ func TestPolicies_NobodyWaitsForPatterns(t *testing.T) {
 
 // A node starts even if its data has a pattern that only earlier releases accepted.
 func TestPolicies_LargePatternsStart(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	b := open(t, Options{DataDir: dir})
 	for _, c := range []meta.Command{

@@ -16,6 +16,7 @@ import (
 // A queue, a channel, an exchange, the virtual host and the node all count the same messages
 // consistently.
 func TestViews_CountMessages(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k := dial(t, b).guest()
 	k.durable(1, "q", nil)
@@ -62,7 +63,7 @@ func (k *client) awaitConfirms(ch uint16, tag uint64) {
 		case *amqp.BasicReturn:
 			k.content()
 		case *amqp.BasicAck:
-			if m.DeliveryTag >= tag {
+			if k.confirmedUpTo >= tag {
 				return
 			}
 		default:
@@ -73,6 +74,7 @@ func (k *client) awaitConfirms(ch uint16, tag uint64) {
 
 // The counters of closed channels and deleted queues stay in the totals, but their messages do not.
 func TestTotals_OutliveWhatTheyAreOf(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k := dial(t, b).guest()
 	k.durable(1, "q", nil)
@@ -112,6 +114,7 @@ func TestTotals_OutliveWhatTheyAreOf(t *testing.T) {
 
 // Recovered messages appear in all totals and samples before any queue is used.
 func TestTotals_CountWhatWasRecovered(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	b := open(t, Options{DataDir: dir})
 	k := dial(t, b).guest()
@@ -150,6 +153,7 @@ func TestTotals_CountWhatWasRecovered(t *testing.T) {
 // A queue's contents count on its leader, and its activity counts once, however often the leader
 // changes.
 func TestTotals_QueueThatMoves(t *testing.T) {
+	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	mirrorAll(t, nodes[0])
 	k := dial(t, nodes[0]).guest()
@@ -186,6 +190,7 @@ func TestTotals_QueueThatMoves(t *testing.T) {
 // A waiting dead letter still counts as a message of its source queue in every total. A removed
 // message counts under its dead-letter strategy.
 func TestTotals_DeadLetters(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k := dial(t, b).guest()
 	arguments := func(exchange string, more ...amqp.Field) amqp.Table {
@@ -227,6 +232,7 @@ func TestTotals_DeadLetters(t *testing.T) {
 
 // A queue's first message is read only once, however often the queues are listed.
 func TestHeads_ReadOnce(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k := dial(t, b).guest()
 	k.durable(1, "q", nil)
@@ -259,6 +265,7 @@ func TestHeads_ReadOnce(t *testing.T) {
 }
 
 func TestViews_ChannelModes(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k := dial(t, b).guest()
 	k.durable(1, "q", nil)
@@ -304,6 +311,7 @@ func TestViews_ChannelModes(t *testing.T) {
 }
 
 func TestViews_Consumers(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k := dial(t, b).guest()
 	k.durable(1, "q", amqp.Table{{Key: "x-single-active-consumer", Value: amqp.Bool(true)}})
@@ -332,6 +340,7 @@ func TestViews_Consumers(t *testing.T) {
 }
 
 func TestViews_QueuePolicyOwnerAndHead(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k := dial(t, b).guest()
 	k.exclusive("mine")
@@ -361,6 +370,7 @@ func TestViews_QueuePolicyOwnerAndHead(t *testing.T) {
 }
 
 func TestVisitQueues_ReturnsToWhatChanged(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	k := dial(t, b).guest()
 	for _, name := range []string{"a", "b", "c"} {
@@ -395,6 +405,7 @@ func TestVisitQueues_ReturnsToWhatChanged(t *testing.T) {
 }
 
 func TestCloseConnection(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	one, two := dial(t, b).guest(), dial(t, b).guest()
 	if b.CloseConnection("nobody", "why") {
@@ -415,6 +426,7 @@ func TestCloseConnection(t *testing.T) {
 }
 
 func TestNode_SaysWhatItIs(t *testing.T) {
+	t.Parallel()
 	b := open(t, Options{})
 	b.SetLimits(Limits{Memory: 1 << 40, DiskFree: 7})
 	b.SetAlarm(AlarmDisk, true)
@@ -433,6 +445,7 @@ func TestNode_SaysWhatItIs(t *testing.T) {
 }
 
 func TestDescribeSuite(t *testing.T) {
+	t.Parallel()
 	for suite, want := range map[uint16]TLSView{
 		tls.TLS_AES_128_GCM_SHA256:                        {KeyExchange: "any", Cipher: "aes_128_gcm", Hash: "aead"},
 		tls.TLS_CHACHA20_POLY1305_SHA256:                  {KeyExchange: "any", Cipher: "chacha20_poly1305", Hash: "aead"},
@@ -458,6 +471,7 @@ func names(list []*localQueue) (s string) {
 }
 
 func TestChanges_EachVisitorSeesWhatChangedSinceItsOwn(t *testing.T) {
+	t.Parallel()
 	var l changes
 	l.epoch.Store(1)
 	a, b, c := &localQueue{queueRef: &queueRef{name: "a"}}, &localQueue{queueRef: &queueRef{name: "b"}}, &localQueue{queueRef: &queueRef{name: "c"}}
@@ -496,6 +510,7 @@ func TestChanges_EachVisitorSeesWhatChangedSinceItsOwn(t *testing.T) {
 // A visitor never misses a change that finished before its visit or that it waited for, and its counts
 // are no older than the visit.
 func TestChanges_NothingIsMissed(t *testing.T) {
+	t.Parallel()
 	var l changes
 	l.epoch.Store(1)
 	const queues, rounds = 4, 3000
