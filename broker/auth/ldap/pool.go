@@ -253,3 +253,10 @@ func (p *Pool) expire(c *connection) {
 		c.close()
 	}
 }
+
+// CloseIdleConnections closes the connections that no request uses. The pool stays usable.
+func (p *Pool) CloseIdleConnections() {
+	for c, _ := p.take(); c != nil; c, _ = p.take() {
+		c.close()
+	}
+}

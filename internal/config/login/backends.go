@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
@@ -29,19 +28,22 @@ const backendTimeout = 15 * time.Second
 // burst of logins needs twice as many open files as it has clients.
 const httpTurns = 1024
 
+// connectionPool keeps connections to a service for reuse.
+type connectionPool interface{ CloseIdleConnections() }
+
 // Backends are the login backends of a node.
 type Backends struct {
 	Chain, HTTPChain auth.Chain
 	SignOn           *mgmt.SignOn // nil if the console has no login at a provider
 	LinkTLS          pki.Options  // for the logins of links at other brokers
 
-	options    map[string]Options
-	unused     []rabbitconf.UnusedKey
-	log        *slog.Logger
-	services   map[string]*auth.Service // by name; both chains share them
-	answers    *auth.Answers
-	transports []*http.Transport
-	err        error // the first error in the options
+	options  map[string]Options
+	unused   []rabbitconf.UnusedKey
+	log      *slog.Logger
+	services map[string]*auth.Service // by name; both chains share them
+	answers  *auth.Answers
+	pools    []connectionPool
+	err      error // the first error in the options
 }
 
 // Open builds the backends that the chains name. It reads their files and contacts nothing.
@@ -66,9 +68,9 @@ func Open(s Settings, source func(key string) string, unused []rabbitconf.Unused
 	return l, l.err
 }
 
-// Close closes the idle connections to web services and identity providers.
+// Close closes the idle connections to directories, web services and identity providers.
 func (l *Backends) Close() {
-	for _, t := range l.transports {
+	for _, t := range l.pools {
 		t.CloseIdleConnections()
 	}
 }
@@ -93,7 +95,7 @@ func (l *Backends) build(steps []Step) (chain auth.Chain) {
 
 // read passes the options of a setting to f. An option that amqpd lacks may restrict access, and is an error.
 func (l *Backends) read(key, prefix string, f func(*optionReader)) {
-	r := &optionReader{values: l.options[key], prefix: prefix, err: &l.err, log: l.log, transports: &l.transports}
+	r := &optionReader{values: l.options[key], prefix: prefix, err: &l.err, log: l.log, pools: &l.pools}
 	for _, k := range l.unused {
 		if name, is := strings.CutPrefix(k.Key, prefix); is && k.Why == rabbitmq.NotInBackend {
 			r.fail(name, fmt.Errorf("in %s may restrict access and cannot be obeyed: amqpd has no such option", k.Place))
@@ -167,6 +169,7 @@ func buildLDAP(r *optionReader, s *auth.Service) {
 		StartTLS: option(r, "use_starttls", "false", parse.Bool), IdleTimeout: r.millis("idle_timeout", 5*time.Minute),
 		MaxIdle: int(option(r, "connection_pool_size", "64", parse.Number[uint16](1, 65535))),
 	}
+	*r.pools = append(*r.pools, pool)
 	if ssl := option(r, "use_ssl", "false", parse.Bool); ssl || pool.StartTLS {
 		pool.TLSFor, pool.StartTLS = r.tls("ssl_options").Client, !ssl
 	}

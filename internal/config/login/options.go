@@ -27,12 +27,12 @@ type optionReader struct {
 	err    *error // shared with the readers of groups
 	log    *slog.Logger
 
-	transports *[]*http.Transport // collects those that are made
+	pools *[]connectionPool // collects those that are made
 }
 
 // group returns a reader of the options below name. It also has those of inherited that the group lacks.
 func (r *optionReader) group(name string, inherited ...string) *optionReader {
-	g := &optionReader{values: r.below(name), prefix: r.prefix + name + ".", err: r.err, log: r.log, transports: r.transports}
+	g := &optionReader{values: r.below(name), prefix: r.prefix + name + ".", err: r.err, log: r.log, pools: r.pools}
 	for _, option := range inherited {
 		if _, set := g.values[option]; set || len(g.below(option)) > 0 {
 			continue
@@ -166,7 +166,7 @@ func (r *optionReader) transport(group string, connect time.Duration) *http.Tran
 		DialTLSContext: r.tls(group).Dialer(connect), DialContext: (&net.Dialer{Timeout: connect}).DialContext,
 		MaxIdleConnsPerHost: 64, IdleConnTimeout: time.Minute,
 	}
-	*r.transports = append(*r.transports, t)
+	*r.pools = append(*r.pools, t)
 	return t
 }
 
