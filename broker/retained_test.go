@@ -249,7 +249,7 @@ func TestTable_Expiry(t *testing.T) {
 		d.setState("state", time.Now())
 		d.sees("", "b=2")
 		d.hasState("")
-		elapse(time.Minute)
+		elapse(10 * time.Minute)
 		if n := tableSize(b); n != 1 {
 			t.Errorf("%d entries are left", n)
 		}

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"reflect"
+	"runtime"
 	"sync"
 	"testing"
 	"time"
@@ -435,8 +436,11 @@ func TestNode_SaysWhatItIs(t *testing.T) {
 	if v.Name != "amqpd@test" || v.MemoryLimit != 1<<40 || v.DiskLimit != 7 || v.MemoryAlarm || !v.DiskAlarm {
 		t.Errorf("%+v", v)
 	}
-	if v.Memory.Resident == 0 || v.Memory.Heap == 0 || v.Goroutines == 0 || v.FilesUsed == 0 || v.FilesTotal < v.FilesUsed || v.SocketsUsed < 2 || v.DiskFree == 0 {
+	if v.Memory.Resident == 0 || v.Memory.Heap == 0 || v.Goroutines == 0 || v.FilesTotal < v.FilesUsed || v.DiskFree == 0 {
 		t.Errorf("figures of the system: %+v", v)
+	}
+	if runtime.GOOS == "linux" && (v.FilesUsed == 0 || v.SocketsUsed < 2) { // they come from /proc
+		t.Errorf("%d open files and %d sockets", v.FilesUsed, v.SocketsUsed)
 	}
 	c := b.theOnly(t)
 	if got, _ := b.Connection(c.name); got.State != "blocking" {

@@ -119,13 +119,13 @@ var samples = map[string]sample{
 		c.shows("exchanges/%2F/later?columns=messages_delayed", ":1}")
 		c.send("later", "", "later", amqp.Table{"x-delay": hour})
 	}},
-	"retained messages": {"kindRetained", func(c *client) {
+	"retained messages": {"KindMessage", func(c *client) {
 		c.Retain("/", map[string]string{"door": "open"})
 	}, func(c *client) {
 		c.shows("mqtt/retained/%2F/door", `"open"`)
 		c.Retain("/", map[string]string{"door": "shut"})
 	}},
-	"delayed wills": {"kindWill", func(c *client) {
+	"delayed wills": {"KindWill", func(c *client) {
 		c.declare("wills", nil)
 		c.must(c.ch.QueueBind("wills", "gone", "amq.topic", false, nil))
 		c.device("buoy", true, "sunk").conn.Close()
@@ -135,7 +135,7 @@ var samples = map[string]sample{
 		c.device("buoy", true, "").conn.Close() // a new session ends the old one
 		c.take("wills", "sunk")
 	}},
-	"session states": {"kindSession", func(c *client) {
+	"session states": {"KindSession", func(c *client) {
 		c.declare("meters", nil)
 		c.must(c.ch.QueueBind("meters", "kwh", "amq.topic", false, nil))
 		d := c.device("meter", false, "")
@@ -188,7 +188,7 @@ func TestList_IsComplete(t *testing.T) {
 	if len(samples) != len(holdings.Kinds) {
 		t.Errorf("%d samples for %d rows", len(samples), len(holdings.Kinds))
 	}
-	stored := slices.Concat(constants(t, "broker/table*.go", "tableKind"), constants(t, "internal/archive/*.go", "State", "ItemKind"))
+	stored := slices.Concat(constants(t, "broker/internal/retained/*.go", "Kind"), constants(t, "internal/archive/*.go", "State", "ItemKind"))
 	slices.Sort(stored)
 	slices.Sort(covered)
 	if !slices.Equal(stored, covered) {
