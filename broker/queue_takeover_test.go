@@ -344,7 +344,7 @@ func TestClaim_NumbersOfAnEarlierProcess(t *testing.T) {
 		process, seq uint64
 		want         bool
 	}{{process, 5, true}, {process - 1, 5, false}, {process - 1, mirror.FirstNumber(1), true}} {
-		got := q.recognizes(&claim{Issuer: peer.Process{nodes[0].node.ID(), c.process}, Acked: []store.Range{{From: c.seq, To: c.seq}}})
+		got := q.recognizes(&claim{Issuer: peer.Process{Node: nodes[0].node.ID(), Process: c.process}, Acked: []store.Range{{From: c.seq, To: c.seq}}})
 		if got != c.want {
 			t.Errorf("%+v: recognized %t", c, got)
 		}
