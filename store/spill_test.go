@@ -123,6 +123,10 @@ func TestFullDiskKeepsTransientMessages(t *testing.T) {
 	drive := disk.NewMemoryFS()
 	s := spilling(t, drive, "/data")
 	s.Wait(s.End()) // make sure that the log's file exists
+	// A compactor that made the reserve later would find the disk full, which stops the spilling.
+	if err := s.files.keepReserve(testSegmentSize); err != nil {
+		t.Fatal(err)
+	}
 	drive.Limit(drive.Used() + 3*chunkSize)
 	ps := putTransients(s, 5000, 1000)
 	if s.transient.resident.Load() < 8*chunkSize {
