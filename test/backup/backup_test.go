@@ -14,10 +14,10 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -27,26 +27,19 @@ func TestMain(m *testing.M) { os.Exit(node.Main(m, &amqpd)) }
 
 var quorum = amqp.Table{"x-queue-type": "quorum"}
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // fill declares a queue and publishes count messages with random bodies. Their IDs are their numbers.
 func fill(t *testing.T, n *node.Node, queue string, arguments amqp.Table, count, size int) {
 	t.Helper()
 	ch := n.Channel()
 	_, err := ch.QueueDeclare(queue, true, false, false, false, arguments)
-	must(t, err)
-	must(t, ch.Confirm(false))
+	must.OK(t, err)
+	must.OK(t, ch.Confirm(false))
 	var confirms []*amqp.DeferredConfirmation
 	random, body := rand.NewChaCha8([32]byte{}), make([]byte, size)
 	for i := range count {
 		random.Read(body)
 		c, err := ch.PublishWithDeferredConfirm("", queue, false, false, amqp.Publishing{MessageId: strconv.Itoa(i), DeliveryMode: 2, Body: body})
-		must(t, err)
+		must.OK(t, err)
 		confirms = append(confirms, c)
 	}
 	if slices.ContainsFunc(confirms, func(c *amqp.DeferredConfirmation) bool { return !c.Wait() }) {
@@ -57,7 +50,7 @@ func fill(t *testing.T, n *node.Node, queue string, arguments amqp.Table, count,
 func ready(t *testing.T, n *node.Node, queue string) int {
 	t.Helper()
 	q, err := n.Channel().QueueDeclarePassive(queue, true, false, false, false, nil)
-	must(t, err)
+	must.OK(t, err)
 	return q.Messages
 }
 
@@ -75,15 +68,6 @@ func run(t *testing.T, n *node.Node, code int, arguments []string, want ...strin
 
 func args(list ...string) []string { return list }
 
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(node.Patience); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timeout: %s", what)
-		}
-	}
-}
-
 type queueInfo struct {
 	Node     string
 	Messages int
@@ -100,7 +84,7 @@ func info(n *node.Node, queue string) (q queueInfo) {
 // leader returns the index of the node that leads a quorum queue, once all nodes have a replica.
 func leader(t *testing.T, nodes []*node.Node, queue string) int {
 	t.Helper()
-	eventually(t, "all replicas are in sync", func() bool { return len(info(nodes[0], queue).Online) == len(nodes) })
+	must.Eventually(t, "all replicas are in sync", func() bool { return len(info(nodes[0], queue).Online) == len(nodes) })
 	name := info(nodes[0], queue).Node
 	return slices.IndexFunc(nodes, func(n *node.Node) bool {
 		return bytes.Contains(n.Ask(http.MethodGet, "/api/overview?columns=node", ""), []byte(`"`+name+`"`))
@@ -118,7 +102,7 @@ func TestDamagedArchiveChangesNothing(t *testing.T) {
 	}
 	run(t, nil, 0, args("restore", "--check", file), "The archive is intact")
 	compressed, err := os.ReadFile(file)
-	must(t, err)
+	must.OK(t, err)
 	plain := source.Ask(http.MethodGet, "/api/backup", "")
 	flip := func(b []byte, at int) []byte { b = bytes.Clone(b); b[at] ^= 4; return b }
 	before := target.Ask(http.MethodGet, "/api/definitions", "")
@@ -127,14 +111,14 @@ func TestDamagedArchiveChangesNothing(t *testing.T) {
 		flip(compressed, len(compressed)/2), flip(compressed, len(compressed)-1), append(bytes.Clone(compressed), "more"...),
 		plain[:len(plain)/2], flip(plain, len(plain)/2),
 	} {
-		must(t, os.WriteFile(bad, content, 0o600))
+		must.OK(t, os.WriteFile(bad, content, 0o600))
 		run(t, target, 65, args("restore", bad), "is not a complete amqpd backup", "Nothing was changed")
 	}
 	run(t, target, 65, args("restore", filepath.Join(dir, "none")), "no such file")
 	if after := target.Ask(http.MethodGet, "/api/definitions", ""); !bytes.Equal(before, after) {
 		t.Errorf("the definitions changed to %s", after)
 	}
-	must(t, os.WriteFile(bad, plain, 0o600))
+	must.OK(t, os.WriteFile(bad, plain, 0o600))
 	run(t, target, 0, args("restore", bad), "Restored 300 messages")
 }
 
@@ -175,7 +159,7 @@ func TestRememberedKeys(t *testing.T) {
 	from, to, file := amqpd.Start(t), amqpd.Start(t), filepath.Join(t.TempDir(), "backup")
 	fill(t, from, "q", deduplicating, 1, 1)
 	_, _, err := from.Channel().Get("q", true)
-	must(t, err)
+	must.OK(t, err)
 	run(t, from, 0, args("backup", file), "0 messages")
 	run(t, to, 0, args("restore", file))
 	if fill(t, to, "q", deduplicating, 3, 1); ready(t, to, "q") != 2 {
@@ -198,12 +182,12 @@ func TestPipeBetweenRemoteNodes(t *testing.T) {
 	restore := amqpd.Command("restore", "-", "--url", "http://admin:new@"+target.HTTP)
 	var err error
 	restore.Stdin, err = backup.StdoutPipe()
-	must(t, err)
-	must(t, backup.Start())
+	must.OK(t, err)
+	must.OK(t, backup.Start())
 	if out, err := restore.CombinedOutput(); err != nil {
 		t.Fatalf("restore: %v\n%s", err, out)
 	}
-	must(t, backup.Wait())
+	must.OK(t, backup.Wait())
 	if n := ready(t, target, "q") + ready(t, target, "other"); n != 3 {
 		t.Errorf("the queues have %d messages, want 3", n)
 	}
@@ -216,17 +200,17 @@ func TestRestoreWaitsForAnAlarm(t *testing.T) {
 	n, file := amqpd.Start(t), filepath.Join(t.TempDir(), "backup")
 	fill(t, n, "q", nil, 5, 10)
 	n.Ask(http.MethodPut, "/api/settings/disk-free-limit", `{"value":"1000TiB"}`)
-	eventually(t, "the alarm is on", func() bool {
+	must.Eventually(t, "the alarm is on", func() bool {
 		return bytes.Contains(n.Ask(http.MethodGet, "/api/nodes", ""), []byte(`"disk_free_alarm":true`))
 	})
 	run(t, n, 0, args("backup", file))
 	restore := amqpd.Command("restore", "--replace", file, "--data-dir", n.Data())
 	said, err := restore.StderrPipe()
-	must(t, err)
-	must(t, restore.Start())
+	must.OK(t, err)
+	must.OK(t, restore.Start())
 	awaitText(t, said, "Waiting: publishers are blocked: low on disk")
 	n.Ask(http.MethodPut, "/api/settings/disk-free-limit", `{"value":"0"}`)
-	must(t, restore.Wait())
+	must.OK(t, restore.Wait())
 	if d, _, err := n.Channel().Get("q", true); err != nil || d.MessageCount != 4 || d.Redelivered {
 		t.Errorf("got %+v, %v; want the first of five messages, without the flag", d, err)
 	}
@@ -253,17 +237,17 @@ func TestNodeIsDown(t *testing.T) {
 	fill(t, nodes[victim], "alone", nil, 7, 10)
 	run(t, asked, 0, args("backup", file), "1,007 messages")
 	complete, err := os.ReadFile(file)
-	must(t, err)
+	must.OK(t, err)
 
 	// The pipe stalls the backup until its node is dead.
 	backup := amqpd.Command("backup", "-", "--data-dir", asked.Data())
 	var said bytes.Buffer
 	backup.Stderr = &said
 	out, err := backup.StdoutPipe()
-	must(t, err)
-	must(t, backup.Start())
+	must.OK(t, err)
+	must.OK(t, backup.Start())
 	_, err = out.Read(make([]byte, 1))
-	must(t, err)
+	must.OK(t, err)
 	nodes[victim].Kill()
 	io.Copy(io.Discard, out)
 	if err := backup.Wait(); err == nil || !strings.Contains(said.String(), "the backup failed: node ") {
@@ -293,15 +277,15 @@ func TestFailoverDuringRestore(t *testing.T) {
 	restore := amqpd.Command("restore", file, "--data-dir", asked.Data())
 	var said bytes.Buffer
 	restore.Stderr = &said
-	must(t, restore.Start())
-	eventually(t, "messages arrive", func() bool { return info(nodes[victim], "q").Messages > 0 })
+	must.OK(t, restore.Start())
+	must.Eventually(t, "messages arrive", func() bool { return info(nodes[victim], "q").Messages > 0 })
 	nodes[victim].Kill()
 	if err := restore.Wait(); err != nil {
 		t.Fatalf("restore: %v\n%s", err, &said)
 	}
 	total := ready(t, asked, "q")
 	deliveries, err := asked.Channel().Consume("q", "", true, false, false, false, nil)
-	must(t, err)
+	must.OK(t, err)
 	next := 0
 	for range total {
 		d := <-deliveries

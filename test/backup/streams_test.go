@@ -9,6 +9,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -17,9 +18,9 @@ func expectStream(t *testing.T, n *node.Node, stream string, count, cycle int) {
 	t.Helper()
 	ch := n.Channel()
 	defer ch.Close()
-	must(t, ch.Qos(count, 0, false))
+	must.OK(t, ch.Qos(count, 0, false))
 	deliveries, err := ch.Consume(stream, "", false, false, false, false, amqp.Table{"x-stream-offset": "first"})
-	must(t, err)
+	must.OK(t, err)
 	for i := range count {
 		select {
 		case d := <-deliveries:
@@ -38,10 +39,10 @@ func TestStreamsMoveBetweenClustersOfOtherSizes(t *testing.T) {
 	single, file := amqpd.Start(t), filepath.Join(t.TempDir(), "backup")
 	fill(t, single, "s", stream, count, 10_000)
 	ch := single.Channel()
-	must(t, ch.ExchangeDeclare("super", "direct", true, false, false, false, amqp.Table{"x-super-stream": true}))
+	must.OK(t, ch.ExchangeDeclare("super", "direct", true, false, false, false, amqp.Table{"x-super-stream": true}))
 	for i, partition := range []string{"super-0", "super-1"} {
 		fill(t, single, partition, stream, 2, 10)
-		must(t, ch.QueueBind(partition, strconv.Itoa(i), "super", false, amqp.Table{"x-stream-partition-order": i}))
+		must.OK(t, ch.QueueBind(partition, strconv.Itoa(i), "super", false, amqp.Table{"x-stream-partition-order": i}))
 	}
 	run(t, single, 0, args("backup", file), "304 messages")
 
@@ -54,7 +55,7 @@ func TestStreamsMoveBetweenClustersOfOtherSizes(t *testing.T) {
 
 	run(t, single, 0, args("restore", "--replace", file), "Restored 608 messages")
 	expectStream(t, single, "s", 2*count, count)
-	must(t, single.Channel().Publish("super", "1", false, false, amqp.Publishing{MessageId: "0"}))
+	must.OK(t, single.Channel().Publish("super", "1", false, false, amqp.Publishing{MessageId: "0"}))
 	expectStream(t, single, "super-1", 5, 2)
 
 	single.Ask(http.MethodDelete, "/api/queues/%2F/s", "")

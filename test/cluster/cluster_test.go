@@ -8,10 +8,10 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -19,36 +19,15 @@ var amqpd *node.Binary
 
 func TestMain(m *testing.M) { os.Exit(node.Main(m, &amqpd)) }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // awaitService waits until a node's health check passes.
 func awaitService(t testing.TB, n *node.Node) {
 	t.Helper()
-	eventually(t, func() string {
+	must.Await(t, func() (bool, any) {
 		if status, text := n.Request(http.MethodGet, "/api/health/checks/virtual-hosts", ""); status != http.StatusOK {
-			return fmt.Sprintf("a health check answers %d: %s", status, text)
+			return false, fmt.Sprintf("a health check answers %d: %s", status, text)
 		}
-		return ""
+		return true, nil
 	})
-}
-
-// eventually polls holds until it returns "". On timeout it fails the test with the last result.
-func eventually(t testing.TB, holds func() (missing string)) {
-	t.Helper()
-	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
-		missing := holds()
-		if missing == "" {
-			return
-		}
-		if time.Since(began) > node.Patience {
-			t.Fatal(missing)
-		}
-	}
 }
 
 // definitions returns a node's exported definitions as indented JSON, without the versions, which differ
@@ -56,24 +35,24 @@ func eventually(t testing.TB, holds func() (missing string)) {
 func definitions(t testing.TB, n *node.Node) string {
 	t.Helper()
 	var all map[string]any
-	must(t, json.Unmarshal(n.Ask("GET", "/api/definitions", ""), &all))
+	must.OK(t, json.Unmarshal(n.Ask("GET", "/api/definitions", ""), &all))
 	maps.DeleteFunc(all, func(key string, _ any) bool { return strings.HasSuffix(key, "_version") })
 	text, err := json.MarshalIndent(all, "", " ")
-	must(t, err)
+	must.OK(t, err)
 	return string(text)
 }
 
 // sameDefinitions waits until all nodes have the same definitions.
 func sameDefinitions(t testing.TB, nodes ...*node.Node) {
 	t.Helper()
-	eventually(t, func() string {
+	must.Await(t, func() (bool, any) {
 		first := definitions(t, nodes[0])
 		for _, n := range nodes[1:] {
 			if other := definitions(t, n); other != first {
-				return fmt.Sprintf("one node has\n%s\nanother\n%s", first, other)
+				return false, fmt.Sprintf("one node has\n%s\nanother\n%s", first, other)
 			}
 		}
-		return ""
+		return true, nil
 	})
 }
 
@@ -81,11 +60,11 @@ func sameDefinitions(t testing.TB, nodes ...*node.Node) {
 func publish(t testing.TB, n *node.Node, queue string, messages ...string) {
 	t.Helper()
 	ch := n.Channel()
-	must(t, ch.Confirm(false))
+	must.OK(t, ch.Confirm(false))
 	var waiting []*amqp.DeferredConfirmation
 	for _, m := range messages {
 		c, err := ch.PublishWithDeferredConfirm("", queue, false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: []byte(m)})
-		must(t, err)
+		must.OK(t, err)
 		waiting = append(waiting, c)
 	}
 	for i, c := range waiting {
@@ -93,7 +72,7 @@ func publish(t testing.TB, n *node.Node, queue string, messages ...string) {
 			t.Fatalf("message %d was not confirmed", i)
 		}
 	}
-	must(t, ch.Close())
+	must.OK(t, ch.Close())
 }
 
 // expect checks that a queue holds exactly these messages, in this order, and removes them.
@@ -102,12 +81,12 @@ func expect(t testing.TB, n *node.Node, queue string, messages ...string) {
 	ch := n.Channel()
 	for _, want := range append(messages, "") {
 		d, ok, err := ch.Get(queue, true)
-		must(t, err)
+		must.OK(t, err)
 		if ok != (want != "") || string(d.Body) != want {
 			t.Fatalf("got %q from %s, want %q", d.Body, queue, want)
 		}
 	}
-	must(t, ch.Close())
+	must.OK(t, ch.Close())
 }
 
 // queue declares a durable queue on the node.
@@ -115,8 +94,8 @@ func queue(t testing.TB, n *node.Node, name string) {
 	t.Helper()
 	ch := n.Channel()
 	_, err := ch.QueueDeclare(name, true, false, false, false, nil)
-	must(t, err)
-	must(t, ch.Close())
+	must.OK(t, err)
+	must.OK(t, ch.Close())
 }
 
 // messages returns the message count of each queue, as reported by node n.
@@ -126,7 +105,7 @@ func messages(t testing.TB, n *node.Node) map[string]int {
 		Name     string
 		Messages int
 	}
-	must(t, json.Unmarshal(n.Ask("GET", "/api/queues", ""), &queues))
+	must.OK(t, json.Unmarshal(n.Ask("GET", "/api/queues", ""), &queues))
 	counts := map[string]int{}
 	for _, q := range queues {
 		counts[q.Name] = q.Messages

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"amqpd/test/internal/must"
 )
 
 // A command run on one node can act on queues and connections of another node.
@@ -37,16 +39,16 @@ func TestCommands_ReachTheWholeCluster(t *testing.T) {
 	} {
 		// These commands use statistics that other nodes report periodically, so retry them.
 		list := strings.Contains(step.line, "list_queues") || strings.Contains(step.line, "close_all")
-		eventually(t, func() string {
+		must.Await(t, func() (bool, any) {
 			out, code := run(strings.Fields(step.line)...)
 			if code == step.code && strings.Contains(out, step.want) {
-				return ""
+				return true, nil
 			}
 			missing := fmt.Sprintf("%s: %d, %s", step.line, code, out)
 			if !list {
 				t.Fatal(missing)
 			}
-			return missing
+			return false, missing
 		})
 	}
 }
@@ -101,11 +103,11 @@ func TestCommands_ChecksOfADegradedCluster(t *testing.T) {
 	publish(t, b, "alone", "2")
 	check := func(s step) {
 		t.Helper()
-		eventually(t, func() string {
+		must.Await(t, func() (bool, any) {
 			if out, code := amqpd.Run(t, append([]string{"ctl", "--data-dir", a.Data()}, strings.Fields(s.line)...)...); code != s.code || !strings.Contains(out, s.want) {
-				return fmt.Sprintf("%s: %d, %s", s.line, code, out)
+				return false, fmt.Sprintf("%s: %d, %s", s.line, code, out)
 			}
-			return ""
+			return true, nil
 		})
 	}
 	check(step{"message_size_stats --formatter table", "below 100B\t2\t100.00", 0})

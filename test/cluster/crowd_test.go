@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -27,11 +28,11 @@ func TestForming_AtOnce(t *testing.T) {
 	}
 	t.Logf("%d nodes were ready after %v and %v of CPU time", count, time.Since(began).Round(time.Millisecond), used)
 	for _, n := range c.Nodes {
-		eventually(t, func() string {
+		must.Await(t, func() (bool, any) {
 			if members := len(statusOf(t, n).Nodes); members != count {
-				return fmt.Sprintf("%s knows %d members", n.Addr, members)
+				return false, fmt.Sprintf("%s knows %d members", n.Addr, members)
 			}
-			return ""
+			return true, nil
 		})
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -40,13 +41,13 @@ func TestDamagedLog_OfTheOnlyNode(t *testing.T) {
 func damage(t *testing.T, n *node.Node, mark string) {
 	t.Helper()
 	logs, err := filepath.Glob(filepath.Join(n.Data(), "consensus", "*.log"))
-	must(t, err)
+	must.OK(t, err)
 	for _, name := range logs {
 		data, err := os.ReadFile(name)
-		must(t, err)
+		must.OK(t, err)
 		if at := bytes.Index(data, []byte(mark)); at >= 0 {
 			data[at]++
-			must(t, os.WriteFile(name, data, 0o600))
+			must.OK(t, os.WriteFile(name, data, 0o600))
 			return
 		}
 	}

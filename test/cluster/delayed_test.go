@@ -13,6 +13,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -54,7 +55,7 @@ func (r *reminders) publish(ch *amqp.Channel, delay time.Duration) bool {
 // consume records deliveries through n until its connection ends.
 func (r *reminders) consume(n *node.Node) {
 	deliveries, err := n.Channel().Consume("due", "", false, false, false, false, nil)
-	must(r.t, err)
+	must.OK(r.t, err)
 	go func() {
 		for d := range deliveries {
 			r.record(&d)
@@ -83,13 +84,13 @@ func (r *reminders) record(d *amqp.Delivery) {
 // await waits until holds, which is called with mu held, returns true.
 func (r *reminders) await(what string, holds func() bool) {
 	r.t.Helper()
-	eventually(r.t, func() string {
+	must.Await(r.t, func() (bool, any) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		if holds() {
-			return ""
+			return true, nil
 		}
-		return fmt.Sprintf("waiting for %s: %d were confirmed, %d have arrived", what, len(r.confirmed), len(r.arrived))
+		return false, fmt.Sprintf("waiting for %s: %d were confirmed, %d have arrived", what, len(r.confirmed), len(r.arrived))
 	})
 }
 
@@ -111,17 +112,17 @@ func (r *reminders) audit() {
 func delayLeader(t *testing.T, nodes []*node.Node) *node.Node {
 	t.Helper()
 	var holders []*node.Node
-	eventually(t, func() string {
+	must.Await(t, func() (bool, any) {
 		holders = slices.DeleteFunc(slices.Clone(nodes), func(n *node.Node) bool {
 			return bytes.Contains(node.Ask(t, n.Metrics, "GET", "/metrics", ""), []byte("\namqpd_delayed_messages 0\n"))
 		})
 		if len(holders) != 1 {
-			return fmt.Sprintf("%d nodes count delayed messages", len(holders))
+			return false, fmt.Sprintf("%d nodes count delayed messages", len(holders))
 		}
 		if text := nodes[0].Ask("GET", "/api/cluster", ""); bytes.Count(text, []byte(`"copies_in_sync":2`)) != len(nodes) {
-			return "the replicas are not in sync: " + string(text)
+			return false, "the replicas are not in sync: " + string(text)
 		}
-		return ""
+		return true, nil
 	})
 	return holders[0]
 }
@@ -136,7 +137,7 @@ func TestDelayedExchangeFailsOver(t *testing.T) {
 	attach := func(n *node.Node) {
 		r.consume(n)
 		ch := n.Channel()
-		must(t, ch.Confirm(false))
+		must.OK(t, ch.Confirm(false))
 		load.Go(func() {
 			for i, pace := 0, time.Tick(5*time.Millisecond); !r.ended.Load() && !ch.IsClosed(); i++ {
 				r.publish(ch, time.Duration(1+i*37%2000)*time.Millisecond)
@@ -180,7 +181,7 @@ func TestDelayedExchangeRollingUpgrade(t *testing.T) {
 	for _, upgraded := range nodes {
 		for _, n := range nodes {
 			ch := n.Channel()
-			must(t, ch.Confirm(false))
+			must.OK(t, ch.Confirm(false))
 			for i := range 100 {
 				if !r.publish(ch, time.Duration(i+1)*200*time.Millisecond) {
 					t.Fatal("a message was not confirmed")

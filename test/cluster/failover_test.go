@@ -11,6 +11,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -37,7 +38,7 @@ func failOver(t *testing.T, kind string) {
 	}
 	began := time.Now()
 	leader.DeclareQueuesOfType(kind, names)
-	eventually(t, func() string { return allInSync(t, leader, total) })
+	must.Await(t, func() (bool, any) { return allInSync(t, leader, total) })
 	t.Logf("%d queues: declared, with replicas in sync, after %v", total, time.Since(began))
 	publishAll(t, others, names, time.Now())
 	logUsage(t, "before", nodes)
@@ -53,12 +54,13 @@ func failOver(t *testing.T, kind string) {
 	began = time.Now()
 	leader.Restart()
 	t.Logf("the node is ready again after %v", time.Since(began))
-	eventually(t, func() string { return allInSync(t, leader, total) })
+	must.Await(t, func() (bool, any) { return allInSync(t, leader, total) })
 	t.Logf("its replicas are in sync after %v", time.Since(began))
 	logUsage(t, "at the end", nodes)
 	for _, name := range []string{names[0], names[total/2], names[total-1]} {
 		q, err := leader.Channel().QueueDeclarePassive(name, true, false, false, false, nil)
-		if must(t, err); q.Messages != 2 {
+		must.OK(t, err)
+		if q.Messages != 2 {
 			t.Errorf("%s has %d messages", name, q.Messages)
 		}
 	}
@@ -75,7 +77,7 @@ func publishAll(t *testing.T, nodes []*node.Node, queues []string, began time.Ti
 	for some := range slices.Chunk(queues, perChannel) {
 		ch := nodes[i%len(nodes)].Channel()
 		i++
-		must(t, ch.Confirm(false))
+		must.OK(t, ch.Confirm(false))
 		work.Go(func() {
 			var confirms []*amqp.DeferredConfirmation
 			for _, q := range some {
@@ -103,8 +105,8 @@ func publishAll(t *testing.T, nodes []*node.Node, queues []string, began time.Ti
 	return waits
 }
 
-// allInSync describes a node that has too few replicas in sync, or returns "" if there is none.
-func allInSync(t *testing.T, n *node.Node, total int) string {
+// allInSync reports whether each node has total replicas in sync, or describes one that has fewer.
+func allInSync(t *testing.T, n *node.Node, total int) (bool, any) {
 	t.Helper()
 	var s struct {
 		Nodes []struct {
@@ -112,13 +114,13 @@ func allInSync(t *testing.T, n *node.Node, total int) string {
 			CopiesInSync int `json:"copies_in_sync"`
 		}
 	}
-	must(t, json.Unmarshal(n.Ask(http.MethodGet, "/api/cluster", ""), &s))
+	must.OK(t, json.Unmarshal(n.Ask(http.MethodGet, "/api/cluster", ""), &s))
 	for _, n := range s.Nodes {
 		if n.CopiesInSync < total {
-			return fmt.Sprintf("%s has %d replicas in sync", n.Name, n.CopiesInSync)
+			return false, fmt.Sprintf("%s has %d replicas in sync", n.Name, n.CopiesInSync)
 		}
 	}
-	return ""
+	return true, nil
 }
 
 // logUsage logs the CPU time and memory of the nodes.

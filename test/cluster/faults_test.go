@@ -13,6 +13,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -134,13 +135,13 @@ func (s *faultCluster) kill(i int, last time.Duration) {
 		if k == i {
 			continue
 		}
-		eventually(s.t, func() string {
+		must.Await(s.t, func() (bool, any) {
 			for _, name := range queueNames(s.t, n) {
 				if slices.Contains(owned, name) {
-					return fmt.Sprintf("node %d has the exclusive queue %s of node %d, which is down", k+1, name, i+1)
+					return false, fmt.Sprintf("node %d has the exclusive queue %s of node %d, which is down", k+1, name, i+1)
 				}
 			}
-			return ""
+			return true, nil
 		})
 	}
 	s.nodes[i].Restart()
@@ -155,7 +156,7 @@ func (s *faultCluster) freeze(i int, last time.Duration) {
 
 func signal(t testing.TB, n *node.Node, what syscall.Signal) {
 	t.Helper()
-	must(t, syscall.Kill(n.Pid(), what))
+	must.OK(t, syscall.Kill(n.Pid(), what))
 }
 
 // declare declares the queues of the load, spread over the nodes.
@@ -167,7 +168,7 @@ func (s *faultCluster) declare() {
 				arguments = amqp.Table{"x-message-ttl": ttl, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": dying[1]}
 			}
 			_, err := s.nodes[i].Channel().QueueDeclare(q, true, false, false, false, arguments)
-			must(s.t, err)
+			must.OK(s.t, err)
 		}
 	}
 }
@@ -176,7 +177,7 @@ func (s *faultCluster) declare() {
 func queueNames(t testing.TB, n *node.Node) (names []string) {
 	t.Helper()
 	var queues []struct{ Name string }
-	must(t, json.Unmarshal(n.Ask(http.MethodGet, "/api/queues?columns=name", ""), &queues))
+	must.OK(t, json.Unmarshal(n.Ask(http.MethodGet, "/api/queues?columns=name", ""), &queues))
 	for _, q := range queues {
 		names = append(names, q.Name)
 	}
@@ -189,22 +190,22 @@ func (s *faultCluster) audit() {
 	s.t.Helper()
 	for _, n := range s.nodes {
 		awaitService(s.t, n)
-		eventually(s.t, func() string { // a node serves clients shortly before the others see its queues again
+		must.Await(s.t, func() (bool, any) { // a node serves clients shortly before the others see its queues again
 			if nodes := string(n.Ask(http.MethodGet, "/api/nodes?columns=name,running", "")); strings.Contains(nodes, "false") {
-				return "not all nodes are running: " + nodes
+				return false, "not all nodes are running: " + nodes
 			}
-			return ""
+			return true, nil
 		})
 	}
 	sameDefinitions(s.t, s.nodes...)
 	for i, n := range s.nodes {
-		eventually(s.t, func() string {
+		must.Await(s.t, func() (bool, any) {
 			for _, name := range queueNames(s.t, n) {
 				if strings.HasPrefix(name, "own.") {
-					return fmt.Sprintf("node %d has the exclusive queue %s, whose client is gone", i+1, name)
+					return false, fmt.Sprintf("node %d has the exclusive queue %s, whose client is gone", i+1, name)
 				}
 			}
-			return ""
+			return true, nil
 		})
 	}
 	s.ops.check(s.t)
@@ -220,10 +221,10 @@ func (s *faultCluster) audit() {
 	for _, name := range queueNames(s.t, s.nodes[0]) {
 		if strings.HasPrefix(name, "defined.") {
 			_, err := ch.QueueDelete(name, false, false, false)
-			must(s.t, err)
+			must.OK(s.t, err)
 		}
 	}
-	must(s.t, ch.Close())
+	must.OK(s.t, ch.Close())
 }
 
 // drain empties the queues, until no confirmed message is missing and no more arrive. It times out
@@ -233,7 +234,7 @@ func (s *faultCluster) drain() {
 	ch := s.nodes[s.random.IntN(len(s.nodes))].Channel()
 	for _, q := range all {
 		deliveries, err := ch.Consume(q, q, false, false, false, false, nil)
-		must(s.t, err)
+		must.OK(s.t, err)
 		go func() {
 			for d := range deliveries {
 				s.ledger.find(s.t, q, string(d.Body), d.Redelivered)
@@ -250,7 +251,7 @@ func (s *faultCluster) drain() {
 		}
 		for _, q := range all {
 			state, err := look.QueueDeclarePassive(q, true, false, false, false, nil)
-			must(s.t, err)
+			must.OK(s.t, err)
 			if state.Messages > 0 {
 				quiet = 0
 			}
@@ -260,6 +261,6 @@ func (s *faultCluster) drain() {
 			before, moved = left, time.Now()
 		}
 	}
-	must(s.t, look.Close())
-	must(s.t, ch.Close())
+	must.OK(s.t, look.Close())
+	must.OK(s.t, ch.Close())
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -18,11 +19,11 @@ func TestGeneration_SwitchedNodeByNode(t *testing.T) {
 	publish(t, a, "q", "1")
 	check := func(n *node.Node, status int, want string) {
 		t.Helper()
-		eventually(t, func() string {
+		must.Await(t, func() (bool, any) {
 			if got, text := n.Request("GET", "/api/health/checks/rabbitmq-generation", ""); got != status || !strings.Contains(string(text), want) {
-				return fmt.Sprintf("the check gives %d %s", got, text)
+				return false, fmt.Sprintf("the check gives %d %s", got, text)
 			}
-			return ""
+			return true, nil
 		})
 	}
 	switchOver := func(n *node.Node) {
@@ -39,21 +40,21 @@ func TestGeneration_SwitchedNodeByNode(t *testing.T) {
 	b.AwaitLog("another rabbitmq-generation")
 	for n, want := range map[*node.Node]string{a: "3.13.7", b: "4.2.5"} {
 		conn, err := n.Dial()
-		must(t, err)
+		must.OK(t, err)
 		out, _ := amqpd.Run(t, "ctl", "--data-dir", n.Data(), "version")
 		if conn.Properties["version"] != want || out != want+"\n" {
 			t.Errorf("clients see %v and commands %q; want %s", conn.Properties["version"], out, want)
 		}
-		must(t, conn.Close())
+		must.OK(t, conn.Close())
 	}
 	own, _ := amqpd.Run(t, "version")
-	eventually(t, func() string {
+	must.Await(t, func() (bool, any) {
 		out, _ := amqpd.Run(t, "ctl", "--data-dir", a.Data(), "cluster_status")
 		if !strings.Contains(out, "amqpd@n1: RabbitMQ 3.13.7") || !strings.Contains(out, "amqpd@n2: RabbitMQ 4.2.5") ||
 			strings.Count(out, "(amqpd "+strings.Fields(own)[1]+")") != 2 {
-			return out
+			return false, out
 		}
-		return ""
+		return true, nil
 	})
 
 	switchOver(a)

@@ -10,6 +10,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -25,20 +26,20 @@ func TestLinkBetweenTwoNodesFailsSilently(t *testing.T) {
 	nodes := amqpd.StartClusterOn(t, network.Hosts, "--loopback-users", "none").Nodes
 	awaitVotes(t, nodes)
 	var cluster struct{ Leader string }
-	must(t, json.Unmarshal(nodes[0].Ask(http.MethodGet, "/api/cluster", ""), &cluster))
+	must.OK(t, json.Unmarshal(nodes[0].Ask(http.MethodGet, "/api/cluster", ""), &cluster))
 	var number int
 	_, err = fmt.Sscanf(cluster.Leader, "amqpd@n%d", &number)
-	must(t, err)
+	must.OK(t, err)
 	home, far := number%3, (number+1)%3
 
 	local, publisher, consumer := nodes[home].Channel(), nodes[far].Channel(), nodes[far].Channel()
 	_, err = local.QueueDeclare("q", true, false, false, false, nil)
-	must(t, err)
+	must.OK(t, err)
 	deliveries, err := consumer.Consume("q", "", false, false, false, false, nil)
-	must(t, err)
+	must.OK(t, err)
 	publish(t, nodes[far], "q", "held")
 	<-deliveries
-	must(t, publisher.Confirm(false))
+	must.OK(t, publisher.Confirm(false))
 
 	network.Cut(home, far)
 	network.Cut(far, home)
@@ -46,7 +47,7 @@ func TestLinkBetweenTwoNodesFailsSilently(t *testing.T) {
 	defer cancel()
 	publish(t, nodes[home], "q", "on its way")
 	confirm, err := publisher.PublishWithDeferredConfirm("", "q", false, false, amqp.Publishing{})
-	must(t, err)
+	must.OK(t, err)
 	answer := make(chan error, 1)
 	go func() { _, err := consumer.QueueDeclarePassive("q", true, false, false, false, nil); answer <- err }()
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -73,18 +74,18 @@ func TestMany(t *testing.T) {
 	c.Nodes[leader].Kill()
 	began = time.Now()
 	_, err := ch.QueueDeclare("of the next leader", true, false, false, false, nil)
-	must(t, err)
+	must.OK(t, err)
 	t.Logf("definitions change again %v after the leader was killed", time.Since(began))
 	began = time.Now()
 	c.Nodes[leader].Restart()
 	t.Logf("the killed node is ready after %v", time.Since(began))
-	eventually(t, func() string {
+	must.Await(t, func() (bool, any) {
 		for i, n := range c.Nodes {
 			if names := queueNames(t, n); len(names) != total/3*3+2 {
-				return fmt.Sprintf("node %d has %d queues", i+1, len(names))
+				return false, fmt.Sprintf("node %d has %d queues", i+1, len(names))
 			}
 		}
-		return ""
+		return true, nil
 	})
 }
 
@@ -99,11 +100,11 @@ var sentBytes = regexp.MustCompile(`eth0:(?:\s+\d+){8}\s+(\d+)`)
 func usageOf(t testing.TB, n *node.Node) usage {
 	t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/dev", n.Pid()))
-	must(t, err)
+	must.OK(t, err)
 	u := usage{cpu: n.CPU()}
 	if m := sentBytes.FindSubmatch(text); m != nil {
 		u.sent, err = strconv.ParseInt(string(m[1]), 10, 64)
-		must(t, err)
+		must.OK(t, err)
 	}
 	return u
 }
@@ -119,7 +120,7 @@ type clusterStatus struct {
 
 func statusOf(t testing.TB, n *node.Node) (s clusterStatus) {
 	t.Helper()
-	must(t, json.Unmarshal(n.Ask("GET", "/api/cluster", ""), &s))
+	must.OK(t, json.Unmarshal(n.Ask("GET", "/api/cluster", ""), &s))
 	return s
 }
 
@@ -139,7 +140,7 @@ func leaderOf(t testing.TB, nodes []*node.Node) int {
 // awaitVotes waits until all nodes are voters, so that a majority survives the loss of any one.
 func awaitVotes(t testing.TB, nodes []*node.Node) {
 	t.Helper()
-	eventually(t, func() string {
+	must.Await(t, func() (bool, any) {
 		votes := 0
 		for _, n := range statusOf(t, nodes[0]).Nodes {
 			if n.Voter {
@@ -147,8 +148,8 @@ func awaitVotes(t testing.TB, nodes []*node.Node) {
 			}
 		}
 		if votes < len(nodes) {
-			return fmt.Sprintf("%d nodes vote", votes)
+			return false, fmt.Sprintf("%d nodes vote", votes)
 		}
-		return ""
+		return true, nil
 	})
 }

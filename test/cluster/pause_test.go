@@ -9,6 +9,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -18,9 +19,9 @@ func TestPauseMinority(t *testing.T) {
 	awaitVotes(t, nodes)
 	alone, others := nodes[0], nodes[1:]
 	_, err := alone.Channel().QueueDeclare("q", true, false, false, false, nil)
-	must(t, err)
+	must.OK(t, err)
 	conn, err := alone.Dial()
-	must(t, err)
+	must.OK(t, err)
 	closed := conn.NotifyClose(make(chan *amqp.Error, 1))
 	for _, n := range others {
 		signal(t, n, syscall.SIGSTOP)

@@ -7,6 +7,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -15,7 +16,7 @@ import (
 func burst(t testing.TB, n *node.Node, queue, header string, from, to int, others amqp.Table) (nacked int) {
 	t.Helper()
 	ch := n.Channel()
-	must(t, ch.Confirm(false))
+	must.OK(t, ch.Confirm(false))
 	var waiting []*amqp.DeferredConfirmation
 	for i := from; i < to; i++ {
 		id := strconv.Itoa(i)
@@ -24,7 +25,7 @@ func burst(t testing.TB, n *node.Node, queue, header string, from, to int, other
 			headers[name] = value
 		}
 		c, err := ch.PublishWithDeferredConfirm("", queue, false, false, amqp.Publishing{Headers: headers, Body: []byte(id)})
-		must(t, err)
+		must.OK(t, err)
 		waiting = append(waiting, c)
 	}
 	for _, c := range waiting {
@@ -32,7 +33,7 @@ func burst(t testing.TB, n *node.Node, queue, header string, from, to int, other
 			nacked++
 		}
 	}
-	must(t, ch.Close())
+	must.OK(t, ch.Close())
 	return nacked
 }
 
@@ -41,7 +42,7 @@ func receive(t testing.TB, at *node.Node, queue string, n int, f func(amqp.Deliv
 	t.Helper()
 	ch := at.Channel()
 	deliveries, err := ch.Consume(queue, "", true, false, false, false, nil)
-	must(t, err)
+	must.OK(t, err)
 	late := time.After(time.Minute)
 	for seen := map[string]bool{}; len(seen) < n; {
 		select {
@@ -58,7 +59,7 @@ func receive(t testing.TB, at *node.Node, queue string, n int, f func(amqp.Deliv
 		for range deliveries { // the client blocks on deliveries that no one takes
 		}
 	}()
-	must(t, ch.Close())
+	must.OK(t, ch.Close())
 }
 
 // Kills the leader of queues with undecided and delayed messages, and then all nodes. The next leader asks
@@ -76,9 +77,9 @@ func TestPreparedAndDelayed_ThroughKills(t *testing.T) {
 	} {
 		args["x-queue-type"] = "quorum"
 		_, err := ch.QueueDeclare(name, true, false, false, false, args)
-		must(t, err)
+		must.OK(t, err)
 	}
-	eventually(t, func() string { return allInSync(t, nodes[0], 4) })
+	must.Await(t, func() (bool, any) { return allInSync(t, nodes[0], 4) })
 	// The first n are committed, the next n rolled back, and the last n undecided.
 	want := func(at *node.Node, header string, from, to, nacked int) {
 		t.Helper()
@@ -102,7 +103,7 @@ func TestPreparedAndDelayed_ThroughKills(t *testing.T) {
 		return string(d.Body)
 	})
 	_, err := nodes[1].Channel().QueuePurge("questions", false) // the old leader's
-	must(t, err)
+	must.OK(t, err)
 	receive(t, nodes[1], "questions", n, func(d amqp.Delivery) string {
 		id, _ := d.Headers["x-check"].(string)
 		if i, _ := strconv.Atoi(id); i < 2*n {

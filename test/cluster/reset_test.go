@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -31,7 +32,7 @@ func run(t *testing.T, n *node.Node, steps ...step) {
 func members(t *testing.T, n *node.Node) []string {
 	t.Helper()
 	var all []struct{ Name string }
-	must(t, json.Unmarshal(n.Ask("GET", "/api/nodes?columns=name", ""), &all))
+	must.OK(t, json.Unmarshal(n.Ask("GET", "/api/nodes?columns=name", ""), &all))
 	var names []string
 	for _, m := range all {
 		names = append(names, m.Name)
@@ -76,7 +77,7 @@ func TestReset_AfterLeave(t *testing.T) {
 	queue(t, n, "q")
 	publish(t, n, "q", "1", "2")
 	n.Ask("POST", "/api/nodes/amqpd@n1/actions", `{"action":"leave"}`)
-	eventually(t, func() string {
+	must.Await(t, func() (bool, any) {
 		var all struct {
 			Nodes []struct {
 				Name         string
@@ -84,13 +85,13 @@ func TestReset_AfterLeave(t *testing.T) {
 				QueuesLed    int `json:"queues_led"`
 			}
 		}
-		must(t, json.Unmarshal(n.Ask("GET", "/api/cluster", ""), &all))
+		must.OK(t, json.Unmarshal(n.Ask("GET", "/api/cluster", ""), &all))
 		for _, one := range all.Nodes {
 			if one.Name == "amqpd@n1" && one.CopiesInSync+one.QueuesLed > 0 {
-				return "the node still has replicas"
+				return false, "the node still has replicas"
 			}
 		}
-		return ""
+		return true, nil
 	})
 	run(t, n, step{"stop_app", "", 0}, step{"reset", "", 0})
 	expect(t, other, "q", "1", "2")
@@ -219,11 +220,11 @@ func TestForceBoot_BesideARunningNode(t *testing.T) {
 	forced, running, lost := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	awaitVotes(t, c.Nodes)
 	forced.Kill()
-	eventually(t, func() string {
+	must.Await(t, func() (bool, any) {
 		if status, text := running.Request("PUT", "/api/queues/%2F/unknown", `{"durable":true}`); status >= 300 {
-			return string(text)
+			return false, string(text)
 		}
-		return ""
+		return true, nil
 	})
 	publish(t, running, "unknown", "1", "2")
 	signal(t, running, syscall.SIGSTOP)

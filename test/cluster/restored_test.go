@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -20,13 +21,13 @@ func TestRestored_LeaderFromABackup(t *testing.T) {
 	backup := t.TempDir()
 	node.CopyData(t, a.Data(), backup)
 	a.Restart()
-	eventually(t, func() string {
+	must.Await(t, func() (bool, any) {
 		b.Request("POST", "/api/queues/%2F/q/actions", `{"action":"lead","node":"amqpd@n1"}`)
 		q := string(b.Ask("GET", "/api/queues/%2F/q?columns=node,synchronised_slave_nodes", ""))
 		if !strings.Contains(q, `"node":"amqpd@n1"`) || strings.Count(q, "amqpd@") != len(nodes) {
-			return "the queue is " + q
+			return false, "the queue is " + q
 		}
-		return ""
+		return true, nil
 	})
 	publish(t, b, "q", "since")
 	for _, n := range nodes {

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -17,7 +18,7 @@ import (
 func remotely(t *testing.T, c *node.Cluster, cookie string, steps ...step) {
 	t.Helper()
 	_, port, err := net.SplitHostPort(strings.Split(c.Join(), ",")[0])
-	must(t, err)
+	must.OK(t, err)
 	nowhere := t.TempDir()
 	for _, s := range steps {
 		command := amqpd.Command(append([]string{"rabbitmqctl", "-n", "amqpd@127.0.0.1"}, strings.Fields(s.line)...)...)
@@ -63,8 +64,8 @@ func TestSecret_Rotation(t *testing.T) {
 	const old, next = "short", "a secret that is long enough"
 	secret, extra := filepath.Join(t.TempDir(), "secret"), filepath.Join(t.TempDir(), "extra")
 	write := func(first, second string) {
-		must(t, os.WriteFile(secret, []byte(first+"\n"), 0o600))
-		must(t, os.WriteFile(extra, []byte(second+"\n"), 0o600))
+		must.OK(t, os.WriteFile(secret, []byte(first+"\n"), 0o600))
+		must.OK(t, os.WriteFile(extra, []byte(second+"\n"), 0o600))
 	}
 	write(old, "")
 	c := amqpd.NewCluster(t, node.Loopback(3), "--cluster-secret", "@"+secret, "--cluster-extra-secrets", "@"+extra, "--cluster-expect", "2")
@@ -75,11 +76,11 @@ func TestSecret_Rotation(t *testing.T) {
 	reload := func(n *node.Node, want string) {
 		before := lines(n, want)
 		signal(t, n, syscall.SIGHUP)
-		eventually(t, func() string {
+		must.Await(t, func() (bool, any) {
 			if lines(n, want) == before {
-				return "the log does not say " + want
+				return false, "the log does not say " + want
 			}
-			return ""
+			return true, nil
 		})
 		publish(t, b, "q", "1")
 		expect(t, b, "q", "1")

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -21,9 +22,9 @@ func TestUnknownPeers(t *testing.T) {
 	a := c.Add(t.TempDir(), "--cluster-expect", "1")
 	a.Restart()
 	host, port, err := net.SplitHostPort(strings.Split(c.Join(), ",")[0])
-	must(t, err)
+	must.OK(t, err)
 	number, err := strconv.Atoi(port)
-	must(t, err)
+	must.OK(t, err)
 
 	without := c.Add(t.TempDir(), "--cluster-secret", "")
 	without.Launch()
@@ -54,13 +55,13 @@ func TestUnknownPeers(t *testing.T) {
 	}
 	talking.Wait()
 	socket, err := net.Dial("udp", net.JoinHostPort(host, port))
-	must(t, err)
+	must.OK(t, err)
 	defer socket.Close()
 	for n := range 100 {
 		_, err := socket.Write(garbage[:10*n])
-		must(t, err)
+		must.OK(t, err)
 	}
-	must(t, socket.SetReadDeadline(time.Now().Add(200*time.Millisecond)))
+	must.OK(t, socket.SetReadDeadline(time.Now().Add(200*time.Millisecond)))
 	if n, err := socket.Read(make([]byte, 1000)); err == nil {
 		t.Errorf("got a reply datagram of %d bytes", n)
 	}
@@ -118,11 +119,11 @@ func TestUnknownPeers_OtherCluster(t *testing.T) {
 	b.Stop()
 	b.SetFlags()
 	b.Restart()
-	eventually(t, func() string {
+	must.Await(t, func() (bool, any) {
 		if lines(a, "belongs to another cluster")+lines(b, "belongs to another cluster") == 0 {
-			return "neither says that there is another cluster"
+			return false, "neither says that there is another cluster"
 		}
-		return ""
+		return true, nil
 	})
 	processes := map[string]int{"a": 1, "b": 2}
 	for name, n := range map[string]*node.Node{"a": a, "b": b} {

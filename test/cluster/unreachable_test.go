@@ -8,6 +8,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/town"
 )
 
@@ -17,13 +18,13 @@ func TestUnreachable_ClientsAreNotified(t *testing.T) {
 	town.Run(t, 3, func(w *town.Town) {
 		far, near := w.Dial(1), w.Dial(0)
 		_, err := far.QueueDeclare("q", true, false, false, false, nil)
-		must(t, err)
+		must.OK(t, err)
 		cancelled := near.NotifyCancel(make(chan string, 1))
 		_, err = near.Consume("q", "consumer", true, false, false, false, nil)
-		must(t, err)
+		must.OK(t, err)
 		other := w.Dial(0)
 		_, err = other.QueueDeclarePassive("q", true, false, false, false, nil)
-		must(t, err)
+		must.OK(t, err)
 
 		w.CutOff(1)
 		for _, timeout := range []time.Duration{10 * time.Second, 10 * time.Millisecond} { // before and after the node is fenced
@@ -51,7 +52,7 @@ func TestUnreachable_ClientsAreNotified(t *testing.T) {
 func TestUnreachable_NewClientFindsTheNextLeader(t *testing.T) {
 	town.Run(t, 3, func(w *town.Town) {
 		_, err := w.Dial(1).QueueDeclare("q", true, false, false, false, amqp.Table{"x-queue-type": "quorum"})
-		must(t, err)
+		must.OK(t, err)
 		k := w.Dial(0)
 		w.CutOff(1)
 		began := time.Now()
@@ -70,13 +71,13 @@ func TestUnreachable_MandatoryIsReturned(t *testing.T) {
 		for i, name := range []string{"here", "there"} {
 			ch := w.Dial(i)
 			_, err := ch.QueueDeclare(name, true, false, false, false, nil)
-			must(t, err)
-			must(t, ch.QueueBind(name, "", "amq.fanout", false, nil))
+			must.OK(t, err)
+			must.OK(t, ch.QueueBind(name, "", "amq.fanout", false, nil))
 		}
 		returned := k.NotifyReturn(make(chan amqp.Return, 5))
 		w.CutOff(1)
 		for _, exchange := range []string{"amq.fanout", ""} {
-			must(t, k.Publish(exchange, "there", true, false, amqp.Publishing{Body: []byte("to " + exchange), MessageId: "m"}))
+			must.OK(t, k.Publish(exchange, "there", true, false, amqp.Publishing{Body: []byte("to " + exchange), MessageId: "m"}))
 		}
 		for {
 			select {
@@ -99,12 +100,12 @@ func TestUnreachable_MandatoryIsReturned(t *testing.T) {
 func TestUnreachable_ClientsOfTheIsolatedNode(t *testing.T) {
 	town.Run(t, 3, func(w *town.Town) {
 		_, err := w.Dial(0).QueueDeclare("q", true, false, false, false, nil)
-		must(t, err)
+		must.OK(t, err)
 		for _, connected := range []bool{true, false} {
 			k := w.Dial(1)
 			if connected {
 				_, err = k.QueueDeclarePassive("q", true, false, false, false, nil)
-				must(t, err)
+				must.OK(t, err)
 				w.CutOff(1)
 			}
 			began := time.Now()
@@ -126,9 +127,9 @@ func TestUnreachable_AutoDeleteQueueWaits(t *testing.T) {
 	town.Run(t, 3, func(w *town.Town) {
 		home, far := w.Dial(0), w.Dial(2)
 		_, err := home.QueueDeclare("q", false, true, false, false, nil)
-		must(t, err)
+		must.OK(t, err)
 		_, err = far.Consume("q", "consumer", true, false, false, false, nil)
-		must(t, err)
+		must.OK(t, err)
 		exists := func() bool { _, found := w.Brokers[0].Definitions().Queue("/", "q"); return found }
 		w.CutOff(2)
 		if w.Pass(50 * time.Second); !exists() {

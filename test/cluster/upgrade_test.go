@@ -11,6 +11,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -73,11 +74,11 @@ func protectionWaitsForAll(t *testing.T, nodes []*node.Node, upgraded int) {
 	if status, text := n.Request("DELETE", "/api/vhosts/kept", ""); status != remove {
 		t.Errorf("with %d nodes upgraded, deleting gives %d %s", upgraded, status, text)
 	}
-	eventually(t, func() string {
+	must.Await(t, func() (bool, any) {
 		if text := string(n.Ask("GET", "/api/nodes?columns=rabbitmq_version", "")); strings.Count(text, "3.13.7") != upgraded {
-			return "the versions are " + text
+			return false, "the versions are " + text
 		}
-		return ""
+		return true, nil
 	})
 }
 
@@ -89,12 +90,13 @@ func keysWaitForAll(t *testing.T, nodes []*node.Node, upgraded int) {
 	t.Helper()
 	repeat := func(n *node.Node) {
 		ch := n.Channel()
-		must(t, ch.Confirm(false))
+		must.OK(t, ch.Confirm(false))
 		c, err := ch.PublishWithDeferredConfirm("", "keyed", false, false, amqp.Publishing{Headers: amqp.Table{"x-deduplication-header": "k"}, Body: []byte("1")})
-		if must(t, err); !c.Wait() {
+		must.OK(t, err)
+		if !c.Wait() {
 			t.Fatal("a message with a key was not confirmed")
 		}
-		must(t, ch.Close())
+		must.OK(t, ch.Close())
 	}
 	kept, format, declare := []string{"1", "1", "1"}, "format 2", http.StatusBadRequest
 	if upgraded == len(nodes) {
@@ -107,12 +109,12 @@ func keysWaitForAll(t *testing.T, nodes []*node.Node, upgraded int) {
 	if status, text := nodes[0].Request("PUT", "/api/queues/%2F/keyed-too", keyedQueue); status != declare {
 		t.Errorf("with %d nodes upgraded, declaring gives %d %s", upgraded, status, text)
 	}
-	eventually(t, func() string {
+	must.Await(t, func() (bool, any) {
 		for _, n := range nodes {
 			if text, _ := os.ReadFile(filepath.Join(n.Data(), "FORMAT")); !strings.Contains(string(text), format) {
-				return "a directory has " + string(text)
+				return false, "a directory has " + string(text)
 			}
 		}
-		return ""
+		return true, nil
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -19,11 +20,11 @@ func diagnose(t *testing.T, n *node.Node, command string) (out string, code int)
 // awaitPing waits until a launched node answers commands.
 func awaitPing(t *testing.T, n *node.Node) {
 	t.Helper()
-	eventually(t, func() string {
+	must.Await(t, func() (bool, any) {
 		if out, code := diagnose(t, n, "ping"); code != 0 {
-			return out
+			return false, out
 		}
-		return ""
+		return true, nil
 	})
 }
 
@@ -43,13 +44,13 @@ func TestWaiting_OrderedStart(t *testing.T) {
 		n.Kill()
 	}
 	systemd, err := net.ListenPacket("unixgram", filepath.Join(t.TempDir(), "notify"))
-	must(t, err)
+	must.OK(t, err)
 	defer systemd.Close()
 	nextNotice := func() string {
-		must(t, systemd.SetDeadline(time.Now().Add(node.Patience)))
+		must.OK(t, systemd.SetDeadline(time.Now().Add(node.Patience)))
 		text := make([]byte, 4096)
 		n, _, err := systemd.ReadFrom(text)
-		must(t, err)
+		must.OK(t, err)
 		return string(text[:n])
 	}
 	t.Setenv("NOTIFY_SOCKET", systemd.LocalAddr().String())

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -33,7 +34,7 @@ func (p *tap) saw(text string) bool {
 // forward returns an address whose connections are forwarded to the address to.
 func (p *tap) forward(t *testing.T, to string) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	must.OK(t, err)
 	t.Cleanup(func() { l.Close() })
 	pass := func(to, from net.Conn) {
 		_, _ = io.Copy(io.MultiWriter(p, to), from)

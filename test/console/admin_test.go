@@ -9,6 +9,8 @@ import (
 
 	"github.com/chromedp/cdproto/browser"
 	"github.com/chromedp/chromedp"
+
+	"amqpd/test/internal/must"
 )
 
 // policy is a policy as the API returns it.
@@ -51,7 +53,7 @@ func TestMirroringPolicy(t *testing.T) {
 	p.says("Edit policy “copies”")
 	p.press("all nodes")
 	p.press("Save policy")
-	eventually(t, "the change", func() bool {
+	must.Eventually(t, "the change", func() bool {
 		var got policy
 		n.api(http.MethodGet, "/policies/%2F/copies", nil, &got)
 		return got.Definition["ha-mode"] == "all" && got.Definition["ha-params"] == nil && got.Priority == 9
@@ -155,7 +157,7 @@ func TestVhostLife(t *testing.T) {
 	p.press("Clear")
 	p.says("it becomes unlimited")
 	p.press("Clear")
-	eventually(t, "the limit to go", func() bool {
+	must.Eventually(t, "the limit to go", func() bool {
 		n.api(http.MethodGet, at("vhost-limits", "shop/eu"), nil, &limits)
 		return len(limits) == 0 || limits[0].Value["max-queues"] == 0
 	})
@@ -204,7 +206,7 @@ func TestDefinitions(t *testing.T) {
 	p.press("Download broker definitions")
 	file := filepath.Join(dir, "all.json")
 	var content []byte
-	eventually(t, "the download", func() bool {
+	must.Eventually(t, "the download", func() bool {
 		content, _ = os.ReadFile(file)
 		return json.Valid(content)
 	})
@@ -235,7 +237,7 @@ func TestDefinitions(t *testing.T) {
 	p.says("Import “all.json”?")
 	p.press("Upload broker definitions")
 	var got struct{ Arguments map[string]int64 }
-	eventually(t, "the queue to be back", func() bool { // the previous file's toast may still be showing
+	must.Eventually(t, "the queue to be back", func() bool { // the previous file's toast may still be showing
 		return n.api(http.MethodGet, "/queues/%2F/kept", nil, &got) == http.StatusOK
 	})
 	if got.Arguments["x-number"] != exact {

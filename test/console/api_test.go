@@ -8,8 +8,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -92,17 +92,7 @@ func at(segments ...string) string {
 // gone waits until the API responds to path with 404.
 func (n *console) gone(path string) {
 	n.t.Helper()
-	eventually(n.t, path+" to be gone", func() bool { return n.api(http.MethodGet, path, nil, nil) == http.StatusNotFound })
-}
-
-// eventually waits until ok returns true.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(node.Patience); !ok(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("timed out waiting for ", what)
-		}
-	}
+	must.Eventually(n.t, path+" to be gone", func() bool { return n.api(http.MethodGet, path, nil, nil) == http.StatusNotFound })
 }
 
 // ready counts the ready messages of a queue in the virtual host /.

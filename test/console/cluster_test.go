@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/http"
 	"testing"
+
+	"amqpd/test/internal/must"
 )
 
 // cluster starts a cluster of the given size.
@@ -93,7 +95,7 @@ func TestMirroredQueue(t *testing.T) {
 	for i := range 3 {
 		p.fill("Payload", fmt.Sprintf("order %d", i))
 		p.press("Publish message")
-		eventually(t, "the message", func() bool { return nodes[0].ready("orders") == i+1 })
+		must.Eventually(t, "the message", func() bool { return nodes[0].ready("orders") == i+1 })
 	}
 	p.press("Make leader: amqpd@n2")
 	const leader = "[...document.querySelectorAll('main tr')].find(r => r.textContent.includes('leader') && !r.querySelector('button'))?.textContent"
@@ -103,7 +105,7 @@ func TestMirroredQueue(t *testing.T) {
 	p.until("another one to lead", "!"+leader+"?.includes('amqpd@n2')")
 	p.says("Replicas down: amqpd@n2")
 	p.press("Publish message")
-	eventually(t, "the fourth message", func() bool { return nodes[0].ready("orders") == 4 })
+	must.Eventually(t, "the fourth message", func() bool { return nodes[0].ready("orders") == 4 })
 	p.press("Browse messages")
 	p.says("order 0")
 	nodes[1].Launch()
@@ -137,5 +139,5 @@ func TestForcePromote(t *testing.T) {
 	p.fill("Type “orders” to confirm", "orders")
 	p.press("Force promote")
 	p.until("it to be in use again", "!document.querySelector('main').innerText.includes('No client can use it')")
-	eventually(t, "the first message alone", func() bool { return nodes[0].ready("orders") == 1 })
+	must.Eventually(t, "the first message alone", func() bool { return nodes[0].ready("orders") == 1 })
 }

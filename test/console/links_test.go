@@ -3,6 +3,8 @@ package console
 import (
 	"net/http"
 	"testing"
+
+	"amqpd/test/internal/must"
 )
 
 func TestLinks_AddWatchAndDelete(t *testing.T) {
@@ -18,7 +20,7 @@ func TestLinks_AddWatchAndDelete(t *testing.T) {
 	p.fill("Destination queue", "out")
 	p.press("Add shovel")
 	p.says("queue out")
-	eventually(t, "the messages move", func() bool { return n.ready("out") == 3 })
+	must.Eventually(t, "the messages move", func() bool { return n.ready("out") == 3 })
 	p.says("0/s")
 	p.press("Restart <b>move</b>")
 	p.says("Shovel restarted")

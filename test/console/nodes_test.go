@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -56,9 +57,9 @@ func TestNodeActions(t *testing.T) {
 	p.press("Drain node")
 	p.says("It gets no new queues")
 	for _, name := range []string{"orders", "mail", "reports", "audit"} {
-		eventually(t, name+" to move", func() bool { return n.leader(name) != "amqpd@n3" })
+		must.Eventually(t, name+" to move", func() bool { return n.leader(name) != "amqpd@n3" })
 	}
-	eventually(t, "the messages to have moved", func() bool { return n.ready("mail") == 2 })
+	must.Eventually(t, "the messages to have moved", func() bool { return n.ready("mail") == 2 })
 
 	p.act("amqpd@n3", "Revive")
 	p.press("Revive node")
@@ -66,7 +67,7 @@ func TestNodeActions(t *testing.T) {
 	p.press("Rebalance")
 	p.says("1 queue is copied to another node")
 	p.press("Start rebalance")
-	eventually(t, "a queue to return", func() bool {
+	must.Eventually(t, "a queue to return", func() bool {
 		return strings.Contains(n.leader("mail")+n.leader("reports")+n.leader("audit"), "amqpd@n3")
 	})
 
@@ -79,7 +80,7 @@ func TestNodeActions(t *testing.T) {
 	p.says("No queue is affected")
 	p.press("Remove node")
 	p.says("2 of 2")
-	eventually(t, "the messages to be kept", func() bool { return n.ready("mail") == 2 })
+	must.Eventually(t, "the messages to be kept", func() bool { return n.ready("mail") == 2 })
 }
 
 // A node that is down is named on every page, and removing it says which queues are lost.

@@ -7,9 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/test/node"
-
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/test/internal/must"
+	"amqpd/test/node"
 )
 
 func TestQueueLife(t *testing.T) {
@@ -59,14 +60,14 @@ func TestQueueLife(t *testing.T) {
 	p.fill("Ack mode", "ack_requeue_false")
 	p.press("Get messages")
 	p.says("order.17")
-	eventually(t, "the queue to be empty", func() bool { return n.ready("new/orders") == 0 })
+	must.Eventually(t, "the queue to be empty", func() bool { return n.ready("new/orders") == 0 })
 
 	n.put("new/orders", 3, "message %d")
 	p.press("More actions")
 	p.press("Purge messages")
 	p.says("What will be lost")
 	p.press("Purge messages")
-	eventually(t, "the purge", func() bool { return n.ready("new/orders") == 0 })
+	must.Eventually(t, "the purge", func() bool { return n.ready("new/orders") == 0 })
 	p.until("the dialog to close", "!document.querySelector('dialog[open]')")
 	p.press("More actions")
 	p.press("Delete queue")
@@ -98,7 +99,7 @@ func TestChangeArguments(t *testing.T) {
 	if n.api(http.MethodGet, at("queues", "/", "orders"), nil, &q); !maps.Equal(q.Arguments, map[string]int{"x-max-length": 2, "x-max-priority": 3}) {
 		t.Errorf("the arguments are %v", q.Arguments)
 	}
-	eventually(t, "the limit to apply", func() bool { return n.ready("orders") == 2 })
+	must.Eventually(t, "the limit to apply", func() bool { return n.ready("orders") == 2 })
 
 	p.press("Publish")
 	p.until("the form to have the focus", "document.activeElement.matches('form[aria-label=\"Publish message\"] textarea')")

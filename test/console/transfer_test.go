@@ -3,6 +3,8 @@ package console
 import (
 	"net/http"
 	"testing"
+
+	"amqpd/test/internal/must"
 )
 
 // deadLetters rejects messages from the queue "work", so that they are dead-lettered to the queue
@@ -14,7 +16,7 @@ func (n *console) deadLetters(count int) {
 	n.put("work", count, `{"job":%d}`)
 	var dead []map[string]any
 	n.api(http.MethodPost, "/queues/%2F/work/get", map[string]any{"count": count, "ackmode": "reject_requeue_false", "encoding": "auto"}, &dead)
-	eventually(n.t, "the dead letters", func() bool { return n.ready("graveyard") == count })
+	must.Eventually(n.t, "the dead letters", func() bool { return n.ready("graveyard") == count })
 }
 
 // transfer waits until the newest transfer's row contains the given text.
@@ -42,7 +44,7 @@ func TestRedrive(t *testing.T) {
 	p.until("the bar to move", share+" > 0")
 	p.press("Pause")
 	p.transfer("paused")
-	eventually(t, "some dead letters to be back, and others not", func() bool { left := n.ready("graveyard"); return left > 0 && left < count })
+	must.Eventually(t, "some dead letters to be back, and others not", func() bool { left := n.ready("graveyard"); return left > 0 && left < count })
 	p.press("Resume")
 	p.transfer("running")
 	p.press("Stop")
@@ -53,7 +55,7 @@ func TestRedrive(t *testing.T) {
 	p.press("Start redrive")
 	p.transfer("done")
 	p.until("the bar to be full", share+" === 100")
-	eventually(t, "all to be back", func() bool { return n.ready("graveyard") == 0 && n.ready("work") == count })
+	must.Eventually(t, "all to be back", func() bool { return n.ready("graveyard") == 0 && n.ready("work") == count })
 	p.visit("messages", "/", "work")
 	p.says("Returned by a redrive")
 }
@@ -92,7 +94,7 @@ func TestMoveWhatIsFound(t *testing.T) {
 	p.fill("Destination queue", "to")
 	p.press("Start move")
 	p.transfer("done")
-	eventually(t, "one message to be moved", func() bool { return n.ready("from") == 11 && n.ready("to") == 1 })
+	must.Eventually(t, "one message to be moved", func() bool { return n.ready("from") == 11 && n.ready("to") == 1 })
 	p.visit("messages", "/", "to")
 	p.until("the message", `document.querySelector('.payload pre')?.textContent.includes('"job": 7')`)
 }

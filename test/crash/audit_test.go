@@ -7,6 +7,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -59,11 +60,11 @@ func (a *audit) awaitDelayed() {
 	ch := a.node.Channel()
 	defer ch.Close()
 	q, err := ch.QueueDeclare("", false, true, true, false, nil)
-	must(a.t, err)
-	must(a.t, ch.QueueBind(q.Name, "probe", later, false, nil))
+	must.OK(a.t, err)
+	must.OK(a.t, ch.QueueBind(q.Name, "probe", later, false, nil))
 	deliveries, err := ch.Consume(q.Name, "", true, false, false, false, nil)
-	must(a.t, err)
-	must(a.t, ch.Publish(later, "probe", false, false, amqp.Publishing{Headers: amqp.Table{"x-delay": int32(delay)}}))
+	must.OK(a.t, err)
+	must.OK(a.t, ch.Publish(later, "probe", false, false, amqp.Publishing{Headers: amqp.Table{"x-delay": int32(delay)}}))
 	if _, ok := receive(deliveries); !ok {
 		a.t.Errorf("a message that was delayed by %d ms does not come", delay)
 	}

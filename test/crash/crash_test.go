@@ -11,6 +11,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -103,8 +104,8 @@ func (w *harness) declare() {
 	for _, q := range w.queues() {
 		queue(w.t, ch, q, true, false, arguments[q])
 	}
-	must(w.t, ch.ExchangeDeclare(later, "x-delayed-message", true, false, false, false, amqp.Table{"x-delayed-type": "direct"}))
-	must(w.t, ch.QueueBind(late, late, later, false, nil))
+	must.OK(w.t, ch.ExchangeDeclare(later, "x-delayed-message", true, false, false, false, amqp.Table{"x-delayed-type": "direct"}))
+	must.OK(w.t, ch.QueueBind(late, late, later, false, nil))
 }
 
 // flags returns the flags for the node's next start, with a random sync mode. A process crash must

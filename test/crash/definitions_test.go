@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/test/internal/must"
 )
 
 // Durable definitions survive a kill right after their declare-ok. Transient, exclusive and deleted
@@ -14,15 +16,15 @@ func TestCrash_Definitions(t *testing.T) {
 	for i := range 5 {
 		name := func(kind string) string { return fmt.Sprint(kind, i) }
 		ch := n.Channel()
-		must(t, ch.ExchangeDeclare(name("durable.x"), "topic", true, false, false, false, amqp.Table{"alternate-exchange": "amq.fanout"}))
-		must(t, ch.ExchangeDeclare(name("transient.x"), "topic", false, false, false, false, nil))
+		must.OK(t, ch.ExchangeDeclare(name("durable.x"), "topic", true, false, false, false, amqp.Table{"alternate-exchange": "amq.fanout"}))
+		must.OK(t, ch.ExchangeDeclare(name("transient.x"), "topic", false, false, false, false, nil))
 		queue(t, ch, name("durable.q"), true, false, amqp.Table{"x-max-length": int32(10)})
 		queue(t, ch, name("transient.q"), false, false, nil)
 		queue(t, ch, name("exclusive.q"), true, true, nil)
-		must(t, ch.QueueBind(name("durable.q"), "a.*", name("durable.x"), false, amqp.Table{"k": "v"}))
-		must(t, ch.QueueBind(name("durable.q"), "a.*", name("transient.x"), false, nil))
-		must(t, ch.QueueBind(name("transient.q"), "a.*", name("durable.x"), false, nil))
-		must(t, ch.ExchangeBind("amq.topic", "b.#", name("durable.x"), false, nil))
+		must.OK(t, ch.QueueBind(name("durable.q"), "a.*", name("durable.x"), false, amqp.Table{"k": "v"}))
+		must.OK(t, ch.QueueBind(name("durable.q"), "a.*", name("transient.x"), false, nil))
+		must.OK(t, ch.QueueBind(name("transient.q"), "a.*", name("durable.x"), false, nil))
+		must.OK(t, ch.ExchangeBind("amq.topic", "b.#", name("durable.x"), false, nil))
 		queue(t, ch, name("deleted.q"), true, false, nil)
 		if _, err := ch.QueueDelete(name("deleted.q"), false, false, false); err != nil {
 			t.Fatal(err)
@@ -40,11 +42,11 @@ func checkDefinitions(t *testing.T, channel func() *amqp.Channel, i int) {
 	t.Helper()
 	name := func(kind string) string { return fmt.Sprint(kind, i) }
 	ch := channel()
-	must(t, ch.ExchangeDeclare(name("durable.x"), "topic", true, false, false, false, amqp.Table{"alternate-exchange": "amq.fanout"}))
+	must.OK(t, ch.ExchangeDeclare(name("durable.x"), "topic", true, false, false, false, amqp.Table{"alternate-exchange": "amq.fanout"}))
 	queue(t, ch, name("durable.q"), true, false, amqp.Table{"x-max-length": int32(10)})
-	must(t, ch.Confirm(false))
+	must.OK(t, ch.Confirm(false))
 	confirm, err := ch.PublishWithDeferredConfirm(name("durable.x"), "a.b", false, false, amqp.Publishing{Body: []byte("routed")})
-	must(t, err)
+	must.OK(t, err)
 	if !confirm.Wait() {
 		t.Error("a publish was not confirmed")
 	}
@@ -61,13 +63,6 @@ func checkDefinitions(t *testing.T, channel func() *amqp.Channel, i int) {
 	}
 	if err := channel().ExchangeDeclarePassive(name("transient.x"), "topic", false, false, false, false, nil); !notFound(err) {
 		t.Errorf("%s is not gone: %v", name("transient.x"), err)
-	}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }
 

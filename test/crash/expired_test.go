@@ -6,6 +6,8 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/test/internal/must"
 )
 
 // Messages that expire while the node is down are dead-lettered at startup. That must wait until the
@@ -15,21 +17,21 @@ func TestCrash_ExpiredWhileDown(t *testing.T) {
 	const messages, ttl = 2000, 500
 	n := amqpd.Start(t)
 	ch := n.Channel()
-	must(t, ch.ExchangeDeclare("funeral", "fanout", true, false, false, false, nil))
+	must.OK(t, ch.ExchangeDeclare("funeral", "fanout", true, false, false, false, nil))
 	for _, q := range []string{"a.graves", "z.graves"} {
 		queue(t, ch, q, true, false, nil)
-		must(t, ch.QueueBind(q, "", "funeral", false, nil))
+		must.OK(t, ch.QueueBind(q, "", "funeral", false, nil))
 	}
 	queue(t, ch, "m.dying", true, false, amqp.Table{"x-message-ttl": int32(ttl), "x-dead-letter-exchange": "funeral"})
 	for round := range 5 {
-		must(t, ch.Confirm(false))
+		must.OK(t, ch.Confirm(false))
 		var last *amqp.DeferredConfirmation
 		for i := range messages {
 			var err error
 			last, err = ch.PublishWithDeferredConfirm("", "m.dying", false, false, amqp.Publishing{
 				DeliveryMode: amqp.Persistent, Body: []byte(strconv.Itoa(round*messages + i)),
 			})
-			must(t, err)
+			must.OK(t, err)
 		}
 		last.Wait()
 		n.Kill()
@@ -47,17 +49,17 @@ func TestCrash_ExpiredWhileDown(t *testing.T) {
 func awaitNumbers(t *testing.T, ch *amqp.Channel, queue string, from, to int) {
 	t.Helper()
 	deliveries, err := ch.Consume(queue, "", true, false, false, false, nil)
-	must(t, err)
+	must.OK(t, err)
 	for seen := map[int]bool{}; len(seen) < to-from; {
 		d, ok := receive(deliveries)
 		if !ok {
 			t.Fatalf("%s delivered %d of %d messages", queue, len(seen), to-from)
 		}
 		number, err := strconv.Atoi(string(d.Body))
-		must(t, err)
+		must.OK(t, err)
 		if number >= from {
 			seen[number] = true
 		}
 	}
-	must(t, ch.Close())
+	must.OK(t, ch.Close())
 }

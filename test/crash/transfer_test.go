@@ -10,6 +10,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -21,14 +22,14 @@ func TestCrash_Transfer(t *testing.T) {
 	ch := n.Channel()
 	queue(t, ch, "from", true, false, nil)
 	queue(t, ch, "to", true, false, nil)
-	must(t, ch.Confirm(false))
+	must.OK(t, ch.Confirm(false))
 	var last *amqp.DeferredConfirmation
 	for i := range messages {
 		var err error
 		last, err = ch.PublishWithDeferredConfirm("", "from", false, false, amqp.Publishing{
 			DeliveryMode: amqp.Persistent, Body: fmt.Appendf(nil, "%d %s", i, strings.Repeat("x", i%300)),
 		})
-		must(t, err)
+		must.OK(t, err)
 	}
 	last.Wait()
 	for kill := range kills {
@@ -75,9 +76,9 @@ func TestCrash_Transfer(t *testing.T) {
 func numbersIn(t *testing.T, ch *amqp.Channel, name string) (numbers []int) {
 	t.Helper()
 	q, err := ch.QueueDeclarePassive(name, true, false, false, false, nil)
-	must(t, err)
+	must.OK(t, err)
 	deliveries, err := ch.Consume(name, "", true, false, false, false, nil)
-	must(t, err)
+	must.OK(t, err)
 	for range q.Messages {
 		d, ok := receive(deliveries)
 		if !ok {
@@ -85,7 +86,7 @@ func numbersIn(t *testing.T, ch *amqp.Channel, name string) (numbers []int) {
 		}
 		word, _, _ := strings.Cut(string(d.Body), " ")
 		number, err := strconv.Atoi(word)
-		must(t, err)
+		must.OK(t, err)
 		numbers = append(numbers, number)
 	}
 	return numbers
@@ -110,6 +111,6 @@ func transferred(t *testing.T, n *node.Node, id string) transfer {
 
 func callTransfers(t *testing.T, n *node.Node, method, path, body string) (answer transfer) {
 	t.Helper()
-	must(t, json.Unmarshal(n.Ask(method, path, body), &answer))
+	must.OK(t, json.Unmarshal(n.Ask(method, path, body), &answer))
 	return answer
 }

@@ -19,6 +19,8 @@ import (
 	"github.com/hanwen/go-fuse/v2/fs"
 	"github.com/hanwen/go-fuse/v2/fuse"
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/test/internal/must"
 )
 
 // faultyDisk is a disk that fails writes containing given bytes. It is a loop device on a file that
@@ -184,7 +186,7 @@ func TestFailedWrite(t *testing.T) {
 			if err := last.Nack(true, false); err != nil {
 				t.Fatal(err)
 			}
-			await(t, "the node ends", ended("syncing log segment"))
+			must.Eventually(t, "the node ends", ended("syncing log segment"))
 			n.Kill()
 			b.failing.Store(nil)
 
@@ -210,8 +212,8 @@ func TestFailedWrite(t *testing.T) {
 			if err := syscall.Kill(n.Pid(), syscall.SIGTERM); err != nil {
 				t.Fatal(err)
 			}
-			await(t, "the table of definitions fails", func() bool { return b.failed.Load() > before })
-			await(t, "the node says so", func() bool { return strings.Contains(n.Log(), "folding definitions") })
+			must.Eventually(t, "the table of definitions fails", func() bool { return b.failed.Load() > before })
+			must.Eventually(t, "the node says so", func() bool { return strings.Contains(n.Log(), "folding definitions") })
 			n.Kill()
 			b.failing.Store(nil)
 			n.Restart()

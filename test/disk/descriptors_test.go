@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -48,7 +49,7 @@ func TestConnectionsLeaveFilesToTheLog(t *testing.T) {
 	p := publish(t, n, 0)
 	most := limitFiles(t, n, 200)
 	release := connect(t, n.Addr, most)
-	await(t, "connections wait", func() bool { return strings.Contains(n.Log(), "new connections wait until others close") })
+	must.Eventually(t, "connections wait", func() bool { return strings.Contains(n.Log(), "new connections wait until others close") })
 	before := p.confirmed.Load()
 	p.awaitConfirms(t, before+(32<<20)/bodySize)
 	release()
@@ -63,7 +64,7 @@ func TestNoDescriptors(t *testing.T) {
 	p := publish(t, n, 0)
 	most := limitFiles(t, n, 200)
 	release := connect(t, n.HTTP, most)
-	await(t, "there are no descriptors", func() bool { return strings.Contains(n.Log(), "no file descriptors left") })
+	must.Eventually(t, "there are no descriptors", func() bool { return strings.Contains(n.Log(), "no file descriptors left") })
 	release()
 	held := p.confirmed.Load()
 	p.awaitConfirms(t, held+200)

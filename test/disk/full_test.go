@@ -12,6 +12,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -140,16 +141,6 @@ func body(number int64) []byte {
 	return append(b, strings.Repeat("x", bodySize-len(b))...)
 }
 
-// await waits for a condition.
-func await(t *testing.T, what string, condition func() bool) {
-	t.Helper()
-	for end := time.Now().Add(node.Patience); !condition(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("timed out after %v waiting for: %s", node.Patience, what)
-		}
-	}
-}
-
 // consume expects the messages numbered [from, to), in order and once each.
 func consume(t *testing.T, n *node.Node, from, to int64) {
 	t.Helper()
@@ -212,7 +203,7 @@ func fullDisk(t *testing.T, disk string) {
 	full := func() bool {
 		return strings.Contains(n.Log(), "disk almost full") || strings.Contains(n.Log(), "disk full")
 	}
-	await(t, "the disk is full", full)
+	must.Eventually(t, "the disk is full", full)
 	held := stalled(t, p)
 	if err := os.Remove(filler); err != nil {
 		t.Fatal(err)
@@ -261,7 +252,7 @@ func TestSmallDisk(t *testing.T) {
 func stalled(t *testing.T, p *publisher) int64 {
 	t.Helper()
 	last, since := int64(-1), time.Now()
-	await(t, "no more confirms", func() bool {
+	must.Eventually(t, "no more confirms", func() bool {
 		if now := p.confirmed.Load(); now != last {
 			last, since = now, time.Now()
 		}

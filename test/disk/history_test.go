@@ -16,6 +16,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"amqpd/kv"
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -81,7 +82,7 @@ func useQueues(t *testing.T, n *node.Node, prefix string, count int) {
 func awaitSaved(t *testing.T, path string, match func(key, value []byte) bool) {
 	t.Helper()
 	copied := filepath.Join(t.TempDir(), "copy.db")
-	await(t, path+" is written", func() (found bool) {
+	must.Eventually(t, path+" is written", func() (found bool) {
 		content, _ := os.ReadFile(path)
 		db := kv.New(copied, kv.Options{})
 		defer db.Close()
@@ -176,7 +177,7 @@ func TestDamagedHistory(t *testing.T) {
 	first.Stop()
 	first.Restart() // so that each file has free pages and an older version
 	useQueues(t, first, "b", queues)
-	await(t, "the time of the stop's last sample has come", func() bool { chart, _ := publishedOver(t, first, "a-7"); return chart == 1 })
+	must.Eventually(t, "the time of the stop's last sample has come", func() bool { chart, _ := publishedOver(t, first, "a-7"); return chart == 1 })
 	records := searchTrail(t, first, "").Records
 	first.Stop()
 
@@ -251,7 +252,7 @@ func TestHistoryOnAFullDisk(t *testing.T) {
 	useQueues(t, n, "before", 1)
 	filler := fill(t, disk, 4<<20)
 	useQueues(t, n, "during", 1)
-	await(t, "the trail reports the full disk", func() bool { return strings.Contains(searchTrail(t, n, "").Problem, "MiB free") })
+	must.Eventually(t, "the trail reports the full disk", func() bool { return strings.Contains(searchTrail(t, n, "").Problem, "MiB free") })
 	remove(t, filler)
 	n.Stop()
 	n.Restart()

@@ -6,6 +6,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -41,7 +42,7 @@ func TestBacklogMovesOnAFullDisk(t *testing.T) {
 				t.Fatal(err)
 			}
 			release(t, n, disk)
-			await(t, "all messages have moved", func() bool {
+			must.Eventually(t, "all messages have moved", func() bool {
 				q, err := ch.QueueDeclarePassive(queueName, true, false, false, false, nil)
 				return err == nil && q.Messages == messages
 			})

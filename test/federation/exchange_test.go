@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/test/internal/must"
 )
 
 // backlog is the queue that the site "down" has upstream for its exchange x.
@@ -17,7 +19,7 @@ const backlog = "federation: x -> down"
 // backlogHas waits until backlog has these arguments.
 func (s site) backlogHas(arguments string) {
 	s.t.Helper()
-	eventually(s.t, func() (bool, any) {
+	must.Await(s.t, func() (bool, any) {
 		var q struct{ Arguments map[string]any }
 		_, text := s.Request("GET", "/api/queues/%2F/"+url.PathEscape(backlog), "")
 		return json.Unmarshal(text, &q) == nil && fmt.Sprint(q.Arguments) == arguments, q
@@ -40,7 +42,7 @@ func onTheWire(t *testing.T, sites []site) {
 	up.backlogHas("map[x-expires:3.6e+06 x-internal-purpose:federation x-message-ttl:600000 x-queue-type:quorum]")
 
 	far := up.Channel()
-	must(t, far.Publish("x", "a.1", false, false, amqp.Publishing{UserId: "guest", Headers: amqp.Table{"h": "v"}}))
+	must.OK(t, far.Publish("x", "a.1", false, false, amqp.Publishing{UserId: "guest", Headers: amqp.Table{"h": "v"}}))
 	d := next(t, local, "q")
 	want := amqp.Table{"h": "v", "x-received-from": []any{amqp.Table{
 		"uri": link.URI, "exchange": "x", "redelivered": false, "cluster-name": "up", "vhost": "/",
@@ -54,22 +56,22 @@ func onTheWire(t *testing.T, sites []site) {
 	down.subscribe("s", "b", nil)
 	for _, forged := range []any{[]any{int32(1)}, []any{amqp.Table{"hops": int64(-1 << 63)}}} {
 		if !down.isRabbit {
-			must(t, local.QueueBind("q", "forged", "x", false, amqp.Table{"x-bound-from": forged}))
+			must.OK(t, local.QueueBind("q", "forged", "x", false, amqp.Table{"x-bound-from": forged}))
 		}
 	}
 	down.Ask("DELETE", "/api/queues/%2F/r", "")
-	must(t, local.QueueBind("q", "c", "x", false, nil))
+	must.OK(t, local.QueueBind("q", "c", "x", false, nil))
 	up.bound("a.*", "b", "c")
 	down.Ask("DELETE", "/api/queues/%2F/s", "")
 	up.bound("a.*", "c")
 
 	// An outage keeps the messages, and drops the bindings that went away.
 	wire.cut("")
-	eventually(t, func() (bool, any) {
+	must.Await(t, func() (bool, any) {
 		list := get[[]status](down, "/api/federation-links/state/down")
 		return len(list) == 1 && list[0].Error != "", list
 	})
-	must(t, local.QueueUnbind("q", "c", "x", nil))
+	must.OK(t, local.QueueUnbind("q", "c", "x", nil))
 	publish(t, far, "x", "a.2", "kept")
 	wire.cut(up.Addr)
 	if d := next(t, local, "q"); string(d.Body) != "kept" {
@@ -82,7 +84,7 @@ func onTheWire(t *testing.T, sites []site) {
 
 	// Removing the policy deletes the link's queue and exchange, and nothing else.
 	down.Ask("DELETE", "/api/policies/%2F/fed", "")
-	eventually(t, func() (bool, any) {
+	must.Await(t, func() (bool, any) {
 		return !up.has("queues", backlog) && !up.has("exchanges", backlog+" A"), "they exist"
 	})
 	up.bound()
@@ -98,15 +100,15 @@ func TestExchange_RestartsKeepTheBacklog(t *testing.T) {
 	link, far := down.running(1)[0], up.Channel()
 
 	// A restart finds both exchanges, as after a crash halfway, and ends with one.
-	must(t, far.ExchangeDeclare(backlog+" A", "fanout", true, false, true, false, nil))
-	must(t, far.ExchangeBind(backlog+" A", "stale", "x", false, nil))
+	must.OK(t, far.ExchangeDeclare(backlog+" A", "fanout", true, false, true, false, nil))
+	must.OK(t, far.ExchangeBind(backlog+" A", "stale", "x", false, nil))
 	down.Ask("DELETE", "/api/federation-links/vhost/%2F/"+link.ID+"/"+link.Node+"/restart", "")
-	eventually(t, func() (bool, any) { return !up.has("exchanges", backlog+" A"), "A exists" })
+	must.Await(t, func() (bool, any) { return !up.has("exchanges", backlog+" A"), "A exists" })
 	up.bound("a.*")
 
 	down.Stop()
 	// An upstream with a plain fanout also queues what has made too many hops. The link drops that, and only that.
-	must(t, far.Publish("", backlog, false, false, amqp.Publishing{Headers: amqp.Table{"x-received-from": []any{amqp.Table{}}, "CC": []any{"q"}}}))
+	must.OK(t, far.Publish("", backlog, false, false, amqp.Publishing{Headers: amqp.Table{"x-received-from": []any{amqp.Table{}}, "CC": []any{"q"}}}))
 	publish(t, far, "x", "a.3", "after a stop")
 	down.Restart()
 	if d := next(t, down.Channel(), "q"); string(d.Body) != "after a stop" {
@@ -136,9 +138,9 @@ func outage(t *testing.T, up, down site) *cable {
 	up.bound("k")
 	wire.cut("")
 	far := up.Channel()
-	eventually(t, func() (bool, any) { q := inspect(t, far, backlog); return q.Consumers == 0, q })
+	must.Await(t, func() (bool, any) { q := inspect(t, far, backlog); return q.Consumers == 0, q })
 	publish(t, far, "x", "k", "waiting")
-	eventually(t, func() (bool, any) { q := inspect(t, far, backlog); return q.Messages == 1, q })
+	must.Await(t, func() (bool, any) { q := inspect(t, far, backlog); return q.Messages == 1, q })
 	return wire
 }
 
@@ -184,9 +186,9 @@ func renamedCluster(t *testing.T, sites []site) {
 	wire := outage(t, up, down)
 	down.rename("second")
 	wire.cut(up.Addr)
-	eventually(t, func() (bool, any) { return !up.has("queues", backlog), "the first queue exists" })
+	must.Await(t, func() (bool, any) { return !up.has("queues", backlog), "the first queue exists" })
 	down.rename("third")
-	eventually(t, func() (bool, any) { return !up.has("queues", "federation: x -> second"), "the second queue exists" })
+	must.Await(t, func() (bool, any) { return !up.has("queues", "federation: x -> second"), "the second queue exists" })
 	if b := up.bound("k")[0]; !strings.HasPrefix(b.Destination, "federation: x -> third") {
 		t.Errorf("the binding is %+v", b)
 	}
@@ -202,7 +204,7 @@ func options(t *testing.T, sites []site) {
 	down.federate("^(x|q|stream)$")
 	down.running(2)
 	for _, to := range [][2]string{{"x", "k"}, {"", "far"}} {
-		must(t, far.Publish(to[0], to[1], false, false, amqp.Publishing{UserId: "guest"}))
+		must.OK(t, far.Publish(to[0], to[1], false, false, amqp.Publishing{UserId: "guest"}))
 		if d := receive(t, deliveries); d.UserId != "guest" {
 			t.Errorf("through %q came %+v", to, d)
 		}
@@ -210,7 +212,7 @@ func options(t *testing.T, sites []site) {
 	for path, want := range map[string]string{
 		"/api/consumers": `"consumer_tag":"tag"`, "/api/connections": `"Federation link (upstream: u, policy: fed)"`,
 	} {
-		eventually(t, func() (bool, any) { text := string(up.Ask("GET", path, "")); return strings.Contains(text, want), text })
+		must.Await(t, func() (bool, any) { text := string(up.Ask("GET", path, "")); return strings.Contains(text, want), text })
 	}
 }
 
@@ -227,16 +229,16 @@ func forbiddenTopic(t *testing.T, sites []site) {
 // The upstream exchange is declared like the local one, so it is deleted with the link's last binding.
 func autoDeleteUpstream(t *testing.T, sites []site) {
 	up, down := sites[0], sites[1]
-	must(t, up.Channel().ExchangeDeclare("x", "topic", true, true, false, false, nil))
+	must.OK(t, up.Channel().ExchangeDeclare("x", "topic", true, true, false, false, nil))
 	local := down.subscribe("q", "k", nil)
 	down.upstream("u", up.uri(), `,"reconnect-delay":3600`)
 	down.federate("^x$")
 	up.bound("k")
 	down.running(1)
-	must(t, local.QueueUnbind("q", "k", "x", nil))
-	eventually(t, func() (bool, any) { return !up.has("exchanges", "x"), "x exists" })
-	must(t, local.QueueBind("q", "again", "x", false, nil))
-	eventually(t, func() (bool, any) { return up.has("exchanges", "x"), "x is missing" })
+	must.OK(t, local.QueueUnbind("q", "k", "x", nil))
+	must.Await(t, func() (bool, any) { return !up.has("exchanges", "x"), "x exists" })
+	must.OK(t, local.QueueBind("q", "again", "x", false, nil))
+	must.Await(t, func() (bool, any) { return up.has("exchanges", "x"), "x is missing" })
 	up.bound("again")
 }
 
@@ -244,13 +246,13 @@ func autoDeleteUpstream(t *testing.T, sites []site) {
 func chain(t *testing.T, sites []site) {
 	first, middle, last := sites[0], sites[1], sites[2]
 	near, far := middle.subscribe("q", "both", nil), last.subscribe("q", "both", nil)
-	must(t, far.QueueBind("q", "far", "x", false, nil))
+	must.OK(t, far.QueueBind("q", "far", "x", false, nil))
 	middle.upstream("u", first.uri(), "")
 	middle.federate("^x$")
 	last.upstream("u", middle.uri(), "")
 	last.federate("^x$")
 	middle.bound("both", "both", "far")
-	must(t, near.QueueBind("q", "later", "x", false, nil))
+	must.OK(t, near.QueueBind("q", "later", "x", false, nil))
 	middle.running(1)
 	first.bound("both", "later")
 	source := first.Channel()
@@ -269,7 +271,7 @@ func chain(t *testing.T, sites []site) {
 	if path, _ := next(t, far, "q").Headers["x-received-from"].([]any); len(path) != 2 || path[1].(amqp.Table)["cluster-name"] != "up" {
 		t.Errorf("x-received-from is %v", path)
 	}
-	must(t, far.QueueUnbind("q", "far", "x", nil))
+	must.OK(t, far.QueueUnbind("q", "far", "x", nil))
 	first.bound("both", "both", "later")
 }
 
@@ -352,7 +354,7 @@ func TestExchange_SetsPatternsAndVirtualHosts(t *testing.T) {
 	}
 	s.Ask("DELETE", "/api/policies/%2F/fed", "")
 	s.Ask("DELETE", "/api/parameters/federation-upstream/v/u", "")
-	eventually(t, func() (bool, any) { return !s.has("queues", "federation: y -> down:v:x"), "the queue for y exists" })
+	must.Await(t, func() (bool, any) { return !s.has("queues", "federation: y -> down:v:x"), "the queue for y exists" })
 	if l := s.running(1)[0]; l.Vhost != "w" || !s.has("queues", "federation: x -> down:v:x") || !s.has("exchanges", "y") {
 		t.Errorf("too much was removed; the link is %+v", l)
 	}
@@ -372,7 +374,7 @@ func TestUpstream_RightsAndPasswords(t *testing.T) {
 	s.subscribe("q", "k", nil)
 	s.upstream("u", "amqp://guest:s3cret@"+s.Addr, `,"reconnect-delay":3600`)
 	s.federate("^x$")
-	eventually(t, func() (bool, any) { l := s.links(); return strings.Contains(l[0].Error, "ACCESS_REFUSED"), l })
+	must.Await(t, func() (bool, any) { l := s.links(); return strings.Contains(l[0].Error, "ACCESS_REFUSED"), l })
 	s.AwaitLog("federation link is down")
 	listed, _ := binary.Run(t, "ctl", "--data-dir", s.Data(), "federation_status", "--only-down")
 	if id := s.links()[0].ID; !strings.Contains(listed, id) {
@@ -415,7 +417,7 @@ func TestExchange_ChangedSettingsMissNothing(t *testing.T) {
 	up.bound("k")
 	down.upstream("u", up.uri(), `,"message-ttl":3600000`)
 	owed := map[string]bool{}
-	eventually(t, func() (bool, any) {
+	must.Await(t, func() (bool, any) {
 		body := fmt.Sprint(len(owed))
 		owed[body] = true
 		publish(t, far, "x", "k", body)

@@ -14,6 +14,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -38,11 +39,11 @@ func (l *ledger) send(up site, n int) {
 	l.t.Helper()
 	ch := up.Channel()
 	defer ch.Close()
-	must(l.t, ch.Confirm(false))
+	must.OK(l.t, ch.Confirm(false))
 	var confirms []*amqp.DeferredConfirmation
 	for range n {
 		c, err := ch.PublishWithDeferredConfirm("x", "k", false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: fmt.Append(nil, l.sent)})
-		must(l.t, err)
+		must.OK(l.t, err)
 		confirms, l.sent = append(confirms, c), l.sent+1
 	}
 	if slices.ContainsFunc(confirms, func(c *amqp.DeferredConfirmation) bool { return !c.Wait() }) {
@@ -60,7 +61,7 @@ func (l *ledger) audit(fault string, up, down site, most int) {
 		for l.send(up, more); len(l.seen) < l.sent; {
 			d := receive(l.t, deliveries)
 			n, err := strconv.Atoi(string(d.Body))
-			must(l.t, errors.Join(err, d.Ack(false)))
+			must.OK(l.t, errors.Join(err, d.Ack(false)))
 			if l.seen[n] {
 				doubled++
 			}
@@ -68,7 +69,7 @@ func (l *ledger) audit(fault string, up, down site, most int) {
 		}
 	}
 	down.await(func(a activity) bool { return a.Counters.Pending == 0 })
-	must(l.t, ch.Close())
+	must.OK(l.t, ch.Close())
 	if l.t.Logf("%s: %d doubled", fault, doubled); doubled > most {
 		l.t.Errorf("%s: more than %d are doubled", fault, most)
 	}
@@ -77,7 +78,7 @@ func (l *ledger) audit(fault string, up, down site, most int) {
 // synced waits until the upstream has handled all acknowledgements. The confirm of a later message implies that it has stored them.
 func (l *ledger) synced(up site, queue string) {
 	l.t.Helper()
-	eventually(l.t, func() (bool, any) {
+	must.Await(l.t, func() (bool, any) {
 		q := get[struct{ Messages int }](up, "/api/queues/%2F/"+url.PathEscape(queue))
 		return q.Messages == 0, q
 	})
@@ -127,7 +128,7 @@ func TestLedger_TwoNodes(t *testing.T) {
 				if source == "q" { // it takes the messages without acknowledging them
 					consume(t, local, 0)
 				}
-				eventually(t, func() (bool, any) { q := inspect(t, far, source); return q.Consumers == 1, q })
+				must.Await(t, func() (bool, any) { q := inspect(t, far, source); return q.Consumers == 1, q })
 				before := get[[]activity](down, "/api/links")[0].Counters.Forwarded
 				wire.mute.Store(true)
 				l.send(up, perRound)
@@ -161,7 +162,7 @@ func newCluster(t *testing.T, hosts []node.Host) cluster {
 // owner waits until the nodes, except the one with the given index, agree that another runs the only link.
 func (c cluster) owner(except int) (at int) {
 	c.t.Helper()
-	eventually(c.t, func() (bool, any) {
+	must.Await(c.t, func() (bool, any) {
 		var rows []status
 		for i, s := range c.nodes {
 			if i != except {
@@ -182,7 +183,7 @@ func (c cluster) owner(except int) (at int) {
 func (c cluster) whole() int {
 	c.t.Helper()
 	for _, s := range c.nodes {
-		eventually(c.t, func() (bool, any) {
+		must.Await(c.t, func() (bool, any) {
 			code, text := s.Request("GET", "/api/health/checks/node-is-quorum-critical", "")
 			return code == 200, string(text)
 		})
@@ -240,9 +241,9 @@ func TestLedger_OwnerFails(t *testing.T) {
 			continue
 		}
 		strand := wire.strand()
-		began, restore := time.Now(), func() { must(t, syscall.Kill(victim.Pid(), syscall.SIGCONT)) }
+		began, restore := time.Now(), func() { must.OK(t, syscall.Kill(victim.Pid(), syscall.SIGCONT)) }
 		if fault == "freeze" {
-			must(t, syscall.Kill(victim.Pid(), syscall.SIGSTOP))
+			must.OK(t, syscall.Kill(victim.Pid(), syscall.SIGSTOP))
 		} else {
 			network.CutOff(at)
 			restore = network.Mend

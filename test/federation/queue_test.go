@@ -8,14 +8,15 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
 func consume(t *testing.T, ch *amqp.Channel, prefetch int) <-chan amqp.Delivery {
 	t.Helper()
-	must(t, ch.Qos(prefetch, 0, false))
+	must.OK(t, ch.Qos(prefetch, 0, false))
 	deliveries, err := ch.Consume("q", "", false, false, false, false, nil)
-	must(t, err)
+	must.OK(t, err)
 	return deliveries
 }
 
@@ -35,7 +36,7 @@ func queueOnDemand(t *testing.T, sites []site) {
 	far, local := up.subscribe("q", "k", nil), down.subscribe("q", "k", nil)
 	down.subscribe("bystander", "other", nil)
 	for i := range messages {
-		must(t, far.Publish("x", "k", false, false, amqp.Publishing{Body: fmt.Append(nil, i), Headers: amqp.Table{"CC": []any{"bystander"}}}))
+		must.OK(t, far.Publish("x", "k", false, false, amqp.Publishing{Body: fmt.Append(nil, i), Headers: amqp.Table{"CC": []any{"bystander"}}}))
 	}
 	// Both ways, so that each queue has the other's link as a consumer, if any.
 	for from, s := range map[site]site{up: down, down: up} {
@@ -44,7 +45,7 @@ func queueOnDemand(t *testing.T, sites []site) {
 	}
 	link := down.running(1)[0]
 	up.running(1)
-	eventually(t, func() (bool, any) { q := inspect(t, far, "q"); return q.Messages == messages && q.Consumers == 0, q })
+	must.Await(t, func() (bool, any) { q := inspect(t, far, "q"); return q.Messages == messages && q.Consumers == 0, q })
 
 	deliveries := consume(t, down.Channel(), 1)
 	d := receive(t, deliveries)
@@ -55,12 +56,12 @@ func queueOnDemand(t *testing.T, sites []site) {
 	if !reflect.DeepEqual(d.Headers, want) {
 		t.Errorf("the headers are %v", d.Headers)
 	}
-	eventually(t, func() (bool, any) { q := inspect(t, far, "q"); return q.Consumers == 0, q })
+	must.Await(t, func() (bool, any) { q := inspect(t, far, "q"); return q.Consumers == 0, q })
 	if q := inspect(t, far, "q"); q.Messages < messages-3*prefetch && !down.isRabbit {
 		t.Errorf("a busy consumer left only %d messages upstream", q.Messages)
 	}
 	for i := 1; i < messages; i++ {
-		must(t, d.Ack(false))
+		must.OK(t, d.Ack(false))
 		if d = receive(t, deliveries); string(d.Body) != fmt.Sprint(i) {
 			t.Fatalf("got %q, want %d", d.Body, i)
 		}
@@ -82,7 +83,7 @@ func queueVisits(t *testing.T, sites []site) {
 	for i := range 3 {
 		ch := sites[i%2].Channel()
 		path = receive(t, consume(t, ch, 1)).Headers["x-received-from"].([]any)
-		must(t, ch.Close())
+		must.OK(t, ch.Close())
 	}
 	if len(path) != 2 || path[0].(amqp.Table)["visit-count"] != int64(2) {
 		t.Errorf("x-received-from is %v", path)
@@ -106,7 +107,7 @@ func quorumQueuesBothWays(t *testing.T, sites []site) {
 		s.federate("^q$")
 	}
 	ch := sites[0].Channel()
-	eventually(t, func() (bool, any) { q := inspect(t, ch, "q"); return q.Consumers == 2, q })
+	must.Await(t, func() (bool, any) { q := inspect(t, ch, "q"); return q.Consumers == 2, q })
 	for i := range messages {
 		publish(t, ch, "", "q", fmt.Sprint(i))
 	}
@@ -132,7 +133,7 @@ func TestQueue_PausesWithLargeMessages(t *testing.T) {
 	up, down := start(t, "up"), start(t, "down")
 	far := up.subscribe("q", "k", nil)
 	for range messages {
-		must(t, far.Publish("", "q", false, false, amqp.Publishing{Body: make([]byte, 256<<10)}))
+		must.OK(t, far.Publish("", "q", false, false, amqp.Publishing{Body: make([]byte, 256<<10)}))
 	}
 	deliveries := consume(t, down.subscribe("q", "k", nil), 1)
 	down.upstream("u", up.uri(), `,"ack-mode":"no-ack"`)
@@ -140,7 +141,7 @@ func TestQueue_PausesWithLargeMessages(t *testing.T) {
 	d := receive(t, deliveries)
 	down.await(func(a activity) bool { return a.Counters.Forwarded > 1 && a.Counters.Pending == 0 })
 	for range messages - 1 {
-		must(t, d.Ack(false))
+		must.OK(t, d.Ack(false))
 		d = receive(t, deliveries)
 	}
 	if a := get[[]activity](down, "/api/links")[0]; a.Error != "" {
@@ -156,10 +157,10 @@ func TestQueue_GivesBackWhatNoConsumerWants(t *testing.T) {
 	consume(t, local, 1)
 	down.upstream("u", up.uri(), "")
 	down.federate("^q$")
-	eventually(t, func() (bool, any) { q := inspect(t, far, "q"); return q.Consumers == 1, q })
-	must(t, local.Close())
+	must.Await(t, func() (bool, any) { q := inspect(t, far, "q"); return q.Consumers == 1, q })
+	must.OK(t, local.Close())
 	for range 100 {
 		publish(t, far, "", "q", "")
 	}
-	eventually(t, func() (bool, any) { q := inspect(t, far, "q"); return q.Consumers == 0 && q.Messages == 100, q })
+	must.Await(t, func() (bool, any) { q := inspect(t, far, "q"); return q.Consumers == 0 && q.Messages == 100, q })
 }

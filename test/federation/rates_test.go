@@ -10,6 +10,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -27,7 +28,7 @@ func (s site) cpu() time.Duration {
 	pid, err := strconv.Atoi(get[[]struct {
 		Pid string `json:"os_pid"`
 	}](s, "/api/nodes?columns=os_pid")[0].Pid)
-	must(s.t, err)
+	must.OK(s.t, err)
 	return node.ProcessorTime(s.t, pid)
 }
 
@@ -65,12 +66,12 @@ func moveBacklogs(t *testing.T, up, down site, messages int) {
 		wire.cut("")
 		m := amqp.Publishing{DeliveryMode: amqp.Persistent, Body: make([]byte, size)}
 		for range messages {
-			must(t, far.Publish("x", "k", false, false, m))
+			must.OK(t, far.Publish("x", "k", false, false, m))
 		}
-		eventually(t, func() (bool, any) { q := inspect(t, far, backlog); return q.Messages == messages, q })
+		must.Await(t, func() (bool, any) { q := inspect(t, far, backlog); return q.Messages == messages, q })
 		near, remote := down.cpu(), up.cpu()
 		wire.cut(up.Addr)
-		eventually(t, func() (bool, any) { return inspect(t, far, backlog).Messages < messages, "nothing moves" })
+		must.Await(t, func() (bool, any) { return inspect(t, far, backlog).Messages < messages, "nothing moves" })
 		began := time.Now()
 		for inspect(t, local, "q").Messages < messages {
 			time.Sleep(50 * time.Millisecond) // asking more often would count
@@ -79,7 +80,7 @@ func moveBacklogs(t *testing.T, up, down site, messages int) {
 		t.Logf("%d bytes: %.0f messages/s; %v a message on the link's node, %v upstream",
 			size, float64(messages)/took.Seconds(), (down.cpu()-near)/each, (up.cpu()-remote)/each)
 		_, err := local.QueuePurge("q", false)
-		must(t, err)
+		must.OK(t, err)
 	}
 }
 
@@ -101,10 +102,10 @@ func TestRates_Idle(t *testing.T) {
 			}
 			down.DeclareQueues(queues)
 			for _, name := range queues {
-				must(t, local.ExchangeDeclare(name, "fanout", false, false, false, false, nil))
-				must(t, local.QueueBind(name, "", name, false, nil))
+				must.OK(t, local.ExchangeDeclare(name, "fanout", false, false, false, false, nil))
+				must.OK(t, local.QueueBind(name, "", name, false, nil))
 				_, err := local.Consume(name, "", false, false, false, false, nil)
-				must(t, err)
+				must.OK(t, err)
 			}
 			total := func() (cpu time.Duration, rss int64) {
 				for _, s := range sites {
@@ -122,7 +123,7 @@ func TestRates_Idle(t *testing.T) {
 			began := time.Now()
 			down.upstream("u", up.uri(), "")
 			down.federate("^idle")
-			eventually(t, func() (bool, any) {
+			must.Await(t, func() (bool, any) {
 				time.Sleep(time.Second)
 				n := strings.Count(string(down.Ask("GET", "/api/links?columns=state", "")), "running")
 				return n == links, n
@@ -130,7 +131,7 @@ func TestRates_Idle(t *testing.T) {
 			t.Logf("all links ran after %v", time.Since(began).Round(time.Second))
 			idle(fmt.Sprint(links, " idle links"))
 			down.Ask("DELETE", "/api/policies/%2F/fed", "")
-			eventually(t, func() (bool, any) {
+			must.Await(t, func() (bool, any) {
 				time.Sleep(time.Second)
 				left := strings.Count(string(up.Ask("GET", "/api/queues?columns=name", "")), "federation: ")
 				return left == 0, fmt.Sprint(left, " queues are not cleaned up")

@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"amqpd/test/internal/must"
 )
 
 // An upstream without a virtual host means its own. With bind-nowait, a refused binding keeps no other away.
@@ -26,7 +28,7 @@ func TestUpstream_OwnVhostAndBindNoWait(t *testing.T) {
 		t.Errorf("an upstream above the limit: %d %s", status, text)
 	}
 	n.Ask("PUT", "/api/policies/shop/f", `{"pattern":"^amq.topic$","definition":{"federation-upstream":"u"}}`)
-	eventually(t, func() (bool, any) {
+	must.Await(t, func() (bool, any) {
 		made := strings.Count(string(n.Ask("GET", "/api/exchanges/shop/far/bindings/source", "")), `"routing_key"`)
 		return made == keys-1, made
 	})

@@ -15,10 +15,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -47,7 +47,7 @@ func (s site) rename(name string) { s.Ask("PUT", "/api/cluster-name", `{"name":"
 func (s site) alarm(on bool) {
 	s.t.Helper()
 	s.Ask("PUT", "/api/settings/disk-free-limit", map[bool]string{true: `{"value":"1000000GB"}`, false: `{"value":"0"}`}[on])
-	eventually(s.t, func() (bool, any) {
+	must.Await(s.t, func() (bool, any) {
 		text := string(s.Ask("GET", "/api/nodes?columns=disk_free_alarm", ""))
 		return strings.Contains(text, fmt.Sprint(on)), text
 	})
@@ -62,7 +62,7 @@ type activity struct {
 // await waits until the site has one link, and wanted accepts it.
 func (s site) await(wanted func(activity) bool) {
 	s.t.Helper()
-	eventually(s.t, func() (bool, any) {
+	must.Await(s.t, func() (bool, any) {
 		list := get[[]activity](s, "/api/links")
 		return len(list) == 1 && wanted(list[0]), list
 	})
@@ -89,16 +89,16 @@ func (s site) federate(pattern string) {
 func (s site) subscribe(queue, key string, arguments amqp.Table) *amqp.Channel {
 	s.t.Helper()
 	ch := s.Channel()
-	must(s.t, ch.ExchangeDeclare("x", "topic", true, false, false, false, nil))
+	must.OK(s.t, ch.ExchangeDeclare("x", "topic", true, false, false, false, nil))
 	_, err := ch.QueueDeclare(queue, true, false, false, false, arguments)
-	must(s.t, err)
-	must(s.t, ch.QueueBind(queue, key, "x", false, nil))
+	must.OK(s.t, err)
+	must.OK(s.t, ch.QueueBind(queue, key, "x", false, nil))
 	return ch
 }
 
 func get[T any](s site, path string) (v T) {
 	s.t.Helper()
-	must(s.t, json.Unmarshal(s.Ask("GET", path, ""), &v))
+	must.OK(s.t, json.Unmarshal(s.Ask("GET", path, ""), &v))
 	return v
 }
 
@@ -109,7 +109,7 @@ func (s site) links() []status { return get[[]status](s, "/api/federation-links"
 // running waits until there are n links and all of them run.
 func (s site) running(n int) (list []status) {
 	s.t.Helper()
-	eventually(s.t, func() (bool, any) {
+	must.Await(s.t, func() (bool, any) {
 		list = s.links()
 		return len(list) == n && !slices.ContainsFunc(list, func(l status) bool { return l.Status != "running" }), list
 	})
@@ -125,7 +125,7 @@ type binding struct {
 // bound waits until the bindings from x have these keys, which must be sorted.
 func (s site) bound(keys ...string) (list []binding) {
 	s.t.Helper()
-	eventually(s.t, func() (bool, any) {
+	must.Await(s.t, func() (bool, any) {
 		list = get[[]binding](s, "/api/exchanges/%2F/x/bindings/source")
 		var have []string
 		for _, b := range list {
@@ -146,43 +146,24 @@ func (s site) has(kind, name string) bool {
 func (s site) as(user, password, method, path, body string) int {
 	s.t.Helper()
 	request, err := http.NewRequest(method, "http://"+s.HTTP+path, strings.NewReader(body))
-	must(s.t, err)
+	must.OK(s.t, err)
 	request.SetBasicAuth(user, password)
 	request.Header.Set("Content-Type", "application/json")
 	response, err := http.DefaultClient.Do(request)
-	must(s.t, err)
+	must.OK(s.t, err)
 	response.Body.Close()
 	return response.StatusCode
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// eventually waits until check returns true. Its second result is shown if that never happens.
-func eventually(t *testing.T, check func() (bool, any)) {
-	t.Helper()
-	for deadline := time.Now().Add(2 * node.Patience); ; time.Sleep(10 * time.Millisecond) {
-		if ok, state := check(); ok {
-			return
-		} else if time.Now().After(deadline) {
-			t.Fatalf("still waiting: %+v", state)
-		}
-	}
-}
-
 func publish(t *testing.T, ch *amqp.Channel, exchange, key, body string) {
 	t.Helper()
-	must(t, ch.Publish(exchange, key, false, false, amqp.Publishing{Body: []byte(body)}))
+	must.OK(t, ch.Publish(exchange, key, false, false, amqp.Publishing{Body: []byte(body)}))
 }
 
 // next waits for a message of a queue.
 func next(t *testing.T, ch *amqp.Channel, queue string) (d amqp.Delivery) {
 	t.Helper()
-	eventually(t, func() (ok bool, state any) {
+	must.Await(t, func() (ok bool, state any) {
 		d, ok, state = ch.Get(queue, true)
 		return ok, state
 	})
@@ -193,7 +174,7 @@ func next(t *testing.T, ch *amqp.Channel, queue string) (d amqp.Delivery) {
 func inspect(t *testing.T, ch *amqp.Channel, queue string) amqp.Queue {
 	t.Helper()
 	q, err := ch.QueueDeclarePassive(queue, true, false, false, false, nil)
-	must(t, err)
+	must.OK(t, err)
 	return q
 }
 
@@ -211,7 +192,7 @@ func newCable(t *testing.T, target string) *cable { return newCableOn(t, "127.0.
 
 func newCableOn(t *testing.T, host, target string) *cable {
 	l, err := net.Listen("tcp", host+":0")
-	must(t, err)
+	must.OK(t, err)
 	c := &cable{uri: "amqp://guest:guest@" + l.Addr().String(), target: target}
 	t.Cleanup(func() { l.Close(); c.cut("") })
 	go func() {

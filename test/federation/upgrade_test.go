@@ -7,6 +7,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -41,13 +42,13 @@ func TestUpgrade_LinksWaitForAllNodes(t *testing.T) {
 		s.SetBinary(binary)
 		s.Restart()
 		if i < len(nodes)-1 {
-			eventually(t, func() (bool, any) {
+			must.Await(t, func() (bool, any) {
 				text := string(s.Ask("GET", "/api/links", ""))
 				return strings.Count(text, "once all nodes of the cluster are upgraded") == 5, text
 			})
 		}
 	}
-	eventually(t, func() (bool, any) {
+	must.Await(t, func() (bool, any) {
 		text := string(first.Ask("GET", "/api/links", ""))
 		return strings.Count(text, `"running"`) == 3 && strings.Count(text, "sets it again") == 2, text
 	})
@@ -66,8 +67,8 @@ func TestUpgrade_UpstreamWithoutTheExchangeType(t *testing.T) {
 	up, down := site{Node: released(t).Start(t), t: t}, start(t, "down")
 	wire := outage(t, up, down)
 	far, hop := up.Channel(), amqp.Table{"x-received-from": []any{amqp.Table{"cluster-name": "elsewhere"}}}
-	must(t, far.Publish("x", "k", false, false, amqp.Publishing{Headers: hop}))
-	eventually(t, func() (bool, any) { q := inspect(t, far, backlog); return q.Messages == 2, q })
+	must.OK(t, far.Publish("x", "k", false, false, amqp.Publishing{Headers: hop}))
+	must.Await(t, func() (bool, any) { q := inspect(t, far, backlog); return q.Messages == 2, q })
 	wire.cut(up.Addr)
 	flows(t, up, down)
 }

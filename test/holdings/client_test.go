@@ -16,6 +16,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -37,16 +38,9 @@ type client struct {
 
 func connect(t *testing.T, n *node.Node) *client {
 	c := &client{n, t, n.Channel()}
-	c.must(c.ch.Confirm(false))
-	c.must(c.ch.Qos(1000, 0, false))
+	must.OK(c.t, c.ch.Confirm(false))
+	must.OK(c.t, c.ch.Qos(1000, 0, false))
 	return c
-}
-
-func (c *client) must(err error) {
-	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
 }
 
 func (c *client) equal(what string, got, want any) {
@@ -56,19 +50,10 @@ func (c *client) equal(what string, got, want any) {
 	}
 }
 
-func (c *client) eventually(what string, ok func() bool) {
-	c.t.Helper()
-	for deadline := time.Now().Add(node.Patience); !ok(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			c.t.Fatalf("timeout: %s", what)
-		}
-	}
-}
-
 // shows waits until a resource of the HTTP API contains a text.
 func (c *client) shows(path, text string) {
 	c.t.Helper()
-	c.eventually(path+" shows "+text, func() bool {
+	must.Eventually(c.t, path+" shows "+text, func() bool {
 		_, body := c.Request(http.MethodGet, "/api/"+path, "")
 		return strings.Contains(string(body), text)
 	})
@@ -76,7 +61,7 @@ func (c *client) shows(path, text string) {
 
 func (c *client) get(path string, answer any) {
 	c.t.Helper()
-	c.must(json.Unmarshal(c.Ask(http.MethodGet, "/api/"+path, ""), answer))
+	must.OK(c.t, json.Unmarshal(c.Ask(http.MethodGet, "/api/"+path, ""), answer))
 }
 
 func (c *client) name() string {
@@ -102,7 +87,7 @@ func (c *client) backup() (file string) {
 func (c *client) declare(queue string, arguments amqp.Table) {
 	c.t.Helper()
 	_, err := c.ch.QueueDeclare(queue, true, false, false, false, arguments)
-	c.must(err)
+	must.OK(c.t, err)
 }
 
 func (c *client) shovel(name, uri, from, to string) {
@@ -115,7 +100,7 @@ func (c *client) shovel(name, uri, from, to string) {
 func (c *client) send(exchange, key, body string, headers amqp.Table) bool {
 	c.t.Helper()
 	confirm, err := c.ch.PublishWithDeferredConfirm(exchange, key, false, false, amqp.Publishing{DeliveryMode: 2, Headers: headers, Body: []byte(body)})
-	c.must(err)
+	must.OK(c.t, err)
 	return confirm.Wait()
 }
 
@@ -127,10 +112,10 @@ func (c *client) put(queue, body string, headers amqp.Table) {
 // hold waits for a queue's next message, and does not acknowledge it.
 func (c *client) hold(queue string) (d amqp.Delivery) {
 	c.t.Helper()
-	c.eventually("a message in "+queue, func() (found bool) {
+	must.Eventually(c.t, "a message in "+queue, func() (found bool) {
 		var err error
 		d, found, err = c.ch.Get(queue, false)
-		c.must(err)
+		must.OK(c.t, err)
 		return found
 	})
 	return d
@@ -144,11 +129,11 @@ func (c *client) take(queue string, bodies ...string) {
 			c.put(queue, want, nil)
 		}
 		d := c.hold(queue)
-		c.must(d.Ack(false))
+		must.OK(c.t, d.Ack(false))
 		c.equal("the next message of "+queue, string(d.Body), want)
 	}
 	_, err := c.ch.QueueDeclarePassive(queue, true, false, false, false, nil) // it follows the last ack
-	c.must(err)
+	must.OK(c.t, err)
 }
 
 // read consumes the next messages of a stream.
@@ -156,13 +141,13 @@ func (c *client) read(stream string, arguments amqp.Table, bodies ...string) {
 	c.t.Helper()
 	ch := connect(c.t, c.Node).ch
 	deliveries, err := ch.Consume(stream, "", false, false, false, false, arguments)
-	c.must(err)
+	must.OK(c.t, err)
 	for _, want := range bodies {
 		d := c.next(deliveries)
 		c.equal("the next message of "+stream, string(d.Body), want)
-		c.must(d.Ack(false))
+		must.OK(c.t, d.Ack(false))
 	}
-	c.must(ch.Close())
+	must.OK(c.t, ch.Close())
 }
 
 func (c *client) next(deliveries <-chan amqp.Delivery) (d amqp.Delivery) {
@@ -198,7 +183,7 @@ func (c *client) device(id string, clean bool, will string) *device {
 	for _, l := range overview.Listeners {
 		if l.Node == overview.Node && l.Protocol == "mqtt" {
 			conn, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", l.Port))
-			c.must(err)
+			must.OK(c.t, err)
 			d.conn, d.in = conn, bufio.NewReader(conn)
 		}
 	}
@@ -216,13 +201,13 @@ func (c *client) device(id string, clean bool, will string) *device {
 
 // call sends a packet and waits for the answer.
 func (d *device) call(first byte, rest string) {
-	d.c.must(d.conn.SetDeadline(time.Now().Add(node.Patience)))
+	must.OK(d.c.t, d.conn.SetDeadline(time.Now().Add(node.Patience)))
 	_, err := d.conn.Write(append(binary.AppendUvarint([]byte{first}, uint64(len(rest))), rest...))
-	d.c.must(err)
+	must.OK(d.c.t, err)
 	_, err = d.in.ReadByte()
-	d.c.must(err)
+	must.OK(d.c.t, err)
 	size, err := binary.ReadUvarint(d.in)
-	d.c.must(err)
+	must.OK(d.c.t, err)
 	_, err = io.CopyN(io.Discard, d.in, int64(size))
-	d.c.must(err)
+	must.OK(d.c.t, err)
 }

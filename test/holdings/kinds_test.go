@@ -13,6 +13,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"amqpd/internal/holdings"
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -53,7 +54,7 @@ var samples = map[string]sample{
 	"delayed messages": {"", func(c *client) {
 		c.declare("delayed", amqp.Table{"x-delayed-delivery": true, "x-delayed-retry-min": hour})
 		c.put("delayed", "failed", nil)
-		c.must(c.hold("delayed").Reject(true))
+		must.OK(c.t, c.hold("delayed").Reject(true))
 		c.put("delayed", "late", amqp.Table{"x-delay": hour})
 	}, func(c *client) {
 		c.shows("queues/%2F/delayed?columns=messages_delayed", ":2}")
@@ -113,7 +114,7 @@ var samples = map[string]sample{
 		c.read("named", fromFirst, "7", "8")
 	}},
 	"messages of delayed exchanges": {"", func(c *client) {
-		c.must(c.ch.ExchangeDeclare("later", "x-delayed-message", true, false, false, false, amqp.Table{"x-delayed-type": "fanout"}))
+		must.OK(c.t, c.ch.ExchangeDeclare("later", "x-delayed-message", true, false, false, false, amqp.Table{"x-delayed-type": "fanout"}))
 		c.send("later", "", "late", amqp.Table{"x-delay": hour})
 	}, func(c *client) {
 		c.shows("exchanges/%2F/later?columns=messages_delayed", ":1}")
@@ -127,7 +128,7 @@ var samples = map[string]sample{
 	}},
 	"delayed wills": {"KindWill", func(c *client) {
 		c.declare("wills", nil)
-		c.must(c.ch.QueueBind("wills", "gone", "amq.topic", false, nil))
+		must.OK(c.t, c.ch.QueueBind("wills", "gone", "amq.topic", false, nil))
 		c.device("buoy", true, "sunk").conn.Close()
 		c.shows("backup/state", "sunk")
 	}, func(c *client) {
@@ -137,7 +138,7 @@ var samples = map[string]sample{
 	}},
 	"session states": {"KindSession", func(c *client) {
 		c.declare("meters", nil)
-		c.must(c.ch.QueueBind("meters", "kwh", "amq.topic", false, nil))
+		must.OK(c.t, c.ch.QueueBind("meters", "kwh", "amq.topic", false, nil))
 		d := c.device("meter", false, "")
 		d.call(0x34, field("kwh")+"\x00\x07\x00once") // with QoS 2, and never released
 		d.conn.Close()
@@ -161,11 +162,11 @@ var samples = map[string]sample{
 		c.take("fed", "1")
 	}},
 	"recent histories": {"", func(c *client) {
-		c.must(c.ch.ExchangeDeclare("recent", "x-recent-history", true, false, false, false, nil))
+		must.OK(c.t, c.ch.ExchangeDeclare("recent", "x-recent-history", true, false, false, false, nil))
 		c.send("recent", "", "old", nil)
 	}, func(c *client) {
 		c.declare("newcomer", nil)
-		c.must(c.ch.QueueBind("newcomer", "", "recent", false, nil))
+		must.OK(c.t, c.ch.QueueBind("newcomer", "", "recent", false, nil))
 		c.take("newcomer", "old")
 	}},
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/test/internal/must"
 )
 
 // ledger publishes numbers through every way in which the broker moves messages by itself, and remembers which
@@ -63,14 +65,14 @@ func (l *ledger) soFar() map[string]bool {
 // advance waits for more confirms.
 func (l *ledger) advance() {
 	before := len(l.soFar())
-	l.c.eventually("the traffic goes on", func() bool { return len(l.soFar()) >= before+20 })
+	must.Eventually(l.c.t, "the traffic goes on", func() bool { return len(l.soFar()) >= before+20 })
 }
 
 // account consumes the ledger's messages until all that are owed have arrived.
 func (c *client) account(owed map[string]bool) {
 	c.t.Helper()
 	deliveries, err := c.Channel().Consume("exit", "", true, false, false, false, nil)
-	c.must(err)
+	must.OK(c.t, err)
 	defer func(all int) { c.t.Logf("%d of %d confirmed messages are missing", len(owed), all) }(len(owed))
 	for len(owed) > 0 {
 		d := c.next(deliveries)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"amqpd/internal/holdings"
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -21,7 +22,7 @@ func fill(t *testing.T, n *node.Node, wanted func(holdings.Kind) bool) (c *clien
 		}
 	}
 	declareRoute(maker)
-	return connect(t, n), func() { maker.must(maker.ch.Close()) }
+	return connect(t, n), func() { must.OK(maker.t, maker.ch.Close()) }
 }
 
 // check checks the samples of some kinds.
@@ -52,10 +53,10 @@ func TestRollback(t *testing.T) {
 	owed, file := traffic.soFar(), c.backup()
 	release()
 	c.check(every)
-	c.must(c.ch.ExchangeDeclare("brief", "fanout", true, true, false, false, nil))
-	c.must(c.ch.QueueBind("log", "newer", "brief", false, nil))
-	c.must(c.ch.QueueBind("ready", "newer", "later", false, nil))
-	c.must(c.ch.ExchangeBind("later", "newer", "amq.direct", false, nil))
+	must.OK(c.t, c.ch.ExchangeDeclare("brief", "fanout", true, true, false, false, nil))
+	must.OK(c.t, c.ch.QueueBind("log", "newer", "brief", false, nil))
+	must.OK(c.t, c.ch.QueueBind("ready", "newer", "later", false, nil))
+	must.OK(c.t, c.ch.ExchangeBind("later", "newer", "amq.direct", false, nil))
 	bindings := string(c.Ask(http.MethodGet, "/api/bindings", ""))
 	c.run(0, "restore", "--replace", file)
 	traffic.advance()
@@ -110,11 +111,11 @@ func TestHandOver(t *testing.T) {
 			traffic := startLedger(c)
 			if operation == "drain" {
 				c.Ask(http.MethodPost, "/api/nodes/"+name+"/actions", `{"action":"drain","move_queues":true}`)
-				c.eventually("the node leads no queue", func() bool { return c.standing(name).Leads+len(c.standing(name).Alone) == 0 })
+				must.Eventually(c.t, "the node leads no queue", func() bool { return c.standing(name).Leads+len(c.standing(name).Alone) == 0 })
 				old.Stop()
 			} else {
 				c.Ask(http.MethodPost, "/api/nodes/"+name+"/actions", `{"action":"leave"}`)
-				c.eventually("the node has no replica", func() bool { return c.standing(name).Replicas == 0 })
+				must.Eventually(c.t, "the node has no replica", func() bool { return c.standing(name).Replicas == 0 })
 				old.run(0, "ctl", "stop_app")
 				old.run(0, "ctl", "reset")
 			}
@@ -159,7 +160,7 @@ func TestRestore_PausesLinks(t *testing.T) {
 	c.shovel("local", "amqp://", "in", "done")
 	c.Ask(http.MethodPut, "/api/parameters/federation-upstream/%2F/far", `{"value":{"uri":"`+uri+`"}}`)
 	c.Ask(http.MethodPut, "/api/policies/%2F/far", `{"pattern":"^amq.fanout$","definition":{"federation-upstream":"far"}}`)
-	c.must(c.ch.QueueBind("done", "", "amq.fanout", false, nil))
+	must.OK(c.t, c.ch.QueueBind("done", "", "amq.fanout", false, nil))
 	far.shows("exchanges/%2F/amq.fanout/bindings/source", "federation")
 	states := func(federation, local, pull string) {
 		t.Helper()
@@ -211,7 +212,7 @@ func TestRemoval_NeedsForceAndIsFinal(t *testing.T) {
 	grow(t, cluster, "--cluster-witness")
 	witness := &client{Node: grow(t, cluster, "--cluster-witness"), t: t}
 	witness.Ask(http.MethodPost, "/api/nodes/"+name+"/actions", `{"action":"leave"}`)
-	witness.eventually("the table counts as a replica", func() bool { return witness.standing(name).Replicas == 1 })
+	must.Eventually(witness.t, "the table counts as a replica", func() bool { return witness.standing(name).Replicas == 1 })
 	old.Stop()
 	witness.refusesToForget(name, "retained messages")
 	witness.Ask(http.MethodDelete, "/api/nodes/"+name+"?queues=true", "")
@@ -224,7 +225,7 @@ func TestRemoval_NeedsForceAndIsFinal(t *testing.T) {
 }
 
 func (c *client) refusesToForget(name, reason string) {
-	c.eventually("the removal is refused", func() bool {
+	must.Eventually(c.t, "the removal is refused", func() bool {
 		out, code := amqpd.Run(c.t, "ctl", "forget_cluster_node", name, "--data-dir", c.Data())
 		c.equal("the node is removed", code == 0, false)
 		return strings.Contains(out, reason)

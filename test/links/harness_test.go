@@ -4,7 +4,6 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"flag"
-	"fmt"
 	"maps"
 	"net"
 	"os"
@@ -17,6 +16,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -36,27 +36,6 @@ type site struct {
 }
 
 func startSite(t *testing.T, flags ...string) site { return site{binary.Start(t, flags...), t} }
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// await waits until holds returns true. Its other result describes the state for a failure.
-func await(t *testing.T, what string, holds func() (bool, any)) {
-	t.Helper()
-	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
-		ok, state := holds()
-		if ok {
-			return
-		}
-		if time.Since(began) > 2*node.Patience {
-			t.Fatalf("timeout: %s; it is %+v", what, state)
-		}
-	}
-}
 
 // valueOf returns the body that sets a shovel between the queues NAME.in and NAME.out of the node. A nil removes a key.
 func valueOf(name string, keys object) string {
@@ -95,7 +74,7 @@ func (s site) status(name string) shovelStatus {
 
 func (s site) awaitStatus(name, what string, holds func(shovelStatus) bool) (last shovelStatus) {
 	s.t.Helper()
-	await(s.t, "shovel "+name+" "+what, func() (bool, any) { last = s.status(name); return holds(last), last })
+	must.Await(s.t, func() (bool, any) { last = s.status(name); return holds(last), []any{name, what, last} })
 	return last
 }
 
@@ -137,12 +116,12 @@ func (s site) publish(exchange, key string, messages ...amqp.Publishing) {
 	s.t.Helper()
 	ch := s.Channel()
 	defer ch.Close()
-	check(s.t, ch.Confirm(false))
+	must.OK(s.t, ch.Confirm(false))
 	confirms := make([]*amqp.DeferredConfirmation, len(messages))
 	for i, m := range messages {
 		var err error
 		confirms[i], err = ch.PublishWithDeferredConfirm(exchange, key, false, false, m)
-		check(s.t, err)
+		must.OK(s.t, err)
 	}
 	for _, c := range confirms {
 		if !c.Wait() {
@@ -157,13 +136,13 @@ func (s site) take(queue string, n int) (taken []amqp.Delivery) {
 	ch := s.Channel()
 	defer ch.Close()
 	deliveries, err := ch.Consume(queue, "", false, false, false, false, nil)
-	check(s.t, err)
+	must.OK(s.t, err)
 	for len(taken) < n {
 		select {
 		case d := <-deliveries:
 			// A quorum queue of RabbitMQ forgets the last of many single acknowledgements when their channel closes.
 			if taken = append(taken, d); len(taken) == n || len(taken)%500 == 0 {
-				check(s.t, d.Ack(true))
+				must.OK(s.t, d.Ack(true))
 			}
 		case <-time.After(node.Patience):
 			s.t.Fatalf("%s has %d messages, want %d", queue, len(taken), n)
@@ -188,24 +167,24 @@ func (s site) expect(queue string, from, to int) {
 func (s site) ready(queue string) int {
 	s.t.Helper()
 	c, err := s.Dial()
-	check(s.t, err)
+	must.OK(s.t, err)
 	defer c.Close()
 	ch, err := c.Channel()
-	check(s.t, err)
+	must.OK(s.t, err)
 	q, err := ch.QueueDeclarePassive(queue, true, false, false, false, nil)
-	check(s.t, err)
+	must.OK(s.t, err)
 	return q.Messages
 }
 
 func (s site) awaitReady(queue string, n int) {
 	s.t.Helper()
-	await(s.t, fmt.Sprint(queue, " has ", n), func() (bool, any) { have := s.ready(queue); return have == n, have })
+	must.Await(s.t, func() (bool, any) { have := s.ready(queue); return have == n, have })
 }
 
 // awaitConnections waits until the node has n connections of shovels.
 func (s site) awaitConnections(n int) {
 	s.t.Helper()
-	await(s.t, fmt.Sprint("shovels have ", n, " connections"), func() (bool, any) {
+	must.Await(s.t, func() (bool, any) {
 		text := string(s.Ask("GET", "/api/connections?columns=user_provided_name", ""))
 		return strings.Count(text, "Shovel ") == n, text
 	})
@@ -218,7 +197,7 @@ func (s site) ctl(arguments ...string) (out string, code int) {
 func (s site) alarm(on bool) {
 	s.t.Helper()
 	s.Ask("PUT", "/api/settings/disk-free-limit", map[bool]string{true: `{"value":"1000000GB"}`, false: `{"value":"0"}`}[on])
-	await(s.t, "the alarm changes", func() (bool, any) {
+	must.Await(s.t, func() (bool, any) { // until the alarm changes
 		text := string(s.Ask("GET", "/api/nodes?columns=disk_free_alarm", ""))
 		return strings.Contains(text, strconv.FormatBool(on)), text
 	})
@@ -240,7 +219,7 @@ type wire struct {
 func newWire(t *testing.T, target string, config *tls.Config) *wire {
 	host, _, _ := net.SplitHostPort(target)
 	l, err := net.Listen("tcp", host+":0")
-	check(t, err)
+	must.OK(t, err)
 	if config != nil {
 		l = tls.NewListener(l, config)
 	}

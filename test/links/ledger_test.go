@@ -11,6 +11,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -23,7 +24,7 @@ const (
 func (s site) audit(queue string, from, to int) (doubled int) {
 	s.t.Helper()
 	seen := map[int]bool{}
-	await(s.t, "no message is lost", func() (bool, any) {
+	must.Await(s.t, func() (bool, any) { // until no message is lost
 		for _, d := range s.take(queue, s.ready(queue)) {
 			if n, _ := strconv.Atoi(string(d.Body)); n < from || seen[n] {
 				doubled++
@@ -146,8 +147,8 @@ func eachOutage(t *testing.T, f func(t *testing.T, sites []site, far site, out f
 					}
 					return func() { s.Stop(); s.Restart(); binary.Run(t, "rabbitmq-upgrade", "--data-dir", s.Data(), "revive") }
 				case "freeze":
-					check(t, syscall.Kill(s.Pid(), syscall.SIGSTOP))
-					return func() { check(t, syscall.Kill(s.Pid(), syscall.SIGCONT)) }
+					must.OK(t, syscall.Kill(s.Pid(), syscall.SIGSTOP))
+					return func() { must.OK(t, syscall.Kill(s.Pid(), syscall.SIGCONT)) }
 				}
 				network.CutOff(slices.Index(sites, s))
 				return network.Mend
@@ -159,7 +160,7 @@ func eachOutage(t *testing.T, f func(t *testing.T, sites []site, far site, out f
 // awaitWhole waits until every node is in the cluster, and every queue has all its replicas.
 func awaitWhole(t *testing.T, sites []site) {
 	for _, s := range sites {
-		await(t, "the cluster is whole", func() (bool, any) {
+		must.Await(t, func() (bool, any) { // until the cluster is whole
 			_, nodes := s.Request("GET", "/api/nodes?columns=running", "")
 			status, text := s.Request("GET", "/api/health/checks/node-is-quorum-critical", "")
 			return status == 200 && strings.Count(string(nodes), "true") == len(sites), string(nodes) + string(text)
@@ -215,7 +216,7 @@ func TestLedger_NeverTwoOwners(t *testing.T) {
 			other.awaitMoved("s", name)
 			far.send("amq.fanout", "", from, from+perRound)
 			undo()
-			await(t, "the former owner disconnects", func() (bool, any) {
+			must.Await(t, func() (bool, any) { // until the former owner disconnects
 				text := string(far.Ask("GET", "/api/exchanges/%2F/amq.fanout/bindings/source?columns=source", ""))
 				return text == `[{"source":"amq.fanout"}]`, text
 			})

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/test/internal/must"
 )
 
 const hour = 3_600_000 // ms
@@ -36,9 +38,9 @@ func (s site) transfer(from, to string) string {
 		request = `{"action":"redrive"}`
 	}
 	var x struct{ ID, State, Error string }
-	check(s.t, json.Unmarshal(s.Ask("POST", "/api/queues/%2F/"+from+"/transfers", request), &x))
-	await(s.t, "the transfer ends", func() (bool, any) {
-		check(s.t, json.Unmarshal(s.Ask("GET", "/api/transfers/"+x.ID, ""), &x))
+	must.OK(s.t, json.Unmarshal(s.Ask("POST", "/api/queues/%2F/"+from+"/transfers", request), &x))
+	must.Await(s.t, func() (bool, any) { // until the transfer ends
+		must.OK(s.t, json.Unmarshal(s.Ask("GET", "/api/transfers/"+x.ID, ""), &x))
 		return x.State != "running", x
 	})
 	return x.Error
@@ -53,11 +55,11 @@ func dying(arguments amqp.Table, to string) amqp.Table {
 
 func (s site) reject(queue string, requeue bool) {
 	ch := s.Channel()
-	await(s.t, "a message to reject", func() (bool, any) {
+	must.Await(s.t, func() (bool, any) { // until a message to reject
 		d, found, err := ch.Get(queue, false)
 		return found && d.Reject(requeue) == nil, err
 	})
-	check(s.t, ch.Close())
+	must.OK(s.t, ch.Close())
 }
 
 // meanings each get three names for queues. The queues that home declares are on another node than s.

@@ -10,6 +10,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -40,7 +41,7 @@ auth_mechanisms.1 = PLAIN
 auth_mechanisms.2 = EXTERNAL`, tlsPort, caFile, serverFile))
 	plain := "amqp://guest:guest@" + rabbit.Addr
 	secure := fmt.Sprintf("amqps://localhost:%d?cacertfile=%s&certfile=%s&keyfile=%[3]s&auth_mechanism=external", tlsPort, caFile, guestFile)
-	check(t, os.WriteFile(filepath.Join(dir, "advanced.config"), fmt.Appendf(nil, `[{rabbitmq_shovel, [{shovels, [
+	must.OK(t, os.WriteFile(filepath.Join(dir, "advanced.config"), fmt.Appendf(nil, `[{rabbitmq_shovel, [{shovels, [
 		{pull, [{source, [{uris, [%q]}, {queue, <<"pull">>}, {declarations, [{'queue.declare', [{queue, <<"pull">>}, durable]}]}]},
 			{destination, [{uris, ["amqp://"]}, {declarations, [{'queue.declare', [{queue, <<"pull">>}, durable]}]}]}, {reconnect_delay, 0.1}]},
 		{push, [{source, [{uris, ["amqp://"]}, {queue, <<"pull">>}]}, {reconnect_delay, 0.1},

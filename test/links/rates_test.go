@@ -10,6 +10,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -34,7 +35,7 @@ func (s site) moveBacklog(src site, protocol string, size int) time.Duration {
 	s.shovel("s", object{"src-uri": uri, "src-protocol": protocol, "dest-protocol": protocol})
 	for have := 0; have < n; time.Sleep(100 * time.Millisecond) { // asking more often would add to the CPU time
 		q, err := out.QueueDeclarePassive("s.out", true, false, false, false, nil)
-		check(s.t, err)
+		must.OK(s.t, err)
 		if have = q.Messages; time.Since(began) > 10*node.Patience {
 			s.t.Fatalf("only %d messages have arrived", have)
 		}
@@ -77,7 +78,7 @@ func (s site) importShovels(n int, keys object) {
 }
 
 func (s site) awaitAllRunning(n int) {
-	await(s.t, "all shovels run", func() (bool, any) {
+	must.Await(s.t, func() (bool, any) { // until all shovels run
 		time.Sleep(time.Duration(n) * 100 * time.Microsecond) // the list is long
 		_, text := s.Request("GET", "/api/shovels?columns=state", "")
 		running := strings.Count(string(text), "running")

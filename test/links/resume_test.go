@@ -7,6 +7,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"amqpd/internal/link"
+	"amqpd/test/internal/must"
 )
 
 var streamType = amqp.Table{"x-queue-type": "stream"}
@@ -77,8 +78,8 @@ func remoteSource(t *testing.T, far site) {
 	far.send("", "limit.in", 0, 20)
 	ch := far.Channel()
 	_, _, err := ch.Get("limit.in", false)
-	check(t, err)
-	check(t, ch.Close())
+	must.OK(t, err)
+	must.OK(t, ch.Close())
 	far.awaitReady("limit.in", 20)
 	s.Ask("PUT", "/api/users/other", `{"password":"p","tags":""}`)
 	s.Ask("PUT", "/api/permissions/%2F/other", `{"configure":".*","write":"^$","read":".*"}`)
@@ -92,7 +93,7 @@ func remoteSource(t *testing.T, far site) {
 // awaitAttempts waits until links have failed several times.
 func (s site) awaitAttempts(n int) {
 	attempts := map[string]bool{}
-	await(s.t, "the shovel tries again", func() (bool, any) {
+	must.Await(s.t, func() (bool, any) { // until the shovel tries again
 		attempts[string(s.Ask("GET", "/api/links?columns=error_at", ""))] = true
 		return len(attempts) >= n, attempts
 	})
@@ -107,9 +108,9 @@ func TestPump_HoldsBackAcknowledgements(t *testing.T) {
 	s.send("", "in", 0, 1)
 	dial := func() *link.Conn {
 		uri, err := link.ParseURI("amqp://" + s.Addr)
-		check(t, err)
+		must.OK(t, err)
 		c, err := link.Dialer{}.Dial(t.Context(), uri)
-		check(t, err)
+		must.OK(t, err)
 		t.Cleanup(c.Close)
 		return c
 	}
@@ -118,9 +119,9 @@ func TestPump_HoldsBackAcknowledgements(t *testing.T) {
 		Limit: 1, Edit: func(m *link.Message) { m.RoutingKey = []byte("out") },
 		MayAcknowledge: func() bool { return asked.Add(1) > 3 },
 	})
-	check(t, err)
-	check(t, pump.Consume(t.Context(), "in", "", nil))
-	check(t, pump.Run(t.Context()))
+	must.OK(t, err)
+	must.OK(t, pump.Consume(t.Context(), "in", "", nil))
+	must.OK(t, pump.Run(t.Context()))
 	if asked.Load() != 4 || pump.Pending() != 0 {
 		t.Errorf("the pump has asked %d times, and holds %d messages", asked.Load(), pump.Pending())
 	}

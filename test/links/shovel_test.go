@@ -16,6 +16,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -353,7 +354,7 @@ func TestShovel_Alarm(t *testing.T) {
 	blocked := regexp.MustCompile(`"link[^"]*","state":"blocked"`)
 	old := blocked.Find(s.Ask("GET", connections, ""))
 	s.Ask("DELETE", "/api/shovels/vhost/%2F/s/restart", "")
-	await(t, "another connection is the only blocked one", func() (bool, any) {
+	must.Await(t, func() (bool, any) { // until another connection is the only blocked one
 		now := blocked.FindAll(s.Ask("GET", connections, ""), -1)
 		return len(now) == 1 && !bytes.Equal(now[0], old), len(now)
 	})
@@ -378,7 +379,7 @@ func TestShovel_NodeRestarts(t *testing.T) {
 	s.Stop()
 	s.Restart()
 	seen := map[string]bool{}
-	await(t, "all messages arrive", func() (bool, any) {
+	must.Await(t, func() (bool, any) { // until all messages arrive
 		for _, d := range s.take("s.out", s.ready("s.out")) {
 			seen[string(d.Body)] = true
 		}
@@ -389,7 +390,7 @@ func TestShovel_NodeRestarts(t *testing.T) {
 func TestShovel_Static(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	check(t, os.WriteFile(filepath.Join(dir, "advanced.config"), []byte(`[{rabbitmq_shovel, [{shovels, [
+	must.OK(t, os.WriteFile(filepath.Join(dir, "advanced.config"), []byte(`[{rabbitmq_shovel, [{shovels, [
 		{'new.style', [
 			{source, [{protocol, amqp091}, {uris, ["amqp://"]}, {queue, <<>>}, {prefetch_count, 10}, {declarations, [
 				{'exchange.declare', [{exchange, <<"in">>}, {type, <<"fanout">>}, durable]},
@@ -436,10 +437,10 @@ func TestShovel_Rights(t *testing.T) {
 	expect := func(user, method, path, body string, status int, want string) {
 		t.Helper()
 		r, err := http.NewRequestWithContext(t.Context(), method, "http://"+user+":p@"+s.HTTP+"/api/"+path, strings.NewReader(body))
-		check(t, err)
+		must.OK(t, err)
 		r.Header.Set("Content-Type", "application/json")
 		answer, err := http.DefaultClient.Do(r)
-		check(t, err)
+		must.OK(t, err)
 		defer answer.Body.Close()
 		if text, _ := io.ReadAll(answer.Body); answer.StatusCode != status || !strings.Contains(string(text), want) {
 			t.Errorf("%s %s %s: %d %s", method, path, body, answer.StatusCode, text)

@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"amqpd/test/internal/must"
 )
 
 // identity is a certificate with its key.
@@ -23,7 +25,7 @@ type identity struct {
 // issue returns a certificate that ca has signed, or a CA if that is nil.
 func issue(t *testing.T, ca *identity, commonName string, names ...string) *identity {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	check(t, err)
+	must.OK(t, err)
 	id := &identity{&x509.Certificate{
 		Subject: pkix.Name{CommonName: commonName}, DNSNames: names, IsCA: ca == nil, BasicConstraintsValid: true,
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
@@ -32,19 +34,19 @@ func issue(t *testing.T, ca *identity, commonName string, names ...string) *iden
 		ca = id
 	}
 	der, err := x509.CreateCertificate(rand.Reader, id.cert, ca.cert, key.Public(), ca.key)
-	check(t, err)
+	must.OK(t, err)
 	id.cert, err = x509.ParseCertificate(der)
-	check(t, err)
+	must.OK(t, err)
 	return id
 }
 
 // write returns the path of a PEM file with the certificate and the key.
 func (id *identity) write(t *testing.T) string {
 	key, err := x509.MarshalPKCS8PrivateKey(id.key)
-	check(t, err)
+	must.OK(t, err)
 	both := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: id.cert.Raw}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})...)
 	file := filepath.Join(t.TempDir(), "both.pem")
-	check(t, os.WriteFile(file, both, 0o600))
+	must.OK(t, os.WriteFile(file, both, 0o600))
 	return file
 }
 

@@ -16,6 +16,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -39,7 +40,7 @@ func addressesOf(t *testing.T, n *node.Node) addresses {
 		}
 		Node string
 	}
-	must(t, json.Unmarshal(n.Ask("GET", "/api/overview", ""), &overview))
+	must.OK(t, json.Unmarshal(n.Ask("GET", "/api/overview", ""), &overview))
 	all := addresses{}
 	for _, l := range overview.Listeners {
 		if l.Node == overview.Node {
@@ -54,9 +55,9 @@ func addressesOf(t *testing.T, n *node.Node) addresses {
 func (a addresses) dial(t *testing.T, protocol string) net.Conn {
 	t.Helper()
 	c, err := net.Dial("tcp", a[protocol])
-	must(t, err)
+	must.OK(t, err)
 	t.Cleanup(func() { _ = c.Close() })
-	must(t, c.SetDeadline(time.Now().Add(node.Patience)))
+	must.OK(t, c.SetDeadline(time.Now().Add(node.Patience)))
 	inner, web := strings.CutPrefix(protocol, "http/web-")
 	if !web {
 		return c
@@ -65,8 +66,8 @@ func (a addresses) dial(t *testing.T, protocol string) net.Conn {
 		"Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\nSec-WebSocket-Protocol: %s\r\n\r\n", strings.Replace(inner, "stomp", "v12.stomp", 1))
 	in := bufio.NewReader(c)
 	r, err := http.ReadResponse(in, nil)
-	must(t, err)
-	must(t, r.Body.Close())
+	must.OK(t, err)
+	must.OK(t, r.Body.Close())
 	return &webSocket{Conn: c, in: in}
 }
 
@@ -127,8 +128,8 @@ func visitAMQP(t *testing.T, a addresses, who login, name string) error {
 	}
 	defer c.Close()
 	ch := channel(t, c)
-	must(t, ch.Publish("", name, false, false, amqp.Publishing{}))
-	must(t, ch.Qos(1, 0, false))
+	must.OK(t, ch.Publish("", name, false, false, amqp.Publishing{}))
+	must.OK(t, ch.Qos(1, 0, false))
 	deliveries, err := ch.Consume(name, "", false, false, false, false, nil)
 	if err != nil {
 		wantCode(t, err, amqp.AccessRefused)
@@ -256,10 +257,11 @@ func visitStream(t *testing.T, a addresses, who login, name string) error {
 	await := func(key uint16) []byte {
 		for {
 			var size uint32
-			must(t, binary.Read(c, be, &size))
+			must.OK(t, binary.Read(c, be, &size))
 			frame := make([]byte, size)
 			_, err := io.ReadFull(c, frame)
-			if must(t, err); be.Uint16(frame) == key {
+			must.OK(t, err)
+			if be.Uint16(frame) == key {
 				return frame[4:]
 			}
 		}

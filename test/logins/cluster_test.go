@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -17,7 +18,7 @@ import (
 func rabbitmqctl(t *testing.T, n *node.Node, arguments ...string) (string, bool) {
 	t.Helper()
 	program, err := filepath.Abs(amqpd.Command().Path)
-	must(t, err)
+	must.OK(t, err)
 	cmd := exec.Command(program, arguments...)
 	cmd.Args[0], cmd.Env = "rabbitmqctl", append(os.Environ(), "AMQPD_DATA_DIR="+n.Data())
 	out, err := cmd.CombinedOutput()
@@ -48,10 +49,10 @@ func liveVhosts(t *testing.T, a addresses, as func(*http.Request)) (seen string)
 	ctx, cancel := context.WithTimeout(t.Context(), node.Patience)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, "GET", "http://"+a["http"]+"/api/events?topic=/vhosts%3Fcolumns%3Dname", nil)
-	must(t, err)
+	must.OK(t, err)
 	as(r)
 	events, err := http.DefaultClient.Do(r)
-	must(t, err)
+	must.OK(t, err)
 	defer events.Body.Close()
 	for lines := bufio.NewScanner(events.Body); !strings.Contains(seen, `"state":`) && lines.Scan(); {
 		seen += lines.Text()
@@ -82,7 +83,7 @@ func TestCluster_EveryUserThroughEveryNode(t *testing.T) {
 		}
 		connect(t, nodes[2], who.user, who.password)
 	}
-	eventually(t, func() bool {
+	must.Eventually(t, "all connections are listed", func() bool {
 		out, _ := rabbitmqctl(t, nodes[0], "list_connections", "user")
 		return strings.Contains(out, "hal\n") && strings.Contains(out, "ann\n") && strings.Contains(out, "tom\n")
 	})
@@ -131,8 +132,8 @@ func TestCluster_WithEarlierRelease(t *testing.T) {
 	}
 	old, upgraded := addressesOf(t, nodes[0]), addressesOf(t, nodes[1])
 	for _, name := range []string{"ok", "secret"} {
-		must(t, declare(nodes[0].Channel(), name))
-		must(t, declare(nodes[1].Channel(), name+".upgraded"))
+		must.OK(t, declare(nodes[0].Channel(), name))
+		must.OK(t, declare(nodes[1].Channel(), name+".upgraded"))
 	}
 	for _, name := range []string{"hal", "ann", "tom"} {
 		nodes[0].Ask("PUT", "/api/users/"+name, `{"password":"own","tags":"administrator"}`)

@@ -18,6 +18,8 @@ import (
 
 	"github.com/golang-jwt/jwt/v5"
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/test/internal/must"
 )
 
 var signingKey = sync.OnceValue(func() *rsa.PrivateKey {
@@ -46,14 +48,14 @@ func newProvider(t *testing.T) *provider {
 	}))
 	t.Cleanup(server.Close)
 	p.url = server.URL
-	must(t, os.WriteFile(p.caFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
+	must.OK(t, os.WriteFile(p.caFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
 	return p
 }
 
 // signed returns a token of tom for mq. changes is the inside of a JSON object, in which null removes a claim.
 func signed(t *testing.T, method jwt.SigningMethod, key any, kid, changes string) string {
 	claims := jwt.MapClaims{"sub": "tom", "aud": "mq", "exp": time.Now().Add(time.Hour).Unix()}
-	must(t, json.Unmarshal([]byte("{"+changes+"}"), &claims))
+	must.OK(t, json.Unmarshal([]byte("{"+changes+"}"), &claims))
 	for name, value := range claims {
 		if value == nil {
 			delete(claims, name)
@@ -62,7 +64,7 @@ func signed(t *testing.T, method jwt.SigningMethod, key any, kid, changes string
 	token := jwt.NewWithClaims(method, claims)
 	token.Header["kid"] = kid
 	text, err := token.SignedString(key)
-	must(t, err)
+	must.OK(t, err)
 	return text
 }
 
@@ -114,12 +116,12 @@ auth_ldap.group_lookup_base = o=x
 // furnish declares the queues and streams that visits use.
 func furnish(t *testing.T, a addresses) {
 	c, err := a.amqp(login{"guest", "guest"})
-	must(t, err)
+	must.OK(t, err)
 	defer c.Close()
 	ch := channel(t, c)
 	for _, name := range []string{"ok", "secret"} {
-		must(t, declare(ch, name))
+		must.OK(t, declare(ch, name))
 		_, err := ch.QueueDeclare(name+"-stream", true, false, false, false, amqp.Table{"x-queue-type": "stream"})
-		must(t, err)
+		must.OK(t, err)
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -78,7 +79,7 @@ func TestHTTP_QuestionsAndFailures(t *testing.T) {
 	n := amqpd.Start(t, flags...)
 	ch := channel(t, connect(t, n, "ann", "s3cret"))
 	for range 1000 {
-		must(t, ch.Publish("amq.topic", "a.b", false, false, amqp.Publishing{UserId: "ann"}))
+		must.OK(t, ch.Publish("amq.topic", "a.b", false, false, amqp.Publishing{UserId: "ann"}))
 	}
 	wantCode(t, declare(ch, "secret"), amqp.AccessRefused)
 	s.wasAsked(t, "/user?password=s3cret&username=ann", "/vhost?ip=127.0.0.1&tags=management&username=ann&vhost=%2F",
@@ -102,7 +103,7 @@ func TestHTTP_CacheServesNewConnections(t *testing.T) {
 		{rabbitmq_auth_backend_http, [{http_method, post}]},
 		{rabbitmq_auth_backend_cache, [{cached_backend, rabbit_auth_backend_http}, {cache_ttl, 600000}]}].`)...)
 	for range 5 {
-		must(t, declare(channel(t, connect(t, n, "ann", "s3cret")), "q"))
+		must.OK(t, declare(channel(t, connect(t, n, "ann", "s3cret")), "q"))
 	}
 	refused(t, n, "ann", "other")
 	refused(t, n, "guest", "guest")

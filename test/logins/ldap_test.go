@@ -16,6 +16,7 @@ import (
 	goldap "github.com/go-ldap/ldap/v3"
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -88,13 +89,13 @@ func newSlapd(t *testing.T) *slapd {
 	server := httptest.NewTLSServer(nil) // for its certificate, which names 127.0.0.1
 	server.Close()
 	key, err := x509.MarshalPKCS8PrivateKey(server.TLS.Certificates[0].PrivateKey)
-	must(t, err)
+	must.OK(t, err)
 	for name, content := range map[string][]byte{
 		"slapd.conf": []byte(strings.ReplaceAll(slapdConfig, "DIR", s.dir)), "entries": []byte(entries),
 		"cert.pem": pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}),
 		"key.pem":  pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}),
 	} {
-		must(t, os.WriteFile(filepath.Join(s.dir, name), content, 0o600))
+		must.OK(t, os.WriteFile(filepath.Join(s.dir, name), content, 0o600))
 	}
 	if out, err := exec.Command(slapdProgram, "-Tadd", "-f", s.dir+"/slapd.conf", "-l", s.dir+"/entries").CombinedOutput(); err != nil {
 		t.Fatalf("slapadd: %v: %s", err, out)
@@ -106,10 +107,10 @@ func newSlapd(t *testing.T) *slapd {
 func (s *slapd) start(t *testing.T) {
 	cmd := exec.Command(slapdProgram, "-d", "0", "-f", s.dir+"/slapd.conf", "-h", fmt.Sprintf("ldap://127.0.0.1:%d ldaps://127.0.0.1:%d", s.port, s.port+1))
 	cmd.Stderr = t.Output()
-	must(t, cmd.Start())
+	must.OK(t, cmd.Start())
 	s.stop = func() { _, _ = cmd.Process.Kill(), cmd.Wait() }
 	t.Cleanup(s.stop)
-	eventually(t, func() bool {
+	must.Eventually(t, "slapd listens", func() bool {
 		c, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", s.port+1))
 		return err == nil && c.Close() == nil
 	})
@@ -137,7 +138,7 @@ func TestLDAP_WithSlapd(t *testing.T) {
 	} {
 		n, flags := start(c.port, c.conf)
 		ann := connect(t, n, c.ann, "s3cret")
-		must(t, declare(channel(t, ann), "q"))
+		must.OK(t, declare(channel(t, ann), "q"))
 		wantCode(t, declare(channel(t, connect(t, n, c.doe, "s3cret")), "q"), amqp.AccessRefused)
 		for _, login := range [][2]string{{c.ann, ""}, {c.ann, "wrong"}, {"a*", "s3cret"}, {"guest", "guest"}} {
 			refused(t, n, login[0], login[1])
@@ -201,14 +202,14 @@ auth_ldap.group_lookup_base = o=x
 `, port), queries)...)
 	connect(t, n, "ann", "s3cret")
 	root, err := goldap.DialURL(fmt.Sprint("ldap://127.0.0.1:", port))
-	must(t, err)
+	must.OK(t, err)
 	defer root.Close()
-	must(t, root.Bind("cn=root,o=x", "root"))
+	must.OK(t, root.Bind("cn=root,o=x", "root"))
 	_, err = root.PasswordModify(goldap.NewPasswordModifyRequest("cn=ann,o=x", "", "new"))
-	must(t, err)
+	must.OK(t, err)
 	err = declare(channel(t, connect(t, n, "ann", "s3cret")), "q")
 	if wantCode(t, err, amqp.AccessRefused); strings.Contains(err.Error(), "did not answer") {
 		t.Errorf("a refusal counts as a failure: %v", err)
 	}
-	must(t, declare(channel(t, connect(t, n, "ann", "new")), "q"))
+	must.OK(t, declare(channel(t, connect(t, n, "ann", "new")), "q"))
 }

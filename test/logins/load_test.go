@@ -9,6 +9,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -52,12 +53,12 @@ func TestLoad_HangingBackendHoldsUpNobodyElse(t *testing.T) {
 	everyProtocol(t, a, c)
 	n.Ask("PUT", "/api/vhosts/new", "")
 	n.Ask("GET", "/api/connections", "")
-	must(t, declare(n.Channel(), "of guest"))
+	must.OK(t, declare(n.Channel(), "of guest"))
 
 	close(c.service.release)
 	clients.Wait()
 	const idle = 2*(64+64) + 30 // two goroutines for each pooled connection to the service and the directory, and the node's own
-	eventually(t, func() bool { return n.Goroutines() <= before+idle })
+	must.Eventually(t, "the goroutines of the logins end", func() bool { return n.Goroutines() <= before+idle })
 }
 
 func refusedRequest(r *http.Request) bool {

@@ -12,6 +12,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -23,22 +24,15 @@ func TestMain(m *testing.M) { os.Exit(node.Main(m, &amqpd)) }
 func configured(t *testing.T, conf, advanced string) []string {
 	t.Helper()
 	dir := t.TempDir()
-	must(t, os.WriteFile(filepath.Join(dir, "rabbitmq.conf"), []byte(conf), 0o600))
-	must(t, os.WriteFile(filepath.Join(dir, "advanced.config"), []byte(advanced), 0o600))
+	must.OK(t, os.WriteFile(filepath.Join(dir, "rabbitmq.conf"), []byte(conf), 0o600))
+	must.OK(t, os.WriteFile(filepath.Join(dir, "advanced.config"), []byte(advanced), 0o600))
 	return []string{"--config", dir, "--password-hashing", "rabbit_password_hashing_sha256"}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func connect(t *testing.T, n *node.Node, user, password string) *amqp.Connection {
 	t.Helper()
 	c, err := addresses{"amqp": n.Addr}.amqp(login{user, password})
-	must(t, err)
+	must.OK(t, err)
 	t.Cleanup(func() { _ = c.Close() })
 	return c
 }
@@ -46,7 +40,7 @@ func connect(t *testing.T, n *node.Node, user, password string) *amqp.Connection
 func channel(t *testing.T, c *amqp.Connection) *amqp.Channel {
 	t.Helper()
 	ch, err := c.Channel()
-	must(t, err)
+	must.OK(t, err)
 	return ch
 }
 
@@ -80,15 +74,15 @@ func api(n *node.Node) addresses { return addresses{"http": n.HTTP} }
 func (a addresses) call(t *testing.T, method, path, body string, prepare func(*http.Request)) (status int, text string, cookies []*http.Cookie) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), method, "http://"+a["http"]+"/api"+path, strings.NewReader(body))
-	must(t, err)
+	must.OK(t, err)
 	r.Header.Set("X-Requested-With", "test")
 	r.Header.Set("Content-Type", "application/json")
 	prepare(r)
 	response, err := http.DefaultClient.Do(r)
-	must(t, err)
+	must.OK(t, err)
 	defer response.Body.Close()
 	content, err := io.ReadAll(response.Body)
-	must(t, err)
+	must.OK(t, err)
 	return response.StatusCode, string(content), response.Cookies()
 }
 
@@ -106,16 +100,6 @@ func keepsSecret(t *testing.T, n *node.Node, flags []string, secret string) {
 	settings, code := amqpd.Run(t, append([]string{"config"}, flags...)...)
 	if code != 0 || strings.Contains(settings+n.Log(), secret) {
 		t.Errorf("amqpd config exits with %d, or %q shows in:\n%s\n%s", code, secret, settings, n.Log())
-	}
-}
-
-// eventually waits for a condition.
-func eventually(t *testing.T, holds func() bool) {
-	t.Helper()
-	for late := time.Now().Add(node.Patience); !holds(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(late) {
-			t.Fatal("the condition does not come to hold")
-		}
 	}
 }
 

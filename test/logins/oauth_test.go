@@ -13,6 +13,8 @@ import (
 
 	"github.com/golang-jwt/jwt/v5"
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/test/internal/must"
 )
 
 const tokenConfig = `[{rabbit, [{auth_backends, [rabbit_auth_backend_internal, rabbit_auth_backend_oauth2]}]},
@@ -35,39 +37,39 @@ func TestOAuth_RightsFollowTheToken(t *testing.T) {
 	flags := configured(t, "", tokenConfig)
 	nodes := amqpd.StartCluster(t, 2, flags...).Nodes
 	n := nodes[0]
-	must(t, declare(nodes[0].Channel(), "here"))
-	must(t, declare(nodes[1].Channel(), "there"))
+	must.OK(t, declare(nodes[0].Channel(), "here"))
+	must.OK(t, declare(nodes[1].Channel(), "there"))
 	c := connect(t, n, "", token("ann", "all", time.Hour))
 	consumer := func(queue string) chan *amqp.Error {
 		ch := channel(t, c)
 		_, err := ch.Consume(queue, "", true, false, false, false, nil)
-		must(t, err)
+		must.OK(t, err)
 		return ch.NotifyClose(make(chan *amqp.Error, 1))
 	}
 
 	here, there := consumer("here"), consumer("there")
-	must(t, c.UpdateSecret(token("ann", "mq.read:*/here", time.Hour), "narrower"))
+	must.OK(t, c.UpdateSecret(token("ann", "mq.read:*/here", time.Hour), "narrower"))
 	wantCode(t, receive(t, there), amqp.AccessRefused)
 	if channel(t, c); len(here) > 0 {
 		t.Fatal("a consumer that may still read has ended")
 	}
 
-	must(t, c.UpdateSecret(token("ann", "all", time.Hour), "wider"))
+	must.OK(t, c.UpdateSecret(token("ann", "all", time.Hour), "wider"))
 	there, replies, publisher := consumer("there"), consumer("amq.rabbitmq.reply-to"), channel(t, c)
 	published := publisher.NotifyClose(make(chan *amqp.Error, 1))
-	must(t, publisher.Publish("", "here", false, false, amqp.Publishing{}))
+	must.OK(t, publisher.Publish("", "here", false, false, amqp.Publishing{}))
 	end := time.Unix(time.Now().Unix()+5, 0)
-	must(t, c.UpdateSecret(token("ann", "all", time.Until(end)+time.Millisecond), "short"))
-	must(t, publisher.Publish("", "here", false, false, amqp.Publishing{}))
+	must.OK(t, c.UpdateSecret(token("ann", "all", time.Until(end)+time.Millisecond), "short"))
+	must.OK(t, publisher.Publish("", "here", false, false, amqp.Publishing{}))
 	wantCode(t, receive(t, here), amqp.AccessRefused)
 	wantCode(t, receive(t, there), amqp.AccessRefused)
 	wantCode(t, receive(t, replies), amqp.AccessRefused)
 	t.Logf("the consumers ended %v after the expiry", time.Since(end))
-	must(t, publisher.Publish("", "here", false, false, amqp.Publishing{}))
+	must.OK(t, publisher.Publish("", "here", false, false, amqp.Publishing{}))
 	wantCode(t, receive(t, published), amqp.AccessRefused)
 
-	must(t, c.UpdateSecret(token("ann", "all", time.Hour), "after the expiry"))
-	must(t, declare(channel(t, c), "again"))
+	must.OK(t, c.UpdateSecret(token("ann", "all", time.Hour), "after the expiry"))
+	must.OK(t, declare(channel(t, c), "again"))
 	wantCode(t, c.UpdateSecret(token("bob", "all", time.Hour), "another user"), amqp.NotAllowed)
 	refused(t, n, "", token("ann", "all", -time.Hour))
 
@@ -92,7 +94,7 @@ func TestOAuth_ExpiryClosesMQTTAndSTOMP(t *testing.T) {
 	mqtt := a.dial(t, "mqtt")
 	device{Conn: mqtt}.send(0x10, "MQTT", uint8(5), uint8(0xc2), uint16(0), uint8(0), "d1", "ann", short)
 	packets, err := io.ReadAll(mqtt)
-	must(t, err)
+	must.OK(t, err)
 	const maximumConnectTime = 0xa0
 	if disconnect := packets[2+packets[1]:]; len(disconnect) < 3 || disconnect[0] != 0xe0 || disconnect[2] != maximumConnectTime {
 		t.Errorf("MQTT: %x", packets)
@@ -146,7 +148,7 @@ prometheus.authentication.enabled = true
 
 	for token, allowed := range map[string]bool{issued(t, scope): true, issued(t, `"scope":"mq.tag:management"`): false} {
 		r, err := http.NewRequestWithContext(t.Context(), "GET", "http://"+n.Metrics+"/metrics", nil)
-		must(t, err)
+		must.OK(t, err)
 		if bearer(token)(r); refusedRequest(r) == allowed {
 			t.Errorf("the metrics for a token that should give %v", allowed)
 		}
@@ -162,7 +164,7 @@ auth_oauth2.resource_server_id = mq
 auth_oauth2.jwks_uri = %s/keys
 auth_oauth2.https.cacertfile = %s
 `, p.url, p.caFile), "")...)
-	must(t, declare(channel(t, connect(t, n, "", issued(t, `"sub":"guest"`))), "q"))
+	must.OK(t, declare(channel(t, connect(t, n, "", issued(t, `"sub":"guest"`))), "q"))
 	refused(t, n, "guest", issued(t, `"scope":"mq.tag:administrator"`))
 	refused(t, n, "guest", "guest")
 }

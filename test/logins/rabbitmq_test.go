@@ -20,6 +20,7 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -41,19 +42,19 @@ func startRabbitMQ(t *testing.T, server string, c *company) addresses {
 		"plugins": `[rabbitmq_management, rabbitmq_web_mqtt, rabbitmq_web_stomp, rabbitmq_stream,
 			rabbitmq_auth_backend_http, rabbitmq_auth_backend_ldap, rabbitmq_auth_backend_oauth2].`,
 	} {
-		must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+		must.OK(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
 	cmd := exec.Command(server)
 	cmd.Env = append(os.Environ(), "HOME="+dir, "RABBITMQ_CONFIG_FILE="+dir+"/rabbitmq.conf", "RABBITMQ_ADVANCED_CONFIG_FILE="+dir+"/advanced.config",
 		"RABBITMQ_ENABLED_PLUGINS_FILE="+dir+"/plugins", "RABBITMQ_MNESIA_BASE="+dir, "RABBITMQ_LOG_BASE="+dir, "ERL_EPMD_ADDRESS=127.0.0.1",
 		fmt.Sprintf("RABBITMQ_NODENAME=logins%d@localhost", os.Getpid()), fmt.Sprint("RABBITMQ_DIST_PORT=", port()))
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr, cmd.WaitDelay = t.Output(), t.Output(), &syscall.SysProcAttr{Setpgid: true}, time.Second
-	must(t, cmd.Start())
+	must.OK(t, cmd.Start())
 	t.Cleanup(func() { _, _ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL), cmd.Wait() })
 	for late := time.Now().Add(5 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
 		c, err := net.Dial("tcp", a["amqp"]) // the last listener to open
 		if err == nil {
-			must(t, c.Close())
+			must.OK(t, c.Close())
 			return a
 		}
 		if time.Now().After(late) {
@@ -124,7 +125,7 @@ func questions(t *testing.T, a addresses, c *company) {
 		"stream": {user, vhost, "/resource?name=ok-stream&permission=write&resource=queue", "/resource?name=ok-stream&permission=read&resource=queue"},
 	} {
 		c.service.taken()
-		must(t, visits[protocol](t, a, c.users["http"], "ok"))
+		must.OK(t, visits[protocol](t, a, c.users["http"], "ok"))
 		got := map[string]bool{}
 		for _, q := range c.service.taken() {
 			if strings.Contains(q, "tags=management") && strings.Contains(q, "&username=hal") && strings.HasSuffix(q, "&vhost=%2F") { // all but the first have these
@@ -172,7 +173,7 @@ func tokens(t *testing.T, a addresses) {
 		}
 	}
 	public, err := x509.MarshalPKIXPublicKey(&signingKey().PublicKey)
-	must(t, err)
+	must.OK(t, err)
 	good, other := strings.Split(issued(t, scope), "."), strings.Split(issued(t, scope+`,"sub":"root"`), ".")
 	for what, token := range map[string]string{
 		"no algorithm":             signed(t, jwt.SigningMethodNone, jwt.UnsafeAllowNoneSignatureType, "k1", scope),
@@ -194,7 +195,7 @@ func may(t *testing.T, a addresses, who login, what string) bool {
 	if err != nil && strings.Contains(err.Error(), "access to") {
 		return false
 	}
-	must(t, err)
+	must.OK(t, err)
 	defer c.Close()
 	ch := channel(t, c)
 	switch verb, rest, _ := strings.Cut(what, " "); verb {
@@ -202,7 +203,7 @@ func may(t *testing.T, a addresses, who login, what string) bool {
 		return declare(ch, rest) == nil
 	case "publish":
 		exchange, key, _ := strings.Cut(rest, " ")
-		must(t, ch.Publish(exchange, key, false, false, amqp.Publishing{UserId: "tom"}))
+		must.OK(t, ch.Publish(exchange, key, false, false, amqp.Publishing{UserId: "tom"}))
 		return ch.Qos(1, 0, false) == nil
 	}
 	return true
@@ -232,12 +233,12 @@ func newSecrets(t *testing.T, a addresses) {
 		issued(t, all): false, issued(t, all+`,"sub":"other"`): true, issued(t, all+`,"aud":"other"`): true, "no token": true,
 	} {
 		c, err := a.amqp(login{"", issued(t, `"scope":"mq.read:*/*"`)})
-		must(t, err)
+		must.OK(t, err)
 		ch := channel(t, c)
 		if err = c.UpdateSecret(secret, "test"); refused {
 			wantCode(t, err, amqp.NotAllowed)
 			continue
 		}
-		must(t, errors.Join(err, declare(ch, "renewed"), c.Close()))
+		must.OK(t, errors.Join(err, declare(ch, "renewed"), c.Close()))
 	}
 }

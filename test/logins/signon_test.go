@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"amqpd/test/internal/must"
 )
 
 // The nodes take turns to renew a session, with refresh tokens that work once, until the provider refuses.
@@ -36,11 +38,11 @@ management.oauth_resource_servers.b.disabled = true
 management.oauth_resource_servers.mq.oauth_client_id = second
 `, provider.URL), tokenConfig)...).Nodes
 	jar, err := cookiejar.New(nil)
-	must(t, err)
+	must.OK(t, err)
 	console := &url.URL{Scheme: "http", Host: nodes[0].HTTP}
 	response, err := (&http.Client{Jar: jar}).Get(console.String() + "/api/login/oauth?choice=1&console=" + console.String())
-	must(t, err)
-	must(t, response.Body.Close())
+	must.OK(t, err)
+	must.OK(t, response.Body.Close())
 	loggedIn := func() bool {
 		status, _, _ := api(nodes[issued.Load()%2]).call(t, "GET", "/whoami", "", func(r *http.Request) {
 			for _, c := range jar.Cookies(console) {
@@ -49,7 +51,7 @@ management.oauth_resource_servers.mq.oauth_client_id = second
 		})
 		return status == http.StatusOK
 	}
-	eventually(t, func() bool { return !loggedIn() })
+	must.Eventually(t, "the session ends", func() bool { return !loggedIn() })
 	if n := issued.Load(); n != last {
 		t.Errorf("the session ended after %d tokens, want %d", n, last)
 	}
@@ -65,7 +67,7 @@ func TestMQTT_NamesAndPasswords(t *testing.T) {
 	n.Ask("PUT", "/api/permissions/%2F/02:aa", `{"configure":".*","write":".*","read":".*"}`)
 	a := addressesOf(t, n)
 	_, err := a.device(t, "mqtt", login{"02:aa", "p"})
-	must(t, err)
+	must.OK(t, err)
 	if _, err := a.device(t, "mqtt", login{"hal", ""}); err == nil || len(s.taken()) > 0 {
 		t.Errorf("an empty password gives %v, or reaches the service", err)
 	}

@@ -12,6 +12,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"amqpd/migrate"
+	"amqpd/test/internal/must"
 )
 
 const exitLeft = 69 // exit code if messages remain on the source
@@ -23,7 +24,7 @@ func limited(n int) amqp.Table { return amqp.Table{"x-queue-type": "quorum", "x-
 // has checks that the queue "q" holds exactly these messages on the source and on the target.
 func (p *pair) has(onSource, onTarget []string) {
 	p.t.Helper()
-	eventually(p.t, "the source has lost messages", func() bool { return p.source.length("q") >= len(onSource) })
+	must.Eventually(p.t, "the source has lost messages", func() bool { return p.source.length("q") >= len(onSource) })
 	if source, target := p.source.drain("q"), p.target.drain("q"); !slices.Equal(source, onSource) || !slices.Equal(target, onTarget) {
 		p.t.Fatalf("the source has %d messages, want %d; the target %d, want %d: %.20q", len(source), len(onSource), len(target), len(onTarget), target)
 	}
@@ -62,7 +63,7 @@ var cases = map[string]func(t *testing.T, p *pair){
 			value := object{"src-uri": uri, "src-queue": name, "dest-uri": uri, "dest-queue": "out"}
 			p.source.ask("PUT", "parameters/shovel/{}/"+name, object{"value": value}, nil)
 		}
-		eventually(t, "the source's shovel does not run", func() bool {
+		must.Eventually(t, "the source's shovel does not run", func() bool {
 			var shovels []object
 			p.source.ask("GET", "shovels/{}", nil, &shovels)
 			return slices.ContainsFunc(shovels, func(s object) bool { return s["state"] == "running" })
@@ -166,7 +167,7 @@ var cases = map[string]func(t *testing.T, p *pair){
 	"a new consumer stops the move": func(t *testing.T, p *pair) {
 		p.source.fill("q", false, nil, numbered(1200))
 		ch, done := p.source.connect()
-		must(t, ch.Qos(1, 0, false))
+		must.OK(t, ch.Qos(1, 0, false))
 		out := p.inject(fault{Method: basicAck, call: func() { _, _ = ch.Consume("q", "", false, false, false, false, nil) }})
 		done()
 		if n := p.target.length("q"); n > 500 || !strings.Contains(out, "it has consumers") {
@@ -178,11 +179,11 @@ var cases = map[string]func(t *testing.T, p *pair){
 		ch, done := p.source.connect()
 		defer done()
 		_, err := ch.QueueDeclare("mine", false, false, true, false, nil)
-		must(t, err)
+		must.OK(t, err)
 		unnamed, err := ch.QueueDeclare("", true, false, false, false, nil)
-		must(t, err)
-		must(t, ch.Publish("", unnamed.Name, false, false, amqp.Publishing{}))
-		eventually(t, "a message does not arrive", func() bool { return p.source.length(unnamed.Name) == 1 })
+		must.OK(t, err)
+		must.OK(t, ch.Publish("", unnamed.Name, false, false, amqp.Publishing{}))
+		must.Eventually(t, "a message does not arrive", func() bool { return p.source.length(unnamed.Name) == 1 })
 		p.expect(exitLeft, nil, "exclusive", unnamed.Name)
 		p.has(nil, numbered(3))
 	},
@@ -210,11 +211,11 @@ var cases = map[string]func(t *testing.T, p *pair){
 	"an alarm on the target is named": func(_ *testing.T, p *pair) {
 		p.source.fill("q", false, nil, numbered(3))
 		limit := func(bytes string) {
-			must(p.t, amqpd.Command("ctl", "--data-dir", p.data, "set_disk_free_limit", bytes).Run())
+			must.OK(p.t, amqpd.Command("ctl", "--data-dir", p.data, "set_disk_free_limit", bytes).Run())
 		}
 		limit("100000GB")
 		defer limit("1")
-		eventually(p.t, "no alarm", func() bool {
+		must.Eventually(p.t, "no alarm", func() bool {
 			return amqpd.Command("rabbitmq-diagnostics", "--data-dir", p.data, "check_alarms").Run() != nil
 		})
 		p.expect(exitLeft, nil, "disk alarm")
@@ -237,7 +238,7 @@ func legacy(t *testing.T, p *pair, acknowledged int) {
 	ch, done := p.source.connect()
 	for range 2 { // that release also held the next batch
 		_, _, err := ch.Get("q", false)
-		must(t, err)
+		must.OK(t, err)
 	}
 	done()
 	digest := sha256.Sum256([]byte(strings.Repeat(fmt.Sprintf("1 %q %q %q x", "", "q", ""), 2)))
@@ -245,13 +246,13 @@ func legacy(t *testing.T, p *pair, acknowledged int) {
 		marks := migrate.Queue{Name: "q"}.Checkpoint()
 		s.fill(marks, false, amqp.Table{"x-max-length": 1}, nil)
 		ch, done := s.connect()
-		must(t, ch.Publish("", marks, false, false, amqp.Publishing{Headers: amqp.Table{"number": int64(number), "count": int64(2), "digest": hex.EncodeToString(digest[:])}}))
-		eventually(t, "the checkpoint does not arrive", func() bool { return s.length(marks) == 1 })
+		must.OK(t, ch.Publish("", marks, false, false, amqp.Publishing{Headers: amqp.Table{"number": int64(number), "count": int64(2), "digest": hex.EncodeToString(digest[:])}}))
+		must.Eventually(t, "the checkpoint does not arrive", func() bool { return s.length(marks) == 1 })
 		done()
 	}
 	p.expect(0, nil)
 	p.has(nil, same)
-	eventually(t, "a checkpoint is left", func() bool { return len(p.source.leftovers())+len(p.target.leftovers()) == 0 })
+	must.Eventually(t, "a checkpoint is left", func() bool { return len(p.source.leftovers())+len(p.target.leftovers()) == 0 })
 }
 
 // A cluster commits a transaction separately on each node. Here the queue and the checkpoint are on
@@ -271,7 +272,7 @@ func TestMigrate_IntoCluster(t *testing.T) {
 		p.inject(fault{Method: basicCancel, Skip: 1, call: cluster.Nodes[1].Stop})
 		cluster.Nodes[1].Restart()
 	}
-	eventually(t, "the migration does not end", func() bool {
+	must.Eventually(t, "the migration does not end", func() bool {
 		_, code := p.run()
 		return code == 0
 	})

@@ -19,31 +19,14 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
 // tester is what testing.T and rapid.T have in common.
 type tester interface {
-	Helper()
-	Fatalf(format string, args ...any)
+	must.T
 	Cleanup(func())
-}
-
-func must(t tester, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatalf("%v", err)
-	}
-}
-
-// eventually waits for a condition.
-func eventually(t tester, what string, holds func() bool) {
-	t.Helper()
-	for began := time.Now(); !holds(); time.Sleep(5 * time.Millisecond) {
-		if time.Since(began) > node.Patience {
-			t.Fatalf("timeout: %s", what)
-		}
-	}
 }
 
 type object = map[string]any
@@ -58,18 +41,18 @@ type side struct {
 func (s side) ask(method, path string, body, answer any) {
 	s.t.Helper()
 	text, err := json.Marshal(body)
-	must(s.t, err)
+	must.OK(s.t, err)
 	r, err := http.NewRequest(method, s.api+"/api/"+strings.ReplaceAll(path, "{}", s.vhost), strings.NewReader(string(text)))
-	must(s.t, err)
+	must.OK(s.t, err)
 	r.Header.Set("Content-Type", "application/json")
 	got, err := http.DefaultClient.Do(r)
-	must(s.t, err)
+	must.OK(s.t, err)
 	defer got.Body.Close()
 	if text, _ = io.ReadAll(got.Body); got.StatusCode >= 300 {
 		s.t.Fatalf("%s %s: %s %s", method, path, got.Status, text)
 	}
 	if answer != nil {
-		must(s.t, json.Unmarshal(text, answer))
+		must.OK(s.t, json.Unmarshal(text, answer))
 	}
 }
 
@@ -83,9 +66,9 @@ func (s side) policy(kind, name string, priority int, definition object) {
 func (s side) connect() (*amqp.Channel, func()) {
 	s.t.Helper()
 	conn, err := amqp.DialConfig(s.amqp, amqp.Config{Vhost: s.vhost})
-	must(s.t, err)
+	must.OK(s.t, err)
 	ch, err := conn.Channel()
-	must(s.t, err)
+	must.OK(s.t, err)
 	return ch, func() { _ = conn.Close() }
 }
 
@@ -95,11 +78,11 @@ func (s side) fill(name string, autoDelete bool, arguments amqp.Table, bodies []
 	ch, done := s.connect()
 	defer done()
 	_, err := ch.QueueDeclare(name, true, autoDelete, false, false, arguments)
-	must(s.t, cmp.Or(err, ch.Confirm(false)))
+	must.OK(s.t, cmp.Or(err, ch.Confirm(false)))
 	var confirms []*amqp.DeferredConfirmation
 	for _, body := range bodies {
 		c, err := ch.PublishWithDeferredConfirm("", name, false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: []byte(body)})
-		must(s.t, err)
+		must.OK(s.t, err)
 		confirms = append(confirms, c)
 	}
 	for _, c := range confirms {
@@ -128,7 +111,7 @@ func (s side) drain(name string) (bodies []string) {
 	ch, done := s.connect()
 	defer done()
 	deliveries, err := ch.Consume(name, "", true, false, false, false, nil)
-	must(s.t, err)
+	must.OK(s.t, err)
 	for range n {
 		select {
 		case d := <-deliveries:
@@ -243,15 +226,15 @@ type fault struct {
 func (p *pair) runWith(f fault, flags ...string) (output string, happened bool) {
 	p.t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	must(p.t, err)
+	must.OK(p.t, err)
 	from, err := url.Parse(p.source.amqp)
-	must(p.t, err)
+	must.OK(p.t, err)
 	upstream := from.Host
 	from.Host = listener.Addr().String()
 	c := p.command(from.String(), flags)
 	var out strings.Builder
 	c.Stdout, c.Stderr = &out, &out
-	must(p.t, c.Start())
+	must.OK(p.t, c.Start())
 	var seen atomic.Int64
 	// pass decides whether to forward a frame and whether to keep the connection open.
 	pass := func(frame []byte) (forward, keep bool) {

@@ -10,6 +10,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 	"pgregory.net/rapid"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -79,7 +80,7 @@ var (
 // source, exactly once and in order. The last run names exactly the queues that it did not move.
 func TestMigrate_LosesNothing(t *testing.T) {
 	n := startNodes(t)
-	must(t, flag.Set("rapid.checks", fmt.Sprint(node.Setting(t, "MIGRATE_ROUNDS", 8))))
+	must.OK(t, flag.Set("rapid.checks", fmt.Sprint(node.Setting(t, "MIGRATE_ROUNDS", 8))))
 	var cases, queues, interruptions, moved, left int
 	rapid.Check(t, func(t *rapid.T) {
 		p := n.pair(t)
@@ -93,9 +94,9 @@ func TestMigrate_LosesNothing(t *testing.T) {
 			if q.consumer {
 				ch, done := p.source.connect()
 				t.Cleanup(done)
-				must(t, ch.Qos(1, 0, false))
+				must.OK(t, ch.Qos(1, 0, false))
 				_, err := ch.Consume(q.name, "", false, false, false, false, nil)
-				must(t, err)
+				must.OK(t, err)
 				consumers = append(consumers, done)
 			}
 			list = append(list, q)
@@ -125,7 +126,7 @@ func TestMigrate_LosesNothing(t *testing.T) {
 
 		named := 0
 		for _, q := range list {
-			eventually(t, q.name+" has lost messages", func() bool { return p.target.length(q.name)+p.source.length(q.name) >= len(q.bodies) })
+			must.Eventually(t, q.name+" has lost messages", func() bool { return p.target.length(q.name)+p.source.length(q.name) >= len(q.bodies) })
 			arrived, stayed := p.target.drain(q.name), p.source.drain(q.name)
 			if all := slices.Concat(arrived, stayed); !slices.Equal(all, q.bodies) {
 				t.Fatalf("%s: of %d messages the target has %d, the source %d: %v", q.name, len(q.bodies), len(arrived), len(stayed), all)
@@ -143,7 +144,7 @@ func TestMigrate_LosesNothing(t *testing.T) {
 		if dead := p.source.length("dead") + p.target.length("dead"); dead > 0 || (code == 0) != (named == 0) {
 			t.Fatalf("%d dead-lettered messages; exit code %d with %d queues left", dead, code, named)
 		}
-		eventually(t, "the command has left something behind", func() bool {
+		must.Eventually(t, "the command has left something behind", func() bool {
 			return len(p.source.leftovers()) == 0 && (code != 0 || len(p.target.leftovers()) == 0)
 		})
 		cases++

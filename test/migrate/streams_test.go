@@ -9,6 +9,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -17,9 +18,9 @@ func (s side) readStream(name string, n int, arguments amqp.Table) (list []amqp.
 	s.t.Helper()
 	ch, done := s.connect()
 	defer done()
-	must(s.t, ch.Qos(n, 0, false))
+	must.OK(s.t, ch.Qos(n, 0, false))
 	deliveries, err := ch.Consume(name, "reader", false, false, false, false, arguments)
-	must(s.t, err)
+	must.OK(s.t, err)
 	for range n {
 		select {
 		case d := <-deliveries:
@@ -29,7 +30,7 @@ func (s side) readStream(name string, n int, arguments amqp.Table) (list []amqp.
 			s.t.Fatalf("%s delivers %d of %d messages", name, len(list), n)
 		}
 	}
-	must(s.t, ch.Ack(uint64(n), true))
+	must.OK(s.t, ch.Ack(uint64(n), true))
 	return list
 }
 
@@ -45,12 +46,13 @@ func TestStreams(t *testing.T) {
 			p.source.ask("POST", "bindings/{}/e/amq.fanout/q/s", object{}, nil)
 			ch, done := p.source.connect()
 			defer done()
-			must(t, ch.Confirm(false))
+			must.OK(t, ch.Confirm(false))
 			confirm, err := ch.PublishWithDeferredConfirm("amq.fanout", "key", false, false, amqp.Publishing{
 				Headers:   amqp.Table{"x-stream-filter-value": "red", "n": int32(7), "x-list": []any{"a", true}},
 				MessageId: "id", ContentType: "text/plain", Timestamp: time.Unix(1_700_000_000, 0), DeliveryMode: 2, Body: []byte("rich"),
 			})
-			if must(t, err); !confirm.Wait() {
+			must.OK(t, err)
+			if !confirm.Wait() {
 				t.Fatal("a message was nacked")
 			}
 			ours := os.Getenv("MIGRATE_FROM") == "" // RabbitMQ has no groups over AMQP 0-9-1
@@ -58,7 +60,7 @@ func TestStreams(t *testing.T) {
 			storeOffset := func(messages int, want int64) {
 				if ours {
 					p.source.readStream("s", messages, group)
-					eventually(t, "the offset is stored", func() bool {
+					must.Eventually(t, "the offset is stored", func() bool {
 						var tracking struct{ Offsets map[string]int64 }
 						p.source.ask("GET", "stream/{}/s/tracking", nil, &tracking)
 						return tracking.Offsets["g"] == want

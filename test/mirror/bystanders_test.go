@@ -11,6 +11,8 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/test/internal/must"
 )
 
 // Bystanders are light clients that show whether a sick node holds up work that does not need it. Each
@@ -249,7 +251,7 @@ func (s *faultCluster) awaitBystanders() {
 		before = append(before, b.completed())
 	}
 	for i, b := range s.bystanders {
-		s.eventually(fmt.Sprint("the client does not recover: ", b), func() bool {
+		must.Eventually(s.t, fmt.Sprint("the client recovers: ", b), func() bool {
 			return b.completed() > before[i]
 		})
 	}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+
+	"amqpd/test/internal/must"
 )
 
 // mirrorAll is the queues' default policy definition.
@@ -45,7 +47,7 @@ func (s *faultCluster) joinAndLeave(_, _ int) {
 	s.nodes = s.nodes[:len(s.nodes)-1]
 	s.awaitPipelineInSync()
 	s.guest.Stop()
-	s.eventually("the node cannot be removed", func() bool {
+	must.Eventually(s.t, "the node is removed", func() bool {
 		_, err := request(s.t, s.nodes[0], http.MethodDelete, "/api/nodes/"+name, "", timeout)
 		return err == nil
 	})
@@ -58,7 +60,7 @@ func (s *faultCluster) joinAndLeave(_, _ int) {
 // moveLead moves a queue's leadership to the node named to, retrying until it succeeds.
 func (s *faultCluster) moveLead(queue, to string) {
 	s.t.Helper()
-	s.eventually(to+" does not lead "+queue, func() bool {
+	must.Eventually(s.t, to+" leads "+queue, func() bool {
 		if s.nodes[s.leaderOf(queue)].Name() == to {
 			return true
 		}

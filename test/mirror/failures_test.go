@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"time"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -40,7 +41,7 @@ func noNode(*faultCluster, int, int) []int               { return nil }
 // raftLeader returns the index of the node that leads Raft.
 func (s *faultCluster) raftLeader() (i int) {
 	s.t.Helper()
-	s.eventually("the cluster has no leader", func() bool {
+	must.Eventually(s.t, "the cluster has a leader", func() bool {
 		var cluster struct{ Leader string }
 		if err := json.Unmarshal([]byte(s.ask(http.MethodGet, "/api/cluster", "")), &cluster); err != nil {
 			s.t.Fatal(err)

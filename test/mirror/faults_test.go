@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -205,7 +206,7 @@ func (s *faultCluster) start(hosts []node.Host) {
 	for _, n := range s.nodes {
 		n.AwaitReady()
 	}
-	s.eventually("not all nodes vote", func() bool { // until then, one failure can cost the quorum
+	must.Eventually(s.t, "all nodes vote", func() bool { // until then, one failure can cost the quorum
 		return strings.Count(s.ask(http.MethodGet, "/api/cluster", ""), `"voter":true`) == len(s.nodes)
 	})
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/test/internal/must"
 )
 
 // keptQueue holds a fixed set of messages that are never acknowledged, so that the test can compare
@@ -48,7 +50,7 @@ func (s *faultCluster) compareReplicas() {
 	s.awaitInSync(len(s.nodes), keptQueue)
 	for _, n := range s.nodes {
 		s.moveLead(keptQueue, n.Name())
-		s.eventually("cannot consume from "+keptQueue, func() bool { return s.checkReplica(n.Name()) })
+		must.Eventually(s.t, "a consumer reads "+keptQueue, func() bool { return s.checkReplica(n.Name()) })
 	}
 }
 

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/test/internal/must"
 )
 
 // Alongside the plain load, a pipeline passes messages between queues in every way that the broker
@@ -60,7 +62,7 @@ func (s *faultCluster) awaitPipelineInSync() {
 // awaitQuorumInSync waits until a quorum queue has a replica in sync on every node.
 func (s *faultCluster) awaitQuorumInSync(queue string) {
 	s.t.Helper()
-	s.eventually(queue+" lacks a replica", func() bool {
+	must.Eventually(s.t, queue+" has all replicas", func() bool {
 		return strings.Count(s.ask(http.MethodGet, "/api/queues/%2F/"+queue, ""), `"in_sync":true`) == len(s.nodes)
 	})
 }

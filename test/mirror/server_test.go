@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -103,7 +104,7 @@ func (s *faultCluster) index(name string) int {
 func (s *faultCluster) leaderOf(queue string) int {
 	s.t.Helper()
 	leader := -1
-	s.eventually(queue+" has no leader", func() bool {
+	must.Eventually(s.t, queue+" has a leader", func() bool {
 		answers := make(chan string, len(s.nodes))
 		for _, n := range s.nodes { // all at once, so that a frozen node costs no time
 			go func() {
@@ -131,7 +132,7 @@ func (s *faultCluster) leaderOf(queue string) int {
 func (s *faultCluster) awaitInSync(replicas int, queues ...string) {
 	s.t.Helper()
 	for _, name := range queues {
-		s.eventually(fmt.Sprintf("%s does not have %d replicas in sync", name, replicas), func() bool {
+		must.Eventually(s.t, fmt.Sprintf("%s has %d replicas in sync", name, replicas), func() bool {
 			leader := s.nodes[s.leaderOf(name)]
 			if s.isRabbitMQ {
 				return s.quorumInSync(leader, name) == replicas
@@ -139,15 +140,5 @@ func (s *faultCluster) awaitInSync(replicas int, queues ...string) {
 			q, ok := s.status(leader, name)
 			return ok && len(q.Mirrors) == replicas-1 && len(q.Synced) == replicas-1
 		})
-	}
-}
-
-// eventually polls holds until it returns true. On timeout it fails the test with the message missing.
-func (s *faultCluster) eventually(missing string, holds func() bool) {
-	s.t.Helper()
-	for began := time.Now(); !holds(); time.Sleep(50 * time.Millisecond) {
-		if time.Since(began) > timeout {
-			s.t.Fatal(missing)
-		}
 	}
 }

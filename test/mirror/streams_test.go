@@ -12,6 +12,8 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/test/internal/must"
 )
 
 // streamLoad is the clients of one stream: a named producer, a reader on each node, and a group of two.
@@ -99,7 +101,7 @@ func (s *faultCluster) awaitStreams() {
 	s.t.Helper()
 	for _, l := range s.streams {
 		confirmed, processed := l.confirmed.Load(), l.groupOffset()
-		s.eventually("the producer or the group does not recover: "+l.String(), func() bool {
+		must.Eventually(s.t, "the producer and the group recover: "+l.String(), func() bool {
 			return l.confirmed.Load() > confirmed && l.groupOffset() > processed || s.t.Failed()
 		})
 	}
@@ -108,7 +110,7 @@ func (s *faultCluster) awaitStreams() {
 // awaitStreamInSync waits until all three replicas of a stream are in sync.
 func (s *faultCluster) awaitStreamInSync(name string) {
 	s.t.Helper()
-	s.eventually(name+" does not have its replicas in sync", func() bool {
+	must.Eventually(s.t, name+" has its replicas in sync", func() bool {
 		text, _ := request(s.t, s.nodes[s.leaderOf(name)], http.MethodGet, "/api/queues/%2F/"+name+"?columns=copies", "", 2*time.Second)
 		return bytes.Count(text, []byte(`"in_sync":true`)) == 3
 	})

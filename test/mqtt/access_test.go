@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -161,7 +162,7 @@ func TestOperatorSeesAndClosesConnections(t *testing.T) {
 		Name, Protocol string
 		Properties     map[string]any `json:"client_properties"`
 	}
-	eventually(t, "the connection", func() bool {
+	must.Eventually(t, "the connection", func() bool {
 		get(t, n, "/api/connections", &list)
 		return len(list) == 1
 	})

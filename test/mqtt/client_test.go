@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -40,7 +41,7 @@ func startCluster(t *testing.T, flags ...string) (nodes []*node.Node, addresses 
 
 func addressOf(t *testing.T, n *node.Node, protocol string) (address string) {
 	t.Helper()
-	eventually(t, "the listener", func() bool {
+	must.Eventually(t, "the listener", func() bool {
 		var overview struct {
 			Node      string
 			Listeners []struct {
@@ -74,15 +75,6 @@ func decode(t *testing.T, text []byte, into any) {
 func queueExists(n *node.Node, name string) bool {
 	status, _ := n.Request(http.MethodGet, "/api/queues/%2F/"+name, "")
 	return status == http.StatusOK
-}
-
-func eventually(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	for late := time.Now().Add(node.Patience); !done(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(late) {
-			t.Fatal("timeout waiting for " + what)
-		}
-	}
 }
 
 // First bytes of packets.

@@ -4,6 +4,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"amqpd/test/internal/must"
 )
 
 // A subscription with QoS 0 has no queue and no binding, and still fetches messages through a federated exchange,
@@ -20,10 +22,10 @@ func TestFederation_SubscribersWithoutAQueue(t *testing.T) {
 	p := dial(t, far, hello{id: "p"})
 	for i, name := range []string{"a", "b", "c"} {
 		s := dial(t, at[i], hello{id: name}).subscribe(name+"/+", 0)
-		eventually(t, "the binding upstream", func() bool { return bound(name + ".*") })
+		must.Eventually(t, "the binding upstream", func() bool { return bound(name + ".*") })
 		p.publish(message{topic: name + "/x", qos: 1, payload: name})
 		s.receive(name)
 		s.bye()
-		eventually(t, "the binding to go", func() bool { return !bound(name + ".*") })
+		must.Eventually(t, "the binding to go", func() bool { return !bound(name + ".*") })
 	}
 }

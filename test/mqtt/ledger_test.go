@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -139,7 +140,7 @@ func (l *ledger) progress() {
 		return len(l.arrivals)
 	}
 	before := count()
-	eventually(l.t, fmt.Sprint("deliveries with QoS ", l.qos), func() bool { return count() >= before+3*ledgerWindow })
+	must.Eventually(l.t, fmt.Sprint("deliveries with QoS ", l.qos), func() bool { return count() >= before+3*ledgerWindow })
 }
 
 func (l *ledger) cut() {
@@ -155,7 +156,7 @@ func (l *ledger) cut() {
 // finish waits for all acknowledged messages, and returns the number of duplicates.
 func (l *ledger) finish() (duplicates int) {
 	l.stop.Store(true)
-	eventually(l.t, fmt.Sprint("every acknowledged message with QoS ", l.qos), func() bool {
+	must.Eventually(l.t, fmt.Sprint("every acknowledged message with QoS ", l.qos), func() bool {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		return l.sent && len(l.arrivals) == l.acknowledged
@@ -249,7 +250,7 @@ func TestLedger_Failover(t *testing.T) {
 }
 
 func awaitReplicas(t *testing.T, n *node.Node, queue string) {
-	eventually(t, "the replicas of "+queue, func() bool {
+	must.Eventually(t, "the replicas of "+queue, func() bool {
 		var q struct {
 			Copies []struct {
 				InSync bool `json:"in_sync"`

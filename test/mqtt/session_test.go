@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"amqpd/test/internal/must"
 )
 
 func TestSessionOutlastsConnectionAndCrash(t *testing.T) {
@@ -54,7 +56,7 @@ func TestSessionExpiry(t *testing.T) {
 	s := dial(t, address, hello{id: "s", resume: true, expiry: 500})
 	same(t, "resumed", expires(), 500e3)
 	s.send(packet(disconnect, 0, props{0x11, uint32(1)}))
-	eventually(t, "the expiry", func() bool { return !queueExists(n, queue) })
+	must.Eventually(t, "the expiry", func() bool { return !queueExists(n, queue) })
 	same(t, "present after the expiry", dial(t, address, hello{id: "s", resume: true}).present, false)
 
 	dial(t, address, hello{id: "s", expiry: 500}).bye()
@@ -278,7 +280,7 @@ func TestSharedSubscriptionEndsWithItsSessions(t *testing.T) {
 	dial(t, at[2], hello{id: "brief", expiry: 1}).subscribe("t", 1)
 	dial(t, at[2], hello{id: "lasting", expiry: 600}).subscribe("other", 1)
 	nodes[2].Kill()
-	eventually(t, "the queues of ended sessions to go", func() bool {
+	must.Eventually(t, "the queues of ended sessions to go", func() bool {
 		return !exists("expires") && !exists("lost") && !queueExists(nodes[0], "mqtt-subscription-briefqos1")
 	})
 	var bindings []struct{ Arguments map[string]any }

@@ -13,6 +13,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"amqpd/test/internal/must"
 )
 
 // selfSigned writes a certificate with its key to one file. It serves as CA, server and client.
@@ -77,7 +79,7 @@ mqtt.message_interceptors.incoming.set_client_id_annotation.enabled = true
 	var got []struct {
 		Properties struct{ Headers map[string]any }
 	}
-	eventually(t, "the message", func() bool {
+	must.Eventually(t, "the message", func() bool {
 		decode(t, n.Ask(http.MethodPost, "/api/queues/factory/all/get", `{"count":1,"ackmode":"ack_requeue_false","encoding":"auto"}`), &got)
 		return len(got) == 1
 	})

@@ -12,6 +12,7 @@ import (
 
 	"amqpd/disk"
 	"amqpd/store"
+	"amqpd/test/internal/must"
 	nodes "amqpd/test/node"
 )
 
@@ -121,25 +122,19 @@ func (h *streamHistory) note(change func(now moment)) {
 	change(now)
 }
 
-func (h *streamHistory) must(err error) {
-	if h.t.Helper(); err != nil {
-		h.t.Fatal(err)
-	}
-}
-
 // load declares the streams and starts the clients, which run until stop is called.
 func (h *streamHistory) load(n *node, run, next int) (stop func()) {
 	conn, named := n.channel()
 	channel := func() *amqp.Channel {
 		ch, err := conn.Channel()
-		h.must(err)
+		must.OK(h.t, err)
 		return ch
 	}
 	var clients sync.WaitGroup
 	for name, arguments := range streamArguments {
 		_, err := named.QueueDeclare(name, true, false, false, false, with(arguments, "x-queue-type", "stream"))
-		h.must(err)
-		h.must(named.QueueBind(name, "", "amq.fanout", false, nil))
+		must.OK(h.t, err)
+		must.OK(h.t, named.QueueBind(name, "", "amq.fanout", false, nil))
 		deliveries := h.consume(channel(), name, amqp.Table{"x-stream-offset": "first", "x-stream-group": "group"})
 		clients.Go(func() {
 			for d := range deliveries {
@@ -153,8 +148,8 @@ func (h *streamHistory) load(n *node, run, next int) (stop func()) {
 		})
 	}
 	tx := channel()
-	h.must(tx.Tx())
-	h.must(named.Confirm(false))
+	must.OK(h.t, tx.Tx())
+	must.OK(h.t, named.Confirm(false))
 	clients.Go(func() {
 		for i := 0; ; i++ {
 			id := fmt.Sprint("tx/", run, "/", i)
@@ -194,9 +189,9 @@ func (h *streamHistory) produce(ch *amqp.Channel, next int) {
 }
 
 func (h *streamHistory) consume(ch *amqp.Channel, stream string, arguments amqp.Table) <-chan amqp.Delivery {
-	h.must(ch.Qos(10_000, 0, false))
+	must.OK(h.t, ch.Qos(10_000, 0, false))
 	deliveries, err := ch.Consume(stream, "", false, false, false, false, arguments)
-	h.must(err)
+	must.OK(h.t, err)
 	return deliveries
 }
 
@@ -206,10 +201,10 @@ func (h *streamHistory) check(i *image) {
 	if i.failed {
 		n := h.start(i.disk)
 		conn, ch := n.channel()
-		h.must(ch.Tx())
+		must.OK(h.t, ch.Tx())
 		for range 2 { // the second begins a segment, so the one before is synced
-			h.must(ch.Publish("", "moved", false, false, amqp.Publishing{MessageId: "filler", Body: make([]byte, 7000)}))
-			h.must(ch.TxCommit())
+			must.OK(h.t, ch.Publish("", "moved", false, false, amqp.Publishing{MessageId: "filler", Body: make([]byte, 7000)}))
+			must.OK(h.t, ch.TxCommit())
 		}
 		_ = conn.Close()
 		n.stop()
@@ -239,7 +234,7 @@ func (h *streamHistory) audit(n *node, stream string, i *image) map[string]bool 
 	defer conn.Close()
 	tracking, _ := n.StreamTracking("/", stream, time.Time{})
 	deliveries := h.consume(ch, stream, amqp.Table{"x-stream-offset": "first"})
-	h.must(ch.Publish("", stream, false, false, amqp.Publishing{MessageId: "marker"}))
+	must.OK(h.t, ch.Publish("", stream, false, false, amqp.Publishing{MessageId: "marker"}))
 	has, next, named := map[string]bool{}, int64(0), -1
 	for d := range deliveries {
 		offset := d.Headers["x-stream-offset"].(int64)

@@ -15,6 +15,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -26,25 +27,6 @@ const (
 	container   = 256 * node.MB
 	memoryLimit = "--memory-limit=154MiB" // 60 % of it
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// await waits until check succeeds, and returns how long that took.
-func await(t *testing.T, within time.Duration, check func() error) time.Duration {
-	t.Helper()
-	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
-		if err := check(); err == nil {
-			return time.Since(began).Round(time.Millisecond)
-		} else if time.Since(began) > within {
-			t.Fatalf("after %v: %v", within, err)
-		}
-	}
-}
 
 // run is the state of one seed.
 type run struct {
@@ -137,7 +119,7 @@ func (s *run) publishers(n int, next func(i int) (planned, bool)) (finished func
 	var channels []*amqp.Channel
 	for range n {
 		ch := s.anyNode().Channel()
-		must(s.t, ch.Confirm(false))
+		must.OK(s.t, ch.Confirm(false))
 		channels = append(channels, ch)
 	}
 	running.Store(int64(n))
@@ -182,7 +164,7 @@ func (s *run) traffic() {
 	}
 	s.r.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
 	finished := s.publishers(between(s.r, 4, 200), func(i int) (planned, bool) { return list[i%len(list)], i < len(list) })
-	await(s.t, 4*node.Patience, func() error {
+	must.Within(s.t, must.Timeout, func() error {
 		if s.retained < 50 && s.alarm() == nil {
 			s.nodes[0].Retain("/", map[string]string{fmt.Sprint("device/", s.retained): "online"})
 			s.retained++
@@ -199,7 +181,7 @@ func (s *run) traffic() {
 func (s *run) purge(f *flow) (count int) {
 	for _, q := range f.queues {
 		n, err := s.admin.QueuePurge(q, false)
-		must(s.t, err)
+		must.OK(s.t, err)
 		count += n
 	}
 	return count
@@ -212,7 +194,7 @@ func (s *run) checkDisk() {
 		live += f.live()
 	}
 	bound := 2*live + int64(s.segmentSize())*17/4 + 16*node.MB
-	took := await(s.t, node.Patience, func() error {
+	took := must.Within(s.t, node.Patience, func() error {
 		if used = s.nodes[0].DiskUsage(); used > bound {
 			return fmt.Errorf("%d MB are on disk for %d MB of messages", used/1e6, live/1e6)
 		}
@@ -230,7 +212,7 @@ func (s *run) alarm() error {
 }
 
 func (s *run) awaitAlarm(resource string) {
-	await(s.t, 4*node.Patience, func() error {
+	must.Within(s.t, must.Timeout, func() error {
 		if err := s.alarm(); err == nil || !strings.Contains(err.Error(), resource) {
 			return errors.New("there is no alarm for " + resource)
 		}
@@ -240,7 +222,7 @@ func (s *run) awaitAlarm(resource string) {
 
 // awaitRecovery waits until the alarm is off, and not just for a moment at the edge of a full disk.
 func (s *run) awaitRecovery(what string) {
-	took := await(s.t, time.Duration(node.Setting(s.t, "PRESSURE_ALARM", 60))*time.Second, func() error {
+	took := must.Within(s.t, time.Duration(node.Setting(s.t, "PRESSURE_ALARM", 60))*time.Second, func() error {
 		if used := s.nodes[0].DiskUsage(); used > int64(s.size)*2/3 {
 			return fmt.Errorf("%d MB are still on disk", used/1e6)
 		}
@@ -279,7 +261,7 @@ func (s *run) diskAlarm() {
 		s.purge(ballast)
 	}
 	s.awaitRecovery("disk, " + queueType)
-	await(s.t, node.Patience, finished)
+	must.Within(s.t, must.Timeout, finished)
 }
 
 // memoryAlarm fills the memory with transactions that are never committed. The node has to end that itself.
@@ -289,7 +271,7 @@ func (s *run) memoryAlarm() {
 	var channels []*amqp.Channel
 	for range 20 {
 		ch := s.nodes[0].Channel()
-		must(s.t, ch.Tx())
+		must.OK(s.t, ch.Tx())
 		channels = append(channels, ch)
 	}
 	sender.Go(func() {
@@ -311,7 +293,7 @@ func (s *run) checkLedger() {
 			f.consume(s.t, s.anyNode().Channel())
 			fallthrough
 		case atOnce:
-			await(s.t, node.Patience, f.missing)
+			must.Within(s.t, must.Timeout, f.missing)
 		case waits:
 			if n := s.purge(f); n != len(f.confirmed) {
 				s.t.Errorf("%s has %d of %d messages", f.exchange, n, len(f.confirmed))
@@ -327,11 +309,11 @@ func (s *run) checkLedger() {
 func TestCrowd(t *testing.T) {
 	s := &run{t: t, r: rand.New(rand.NewPCG(1, 0)), nodes: []*node.Node{amqpd.Start(t, memoryLimit)}}
 	f := newFlow(t, s.nodes[0].Channel(), kinds[0], stays)
-	await(t, 4*node.Patience, s.publishers(100, func(i int) (planned, bool) { return planned{f, uint64(i), 3_000_000}, i < 100 }))
+	must.Within(t, must.Timeout, s.publishers(100, func(i int) (planned, bool) { return planned{f, uint64(i), 3_000_000}, i < 100 }))
 	for range 100 {
 		f.consume(t, s.nodes[0].Channel())
 	}
-	await(t, 4*node.Patience, f.missing)
+	must.Within(t, must.Timeout, f.missing)
 	checkPeak(t, s.nodes[0])
 }
 
@@ -341,7 +323,7 @@ func TestTransientSurvivors(t *testing.T) {
 	s.admin = s.nodes[0].Channel()
 	jobs, notes := newFlow(t, s.admin, kinds[1], purged), newFlow(t, s.admin, kinds[1], stays)
 	s.flows = []*flow{notes}
-	await(t, 4*node.Patience, s.publishers(4, func(i int) (planned, bool) {
+	must.Within(t, must.Timeout, s.publishers(4, func(i int) (planned, bool) {
 		return [...]planned{{jobs, uint64(i), 50_000}, {notes, uint64(i), 200}}[i%2], i < 4000
 	}))
 	s.purge(jobs)
@@ -364,9 +346,9 @@ func TestDeadLettersEmptyAFullDisk(t *testing.T) {
 	stop.Store(true)
 	s.nodes[0].Ask(http.MethodPut, "/api/policies/%2f/empty", `{"pattern":"^source","definition":{"max-length":0}}`)
 	s.awaitRecovery("disk")
-	await(t, node.Patience, finished)
+	must.Within(t, must.Timeout, finished)
 	target.confirmed = source.confirmed
-	await(t, node.Patience, target.missing)
+	must.Within(t, must.Timeout, target.missing)
 }
 
 // A connection that has published a huge message keeps none of its memory.
@@ -374,10 +356,10 @@ func TestIdlePublishers(t *testing.T) {
 	n, body := amqpd.Start(t, memoryLimit), make([]byte, 40*node.MB)
 	for range 2 {
 		ch := n.Channel()
-		must(t, ch.Publish("", "nowhere", false, false, amqp.Publishing{Body: body}))
-		must(t, ch.Qos(1, 0, false))
+		must.OK(t, ch.Publish("", "nowhere", false, false, amqp.Publishing{Body: body}))
+		must.OK(t, ch.Qos(1, 0, false))
 	}
-	await(t, node.Patience, func() error {
+	must.Within(t, node.Patience, func() error {
 		if heap, _ := n.LiveHeap(); heap > int64(len(body)) {
 			return fmt.Errorf("the heap has %d MiB", heap/node.MB)
 		}

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/test/internal/must"
 )
 
 // lifetime says how long the messages of a flow stay.
@@ -71,11 +73,11 @@ func newFlow(t *testing.T, ch *amqp.Channel, k kind, l lifetime) *flow {
 	if k.fanOut {
 		f.queues = append(f.queues, name+"-second", name+"-temporary")
 	}
-	must(t, ch.ExchangeDeclare(name, "fanout", true, false, false, false, nil))
+	must.OK(t, ch.ExchangeDeclare(name, "fanout", true, false, false, false, nil))
 	for i, q := range f.queues {
 		_, err := ch.QueueDeclare(q, i < 2, false, false, false, k.arguments)
-		must(t, err)
-		must(t, ch.QueueBind(q, "", name, false, nil))
+		must.OK(t, err)
+		must.OK(t, ch.QueueBind(q, "", name, false, nil))
 	}
 	return f
 }
@@ -135,10 +137,10 @@ func (m planned) publish(ch *amqp.Channel) error {
 
 // consume acknowledges f's messages in the background, and records those that are intact.
 func (f *flow) consume(t *testing.T, ch *amqp.Channel) {
-	must(t, ch.Qos(20, 0, false))
+	must.OK(t, ch.Qos(20, 0, false))
 	for _, q := range f.queues {
 		deliveries, err := ch.Consume(q, "", false, false, false, false, nil)
-		must(t, err)
+		must.OK(t, err)
 		go func() {
 			for d := range deliveries {
 				var number uint64

@@ -55,15 +55,6 @@ func addressOf(t *testing.T, n *node.Node, protocol string) string {
 	return ""
 }
 
-func eventually(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	for late := time.Now().Add(node.Patience); !holds(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(late) {
-			t.Fatal("never: ", what)
-		}
-	}
-}
-
 func hasQueue(n *node.Node, name string) bool {
 	status, _ := n.Request(http.MethodGet, "/api/queues/%2F/"+name, "")
 	return status == http.StatusOK

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -100,7 +101,7 @@ func TestAlarm(t *testing.T) {
 	worker := connect(t, n)
 	ids := filled(worker, "q", "client", 2, 1)
 	n.Ask("PUT", "/api/settings/disk-free-limit", `{"value":"1000000GB"}`)
-	eventually(t, "the alarm is on", func() bool { status, _ := n.Request("GET", "/api/health/checks/alarms", ""); return status != 200 })
+	must.Eventually(t, "the alarm is on", func() bool { status, _ := n.Request("GET", "/api/health/checks/alarms", ""); return status != 200 })
 	publisher := connect(t, n, "heart-beat:1000,1000")
 	publisher.send("SEND", "destination:q", "receipt:late")
 	worker.send("ACK", ids[0])
@@ -116,7 +117,7 @@ func TestAlarm(t *testing.T) {
 func failover(t *testing.T, nodes []*node.Node) {
 	const count = 2000
 	connect(t, nodes[0]).call("SEND", "destination:orders", "x-queue-type:quorum", "=start")
-	eventually(t, "three replicas are in sync", func() bool {
+	must.Eventually(t, "three replicas are in sync", func() bool {
 		return fmt.Sprint(get[struct {
 			Copies []struct {
 				InSync bool `json:"in_sync"`

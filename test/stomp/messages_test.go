@@ -10,6 +10,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -40,7 +41,7 @@ func destinations(t *testing.T, n *node.Node) {
 		t.Errorf("the queue is %+v", got)
 	}
 	c.call("UNSUBSCRIBE", "id:1")
-	eventually(t, "the queue is deleted", func() bool { return !hasQueue(n, "named") })
+	must.Eventually(t, "the queue is deleted", func() bool { return !hasQueue(n, "named") })
 }
 
 var (

@@ -5,15 +5,15 @@ import (
 	"fmt"
 	"net/http"
 	"testing"
-	"time"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
 // inSync waits until a stream has the given number of replicas in sync, as a node sees it.
 func inSync(t *testing.T, n *node.Node, stream string, want int) {
 	t.Helper()
-	for late := time.Now().Add(node.Patience); time.Now().Before(late); time.Sleep(10 * time.Millisecond) {
+	must.Await(t, func() (bool, any) {
 		var q struct {
 			Copies []struct {
 				InSync bool `json:"in_sync"`
@@ -28,11 +28,8 @@ func inSync(t *testing.T, n *node.Node, stream string, want int) {
 				got++
 			}
 		}
-		if got == want {
-			return
-		}
-	}
-	t.Fatalf("%s never has %d replicas in sync", stream, want)
+		return got == want, q
+	})
 }
 
 // Behind a load balancer a client reaches any node, which may have no replica. Its publisher, its subscription

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"os"
 	"testing"
-	"time"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -24,9 +24,9 @@ func TestMakeCluster(t *testing.T) {
 	fillNewer(t, nodes[0])
 	fill(t, nodes[0])
 	release := releaseOf(t, nodes[0].Data()) + "-cluster"
-	await(t, "the dead letters have arrived", func() bool { return depth(t, nodes[0], "dead") == others })
+	must.Eventually(t, "the dead letters have arrived", func() bool { return depth(t, nodes[0], "dead") == others })
 	replicasAreInSync(t, nodes[0])
-	must(t, os.WriteFile(release+".json", nodes[0].Ask("GET", "/api/definitions", ""), 0o644))
+	must.OK(t, os.WriteFile(release+".json", nodes[0].Ask("GET", "/api/definitions", ""), 0o644))
 	for _, n := range nodes {
 		n.Kill()
 	}
@@ -59,7 +59,7 @@ func clusterOpensIntact(t *testing.T, release string) {
 	replicasAreInSync(t, c.Nodes[1])
 	sameMessages(t, c.Nodes[1])
 	sameNewer(t, c.Nodes[1], release)
-	await(t, "the delayed messages have replicas", func() bool {
+	must.Eventually(t, "the delayed messages have replicas", func() bool {
 		return !bytes.Contains(c.Nodes[0].Ask("GET", "/api/cluster", ""), []byte(`"holds_delayed_messages":true`))
 	})
 	stillDelayed(t, c.Nodes[0])
@@ -73,13 +73,13 @@ func clusterOpensIntact(t *testing.T, release string) {
 // all nodes.
 func replicasAreInSync(t *testing.T, n *node.Node) {
 	t.Helper()
-	await(t, "all queues and replicas are up", func() bool {
+	must.Eventually(t, "all queues and replicas are up", func() bool {
 		var queues []struct {
 			Name, State string
 			Online      []string
 			Mirrors     []string `json:"synchronised_slave_nodes"`
 		}
-		must(t, json.Unmarshal(n.Ask("GET", "/api/queues", ""), &queues))
+		must.OK(t, json.Unmarshal(n.Ask("GET", "/api/queues", ""), &queues))
 		for _, q := range queues {
 			if q.State == "down" || q.Name == "voted" && len(q.Online) != members || q.Name == "plain" && len(q.Mirrors) != members-1 {
 				return false
@@ -87,13 +87,4 @@ func replicasAreInSync(t *testing.T, n *node.Node) {
 		}
 		return len(queues) >= 7
 	})
-}
-
-func await(t *testing.T, what string, condition func() bool) {
-	t.Helper()
-	for end := time.Now().Add(node.Patience); !condition(); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("timed out after %v waiting for: %s", node.Patience, what)
-		}
-	}
 }

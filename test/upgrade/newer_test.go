@@ -7,6 +7,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -34,7 +35,7 @@ func fillNewer(t *testing.T, n *node.Node) {
 func publishKeyed(t *testing.T, n *node.Node, i int, delay int64) {
 	t.Helper()
 	ch, m := n.Channel(), message(i)
-	must(t, ch.Confirm(false))
+	must.OK(t, ch.Confirm(false))
 	m.Headers = amqp.Table{"number": m.Headers["number"], "x-deduplication-header": m.MessageId, "x-delay": delay}
 	c, err := ch.PublishWithDeferredConfirm("", "keyed", false, false, m)
 	if err != nil || !c.Wait() {
@@ -47,7 +48,7 @@ func sameNewer(t *testing.T, n *node.Node, release string) {
 	t.Helper()
 	var format int
 	_, err := fmt.Sscanf(release, "testdata/format-%d", &format)
-	must(t, err)
+	must.OK(t, err)
 	if format >= 3 {
 		expectStream(t, n, amqp.Table{"x-stream-offset": "first"}, 0, others, 1)
 	}
@@ -59,7 +60,7 @@ func sameNewer(t *testing.T, n *node.Node, release string) {
 	}
 	expectMessages(t, n, "keyed", []int{2})
 	for path, want := range map[string]string{"/api/queues/%2F/keyed": `"messages_delayed":1`, "/api/mqtt/retained/%2F": `"kept"`} {
-		await(t, path+" shows "+want, func() bool { return bytes.Contains(n.Ask("GET", path, ""), []byte(want)) })
+		must.Eventually(t, path+" shows "+want, func() bool { return bytes.Contains(n.Ask("GET", path, ""), []byte(want)) })
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -32,7 +33,7 @@ func streamMessage(i int) amqp.Publishing {
 func publishToStream(t *testing.T, n *node.Node, from, to int) {
 	t.Helper()
 	ch := n.Channel()
-	must(t, ch.Confirm(false))
+	must.OK(t, ch.Confirm(false))
 	for i := from; i < to; i++ {
 		c, err := ch.PublishWithDeferredConfirm("", "history", false, false, streamMessage(i))
 		if err != nil || !c.Wait() {
@@ -46,16 +47,16 @@ func expectStream(t *testing.T, n *node.Node, arguments amqp.Table, from, to, st
 	t.Helper()
 	ch := n.Channel()
 	defer ch.Close()
-	must(t, ch.Qos(streamEnd, 0, false))
+	must.OK(t, ch.Qos(streamEnd, 0, false))
 	deliveries, err := ch.Consume("history", "", false, false, false, false, arguments)
-	must(t, err)
+	must.OK(t, err)
 	for i := from; i < to; i += step {
 		select {
 		case d := <-deliveries:
 			if m := streamMessage(i); d.Headers["x-stream-offset"] != int64(i) || d.MessageId != m.MessageId || !bytes.Equal(d.Body, m.Body) {
 				t.Fatalf("%v: got message %s at offset %v, want %d", arguments, d.MessageId, d.Headers["x-stream-offset"], i)
 			}
-			must(t, d.Ack(false))
+			must.OK(t, d.Ack(false))
 		case <-time.After(node.Patience):
 			t.Fatalf("%v: message %d does not come", arguments, i)
 		}
@@ -68,14 +69,14 @@ func TestMakeStreams(t *testing.T) {
 	_, err := n.Channel().QueueDeclare("history", true, false, false, false, amqp.Table{
 		"x-queue-type": "stream", "x-stream-max-segment-size-bytes": 11_000, "x-max-length-bytes": 42_000,
 	})
-	must(t, err)
+	must.OK(t, err)
 	publishToStream(t, n, 0, streamEnd-1)
-	await(t, "retention has removed a segment", func() bool {
+	must.Eventually(t, "retention has removed a segment", func() bool {
 		files, _ := filepath.Glob(filepath.Join(n.Data(), "streams/*/*.seg"))
 		return len(files) == 3 && !strings.HasSuffix(files[0], "01.seg")
 	})
 	expectStream(t, n, amqp.Table{"x-stream-group": "group", "x-stream-offset": "first"}, streamFirst, streamAcked+1, 1)
-	await(t, "the offset is stored", func() bool {
+	must.Eventually(t, "the offset is stored", func() bool {
 		return bytes.Contains(n.Ask("GET", "/api/stream/%2F/history/tracking", ""), []byte(`"group":11`))
 	})
 	publishToStream(t, n, streamEnd-1, streamEnd)

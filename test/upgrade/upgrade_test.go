@@ -15,6 +15,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -28,13 +29,6 @@ var releases = []string{"testdata/format-1", "testdata/format-2", "testdata/form
 
 // smallSegments holds flags that make even a little data span several segments.
 var smallSegments = []string{"--segment-size", "1MiB", "--node-name", "amqpd@before"}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // released returns the binary that UPGRADE_FROM names.
 func released(t *testing.T) *node.Binary {
@@ -50,10 +44,10 @@ func released(t *testing.T) *node.Binary {
 func releaseOf(t *testing.T, data string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(data, "FORMAT"))
-	must(t, err)
+	must.OK(t, err)
 	var format int
 	_, err = fmt.Sscanf(string(text), "amqpd data directory, format %d", &format)
-	must(t, err)
+	must.OK(t, err)
 	return fmt.Sprint("testdata/format-", format)
 }
 
@@ -64,7 +58,7 @@ func TestMakeNode(t *testing.T) {
 	fillNewer(t, n)
 	fill(t, n)
 	release := releaseOf(t, n.Data())
-	must(t, os.WriteFile(release+".json", n.Ask("GET", "/api/definitions", ""), 0o644))
+	must.OK(t, os.WriteFile(release+".json", n.Ask("GET", "/api/definitions", ""), 0o644))
 	n.Kill()
 	pack(t, n.Data(), release+"-killed.tar.gz")
 	n.Restart()
@@ -75,7 +69,7 @@ func TestMakeNode(t *testing.T) {
 func define(t *testing.T, n *node.Node) {
 	t.Helper()
 	definitions, err := os.ReadFile("testdata/definitions.json")
-	must(t, err)
+	must.OK(t, err)
 	n.Ask("POST", "/api/definitions", string(definitions))
 }
 
@@ -91,7 +85,7 @@ func unpack(t *testing.T, name string) (data string) {
 func pack(t *testing.T, data, name string) {
 	t.Helper()
 	file, err := filepath.Abs(name)
-	must(t, err)
+	must.OK(t, err)
 	out, err := exec.Command("tar", "-C", data, "--owner=0", "--group=0", "--sparse", "-czf", file, ".").CombinedOutput()
 	if err != nil {
 		t.Fatalf("tar: %v: %s", err, out)
@@ -110,7 +104,7 @@ const overdue = 5 * time.Second
 
 func fill(t *testing.T, n *node.Node) {
 	ch := n.Channel()
-	must(t, ch.Confirm(false))
+	must.OK(t, ch.Confirm(false))
 	publish := func(exchange, key string, p amqp.Publishing) {
 		t.Helper()
 		c, err := ch.PublishWithDeferredConfirm(exchange, key, false, false, p)
@@ -123,18 +117,18 @@ func fill(t *testing.T, n *node.Node) {
 	}
 	for i := range plain {
 		d, _, err := ch.Get("plain", false)
-		must(t, err)
+		must.OK(t, err)
 		if i%3 == 0 {
-			must(t, d.Ack(false))
+			must.OK(t, d.Ack(false))
 		} else {
-			must(t, d.Nack(false, true))
+			must.OK(t, d.Nack(false, true))
 			_, _, err := ch.Get("plain", false) // it is back at the head; closing the channel requeues it
-			must(t, err)
+			must.OK(t, err)
 		}
 	}
-	must(t, ch.Close())
+	must.OK(t, ch.Close())
 	ch = n.Channel()
-	must(t, ch.Confirm(false))
+	must.OK(t, ch.Confirm(false))
 	for i := range others {
 		for _, queue := range []string{"voted", "urgent"} {
 			m := message(i)
@@ -150,9 +144,9 @@ func fill(t *testing.T, n *node.Node) {
 		m.Headers = amqp.Table{"x-delay": int64(3600 * 24 * time.Hour / time.Millisecond)}
 		publish("late", "never", m)
 	}
-	must(t, ch.Qos(inFlight, 0, false))
+	must.OK(t, ch.Qos(inFlight, 0, false))
 	deliveries, err := ch.Consume("plain", "", false, false, false, false, nil)
-	must(t, err)
+	must.OK(t, err)
 	for range inFlight {
 		<-deliveries
 	}
@@ -213,12 +207,12 @@ func undamaged(t *testing.T, by *node.Binary, n *node.Node) {
 func sameDefinitions(t *testing.T, n *node.Node, release string) {
 	t.Helper()
 	text, err := os.ReadFile(release + ".json")
-	must(t, err)
+	must.OK(t, err)
 	var before map[string]any
 	var now any
-	must(t, json.Unmarshal(text, &before))
+	must.OK(t, json.Unmarshal(text, &before))
 	maps.DeleteFunc(before, func(key string, _ any) bool { return strings.HasSuffix(key, "_version") })
-	must(t, json.Unmarshal(n.Ask("GET", "/api/definitions", ""), &now))
+	must.OK(t, json.Unmarshal(n.Ask("GET", "/api/definitions", ""), &now))
 	for _, wrong := range missing("", before, now) {
 		t.Error(wrong)
 	}
@@ -252,7 +246,7 @@ func missing(at string, before, now any) (wrong []string) {
 func everyQueueIsLocal(t *testing.T, n *node.Node, name string) {
 	t.Helper()
 	var queues []map[string]any
-	must(t, json.Unmarshal(n.Ask("GET", "/api/queues", ""), &queues))
+	must.OK(t, json.Unmarshal(n.Ask("GET", "/api/queues", ""), &queues))
 	for _, q := range queues {
 		if q["node"] != name || q["type"] == "quorum" && (q["leader"] != name || !reflect.DeepEqual(q["online"], []any{name})) {
 			t.Errorf("queue %v is on %v, led by %v, not on %s", q["name"], q["node"], q["leader"], name)
@@ -265,7 +259,7 @@ func everyQueueIsLocal(t *testing.T, n *node.Node, name string) {
 
 func sameMessages(t *testing.T, n *node.Node) {
 	t.Helper()
-	await(t, "the delayed messages have arrived", func() bool { return depth(t, n, "due") >= others })
+	must.Eventually(t, "the delayed messages have arrived", func() bool { return depth(t, n, "due") >= others })
 	var want []int
 	for i := range plain {
 		if i%3 != 0 {
@@ -287,11 +281,11 @@ func sameMessages(t *testing.T, n *node.Node) {
 // stillDelayed checks that the messages that are not yet due are still there, once each.
 func stillDelayed(t *testing.T, n *node.Node) {
 	t.Helper()
-	await(t, "the exchange has its delayed messages", func() bool {
+	must.Eventually(t, "the exchange has its delayed messages", func() bool {
 		var x struct {
 			Delayed int `json:"messages_delayed"`
 		}
-		must(t, json.Unmarshal(n.Ask("GET", "/api/exchanges/%2F/late", ""), &x))
+		must.OK(t, json.Unmarshal(n.Ask("GET", "/api/exchanges/%2F/late", ""), &x))
 		return x.Delayed == others
 	})
 }
@@ -299,7 +293,7 @@ func stillDelayed(t *testing.T, n *node.Node) {
 func depth(t *testing.T, n *node.Node, queue string) int {
 	t.Helper()
 	q, err := n.Channel().QueueDeclarePassive(queue, true, false, false, false, nil)
-	must(t, err)
+	must.OK(t, err)
 	return q.Messages
 }
 
@@ -310,7 +304,7 @@ func expectMessages(t *testing.T, n *node.Node, queue string, want []int) (all [
 	ch := n.Channel()
 	for i := 0; ; i++ {
 		d, ok, err := ch.Get(queue, true)
-		must(t, err)
+		must.OK(t, err)
 		if !ok {
 			break
 		}
