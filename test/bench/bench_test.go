@@ -3,18 +3,13 @@ package bench
 import (
 	"bufio"
 	"bytes"
-	"crypto/tls"
 	"encoding/json"
-	"encoding/pem"
 	"encoding/xml"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
@@ -22,6 +17,8 @@ import (
 	"time"
 
 	"amqpd/internal/bench"
+	"amqpd/test/internal/certs"
+	"amqpd/test/internal/proxy"
 	"amqpd/test/node"
 )
 
@@ -128,26 +125,8 @@ func TestBench_LatencyIncludesWhatCouldNotBeSent(t *testing.T) {
 
 // tlsProxy returns an amqps URL that leads to n.
 func tlsProxy(t *testing.T, n *node.Node) string {
-	s := httptest.NewTLSServer(nil) // for its certificate
-	s.Close()
-	ca := filepath.Join(t.TempDir(), "ca.pem")
-	if err := os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw}), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	l, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: s.TLS.Certificates})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { l.Close() })
-	go func() {
-		for client, err := l.Accept(); err == nil; client, err = l.Accept() {
-			if server, err := net.Dial("tcp", n.Addr); err == nil {
-				go func() { io.Copy(server, client); server.Close() }()
-				go func() { io.Copy(client, server); client.Close() }()
-			}
-		}
-	}()
-	return fmt.Sprintf("amqps://%s/?cacertfile=%s", l.Addr(), ca)
+	id := certs.Loopback(t)
+	return fmt.Sprintf("amqps://%s/?cacertfile=%s", proxy.Options{TLS: id.Config()}.New(t, n.Addr).Addr, id.File)
 }
 
 func TestBench_ComparesTwoBrokers(t *testing.T) {

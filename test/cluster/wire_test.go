@@ -2,17 +2,15 @@ package cluster
 
 import (
 	"bytes"
-	"io"
-	"net"
 	"strings"
 	"sync"
 	"testing"
 
-	"amqpd/test/internal/must"
+	"amqpd/test/internal/proxy"
 	"amqpd/test/node"
 )
 
-// tap forwards a port, as a container runtime does, and records the traffic.
+// tap records traffic.
 type tap struct {
 	mu   sync.Mutex
 	seen []byte
@@ -31,33 +29,6 @@ func (p *tap) saw(text string) bool {
 	return bytes.Contains(p.seen, []byte(text))
 }
 
-// forward returns an address whose connections are forwarded to the address to.
-func (p *tap) forward(t *testing.T, to string) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must.OK(t, err)
-	t.Cleanup(func() { l.Close() })
-	pass := func(to, from net.Conn) {
-		_, _ = io.Copy(io.MultiWriter(p, to), from)
-		to.Close()
-	}
-	go func() {
-		for {
-			near, err := l.Accept()
-			if err != nil {
-				return
-			}
-			far, err := net.Dial("tcp", to)
-			if err != nil {
-				near.Close()
-				continue
-			}
-			go pass(near, far)
-			go pass(far, near)
-		}
-	}()
-	return l.Addr().String()
-}
-
 // Two nodes can form a cluster through one forwarded TCP port each. Forwarded HTTP requests are always
 // encrypted, and so are messages if either node sets cluster-encrypt.
 func TestWire(t *testing.T) {
@@ -66,7 +37,8 @@ func TestWire(t *testing.T) {
 			c := amqpd.NewCluster(t, node.Loopback(2), "--cluster-expect", "2")
 			var wire tap
 			listen := strings.Split(c.Join(), ",")
-			outside := []string{wire.forward(t, listen[0]), wire.forward(t, listen[1])}
+			forward := proxy.Options{Host: "127.0.0.1", Tap: &wire} // as a container runtime does
+			outside := []string{forward.New(t, listen[0]).Addr, forward.New(t, listen[1]).Addr}
 			a := c.Add(t.TempDir(), "--cluster-advertise", outside[0], "--cluster-join", outside[1], "--cluster-encrypt="+encrypt)
 			b := c.Add(t.TempDir(), "--cluster-advertise", outside[1], "--cluster-join", outside[0])
 			node.KillAll(c.Nodes)

@@ -11,6 +11,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"amqpd/test/internal/must"
+	"amqpd/test/internal/proxy"
 )
 
 // backlog is the queue that the site "down" has upstream for its exchange x.
@@ -28,9 +29,9 @@ func (s site) backlogHas(arguments string) {
 
 func onTheWire(t *testing.T, sites []site) {
 	up, down := sites[0], sites[1]
-	wire := newCable(t, up.Addr)
+	wire := proxy.New(t, up.Addr)
 	local := down.subscribe("q", "a.*", nil)
-	down.upstream("u", wire.uri, `,"expires":3600000,"message-ttl":600000,"queue-type":"quorum"`)
+	down.upstream("u", wire.URI(), `,"expires":3600000,"message-ttl":600000,"queue-type":"quorum"`)
 	down.federate("^x$")
 	link := down.running(1)[0]
 
@@ -66,14 +67,14 @@ func onTheWire(t *testing.T, sites []site) {
 	up.bound("a.*", "c")
 
 	// An outage keeps the messages, and drops the bindings that went away.
-	wire.cut("")
+	wire.Redirect("")
 	must.Await(t, func() (bool, any) {
 		list := get[[]status](down, "/api/federation-links/state/down")
 		return len(list) == 1 && list[0].Error != "", list
 	})
 	must.OK(t, local.QueueUnbind("q", "c", "x", nil))
 	publish(t, far, "x", "a.2", "kept")
-	wire.cut(up.Addr)
+	wire.Redirect(up.Addr)
 	if d := next(t, local, "q"); string(d.Body) != "kept" {
 		t.Errorf("got %q", d.Body)
 	}
@@ -128,15 +129,15 @@ func TestExchange_RestartsKeepTheBacklog(t *testing.T) {
 }
 
 // outage federates x through a cable, cuts that, and leaves a message in the backlog.
-func outage(t *testing.T, up, down site) *cable {
+func outage(t *testing.T, up, down site) *proxy.Proxy {
 	t.Helper()
-	wire := newCable(t, up.Addr)
+	wire := proxy.New(t, up.Addr)
 	down.subscribe("q", "k", nil)
-	down.upstream("u", wire.uri, "")
+	down.upstream("u", wire.URI(), "")
 	down.federate("^x$")
 	down.running(1)
 	up.bound("k")
-	wire.cut("")
+	wire.Redirect("")
 	far := up.Channel()
 	must.Await(t, func() (bool, any) { q := inspect(t, far, backlog); return q.Consumers == 0, q })
 	publish(t, far, "x", "k", "waiting")
@@ -185,7 +186,7 @@ func renamedCluster(t *testing.T, sites []site) {
 	up, down := sites[0], sites[1]
 	wire := outage(t, up, down)
 	down.rename("second")
-	wire.cut(up.Addr)
+	wire.Redirect(up.Addr)
 	must.Await(t, func() (bool, any) { return !up.has("queues", backlog), "the first queue exists" })
 	down.rename("third")
 	must.Await(t, func() (bool, any) { return !up.has("queues", "federation: x -> second"), "the second queue exists" })
@@ -221,7 +222,7 @@ func forbiddenTopic(t *testing.T, sites []site) {
 	up, down := sites[0], sites[1]
 	up.Ask("PUT", "/api/topic-permissions/%2F/guest", `{"exchange":"x","write":".*","read":"^k$"}`)
 	down.subscribe("r", "secret", nil)
-	outage(t, up, down).cut(up.Addr)
+	outage(t, up, down).Redirect(up.Addr)
 	flows(t, up, down)
 	down.await(func(a activity) bool { return strings.Contains(a.Error, "'secret' is not federated") })
 }

@@ -15,6 +15,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"amqpd/test/internal/must"
+	"amqpd/test/internal/proxy"
 	"amqpd/test/node"
 )
 
@@ -91,28 +92,28 @@ func TestLedger_TwoNodes(t *testing.T) {
 		t.Run(federated, func(t *testing.T) {
 			t.Parallel()
 			up, down := start(t, "up"), start(t, "down")
-			wire, l := newCable(t, up.Addr), newLedger(t)
+			wire, l := proxy.New(t, up.Addr), newLedger(t)
 			if down.subscribe("q", "k", nil); source == "q" {
 				up.subscribe("q", "k", nil)
 			}
-			down.upstream("u", wire.uri, withPrefetch)
+			down.upstream("u", wire.URI(), withPrefetch)
 			down.federate("^" + federated + "$")
 			faults := []struct {
 				name string
 				do   func()
 			}{
 				{"the link is cut", func() {}},
-				{"the downstream is killed", func() { down.Kill(); wire.cut(up.Addr); down.Restart() }},
+				{"the downstream is killed", func() { down.Kill(); wire.Redirect(up.Addr); down.Restart() }},
 				{"the upstream is killed", func() { up.Kill(); up.Restart() }},
 				{"the downstream blocks publishers", func() {
 					down.alarm(true)
-					wire.cut(up.Addr)
+					wire.Redirect(up.Addr)
 					down.await(blocked)
 					down.alarm(false)
 				}},
 				{"the downstream is full", func() {
 					down.Ask("PUT", "/api/operator-policies/%2F/full", `{"pattern":"^q$","definition":{"max-length":1,"overflow":"reject-publish"}}`)
-					wire.cut(up.Addr)
+					wire.Redirect(up.Addr)
 					down.await(blocked)
 					down.Ask("DELETE", "/api/operator-policies/%2F/full", "")
 				}},
@@ -130,11 +131,12 @@ func TestLedger_TwoNodes(t *testing.T) {
 				}
 				must.Await(t, func() (bool, any) { q := inspect(t, far, source); return q.Consumers == 1, q })
 				before := get[[]activity](down, "/api/links")[0].Counters.Forwarded
-				wire.mute.Store(true)
+				wire.DropRequests()
 				l.send(up, perRound)
 				down.await(func(a activity) bool { return a.Counters.Forwarded == before+ledgerPrefetch })
-				if fault.do(); wire.mute.Load() {
-					wire.cut(up.Addr)
+				fault.do()
+				if wire.Dropping() {
+					wire.Redirect(up.Addr)
 				}
 				local.Close()
 				l.audit(fault.name, up, down, ledgerPrefetch)
@@ -215,8 +217,8 @@ func TestLedger_OwnerFails(t *testing.T) {
 		}
 	}
 	up, c, l := start(t, "up"), newCluster(t, hosts), newLedger(t)
-	wire := newCableOn(t, outside, up.Addr)
-	c.nodes[0].upstream("u", wire.uri+"?heartbeat=0", withPrefetch)
+	wire := proxy.Options{Host: outside}.New(t, up.Addr)
+	c.nodes[0].upstream("u", wire.URI()+"?heartbeat=0", withPrefetch)
 	c.nodes[0].federate("^x$")
 	for round := range int(node.Setting(t, "FEDERATION_FAULTS", 2)) {
 		at, fault := c.whole(), faults[round%len(faults)]
@@ -224,12 +226,12 @@ func TestLedger_OwnerFails(t *testing.T) {
 		l.synced(up, backlog)
 		if fault == "kill" {
 			before := get[[]activity](other, "/api/links")[0].Counters.Forwarded
-			wire.mute.Store(true)
+			wire.DropRequests()
 			l.send(up, perRound)
 			other.await(func(a activity) bool { return a.Counters.Forwarded == before+ledgerPrefetch })
 			began := time.Now()
 			victim.Kill()
-			wire.cut(up.Addr)
+			wire.Redirect(up.Addr)
 			c.owner(at)
 			took := time.Since(began)
 			if t.Logf("the link ran again after %v", took); long && took > 5*time.Second {
@@ -240,7 +242,7 @@ func TestLedger_OwnerFails(t *testing.T) {
 			l.audit(fault, up, other, ledgerPrefetch)
 			continue
 		}
-		strand := wire.strand()
+		strand := wire.Strand()
 		began, restore := time.Now(), func() { must.OK(t, syscall.Kill(victim.Pid(), syscall.SIGCONT)) }
 		if fault == "freeze" {
 			must.OK(t, syscall.Kill(victim.Pid(), syscall.SIGSTOP))

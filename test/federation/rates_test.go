@@ -11,6 +11,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"amqpd/test/internal/must"
+	"amqpd/test/internal/proxy"
 	"amqpd/test/node"
 )
 
@@ -57,20 +58,20 @@ func TestRates_Backlog(t *testing.T) {
 }
 
 func moveBacklogs(t *testing.T, up, down site, messages int) {
-	wire := newCable(t, up.Addr)
+	wire := proxy.New(t, up.Addr)
 	local, far := down.subscribe("q", "k", nil), up.Channel()
-	down.upstream("u", wire.uri, "")
+	down.upstream("u", wire.URI(), "")
 	down.federate("^x$")
 	for _, size := range []int{16, 1024} {
 		down.running(1)
-		wire.cut("")
+		wire.Redirect("")
 		m := amqp.Publishing{DeliveryMode: amqp.Persistent, Body: make([]byte, size)}
 		for range messages {
 			must.OK(t, far.Publish("x", "k", false, false, m))
 		}
 		must.Await(t, func() (bool, any) { q := inspect(t, far, backlog); return q.Messages == messages, q })
 		near, remote := down.cpu(), up.cpu()
-		wire.cut(up.Addr)
+		wire.Redirect(up.Addr)
 		must.Await(t, func() (bool, any) { return inspect(t, far, backlog).Messages < messages, "nothing moves" })
 		began := time.Now()
 		for inspect(t, local, "q").Messages < messages {

@@ -2,18 +2,13 @@ package federation
 
 import (
 	"encoding/json"
-	"errors"
 	"flag"
 	"fmt"
-	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"os"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -176,80 +171,4 @@ func inspect(t *testing.T, ch *amqp.Channel, queue string) amqp.Queue {
 	q, err := ch.QueueDeclarePassive(queue, true, false, false, false, nil)
 	must.OK(t, err)
 	return q
-}
-
-// cable is a TCP proxy that can be cut. Its address stays the same when its target restarts.
-type cable struct {
-	uri  string
-	mute atomic.Bool // drops what the link sends, such as acknowledgements, until the next cut
-
-	mu     sync.Mutex
-	target string // "" refuses connections
-	conns  []net.Conn
-}
-
-func newCable(t *testing.T, target string) *cable { return newCableOn(t, "127.0.0.1", target) }
-
-func newCableOn(t *testing.T, host, target string) *cable {
-	l, err := net.Listen("tcp", host+":0")
-	must.OK(t, err)
-	c := &cable{uri: "amqp://guest:guest@" + l.Addr().String(), target: target}
-	t.Cleanup(func() { l.Close(); c.cut("") })
-	go func() {
-		for near, err := l.Accept(); err == nil; near, err = l.Accept() {
-			c.join(near)
-		}
-	}()
-	return c
-}
-
-func (c *cable) join(near net.Conn) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	far, err := net.Dial("tcp", c.target)
-	if err != nil {
-		near.Close()
-		return
-	}
-	c.conns = append(c.conns, near, far)
-	go func() {
-		if _, err := io.Copy(near, far); !errors.Is(err, net.ErrClosed) { // see strand
-			near.Close()
-		}
-	}()
-	go func() {
-		defer far.Close()
-		for buf := make([]byte, 32<<10); ; {
-			n, err := near.Read(buf)
-			if err != nil {
-				return
-			}
-			if !c.mute.Load() {
-				far.Write(buf[:n])
-			}
-		}
-	}()
-}
-
-// strand returns a function that closes the present connections to the target, and lets their clients notice nothing.
-func (c *cable) strand() func() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	conns := slices.Clone(c.conns)
-	return func() {
-		for i := 1; i < len(conns); i += 2 {
-			conns[i].Close()
-		}
-	}
-}
-
-// cut closes all connections. New ones go to target.
-func (c *cable) cut(target string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, conn := range c.conns {
-		conn.Close()
-	}
-	c.target, c.conns = target, nil
-	c.mute.Store(false)
 }

@@ -69,6 +69,6 @@ func TestUpgrade_UpstreamWithoutTheExchangeType(t *testing.T) {
 	far, hop := up.Channel(), amqp.Table{"x-received-from": []any{amqp.Table{"cluster-name": "elsewhere"}}}
 	must.OK(t, far.Publish("x", "k", false, false, amqp.Publishing{Headers: hop}))
 	must.Await(t, func() (bool, any) { q := inspect(t, far, backlog); return q.Messages == 2, q })
-	wire.cut(up.Addr)
+	wire.Redirect(up.Addr)
 	flows(t, up, down)
 }

@@ -1,16 +1,12 @@
 package links
 
 import (
-	"crypto/tls"
 	"encoding/json"
 	"flag"
 	"maps"
-	"net"
 	"os"
 	"strconv"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -201,86 +197,4 @@ func (s site) alarm(on bool) {
 		text := string(s.Ask("GET", "/api/nodes?columns=disk_free_alarm", ""))
 		return strings.Contains(text, strconv.FormatBool(on)), text
 	})
-}
-
-// wire is a TCP proxy in front of a node, whose address stays when the node restarts.
-type wire struct {
-	listener net.Listener
-	target   atomic.Pointer[string]
-	mute     atomic.Bool // what the node sends is dropped, so the connections must then be cut
-	deaf     atomic.Bool // what clients send is dropped, likewise
-
-	mu    sync.Mutex
-	conns []net.Conn
-	era   atomic.Int32 // connections of earlier eras stay mute
-}
-
-// newWire starts a proxy on the target's host, which speaks TLS to its clients unless config is nil.
-func newWire(t *testing.T, target string, config *tls.Config) *wire {
-	host, _, _ := net.SplitHostPort(target)
-	l, err := net.Listen("tcp", host+":0")
-	must.OK(t, err)
-	if config != nil {
-		l = tls.NewListener(l, config)
-	}
-	w := &wire{listener: l}
-	w.target.Store(&target)
-	t.Cleanup(func() { l.Close(); w.cut() })
-	go func() {
-		for {
-			client, err := l.Accept()
-			if err != nil {
-				return
-			}
-			go w.serve(client)
-		}
-	}()
-	return w
-}
-
-func (w *wire) uri() string { return "amqp://" + w.listener.Addr().String() }
-
-func (w *wire) serve(client net.Conn) {
-	defer client.Close()
-	server, err := net.Dial("tcp", *w.target.Load())
-	if err != nil {
-		return
-	}
-	w.mu.Lock()
-	w.conns = append(w.conns, client, server)
-	era := w.era.Load()
-	w.mu.Unlock()
-	go relay(server, client, w.deaf.Load)
-	relay(client, server, func() bool { return w.mute.Load() || w.era.Load() != era })
-}
-
-func relay(to, from net.Conn, drops func() bool) {
-	defer to.Close()
-	for buf := make([]byte, 32<<10); ; {
-		n, err := from.Read(buf)
-		if !drops() {
-			_, _ = to.Write(buf[:n])
-		}
-		if err != nil {
-			return
-		}
-	}
-}
-
-// abandon leaves all connections open and mute for good, and lets new ones work.
-func (w *wire) abandon() {
-	w.era.Add(1)
-	w.mute.Store(false)
-}
-
-// cut closes all connections, and lets new ones work.
-func (w *wire) cut() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for _, c := range w.conns {
-		c.Close()
-	}
-	w.conns = nil
-	w.deaf.Store(false)
-	w.mute.Store(false)
 }

@@ -12,6 +12,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"amqpd/test/internal/must"
+	"amqpd/test/internal/proxy"
 	"amqpd/test/node"
 )
 
@@ -45,12 +46,11 @@ func TestLedger_TwoNodes(t *testing.T) {
 // runLedger lets each fault hit a shovel between two brokers LINK_FAULTS times, while a whole prefetch is unconfirmed.
 func runLedger(t *testing.T, src, dest site) {
 	runner := startSite(t)
-	in, out := newWire(t, src.Addr, nil), newWire(t, dest.Addr, nil)
-	restart := func(s site, w *wire) {
+	in, out := proxy.New(t, src.Addr), proxy.New(t, dest.Addr)
+	restart := func(s site, w *proxy.Proxy) {
 		s.Kill()
 		s.Restart()
-		address := s.Addr
-		w.target.Store(&address)
+		w.Redirect(s.Addr)
 	}
 	type fault struct {
 		name string
@@ -58,36 +58,37 @@ func runLedger(t *testing.T, src, dest site) {
 	}
 	faults := []fault{
 		{"the connection to the destination is cut", func() {}},
-		{"the connection to the source is cut", in.cut},
+		{"the connection to the source is cut", in.Cut},
 		{"the destination is killed", func() { restart(dest, out) }},
 		{"the source is killed", func() { restart(src, in) }},
-		{"the shovel's node is killed", func() { runner.Kill(); out.cut(); runner.Restart() }},
+		{"the shovel's node is killed", func() { runner.Kill(); out.Cut(); runner.Restart() }},
 		{"the destination blocks publishers", func() {
 			dest.alarm(true)
-			out.cut()
+			out.Cut()
 			runner.awaitStatus("s", "is blocked", func(st shovelStatus) bool { return st.Blocked == "blocked" })
 			dest.alarm(false)
 		}},
 		{"the destination is full", func() {
 			dest.Ask("PUT", "/api/policies/%2F/full", `{"pattern":"","definition":{"max-length":1,"overflow":"reject-publish"}}`)
-			out.cut()
+			out.Cut()
 			runner.awaitStatus("s", "is refused", func(st shovelStatus) bool { return st.Blocked == "blocked" })
 			dest.Ask("DELETE", "/api/policies/%2F/full", "")
 		}},
 	}
-	runner.shovel("s", object{"src-uri": in.uri(), "dest-uri": out.uri(), "src-prefetch-count": prefetch})
+	runner.shovel("s", object{"src-uri": in.URI(), "dest-uri": out.URI(), "src-prefetch-count": prefetch})
 	if dest.Pprof == "" { // RabbitMQ's HTTP API cannot raise an alarm
 		faults = slices.DeleteFunc(faults, func(f fault) bool { return strings.Contains(f.name, "blocks") })
 	}
 	for round := range len(faults) * int(node.Setting(t, "LINK_FAULTS", 1)) {
 		fault, from := faults[round%len(faults)], round*perRound
 		runner.awaitStatus("s", "is idle", func(st shovelStatus) bool { return st.State == "running" && st.Pending == 0 })
-		out.mute.Store(true)
+		out.DropReplies()
 		src.send("", "s.in", from, from+perRound)
 		runner.awaitStatus("s", "holds a prefetch", func(st shovelStatus) bool { return st.Pending == prefetch })
 		dest.awaitReady("s.out", prefetch)
-		if fault.do(); out.mute.Load() {
-			out.cut()
+		fault.do()
+		if out.Dropping() {
+			out.Cut()
 		}
 		doubled := dest.audit("s.out", from, from+perRound)
 		if t.Logf("%s: %d doubled", fault.name, doubled); doubled > prefetch {
@@ -179,19 +180,19 @@ func (s site) awaitMoved(name, from string) {
 func TestLedger_Cluster(t *testing.T) {
 	t.Parallel()
 	eachOutage(t, func(t *testing.T, sites []site, far site, takeOut func(site) func()) {
-		out := newWire(t, far.Addr, nil)
+		out := proxy.New(t, far.Addr)
 		sites[0].queue("s.in", amqp.Table{"x-queue-type": "quorum"})
-		sites[0].shovel("s", object{"dest-uri": out.uri(), "src-prefetch-count": prefetch})
+		sites[0].shovel("s", object{"dest-uri": out.URI(), "src-prefetch-count": prefetch})
 		for round := range int(node.Setting(t, "LINK_FAULTS", 1)) {
 			from := round * perRound
 			awaitWhole(t, sites)
 			victim, other, name := owner(t, sites, "s")
 			other.awaitStatus("s", "is idle", func(st shovelStatus) bool { return st.State == "running" && st.Pending == 0 })
-			out.mute.Store(true)
+			out.DropReplies()
 			other.send("", "s.in", from, from+perRound)
 			far.awaitReady("s.out", prefetch)
 			undo := takeOut(victim)
-			out.abandon()
+			out.Abandon()
 			other.awaitMoved("s", name)
 			undo()
 			if doubled := far.audit("s.out", from, from+perRound); doubled > prefetch {

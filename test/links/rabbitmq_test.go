@@ -10,6 +10,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/certs"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
@@ -28,8 +29,8 @@ func startRabbitMQ(t *testing.T, conf string) site {
 func TestRabbitMQ_Shovels(t *testing.T) {
 	withRabbitMQ(t)
 	dir, tlsPort := t.TempDir(), node.FreePorts(t, node.Loopback(1))
-	ca := issue(t, nil, "ca")
-	caFile, serverFile, guestFile := ca.write(t), issue(t, ca, "localhost", "localhost").write(t), issue(t, ca, "guest").write(t)
+	ca := certs.Issue(t, nil, "ca")
+	caFile, serverFile, guestFile := ca.File, certs.Issue(t, ca, "localhost", "localhost").File, certs.Issue(t, ca, "guest").File
 	rabbit := startRabbitMQ(t, fmt.Sprintf(`listeners.ssl.1 = 127.0.0.1:%d
 ssl_options.cacertfile = %s
 ssl_options.certfile = %s

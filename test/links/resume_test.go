@@ -8,6 +8,7 @@ import (
 
 	"amqpd/internal/link"
 	"amqpd/test/internal/must"
+	"amqpd/test/internal/proxy"
 )
 
 var streamType = amqp.Table{"x-queue-type": "stream"}
@@ -17,11 +18,11 @@ func TestShovel_ResumesALocalStream(t *testing.T) {
 	s := startSite(t)
 	s.queue("s.in", streamType)
 	s.send("", "s.in", 0, 10)
-	w := newWire(t, s.Addr, nil)
-	keys := object{"dest-uri": w.uri(), "reconnect-delay": 0}
+	w := proxy.New(t, s.Addr)
+	keys := object{"dest-uri": w.URI(), "reconnect-delay": 0}
 	s.shovel("s", keys)
 	s.awaitRunning("s")
-	w.cut()
+	w.Cut()
 	s.awaitReason("s", "destination")
 	s.send("", "s.in", 10, 20)
 	s.shovel("s", nil)

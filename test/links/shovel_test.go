@@ -17,6 +17,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"amqpd/test/internal/must"
+	"amqpd/test/internal/proxy"
 	"amqpd/test/node"
 )
 
@@ -221,14 +222,14 @@ var cases = map[string]func(t *testing.T, s site, name string){
 		// Messages that come again do not use up the queue's length.
 		s.queue(name+".in", nil)
 		s.send("", name+".in", 0, 30)
-		in, out := newWire(t, s.Addr, nil), newWire(t, s.Addr, nil)
+		in, out := proxy.New(t, s.Addr), proxy.New(t, s.Addr)
 		s.alarm(true)
-		s.shovel(name, object{"src-uri": in.uri(), "dest-uri": out.uri(), "src-prefetch-count": 10, "src-delete-after": "queue-length"})
+		s.shovel(name, object{"src-uri": in.URI(), "dest-uri": out.URI(), "src-prefetch-count": 10, "src-delete-after": "queue-length"})
 		s.awaitStatus(name, "holds a prefetch", func(st shovelStatus) bool { return st.Pending == 10 })
-		in.deaf.Store(true)
+		in.DropRequests()
 		s.alarm(false)
 		s.awaitStatus(name, "has moved it", func(st shovelStatus) bool { return st.Forwarded == 10 })
-		in.cut()
+		in.Cut()
 		s.awaitGone(name)
 		s.expect(name+".in", 0, 0)
 		s.audit(name+".out", 0, 30)
@@ -262,9 +263,9 @@ var cases = map[string]func(t *testing.T, s site, name string){
 	},
 	"unanswered": func(t *testing.T, s site, name string) {
 		// A shovel that is still starting can be deleted.
-		w := newWire(t, s.Addr, nil)
-		w.mute.Store(true)
-		s.shovel(name, object{"dest-uri": w.uri() + "?connection_timeout=3600000"})
+		w := proxy.New(t, s.Addr)
+		w.DropReplies()
+		s.shovel(name, object{"dest-uri": w.URI() + "?connection_timeout=3600000"})
 		s.awaitConnections(1)
 		if out, code := s.ctl("delete_shovel", name); code != 0 {
 			t.Errorf("exit code %d: %s", code, out)
@@ -279,17 +280,17 @@ var cases = map[string]func(t *testing.T, s site, name string){
 		s.expect(name+".out", 0, 2500)
 	},
 	"list": func(t *testing.T, s site, name string) {
-		dead := newWire(t, s.HTTP, nil)
-		s.shovel(name, object{"dest-uri": []string{dead.uri(), "amqp://" + s.Addr + "/missing", "amqp://" + s.Addr}, "reconnect-delay": 0})
+		dead := proxy.New(t, s.HTTP)
+		s.shovel(name, object{"dest-uri": []string{dead.URI(), "amqp://" + s.Addr + "/missing", "amqp://" + s.Addr}, "reconnect-delay": 0})
 		if st := s.awaitRunning(name); st.DestURI != "amqp://"+s.Addr {
 			t.Errorf("got %+v", st)
 		}
 	},
 	"silent": func(t *testing.T, s site, name string) {
-		w := newWire(t, s.Addr, nil)
-		s.shovel(name, object{"src-uri": w.uri() + "?heartbeat=1", "reconnect-delay": 0})
+		w := proxy.New(t, s.Addr)
+		s.shovel(name, object{"src-uri": w.URI() + "?heartbeat=1", "reconnect-delay": 0})
 		s.awaitStatus(name, "has started", func(st shovelStatus) bool { return st.State != "starting" }) // under load it may time out by itself
-		w.mute.Store(true)
+		w.DropReplies()
 		s.awaitReason(name, "source: ")
 	},
 	"amqp10": func(_ *testing.T, s site, name string) {

@@ -1,12 +1,9 @@
 package logins
 
 import (
-	"crypto/x509"
-	"encoding/pem"
 	"fmt"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +13,7 @@ import (
 	goldap "github.com/go-ldap/ldap/v3"
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/certs"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
@@ -86,14 +84,11 @@ func newSlapd(t *testing.T) *slapd {
 		t.Skip("needs slapd (Debian: test/suites/system-packages)")
 	}
 	s := &slapd{dir: t.TempDir(), port: node.FreePorts(t, node.Loopback(2))}
-	server := httptest.NewTLSServer(nil) // for its certificate, which names 127.0.0.1
-	server.Close()
-	key, err := x509.MarshalPKCS8PrivateKey(server.TLS.Certificates[0].PrivateKey)
+	identity, err := os.ReadFile(certs.Loopback(t).File)
 	must.OK(t, err)
 	for name, content := range map[string][]byte{
 		"slapd.conf": []byte(strings.ReplaceAll(slapdConfig, "DIR", s.dir)), "entries": []byte(entries),
-		"cert.pem": pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}),
-		"key.pem":  pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}),
+		"cert.pem": identity, "key.pem": identity,
 	} {
 		must.OK(t, os.WriteFile(filepath.Join(s.dir, name), content, 0o600))
 	}

@@ -2,45 +2,21 @@ package mqtt
 
 import (
 	"bufio"
-	"crypto/ed25519"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"net/http"
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
+	"amqpd/test/internal/certs"
 	"amqpd/test/internal/must"
 )
 
-// selfSigned writes a certificate with its key to one file. It serves as CA, server and client.
-func selfSigned(t *testing.T) (file string, config *tls.Config) {
-	public, private, _ := ed25519.GenerateKey(rand.Reader)
-	template := &x509.Certificate{
-		Subject: pkix.Name{CommonName: "device"}, DNSNames: []string{"lamp"}, NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true,
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
-	if err != nil {
-		t.Fatal(err)
-	}
-	key, _ := x509.MarshalPKCS8PrivateKey(private)
-	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
-	file = filepath.Join(t.TempDir(), "all.pem")
-	if err := os.WriteFile(file, append(text, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})...), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(text)
-	return file, &tls.Config{ServerName: "lamp", RootCAs: roots, Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}}}
-}
-
 // The certificate names the user, the client ID and the virtual host. The settings come from a rabbitmq.conf.
 func TestLoginByCertificate(t *testing.T) {
-	file, config := selfSigned(t)
+	id := certs.Issue(t, nil, "device", "lamp") // serves as CA, server and client
+	file, config := id.File, id.Config()
+	config.ServerName = "lamp"
 	conf := filepath.Join(t.TempDir(), "rabbitmq.conf")
 	if err := os.WriteFile(conf, []byte(`
 ssl_options.certfile = `+file+`
