@@ -13,6 +13,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/ledger"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
@@ -23,7 +24,7 @@ type faultCluster struct {
 	nodes   []*node.Node
 	network *node.Network // nil if links cannot be cut
 	random  *rand.Rand
-	ledger  *ledger
+	ledger  *ledger.Ledger
 	ops     *opHistory
 	load    *load
 }
@@ -37,7 +38,7 @@ func newFaultCluster(t *testing.T, hosts []node.Host, seed uint64, flags ...stri
 // newFaultClusterOf is like newFaultCluster, but runs the given binary.
 func newFaultClusterOf(t *testing.T, binary *node.Binary, hosts []node.Host, seed uint64, flags ...string) *faultCluster {
 	t.Helper()
-	s := &faultCluster{t: t, random: rand.New(rand.NewPCG(seed, 0)), ledger: newLedger(), ops: &opHistory{began: time.Now()}}
+	s := &faultCluster{t: t, random: rand.New(rand.NewPCG(seed, 0)), ledger: ledger.New(t.Errorf, ledger.InOrder|ledger.FlaggedInOrder), ops: &opHistory{began: time.Now()}}
 	s.nodes = binary.StartClusterOn(t, hosts, append(flags, "--loopback-users", "none")...).Nodes
 	awaitVotes(t, s.nodes)
 	s.declare()
@@ -117,9 +118,9 @@ func TestFaults(t *testing.T) {
 		s.load.stop()
 		s.audit()
 		rounds[f.name]++
-		t.Logf("round %d: %s, node %d, %v; %d messages confirmed so far, %d came twice", round, f.name, i+1, last, s.ledger.total, s.ledger.twice)
+		t.Logf("round %d: %s, node %d, %v; so far %v", round, f.name, i+1, last, s.ledger)
 	}
-	t.Logf("%v; %d messages confirmed, %d operations on definitions checked", rounds, s.ledger.total, s.ops.total)
+	t.Logf("%v; %d messages confirmed, %d operations on definitions checked", rounds, s.ledger.Totals().Confirmed, s.ops.total)
 }
 
 // run lets the load run for d.
@@ -210,13 +211,8 @@ func (s *faultCluster) audit() {
 	}
 	s.ops.check(s.t)
 	s.drain()
-	if n, one := s.ledger.missing(); n > 0 {
-		s.t.Errorf("%d confirmed messages are lost, such as %s", n, one)
-	}
-	if text := s.ledger.torn(); text != "" {
-		s.t.Error(text)
-	}
-	s.ledger.clear()
+	s.ledger.ReportLost()
+	s.load.checkTransactions(s.t)
 	ch := s.nodes[s.random.IntN(len(s.nodes))].Channel()
 	for _, name := range queueNames(s.t, s.nodes[0]) {
 		if strings.HasPrefix(name, "defined.") {
@@ -237,7 +233,11 @@ func (s *faultCluster) drain() {
 		must.OK(s.t, err)
 		go func() {
 			for d := range deliveries {
-				s.ledger.find(s.t, q, string(d.Body), d.Redelivered)
+				if q == dying[1] { // dead letters have no order
+					s.ledger.Settled(ledger.Parse(dying[0], string(d.Body)))
+				} else {
+					s.ledger.Delivered(ledger.Parse(q, string(d.Body)), d.Redelivered)
+				}
 				_ = d.Ack(false)
 			}
 		}()
@@ -245,7 +245,7 @@ func (s *faultCluster) drain() {
 	look := s.nodes[s.random.IntN(len(s.nodes))].Channel()
 	for quiet, before, moved := 0, 0, time.Now(); quiet < 10 && time.Since(moved) < node.Patience; time.Sleep(10 * time.Millisecond) {
 		quiet++
-		left, _ := s.ledger.missing()
+		left := s.ledger.Missing(all...)
 		if left > 0 {
 			quiet = 0
 		}

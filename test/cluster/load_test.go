@@ -7,10 +7,12 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"testing"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/ledger"
 	"amqpd/test/node"
 )
 
@@ -31,19 +33,20 @@ const (
 // load is a set of clients that use all nodes concurrently and reconnect when they lose their node.
 type load struct {
 	nodes   []*node.Node
-	ledger  *ledger
+	ledger  *ledger.Ledger
 	seed    uint64
 	stopped chan struct{} // closed to stop the clients
 	clients sync.WaitGroup
 	serial  int // number of clients started
 
-	mu        sync.Mutex
-	exclusive map[string]int // maps each exclusive queue to its node
+	mu           sync.Mutex
+	exclusive    map[string]int // maps each exclusive queue to its node
+	transactions map[string]int // the number of messages that each publishes to each of paired, by its name
 }
 
 // startLoad starts clients of each kind.
-func startLoad(nodes []*node.Node, l *ledger, seed uint64) *load {
-	w := &load{nodes: nodes, ledger: l, seed: seed, stopped: make(chan struct{}), exclusive: map[string]int{}}
+func startLoad(nodes []*node.Node, l *ledger.Ledger, seed uint64) *load {
+	w := &load{nodes: nodes, ledger: l, seed: seed, stopped: make(chan struct{}), exclusive: map[string]int{}, transactions: map[string]int{}}
 	for _, q := range slices.Concat(kept, served, dying[:1]) {
 		w.start(func(c *client) { c.publish(q) })
 	}
@@ -149,7 +152,7 @@ func (c *client) publish(queue string) {
 		done := c.watchdog()
 		for range 1 + c.random.IntN(50) {
 			var confirm *amqp.DeferredConfirmation
-			if confirm, err = c.ch.PublishWithDeferredConfirm("", queue, false, false, c.message(number+len(confirms))); err != nil {
+			if confirm, err = c.ch.PublishWithDeferredConfirm("", queue, false, false, c.message(queue, c.name, number+len(confirms))); err != nil {
 				break
 			}
 			confirms = append(confirms, confirm)
@@ -160,9 +163,7 @@ func (c *client) publish(queue string) {
 			if ok, err = confirm.WaitContext(ctx); err != nil {
 				break
 			}
-			if ok {
-				c.ledger.confirm(queue, fmt.Sprintf("%s/%d", c.name, number+i))
-			}
+			c.ledger.Answered(ledger.Message{Queue: queue, Publisher: c.name, Number: number + i}, ok)
 		}
 		cancel()
 		number += len(confirms)
@@ -170,8 +171,10 @@ func (c *client) publish(queue string) {
 	}
 }
 
-func (c *client) message(number int) amqp.Publishing {
-	return amqp.Publishing{DeliveryMode: amqp.Persistent, Body: fmt.Appendf(nil, "%s/%d", c.name, number)}
+// message returns a message to publish, and enters it in the ledger.
+func (c *client) message(queue, publisher string, number int) amqp.Publishing {
+	c.ledger.Sent(ledger.Message{Queue: queue, Publisher: publisher, Number: number})
+	return amqp.Publishing{DeliveryMode: amqp.Persistent, Body: fmt.Appendf(nil, "%s/%d", publisher, number)}
 }
 
 // consume consumes for a while, acknowledging most messages and requeuing the rest.
@@ -196,7 +199,7 @@ func (c *client) consume(queue string) {
 			if c.random.IntN(5) == 0 {
 				err = d.Nack(false, true)
 			} else {
-				c.ledger.settle(string(d.Body))
+				c.ledger.Settled(ledger.Parse(queue, string(d.Body)))
 				err = d.Ack(false)
 			}
 			if err != nil {
@@ -217,18 +220,38 @@ func (c *client) commit() {
 	done()
 	for i := 0; err == nil && i < 20 && c.running(); i++ {
 		name, n := fmt.Sprintf("%s.%d", c.name, i), 1+c.random.IntN(20)
-		c.ledger.group(name, n)
+		c.mu.Lock()
+		c.transactions[name] = n
+		c.mu.Unlock()
 		done := c.watchdog()
 		for number := range n {
 			for _, q := range paired {
-				_ = c.ch.Publish("", q, false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: fmt.Appendf(nil, "%s/%d", name, number)})
+				_ = c.ch.Publish("", q, false, false, c.message(q, name, number))
 			}
 		}
 		err = c.ch.TxCommit()
 		done()
 		for number := range n {
-			if err == nil {
-				c.ledger.confirm("both of a transaction", fmt.Sprintf("%s/%d", name, number))
+			for _, q := range paired {
+				c.ledger.Answered(ledger.Message{Queue: q, Publisher: name, Number: number}, err == nil)
+			}
+		}
+	}
+}
+
+// checkTransactions checks that each queue had all messages of a transaction or none. The clients must have stopped.
+func (w *load) checkTransactions(t *testing.T) {
+	t.Helper()
+	for name, n := range w.transactions {
+		for _, queue := range paired {
+			found := 0
+			for i := range n {
+				if w.ledger.Arrived(ledger.Message{Queue: queue, Publisher: name, Number: i}) {
+					found++
+				}
+			}
+			if found != n && found != 0 {
+				t.Errorf("%d of the %d messages of transaction %s are in %s", found, n, name, queue)
 			}
 		}
 	}

@@ -30,7 +30,7 @@ func (o *outage) probe(c *client, queue string) {
 		return
 	}
 	for number := 0; c.running(); number++ {
-		confirm, err := c.ch.PublishWithDeferredConfirm("", queue, false, false, c.message(number))
+		confirm, err := c.ch.PublishWithDeferredConfirm("", queue, false, false, c.message(queue, c.name, number))
 		if err != nil || !confirm.Wait() {
 			return
 		}
@@ -61,5 +61,5 @@ func TestRollingRestart(t *testing.T) {
 	for i := range kept {
 		t.Logf("%s was unavailable for %v", kept[i], outages[i].longest)
 	}
-	t.Logf("%d messages were confirmed, %d came twice", s.ledger.total, s.ledger.twice)
+	t.Log(s.ledger)
 }

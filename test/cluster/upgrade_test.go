@@ -38,7 +38,7 @@ func TestRollingUpgrade(t *testing.T) {
 				protectionWaitsForAll(t, s.nodes, round+1)
 				keysWaitForAll(t, s.nodes, round+1)
 			}
-			t.Logf("%d messages were confirmed, %d came twice", s.ledger.total, s.ledger.twice)
+			t.Log(s.ledger)
 		})
 	}
 }

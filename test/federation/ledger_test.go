@@ -1,12 +1,10 @@
 package federation
 
 import (
-	"errors"
 	"fmt"
 	"net/url"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -14,6 +12,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/ledger"
 	"amqpd/test/internal/must"
 	"amqpd/test/internal/proxy"
 	"amqpd/test/node"
@@ -26,58 +25,61 @@ const (
 
 var withPrefetch = fmt.Sprintf(`,"prefetch-count":%d`, ledgerPrefetch)
 
-// ledger publishes numbered messages to the exchange x upstream, and checks that the queue q downstream gets them all.
-type ledger struct {
-	t    *testing.T
-	sent int
-	seen map[int]bool
+// traffic publishes numbered messages to the exchange x upstream, and checks that the queue q downstream gets them all.
+type traffic struct {
+	t *testing.T
+	*ledger.Ledger
 }
 
-func newLedger(t *testing.T) *ledger { return &ledger{t: t, seen: map[int]bool{}} }
+func newTraffic(t *testing.T) *traffic { return &traffic{t, ledger.New(t.Errorf, 0)} }
 
 // send publishes persistent messages, and waits for their confirms.
-func (l *ledger) send(up site, n int) {
+func (l *traffic) send(up site, n int) {
 	l.t.Helper()
 	ch := up.Channel()
 	defer ch.Close()
 	must.OK(l.t, ch.Confirm(false))
 	var confirms []*amqp.DeferredConfirmation
-	for range n {
-		c, err := ch.PublishWithDeferredConfirm("x", "k", false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: fmt.Append(nil, l.sent)})
+	first := l.Totals().Sent
+	for i := range n {
+		l.Sent(ledger.Message{Queue: "q", Number: first + i})
+		c, err := ch.PublishWithDeferredConfirm("x", "k", false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: fmt.Append(nil, first+i)})
 		must.OK(l.t, err)
-		confirms, l.sent = append(confirms, c), l.sent+1
+		confirms = append(confirms, c)
 	}
-	if slices.ContainsFunc(confirms, func(c *amqp.DeferredConfirmation) bool { return !c.Wait() }) {
-		l.t.Fatal("a publish was not confirmed")
+	for i, c := range confirms {
+		if !c.Wait() {
+			l.t.Fatal("a publish was not confirmed")
+		}
+		l.Answered(ledger.Message{Queue: "q", Number: first + i}, true)
 	}
 }
 
 // audit consumes until every message has arrived, and then one more that it sends, which is behind any duplicate.
 // The test fails if more than most are doubled.
-func (l *ledger) audit(fault string, up, down site, most int) {
+func (l *traffic) audit(fault string, up, down site, most int) {
 	l.t.Helper()
-	ch, doubled := down.Channel(), 0
+	ch, before := down.Channel(), l.Totals().Doubled
 	deliveries := consume(l.t, ch, 0)
 	for more := range 2 {
-		for l.send(up, more); len(l.seen) < l.sent; {
+		l.send(up, more)
+		for l.Missing("q") > 0 {
 			d := receive(l.t, deliveries)
-			n, err := strconv.Atoi(string(d.Body))
-			must.OK(l.t, errors.Join(err, d.Ack(false)))
-			if l.seen[n] {
-				doubled++
-			}
-			l.seen[n] = true
+			l.Settled(ledger.Parse("q", string(d.Body)))
+			must.OK(l.t, d.Ack(false))
 		}
 	}
 	down.await(func(a activity) bool { return a.Counters.Pending == 0 })
 	must.OK(l.t, ch.Close())
-	if l.t.Logf("%s: %d doubled", fault, doubled); doubled > most {
+	doubled := l.Totals().Doubled - before
+	l.t.Logf("%s: %d doubled", fault, doubled)
+	if doubled > most {
 		l.t.Errorf("%s: more than %d are doubled", fault, most)
 	}
 }
 
 // synced waits until the upstream has handled all acknowledgements. The confirm of a later message implies that it has stored them.
-func (l *ledger) synced(up site, queue string) {
+func (l *traffic) synced(up site, queue string) {
 	l.t.Helper()
 	must.Await(l.t, func() (bool, any) {
 		q := get[struct{ Messages int }](up, "/api/queues/%2F/"+url.PathEscape(queue))
@@ -92,7 +94,7 @@ func TestLedger_TwoNodes(t *testing.T) {
 		t.Run(federated, func(t *testing.T) {
 			t.Parallel()
 			up, down := start(t, "up"), start(t, "down")
-			wire, l := proxy.New(t, up.Addr), newLedger(t)
+			wire, l := proxy.New(t, up.Addr), newTraffic(t)
 			if down.subscribe("q", "k", nil); source == "q" {
 				up.subscribe("q", "k", nil)
 			}
@@ -216,7 +218,7 @@ func TestLedger_OwnerFails(t *testing.T) {
 			outside = strings.TrimSuffix(hosts[0].Address, "1") + "254"
 		}
 	}
-	up, c, l := start(t, "up"), newCluster(t, hosts), newLedger(t)
+	up, c, l := start(t, "up"), newCluster(t, hosts), newTraffic(t)
 	wire := proxy.Options{Host: outside}.New(t, up.Addr)
 	c.nodes[0].upstream("u", wire.URI()+"?heartbeat=0", withPrefetch)
 	c.nodes[0].federate("^x$")
@@ -266,7 +268,7 @@ func TestLedger_OwnerFails(t *testing.T) {
 // The link of a queue follows its leader, and serves a consumer on any node.
 func TestLedger_QueueLeaderFails(t *testing.T) {
 	t.Parallel()
-	up, c, l := start(t, "up"), newCluster(t, node.Loopback(3)), newLedger(t)
+	up, c, l := start(t, "up"), newCluster(t, node.Loopback(3)), newTraffic(t)
 	up.subscribe("q", "k", nil)
 	c.nodes[0].upstream("u", up.uri(), withPrefetch)
 	c.nodes[0].federate("^q$")

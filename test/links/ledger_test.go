@@ -1,9 +1,9 @@
 package links
 
 import (
+	"fmt"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -11,6 +11,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/ledger"
 	"amqpd/test/internal/must"
 	"amqpd/test/internal/proxy"
 	"amqpd/test/node"
@@ -21,21 +22,29 @@ const (
 	perRound = 5 * prefetch
 )
 
-// audit empties the queue until it has seen the messages from to to-1, and returns the number of extra copies.
+// audit empties the queue until it has seen the confirmed messages from to to-1, and returns the number of extra copies.
+// Those before from have arrived earlier. It waits for as long as new messages keep coming.
 func (s site) audit(queue string, from, to int) (doubled int) {
 	s.t.Helper()
-	seen := map[int]bool{}
-	must.Await(s.t, func() (bool, any) { // until no message is lost
-		for _, d := range s.take(queue, s.ready(queue)) {
-			if n, _ := strconv.Atoi(string(d.Body)); n < from || seen[n] {
-				doubled++
-			} else {
-				seen[n] = true
-			}
+	l := ledger.New(s.t.Errorf, 0)
+	defer l.ReportLost()
+	for i := range to {
+		m := ledger.Message{Queue: queue, Number: i}
+		l.Sent(m)
+		l.Answered(m, true)
+		if i < from {
+			l.Settled(m)
 		}
-		return len(seen) == to-from, len(seen)
-	})
-	return doubled
+	}
+	for missing := to - from; missing > 0; missing = l.Missing(queue) {
+		must.Await(s.t, func() (bool, any) {
+			for _, d := range s.take(queue, s.ready(queue)) {
+				l.Settled(ledger.Parse(queue, string(d.Body)))
+			}
+			return l.Missing(queue) < missing, fmt.Sprint(missing, " messages are missing")
+		})
+	}
+	return l.Totals().Doubled
 }
 
 func TestLedger_TwoNodes(t *testing.T) {

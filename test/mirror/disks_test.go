@@ -66,7 +66,7 @@ func (s *faultCluster) restore(i, _ int) {
 	s.awaitInSync(len(s.nodes), s.queues()...)
 	for _, q := range s.load.queues { // make the restored node the leader, the worst case
 		s.ask(http.MethodPost, "/api/queues/%2F/"+q+"/actions", `{"action":"lead","node":"`+s.nodes[i].Name()+`"}`)
-		s.load.ledger.progress(q)
+		s.load.progress(q)
 	}
 	for _, n := range s.nodes {
 		n.Kill()

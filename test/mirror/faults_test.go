@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"amqpd/test/internal/ledger"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
@@ -65,20 +66,20 @@ func TestFaults(t *testing.T) {
 	for _, q := range s.load.queues {
 		s.load.consumer(q, false, s.load.record)
 	}
-	enough := func() bool { return s.load.ledger.confirmedCount() >= messages }
+	enough := func() bool { return s.load.ledger.Totals().Confirmed >= messages }
 	if !s.isRabbitMQ { // RabbitMQ does not guarantee safe dead-lettering here
 		orders := int(node.Setting(t, "MIRROR_ORDERS", 0))
 		shop := s.startShop(s.load.rate)
 		defer shop.close()
 		enough = func() bool {
 			acked, _ := shop.count()
-			return acked >= orders && s.load.ledger.confirmedCount() >= messages
+			return acked >= orders && s.load.ledger.Totals().Confirmed >= messages
 		}
 		pipeline := s.startPipeline(t.Context())
 		defer func() {
 			pipeline.stop()
-			pipeline.ledger.close()
-			t.Logf("%d confirmed messages went through dead-lettering and transactions", pipeline.ledger.confirmedCount())
+			pipeline.ledger.ReportLost()
+			t.Logf("%d confirmed messages went through dead-lettering and transactions", pipeline.ledger.Totals().Confirmed)
 		}()
 		defer s.startStreams()()
 	}
@@ -86,7 +87,7 @@ func TestFaults(t *testing.T) {
 	var stats outcomes
 	defer func() {
 		s.load.stop()
-		s.load.ledger.close()
+		s.load.ledger.ReportLost()
 		t.Logf("%v\n%v", s.load.ledger, stats)
 		s.logMissing()
 	}()
@@ -123,7 +124,7 @@ func TestFaults(t *testing.T) {
 // node, because the cluster may have split.
 func (s *faultCluster) logMissing() {
 	for _, q := range s.load.queues {
-		missing := s.load.ledger.missing(q)
+		missing := s.load.ledger.Missing(q)
 		if missing == 0 {
 			continue
 		}
@@ -151,12 +152,13 @@ func newFaultCluster(t *testing.T) *faultCluster {
 	default:
 		t.Logf("no links will be cut: %v", err)
 	}
+	report := t.Errorf
 	if s.isRabbitMQ {
-		s.nodes = newRabbits(t, hosts[:3])
+		s.nodes, report = newRabbits(t, hosts[:3]), t.Logf
 	} else {
 		s.start(hosts)
 	}
-	s.load = &load{nodes: s.nodes[:3:3], ledger: newLedger(t, s.isRabbitMQ), queues: []string{"ha.0", "ha.1", "ha.2"}, backlog: 100_000}
+	s.load = &load{t: t, nodes: s.nodes[:3:3], ledger: ledger.New(report, ledger.InOrder|ledger.RepeatsFlagged), queues: []string{"ha.0", "ha.1", "ha.2"}, backlog: 100_000}
 	s.load.rate = int(node.Setting(t, "MIRROR_RATE", 0))
 	if !s.isRabbitMQ {
 		s.putPolicy(cmp.Or(os.Getenv("MIRROR_POLICY"), mirrorAll))
@@ -255,7 +257,7 @@ func (s *faultCluster) inject(number int, f *failure, queue string, other int) o
 		s.awaitAllInSync()
 	}
 	stalls := s.watchBystanders()
-	ledger, leader := s.load.ledger, s.leaderOf(queue)
+	leader := s.leaderOf(queue)
 	other = (leader + other) % 3
 	o := outcome{kind: f.name, ledRaft: !s.isRabbitMQ && s.raftLeader() == leader}
 	if s.sick = []int{leader}; f.sick != nil {
@@ -264,7 +266,7 @@ func (s *faultCluster) inject(number int, f *failure, queue string, other int) o
 	healthy := slices.DeleteFunc([]int{0, 1, 2}, func(i int) bool { return slices.Contains(s.sick, i) })
 	began := time.Now()
 	f.strike(s, leader, other)
-	resumed, answered := ledger.resumed(queue, healthy)
+	resumed, answered := s.load.resumed(queue, healthy)
 	now := leader
 	switch {
 	case answered:
@@ -273,12 +275,12 @@ func (s *faultCluster) inject(number int, f *failure, queue string, other int) o
 	case s.isRabbitMQ:
 		resumed = time.Now()
 	default:
-		s.t.Fatalf("n%d %s: publishers to %s get no confirms: %v", leader+1, f.name, queue, ledger)
+		s.t.Fatalf("n%d %s: publishers to %s get no confirms: %v", leader+1, f.name, queue, s.load.ledger)
 	}
 	o.wait, o.moved = resumed.Sub(began), now != leader
 	f.heal(s, leader)
 	s.t.Logf("%d: n%d (Raft leader: %t) %s, then n%d leads %s; confirms came after %v; %v",
-		number, leader+1, o.ledRaft, f.name, now+1, queue, o.wait.Round(time.Millisecond), ledger)
+		number, leader+1, o.ledRaft, f.name, now+1, queue, o.wait.Round(time.Millisecond), s.load.ledger)
 	if !o.moved && !f.stays && !s.isRabbitMQ {
 		s.t.Error("the queue's leader did not change")
 	}
@@ -303,17 +305,16 @@ func (s *faultCluster) awaitAllInSync() {
 // awaitRecovery waits until all queues of the load confirm messages.
 func (s *faultCluster) awaitRecovery() {
 	s.t.Helper()
-	ledger := s.load.ledger
 	for _, q := range s.load.queues {
-		if ledger.progress(q) {
+		if s.load.progress(q) {
 			continue
 		}
 		if s.isRabbitMQ {
 			s.t.Logf("%s did not recover: restarting all nodes", q)
 			node.KillAll(s.nodes)
 		}
-		if !s.isRabbitMQ || !ledger.progress(q) {
-			s.t.Fatalf("publishers to %s get no confirms after the repair: %v", q, ledger)
+		if !s.isRabbitMQ || !s.load.progress(q) {
+			s.t.Fatalf("publishers to %s get no confirms after the repair: %v", q, s.load.ledger)
 		}
 	}
 	s.awaitStreams()

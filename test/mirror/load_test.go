@@ -5,15 +5,19 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"testing"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/test/internal/ledger"
 )
 
 // load is a set of clients. Publishers return to their node when it fails, and consumers move to another.
 type load struct {
+	t      *testing.T
 	nodes  []server
-	ledger *ledger
+	ledger *ledger.Ledger
 	queues []string
 	// backlog is the number of confirmed, undelivered messages per queue above which publishers slow
 	// down. They never stop, because lost messages would then block them forever.
@@ -21,6 +25,7 @@ type load struct {
 	// rate limits each publisher, in messages per second. 0 means no limit.
 	rate int
 
+	watches sync.Map        // *watch by queue
 	stopped context.Context // cancelled to stop the publishers
 	ended   context.Context // cancelled to stop the consumers
 	finish  context.CancelFunc
@@ -34,9 +39,10 @@ func (l *load) start(ctx context.Context) {
 	l.stopped, l.finish = context.WithCancel(ctx)
 	l.ended, l.end = context.WithCancel(ctx)
 	for _, q := range l.queues {
+		l.watches.Store(q, &watch{})
 		for i, n := range l.nodes {
 			at, _ := n.Addresses()
-			l.work.Go(func() { l.publisher(at, q, fmt.Sprint(q, ".", i)) })
+			l.work.Go(func() { l.publisher(at, q, i) })
 		}
 	}
 }
@@ -45,9 +51,9 @@ func (l *load) start(ctx context.Context) {
 func (l *load) stop() {
 	l.finish()
 	l.work.Wait()
-	least := l.ledger.missing(l.queues...)
+	least := l.ledger.Missing(l.queues...)
 	for began := time.Now(); l.ended.Err() == nil && least > 0 && time.Since(began) < timeout; time.Sleep(50 * time.Millisecond) {
-		if now := l.ledger.missing(l.queues...); now < least {
+		if now := l.ledger.Missing(l.queues...); now < least {
 			least, began = now, time.Now()
 		}
 	}
@@ -80,10 +86,10 @@ func (l *load) dial(until context.Context) *amqp.Connection {
 // publisher publishes to a queue until the load stops. Each connection gets its own name, because
 // order is not guaranteed across connections: a frozen node processes what it had read when it
 // resumes.
-func (l *load) publisher(address, queue, name string) {
+func (l *load) publisher(address, queue string, node int) {
 	for attempt := 0; l.stopped.Err() == nil; attempt++ {
 		if c, err := connect(address); err == nil {
-			l.publish(c, queue, fmt.Sprint(name, "@", attempt))
+			l.publish(c, queue, fmt.Sprint(queue, ".", node, "@", attempt), node)
 			_ = c.Close()
 		} else {
 			time.Sleep(50 * time.Millisecond) // poll until the node is back
@@ -92,15 +98,21 @@ func (l *load) publisher(address, queue, name string) {
 }
 
 // publish publishes on one connection until it is lost.
-func (l *load) publish(c *amqp.Connection, queue, name string) {
+func (l *load) publish(c *amqp.Connection, queue, name string, node int) {
 	ch, err := c.Channel()
 	if err != nil || ch.Confirm(false) != nil {
 		return
 	}
 	answers := ch.NotifyPublish(make(chan amqp.Confirmation, window))
-	open := map[uint64]string{}
+	open := map[uint64]*watch{} // by delivery tag
+	message := func(tag uint64) ledger.Message {
+		return ledger.Message{Queue: queue, Publisher: name, Number: int(tag)}
+	}
 	settle := func(a amqp.Confirmation) {
-		l.ledger.answered(open[a.DeliveryTag], a.Ack)
+		l.ledger.Answered(message(a.DeliveryTag), a.Ack)
+		if a.Ack {
+			open[a.DeliveryTag].confirmed(node)
+		}
 		delete(open, a.DeliveryTag)
 	}
 	var due time.Time // of the next burst
@@ -122,7 +134,7 @@ func (l *load) publish(c *amqp.Connection, queue, name string) {
 			a, ok := receive(answers)
 			if !ok {
 				if !c.IsClosed() {
-					l.ledger.t.Logf("%s leaves %v, which does not answer", name, c.RemoteAddr())
+					l.t.Logf("%s leaves %v, which does not answer", name, c.RemoteAddr())
 				}
 				return
 			}
@@ -131,12 +143,12 @@ func (l *load) publish(c *amqp.Connection, queue, name string) {
 		if l.stopped.Err() != nil {
 			return
 		}
-		if l.ledger.missing(queue) > l.backlog {
+		if l.ledger.Missing(queue) > l.backlog {
 			time.Sleep(2 * time.Millisecond)
 		}
 		id := fmt.Sprintf("%s/%d", name, tag)
-		l.ledger.sent(id)
-		open[tag] = id
+		l.ledger.Sent(message(tag))
+		open[tag] = l.watchOf(queue)
 		if ch.PublishWithContext(l.stopped, "", queue, false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: []byte(id)}) != nil {
 			return
 		}
@@ -160,7 +172,7 @@ type handler func(*amqp.Channel, amqp.Delivery) error
 
 // record is the handler of the plain load: it records and acknowledges a delivery.
 func (l *load) record(_ *amqp.Channel, d amqp.Delivery) error {
-	l.ledger.got(string(d.Body), d.Redelivered)
+	l.ledger.Delivered(ledger.Parse(d.RoutingKey, string(d.Body)), d.Redelivered)
 	return d.Ack(false)
 }
 

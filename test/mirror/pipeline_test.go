@@ -8,6 +8,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/ledger"
 	"amqpd/test/internal/must"
 )
 
@@ -35,7 +36,7 @@ func (s *faultCluster) startPipeline(ctx context.Context) *load {
 		s.ask(http.MethodPut, "/api/queues/%2F/"+q.name,
 			fmt.Sprintf(`{"durable":true,"node":%q,"arguments":{%s}}`, s.nodes[i%len(s.nodes)].Name(), q.arguments))
 	}
-	l := &load{nodes: s.load.nodes, ledger: newLedger(s.t, false), queues: []string{rejecting}, backlog: 1000, rate: s.load.rate}
+	l := &load{t: s.t, nodes: s.load.nodes, ledger: ledger.New(s.t.Errorf, 0), queues: []string{rejecting}, backlog: 1000, rate: s.load.rate}
 	l.start(ctx)
 	l.consumer(rejecting, false, func(_ *amqp.Channel, d amqp.Delivery) error { return d.Reject(false) })
 	l.consumer(committing, true, func(ch *amqp.Channel, d amqp.Delivery) error {
@@ -45,7 +46,7 @@ func (s *faultCluster) startPipeline(ctx context.Context) *load {
 		return d.Ack(false)
 	})
 	l.consumer(arrived, false, func(_ *amqp.Channel, d amqp.Delivery) error {
-		l.ledger.got(string(d.Body), true)
+		l.ledger.Settled(ledger.Parse(rejecting, string(d.Body)))
 		return d.Ack(false)
 	})
 	return l
