@@ -13,34 +13,28 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/faults"
 	"amqpd/test/internal/ledger"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
-// faultCluster is a cluster under load in which the test makes nodes and links fail.
-type faultCluster struct {
-	t       *testing.T
-	nodes   []*node.Node
-	network *node.Network // nil if links cannot be cut
-	random  *rand.Rand
-	ledger  *ledger.Ledger
-	ops     *opHistory
-	load    *load
+// scenario is a cluster under load in which the test makes nodes and links fail.
+type scenario struct {
+	*faults.Cluster[*node.Node]
+	t      *testing.T
+	random *rand.Rand
+	ledger *ledger.Ledger
+	ops    *opHistory
+	load   *load
 }
 
-// newFaultCluster starts a cluster and declares the queues of the load.
-func newFaultCluster(t *testing.T, hosts []node.Host, seed uint64, flags ...string) *faultCluster {
+// newScenario starts a cluster and declares the queues of the load.
+func newScenario(t *testing.T, binary *node.Binary, c *faults.Cluster[*node.Node], seed uint64, flags ...string) *scenario {
 	t.Helper()
-	return newFaultClusterOf(t, amqpd, hosts, seed, flags...)
-}
-
-// newFaultClusterOf is like newFaultCluster, but runs the given binary.
-func newFaultClusterOf(t *testing.T, binary *node.Binary, hosts []node.Host, seed uint64, flags ...string) *faultCluster {
-	t.Helper()
-	s := &faultCluster{t: t, random: rand.New(rand.NewPCG(seed, 0)), ledger: ledger.New(t.Errorf, ledger.InOrder|ledger.FlaggedInOrder), ops: &opHistory{began: time.Now()}}
-	s.nodes = binary.StartClusterOn(t, hosts, append(flags, "--loopback-users", "none")...).Nodes
-	awaitVotes(t, s.nodes)
+	s := &scenario{Cluster: c, t: t, random: rand.New(rand.NewPCG(seed, 0)), ledger: ledger.New(t.Errorf, ledger.InOrder|ledger.FlaggedInOrder), ops: &opHistory{began: time.Now()}}
+	s.Nodes = binary.StartClusterOn(t, c.Hosts, append(flags, "--loopback-users", "none")...).Nodes
+	awaitVotes(t, s.Nodes)
 	s.declare()
 	return s
 }
@@ -48,8 +42,8 @@ func newFaultClusterOf(t *testing.T, binary *node.Binary, hosts []node.Host, see
 // fault is a temporary failure that the test injects.
 type fault struct {
 	name string
-	do   func(s *faultCluster, i int, last time.Duration) // injects the fault at node i
-	cuts bool                                             // needs network namespaces
+	do   func(s *scenario, i int, last time.Duration) // injects the fault at node i
+	cuts bool                                         // needs network namespaces
 }
 
 // partitionModes lists the values of cluster-partition-handling, each with the longest fault to
@@ -60,23 +54,23 @@ var partitionModes = []struct {
 	most time.Duration
 }{{"ignore", 6 * time.Second}, {"pause_minority", 15 * time.Second}}
 
-var faults = []fault{
-	{"a node is killed", (*faultCluster).kill, false},
-	{"a node is cut off", func(s *faultCluster, i int, last time.Duration) { s.network.CutOff(i); time.Sleep(last) }, true},
-	{"a node is frozen", (*faultCluster).freeze, false},
-	{"a node is restarted", func(s *faultCluster, i int, _ time.Duration) { s.nodes[i].Stop(); s.nodes[i].Restart() }, false},
-	{"two nodes cannot reach each other", func(s *faultCluster, i int, last time.Duration) {
-		other := (i + 1) % len(s.nodes)
-		s.network.Cut(i, other)
-		s.network.Cut(other, i)
+var allFaults = []fault{
+	{"a node is killed", (*scenario).kill, false},
+	{"a node is cut off", func(s *scenario, i int, last time.Duration) { s.CutOff(i); time.Sleep(last) }, true},
+	{"a node is frozen", func(s *scenario, i int, last time.Duration) { s.Freeze(i); time.Sleep(last) }, false},
+	{"a node is restarted", func(s *scenario, i int, _ time.Duration) { s.Stop(i) }, false},
+	{"two nodes cannot reach each other", func(s *scenario, i int, last time.Duration) {
+		other := (i + 1) % len(s.Nodes)
+		s.Cut(i, other)
+		s.Cut(other, i)
 		time.Sleep(last)
 	}, true},
-	{"a node can send but not receive", func(s *faultCluster, i int, last time.Duration) {
-		s.network.Cut((i+1)%len(s.nodes), i)
-		s.network.Cut((i+2)%len(s.nodes), i)
+	{"a node can send but not receive", func(s *scenario, i int, last time.Duration) {
+		s.Cut((i+1)%len(s.Nodes), i)
+		s.Cut((i+2)%len(s.Nodes), i)
 		time.Sleep(last)
 	}, true},
-	{"all nodes are killed", func(s *faultCluster, _ int, _ time.Duration) { node.KillAll(s.nodes) }, false},
+	{"all nodes are killed", func(s *scenario, _ int, _ time.Duration) { node.KillAll(s.Nodes) }, false},
 }
 
 // Kills, freezes and isolates nodes under load. No confirmed message may be lost, all nodes must end
@@ -87,33 +81,22 @@ func TestFaults(t *testing.T) {
 	handling := partitionModes[seed%uint64(len(partitionModes))]
 	t.Logf("FAULTS_SEED=%d: partition handling %s", seed, handling.name)
 	rounds := map[string]int{}
-	hosts := node.Loopback(3)
-	network, err := node.NewNetwork(t, 3)
-	if err == nil {
-		hosts = network.Hosts
-	} else {
-		t.Logf("no links will be cut: %v", err)
-		network = nil
-	}
-	s := newFaultCluster(t, hosts, seed, "--cluster-partition-handling", handling.name)
-	s.network = network
-	for round, began := 0, time.Now(); !t.Failed() && (round < len(faults) || time.Since(began) < span); round++ {
-		f := faults[round%len(faults)]
-		if f.cuts && s.network == nil {
+	s := newScenario(t, amqpd, faults.OnNetwork[*node.Node](t, 3), seed, "--cluster-partition-handling", handling.name)
+	for round, began := 0, time.Now(); !t.Failed() && (round < len(allFaults) || time.Since(began) < span); round++ {
+		f := allFaults[round%len(allFaults)]
+		if f.cuts && s.Network == nil {
 			continue
 		}
 		last := time.Duration(500+s.random.IntN(500)) * time.Millisecond
 		if span > 0 {
 			last = time.Duration(s.random.Int64N(int64(handling.most)))
 		}
-		i := s.random.IntN(len(s.nodes))
-		s.load = startLoad(s.nodes, s.ledger, uint64(round))
+		i := s.random.IntN(len(s.Nodes))
+		s.load = startLoad(s.Nodes, s.ledger, uint64(round))
 		s.ops.startDefiners(s.load, 4)
 		s.run(last / 4)
 		f.do(s, i, last)
-		if s.network != nil {
-			s.network.Mend()
-		}
+		s.Heal()
 		s.run(last / 4)
 		s.load.stop()
 		s.audit()
@@ -124,15 +107,15 @@ func TestFaults(t *testing.T) {
 }
 
 // run lets the load run for d.
-func (s *faultCluster) run(d time.Duration) { time.Sleep(d) }
+func (s *scenario) run(d time.Duration) { time.Sleep(d) }
 
-// kill kills a node and restarts it. The other nodes must delete its clients' exclusive queues before
+// kill kills a node. The other nodes must delete its clients' exclusive queues before
 // the restart.
-func (s *faultCluster) kill(i int, last time.Duration) {
-	s.nodes[i].Kill()
+func (s *scenario) kill(i int, last time.Duration) {
+	s.Kill(i)
 	time.Sleep(last)
 	owned := s.load.ownedOn(i)
-	for k, n := range s.nodes {
+	for k, n := range s.Nodes {
 		if k == i {
 			continue
 		}
@@ -145,14 +128,6 @@ func (s *faultCluster) kill(i int, last time.Duration) {
 			return true, nil
 		})
 	}
-	s.nodes[i].Restart()
-}
-
-// freeze suspends a node with SIGSTOP for a while.
-func (s *faultCluster) freeze(i int, last time.Duration) {
-	signal(s.t, s.nodes[i], syscall.SIGSTOP)
-	time.Sleep(last)
-	signal(s.t, s.nodes[i], syscall.SIGCONT)
 }
 
 func signal(t testing.TB, n *node.Node, what syscall.Signal) {
@@ -161,14 +136,14 @@ func signal(t testing.TB, n *node.Node, what syscall.Signal) {
 }
 
 // declare declares the queues of the load, spread over the nodes.
-func (s *faultCluster) declare() {
+func (s *scenario) declare() {
 	for _, queues := range [][]string{kept, served, paired, dying} {
 		for i, q := range queues {
 			arguments := amqp.Table{}
 			if q == dying[0] {
 				arguments = amqp.Table{"x-message-ttl": ttl, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": dying[1]}
 			}
-			_, err := s.nodes[i].Channel().QueueDeclare(q, true, false, false, false, arguments)
+			_, err := s.Nodes[i].Channel().QueueDeclare(q, true, false, false, false, arguments)
 			must.OK(s.t, err)
 		}
 	}
@@ -187,9 +162,9 @@ func queueNames(t testing.TB, n *node.Node) (names []string) {
 }
 
 // audit checks definitions, history and messages after the clients have stopped.
-func (s *faultCluster) audit() {
+func (s *scenario) audit() {
 	s.t.Helper()
-	for _, n := range s.nodes {
+	for _, n := range s.Nodes {
 		awaitService(s.t, n)
 		must.Await(s.t, func() (bool, any) { // a node serves clients shortly before the others see its queues again
 			if nodes := string(n.Ask(http.MethodGet, "/api/nodes?columns=name,running", "")); strings.Contains(nodes, "false") {
@@ -198,8 +173,8 @@ func (s *faultCluster) audit() {
 			return true, nil
 		})
 	}
-	sameDefinitions(s.t, s.nodes...)
-	for i, n := range s.nodes {
+	sameDefinitions(s.t, s.Nodes...)
+	for i, n := range s.Nodes {
 		must.Await(s.t, func() (bool, any) {
 			for _, name := range queueNames(s.t, n) {
 				if strings.HasPrefix(name, "own.") {
@@ -213,8 +188,8 @@ func (s *faultCluster) audit() {
 	s.drain()
 	s.ledger.ReportLost()
 	s.load.checkTransactions(s.t)
-	ch := s.nodes[s.random.IntN(len(s.nodes))].Channel()
-	for _, name := range queueNames(s.t, s.nodes[0]) {
+	ch := s.Nodes[s.random.IntN(len(s.Nodes))].Channel()
+	for _, name := range queueNames(s.t, s.Nodes[0]) {
 		if strings.HasPrefix(name, "defined.") {
 			_, err := ch.QueueDelete(name, false, false, false)
 			must.OK(s.t, err)
@@ -225,9 +200,9 @@ func (s *faultCluster) audit() {
 
 // drain empties the queues, until no confirmed message is missing and no more arrive. It times out
 // only if it stops making progress.
-func (s *faultCluster) drain() {
+func (s *scenario) drain() {
 	s.t.Helper()
-	ch := s.nodes[s.random.IntN(len(s.nodes))].Channel()
+	ch := s.Nodes[s.random.IntN(len(s.Nodes))].Channel()
 	for _, q := range all {
 		deliveries, err := ch.Consume(q, q, false, false, false, false, nil)
 		must.OK(s.t, err)
@@ -242,7 +217,7 @@ func (s *faultCluster) drain() {
 			}
 		}()
 	}
-	look := s.nodes[s.random.IntN(len(s.nodes))].Channel()
+	look := s.Nodes[s.random.IntN(len(s.Nodes))].Channel()
 	for quiet, before, moved := 0, 0, time.Now(); quiet < 10 && time.Since(moved) < node.Patience; time.Sleep(10 * time.Millisecond) {
 		quiet++
 		left := s.ledger.Missing(all...)

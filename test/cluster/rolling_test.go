@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"amqpd/test/internal/faults"
 	"amqpd/test/node"
 )
 
@@ -42,15 +43,15 @@ func (o *outage) probe(c *client, queue string) {
 // Restarts each node in turn under load. No confirmed message may be lost. The test logs how long each
 // queue was unavailable.
 func TestRollingRestart(t *testing.T) {
-	s := newFaultCluster(t, node.Loopback(3), 0)
-	s.load = startLoad(s.nodes, s.ledger, 0)
+	s := newScenario(t, amqpd, faults.OnLoopback[*node.Node](t, 3), 0)
+	s.load = startLoad(s.Nodes, s.ledger, 0)
 	outages := make([]outage, len(kept))
 	for i := range kept {
 		for range 2 { // so that one is likely to be on a running node
 			s.load.start(func(c *client) { outages[i].probe(c, kept[i]) })
 		}
 	}
-	for _, n := range s.nodes {
+	for _, n := range s.Nodes {
 		s.run(time.Second)
 		n.Stop()
 		n.Restart()

@@ -11,6 +11,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/faults"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
@@ -23,10 +24,10 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 	for _, encrypt := range []bool{false, true} {
 		t.Run("encrypt="+strconv.FormatBool(encrypt), func(t *testing.T) {
-			s := newFaultClusterOf(t, node.At(path), node.Loopback(3), 0, "--cluster-encrypt="+strconv.FormatBool(encrypt))
-			s.nodes[0].Ask("PUT", "/api/queues/%2F/keyed", keyedQueue) // the earlier release stores the arguments unread
-			for round, n := range s.nodes {
-				s.load = startLoad(s.nodes, s.ledger, uint64(round))
+			s := newScenario(t, node.At(path), faults.OnLoopback[*node.Node](t, 3), 0, "--cluster-encrypt="+strconv.FormatBool(encrypt))
+			s.Nodes[0].Ask("PUT", "/api/queues/%2F/keyed", keyedQueue) // the earlier release stores the arguments unread
+			for round, n := range s.Nodes {
+				s.load = startLoad(s.Nodes, s.ledger, uint64(round))
 				s.run(time.Second)
 				n.Stop()
 				n.SetBinary(amqpd)
@@ -34,9 +35,9 @@ func TestRollingUpgrade(t *testing.T) {
 				s.run(2 * time.Second)
 				s.load.stop()
 				s.audit()
-				everyPair(t, s.nodes, strconv.Itoa(round))
-				protectionWaitsForAll(t, s.nodes, round+1)
-				keysWaitForAll(t, s.nodes, round+1)
+				everyPair(t, s.Nodes, strconv.Itoa(round))
+				protectionWaitsForAll(t, s.Nodes, round+1)
+				keysWaitForAll(t, s.Nodes, round+1)
 			}
 			t.Log(s.ledger)
 		})

@@ -6,12 +6,12 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/faults"
 	"amqpd/test/internal/ledger"
 	"amqpd/test/internal/must"
 	"amqpd/test/internal/proxy"
@@ -100,7 +100,7 @@ func TestLedger_TwoNodes(t *testing.T) {
 			}
 			down.upstream("u", wire.URI(), withPrefetch)
 			down.federate("^" + federated + "$")
-			faults := []struct {
+			kinds := []struct {
 				name string
 				do   func()
 			}{
@@ -121,10 +121,10 @@ func TestLedger_TwoNodes(t *testing.T) {
 				}},
 			}
 			if source == "q" {
-				faults = faults[:4] // a queue link fetches nothing for a queue that has messages
+				kinds = kinds[:4] // a queue link fetches nothing for a queue that has messages
 			}
-			for round := range int(node.Setting(t, "FEDERATION_FAULTS", uint64(len(faults)))) {
-				fault := faults[round%len(faults)]
+			for round := range int(node.Setting(t, "FEDERATION_FAULTS", uint64(len(kinds)))) {
+				fault := kinds[round%len(kinds)]
 				down.running(1)
 				l.synced(up, source)
 				far, local := up.Channel(), down.Channel()
@@ -149,17 +149,17 @@ func TestLedger_TwoNodes(t *testing.T) {
 
 // cluster is three nodes with the replicated queue q, which federate from a single node.
 type cluster struct {
-	t     *testing.T
-	nodes []site
+	*faults.Cluster[site]
+	t *testing.T
 }
 
-func newCluster(t *testing.T, hosts []node.Host) cluster {
-	c := cluster{t: t}
-	for _, n := range binary.StartClusterOn(t, hosts, "--loopback-users", "none").Nodes {
-		c.nodes = append(c.nodes, site{Node: n, t: t})
+func newCluster(t *testing.T, on *faults.Cluster[site]) cluster {
+	c := cluster{on, t}
+	for _, n := range binary.StartClusterOn(t, c.Hosts, "--loopback-users", "none").Nodes {
+		c.Nodes = append(c.Nodes, site{Node: n, t: t})
 	}
-	c.nodes[0].rename("down")
-	c.nodes[0].subscribe("q", "k", amqp.Table{"x-queue-type": "quorum"})
+	c.Nodes[0].rename("down")
+	c.Nodes[0].subscribe("q", "k", amqp.Table{"x-queue-type": "quorum"})
 	return c
 }
 
@@ -168,7 +168,7 @@ func (c cluster) owner(except int) (at int) {
 	c.t.Helper()
 	must.Await(c.t, func() (bool, any) {
 		var rows []status
-		for i, s := range c.nodes {
+		for i, s := range c.Nodes {
 			if i != except {
 				rows = append(rows, s.links()...)
 			}
@@ -186,7 +186,7 @@ func (c cluster) owner(except int) (at int) {
 // whole waits until q has all its replicas, and returns the index of the link's node.
 func (c cluster) whole() int {
 	c.t.Helper()
-	for _, s := range c.nodes {
+	for _, s := range c.Nodes {
 		must.Await(c.t, func() (bool, any) {
 			code, text := s.Request("GET", "/api/health/checks/node-is-quorum-critical", "")
 			return code == 200, string(text)
@@ -206,25 +206,21 @@ func (s site) metric(name, value string) bool {
 // and must not publish that when it returns.
 func TestLedger_OwnerFails(t *testing.T) {
 	t.Parallel()
-	hosts, outside, faults := node.Loopback(3), "127.0.0.1", []string{"kill", "freeze"}
+	on, kinds := faults.OnLoopback[site](t, 3), []string{"kill", "freeze"}
 	long := os.Getenv("FEDERATION_FAULTS") != ""
-	var network *node.Network
 	if long {
-		var err error
-		if network, err = node.NewNetwork(t, 3); err != nil {
-			t.Logf("no node will be cut off: %v", err)
-		} else {
-			hosts, faults = network.Hosts, append(faults, "partition")
-			outside = strings.TrimSuffix(hosts[0].Address, "1") + "254"
-		}
+		on = faults.OnNetwork[site](t, 3)
 	}
-	up, c, l := start(t, "up"), newCluster(t, hosts), newTraffic(t)
-	wire := proxy.Options{Host: outside}.New(t, up.Addr)
-	c.nodes[0].upstream("u", wire.URI()+"?heartbeat=0", withPrefetch)
-	c.nodes[0].federate("^x$")
+	if on.Network != nil {
+		kinds = append(kinds, "partition")
+	}
+	up, c, l := start(t, "up"), newCluster(t, on), newTraffic(t)
+	wire := proxy.Options{Host: c.Outside}.New(t, up.Addr)
+	c.Nodes[0].upstream("u", wire.URI()+"?heartbeat=0", withPrefetch)
+	c.Nodes[0].federate("^x$")
 	for round := range int(node.Setting(t, "FEDERATION_FAULTS", 2)) {
-		at, fault := c.whole(), faults[round%len(faults)]
-		victim, other := c.nodes[at], c.nodes[(at+1)%3]
+		at, fault := c.whole(), kinds[round%len(kinds)]
+		victim, other := c.Nodes[at], c.Nodes[(at+1)%3]
 		l.synced(up, backlog)
 		if fault == "kill" {
 			before := get[[]activity](other, "/api/links")[0].Counters.Forwarded
@@ -232,25 +228,24 @@ func TestLedger_OwnerFails(t *testing.T) {
 			l.send(up, perRound)
 			other.await(func(a activity) bool { return a.Counters.Forwarded == before+ledgerPrefetch })
 			began := time.Now()
-			victim.Kill()
+			c.Kill(at)
 			wire.Redirect(up.Addr)
 			c.owner(at)
 			took := time.Since(began)
 			if t.Logf("the link ran again after %v", took); long && took > 5*time.Second {
 				t.Error("that is more than 5 s")
 			}
-			victim.Restart()
+			c.Heal()
 			c.whole()
 			l.audit(fault, up, other, ledgerPrefetch)
 			continue
 		}
 		strand := wire.Strand()
-		began, restore := time.Now(), func() { must.OK(t, syscall.Kill(victim.Pid(), syscall.SIGCONT)) }
+		began := time.Now()
 		if fault == "freeze" {
-			must.OK(t, syscall.Kill(victim.Pid(), syscall.SIGSTOP))
+			c.Freeze(at)
 		} else {
-			network.CutOff(at)
-			restore = network.Mend
+			c.CutOff(at)
 		}
 		c.owner(at)
 		t.Logf("the link ran again after %v", time.Since(began))
@@ -259,7 +254,7 @@ func TestLedger_OwnerFails(t *testing.T) {
 		}
 		l.send(up, perRound)
 		strand() // the new owner gets what the former one holds
-		restore()
+		c.Heal()
 		c.whole()
 		l.audit(fault, up, other, 0)
 	}
@@ -268,16 +263,16 @@ func TestLedger_OwnerFails(t *testing.T) {
 // The link of a queue follows its leader, and serves a consumer on any node.
 func TestLedger_QueueLeaderFails(t *testing.T) {
 	t.Parallel()
-	up, c, l := start(t, "up"), newCluster(t, node.Loopback(3)), newTraffic(t)
+	up, c, l := start(t, "up"), newCluster(t, faults.OnLoopback[site](t, 3)), newTraffic(t)
 	up.subscribe("q", "k", nil)
-	c.nodes[0].upstream("u", up.uri(), withPrefetch)
-	c.nodes[0].federate("^q$")
+	c.Nodes[0].upstream("u", up.uri(), withPrefetch)
+	c.Nodes[0].federate("^q$")
 	at := c.whole()
-	other := c.nodes[(at+1)%3]
+	other := c.Nodes[(at+1)%3]
 	l.send(up, perRound)
 	holder := other.Channel()
 	receive(t, consume(t, holder, 1))
-	c.nodes[at].Kill()
+	c.Nodes[at].Kill()
 	c.owner(at)
 	holder.Close()
 	l.audit("kill", up, other, ledgerPrefetch)

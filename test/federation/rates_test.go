@@ -10,6 +10,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/faults"
 	"amqpd/test/internal/must"
 	"amqpd/test/internal/proxy"
 	"amqpd/test/node"
@@ -92,7 +93,7 @@ func TestRates_Idle(t *testing.T) {
 	links := int(node.Setting(t, "FEDERATION_LINKS", 1000))
 	for name, startSites := range map[string]func(*testing.T) []site{
 		"one node":    func(t *testing.T) []site { return []site{start(t, "down")} },
-		"three nodes": func(t *testing.T) []site { return newCluster(t, node.Loopback(3)).nodes },
+		"three nodes": func(t *testing.T) []site { return newCluster(t, faults.OnLoopback[site](t, 3)).Nodes },
 	} {
 		t.Run(name, func(t *testing.T) {
 			up, sites := start(t, "up"), startSites(t)

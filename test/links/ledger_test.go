@@ -5,12 +5,12 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/faults"
 	"amqpd/test/internal/ledger"
 	"amqpd/test/internal/must"
 	"amqpd/test/internal/proxy"
@@ -65,7 +65,7 @@ func runLedger(t *testing.T, src, dest site) {
 		name string
 		do   func()
 	}
-	faults := []fault{
+	kinds := []fault{
 		{"the connection to the destination is cut", func() {}},
 		{"the connection to the source is cut", in.Cut},
 		{"the destination is killed", func() { restart(dest, out) }},
@@ -86,10 +86,10 @@ func runLedger(t *testing.T, src, dest site) {
 	}
 	runner.shovel("s", object{"src-uri": in.URI(), "dest-uri": out.URI(), "src-prefetch-count": prefetch})
 	if dest.Pprof == "" { // RabbitMQ's HTTP API cannot raise an alarm
-		faults = slices.DeleteFunc(faults, func(f fault) bool { return strings.Contains(f.name, "blocks") })
+		kinds = slices.DeleteFunc(kinds, func(f fault) bool { return strings.Contains(f.name, "blocks") })
 	}
-	for round := range len(faults) * int(node.Setting(t, "LINK_FAULTS", 1)) {
-		fault, from := faults[round%len(faults)], round*perRound
+	for round := range len(kinds) * int(node.Setting(t, "LINK_FAULTS", 1)) {
+		fault, from := kinds[round%len(kinds)], round*perRound
 		runner.awaitStatus("s", "is idle", func(st shovelStatus) bool { return st.State == "running" && st.Pending == 0 })
 		out.DropReplies()
 		src.send("", "s.in", from, from+perRound)
@@ -133,35 +133,32 @@ func eachOutage(t *testing.T, f func(t *testing.T, sites []site, far site, out f
 	for _, kind := range kinds {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
-			hosts, here := node.Loopback(3), "127.0.0.1"
-			var network *node.Network
 			if (kind == "partition" || kind == "drain") && os.Getenv("LINK_FAULTS") == "" {
 				t.Skip("make link-faults runs it")
 			}
+			c := faults.OnLoopback[site](t, 3)
 			if kind == "partition" {
-				var err error
-				if network, err = node.NewNetwork(t, 3); err != nil {
-					t.Skipf("links cannot be cut: %v", err)
+				if c = faults.OnNetwork[site](t, 3); c.Network == nil {
+					t.Skip("links cannot be cut")
 				}
-				hosts, here = network.Hosts, network.Gateway
 			}
-			sites, far := startSitesOn(t, hosts), startSite(t, "--amqp-listen", here+":0", "--loopback-users", "none")
-			f(t, sites, far, func(s site) func() {
-				switch kind {
+			c.Nodes = startSitesOn(t, c.Hosts)
+			far := startSite(t, "--amqp-listen", c.Outside+":0", "--loopback-users", "none")
+			f(t, c.Nodes, far, func(s site) func() {
+				switch i := slices.Index(c.Nodes, s); kind {
 				case "kill":
-					s.Kill()
-					return s.Restart
+					c.Kill(i)
+				case "freeze":
+					c.Freeze(i)
+				case "partition":
+					c.CutOff(i)
 				case "drain":
 					if out, code := binary.Run(t, "rabbitmq-upgrade", "--data-dir", s.Data(), "drain"); code != 0 {
 						t.Fatal(out)
 					}
-					return func() { s.Stop(); s.Restart(); binary.Run(t, "rabbitmq-upgrade", "--data-dir", s.Data(), "revive") }
-				case "freeze":
-					must.OK(t, syscall.Kill(s.Pid(), syscall.SIGSTOP))
-					return func() { must.OK(t, syscall.Kill(s.Pid(), syscall.SIGCONT)) }
+					c.OnHeal(func() { s.Stop(); s.Restart(); binary.Run(t, "rabbitmq-upgrade", "--data-dir", s.Data(), "revive") })
 				}
-				network.CutOff(slices.Index(sites, s))
-				return network.Mend
+				return c.Heal
 			})
 		})
 	}

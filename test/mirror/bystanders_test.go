@@ -63,7 +63,7 @@ func (b *bystander) String() string {
 
 // startBystanders starts, on each node: a client of a queue without replicas for each node, one of a
 // queue with two replicas, one of a queue with three, and one that binds and unbinds.
-func (s *faultCluster) startBystanders() (stop func()) {
+func (s *scenario) startBystanders() (stop func()) {
 	s.t.Helper()
 	for i := range 3 {
 		next, last := (i+1)%3, (i+2)%3
@@ -77,7 +77,7 @@ func (s *faultCluster) startBystanders() (stop func()) {
 		pair := &bystander{node: i, queue: fmt.Sprintf("by.pair.n%d.n%d", i+1, next+1), replicas: []int{i, next}}
 		s.bystanders = append(s.bystanders, pair)
 		s.ask(http.MethodPut, "/api/policies/%2F/"+pair.queue, fmt.Sprintf(`{"pattern":"^%s$","definition":{"ha-mode":"nodes","ha-params":[%q,%q]}}`,
-			pair.queue, s.nodes[i].Name(), s.nodes[next].Name()))
+			pair.queue, s.Nodes[i].Name(), s.Nodes[next].Name()))
 	}
 	if !s.isRabbitMQ {
 		s.ask(http.MethodPut, "/api/policies/%2F/by.triple", `{"pattern":"^by.triple","definition":`+mirrorAll+`}`)
@@ -89,7 +89,7 @@ func (s *faultCluster) startBystanders() (stop func()) {
 			s.declare(b.queue, b.replicas[0], len(b.replicas) > 1)
 		}
 		b.began = time.Now()
-		at, _ := s.nodes[b.node].Addresses()
+		at, _ := s.Nodes[b.node].Addresses()
 		clients.Go(func() { b.run(ctx, at) })
 	}
 	return func() { cancel(); clients.Wait() }
@@ -97,11 +97,11 @@ func (s *faultCluster) startBystanders() (stop func()) {
 
 // reviveQueues brings back, empty, the bystanders' queues whose only replica was on a lost disk of
 // node i.
-func (s *faultCluster) reviveQueues(i int) {
+func (s *scenario) reviveQueues(i int) {
 	s.t.Helper()
 	for _, b := range s.bystanders {
 		if slices.Equal(b.replicas, []int{i}) {
-			s.ask(http.MethodPost, "/api/queues/%2F/"+b.queue+"/actions", fmt.Sprintf(`{"action":"force_lead","node":%q}`, s.nodes[i].Name()))
+			s.ask(http.MethodPost, "/api/queues/%2F/"+b.queue+"/actions", fmt.Sprintf(`{"action":"force_lead","node":%q}`, s.Nodes[i].Name()))
 		}
 	}
 }
@@ -244,7 +244,7 @@ func (b *bystander) exposedTo(sick []int) (e exposure, counts bool) {
 
 // awaitBystanders waits until every bystander has completed a round, so that no stall is cut short or
 // carried over to the next failure.
-func (s *faultCluster) awaitBystanders() {
+func (s *scenario) awaitBystanders() {
 	s.t.Helper()
 	var before []int
 	for _, b := range s.bystanders {
@@ -259,7 +259,7 @@ func (s *faultCluster) awaitBystanders() {
 
 // watchBystanders starts a measurement. The result ends it, and returns the longest stall for each
 // exposure to the sick nodes.
-func (s *faultCluster) watchBystanders() func(sick []int) [exposures]stall {
+func (s *scenario) watchBystanders() func(sick []int) [exposures]stall {
 	s.t.Helper()
 	for _, b := range s.bystanders {
 		if len(b.replicas) == 3 {

@@ -11,13 +11,13 @@ import (
 // mirrorAll is the queues' default policy definition.
 const mirrorAll = `{"ha-mode":"all"}`
 
-func (s *faultCluster) putPolicy(definition string) {
+func (s *scenario) putPolicy(definition string) {
 	s.t.Helper()
 	s.ask(http.MethodPut, "/api/policies/%2F/ha", `{"pattern":"^ha","definition":`+definition+`,"apply-to":"queues"}`)
 }
 
 // changePolicies changes the number and placement of replicas under load.
-func (s *faultCluster) changePolicies(leader, other int) {
+func (s *scenario) changePolicies(leader, other int) {
 	s.t.Helper()
 	for _, p := range []struct {
 		definition string
@@ -25,8 +25,8 @@ func (s *faultCluster) changePolicies(leader, other int) {
 	}{
 		{`{"ha-mode":"exactly","ha-params":2}`, 2},
 		{`{"max-length":100000000}`, 1},
-		{fmt.Sprintf(`{"ha-mode":"nodes","ha-params":[%q,%q]}`, s.nodes[other].Name(), s.nodes[3-leader-other].Name()), 2},
-		{mirrorAll, len(s.nodes)},
+		{fmt.Sprintf(`{"ha-mode":"nodes","ha-params":[%q,%q]}`, s.Nodes[other].Name(), s.Nodes[3-leader-other].Name()), 2},
+		{mirrorAll, len(s.Nodes)},
 	} {
 		s.putPolicy(p.definition)
 		s.awaitInSync(p.replicas, s.queues()...)
@@ -35,36 +35,36 @@ func (s *faultCluster) changePolicies(leader, other int) {
 }
 
 // joinAndLeave makes a fourth node join the cluster, lead a queue, and leave permanently.
-func (s *faultCluster) joinAndLeave(_, _ int) {
+func (s *scenario) joinAndLeave(_, _ int) {
 	s.t.Helper()
 	s.guest.Restart()
-	s.nodes = append(s.nodes, s.guest)
+	s.Nodes = append(s.Nodes, s.guest)
 	name := s.guest.Name()
-	s.awaitInSync(len(s.nodes), s.queues()...)
+	s.awaitInSync(len(s.Nodes), s.queues()...)
 	s.moveLead(s.load.queues[0], name)
 	s.ask(http.MethodPost, "/api/nodes/"+name+"/actions", `{"action":"leave"}`)
-	s.awaitInSync(len(s.nodes)-1, s.queues()...)
-	s.nodes = s.nodes[:len(s.nodes)-1]
+	s.awaitInSync(len(s.Nodes)-1, s.queues()...)
+	s.Nodes = s.Nodes[:len(s.Nodes)-1]
 	s.awaitPipelineInSync()
 	s.guest.Stop()
 	must.Eventually(s.t, "the node is removed", func() bool {
-		_, err := request(s.t, s.nodes[0], http.MethodDelete, "/api/nodes/"+name, "", timeout)
+		_, err := request(s.t, s.Nodes[0], http.MethodDelete, "/api/nodes/"+name, "", timeout)
 		return err == nil
 	})
-	s.wipe(len(s.nodes))
+	s.wipe(len(s.Nodes))
 	if list := s.ask(http.MethodGet, "/api/cluster", ""); strings.Contains(list, name) {
 		s.t.Errorf("the node is still a member: %s", list)
 	}
 }
 
 // moveLead moves a queue's leadership to the node named to, retrying until it succeeds.
-func (s *faultCluster) moveLead(queue, to string) {
+func (s *scenario) moveLead(queue, to string) {
 	s.t.Helper()
 	must.Eventually(s.t, to+" leads "+queue, func() bool {
-		if s.nodes[s.leaderOf(queue)].Name() == to {
+		if s.Nodes[s.leaderOf(queue)].Name() == to {
 			return true
 		}
-		_, _ = request(s.t, s.nodes[0], http.MethodPost, "/api/queues/%2F/"+queue+"/actions", fmt.Sprintf(`{"action":"lead","node":%q}`, to), timeout)
-		return s.nodes[s.leaderOf(queue)].Name() == to
+		_, _ = request(s.t, s.Nodes[0], http.MethodPost, "/api/queues/%2F/"+queue+"/actions", fmt.Sprintf(`{"action":"lead","node":%q}`, to), timeout)
+		return s.Nodes[s.leaderOf(queue)].Name() == to
 	})
 }

@@ -47,7 +47,7 @@ func newDisk(t testing.TB) (dir string, err error) {
 }
 
 // wipe deletes the data directory of a stopped node, which gives the node a new identity.
-func (s *faultCluster) wipe(i int) {
+func (s *scenario) wipe(i int) {
 	s.t.Helper()
 	if err := os.RemoveAll(s.data[i]); err != nil {
 		s.t.Fatal(err)
@@ -56,23 +56,23 @@ func (s *faultCluster) wipe(i int) {
 
 // restore backs up node i and lets the load continue for a while. Then it kills all nodes and restarts
 // them, node i from its backup.
-func (s *faultCluster) restore(i, _ int) {
+func (s *scenario) restore(i, _ int) {
 	s.t.Helper()
 	backup := s.t.TempDir()
 	defer os.RemoveAll(backup)
-	s.nodes[i].Stop()
+	s.Nodes[i].Stop()
 	node.CopyData(s.t, s.data[i], backup)
-	s.nodes[i].Restart()
-	s.awaitInSync(len(s.nodes), s.queues()...)
+	s.Nodes[i].Restart()
+	s.awaitInSync(len(s.Nodes), s.queues()...)
 	for _, q := range s.load.queues { // make the restored node the leader, the worst case
-		s.ask(http.MethodPost, "/api/queues/%2F/"+q+"/actions", `{"action":"lead","node":"`+s.nodes[i].Name()+`"}`)
+		s.ask(http.MethodPost, "/api/queues/%2F/"+q+"/actions", `{"action":"lead","node":"`+s.Nodes[i].Name()+`"}`)
 		s.load.progress(q)
 	}
-	for _, n := range s.nodes {
+	for _, n := range s.Nodes {
 		n.Kill()
 	}
 	node.CopyData(s.t, backup, s.data[i])
-	node.KillAll(s.nodes)
+	node.KillAll(s.Nodes)
 }
 
 // corruptStore corrupts bytes in the message store of a stopped node, both in queued messages and at
@@ -115,7 +115,7 @@ func corruptStore(t testing.TB, data string) {
 }
 
 // fill keeps the disk of node i full for the duration last.
-func (s *faultCluster) fill(i int, last time.Duration) {
+func (s *scenario) fill(i int, last time.Duration) {
 	s.t.Helper()
 	name := filepath.Join(filepath.Dir(s.data[i]), "full")
 	f, err := os.Create(name)

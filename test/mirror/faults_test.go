@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"amqpd/test/internal/faults"
 	"amqpd/test/internal/ledger"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
@@ -30,21 +31,19 @@ const (
 	timeout = 2 * time.Minute
 )
 
-// faultCluster is a cluster under load in which the test makes nodes, disks and links fail.
-type faultCluster struct {
+// scenario is a cluster under load in which the test makes nodes, disks and links fail.
+type scenario struct {
+	*faults.Cluster[server]
 	t       *testing.T
-	nodes   []server
-	guest   server        // a fourth node that joins temporarily; may be nil
-	data    []string      // data directory of each node, the guest's last
-	disks   bool          // each node has its own disk
-	network *node.Network // nil if links cannot be cut
+	guest   server   // a fourth node that joins temporarily; may be nil
+	data    []string // data directory of each node, the guest's last
+	disks   bool     // each node has its own disk
 	load    *load
 	streams []*streamLoad
 
 	bystanders []*bystander
-	deck       []int  // the failures that come next
-	sick       []int  // the nodes that the current failure hits
-	undo       func() // ends the current gray failure
+	deck       []int // the failures that come next
+	sick       []int // the nodes that the current failure hits
 
 	// isRabbitMQ is set if the nodes run RabbitMQ. Violations are then counted instead of failing the
 	// test.
@@ -57,11 +56,11 @@ type faultCluster struct {
 // Streams are under load too, and so are queues with keys, groups and decisions; see streamLoad and shop.
 func TestFaults(t *testing.T) {
 	seed := node.Setting(t, "MIRROR_SEED", uint64(time.Now().UnixNano()))
-	faults := int(node.Setting(t, "MIRROR_FAULTS", defaultFaults))
+	rounds := int(node.Setting(t, "MIRROR_FAULTS", defaultFaults))
 	messages := int(node.Setting(t, "MIRROR_MESSAGES", 0))
-	t.Logf("MIRROR_SEED=%d MIRROR_FAULTS=%d MIRROR_MESSAGES=%d", seed, faults, messages)
+	t.Logf("MIRROR_SEED=%d MIRROR_FAULTS=%d MIRROR_MESSAGES=%d", seed, rounds, messages)
 	random := rand.New(rand.NewPCG(seed, 0))
-	s := newFaultCluster(t)
+	s := newScenario(t)
 	s.load.start(t.Context())
 	for _, q := range s.load.queues {
 		s.load.consumer(q, false, s.load.record)
@@ -96,7 +95,7 @@ func TestFaults(t *testing.T) {
 		stats = append(stats, s.inject(0, &control, s.load.queues[0], 1))
 	}
 	var tooLong []string
-	for i := 1; (i <= faults || !enough()) && !t.Failed(); i++ {
+	for i := 1; (i <= rounds || !enough()) && !t.Failed(); i++ {
 		began, q := time.Now(), s.load.queues[random.IntN(len(s.load.queues))]
 		f := s.choose(random)
 		o := s.inject(i, f, q, 1+random.IntN(2))
@@ -112,7 +111,7 @@ func TestFaults(t *testing.T) {
 	if s.isRabbitMQ {
 		t.Logf("%d of %d unconsumed messages remain", s.keptLeft(), kept)
 	}
-	if len(stats.moved()) == 0 && faults >= len(failures) && !t.Failed() && os.Getenv("MIRROR_ONLY") == "" {
+	if len(stats.moved()) == 0 && rounds >= len(failures) && !t.Failed() && os.Getenv("MIRROR_ONLY") == "" {
 		t.Error("no fault has changed a leader: the run proves nothing")
 	}
 	if len(tooLong) > 0 {
@@ -122,13 +121,13 @@ func TestFaults(t *testing.T) {
 
 // logMissing logs queue lengths, to distinguish lost messages from undelivered ones. It asks every
 // node, because the cluster may have split.
-func (s *faultCluster) logMissing() {
+func (s *scenario) logMissing() {
 	for _, q := range s.load.queues {
 		missing := s.load.ledger.Missing(q)
 		if missing == 0 {
 			continue
 		}
-		for i, n := range s.nodes {
+		for i, n := range s.Nodes {
 			answer, err := request(s.t, n, http.MethodGet, "/api/queues/%2F/"+q+"?columns=messages,node,state", "", 10*time.Second)
 			if err != nil {
 				answer = []byte(err.Error())
@@ -138,33 +137,26 @@ func (s *faultCluster) logMissing() {
 	}
 }
 
-// newFaultCluster starts the cluster and declares its queues.
-func newFaultCluster(t *testing.T) *faultCluster {
+// newScenario starts the cluster and declares its queues.
+func newScenario(t *testing.T) *scenario {
 	t.Helper()
-	s := &faultCluster{t: t, isRabbitMQ: os.Getenv("MIRROR_BROKER") == "rabbitmq"}
-	hosts := node.Loopback(4)
-	network, err := node.NewNetwork(t, 4)
-	switch {
-	case err == nil:
-		s.network, hosts = network, network.Hosts
-	case s.isRabbitMQ:
-		t.Skipf("RabbitMQ's nodes need hosts of their own: %v", err)
-	default:
-		t.Logf("no links will be cut: %v", err)
+	s := &scenario{Cluster: faults.OnNetwork[server](t, 4), t: t, isRabbitMQ: os.Getenv("MIRROR_BROKER") == "rabbitmq"}
+	if s.isRabbitMQ && s.Network == nil {
+		t.Skip("RabbitMQ's nodes need hosts of their own")
 	}
 	report := t.Errorf
 	if s.isRabbitMQ {
-		s.nodes, report = newRabbits(t, hosts[:3]), t.Logf
+		s.Nodes, report = newRabbits(t, s.Hosts[:3]), t.Logf
 	} else {
-		s.start(hosts)
+		s.start(s.Hosts)
 	}
-	s.load = &load{t: t, nodes: s.nodes[:3:3], ledger: ledger.New(report, ledger.InOrder|ledger.RepeatsFlagged), queues: []string{"ha.0", "ha.1", "ha.2"}, backlog: 100_000}
+	s.load = &load{t: t, nodes: s.Nodes[:3:3], ledger: ledger.New(report, ledger.InOrder|ledger.RepeatsFlagged), queues: []string{"ha.0", "ha.1", "ha.2"}, backlog: 100_000}
 	s.load.rate = int(node.Setting(t, "MIRROR_RATE", 0))
 	if !s.isRabbitMQ {
 		s.putPolicy(cmp.Or(os.Getenv("MIRROR_POLICY"), mirrorAll))
 	}
 	for i, q := range s.queues() {
-		s.declare(q, i%len(s.nodes), true)
+		s.declare(q, i%len(s.Nodes), true)
 	}
 	s.fillKept()
 	return s
@@ -172,18 +164,18 @@ func newFaultCluster(t *testing.T) *faultCluster {
 
 // declare declares a durable queue on a node. A replicated queue is a quorum queue on RabbitMQ, and
 // needs a policy on amqpd.
-func (s *faultCluster) declare(queue string, node int, replicated bool) {
+func (s *scenario) declare(queue string, node int, replicated bool) {
 	s.t.Helper()
 	arguments := ""
 	if replicated && s.isRabbitMQ { // by default it drops a message after 20 deliveries
 		arguments = `"x-queue-type":"quorum","x-delivery-limit":-1`
 	}
-	s.ask(http.MethodPut, "/api/queues/%2F/"+queue, fmt.Sprintf(`{"durable":true,"node":%q,"arguments":{%s}}`, s.nodes[node].Name(), arguments))
+	s.ask(http.MethodPut, "/api/queues/%2F/"+queue, fmt.Sprintf(`{"durable":true,"node":%q,"arguments":{%s}}`, s.Nodes[node].Name(), arguments))
 }
 
 // start starts the amqpd nodes, each on its own disk if possible. The node on the last host is the
 // guest and is not started yet.
-func (s *faultCluster) start(hosts []node.Host) {
+func (s *scenario) start(hosts []node.Host) {
 	t := s.t
 	t.Helper()
 	s.disks = true
@@ -202,24 +194,24 @@ func (s *faultCluster) start(hosts []node.Host) {
 			s.guest = n
 			break
 		}
-		s.nodes = append(s.nodes, n)
+		s.Nodes = append(s.Nodes, n)
 		n.Launch()
 	}
-	for _, n := range s.nodes {
+	for _, n := range s.Nodes {
 		n.AwaitReady()
 	}
 	must.Eventually(s.t, "all nodes vote", func() bool { // until then, one failure can cost the quorum
-		return strings.Count(s.ask(http.MethodGet, "/api/cluster", ""), `"voter":true`) == len(s.nodes)
+		return strings.Count(s.ask(http.MethodGet, "/api/cluster", ""), `"voter":true`) == len(s.Nodes)
 	})
 }
 
 // queues returns the queues of the load and keptQueue.
-func (s *faultCluster) queues() []string {
+func (s *scenario) queues() []string {
 	return append(s.load.queues[:len(s.load.queues):len(s.load.queues)], keptQueue)
 }
 
 // choose picks a random failure that this environment supports.
-func (s *faultCluster) choose(random *rand.Rand) *failure {
+func (s *scenario) choose(random *rand.Rand) *failure {
 	s.t.Helper()
 	only := os.Getenv("MIRROR_ONLY")
 	var possible []*failure
@@ -228,7 +220,7 @@ func (s *faultCluster) choose(random *rand.Rand) *failure {
 			continue
 		}
 		if (only == "" || slices.Contains(strings.Split(only, "|"), f.name)) &&
-			(!f.cuts || s.network != nil) && (!f.fills || s.disks) && (!f.amqpdOnly || !s.isRabbitMQ) {
+			(!f.cuts || s.Network != nil) && (!f.fills || s.disks) && (!f.amqpdOnly || !s.isRabbitMQ) {
 			possible = append(possible, &failures[i])
 		}
 	}
@@ -245,13 +237,13 @@ func (s *faultCluster) choose(random *rand.Rand) *failure {
 
 // inject applies a failure to a queue's leader, repairs it, and waits until all queues confirm
 // messages again.
-func (s *faultCluster) inject(number int, f *failure, queue string, other int) outcome {
+func (s *scenario) inject(number int, f *failure, queue string, other int) outcome {
 	s.t.Helper()
 	onlyKills := os.Getenv("MIRROR_ONLY") == killed // that run measures failovers of a healthy cluster
 	if onlyKills && !s.isRabbitMQ {
 		// Every other kill hits the Raft leader.
-		s.awaitInSync(len(s.nodes), queue)
-		s.moveLead(queue, s.nodes[(s.raftLeader()+number%2*other)%3].Name())
+		s.awaitInSync(len(s.Nodes), queue)
+		s.moveLead(queue, s.Nodes[(s.raftLeader()+number%2*other)%3].Name())
 	}
 	if f.needsSync || onlyKills {
 		s.awaitAllInSync()
@@ -278,7 +270,10 @@ func (s *faultCluster) inject(number int, f *failure, queue string, other int) o
 		s.t.Fatalf("n%d %s: publishers to %s get no confirms: %v", leader+1, f.name, queue, s.load.ledger)
 	}
 	o.wait, o.moved = resumed.Sub(began), now != leader
-	f.heal(s, leader)
+	if f.heal != nil {
+		f.heal(s, leader)
+	}
+	s.Heal()
 	s.t.Logf("%d: n%d (Raft leader: %t) %s, then n%d leads %s; confirms came after %v; %v",
 		number, leader+1, o.ledRaft, f.name, now+1, queue, o.wait.Round(time.Millisecond), s.load.ledger)
 	if !o.moved && !f.stays && !s.isRabbitMQ {
@@ -291,9 +286,9 @@ func (s *faultCluster) inject(number int, f *failure, queue string, other int) o
 }
 
 // awaitAllInSync waits until all replicas of all queues are in sync.
-func (s *faultCluster) awaitAllInSync() {
+func (s *scenario) awaitAllInSync() {
 	s.t.Helper()
-	s.awaitInSync(len(s.nodes), s.queues()...)
+	s.awaitInSync(len(s.Nodes), s.queues()...)
 	if !s.isRabbitMQ {
 		s.awaitPipelineInSync()
 	}
@@ -303,7 +298,7 @@ func (s *faultCluster) awaitAllInSync() {
 }
 
 // awaitRecovery waits until all queues of the load confirm messages.
-func (s *faultCluster) awaitRecovery() {
+func (s *scenario) awaitRecovery() {
 	s.t.Helper()
 	for _, q := range s.load.queues {
 		if s.load.progress(q) {
@@ -311,7 +306,7 @@ func (s *faultCluster) awaitRecovery() {
 		}
 		if s.isRabbitMQ {
 			s.t.Logf("%s did not recover: restarting all nodes", q)
-			node.KillAll(s.nodes)
+			node.KillAll(s.Nodes)
 		}
 		if !s.isRabbitMQ || !s.load.progress(q) {
 			s.t.Fatalf("publishers to %s get no confirms after the repair: %v", q, s.load.ledger)

@@ -23,11 +23,11 @@ const (
 	slowSync = 300 * time.Millisecond
 )
 
-// slowDisk delays each sync of node i, until endGray.
-func (s *faultCluster) slowDisk(i, _ int) {
+// slowDisk delays each sync of node i, until Heal.
+func (s *scenario) slowDisk(i, _ int) {
 	s.t.Helper()
 	trace := exec.Command("strace", "-f", "-o", os.DevNull, "-e", "trace=fsync,fdatasync",
-		"-e", fmt.Sprint("inject=fsync,fdatasync:delay_enter=", slowSync.Microseconds()), "-p", strconv.Itoa(s.nodes[i].Pid()))
+		"-e", fmt.Sprint("inject=fsync,fdatasync:delay_enter=", slowSync.Microseconds()), "-p", strconv.Itoa(s.Nodes[i].Pid()))
 	trace.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	said, err := trace.StderrPipe()
 	if err == nil {
@@ -37,38 +37,35 @@ func (s *faultCluster) slowDisk(i, _ int) {
 		s.t.Fatal(err)
 	}
 	lines := bufio.NewReader(said)
-	s.undo = func() {
+	s.OnHeal(func() {
 		_ = trace.Process.Signal(syscall.SIGTERM)
 		_, _ = io.Copy(io.Discard, lines)
 		_ = trace.Wait()
-	}
+	})
 	if line, _ := lines.ReadString('\n'); !strings.Contains(line, "attached") {
-		s.undo()
+		s.Heal()
 		s.t.Fatalf("strace did not attach: %s", line)
 	}
 }
 
 // slowLink limits the link of node i to 1 Mbit/s, far less than the load needs.
-func (s *faultCluster) slowLink(i, _ int) { s.undo = s.network.Throttle(i, "1mbit") }
+func (s *scenario) slowLink(i, _ int) { s.OnHeal(s.Network.Throttle(i, "1mbit")) }
 
 // refuseAll makes a firewall reset all TCP between node i and the others, while its process and its
 // clients carry on.
-func (s *faultCluster) refuseAll(i, _ int) { s.undo = s.network.Refuse(i, true) }
+func (s *scenario) refuseAll(i, _ int) { s.OnHeal(s.Network.Refuse(i, true)) }
 
 // refuseIncoming resets only the connections that other nodes make to node i.
-func (s *faultCluster) refuseIncoming(i, _ int) { s.undo = s.network.Refuse(i, false) }
-
-// endGray ends the current gray failure.
-func (s *faultCluster) endGray(int) { s.undo() }
+func (s *scenario) refuseIncoming(i, _ int) { s.OnHeal(s.Network.Refuse(i, false)) }
 
 // pauses freezes node i three times, each for less than the silence after which it is declared down.
-func (s *faultCluster) pauses(i, _ int) {
+func (s *scenario) pauses(i, _ int) {
 	for n := range 3 {
 		if n > 0 {
 			time.Sleep(300 * time.Millisecond)
 		}
-		_ = syscall.Kill(s.nodes[i].Pid(), syscall.SIGSTOP)
+		s.Freeze(i)
 		time.Sleep(600*time.Millisecond + rand.N(time.Second))
-		_ = syscall.Kill(s.nodes[i].Pid(), syscall.SIGCONT)
+		s.Heal()
 	}
 }

@@ -24,7 +24,7 @@ func keptBody(i int) string {
 }
 
 // fillKept publishes the messages of keptQueue.
-func (s *faultCluster) fillKept() {
+func (s *scenario) fillKept() {
 	s.t.Helper()
 	c := s.load.dial(s.t.Context())
 	defer c.Close()
@@ -45,10 +45,10 @@ func (s *faultCluster) fillKept() {
 
 // compareReplicas makes each node in turn the leader of keptQueue, and checks that it has all
 // messages.
-func (s *faultCluster) compareReplicas() {
+func (s *scenario) compareReplicas() {
 	s.t.Helper()
-	s.awaitInSync(len(s.nodes), keptQueue)
-	for _, n := range s.nodes {
+	s.awaitInSync(len(s.Nodes), keptQueue)
+	for _, n := range s.Nodes {
 		s.moveLead(keptQueue, n.Name())
 		must.Eventually(s.t, "a consumer reads "+keptQueue, func() bool { return s.checkReplica(n.Name()) })
 	}
@@ -56,7 +56,7 @@ func (s *faultCluster) compareReplicas() {
 
 // checkReplica compares the messages in keptQueue with those published. It returns false if the
 // connection was lost.
-func (s *faultCluster) checkReplica(leader string) bool {
+func (s *scenario) checkReplica(leader string) bool {
 	c := s.load.dial(s.t.Context())
 	defer c.Close()
 	ch, err := c.Channel()

@@ -10,16 +10,17 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/faults"
 	"amqpd/test/node"
 )
 
 // TestMoves checks that clients on all nodes get correct replies to every queue method while replicas
 // and leaders move around the cluster.
 func TestMoves(t *testing.T) {
-	s := &faultCluster{t: t}
+	s := &scenario{Cluster: faults.OnLoopback[server](t, 3), t: t}
 	nodes := amqpd.StartCluster(t, 3).Nodes
 	for i, n := range nodes {
-		s.nodes = append(s.nodes, amqpdServer{n, fmt.Sprint("amqpd@n", i+1)})
+		s.Nodes = append(s.Nodes, amqpdServer{n, fmt.Sprint("amqpd@n", i+1)})
 	}
 	s.putPolicy(mirrorAll)
 	var rounds atomic.Int64
@@ -45,9 +46,9 @@ func TestMoves(t *testing.T) {
 		})
 	}
 	for i := 0; i < int(node.Setting(t, "MIRROR_FAULTS", 2*defaultFaults)) && !t.Failed(); i++ {
-		s.putPolicy(fmt.Sprintf(`{"ha-mode":"nodes","ha-params":[%q,%q]}`, s.nodes[i%3].Name(), s.nodes[(i+1)%3].Name()))
+		s.putPolicy(fmt.Sprintf(`{"ha-mode":"nodes","ha-params":[%q,%q]}`, s.Nodes[i%3].Name(), s.Nodes[(i+1)%3].Name()))
 		for _, queue := range queues {
-			s.moveLead(queue, s.nodes[(i+1)%3].Name())
+			s.moveLead(queue, s.Nodes[(i+1)%3].Name())
 		}
 	}
 	t.Logf("%d rounds of all methods", rounds.Load())

@@ -60,7 +60,7 @@ type shop struct {
 }
 
 // startShop declares the queues of the orders and starts their clients.
-func (s *faultCluster) startShop(rate int) *shop {
+func (s *scenario) startShop(rate int) *shop {
 	const both = `"x-cache-ttl":600000,"x-group-by":"customer","x-delayed-delivery":true,"x-delayed-retry-min":5`
 	p := &shop{
 		load: &load{nodes: s.load.nodes, backlog: 5000, rate: rate}, t: s.t,
@@ -73,7 +73,7 @@ func (s *faultCluster) startShop(rate int) *shop {
 		{prepared, `"x-prepared-messages":true,"x-queue-type":"quorum","x-delivery-limit":-1`},
 	} {
 		s.ask(http.MethodPut, "/api/queues/%2F/"+q.name,
-			fmt.Sprintf(`{"durable":true,"node":%q,"arguments":{%s,%s}}`, s.nodes[i].Name(), both, q.arguments))
+			fmt.Sprintf(`{"durable":true,"node":%q,"arguments":{%s,%s}}`, s.Nodes[i].Name(), both, q.arguments))
 		for n := range p.nodes {
 			var own []*customer
 			for k := range window {
@@ -93,9 +93,9 @@ func (s *faultCluster) startShop(rate int) *shop {
 }
 
 // awaitShopInSync waits until all replicas of the orders' queues are in sync.
-func (s *faultCluster) awaitShopInSync() {
+func (s *scenario) awaitShopInSync() {
 	s.t.Helper()
-	s.awaitInSync(len(s.nodes), ordered)
+	s.awaitInSync(len(s.Nodes), ordered)
 	s.awaitQuorumInSync(prepared)
 }
 

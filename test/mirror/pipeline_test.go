@@ -25,7 +25,7 @@ const (
 
 // startPipeline declares the pipeline's queues on different nodes and starts their clients. Its ledger
 // checks only for lost and invented messages, because republishing creates a new message.
-func (s *faultCluster) startPipeline(ctx context.Context) *load {
+func (s *scenario) startPipeline(ctx context.Context) *load {
 	const deadLetterTo = `"x-dead-letter-exchange":"","x-dead-letter-routing-key":`
 	for i, q := range []struct{ name, arguments string }{
 		{rejecting, deadLetterTo + `"` + expiring + `"`},
@@ -34,7 +34,7 @@ func (s *faultCluster) startPipeline(ctx context.Context) *load {
 		{arrived, ""},
 	} {
 		s.ask(http.MethodPut, "/api/queues/%2F/"+q.name,
-			fmt.Sprintf(`{"durable":true,"node":%q,"arguments":{%s}}`, s.nodes[i%len(s.nodes)].Name(), q.arguments))
+			fmt.Sprintf(`{"durable":true,"node":%q,"arguments":{%s}}`, s.Nodes[i%len(s.Nodes)].Name(), q.arguments))
 	}
 	l := &load{t: s.t, nodes: s.load.nodes, ledger: ledger.New(s.t.Errorf, 0), queues: []string{rejecting}, backlog: 1000, rate: s.load.rate}
 	l.start(ctx)
@@ -53,17 +53,17 @@ func (s *faultCluster) startPipeline(ctx context.Context) *load {
 }
 
 // awaitPipelineInSync waits until all replicas of the pipeline's and the shop's queues are in sync.
-func (s *faultCluster) awaitPipelineInSync() {
+func (s *scenario) awaitPipelineInSync() {
 	s.t.Helper()
-	s.awaitInSync(len(s.nodes), rejecting, committing, arrived)
+	s.awaitInSync(len(s.Nodes), rejecting, committing, arrived)
 	s.awaitQuorumInSync(expiring)
 	s.awaitShopInSync()
 }
 
 // awaitQuorumInSync waits until a quorum queue has a replica in sync on every node.
-func (s *faultCluster) awaitQuorumInSync(queue string) {
+func (s *scenario) awaitQuorumInSync(queue string) {
 	s.t.Helper()
 	must.Eventually(s.t, queue+" has all replicas", func() bool {
-		return strings.Count(s.ask(http.MethodGet, "/api/queues/%2F/"+queue, ""), `"in_sync":true`) == len(s.nodes)
+		return strings.Count(s.ask(http.MethodGet, "/api/queues/%2F/"+queue, ""), `"in_sync":true`) == len(s.Nodes)
 	})
 }

@@ -158,7 +158,7 @@ func (r *rabbit) Addresses() (amqp, http string) {
 
 // quorumInSync returns the number of replicas of a quorum queue that have caught up. RabbitMQ gives no
 // answer while one is down.
-func (s *faultCluster) quorumInSync(n server, queue string) (inSync int) {
+func (s *scenario) quorumInSync(n server, queue string) (inSync int) {
 	var members []struct {
 		Written float64 `json:"Last Written"`
 	}
@@ -179,7 +179,7 @@ func (s *faultCluster) quorumInSync(n server, queue string) (inSync int) {
 }
 
 // keptLeft counts the messages that remain in keptQueue.
-func (s *faultCluster) keptLeft() int {
+func (s *scenario) keptLeft() int {
 	s.t.Helper()
 	c := s.load.dial(s.t.Context())
 	defer c.Close()

@@ -9,18 +9,14 @@ import (
 	"testing"
 	"time"
 
+	"amqpd/test/internal/faults"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
 // server is a node of the cluster under test, either amqpd or RabbitMQ.
 type server interface {
-	Launch()
-	AwaitReady()
-	Restart()
-	Kill() // SIGKILL
-	Stop() // SIGTERM
-	Pid() int
+	faults.Node
 	Addresses() (amqp, http string)
 	Name() string
 }
@@ -57,11 +53,11 @@ func request(t testing.TB, n server, method, path, body string, timeout time.Dur
 }
 
 // ask tries a request on each node until it succeeds, because some nodes may be down.
-func (s *faultCluster) ask(method, path, body string) string {
+func (s *scenario) ask(method, path, body string) string {
 	s.t.Helper()
 	var err error
 	for began := time.Now(); time.Since(began) < timeout; time.Sleep(50 * time.Millisecond) {
-		for _, n := range s.nodes {
+		for _, n := range s.Nodes {
 			var text []byte
 			if text, err = request(s.t, n, method, path, body, 10*time.Second); err == nil {
 				return string(text)
@@ -82,7 +78,7 @@ type queueStatus struct {
 
 // status asks a node about a queue. ok is false if the node does not answer or the queue has no
 // leader.
-func (s *faultCluster) status(n server, queue string) (q queueStatus, ok bool) {
+func (s *scenario) status(n server, queue string) (q queueStatus, ok bool) {
 	text, err := request(s.t, n, http.MethodGet, "/api/queues/%2F/"+queue, "", 2*time.Second)
 	if err != nil || json.Unmarshal(text, &q) != nil {
 		return q, false
@@ -91,8 +87,8 @@ func (s *faultCluster) status(n server, queue string) (q queueStatus, ok bool) {
 }
 
 // index returns the index of the named node, or -1.
-func (s *faultCluster) index(name string) int {
-	for i, n := range s.nodes {
+func (s *scenario) index(name string) int {
+	for i, n := range s.Nodes {
 		if n.Name() == name {
 			return i
 		}
@@ -101,12 +97,12 @@ func (s *faultCluster) index(name string) int {
 }
 
 // leaderOf waits until two nodes agree on a queue's leader, and returns its index.
-func (s *faultCluster) leaderOf(queue string) int {
+func (s *scenario) leaderOf(queue string) int {
 	s.t.Helper()
 	leader := -1
 	must.Eventually(s.t, queue+" has a leader", func() bool {
-		answers := make(chan string, len(s.nodes))
-		for _, n := range s.nodes { // all at once, so that a frozen node costs no time
+		answers := make(chan string, len(s.Nodes))
+		for _, n := range s.Nodes { // all at once, so that a frozen node costs no time
 			go func() {
 				q, ok := s.status(n, queue)
 				if !ok {
@@ -116,7 +112,7 @@ func (s *faultCluster) leaderOf(queue string) int {
 			}()
 		}
 		said := map[string]int{}
-		for range s.nodes {
+		for range s.Nodes {
 			name := <-answers
 			if said[name]++; s.index(name) >= 0 && said[name] == 2 {
 				leader = s.index(name)
@@ -129,11 +125,11 @@ func (s *faultCluster) leaderOf(queue string) int {
 }
 
 // awaitInSync waits until each queue has exactly the given number of replicas, all in sync.
-func (s *faultCluster) awaitInSync(replicas int, queues ...string) {
+func (s *scenario) awaitInSync(replicas int, queues ...string) {
 	s.t.Helper()
 	for _, name := range queues {
 		must.Eventually(s.t, fmt.Sprintf("%s has %d replicas in sync", name, replicas), func() bool {
-			leader := s.nodes[s.leaderOf(name)]
+			leader := s.Nodes[s.leaderOf(name)]
 			if s.isRabbitMQ {
 				return s.quorumInSync(leader, name) == replicas
 			}

@@ -43,7 +43,7 @@ const streamPause = 50 * time.Millisecond
 
 // startStreams starts the load on one stream for each node. The returned function stops it, and checks that
 // every reader and each group has had all confirmed messages.
-func (s *faultCluster) startStreams() (stop func()) {
+func (s *scenario) startStreams() (stop func()) {
 	producing, stopProducers := context.WithCancel(s.t.Context())
 	reading, stopReaders := context.WithCancel(s.t.Context())
 	var producers, readers sync.WaitGroup
@@ -97,7 +97,7 @@ func (l *streamLoad) complete() bool {
 }
 
 // awaitStreams waits until each stream has confirmed another message, and its group has had another.
-func (s *faultCluster) awaitStreams() {
+func (s *scenario) awaitStreams() {
 	s.t.Helper()
 	for _, l := range s.streams {
 		confirmed, processed := l.confirmed.Load(), l.groupOffset()
@@ -108,10 +108,10 @@ func (s *faultCluster) awaitStreams() {
 }
 
 // awaitStreamInSync waits until all three replicas of a stream are in sync.
-func (s *faultCluster) awaitStreamInSync(name string) {
+func (s *scenario) awaitStreamInSync(name string) {
 	s.t.Helper()
 	must.Eventually(s.t, name+" has its replicas in sync", func() bool {
-		text, _ := request(s.t, s.nodes[s.leaderOf(name)], http.MethodGet, "/api/queues/%2F/"+name+"?columns=copies", "", 2*time.Second)
+		text, _ := request(s.t, s.Nodes[s.leaderOf(name)], http.MethodGet, "/api/queues/%2F/"+name+"?columns=copies", "", 2*time.Second)
 		return bytes.Count(text, []byte(`"in_sync":true`)) == 3
 	})
 }
