@@ -13,26 +13,28 @@ stop derived
 
 # A container is replaced, and only its volume stays.
 for volume in /var/lib/rabbitmq /var/lib/rabbitmq/mnesia /data /bitnami; do
-	name=${volume##*/}
+	name=${volume##*/} login=guest:guest
+	[ "$name" != bitnami ] || login=user:bitnami # the default of that image
 	mkdir "$WORK/$name.volume" # belongs to root
 	container "$name-1" mq 0:0 "$WORK/$name.volume:$volume"
 	start "$name-1"
 	eventually on "$name-1" rabbitmq-diagnostics -q check_running
 	is 999 stat -c %u "/proc/${SERVER[$name-1]}"
-	publish "$name-1" guest:guest classic
+	publish "$name-1" $login classic
 	stop "$name-1"
 	container "$name-2" mq 0:0 "$WORK/$name.volume:$volume"
 	start "$name-2"
-	eventually kept "$name-2" guest:guest
+	eventually kept "$name-2" $login
 	stop "$name-2"
 done
 
 # Data that an earlier image stored outside the volume, or under /bitnami despite the variable, is still found.
 container both mq 0:0 "$WORK/rabbitmq.volume:/var/lib/rabbitmq" "$WORK/empty:/var/lib/rabbitmq/mnesia"
 container named mq 0:0 "$WORK/bitnami.volume:/bitnami" RABBITMQ_MNESIA_DIR=/bitnami/rabbitmq/mnesia/rabbit@mq
-for name in both named; do
+for case in both=guest:guest named=user:bitnami; do
+	name=${case%=*}
 	start $name
-	eventually kept $name guest:guest
+	eventually kept $name ${case#*=}
 	stop $name
 done
 
