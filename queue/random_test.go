@@ -490,6 +490,7 @@ func (p *pair) restart(t *rapid.T) {
 	entries, _ := p.recovered()
 	p.broker.restart()
 	p.restarted(t, entries)
+	p.m.next, p.m.reached, p.m.passed = p.q.NextSeq(), 0, 0 // numbers that the log never had are used again
 	if p.follower != nil {
 		p.failoverTo(p.q, p.upTo)
 		p.m.ceiling = NoCeiling

@@ -76,8 +76,8 @@ func TestPool_EvictsOnlyStalledClientsThatAreInTheWay(t *testing.T) {
 		if stalled.evicted.Load() || granted == nil {
 			t.Fatal("a client was evicted while nobody waited, or the pool is not full")
 		}
-		for range 6 {
-			<-time.After(time.Second)
+		for range 10 { // never at the moment of a check, whose order would be open
+			<-time.After(601 * time.Millisecond)
 			slow.received.Add(16 << 10)
 		}
 		if !stalled.evicted.Load() || slow.evicted.Load() || throttled.evicted.Load() || waiting.evicted.Load() {
