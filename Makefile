@@ -52,9 +52,10 @@ fetch: fetch-modules
 	test/again go run $(GOLANGCI) version
 	test/again test/api/check fetch
 
-lint: ## gofmt, golangci-lint and go mod tidy
+lint: ## gofmt, golangci-lint, vet for macOS and go mod tidy
 	@test -z "$$(gofmt -l .)" || { echo "gofmt would change:"; gofmt -l .; exit 1; }
 	go run $(GOLANGCI) run ./...
+	GOOS=darwin GOARCH=arm64 CGO_ENABLED=0 go vet -pgo=off ./...
 	go mod tidy -diff
 
 api: ## check that every exported Go name of a release still works

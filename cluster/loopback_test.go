@@ -3,9 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"net"
 	"path/filepath"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -13,15 +11,13 @@ import (
 	"amqpd/test/node"
 )
 
-// loopback starts n nodes with real disks on 127.0.0.1, .2, ... and returns them once they are
+// loopback starts n nodes with real disks on 127.0.0.1 and returns them once they are
 // registered.
 func loopback(t testing.TB, n int) []*Node {
 	t.Helper()
-	hosts := node.Loopback(n)
-	port := strconv.Itoa(node.FreePorts(t, hosts))
 	var join []string
-	for _, host := range hosts {
-		join = append(join, net.JoinHostPort(host.Address, port))
+	for range n {
+		join = append(join, fmt.Sprint("127.0.0.1:", node.FreePorts(t, node.Loopback(1))))
 	}
 	w := &testCluster{}
 	var nodes []*Node

@@ -9,6 +9,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/system"
 	"amqpd/test/node"
 )
 
@@ -29,6 +30,7 @@ type victim struct {
 // start starts a node, serves one client, and records the node's footprint.
 func start(t *testing.T, flags ...string) *victim {
 	t.Helper()
+	system.NeedsProc(t)
 	v := &victim{Node: amqpd.Start(t, flags...)}
 	v.alive(t)
 	v.before = v.Footprint()

@@ -8,12 +8,12 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"amqpd/policy"
+	"amqpd/test/internal/system"
 	"amqpd/test/node"
 )
 
@@ -209,10 +209,7 @@ func fillTemplate(template string, v value) string {
 func startCapped(t *testing.T) (*victim, *api) {
 	t.Helper()
 	v := start(t)
-	limit := unix.Rlimit{Cur: memoryCap, Max: memoryCap}
-	if err := unix.Prlimit(v.Pid(), unix.RLIMIT_AS, &limit, nil); err != nil {
-		t.Fatal(err)
-	}
+	system.Limit(t, v.Pid(), syscall.RLIMIT_AS, memoryCap)
 	return v, &api{t, "http://" + v.HTTP}
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/test/internal/system"
 	"amqpd/test/node"
 )
 
@@ -63,6 +64,7 @@ func (p phase) end(count int) {
 // TestBacklog fills a durable queue and drains it, while another client leaves the first message
 // unacknowledged throughout.
 func TestBacklog(t *testing.T) {
+	system.NeedsProc(t)
 	total := count(t)
 	n := amqpd.Start(t)
 	publisher, holder := dial(t, n.Addr), dial(t, n.Addr)
@@ -97,6 +99,7 @@ func TestBacklog(t *testing.T) {
 // TestTransient queues transient messages against a low memory limit, and drains them. The node must
 // stay within the limit without blocking the publisher.
 func TestTransient(t *testing.T) {
+	system.NeedsProc(t)
 	const limit = 256 << 20
 	total := max(count(t)/5, 2*defaultMessages)
 	n := amqpd.Start(t, "--memory-limit", "256MiB")

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/test/internal/system"
 	"amqpd/test/node"
 )
 
@@ -22,6 +23,7 @@ import (
 // queue must have, in order, all from the last acknowledged at the end of the backup to the last confirmed
 // at its beginning.
 func TestBackup(t *testing.T) {
+	system.NeedsProc(t)
 	total, size := count(t), int(node.Setting(t, "BACKUP_SIZE", 256))
 	source := amqpd.StartCluster(t, 3).Nodes
 	source[0].Ask(http.MethodPut, "/api/policies/%2F/ha", `{"pattern": "", "definition": {"ha-mode": "all"}}`)

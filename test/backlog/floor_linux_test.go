@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"amqpd/test/internal/must"
 )
 
 // BenchmarkFloor measures the CPU time that no broker can avoid for a message. One thread reads bytes from a socket and
@@ -20,7 +22,7 @@ func BenchmarkFloor(b *testing.B) {
 	b.Run("persistent 10 KB", func(b *testing.B) {
 		const size, perRead, perSync, perFile = 10 << 10, 25, 20, 260
 		f, err := os.Create(filepath.Join(b.TempDir(), "log"))
-		noError(b, err)
+		must.OK(b, err)
 		defer f.Close()
 		table, reads := crc32.MakeTable(crc32.Castagnoli), 0
 		keep := func(p []byte) {
@@ -29,7 +31,7 @@ func BenchmarkFloor(b *testing.B) {
 			if reads++; err == nil && reads%perSync == 0 {
 				err = syscall.Fdatasync(int(f.Fd()))
 			}
-			noError(b, err)
+			must.OK(b, err)
 		}
 		for range perFile {
 			keep(make([]byte, size*perRead))
@@ -40,11 +42,11 @@ func BenchmarkFloor(b *testing.B) {
 
 func floor(b *testing.B, size, perRead int, keep func([]byte)) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	noError(b, err)
+	must.OK(b, err)
 	defer l.Close()
 	peer := func(step func(net.Conn, []byte) (int, error)) net.Conn {
 		far, err := net.Dial("tcp", l.Addr().String())
-		noError(b, err)
+		must.OK(b, err)
 		go func() {
 			defer far.Close()
 			for p, err := make([]byte, 1<<20), error(nil); err == nil; {
@@ -52,7 +54,7 @@ func floor(b *testing.B, size, perRead int, keep func([]byte)) {
 			}
 		}()
 		near, err := l.Accept()
-		noError(b, err)
+		must.OK(b, err)
 		b.Cleanup(func() { near.Close() })
 		return near
 	}
@@ -62,18 +64,18 @@ func floor(b *testing.B, size, perRead int, keep func([]byte)) {
 	began := threadTime(b)
 	for b.Loop() {
 		_, err := io.ReadFull(from, p)
-		noError(b, err)
+		must.OK(b, err)
 		if keep != nil {
 			keep(p)
 		}
 		_, err = to.Write(p)
-		noError(b, err)
+		must.OK(b, err)
 	}
 	b.ReportMetric((threadTime(b)-began).Seconds()*1e6/float64(b.N*perRead), "µs-CPU/message")
 }
 
 func threadTime(b *testing.B) time.Duration {
 	var u syscall.Rusage
-	noError(b, syscall.Getrusage(syscall.RUSAGE_THREAD, &u))
+	must.OK(b, syscall.Getrusage(syscall.RUSAGE_THREAD, &u))
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -40,7 +41,7 @@ func TestLargeMessages(t *testing.T) {
 					nodes = amqpd.StartCluster(t, c.nodes).Nodes
 				}
 				_, err := nodes[0].Channel().QueueDeclare("q", true, false, false, false, amqp091.Table{"x-queue-type": c.kind})
-				noError(t, err)
+				must.OK(t, err)
 				var before []int64
 				for _, n := range nodes {
 					n.ResetPeak()
@@ -63,20 +64,20 @@ func TestLargeMessages(t *testing.T) {
 // passTwo publishes two messages to the queue q, and consumes them.
 func passTwo(t *testing.T, n *node.Node, size int, mode uint8, atOnce bool) {
 	publisher, consumer := n.Channel(), n.Channel()
-	noError(t, publisher.Confirm(false))
+	must.OK(t, publisher.Confirm(false))
 	confirms := publisher.NotifyPublish(make(chan amqp091.Confirmation, 2))
 	var deliveries <-chan amqp091.Delivery
 	consume := func() {
 		var err error
 		deliveries, err = consumer.Consume("q", "", false, false, false, false, nil)
-		noError(t, err)
+		must.OK(t, err)
 	}
 	if atOnce {
 		consume()
 	}
 	bodies := [][]byte{bytes.Repeat([]byte("the 1st"), size/7+1)[:size], bytes.Repeat([]byte("the 2nd"), size/7+1)[:size]}
 	for _, body := range bodies {
-		noError(t, publisher.Publish("", "q", false, false, amqp091.Publishing{DeliveryMode: mode, Body: body}))
+		must.OK(t, publisher.Publish("", "q", false, false, amqp091.Publishing{DeliveryMode: mode, Body: body}))
 	}
 	for range bodies {
 		if !(<-confirms).Ack {
@@ -91,13 +92,6 @@ func passTwo(t *testing.T, n *node.Node, size int, mode uint8, atOnce bool) {
 		if !bytes.Equal(d.Body, body) {
 			t.Fatalf("message %d has changed", i)
 		}
-		noError(t, d.Ack(false))
-	}
-}
-
-func noError(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
+		must.OK(t, d.Ack(false))
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"amqpd/test/internal/system"
 	"amqpd/test/node"
 )
 
@@ -170,6 +171,7 @@ func (p *pair) compare(with, without *pace) {
 // TestMirror measures the memory that a mirror of a long queue needs, and checks that a restarted
 // mirror receives only the messages that it missed.
 func TestMirror(t *testing.T) {
+	system.NeedsProc(t)
 	p := filled(t, count(t))
 	began := time.Now()
 	p.addMirror()

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/test/internal/system"
 	"amqpd/test/node"
 )
 
@@ -47,6 +48,7 @@ func startAfterKill(t *testing.T, n *node.Node) time.Duration {
 // TestManyStreams publishes one message a second to each of STREAMS_COUNT streams for STREAMS_SECONDS,
 // and kills the node.
 func TestManyStreams(t *testing.T) {
+	system.NeedsProc(t)
 	const writes = 100 // per second
 	streams, seconds := int(node.Setting(t, "STREAMS_COUNT", 200)), int(node.Setting(t, "STREAMS_SECONDS", 1))
 	names := make([]string, streams)
@@ -118,6 +120,7 @@ func (c *client) follow(from int, more func(read int) bool) {
 // TestLongStream fills a stream with STREAM_MB megabytes, and measures memory, the start, a seek by
 // time, and what a replay costs a consumer at the end of the stream.
 func TestLongStream(t *testing.T) {
+	system.NeedsProc(t)
 	const size, name = 10_000, "long"
 	total := max(int(node.Setting(t, "STREAM_MB", 40))*node.MB/size/perWrite, 2) * perWrite
 	n := amqpd.Start(t)

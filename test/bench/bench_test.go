@@ -19,6 +19,7 @@ import (
 	"amqpd/internal/bench"
 	"amqpd/test/internal/certs"
 	"amqpd/test/internal/proxy"
+	"amqpd/test/internal/system"
 	"amqpd/test/node"
 )
 
@@ -130,6 +131,7 @@ func tlsProxy(t *testing.T, n *node.Node) string {
 }
 
 func TestBench_ComparesTwoBrokers(t *testing.T) {
+	system.NeedsProc(t)
 	n := amqpd.Start(t)
 	pid := strconv.Itoa(n.Pid())
 	for format, want := range map[string]string{"text": "times better", "markdown": "| times better |", "json": `"ratios"`} {

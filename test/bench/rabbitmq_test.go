@@ -6,10 +6,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"syscall"
 	"testing"
 	"time"
 
+	"amqpd/test/internal/system"
 	"amqpd/test/node"
 )
 
@@ -58,7 +58,7 @@ func launch(t *testing.T, dir string, cmd *exec.Cmd) {
 		t.Fatal(err)
 	}
 	defer log.Close()
-	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = dir, log, log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = dir, log, log, system.Child()
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"amqpd/internal/bench"
+	"amqpd/test/internal/system"
 	"amqpd/test/node"
 )
 
@@ -22,6 +23,7 @@ type process struct {
 
 // start starts count nodes of amqpd, as a cluster if there are several.
 func start(t *testing.T, binary *node.Binary, count int) (list []process) {
+	system.NeedsProc(t)
 	if count == 1 {
 		secure := newTLSListener(t, node.FreePorts(t, node.Loopback(1)))
 		n := binary.Start(t, secure.flags()...)

@@ -22,11 +22,8 @@ func TestForming_AtOnce(t *testing.T) {
 	for _, n := range c.Nodes {
 		n.AwaitReady()
 	}
-	var used time.Duration
-	for _, n := range c.Nodes {
-		used += n.CPU()
-	}
-	t.Logf("%d nodes were ready after %v and %v of CPU time", count, time.Since(began).Round(time.Millisecond), used)
+	t.Logf("%d nodes were ready after %v", count, time.Since(began).Round(time.Millisecond))
+	logUsage(t, "until then", c.Nodes)
 	for _, n := range c.Nodes {
 		must.Await(t, func() (bool, any) {
 			if members := len(statusOf(t, n).Nodes); members != count {

@@ -12,6 +12,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"amqpd/test/internal/must"
+	"amqpd/test/internal/system"
 	"amqpd/test/node"
 )
 
@@ -126,6 +127,9 @@ func allInSync(t *testing.T, n *node.Node, total int) (bool, any) {
 // logUsage logs the CPU time and memory of the nodes.
 func logUsage(t *testing.T, when string, nodes []*node.Node) {
 	t.Helper()
+	if !system.HasProc {
+		return
+	}
 	for _, n := range nodes {
 		t.Logf("%s: %v of CPU time, %d MB, %d MB at most", when, n.CPU(), n.RSS()/node.MB, n.Peak()/node.MB)
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"amqpd/test/internal/must"
+	"amqpd/test/internal/system"
 	"amqpd/test/node"
 )
 
@@ -134,6 +135,7 @@ func TestReset_Alone(t *testing.T) {
 // A node without cluster-join starts standalone after a reset, and joins the node that join_cluster
 // names.
 func TestReset_JoinsAnother(t *testing.T) {
+	system.NeedsLoopbackRange(t) // join_cluster assumes the node's own port
 	c := amqpd.NewCluster(t, node.Loopback(3))
 	first := c.Add(t.TempDir(), "--cluster-join=")
 	first.Restart()
@@ -171,6 +173,7 @@ func TestReset_JoinsAnother(t *testing.T) {
 // Scripts omit the reset, because RabbitMQ's join_cluster resets automatically, and they run
 // join_cluster again at every start.
 func TestJoin_WithoutReset(t *testing.T) {
+	system.NeedsLoopbackRange(t) // join_cluster assumes the node's own port
 	c := amqpd.NewCluster(t, node.Loopback(2))
 	first := c.Add(t.TempDir(), "--cluster-join=")
 	second := c.Add(t.TempDir(), "--cluster-join=")

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"amqpd/test/internal/must"
+	"amqpd/test/internal/system"
 	"amqpd/test/node"
 )
 
@@ -32,6 +33,7 @@ func remotely(t *testing.T, c *node.Cluster, cookie string, steps ...step) {
 
 // A container with the same cookie can provision a node and make it join another node.
 func TestRemoteCommands(t *testing.T) {
+	system.NeedsLoopbackRange(t) // join_cluster assumes the node's own port
 	c := amqpd.NewCluster(t, node.Loopback(2))
 	n, other := c.Add(t.TempDir(), "--cluster-join=", "--node-name", "amqpd@127.0.0.1"), c.Add(t.TempDir(), "--cluster-join=")
 	n.Restart()

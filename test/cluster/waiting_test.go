@@ -2,12 +2,12 @@ package cluster
 
 import (
 	"net"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"amqpd/test/internal/must"
+	"amqpd/test/internal/system"
 	"amqpd/test/node"
 )
 
@@ -43,7 +43,7 @@ func TestWaiting_OrderedStart(t *testing.T) {
 	for _, n := range c.Nodes {
 		n.Kill()
 	}
-	systemd, err := net.ListenPacket("unixgram", filepath.Join(t.TempDir(), "notify"))
+	systemd, err := net.ListenPacket("unixgram", system.SocketPath(t))
 	must.OK(t, err)
 	defer systemd.Close()
 	nextNotice := func() string {
@@ -114,6 +114,7 @@ func TestWaiting_Interrupted(t *testing.T) {
 // join_cluster persists across a restart: the node does not start standalone while the other node is
 // down.
 func TestJoin_ThenStop(t *testing.T) {
+	system.NeedsLoopbackRange(t) // join_cluster assumes the node's own port
 	c := amqpd.NewCluster(t, node.Loopback(2))
 	first, second := c.Add(t.TempDir(), "--cluster-join="), c.Add(t.TempDir(), "--cluster-join=", "--cluster-expect=1")
 	first.Restart()

@@ -3,11 +3,11 @@ package disk
 import (
 	"net"
 	"strings"
+	"syscall"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
 	"amqpd/test/internal/must"
+	"amqpd/test/internal/system"
 	"amqpd/test/node"
 )
 
@@ -15,10 +15,7 @@ import (
 func limitFiles(t *testing.T, n *node.Node, more int) (most int) {
 	t.Helper()
 	most = n.Files() + more
-	limit := unix.Rlimit{Cur: uint64(most), Max: uint64(most)}
-	if err := unix.Prlimit(n.Pid(), unix.RLIMIT_NOFILE, &limit, nil); err != nil {
-		t.Fatal(err)
-	}
+	system.Limit(t, n.Pid(), syscall.RLIMIT_NOFILE, uint64(most))
 	return most
 }
 
@@ -45,6 +42,7 @@ func connect(t *testing.T, address string, count int) (close func()) {
 // TestConnectionsLeaveFilesToTheLog opens more AMQP connections than there are file descriptors. The
 // message store must still be able to create files, and waiting connections must be served later.
 func TestConnectionsLeaveFilesToTheLog(t *testing.T) {
+	system.NeedsProc(t)
 	n := amqpd.Start(t, "--segment-size", "16MiB") // few segments, so that connections use up the descriptors
 	p := publish(t, n, 0)
 	most := limitFiles(t, n, 200)
@@ -60,6 +58,7 @@ func TestConnectionsLeaveFilesToTheLog(t *testing.T) {
 // TestNoDescriptors uses up all file descriptors with idle HTTP connections. Confirms stop when the
 // message store needs a new file, and resume when descriptors are available again.
 func TestNoDescriptors(t *testing.T) {
+	system.NeedsProc(t)
 	n := amqpd.Start(t, "--segment-size", "1MiB")
 	p := publish(t, n, 0)
 	most := limitFiles(t, n, 200)

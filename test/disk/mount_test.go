@@ -9,6 +9,8 @@ import (
 	"slices"
 	"syscall"
 	"testing"
+
+	"amqpd/test/internal/system"
 )
 
 // fsKind is a type of file system. The types differ in what preallocation guarantees: ext4, XFS and
@@ -94,7 +96,7 @@ func free(t *testing.T, dir string) int64 {
 	if err := syscall.Statfs(dir, &fs); err != nil {
 		t.Fatal(err)
 	}
-	return int64(fs.Bavail) * fs.Frsize
+	return int64(fs.Bavail * uint64(fs.Bsize))
 }
 
 // fill creates a file that leaves only left bytes free on a disk, and returns its name.
@@ -106,7 +108,7 @@ func fill(t *testing.T, dir string, left int64) string {
 	}
 	defer f.Close()
 	for n := free(t, dir) - left; n > 0; n -= n/8 + 1 { // the file's metadata needs space too
-		err = syscall.Fallocate(int(f.Fd()), 0, 0, n)
+		err = system.Allocate(f, 0, n)
 		if errors.Is(err, syscall.EOPNOTSUPP) {
 			_, err = f.Write(make([]byte, n))
 		}

@@ -15,6 +15,7 @@ import (
 
 	"amqpd/test/internal/certs"
 	"amqpd/test/internal/must"
+	"amqpd/test/internal/system"
 	"amqpd/test/node"
 )
 
@@ -112,6 +113,7 @@ func (s *slapd) start(t *testing.T) {
 }
 
 func TestLDAP_WithSlapd(t *testing.T) {
+	system.NeedsLoopbackRange(t)
 	t.Parallel()
 	s := newSlapd(t)
 	const byName = "auth_ldap.user_dn_pattern = cn=${username},o=x\nauth_ldap.group_lookup_base = o=x\n"

@@ -8,10 +8,10 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
+	"amqpd/test/internal/system"
 	"amqpd/test/node"
 )
 
@@ -144,7 +144,7 @@ func runCommands(t *testing.T, commands string) string {
 	defer cancel()
 	// The shell is PID 1 of its namespace, so all processes of the page end with it.
 	c := exec.CommandContext(ctx, "unshare", slices.Concat(namespaces, []string{"bash", "-c", prelude + "set -x\n" + commands, "manual", dir})...)
-	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	c.SysProcAttr = system.Child()
 	c.WaitDelay = time.Second
 	out, err := c.CombinedOutput()
 	t.Logf("%s", out[max(0, len(out)-12000):])

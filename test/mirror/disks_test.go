@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"amqpd/test/internal/system"
 	"amqpd/test/node"
 )
 
@@ -131,7 +132,7 @@ func (s *scenario) fill(i int, last time.Duration) {
 		if err != nil {
 			s.t.Fatal(err)
 		}
-		if syscall.Fallocate(int(f.Fd()), 0, end, step) != nil {
+		if system.Allocate(f, end, step) != nil {
 			step /= 2
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"amqpd/test/internal/system"
 )
 
 // In a gray failure a node neither works properly nor is gone.
@@ -28,7 +30,7 @@ func (s *scenario) slowDisk(i, _ int) {
 	s.t.Helper()
 	trace := exec.Command("strace", "-f", "-o", os.DevNull, "-e", "trace=fsync,fdatasync",
 		"-e", fmt.Sprint("inject=fsync,fdatasync:delay_enter=", slowSync.Microseconds()), "-p", strconv.Itoa(s.Nodes[i].Pid()))
-	trace.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	trace.SysProcAttr = system.Child()
 	said, err := trace.StderrPipe()
 	if err == nil {
 		err = trace.Start()

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"amqpd/test/internal/system"
 	"amqpd/test/node"
 )
 
@@ -85,7 +86,8 @@ func (r *rabbit) run(command ...string) *exec.Cmd {
 		"RABBITMQ_ENABLED_PLUGINS_FILE="+at("plugins"), "RABBITMQ_CONF_ENV_FILE="+at("environment"),
 		"RUNNING_UNDER_SYSTEMD=true", // the script execs the node, so signals reach it
 	)
-	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setsid: true} // Linux divides CPU time between sessions
+	c.SysProcAttr = system.Child()
+	c.SysProcAttr.Setsid = true // Linux divides CPU time between sessions
 	return c
 }
 

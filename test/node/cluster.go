@@ -4,20 +4,23 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
+
+	"amqpd/test/internal/system"
 )
 
-// Cluster is a cluster of amqpd processes. Each node has its own host (127.0.0.1, 127.0.0.2 and so on)
-// and keeps its addresses across restarts.
+// Cluster is a cluster of amqpd processes. Each node has its own Host, and keeps its addresses across restarts.
 type Cluster struct {
 	Nodes []*Node
 
 	t      testing.TB
 	binary *Binary
 	hosts  []Host
-	port   int // first port of each host's port range
+	first  []int // the first port of each host's range
+	shared int   // that of the hosts with an address of their own
 	flags  []string
 }
 
@@ -30,7 +33,7 @@ type Host struct {
 // Secret is the cluster secret of every test cluster.
 const Secret = "known to all nodes of the test"
 
-// Port offsets from Cluster.port. The port after the gossip port is reserved for all other traffic
+// Port offsets from Cluster.first. The port after the gossip port is reserved for all other traffic
 // between nodes.
 const (
 	gossipPort = iota
@@ -49,10 +52,13 @@ func (b *Binary) StartCluster(t testing.TB, n int, flags ...string) *Cluster {
 	return b.StartClusterOn(t, Loopback(n), flags...)
 }
 
-// Loopback returns n hosts on loopback addresses.
+// Loopback returns n hosts on loopback addresses, which differ if the system has more than one.
 func Loopback(n int) []Host {
 	var hosts []Host
 	for i := range n {
+		if !system.HasLoopbackRange() {
+			i = 0
+		}
 		hosts = append(hosts, Host{Address: fmt.Sprintf("127.0.0.%d", i+1)})
 	}
 	return hosts
@@ -74,7 +80,20 @@ func (b *Binary) StartClusterOn(t testing.TB, hosts []Host, flags ...string) *Cl
 // NewCluster returns a cluster without nodes. Every node added with Add gets the given flags.
 func (b *Binary) NewCluster(t testing.TB, hosts []Host, flags ...string) *Cluster {
 	t.Helper()
-	return &Cluster{t: t, binary: b, hosts: hosts, port: FreePorts(t, hosts), flags: flags}
+	c := &Cluster{t: t, binary: b, shared: FreePorts(t, hosts), flags: flags}
+	for _, h := range hosts {
+		c.addHost(h)
+	}
+	return c
+}
+
+// addHost gives a host the same ports as the others, unless one of them has its address.
+func (c *Cluster) addHost(h Host) {
+	first := c.shared
+	if slices.ContainsFunc(c.hosts, func(other Host) bool { return other.Address == h.Address }) {
+		first = FreePorts(c.t, []Host{h})
+	}
+	c.hosts, c.first = append(c.hosts, h), append(c.first, first)
 }
 
 // Add adds a node on the next host. The caller must start the node.
@@ -82,11 +101,11 @@ func (c *Cluster) Add(data string, flags ...string) *Node {
 	c.t.Helper()
 	i := len(c.Nodes)
 	if i == len(c.hosts) {
-		c.hosts = append(c.hosts, Loopback(i + 1)[i])
+		c.addHost(Loopback(i + 1)[i])
 	}
 	host := c.hosts[i]
 	n := c.binary.node(c.t, data, append(c.flags[:len(c.flags):len(c.flags)], flags...)...)
-	at := func(port int) string { return net.JoinHostPort(host.Address, strconv.Itoa(c.port+port)) }
+	at := func(port int) string { return net.JoinHostPort(host.Address, strconv.Itoa(c.first[i]+port)) }
 	n.enter = host.Enter
 	n.listen = []string{
 		"--node-name", fmt.Sprintf("amqpd@n%d", i+1), "--cluster-secret", Secret,
@@ -100,8 +119,8 @@ func (c *Cluster) Add(data string, flags ...string) *Node {
 // Join returns the value of --cluster-join: the gossip addresses of all hosts.
 func (c *Cluster) Join() string {
 	var all []string
-	for _, h := range c.hosts {
-		all = append(all, net.JoinHostPort(h.Address, strconv.Itoa(c.port+gossipPort)))
+	for i, h := range c.hosts {
+		all = append(all, net.JoinHostPort(h.Address, strconv.Itoa(c.first[i]+gossipPort)))
 	}
 	return strings.Join(all, ",")
 }
@@ -113,8 +132,8 @@ func FreePorts(t testing.TB, hosts []Host) int {
 	t.Helper()
 	for range 100 {
 		first := 20000 + ports*rand.IntN(12000/ports)
-		// An abstract socket name is unique on the machine, so it locks the range against other tests.
-		own, err := net.Listen("unix", fmt.Sprint("@amqpd-test-ports-", first))
+		// No node uses the last port for UDP, so that locks the range against other tests.
+		own, err := net.ListenPacket("udp", fmt.Sprint("127.0.0.1:", first+ports-1))
 		if err != nil {
 			continue
 		}

@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"amqpd/test/internal/system"
 )
 
 // MB is a megabyte, in bytes.
@@ -29,6 +31,13 @@ type Footprint struct {
 
 func (f Footprint) String() string {
 	return fmt.Sprintf("%d MB, %d goroutines, %d files", f.RSS/MB, f.Goroutines, f.Files)
+}
+
+// procFile returns the path of a file that describes a process. It skips the test if the system has none.
+func procFile(t testing.TB, pid int, name string) string {
+	t.Helper()
+	system.NeedsProc(t)
+	return fmt.Sprintf("/proc/%d/%s", pid, name)
 }
 
 // RSS returns the resident memory of the process in bytes.
@@ -46,7 +55,7 @@ func (n *Node) Peak() int64 {
 // ResetPeak resets Peak to the current resident memory.
 func (n *Node) ResetPeak() {
 	n.t.Helper()
-	if err := os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", n.cmd.Process.Pid), []byte("5"), 0); err != nil {
+	if err := os.WriteFile(procFile(n.t, n.Pid(), "clear_refs"), []byte("5"), 0); err != nil {
 		n.t.Fatalf("amqpd has exited: %v", err)
 	}
 }
@@ -60,7 +69,7 @@ func (n *Node) CPU() time.Duration {
 // ProcessorTime returns the user and system CPU time that process pid has used.
 func ProcessorTime(t testing.TB, pid int) time.Duration {
 	t.Helper()
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	stat, err := os.ReadFile(procFile(t, pid, "stat"))
 	if err != nil {
 		t.Fatalf("the broker has exited: %v", err)
 	}
@@ -70,14 +79,14 @@ func ProcessorTime(t testing.TB, pid int) time.Duration {
 		t.Fatalf("the broker has exited: its stat is %s", stat)
 	}
 	user, _ := strconv.Atoi(fields[11])
-	system, _ := strconv.Atoi(fields[12])
-	return time.Duration(user+system) * time.Second / clockTicks
+	kernel, _ := strconv.Atoi(fields[12])
+	return time.Duration(user+kernel) * time.Second / clockTicks
 }
 
 // Written returns the number of bytes that the process has written to files and sockets.
 func (n *Node) Written() int64 {
 	n.t.Helper()
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", n.cmd.Process.Pid))
+	text, err := os.ReadFile(procFile(n.t, n.Pid(), "io"))
 	if err != nil {
 		n.t.Fatalf("amqpd has exited: %v", err)
 	}
@@ -106,7 +115,7 @@ func (n *Node) Profile(span time.Duration) string {
 // status returns the size, in bytes, on the matching line of /proc/PID/status.
 func (n *Node) status(line *regexp.Regexp) int64 {
 	n.t.Helper()
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.cmd.Process.Pid))
+	status, err := os.ReadFile(procFile(n.t, n.Pid(), "status"))
 	if err != nil {
 		n.t.Fatalf("amqpd has exited: %v", err)
 	}
@@ -153,7 +162,7 @@ var (
 // Files returns the number of file descriptors that the process has open.
 func (n *Node) Files() int {
 	n.t.Helper()
-	list, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", n.cmd.Process.Pid))
+	list, err := os.ReadDir(procFile(n.t, n.Pid(), "fd"))
 	if err != nil {
 		n.t.Fatalf("amqpd has exited: %v", err)
 	}

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/test/internal/system"
 )
 
 // Patience is the timeout for every event that a test expects.
@@ -106,7 +108,7 @@ func (n *Node) Launch() {
 	n.cmd.Env = append(os.Environ(), "AMQPD_HTTP_LISTEN=127.0.0.1:0", "AMQPD_METRICS_LISTEN=127.0.0.1:0",
 		"AMQPD_HANDSHAKE_TIMEOUT="+Patience.String()) // matches Dial's timeout
 	n.cmd.Stderr = n.log
-	n.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	n.cmd.SysProcAttr = system.Child()
 	out, err := n.cmd.StdoutPipe()
 	if err != nil {
 		n.t.Fatal(err)

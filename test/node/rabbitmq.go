@@ -8,9 +8,10 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
+
+	"amqpd/test/internal/system"
 )
 
 // StartRabbitMQ starts a RabbitMQ on loopback, with the management API, the given plugins and further lines of
@@ -27,7 +28,7 @@ func StartRabbitMQ(t testing.TB, conf string, plugins ...string) *Node {
 	first := FreePorts(t, Loopback(1))
 	epmdPort, distributionPort := strconv.Itoa(first+pprofPort), strconv.Itoa(first+gossipPort)
 	epmd := exec.Command(filepath.Join(home, "bin", "epmd"), "-address", "127.0.0.1", "-port", epmdPort)
-	epmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	epmd.SysProcAttr = system.Child()
 	if err := epmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +65,7 @@ func (n *Node) launchRabbitMQ() {
 	n.log.mu.Unlock()
 	n.cmd = exec.Command(n.rabbit.Path)
 	n.cmd.Env, n.cmd.Dir, n.cmd.Stdout, n.cmd.Stderr = n.rabbit.Env, n.data, n.log, n.log
-	n.cmd.SysProcAttr, n.cmd.WaitDelay = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}, time.Second
+	n.cmd.SysProcAttr, n.cmd.WaitDelay = system.Child(), time.Second
 	if err := n.cmd.Start(); err != nil {
 		n.t.Fatalf("starting RabbitMQ: %v", err)
 	}

@@ -16,6 +16,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"amqpd/test/internal/must"
+	"amqpd/test/internal/system"
 	"amqpd/test/node"
 )
 
@@ -62,6 +63,10 @@ func TestMixedTraffic(t *testing.T) {
 }
 
 func checkPeak(t *testing.T, n *node.Node) {
+	if !system.HasProc {
+		t.Log("without /proc, the peak of resident memory is not checked")
+		return
+	}
 	t.Logf("peak of resident memory: %d MiB", n.Peak()/node.MB)
 	if n.Peak() >= container {
 		t.Error("the container would have been killed")

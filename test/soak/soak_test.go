@@ -11,6 +11,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/system"
 	"amqpd/test/node"
 )
 
@@ -27,6 +28,7 @@ type soak struct {
 }
 
 func TestSoak(t *testing.T) {
+	system.NeedsProc(t)
 	span := time.Duration(node.Setting(t, "SOAK_SECONDS", 3)) * time.Second
 	load, stop := context.WithCancel(t.Context())
 	defer stop()

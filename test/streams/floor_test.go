@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"amqpd/test/internal/system"
 )
 
 // The floor is the least that any broker must do for a durable publish: read, checksum, write, fdatasync, reply.
@@ -32,7 +34,7 @@ func startFloor(t *testing.T) broker {
 	defer socket.Close()
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), floorFile+"="+filepath.Join(t.TempDir(), "log"))
-	cmd.ExtraFiles, cmd.Stderr, cmd.SysProcAttr = []*os.File{socket}, os.Stderr, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.ExtraFiles, cmd.Stderr, cmd.SysProcAttr = []*os.File{socket}, os.Stderr, system.Child()
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -98,7 +100,7 @@ func floorSession(conn, log *os.File) error {
 		if published {
 			be.PutUint32(whole, crc32.ChecksumIEEE(whole))
 			_, err = log.WriteAt(whole, end)
-			end, err = end+int64(len(whole)), errors.Join(err, syscall.Fdatasync(int(log.Fd())))
+			end, err = end+int64(len(whole)), errors.Join(err, system.SyncData(log))
 		}
 		if _, _ = in.Discard(len(whole)); err == nil && len(out) > 0 {
 			_, err = conn.Write(out)

@@ -1,0 +1,31 @@
+package system
+
+import (
+	"os"
+	"syscall"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"amqpd/test/internal/must"
+)
+
+// HasProc reports whether /proc describes processes.
+const HasProc = true
+
+// Child returns the attributes of a process that is killed when the test's process ends.
+func Child() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }
+
+// Limit sets a resource limit of another process.
+func Limit(t testing.TB, pid, resource int, most uint64) {
+	t.Helper()
+	must.OK(t, unix.Prlimit(pid, resource, &unix.Rlimit{Cur: most, Max: most}, nil))
+}
+
+// Allocate reserves disk space for a part of a file.
+func Allocate(f *os.File, offset, size int64) error {
+	return syscall.Fallocate(int(f.Fd()), 0, offset, size)
+}
+
+// SyncData makes a file's content durable.
+func SyncData(f *os.File) error { return syscall.Fdatasync(int(f.Fd())) }
