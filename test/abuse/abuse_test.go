@@ -9,6 +9,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/internal/system"
 	"amqpd/test/node"
 )
@@ -87,5 +88,5 @@ func roundTrip(t *testing.T, ch *amqp.Channel, queue string) {
 func (v *victim) recovers(t *testing.T) {
 	t.Helper()
 	v.alive(t)
-	v.Returns(t, v.before, slack, node.Patience)
+	v.Returns(t, v.before, slack, must.Timeout)
 }

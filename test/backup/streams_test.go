@@ -27,7 +27,7 @@ func expectStream(t *testing.T, n *node.Node, stream string, count, cycle int) {
 			if d.Headers["x-stream-offset"] != int64(i) || d.MessageId != strconv.Itoa(i%cycle) {
 				t.Fatalf("%s: message %d is %s at offset %v", stream, i, d.MessageId, d.Headers["x-stream-offset"])
 			}
-		case <-time.After(node.Patience):
+		case <-time.After(must.Timeout):
 			t.Fatalf("%s has only %d of %d messages", stream, i, count)
 		}
 	}

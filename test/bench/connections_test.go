@@ -10,6 +10,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -96,7 +97,7 @@ func (k *client) exchange(count int) error {
 			if err := d.Ack(false); err != nil {
 				return err
 			}
-		case <-time.After(node.Patience):
+		case <-time.After(must.Timeout):
 			return errors.New("a message does not arrive")
 		}
 	}

@@ -2,10 +2,7 @@ package cluster
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"net/http"
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -25,12 +22,8 @@ func TestLinkBetweenTwoNodesFailsSilently(t *testing.T) {
 	}
 	nodes := amqpd.StartClusterOn(t, network.Hosts, "--loopback-users", "none").Nodes
 	awaitVotes(t, nodes)
-	var cluster struct{ Leader string }
-	must.OK(t, json.Unmarshal(nodes[0].Ask(http.MethodGet, "/api/cluster", ""), &cluster))
-	var number int
-	_, err = fmt.Sscanf(cluster.Leader, "amqpd@n%d", &number)
-	must.OK(t, err)
-	home, far := number%3, (number+1)%3
+	leader := leaderOf(t, nodes)
+	home, far := (leader+1)%3, (leader+2)%3
 
 	local, publisher, consumer := nodes[home].Channel(), nodes[far].Channel(), nodes[far].Channel()
 	_, err = local.QueueDeclare("q", true, false, false, false, nil)

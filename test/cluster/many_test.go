@@ -127,14 +127,12 @@ func statusOf(t testing.TB, n *node.Node) (s clusterStatus) {
 // leaderOf returns the index of the Raft leader.
 func leaderOf(t testing.TB, nodes []*node.Node) int {
 	t.Helper()
-	leader := statusOf(t, nodes[0]).Leader
-	for i := range nodes {
-		if leader == fmt.Sprintf("amqpd@n%d", i+1) {
-			return i
-		}
-	}
-	t.Fatalf("%q leads", leader)
-	return 0
+	number := 0
+	must.Eventually(t, "the cluster has a leader", func() bool {
+		_, err := fmt.Sscanf(statusOf(t, nodes[0]).Leader, "amqpd@n%d", &number)
+		return err == nil
+	})
+	return number - 1
 }
 
 // awaitVotes waits until all nodes are voters, so that a majority survives the loss of any one.

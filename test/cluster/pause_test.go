@@ -10,7 +10,6 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"amqpd/test/internal/must"
-	"amqpd/test/node"
 )
 
 // With pause_minority, a node serves no clients while it cannot reach a majority.
@@ -32,7 +31,7 @@ func TestPauseMinority(t *testing.T) {
 		if why == nil || why.Code != amqp.ConnectionForced {
 			t.Errorf("the connection ends with %v", why)
 		}
-	case <-time.After(node.Patience):
+	case <-time.After(must.Timeout):
 		t.Fatal("the node serves clients without the others")
 	}
 	if _, err := alone.Dial(); err == nil || !strings.Contains(err.Error(), "CONNECTION_FORCED") {

@@ -155,7 +155,7 @@ func receive(deliveries <-chan amqp.Delivery) (amqp.Delivery, bool) {
 	select {
 	case d, ok := <-deliveries:
 		return d, ok
-	case <-time.After(node.Patience):
+	case <-time.After(must.Timeout):
 		return amqp.Delivery{}, false
 	}
 }

@@ -44,11 +44,7 @@ func TestCrash_Transfer(t *testing.T) {
 		n.Restart()
 	}
 	id := beginTransfer(t, n)
-	for end := time.Now().Add(node.Patience); transferred(t, n, id).State != "done"; time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("the last transfer: %+v", transferred(t, n, id))
-		}
-	}
+	must.Await(t, func() (bool, any) { v := transferred(t, n, id); return v.State == "done", v })
 	if left := numbersIn(t, n.Channel(), "from"); len(left) > 0 {
 		t.Errorf("messages %v are left", left)
 	}

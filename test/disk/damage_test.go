@@ -12,6 +12,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -259,7 +260,7 @@ func serves(t *testing.T, n *node.Node, lost []int) {
 			if err := d.Ack(false); err != nil {
 				t.Fatal(err)
 			}
-		case <-time.After(node.Patience):
+		case <-time.After(must.Timeout):
 			t.Fatalf("message %d does not come", number)
 		}
 	}

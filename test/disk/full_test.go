@@ -164,7 +164,7 @@ func consume(t *testing.T, n *node.Node, from, to int64) {
 			if err := d.Ack(false); err != nil {
 				t.Fatal(err)
 			}
-		case <-time.After(node.Patience):
+		case <-time.After(must.Timeout):
 			t.Fatalf("message %d of %d does not come", number, to)
 		}
 	}

@@ -154,7 +154,7 @@ func (c *client) next(deliveries <-chan amqp.Delivery) (d amqp.Delivery) {
 	c.t.Helper()
 	select {
 	case d = <-deliveries:
-	case <-time.After(node.Patience):
+	case <-time.After(must.Timeout):
 		c.t.Fatal("timeout: a delivery")
 	}
 	return d

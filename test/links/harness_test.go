@@ -140,7 +140,7 @@ func (s site) take(queue string, n int) (taken []amqp.Delivery) {
 			if taken = append(taken, d); len(taken) == n || len(taken)%500 == 0 {
 				must.OK(s.t, d.Ack(true))
 			}
-		case <-time.After(node.Patience):
+		case <-time.After(must.Timeout):
 			s.t.Fatalf("%s has %d messages, want %d", queue, len(taken), n)
 		}
 	}

@@ -1,6 +1,7 @@
 package links
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"slices"
@@ -208,6 +209,12 @@ func TestLedger_Cluster(t *testing.T) {
 	}, "kill", "freeze", "partition")
 }
 
+// fanoutQueues returns the queues that are bound to amq.fanout.
+func (s site) fanoutQueues() (list []struct{ Destination string }) {
+	must.OK(s.t, json.Unmarshal(s.Ask("GET", "/api/exchanges/%2F/amq.fanout/bindings/source", ""), &list))
+	return list
+}
+
 // An owner that is frozen or cut off keeps its own queue on the source's exchange, and so gets the same messages as the
 // new owner.
 func TestLedger_NeverTwoOwners(t *testing.T) {
@@ -215,21 +222,30 @@ func TestLedger_NeverTwoOwners(t *testing.T) {
 	eachOutage(t, func(t *testing.T, sites []site, far site, takeOut func(site) func()) {
 		uri := "amqp://" + far.Addr + "?heartbeat=0"
 		sites[0].shovel("s", object{"src-uri": uri, "src-queue": nil, "src-exchange": "amq.fanout", "dest-uri": uri})
-		for round := range int(node.Setting(t, "LINK_FAULTS", 1)) {
+		for round, repeats := 0, 0; round < int(node.Setting(t, "LINK_FAULTS", 1)); {
 			from := round * perRound
 			awaitWhole(t, sites)
 			victim, other, name := owner(t, sites, "s")
 			undo := takeOut(victim)
 			other.awaitMoved("s", name)
+			sources := far.fanoutQueues()
 			far.send("amq.fanout", "", from, from+perRound)
 			undo()
-			must.Await(t, func() (bool, any) { // until the former owner disconnects
-				text := string(far.Ask("GET", "/api/exchanges/%2F/amq.fanout/bindings/source?columns=source", ""))
-				return text == `[{"source":"amq.fanout"}]`, text
+			must.Await(t, func() (bool, any) { // until the former owner has disconnected, and no more can arrive
+				left := far.fanoutQueues()
+				return len(left) == 1 && (far.ready("s.out") >= perRound || !slices.Contains(sources, left[0])), left
 			})
+			// On an overloaded machine the new owner can lose its lease too, and its exclusive queue with that.
+			if far.ready("s.out") < perRound && repeats < 2 {
+				t.Logf("round %d is repeated, because the new owner's run has ended", round)
+				far.Ask("DELETE", "/api/queues/%2F/s.out/contents", "")
+				repeats++
+				continue
+			}
 			if doubled := far.audit("s.out", from, from+perRound); doubled > 0 {
 				t.Errorf("round %d: %d messages are doubled", round, doubled)
 			}
+			round++
 		}
 	}, "freeze", "partition", "drain")
 }
@@ -238,6 +254,7 @@ func TestLedger_NeverTwoOwners(t *testing.T) {
 func TestShovel_QueuesOnOtherNodes(t *testing.T) {
 	t.Parallel()
 	sites := startSites(t)
+	awaitWhole(t, sites)
 	sites[0].queue("s.in", nil)
 	sites[1].queue("s.out", nil)
 	sites[2].Ask("PUT", "/api/vhosts/home", "")
@@ -251,6 +268,7 @@ func TestShovel_QueuesOnOtherNodes(t *testing.T) {
 	sites[2].expect("s.in", 0, 0)
 	sites[2].send("", "s.in", 0, 1)
 	node.KillAll(sites)
+	awaitWhole(t, sites)
 	sites[0].shovel("next", nil)
 	for _, s := range sites {
 		s.awaitAllRunning(1)

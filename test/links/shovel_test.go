@@ -379,13 +379,7 @@ func TestShovel_NodeRestarts(t *testing.T) {
 	s.awaitStatus("s", "has begun", func(st shovelStatus) bool { return st.Forwarded > 0 })
 	s.Stop()
 	s.Restart()
-	seen := map[string]bool{}
-	must.Await(t, func() (bool, any) { // until all messages arrive
-		for _, d := range s.take("s.out", s.ready("s.out")) {
-			seen[string(d.Body)] = true
-		}
-		return len(seen) == 3000, len(seen)
-	})
+	s.audit("s.out", 0, 3000)
 }
 
 func TestShovel_Static(t *testing.T) {

@@ -61,7 +61,7 @@ func receive[T any](t *testing.T, from <-chan T) T {
 	select {
 	case v := <-from:
 		return v
-	case <-time.After(node.Patience):
+	case <-time.After(must.Timeout):
 		t.Fatal("nothing arrives")
 		panic("unreachable")
 	}

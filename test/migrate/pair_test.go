@@ -116,7 +116,7 @@ func (s side) drain(name string) (bodies []string) {
 		select {
 		case d := <-deliveries:
 			bodies = append(bodies, string(d.Body))
-		case <-time.After(node.Patience):
+		case <-time.After(must.Timeout):
 			s.t.Fatalf("%s delivers %d of %d messages", name, len(bodies), n)
 		}
 	}

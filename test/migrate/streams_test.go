@@ -10,7 +10,6 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"amqpd/test/internal/must"
-	"amqpd/test/node"
 )
 
 // readStream returns the next n deliveries of a consumer with the given arguments, and acknowledges them.
@@ -26,7 +25,7 @@ func (s side) readStream(name string, n int, arguments amqp.Table) (list []amqp.
 		case d := <-deliveries:
 			d.Acknowledger = nil
 			list = append(list, d)
-		case <-time.After(node.Patience):
+		case <-time.After(must.Timeout):
 			s.t.Fatalf("%s delivers %d of %d messages", name, len(list), n)
 		}
 	}

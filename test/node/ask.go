@@ -1,17 +1,27 @@
 package node
 
 import (
+	"bytes"
 	"io"
 	"net/http"
 	"strings"
 	"testing"
+
+	"amqpd/test/internal/must"
 )
 
 // Ask sends a request to the management API or metrics endpoint at address and returns the response
-// body. Any status other than 2xx fails the test.
+// body. Any status other than 2xx fails the test. A PUT is repeated while its outcome is unknown, as it is when the
+// machine is so busy that the cluster changes its leader.
 func Ask(t testing.TB, address, method, path, body string) []byte {
 	t.Helper()
-	status, text := request(t, address, method, path, body)
+	var status int
+	var text []byte
+	must.Await(t, func() (bool, any) {
+		status, text = request(t, address, method, path, body)
+		unknown := status == http.StatusServiceUnavailable && bytes.Contains(text, []byte("it is not known whether"))
+		return method != http.MethodPut || !unknown, "the outcome of PUT " + path
+	})
 	if status/100 != 2 {
 		t.Fatalf("%s %s: %d: %.1000s", method, path, status, text)
 	}

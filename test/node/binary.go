@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"amqpd/test/internal/must"
 )
 
 // Binary is an amqpd that was built for the tests of one package.
@@ -44,7 +46,7 @@ func At(path string) *Binary { return &Binary{path: path} }
 func (b *Binary) Run(t testing.TB, arguments ...string) (out string, code int) {
 	t.Helper()
 	run := b.Command(arguments...)
-	late := time.AfterFunc(Patience, func() { run.Process.Kill() })
+	late := time.AfterFunc(must.Timeout, func() { run.Process.Kill() })
 	defer late.Stop()
 	text, err := run.CombinedOutput()
 	var exit *exec.ExitError

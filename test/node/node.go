@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -17,10 +18,11 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/internal/system"
 )
 
-// Patience is the timeout for every event that a test expects.
+// Patience is the timeout for a single reply or delivery.
 const Patience = 30 * time.Second
 
 // logKept is the number of bytes from the end of a log that a failed test prints.
@@ -128,7 +130,7 @@ func (n *Node) AwaitReady() {
 		return
 	}
 	process := n.cmd.Process
-	late := time.AfterFunc(Patience, func() { process.Signal(syscall.SIGQUIT) }) // dumps its goroutines to the log
+	late := time.AfterFunc(must.Timeout, func() { process.Signal(syscall.SIGQUIT) }) // dumps its goroutines to the log
 	var err error
 	n.Addr, n.HTTP, n.Metrics, err = readyAddrs(n.ready)
 	if !late.Stop() || err != nil {
@@ -166,11 +168,7 @@ func (n *Node) Log() string { return n.log.String() }
 // AwaitLog waits until the node's log contains text.
 func (n *Node) AwaitLog(text string) {
 	n.t.Helper()
-	for began := time.Now(); !strings.Contains(n.Log(), text); time.Sleep(20 * time.Millisecond) {
-		if time.Since(began) > Patience {
-			n.t.Fatalf("amqpd does not log %q", text)
-		}
-	}
+	must.Eventually(n.t, "amqpd logs "+strconv.Quote(text), func() bool { return strings.Contains(n.Log(), text) })
 }
 
 // SetFlags replaces the node's flags, starting with the next Restart.
@@ -208,7 +206,7 @@ func (n *Node) Kill() {
 func (n *Node) Stop() {
 	n.t.Helper()
 	n.cmd.Process.Signal(syscall.SIGTERM)
-	late := time.AfterFunc(Patience, func() { n.cmd.Process.Signal(syscall.SIGQUIT) }) // dumps its goroutines to the log
+	late := time.AfterFunc(must.Timeout, func() { n.cmd.Process.Signal(syscall.SIGQUIT) }) // dumps its goroutines to the log
 	defer late.Stop()
 	if err := n.wait(); err != nil {
 		n.t.Errorf("amqpd did not stop cleanly: %v", err)
@@ -219,7 +217,7 @@ func (n *Node) Stop() {
 func (n *Node) Wait() int {
 	n.t.Helper()
 	cmd := n.cmd
-	late := time.AfterFunc(Patience, func() { cmd.Process.Kill() })
+	late := time.AfterFunc(must.Timeout, func() { cmd.Process.Kill() })
 	defer late.Stop()
 	n.wait()
 	return cmd.ProcessState.ExitCode()
@@ -294,7 +292,7 @@ func (l *tail) reset() {
 // pprofAddr returns the pprof address that the process logged, or "" on timeout. It has to wait: the
 // line is written before the ready line, but another goroutine copies it.
 func (l *tail) pprofAddr() string {
-	for began := time.Now(); time.Since(began) < Patience; time.Sleep(10 * time.Millisecond) {
+	for began := time.Now(); time.Since(began) < must.Timeout; time.Sleep(10 * time.Millisecond) {
 		l.mu.Lock()
 		addr := l.pprof
 		l.mu.Unlock()

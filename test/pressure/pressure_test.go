@@ -199,7 +199,7 @@ func (s *run) checkDisk() {
 		live += f.live()
 	}
 	bound := 2*live + int64(s.segmentSize())*17/4 + 16*node.MB
-	took := must.Within(s.t, node.Patience, func() error {
+	took := must.Within(s.t, must.Timeout, func() error {
 		if used = s.nodes[0].DiskUsage(); used > bound {
 			return fmt.Errorf("%d MB are on disk for %d MB of messages", used/1e6, live/1e6)
 		}
@@ -364,7 +364,7 @@ func TestIdlePublishers(t *testing.T) {
 		must.OK(t, ch.Publish("", "nowhere", false, false, amqp.Publishing{Body: body}))
 		must.OK(t, ch.Qos(1, 0, false))
 	}
-	must.Within(t, node.Patience, func() error {
+	must.Within(t, must.Timeout, func() error {
 		if heap, _ := n.LiveHeap(); heap > int64(len(body)) {
 			return fmt.Errorf("the heap has %d MiB", heap/node.MB)
 		}

@@ -9,7 +9,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/test/node"
+	"amqpd/test/internal/must"
 )
 
 // churn is something that is created and removed again and again. Each round uses new names, so that a table which
@@ -83,7 +83,7 @@ func pass(ch *amqp.Channel, exchange, key, queue, tag string) error {
 	select {
 	case d := <-deliveries:
 		return d.Ack(false)
-	case <-time.After(node.Patience):
+	case <-time.After(must.Timeout):
 		return errors.New("the message does not arrive")
 	}
 }

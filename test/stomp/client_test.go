@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -80,7 +81,7 @@ func dial(t *testing.T, address string) *client {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	_ = conn.SetDeadline(time.Now().Add(2 * node.Patience))
+	_ = conn.SetDeadline(time.Now().Add(must.Timeout))
 	return &client{t, conn, bufio.NewReader(conn)}
 }
 
@@ -107,7 +108,10 @@ func encode(command string, parts ...string) string {
 }
 
 // write ignores errors, which the next read shows.
-func (c *client) write(text string) { _, _ = io.WriteString(c.conn, text) }
+func (c *client) write(text string) {
+	_ = c.conn.SetWriteDeadline(time.Now().Add(must.Timeout))
+	_, _ = io.WriteString(c.conn, text)
+}
 
 func (c *client) send(command string, parts ...string) { c.write(encode(command, parts...)) }
 
@@ -119,6 +123,7 @@ func (c *client) call(command string, parts ...string) {
 }
 
 func (c *client) read() (f frame, err error) {
+	_ = c.conn.SetReadDeadline(time.Now().Add(must.Timeout))
 	for f.command == "" {
 		if f.command, err = c.in.ReadString('\n'); err != nil {
 			return f, err

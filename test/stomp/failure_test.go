@@ -85,6 +85,9 @@ func manyOnAnotherNode(t *testing.T, nodes []*node.Node) {
 	home.call("UNSUBSCRIBE", "id:1")
 	for i := range count {
 		c.send("SUBSCRIBE", fmt.Sprint("id:", i), "destination:shared", "ack:client", "prefetch-count:1")
+		if i%100 == 0 {
+			c.idle() // each takes round trips between the nodes, so no single wait should cover them all
+		}
 	}
 	c.idle()
 	home.write(strings.Repeat(encode("SEND", "destination:shared"), count))

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/test/node"
+	"amqpd/test/internal/must"
 )
 
 // A subscription is reported on the event exchange, also when it ends with its connection.
@@ -30,7 +30,7 @@ func TestEvents_Subscription(t *testing.T) {
 				if found = e.Headers["queue"] == "s"; found && e.RoutingKey != want {
 					t.Fatalf("got %s, want %s", e.RoutingKey, want)
 				}
-			case <-time.After(node.Patience):
+			case <-time.After(must.Timeout):
 				t.Fatalf("no event %s", want)
 			}
 		}

@@ -57,7 +57,7 @@ func expectStream(t *testing.T, n *node.Node, arguments amqp.Table, from, to, st
 				t.Fatalf("%v: got message %s at offset %v, want %d", arguments, d.MessageId, d.Headers["x-stream-offset"], i)
 			}
 			must.OK(t, d.Ack(false))
-		case <-time.After(node.Patience):
+		case <-time.After(must.Timeout):
 			t.Fatalf("%v: message %d does not come", arguments, i)
 		}
 	}
