@@ -2,6 +2,7 @@ package abuse
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"os"
 	"testing"
@@ -16,7 +17,10 @@ import (
 
 var amqpd *node.Binary
 
-func TestMain(m *testing.M) { os.Exit(node.Main(m, &amqpd)) }
+func TestMain(m *testing.M) {
+	_ = flag.Set("test.parallel", "4") // the tests mostly wait; the command line is parsed later, and wins
+	os.Exit(node.Main(m, &amqpd))
+}
 
 // slack is how much more memory a node may hold than at its start. It covers the message store's
 // cached tail and the memory that Go's heap releases only later.

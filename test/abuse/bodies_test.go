@@ -17,6 +17,7 @@ func bodyFrame(channel uint16, n int) []byte { return frame(nil, frameBody, chan
 
 // The broker must not allocate memory for a body just because a header declares its size.
 func TestAbuse_BodyThatNeverComes(t *testing.T) {
+	t.Parallel()
 	v := start(t)
 	var abusers []*abuser
 	for _, size := range []uint64{100 << 20, 1 << 30, 1 << 40, 1<<64 - 1} {
@@ -41,6 +42,7 @@ func TestAbuse_BodyThatNeverComes(t *testing.T) {
 // A body over max-message-size closes the channel as soon as its header arrives. Body frames that
 // follow are discarded.
 func TestAbuse_BodyOverTheLimit(t *testing.T) {
+	t.Parallel()
 	const limit, size = 1 << 20, 200 << 20
 	v := start(t, "--max-message-size", fmt.Sprint(limit))
 	a := login(t, v.Node)
@@ -70,6 +72,7 @@ func TestAbuse_BodyOverTheLimit(t *testing.T) {
 
 // Bodies of the maximum size arrive intact, and their memory is released afterwards.
 func TestAbuse_LargestBodies(t *testing.T) {
+	t.Parallel()
 	v := start(t)
 	ch := v.Channel()
 	q, err := ch.QueueDeclare("largest", true, false, false, false, nil)
@@ -107,6 +110,7 @@ func TestAbuse_LargestBodies(t *testing.T) {
 
 // Publishers that disconnect in the middle of a body leave nothing in the queue.
 func TestAbuse_HangUpInsideBody(t *testing.T) {
+	t.Parallel()
 	v := start(t)
 	ch := v.Channel()
 	if _, err := ch.QueueDeclare("halves", true, false, false, false, nil); err != nil {
@@ -132,6 +136,7 @@ func TestAbuse_HangUpInsideBody(t *testing.T) {
 // A consumer reads nothing while 300 MB of persistent or transient messages are published to its
 // queue.
 func TestAbuse_ConsumerThatNeverReads(t *testing.T) {
+	t.Parallel()
 	for name, mode := range map[string]uint8{"persistent": amqp.Persistent, "transient": amqp.Transient} {
 		t.Run(name, func(t *testing.T) {
 			v := start(t, "--memory-limit", "1GB")

@@ -7,6 +7,7 @@ import (
 
 // Opens 10,000 channels on as few connections as possible.
 func TestAbuse_TenThousandChannels(t *testing.T) {
+	t.Parallel()
 	v := start(t)
 	const total = 10_000
 	var abusers []*abuser
@@ -39,6 +40,7 @@ func TestAbuse_TenThousandChannels(t *testing.T) {
 // channel_max limits the number of channels, not their ids. One channel too many closes the connection
 // (amqp-behaviour §2.1).
 func TestAbuse_ChannelAboveMax(t *testing.T) {
+	t.Parallel()
 	v := start(t)
 	a := login(t, v.Node)
 	var opens []byte
@@ -57,6 +59,7 @@ func TestAbuse_ChannelAboveMax(t *testing.T) {
 
 // Opens and closes a channel 50,000 times on one connection.
 func TestAbuse_ChannelChurn(t *testing.T) {
+	t.Parallel()
 	v := start(t)
 	a := login(t, v.Node)
 	const rounds, batch = 50, 1000
@@ -80,6 +83,7 @@ func TestAbuse_ChannelChurn(t *testing.T) {
 // Opens 2,000 connections and ends them in different ways: cleanly, abruptly, with a reset, or leaving
 // an exclusive queue, a consumer and a message behind.
 func TestAbuse_ConnectionChurn(t *testing.T) {
+	t.Parallel()
 	v := start(t)
 	for i := range 2000 {
 		a := login(t, v.Node)

@@ -19,6 +19,7 @@ func handshake() [][]byte {
 // Sends garbage before and after every step of the handshake. The node must close only that
 // connection.
 func TestAbuse_Garbage(t *testing.T) {
+	t.Parallel()
 	v := start(t)
 	random := rand.New(rand.NewPCG(1, 2))
 	for i := range 400 {
@@ -42,6 +43,7 @@ func TestAbuse_Garbage(t *testing.T) {
 
 // Sends the frames of a valid session with random bits flipped.
 func TestAbuse_FlippedBits(t *testing.T) {
+	t.Parallel()
 	v := start(t)
 	random := rand.New(rand.NewPCG(3, 4))
 	var session []byte
@@ -74,6 +76,7 @@ func TestAbuse_FlippedBits(t *testing.T) {
 
 // Sends every prefix of a handshake and a publish, then closes the socket.
 func TestAbuse_HalfFrames(t *testing.T) {
+	t.Parallel()
 	v := start(t)
 	var session []byte
 	for _, step := range handshake() {
@@ -93,6 +96,7 @@ func TestAbuse_HalfFrames(t *testing.T) {
 // 500 clients that stall in the handshake do not delay other clients, and are dropped after the
 // handshake timeout.
 func TestAbuse_UnfinishedHandshakes(t *testing.T) {
+	t.Parallel()
 	const timeout = 10 * time.Second // also applies to the well-behaved client
 	v := start(t, "--handshake-timeout", timeout.String())
 	begin := time.Now()
@@ -123,6 +127,7 @@ func TestAbuse_UnfinishedHandshakes(t *testing.T) {
 
 // A handshake sent one byte at a time succeeds.
 func TestAbuse_ByteByByte(t *testing.T) {
+	t.Parallel()
 	v := start(t)
 	a := dial(t, v.Node)
 	for i, step := range handshake() {

@@ -109,6 +109,7 @@ func boundaryValues(kind string) (all []string) {
 // Sends boundary values in every string and table argument of every method. Each method must be
 // answered, or close its channel or connection.
 func TestLimits_EveryMethod(t *testing.T) {
+	t.Parallel()
 	v, a := startCapped(t)
 	tried := 0
 	for _, m := range clientMethods(t) {

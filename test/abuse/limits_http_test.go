@@ -217,6 +217,7 @@ func startCapped(t *testing.T) (*victim, *api) {
 // path, the query and the body. The node must stay within its memory, answer promptly, reject values
 // past a limit, and be able to import its own export.
 func TestLimits_EveryRoute(t *testing.T) {
+	t.Parallel()
 	v, a := startCapped(t)
 	tried := 0
 	for _, route := range a.routes() {

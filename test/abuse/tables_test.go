@@ -16,6 +16,7 @@ func withHeaders(table string) []byte { return long([]byte{0x20, 0}, table) }
 // Deeply nested tables in a message's headers are delivered byte for byte (amqp-behaviour: only the
 // frame size limits the depth).
 func TestAbuse_DeepHeaders(t *testing.T) {
+	t.Parallel()
 	v := start(t)
 	for _, depth := range []int{1_000, 15_000} {
 		a := login(t, v.Node)
@@ -45,6 +46,7 @@ func (a *abuser) contentHeader() []byte {
 
 // Deeply nested headers also survive dead-lettering, which has to parse them to add x-death.
 func TestAbuse_DeepHeadersRewritten(t *testing.T) {
+	t.Parallel()
 	v := start(t)
 	a := login(t, v.Node)
 	a.open(1)
@@ -68,6 +70,7 @@ func TestAbuse_DeepHeadersRewritten(t *testing.T) {
 
 // A method argument that is nested too deeply closes the channel and does not harm the node.
 func TestAbuse_DeepArguments(t *testing.T) {
+	t.Parallel()
 	v := start(t)
 	for i, depth := range []int{100, 1_000, 15_000, 18_000} {
 		a := login(t, v.Node)
@@ -85,6 +88,7 @@ func TestAbuse_DeepArguments(t *testing.T) {
 
 // A frame larger than frame_max closes the connection, whatever it contains.
 func TestAbuse_ArgumentsOverTheFrame(t *testing.T) {
+	t.Parallel()
 	v := start(t)
 	a := login(t, v.Node)
 	a.open(1)
@@ -99,6 +103,7 @@ func TestAbuse_ArgumentsOverTheFrame(t *testing.T) {
 // Floods the node with queue.declare methods whose tables are corrupt. At worst, each closes its own
 // connection.
 func TestAbuse_BrokenArguments(t *testing.T) {
+	t.Parallel()
 	v := start(t)
 	random := rand.New(rand.NewPCG(5, 6))
 	valid := "\x0dx-message-ttlI\x00\x00\x00\x64\x0ax-overflowS\x00\x00\x00\x09drop-head" + nested(5)
@@ -127,6 +132,7 @@ func TestAbuse_BrokenArguments(t *testing.T) {
 
 // Sends 10,000 invalid declares in a row on one connection.
 func TestAbuse_RefusedDeclares(t *testing.T) {
+	t.Parallel()
 	v := start(t)
 	a := login(t, v.Node)
 	broken := "\x0dx-message-ttlS\x00\x00\x00\x01x"
@@ -154,6 +160,7 @@ func TestAbuse_RefusedDeclares(t *testing.T) {
 
 // Declares many exclusive queues with very long names and arguments, then disconnects.
 func TestAbuse_FatQueues(t *testing.T) {
+	t.Parallel()
 	v := start(t)
 	a := login(t, v.Node)
 	a.open(1)

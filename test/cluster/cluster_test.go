@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"encoding/json"
+	"flag"
 	"fmt"
 	"maps"
 	"net/http"
@@ -17,7 +18,10 @@ import (
 
 var amqpd *node.Binary
 
-func TestMain(m *testing.M) { os.Exit(node.Main(m, &amqpd)) }
+func TestMain(m *testing.M) {
+	_ = flag.Set("test.parallel", "4") // the tests mostly wait; the command line is parsed later, and wins
+	os.Exit(node.Main(m, &amqpd))
+}
 
 // awaitService waits until a node's health check passes.
 func awaitService(t testing.TB, n *node.Node) {

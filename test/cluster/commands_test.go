@@ -10,6 +10,7 @@ import (
 
 // A command run on one node can act on queues and connections of another node.
 func TestCommands_ReachTheWholeCluster(t *testing.T) {
+	t.Parallel()
 	c := amqpd.StartCluster(t, 2)
 	first, second := c.Nodes[0], c.Nodes[1]
 	first.Ask("PUT", "/api/queues/%2F/there", `{"durable":true}`)
@@ -55,6 +56,7 @@ func TestCommands_ReachTheWholeCluster(t *testing.T) {
 
 // Replica and maintenance commands work from any node.
 func TestCommands_ReplicasAndMaintenance(t *testing.T) {
+	t.Parallel()
 	c := amqpd.StartCluster(t, 2)
 	first, second := c.Nodes[0], c.Nodes[1]
 	first.Ask("PUT", "/api/queues/%2F/q", `{"durable":true,"arguments":{"x-queue-type":"quorum"}}`)
@@ -96,6 +98,7 @@ func TestCommands_ReplicasAndMaintenance(t *testing.T) {
 
 // The checks of RabbitMQ 4 fail for a cluster that lacks a node, and name what is wrong.
 func TestCommands_ChecksOfADegradedCluster(t *testing.T) {
+	t.Parallel()
 	c := amqpd.StartCluster(t, 3, "--cluster-target-size", "4")
 	a, b := c.Nodes[0], c.Nodes[2]
 	b.Ask("PUT", "/api/queues/%2F/alone", `{"durable":true,"arguments":{"x-queue-type":"quorum","x-quorum-initial-group-size":1}}`)

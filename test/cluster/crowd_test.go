@@ -13,6 +13,7 @@ import (
 // Nodes that all start at the same moment form one cluster. FORM_NODES sets their number, and
 // FORM_EXPECT their cluster-expect.
 func TestForming_AtOnce(t *testing.T) {
+	t.Parallel()
 	count := int(node.Setting(t, "FORM_NODES", 7))
 	c := amqpd.NewCluster(t, node.Loopback(count))
 	began := time.Now()

@@ -13,6 +13,7 @@ import (
 // A single-node cluster with a damaged Raft log starts after force_boot. Queues declared after the
 // damaged entry lose their definitions, but not their messages.
 func TestDamagedLog_OfTheOnlyNode(t *testing.T) {
+	t.Parallel()
 	n := amqpd.NewCluster(t, node.Loopback(1)).Add(t.TempDir())
 	n.Restart()
 	queue(t, n, "known")

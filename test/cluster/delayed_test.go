@@ -130,6 +130,7 @@ func delayLeader(t *testing.T, nodes []*node.Node) *node.Node {
 // The leader of a delayed exchange is killed DELAYED_FAILOVERS times under load. Messages keep arriving while it
 // is down, and none is lost or early.
 func TestDelayedExchangeFailsOver(t *testing.T) {
+	t.Parallel()
 	nodes := amqpd.StartCluster(t, 3).Nodes
 	r := newReminders(t, nodes[0])
 	var load sync.WaitGroup
@@ -172,6 +173,7 @@ func TestDelayedExchangeFailsOver(t *testing.T) {
 
 // Messages that each node stored before and during an upgrade from AMQPD_RELEASED get replicas after it.
 func TestDelayedExchangeRollingUpgrade(t *testing.T) {
+	t.Parallel()
 	path := os.Getenv("AMQPD_RELEASED")
 	if path == "" {
 		t.Skip("needs the binary of an earlier release in AMQPD_RELEASED")

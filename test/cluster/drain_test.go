@@ -7,6 +7,7 @@ import (
 
 // drain names the queues that will be down, and with --move-queues returns once they have moved.
 func TestDrain_QueuesWithoutReplicas(t *testing.T) {
+	t.Parallel()
 	c := amqpd.StartCluster(t, 2)
 	first, second := c.Nodes[0], c.Nodes[1]
 	second.Ask("PUT", "/api/queues/%2F/mail", `{"durable":true}`)

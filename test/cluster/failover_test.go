@@ -27,6 +27,7 @@ func TestFailover(t *testing.T) { failOver(t, "classic") }
 func TestFailover_Streams(t *testing.T) { failOver(t, "stream") }
 
 func failOver(t *testing.T, kind string) {
+	t.Parallel()
 	total := int(node.Setting(t, "MANY_COPIED", defaultReplicated))
 	nodes := amqpd.StartCluster(t, 3).Nodes
 	awaitVotes(t, nodes)

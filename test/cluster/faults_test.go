@@ -76,6 +76,7 @@ var allFaults = []fault{
 // Kills, freezes and isolates nodes under load. No confirmed message may be lost, all nodes must end
 // with the same definitions, and the changes of definitions must be linearizable.
 func TestFaults(t *testing.T) {
+	t.Parallel()
 	seed := node.Setting(t, "FAULTS_SEED", uint64(time.Now().UnixNano()))
 	span := time.Duration(node.Setting(t, "FAULTS_SECONDS", 0)) * time.Second
 	handling := partitionModes[seed%uint64(len(partitionModes))]

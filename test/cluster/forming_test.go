@@ -12,6 +12,7 @@ import (
 
 // Definitions created on one node appear on all nodes, and messages are forwarded between nodes.
 func TestForming_Three(t *testing.T) {
+	t.Parallel()
 	began := time.Now()
 	c := amqpd.StartCluster(t, 3)
 	t.Logf("ready after %v", time.Since(began))
@@ -30,6 +31,7 @@ func TestForming_Three(t *testing.T) {
 // A standalone node becomes the first member of a cluster, and keeps data written by an earlier
 // release.
 func TestForming_FromStandalone(t *testing.T) {
+	t.Parallel()
 	data := t.TempDir()
 	if out, err := exec.Command("tar", "-C", data, "-xzf", "../upgrade/testdata/format-1-killed.tar.gz").CombinedOutput(); err != nil {
 		t.Fatalf("tar: %v: %s", err, out)
@@ -70,6 +72,7 @@ func TestForming_FromStandalone(t *testing.T) {
 
 // Nodes whose data directories were cloned from one node become distinct members.
 func TestForming_Clones(t *testing.T) {
+	t.Parallel()
 	image := amqpd.Start(t)
 	image.Stop()
 	c := amqpd.NewCluster(t, node.Loopback(3))
@@ -86,6 +89,7 @@ func TestForming_Clones(t *testing.T) {
 
 // The only member of a cluster can be started standalone, and other nodes can join it later.
 func TestForming_OnlyMember(t *testing.T) {
+	t.Parallel()
 	c := amqpd.StartCluster(t, 1)
 	a := c.Nodes[0]
 	queue(t, a, "q")
@@ -105,6 +109,7 @@ func TestForming_OnlyMember(t *testing.T) {
 
 // A node refuses to join a cluster if it would lose its own definitions.
 func TestForming_StandaloneWithDataCannotJoin(t *testing.T) {
+	t.Parallel()
 	c := amqpd.StartCluster(t, 1)
 	data := t.TempDir()
 	alone := amqpd.StartAt(t, data)

@@ -13,6 +13,7 @@ import (
 // A cluster is switched to generation 4 node by node. It keeps its messages, and says that its nodes
 // differ until the last one has been switched.
 func TestGeneration_SwitchedNodeByNode(t *testing.T) {
+	t.Parallel()
 	c := amqpd.StartCluster(t, 2)
 	a, b := c.Nodes[0], c.Nodes[1]
 	queue(t, a, "q")

@@ -222,6 +222,7 @@ const propagationTime = 5 * time.Second
 
 // Routing must reflect all changes that were answered earlier, and may reflect changes in progress.
 func TestLinearizable(t *testing.T) {
+	t.Parallel()
 	did := func(verb string, length int, outcome string, call, back int64) porcupine.Operation {
 		return porcupine.Operation{Input: queueOp{"q", verb, length}, Output: outcome, Call: call, Return: back}
 	}

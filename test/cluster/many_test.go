@@ -18,6 +18,7 @@ const defaultQueues = 3000
 
 // Measures the cost of many queues in an idle cluster, and when nodes restart, join and fail.
 func TestMany(t *testing.T) {
+	t.Parallel()
 	hosts := node.Loopback(4)
 	if network, err := node.NewNetwork(t, 4); err == nil {
 		hosts = network.Hosts

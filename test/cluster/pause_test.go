@@ -14,6 +14,7 @@ import (
 
 // With pause_minority, a node serves no clients while it cannot reach a majority.
 func TestPauseMinority(t *testing.T) {
+	t.Parallel()
 	nodes := amqpd.StartCluster(t, 3, "--cluster-partition-handling", "pause_minority").Nodes
 	awaitVotes(t, nodes)
 	alone, others := nodes[0], nodes[1:]

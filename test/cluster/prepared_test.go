@@ -66,6 +66,7 @@ func receive(t testing.TB, at *node.Node, queue string, n int, f func(amqp.Deliv
 // about the undecided ones and no others, every decision holds, and delayed messages move on when they are
 // due. BURST sets the number of messages of each sort.
 func TestPreparedAndDelayed_ThroughKills(t *testing.T) {
+	t.Parallel()
 	n := int(node.Setting(t, "BURST", 500))
 	nodes := amqpd.StartCluster(t, 3).Nodes
 	awaitVotes(t, nodes)

@@ -45,6 +45,7 @@ func members(t *testing.T, n *node.Node) []string {
 // A node leaves its cluster before it is reset, whether or not it is the voter. The other node keeps
 // its quorum, and the reset node can rejoin.
 func TestReset_Leaves(t *testing.T) {
+	t.Parallel()
 	c := amqpd.StartCluster(t, 2)
 	for i, n := range c.Nodes {
 		other := c.Nodes[1-i]
@@ -73,6 +74,7 @@ func TestReset_Leaves(t *testing.T) {
 // A node that has handed its queues to other nodes, as the manual describes, is reset without losing
 // messages.
 func TestReset_AfterLeave(t *testing.T) {
+	t.Parallel()
 	c := amqpd.StartCluster(t, 2)
 	n, other := c.Nodes[0], c.Nodes[1]
 	queue(t, n, "q")
@@ -115,6 +117,7 @@ func TestReset_AfterLeave(t *testing.T) {
 // A node that reaches no other member can be reset only with force_reset. At its next start it reports
 // why it has to wait.
 func TestReset_Alone(t *testing.T) {
+	t.Parallel()
 	c := amqpd.StartCluster(t, 2)
 	n, other := c.Nodes[0], c.Nodes[1]
 	run(t, n, step{"stop_app", "", 0})
@@ -135,6 +138,7 @@ func TestReset_Alone(t *testing.T) {
 // A node without cluster-join starts standalone after a reset, and joins the node that join_cluster
 // names.
 func TestReset_JoinsAnother(t *testing.T) {
+	t.Parallel()
 	system.NeedsLoopbackRange(t) // join_cluster assumes the node's own port
 	c := amqpd.NewCluster(t, node.Loopback(3))
 	first := c.Add(t.TempDir(), "--cluster-join=")
@@ -173,6 +177,7 @@ func TestReset_JoinsAnother(t *testing.T) {
 // Scripts omit the reset, because RabbitMQ's join_cluster resets automatically, and they run
 // join_cluster again at every start.
 func TestJoin_WithoutReset(t *testing.T) {
+	t.Parallel()
 	system.NeedsLoopbackRange(t) // join_cluster assumes the node's own port
 	c := amqpd.NewCluster(t, node.Loopback(2))
 	first := c.Add(t.TempDir(), "--cluster-join=")
@@ -199,6 +204,7 @@ func TestJoin_WithoutReset(t *testing.T) {
 // After force_boot, a node whose cluster has lost its quorum continues with its own data, and the
 // other node joins it.
 func TestReset_OfTheOnlyVoter(t *testing.T) {
+	t.Parallel()
 	c := amqpd.StartCluster(t, 2)
 	left, lost := c.Nodes[0], c.Nodes[1]
 	queue(t, left, "q")

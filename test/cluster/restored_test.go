@@ -11,6 +11,7 @@ import (
 // All nodes go down, and the leader of a replicated queue is restored from an old backup. The other
 // replicas must keep the messages that the backup lacks.
 func TestRestored_LeaderFromABackup(t *testing.T) {
+	t.Parallel()
 	nodes := amqpd.StartCluster(t, 3).Nodes
 	a, b := nodes[0], nodes[1]
 	awaitVotes(t, nodes)

@@ -43,6 +43,7 @@ func (o *outage) probe(c *client, queue string) {
 // Restarts each node in turn under load. No confirmed message may be lost. The test logs how long each
 // queue was unavailable.
 func TestRollingRestart(t *testing.T) {
+	t.Parallel()
 	s := newScenario(t, amqpd, faults.OnLoopback[*node.Node](t, 3), 0)
 	s.load = startLoad(s.Nodes, s.ledger, 0)
 	outages := make([]outage, len(kept))

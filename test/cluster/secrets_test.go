@@ -33,6 +33,7 @@ func remotely(t *testing.T, c *node.Cluster, cookie string, steps ...step) {
 
 // A container with the same cookie can provision a node and make it join another node.
 func TestRemoteCommands(t *testing.T) {
+	t.Parallel()
 	system.NeedsLoopbackRange(t) // join_cluster assumes the node's own port
 	c := amqpd.NewCluster(t, node.Loopback(2))
 	n, other := c.Add(t.TempDir(), "--cluster-join=", "--node-name", "amqpd@127.0.0.1"), c.Add(t.TempDir(), "--cluster-join=")
@@ -63,6 +64,7 @@ func TestRemoteCommands(t *testing.T) {
 
 // Rotates the secret as the manual describes, while messages are forwarded between the nodes.
 func TestSecret_Rotation(t *testing.T) {
+	t.Parallel()
 	const old, next = "short", "a secret that is long enough"
 	secret, extra := filepath.Join(t.TempDir(), "secret"), filepath.Join(t.TempDir(), "extra")
 	write := func(first, second string) {

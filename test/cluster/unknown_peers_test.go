@@ -18,6 +18,7 @@ import (
 // A peer that does not prove the cluster secret gets no reply on either port. The node logs one line
 // per address.
 func TestUnknownPeers(t *testing.T) {
+	t.Parallel()
 	c := amqpd.NewCluster(t, node.Loopback(3))
 	a := c.Add(t.TempDir(), "--cluster-expect", "1")
 	a.Restart()
@@ -110,6 +111,7 @@ func exchangeRaw(t testing.TB, to string, text []byte) []byte {
 
 // Two clusters with the same secret that discover each other stay separate, and log that once.
 func TestUnknownPeers_OtherCluster(t *testing.T) {
+	t.Parallel()
 	c := amqpd.NewCluster(t, node.Loopback(2))
 	a, b := c.Add(t.TempDir(), "--cluster-expect", "1"), c.Add(t.TempDir(), "--cluster-join", "")
 	a.Restart()

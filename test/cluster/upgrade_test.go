@@ -18,6 +18,7 @@ import (
 
 // Upgrades a cluster node by node under load, starting from the binary in AMQPD_RELEASED.
 func TestRollingUpgrade(t *testing.T) {
+	t.Parallel()
 	path := os.Getenv("AMQPD_RELEASED")
 	if path == "" {
 		t.Skip("needs the binary of an earlier release in AMQPD_RELEASED")

@@ -90,6 +90,7 @@ func TestWaiting_OrderedStart(t *testing.T) {
 // stop and stop_app interrupt the wait for a majority. The node can then be reset and started without
 // the others.
 func TestWaiting_Interrupted(t *testing.T) {
+	t.Parallel()
 	c := amqpd.StartCluster(t, 3)
 	n := c.Nodes[0]
 	for _, n := range c.Nodes {
@@ -114,6 +115,7 @@ func TestWaiting_Interrupted(t *testing.T) {
 // join_cluster persists across a restart: the node does not start standalone while the other node is
 // down.
 func TestJoin_ThenStop(t *testing.T) {
+	t.Parallel()
 	system.NeedsLoopbackRange(t) // join_cluster assumes the node's own port
 	c := amqpd.NewCluster(t, node.Loopback(2))
 	first, second := c.Add(t.TempDir(), "--cluster-join="), c.Add(t.TempDir(), "--cluster-join=", "--cluster-expect=1")

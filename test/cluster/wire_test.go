@@ -32,6 +32,7 @@ func (p *tap) saw(text string) bool {
 // Two nodes can form a cluster through one forwarded TCP port each. Forwarded HTTP requests are always
 // encrypted, and so are messages if either node sets cluster-encrypt.
 func TestWire(t *testing.T) {
+	t.Parallel()
 	for _, encrypt := range []string{"false", "true"} {
 		t.Run("encrypt="+encrypt, func(t *testing.T) {
 			c := amqpd.NewCluster(t, node.Loopback(2), "--cluster-expect", "2")
