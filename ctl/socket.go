@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strconv"
 )
 
@@ -17,11 +18,14 @@ const socketName = "ctl.sock"
 const longestPath = 103
 
 // withSocketPath calls use with a path to the socket in dir that is short enough. If the real path is
-// too long, it goes through an open descriptor of the directory, which works on Linux.
+// too long, it goes through an open descriptor of the directory on Linux, and a symbolic link elsewhere.
 func withSocketPath(dir string, use func(path string) error) error {
 	path := filepath.Join(dir, socketName)
 	if len(path) <= longestPath {
 		return use(path)
+	}
+	if runtime.GOOS != "linux" {
+		return withSymlink(dir, use)
 	}
 	d, err := os.Open(dir)
 	if err != nil {
@@ -29,6 +33,25 @@ func withSocketPath(dir string, use func(path string) error) error {
 	}
 	defer d.Close()
 	return use("/proc/self/fd/" + strconv.Itoa(int(d.Fd())) + "/" + socketName)
+}
+
+// withSymlink calls use with a path that leads through a link to dir, in a temporary directory that only this user can change.
+func withSymlink(dir string, use func(path string) error) error {
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return err
+	}
+	private, err := os.MkdirTemp("/tmp", "amqpd") // TMPDIR may be too long itself
+	if err != nil {
+		return err
+	}
+	defer os.Remove(private)
+	link := filepath.Join(private, "data")
+	if err := os.Symlink(dir, link); err != nil {
+		return err
+	}
+	defer os.Remove(link)
+	return use(filepath.Join(link, socketName))
 }
 
 // Dial connects to the node whose data directory is dir.
