@@ -38,6 +38,9 @@ long.mirror-faults = MIRROR_FAULTS=$(or $(FAULTS),200) MIRROR_STALL_MS=$(or $(ST
 long.cluster-faults = FAULTS_SECONDS=$(or $(SPAN),600) $(RUN) 4h -run Faults ./test/cluster
 # NODES nodes that start at the same moment must form one cluster.
 long.cluster-at-once = FORM_NODES=$(or $(NODES),25) go test -count=1 -v -run Forming_AtOnce ./test/cluster
+# Clusters of this build and of the last release, AMQPD_RELEASED=/path/to/amqpd, use each other's services.
+long.mixed-versions = AMQPD_RELEASED=$(abspath $(call required,AMQPD_RELEASED,the binary of the last release)) \
+	$(RUN) 1h -run MixedVersions $(sort $(dir $(wildcard ./test/*/mixed_test.go)))
 # Three nodes under a mixed load with churn for SOAK_SECONDS: no message is lost, and nothing grows.
 long.soak = SOAK_SECONDS=$(or $(SOAK_SECONDS),1800) $(RUN) 0 ./test/soak
 # test/behaviour on queues that have a replica on another node.

@@ -32,8 +32,14 @@ type scenario struct {
 // newScenario starts a cluster and declares the queues of the load.
 func newScenario(t *testing.T, binary *node.Binary, c *faults.Cluster[*node.Node], seed uint64, flags ...string) *scenario {
 	t.Helper()
+	c.Nodes = binary.StartClusterOn(t, c.Hosts, append(flags, "--loopback-users", "none")...).Nodes
+	return scenarioOn(t, c, seed)
+}
+
+// scenarioOn is newScenario for nodes that run already.
+func scenarioOn(t *testing.T, c *faults.Cluster[*node.Node], seed uint64) *scenario {
+	t.Helper()
 	s := &scenario{Cluster: c, t: t, random: rand.New(rand.NewPCG(seed, 0)), ledger: ledger.New(t.Errorf, ledger.InOrder|ledger.FlaggedInOrder), ops: &opHistory{began: time.Now()}}
-	s.Nodes = binary.StartClusterOn(t, c.Hosts, append(flags, "--loopback-users", "none")...).Nodes
 	awaitVotes(t, s.Nodes)
 	s.declare()
 	return s

@@ -13,6 +13,10 @@ import (
 func TestAcrossNodes(t *testing.T) {
 	t.Parallel()
 	nodes, at := startCluster(t)
+	acrossNodes(t, nodes, at)
+}
+
+func acrossNodes(t *testing.T, nodes []*node.Node, at []string) {
 	p := dial(t, at[0], hello{id: "p"})
 	for qos := range 3 {
 		s := dial(t, at[1], hello{id: "s"}).subscribe("t/+", qos)

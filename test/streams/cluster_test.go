@@ -35,7 +35,10 @@ func inSync(t *testing.T, n *node.Node, stream string, want int) {
 // Behind a load balancer a client reaches any node, which may have no replica. Its publisher, its subscription
 // and its turn in a group outlast the death of the stream's leader, with no message lost or repeated.
 func TestAnyNodeThroughAFailover(t *testing.T) {
-	nodes := amqpd.StartCluster(t, 4, listen...).Nodes
+	throughAFailover(t, amqpd.StartCluster(t, 4, listen...).Nodes)
+}
+
+func throughAFailover(t *testing.T, nodes []*node.Node) {
 	var addresses []string
 	for i, n := range nodes {
 		addresses = append(addresses, addressOf(t, n, fmt.Sprint("amqpd@n", i+1)))
