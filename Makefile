@@ -74,14 +74,15 @@ SYSTEM = ^amqpd/test/(containers|manual)$$
 RACING = $$(go list ./... | grep -vE '$(SERIAL)') ./test/powercut
 PLAIN = $$(go list ./... | grep -E '$(SERIAL)' | grep -v powercut) ./store
 # These packages spend most of their time waiting, so they start first and overlap with the others.
-WAITING = ./test/cluster ./test/abuse ./test/scale ./cluster
+WAITING = ./test/cluster ./test/scale ./test/mirror ./test/abuse ./test/backlog ./test/behaviour ./test/pressure ./test/mqtt
 # Vet is part of lint. With cmd/amqpd/default.pgo, the tests of that package would compile everything once more.
 GOTEST = go test -vet=off -pgo=off -timeout $(TEST_TIMEOUT)
 # Go disables cgo if it finds no C compiler, and the race detector needs cgo.
 RACE = $(if $(filter 1,$(shell go env CGO_ENABLED)),-race)
 
+# Without a rate, the publishers of test/mirror take all cores for as long as its faults last. `make system` has none.
 unit-plain:
-	$(GOTEST) -p 4 $(WAITING) $$(go list ./... | grep -vE '$(CORE)|$(SYSTEM)')
+	MIRROR_RATE=$(or $(MIRROR_RATE),200) $(GOTEST) -p 4 $(WAITING) $$(go list ./... | grep -vE '$(CORE)|$(SYSTEM)')
 unit-race:
 	@test -n "$(RACE)" || echo "No C compiler was found, or cgo is disabled: running without the race detector."
 	$(GOTEST) $(RACE) $$(go list ./... | grep -E '$(CORE)')
