@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 )
@@ -50,7 +51,11 @@ func greet(t *testing.T, l net.Listener, dir string) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if told, err := io.ReadAll(c); !strings.HasPrefix(string(told), "pid ") || err != nil {
+	want := "pid "
+	if runtime.GOOS != "linux" {
+		want = "unknown"
+	}
+	if told, err := io.ReadAll(c); !strings.HasPrefix(string(told), want) || err != nil {
 		t.Errorf("the peer is %q, %v", told, err)
 	}
 }

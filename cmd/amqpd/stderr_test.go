@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -98,6 +99,9 @@ func TestLog_Panic(t *testing.T) {
 		t.Errorf("the log file has %q, %v", log, err)
 	}
 
+	if runtime.GOOS != "linux" {
+		t.Skip("only on Linux can a panic pass a full pipe")
+	}
 	cmd, _, address := muted(t)
 	visit(t, address)
 	cmd.Process.Signal(syscall.SIGUSR1)
