@@ -67,7 +67,7 @@ func clusterLoads() []load {
 
 // rateLoads holds the loads of `make rates`, by the number of nodes.
 func rateLoads() map[int][]load {
-	return map[int][]load{1: {scenario("persistent"), scenario("1k"), tlsLoad(), scenario("rtt"), libraryLoad()}, 3: clusterLoads()}
+	return map[int][]load{1: {scenario("persistent"), scenario("1k"), tlsLoad(), scenario("rtt"), scenario("stream"), libraryLoad()}, 3: clusterLoads()}
 }
 
 // duration returns the length of one run: BENCH_MS, or otherwise.
