@@ -85,7 +85,7 @@ unit-plain:
 	MIRROR_RATE=$(or $(MIRROR_RATE),200) $(GOTEST) -p 4 $(WAITING) $$(go list ./... | grep -vE '$(CORE)|$(SYSTEM)')
 unit-race:
 	@test -n "$(RACE)" || echo "No C compiler was found, or cgo is disabled: running without the race detector."
-	$(GOTEST) $(RACE) $$(go list ./... | grep -E '$(CORE)')
+	$(GOTEST) $(RACE) -parallel 6 $$(go list ./... | grep -E '$(CORE)')
 unit-race-rest: ## the concurrent packages that `make test` runs without the race detector, with it
 	$(GOTEST) -race $$(go list ./... | grep -vE '$(CORE)|$(SERIAL)')
 	$(GOTEST) -race -run Beside ./cluster/meta
@@ -93,7 +93,7 @@ unit-race-rest: ## the concurrent packages that `make test` runs without the rac
 # The broker's tests again, each on the only node of a cluster, and test/behaviour again with the
 # clients on one node and the queues on another.
 unit-in-cluster: tested ## the broker's tests and test/behaviour in a cluster
-	BROKER_IN_CLUSTER=1 $(GOTEST) ./broker
+	BROKER_IN_CLUSTER=1 $(GOTEST) -parallel 6 ./broker
 	AMQPD_BINARY=$(CURDIR)/test/elsewhere $(GOTEST) -count=1 ./test/behaviour
 
 behaviour-4: tested ## test/behaviour with the defaults of RabbitMQ 4
