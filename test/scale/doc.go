@@ -7,7 +7,7 @@
 //	    message rate with and without polling
 //	    the sampler's share of a core, memory per queue
 //
-// It prints the table that appears in docs/reference/performance.md. The tests use 2,000 queues unless
+// It prints a table of sizes and times. The tests use 2,000 queues unless
 // SCALE_QUEUES is set; `make scale` uses 50,000. Only the long run enforces the latency limits. The
 // short run checks that the measurements work.
 package scale

@@ -11,8 +11,7 @@ import (
 	"amqpd/broker"
 )
 
-// This test limits the heap used by one queue's history, overhead included. docs/reference/performance.md quotes
-// these numbers.
+// This test limits the heap used by one queue's history, overhead included.
 func TestSampler_MemoryOfAQueue(t *testing.T) {
 	for _, c := range []struct {
 		name string
