@@ -12,6 +12,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
 
 	"amqpd/disk"
@@ -156,8 +157,8 @@ func TestUpgradeIsAtomic(t *testing.T) {
 			dir := t.TempDir()
 			unpack(t, name, dir)
 			drive := disk.NewMemoryFS()
-			o := testOptions(t, "data")
 			holds := func(fsys disk.FS, when string) {
+				o := testOptions(t, "data")
 				o.FS = fsys
 				s, err := Open(o)
 				if err != nil {
@@ -171,7 +172,10 @@ func TestUpgradeIsAtomic(t *testing.T) {
 			}
 			loadInto(t, drive, dir, "data")
 			rnd, points := rand.New(rand.NewPCG(1, 1)), 0
+			var mu sync.Mutex // the committer and the compactor both write
 			holds(&disk.FaultyFS{FS: drive, Before: func(op disk.Op) error {
+				mu.Lock()
+				defer mu.Unlock()
 				if op.Kind.Changes() && points < 60 && !t.Failed() {
 					points++
 					for kind := range 3 {
