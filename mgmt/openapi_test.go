@@ -20,6 +20,9 @@ func TestOpenAPI_QueriesAreTrue(t *testing.T) {
 		if r.method != http.MethodGet || r.path == "/api/events" || n.ask("GET", path, "").Code != http.StatusOK {
 			continue
 		}
+		if n.ask("GET", path+"?unknown=x", "").Code == http.StatusBadRequest && r.media&(listOut|pagedOut) == 0 {
+			continue // it refuses all parameters that it does not declare
+		}
 		tried++
 		for query, documented := range map[string]bool{"sort_reverse=x": r.media&(listOut|pagedOut) != 0, "page=0": r.media&pagedOut != 0} {
 			if refused := n.ask("GET", path+"?"+query, "").Code == http.StatusBadRequest; refused != documented {
