@@ -35,7 +35,7 @@ func NeedsLoopbackRange(t testing.TB) {
 // SocketPath returns a path for a Unix socket. One in t.TempDir can be over the limit of about 100 bytes.
 func SocketPath(t testing.TB) string {
 	t.Helper()
-	dir, err := os.MkdirTemp("/tmp", "amqpd-test")
+	dir, err := os.MkdirTemp("/tmp", "amqpd-test") //nolint:usetesting // the path must be short
 	must.OK(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	return filepath.Join(dir, "socket")
