@@ -3,6 +3,9 @@ package clientid
 import (
 	"context"
 	"fmt"
+	"io"
+	"net"
+	"strconv"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -155,4 +158,18 @@ func TestClientLink_AnswersBeforeAPing(t *testing.T) {
 	if _, err := mine.Read(kind[:]); err != nil || linkFrame(kind[0]) != linkPong {
 		t.Errorf("read %v, %v", kind, err)
 	}
+}
+
+func TestClaim_WaitsOnceForAFrozenNode(t *testing.T) {
+	withTwoRegistries(t, func(t *testing.T, _ *parttest.Cluster, a, b *fakeClients) {
+		b.node.Handle(serviceClients, func(_ cluster.Peer, conn net.Conn) { _, _ = io.Copy(io.Discard, conn) })
+		for i, want := range []time.Duration{Timeout, 0, 0, 0, 0, 0} {
+			began := time.Now()
+			a.connect(strconv.Itoa(i))
+			if took := time.Since(began); took != want {
+				t.Errorf("claim %d took %v, want %v", i, took, want)
+			}
+			time.Sleep(time.Second)
+		}
+	})
 }
