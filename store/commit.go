@@ -43,6 +43,8 @@ type committer struct {
 	fatal       func(error)
 	nudge       func() // wakes the compactor; must not block
 
+	outside atomic.Pointer[func() error] // see Store.BeforeWrite
+
 	kicks chan struct{} // signals that a caller is waiting for a commit
 	syncs chan struct{} // signals that the compactor needs a sync, in any mode
 	space chan struct{} // signals that the compactor has freed disk space
@@ -168,6 +170,9 @@ func (c *committer) commit() error {
 			return err
 		}
 		c.upgrade = nil
+	}
+	if err := c.flushOutside(); err != nil {
+		return err
 	}
 	if err := c.write(spans); err != nil {
 		return err
