@@ -34,16 +34,16 @@ help: ## this list
 	@awk -F ':.* ## ' '/^[a-z0-9-]+:.* ## / { printf "make %-16s %s\n", $$1, $$2 }' Makefile
 
 test: fetch-modules tested ## every test that needs only Go
-	@$(MAKE) --no-print-directory -j2 unit-plain unit-race
+	@$(MAKE) --no-print-directory unit-plain
 
 # Cheapest first. The second passes and the system tests mostly wait, so they share the cores.
 suites: fetch lint api tested ## all other checks; as root on Debian it installs what they need
 	test/suites/system-packages
-	@$(MAKE) --no-print-directory -j2 unit-race-rest unit-in-cluster behaviour-4 system
+	@$(MAKE) --no-print-directory -j2 unit-race-rest unit-race unit-in-cluster behaviour-4 system
 	test/suites/all
 
 unit: test ## all Go tests of `make test` and `make suites`, without installing anything
-	@$(MAKE) --no-print-directory -j2 unit-race-rest unit-in-cluster behaviour-4 system
+	@$(MAKE) --no-print-directory -j2 unit-race-rest unit-race unit-in-cluster behaviour-4 system
 
 # Downloads, with retries. The client suites fetch their own dependencies.
 fetch-modules:
@@ -61,12 +61,12 @@ lint: ## gofmt, golangci-lint, vet for macOS and go mod tidy
 api: ## check that every exported Go name of a release still works
 	test/api/check
 
-# The race detector makes a test about six times as expensive, so the packages fall into groups:
-#   CORE    the broker and its concurrent parts. `make test` runs them under the race detector.
+# The race detector makes a test about six times as expensive, so `make test` runs without it, and
+# `make suites` runs the concurrent packages again with it. The packages fall into groups:
+#   CORE    the broker and its concurrent parts: `make unit-race`.
 #   SERIAL  never run under it, because it would find nothing: packages without goroutines, and the
 #           tests in test/, whose broker is another process (except in test/powercut).
-#   others  `make test` runs them without it, and `make suites` again with it. That includes the
-#           store, which checks only a sample of its crash points under the race detector.
+#   others  `make unit-race-rest`. The store checks only a sample of its crash points there.
 #   SYSTEM  need programs other than Go, so only `make suites` runs them.
 CORE = ^amqpd/(broker|protocol|message|exchange|kv|disk|memory|audit|test/powercut)(/|$$)
 SERIAL = ^amqpd/(amqp|policy|queue|schedule|cluster/meta|mirror|test)(/|$$)
@@ -74,7 +74,7 @@ SYSTEM = ^amqpd/test/(containers|manual)$$
 RACING = $$(go list ./... | grep -vE '$(SERIAL)') ./test/powercut
 PLAIN = $$(go list ./... | grep -E '$(SERIAL)' | grep -v powercut) ./store
 # These packages spend most of their time waiting, so they start first and overlap with the others.
-WAITING = ./test/cluster ./test/scale ./test/mirror ./test/abuse ./test/backlog ./test/behaviour ./test/pressure ./test/mqtt
+WAITING = ./broker ./test/cluster ./test/scale ./test/mirror ./test/abuse ./test/backlog ./test/behaviour ./test/pressure ./test/mqtt
 # Vet is part of lint. With cmd/amqpd/default.pgo, the tests of that package would compile everything once more.
 GOTEST = go test -vet=off -pgo=off -timeout $(TEST_TIMEOUT)
 # Go disables cgo if it finds no C compiler, and the race detector needs cgo.
@@ -82,11 +82,11 @@ RACE = $(if $(filter 1,$(shell go env CGO_ENABLED)),-race)
 
 # Without a rate, the publishers of test/mirror take all cores for as long as its faults last. `make system` has none.
 unit-plain:
-	MIRROR_RATE=$(or $(MIRROR_RATE),200) $(GOTEST) -p 4 $(WAITING) $$(go list ./... | grep -vE '$(CORE)|$(SYSTEM)')
-unit-race:
+	MIRROR_RATE=$(or $(MIRROR_RATE),200) $(GOTEST) -p 6 $(WAITING) $$(go list ./... | grep -vE '$(SYSTEM)')
+unit-race: ## the broker and its concurrent parts, under the race detector
 	@test -n "$(RACE)" || echo "No C compiler was found, or cgo is disabled: running without the race detector."
 	$(GOTEST) $(RACE) -parallel 6 $$(go list ./... | grep -E '$(CORE)')
-unit-race-rest: ## the concurrent packages that `make test` runs without the race detector, with it
+unit-race-rest: ## the other concurrent packages, under the race detector
 	$(GOTEST) -race $$(go list ./... | grep -vE '$(CORE)|$(SERIAL)')
 	$(GOTEST) -race -run Beside ./cluster/meta
 
