@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/seqrange"
 	"amqpd/broker/xdeath"
 	"amqpd/exchange"
 	"amqpd/message"
@@ -341,14 +342,14 @@ func (x *transfer) end(t *batch, examined int) (moved int) {
 	for i := range x.picks {
 		p := &x.picks[i]
 		if p.arrived {
-			gone = appendSeq(gone, p.Seq)
+			gone = seqrange.Append(gone, p.Seq)
 			moved++
 			x.failedInRow = 0
 			continue
 		}
-		back = appendSeq(back, p.Seq)
+		back = seqrange.Append(back, p.Seq)
 		if p.partlyDelivered && x.request.Action != TransferCopy {
-			marked = appendSeq(marked, p.Seq)
+			marked = seqrange.Append(marked, p.Seq)
 			x.notePartlyDelivered(p.Seq)
 		}
 		switch {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/seqrange"
 	"amqpd/internal/archive"
 	"amqpd/message"
 	"amqpd/queue"
@@ -227,7 +228,7 @@ func TestBackup_HasRefusedDeadLetters(t *testing.T) {
 	defer m.release(batch)
 	rejected := settled{src: new(source)}
 	from.get(batch, false, func(d queue.Delivery, _ int) bool {
-		rejected.ranges = appendSeq(nil, d.Seq)
+		rejected.ranges = seqrange.Append(nil, d.Seq)
 		return true
 	})
 	from.settle(batch, []settled{rejected}, queue.Discard)

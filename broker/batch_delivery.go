@@ -2,6 +2,7 @@ package broker
 
 import (
 	"amqpd/amqp"
+	"amqpd/broker/internal/seqrange"
 	"amqpd/internal/block"
 	"amqpd/message"
 	"amqpd/queue"
@@ -151,7 +152,7 @@ func (t *batch) deliver(q *localQueue, d *queue.Delivery) {
 		return
 	}
 	if d.Stays {
-		t.written = appendSeq(t.written, d.Seq)
+		t.written = seqrange.Append(t.written, d.Seq)
 	}
 	c.typical = max(len(payload), c.typical-c.typical/8)
 	env, header, body := message.Split(payload)
@@ -179,7 +180,7 @@ func (t *batch) write(q *localQueue, c *consumer, seq uint64, redelivered bool, 
 	o := &c.ch.c.out
 	t.lock(o)
 	if (o.Closed() || c.ch.ended) && !c.NoAck {
-		c.unsent = appendSeq(c.unsent, seq) // requeued when the consumer leaves
+		c.unsent = seqrange.Append(c.unsent, seq) // requeued when the consumer leaves
 		return
 	}
 	var tag uint64

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/seqrange"
 	"amqpd/broker/internal/wire"
 	"amqpd/queue"
 	"amqpd/store"
@@ -288,9 +289,9 @@ func (c *conn) detach(chs []*channel) (l leavingSet) {
 				continue
 			}
 			part := l.of(d.src.queue)
-			part.held = appendSeq(part.held, d.seq)
+			part.held = seqrange.Append(part.held, d.seq)
 			if missed && d.tag >= first {
-				part.unsent = appendSeq(part.unsent, d.seq)
+				part.unsent = seqrange.Append(part.unsent, d.seq)
 			}
 		}
 		*u = unacked{next: u.next}
@@ -323,7 +324,7 @@ func (q *localQueue) leave(t *batch, part *leaving) (last bool) {
 	if q.b.life.held.halting.Load() {
 		q.b.life.held.keep(q, &l)
 	}
-	l.Held, l.Unsent = mergeRanges(l.Held), mergeRanges(l.Unsent)
+	l.Held, l.Unsent = seqrange.Merge(l.Held), seqrange.Merge(l.Unsent)
 	q.core.Leave(t.now, l, &t.fx)
 	t.perform(q)
 	return q.autoDelete && len(part.consumers) > 0 && q.core.Consumers() == 0
@@ -367,7 +368,7 @@ func (b *Broker) requeueHeld() {
 
 // halt requeues held deliveries for the next start, without delivering them.
 func (q *localQueue) halt(t *batch, l *queue.Leaving) {
-	l.Held, l.Unsent = mergeRanges(l.Held), mergeRanges(l.Unsent)
+	l.Held, l.Unsent = seqrange.Merge(l.Held), seqrange.Merge(l.Unsent)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if !q.gone {

@@ -5,6 +5,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/seqrange"
 	"amqpd/mirror"
 	"amqpd/queue"
 	"amqpd/store"
@@ -125,7 +126,7 @@ func (q *localQueue) settleAgain(t *batch, ranges []store.Range, how queue.Settl
 	if len(taken) > 0 {
 		var settle []store.Range
 		for _, seq := range taken {
-			settle = appendSeq(settle, seq)
+			settle = seqrange.Append(settle, seq)
 		}
 		q.core.Settle(t.now, nil, settle, how, &t.fx)
 	}
@@ -217,7 +218,7 @@ func (ch *channel) detachQueues(ids []uint64) {
 	for i := u.first; u.live > 0 && i < len(u.list); i++ {
 		if src := u.list[i].src; src != nil && listed(src.queue) {
 			part := l.of(src.queue)
-			part.held = appendSeq(part.held, u.list[i].seq)
+			part.held = seqrange.Append(part.held, u.list[i].seq)
 			u.remove(i)
 			if src.counted {
 				ch.counted.Add(-1)

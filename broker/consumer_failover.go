@@ -9,6 +9,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/seqrange"
 	"amqpd/broker/internal/timer"
 	"amqpd/policy"
 	"amqpd/queue"
@@ -328,7 +329,7 @@ func (ch *channel) claims() map[*stranded]*claim {
 	for _, d := range ch.unacked.list {
 		if d.src != nil && d.src.stranded != nil {
 			c := claims[d.src.stranded]
-			c.Held, c.Active = appendSeq(c.Held, d.seq), true
+			c.Held, c.Active = seqrange.Append(c.Held, d.seq), true
 		}
 	}
 	for _, r := range ch.failover.recent.list {

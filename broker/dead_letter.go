@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/seqrange"
 	"amqpd/broker/internal/timer"
 	"amqpd/broker/xdeath"
 	"amqpd/exchange"
@@ -131,7 +132,7 @@ func (t *batch) gatherDeadLetters(q *localQueue, fx *queue.Effects) (gone []stor
 			t.deadLetters = slices.Delete(t.deadLetters, first, len(t.deadLetters))
 		}
 	}
-	return without(fx.Settled, persistentSeqs(fx.DeadLetter))
+	return seqrange.Without(fx.Settled, persistentSeqs(fx.DeadLetter))
 }
 
 // sentBefore reports whether a previous leader or an earlier run of this node may have already sent
@@ -241,7 +242,7 @@ func (q *localQueue) conclude(t *batch, letters []deadLetter) {
 // forget removes finished dead letters from the store or, if they are still entries, from the queue
 // and its replicas. REQUIRES mu.
 func (q *localQueue) forget(t *batch, gone []store.Range) {
-	gone = mergeRanges(gone)
+	gone = seqrange.Merge(gone)
 	switch {
 	case q.gone: // deleted with the queue, or now the next leader's job
 	case q.b.cluster != nil, q.core.Letters() > 0:

@@ -11,6 +11,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/seqrange"
 	"amqpd/cluster"
 	"amqpd/internal/budget"
 	"amqpd/protocol/amqp091"
@@ -342,7 +343,7 @@ func TestAckWriter_PostponesEarlyOnlyForOthers(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			b := &Broker{node: peer.New(peer.Options{})}
 			s, began := newAckWriter(b, nil), time.Now()
-			w := queueWait{queue: 1, numbers: appendSeq(nil, 1), replicas: newRemoteAcks(nil)}
+			w := queueWait{queue: 1, numbers: seqrange.Append(nil, 1), replicas: newRemoteAcks(nil)}
 			if others {
 				s.add(pendingAck{upTo: 2, size: 1})
 			}

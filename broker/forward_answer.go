@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"amqpd/broker/internal/seqrange"
 	"amqpd/store"
 )
 
@@ -187,7 +188,7 @@ func (s *ackWriter) await(list []pendingAck) bool {
 	}
 	for _, m := range a.passedOn {
 		if !s.b.awaitAll(m.acks, nil) {
-			a.unknown = appendSeq(a.unknown, m.number)
+			a.unknown = seqrange.Append(a.unknown, m.number)
 		} else if m.acks.refused(m.msg) {
 			a.refused = append(a.refused, m.number)
 		}

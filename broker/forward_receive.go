@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/seqrange"
 	"amqpd/broker/internal/wire"
 	"amqpd/cluster"
 	"amqpd/internal/block"
@@ -292,7 +293,7 @@ func (in *receiver) awaitReplicas(q *localQueue, first int32) {
 		return
 	}
 	for i := first; i >= 0; i = t.links[i].next {
-		w.numbers = appendSeq(w.numbers, in.numbers[t.links[i].msg])
+		w.numbers = seqrange.Append(w.numbers, in.numbers[t.links[i].msg])
 	}
 	in.waits = append(in.waits, w)
 	q.armLeader(t.now)
@@ -306,7 +307,7 @@ func (in *receiver) pendingAck() pendingAck {
 	for i := range t.msgs {
 		switch m := &t.msgs[i]; {
 		case m.nodeDown:
-			a.unknown = appendSeq(a.unknown, in.numbers[i])
+			a.unknown = seqrange.Append(a.unknown, in.numbers[i])
 		case m.refused:
 			a.refused = append(a.refused, in.numbers[i])
 		}

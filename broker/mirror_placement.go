@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/seqrange"
 	"amqpd/cluster/meta"
 	"amqpd/mirror"
 	"amqpd/policy"
@@ -274,7 +275,7 @@ func (q *localQueue) dropTransient(t *batch) {
 	var gone []store.Range
 	for e := range q.core.Entries() {
 		if e.Pos.Transient() {
-			gone = appendSeq(gone, e.Seq)
+			gone = seqrange.Append(gone, e.Seq)
 		}
 	}
 	q.core.Drop(gone, &t.fx)
