@@ -11,6 +11,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/auth"
+	"amqpd/broker/internal/refuse"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
 	"amqpd/internal/budget"
@@ -87,7 +88,7 @@ func (a *Agent) withChannel(f func(ch *channel) error) error {
 	c.out.Mu.Lock()
 	ch.reportLocked(a.vhost)
 	c.out.Mu.Unlock()
-	return a.clientError(definitionsError(0, err))
+	return a.clientError(refuse.Definitions(0, err))
 }
 
 // clientError converts err to nil, an *amqp.Error, or the reason why the cluster could not commit.

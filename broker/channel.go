@@ -2,14 +2,12 @@ package broker
 
 import (
 	"errors"
-	"fmt"
 	"strings"
 	"sync/atomic"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/refuse"
 	"amqpd/cluster"
-	"amqpd/cluster/meta"
-	"amqpd/policy"
 	"amqpd/protocol"
 )
 
@@ -160,9 +158,7 @@ func stripLines(name string) string {
 var errQueueGone = errors.New("queue is gone")
 
 // resource names a queue or exchange in RabbitMQ's wording, for error texts.
-func resource(kind, vhost, name string) string {
-	return fmt.Sprintf("%s '%s' in vhost '%s'", kind, name, vhost)
-}
+func resource(kind, vhost, name string) string { return refuse.Resource(kind, vhost, name) }
 
 // noQueue returns the 404 for a missing queue.
 func (c *conn) noQueue(id amqp.MethodID, name string) *amqp.Error {
@@ -174,59 +170,10 @@ func (c *conn) noExchange(id amqp.MethodID, name string) *amqp.Error {
 	return amqp.NotFound(id, "no %s", resource("exchange", c.vhost.name, name))
 }
 
-// vhostDeleted returns the 320 for a connection whose virtual host was deleted (amqp-behaviour §1.8).
-func vhostDeleted(name string) *amqp.Error {
-	return amqp.ConnectionForced("vhost '%s' is deleted", name)
-}
-
-// queueLimit returns the 406 for a declare that exceeds a virtual host's queue limit (amqp-behaviour
-// §4.1).
-func queueLimit(id amqp.MethodID, vhost, name string, limit int64) *amqp.Error {
-	return amqp.PreconditionFailed(id, "cannot declare queue '%s': queue limit in vhost '%s' (%d) is reached", name, vhost, limit)
-}
-
-// definitionsError converts an error of package meta to the error for the client, and returns other
-// errors unchanged. Handlers check before they propose, but another client may get in between. The
-// client then gets the error that the check would have given.
-func definitionsError(id amqp.MethodID, err error) error {
-	var e *meta.Error
-	if !errors.As(err, &e) {
-		return err
-	}
-	switch e.Err {
-	case meta.ErrNotFound:
-		if e.Kind == "vhost" { // the connection is about to be closed with the same error
-			return vhostDeleted(e.Name)
-		}
-		return amqp.NotFound(id, "no %s", e.Object())
-	case meta.ErrExists:
-		return amqp.PreconditionFailed(id, "%s already exists", e.Object())
-	case meta.ErrInUse:
-		return amqp.PreconditionFailed(id, "%s in use", e.Object())
-	case meta.ErrLimit:
-		return queueLimit(id, e.Vhost, e.Name, e.Limit)
-	case meta.ErrReserved:
-		return amqp.AccessRefused(id, "operation not permitted on %s", e.Object())
-	case meta.ErrChanged:
-		return amqp.PreconditionFailed(id, "%s was changed concurrently", e.Object())
-	case meta.ErrInvalid: // for example, arguments that are nested too deeply
-		return amqp.PreconditionFailed(id, "%s", e.Error())
-	}
-	return err
-}
-
 // locked returns the 405 for another connection's exclusive queue (amqp-behaviour §4.6).
 func locked(id amqp.MethodID, q *queueRef) *amqp.Error {
 	return amqp.ResourceLocked(id, "cannot obtain exclusive access to locked %s. It could be originally declared on "+
 		"another connection or the exclusive property value does not match that of the original declaration.", q.resource())
-}
-
-// argumentError converts an invalid argument to the error for the client.
-func argumentError(id amqp.MethodID, ae *policy.ArgumentError, resource string) *amqp.Error {
-	if ae.Code == amqp.CodeInternalError {
-		return amqp.InternalError()
-	}
-	return amqp.NewError(ae.Code, id, "%s", ae.Text(resource))
 }
 
 // commitFailure returns the reason why the cluster could not commit a change, or nil if err is some

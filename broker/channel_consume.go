@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/refuse"
 	"amqpd/message"
 	"amqpd/policy"
 	"amqpd/protocol"
@@ -71,7 +72,7 @@ func (ch *channel) consumeNamed(m *amqp.BasicConsume, name string) error {
 		return err
 	}
 	if ae := policy.CheckConsumerArguments(q.kind, m.Arguments); ae != nil {
-		return argumentError(id, ae, q.resource())
+		return refuse.Argument(id, ae, q.resource())
 	}
 	if q.stream != nil {
 		return ch.consumeStreams(m, []*queueRef{q}, "", q.resource())

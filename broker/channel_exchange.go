@@ -5,6 +5,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/refuse"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
 	"amqpd/policy"
@@ -67,7 +68,7 @@ func (ch *channel) newExchange(x exchange.Exchange) error {
 		return exchange.ReservedName(x.Name)
 	}
 	if ae := policy.CheckExchangeArguments(x.Arguments); ae != nil {
-		return argumentError(id, ae, resource("exchange", c.vhost.name, x.Name))
+		return refuse.Argument(id, ae, resource("exchange", c.vhost.name, x.Name))
 	}
 	if v, ok := x.Arguments.Get("alternate-exchange"); ok {
 		alternate, _ := v.Str()

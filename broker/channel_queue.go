@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/refuse"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
 	"amqpd/policy"
@@ -73,7 +74,7 @@ func (ch *channel) queueDeclare(m *amqp.QueueDeclare) error {
 	m.Arguments = policy.WithoutUndefinedType(m.Arguments)
 	switch {
 	case name == "":
-		if e := generatedNameRefusal(id, m.Arguments); e != nil {
+		if e := refuse.GeneratedName(id, m.Arguments); e != nil {
 			return e
 		}
 		name = randomName("amq.gen-")
@@ -147,15 +148,6 @@ func (ch *channel) declared(q *queueRef, noWait bool) (alive bool, err error) {
 	})
 }
 
-// generatedNameRefusal returns an error if the queue type in args cannot be server-named.
-func generatedNameRefusal(id amqp.MethodID, args amqp.Table) *amqp.Error {
-	kind, err := policy.KindOf(args)
-	if err == nil && kind != policy.Classic {
-		return amqp.PreconditionFailed(id, "Cannot declare a server-named queue for type %s", kind.ModuleName())
-	}
-	return nil
-}
-
 // equivalent compares a declare with the existing queue (amqp-behaviour §4.2).
 func (ch *channel) equivalent(q *queueRef, m *amqp.QueueDeclare) error {
 	const id = amqp.MethodQueueDeclare
@@ -216,7 +208,7 @@ func (c *conn) checkNewQueue(m *amqp.QueueDeclare, name string) (q meta.Queue, e
 	res := resource("queue", c.vhost.name, name)
 	args := c.vhost.withDefaultType(m)
 	if limit, full := c.vhost.queueLimit(); full {
-		return q, queueLimit(id, c.vhost.name, name, limit)
+		return q, refuse.QueueLimit(id, c.vhost.name, name, limit)
 	}
 	if e := c.b.queueCap(name); e != nil {
 		return q, e
@@ -226,15 +218,15 @@ func (c *conn) checkNewQueue(m *amqp.QueueDeclare, name string) (q meta.Queue, e
 	}
 	kind, err := policy.KindOf(args)
 	if err != nil {
-		return q, kindError(id, err, res)
+		return q, refuse.Kind(id, err, res)
 	}
 	if !c.b.allowsQueueType(kind) {
 		return q, amqp.PreconditionFailed(id, "cannot declare %s: queues of type '%s' are disabled on this node", res, kind)
 	}
 	if ae := policy.CheckArguments(kind, args); ae != nil {
-		return q, argumentError(id, ae, res)
+		return q, refuse.Argument(id, ae, res)
 	}
-	if e := kindProperties(id, kind, m, res); e != nil {
+	if e := refuse.KindProperties(id, kind, m, res); e != nil {
 		return q, e
 	}
 	if err := c.takeQuota(id, quotaDefinitions, memoryOfQueue(kind.String(), name, args), m.Exclusive); err != nil {
@@ -256,7 +248,7 @@ func (b *Broker) allowsQueueType(kind policy.Kind) bool {
 // permissions to use them.
 func (c *conn) mayDeadLetter(id amqp.MethodID, args amqp.Table, queue string) error {
 	if ae := policy.CheckDeadLetterExchange(args); ae != nil {
-		return argumentError(id, ae, resource("queue", c.vhost.name, queue))
+		return refuse.Argument(id, ae, resource("queue", c.vhost.name, queue))
 	}
 	for _, argument := range [...]string{"x-dead-letter-exchange", "x-prepare-check-exchange"} {
 		v, ok := args.Get(argument)
@@ -269,31 +261,6 @@ func (c *conn) mayDeadLetter(id amqp.MethodID, args amqp.Table, queue string) er
 		}
 		if e := c.authorize(id, write, "exchange", name); e != nil {
 			return e
-		}
-	}
-	return nil
-}
-
-// kindError returns the client's error for an invalid queue type.
-func kindError(id amqp.MethodID, err error, resource string) *amqp.Error {
-	var ae *policy.ArgumentError
-	if errors.As(err, &ae) {
-		return argumentError(id, ae, resource)
-	}
-	return amqp.InternalError()
-}
-
-// kindProperties rejects the properties that only classic queues can have.
-func kindProperties(id amqp.MethodID, kind policy.Kind, m *amqp.QueueDeclare, resource string) *amqp.Error {
-	if kind == policy.Classic {
-		return nil
-	}
-	for _, p := range []struct {
-		name string
-		bad  bool
-	}{{"auto-delete", m.AutoDelete}, {"exclusive-owner", m.Exclusive}, {"non-durable", !m.Durable}} {
-		if p.bad {
-			return amqp.PreconditionFailed(id, "invalid property '%s' for %s", p.name, resource)
 		}
 	}
 	return nil
@@ -443,7 +410,7 @@ func changedArguments(by *conn, q *queueRef, set amqp.Table, remove []string) (m
 		return c, err
 	}
 	if ae := policy.CheckArguments(q.kind, args); ae != nil {
-		return c, argumentError(id, ae, q.resource())
+		return c, refuse.Argument(id, ae, q.resource())
 	}
 	return c, nil
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/refuse"
 	"amqpd/cluster/meta"
 	"amqpd/protocol"
 	"amqpd/store"
@@ -32,7 +33,7 @@ func TestDefinitionsError_EveryReason(t *testing.T) {
 		e := object
 		e.Err = why
 		var got *amqp.Error
-		if err := definitionsError(amqp.MethodQueueDeclare, &meta.BatchError{Err: &e}); !errors.As(err, &got) {
+		if err := refuse.Definitions(amqp.MethodQueueDeclare, &meta.BatchError{Err: &e}); !errors.As(err, &got) {
 			if want != "" {
 				t.Errorf("%v: %v is no answer", why, err)
 			}
@@ -40,7 +41,7 @@ func TestDefinitionsError_EveryReason(t *testing.T) {
 			t.Errorf("%v: %v (hard: %t), want %s", why, got, got.Hard, want)
 		}
 	}
-	gone := definitionsError(amqp.MethodQueueDeclare, &meta.Error{Err: meta.ErrNotFound, Kind: "vhost", Name: "v"})
+	gone := refuse.Definitions(amqp.MethodQueueDeclare, &meta.Error{Err: meta.ErrNotFound, Kind: "vhost", Name: "v"})
 	if got := gone.Error(); got != "320 CONNECTION_FORCED - vhost 'v' is deleted" {
 		t.Errorf("a virtual host that is not there: %s", got)
 	}

@@ -14,6 +14,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker/auth"
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/refuse"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
 	"amqpd/internal/quota"
@@ -219,7 +220,7 @@ func (c *conn) authorize(id amqp.MethodID, access auth.Access, kind, name string
 func (v *vhost) refusal(id amqp.MethodID, err error) *amqp.Error {
 	_, there := v.b.state.View().Vhost(v.name)
 	if !there || v.b.vhost(v.name) != v {
-		return vhostDeleted(v.name)
+		return refuse.VhostDeleted(v.name)
 	}
 	return amqp.AccessRefused(id, "%s", err.Error())
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/refuse"
 	"amqpd/broker/internal/wire"
 	"amqpd/internal/block"
 	"amqpd/protocol"
@@ -194,7 +195,7 @@ func (ch *channel) Do(m amqp.Method) error {
 		ch.send(notice{id: noticeNotLeader})
 		err = nil
 	}
-	return ch.endMethod(false, definitionsError(id, err))
+	return ch.endMethod(false, refuse.Definitions(id, err))
 }
 
 func (ch *channel) Close() {

@@ -7,6 +7,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker/internal/clientid"
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/refuse"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
 	"amqpd/protocol"
@@ -152,7 +153,7 @@ func (n *namedClient) changeQueue(id amqp.MethodID, name string, change func(*qu
 	c.batch.tick()
 	err := change(c.findQueue(name))
 	if c.batch.flush(); err != nil {
-		return c.clientError(definitionsError(id, err))
+		return c.clientError(refuse.Definitions(id, err))
 	}
 	return nil
 }
@@ -178,7 +179,7 @@ func (n *namedClient) mayListen(queue, source, key string) error {
 	case !isTopic(x):
 		return amqp.PreconditionFailed(id, "%s is not a topic exchange", resource("exchange", c.vhost.name, source))
 	}
-	return definitionsError(id, meta.CheckLongKey(c.vhost.name, key))
+	return refuse.Definitions(id, meta.CheckLongKey(c.vhost.name, key))
 }
 
 func (n *namedClient) Unlisten(source, key string) {

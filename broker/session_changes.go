@@ -7,6 +7,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/reaper"
+	"amqpd/broker/internal/refuse"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
 	"amqpd/protocol"
@@ -94,7 +95,7 @@ func (s *subscriptionChanges) Commit() error {
 	err := c.b.changeBindings(c.batch, s.commands)
 	c.batch.flush()
 	if err != nil {
-		return c.clientError(definitionsError(amqp.MethodQueueBind, err))
+		return c.clientError(refuse.Definitions(amqp.MethodQueueBind, err))
 	}
 	return nil
 }

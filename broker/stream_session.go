@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/refuse"
 	"amqpd/broker/internal/streamread"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
@@ -64,7 +65,7 @@ func (s *streamSession) run(f func() error) error {
 		}
 		return err
 	}
-	return s.control.endMethod(false, definitionsError(0, err))
+	return s.control.endMethod(false, refuse.Definitions(0, err))
 }
 
 // findStream returns the stream with the given name. A queue of another type counts as missing.

@@ -6,6 +6,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/refuse"
 	"amqpd/broker/internal/streamread"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
@@ -160,7 +161,7 @@ func (ch *channel) consumeSuper(m *amqp.BasicConsume, name string) (is bool, err
 	}
 	res := resource("queue", c.vhost.name, name)
 	if ae := policy.CheckConsumerArguments(policy.Stream, m.Arguments); ae != nil {
-		return true, argumentError(id, ae, res)
+		return true, refuse.Argument(id, ae, res)
 	}
 	return true, ch.consumeStreams(m, refs, name, res)
 }
