@@ -11,6 +11,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/auth"
+	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/refuse"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
@@ -56,7 +57,7 @@ func (b *Broker) As(who Actor, vhost string) (*Agent, error) {
 	if who.Operator {
 		return &Agent{b: b, vhost: v, user: auth.User{Name: who.User}, who: who}, nil
 	}
-	u, ok := directory{b.state}.User(who.User)
+	u, ok := defs.Directory{State: b.state}.User(who.User)
 	if !ok {
 		return nil, amqp.AccessRefused(0, "access to vhost '%s' refused for user '%s'", vhost, who.User)
 	}

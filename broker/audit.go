@@ -8,6 +8,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/auth"
+	"amqpd/broker/internal/defs"
 	"amqpd/cluster/meta"
 	"amqpd/policy"
 )
@@ -68,7 +69,7 @@ func (b *Broker) auditChange(who Actor, c meta.Command, names *meta.View, r *met
 		}
 		return
 	}
-	level, changed := auditLevel(r)
+	level, changed := defs.AuditLevel(r)
 	if !changed && len(r.Placed)+len(r.Nodes) > 0 { // automatic placement changes are frequent
 		changed = true
 		if who == nodeActor {
@@ -78,40 +79,10 @@ func (b *Broker) auditChange(who Actor, c meta.Command, names *meta.View, r *met
 	if !changed || !b.initial.Audit.Enabled(context.Background(), level) {
 		return
 	}
-	for _, c := range flatten(c, r.Passed) {
-		d := describe(c, names)
+	for _, c := range defs.Flatten(c, r.Passed) {
+		d := defs.Describe(c, names)
 		b.audit(level, AuditEvent{Actor: who, Action: d.Action, Vhost: d.Vhost, Object: d.Object, Detail: d.Detail})
 	}
-}
-
-// auditLevel returns info for a persistent change and debug for a change to transient objects only.
-// changed is false if the command had no effect.
-func auditLevel(r *meta.Result) (level slog.Level, changed bool) {
-	objects, durable := 0, 0
-	for _, q := range r.Redefined {
-		objects++
-		durable += oneIf(q.Durable)
-	}
-	for _, o := range []*meta.Objects{&r.Added, &r.Removed} {
-		objects += len(o.Exchanges) + len(o.Queues) + len(o.Bindings)
-		durable += len(o.Vhosts) + len(o.Users)
-		for _, x := range o.Exchanges {
-			durable += oneIf(x.Durable)
-		}
-		for _, q := range o.Queues {
-			durable += oneIf(q.Durable)
-		}
-		for _, k := range o.Bindings {
-			durable += oneIf(k.Durable())
-		}
-	}
-	switch {
-	case durable > 0:
-		return slog.LevelInfo, true
-	case objects > 0:
-		return slog.LevelDebug, true
-	}
-	return slog.LevelInfo, len(r.Changes) > 0
 }
 
 // oneIf returns 1 for true and 0 for false.

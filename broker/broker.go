@@ -16,6 +16,7 @@ import (
 	"amqpd/broker/auth"
 	"amqpd/broker/internal/backup"
 	"amqpd/broker/internal/clientid"
+	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/job"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/reaper"
@@ -156,8 +157,8 @@ func Open(o Options) (*Broker, error) {
 	b.clients = clientid.New(b.node, clientHost{b})
 	b.stats.changes.epoch.Store(1)
 	b.stats.logins.counts = []LoginCounts{{Protocol: "amqp091"}, {Protocol: "http"}}
-	b.access.authenticator = auth.NewAuthenticator(directory{b.state}, auth.Options{LoopbackUsers: o.LoopbackUsers})
-	b.access.authorizer = auth.NewAuthorizer(directory{b.state})
+	b.access.authenticator = auth.NewAuthenticator(defs.Directory{State: b.state}, auth.Options{LoopbackUsers: o.LoopbackUsers})
+	b.access.authorizer = auth.NewAuthorizer(defs.Directory{State: b.state})
 	var err error
 	b.store, err = store.Open(store.Options{
 		Dir: o.DataDir, Sync: o.Sync, SegmentSize: o.SegmentSize, TransientMemory: o.TransientMemory,

@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
@@ -163,8 +164,8 @@ func (b *Broker) clusterConfig() cluster.Config {
 		ID: b.node.ID(), Name: b.initial.NodeName, Version: b.Version(), Dir: b.consensusDir(), Log: b.log, Fatal: b.initial.Fatal,
 		Features: b.announcedFeatures(), Failover: b.failover(),
 		Register: func(process uint64) []byte {
-			e := raftEntry{command: meta.RegisterNode{ID: b.node.ID(), Name: b.initial.NodeName, Process: process, Witness: b.initial.Witness, Lost: b.peers.mayHaveLostData}}
-			return e.encode()
+			e := defs.Entry{Command: meta.RegisterNode{ID: b.node.ID(), Name: b.initial.NodeName, Process: process, Witness: b.initial.Witness, Lost: b.peers.mayHaveLostData}}
+			return e.Encode()
 		},
 		Found: uint64(mark),
 		Durable: func() uint64 {
@@ -177,8 +178,8 @@ func (b *Broker) clusterConfig() cluster.Config {
 		},
 		Restored: func() { b.peers.mayHaveLostData, b.peers.outdated = true, true },
 		Fence: func(id string, process uint64) []byte {
-			e := raftEntry{command: meta.FenceNode{ID: id, Process: process}}
-			return e.encode()
+			e := defs.Entry{Command: meta.FenceNode{ID: id, Process: process}}
+			return e.Encode()
 		},
 		Changed: func() {
 			if b.node.Serving() {
@@ -293,7 +294,7 @@ func (b *Broker) bootstrap(own *meta.State, w io.Writer) error {
 		b.auditChange(firstStartActor, c, own.View(), &result)
 		b.logFirstStart(own.View())
 	}
-	return writeDefinitions(w, own.View())
+	return defs.WriteSnapshot(w, own.View())
 }
 
 // queueByID returns the queue with the given ID, or nil.

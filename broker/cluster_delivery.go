@@ -1,14 +1,9 @@
 package broker
 
 import (
-	"log/slog"
-	"maps"
-	"slices"
-
-	"amqpd/amqp"
+	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
-	"amqpd/policy"
 )
 
 // Retries, delays, deduplication, groups and prepared messages need log entries that earlier releases
@@ -24,29 +19,7 @@ func (b *Broker) checkDelivery(who Actor, c meta.Command) error {
 	if _, imported := c.(meta.Merge); b.hasDelivery() || imported && who == nodeActor {
 		return nil
 	}
-	for _, c := range flatten(c, nil) {
-		var names []string
-		var args amqp.Table
-		var object string
-		switch c := c.(type) {
-		case meta.PutQueue:
-			if _, exists := b.state.View().Queue(c.Queue.Vhost, c.Queue.Name); !exists {
-				args, object = c.Queue.Arguments, resource("queue", c.Queue.Vhost, c.Queue.Name)
-			}
-		case meta.SetQueueArguments:
-			args, object = c.Set, resource("queue", c.Vhost, c.Name)
-		case meta.PutPolicy:
-			names, object = slices.Sorted(maps.Keys(c.Policy.Definition)), resource("policy", c.Policy.Vhost, c.Policy.Name)
-		}
-		for _, f := range args {
-			names = append(names, f.Key)
-		}
-		if i := slices.IndexFunc(names, policy.IsDelivery); i >= 0 {
-			return amqp.PreconditionFailed(amqp.MethodQueueDeclare, "invalid arg '%s' for %s: it needs all nodes of the cluster to be upgraded",
-				names[i], object)
-		}
-	}
-	return nil
+	return defs.CheckNoDelivery(b.state.View(), c)
 }
 
 // reconfigureQueues applies a change of hasDelivery to the queues that this node leads.
@@ -63,26 +36,5 @@ func (b *Broker) reconfigureQueues(t *batch) {
 	b.definitions.Unlock()
 	for _, q := range queues {
 		q.configure(t)
-	}
-}
-
-// logIgnoredValues warns of stored arguments and policy keys that have no effect because they are invalid.
-func (b *Broker) logIgnoredValues() {
-	tell := func(object, why string) {
-		b.log.Warn("ignoring a stored value that is invalid", slog.String("object", object), slog.String("why", why))
-	}
-	view := b.state.View()
-	for v := range view.Vhosts() {
-		for q := range view.Queues(v.Name) {
-			_, ignored := policy.Usable(kindOf(q.Arguments), q.Arguments)
-			for _, bad := range ignored {
-				tell(resource("queue", v.Name, q.Name), bad.Text("the queue"))
-			}
-		}
-		for _, p := range slices.Concat(view.Policies(v.Name), view.OperatorPolicies(v.Name)) {
-			for _, fault := range p.Definition.Ignored() {
-				tell(resource("policy", v.Name, p.Name), fault)
-			}
-		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
@@ -26,15 +27,15 @@ func (b *Broker) failover() *cluster.Failover {
 		Feature: peer.FeatureQuickFailover.String(), ExpireAfter: b.initial.NetTickTime,
 		Used: func() bool { return b.state.View().UsesSplitFence() },
 		Suspend: func(id string, process uint64) []byte {
-			e := raftEntry{command: meta.SuspendNode{ID: id, Process: process}}
-			return e.encode()
+			e := defs.Entry{Command: meta.SuspendNode{ID: id, Process: process}}
+			return e.Encode()
 		},
 		Expire: func(id string, process uint64) []byte {
 			if !b.state.View().HoldsTransient(id, process) {
 				return nil
 			}
-			e := raftEntry{command: meta.ExpireNode{ID: id, Process: process}}
-			return e.encode()
+			e := defs.Entry{Command: meta.ExpireNode{ID: id, Process: process}}
+			return e.Encode()
 		},
 	}
 }

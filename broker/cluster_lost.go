@@ -1,8 +1,6 @@
 package broker
 
 import (
-	"strings"
-
 	"amqpd/amqp"
 	"amqpd/cluster/meta"
 )
@@ -47,13 +45,4 @@ func (q *queueRef) errHomeDown(id amqp.MethodID, node string) error {
 		why = ": the queue's only replica was lost with that node"
 	}
 	return amqp.NotFound(id, "home node '%s' of durable %s is down or inaccessible%s", b.node.NameOf(node), q.resource(), why)
-}
-
-// describe is meta.Describe with a node's name in place of its ID.
-func describe(c meta.Command, view *meta.View) meta.Description {
-	d := meta.Describe(c)
-	if n, known := view.Node(d.Object); known && strings.HasPrefix(d.Action, "node.") {
-		d.Object = view.NameOf(n)
-	}
-	return d
 }

@@ -3,6 +3,7 @@ package broker
 import (
 	"testing"
 
+	"amqpd/broker/internal/defs"
 	"amqpd/cluster/meta"
 )
 
@@ -17,7 +18,7 @@ func TestDescribe_NamesNodes(t *testing.T) {
 		"ID":      {meta.DeleteUser{Name: "ID"}},
 	} {
 		for _, c := range commands {
-			if got := describe(c, s.View()).Object; got != want {
+			if got := defs.Describe(c, s.View()).Object; got != want {
 				t.Errorf("%T is about %q, want %q", c, got, want)
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/defs"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/disk"
@@ -183,11 +184,11 @@ func TestLossIsToldByALaterStart(t *testing.T) {
 	var told []bool
 	alone := errors.New("nobody is there")
 	o := Options{DataDir: "data", SegmentSize: 64 << 10, FS: fs.Crash(func(n int) int { return n - 1 }), Sync: store.SyncInterval, Join: func(c cluster.Config) (Cluster, error) {
-		e, err := decodeEntry(c.Register(1))
+		e, err := defs.DecodeEntry(c.Register(1))
 		if err != nil {
 			t.Fatal(err)
 		}
-		told = append(told, e.command.(meta.RegisterNode).Lost)
+		told = append(told, e.Command.(meta.RegisterNode).Lost)
 		return nil, alone
 	}}
 	for _, sync := range []store.SyncMode{store.SyncInterval, store.SyncAlways} {

@@ -7,6 +7,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/auth"
+	"amqpd/broker/internal/defs"
 	"amqpd/internal/socket"
 	"amqpd/protocol"
 	"amqpd/protocol/amqp091"
@@ -59,7 +60,7 @@ func (c localConn) Login(string, []byte) error {
 	user := auth.User{Name: localUser, Tags: []string{"impersonator"}}
 	if c.user != "" {
 		var exists bool
-		if user, exists = (directory{c.b.state}).User(c.user); !exists {
+		if user, exists = (defs.Directory{State: c.b.state}).User(c.user); !exists {
 			return amqp.AccessRefused(0, "no user '%s'", c.user)
 		}
 	}

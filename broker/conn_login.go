@@ -173,33 +173,6 @@ const (
 	read      = auth.Read
 )
 
-// directory exposes the users and permissions in the definitions to package auth.
-type directory struct{ state *meta.State }
-
-func (d directory) User(name string) (auth.User, bool) {
-	u, ok := d.state.View().User(name)
-	if !ok {
-		return auth.User{}, false
-	}
-	return auth.User{Name: u.Name, PasswordHash: u.PasswordHash, HashingAlgorithm: u.HashingAlgorithm, Tags: u.Tags}, true
-}
-
-func (d directory) Permission(user, vhost string) (auth.Permission, bool) {
-	p, ok := d.state.View().Permission(user, vhost)
-	if !ok {
-		return auth.Permission{}, false
-	}
-	return auth.Permission{Configure: p.Configure, Write: p.Write, Read: p.Read}, true
-}
-
-func (d directory) TopicPermissions(user, vhost string) []auth.TopicPermission {
-	var out []auth.TopicPermission
-	for p := range d.state.View().TopicPermissions(user, vhost) {
-		out = append(out, auth.TopicPermission{Exchange: p.Exchange, Write: p.Write, Read: p.Read})
-	}
-	return out
-}
-
 // authorize checks the user's permission for a resource. Results are cached until permissions change.
 func (c *conn) authorize(id amqp.MethodID, access auth.Access, kind, name string) *amqp.Error {
 	if c.login.operator {

@@ -1,11 +1,11 @@
 package broker
 
 import (
-	"slices"
 	"sync"
 	"sync/atomic"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/store"
@@ -156,7 +156,7 @@ func (b *Broker) decide(c meta.Command) (meta.Result, store.LSN, error) {
 // propose checks a command against the node's limits, adds matching policies and commits it. owner is
 // the connection that declares an exclusive queue, or nil.
 func (b *Broker) propose(t *batch, c meta.Command, owner *conn) (followUp, error) {
-	for _, c := range flatten(c, nil) {
+	for _, c := range defs.Flatten(c, nil) {
 		if err := b.checkProtection(c); err != nil {
 			return followUp{}, err
 		}
@@ -190,25 +190,6 @@ func (b *Broker) propose(t *batch, c meta.Command, owner *conn) (followUp, error
 		return followUp{}, err
 	}
 	return b.definitions.agreement.propose(proposal{who: t.who, command: c, owner: owner})
-}
-
-// flatten returns the commands of a Batch or Merge, without those at the indexes in passed. Any other
-// command is returned by itself.
-func flatten(c meta.Command, passed []int) []meta.Command {
-	switch c := c.(type) {
-	case meta.Batch:
-		return c.Commands
-	case meta.Merge:
-		if len(passed) == 0 {
-			return c.Commands
-		}
-		rest, from := make([]meta.Command, 0, len(c.Commands)), 0
-		for _, i := range passed {
-			rest, from = append(rest, c.Commands[from:i]...), i+1
-		}
-		return append(rest, c.Commands[from:]...)
-	}
-	return []meta.Command{c}
 }
 
 // follow updates routers, queues and connections after a change of definitions. owner is the
@@ -247,19 +228,11 @@ func (b *Broker) follow(owner *conn, command meta.Command, result *meta.Result, 
 	}
 	b.postponed.take(t)
 	b.release(t)
-	if changesAccess(result) {
+	if defs.ChangesAccess(result) {
 		b.access.epoch.Add(1)
 	}
 	b.notifyChange(result)
 	return todo
-}
-
-// changesAccess reports whether a change may affect permissions.
-func changesAccess(r *meta.Result) bool {
-	return len(r.Added.Users)+len(r.Removed.Users)+len(r.Removed.Vhosts) > 0 ||
-		slices.ContainsFunc(r.Settings, func(s meta.Setting) bool {
-			return s.Kind == "user" || s.Kind == "permission" || s.Kind == "topic-permission"
-		})
 }
 
 // add starts new virtual hosts, exchanges, queues and bindings. by holds the policies that the

@@ -3,14 +3,11 @@ package broker
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
-	"iter"
-	"slices"
 	"sync"
 
+	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 )
@@ -32,28 +29,6 @@ type raftAgreement struct {
 	waiting map[uint64]*pendingProposal // guarded by mu: this node's open proposals, by serial
 }
 
-// raftEntry is a command in the Raft log.
-type raftEntry struct {
-	process uint64 // with serial, identifies the proposal; 0 if no caller waits
-	serial  uint64
-	command meta.Command
-}
-
-func (e *raftEntry) encode() []byte {
-	b := binary.BigEndian.AppendUint64(nil, e.process)
-	b = binary.BigEndian.AppendUint64(b, e.serial)
-	return append(b, meta.Encode(e.command)...)
-}
-
-func decodeEntry(b []byte) (e raftEntry, err error) {
-	if len(b) < 16 {
-		return e, errors.New("too short")
-	}
-	e.process, e.serial = binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])
-	e.command, err = meta.Decode(b[16:])
-	return e, err
-}
-
 // pendingProposal is a proposal of this node whose caller is waiting for the result.
 type pendingProposal struct {
 	proposal
@@ -69,13 +44,13 @@ func (a *raftAgreement) propose(p proposal) (followUp, error) {
 	w := &pendingProposal{proposal: p, endWait: cancel}
 	a.mu.Lock()
 	a.serial++
-	e := raftEntry{process: a.process, serial: a.serial, command: p.command}
-	a.waiting[e.serial] = w
+	e := defs.Entry{Process: a.process, Serial: a.serial, Command: p.command}
+	a.waiting[e.Serial] = w
 	a.mu.Unlock()
-	_, err := a.b.cluster.Propose(ctx, e.encode())
+	_, err := a.b.cluster.Propose(ctx, e.Encode())
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	delete(a.waiting, e.serial)
+	delete(a.waiting, e.Serial)
 	if w.decided { // possibly just as the timeout expired
 		return w.todo, w.err
 	}
@@ -84,7 +59,7 @@ func (a *raftAgreement) propose(p proposal) (followUp, error) {
 
 // Apply implements cluster.Machine.
 func (a *raftAgreement) Apply(index uint64, data []byte) any {
-	e, err := decodeEntry(data)
+	e, err := defs.DecodeEntry(data)
 	if err != nil {
 		// Skipping the entry would make this node's state diverge from the others'.
 		panic(fmt.Sprintf("the cluster committed a command that this release cannot decode: %v", err))
@@ -93,13 +68,13 @@ func (a *raftAgreement) Apply(index uint64, data []byte) any {
 	b.definitions.Lock()
 	defer b.definitions.Unlock()
 	before := b.state.View()
-	result, err := b.state.Apply(e.command)
+	result, err := b.state.Apply(e.Command)
 	b.definitions.declared.Note(index, &result)
-	b.notePredecessor(e.command, before)
+	b.notePredecessor(e.Command, before)
 	var todo followUp
 	if err == nil && a.started {
-		b.logMoves(e.command, before, &result)
-		todo = b.follow(a.owner(&e), e.command, &result, 0)
+		b.logMoves(e.Command, before, &result)
+		todo = b.follow(a.owner(&e), e.Command, &result, 0)
 	}
 	if p := a.answer(&e, todo, err); p == nil {
 		a.finishInBackground(todo)
@@ -111,15 +86,15 @@ func (a *raftAgreement) Apply(index uint64, data []byte) any {
 }
 
 // find returns the local proposal that waits for e, or nil. REQUIRES mu.
-func (a *raftAgreement) find(e *raftEntry) *pendingProposal {
-	if e.process != a.process {
+func (a *raftAgreement) find(e *defs.Entry) *pendingProposal {
+	if e.Process != a.process {
 		return nil
 	}
-	return a.waiting[e.serial]
+	return a.waiting[e.Serial]
 }
 
 // owner returns the local connection that waits for e to declare its exclusive queue, or nil.
-func (a *raftAgreement) owner(e *raftEntry) *conn {
+func (a *raftAgreement) owner(e *defs.Entry) *conn {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if w := a.find(e); w != nil {
@@ -130,7 +105,7 @@ func (a *raftAgreement) owner(e *raftEntry) *conn {
 
 // answer stores the result for the caller that waits for e, and returns its proposal. It returns nil
 // if no caller waits on this node.
-func (a *raftAgreement) answer(e *raftEntry, todo followUp, err error) *proposal {
+func (a *raftAgreement) answer(e *defs.Entry, todo followUp, err error) *proposal {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	w := a.find(e)
@@ -164,7 +139,7 @@ func (a *raftAgreement) finishInBackground(todo followUp) {
 // Snapshot implements cluster.Machine.
 func (a *raftAgreement) Snapshot() func(io.Writer) error {
 	view := a.b.state.View()
-	return func(w io.Writer) error { return writeDefinitions(w, view) }
+	return func(w io.Writer) error { return defs.WriteSnapshot(w, view) }
 }
 
 // Restore implements cluster.Machine. If the node is already running, it has fallen behind, and the
@@ -184,7 +159,7 @@ func (a *raftAgreement) Restore(r io.Reader) error {
 		r = bytes.NewReader(snapshot)
 	}
 	b.definitions.declared.NoteSnapshot()
-	old, now, err := b.state.Replace(readDefinitions(r))
+	old, now, err := b.state.Replace(defs.ReadSnapshot(r))
 	if err != nil || !a.started {
 		return err
 	}
@@ -196,7 +171,7 @@ func (a *raftAgreement) Restore(r io.Reader) error {
 // checkSnapshot stops a running node if a snapshot would make it delete messages that no client has deleted. Raft
 // has stored the snapshot, so the next start begins with it. REQUIRES definitions.
 func (a *raftAgreement) checkSnapshot(snapshot []byte) error {
-	_, now, err := meta.New().Replace(readDefinitions(bytes.NewReader(snapshot)))
+	_, now, err := meta.New().Replace(defs.ReadSnapshot(bytes.NewReader(snapshot)))
 	if err != nil {
 		return err
 	}
@@ -204,47 +179,4 @@ func (a *raftAgreement) checkSnapshot(snapshot []byte) error {
 		a.b.initial.Fatal(err)
 	}
 	return err
-}
-
-// writeDefinitions writes a view as length-prefixed keys and values.
-func writeDefinitions(w io.Writer, view *meta.View) error {
-	return view.DumpAll(func(c meta.Change) error {
-		var b []byte
-		for _, part := range [][]byte{[]byte(c.Key), c.Value} {
-			b = append(binary.BigEndian.AppendUint32(b, uint32(len(part))), part...)
-		}
-		_, err := w.Write(b)
-		return err
-	})
-}
-
-// readDefinitions iterates over the output of writeDefinitions. A value is valid until the next
-// iteration.
-func readDefinitions(r io.Reader) iter.Seq2[meta.Change, error] {
-	var buf []byte
-	part := func() ([]byte, error) {
-		var size [4]byte
-		if _, err := io.ReadFull(r, size[:]); err != nil {
-			return nil, err
-		}
-		n := int(binary.BigEndian.Uint32(size[:]))
-		buf = slices.Grow(buf[:0], n)[:n]
-		_, err := io.ReadFull(r, buf)
-		return buf, err
-	}
-	return func(yield func(meta.Change, error) bool) {
-		for {
-			key, err := part()
-			if err == io.EOF {
-				return
-			}
-			c := meta.Change{Key: string(key)}
-			if err == nil {
-				c.Value, err = part()
-			}
-			if !yield(c, err) || err != nil {
-				return
-			}
-		}
-	}
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"amqpd/broker/auth"
+	"amqpd/broker/internal/defs"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/disk"
@@ -138,7 +139,7 @@ func (b *Broker) hasUserData(own *meta.View) (bool, error) {
 	// Ignore what differs in every first start: the password salt and the cluster's name and ID.
 	var same []meta.Command
 	for u := range first.View().Users() {
-		mine, _ := directory{first}.User(u.Name)
+		mine, _ := defs.Directory{State: first}.User(u.Name)
 		if had, ok := own.User(u.Name); ok && slices.Equal(had.Tags, mine.Tags) && b.isDefault(had) {
 			same = append(same, meta.PutUser{User: *had})
 		}

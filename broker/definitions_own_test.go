@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/defs"
 	"amqpd/cluster/meta"
 )
 
@@ -170,7 +171,7 @@ func TestRecoverUndefined_WhileRunning(t *testing.T) {
 	nodes := []*Broker{w.open(t, "amqpd@1", dirs[0]), w.open(t, "amqpd@2", dirs[1]), w.open(t, "amqpd@3", dirs[2])}
 	snapshotOf := func(b *Broker) []byte {
 		var snapshot bytes.Buffer
-		if err := writeDefinitions(&snapshot, b.state.View()); err != nil {
+		if err := defs.WriteSnapshot(&snapshot, b.state.View()); err != nil {
 			t.Fatal(err)
 		}
 		return snapshot.Bytes()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"amqpd/broker/internal/defs"
 	"amqpd/cluster/meta"
 )
 
@@ -18,7 +19,7 @@ func (b *Broker) record(ctx context.Context, timeout time.Duration, c meta.Comma
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	e := raftEntry{command: c}
-	_, err := b.cluster.Propose(ctx, e.encode())
+	e := defs.Entry{Command: c}
+	_, err := b.cluster.Propose(ctx, e.Encode())
 	return err
 }

@@ -20,6 +20,7 @@ import (
 	"sync"
 
 	"amqpd/broker/auth"
+	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/job"
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster"
@@ -99,8 +100,8 @@ func (b *Broker) startAll() {
 	b.streams.set.Load().RecoveryDone()
 	b.store.RecoveryDone()
 	b.streams.reading.FollowNodes(false)
-	b.logIgnoredPatterns()
-	b.logIgnoredValues()
+	defs.LogIgnoredPatterns(b.log, b.state.View())
+	defs.LogIgnoredValues(b.log, b.state.View())
 }
 
 // adopt makes this node the home of all queues, if any belongs to another node.
@@ -133,7 +134,7 @@ func (b *Broker) startVhost(t *batch, name string, p *recoveryProgress) {
 	for d := range view.AllQueues(name) {
 		f := &matchedPolicies{}
 		if d.DelaysFor == "" {
-			f = ps.find(d.Name, kindOf(d.Arguments).Target())
+			f = ps.find(d.Name, defs.KindOf(d.Arguments).Target())
 		}
 		r := v.addQueue(d, f, nil)
 		if q := r.here(); q != nil {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
@@ -155,8 +156,8 @@ func (b *Broker) recordDelayed(ctx context.Context, node string, holds bool) err
 	}
 	ctx, cancel := context.WithTimeout(ctx, delayedRecordTimeout)
 	defer cancel()
-	e := raftEntry{command: meta.RecordDelayed(node, holds)}
-	_, err := b.cluster.Propose(ctx, e.encode())
+	e := defs.Entry{Command: meta.RecordDelayed(node, holds)}
+	_, err := b.cluster.Propose(ctx, e.Encode())
 	return err
 }
 

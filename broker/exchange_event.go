@@ -10,6 +10,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/auth"
+	"amqpd/broker/internal/defs"
 	"amqpd/cluster/meta"
 	"amqpd/policy"
 )
@@ -125,14 +126,14 @@ func (b *Broker) changeEvents(who Actor, c meta.Command, before *meta.View, r *m
 		if q.DelaysFor != "" {
 			continue
 		}
-		send("queue.created", "vhost", q.Vhost, "name", q.Name, "type", kindOf(q.Arguments).ModuleName(), "durable", q.Durable,
+		send("queue.created", "vhost", q.Vhost, "name", q.Name, "type", defs.KindOf(q.Arguments).ModuleName(), "durable", q.Durable,
 			"auto_delete", q.AutoDelete, "exclusive", q.Exclusive, "arguments", q.Arguments)
 	}
 	for _, k := range r.Added.Bindings {
 		send("binding.created", bindingFacts(k)...)
 	}
 	if len(r.Settings)+len(r.Added.Users) > 0 {
-		for _, one := range flatten(c, r.Passed) {
+		for _, one := range defs.Flatten(c, r.Passed) {
 			settingEvents(one, before, send)
 		}
 	}
@@ -170,7 +171,7 @@ func removedEvents(o *meta.Objects, send func(string, ...any)) {
 		if q.DelaysFor != "" {
 			continue
 		}
-		send("queue.deleted", "vhost", q.Vhost, "name", q.Name, "type", kindOf(q.Arguments).ModuleName(), "arguments", q.Arguments)
+		send("queue.deleted", "vhost", q.Vhost, "name", q.Name, "type", defs.KindOf(q.Arguments).ModuleName(), "arguments", q.Arguments)
 	}
 	for _, x := range o.Exchanges {
 		send("exchange.deleted", "vhost", x.Vhost, "name", x.Name, "arguments", x.Arguments)

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 
+	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/seqrange"
 	"amqpd/cluster/meta"
@@ -298,7 +299,7 @@ func (v *vhost) placeQueues() {
 				f = r.policies.Load()
 			}
 			if f.by != ps {
-				f = ps.find(q.Name, kindOf(q.Arguments).Target())
+				f = ps.find(q.Name, defs.KindOf(q.Arguments).Target())
 			}
 			return f.ordinary, f.operator
 		})

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/timer"
 	"amqpd/broker/internal/wire"
 	"amqpd/cluster/meta"
@@ -59,7 +60,7 @@ type place struct {
 
 // newQueueRef returns the handle for a queue. owner is the connection that owns an exclusive queue.
 func newQueueRef(v *vhost, d *meta.Queue, f *matchedPolicies, owner *conn) *queueRef {
-	s, _ := policy.Resolve(kindOf(d.Arguments), d.Arguments, nil, nil) // policies cannot change the settings used here
+	s, _ := policy.Resolve(defs.KindOf(d.Arguments), d.Arguments, nil, nil) // policies cannot change the settings used here
 	r := &queueRef{
 		vhost: v, id: d.ID, name: d.Name, kind: s.Kind, durable: d.Durable, autoDelete: d.AutoDelete,
 		singleActive: s.SingleActiveConsumer, prepared: s.Prepared, exclusive: owner,

@@ -6,6 +6,7 @@ import (
 	"net"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/defs"
 	"amqpd/cluster"
 	"amqpd/policy"
 	"amqpd/protocol"
@@ -102,7 +103,7 @@ func (c *conn) adoptClient(t amqp.Table) bool {
 	if c.login.operator, _ = operates.Bool(); c.login.operator {
 		c.login.user.Name = text(introUser)
 	} else {
-		c.login.user, _ = directory{c.b.state}.User(text(introUser))
+		c.login.user, _ = defs.Directory{State: c.b.state}.User(text(introUser))
 	}
 	c.name, c.protocol = text(introName), cmp.Or(text(introProtocol), c.protocol)
 	extended, _ := t.Get(introExtended)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"amqpd/broker/auth"
+	"amqpd/broker/internal/defs"
 	"amqpd/cluster/meta"
 	"amqpd/policy"
 )
@@ -41,7 +42,7 @@ func (b *Broker) withVhostDefaults(view *meta.View, c meta.Command) (meta.Comman
 	}
 	var commands []meta.Command
 	created, users := map[string]bool{}, newUsers{view: view, created: map[string]bool{}, hashing: o.PasswordHashing}
-	for _, one := range flatten(c, nil) {
+	for _, one := range defs.Flatten(c, nil) {
 		commands = append(commands, one)
 		if put, is := one.(meta.PutUser); is {
 			users.created[put.User.Name] = true
@@ -65,7 +66,7 @@ func (b *Broker) withVhostDefaults(view *meta.View, c meta.Command) (meta.Comman
 			commands = append(commands, putEventExchange(name))
 		}
 	}
-	if len(commands) == len(flatten(c, nil)) {
+	if len(commands) == len(defs.Flatten(c, nil)) {
 		return c, nil
 	}
 	if _, merge := c.(meta.Merge); merge {

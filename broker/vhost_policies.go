@@ -1,14 +1,13 @@
 package broker
 
 import (
-	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
 	"sync/atomic"
 
 	"amqpd/amqp"
-	"amqpd/broker/auth"
+	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
@@ -88,7 +87,7 @@ func (r *queueRef) settings() (policy.Settings, appliedPolicies) {
 }
 
 func (b *Broker) settingsOf(d *meta.Queue, f *matchedPolicies) (policy.Settings, appliedPolicies) {
-	s, effective := policy.Resolve(kindOf(d.Arguments), d.Arguments, f.ordinary, f.operator)
+	s, effective := policy.Resolve(defs.KindOf(d.Arguments), d.Arguments, f.ordinary, f.operator)
 	if s = s.InGeneration(b.Generation()); !b.hasDelivery() {
 		s = s.WithoutDelivery()
 	}
@@ -225,7 +224,7 @@ func (b *Broker) checkLocators(c meta.Command) error {
 	if b.node.Allows(peer.FeatureRabbitMQ4) {
 		return nil
 	}
-	for _, c := range flatten(c, nil) {
+	for _, c := range defs.Flatten(c, nil) {
 		put, is := c.(meta.PutQueue)
 		if !is {
 			continue
@@ -265,11 +264,11 @@ func (i *policyFinder) all(commands []meta.Command) []meta.Command {
 func (i *policyFinder) one(c meta.Command) meta.Command {
 	switch c := c.(type) {
 	case meta.PutQueue:
-		c.Found = i.find(c.Queue.Vhost, c.Queue.Name, kindOf(c.Queue.Arguments).Target())
+		c.Found = i.find(c.Queue.Vhost, c.Queue.Name, defs.KindOf(c.Queue.Arguments).Target())
 		return c
 	case meta.SyncQueue:
 		if q, ok := i.view.Queue(c.Vhost, c.Name); ok {
-			c.Found = i.find(c.Vhost, c.Name, kindOf(q.Arguments).Target())
+			c.Found = i.find(c.Vhost, c.Name, defs.KindOf(q.Arguments).Target())
 		}
 		return c
 	case meta.PutExchange:
@@ -308,7 +307,7 @@ func matchesIn(c meta.Command) (list map[objectKey]meta.Found) {
 		}
 		list[x] = f
 	}
-	for _, c := range flatten(c, nil) {
+	for _, c := range defs.Flatten(c, nil) {
 		switch c := c.(type) {
 		case meta.PutQueue:
 			add(objectKey{c.Queue.Vhost, c.Queue.Name, false}, c.Found)
@@ -317,38 +316,4 @@ func matchesIn(c meta.Command) (list map[objectKey]meta.Found) {
 		}
 	}
 	return list
-}
-
-// kindOf returns the queue type that arguments select. An invalid type counts as classic.
-func kindOf(arguments amqp.Table) policy.Kind {
-	kind, err := policy.KindOf(arguments)
-	if err != nil {
-		return policy.Classic
-	}
-	return kind
-}
-
-// logIgnoredPatterns warns of stored patterns that match nothing because they exceed the size limit.
-// An earlier release accepted them.
-func (b *Broker) logIgnoredPatterns() {
-	tell := func(object string, patterns ...string) {
-		if err := auth.CheckPatterns(patterns...); err != nil {
-			b.log.Warn("ignoring a stored pattern that exceeds the size limit", slog.String("object", object), slog.Any("why", err))
-		}
-	}
-	view := b.state.View()
-	for v := range view.Vhosts() {
-		for _, p := range view.Policies(v.Name) {
-			tell(fmt.Sprintf("policy '%s' in vhost '%s'", p.Name, v.Name), p.Pattern)
-		}
-		for _, p := range view.OperatorPolicies(v.Name) {
-			tell(fmt.Sprintf("operator policy '%s' in vhost '%s'", p.Name, v.Name), p.Pattern)
-		}
-		for p := range view.Permissions(v.Name) {
-			tell(fmt.Sprintf("permission of user '%s' in vhost '%s'", p.User, v.Name), p.Configure, p.Write, p.Read)
-		}
-		for p := range view.VhostTopicPermissions(v.Name) {
-			tell(fmt.Sprintf("topic permission of user '%s' for exchange '%s' in vhost '%s'", p.User, p.Exchange, v.Name), p.Write, p.Read)
-		}
-	}
 }

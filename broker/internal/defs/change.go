@@ -1,0 +1,86 @@
+package defs
+
+import (
+	"log/slog"
+	"slices"
+	"strings"
+
+	"amqpd/amqp"
+	"amqpd/cluster/meta"
+	"amqpd/policy"
+)
+
+// Flatten returns the commands of a Batch or Merge, without those at the indexes in passed. Any other
+// command is returned by itself.
+func Flatten(c meta.Command, passed []int) []meta.Command {
+	switch c := c.(type) {
+	case meta.Batch:
+		return c.Commands
+	case meta.Merge:
+		if len(passed) == 0 {
+			return c.Commands
+		}
+		rest, from := make([]meta.Command, 0, len(c.Commands)), 0
+		for _, i := range passed {
+			rest, from = append(rest, c.Commands[from:i]...), i+1
+		}
+		return append(rest, c.Commands[from:]...)
+	}
+	return []meta.Command{c}
+}
+
+// ChangesAccess reports whether a change may affect permissions.
+func ChangesAccess(r *meta.Result) bool {
+	return len(r.Added.Users)+len(r.Removed.Users)+len(r.Removed.Vhosts) > 0 ||
+		slices.ContainsFunc(r.Settings, func(s meta.Setting) bool {
+			return s.Kind == "user" || s.Kind == "permission" || s.Kind == "topic-permission"
+		})
+}
+
+// KindOf returns the queue type that arguments select. An invalid type counts as classic.
+func KindOf(arguments amqp.Table) policy.Kind {
+	kind, err := policy.KindOf(arguments)
+	if err != nil {
+		return policy.Classic
+	}
+	return kind
+}
+
+// Describe is meta.Describe with a node's name in place of its ID.
+func Describe(c meta.Command, view *meta.View) meta.Description {
+	d := meta.Describe(c)
+	if n, known := view.Node(d.Object); known && strings.HasPrefix(d.Action, "node.") {
+		d.Object = view.NameOf(n)
+	}
+	return d
+}
+
+// AuditLevel returns info for a persistent change and debug for a change to transient objects only.
+// changed is false if the command had no effect.
+func AuditLevel(r *meta.Result) (level slog.Level, changed bool) {
+	objects, durable := 0, false
+	for _, q := range r.Redefined {
+		objects++
+		durable = durable || q.Durable
+	}
+	for _, o := range []*meta.Objects{&r.Added, &r.Removed} {
+		objects += len(o.Exchanges) + len(o.Queues) + len(o.Bindings)
+		durable = durable || len(o.Vhosts)+len(o.Users) > 0
+		for _, x := range o.Exchanges {
+			durable = durable || x.Durable
+		}
+		for _, q := range o.Queues {
+			durable = durable || q.Durable
+		}
+		for _, k := range o.Bindings {
+			durable = durable || k.Durable()
+		}
+	}
+	switch {
+	case durable:
+		return slog.LevelInfo, true
+	case objects > 0:
+		return slog.LevelDebug, true
+	}
+	return slog.LevelInfo, len(r.Changes) > 0
+}
