@@ -17,6 +17,7 @@ import (
 	"amqpd/broker/internal/backup"
 	"amqpd/broker/internal/clientid"
 	"amqpd/broker/internal/defs"
+	"amqpd/broker/internal/event"
 	"amqpd/broker/internal/job"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/reaper"
@@ -145,7 +146,7 @@ func Open(o Options) (*Broker, error) {
 	b.firstDelayed = make(chan struct{}, 1)
 	b.postponed.init(b)
 	b.tracing.init(b, traceExchange)
-	b.events.init(b, eventExchange)
+	b.events.init(b, event.Exchange)
 	b.mirrors.init(b)
 	b.runner = job.New(b.node, jobHost{b})
 	b.definitions.agreement = localAgreement{b}

@@ -13,6 +13,7 @@ import (
 
 	"amqpd/broker/auth"
 	"amqpd/broker/internal/defs"
+	"amqpd/broker/internal/event"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/disk"
@@ -150,11 +151,11 @@ func (b *Broker) hasUserData(own *meta.View) (bool, error) {
 		}
 	}
 	for v := range own.Vhosts() {
-		if _, has := own.Exchange(v.Name, eventExchange); has {
+		if _, has := own.Exchange(v.Name, event.Exchange); has {
 			if _, usual := first.View().Vhost(v.Name); !usual {
 				same = append(same, meta.PutVhost{Vhost: meta.Vhost{Name: v.Name}})
 			}
-			same = append(same, putEventExchange(v.Name))
+			same = append(same, event.PutExchange(v.Name))
 		}
 	}
 	if _, err := first.Apply(meta.Batch{Commands: same}); err != nil {

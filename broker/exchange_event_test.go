@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/event"
 	"amqpd/cluster/meta"
 )
 
@@ -19,7 +20,7 @@ func listenToEvents(t *testing.T, b *Broker, keys ...string) eventListener {
 	k.durable(1, "events", nil)
 	k.consume(1, "events", true)
 	for _, key := range keys {
-		call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: "events", Exchange: eventExchange, RoutingKey: key})
+		call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: "events", Exchange: event.Exchange, RoutingKey: key})
 	}
 	return eventListener{k}
 }
@@ -118,7 +119,7 @@ func TestEventExchange_ExistsForDefinitions(t *testing.T) {
 	if b := open(t, Options{EventVhost: "ops", Definitions: file}); b.eventsWanted() == nil {
 		t.Error("the binding was not imported")
 	}
-	if _, exists := open(t, Options{}).vhost("/").router.Exchange(eventExchange); exists {
+	if _, exists := open(t, Options{}).vhost("/").router.Exchange(event.Exchange); exists {
 		t.Error("the exchange exists although it is off")
 	}
 }
@@ -161,12 +162,12 @@ func TestEventExchange_ConsumersOfEveryQueueType(t *testing.T) {
 func TestEventExchange_DeletedOnlyWhenOff(t *testing.T) {
 	t.Parallel()
 	b := open(t, Options{EventVhost: "/"})
-	call[amqp.ChannelClose](dial(t, b).guest(), 1, &amqp.ExchangeDelete{Exchange: eventExchange})
+	call[amqp.ChannelClose](dial(t, b).guest(), 1, &amqp.ExchangeDelete{Exchange: event.Exchange})
 	o := *b.options.Load()
 	o.EventVhost = ""
 	b.Tune(o)
-	call[amqp.ExchangeDeleteOk](dial(t, b).guest(), 1, &amqp.ExchangeDelete{Exchange: eventExchange})
-	if _, exists := b.state.View().Exchange("/", eventExchange); exists {
+	call[amqp.ExchangeDeleteOk](dial(t, b).guest(), 1, &amqp.ExchangeDelete{Exchange: event.Exchange})
+	if _, exists := b.state.View().Exchange("/", event.Exchange); exists {
 		t.Error("the exchange is still there")
 	}
 }

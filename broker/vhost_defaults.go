@@ -6,6 +6,7 @@ import (
 
 	"amqpd/broker/auth"
 	"amqpd/broker/internal/defs"
+	"amqpd/broker/internal/event"
 	"amqpd/cluster/meta"
 	"amqpd/policy"
 )
@@ -63,7 +64,7 @@ func (b *Broker) withVhostDefaults(view *meta.View, c meta.Command) (meta.Comman
 		}
 		commands = append(commands, slices.Concat(firstLimits(o.VhostLimits, name), firstPolicies(o.VhostPolicies, name), access)...)
 		if name == o.EventVhost {
-			commands = append(commands, putEventExchange(name))
+			commands = append(commands, event.PutExchange(name))
 		}
 	}
 	if len(commands) == len(defs.Flatten(c, nil)) {
