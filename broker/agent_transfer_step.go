@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/backup"
 	"amqpd/broker/internal/seqrange"
 	"amqpd/broker/xdeath"
 	"amqpd/exchange"
@@ -23,7 +24,7 @@ func (x *transfer) run() {
 	x.notify("created")
 	for x.await() {
 		x.step()
-		x.agent.b.moves.leave(1)
+		x.agent.b.moves.Leave(1)
 	}
 	x.bytes, x.picks, x.stayed = nil, nil, nil
 	v, refused := x.snapshot(), ""
@@ -92,10 +93,10 @@ func (x *transfer) await() bool {
 			early = time.Second / stepsPerSecond
 		}
 		if early <= 0 {
-			if x.agent.b.moves.enter() {
+			if x.agent.b.moves.Enter() {
 				return true
 			}
-			early = gateRetry * time.Millisecond
+			early = backup.GateRetry * time.Millisecond
 		}
 		timer := time.NewTimer(early)
 		select {

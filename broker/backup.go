@@ -37,10 +37,18 @@ type backupHost struct{ *Broker }
 
 func (h backupHost) Snapshots() []backup.Snapshot { return h.snapshots() }
 
-func (h backupHost) StopMoves(ctx context.Context) error { return h.moves.close(ctx) }
+func (h backupHost) StopMoves(ctx context.Context) error { return h.moves.Close(ctx) }
 
 func (h backupHost) ResumeMoves() {
 	t := h.acquire()
 	defer h.release(t)
-	h.moves.open(t)
+	h.resumeMoves(t)
+}
+
+// resumeMoves opens the gate for moves, and publishes with t the dead letters that it has put aside.
+func (b *Broker) resumeMoves(t *batch) {
+	b.moves.Open(&t.deadLetters, func() {
+		t.tick()
+		t.end()
+	})
 }

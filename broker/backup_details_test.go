@@ -94,14 +94,14 @@ func TestBackup_RefusedLetterStaysUndecided(t *testing.T) {
 	k.durable(1, "dead", nil)
 	k.durable(1, "q", deadLettersTo("dead", preparedArgument,
 		amqp.Field{Key: "x-max-length", Value: amqp.Long(0)}, amqp.Field{Key: "x-overflow", Value: amqp.LongStr("reject-publish-dlx")}))
-	if err := b.moves.close(t.Context()); err != nil {
+	if err := b.moves.Close(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	k.publish(1, "", "q", withHeaders("x-prepare", "a"), "refused")
-	eventually(t, "the dead letter is put aside", func() bool { return len(b.moves.sources()) > 0 })
+	eventually(t, "the dead letter is put aside", func() bool { return len(b.moves.Sources()) > 0 })
 	s := backUp(t, b)
 	batch := b.acquire()
-	b.moves.open(batch)
+	b.resumeMoves(batch)
 	b.release(batch)
 	list, err := archive.Parse(nil, s.blocks[0].Data)
 	if err != nil || len(list) != 1 || list[0].State != archive.Prepared || list[0].Key == (store.Key{}) {

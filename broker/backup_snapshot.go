@@ -63,7 +63,7 @@ func (b *Broker) snapshots() (list []backup.Snapshot) {
 			}
 		}
 	}
-	for _, q := range b.moves.sources() {
+	for _, q := range b.moves.Sources() {
 		if q.delays == nil && backup.Includes(q.def.Load()) {
 			list = append(list, backup.Snapshot{Part: backup.Part{ID: q.id, Departing: true}, Entries: slices.Values([]store.Entry{})})
 		}
@@ -134,7 +134,7 @@ func (q *localQueue) departedEntries() (list []store.Entry, doubtful map[store.P
 			}
 		}
 	}
-	aside := q.b.moves.lettersOf(q)
+	aside := q.b.moves.LettersOf(q)
 	for i := range aside {
 		add(&aside[i].Dead)
 	}

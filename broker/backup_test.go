@@ -201,7 +201,7 @@ func TestBackup_HasMessagesOfATransfer(t *testing.T) {
 func TestBackup_PutsDeadLettersAside(t *testing.T) {
 	t.Parallel()
 	m := newMoving(t, Options{}, deadLettersTo("to", amqp.Field{Key: "x-max-length", Value: amqp.Long(2)}), nil)
-	if err := m.moves.close(t.Context()); err != nil {
+	if err := m.moves.Close(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	m.fill(5, nil)
@@ -210,7 +210,7 @@ func TestBackup_PutsDeadLettersAside(t *testing.T) {
 		t.Errorf("the backup has %d messages, want 5", n)
 	}
 	batch := m.acquire()
-	m.moves.open(batch)
+	m.resumeMoves(batch)
 	m.release(batch)
 	m.want("to", "0 1 2")
 	m.want("from", "3 4")
@@ -234,14 +234,14 @@ func TestBackup_HasRefusedDeadLetters(t *testing.T) {
 	from.settle(batch, []settled{rejected}, queue.Discard)
 	ended, end := context.WithCancel(t.Context())
 	end()
-	if m.moves.close(ended) == nil {
+	if m.moves.Close(ended) == nil {
 		t.Fatal("no dead letter is on its way")
 	}
 	batch.end()
 	if n := backUp(t, m.Broker).bodies()["0"]; n != 1 {
 		t.Errorf("the backup has the message %d times", n)
 	}
-	m.moves.open(batch)
+	m.resumeMoves(batch)
 	m.want("to", "0")
 }
 
@@ -249,7 +249,7 @@ func TestBackup_HasRefusedDeadLetters(t *testing.T) {
 func TestBackup_RetriesForDeadLettersOfADeletedQueue(t *testing.T) {
 	t.Parallel()
 	m := newMoving(t, Options{}, deadLettersTo("to", amqp.Field{Key: "x-max-length", Value: amqp.Long(0)}), nil)
-	if err := m.moves.close(t.Context()); err != nil {
+	if err := m.moves.Close(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	m.fill(3, nil)
@@ -260,7 +260,7 @@ func TestBackup_RetriesForDeadLettersOfADeletedQueue(t *testing.T) {
 		t.Errorf("got %v; want retries until the timeout", err)
 	}
 	batch := m.acquire()
-	m.moves.open(batch)
+	m.resumeMoves(batch)
 	m.release(batch)
 	if n := len(backUp(t, m.Broker).bodies()); n != 3 {
 		t.Errorf("the backup has %d messages, want 3", n)

@@ -65,7 +65,7 @@ type Broker struct {
 	tracing      tracing
 	events       reports
 	transfers    transfers
-	moves        moveGate
+	moves        backup.Gate[*localQueue, deadLetter]
 
 	runner *job.Runner
 

@@ -128,7 +128,7 @@ func (t *batch) gatherDeadLetters(q *localQueue, fx *queue.Effects) (gone []stor
 		for _, d := range fx.DeadLetter {
 			t.deadLetters = append(t.deadLetters, deadLetter{Dead: d, q: q, from: q.deadLetterTo, redelivered: q.mayRepeat(&d)})
 		}
-		if !t.b.moves.admit(q, t.deadLetters[first:]) {
+		if !t.b.moves.Admit(q, t.deadLetters[first:]) {
 			t.deadLetters = slices.Delete(t.deadLetters, first, len(t.deadLetters))
 		}
 	}
@@ -163,7 +163,7 @@ func (t *batch) publishDeadLetters() {
 				t.b.throttleMoves()
 			}
 		}
-		t.b.moves.leave(len(letters))
+		t.b.moves.Leave(len(letters))
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"slices"
 
+	"amqpd/broker/internal/backup"
 	"amqpd/broker/internal/timer"
 	"amqpd/queue"
 	"amqpd/store"
@@ -173,11 +174,11 @@ func (x *retryList) tick(t *batch) {
 		t.b.timers.Set(&x.timer, t.now+retryPause)
 		return
 	}
-	if !t.b.moves.enter() {
-		t.b.timers.Set(&x.timer, t.now+gateRetry)
+	if !t.b.moves.Enter() {
+		t.b.timers.Set(&x.timer, t.now+backup.GateRetry)
 		return
 	}
-	defer t.b.moves.leave(1)
+	defer t.b.moves.Leave(1)
 	taken := 1
 	for turn := 0; turn < retryTurns && taken > 0 && !x.inFlight(); turn++ {
 		t.b.throttleMoves()

@@ -50,7 +50,7 @@ type jobHost struct{ *Broker }
 
 func (h jobHost) Lock()         { h.definitions.Lock() }
 func (h jobHost) Unlock()       { h.definitions.Unlock() }
-func (h jobHost) MayMove() bool { return h.moves.isOpen() }
+func (h jobHost) MayMove() bool { return h.moves.IsOpen() }
 
 func (h jobHost) Record(ctx context.Context, timeout time.Duration, c meta.Command) error {
 	return h.record(ctx, timeout, c)

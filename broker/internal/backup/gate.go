@@ -1,4 +1,4 @@
-package broker
+package backup
 
 import (
 	"context"
@@ -7,32 +7,34 @@ import (
 	"sync"
 )
 
-// moveGate lets a backup stop the broker from moving messages between queues while it takes its
+// Gate lets a backup stop the broker from moving messages between queues while it takes its
 // snapshots. Otherwise a message could leave a queue before that queue's snapshot and reach another
 // after that one's, and be in neither. The moves are dead-lettering, transfers and the release of
 // delayed messages. No one waits for the gate: dead letters are put aside, and the others retry. Links go on
 // publishing, but hold back their acknowledgements (LinkRun.MayAcknowledge).
 //
 // mu is taken after a queue's, and no other lock is taken under it.
-type moveGate struct {
+//
+// Q identifies a queue, and L is a dead letter. The zero value is an open gate.
+type Gate[Q comparable, L any] struct {
 	mu      sync.Mutex
 	holds   int           // guarded by mu: backups that have closed the gate
 	moving  int           // guarded by mu: moves in progress
 	idle    chan struct{} // guarded by mu: closed when moving reaches 0; nil if no one waits
-	opening int           // guarded by mu: calls of open that are publishing the dead letters in aside
+	opening int           // guarded by mu: calls of Open that are publishing the dead letters in aside
 	// aside has the dead letters of the time in which the gate was closed. Guarded by mu.
-	aside map[*localQueue][]deadLetter
+	aside map[Q][]L
 }
 
 const (
-	// gateRetry is the pause, in milliseconds, after which a move that found the gate closed is retried.
-	gateRetry = 10
-	// gateRounds limits how long open keeps new dead letters behind those that were put aside.
+	// GateRetry is the pause, in milliseconds, after which a move that found the gate closed is retried.
+	GateRetry = 10
+	// gateRounds limits how long Open keeps new dead letters behind those that were put aside.
 	gateRounds = 8
 )
 
-// enter begins a move and returns true, unless the gate is closed. The caller ends it with leave(1).
-func (g *moveGate) enter() bool {
+// Enter begins a move and returns true, unless the gate is closed. The caller ends it with Leave(1).
+func (g *Gate[Q, L]) Enter() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.holds > 0 {
@@ -42,15 +44,16 @@ func (g *moveGate) enter() bool {
 	return true
 }
 
-func (g *moveGate) isOpen() bool {
+// IsOpen reports whether no backup has closed the gate.
+func (g *Gate[Q, L]) IsOpen() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.holds == 0
 }
 
-// admit begins a move for each of q's new dead letters and returns true, or else puts them aside.
-// REQUIRES q.mu.
-func (g *moveGate) admit(q *localQueue, letters []deadLetter) bool {
+// Admit begins a move for each of q's new dead letters and returns true, or else puts them aside.
+// REQUIRES the lock of q.
+func (g *Gate[Q, L]) Admit(q Q, letters []L) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.holds == 0 && g.opening == 0 {
@@ -58,14 +61,14 @@ func (g *moveGate) admit(q *localQueue, letters []deadLetter) bool {
 		return true
 	}
 	if g.aside == nil {
-		g.aside = map[*localQueue][]deadLetter{}
+		g.aside = map[Q][]L{}
 	}
 	g.aside[q] = append(g.aside[q], letters...)
 	return false
 }
 
-// leave ends n moves.
-func (g *moveGate) leave(n int) {
+// Leave ends n moves.
+func (g *Gate[Q, L]) Leave(n int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.moving -= n; g.moving == 0 && g.idle != nil {
@@ -74,8 +77,8 @@ func (g *moveGate) leave(n int) {
 	}
 }
 
-// close stops new moves and waits for those in progress. The caller calls open, also after an error.
-func (g *moveGate) close(ctx context.Context) error {
+// Close stops new moves and waits for those in progress. The caller calls Open, also after an error.
+func (g *Gate[Q, L]) Close(ctx context.Context) error {
 	g.mu.Lock()
 	g.holds++
 	if g.moving == 0 {
@@ -95,9 +98,9 @@ func (g *moveGate) close(ctx context.Context) error {
 	}
 }
 
-// open undoes close, and publishes the dead letters that were put aside, unless another backup keeps the
-// gate closed.
-func (g *moveGate) open(t *batch) {
+// Open undoes Close, and publishes the dead letters that were put aside, unless another backup keeps the
+// gate closed. It appends them to *out and calls publish, in one or more rounds.
+func (g *Gate[Q, L]) Open(out *[]L, publish func()) {
 	g.mu.Lock()
 	g.holds--
 	g.opening++
@@ -107,28 +110,27 @@ func (g *moveGate) open(t *batch) {
 		}
 		if g.holds == 0 {
 			for _, letters := range g.aside {
-				t.deadLetters = append(t.deadLetters, letters...)
+				*out = append(*out, letters...)
 				g.moving += len(letters)
 			}
 			g.aside = nil
 		}
 		g.mu.Unlock()
-		t.tick()
-		t.end()
+		publish()
 		g.mu.Lock()
 	}
 	g.mu.Unlock()
 }
 
-// lettersOf returns the dead letters of q that are put aside. The caller has closed the gate.
-func (g *moveGate) lettersOf(q *localQueue) []deadLetter {
+// LettersOf returns the dead letters of q that are put aside. The caller has closed the gate.
+func (g *Gate[Q, L]) LettersOf(q Q) []L {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.aside[q]
 }
 
-// sources returns the queues that have dead letters put aside.
-func (g *moveGate) sources() []*localQueue {
+// Sources returns the queues that have dead letters put aside.
+func (g *Gate[Q, L]) Sources() []Q {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return slices.Collect(maps.Keys(g.aside))
