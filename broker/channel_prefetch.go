@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/relaywire"
 )
 
 // A channel-wide prefetch limit (basic.qos with global) is enforced by the node of the queues, as long
@@ -12,9 +13,9 @@ import (
 // the others deliver only what it allows them:
 //
 //	client's node                      queue's node
-//	              ◄─ noticeAllowance   a message is waiting
-//	counts n      ── requestAllow ─►   delivers up to n
-//	uncounts rest ◄─ noticeAllowance   the rest, and whether messages are still waiting
+//	              ◄─ relaywire.NoticeAllowance   a message is waiting
+//	counts n      ── relaywire.RequestAllow ─►   delivers up to n
+//	uncounts rest ◄─ relaywire.NoticeAllowance   the rest, and whether messages are still waiting
 //
 // Room that is not used comes back at once, so an idle queue holds none.
 
@@ -22,13 +23,13 @@ import (
 type allowance struct {
 	metered atomic.Bool  // the client's node keeps the count
 	left    atomic.Int64 // deliveries that may still be made
-	wanted  atomic.Bool  // a delivery was refused since the last requestAllow
+	wanted  atomic.Bool  // a delivery was refused since the last relaywire.RequestAllow
 	told    bool         // the client's node knows that; only the reader uses it
 }
 
 // share is the state of a relay's channel on the client's node.
 type share struct {
-	metered  bool  // requestMeter was sent
+	metered  bool  // relaywire.RequestMeter was sent
 	wanted   bool  // guarded by out.Mu: the other node waits for room
 	reserved int64 // guarded by out.Mu: room that it was given and has neither used nor returned
 }
@@ -53,7 +54,7 @@ func (ch *channel) returnAllowance() {
 	ch.c.post(ch.reportAllowance)
 }
 
-// allow handles a requestAllow.
+// allow handles a relaywire.RequestAllow.
 func (ch *channel) allow(n int64) {
 	a := &ch.allowance
 	a.told = false
@@ -75,7 +76,7 @@ func (ch *channel) reportAllowance() {
 	if wanted {
 		body[4] = 1
 	}
-	ch.send(notice{noticeAllowance, body})
+	ch.send(relaywire.Notice{Id: relaywire.NoticeAllowance, Body: body})
 }
 
 // shareLimit makes this node keep the count, if the channel has a limit and uses several nodes. local
@@ -94,7 +95,7 @@ func (ch *channel) shareLimit(local bool) {
 	for rc := range ch.relayChannels() {
 		if nodes > 1 && rc.r.extended && !rc.share.metered {
 			rc.share.metered = true
-			_, _ = rc.call(request{kind: requestMeter}, false) // a lost relay delivers nothing more
+			_, _ = rc.call(relaywire.Request{Kind: relaywire.RequestMeter}, false) // a lost relay delivers nothing more
 		}
 	}
 }
@@ -111,7 +112,7 @@ func (ch *channel) allowRemote() {
 		}
 		o.Mu.Unlock()
 		if n > 0 {
-			rc.send(request{requestAllow, binary.BigEndian.AppendUint32(nil, uint32(n))})
+			rc.send(relaywire.Request{Kind: relaywire.RequestAllow, Body: binary.BigEndian.AppendUint32(nil, uint32(n))})
 			rc.flushWithBatch()
 			return
 		}
@@ -143,7 +144,7 @@ func (rc *relayChannel) count(src *source) {
 	}
 }
 
-// allowed handles a noticeAllowance. REQUIRES out.Mu.
+// allowed handles a relaywire.NoticeAllowance. REQUIRES out.Mu.
 func (rc *relayChannel) allowed(body []byte) error {
 	if len(body) != 5 {
 		return peer.ErrBadReply

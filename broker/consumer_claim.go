@@ -47,7 +47,7 @@ func (r *claimResult) refuses(seq uint64) bool {
 	return found || r.Void
 }
 
-// serveClaims handles a requestReattach.
+// serveClaims handles a relaywire.RequestReattach.
 func (ch *channel) serveClaims(claims []claim) []claimResult {
 	b, caughtUp := ch.c.b, false
 	here := func(id uint64) *localQueue {
@@ -198,7 +198,7 @@ func (k *consumer) moved(t *batch) {
 	}
 }
 
-// detachQueues handles a requestDetach: it removes the channel's consumers and deliveries of queues
+// detachQueues handles a relaywire.RequestDetach: it removes the channel's consumers and deliveries of queues
 // that the client's node has found elsewhere. No delivery from them follows the reply.
 func (ch *channel) detachQueues(ids []uint64) {
 	slices.Sort(ids)

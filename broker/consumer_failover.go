@@ -9,6 +9,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/relaywire"
 	"amqpd/broker/internal/seqrange"
 	"amqpd/broker/internal/timer"
 	"amqpd/policy"
@@ -369,7 +370,7 @@ func (ch *channel) reattachRemote(node string, some []*stranded, claims map[*str
 		}
 	}
 	var results []claimResult
-	reply, err := rc.call(request{requestReattach, toJSON(list)}, false)
+	reply, err := rc.call(relaywire.Request{Kind: relaywire.RequestReattach, Body: relaywire.ToJSON(list)}, false)
 	lost := err != nil || json.Unmarshal(reply.args, &results) != nil || len(results) != len(some)
 	for i, p := range some {
 		if !lost {

@@ -9,6 +9,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/refuse"
+	"amqpd/broker/internal/relaywire"
 	"amqpd/broker/internal/wire"
 	"amqpd/internal/block"
 	"amqpd/protocol"
@@ -192,7 +193,7 @@ func (ch *channel) Do(m amqp.Method) error {
 	ch.beginMethod(false)
 	err := handle(ch, m)
 	if err == errNotLeader {
-		ch.send(notice{id: noticeNotLeader})
+		ch.send(relaywire.Notice{Id: relaywire.NoticeNotLeader})
 		err = nil
 	}
 	return ch.endMethod(false, refuse.Definitions(id, err))

@@ -2,23 +2,21 @@ package broker
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"io"
 	"log/slog"
 	"maps"
 	"net"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/relaywire"
 	"amqpd/broker/internal/wire"
 	"amqpd/cluster/meta"
-	"amqpd/message"
 	"amqpd/protocol"
 )
 
@@ -165,9 +163,9 @@ func (r *relay) frames(b []byte) (used, need int, err error) {
 	defer c.out.Mu.Unlock()
 	r.now = c.b.clock()
 	defer func() { r.delivery, r.receiving, r.consumer = protocol.Delivery{}, nil, nil }() // delivery points into b
-	var m relayedMethod
+	var m relaywire.Method
 	for used < len(b) {
-		n, complete, err := m.parse(b[used:])
+		n, complete, err := m.Parse(b[used:])
 		if err != nil || !complete {
 			return used, n, err
 		}
@@ -176,19 +174,19 @@ func (r *relay) frames(b []byte) (used, need int, err error) {
 			continue
 		}
 		r.receiving = nil
-		if m.channel == 0 {
+		if m.Channel == 0 {
 			r.closedByPeer = true
-			r.closed(m.id, m.args)
+			r.closed(m.Id, m.Args)
 			return used, 0, errNodeDown
 		}
-		if closing := r.closing[m.channel]; len(closing) > 0 { // the other node requeues deliveries in flight
-			if m.id == amqp.MethodChannelCloseOk {
+		if closing := r.closing[m.Channel]; len(closing) > 0 { // the other node requeues deliveries in flight
+			if m.Id == amqp.MethodChannelCloseOk {
 				close(closing[0])
-				if r.closing[m.channel] = closing[1:]; len(closing) == 1 {
-					delete(r.closing, m.channel)
+				if r.closing[m.Channel] = closing[1:]; len(closing) == 1 {
+					delete(r.closing, m.Channel)
 				}
 			}
-		} else if rc := r.channels[m.channel]; rc != nil && !r.ended {
+		} else if rc := r.channels[m.Channel]; rc != nil && !r.ended {
 			if err := rc.take(&m); err != nil {
 				return used, 0, err
 			}
@@ -199,67 +197,12 @@ func (r *relay) frames(b []byte) (used, need int, err error) {
 
 // continuesDeliveries reports whether m is a delivery to the same consumer as the method before it. Most are, and
 // need no lookup of channel and consumer. REQUIRES out.Mu.
-func (r *relay) continuesDeliveries(m *relayedMethod) bool {
-	if r.receiving == nil || m.id != amqp.MethodBasicDeliver || m.channel != r.receiving.ch.id {
+func (r *relay) continuesDeliveries(m *relaywire.Method) bool {
+	if r.receiving == nil || m.Id != amqp.MethodBasicDeliver || m.Channel != r.receiving.ch.id {
 		return false
 	}
-	tag, ok := m.consumerTag(r)
+	tag, ok := m.ConsumerTag(r.seqSize())
 	return ok && string(tag) == r.consumer.consume.ConsumerTag
-}
-
-// relayedMethod is a method from the other node, with its message if it carries one. The slices
-// point into the relay's read buffer.
-type relayedMethod struct {
-	channel            uint16
-	id                 amqp.MethodID
-	args, header, body []byte
-}
-
-// parse reads the method at the front of b and returns its size with content. If the method is not
-// complete, n is its size as far as it is known. A body takes one frame: see relayFrameMax.
-func (m *relayedMethod) parse(b []byte) (n int, complete bool, err error) {
-	method, n, err := relayedFrame(b, 0, amqp.FrameMethod)
-	if method == nil {
-		return n, false, err
-	}
-	m.channel, m.header, m.body = binary.BigEndian.Uint16(b[1:]), nil, nil
-	if m.id, m.args = amqp.SplitMethod(method); !amqp.HasContent(m.id) {
-		return n, true, nil
-	}
-	if m.header, n, err = relayedFrame(b, n, amqp.FrameHeader); m.header == nil {
-		return n, false, err
-	}
-	size := message.BodySize(m.header)
-	if size == 0 {
-		return n, true, nil
-	}
-	if m.body, n, err = relayedFrame(b, n, amqp.FrameBody); m.body != nil && len(m.body) != size {
-		return 0, false, peer.ErrBadReply
-	}
-	return n, m.body != nil, err
-}
-
-// relayedFrame returns the payload of the frame at b[at:], and the offset of its end. If the frame is not
-// complete, the payload is nil, and the end is as far as it is known.
-func relayedFrame(b []byte, at int, want byte) (payload []byte, end int, err error) {
-	f, size, err := amqp.ParseFrame(b[at:], relayFrameMax)
-	switch {
-	case err != nil:
-		return nil, 0, err
-	case size == 0:
-		return nil, at + int(amqp.FrameSize(b[at:])), nil
-	case f.Type != want:
-		return nil, 0, peer.ErrBadReply
-	}
-	return f.Payload, at + size, nil
-}
-
-// consumerTag returns the consumer tag of a basic.deliver. ok is false if the arguments are too short.
-func (m *relayedMethod) consumerTag(r *relay) (tag []byte, ok bool) {
-	if len(m.args) == 0 || len(m.args) < 1+int(m.args[0])+tagAndFlag+r.seqSize() {
-		return nil, false
-	}
-	return m.args[1 : 1+int(m.args[0])], true
 }
 
 // failOver reattaches the client to the queues of a lost relay.
@@ -365,7 +308,7 @@ func (r *relay) closed(id amqp.MethodID, args []byte) {
 	if id != amqp.MethodConnectionClose || m.Parse(args) != nil || m.ReplyCode != amqp.CodeInternalError {
 		return
 	}
-	e := closeError(amqp.ChannelClose(m))
+	e := relaywire.CloseError(amqp.ChannelClose(m))
 	e.Hard = true
 	for _, rc := range r.channels {
 		rc.fail(e)
@@ -383,7 +326,7 @@ func (rc *relayChannel) closed(args []byte) error {
 	delete(rc.r.channels, rc.ch.id)
 	rc.ended = true
 	rc.unreserve(rc.share.reserved)
-	e := closeError(m)
+	e := relaywire.CloseError(m)
 	if rc.fail(e) {
 		rc.ch.c.followMovesSoon() // in case the client's channel survives the error
 		return nil
@@ -404,12 +347,6 @@ func (rc *relayChannel) fail(e *amqp.Error) bool {
 		asked.done <- relayReply{err: e}
 	}
 	return asked != nil
-}
-
-// closeError converts a close method back to an error.
-func closeError(m amqp.ChannelClose) *amqp.Error {
-	_, text, _ := strings.Cut(m.ReplyText, " - ")
-	return &amqp.Error{Code: m.ReplyCode, Text: text, Class: m.ClassID, Method: m.MethodID}
 }
 
 // relays tracks the relays of all clients of this node.

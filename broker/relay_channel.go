@@ -10,6 +10,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/relaywire"
 	"amqpd/protocol"
 	"amqpd/queue"
 	"amqpd/store"
@@ -148,7 +149,7 @@ func (rc *relayChannel) detachMoved() {
 		return
 	}
 	rc.r.hurry()
-	_, _ = rc.call(request{requestDetach, toJSON(ids)}, false) // a lost relay has let go of everything
+	_, _ = rc.call(relaywire.Request{Kind: relaywire.RequestDetach, Body: relaywire.ToJSON(ids)}, false) // a lost relay has let go of everything
 	rc.r.urgent.Store(false)
 	o.Mu.Lock()
 	for _, id := range ids {
@@ -185,14 +186,14 @@ func (rc *relayChannel) call(m protocol.Method, echo bool) (relayReply, error) {
 	rc.ch.c.out.Flush()
 	select {
 	case a := <-asked.done:
-		if a.id == noticeNotLeader {
+		if a.id == relaywire.NoticeNotLeader {
 			return a, rc.findLeader()
 		}
 		return a, a.err
 	case <-rc.r.gone:
 		select {
 		case a := <-asked.done: // the reply came just before the end
-			if a.id == noticeNotLeader {
+			if a.id == relaywire.NoticeNotLeader {
 				return a, errRelayLost
 			}
 			return a, a.err
@@ -269,7 +270,7 @@ func (rc *relayChannel) settle(ranges []store.Range, how queue.Settlement) {
 		ended := rc.ended
 		o.Mu.Unlock()
 		if !ended {
-			rc.r.out.Append(methodRoom, func(b []byte) []byte { return appendSettle(b, rc.ch.id, ranges, how) })
+			rc.r.out.Append(methodRoom, func(b []byte) []byte { return relaywire.AppendSettle(b, rc.ch.id, ranges, how) })
 		}
 		return
 	}
@@ -328,22 +329,22 @@ func (rc *relayChannel) note(r store.Range) {
 }
 
 // take handles a method from the other node. REQUIRES out.Mu.
-func (rc *relayChannel) take(m *relayedMethod) (err error) {
+func (rc *relayChannel) take(m *relaywire.Method) (err error) {
 	asked := rc.pending
-	switch m.id {
+	switch m.Id {
 	case amqp.MethodBasicDeliver:
 		return rc.deliver(m)
 	case amqp.MethodBasicCancel:
-		return rc.cancelled(m.args)
+		return rc.cancelled(m.Args)
 	case amqp.MethodChannelClose:
-		return rc.closed(m.args)
+		return rc.closed(m.Args)
 	case amqp.MethodBasicCreditDrained:
 		return rc.echo(m)
-	case noticeMoved:
-		return rc.takeMoved(m.args)
-	case noticeAllowance:
-		return rc.allowed(m.args)
-	case noticeNotLeader:
+	case relaywire.NoticeMoved:
+		return rc.takeMoved(m.Args)
+	case relaywire.NoticeAllowance:
+		return rc.allowed(m.Args)
+	case relaywire.NoticeNotLeader:
 	case amqp.MethodBasicGetOk:
 		err = rc.getOk(m)
 	default:
@@ -353,12 +354,12 @@ func (rc *relayChannel) take(m *relayedMethod) (err error) {
 	}
 	if asked != nil && err == nil {
 		rc.pending = nil
-		asked.done <- relayReply{id: m.id, args: slices.Clone(m.args)}
+		asked.done <- relayReply{id: m.Id, args: slices.Clone(m.Args)}
 	}
 	return err
 }
 
-// takeMoved handles a noticeMoved. REQUIRES out.Mu.
+// takeMoved handles a relaywire.NoticeMoved. REQUIRES out.Mu.
 func (rc *relayChannel) takeMoved(body []byte) error {
 	if len(body) != 8 {
 		return peer.ErrBadReply
@@ -368,10 +369,6 @@ func (rc *relayChannel) takeMoved(body []byte) error {
 	return nil
 }
 
-// tagAndFlag is the size in bytes of the delivery tag and the redelivered flag, which precede the
-// envelope in basic.deliver and basic.get-ok.
-const tagAndFlag = 8 + 1
-
 // The channel counters for a message with manual and with automatic acknowledgement.
 var (
 	deliverCounters = [2]Counter{Deliver, DeliverNoAck}
@@ -380,8 +377,8 @@ var (
 
 // deliver passes a basic.deliver on to the client. It reads the arguments in place, because
 // amqp.BasicDeliver.Parse allocates. REQUIRES out.Mu.
-func (rc *relayChannel) deliver(m *relayedMethod) error {
-	tag, ok := m.consumerTag(rc.r)
+func (rc *relayChannel) deliver(m *relaywire.Method) error {
+	tag, ok := m.ConsumerTag(rc.r.seqSize())
 	if !ok {
 		return peer.ErrBadReply
 	}
@@ -394,27 +391,27 @@ func (rc *relayChannel) deliver(m *relayedMethod) error {
 }
 
 // deliverTo passes on a valid basic.deliver for k. REQUIRES out.Mu.
-func (rc *relayChannel) deliverTo(k *remoteConsumer, m *relayedMethod) {
+func (rc *relayChannel) deliverTo(k *remoteConsumer, m *relaywire.Method) {
 	rc.r.delivery.Consumer, rc.r.delivery.Left = k.consume.ConsumerTag, 0
-	rc.pass(&k.source, m, m.args[1+int(m.args[0]):], k.consume.NoAck, deliverCounters)
+	rc.pass(&k.source, m, m.Args[1+int(m.Args[0]):], k.consume.NoAck, deliverCounters)
 }
 
 // getOk passes a basic.get-ok on to the client. REQUIRES out.Mu.
-func (rc *relayChannel) getOk(m *relayedMethod) error {
-	countAt := len(m.args) - 4
-	if countAt < tagAndFlag+rc.r.seqSize() || rc.getSource == nil {
+func (rc *relayChannel) getOk(m *relaywire.Method) error {
+	countAt := len(m.Args) - 4
+	if countAt < relaywire.TagAndFlag+rc.r.seqSize() || rc.getSource == nil {
 		return peer.ErrBadReply
 	}
 	if !rc.ch.ended {
-		rc.r.delivery.Consumer, rc.r.delivery.Left = "", binary.BigEndian.Uint32(m.args[countAt:])
-		rc.pass(rc.getSource, m, m.args[:countAt], rc.getNoAck, getCounters)
+		rc.r.delivery.Consumer, rc.r.delivery.Left = "", binary.BigEndian.Uint32(m.Args[countAt:])
+		rc.pass(rc.getSource, m, m.Args[:countAt], rc.getNoAck, getCounters)
 	}
 	return nil
 }
 
 // pass completes relay.delivery with a delivery tag of the client's channel and writes it. args
 // holds the other node's delivery tag, the redelivered flag and the envelope. REQUIRES out.Mu.
-func (rc *relayChannel) pass(src *source, m *relayedMethod, args []byte, noAck bool, as [2]Counter) {
+func (rc *relayChannel) pass(src *source, m *relaywire.Method, args []byte, noAck bool, as [2]Counter) {
 	ch, d := rc.ch, &rc.r.delivery
 	theirs, seq := binary.BigEndian.Uint64(args), uint64(0)
 	if end := len(args) - rc.r.seqSize(); rc.r.extended {
@@ -437,25 +434,25 @@ func (rc *relayChannel) pass(src *source, m *relayedMethod, args []byte, noAck b
 	if d.Redelivered = args[8]&1 != 0; d.Redelivered {
 		ch.counts[Redeliver]++
 	}
-	d.Envelope, d.Header, d.Body = args[tagAndFlag:], m.header, m.body
+	d.Envelope, d.Header, d.Body = args[relaywire.TagAndFlag:], m.Header, m.Body
 	ch.lendDelivery(d, rc.r.in.Block())
 }
 
 // seqSize returns the number of bytes that follow the envelope of a delivery.
 func (r *relay) seqSize() int {
 	if r.extended {
-		return seqSize
+		return relaywire.SeqSize
 	}
 	return 0
 }
 
 // echo passes a method without content on to the client. REQUIRES out.Mu.
-func (rc *relayChannel) echo(m *relayedMethod) error {
-	parsed := amqp.NewMethod(m.id)
+func (rc *relayChannel) echo(m *relaywire.Method) error {
+	parsed := amqp.NewMethod(m.Id)
 	if parsed == nil {
 		return peer.ErrBadReply
 	}
-	if err := parsed.Parse(m.args); err != nil {
+	if err := parsed.Parse(m.Args); err != nil {
 		return err
 	}
 	rc.ch.c.writeMethod(rc.ch.id, parsed)

@@ -7,8 +7,8 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/defs"
+	"amqpd/broker/internal/relaywire"
 	"amqpd/cluster"
-	"amqpd/policy"
 	"amqpd/protocol"
 	"amqpd/protocol/amqp091"
 )
@@ -28,10 +28,6 @@ const (
 	introLink     = "link"     // see isLink
 )
 
-// relayFrameMax is the frame size that a relay announces. Any message body fits into one frame, so
-// the relay hands it to the client's encoder without assembling it.
-const relayFrameMax = policy.MaxMessage + 1<<20
-
 // appendIntroduction encodes the introduction for the relay's client.
 func (r *relay) appendIntroduction(b []byte) []byte {
 	c := r.c
@@ -40,7 +36,7 @@ func (r *relay) appendIntroduction(b []byte) []byte {
 		{Key: introUser, Value: amqp.LongStr(c.login.user.Name)},
 		{Key: introVhost, Value: amqp.LongStr(c.vhost.name)},
 		{Key: introName, Value: amqp.LongStr(c.name)},
-		{Key: introFrameMax, Value: amqp.Long(relayFrameMax)},
+		{Key: introFrameMax, Value: amqp.Long(relaywire.FrameMax)},
 		{Key: introProtocol, Value: amqp.LongStr(c.protocol)},
 		{Key: introOperator, Value: amqp.Bool(c.login.operator || c.login.user.Outside.Decides())},
 		{Key: introExtended, Value: amqp.Bool(r.extended)},
@@ -143,7 +139,7 @@ func (r *relay) orderAfterPublishes() {
 	r.behind = number
 	r.out.Append(methodRoom, func(b []byte) []byte {
 		if r.extended {
-			return request{requestOrder, binary.BigEndian.AppendUint64(nil, number)}.Append(b, 0)
+			return relaywire.Request{Kind: relaywire.RequestOrder, Body: binary.BigEndian.AppendUint64(nil, number)}.Append(b, 0)
 		}
 		b = binary.BigEndian.AppendUint64(amqp.AppendFrameHeader(b, amqp.FrameBody, 0, 8), number)
 		return append(b, amqp.FrameEnd)
