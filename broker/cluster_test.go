@@ -19,6 +19,7 @@ import (
 	"go.uber.org/goleak"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/forwardwire"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/message"
@@ -830,7 +831,7 @@ func TestCluster_TransactionIsTakenApart(t *testing.T) {
 	defer f.mu.Unlock()
 	payload := make([]byte, 2+message.PropertiesAt) // an empty message without exchange or key
 	for i, to := range []uint64{stays, moves, stays, moves, stays} {
-		flags := byte(forwardGroup)
+		flags := byte(forwardwire.Group)
 		if i >= 3 {
 			flags = 0
 		}
@@ -842,7 +843,7 @@ func TestCluster_TransactionIsTakenApart(t *testing.T) {
 	}
 	var groups []bool
 	for b := f.chunks[0].bytes; len(b) > 0; b = b[4+binary.BigEndian.Uint32(b):] {
-		groups = append(groups, b[4+8]&forwardGroup != 0)
+		groups = append(groups, b[4+8]&forwardwire.Group != 0)
 	}
 	if want := []bool{true, false, false}; !slices.Equal(groups, want) {
 		t.Errorf("more of the group follows: %t, want %t", groups, want)

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"amqpd/broker/internal/forwardwire"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/wire"
 	"amqpd/internal/block"
@@ -26,34 +27,12 @@ import (
 // are resent on the next connection, flagged and ahead of newer ones. A queue drops those that it already
 // has (forward_stamp.go).
 //
-// A message on the wire is
-//
-//	size u32 of what follows, number u64, flags u8, count u16, queue IDs and stamps u64,
-//	envelope, content header, body
-//
-// The acks are described in forward_answer.go.
+// Package forwardwire has the format. The acks are described in forward_answer.go.
 
 // serviceForward is the service that forwarders connect to.
 const serviceForward = "forward"
 
-// The flags of a forwarded message.
 const (
-	forwardResent       = 1 << iota // sent before, so the queue may already have it
-	forwardKeptBySender             // the sender keeps it if it is nacked
-	forwardGroup                    // stored atomically with the next message
-	forwardLateAcks                 // the sender understands postponed acks, unlike the first release
-	forwardStamped                  // the queue IDs are followed by a stamp for each
-	forwardUploaded                 // a token stands for envelope, header and body; see forward_large.go
-	forwardVerbatim                 // see batchMessage.verbatim; earlier releases ignore it
-	forwardTimed                    // the list of queue IDs and stamps ends with a time; see forward_time.go
-)
-
-const (
-	forwardHead    = 8 + 1 + 2 // bytes between a message's size and its queue IDs
-	forwardFlagsAt = 4 + 8     // offset of the flags in a message
-	// forwardQueues limits the queue IDs per message. A message with more queues is sent several
-	// times.
-	forwardQueues = 1 << 14
 	// forwardChunk is the size of a forwarder's buffers, in bytes.
 	forwardChunk = 256 << 10
 	// forwardHigh is the amount of unacknowledged bytes for one node at which publishers must wait.
@@ -209,7 +188,7 @@ func (f *forwarder) take(t *batch, grouped bool) {
 	for i := 0; i < len(t.remote); {
 		msg, first := t.remote[i].msg, i
 		n := 0
-		for ; i < len(t.remote) && t.remote[i].msg == msg && n < forwardQueues; i++ {
+		for ; i < len(t.remote) && t.remote[i].msg == msg && n < forwardwire.MaxQueues; i++ {
 			if t.remote[i].by == f {
 				n++
 			}
@@ -229,7 +208,7 @@ func (f *forwarder) take(t *batch, grouped bool) {
 	}
 	a.left.Add(-1) // waitFor has counted each range, and no ack can arrive while mu is held
 	if latest >= 0 && grouped {
-		f.chunks[len(f.chunks)-1].bytes[latest] &^= forwardGroup // the last message ends the group
+		f.chunks[len(f.chunks)-1].bytes[latest] &^= forwardwire.Group // the last message ends the group
 	}
 	mustWait := false
 	for i := range t.remote {
@@ -295,18 +274,18 @@ func (f *forwarder) fenced() bool { return !peer.IsUp(f.b.state.View(), f.node) 
 // flags in the last chunk. REQUIRES mu.
 func (f *forwarder) add(t *batch, m *batchMessage, links []remoteLink, grouped bool) (flagsAt int) {
 	f.last++
-	flags := byte(forwardLateAcks)
+	flags := byte(forwardwire.LateAcks)
 	if m.keptBySender {
-		flags |= forwardKeptBySender
+		flags |= forwardwire.KeptBySender
 	}
 	if m.redelivered {
-		flags |= forwardResent
+		flags |= forwardwire.Resent
 	}
 	if m.verbatim {
-		flags |= forwardVerbatim
+		flags |= forwardwire.Verbatim
 	}
 	if grouped {
-		flags |= forwardGroup
+		flags |= forwardwire.Group
 	}
 	f.ids = f.ids[:0]
 	for i := range links {
@@ -315,22 +294,22 @@ func (f *forwarder) add(t *batch, m *batchMessage, links []remoteLink, grouped b
 		}
 	}
 	if f.ids[0] != 0 && f.b.node.Enabled(peer.FeatureResendOnce) { // 0 stands for a direct reply
-		flags |= forwardStamped
+		flags |= forwardwire.Stamped
 		f.ids = f.appendStamps(f.ids, t, links)
 	}
 	if mayExpire(m, links) && f.b.node.Enabled(peer.FeatureForwardTimes) {
-		flags |= forwardTimed
+		flags |= forwardwire.Timed
 		f.ids = append(f.ids, uint64(f.now-int64(m.waited)))
 	}
 	if u := f.claimUpload(t, m); u != nil {
-		return f.append(f.last, flags|forwardUploaded, f.ids, binary.BigEndian.AppendUint64(nil, u.token))
+		return f.append(f.last, flags|forwardwire.Uploaded, f.ids, binary.BigEndian.AppendUint64(nil, u.token))
 	}
 	if from := t.blockOf(m.body); from != nil {
-		if b := from.Claim(4+forwardHead+8*len(f.ids), m.env, m.forQueue(), m.body); b != nil {
-			appendForwardHead(b[:0], len(b)-4, f.last, flags, f.ids)
+		if b := from.Claim(4+forwardwire.Head+8*len(f.ids), m.env, m.forQueue(), m.body); b != nil {
+			forwardwire.AppendHead(b[:0], len(b)-4, f.last, flags, f.ids)
 			f.chunks = append(f.chunks, forwardBuffer{bytes: slices.Clip(b), upTo: f.last, block: from})
 			f.bytes += len(b)
-			return forwardFlagsAt
+			return forwardwire.FlagsAt
 		}
 	}
 	return f.append(f.last, flags, f.ids, m.env, m.forQueue(), m.body)
@@ -339,30 +318,19 @@ func (f *forwarder) add(t *batch, m *batchMessage, links []remoteLink, grouped b
 // append encodes a message whose payload is given in parts. It returns the offset of the message's
 // flags in the last chunk. REQUIRES mu.
 func (f *forwarder) append(number uint64, flags byte, queues []uint64, payload ...[]byte) (flagsAt int) {
-	size := forwardHead + 8*len(queues)
+	size := forwardwire.Head + 8*len(queues)
 	for _, part := range payload {
 		size += len(part)
 	}
 	c := f.chunkFor(4 + size)
-	flagsAt = len(c.bytes) + forwardFlagsAt
-	b := appendForwardHead(c.bytes, size, number, flags, queues)
+	flagsAt = len(c.bytes) + forwardwire.FlagsAt
+	b := forwardwire.AppendHead(c.bytes, size, number, flags, queues)
 	for _, part := range payload {
 		b = append(b, part...)
 	}
 	c.bytes, c.upTo = b, number
 	f.bytes += 4 + size
 	return flagsAt
-}
-
-// appendForwardHead encodes what precedes a message's payload.
-func appendForwardHead(b []byte, size int, number uint64, flags byte, queues []uint64) []byte {
-	b = binary.BigEndian.AppendUint32(b, uint32(size))
-	b = binary.BigEndian.AppendUint64(b, number)
-	b = binary.BigEndian.AppendUint16(append(b, flags), uint16(len(queues)))
-	for _, id := range queues {
-		b = binary.BigEndian.AppendUint64(b, id)
-	}
-	return b
 }
 
 // chunkFor returns the last chunk, after adding one if it has no room for size bytes. REQUIRES mu.

@@ -7,29 +7,16 @@ import (
 	"sync"
 	"time"
 
+	"amqpd/broker/internal/forwardwire"
 	"amqpd/broker/internal/seqrange"
 	"amqpd/store"
 )
 
 // A node acknowledges forwarded messages in order, many with one ack. A queue with too few replicas
 // may confirm nothing for a long time and must not hold up other queues, so the ack for its messages
-// is postponed under a ticket and follows later. An ack on the wire is
-//
-//	number u64, kind and count u16, list of count u64
-
-// The kinds of acks. Each gives the number and the list a meaning.
-const (
-	ackUpTo       = iota << 13 // all messages up to the number are done; those in the list are nacked
-	ackPostponed               // the number is a ticket; the list has pairs of first and last message that wait for it
-	ackReplicated              // all replicas have the ticket's messages
-	ackUnknown                 // the outcome of the ticket's messages is unknown, so they are nacked
-
-	ackCountMask = 1<<13 - 1
-)
+// is postponed under a ticket and follows later.
 
 const (
-	ackHead    = 8 + 2 // bytes before the list
-	ackListMax = 4096  // most entries in a list
 	// postponeAfter is how long an ack waits for replicas before it is postponed, in milliseconds. It
 	// is a little longer than a leader waits for a replica that it can do without.
 	postponeAfter = 2000
@@ -43,7 +30,7 @@ type pendingAck struct {
 	upTo     uint64
 	size     int   // number of messages
 	at       int64 // when the queues took the batch, in unix ms
-	lateAcks bool  // see forwardLateAcks
+	lateAcks bool  // see forwardwire.LateAcks
 	refused  []uint64
 	unknown  []store.Range // nacked because their outcome is unknown
 
@@ -229,12 +216,12 @@ func (s *ackWriter) holdsUpOthers(list []pendingAck) bool {
 // postpone issues a ticket for the given messages.
 func (s *ackWriter) postpone(numbers []store.Range) (ticket uint64) {
 	s.tickets++
-	for some := range slices.Chunk(numbers, ackListMax/2) {
+	for some := range slices.Chunk(numbers, forwardwire.AckListMax/2) {
 		var list []uint64
 		for _, r := range some {
 			list = append(list, r.From, r.To)
 		}
-		s.append(ackPostponed, s.tickets, list)
+		s.append(forwardwire.AckPostponed, s.tickets, list)
 	}
 	return s.tickets
 }
@@ -248,10 +235,10 @@ func (s *ackWriter) ackTickets() bool {
 				return false
 			}
 			if waits[0].replicas.unknown.Load() {
-				s.append(ackUnknown, waits[0].ticket, nil)
+				s.append(forwardwire.AckUnknown, waits[0].ticket, nil)
 				continue
 			}
-			s.append(ackReplicated, waits[0].ticket, nil)
+			s.append(forwardwire.AckReplicated, waits[0].ticket, nil)
 			delete(s.slow, queue)
 		}
 		if s.postponed[queue] = waits; len(waits) == 0 {
@@ -265,7 +252,7 @@ func (s *ackWriter) ackTickets() bool {
 // messages that a full queue rejected, because it retries a dead letter in this case.
 func (s *ackWriter) nackUnknown(a *pendingAck) {
 	if len(a.unknown) > 0 && a.lateAcks {
-		s.append(ackUnknown, s.postpone(a.unknown), nil)
+		s.append(forwardwire.AckUnknown, s.postpone(a.unknown), nil)
 		return
 	}
 	for _, r := range a.unknown {
@@ -279,10 +266,10 @@ func (s *ackWriter) nackUnknown(a *pendingAck) {
 func (s *ackWriter) conclude(a *pendingAck) {
 	slices.Sort(a.refused)
 	refused := slices.Compact(a.refused)
-	for ; len(refused) > ackListMax; refused = refused[ackListMax:] {
-		s.append(ackUpTo, refused[ackListMax-1], refused[:ackListMax])
+	for ; len(refused) > forwardwire.AckListMax; refused = refused[forwardwire.AckListMax:] {
+		s.append(forwardwire.AckUpTo, refused[forwardwire.AckListMax-1], refused[:forwardwire.AckListMax])
 	}
-	s.append(ackUpTo, a.upTo, refused)
+	s.append(forwardwire.AckUpTo, a.upTo, refused)
 }
 
 func (s *ackWriter) append(kind uint16, number uint64, list []uint64) {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/forwardwire"
 	"amqpd/broker/internal/peer"
 )
 
@@ -129,7 +130,7 @@ func (f *forwarder) stopIfIdle() bool {
 func (f *forwarder) skipRerouted() {
 	if f.last > max(f.acked, f.latest()) {
 		f.last++
-		f.append(f.last, forwardLateAcks, nil, emptyPayload)
+		f.append(f.last, forwardwire.LateAcks, nil, emptyPayload)
 	}
 }
 
@@ -148,7 +149,7 @@ func (f *forwarder) rewind() {
 			case number <= f.acked: // acknowledged, but its chunk also holds newer messages
 				f.chunk, f.offset = i, at
 			case number <= f.sent:
-				b[4+8] |= forwardResent
+				b[4+8] |= forwardwire.Resent
 			}
 		}
 	}
@@ -212,16 +213,16 @@ func (f *forwarder) readAcks(conn net.Conn) error {
 		n, err := conn.Read(buf[held:])
 		held += n
 		b := buf[:held]
-		for len(b) >= ackHead {
+		for len(b) >= forwardwire.AckHead {
 			head := binary.BigEndian.Uint16(b[8:])
-			size := ackHead + 8*int(head&ackCountMask)
+			size := forwardwire.AckHead + 8*int(head&forwardwire.AckCountMask)
 			if size > len(buf) {
 				return peer.ErrBadReply
 			}
 			if len(b) < size {
 				break
 			}
-			if err := f.handleAck(head&^ackCountMask, binary.BigEndian.Uint64(b), b[ackHead:size]); err != nil {
+			if err := f.handleAck(head&^forwardwire.AckCountMask, binary.BigEndian.Uint64(b), b[forwardwire.AckHead:size]); err != nil {
 				return err
 			}
 			b = b[size:]
@@ -239,12 +240,12 @@ func (f *forwarder) readAcks(conn net.Conn) error {
 // handleAck dispatches an ack by its kind.
 func (f *forwarder) handleAck(kind uint16, number uint64, list []byte) error {
 	switch kind {
-	case ackUpTo:
+	case forwardwire.AckUpTo:
 		return f.ack(number, list)
-	case ackPostponed:
+	case forwardwire.AckPostponed:
 		f.postpone(number, list)
-	case ackReplicated, ackUnknown:
-		f.lateAck(number, kind == ackReplicated)
+	case forwardwire.AckReplicated, forwardwire.AckUnknown:
+		f.lateAck(number, kind == forwardwire.AckReplicated)
 	default:
 		return peer.ErrBadReply
 	}
@@ -379,7 +380,7 @@ func (f *forwarder) returnUnconfirmed() (to []*conn) {
 				continue
 			}
 			var m batchMessage
-			m.take(one[forwardHead+8*int(binary.BigEndian.Uint16(one[9:])):])
+			m.take(one[forwardwire.Head+8*int(binary.BigEndian.Uint16(one[9:])):])
 			ch := left[0].ch
 			o := &ch.c.out
 			o.Mu.Lock()

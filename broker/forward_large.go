@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"amqpd/broker/internal/forwardwire"
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster"
 	"amqpd/internal/block"
@@ -22,7 +23,7 @@ import (
 //
 //	publisher ═══ token u64, size u64, message ═══► serveUpload ─► uploads
 //	          ◄══ one byte
-//	forwarder ═══ forwardUploaded, token ═════════► receiver.message ◄─┘
+//	forwarder ═══ forwardwire.Uploaded, token ═════════► receiver.message ◄─┘
 //
 // The publisher waits for the upload, so its messages keep their order. After any failure the message
 // travels in the forwarder's buffer like any other.
@@ -157,13 +158,13 @@ func (f *forwarder) releaseUploads(upTo uint64) {
 // whole returns the two parts of a buffered message with its upload, if any, in place of the token.
 // REQUIRES mu.
 func (f *forwarder) whole(number uint64, one []byte) (head, rest []byte) {
-	if one[4+8]&forwardUploaded == 0 {
+	if one[4+8]&forwardwire.Uploaded == 0 {
 		return one, nil
 	}
 	rest = f.aside[slices.IndexFunc(f.aside, func(u *upload) bool { return u.number == number })].payload
 	head = slices.Clone(one[:len(one)-8])
 	binary.BigEndian.PutUint32(head, uint32(len(head)-4+len(rest)))
-	head[4+8] &^= forwardUploaded
+	head[4+8] &^= forwardwire.Uploaded
 	return head, rest
 }
 

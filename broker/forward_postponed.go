@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sort"
 
+	"amqpd/broker/internal/forwardwire"
 	"amqpd/internal/budget"
 )
 
@@ -97,7 +98,7 @@ func (f *forwarder) keepPostponed(k *ticket, ranges []byte) {
 			}
 			k.messages = append(append(k.messages, head...), rest...)
 			f.postponedBytes += len(head) + len(rest)
-			ids, _ := splitStamps(one[4+8], one[4+forwardHead:][:8*int(binary.BigEndian.Uint16(one[4+9:]))])
+			ids, _ := forwardwire.SplitStamps(one[4+8], one[4+forwardwire.Head:][:8*int(binary.BigEndian.Uint16(one[4+9:]))])
 			for ; len(ids) > 0; ids = ids[8:] {
 				k.queues[binary.BigEndian.Uint64(ids)] = struct{}{}
 			}
@@ -185,7 +186,7 @@ func (f *forwarder) restore(tickets []*ticket) {
 	chunks, waiting := f.chunks, f.waiting
 	f.chunks, f.waiting, f.bytes, f.chunk, f.offset = nil, nil, 0, 0, 0
 	for _, m := range back {
-		m.bytes[4+8] &^= forwardGroup // the rest of its group may not come back
+		m.bytes[4+8] &^= forwardwire.Group // the rest of its group may not come back
 		f.appendEncoded(m.number, m.bytes, nil)
 		if m.waiter.acks != nil {
 			f.waitFor(m.waiter)

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/forwardwire"
 	"amqpd/broker/internal/seqrange"
 	"amqpd/broker/internal/wire"
 	"amqpd/cluster"
@@ -53,7 +54,7 @@ type receiver struct {
 	from  cluster.Peer
 	out   *ackWriter
 	t     *batch
-	clock senderClock
+	clock forwardwire.SenderClock
 
 	block        *block.Block // holds the input of the current read, or nil
 	numbers      []uint64     // numbers of the messages in the batch
@@ -67,7 +68,7 @@ type receiver struct {
 	traits       traitCache   // properties of the last message parsed
 	catchUpTried bool         // catchUp was called since the last read
 	catchUpDone  bool         // and it succeeded
-	lateAcks     bool         // the sender set forwardLateAcks
+	lateAcks     bool         // the sender set forwardwire.LateAcks
 	waits        []queueWait  // replicas that the batch's messages wait for
 }
 
@@ -77,7 +78,7 @@ func (in *receiver) read(conn io.Reader) error {
 	for {
 		b, err := from.Read(conn)
 		in.catchUpTried, in.block = false, from.Block()
-		in.clock.now = in.b.uptime()
+		in.clock.Now = in.b.uptime()
 		used, terr := in.take(b)
 		if terr != nil {
 			return terr
@@ -106,8 +107,8 @@ func (in *receiver) take(b []byte) (used int, err error) {
 		if len(b)-used-4 < size {
 			break
 		}
-		if size == clockSize {
-			in.clock.report(int64(binary.BigEndian.Uint64(b[used+4:])), in.b.node.Isolated())
+		if size == forwardwire.ClockSize {
+			in.clock.Report(int64(binary.BigEndian.Uint64(b[used+4:])), in.b.node.Isolated())
 		} else if err := in.message(b[used+4 : used+4+size : used+4+size]); err != nil {
 			return used, err
 		}
@@ -119,17 +120,17 @@ func (in *receiver) take(b []byte) (used int, err error) {
 // message adds one message to the batch. Its bytes are borrowed until flush, unless it is part of a
 // group.
 func (in *receiver) message(b []byte) error {
-	if len(b) < forwardHead {
+	if len(b) < forwardwire.Head {
 		return errForwarded
 	}
 	number, flags, n := binary.BigEndian.Uint64(b), b[8], int(binary.BigEndian.Uint16(b[9:]))
-	b = b[forwardHead:]
-	times := oneIf(flags&forwardTimed != 0)
-	if len(b) < 8*n || n < times || flags&forwardStamped != 0 && n%2 != times {
+	b = b[forwardwire.Head:]
+	times := oneIf(flags&forwardwire.Timed != 0)
+	if len(b) < 8*n || n < times || flags&forwardwire.Stamped != 0 && n%2 != times {
 		return errForwarded
 	}
 	payload, from := b[8*n:], in.block
-	if flags&forwardUploaded != 0 {
+	if flags&forwardwire.Uploaded != 0 {
 		u := in.b.peers.uploads.take(in.from, payload)
 		if u == nil {
 			return errNoUpload
@@ -140,16 +141,16 @@ func (in *receiver) message(b []byte) error {
 	if !message.Valid(payload) {
 		return errForwarded
 	}
-	if flags&forwardGroup != 0 && !in.grouped {
+	if flags&forwardwire.Group != 0 && !in.grouped {
 		in.flush() // earlier messages are borrowed, and the group may outlast this read
 	}
 	known := true
-	ids, stamps := splitStamps(flags, b[:8*n])
+	ids, stamps := forwardwire.SplitStamps(flags, b[:8*n])
 	if string(ids) != string(in.ids) {
 		known = in.lookUp(ids)
 	}
 	queues := in.queues
-	if flags&forwardResent != 0 && in.b.node.Isolated() && in.replicated() && !in.caughtUp() {
+	if flags&forwardwire.Resent != 0 && in.b.node.Isolated() && in.replicated() && !in.caughtUp() {
 		// The sender may know of a newer leader. If this node led before that one and leads again, it
 		// must learn of both changes first. Otherwise the original could arrive from the other node's
 		// replica after this duplicate.
@@ -158,7 +159,7 @@ func (in *receiver) message(b []byte) error {
 	if in.misrouted() && (in.b.node.CatchUp() != nil || in.misrouted()) {
 		return errMisrouted
 	}
-	if flags&forwardGroup != 0 { // the rest of the group may come with a later read
+	if flags&forwardwire.Group != 0 { // the rest of the group may come with a later read
 		payload = slices.Clone(payload)
 	}
 	if len(payload) >= block.Large {
@@ -170,10 +171,10 @@ func (in *receiver) message(b []byte) error {
 	m.take(payload)
 	in.takeTraits(m)
 	if times > 0 {
-		m.waited = in.clock.waited(publishTime(b[:8*n]))
+		m.waited = in.clock.Waited(forwardwire.PublishTime(b[:8*n]))
 	}
 	m.refused, m.nodeDown = !known, !known
-	in.lateAcks = flags&forwardLateAcks != 0
+	in.lateAcks = flags&forwardwire.LateAcks != 0
 	if n == 1 && len(queues) == 0 && known {
 		_, key, _ := amqp.SplitEnvelope(m.env)
 		in.t.reply(string(key), m) // a direct reply, or else the queue was deleted
@@ -181,10 +182,10 @@ func (in *receiver) message(b []byte) error {
 	in.numbers = append(in.numbers, number)
 	in.stamps, in.stamped = in.stamps[:0], in.stamped || stamps != nil
 	for _, at := range in.offsets {
-		in.stamps = appendStamp(in.stamps, stamps, at)
+		in.stamps = forwardwire.AppendStamp(in.stamps, stamps, at)
 	}
 	in.t.address(queues, in.stamps)
-	in.group = flags&forwardGroup != 0
+	in.group = flags&forwardwire.Group != 0
 	if in.grouped = in.grouped || in.group; !in.group && (in.grouped || in.t.full()) {
 		in.flush()
 	}
@@ -193,8 +194,8 @@ func (in *receiver) message(b []byte) error {
 
 // takeFlags starts a message from the flags with which it was forwarded.
 func (m *batchMessage) takeFlags(flags byte) {
-	m.ttl, m.keptBySender, m.redelivered = -1, flags&forwardKeptBySender != 0, flags&forwardResent != 0
-	m.verbatim = flags&forwardVerbatim != 0
+	m.ttl, m.keptBySender, m.redelivered = -1, flags&forwardwire.KeptBySender != 0, flags&forwardwire.Resent != 0
+	m.verbatim = flags&forwardwire.Verbatim != 0
 }
 
 // takeTraits is batchMessage.takeTraits with a cache, because consecutive messages usually have the

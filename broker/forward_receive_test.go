@@ -9,6 +9,7 @@ import (
 	"go.uber.org/goleak"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/forwardwire"
 )
 
 // An isolated node may no longer lead a queue, although it knows of no other leader. It nacks resent
@@ -51,15 +52,15 @@ func TestForwarded_RepeatsWaitForDecisions(t *testing.T) {
 		}
 		return n
 	}
-	if refused(1, 0) != 0 || refused(2, forwardResent) != 0 {
+	if refused(1, 0) != 0 || refused(2, forwardwire.Resent) != 0 {
 		t.Error("a message is refused")
 	}
 	w.cutOff(nodes[0])
-	if refused(3, forwardResent) != 1 {
+	if refused(3, forwardwire.Resent) != 1 {
 		t.Error("a repeat is taken by a node that may not lead any more")
 	}
 	w.reach(nodes[0], true)
-	if refused(4, forwardResent) != 0 {
+	if refused(4, forwardwire.Resent) != 0 {
 		t.Error("a repeat is refused by a node that knows what was decided")
 	}
 }

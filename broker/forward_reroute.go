@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"amqpd/broker/internal/forwardwire"
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/store"
@@ -191,9 +192,9 @@ func (f *forwarder) extractMoved() (left []rerouted, over []*remoteAcks) {
 			if stays != nil {
 				open = stays
 			}
-			if one[8]&forwardGroup == 0 {
+			if one[8]&forwardwire.Group == 0 {
 				if open != nil {
-					*open &^= forwardGroup // the group's last message may have been rerouted
+					*open &^= forwardwire.Group // the group's last message may have been rerouted
 				}
 				open = nil
 			}
@@ -212,16 +213,16 @@ func (f *forwarder) extractMoved() (left []rerouted, over []*remoteAcks) {
 // queue, and an internal message for a node that is down goes back to its source. REQUIRES mu.
 func (f *forwarder) split(one []byte, number uint64, who *ackRange) (l rerouted, stays *byte) {
 	flags, n := one[8], int(binary.BigEndian.Uint16(one[9:]))
-	payload := one[forwardHead+8*n:]
+	payload := one[forwardwire.Head+8*n:]
 	l = rerouted{number: number, waiter: who}
 	var kept, keptStamps []uint64
-	ids, stamps := splitStamps(flags, one[forwardHead:forwardHead+8*n])
+	ids, stamps := forwardwire.SplitStamps(flags, one[forwardwire.Head:forwardwire.Head+8*n])
 	for at := 0; at < len(ids); at += 8 {
 		id := binary.BigEndian.Uint64(ids[at:])
 		if r := f.b.queueByID(id); r != nil && !f.keeps(r) {
-			l.queues, l.stamps = append(l.queues, r), appendStamp(l.stamps, stamps, at)
+			l.queues, l.stamps = append(l.queues, r), forwardwire.AppendStamp(l.stamps, stamps, at)
 		} else if _, exists := f.b.state.View().QueueByID(id); exists || id == 0 {
-			kept, keptStamps = append(kept, id), appendStamp(keptStamps, stamps, at)
+			kept, keptStamps = append(kept, id), forwardwire.AppendStamp(keptStamps, stamps, at)
 		}
 	}
 	switch {
@@ -233,11 +234,11 @@ func (f *forwarder) split(one []byte, number uint64, who *ackRange) (l rerouted,
 		who = nil // a direct reply is confirmed whether or not its requester gets it
 	}
 	if number <= f.sent {
-		flags |= forwardResent
+		flags |= forwardwire.Resent
 	}
-	if flags&forwardTimed != 0 {
-		published := publishTime(one[:forwardHead+8*n])
-		keptStamps, l.waited = append(keptStamps, uint64(published)), waitedFor(f.b.uptime()-published)
+	if flags&forwardwire.Timed != 0 {
+		published := forwardwire.PublishTime(one[:forwardwire.Head+8*n])
+		keptStamps, l.waited = append(keptStamps, uint64(published)), forwardwire.WaitedFor(f.b.uptime()-published)
 	}
 	if len(kept) > 0 {
 		at := f.append(number, flags, append(kept, keptStamps...), payload)

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"testing"
 	"testing/synctest"
+
+	"amqpd/broker/internal/forwardwire"
 )
 
 // While placements change, a held queue still shows its old node. The forwarder must not take that as
@@ -106,7 +108,7 @@ func TestForwarder_RepeatsWhatIsNotAnswered(t *testing.T) {
 		for _, b := range f.unsent() {
 			for ; len(b) > 0; b = b[4+binary.BigEndian.Uint32(b):] {
 				next++
-				number, again := binary.BigEndian.Uint64(b[4:]), b[4+8]&forwardResent != 0
+				number, again := binary.BigEndian.Uint64(b[4:]), b[4+8]&forwardwire.Resent != 0
 				if number != next || again != (number <= f.sent) {
 					t.Errorf("%d answered: message %d is sent, marked: %t; want %d", answered, number, again, next)
 				}

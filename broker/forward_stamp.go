@@ -42,25 +42,6 @@ func (b *Broker) origin() uint64 {
 	return 0
 }
 
-// splitStamps divides the list of a forwarded message into its queue IDs and its stamps, if it has any.
-func splitStamps(flags byte, list []byte) (ids, stamps []byte) {
-	if flags&forwardTimed != 0 {
-		list = list[:len(list)-8]
-	}
-	if flags&forwardStamped == 0 {
-		return list, nil
-	}
-	return list[:len(list)/2], list[len(list)/2:]
-}
-
-// appendStamp appends the stamp at the given offset of stamps, unless the message has none.
-func appendStamp(list []uint64, stamps []byte, at int) []uint64 {
-	if stamps == nil {
-		return list
-	}
-	return append(list, binary.BigEndian.Uint64(stamps[at:]))
-}
-
 // appendStamps appends a stamp for each link that belongs to f. A rerouted message keeps its stamp. A
 // message from another node gets a new one, because this node becomes its origin.
 func (f *forwarder) appendStamps(list []uint64, t *batch, links []remoteLink) []uint64 {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/forwardwire"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/store"
@@ -215,7 +216,7 @@ func TestResend_PostponedWithinALimit(t *testing.T) {
 	for n := uint64(1); n <= 2; n++ {
 		f.append(n, 0, []uint64{7}, make([]byte, postponedHigh/2))
 		s := &ackWriter{tickets: n}
-		f.postpone(s.postpone([]store.Range{{From: n, To: n}}), s.out[ackHead:])
+		f.postpone(s.postpone([]store.Range{{From: n, To: n}}), s.out[forwardwire.AckHead:])
 	}
 	f.unsent()
 	if err := f.ack(2, nil); err != nil || f.bytes != 0 {

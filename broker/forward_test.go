@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/forwardwire"
 	"amqpd/broker/internal/timer"
 	"amqpd/cluster"
 	"amqpd/store"
@@ -69,7 +70,7 @@ func TestForward_ReadsEndAnywhere(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f, flags := new(forwarder), []byte{0, forwardGroup, forwardGroup, 0, 0}
+	f, flags := new(forwarder), []byte{0, forwardwire.Group, forwardwire.Group, 0, 0}
 	for i := range flags {
 		header := amqp.AppendHeaderPayload(nil, 1, &amqp.PropertyList{})
 		f.append(uint64(i+1), flags[i], []uint64{b.queue("/", "q").id}, env, header, fmt.Append(nil, i))
@@ -131,7 +132,7 @@ func TestForward_TicketForAPartOfABatch(t *testing.T) {
 	f.waiting = []ackRange{{from: 10, to: 19, tag: 100, acks: a}}
 	s := new(ackWriter)
 	ticket := s.postpone([]store.Range{{From: 8, To: 10}, {From: 14, To: 15}, {From: 19, To: 19}})
-	f.postpone(ticket, s.out[ackHead:])
+	f.postpone(ticket, s.out[forwardwire.AckHead:])
 	if err := f.ack(19, nil); err != nil || a.complete() {
 		t.Fatalf("error %v, over before its ticket: %t", err, a.complete())
 	}

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/forwardwire"
 )
 
 func TestForward_WaitCountsAgainstTTL(t *testing.T) {
@@ -22,7 +23,7 @@ func TestForward_WaitCountsAgainstTTL(t *testing.T) {
 	k.publish(1, "", "plain", &amqp.PropertyList{Expiration: "0"}, "immediate")
 	call[amqp.BasicQosOk](k, 1, &amqp.BasicQos{})
 	published := nodes[1].uptime()
-	eventually(t, "the TTL has passed", func() bool { return nodes[1].uptime() > published+leastWait })
+	eventually(t, "the TTL has passed", func() bool { return nodes[1].uptime() > published+forwardwire.LeastWait })
 	revive(nodes[0])
 	for _, want := range []string{"lasting", "immediate"} {
 		if d := home.deliver(1); d.body != want {
@@ -31,18 +32,4 @@ func TestForward_WaitCountsAgainstTTL(t *testing.T) {
 	}
 	home.awaitGet(1, "dead")
 	home.awaitGet(1, "dead")
-}
-
-func TestSenderClock(t *testing.T) {
-	t.Parallel()
-	// 7 s pass here and none for the sender: either this node was frozen, or the sender's machine was suspended.
-	for stalled, want := range map[bool]uint32{true: 6992, false: 0} {
-		c := senderClock{now: 1000}
-		c.report(500_000, false)
-		c.now += 7000
-		c.report(500_000, stalled)
-		if got := c.waited(500_000); got != want {
-			t.Errorf("stalled %v: waited %d ms, want %d", stalled, got, want)
-		}
-	}
 }

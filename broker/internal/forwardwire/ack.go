@@ -1,0 +1,21 @@
+package forwardwire
+
+// An ack on the wire is
+//
+//	number u64, kind and count u16, list of count u64
+
+// The kinds of acks. Each gives the number and the list a meaning.
+const (
+	AckUpTo       = iota << 13 // all messages up to the number are done; those in the list are nacked
+	AckPostponed               // the number is a ticket; the list has pairs of first and last message that wait for it
+	AckReplicated              // all replicas have the ticket's messages
+	AckUnknown                 // the outcome of the ticket's messages is unknown, so they are nacked
+
+	AckCountMask = 1<<13 - 1
+)
+
+// The layout of an ack.
+const (
+	AckHead    = 8 + 2 // bytes before the list
+	AckListMax = 4096  // most entries in a list
+)

@@ -1,0 +1,54 @@
+package forwardwire
+
+import "encoding/binary"
+
+// The flags of a forwarded message.
+const (
+	Resent       = 1 << iota // sent before, so the queue may already have it
+	KeptBySender             // the sender keeps it if it is nacked
+	Group                    // stored atomically with the next message
+	LateAcks                 // the sender understands postponed acks, unlike the first release
+	Stamped                  // the queue IDs are followed by a stamp for each
+	Uploaded                 // a token stands for envelope, header and body; see broker/forward_large.go
+	Verbatim                 // see batchMessage.verbatim; earlier releases ignore it
+	Timed                    // the list of queue IDs and stamps ends with a time; see clock.go
+)
+
+// The layout of a message.
+const (
+	Head    = 8 + 1 + 2 // bytes between a message's size and its queue IDs
+	FlagsAt = 4 + 8     // offset of the flags in a message
+	// MaxQueues limits the queue IDs per message. A message with more queues is sent several
+	// times.
+	MaxQueues = 1 << 14
+)
+
+// AppendHead encodes what precedes a message's payload.
+func AppendHead(b []byte, size int, number uint64, flags byte, queues []uint64) []byte {
+	b = binary.BigEndian.AppendUint32(b, uint32(size))
+	b = binary.BigEndian.AppendUint64(b, number)
+	b = binary.BigEndian.AppendUint16(append(b, flags), uint16(len(queues)))
+	for _, id := range queues {
+		b = binary.BigEndian.AppendUint64(b, id)
+	}
+	return b
+}
+
+// SplitStamps divides the list of a forwarded message into its queue IDs and its stamps, if it has any.
+func SplitStamps(flags byte, list []byte) (ids, stamps []byte) {
+	if flags&Timed != 0 {
+		list = list[:len(list)-8]
+	}
+	if flags&Stamped == 0 {
+		return list, nil
+	}
+	return list[:len(list)/2], list[len(list)/2:]
+}
+
+// AppendStamp appends the stamp at the given offset of stamps, unless the message has none.
+func AppendStamp(list []uint64, stamps []byte, at int) []uint64 {
+	if stamps == nil {
+		return list
+	}
+	return append(list, binary.BigEndian.Uint64(stamps[at:]))
+}
