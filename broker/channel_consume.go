@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/footprint"
 	"amqpd/broker/internal/refuse"
 	"amqpd/message"
 	"amqpd/policy"
@@ -101,7 +102,7 @@ func (ch *channel) admitConsumer(m *amqp.BasicConsume) error {
 	if ch.hasConsumer(m.ConsumerTag) {
 		return amqp.NotAllowed(amqp.MethodBasicConsume, "attempt to reuse consumer tag '%s'", m.ConsumerTag)
 	}
-	return ch.c.takeQuota(amqp.MethodBasicConsume, quotaSubscriptions, memoryOf(consumerMemory, m.ConsumerTag, m.Arguments), true)
+	return ch.c.takeQuota(amqp.MethodBasicConsume, quotaSubscriptions, footprint.Of(footprint.Consumer, m.ConsumerTag, m.Arguments), true)
 }
 
 func (ch *channel) hasConsumer(tag string) bool {

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/footprint"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/refuse"
 	"amqpd/cluster/meta"
@@ -92,7 +93,7 @@ func (ch *channel) newExchange(x exchange.Exchange) error {
 	if e := c.b.exchangeCap(c.vhost.name, x.Name); e != nil {
 		return e
 	}
-	if err := c.takeQuota(id, quotaDefinitions, memoryOf(exchangeMemory, x.Name, x.Arguments), false); err != nil {
+	if err := c.takeQuota(id, quotaDefinitions, footprint.Of(footprint.Exchange, x.Name, x.Arguments), false); err != nil {
 		return err
 	}
 	return c.b.change(ch.c.batch, meta.PutExchange{Exchange: meta.Exchange{
@@ -241,7 +242,7 @@ func (c *conn) checkBind(id amqp.MethodID, b *meta.Binding) error {
 	if c.vhost.router.Has(toBinding(b)) {
 		return nil
 	}
-	return c.takeQuota(id, quotaDefinitions, memoryOfBinding(b), exclusive)
+	return c.takeQuota(id, quotaDefinitions, footprint.OfBinding(b), exclusive)
 }
 
 // unbind removes a binding. A missing binding, source or destination is not an error.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/footprint"
 	"amqpd/broker/internal/refuse"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
@@ -229,7 +230,7 @@ func (c *conn) checkNewQueue(m *amqp.QueueDeclare, name string) (q meta.Queue, e
 	if e := refuse.KindProperties(id, kind, m, res); e != nil {
 		return q, e
 	}
-	if err := c.takeQuota(id, quotaDefinitions, memoryOfQueue(kind.String(), name, args), m.Exclusive); err != nil {
+	if err := c.takeQuota(id, quotaDefinitions, footprint.OfQueue(kind.String(), name, args), m.Exclusive); err != nil {
 		return q, err
 	}
 	return meta.Queue{

@@ -2,14 +2,12 @@ package broker
 
 import (
 	"log/slog"
-	"strings"
 	"sync/atomic"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/footprint"
 	"amqpd/broker/internal/retained"
-	"amqpd/cluster/meta"
 	"amqpd/internal/quota"
-	"amqpd/policy"
 	"amqpd/stream"
 )
 
@@ -38,18 +36,6 @@ var quotaKinds = [quotaCount]struct {
 	quotaRetained:      {"retained", 5, func(c *Caps) int64 { return c.RetainedMemory }, func(b *Broker) int64 { return b.table.Memory(retained.KindMessage) }},
 	quotaStreamNames:   {"stream-names", 8, func(c *Caps) int64 { return c.StreamNamesMemory }, func(b *Broker) int64 { return b.streams.set.Load().NameMemory() }},
 }
-
-// Estimates of memory in bytes, without names and arguments.
-const (
-	queueMemory    = 2000
-	streamMemory   = 5000
-	exchangeMemory = 800
-	bindingMemory  = 500  // also of a tap's key
-	levelMemory    = 100  // for each word of a key, in a topic trie
-	consumerMemory = 2000 // with a channel of its own, as in STOMP
-	fieldMemory    = 64
-	textCopies     = 3 // names and arguments are also held in indexes and by protocols
-)
 
 const (
 	// freeAllowance is how many bytes of consumers and exclusive queues a connection gets even from a full quota, so
@@ -137,55 +123,21 @@ func (q *localQueue) admitName(name string) bool {
 	return q.b.takeQuota(quotaStreamNames, &quota.Account{Taken: q.led.log.NameMemory()}, stream.MemoryOfName(name), q.name)
 }
 
-// memoryOf estimates the memory of an object that takes fixed bytes without its name and arguments.
-func memoryOf(fixed int, name string, arguments amqp.Table) int64 {
-	text, scratch := len(name), make([]byte, 0, 256)
-	for _, f := range arguments {
-		text += len(f.Key) + len(f.Value.Append(scratch))
-	}
-	return int64(fixed + fieldMemory*len(arguments) + textCopies*text)
-}
-
-func memoryOfQueue(kind, name string, arguments amqp.Table) int64 {
-	if kind == policy.Stream.String() {
-		return memoryOf(streamMemory, name, arguments)
-	}
-	return memoryOf(queueMemory, name, arguments)
-}
-
-func memoryOfKey(key string, arguments amqp.Table) int64 {
-	return memoryOf(bindingMemory+levelMemory*(strings.Count(key, ".")+1), key, arguments)
-}
-
-func memoryOfBinding(b *meta.Binding) int64 { return memoryOfKey(b.Key, b.Arguments) }
-
 func (b *Broker) measureDefinitions() int64 {
-	view, sum := b.state.View(), b.table.Memory(retained.KindSession)+b.table.Memory(retained.KindWill)
-	for v := range view.Vhosts() {
-		for q := range view.Queues(v.Name) {
-			sum += memoryOfQueue(q.Kind, q.Name, q.Arguments)
-		}
-		for x := range view.Exchanges(v.Name) {
-			sum += memoryOf(exchangeMemory, x.Name, x.Arguments)
-		}
-		for d := range view.Bindings(v.Name) {
-			sum += memoryOfBinding(d)
-		}
-	}
-	return sum
+	return footprint.OfDefinitions(b.state.View()) + b.table.Memory(retained.KindSession) + b.table.Memory(retained.KindWill)
 }
 
 func (b *Broker) measureSubscriptions() int64 {
 	sum := b.taps.memory.Load()
 	for _, c := range b.connections() {
 		c.out.Mu.Lock()
-		sum += int64(len(c.lists.readers)) * consumerMemory
+		sum += int64(len(c.lists.readers)) * footprint.Consumer
 		for _, k := range c.lists.consumers {
-			sum += memoryOf(consumerMemory, k.Tag, k.arguments)
+			sum += footprint.Of(footprint.Consumer, k.Tag, k.arguments)
 		}
 		for _, ch := range c.lists.channels {
 			for tag, k := range ch.remote {
-				sum += memoryOf(consumerMemory, tag, k.consume.Arguments)
+				sum += footprint.Of(footprint.Consumer, tag, k.consume.Arguments)
 			}
 		}
 		c.out.Mu.Unlock()

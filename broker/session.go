@@ -6,6 +6,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/clientid"
+	"amqpd/broker/internal/footprint"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/refuse"
 	"amqpd/cluster/meta"
@@ -94,7 +95,7 @@ func (n *namedClient) Create(m *amqp.QueueDeclare, first protocol.Binding) error
 		if err != nil {
 			return err
 		}
-		if err := c.takeQuota(id, quotaDefinitions, memoryOfBinding(&b), m.Exclusive); err != nil {
+		if err := c.takeQuota(id, quotaDefinitions, footprint.OfBinding(&b), m.Exclusive); err != nil {
 			return err
 		}
 		var owner *conn

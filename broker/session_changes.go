@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/footprint"
 	"amqpd/broker/internal/reaper"
 	"amqpd/broker/internal/refuse"
 	"amqpd/cluster/meta"
@@ -46,7 +47,7 @@ func (s *subscriptionChanges) Bind(queue string, binding protocol.Binding) error
 	if err != nil {
 		return err
 	}
-	s.memory += memoryOfBinding(&b)
+	s.memory += footprint.OfBinding(&b)
 	s.commands = append(s.commands, meta.NewBind(b))
 	return nil
 }
@@ -69,7 +70,7 @@ func (s *subscriptionChanges) Listen(queue, source, key string) error {
 	if _, has := n.keys[k]; has || c.life.ending.Load() {
 		return nil
 	}
-	if err := c.takeQuota(amqp.MethodQueueBind, quotaSubscriptions, memoryOfKey(key, nil), true); err != nil {
+	if err := c.takeQuota(amqp.MethodQueueBind, quotaSubscriptions, footprint.OfKey(key, nil), true); err != nil {
 		return err
 	}
 	c.batch.flush() // the client's earlier publishes do not match

@@ -10,6 +10,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/clientid"
+	"amqpd/broker/internal/footprint"
 	"amqpd/broker/internal/wire"
 	"amqpd/exchange"
 	"amqpd/internal/block"
@@ -65,7 +66,7 @@ func (b *Broker) QueuelessCounts() (delivered, dropped uint64) {
 // addTap subscribes p to a key that it does not have yet.
 func (b *Broker) addTap(p *tap, k exchange.TapKey) {
 	b.taps.Add(&p.Tap, k)
-	b.taps.memory.Add(memoryOfKey(k.Key, nil))
+	b.taps.memory.Add(footprint.OfKey(k.Key, nil))
 	if v := b.vhost(k.Vhost); v != nil {
 		v.router.MarkTapped(k.Exchange)
 	}
@@ -74,7 +75,7 @@ func (b *Broker) addTap(p *tap, k exchange.TapKey) {
 // removeTap undoes addTap.
 func (b *Broker) removeTap(p *tap, k exchange.TapKey) {
 	b.taps.Remove(&p.Tap, k)
-	b.taps.memory.Add(-memoryOfKey(k.Key, nil))
+	b.taps.memory.Add(-footprint.OfKey(k.Key, nil))
 }
 
 // tapRoute says which taps a message is matched against. It is immutable.
