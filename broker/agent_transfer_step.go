@@ -81,7 +81,7 @@ func (x *transfer) await() bool {
 			<-x.wake
 			continue
 		}
-		if _, cleared, on := x.agent.b.alarms.wait(); on {
+		if _, cleared, on := x.agent.b.alarms.Wait(); on {
 			select {
 			case <-cleared:
 			case <-x.wake:

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"log/slog"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/alarm"
 )
 
 // Alarm is a resource shortage that blocks publishers.
@@ -16,45 +16,21 @@ type Alarm uint8
 
 // The alarms of a node (amqp-behaviour §10).
 const (
-	AlarmMemory Alarm = 1 << iota
-	AlarmDisk
+	AlarmMemory = Alarm(alarm.Memory)
+	AlarmDisk   = Alarm(alarm.Disk)
 )
 
-// alarmReasons maps a set of alarms to the reason in connection.blocked.
-var alarmReasons = map[Alarm]string{
-	AlarmMemory:             "low on memory",
-	AlarmDisk:               "low on disk",
-	AlarmMemory | AlarmDisk: "low on disk & memory",
-}
-
-// alarms tracks the active alarms. Publishers check active once per read and wait on cleared.
+// alarms holds the node's alarms and their thresholds.
 type alarms struct {
-	active atomic.Uint32          // set of Alarms that are on anywhere in the cluster
+	alarm.State
 	limits atomic.Pointer[Limits] // thresholds, from SetLimits
 	space  chan struct{}          // capacity 1; signals that an alarm went on, or that the store has space again
-
-	mu          sync.Mutex
-	own         Alarm         // guarded by mu: this node's alarms, from SetAlarm
-	memorySince time.Time     // guarded by mu: when this node's memory alarm last went on
-	full        bool          // guarded by mu: the store is out of space, which counts as a disk alarm
-	others      Alarm         // guarded by mu: the other nodes' alarms
-	cleared     chan struct{} // guarded by mu: closed when the last alarm clears; nil while none is on
-	ended       bool          // guarded by mu: the broker is stopping, so alarms stay off
 }
 
 // SetAlarm turns an alarm on or off. While any alarm is on, no node of the cluster reads from
 // connections that publish. Other connections continue (amqp-behaviour §10).
 func (b *Broker) SetAlarm(a Alarm, on bool) {
-	s := &b.alarms
-	s.mu.Lock()
-	was := s.own&a != 0
-	if s.own &^= a; on {
-		s.own |= a
-	}
-	if a == AlarmMemory && on && !was {
-		s.memorySince = time.Now()
-	}
-	s.mu.Unlock()
+	was := b.alarms.Switch(alarm.Set(a), on)
 	if on != was {
 		b.alarmEvent(a, on)
 	}
@@ -70,13 +46,11 @@ const alarmGrace = 3 * time.Second
 
 // relieve frees what it can for this node's alarms, and reports whether one is on.
 func (b *Broker) relieve() bool {
-	b.alarms.mu.Lock()
-	own, since := b.alarms.local(), b.alarms.memorySince
-	b.alarms.mu.Unlock()
-	if own&AlarmDisk != 0 {
+	own, since := b.alarms.Own()
+	if own&alarm.Disk != 0 {
 		b.store.CheckSpace()
 	}
-	if own&AlarmMemory != 0 {
+	if own&alarm.Memory != 0 {
 		b.store.ReleaseMemory()
 		if time.Since(since) >= alarmGrace {
 			b.closeUnfinished()
@@ -88,26 +62,14 @@ func (b *Broker) relieve() bool {
 // broadcastAlarms applies this node's alarms and sends them to the other nodes. If they change in the
 // meantime it sends them again, because a concurrent broadcast may have been overtaken.
 func (b *Broker) broadcastAlarms() {
-	s := &b.alarms
-	for told, some := Alarm(0), false; ; some = true {
-		s.mu.Lock()
-		own := s.local()
-		s.apply()
-		s.mu.Unlock()
+	for told, some := alarm.Set(0), false; ; some = true {
+		own := b.alarms.Apply()
 		if b.cluster == nil || some && own == told {
 			return
 		}
 		_ = b.cluster.Tell([]byte{byte(own)})
 		told = own
 	}
-}
-
-// local returns this node's alarms. REQUIRES mu.
-func (s *alarms) local() Alarm {
-	if s.full {
-		return s.own | AlarmDisk
-	}
-	return s.own
 }
 
 // spaceChanged wakes watchSpace without blocking.
@@ -135,9 +97,7 @@ func (b *Broker) watchSpace() {
 			return
 		}
 		full := b.store.Full()
-		b.alarms.mu.Lock()
-		b.alarms.full = full
-		b.alarms.mu.Unlock()
+		b.alarms.SetFull(full)
 		b.broadcastAlarms()
 		for _, c := range b.connections() {
 			if !full {
@@ -151,61 +111,22 @@ func (b *Broker) watchSpace() {
 
 // readPeerAlarms adopts the alarms that the other nodes have announced.
 func (b *Broker) readPeerAlarms() {
-	var others Alarm
+	var others alarm.Set
 	for _, m := range b.cluster.Members() {
 		if !m.Self && m.Present && len(m.News) > 0 {
-			others |= Alarm(m.News[0])
+			others |= alarm.Set(m.News[0])
 		}
 	}
-	s := &b.alarms
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.others = others
-	s.apply()
-}
-
-// end clears all alarms permanently, so that blocked connections notice the shutdown.
-func (s *alarms) end() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.ended = true
-	s.apply()
-}
-
-// apply updates active and cleared from the local and remote alarms. REQUIRES mu.
-func (s *alarms) apply() {
-	now := s.local() | s.others
-	if s.ended {
-		now = 0
-	}
-	was := Alarm(s.active.Swap(uint32(now)))
-	if was == 0 && now != 0 {
-		s.cleared = make(chan struct{})
-	}
-	if was != 0 && now == 0 {
-		close(s.cleared)
-		s.cleared = nil
-	}
-}
-
-// wait returns the reason for the active alarms and a channel that is closed when all have cleared. ok
-// is false if no alarm is on.
-func (s *alarms) wait() (reason string, cleared <-chan struct{}, ok bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.cleared == nil {
-		return "", nil, false
-	}
-	return alarmReasons[Alarm(s.active.Load())], s.cleared, true
+	b.alarms.SetOthers(others)
 }
 
 // blockOnAlarm stops reading from a publishing connection until all alarms clear. Earlier messages are
 // processed first. An operator can still close the connection.
 func (c *conn) blockOnAlarm() error {
-	if c.b.alarms.active.Load() == 0 {
+	if c.b.alarms.Active() == 0 {
 		return nil
 	}
-	reason, cleared, on := c.b.alarms.wait()
+	reason, cleared, on := c.b.alarms.Wait()
 	if !on {
 		return nil
 	}
@@ -217,7 +138,7 @@ func (c *conn) blockOnAlarm() error {
 		if err := c.hold(cleared); err != nil {
 			return err
 		}
-		_, cleared, on = c.b.alarms.wait()
+		_, cleared, on = c.b.alarms.Wait()
 	}
 	c.notifyUnblocked()
 	return nil
@@ -235,7 +156,7 @@ func (c *conn) throttle() {
 // notifyDiskFull sends connection.blocked if the disk is full.
 func (c *conn) notifyDiskFull() {
 	if c.b.store.Full() {
-		c.notifyBlocked(alarmReasons[AlarmDisk])
+		c.notifyBlocked(alarm.Disk.Reason())
 	}
 }
 
@@ -249,7 +170,7 @@ func (c *conn) notifyBlocked(reason string) {
 
 // notifyUnblocked sends connection.unblocked if the client was blocked and no alarm is on.
 func (c *conn) notifyUnblocked() {
-	if _, _, on := c.b.alarms.wait(); !on && c.flow.toldBlocked && c.state != closing {
+	if _, _, on := c.b.alarms.Wait(); !on && c.flow.toldBlocked && c.state != closing {
 		c.flow.toldBlocked = false
 		c.Send(0, &amqp.ConnectionUnblocked{})
 	}

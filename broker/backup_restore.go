@@ -136,7 +136,7 @@ func (b *Broker) checkDetails(list []archive.Message, queues []*queueRef, what a
 
 // awaitRoomToRestore waits briefly for an alarm to clear.
 func (b *Broker) awaitRoomToRestore(ctx context.Context) error {
-	if reason, cleared, on := b.alarms.wait(); on {
+	if reason, cleared, on := b.alarms.Wait(); on {
 		select {
 		case <-cleared:
 		case <-ctx.Done():

@@ -284,7 +284,7 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.registry.mu.Unlock()
 	b.life.held.halting.Store(true)
 	forceClose(b.connections(), "broker forced connection closure with reason 'shutdown'")
-	b.alarms.end()
+	b.alarms.End()
 	b.store.Unthrottle()
 	b.streams.set.Load().Unthrottle()
 	inTime := context.AfterFunc(ctx, b.abandon)

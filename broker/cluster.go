@@ -171,7 +171,7 @@ func (b *Broker) clusterConfig() cluster.Config {
 		Durable: func() uint64 {
 			// On a full disk, keep the remaining Raft log space for commands that free space. Nothing
 			// is published meanwhile.
-			if Alarm(b.alarms.active.Load())&AlarmDisk == 0 {
+			if Alarm(b.alarms.Active())&AlarmDisk == 0 {
 				mark = b.store.Durable()
 			}
 			return uint64(mark)

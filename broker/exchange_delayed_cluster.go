@@ -103,7 +103,7 @@ func (b *Broker) handOverDelayed() {
 	t := b.acquire()
 	defer b.release(t)
 	for _, d := range b.delayedExchanges() {
-		for !b.life.held.halting.Load() && b.alarms.active.Load() == 0 && d.own.expireEarly(t) {
+		for !b.life.held.halting.Load() && b.alarms.Active() == 0 && d.own.expireEarly(t) {
 			t.end()
 		}
 	}

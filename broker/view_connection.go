@@ -209,7 +209,7 @@ func (c *conn) flowState() (state, by string) {
 	switch {
 	case c.life.ending.Load():
 		return "closing", by
-	case c.b.alarms.active.Load() != 0:
+	case c.b.alarms.Active() != 0:
 		if c.flow.blocked.Load() && by == "resource" {
 			return "blocked", by
 		}

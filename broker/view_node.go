@@ -100,13 +100,12 @@ func (b *Broker) Limits() (l Limits) {
 }
 
 // Alarms returns the alarms that are on anywhere in the cluster.
-func (b *Broker) Alarms() Alarm { return Alarm(b.alarms.active.Load()) }
+func (b *Broker) Alarms() Alarm { return Alarm(b.alarms.Active()) }
 
 // OwnAlarms returns the alarms that are on for this node.
 func (b *Broker) OwnAlarms() Alarm {
-	b.alarms.mu.Lock()
-	defer b.alarms.mu.Unlock()
-	return b.alarms.local()
+	own, _ := b.alarms.Own()
+	return Alarm(own)
 }
 
 // Node returns a snapshot of the node. Values from the operating system are cached for a second.
