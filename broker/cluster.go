@@ -18,6 +18,7 @@ import (
 
 	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/seed"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/disk"
@@ -279,7 +280,7 @@ func (b *Broker) createsQueue(c meta.Command) bool {
 // bootstrap writes the initial definitions of a new cluster: those that this node had as a single
 // node, or else the defaults of a first start.
 func (b *Broker) bootstrap(own *meta.State, w io.Writer) error {
-	if isNew(own.View()) {
+	if seed.IsNew(own.View()) {
 		c, err := b.firstStart()
 		if err == nil {
 			c, err = b.withVhostDefaults(own.View(), c)

@@ -11,9 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"amqpd/broker/auth"
-	"amqpd/broker/internal/defs"
-	"amqpd/broker/internal/event"
+	"amqpd/broker/internal/seed"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/disk"
@@ -67,7 +65,7 @@ func (b *Broker) renewIdentity(own *meta.View) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if isNew(own) || len(names) > 0 {
+	if seed.IsNew(own) || len(names) > 0 {
 		return nil
 	}
 	err = b.store.RenewNode()
@@ -126,53 +124,14 @@ func (b *Broker) dropLocalDefinitions() error {
 // hasUserData reports whether own holds more than the definitions of a first start. Nodes often run
 // alone for a while before they are clustered.
 func (b *Broker) hasUserData(own *meta.View) (bool, error) {
-	if isNew(own) {
+	if seed.IsNew(own) {
 		return false, nil
 	}
 	c, err := b.firstStart()
 	if err != nil {
 		return false, err
 	}
-	first := meta.New()
-	if _, err := first.Apply(c); err != nil {
-		return false, fmt.Errorf("first start: %w", err)
-	}
-	// Ignore what differs in every first start: the password salt and the cluster's name and ID.
-	var same []meta.Command
-	for u := range first.View().Users() {
-		mine, _ := defs.Directory{State: first}.User(u.Name)
-		if had, ok := own.User(u.Name); ok && slices.Equal(had.Tags, mine.Tags) && b.isDefault(had) {
-			same = append(same, meta.PutUser{User: *had})
-		}
-	}
-	for p := range own.GlobalParameters() {
-		if p.Name == meta.ClusterName || p.Name == meta.InternalClusterID {
-			same = append(same, meta.PutGlobalParameter{Parameter: *p})
-		}
-	}
-	for v := range own.Vhosts() {
-		if _, has := own.Exchange(v.Name, event.Exchange); has {
-			if _, usual := first.View().Vhost(v.Name); !usual {
-				same = append(same, meta.PutVhost{Vhost: meta.Vhost{Name: v.Name}})
-			}
-			same = append(same, event.PutExchange(v.Name))
-		}
-	}
-	if _, err := first.Apply(meta.Batch{Commands: same}); err != nil {
-		return false, fmt.Errorf("first start: %w", err)
-	}
-	return !slices.Equal(pairs(first.View()), pairs(own)), nil
-}
-
-// isDefault reports whether a user has the default password.
-func (b *Broker) isDefault(u *meta.User) bool {
-	return auth.VerifyPassword(auth.User{PasswordHash: u.PasswordHash, HashingAlgorithm: u.HashingAlgorithm}, b.initial.Default.Password)
-}
-
-// pairs returns the keys and values of all durable definitions.
-func pairs(v *meta.View) (list []string) {
-	_ = v.Dump(func(c meta.Change) error { list = append(list, c.Key, string(c.Value)); return nil })
-	return list
+	return seed.Differs(own, c, b.initial.Default.Password)
 }
 
 // recoverUndefined rescues stored messages whose queue, stream or delayed exchange has no definition, because

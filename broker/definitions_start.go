@@ -4,25 +4,19 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/rand"
-	"crypto/sha256"
-	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"log/slog"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 
 	"amqpd/broker/auth"
 	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/job"
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/seed"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/policy"
@@ -50,7 +44,7 @@ func (b *Broker) recover() error {
 	b.adopt()
 	b.startAll()
 	b.mirrors.jumpAfterLosses()
-	if !isNew(b.state.View()) {
+	if !seed.IsNew(b.state.View()) {
 		return nil
 	}
 	t := b.acquire()
@@ -246,19 +240,13 @@ func (r *recoveryProgress) addQueue() {
 	r.progress.Tell(r.queues, r.messages)
 }
 
-// isNew reports whether there are no virtual hosts and no users.
-func isNew(v *meta.View) bool {
-	n := v.Counts()
-	return n.Vhosts == 0 && n.Users == 0
-}
-
 // firstStart returns the default definitions as one command, so that a crash leaves all of them or
 // none.
 func (b *Broker) firstStart() (meta.Command, error) {
 	d := &b.initial.Default
-	users, vhosts, err := b.definedInFiles()
+	users, vhosts, err := b.definitionsFiles().Define()
 	if err != nil {
-		return nil, err
+		return nil, &DefinitionsError{err}
 	}
 	noUser := users || d.NoUser
 	if err := b.checkPassword(d.Password); err != nil && !noUser {
@@ -402,15 +390,10 @@ func (b *Broker) loadDefinitions() error {
 	if !b.initial.SkipUnchanged || b.initial.Definitions == "" {
 		return b.importDefinitions()
 	}
-	sum := sha256.New()
-	err := b.eachDefinitionsFile(func(_ string, f io.Reader) error {
-		_, err := io.Copy(sum, f)
-		return err
-	})
+	hash, err := b.definitionsFiles().Hash()
 	if err != nil {
-		return err
+		return &DefinitionsError{err}
 	}
-	hash := hex.EncodeToString(sum.Sum(nil))
 	if b.textParameter(importedHash, "") == hash {
 		b.log.Info("definitions are unchanged and not imported again", slog.String("file", b.initial.Definitions))
 		return nil
@@ -428,7 +411,7 @@ const importedHash = "imported_definition_hash"
 // importDefinitions imports each file of Options.Definitions.
 func (b *Broker) importDefinitions() error {
 	awaitNodes := sync.OnceFunc(b.node.AwaitPlannedNodes)
-	return b.eachDefinitionsFile(func(name string, f io.Reader) error {
+	err := b.definitionsFiles().Each(func(name string, f io.Reader) error {
 		commands, err := b.readDefinitions(f, ImportOptions{})
 		if err != nil {
 			return err
@@ -443,70 +426,14 @@ func (b *Broker) importDefinitions() error {
 		}
 		return err
 	})
-}
-
-// definedInFiles reports whether Options.Definitions contains users and virtual hosts. Invalid
-// contents are reported later, by loadDefinitions.
-func (b *Broker) definedInFiles() (users, vhosts bool, err error) {
-	err = b.eachDefinitionsFile(func(_ string, f io.Reader) error {
-		text, err := io.ReadAll(f)
-		if err != nil {
-			return fmt.Errorf("read definitions: %w", err)
-		}
-		var file struct{ Users, Vhosts []json.RawMessage }
-		if json.Unmarshal(text, &file) != nil {
-			if text, err = textfile.JSON(text); err != nil {
-				return err
-			}
-			_ = json.Unmarshal(text, &file)
-		}
-		users = users || len(file.Users) > 0
-		vhosts = vhosts || len(file.Vhosts) > 0
-		return nil
-	})
-	return users, vhosts, err
-}
-
-// eachDefinitionsFile calls read for the file Options.Definitions or, if that is a directory, for each
-// file in it by name. It skips names that start with a dot, which Kubernetes uses for a volume's
-// internals. The error is a *DefinitionsError.
-func (b *Broker) eachDefinitionsFile(read func(name string, f io.Reader) error) error {
-	path := b.initial.Definitions
-	if path == "" {
-		return nil
-	}
-	if text := b.initial.DefinitionsText; text != nil {
-		if err := read(path, bytes.NewReader(text)); err != nil {
-			return &DefinitionsError{fmt.Errorf("definitions from %s: %w", path, err)}
-		}
-		return nil
-	}
-	files := []string{path}
-	if entries, err := os.ReadDir(path); err == nil {
-		files = files[:0]
-		for _, e := range entries {
-			if file := filepath.Join(path, e.Name()); !strings.HasPrefix(e.Name(), ".") && !isDirectory(file) {
-				files = append(files, file)
-			}
-		}
-	}
-	for _, file := range files {
-		f, err := os.Open(filepath.Clean(file))
-		if err != nil {
-			return &DefinitionsError{fmt.Errorf("definitions file: %w", err)}
-		}
-		err = read(f.Name(), f)
-		_ = f.Close()
-		if err != nil {
-			return &DefinitionsError{fmt.Errorf("definitions file %s: %w", file, err)}
-		}
+	if err != nil {
+		return &DefinitionsError{err}
 	}
 	return nil
 }
 
-func isDirectory(path string) bool {
-	info, err := os.Stat(path)
-	return err == nil && info.Mode().Type() == fs.ModeDir
+func (b *Broker) definitionsFiles() seed.Files {
+	return seed.Files{Path: b.initial.Definitions, Text: b.initial.DefinitionsText}
 }
 
 // Verify checks the in-memory invariants of the store, the routers and the queues, and returns the
