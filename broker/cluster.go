@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"amqpd/broker/internal/defs"
+	"amqpd/broker/internal/heal"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/seed"
 	"amqpd/cluster"
@@ -234,7 +235,7 @@ func (b *Broker) serveNodes() {
 	b.table.Serve()
 	b.clients.Serve()
 	b.node.HandleShared(serviceRelay, b.serveRelay)
-	peer.Answer(b.node, serviceReplicaEnds, replicaEndsTimeout, b.mirrors.ends)
+	heal.Serve(b.node, healingHost{b})
 	peer.Answer(b.node, serviceMoveLeaders, moveLeadersTimeout, b.moveLeaders)
 	peer.Answer(b.node, serviceOpenCounts, openCountsTimeout, b.openLocally)
 	peer.Answer(b.node, serviceMessage, repairTimeout, b.mirrors.message)

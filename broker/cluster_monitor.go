@@ -5,9 +5,10 @@ import (
 	"time"
 
 	"amqpd/amqp"
-	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/heal"
 	"amqpd/cluster/meta"
 	"amqpd/mirror"
+	"amqpd/policy"
 )
 
 const (
@@ -15,31 +16,20 @@ const (
 	monitorInterval = time.Second
 	// drainInterval is how often a draining node tries to hand over the queues that it still leads.
 	drainInterval = 5 * time.Second
-	// replaceAfter is how long a node must be down before queues with a fixed replica count get a
-	// replacement replica.
-	replaceAfter = time.Minute
-	// promoteAfter is how long a queue waits for an in-sync replica before an unsynced one is
-	// promoted, if its policy allows that.
-	promoteAfter = 10 * time.Second
-	// replicaEndsTimeout limits a request to serviceReplicaEnds.
-	replicaEndsTimeout = 3 * time.Second
 )
-
-// serviceReplicaEnds reports how far a node's replicas reach.
-const serviceReplicaEnds = "copies"
 
 // clusterMonitor does the cluster's periodic work. On every node it hands over leaderships during a
 // drain, and probes relays during a partition. On the Raft leader it also replaces nodes that stay
 // down, promotes replicas and updates placements.
 type clusterMonitor struct {
 	b         *Broker
-	lastDrain time.Time            // last attempt to hand over leaderships
-	waiting   map[uint64]time.Time // by queue ID: when this node first saw it without a leader
-	grown     *meta.View           // the definitions in which growQueues last found all its work
+	lastDrain time.Time  // last attempt to hand over leaderships
+	grown     *meta.View // the definitions in which growQueues last found all its work
 }
 
 // run is the monitor's goroutine. It ends when the broker stops.
 func (u *clusterMonitor) run() {
+	healer := heal.New(u.b.node, healingHost{u.b})
 	tick := time.NewTicker(monitorInterval)
 	defer tick.Stop()
 	for {
@@ -56,14 +46,10 @@ func (u *clusterMonitor) run() {
 			u.lastDrain = time.Now()
 		}
 		if !u.b.node.LeadsCluster() {
-			u.waiting = nil
+			healer.Reset()
 			continue
 		}
-		u.replaceNodes()
-		for _, c := range u.b.state.View().ForgetLost() {
-			u.apply(c)
-		}
-		u.promote()
+		healer.Check(u.b.cluster.Members())
 		u.placeQueues()
 		u.growQueues()
 		u.addDelayQueues()
@@ -81,113 +67,26 @@ func (u *clusterMonitor) placeQueues() {
 	}
 }
 
-// replaceNodes moves replicas away from nodes that have been down for replaceAfter.
-func (u *clusterMonitor) replaceNodes() {
-	for _, m := range u.b.cluster.Members() {
-		n, known := u.b.state.View().Node(m.ID)
-		if m.Present || !known || n.Alive || n.Replaced || time.Since(m.Since) < replaceAfter {
-			continue
-		}
-		u.b.log.Info("node is still down: placing replacement replicas on other nodes", slog.String("node", n.Name))
-		u.apply(meta.ReplaceNode{ID: m.ID})
+// healingHost implements heal.Host.
+type healingHost struct{ b *Broker }
+
+func (h healingHost) Apply(c meta.Command) { h.b.maintain(c) }
+
+func (h healingHost) ReplicaEnds(queues []uint64) map[uint64]uint64 { return h.b.mirrors.ends(queues) }
+
+func (h healingHost) Settings(queue uint64) (s policy.Settings, known bool) {
+	r := h.b.queueByID(queue)
+	if r != nil {
+		s, _ = r.settings()
 	}
+	return s, r != nil
 }
 
-func (u *clusterMonitor) apply(c meta.Command) {
-	if err := u.b.Apply(c); err != nil {
-		u.b.log.Warn("the cluster could not commit a maintenance command", slog.String("what", meta.Describe(c).Action), slog.Any("error", err))
+// maintain commits a command of the monitor, and logs a failure.
+func (b *Broker) maintain(c meta.Command) {
+	if err := b.Apply(c); err != nil {
+		b.log.Warn("the cluster could not commit a maintenance command", slog.String("what", meta.Describe(c).Action), slog.Any("error", err))
 	}
-}
-
-// promote makes an unsynced replica the leader of each leaderless queue whose policy allows that.
-func (u *clusterMonitor) promote() {
-	view, now := u.b.state.View(), time.Now()
-	if view.Waiting() == 0 {
-		u.waiting = nil
-		return
-	}
-	before := u.waiting
-	u.waiting = map[uint64]time.Time{}
-	var due []*meta.Placement
-	for p := range view.Placements() {
-		if p.Leader != 0 {
-			continue
-		}
-		since, known := before[p.Queue]
-		if !known {
-			since = now
-		}
-		u.waiting[p.Queue] = since
-		if now.Sub(since) >= promoteAfter && u.mayPromoteUnsynced(view, p) {
-			due = append(due, p)
-		}
-	}
-	if len(due) == 0 {
-		return
-	}
-	best := u.mostComplete(view, due)
-	for _, p := range due {
-		to, some := best[p.Queue]
-		q, there := view.QueueByID(p.Queue)
-		if !some || !there {
-			continue
-		}
-		u.b.log.Warn("promoting an unsynced replica, as the queue's policy allows: the messages that it lacks are lost",
-			slog.String("vhost", q.Vhost), slog.String("queue", q.Name), slog.String("node", to))
-		u.apply(meta.ForceLead{Vhost: q.Vhost, Name: q.Name, ID: q.ID, To: to})
-	}
-}
-
-// mayPromoteUnsynced reports whether a queue's policy allows an unsynced replica to become leader.
-func (u *clusterMonitor) mayPromoteUnsynced(view *meta.View, p *meta.Placement) bool {
-	r := u.b.queueByID(p.Queue)
-	if r == nil {
-		return false
-	}
-	s, _ := r.settings()
-	for number := range p.InSync.All() {
-		if n, there := view.NodeNumbered(number); there && n.Draining {
-			return s.HAPromoteOnShutdown == "always"
-		}
-	}
-	return s.HAPromoteOnFailure == "always"
-}
-
-// mostComplete returns, by queue ID, the name of the live node whose replica reaches furthest.
-func (u *clusterMonitor) mostComplete(view *meta.View, queues []*meta.Placement) map[uint64]string {
-	best, ends := map[uint64]string{}, map[uint64]uint64{}
-	for n := range view.Nodes() {
-		if !n.Alive || n.Witness {
-			continue
-		}
-		var ids []uint64
-		for _, p := range queues {
-			if p.Target.Has(n.Number) {
-				ids = append(ids, p.Queue)
-			}
-		}
-		if len(ids) == 0 {
-			continue
-		}
-		has, err := u.b.askReplicaEnds(n.ID, ids)
-		if err != nil {
-			u.b.log.Warn("could not get the replica positions of a node", slog.String("node", n.Name), slog.Any("error", err))
-		}
-		for queue, end := range has {
-			if end > ends[queue] {
-				best[queue], ends[queue] = n.Name, end
-			}
-		}
-	}
-	return best
-}
-
-// askReplicaEnds calls mirrors.ends on the given node.
-func (b *Broker) askReplicaEnds(node string, queues []uint64) (ends map[uint64]uint64, err error) {
-	if node == b.node.ID() {
-		return b.mirrors.ends(queues), nil
-	}
-	return peer.Ask[map[uint64]uint64](b.node, node, serviceReplicaEnds, replicaEndsTimeout, queues)
 }
 
 // ends returns, by queue ID, the next sequence number of each local replica.

@@ -43,7 +43,7 @@ func (b *Broker) useDelayQueues(c meta.Command) error {
 func (u *clusterMonitor) addDelayQueues() {
 	lacks := func(d *delayedExchange) bool { return d.shared.Load() == nil }
 	if u.b.node.Enabled(peer.FeatureDelayQueues) && slices.ContainsFunc(u.b.delayedExchanges(), lacks) {
-		u.apply(meta.AddDelayQueues{})
+		u.b.maintain(meta.AddDelayQueues{})
 	}
 }
 

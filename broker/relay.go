@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/heal"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/relaywire"
 	"amqpd/broker/internal/wire"
@@ -433,7 +434,7 @@ func (s *relays) disconnectDown(view *meta.View) {
 func (s *relays) disconnectUnreachable(b *Broker) {
 	for _, node := range s.nodes() {
 		ctx, cancel := context.WithTimeout(b.node.Context(), probeTimeout)
-		nc, err := b.node.Dial(ctx, node, serviceReplicaEnds)
+		nc, err := b.node.Dial(ctx, node, heal.ServiceReplicaEnds)
 		cancel()
 		if err != nil {
 			b.node.DropShared(node)

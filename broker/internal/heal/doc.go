@@ -1,0 +1,3 @@
+// Package heal repairs the placements of queues whose nodes stay down. It replaces their replicas, and promotes
+// the most complete unsynced replica of a queue without a leader if its policy allows that.
+package heal
