@@ -76,7 +76,7 @@ func (ch *channel) reportAllowance() {
 	if wanted {
 		body[4] = 1
 	}
-	ch.send(relaywire.Notice{Id: relaywire.NoticeAllowance, Body: body})
+	ch.send(relaywire.Notice{ID: relaywire.NoticeAllowance, Body: body})
 }
 
 // shareLimit makes this node keep the count, if the channel has a limit and uses several nodes. local

@@ -193,7 +193,7 @@ func (ch *channel) Do(m amqp.Method) error {
 	ch.beginMethod(false)
 	err := handle(ch, m)
 	if err == errNotLeader {
-		ch.send(relaywire.Notice{Id: relaywire.NoticeNotLeader})
+		ch.send(relaywire.Notice{ID: relaywire.NoticeNotLeader})
 		err = nil
 	}
 	return ch.endMethod(false, refuse.Definitions(id, err))

@@ -177,11 +177,11 @@ func (r *relay) frames(b []byte) (used, need int, err error) {
 		r.receiving = nil
 		if m.Channel == 0 {
 			r.closedByPeer = true
-			r.closed(m.Id, m.Args)
+			r.closed(m.ID, m.Args)
 			return used, 0, errNodeDown
 		}
 		if closing := r.closing[m.Channel]; len(closing) > 0 { // the other node requeues deliveries in flight
-			if m.Id == amqp.MethodChannelCloseOk {
+			if m.ID == amqp.MethodChannelCloseOk {
 				close(closing[0])
 				if r.closing[m.Channel] = closing[1:]; len(closing) == 1 {
 					delete(r.closing, m.Channel)
@@ -199,7 +199,7 @@ func (r *relay) frames(b []byte) (used, need int, err error) {
 // continuesDeliveries reports whether m is a delivery to the same consumer as the method before it. Most are, and
 // need no lookup of channel and consumer. REQUIRES out.Mu.
 func (r *relay) continuesDeliveries(m *relaywire.Method) bool {
-	if r.receiving == nil || m.Id != amqp.MethodBasicDeliver || m.Channel != r.receiving.ch.id {
+	if r.receiving == nil || m.ID != amqp.MethodBasicDeliver || m.Channel != r.receiving.ch.id {
 		return false
 	}
 	tag, ok := m.ConsumerTag(r.seqSize())

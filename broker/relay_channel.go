@@ -331,7 +331,7 @@ func (rc *relayChannel) note(r store.Range) {
 // take handles a method from the other node. REQUIRES out.Mu.
 func (rc *relayChannel) take(m *relaywire.Method) (err error) {
 	asked := rc.pending
-	switch m.Id {
+	switch m.ID {
 	case amqp.MethodBasicDeliver:
 		return rc.deliver(m)
 	case amqp.MethodBasicCancel:
@@ -354,7 +354,7 @@ func (rc *relayChannel) take(m *relaywire.Method) (err error) {
 	}
 	if asked != nil && err == nil {
 		rc.pending = nil
-		asked.done <- relayReply{id: m.Id, args: slices.Clone(m.Args)}
+		asked.done <- relayReply{id: m.ID, args: slices.Clone(m.Args)}
 	}
 	return err
 }
@@ -448,7 +448,7 @@ func (r *relay) seqSize() int {
 
 // echo passes a method without content on to the client. REQUIRES out.Mu.
 func (rc *relayChannel) echo(m *relaywire.Method) error {
-	parsed := amqp.NewMethod(m.Id)
+	parsed := amqp.NewMethod(m.ID)
 	if parsed == nil {
 		return peer.ErrBadReply
 	}

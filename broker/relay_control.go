@@ -15,7 +15,7 @@ var errNotLeader = errors.New("this node does not lead the queue")
 
 // movedNotice returns the relaywire.NoticeMoved for q.
 func movedNotice(q *queueRef) relaywire.Notice {
-	return relaywire.Notice{Id: relaywire.NoticeMoved, Body: binary.BigEndian.AppendUint64(nil, q.id)}
+	return relaywire.Notice{ID: relaywire.NoticeMoved, Body: binary.BigEndian.AppendUint64(nil, q.id)}
 }
 
 // serveRequest handles a request on an extended relay.
@@ -43,12 +43,12 @@ func (ch *channel) serveRequest(kind relaywire.RequestKind, body []byte) error {
 		ch.settleTags(body[1:], queue.Settlement(body[0]))
 	case kind == relaywire.RequestDetach && json.Unmarshal(body, &ids) == nil:
 		ch.detachQueues(ids)
-		ch.send(relaywire.Notice{Id: relaywire.NoticeReply})
+		ch.send(relaywire.Notice{ID: relaywire.NoticeReply})
 	case kind == relaywire.RequestReattach && json.Unmarshal(body, &claims) == nil:
-		ch.send(relaywire.Notice{Id: relaywire.NoticeReply, Body: relaywire.ToJSON(ch.serveClaims(claims))})
+		ch.send(relaywire.Notice{ID: relaywire.NoticeReply, Body: relaywire.ToJSON(ch.serveClaims(claims))})
 	case kind == relaywire.RequestMeter:
 		ch.allowance.metered.Store(true)
-		ch.send(relaywire.Notice{Id: relaywire.NoticeReply})
+		ch.send(relaywire.Notice{ID: relaywire.NoticeReply})
 	case kind == relaywire.RequestAllow && len(body) == 4:
 		ch.allow(int64(binary.BigEndian.Uint32(body)))
 	default:

@@ -64,14 +64,14 @@ func AppendSettle(b []byte, channel uint16, tags []store.Range, how queue.Settle
 
 // Notice is a protocol.Method that the queue's node sends.
 type Notice struct {
-	Id   amqp.MethodID
+	ID   amqp.MethodID
 	Body []byte
 }
 
 // Append appends the notice's frame to b.
 func (n Notice) Append(b []byte, channel uint16) []byte {
 	b = amqp.AppendFrameHeader(b, amqp.FrameMethod, channel, uint32(4+len(n.Body)))
-	b = binary.BigEndian.AppendUint32(b, uint32(n.Id))
+	b = binary.BigEndian.AppendUint32(b, uint32(n.ID))
 	return append(append(b, n.Body...), amqp.FrameEnd)
 }
 

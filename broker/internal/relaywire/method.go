@@ -22,7 +22,7 @@ const TagAndFlag = 8 + 1
 // point into the relay's read buffer.
 type Method struct {
 	Channel            uint16
-	Id                 amqp.MethodID
+	ID                 amqp.MethodID
 	Args, Header, Body []byte
 }
 
@@ -34,7 +34,7 @@ func (m *Method) Parse(b []byte) (n int, complete bool, err error) {
 		return n, false, err
 	}
 	m.Channel, m.Header, m.Body = binary.BigEndian.Uint16(b[1:]), nil, nil
-	if m.Id, m.Args = amqp.SplitMethod(method); !amqp.HasContent(m.Id) {
+	if m.ID, m.Args = amqp.SplitMethod(method); !amqp.HasContent(m.ID) {
 		return n, true, nil
 	}
 	if m.Header, n, err = frameAt(b, n, amqp.FrameHeader); m.Header == nil {
