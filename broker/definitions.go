@@ -6,6 +6,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/defs"
+	"amqpd/broker/internal/match"
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/store"
@@ -208,7 +209,7 @@ func (b *Broker) follow(owner *conn, command meta.Command, result *meta.Result, 
 			todo.policiesOf = append(todo.policiesOf, v)
 		}
 	}
-	b.add(&result.Added, matchesIn(command), owner, &todo)
+	b.add(&result.Added, match.In(command), owner, &todo)
 	b.relocateAll(t, result.Placed) // after add, because new replicas need their policies
 	b.streams.follow(result, command == nil)
 	b.runner.Follow(result, command == nil)
@@ -237,7 +238,7 @@ func (b *Broker) follow(owner *conn, command meta.Command, result *meta.Result, 
 
 // add starts new virtual hosts, exchanges, queues and bindings. by holds the policies that the
 // proposer matched. REQUIRES definitions.
-func (b *Broker) add(added *meta.Objects, by map[objectKey]meta.Found, owner *conn, todo *followUp) {
+func (b *Broker) add(added *meta.Objects, by map[match.Object]meta.Found, owner *conn, todo *followUp) {
 	for _, name := range added.Vhosts {
 		b.registry.mu.Lock()
 		b.registry.vhosts[name] = newVhost(b, name)
@@ -246,23 +247,23 @@ func (b *Broker) add(added *meta.Objects, by map[objectKey]meta.Found, owner *co
 	b.addDelayed(added)
 	for _, x := range added.Exchanges {
 		if v := b.vhost(x.Vhost); v != nil {
-			f := v.policies.Load().named(by[objectKey{x.Vhost, x.Name, true}])
-			v.router.Put(exchangeOf(x, f))
-			if f.by == nil {
+			f := v.policies.Load().Named(by[match.Object{Vhost: x.Vhost, Name: x.Name, Exchange: true}])
+			v.router.Put(match.ExchangeOf(x, f))
+			if f.By == nil {
 				todo.late.Exchanges = append(todo.late.Exchanges, x)
 			}
 		}
 	}
 	for _, d := range added.Queues {
 		if v := b.vhost(d.Vhost); v != nil && d.DelaysFor == "" {
-			f := v.policies.Load().named(by[objectKey{d.Vhost, d.Name, false}])
+			f := v.policies.Load().Named(by[match.Object{Vhost: d.Vhost, Name: d.Name}])
 			if q := v.addQueue(d, f, owner).here(); q != nil {
 				b.stats.churn.queuesCreated.Add(1)
 				q.mu.Lock()
 				b.stats.changes.touch(q) // otherwise other nodes show it as idle since this node started
 				q.mu.Unlock()
 			}
-			if f.by == nil {
+			if f.By == nil {
 				v.placementsDue.Store(true)
 				todo.late.Queues = append(todo.late.Queues, d)
 			}
@@ -287,14 +288,14 @@ func (b *Broker) addDelayed(added *meta.Objects) {
 	}
 	for _, d := range added.Queues {
 		if v := b.vhost(d.Vhost); v != nil && d.DelaysFor != "" {
-			v.addQueue(d, &matchedPolicies{}, nil)
+			v.addQueue(d, &match.Result{}, nil)
 		}
 	}
 }
 
 // addQueue creates the reference to a queue, and the queue itself if this node leads it. REQUIRES
 // definitions.
-func (v *vhost) addQueue(d *meta.Queue, f *matchedPolicies, owner *conn) *queueRef {
+func (v *vhost) addQueue(d *meta.Queue, f *match.Result, owner *conn) *queueRef {
 	if owner == nil && d.Exclusive && d.Home == v.b.node.ID() {
 		owner = v.b.connection(d.Owner)
 	}

@@ -15,6 +15,7 @@ import (
 	"amqpd/broker/auth"
 	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/job"
+	"amqpd/broker/internal/match"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/seed"
 	"amqpd/cluster"
@@ -123,12 +124,12 @@ func (b *Broker) startVhost(t *batch, name string, p *recoveryProgress) {
 			q.restore(p)
 			restored = append(restored, q)
 		}
-		v.router.Put(exchangeOf(x, ps.find(x.Name, policy.TargetExchange)))
+		v.router.Put(match.ExchangeOf(x, ps.Find(x.Name, policy.TargetExchange)))
 	}
 	for d := range view.AllQueues(name) {
-		f := &matchedPolicies{}
+		f := &match.Result{}
 		if d.DelaysFor == "" {
-			f = ps.find(d.Name, defs.KindOf(d.Arguments).Target())
+			f = ps.Find(d.Name, defs.KindOf(d.Arguments).Target())
 		}
 		r := v.addQueue(d, f, nil)
 		if q := r.here(); q != nil {

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/match"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
 	"amqpd/message"
@@ -50,7 +51,7 @@ func (v *vhost) addDelayedExchange(x *meta.Exchange) *delayedExchange {
 	d := &delayedExchange{name: x.Name, started: v.b.clock()}
 	def := meta.DelayQueueOf(x)
 	def.ID = x.ID
-	r := newQueueRef(v, def, &matchedPolicies{}, nil)
+	r := newQueueRef(v, def, &match.Result{}, nil)
 	r.delays = d
 	d.own = newLocalQueue(r, r.newCore(x.ID))
 	r.local.Store(d.own)

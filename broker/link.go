@@ -8,6 +8,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/job"
+	"amqpd/broker/internal/match"
 	"amqpd/cluster/meta"
 	"amqpd/policy"
 )
@@ -62,10 +63,10 @@ func (h jobHost) Policies(view *meta.View, vhost string) (*policy.Matcher, bool)
 		return nil, false
 	}
 	ps := v.policies.Load()
-	if ps.sum != view.PoliciesSum(vhost) {
-		ps = h.recompile(ps, view, vhost)
+	if ps.Sum != view.PoliciesSum(vhost) {
+		ps = match.Compile(ps, h.Generation(), view, vhost)
 	}
-	return ps.ordinary, true
+	return ps.Ordinary, true
 }
 
 func (b *Broker) applyAs(who Actor) job.Apply {

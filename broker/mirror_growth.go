@@ -31,7 +31,7 @@ func (u *clusterMonitor) growQueues() {
 				continue
 			}
 			f := r.policies.Load()
-			if f.by != ps || ps.sum != view.PoliciesSum(d.Name) || len(moves) == peer.CommandsPerProposal {
+			if f.By != ps || ps.Sum != view.PoliciesSum(d.Name) || len(moves) == peer.CommandsPerProposal {
 				u.grown = nil // look again, when the queue has its current policies
 				continue
 			}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"amqpd/broker/internal/defs"
+	"amqpd/broker/internal/match"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/seqrange"
 	"amqpd/cluster/meta"
@@ -294,17 +295,17 @@ func (v *vhost) placeQueues() {
 	for v.placementsDue.Swap(false) {
 		ps := v.policies.Load()
 		commands := v.b.state.View().Aims(v.name, peer.CommandsPerProposal, func(q *meta.Queue) (ordinary, operator *policy.Policy) {
-			f := &matchedPolicies{}
+			f := &match.Result{}
 			if r := v.queue(q.Name); r != nil {
 				f = r.policies.Load()
 			}
-			if f.by != ps {
-				f = ps.find(q.Name, defs.KindOf(q.Arguments).Target())
+			if f.By != ps {
+				f = ps.Find(q.Name, defs.KindOf(q.Arguments).Target())
 			}
-			return f.ordinary, f.operator
+			return f.Ordinary, f.Operator
 		})
 		for _, c := range commands {
-			c.Policies = ps.sum
+			c.Policies = ps.Sum
 			_, err := v.b.definitions.agreement.propose(proposal{who: nodeActor, command: c})
 			switch {
 			case err == nil:

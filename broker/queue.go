@@ -7,6 +7,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/defs"
+	"amqpd/broker/internal/match"
 	"amqpd/broker/internal/timer"
 	"amqpd/broker/internal/wire"
 	"amqpd/cluster/meta"
@@ -30,10 +31,10 @@ type queueRef struct {
 	autoDelete bool
 	// singleActive means that only one consumer at a time gets messages.
 	singleActive bool
-	prepared     bool                            // it was declared with x-prepared-messages
-	exclusive    *conn                           // owner of an exclusive queue, otherwise nil
-	def          atomic.Pointer[meta.Queue]      // replaced when the arguments change
-	policies     atomic.Pointer[matchedPolicies] // last matched policies; never nil
+	prepared     bool                         // it was declared with x-prepared-messages
+	exclusive    *conn                        // owner of an exclusive queue, otherwise nil
+	def          atomic.Pointer[meta.Queue]   // replaced when the arguments change
+	policies     atomic.Pointer[match.Result] // last matched policies; never nil
 	// ownTimeout is the consumer timeout in ms that its argument or policy sets, or -1.
 	ownTimeout atomic.Int64
 	hasTTL     atomic.Bool // its argument or policy sets a message TTL above 0
@@ -59,7 +60,7 @@ type place struct {
 }
 
 // newQueueRef returns the handle for a queue. owner is the connection that owns an exclusive queue.
-func newQueueRef(v *vhost, d *meta.Queue, f *matchedPolicies, owner *conn) *queueRef {
+func newQueueRef(v *vhost, d *meta.Queue, f *match.Result, owner *conn) *queueRef {
 	s, _ := policy.Resolve(defs.KindOf(d.Arguments), d.Arguments, nil, nil) // policies cannot change the settings used here
 	r := &queueRef{
 		vhost: v, id: d.ID, name: d.Name, kind: s.Kind, durable: d.Durable, autoDelete: d.AutoDelete,

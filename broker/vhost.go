@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/match"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
 	"amqpd/policy"
@@ -20,7 +21,7 @@ type vhost struct {
 	router *exchange.Router
 	// epoch counts queue deletions, which invalidate cached routes without changing the router.
 	epoch    atomic.Uint64
-	policies atomic.Pointer[policies]
+	policies atomic.Pointer[match.Policies]
 
 	applying        sync.Mutex  // held during applyPolicies, which may be slow
 	policiesChanged atomic.Bool // since applyPolicies last began
@@ -212,5 +213,5 @@ func (v *vhost) allCounters() []*exchangeCounter {
 
 // exchangePolicy returns the name of an exchange's policy, or "".
 func (v *vhost) exchangePolicy(name string) string {
-	return policyName(v.policies.Load().ordinary.Match(name, policy.TargetExchange))
+	return match.PolicyName(v.policies.Load().Ordinary.Match(name, policy.TargetExchange))
 }

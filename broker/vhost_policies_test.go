@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"amqpd/broker/internal/match"
 	"amqpd/cluster/meta"
 	"amqpd/policy"
 )
@@ -44,7 +45,7 @@ func TestPolicies_ChangeWhileQueuesAreDeclared(t *testing.T) {
 	v := b.vhost("/")
 	for i := range queues {
 		q := v.local(fmt.Sprint("q", i))
-		if _, want := v.b.settingsOf(q.def.Load(), v.policies.Load().find(q.name, q.kind.Target())); fmt.Sprint(q.appliedPolicies) != fmt.Sprint(want) {
+		if _, want := v.b.settingsOf(q.def.Load(), v.policies.Load().Find(q.name, q.kind.Target())); fmt.Sprint(q.appliedPolicies) != fmt.Sprint(want) {
 			t.Errorf("%s has %v, want %v", q.name, q.appliedPolicies, want)
 		}
 	}
@@ -82,8 +83,8 @@ func TestPolicies_NobodyWaitsForPatterns(t *testing.T) {
 		defer mu.Unlock()
 		tried[name]++
 	}
-	onMatch.Store(&see)
-	defer onMatch.Store(nil)
+	match.OnFind.Store(&see)
+	defer match.OnFind.Store(nil)
 	queue := func(name string) meta.Command {
 		return meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: name, Durable: true, Kind: "classic", Home: nodes[0].ID()}}
 	}
