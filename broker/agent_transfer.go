@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/handling"
 )
 
 // TransferAction is what a transfer does with messages.
@@ -96,7 +97,7 @@ type transfer struct {
 	bytes           []byte            // copies of the messages in this step
 	picks           []pick            // messages in this step
 	partlyDelivered map[uint64]bool   // by sequence number: messages that only some target queues accepted
-	headers         *headerRules      // of the source, in this step
+	headers         *handling.Rules   // of the source, in this step
 	stayed          map[uint64]uint64 // by group: the sequence number of its first message that stays in the source
 	wake            chan struct{}     // capacity 1; signals a change of state
 

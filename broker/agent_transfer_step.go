@@ -9,6 +9,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/backup"
+	"amqpd/broker/internal/handling"
 	"amqpd/broker/internal/seqrange"
 	"amqpd/broker/xdeath"
 	"amqpd/exchange"
@@ -163,7 +164,7 @@ func (x *transfer) recheck(ch *channel) error {
 // stepSize returns the number of messages that the next step may move.
 func (x *transfer) stepSize() int {
 	n := peekMax
-	if x.headers != nil && x.headers.groupBy != "" {
+	if x.headers != nil && x.headers.GroupBy != "" {
 		n = transferMaxGrouped
 	}
 	if x.request.MaxRate > 0 {
@@ -459,9 +460,9 @@ func (p *rateMeter) now(now time.Time, sum int64) float64 {
 func (x *transfer) route(ch *channel, p *pick) error {
 	t, v := ch.c.batch, ch.c.vhost
 	env, header, body, secret := message.SplitWithBCC(p.payload)
-	header = x.headers.spend(header, false)
+	header = x.headers.Spend(header, false)
 	if x.request.ToQueue == nil {
-		header = withSpentDelayNegated(header)
+		header = handling.WithSpentDelayNegated(header)
 	}
 	m := batchMessage{env: env, header: header, body: body, ttl: -1, verbatim: true, keptBySender: true, redelivered: p.resent}
 	m.header = xdeath.Republished(header, m.properties().Headers)
@@ -490,7 +491,7 @@ func (x *transfer) route(ch *channel, p *pick) error {
 	if len(queues) == 0 {
 		return errNoQueue
 	}
-	if (x.request.Action == TransferRedrive || slices.ContainsFunc(queues, func(q *queueRef) bool { return q.prepared })) && isRolledBack(header) {
+	if (x.request.Action == TransferRedrive || slices.ContainsFunc(queues, func(q *queueRef) bool { return q.prepared })) && handling.IsRolledBack(header) {
 		return errRolledBack
 	}
 	p.at = len(t.msgs)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/handling"
 	"amqpd/internal/archive"
 	"amqpd/store"
 )
@@ -116,11 +117,11 @@ func TestBackup_KeepsRememberedKeys(t *testing.T) {
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest().durable(1, "q", fields("x-message-deduplication", true, "x-prepared-messages", true, "x-cache-ttl", 60_000))
 		expired, plain, committed, rolledBack := interval(0, 1), interval(1, 2), interval(2, 3), interval(3, many)
-		k.burst("q", expired, keyed(defaultKeyHeader))
+		k.burst("q", expired, keyed(handling.DefaultKeyHeader))
 		k.wantDrained(expired)
 		time.Sleep(30 * time.Second)
-		k.burst("q", plain, keyed(defaultKeyHeader))
-		k.burst("q", committed, keyed(prepareHeader))
+		k.burst("q", plain, keyed(handling.DefaultKeyHeader))
+		k.burst("q", committed, keyed(handling.PrepareHeader))
 		k.burst("q", committed, keyed("x-commit"))
 		k.burst("q", rolledBack, keyed("x-rollback"))
 		k.wantDrained(plain, committed)
@@ -136,12 +137,12 @@ func TestBackup_KeepsRememberedKeys(t *testing.T) {
 		stop(t, b)
 
 		_, k = reopen(t, b)
-		wantNacked(t, k.burst("q", interval(0, 3), keyed(defaultKeyHeader)), nil)
+		wantNacked(t, k.burst("q", interval(0, 3), keyed(handling.DefaultKeyHeader)), nil)
 		k.wantDrained(expired)
 		wantNacked(t, k.burst("q", committed, keyed("x-rollback")), committed)
-		wantNacked(t, k.burst("q", interval(many-2, many), keyed(prepareHeader)), interval(many-2, many))
+		wantNacked(t, k.burst("q", interval(many-2, many), keyed(handling.PrepareHeader)), interval(many-2, many))
 		time.Sleep(21 * time.Second)
-		wantNacked(t, k.burst("q", plain, keyed(defaultKeyHeader)), nil)
+		wantNacked(t, k.burst("q", plain, keyed(handling.DefaultKeyHeader)), nil)
 		k.wantDrained(plain)
 	})
 }
@@ -152,7 +153,7 @@ func TestBackup_RestoredKeysSurviveAFailover(t *testing.T) {
 	k := dial(t, from).guest()
 	args := replicated(fields("x-message-deduplication", true, "x-cache-size", 10))
 	k.durable(1, "q", args)
-	k.burst("q", interval(0, 3), keyed(defaultKeyHeader))
+	k.burst("q", interval(0, 3), keyed(handling.DefaultKeyHeader))
 	k.get(1, "q", true)
 	s := backUp(t, from)
 
@@ -164,7 +165,7 @@ func TestBackup_RestoredKeysSurviveAFailover(t *testing.T) {
 	s.restore(t, nodes[0])
 	stop(t, nodes[0])
 	k = dial(t, nodes[1]).guest()
-	wantNacked(t, k.burst("q", interval(0, 4), keyed(defaultKeyHeader)), nil)
+	wantNacked(t, k.burst("q", interval(0, 4), keyed(handling.DefaultKeyHeader)), nil)
 	k.wantDrained(interval(1, 4))
 }
 
@@ -197,7 +198,7 @@ func TestBackup_UndecidedMessageExpiresMeanwhile(t *testing.T) {
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest().durable(1, "q", deadLettersTo("dead", fields("x-prepared-messages", true, "x-message-ttl", 1000)...))
 		k.durable(1, "dead", nil)
-		k.burst("q", interval(0, 1), keyed(prepareHeader))
+		k.burst("q", interval(0, 1), keyed(handling.PrepareHeader))
 		s := backUp(t, b)
 		k.wantPurged(1)
 		time.Sleep(2 * time.Second)

@@ -8,6 +8,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/backup"
+	"amqpd/broker/internal/handling"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/retained"
 	"amqpd/internal/archive"
@@ -152,7 +153,7 @@ func (b *Broker) awaitRoomToRestore(ctx context.Context) error {
 func (t *batch) addRestored(from *archive.Message, queues []*queueRef, again bool) {
 	m := batchMessage{ttl: -1, restored: true, verbatim: true, deliveries: from.Deliveries, redelivered: from.Redelivered || again}
 	if from.Remembered() { // it takes the path of a message, so that it is as safe when Restore returns
-		m.saved = &handling{due: from.Time, key: from.Key, role: archivedRoles[from.State], remembered: true}
+		m.saved = &handling.Message{Due: from.Time, Key: from.Key, Role: handling.ArchivedRoles[from.State], Remembered: true}
 		t.add(&m, queues)
 		return
 	}
@@ -160,7 +161,7 @@ func (t *batch) addRestored(from *archive.Message, queues []*queueRef, again boo
 	m.env, m.header, m.body, hasBCC = message.SplitWithBCC(from.Payload)
 	m.takeTraits()
 	if from.HasDetails() {
-		m.saved = &handling{due: from.Due, key: from.Key, role: archivedRoles[from.State]}
+		m.saved = &handling.Message{Due: from.Due, Key: from.Key, Role: handling.ArchivedRoles[from.State]}
 	}
 	switch {
 	case queues[0].delays != nil:

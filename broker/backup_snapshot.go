@@ -6,44 +6,11 @@ import (
 	"slices"
 
 	"amqpd/broker/internal/backup"
-	"amqpd/internal/archive"
+	"amqpd/broker/internal/handling"
 	"amqpd/message"
 	"amqpd/queue"
 	"amqpd/store"
 )
-
-// archiver converts the entries of a snapshot.
-type archiver struct {
-	taken int64 // when, in Unix ms
-	// doubtful has the dead letters that are no longer entries, and may have left the queue undecided.
-	doubtful map[store.Pos]bool
-}
-
-// archivedRoles maps the states of a backup's messages to their roles.
-var archivedRoles = []queue.Role{
-	archive.Plain: queue.Plain, archive.Prepared: queue.Prepare, archive.Cancellable: queue.Cancellable, archive.Committed: queue.Commit,
-	archive.RolledBack: queue.Rollback,
-}
-
-// archived returns an entry of the snapshot as a message of the archive.
-func (s archiver) archived(e *store.Entry, payload []byte) archive.Message {
-	m := archive.Message{Payload: payload, Time: e.Expiry, Deliveries: e.Deliveries, Redelivered: e.Flags&store.FlagRedelivered != 0}
-	h := handling{key: e.Key, role: queue.RoleOf(e)}
-	if s.doubtful[e.Pos] {
-		var letter batchMessage
-		letter.env, letter.header, letter.body, _ = message.SplitWithBCC(payload)
-		if (&headerRules{prepared: true}).read(&h, &letter, 0); h.role != queue.Prepare {
-			h = handling{}
-		}
-	}
-	if e.Due > s.taken {
-		m.Due = e.Due
-	}
-	if h.key != (store.Key{}) {
-		m.Key, m.State = h.key, archive.State(slices.Index(archivedRoles, h.role))
-	}
-	return m
-}
 
 // snapshots returns all messages of the node. The caller has closed the gate for moves.
 func (b *Broker) snapshots() (list []backup.Snapshot) {
@@ -94,7 +61,7 @@ func (q *localQueue) appendSnapshot(list []backup.Snapshot) []backup.Snapshot {
 	}
 	return append(list, backup.Snapshot{
 		Part:     backup.Part{ID: q.id, Messages: int64(n), Leads: true, Details: details && n > 0 || q.core.Stats().Keys > 0},
-		Archived: archiver{q.b.clock(), doubtful}.archived, Keys: queued.Remembered(),
+		Archived: handling.Archiver{Taken: q.b.clock(), Doubtful: doubtful}.Archived, Keys: queued.Remembered(),
 		Entries: func(yield func(store.Entry) bool) {
 			for _, e := range letters {
 				if !yield(e) {
@@ -162,12 +129,12 @@ func (q *localQueue) appendDelayed(list []backup.Snapshot) []backup.Snapshot {
 		}
 		list = append(list, backup.Snapshot{
 			Part: backup.Part{ID: to, Messages: int64(len(entries))}, Entries: slices.Values(entries),
-			Read: readReleased, Archived: archiver{}.archived,
+			Read: readReleased, Archived: handling.Archiver{}.Archived,
 		})
 	}
 	queued := q.core.Snapshot()
 	s := backup.Snapshot{
-		Part: backup.Part{ID: q.id, Leads: q != q.delays.own}, Archived: archiver{}.archived,
+		Part: backup.Part{ID: q.id, Leads: q != q.delays.own}, Archived: handling.Archiver{}.Archived,
 		Entries: func(yield func(store.Entry) bool) {
 			for e := range queued.All() {
 				if !routed[e.Seq] && !yield(e) {
@@ -192,7 +159,7 @@ func readReleased(r *store.Reader, e *store.Entry) ([]byte, error) {
 	}
 	var m batchMessage
 	m.env, m.header, m.body, _ = message.SplitWithBCC(payload)
-	m.header = negateDelay(m.header)
+	m.header = handling.NegateDelay(m.header)
 	m.prepareInternal()
 	return slices.Concat(m.env, m.forQueue(), m.body), nil
 }

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"amqpd/amqp"
+	"amqpd/broker/internal/handling"
 	"amqpd/broker/internal/seqrange"
 	"amqpd/internal/block"
 	"amqpd/message"
@@ -23,29 +24,29 @@ type batchMessage struct {
 	transientPos store.Pos // of a copy for the queues that do not log it, or 0; the batch holds a reference
 	priority     uint8
 	mandatory    bool
-	returnable   bool        // see unconfirmed
-	persistent   bool        // delivery mode 2
-	durable      bool        // goes to disk; see queueRef.persists
-	logged       bool        // a durable queue entry was written, so the confirm waits for the store
-	spare        bool        // the batch still holds the reference from storing it
-	shared       bool        // it has several queues, so the batch keeps its reference until all have theirs
-	routed       bool        // it reached at least one queue
-	onlyTaps     bool        // a client's message that is unroutable unless it matches a tap
-	refused      bool        // it is nacked, for example by reject-publish
-	nodeDown     bool        // an internal message that is nacked because its queue's node is down
-	waitsBriefly bool        // an internal message whose source picks up late acks; see flight
-	inFlight     bool        // its acks were late
-	keptBySender bool        // its source keeps it after a nack, as a transfer or at-least-once dead-lettering does
-	redelivered  bool        // a queue may already have it
-	restored     bool        // it comes from a backup
-	verbatim     bool        // not a client's publish, so its headers cannot make it delayed, prepared, a decision or a duplicate
-	deliveries   uint16      // times that it was requeued before that backup
-	waited       uint32      // ms on the way to its queue's node; see forward_time.go
-	saved        *handling   // how its queue handled it before that backup, or nil
-	remote       *ackList    // acks from other nodes that it waits for, or nil
-	deadLetter   *deadLetter // set if it is a dead letter
-	taps         *tapRoute   // nil unless it has passed an exchange with taps
-	source       store.Pos   // where the store already has these bytes, or 0; its dead letter holds the reference
+	returnable   bool              // see unconfirmed
+	persistent   bool              // delivery mode 2
+	durable      bool              // goes to disk; see queueRef.persists
+	logged       bool              // a durable queue entry was written, so the confirm waits for the store
+	spare        bool              // the batch still holds the reference from storing it
+	shared       bool              // it has several queues, so the batch keeps its reference until all have theirs
+	routed       bool              // it reached at least one queue
+	onlyTaps     bool              // a client's message that is unroutable unless it matches a tap
+	refused      bool              // it is nacked, for example by reject-publish
+	nodeDown     bool              // an internal message that is nacked because its queue's node is down
+	waitsBriefly bool              // an internal message whose source picks up late acks; see flight
+	inFlight     bool              // its acks were late
+	keptBySender bool              // its source keeps it after a nack, as a transfer or at-least-once dead-lettering does
+	redelivered  bool              // a queue may already have it
+	restored     bool              // it comes from a backup
+	verbatim     bool              // not a client's publish, so its headers cannot make it delayed, prepared, a decision or a duplicate
+	deliveries   uint16            // times that it was requeued before that backup
+	waited       uint32            // ms on the way to its queue's node; see forward_time.go
+	saved        *handling.Message // how its queue handled it before that backup, or nil
+	remote       *ackList          // acks from other nodes that it waits for, or nil
+	deadLetter   *deadLetter       // set if it is a dead letter
+	taps         *tapRoute         // nil unless it has passed an exchange with taps
+	source       store.Pos         // where the store already has these bytes, or 0; its dead letter holds the reference
 }
 
 // takeTraits sets persistence, priority and expiration from the properties, which were checked at
@@ -172,7 +173,7 @@ func (t *batch) passThrough(q *localQueue, c *consumer, m *batchMessage) {
 // write assigns a delivery tag and encodes the delivery into the consumer's output.
 func (t *batch) write(q *localQueue, c *consumer, seq uint64, redelivered bool, env, header, body []byte) {
 	if q.headers != nil && c.ch.c.caps.link {
-		header = withSpentDelayNegated(q.headers.spend(header, false))
+		header = handling.WithSpentDelayNegated(q.headers.Spend(header, false))
 	}
 	if q.vhost.traced.Load() {
 		t.b.tracing.delivered(c.ch, q.queueRef, redelivered, env, header, body)

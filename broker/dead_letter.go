@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/handling"
 	"amqpd/broker/internal/seqrange"
 	"amqpd/broker/internal/timer"
 	"amqpd/broker/xdeath"
@@ -32,7 +33,7 @@ type deadLetterTarget struct {
 	exchange    string
 	key         string
 	hasKey      bool
-	headers     *headerRules // of the queue, or nil
+	headers     *handling.Rules // of the queue, or nil
 }
 
 // newDeadLetterTarget extracts the dead-letter settings. It ignores a routing key that is too long,
@@ -41,7 +42,7 @@ func newDeadLetterTarget(s policy.Settings) deadLetterTarget {
 	return deadLetterTarget{
 		on: s.DeadLetter, exchange: s.DeadLetterExchange, key: s.DeadLetterKey,
 		hasKey:      s.HasDeadLetterKey && len(s.DeadLetterKey) <= policy.MaxName,
-		atLeastOnce: s.AtLeastOnce(), headers: newHeaderRules(&s),
+		atLeastOnce: s.AtLeastOnce(), headers: handling.NewRules(&s),
 	}
 }
 
@@ -355,7 +356,7 @@ func (t *batch) addDeadLetter(d *deadLetter) {
 		return // no such exchange: dropped, or retried with at-least-once (amqp-behaviour §5.8)
 	}
 	t.addRouted(m, slices.DeleteFunc(queues, func(q *queueRef) bool {
-		if q.prepared && !d.Undecided && isRolledBack(m.header) { // on its way back from a dead-letter queue
+		if q.prepared && !d.Undecided && handling.IsRolledBack(m.header) { // on its way back from a dead-letter queue
 			q.warnOfRollback()
 			return true
 		}
@@ -418,7 +419,7 @@ func (d *deadLetter) message(payload []byte, now int64) (m batchMessage, deaths 
 		body: slices.Clone(body), ttl: -1, deadLetter: d, redelivered: d.redelivered,
 		verbatim: true, keptBySender: d.from.atLeastOnce, waitsBriefly: true,
 	}
-	if m.header, deaths, err = died.Record(d.from.headers.spend(header, d.Undecided), d.from.hasKey); err != nil {
+	if m.header, deaths, err = died.Record(d.from.headers.Spend(header, d.Undecided), d.from.hasKey); err != nil {
 		return m, nil, err
 	}
 	target := died.Key

@@ -2,11 +2,11 @@ package broker
 
 import (
 	"maps"
-	"math"
 	"slices"
 	"sync/atomic"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/handling"
 	"amqpd/broker/internal/match"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
@@ -26,9 +26,6 @@ const (
 	// delayInMemory is the longest delay, in milliseconds, for which a durable exchange keeps a
 	// transient message in memory. One with a longer delay is stored like a persistent one.
 	delayInMemory = 10_000
-	// dueHeader takes the due time, in Unix ms, of a message that has already waited elsewhere to the leader
-	// of a delay queue, which removes it.
-	dueHeader = "x-amqpd-due"
 )
 
 // delayedExchange has the delay queues of one exchange.
@@ -120,12 +117,12 @@ func (q *localQueue) publishDelayed(t *batch, m *batchMessage) {
 	own := *m // other queues may get m as it is
 	own.pos, own.spare, own.shared = 0, false, false
 	due := t.now + delay + 1 // the clock is truncated to milliseconds
-	if v, has := amqp.Lookup(headers, dueHeader); has && m.verbatim {
+	if v, has := amqp.Lookup(headers, handling.DueHeader); has && m.verbatim {
 		due, _ = v.Int()
 	}
-	own.header = negateDelay(m.header)
+	own.header = handling.NegateDelay(m.header)
 	if m.stored != nil {
-		own.stored = message.MarkBCC(negateDelay(message.UnmarkBCC(m.stored)))
+		own.stored = message.MarkBCC(handling.NegateDelay(message.UnmarkBCC(m.stored)))
 	}
 	own.persistent = m.persistent || due > t.now+delayInMemory+1
 	own.durable = q.persists(&own) || q.leader != nil
@@ -138,26 +135,10 @@ func (q *localQueue) publishDelayed(t *batch, m *batchMessage) {
 	}
 }
 
-// negateDelay returns a content header as it is after the delay: with a negative x-delay, which is a signed
-// 32-bit integer if it fits (amqp-behaviour §3.5), and without dueHeader.
-func negateDelay(header []byte) []byte {
-	ms, positive := exchange.Delay(message.Properties(header).Headers)
-	return message.EditHeaders(header, func(t amqp.Table) amqp.Table {
-		t = t.Without(dueHeader)
-		switch {
-		case !positive:
-			return t
-		case ms > math.MaxInt32:
-			return t.With("x-delay", amqp.Long(-ms))
-		}
-		return t.With("x-delay", amqp.Int32(int32(-ms)))
-	})
-}
-
 // setDue makes a delay queue keep m until due, whatever its x-delay says. Call it before BCC is hidden.
 func (m *batchMessage) setDue(due int64) {
 	m.verbatim = true
-	m.header = message.EditHeaders(m.header, func(t amqp.Table) amqp.Table { return t.With(dueHeader, amqp.Long(due)) })
+	m.header = message.EditHeaders(m.header, func(t amqp.Table) amqp.Table { return t.With(handling.DueHeader, amqp.Long(due)) })
 }
 
 // addDelayed adds a message that leaves a delay queue to the batch. It is routed with the current bindings,
@@ -173,7 +154,7 @@ func (t *batch) addDelayed(d *deadLetter, payload []byte) {
 		return
 	}
 	if _, positive := exchange.Delay(m.properties().Headers); positive { // an earlier release stored it
-		m.header = negateDelay(m.header)
+		m.header = handling.NegateDelay(m.header)
 	} else {
 		m.source = d.Pos
 	}

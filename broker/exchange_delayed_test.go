@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/handling"
 	"amqpd/cluster"
 	"amqpd/store"
 )
@@ -95,7 +96,7 @@ func TestDelayIsNegated(t *testing.T) {
 		{amqp.Long(200_000_000_000), amqp.Long(-200_000_000_000)},
 	} {
 		p := amqp.PropertyList{Headers: amqp.Table{{Key: "a", Value: amqp.Bool(true)}, {Key: "x-delay", Value: row.value}}}
-		m := batchMessage{header: negateDelay(amqp.AppendHeaderPayload(nil, 0, &p))}
+		m := batchMessage{header: handling.NegateDelay(amqp.AppendHeaderPayload(nil, 0, &p))}
 		headers, err := amqp.ParseTable(m.properties().Headers)
 		if err != nil {
 			t.Fatal(err)

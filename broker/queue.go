@@ -7,6 +7,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/defs"
+	"amqpd/broker/internal/handling"
 	"amqpd/broker/internal/match"
 	"amqpd/broker/internal/timer"
 	"amqpd/broker/internal/wire"
@@ -131,7 +132,7 @@ type localQueue struct {
 	mu           sync.Mutex
 	core         *queue.Queue          // guarded by mu
 	deadLetterTo deadLetterTarget      // guarded by mu
-	headers      *headerRules          // guarded by mu: nil if the queue reads none
+	headers      *handling.Rules       // guarded by mu: nil if the queue reads none
 	waiting      map[uint64]*retryList // guarded by mu: dead letters to retry, by target queue ID
 	repair       *repair               // guarded by mu: damaged messages being fetched from replicas, or nil
 	behind       []*consumer           // guarded by mu: consumers to wake once their chosen deliveries are written
@@ -185,7 +186,7 @@ func newLocalQueue(r *queueRef, core *queue.Queue) *localQueue {
 
 // keep records the settings that the broker acts on. core must have them already. REQUIRES mu.
 func (q *localQueue) keep(s *policy.Settings, policies appliedPolicies) {
-	q.appliedPolicies, q.deadLetterTo, q.headers = policies, newDeadLetterTarget(*s), newHeaderRules(s)
+	q.appliedPolicies, q.deadLetterTo, q.headers = policies, newDeadLetterTarget(*s), handling.NewRules(s)
 	q.countsDeliveries.Store(q.core.ShowsCount())
 }
 

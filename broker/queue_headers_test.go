@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"encoding/hex"
 	"log/slog"
 	"strings"
 	"testing"
@@ -9,10 +8,10 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/handling"
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/policy"
-	"amqpd/queue"
 )
 
 // text returns all that was logged so far.
@@ -38,19 +37,6 @@ func storedQueue(b *Broker, args amqp.Table) meta.PutQueue {
 	return meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: "q", Durable: true, Kind: "classic", Home: b.node.ID(), Arguments: args}}
 }
 
-// The hashes are in logs and backups.
-func TestHeaders_HashesNeverChange(t *testing.T) {
-	r := headerRules{delays: true, prepared: true, keyBy: "key", groupBy: "group"}
-	m := batchMessage{header: amqp.AppendHeaderPayload(nil, 0, withHeaders("key", "abc", "group", "a", "x-delay", 5))}
-	var h handling
-	if n := testing.AllocsPerRun(10, func() { r.read(&h, &m, 1000) }); n != 0 {
-		t.Errorf("reading the headers takes %v allocations", n)
-	}
-	if hex.EncodeToString(h.key[:]) != "ba7816bf8f01cfea414140de5dae2223" || h.group != 0xaf63dc4c8601ec8c || h.due != 1006 || h.role != queue.Plain {
-		t.Errorf("%+v", h)
-	}
-}
-
 // A message that some queues have already stored in memory is stored again for its key, and one that
 // is dropped holds no reference.
 func TestHeaders_TransientMessageInSeveralQueues(t *testing.T) {
@@ -62,7 +48,7 @@ func TestHeaders_TransientMessageInSeveralQueues(t *testing.T) {
 			call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: name, Exchange: "amq.fanout"})
 		}
 		for _, body := range []string{"0", "1"} {
-			k.publish(1, "amq.fanout", "", withHeaders(defaultKeyHeader, "k"), body)
+			k.publish(1, "amq.fanout", "", withHeaders(handling.DefaultKeyHeader, "k"), body)
 		}
 		if a, z := drainBodies(k, "a"), drainBodies(k, "z"); len(a) != 2 || len(z) != 2 || b.store.Stats().References != 1 {
 			t.Errorf("the other queues had %v and %v, and %d references are left", a, z, b.store.Stats().References)
@@ -101,7 +87,7 @@ func TestHeaders_ChangeOnARunningQueue(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 				k.guest().durable(1, "q", nil)
-				late := func(int) *amqp.PropertyList { return withHeaders("x-delay", 10_000, defaultKeyHeader, "k") }
+				late := func(int) *amqp.PropertyList { return withHeaders("x-delay", 10_000, handling.DefaultKeyHeader, "k") }
 				k.burst("q", interval(0, 2), late)
 				first, _ := k.get(1, "q", false)
 				change(t, b, true)
@@ -141,7 +127,7 @@ func TestHeaders_InvalidValuesThatAreStoredOrImported(t *testing.T) {
 		t.Errorf("the import and the start have logged\n%s", text)
 	}
 	k := dial(t, b).guest()
-	k.burst("q", []int{0, 1, 2, 2}, keyed(defaultKeyHeader, "x-delay", hour))
+	k.burst("q", []int{0, 1, 2, 2}, keyed(handling.DefaultKeyHeader, "x-delay", hour))
 	k.wantDrained(interval(1, 3))
 	k.durable(1, "q", fields("x-delayed-delivery", "yes"))
 	if err := agentOf(t, b, "guest").SetQueueArguments("q", fields("x-message-ttl", hour), nil); err != nil {
@@ -157,7 +143,7 @@ func TestHeaders_MeanNothingInATransfer(t *testing.T) {
 	k, there := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	k.durable(1, "from", fields("x-delayed-retry-min", hour))
 	there.durable(1, "q", fields("x-delayed-delivery", true, "x-message-deduplication", true, "x-prepared-messages", true, "x-group-by", "g"))
-	headers := [][]any{{}, {"x-delay", hour}, {defaultKeyHeader, "k"}, {defaultKeyHeader, "k"}, {prepareHeader, "id"}, {"x-commit", 1}}
+	headers := [][]any{{}, {"x-delay", hour}, {handling.DefaultKeyHeader, "k"}, {handling.DefaultKeyHeader, "k"}, {handling.PrepareHeader, "id"}, {"x-commit", 1}}
 	k.burst("from", interval(0, 6), func(i int) *amqp.PropertyList { return withHeaders(append(headers[i], "g", "a")...) })
 	first, _ := k.get(1, "from", false)
 	k.send(1, &amqp.BasicReject{DeliveryTag: first.DeliveryTag, Requeue: true})
@@ -189,7 +175,7 @@ func TestHeaders_MeanNothingInAMigration(t *testing.T) {
 	c.post(func() { c.caps.migrates = true; close(done) })
 	<-done
 	k.burst("q", interval(0, 2), func(int) *amqp.PropertyList {
-		p := withHeaders("x-delay", hour, defaultKeyHeader, "k")
+		p := withHeaders("x-delay", hour, handling.DefaultKeyHeader, "k")
 		p.Headers = p.Headers.With(movedHeader, amqp.ArrayOf(amqp.LongStr("x"), amqp.LongStr("k"), amqp.Bool(true)))
 		return p
 	})
@@ -242,11 +228,11 @@ func TestPrepared_RefusalsAreLoggedWithALimit(t *testing.T) {
 		k.durable(1, "plain", nil)
 		for round := 1; round <= 2; round++ {
 			wantNacked(t, k.burst("q", interval(0, 5), func(int) *amqp.PropertyList {
-				p := withHeaders(prepareHeader, "id")
+				p := withHeaders(handling.PrepareHeader, "id")
 				p.Headers = p.Headers.With("CC", amqp.ArrayOf(amqp.LongStr("plain")))
 				return p
 			}), interval(0, 5))
-			wantNacked(t, k.burst("q", interval(0, 5), func(int) *amqp.PropertyList { return withHeaders(prepareHeader, 1) }), interval(0, 5))
+			wantNacked(t, k.burst("q", interval(0, 5), func(int) *amqp.PropertyList { return withHeaders(handling.PrepareHeader, 1) }), interval(0, 5))
 			if text := log.text(); strings.Count(text, `"queue":"plain"`) != round || strings.Count(text, "its ID is not a string") != round {
 				t.Fatalf("after round %d the log is\n%s", round, text)
 			}
@@ -261,7 +247,7 @@ func TestPrepared_Defaults(t *testing.T) {
 		k.guest().durable(1, "q", fields("x-prepared-messages", true, "x-prepare-check-exchange", "amq.fanout"))
 		k.durable(1, "questions", nil)
 		call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: "questions", Exchange: "amq.fanout"})
-		k.burst("q", interval(0, 1), keyed(prepareHeader))
+		k.burst("q", interval(0, 1), keyed(handling.PrepareHeader))
 		elapse(time.Minute - time.Millisecond)
 		if _, asked := k.get(1, "questions", true); asked {
 			t.Error("asked before a minute")
@@ -272,9 +258,9 @@ func TestPrepared_Defaults(t *testing.T) {
 		}
 		k.burst("q", interval(0, 1), keyed("x-rollback"))
 		elapse(10*time.Minute - time.Second)
-		wantNacked(t, k.burst("q", interval(0, 1), keyed(prepareHeader)), interval(0, 1))
+		wantNacked(t, k.burst("q", interval(0, 1), keyed(handling.PrepareHeader)), interval(0, 1))
 		elapse(2 * time.Second)
-		wantNacked(t, k.burst("q", interval(0, 1), keyed(prepareHeader)), nil)
+		wantNacked(t, k.burst("q", interval(0, 1), keyed(handling.PrepareHeader)), nil)
 	})
 }
 
@@ -297,7 +283,7 @@ func TestCluster_DeliveryWaitsForTheLastNode(t *testing.T) {
 	}
 	k := dial(t, nodes[1]).guest()
 	k.durable(1, "q", stored.Queue.Arguments)
-	k.burst("q", interval(0, 3), keyed(prepareHeader, "x-delay", hour))
+	k.burst("q", interval(0, 3), keyed(handling.PrepareHeader, "x-delay", hour))
 	k.get(1, "q", false)
 	k.send(1, &amqp.BasicReject{DeliveryTag: 1, Requeue: true})
 	k.get(1, "q", false)
@@ -312,7 +298,7 @@ func TestCluster_DeliveryWaitsForTheLastNode(t *testing.T) {
 		defer q.mu.Unlock()
 		return q.headers != nil
 	})
-	k.burst("q", interval(3, 4), keyed(prepareHeader))
+	k.burst("q", interval(3, 4), keyed(handling.PrepareHeader))
 	k.burst("q", interval(4, 5), keyed("n"))
 	k.wantDrained()
 	k.burst("q", interval(3, 4), keyed("x-commit"))

@@ -2,13 +2,12 @@ package broker
 
 import (
 	"slices"
-	"strconv"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/handling"
 	"amqpd/broker/internal/timer"
 	"amqpd/internal/spent"
 	"amqpd/message"
-	"amqpd/policy"
 	"amqpd/queue"
 	"amqpd/store"
 )
@@ -28,7 +27,7 @@ func (t *batch) restrictPrepared(m *batchMessage, headers []byte, queues []*queu
 		return queues
 	}
 	if m.taps != nil && t.b.hasDelivery() {
-		if role, _, _ := roleOf(headers); role != queue.Plain {
+		if role, _, _ := handling.RoleOf(headers); role != queue.Plain {
 			m.taps = nil
 		}
 	}
@@ -36,12 +35,12 @@ func (t *batch) restrictPrepared(m *batchMessage, headers []byte, queues []*queu
 	if i < 0 || !t.b.hasDelivery() {
 		return queues
 	}
-	switch role, _, fault := roleOf(headers); {
+	switch role, _, fault := handling.RoleOf(headers); {
 	case role == queue.Plain:
 		return queues
 	case fault != "":
 		queues[i].warn("refused a message", fault)
-	case decides(role):
+	case handling.Decides(role):
 		t.targets = slices.DeleteFunc(append(t.targets[:0], queues...), other) // queues may be a cached route
 		return t.targets
 	default:
@@ -51,27 +50,11 @@ func (t *batch) restrictPrepared(m *batchMessage, headers []byte, queues []*queu
 	return nil
 }
 
-// checkTarget holds a queue's settings for its questions.
-type checkTarget struct {
-	exchange   string
-	key        string
-	hasKey     bool
-	expiration string // the timeout, as a message property
-}
-
-func newCheckTarget(s *policy.Settings) checkTarget {
-	timeout := s.PrepareTimeout
-	if timeout < 0 {
-		timeout = queue.DefaultPrepareTimeout
-	}
-	return checkTarget{s.CheckExchange, s.CheckKey, s.HasCheckKey, strconv.FormatInt(timeout, 10)}
-}
-
 // question asks the application about an undecided message. One that is lost is not retried, because
 // the queue asks again after its next timeout.
 type question struct {
 	q       *localQueue
-	to      *checkTarget
+	to      *handling.CheckTarget
 	id, key string
 }
 
@@ -90,9 +73,9 @@ func (t *batch) gatherQuestions(q *localQueue, undecided []store.Entry) {
 		}
 		env, header, _, _ := message.SplitWithBCC(payload)
 		_, key, _ := amqp.SplitEnvelope(env)
-		_, id, _ := roleOf(message.Properties(header).Headers)
-		a := question{q: q, to: &q.headers.check, id: string(id), key: q.headers.check.key}
-		if !a.to.hasKey {
+		_, id, _ := handling.RoleOf(message.Properties(header).Headers)
+		a := question{q: q, to: &q.headers.Check, id: string(id), key: q.headers.Check.Key}
+		if !a.to.HasKey {
 			a.key = string(key)
 		}
 		questions = append(questions, a)
@@ -108,20 +91,20 @@ func (t *batch) ask(questions []question) {
 	t.b.throttleMoves()
 	for i := range questions {
 		a := &questions[i]
-		env, err := amqp.AppendEnvelope(nil, a.to.exchange, a.key)
+		env, err := amqp.AppendEnvelope(nil, a.to.Exchange, a.key)
 		if err != nil {
 			continue
 		}
 		properties := amqp.PropertyList{
-			Headers: amqp.Table{{Key: "x-check", Value: amqp.LongStr(a.id)}}, ReplyTo: a.q.name, Expiration: a.to.expiration,
+			Headers: amqp.Table{{Key: "x-check", Value: amqp.LongStr(a.id)}}, ReplyTo: a.q.name, Expiration: a.to.Expiration,
 		}
 		m := batchMessage{env: env, header: amqp.AppendHeaderPayload(nil, 0, &properties), ttl: -1, verbatim: true, waitsBriefly: true}
-		queues, err := t.routeInternal(a.q.vhost, a.to.exchange, &m)
+		queues, err := t.routeInternal(a.q.vhost, a.to.Exchange, &m)
 		switch {
 		case err != nil:
-			a.q.warn("cannot ask about an undecided message", "the check exchange '"+a.to.exchange+"' does not exist")
+			a.q.warn("cannot ask about an undecided message", "the check exchange '"+a.to.Exchange+"' does not exist")
 		case len(queues) == 0 && m.taps == nil:
-			a.q.warn("cannot ask about an undecided message", "the check exchange '"+a.to.exchange+"' routes the question to no queue")
+			a.q.warn("cannot ask about an undecided message", "the check exchange '"+a.to.Exchange+"' routes the question to no queue")
 		default:
 			t.addInternal(m, queues)
 		}

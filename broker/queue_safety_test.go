@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/handling"
 	"amqpd/disk"
 )
 
@@ -52,7 +53,7 @@ func interval(from, to int) (numbers []int) {
 func keyed(header string, others ...any) func(int) *amqp.PropertyList {
 	return func(i int) *amqp.PropertyList {
 		p := withHeaders(append([]any{header, strconv.Itoa(i)}, others...)...)
-		if header != defaultKeyHeader && header != prepareHeader { // those are stored whatever their mode
+		if header != handling.DefaultKeyHeader && header != handling.PrepareHeader { // those are stored whatever their mode
 			p.DeliveryMode = 2
 		}
 		return p
@@ -62,7 +63,7 @@ func keyed(header string, others ...any) func(int) *amqp.PropertyList {
 // Nothing that depends on a key or a decision reaches a client before the disk has it.
 func TestSafety_WaitsForTheDisk(t *testing.T) {
 	t.Parallel()
-	key, prepare := withHeaders(defaultKeyHeader, "k"), withHeaders(prepareHeader, "k")
+	key, prepare := withHeaders(handling.DefaultKeyHeader, "k"), withHeaders(handling.PrepareHeader, "k")
 	consume := func(k *client) { k.consume(1, "q", true) }
 	publish := func(p *amqp.PropertyList) func(*client) {
 		return func(k *client) { k.publish(1, "", "q", p, "m") }
@@ -126,10 +127,10 @@ func TestSafety_OnlyWhatDependsOnASyncWaitsForIt(t *testing.T) {
 	var slow stalled
 	timed(t, Options{SegmentSize: 1 << 20, FS: &disk.FaultyFS{FS: disk.NewMemoryFS(), Before: slow.before}}, func(t *testing.T, _ *Broker, k *client) {
 		k.guest().durable(1, "q", fields("x-message-deduplication", true))
-		k.burst("q", interval(0, 1), keyed(defaultKeyHeader))
+		k.burst("q", interval(0, 1), keyed(handling.DefaultKeyHeader))
 		synctest.Wait() // the queue may learn of the sync after the publisher
 		release := slow.stall()
-		k.publish(1, "", "q", keyed(defaultKeyHeader)(1), "1")
+		k.publish(1, "", "q", keyed(handling.DefaultKeyHeader)(1), "1")
 		if n := call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: "q", Passive: true}).MessageCount; n != 2 {
 			t.Errorf("%d messages are ready", n)
 		}
@@ -137,7 +138,7 @@ func TestSafety_OnlyWhatDependsOnASyncWaitsForIt(t *testing.T) {
 			t.Errorf("got %q", d.body)
 		}
 		call[amqp.TxSelectOk](k, 1, &amqp.TxSelect{})
-		k.publish(1, "", "q", keyed(defaultKeyHeader)(1), "again")
+		k.publish(1, "", "q", keyed(handling.DefaultKeyHeader)(1), "again")
 		k.send(1, &amqp.TxCommit{})
 		answer := make(chan amqp.Method, 1)
 		go func() { _, m := k.method(); answer <- m }()
@@ -304,12 +305,12 @@ func TestFailure_RetriesKeepTheirTimesAndCounts(t *testing.T) {
 func TestFailure_KeysStayKnown(t *testing.T) {
 	t.Parallel()
 	throughFailures(t, fields("x-message-deduplication", true, "x-cache-size", 40), func(t *testing.T, k *client) {
-		wantNacked(t, k.burst("q", slices.Concat(interval(0, 100), interval(0, 100)), keyed(defaultKeyHeader)), nil)
+		wantNacked(t, k.burst("q", slices.Concat(interval(0, 100), interval(0, 100)), keyed(handling.DefaultKeyHeader)), nil)
 		for range 50 {
 			k.get(1, "q", true)
 		}
 	}, func(t *testing.T, k *client) {
-		wantNacked(t, k.burst("q", interval(0, 110), keyed(defaultKeyHeader)), nil)
+		wantNacked(t, k.burst("q", interval(0, 110), keyed(handling.DefaultKeyHeader)), nil)
 		k.wantDrained(interval(50, 100), interval(0, 10), interval(100, 110))
 	})
 }
@@ -319,8 +320,8 @@ func TestFailure_RejectedMessagesFreeTheirKeys(t *testing.T) {
 	t.Parallel()
 	throughFailures(t, append(lettersTo("dead"), fields("x-message-deduplication", true)...), func(t *testing.T, k *client) {
 		k.durable(1, "dead", fields("x-message-deduplication", true))
-		wantNacked(t, k.burst("dead", interval(0, 20), keyed(defaultKeyHeader)), nil)
-		wantNacked(t, k.burst("q", interval(0, 30), keyed(defaultKeyHeader)), nil)
+		wantNacked(t, k.burst("dead", interval(0, 20), keyed(handling.DefaultKeyHeader)), nil)
+		wantNacked(t, k.burst("q", interval(0, 30), keyed(handling.DefaultKeyHeader)), nil)
 		for range 20 {
 			k.get(1, "q", false)
 		}
@@ -330,7 +331,7 @@ func TestFailure_RejectedMessagesFreeTheirKeys(t *testing.T) {
 		})
 		call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: "q", Passive: true})
 	}, func(t *testing.T, k *client) {
-		wantNacked(t, k.burst("q", interval(0, 30), keyed(defaultKeyHeader)), nil)
+		wantNacked(t, k.burst("q", interval(0, 30), keyed(handling.DefaultKeyHeader)), nil)
 		k.wantDrained(interval(20, 30), interval(0, 20))
 	})
 }
@@ -364,7 +365,7 @@ func TestFailure_DecisionsHold(t *testing.T) {
 	args := fields("x-prepared-messages", true, "x-delayed-delivery", true, "x-prepare-timeout", 100,
 		"x-prepare-check-exchange", "", "x-prepare-check-routing-key", "questions")
 	throughFailures(t, args, func(t *testing.T, k *client) {
-		wantNacked(t, k.burst("q", interval(0, 70), keyed(prepareHeader)), nil)
+		wantNacked(t, k.burst("q", interval(0, 70), keyed(handling.PrepareHeader)), nil)
 		wantNacked(t, k.burst("q", cancellable, keyed("x-cancellable", "x-delay", hour)), nil)
 		wantNacked(t, k.burst("q", slices.Concat(consumed, committed, committed), keyed("x-commit")), nil)
 		wantNacked(t, k.burst("q", rolledBack, keyed("x-rollback")), nil)
@@ -386,7 +387,7 @@ func TestFailure_DecisionsHold(t *testing.T) {
 		for _, m := k.method(); m.ID() == amqp.MethodBasicDeliver; _, m = k.method() {
 			k.content()
 		}
-		wantNacked(t, k.burst("q", interval(0, 70), keyed(prepareHeader)), rolledBack)
+		wantNacked(t, k.burst("q", interval(0, 70), keyed(handling.PrepareHeader)), rolledBack)
 		wantNacked(t, k.burst("q", slices.Concat(consumed, committed, cancellable), keyed("x-rollback")), slices.Concat(consumed, committed))
 		wantNacked(t, k.burst("q", interval(0, 80), keyed("x-commit")), slices.Concat(rolledBack, cancellable))
 		k.wantDrained(committed, undecided)
@@ -436,7 +437,7 @@ func TestPrepared_StuckDeadLetterOutlastsItsID(t *testing.T) {
 		timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 			k.guest().durable(1, "q", append(lettersTo("dead"), fields("x-queue-type", "quorum", "x-prepared-messages", true,
 				"x-dead-letter-strategy", "at-least-once", "x-overflow", "reject-publish")...))
-			wantNacked(t, k.burst("q", interval(0, 1), keyed(prepareHeader)), nil)
+			wantNacked(t, k.burst("q", interval(0, 1), keyed(handling.PrepareHeader)), nil)
 			wantNacked(t, k.burst("q", interval(0, 1), keyed("x-commit")), nil)
 			d, _ := k.get(1, "q", false)
 			k.send(1, &amqp.BasicReject{DeliveryTag: d.DeliveryTag})
