@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"amqpd/broker/internal/procstat"
 	"amqpd/broker/internal/wire"
 	"amqpd/internal/socket"
 	"amqpd/protocol"
@@ -107,7 +108,7 @@ func (b *Broker) ServeProtocol(l net.Listener, p protocol.Protocol) error {
 // never runs out. New connections wait in the listen backlog meanwhile.
 func (b *Broker) awaitRoom() {
 	for told := false; ; told = true {
-		most := maxSockets(descriptorLimit())
+		most := procstat.MaxSockets(procstat.DescriptorLimit())
 		b.registry.mu.Lock()
 		full := !b.registry.stopping && most > 0 && b.registry.sockets() >= most
 		b.registry.mu.Unlock()

@@ -4,16 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
-	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/procstat"
 	"amqpd/broker/internal/timer"
-	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/mirror"
 	"amqpd/queue"
@@ -440,23 +437,9 @@ type SetAside struct {
 	Octets int64
 }
 
-// setAside counts the files that a repair moved aside and the damaged Raft logs.
-func setAside(dataDir string) (found SetAside) {
-	count := func(below string, damaged func(name string) bool) {
-		_ = filepath.WalkDir(filepath.Join(dataDir, below), func(_ string, f fs.DirEntry, err error) error {
-			if err != nil || f.IsDir() || !damaged(f.Name()) {
-				return nil // a missing directory takes no space
-			}
-			if info, err := f.Info(); err == nil {
-				found.Files++
-				found.Octets += info.Size()
-			}
-			return nil
-		})
-	}
-	count(store.DamagedDir, func(string) bool { return true })
-	count(consensusName, func(name string) bool { return strings.HasSuffix(name, cluster.DamagedSuffix) })
-	return found
+func setAside(dataDir string) SetAside {
+	files, bytes := procstat.CountDamaged(dataDir, consensusName)
+	return SetAside{Files: files, Octets: bytes}
 }
 
 // logSetAside warns at start if there are such files.

@@ -4,14 +4,10 @@ import (
 	"os"
 	"runtime"
 	"runtime/metrics"
-	"strings"
-	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
-	"amqpd/disk"
-	"amqpd/memory"
+	"amqpd/broker/internal/procstat"
 	"amqpd/store"
 )
 
@@ -119,15 +115,15 @@ func (b *Broker) Node() NodeView {
 	v.MemoryLimit, v.DiskLimit = l.Memory, l.DiskFree
 	alarms := b.OwnAlarms()
 	v.MemoryAlarm, v.DiskAlarm = alarms&AlarmMemory != 0, alarms&AlarmDisk != 0
-	m := b.stats.process.read(b.initial.DataDir, b.links)
-	files, sockets := b.stats.process.openFiles(b.clientSockets())
-	v.FilesUsed, v.FilesTotal, v.DiskFree = files, m.filesTotal, m.diskFree
-	v.SocketsUsed, v.SocketsTotal = sockets, maxSockets(m.filesTotal)
-	v.SetAside = m.setAside
-	v.Memory.Resident = m.resident
+	m := b.stats.process.Read(b.initial.DataDir, consensusName, b.links)
+	files, sockets := b.stats.process.OpenFiles(b.clientSockets())
+	v.FilesUsed, v.FilesTotal, v.DiskFree = files, m.FilesTotal, m.DiskFree
+	v.SocketsUsed, v.SocketsTotal = sockets, procstat.MaxSockets(m.FilesTotal)
+	v.SetAside = SetAside{Files: m.DamagedFiles, Octets: m.DamagedBytes}
+	v.Memory.Resident = m.Resident
 	v.readRuntime()
 	v.MessageSizes = b.stats.sizes.read()
-	v.Unheard, v.Links = b.node.UnreachableNodes(), m.links
+	v.Unheard, v.Links = b.node.UnreachableNodes(), m.Links
 	v.Memory.Messages = uint64(max(b.store.Stats().Memory, 0))
 	return v
 }
@@ -153,95 +149,11 @@ func (v *NodeView) readRuntime() {
 	v.GCCount, v.GCReclaimed = at(6), at(7)
 }
 
-// processStats caches the operating system's statistics about the process.
-type processStats struct {
-	mu   sync.Mutex
-	at   time.Time // guarded by mu: when last was read
-	last processReading
-
-	// The last listing of the descriptors, without those of clients. Guarded by mu.
-	listAgain      time.Time
-	files, sockets int
-}
-
-// processReading is one set of statistics. A value that this system does not provide is 0.
-type processReading struct {
-	resident, diskFree uint64 // bytes
-	filesTotal         int
-	links              []Link
-	setAside           SetAside
-}
-
-// readingInterval is how long a reading is cached.
-const readingInterval = time.Second
-
-// listingRest is how much longer the descriptors are not listed for each of them. Listing one takes about 4 µs.
-const listingRest = 2 * time.Millisecond
-
-// openFiles returns the number of open files, and of the sockets among them, given the current number of clients' sockets.
-func (m *processStats) openFiles(clients int) (files, sockets int) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if now := time.Now(); now.After(m.listAgain) {
-		if files, sockets = descriptors("/proc/self/fd"); files == 0 {
-			return 0, 0
-		}
-		m.files, m.sockets = max(files-clients, 0), max(sockets-clients, 0)
-		m.listAgain = now.Add(max(readingInterval, time.Duration(files)*listingRest))
-	}
-	return m.files + clients, m.sockets + clients
-}
-
 // clientSockets returns the number of clients that have a socket.
 func (b *Broker) clientSockets() int {
 	b.registry.mu.Lock()
 	defer b.registry.mu.Unlock()
 	return b.registry.sockets()
-}
-
-// read returns a reading that is at most readingInterval old.
-func (m *processStats) read(dataDir string, links func() []Link) processReading {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if now := time.Now(); m.at.IsZero() || now.Sub(m.at) > readingInterval {
-		m.at, m.last = now, readProcess(dataDir)
-		m.last.links = links()
-	}
-	return m.last
-}
-
-func readProcess(dataDir string) (f processReading) {
-	f.resident, _ = memory.Resident()             // 0 if it cannot be read
-	f.diskFree, _ = disk.SystemFS{}.Free(dataDir) // likewise
-	f.filesTotal = descriptorLimit()
-	f.setAside = setAside(dataDir)
-	return f
-}
-
-// descriptorLimit returns the process's file descriptor limit, or 0 if it is unknown.
-func descriptorLimit() int {
-	var limit syscall.Rlimit
-	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil {
-		return 0
-	}
-	return int(min(limit.Cur, 1<<31-1))
-}
-
-// maxSockets returns the share of the descriptor limit that connections may use.
-func maxSockets(files int) int { return files * 9 / 10 }
-
-// descriptors counts the process's open files, and the sockets among them.
-func descriptors(dir string) (files, sockets int) {
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		return 0, 0
-	}
-	for _, e := range entries {
-		if to, err := os.Readlink(dir + "/" + e.Name()); err == nil && strings.HasPrefix(to, "socket:") {
-			sockets++
-		}
-	}
-	return len(entries) - 1, sockets // minus the descriptor used for the listing
 }
 
 // Churn counts the objects created and deleted on this node since it started (management-api §8.1).

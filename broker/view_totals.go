@@ -4,6 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"amqpd/broker/internal/procstat"
 	"amqpd/policy"
 	"amqpd/queue"
 )
@@ -17,7 +18,7 @@ type stats struct {
 	churn        churn
 	logins       logins
 	sizes        sizeCounters
-	process      processStats
+	process      procstat.Cache[Link]
 
 	damaged              atomic.Uint64 // unreadable messages that were dropped
 	deadLettersConfirmed atomic.Uint64 // at-least-once dead letters that have arrived

@@ -1,0 +1,121 @@
+package procstat
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"amqpd/cluster"
+	"amqpd/disk"
+	"amqpd/memory"
+	"amqpd/store"
+)
+
+// Cache caches the operating system's statistics about the process.
+// L describes a link to another node.
+type Cache[L any] struct {
+	mu   sync.Mutex
+	at   time.Time // guarded by mu: when last was read
+	last Reading[L]
+
+	// The last listing of the descriptors, without those of clients. Guarded by mu.
+	listAgain      time.Time
+	files, sockets int
+}
+
+// Reading is one set of statistics. A value that this system does not provide is 0.
+type Reading[L any] struct {
+	Resident, DiskFree uint64 // bytes
+	FilesTotal         int
+	Links              []L
+	DamagedFiles       int // set aside in the data directory
+	DamagedBytes       int64
+}
+
+// readingInterval is how long a reading is cached.
+const readingInterval = time.Second
+
+// listingRest is how much longer the descriptors are not listed for each of them. Listing one takes about 4 µs.
+const listingRest = 2 * time.Millisecond
+
+// OpenFiles returns the number of open files, and of the sockets among them, given the current number of clients' sockets.
+func (m *Cache[L]) OpenFiles(clients int) (files, sockets int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if now := time.Now(); now.After(m.listAgain) {
+		if files, sockets = descriptors("/proc/self/fd"); files == 0 {
+			return 0, 0
+		}
+		m.files, m.sockets = max(files-clients, 0), max(sockets-clients, 0)
+		m.listAgain = now.Add(max(readingInterval, time.Duration(files)*listingRest))
+	}
+	return m.files + clients, m.sockets + clients
+}
+
+// Read returns a reading that is at most readingInterval old. raftDir is relative to dataDir.
+func (m *Cache[L]) Read(dataDir, raftDir string, links func() []L) Reading[L] {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if now := time.Now(); m.at.IsZero() || now.Sub(m.at) > readingInterval {
+		m.at, m.last = now, readProcess[L](dataDir, raftDir)
+		m.last.Links = links()
+	}
+	return m.last
+}
+
+func readProcess[L any](dataDir, raftDir string) (f Reading[L]) {
+	f.Resident, _ = memory.Resident()             // 0 if it cannot be read
+	f.DiskFree, _ = disk.SystemFS{}.Free(dataDir) // likewise
+	f.FilesTotal = DescriptorLimit()
+	f.DamagedFiles, f.DamagedBytes = CountDamaged(dataDir, raftDir)
+	return f
+}
+
+// DescriptorLimit returns the process's file descriptor limit, or 0 if it is unknown.
+func DescriptorLimit() int {
+	var limit syscall.Rlimit
+	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil {
+		return 0
+	}
+	return int(min(limit.Cur, 1<<31-1))
+}
+
+// MaxSockets returns the share of the descriptor limit that connections may use.
+func MaxSockets(files int) int { return files * 9 / 10 }
+
+// descriptors counts the process's open files, and the sockets among them.
+func descriptors(dir string) (files, sockets int) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return 0, 0
+	}
+	for _, e := range entries {
+		if to, err := os.Readlink(dir + "/" + e.Name()); err == nil && strings.HasPrefix(to, "socket:") {
+			sockets++
+		}
+	}
+	return len(entries) - 1, sockets // minus the descriptor used for the listing
+}
+
+// CountDamaged counts the files that a repair moved aside and the damaged Raft logs.
+func CountDamaged(dataDir, raftDir string) (files int, bytes int64) {
+	count := func(below string, damaged func(name string) bool) {
+		_ = filepath.WalkDir(filepath.Join(dataDir, below), func(_ string, f fs.DirEntry, err error) error {
+			if err != nil || f.IsDir() || !damaged(f.Name()) {
+				return nil // a missing directory takes no space
+			}
+			if info, err := f.Info(); err == nil {
+				files++
+				bytes += info.Size()
+			}
+			return nil
+		})
+	}
+	count(store.DamagedDir, func(string) bool { return true })
+	count(raftDir, func(name string) bool { return strings.HasSuffix(name, cluster.DamagedSuffix) })
+	return files, bytes
+}
