@@ -41,7 +41,7 @@ type batchMessage struct {
 	restored     bool              // it comes from a backup
 	verbatim     bool              // not a client's publish, so its headers cannot make it delayed, prepared, a decision or a duplicate
 	deliveries   uint16            // times that it was requeued before that backup
-	waited       uint32            // ms on the way to its queue's node; see forward_time.go
+	waited       uint32            // ms on the way to its queue's node; see forwardwire.SenderClock
 	saved        *handling.Message // how its queue handled it before that backup, or nil
 	remote       *ackList          // acks from other nodes that it waits for, or nil
 	deadLetter   *deadLetter       // set if it is a dead letter

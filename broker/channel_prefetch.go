@@ -13,9 +13,9 @@ import (
 // the others deliver only what it allows them:
 //
 //	client's node                      queue's node
-//	              ◄─ relaywire.NoticeAllowance   a message is waiting
-//	counts n      ── relaywire.RequestAllow ─►   delivers up to n
-//	uncounts rest ◄─ relaywire.NoticeAllowance   the rest, and whether messages are still waiting
+//	              ◄─ NoticeAllowance   a message is waiting
+//	counts n      ── RequestAllow ─►   delivers up to n
+//	uncounts rest ◄─ NoticeAllowance   the rest, and whether messages are still waiting
 //
 // Room that is not used comes back at once, so an idle queue holds none.
 

@@ -235,7 +235,7 @@ func (b *Broker) serveNodes() {
 	b.table.Serve()
 	b.clients.Serve()
 	b.node.HandleShared(serviceRelay, b.serveRelay)
-	heal.Serve(b.node, healingHost{b})
+	heal.Serve(b.node, healHost{b})
 	peer.Answer(b.node, serviceMoveLeaders, moveLeadersTimeout, b.moveLeaders)
 	peer.Answer(b.node, serviceOpenCounts, openCountsTimeout, b.openLocally)
 	peer.Answer(b.node, serviceMessage, repairTimeout, b.mirrors.message)

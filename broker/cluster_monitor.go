@@ -29,7 +29,7 @@ type clusterMonitor struct {
 
 // run is the monitor's goroutine. It ends when the broker stops.
 func (u *clusterMonitor) run() {
-	healer := heal.New(u.b.node, healingHost{u.b})
+	healer := heal.New(u.b.node, healHost{u.b})
 	tick := time.NewTicker(monitorInterval)
 	defer tick.Stop()
 	for {
@@ -67,14 +67,14 @@ func (u *clusterMonitor) placeQueues() {
 	}
 }
 
-// healingHost implements heal.Host.
-type healingHost struct{ b *Broker }
+// healHost implements heal.Host.
+type healHost struct{ b *Broker }
 
-func (h healingHost) Apply(c meta.Command) { h.b.maintain(c) }
+func (h healHost) Apply(c meta.Command) { h.b.maintain(c) }
 
-func (h healingHost) ReplicaEnds(queues []uint64) map[uint64]uint64 { return h.b.mirrors.ends(queues) }
+func (h healHost) ReplicaEnds(queues []uint64) map[uint64]uint64 { return h.b.mirrors.ends(queues) }
 
-func (h healingHost) Settings(queue uint64) (s policy.Settings, known bool) {
+func (h healHost) Settings(queue uint64) (s policy.Settings, known bool) {
 	r := h.b.queueByID(queue)
 	if r != nil {
 		s, _ = r.settings()

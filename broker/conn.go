@@ -84,7 +84,7 @@ type connLife struct {
 type origin struct {
 	node     string       // name of the node that the client is connected to
 	relayed  bool         // that is another node; see relay.go
-	extended bool         // the relay is an extended one; see relay_control.go
+	extended bool         // the relay is an extended one; see package relaywire
 	peer     cluster.Peer // that node's process, if relayed
 	closed   bool         // that node has closed the relay, as opposed to having lost it
 	stops    bool         // that node has closed the relay because it shuts down

@@ -23,7 +23,7 @@ import (
 //
 //	publisher ═══ token u64, size u64, message ═══► serveUpload ─► uploads
 //	          ◄══ one byte
-//	forwarder ═══ forwardwire.Uploaded, token ═════════► receiver.message ◄─┘
+//	forwarder ═══ forwardwire.Uploaded, token ════► receiver.message ◄─┘
 //
 // The publisher waits for the upload, so its messages keep their order. After any failure the message
 // travels in the forwarder's buffer like any other.

@@ -13,7 +13,7 @@ import (
 // noHeaderRules reads no header.
 var noHeaderRules handling.Rules
 
-// warnOfRollback logs that a queue with prepared messages does not take one that handling.IsRolledBack.
+// warnOfRollback logs that a queue with prepared messages does not take one that is rolled back.
 func (r *queueRef) warnOfRollback() {
 	r.warn("dropped a message", "it expired undecided before it was moved here, which counts as a rollback")
 }

@@ -40,7 +40,7 @@ type relay struct {
 	c        *conn
 	node     string // node ID
 	process  uint64 // that node's process, or an earlier one
-	extended bool   // see relay_control.go
+	extended bool   // see package relaywire
 	nc       net.Conn
 	own      bool           // nc is counted in ownRelays
 	in       wire.PeerInput // only the goroutine uses it

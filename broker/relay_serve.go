@@ -24,7 +24,7 @@ const (
 	introFrameMax = "frame_max"
 	introOperator = "operates" // the client's node alone checks permissions: of an operator, or of a user from a login backend
 	introProtocol = "protocol" // absent means "amqp"
-	introExtended = "extended" // see relay_control.go
+	introExtended = "extended" // see package relaywire
 	introLink     = "link"     // see isLink
 )
 

@@ -148,7 +148,7 @@ func (v *vhost) withDefaultType(m *amqp.QueueDeclare) amqp.Table {
 	return m.Arguments.With("x-queue-type", amqp.LongStr(kind))
 }
 
-// refuse.QueueLimit returns the virtual host's queue limit and whether it is reached.
+// queueLimit returns the virtual host's queue limit and whether it is reached.
 func (v *vhost) queueLimit() (limit int64, full bool) {
 	view := v.b.state.View()
 	d, ok := view.Vhost(v.name)
