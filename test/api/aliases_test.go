@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"amqpd/broker"
+	"amqpd/broker/auth"
 	"amqpd/cluster/meta"
 	"amqpd/policy"
 )
@@ -42,3 +43,10 @@ var (
 		Bytes: int64(1), LargestBytes: int64(1), MaxBytes: int64(1), Refused: uint64(1),
 	} == broker.RetainedTotals{}
 )
+
+// The defaults of new virtual hosts, with all their released fields.
+var _ = broker.Options{
+	VhostLimits:   []broker.VhostLimits{{Pattern: new(policy.Pattern), Limits: []meta.Limit{}}},
+	VhostUsers:    []broker.VhostUser{{Pattern: new(policy.Pattern), Name: "", Password: "", Tags: []string{}, Permission: auth.Permission{}}},
+	VhostPolicies: []broker.VhostPolicy{{Pattern: new(policy.Pattern), Policy: policy.Policy{}}},
+}
