@@ -102,7 +102,7 @@ func (b *Broker) watchSpace() {
 		for _, c := range b.connections() {
 			if !full {
 				c.post(c.notifyUnblocked)
-			} else if _, waits := c.firstAwaited(); waits {
+			} else if _, _, waits := c.awaited(); waits {
 				c.post(c.notifyDiskFull)
 			}
 		}

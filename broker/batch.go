@@ -40,15 +40,16 @@ type batch struct {
 	owner  *conn // the connection whose reader holds the batch, or nil
 
 	// The collected publishes, until reset.
-	msgs    []batchMessage
-	touched []queueChain
-	links   []chainLink
-	index   map[*localQueue]int32 // position in touched, for queues beyond touchedScan
-	bytes   int
-	blocks  []*block.Block // hold large bodies; see blockOf
-	tally   tally
-	feed    tapFeed
-	use     use // toPublish or toForward, for the queues' barriers
+	msgs     []batchMessage
+	touched  []queueChain
+	links    []chainLink
+	index    map[*localQueue]int32 // position in touched, for queues beyond touchedScan
+	bytes    int
+	admitted int            // bytes for which the store awaits endAdmission
+	blocks   []*block.Block // hold large bodies; see blockOf
+	tally    tally
+	feed     tapFeed
+	use      use // toPublish or toForward, for the queues' barriers
 
 	diskFull bool         // read once for the dead letters being offered, so that they keep their order
 	noRoute  missingRoute // among those
@@ -249,6 +250,7 @@ func (t *batch) full() bool { return len(t.msgs) >= batchMessages || t.bytes >= 
 // flush publishes the collected messages and any resulting dead letters, and then calls finish.
 func (t *batch) flush() {
 	if len(t.msgs) > 0 {
+		t.admit()
 		t.throttle()
 		t.tick()
 		t.publishGathered(nil)
@@ -279,6 +281,7 @@ func (t *batch) publishToQueues() {
 	for i := range t.touched {
 		t.touched[i].q.publish(t, t.touched[i].first)
 	}
+	t.endAdmission()
 	t.forward(false)
 }
 

@@ -41,6 +41,7 @@ type confirms struct {
 	published uint64
 
 	pending []confirmRun // guarded by out.Mu; upTo increases, and lsn never decreases
+	highest store.LSN    // guarded by out.Mu: the highest lsn of any run so far
 	sent    uint64       // guarded by out.Mu: last tag confirmed, nacked or overtaken
 	late    []lateRun    // guarded by out.Mu: overtaken runs, in order
 	stalled map[any]bool // guarded by out.Mu: destinations that late waits for; see remoteAcks.to
@@ -58,6 +59,7 @@ type confirms struct {
 // add records the outcome of the publishes up to tag upTo. A run waits for the store at least as long
 // as the run before it. REQUIRES out.Mu.
 func (c *confirms) add(upTo uint64, lsn store.LSN, nack bool, remote *ackList) {
+	c.highest = max(c.highest, lsn)
 	if k := len(c.pending); k > 0 {
 		last := &c.pending[k-1]
 		lsn = max(lsn, last.lsn)
@@ -260,28 +262,31 @@ const confirmRoom = 128
 // awaitLog registers c for the store's next commit if it has pending confirms. The reader calls it
 // after a batch, without locks.
 func (c *conn) awaitLog() {
-	first, waits := c.firstAwaited()
+	first, last, waits := c.awaited()
 	if !waits {
 		return
 	}
 	c.b.waiters.add(c)
-	if durable := c.b.store.Durable(); durable >= first {
-		c.confirmDurable(durable) // the commit finished before the registration
-		return
+	durable := c.b.store.Durable()
+	if durable < last {
+		c.b.store.Kick()
 	}
-	c.b.store.Kick()
+	if durable >= first {
+		c.confirmDurable(durable) // the commit finished before the registration
+	}
 }
 
-// firstAwaited returns the lowest store position that one of c's confirms waits for.
-func (c *conn) firstAwaited() (lsn store.LSN, waits bool) {
+// awaited returns the lowest and the highest store position that c's confirms wait for.
+func (c *conn) awaited() (first, last store.LSN, waits bool) {
 	c.out.Mu.Lock()
 	defer c.out.Mu.Unlock()
 	for _, ch := range c.lists.awaiting {
-		if first := ch.confirms.nextLSN(); !waits || first < lsn {
-			lsn, waits = first, true
+		if next := ch.confirms.nextLSN(); !waits || next < first {
+			first, waits = next, true
 		}
+		last = max(last, ch.confirms.highest)
 	}
-	return lsn, waits
+	return first, last, waits
 }
 
 // nextLSN returns the store position that the next run in order waits for. REQUIRES out.Mu.
@@ -296,7 +301,7 @@ func (c *confirms) nextLSN() store.LSN {
 }
 
 // confirmDurable sends the confirms that are ready once the store is durable up to durable. It is
-// called by the store's committer, by the last ack from another node, or by the reader.
+// called by the store after a commit, by the last ack from another node, or by the reader.
 func (c *conn) confirmDurable(durable store.LSN) {
 	o := &c.out
 	o.Mu.Lock()
@@ -338,7 +343,7 @@ func (w *waiters) add(c *conn) {
 	w.mu.Unlock()
 }
 
-// wake sends the ready confirms of every waiting connection. Only the committer calls it.
+// wake sends the ready confirms of every waiting connection. Only the store calls it, never twice at once.
 func (w *waiters) wake(durable store.LSN) {
 	w.mu.Lock()
 	conns := w.conns

@@ -88,10 +88,6 @@ func (ch *channel) txCommit(*amqp.TxCommit) error {
 	}
 	ch.replaceTx(&transaction{})
 	t := ch.c.batch
-	if len(tx.messages) > 0 {
-		t.throttle()
-		t.tick()
-	}
 	for i := range tx.messages {
 		m := &tx.messages[i]
 		t.countRouted(m.into, len(m.queues))
@@ -100,6 +96,11 @@ func (ch *channel) txCommit(*amqp.TxCommit) error {
 			stamps = ch.producerStamps(m.properties().Headers, m.queues)
 		}
 		t.addStamped(&m.batchMessage, m.queues, stamps)
+	}
+	if len(tx.messages) > 0 {
+		t.admit()
+		t.throttle()
+		t.tick()
 	}
 	lsn, here, remote, whole := ch.commitGathered(tx)
 	if ch.limit.Load() > 0 {
@@ -220,6 +221,9 @@ func (ch *channel) commitGathered(tx *transaction) (lsn store.LSN, here, remote 
 // awaitAccepted waits for other nodes to acknowledge a transaction's messages, and reports whether
 // none has been nacked.
 func (t *batch) awaitAccepted() bool {
+	if len(t.remote) > 0 {
+		t.endAdmission() // a turn at the disk must not wait for other nodes
+	}
 	t.forward(true)
 	t.awaitPeers(true)
 	return !slices.ContainsFunc(t.msgs, func(m batchMessage) bool { return m.refused })
@@ -365,6 +369,7 @@ func (t *batch) commit(settled []txGroup) store.LSN {
 	for _, q := range queues {
 		q.mu.Unlock()
 	}
+	t.endAdmission()
 	return lsn
 }
 

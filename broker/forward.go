@@ -15,6 +15,7 @@ import (
 	"amqpd/broker/internal/wire"
 	"amqpd/internal/block"
 	"amqpd/internal/budget"
+	"amqpd/internal/fair"
 )
 
 // Publishes to queues on other nodes go through forwarders. There is one for each other node, shared
@@ -54,7 +55,8 @@ type forwarder struct {
 	b    *Broker
 	node string // node ID
 
-	uploading sync.Mutex // held during an upload; taken before mu
+	uploading sync.Mutex         // held during an upload; taken before mu
+	window    fair.Window[*conn] // the persistent messages of clients, until their ack
 
 	mu             sync.Mutex
 	aside          []*upload            // guarded by mu: the messages that tokens in chunks stand for, in order
@@ -136,7 +138,7 @@ func (t *batch) forward(grouped bool) {
 	}
 	for i := t.forwarded; i < len(t.remote); i++ {
 		for t.remote[i].by != nil {
-			t.remote[i].by.take(t, grouped)
+			t.remote[i].by.takeInTurn(t, grouped)
 		}
 	}
 	t.forwarded, t.uploads = len(t.remote), nil
@@ -171,8 +173,8 @@ func (t *batch) forwarderFor(i int) *forwarder {
 }
 
 // take buffers the batch's messages for this forwarder's node. A message is sent once for all its
-// queues there.
-func (f *forwarder) take(t *batch, grouped bool) {
+// queues there. It returns the number of the forwarder's newest message.
+func (f *forwarder) take(t *batch, grouped bool) (last uint64) {
 	a := newRemoteAcks(f)
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -231,6 +233,7 @@ func (f *forwarder) take(t *batch, grouped bool) {
 		f.work.Go(f.run)
 	}
 	f.more.Signal()
+	return f.last
 }
 
 // shed nacks the batch's messages that must not wait for an unreachable node: internal messages, whose

@@ -287,6 +287,7 @@ func (f *forwarder) ack(upTo uint64, refused []byte) error {
 	f.releaseUploads(upTo)
 	f.releaseHolds()
 	f.mu.Unlock()
+	f.window.Done(upTo)
 	for _, w := range over {
 		w.acks.end(1)
 	}

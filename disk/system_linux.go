@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Allocate uses fallocate, so that later writes change no metadata and cannot run out of space. On
+// Allocate uses fallocate, so that later writes cannot run out of space. On
 // file systems without it, such as ext3, it writes zeros.
 func (f systemFile) Allocate(size int64) error {
 	for {

@@ -65,7 +65,7 @@ func (s *Speeds) busyUntil(node uint8) int64 {
 }
 
 // Disk times the syncs of this node's log. Call it after each sync, and before a Leader is given an
-// acknowledgement or a tick.
+// acknowledgement or a tick. A log that puts off its syncs would look slow, so Disk asks it for one.
 func (s *Speeds) Disk(now int64, log interface {
 	End() store.LSN
 	Durable() store.LSN
@@ -83,6 +83,9 @@ func (s *Speeds) Disk(now int64, log interface {
 	}
 	if d.since == 0 && durable < end {
 		d.goal, d.since = end, now
+	}
+	if lazy, ok := log.(interface{ KickSoon() }); ok && durable < end {
+		lazy.KickSoon()
 	}
 }
 

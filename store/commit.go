@@ -4,17 +4,21 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
 
 	"amqpd/disk"
+	"amqpd/internal/fair"
 )
 
 const (
 	// flushDelay is how long appended bytes stay unwritten if no caller is waiting for them.
 	flushDelay = 10 * time.Millisecond
+	// lazySyncDelay is how long they then stay unsynced in SyncAlways mode, if they are fewer than kickSize.
+	lazySyncDelay = 200 * time.Millisecond
 	// syncInterval is the time between two syncs in SyncInterval mode.
 	syncInterval = 10 * time.Millisecond
 	// fullRetry is the interval between write attempts while the disk is full.
@@ -24,10 +28,10 @@ const (
 // errStopped means that the committer was stopped while waiting for disk space.
 var errStopped = errors.New("stopped while the disk was full")
 
-// committer is the only goroutine that writes the log. It takes the records appended during the last
-// sync, adds their checksums, applies them to the index, writes their chunks, syncs, and publishes the
-// durable LSN. This is group commit: batches grow with the load, and a lone message waits for a single
-// sync.
+// committer is the goroutine that makes the log durable. It takes the records appended during the last
+// sync and seals them: it adds their checksums and applies them to the index. It then writes their chunks,
+// syncs, and publishes the durable LSN. This is group commit: batches grow with the load, and a lone message
+// waits for a single sync. Under load it shares the work; see commit_helpers.go.
 //
 // Recovery relies on a segment being fully synced before the header of the next one is written.
 type committer struct {
@@ -51,13 +55,23 @@ type committer struct {
 	stop  chan struct{} // closed to make the committer flush and exit
 	ended chan struct{} // closed when run returns
 
-	written  atomic.Uint64         // LSN written to the operating system
-	synced   atomic.Uint64         // LSN synced to disk
-	durable  atomic.Uint64         // written or synced, depending on mode
-	shortage atomic.Pointer[error] // the space or descriptor shortage blocking a write, or nil
-	failing  atomic.Bool           // fail was called
-	failed   atomic.Pointer[error]
-	over     atomic.Bool // run has returned
+	appends    chan struct{} // wakes the sealer
+	commits    chan struct{} // wakes the announcer
+	announcing sync.Mutex    // orders the calls of durableFunc
+
+	window fair.Window[any] // the bytes between Store.Admit and their commit
+
+	soon      *time.Timer // fires flushDelay after Store.KickSoon
+	soonArmed atomic.Bool
+
+	written   atomic.Uint64         // LSN written to the operating system
+	synced    atomic.Uint64         // LSN synced to disk
+	committed atomic.Uint64         // written or synced at the end of the last commit, depending on mode
+	durable   atomic.Uint64         // committed, once it is announced
+	shortage  atomic.Pointer[error] // the space or descriptor shortage blocking a write, or nil
+	failing   atomic.Bool           // fail was called
+	failed    atomic.Pointer[error]
+	over      atomic.Bool // run has returned
 
 	waiters struct {
 		sync.Mutex
@@ -65,53 +79,66 @@ type committer struct {
 		n    atomic.Int32
 	}
 
-	// Only the committer goroutine uses the fields below.
+	// mu guards the fields below against the sealer. The committer releases it during a commit's sync.
+	mu          turnLock
 	upgrade     func() error // gives the directory detailsFormat; nil once it has
-	spans       []span
-	unsynced    []span // written since the last sync of cur
+	taken       []span       // scratch space for seal
+	parts       [][]byte     // scratch space for writeSpans
+	sealed      []span       // not written yet
+	unsynced    []span       // written since the last sync of cur
 	copies      *copies
-	unsyncedEnd LSN // LSN of the end of the last write
+	unsyncedEnd LSN       // LSN of the end of the last write
+	cur         *segment  // the segment being written; only the committer changes it
+	file        disk.File // cur's file
 
-	cur       *segment    // the segment being written
-	file      disk.File   // cur's file
+	// Only the committer goroutine uses the fields below.
+	zeroed    uint32 // offset in cur below which zeroAhead has nothing to do
+	series    series
 	preparing uint32      // last segment whose successor was requested from the compactor
 	flush     *time.Timer // fires flushDelay after the first append that has no waiter
-	syncTick  *time.Timer // fires for the next sync in SyncInterval mode
+	syncTick  *time.Timer // fires for a sync that was put off
+	syncArmed bool        // syncTick is running
 	lastSync  time.Time
 	stats     *commitStats
 }
 
+// goal says how far a step takes the new records.
+type goal uint8
+
+const (
+	toWritten goal = iota // nobody waits
+	toDurable             // as the mode defines it
+	toSynced
+)
+
 // kick wakes the committer. It never blocks.
-func (c *committer) kick() {
-	select {
-	case c.kicks <- struct{}{}:
-	default:
-	}
-}
+func (c *committer) kick() { signal(c.kicks) }
 
 // wantSync asks the committer to sync. It never blocks.
-func (c *committer) wantSync() {
-	select {
-	case c.syncs <- struct{}{}:
-	default:
-	}
-}
+func (c *committer) wantSync() { signal(c.syncs) }
 
 // run commits until stop is closed, then once more.
 func (c *committer) run() {
 	defer c.end()
+	var helpers sync.WaitGroup
+	helpers.Go(func() { c.serve(c.appends, c.sealAhead) })
+	helpers.Go(func() { c.serve(c.commits, c.announce) })
 	for {
 		select {
 		case <-c.kicks:
-			c.step(false)
+			c.step(toDurable)
+		case <-c.soon.C:
+			c.step(toDurable)
 		case <-c.flush.C:
-			c.step(false)
+			c.step(toWritten)
 		case <-c.syncTick.C:
-			c.step(true)
+			c.step(toSynced)
 		case <-c.syncs:
-			c.step(true)
+			c.step(toSynced)
 		case <-c.stop:
-			c.step(true)
+			helpers.Wait()
+			c.step(toSynced)
+			c.announce()
 			return
 		}
 	}
@@ -121,25 +148,28 @@ func (c *committer) end() {
 	c.over.Store(true)
 	c.wakeWaiters()
 	c.flush.Stop()
+	c.soon.Stop()
 	c.syncTick.Stop()
 	close(c.ended)
 }
 
-// step commits the new records and, if sync is set, syncs. After a failure it does nothing, because
-// the state of the disk is unknown and a retry would hide that.
-func (c *committer) step(sync bool) {
-	if c.failed.Load() != nil {
+// step commits the new records and announces the result.
+func (c *committer) step(to goal) {
+	if to != toWritten && c.soonArmed.Load() {
+		c.soon.Stop()
+		c.soonArmed.Store(false)
+	}
+	began := time.Now()
+	if !c.tryCommit(to) {
 		return
 	}
-	err := c.commit()
-	if err == nil && sync {
-		err = c.syncCurrent()
+	c.committed.Store(c.reached())
+	if len(c.kicks) > 0 { // the next commit is due
+		signal(c.commits)
+	} else {
+		defer c.announce()
 	}
-	if err != nil {
-		c.fail(err)
-		return
-	}
-	c.announce()
+	c.window.Committed(c.reached(), time.Since(began))
 	c.log.evict(int(c.budget.Load()), c.evictable())
 	if c.cur != nil && c.cur.id != c.preparing && c.log.halfFull(c.cur) {
 		c.preparing = c.cur.id
@@ -155,17 +185,81 @@ func (c *committer) evictable() LSN {
 	return LSN(c.synced.Load())
 }
 
-// commit writes one batch.
-func (c *committer) commit() error {
-	spans, end, running := c.log.take(c.spans, LSN(c.synced.Load()), c.copies)
-	c.spans = spans
-	if len(spans) == 0 {
+// tryCommit reports whether commit has succeeded. After a failure it does nothing, because the state of the
+// disk is unknown and a retry would hide that.
+func (c *committer) tryCommit(to goal) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.failing.Load() {
+		return false
+	}
+	err := c.commit(to)
+	if err != nil {
+		c.fail(err)
+	}
+	return err == nil
+}
+
+// commit writes one batch, and syncs it or schedules that. The caller holds mu.
+func (c *committer) commit(to goal) error {
+	if err := c.writeAll(); err != nil {
+		return err
+	}
+	switch {
+	case c.mode == SyncAlways && to == toDurable:
+		if err := c.zeroAhead(); err != nil {
+			return err
+		}
+		return c.syncCurrent(c.syncUnlocked)
+	case to == toSynced, c.mode == SyncAlways && c.written.Load()-c.synced.Load() >= kickSize,
+		c.mode == SyncInterval && time.Since(c.lastSync) >= syncInterval:
+		return c.syncCurrent(c.syncUnlocked)
+	case c.mode == SyncInterval:
+		c.syncWithin(syncInterval)
+	case c.mode == SyncAlways:
+		c.syncWithin(lazySyncDelay)
+	}
+	return nil
+}
+
+// syncWithin schedules a sync of what is written, unless one is scheduled already.
+func (c *committer) syncWithin(d time.Duration) {
+	if !c.syncArmed && c.written.Load() > c.synced.Load() {
+		c.syncArmed = true
+		c.syncTick.Reset(d)
+	}
+}
+
+// seal adds the new records to sealed, and returns the LSN of their end. With mark, it ends the batch. The caller
+// holds mu.
+func (c *committer) seal(mark bool) (end LSN) {
+	c.taken, end, c.copies = c.log.take(c.taken, mark, LSN(c.synced.Load()), c.copies)
+	if len(c.taken) == 0 {
+		return end
+	}
+	c.copies.wait()
+	c.index.seal(c.taken)
+	for _, p := range c.taken {
+		if n := len(c.sealed); n > 0 && c.sealed[n-1].c == p.c {
+			c.sealed[n-1].to = p.to
+		} else {
+			c.sealed = append(c.sealed, p)
+		}
+	}
+	clear(c.taken)
+	return end
+}
+
+// upgradeDue reports whether sealed has records that need a newer format. The caller holds mu.
+func (c *committer) upgradeDue() bool { return c.index.detailed && c.upgrade != nil }
+
+// writeAll writes everything that was appended, switching segments as needed. The caller holds mu.
+func (c *committer) writeAll() error {
+	end := uint64(c.seal(true))
+	if len(c.sealed) == 0 {
 		return nil
 	}
-	running.wait()
-	c.copies = running
-	c.index.seal(spans)
-	if c.index.detailed && c.upgrade != nil {
+	if c.upgradeDue() {
 		if err := c.retryShortage(c.upgrade); err != nil {
 			return err
 		}
@@ -174,47 +268,54 @@ func (c *committer) commit() error {
 	if err := c.flushOutside(); err != nil {
 		return err
 	}
-	if err := c.write(spans); err != nil {
-		return err
-	}
-	c.written.Store(uint64(end))
-	clear(c.spans)
-	switch {
-	case c.mode == SyncAlways:
-		return c.syncCurrent()
-	case c.mode == SyncInterval && time.Since(c.lastSync) >= syncInterval:
-		return c.syncCurrent()
-	case c.mode == SyncInterval:
-		c.syncTick.Reset(syncInterval)
-	}
-	return nil
-}
-
-// write writes the spans in order, switching segments as needed.
-func (c *committer) write(spans []span) error {
-	bytes := 0
-	for _, p := range spans {
-		if p.c.owner != c.cur {
-			if err := c.enter(p.c.owner); err != nil {
+	for len(c.sealed) > 0 {
+		if g := c.sealed[0].c.owner; g != c.cur {
+			if err := c.enter(g); err != nil {
 				return err
 			}
 		}
-		if err := c.retryShortage(func() error { return writeSpan(c.file, p) }); err != nil {
-			return fmt.Errorf("writing log segment %d: %w", c.cur.id, err)
+		if err := c.retryShortage(c.writeCurrent); err != nil {
+			return c.writeError(err)
 		}
-		c.unsyncedEnd = p.c.owner.base + LSN(p.to)
-		if c.mode != SyncOS {
-			c.unsynced = append(c.unsynced, p)
-		}
-		bytes += int(p.to - p.from)
 	}
-	c.stats.wrote(bytes)
+	c.stats.wrote(int(end - c.written.Load()))
+	c.written.Store(end)
 	return nil
 }
 
-func writeSpan(f disk.File, p span) error {
-	_, err := f.WriteAt(p.bytes(), int64(p.from))
-	return err
+// writeCurrent writes the sealed spans of the current segment, which has at least one. The caller holds mu.
+func (c *committer) writeCurrent() error {
+	n := 0
+	for n < len(c.sealed) && c.sealed[n].c.owner == c.cur {
+		n++
+	}
+	if err := c.writeSpans(c.sealed[:n]); err != nil {
+		return err
+	}
+	c.unsyncedEnd = c.cur.base + LSN(c.sealed[n-1].to)
+	if c.mode != SyncOS {
+		c.unsynced = append(c.unsynced, c.sealed[:n]...)
+	}
+	c.sealed = slices.Delete(c.sealed, 0, n)
+	return nil
+}
+
+// writeSpans writes consecutive spans and pads them to a page, so no record may have been written behind them. The
+// caller holds mu.
+func (c *committer) writeSpans(spans []span) error {
+	c.parts = c.parts[:0]
+	for _, p := range spans {
+		c.parts = append(c.parts, p.bytes())
+	}
+	if end := spans[len(spans)-1].to; c.cur.pageEnd(end) > end {
+		c.parts = append(c.parts, zeros[:c.cur.pageEnd(end)-end])
+	}
+	defer clear(c.parts)
+	return disk.WriteParts(c.file, c.parts, int64(spans[0].from))
+}
+
+func (c *committer) writeError(err error) error {
+	return fmt.Errorf("writing log segment %d: %w", c.cur.id, err)
 }
 
 // enter finishes the current segment and switches to g. It syncs in every mode, because recovery
@@ -232,7 +333,10 @@ func (c *committer) enter(g *segment) error {
 		if err != nil {
 			return fmt.Errorf("creating log segment %d: %w", g.id, err)
 		}
-		c.cur, c.file = g, f
+		c.cur, c.file, c.zeroed = g, f, g.size
+		if c.files.gainsFromZeros(g.id) {
+			c.zeroed = 0
+		}
 		g.file.Store(&segmentFile{File: f})
 		return nil
 	})
@@ -243,34 +347,48 @@ func (c *committer) syncBefore() error {
 	if c.unchained {
 		return nil
 	}
-	return c.syncCurrent()
+	return c.syncCurrent(c.file.Sync)
+}
+
+// syncUnlocked syncs the current file, and lets the sealer write to it meanwhile. The caller holds mu.
+func (c *committer) syncUnlocked() error {
+	c.mu.Unlock()
+	defer c.mu.Lock()
+	return c.file.Sync()
 }
 
 // syncCurrent syncs everything written so far. An overcommitted disk may report that it is full only
 // at this point. A failed sync discards the data, so the data is rewritten before the retry.
-func (c *committer) syncCurrent() error {
-	if uint64(c.unsyncedEnd) <= c.synced.Load() {
+// firstTry makes the first attempt. The caller holds mu.
+func (c *committer) syncCurrent(firstTry func() error) error {
+	if c.syncArmed {
+		c.syncArmed = false
+		c.syncTick.Stop()
+	}
+	end, spans := c.unsyncedEnd, len(c.unsynced) // what is written during the sync does not count
+	if uint64(end) <= c.synced.Load() {
 		return nil
 	}
 	start := time.Now()
-	var failed error // error of the last attempt
+	tried := false
 	err := c.retryShortage(func() error {
-		if failed != nil {
-			if err := c.writeAgain(); err != nil {
-				return err
-			}
+		if !tried {
+			tried = true
+			return firstTry()
 		}
-		failed = c.file.Sync()
-		return failed
+		if err := c.writeAgain(); err != nil {
+			return err
+		}
+		spans = len(c.unsynced)
+		return c.file.Sync()
 	})
 	if err != nil {
 		return fmt.Errorf("syncing log segment %d: %w", c.cur.id, err)
 	}
 	c.lastSync = time.Now()
 	c.stats.synced(c.lastSync.Sub(start))
-	c.synced.Store(uint64(c.unsyncedEnd))
-	clear(c.unsynced)
-	c.unsynced = c.unsynced[:0]
+	c.synced.Store(uint64(end))
+	c.unsynced = slices.Delete(c.unsynced, 0, spans)
 	return nil
 }
 
@@ -290,12 +408,7 @@ func (c *committer) writeAgain() error {
 	} else if err != nil {
 		return err
 	}
-	for _, p := range c.unsynced {
-		if err := writeSpan(c.file, p); err != nil {
-			return err
-		}
-	}
-	return nil
+	return c.writeSpans(c.unsynced)
 }
 
 // hasNoSpace returns the error of a write that is waiting for disk space, or nil.
@@ -332,21 +445,6 @@ func (c *committer) retryShortage(f func() error) error {
 			return errors.Join(errStopped, err)
 		}
 	}
-}
-
-// announce publishes the durable LSN and wakes the waiters.
-func (c *committer) announce() {
-	durable := c.written.Load()
-	if c.mode == SyncAlways {
-		durable = c.synced.Load()
-	}
-	if durable != c.durable.Load() {
-		c.durable.Store(durable)
-		if c.durableFunc != nil {
-			c.durableFunc(LSN(durable))
-		}
-	}
-	c.wakeWaiters()
 }
 
 func (c *committer) wakeWaiters() {

@@ -56,7 +56,8 @@
 // its last sync, writes it and syncs once. It then advances Durable and calls Options.Durable. Durable
 // data survives a process crash and, in SyncAlways mode, a power cut. After any crash, in any mode,
 // only a suffix of the appends can be missing: a message is never recovered without everything
-// appended before it, and a group is recovered entirely or not at all.
+// appended before it, and a group is recovered entirely or not at all. Data that no caller waits for
+// is written after 10 ms, but synced only 200 ms later.
 //
 // # Why the entries are not indexed in memory
 //
@@ -105,9 +106,10 @@
 //	recovered.mu ─► compactor.mu ─┬─► index.mu ─► damages.mu
 //	                              ├─► definitions.folding ─► definitions.mu ─┐
 //	                              └─► segmentFiles.mu ─► committer.waiters ──┴─► appendLog.mu ─► table.mu
+//	committer.mu ─► index.mu, segmentFiles.mu and what follows them
 //	spill.mu ─► transient.mu, spill.slots, diskCache.mu
 //
-// recovered.mu, compactor.mu, definitions.folding, segmentFiles.mu and spill.mu are held during disk
+// recovered.mu, compactor.mu, committer.mu, definitions.folding, segmentFiles.mu and spill.mu are held during disk
 // I/O, so the append, settle and release paths never take them. Releasing a spilled message takes
 // spill.slots and waits for the file system to free the space.
 //
@@ -115,5 +117,5 @@
 //
 // The store does not order, route, expire or limit messages; queues do. It cannot detect a leaked
 // reference, which keeps its message until the next start. It never blocks an append, so callers that
-// append a lot must call Throttle first.
+// append a lot must call Throttle first, and publishers Admit before that.
 package store

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -54,6 +56,7 @@ type segmentFiles struct {
 	prepared    map[uint32]struct{} // later segments whose files are already allocated
 	open        map[uint32]*segment // segments whose file was opened by openForRead
 	nextName    int                 // counter for naming spares
+	overwritten map[string]bool     // names of the spares and future segments whose blocks have been written before
 	reserved    bool                // the reserve file exists
 	copyOnWrite bool                // the file system is copy-on-write
 }
@@ -122,6 +125,9 @@ func (s *segmentFiles) makeLocked(id, size uint32, keep int) (disk.File, error) 
 	if n := len(s.spares); n > keep {
 		if err = s.fs.Rename(s.path(s.spares[n-1]), path); err != nil {
 			return nil, err
+		}
+		if s.overwritten[s.spares[n-1]] {
+			s.overwritten[segmentName(id)] = true
 		}
 		s.spares = s.spares[:n-1]
 		f, err = s.fs.Open(path)
@@ -244,7 +250,22 @@ func (s *segmentFiles) recycle(g *segment, usual uint32) error {
 	if g.size != usual || g.trimmed || g.id == s.unallocated || len(s.spares) >= sparesMax || s.copyOnWrite && len(s.spares) > 0 {
 		return ignoreMissing(s.fs.Remove(path))
 	}
-	return s.toSpareLocked(segmentName(g.id))
+	n := len(s.spares)
+	err := s.toSpareLocked(segmentName(g.id))
+	if len(s.spares) > n && g.end.Load() > g.size/16*15 {
+		s.overwritten[s.spares[n]] = true
+	}
+	return err
+}
+
+// gainsFromZeros reports whether the blocks of a segment that was just created are allocated in place, and may never
+// have been written. It forgets the files that are no spares any more.
+func (s *segmentFiles) gainsFromZeros(id uint32) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	gains := !s.copyOnWrite && s.unallocated != id && !s.overwritten[segmentName(id)]
+	maps.DeleteFunc(s.overwritten, func(name string, _ bool) bool { return !slices.Contains(s.spares, name) })
+	return gains
 }
 
 // cut frees the disk space after the end of a partly filled segment.

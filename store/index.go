@@ -25,7 +25,7 @@ type index struct {
 	lastQ  *queueState
 	replay bool // set during replay, when records may already have been applied
 
-	// detailed is set once this process has appended an entry with details. Only the committer uses it.
+	// detailed is set once this process has appended an entry with details. Guarded by committer.mu.
 	detailed bool
 
 	d       varint.Reader // decodes the current record; a field to avoid an allocation

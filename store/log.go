@@ -34,6 +34,7 @@ type appendLog struct {
 	segments    *table[segment]
 	segmentSize int
 	wake        func() // wakes the committer; called with mu held, so it must not block
+	wakeSealer  func() // likewise
 	arm         func() // schedules a delayed wake; must not block either
 
 	mu       sync.Mutex
@@ -44,8 +45,10 @@ type appendLog struct {
 	group    uint32   // groupBit while a group is open
 	last     []byte   // header of the last record of the open group
 	takenEnd LSN      // the committer has taken everything before this LSN
+	marked   LSN      // end of the last mark, and so of the last batch
+	offered  LSN      // wakeSealer has been called for everything before this LSN
 	kicked   LSN      // wake has been called for everything before this LSN
-	armed    bool     // arm has been called since the last take
+	armed    bool     // arm has been called since the last mark
 	waiting  []*chunk // chunks with bytes not yet taken, ending with chunk
 	copies   *copies  // copies started outside the lock since the last take
 
@@ -123,7 +126,9 @@ func (l *appendLog) record(k kind, n int) (off uint32, payload []byte) {
 func (l *appendLog) append(k kind, p []byte) LSN {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.appendLocked(k, p)
+	end := l.appendLocked(k, p)
+	l.kickIfDue()
+	return end
 }
 
 // appendLocked implements append. The caller holds mu.
@@ -224,9 +229,15 @@ func (l *appendLog) rollFor(size int) {
 	}
 }
 
-// kickIfDue wakes the committer after every kickSize bytes. The caller holds mu.
+// kickIfDue wakes the sealer after every sealSize bytes, and the committer after every kickSize bytes. The caller
+// holds mu.
 func (l *appendLog) kickIfDue() {
-	if end := l.endLocked(); end-l.kicked >= kickSize {
+	end := l.endLocked()
+	if end-l.offered >= sealSize {
+		l.offered = end
+		l.wakeSealer()
+	}
+	if end-l.kicked >= kickSize {
 		l.kicked = end
 		l.wake()
 	}
@@ -300,21 +311,33 @@ type span struct {
 // bytes returns the memory of the span.
 func (p span) bytes() []byte { return p.c.mem.b[p.from-p.c.base : p.to-p.c.base] }
 
-// take appends a mark and returns, in order, the spans that the committer has not taken yet, along
-// with the LSN of their end. It reuses spans, and returns none if nothing is new. The committer must
-// wait for the returned copies before it reads the bytes.
-func (l *appendLog) take(spans []span, synced LSN, fresh *copies) ([]span, LSN, *copies) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	spans = spans[:0]
-	if l.endLocked() == l.takenEnd {
-		return spans, l.takenEnd, fresh
+// mark ends a batch with a mark record, unless the batch is empty. The caller holds mu.
+func (l *appendLog) mark(synced LSN) {
+	if l.endLocked() == l.marked {
+		return
 	}
 	if len(l.chunk.mem.b) > largeChunk && len(l.free) >= recordHeaderSize+markSize { // otherwise the mark closes it
 		l.newChunk(recordHeaderSize + markSize)
 	}
 	_, p := l.record(kindMark, markSize)
 	binary.LittleEndian.PutUint64(p, uint64(synced))
+	l.marked, l.armed = l.endLocked(), false
+	l.kicked = l.marked
+}
+
+// take appends a mark if asked to, and returns, in order, the spans that have not been taken yet, along
+// with the LSN of their end. It reuses spans, and returns none if nothing is new. The caller must
+// wait for the returned copies before it reads the bytes.
+func (l *appendLog) take(spans []span, mark bool, synced LSN, fresh *copies) ([]span, LSN, *copies) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if mark {
+		l.mark(synced)
+	}
+	spans = spans[:0]
+	if l.endLocked() == l.takenEnd {
+		return spans, l.takenEnd, fresh
+	}
 	for _, c := range l.waiting {
 		to := c.end.Load()
 		if c == l.chunk {
@@ -328,8 +351,7 @@ func (l *appendLog) take(spans []span, synced LSN, fresh *copies) ([]span, LSN, 
 	clear(l.waiting)
 	l.waiting = append(l.waiting[:0], l.chunk)
 	l.takenEnd = l.endLocked()
-	l.kicked = l.takenEnd
-	l.armed = false
+	l.offered = l.takenEnd
 	running := l.copies
 	l.copies = fresh
 	return spans, l.takenEnd, running

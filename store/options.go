@@ -57,8 +57,8 @@ type Options struct {
 	// start.
 	OnDamage Change
 
-	// Durable is called by the committer after each commit, with the new durable LSN. Commits are
-	// blocked until it returns.
+	// Durable is called with the new durable LSN after a commit, or after several. Calls do not overlap, and
+	// the durable LSN does not advance during one.
 	Durable func(LSN)
 
 	// Space is called when the result of Full changes. It must not block.

@@ -150,6 +150,7 @@ func (s *Store) Settle(queue uint64, ranges []Range) {
 func (s *Store) Delivered(queue uint64, upTo uint64) {
 	var scratch [32]byte
 	s.log.append(kindDelivered, appendDelivered(scratch[:0], queue, upTo))
+	s.KickSoon()
 }
 
 // DropQueue records that a queue is deleted with all its entries. The caller releases the entries'
@@ -166,8 +167,15 @@ func (s *Store) End() LSN { return s.log.end() }
 func (s *Store) Durable() LSN { return LSN(s.committer.durable.Load()) }
 
 // Kick asks the committer to commit now, because the caller is waiting. Call it once per batch.
-// Without it, appended bytes are written after about 10 ms.
+// Without it, appended bytes are written after about 10 ms, and in SyncAlways mode synced 200 ms later.
 func (s *Store) Kick() { s.committer.kick() }
+
+// KickSoon is Kick with a delay of up to 10 ms, in which another commit may take the bytes along. It never blocks.
+func (s *Store) KickSoon() {
+	if c := s.committer; !c.soonArmed.Load() && !c.soonArmed.Swap(true) {
+		c.soon.Reset(flushDelay)
+	}
+}
 
 // Wait blocks until l is durable. It returns early only if the log has failed, the store is closed or
 // Interrupt was called; check Durable to detect that.
@@ -192,7 +200,10 @@ func (s *Store) Fail(err error) { s.committer.fail(err) }
 
 // WriteDefinitions appends changes to the definitions atomically and returns an LSN to pass to Wait.
 // Keys must be 1 to 32,768 bytes long. The values are copied.
-func (s *Store) WriteDefinitions(cs []Change) LSN { return s.definitions.write(&s.log, cs) }
+func (s *Store) WriteDefinitions(cs []Change) LSN {
+	defer s.KickSoon()
+	return s.definitions.write(&s.log, cs)
+}
 
 // Definitions calls f with every pair in key order, including pairs that were not yet durable. A value
 // is valid only during the call of f. If f returns an error, Definitions stops and returns it.
@@ -244,10 +255,11 @@ func newParts(o Options) *Store {
 	s.cache.aging = time.AfterFunc(time.Hour, s.cache.age)
 	s.cache.aging.Stop()
 	s.files = &segmentFiles{
-		fs:       o.FS,
-		dir:      logDir(o.Dir),
-		prepared: map[uint32]struct{}{},
-		open:     map[uint32]*segment{},
+		fs:          o.FS,
+		dir:         logDir(o.Dir),
+		overwritten: map[string]bool{},
+		prepared:    map[uint32]struct{}{},
+		open:        map[uint32]*segment{},
 	}
 	if place, ok := o.FS.(disk.PlaceKeeper); ok {
 		s.files.copyOnWrite = !place.KeepsPlace(o.Dir)
@@ -261,6 +273,7 @@ func newParts(o Options) *Store {
 		segments:    &s.segments,
 		segmentSize: o.SegmentSize,
 		wake:        s.committer.kick,
+		wakeSealer:  func() { signal(s.committer.appends) },
 		arm:         func() { s.committer.flush.Reset(flushDelay) },
 		copies:      newCopies(),
 	}
@@ -282,15 +295,20 @@ func newCommitter(s *Store) *committer {
 		kicks:       make(chan struct{}, 1),
 		syncs:       make(chan struct{}, 1),
 		space:       make(chan struct{}, 1),
+		mu:          make(turnLock, 1),
+		appends:     make(chan struct{}, 1),
+		commits:     make(chan struct{}, 1),
 		stop:        make(chan struct{}),
 		ended:       make(chan struct{}),
 		copies:      newCopies(),
 		stats:       &s.stats.commit,
 		flush:       time.NewTimer(time.Hour),
+		soon:        time.NewTimer(time.Hour),
 		syncTick:    time.NewTimer(time.Hour),
 	}
 	c.budget.Store(int64(s.o.TailMemory))
 	c.flush.Stop()
+	c.soon.Stop()
 	c.syncTick.Stop()
 	c.waiters.cond = sync.NewCond(&c.waiters)
 	return c

@@ -65,6 +65,34 @@ func (s *Store) ThrottleTelling(full func()) {
 	s.stats.throttled.Add(uint64(time.Since(start)))
 }
 
+// Admit keeps commits short. It blocks a publisher that is about to append n > 0 bytes while the disk has enough to do,
+// unless the publisher has only a small part in that. Call it before Throttle, and call Appended afterwards.
+// publisher is only compared.
+func (s *Store) Admit(publisher any, n int) {
+	admitted := s.committer.window.Admit(publisher, n)
+	if admitted == nil {
+		return
+	}
+	start := time.Now()
+	s.stats.throttling.Add(1)
+	s.Kick()
+	<-admitted
+	s.stats.throttling.Add(-1)
+	s.stats.throttled.Add(uint64(time.Since(start)))
+}
+
+// Appended follows Admit, with the same publisher and n. logged is false if nothing was appended after all.
+func (s *Store) Appended(publisher any, n int, logged bool) {
+	var end LSN
+	if logged {
+		end = s.End()
+	}
+	s.committer.window.Sent(publisher, n, uint64(end))
+	if s.stats.throttling.Load() > 0 { // others wait for the commit of these bytes
+		s.Kick()
+	}
+}
+
 // Pace is Throttle for work that frees space, and so must not wait for any. It blocks only while the disk is
 // too far behind. It returns Takes(n).
 func (s *Store) Pace(n int) bool {

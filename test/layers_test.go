@@ -84,6 +84,7 @@ var layers = []layer{
 	{"internal/pki", 1, []string{"github.com/youmark/pkcs8"}},
 	{"internal/lww", 0, []string{"github.com/google/btree"}},
 	{"internal/budget", 0, nil},
+	{"internal/fair", 0, nil},
 	{"internal/quota", 0, nil},
 	{"internal/block", 0, nil},
 	{"internal/socket", 0, []string{"golang.org/x/sys/unix"}},

@@ -88,7 +88,7 @@ func (s *Sender) pack(k *mirror.Packer, r *store.Reader) (some bool, err error) 
 		s.pace = pace{}
 	}
 	paced := len(s.slow) > 0 && s.pace.may(time.Now())
-	if len(s.ready) == 0 && !paced && !s.transfer.done {
+	if !s.nextReady() && !paced && !s.transfer.done {
 		return false, nil
 	}
 	n := s.flight.Next()
@@ -100,13 +100,16 @@ func (s *Sender) pack(k *mirror.Packer, r *store.Reader) (some bool, err error) 
 	if s.transfer.done {
 		s.endTransfer(k, r, n)
 	}
-	for len(s.ready) > 0 && k.Size() < batchBytes {
-		queue := s.ready[0]
+	for k.Size() < batchBytes && s.nextReady() {
+		queue, before := s.ready[0], k.Size()
 		s.ready = s.ready[1:]
 		s.mu.Unlock()
 		next, _ := s.addPart(k, r, queue, partEntries, batchBytes-k.Size())
 		s.mu.Lock()
 		s.giveTurn(queue, next)
+		if added := k.Size() - before; added > 0 && !k.Empty() {
+			s.window.Add(queue, added, n)
+		}
 	}
 	s.share(k, r, soon)
 	if before := k.Size(); paced && before < batchBytes {

@@ -94,6 +94,7 @@ func (f *fanOut) send() (bodies, size int) {
 		f.t.Fatal(err)
 	}
 	b := m.(*mirror.Batch)
+	f.sender.window.Done(b.N)
 	for _, p := range b.Parts {
 		for _, e := range p.Entries {
 			got, missing := binary.LittleEndian.Uint32(b.Bodies[e.Body]), f.missing[p.Queue]

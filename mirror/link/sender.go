@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"amqpd/internal/fair"
 	"amqpd/mirror"
 	"amqpd/store"
 )
@@ -44,6 +45,9 @@ type Sender struct {
 	flight mirror.Flight // guarded by mu
 	ended  bool          // guarded by mu
 	timed  bool          // later is armed to call settle; guarded by mu
+
+	window     fair.Window[uint64] // by queue and batch number; see window.go
+	windowFull bool                // a queue has missed its turn since the last acknowledgement; guarded by mu
 
 	// The commits of streams; see streams.go.
 	unsynced    map[uint64]struct{} // streams whose turn is afterSync; guarded by mu
@@ -90,6 +94,7 @@ func NewSender(node uint8, process uint64, conn io.ReadWriteCloser, s *store.Sto
 		unsynced: map[uint64]struct{}{}, largeRecords: map[uint64]recordID{},
 		timed: true, options: Options{Receipts: never, Pieces: never, Busy: func(int) {}},
 	}
+	sender.window.Target = windowTarget
 	sender.borrow = sender.loans.take
 	sender.later = time.AfterFunc(settleDelay, sender.settle)
 	return sender
@@ -204,7 +209,9 @@ func (s *Sender) synced(m *mirror.Synced) {
 		}
 		places = append(places, place{queue, join, at})
 	})
-	more := s.pace.synced(m.N)
+	s.window.Done(m.N)
+	more := s.pace.synced(m.N) || s.windowFull
+	s.windowFull = false
 	s.mu.Unlock()
 	if more {
 		s.Hurry()

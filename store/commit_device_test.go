@@ -1,0 +1,224 @@
+package store
+
+import (
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"amqpd/disk"
+)
+
+// device is a store on a simulated disk, with counts of what its first segment would cost a real one.
+type device struct {
+	*Store
+	drive  *disk.MemoryFS
+	onSync atomic.Pointer[func(dirty int) error]
+	seq    uint64
+
+	mu sync.Mutex
+	n  deviceCounts
+}
+
+type deviceCounts struct {
+	written, dirty  int   // bytes: in all, and since the last sync
+	end, reach, old int64 // offsets: behind the last write, behind all, and reach at the last sync
+	syncs           int
+	journaled       int // syncs with blocks that were never written before
+	unpadded        int // syncs after a write that ended within a page
+}
+
+// onDevice runs f on a fake clock.
+func onDevice(t *testing.T, f func(t *testing.T, d *device)) {
+	synctest.Test(t, func(t *testing.T) {
+		d := &device{drive: disk.NewMemoryFS()}
+		o := crashOptions(t, &disk.FaultyFS{FS: d.drive, Before: d.before}, SyncAlways)
+		o.SegmentSize = 16 << 20
+		d.Store = open(t, o)
+		d.RecoveryDone()
+		d.Wait(d.End())
+		time.Sleep(time.Minute)
+		f(t, d)
+	})
+}
+
+func (d *device) before(op disk.Op) error {
+	if filepath.Base(op.Name) != segmentName(1) {
+		return nil
+	}
+	d.mu.Lock()
+	n, dirty := &d.n, d.n.dirty
+	switch op.Kind {
+	case disk.OpWrite:
+		n.written, n.dirty, n.end = n.written+op.Len, n.dirty+op.Len, op.Off+int64(op.Len)
+		n.reach = max(n.reach, n.end)
+	case disk.OpSync:
+		n.journaled += when(n.reach > n.old, 1)
+		n.unpadded += when(n.end%int64(filePage) != 0, 1)
+		n.syncs, n.dirty, n.old = n.syncs+1, 0, n.reach
+	}
+	d.mu.Unlock()
+	if f := d.onSync.Load(); f != nil && op.Kind == disk.OpSync {
+		return (*f)(dirty)
+	}
+	return nil
+}
+
+func (d *device) counts() deviceCounts {
+	synctest.Wait()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.n
+}
+
+func (d *device) publish(size int) LSN {
+	d.Enqueue(1, []Entry{{Seq: d.seq, Pos: d.PutDurable(body(int(d.seq), size), nil, nil), Size: uint32(size)}})
+	d.seq++
+	return d.End()
+}
+
+// mustHaveAll checks that an image of the disk has every message.
+func (d *device) mustHaveAll(t *testing.T, image *disk.MemoryFS) {
+	t.Helper()
+	back := open(t, crashOptions(t, image, SyncAlways))
+	es, _ := back.Recovered(1)
+	if len(es) != int(d.seq) || back.Stats().Damaged > 0 {
+		t.Fatalf("%d of %d entries, damage %v", len(es), d.seq, back.Damage())
+	}
+	for i, e := range es {
+		if read(t, back, e.Pos) != string(body(i, int(e.Size))) {
+			t.Errorf("message %d has the wrong body", i)
+		}
+	}
+}
+
+func TestLoneCommitsCostOneOperation(t *testing.T) {
+	for _, size := range []int{100, 4000, 20_000} {
+		onDevice(t, func(t *testing.T, d *device) {
+			for range 300 {
+				d.Wait(d.publish(size))
+			}
+			if n := d.counts(); n.journaled > 30 || n.unpadded > 0 {
+				t.Errorf("size %d: %+v", size, n)
+			}
+			d.mustHaveAll(t, d.drive.Crash(chooser(0, nil)))
+		})
+	}
+}
+
+func TestRareCommitsWriteNoZeros(t *testing.T) {
+	onDevice(t, func(t *testing.T, d *device) {
+		for range 100 {
+			d.Wait(d.publish(1000))
+			time.Sleep(5 * time.Second)
+		}
+		if n := d.counts(); n.reach > int64(d.End())+int64(filePage) {
+			t.Errorf("the log ends at %d: %+v", d.End(), n)
+		}
+	})
+}
+
+func TestSyncIsLazyWithoutWaiter(t *testing.T) {
+	onDevice(t, func(t *testing.T, d *device) {
+		before := d.counts().syncs
+		for range 90 {
+			d.publish(1000)
+			time.Sleep(flushDelay + time.Millisecond)
+		}
+		if n := d.counts().syncs - before; n < 4 || n > 5 {
+			t.Errorf("%d syncs in a second", n)
+		}
+		d.mustHaveAll(t, d.drive.Kill())
+		for name, c := range map[string]struct {
+			ask    func()
+			within time.Duration
+		}{
+			"nobody":    {func() {}, lazySyncDelay},
+			"Kick":      {d.Kick, 0},
+			"KickSoon":  {d.KickSoon, flushDelay},
+			"Delivered": {func() { d.Delivered(1, 1) }, flushDelay},
+		} {
+			end := d.publish(1000)
+			time.Sleep(2 * flushDelay) // written by now
+			c.ask()
+			time.Sleep(c.within)
+			synctest.Wait()
+			if d.Durable() < end {
+				t.Errorf("%s: not durable within %v", name, c.within)
+			}
+		}
+	})
+}
+
+// TestWriteDuringSync checks that such a write does not count as synced, and is repeated if the sync discards it.
+func TestWriteDuringSync(t *testing.T) {
+	for _, result := range []error{nil, syscall.ENOSPC} {
+		onDevice(t, func(t *testing.T, d *device) {
+			results := make(chan error)
+			d.onSync.Store(new(func(int) error { return <-results }))
+			first := d.publish(100)
+			d.Kick()
+			before := d.counts().written
+			second := d.publish(2 * writeAheadSize)
+			if d.counts().written < before+writeAheadSize {
+				t.Error("nothing was written during the sync")
+			}
+			results <- result
+			synctest.Wait()
+			if durable := d.Durable(); durable >= second || (durable >= first) != (result == nil) {
+				t.Errorf("sync with %v: durable up to %d, of %d and %d", result, durable, first, second)
+			}
+			close(results)
+			d.Wait(second)
+			d.mustHaveAll(t, d.drive.Crash(chooser(0, nil)))
+		})
+	}
+}
+
+func TestNoWriteAheadOfOutsideData(t *testing.T) {
+	onDevice(t, func(t *testing.T, d *device) {
+		flushed, before := make(chan error), d.counts().written
+		d.BeforeWrite(func() error { return <-flushed })
+		d.publish(2 * writeAheadSize)
+		if d.counts().written != before {
+			t.Error("records were written before the data that they refer to")
+		}
+		close(flushed)
+	})
+}
+
+func TestCommitBesideBulk(t *testing.T) {
+	const rate, size, count = 25_000_000, 50_000, 300
+	onDevice(t, func(t *testing.T, d *device) {
+		d.onSync.Store(new(func(dirty int) error {
+			time.Sleep(time.Millisecond + time.Duration(dirty)*time.Second/rate)
+			return nil
+		}))
+		put := func(publisher string, n int) {
+			d.Admit(publisher, n)
+			d.Release(d.PutDurable(make([]byte, n), nil, nil))
+			d.Appended(publisher, n, true)
+		}
+		began := time.Now()
+		go func() {
+			for range count {
+				put("bulk", size)
+			}
+		}()
+		for d.Durable() < size*count {
+			time.Sleep(7 * time.Millisecond)
+			sent := time.Now()
+			put("small", 100)
+			d.Wait(d.End())
+			if took := time.Since(sent); took > 45*time.Millisecond {
+				t.Errorf("a small commit took %v", took)
+			}
+		}
+		if used := size * count / time.Since(began).Seconds() / rate; used < 0.8 {
+			t.Errorf("bulk got %.2f of the disk", used)
+		}
+	})
+}
