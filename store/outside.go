@@ -24,3 +24,6 @@ func (c *committer) flushOutside() error {
 	}
 	return nil
 }
+
+// SyncsAlways reports whether Options.Sync is SyncAlways. In the other modes no commit should wait for a sync.
+func (s *Store) SyncsAlways() bool { return s.o.Sync == SyncAlways }

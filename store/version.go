@@ -24,6 +24,7 @@ var formats = []struct {
 	{what: "definitions in blocks, the node has an identity", upgrade: definitionsInBlocks}, // 2
 	{what: "some queues are the tails of streams, whose segments are in StreamsDir"},        // 3
 	{what: "some entries have details or are notes"},                                        // 4
+	{what: "the tails of busy streams refer to records in their segments"},                  // 5
 }
 
 const (
@@ -35,6 +36,8 @@ const (
 	// detailsFormat keeps out the releases that would take an entry with details for damage. The
 	// committer sets it before it writes the first one.
 	detailsFormat = 4
+	// directFormat keeps out the releases that would take the front of a stream's record for all of it.
+	directFormat = 5
 )
 
 // StreamsDir is the subdirectory of a data directory for the files of package stream.
@@ -48,6 +51,9 @@ func (s *Store) UseStreams() error {
 	}
 	return s.requireFormat(streamsFormat)
 }
+
+// UseDirectRecords upgrades the data directory for streams that write their records only to their own files.
+func (s *Store) UseDirectRecords() error { return s.requireFormat(directFormat) }
 
 // allowDetails gives the directory detailsFormat. It may use the reserve, because the settlements that
 // would free space wait for it.

@@ -50,8 +50,13 @@ func (l *Log) append(to Appender, r Record, a, b, c []byte) {
 		return
 	}
 	e := &l.entry[0]
-	*e = store.Entry{Seq: l.seq, Pos: to.PutDurable(a, b, c), Expiry: r.Time(), Size: uint32(r.size())}
-	if r.kind() == kindChunk && len(r.updates()) == 0 && r.Epoch() == l.lastEpoch && r.First() == l.end.offset &&
+	f, place := l.placeDirect(to, r)
+	if f != nil {
+		l.set.flusher.add(directWrite{f, place, int64(r.size()), l.set.store.PutTransient(a, b, c)})
+		a, b, c = r[:r.frontSize()], nil, nil
+	}
+	*e = store.Entry{Seq: l.seq, Pos: to.PutDurable(a, b, c), Expiry: r.Time(), Size: uint32(len(a) + len(b) + len(c))}
+	if f == nil && r.kind() == kindChunk && len(r.updates()) == 0 && r.Epoch() == l.lastEpoch && r.First() == l.end.offset &&
 		r.messages() <= math.MaxUint16 {
 		e.Deliveries = uint16(r.messages()) // the entry then says all that recovery needs; see plainItem
 	}
@@ -60,7 +65,7 @@ func (l *Log) append(to Appender, r Record, a, b, c []byte) {
 	l.mu.Lock()
 	before := l.forgotten
 	it := l.apply(r)
-	it.seq, it.pos = e.Seq, e.Pos
+	it.seq, it.pos, it.place = e.Seq, e.Pos, place
 	l.tail = append(l.tail, it)
 	forgotten := l.forgotten
 	l.mu.Unlock()
@@ -164,6 +169,7 @@ func (l *Log) cutLocked(position uint64) ([]item, error) {
 		l.tracking.apply(l.updates)
 	}
 	l.cuts++
+	l.directAfter = max(l.directAfter, position)
 	l.durable = min(l.durable, position)
 	if l.allowed != Unlimited {
 		l.allowed = min(l.allowed, position)

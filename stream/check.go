@@ -128,6 +128,19 @@ func (c *inspector) segment(l *Log, g *segment) (intact bool, err error) {
 	return intact, nil
 }
 
+// copyRest copies a file from a place on.
+func copyRest(to io.Writer, from io.ReaderAt, place int64) error {
+	for b := make([]byte, readMax); ; place += readMax {
+		n, err := readAt(from, b, place)
+		if err == nil {
+			_, err = to.Write(b[:n])
+		}
+		if err != nil || n < readMax {
+			return err
+		}
+	}
+}
+
 // rewrite replaces a segment's file with one that has what a reader gets from it.
 func (c *inspector) rewrite(l *Log, g *segment, putAside func(string) error) error {
 	files := &c.s.files
@@ -147,6 +160,14 @@ func (c *inspector) rewrite(l *Log, g *segment, putAside func(string) error) err
 				return err
 			}
 			_, _ = w.Write(record)
+		}
+		if f, err := files.open(l.number, g); err == nil { // the direct records of the tail keep their distance
+			defer files.release(f)
+			if err := copyRest(w, f, g.end.place); err != nil {
+				return err
+			}
+		} else if ignoreMissing(err) != nil {
+			return err
 		}
 		return w.Flush()
 	}, func(path string) error {

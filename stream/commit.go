@@ -114,7 +114,9 @@ func (l *Log) advanceAndUnlock() {
 		it := l.item(l.commit.position)
 		weight += it.weight()
 		l.commit.add(it)
+		l.load.add(it)
 	}
+	l.load.commit(l.set.limits.busy)
 	l.addMovable(weight)
 
 	var few [8]*Watcher

@@ -78,7 +78,7 @@ func (l *Log) readTail(from *store.Reader, position uint64, it *item, wait bool)
 		return beginRecord(at, l.epochOf(position), it.jumps), nil
 	}
 	l.set.skipped.Add(1)
-	return lostRecord(at, it.next, l.epochOf(position)), nil
+	return lostRecord(at, it.next, l.epochOf(position), minRecord), nil
 }
 
 // fromHole passes one record of the damaged part of a segment that ends at r.hole. It returns another
@@ -125,7 +125,7 @@ func (r *Reader) standIn(last bool) Record {
 		next = max(next, r.hole.offset)
 	}
 	r.l.set.skipped.Add(1)
-	return lostRecord(r.c.point, next, r.l.epochOf(r.c.position))
+	return lostRecord(r.c.point, next, r.l.epochOf(r.c.position), minRecord)
 }
 
 // noteHole remembers an unrepaired record, and logs the first of a run. The caller holds repairing.

@@ -9,7 +9,7 @@
 //   - An offset is a message's number, from 0. Only messages take offsets, so they have no gaps, except
 //     for the jumps that Log.Lead describes.
 //   - A record is committed when it is durable here and replication allows it. Consumers get no others.
-//   - The tail is the records that the message store has and no segment has synced yet.
+//   - The tail is the records that the message store still has an entry for.
 //   - A segment is a file of consecutive records. Its head is the stream's state before the first.
 //
 // # Overview
@@ -22,8 +22,8 @@
 //
 // A sync for each stream would make a confirm on a node with a thousand busy streams hundreds of times
 // slower than one sync of the shared log. But a replay from that log would read scattered pieces, and
-// retention would have to copy them. So a record is written twice. To the store a replica is a queue,
-// and a record is a message with an entry.
+// retention would have to copy them. So a record is written twice, unless it is direct. To the store a
+// replica is a queue, and a record is a message with an entry.
 //
 // The mover takes only committed records, so a failover never cuts a segment, and no reader meets
 // bytes that change. No confirm waits for the mover. If it cannot keep up, or the disk is full, the
@@ -31,6 +31,17 @@
 //
 // A stream that is not used is a struct: it has no goroutine and no open file, and no folder until the
 // mover needs one.
+//
+// # Direct records
+//
+// A record's place in its segment follows from the sizes of those before it. So the records of a few busy
+// streams are written straight to their places, and the store gets only their fronts (direct.go). The store
+// has the flusher sync them before it writes those fronts (flush.go). Confirms, replicas and dead letters
+// can therefore rely on the store's log alone, as they do for any record.
+//
+// A direct record stays in the tail until the mover passes it, and can be cut like any other. Both kinds can
+// alternate freely: the mover fills the gaps. The first records of a segment and those of a transaction are
+// never direct, and neither is any while space is short or the store does not sync each commit.
 //
 // # Files
 //
@@ -55,20 +66,20 @@
 //
 // After it has synced a segment, the mover logs the position in the store, as the queue's delivery
 // mark, and settles the records. The files must therefore reach that position. What they have beyond
-// it, or beyond the start of the tail, is ignored and written again. Recovery starts with the
-// checkpoint, or else with the newest head, and reads on from there. A segment that is missing or too
-// short is reported to Options.Lost.
+// it, or beyond the start of the tail, is ignored, except for the direct records whose fronts the store has.
+// Recovery starts with the checkpoint, or else with the newest head, and reads on from there. A segment that
+// is missing or too short is reported to Options.Lost.
 //
 // # Damage
 //
 // A record is checked whenever it is read from a file, except for entries that go by sendfile, which
-// the client checks. A scan reads all segments after a start. A damaged record is fetched from another
+// the client checks. A slow scan reads all segments once. A damaged record is fetched from another
 // replica and rewritten in place. If none has it, readers skip it, and replication sends a stand-in
 // without messages. The records behind it are kept in either case.
 //
 // # Lock order
 //
-//	Set.opening ─► Log.repairing ─► Log.mu ─► Set.mu
+//	Set.opening ─► Log.repairing ─► Log.mu ─► Set.mu, files.mu, flusher.mu
 //
 // Set.opening and Log.repairing are held during disk I/O, so appends and commits never take them.
 package stream

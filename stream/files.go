@@ -43,6 +43,8 @@ type file struct {
 	of    *segment
 	users int
 	idle  *list.Element
+
+	reloadedAfter *error // the last failed sync that the flusher has dealt with
 }
 
 func (c *files) folder(number uint64) string {

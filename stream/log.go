@@ -38,8 +38,8 @@ type Log struct {
 	lastEpoch uint64         // that of the last record
 	entry     [1]store.Entry // scratch
 
-	// mu is a leaf, except for Set.mu. It is never held during disk I/O or a call that may take the
-	// store's lock.
+	// mu is a leaf, except for Set.mu, files.mu and flusher.mu. It is never held during disk I/O or a call that may
+	// take the store's lock.
 	mu sync.Mutex
 
 	// synced.position <= commit.position <= durable <= end.position. Only the appends change end, so
@@ -74,6 +74,12 @@ type Log struct {
 	behind           bool  // counted in Set.behind
 	aside            bool  // a deleted replica keeps its files
 
+	load   load
+	direct atomic.Pointer[file] // takes the direct records, or is nil; the mover sets it, and clears it under mu
+	// No record is direct until the one at directAfter is synced. Before that, a crash could undo a cut and need the
+	// bytes that it has freed, or the size of a lost record is unknown.
+	directAfter uint64
+
 	moving    moving     // belongs to the mover
 	repairing sync.Mutex // held while a damaged record is fetched and rewritten
 }
@@ -94,6 +100,7 @@ type state struct {
 type item struct {
 	seq      uint64
 	pos      store.Pos // 0 if the store has lost the record
+	place    int64     // in its segment if the record is direct, and pos has only its front; otherwise 0
 	next     uint64    // offset after the record
 	time     int64
 	size     uint32
@@ -120,8 +127,8 @@ type point struct {
 
 func (s *state) at(place int64) point { return point{s.position, s.offset, s.time, place} }
 
-// segment describes one segment, including its records that are still in the tail. Except for first
-// and the atomics, its fields are guarded by Log.mu.
+// segment describes one segment, including its records that are still in the tail. Except for first,
+// the mover's, syncs and the atomics, its fields are guarded by Log.mu.
 type segment struct {
 	first     uint64 // position of its first record
 	offset    uint64 // of its first message; the offsets of a segment have no jump
@@ -130,7 +137,14 @@ type segment struct {
 	bytes     int64  // size of its records
 	start     int64  // size of its head, or 0 until its file is synced
 	end       point  // of what is synced in its file
+	directEnd int64  // no direct record reaches beyond this place
 
+	// These fields belong to the mover.
+	trimmed      bool   // the file has nothing from a failed attempt or an earlier process that the disk may lack
+	trimmedAfter *error // the last failed sync before that
+	replaced     bool   // the file was missing and has been created again, so a cached descriptor may be the old one
+
+	syncs   sharedSyncs
 	gone    atomic.Bool         // removed by retention or with the replica
 	suspect atomic.Bool         // damage was found and not repaired
 	holes   map[uint64]struct{} // positions reported as damaged; guarded by Log.repairing

@@ -70,7 +70,7 @@ type model struct {
 
 func (m *model) end() uint64 { return uint64(len(m.records)) + 1 }
 
-// before injects the fault when the fuse has burnt down. It runs in the mover.
+// before injects the fault when the fuse has burnt down. It runs in the mover or the committer.
 func (h *history) before(op disk.Op) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()

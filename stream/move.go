@@ -12,9 +12,11 @@ import (
 )
 
 const (
-	moveItems = 4096      // records that the mover takes from a tail at a time
-	writeSize = 512 << 10 // bytes that it gathers for one write
-	gatherMax = 64 << 10  // a larger record is cheaper to write by itself than to copy
+	moveItems = 4096 // records that the mover takes from a tail at a time
+
+	// The store's commits wait behind the mover's syncs, so each should take about burstTime.
+	burstTime = 10 * time.Millisecond
+	minBurst  = 1 << 20
 )
 
 // moving is the mover's state for one Log. Readers see none of its work before the sync.
@@ -26,10 +28,20 @@ type moving struct {
 	start   int64 // size of g's head
 	end     point // of the writes
 	weight  int64 // of the written records
+	dirty   int64 // bytes written since the last sync
 	index   slots
 	syncing bool // listed in mover.syncing
 
 	saved savedSize
+	seen  progress
+}
+
+func (v *moving) sync() error { return v.g.syncs.sync(v.file, v.g.trimmedAfter) }
+
+// progress says when the mover first saw the commit at a position.
+type progress struct {
+	position uint64
+	at       time.Time
 }
 
 // errTail is wrapped by errors from reading the tail, which cast no doubt on what was written.
@@ -38,8 +50,8 @@ var errTail = errors.New("reading the message store")
 func isTailError(err error) bool { return errors.Is(err, errTail) }
 
 // move writes committed records of l to one segment. It schedules a sync if asked to, if the segment is
-// complete, or if enough is written.
-func (m *mover) move(l *Log, due bool) error {
+// complete, or if enough is written. With hurry, a new segment gets only its first record before the sync.
+func (m *mover) move(l *Log, due, hurry bool) error {
 	v := &l.moving
 	if v.g == nil {
 		if err := m.open(l); err != nil {
@@ -48,6 +60,9 @@ func (m *mover) move(l *Log, due bool) error {
 	}
 	for v.weight < m.s.limits.sync {
 		complete := m.takeItems(l)
+		if hurry && !complete && v.g.start == 0 {
+			m.items = m.items[:min(len(m.items), 1)]
+		}
 		if err := m.write(l); err != nil {
 			return err
 		}
@@ -96,6 +111,8 @@ func (m *mover) open(l *Log) error {
 	}
 	if start > 0 && errors.Is(err, fs.ErrNotExist) {
 		f, err = files.fs.Create(path) // someone removed it; readers treat what it had as damaged
+		g.replaced = true
+		m.endDirect(l)
 	}
 	if err != nil {
 		return err
@@ -103,8 +120,13 @@ func (m *mover) open(l *Log) error {
 	v := &l.moving
 	v.g, v.file, v.start, v.end = g, f, start, end
 	m.held++
+	failure := g.syncs.failure.Load()
+	if start > 0 && (!g.trimmed || g.trimmedAfter != failure) {
+		err = m.trim(l)
+	}
+	g.trimmed, g.trimmedAfter = true, failure
 	if start > 0 {
-		return trim(f, end.place)
+		return err
 	}
 	b := h.encode() // without mu, because only the mover changes syncedTracking
 	v.start, v.end = int64(len(b)), h.at(int64(len(b)))
@@ -112,17 +134,22 @@ func (m *mover) open(l *Log) error {
 	return err
 }
 
-// trim removes what an earlier attempt wrote behind the synced size. Its sync may have failed, and
-// then later writes to the same pages would not reach the disk without a reload.
-func trim(f disk.File, synced int64) error {
+// trim removes what an earlier attempt wrote behind the synced size and the direct records. Its sync may have
+// failed, and then later writes to the same pages would not reach the disk without a reload.
+func (m *mover) trim(l *Log) error {
+	m.endDirect(l)
+	f, g := l.moving.file, l.moving.g
+	l.mu.Lock()
+	synced, keep := g.end.place, max(g.end.place, g.directEnd)
+	l.mu.Unlock()
 	size, err := f.Size()
 	if err != nil || size <= synced {
 		return err
 	}
-	if err := f.Reload(); err != nil {
+	if err := f.Reload(); err != nil || size <= keep {
 		return err
 	}
-	return f.Truncate(synced)
+	return f.Truncate(keep)
 }
 
 // takeItems copies the next committed items for the open segment, and reports whether they complete it.
@@ -138,56 +165,93 @@ func (m *mover) takeItems(l *Log) (complete bool) {
 	return complete
 }
 
-// write appends the taken records to the file, until enough is written for a sync.
+// write appends the taken records to the file, until enough is written to settle them. It passes the direct ones.
 func (m *mover) write(l *Log) error {
 	v := &l.moving
-	m.buffer = m.buffer[:0]
-	flush := func(b []byte) error {
-		if len(b) == 0 {
-			return nil
-		}
-		_, err := v.file.WriteAt(b, v.end.place-int64(len(b)))
-		m.buffer = m.buffer[:0]
-		return err
-	}
+	out := gatherer{to: v.file, buffer: &m.buffer}
 	for i := 0; i < len(m.items) && v.weight < m.s.limits.sync; i++ {
-		it := &m.items[i]
-		r, err := l.readTail(&m.reader, v.end.position, it, true)
-		if err != nil {
-			return fmt.Errorf("%w: %w", errTail, err)
-		}
-		if len(r) > gatherMax || len(m.buffer)+len(r) > writeSize {
-			if err := flush(m.buffer); err != nil {
+		it, from := &m.items[i], v.end.place
+		size := int64(it.size)
+		if it.place == 0 {
+			r, err := m.read(l, it)
+			if err == nil {
+				err = m.put(v, &out, r)
+			}
+			if err != nil {
 				return err
 			}
+			size = int64(len(r))
+		} else if it.place != from {
+			return fmt.Errorf("BUG: record %d is at byte %d instead of %d", v.end.position, it.place, from)
 		}
-		from := v.end.place
-		v.end = point{v.end.position + 1, it.next, it.time, from + int64(len(r))}
+		v.end = point{v.end.position + 1, it.next, it.time, from + size}
 		v.index.add(from, v.end)
 		v.weight += it.weight()
-		if len(r) <= gatherMax {
-			m.buffer = append(m.buffer, r...)
-		} else if err := flush(r); err != nil {
+	}
+	return out.flush()
+}
+
+// read returns the next record to write. What stands in for a lost one gets its size, because direct records may follow.
+func (m *mover) read(l *Log, it *item) (Record, error) {
+	position := l.moving.end.position
+	r, err := l.readTail(&m.reader, position, it, true)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errTail, err)
+	}
+	if it.size != 0 && len(r) != int(it.size) {
+		r = lostRecord(point{position, r.First(), it.time, 0}, r.Next(), r.Epoch(), int(it.size))
+	}
+	return r, nil
+}
+
+// put writes the next record, after a sync if a burst is complete.
+func (m *mover) put(v *moving, out *gatherer, r Record) error {
+	if v.dirty >= m.burst {
+		if err := out.flush(); err != nil {
 			return err
 		}
+		began := time.Now()
+		if err := v.sync(); err != nil {
+			return err
+		}
+		m.pace(v.dirty, time.Since(began))
+		v.dirty = 0
 	}
-	return flush(m.buffer)
+	v.dirty += int64(len(r))
+	return out.add(r, v.end.place)
+}
+
+// pace adjusts the burst to the time that a sync of so many bytes took.
+func (m *mover) pace(bytes int64, took time.Duration) {
+	if bytes >= minBurst {
+		m.burst = max(min(bytes*int64(burstTime)/int64(max(took, 1)), 2*m.burst, m.s.limits.sync), minBurst)
+	}
+}
+
+// unsynced returns the number of bytes that syncAll would sync.
+func (m *mover) unsynced() (bytes int64) {
+	for _, l := range m.syncing {
+		bytes += l.moving.dirty
+	}
+	return bytes
 }
 
 // syncAll makes the scheduled writes durable, and only then settles their records in the store. The
 // syncs run concurrently, so that they share the commits of the file system's journal.
 func (m *mover) syncAll() {
 	errs := make([]error, len(m.syncing))
+	began := time.Now()
 	var syncs sync.WaitGroup
 	for i, l := range m.syncing {
 		v := &l.moving
 		syncs.Go(func() {
-			if errs[i] = v.file.Sync(); errs[i] == nil && v.g.start == 0 { // only the mover changes start
+			if errs[i] = v.sync(); errs[i] == nil && v.g.start == 0 { // only the mover changes start
 				errs[i] = m.s.files.syncNames(l.number, v.g.first == l.First())
 			}
 		})
 	}
 	syncs.Wait()
+	m.pace(m.unsynced(), time.Since(began))
 	for i, l := range m.syncing {
 		if errs[i] == nil {
 			m.settle(l)
@@ -213,6 +277,9 @@ func (m *mover) settle(l *Log) {
 	if len(moved) > 0 {
 		s.store.Settle(l.number, []store.Range{{From: 0, To: moved[len(moved)-1].seq}})
 		s.release(moved)
+	}
+	if l.direct.Load() != nil { // the log hardly grows, so the store would not notice that the disk fills up
+		s.store.CheckSpace()
 	}
 	m.note(l, v.weight)
 	m.close(l)
@@ -256,6 +323,10 @@ func remainder[T any](s []T, n int) []T {
 
 // abandon forgets the unsynced writes of l. The next attempt repeats them.
 func (m *mover) abandon(l *Log) {
+	if g := l.moving.g; g != nil {
+		g.trimmed = false
+	}
+	m.endDirect(l)
 	m.close(l)
 	l.mu.Lock()
 	l.written = 0
@@ -265,7 +336,7 @@ func (m *mover) abandon(l *Log) {
 func (m *mover) close(l *Log) {
 	if v := &l.moving; v.g != nil {
 		_ = v.file.Close() // its writes are synced or abandoned
-		*v = moving{syncBy: v.syncBy, saved: v.saved}
+		*v = moving{syncBy: v.syncBy, saved: v.saved, seen: v.seen}
 		m.held--
 	}
 }

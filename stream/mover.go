@@ -11,12 +11,16 @@ import (
 
 // limits says when the mover works. The sizes are weights; see item.weight.
 type limits struct {
-	write    int64         // a committed tail is written when this much of it is not
-	sync     int64         // a segment is synced when this much is written
-	age      time.Duration // or when its tail is between half this old and this old
-	pressure int64         // or when all committed tails together have this much
-	behind   int64         // publishers are throttled when one committed tail has this much
-	crowded  int64         // or all of them together
+	write     int64         // a committed tail is written when this much of it is not
+	sync      int64         // a segment is synced when this much is written
+	age       time.Duration // or when its tail is between half this old and this old
+	pressure  int64         // or when all committed tails together have this much
+	behind    int64         // publishers are throttled when one committed tail has this much
+	crowded   int64         // or all of them together
+	unflushed int64         // or when so many bytes of direct records are not durable
+
+	busy int64         // bytes by which a stream is judged to be busy or not; see load
+	idle time.Duration // a stream that commits nothing for so long is not busy
 
 	tick       time.Duration // between checks of the ages, and attempts after a shortage
 	checkpoint time.Duration // between checkpoints
@@ -25,6 +29,7 @@ type limits struct {
 
 var defaultLimits = limits{
 	write: 256 << 10, sync: 16 << 20, age: time.Minute, pressure: 512 << 20, behind: 128 << 20, crowded: 768 << 20,
+	unflushed: 16 << 20, busy: 1 << 20, idle: 5 * time.Second,
 	tick: 500 * time.Millisecond, checkpoint: time.Second, scanDelay: 5 * time.Second,
 }
 
@@ -32,6 +37,7 @@ var defaultLimits = limits{
 func (l limits) fitted() *limits {
 	l.pressure = int64(budget.Fit(int(l.pressure), 3))
 	l.crowded = l.pressure * 3 / 2
+	l.unflushed = int64(budget.Fit(int(l.unflushed), 16))
 	return &l
 }
 
@@ -63,12 +69,15 @@ type mover struct {
 	kicks  chan struct{}
 	failed atomic.Bool
 
-	active  map[*Log]struct{} // logs to visit at each tick
-	held    int               // files with unsynced writes
-	syncing []*Log            // logs whose writes are to be synced
-	retryAt time.Time         // no write before this, after a shortage
-	short   bool              // a shortage was logged, and no sync has succeeded since
-	doomed  []doomed
+	active   map[*Log]struct{} // logs to visit at each tick
+	held     int               // files with unsynced writes
+	syncing  []*Log            // logs whose writes are to be synced
+	retryAt  time.Time         // no write before this, after a shortage
+	short    bool              // a shortage was logged, and no sync has succeeded since
+	direct   int               // logs that write directly
+	upgraded bool              // the data directory's format allows that
+	burst    int64             // bytes that may be synced at once; see pace
+	doomed   []doomed
 	saver
 
 	reader store.Reader
@@ -86,6 +95,7 @@ type doomed struct {
 
 func (m *mover) init(s *Set) {
 	m.s, m.kicks, m.active = s, make(chan struct{}, 1), map[*Log]struct{}{}
+	m.burst = minBurst
 	m.reader.Init(s.store)
 	m.saver.init(s)
 }
@@ -234,9 +244,10 @@ func (m *mover) visit(l *Log, syncAt int64) {
 		half := m.s.limits.age / 2
 		v.syncBy = now.Add(half + half*time.Duration(l.number*40503%1024)/1024)
 	}
-	sync := movable > 0 && (begun || movable >= syncAt || !now.Before(v.syncBy))
-	if (sync || unwritten >= m.s.limits.write) && !now.Before(m.retryAt) {
-		if err := m.move(l, sync); err != nil {
+	hurry := m.steer(l, now)
+	sync := movable > 0 && (begun || hurry || movable >= syncAt || !now.Before(v.syncBy))
+	if (sync || unwritten >= m.s.limits.write) && !now.Before(m.retryAt) && !m.failed.Load() {
+		if err := m.move(l, sync, hurry); err != nil {
 			m.moveFailed(l, err)
 		}
 	}
@@ -247,12 +258,12 @@ func (m *mover) visit(l *Log, syncAt int64) {
 			m.moveFailed(l, err)
 		}
 	}
-	if timed || !v.syncBy.IsZero() {
+	if timed || !v.syncBy.IsZero() || l.direct.Load() != nil {
 		m.active[l] = struct{}{}
 	} else {
 		delete(m.active, l)
 	}
-	if len(m.syncing) == syncsAtOnce {
+	if len(m.syncing) == syncsAtOnce || m.unsynced() >= m.burst {
 		m.syncAll()
 	}
 }
@@ -268,7 +279,7 @@ func (m *mover) retire(l *Log, removed []*segment) {
 // moveFailed pauses after a shortage or a failed read. Any other error is fatal, as it is for the store.
 func (m *mover) moveFailed(l *Log, err error) {
 	if v := &l.moving; v.g != nil && isShortage(err) {
-		_ = trim(v.file, v.g.end.place) // the store needs the space; open trims again
+		_ = m.trim(l) // the store needs the space; open trims again
 	}
 	m.abandon(l)
 	m.s.store.CheckSpace()

@@ -37,6 +37,7 @@ type node struct {
 // smallLimits make the mover work on little data.
 var smallLimits = limits{
 	write: 2 << 10, sync: 16 << 10, age: time.Minute, pressure: 1 << 20, behind: 1 << 20, crowded: 2 << 20,
+	unflushed: 1 << 20, busy: 8 << 10, idle: 5 * time.Second,
 	tick: 500 * time.Millisecond, checkpoint: time.Second, scanDelay: time.Hour,
 }
 

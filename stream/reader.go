@@ -29,7 +29,8 @@ type Reader struct {
 	c    cursor
 	hole point // the end of the damage that c is in, if its position is above c's
 
-	tail store.Reader
+	tail   store.Reader
+	direct cursor // for the direct records of the tail
 }
 
 // Extent is the part of a segment file that holds the entries of a chunk. The zero value is none.
@@ -97,6 +98,7 @@ func (r *Reader) NextExtent(f *Filter) (Record, Extent, error) { return r.read(f
 func (r *Reader) Done() {
 	r.tail.Done()
 	r.c.drop()
+	r.direct.drop()
 	if r.file != nil {
 		r.l.set.files.release(r.file)
 	}
@@ -186,16 +188,35 @@ func (r *Reader) locate() (Record, error) {
 		}
 	}
 	from, it, found := r.inTail()
-	if found && it.pos != 0 {
+	var g *segment
+	if it.place != 0 {
+		if g, it.pos = l.segments[l.segmentIndex(from)], 0; from >= l.durable {
+			it.pos = l.set.flusher.retain(g, it.place)
+		}
+	} else if it.pos != 0 {
 		l.set.store.Retain(it.pos, 1)
-		defer l.set.store.Release(it.pos)
 	}
 	l.mu.Unlock()
 	r.leave()
 	if !found {
 		return nil, nil
 	}
-	return l.readTail(&r.tail, from, &it, r.position == 0)
+	return r.fromTail(g, from, &it)
+}
+
+// fromTail returns a record of the tail, and releases it.pos unless that is 0. g is the segment of a direct record.
+func (r *Reader) fromTail(g *segment, position uint64, it *item) (Record, error) {
+	if it.pos != 0 {
+		defer r.l.set.store.Release(it.pos)
+	} else if g != nil {
+		if record, err := r.readDirect(g, position, it); !errors.Is(err, errDamaged) {
+			return record, err
+		}
+		if g.gone.Load() {
+			return r.locate()
+		}
+	}
+	return r.l.readTail(&r.tail, position, it, r.position == 0)
 }
 
 // inTail returns the position and the description of the next record in the tail. The caller holds mu.

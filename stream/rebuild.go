@@ -235,6 +235,9 @@ func (b *rebuild) leave(h *head, first uint64) error {
 		g := l.last()
 		whole := h != nil && h.previous == g.first && h.previousSize == size
 		err := b.scan(f, size, first, whole)
+		if !whole && l.end.position == first { // any further bytes are direct records that were cut
+			return err
+		}
 		if g.end.place = max(size, g.start); !whole && l.end.position < first {
 			b.lose("records %d to %d are missing", l.end.position, first-1)
 		}

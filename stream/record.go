@@ -193,13 +193,15 @@ func (d *draft) appendFront(b []byte) []byte {
 	return b
 }
 
-// lostRecord returns the stand-in for the record at from, whose messages ended before the offset next.
-func lostRecord(from point, next, epoch uint64) Record {
+// lostRecord returns the stand-in for the record at from, whose messages ended before the offset next. It is
+// padded to size bytes, which is at least minRecord.
+func lostRecord(from point, next, epoch uint64, size int) Record {
 	d := draft{kind: kindLost, position: from.position, epoch: epoch, first: from.offset, time: from.time}
 	if next-from.offset <= math.MaxUint32 { // otherwise an offset jump was lost too
 		d.messages = uint32(next - from.offset)
 	}
-	return d.appendFront(nil)
+	d.data = make([]byte, size-minRecord)
+	return append(d.appendFront(nil), d.data...)
 }
 
 // beginRecord returns the record that begins a segment.

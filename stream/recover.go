@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"amqpd/disk"
 	"amqpd/store"
 )
 
@@ -16,12 +17,14 @@ type recovery struct {
 	summaries map[uint64][]byte
 	dropped   map[uint64]bool // by the store
 	reader    store.Reader
+	damaged   bool // the store has lost data
 	lost      bool // Options.Lost was called
 }
 
 func (s *Set) beginRecovery() (*recovery, error) {
 	r := &recovery{s: s, folders: map[uint64]bool{}, summaries: s.summaries(), dropped: map[uint64]bool{}}
 	r.reader.Init(s.store)
+	r.damaged = len(s.store.Damage()) > 0
 	numbers, err := s.files.replicas()
 	for _, number := range numbers {
 		r.folders[number] = true
@@ -84,6 +87,10 @@ func (r *recovery) recover(l *Log) error {
 	entries, next := s.store.Recovered(l.number)
 	l.seq = next
 	b := rebuild{l: l, files: &s.files, must: s.store.DeliveredUpTo(l.number), stop: math.MaxUint64, noFolder: !r.folders[l.number]}
+	delivered := b.must
+	if delivered > 0 && !r.damaged { // what the files have beyond the store's knowledge was cut, or never confirmed
+		b.stop = delivered
+	}
 	for _, e := range entries {
 		record, err := r.read(e)
 		if err != nil {
@@ -93,9 +100,13 @@ func (r *recovery) recover(l *Log) error {
 			b.stop = max(b.must, record.Position())
 			break
 		}
+		b.stop = math.MaxUint64
 	}
 	if err := b.segments(r.summaries[l.number]); err != nil {
 		return err
+	}
+	if l.synced.position > max(delivered, 1) { // before tail settles what the segments have
+		s.store.Delivered(l.number, l.synced.position)
 	}
 	if err := r.tail(&b, entries); err != nil {
 		return err
@@ -134,7 +145,9 @@ func (r *recovery) tail(b *rebuild, entries []store.Entry) error {
 			if err != nil {
 				return err
 			}
-			it, taken = b.take(record, e.Seq)
+			if it, taken, err = b.take(record, e.Seq); err != nil {
+				return err
+			}
 		}
 		if !taken {
 			st.Settle(l.number, []store.Range{{From: e.Seq, To: e.Seq}})
@@ -164,19 +177,70 @@ func (l *Log) plainItem(e store.Entry) (it item, applied bool) {
 }
 
 // take applies a record of the tail, unless it is lost or a segment has it.
-func (b *rebuild) take(r Record, seq uint64) (it item, applied bool) {
+func (b *rebuild) take(r Record, seq uint64) (it item, applied bool, err error) {
 	l := b.l
 	switch {
 	case r != nil && r.Position() < l.end.position: // it was moved, but a crash took its settle record
-		return it, false
+		return it, false, nil
 	case r == nil || r.First() < l.end.offset:
 		b.lose("a record of its tail, at position %d or later, is damaged", l.end.position)
-		return it, false
+		return it, false, nil
 	case r.Position() > l.end.position:
 		b.lose("records %d to %d of its tail are missing", l.end.position, r.Position()-1)
 		l.skipTo(r, seq)
 	}
-	return l.apply(r), true
+	place := int64(0)
+	if len(r) < r.size() {
+		if place, err = b.findDirect(r); place == 0 {
+			b.lose("its segment lacks record %d", r.Position())
+			l.directAfter = r.Position()
+			return it, false, ignoreMissing(err)
+		}
+		l.last().directEnd = place + int64(r.size())
+	}
+	it = l.apply(r)
+	it.place = place
+	return it, true, nil
+}
+
+// findDirect returns the place of the next record, of which the store has only the front, or 0 if the last segment
+// lacks it. Its bytes are checked when they are read, as all in a segment are.
+func (b *rebuild) findDirect(front Record) (place int64, err error) {
+	l, g := b.l, b.l.last()
+	size, err := b.files.size(l.number, g.first)
+	if place = g.start + g.bytes; err != nil || g.start == 0 || place+int64(front.size()) > size {
+		return 0, err
+	}
+	var unknown []*item // lost records, whose sizes are missing from place
+	for p := max(g.first, l.synced.position); p <= l.directAfter && p < l.end.position; p++ {
+		if it := l.item(p); it.size == 0 {
+			unknown = append(unknown, it)
+		}
+	}
+	if len(unknown) == 0 {
+		return place, nil
+	}
+	gap := int64(0)
+	err = b.withFile(g.first, func(f disk.File, size int64) error {
+		c := cursor{file: f, limit: point{front.Position(), front.First(), 0, size}}
+		defer c.drop()
+		c.position, c.place = front.Position()-1, place+int64(len(unknown)*minRecord)
+		found, err := c.resync()
+		if r, _ := c.frontAt(found.place); bytes.Equal(r, front) {
+			gap = found.place - place
+		}
+		return err
+	})
+	if err != nil || gap == 0 || gap > math.MaxUint32 {
+		return 0, err
+	}
+	for _, it := range unknown {
+		it.size = minRecord
+	}
+	unknown[0].size += uint32(gap) - uint32(len(unknown)*minRecord)
+	g.bytes, l.bytes = g.bytes+gap, l.bytes+gap
+	l.set.tailBytes.Add(gap)
+	return place + gap, nil
 }
 
 // skipTo fills the tail with lost records, up to one that the store has under seq.
@@ -186,6 +250,7 @@ func (l *Log) skipTo(r Record, seq uint64) {
 		if l.end.position+1 == r.Position() && r.First()-l.end.offset <= math.MaxUint32 {
 			it.next, it.messages = r.First(), uint32(r.First()-l.end.offset)
 		}
+		l.directAfter = l.end.position
 		l.end.add(&it)
 		l.tail = append(l.tail, it)
 	}

@@ -3,24 +3,29 @@ package stream
 import (
 	"bytes"
 	"errors"
+	"math/rand/v2"
 	"time"
 )
 
 const (
-	// The scan pauses for scanPause after each scanBurst bytes, which limits it to 40 MiB/s. Opening a
-	// file counts as scanFileCost bytes.
-	scanBurst    = 1 << 20
-	scanPause    = 25 * time.Millisecond
+	// After a start the scan reads scanFirst bytes, which covers a small node, and then leaves the disk to the
+	// clients for scanRest. It pauses for scanPause after each scanBurst bytes, which limits it to 4 MiB/s.
+	// Opening a file counts as scanFileCost bytes.
+	scanFirst    = 8 << 20
+	scanRest     = time.Hour
+	scanBurst    = 512 << 10
+	scanPause    = 125 * time.Millisecond
 	scanFileCost = 32 << 10
 	// A segment that could not be repaired is read again after a pause that doubles up to scanRetryMax.
 	scanRetryMax = 24 * time.Hour
 )
 
-// scanner reads the segments once after a start. Damage is then found and repaired while the other
+// scanner reads the segments once, and slowly. Damage is then found and repaired while the other
 // replicas still have the records, and not when a consumer needs them. It also rebuilds the indexes.
 type scanner struct {
-	s    *Set
-	read int64 // bytes since the last pause
+	s     *Set
+	read  int64 // bytes since the last pause
+	total int64 // before it
 }
 
 type scanned struct {
@@ -45,6 +50,8 @@ func (s *Set) scan(logs []*Log) {
 		}
 		l.mu.Unlock()
 	}
+	// A node that restarts before the scan ends must not always miss the same segments.
+	rand.Shuffle(len(todo), func(i, j int) { todo[i], todo[j] = todo[j], todo[i] })
 	for retry := 2 * s.limits.scanDelay; len(todo) > 0; retry = min(2*retry, scanRetryMax) {
 		var again []scanned
 		for _, next := range todo {
@@ -64,6 +71,16 @@ func (s *Set) scan(logs []*Log) {
 			return
 		}
 	}
+}
+
+// rest is the pause for the bytes that were read since the last.
+func (c *scanner) rest() bool {
+	d := scanPause * time.Duration(c.read) / scanBurst
+	if c.total < scanFirst && c.total+c.read >= scanFirst {
+		d = scanRest
+	}
+	c.total, c.read = c.total+c.read, 0
+	return c.pause(d)
 }
 
 // pause waits, and reports false if the Set is closed first.
@@ -86,7 +103,8 @@ func (c *scanner) segment(l *Log, g *segment) (intact bool, err error) {
 	var index slots
 	for c.read += scanFileCost; r.c.position < end.position && !g.gone.Load(); r.position++ {
 		if c.read >= scanBurst {
-			if c.read = 0; !c.pause(scanPause) {
+			r.Done() // an open file would keep the space of an expired segment
+			if !c.rest() {
 				return false, errStopped
 			}
 		}

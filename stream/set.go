@@ -37,12 +37,13 @@ type Options struct {
 
 // Set holds the stream replicas of a node. It is safe for concurrent use.
 type Set struct {
-	o      Options
-	store  *store.Store
-	log    *slog.Logger
-	limits limits
-	files  files
-	mover  mover
+	o       Options
+	store   *store.Store
+	log     *slog.Logger
+	limits  limits
+	files   files
+	mover   mover
+	flusher flusher
 
 	opening  sync.Mutex  // guards the next two fields; held during disk I/O
 	recovery *recovery   // nil after RecoveryDone
@@ -81,6 +82,7 @@ func Open(o Options) (*Set, error) {
 		s.mover.checkpoint.Close()
 		return nil, fmt.Errorf("opening the streams in %s: %w", s.files.dir, err)
 	}
+	s.store.BeforeWrite(s.flusher.flush)
 	return s, nil
 }
 
@@ -92,6 +94,8 @@ func newSet(o Options) *Set {
 	s.room.L = &s.mu
 	s.files.fs, s.files.dir, s.files.cache = o.FS, filepath.Join(o.Dir, store.StreamsDir), map[*segment]*file{}
 	s.mover.init(s)
+	s.flusher.s = s
+	s.flusher.reader.Init(s.store)
 	return s
 }
 
@@ -243,7 +247,7 @@ func (s *Set) release(items []item) {
 	s.tailBytes.Add(-size)
 }
 
-// Throttle blocks while the mover is too far behind. Call it before a batch of publishes to a stream,
+// Throttle blocks while the segments are too far behind. Call it before a batch of publishes to a stream,
 // with no locks held. A full disk is left to the store's Throttle, because only appends can end that.
 func (s *Set) Throttle() {
 	if !s.crowded() {
@@ -256,7 +260,9 @@ func (s *Set) Throttle() {
 	}
 }
 
-func (s *Set) crowded() bool { return s.behind.Load() > 0 || s.backlog.Load() >= s.limits.crowded }
+func (s *Set) crowded() bool {
+	return s.behind.Load() > 0 || s.backlog.Load() >= s.limits.crowded || s.flusher.bytes.Load() >= s.limits.unflushed
+}
 
 // Unthrottle makes all current and future calls of Throttle return immediately.
 func (s *Set) Unthrottle() {
@@ -273,7 +279,7 @@ func (s *Set) wakeThrottled() {
 // SetStats describes all replicas of a node. The counters begin at Open.
 type SetStats struct {
 	Replicas  int
-	TailBytes int64 // size of the records that only the store has
+	TailBytes int64 // size of the records in the tails
 	Throttled bool  // Throttle blocks
 
 	Damaged   uint64 // damaged records that were found in segments
