@@ -94,6 +94,10 @@ long.connections = CONNECTIONS=$(or $(CONNECTIONS),100000) CONNECTIONS_IDLE_SECO
 
 # `amqpd bench` on one node and on three, beside RABBITMQ_SERVER. Rewrites its table and chart in the docs.
 long.bench = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run BesideRabbitMQ ./test/bench
+# Cold queues, confirms and streams on a disk like a cloud volume, beside RABBITMQ_SERVER. Needs root, or CLOUD_DIR.
+long.cloud = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run BesideRabbitMQ ./test/cloud
+# Drains MESSAGES cold messages of SIZE bytes from 100 queues on that disk, with the memory of a 256 MiB container.
+long.cloud-backlog = CLOUD_MESSAGES=$(MESSAGES) CLOUD_SIZE=$(or $(SIZE),200) $(RUN) 4h -run Backlog ./test/cloud
 # Persistent messages through one node, three nodes, and a queue with three replicas.
 long.rates = BENCH_MS=$(or $(BENCH_MS),2000) $(RUN) 1h -run '^TestRates$$' ./test/bench
 # The same, beside another build: BASE=/path/to/amqpd.

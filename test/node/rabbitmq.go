@@ -25,29 +25,46 @@ func StartRabbitMQ(t testing.TB, conf string, plugins ...string) *Node {
 	if _, err := os.Stat(server); err != nil {
 		t.Skipf("no RabbitMQ here: %v", err)
 	}
+	return startRabbitMQ(t, server, filepath.Join(home, "bin"), t.TempDir(), conf, append(plugins, "rabbitmq_management"))
+}
+
+// StartRabbitMQAt is like StartRabbitMQ, with the start script server, the Erlang in PATH, the directory data, and
+// no management API, whose statistics would slow it down.
+func StartRabbitMQAt(t testing.TB, server, data string) *Node {
+	t.Helper()
+	epmd, err := exec.LookPath("epmd")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return startRabbitMQ(t, server, filepath.Dir(epmd), data, "", nil)
+}
+
+// startRabbitMQ takes Erlang's programs from the directory bin.
+func startRabbitMQ(t testing.TB, server, bin, data, conf string, plugins []string) *Node {
+	t.Helper()
 	first := FreePorts(t, Loopback(1))
 	epmdPort, distributionPort := strconv.Itoa(first+pprofPort), strconv.Itoa(first+gossipPort)
-	epmd := exec.Command(filepath.Join(home, "bin", "epmd"), "-address", "127.0.0.1", "-port", epmdPort)
+	epmd := exec.Command(filepath.Join(bin, "epmd"), "-address", "127.0.0.1", "-port", epmdPort)
 	epmd.SysProcAttr = system.Child()
 	if err := epmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { epmd.Process.Kill(); epmd.Wait() })
 
-	n := At(server).node(t, t.TempDir())
+	n := At(server).node(t, data)
 	n.Addr, n.HTTP = fmt.Sprint("127.0.0.1:", first+amqpPort), fmt.Sprint("127.0.0.1:", first+httpPort)
 	at := func(name string) string { return filepath.Join(n.data, name) }
 	for name, text := range map[string]string{
 		"rabbitmq.conf": fmt.Sprintf("listeners.tcp.1 = %s\nmanagement.tcp.ip = 127.0.0.1\nmanagement.tcp.port = %d\n"+
 			"distribution.listener.interface = 127.0.0.1\ncluster_name = rabbit\n%s\n", n.Addr, first+httpPort, conf),
-		"plugins": "[" + strings.Join(append(plugins, "rabbitmq_management"), ",") + "].", "environment": "",
+		"plugins": "[" + strings.Join(plugins, ",") + "].", "environment": "",
 	} {
 		if err := os.WriteFile(at(name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 	n.rabbit = exec.Command(server)
-	n.rabbit.Env = append(os.Environ(), "HOME="+n.data, "PATH="+filepath.Join(home, "bin")+":"+os.Getenv("PATH"), "LANG=C.UTF-8",
+	n.rabbit.Env = append(os.Environ(), "HOME="+n.data, "PATH="+bin+":"+os.Getenv("PATH"), "LANG=C.UTF-8",
 		"ERL_EPMD_ADDRESS=127.0.0.1", "ERL_EPMD_PORT="+epmdPort, "RABBITMQ_DIST_PORT="+distributionPort, "RABBITMQ_NODENAME=rabbit@localhost",
 		"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=+sbwt none +sbwtdcpu none +sbwtdio none", // busy waiting would count as its CPU time
 		"RABBITMQ_MNESIA_BASE="+at("data"), "RABBITMQ_LOG_BASE="+at("logs"), "RABBITMQ_LOGS=-", "RABBITMQ_CONFIG_FILE="+at("rabbitmq.conf"),
