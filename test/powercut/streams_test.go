@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -28,6 +29,7 @@ var streamArguments = map[string]amqp.Table{
 type streamHistory struct {
 	t      testing.TB
 	ledger *ledger // only its clock and its lock are used
+	filler int     // bytes that "tail" gets with each few messages, to make it a busy stream
 
 	confirmed map[string]moment // by message
 	seen      map[streamPlace]sighting
@@ -48,14 +50,17 @@ type sighting struct {
 func TestPowerCut_Streams(t *testing.T) {
 	first := nodes.Setting(t, "POWERCUT_SEED", uint64(time.Now().UnixNano()))
 	for seed := first; seed < first+nodes.Setting(t, "POWERCUT_ROUNDS", 1); seed++ {
-		t.Run(fmt.Sprint("POWERCUT_SEED=", seed), func(t *testing.T) { cutStreams(t, seed, 3, nil) })
+		t.Run(fmt.Sprint("POWERCUT_SEED=", seed), func(t *testing.T) {
+			cutStreams(t, seed, 3, 0, nil)
+			cutStreams(t, seed, 1, 300_000, nil)
+		})
 	}
 }
 
 func TestPowerCut_NoticesUnsyncedSegments(t *testing.T) {
 	for seed := range uint64(20) {
 		f := &failureRecorder{TB: t}
-		if cutStreams(f, seed, 1, func(name string) bool { return strings.HasSuffix(name, ".seg") }); f.Failed() {
+		if cutStreams(f, seed, 1, 0, func(name string) bool { return strings.HasSuffix(name, ".seg") }); f.Failed() {
 			t.Logf("seed %d: %s", seed, f.first())
 			return
 		}
@@ -64,9 +69,9 @@ func TestPowerCut_NoticesUnsyncedSegments(t *testing.T) {
 }
 
 // cutStreams runs the broker several times, each time on the last image of the run before.
-func cutStreams(t testing.TB, seed uint64, runs int, forgets func(string) bool) {
+func cutStreams(t testing.TB, seed uint64, runs, filler int, forgets func(string) bool) {
 	random := rand.New(rand.NewPCG(seed, 2))
-	h := &streamHistory{t: t, ledger: newLedger(), confirmed: map[string]moment{}, seen: map[streamPlace]sighting{}}
+	h := &streamHistory{t: t, filler: filler, ledger: newLedger(), confirmed: map[string]moment{}, seen: map[streamPlace]sighting{}}
 	last := &image{disk: disk.NewMemoryFS()}
 	for run := 0; run < runs && !t.Failed(); run++ {
 		var images []*image
@@ -75,9 +80,18 @@ func cutStreams(t testing.TB, seed uint64, runs int, forgets func(string) bool) 
 		if forgets != nil {
 			drive = &forgetfulFS{last.disk, forgets}
 		}
-		n := h.start(&disk.FaultyFS{FS: drive, Before: c.before})
+		var upgrades atomic.Int32 // for a new directory, its first stream, and its first busy one
+		n := h.start(&disk.FaultyFS{FS: drive, Before: func(op disk.Op) error {
+			if op.Kind == disk.OpRename && strings.HasSuffix(op.Name, "FORMAT") {
+				upgrades.Add(1)
+			}
+			return c.before(op)
+		}})
 		next := h.forgetAfter(last.at.from)
 		stop := h.load(n, run, next)
+		if filler > 0 {
+			must.Eventually(t, "the format for busy streams", func() bool { return upgrades.Load() >= 3 })
+		}
 		<-c.arm(8)
 		last = c.last(int(seed+uint64(run)) % len(choices))
 		stop()
@@ -170,6 +184,9 @@ func (h *streamHistory) load(n *node, run, next int) (stop func()) {
 func (h *streamHistory) produce(ch *amqp.Channel, next int) {
 	for {
 		confirms := map[string]*amqp.DeferredConfirmation{}
+		if h.filler > 0 && ch.Publish("", "tail", false, false, amqp.Publishing{MessageId: "filler", Body: make([]byte, h.filler)}) != nil {
+			return
+		}
 		for range 1 + next%4 {
 			id := fmt.Sprint("named/", next)
 			c, err := ch.PublishWithDeferredConfirm("amq.fanout", "", false, false, amqp.Publishing{
