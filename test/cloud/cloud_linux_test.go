@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -69,6 +70,7 @@ var rows = []struct {
 	quorum  bool
 	measure func(s *subject, kind string) string
 }{
+	{"the disk itself: writing and syncing a file", false, (*subject).plainFile},
 	{"a lone confirm, 1 KB: disk operations", true, (*subject).loneConfirm},
 	{"100 messages a second without confirms: writes a message", true, (*subject).trickle},
 	{"one cold queue of 100, 1 KB: disk time a message", false, func(s *subject, kind string) string { return s.cold(kind, 100, 2000, 1000) }},
@@ -76,6 +78,14 @@ var rows = []struct {
 	{"one busy stream, 50 KB: rate; bytes written", false, (*subject).busyStream},
 	{"a confirm beside a bulk publisher: median; the bulk's rate", true, (*subject).besideBulk},
 	{"1 MB messages that are consumed at once", true, (*subject).consumedAtOnce},
+}
+
+// plainFile shows whether the disk reaches its limit, which it may not on a busy machine.
+func (s *subject) plainFile(string) string {
+	path, content := filepath.Join(s.dir, "plain"), make([]byte, s.scaled(200_000_000))
+	defer os.Remove(path)
+	u := s.measure(func() { must.OK(s.t, os.WriteFile(path, content, 0o600)); s.sync() })
+	return fmt.Sprintf("%.0f MB/s", u.rate(int64(len(content))))
 }
 
 func (s *subject) loneConfirm(kind string) string {
@@ -104,7 +114,11 @@ func (s *subject) trickle(kind string) string {
 func (s *subject) cold(kind string, queues, count, size int) string {
 	names, count := queueNames(queues), s.scaled(count)
 	defer s.remove(names...)
-	confirming(s.t, s.node, kind, names...).publish(count, size, 5000, names...)
+	window := uint64(5000)
+	if queues > 1 { // the broker would group the rounds of one read by queue
+		window = 0
+	}
+	confirming(s.t, s.node, kind, names...).publish(count, size, window, names...)
 	s.chill()
 	u := s.measure(func() { dial(s.t, s.node).consume(names[queues/2], count, 250) })
 	return fmt.Sprintf("%.3f ms", ms(u.busy)/float64(count))
