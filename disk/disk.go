@@ -96,6 +96,13 @@ type (
 	// AheadReader is a file that supports read-ahead hints.
 	AheadReader interface{ ReadAhead(off, n int64) }
 
+	// CacheReader is a file with a page cache. ReadCached fills p and returns true, unless that needs the disk.
+	// ReadExactly turns off the system's own read-ahead.
+	CacheReader interface {
+		ReadCached(p []byte, off int64) bool
+		ReadExactly()
+	}
+
 	// Sender is a file that can write to a socket without copying the bytes through the process. SendTo
 	// makes one attempt to send n bytes from off. It returns the number sent, or an error such as
 	// syscall.EAGAIN.

@@ -148,11 +148,6 @@ func (f systemFile) readSectors(p []byte, off int64) (some bool) {
 	return some
 }
 
-// ReadAhead asks the kernel to prefetch a range. It is only a hint, so errors are ignored.
-func (f systemFile) ReadAhead(off, n int64) {
-	_ = unix.Fadvise(int(f.Fd()), off, n, unix.FADV_WILLNEED)
-}
-
 // SendTo implements Sender with sendfile.
 func (f systemFile) SendTo(socket uintptr, off int64, n int) (int, error) {
 	for {

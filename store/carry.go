@@ -1,6 +1,10 @@
 package store
 
-import "fmt"
+import (
+	"cmp"
+	"fmt"
+	"slices"
+)
 
 // Carrying
 //
@@ -50,7 +54,7 @@ func (k *compactor) carryAll(chosen []*segment, limit float64) error {
 }
 
 // copyOut measures g exactly. If it is worth carrying and there is room, copyOut appends its live messages
-// to the log and returns their new locations.
+// to the log, in order of queue and priority, and returns their new locations.
 func (k *compactor) copyOut(g *segment, c census, limit float64) (moves []movedMessage, copied bool, err error) {
 	if !c[g.id].exact() || !k.s.hasRoom(g.live()) {
 		k.postpone(g)
@@ -65,11 +69,14 @@ func (k *compactor) copyOut(g *segment, c census, limit float64) (moves []movedM
 		k.postpone(g)
 		return nil, false, nil
 	}
+	slices.SortStableFunc(list, func(a, b stored) int { return cmp.Compare(a.lane, b.lane) })
 	r := k.s.NewReader()
 	defer r.Done()
+	// The messages need no reference, because only the compactor frees segments.
+	r.Expect(Messages(list, func(m *stored) (Pos, uint32) { return m.pos, m.body }))
 	moves = make([]movedMessage, 0, len(list))
 	for _, m := range list {
-		message, err := r.readStored(g, m)
+		message, err := r.Read(m.pos)
 		if err != nil {
 			return nil, false, fmt.Errorf("%w: %w", errReading, err)
 		}
@@ -83,14 +90,6 @@ func (k *compactor) copyOut(g *segment, c census, limit float64) (moves []movedM
 		}
 	}
 	return moves, true, nil
-}
-
-// readStored reads a message from the file of g.
-func (r *Reader) readStored(g *segment, m stored) ([]byte, error) {
-	if m.pos == makePos(g.id, m.off) {
-		return r.readAt(g, m.off, kindMessage)
-	}
-	return r.readCarried(g, m.off, m.pos)
 }
 
 // finishCarrying waits for the new records to be synced, directs readers to them, and recycles the old files.

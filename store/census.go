@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -26,33 +27,47 @@ type survivors struct {
 	g          *segment
 	references int // before the entries were read
 	entries    int
-	messages   []uint64 // offset<<32 | body size; ascending and distinct after tidy
+	messages   []survivor // ascending and distinct after tidy
+}
+
+// survivor is a message's offset and body size, and the lane of one of its entries.
+type survivor struct {
+	off, size uint32
+	lane      lane
+}
+
+func survivorOf(queue uint64, e *Entry) survivor {
+	return survivor{e.Pos.offset(), e.Size, laneOf(queue, e)}
+}
+
+func (a survivor) compare(b survivor) int {
+	return cmp.Or(cmp.Compare(a.off, b.off), cmp.Compare(a.lane, b.lane))
 }
 
 // exact reports whether the list has every live message of the segment.
 func (v *survivors) exact() bool { return v.references == v.entries }
 
-func (v *survivors) add(pos Pos, size uint32) {
+func (v *survivors) add(m survivor) {
 	if len(v.messages) == cap(v.messages) { // a fan-out repeats each message
 		v.tidy()
 		v.messages = slices.Grow(v.messages, len(v.messages)/2+1)
 	}
 	v.entries++
-	v.messages = append(v.messages, uint64(pos.offset())<<32|uint64(size))
+	v.messages = append(v.messages, m)
 }
 
 func (v *survivors) tidy() {
-	slices.Sort(v.messages)
-	v.messages = slices.CompactFunc(v.messages, func(a, b uint64) bool { return a>>32 == b>>32 })
+	slices.SortFunc(v.messages, survivor.compare)
+	v.messages = slices.CompactFunc(v.messages, func(a, b survivor) bool { return a.off == b.off })
 }
 
-// find returns the body size of the message at off, if it is listed.
-func (v *survivors) find(off uint32) (size uint32, listed bool) {
-	i, _ := slices.BinarySearch(v.messages, uint64(off)<<32)
-	if i == len(v.messages) || uint32(v.messages[i]>>32) != off {
-		return 0, false
+// find returns the message at off, if it is listed.
+func (v *survivors) find(off uint32) (m survivor, listed bool) {
+	i, _ := slices.BinarySearchFunc(v.messages, survivor{off: off}, survivor.compare)
+	if i == len(v.messages) || v.messages[i].off != off {
+		return m, false
 	}
-	return uint32(v.messages[i]), true
+	return v.messages[i], true
 }
 
 // takeCensus lists the live messages of the chosen segments, and of the segments whose messages were
@@ -90,8 +105,8 @@ func (k *compactor) takeCensus(chosen []*segment) (census, error) {
 			return nil, err
 		}
 	}
-	for e, size := range late {
-		c[e.pos.segment()].add(e.pos, size)
+	for e, m := range late {
+		c[e.pos.segment()].add(m)
 	}
 	for _, v := range c {
 		v.tidy()
@@ -100,7 +115,7 @@ func (k *compactor) takeCensus(chosen []*segment) (census, error) {
 }
 
 // countEntries adds the live entries of a run to c, and removes them from late.
-func (k *compactor) countEntries(c census, r *run, late map[placement]uint32) error {
+func (k *compactor) countEntries(c census, r *run, late map[placement]survivor) error {
 	var id uint32
 	var v *survivors
 	return k.s.eachBlock(r, func(b runBlock, payload []byte) error {
@@ -110,7 +125,7 @@ func (k *compactor) countEntries(c census, r *run, late map[placement]uint32) er
 				v = c[id]
 			}
 			if v != nil {
-				v.add(e.Pos, e.Size)
+				v.add(survivorOf(b.queue, e))
 				delete(late, placement{b.queue, e.Pos})
 			}
 		})
@@ -124,10 +139,10 @@ type placement struct {
 	pos   Pos
 }
 
-// lateEntries returns, with their body sizes, the live entries before end that refer to the segments of c
+// lateEntries returns the live entries before end that refer to the segments of c
 // and are in no run yet. Finding them means reading the end of the log, so it does that only if a census
 // without them has failed.
-func (k *compactor) lateEntries(c census, end LSN) (map[placement]uint32, error) {
+func (k *compactor) lateEntries(c census, end LSN) (map[placement]survivor, error) {
 	needed := false
 	for _, v := range c {
 		needed = needed || v.g.usage.unexplained
@@ -150,11 +165,11 @@ func (k *compactor) lateEntries(c census, end LSN) (map[placement]uint32, error)
 	if err != nil {
 		return nil, err
 	}
-	late := map[placement]uint32{}
+	late := map[placement]survivor{}
 	for queue, entries := range found.queues {
 		err := entries.each(func(e *Entry) {
 			if c[e.Pos.segment()] != nil {
-				late[placement{queue, e.Pos}] = e.Size
+				late[placement{queue, e.Pos}] = survivorOf(queue, e)
 			}
 		})
 		if err != nil {
@@ -169,6 +184,7 @@ type stored struct {
 	pos  Pos    // the message's position, which names another segment if it was carried here
 	off  uint32 // of its record in this file
 	body uint32 // size in bytes; 0 if it is not known
+	lane lane
 }
 
 // contents lists, in file order, the messages in g's file that are still needed: its own that have an
@@ -177,9 +193,8 @@ func (c census) contents(g *segment) []stored {
 	own, repaired := c[g.id], g.moved.Load()
 	list := make([]stored, 0, len(own.messages))
 	for _, m := range own.messages {
-		off := uint32(m >> 32)
-		if _, elsewhere := repaired.find(off); !elsewhere {
-			list = append(list, stored{makePos(g.id, off), off, uint32(m)})
+		if _, elsewhere := repaired.find(m.off); !elsewhere {
+			list = append(list, stored{makePos(g.id, m.off), m.off, m.size, m.lane})
 		}
 	}
 	for id, v := range c {
@@ -188,8 +203,8 @@ func (c census) contents(g *segment) []stored {
 			continue
 		}
 		for off, now := range moved.all() {
-			if size, listed := v.find(off); now.segment() == g.id && (listed || !v.exact()) {
-				list = append(list, stored{makePos(id, off), now.offset(), size})
+			if m, listed := v.find(off); now.segment() == g.id && (listed || !v.exact()) {
+				list = append(list, stored{makePos(id, off), now.offset(), m.size, m.lane})
 			}
 		}
 	}
@@ -201,13 +216,19 @@ func (c census) contents(g *segment) []stored {
 // would carry it. Entries have only the size of the body, so this reads the records' headers. It skips
 // damaged ones.
 func (s *Store) eachSize(g *segment, list []stored, stride int, f func(m stored, size int)) error {
-	file, err := s.o.FS.Open(s.files.path(segmentName(g.id)))
+	open := openSegment
+	if stride > 1 {
+		open = openExactly
+	}
+	file, err := open(s.o.FS, s.files.path(segmentName(g.id)))
 	if err != nil {
 		return fmt.Errorf("%w: %w", errReading, err)
 	}
 	defer file.Close()
 	sc := s.scan(file, g.id, g.end.Load())
-	sc.readSize = readMin
+	if sc.readSize = readMin; g.sorted {
+		sc.readSize = recordHeaderSize
+	}
 	for i := 0; i < len(list) && list[i].off < sc.end; i += stride {
 		sc.off = list[i].off
 		if err := sc.need(recordHeaderSize); err != nil {

@@ -187,7 +187,7 @@ func (c *checker) segment(f *logFile) error {
 	g := &segment{id: f.segment, size: f.size, base: f.base}
 	g.end.Store(f.end)
 	c.s.segments.set(g.id, g)
-	file, err := c.s.o.FS.Open(c.s.files.path(segmentName(f.segment)))
+	file, err := openSegment(c.s.o.FS, c.s.files.path(segmentName(f.segment)))
 	if err != nil {
 		return err
 	}

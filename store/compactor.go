@@ -28,7 +28,7 @@ const (
 )
 
 // compactor is the goroutine that maintains the log. It preallocates segment files, turns sealed
-// segments into index runs, writes checkpoints, folds definitions and reclaims unneeded segments. No
+// segments into index runs, writes checkpoints, folds definitions, sorts backlogs and reclaims unneeded segments. No
 // data is lost if any of this work is delayed or is cut short by a crash.
 type compactor struct {
 	s     *Store
@@ -61,6 +61,8 @@ type compactor struct {
 	carryEvery   time.Duration // carryPause unless a test overrides it
 	nextMeasured uint32        // the segment whose turn it is to be measured
 	unsynced     int           // bytes carried since the last wait for the disk
+
+	nextSort time.Time // no segment is sorted before
 
 	grown bool // a segment has been half full, so the log is worth a spare
 
@@ -145,6 +147,9 @@ func (k *compactor) work() {
 		if failure := k.collectGarbage(); failure != nil {
 			err = failure
 		}
+	}
+	if err == nil && !k.pinned {
+		err = k.sortBacklog()
 	}
 	if err != nil {
 		k.failed(err)

@@ -116,5 +116,8 @@ func (k *compactor) finish() error {
 	if err := k.reclaim(); err != nil {
 		return err
 	}
-	return k.s.files.cut(last)
+	if err := k.s.files.cut(last); err != nil {
+		return err
+	}
+	return k.sortRest()
 }

@@ -34,6 +34,7 @@ func (k *compactor) indexSegments(gs []*segment) error {
 			return err
 		}
 		k.runs = append(k.runs, r)
+		k.measureScatter(&g, r)
 	}
 	for _, seg := range gs {
 		seg.indexed = true
@@ -43,7 +44,7 @@ func (k *compactor) indexSegments(gs []*segment) error {
 
 // gather adds the live entries enqueued in seg before the offset end to g.
 func (k *compactor) gather(g *gatherer, seg *segment, end uint32) error {
-	f, err := k.s.o.FS.Open(k.s.files.path(segmentName(seg.id)))
+	f, err := openSegment(k.s.o.FS, k.s.files.path(segmentName(seg.id)))
 	if err != nil {
 		return fmt.Errorf("%w: %w", errReading, err)
 	}

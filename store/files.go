@@ -185,26 +185,53 @@ func (s *segmentFiles) openForRead(g *segment) (*segmentFile, error) {
 		}
 		return f, nil
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if f := g.file.Load(); f != nil {
-		return f, nil
+	g.opening.Lock()
+	defer g.opening.Unlock()
+	for {
+		if f := g.file.Load(); f != nil {
+			return f, nil
+		}
+		if f, err := s.tryOpen(g); f != nil || err != nil {
+			return f, err
+		}
 	}
-	if len(s.open) >= openFilesMax {
+}
+
+// tryOpen opens g's file, or returns nil if keepOpen does.
+func (s *segmentFiles) tryOpen(g *segment) (*segmentFile, error) {
+	// Opening reads the disk, so it is done without mu, which the committer needs.
+	replaced := g.replaced.Load()
+	f, err := openExactly(s.fs, s.path(segmentName(g.id)))
+	if isShortage(err) { // out of descriptors: free one
+		s.mu.Lock()
 		s.closeOneLocked()
-	}
-	f, err := s.fs.Open(s.path(segmentName(g.id)))
-	if err != nil && isShortage(err) && len(s.open) > 0 { // out of descriptors: free one
-		s.closeOneLocked()
-		f, err = s.fs.Open(s.path(segmentName(g.id)))
+		s.mu.Unlock()
+		f, err = openExactly(s.fs, s.path(segmentName(g.id)))
 	}
 	if err != nil {
 		return nil, err
 	}
+	if file := s.keepOpen(g, f, replaced); file != nil {
+		return file, nil
+	}
+	return nil, f.Close()
+}
+
+// keepOpen makes f the open file of g. It returns nil if g has one, or if its file may have been replaced or recycled
+// since g.replaced had the given value.
+func (s *segmentFiles) keepOpen(g *segment, f disk.File, replaced uint32) *segmentFile {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if g.file.Load() != nil || g.replaced.Load() != replaced {
+		return nil
+	}
+	if len(s.open) >= openFilesMax {
+		s.closeOneLocked()
+	}
 	file := &segmentFile{File: f}
 	g.file.Store(file)
 	s.open[g.id] = g
-	return file, nil
+	return file
 }
 
 // closeOneLocked closes a file that was not used recently. The caller holds mu.
@@ -230,10 +257,21 @@ func (s *segmentFiles) closeLocked(id uint32, g *segment) {
 	delete(s.open, id)
 }
 
+// reopen makes readers open g's file again, because it was replaced.
+func (s *segmentFiles) reopen(g *segment) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.closeLocked(g.id, g)
+	g.replaced.Add(1)
+}
+
 // written adds a file that the committer has finished to the cache of open files.
 func (s *segmentFiles) written(g *segment) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if f := g.file.Load(); f != nil {
+		readExactly(f.File)
+	}
 	s.open[g.id] = g
 	if len(s.open) > openFilesMax {
 		s.closeOneLocked()
@@ -245,6 +283,7 @@ func (s *segmentFiles) written(g *segment) {
 func (s *segmentFiles) recycle(g *segment, usual uint32) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	defer g.replaced.Add(1)
 	s.closeLocked(g.id, g)
 	path := s.path(segmentName(g.id))
 	if g.size != usual || g.trimmed || g.id == s.unallocated || len(s.spares) >= sparesMax || s.copyOnWrite && len(s.spares) > 0 {
@@ -270,7 +309,7 @@ func (s *segmentFiles) gainsFromZeros(id uint32) bool {
 
 // cut frees the disk space after the end of a partly filled segment.
 func (s *segmentFiles) cut(g *segment) error {
-	f, err := s.fs.Open(s.path(segmentName(g.id)))
+	f, err := openSegment(s.fs, s.path(segmentName(g.id)))
 	if err != nil {
 		return ignoreMissing(err)
 	}

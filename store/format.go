@@ -37,6 +37,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 //
 // size is the capacity of the file. base is the LSN of its first byte, and is at least the previous
 // segment's base plus its end. previous is 0 in the first segment. crc covers the 44 bytes before it.
+//
+// A sorted segment has the same bytes up to its end, in the layout of package permuted.
 const (
 	segmentMagic      = "amqdlog1"
 	segmentHeaderSize = 48

@@ -30,8 +30,11 @@ type buffer struct {
 var mangled = bytes.Repeat([]byte{0xdb}, 4096)
 
 // get returns a buffer of at least n bytes. The buffer is not zeroed.
-func (m *memory) get(n int) *buffer {
-	b := block.Get(max(n, chunkSize))
+func (m *memory) get(n int) *buffer { return m.getExact(max(n, chunkSize)) }
+
+// getExact is get for a buffer that need not have the size of a chunk.
+func (m *memory) getExact(n int) *buffer {
+	b := block.Get(n)
 	m.inUse.Add(int64(len(b.Bytes())))
 	return &buffer{b.Bytes(), b}
 }

@@ -13,11 +13,15 @@ import (
 // log's tail, a transient chunk or cached file data. Reading the next message of the same queue then
 // usually costs one comparison.
 //
+// Read may wait for the disk. A caller that holds a lock or serves others uses a Window.
+//
 // A Reader is not safe for concurrent use. The zero Reader is usable after Init.
 type Reader struct {
 	s *Store
 	c *chunk // the held chunk, or nil
 	k *chunk // if c was read from the spill file, the held original; else nil
+
+	expected *expected // see Expect; nil if no message needs the disk
 }
 
 // NewReader returns a reader, which holds no memory until it is used.
@@ -40,7 +44,13 @@ func (r *Reader) Read(p Pos) ([]byte, error) {
 }
 
 // Done releases the memory that the reader holds. The reader remains usable.
-func (r *Reader) Done() { r.release() }
+func (r *Reader) Done() {
+	r.release()
+	if r.expected != nil {
+		r.expected.window.Close()
+		r.expected = nil
+	}
+}
 
 // release releases the reader's holds.
 func (r *Reader) release() {
@@ -62,7 +72,7 @@ func (r *Reader) release() {
 // chunk or has been spilled.
 func (r *Reader) readTransient(p Pos) ([]byte, error) {
 	off := p.offset()
-	if c := r.c; c != nil && c.segment == p.segment() && c.contains(off) { // the hold on r.k prevents reuse of the segment number
+	if c := r.c; r.k != nil && c != nil && c.segment == p.segment() && c.contains(off) { // the hold on r.k prevents reuse of the segment number
 		if payload, _ := c.spilledPayload(off); payload != nil {
 			return payload, nil
 		}
@@ -96,6 +106,9 @@ func (r *Reader) readTransient(p Pos) ([]byte, error) {
 }
 
 func (r *Reader) readSlow(p Pos) ([]byte, error) {
+	if r.expected != nil && r.expected.load(p) {
+		return r.expected.window.Read(r, p)
+	}
 	if p.Transient() {
 		return r.readTransient(p)
 	}
@@ -207,6 +220,9 @@ func (s *Store) readChunk(g *segment, off uint32, want int) (*chunk, error) {
 	if err != nil {
 		return nil, err
 	}
+	if isSorted(f.File) { // the bytes behind a record are elsewhere
+		want = recordHeaderSize
+	}
 	c := &chunk{segment: g.id, base: off, lengths: 4, head: recordHeaderSize, mem: s.memory.get(want), disk: &diskRead{}}
 	c.word.Store(oneHold)
 	n, err := s.readInto(c.mem.b, f.File, off, min(want, int(g.size-off)))
@@ -226,7 +242,7 @@ func (s *Store) readChunk(g *segment, off uint32, want int) (*chunk, error) {
 		return nil, err
 	}
 	c.end.Store(off + uint32(n))
-	if len(c.mem.b) <= readMax {
+	if len(c.mem.b) <= readMax && !isSorted(f.File) {
 		s.cache.put(c)
 	}
 	return c, nil
@@ -235,10 +251,15 @@ func (s *Store) readChunk(g *segment, off uint32, want int) (*chunk, error) {
 // readInto reads up to n bytes at off from f. A short read at the end of the file is not an error.
 func (s *Store) readInto(p []byte, f disk.File, off uint32, n int) (int, error) {
 	got, err := disk.ReadAround(f, p[:n], int64(off))
-	s.stats.diskReads.Add(1)
-	s.stats.diskRead.Add(uint64(got))
+	s.countRead(got)
 	if errors.Is(err, io.EOF) {
 		err = nil
 	}
 	return got, err
+}
+
+// countRead counts a read of n bytes of messages from a file.
+func (s *Store) countRead(n int) {
+	s.stats.diskReads.Add(1)
+	s.stats.diskRead.Add(uint64(n))
 }

@@ -87,6 +87,7 @@ type logFile struct {
 	segmentHeader
 	length int64 // file size
 	end    uint32
+	sorted bool
 	bad    bool // the header is damaged, so only segment is known
 }
 
@@ -240,7 +241,7 @@ func (r *recovery) checkHeaders() error {
 // everSynced reports whether the marks in a headerless segment show that part of it was synced. All
 // marks written before the segment's first sync have the same value.
 func (r *recovery) everSynced(f *logFile) (bool, error) {
-	file, err := r.s.o.FS.Open(r.s.files.path(segmentName(f.segment)))
+	file, err := openSegment(r.s.o.FS, r.s.files.path(segmentName(f.segment)))
 	if err != nil {
 		return false, err
 	}
@@ -281,7 +282,7 @@ func (r *recovery) listed(name string) bool {
 // readHeader reads the header of a segment file. It returns nil if nothing was written to the file
 // since it was renamed.
 func (r *recovery) readHeader(name string, id uint32) (*logFile, error) {
-	f, err := r.s.o.FS.Open(r.s.files.path(name))
+	f, err := openSegment(r.s.o.FS, r.s.files.path(name))
 	if err != nil {
 		return nil, err
 	}
@@ -295,7 +296,7 @@ func (r *recovery) readHeader(name string, id uint32) (*logFile, error) {
 		return nil, fmt.Errorf("%w the header of log segment %d: %w", errReading, id, err)
 	}
 	if h, ok := parseSegmentHeader(p); ok && h.segment == id {
-		return &logFile{segmentHeader: h, length: length}, nil
+		return &logFile{segmentHeader: h, length: length, sorted: isSorted(f)}, nil
 	}
 	sc := r.s.scan(f, id, uint32(min(length, headerSearch)))
 	sc.off = 0
@@ -308,6 +309,7 @@ func (r *recovery) readHeader(name string, id uint32) (*logFile, error) {
 	return &logFile{
 		segmentHeader: segmentHeader{segment: id, size: uint32(max(length, int64(r.s.o.SegmentSize)))},
 		length:        length,
+		sorted:        isSorted(f),
 		bad:           true,
 	}, nil
 }

@@ -26,7 +26,7 @@ func (s *Store) countRun(r *run) error {
 	c := refCounter{s: s, counts: map[*segment]int{}, lost: map[uint32]int{}}
 	var blocks []runBlock
 	var notes noteSample
-	settled := r.entries
+	settled, meter := r.entries, scatterMeter{s: s, first: r.first, last: r.last}
 	err := s.eachBlock(r, func(b runBlock, payload []byte) error {
 		blocks = append(blocks, b)
 		return s.eachLive(b, payload, func(e *Entry) {
@@ -34,6 +34,7 @@ func (s *Store) countRun(r *run) error {
 				notes.add(noteID{b.queue, e.Seq})
 			} else {
 				c.add(e)
+				meter.add(b.queue, e)
 			}
 		})
 	})

@@ -204,7 +204,7 @@ func (r *repairer) blank(d Damage) error {
 
 // rewrite saves the byte range of d, modifies it with change, and writes it back.
 func (r *repairer) rewrite(d Damage, change func([]byte)) error {
-	f, err := r.o.FS.Open(filepath.Join(r.o.Dir, filepath.FromSlash(d.File)))
+	f, err := openSegment(r.o.FS, filepath.Join(r.o.Dir, filepath.FromSlash(d.File)))
 	if err != nil {
 		return err
 	}
@@ -222,7 +222,7 @@ func (r *repairer) rewrite(d Damage, change func([]byte)) error {
 // writeHeader reconstructs a segment's header from the previous segment.
 func (r *repairer) writeHeader(d Damage) error {
 	id, _ := parseSegmentName(filepath.Base(d.File))
-	f, err := r.o.FS.Open(filepath.Join(r.o.Dir, filepath.FromSlash(d.File)))
+	f, err := openSegment(r.o.FS, filepath.Join(r.o.Dir, filepath.FromSlash(d.File)))
 	if err != nil {
 		return err
 	}
@@ -243,7 +243,7 @@ func (r *repairer) writeHeader(d Damage) error {
 
 // segmentEnd returns the header of a segment and the end of its last intact record.
 func (r *repairer) segmentEnd(id uint32) (h segmentHeader, end uint32, err error) {
-	f, err := r.o.FS.Open(filepath.Join(logDir(r.o.Dir), segmentName(id)))
+	f, err := openSegment(r.o.FS, filepath.Join(logDir(r.o.Dir), segmentName(id)))
 	if err != nil {
 		return h, 0, err
 	}

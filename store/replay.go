@@ -13,7 +13,7 @@ import (
 // replaySegment applies the records of one segment to the index and finds the segment's end.
 func (r *recovery) replaySegment(f *logFile, last bool) error {
 	r.s.stats.segments++
-	file, err := r.s.o.FS.Open(r.s.files.path(segmentName(f.segment)))
+	file, err := openSegment(r.s.o.FS, r.s.files.path(segmentName(f.segment)))
 	if err != nil {
 		return err
 	}
@@ -173,7 +173,7 @@ func (r *recovery) startLog() error {
 	s := r.s
 	next := segmentHeader{segment: 1, size: uint32(s.o.SegmentSize), base: max(r.root.base, r.folded)}
 	for _, f := range r.logs {
-		g := &segment{id: f.segment, size: f.size, base: f.base, indexed: r.indexed(f.segment)}
+		g := &segment{id: f.segment, size: f.size, base: f.base, indexed: r.indexed(f.segment), sorted: f.sorted, trimmed: f.sorted}
 		g.end.Store(f.end)
 		g.sealed.Store(true)
 		s.segments.set(g.id, g)

@@ -3,6 +3,7 @@ package store
 import (
 	"slices"
 	"sort"
+	"sync"
 	"sync/atomic"
 )
 
@@ -26,6 +27,13 @@ type segment struct {
 	usage   usage
 	trimmed bool
 
+	// sorted is set if the file is a sorted one, and scatter says whether it should be. Guarded by compactor.mu.
+	sorted  bool
+	scatter scatter
+
+	// fetches counts the fetches that are reading the file.
+	fetches atomic.Int32
+
 	// sealed is set when the segment takes no more appends. end is then final.
 	sealed atomic.Bool
 	end    atomic.Uint32
@@ -42,6 +50,10 @@ type segment struct {
 	// in moved remain.
 	file atomic.Pointer[segmentFile]
 	gone atomic.Bool
+
+	// opening is held while a reader opens the file. replaced counts the times that its name was given to another, or removed.
+	opening  sync.Mutex
+	replaced atomic.Uint32
 
 	// carriedIn counts the messages that were carried into this segment and are still needed. It is
 	// modified under compactor.mu.

@@ -245,7 +245,7 @@ func (s *segmentFiles) trimSpares(keep int) error {
 // punchRest frees the space behind the records of the last segment, which nothing appends to after a start. The
 // file keeps its length, because no checkpoint has its end yet. An error only leaves the space in use.
 func (s *segmentFiles) punchRest(last *logFile) {
-	f, err := s.fs.Open(s.path(segmentName(last.segment)))
+	f, err := openSegment(s.fs, s.path(segmentName(last.segment)))
 	if err != nil {
 		return
 	}

@@ -158,8 +158,7 @@ func (s *Store) readBlocks(p []byte, to *spilled, from int) error {
 		return ErrClosed
 	}
 	got, err := f.ReadAt(p, off)
-	s.stats.diskReads.Add(1)
-	s.stats.diskRead.Add(uint64(got))
+	s.countRead(got)
 	if ahead, ok := f.(disk.AheadReader); ok && len(p) > readMax/2 {
 		ahead.ReadAhead(off+int64(got), readAheadSize)
 	}

@@ -42,6 +42,7 @@ type Stats struct {
 	DiskReads   uint64 // number of reads behind DiskRead
 	Reclaimed   uint64 // log space reclaimed since Open
 	Carried     uint64 // copied out of sparse segments since Open
+	Sorted      uint64 // written again in order of queue since Open
 	Indexed     uint64 // written to index runs and checkpoints since Open
 	CacheHits   uint64 // number of read cache hits
 	CacheMisses uint64 // number of read cache misses
@@ -73,6 +74,7 @@ type counters struct {
 	diskRead          atomic.Uint64
 	reclaimed         atomic.Uint64
 	carried           atomic.Uint64
+	sorted            atomic.Uint64
 	checkpoints       atomic.Uint64
 	indexed           atomic.Uint64
 	live              [LiveShares]atomic.Int64 // set by the compactor
@@ -131,6 +133,7 @@ func (s *Store) Stats() Stats {
 		DiskReads:        s.stats.diskReads.Load(),
 		Reclaimed:        s.stats.reclaimed.Load(),
 		Carried:          s.stats.carried.Load(),
+		Sorted:           s.stats.sorted.Load(),
 		Indexed:          s.stats.indexed.Load(),
 		CacheHits:        s.cache.hits.Load(),
 		CacheMisses:      s.cache.misses.Load(),
@@ -178,5 +181,5 @@ func (st Stats) Amplification() float64 {
 	if st.Written <= st.Carried {
 		return 0
 	}
-	return float64(st.Written+st.Indexed) / float64(st.Written-st.Carried)
+	return float64(st.Written+st.Indexed+st.Sorted) / float64(st.Written-st.Carried)
 }

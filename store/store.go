@@ -24,6 +24,7 @@ type Store struct {
 	index       *index
 	files       *segmentFiles
 	cache       diskCache
+	fetches     *fetchPool
 	committer   *committer
 	compactor   *compactor
 	definitions definitions
@@ -228,7 +229,8 @@ func (s *Store) Close() error {
 }
 
 func (s *Store) close() error {
-	s.compactor.halt() // first, because the compactor waits for the committer
+	s.fetches.wait()
+	s.compactor.halt() // before the committer, which it waits for
 	close(s.committer.stop)
 	<-s.committer.ended
 	var err error
@@ -247,7 +249,7 @@ func (s *Store) close() error {
 
 // newParts builds a Store without starting its goroutines.
 func newParts(o Options) *Store {
-	s := &Store{o: o, logger: o.Log, index: newIndex()}
+	s := &Store{o: o, logger: o.Log, index: newIndex(), fetches: newFetchPool()}
 	s.definitions.table = newDefinitionsTable(o.FS, o.Dir)
 	s.transient.memory, s.transient.cache = &s.memory, &s.cache
 	s.transient.spill.fs, s.transient.spill.path, s.transient.spill.log = o.FS, filepath.Join(o.Dir, spillName), o.Log

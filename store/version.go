@@ -24,11 +24,11 @@ var formats = []struct {
 	{what: "definitions in blocks, the node has an identity", upgrade: definitionsInBlocks}, // 2
 	{what: "some queues are the tails of streams, whose segments are in StreamsDir"},        // 3
 	{what: "some entries have details or are notes"},                                        // 4
-	{what: "the tails of busy streams refer to records in their segments"},                  // 5
+	{what: "busy streams' tails refer to their segments, some log files are sorted"},        // 5
 }
 
 const (
-	// plainFormat is the version of a directory that has never had a stream or an entry with details.
+	// plainFormat is the version of a directory that has never had a stream, an entry with details or a sorted segment.
 	// Such a directory can go back to a release without them.
 	plainFormat = 2
 	// streamsFormat keeps those releases out, because they would drop the tails.
@@ -38,6 +38,8 @@ const (
 	detailsFormat = 4
 	// directFormat keeps out the releases that would take the front of a stream's record for all of it.
 	directFormat = 5
+	// sortedFormat keeps out the releases that would take a sorted segment for damage.
+	sortedFormat = 5
 )
 
 // StreamsDir is the subdirectory of a data directory for the files of package stream.

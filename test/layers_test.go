@@ -72,7 +72,8 @@ var layers = []layer{
 	{"message", 1, nil},
 	{"policy", 1, nil},
 	{"cluster", 1, []string{"github.com/hashicorp/", "golang.org/x/sys/unix"}},
-	{"store", 1, nil},
+	{"store", 1, []string{"golang.org/x/sync/semaphore"}},
+	{"store/internal/permuted", 0, nil},
 	{"audit", 1, nil},
 	{"rabbitmq", 1, nil},
 	{"amqp", 0, nil},
@@ -89,12 +90,12 @@ var layers = []layer{
 	{"internal/block", 0, nil},
 	{"internal/socket", 0, []string{"golang.org/x/sys/unix"}},
 	{"internal/archive", 0, nil},
-	{"disk", 0, []string{"golang.org/x/sys/unix"}},
 	{"kv", 0, []string{"go.etcd.io/bbolt"}},
 	{"schedule", 0, nil},
 	{"textfile", 0, []string{"golang.org/x/text/"}},
 	{"memory", 0, []string{"golang.org/x/sys/unix"}},
 	{"web", 0, nil},
+	{"disk", -1, []string{"golang.org/x/sys/unix"}},
 	{"internal/varint", -1, nil},
 }
 

@@ -16,6 +16,7 @@ var ownMetrics = []metric{
 	{ours, "log_unsynced_bytes", gauge, "bytes", "", "Bytes appended to the message store but not yet durable", scalar(func(s *scrape) float64 { return float64(s.store.Appended - min(s.store.Appended, s.store.Durable)) })},
 	{ours, "log_reclaimed_bytes_total", counter, "bytes", "", "Disk space reclaimed from segments that are no longer needed", scalar(func(s *scrape) float64 { return float64(s.store.Reclaimed) })},
 	{ours, "log_carried_bytes_total", counter, "bytes", "", "Bytes copied by compaction in order to reclaim sparse segments", scalar(func(s *scrape) float64 { return float64(s.store.Carried) })},
+	{ours, "log_sorted_bytes_total", counter, "bytes", "", "Bytes of backlogs written again in order of queue", scalar(func(s *scrape) float64 { return float64(s.store.Sorted) })},
 	{ours, "index_written_bytes_total", counter, "bytes", "", "Bytes written to index runs and checkpoints", scalar(func(s *scrape) float64 { return float64(s.store.Indexed) })},
 	{ours, "log_write_amplification", gauge, "", "", "Bytes written to disk per byte received since startup, including compaction, index runs and checkpoints", scalar(func(s *scrape) float64 { return s.store.Amplification() })},
 	{ours, "log_segments_by_live_share", gauge, "files", "", "Sealed segments, by the upper bound of their share of live data", several(liveShares)},
