@@ -118,6 +118,8 @@ func (p *pager) fill() {
 // take adds the matching entries of list to the page and reports whether the page is complete. If it
 // is, the next page starts after the last entry examined.
 func (p *pager) take(list []peeked) bool {
+	p.t.reader.Expect(store.Messages(list, p.match.toRead))
+	defer p.t.reader.Done()
 	for i := range list {
 		e := &list[i]
 		p.page.Examined++
@@ -288,6 +290,14 @@ func (m *matcher) filtersAge() bool { return m.OlderThan > 0 || m.YoungerThan > 
 func (m *matcher) entry(e *peeked) bool {
 	return (m.State == AnyState || m.State == e.state) &&
 		(m.Redelivered == nil || *m.Redelivered == e.redelivered())
+}
+
+// toRead returns the position and size of e's message, or 0 if the index already rules it out.
+func (m *matcher) toRead(e *peeked) (store.Pos, uint32) {
+	if !m.entry(e) {
+		return 0, 0
+	}
+	return e.Message()
 }
 
 // payload checks the conditions that need the stored message.

@@ -180,6 +180,8 @@ func (x *transfer) stepSize() int {
 func (x *transfer) choose(t *batch) (examined int) {
 	room := x.stepSize()
 	list := x.q.peek(&x.at, peekMax)
+	t.reader.Expect(store.Messages(list, x.match.toRead))
+	defer t.reader.Done()
 	for len(list) > examined && len(x.picks) < room && len(x.bytes) < transferMaxBytes {
 		if p, chosen := x.examine(t, &list[examined]); chosen && p.state != ReadyState {
 			x.stays(&p)

@@ -39,6 +39,8 @@ type batch struct {
 	reader *store.Reader
 	owner  *conn // the connection whose reader holds the batch, or nil
 
+	readsDisk bool // see withDisk
+
 	// The collected publishes, until reset.
 	msgs     []batchMessage
 	touched  []queueChain
@@ -501,6 +503,9 @@ func (t *batch) perform(q *localQueue) {
 		t.replicate(q)
 	}
 	t.fx.Reset()
+	if q.cold != nil || q.core.Stalled() {
+		q.readAhead(t.now)
+	}
 	q.arm(t.now)
 	if q.core.AwaitsDurable() {
 		q.watchSync()

@@ -144,7 +144,7 @@ func (t *batch) deliverMore(q *localQueue) {
 func (t *batch) deliver(q *localQueue, d *queue.Delivery) {
 	c := d.Consumer.Owner.(*consumer)
 	c.chosen--
-	payload, err := t.reader.Read(d.Pos)
+	payload, err := q.readLocked(t, d.Pos)
 	if err != nil {
 		payload, err = q.repairedCopy(d.Seq, err)
 	}

@@ -58,6 +58,7 @@ type Broker struct {
 	timeouts    consumerTimeouts
 	syncWatch   syncWatch
 	workers     workers
+	coldReads   coldReads
 
 	// Sources of internal publishes.
 	firstDelayed chan struct{} // capacity 1; see wakeDelayWatcher
@@ -112,12 +113,13 @@ type registry struct {
 // workers holds the broker's background workers. They are separate so that slow work of one kind
 // does not delay the others.
 type workers struct {
-	deletions timer.Worker[*batch] // deletes expired and orphaned queues
-	emptying  timer.Worker[*batch] // finishes changes that other nodes proposed
-	detached  timer.Worker[*batch] // requeues what clients held of queues that their nodes found elsewhere
-	abandoned timer.Worker[*batch] // deletes auto-delete queues whose consumers have disappeared
-	consumed  timer.Worker[*batch] // tells other nodes which auto-delete queues have had a consumer
-	policies  timer.Worker[*batch] // applies policies that other nodes changed
+	coldLetters timer.Worker[*batch] // publishes dead letters that need the disk
+	deletions   timer.Worker[*batch] // deletes expired and orphaned queues
+	emptying    timer.Worker[*batch] // finishes changes that other nodes proposed
+	detached    timer.Worker[*batch] // requeues what clients held of queues that their nodes found elsewhere
+	abandoned   timer.Worker[*batch] // deletes auto-delete queues whose consumers have disappeared
+	consumed    timer.Worker[*batch] // tells other nodes which auto-delete queues have had a consumer
+	policies    timer.Worker[*batch] // applies policies that other nodes changed
 }
 
 // Open recovers the data directory and returns a broker that is ready to serve clients.
@@ -151,7 +153,7 @@ func Open(o Options) (*Broker, error) {
 	b.runner = job.New(b.node, jobHost{b})
 	b.definitions.agreement = localAgreement{b}
 	w := &b.workers
-	for _, w := range []*timer.Worker[*batch]{&w.deletions, &w.emptying, &w.policies, &w.detached, &w.consumed, &w.abandoned, &b.syncWatch.worker} {
+	for _, w := range []*timer.Worker[*batch]{&w.coldLetters, &w.deletions, &w.emptying, &w.policies, &w.detached, &w.consumed, &w.abandoned, &b.syncWatch.worker} {
 		w.Init(batchPool{b})
 	}
 	b.peers.forwarders.b = b
@@ -308,7 +310,9 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.workers.consumed.Stop()
 	b.workers.abandoned.Stop()
 	b.syncWatch.worker.Stop()
+	b.coldReads.stop()
 	b.timers.Stop()
+	b.workers.coldLetters.Stop()
 	b.workers.deletions.Stop()
 	b.workers.emptying.Stop()
 	b.workers.policies.Stop()

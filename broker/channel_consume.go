@@ -340,6 +340,9 @@ func (ch *channel) basicCredit(m *amqp.BasicCredit) error {
 	}
 	k.credit.Store(int64(m.Credit))
 	k.queue.wake(ch.c.batch, k)
+	if m.Drain {
+		k.queue.spendCredit(ch.c.batch, k)
+	}
 	if left := k.credit.Load(); m.Drain && left > 0 {
 		k.credit.Store(0)
 		ch.send(&amqp.BasicCreditDrained{ConsumerTag: k.Tag, CreditDrained: uint32(left)})

@@ -50,8 +50,9 @@ func newDeadLetterTarget(s policy.Settings) deadLetterTarget {
 // store reference.
 type deadLetter struct {
 	queue.Dead
-	q    *localQueue
-	from deadLetterTarget
+	q       *localQueue
+	from    deadLetterTarget
+	payload []byte // the stored message, if its queue had read it; else nil
 
 	result      attemptResult
 	wanted, got int             // number of target queues, and of those that accepted it
@@ -132,6 +133,7 @@ func (t *batch) gatherDeadLetters(q *localQueue, fx *queue.Effects) (gone []stor
 		if !t.b.moves.Admit(q, t.deadLetters[first:]) {
 			t.deadLetters = slices.Delete(t.deadLetters, first, len(t.deadLetters))
 		}
+		q.takePayloads(t, t.deadLetters[first:])
 	}
 	return seqrange.Without(fx.Settled, persistentSeqs(fx.DeadLetter))
 }
@@ -155,7 +157,7 @@ func (q *localQueue) mayRepeat(d *queue.Dead) bool {
 // may be locked.
 func (t *batch) publishDeadLetters() {
 	for len(t.deadLetters) > 0 {
-		letters := t.deadLetters
+		letters := t.handOverCold(t.deadLetters)
 		t.deadLetters = nil
 		for rest := letters; len(rest) > 0; {
 			rest = rest[t.publishStep(rest):]
@@ -290,6 +292,8 @@ func (t *batch) offer(letters []deadLetter) {
 		size += int(letters[i].Size) + deathOverhead
 	}
 	t.diskFull = !t.b.store.Takes(size)
+	t.reader.Expect(store.Messages(letters, (*deadLetter).toRead))
+	defer t.reader.Done()
 	for i := range letters {
 		t.addDeadLetter(&letters[i])
 		if t.full() {
@@ -323,7 +327,10 @@ func (t *batch) addDeadLetter(d *deadLetter) {
 	if d.result = lost; !d.from.on {
 		return
 	}
-	payload, err := d.q.read(t.reader, d.Seq, d.Pos)
+	payload, err := d.payload, error(nil)
+	if payload == nil {
+		payload, err = d.q.read(t.reader, d.Seq, d.Pos)
+	}
 	if err != nil {
 		if !d.q.unreadable(&queue.Delivery{Seq: d.Seq, Pos: d.Pos}, false, err) {
 			d.result = stuck

@@ -183,6 +183,13 @@ func (x *retryList) tick(t *batch) {
 	for turn := 0; turn < retryTurns && taken > 0 && !x.inFlight(); turn++ {
 		t.b.throttleMoves()
 		window := x.window()
+		if t.mustNotRead(window) {
+			for i := range window {
+				t.released = append(t.released, window[i].Pos)
+			}
+			t.b.withDisk(x.tick) // the timer is not set meanwhile
+			return
+		}
 		t.offer(window)
 		taken = x.conclude(t, window)
 		t.publishDeadLetters()

@@ -227,8 +227,8 @@ func (q *localQueue) getHeld(t *batch, noAck bool) (d queue.Delivery, ok bool) {
 		if q.gone {
 			return d, false
 		}
-		if d, ok = q.core.Get(t.now, noAck, &t.fx); ok {
-			return d, true
+		if d, ok = q.getHead(t, noAck); ok || q.gone {
+			return d, ok
 		}
 	}
 	return d, false

@@ -204,6 +204,7 @@ func (q *localQueue) depose(t *batch) {
 	q.updateBarrier()
 	q.dropDeadLetters(t)
 	q.dropRepairs()
+	q.dropCold()
 	q.core.Follow(&t.fx)
 	q.dropTransient(t)
 	consumers := t.fx.Cancelled

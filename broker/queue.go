@@ -135,6 +135,8 @@ type localQueue struct {
 	headers      *handling.Rules       // guarded by mu: nil if the queue reads none
 	waiting      map[uint64]*retryList // guarded by mu: dead letters to retry, by target queue ID
 	repair       *repair               // guarded by mu: damaged messages being fetched from replicas, or nil
+	cold         *coldRead             // guarded by mu: nil unless messages are being read from the disk
+	coldLetters  atomic.Int32          // dead letters that are with workers.coldLetters
 	behind       []*consumer           // guarded by mu: consumers to wake once their chosen deliveries are written
 	// publishing is set during publishLocked. A batch has a limited size, so consumers need not pause
 	// for its deliveries to be written. Guarded by mu.
@@ -175,6 +177,7 @@ func newLocalQueue(r *queueRef, core *queue.Queue) *localQueue {
 	b := r.vhost.b
 	s, policies := r.settings()
 	q := &localQueue{queueRef: r, b: b, core: core, usage: usage{active: b.clock()}}
+	core.SetSource(q)
 	q.keep(&s, policies)
 	q.timer, q.leaderTimer = timer.New(q.tick), timer.New(q.tickLeader)
 	if r.stream != nil {
@@ -369,22 +372,17 @@ func (q *localQueue) get(t *batch, noAck bool, found func(d queue.Delivery, rema
 	}
 	done := false
 	for !done {
-		d, ok := q.core.Get(t.now, noAck, &t.fx)
-		if !ok && q.awaitSafe(t) {
-			if q.gone {
-				return false
-			}
-			d, ok = q.core.Get(t.now, noAck, &t.fx)
+		d, ok := q.getHead(t, noAck)
+		if !ok && q.awaitSafe(t) && !q.gone {
+			d, ok = q.getHead(t, noAck)
 		}
-		if q.leader != nil {
-			if !ok {
-				d, ok = q.getHeld(t, noAck)
-			}
-			if q.gone { // getHeld released the lock, and core may now belong to a replica
-				return false
-			}
-			d.Redelivered = d.Redelivered || t.b.node.Isolated()
+		if !ok && !q.gone {
+			d, ok = q.getHeld(t, noAck)
 		}
+		if q.gone { // the lock was released, and core may now belong to a replica
+			return false
+		}
+		d.Redelivered = d.Redelivered || q.leader != nil && t.b.node.Isolated()
 		if !ok {
 			break
 		}
@@ -483,6 +481,7 @@ func (q *localQueue) remove(t *batch) (ready int, consumers []*consumer) {
 	q.endLeader(t)
 	q.dropDeadLetters(t)
 	q.dropRepairs()
+	q.dropCold()
 	q.reportLocked()
 	q.b.stats.changes.forget(q)
 	q.gone = true
@@ -577,7 +576,9 @@ func (q *localQueue) arm(now int64) {
 func (q *localQueue) tick(t *batch) {
 	q.mu.Lock()
 	q.armed = 0
-	if !q.gone {
+	if !q.gone && q.coldLetters.Load() > coldLettersMax {
+		q.arm(t.now + gateRetry)
+	} else if !q.gone {
 		if q.core.Tick(t.now, &t.fx); q.led != nil {
 			q.led.log.Tick(t.log, t.now)
 			t.appended = append(t.appended, q.led.log)

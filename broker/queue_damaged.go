@@ -58,7 +58,7 @@ func (q *localQueue) undelivered(d *queue.Delivery, noAck bool, err error) (lost
 // readForGet reads the message that basic.get has taken. ok is false if it is unreadable and must be
 // skipped. REQUIRES mu.
 func (q *localQueue) readForGet(t *batch, d *queue.Delivery, noAck bool) (payload []byte, ok bool) {
-	payload, err := t.reader.Read(d.Pos)
+	payload, err := q.readLocked(t, d.Pos)
 	if err != nil {
 		payload, err = q.repairedCopy(d.Seq, err)
 	}
@@ -262,6 +262,7 @@ func (m *mirrors) scanSome(id, from uint64, reader *store.Reader) (next uint64, 
 	})
 	defer m.b.store.ReleaseAll(places)
 	r := m.b.queueByID(id)
+	reader.Expect(store.Messages(entries, (*store.Entry).Message))
 	for i := range entries {
 		if r != nil {
 			_, _ = r.read(reader, entries[i].Seq, entries[i].Pos) // a message that stays damaged is logged when it is due for delivery

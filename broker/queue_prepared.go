@@ -66,7 +66,7 @@ func (t *batch) gatherQuestions(q *localQueue, undecided []store.Entry) {
 	}
 	questions := make([]question, 0, len(undecided))
 	for i := range undecided {
-		payload, err := t.reader.Read(undecided[i].Pos)
+		payload, err := q.readLocked(t, undecided[i].Pos)
 		if err != nil {
 			q.warn("cannot ask about an undecided message", err.Error())
 			continue

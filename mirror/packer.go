@@ -27,6 +27,9 @@ type Packer struct {
 	large    uint32    // see Defer
 	deferred store.Pos // see Deferred
 
+	readable func(store.Pos) bool // see Require
+	missed   bool                 // see Missed
+
 	borrow   func(body []byte) bool // see Borrow
 	loans    []loan
 	borrowed int // bytes in loans
@@ -53,8 +56,22 @@ func (k *Packer) Deferred() store.Pos {
 	return pos
 }
 
+// Require makes parts stop at a message for which readable returns false, unless the batch has it.
+func (k *Packer) Require(readable func(store.Pos) bool) { k.readable = readable }
+
+// Missed reports whether a part has stopped at such a message since the last call.
+func (k *Packer) Missed() bool {
+	missed := k.missed
+	k.missed = false
+	return missed
+}
+
 // defers reports whether a part must stop at e.
 func (k *Packer) defers(e *store.Entry) bool {
+	if k != nil && k.readable != nil && !e.Note() && !k.readable(e.Pos) && !k.has(e.Pos) {
+		k.missed = true
+		return true
+	}
 	if k == nil || k.large == 0 || e.Size < k.large || k.has(e.Pos) {
 		return false
 	}

@@ -3,6 +3,8 @@ package mirror
 import (
 	"math/bits"
 	"slices"
+
+	"amqpd/store"
 )
 
 // Part fills in p with the next data for a mirror: up to most entries that it lacks, with bodies
@@ -110,4 +112,22 @@ func (l *Leader) gather(k *Packer, word, set uint64, most int, bytes *int, p *Pa
 		}
 	}
 	return (word + 1) << wordBits
+}
+
+// Upcoming yields the messages that the next parts for a mirror may have. The queue must not change meanwhile.
+func (l *Leader) Upcoming(node uint8) store.Upcoming {
+	return func(yield func(store.Pos, uint32) bool) {
+		f := l.follower(node)
+		if f == nil {
+			return
+		}
+		for word, set := range l.core.Live(f.sent.Next) {
+			l.scratch = l.core.AppendEntries(l.scratch[:0], word, set&^below(word, f.sent.Next))
+			for i := range l.scratch {
+				if e := &l.scratch[i]; !e.Note() && !yield(e.Message()) {
+					return
+				}
+			}
+		}
+	}
 }

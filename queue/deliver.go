@@ -23,19 +23,23 @@ func (q *Queue) Wake(now int64, c *Consumer, fx *Effects) {
 // dispatch delivers until no message is ready or no consumer has room. Every operation that may change
 // either condition ends by calling it. After expiring maxExpireBatch messages it stops and leaves the
 // rest to Tick.
-func (q *Queue) dispatch(now int64, fx *Effects) {
+func (q *Queue) dispatch(now int64, fx *Effects) { q.dispatchAsOf(now, now, fx) }
+
+// dispatchAsOf is dispatch for which only the messages count as expired that were at the time asOf.
+func (q *Queue) dispatchAsOf(now, asOf int64, fx *Effects) {
 	q.enter(now, fx)
 	left := maxExpireBatch
 	for q.ring.ready > 0 && q.rotation.front() != nil && left > 0 {
 		level := q.headLevel()
 		if q.deadlines {
-			if n := q.expireHead(level, now, left, fx); n > 0 {
+			if n := q.expireHead(level, asOf, left, fx); n > 0 {
 				left -= n
 				q.trim(fx)
 				continue
 			}
 		}
-		if q.stopped(level) {
+		in, slot := q.ring.head(level)
+		if q.stopped(level) || q.lacks(&in.slots[slot&slotMask], forDelivery, now) {
 			return
 		}
 		c := q.rotation.next()
@@ -44,7 +48,7 @@ func (q *Queue) dispatch(now int64, fx *Effects) {
 		}
 		d := grow(&fx.Deliver)
 		d.Consumer = c
-		q.takeHead(d, level, c.NoAck, fx)
+		q.takeHead(d, level, in, slot, c.NoAck, fx)
 		q.delivered(c)
 	}
 }
@@ -59,11 +63,10 @@ func (q *Queue) delivered(c *Consumer) {
 	q.rotation.served(c)
 }
 
-// takeHead takes the head of a level for delivery and describes it in d. The entry becomes
+// takeHead takes the head of a level, which is at slot in c, for delivery and describes it in d. The entry becomes
 // unacknowledged, or with noAck is removed. A replicated queue keeps even a noAck entry for now,
 // because if the local bytes turn out to be damaged, another replica may have them intact.
-func (q *Queue) takeHead(d *Delivery, level int, noAck bool, fx *Effects) {
-	c, slot := q.ring.head(level)
+func (q *Queue) takeHead(d *Delivery, level int, c *chunk, slot uint64, noAck bool, fx *Effects) {
 	e := &c.slots[slot&slotMask]
 	d.Seq, d.Pos, d.Size, d.Count = c.seq(slot), e.pos, e.size, e.deliveries
 	d.Redelivered = q.mayBeSeen(e, d.Seq)
@@ -158,7 +161,7 @@ func (q *Queue) PassThrough(now int64, size uint32) *Consumer {
 // Get takes one message for basic.get (amqp-behaviour §5.3) and reports whether there was one. It
 // counts as use of the queue and ignores prefetch limits. With noAck the message either has Stays set
 // or is listed in fx.Release, to be released after the reply is written. Otherwise it is settled later
-// with a nil Consumer. Ready gives the message-count for the reply.
+// with a nil Consumer. Ready gives the message-count for the reply. After false, AwaitsHead says whether to try again.
 //
 // The broker decides which queues refuse basic.get (streams, and quorum queues with a single active
 // consumer).
@@ -176,12 +179,16 @@ func (q *Queue) Get(now int64, noAck bool, fx *Effects) (Delivery, bool) {
 		q.counts.GotNothing++
 		return Delivery{}, false
 	}
+	c, slot := q.ring.head(q.headLevel())
+	if q.lacks(&c.slots[slot], forDelivery, now) {
+		return Delivery{}, false
+	}
 	if noAck {
 		q.counts.GotNoAck++
 	} else {
 		q.counts.Got++
 	}
 	var d Delivery
-	q.takeHead(&d, q.headLevel(), noAck, fx)
+	q.takeHead(&d, q.headLevel(), c, slot, noAck, fx)
 	return d, true
 }

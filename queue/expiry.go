@@ -59,7 +59,8 @@ func (q *Queue) expireHeads(now int64, fx *Effects) bool {
 func (q *Queue) expireHead(level int, now int64, limit int, fx *Effects) (n int) {
 	for n < limit && q.ring.ready > 0 && (q.ring.levels == nil || q.ring.levels.has(level)) {
 		c, slot := q.ring.head(level)
-		if !c.slots[slot].expired(now) {
+		e := &c.slots[slot]
+		if !e.expired(now) || (q.rules.deadLetter || q.readsForConsumer()) && q.lacks(e, forExpiry, now) {
 			break
 		}
 		q.dropHead(level, Expired, fx)
@@ -112,6 +113,9 @@ func (q *Queue) Deadline() int64 {
 		if q.idleSince > 0 {
 			due += q.rules.expires
 		}
+	}
+	if q.Stalled() {
+		return due
 	}
 	if q.tables != nil {
 		due = sooner(due, q.tablesDeadline())

@@ -72,19 +72,27 @@ func (q *Queue) EnforceLimits(now int64, fx *Effects) {
 	}
 }
 
+// maxSpared limits the messages by which a queue exceeds its limits while consumers wait for the disk.
+const maxSpared = 1 << 16
+
 // dropOverflow drops messages from the head until a drop-head queue is within its limits, and reports
 // whether it dropped any. The head is the next message to be delivered, so the highest priority is
 // dropped first. Nothing is dropped while a consumer is waiting for the ceiling to advance, or for the head
-// to become safe.
+// to become safe or to be read.
 func (q *Queue) dropOverflow(fx *Effects) bool {
 	if !q.rules.limited || q.rules.rejects || q.suspended || !q.exceeds(q.length()) {
 		return false
 	}
-	if q.ring.ready > 0 && q.stopped(q.headLevel()) && q.rotation.front() != nil {
+	if q.ring.ready > 0 && q.stopped(q.headLevel()) && q.rotation.front() != nil || q.readsForConsumer() {
 		q.limitsDue = true
 		return false
 	}
-	for q.Ready() > 0 && q.exceeds(q.length()) {
+	var spared, sparedBytes int64 // what consumers would have taken, if it were in memory
+	if q.stall.cause == forDelivery && q.ring.ready > 0 {
+		spared = int64(q.Demand(min(q.ring.ready, maxSpared)))
+		sparedBytes, q.limitsDue = spared*(q.readyBytes/int64(q.Ready())+1), true
+	}
+	for count, bytes := q.length(); q.Ready() > 0 && q.exceeds(count-spared, bytes-sparedBytes); count, bytes = q.length() {
 		if q.ring.count(markBlocked) > 0 && q.ring.oldest(markBlocked) < q.Head() {
 			q.discardInactive(q.ring.oldest(markBlocked), MaxLen, fx)
 			q.followDepartures(fx)

@@ -126,7 +126,7 @@ func (q *Queue) Follow(fx *Effects) {
 	}
 	fx.Cancelled = append(fx.Cancelled, q.consumers...)
 	q.consumers, q.exclusive, q.active, q.limitsDue, q.suspended = nil, nil, nil, false, false
-	q.turn = 0
+	q.turn, q.source, q.stall = 0, nil, stall{}
 	if q.tables != nil {
 		q.dropTables(fx)
 	}

@@ -36,6 +36,8 @@ type Queue struct {
 	rules  rules
 	ring   ring
 	tables *tables // nil until an entry has details
+	source Source  // or nil
+	stall  stall
 
 	readyBytes   int64 // total body size of ready messages
 	unackedBytes int64 // total body size of unacknowledged messages, excluding dead-lettered ones

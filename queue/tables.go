@@ -212,7 +212,7 @@ func (q *Queue) followDepartures(fx *Effects) {
 
 // deliverable reports whether dispatch would deliver. Operations that only remove messages leave that to Tick.
 func (q *Queue) deliverable() bool {
-	return q.ring.ready > 0 && q.rotation.front() != nil && !q.stopped(q.headLevel())
+	return q.ring.ready > 0 && q.rotation.front() != nil && !q.Stalled() && !q.stopped(q.headLevel())
 }
 
 // tablesDeadline is the part of Deadline that concerns the tables.

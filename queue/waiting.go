@@ -68,6 +68,10 @@ func (q *Queue) runTimers(fx *Effects) {
 		if q.suspended || len(t.soonest().Due(one[:0], t.now, 1)) == 0 {
 			break
 		}
+		if e := q.neededBy(one[0]); e != nil && q.lacks(e, forTimer, t.now) {
+			t.times.Add(one[0])
+			break
+		}
 		if one[0].Pos == timerCheck {
 			q.check(one[0].Seq, fx)
 		} else {

@@ -19,7 +19,8 @@
 //   - The index records which entries are settled. A run is a file with the live entries of a range of
 //     segments. The checkpoint, or root, is the file that lists the runs.
 //   - To carry a message is to append it to the log again, so that its partly empty segment can be
-//     reclaimed.
+//     reclaimed. To sort a segment is to rewrite its file in order of queue (sort.go).
+//   - A fetch reads many messages from files at once, and a Window holds those that a queue needs next.
 //
 // # Overview
 //

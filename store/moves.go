@@ -13,7 +13,7 @@ import (
 // moves maps the carried or repaired messages of one segment to their current locations. It is
 // immutable; an update replaces the whole value. A nil *moves is empty.
 //
-// Millions of messages may be carried, so the table is packed to about four bytes each. In offset order,
+// Millions of messages may be carried, so the table is packed to four to six bytes each. In offset order,
 // a message is the distance from the offset before and from the location before, as varints. Both start
 // from zero in each group.
 type moves struct {

@@ -17,8 +17,11 @@ import (
 // write sends batches and pieces while there is data, and then waits for more.
 func (s *Sender) write() error {
 	var pack mirror.Packer
-	reader, large := s.store.NewReader(), s.store.NewReader()
+	reader, large := s.store.NewReader(), &s.large
 	defer func() {
+		for queue := range s.cold {
+			s.dropWindow(queue)
+		}
 		if large.Done(); s.transfer.pos != 0 {
 			s.store.Release(s.transfer.pos)
 		}
@@ -94,6 +97,7 @@ func (s *Sender) pack(k *mirror.Packer, r *store.Reader) (some bool, err error) 
 	n := s.flight.Next()
 	k.Begin(n)
 	k.Borrow(s.borrow)
+	k.Require(s.readable)
 	if s.options.Pieces() {
 		k.Defer(LargeMessage)
 	}
@@ -137,6 +141,7 @@ const (
 	soon
 	whenPaced     // the mirror is far behind and is not awaited
 	afterTransfer // its next message is large
+	afterRead     // its next message is being read from the disk
 	afterSync     // a stream's commit waits for this node's disk
 )
 
@@ -193,7 +198,7 @@ func (s *Sender) addShared(k *mirror.Packer, r *store.Reader, queue uint64, wait
 	for {
 		var sent int
 		next, sent = s.addPart(k, r, queue, min(partEntries, most-entries), 0)
-		if entries += sent; sent < partEntries || next == whenWoken || next == afterTransfer || entries == most || k.Size() >= limit {
+		if entries += sent; sent < partEntries || next == whenWoken || next == afterTransfer || next == afterRead || entries == most || k.Size() >= limit {
 			return next, entries
 		}
 	}
@@ -225,6 +230,7 @@ func (s *Sender) addPart(k *mirror.Packer, r *store.Reader, queue uint64, most, 
 	part, some := &s.work, false
 	var at mirror.Place
 	var plan mirror.Plan
+	s.useWindow(queue)
 	s.leads.Leader(queue, func(_ int64, l *mirror.Leader, _ *mirror.Effects) {
 		if l.IsStream() {
 			if next = s.nextTurn(l); bytes > 0 { // a stream shares no bodies
@@ -246,6 +252,9 @@ func (s *Sender) addPart(k *mirror.Packer, r *store.Reader, queue uint64, most, 
 			if next = afterTransfer; !s.transfer.active() {
 				s.store.Retain(pos, 1)
 				s.transfer.pos = pos
+				if s.current.Has(pos) {
+					s.transfer.message, _ = s.current.Read(&s.large, pos) // sendPiece meets an error again
+				}
 			}
 		}
 	})
@@ -263,6 +272,12 @@ func (s *Sender) addPart(k *mirror.Packer, r *store.Reader, queue uint64, most, 
 			})
 		}
 		s.packPart(k, part, at)
+	}
+	if stopped := k.Missed(); stopped || s.current != nil && s.current.Low() {
+		s.leads.Leader(queue, func(_ int64, l *mirror.Leader, _ *mirror.Effects) { next = s.readAhead(queue, l, stopped, next) })
+	}
+	if next == whenWoken {
+		s.dropWindow(queue)
 	}
 	return next, entries
 }
@@ -298,7 +313,7 @@ func (s *Sender) fill(k *mirror.Packer, p *mirror.Part, r *store.Reader) (unsent
 		var err error
 		if !e.Note() {
 			e.Body, err = k.Message(e.Pos, func(pos store.Pos) ([]byte, error) {
-				message, err := r.Read(pos)
+				message, err := s.current.Read(r, pos)
 				if err != nil {
 					return s.leads.Unreadable(p.Queue, e.Seq, pos, err)
 				}

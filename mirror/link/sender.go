@@ -61,6 +61,11 @@ type Sender struct {
 	places []store.Pos // places and work are scratch memory for write
 	work   mirror.Part
 
+	cold     map[uint64]*coldQueue // only write uses it, like the next three
+	current  *store.Window         // of the queue whose part is being added, or nil
+	readable func(store.Pos) bool  // isReadable
+	large    store.Reader          // holds the message in transfer
+
 	loans   loans
 	borrow  func(body []byte) bool // loans.take
 	parts   [][]byte               // parts and writing are scratch memory for send
@@ -95,7 +100,8 @@ func NewSender(node uint8, process uint64, conn io.ReadWriteCloser, s *store.Sto
 		timed: true, options: Options{Receipts: never, Pieces: never, Busy: func(int) {}},
 	}
 	sender.window.Target = windowTarget
-	sender.borrow = sender.loans.take
+	sender.borrow, sender.readable, sender.cold = sender.loans.take, sender.isReadable, map[uint64]*coldQueue{}
+	sender.large.Init(s)
 	sender.later = time.AfterFunc(settleDelay, sender.settle)
 	return sender
 }

@@ -5,7 +5,9 @@ import (
 	"encoding/gob"
 	"errors"
 	"fmt"
+	"iter"
 	"net"
+	"slices"
 	"time"
 
 	"amqpd/cluster"
@@ -130,7 +132,7 @@ func (s *server) send(reader *store.Reader, r *stepReport, failed error) error {
 		s.store.ReleaseAll(read)
 		r.Block, r.Unreadable, read = r.Block[:0], 0, read[:0]
 	}
-	for e := range from.Entries {
+	for e := range expecting(reader, from.Entries) {
 		if !s.messages {
 			s.store.Release(e.Pos)
 			continue
@@ -166,4 +168,24 @@ func (s *server) send(reader *store.Reader, r *stepReport, failed error) error {
 	}
 	*from = Snapshot{}
 	return failed
+}
+
+// expecting yields entries, and announces them to reader a block ahead, so that it reads them in parallel.
+func expecting(reader *store.Reader, entries iter.Seq[store.Entry]) iter.Seq[store.Entry] {
+	return func(yield func(store.Entry) bool) {
+		defer reader.Done()
+		var block []store.Entry
+		flush := func() bool {
+			some := block
+			block = block[:0]
+			reader.Expect(store.Messages(some, (*store.Entry).Message))
+			return !slices.ContainsFunc(some, func(e store.Entry) bool { return !yield(e) })
+		}
+		for e := range entries {
+			if block = append(block, e); len(block) == blockMessages && !flush() {
+				return
+			}
+		}
+		flush()
+	}
 }

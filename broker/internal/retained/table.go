@@ -123,6 +123,7 @@ func Open(node *peer.Node, host Host, s *store.Store, alone bool) (x *Table, fai
 	reader := x.store.NewReader()
 	defer reader.Done()
 	x.entries.Restored(x.store.RecoveredEach(tableQueue, func(some []store.Entry) {
+		reader.Expect(store.Messages(some, (*store.Entry).Message))
 		for i := 0; i < len(some) && failed == nil; i++ {
 			record, err := log.read(reader, some[i].Pos)
 			switch {
