@@ -577,7 +577,7 @@ func (q *localQueue) tick(t *batch) {
 	q.mu.Lock()
 	q.armed = 0
 	if !q.gone && q.coldLetters.Load() > coldLettersMax {
-		q.arm(t.now + gateRetry)
+		q.arm(t.now + flightPause)
 	} else if !q.gone {
 		if q.core.Tick(t.now, &t.fx); q.led != nil {
 			q.led.log.Tick(t.log, t.now)

@@ -76,8 +76,8 @@ func TestDamagedMessagesGo(t *testing.T) {
 			q.mu.Unlock()
 			b.release(w)
 			for _, body := range []string{"one", "three"} {
-				if d, ok := k.get(1, "dead", true); !ok || !strings.HasPrefix(d.body, body) {
-					t.Errorf("got %.10q, %v", d.body, ok)
+				if d := k.awaitGet(1, "dead"); !strings.HasPrefix(d.body, body) {
+					t.Errorf("got %.10q", d.body)
 				}
 			}
 		}},
@@ -388,8 +388,12 @@ func TestRepair_Meanwhile(t *testing.T) {
 			q, t := a.leader.queue("/", "q"), a.leader.acquire()
 			d, _ := q.repair.next()
 			a.leader.store.Mend(d.pos, a.other.mirrors.message(messageRequest{q.id, d.seq}))
+			q.mu.Lock()
+			q.core.SetSource(nil) // the message must expire in the one step whose clock is ahead
+			q.mu.Unlock()
 			t.now += 2 * time.Minute.Milliseconds()
 			q.repaired(t, q.repair, &d, nil, nil)
+			t.tick()
 			a.leader.store.Release(d.pos)
 			a.leader.release(t)
 			if d := a.k.awaitGet(1, "dead"); !strings.HasPrefix(d.body, "damaged") {

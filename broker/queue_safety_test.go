@@ -216,6 +216,7 @@ func throughFailures(t *testing.T, args amqp.Table, before, after func(t *testin
 				k = dial(t, serving).guest()
 				before(t, k)
 				k.bye()
+				eventually(t, "no dead letter awaits a late ack", func() bool { return leader.DeadLettersWaiting() == 0 })
 				awaitLog(leader)
 				acquired := leader.acquire()
 				leader.queue("/", "q").awaitChanges(acquired)

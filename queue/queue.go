@@ -56,9 +56,9 @@ type Queue struct {
 	// State of a replicated queue; see mirrored.go.
 	ceiling   uint64 // entries at or above it are not delivered
 	seen      uint64 // entries below it are delivered as redelivered
-	logAll    bool
 	taken     uint64 // see Taken
-	suspended bool   // see Suspend
+	logAll    bool
+	suspended bool // see Suspend
 
 	keepsDeadLetters bool
 	departed         uint64 // see Depart

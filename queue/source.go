@@ -19,9 +19,9 @@ type Source interface {
 // stall says what a queue waits for its Source to have.
 type stall struct {
 	cause   stallCause
-	level   uint8 // whose head it is, unless the cause is a timer
-	reading bool  // the broker has begun to read it
-	since   int64 // Unix ms
+	level   uint8  // whose head it is, unless the cause is a timer
+	reading bool   // the broker has begun to read it
+	since   uint16 // the low bits of the time
 }
 
 type stallCause uint8
@@ -54,7 +54,7 @@ func (q *Queue) lacks(e *entry, cause stallCause, now int64) bool {
 		return false
 	}
 	if !q.Stalled() {
-		q.stall = stall{cause: cause, level: e.level, since: now}
+		q.stall = stall{cause: cause, level: e.level, since: uint16(now)}
 	}
 	return true
 }
@@ -77,7 +77,7 @@ func (q *Queue) Loaded(now int64, fx *Effects) {
 			q.enter(now, fx)
 			q.runTimers(fx)
 		}
-		q.dispatchAsOf(now, max(was.since, now-instantGrace), fx)
+		q.dispatchAsOf(now, now-min(int64(uint16(now)-was.since), instantGrace), fx)
 	} else if due := q.Deadline(); due == 0 || due > now {
 		q.dispatch(now, fx)
 	}

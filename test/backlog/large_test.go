@@ -90,7 +90,7 @@ func passTwo(t *testing.T, n *node.Node, size int, mode uint8, atOnce bool) {
 	for i, body := range bodies {
 		d := <-deliveries
 		if !bytes.Equal(d.Body, body) {
-			t.Fatalf("message %d has changed", i)
+			t.Fatalf("message %d is %.10q, of %d bytes; redelivered: %t", i, d.Body, len(d.Body), d.Redelivered)
 		}
 		must.OK(t, d.Ack(false))
 	}
