@@ -57,6 +57,7 @@ type committer struct {
 
 	appends    chan struct{} // wakes the sealer
 	commits    chan struct{} // wakes the announcer
+	kicked     atomic.Int32  // calls of kick since the last step began
 	announcing sync.Mutex    // orders the calls of durableFunc
 
 	window fair.Window[any] // the bytes between Store.Admit and their commit
@@ -112,7 +113,10 @@ const (
 )
 
 // kick wakes the committer. It never blocks.
-func (c *committer) kick() { signal(c.kicks) }
+func (c *committer) kick() {
+	c.kicked.Add(1)
+	signal(c.kicks)
+}
 
 // wantSync asks the committer to sync. It never blocks.
 func (c *committer) wantSync() { signal(c.syncs) }
@@ -159,12 +163,12 @@ func (c *committer) step(to goal) {
 		c.soon.Stop()
 		c.soonArmed.Store(false)
 	}
-	began := time.Now()
+	began, callers := time.Now(), c.kicked.Swap(0)
 	if !c.tryCommit(to) {
 		return
 	}
 	c.committed.Store(c.reached())
-	if len(c.kicks) > 0 { // the next commit is due
+	if len(c.kicks) > 0 || callers > fewCallers { // the next commit is due, or will be before all are told
 		signal(c.commits)
 	} else {
 		defer c.announce()

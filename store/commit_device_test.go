@@ -190,6 +190,39 @@ func TestNoWriteAheadOfOutsideData(t *testing.T) {
 	})
 }
 
+func TestSyncDuringConfirms(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var busy atomic.Bool
+		syncs, sent := make(chan error), make(chan struct{})
+		o := crashOptions(t, &disk.FaultyFS{FS: disk.NewMemoryFS(), Before: func(op disk.Op) error {
+			if op.Kind == disk.OpSync && busy.Load() {
+				return <-syncs
+			}
+			return nil
+		}}, SyncAlways)
+		o.Durable = func(LSN) {
+			if busy.Load() {
+				<-sent
+			}
+		}
+		s := open(t, o)
+		synctest.Wait()
+		busy.Store(true)
+		for range 2 {
+			s.PutDurable([]byte("x"), nil, nil)
+			s.Kick()
+			synctest.Wait()
+		}
+		syncs <- nil
+		synctest.Wait()
+		if LSN(s.committer.written.Load()) != s.End() {
+			t.Error("the second commit waits for the confirms of the first")
+		}
+		close(sent)
+		close(syncs)
+	})
+}
+
 func TestCommitBesideBulk(t *testing.T) {
 	const rate, size, count = 25_000_000, 50_000, 300
 	onDevice(t, func(t *testing.T, d *device) {
@@ -213,7 +246,7 @@ func TestCommitBesideBulk(t *testing.T) {
 			sent := time.Now()
 			put("small", 100)
 			d.Wait(d.End())
-			if took := time.Since(sent); took > 45*time.Millisecond {
+			if took := time.Since(sent); took > 55*time.Millisecond {
 				t.Errorf("a small commit took %v", took)
 			}
 		}

@@ -13,6 +13,8 @@ const (
 	sealSize = 16 << 10
 	// writeAheadSize is the number of sealed bytes that are worth a write of their own.
 	writeAheadSize = 256 << 10
+	// fewCallers is the number of waiting callers up to which an idle committer announces a commit itself.
+	fewCallers = 4
 )
 
 // turnLock is a mutex that goes to its waiter. A sync.Mutex would let a busy sealer keep the committer out for a

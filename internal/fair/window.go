@@ -10,12 +10,16 @@ import (
 const (
 	// Target is the default time that bytes spend in flight on a saturated path. It covers two commits: the one
 	// that is running, and their own.
-	Target = 36 * time.Millisecond
+	Target = 44 * time.Millisecond
 	// latencyFactor times the latency of the unloaded path is the least target, so that a disk with slow syncs or a
 	// distant node keeps most of its throughput.
-	latencyFactor = 10
-	// unloaded is the most bytes in flight whose time counts as that latency.
-	unloaded = 64 << 10
+	latencyFactor = 8
+	// slowestByte is the time for a byte on a very slow path, of 20 MB/s. What it does not explain is latency.
+	slowestByte = 50 * time.Nanosecond
+	// latencyStep is the most that one observation adds to a small latency.
+	latencyStep = 500 * time.Microsecond
+	// nearlyEmpty is the number of bytes in flight up to which a batch of any size is admitted.
+	nearlyEmpty = 64 << 10
 
 	minSize   = 512 << 10 // bytes
 	minShare  = 8 << 10   // bytes that a sender may have in flight however many others there are
@@ -42,7 +46,7 @@ type Window[K comparable] struct {
 	watchdog *time.Timer // sets stalled; runs while line is not empty
 
 	size    int           // bytes that the path completes in the target time
-	latency time.Duration // of the unloaded path; 0 until it is known
+	latency time.Duration // of the unloaded path
 	sample  sample
 }
 
@@ -132,8 +136,8 @@ func (w *Window[K]) Committed(position uint64, took time.Duration) {
 		return
 	}
 	bytes := int(position - cmp.Or(w.done, position))
-	w.noteLatency(took, max(bytes, w.inFlight))
-	w.complete(position, bytes)
+	own := w.complete(position, bytes)
+	w.noteLatency(took, max(bytes, own))
 }
 
 // The methods below require mu.
@@ -147,7 +151,7 @@ func (w *Window[K]) admits(sender K, n int) bool {
 }
 
 func (w *Window[K]) fits(n int) bool {
-	return w.inFlight <= unloaded || w.inFlight+n/2 <= max(w.size, minSize) || w.stalled
+	return w.inFlight <= nearlyEmpty || w.inFlight+n/2 <= max(w.size, minSize) || w.stalled
 }
 
 func (w *Window[K]) count(sender K, n int) {
@@ -168,28 +172,30 @@ func (w *Window[K]) target() time.Duration {
 
 // noteLatency lets the latency fall at once and rise slowly, because most delays are not the path's own.
 func (w *Window[K]) noteLatency(took time.Duration, bytes int) {
-	if w.latency == 0 || took < w.latency {
-		w.latency = max(took, time.Microsecond)
-	} else if bytes <= unloaded {
-		w.latency += min(took-w.latency, w.latency) / 16
+	if excess := took - time.Duration(bytes)*slowestByte - w.latency; excess > 0 {
+		w.latency += min(excess/2, max(w.latency/8, latencyStep))
 	}
+	w.latency = min(w.latency, took)
 }
 
-// complete ends the flights up to position. all is the number of bytes that the path has completed, if known.
-func (w *Window[K]) complete(position uint64, all int) {
+// complete ends the flights up to position, and returns their bytes. all is the number of bytes that the path has
+// completed, if known.
+func (w *Window[K]) complete(position uint64, all int) (own int) {
 	w.done, w.stalled = max(w.done, position), false
 	if len(w.flights) == 0 {
-		return
+		return 0
 	}
-	began, before := w.flights[0].at, w.inFlight
+	began := w.flights[0].at
 	w.flights = slices.DeleteFunc(w.flights, func(f flight[K]) bool {
 		if f.position <= position {
+			own += f.bytes
 			w.count(f.sender, -f.bytes)
 		}
 		return f.position <= position
 	})
-	w.measure(began, before-w.inFlight, all)
+	w.measure(began, own, all)
 	w.release()
+	return own
 }
 
 // measure adds completed bytes to the sample, and resizes the window once that is long enough. A window that is too

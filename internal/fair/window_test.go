@@ -36,12 +36,13 @@ func TestLightSenderBesideBulk(t *testing.T) {
 	for name, c := range map[string]struct {
 		senders, size, rate int
 		latency, want       time.Duration
+		used                float64
 	}{
-		"one":     {1, 100e3, 125e6, 2 * ms, 40 * ms},
-		"many":    {200, 100e3, 125e6, 2 * ms, 40 * ms},
-		"large":   {20, 1e6, 125e6, 2 * ms, 40 * ms},
-		"slow":    {4, 100e3, 20e6, 2 * ms, 40 * ms},
-		"distant": {4, 100e3, 50e6, 30 * ms, 600 * ms},
+		"one":     {1, 100e3, 125e6, 2 * ms, 40 * ms, 0.8},
+		"many":    {200, 100e3, 125e6, 2 * ms, 40 * ms, 0.8},
+		"large":   {20, 1e6, 125e6, 2 * ms, 40 * ms, 0.8},
+		"slow":    {4, 100e3, 20e6, 2 * ms, 40 * ms, 0.8},
+		"distant": {4, 100e3, 50e6, 30 * ms, 300 * ms, 0.65},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -60,6 +61,7 @@ func TestLightSenderBesideBulk(t *testing.T) {
 					all.Go(func() {
 						for ; !over.Load(); batches[i]++ {
 							p.send(i, c.size)
+							time.Sleep(ms / 10) // to receive the next batch
 						}
 					})
 				}
@@ -78,7 +80,7 @@ func TestLightSenderBesideBulk(t *testing.T) {
 				over.Store(true)
 				all.Wait()
 				slices.Sort(waits)
-				if waits[25] > c.want || used < 0.75 {
+				if waits[25] > c.want || used < c.used {
 					t.Errorf("median wait %v, with %.2f of the throughput in use", waits[25], used)
 				}
 				if slices.Max(batches) > 2*slices.Min(batches) {

@@ -31,9 +31,10 @@ type Town struct {
 	Network *cluster.MemoryNetwork
 	Brokers []*broker.Broker // nil for a stopped node
 
-	dirs  []string
-	logs  []log
-	atEnd []func()
+	adjust func(i int, o *broker.Options)
+	dirs   []string
+	logs   []log
+	atEnd  []func()
 }
 
 // log collects a node's log output.
@@ -59,8 +60,14 @@ func (w *Town) Log(i int) string {
 // Run starts a cluster of size nodes, waits until its Raft voters are elected, and calls test.
 func Run(t *testing.T, size int, test func(*Town)) {
 	t.Helper()
+	RunWith(t, size, func(int, *broker.Options) {}, test)
+}
+
+// RunWith is Run with a function that changes the options of node i.
+func RunWith(t *testing.T, size int, adjust func(i int, o *broker.Options), test func(*Town)) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		w := &Town{T: t, Network: cluster.NewMemoryNetwork(), Brokers: make([]*broker.Broker, size), logs: make([]log, size)}
+		w := &Town{T: t, Network: cluster.NewMemoryNetwork(), Brokers: make([]*broker.Broker, size), logs: make([]log, size), adjust: adjust}
 		w.Network.Delay = time.Millisecond
 		for range size {
 			w.dirs = append(w.dirs, t.TempDir())
@@ -89,7 +96,7 @@ func Name(i int) string { return fmt.Sprintf("amqpd@%d", i+1) }
 
 // Open starts node i on its existing data directory.
 func (w *Town) Open(i int) {
-	b, err := broker.Open(broker.Options{
+	o := broker.Options{
 		NodeName: Name(i), DataDir: w.dirs[i], Log: slog.New(slog.NewTextHandler(&w.logs[i], nil)), Sync: store.SyncOS, PasswordHashing: meta.HashSHA256, LoopbackUsers: []string{},
 		Join: func(c cluster.Config) (broker.Cluster, error) {
 			c.Listen, c.Network, c.Secret, c.Expect = Host(i)+":25672", w.Network.Host(Host(i)), "secret", len(w.Brokers)
@@ -102,7 +109,9 @@ func (w *Town) Open(i int) {
 			}
 			return n, nil
 		},
-	})
+	}
+	w.adjust(i, &o)
+	b, err := broker.Open(o)
 	if err != nil {
 		w.T.Error(err)
 		return
