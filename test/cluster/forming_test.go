@@ -1,12 +1,14 @@
 package cluster
 
 import (
+	"fmt"
 	"maps"
 	"os/exec"
 	"strings"
 	"testing"
 	"time"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -54,9 +56,13 @@ func TestForming_FromStandalone(t *testing.T) {
 	if now := definitions(t, b); now != before {
 		t.Errorf("the definitions were\n%s\nand are\n%s", before, now)
 	}
-	if now := messages(t, a); !maps.Equal(now, waiting) || len(now) == 0 {
-		t.Errorf("%v messages were in the queues, now %v", waiting, now)
+	hasAll := func() error { // a quorum queue shows its messages only once it has a leader
+		if now := messages(t, a); !maps.Equal(now, waiting) || len(now) == 0 {
+			return fmt.Errorf("%v messages were in the queues, now %v", waiting, now)
+		}
+		return nil
 	}
+	must.Within(t, must.Timeout, hasAll)
 
 	// The node is now a cluster member and refuses to start standalone.
 	a.Stop()
@@ -65,9 +71,7 @@ func TestForming_FromStandalone(t *testing.T) {
 		t.Errorf("standalone start: exit code %d, output:\n%s", code, out)
 	}
 	a.Restart()
-	if now := messages(t, a); !maps.Equal(now, waiting) {
-		t.Errorf("%v messages were in the queues, now %v", waiting, now)
-	}
+	must.Within(t, must.Timeout, hasAll)
 }
 
 // Nodes whose data directories were cloned from one node become distinct members.
