@@ -13,6 +13,9 @@ import (
 // unaffected. The segment shrinks to a small table of new locations, and its file is recycled.
 // garbage.go chooses the segments, and census.go finds their messages.
 
+// carryStep is the most bytes that carrying adds to a commit while space is ample, so that confirms stay quick.
+const carryStep = 512 << 10
+
 // carried is a segment whose messages have been appended again.
 type carried struct {
 	g     *segment
@@ -61,7 +64,10 @@ func (k *compactor) copyOut(g *segment, c census, limit float64) (moves []movedM
 		return nil, false, nil
 	}
 	list, live := c.contents(g), 0
-	if err := k.s.eachSize(g, list, 1, func(_ stored, size int) { live += size }); err != nil {
+	if err := k.s.eachStored(list, func(_ stored, message []byte) error {
+		live += recordHeaderSize + carriedHead + len(message)
+		return nil
+	}); err != nil {
 		return nil, false, err
 	}
 	g.usage.live, g.usage.measuredAt = live, g.usage.stamp
@@ -70,26 +76,38 @@ func (k *compactor) copyOut(g *segment, c census, limit float64) (moves []movedM
 		return nil, false, nil
 	}
 	slices.SortStableFunc(list, func(a, b stored) int { return cmp.Compare(a.lane, b.lane) })
-	r := k.s.NewReader()
-	defer r.Done()
-	// The messages need no reference, because only the compactor frees segments.
-	r.Expect(Messages(list, func(m *stored) (Pos, uint32) { return m.pos, m.body }))
+	step := k.s.maxUnwritten()
+	if k.pressure() == ample {
+		step = min(step, carryStep)
+	}
 	moves = make([]movedMessage, 0, len(list))
+	err = k.s.eachStored(list, func(m stored, message []byte) error {
+		moves = append(moves, movedMessage{m.pos, k.s.log.putCarried(m.pos, message)})
+		k.s.stats.carried.Add(uint64(len(message)))
+		if k.unsynced += len(message); k.unsynced < step {
+			return nil
+		}
+		k.unsynced = 0
+		return k.catchUp()
+	})
+	return moves, err == nil, err
+}
+
+// eachStored calls f with each message of list. They need no reference, because the caller holds compactor.mu.
+func (s *Store) eachStored(list []stored, f func(m stored, message []byte) error) error {
+	r := s.NewReader()
+	defer r.Done()
+	r.Expect(Messages(list, func(m *stored) (Pos, uint32) { return m.pos, m.body }))
 	for _, m := range list {
 		message, err := r.Read(m.pos)
 		if err != nil {
-			return nil, false, fmt.Errorf("%w: %w", errReading, err)
+			return fmt.Errorf("%w: %w", errReading, err)
 		}
-		moves = append(moves, movedMessage{m.pos, k.s.log.putCarried(m.pos, message)})
-		k.s.stats.carried.Add(uint64(len(message)))
-		if k.unsynced += len(message); k.unsynced >= k.s.maxUnwritten() {
-			if err := k.catchUp(); err != nil {
-				return nil, false, err
-			}
-			k.unsynced = 0
+		if err := f(m, message); err != nil {
+			return err
 		}
 	}
-	return moves, true, nil
+	return nil
 }
 
 // finishCarrying waits for the new records to be synced, directs readers to them, and recycles the old files.

@@ -216,19 +216,13 @@ func (c census) contents(g *segment) []stored {
 // would carry it. Entries have only the size of the body, so this reads the records' headers. It skips
 // damaged ones.
 func (s *Store) eachSize(g *segment, list []stored, stride int, f func(m stored, size int)) error {
-	open := openSegment
-	if stride > 1 {
-		open = openExactly
-	}
-	file, err := open(s.o.FS, s.files.path(segmentName(g.id)))
+	file, err := openExactly(s.o.FS, s.files.path(segmentName(g.id)))
 	if err != nil {
 		return fmt.Errorf("%w: %w", errReading, err)
 	}
 	defer file.Close()
 	sc := s.scan(file, g.id, g.end.Load())
-	if sc.readSize = readMin; g.sorted {
-		sc.readSize = recordHeaderSize
-	}
+	sc.readSize = recordHeaderSize
 	for i := 0; i < len(list) && list[i].off < sc.end; i += stride {
 		sc.off = list[i].off
 		if err := sc.need(recordHeaderSize); err != nil {

@@ -49,6 +49,9 @@ func (k *compactor) gather(g *gatherer, seg *segment, end uint32) error {
 		return fmt.Errorf("%w: %w", errReading, err)
 	}
 	defer f.Close()
+	if k.started {
+		readExactly(f)
+	}
 	sc := k.s.scan(f, seg.id, end)
 	sc.skipMessages = true
 	for {
@@ -163,6 +166,7 @@ func (k *compactor) mergeRuns(runs []*run) (*run, error) {
 			return nil, fmt.Errorf("%w: %w", errReading, err)
 		}
 		defer f.Close()
+		readExactly(f)
 		b, err := openRun(f, r)
 		if err != nil {
 			return nil, err

@@ -174,6 +174,7 @@ func (s *Store) eachBlock(r *run, f func(b runBlock, payload []byte) error) erro
 		return fmt.Errorf("%w index run %s: %w", errReading, r.name(), err)
 	}
 	defer file.Close()
+	readExactly(file)
 	b, err := openRun(file, r)
 	if err != nil {
 		return err

@@ -53,7 +53,8 @@ func isSorted(f disk.File) bool {
 	return is
 }
 
-// readExactly turns off the kernel's read-ahead for a segment's file. Readers know better what comes next.
+// readExactly turns off the kernel's read-ahead for a file. That can put megabytes ahead of a commit at the disk,
+// and readers know better what comes next.
 func readExactly(f disk.File) {
 	if c, can := f.(disk.CacheReader); can {
 		c.ReadExactly()

@@ -120,7 +120,7 @@ func (k *compactor) sortSegment(g *segment, stop func() bool) error {
 
 func (k *compactor) writeSorted(g *segment, stop func() bool) error {
 	path := k.s.files.path(segmentName(g.id))
-	from, err := openSegment(k.s.o.FS, path)
+	from, err := openExactly(k.s.o.FS, path)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errReading, err)
 	}
