@@ -41,7 +41,7 @@ func survivorOf(queue uint64, e *Entry) survivor {
 }
 
 func (a survivor) compare(b survivor) int {
-	return cmp.Or(cmp.Compare(a.off, b.off), cmp.Compare(a.lane, b.lane))
+	return cmp.Compare(uint64(a.off)<<32|uint64(a.lane), uint64(b.off)<<32|uint64(b.lane))
 }
 
 // exact reports whether the list has every live message of the segment.
