@@ -36,12 +36,12 @@ func TestConfirmBesideBulk(t *testing.T) {
 	for name, c := range map[string]struct {
 		kind         string
 		via          int
-		leader, want time.Duration // the first node's rate; the longest wait
+		leader, want time.Duration // the first node's rate; the median wait
 	}{
-		"local":           {"classic", 0, slow, 80 * time.Millisecond},
-		"forwarded":       {"classic", 1, slow, 80 * time.Millisecond},
-		"replicated":      {"quorum", 0, slow, 100 * time.Millisecond},
-		"slower replicas": {"quorum", 0, 4 * slow, 200 * time.Millisecond},
+		"local":           {"classic", 0, slow, 60 * time.Millisecond},
+		"forwarded":       {"classic", 1, slow, 60 * time.Millisecond},
+		"replicated":      {"quorum", 0, slow, 80 * time.Millisecond},
+		"slower replicas": {"quorum", 0, 4 * slow, 150 * time.Millisecond},
 	} {
 		disks := func(i int, o *broker.Options) {
 			o.Sync, o.FS = store.SyncAlways, pacedDisk([]time.Duration{c.leader, slow, slow}[i])
@@ -79,7 +79,8 @@ func TestConfirmBesideBulk(t *testing.T) {
 					}
 					waits = append(waits, time.Since(sent))
 				}
-				if took := time.Since(began); slices.Max(waits) > c.want || took > 1300*time.Millisecond {
+				slices.Sort(waits)
+				if took := time.Since(began); waits[len(waits)/2] > c.want || len(waits) < 6 || took > 1300*time.Millisecond {
 					t.Errorf("the bulk took %v, and confirms %v", took, waits)
 				}
 			})
