@@ -321,3 +321,30 @@ func TestAStartReadsLittle(t *testing.T) {
 		}
 	})
 }
+
+func TestTheMoverReadsOnlyAColdStreamsRecords(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const count, size = 100, 1000
+		var read, atSync atomic.Int64 // after the sync the store's compactor reads too
+		n := start(t, &disk.FaultyFS{FS: counting(disk.NewMemoryFS(), disk.OpRead, &read), Before: func(op disk.Op) error {
+			if op.Kind == disk.OpSync && strings.Contains(op.Name, store.StreamsDir) {
+				atSync.Store(read.Load())
+			}
+			return nil
+		}}, Options{})
+		for range count {
+			n.fill(n.single(1), 1, size)
+			other := n.set.Load().Log(2) // never committed, so it stays in the store
+			n.fill(other, 1, 70_000)
+		}
+		n = n.restart(1, 2)
+		drain()
+		read.Store(0)
+		l := n.single(1)
+		drain()
+		if got := atSync.Load(); got < count*size/2 || got > count*2*4096 { // two pages for each
+			t.Errorf("the mover has read %d bytes for %d", got, count*size)
+		}
+		expectOffsets(t, l, 0, count)
+	})
+}

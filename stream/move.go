@@ -169,6 +169,8 @@ func (m *mover) takeItems(l *Log) (complete bool) {
 func (m *mover) write(l *Log) error {
 	v := &l.moving
 	out := gatherer{to: v.file, buffer: &m.buffer}
+	m.reader.Expect(store.Messages(m.items, (*item).message)) // those of a slow stream are scattered, and may be cold
+	defer m.reader.Done()
 	for i := 0; i < len(m.items) && v.weight < m.s.limits.sync; i++ {
 		it, from := &m.items[i], v.end.place
 		size := int64(it.size)
@@ -189,6 +191,14 @@ func (m *mover) write(l *Log) error {
 		v.weight += it.weight()
 	}
 	return out.flush()
+}
+
+// message returns the position and the size of a record in the store, or 0 if it is not to be read there.
+func (it *item) message() (store.Pos, uint32) {
+	if it.place != 0 {
+		return 0, 0
+	}
+	return it.pos, it.size
 }
 
 // read returns the next record to write. What stands in for a lost one gets its size, because direct records may follow.

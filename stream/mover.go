@@ -158,7 +158,6 @@ func (m *mover) run() {
 		if m.saveDue() {
 			m.save(false)
 		}
-		m.reader.Done()
 		switch {
 		case len(m.doomed) > 0:
 			timer.Reset(shortWait)
@@ -180,7 +179,6 @@ func (m *mover) finish() {
 			m.drop(l)
 		}
 	}
-	m.reader.Done()
 	if !m.failed.Load() {
 		m.removeDoomed()
 		m.save(true)

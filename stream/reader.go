@@ -87,6 +87,26 @@ func (r *Reader) Next() (Record, error) {
 	return record, err
 }
 
+// InMemory reports whether Next, on a reader from Records, needs no file. A record that leaves memory before that
+// call has just been written, and so is in the page cache.
+func (r *Reader) InMemory() bool {
+	l, st := r.l, r.l.set.store
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.deleted.Load() || r.position >= l.end.position {
+		return true
+	}
+	if r.position < l.synced.position {
+		return false
+	}
+	pos, _ := l.retain(r.position)
+	if pos == 0 {
+		return false
+	}
+	defer st.Release(pos)
+	return st.Resident(pos)
+}
+
 // NextExtent is like Next, but skips the chunks that f rules out. It may also return nil after
 // skipping many, and Log.Watch then reports that there is more.
 //
@@ -189,12 +209,8 @@ func (r *Reader) locate() (Record, error) {
 	}
 	from, it, found := r.inTail()
 	var g *segment
-	if it.place != 0 {
-		if g, it.pos = l.segments[l.segmentIndex(from)], 0; from >= l.durable {
-			it.pos = l.set.flusher.retain(g, it.place)
-		}
-	} else if it.pos != 0 {
-		l.set.store.Retain(it.pos, 1)
+	if found {
+		it.pos, g = l.retain(from)
 	}
 	l.mu.Unlock()
 	r.leave()
@@ -202,6 +218,23 @@ func (r *Reader) locate() (Record, error) {
 		return nil, nil
 	}
 	return r.fromTail(g, from, &it)
+}
+
+// retain returns a new reference to a whole record of the tail, or 0 if the store does not have it. For a direct
+// record it also returns the segment. The caller holds mu.
+func (l *Log) retain(position uint64) (store.Pos, *segment) {
+	it := l.item(position)
+	if it.place == 0 {
+		if it.pos != 0 {
+			l.set.store.Retain(it.pos, 1)
+		}
+		return it.pos, nil
+	}
+	g := l.segments[l.segmentIndex(position)]
+	if position < l.durable {
+		return 0, g
+	}
+	return l.set.flusher.retain(g, it.place), g
 }
 
 // fromTail returns a record of the tail, and releases it.pos unless that is 0. g is the segment of a direct record.

@@ -76,6 +76,7 @@ type Sender struct {
 
 	carriedRecord recordID            // the same for a record, while endTransfer runs
 	largeRecords  map[uint64]recordID // by stream: a large record that waits for its transfer; only write uses it
+	coldStreams   coldStreams
 }
 
 const (
@@ -102,6 +103,7 @@ func NewSender(node uint8, process uint64, conn io.ReadWriteCloser, s *store.Sto
 	sender.window.Target = windowTarget
 	sender.borrow, sender.readable, sender.cold = sender.loans.take, sender.isReadable, map[uint64]*coldQueue{}
 	sender.large.Init(s)
+	sender.coldStreams.init()
 	sender.later = time.AfterFunc(settleDelay, sender.settle)
 	return sender
 }
@@ -133,6 +135,7 @@ func (s *Sender) Run() error {
 		s.mu.Unlock()
 		s.Hurry()
 	})
+	defer s.coldStreams.end()
 	s.joining.Lock()
 	defer s.joining.Unlock()
 	clear(s.wants) // no mirror may join through this connection any more

@@ -35,6 +35,10 @@ func (s *Sender) addRecords(k *mirror.Packer, plan *mirror.Plan, most, size int)
 		return soon, 0 // the next plan takes that into account
 	}
 	if err != nil && part.Records.Count == 0 && (part.Anew || !part.First) {
+		if errors.Is(err, errCold) {
+			s.readCold(*plan, most)
+			return afterRead, 0
+		}
 		if s.options.Unreadable != nil {
 			s.options.Unreadable(part.Queue, end, err)
 		}
@@ -66,16 +70,15 @@ func (s *Sender) addRecords(k *mirror.Packer, plan *mirror.Plan, most, size int)
 // record. large means that the record there waits for a transfer.
 func (s *Sender) readRecords(k *mirror.Packer, plan *mirror.Plan, most, size int) (end uint64, large bool, err error) {
 	part, run := &s.work, &s.work.Records
+	cold := s.takeCold()
 	if part.Anew {
-		first := plan.Log.First()
-		head, err := plan.Log.Head()
-		if err != nil {
-			return first, false, err
+		if cold == nil {
+			return run.From, false, errCold
 		}
-		if plan.Log.First() != first { // the head may be that of either segment
-			return first, false, stream.ErrRetained
+		if cold.head == nil {
+			return cold.from, false, cold.err
 		}
-		run.From, run.Body, run.Count = first, k.Record(head), 1
+		run.From, run.Body, run.Count = cold.from, k.Record(cold.head), 1
 	}
 	id := recordID{part.Queue, run.From, part.Join}
 	switch {
@@ -90,8 +93,17 @@ func (s *Sender) readRecords(k *mirror.Packer, plan *mirror.Plan, most, size int
 	delete(s.largeRecords, id.queue)
 	reader := plan.Log.Records(run.From)
 	defer reader.Done()
+	next := func() (stream.Record, error) {
+		switch {
+		case cold != nil:
+			return cold.next()
+		case reader.InMemory():
+			return reader.Next()
+		}
+		return nil, errCold
+	}
 	for ; id.position < plan.End && run.Count < most && size > 0; id.position++ {
-		record, err := reader.Next()
+		record, err := next()
 		if record == nil {
 			return id.position, false, err
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"amqpd/cluster/meta"
+	"amqpd/disk"
 	"amqpd/mirror"
 	"amqpd/policy"
 	"amqpd/queue"
@@ -25,6 +26,7 @@ type streamNode struct {
 	store    *store.Store
 	logs     []*stream.Log
 	receiver atomic.Pointer[Receiver]
+	onRead   atomic.Pointer[func()] // called before a stream's file is read
 
 	mu      sync.Mutex
 	leaders []*mirror.Leader
@@ -47,7 +49,12 @@ func newStreamNode(t *testing.T, streams int) *streamNode {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := stream.Open(stream.Options{Dir: dir, Store: n.store})
+	s, err := stream.Open(stream.Options{Dir: dir, Store: n.store, FS: &disk.FaultyFS{FS: disk.SystemFS{}, Before: func(op disk.Op) error {
+		if f := n.onRead.Load(); f != nil && op.Kind == disk.OpRead {
+			(*f)()
+		}
+		return nil
+	}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -182,6 +189,32 @@ func TestStreams_CommitsAreGathered(t *testing.T) {
 	if empty < streams || empty > 2*streams {
 		t.Errorf("%d empty parts for %d streams", empty, streams)
 	}
+}
+
+// While one stream's mirror waits for the leader's disk, another stream commits.
+func TestStreams_AHangingReadHoldsUpNoOtherStream(t *testing.T) {
+	replicate(t, 2, func(leader *streamNode) {
+		cold, other := leader.logs[0], leader.logs[1]
+		cold.Configure(stream.Retention{MaxBytes: -1, MaxAge: -1, SegmentBytes: 1 << 20})
+		for range 30 {
+			leader.append(1, 100_000)
+		}
+		cold.Allow(cold.End())
+		await := func(what string, holds func() bool) {
+			for late := time.Now().Add(15 * time.Second); !holds(); time.Sleep(time.Millisecond) {
+				if time.Now().After(late) {
+					t.Error("still waiting for", what)
+					return
+				}
+			}
+		}
+		await("a segment", func() bool { return !cold.Records(1).InMemory() })
+		hang := sync.OnceFunc(func() {
+			leader.append(2, 10)
+			await("the other stream", func() bool { return other.Commit() == other.End() })
+		})
+		leader.onRead.Store(&hang)
+	})
 }
 
 // Large records go in pieces, one at a time, and small ones of another stream do not wait for them.
