@@ -70,7 +70,7 @@ func newVolume(t *testing.T, size int64) *volume {
 
 // realVolume takes the usage from the kernel, which counts requests before the volume splits them.
 func realVolume(t *testing.T, parent string) *volume {
-	dir, err := os.MkdirTemp(parent, "amqpd-cloud")
+	dir, err := os.MkdirTemp(parent, "amqpd-cloud") //nolint:usetesting // it must be on that volume
 	must.OK(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	var stat unix.Stat_t
