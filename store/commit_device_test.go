@@ -232,6 +232,7 @@ func TestCommitBesideBulk(t *testing.T) {
 		}))
 		put := func(publisher string, n int) {
 			d.Admit(publisher, n)
+			time.Sleep(50 * time.Microsecond) // to copy the batch
 			d.Release(d.PutDurable(make([]byte, n), nil, nil))
 			d.Appended(publisher, n, true)
 		}

@@ -19,6 +19,7 @@ func (p *path) send(sender, n int) (position uint64) {
 	if admitted := p.Admit(sender, n); admitted != nil {
 		<-admitted
 	}
+	time.Sleep(50 * time.Microsecond) // to copy the batch
 	position = p.end.Add(uint64(n))
 	p.Sent(sender, n, position)
 	return position
@@ -61,7 +62,6 @@ func TestLightSenderBesideBulk(t *testing.T) {
 					all.Go(func() {
 						for ; !over.Load(); batches[i]++ {
 							p.send(i, c.size)
-							time.Sleep(ms / 10) // to receive the next batch
 						}
 					})
 				}

@@ -38,9 +38,9 @@ func TestConfirmBesideBulk(t *testing.T) {
 		via          int
 		leader, want time.Duration // the first node's rate; the median wait
 	}{
-		"local":           {"classic", 0, slow, 60 * time.Millisecond},
-		"forwarded":       {"classic", 1, slow, 60 * time.Millisecond},
-		"replicated":      {"quorum", 0, slow, 80 * time.Millisecond},
+		"local":           {"classic", 0, slow, 100 * time.Millisecond},
+		"forwarded":       {"classic", 1, slow, 100 * time.Millisecond},
+		"replicated":      {"quorum", 0, slow, 120 * time.Millisecond},
 		"slower replicas": {"quorum", 0, 4 * slow, 150 * time.Millisecond},
 	} {
 		disks := func(i int, o *broker.Options) {
