@@ -54,8 +54,8 @@ func (c *committer) zeroAhead() error {
 	mean := max(c.series.bytes/c.series.commits, bytes)
 	c.zeroed = c.cur.pageEnd(end + uint32(min(zeroedCommits*mean, maxZeroed)))
 	// One large write would be cached as one large page, which each later sync would have to scan.
-	for off := end; off < c.zeroed; off += uint32(len(zeros)) {
-		_, err := c.file.WriteAt(zeros[:min(len(zeros), int(c.zeroed-off))], int64(off))
+	for off := end; off < c.zeroed; off += filePage {
+		_, err := c.file.WriteAt(zeros[:min(filePage, c.zeroed-off)], int64(off))
 		if isShortage(err) {
 			return nil
 		}
