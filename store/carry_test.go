@@ -208,17 +208,17 @@ func TestCarryingSeesWhatWasSettled(t *testing.T) {
 		s.Release(p)
 	}
 	runCompactor(s, 1)
-	s.compactor.mu.Lock()
+	s.compactor.mu.Lock() // or a round in the background could find the late entry, and rightly carry the segment
 	if s.segments.get(late.segment()).usage.stamp == 0 {
-		t.Fatal("the compactor has not seen the segment")
+		t.Error("the compactor has not seen the segment")
 	}
-	s.compactor.mu.Unlock()
 	s.Enqueue(2, []Entry{{Pos: late}}) // in a segment that is not indexed
 	s.Wait(s.End())
 
 	gate.Lock()
 	s.Settle(1, []Range{{0, 0}})
 	s.Release(kept[0])
+	s.compactor.mu.Unlock()
 	done := make(chan struct{})
 	go func() {
 		s.compactor.work()
