@@ -98,7 +98,9 @@ type (
 
 	// CacheReader is a file with a page cache. ReadCached fills p and returns true, unless that needs the disk.
 	// ReadExactly turns off the system's own read-ahead.
+	// ReadCold is ReadAt for a range that is known to need the disk.
 	CacheReader interface {
+		ReadCold(p []byte, off int64) (int, error)
 		ReadCached(p []byte, off int64) bool
 		ReadExactly()
 	}

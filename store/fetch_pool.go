@@ -158,6 +158,10 @@ func (f *pooledFile) ReadAt(p []byte, off int64) (n int, err error) {
 	if f.cached(p, off) {
 		return len(p), nil
 	}
+	read := f.file.ReadAt
+	if c, can := f.file.(disk.CacheReader); can {
+		read = c.ReadCold
+	}
 	for n < len(p) && err == nil {
 		part, at := p[n:min(len(p), n+bytesInFlight/2)], off+int64(n)
 		ahead, whole := f.file.(disk.AheadReader)
@@ -175,7 +179,7 @@ func (f *pooledFile) ReadAt(p []byte, off int64) (n int, err error) {
 				ahead.ReadAhead(at-at%crowdStep, crowdStep)
 			}
 			var got int
-			got, err = f.file.ReadAt(part, at)
+			got, err = read(part, at)
 			f.s.countRead(got)
 			n += got
 		})
