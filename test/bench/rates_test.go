@@ -70,6 +70,16 @@ func rateLoads() map[int][]load {
 	return map[int][]load{1: {scenario("persistent"), scenario("1k"), tlsLoad(), scenario("rtt"), scenario("stream"), libraryLoad()}, 3: clusterLoads()}
 }
 
+// singleLoads returns all loads for one node.
+func singleLoads() (all []load) {
+	for _, s := range bench.Scenarios() {
+		if all = append(all, load{Scenario: s}); s.Name == "1k" {
+			all = append(all, tlsLoad())
+		}
+	}
+	return append(all, libraryLoad())
+}
+
 // duration returns the length of one run: BENCH_MS, or otherwise.
 func duration(t *testing.T, otherwise uint64) time.Duration {
 	return time.Duration(node.Setting(t, "BENCH_MS", otherwise)) * time.Millisecond
@@ -127,7 +137,7 @@ func TestRates(t *testing.T) {
 	logRows(t, rows...)
 }
 
-// TestRatesAgainst compares the loads of TestRates with the binary in RATES_BASE. A virtual machine's speed drifts
+// TestRatesAgainst compares all loads with the binary in RATES_BASE. A virtual machine's speed drifts
 // within seconds, so the two take turns with short runs, and each pair gives one ratio. RATES_ONLY selects loads by name.
 func TestRatesAgainst(t *testing.T) {
 	path := os.Getenv("RATES_BASE")
@@ -137,7 +147,7 @@ func TestRatesAgainst(t *testing.T) {
 	pairs, only := int(node.Setting(t, "RATES_PAIRS", 15)), regexp.MustCompile(os.Getenv("RATES_ONLY"))
 	for _, count := range []int{1, 3} {
 		sides := [][]process{start(t, amqpd, count), start(t, node.At(path), count)}
-		for _, l := range rateLoads()[count] {
+		for _, l := range map[int][]load{1: singleLoads(), 3: clusterLoads()}[count] {
 			if !only.MatchString(l.Name) {
 				continue
 			}
@@ -174,13 +184,7 @@ func TestBesideRabbitMQ(t *testing.T) {
 			t.FailNow()
 		}
 	}
-	var all []load
-	for _, s := range bench.Scenarios() {
-		if all = append(all, load{Scenario: s}); s.Name == "1k" {
-			all = append(all, tlsLoad())
-		}
-	}
-	measure("one node", 1, append(all, libraryLoad()))
+	measure("one node", 1, singleLoads())
 	measure("three nodes", 3, clusterLoads())
 
 	const readme, page, chart = "../../README.md", "../../docs/reference/performance.md", "../../docs/images/rates.svg"
@@ -192,7 +196,7 @@ func TestBesideRabbitMQ(t *testing.T) {
 	}
 	replace(t, page, `(<!-- make bench -->\n)(\|.*\n)+`, table.String())
 	replace(t, readme, `(passes\s+\*\*)[0-9,]+`, bench.Count(rows[0].Results[0].Delivered))
-	replace(t, readme, `(generator,\s+and\s+\*\*)[0-9,]+`, bench.Count(rows[len(all)].Results[0].Delivered)) // libraryLoad
+	replace(t, readme, `(generator,\s+and\s+\*\*)[0-9,]+`, bench.Count(rows[len(singleLoads())-1].Results[0].Delivered)) // libraryLoad
 }
 
 // replace replaces what follows the first group of pattern in a file.
