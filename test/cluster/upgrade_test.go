@@ -26,7 +26,8 @@ func TestRollingUpgrade(t *testing.T) {
 	for _, encrypt := range []bool{false, true} {
 		t.Run("encrypt="+strconv.FormatBool(encrypt), func(t *testing.T) {
 			s := newScenario(t, node.At(path), faults.OnLoopback[*node.Node](t, 3), 0, "--cluster-encrypt="+strconv.FormatBool(encrypt))
-			s.Nodes[0].Ask("PUT", "/api/queues/%2F/keyed", keyedQueue) // the earlier release stores the arguments unread
+			beforeKeys := !strings.Contains(string(s.Nodes[0].Ask("GET", "/api/nodes?columns=rabbitmq_version", "")), "3.13.7")
+			s.Nodes[0].Ask("PUT", "/api/queues/%2F/keyed", keyedQueue) // such a release stores the arguments unread
 			for round, n := range s.Nodes {
 				s.load = startLoad(s.Nodes, s.ledger, uint64(round))
 				s.run(time.Second)
@@ -37,8 +38,10 @@ func TestRollingUpgrade(t *testing.T) {
 				s.load.stop()
 				s.audit()
 				everyPair(t, s.Nodes, strconv.Itoa(round))
-				protectionWaitsForAll(t, s.Nodes, round+1)
-				keysWaitForAll(t, s.Nodes, round+1)
+				if beforeKeys {
+					protectionWaitsForAll(t, s.Nodes, round+1)
+					keysWaitForAll(t, s.Nodes, round+1)
+				}
 			}
 			t.Log(s.ledger)
 		})
