@@ -205,7 +205,11 @@ func (c *committer) tryCommit(to goal) bool {
 }
 
 // commit writes one batch, and syncs it or schedules that. The caller holds mu.
+//
+// A batch that reaches into a new segment is always synced. Otherwise the synced log could end within a group, and the
+// next mark would make recovery believe that the new segment had been synced (everSynced).
 func (c *committer) commit(to goal) error {
+	synced := c.synced.Load()
 	if err := c.writeAll(); err != nil {
 		return err
 	}
@@ -215,7 +219,7 @@ func (c *committer) commit(to goal) error {
 			return err
 		}
 		return c.syncCurrent(c.syncUnlocked)
-	case to == toSynced, c.mode == SyncAlways && c.written.Load()-c.synced.Load() >= kickSize,
+	case to == toSynced, c.synced.Load() != synced, c.mode == SyncAlways && c.written.Load()-c.synced.Load() >= kickSize,
 		c.mode == SyncInterval && time.Since(c.lastSync) >= syncInterval:
 		return c.syncCurrent(c.syncUnlocked)
 	case c.mode == SyncInterval:

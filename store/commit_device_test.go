@@ -256,3 +256,19 @@ func TestCommitBesideBulk(t *testing.T) {
 		}
 	})
 }
+
+// TestUnawaitedBatchInNewSegment checks that the synced log never ends within a batch.
+func TestUnawaitedBatchInNewSegment(t *testing.T) {
+	onDevice(t, func(t *testing.T, d *device) {
+		for written := 0; written < int(d.o.SegmentSize); written += 20_000 {
+			before := d.Durable()
+			d.publish(10)
+			end := d.publish(20_000)
+			time.Sleep(2 * flushDelay)
+			if durable := d.Durable(); durable > before && durable < end {
+				t.Fatalf("durable up to %d, within the batch from %d to %d", durable, before, end)
+			}
+			d.Wait(d.End())
+		}
+	})
+}
