@@ -76,6 +76,9 @@ func (b *Broker) auditChange(who Actor, c meta.Command, names *meta.View, r *met
 			level = slog.LevelDebug
 		}
 	}
+	if _, byOperator := c.(meta.SetQueueArguments); byOperator {
+		level = slog.LevelInfo
+	}
 	if !changed || !b.initial.Audit.Enabled(context.Background(), level) {
 		return
 	}

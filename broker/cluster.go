@@ -461,33 +461,14 @@ func (b *Broker) links() (list []Link) {
 
 // logMoves logs how the loss or return of a node affects queues. REQUIRES definitions.
 func (b *Broker) logMoves(c meta.Command, before *meta.View, r *meta.Result) {
-	var id string
-	switch c := c.(type) {
-	case meta.FenceNode:
-		id = c.ID
-	case meta.SuspendNode:
-		id = c.ID
-	case meta.ExpireNode:
-		id = c.ID
-	case meta.RegisterNode:
-		id = c.ID
-	default:
+	f, is := defs.FailoverOf(c, before, b.state.View(), r)
+	if !is {
 		return
 	}
-	node := slog.String("node", b.node.NameOf(id))
-	waiting, moved, back := 0, 0, 0
-	for _, p := range r.Placed {
-		was, known := before.Placement(p.Queue)
-		switch {
-		case !known || was.Leader == p.Leader:
-		case p.Leader == 0:
-			waiting++
-		case was.Leader == 0:
-			back++
-		default:
-			moved++
-		}
+	if f.Event != "" {
+		b.Audit(AuditEvent{Actor: nodeActor, Action: "failover." + f.Event, Object: b.node.NameOf(f.Node), Detail: f.Detail()})
 	}
+	node, moved, waiting, back := slog.String("node", b.node.NameOf(f.Node)), f.Moved, f.Unavailable, f.Recovered
 	if moved > 0 {
 		b.log.Info("queues failed over to other nodes", node, slog.Int("queues", moved))
 	}

@@ -39,7 +39,7 @@ func (q *localQueue) demand() (d Demand) {
 	if q.gone {
 		return NoConsumers
 	}
-	empty := q.core.Ready() == 0
+	empty := q.core.Ready() == 0 && !q.core.Paused()
 	q.core.EachConsumer(func(c *queue.Consumer) bool {
 		if c.Priority < 0 {
 			return true

@@ -161,9 +161,14 @@ func giveUp(waits []mirror.Waiter, fx *mirror.Effects) {
 // awaitChanges waits until the replicas have all settlements so far. It returns false on a timeout or
 // a change of leader.
 func (q *localQueue) awaitChanges(t *batch) bool {
+	return q.awaitFollowers(t, (*mirror.Leader).AwaitChanges)
+}
+
+// awaitFollowers is awaitChanges for the wait that begin starts.
+func (q *localQueue) awaitFollowers(t *batch, begin func(*mirror.Leader, int64, mirror.Waiter) bool) bool {
 	w := &replicaWait{acks: newRemoteAcks(q)}
 	q.mu.Lock()
-	waits := q.leader != nil && !q.gone && q.leader.AwaitChanges(t.now, w)
+	waits := q.leader != nil && !q.gone && begin(q.leader, t.now, w)
 	if waits {
 		t.b.mirrors.flush()
 		q.armLeader(t.now)

@@ -191,6 +191,7 @@ func newLocalQueue(r *queueRef, core *queue.Queue) *localQueue {
 func (q *localQueue) keep(s *policy.Settings, policies appliedPolicies) {
 	q.appliedPolicies, q.deadLetterTo, q.headers = policies, newDeadLetterTarget(*s), handling.NewRules(s)
 	q.countsDeliveries.Store(q.core.ShowsCount())
+	q.core.SetPaused(q.def.Load().Paused())
 }
 
 // showsCount reports whether a message that is fetched or browsed gets the header x-delivery-count. In
@@ -376,7 +377,7 @@ func (q *localQueue) get(t *batch, noAck bool, found func(d queue.Delivery, rema
 		if !ok && q.awaitSafe(t) && !q.gone {
 			d, ok = q.getHead(t, noAck)
 		}
-		if !ok && !q.gone {
+		if !ok && !q.gone && !q.core.Paused() {
 			d, ok = q.getHeld(t, noAck)
 		}
 		if q.gone { // the lock was released, and core may now belong to a replica
@@ -498,7 +499,11 @@ func (q *localQueue) configure(t *batch) {
 		again = !q.gone && (d != q.def.Load() || f != q.policies.Load() || delivery != q.b.hasDelivery())
 		if !q.gone && !again {
 			q.core.Configure(t.now, s, &t.fx)
+			wasPaused := q.core.Paused()
 			q.keep(&s, policies)
+			if wasPaused {
+				q.core.Dispatch(t.now, &t.fx)
+			}
 			if q.leader != nil {
 				q.setSync(t)
 			}

@@ -38,6 +38,9 @@ type QueueCounts struct {
 
 	Delayed          int    `json:",omitempty"` // messages that wait for their time or for a retry
 	Prepared         int    `json:",omitempty"` // messages that wait for a decision
+	Backlog          int    `json:"-"`          // Ready, except in a stream
+	Unattended       int    `json:"-"`          // Backlog, if the queue has no consumer
+	Paused           int    `json:"-"`          // 1 if the queue is paused
 	WaitingBytes     int64  `json:",omitempty"` // total body size of both
 	Keys             int    `json:",omitempty"` // known deduplication keys and IDs
 	Duplicates       uint64 `json:",omitempty"` // dropped since the queue started
@@ -57,6 +60,7 @@ func (c QueueCounts) cumulative() QueueCounts {
 	c.Ready, c.ReadyBytes, c.Unacked, c.UnackedBytes = 0, 0, 0, 0
 	c.Persistent, c.PersistentBytes, c.Letters, c.LettersBytes = 0, 0, 0, 0
 	c.Consumers, c.Delayed, c.Prepared, c.WaitingBytes, c.Keys = 0, 0, 0, 0, 0
+	c.Backlog, c.Unattended, c.Paused = 0, 0, 0
 	return c
 }
 
@@ -269,6 +273,7 @@ func (q *localQueue) countsLocked(c *QueueCounts) {
 		Ready: s.Ready, Unacked: s.Unacked, ReadyBytes: s.ReadyBytes, UnackedBytes: s.UnackedBytes,
 		Persistent: s.Persistent, PersistentBytes: s.PersistentBytes, Consumers: s.Consumers,
 		Delayed: s.Delayed, Prepared: s.Prepared, WaitingBytes: s.WaitingBytes,
+		Backlog: s.Ready, Unattended: s.Ready * oneIf(s.Consumers == 0), Paused: oneIf(q.core.Paused()),
 		Keys: s.Keys, Duplicates: s.Duplicates, DecisionsRefused: s.DecisionsRefused,
 	}
 	c.Letters, c.LettersBytes = q.core.Parked()

@@ -344,6 +344,9 @@ func (c *QueueCounts) move(now, was *QueueCounts) {
 	c.Delayed += now.Delayed - was.Delayed
 	c.Prepared += now.Prepared - was.Prepared
 	c.WaitingBytes += now.WaitingBytes - was.WaitingBytes
+	c.Backlog += now.Backlog - was.Backlog
+	c.Unattended += now.Unattended - was.Unattended
+	c.Paused += now.Paused - was.Paused
 	c.Keys += now.Keys - was.Keys
 	c.Duplicates += now.Duplicates - was.Duplicates
 	c.DecisionsRefused += now.DecisionsRefused - was.DecisionsRefused

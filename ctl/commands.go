@@ -126,6 +126,13 @@ var groups = []struct {
 		{in: control, use: "close_connection <connection pid> <explanation>", minArgs: 2, maxArgs: 2, run: closeConnection, doc: "Close a connection, by its pid from list_connections"},
 		{in: control, use: "delete_queue <queue_name> [--if-empty|-e] [--if-unused|-u]", timed: true, minArgs: 1, maxArgs: 1, run: deleteQueue, doc: "Delete a queue with its messages"},
 		{in: control, use: "purge_queue <queue>", timed: true, minArgs: 1, maxArgs: 1, run: purgeQueue, doc: "Delete a queue's ready messages"},
+		{in: control, use: "pause_queue [--vhost <vhost>] <queue>", minArgs: 1, maxArgs: 1, run: pauseQueue("Pausing", "pause"), doc: "Stop a queue's deliveries; publishing goes on"},
+		{in: control, use: "resume_queue [--vhost <vhost>] <queue>", minArgs: 1, maxArgs: 1, run: pauseQueue("Resuming", "resume"), doc: "Resume a paused queue"},
+		{in: control, use: "list_messages [--vhost <vhost>] <queue> [--state <state>] [--limit <limit>]", minArgs: 1, maxArgs: 1, run: listMessages, doc: "List a queue's first 100 messages with their positions; the state is ready, unacknowledged, delayed or prepared"},
+		{in: control, use: "delete_messages [--vhost <vhost>] <queue> <position> [<position> ...]", minArgs: 2, maxArgs: anyNumber, run: actOnMessages("Deleting", "delete", "message, or one that a consumer holds"), doc: "Delete messages, by their positions from list_messages"},
+		{in: control, use: "commit_messages [--vhost <vhost>] <queue> <position> [<position> ...]", minArgs: 2, maxArgs: anyNumber, run: actOnMessages("Committing", "commit", "undecided message"), doc: "Commit prepared messages"},
+		{in: control, use: "rollback_messages [--vhost <vhost>] <queue> <position> [<position> ...]", minArgs: 2, maxArgs: anyNumber, run: actOnMessages("Rolling back", "rollback", "undecided message"), doc: "Roll back prepared messages"},
+		{in: control, use: "deliver_messages [--vhost <vhost>] <queue> <position> [<position> ...]", minArgs: 2, maxArgs: anyNumber, run: actOnMessages("Ending the delay of", "deliver", "delayed message"), doc: "Make delayed messages due now"},
 		{in: control, use: "sync_queue [--vhost <vhost>] <queue>", minArgs: 1, maxArgs: 1, run: syncQueue, doc: "Synchronise a queue's replicas"},
 	}},
 	{"Replicas", []command{

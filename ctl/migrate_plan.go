@@ -59,7 +59,7 @@ func unreadable(q *listedQueue) error {
 		return fmt.Errorf("amqpd has no queues of type %s; its messages stay on the source", q.Type)
 	case q.Exclusive:
 		return errors.New("it is exclusive to a client that is connected to the source, and ends with that connection")
-	case slices.Contains([]string{"down", "crashed", "stopped", "minority"}, q.State):
+	case slices.Contains([]string{"down", "crashed", "stopped", "minority", "paused"}, q.State):
 		return fmt.Errorf("its state on the source is '%s'", q.State)
 	}
 	return nil

@@ -320,6 +320,7 @@ func rebalance(c *call) error {
 		if err := c.apply(meta.SpreadQueues{}); err != nil {
 			return err
 		}
+		c.audited("queue.rebalance", "", "", "type=all")
 	}
 	return onEachNode(func(c *call) error {
 		c.s.broker.SpreadLeads()
@@ -341,6 +342,7 @@ func rebalanceSelected(c *call, kind string) error {
 		return badRequest("queue_pattern: %s", err)
 	}
 	c.catchUp()
+	c.audited("queue.rebalance", "", "", "type="+kind+" vhost_pattern="+c.query("vhost_pattern")+" queue_pattern="+c.query("queue_pattern"))
 	err = c.s.broker.Rebalance(c.actor(), func(q *meta.Queue) bool {
 		return (kind == "all" || kind == q.Kind) && vhosts.MatchString(q.Vhost) && names.MatchString(q.Name)
 	})

@@ -189,6 +189,7 @@ func queryInputs(r route) []input {
 // bodyInputs describes the bodies of the routes that reject unknown keys.
 var bodyInputs = map[string][]input{
 	"POST /api/queues/{vhost}/{queue}/transfers": transferInputs,
+	"POST /api/queues/{vhost}/{queue}/messages":  messageActionInputs,
 	"PATCH /api/queues/{vhost}/{queue}/arguments": {
 		{name: "arguments", kind: "object", doc: "Arguments and their new values; null removes one", required: true},
 	},

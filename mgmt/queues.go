@@ -156,7 +156,7 @@ var queueDefinition = shape.Of[*queueRow]{
 	{"durable", func(q *queueRow) value { return boolean(q.def.Durable) }},
 	{"auto_delete", func(q *queueRow) value { return boolean(q.def.AutoDelete) }},
 	{"exclusive", func(q *queueRow) value { return boolean(q.def.Exclusive) }},
-	{"arguments", func(q *queueRow) value { return shape.Table(q.def.Arguments) }},
+	{"arguments", func(q *queueRow) value { return shape.Table(q.def.DeclaredArguments()) }},
 	{"leader", replicated(func(q *queueRow) value { return str(q.node()) })},
 	{"members", replicated(func(q *queueRow) value { return strs(slices.Compact(q.replicas().Names(nodes.AnyCopy))) })}, // a lost node shares its name
 	{"online", replicated(func(q *queueRow) value { return strs(q.replicas().Names(nodes.Online)) })},
@@ -299,6 +299,8 @@ func (q *queueRow) stateOr(healthy string) string {
 		return "down"
 	case minority:
 		return "minority" // the queue sends no confirms
+	case q.def.Paused():
+		return "paused"
 	}
 	if _, does := nodes.Syncing(&q.now().QueueView); does && !q.hasMembers() {
 		return "syncing"

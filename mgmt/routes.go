@@ -46,6 +46,7 @@ var routes = []route{
 	{"POST", "/api/rebalance/queues", administrator, anyOut, rebalance, "Rebalance queues across the nodes"},
 	{"GET", "/api/rebalance/queues/preview", monitor, live, getRebalancePreview, "What a rebalance of all queues would move; not in RabbitMQ"},
 	{"GET", "/api/cluster", monitor, live, getCluster, "Each node's role and state, and the queues that depend on it; not in RabbitMQ"},
+	{"GET", "/api/cluster/timeline", monitor, 0, onQueriedNode(getTimeline), "The latest failovers, as this node or node=NAME saw them; not in RabbitMQ"},
 	{"GET", "/api/cluster-name", anyLogin, live, clusterName, "The cluster's name"},
 	{"PUT", "/api/cluster-name", administrator, 0, putClusterName, "Rename the cluster: {\"name\":\"...\"}"},
 
@@ -215,6 +216,9 @@ var routes = []route{
 	{"DELETE", "/api/queues/{vhost}/{queue}", vhostLogin, 0, deleteQueue, "Delete a queue; if-empty=true, if-unused=true"},
 	{"PATCH", "/api/queues/{vhost}/{queue}/arguments", vhostLogin, 0, patchArguments, "Change the arguments of an existing queue; null removes one: {\"arguments\":{\"x-max-length\":100}}; not in RabbitMQ"},
 	{"DELETE", "/api/queues/{vhost}/{queue}/contents", vhostLogin, 0, onQueueNode(deleteQueueContents), "Purge a queue's ready messages"},
+	{"PUT", "/api/queues/{vhost}/{queue}/pause", vhostLogin, anyOut, pauseQueue(true), "Stop a queue's deliveries; publishing goes on; not in RabbitMQ"},
+	{"PUT", "/api/queues/{vhost}/{queue}/resume", vhostLogin, anyOut, pauseQueue(false), "Resume a paused queue; not in RabbitMQ"},
+	{"POST", "/api/queues/{vhost}/{queue}/messages", vhostLogin, jsonIn, onQueueNode(postMessageAction), "Delete, commit, roll back or deliver chosen messages: {\"action\":\"delete\",\"positions\":[7]}; not in RabbitMQ"},
 	{"POST", "/api/queues/{vhost}/{queue}/get", vhostLogin, 0, onQueueNode(postGet), "Get messages from a queue"},
 	{"GET", "/api/queues/{vhost}/{queue}/browse", vhostLogin, 0, onQueueNode(getBrowse), "Browse messages without consuming them: limit, cursor, order, state and filter conditions; not in RabbitMQ"},
 	{"POST", "/api/queues/{vhost}/{queue}/transfers", vhostLogin, jsonIn, onQueueNode(postTransfer), "Move, copy or redrive messages: {\"action\":\"move\",\"destination\":{\"queue\":\"q\"}}; not in RabbitMQ"},

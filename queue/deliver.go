@@ -175,7 +175,7 @@ func (q *Queue) Get(now int64, noAck bool, fx *Effects) (Delivery, bool) {
 	}
 	for q.expireHeads(now, fx) { // expire everything due, so that get-empty is accurate
 	}
-	if q.ring.ready == 0 || q.stopped(q.headLevel()) {
+	if q.ring.ready == 0 || q.Paused() || q.stopped(q.headLevel()) {
 		q.counts.GotNothing++
 		return Delivery{}, false
 	}

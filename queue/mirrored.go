@@ -80,6 +80,9 @@ func (q *Queue) headOf(level int) uint64 {
 
 // Demand returns how many messages the waiting consumers have room for, or most if that is less.
 func (q *Queue) Demand(most int) (n int) {
+	if q.Paused() {
+		return 0
+	}
 	for _, g := range q.rotation.groups {
 		for c := g.line.first; c != nil; c = c.next {
 			if n += c.limit - c.unacked; c.limit == 0 || n >= most {

@@ -43,11 +43,17 @@ func (q *Queue) giveBack(seq uint64, e *entry, wait int64, spare bool, fx *Effec
 		q.place(seq)
 	}
 	if counted && logged && q.ShowsCount() {
-		older := q.ring.detailsOf(seq).returnNote.get(seq)
-		q.ring.edit(seq).returnNote.set(seq, q.addNote(note, fx))
-		q.dropNote(older, fx)
-		fx.Moved = fx.Moved || older != 0
+		q.noteReturn(note, fx)
 	}
+}
+
+// noteReturn adds a return note, in place of its message's last one.
+func (q *Queue) noteReturn(note store.Entry, fx *Effects) {
+	seq := note.About
+	older := q.ring.detailsOf(seq).returnNote.get(seq)
+	q.ring.edit(seq).returnNote.set(seq, q.addNote(note, fx))
+	q.dropNote(older, fx)
+	fx.Moved = fx.Moved || older != 0
 }
 
 // overDeliveryLimit reports whether e has just been returned once too often. With spare it gets another chance

@@ -13,7 +13,8 @@ import "slices"
 // unblocked consumer rejoins at the end.
 type rotation struct {
 	groups []*group     // non-empty groups, highest priority first
-	top    int          // no group before this index has a waiting consumer
+	paused bool         // nobody's turn comes
+	top    int32        // no group before this index has a waiting consumer
 	gated  consumerList // consumers blocked by their gate, in the order they blocked
 }
 
@@ -26,7 +27,7 @@ type group struct {
 
 // front returns the next consumer in turn, or nil if none is waiting.
 func (r *rotation) front() *Consumer {
-	for ; r.top < len(r.groups); r.top++ {
+	for ; !r.paused && int(r.top) < len(r.groups); r.top++ {
 		if c := r.groups[r.top].line.first; c != nil {
 			return c
 		}
@@ -66,7 +67,7 @@ func (r *rotation) join(c *Consumer) {
 	}
 	c.group = r.groups[i]
 	c.group.members++
-	r.top = min(r.top, i)
+	r.top = min(r.top, int32(i))
 	c.group.line.push(c)
 	c.state = waiting
 }
@@ -76,8 +77,9 @@ func (r *rotation) rejoin(c *Consumer) {
 	if c.state == gated {
 		r.gated.remove(c)
 	}
-	if r.top == len(r.groups) || c.group.priority > r.groups[r.top].priority {
-		r.top, _ = r.search(c.group.priority)
+	if int(r.top) == len(r.groups) || c.group.priority > r.groups[r.top].priority {
+		i, _ := r.search(c.group.priority)
+		r.top = int32(i)
 	}
 	c.group.line.push(c)
 	c.state = waiting
@@ -103,7 +105,7 @@ func (r *rotation) quit(c *Consumer) {
 	if c.group.members--; c.group.members == 0 {
 		i, _ := r.search(c.Priority)
 		r.groups = slices.Delete(r.groups, i, i+1)
-		r.top = min(r.top, i)
+		r.top = min(r.top, int32(i))
 	}
 	c.group = nil
 }

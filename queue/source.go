@@ -41,7 +41,7 @@ func (q *Queue) Stalled() bool { return q.stall.cause != running }
 
 // AwaitsHead reports whether the queue is stalled, and the next message to deliver is not readable.
 func (q *Queue) AwaitsHead() bool {
-	if !q.Stalled() || q.ring.ready == 0 || q.stopped(q.headLevel()) {
+	if !q.Stalled() || q.ring.ready == 0 || q.Paused() || q.stopped(q.headLevel()) {
 		return false
 	}
 	c, slot := q.ring.head(q.headLevel())

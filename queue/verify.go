@@ -230,7 +230,7 @@ func (r *rotation) verify() error {
 			return fmt.Errorf("group of priority %d follows %d", g.priority, r.groups[i-1].priority)
 		case g.members <= 0 || g.line.count(nil) > g.members:
 			return fmt.Errorf("group of priority %d has %d members, %d wait", g.priority, g.members, g.line.count(nil))
-		case i < r.top && g.line.first != nil:
+		case i < int(r.top) && g.line.first != nil:
 			return fmt.Errorf("a consumer of priority %d waits in a group before top", g.priority)
 		}
 	}

@@ -3,6 +3,7 @@ package meta
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -79,6 +80,12 @@ func (c DeleteQueues) describe() Description {
 }
 
 func (c SetQueueArguments) describe() Description {
+	if _, pauses := c.Set.Get(pausedArgument); pauses {
+		return Description{"queue.pause", c.Vhost, c.Name, ""}
+	}
+	if slices.Contains(c.Remove, pausedArgument) {
+		return Description{"queue.resume", c.Vhost, c.Name, ""}
+	}
 	args := c.Changed()
 	detail := make([]string, len(args))
 	for i, f := range args {
@@ -163,6 +170,9 @@ func (c FenceNode) describe() Description      { return Description{"node.fence"
 func (c ReplaceNode) describe() Description    { return Description{"node.replace", "", c.ID, ""} }
 
 func (c DrainNode) describe() Description {
+	if !c.Draining && !c.Leaving {
+		return Description{"node.revive", "", c.ID, ""}
+	}
 	return Description{"node.drain", "", c.ID, fmt.Sprintf("draining=%t leaving=%t", c.Draining, c.Leaving)}
 }
 

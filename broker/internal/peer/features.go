@@ -30,6 +30,7 @@ const (
 	FeatureHoldings     // paused links, records of the table, and exports without messages
 	FeatureDelayQueues  // replicas for delayed exchanges
 	FeatureForwardTimes // forwarded messages say how long they have waited
+	FeaturePause        // paused queues
 )
 
 // SharedSessions is the name of FeatureSharedSessions.
@@ -52,6 +53,7 @@ var featureNames = [...]string{
 	FeatureHoldings:       "holdings",
 	FeatureDelayQueues:    "delay-queues",
 	FeatureForwardTimes:   "forward-times",
+	FeaturePause:          "pause",
 }
 
 // Enabled reports whether every member of the cluster has f.

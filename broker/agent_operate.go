@@ -1,0 +1,101 @@
+package broker
+
+import (
+	"errors"
+	"fmt"
+
+	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
+	"amqpd/cluster/meta"
+	"amqpd/mirror"
+	"amqpd/queue"
+)
+
+// CanPause reports whether every node would obey a pause.
+func (b *Broker) CanPause() bool { return b.node.Allows(peer.FeaturePause) }
+
+// PauseQueue stops or resumes the deliveries of a queue. The pause is part of its definition, so it outlasts restarts
+// and failovers. It needs the configure permission.
+func (a *Agent) PauseQueue(name string, paused bool) error {
+	return a.withChannel(func(ch *channel) error {
+		const id = amqp.MethodQueueDeclare
+		if e := ch.c.authorize(id, configure, "queue", name); e != nil {
+			return e
+		}
+		q := ch.c.vhost.queue(name) // a client's exclusive queue can be paused too
+		switch {
+		case q == nil:
+			return amqp.NotFound(id, "no %s", resource("queue", ch.c.vhost.name, name))
+		case q.stream != nil:
+			return amqp.PreconditionFailed(id, "%s is a stream, which cannot be paused", q.resource())
+		case paused && !a.b.CanPause():
+			return amqp.PreconditionFailed(id, "queues cannot be paused until all nodes are upgraded")
+		}
+		for { // it is proposed even if nothing seems to change, because this node's view may be behind
+			if err := a.b.change(ch.c.batch, q.def.Load().Pause(paused)); !errors.Is(err, meta.ErrChanged) {
+				return err
+			}
+		}
+	})
+}
+
+// MessageAction is what an operator does to chosen messages: "delete", "commit", "rollback" or "deliver".
+type MessageAction string
+
+var messageActions = map[MessageAction]queue.Action{
+	"delete": queue.DeleteMessage, "commit": queue.CommitMessage, "rollback": queue.RollBackMessage, "deliver": queue.DeliverMessage,
+}
+
+// ActOnMessages applies an action to messages of a local queue, which are named by Browsed.Seq. It returns those whose
+// state allowed that, once the change is as safe as a confirmed message. Like a purge it needs the read permission.
+func (a *Agent) ActOnMessages(name string, action MessageAction, seqs []uint64) (done []uint64, err error) {
+	const id = amqp.MethodQueuePurge
+	act, known := messageActions[action]
+	if !known {
+		return nil, amqp.PreconditionFailed(id, "unknown action '%s'", action)
+	}
+	err = a.withChannel(func(ch *channel) error {
+		r, err := ch.readable(id, name)
+		if err != nil {
+			return err
+		}
+		q, err := r.requireLocal(id)
+		if err != nil {
+			return err
+		}
+		t := ch.c.batch
+		if done = q.act(t, act, seqs); len(done) > 0 {
+			a.b.Audit(AuditEvent{
+				Actor: t.who, Action: "message." + string(action), Vhost: q.vhost.name, Object: name,
+				Detail: fmt.Sprintf("messages=%d positions=%v", len(done), done),
+			})
+		}
+		t.end()
+		a.b.awaitDurable(a.b.store.End())
+		if !q.awaitFollowers(t, (*mirror.Leader).AwaitPublished) || !q.awaitChanges(t) || q.deposed() {
+			return amqp.PreconditionFailed(id, "the change has reached too few nodes of %s: look at the messages again", q.resource())
+		}
+		return nil
+	})
+	return done, err
+}
+
+func (q *localQueue) act(t *batch, action queue.Action, seqs []uint64) (done []uint64) {
+	q.lockToRead(t)
+	defer q.mu.Unlock()
+	if q.gone {
+		return nil
+	}
+	paused := q.core.Paused()
+	q.core.SetPaused(paused || action == queue.DeleteMessage) // or deleting the first message of a group would deliver the next chosen one
+	for _, seq := range seqs {
+		if q.core.Act(t.now, action, seq, &t.fx) {
+			done = append(done, seq)
+		}
+	}
+	q.core.SetPaused(paused)
+	q.core.Dispatch(t.now, &t.fx)
+	t.perform(q)
+	q.awaitSafe(t)
+	return done
+}

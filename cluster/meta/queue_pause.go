@@ -1,0 +1,33 @@
+package meta
+
+import "amqpd/amqp"
+
+// pausedArgument marks a paused queue. As an argument it is stored, replicated, exported and deleted with its queue,
+// and a declare does not compare it.
+const pausedArgument = "x-amqpd-paused"
+
+// Paused reports whether an operator has stopped the queue's deliveries.
+func (q *Queue) Paused() bool {
+	_, has := q.Arguments.Get(pausedArgument)
+	return has && q.Kind != "stream"
+}
+
+// DeclaredArguments returns the arguments without the mark of a pause. Tools that compare them with their own would
+// otherwise recreate the queue.
+func (q *Queue) DeclaredArguments() amqp.Table {
+	if !q.Paused() {
+		return q.Arguments
+	}
+	return q.Arguments.Without(pausedArgument)
+}
+
+// Pause returns the command that pauses or resumes q.
+func (q *Queue) Pause(paused bool) SetQueueArguments {
+	c := SetQueueArguments{Vhost: q.Vhost, Name: q.Name, ID: q.ID, Had: q.Arguments}
+	if paused {
+		c.Set = amqp.Table{{Key: pausedArgument, Value: amqp.Bool(true)}}
+	} else {
+		c.Remove = []string{pausedArgument}
+	}
+	return c
+}
