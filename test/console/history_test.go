@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"testing"
 	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
 )
 
 // rows waits until the page's table has n rows.
@@ -56,16 +58,25 @@ func TestAuditTrail(t *testing.T) {
 	p.says("No record matches")
 }
 
-func TestAuditTrail_OfAnotherNode(t *testing.T) {
+func TestAuditTrail_MergesNodesAndFoldsRepeats(t *testing.T) {
 	nodes := cluster(t, 2)
-	nodes[1].queue("asked-of-the-second")
+	for i, n := range nodes {
+		n.queue(fmt.Sprint("asked-of-", i+1))
+		for range 60 {
+			if _, err := amqp.Dial("amqp://eve:guess@" + n.Addr); err == nil {
+				t.Fatal("eve is logged in")
+			}
+		}
+	}
 	p := nodes[0].asGuest()
 	p.visit("audit")
-	p.says("Recorded on amqpd@n1")
-	p.says("Each node records only its own requests")
+	p.says("Recorded on 2 nodes")
+	p.says("120 times since")
+	p.says("asked-of-1")
+	p.says("asked-of-2")
 	p.fill("Node", "amqpd@n2")
 	p.says("Recorded on amqpd@n2")
-	p.says("asked-of-the-second")
+	p.says("60 times since")
 }
 
 func TestCharts_SurviveARestart(t *testing.T) {

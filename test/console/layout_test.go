@@ -159,6 +159,6 @@ func TestLayout(t *testing.T) {
 	p.eval("(document.querySelector('.node-name').textContent = 'rabbit@orders-server-0.orders-nodes.production', true)", new(bool))
 	look("long-name", "Nodes")
 	show("overview", "Nodes", "Unavailable queues: reports", "")
-	show("health", "", "Replicas down", "health")
+	show("health", "", "Failovers", "health")
 	show("replicas", "", "2 of 3 replicas in sync", "queues", "/", "orders.billing")
 }

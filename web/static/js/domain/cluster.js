@@ -56,7 +56,8 @@ export function clusterProblems({ clustered, leader, nodes }) {
     const impact = down.length === 1 ? loss(down[0], true) : 'Queues wait for them';
     found.push({
       id: `down ${down.map((n) => n.name)}`, tone: 'bad', everywhere: true, title: `${down.map((n) => n.name).join(', ')} ${verb} down`,
-      next: `${waiting ? `${impact}, because no other node has an in-sync replica.` : 'No queue is unavailable.'} Start ${it}, or check the log and the network.`,
+      next: `${waiting ? `${impact}, because no other node has an in-sync replica.` : 'No queue is unavailable.'} `
+        + `Replicated queues run without ${it}. Start ${it}, or check the log and the network.`,
     });
   }
   const unheard = nodes.filter((n) => n.running && !n.heard).map((n) => n.name);

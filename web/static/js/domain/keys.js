@@ -125,7 +125,7 @@ const keys = [
     say: (v) => `the queue remembers ${plural(v, 'key')} of the messages that left last`,
   },
   {
-    arg: 'x-group-by', label: 'Group by', badge: 'Grp', group: 'Consumers',
+    arg: 'x-group-by', label: 'Group by', badge: 'Groups', group: 'Consumers',
     say: (v) => `messages with the same ${groupedBy[v] || `header “${v}”`} are delivered one at a time, in order`,
   },
   {
@@ -133,7 +133,7 @@ const keys = [
     say: (v) => (v ? 'a message waits for the time in its header x-delay or x-opt-delivery-time' : 'messages are not delayed'),
   },
   {
-    arg: 'x-prepared-messages', label: 'Prepared messages', badge: 'Prep', group: 'Waiting',
+    arg: 'x-prepared-messages', label: 'Prepared messages', badge: 'Prepared', group: 'Waiting',
     say: (v) => (v ? 'a message with the header x-prepare waits for its commit or rollback' : 'messages cannot be prepared'),
   },
   {
@@ -179,7 +179,7 @@ const keys = [
   { arg: 'x-queue-mode', key: 'queue-mode', label: 'Queue mode', say: () => 'the queue mode has no effect: backlogs are kept on disk' },
   { arg: 'x-queue-version', key: 'queue-version', label: 'Queue version', say: () => 'the queue version has no effect: there is one storage format' },
   {
-    arg: 'x-queue-master-locator', key: 'queue-master-locator', label: 'Leader locator', badge: 'ML', group: 'Storage',
+    arg: 'x-queue-master-locator', key: 'queue-master-locator', label: 'Master locator (older name)', badge: 'ML', group: 'Storage',
     say: (v) => locations[v] || v,
   },
   {

@@ -53,6 +53,10 @@ const rules = [
     next: `Publishers wait until more replicas are in sync. ${replicas(q, (c) => !c.running).length
       ? `Start ${replicas(q, (c) => !c.running).join(', ')}.` : 'They catch up automatically.'}`,
   },
+  (q) => q.state === 'paused' && {
+    id: 'paused', tone: 'warn', weight: 76, title: 'Deliveries are paused',
+    next: 'Consumers get nothing, while publishing, expiry and limits go on. Resume the queue on its page.',
+  },
   (q) => {
     const behind = replicas(q, (c) => c.running && !c.in_sync);
     return behind.length > 0 && q.state !== 'down' && {
@@ -91,7 +95,7 @@ const rules = [
   },
   (q) => {
     const growth = q.messages_ready_details?.rate ?? 0;
-    return growth > 0.5 && q.consumers > 0 && q.messages_ready > 100 && !stalled(q) && {
+    return growth > 0.5 && q.consumers > 0 && q.messages_ready > 100 && q.state !== 'paused' && !stalled(q) && {
       id: 'growing', blames: 'publishers', tone: 'warn', weight: 50 + scale(growth), title: `The backlog grows by ${rate(growth)}`,
       next: `Consumers take ${rate(speed(q, 'deliver_get'))} of ${rate(speed(q, 'publish'))}. Add consumers, raise their prefetch, or make them faster.`,
     };
@@ -121,7 +125,7 @@ const rules = [
     id: 'undecided', blames: 'publishers', tone: 'warn', weight: 66,
     title: `A prepared message has had no decision for ${duration(q.oldest_undecided_age)}`,
     next: `${setting(q, 'prepare-check-exchange') === undefined ? 'The queue has no check exchange, so it asks nobody. Set one, or publish the decision.'
-      : 'Nobody answers the queue’s questions. Check the application that consumes from the check exchange.'} The Messages page shows its ID.`,
+      : 'Nobody answers the queue’s questions. Check the application that consumes from the check exchange.'} The Messages page shows its ID, and can decide it.`,
   },
   (q) => {
     const ttl = limit(q, 'message-ttl');
@@ -142,7 +146,7 @@ export const kinds = {
   members: ['Replicas down', 'replica down'], full: ['Full queues', 'full'], 'full-bytes': ['Queues at their size limit', 'full'],
   nobody: ['Messages without consumers', 'no consumers'], growing: ['Growing backlogs', 'growing'], stuck: ['Consumers that acknowledge nothing', 'stuck'],
   held: ['Consumers that hold many messages', 'no acks'], loop: ['Redelivery loops', 'looping'], expiring: ['Messages that will expire unconsumed', 'expiring'],
-  undecided: ['Old undecided messages', 'undecided'],
+  undecided: ['Old undecided messages', 'undecided'], paused: ['Paused queues', 'paused'],
 };
 
 /**

@@ -44,6 +44,6 @@ export async function survey(vhost, pages, signal, onPage = () => {}) {
     if (page >= last) return state;
     if (!items.at(-1)?.messages) break;
   }
-  await look({ page: 1, sort: 'state' }); // crashed and down come first
+  await look({ page: 1, sort: 'state' }); // crashed, down, minority and paused come first
   return state;
 }

@@ -1,24 +1,21 @@
-/** The audit trail of one node. The search is stored in the URL. */
-import { html, useEffect } from '../core/dom.js';
-import { query } from '../core/api.js';
+/** The audit trails of all nodes as one list. The search is stored in the URL. */
+import { html, useEffect, useState, useMedia } from '../core/dom.js';
 import { usePoll } from '../core/poll.js';
 import { go, href, useRoute } from '../core/router.js';
-import { plural, time } from '../core/format.js';
-import { Page, Card, Badge, Empty, Loaded, Note } from '../ui/parts.js';
+import { count, plural, time } from '../core/format.js';
+import { readTrails } from '../domain/audit.js';
+import { Page, Badge, Empty, Fold, Loaded, Note } from '../ui/parts.js';
 import { Field, Form, Select, useForm } from '../ui/forms.js';
 import { useVhosts } from '../ui/choices.js';
 import { Table } from '../ui/table.js';
 
 /**
- * @typedef {{id: number, timestamp: number, action: string, outcome: 'done'|'refused', user: string, peer: string, via: string,
- *   vhost: string, object: string, detail: string, reason: string}} AuditRecord
- * @typedef {{node: string, problem: string|null, cursor: string|null, records: AuditRecord[]}} AuditPage
  * @typedef {Record<string,string>} Search the fields of the form; from and to are in the browser's time zone
  */
 
-const pageSize = 50;
 const blank = { text: '', user: '', action: '', vhost: '', outcome: '', from: '', to: '', node: '' };
-const actions = ['login', 'user', 'permission', 'vhost', 'policy', 'exchange', 'binding', 'queue', 'queue.delete', 'queue.purge', 'definitions', 'setting'];
+const actions = ['login', 'user', 'permission', 'vhost', 'policy', 'exchange', 'binding', 'queue', 'queue.delete', 'queue.purge',
+  'message', 'failover', 'definitions', 'setting'];
 
 /** @param {string} local from a datetime-local field @returns {number|string} ms since 1970, or the invalid text, which the node rejects */
 const moment = (local) => (local ? Date.parse(local) || local : '');
@@ -28,7 +25,7 @@ const clipped = (text) => html`<span class="clip medium" title=${text}>${text}</
 
 /** @type {import('../ui/table.js').Column[]} */
 const columns = [
-  { id: 'time', label: 'Time', cell: (r) => time(r.timestamp) },
+  { id: 'time', label: 'Time', cell: (r) => html`${time(r.timestamp)}${r.times > 1 && html`<span class="sub">${count(r.times)} times since ${time(r.since)}</span>`}` },
   { id: 'user', label: 'User', cell: (r) => (r.via === 'node' ? html`<span class="muted">the node</span>` : clipped(r.user)) },
   {
     id: 'action', label: 'Action',
@@ -37,13 +34,14 @@ const columns = [
   { id: 'vhost', label: 'Virtual host', cell: (r) => clipped(r.vhost) },
   { id: 'object', label: 'Object', cell: (r) => clipped(r.object) },
   { id: 'detail', label: 'Details', cell: (r) => clipped([r.reason, r.detail].filter(Boolean).join(' · ')) },
-  { id: 'peer', label: 'From', cell: (r) => r.peer && html`${r.peer} <span class="muted">${r.via}</span>` },
+  { id: 'peer', label: 'From', cell: (r) => html`${r.peer}<span class="sub">${r.peer && `${r.via}, `}${r.node}</span>` },
 ];
 
 /** @param {{search: Search, nodes: string[], again: () => void}} props nodes is empty on a single node */
 function Filters({ search, nodes, again }) {
   const [values, field, set] = useForm(search);
   const vhosts = useVhosts();
+  const wide = useMedia('(min-width: 48rem)');
   useEffect(() => set(search), [JSON.stringify(search)]);
   const find = async (/** @type {Search} */ next) => {
     set(next);
@@ -52,8 +50,8 @@ function Filters({ search, nodes, again }) {
   };
   const reset = html`<button type="button" class="btn" onClick=${() => find({ ...blank, node: search.node })}>Reset filters</button>`;
   return html`
-    <${Card}><span></span>
-      <${Form} label="Filters" button="Find records" send=${() => find(values)} extra=${reset}>
+    <${Fold} id=${wide ? 'audit.filters' : 'audit.filters.narrow'} title="Filters" open=${wide}>
+      <${Form} label="Find records" button="Find records" send=${() => find(values)} extra=${reset}>
         <${Field} label="Text in any field" value=${values.text} set=${field('text')} />
         <${Field} label="User" value=${values.user} set=${field('user')} />
         <${Field} label="Action" value=${values.action} set=${field('action')} list=${actions} />
@@ -62,30 +60,27 @@ function Filters({ search, nodes, again }) {
         <${Field} label="From" type="datetime-local" value=${values.from} set=${field('from')} />
         <${Field} label="Until" type="datetime-local" value=${values.to} set=${field('to')} />
         ${nodes.length > 0 && html`
-          <${Select} label="Node" value=${values.node} set=${(node) => find({ ...values, node })} options=${[['', 'this node'], ...nodes]} />`}
+          <${Select} label="Node" value=${values.node} set=${(node) => find({ ...values, node })} options=${[['', 'all nodes'], ...nodes]} />`}
       <//>
     <//>`;
 }
 
-/** @param {{page: AuditPage, search: Search, first: boolean}} props first: the page starts with the newest record */
-function Records({ page, search, first }) {
+/** @param {{page: import('../domain/audit.js').AuditPage, nodes: string[], search: Search, first: boolean}} props first: the page starts with the newest record */
+function Records({ page, nodes, search, first }) {
   return html`
-    ${page.problem && html`
-      <${Note} tone="warn" title="The audit file is unusable">
-        Records may be missing here, and new ones are kept in memory only. The node reported: “${page.problem}”
-      <//>`}
+    ${page.problems.length > 0 && html`<${Note} tone="warn" title="Records may be missing">${page.problems.join(' ')}<//>`}
     <section class="card" aria-label="Records">
       <div class="tools">
-        <h2>Recorded on ${page.node}</h2>
+        <h2>Recorded on ${nodes.length === 1 ? nodes[0] : plural(nodes.length, 'node')}</h2>
         <div class="side">
-          <span class="count" role="status">${plural(page.records.length, 'record')} on this page</span>
+          <span class="count" role="status">${plural(page.rows.length, 'record')} on this page</span>
           ${!first && html`<a class="btn small" href=${href(['audit'], search)}>Newest</a>`}
           ${page.cursor && html`<a class="btn small" href=${href(['audit'], { ...search, cursor: page.cursor })}>Older</a>`}
         </div>
       </div>
-      ${page.records.length === 0
+      ${page.rows.length === 0
     ? html`<${Empty} icon="search" title="No record matches">The trail has a fixed size, so its oldest records may be gone.<//>`
-    : html`<${Table} label="Audit records" columns=${columns} rows=${page.records} keyOf=${(r) => String(r.id)} />`}
+    : html`<${Table} label="Audit records" columns=${columns} rows=${page.rows} keyOf=${(r) => `${r.node} ${r.id}`} stacks />`}
     </section>`;
 }
 
@@ -94,17 +89,28 @@ export function Audit() {
   const { query: asked } = useRoute();
   /** @type {Search} */
   const search = Object.fromEntries(Object.keys(blank).map((key) => [key, asked[key] || '']));
-  // The page does not auto-refresh: a search may read the whole trail, and moving rows are hard to
-  // read.
-  const path = '/audit' + query({ ...search, from: moment(search.from), to: moment(search.to), cursor: asked.cursor, limit: pageSize });
-  const poll = usePoll(path, { once: true });
-  const names = usePoll('/nodes?columns=name', { once: true }).data?.map((n) => n.name) || [];
-  const nodes = names.length > 1 ? names : [];
-  const lead = 'Who changed what, and who was denied, newest first.'
-    + (nodes.length > 0 ? ' Each node records only its own requests, so check every node.' : '');
+  const all = usePoll('/nodes?columns=name,running', { once: true }).data || [];
+  const chosen = all.filter((n) => !search.node || n.name === search.node);
+  const nodes = chosen.filter((n) => n.running).map((n) => n.name);
+  const down = chosen.filter((n) => !n.running).map((n) => `${n.name} is down.`);
+  const poll = useTrails(all.length > 0 && nodes, { ...search, from: moment(search.from), to: moment(search.to) }, asked.cursor);
   return html`
-    <${Page} title="Audit trail" lead=${lead}>
-      <${Filters} search=${search} nodes=${nodes} again=${poll.again} />
-      <${Loaded} poll=${poll}>${(page) => html`<${Records} page=${page} search=${search} first=${!asked.cursor} />`}<//>
+    <${Page} title="Audit trail" lead="Who changed what, and who was denied, newest first.">
+      <${Filters} search=${search} nodes=${all.length > 1 ? all.map((n) => n.name) : []} again=${poll.again} />
+      <${Loaded} poll=${poll}>${(page) => html`
+        <${Records} page=${{ ...page, problems: [...down, ...page.problems] }} nodes=${nodes} search=${search} first=${!asked.cursor} />`}<//>
     <//>`;
+}
+
+// useTrails does not refresh by itself: a search may read whole trails, and moving rows are hard to read.
+function useTrails(nodes, search, cursor) {
+  const [state, set] = useState({ data: undefined, error: null, loading: true });
+  const [round, setRound] = useState(0);
+  useEffect(() => {
+    const abort = new AbortController();
+    const end = (result) => abort.signal.aborted || set({ ...result, loading: false });
+    if (nodes) readTrails(nodes, search, cursor, abort.signal).then((data) => end({ data, error: null }), (error) => end({ error }));
+    return () => abort.abort();
+  }, [JSON.stringify([nodes, search, cursor, round])]);
+  return { ...state, again: () => setRound((n) => n + 1) };
 }

@@ -11,6 +11,7 @@ import { Memory, Disk, NodeName } from '../ui/used.js';
 import { say } from '../ui/dialog.js';
 import { NodeNotes } from '../ui/alarms.js';
 import { useFindings } from '../ui/findings.js';
+import { Timeline } from '../ui/timeline.js';
 import { loss } from '../domain/cluster.js';
 import { NodeActions, RebalanceButton } from './node-actions.js';
 
@@ -23,6 +24,7 @@ export function Cluster() {
     <${Page} title="Cluster" lead="The nodes, and what depends on each of them."
       actions=${may.administer() && cluster.data?.clustered && html`<${RebalanceButton} />`}>
       ${may.monitor() && html`<${Loaded} poll=${cluster}>${(c) => html`<${Members} cluster=${c} nodes=${nodes.data || []} />`}<//>`}
+      <${Timeline} />
       ${name.data && html`<${Rename} current=${name.data.name} />`}
     <//>`;
 }
@@ -97,7 +99,7 @@ function Rename({ current }) {
     refresh();
   };
   return html`
-    <${Card} title="Change name" lead="Clients and tools show this name; nothing else depends on it.">
+    <${Card} title="Change name" lead="Clients and tools show this name. Federation names its upstream queues after it, and detects loops by it.">
       <${Form} send=${send} button="Change name" label="Change name" disabled=${f.name === current || f.name === ''}>
         <${Field} label="Name" value=${f.name} set=${on('name')} required />
       <//>

@@ -1,4 +1,4 @@
-/** Problems with queues and nodes, worst first, each with advice. */
+/** Problems with queues, links and nodes, worst first, each with advice. */
 import { html, useState } from '../core/dom.js';
 import { may } from '../core/session.js';
 import { usePoll } from '../core/poll.js';
@@ -8,6 +8,8 @@ import { Page, Card, Tile, Note, Loading, Empty, ErrorNote, Badge } from '../ui/
 import { Icon } from '../ui/icons.js';
 import { useFindings } from '../ui/findings.js';
 import { Unroutable, NodeNotes } from '../ui/alarms.js';
+import { Timeline } from '../ui/timeline.js';
+import { isShovel, nameOf, troubleOf } from '../domain/links.js';
 import { kinds } from '../domain/problems.js';
 import { useScope } from '../ui/shell.js';
 
@@ -17,11 +19,11 @@ const most = 200; // findings listed per kind when expanded
 /** The page. */
 export function Health() {
   const { several } = useScope();
-  const { queues: state, counts } = useFindings();
+  const { queues: state, links, counts } = useFindings();
   const nodes = usePoll(may.monitor() ? '/nodes' : null);
   const stats = usePoll('/overview?columns=message_stats').data?.message_stats;
   return html`
-    <${Page} title="Health" lead="Problems with queues and nodes, most urgent first, and how to fix them.">
+    <${Page} title="Health" lead="Problems with queues, links and nodes, most urgent first, and how to fix them.">
       <${NodeNotes} />
       ${(nodes.data || []).map((n) => html`<${FewFiles} key=${n.name} node=${n} />`)}
       <${Unroutable} stats=${stats} late />
@@ -34,13 +36,15 @@ export function Health() {
           <${Tile} value=${counts.warn} label="warnings" tone=${counts.warn ? 'warn' : ''} />
           <${Tile} value=${counts.info} label="notices" />
         </div>
-        ${state.found.length === 0 && html`
+        ${state.found.length + counts.bad + counts.warn === 0 && html`
           <${Card}><${Empty} icon="ok" title="All queues are healthy">Messages are being consumed, replicas are in sync, and no limit is reached.<//><//>`}
+        <${Links} links=${links} several=${several} />
         ${groups(state.found).map((g) => html`<${Group} key=${g.id} group=${g} several=${several} />`)}
         ${state.seen < state.total && html`
           <p class="muted">
             ${count(state.seen)} of ${count(state.total)} queues were checked: the longest, and those that are down. The others are empty or small.
           </p>`}`}
+      <${Timeline} />
     <//>`;
 }
 
@@ -85,6 +89,19 @@ const Finding = ({ queue: q, words, several }) => html`
     </div>
     ${q.messages > 0 && html`<a class="btn small" href=${messagesHref(q)}>Messages</a>`}
   </li>`;
+
+const Links = ({ links, several }) => links.length > 0 && html`
+  <section class="card findings bad" aria-label="Links that move no messages">
+    <header>
+      <${Icon} name="warn" /><h2 class="grow">Links that move no messages <span class="count">${count(links.length)}</span></h2>
+      <p>Their messages wait at the source. Check the address, the login and the other broker.</p>
+    </header>
+    <ul>${links.slice(0, few).map((l) => html`
+      <li><div class="grow">
+        <p>${isShovel(l) ? 'Shovel' : 'Federation of'} <a class="strong break" href="#/links">${nameOf(l)}</a> ${several && html`<${Badge}>${l.vhost}<//>`}</p>
+        <p class="muted small break">${troubleOf(l)}</p>
+      </div></li>`)}</ul>
+  </section>`;
 
 const FewFiles = ({ node: n }) => n.fd_used > n.fd_total * 0.9 && html`
   <${Note} tone="warn" title=${`${n.name} is running out of file descriptors`}>

@@ -9,14 +9,12 @@ import { Page, Card, Fold, Loaded, Empty, State, Note } from '../ui/parts.js';
 import { SmallTable } from '../ui/table.js';
 import { attempt, confirm } from '../ui/dialog.js';
 import { useScope } from '../ui/shell.js';
+import { isShovel, nameOf, troubleOf } from '../domain/links.js';
 import { AddShovel, AddUpstream } from './link-forms.js';
 
 const maxNotes = 10;
 const keyOf = (l) => JSON.stringify([l.kind, l.vhost, l.name, l.static && l.node]);
-const isShovel = (l) => l.kind === 'shovel';
-const nameOf = (l) => (isShovel(l) ? l.name : `${l.details.exchange ?? l.details.queue} from ${l.details.upstream}`);
 const stateOf = (l) => (l.blocked && l.state === 'running' ? 'blocked' : l.state);
-const troubleOf = (l) => (l.state === 'running' ? l.blocked : l.error);
 
 // withoutLogin hides the passwords in a URI, which are before the host and in the query.
 const withoutLogin = (uri) => String(uri).replace(/\/\/.*@/s, '//').replace(/\?.*/s, '');

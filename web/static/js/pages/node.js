@@ -98,6 +98,7 @@ function Charts({ id, title, node, charts, open = false }) {
     <//>`;
 }
 
+const totalNames = { erlang: 'in use', rss: 'resident' };
 const coloured = 8; // memory categories that get a colour
 
 function Memory({ name }) {
@@ -106,7 +107,7 @@ function Memory({ name }) {
   if (!memory || typeof memory !== 'object') return null;
   const rows = Object.entries(memory).filter(([k, v]) => typeof v === 'number' && v > 0 && k !== 'total').sort((a, b) => b[1] - a[1]);
   const sum = rows.reduce((all, [, v]) => all + v, 0) || 1;
-  const totals = typeof memory.total === 'object' ? Object.entries(memory.total).map(([k, v]) => `${bytes(v)} ${k}`) : [bytes(memory.total)];
+  const totals = typeof memory.total === 'object' ? Object.entries(memory.total).map(([k, v]) => `${bytes(v)} ${totalNames[k] || k}`) : [bytes(memory.total)];
   const colour = (i) => ({ background: `var(--chart-${i + 1})` });
   return html`
     <${Fold} id="node.memory" title="Memory details" side=${html`<button type="button" class="btn quiet small" onClick=${poll.again}>Refresh</button>`}>

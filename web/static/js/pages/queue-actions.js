@@ -1,16 +1,21 @@
-/** Actions on a whole queue: publish, change its arguments, purge and delete. */
+/** Actions on a whole queue: publish, pause, change its arguments, purge and delete. */
 import { html } from '../core/dom.js';
-import { at } from '../core/api.js';
+import { at, put } from '../core/api.js';
 import { del } from '../core/deletion.js';
 import { refresh } from '../core/poll.js';
 import { go, href } from '../core/router.js';
 import { plural } from '../core/format.js';
 import { setPref } from '../core/prefs.js';
 import { Menu } from '../ui/menu.js';
-import { ask, confirm } from '../ui/dialog.js';
+import { ask, attempt, confirm } from '../ui/dialog.js';
 import { ChangeArguments } from './queue-arguments.js';
 
 const where = (q) => at('queues', q.vhost, q.name);
+
+async function pause(q, paused) {
+  await attempt(() => put(`${where(q)}/${paused ? 'pause' : 'resume'}`), `Queue “${q.name}” ${paused ? 'paused' : 'resumed'}`);
+  refresh();
+}
 
 function purge(q) {
   return confirm({
@@ -41,6 +46,7 @@ function showPublish() {
 }
 
 const items = (q) => [
+  q.type !== 'stream' && q.state !== 'paused' && { label: 'Pause deliveries', run: () => pause(q, true) },
   { label: 'Change arguments', run: () => ask(ChangeArguments, { queue: q }) },
   q.type !== 'stream' && { label: 'Purge messages', danger: true, run: () => purge(q) },
   { label: 'Delete queue', danger: true, run: () => remove(q) },
@@ -48,4 +54,5 @@ const items = (q) => [
 
 /** The buttons in the header of a queue's page. @param {{queue: object}} props */
 export const QueueActions = ({ queue: q }) => html`
+  ${q.state === 'paused' && html`<button type="button" class="btn primary" onClick=${() => pause(q, false)}>Resume</button>`}
   <button type="button" class="btn" onClick=${showPublish}>Publish</button><${Menu} label="More actions" items=${items(q)} />`;

@@ -14,6 +14,7 @@ import { Transfers } from '../ui/transfers.js';
 import { useBrowse } from '../ui/browse.js';
 import { ask } from '../ui/dialog.js';
 import { TransferDialog } from './transfer-dialog.js';
+import { MessageActions, DeleteFound } from './message-actions.js';
 
 const typing = 350; // ms after the last keystroke before the search starts
 
@@ -31,19 +32,21 @@ export function QueueMessages({ vhost, name, query: q }) {
   const found = useBrowse(at('queues', vhost, name, 'browse'), { ...filter, order: q.order, state: q.state });
   const queue = poll.data;
   const matches = { ready: found.messages.filter((m) => m.state === 'ready').length, all: found.cursor === null && (q.state || 'ready') === 'ready' };
+  const target = may.operate() && { vhost, queue: name, changed: found.again };
+  const dead = found.messages.some((m) => m.properties?.headers?.['x-death']);
   const begin = (action) => ask(TransferDialog, { vhost, queue: name, action, filter, matches });
   return html`
     <${Page} title=${name} crumbs=${[['Messages', '#/messages'], [vhost, '#/messages']]} lead=${queue ? amounts(queue) : ' '}
       actions=${html`<a class="btn" href=${queueHref(vhost, name)}><${Icon} name="queues" />Queue details</a>
         ${may.operate() && html`<button type="button" class="btn" onClick=${() => begin('move')}><${Icon} name="exchanges" />Move or copy</button>
-        <button type="button" class="btn primary" onClick=${() => begin('redrive')}><${Icon} name="back" />Redrive</button>`}`}>
+        <button type="button" class=${dead ? 'btn primary' : 'btn'} onClick=${() => begin('redrive')}><${Icon} name="back" />Redrive</button>`}`}>
       <${Loaded} poll=${poll}>${() => html`
         <${Transfers} vhost=${vhost} queue=${name} ended=${found.again} />
         <section class="card" aria-label="Messages">
           <${Search} q=${q} />
-          <${Progress} found=${found} filter=${filter} />
+          <${Progress} found=${found} filter=${filter} target=${target} />
           ${found.error && html`<div class="pad"><${ErrorNote} error=${found.error} retry=${found.again} /></div>`}
-          <${Found} found=${found} queue=${name} filter=${filter} />
+          <${Found} found=${found} queue=${name} filter=${filter} target=${target} />
         </section>`}<//>
     <//>`;
 }
@@ -101,7 +104,7 @@ function Search({ q }) {
     </form>`;
 }
 
-function Progress({ found: s, filter }) {
+function Progress({ found: s, filter, target }) {
   const words = describe(filter);
   const searching = words && s.total > 0;
   return html`
@@ -110,6 +113,7 @@ function Progress({ found: s, filter }) {
         ${searching && html` <span class="muted">· ${count(Math.min(s.examined, s.total))} of ${count(s.total)} scanned</span>`}</span>
       ${s.running && searching && html`<${Meter} value=${s.examined} max=${s.total} label="Messages scanned" tone="ok" />`}
       <span class="grow"></span>
+      ${target && searching && !s.running && html`<${DeleteFound} target=${target} messages=${s.messages} />`}
       ${s.running && s.examined > 0
     ? html`<button type="button" class="btn quiet small" onClick=${s.stop}><${Icon} name="stop" />Stop</button>`
     : html`<button type="button" class="btn quiet small" onClick=${s.again} disabled=${s.running}><${Icon} name="refresh" />Refresh</button>`}
@@ -130,10 +134,11 @@ function Nothing({ found: s, filter }) {
 }
 
 // Found numbers the messages by their place in the list. A message's position is only an identifier, and may have 13 digits.
-function Found({ found: s, queue, filter }) {
+function Found({ found: s, queue, filter, target }) {
   if (s.messages.length === 0) return html`<${Nothing} found=${s} filter=${filter} />`;
   return html`
-    <${MessageList} messages=${s.messages} queue=${queue} idOf=${(m) => m.position} numberOf=${(m, i) => i + 1}>
+    <${MessageList} messages=${s.messages} queue=${queue} idOf=${(m) => m.position} numberOf=${(m, i) => i + 1}
+      actions=${(m) => target && html`<${MessageActions} target=${target} message=${m} />`}>
       ${s.cursor && html`
         <li class="row end pad">
           <button type="button" class="btn small" disabled=${s.running} onClick=${s.more}>${s.running ? 'Loading …' : 'More'}</button>

@@ -5,7 +5,7 @@ import { keyOf, say } from '../domain/keys.js';
 import { Badge } from './parts.js';
 
 const flags = [
-  ['durable', 'D', 'Durable: survives a restart'],
+  ['durable', 'Durable', 'Durable: survives a restart'],
   ['auto_delete', 'AD', 'Auto delete: deleted when no longer used'],
   ['internal', 'I', 'Internal: clients cannot publish to it'],
   ['exclusive', 'Excl', 'Exclusive: belongs to one connection'],

@@ -1,14 +1,14 @@
 /** A list of messages, with the selected one beside it or, on a narrow screen, below its row. */
 import { html, useState, useMedia } from '../core/dom.js';
-import { bytes, count, exchangeLabel } from '../core/format.js';
+import { bytes, count, exchangeLabel, time } from '../core/format.js';
 import { deathHistory } from '../domain/dead-letters.js';
 import { Message, MessageTags } from './message.js';
 
 /**
  * @param {{messages: object[], queue: string, idOf: (m: object) => *, numberOf: (m: object, i: number) => number,
- *   note?: (m: object) => string, children?: *}} props note gives a row's second line; children follow the last row
+ *   note?: (m: object) => string, actions?: (m: object) => *, children?: *}} props note gives a row's second line; children follow the last row
  */
-export function MessageList({ messages, queue, idOf, numberOf, note = origin, children }) {
+export function MessageList({ messages, queue, idOf, numberOf, note = origin, actions, children }) {
   const wide = useMedia('(min-width: 64rem)'); // a message fits beside the list
   const [chosen, choose] = useState(null);
   const open = messages.find((m) => idOf(m) === chosen) || (wide ? messages[0] : undefined);
@@ -27,17 +27,20 @@ export function MessageList({ messages, queue, idOf, numberOf, note = origin, ch
           <li key=${idOf(m)}>
             <${Row} message=${m} number=${numberOf(m, i)} note=${note(m)} open=${m === open} choose=${() => choose(!wide && m === open ? null : idOf(m))}
               onFocus=${wide ? () => choose(idOf(m)) : undefined} />
-            ${!wide && m === open && html`<${Message} message=${m} number=${numberOf(m, i)} here=${queue} />`}
+            ${!wide && m === open && html`<${Message} message=${m} number=${numberOf(m, i)} here=${queue} actions=${actions?.(m)} />`}
           </li>`)}
         ${children}
       </ul>
       ${wide && open && html`
-        <div class="found-one"><${Message} key=${idOf(open)} message=${open} number=${numberOf(open, messages.indexOf(open))} here=${queue} /></div>`}
+        <div class="found-one">
+          <${Message} key=${idOf(open)} message=${open} number=${numberOf(open, messages.indexOf(open))} here=${queue} actions=${actions?.(open)} />
+        </div>`}
     </div>`;
 }
 
-// origin summarises where a message came from.
+// origin summarises when a message is due, or where it came from.
 function origin(m) {
+  if (m.due_at) return `due ${time(m.due_at)}`;
   const last = deathHistory(m.properties?.headers).at(-1);
   if (last) return `${last.what} in ${last.queue}`;
   return [!m.unreadable && exchangeLabel(m.exchange), m.properties?.content_type].filter(Boolean).join(' · ');

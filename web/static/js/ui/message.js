@@ -28,18 +28,19 @@ const addressOf = (m) => [
 const told = ['x-death', 'x-redriven'];
 
 /**
- * @param {{message: object, number?: number|string, here?: string}} props a message from get or browse (management-api §11.2); here is the queue it is in
+ * @param {{message: object, number?: number|string, here?: string, actions?: *}} props a message from get or browse (management-api §11.2); here is the queue it is in
  */
-export function Message({ message: m, number, here }) {
+export function Message({ message: m, number, here, actions }) {
   const properties = Array.isArray(m.properties) ? {} : m.properties || {};
   const { headers = {}, ...rest } = properties;
   const shown = Object.entries(headers).filter(([k]) => !told.includes(k));
   return html`
-    <article class="message" aria-label=${number ? `Message ${number}` : 'Message'}>
+    <article class="message" aria-label=${number !== undefined ? `Message ${number}` : 'Message'}>
       <header class="row">
-        <h3 class="grow">Message${number && html` <span class="num">${typeof number === 'number' ? count(number) : number}</span>`}</h3>
+        <h3 class="grow">Message${number !== undefined && html` <span class="num">${typeof number === 'number' ? count(number) : number}</span>`}</h3>
         <span class="badges"><${MessageTags} message=${m} /><${Badge}>${bytes(m.payload_bytes)}<//></span>
       </header>
+      ${actions}
       ${m.unreadable ? html`
         <${Note} tone="bad" title="This message is damaged on disk">
           Its content cannot be read. It stays in the queue until it is purged, or a consumer reaches it.
