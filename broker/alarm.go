@@ -84,6 +84,7 @@ func (b *Broker) spaceChanged() {
 // to clients that wait for a confirm, which may not come until space is freed. During any alarm of this
 // node it calls relieve every second.
 func (b *Broker) watchSpace() {
+	var explained time.Time
 	for {
 		var again <-chan time.Time
 		if b.relieve() {
@@ -99,6 +100,10 @@ func (b *Broker) watchSpace() {
 		full := b.store.Full()
 		b.alarms.SetFull(full)
 		b.broadcastAlarms()
+		if b.OwnAlarms()&AlarmDisk != 0 && time.Since(explained) >= time.Minute {
+			explained = time.Now()
+			b.life.background.Go(b.logLargest)
+		}
 		for _, c := range b.connections() {
 			if !full {
 				c.post(c.notifyUnblocked)
@@ -168,9 +173,9 @@ func (c *conn) notifyBlocked(reason string) {
 	}
 }
 
-// notifyUnblocked sends connection.unblocked if the client was blocked and no alarm is on.
+// notifyUnblocked sends connection.unblocked if the client was blocked and no alarm or quota holds it.
 func (c *conn) notifyUnblocked() {
-	if _, _, on := c.b.alarms.Wait(); !on && c.flow.toldBlocked && c.state != closing {
+	if _, _, on := c.b.alarms.Wait(); !on && c.flow.toldBlocked && !c.metering.blocked.Load() && c.state != closing {
 		c.flow.toldBlocked = false
 		c.Send(0, &amqp.ConnectionUnblocked{})
 	}

@@ -17,11 +17,13 @@ import (
 	"amqpd/broker/internal/backup"
 	"amqpd/broker/internal/clientid"
 	"amqpd/broker/internal/defs"
+	"amqpd/broker/internal/diskuse"
 	"amqpd/broker/internal/event"
 	"amqpd/broker/internal/job"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/reaper"
 	"amqpd/broker/internal/retained"
+	"amqpd/broker/internal/tenant"
 	"amqpd/broker/internal/timer"
 	"amqpd/broker/internal/wire"
 	"amqpd/cluster/meta"
@@ -46,6 +48,7 @@ type Broker struct {
 
 	// Back-pressure and replies for clients.
 	alarms       alarms
+	tenants      *tenant.Quotas
 	waiters      waiters
 	outputBudget wire.Budget
 	replies      sync.Map // *replyConsumer by reply address
@@ -81,8 +84,9 @@ type Broker struct {
 	peers   peers
 	mirrors mirrors
 
-	stats    stats
-	watchers watchers
+	stats     stats
+	fileSizes diskuse.Files
+	watchers  watchers
 }
 
 // lifecycle holds what Stop needs to end the broker's goroutines in order.
@@ -151,6 +155,7 @@ func Open(o Options) (*Broker, error) {
 	b.events.init(b, event.Exchange)
 	b.mirrors.init(b)
 	b.runner = job.New(b.node, jobHost{b})
+	b.tenants = tenant.New(b.node, tenantHost{b})
 	b.definitions.agreement = localAgreement{b}
 	w := &b.workers
 	for _, w := range []*timer.Worker[*batch]{&w.coldLetters, &w.deletions, &w.emptying, &w.policies, &w.detached, &w.consumed, &w.abandoned, &b.syncWatch.worker} {
@@ -192,6 +197,7 @@ func Open(o Options) (*Broker, error) {
 	b.life.background.Go(b.watchConsumers)
 	b.life.background.Go(b.watchSpace)
 	b.life.background.Go(b.watchSpill)
+	b.life.background.Go(b.tenants.Run)
 	b.declareEventExchange() // first, because the definitions may bind to it
 	if err := b.loadDefinitions(); err != nil {
 		return nil, errors.Join(err, b.Stop(context.Background()))

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/diskuse"
 	"amqpd/broker/xdeath"
 	"amqpd/exchange"
 	"amqpd/internal/block"
@@ -50,6 +51,9 @@ func (ch *channel) publish(p *amqp.Publish, header, body []byte) error {
 	}
 	if err != nil {
 		return err
+	}
+	if c.metering.meter != nil {
+		c.chargeQuotas(1, len(body)+diskuse.HeaderBytes(len(header)))
 	}
 	m := batchMessage{
 		ch: ch, env: p.Envelope, header: header, body: body, ttl: tr.ttl, priority: tr.priority,

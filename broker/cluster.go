@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"amqpd/broker/internal/defs"
+	"amqpd/broker/internal/diskuse"
 	"amqpd/broker/internal/heal"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/seed"
@@ -234,6 +235,8 @@ func (b *Broker) serveNodes() {
 	b.backups.Serve()
 	b.table.Serve()
 	b.clients.Serve()
+	b.tenants.Serve()
+	diskuse.Serve(b.node, b.localDiskUse)
 	b.node.HandleShared(serviceRelay, b.serveRelay)
 	heal.Serve(b.node, healHost{b})
 	peer.Answer(b.node, serviceMoveLeaders, moveLeadersTimeout, b.moveLeaders)

@@ -63,6 +63,7 @@ type conn struct {
 	targets   publishTargets
 	remote    remoteState
 	exclusive exclusiveQueues
+	metering  metering
 	table     protocol.Table // nil unless its protocol has asked for it
 	streams   *streamSession // nil unless its protocol works on streams directly
 	named     *namedClient   // nil unless its protocol has client IDs; set under out.Mu
@@ -273,6 +274,7 @@ func (c *conn) process(input []byte) error {
 	c.in.HoldBuffer()
 	p, err := c.decode(input)
 	c.noteUnfinished(p.Held)
+	c.metering.meter.Settle()
 	c.endBatch()
 	if err != nil {
 		return err

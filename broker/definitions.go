@@ -213,6 +213,7 @@ func (b *Broker) follow(owner *conn, command meta.Command, result *meta.Result, 
 	b.relocateAll(t, result.Placed) // after add, because new replicas need their policies
 	b.streams.follow(result, command == nil)
 	b.runner.Follow(result, command == nil)
+	b.tenants.Follow(result)
 	if _, expires := command.(meta.ExpireNode); expires || len(result.Nodes) > 0 {
 		// A node that is down may only be suspended, in which case its sockets stay open.
 		b.peers.forwarders.disconnectDown(b.state.View())

@@ -7,6 +7,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/defs"
+	"amqpd/broker/internal/diskuse"
 	"amqpd/broker/internal/handling"
 	"amqpd/broker/internal/match"
 	"amqpd/broker/internal/timer"
@@ -165,8 +166,10 @@ type localQueue struct {
 	appliedPolicies appliedPolicies // guarded by mu
 	usage           usage           // guarded by mu
 
-	change   changeLink
-	reported *QueueCounts // guarded by mu: counts already added to the totals, or nil
+	change      changeLink
+	reported    *QueueCounts     // guarded by mu: counts already added to the totals, or nil
+	stored      atomic.Int64     // see reportStored
+	headerBytes *diskuse.Headers // guarded by mu
 	// deadLettered counts the messages that this queue dead-lettered, by reason. Guarded by mu.
 	deadLettered [queue.Reasons]uint64
 	head         head // guarded by mu: cached timestamp of the first message
@@ -288,6 +291,7 @@ func (q *localQueue) publishOne(t *batch, m *batchMessage) {
 // offer gives m to the state machine and records the outcome. as has what m's headers ask for, and is
 // completed here. REQUIRES mu.
 func (q *localQueue) offer(t *batch, m *batchMessage, as *queue.Message) {
+	q.headerBytes = q.headerBytes.With(len(m.header))
 	as.Pos, as.TTL, as.Size, as.Priority, as.Persistent = m.pos, m.ttl, uint32(len(m.body)), m.priority, q.persists(m)
 	as.Elsewhere, as.Redelivered, as.Restored, as.Deliveries = m.keptBySender, m.redelivered, m.restored, m.deliveries
 	if !as.Persistent && m.pos != 0 && !m.pos.Transient() && q.leader == nil && (!q.durable || as.Key == store.Key{}) {
@@ -484,6 +488,7 @@ func (q *localQueue) remove(t *batch) (ready int, consumers []*consumer) {
 	q.dropRepairs()
 	q.dropCold()
 	q.reportLocked()
+	q.reportStored(0)
 	q.b.stats.changes.forget(q)
 	q.gone = true
 	q.b.timers.Cancel(&q.timer)

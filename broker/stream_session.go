@@ -319,6 +319,9 @@ func (p *streamPublisher) Publish(entries []byte, filtered bool) error {
 	if p.name != "" {
 		p.stamps[0] = p.chain.next(highest)
 	}
+	if ch.c.metering.meter != nil {
+		ch.c.chargeQuotas(int(messages), len(entries))
+	}
 	ch.confirms.published++
 	p.published.Add(uint64(messages))
 	ch.c.b.streams.counters.published.Add(uint64(messages))

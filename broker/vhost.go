@@ -35,6 +35,7 @@ type vhost struct {
 	histories map[string]*history // guarded by historyMu; by exchange
 
 	ledger    ledger
+	stored    storedTotals
 	exchanges exchangeCounters
 	traced    atomic.Bool // see tracing
 }

@@ -209,6 +209,8 @@ func (c *conn) flowState() (state, by string) {
 	switch {
 	case c.life.ending.Load():
 		return "closing", by
+	case c.metering.blocked.Load():
+		return "blocked", by
 	case c.b.alarms.Active() != 0:
 		if c.flow.blocked.Load() && by == "resource" {
 			return "blocked", by

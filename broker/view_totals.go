@@ -104,6 +104,9 @@ type Totals struct {
 
 	ReceivedPackets, SentPackets uint64 // socket reads and writes, including closed connections
 	PublishedConfirm             uint64 // the part of Publish in confirm mode
+
+	// StoredBytes is what counts against max-stored-bytes. Only a virtual host has it.
+	StoredBytes int64 `json:",omitempty"`
 }
 
 // Messages returns the number of messages in all queues.
@@ -140,6 +143,7 @@ func (b *Broker) VhostTotals(name string, fresh bool) (Totals, bool) {
 	}
 	t := v.ledger.read()
 	t.Queues = b.state.View().QueueCount(name)
+	t.StoredBytes = v.diskUse(nil).Bytes()
 	return t, true
 }
 
@@ -170,6 +174,7 @@ func (t *Totals) Add(d *Totals) {
 	t.Received, t.Sent = t.Received+d.Received, t.Sent+d.Sent
 	t.ReceivedPackets, t.SentPackets = t.ReceivedPackets+d.ReceivedPackets, t.SentPackets+d.SentPackets
 	t.PublishedConfirm += d.PublishedConfirm
+	t.StoredBytes += d.StoredBytes
 }
 
 // totalsCursor is the state that updateTotals keeps between runs.
@@ -179,8 +184,8 @@ type totalsCursor struct {
 	queues []*localQueue // scratch space
 }
 
-// updateTotals adds the latest deltas of all changed queues and all connections to the ledgers.
-func (b *Broker) updateTotals() {
+// updateQueueTotals adds the latest deltas of all changed queues to the ledgers.
+func (b *Broker) updateQueueTotals() {
 	s := &b.stats.totalsCursor
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -193,6 +198,13 @@ func (b *Broker) updateTotals() {
 		q.mu.Unlock()
 		s.queues[i] = nil
 	}
+}
+
+// updateTotals is updateQueueTotals for queues and connections.
+func (b *Broker) updateTotals() {
+	b.updateQueueTotals()
+	b.stats.totalsCursor.mu.Lock()
+	defer b.stats.totalsCursor.mu.Unlock()
 	live := map[*vhost]*Totals{}
 	for _, c := range b.connections() {
 		if v, channels := c.report(); v != nil {
@@ -372,6 +384,7 @@ func (q *localQueue) reportLocked() {
 	for why, n := range q.deadLettered { // kinds.noteDeadLetters has already counted these
 		*now.deaths(queue.Reason(why)) -= n
 	}
+	q.reportStored(q.storedBytes(&now))
 	was := q.reported
 	d := Totals{
 		Ready: int64(now.Ready - was.Ready), Unacked: int64(now.Unacked - was.Unacked),

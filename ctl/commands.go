@@ -115,6 +115,7 @@ var groups = []struct {
 		{in: both, use: "list_channels [--no-table-headers] [<column> ...]", minArgs: 0, maxArgs: anyNumber, run: listChannels, doc: "List open channels"},
 		{in: both, use: "list_connections [--no-table-headers] [<column> ...]", timed: true, minArgs: 0, maxArgs: anyNumber, run: listConnections, doc: "List open connections"},
 		{in: both, use: "list_consumers [--vhost <vhost>] [--no-table-headers] [<column> ...]", timed: true, minArgs: 0, maxArgs: anyNumber, run: listConsumers, doc: "List the consumers of a virtual host"},
+		{in: both, use: "list_disk_use [--no-table-headers] [queues | vhosts | nodes]", timed: true, minArgs: 0, maxArgs: 1, run: listDiskUse, doc: "List what stores the most, in all virtual hosts"},
 		{in: both, use: "list_exchanges [--vhost <vhost>] [--no-table-headers] [<column> ...]", timed: true, minArgs: 0, maxArgs: anyNumber, run: listExchanges, doc: "List the exchanges of a virtual host"},
 		{in: both, use: "list_queues [--vhost <vhost>] [--online] [--offline] [--local] [--no-table-headers] [<column>, ...]", timed: true, minArgs: 0, maxArgs: anyNumber, run: listQueues, doc: "List the queues of a virtual host"},
 		{in: both, use: "list_unresponsive_queues [--local] [--queue-timeout <milliseconds>] [<column> ...] [--no-table-headers]", timed: true, minArgs: 0, maxArgs: anyNumber, run: listUnresponsiveQueues, doc: "List unresponsive queues; always empty"},

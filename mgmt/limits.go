@@ -49,7 +49,11 @@ func putVhostLimit(c *call) error {
 		return unescaped(err)
 	}
 	n, _ := policy.Normalise(raw[c.path("name")]).(int64)
-	return c.done(c.applyIf(c.requireVhost, meta.PutVhostLimit{Vhost: c.path("vhost"), Limit: meta.Limit{Name: c.path("name"), Value: n}}))
+	limit := meta.Limit{Name: c.path("name"), Value: n}
+	if err := c.s.broker.CheckLimit(limit); err != nil {
+		return badRequest("%v", err)
+	}
+	return c.done(c.applyIf(c.requireVhost, meta.PutVhostLimit{Vhost: c.path("vhost"), Limit: limit}))
 }
 
 // requireVhost fails if the path's virtual host does not exist.
@@ -129,7 +133,11 @@ func putUserLimit(c *call) error {
 		return err
 	}
 	n, _ := policy.Normalise(raw[c.path("name")]).(int64)
-	return c.done(c.applyIf(c.requireUser, meta.PutUserLimit{User: c.path("user"), Limit: meta.Limit{Name: c.path("name"), Value: n}}))
+	limit := meta.Limit{Name: c.path("name"), Value: n}
+	if err := c.s.broker.CheckLimit(limit); err != nil {
+		return badRequest("%v", err)
+	}
+	return c.done(c.applyIf(c.requireUser, meta.PutUserLimit{User: c.path("user"), Limit: limit}))
 }
 
 // deleteUserLimit handles DELETE /api/user-limits/{user}/{name}. The name "all" clears every limit.

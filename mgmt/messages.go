@@ -1,18 +1,23 @@
 package mgmt
 
 import (
+	"context"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"math"
 	"net/http"
 	"strconv"
+	"time"
 
 	"amqpd/amqp"
 	"amqpd/broker"
 	"amqpd/mgmt/internal/shape"
 	"amqpd/policy"
 )
+
+// quotaTimeout is how long a publish waits for max-publish-rate.
+const quotaTimeout = 5 * time.Second
 
 // postPublish handles POST /api/exchanges/{vhost}/{exchange}/publish
 // (management-api §11.1).
@@ -41,6 +46,11 @@ func postPublish(c *call) error {
 	}
 	if msg.Properties, err = messageProperties(b["properties"]); err != nil {
 		return err
+	}
+	ctx, cancel := context.WithTimeout(c.r.Context(), quotaTimeout)
+	defer cancel()
+	if err := a.AwaitQuotas(ctx, len(msg.Body)); err != nil {
+		return &apiError{http.StatusTooManyRequests, "quota", str(err.Error())}
 	}
 	p, err := a.Publish(msg)
 	switch {

@@ -68,9 +68,11 @@ var routes = []route{
 	{"POST", "/api/vhosts/{vhost}/start/{node}", administrator, anyOut, startVhost, "Start a virtual host on a node"},
 	{"GET", "/api/vhosts/{vhost}/permissions", administrator, live | listOut, vhostPermissions, "All permissions in a virtual host"},
 	{"GET", "/api/vhosts/{vhost}/topic-permissions", administrator, live | listOut, vhostTopicPermissions, "All topic permissions in a virtual host"},
+	{"GET", "/api/disk-use", vhostOrMonitor, 0, getDiskUse, "Stored bytes and quotas by virtual host, the 100 largest queues, and each node's files; not in RabbitMQ"},
+	{"GET", "/api/disk-use/{vhost}", vhostOrMonitor, 0, getDiskUse, "Disk use of one virtual host; not in RabbitMQ"},
 	{"GET", "/api/vhost-limits", vhostOrMonitor, live | listOut, vhostLimits, "The limits of all virtual hosts"},
 	{"GET", "/api/vhost-limits/{vhost}", vhostOrMonitor, live | listOut, vhostLimits, "The limits of one virtual host"},
-	{"PUT", "/api/vhost-limits/{vhost}/{name}", administrator, jsonIn | anyOut, putVhostLimit, "Set max-connections or max-queues: {\"value\":100}"},
+	{"PUT", "/api/vhost-limits/{vhost}/{name}", administrator, jsonIn | anyOut, putVhostLimit, "Set max-connections, max-queues, max-stored-bytes or max-publish-rate: {\"value\":100}"},
 	{"DELETE", "/api/vhost-limits/{vhost}/{name}", administrator, anyOut, deleteVhostLimit, "Clear a limit of a virtual host"},
 
 	// Shovels and other links (links.go, federation.go).
@@ -98,7 +100,7 @@ var routes = []route{
 	{"GET", "/api/users/{user}/topic-permissions", administrator, live | listOut, userTopicPermissions, "All topic permissions of a user"},
 	{"GET", "/api/user-limits", anyLogin, live | listOut, userLimits, "The limits of all users"},
 	{"GET", "/api/user-limits/{user}", anyLogin, live | listOut, userLimits, "The limits of one user"},
-	{"PUT", "/api/user-limits/{user}/{name}", administrator, jsonIn | anyOut, putUserLimit, "Set max-connections or max-channels: {\"value\":100}"},
+	{"PUT", "/api/user-limits/{user}/{name}", administrator, jsonIn | anyOut, putUserLimit, "Set max-connections, max-channels or max-publish-rate: {\"value\":100}"},
 	{"DELETE", "/api/user-limits/{user}/{name}", administrator, anyOut, deleteUserLimit, "Clear a limit of a user; the name all clears every one"},
 	{"GET", "/api/permissions", administrator, live | listOut, permissions, "All permissions"},
 	{"GET", "/api/permissions/{vhost}/{user}", administrator, live, permission, "A user's permissions in a virtual host"},

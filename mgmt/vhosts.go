@@ -55,6 +55,7 @@ var vhostShape = append(shape.Of[*vhostRow]{
 	}},
 	{"protected_from_deletion", func(v *vhostRow) value { return boolean(v.Protected) }},
 	{"tracing", func(v *vhostRow) value { return boolean(v.Tracing) }},
+	{"stored_bytes", func(v *vhostRow) value { return integer(v.totals.StoredBytes) }},
 	{"cluster_state", func(v *vhostRow) value { return v.clusterState() }},
 }, vhostMetrics...)
 

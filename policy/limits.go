@@ -24,8 +24,11 @@ type Limit struct {
 var Limits = []Limit{
 	{VhostLimits, "max-connections", "Maximum number of open connections to the virtual host."},
 	{VhostLimits, "max-queues", "Maximum number of queues in the virtual host."},
+	{VhostLimits, "max-stored-bytes", "Size of the virtual host's messages at which its publishers are blocked."},
+	{VhostLimits, "max-publish-rate", "Messages a second to which the virtual host's publishers are slowed."},
 	{UserLimits, "max-connections", "Maximum number of connections that the user may have open."},
 	{UserLimits, "max-channels", "Maximum number of channels that the user may have open, across all connections."},
+	{UserLimits, "max-publish-rate", "Messages a second to which the user's publishers are slowed, across all connections."},
 }
 
 // ValidateLimits checks a set of limits decoded from JSON. The error is an *InvalidError.

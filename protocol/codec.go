@@ -134,3 +134,10 @@ type Confirm struct {
 	// Overtakes means that an earlier publish has no outcome yet, because it waits for another node.
 	Overtakes bool
 }
+
+// Readmitter is a Codec whose client can be held between two messages of one Decode. Without it, quotas act only
+// between reads.
+type Readmitter interface {
+	// Readmit makes the codec call [Conn.Admit] again before its next publish. The broker calls it during a publish.
+	Readmit()
+}

@@ -64,7 +64,7 @@ type Conn interface {
 	// HasQueue reports whether this node knows a queue of the virtual host. It checks no permission and does not wait.
 	HasQueue(name []byte) bool
 
-	// Admit blocks while the node takes no publishes: during an alarm, or while it catches up with
+	// Admit blocks while the node takes no publishes: during an alarm, over a quota, or while it catches up with
 	// its cluster. Call it before the first publish of each Decode. The connection or a channel may
 	// have been closed by the time it returns.
 	Admit() error

@@ -16,6 +16,9 @@ const (
 	MaxConnections = "max-connections" // for a virtual host or a user
 	MaxQueues      = "max-queues"      // for a virtual host; enforced by this package
 	MaxChannels    = "max-channels"    // for a user
+
+	MaxStoredBytes = "max-stored-bytes" // for a virtual host
+	MaxPublishRate = "max-publish-rate" // for a virtual host or a user; messages a second
 )
 
 // PutVhostLimit sets one limit of a virtual host, or fails with ErrNotFound. Lowering max-queues below

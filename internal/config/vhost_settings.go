@@ -15,7 +15,9 @@ var vhostRows = []setting{
 		changes: immediately,
 		doc:     "limits for new virtual hosts, taken from the first rule whose pattern matches the name, in JSON: `[{\"pattern\":\"^test\",\"max-connections\":10,\"max-queues\":100}]`",
 		rabbit: rabbitKeys{
-			keys: "default_limits.vhosts.$id.pattern default_limits.vhosts.$id.max_connections default_limits.vhosts.$id.max_queues", text: rabbitconf.VhostLimitsOf,
+			keys: "default_limits.vhosts.$id.pattern default_limits.vhosts.$id.max_connections default_limits.vhosts.$id.max_queues " +
+				"default_limits.vhosts.$id.max_stored_bytes default_limits.vhosts.$id.max_publish_rate",
+			text: rabbitconf.VhostLimitsOf,
 		},
 		set: into(func(c *Config) *[]broker.VhostLimits { return &c.vhostLimits }, parse.VhostLimits),
 	},

@@ -58,3 +58,6 @@ func (c *conn) keepPartial() (size, expected int) {
 	}
 	return size, expected
 }
+
+// Readmit implements protocol.Readmitter.
+func (c *conn) Readmit() { c.admitted = false }

@@ -216,3 +216,6 @@ func (c *conn) release(r *reader) error {
 	c.replies = c.appendAck(c.replies, typePubcomp, id, why)
 	return nil
 }
+
+// Readmit implements protocol.Readmitter.
+func (c *conn) Readmit() { c.in.admitted = false }

@@ -270,3 +270,6 @@ func (c *codec) CloseChannel(_ uint16, e *amqp.Error) {
 	c.broker.Log().Warn("closing STOMP connection", "error", e)
 	c.Close(e)
 }
+
+// Readmit implements protocol.Readmitter.
+func (c *codec) Readmit() { c.work.admitted = false }

@@ -147,6 +147,9 @@ func (c *codec) commitMessages(tx *transaction) (err error) {
 	}
 	p := &c.work.publish
 	for i, m := range tx.messages {
+		if err := c.admit(); err != nil {
+			return err
+		}
 		p.Envelope, tx.messages[i] = m.envelope, txMessage{} // the broker makes its own copy
 		p.Exchange, p.RoutingKey, _ = amqp.SplitEnvelope(m.envelope)
 		if err := c.unlessClosed(c.committer.Publish(p, m.header, m.body)); err != nil {

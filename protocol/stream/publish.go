@@ -194,3 +194,6 @@ func (c *conn) AppendConfirm(b []byte, channel uint16, confirm protocol.Confirm)
 	c.unconfirmed += p.unconfirmed.size()
 	return out.end()
 }
+
+// Readmit implements protocol.Readmitter.
+func (c *conn) Readmit() { c.admitted = false }

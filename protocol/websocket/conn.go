@@ -142,6 +142,13 @@ func (c *codec) End() {
 	}
 }
 
+// Readmit implements protocol.Readmitter.
+func (c *codec) Readmit() {
+	if r, is := c.inner.(protocol.Readmitter); is {
+		r.Readmit()
+	}
+}
+
 // innerConn is the inner codec's view of the connection.
 type innerConn struct {
 	protocol.Conn

@@ -35,7 +35,7 @@ func TestHostileNames(t *testing.T) {
 		}
 	}
 	p := n.asGuest()
-	for _, page := range []string{"queues", "exchanges", "connections", "channels", "users", "vhosts", "policies", "limits", "definitions", "health", "topology", "messages"} {
+	for _, page := range []string{"queues", "exchanges", "connections", "channels", "users", "vhosts", "policies", "limits", "usage", "definitions", "health", "topology", "messages"} {
 		p.visit(page)
 		p.staysText(page)
 	}

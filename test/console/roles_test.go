@@ -19,7 +19,7 @@ func TestMonitoringUser(t *testing.T) {
 	n.Channel()
 	p := n.loggedIn("mona", "pw")
 	for _, segments := range [][]string{
-		{""}, {"queues"}, {"queues", "/", "seen"}, {"exchanges"}, {"exchanges", "/", "amq.topic"}, {"connections"}, {"policies"}, {"operator-policies"}, {"limits"}, {"links"}, {"messages"},
+		{""}, {"queues"}, {"queues", "/", "seen"}, {"exchanges"}, {"exchanges", "/", "amq.topic"}, {"connections"}, {"policies"}, {"operator-policies"}, {"limits"}, {"usage"}, {"links"}, {"messages"},
 		{"messages", "/", "seen"}, {"health"}, {"topology"}, {"admin"}, {"cluster"}, {"nodes", n.name()},
 	} {
 		p.visit(segments...)

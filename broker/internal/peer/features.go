@@ -31,6 +31,7 @@ const (
 	FeatureDelayQueues  // replicas for delayed exchanges
 	FeatureForwardTimes // forwarded messages say how long they have waited
 	FeaturePause        // paused queues
+	FeatureQuotas       // max-stored-bytes, max-publish-rate, and reports of disk use
 )
 
 // SharedSessions is the name of FeatureSharedSessions.
@@ -54,6 +55,7 @@ var featureNames = [...]string{
 	FeatureDelayQueues:    "delay-queues",
 	FeatureForwardTimes:   "forward-times",
 	FeaturePause:          "pause",
+	FeatureQuotas:         "quotas",
 }
 
 // Enabled reports whether every member of the cluster has f.

@@ -102,3 +102,14 @@ func (x *Table) Memory(kind Kind) (sum int64) {
 	}
 	return sum
 }
+
+// Share returns the bytes of a virtual host's retained messages on the first node that is up and has the table, and
+// 0 on the others, so that a sum over nodes counts them once.
+func (x *Table) Share(v Vhost) int64 {
+	for n := range x.node.View().Nodes() {
+		if n.Alive && !n.Witness && n.ID < x.node.ID() && !x.node.Single() {
+			return 0
+		}
+	}
+	return x.entries.Usage(v.scope(KindMessage)).Bytes
+}

@@ -36,6 +36,8 @@ func VhostLimits(text string) (all []broker.VhostLimits, err error) {
 		Pattern     string
 		Connections *int64 `json:"max-connections"`
 		Queues      *int64 `json:"max-queues"`
+		StoredBytes *int64 `json:"max-stored-bytes"`
+		PublishRate *int64 `json:"max-publish-rate"`
 	}
 	if !decodeRules(text, &rules) {
 		return nil, errors.New(`is not a list of rules such as [{"pattern":"^test","max-connections":10,"max-queues":100}]`)
@@ -50,6 +52,12 @@ func VhostLimits(text string) (all []broker.VhostLimits, err error) {
 		}
 		if r.Queues != nil {
 			rule.Limits = append(rule.Limits, meta.Limit{Name: meta.MaxQueues, Value: *r.Queues})
+		}
+		if r.StoredBytes != nil {
+			rule.Limits = append(rule.Limits, meta.Limit{Name: meta.MaxStoredBytes, Value: *r.StoredBytes})
+		}
+		if r.PublishRate != nil {
+			rule.Limits = append(rule.Limits, meta.Limit{Name: meta.MaxPublishRate, Value: *r.PublishRate})
 		}
 		all = append(all, rule)
 	}

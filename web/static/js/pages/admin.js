@@ -14,7 +14,7 @@ const parts = [
   ],
   ['operator-policies', 'Manage operator policies', 'Limits that the operator enforces on queues, regardless of their own settings.', () => true],
   ['links', 'Manage links', 'Shovels and federation, which move messages between brokers.', () => may.monitor() || may.makePolicies()],
-  ['limits', 'Manage limits', 'The maximum number of connections, channels and queues.', () => true],
+  ['limits', 'Manage limits', 'The maximum number of connections, channels and queues, and quotas for size and rate.', () => true],
   ['definitions', 'Export and import definitions', 'Everything except messages in one file, for backups, migration or comparison.', () => may.administer()],
   ['audit', 'Search the audit trail', 'Who changed what, and who was denied.', () => may.administer()],
   ['feature-flags', 'See feature flags', 'The features of this version, and which are enabled.', () => may.administer()],

@@ -31,6 +31,7 @@ export function ExchangePage({ vhost, name }) {
     title: `Delete the exchange “${title}”?`, action: 'Delete exchange',
     lost: [
       `the exchange in the virtual host “${vhost}”`, plural((from.data?.length || 0) + (to.data?.length || 0), 'binding'),
+      ...(x?.messages_delayed ? [plural(x.messages_delayed, 'delayed message')] : []),
       'publishers that use it get an error and their channel is closed',
     ],
     run: () => del(path), said: `Exchange “${title}” deleted`, next: () => go(href(['exchanges'])),
@@ -71,6 +72,7 @@ function Details({ exchange: x }) {
       ${words[x.type] && html`<p class="prose">A ${x.type} exchange ${words[x.type]}.</p>`}
       <${Facts} items=${[
     ['Type', x.type],
+    ['Delayed', x.messages_delayed !== undefined && plural(x.messages_delayed, 'message')],
     ['Durable', x.durable ? 'yes: it survives a restart' : 'no'],
     ['Auto delete', x.auto_delete ? 'yes: deleted with its last binding' : 'no'],
     ['Internal', x.internal && 'yes: only other exchanges publish to it'],

@@ -9,6 +9,7 @@ import { Icon } from '../ui/icons.js';
 import { useFindings } from '../ui/findings.js';
 import { Unroutable, NodeNotes } from '../ui/alarms.js';
 import { Timeline } from '../ui/timeline.js';
+import { UsageNotes } from '../ui/usage.js';
 import { isShovel, nameOf, troubleOf } from '../domain/links.js';
 import { kinds } from '../domain/problems.js';
 import { useScope } from '../ui/shell.js';
@@ -19,11 +20,12 @@ const most = 200; // findings listed per kind when expanded
 /** The page. */
 export function Health() {
   const { several } = useScope();
-  const { queues: state, links, counts } = useFindings();
+  const { queues: state, links, usage, counts } = useFindings();
   const nodes = usePoll(may.monitor() ? '/nodes' : null);
   const stats = usePoll('/overview?columns=message_stats').data?.message_stats;
   return html`
     <${Page} title="Health" lead="Problems with queues, links and nodes, most urgent first, and how to fix them.">
+      <${UsageNotes} usage=${usage} />
       <${NodeNotes} />
       ${(nodes.data || []).map((n) => html`<${FewFiles} key=${n.name} node=${n} />`)}
       <${Unroutable} stats=${stats} late />

@@ -11,16 +11,18 @@ import { Form, Field, Select, useForm } from '../ui/forms.js';
 import { confirm, say } from '../ui/dialog.js';
 import { useVhosts } from '../ui/choices.js';
 
+const publishRate = ['max-publish-rate', 'Messages a second'];
 const kinds = {
   vhost: {
-    title: 'Virtual host limits', label: 'Virtual host', path: 'vhost-limits', names: [['max-connections', 'Connections'], ['max-queues', 'Queues']],
+    title: 'Virtual host limits', label: 'Virtual host', path: 'vhost-limits',
+    names: [['max-connections', 'Connections'], ['max-queues', 'Queues'], ['max-stored-bytes', 'Stored bytes'], publishRate],
   },
-  user: { title: 'User limits', label: 'User', path: 'user-limits', names: [['max-connections', 'Connections'], ['max-channels', 'Channels']] },
+  user: { title: 'User limits', label: 'User', path: 'user-limits', names: [['max-connections', 'Connections'], ['max-channels', 'Channels'], publishRate] },
 };
 
 /** The page. */
 export const Limits = () => html`
-  <${Page} title="Limits" lead="How much a virtual host or a user may use. Existing objects over a limit stay; new ones are refused.">
+  <${Page} title="Limits" lead="How much a virtual host or a user may use. Existing objects over a limit stay; new ones are refused. Publishers wait.">
     <div class="grid two"><${Kind} kind="vhost" /><${Kind} kind="user" /></div>
   <//>`;
 

@@ -16,6 +16,7 @@ import { reset } from '../ui/reset.js';
 import { useScope } from '../ui/shell.js';
 import { Unroutable } from '../ui/alarms.js';
 import { useFindings } from '../ui/findings.js';
+import { UsageNotes, InDelayedExchanges } from '../ui/usage.js';
 import { HealthLink } from './health-link.js';
 
 /** The page. */
@@ -55,6 +56,7 @@ function Totals({ overview: o }) {
       <div class="counts">${objects.map(([one, to]) => html`
         <${to ? 'a' : 'div'} key=${one} href=${to}><b>${count(t[`${one}s`])}</b> ${t[`${one}s`] === 1 ? one : `${one}s`}<//>`)}</div>
       <${Uncounted} />
+      <${InDelayedExchanges} usage=${useFindings().usage} />
     </div>`;
 }
 
@@ -74,6 +76,7 @@ function Warnings({ overview: o }) {
     ? html`restart it <a href=${href(['vhosts', vhost])}>on its page</a>.`
     : 'an administrator can restart it.'}
       <//>`)}
+    <${UsageNotes} usage=${useFindings().usage} />
     ${o.disable_stats && html`<${Note} tone="warn" title="Statistics are off">The node does not collect them, so rates and charts stay empty.<//>`}
     ${o.rates_mode === 'none' && html`<${Note} tone="warn" title="Message rates are off">The node collects counts but no rates.<//>`}
     ${o.statistics_db_event_queue > 1000 && html`

@@ -4,7 +4,7 @@ import { at, query, post, request } from '../core/api.js';
 import { del } from '../core/deletion.js';
 import { usePoll, refresh } from '../core/poll.js';
 import { go, href } from '../core/router.js';
-import { plural } from '../core/format.js';
+import { bytes, plural } from '../core/format.js';
 import { tagList } from '../domain/users.js';
 import { Page, Card, Facts, Loaded, State, Badge } from '../ui/parts.js';
 import { Icon } from '../ui/icons.js';
@@ -27,6 +27,7 @@ const protection = ({ name, protected_from_deletion: on }) => html`
   ${on ? 'on' : 'off'} <button type="button" class="btn small" onClick=${() => protect(name, !on)}>${on ? 'Remove protection' : 'Protect'}</button>`;
 
 const details = (v) => [
+  ['Stored', html`<a href="#/usage">${bytes(v.stored_bytes)}</a>`],
   ['Deletion protection', protection(v)],
   ['Tracing', v.tracing ? 'on: copies of all messages go to amq.rabbitmq.trace' : 'off'],
   ['Default queue type', v.default_queue_type === 'undefined' ? 'classic' : v.default_queue_type],

@@ -4,7 +4,7 @@ import { at, put } from '../core/api.js';
 import { usePoll, refresh } from '../core/poll.js';
 import { group } from '../core/group.js';
 import { href } from '../core/router.js';
-import { byteRate, count, rate, rateOf } from '../core/format.js';
+import { bytes, byteRate, count, rate, rateOf } from '../core/format.js';
 import { tagList } from '../domain/users.js';
 import { Page, Card, Empty, State, Badge } from '../ui/parts.js';
 import { LocalList } from '../ui/list.js';
@@ -25,7 +25,7 @@ const columns = [
   { id: 'tags', label: 'Tags', on: false, cell: (v) => tagList(v.tags).map((t) => html`<${Badge}>${t}<//> `) },
   { id: 'type', label: 'Default queue type', cell: (v) => (v.default_queue_type === 'undefined' ? '' : v.default_queue_type) },
   number('ready', 'Ready', (v) => v.messages_ready, count), number('unacked', 'Unacked', (v) => v.messages_unacknowledged, count),
-  number('total', 'Total', (v) => v.messages, count),
+  number('total', 'Total', (v) => v.messages, count), number('stored', 'Stored', (v) => v.stored_bytes, bytes),
   number('recv', 'From client', (v) => v.recv_oct_details?.rate, byteRate), number('send', 'To client', (v) => v.send_oct_details?.rate, byteRate),
   number('publish', 'Publish', (v) => rateOf(v.message_stats, 'publish'), rate),
   number('deliver', 'Deliver / get', (v) => rateOf(v.message_stats, 'deliver_get'), rate),

@@ -4,10 +4,12 @@ import { useRoute } from '../core/router.js';
 import { bytes, count, rate, rateOf } from '../core/format.js';
 import { Note } from './parts.js';
 import { useFindings } from './findings.js';
+import { UsageLink } from './usage.js';
+import { blame } from '../domain/usage.js';
 
 const words = {
   memory: (a) => ['Memory alarm', `${bytes(a.now)} of ${bytes(a.limit)} are used. Consume messages, or give the node more memory.`],
-  'disk space': (a) => ['Disk alarm', `${bytes(a.now)} are free, below the limit of ${bytes(a.limit)}. Consume messages, or free some space.`],
+  'disk space': (a, largest) => ['Disk alarm', `${bytes(a.now)} are free, below the limit of ${bytes(a.limit)}. ${blame(largest) || 'Free some space.'}`],
 };
 
 /** The active alarms, which block all publishers, and the nodes that are down. They are shown on every page. */
@@ -23,8 +25,9 @@ export function Alarms() {
 }
 
 function Alarm({ alarm: a }) {
-  const [title, next] = words[a.resource](a);
-  return html`<${Note} tone="bad" title=${`${title} on ${a.node}`}>Publishers are blocked: ${next}<//>`;
+  const [title, next] = words[a.resource](a, useFindings().usage.poll.data?.largest[0]);
+  const link = useRoute().key !== 'usage' && a.resource === 'disk space' && html`<${UsageLink} />`;
+  return html`<${Note} tone="bad" title=${`${title} on ${a.node}`} action=${link}>Publishers are blocked: ${next}<//>`;
 }
 
 /** The problems of nodes that are not shown on every page. */

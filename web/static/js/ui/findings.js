@@ -8,6 +8,7 @@ import { usePref } from '../core/prefs.js';
 import { survey } from '../domain/survey.js';
 import { troubleOf } from '../domain/links.js';
 import { clusterProblems } from '../domain/cluster.js';
+import { useUsage } from './usage.js';
 
 const pace = 5000;
 const linksPace = 10_000;
@@ -20,6 +21,7 @@ const share = 20; // scans take at most 1/share of the node's time
  * @property {ReturnType<typeof usePoll>} cluster GET /cluster; it has no data for a user who may not monitor
  * @property {import('../domain/cluster.js').Problem[]} nodes
  * @property {object[]} alarms
+ * @property {ReturnType<typeof useUsage>} usage
  * @property {object[]} links the shovels and federation links that move no messages
  * @property {import('../domain/survey.js').Survey & {error: *}} queues found is null until the first scan
  * @property {{bad: number, warn: number, info: number}} counts of all problems, by tone
@@ -36,6 +38,7 @@ export function useFindingsOf(vhost, pages) {
   const [refreshing] = usePref('refresh', 'live');
   const cluster = usePoll(may.monitor() ? '/cluster' : null);
   const alarms = usePoll('/overview?columns=alarms').data?.alarms || [];
+  const usage = useUsage(vhost);
   const nodes = cluster.data ? clusterProblems(cluster.data) : [];
   const linksPath = `${vhost ? at('links', vhost) : '/links'}?columns=${linkColumns}`;
   const links = (usePoll(may.monitor() ? linksPath : null, { pace: refreshing ? linksPace : 0 }).data || []).filter(troubleOf);
@@ -45,7 +48,8 @@ export function useFindingsOf(vhost, pages) {
   const queues = down && scanned.found ? { ...scanned, found: scanned.found.filter((f) => f.problem.id !== 'members') } : scanned;
   const counts = { bad: alarms.length + links.length, warn: 0, info: 0 };
   for (const { tone } of [...nodes, ...(queues.found || []).map((f) => f.problem).filter((p) => !down || !ofDownNode.includes(p.id))]) counts[tone]++;
-  return { cluster, nodes, alarms, links, queues, counts };
+  for (const { tone } of usage.problems) counts[tone]++;
+  return { cluster, nodes, alarms, usage, links, queues, counts };
 }
 
 // useSurvey scans the queues periodically, and at once after a change made here or when the nodes' state changes.

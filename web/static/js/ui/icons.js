@@ -3,6 +3,7 @@ import { html } from '../core/dom.js';
 
 const paths = {
   overview: 'M4 13h6V4H4zM14 20h6v-9h-6zM14 4v4h6V4zM4 17v3h6v-3z',
+  usage: 'M12 3a9 9 0 1 0 9 9h-9zM16 3.5A9 9 0 0 1 20.5 8H16z',
   connections: 'M8 12h8M9 7H7a5 5 0 0 0 0 10h2M15 7h2a5 5 0 0 1 0 10h-2',
   channels: 'M4 7h16M4 12h16M4 17h16M8 5v4M15 10v4M10 15v4',
   exchanges: 'M4 8h13l-3-3M20 16H7l3 3',

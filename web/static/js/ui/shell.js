@@ -61,6 +61,7 @@ const main = [
 const extra = [
   ['health', 'Health', 'health'], ['cluster', 'Cluster', 'node', ['cluster', 'nodes']], ['topology', 'Topology', 'topology'],
   ['messages', 'Messages', 'messages', ['messages', 'stream', 'retained']],
+  ['usage', 'Usage', 'usage'],
 ];
 /** @type {[to: string, label: string, shown: () => boolean][]} */
 const admin = [

@@ -1,0 +1,41 @@
+package console
+
+import (
+	"net/http"
+	"testing"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/test/internal/must"
+)
+
+func TestIncident_WhyIsTheDiskFull(t *testing.T) {
+	nodes := cluster(t, 3)
+	n := nodes[0]
+	n.declare("click.log", "amqpd@n2", map[string]any{"x-queue-type": "stream"})
+	n.must(http.MethodPut, at("exchanges", "/", "reminders"), map[string]any{"type": "x-delayed-message", "arguments": map[string]any{"x-delayed-type": "direct"}})
+	ch := n.named("tracker")
+	must.OK(t, ch.Tx())
+	for range 8 {
+		must.OK(t, ch.Publish("", "click.log", false, false, amqp.Publishing{Body: make([]byte, 1<<20)}))
+		must.OK(t, ch.Publish("reminders", "", false, false, amqp.Publishing{Body: make([]byte, 1<<10), Headers: amqp.Table{"x-delay": 3_600_000}}))
+	}
+	must.OK(t, ch.TxCommit())
+	n.must(http.MethodPut, "/settings/disk-free-limit", map[string]any{"value": "1000000GB"})
+	n.AwaitLog("this stores the most")
+
+	p := n.asGuest()
+	p.visit("")
+	p.says("is in the stream “click.log”")
+	p.says("Delayed exchanges hold 8 more messages")
+	p.fits("disk-overview", "")
+	p.press("See the usage")
+	p.fits("disk-usage", "largest")
+	p.press("Limit size of click.log")
+	p.fill("Size in MiB", "2")
+	p.fits("disk-dialog", "")
+	p.press("Delete what is older")
+	p.says("is in the delayed exchange “reminders”")
+	p.press("reminders")
+	p.says("8 messages")
+}

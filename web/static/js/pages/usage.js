@@ -1,0 +1,137 @@
+/** What each virtual host, queue and node stores, and the quotas of virtual hosts. */
+import { html } from '../core/dom.js';
+import { at, get, put, request } from '../core/api.js';
+import { may } from '../core/session.js';
+import { refresh } from '../core/poll.js';
+import { href, queueHref, exchangeHref } from '../core/router.js';
+import { bytes, rate } from '../core/format.js';
+import { publishRate } from '../domain/usage.js';
+import { Page, Card, Loaded, Empty, Note, Badge } from '../ui/parts.js';
+import { SmallTable } from '../ui/table.js';
+import { Form, Field, useForm } from '../ui/forms.js';
+import { Dialog, ask, say } from '../ui/dialog.js';
+import { Used, NodeName } from '../ui/used.js';
+import { useFindings } from '../ui/findings.js';
+import { UsageNotes } from '../ui/usage.js';
+
+const mebibyte = 2 ** 20;
+const mostVhosts = 200;
+
+const size = (label, of) => ({ id: label, label, num: true, by: of, cell: (r) => bytes(of(r)) });
+const kind = (label) => size(label, (r) => r.kinds[label.toLowerCase()]);
+const action = (cell) => ({ id: 'act', label: '', act: true, cell });
+
+const vhostColumns = [
+  {
+    id: 'name', label: 'Name', by: (v) => v.name,
+    cell: (v) => html`
+      <span class="strong break">${v.name}</span> ${v.blocked && html`<${Badge} tone="bad">blocked<//>`} ${v.throttled && html`<${Badge} tone="warn">slowed<//>`}`,
+  },
+  {
+    id: 'stored', label: 'Stored', by: (v) => v.stored_bytes,
+    cell: (v) => (v.max_stored_bytes === null ? bytes(v.stored_bytes)
+      : html`<${Used} label="Quota used" used=${v.stored_bytes} limit=${v.max_stored_bytes} alarm=${v.blocked} format=${bytes} />`),
+  },
+  ...['Queues', 'Streams', 'Delayed', 'Retained'].map(kind),
+  {
+    id: 'rate', label: 'Publish', num: true, by: (v) => v.rate,
+    cell: (v) => html`${rate(v.rate)}${v.max_publish_rate !== null && html`<span class="sub">limit ${rate(v.max_publish_rate)}</span>`}`,
+  },
+  action((v) => may.administer() && html`
+    <button type="button" class="btn small" aria-label=${`Set quotas of ${v.name}`} onClick=${() => ask(Quotas, { vhost: v })}>Set quotas</button>`),
+];
+
+const holderHref = (h) => (h.kind === 'retained' ? href(['retained'], { vhost: h.vhost }) : (h.kind === 'delayed' ? exchangeHref : queueHref)(h.vhost, h.name));
+
+const holderColumns = [
+  { id: 'name', label: 'Name', by: (h) => h.name, cell: (h) => html`<a class="strong break" href=${holderHref(h)}>${h.name || 'Retained messages'}</a>` },
+  { id: 'vhost', label: 'Virtual host', by: (h) => h.vhost, cell: (h) => html`<span class="clip">${h.vhost}</span>` },
+  { id: 'kind', label: 'Kind', by: (h) => h.kind, cell: (h) => (h.kind === 'delayed' ? 'delayed exchange' : h.kind) },
+  { id: 'node', label: 'Leader', by: (h) => h.node, cell: (h) => h.kind !== 'retained' && h.node },
+  size('Stored', (h) => h.stored_bytes),
+  action((h) => h.kind === 'stream' && may.makePolicies() && html`
+    <button type="button" class="btn small" aria-label=${`Limit size of ${h.name}`} onClick=${() => ask(StreamSize, { stream: h })}>Limit size</button>`),
+];
+
+const nodeColumns = [
+  { id: 'name', label: 'Name', by: (n) => n.name, cell: (n) => html`<${NodeName} name=${n.name} />` },
+  size('Total', (n) => n.used_bytes), ...['Messages', 'Streams', 'Transient', 'Definitions', 'History', 'Other'].map(kind),
+];
+
+/** The page. */
+export function Usage() {
+  const { usage } = useFindings();
+  const rates = new Map(usage.vhosts.map((v) => [v.name, publishRate(v)]));
+  const rows = (use) => use.vhosts.map((v) => ({ ...v, rate: rates.get(v.name) ?? 0 })).filter((v, i) => i < mostVhosts || v.rate > 0 || v.blocked);
+  return html`
+    <${Page} title="Usage" lead="Who fills the disks and who publishes. A quota holds back only its own virtual host.">
+      <${UsageNotes} usage=${usage} here />
+      <${Loaded} poll=${usage.poll}>${(use) => html`
+        ${use.missing_nodes.length > 0 && html`<${Note} tone="warn" title=${`These figures lack ${use.missing_nodes.join(', ')}`} />`}
+        <${Card} title="Virtual hosts" lead="Largest first. Replicas are not counted." flush>
+          <${SmallTable} label="tenants" columns=${vhostColumns} rows=${rows(use)} keyOf=${(v) => v.name} stacks />
+        <//>
+        <${Card} title="Largest queues, streams and exchanges" flush>
+          <${SmallTable} label="largest" columns=${holderColumns} rows=${use.largest} keyOf=${(h) => `${h.vhost} ${h.kind} ${h.node} ${h.name}`} stacks
+            empty=${html`<${Empty} title="No messages are stored" />`} />
+        <//>
+        ${use.nodes.length > 0 && html`
+          <${Card} title="Files on each node" lead="With replicas, and space that is reserved or yet to be compacted." flush>
+            <${SmallTable} label="files" columns=${nodeColumns} rows=${use.nodes} keyOf=${(n) => n.name} stacks />
+          <//>`}`}<//>
+    <//>`;
+}
+
+const faultOf = (text) => (Number(text) >= 0 && Number.isFinite(Number(text)) ? '' : 'Enter a number from 0');
+const cancel = (done) => html`<button type="button" class="btn" onClick=${() => done(false)}>Cancel</button>`;
+
+function Quotas({ vhost: v, done }) {
+  const before = { size: v.max_stored_bytes === null ? '' : String(Number((v.max_stored_bytes / mebibyte).toPrecision(7))), rate: String(v.max_publish_rate ?? '') };
+  const [f, on] = useForm(before);
+  const save = (name, text, unit) => {
+    const path = at('vhost-limits', v.name, name);
+    return text.trim() === '' ? request('DELETE', path) : put(path, { value: Math.ceil(Number(text) * unit) });
+  };
+  const send = async () => {
+    if (f.size !== before.size) await save('max-stored-bytes', f.size, mebibyte);
+    if (f.rate !== before.rate) await save('max-publish-rate', f.rate, 1);
+    done(true);
+    say(`Quotas of “${v.name}” saved`);
+    refresh();
+  };
+  return html`
+    <${Dialog} title=${`Quotas of “${v.name}”`} done=${done}>
+      <${Form} send=${send} button="Save quotas" extra=${cancel(done)} cols=${false} disabled=${Boolean(faultOf(f.size) || faultOf(f.rate))}>
+        <${Field} label="Stored size in MiB" value=${f.size} set=${on('size')} inputmode="decimal" fault=${faultOf(f.size)}
+          hint=${`Publishers are blocked at this size. Now ${bytes(v.stored_bytes)}. Empty means no limit.`} />
+        <${Field} label="Messages a second" value=${f.rate} set=${on('rate')} inputmode="numeric" fault=${faultOf(f.rate)}
+          hint=${`Publishers are slowed to this rate. Now ${rate(v.rate)}. Empty means no limit.`} />
+      <//>
+    <//>`;
+}
+
+// StreamSize sets a policy, because changed arguments would fail the clients that declare the stream. Only one policy
+// applies to a stream, so the new one takes over the keys of the current one.
+function StreamSize({ stream: s, done }) {
+  const [f, on] = useForm({ size: '' });
+  const name = `size of ${s.name}`;
+  const send = async () => {
+    const { policy } = await get(`${at('queues', s.vhost, s.name)}?columns=policy`);
+    const current = policy ? await get(at('policies', s.vhost, policy)) : { priority: 0, definition: {} };
+    await put(at('policies', s.vhost, name), {
+      pattern: `^${s.name.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')}$`, 'apply-to': 'streams', priority: current.priority + 1,
+      definition: { ...current.definition, 'max-length-bytes': Math.ceil(Number(f.size) * mebibyte) },
+    });
+    done(true);
+    say(`Policy “${name}” set`);
+    refresh();
+  };
+  return html`
+    <${Dialog} title=${`Limit the size of “${s.name}”`} done=${done}>
+      <${Form} send=${send} button="Delete what is older" danger extra=${cancel(done)} cols=${false} disabled=${!(Number(f.size) > 0)}>
+        <${Field} label="Size in MiB" value=${f.size} set=${on('size')} required inputmode="decimal" fault=${faultOf(f.size)}
+          hint=${`Now ${bytes(s.stored_bytes)}. This sets the policy “${name}”.`} />
+        <${Note} tone="warn" title="The oldest messages are deleted, read or not">They go in whole files of up to 500 MB, which can empty the stream.<//>
+      <//>
+    <//>`;
+}
