@@ -82,6 +82,27 @@ func (p *page) screenshot(file string) {
 	}
 }
 
+// fits is the check of TestLayout for the current view, and for its table with the given label, if any.
+func (p *page) fits(view, table string) {
+	p.t.Helper()
+	for _, size := range [][2]int64{{390, 1400}, {1280, 1000}} {
+		p.resize(size[0], size[1])
+		p.until(fmt.Sprint(view, " to fit into ", size[0]), fmt.Sprintf(`document.documentElement.scrollWidth <= %d
+				&& [...document.querySelectorAll('dialog[open]')].every(e => e.scrollWidth <= e.clientWidth)`, size[0]))
+		if table != "" {
+			p.until(fmt.Sprint("the table of ", view, " to fit into ", size[0]),
+				"(e => e && e.scrollWidth <= e.clientWidth)(document.querySelector('.table-wrap[aria-label="+table+"]'))")
+		}
+		if dir := os.Getenv("SCREENSHOTS"); dir != "" {
+			for _, theme := range []string{"Dark", "Light"} {
+				p.eval("(document.querySelector('[aria-label=\""+theme+" theme\"]')?.click(), true)", new(bool))
+				p.until("the theme", "document.documentElement.dataset.theme === "+text(strings.ToLower(theme)))
+				p.screenshot(filepath.Join(dir, fmt.Sprintf("%s-%d-%s.png", view, size[0], strings.ToLower(theme))))
+			}
+		}
+	}
+}
+
 // TestLayout checks that no page scrolls sideways, at 1280 pixels and on a phone, and that the tables of
 // nodes and queues show all their columns. If SCREENSHOTS names a directory, it saves each view there in
 // both themes.
@@ -89,25 +110,7 @@ func TestLayout(t *testing.T) {
 	nodes := cluster(t, 3)
 	nodes[0].shop()
 	p := nodes[0].asGuest()
-	look := func(view, table string) {
-		t.Helper()
-		for _, size := range [][2]int64{{390, 1400}, {1280, 1000}} {
-			p.resize(size[0], size[1])
-			p.until(fmt.Sprint(view, " to fit into ", size[0]), fmt.Sprintf(`document.documentElement.scrollWidth <= %d
-				&& [...document.querySelectorAll('dialog[open]')].every(e => e.scrollWidth <= e.clientWidth)`, size[0]))
-			if table != "" {
-				p.until(fmt.Sprint("the table of ", view, " to fit into ", size[0]),
-					"(e => e && e.scrollWidth <= e.clientWidth)(document.querySelector('.table-wrap[aria-label="+table+"]'))")
-			}
-			if dir := os.Getenv("SCREENSHOTS"); dir != "" {
-				for _, theme := range []string{"Dark", "Light"} {
-					p.eval("(document.querySelector('[aria-label=\""+theme+" theme\"]')?.click(), true)", new(bool))
-					p.until("the theme", "document.documentElement.dataset.theme === "+text(strings.ToLower(theme)))
-					p.screenshot(filepath.Join(dir, fmt.Sprintf("%s-%d-%s.png", view, size[0], strings.ToLower(theme))))
-				}
-			}
-		}
-	}
+	look := p.fits
 	show := func(view, table, words string, segments ...string) {
 		t.Helper()
 		p.visit(segments...)
