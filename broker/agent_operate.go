@@ -14,8 +14,8 @@ import (
 // CanPause reports whether every node would obey a pause.
 func (b *Broker) CanPause() bool { return b.node.Allows(peer.FeaturePause) }
 
-// PauseQueue stops or resumes the deliveries of a queue. The pause is part of its definition, so it outlasts restarts
-// and failovers. It needs the configure permission.
+// PauseQueue stops or resumes the deliveries of a queue or stream. The pause is part of its definition, so it outlasts
+// restarts and failovers. It needs the configure permission.
 func (a *Agent) PauseQueue(name string, paused bool) error {
 	return a.withChannel(func(ch *channel) error {
 		const id = amqp.MethodQueueDeclare
@@ -26,8 +26,6 @@ func (a *Agent) PauseQueue(name string, paused bool) error {
 		switch {
 		case q == nil:
 			return amqp.NotFound(id, "no %s", resource("queue", ch.c.vhost.name, name))
-		case q.stream != nil:
-			return amqp.PreconditionFailed(id, "%s is a stream, which cannot be paused", q.resource())
 		case paused && !a.b.CanPause():
 			return amqp.PreconditionFailed(id, "queues cannot be paused until all nodes are upgraded")
 		}
@@ -58,6 +56,9 @@ func (a *Agent) ActOnMessages(name string, action MessageAction, seqs []uint64) 
 		r, err := ch.readable(id, name)
 		if err != nil {
 			return err
+		}
+		if r.stream != nil {
+			return amqp.PreconditionFailed(id, "%s is a stream, whose messages cannot be changed", r.resource())
 		}
 		q, err := r.requireLocal(id)
 		if err != nil {

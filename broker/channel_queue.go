@@ -431,6 +431,9 @@ func (b *Broker) redefine(t *batch, d *meta.Queue) {
 		r.def.Store(d)
 		r.cacheSettings()
 		r.configureLog()
+		if r.stream != nil {
+			r.stream.followPause()
+		}
 		if q := r.here(); q != nil {
 			q.configure(t)
 		}

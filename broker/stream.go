@@ -42,6 +42,7 @@ type streamRef struct {
 	b       *Broker
 	replica streamReplica
 	reading *streamread.Stream
+	paused  atomic.Bool // as in the definition
 
 	mu         sync.Mutex
 	deleted    bool                          // guarded by mu
@@ -77,7 +78,19 @@ func (s *streams) follow(result *meta.Result, restored bool) {
 func newStreamRef(r *queueRef) *streamRef {
 	s := &streamRef{queueRef: r, b: r.vhost.b}
 	s.reading = s.b.streams.reading.NewStream(r.id, s)
+	s.followPause()
 	return s
+}
+
+// followPause stops or resumes this node's readers, as the definition says.
+func (r *streamRef) followPause() {
+	paused := r.def.Load().Paused()
+	if r.paused.Swap(paused) == paused {
+		return
+	}
+	for _, owner := range r.reading.Owners() {
+		owner.(*streamReader).pump.Kick()
+	}
 }
 
 // openLog opens this node's replica of a stream, which has the given number in the store.

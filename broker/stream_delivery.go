@@ -138,7 +138,7 @@ func (p *streamPart) rest() {
 // deliverSome delivers up to deliveriesPerTurn messages. It reports whether more may be possible.
 func (p *streamPart) deliverSome() (more bool) {
 	k := p.k
-	if p.member != nil && !p.takeTurn() {
+	if p.member != nil && !p.takeTurn() || p.ref.paused.Load() {
 		p.rest()
 		return false
 	}

@@ -263,6 +263,7 @@ func (q *localQueue) sampleLocked(s *QueueSample) {
 func (q *localQueue) countsLocked(c *QueueCounts) {
 	if q.led != nil {
 		q.streamCounts(c)
+		c.Paused = oneIf(q.core.Paused())
 		return
 	}
 	s := q.core.Stats()

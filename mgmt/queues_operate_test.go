@@ -30,7 +30,7 @@ func TestOperate_Refusals(t *testing.T) {
 	n.want(201, "", "PUT", q, `{"durable":true}`)
 	n.want(201, "", "PUT", "/api/queues/%2F/s", `{"durable":true,"arguments":{"x-queue-type":"stream"}}`)
 	n.want(404, "", "PUT", "/api/queues/%2F/none/pause", "")
-	n.want(400, "", "PUT", "/api/queues/%2F/s/pause", "")
+	n.want(400, "", "POST", "/api/queues/%2F/s/messages", `{"action":"delete","positions":[1]}`)
 	n.want(401, "", "PUT", q+"/pause", "", as("stranger"))
 	n.want(401, "", "POST", q+"/messages", `{"action":"delete","positions":[1]}`, as("stranger"))
 	for _, body := range []string{

@@ -8,8 +8,9 @@ const pausedArgument = "x-amqpd-paused"
 
 // Paused reports whether an operator has stopped the queue's deliveries.
 func (q *Queue) Paused() bool {
-	_, has := q.Arguments.Get(pausedArgument)
-	return has && q.Kind != "stream"
+	mark, _ := q.Arguments.Get(pausedArgument)
+	paused, _ := mark.Bool()
+	return paused
 }
 
 // DeclaredArguments returns the arguments without the mark of a pause. Tools that compare them with their own would

@@ -138,7 +138,7 @@ const rules = [
 ];
 
 // A stream is meant to keep its messages, so only these problems apply to it.
-const ofStreams = ['down', 'minority', 'sync', 'members'];
+const ofStreams = ['paused', 'down', 'minority', 'sync', 'members'];
 
 /** Each kind of problem, by id: its heading, and the word for it in a list of queues. */
 export const kinds = {

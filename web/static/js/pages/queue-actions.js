@@ -46,7 +46,7 @@ function showPublish() {
 }
 
 const items = (q) => [
-  q.type !== 'stream' && q.state !== 'paused' && { label: 'Pause deliveries', run: () => pause(q, true) },
+  q.state !== 'paused' && { label: 'Pause deliveries', run: () => pause(q, true) },
   { label: 'Change arguments', run: () => ask(ChangeArguments, { queue: q }) },
   q.type !== 'stream' && { label: 'Purge messages', danger: true, run: () => purge(q) },
   { label: 'Delete queue', danger: true, run: () => remove(q) },
