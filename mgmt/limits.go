@@ -49,11 +49,7 @@ func putVhostLimit(c *call) error {
 		return unescaped(err)
 	}
 	n, _ := policy.Normalise(raw[c.path("name")]).(int64)
-	limit := meta.Limit{Name: c.path("name"), Value: n}
-	if err := c.s.broker.CheckLimit(limit); err != nil {
-		return badRequest("%v", err)
-	}
-	return c.done(c.applyIf(c.requireVhost, meta.PutVhostLimit{Vhost: c.path("vhost"), Limit: limit}))
+	return c.done(c.applyIf(c.requireVhost, meta.PutVhostLimit{Vhost: c.path("vhost"), Limit: meta.Limit{Name: c.path("name"), Value: n}}))
 }
 
 // requireVhost fails if the path's virtual host does not exist.
@@ -133,11 +129,7 @@ func putUserLimit(c *call) error {
 		return err
 	}
 	n, _ := policy.Normalise(raw[c.path("name")]).(int64)
-	limit := meta.Limit{Name: c.path("name"), Value: n}
-	if err := c.s.broker.CheckLimit(limit); err != nil {
-		return badRequest("%v", err)
-	}
-	return c.done(c.applyIf(c.requireUser, meta.PutUserLimit{User: c.path("user"), Limit: limit}))
+	return c.done(c.applyIf(c.requireUser, meta.PutUserLimit{User: c.path("user"), Limit: meta.Limit{Name: c.path("name"), Value: n}}))
 }
 
 // deleteUserLimit handles DELETE /api/user-limits/{user}/{name}. The name "all" clears every limit.

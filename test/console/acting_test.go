@@ -15,8 +15,11 @@ func TestActing_PauseDecideDeliverDelete(t *testing.T) {
 	p.press("More actions")
 	p.press("Pause deliveries")
 	p.says("Deliveries are paused")
+	p.fits("paused", "")
 	p.press("Browse messages")
 	p.fill("State", "prepared")
+	p.says("Roll back")
+	p.fits("prepared", "")
 	p.press("Commit")
 	p.says("4 messages ready")
 	p.fill("State", "delayed")
@@ -50,4 +53,5 @@ func TestHealth_DeadNodeAndBrokenShovel(t *testing.T) {
 	}})
 	p.says("Links that move no messages")
 	p.says("ACCESS_REFUSED")
+	p.fits("dead-node", "Failovers")
 }
