@@ -98,6 +98,8 @@ long.bench = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run BesideRabbitMQ ./
 long.cloud = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run BesideRabbitMQ ./test/cloud
 # Drains MESSAGES cold messages of SIZE bytes from 100 queues on that disk, with the memory of a 256 MiB container.
 long.cloud-backlog = CLOUD_MESSAGES=$(MESSAGES) CLOUD_SIZE=$(or $(SIZE),200) $(RUN) 4h -run Backlog ./test/cloud
+# A tenant floods 1 GB of that disk under a quota of QUOTA_MB, beside a paced one.
+long.cloud-quota = CLOUD_QUOTA_MB=$(or $(QUOTA_MB),300) $(RUN) 1h -run Quota ./test/cloud
 # Persistent messages through one node, three nodes, and a queue with three replicas.
 long.rates = BENCH_MS=$(or $(BENCH_MS),2000) $(RUN) 1h -run '^TestRates$$' ./test/bench
 # The same, beside another build: BASE=/path/to/amqpd.

@@ -34,7 +34,9 @@ type method interface {
 	Append(to []byte, channel uint16) []byte
 }
 
-func dial(t *testing.T, n *node.Node) *client {
+func dial(t *testing.T, n *node.Node) *client { return dialVhost(t, n, "/") }
+
+func dialVhost(t *testing.T, n *node.Node, vhost string) *client {
 	conn, err := net.Dial("tcp", n.Addr)
 	must.OK(t, err)
 	t.Cleanup(func() { conn.Close() })
@@ -44,7 +46,7 @@ func dial(t *testing.T, n *node.Node) *client {
 	c.await(amqp.MethodConnectionStart)
 	c.write(amqp.ConnectionStartOk{Mechanism: "PLAIN", Response: "\x00guest\x00guest", Locale: "en_US"}.Append(nil, 0))
 	c.await(amqp.MethodConnectionTune)
-	c.write(amqp.ConnectionOpen{VirtualHost: "/"}.Append(amqp.ConnectionTuneOk{ChannelMax: 1, FrameMax: frameMax}.Append(nil, 0), 0))
+	c.write(amqp.ConnectionOpen{VirtualHost: vhost}.Append(amqp.ConnectionTuneOk{ChannelMax: 1, FrameMax: frameMax}.Append(nil, 0), 0))
 	c.await(amqp.MethodConnectionOpenOk)
 	c.call(amqp.ChannelOpen{}, amqp.MethodChannelOpenOk)
 	return c
