@@ -53,7 +53,7 @@ func (ch *channel) publish(p *amqp.Publish, header, body []byte) error {
 		return err
 	}
 	if c.metering.meter != nil {
-		c.chargeQuotas(1, len(body)+diskuse.HeaderBytes(len(header)))
+		c.chargeQuotas(1, (len(body)+diskuse.HeaderBytes(len(header))+storedOverhead)*max(len(r.queues), 1))
 	}
 	m := batchMessage{
 		ch: ch, env: p.Envelope, header: header, body: body, ttl: tr.ttl, priority: tr.priority,

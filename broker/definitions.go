@@ -161,6 +161,9 @@ func (b *Broker) propose(t *batch, c meta.Command, owner *conn) (followUp, error
 		if err := b.checkProtection(c); err != nil {
 			return followUp{}, err
 		}
+		if err := b.tenants.Check(c); err != nil {
+			return followUp{}, err
+		}
 		if err := b.table.BeforeChange(c); err != nil {
 			return followUp{}, err
 		}

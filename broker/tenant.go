@@ -7,9 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/tenant"
-	"amqpd/cluster/meta"
 	"amqpd/protocol"
 )
 
@@ -32,7 +30,7 @@ func (c *conn) awaitQuotas() error {
 	if m.meter == nil {
 		return nil
 	}
-	err := m.meter.Admit(c.holdForQuota)
+	err := m.meter.Admit(c.holdForQuota, c.isWorker)
 	if m.blocked.Swap(false) {
 		c.notifyUnblocked()
 	}
@@ -40,6 +38,18 @@ func (c *conn) awaitQuotas() error {
 		return nil
 	}
 	return err
+}
+
+// isWorker reports whether the client has deliveries to acknowledge, or is between two of them.
+func (c *conn) isWorker() bool {
+	c.out.Mu.Lock()
+	defer c.out.Mu.Unlock()
+	for _, ch := range c.channels {
+		if ch.unacked.live > 0 || ch.counts[Deliver] > 0 && len(ch.consumers)+len(ch.remote) > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 func (c *conn) holdForQuota(h tenant.Hold) error {
@@ -59,7 +69,7 @@ func (c *conn) holdForQuota(h tenant.Hold) error {
 
 // chargeQuotas counts a publish of a connection that has a meter.
 func (c *conn) chargeQuotas(messages, bytes int) {
-	if c.metering.meter.Charge(messages, bytes+storedOverhead) {
+	if c.metering.meter.Charge(messages, bytes) {
 		return
 	}
 	if r, ok := c.codec.(protocol.Readmitter); ok {
@@ -87,7 +97,7 @@ func (a *Agent) AwaitQuotas(ctx context.Context, size int) error {
 			}
 		}
 		return fmt.Errorf("%w: %s", ErrQuota, h.Reason())
-	})
+	}, nil)
 	if err == nil {
 		m.Charge(1, size+storedOverhead)
 	}
@@ -96,14 +106,6 @@ func (a *Agent) AwaitQuotas(ctx context.Context, size int) error {
 
 // HeldByQuotas returns for how long a virtual host's quotas have held publishers on this node.
 func (b *Broker) HeldByQuotas(vhost string) time.Duration { return b.tenants.Held(vhost) }
-
-// CheckLimit returns an error if l is a quota that some node of the cluster would ignore.
-func (b *Broker) CheckLimit(l meta.Limit) error {
-	if l.Name != meta.MaxStoredBytes && l.Name != meta.MaxPublishRate || b.node.Allows(peer.FeatureQuotas) {
-		return nil
-	}
-	return fmt.Errorf("%s needs all nodes of the cluster to be upgraded", l.Name)
-}
 
 // tenantHost is the broker as a tenant.Host.
 type tenantHost struct{ b *Broker }

@@ -66,7 +66,7 @@ var groups = []struct {
 		{in: control, use: "hash_password <cleartext_password>", minArgs: 0, maxArgs: 1, run: hashPassword, doc: "Hash a password for the password_hash of definitions", needs: noNode},
 		{in: both, use: "list_user_limits [--user <username>] [--global]", minArgs: 0, maxArgs: 0, run: listUserLimits, doc: "List the limits of one user or all"},
 		{in: both, use: "list_users [--no-table-headers]", timed: true, minArgs: 0, maxArgs: 0, run: listUsers, doc: "List users and their tags"},
-		{in: control, use: "set_user_limits <username> <definition>", minArgs: 2, maxArgs: 2, run: setUserLimits, doc: `Set a user's limits: {"max-connections":5,"max-channels":10}`},
+		{in: control, use: "set_user_limits <username> <definition>", minArgs: 2, maxArgs: 2, run: setUserLimits, doc: `Set a user's limits: {"max-connections":5,"max-channels":10}, also max-publish-rate`},
 		{in: control, use: "set_user_tags <username> <tag> [...]", minArgs: 1, maxArgs: anyNumber, run: setUserTags, doc: "Replace a user's tags"},
 	}},
 	{"Permissions", []command{
@@ -89,7 +89,7 @@ var groups = []struct {
 		{in: both, use: "list_vhost_limits [--vhost <vhost>] [--global] [--no-table-headers]", minArgs: 0, maxArgs: 0, run: listVhostLimits, doc: "List the limits of one virtual host or all"},
 		{in: both, use: "list_vhosts [--no-table-headers] [<column> ...]", timed: true, minArgs: 0, maxArgs: anyNumber, run: listVhosts, doc: "List virtual hosts"},
 		{in: control, use: "restart_vhost [--vhost <vhost>]", timed: true, minArgs: 0, maxArgs: 0, run: restartVhost, doc: "Does nothing: virtual hosts do not fail on their own"},
-		{in: control, use: "set_vhost_limits [--vhost <vhost>] <definition>", minArgs: 1, maxArgs: 1, run: setVhostLimits, doc: `Set a virtual host's limits: {"max-connections":100,"max-queues":50}`},
+		{in: control, use: "set_vhost_limits [--vhost <vhost>] <definition>", minArgs: 1, maxArgs: 1, run: setVhostLimits, doc: `Set a virtual host's limits: {"max-connections":100,"max-queues":50}, also max-stored-bytes and max-publish-rate`},
 		{in: control, use: "set_vhost_tags <vhost> <tag> [...]", minArgs: 1, maxArgs: anyNumber, run: setVhostTags, doc: "Replace a virtual host's tags"},
 		{in: control, use: "trace_off [--vhost <vhost>]", minArgs: 0, maxArgs: 0, run: traceOff, doc: "Stop message tracing"},
 		{in: control, use: "trace_on [--vhost <vhost>]", minArgs: 0, maxArgs: 0, run: traceOn, doc: "Send copies of all messages of a virtual host to amq.rabbitmq.trace"},

@@ -230,3 +230,84 @@ func TestSize_CountsLargeHeaders(t *testing.T) {
 	n.Ask(http.MethodDelete, "/api/queues/%2F/q/contents", "")
 	c.awaitBlocked(false)
 }
+
+// A worker publishes a result before each acknowledgement, on one connection, while other publishers are blocked.
+func TestSize_WorkerEmptiesAFullVhost(t *testing.T) {
+	t.Parallel()
+	const jobs = 100
+	n := amqpd.Start(t)
+	n.DeclareQueues([]string{"jobs", "results"})
+	producer, worker := dial(t, n, "/"), dial(t, n, "/")
+	producer.send("", "jobs", jobs, bodySize)
+	limit(n, "vhost-limits/%2F/max-stored-bytes", jobs/2*messageSize)
+	go producer.send("amq.direct", "", 1, 0)
+	producer.awaitBlocked(true)
+	must.OK(t, worker.Qos(1, 0, false))
+	deliveries, err := worker.Consume("jobs", "", false, false, false, false, nil)
+	must.OK(t, err)
+	go func() {
+		for d := range deliveries {
+			_ = worker.Publish("", "results", false, false, amqp.Publishing{})
+			_ = d.Ack(false)
+		}
+	}()
+	producer.awaitBlocked(false)
+	awaitStored(t, n, kinds{Queues: jobs * (messageSize - bodySize)})
+}
+
+// Expiry and retention make room without any client. The publisher waits for longer than its heartbeats allow.
+func TestSize_TimeMakesRoom(t *testing.T) {
+	t.Parallel()
+	n := amqpd.Start(t, "--heartbeat=1")
+	declare(n, "%2F/q", "classic")
+	declare(n, "%2F/s", "stream")
+	c := dial(t, n, "/")
+	c.send("", "s", 1, bodySize)
+	must.OK(t, c.Publish("", "q", false, false, amqp.Publishing{Body: make([]byte, bodySize), Expiration: "4000"}))
+	c.send("amq.direct", "", 1, 0)
+	limit(n, "vhost-limits/%2F/max-stored-bytes", bodySize/2)
+	go c.send("", "q", 1, bodySize)
+	c.awaitBlocked(true)
+	n.Ask(http.MethodPut, "/api/policies/%2F/short", `{"pattern":"s","definition":{"max-age":"2s"}}`)
+	c.awaitBlocked(false)
+	must.Eventually(t, "the held message is stored", func() bool { return stored(t, n, "%2F").Queues == messageSize })
+}
+
+// A restore brings back quotas and pauses, and is not held by them.
+func TestRestore(t *testing.T) {
+	t.Parallel()
+	from, to, file := amqpd.Start(t), amqpd.Start(t), t.TempDir()+"/backup.tar.zst"
+	fillAllKinds(t, from)
+	limit(from, "vhost-limits/%2F/max-stored-bytes", bodySize)
+	limit(from, "user-limits/guest/max-publish-rate", 7)
+	run := func(n *node.Node, want, command string, args ...string) {
+		t.Helper()
+		out, err := amqpd.Command(append([]string{command, "--data-dir", n.Data()}, args...)...).CombinedOutput()
+		if err != nil || !strings.Contains(string(out), want) {
+			t.Fatalf("%s %s: %s, %v", command, args, out, err)
+		}
+	}
+	run(from, "", "ctl", "pause_queue", "q")
+	run(from, "", "backup", file)
+	run(to, "", "restore", file)
+	awaitAllKinds(t, to)
+	run(to, "q\tpaused", "ctl", "list_queues", "name", "state")
+	run(to, `"max-publish-rate":7`, "ctl", "list_user_limits", "--user", "guest")
+	if status := publishOverHTTP(to); status != http.StatusTooManyRequests {
+		t.Errorf("a publish got %d", status)
+	}
+}
+
+func TestWrongLimits(t *testing.T) {
+	t.Parallel()
+	n := amqpd.Start(t)
+	for path, value := range map[string]string{
+		"vhost-limits/%2F/max-stored-bytes": `"1GB"`, "vhost-limits/%2F/max-publish-rate": "1.5",
+		"user-limits/guest/max-publish-rate": "1e30", "user-limits/guest/max-stored-bytes": "1",
+	} {
+		status, text := n.Request(http.MethodPut, "/api/"+path, `{"value":`+value+`}`)
+		if status != http.StatusBadRequest || !strings.Contains(string(text), "max-") {
+			t.Errorf("%s = %s: %d %s", path, value, status, text)
+		}
+	}
+}

@@ -10,11 +10,12 @@ import (
 
 // Meter applies the quotas to one publisher. It is not safe for concurrent use.
 type Meter struct {
-	quotas   *Quotas
-	vhost    *account  // nil without limits
-	space    *space    // nil without that limit
-	credits  [2]credit // the user's and the virtual host's
-	admitted bool      // the next message may pass, so that none is held when half of it has been read
+	quotas    *Quotas
+	vhost     *account  // nil without limits
+	space     *space    // nil without that limit
+	credits   [2]credit // the user's and the virtual host's
+	admitted  bool      // the next message may pass, so that none is held when half of it has been read
+	inReserve bool      // it was admitted to the reserve
 }
 
 // credit is the tokens that a publisher has taken from a bucket.
@@ -44,7 +45,8 @@ func (h Hold) Reason() string {
 }
 
 // Admit returns when the next message may be published. Until then it calls wait, and gives up if that fails.
-func (m *Meter) Admit(wait func(Hold) error) error {
+// isWorker says whether the publisher may use the reserve of a full virtual host, and may be nil.
+func (m *Meter) Admit(wait func(Hold) error, isWorker func() bool) error {
 	if m.admitted {
 		return nil
 	}
@@ -53,7 +55,7 @@ func (m *Meter) Admit(wait func(Hold) error) error {
 			return err
 		}
 	}
-	err := m.awaitSpace(wait)
+	err := m.awaitSpace(wait, isWorker)
 	m.admitted = err == nil
 	return err
 }
@@ -71,9 +73,14 @@ func (m *Meter) awaitTokens(c *credit, wait func(Hold) error) (err error) {
 	return err
 }
 
-func (m *Meter) awaitSpace(wait func(Hold) error) (err error) {
+func (m *Meter) awaitSpace(wait func(Hold) error, isWorker func() bool) (err error) {
 	for m.space != nil && err == nil {
 		changed, full, limit := m.space.check()
+		m.inReserve = full && isWorker != nil && isWorker()
+		if m.inReserve {
+			m.vhost.reserve.used.Store(true)
+			changed, full, _ = m.vhost.reserve.check()
+		}
 		if changed == nil {
 			break
 		}
@@ -99,7 +106,10 @@ func (m *Meter) hold(wait func(Hold) error, h Hold) error {
 
 // Charge counts a publish, and reports whether another may follow without a call of Admit.
 func (m *Meter) Charge(messages, bytes int) (more bool) {
-	m.admitted = false
+	if m.inReserve {
+		m.vhost.reserve.allowance.Add(-int64(bytes))
+	}
+	m.admitted, m.inReserve = false, false
 	more = m.space == nil || m.space.allowance.Add(-int64(bytes)) > 0
 	for i := range m.credits {
 		if c := &m.credits[i]; c.bucket != nil {

@@ -42,8 +42,9 @@ func (o Owner) limit(view *meta.View, name string) int64 {
 // account is the state of one owner's limits.
 type account struct {
 	owner    Owner
-	bucket   *bucket   // guarded by Quotas.mu; nil without that limit
-	space    *space    // likewise
+	bucket   *bucket // guarded by Quotas.mu; nil without that limit
+	space    *space  // likewise
+	reserve  reserve
 	warnedAt time.Time // guarded by Quotas.mu
 	held     stopwatch
 }
@@ -147,4 +148,19 @@ func (q *Quotas) Throttled() (list []Owner) {
 		}
 	}
 	return list
+}
+
+// Check refuses a command that sets a quota which some node of the cluster would ignore.
+func (q *Quotas) Check(c meta.Command) error {
+	var name string
+	switch c := c.(type) {
+	case meta.PutVhostLimit:
+		name = c.Limit.Name
+	case meta.PutUserLimit:
+		name = c.Limit.Name
+	}
+	if name != meta.MaxStoredBytes && name != meta.MaxPublishRate || q.node.Allows(peer.FeatureQuotas) {
+		return nil
+	}
+	return &meta.Error{Err: meta.ErrInvalid, Kind: "limit", Name: name, Why: "quotas need all nodes of the cluster to be upgraded"}
 }

@@ -173,7 +173,9 @@ func (q *Quotas) updateSpace(a *account, stored, limit int64) {
 		}
 		stored += o.Stored[a.owner.Name]
 	}
-	filled := a.space.measured(stored, limit, len(q.others)+1, time.Since(q.lostAt) < failoverTime)
+	nodes, mayBeLow := len(q.others)+1, time.Since(q.lostAt) < failoverTime
+	a.reserve.follow(stored, limit, nodes, mayBeLow)
+	filled := a.space.measured(stored, limit, nodes, mayBeLow)
 	if filled && time.Since(a.warnedAt) >= warnInterval {
 		a.warnedAt = time.Now()
 		q.node.Log().Warn("a virtual host has reached max-stored-bytes: its publishers are blocked",

@@ -68,3 +68,31 @@ func (s *space) expect(limit int64) {
 		s.allowance.Store(0)
 	}
 }
+
+// reserveShare is the inverse of the part of a limit that the reserves of all nodes add to it.
+const reserveShare = 10
+
+// reserve is the room above a full space for workers: publishers whose acknowledgements would wait behind a held
+// publish. Without it, a virtual host whose consumers publish their results would stay full for ever.
+type reserve struct {
+	space
+	used    atomic.Bool // a worker has drawn on it since the space became full
+	of      int64       // the space's limit; guarded by Quotas.mu
+	ceiling int64       // in bytes; likewise
+}
+
+// follow is like measured, for the limit of the space below. The ceiling moves with the stored bytes until the
+// reserve is first used, because other publishers may have overshot the limit.
+func (r *reserve) follow(stored, limit int64, nodes int, mayBeLow bool) {
+	if stored < limit && !mayBeLow || limit != r.of {
+		r.of = limit
+		r.used.Store(false)
+	}
+	switch {
+	case limit <= 0 || limit > math.MaxInt64/2:
+		r.ceiling = limit
+	case !r.used.Load():
+		r.ceiling = max(stored, limit) + limit/int64(reserveShare*nodes)
+	}
+	r.measured(stored, r.ceiling, nodes, mayBeLow)
+}

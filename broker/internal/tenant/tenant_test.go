@@ -20,9 +20,10 @@ func (h *host) StoredBytes() map[string]int64 { return map[string]int64{"/": h.L
 // world is three nodes on a fake clock. All messages are stored on the last.
 type world struct {
 	*parttest.Cluster
-	t      *testing.T
-	quotas [3]*Quotas
-	hosts  [3]host
+	t       *testing.T
+	quotas  [3]*Quotas
+	hosts   [3]host
+	workers bool // the publishers also consume
 }
 
 func inWorld(t *testing.T, f func(*world)) {
@@ -67,7 +68,7 @@ func (w *world) publish(seconds int, loads ...load) []float64 {
 		all.Go(func() {
 			m, due := w.quotas[l.node].Meter(nil, "/", "u"), time.Now()
 			defer m.Settle()
-			for ctx.Err() == nil && m.Admit(wait) == nil {
+			for ctx.Err() == nil && m.Admit(wait, func() bool { return w.workers }) == nil {
 				m.Charge(l.perFrame, 1000*l.perFrame)
 				w.hosts[2].Add(int64(1000 * l.perFrame))
 				rates[i] += float64(l.perFrame) / float64(seconds)
@@ -154,5 +155,22 @@ func TestSpace(t *testing.T) {
 		w.limit(meta.MaxStoredBytes, 5e6)
 		w.Members[1].CutOff()
 		fillsTo(5e6, load{0, 1, flood, 0})
+	})
+}
+
+// The reserve begins where other publishers have stopped, and does not grow when workers come back.
+func TestSpace_ReserveIsBounded(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.workers = true
+		w.limit(meta.MaxStoredBytes, 1e6)
+		w.hosts[2].Store(1.5e6)
+		for i := range 9 {
+			w.publish(2, load{i % 3, 1, flood, 0})
+		}
+		if got := w.hosts[2].Load(); got < 1.6e6 || got > 1.7e6 {
+			t.Errorf("%d bytes are stored", got)
+		}
+		time.AfterFunc(time.Second, func() { w.limit(meta.MaxStoredBytes, -1) })
+		w.expect(load{0, 1, 10, 10})
 	})
 }
