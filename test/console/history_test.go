@@ -3,6 +3,7 @@ package console
 import (
 	"fmt"
 	"net/http"
+	"sync"
 	"testing"
 	"time"
 
@@ -60,14 +61,18 @@ func TestAuditTrail(t *testing.T) {
 
 func TestAuditTrail_MergesNodesAndFoldsRepeats(t *testing.T) {
 	nodes := cluster(t, 2)
+	var guessing sync.WaitGroup // the node delays each refusal
 	for i, n := range nodes {
 		n.queue(fmt.Sprint("asked-of-", i+1))
 		for range 60 {
-			if _, err := amqp.Dial("amqp://eve:guess@" + n.Addr); err == nil {
-				t.Fatal("eve is logged in")
-			}
+			guessing.Go(func() {
+				if _, err := amqp.Dial("amqp://eve:guess@" + n.Addr); err == nil {
+					t.Error("eve is logged in")
+				}
+			})
 		}
 	}
+	guessing.Wait()
 	p := nodes[0].asGuest()
 	p.visit("audit")
 	p.says("Recorded on 2 nodes")
