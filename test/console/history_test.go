@@ -79,7 +79,7 @@ func TestAuditTrail_MergesNodesAndFoldsRepeats(t *testing.T) {
 	p.says("120 times since")
 	p.says("asked-of-1")
 	p.says("asked-of-2")
-	p.fits("audit", "")
+	p.fits("audit", `"Audit records"`)
 	p.fill("Node", "amqpd@n2")
 	p.says("Recorded on amqpd@n2")
 	p.says("60 times since")

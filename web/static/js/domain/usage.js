@@ -29,7 +29,7 @@ function quotaProblems(v, largest) {
     v.blocked && { tone: 'bad', title: `“${v.name}” has reached its quota: ${size}`, next: `Its publishers are blocked. ${advice()}` },
     !v.blocked && v.max_stored_bytes > 0 && v.stored_bytes >= nearlyFull * v.max_stored_bytes
       && { tone: 'warn', title: `“${v.name}” is near its quota: ${size}`, next: advice() },
-    v.throttled && {
+    v.throttled && !v.blocked && {
       tone: 'warn', title: `“${v.name}” is slowed to ${count(v.max_publish_rate)} messages a second`,
       next: 'Its publishers wait, and nothing is dropped. Raise max-publish-rate if they need more.',
     },

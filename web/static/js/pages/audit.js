@@ -31,8 +31,7 @@ const columns = [
     id: 'action', label: 'Action',
     cell: (r) => html`<span class="badges"><span class="strong">${r.action}</span>${r.outcome === 'refused' && html`<${Badge} tone="bad">refused<//>`}</span>`,
   },
-  { id: 'vhost', label: 'Virtual host', cell: (r) => clipped(r.vhost) },
-  { id: 'object', label: 'Object', cell: (r) => clipped(r.object) },
+  { id: 'object', label: 'Object', cell: (r) => html`${clipped(r.object)}${r.vhost && html`<span class="sub">in ${r.vhost}</span>`}` },
   { id: 'detail', label: 'Details', cell: (r) => clipped([r.reason, r.detail].filter(Boolean).join(' · ')) },
   { id: 'peer', label: 'From', cell: (r) => html`${r.peer}<span class="sub">${r.peer && `${r.via}, `}${r.node}</span>` },
 ];
