@@ -12,7 +12,7 @@ func TestTenantQuota(t *testing.T) {
 		watcher, c := dial(t, address, hello{id: "watcher"}).subscribe("#", 0), dial(t, address, hello{id: "c"})
 		var packets [][]byte
 		for i := range 12 {
-			packets = append(packets, c.packetOf(message{topic: fmt.Sprint(i), qos: qos, retain: true, payload: fmt.Sprintf("%100d", i)}))
+			packets = append(packets, c.packetOf(message{topic: fmt.Sprint(i), id: uint16(i + 1), qos: qos, retain: true, payload: fmt.Sprintf("%100d", i)}))
 		}
 		n.HoldsBurst(func() { c.send(packets...) })
 		for i := range packets {
