@@ -185,6 +185,7 @@ func (q *localQueue) placed(t *batch, p *meta.Placement) {
 // depose turns the queue into a replica, because another node takes over as leader. REQUIRES
 // definitions.
 func (q *localQueue) depose(t *batch) {
+	q.b.tenants.NoteMove(q.vhost.name)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.gone, q.moved = true, true

@@ -62,6 +62,7 @@ type Quotas struct {
 	others    map[string]*other // the nodes that are up, by ID
 	sampledAt time.Time
 	lostAt    time.Time // when a node last went down
+	movedAt   time.Time // see NoteMove
 }
 
 // New returns the quotas of a node. Publishers under a limit depend on Run.
@@ -76,6 +77,16 @@ func (q *Quotas) Follow(r *meta.Result) {
 	q.generation.Add(1)
 	if len(r.Settings) > 0 {
 		q.hurry()
+	}
+}
+
+// NoteMove must be called before this node stops counting a queue that gets another leader. The virtual host then
+// stays full, if it is, until that leader has had time to report the queue.
+func (q *Quotas) NoteMove(vhost string) {
+	if (Owner{Name: vhost}).limit(q.node.View(), meta.MaxStoredBytes) >= 0 {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		q.movedAt = time.Now()
 	}
 }
 

@@ -15,7 +15,7 @@ const (
 	minPause      = 5 * time.Millisecond // between two rounds
 	pauseFactor   = 10                   // the pause is at least this many times the length of a round, up to roundInterval
 	askTimeout    = time.Second
-	// failoverTime is how long after a node went down its replicated queues may be counted nowhere.
+	// failoverTime is how long after losing its leader a replicated queue may be counted nowhere.
 	failoverTime = 2 * time.Second
 	minDemand    = 0.01        // messages a second; less is not reported
 	warnInterval = time.Minute // between two log records about one virtual host
@@ -25,6 +25,7 @@ const (
 type report struct {
 	Stored  map[string]int64  // bytes by virtual host
 	Demands map[Owner]float64 // messages a second
+	Moving  bool              // it has given up a queue within failoverTime
 }
 
 // other is what this node knows of another. Guarded by Quotas.mu.
@@ -36,7 +37,13 @@ type other struct {
 
 // Serve registers the service that other nodes call.
 func (q *Quotas) Serve() {
-	peer.Answer(q.node, service, askTimeout, func(bool) report { return report{q.host.StoredBytes(), q.demands()} })
+	peer.Answer(q.node, service, askTimeout, func(bool) report {
+		r := report{Stored: q.host.StoredBytes(), Demands: q.demands()}
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		r.Moving = time.Since(q.movedAt) < failoverTime
+		return r
+	})
 }
 
 func (q *Quotas) demands() map[Owner]float64 {
@@ -167,13 +174,14 @@ func (q *Quotas) updateRate(a *account, limit int64) {
 
 // updateSpace is update for a space. REQUIRES mu.
 func (q *Quotas) updateSpace(a *account, stored, limit int64) {
+	nodes, mayBeLow := len(q.others)+1, min(time.Since(q.lostAt), time.Since(q.movedAt)) < failoverTime
 	for _, o := range q.others {
 		if !o.asked && limit >= 0 { // a node that has just started must not take a full virtual host for empty
 			return
 		}
 		stored += o.Stored[a.owner.Name]
+		mayBeLow = mayBeLow || o.Moving
 	}
-	nodes, mayBeLow := len(q.others)+1, time.Since(q.lostAt) < failoverTime
 	a.reserve.follow(stored, limit, nodes, mayBeLow)
 	filled := a.space.measured(stored, limit, nodes, mayBeLow)
 	if filled && time.Since(a.warnedAt) >= warnInterval {

@@ -174,3 +174,17 @@ func TestSpace_ReserveIsBounded(t *testing.T) {
 		w.expect(load{0, 1, 10, 10})
 	})
 }
+
+func TestSpace_StaysFullWhileALeaderMoves(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.limit(meta.MaxStoredBytes, 1e6)
+		w.hosts[2].Store(1e6)
+		time.AfterFunc(time.Second, func() {
+			w.quotas[2].NoteMove("/")
+			w.hosts[2].Store(0)
+			time.Sleep(time.Second)
+			w.hosts[1].Store(1e6)
+		})
+		w.expect(load{0, 1, flood, 0}, load{2, 1, flood, 0})
+	})
+}
