@@ -14,10 +14,7 @@ import (
 func (n *console) tenant(vhost string, burst int) {
 	n.must(http.MethodPut, at("vhosts", vhost), map[string]any{})
 	n.must(http.MethodPut, at("queues", vhost, "jobs"), map[string]any{"durable": true})
-	c, err := amqp.Dial("amqp://guest:guest@" + n.Addr + "/" + vhost)
-	must.OK(n.t, err)
-	n.t.Cleanup(func() { _ = c.CloseDeadline(time.Now()) })
-	ch, err := c.Channel()
+	ch, err := n.DialTenant(vhost).Channel()
 	must.OK(n.t, err)
 	go func() {
 		for range time.Tick(100 * time.Millisecond) {

@@ -34,9 +34,7 @@ type client struct {
 
 func dial(t *testing.T, n *node.Node, vhost string) *client {
 	t.Helper()
-	c, err := amqp.DialConfig("amqp://guest:guest@"+n.Addr, amqp.Config{Vhost: vhost})
-	must.OK(t, err)
-	t.Cleanup(func() { _ = c.CloseDeadline(time.Now()) })
+	c := n.DialTenant(vhost)
 	ch, err := c.Channel()
 	must.OK(t, err)
 	return &client{ch, t, c.NotifyBlocked(make(chan amqp.Blocking, 10_000))}
@@ -258,12 +256,12 @@ func TestSize_WorkerEmptiesAFullVhost(t *testing.T) {
 // Expiry and retention make room without any client. The publisher waits for longer than its heartbeats allow.
 func TestSize_TimeMakesRoom(t *testing.T) {
 	t.Parallel()
-	n := amqpd.Start(t, "--heartbeat=1")
+	n := amqpd.Start(t, "--heartbeat=2")
 	declare(n, "%2F/q", "classic")
 	declare(n, "%2F/s", "stream")
 	c := dial(t, n, "/")
 	c.send("", "s", 1, bodySize)
-	must.OK(t, c.Publish("", "q", false, false, amqp.Publishing{Body: make([]byte, bodySize), Expiration: "4000"}))
+	must.OK(t, c.Publish("", "q", false, false, amqp.Publishing{Body: make([]byte, bodySize), Expiration: "7000"}))
 	c.send("amq.direct", "", 1, 0)
 	limit(n, "vhost-limits/%2F/max-stored-bytes", bodySize/2)
 	go c.send("", "q", 1, bodySize)
