@@ -314,6 +314,9 @@ func (a *Agent) GetMessages(name string, count, maxBody int, how Settlement) (li
 					return false
 				}
 				taken = append(taken, store.Range{From: d.Seq, To: d.Seq})
+				if t.fx.Trace {
+					q.traceDelivery(ch.c, d.Redelivered, false, traced(message.Split(payload)))
+				}
 				m := copyMessage(payload, maxBody)
 				size += len(payload) - m.Size + len(m.Body)
 				m.Redelivered, m.Left = d.Redelivered, left

@@ -239,6 +239,7 @@ type MessageFilter struct {
 	// all keys.
 	RoutingPattern string
 	Headers        []HeaderFilter
+	MessageID      string // exact match; "" matches all
 	Body           string // substring of the body
 	// OlderThan and YoungerThan compare the timestamp property or, if there is none, the time of the
 	// latest dead-lettering. A message with neither matches no age. The resolution is one second, and
@@ -279,7 +280,8 @@ func (f MessageFilter) compile(now int64) matcher {
 	if f.RoutingPattern != "" {
 		m.pattern = exchange.NewTopicPattern(f.RoutingPattern)
 	}
-	m.indexOnly = f.Exchange == nil && f.RoutingKey == nil && m.pattern == nil && len(f.Headers) == 0 && f.Body == "" && !m.filtersAge()
+	m.indexOnly = f.Exchange == nil && f.RoutingKey == nil && m.pattern == nil && len(f.Headers) == 0 && f.Body == "" &&
+		f.MessageID == "" && !m.filtersAge()
 	return m
 }
 
@@ -302,15 +304,17 @@ func (m *matcher) toRead(e *peeked) (store.Pos, uint32) {
 
 // payload checks the conditions that need the stored message.
 func (m *matcher) payload(p []byte) bool {
-	if m.indexOnly {
-		return true
-	}
-	env, header, body := message.Split(p)
+	return m.indexOnly || m.parts(message.Split(p))
+}
+
+// parts is payload for a message that is already split.
+func (m *matcher) parts(env, header, body []byte) bool {
 	name, key, err := amqp.SplitEnvelope(env)
 	return err == nil &&
 		(m.Exchange == nil || *m.Exchange == string(name)) &&
 		(m.RoutingKey == nil || *m.RoutingKey == string(key)) &&
 		(m.pattern == nil || m.pattern.Matches(key)) &&
+		(m.MessageID == "" || m.MessageID == string(message.Properties(header).MessageID)) &&
 		m.properties(header) &&
 		bytes.Contains(body, m.body)
 }

@@ -132,6 +132,9 @@ func (t *batch) address(queues []*queueRef, stamps []uint64) {
 	i := int32(len(t.msgs) - 1)
 	m := &t.msgs[i]
 	m.shared = len(queues) > 1
+	if t.b.traces.On() && m.ch != nil {
+		m.ch.c.tracePublish(m, queues)
+	}
 	if m.taps != nil {
 		t.feed.due = true
 	}
@@ -287,8 +290,8 @@ func (t *batch) publishToQueues() {
 	t.forward(false)
 }
 
-// tick reads the clock into now.
-func (t *batch) tick() { t.now = t.b.clock() }
+// tick reads the clock into now, and notes whether a trace runs.
+func (t *batch) tick() { t.now, t.fx.Trace = t.b.clock(), t.b.traces.On() }
 
 // reset drops the collected messages.
 func (t *batch) reset() {
@@ -517,8 +520,14 @@ func (t *batch) perform(q *localQueue) {
 // enact writes the deliveries and store records that the effects call for. REQUIRES q.mu.
 func (t *batch) enact(q *localQueue) {
 	fx := &t.fx
+	if fx.Steps != nil {
+		t.traceSteps(q)
+	}
 	t.deliverAll(q)
 	q.core.EnforceLimits(t.now, fx)
+	if fx.Steps != nil {
+		t.traceSteps(q)
+	}
 	t.unlock()
 	if len(fx.Ask) > 0 {
 		t.gatherQuestions(q, fx.Ask)

@@ -175,6 +175,9 @@ func (t *batch) write(q *localQueue, c *consumer, seq uint64, redelivered bool, 
 	if q.headers != nil && c.ch.c.caps.link {
 		header = handling.WithSpentDelayNegated(q.headers.Spend(header, false))
 	}
+	if t.fx.Trace {
+		q.traceDelivery(c.ch.c, redelivered, c.NoAck, traced(env, header, body))
+	}
 	if q.vhost.traced.Load() {
 		t.b.tracing.delivered(c.ch, q.queueRef, redelivered, env, header, body)
 	}

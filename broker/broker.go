@@ -25,6 +25,7 @@ import (
 	"amqpd/broker/internal/retained"
 	"amqpd/broker/internal/tenant"
 	"amqpd/broker/internal/timer"
+	"amqpd/broker/internal/trace"
 	"amqpd/broker/internal/wire"
 	"amqpd/cluster/meta"
 	"amqpd/store"
@@ -67,6 +68,7 @@ type Broker struct {
 	firstDelayed chan struct{} // capacity 1; see wakeDelayWatcher
 	postponed    postponed
 	tracing      tracing
+	traces       trace.Set
 	events       reports
 	transfers    transfers
 	moves        backup.Gate[*localQueue, deadLetter]
@@ -152,6 +154,7 @@ func Open(o Options) (*Broker, error) {
 	b.firstDelayed = make(chan struct{}, 1)
 	b.postponed.init(b)
 	b.tracing.init(b, traceExchange)
+	b.traces.Init(b.node, traceHost{b})
 	b.events.init(b, event.Exchange)
 	b.mirrors.init(b)
 	b.runner = job.New(b.node, jobHost{b})

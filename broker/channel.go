@@ -260,6 +260,9 @@ func (t *batch) countPublished() {
 		}
 		if ch != nil {
 			ch.published.add(uint64(i-first), returned, dropped, t.msgs[first].tag > 0)
+			if returned+dropped > 0 {
+				ch.c.noteUnroutable(t.now, t.msgs[first:i])
+			}
 		}
 	}
 	t.b.stats.sizes.add(&sizes)

@@ -249,6 +249,9 @@ func (ch *channel) getOk(t *batch, q *localQueue, d queue.Delivery, noAck bool, 
 	if q.showsCount(d.Count) {
 		header = message.WithDeliveryCount(header, d.Count)
 	}
+	if t.fx.Trace {
+		q.traceDelivery(ch.c, d.Redelivered, noAck, traced(env, header, body))
+	}
 	if q.vhost.traced.Load() {
 		t.b.tracing.delivered(ch, q.queueRef, d.Redelivered, env, header, body)
 	}

@@ -243,6 +243,8 @@ func (b *Broker) serveNodes() {
 	peer.Answer(b.node, serviceOpenCounts, openCountsTimeout, b.openLocally)
 	peer.Answer(b.node, serviceMessage, repairTimeout, b.mirrors.message)
 	peer.Answer(b.node, serviceTakeover, takeoverTimeout, b.answerTakeover)
+	peer.Answer(b.node, serviceUnroutable, unroutableTimeout, b.localUnroutable)
+	b.traces.Serve()
 	peer.Answer(b.node, serviceConsumed, consumedTimeout, b.noteConsumed)
 	peer.Answer(b.node, serviceDelayed, delayedCountTimeout, b.countDelayed)
 	b.streams.reading.Serve()

@@ -119,6 +119,9 @@ func (b *Broker) becomeLeader(t *batch, r *queueRef) {
 	q.countsLocked(&before)
 	before = before.cumulative()
 	q.reported = &before
+	if old := before.discardCounts(); old != (DiscardCounts{}) {
+		q.useDiscards().before = old
+	}
 	q.startLeader(t)
 	if q.led == nil { // a stream's readers do not attach to its leader
 		q.beginTakeover()

@@ -172,7 +172,8 @@ type localQueue struct {
 	headerBytes *diskuse.Headers // guarded by mu
 	// deadLettered counts the messages that this queue dead-lettered, by reason. Guarded by mu.
 	deadLettered [queue.Reasons]uint64
-	head         head // guarded by mu: cached timestamp of the first message
+	discards     *queueDiscards // guarded by mu: nil until it discards a message
+	head         head           // guarded by mu: cached timestamp of the first message
 }
 
 // newLocalQueue returns the local queue for r, with the messages in core.
@@ -300,6 +301,9 @@ func (q *localQueue) offer(t *batch, m *batchMessage, as *queue.Message) {
 	as.Waited = m.waited
 	logged := len(t.fx.Persist)
 	outcome := q.core.Offer(t.now, as, &t.fx)
+	if t.fx.Trace {
+		q.traceOffer(m, as.Role, outcome)
+	}
 	if outcome == queue.Absorbed { // the confirm vouches for an earlier entry, which may not be on disk yet
 		m.logged = m.logged || q.durable || q.leader != nil
 		return
@@ -437,6 +441,7 @@ func (q *localQueue) endWithheld(t *batch, gone, back, marked []store.Range) {
 	if q.gone {
 		return
 	}
+	q.core.TraceHeld(queue.Held{Ranges: gone}, "moved", &t.fx)
 	q.core.Remove(gone, &t.fx)
 	q.core.Mark(marked, &t.fx)
 	q.core.Reinstate(t.now, back, &t.fx)

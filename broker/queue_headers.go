@@ -27,6 +27,10 @@ func (q *localQueue) publishByHeaders(t *batch, m *batchMessage) bool {
 	}
 	if fault := cmp.Or(q.headers, &noHeaderRules).Read(&h, m.env, m.header, m.verbatim, t.now); fault != "" {
 		m.refused = true
+		q.core.CountRefusal()
+		if t.fx.Trace {
+			q.traceOffer(m, queue.Plain, queue.Refused)
+		}
 		q.warn("refused a message", fault)
 		return true
 	}

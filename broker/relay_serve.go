@@ -19,6 +19,7 @@ const (
 	introUser     = "user"
 	introVhost    = "vhost"
 	introName     = "name"
+	introProvided = "connection_name"
 	introPeerHost = "peer_host"
 	introPeerPort = "peer_port"
 	introFrameMax = "frame_max"
@@ -43,6 +44,7 @@ func (r *relay) appendIntroduction(b []byte) []byte {
 		{Key: introLink, Value: amqp.Bool(c.caps.link)},
 	}
 	if s != nil {
+		t = append(t, amqp.Field{Key: introProvided, Value: amqp.LongStr(c.asClient().ProvidedName)})
 		t = append(t, amqp.Field{Key: introPeerHost, Value: amqp.LongStr(s.id.PeerHost)}, amqp.Field{Key: introPeerPort, Value: amqp.Long(int64(s.id.PeerPort))})
 	}
 	payload := t.Append(nil)
@@ -110,7 +112,7 @@ func (c *conn) adoptClient(t amqp.Table) bool {
 	c.run(v, Actor{User: c.login.user.Name, Peer: text(introPeerHost), Via: c.protocol, Operator: c.login.operator})
 	c.session.Store(&session{
 		in: v, id: ConnectionID{Name: c.name, PeerHost: text(introPeerHost), PeerPort: int(number(introPeerPort))},
-		vhost: v.name, user: c.login.user.Name,
+		vhost: v.name, user: c.login.user.Name, provided: text(introProvided),
 	})
 	return true
 }

@@ -198,11 +198,17 @@ func (p *tap) take(t *batch, run []batchMessage) {
 		waiting := o.Size()
 		if waiting >= wire.BudgetStep && waiting >= p.limit() {
 			p.lagging, f.dropped = true, f.dropped+uint64(len(run)-i)
+			if t.fx.Trace && p.client != nil {
+				p.client.traceTap(run[i:], true)
+			}
 			break
 		}
 		p.lagging = p.lagging && waiting > 0
 		if p.client != nil {
 			p.deliver(t, &run[i])
+			if t.fx.Trace {
+				p.client.traceTap(run[i:i+1], false)
+			}
 		} else {
 			p.link.WriteMessage(&run[i].taps.Route, run[i].env, run[i].header, run[i].body)
 		}

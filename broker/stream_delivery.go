@@ -312,6 +312,9 @@ func (p *streamPart) write(m *streamMessage, number uint64, redelivered bool) {
 	k.unsettled++
 	k.scratch.written++
 	k.scratch.header = message.AppendWithOffset(k.scratch.header[:0], m.Header, m.offset, partition)
+	if p.ref.b.traces.On() {
+		p.ref.traceDelivery(ch.c, redelivered, false, traced(m.Envelope, k.scratch.header, m.Body))
+	}
 	if p.ref.vhost.traced.Load() {
 		p.ref.b.tracing.delivered(ch, p.ref.queueRef, redelivered, m.Envelope, k.scratch.header, m.Body)
 	}

@@ -183,6 +183,7 @@ type ledStream struct {
 	log     *stream.Log // never changes
 	stats   Counters
 	refused uint64
+	repeats uint64         // messages that named producers had sent before
 	readers map[string]int // by node ID, as last reported
 }
 
@@ -263,6 +264,9 @@ func (q *localQueue) appendOne(t *batch, m *batchMessage, stamp uint64) {
 		added, ok = t.scratch.addMessage(q, m, stamp)
 	}
 	q.led.stats[Publish] += uint64(added)
+	if t.fx.Trace {
+		q.traceAppend(m, added, ok)
+	}
 	if !ok {
 		m.refused = true
 		q.led.refused++
@@ -294,6 +298,7 @@ func (s *streamScratch) addMessage(q *localQueue, m *batchMessage, stamp uint64)
 		if name, sequence, named := producerOf(headers); named && isNamed(stamp) {
 			last, known, ok := s.follows(q, s.producer(name), stamp)
 			if !ok || known && sequence <= last {
+				q.led.repeats += uint64(oneIf(ok))
 				return 0, ok
 			}
 			s.writer.SetSequence(s.name, sequence)
@@ -330,6 +335,7 @@ func (s *streamScratch) addList(q *localQueue, list message.Entries, envelope []
 	var next message.Entry // a loop variable would be copied in each iteration
 	for list.Next(&next) {
 		if named && known && next.Number <= last {
+			q.led.repeats += uint64(next.Messages)
 			continue
 		}
 		if entries++; entries > most {

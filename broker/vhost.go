@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/fate"
 	"amqpd/broker/internal/match"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
@@ -165,11 +166,15 @@ func (v *vhost) queueLimit() (limit int64, full bool) {
 type exchangeCounter struct {
 	name    string
 	in, out atomic.Uint64
+
+	returned, dropped atomic.Uint64 // unroutable messages
+	unroutable        fate.Keys
 }
 
 // stats returns the counts as message_stats.
 func (x *exchangeCounter) stats() (c Counters) {
 	c[PublishIn], c[PublishOut] = x.in.Load(), x.out.Load()
+	c[ReturnUnroutable], c[DropUnroutable] = x.returned.Load(), x.dropped.Load()
 	return c
 }
 

@@ -110,7 +110,8 @@ type QueueState struct {
 	// UndecidedAge is the age of the oldest prepared message that has no decision yet, or 0 if there is none.
 	UndecidedAge time.Duration `json:",omitempty"`
 
-	Stream *StreamState `json:",omitempty"` // nil unless it is a stream
+	Stream   *StreamState `json:",omitempty"` // nil unless it is a stream
+	Discards *Discards    `json:",omitempty"` // nil if there are none; see QueueView.Discarded
 
 	// Copies lists the connected replicas, as the leader sees them.
 	Copies []CopyProgress
@@ -216,6 +217,10 @@ func (q *localQueue) view(v *QueueView) {
 		return
 	}
 	q.sampleLocked(&v.QueueSample)
+	q.updateDiscards(&v.QueueCounts)
+	if q.discards != nil {
+		v.Discards = new(q.discards.Discards)
+	}
 	v.Memory = int64(q.core.Footprint()) + queueFootprint
 	v.NextSeq, v.HeadSeq = q.core.NextSeq(), q.core.Head()
 	v.ReadyHigh, v.ReadyReturned = q.core.Preferred()
@@ -373,7 +378,7 @@ func (q *localQueue) readHead(seq uint64, pos store.Pos) head {
 
 // ExchangeSample holds an exchange's identity and message_stats. PublishIn counts the messages that
 // channels published directly to it, and PublishOut counts each once per queue reached (management-api
-// §8.6).
+// §8.6). ReturnUnroutable and DropUnroutable count those that reached none.
 type ExchangeSample struct {
 	Vhost, Name string
 	Stats       Counters

@@ -25,7 +25,7 @@ type StreamState struct {
 // streamCounts is countsLocked for a stream, whose messages all count as ready. REQUIRES mu.
 func (q *localQueue) streamCounts(c *QueueCounts) {
 	s := q.led.log.Stats()
-	*c = QueueCounts{Stats: q.led.stats, Refused: q.led.refused, Ready: int(q.led.messages()), ReadyBytes: s.Bytes}
+	*c = QueueCounts{Stats: q.led.stats, Refused: q.led.refused, Duplicates: q.led.repeats, Ready: int(q.led.messages()), ReadyBytes: s.Bytes}
 	c.Persistent, c.PersistentBytes, c.Stats[DiskWrites] = c.Ready, c.ReadyBytes, c.Stats[Publish]
 	for _, n := range q.readersByNode() {
 		c.Consumers += n

@@ -14,6 +14,7 @@ type stats struct {
 	changes      changes
 	ledger       ledger
 	kinds        kindLedger
+	discards     discardLedger
 	totalsCursor totalsCursor
 	churn        churn
 	logins       logins
@@ -301,19 +302,21 @@ func kindSlot(kind policy.Kind, deadLetters string) int {
 }
 
 // noteDeadLetters counts messages that a queue sends to its dead-letter exchange. If that exchange is
-// missing, they count as dropped. REQUIRES q.mu.
+// missing, reportLocked counts them as dropped. REQUIRES q.mu.
 func (l *kindLedger) noteDeadLetters(q *localQueue, letters []queue.Dead) {
 	fate := DeadLettersAtLeastOnce
 	if !q.deadLetterTo.atLeastOnce {
 		fate = DeadLettersAtMostOnce
-		if _, there := q.vhost.router.Exchange(q.deadLetterTo.exchange); !there {
-			fate = DeadLettersDisabled
-		}
 	}
+	sent := uint64(oneIf(q.hasDeadLetterExchange()))
 	var died QueueCounts
 	for i := range letters {
-		*died.deaths(letters[i].Reason)++
-		q.deadLettered[letters[i].Reason]++
+		*died.deaths(letters[i].Reason) += sent
+		q.deadLettered[letters[i].Reason] += sent
+		if letters[i].Seq == 0 && letters[i].Reason == queue.MaxLen {
+			d := q.useDiscards()
+			d.refusedDead, d.refusedSent = d.refusedDead+1, d.refusedSent+sent
+		}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -378,6 +381,7 @@ func (q *localQueue) reportLocked() {
 	}
 	var now QueueCounts
 	q.countsLocked(&now)
+	q.updateDiscards(&now)
 	if q.moved { // the new leader counts its contents
 		now = now.cumulative()
 	}

@@ -129,7 +129,7 @@ var groups = []struct {
 		{in: control, use: "purge_queue <queue>", timed: true, minArgs: 1, maxArgs: 1, run: purgeQueue, doc: "Delete a queue's ready messages"},
 		{in: control, use: "pause_queue [--vhost <vhost>] <queue>", minArgs: 1, maxArgs: 1, run: pauseQueue("Pausing", "pause"), doc: "Stop a queue's deliveries; publishing goes on"},
 		{in: control, use: "resume_queue [--vhost <vhost>] <queue>", minArgs: 1, maxArgs: 1, run: pauseQueue("Resuming", "resume"), doc: "Resume a paused queue"},
-		{in: control, use: "list_messages [--vhost <vhost>] <queue> [--state <state>] [--limit <limit>]", minArgs: 1, maxArgs: 1, run: listMessages, doc: "List a queue's first 100 messages with their positions; the state is ready, unacknowledged, delayed or prepared"},
+		{in: control, use: "list_messages [--vhost <vhost>] <queue> [--state <state>] [--limit <limit>] [--message-id <id>]", minArgs: 1, maxArgs: 1, run: listMessages, doc: "List a queue's first 100 messages with their positions; the state is ready, unacknowledged, delayed or prepared"},
 		{in: control, use: "delete_messages [--vhost <vhost>] <queue> <position> [<position> ...]", minArgs: 2, maxArgs: anyNumber, run: actOnMessages("Deleting", "delete", "message, or one that a consumer holds"), doc: "Delete messages, by their positions from list_messages"},
 		{in: control, use: "commit_messages [--vhost <vhost>] <queue> <position> [<position> ...]", minArgs: 2, maxArgs: anyNumber, run: actOnMessages("Committing", "commit", "undecided message"), doc: "Commit prepared messages"},
 		{in: control, use: "rollback_messages [--vhost <vhost>] <queue> <position> [<position> ...]", minArgs: 2, maxArgs: anyNumber, run: actOnMessages("Rolling back", "rollback", "undecided message"), doc: "Roll back prepared messages"},
@@ -230,6 +230,7 @@ var groups = []struct {
 		{in: plugins, use: "set <plugin1> [ <plugin2>] [--offline] [--online]", minArgs: 0, maxArgs: anyNumber, run: setPlugins, doc: "Replace the list of enabled plugins", needs: noNode},
 	}},
 	{"Backup and migration", []command{
+		{in: amqpd, use: "trace [--vhost <vhost>] [--exchange <name>] [--queue <name>] [--key <pattern>] [--header <name=value>] [--message-id <id>] [--count <events>]", minArgs: 0, maxArgs: 0, run: traceMessages, details: traceDetails, doc: "Follow messages from publish to acknowledgement or discard"},
 		{in: amqpd, use: "backup <file> [--partial]", minArgs: 1, maxArgs: 1, run: backupNode, details: backupDetails, doc: "Write the definitions and messages of a running node or cluster to one archive"},
 		{in: amqpd, use: "restore <file> [--check] [--replace] [--append] [--links]", minArgs: 1, maxArgs: 1, run: restoreNode, details: restoreDetails, doc: "Check an archive of amqpd backup, and load it into a running node or cluster", needs: noNode},
 		{in: control, use: "resume_links", run: resumeLinks, doc: "Start the shovels and federation links that a restore has paused"},

@@ -35,7 +35,7 @@ func listMessages(c *call) error {
 	}
 	c.banner("Listing messages of queue '%s' in vhost '%s' ...", c.args[0], c.vhost)
 	r := rows{columns: []string{"position", "state", "routing_key", "message_id", "payload_bytes", "due_at"}}
-	query := url.Values{"state": {c.text("state")}, "truncate": {"0"}}
+	query := url.Values{"state": {c.text("state")}, "message_id": {c.text("message-id")}, "truncate": {"0"}}
 	for more := true; more && limit > 0; {
 		var page struct {
 			Messages []object

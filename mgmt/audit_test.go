@@ -120,7 +120,7 @@ func TestSecrets(t *testing.T) {
 		}
 	}
 	for _, r := range n.routes {
-		if r.path == "/api/events" {
+		if r.path == "/api/events" || r.path == "/api/trace/{vhost}" {
 			continue // never ends
 		}
 		path := strings.ReplaceAll(r.path, "{vhost}", "%2F")

@@ -91,11 +91,11 @@ func (c *call) bodyEncoding() (string, error) {
 	return encoding, nil
 }
 
-// checkBrowseNames rejects an unknown parameter, because ignoring a misspelt filter would present every
+// checkQueryNames rejects an unknown parameter, because ignoring a misspelt filter would present every
 // message as a match. It allows the login that any route takes, and "_", which clients add to defeat caches.
-func (c *call) checkBrowseNames() error {
+func (c *call) checkQueryNames(inputs []input) error {
 	var known []string
-	for _, in := range browseInputs {
+	for _, in := range inputs {
 		known = append(known, in.name)
 	}
 	for name := range c.queries() {
@@ -109,7 +109,7 @@ func (c *call) checkBrowseNames() error {
 // browseQuery parses the query parameters.
 func (c *call) browseQuery() (query broker.BrowseQuery, err error) {
 	query = broker.BrowseQuery{Queue: c.path("queue")}
-	if err := c.checkBrowseNames(); err != nil {
+	if err := c.checkQueryNames(browseInputs); err != nil {
 		return query, err
 	}
 	limit, err := c.queryNumber("limit", defaultBrowse)

@@ -99,7 +99,7 @@ func TestBrowse_Refuses(t *testing.T) {
 	} {
 		n.want(400, "", "GET", "/api/queues/%2F/q/browse?"+query, "")
 	}
-	n.want(400, "", "GET", "/api/queues/%2F/q/browse?message_id=nope", "")
+	n.want(400, "", "GET", "/api/queues/%2F/q/browse?messageid=nope", "")
 	n.want(200, "", "GET", "/api/queues/%2F/q/browse?_=1700000000", "")
 	n.want(200, "", "GET", "/api/queues/%2F/q/browse?limit=99999999999&truncate=99999999999999&cursor=18446744073709551615", "")
 }

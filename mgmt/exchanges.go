@@ -17,7 +17,7 @@ type exchangeRow struct {
 func (x *exchangeRow) messageStats() value {
 	counts := x.c.s.nodes.ExchangeStats(x.Vhost, x.Name)
 	read := x.c.s.sampler.Exchange(x.Vhost, x.Name, x.windows)
-	return read.MessageStats(&counts, history.GroupExchange)
+	return read.MessageStats(&counts, history.GroupExchange, history.GroupUnroutable)
 }
 
 var exchangeNoStats = shape.Of[*exchangeRow]{
@@ -41,11 +41,12 @@ var exchangeNoStats = shape.Of[*exchangeRow]{
 var exchangeShape = append(exchangeNoStats[:len(exchangeNoStats):len(exchangeNoStats)],
 	shape.Field[*exchangeRow]{"message_stats", (*exchangeRow).messageStats})
 
-// singleExchangeShape adds two fields that RabbitMQ fills only with rates_mode detailed, and one that
-// is too expensive for a list.
+// singleExchangeShape adds two fields that RabbitMQ fills only with rates_mode detailed, and two that
+// are too expensive for a list.
 var singleExchangeShape = append(exchangeShape[:len(exchangeShape):len(exchangeShape)], shape.Of[*exchangeRow]{
 	{"incoming", func(*exchangeRow) value { return list() }},
 	{"outgoing", func(*exchangeRow) value { return list() }},
+	{"unroutable", (*exchangeRow).unroutable},
 	{"messages_delayed", func(x *exchangeRow) value {
 		if n, delays := x.c.s.broker.DelayedInCluster(x.Vhost, x.Name); delays {
 			return integer(int64(n))

@@ -26,6 +26,7 @@ var filterFields = []filterField{
 	{input{name: "exchange", kind: "string", doc: "The exchange that the message was published to; amq.default is the default exchange"}, oneText(setExchange), showExchange},
 	{input{name: "routing_key", kind: "string", doc: "The routing key"}, oneText(setRoutingKey), showRoutingKey},
 	{input{name: "routing_key_pattern", kind: "string", doc: "A routing key pattern, as in topic exchanges"}, oneText(setPattern), showPattern},
+	{input{name: "message_id", kind: "string", doc: "The message_id property"}, oneText(setMessageID), showMessageID},
 	{input{name: "body", kind: "string", doc: "Text that the body must contain"}, oneText(setBody), showBody},
 	{input{name: "redelivered", kind: "boolean", doc: "The redelivered flag"}, oneText(setRedelivered), showRedelivered},
 	age("older_than", "Minimum age, in seconds", func(f *broker.MessageFilter) *time.Duration { return &f.OlderThan }),
@@ -102,6 +103,16 @@ func setPattern(f *broker.MessageFilter, text string) error {
 }
 
 func showPattern(f *broker.MessageFilter) value { return shape.StringOrMissing(f.RoutingPattern) }
+
+func setMessageID(f *broker.MessageFilter, text string) error {
+	if text == "" || len(text) > maxPatternBytes {
+		return badRequest("message_id is empty or longer than 255 bytes")
+	}
+	f.MessageID = text
+	return nil
+}
+
+func showMessageID(f *broker.MessageFilter) value { return shape.StringOrMissing(f.MessageID) }
 
 func setBody(f *broker.MessageFilter, text string) error {
 	if text == "" {

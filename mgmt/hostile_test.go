@@ -46,7 +46,7 @@ func TestHostile_EveryRoute(t *testing.T) {
 		strings.Repeat("[", 100000)}
 	vhosts := []string{"%2F", "missing", "%00%ff", strings.Repeat("v", 300)}
 	for _, r := range n.routes {
-		if r.path == "/api/events" {
+		if r.path == "/api/events" || r.path == "/api/trace/{vhost}" {
 			continue // never ends
 		}
 		for i, b := range bodies {

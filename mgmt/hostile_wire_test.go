@@ -85,7 +85,7 @@ func TestHostile_RequestShapes(t *testing.T) {
 func TestHostile_HeadOfEverything(t *testing.T) {
 	n := newNode(t)
 	for _, r := range n.routes {
-		if r.method != http.MethodGet || r.path == "/api/events" {
+		if r.method != http.MethodGet || r.path == "/api/events" || r.path == "/api/trace/{vhost}" {
 			continue
 		}
 		path := r.path

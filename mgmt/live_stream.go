@@ -82,6 +82,7 @@ func (st *liveStream) endReason() string {
 	}
 	u, exists := c.s.broker.Definitions().User(st.began.Name)
 	switch {
+	case c.isOperator:
 	case st.began.Outside != nil:
 		if time.Since(st.checked) >= auth.Remembered || c.user.Outside.Expired() {
 			if st.checked = time.Now(); c.identify() != nil || c.user.Outside == nil {

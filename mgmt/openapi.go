@@ -139,6 +139,7 @@ var nodeInputs = []input{{name: "node", kind: "string", doc: "The node to check;
 // routeQueries holds the query parameters specific to one route.
 var routeQueries = map[string][]input{
 	"GET /api/audit":                           auditInputs,
+	"GET /api/trace/{vhost}":                   traceInputs,
 	"GET /api/queues/{vhost}/{queue}/browse":   browseInputs,
 	"GET /api/stream/{vhost}/{queue}/messages": streamBrowseInputs,
 	"GET /api/mqtt/retained/{vhost}":           retainedListInputs,

@@ -17,7 +17,7 @@ func TestOpenAPI_QueriesAreTrue(t *testing.T) {
 	tried := 0
 	for _, r := range n.routes {
 		path := exists.Replace(r.path)
-		if r.method != http.MethodGet || r.path == "/api/events" || n.ask("GET", path, "").Code != http.StatusOK {
+		if r.method != http.MethodGet || r.path == "/api/events" || r.path == "/api/trace/{vhost}" || n.ask("GET", path, "").Code != http.StatusOK {
 			continue
 		}
 		if n.ask("GET", path+"?unknown=x", "").Code == http.StatusBadRequest && r.media&(listOut|pagedOut) == 0 {

@@ -21,6 +21,7 @@ type queueRow struct {
 	shared    *queueContext
 	state     *queueState  // nil until first needed
 	placement nodes.Copies // nil until first needed
+	alone     bool         // it is not part of a list
 }
 
 // queueContext holds what all rows of one response share.
@@ -197,7 +198,7 @@ var (
 	})
 )
 
-var queueShape = slices.Concat(queueDefinition, omitIfQueueUnknown(queueLengthFields()), queueMirrors, streamFields, waitingFields, shape.Of[*queueRow]{
+var queueShape = slices.Concat(queueDefinition, omitIfQueueUnknown(queueLengthFields()), queueMirrors, streamFields, waitingFields, discardFields, shape.Of[*queueRow]{
 	{"node", func(q *queueRow) value { return str(q.node()) }},
 	{"copies", (*queueRow).replicaDetails},
 	{"state", func(q *queueRow) value { return str(q.stateOr("running")) }},
@@ -485,5 +486,5 @@ func getQueue(c *call) error {
 		return err
 	}
 	answer := c.queueContext(w, nodes.Clients)
-	return single(c, c.queueShapeOf(singleQueueShape), &queueRow{def: def, shared: answer})
+	return single(c, c.queueShapeOf(singleQueueShape), &queueRow{def: def, shared: answer, alone: true})
 }

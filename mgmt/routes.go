@@ -186,6 +186,11 @@ var routes = []route{
 	{"DELETE", "/api/reset", administrator, 0, onEachNode(deleteStatistics), "Discard the history of all statistics"},
 	{"DELETE", "/api/reset/{node}", administrator, 0, onNode(deleteStatistics), "Discard the history of one node's statistics"},
 
+	// Where messages go (trace.go, fate.go).
+	{"GET", "/api/trace/{vhost}", vhostLogin, anyOut, getTrace, "Server-sent events: each step of the messages that match a filter, on all nodes; not in RabbitMQ"},
+	{"GET", "/api/unroutable", anyLogin, 0, getUnroutable, "The latest unroutable keys, with their exchanges and senders; not in RabbitMQ"},
+	{"GET", "/api/unroutable/{vhost}", vhostLogin, 0, getUnroutable, "The same in one virtual host; not in RabbitMQ"},
+
 	// Live updates (live_events.go).
 	{"GET", "/api/events", anyLogin, anyOut, getEvents, "Server-sent events: changes to the responses of topic=PATH (repeatable), and creation and deletion of objects=KINDS"},
 

@@ -95,6 +95,11 @@ type Effects struct {
 	// intact; the broker should call Queue.Delete.
 	Delete bool
 
+	// Trace is set by the broker to ask for Steps, and survives Reset. StepsSkipped counts those that did not fit.
+	Trace        bool
+	Steps        []Step
+	StepsSkipped int
+
 	moving []numbered // scratch space for Queue.requeueMoved; empty between operations
 }
 
@@ -115,6 +120,14 @@ func (f *Effects) Reset() {
 	clear(f.Cancelled)
 	f.Cancelled = emptied(f.Cancelled)
 	f.Delivered, f.Moved, f.Delete = 0, false, false
+	if f.Steps != nil {
+		f.ResetSteps()
+	}
+}
+
+// ResetSteps empties Steps and frees its memory, since traces are rare.
+func (f *Effects) ResetSteps() {
+	f.Steps, f.StepsSkipped = nil, 0
 }
 
 func emptied[T any](s []T) []T {

@@ -40,6 +40,7 @@ func (q *Queue) Leave(now int64, l Leaving, fx *Effects) {
 	}
 	q.enter(now, fx)
 	q.removeConsumers(now, l.Consumers)
+	q.TraceHeld(Held{Ranges: l.Held}, "requeued", fx)
 	q.requeueHeld(now, l, l.NodeStops, fx)
 	q.serveAgain(now, fx)
 }

@@ -55,6 +55,9 @@ func (q *Queue) refuse(m *Message, fx *Effects) Outcome {
 	return RefusedDead
 }
 
+// CountRefusal counts a publish that the broker has refused without offering it.
+func (q *Queue) CountRefusal() { q.counts.Refused++ }
+
 // DeferLimits stops requeues from dropping messages over the length limits; the caller must call
 // EnforceLimits instead. This gives consumers a chance to take more messages once their pending
 // deliveries are written.
@@ -125,6 +128,9 @@ func (q *Queue) dropHead(level int, why Reason, fx *Effects) {
 func (q *Queue) discard(c *chunk, set uint64, why Reason, fx *Effects) {
 	q.counts.Dead[why] += uint64(bits.OnesCount64(set))
 	dead := why != settled && q.rules.deadLetter
+	if why != settled && fx.Trace {
+		q.trace(c, set, Step{What: why.String(), Discard: true}, fx)
+	}
 	q.ring.touch(c)
 	if q.tables != nil {
 		q.depart(c, set, why, dead && q.keepsDeadLetters)

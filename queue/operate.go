@@ -30,9 +30,11 @@ func (q *Queue) Act(now int64, a Action, seq uint64, fx *Effects) bool {
 	undecided := waits && q.undecided(seq, q.ring.at(seq))
 	switch {
 	case a == DeleteMessage && waits, a == RollBackMessage && undecided:
+		q.traceOne(seq, "deleted", fx)
 		q.discardInactive(seq, settled, fx)
 	case a == DeleteMessage && len(q.Withhold(0, []uint64{seq})) > 0: // at the time 0, none has expired
 		q.enter(now, fx)
+		q.traceOne(seq, "deleted", fx)
 		q.settle([]store.Range{{From: seq, To: seq}}, settled, fx)
 	case a == CommitMessage && undecided && !q.ring.marked(seq, markLetter):
 		q.commit(seq, fx)

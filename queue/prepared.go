@@ -65,6 +65,7 @@ func (q *Queue) decide(known uint64, m *Message, fx *Effects) Outcome {
 	case m.Role == Commit:
 		q.commit(known, fx)
 	default:
+		q.traceOne(known, "rolled_back", fx)
 		q.discardInactive(known, settled, fx)
 	}
 	q.trim(fx)

@@ -21,11 +21,19 @@ func (q *Queue) Purge(now int64, fx *Effects) int {
 		c := &q.ring.dir[i]
 		if set := c.ready; set != 0 {
 			c.ready = 0
-			q.discard(c, set, settled, fx)
+			q.purgeSet(c, set, fx)
 		}
 	}
 	q.trim(fx)
 	return n
+}
+
+// purgeSet removes the entries in set for Purge.
+func (q *Queue) purgeSet(c *chunk, set uint64, fx *Effects) {
+	if fx.Trace {
+		q.trace(c, set, Step{What: "purged"}, fx)
+	}
+	q.discard(c, set, settled, fx)
 }
 
 // purgeDetailed is Purge for a queue with tables. It starts with the newest messages, so that no group gets a new
@@ -45,7 +53,7 @@ func (q *Queue) purgeDetailed(fx *Effects) {
 		q.ring.unmarkAll(d, set, markWaiting)
 		q.ring.unmarkAll(d, set, markBlocked)
 		if c.ready = 0; set != 0 {
-			q.discard(c, set, settled, fx)
+			q.purgeSet(c, set, fx)
 		}
 		for k := range t.left {
 			t.left[k].forget = true
@@ -77,6 +85,9 @@ func (q *Queue) Delete(now int64, fx *Effects) int {
 		entries := c.view(&spare)
 		for left := q.ring.messages(c); left != 0; left &= left - 1 {
 			fx.Release = append(fx.Release, entries[lowest(left)&slotMask].pos)
+			if fx.Trace {
+				fx.step(Step{Pos: fx.Release[len(fx.Release)-1], What: "deleted"})
+			}
 		}
 		c.live, c.ready = 0, 0
 		c.free()

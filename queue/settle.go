@@ -49,6 +49,9 @@ func (q *Queue) SettleAll(now int64, held []Held, how Settlement, fx *Effects) {
 	if q.rules.retry.On && how.Requeues() && !q.deleted {
 		q.useTables(now)
 	}
+	if fx.Trace {
+		q.traceSettlement(held, how, fx)
+	}
 	if how == Ack || len(held) == 1 {
 		for i := range held {
 			q.credit(held[i].Consumer, q.settleAs(held[i].Ranges, how, fx))

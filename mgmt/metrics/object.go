@@ -10,10 +10,10 @@ const exchangeFamily = "exchange_metrics"
 
 // objectMetrics are the metrics of exchanges and virtual hosts.
 var objectMetrics = []metric{
-	{rabbit, "exchange_messages_published_total", counter, "messages", exchangeFamily, "Messages published directly to the exchange", summed{total(broker.Publish), several(publishedToExchanges)}},
+	{rabbit, "exchange_messages_published_total", counter, "messages", exchangeFamily, "Messages published directly to the exchange", summed{total(broker.Publish), perExchange(broker.PublishIn)}},
 	{rabbit, "exchange_messages_confirmed_total", counter, "messages", "", "Messages published and confirmed, over all exchanges", total(broker.Confirm)},
-	{rabbit, "exchange_messages_unroutable_returned_total", counter, "messages", "", "Unroutable mandatory messages returned to publishers, over all exchanges", total(broker.ReturnUnroutable)},
-	{rabbit, "exchange_messages_unroutable_dropped_total", counter, "messages", "", "Unroutable messages dropped, over all exchanges", total(broker.DropUnroutable)},
+	{rabbit, "exchange_messages_unroutable_returned_total", counter, "messages", exchangeFamily, "Unroutable mandatory messages returned to publishers", summed{total(broker.ReturnUnroutable), perExchange(broker.ReturnUnroutable)}},
+	{rabbit, "exchange_messages_unroutable_dropped_total", counter, "messages", exchangeFamily, "Unroutable messages dropped", summed{total(broker.DropUnroutable), perExchange(broker.DropUnroutable)}},
 	{rabbit, "queue_exchange_messages_published_total", counter, "messages", "", "Messages routed from exchanges to queues, over all pairs", scalar(routed)},
 
 	{cluster, "vhost_status", gauge, "", "vhost_status", "1 while the virtual host is running", several(func(s *scrape, out *page) {
@@ -34,13 +34,16 @@ func total(n broker.Counter) scalar {
 	return func(s *scrape) float64 { return float64(s.totals.Stats[n]) }
 }
 
-func publishedToExchanges(s *scrape, out *page) {
-	s.broker.VisitExchanges(func(x *broker.ExchangeSample) bool {
-		if s.wants(x.Vhost) {
-			out.add(labelled("vhost", x.Vhost, "exchange", x.Name), float64(x.Stats[broker.PublishIn]))
-		}
-		return true
-	})
+// perExchange returns a source with a counter of each exchange that has been published to.
+func perExchange(n broker.Counter) several {
+	return func(s *scrape, out *page) {
+		s.broker.VisitExchanges(func(x *broker.ExchangeSample) bool {
+			if s.wants(x.Vhost) {
+				out.add(labelled("vhost", x.Vhost, "exchange", x.Name), float64(x.Stats[n]))
+			}
+			return true
+		})
+	}
 }
 
 // eachExchange returns a source with one sample per exchange.

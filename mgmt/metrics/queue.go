@@ -48,6 +48,7 @@ var queueMetrics = []metric{
 	{ours, "queue_messages_backlog", gauge, "messages", queueFine, "Ready messages, without those that streams retain", queueGauge(func(q *broker.QueueCounts) float64 { return float64(q.Backlog) })},
 	{ours, "queue_messages_without_consumers", gauge, "messages", queueFine, "Ready messages in queues that have no consumer", queueGauge(func(q *broker.QueueCounts) float64 { return float64(q.Unattended) })},
 	{ours, "queue_paused", gauge, "queues", queueFine, "Paused queues", queueGauge(func(q *broker.QueueCounts) float64 { return float64(q.Paused) })},
+	{ours, "queue_messages_discarded_total", counter, "messages", queueFine, "Messages that queues discarded or refused, by reason and by whether they were dead-lettered", several(discarded)},
 	{ours, "queue_messages_delayed", gauge, "messages", queueFine, "Messages that wait for their delivery time or for a retry", queueGauge(func(q *broker.QueueCounts) float64 { return float64(q.Delayed) })},
 	{ours, "queue_messages_prepared", gauge, "messages", queueFine, "Prepared messages that wait for a decision", queueGauge(func(q *broker.QueueCounts) float64 { return float64(q.Prepared) })},
 	{ours, "queue_oldest_undecided_age_seconds", gauge, "seconds", queueFine, "Age of the oldest prepared message without a decision, or 0", summed{

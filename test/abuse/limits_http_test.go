@@ -162,7 +162,7 @@ func (a *api) routes() (all []string) {
 	}
 	for path, methods := range document.Paths {
 		for method := range methods {
-			if method != "parameters" && path != "/api/events" { // the event stream never ends
+			if method != "parameters" && path != "/api/events" && path != "/api/trace/{vhost}" { // these never end
 				all = append(all, strings.ToUpper(method)+" "+path)
 			}
 		}

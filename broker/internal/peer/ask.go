@@ -5,6 +5,8 @@ import (
 	"encoding/gob"
 	"fmt"
 	"net"
+	"slices"
+	"sync"
 	"time"
 
 	"amqpd/cluster"
@@ -84,5 +86,38 @@ func Answer[Q, A any](n *Node, service string, timeout time.Duration, answer fun
 		if gob.NewDecoder(conn).Decode(&question) == nil {
 			_ = gob.NewEncoder(conn).Encode(answer(question))
 		}
+	})
+}
+
+// AskAll asks all other nodes at once, and returns their answers by node name. missing names the nodes that are
+// down, lack the feature or did not answer.
+func AskAll[A, Q any](n *Node, f Feature, service string, timeout time.Duration, question Q) (answers map[string]A, missing []string) {
+	answers = map[string]A{}
+	if n.Single() {
+		return answers, nil
+	}
+	var mu sync.Mutex
+	var asking sync.WaitGroup
+	lacking := n.Lacking(f)
+	for other := range n.View().Nodes() {
+		if other.ID == n.id {
+			continue
+		}
+		missing = append(missing, other.Name)
+		if !other.Alive || slices.Contains(lacking, other.Name) {
+			continue
+		}
+		asking.Go(func() {
+			if answer, err := Ask[A](n, other.ID, service, timeout, question); err == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				answers[other.Name] = answer
+			}
+		})
+	}
+	asking.Wait()
+	return answers, slices.DeleteFunc(missing, func(name string) bool {
+		_, answered := answers[name]
+		return answered || name == n.Name()
 	})
 }

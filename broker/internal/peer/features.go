@@ -29,6 +29,7 @@ const (
 	FeatureLinks        // owners of shovels and federation links, and x-federation-upstream exchanges
 	FeatureHoldings     // paused links, records of the table, and exports without messages
 	FeatureDelayQueues  // replicas for delayed exchanges
+	FeatureTrace        // live traces, and lists of unroutable keys
 	FeatureForwardTimes // forwarded messages say how long they have waited
 	FeaturePause        // paused queues
 	FeatureQuotas       // max-stored-bytes, max-publish-rate, and reports of disk use
@@ -53,6 +54,7 @@ var featureNames = [...]string{
 	FeatureLinks:          "links",
 	FeatureHoldings:       "holdings",
 	FeatureDelayQueues:    "delay-queues",
+	FeatureTrace:          "trace",
 	FeatureForwardTimes:   "forward-times",
 	FeaturePause:          "pause",
 	FeatureQuotas:         "quotas",

@@ -207,11 +207,12 @@ type Group []broker.Counter
 
 // The groups of message_stats.
 var (
-	GroupPublish  = Group{broker.Publish}
-	GroupConfirm  = Group{broker.Publish, broker.Confirm, broker.ReturnUnroutable, broker.DropUnroutable}
-	GroupDeliver  = Group{broker.Deliver, broker.DeliverNoAck, broker.DeliverGet, broker.Get, broker.GetNoAck, broker.GetEmpty, broker.Redeliver, broker.Ack}
-	GroupExchange = Group{broker.PublishIn, broker.PublishOut}
-	GroupAll      = slices.Concat(GroupConfirm, GroupDeliver, Group{broker.DiskReads, broker.DiskWrites})
+	GroupPublish    = Group{broker.Publish}
+	GroupConfirm    = Group{broker.Publish, broker.Confirm, broker.ReturnUnroutable, broker.DropUnroutable}
+	GroupDeliver    = Group{broker.Deliver, broker.DeliverNoAck, broker.DeliverGet, broker.Get, broker.GetNoAck, broker.GetEmpty, broker.Redeliver, broker.Ack}
+	GroupExchange   = Group{broker.PublishIn, broker.PublishOut}
+	GroupUnroutable = Group{broker.ReturnUnroutable, broker.DropUnroutable}
+	GroupAll        = slices.Concat(GroupConfirm, GroupDeliver, Group{broker.DiskReads, broker.DiskWrites})
 )
 
 // used reports whether any counter of the group is non-zero.

@@ -27,6 +27,7 @@ const table = [
   ['messages/:vhost/:name', page('queue-messages', 'QueueMessages')],
   ['stream/:vhost/:name', page('stream-messages', 'StreamMessages')],
   ['retained', page('retained', 'RetainedMessages')],
+  ['trace', page('trace', 'Trace')],
   ['links', page('links', 'Links')],
   ['admin', page('admin', 'Admin')],
   ['users', page('users', 'Users')],

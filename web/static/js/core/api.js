@@ -42,7 +42,8 @@ export const exchangeName = (name) => name || 'amq.default';
 /**
  * Sends one request. Returns the decoded body, or null if there is none.
  * @param {string} method @param {string} path under /api, with its query
- * @param {{body?: *, headers?: Record<string,string>, signal?: AbortSignal, authorization?: string, text?: boolean}} [options]
+ * @param {{body?: *, headers?: Record<string,string>, signal?: AbortSignal, authorization?: string, text?: boolean,
+ *   onLines?: (lines: string[]) => void}} [options] onLines receives an endless body as it arrives
  */
 export async function request(method, path, options = {}) {
   const authorization = options.authorization || session()?.authorization;
@@ -61,6 +62,7 @@ export async function request(method, path, options = {}) {
     if (err.name === 'AbortError') throw err;
     throw new ApiError(0, String(err.message || err), method, path);
   }
+  if (response.ok && options.onLines) return readLines(response, options.onLines);
   const text = await response.text();
   if (!response.ok) {
     // A late response to an earlier session's request says nothing about the current session.
@@ -69,6 +71,17 @@ export async function request(method, path, options = {}) {
   }
   if (options.text) return text;
   return text === '' ? null : JSON.parse(text);
+}
+
+async function readLines(response, onLines) {
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  let rest = '';
+  for (let part = await reader.read(); !part.done; part = await reader.read()) {
+    const lines = (rest + part.value).split('\n');
+    rest = lines.pop();
+    onLines(lines);
+  }
+  return null;
 }
 
 // reasonOf extracts an error's reason, which may be a string, a list or a list of character codes

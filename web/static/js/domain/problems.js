@@ -1,5 +1,6 @@
 /** Rules that detect queue problems, each with advice. */
 import { count, duration, plural, rate, rateOf, span } from '../core/format.js';
+import { losing } from './discards.js';
 
 /**
  * @typedef {object} Problem
@@ -45,6 +46,7 @@ const undecidedTimeouts = 3; // after which an undecided message is a problem
  * @type {((queue: *) => *)[]} a Problem
  */
 const rules = [
+  losing,
   (q) => ['down', 'crashed', 'stopped'].includes(q.state) && {
     id: 'down', tone: 'bad', weight: 100, title: `The queue is ${q.state}`, next: back(q),
   },
@@ -142,6 +144,7 @@ const ofStreams = ['paused', 'down', 'minority', 'sync', 'members'];
 
 /** Each kind of problem, by id: its heading, and the word for it in a list of queues. */
 export const kinds = {
+  losing: ['Queues that lose messages', 'losing'],
   down: ['Unavailable queues', 'down'], minority: ['Queues that cannot confirm', 'minority'], sync: ['Replicas not in sync', 'not in sync'],
   members: ['Replicas down', 'replica down'], full: ['Full queues', 'full'], 'full-bytes': ['Queues at their size limit', 'full'],
   nobody: ['Messages without consumers', 'no consumers'], growing: ['Growing backlogs', 'growing'], stuck: ['Consumers that acknowledge nothing', 'stuck'],
@@ -158,6 +161,7 @@ export const problems = (queue) => rules.map((rule) => rule(queue))
 
 /** The queue columns that the rules need. */
 export const columnsNeeded = [
+  'recent_loss_percent', 'discarded', 'discarded_dead_lettered',
   'name', 'vhost', 'type', 'node', 'state', 'copies', 'consumers',
   'messages', 'messages_ready', 'messages_unacknowledged', 'messages_ready_details.rate', 'message_bytes_ready', 'arguments',
   'messages_delayed', 'messages_prepared', 'oldest_undecided_age',

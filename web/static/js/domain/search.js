@@ -2,13 +2,14 @@
 
 /**
  * The conditions of a search, as parameters of browse and as the filter of a transfer.
- * @param {Record<string,string>} q from the URL: body, key, header, exchange, redelivered, older, younger
+ * @param {Record<string,string>} q from the URL: body, id, key, header, exchange, redelivered, older, younger
  * @returns {Record<string,string>} empty if everything matches
  */
 export function conditions(q) {
   /** @type {Record<string,string>} */
   const c = {};
   if (q.body) c.body = q.body;
+  if (q.id) c.message_id = q.id;
   if (q.key) c[/[*#]/.test(q.key) ? 'routing_key_pattern' : 'routing_key'] = q.key;
   if (q.header) c.header = q.header;
   if (q.exchange) c.exchange = q.exchange;
@@ -19,6 +20,7 @@ export function conditions(q) {
 }
 
 const says = {
+  message_id: (v) => `with the ID “${v}”`,
   body: (v) => `whose body contains “${v}”`, routing_key: (v) => `with the routing key “${v}”`, routing_key_pattern: (v) => `whose routing key matches “${v}”`,
   header: (v) => (v.includes('=') ? `whose header ${v.slice(0, v.indexOf('='))} is “${v.slice(v.indexOf('=') + 1)}”` : `with a header ${v}`),
   exchange: (v) => `published to “${v}”`, redelivered: (v) => (v === 'true' ? 'that were delivered before' : 'that were never delivered'),

@@ -15,6 +15,7 @@ import { Bindings, BindExchange } from '../ui/bindings.js';
 import { Breakdown } from '../ui/breakdown.js';
 import { Publish } from '../ui/publish.js';
 import { confirm } from '../ui/dialog.js';
+import { UnroutableKeys } from '../ui/unroutable.js';
 import { Partitions } from './super-stream.js';
 
 /** @param {{vhost: string, name: string}} props name is amq.default for the default exchange */
@@ -40,10 +41,12 @@ export function ExchangePage({ vhost, name }) {
     <${Page} title=${title} crumbs=${[['Exchanges', '#/exchanges'], [vhost, href(['exchanges'])]]}
       tags=${x && html`<${Badge}>${x.type}<//><${Features} object=${x} />`} actions=${html`
         <${RangePick} range=${range} />
+        <a class="btn" href=${href(['trace'], { vhost, exchange: name })}><${Icon} name="search" />Trace</a>
         ${may.operate() && !/^amq\./.test(name) && html`
           <button type="button" class="btn danger" onClick=${remove}><${Icon} name="trash" />Delete exchange</button>`}`}>
       <${Loaded} poll=${poll}>${(exchange) => html`
         <div class="grid two"><${RatesChart} id="exchange" stats=${exchange.message_stats} /><${Details} exchange=${exchange} /></div>
+        <${UnroutableKeys} rows=${exchange.unroutable} ofExchange />
         ${exchange.arguments?.['x-super-stream'] === true && html`<${Partitions} exchange=${exchange} />`}
         ${isDefault
     ? html`

@@ -10,6 +10,7 @@ import { useFindings } from '../ui/findings.js';
 import { Unroutable, NodeNotes } from '../ui/alarms.js';
 import { Timeline } from '../ui/timeline.js';
 import { UsageNotes } from '../ui/usage.js';
+import { UnroutableKeys } from '../ui/unroutable.js';
 import { isShovel, nameOf, troubleOf } from '../domain/links.js';
 import { kinds } from '../domain/problems.js';
 import { useScope } from '../ui/shell.js';
@@ -23,12 +24,14 @@ export function Health() {
   const { queues: state, links, usage, counts } = useFindings();
   const nodes = usePoll(may.monitor() ? '/nodes' : null);
   const stats = usePoll('/overview?columns=message_stats').data?.message_stats;
+  const unroutable = usePoll(stats?.drop_unroutable || stats?.return_unroutable ? '/unroutable' : null).data;
   return html`
     <${Page} title="Health" lead="Problems with queues, links and nodes, most urgent first, and how to fix them.">
       <${UsageNotes} usage=${usage} />
       <${NodeNotes} />
       ${(nodes.data || []).map((n) => html`<${FewFiles} key=${n.name} node=${n} />`)}
       <${Unroutable} stats=${stats} late />
+      <${UnroutableKeys} rows=${unroutable?.slice(0, 2 * few)} />
       ${state.error && html`<${ErrorNote} error=${state.error} />`}
       ${!state.found && !state.error && html`<${Loading} what="Checking the queues" />`}
       ${state.found && html`
@@ -44,7 +47,8 @@ export function Health() {
         ${groups(state.found).map((g) => html`<${Group} key=${g.id} group=${g} several=${several} />`)}
         ${state.seen < state.total && html`
           <p class="muted">
-            ${count(state.seen)} of ${count(state.total)} queues were checked: the longest, and those that are down. The others are empty or small.
+            ${count(state.seen)} of ${count(state.total)} queues were checked: the longest, and those that are down or lose messages.
+            The others are empty or small.
           </p>`}`}
       <${Timeline} />
     <//>`;

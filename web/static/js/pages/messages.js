@@ -26,7 +26,7 @@ const lead = 'Browse and search a queue without consuming, and move, copy or red
 export function Messages() {
   const { vhost, several } = useScope();
   return html`
-    <${Page} title="Messages" lead=${lead} actions=${html`<a class="btn" href="#/retained">Retained messages</a>`}>
+    <${Page} title="Messages" lead=${lead} actions=${html`<a class="btn" href="#/trace">Trace</a><a class="btn" href="#/retained">Retained messages</a>`}>
       <${Transfers} />
       <${ServerList} id="messages" noun="queues" path=${vhost ? at('queues', vhost) : '/queues'} columns=${columns(several)}
         keyOf=${(q) => `${q.vhost} ${q.name}`} first="messages_ready"

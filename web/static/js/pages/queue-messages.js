@@ -53,7 +53,7 @@ export function QueueMessages({ vhost, name, query: q }) {
 
 const states = [['', 'All'], ['ready', 'Ready'], ['unacknowledged', 'Unacknowledged'], ['delayed', 'Delayed'], ['prepared', 'Prepared']];
 const rarer = ['exchange', 'redelivered', 'older', 'younger'];
-const searchable = ['body', 'key', 'header', ...rarer];
+const searchable = ['body', 'id', 'key', 'header', ...rarer];
 const orders = [['', 'Oldest first'], ['newest', 'Newest first']];
 const before = [['', 'Either'], ['true', 'Yes'], ['false', 'No']];
 
@@ -84,10 +84,11 @@ function Search({ q }) {
   };
   const clear = () => now({ ...f, ...Object.fromEntries(searchable.map((k) => [k, ''])) });
   return html`
-    <form class="search" role="search" aria-label="Search messages" onSubmit=${submit}>
+    <form class="search even" role="search" aria-label="Search messages" onSubmit=${submit}>
       <${Field} label="Body contains" value=${f.body || ''} set=${on('body')} placeholder="ord_88123" />
+      <${Field} label="Message ID" value=${f.id || ''} set=${on('id')} />
       <${Field} label="Routing key" value=${f.key || ''} set=${on('key')} placeholder="order.*.eu" />
-      <${Field} label="Header" value=${f.header || ''} set=${on('header')} placeholder="name or name=value" />
+      <${Field} label="Header" value=${f.header || ''} set=${on('header')} placeholder="name=value" />
       <${Select} label="State" value=${f.state || ''} set=${on('state', 0)} options=${states} />
       <${Select} label="Order" value=${f.order || ''} set=${on('order', 0)} options=${orders} />
       ${more && html`

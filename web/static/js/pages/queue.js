@@ -23,6 +23,7 @@ import { winner, ignoredKeys, ignoredText } from '../domain/policies.js';
 import { QueueActions } from './queue-actions.js';
 import { Culprits, Publishers, publishersOf } from './queue-clients.js';
 import { Replicas } from './queue-replicas.js';
+import { Discards } from './queue-discards.js';
 import { StreamNumbers, Extent, Groups } from './stream.js';
 
 /** @param {{vhost: string, name: string}} props */
@@ -41,6 +42,7 @@ export function QueuePage({ vhost, name }) {
         <${Numbers} queue=${queue} />
         ${problems(queue).map((t) => html`<${Note} key=${t.id} tone=${t.tone} title=${t.title}>${t.next}<${Culprits} queue=${queue} problem=${t} /><//>`)}
         <${IgnoredPolicy} queue=${queue} />
+        <${Discards} queue=${queue} />
         ${isStream && html`<${Groups} queue=${queue} />`}
         <div class="grid two"><${QueuedChart} id="queue" object=${queue} /><${RatesChart} id="queue" stats=${queue.message_stats} /></div>
         <${Fold} id="queue.consumers" title="Consumers" count=${queue.consumer_details?.length ?? queue.consumers} flush>
@@ -93,6 +95,7 @@ function IgnoredPolicy({ queue: q }) {
 const Actions = ({ queue, vhost, name, range }) => html`
   <${RangePick} range=${range} />
   <a class="btn" href=${messagesHref({ vhost, name, type: queue?.type })}><${Icon} name="messages" />Browse messages</a>
+  <a class="btn" href=${href(['trace'], { vhost, queue: name })}><${Icon} name="search" />Trace</a>
   ${queue && may.operate() && html`<${QueueActions} queue=${queue} />`}`;
 
 const capacity = (q) => typeof q.consumer_capacity === 'number' && q.consumers > 0 && q.type !== 'stream'

@@ -42,7 +42,7 @@ export function Unroutable({ stats, late }) {
   if (lost + returned === 0 || (now === 0 && !late)) return null;
   return html`
     <${Note} tone=${now > 0 ? 'warn' : 'info'} title=${now > 0 ? `Unroutable messages: ${rate(now)}` : 'Some messages were unroutable'}>
-      ${count(lost)} were dropped since the node started, and ${count(returned)} were returned to their publishers. Look for an exchange without the
-      right bindings, or for a deleted queue.
+      ${count(lost)} were dropped since the node started, and ${count(returned)} were returned to their publishers.${' '}
+      ${!late && html`<a href="#/health">See their keys and senders.</a>`}
     <//>`;
 }

@@ -12,7 +12,7 @@ const pages = [
   ['Cluster', 'cluster', 'node'], ['Messages', 'messages', 'messages'], ['Users', 'users', 'user'], ['Virtual hosts', 'vhosts', 'admin'],
   ['Policies', 'policies', 'admin'], ['Limits', 'limits', 'admin'], ['Links: shovels and federation', 'links', 'connections'],
   ['Definitions', 'definitions', 'download'], ['Audit trail', 'audit', 'admin'],
-  ['Usage: disk and quotas', 'usage', 'usage'], ['Retained messages', 'retained', 'messages'],
+  ['Usage: disk and quotas', 'usage', 'usage'], ['Retained messages', 'retained', 'messages'], ['Trace', 'trace', 'search'],
 ];
 const most = 6; // results per kind
 

@@ -60,7 +60,7 @@ const main = [
 /** @type {Link[]} */
 const extra = [
   ['health', 'Health', 'health'], ['cluster', 'Cluster', 'node', ['cluster', 'nodes']], ['topology', 'Topology', 'topology'],
-  ['messages', 'Messages', 'messages', ['messages', 'stream', 'retained']],
+  ['messages', 'Messages', 'messages', ['messages', 'stream', 'retained', 'trace']],
   ['usage', 'Usage', 'usage'],
 ];
 /** @type {[to: string, label: string, shown: () => boolean][]} */

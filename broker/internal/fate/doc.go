@@ -1,0 +1,3 @@
+// Package fate keeps account of the messages that reach no consumer: those that a queue discards, and those that an
+// exchange cannot route.
+package fate

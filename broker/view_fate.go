@@ -1,0 +1,191 @@
+package broker
+
+import (
+	"bytes"
+	"slices"
+	"sync"
+	"time"
+
+	"amqpd/amqp"
+	"amqpd/broker/internal/fate"
+	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/trace"
+	"amqpd/queue"
+)
+
+type (
+	// Discards describes the messages that a queue has discarded.
+	Discards = fate.Discards
+	// DiscardCounts has a number for each of DiscardReasons.
+	DiscardCounts = fate.Counts
+	// Unroutable stands for one client's messages with one key, for which an exchange had no queue.
+	Unroutable = fate.Unroutable
+)
+
+// DiscardReasons returns the names of the elements of DiscardCounts.
+func DiscardReasons() []string { return slices.Clone(fate.Reasons[:]) }
+
+// queueDiscards is the state of a queue that has discarded something. Guarded by the queue's mu.
+type queueDiscards struct {
+	Discards
+	consumed uint64        // as of the last update
+	before   DiscardCounts // from earlier terms of this node as leader
+	// The state machine counts a refusal by reject-publish-dlx under maxlen too. These say how many there were,
+	// and for how many of them the dead-letter exchange existed.
+	refusedDead, refusedSent uint64
+}
+
+// discardLedger sums the discards of all queues, including deleted ones.
+type discardLedger struct {
+	mu  sync.Mutex
+	sum Discards // guarded by mu
+}
+
+// Discards returns the counts of this node's queues as of the last call of Totals.
+func (b *Broker) Discards() Discards {
+	l := &b.stats.discards
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.sum
+}
+
+// Discarded returns what the queue has discarded under its current leader.
+func (v *QueueView) Discarded() Discards {
+	if v.Discards != nil {
+		return *v.Discards
+	}
+	return Discards{All: v.discardCounts()} // zero, unless the leader is of an earlier release
+}
+
+func (c *QueueCounts) discardCounts() DiscardCounts {
+	return DiscardCounts{
+		fate.Expired: c.Expired, fate.MaxLen: c.Dropped, fate.Rejected: c.Rejected,
+		fate.DeliveryLimit: c.DeliveryLimited, fate.Duplicate: c.Duplicates, fate.Refused: c.Refused,
+	}
+}
+
+func (c *QueueCounts) consumedCount() uint64 {
+	return c.Stats[Ack] + c.Stats[DeliverNoAck] + c.Stats[GetNoAck]
+}
+
+// useDiscards returns q.discards, which it creates if necessary. REQUIRES mu.
+func (q *localQueue) useDiscards() *queueDiscards {
+	if q.discards == nil {
+		q.discards = new(queueDiscards)
+		if q.reported != nil {
+			q.discards.consumed = q.reported.consumedCount()
+		}
+	}
+	return q.discards
+}
+
+// hasDeadLetterExchange reports whether the queue's dead letters reach an exchange, or wait for it. REQUIRES mu.
+func (q *localQueue) hasDeadLetterExchange() bool {
+	_, there := q.vhost.router.Exchange(q.deadLetterTo.exchange)
+	return there || q.deadLetterTo.atLeastOnce
+}
+
+// updateDiscards brings q.discards and the node's sum up to the queue's current counts. REQUIRES mu.
+func (q *localQueue) updateDiscards(c *QueueCounts) {
+	all := c.discardCounts()
+	if all == (DiscardCounts{}) {
+		return
+	}
+	d := q.useDiscards()
+	for i, n := range d.before {
+		all[i] -= n
+	}
+	all[fate.MaxLen] -= d.refusedDead
+	sent := DiscardCounts{
+		fate.Expired: q.deadLettered[queue.Expired], fate.MaxLen: q.deadLettered[queue.MaxLen] - d.refusedSent, fate.Refused: d.refusedSent,
+		fate.Rejected: q.deadLettered[queue.Rejected], fate.DeliveryLimit: q.deadLettered[queue.DeliveryLimit],
+	}
+	l := &q.b.stats.discards
+	l.mu.Lock()
+	for i := range all {
+		l.sum.All[i] += all[i] - d.All[i]
+		l.sum.DeadLettered[i] += sent[i] - d.DeadLettered[i]
+	}
+	l.mu.Unlock()
+	d.Advance(q.b.clock(), all, sent, c.consumedCount()-d.consumed, c.Consumers > 0)
+	d.consumed = c.consumedCount()
+}
+
+// asClient identifies the connection. Any goroutine may call it, except for an agent's connection.
+func (c *conn) asClient() fate.Client {
+	if s := c.session.Load(); s != nil {
+		return fate.Client{User: s.user, Connection: c.name, ProvidedName: s.provided[:min(len(s.provided), amqp.MaxShortString)], Protocol: c.protocol}
+	}
+	return fate.Client{User: c.login.user.Name, Protocol: c.protocol}
+}
+
+// noteUnroutable records those of the connection's messages that reached no queue with their exchanges.
+func (c *conn) noteUnroutable(now int64, msgs []batchMessage) {
+	from := c.asClient()
+	var x *exchangeCounter
+	for n := 0; len(msgs) > 0; msgs = msgs[n:] {
+		m := &msgs[0]
+		if n = 1; m.routed {
+			continue
+		}
+		for n < len(msgs) && !msgs[n].routed && msgs[n].mandatory == m.mandatory && bytes.Equal(msgs[n].env, m.env) {
+			n++
+		}
+		name, key, _ := amqp.SplitEnvelope(m.env)
+		if x == nil || x.name != string(name) {
+			x = c.vhost.counterNamed(name)
+		}
+		if x == nil { // the exchange was just deleted
+			continue
+		}
+		count, reason := &x.dropped, "dropped"
+		if m.mandatory {
+			count, reason = &x.returned, "returned"
+		}
+		count.Add(uint64(n))
+		x.unroutable.Note(now, key, &from, uint64(n), m.mandatory)
+		for i := 0; i < n && c.b.traces.On(); i++ {
+			c.vhost.trace(trace.Event{Kind: "unroutable", Reason: reason, Client: from}, &msgs[i])
+		}
+	}
+}
+
+// counterNamed returns an exchange's counter or nil, without allocating.
+func (v *vhost) counterNamed(name []byte) *exchangeCounter {
+	v.exchanges.mu.Lock()
+	defer v.exchanges.mu.Unlock()
+	return v.exchanges.m[string(name)]
+}
+
+const (
+	serviceUnroutable = "unroutable"
+	unroutableTimeout = time.Second
+)
+
+type unroutableQuery struct{ Vhosts, Exchanges []string }
+
+// Unroutable returns the latest unroutable keys of the given exchanges, or of all, from the nodes that answer.
+func (b *Broker) Unroutable(vhosts []string, exchanges ...string) []Unroutable {
+	query := unroutableQuery{vhosts, exchanges}
+	list := b.localUnroutable(query)
+	answers, _ := peer.AskAll[[]Unroutable](b.node, peer.FeatureTrace, serviceUnroutable, unroutableTimeout, query)
+	for _, more := range answers {
+		list = append(list, more...)
+	}
+	return fate.Latest(list)
+}
+
+func (b *Broker) localUnroutable(query unroutableQuery) (list []Unroutable) {
+	for _, name := range query.Vhosts {
+		v := b.vhost(name)
+		if v == nil {
+			continue
+		}
+		for _, x := range v.allCounters() {
+			if len(query.Exchanges) == 0 || slices.Contains(query.Exchanges, x.name) {
+				list = x.unroutable.AppendTo(list, name, x.name)
+			}
+		}
+	}
+	return fate.Latest(list)
+}

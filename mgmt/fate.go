@@ -1,0 +1,69 @@
+package mgmt
+
+import (
+	"net/http"
+	"time"
+
+	"amqpd/broker"
+	"amqpd/mgmt/internal/shape"
+)
+
+// discardFields say what a queue has discarded. A list omits them while they are zero, which keeps it short.
+var discardFields = omitIfQueueUnknown(shape.Of[*queueRow]{
+	{"discarded", func(q *queueRow) value { return q.byReason(q.now().Discarded().All) }},
+	{"discarded_dead_lettered", func(q *queueRow) value { return q.byReason(q.now().Discarded().DeadLettered) }},
+	{"recent_loss_percent", func(q *queueRow) value {
+		if q.isStream() { // what it refuses is sent again
+			return integer(0)
+		}
+		d := q.now().Discarded()
+		return integer(d.LossPercent(time.Now().UnixMilli()))
+	}},
+})
+
+func (q *queueRow) byReason(counts broker.DiscardCounts) value {
+	if !q.alone && q.now().Discarded().All == (broker.DiscardCounts{}) {
+		return missing
+	}
+	var o object
+	for i, reason := range broker.DiscardReasons() {
+		o = append(o, m(reason, integer(counts[i])))
+	}
+	return of(o)
+}
+
+// unroutable lists the exchange's latest unroutable keys. It asks the other nodes only if there are any.
+func (x *exchangeRow) unroutable() value {
+	counts := x.c.s.nodes.ExchangeStats(x.Vhost, x.Name)
+	if counts[broker.DropUnroutable]+counts[broker.ReturnUnroutable] == 0 {
+		return missing
+	}
+	return x.c.unroutable([]string{x.Vhost}, x.Name)
+}
+
+// getUnroutable handles GET /api/unroutable and /api/unroutable/{vhost}.
+func getUnroutable(c *call) error {
+	vhosts, err := c.visibleVhosts()
+	if err != nil {
+		return err
+	}
+	var names []string
+	for _, v := range vhosts {
+		names = append(names, v.Name)
+	}
+	return c.respond(http.StatusOK, func(e *encoder) { e.Value(c.unroutable(names), nil) })
+}
+
+// unroutable lists the unroutable keys of the clients that the caller may see.
+func (c *call) unroutable(vhosts []string, exchanges ...string) value {
+	var rows []value
+	for _, u := range c.s.broker.Unroutable(vhosts, exchanges...) {
+		if from := u.Client; c.sees(from.User) {
+			rows = append(rows, of(obj(m("vhost", str(u.Vhost)), m("exchange", str(u.Exchange)), m("routing_key", str(string(u.Key))),
+				m("count", integer(u.Count)), m("last_at", integer(u.Last)), m("returned", boolean(u.Returned)),
+				m("user", str(from.User)), m("protocol", str(from.Protocol)),
+				m("connection", shape.StringOrMissing(from.Connection)), m("connection_name", shape.StringOrMissing(from.ProvidedName)))))
+		}
+	}
+	return list(rows...)
+}
