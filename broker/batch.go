@@ -529,6 +529,9 @@ func (t *batch) enact(q *localQueue) {
 		t.traceSteps(q)
 	}
 	t.unlock()
+	if q.delays == nil {
+		t.b.stats.ages.Note(&q.arrivals, q.id, q.core, t.now, fx.Renumbered)
+	}
 	if len(fx.Ask) > 0 {
 		t.gatherQuestions(q, fx.Ask)
 	}

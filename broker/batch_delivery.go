@@ -192,7 +192,9 @@ func (t *batch) write(q *localQueue, c *consumer, seq uint64, redelivered bool, 
 	if c.NoAck {
 		tag = c.ch.unacked.tag()
 		counts[DeliverNoAck]++
+		c.finished.Add(t.now, 1)
 	} else {
+		c.ch.unacked.setTime(t.now)
 		tag = c.ch.unacked.push(&c.source, seq, 0)
 		counts[Deliver]++
 	}

@@ -170,6 +170,7 @@ func Open(o Options) (*Broker, error) {
 	b.stats.logins.counts = []LoginCounts{{Protocol: "amqp091"}, {Protocol: "http"}}
 	b.access.authenticator = auth.NewAuthenticator(defs.Directory{State: b.state}, auth.Options{LoopbackUsers: o.LoopbackUsers})
 	b.access.authorizer = auth.NewAuthorizer(defs.Directory{State: b.state})
+	stopped := store.LastWrite(o.DataDir)
 	var err error
 	b.store, err = store.Open(store.Options{
 		Dir: o.DataDir, Sync: o.Sync, SegmentSize: o.SegmentSize, TransientMemory: o.TransientMemory,
@@ -189,6 +190,7 @@ func Open(o Options) (*Broker, error) {
 	}
 	b.backups = backup.New(b.node, backupHost{b}, b.store, b.table)
 	b.logSetAside()
+	b.openAges(stopped)
 	start := b.recover
 	if o.Join != nil {
 		start = b.join
@@ -197,6 +199,7 @@ func Open(o Options) (*Broker, error) {
 	if err := start(); err != nil {
 		return nil, errors.Join(err, b.Stop(context.Background()))
 	}
+	b.life.background.Go(b.watchAges)
 	b.life.background.Go(b.watchConsumers)
 	b.life.background.Go(b.watchSpace)
 	b.life.background.Go(b.watchSpill)
@@ -327,6 +330,7 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.workers.policies.Stop()
 	b.peers.forwarders.stop() // after everything that publishes
 	b.requeueHeld()
+	b.stats.ages.Close(b.clock())
 	b.mirrors.stop()
 	b.taps.writers.work.Wait()
 	b.node.Close()

@@ -266,6 +266,7 @@ func (ch *channel) getOk(t *batch, q *localQueue, d queue.Delivery, noAck bool, 
 		if src.counted {
 			ch.counted.Add(1)
 		}
+		ch.unacked.setTime(t.now)
 		tag = ch.unacked.push(src, d.Seq, 0)
 	}
 	if d.Redelivered {

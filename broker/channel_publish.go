@@ -80,6 +80,7 @@ func (ch *channel) publish(p *amqp.Publish, header, body []byte) error {
 			stamps = ch.producerStamps(tr.headers, queues)
 		}
 	}
+	c.countPublish(r, queues)
 	if len(queues) == 0 && r.exchange == "" {
 		queues = c.batch.reply(string(p.RoutingKey), &m)
 	}
@@ -208,9 +209,7 @@ func (ch *channel) routeByContent(r *route, p *amqp.Publish, m *batchMessage, t 
 		Key: p.RoutingKey, Headers: t.headers, CC: cc, BCC: bcc, MessageID: props.MessageID,
 		CorrelationID: props.CorrelationID, Timestamp: props.Timestamp, HasTimestamp: props.Has(amqp.FlagTimestamp),
 	}
-	queues, err := c.vhost.route(c.batch, r.exchange, m, r.into)
-	c.notePublish(queues)
-	return queues, err
+	return c.vhost.route(c.batch, r.exchange, m, r.into)
 }
 
 // sendReturn returns an unroutable mandatory message to its publisher, ahead of its confirm
@@ -230,6 +229,7 @@ func (ch *channel) sendReturn(t *batch, m *batchMessage) {
 type route struct {
 	exchange string
 	queues   []*queueRef
+	targets  []*publishTarget // one for each queue
 	// plain means that queues is right for every message without CC or BCC.
 	plain bool
 	into  *exchangeCounter   // the exchange's counter
@@ -341,7 +341,9 @@ func (c *conn) resolve(p *amqp.Publish) (*route, error) {
 	if r.plain = c.batch.routed.Cacheable || name == ""; r.plain {
 		r.queues = c.vhost.named(nil, c.batch.routed.Queues)
 		r.taps = c.batch.tapRoute(c.vhost, &c.batch.routing, &c.batch.routed, r.into)
-		c.notePublish(r.queues)
+		for _, q := range r.queues {
+			r.targets = append(r.targets, c.target(q))
+		}
 	}
 	return r, nil
 }

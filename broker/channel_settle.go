@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/pace"
 	"amqpd/broker/internal/seqrange"
 	"amqpd/queue"
 	"amqpd/store"
@@ -156,6 +157,8 @@ type source struct {
 	part     *streamPart   // set for a stream
 	// gathered is the source's index in channel.acks, during a settlement.
 	gathered int
+	// oldest is the time of its oldest delivery as of scanned; see heldSince. Both are guarded by out.Mu.
+	oldest, scanned pace.Stamp
 
 	counted    bool // the delivery counts against the channel-wide prefetch limit
 	subscribed bool // it is a consumer's, and not from basic.get
@@ -186,6 +189,7 @@ type outstanding struct {
 	// held means that an uncommitted transaction has settled it. The client cannot settle the tag
 	// again unless it rolls back (amqp-behaviour §6).
 	held bool
+	at   pace.Stamp // when it was delivered
 }
 
 // number returns the number by which o's source knows it.
@@ -212,7 +216,13 @@ type unacked struct {
 	list  []outstanding
 	first int
 	live  int // number of unacknowledged deliveries
+
+	now     pace.Stamp // see setTime
+	scanned pace.Stamp // see heldSince
 }
+
+// setTime sets the time, in unix ms, of the deliveries that are pushed next.
+func (u *unacked) setTime(now int64) { u.now = pace.StampOf(now) }
 
 // newUnacked returns an empty list whose first tag is 1.
 func newUnacked() unacked { return unacked{next: 1} }
@@ -231,7 +241,7 @@ func (u *unacked) push(src *source, seq, relayTag uint64) uint64 {
 	}
 	u.list = append(u.list, outstanding{})
 	o := &u.list[len(u.list)-1]
-	o.tag, o.src, o.seq, o.relayTag = u.tag(), src, seq, relayTag
+	o.tag, o.src, o.seq, o.relayTag, o.at = u.tag(), src, seq, relayTag, u.now
 	u.live++
 	return o.tag
 }

@@ -250,6 +250,7 @@ func (b *Broker) serveNodes() {
 	b.streams.reading.Serve()
 	peer.Answer(b.node, serviceQuery, 2*queryAttempt, b.answerQuery)
 	peer.Answer(b.node, serviceStreamReplica, streamReplicaTimeout, b.ownReplica)
+	peer.Answer(b.node, serviceAges, time.Second, b.stats.ages.Answer)
 	b.runner.Serve()
 	peer.Answer(b.node, serviceHistory, historyTimeout, b.localHistory)
 }

@@ -303,6 +303,7 @@ func (c *conn) endBatch() {
 		behind := c.batch.flushDirty()
 		c.out.Flush()
 		c.awaitLog()
+		c.updateRates(c.batch.now)
 		if behind = cmp.Or(c.batch.feed.takeBehind(c.in.LastRead()), behind); behind != nil {
 			c.stall(behind)
 		}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/pace"
 	"amqpd/broker/internal/seqrange"
 	"amqpd/broker/internal/wire"
 	"amqpd/queue"
@@ -29,6 +30,8 @@ type consumer struct {
 	// typical is their estimated size in bytes, from earlier messages. Both are guarded by the queue's
 	// mu.
 	chosen, typical int
+	// finished counts the deliveries that are settled or need no settlement. Guarded by the queue's mu.
+	finished pace.Meter
 	// retired means that the consumer is about to end, so it gets no more deliveries.
 	retired atomic.Bool
 	// unsent holds deliveries that were assigned after the channel or socket had closed. They are

@@ -165,6 +165,7 @@ func (ch *channel) giveBack(src *source, held []store.Range, taken []uint64, r *
 	o.Mu.Lock()
 	defer o.Mu.Unlock()
 	r.FirstTag = ch.unacked.next
+	ch.unacked.setTime(ch.c.b.clock())
 	for _, some := range held {
 		for seq := some.From; seq <= some.To; seq++ {
 			if _, found := slices.BinarySearch(taken, seq); !found {

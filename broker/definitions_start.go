@@ -207,6 +207,7 @@ func (r *queueRef) restoreCore(core *queue.Queue, p *recoveryProgress) (took uin
 		p.addQueue()
 	}
 	core.Restore(nil, next)
+	b.stats.ages.Restore(r.id, core)
 	if unclean && core.Ready() > 0 {
 		b.store.Delivered(core.ID(), next)
 		return next

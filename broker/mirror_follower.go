@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"amqpd/broker/internal/age"
 	"amqpd/cluster/meta"
 	"amqpd/mirror"
 	"amqpd/mirror/link"
@@ -27,6 +28,8 @@ type follower struct {
 	at    *meta.Placement // guarded by mu: the placement that it follows
 	via   *link.Receiver  // guarded by mu: the link that it follows on, or nil
 	epoch uint32          // guarded by mu: the epoch that it joined on that link
+
+	arrivals age.Handle // guarded by mu
 }
 
 // leaderNode is another node that leads queues with replicas on this node.
@@ -53,6 +56,8 @@ func (m *mirrors) Copy(id uint64, f func(*mirror.Copy)) bool {
 	if f(c.copy); c.copy.Number == 0 {
 		c.copy = nil
 		m.closeLog(id)
+	} else if c.copy.Stream == nil {
+		m.b.stats.ages.Note(&c.arrivals, id, c.copy.Core, m.b.clock(), nil)
 	}
 	return true
 }

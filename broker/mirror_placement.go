@@ -110,18 +110,12 @@ func (b *Broker) becomeLeader(t *batch, r *queueRef) {
 		core = r.newCore(b.mirrors.number(r.id))
 	}
 	delete(b.mirrors.incomplete, core.ID()) // the other replicas follow this one now
+	core.ResetCounts()                      // those of an earlier term would look like a burst of traffic
 	f := r.policies.Load()
 	q := newLocalQueue(r, core)
 	q.receipts = receipts
 	q.deliveredBefore, q.inheritedBefore, q.awaitsForwarded = took, core.NextSeq(), r.forwarder.Load() != nil
 	q.mu.Lock()
-	var before QueueCounts // counts from this node's last term as leader
-	q.countsLocked(&before)
-	before = before.cumulative()
-	q.reported = &before
-	if old := before.discardCounts(); old != (DiscardCounts{}) {
-		q.useDiscards().before = old
-	}
 	q.startLeader(t)
 	if q.led == nil { // a stream's readers do not attach to its leader
 		q.beginTakeover()

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/age"
 	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/diskuse"
 	"amqpd/broker/internal/handling"
@@ -165,6 +166,7 @@ type localQueue struct {
 
 	appliedPolicies appliedPolicies // guarded by mu
 	usage           usage           // guarded by mu
+	arrivals        age.Handle      // guarded by mu
 
 	change      changeLink
 	reported    *QueueCounts     // guarded by mu: counts already added to the totals, or nil
@@ -334,6 +336,7 @@ func (q *localQueue) settleLocked(t *batch, held []queue.Held, how queue.Settlem
 	if q.gone {
 		return
 	}
+	countFinished(t.now, held)
 	q.core.SettleAll(t.now, held, how, &t.fx)
 	t.perform(q)
 }

@@ -44,6 +44,7 @@ type relay struct {
 	nc       net.Conn
 	own      bool           // nc is counted in ownRelays
 	in       wire.PeerInput // only the goroutine uses it
+	readAt   int64          // unix ms of the last read
 	out      wire.Output    // frames for the other node
 	consumed bool           // a channel has used it for deliveries
 	behind   uint64         // last forwarded message that the other node was told to wait for
@@ -134,6 +135,7 @@ func (r *relay) serve() error {
 	defer func() { r.in = wire.PeerInput{} }()
 	for {
 		b, err := r.in.Read(r.nc)
+		r.readAt = r.c.b.clock()
 		used, need, ferr := r.frames(b)
 		if ferr != nil {
 			return ferr

@@ -418,6 +418,7 @@ func (rc *relayChannel) pass(src *source, m *relaywire.Method, args []byte, noAc
 		args, seq = args[:end], binary.BigEndian.Uint64(args[end:])
 	}
 	if src.served = true; !noAck {
+		ch.unacked.setTime(rc.r.readAt)
 		d.Tag = ch.unacked.push(src, seq, theirs)
 		ch.counts[as[0]]++
 		rc.count(src)

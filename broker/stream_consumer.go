@@ -377,5 +377,8 @@ func (p *streamPart) view(v *StreamConsumerView) {
 	if v.Unacked = k.unsettled; p.member != nil {
 		v.Unacked = len(p.held) - p.returned
 	}
+	if v.Unacked > 0 {
+		v.HeldSince = k.ch.heldSince(&p.source, p.ref.b.clock())
+	}
 	v.Credits = k.prefetch - k.unsettled
 }

@@ -80,6 +80,7 @@ type deliveryScratch struct {
 	delivery protocol.Delivery
 	header   []byte
 	written  uint64 // deliveries so far
+	now      int64  // unix ms at which the current step began
 	first    int    // index of the part that is served first
 }
 
@@ -91,6 +92,7 @@ func (k *streamConsumer) work() bool {
 	out, before := &k.ch.c.out, k.scratch.written
 	for more := true; more; {
 		more = false
+		k.scratch.now = k.ch.c.b.clock()
 		parts := k.liveParts()
 		k.scratch.first++ // so that no partition takes all the room under the prefetch limit
 		for i := range parts {
@@ -324,6 +326,7 @@ func (p *streamPart) write(m *streamMessage, number uint64, redelivered bool) {
 		ch.counts[Redeliver]++
 	}
 	d.Envelope, d.Header, d.Body, d.Consumer, d.Redelivered = m.Envelope, k.scratch.header, m.Body, k.tag, redelivered
+	ch.unacked.setTime(k.scratch.now)
 	d.Tag = ch.unacked.push(&p.source, number, 0)
 	ch.writeDelivery(d)
 }

@@ -2,10 +2,12 @@ package broker
 
 import (
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/pace"
 	"amqpd/broker/internal/streamread"
 	"amqpd/stream"
 )
@@ -31,6 +33,9 @@ type streamReader struct {
 
 	consumed atomic.Uint64 // messages delivered
 	next     atomic.Uint64 // the offset after the last of them
+
+	rateMu sync.Mutex
+	rate   pace.Meter // of consumed; guarded by rateMu
 }
 
 // start lists the reader with its stream and its connection, and joins its group.
@@ -58,6 +63,9 @@ func (k *streamReader) unlist() {
 func (k *streamReader) count(n, next uint64) {
 	k.consumed.Add(n)
 	k.next.Store(next)
+	k.rateMu.Lock()
+	k.rate.Add(k.c.b.clock(), uint32(n))
+	k.rateMu.Unlock()
 	k.ref.reading.CountDelivered(n)
 }
 

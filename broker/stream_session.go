@@ -297,7 +297,7 @@ func (s *streamSession) newPublisher(id uint8, stream, name string) (*streamPubl
 		return nil, errQueueGone
 	}
 	c.channels[number] = p.ch
-	c.notePublish(p.queues[:])
+	c.target(p.queues[0]) // lists the connection before its first message
 	c.out.Mu.Lock()
 	c.lists.channels.add(p.ch)
 	c.out.Mu.Unlock()
@@ -323,6 +323,7 @@ func (p *streamPublisher) Publish(entries []byte, filtered bool) error {
 		ch.c.chargeQuotas(int(messages), len(entries))
 	}
 	ch.confirms.published++
+	ch.c.targets.count(ch.c.target(p.queues[0]), messages)
 	p.published.Add(uint64(messages))
 	ch.c.b.streams.counters.published.Add(uint64(messages))
 	ch.c.out.Mu.Lock()

@@ -301,6 +301,8 @@ type ChannelView struct {
 	Conn   ConnectionID
 	State  string // "running", "flow", "closing"
 
+	ProvidedName string `json:",omitempty"` // of its connection
+
 	Confirm       bool // in confirm mode
 	Transactional bool // in transaction mode
 
@@ -388,7 +390,7 @@ func (c *conn) eachChannel(v *ChannelView, f func(*ChannelView) bool) bool {
 func (ch *channel) view(v *ChannelView, s *session) {
 	*v = ChannelView{
 		Name: channelName(s.id.Name, ch.id), Number: int(ch.id), Node: ch.c.b.initial.NodeName,
-		Vhost: s.vhost, User: s.user, Conn: s.id, State: "running", GlobalPrefetch: int(ch.limit.Load()),
+		Vhost: s.vhost, User: s.user, Conn: s.id, ProvidedName: s.provided, State: "running", GlobalPrefetch: int(ch.limit.Load()),
 	}
 	ch.viewState.fill(v)
 	o := &ch.c.out
@@ -438,6 +440,9 @@ type ConsumerView struct {
 	Arguments   amqp.Table
 	Timeout     time.Duration // the consumer timeout in force; negative for none
 	ReadsStream bool
+
+	Rate      float64 `json:"-"` // messages per second that it settles, or gets without acknowledgement or from a stream
+	HeldSince int64   `json:"-"` // unix ms of its oldest unsettled delivery, or 0
 }
 
 // EachConsumer calls f for every consumer of a local queue, and every reader of a stream whose client is on
@@ -524,6 +529,11 @@ func (k *consumer) viewLocked(v *ConsumerView) {
 		AckRequired: !k.NoAck, Exclusive: k.Exclusive, Active: k.Active(), Status: "up",
 		Prefetch: k.Prefetch, Priority: k.Priority, Unacked: k.Unacked(), Arguments: k.arguments,
 		Timeout: q.consumerTimeout(q.b.options.Load().ConsumerTimeout),
+	}
+	now := q.b.clock()
+	v.Rate = k.finished.Rate(now)
+	if v.Unacked > 0 {
+		v.HeldSince = k.ch.heldSince(&k.source, now)
 	}
 	if q.singleActive {
 		v.Status = "waiting"

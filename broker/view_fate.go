@@ -28,8 +28,7 @@ func DiscardReasons() []string { return slices.Clone(fate.Reasons[:]) }
 // queueDiscards is the state of a queue that has discarded something. Guarded by the queue's mu.
 type queueDiscards struct {
 	Discards
-	consumed uint64        // as of the last update
-	before   DiscardCounts // from earlier terms of this node as leader
+	consumed uint64 // as of the last update
 	// The state machine counts a refusal by reject-publish-dlx under maxlen too. These say how many there were,
 	// and for how many of them the dead-letter exchange existed.
 	refusedDead, refusedSent uint64
@@ -92,9 +91,6 @@ func (q *localQueue) updateDiscards(c *QueueCounts) {
 		return
 	}
 	d := q.useDiscards()
-	for i, n := range d.before {
-		all[i] -= n
-	}
 	all[fate.MaxLen] -= d.refusedDead
 	sent := DiscardCounts{
 		fate.Expired: q.deadLettered[queue.Expired], fate.MaxLen: q.deadLettered[queue.MaxLen] - d.refusedSent, fate.Refused: d.refusedSent,

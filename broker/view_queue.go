@@ -110,6 +110,10 @@ type QueueState struct {
 	// UndecidedAge is the age of the oldest prepared message that has no decision yet, or 0 if there is none.
 	UndecidedAge time.Duration `json:",omitempty"`
 
+	Oldest        Oldest `json:"-"`
+	SlowConsumers int    `json:"-"` // consumers that are hung, or far slower than the fastest
+	SlowestGroup  string `json:"-"` // the group of Oldest.Unread
+
 	Stream   *StreamState `json:",omitempty"` // nil unless it is a stream
 	Discards *Discards    `json:",omitempty"` // nil if there are none; see QueueView.Discarded
 
@@ -226,8 +230,10 @@ func (q *localQueue) view(v *QueueView) {
 	v.ReadyHigh, v.ReadyReturned = q.core.Preferred()
 	if q.led != nil {
 		v.Stream = q.streamState()
+		v.Oldest.Message = v.Stream.FirstTime
 	}
 	now := q.b.clock()
+	q.viewAges(&v.QueueState, now)
 	s := q.core.Stats()
 	if v.Groups = s.Groups; s.Prepared > 0 {
 		v.UndecidedAge = time.Duration(max(now-s.OldestUndecided, 1)) * time.Millisecond

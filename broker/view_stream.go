@@ -125,6 +125,9 @@ func (k *streamReader) snapshot() StreamConsumerView {
 	} else if end := k.cursor.End(); end > next && v.Active {
 		v.Lag = end - next
 	}
+	k.rateMu.Lock()
+	v.Rate = k.rate.Rate(r.b.clock())
+	k.rateMu.Unlock()
 	k.describe(&v)
 	return v
 }
@@ -174,6 +177,7 @@ type StreamGroup struct {
 	Offset int64         // of the last message processed; -1 before the first
 	Lag    uint64        // messages after it
 	Behind time.Duration // age of the oldest of those; 0 without any, and negative if it was not read
+	oldest int64         // arrival of that message in unix ms, or 0
 
 	Members   int
 	Active    string // node of the active member, or ""
@@ -194,7 +198,7 @@ func (b *Broker) StreamTracking(vhost, name string, until time.Time) (v StreamTr
 	for name, offset := range offsets {
 		g := cmp.Or(groups[name], StreamGroup{Name: name, Partition: -1})
 		if g.Stored, g.Offset, g.Lag = true, int64(offset), l.Between(offset+1, end); g.Lag > 0 {
-			g.Behind = ageAt(l, offset+1, until)
+			g.Behind, g.oldest = ageAt(l, offset+1, until)
 		}
 		groups[name] = g
 	}
@@ -202,19 +206,19 @@ func (b *Broker) StreamTracking(vhost, name string, until time.Time) (v StreamTr
 	return v, true
 }
 
-// ageAt returns the age of the message at an offset, or -1 if it is too late to read it or that fails.
-func ageAt(l *stream.Log, offset uint64, until time.Time) time.Duration {
+// ageAt returns the age and the time of the message at an offset, or -1 and 0 if it is too late to read it or that fails.
+func ageAt(l *stream.Log, offset uint64, until time.Time) (time.Duration, int64) {
 	now := time.Now()
 	if now.After(until) {
-		return -1
+		return -1, 0
 	}
 	reader := l.Read(max(offset, l.Stats().FirstOffset))
 	defer reader.Done()
 	chunk, _, _ := reader.NextExtent(nil)
 	if chunk == nil {
-		return -1
+		return -1, 0
 	}
-	return max(now.Sub(time.UnixMilli(chunk.Time())), 0)
+	return max(now.Sub(time.UnixMilli(chunk.Time())), 0), chunk.Time()
 }
 
 // groupViews describes the members of each group.

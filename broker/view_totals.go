@@ -4,6 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"amqpd/broker/internal/age"
 	"amqpd/broker/internal/procstat"
 	"amqpd/policy"
 	"amqpd/queue"
@@ -17,6 +18,8 @@ type stats struct {
 	discards     discardLedger
 	totalsCursor totalsCursor
 	churn        churn
+	ages         *age.Book
+	lags         age.Lags
 	logins       logins
 	sizes        sizeCounters
 	process      procstat.Cache[Link]
@@ -95,6 +98,7 @@ type Totals struct {
 	Stats Counters
 
 	Ready, Unacked           int64 // messages in all queues
+	InStreams                int64 `json:",omitempty"` // the part of Ready that streams retain
 	Letters                  int64 // dead letters that wait in their source queues
 	Delayed, Prepared        int64 // see QueueCounts
 	ReadyBytes, UnackedBytes int64 // total body size
@@ -174,6 +178,7 @@ func (t *Totals) Add(d *Totals) {
 	t.Connections, t.Channels = t.Connections+d.Connections, t.Channels+d.Channels
 	t.Received, t.Sent = t.Received+d.Received, t.Sent+d.Sent
 	t.ReceivedPackets, t.SentPackets = t.ReceivedPackets+d.ReceivedPackets, t.SentPackets+d.SentPackets
+	t.InStreams += d.InStreams
 	t.PublishedConfirm += d.PublishedConfirm
 	t.StoredBytes += d.StoredBytes
 }
@@ -398,6 +403,9 @@ func (q *localQueue) reportLocked() {
 	}
 	d.Stats = now.Stats.since(&was.Stats)
 	d.Stats[Publish] = 0
+	if q.led != nil {
+		d.InStreams = d.Ready
+	}
 	q.b.stats.kinds.note(q.kind, &now, was)
 	*was = now
 	q.vhost.ledger.add(&d)

@@ -95,7 +95,7 @@ var queueList = listing{
 		"exclusive_consumer_tag", "head_message_timestamp", "memory", "message_bytes", "message_bytes_persistent", "message_bytes_ram",
 		"message_bytes_ready", "message_bytes_unacknowledged", "messages", "messages_delayed", "messages_prepared", "messages_persistent", "messages_ram", "messages_ready",
 		"messages_ready_ram", "messages_unacknowledged", "messages_unacknowledged_ram", "name", "policy", "state", "type", "leader",
-		"members", "online"), map[string]column{
+		"members", "online", "oldest_message_age_seconds", "oldest_unacked_age_seconds"), map[string]column{
 		"arguments":               {"arguments", arguments},
 		"exclusive":               {"exclusive", exclusive},
 		"disk_reads":              {"backing_queue_status", nothing},
@@ -153,7 +153,8 @@ var bindingList = listing{
 var consumerList = listing{
 	kind: "consumers", banner: "Listing consumers in vhost %s ...",
 	defaults: []string{"queue_name", "channel_pid", "consumer_tag", "ack_required", "prefetch_count", "active", "arguments"},
-	columns: with(same("ack_required", "active", "activity_status", "consumer_tag", "prefetch_count"), map[string]column{
+	columns: with(same("ack_required", "active", "activity_status", "consumer_tag", "prefetch_count",
+		"consume_rate", "messages_unacknowledged", "oldest_unacked_age_seconds", "user_provided_name"), map[string]column{
 		"queue_name": {source: "queue.name"}, "channel_pid": {"channel_details.name", pid}, "arguments": {"arguments", arguments},
 	}),
 }

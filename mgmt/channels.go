@@ -26,6 +26,7 @@ var channelShape = shape.Of[*channel]{
 	{"user", func(x *channel) value { return str(x.User) }},
 	{"user_who_performed_action", func(x *channel) value { return str(x.User) }},
 	{"connection_details", func(x *channel) value { return connectionDetails(&x.Conn) }},
+	{"user_provided_name", func(x *channel) value { return shape.StringOrMissing(x.ProvidedName) }}, // an amqpd extension
 	{"state", func(x *channel) value { return str(x.State) }},
 	{"idle_since", func(x *channel) value { return idleSince(x.IdleSince) }},
 	{"confirm", func(x *channel) value { return boolean(x.Confirm) }},
@@ -110,7 +111,7 @@ func getChannels(c *call) error {
 	if err != nil {
 		return err
 	}
-	return paged(c, channelShape, rows, func(x *channel) string { return x.Name })
+	return paged(c, channelShape, rows, func(x *channel) string { return x.Name }, func(x *channel) string { return cmp.Or(x.ProvidedName, x.Name) })
 }
 
 // getConnectionChannels handles GET /api/connections/{connection}/channels.

@@ -132,7 +132,7 @@ func (c *call) connections(want func(*broker.ConnectionView) bool) error {
 	if c.disableStats() {
 		s = connectionNoStats
 	}
-	return paged(c, s, rows, func(x *connection) string { return x.Name })
+	return paged(c, s, rows, func(x *connection) string { return x.Name }, func(x *connection) string { return cmp.Or(x.ProvidedName, x.Name) })
 }
 
 // getConnections handles GET /api/connections and /api/vhosts/{vhost}/connections.

@@ -3,6 +3,7 @@ package mgmt
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"amqpd/broker"
 	"amqpd/mgmt/internal/shape"
@@ -30,10 +31,17 @@ var consumerShape = shape.Of[*broker.ConsumerView]{
 	{"queue", func(x *broker.ConsumerView) value {
 		return of(obj(m("name", str(x.Queue)), m("vhost", str(x.Vhost))))
 	}},
+	// amqpd extensions
+	{"consume_rate", func(x *broker.ConsumerView) value { return shape.Float(x.Rate) }},
+	{"messages_unacknowledged", func(x *broker.ConsumerView) value { return integer(x.Unacked) }},
+	{"oldest_unacked_age_seconds", func(x *broker.ConsumerView) value { return ageOf(x.HeldSince) }},
 }
 
-// consumerDetails lists the consumers of one channel or queue.
+// consumerDetails lists the consumers of one channel or queue. Those that have held a message longest come first.
 func consumerDetails(views []broker.ConsumerView) value {
+	now := time.Now().UnixMilli()
+	held := func(v *broker.ConsumerView) int64 { return (now - cmp.Or(v.HeldSince, now)) / 1000 }
+	slices.SortStableFunc(views, func(a, b broker.ConsumerView) int { return cmp.Compare(held(&b), held(&a)) })
 	all := make([]value, len(views))
 	for i := range views {
 		all[i] = consumerShape.Bind(&views[i])
@@ -61,5 +69,11 @@ func getConsumers(c *call) error {
 	slices.SortFunc(rows, func(a, b *broker.ConsumerView) int {
 		return cmp.Or(cmp.Compare(a.Vhost, b.Vhost), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Channel, b.Channel), cmp.Compare(a.Tag, b.Tag))
 	})
-	return items(c, consumerShape, rows)
+	names := map[string]string{} // a queue's node does not know those of other nodes' clients
+	for v := range c.s.nodes.EachConnection {
+		names[v.Name] = v.ProvidedName
+	}
+	return items(c, slices.Concat(consumerShape, shape.Of[*broker.ConsumerView]{
+		{"user_provided_name", func(x *broker.ConsumerView) value { return shape.StringOrMissing(names[x.Conn.Name]) }},
+	}), rows)
 }

@@ -32,8 +32,8 @@ func items[T any](c *call, s shape.Of[T], rows []T) error {
 }
 
 // paged is like items, but supports filtering with name= and paging with page= (management-api §4).
-// name returns the string that the filter matches. The rows are reordered in place.
-func paged[T any](c *call, s shape.Of[T], rows []T, name func(T) string) error {
+// The filter must match one of a row's names. The rows are reordered in place.
+func paged[T any](c *call, s shape.Of[T], rows []T, names ...func(T) string) error {
 	if !c.queries().Has("page") {
 		return items(c, s, rows)
 	}
@@ -43,7 +43,10 @@ func paged[T any](c *call, s shape.Of[T], rows []T, name func(T) string) error {
 	}
 	total := len(rows)
 	if p.match != nil {
-		if rows, err = filtered(rows, func(t T) bool { return p.match(name(t)) }); err != nil {
+		matches := func(t T) bool {
+			return slices.ContainsFunc(names, func(name func(T) string) bool { return p.match(name(t)) })
+		}
+		if rows, err = filtered(rows, matches); err != nil {
 			return err
 		}
 	}

@@ -9,15 +9,25 @@ import (
 	"amqpd/mgmt/nodes"
 )
 
-// publishersOf returns the names of the open connections that have published to a queue. They are
+// queuePublisher is a connection with its messages per second to one queue.
+type queuePublisher struct {
+	name string
+	rate float64
+}
+
+// publishersOf returns the open connections that have published to a queue. They are
 // collected for all queues on first use, so a response without them does not ask the other nodes.
-func (a *queueContext) publishersOf(queue uint64) []string {
+func (a *queueContext) publishersOf(queue uint64) []queuePublisher {
 	if a.publishers == nil {
-		a.publishers = map[uint64][]string{}
+		a.publishers = map[uint64][]queuePublisher{}
 		a.all.Look(nodes.Publishers)
 		a.all.EachPublisher(func(p *broker.PublisherView) bool {
-			for _, id := range p.Queues {
-				a.publishers[id] = append(a.publishers[id], p.Connection)
+			for i, id := range p.Queues {
+				x := queuePublisher{name: p.Connection}
+				if i < len(p.Rates) {
+					x.rate = p.Rates[i]
+				}
+				a.publishers[id] = append(a.publishers[id], x)
 			}
 			return true
 		})
@@ -28,8 +38,10 @@ func (a *queueContext) publishersOf(queue uint64) []string {
 // queueClient is a connection's use of one queue.
 type queueClient struct {
 	broker.ConnectionView
-	publishes          bool
-	consumers, unacked int
+	publishes                bool
+	consumers, unacked       int
+	publishRate, consumeRate float64
+	heldFor                  int64 // seconds
 }
 
 var queueClientShape = shape.Of[*queueClient]{
@@ -41,10 +53,13 @@ var queueClientShape = shape.Of[*queueClient]{
 	{"publishes", func(x *queueClient) value { return boolean(x.publishes) }},
 	{"consumers", func(x *queueClient) value { return integer(x.consumers) }},
 	{"messages_unacknowledged", func(x *queueClient) value { return integer(x.unacked) }},
+	{"oldest_unacked_age_seconds", func(x *queueClient) value { return integer(x.heldFor) }},
+	{"consume_rate", func(x *queueClient) value { return shape.Float(x.consumeRate) }},
+	{"publish_rate", func(x *queueClient) value { return shape.Float(x.publishRate) }},
 }
 
 // clients lists the connections that publish to the queue or consume from it and that the caller may
-// see. Those that hold the most messages come first. It is an amqpd extension.
+// see. Those that hold the most messages come first, then the fastest publishers. It is an amqpd extension.
 func (q *queueRow) clients() value {
 	a, uses := q.shared, map[string]*queueClient{}
 	use := func(connection string) *queueClient {
@@ -53,13 +68,16 @@ func (q *queueRow) clients() value {
 		}
 		return uses[connection]
 	}
-	for _, name := range a.publishersOf(q.def.ID) {
-		use(name).publishes = true
+	for _, p := range a.publishersOf(q.def.ID) {
+		x := use(p.name)
+		x.publishes, x.publishRate = true, p.rate
 	}
 	for _, k := range a.all.QueueConsumers(q.def.Vhost, q.def.Name) {
 		x := use(k.Conn.Name)
 		x.consumers++
 		x.unacked += k.Unacked
+		x.consumeRate += k.Rate
+		x.heldFor = max(x.heldFor, int64(broker.SecondsSince(k.HeldSince)))
 	}
 	var rows []*queueClient
 	a.all.EachConnection(func(v *broker.ConnectionView) bool {
@@ -70,7 +88,7 @@ func (q *queueRow) clients() value {
 		return len(rows) < len(uses)
 	})
 	slices.SortFunc(rows, func(a, b *queueClient) int {
-		return cmp.Or(cmp.Compare(b.unacked, a.unacked), cmp.Compare(a.Name, b.Name))
+		return cmp.Or(cmp.Compare(b.unacked, a.unacked), cmp.Compare(b.publishRate, a.publishRate), cmp.Compare(a.Name, b.Name))
 	})
 	shown := make([]value, len(rows))
 	for i, x := range rows {

@@ -31,8 +31,8 @@ type queueContext struct {
 	windows history.Windows
 	heads   *nodes.Heads
 
-	sees       func(user string) bool // see call.sees
-	publishers map[uint64][]string    // see publishersOf
+	sees       func(user string) bool      // see call.sees
+	publishers map[uint64][]queuePublisher // see publishersOf
 	generation int
 }
 
@@ -198,7 +198,7 @@ var (
 	})
 )
 
-var queueShape = slices.Concat(queueDefinition, omitIfQueueUnknown(queueLengthFields()), queueMirrors, streamFields, waitingFields, discardFields, shape.Of[*queueRow]{
+var queueShape = slices.Concat(queueDefinition, omitIfQueueUnknown(queueLengthFields()), queueMirrors, streamFields, ageFields, waitingFields, discardFields, shape.Of[*queueRow]{
 	{"node", func(q *queueRow) value { return str(q.node()) }},
 	{"copies", (*queueRow).replicaDetails},
 	{"state", func(q *queueRow) value { return str(q.stateOr("running")) }},

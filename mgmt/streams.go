@@ -133,7 +133,8 @@ func getTracking(c *call, s *broker.StreamState) error {
 		}
 	}
 	return c.item(obj(m("writers", of(integers(t.Producers))), m("offsets", of(offsets)),
-		m("first_offset", integer(s.FirstOffset)), m("next_offset", integer(s.NextOffset)), m("groups", list(groups...))))
+		m("first_offset", integer(s.FirstOffset)), m("next_offset", integer(s.NextOffset)), m("groups", list(groups...)),
+		m("history", c.lagHistory(t.Groups))))
 }
 
 // putOffset handles PUT /api/stream/{vhost}/{queue}/offsets/{name}, an amqpd extension.

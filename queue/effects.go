@@ -91,6 +91,8 @@ type Effects struct {
 	// Moved means that entries in Persist replace some in Settled: messages got new sequence numbers, or notes
 	// took over. No replica may get the settlement without the new entry.
 	Moved bool
+	// Renumbered lists the messages among them, in the order of their new numbers.
+	Renumbered []Renumbered
 	// Delete means that the queue has been unused for longer than x-expires. The queue is still
 	// intact; the broker should call Queue.Delete.
 	Delete bool
@@ -110,6 +112,7 @@ const keepMax = 1 << 14
 // Reset empties f and keeps its lists for reuse, unless they are unusually large. REQUIRES: the caller
 // no longer refers to any of the lists.
 func (f *Effects) Reset() {
+	f.Renumbered = emptied(f.Renumbered)
 	f.Persist = emptied(f.Persist)
 	f.DeadLetter = emptied(f.DeadLetter)
 	f.Settled = emptied(f.Settled)

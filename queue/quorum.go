@@ -130,6 +130,7 @@ func (q *Queue) requeueMoved(rs []store.Range, level uint8, spare bool, fx *Effe
 	lift(normalLevel)
 	fx.Moved = fx.Moved || len(fx.moving) > 0
 	q.inOrder(fx.moving, 0, func(e *numbered) bool {
+		fx.Renumbered = append(fx.Renumbered, Renumbered{e.seq, q.ring.next})
 		q.reinsert(&e.entry, level, fx)
 		return true
 	})

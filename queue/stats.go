@@ -2,7 +2,7 @@ package queue
 
 import "unsafe"
 
-// Counts holds a queue's event counters since New. They never decrease.
+// Counts holds a queue's event counters since New or ResetCounts.
 type Counts struct {
 	Published        uint64 // accepted publishes
 	Refused          uint64 // publishes refused by reject-publish or reject-publish-dlx
@@ -60,6 +60,9 @@ func (q *Queue) Stats() Stats {
 	}
 	return s
 }
+
+// ResetCounts sets the event counters to 0.
+func (q *Queue) ResetCounts() { q.counts = Counts{} }
 
 // Footprint estimates the memory used by the message index, in bytes. It excludes the messages
 // themselves.

@@ -136,7 +136,7 @@ var asHere = []struct{ pattern, values string }{
 	{"cluster_formation.peer_discovery_backend", "classic_config dns k8s classic config kubernetes rabbit_peer_discovery_classic_config rabbit_peer_discovery_dns rabbit_peer_discovery_k8s"},
 	{"$plugin.max_connections", "infinity"},
 	{"$plugin.$listener.max_connections", "infinity"},
-	{"management.rates_mode", "basic detailed"},
+	{"management.rates_mode", "basic"},
 	{"collect_statistics_interval", "5000"},
 	{"hipe_compile", "false"},
 	{"proxy_protocol", "false"},

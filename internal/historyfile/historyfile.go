@@ -13,10 +13,11 @@ import (
 	"amqpd/store"
 )
 
-// The files in store.HistoryDir. They are independent: losing one does not affect the other.
+// The files in store.HistoryDir. They are independent: losing one does not affect the others.
 const (
 	Rates = "rates.db"
 	Audit = "audit.db"
+	Ages  = "ages.db"
 )
 
 // historyHeadroom is how many bytes must be free for history to be written. The last free space is
@@ -36,7 +37,7 @@ func New(dataDir, name string, log *slog.Logger) *kv.DB {
 // Check warns about unreadable history files. They do not affect the exit code, because a node
 // starts without them.
 func Check(dataDir string, w io.Writer) {
-	for _, name := range []string{Rates, Audit} {
+	for _, name := range []string{Rates, Audit, Ages} {
 		name = filepath.Join(store.HistoryDir, name)
 		switch err := kv.Check(filepath.Join(dataDir, name)); {
 		case errors.Is(err, kv.ErrDamaged):

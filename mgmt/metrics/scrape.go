@@ -29,6 +29,7 @@ type scrape struct {
 	kinds        []broker.KindTotals
 	streams      broker.StreamTotals
 	streamErrors map[string]uint64
+	earliest     *broker.Oldest
 	summed       *sums
 	allQueues    *broker.QueueCounts
 	nodes        *nodes.Group

@@ -32,7 +32,7 @@ var streamMetrics = append([]metric{
 	{ours, "stream_group_lag_messages", gauge, "messages", streamConsumers, "Messages after the offset that is stored for a group or a consumer's name", summed{nil, perGroup(func(g *broker.StreamGroup) (float64, bool) {
 		return float64(g.Lag), g.Stored
 	})}},
-	{ours, "stream_group_lag_seconds", gauge, "seconds", streamConsumers, "Age of the oldest of those messages; 0 without any", summed{nil, perGroup(func(g *broker.StreamGroup) (float64, bool) {
+	{ours, "stream_group_lag_seconds", gauge, "seconds", streamConsumers, "Age of the oldest of those messages; 0 without any; on /metrics, the maximum", summed{longestGroupLag, perGroup(func(g *broker.StreamGroup) (float64, bool) {
 		return g.Behind.Seconds(), g.Stored && g.Behind >= 0
 	})}},
 	{ours, "stream_group_members", gauge, "consumers", streamConsumers, "Members of the group, of which one is active", summed{nil, perGroup(func(g *broker.StreamGroup) (float64, bool) {

@@ -42,17 +42,22 @@ type Cursor struct{ own, others uint64 }
 // Look.
 func (a *All) VisitQueues(c Cursor, f func(*broker.QueueSample) bool) Cursor {
 	next := Cursor{own: a.own.VisitQueues(c.own, f), others: a.round.Add(1)}
-	var list []*queueState
+	type report struct {
+		*queueState
+		node string
+	}
+	var list []report
 	a.each(func(p *snapshot) {
 		for _, q := range p.queues {
 			if q.round >= c.others {
-				list = append(list, q)
+				list = append(list, report{q, p.Node.Name})
 			}
 		}
 	})
 	view := a.own.Definitions()
 	for _, q := range list {
-		if d, found := view.QueueByID(q.ID); found {
+		// A former leader's last counts, between those of the new one, would look like a burst of traffic.
+		if d, found := view.QueueByID(q.ID); found && a.NodeOf(d) == q.node {
 			s := broker.QueueSample{ID: q.ID, Vhost: d.Vhost, Name: d.Name, QueueCounts: q.QueueCounts}
 			if !f(&s) {
 				break

@@ -33,6 +33,7 @@ const (
 	FeatureForwardTimes // forwarded messages say how long they have waited
 	FeaturePause        // paused queues
 	FeatureQuotas       // max-stored-bytes, max-publish-rate, and reports of disk use
+	FeatureAges         // followers ask leaders when messages arrived
 )
 
 // SharedSessions is the name of FeatureSharedSessions.
@@ -58,6 +59,7 @@ var featureNames = [...]string{
 	FeatureForwardTimes:   "forward-times",
 	FeaturePause:          "pause",
 	FeatureQuotas:         "quotas",
+	FeatureAges:           "ages",
 }
 
 // Enabled reports whether every member of the cluster has f.

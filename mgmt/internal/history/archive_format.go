@@ -50,10 +50,11 @@ func (h *archiveHeader) encode() []byte {
 }
 
 // archiveLayout is a checksum of the metric numbers and retention spans that saved series refer to. A
-// file with a different layout is discarded. Increment the version when series.encode changes.
+// file with a different layout is discarded. Increment the version when series.encode changes. Metrics from
+// InStreams on are left out, because adding one at the end keeps a file valid.
 var archiveLayout = sync.OnceValue(func() uint32 {
 	const version = 1
-	return crc32.ChecksumIEEE(fmt.Append(nil, version, metricTable, retainGlobal, retainBasic))
+	return crc32.ChecksumIEEE(fmt.Append(nil, version, metricTable[:InStreams], retainGlobal, retainBasic))
 })
 
 // encode serialises the parts of a series that a restart would lose, and returns nil if there are

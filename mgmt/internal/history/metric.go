@@ -53,6 +53,7 @@ const (
 	// The numbers are stored, so new metrics go last.
 	Delayed
 	Prepared
+	InStreams
 	numMetrics
 )
 
@@ -87,7 +88,7 @@ var metricTable = func() (t [numMetrics]struct {
 // contributes to others.
 var metricKeys = map[Metric]string{
 	Ready: "messages_ready", Unacked: "messages_unacknowledged", Messages: "messages",
-	Delayed: "messages_delayed", Prepared: "messages_prepared",
+	Delayed: "messages_delayed", Prepared: "messages_prepared", InStreams: "messages_in_streams",
 	Received: "recv_oct", Sent: "send_oct",
 	LinkReceived: "recv_bytes", LinkSent: "send_bytes",
 	ConnectionCreated: "connection_created", ConnectionClosed: "connection_closed",

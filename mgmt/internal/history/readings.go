@@ -24,7 +24,7 @@ func queueReadings(list []Reading, q *broker.QueueSample) []Reading {
 func vhostReadings(list []Reading, t *broker.Totals) []Reading {
 	list = counterReadings(list, &t.Stats)
 	return append(list, Reading{Ready, t.Ready}, Reading{Unacked, t.Unacked}, Reading{DeadLetters, t.Letters},
-		Reading{Delayed, t.Delayed}, Reading{Prepared, t.Prepared},
+		Reading{Delayed, t.Delayed}, Reading{Prepared, t.Prepared}, Reading{InStreams, t.InStreams},
 		Reading{Received, int64(t.Received)}, Reading{Sent, int64(t.Sent)})
 }
 
@@ -50,7 +50,7 @@ func ChurnReadings(c *broker.Churn) []Reading {
 
 // gauge reports whether the metric may decrease.
 func (f Metric) gauge() bool {
-	return f >= Ready && f <= Messages || f >= Files && f <= DiskFree || f == Delayed || f == Prepared
+	return f >= Ready && f <= Messages || f >= Files && f <= DiskFree || f == Delayed || f == Prepared || f == InStreams
 }
 
 // machineReadings returns the readings of the process and its disk.
@@ -69,7 +69,7 @@ func machineReadings(n *broker.NodeView, d *broker.StoreStats) []Reading {
 // only zeros for them.
 func LengthReadings(t *broker.Totals, r *Reader) []Reading {
 	list := []Reading{{Messages, t.Messages()}, {Ready, t.Ready}, {Unacked, t.Unacked}}
-	for _, waiting := range []Reading{{Delayed, t.Delayed}, {Prepared, t.Prepared}} {
+	for _, waiting := range []Reading{{Delayed, t.Delayed}, {Prepared, t.Prepared}, {InStreams, t.InStreams}} {
 		if waiting.value > 0 || r.HasHistory(waiting.metric) {
 			list = append(list, waiting)
 		}

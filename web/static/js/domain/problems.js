@@ -1,6 +1,7 @@
 /** Rules that detect queue problems, each with advice. */
 import { count, duration, plural, rate, rateOf, span } from '../core/format.js';
 import { losing } from './discards.js';
+import { ageRules, ageKinds, ageColumns } from './ages.js';
 
 /**
  * @typedef {object} Problem
@@ -9,7 +10,7 @@ import { losing } from './discards.js';
  * @property {number} weight the higher, the more urgent
  * @property {string} title
  * @property {string} next what to do
- * @property {'holders'|'consumers'|'publishers'} [blames] the connections that cause it
+ * @property {'holders'|'consumers'|'publishers'|'slowest'} [blames] the connections that cause it
  */
 
 const limit = (q, key) => {
@@ -47,6 +48,7 @@ const undecidedTimeouts = 3; // after which an undecided message is a problem
  */
 const rules = [
   losing,
+  ...ageRules,
   (q) => ['down', 'crashed', 'stopped'].includes(q.state) && {
     id: 'down', tone: 'bad', weight: 100, title: `The queue is ${q.state}`, next: back(q),
   },
@@ -140,11 +142,12 @@ const rules = [
 ];
 
 // A stream is meant to keep its messages, so only these problems apply to it.
-const ofStreams = ['paused', 'down', 'minority', 'sync', 'members'];
+const ofStreams = ['paused', 'down', 'minority', 'sync', 'members', 'lag'];
 
 /** Each kind of problem, by id: its heading, and the word for it in a list of queues. */
 export const kinds = {
   losing: ['Queues that lose messages', 'losing'],
+  ...ageKinds,
   down: ['Unavailable queues', 'down'], minority: ['Queues that cannot confirm', 'minority'], sync: ['Replicas not in sync', 'not in sync'],
   members: ['Replicas down', 'replica down'], full: ['Full queues', 'full'], 'full-bytes': ['Queues at their size limit', 'full'],
   nobody: ['Messages without consumers', 'no consumers'], growing: ['Growing backlogs', 'growing'], stuck: ['Consumers that acknowledge nothing', 'stuck'],
@@ -162,7 +165,7 @@ export const problems = (queue) => rules.map((rule) => rule(queue))
 /** The queue columns that the rules need. */
 export const columnsNeeded = [
   'recent_loss_percent', 'discarded', 'discarded_dead_lettered',
-  'name', 'vhost', 'type', 'node', 'state', 'copies', 'consumers',
+  'name', 'vhost', 'type', 'node', 'state', 'copies', 'consumers', ...ageColumns,
   'messages', 'messages_ready', 'messages_unacknowledged', 'messages_ready_details.rate', 'message_bytes_ready', 'arguments',
   'messages_delayed', 'messages_prepared', 'oldest_undecided_age',
   'effective_policy_definition', ...['publish', 'deliver_get', 'redeliver', 'ack'].map((key) => `message_stats.${key}_details.rate`),

@@ -24,21 +24,25 @@ const Mode = ({ channel: c }) => html`
     ${c.transactional && html`<${Badge} title="Transactional">T<//>`}
   </span>`;
 
+const Name = ({ channel: { name, number, user_provided_name: client } }) => html`
+  <a class="strong clip name" title=${client || name} href=${channelHref(name)}>${client ? `${client} (${number})` : name}</a>
+  ${client && html`<span class="sub name" title=${name}>${name}</span>`}`;
+
 /** Columns of a list of channels. @param {boolean} several whether there is more than one virtual host */
 export const channelColumns = (several, clustered) => [
-  { id: 'name', label: 'Channel', fixed: true, sort: 'name', cell: (c) => html`<a class="strong clip" href=${channelHref(c.name)}>${c.name}</a>` },
+  { id: 'name', label: 'Channel', fixed: true, sort: 'name', cell: (c) => html`<${Name} channel=${c} />` },
   { id: 'vhost', label: 'Virtual host', on: several, sort: 'vhost', cell: (c) => html`<span class="clip">${c.vhost}</span>` },
   { id: 'user', label: 'Username', on: true, sort: 'user', cell: (c) => c.user },
-  { id: 'node', label: 'Node', on: clustered && 'wide', sort: 'node', cell: (c) => c.node },
-  { id: 'mode', label: 'Mode', on: true, cell: (c) => html`<${Mode} channel=${c} />` },
+  { id: 'node', label: 'Node', on: clustered && 'widest', sort: 'node', cell: (c) => c.node },
+  { id: 'mode', label: 'Mode', on: 'widest', cell: (c) => html`<${Mode} channel=${c} />` },
   { id: 'state', label: 'State', on: true, sort: 'state', cell: (c) => html`<${State} object=${c} />` },
   { id: 'consumers', label: 'Consumers', num: true, on: true, sort: 'consumer_count', cell: (c) => count(c.consumer_count) },
-  countColumn('messages_unconfirmed', 'Unconfirmed', true),
-  { id: 'prefetch', label: 'Prefetch', on: true, num: true, sort: 'prefetch_count', cell: prefetch },
+  countColumn('messages_unconfirmed', 'Unconfirmed', false),
+  { id: 'prefetch', label: 'Prefetch', on: 'widest', num: true, sort: 'prefetch_count', cell: prefetch },
   countColumn('messages_unacknowledged', 'Unacked', true),
   countColumn('messages_uncommitted', 'Uncommitted', false), countColumn('acks_uncommitted', 'Uncommitted acks', false),
-  speed('publish', 'Publish', true), speed('confirm', 'Confirm', true),
-  speed('drop_unroutable', 'Unroutable (drop)', true), speed('return_unroutable', 'Unroutable (return)', false),
+  speed('publish', 'Publish', true), speed('confirm', 'Confirm', false),
+  speed('drop_unroutable', 'Unroutable (drop)', false), speed('return_unroutable', 'Unroutable (return)', false),
   speed('deliver_get', 'Deliver / get', true), speed('redeliver', 'Redelivered', false), speed('ack', 'Ack', true),
 ];
 

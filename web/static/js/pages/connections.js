@@ -13,7 +13,7 @@ const client = (c) => [c.client_properties?.product, c.client_properties?.versio
 export const nameOf = (c) => c.user_provided_name || c.client_properties?.connection_name;
 
 const Name = ({ connection: c }) => html`
-  <a class="strong clip" href=${connectionHref(c.name)}>${nameOf(c) || c.name}</a>${nameOf(c) && html`<span class="sub">${c.name}</span>`}`;
+  <a class="strong clip name" title=${nameOf(c) || c.name} href=${connectionHref(c.name)}>${nameOf(c) || c.name}</a>${nameOf(c) && html`<span class="sub name" title=${c.name}>${c.name}</span>`}`;
 
 const Tls = ({ connection: c }) => (c.ssl ? html`<${Badge} tone="ok">${c.ssl_protocol || 'TLS'}<//>` : html`<span class="muted">no</span>`);
 
@@ -23,12 +23,12 @@ const columns = (several, clustered) => [
   { id: 'vhost', label: 'Virtual host', on: several, sort: 'vhost', cell: (c) => html`<span class="clip">${c.vhost}</span>` },
   { id: 'user', label: 'Username', on: true, sort: 'user', cell: (c) => c.user },
   { id: 'state', label: 'State', on: true, sort: 'state', cell: (c) => html`<${State} object=${c} />` },
-  { id: 'ssl', label: 'TLS', on: true, sort: 'ssl', cell: (c) => html`<${Tls} connection=${c} />` },
+  { id: 'ssl', label: 'TLS', on: 'widest', sort: 'ssl', cell: (c) => html`<${Tls} connection=${c} />` },
   { id: 'tls', label: 'TLS details', cell: (c) => [c.ssl_key_exchange, c.ssl_cipher, c.ssl_hash].filter(Boolean).join(' ') },
   { id: 'protocol', label: 'Protocol', on: true, sort: 'protocol', cell: (c) => c.protocol },
   { id: 'channels', label: 'Channels', on: true, num: true, sort: 'channels', cell: (c) => count(c.channels) },
   {
-    id: 'client', label: 'Client', on: true,
+    id: 'client', label: 'Client', on: clustered ? false : 'widest',
     cell: (c) => html`<span class="clip">${client(c)}</span><span class="sub">${c.client_properties?.platform}</span>`,
   },
   { id: 'recv', label: 'From client', on: true, num: true, group: 'Network', sort: 'recv_oct_details.rate', cell: (c) => byteRate(c.recv_oct_details?.rate) },

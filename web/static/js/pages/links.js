@@ -33,9 +33,9 @@ function endsOf({ kind, details: d }) {
 }
 
 /** @param {string[]} lines */
-const twoLines = ([first, second]) => html`<span class="clip medium" title=${first}>${first}</span><span class="sub" title=${second}>${second}</span>`;
+const twoLines = ([first, second]) => html`<span class="clip narrow" title=${first}>${first}</span><span class="sub narrow" title=${second}>${second}</span>`;
 
-const lastError = (l) => html`<span class="sub last-error" title=${`${time(l.error_at)}: ${l.error}`}>${l.error}</span>`;
+const lastError = (l) => html`<span class="sub narrow last-error" title=${`${time(l.error_at)}: ${l.error}`}>${l.error}</span>`;
 
 // useRates returns each link's messages per second between the last two responses.
 function useRates(links) {
@@ -85,7 +85,7 @@ function Running({ vhost }) {
       <${Note} key=${keyOf(l)} tone="warn" title=${`“${nameOf(l)}” moves no messages`}>${troubleOf(l)}<//>`)}
     <${Card} title="Shovels and federation links" flush>
       <${Loaded} poll=${poll}>${(links) => html`
-        <${SmallTable} label="All links" columns=${columns} rows=${links} keyOf=${keyOf}
+        <${SmallTable} label="All links" columns=${columns} rows=${links} keyOf=${keyOf} stacks
           empty=${html`<${Empty} title="No links">Add a shovel, or an upstream and a policy that uses it.<//>`} />`}<//>
     <//>`;
 }

@@ -28,12 +28,20 @@ export function Overview() {
       <${Loaded} poll=${poll}>${(o) => html`
         <${Warnings} overview=${o} />
         <${Totals} overview=${o} />
-        <div class="grid two"><${QueuedChart} id="overview" object=${o.queue_totals} /><${RatesChart} id="overview" stats=${o.message_stats} /></div>
+        <div class="grid two"><${QueuedChart} id="overview" object=${withoutStreams(o.queue_totals)} /><${RatesChart} id="overview" stats=${o.message_stats} /></div>
         ${may.monitor() && html`<${Nodes} />`}
         <${Churn} rates=${o.churn_rates} />
         ${o.listeners && html`<${Ports} overview=${o} />`}
       `}<//>
     <//>`;
+}
+
+// withoutStreams takes what streams retain out of the ready messages, where the API counts it as RabbitMQ does.
+function withoutStreams(totals) {
+  const { messages_ready_details: ready, messages_in_streams_details: kept } = totals || {};
+  if (!kept) return totals || {};
+  const samples = ready.samples?.map((s, i) => ({ ...s, sample: s.sample - kept.samples[i].sample }));
+  return { ...totals, messages_ready: totals.messages_ready - totals.messages_in_streams, messages_ready_details: { rate: ready.rate - kept.rate, samples } };
 }
 
 // The object kinds that are counted, with the links to their lists.
@@ -43,7 +51,7 @@ const objects = [
 
 function Totals({ overview: o }) {
   const t = o.object_totals || {};
-  const q = o.queue_totals || {};
+  const q = withoutStreams(o.queue_totals);
   const s = o.message_stats || {};
   return html`
     <div class="stack tight">

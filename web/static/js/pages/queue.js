@@ -18,6 +18,7 @@ import { Breakdown } from '../ui/breakdown.js';
 import { Publish } from '../ui/publish.js';
 import { GetMessages } from '../ui/get-messages.js';
 import { problems } from '../domain/problems.js';
+import { age } from '../domain/ages.js';
 import { retryWaits } from '../domain/retries.js';
 import { winner, ignoredKeys, ignoredText } from '../domain/policies.js';
 import { QueueActions } from './queue-actions.js';
@@ -75,6 +76,7 @@ function Numbers({ queue: q }) {
         <${Kpi} label="unacknowledged" value=${count(q.messages_unacknowledged)} details=${q.messages_unacknowledged_details} colour=${2} />`}
       ${q.messages_delayed_details && html`<${Kpi} label="delayed" value=${count(q.messages_delayed)} details=${q.messages_delayed_details} colour=${3} />`}
       ${q.messages_prepared_details && html`<${Kpi} label="prepared" value=${count(q.messages_prepared)} details=${q.messages_prepared_details} colour=${4} />`}
+      ${!isStream && html`<${Tile} label="oldest message" value=${q.messages_ready + q.messages_unacknowledged > 0 ? age(q.oldest_message_age_seconds) : '–'} />`}
       <${Tile} label="consumers" value=${q.consumers} tone=${!isStream && q.consumers === 0 && q.messages_ready > 0 && 'warn'}
         more=${plural(publishersOf(q).length, 'publisher')} />
       <${Tile} label="leader" value=${down ? 'none' : q.node} tone=${down && 'bad'} words

@@ -4,6 +4,7 @@ import { at } from '../core/api.js';
 import { may } from '../core/session.js';
 import { queueHref } from '../core/router.js';
 import { bytes, count, rate, rateOf } from '../core/format.js';
+import { age } from '../domain/ages.js';
 import { Page, Empty, Badge } from '../ui/parts.js';
 import { Icon } from '../ui/icons.js';
 import { ServerList } from '../ui/list.js';
@@ -35,15 +36,15 @@ function Replicas({ queue: q }) {
 
 // Name includes the queue's problem on a phone, which has no room for the State column.
 const Name = ({ queue: q }) => html`
-  <a class="strong clip" href=${queueHref(q.vhost, q.name)}>${q.name}</a><span class="sub only-s"><${QueueState} queue=${q} quiet /></span>`;
+  <a class="strong clip name" title=${q.name} href=${queueHref(q.vhost, q.name)}>${q.name}</a><span class="sub only-s"><${QueueState} queue=${q} quiet /></span>`;
 
 const percent = (share) => (typeof share === 'number' ? `${Math.round(share * 100)} %` : '–');
 
 const columns = (several, clustered) => [
   { id: 'name', label: 'Name', fixed: true, sort: 'name', cell: (q) => html`<${Name} queue=${q} />` },
   { id: 'vhost', label: 'Virtual host', on: several && 'wide', sort: 'vhost', cell: (q) => html`<span class="clip">${q.vhost}</span>` },
-  { id: 'type', label: 'Type', on: 'wide', sort: 'type', cell: (q) => q.type },
-  { id: 'features', label: 'Features', on: clustered ? 'widest' : 'wide', cell: (q) => html`<${Features} object=${q} />` },
+  { id: 'type', label: 'Type', on: clustered ? 'widest' : 'wide', sort: 'type', cell: (q) => q.type },
+  { id: 'features', label: 'Features', on: clustered || several ? 'widest' : 'wide', cell: (q) => html`<${Features} object=${q} />` },
   { id: 'plain', label: 'Features without policy', cell: (q) => html`<${Features} object=${q} policy=${false} />` },
   { id: 'policy', label: 'Policy', sort: 'policy', cell: (q) => html`<span class="badges"><${PolicyBadges} object=${q} /></span>` },
   { id: 'state', label: 'State', on: 'wide', sort: 'state', cell: (q) => html`<${QueueState} queue=${q} />` },
@@ -53,9 +54,10 @@ const columns = (several, clustered) => [
   messages('messages_ready', 'Ready', true), messages('messages_unacknowledged', 'Unacked', true), messages('messages_ram', 'In memory'),
   messages('messages_delayed', 'Delayed'), messages('messages_prepared', 'Prepared'),
   messages('messages_persistent', 'Persistent'), messages('messages', 'Total', true),
+  number('Messages', (s) => (s ? age(s) : '–'))('oldest_message_age_seconds', 'Oldest', 'wide'),
   size('message_bytes_ready', 'Ready'), size('message_bytes_unacknowledged', 'Unacked'), size('message_bytes_ram', 'In memory'),
   size('message_bytes_persistent', 'Persistent'), size('message_bytes', 'Total'),
-  speed('publish', 'Incoming', 'wide'), speed('deliver_get', 'Deliver / get', 'wide'), speed('redeliver', 'Redelivered', false), speed('ack', 'Ack', 'wide'),
+  speed('publish', 'Incoming', 'wide'), speed('deliver_get', 'Deliver / get', 'wide'), speed('redeliver', 'Redelivered', false), speed('ack', 'Ack', 'widest'),
 ];
 
 /** The page. */

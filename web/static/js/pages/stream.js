@@ -1,5 +1,5 @@
 /** The parts of a queue's page that only a stream has: its extent, and its groups with their lag. */
-import { html, useState, useEffect } from '../core/dom.js';
+import { html } from '../core/dom.js';
 import { at, put } from '../core/api.js';
 import { may } from '../core/session.js';
 import { usePoll, refresh } from '../core/poll.js';
@@ -40,28 +40,17 @@ function retention(q) {
   return limits.length > 0 ? `up to ${limits.join(' and ')}` : 'none: the stream grows until the disk is full';
 }
 
-const sampleEvery = 2000; // ms
-const samplesKept = 900;
 const curvesShown = 8;
 
-// useLag samples the groups' lag for as long as the page is open, because the node keeps no history of it.
-function useLag(path, groups) {
-  const [samples, set] = useState({ path: '', list: [] });
-  const [ticks, tick] = useState(0);
-  useEffect(() => {
-    const timer = setInterval(() => tick((n) => n + 1), sampleEvery);
-    return () => clearInterval(timer);
-  }, []);
-  useEffect(() => {
-    if (!groups) return;
-    const now = { timestamp: Date.now(), groups: new Map(mostBehind(groups).map((g) => [g.name, g])) };
-    const earlier = (old) => (old.path === path ? old.list.slice(0, samplesKept) : [{ ...now, timestamp: now.timestamp - sampleEvery }]); // a line needs two points
-    set((old) => ({ path, list: [now, ...earlier(old)] }));
-  }, [path, ticks, !groups]);
-  return (key) => mostBehind(groups || []).sort((a, b) => a.name.localeCompare(b.name)).map((g) => ({
-    label: g.name, now: g[key] ?? 0,
-    details: { samples: samples.list.filter((s) => s.groups.has(g.name)).map((s) => ({ timestamp: s.timestamp, sample: s.groups.get(g.name)[key] ?? 0 })) },
-  }));
+// lagSeries returns a curve for each of the groups furthest behind: the leader's history, and the current value.
+function lagSeries({ groups, history }, key) {
+  const now = Date.now();
+  const past = new Map(Object.entries(history || {}));
+  return mostBehind(groups).sort((a, b) => a.name.localeCompare(b.name)).map((g) => {
+    const earlier = past.get(g.name) || [{ ...g, timestamp: now - 5000 }]; // a line needs two points
+    const points = [...earlier, { ...g, timestamp: Math.max(now, earlier.at(-1).timestamp + 1) }];
+    return { label: g.name, now: g[key] ?? 0, details: { samples: points.reverse().map((p) => ({ timestamp: p.timestamp, sample: p[key] ?? 0 })) } };
+  });
 }
 
 const mostBehind = (groups) => [...groups].sort((a, b) => (b.lag ?? 0) - (a.lag ?? 0)).slice(0, curvesShown);
@@ -93,9 +82,9 @@ const noGroups = html`
 /** A stream's groups and named producers. @param {{queue: object}} props */
 export function Groups({ queue: q }) {
   const path = trackingPath(q.vhost, q.name);
-  const poll = usePoll(q.state === 'down' ? null : path);
+  const poll = usePoll(q.state === 'down' ? null : `${path}?history=true`);
   const groups = poll.data?.groups;
-  const series = useLag(path, groups);
+  const series = (key) => lagSeries(poll.data, key);
   const producers = Object.entries(poll.data?.writers || {});
   return q.state !== 'down' && html`
     <${Fold} id="stream.groups" title="Groups" count=${groups?.length} flush>

@@ -1,11 +1,10 @@
 /** A table of consumers, for queues and for channels. */
 import { html, cx } from '../core/dom.js';
 import { channelHref, connectionHref, queueHref } from '../core/router.js';
-import { count } from '../core/format.js';
+import { count, rate } from '../core/format.js';
+import { age, slowestFirst } from '../domain/ages.js';
 import { SmallTable } from './table.js';
 import { Empty, State } from './parts.js';
-
-const yes = (v) => (v ? 'yes' : html`<span class="muted">no</span>`);
 
 const link = (name, to, strong) => html`<a class=${cx('clip', strong && 'strong')} href=${to}>${name}</a>`;
 
@@ -17,17 +16,25 @@ function Client({ channel: c, name }) {
     : link(c.name, channelHref(c.name));
 }
 
+function Options({ consumer: c }) {
+  const options = [c.exclusive && 'exclusive', ...Object.entries(c.arguments || {}).map(([k, v]) => `${k}: ${JSON.stringify(v)}`)].filter(Boolean).join(', ');
+  return html`<span class="clip narrow mono" title=${c.consumer_tag}>${c.consumer_tag}</span><span class="sub narrow" title=${options}>${options}</span>`;
+}
+
 const columns = (of, names) => [
   of === 'queue'
     ? { id: 'channel', label: 'Client', cell: ({ channel_details: c }) => html`<${Client} channel=${c} name=${names.get(c?.connection_name)} />` }
     : { id: 'queue', label: 'Queue', by: (c) => c.queue?.name, cell: ({ queue: q }) => q && link(q.name, queueHref(q.vhost, q.name), true) },
-  { id: 'tag', label: 'Consumer tag', by: (c) => c.consumer_tag, cell: (c) => html`<span class="clip mono">${c.consumer_tag}</span>` },
-  { id: 'ack', label: 'Ack required', cell: (c) => yes(c.ack_required) },
-  { id: 'exclusive', label: 'Exclusive', cell: (c) => yes(c.exclusive) },
+  { id: 'rate', label: 'Rate', num: true, by: (c) => c.consume_rate, cell: (c) => rate(c.consume_rate) },
+  { id: 'unacked', label: 'Unacked', num: true, by: (c) => c.messages_unacknowledged, cell: (c) => (c.ack_required ? count(c.messages_unacknowledged) : 'auto ack') },
+  {
+    id: 'oldest', label: 'Oldest unacked', num: true, by: (c) => c.oldest_unacked_age_seconds,
+    cell: (c) => (c.messages_unacknowledged ? age(c.oldest_unacked_age_seconds) : '–'),
+  },
   { id: 'prefetch', label: 'Prefetch', num: true, by: (c) => c.prefetch_count, cell: (c) => (c.prefetch_count ? count(c.prefetch_count) : 'unlimited') },
   { id: 'active', label: 'Activity', cell: (c) => html`<${State} state=${c.activity_status || (c.active ? 'up' : 'waiting')} />` },
   { id: 'user', label: 'Username', cell: (c) => c.channel_details?.user },
-  { id: 'arguments', label: 'Arguments', cell: (c) => Object.entries(c.arguments || {}).map(([k, v]) => html`<code>${k}: ${JSON.stringify(v)}</code> `) },
+  { id: 'details', label: 'Tag and options', by: (c) => c.consumer_tag, cell: (c) => html`<${Options} consumer=${c} />` },
 ];
 
 const emptyHints = {
@@ -37,6 +44,6 @@ const emptyHints = {
 
 /** @param {{rows: object[], of: 'queue'|'channel', connections?: object[]}} props connections are those of the queue */
 export const Consumers = ({ rows, of, connections = [] }) => html`
-  <${SmallTable} label="Consumers" columns=${columns(of, new Map(connections.map((c) => [c.name, c.user_provided_name])))} rows=${rows} stacks
+  <${SmallTable} label="Consumers" columns=${columns(of, new Map(connections.map((c) => [c.name, c.user_provided_name])))} rows=${slowestFirst(rows)} stacks
     keyOf=${(c) => `${c.channel_details?.name || c.channel_details?.connection_name} ${c.consumer_tag} ${c.queue?.name}`}
     empty=${html`<${Empty} icon="user" title="No consumers">${emptyHints[of]}<//>`} />`;

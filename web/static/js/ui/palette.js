@@ -16,18 +16,20 @@ const pages = [
 ];
 const most = 6; // results per kind
 
+const client = (c) => (c.user_provided_name ? [c.user_provided_name, c.name] : [c.name, c.user]);
+
 const kinds = [
   { label: 'Queues', icon: 'queues', path: '/queues', paged: true, item: (q) => [q.name, q.vhost, queueHref(q.vhost, q.name)] },
   { label: 'Exchanges', icon: 'exchanges', path: '/exchanges', paged: true, item: (x) => [x.name || '(AMQP default)', x.vhost, exchangeHref(x.vhost, x.name)] },
-  { label: 'Connections', icon: 'connections', path: '/connections', paged: true, item: (c) => [c.name, c.user, connectionHref(c.name)] },
-  { label: 'Channels', icon: 'channels', path: '/channels', paged: true, item: (c) => [c.name, c.user, channelHref(c.name)] },
+  { label: 'Connections', icon: 'connections', path: '/connections', paged: true, item: (c) => [...client(c), connectionHref(c.name)] },
+  { label: 'Channels', icon: 'channels', path: '/channels', paged: true, item: (c) => [...client(c), channelHref(c.name)] },
   { label: 'Users', icon: 'user', path: '/users', allowed: may.administer, item: (u) => [u.name, [].concat(u.tags).join(', '), href(['users', u.name])] },
   { label: 'Virtual hosts', icon: 'admin', path: '/vhosts', allowed: may.administer, item: (v) => [v.name, '', href(['vhosts', v.name])] },
   { label: 'Policies', icon: 'admin', path: '/policies', item: (p) => [p.name, p.vhost, href(['policies'], { vhost: p.vhost, edit: p.name })] },
 ];
 
 async function find(kind, text, signal) {
-  const columns = 'name,vhost,user,tags';
+  const columns = 'name,vhost,user,tags,user_provided_name';
   const answer = await get(kind.path + query(kind.paged ? { page: 1, page_size: most, name: text, columns } : { columns }), { signal });
   const rows = Array.isArray(answer) ? answer.filter((r) => String(r.name).toLowerCase().includes(text.toLowerCase())) : answer.items;
   return rows.slice(0, most).map(kind.item).map(([name, more, to]) => ({ name, more, to, icon: kind.icon, group: kind.label }));

@@ -18,7 +18,8 @@ const messageRates = [
 /** @type {[key: string, label: string, colour: number, optional?: boolean][]} */
 const lengths = [
   ['messages_ready', 'Ready', 1], ['messages_unacknowledged', 'Unacked', 2],
-  ['messages_delayed', 'Delayed', 3, true], ['messages_prepared', 'Prepared', 4, true], ['messages', 'Total', 6],
+  ['messages_delayed', 'Delayed', 3, true], ['messages_prepared', 'Prepared', 4, true],
+  ['messages_in_streams', 'Kept in streams', 5, true], ['messages', 'Total', 6],
 ];
 
 // moves reports whether a counter changed in the selected range.

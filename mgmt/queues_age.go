@@ -1,0 +1,44 @@
+package mgmt
+
+import (
+	"time"
+
+	"amqpd/broker"
+	"amqpd/mgmt/internal/shape"
+)
+
+// ageFields say how long a queue's messages have waited. They are amqpd extensions.
+var ageFields = omitIfQueueUnknown(shape.Of[*queueRow]{
+	{"oldest_message_age_seconds", func(q *queueRow) value { return ageOf(q.now().Oldest.Message) }},
+	{"oldest_unacked_age_seconds", func(q *queueRow) value { return ageOf(q.now().Oldest.Unacked) }},
+	{"slow_consumers", func(q *queueRow) value { return unlessZero(q.now().SlowConsumers) }},
+	{"slowest_group", func(q *queueRow) value {
+		v := q.now()
+		if v.Oldest.Unread == 0 {
+			return missing
+		}
+		return of(obj(m("name", str(v.SlowestGroup)), m("lag_seconds", ageOf(v.Oldest.Unread))))
+	}},
+})
+
+// ageOf returns the whole seconds since a time of broker.Oldest.
+func ageOf(at int64) value { return integer(int64(broker.SecondsSince(at))) }
+
+// lagHistory returns the past lag of the groups of the path's stream by name, if the query asks for it.
+func (c *call) lagHistory(groups []broker.StreamGroup) value {
+	q, err := c.stream()
+	if err != nil || c.query("history") != "true" {
+		return missing
+	}
+	var all object
+	for _, g := range groups {
+		var points []value
+		c.s.broker.LagHistory(q.ID, g.Name, func(at int64, messages uint64, behind time.Duration) {
+			points = append(points, of(obj(m("timestamp", integer(at)), m("lag", integer(messages)), m("lag_seconds", shape.Float(behind.Seconds())))))
+		})
+		if points != nil {
+			all = append(all, m(g.Name, list(points...)))
+		}
+	}
+	return of(all)
+}
