@@ -362,12 +362,17 @@ func (t *batch) addDeadLetter(d *deadLetter) {
 	if err != nil {
 		return // no such exchange: dropped, or retried with at-least-once (amqp-behaviour §5.8)
 	}
+	t.noteIfUnroutable(d.from.exchange, &m, queues)
 	t.addRouted(m, slices.DeleteFunc(queues, func(q *queueRef) bool {
 		if q.prepared && !d.Undecided && handling.IsRolledBack(m.header) { // on its way back from a dead-letter queue
 			q.warnOfRollback()
 			return true
 		}
-		return deaths.Cycle(q.name, d.Reason.String())
+		cycle := deaths.Cycle(q.name, d.Reason.String())
+		if cycle && t.fx.Trace {
+			q.traceCycle(&m)
+		}
+		return cycle
 	}))
 }
 

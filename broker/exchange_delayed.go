@@ -166,6 +166,7 @@ func (t *batch) addDelayed(d *deadLetter, payload []byte) {
 	if err != nil {
 		return // the exchange was deleted, which drops the message
 	}
+	t.noteIfUnroutable(x.name, &m, queues)
 	queues = t.restrictPrepared(&m, m.properties().Headers, queues)
 	t.addRouted(m, queues)
 }

@@ -222,7 +222,7 @@ func (k *streamSubscription) work() bool {
 		if k.cursor.Seek(offset); first {
 			k.cursor.Choose()
 		}
-		chunk, in := k.cursor.Next(out.TakesFiles())
+		chunk, in := k.cursor.Next(out.TakesFiles() && !k.isTraced())
 		if k.member != nil && !k.member.MayDeliver(turn) {
 			continue // a slow disk has outlasted the turn
 		}
@@ -265,6 +265,9 @@ func (k *streamSubscription) send(offset uint64, chunk stream.Record, in stream.
 	if current {
 		k.count(chunk.Next()-chunk.First(), chunk.Next())
 		k.ref.b.streams.counters.deliveredInChunks.Add(chunk.Next() - chunk.First())
+		if in.Size == 0 && k.isTraced() {
+			k.traceChunk(chunk, offset)
+		}
 	}
 	if in.Size > 0 {
 		out.SendFile(before, in)

@@ -5,9 +5,11 @@ import (
 
 	"amqpd/broker/internal/handling"
 	"amqpd/broker/internal/trace"
+	"amqpd/internal/amqp10"
 	"amqpd/message"
 	"amqpd/queue"
 	"amqpd/store"
+	"amqpd/stream"
 )
 
 // This file reports the steps of messages to package trace. Callers first check Set.On, or its copy in Effects.Trace.
@@ -105,6 +107,28 @@ func (r *queueRef) traceDelivery(c *conn, redelivered, noAck bool, m trace.Messa
 	e := r.traceEvent("delivered")
 	e.Client, e.Redelivered, e.AutoAck = c.asClient(), redelivered, noAck
 	c.b.traces.Record(r.vhost.name, e, m)
+}
+
+// isTraced reports whether a trace covers the reader's stream, and so needs its chunks in memory.
+func (k *streamReader) isTraced() bool { return k.c.b.traces.Wants(k.ref.vhost.name, k.ref.name) }
+
+// traceChunk records the delivery of a whole chunk's messages from an offset on.
+func (k *streamReader) traceChunk(chunk stream.Record, from uint64) {
+	var d amqp10.Decoder
+	for m := range messagesOf(chunk, from, nil, k.ref.name, &d) {
+		k.ref.traceDelivery(k.c, false, true, traced(m.Envelope, m.Header, m.Body))
+		from = m.offset + 1
+	}
+	if d.Postponed() {
+		k.c.b.traces.Skip(k.ref.vhost.name, k.ref.name, int(chunk.Next()-max(from, chunk.First())))
+	}
+}
+
+// traceCycle records that a dead letter does not return to the queue, because it would circle for ever.
+func (r *queueRef) traceCycle(m *batchMessage) {
+	e := r.traceEvent("discarded")
+	e.Reason = "cycle"
+	r.vhost.trace(e, m)
 }
 
 // traceTap records what became of messages for a subscriber without a queue.

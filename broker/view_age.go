@@ -8,6 +8,7 @@ import (
 	"amqpd/broker/internal/peer"
 	"amqpd/internal/historyfile"
 	"amqpd/kv"
+	"amqpd/mirror"
 	"amqpd/queue"
 )
 
@@ -76,6 +77,7 @@ func (b *Broker) openAges(stopped time.Time) {
 		db = historyfile.New(b.initial.DataDir, historyfile.Ages, b.log)
 	}
 	b.stats.ages = age.Open(ageHost{b}, db, stopped.UnixMilli())
+	b.mirrors.in.Requeued = func(p *mirror.Part, q *queue.Queue) { b.stats.ages.Requeued(p, q, b.clock()) }
 }
 
 // watchAges is the goroutine that saves arrival times and samples the lag of streams that have changed.

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"sync"
 	"time"
@@ -110,7 +111,8 @@ func (q *localQueue) updateDiscards(c *QueueCounts) {
 // asClient identifies the connection. Any goroutine may call it, except for an agent's connection.
 func (c *conn) asClient() fate.Client {
 	if s := c.session.Load(); s != nil {
-		return fate.Client{User: s.user, Connection: c.name, ProvidedName: s.provided[:min(len(s.provided), amqp.MaxShortString)], Protocol: c.protocol}
+		name := cmp.Or(s.provided, s.client.ID)
+		return fate.Client{User: s.user, Connection: c.name, ProvidedName: name[:min(len(name), amqp.MaxShortString)], Protocol: c.protocol}
 	}
 	return fate.Client{User: c.login.user.Name, Protocol: c.protocol}
 }
@@ -143,6 +145,23 @@ func (c *conn) noteUnroutable(now int64, msgs []batchMessage) {
 		for i := 0; i < n && c.b.traces.On(); i++ {
 			c.vhost.trace(trace.Event{Kind: "unroutable", Reason: reason, Client: from}, &msgs[i])
 		}
+	}
+}
+
+// noteIfUnroutable records a dead letter or a delayed message if an exchange has routed it nowhere, and it is dropped.
+func (t *batch) noteIfUnroutable(exchange string, m *batchMessage, queues []*queueRef) {
+	if len(queues) > 0 || m.taps != nil || m.deadLetter.from.atLeastOnce {
+		return
+	}
+	q := m.deadLetter.q
+	e := q.traceEvent("unroutable")
+	e.Reason, e.Client = "dropped", fate.Client{Protocol: "internal", DeadLetteredBy: e.Queue}
+	_, key, _ := amqp.SplitEnvelope(m.env)
+	x := q.vhost.exchangeCounter(exchange, true)
+	x.dropped.Add(1)
+	x.unroutable.Note(t.now, key, &e.Client, 1, false)
+	if t.b.traces.On() {
+		q.vhost.trace(e, m)
 	}
 }
 

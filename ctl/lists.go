@@ -97,6 +97,8 @@ var queueList = listing{
 		"messages_ready_ram", "messages_unacknowledged", "messages_unacknowledged_ram", "name", "policy", "state", "type", "leader",
 		"members", "online", "oldest_message_age_seconds", "oldest_unacked_age_seconds"), map[string]column{
 		"arguments":               {"arguments", arguments},
+		"discarded":               {"discarded", arguments},
+		"discarded_dead_lettered": {"discarded_dead_lettered", arguments},
 		"exclusive":               {"exclusive", exclusive},
 		"disk_reads":              {"backing_queue_status", nothing},
 		"disk_writes":             {"backing_queue_status", nothing},

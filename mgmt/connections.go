@@ -132,7 +132,14 @@ func (c *call) connections(want func(*broker.ConnectionView) bool) error {
 	if c.disableStats() {
 		s = connectionNoStats
 	}
-	return paged(c, s, rows, func(x *connection) string { return x.Name }, func(x *connection) string { return cmp.Or(x.ProvidedName, x.Name) })
+	return paged(c, s, rows, func(x *connection) string { return x.Name }, func(x *connection) string { return cmp.Or(clientName(&x.ConnectionView), x.Name) })
+}
+
+// clientName returns what a client calls itself, which for MQTT is its client ID, or "".
+func clientName(v *broker.ConnectionView) string {
+	property, _ := v.ClientProperties.Get("client_id")
+	id, _ := property.Str()
+	return cmp.Or(v.ProvidedName, id)
 }
 
 // getConnections handles GET /api/connections and /api/vhosts/{vhost}/connections.

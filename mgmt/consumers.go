@@ -37,11 +37,14 @@ var consumerShape = shape.Of[*broker.ConsumerView]{
 	{"oldest_unacked_age_seconds", func(x *broker.ConsumerView) value { return ageOf(x.HeldSince) }},
 }
 
-// consumerDetails lists the consumers of one channel or queue. Those that have held a message longest come first.
+// consumerDetails lists the consumers of one channel or queue. Those that have held a message longest come first,
+// then the slowest.
 func consumerDetails(views []broker.ConsumerView) value {
 	now := time.Now().UnixMilli()
 	held := func(v *broker.ConsumerView) int64 { return (now - cmp.Or(v.HeldSince, now)) / 1000 }
-	slices.SortStableFunc(views, func(a, b broker.ConsumerView) int { return cmp.Compare(held(&b), held(&a)) })
+	slices.SortStableFunc(views, func(a, b broker.ConsumerView) int {
+		return cmp.Or(cmp.Compare(held(&b), held(&a)), cmp.Compare(a.Rate, b.Rate))
+	})
 	all := make([]value, len(views))
 	for i := range views {
 		all[i] = consumerShape.Bind(&views[i])
@@ -69,9 +72,9 @@ func getConsumers(c *call) error {
 	slices.SortFunc(rows, func(a, b *broker.ConsumerView) int {
 		return cmp.Or(cmp.Compare(a.Vhost, b.Vhost), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Channel, b.Channel), cmp.Compare(a.Tag, b.Tag))
 	})
-	names := map[string]string{} // a queue's node does not know those of other nodes' clients
+	names := map[string]string{} // by connection
 	for v := range c.s.nodes.EachConnection {
-		names[v.Name] = v.ProvidedName
+		names[v.Name] = clientName(v)
 	}
 	return items(c, slices.Concat(consumerShape, shape.Of[*broker.ConsumerView]{
 		{"user_provided_name", func(x *broker.ConsumerView) value { return shape.StringOrMissing(names[x.Conn.Name]) }},

@@ -8,10 +8,10 @@ import (
 	"amqpd/mgmt/internal/shape"
 )
 
-// discardFields say what a queue has discarded. A list omits them while they are zero, which keeps it short.
+// discardFields say what a queue has discarded. They are amqpd extensions.
 var discardFields = omitIfQueueUnknown(shape.Of[*queueRow]{
-	{"discarded", func(q *queueRow) value { return q.byReason(q.now().Discarded().All) }},
-	{"discarded_dead_lettered", func(q *queueRow) value { return q.byReason(q.now().Discarded().DeadLettered) }},
+	{"discarded", func(q *queueRow) value { return byReason(q.now().Discarded().All) }},
+	{"discarded_dead_lettered", func(q *queueRow) value { return byReason(q.now().Discarded().DeadLettered) }},
 	{"recent_loss_percent", func(q *queueRow) value {
 		if q.isStream() { // what it refuses is sent again
 			return integer(0)
@@ -21,10 +21,17 @@ var discardFields = omitIfQueueUnknown(shape.Of[*queueRow]{
 	}},
 })
 
-func (q *queueRow) byReason(counts broker.DiscardCounts) value {
-	if !q.alone && q.now().Discarded().All == (broker.DiscardCounts{}) {
-		return missing
+// noDiscards is shared by all queues without any, so that a long list allocates nothing for them.
+var noDiscards = namedCounts(broker.DiscardCounts{})
+
+func byReason(counts broker.DiscardCounts) value {
+	if counts == (broker.DiscardCounts{}) {
+		return noDiscards
 	}
+	return namedCounts(counts)
+}
+
+func namedCounts(counts broker.DiscardCounts) value {
 	var o object
 	for i, reason := range broker.DiscardReasons() {
 		o = append(o, m(reason, integer(counts[i])))
@@ -61,7 +68,7 @@ func (c *call) unroutable(vhosts []string, exchanges ...string) value {
 		if from := u.Client; c.sees(from.User) {
 			rows = append(rows, of(obj(m("vhost", str(u.Vhost)), m("exchange", str(u.Exchange)), m("routing_key", str(string(u.Key))),
 				m("count", integer(u.Count)), m("last_at", integer(u.Last)), m("returned", boolean(u.Returned)),
-				m("user", str(from.User)), m("protocol", str(from.Protocol)),
+				m("user", str(from.User)), m("protocol", str(from.Protocol)), m("dead_lettered_by", shape.StringOrMissing(from.DeadLetteredBy)),
 				m("connection", shape.StringOrMissing(from.Connection)), m("connection_name", shape.StringOrMissing(from.ProvidedName)))))
 		}
 	}

@@ -46,7 +46,7 @@ type queueClient struct {
 
 var queueClientShape = shape.Of[*queueClient]{
 	{"name", func(x *queueClient) value { return str(x.Name) }},
-	{"user_provided_name", func(x *queueClient) value { return shape.StringOrMissing(x.ProvidedName) }},
+	{"user_provided_name", func(x *queueClient) value { return shape.StringOrMissing(clientName(&x.ConnectionView)) }},
 	{"user", func(x *queueClient) value { return str(x.User) }},
 	{"node", func(x *queueClient) value { return str(x.Node) }},
 	{"state", func(x *queueClient) value { return str(x.State) }},

@@ -21,7 +21,6 @@ type queueRow struct {
 	shared    *queueContext
 	state     *queueState  // nil until first needed
 	placement nodes.Copies // nil until first needed
-	alone     bool         // it is not part of a list
 }
 
 // queueContext holds what all rows of one response share.
@@ -486,5 +485,5 @@ func getQueue(c *call) error {
 		return err
 	}
 	answer := c.queueContext(w, nodes.Clients)
-	return single(c, c.queueShapeOf(singleQueueShape), &queueRow{def: def, shared: answer, alone: true})
+	return single(c, c.queueShapeOf(singleQueueShape), &queueRow{def: def, shared: answer})
 }

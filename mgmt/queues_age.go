@@ -11,7 +11,7 @@ import (
 var ageFields = omitIfQueueUnknown(shape.Of[*queueRow]{
 	{"oldest_message_age_seconds", func(q *queueRow) value { return ageOf(q.now().Oldest.Message) }},
 	{"oldest_unacked_age_seconds", func(q *queueRow) value { return ageOf(q.now().Oldest.Unacked) }},
-	{"slow_consumers", func(q *queueRow) value { return unlessZero(q.now().SlowConsumers) }},
+	{"slow_consumers", func(q *queueRow) value { return unlessZero(int64(q.now().SlowConsumers)) }},
 	{"slowest_group", func(q *queueRow) value {
 		v := q.now()
 		if v.Oldest.Unread == 0 {

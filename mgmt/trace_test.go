@@ -20,16 +20,16 @@ func (n *fixture) publishID(exchange, key, id string) {
 }
 
 // traceOf runs a trace on the fake clock during some steps, and returns its events in short form.
-func (n *fixture) traceOf(query string, login edit, steps ...func()) (events []string) {
+func (n *fixture) traceOf(w *town.Town, query string, login edit, steps ...func()) (events []string) {
 	ctx, cancel := context.WithCancel(context.Background())
 	body := make(chan string)
 	go func() {
 		body <- n.ask("GET", "/api/trace/%2F?"+query, "", login, func(r *http.Request) { *r = *r.WithContext(ctx) }).Body.String()
 	}()
-	time.Sleep(time.Second)
+	w.Pass(time.Second)
 	for _, step := range steps {
 		step()
-		time.Sleep(time.Second)
+		w.Pass(time.Second)
 	}
 	cancel()
 	for line := range strings.Lines(<-body) {
@@ -58,7 +58,7 @@ func TestTrace_AcrossNodes(t *testing.T) {
 		apis[0].want(201, "", "PUT", "/api/queues/%2F/dead", `{"durable":true}`)
 		apis[1].want(201, "", "PUT", "/api/queues/%2F/q",
 			`{"durable":true,"arguments":{"x-queue-type":"quorum","x-message-ttl":10,"x-dead-letter-exchange":"","x-dead-letter-routing-key":"dead"}}`)
-		got := apis[0].traceOf("message_id=7", func(*http.Request) {}, func() {
+		got := apis[0].traceOf(w, "message_id=7", func(*http.Request) {}, func() {
 			apis[2].publishID("amq.default", "q", "7")
 			apis[2].publishID("amq.default", "q", "8")
 			apis[2].publishID("amq.topic", "nowhere", "7")
@@ -92,9 +92,9 @@ func TestTrace_Rights(t *testing.T) {
 		allow("own|default")()
 		n.want(401, "", "GET", "/api/trace/%2F?queue=secret", "", as("ann"))
 		n.want(401, "", "GET", "/api/trace/%2F?exchange=amq.topic", "", as("ann"))
-		wantTraced(w.T, n.traceOf("", as("ann"), publish, allow(""), publish), "started", "published 1", "enqueued 1 own")
+		wantTraced(w.T, n.traceOf(w, "", as("ann"), publish, allow(""), publish), "started", "published 1", "enqueued 1 own")
 		allow("own")()
-		wantTraced(w.T, n.traceOf("queue=own", as("ann"), allow(""), publish), "started", "ended")
+		wantTraced(w.T, n.traceOf(w, "queue=own", as("ann"), allow(""), publish), "started", "ended")
 		n.want(200, "[]", "GET", "/api/unroutable", "", as("ann"))
 	})
 }
@@ -124,7 +124,7 @@ func TestDiscarded_ThroughEachNode(t *testing.T) {
 			for range 3 {
 				apis[1].publishID("amq.default", name, "1")
 			}
-			time.Sleep(5 * time.Second)
+			w.Pass(5 * time.Second)
 			counts := func(n int) string {
 				const zeros = `{"expired":0,"maxlen":0,"rejected":0,"delivery_limit":0,"duplicate":0,"refused":0}`
 				return strings.Replace(zeros, c.reason+`":0`, fmt.Sprint(c.reason, `":`, n), 1)
@@ -136,6 +136,28 @@ func TestDiscarded_ThroughEachNode(t *testing.T) {
 		}
 		if d := w.Brokers[0].Discards(); d.All != (broker.DiscardCounts{3, 2, 0, 0, 0, 4}) || d.DeadLettered != (broker.DiscardCounts{3, 0, 0, 0, 0, 2}) {
 			w.T.Errorf("the node's sum is %+v", d)
+		}
+	})
+}
+
+// Messages that the broker itself routes have no publisher to return to.
+func TestUnroutable_DeadLettersAndDelayed(t *testing.T) {
+	inCluster(t, 2, func(w *town.Town, apis []*fixture) {
+		n := apis[0]
+		n.want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true,"arguments":{"x-message-ttl":10,"x-dead-letter-exchange":"amq.direct"}}`)
+		n.want(201, "", "PUT", "/api/queues/%2F/loop", `{"durable":true,"arguments":{"x-message-ttl":10,"x-dead-letter-exchange":""}}`)
+		n.want(201, "", "PUT", "/api/exchanges/%2F/later", `{"type":"x-delayed-message","arguments":{"x-delayed-type":"direct"}}`)
+		got := apis[1].traceOf(w, "message_id=7", func(*http.Request) {}, func() {
+			n.publishID("amq.default", "q", "7")
+			n.publishID("amq.default", "loop", "7")
+			n.want(200, "", "POST", "/api/exchanges/%2F/later/publish", `{"properties":{"headers":{"x-delay":10}},"routing_key":"k","payload":"m","payload_encoding":"string"}`)
+		})
+		wantTraced(w.T, got, "started", "published 7", "enqueued 7 q", "discarded 7 q expired", "unroutable 7 q dropped",
+			"published 7", "enqueued 7 loop", "discarded 7 loop expired", "discarded 7 loop cycle")
+		for exchange, want := range map[string]string{"amq.direct": `"dead_lettered_by":"q"`, "later": `"protocol":"internal"`} {
+			if text := apis[1].ask("GET", "/api/exchanges/%2F/"+exchange, "").Body.String(); !strings.Contains(text, want) {
+				w.T.Errorf("no %s in %s", want, text)
+			}
 		}
 	})
 }

@@ -75,6 +75,8 @@ type Copies struct {
 	// NewStream returns the log of a new replica of stream id, which begins at the head of a segment. The
 	// log that it replaces is deleted right afterwards.
 	NewStream func(id, number uint64, head []byte) (StreamLog, error)
+	// Requeued, unless nil, is told of a part that has added requeued messages to core, before it drops any entry.
+	Requeued func(p *Part, core *queue.Queue)
 
 	joins atomic.Uint32 // number of Wants sent so far
 }
@@ -160,9 +162,10 @@ func (c *Copy) Take(p *Part, bodies []store.Pos, in *Copies) (taken bool, err er
 	}
 	with := scratches.Get().(*scratch)
 	defer scratches.Put(with)
-	entries := with.entries[:0]
+	entries, requeued := with.entries[:0], false
 	for i := range p.Entries {
 		e := &p.Entries[i]
+		requeued = requeued || e.Deliveries > 0
 		if entries = append(entries, e.Entry); e.Body != NoBody {
 			entries[i].Pos = bodies[e.Body]
 		}
@@ -182,6 +185,9 @@ func (c *Copy) Take(p *Part, bodies []store.Pos, in *Copies) (taken bool, err er
 		in.Log.RetainAll(with.places)
 		in.Log.Enqueue(number, entries)
 		core.Restore(entries, 0)
+	}
+	if requeued && !p.Anew && core.CountsDeliveries() && in.Requeued != nil {
+		in.Requeued(p, core)
 	}
 	if p.Level {
 		c.settle(core, number, p, &with.fx, in)

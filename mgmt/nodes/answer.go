@@ -53,6 +53,8 @@ type queueState struct {
 	Head uint64 // timestamp of the first message, in seconds; set only if heads was wanted
 	Has  bool   // Head is valid
 
+	Epoch uint32 // of the queue's placement; 0 from a node of an earlier release
+
 	round uint64 // when this node received it; see All.VisitQueues
 }
 
@@ -156,6 +158,9 @@ func (t *responder) queues(a *answer, want Want) {
 			continue
 		}
 		s := queueState{ID: v.ID, QueueCounts: v.QueueCounts, QueueState: v.QueueState}
+		if p, placed := t.b.Definitions().Placement(v.ID); placed {
+			s.Epoch = p.Epoch
+		}
 		if readHeads {
 			s.Head, s.Has = reader.Timestamp(v.Vhost, v.Name)
 			if !s.Has && reader.Late() {

@@ -26,10 +26,20 @@ func (a *All) Queue(d *meta.Queue) (v broker.QueueView, known bool) {
 	}
 	if q := o.snapshot.queues[d.ID]; q != nil {
 		v.QueueCounts, v.QueueState = q.QueueCounts, q.QueueState
+		if q.outdated(a.own.Definitions()) {
+			v.Stats = broker.Counters{}
+		}
 	} else {
 		v.LastActive = o.snapshot.Node.Started // it has had no activity
 	}
 	return v, true
+}
+
+// outdated reports whether the queue has had a new leader since. Each leader counts from zero, so the counts of an
+// earlier one would look like a burst of traffic.
+func (q *queueState) outdated(view *meta.View) bool {
+	p, placed := view.Placement(q.ID)
+	return placed && q.Epoch != 0 && q.Epoch < p.Epoch
 }
 
 // NodeOf returns the name of the node that leads a queue.
@@ -42,22 +52,17 @@ type Cursor struct{ own, others uint64 }
 // Look.
 func (a *All) VisitQueues(c Cursor, f func(*broker.QueueSample) bool) Cursor {
 	next := Cursor{own: a.own.VisitQueues(c.own, f), others: a.round.Add(1)}
-	type report struct {
-		*queueState
-		node string
-	}
-	var list []report
+	var list []*queueState
 	a.each(func(p *snapshot) {
 		for _, q := range p.queues {
 			if q.round >= c.others {
-				list = append(list, report{q, p.Node.Name})
+				list = append(list, q)
 			}
 		}
 	})
 	view := a.own.Definitions()
 	for _, q := range list {
-		// A former leader's last counts, between those of the new one, would look like a burst of traffic.
-		if d, found := view.QueueByID(q.ID); found && a.NodeOf(d) == q.node {
+		if d, found := view.QueueByID(q.ID); found && !q.outdated(view) {
 			s := broker.QueueSample{ID: q.ID, Vhost: d.Vhost, Name: d.Name, QueueCounts: q.QueueCounts}
 			if !f(&s) {
 				break

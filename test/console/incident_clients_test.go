@@ -29,7 +29,13 @@ func (p *page) firstRow(table, pattern string) {
 	p.until(pattern+" first in "+table, `/`+pattern+`/s.test(document.querySelector('table[aria-label="`+table+`" i] tbody tr')?.innerText)`)
 }
 
-func (p *page) follow(selector string) {
+// showsAllColumns waits until a table needs no scrolling at the window's current width.
+func (p *page) showsAllColumns(table string) {
+	p.until("all columns of "+table, `(e => e.scrollWidth <= e.clientWidth)(document.querySelector('.table-wrap[aria-label="`+table+`"]'))`)
+}
+
+// clickOn waits for the element that a CSS selector names, and clicks it.
+func (p *page) clickOn(selector string) {
 	p.until(selector, `(a => (a?.click(), !!a))(document.querySelector('`+selector+`'))`)
 }
 
@@ -37,26 +43,35 @@ func (p *page) follow(selector string) {
 func TestIncident_Flood(t *testing.T) {
 	nodes := cluster(t, 3)
 	nodes[1].queue("uploads")
+	nodes[1].must(http.MethodPut, "/vhosts/other", map[string]any{}) // adds a column to the lists
 	const culprit = "upload-b-with-a-name-of-forty-six-characters-x"
 	keepPublishing(t, nodes[0].named("upload-a"), "uploads", 1)
 	keepPublishing(t, nodes[2].named(culprit), "uploads", 30)
 	keepPublishing(t, nodes[1].named("upload-c"), "uploads", 1)
 	p := nodes[0].asGuest()
-	p.follow(`a[href="#/health"]`)
+	p.clickOn(`a[href="#/health"]`)
 	p.press("uploads")
 	p.firstRow("Publishers", `upload-b.*\d\d\/s`)
 	p.fits("flood-queue", "Publishers")
-	p.follow(".culprits a")
+	p.clickOn(".culprits a")
 	p.says("Force close")
 	p.says(culprit)
 
 	nodes[1].queue(culprit)
+	nodes[1].put(culprit, 1, "%d")
 	for _, list := range []string{"connections", "channels", "queues"} {
 		p.visit(list)
 		p.fill("Filter", "upload-b")
 		p.firstRow(list, "upload-b")
 		p.fits("flood-"+list, "")
+		p.showsAllColumns(list)
 	}
+	nodes[0].must(http.MethodPut, at("parameters", "shovel", "/", culprit), map[string]any{"value": map[string]any{
+		"src-uri": "amqp://", "src-queue": culprit, "dest-uri": "amqp://" + nodes[0].Addr, "dest-queue": culprit + "2",
+	}})
+	p.visit("links")
+	p.firstRow("All links", "running")
+	p.fits("flood-links", `"All links"`)
 }
 
 // Which consumer is slow? One hangs beside one that keeps the queue empty.
@@ -78,12 +93,12 @@ func TestIncident_SlowConsumer(t *testing.T) {
 	consume(nodes[2].named("mailer-b"))
 	keepPublishing(t, nodes[1].named("shop"), "mail", 5)
 	p := nodes[0].asGuest()
-	p.follow(`a[href="#/health"]`)
+	p.clickOn(`a[href="#/health"]`)
 	p.says("1 of 2 consumers hung")
 	p.press("mail")
 	p.firstRow("Consumers", `mailer-b.*\s0\/s\s+5\s+\d+ s`)
 	p.fits("slow-queue", "Consumers")
-	p.follow(".culprits a")
+	p.clickOn(".culprits a")
 	p.says("Force close")
 	p.says("mailer-b")
 }

@@ -24,7 +24,7 @@ func TestIncident_MissingMessage(t *testing.T) {
 		send("amq.topic", "order.paid", "")
 	}
 	p := nodes[0].asGuest()
-	p.eval(`(document.querySelector('a[href="#/health"]').click(), true)`, new(bool))
+	p.clickOn(`a[href="#/health"]`)
 	for _, words := range []string{"amq.topic", "odrer.paid", "checkout", "add a binding", "100 % of recent messages expired", "Raise the TTL"} {
 		p.says(words)
 	}

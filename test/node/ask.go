@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"io"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -51,6 +52,17 @@ func request(t testing.TB, address, method, path, body string) (status int, text
 func (n *Node) Ask(method, path, body string) []byte {
 	n.t.Helper()
 	return Ask(n.t, n.HTTP, method, path, body)
+}
+
+// Shows waits until the response to a GET matches each of some regular expressions.
+func (n *Node) Shows(path string, patterns ...string) {
+	n.t.Helper()
+	for _, pattern := range patterns {
+		must.Await(n.t, func() (bool, any) {
+			_, text := n.Request(http.MethodGet, path, "")
+			return regexp.MustCompile(pattern).Match(text), pattern + " in " + string(text)
+		})
+	}
 }
 
 // Request is like Ask, but returns the status instead of failing the test on an error status.

@@ -86,7 +86,7 @@ func (b *Book) review(now, before int64, limit int) (backlogs map[uint64]*record
 }
 
 // askLeaders corrects the timelines of followers. A follower sees when an entry reached it, which is too late for
-// one that it caught up on or that was renumbered.
+// one that it caught up on.
 func (b *Book) askLeaders(backlogs map[uint64]*record, now int64) {
 	byNode := map[string][]uint64{}
 	for id := range backlogs {

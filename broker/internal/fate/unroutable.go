@@ -13,6 +13,8 @@ type Client struct {
 	Connection   string `json:"connection,omitempty"`
 	ProvidedName string `json:"connection_name,omitempty"`
 	Protocol     string `json:"protocol,omitempty"`
+
+	DeadLetteredBy string `json:"-"` // the queue that sent it, if no client did
 }
 
 // Unroutable stands for one client's messages with one key, for which an exchange had no queue.
@@ -40,7 +42,8 @@ func (k *Keys) Note(now int64, key []byte, from *Client, n uint64, returned bool
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	i := slices.IndexFunc(k.list, func(u *Unroutable) bool {
-		return bytes.Equal(u.Key, key) && u.Client.User == from.User && u.Client.ProvidedName == from.ProvidedName
+		return bytes.Equal(u.Key, key) && u.Client.User == from.User && u.Client.ProvidedName == from.ProvidedName &&
+			u.Client.DeadLetteredBy == from.DeadLetteredBy
 	})
 	if i < 0 {
 		if len(k.list) < keptKeys {

@@ -56,7 +56,10 @@ func (m *Meter) Slow(now, heldFor int64, fastest float64) bool {
 type Stamp uint32
 
 // StampOf converts a time.
-func StampOf(now int64) Stamp { return Stamp(now / 100) }
+func StampOf(now int64) Stamp { return Stamp(tenths(now)) }
 
 // Time converts s back, to the time that is nearest to now.
-func (s Stamp) Time(now int64) int64 { return (now/100 - int64(int32(StampOf(now)-s))) * 100 }
+func (s Stamp) Time(now int64) int64 { return (tenths(now) - int64(int32(StampOf(now)-s))) * 100 }
+
+// tenths rounds up, so that a delivery never seems older than its message.
+func tenths(ms int64) int64 { return (ms + 99) / 100 }

@@ -31,18 +31,18 @@ const Name = ({ channel: { name, number, user_provided_name: client } }) => html
 /** Columns of a list of channels. @param {boolean} several whether there is more than one virtual host */
 export const channelColumns = (several, clustered) => [
   { id: 'name', label: 'Channel', fixed: true, sort: 'name', cell: (c) => html`<${Name} channel=${c} />` },
-  { id: 'vhost', label: 'Virtual host', on: several, sort: 'vhost', cell: (c) => html`<span class="clip">${c.vhost}</span>` },
-  { id: 'user', label: 'Username', on: true, sort: 'user', cell: (c) => c.user },
+  { id: 'vhost', label: 'Virtual host', on: several && 'wide', sort: 'vhost', cell: (c) => html`<span class="clip">${c.vhost}</span>` },
+  { id: 'user', label: 'Username', on: 'wide', sort: 'user', cell: (c) => c.user },
   { id: 'node', label: 'Node', on: clustered && 'widest', sort: 'node', cell: (c) => c.node },
   { id: 'mode', label: 'Mode', on: 'widest', cell: (c) => html`<${Mode} channel=${c} />` },
-  { id: 'state', label: 'State', on: true, sort: 'state', cell: (c) => html`<${State} object=${c} />` },
-  { id: 'consumers', label: 'Consumers', num: true, on: true, sort: 'consumer_count', cell: (c) => count(c.consumer_count) },
-  countColumn('messages_unconfirmed', 'Unconfirmed', false),
+  { id: 'state', label: 'State', on: 'wide', sort: 'state', cell: (c) => html`<${State} object=${c} />` },
+  { id: 'consumers', label: 'Consumers', num: true, on: 'wide', sort: 'consumer_count', cell: (c) => count(c.consumer_count) },
+  countColumn('messages_unconfirmed', 'Unconfirmed', 'huge'),
   { id: 'prefetch', label: 'Prefetch', on: 'widest', num: true, sort: 'prefetch_count', cell: prefetch },
   countColumn('messages_unacknowledged', 'Unacked', true),
   countColumn('messages_uncommitted', 'Uncommitted', false), countColumn('acks_uncommitted', 'Uncommitted acks', false),
-  speed('publish', 'Publish', true), speed('confirm', 'Confirm', false),
-  speed('drop_unroutable', 'Unroutable (drop)', false), speed('return_unroutable', 'Unroutable (return)', false),
+  speed('publish', 'Publish', true), speed('confirm', 'Confirm', 'huge'),
+  speed('drop_unroutable', 'Unroutable (drop)', 'huge'), speed('return_unroutable', 'Unroutable (return)', false),
   speed('deliver_get', 'Deliver / get', true), speed('redeliver', 'Redelivered', false), speed('ack', 'Ack', true),
 ];
 

@@ -10,7 +10,7 @@ import { useScope } from '../ui/shell.js';
 const client = (c) => [c.client_properties?.product, c.client_properties?.version].filter(Boolean).join(' ');
 
 /** The client-provided name of a connection, if any. @param {object} c */
-export const nameOf = (c) => c.user_provided_name || c.client_properties?.connection_name;
+export const nameOf = (c) => c.user_provided_name || c.client_properties?.connection_name || c.client_properties?.client_id;
 
 const Name = ({ connection: c }) => html`
   <a class="strong clip name" title=${nameOf(c) || c.name} href=${connectionHref(c.name)}>${nameOf(c) || c.name}</a>${nameOf(c) && html`<span class="sub name" title=${c.name}>${c.name}</span>`}`;
@@ -20,15 +20,15 @@ const Tls = ({ connection: c }) => (c.ssl ? html`<${Badge} tone="ok">${c.ssl_pro
 // Columns of the list; several: there is more than one virtual host.
 const columns = (several, clustered) => [
   { id: 'name', label: 'Name', fixed: true, sort: 'name', cell: (c) => html`<${Name} connection=${c} />` },
-  { id: 'vhost', label: 'Virtual host', on: several, sort: 'vhost', cell: (c) => html`<span class="clip">${c.vhost}</span>` },
-  { id: 'user', label: 'Username', on: true, sort: 'user', cell: (c) => c.user },
+  { id: 'vhost', label: 'Virtual host', on: several && 'wide', sort: 'vhost', cell: (c) => html`<span class="clip">${c.vhost}</span>` },
+  { id: 'user', label: 'Username', on: 'wide', sort: 'user', cell: (c) => c.user },
   { id: 'state', label: 'State', on: true, sort: 'state', cell: (c) => html`<${State} object=${c} />` },
   { id: 'ssl', label: 'TLS', on: 'widest', sort: 'ssl', cell: (c) => html`<${Tls} connection=${c} />` },
   { id: 'tls', label: 'TLS details', cell: (c) => [c.ssl_key_exchange, c.ssl_cipher, c.ssl_hash].filter(Boolean).join(' ') },
-  { id: 'protocol', label: 'Protocol', on: true, sort: 'protocol', cell: (c) => c.protocol },
-  { id: 'channels', label: 'Channels', on: true, num: true, sort: 'channels', cell: (c) => count(c.channels) },
+  { id: 'protocol', label: 'Protocol', on: 'wide', sort: 'protocol', cell: (c) => c.protocol },
+  { id: 'channels', label: 'Channels', on: 'wide', num: true, sort: 'channels', cell: (c) => count(c.channels) },
   {
-    id: 'client', label: 'Client', on: clustered ? false : 'widest',
+    id: 'client', label: 'Client', on: clustered ? 'huge' : 'widest',
     cell: (c) => html`<span class="clip">${client(c)}</span><span class="sub">${c.client_properties?.platform}</span>`,
   },
   { id: 'recv', label: 'From client', on: true, num: true, group: 'Network', sort: 'recv_oct_details.rate', cell: (c) => byteRate(c.recv_oct_details?.rate) },

@@ -24,7 +24,7 @@ export function Health() {
   const { queues: state, links, usage, counts } = useFindings();
   const nodes = usePoll(may.monitor() ? '/nodes' : null);
   const stats = usePoll('/overview?columns=message_stats').data?.message_stats;
-  const unroutable = usePoll(stats?.drop_unroutable || stats?.return_unroutable ? '/unroutable' : null).data;
+  const unroutable = usePoll('/unroutable').data;
   return html`
     <${Page} title="Health" lead="Problems with queues, links and nodes, most urgent first, and how to fix them.">
       <${UsageNotes} usage=${usage} />

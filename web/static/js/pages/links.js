@@ -35,6 +35,8 @@ function endsOf({ kind, details: d }) {
 /** @param {string[]} lines */
 const twoLines = ([first, second]) => html`<span class="clip narrow" title=${first}>${first}</span><span class="sub narrow" title=${second}>${second}</span>`;
 
+const kindOf = (l) => (isShovel(l) ? `${l.static ? 'static ' : ''}shovel` : 'federation');
+const onNode = (l) => html`<span class="sub narrow" title=${l.node}>on ${l.node}</span>`;
 const lastError = (l) => html`<span class="sub narrow last-error" title=${`${time(l.error_at)}: ${l.error}`}>${l.error}</span>`;
 
 // useRates returns each link's messages per second between the last two responses.
@@ -70,11 +72,10 @@ function Running({ vhost }) {
   const poll = usePoll(vhost ? at('links', vhost) : '/links');
   const rates = useRates(poll.data);
   const columns = [
-    { id: 'name', label: 'Link', by: nameOf, cell: (l) => twoLines([nameOf(l), isShovel(l) ? `${l.static ? 'static ' : ''}shovel` : 'federation']) },
+    { id: 'name', label: 'Link', by: nameOf, cell: (l) => html`${twoLines([nameOf(l), kindOf(l)])}${clustered && l.node && onNode(l)}` },
     several && { id: 'vhost', label: 'Virtual host', by: (l) => l.vhost || '', cell: (l) => l.vhost },
     { id: 'from', label: 'From', cell: (l) => twoLines(endsOf(l)[0]) },
     { id: 'to', label: 'To', cell: (l) => twoLines(endsOf(l)[1]) },
-    clustered && { id: 'node', label: 'Node', by: (l) => l.node || '', cell: (l) => l.node },
     { id: 'state', label: 'State and last error', by: stateOf, cell: (l) => html`<${State} state=${stateOf(l)} />${l.error && lastError(l)}` },
     { id: 'rate', label: 'Rate', num: true, by: (l) => rates.get(keyOf(l)) || 0, cell: (l) => rate(rates.get(keyOf(l))) },
     { id: 'moved', label: 'Moved', num: true, by: (l) => l.counters.forwarded || 0, cell: (l) => count(l.counters.forwarded) },

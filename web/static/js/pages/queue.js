@@ -97,7 +97,7 @@ function IgnoredPolicy({ queue: q }) {
 const Actions = ({ queue, vhost, name, range }) => html`
   <${RangePick} range=${range} />
   <a class="btn" href=${messagesHref({ vhost, name, type: queue?.type })}><${Icon} name="messages" />Browse messages</a>
-  <a class="btn" href=${href(['trace'], { vhost, queue: name })}><${Icon} name="search" />Trace</a>
+  <a class="btn" href=${href(['trace'], { vhost, queue: name })}>Trace</a>
   ${queue && may.operate() && html`<${QueueActions} queue=${queue} />`}`;
 
 const capacity = (q) => typeof q.consumer_capacity === 'number' && q.consumers > 0 && q.type !== 'stream'

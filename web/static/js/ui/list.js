@@ -99,11 +99,11 @@ function Amount({ data, noun, filter }) {
 }
 
 // The windows in which a column with that value of on is shown. The first is as in the style sheets.
-const widths = { wide: 'not (max-width: 46rem)', widest: '(min-width: 87.5rem)' };
+const widths = { wide: 'not (max-width: 46rem)', widest: '(min-width: 87.5rem)', huge: '(min-width: 112rem)' };
 
 function Frame({ id, noun, columns, keyOf, empty, tools, order, poll, data }) {
   const [chosen, choose] = usePref(`columns.${id}`, null);
-  const fits = { true: true, wide: useMedia(widths.wide), widest: useMedia(widths.widest) };
+  const fits = { true: true, wide: useMedia(widths.wide), widest: useMedia(widths.widest), huge: useMedia(widths.huge) };
   const visible = columns.filter((c) => c.fixed || (chosen ? chosen.includes(c.id) : fits[c.on]));
   const nothing = data && data.total_count === 0;
   return html`

@@ -43,7 +43,7 @@ function useWindow(body, total) {
  * @property {boolean} [act] it has buttons
  * @property {string} [sort] key by which the API sorts, or a value to sort by here
  * @property {(row: *) => *} [by] the sort key for sorting in the browser
- * @property {boolean|'wide'|'widest'} [on] shown by default; 'wide' means not on a phone, 'widest' only on a large screen
+ * @property {boolean|'wide'|'widest'|'huge'} [on] shown by default; 'wide' means not on a phone, the others only on larger screens
  */
 
 /**

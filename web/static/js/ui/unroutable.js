@@ -1,6 +1,6 @@
 /** The latest unroutable keys, with their senders. */
 import { html } from '../core/dom.js';
-import { connectionHref, exchangeHref } from '../core/router.js';
+import { connectionHref, exchangeHref, queueHref } from '../core/router.js';
 import { clock, count, exchangeLabel } from '../core/format.js';
 import { Card } from './parts.js';
 import { SmallTable } from './table.js';
@@ -13,10 +13,15 @@ export const Client = ({ of: c }) => c.user && html`
 
 const exchange = (u) => html`<a class="strong wraps" href=${exchangeHref(u.vhost, u.exchange)} title=${u.vhost}>${exchangeLabel(u.exchange)}</a>`;
 
+function sender(u) {
+  if (u.dead_lettered_by) return html`<span class="wraps">Dead letters of <a href=${queueHref(u.vhost, u.dead_lettered_by)}>${u.dead_lettered_by}</a></span>`;
+  return u.protocol === 'internal' ? 'Delayed messages' : html`<${Client} of=${u} />`;
+}
+
 const columns = [
   { id: 'exchange', label: 'Exchange', cell: exchange },
   { id: 'key', label: 'Routing key', cell: (u) => html`<code class="wraps">${u.routing_key || '(empty)'}</code>` },
-  { id: 'sender', label: 'Sender', cell: (u) => html`<${Client} of=${u} />` },
+  { id: 'sender', label: 'Sender', cell: sender },
   { id: 'count', label: 'Messages', cell: (u) => `${count(u.count)} ${u.returned ? 'returned' : 'dropped'}` },
   { id: 'last', label: 'Last', cell: (u) => clock(u.last_at) },
 ];
@@ -27,5 +32,5 @@ const advice = 'No binding matched these messages. Correct the sender’s key, o
 export const UnroutableKeys = ({ rows, ofExchange }) => rows?.length > 0 && html`
   <${Card} title="Latest unroutable keys" lead=${advice} flush>
     <${SmallTable} label="Unroutable" columns=${columns.slice(ofExchange ? 1 : 0)} rows=${rows} stacks
-      keyOf=${(u) => JSON.stringify([u.vhost, u.exchange, u.routing_key, u.user, u.connection ?? u.last_at])} />
+      keyOf=${(u) => JSON.stringify([u.vhost, u.exchange, u.routing_key, u.user, u.dead_lettered_by, u.connection ?? u.last_at])} />
   <//>`;
