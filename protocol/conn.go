@@ -138,6 +138,7 @@ const (
 	Requeue                   // deliver it again
 	Discard                   // dead-letter it, or drop it if its queue has no dead-letter exchange
 	Fail                      // like Requeue, but the client has tried and failed, which a queue's retries can tell apart
+	Release                   // like Requeue, but the delivery is not counted, so it brings the delivery limit no closer
 )
 
 // Settings are the node's limits for clients. The codec negotiates and enforces them.
@@ -172,6 +173,8 @@ type Client struct {
 	// CloseOnLostConsumer asks for Codec.CloseChannel when a consumer ends because its queue's node is lost. It is
 	// for clients that subscribe again only on a new connection.
 	CloseOnLostConsumer bool
+	// Encoded asks for the messages of streams as they are stored; see Delivery.Encoded.
+	Encoded bool
 }
 
 // ClientLogin is what a Conn implements in addition if its login backends learn more than the credentials.

@@ -34,6 +34,7 @@ const (
 	FeaturePause        // paused queues
 	FeatureQuotas       // max-stored-bytes, max-publish-rate, and reports of disk use
 	FeatureAges         // followers ask leaders when messages arrived
+	FeatureAMQP10       // messages of AMQP 1.0, link credit, selectors, and x-jms-topic exchanges
 )
 
 // SharedSessions is the name of FeatureSharedSessions.
@@ -60,6 +61,7 @@ var featureNames = [...]string{
 	FeaturePause:          "pause",
 	FeatureQuotas:         "quotas",
 	FeatureAges:           "ages",
+	FeatureAMQP10:         "amqp-1.0",
 }
 
 // Enabled reports whether every member of the cluster has f.
