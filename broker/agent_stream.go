@@ -93,13 +93,13 @@ func (a *Agent) BrowseStream(name string, start protocol.Start, count, maxBody i
 			if chunk == nil {
 				return err
 			}
-			for m := range messagesOf(chunk, from, nil, name, decoder) {
+			for m := range (streamread.Form{Stream: name}).Messages(chunk, from, decoder) {
 				if len(list) >= count || size >= budget.Fit(getMaxBytes, 16) {
 					return nil
 				}
 				own := copyMessage(slices.Concat(m.Envelope, m.Header, m.Body), maxBody)
-				own.Redelivered, size = m.redelivered, size+len(m.Header)+len(own.Body)
-				list = append(list, StreamMessage{own, m.offset, chunk.Time()})
+				own.Redelivered, size = m.Redelivered, size+len(m.Header)+len(own.Body)
+				list = append(list, StreamMessage{own, m.Offset, chunk.Time()})
 			}
 			if decoder.Postponed() && len(list) == 0 {
 				return amqp.PreconditionFailed(0, "too many large sub-batches are being read; try again")

@@ -506,6 +506,9 @@ func (t *batch) perform(q *localQueue) {
 		t.replicate(q)
 	}
 	t.fx.Reset()
+	if q.core.Asked() {
+		q.core.Reports(t.report)
+	}
 	if q.cold != nil || q.core.Stalled() {
 		q.readAhead(t.now)
 	}

@@ -2,7 +2,9 @@ package broker
 
 import (
 	"amqpd/amqp"
+	"amqpd/broker/internal/consume"
 	"amqpd/broker/internal/handling"
+	"amqpd/broker/internal/relaywire"
 	"amqpd/broker/internal/seqrange"
 	"amqpd/internal/block"
 	"amqpd/message"
@@ -160,18 +162,18 @@ func (t *batch) deliver(q *localQueue, d *queue.Delivery) {
 	if d.Count > 0 && q.countsDeliveries.Load() {
 		header = message.WithDeliveryCount(header, d.Count)
 	}
-	t.write(q, c, d.Seq, d.Redelivered, env, header, body)
+	t.write(q, c, d.Seq, d.Count, d.Redelivered, env, header, body)
 }
 
 // passThrough writes a message straight from the read buffer to a consumer with automatic
 // acknowledgement, without storing it. REQUIRES q.mu.
 func (t *batch) passThrough(q *localQueue, c *consumer, m *batchMessage) {
 	c.chosen--
-	t.write(q, c, 0, false, m.env, m.header, m.body)
+	t.write(q, c, 0, 0, false, m.env, m.header, m.body)
 }
 
 // write assigns a delivery tag and encodes the delivery into the consumer's output.
-func (t *batch) write(q *localQueue, c *consumer, seq uint64, redelivered bool, env, header, body []byte) {
+func (t *batch) write(q *localQueue, c *consumer, seq uint64, failures uint16, redelivered bool, env, header, body []byte) {
 	if q.headers != nil && c.ch.c.caps.link {
 		header = handling.WithSpentDelayNegated(q.headers.Spend(header, false))
 	}
@@ -203,10 +205,13 @@ func (t *batch) write(q *localQueue, c *consumer, seq uint64, redelivered bool, 
 	}
 	if c.served = true; c.ch.c.origin.extended {
 		env = t.withSeq(env, seq)
+		if failures > 0 && consume.IsLink(c.arguments) {
+			c.ch.c.writeMethod(c.ch.id, relaywire.Failures(failures))
+		}
 	}
 	d := &t.delivery
 	d.Envelope, d.Header, d.Body = env, header, body
-	d.Consumer, d.Tag, d.Redelivered = c.Tag, tag, redelivered
+	d.Consumer, d.Tag, d.Redelivered, d.Failures = c.Tag, tag, redelivered, uint32(failures)
 	if len(body) < block.Large {
 		c.ch.writeDelivery(d)
 	} else {

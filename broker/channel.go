@@ -35,6 +35,7 @@ type channel struct {
 	limit       atomic.Int64               // channel-wide prefetch (basic.qos with global), or 0
 	counted     atomic.Int64               // unacknowledged deliveries that count against limit
 	remoteFirst bool                       // other nodes get the next room under limit before the local consumers
+	paused      atomic.Bool                // see protocol.CreditChannel
 	allowance   allowance
 	failover    failover
 

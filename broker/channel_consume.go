@@ -5,7 +5,9 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/consume"
 	"amqpd/broker/internal/footprint"
+	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/refuse"
 	"amqpd/message"
 	"amqpd/policy"
@@ -59,6 +61,9 @@ func (ch *channel) basicConsume(m *amqp.BasicConsume) error {
 
 func (ch *channel) consumeNamed(m *amqp.BasicConsume, name string) error {
 	const id = amqp.MethodBasicConsume
+	if err := consume.Check(m, ch.c.origin.relayed || ch.c.b.node.Allows(peer.FeatureAMQP10)); err != nil {
+		return err
+	}
 	if is, err := ch.consumeSuper(m, name); is {
 		return err
 	}
@@ -88,7 +93,7 @@ func (ch *channel) consumeNamed(m *amqp.BasicConsume, name string) error {
 			return err
 		}
 	}
-	return ch.consumeRemote(q, &subscription{*m, ch.prefetch, time.Now().UnixMicro()})
+	return ch.consumeRemote(q, &subscription{*m, ch.prefetch, time.Now().UnixMicro(), consume.Credit(m.Arguments)})
 }
 
 // admitConsumer checks that the channel may have another consumer with m's tag, which it generates if needed.
@@ -122,13 +127,14 @@ func (ch *channel) newConsumer(q *localQueue, m *amqp.BasicConsume, prefetch uin
 	k.source = *ch.newSource(q, k, q.limitApplies(m))
 	k.Consumer = queue.Consumer{
 		Tag: m.ConsumerTag, NoAck: m.NoAck, Exclusive: m.Exclusive,
-		Prefetch: int(prefetch), Gate: k, Owner: k, Since: time.Now().UnixMicro(),
+		Prefetch: int(prefetch), Gate: k, Owner: k, Since: time.Now().UnixMicro(), Credit: consume.Credit(m.Arguments),
 	}
 	if v, ok := m.Arguments.Get("x-priority"); ok {
 		k.Priority, _ = v.Int()
 	}
-	k.takeCredit(m.Arguments)
-	if q.kind == policy.Quorum && k.Prefetch == 0 {
+	if consume.IsLink(m.Arguments) {
+		k.Prefetch = 0
+	} else if q.kind == policy.Quorum && k.Prefetch == 0 && k.Credit == nil {
 		k.Prefetch = quorumPrefetch
 	}
 	if ch.consumers == nil {
@@ -322,34 +328,6 @@ func (ch *channel) recover(id amqp.MethodID, requeue bool) error {
 				return err
 			}
 		}
-	}
-	return nil
-}
-
-// basicCredit sets the credit of a consumer that was started with x-credit (amqp-behaviour §12). With
-// drain, credit that the queue cannot use immediately is removed and reported.
-func (ch *channel) basicCredit(m *amqp.BasicCredit) error {
-	if k := ch.remote[m.ConsumerTag]; k != nil {
-		_, err := k.remote.call(m, true)
-		return err
-	}
-	k := ch.consumers[m.ConsumerTag]
-	if k == nil {
-		return amqp.PreconditionFailed(amqp.MethodBasicCredit, "unknown consumer tag '%s'", m.ConsumerTag)
-	}
-	ready, _ := k.queue.counters()
-	ch.send(&amqp.BasicCreditOk{Available: uint32(ready)})
-	if k.credit == nil {
-		return nil
-	}
-	k.credit.Store(int64(m.Credit))
-	k.queue.wake(ch.c.batch, k)
-	if m.Drain {
-		k.queue.spendCredit(ch.c.batch, k)
-	}
-	if left := k.credit.Load(); m.Drain && left > 0 {
-		k.credit.Store(0)
-		ch.send(&amqp.BasicCreditDrained{ConsumerTag: k.Tag, CreditDrained: uint32(left)})
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/consume"
 	"amqpd/broker/internal/diskuse"
 	"amqpd/broker/xdeath"
 	"amqpd/exchange"
@@ -116,7 +117,7 @@ func (ch *channel) publish(p *amqp.Publish, header, body []byte) error {
 // outOfSequence reports whether a message that a link brings has been in a stream, or is a dead letter. Its number
 // then says nothing about repeats, because later ones of its producer may have come another way.
 func outOfSequence(headers []byte) bool {
-	_, streamed := amqp.Lookup(headers, argOffset)
+	_, streamed := amqp.Lookup(headers, consume.OffsetArgument)
 	_, dead := amqp.Lookup(headers, "x-death")
 	return streamed || dead
 }

@@ -22,9 +22,6 @@ type consumer struct {
 	listIndex
 	ch        *channel
 	arguments amqp.Table
-	// credit is the number of further deliveries allowed, for a consumer that was started with
-	// x-credit (amqp-behaviour §12). It is nil for others.
-	credit *atomic.Int64
 
 	// chosen counts the deliveries that the queue has assigned but that are not in the output yet.
 	// typical is their estimated size in bytes, from earlier messages. Both are guarded by the queue's
@@ -52,15 +49,12 @@ func (c *consumer) undo(seq uint64, lost bool) {
 			c.ch.returnAllowance()
 		}
 	}
-	if c.credit != nil {
-		c.credit.Add(1)
+	if c.Credit != nil {
+		c.Credit.Sent--
 	}
-	if c.NoAck {
-		return
-	}
-	if lost {
+	if lost && !c.NoAck {
 		c.lost = append(c.lost, store.Range{From: seq, To: seq})
-	} else {
+	} else if !c.NoAck {
 		c.missed++
 	}
 	c.queue.behind = append(c.queue.behind, c)
@@ -68,7 +62,7 @@ func (c *consumer) undo(seq uint64, lost bool) {
 
 // subscription returns the parameters that c was started with.
 func (c *consumer) subscription() *subscription {
-	return &subscription{prefetch: uint16(c.Prefetch), since: c.Since, consume: amqp.BasicConsume{
+	return &subscription{prefetch: uint16(c.Prefetch), since: c.Since, credit: c.Credit, consume: amqp.BasicConsume{
 		Queue: c.queue.name, ConsumerTag: c.Tag, NoAck: c.NoAck, Exclusive: c.Exclusive, Arguments: c.arguments,
 	}}
 }
@@ -81,7 +75,7 @@ func (c *consumer) core() *queue.Consumer {
 	return &c.Consumer
 }
 
-// Take implements queue.Gate. It reserves one delivery if the output backlog, the credit and the
+// Take implements queue.Gate. It reserves one delivery if the output backlog, a pause and the
 // channel-wide prefetch limit allow it. The queue's lock is held.
 func (c *consumer) Take() bool {
 	if c.retired.Load() {
@@ -91,14 +85,11 @@ func (c *consumer) Take() bool {
 		c.queue.behind = append(c.queue.behind, c)
 		return false
 	}
-	if !c.ch.c.out.Room() || c.credit != nil && c.credit.Load() <= 0 {
+	if !c.ch.c.out.Room() || c.Credit != nil && c.ch.paused.Load() {
 		return false
 	}
 	if c.typical >= wire.OutputHigh/2 && !c.ch.c.out.RoomForLarge() || !c.withinLimit() {
 		return false
-	}
-	if c.credit != nil {
-		c.credit.Add(-1)
 	}
 	c.chosen++
 	return true
@@ -117,20 +108,6 @@ func (c *consumer) withinLimit() bool {
 		return false
 	}
 	return true
-}
-
-// takeCredit sets the initial credit from the x-credit argument, a table with credit and drain.
-// Without that argument the consumer has no credit limit.
-func (c *consumer) takeCredit(args amqp.Table) {
-	v, ok := args.Get("x-credit")
-	if !ok {
-		return
-	}
-	t, _ := v.Table()
-	n, _ := t.Get("credit")
-	credit, _ := n.Int()
-	c.credit = new(atomic.Int64)
-	c.credit.Store(credit)
 }
 
 // randomName returns a server-generated name: prefix followed by 22 URL-safe characters.

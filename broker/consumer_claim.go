@@ -1,10 +1,11 @@
 package broker
 
 import (
+	"cmp"
 	"slices"
 
 	"amqpd/amqp"
-	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/relaywire"
 	"amqpd/broker/internal/seqrange"
 	"amqpd/mirror"
 	"amqpd/queue"
@@ -14,41 +15,8 @@ import (
 // This file is the queue's side of a failover: the old leader lets go of a channel's consumers, and the
 // new one accepts their claims. consumer_failover.go is the client's side.
 
-// claim is what one consumer, or a channel's basic.get calls, had from a queue's previous leader. The
-// ranges hold sequence numbers, which mean the same on every leader.
-type claim struct {
-	Queue  uint64
-	Issuer peer.Process
-
-	Consume  []byte `json:",omitempty"` // the arguments of basic.consume; empty if there is no consumer
-	Prefetch uint16 `json:",omitempty"`
-	Since    int64  `json:",omitempty"` // see queue.Consumer
-	Active   bool   `json:",omitempty"` // the consumer holds deliveries, or had some from that leader
-
-	Held      []store.Range `json:",omitempty"` // unacknowledged, in the order of delivery
-	Acked     []store.Range `json:",omitempty"` // settlements that the previous leader may not have replicated
-	Discarded []store.Range `json:",omitempty"`
-	Durable   bool          `json:",omitempty"` // a commit waits for the settlements
-}
-
-// claimResult is the leader's answer to a claim.
-type claimResult struct {
-	Accepted   bool     `json:",omitempty"` // this node leads the queue; the other fields are set only then
-	Subscribed bool     `json:",omitempty"`
-	Void       bool     `json:",omitempty"` // all sequence numbers were ignored; see localQueue.recognizes
-	Refused    []uint64 `json:",omitempty"` // held entries that are gone or with another consumer, ascending
-	FirstTag   uint64   `json:",omitempty"` // on a relay, the other held entries have consecutive tags from here
-	Unsettled  bool     `json:",omitempty"` // a durable claim's settlements may not all have taken effect
-}
-
-// refuses reports whether a held entry was not given back.
-func (r *claimResult) refuses(seq uint64) bool {
-	_, found := slices.BinarySearch(r.Refused, seq)
-	return found || r.Void
-}
-
 // serveClaims handles a relaywire.RequestReattach.
-func (ch *channel) serveClaims(claims []claim) []claimResult {
+func (ch *channel) serveClaims(claims []relaywire.Claim) []relaywire.ClaimResult {
 	b, caughtUp := ch.c.b, false
 	here := func(id uint64) *localQueue {
 		if r := b.queueByID(id); r != nil && r.vhost == ch.c.vhost && !r.lockedFor(ch.c) {
@@ -56,7 +24,7 @@ func (ch *channel) serveClaims(claims []claim) []claimResult {
 		}
 		return nil
 	}
-	results := make([]claimResult, len(claims))
+	results := make([]relaywire.ClaimResult, len(claims))
 	for i := range claims {
 		c := &claims[i]
 		if here(c.Queue) == nil && !caughtUp { // the other node may know that the queue has moved here
@@ -71,14 +39,14 @@ func (ch *channel) serveClaims(claims []claim) []claimResult {
 
 // acceptClaim repeats a claim's settlements, gives its deliveries back and subscribes its consumer. It
 // returns the new source of the deliveries.
-func (ch *channel) acceptClaim(q *localQueue, c *claim) (src *source, r claimResult) {
+func (ch *channel) acceptClaim(q *localQueue, c *relaywire.Claim) (src *source, r relaywire.ClaimResult) {
 	t := ch.c.batch
 	var k *consumer
 	var m amqp.BasicConsume
 	if m.Parse(c.Consume) == nil && ch.c.authorize(amqp.MethodBasicConsume, read, "queue", q.name) == nil {
 		q.markConsumed()
 		k = ch.newConsumer(q, &m, c.Prefetch)
-		k.Since, k.WasActive, src = c.Since, c.Active, &k.source
+		k.Since, k.WasActive, k.Credit, src = c.Since, c.Active, cmp.Or(c.Credit, k.Credit), &k.source
 	} else {
 		src = ch.newSource(q, nil, q.countsAgainstLimit())
 	}
@@ -109,7 +77,7 @@ func (ch *channel) acceptClaim(q *localQueue, c *claim) (src *source, r claimRes
 
 // recognizes reports whether a claim's sequence numbers mean the same messages here. A queue without
 // replicas may use a number again after a restart.
-func (q *localQueue) recognizes(c *claim) bool {
+func (q *localQueue) recognizes(c *relaywire.Claim) bool {
 	if n, known := q.b.state.View().Node(c.Issuer.Node); known && n.Process == c.Issuer.Process {
 		return true
 	}
@@ -160,7 +128,7 @@ func (q *localQueue) claim(k *consumer, held []store.Range) []uint64 {
 
 // giveBack records which of the held entries were taken for src. On a relay they get new tags; a local
 // client's channel still has their slots. REQUIRES the queue's mu.
-func (ch *channel) giveBack(src *source, held []store.Range, taken []uint64, r *claimResult) {
+func (ch *channel) giveBack(src *source, held []store.Range, taken []uint64, r *relaywire.ClaimResult) {
 	o := &ch.c.out
 	o.Mu.Lock()
 	defer o.Mu.Unlock()

@@ -32,8 +32,9 @@ import (
 // subscription holds the parameters needed to start a consumer again.
 type subscription struct {
 	consume  amqp.BasicConsume
-	prefetch uint16 // the channel's prefetch when the consumer started
-	since    int64  // when that was, in unix microseconds
+	prefetch uint16        // the channel's prefetch when the consumer started
+	since    int64         // when that was, in unix microseconds
+	credit   *queue.Credit // or nil; guarded by out.Mu while the consumer is on a relay
 }
 
 // stranded is a consumer, or a queue's deliveries without one, that waits for the queue's next leader.
@@ -50,7 +51,7 @@ type stranded struct {
 
 	// The outcome, from the claim until channel.release.
 	next   *source // nil if the deliveries are lost
-	result claimResult
+	result relaywire.ClaimResult
 }
 
 // failover holds a channel's state for changes of leader.
@@ -314,14 +315,14 @@ func (s *subscription) cancelsOnFailover(q *queueRef) bool {
 }
 
 // claims returns the claim of everything that is stranded on the channel.
-func (ch *channel) claims() map[*stranded]*claim {
-	claims := make(map[*stranded]*claim, len(ch.failover.waiting))
+func (ch *channel) claims() map[*stranded]*relaywire.Claim {
+	claims := make(map[*stranded]*relaywire.Claim, len(ch.failover.waiting))
 	for _, p := range ch.failover.waiting {
-		c := &claim{Queue: p.ref.id, Issuer: p.from, Durable: p.durable, Active: p.served}
+		c := &relaywire.Claim{Queue: p.ref.id, Issuer: p.from, Durable: p.durable, Active: p.served}
 		if p.sub != nil {
 			frame := p.sub.consume.Append(nil, 0)
 			c.Consume = frame[amqp.FrameOverhead-1+4 : len(frame)-1] // without the framing and the method ID
-			c.Prefetch, c.Since = p.sub.prefetch, p.sub.since
+			c.Prefetch, c.Since, c.Credit = p.sub.prefetch, p.sub.since, p.sub.credit
 		}
 		claims[p] = c
 	}
@@ -346,7 +347,7 @@ func (ch *channel) claims() map[*stranded]*claim {
 }
 
 // reattachRemote sends the claims for queues that one other node leads.
-func (ch *channel) reattachRemote(node string, some []*stranded, claims map[*stranded]*claim) {
+func (ch *channel) reattachRemote(node string, some []*stranded, claims map[*stranded]*relaywire.Claim) {
 	if r := ch.c.remote.relays[node]; r != nil {
 		r.hurry()
 		defer r.urgent.Store(false)
@@ -360,7 +361,7 @@ func (ch *channel) reattachRemote(node string, some []*stranded, claims map[*str
 		return
 	}
 	rc.prepare(rc.prefetch)
-	list := make([]*claim, len(some))
+	list := make([]*relaywire.Claim, len(some))
 	for i, p := range some {
 		list[i] = claims[p]
 		if p.sub == nil {
@@ -369,7 +370,7 @@ func (ch *channel) reattachRemote(node string, some []*stranded, claims map[*str
 			p.next = &rc.addConsumer(p.ref, p.sub).source
 		}
 	}
-	var results []claimResult
+	var results []relaywire.ClaimResult
 	reply, err := rc.call(relaywire.Request{Kind: relaywire.RequestReattach, Body: relaywire.ToJSON(list)}, false)
 	lost := err != nil || json.Unmarshal(reply.args, &results) != nil || len(results) != len(some)
 	for i, p := range some {
@@ -411,7 +412,7 @@ func (ch *channel) release() {
 		switch {
 		case p == nil || !p.ended:
 			return s
-		case !p.result.Accepted || p.result.Void || d != nil && p.result.refuses(d.seq):
+		case !p.result.Accepted || p.result.Void || d != nil && p.result.Refuses(d.seq):
 			return &source{ref: p.ref}
 		case d != nil:
 			d.relayTag = p.result.FirstTag

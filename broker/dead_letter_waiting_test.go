@@ -206,8 +206,10 @@ func TestResume_LeavesDeadLettersToTheTimers(t *testing.T) {
 	k := dial(t, b).guest()
 	k.durable(1, "dead", nil)
 	k.durable(1, "q", amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("")}, {Key: "x-dead-letter-routing-key", Value: amqp.LongStr("dead")}})
-	call[amqp.BasicConsumeOk](k, 1, &amqp.BasicConsume{Queue: "q", Arguments: amqp.Table{{Key: "x-credit", Value: amqp.TableOf(
-		amqp.Table{{Key: "credit", Value: amqp.Long(0)}, {Key: "drain", Value: amqp.Bool(false)}})}}})
+	call[amqp.BasicQosOk](k, 1, &amqp.BasicQos{PrefetchCount: 1, Global: true})
+	k.consume(1, "q", false)
+	k.publish(1, "", "q", nil, "closes the consumer's gate")
+	k.deliver(1)
 	b.timers.Stop()
 	k.publish(1, "", "q", &amqp.PropertyList{DeliveryMode: 2, Expiration: "1"}, "m")
 	call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: "q", Passive: true})

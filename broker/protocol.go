@@ -177,6 +177,7 @@ func (ch *channel) Publish(p *amqp.Publish, header, body []byte) error {
 
 var queueSettlements = [...]queue.Settlement{
 	protocol.Ack: queue.Ack, protocol.Requeue: queue.Requeue, protocol.Discard: queue.Discard, protocol.Fail: queue.Fail,
+	protocol.Release: queue.Release,
 }
 
 func (ch *channel) Settle(id amqp.MethodID, tag uint64, multiple bool, how protocol.Settlement) error {
@@ -263,7 +264,7 @@ func (c *conn) writeMethod(channel uint16, m protocol.Method) {
 // so callers pass a field of a long-lived struct to avoid an allocation. REQUIRES out.Mu.
 func (ch *channel) writeDelivery(d *protocol.Delivery) {
 	if o := &ch.c.out; !o.Closed() {
-		o.SetTail(ch.c.codec.AppendDelivery(o.Tail(len(d.Consumer)+frameRoom(&d.Message)), ch.id, d))
+		o.SetTail(ch.c.codec.AppendDelivery(o.Tail(len(d.Consumer)+len(d.Encoded)+frameRoom(&d.Message)), ch.id, d))
 	}
 }
 

@@ -125,18 +125,6 @@ func (q *localQueue) getHead(t *batch, noAck bool) (d queue.Delivery, ok bool) {
 	return d, ok
 }
 
-// spendCredit delivers to a consumer until it has no credit or the queue does not wait for the disk.
-func (q *localQueue) spendCredit(t *batch, k *consumer) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if !q.gone {
-		q.whileCold(t, func() bool { return k.credit.Load() <= 0 })
-	}
-	if !q.gone {
-		t.perform(q)
-	}
-}
-
 // ageCold is the timer function that drops an unused window.
 func (q *localQueue) ageCold(t *batch) {
 	q.mu.Lock()

@@ -10,6 +10,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/relaywire"
 	"amqpd/cluster/meta"
 	"amqpd/mirror"
 	"amqpd/store"
@@ -344,7 +345,7 @@ func TestClaim_NumbersOfAnEarlierProcess(t *testing.T) {
 		process, seq uint64
 		want         bool
 	}{{process, 5, true}, {process - 1, 5, false}, {process - 1, mirror.FirstNumber(1), true}} {
-		got := q.recognizes(&claim{Issuer: peer.Process{Node: nodes[0].node.ID(), Process: c.process}, Acked: []store.Range{{From: c.seq, To: c.seq}}})
+		got := q.recognizes(&relaywire.Claim{Issuer: peer.Process{Node: nodes[0].node.ID(), Process: c.process}, Acked: []store.Range{{From: c.seq, To: c.seq}}})
 		if got != c.want {
 			t.Errorf("%+v: recognized %t", c, got)
 		}

@@ -44,6 +44,7 @@ type relay struct {
 	nc       net.Conn
 	own      bool           // nc is counted in ownRelays
 	in       wire.PeerInput // only the goroutine uses it
+	flushDue bool           // the goroutine has appended to out
 	readAt   int64          // unix ms of the last read
 	out      wire.Output    // frames for the other node
 	consumed bool           // a channel has used it for deliveries
@@ -139,6 +140,10 @@ func (r *relay) serve() error {
 		used, need, ferr := r.frames(b)
 		if ferr != nil {
 			return ferr
+		}
+		if r.flushDue {
+			r.flushDue = false
+			r.out.Flush()
 		}
 		r.c.out.Flush()
 		if drained := r.c.out.Drained(); drained != nil && !r.urgent.Load() {

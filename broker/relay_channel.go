@@ -23,9 +23,11 @@ type relayChannel struct {
 
 	prefetch      uint16 // prefetch and limit as last sent to the other node
 	limit         int64
-	transactional bool // tx.select was sent
-	consumed      bool // it has been used for deliveries
-	getNoAck      bool // guarded by out.Mu: no-ack of the pending basic.get
+	transactional bool   // tx.select was sent
+	consumed      bool   // it has been used for deliveries
+	getNoAck      bool   // guarded by out.Mu: no-ack of the pending basic.get
+	paused        bool   // guarded by out.Mu: relaywire.RequestPause was sent
+	failures      uint32 // guarded by out.Mu: of the next delivery
 
 	getSource *source // guarded by out.Mu: for the pending basic.get
 	share     share
@@ -292,7 +294,7 @@ func (rc *relayChannel) settle(ranges []store.Range, how queue.Settlement) {
 			case queue.Fail:
 				rc.send(&amqp.BasicReject{DeliveryTag: tag, Requeue: true})
 			default:
-				rc.send(&amqp.BasicNack{DeliveryTag: tag, Multiple: multiple, Requeue: how == queue.Requeue})
+				rc.send(&amqp.BasicNack{DeliveryTag: tag, Multiple: multiple, Requeue: how.Requeues()})
 			}
 		}
 	}
@@ -344,6 +346,12 @@ func (rc *relayChannel) take(m *relaywire.Method) (err error) {
 		return rc.takeMoved(m.Args)
 	case relaywire.NoticeAllowance:
 		return rc.allowed(m.Args)
+	case relaywire.NoticeReport:
+		rc.report(relaywire.ParseReport(m.Args))
+		return nil
+	case relaywire.NoticeFailures:
+		rc.failures = relaywire.ParseFailures(m.Args)
+		return nil
 	case relaywire.NoticeNotLeader:
 	case amqp.MethodBasicGetOk:
 		err = rc.getOk(m)
@@ -387,13 +395,17 @@ func (rc *relayChannel) deliver(m *relaywire.Method) error {
 		rc.r.receiving, rc.r.consumer = rc, k
 		rc.deliverTo(k, m)
 	}
+	rc.failures = 0
 	return nil
 }
 
 // deliverTo passes on a valid basic.deliver for k. REQUIRES out.Mu.
 func (rc *relayChannel) deliverTo(k *remoteConsumer, m *relaywire.Method) {
-	rc.r.delivery.Consumer, rc.r.delivery.Left = k.consume.ConsumerTag, 0
+	rc.r.delivery.Consumer, rc.r.delivery.Left, rc.r.delivery.Failures = k.consume.ConsumerTag, 0, rc.failures
 	rc.pass(&k.source, m, m.Args[1+int(m.Args[0]):], k.consume.NoAck, deliverCounters)
+	if k.credit != nil {
+		rc.spend(k)
+	}
 }
 
 // getOk passes a basic.get-ok on to the client. REQUIRES out.Mu.

@@ -30,16 +30,16 @@ func (c *conn) serveRequest(payload []byte) error {
 	if ch == nil || ch.closing { // the other node is about to get channel.close
 		return nil
 	}
-	settles := kind == relaywire.RequestSettle // consecutive settlements share the wait for dead letters
+	settles := kind == relaywire.RequestSettle || kind == relaywire.RequestFlow // consecutive settlements share the wait for dead letters
 	ch.beginMethod(settles)
 	return ch.endMethod(settles, ch.serveRequest(kind, body))
 }
 
 func (ch *channel) serveRequest(kind relaywire.RequestKind, body []byte) error {
 	var ids []uint64
-	var claims []claim
+	var claims []relaywire.Claim
 	switch {
-	case kind == relaywire.RequestSettle && len(body)%16 == 1 && queue.Settlement(body[0]) <= queue.Fail:
+	case kind == relaywire.RequestSettle && len(body)%16 == 1 && queue.Settlement(body[0]) <= queue.Release:
 		ch.settleTags(body[1:], queue.Settlement(body[0]))
 	case kind == relaywire.RequestDetach && json.Unmarshal(body, &ids) == nil:
 		ch.detachQueues(ids)
@@ -51,6 +51,14 @@ func (ch *channel) serveRequest(kind relaywire.RequestKind, body []byte) error {
 		ch.send(relaywire.Notice{ID: relaywire.NoticeReply})
 	case kind == relaywire.RequestAllow && len(body) == 4:
 		ch.allow(int64(binary.BigEndian.Uint32(body)))
+	case kind == relaywire.RequestFlow:
+		ch.flow(relaywire.ParseFlow(body))
+	case kind == relaywire.RequestPause:
+		ch.Pause()
+	case kind == relaywire.RequestResume:
+		ch.Resume()
+	case kind == relaywire.RequestAnnotate:
+		ch.annotate(relaywire.ParseAnnotate(body))
 	default:
 		return protocol.ErrHangUp
 	}

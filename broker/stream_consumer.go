@@ -8,20 +8,12 @@ import (
 	"sync"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/consume"
 	"amqpd/broker/internal/streamread"
-	"amqpd/policy"
 	"amqpd/protocol"
 	"amqpd/queue"
 	"amqpd/store"
 	"amqpd/stream"
-)
-
-// The arguments of a stream's consumer.
-const (
-	argOffset     = "x-stream-offset"
-	argFilter     = "x-stream-filter"
-	argUnfiltered = "x-stream-match-unfiltered"
-	argGroup      = "x-stream-group"
 )
 
 // streamConsumer is a channel's consumer of a stream, or of all partitions of a super stream. The connection's
@@ -30,7 +22,8 @@ type streamConsumer struct {
 	ch        *channel
 	tag       string
 	arguments amqp.Table
-	prefetch  int
+	prefetch  int // 0 means no limit
+	noAck     bool
 	filter    *stream.Filter
 	group     string // or ""
 	super     string // name of the super stream, or ""
@@ -42,6 +35,8 @@ type streamConsumer struct {
 	parts     []*streamPart // guarded by mu; replaced and never changed in place
 	unsettled int           // guarded by mu: deliveries that count against prefetch
 	cancelled bool          // guarded by mu: it delivers no more, and ends once its deliveries are settled
+	credit    *queue.Credit // or nil; its fields are guarded by mu
+	endsKnown bool          // guarded by mu: see report
 
 	scratch deliveryScratch // only the pump uses it
 }
@@ -49,10 +44,11 @@ type streamConsumer struct {
 // streamPart is one stream of a streamConsumer.
 type streamPart struct {
 	streamReader
-	source source
-	k      *streamConsumer
-	start  uint64      // where a turn begins if the group has no stored offset
-	chunk  chunkReader // only the pump uses it
+	source    source
+	k         *streamConsumer
+	start     uint64           // where a turn begins if the group has no stored offset
+	chunk     streamread.Place // only the pump uses it
+	streamEnd uint64           // likewise; see streamConsumer.report
 
 	// The rest is guarded by k.mu.
 	offset   uint64        // the next to deliver for the first time
@@ -68,21 +64,27 @@ type streamPart struct {
 // by its offset, so that a settlement from an earlier turn cannot be taken for one of this turn.
 type heldMessage struct {
 	number, offset uint64
+	failures       uint32
 	returned       bool // it was requeued, and is to be delivered again
 }
 
 // consumeStreams starts a consumer of one stream, or of the partitions of the super stream named super.
 func (ch *channel) consumeStreams(m *amqp.BasicConsume, refs []*queueRef, super, res string) error {
 	const id = amqp.MethodBasicConsume
-	if ch.prefetch == 0 {
+	credit := consume.Credit(m.Arguments)
+	if ch.prefetch == 0 && credit == nil {
 		return amqp.PreconditionFailed(id, "consumer prefetch count is not set for stream %s", res)
 	}
-	if m.NoAck {
+	if m.NoAck && credit == nil {
 		return amqp.NotImplemented(id, "automatic acknowledgement not supported by stream %s", res)
 	}
 	c := ch.c
-	k := &streamConsumer{ch: ch, tag: m.ConsumerTag, arguments: m.Arguments, prefetch: int(ch.prefetch), super: super}
-	if invalid := k.takeArguments(); invalid != "" {
+	k := &streamConsumer{ch: ch, tag: m.ConsumerTag, arguments: m.Arguments, super: super, noAck: m.NoAck, credit: credit}
+	if !consume.IsLink(m.Arguments) {
+		k.prefetch = int(ch.prefetch)
+	}
+	var invalid string
+	if k.group, k.filter, invalid = consume.Stream(m.Arguments); invalid != "" {
 		return amqp.PreconditionFailed(id, "invalid arg '%s' for %s", invalid, res)
 	}
 	k.member = c.b.streams.reading.NewMemberID()
@@ -109,69 +111,11 @@ func (ch *channel) consumeStreams(m *amqp.BasicConsume, refs []*queueRef, super,
 	return nil
 }
 
-// takeArguments reads the filter and the group. It returns the name of an invalid argument, or "".
-func (k *streamConsumer) takeArguments() (invalid string) {
-	if v, has := k.arguments.Get(argGroup); has {
-		if k.group, _ = v.Str(); k.group == "" || len(k.group) > streamread.MaxName {
-			return argGroup
-		}
-	}
-	v, has := k.arguments.Get(argFilter)
-	list, isList := v.Array()
-	if _, isText := v.Str(); isText {
-		list = []amqp.Value{v}
-	} else if !has || !isList {
-		return "" // RabbitMQ ignores other types
-	}
-	values := make([]string, len(list))
-	for i, v := range list {
-		var isText bool
-		if values[i], isText = v.Str(); !isText {
-			return argFilter
-		}
-	}
-	if len(values) == 0 {
-		return argFilter
-	}
-	v, _ = k.arguments.Get(argUnfiltered)
-	unfiltered, _ := v.Bool()
-	k.filter = stream.NewFilter(values, unfiltered)
-	return ""
-}
-
-// startOf returns the start that x-stream-offset asks for, which is valid (amqp-behaviour §7).
-func startOf(arguments amqp.Table, now int64) protocol.Start {
-	v, _ := arguments.Get(argOffset)
-	if seconds, is := v.Time(); is {
-		return protocol.Start{Kind: protocol.StartTime, At: min(seconds, math.MaxInt64/1000) * 1000}
-	}
-	if n, is := v.Int(); is && n >= 0 {
-		return protocol.Start{Kind: protocol.StartOffset, At: uint64(n)}
-	} else if is {
-		return protocol.Start{Kind: protocol.StartFirst}
-	}
-	text, is := v.Str()
-	if !is {
-		text, _ = v.Binary()
-	}
-	switch text {
-	case "", "next":
-		return protocol.Start{Kind: protocol.StartNext}
-	case "first":
-		return protocol.Start{Kind: protocol.StartFirst}
-	case "last":
-		return protocol.Start{Kind: protocol.StartLast}
-	default:
-		age, _ := policy.ParseAge(text)
-		return protocol.Start{Kind: protocol.StartTime, At: uint64(max(now-age, 0))}
-	}
-}
-
 // newParts returns a part for each of the consumer's streams. A group that has read a super stream before reads
 // a partition that is new to it from the start. The first partition's offset, which is stored last, tells that.
 func (k *streamConsumer) newParts(refs []*queueRef) (_ []*streamPart, err error) {
 	c := k.ch.c
-	start := startOf(k.arguments, c.b.clock())
+	start := consume.Start(k.arguments, c.b.clock())
 	if k.super != "" {
 		a, err := c.query(refs[0].stream, streamQuery{Kind: queryOffset, Name: k.group})
 		if err != nil {
@@ -197,6 +141,7 @@ func (k *streamConsumer) newPart(r *streamRef, partition int, start protocol.Sta
 	p := &streamPart{k: k, streamReader: streamReader{ref: r, c: c}}
 	p.source = source{ref: r.queueRef, part: p, subscribed: true}
 	p.filter, p.deleted, p.describe = k.filter, func() { k.drop(p) }, p.view
+	p.chunk.Form = streamread.Form{Stream: r.name, Filter: k.filter, Encoded: c.session.Load().client.Encoded, HeaderMax: c.convertedHeaderMax()}
 	var err error
 	if k.group == "" {
 		p.start, err = c.startOffset(r, start)
@@ -341,6 +286,9 @@ func (p *streamPart) settle(t *batch, numbers []store.Range, how queue.Settlemen
 		case how.Requeues():
 			for i := from; i < to; i++ {
 				p.held[i].returned = true
+				if how != queue.Release {
+					p.held[i].failures++
+				}
 			}
 			p.returned += to - from
 		case from == 0:
@@ -370,7 +318,7 @@ func (p *streamPart) saveProgress() {
 func (p *streamPart) view(v *StreamConsumerView) {
 	k := p.k
 	v.Tag, v.Number, v.Channel = k.tag, int(k.ch.id), channelName(v.Conn.Name, k.ch.id)
-	v.AckRequired, v.Prefetch, v.Arguments = true, k.prefetch, k.arguments
+	v.AckRequired, v.Prefetch, v.Arguments = !k.noAck, k.prefetch, k.arguments
 	v.Timeout = p.ref.consumerTimeout(p.ref.b.options.Load().ConsumerTimeout)
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -380,5 +328,7 @@ func (p *streamPart) view(v *StreamConsumerView) {
 	if v.Unacked > 0 {
 		v.HeldSince = k.ch.heldSince(&p.source, p.ref.b.clock())
 	}
-	v.Credits = k.prefetch - k.unsettled
+	if v.Credits = k.prefetch - k.unsettled; k.credit != nil {
+		v.Credits = int(min(k.credit.Left(), math.MaxInt32))
+	}
 }

@@ -1,79 +1,17 @@
 package broker
 
 import (
-	"iter"
 	"slices"
-	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/streamread"
-	"amqpd/internal/amqp10"
 	"amqpd/message"
 	"amqpd/protocol"
-	"amqpd/stream"
 )
 
 // This file is the pump of a streamConsumer. It takes chunks apart, and delivers their messages as far as the
 // prefetch limit and the output allow.
-
-// streamMessage is a message of a stream in the form of 0-9-1.
-type streamMessage struct {
-	protocol.Message
-	offset      uint64
-	redelivered bool
-}
-
-// messagesOf yields the messages of a chunk from an offset on that pass a filter. Each is valid until the next.
-// A message that was published over 0-9-1 is returned as it came, and any other is converted. It ends early
-// if d postpones a sub-batch.
-func messagesOf(chunk stream.Record, from uint64, filter *stream.Filter, name string, d *amqp10.Decoder) iter.Seq[*streamMessage] {
-	return func(yield func(*streamMessage) bool) {
-		var m streamMessage
-		next := chunk.First()
-		for e := range chunk.Entries() {
-			m.offset, m.redelivered = next, e.Redelivered
-			if next += uint64(e.Messages); next <= from || filter != nil && !filter.Matches(e) {
-				continue
-			}
-			if e.Header != nil {
-				m.Envelope, m.Header, m.Body = e.Envelope, e.Header, e.Data[len(e.Data)-message.BodySize(e.Header):]
-				if !yield(&m) {
-					return
-				}
-				continue
-			}
-			for encoded := range d.Messages(e.Data) {
-				if m.offset >= from {
-					if m.Envelope, m.Header, m.Body = d.Convert(encoded, name); !yield(&m) {
-						return
-					}
-				}
-				m.offset++
-			}
-			if d.Postponed() {
-				return
-			}
-		}
-	}
-}
-
-// chunkReader is a place inside a chunk, which may hold far more messages than a consumer has room for.
-type chunkReader struct {
-	next    func() (*streamMessage, bool) // nil between chunks
-	stop    func()
-	at, end uint64 // the offsets that are left
-	decoder *amqp10.Decoder
-}
-
-// isAt reports whether the reader goes on with the given offset.
-func (r *chunkReader) isAt(offset uint64) bool { return r.next != nil && r.at == offset }
-
-func (r *chunkReader) close() {
-	if r.next != nil {
-		r.stop()
-		r.next, r.stop = nil, nil
-	}
-}
 
 // deliveryScratch is the working memory of a consumer's pump.
 type deliveryScratch struct {
@@ -103,6 +41,9 @@ func (k *streamConsumer) work() bool {
 	k.scratch.delivery = protocol.Delivery{}
 	finished := k.finished()
 	parts := k.liveParts()
+	if k.credit != nil && k.report(parts) {
+		out.Flush()
+	}
 	k.mu.Lock()
 	full := !k.hasRoom()
 	k.mu.Unlock()
@@ -132,9 +73,8 @@ func (k *streamConsumer) liveParts() []*streamPart {
 
 // rest frees what the part holds for reading.
 func (p *streamPart) rest() {
-	p.chunk.close()
+	p.chunk.Close()
 	p.cursor.Close()
-	p.chunk.decoder = nil
 }
 
 // deliverSome delivers up to deliveriesPerTurn messages. It reports whether more may be possible.
@@ -152,14 +92,14 @@ func (p *streamPart) deliverSome() (more bool) {
 			break
 		}
 		want := p.wanted()
-		loads := !p.chunk.isAt(want)
+		loads := !p.chunk.IsAt(want)
 		k.mu.Unlock()
-		m, next := p.read(want)
+		m, next := p.chunk.Read(&p.cursor, k.pump, want)
 		k.mu.Lock()
 		if more = m != nil || next > want; !more || loads && p.member != nil && !p.member.MayDeliver(p.turn) {
 			break // a slow disk may have outlasted the turn
 		}
-		if p.ended || k.cancelled || p.wanted() != want {
+		if p.ended || k.cancelled || k.credit.Left() == 0 || p.wanted() != want {
 			continue // the cursor goes back if the message is still needed
 		}
 		if p.advance(m, next) {
@@ -179,7 +119,8 @@ func (p *streamPart) deliverSome() (more bool) {
 // hasRoom reports whether another message may be delivered. REQUIRES k.mu.
 func (k *streamConsumer) hasRoom() bool {
 	c := k.ch.c
-	return !k.cancelled && k.unsettled < k.prefetch && !c.life.ending.Load() && c.out.Room()
+	return !k.cancelled && (k.unsettled < k.prefetch || k.prefetch == 0) &&
+		(k.credit == nil || k.credit.Left() > 0 && !k.ch.paused.Load()) && !c.life.ending.Load() && c.out.Room()
 }
 
 // takeTurn follows the changes of a member's turn, and reports whether it may deliver.
@@ -237,42 +178,6 @@ func (p *streamPart) firstReturned() int {
 	return slices.IndexFunc(p.held, func(h heldMessage) bool { return h.returned })
 }
 
-// unpackRetry is the pause of a consumer whose next sub-batch found no memory to be unpacked in.
-const unpackRetry = 100 * time.Millisecond
-
-// read returns the first message from the offset want on, and the offset after it. Without a message, next says
-// up to where there is none, because it is filtered out or was removed.
-func (p *streamPart) read(want uint64) (m *streamMessage, next uint64) {
-	r := &p.chunk
-	if !r.isAt(want) {
-		r.close()
-		p.cursor.Seek(want)
-		p.cursor.Choose()
-		chunk, _ := p.cursor.Next(false)
-		if chunk == nil {
-			r.decoder = nil
-			return nil, p.cursor.Offset()
-		}
-		if r.decoder == nil {
-			r.decoder = &amqp10.Decoder{HeaderMax: p.c.convertedHeaderMax()}
-		}
-		r.next, r.stop = iter.Pull(messagesOf(chunk, want, p.k.filter, p.ref.name, r.decoder))
-		r.end = chunk.Next()
-	}
-	if m, _ = r.next(); m == nil {
-		if r.close(); r.decoder.Postponed() {
-			p.k.pump.KickIn(unpackRetry)
-			return nil, want
-		}
-		if r.end <= want { // the chunk was already used up
-			return p.read(want)
-		}
-		return nil, r.end
-	}
-	r.at = m.offset + 1
-	return m, r.at
-}
-
 // convertedHeaderMax returns the size of the largest content header that fits into one of the client's frames, once
 // it has the offset and the partition. Some clients close the connection on a larger frame, and could never get past
 // that message.
@@ -282,51 +187,116 @@ func (c *conn) convertedHeaderMax() int {
 }
 
 // advance moves on to the offset next, and delivers m if it is wanted. REQUIRES k.mu.
-func (p *streamPart) advance(m *streamMessage, next uint64) (delivered bool) {
+func (p *streamPart) advance(m *streamread.Message, next uint64) (delivered bool) {
 	if i := p.firstReturned(); i >= 0 {
 		h := &p.held[i]
-		if p.returned--; m == nil || m.offset != h.offset { // retention has removed it
+		if p.returned--; m == nil || m.Offset != h.offset { // retention has removed it
 			p.held = slices.Delete(p.held, i, i+1)
 			return false
 		}
 		h.returned = false
 		p.ref.reading.CountRedelivered()
-		p.write(m, h.number, true)
+		p.write(m, h.number, h.failures, true)
 		return true
 	}
 	if p.offset = next; m == nil {
 		return false
 	}
-	if p.numbers++; p.member != nil {
-		p.held = append(p.held, heldMessage{number: p.numbers, offset: m.offset})
+	if p.numbers++; p.member != nil && !p.k.noAck {
+		p.held = append(p.held, heldMessage{number: p.numbers, offset: m.Offset})
 	}
-	p.write(m, p.numbers, m.redelivered)
+	p.write(m, p.numbers, 0, m.Redelivered)
 	return true
 }
 
 // write encodes a delivery into the consumer's output. REQUIRES k.mu.
-func (p *streamPart) write(m *streamMessage, number uint64, redelivered bool) {
+func (p *streamPart) write(m *streamread.Message, number uint64, failures uint32, redelivered bool) {
 	k, partition := p.k, ""
 	if k.super != "" {
 		partition = p.ref.name
 	}
 	ch, d := k.ch, &k.scratch.delivery
-	k.unsettled++
 	k.scratch.written++
-	k.scratch.header = message.AppendWithOffset(k.scratch.header[:0], m.Header, m.offset, partition)
-	if p.ref.b.traces.On() {
-		p.ref.traceDelivery(ch.c, redelivered, false, traced(m.Envelope, k.scratch.header, m.Body))
+	if k.credit != nil {
+		k.credit.Sent++
 	}
-	if p.ref.vhost.traced.Load() {
+	live, logged := p.ref.b.traces.On(), p.ref.vhost.traced.Load()
+	if !p.chunk.Encoded || live || logged {
+		p.chunk.Convert(m)
+		k.scratch.header = message.AppendWithOffset(k.scratch.header[:0], m.Header, m.Offset, partition)
+	}
+	if live {
+		p.ref.traceDelivery(ch.c, redelivered, k.noAck, traced(m.Envelope, k.scratch.header, m.Body))
+	}
+	if logged {
 		p.ref.b.tracing.delivered(ch, p.ref.queueRef, redelivered, m.Envelope, k.scratch.header, m.Body)
 	}
 	ch.c.out.Mu.Lock()
 	defer ch.c.out.Mu.Unlock()
-	if ch.counts[Deliver]++; redelivered {
+	if redelivered {
 		ch.counts[Redeliver]++
 	}
-	d.Envelope, d.Header, d.Body, d.Consumer, d.Redelivered = m.Envelope, k.scratch.header, m.Body, k.tag, redelivered
-	ch.unacked.setTime(k.scratch.now)
-	d.Tag = ch.unacked.push(&p.source, number, 0)
+	d.Consumer, d.Redelivered, d.Failures = k.tag, redelivered, failures
+	if p.chunk.Encoded {
+		d.Encoded, d.Offset = m.Encoded, m.Offset
+	} else {
+		d.Envelope, d.Header, d.Body = m.Envelope, k.scratch.header, m.Body
+	}
+	if k.noAck {
+		ch.counts[DeliverNoAck]++
+		d.Tag = ch.unacked.tag()
+	} else {
+		k.unsettled++
+		ch.counts[Deliver]++
+		ch.unacked.setTime(k.scratch.now)
+		d.Tag = ch.unacked.push(&p.source, number, 0)
+	}
 	ch.writeDelivery(d)
+}
+
+// report answers the consumer's flow if that is due, and reports whether it did. A replica may not know of the
+// latest confirmed messages, so the leaders are asked where their streams end, once for each flow.
+func (k *streamConsumer) report(parts []*streamPart) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.credit.Asks() && !k.endsKnown && !k.cancelled {
+		k.endsKnown = true // a new flow clears it
+		k.mu.Unlock()
+		failed := slices.ContainsFunc(parts, func(p *streamPart) bool { return !p.findEnd() })
+		k.mu.Lock()
+		if failed {
+			k.endsKnown = false
+			k.pump.KickIn(queryPause)
+		}
+	}
+	var available uint64
+	for _, p := range parts {
+		if !p.ended && !p.ref.paused.Load() && (p.member == nil || p.member.MayDeliver(p.turn)) {
+			available += p.streamEnd - min(p.offset, p.streamEnd) + uint64(p.returned)
+		}
+	}
+	if k.cancelled || !k.endsKnown || !k.credit.Due(available > 0, !k.hasRoom()) {
+		return false
+	}
+	k.ch.c.out.Mu.Lock()
+	defer k.ch.c.out.Mu.Unlock()
+	k.ch.report(k.tag, k.credit.Answer(available))
+	return true
+}
+
+// findEnd sets streamEnd, and returns false if the stream's leader does not answer.
+func (p *streamPart) findEnd() bool {
+	if l := p.ref.Led(); l != nil {
+		p.streamEnd = l.Stats().NextOffset
+		return true
+	}
+	request := streamQuery{Kind: queryStart, Queue: p.ref.id, Start: protocol.Start{Kind: protocol.StartNext}}
+	var a streamAnswer
+	if at := p.ref.home(); at.led {
+		a, _ = peer.Ask[streamAnswer](p.ref.b.node, at.node, serviceQuery, queryAttempt, request)
+	}
+	if p.streamEnd = a.End; a.FirstChunk == a.End { // retention has left nothing to read up to there
+		p.streamEnd = 0
+	}
+	return a.Answered
 }

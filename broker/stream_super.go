@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/consume"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/refuse"
 	"amqpd/broker/internal/streamread"
@@ -144,7 +145,7 @@ func (v *vhost) partitions(super string) (refs []*queueRef, is bool) {
 func (ch *channel) consumeSuper(m *amqp.BasicConsume, name string) (is bool, err error) {
 	const id = amqp.MethodBasicConsume
 	c := ch.c
-	if _, grouped := m.Arguments.Get(argGroup); !grouped || c.findQueue(name) != nil {
+	if _, grouped := m.Arguments.Get(consume.GroupArgument); !grouped || c.findQueue(name) != nil {
 		return false, nil
 	}
 	refs, is := c.vhost.partitions(name)

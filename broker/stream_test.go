@@ -13,6 +13,13 @@ import (
 	"amqpd/protocol"
 )
 
+const (
+	argOffset     = "x-stream-offset"
+	argFilter     = "x-stream-filter"
+	argUnfiltered = "x-stream-match-unfiltered"
+	argGroup      = "x-stream-group"
+)
+
 // fields builds a table from keys and values, which are strings, ints, bools or amqp.Values.
 func fields(pairs ...any) (t amqp.Table) {
 	for i := 0; i < len(pairs); i += 2 {

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 
 	"amqpd/broker/internal/handling"
+	"amqpd/broker/internal/streamread"
 	"amqpd/broker/internal/trace"
 	"amqpd/internal/amqp10"
 	"amqpd/message"
@@ -115,9 +116,9 @@ func (k *streamReader) isTraced() bool { return k.c.b.traces.Wants(k.ref.vhost.n
 // traceChunk records the delivery of a whole chunk's messages from an offset on.
 func (k *streamReader) traceChunk(chunk stream.Record, from uint64) {
 	var d amqp10.Decoder
-	for m := range messagesOf(chunk, from, nil, k.ref.name, &d) {
+	for m := range (streamread.Form{Stream: k.ref.name}).Messages(chunk, from, &d) {
 		k.ref.traceDelivery(k.c, false, true, traced(m.Envelope, m.Header, m.Body))
-		from = m.offset + 1
+		from = m.Offset + 1
 	}
 	if d.Postponed() {
 		k.c.b.traces.Skip(k.ref.vhost.name, k.ref.name, int(chunk.Next()-max(from, chunk.First())))

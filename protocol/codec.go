@@ -118,7 +118,7 @@ type Delivery struct {
 	Tag         uint64 // delivery tag, for Channel.Settle
 	Left        uint32 // for basic.get, the number of messages still in the queue
 	Redelivered bool
-	Failures    uint32 // earlier deliveries that ended in Requeue, Fail or the loss of their channel
+	Failures    uint32 // with CreditArgument: earlier deliveries that ended in Requeue, Fail or the loss of their channel
 
 	// For a client with Client.Encoded, a message from a stream is in Encoded instead of Message, in the encoding
 	// of AMQP 1.0. Offset is its place in the stream.

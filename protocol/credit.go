@@ -24,8 +24,9 @@ type Flow struct {
 	// UpTo limits the number of deliveries that the Encoder gets for the consumer since its basic.consume, across
 	// failovers. It may go down, but deliveries that another node has already sent still arrive.
 	UpTo uint64
-	// Drain asks for a report once the credit is used up or no message is left for the consumer, and Echo for one
-	// at once. A later Flow replaces a request that has no report yet.
+	// Drain asks for a report once the credit is used up or no message is left for the consumer, and removes the
+	// rest. Echo leaves the credit, and does not wait for a full output or a pause. A later Flow replaces a request
+	// that has no report yet.
 	Drain, Echo bool
 	Serial      uint64 // returned in the report
 }

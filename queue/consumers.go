@@ -23,8 +23,13 @@ type Consumer struct {
 	Owner     any   // for the broker's own use
 	Since     int64 // when it first subscribed, with any leader; see Resume
 	WasActive bool  // it had deliveries from an earlier leader; see Resume
+	// Credit is nil if the consumer needs none. Otherwise there is no default for Prefetch, and the broker may change
+	// the Flow; see CreditChanged.
+	Credit *Credit
 
 	state      consumerState
+	asking     bool // it is in the list Queue.asking
+	nextAsking *Consumer
 	limit      int       // effective prefetch limit; 0 means unlimited
 	unacked    int       // unsettled deliveries; still counted after Cancel
 	group      *group    // its priority group; nil if unsubscribed, on standby or yielding
@@ -37,11 +42,14 @@ type consumerState uint8
 const (
 	unsubscribed consumerState = iota
 	waiting                    // in its group's waiting list, served round-robin
-	full                       // at its prefetch limit until Settle
+	full                       // at its prefetch limit, or without credit
 	gated                      // blocked by its gate until Wake or Dispatch
 	standby                    // another consumer is the single active consumer, or the queue is suspended
 	yielding                   // the single active consumer, which is replaced once it has settled all
 )
+
+// atLimit reports whether the consumer's prefetch limit or credit allows no delivery.
+func (c *Consumer) atLimit() bool { return c.limit > 0 && c.unacked >= c.limit || c.Credit.Left() == 0 }
 
 // Unacked returns the number of deliveries that the consumer has not settled.
 func (c *Consumer) Unacked() int { return c.unacked }
@@ -70,6 +78,7 @@ func (q *Queue) Subscribe(now int64, c *Consumer, fx *Effects) error {
 	c.limit = q.prefetch(c)
 	q.consumers = append(q.consumers, c)
 	c.state = standby
+	q.noteAsking(c)
 	switch {
 	case q.suspended:
 		return nil
@@ -89,7 +98,7 @@ func (q *Queue) prefetch(c *Consumer) int {
 	switch {
 	case c.NoAck:
 		return 0
-	case c.Prefetch == 0:
+	case c.Prefetch == 0 && c.Credit == nil:
 		return q.kind.prefetch
 	}
 	return c.Prefetch
@@ -101,9 +110,7 @@ func (q *Queue) activate(c *Consumer) {
 		q.active = c
 	}
 	q.rotation.join(c)
-	if c.limit > 0 && c.unacked >= c.limit { // it has claimed deliveries
-		q.rotation.leave(c, full)
-	}
+	q.rotation.checkLimit(c)
 }
 
 // successor returns the next single active consumer. That is the oldest consumer or, if the queue

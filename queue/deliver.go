@@ -11,10 +11,10 @@ func (q *Queue) Dispatch(now int64, fx *Effects) {
 	q.dispatch(now, fx)
 }
 
-// Wake retries delivery to a consumer whose gate has reopened. It does nothing if the consumer was not
-// blocked by its gate.
+// Wake retries delivery to a consumer whose gate has reopened, or that has credit again. It does nothing for
+// any other.
 func (q *Queue) Wake(now int64, c *Consumer, fx *Effects) {
-	if c.state == gated {
+	if c.state == gated || c.state == full && !c.atLimit() {
 		q.rotation.rejoin(c)
 		q.dispatch(now, fx)
 	}
@@ -151,7 +151,7 @@ func (q *Queue) PassThrough(now int64, size uint32) *Consumer {
 			q.counts.DeliveredNoAck++
 			q.passed = q.ring.next
 			q.endTurn(normalLevel)
-			c.group.line.rotate()
+			q.rotation.served(c)
 			return c
 		}
 		q.rotation.leave(c, gated)

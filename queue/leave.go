@@ -122,17 +122,22 @@ func (q *Queue) requeueHeld(now int64, l Leaving, spare bool, fx *Effects) {
 		}
 	})
 	if l.Uncounted {
-		q.ring.eachUnacked(l.Held, func(c *chunk, set uint64) {
-			q.ring.touch(c)
-			for ; set != 0; set &= set - 1 {
-				if e := &c.slots[lowest(set)&slotMask]; e.flags&flagUnsent == 0 {
-					e.flags |= flagUnsent | flagRedelivered
-				}
-			}
-		})
+		q.uncount(l.Held)
 	}
 	q.requeue(l.Held, returned{level: returnedLevel, failed: !l.Returned, spare: spare}, fx)
 	q.trim(fx)
+}
+
+// uncount marks deliveries as redelivered, and keeps the requeue that must follow from counting them.
+func (q *Queue) uncount(rs []store.Range) {
+	q.ring.eachUnacked(rs, func(c *chunk, set uint64) {
+		q.ring.touch(c)
+		for ; set != 0; set &= set - 1 {
+			if e := &c.slots[lowest(set)&slotMask]; e.flags&flagUnsent == 0 {
+				e.flags |= flagUnsent | flagRedelivered
+			}
+		}
+	})
 }
 
 // undoDeliveries rewinds q.reached over deliveries that were never sent. Entries below late were

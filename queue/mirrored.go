@@ -85,7 +85,11 @@ func (q *Queue) Demand(most int) (n int) {
 	}
 	for _, g := range q.rotation.groups {
 		for c := g.line.first; c != nil; c = c.next {
-			if n += c.limit - c.unacked; c.limit == 0 || n >= most {
+			room := int(min(c.Credit.Left(), uint64(most)))
+			if c.limit > 0 {
+				room = min(room, c.limit-c.unacked)
+			}
+			if n += room; n >= most {
 				return most
 			}
 			if c.next == g.line.first {
@@ -129,7 +133,7 @@ func (q *Queue) Follow(fx *Effects) {
 	}
 	fx.Cancelled = append(fx.Cancelled, q.consumers...)
 	q.consumers, q.exclusive, q.active, q.limitsDue, q.suspended = nil, nil, nil, false, false
-	q.turn, q.source, q.stall = 0, nil, stall{}
+	q.turn, q.source, q.stall, q.asking = 0, nil, stall{}, nil
 	if q.tables != nil {
 		q.dropTables(fx)
 	}

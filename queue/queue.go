@@ -25,14 +25,14 @@ type Queue struct {
 	id           uint64
 	durable      bool
 	deleted      bool
-	delaysAll    bool  // see DelayAll
-	singleActive bool  // only one consumer at a time gets messages
-	kind         *kind // element of kinds
+	delaysAll    bool // see DelayAll
+	singleActive bool // only one consumer at a time gets messages
 
 	twoPriorities bool  // see policy.Settings
 	preempts      bool  // see policy.Settings.ActivePreempts
 	turn          uint8 // position in the cycle of high and normal messages; see highTurns
 
+	kind   *kind // element of kinds
 	rules  rules
 	ring   ring
 	tables *tables // nil until an entry has details
@@ -45,31 +45,32 @@ type Queue struct {
 	parkedBytes  int64
 	loggedCount  int // entries listed in Persist and not yet in Settled
 	loggedBytes  int64
-	limitsLater  bool   // see DeferLimits
-	limitsDue    bool   // the limits may be exceeded, so EnforceLimits must check
-	deadlines    bool   // some entry has had a deadline since the ring was last empty
 	horizon      uint64 // last value of Effects.Delivered
 	handed       uint64 // one past the last delivered entry that is unlogged or was logged as delivered
 	reached      uint64 // one past the last delivered entry; see undoDeliveries
 	passed       uint64 // ring.next at the last delivery of a message that never became an entry
+	limitsLater  bool   // see DeferLimits
+	limitsDue    bool   // the limits may be exceeded, so EnforceLimits must check
+	deadlines    bool   // some entry has had a deadline since the ring was last empty
 
 	// State of a replicated queue; see mirrored.go.
-	ceiling   uint64 // entries at or above it are not delivered
-	seen      uint64 // entries below it are delivered as redelivered
-	taken     uint64 // see Taken
-	logAll    bool
-	suspended bool // see Suspend
-
+	logAll           bool
+	suspended        bool // see Suspend
 	keepsDeadLetters bool
-	departed         uint64 // see Depart
-	firstLed         uint64 // the first sequence number of this leader
-	deadLetters      int    // number of dead-lettered entries; see KeepLetters
-	deadLetterBytes  int64  // their total body size
+	ceiling          uint64 // entries at or above it are not delivered
+	seen             uint64 // entries below it are delivered as redelivered
+	taken            uint64 // see Taken
+
+	departed        uint64 // see Depart
+	firstLed        uint64 // the first sequence number of this leader
+	deadLetters     int    // number of dead-lettered entries; see KeepLetters
+	deadLetterBytes int64  // their total body size
 
 	rotation  rotation    // decides which consumer is served next
 	consumers []*Consumer // all consumers, oldest first
 	exclusive *Consumer   // the exclusive consumer, or nil
 	active    *Consumer   // the single active consumer, or nil
+	asking    *Consumer   // first of the consumers that wait for a Report, or nil
 	idleSince int64       // time of last use, for x-expires; 0 if unknown
 
 	counts Counts

@@ -51,10 +51,13 @@ func (r *rotation) next() *Consumer {
 func (r *rotation) served(c *Consumer) {
 	if !c.NoAck {
 		c.unacked++
-		if c.unacked == c.limit {
-			r.leave(c, full)
-			return
-		}
+	}
+	if c.Credit != nil {
+		c.Credit.Sent++
+	}
+	if c.atLimit() {
+		r.leave(c, full)
+		return
 	}
 	c.group.line.rotate()
 }
@@ -94,14 +97,27 @@ func (r *rotation) leave(c *Consumer, to consumerState) {
 	c.state = to
 }
 
-// quit removes c from the rotation.
-func (r *rotation) quit(c *Consumer) {
+// checkLimit makes c full if it is in the rotation and at its limit.
+func (r *rotation) checkLimit(c *Consumer) {
+	if c.group != nil && c.atLimit() {
+		r.unlink(c)
+		c.state = full
+	}
+}
+
+// unlink removes c from the list that its state puts it in, if any.
+func (r *rotation) unlink(c *Consumer) {
 	switch c.state {
 	case waiting:
 		c.group.line.remove(c)
 	case gated:
 		r.gated.remove(c)
 	}
+}
+
+// quit removes c from the rotation.
+func (r *rotation) quit(c *Consumer) {
+	r.unlink(c)
 	if c.group.members--; c.group.members == 0 {
 		i, _ := r.search(c.Priority)
 		r.groups = slices.Delete(r.groups, i, i+1)

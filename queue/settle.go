@@ -16,10 +16,11 @@ const (
 	Requeue                   // basic.nack or basic.recover with requeue
 	Discard                   // without requeue: dead-letter the message as rejected, or drop it
 	Fail                      // basic.reject with requeue; only retries tell it from Requeue
+	Release                   // requeue at the front and mark as redelivered, without counting the delivery
 )
 
 // Requeues reports whether s returns the message to its queue.
-func (s Settlement) Requeues() bool { return s == Requeue || s == Fail }
+func (s Settlement) Requeues() bool { return s == Requeue || s == Fail || s == Release }
 
 // returned says how messages come back to the queue.
 type returned struct {
@@ -93,6 +94,9 @@ func (q *Queue) settleAs(rs []store.Range, how Settlement, fx *Effects) (n int) 
 			level = returnedLevel
 		}
 		return q.requeue(rs, returned{level: level, failed: how == Fail}, fx)
+	case Release:
+		q.uncount(rs)
+		return q.requeue(rs, returned{level: returnedLevel}, fx)
 	case Discard:
 		return q.settle(rs, Rejected, fx)
 	}
@@ -169,7 +173,7 @@ func (q *Queue) credit(c *Consumer, n int) {
 		panic("BUG: queue: a consumer settled deliveries that it did not get")
 	}
 	switch {
-	case c.state == full && c.unacked < c.limit:
+	case c.state == full && !c.atLimit():
 		q.rotation.rejoin(c)
 	case c.state == yielding && c.unacked == 0:
 		q.preempt()

@@ -200,7 +200,7 @@ func (q *Queue) verifyConsumers() error {
 			return fmt.Errorf("consumer %q: standby is %t", c.Tag, c.state == standby)
 		case (c.state == standby || c.state == yielding) != (c.group == nil):
 			return fmt.Errorf("consumer %q: group is %v", c.Tag, c.group)
-		case (c.state == full) != (c.limit > 0 && c.unacked >= c.limit) && c.group != nil:
+		case (c.state == full) != c.atLimit() && c.group != nil:
 			return fmt.Errorf("consumer %q has %d of %d and full is %t", c.Tag, c.unacked, c.limit, c.state == full)
 		case c.state == yielding && c.unacked == 0:
 			return fmt.Errorf("consumer %q still yields although it has settled all", c.Tag)

@@ -17,9 +17,15 @@ const (
 	RequestOrder    RequestKind = iota // uint64: see orderAfterPublishes
 	RequestSettle                      // a queue.Settlement, then pairs of uint64: ranges of delivery tags
 	RequestDetach                      // JSON: queue IDs; see channel.detachQueues
-	RequestReattach                    // JSON: a list of claim, answered by a list of claimResult
+	RequestReattach                    // JSON: a list of Claim, answered by a list of ClaimResult
 	RequestMeter                       // empty: see allowance
 	RequestAllow                       // uint32: see allowance
+
+	// These need peer.FeatureAMQP10, as do queue.Release and the last two notices.
+	RequestFlow     // limit uint64, serial uint64, flags, consumer tag
+	RequestPause    // empty: see protocol.CreditChannel
+	RequestResume   // likewise
+	RequestAnnotate // delivery tag uint64, table: see channel.annotate
 )
 
 // The notices on an extended relay.
@@ -28,6 +34,8 @@ const (
 	NoticeMoved                                       // uint64: this node no longer leads the queue with that ID
 	NoticeNotLeader                                   // replaces the reply to a method for a queue that this node does not serve; see find
 	NoticeAllowance                                   // uint32 and a flag: see allowance
+	NoticeReport                                      // serial uint64, available uint32, consumer tag: the answer to a RequestFlow
+	NoticeFailures                                    // varint: protocol.Delivery.Failures of the delivery that follows, if it is for a link and not 0
 )
 
 // SeqSize is the size of a sequence number in a delivery, in bytes.

@@ -1,0 +1,40 @@
+package consume
+
+import (
+	"bytes"
+	"strings"
+
+	"amqpd/amqp"
+	"amqpd/message"
+)
+
+// maxHeader is the size up to which annotations may grow a content header: what fits into a frame of the default
+// size, with room for the broker's own headers.
+const maxHeader = 120 << 10
+
+// Annotate returns the parts of a stored message with annotations merged into its headers. ok is false if that
+// changes nothing or makes them too large. Only names with "x-" count, and not the broker's private ones.
+func Annotate(stored []byte, annotations amqp.Table) (env, header, body []byte, ok bool) {
+	env, old, body, hasBCC := message.SplitWithBCC(stored)
+	header = message.EditHeaders(old, func(t amqp.Table) amqp.Table {
+		at := make(map[string]int, len(t))
+		for i, f := range t {
+			at[f.Key] = i
+		}
+		for _, f := range annotations {
+			switch i, has := at[f.Key]; {
+			case !strings.HasPrefix(f.Key, "x-") || strings.HasPrefix(f.Key, "x-amqpd-"):
+			case has:
+				t[i] = f
+			default:
+				at[f.Key], t = len(t), append(t, f)
+			}
+		}
+		return t
+	})
+	ok = len(header) <= max(maxHeader, len(old)) && !bytes.Equal(header, old)
+	if hasBCC {
+		header = message.MarkBCC(header)
+	}
+	return env, header, body, ok
+}

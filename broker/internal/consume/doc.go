@@ -1,0 +1,3 @@
+// Package consume interprets what consumers ask for: the arguments of basic.consume, and edits of the messages that
+// they return.
+package consume
