@@ -1,5 +1,6 @@
 # A starting set of Prometheus alerts. Add this file to rule_files. The rules assume that the
-# job that scrapes the nodes is named amqpd.
+# job that scrapes the nodes is named amqpd. If another job scrapes figures per queue, the alerts on
+# queues fire for each one, with its name, and once for its node.
 groups:
   - name: amqpd
     rules:
@@ -51,19 +52,75 @@ groups:
           summary: "{{ $labels.instance }} uses most of its file descriptors"
           description: "Raise LimitNOFILE, or look for leaked connections."
       - alert: AmqpdBacklogGrows
-        expr: deriv(rabbitmq_queue_messages_ready[30m]) > 10 and rabbitmq_queue_messages_ready > 100000
+        expr: deriv(amqpd_queue_messages_backlog[30m]) > 10 and amqpd_queue_messages_backlog > 100000
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: "The backlog of {{ $labels.instance }} is growing"
           description: "Add consumers, or make them faster. The Health page names the queues."
       - alert: AmqpdMessagesWithoutConsumers
-        expr: rabbitmq_queue_messages_ready > 0 and rabbitmq_consumers == 0
+        expr: amqpd_queue_messages_without_consumers > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has queued messages but no consumers"
-          description: "Start the consumers."
+          summary: "A queue on {{ $labels.instance }} has messages but no consumers"
+          description: "Start its consumers, or redrive its dead letters. The Health page names the queue."
+      - alert: AmqpdOldMessage
+        expr: amqpd_queue_oldest_message_age_seconds > 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A message on {{ $labels.instance }} has waited for over an hour"
+          description: "Its queue's consumers are too slow, or missing. The Health page names the queue."
+      - alert: AmqpdHungConsumer
+        expr: amqpd_queue_oldest_unacked_age_seconds > 900
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A consumer on {{ $labels.instance }} has held a message for over 15 minutes"
+          description: "The queue's page lists that consumer first. Closing its connection requeues the message."
+      - alert: AmqpdMessagesDropped
+        expr: rate(amqpd_queue_messages_discarded_total{dead_lettered="false",reason!="duplicate"}[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Queues on {{ $labels.instance }} keep discarding messages: {{ $labels.reason }}"
+          description: "They are not dead-lettered. Add consumers, raise the limit or the TTL, or set a dead-letter exchange."
+      - alert: AmqpdQueuePaused
+        expr: amqpd_queue_paused > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "A queue on {{ $labels.instance }} has been paused for an hour"
+          description: "Resume it, if that was forgotten. The audit trail says who paused it."
+      - alert: AmqpdGroupLags
+        expr: amqpd_stream_group_lag_seconds > 300
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A stream's group on {{ $labels.instance }} is over five minutes behind"
+          description: "Start or speed up its consumer before retention deletes what it has not read."
+      - alert: AmqpdLinkDown
+        expr: amqpd_link_down > 0 or amqpd_link_blocked > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A shovel or federation link on {{ $labels.instance }} moves no messages"
+          description: "The Links page has its last error."
+      - alert: AmqpdVhostNearQuota
+        expr: sum by (vhost) (amqpd_vhost_stored_bytes) > 0.9 * max by (vhost) (amqpd_vhost_stored_bytes_limit)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The virtual host {{ $labels.vhost }} uses 90 % of its max-stored-bytes"
+          description: "Its publishers are blocked at the limit. Consume or delete messages, or raise the limit."
+      - alert: AmqpdVhostThrottled
+        expr: rate(amqpd_vhost_publish_throttled_seconds_total[5m]) > 0.5
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Publishers in the virtual host {{ $labels.vhost }} are held back by its quota"
+          description: "They send more than it allows. Nothing is lost."
       - alert: AmqpdUnsettled
         expr: rabbitmq_queue_messages_unacked > 100000
         for: 15m

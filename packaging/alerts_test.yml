@@ -25,10 +25,28 @@ tests:
       - {series: 'rabbitmq_process_open_fds{instance="well"}', values: 9x720}
       - {series: 'rabbitmq_process_max_fds{instance="ill"}', values: 100x720}
       - {series: 'rabbitmq_process_max_fds{instance="well"}', values: 100x720}
-      - {series: 'rabbitmq_queue_messages_ready{instance="ill"}', values: 0+1000x720}
-      - {series: 'rabbitmq_queue_messages_ready{instance="well"}', values: 200000x720}
-      - {series: 'rabbitmq_consumers{instance="ill"}', values: 0x720}
-      - {series: 'rabbitmq_consumers{instance="well"}', values: 1x720}
+      - {series: 'amqpd_queue_messages_backlog{instance="ill"}', values: 0+1000x720}
+      - {series: 'amqpd_queue_messages_backlog{instance="well"}', values: 200000x720}
+      - {series: 'amqpd_queue_messages_without_consumers{instance="ill"}', values: 5x720}
+      - {series: 'amqpd_queue_messages_without_consumers{instance="well"}', values: 0x720}
+      - {series: 'amqpd_queue_oldest_message_age_seconds{instance="ill"}', values: 0+60x720}
+      - {series: 'amqpd_queue_oldest_message_age_seconds{instance="well"}', values: 9x720}
+      - {series: 'amqpd_queue_oldest_unacked_age_seconds{instance="ill"}', values: 0+60x720}
+      - {series: 'amqpd_queue_oldest_unacked_age_seconds{instance="well"}', values: 9x720}
+      - {series: 'amqpd_queue_messages_discarded_total{instance="ill",reason="expired",dead_lettered="false"}', values: 0+9x720}
+      - {series: 'amqpd_queue_messages_discarded_total{instance="well",reason="expired",dead_lettered="false"}', values: 9x720}
+      - {series: 'amqpd_queue_paused{instance="ill"}', values: 1x720}
+      - {series: 'amqpd_queue_paused{instance="well"}', values: 0x720}
+      - {series: 'amqpd_stream_group_lag_seconds{instance="ill"}', values: 360x720}
+      - {series: 'amqpd_stream_group_lag_seconds{instance="well"}', values: 9x720}
+      - {series: 'amqpd_link_down{instance="ill"}', values: 1x720}
+      - {series: 'amqpd_link_down{instance="well"}', values: 0x720}
+      - {series: 'amqpd_vhost_stored_bytes{instance="ill",vhost="/"}', values: 90x720}
+      - {series: 'amqpd_vhost_stored_bytes{instance="well",vhost="/"}', values: 5x720}
+      - {series: 'amqpd_vhost_stored_bytes_limit{instance="ill",vhost="/"}', values: 100x720}
+      - {series: 'amqpd_vhost_stored_bytes_limit{instance="well",vhost="/"}', values: 100x720}
+      - {series: 'amqpd_vhost_publish_throttled_seconds_total{instance="ill",vhost="/"}', values: 0+55x720}
+      - {series: 'amqpd_vhost_publish_throttled_seconds_total{instance="well",vhost="/"}', values: 0+1x720}
       - {series: 'rabbitmq_queue_messages_unacked{instance="ill"}', values: 200000x720}
       - {series: 'rabbitmq_queue_messages_unacked{instance="well"}', values: 200x720}
       - {series: 'rabbitmq_channel_messages_unroutable_dropped_total{instance="ill"}', values: 0+120x720}
@@ -68,4 +86,4 @@ tests:
         eval_time: 12h
       - expr: count(count by (alertname) (ALERTS{alertstate="firing"}))
         eval_time: 12h
-        exp_samples: [{value: 24}]
+        exp_samples: [{value: 32}]

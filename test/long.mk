@@ -124,6 +124,8 @@ long.fuzz = set -e; for package in $$(go list ./...); do \
 			go test -run '^$$' -fuzz "^$$target$$" -fuzztime $(FUZZTIME) $$package; \
 		done; \
 	done
+# Each alert rule and dashboard query has data in a real Prometheus, whose path is PROMETHEUS.
+long.prometheus = PROMETHEUS=$(or $(PROMETHEUS),prometheus) $(RUN) 10m ./test/prometheus
 # The tests of the packages PAUSED, on a build that pauses wherever another goroutine could interleave.
 long.pauses = go run ./test/pauses -timeout $(TEST_TIMEOUT) $(or $(PAUSED),$(RACING) ./test/...)
 # Lists the tests that use the most CPU time.

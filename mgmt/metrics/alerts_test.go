@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Every metric in packaging/alerts.yml exists.
+// Every metric in the alert rules and the dashboard exists.
 func TestAlerts_MetricsExist(t *testing.T) {
 	read := func(name string) string {
 		text, err := os.ReadFile("../../" + name)
@@ -17,7 +17,7 @@ func TestAlerts_MetricsExist(t *testing.T) {
 		return string(text)
 	}
 	known := read("docs/reference/metrics.md")
-	names := regexp.MustCompile(`(rabbitmq|amqpd)_[a-z_]+`).FindAllString(read("packaging/alerts.yml"), -1)
+	names := regexp.MustCompile(`(rabbitmq|amqpd)_[a-z_]+`).FindAllString(read("packaging/alerts.yml")+read("packaging/grafana-dashboard.json"), -1)
 	if len(names) < 15 {
 		t.Fatalf("rules with %q", names)
 	}
