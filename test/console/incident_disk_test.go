@@ -38,4 +38,6 @@ func TestIncident_WhyIsTheDiskFull(t *testing.T) {
 	p.says("is in the delayed exchange “reminders”")
 	p.press("reminders")
 	p.says("8 messages")
+	p.visit("queues")
+	p.says("Delayed exchanges hold 8 more messages")
 }

@@ -12,6 +12,8 @@ import { Features, PolicyBadges } from '../ui/features.js';
 import { ask } from '../ui/dialog.js';
 import { useScope } from '../ui/shell.js';
 import { QueueState } from '../ui/queue-state.js';
+import { useFindings } from '../ui/findings.js';
+import { InDelayedExchanges } from '../ui/usage.js';
 import { AddQueue } from './add-queue.js';
 
 // quiet dims a zero so that other numbers stand out.
@@ -76,5 +78,6 @@ export function Queues() {
       actions=${may.operate() && html`<button type="button" class="btn primary" onClick=${add}><${Icon} name="plus" />Add a queue</button>`}>
       <${ServerList} id="queues" noun="queues" path=${vhost ? at('queues', vhost) : '/queues'} columns=${columns(several, clustered)}
         keyOf=${(q) => `${q.vhost} ${q.name}`} empty=${none} />
+      <${InDelayedExchanges} usage=${useFindings().usage} />
     <//>`;
 }
