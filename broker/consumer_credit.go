@@ -42,12 +42,7 @@ func (ch *channel) basicCredit(m *amqp.BasicCredit) (err error) {
 func (ch *channel) flow(tag string, f queue.Flow) {
 	t := ch.c.batch
 	if k := ch.consumers[tag]; k != nil {
-		k.queue.mu.Lock()
-		defer k.queue.mu.Unlock()
-		if consume.SetFlow(k.Credit, f) && !k.queue.gone {
-			k.queue.core.CreditChanged(t.now, &k.Consumer, &t.fx)
-			t.perform(k.queue)
-		}
+		k.queue.flow(t, k, f)
 	} else if k := ch.remote[tag]; k != nil && k.credit != nil {
 		k.flow(f)
 	} else if k := ch.streams[tag]; k != nil {
@@ -58,6 +53,15 @@ func (ch *channel) flow(tag string, f queue.Flow) {
 		t.kickLater(k.pump)
 	} else if p := ch.failover.byTag[tag]; p != nil {
 		consume.SetFlow(p.sub.credit, f)
+	}
+}
+
+func (q *localQueue) flow(t *batch, k *consumer, f queue.Flow) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if consume.SetFlow(k.Credit, f) && !q.gone {
+		q.core.CreditChanged(t.now, &k.Consumer, &t.fx)
+		t.perform(q)
 	}
 }
 
