@@ -62,6 +62,7 @@ func TestIncident_Flood(t *testing.T) {
 	for _, list := range []string{"connections", "channels", "queues"} {
 		p.visit(list)
 		p.fill("Filter", "upload-b")
+		p.says("1 of ")
 		p.firstRow(list, "upload-b")
 		p.fits("flood-"+list, "")
 		p.showsAllColumns(list)

@@ -88,7 +88,8 @@ export function Audit() {
   const { query: asked } = useRoute();
   /** @type {Search} */
   const search = Object.fromEntries(Object.keys(blank).map((key) => [key, asked[key] || '']));
-  const all = usePoll('/nodes?columns=name,running', { once: true }).data || [];
+  const members = usePoll('/nodes?columns=name,running', { once: true });
+  const all = members.data || [];
   const chosen = all.filter((n) => !search.node || n.name === search.node);
   const nodes = chosen.filter((n) => n.running).map((n) => n.name);
   const down = chosen.filter((n) => !n.running).map((n) => `${n.name} is down.`);
@@ -96,7 +97,7 @@ export function Audit() {
   return html`
     <${Page} title="Audit trail" lead="Who changed what, and who was denied, newest first.">
       <${Filters} search=${search} nodes=${all.length > 1 ? all.map((n) => n.name) : []} again=${poll.again} />
-      <${Loaded} poll=${poll}>${(page) => html`
+      <${Loaded} poll=${members.data ? poll : members}>${(page) => html`
         <${Records} page=${{ ...page, problems: [...down, ...page.problems] }} nodes=${nodes} search=${search} first=${!asked.cursor} />`}<//>
     <//>`;
 }

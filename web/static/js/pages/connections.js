@@ -13,7 +13,8 @@ const client = (c) => [c.client_properties?.product, c.client_properties?.versio
 export const nameOf = (c) => c.user_provided_name || c.client_properties?.connection_name || c.client_properties?.client_id;
 
 const Name = ({ connection: c }) => html`
-  <a class="strong clip name" title=${nameOf(c) || c.name} href=${connectionHref(c.name)}>${nameOf(c) || c.name}</a>${nameOf(c) && html`<span class="sub name" title=${c.name}>${c.name}</span>`}`;
+  <a class="strong clip name" title=${nameOf(c) || c.name} href=${connectionHref(c.name)}>${nameOf(c) || c.name}</a>
+  ${nameOf(c) && html`<span class="sub name" title=${c.name}>${c.name}</span>`}`;
 
 const Tls = ({ connection: c }) => (c.ssl ? html`<${Badge} tone="ok">${c.ssl_protocol || 'TLS'}<//>` : html`<span class="muted">no</span>`);
 
