@@ -34,7 +34,7 @@ const vhostColumns = [
   },
   ...['Queues', 'Streams', 'Delayed', 'Retained'].map(kind),
   {
-    id: 'rate', label: 'Publish', num: true, by: (v) => v.rate,
+    id: 'rate', label: 'Incoming', num: true, by: (v) => v.rate,
     cell: (v) => html`${rate(v.rate)}${v.max_publish_rate !== null && html`<span class="sub">limit ${rate(v.max_publish_rate)}</span>`}`,
   },
   action((v) => may.administer() && html`
