@@ -260,7 +260,7 @@ func TestCommitBesideBulk(t *testing.T) {
 // TestUnawaitedBatchInNewSegment checks that the synced log never ends within a batch.
 func TestUnawaitedBatchInNewSegment(t *testing.T) {
 	onDevice(t, func(t *testing.T, d *device) {
-		for written := 0; written < int(d.o.SegmentSize); written += 20_000 {
+		for written := 0; written < d.o.SegmentSize; written += 20_000 {
 			before := d.Durable()
 			d.publish(10)
 			end := d.publish(20_000)
