@@ -92,8 +92,8 @@ func TestNodeIsDown(t *testing.T) {
 	n.declare("reports", "amqpd@n3", map[string]any{})
 	p := n.asGuest()
 	nodes[2].Kill()
-	p.says("Unavailable queues: mail and 1 more") // orders has another problem
-	p.until("the count beside Health", "document.querySelector('nav a[href=\"#/health\"] .trouble.bad')?.textContent === '4'")
+	p.says("Unavailable queues: mail and 1 more")
+	p.until("the count beside Health", "document.querySelector('nav a[href=\"#/health\"] .trouble.bad')?.textContent === '1'")
 	for _, page := range []string{"exchanges", "users", "health", "queues"} {
 		p.visit(page)
 		p.says("amqpd@n3 is down")
