@@ -56,7 +56,7 @@ func (e Edit) Append(dst, payload []byte) ([]byte, error) {
 	if len(rest) != 0 {
 		return dst, ErrProperties
 	}
-	return out, nil
+	return append(out, payload[propertiesEnd(payload):]...), nil
 }
 
 // flags returns the property flags after the edit.

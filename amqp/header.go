@@ -24,7 +24,7 @@ const ClassBasic uint16 = 60
 type Header struct {
 	// Class is 60 for all valid content.
 	Class uint16
-	// Weight must be 0.
+	// Weight must be 0 on the wire.
 	Weight uint16
 	// BodySize is the announced size of the body in bytes.
 	BodySize uint64
@@ -44,6 +44,7 @@ func ParseHeader(payload []byte) (h Header, err error) {
 	if len(payload) < contentHeaderSize+flagsSize {
 		return h, ErrProperties
 	}
+	h.Props = payload[contentHeaderSize+flagsSize : propertiesEnd(payload)]
 	return h, nil
 }
 

@@ -28,6 +28,7 @@ import (
 	"amqpd/broker/internal/trace"
 	"amqpd/broker/internal/wire"
 	"amqpd/cluster/meta"
+	"amqpd/message"
 	"amqpd/store"
 )
 
@@ -175,6 +176,7 @@ func Open(o Options) (*Broker, error) {
 	b.store, err = store.Open(store.Options{
 		Dir: o.DataDir, Sync: o.Sync, SegmentSize: o.SegmentSize, TransientMemory: o.TransientMemory,
 		DiskLeft: o.DiskLeft, Log: o.Log, OnDamage: markDataLoss, Durable: b.durable, Space: b.spaceChanged, Fatal: o.Fatal, FS: o.FS,
+		Extended: message.HasTrailer,
 	})
 	if err != nil {
 		return nil, err

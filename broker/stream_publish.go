@@ -305,8 +305,14 @@ func (s *streamScratch) addMessage(q *localQueue, m *batchMessage, stamp uint64)
 			e.Redelivered = false // this is its only appearance
 		}
 	}
-	s.head = amqp10.AppendHead(append(s.head[:0], 0, 0, 0, 0), m.env, m.header, len(m.body))
-	binary.BigEndian.PutUint32(s.head, uint32(len(s.head)-4+len(m.body)))
+	s.head = append(s.head[:0], 0, 0, 0, 0)
+	if amqp10.IsNative(m.header) { // readers of other protocols convert it
+		s.head, e.Body = amqp10.AppendMessage(s.head, m.env, m.header, m.body, amqp10.History{})
+		e.Envelope, e.Header = nil, nil
+	} else {
+		s.head = amqp10.AppendHead(s.head, m.env, m.header, len(m.body))
+	}
+	binary.BigEndian.PutUint32(s.head, uint32(len(s.head)-4+len(e.Body)))
 	e.Data = s.head
 	s.writer.Add(e)
 	return 1, true

@@ -82,11 +82,12 @@ type committer struct {
 
 	// mu guards the fields below against the sealer. The committer releases it during a commit's sync.
 	mu          turnLock
-	upgrade     func() error // gives the directory detailsFormat; nil once it has
-	taken       []span       // scratch space for seal
-	parts       [][]byte     // scratch space for writeSpans
-	sealed      []span       // not written yet
-	unsynced    []span       // written since the last sync of cur
+	upgrade     func(format int) error // raises the directory's format
+	format      int                    // the last one passed to upgrade
+	taken       []span                 // scratch space for seal
+	parts       [][]byte               // scratch space for writeSpans
+	sealed      []span                 // not written yet
+	unsynced    []span                 // written since the last sync of cur
 	copies      *copies
 	unsyncedEnd LSN       // LSN of the end of the last write
 	cur         *segment  // the segment being written; only the committer changes it
@@ -259,7 +260,7 @@ func (c *committer) seal(mark bool) (end LSN) {
 }
 
 // upgradeDue reports whether sealed has records that need a newer format. The caller holds mu.
-func (c *committer) upgradeDue() bool { return c.index.detailed && c.upgrade != nil }
+func (c *committer) upgradeDue() bool { return c.index.format > c.format }
 
 // writeAll writes everything that was appended, switching segments as needed. The caller holds mu.
 func (c *committer) writeAll() error {
@@ -268,10 +269,10 @@ func (c *committer) writeAll() error {
 		return nil
 	}
 	if c.upgradeDue() {
-		if err := c.retryShortage(c.upgrade); err != nil {
+		if err := c.retryShortage(func() error { return c.upgrade(c.index.format) }); err != nil {
 			return err
 		}
-		c.upgrade = nil
+		c.format = c.index.format
 	}
 	if err := c.flushOutside(); err != nil {
 		return err

@@ -25,8 +25,9 @@ type index struct {
 	lastQ  *queueState
 	replay bool // set during replay, when records may already have been applied
 
-	// detailed is set once this process has appended an entry with details. Guarded by committer.mu.
-	detailed bool
+	// format is the one that the records which this process has appended need, or 0. Guarded by committer.mu.
+	format   int
+	extended func(message []byte) bool // Options.Extended, until it has returned true
 
 	d       varint.Reader // decodes the current record; a field to avoid an allocation
 	entries entryReader   // likewise
@@ -81,6 +82,8 @@ func (x *index) seal(spans []span) {
 				if err != nil {
 					panic(fmt.Sprintf("BUG: own %v record: %v", k, err))
 				}
+			} else if x.extended != nil && x.extended(p[recordHeaderSize:size]) {
+				x.format, x.extended = extendedFormat, nil
 			}
 			p, off = p[size:], off+uint32(size)
 		}
@@ -141,7 +144,9 @@ func (x *index) applyEnqueue(d *varint.Reader, segment uint32) error {
 	}
 	if !x.replay {
 		x.noteEnd(segment, id, q.next)
-		x.detailed = x.detailed || x.entries.detailed
+		if x.entries.detailed {
+			x.format = max(x.format, detailsFormat)
+		}
 	}
 	return payloadError(&x.entries.Reader)
 }

@@ -283,6 +283,7 @@ func newParts(o Options) *Store {
 }
 
 func newCommitter(s *Store) *committer {
+	s.index.extended = s.o.Extended
 	c := &committer{
 		log:         &s.log,
 		index:       s.index,
@@ -293,7 +294,7 @@ func newCommitter(s *Store) *committer {
 		durableFunc: s.o.Durable,
 		fatal:       s.o.Fatal,
 		nudge:       s.compactor.nudge,
-		upgrade:     s.allowDetails,
+		upgrade:     s.raiseFormat,
 		kicks:       make(chan struct{}, 1),
 		syncs:       make(chan struct{}, 1),
 		space:       make(chan struct{}, 1),

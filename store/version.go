@@ -25,6 +25,7 @@ var formats = []struct {
 	{what: "some queues are the tails of streams, whose segments are in StreamsDir"},        // 3
 	{what: "some entries have details or are notes"},                                        // 4
 	{what: "busy streams' tails refer to their segments, some log files are sorted"},        // 5
+	{what: "some messages have a trailer with their original bytes of AMQP 1.0"},            // 6
 }
 
 const (
@@ -40,6 +41,8 @@ const (
 	directFormat = 5
 	// sortedFormat keeps out the releases that would take a sorted segment for damage.
 	sortedFormat = 5
+	// extendedFormat keeps out the releases that cannot read the messages of Options.Extended.
+	extendedFormat = 6
 )
 
 // StreamsDir is the subdirectory of a data directory for the files of package stream.
@@ -57,13 +60,13 @@ func (s *Store) UseStreams() error {
 // UseDirectRecords upgrades the data directory for streams that write their records only to their own files.
 func (s *Store) UseDirectRecords() error { return s.requireFormat(directFormat) }
 
-// allowDetails gives the directory detailsFormat. It may use the reserve, because the settlements that
+// raiseFormat is requireFormat for the committer. It may use the reserve, because the settlements that
 // would free space wait for it.
-func (s *Store) allowDetails() error {
-	err := s.requireFormat(detailsFormat)
+func (s *Store) raiseFormat(format int) error {
+	err := s.requireFormat(format)
 	for noSpace(err) && s.files.dropReserve() {
 		s.compactor.markLow(err)
-		err = s.requireFormat(detailsFormat)
+		err = s.requireFormat(format)
 	}
 	return err
 }

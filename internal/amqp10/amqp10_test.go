@@ -146,8 +146,8 @@ func TestConvert_Messages(t *testing.T) {
 
 // withProperty returns a message with one application property, named k.
 func withProperty(value []byte) []byte {
-	b, at := begin(wire("005374"), codeMap)
-	return end(append(append(b, wire("a101'k'")...), value...), at, 2)
+	b, at := Begin(wire("005374"), CodeMap)
+	return End(append(append(b, wire("a101'k'")...), value...), at, 2)
 }
 
 func TestConvert_ValuesWithoutCounterpart(t *testing.T) {
@@ -176,8 +176,8 @@ func TestConvert_ValuesWithoutCounterpart(t *testing.T) {
 func TestConvert_DeliversWhatItCannotConvertWhole(t *testing.T) {
 	nested := wire("45")
 	for range maxDepth {
-		b, at := begin(nil, codeList)
-		nested = end(append(b, nested...), at, 1)
+		b, at := Begin(nil, CodeList)
+		nested = End(append(b, nested...), at, 1)
 	}
 	for name, msg := range map[string][]byte{
 		"empty":              {},
@@ -188,7 +188,7 @@ func TestConvert_DeliversWhatItCannotConvertWhole(t *testing.T) {
 		"nested too deeply":  withProperty(nested),
 		"endless descriptor": make([]byte, 1<<20),
 		"billions of nulls":  withProperty(wire("f0 00000005 ffffffff 40")),
-		"headers too large":  withProperty(appendSized(nil, codeString, make([]byte, 128<<10))),
+		"headers too large":  withProperty(AppendSized(nil, CodeString, make([]byte, 128<<10))),
 	} {
 		envelope, p, body := convert(t, new(Decoder), msg)
 		if envelope != "/s" || !reflect.DeepEqual(p, amqp.PropertyList{Type: "amqp-1.0"}) || body != string(msg) {

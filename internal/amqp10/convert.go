@@ -9,12 +9,10 @@ import (
 	"unicode/utf8"
 
 	"amqpd/amqp"
+	"amqpd/message"
 )
 
 const (
-	// typeEncoded is the type of a 0-9-1 message whose body is in the encoding of AMQP 1.0.
-	typeEncoded = "amqp-1.0"
-
 	// maxHeaders is the size in bytes of the largest headers table that Convert makes. A content
 	// header cannot be split, and clients close a connection on a frame above 128 KiB.
 	maxHeaders = 120 << 10
@@ -38,19 +36,21 @@ type Decoder struct {
 	joined           []byte   // the body, if it has several data sections
 	table            []byte   // the headers' fields in the order of the message
 	sorted           [][]byte // the same fields by name
+	checksum         uint32   // of the sorted fields
+	pieces           []byte   // see Message.joinBody
 }
 
 // parts are the sections of a message.
 type parts struct {
-	header      [3]value // durable, priority, ttl
-	properties  [fieldGroupID + 1]value
-	annotations value
-	application value
+	header      [3]Value // durable, priority, ttl
+	properties  [FieldGroupID + 1]Value
+	annotations Value
+	application Value
 	body        []byte
 	hasHeader   bool
 	encoded     bool // body holds sections, because the message has a value or a sequence
 
-	exchange, key, kind value // from the annotations
+	exchange, key, kind Value // from the annotations
 }
 
 // Convert returns the 0-9-1 form of a message. stream is the routing key of one whose annotations have
@@ -62,7 +62,7 @@ func (d *Decoder) Convert(msg []byte, stream string) (envelope, header, body []b
 		d.header = d.appendContentHeader(d.header[:0], &p)
 	}
 	if !ok || d.HeaderMax > 0 && len(d.header) > d.HeaderMax {
-		p, d.table = parts{body: msg, encoded: true}, d.table[:0]
+		p, d.table = parts{header: p.header, hasHeader: p.hasHeader, body: msg, encoded: true}, d.table[:0]
 		d.header = d.appendContentHeader(d.header[:0], &p)
 	}
 	d.envelope = appendShort(d.envelope[:0], shortText(p.exchange))
@@ -79,28 +79,29 @@ func (d *Decoder) split(msg []byte, p *parts) bool {
 	bodyAt, bodyEnd, dataSections := -1, 0, 0
 	for rest := msg; len(rest) > 0; {
 		at := len(msg) - len(rest)
-		section, v, after, ok := nextSection(rest)
+		section, v, after, ok := NextSection(rest)
 		rest = after
 		switch section {
-		case sectionHeader:
-			p.hasHeader, ok = true, ok && v.fields(p.header[:])
-		case sectionProperties:
-			ok = ok && v.fields(p.properties[:])
-		case sectionAnnotations:
+		case SectionHeader:
+			ok = v.Fields(p.header[:])
+			p.hasHeader = ok
+		case SectionProperties:
+			ok = ok && v.Fields(p.properties[:])
+		case SectionAnnotations:
 			p.annotations = v
-		case sectionApplication:
+		case SectionApplication:
 			p.application = v
-		case sectionData:
-			ok = ok && (v.code == codeBinary || v.code == codeNull)
+		case SectionData:
+			ok = ok && (v.Code == CodeBinary || v.Code == CodeNull)
 			dataSections++
-			p.body = d.join(p.body, v.data, dataSections)
-		case sectionSequence, sectionValue:
+			p.body = d.join(p.body, v.Data, dataSections)
+		case SectionSequence, SectionValue:
 			p.encoded = true
 		}
 		if !ok {
 			return false
 		}
-		if section >= sectionData && section <= sectionValue {
+		if section >= SectionData && section <= SectionValue {
 			if bodyEnd = len(msg) - len(rest); bodyAt < 0 {
 				bodyAt = at
 			}
@@ -126,59 +127,56 @@ func (d *Decoder) join(body, data []byte, n int) []byte {
 	return body
 }
 
-// sectionNames has the symbolic descriptors, from sectionHeader on.
+// sectionNames has the symbolic descriptors, from SectionHeader on.
 var sectionNames = []string{
 	"amqp:header:list", "amqp:delivery-annotations:map", "amqp:message-annotations:map", "amqp:properties:list",
 	"amqp:application-properties:map", "amqp:data:binary", "amqp:amqp-sequence:list", "amqp:amqp-value:*", "amqp:footer:map",
 }
 
-func nextSection(b []byte) (section uint64, v value, rest []byte, ok bool) {
-	if b[0] != codeDescribed {
-		return 0, value{}, nil, false
+// NextSection reads the section at the front of b.
+func NextSection(b []byte) (section uint64, v Value, rest []byte, ok bool) {
+	descriptor, v, rest, ok := Described(b)
+	if section, _ = descriptor.Unsigned(); descriptor.Code == CodeSymbol {
+		section = uint64(SectionHeader + slices.Index(sectionNames, string(descriptor.Data)))
 	}
-	descriptor, rest, _ := next(b[1:])
-	if section, ok = descriptor.unsigned(); !ok && descriptor.code == codeSymbol {
-		section = uint64(sectionHeader + slices.Index(sectionNames, string(descriptor.data)))
+	if !ok || section < SectionHeader || section > SectionFooter {
+		return 0, Value{}, nil, false
 	}
-	if section < sectionHeader || section > sectionFooter {
-		return 0, value{}, nil, false
-	}
-	v, rest, ok = next(rest)
-	return section, v, rest, ok
+	return section, v, rest, true
 }
 
 // gatherHeaders fills d.table, and takes the annotations that are not headers into p.
 func (d *Decoder) gatherHeaders(p *parts) bool {
 	d.table = d.table[:0]
-	ok := d.gatherID("x-message-id", &p.properties[fieldMessageID]) &&
-		d.gatherID("x-correlation-id", &p.properties[fieldCorrelationID])
+	ok := d.gatherID("x-message-id", &p.properties[FieldMessageID]) &&
+		d.gatherID("x-correlation-id", &p.properties[FieldCorrelationID])
 	return ok && d.gatherMap(p.annotations, p) && d.gatherMap(p.application, nil)
 }
 
 // gatherID moves an id that a short string cannot hold into a header.
-func (d *Decoder) gatherID(name string, id *value) (ok bool) {
-	if _, number := id.unsigned(); number || id.absent() || id.code == codeUUID || shortText(*id) != nil {
+func (d *Decoder) gatherID(name string, id *Value) (ok bool) {
+	if _, number := id.Unsigned(); number || id.Absent() || id.Code == CodeUUID || shortText(*id) != nil {
 		return true
 	}
 	d.table, ok = appendField(appendShort(d.table, name), *id, 0)
-	*id = value{}
+	*id = Value{}
 	return ok
 }
 
 // gatherMap adds the pairs of a section to d.table. p is nil unless the section is the annotations.
-func (d *Decoder) gatherMap(section value, p *parts) bool {
-	if section.absent() {
+func (d *Decoder) gatherMap(section Value, p *parts) bool {
+	if section.Absent() {
 		return true
 	}
-	pairs, ok := section.elements()
-	for ok && pairs.left > 0 {
-		key, _ := pairs.next()
-		v, found := pairs.next()
+	pairs, ok := section.Elements()
+	for ok && pairs.Left > 0 {
+		key, _ := pairs.Next()
+		v, found := pairs.Next()
 		if !found {
 			return false
 		}
-		if p != nil && key.isText() {
-			switch string(key.data) {
+		if p != nil && key.IsText() {
+			switch string(key.Data) {
 			case keyExchange:
 				p.exchange = v
 				continue
@@ -189,8 +187,14 @@ func (d *Decoder) gatherMap(section value, p *parts) bool {
 				p.kind = v
 				continue
 			case keyCC:
-				key.data = headerCC
+				key.Data = headerCC
+			case KeyDeliveryTime:
+				if v.Code == CodeTimestamp { // one of 0-9-1 has only seconds
+					v.Code = CodeLong
+				}
 			}
+		} else if name := key.Data; string(name) == "CC" || string(name) == "BCC" {
+			continue // as a header it would route the message
 		}
 		d.table, ok = appendField(appendName(d.table, key), v, 0)
 	}
@@ -210,42 +214,42 @@ func (d *Decoder) appendContentHeader(b []byte, p *parts) []byte {
 		}
 	}
 	var scratch [amqp.MaxShortString]byte
-	text(amqp.FlagContentType, shortText(p.properties[fieldContentType]))
-	text(amqp.FlagContentEncoding, shortText(p.properties[fieldContentEncoding]))
+	text(amqp.FlagContentType, shortText(p.properties[FieldContentType]))
+	text(amqp.FlagContentEncoding, shortText(p.properties[FieldContentEncoding]))
 	if len(d.table) > 0 {
 		b, flags = d.appendTable(b), flags|amqp.FlagHeaders
 	}
 	if p.hasHeader {
 		mode := byte(1)
-		if p.header[0].isTrue() {
+		if p.header[0].IsTrue() {
 			mode = 2
 		}
 		b, flags = append(b, mode), flags|amqp.FlagDeliveryMode
 	}
-	if priority := p.header[1]; priority.code == codeUbyte {
-		b, flags = append(b, priority.data[0]), flags|amqp.FlagPriority
+	if priority := p.header[1]; priority.Code == CodeUbyte {
+		b, flags = append(b, priority.Data[0]), flags|amqp.FlagPriority
 	}
-	text(amqp.FlagCorrelationID, idText(scratch[:0], p.properties[fieldCorrelationID]))
-	text(amqp.FlagReplyTo, queueOf(scratch[:0], p.properties[fieldReplyTo]))
-	if ttl, ok := p.header[2].unsigned(); ok {
+	text(amqp.FlagCorrelationID, idText(scratch[:0], p.properties[FieldCorrelationID]))
+	text(amqp.FlagReplyTo, queueOf(scratch[:0], p.properties[FieldReplyTo]))
+	if ttl, ok := p.header[2].Unsigned(); ok {
 		text(amqp.FlagExpiration, strconv.AppendUint(scratch[:0], ttl, 10))
 	}
-	text(amqp.FlagMessageID, idText(scratch[:0], p.properties[fieldMessageID]))
-	if created := p.properties[fieldCreationTime]; created.code == codeTimestamp && created.signed() >= 0 {
+	text(amqp.FlagMessageID, idText(scratch[:0], p.properties[FieldMessageID]))
+	if created := p.properties[FieldCreationTime]; created.Code == CodeTimestamp && created.Signed() >= 0 {
 		b, flags = binary.BigEndian.AppendUint64(b, created.bits()/1000), flags|amqp.FlagTimestamp
 	}
 	if p.encoded {
-		text(amqp.FlagType, append(scratch[:0], typeEncoded...))
+		text(amqp.FlagType, append(scratch[:0], message.TypeEncoded...))
 	} else {
 		text(amqp.FlagType, shortText(p.kind))
 	}
-	if user := p.properties[fieldUserID]; !user.absent() {
-		if user.code == codeBinary {
-			user.code = codeString
+	if user := p.properties[FieldUserID]; !user.Absent() {
+		if user.Code == CodeBinary {
+			user.Code = CodeString
 		}
 		text(amqp.FlagUserID, shortText(user))
 	}
-	text(amqp.FlagAppID, shortText(p.properties[fieldGroupID]))
+	text(amqp.FlagAppID, shortText(p.properties[FieldGroupID]))
 	binary.BigEndian.PutUint16(b[flagsAt:], flags)
 	return b
 }
@@ -269,13 +273,14 @@ func (d *Decoder) appendTable(b []byte) []byte {
 			b = append(b, field...)
 		}
 	}
+	d.checksum = checksumOf(b[at+4:])
 	return endSized(b, at)
 }
 
 // shortText returns the bytes of a string or a symbol that fits a short string, or else nil.
-func shortText(v value) []byte {
-	if v.isText() && len(v.data) <= amqp.MaxShortString && utf8.Valid(v.data) {
-		return v.data
+func shortText(v Value) []byte {
+	if v.IsText() && len(v.Data) <= amqp.MaxShortString && utf8.Valid(v.Data) {
+		return v.Data
 	}
 	return nil
 }
@@ -285,21 +290,21 @@ func appendShort[T string | []byte](b []byte, s T) []byte {
 }
 
 // idText returns a message id or a correlation id as a short string, or nil. It may use scratch.
-func idText(scratch []byte, id value) []byte {
-	if n, ok := id.unsigned(); ok {
+func idText(scratch []byte, id Value) []byte {
+	if n, ok := id.Unsigned(); ok {
 		return strconv.AppendUint(scratch, n, 10)
 	}
-	if id.code == codeUUID {
-		return appendUUIDText(append(scratch, uuidPrefix...), id.data)
+	if id.Code == CodeUUID {
+		return appendUUIDText(append(scratch, uuidPrefix...), id.Data)
 	}
 	return shortText(id)
 }
 
 // queueOf returns the queue that an address names, any other address as it is, or nil if that does not
 // fit a short string. It may use scratch.
-func queueOf(scratch []byte, address value) []byte {
-	name, isQueue := bytes.CutPrefix(address.data, []byte(queuePrefix))
-	if !isQueue || !address.isText() {
+func queueOf(scratch []byte, address Value) []byte {
+	name, isQueue := bytes.CutPrefix(address.Data, []byte(queuePrefix))
+	if !isQueue || !address.IsText() {
 		return shortText(address)
 	}
 	for len(name) > 0 && len(scratch) <= amqp.MaxShortString {
@@ -311,5 +316,5 @@ func queueOf(scratch []byte, address value) []byte {
 		}
 		scratch, name = append(scratch, name[0]), name[1:]
 	}
-	return shortText(value{code: codeString, data: scratch})
+	return shortText(Value{Code: CodeString, Data: scratch})
 }

@@ -16,31 +16,32 @@ import (
 // come last. It allocates only to grow b. A malformed content header counts as one without properties.
 func AppendHead(b, envelope, header []byte, bodySize int) []byte {
 	p := message.Properties(header)
-	b = appendHeader(b, &p)
-	b = appendAnnotations(b, envelope, &p)
+	b = appendHeader(b, &p, History{})
+	b = appendAnnotations(b, envelope, &p, false)
 	b = appendProperties(b, &p)
 	b = appendApplication(b, p.Headers)
-	return appendSize(appendSection(b, sectionData), codeBinary, bodySize)
+	return appendSize(AppendDescriptor(b, SectionData), CodeBinary, bodySize)
 }
 
-func appendSection(b []byte, section byte) []byte {
-	return append(b, codeDescribed, codeSmallUlong, section)
+// AppendDescriptor appends the descriptor of a section or another type of the standard.
+func AppendDescriptor(b []byte, code byte) []byte {
+	return append(b, CodeDescribed, CodeSmallUlong, code)
 }
 
-func appendHeader(b []byte, p *amqp.Properties) []byte {
-	b, list := begin(appendSection(b, sectionHeader), codeList)
-	b = appendBool(b, p.DeliveryMode == 2)
+func appendHeader(b []byte, p *amqp.Properties, h History) []byte {
+	b, list := Begin(AppendDescriptor(b, SectionHeader), CodeList)
+	b = AppendBool(b, p.DeliveryMode == 2)
 	if p.Has(amqp.FlagPriority) {
-		b = append(b, codeUbyte, p.Priority)
+		b = append(b, CodeUbyte, p.Priority)
 	} else {
-		b = append(b, codeNull)
+		b = append(b, CodeNull)
 	}
 	if ttl, ok := parseTTL(p.Expiration); ok {
-		b = appendUint(b, ttl)
+		b = AppendUint(b, ttl)
 	} else {
-		b = append(b, codeNull)
+		b = append(b, CodeNull)
 	}
-	return end(append(b, codeTrue, codeUint0), list, 5) // first-acquirer, delivery-count
+	return End(AppendUint(AppendBool(b, !h.Redelivered), h.Failures), list, 5)
 }
 
 // parseTTL returns an expiration in milliseconds, cut to the 49 days that a ttl can hold.
@@ -55,29 +56,41 @@ func parseTTL(expiration []byte) (ms uint32, ok bool) {
 	return ms, len(digits) > 0
 }
 
-func appendAnnotations(b, envelope []byte, p *amqp.Properties) []byte {
-	exchange, key, _ := amqp.SplitEnvelope(envelope)
-	b, at := begin(appendSection(b, sectionAnnotations), codeMap)
-	b = appendText(appendSized(b, codeSymbol, keyExchange), exchange)
-	b = appendText(appendSized(b, codeSymbol, keyRoutingKey), key)
-	pairs := 2
+// appendAnnotations appends the annotations of a 0-9-1 message. deaths turns x-death into x-opt-deaths.
+func appendAnnotations(b, envelope []byte, p *amqp.Properties, deaths bool) []byte {
+	b, at, pairs := beginAnnotations(b, envelope)
 	if p.Has(amqp.FlagType) {
-		b = appendText(appendSized(b, codeSymbol, keyType), p.Type)
+		b = appendText(AppendSized(b, CodeSymbol, keyType), p.Type)
 		pairs++
 	}
 	for name, v := range amqp.Fields(p.Headers) {
-		switch {
-		case string(name) == "CC" && v.Kind == amqp.KindArray:
-			b = appendSized(b, codeSymbol, keyCC)
-		case isAnnotation(name) && !isReserved(name):
-			b = appendSized(b, codeSymbol, name)
-		default:
-			continue
+		before := len(b)
+		if b = appendAnnotation(b, name, v, deaths); len(b) > before {
+			pairs++
 		}
-		b = appendValue(b, v, 0)
-		pairs++
 	}
-	return end(b, at, 2*pairs)
+	return End(b, at, 2*pairs)
+}
+
+// beginAnnotations begins the section with the exchange and the routing key.
+func beginAnnotations(b, envelope []byte) (_ []byte, at, pairs int) {
+	exchange, key, _ := amqp.SplitEnvelope(envelope)
+	b, at = Begin(AppendDescriptor(b, SectionAnnotations), CodeMap)
+	b = appendText(AppendSized(b, CodeSymbol, keyExchange), exchange)
+	return appendText(AppendSized(b, CodeSymbol, keyRoutingKey), key), at, 2
+}
+
+// appendAnnotation appends the key and the value for a header, if it becomes an annotation.
+func appendAnnotation(b, name []byte, v amqp.RawValue, deaths bool) []byte {
+	switch {
+	case string(name) == "CC" && v.Kind == amqp.KindArray:
+		return appendValue(AppendSized(b, CodeSymbol, keyCC), v, 0)
+	case deaths && string(name) == headerDeaths && v.Kind == amqp.KindArray:
+		return appendDeaths(AppendSized(b, CodeSymbol, keyDeaths), v.Data)
+	case isAnnotation(name) && !isReserved(name):
+		return appendValue(AppendSized(b, CodeSymbol, name), v, 0)
+	}
+	return b
 }
 
 func isAnnotation(name []byte) bool { return bytes.HasPrefix(name, []byte("x-")) }
@@ -94,41 +107,49 @@ func isReserved(name []byte) bool {
 // appendProperties appends the section even if it is empty: applications read its fields without
 // checking that it is there.
 func appendProperties(b []byte, p *amqp.Properties) []byte {
-	b, at := begin(appendSection(b, sectionProperties), codeList)
+	b, at := Begin(AppendDescriptor(b, SectionProperties), CodeList)
 	count := 0
 	// field fills the gap before a field with nulls.
 	field := func(b []byte, index int) []byte {
 		for ; count < index; count++ {
-			b = append(b, codeNull)
+			b = append(b, CodeNull)
 		}
 		count++
 		return b
 	}
 	if p.Has(amqp.FlagMessageID) {
-		b = appendID(field(b, fieldMessageID), p.MessageID)
+		b = appendID(field(b, FieldMessageID), p.MessageID)
 	}
 	if p.Has(amqp.FlagUserID) {
-		b = appendSized(field(b, fieldUserID), codeBinary, p.UserID)
+		b = AppendSized(field(b, FieldUserID), CodeBinary, p.UserID)
 	}
+	topic, fromMQTT := amqp.Lookup(p.Headers, "x-reply-to-topic")
 	if p.Has(amqp.FlagReplyTo) {
-		b = appendAddress(field(b, fieldReplyTo), p.ReplyTo)
+		b = appendAddress(field(b, FieldReplyTo), queuePrefix, p.ReplyTo)
+	} else if fromMQTT {
+		b = appendAddress(field(b, FieldReplyTo), message.TopicAddressPrefix, topic.Data)
 	}
-	if p.Has(amqp.FlagCorrelationID) {
-		b = appendID(field(b, fieldCorrelationID), p.CorrelationID)
+	switch id, long := amqp.Lookup(p.Headers, "x-correlation-id"); {
+	case p.Has(amqp.FlagCorrelationID) && fromMQTT:
+		b = AppendSized(field(b, FieldCorrelationID), CodeBinary, p.CorrelationID)
+	case p.Has(amqp.FlagCorrelationID):
+		b = appendID(field(b, FieldCorrelationID), p.CorrelationID)
+	case long && id.Kind == amqp.KindLongStr:
+		b = AppendSized(field(b, FieldCorrelationID), CodeBinary, id.Data)
 	}
 	if p.Has(amqp.FlagContentType) && utf8.Valid(p.ContentType) {
-		b = appendSized(field(b, fieldContentType), codeSymbol, p.ContentType)
+		b = AppendSized(field(b, FieldContentType), CodeSymbol, p.ContentType)
 	}
 	if p.Has(amqp.FlagContentEncoding) && utf8.Valid(p.ContentEncoding) {
-		b = appendSized(field(b, fieldContentEncoding), codeSymbol, p.ContentEncoding)
+		b = AppendSized(field(b, FieldContentEncoding), CodeSymbol, p.ContentEncoding)
 	}
 	if p.Has(amqp.FlagTimestamp) {
-		b = appendTimestamp(field(b, fieldCreationTime), p.Timestamp)
+		b = appendTimestamp(field(b, FieldCreationTime), p.Timestamp)
 	}
 	if p.Has(amqp.FlagAppID) && utf8.Valid(p.AppID) {
-		b = appendSized(field(b, fieldGroupID), codeString, p.AppID)
+		b = AppendSized(field(b, FieldGroupID), CodeString, p.AppID)
 	}
-	return end(b, at, count)
+	return End(b, at, count)
 }
 
 // appendApplication appends the application properties, if there are any. AMQP 1.0 allows no list or
@@ -140,27 +161,27 @@ func appendApplication(b, headers []byte) []byte {
 			continue
 		}
 		if pairs++; pairs == 1 {
-			b, at = begin(appendSection(b, sectionApplication), codeMap)
+			b, at = Begin(AppendDescriptor(b, SectionApplication), CodeMap)
 		}
-		b = appendValue(appendSized(b, codeString, name), v, 0)
+		b = appendValue(AppendSized(b, CodeString, name), v, 0)
 	}
 	if pairs == 0 {
 		return b
 	}
-	return end(b, at, 2*pairs)
+	return End(b, at, 2*pairs)
 }
 
 // appendValue appends the value of a header.
 func appendValue(b []byte, v amqp.RawValue, depth int) []byte {
 	switch v.Kind {
 	case amqp.KindBool:
-		return appendBool(b, v.Data[0] != 0)
+		return AppendBool(b, v.Data[0] != 0)
 	case amqp.KindUnsignedInt:
-		return appendUint(b, binary.BigEndian.Uint32(v.Data))
+		return AppendUint(b, binary.BigEndian.Uint32(v.Data))
 	case amqp.KindInt:
-		return appendSigned(b, codeSmallInt, codeInt, v)
+		return appendSigned(b, CodeSmallInt, CodeInt, v)
 	case amqp.KindLong, amqp.KindLongAlias:
-		return appendSigned(b, codeSmallLong, codeLong, v)
+		return appendSigned(b, CodeSmallLong, CodeLong, v)
 	case amqp.KindTimestamp:
 		return appendTimestamp(b, binary.BigEndian.Uint64(v.Data))
 	case amqp.KindDecimal:
@@ -168,7 +189,7 @@ func appendValue(b []byte, v amqp.RawValue, depth int) []byte {
 	case amqp.KindLongStr:
 		return appendText(b, v.Data)
 	case amqp.KindBinary:
-		return appendSized(b, codeBinary, v.Data)
+		return AppendSized(b, CodeBinary, v.Data)
 	case amqp.KindArray, amqp.KindTable:
 		return appendNested(b, v, depth+1)
 	}
@@ -177,47 +198,47 @@ func appendValue(b []byte, v amqp.RawValue, depth int) []byte {
 
 // sameBytes has the format codes of the field types whose bytes need no change.
 var sameBytes = [256]byte{
-	amqp.KindByte: codeByte, amqp.KindUnsignedByte: codeUbyte, amqp.KindShort: codeShort, amqp.KindUnsignedShort: codeUshort,
-	amqp.KindFloat: codeFloat, amqp.KindDouble: codeDouble, amqp.KindVoid: codeNull,
+	amqp.KindByte: CodeByte, amqp.KindUnsignedByte: CodeUbyte, amqp.KindShort: CodeShort, amqp.KindUnsignedShort: CodeUshort,
+	amqp.KindFloat: CodeFloat, amqp.KindDouble: CodeDouble, amqp.KindVoid: CodeNull,
 }
 
 // appendNested appends an array as a list, and a table as a map. One that is nested too deeply for a
 // client's recursive parser stays encoded, as a binary.
 func appendNested(b []byte, v amqp.RawValue, depth int) []byte {
 	if depth > maxDepth {
-		return appendSized(b, codeBinary, v.Data)
+		return AppendSized(b, CodeBinary, v.Data)
 	}
 	count := 0
 	if v.Kind == amqp.KindArray {
-		b, at := begin(b, codeList)
+		b, at := Begin(b, CodeList)
 		for element := range amqp.Elements(v.Data) {
 			b = appendValue(b, element, depth)
 			count++
 		}
-		return end(b, at, count)
+		return End(b, at, count)
 	}
-	b, at := begin(b, codeMap)
+	b, at := Begin(b, CodeMap)
 	for name, field := range amqp.Fields(v.Data) {
-		b = appendValue(appendSized(b, codeSymbol, name), field, depth)
+		b = appendValue(AppendSized(b, CodeSymbol, name), field, depth)
 		count += 2
 	}
-	return end(b, at, count)
+	return End(b, at, count)
 }
 
 // wideHead is the size of a format code with a four-byte size and count.
 const wideHead = 9
 
-// begin starts a list or a map. The caller appends the elements and passes at to end.
-func begin(b []byte, code byte) (_ []byte, at int) {
+// Begin starts a list or a map. The caller appends the elements and passes at to End.
+func Begin(b []byte, code byte) (_ []byte, at int) {
 	return append(b, code|wide, 0, 0, 0, 0, 0, 0, 0, 0), len(b)
 }
 
-// end completes a list or a map, in the shortest form.
-func end(b []byte, at, count int) []byte {
+// End completes a list or a map, in the shortest form.
+func End(b []byte, at, count int) []byte {
 	size := len(b) - at - wideHead
 	switch {
-	case count == 0 && b[at] == codeList|wide:
-		return append(b[:at], codeList0)
+	case count == 0 && b[at] == CodeList|wide:
+		return append(b[:at], CodeList0)
 	case size < math.MaxUint8:
 		return append(append(b[:at], b[at]&^wide, byte(size+1), byte(count)), b[at+wideHead:]...)
 	}
@@ -234,33 +255,36 @@ func appendSize(b []byte, code byte, size int) []byte {
 	return binary.BigEndian.AppendUint32(append(b, code|wide), uint32(size))
 }
 
-func appendSized[T string | []byte](b []byte, code byte, s T) []byte {
+// AppendSized appends a binary, a string or a symbol.
+func AppendSized[T string | []byte](b []byte, code byte, s T) []byte {
 	return append(appendSize(b, code, len(s)), s...)
 }
 
 // appendText appends a string, or a binary if s is not UTF-8.
 func appendText(b, s []byte) []byte {
 	if utf8.Valid(s) {
-		return appendSized(b, codeString, s)
+		return AppendSized(b, CodeString, s)
 	}
-	return appendSized(b, codeBinary, s)
+	return AppendSized(b, CodeBinary, s)
 }
 
-func appendBool(b []byte, set bool) []byte {
+// AppendBool appends a boolean.
+func AppendBool(b []byte, set bool) []byte {
 	if set {
-		return append(b, codeTrue)
+		return append(b, CodeTrue)
 	}
-	return append(b, codeFalse)
+	return append(b, CodeFalse)
 }
 
-func appendUint(b []byte, n uint32) []byte {
+// AppendUint appends a uint in its shortest form.
+func AppendUint(b []byte, n uint32) []byte {
 	switch {
 	case n == 0:
-		return append(b, codeUint0)
+		return append(b, CodeUint0)
 	case n <= math.MaxUint8:
-		return append(b, codeSmallUint, byte(n))
+		return append(b, CodeSmallUint, byte(n))
 	}
-	return binary.BigEndian.AppendUint32(append(b, codeUint), n)
+	return binary.BigEndian.AppendUint32(append(b, CodeUint), n)
 }
 
 func appendSigned(b []byte, small, full byte, v amqp.RawValue) []byte {
@@ -271,7 +295,7 @@ func appendSigned(b []byte, small, full byte, v amqp.RawValue) []byte {
 }
 
 func appendTimestamp(b []byte, seconds uint64) []byte {
-	return binary.BigEndian.AppendUint64(append(b, codeTimestamp), min(seconds, math.MaxInt64/1000)*1000)
+	return binary.BigEndian.AppendUint64(append(b, CodeTimestamp), min(seconds, math.MaxInt64/1000)*1000)
 }
 
 // appendScaled appends unscaled / 10^scale as a string, such as "0.015".
@@ -279,10 +303,10 @@ func appendScaled(b []byte, scale int, unscaled uint32) []byte {
 	var buffer [10]byte
 	digits := strconv.AppendUint(buffer[:0], uint64(unscaled), 10)
 	if scale == 0 {
-		return appendSized(b, codeString, digits)
+		return AppendSized(b, CodeString, digits)
 	}
 	whole := max(len(digits)-scale, 0)
-	b = append(appendSize(b, codeString, max(whole, 1)+1+scale), digits[:whole]...)
+	b = append(appendSize(b, CodeString, max(whole, 1)+1+scale), digits[:whole]...)
 	if whole == 0 {
 		b = append(b, '0')
 	}
@@ -308,7 +332,7 @@ var uuidGroups = [...]int{4, 2, 2, 2, 6}
 
 // appendUUID appends the UUID that the 36 bytes of text spell, if they do.
 func appendUUID(b, text []byte) (_ []byte, ok bool) {
-	b = append(b, codeUUID)
+	b = append(b, CodeUUID)
 	for _, size := range uuidGroups {
 		var err error
 		if b, err = hex.AppendDecode(b, text[:2*size]); err != nil {
@@ -323,17 +347,17 @@ func appendUUID(b, text []byte) (_ []byte, ok bool) {
 	return b, true
 }
 
-// appendAddress appends the address of a queue, in which its name is percent-encoded.
-func appendAddress(b, queue []byte) []byte {
+// appendAddress appends an address that ends with a name, which is percent-encoded.
+func appendAddress(b []byte, prefix string, name []byte) []byte {
 	const digits = "0123456789ABCDEF"
-	size := len(queuePrefix) + len(queue)
-	for _, c := range queue {
+	size := len(prefix) + len(name)
+	for _, c := range name {
 		if !unreserved(c) {
 			size += 2
 		}
 	}
-	b = append(appendSize(b, codeString, size), queuePrefix...)
-	for _, c := range queue {
+	b = append(appendSize(b, CodeString, size), prefix...)
+	for _, c := range name {
 		if unreserved(c) {
 			b = append(b, c)
 		} else {

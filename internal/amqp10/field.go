@@ -13,15 +13,15 @@ import (
 
 // appendField appends v as the value of a 0-9-1 table field. It returns false if v is malformed or
 // nested too deeply, or if b would grow beyond maxHeaders.
-func appendField(b []byte, v value, depth int) (_ []byte, ok bool) {
+func appendField(b []byte, v Value, depth int) (_ []byte, ok bool) {
 	if len(b) > maxHeaders {
 		return b, false
 	}
-	switch v.code {
-	case codeList0, codeList, codeArray, codeMap:
+	switch v.Code {
+	case CodeList0, CodeList, CodeArray, CodeMap:
 		return appendCompound(b, v, depth+1)
 	}
-	if len(b)+len(v.data) > maxHeaders {
+	if len(b)+len(v.Data) > maxHeaders {
 		return b, false
 	}
 	if out, ok := appendNumber(b, v); ok {
@@ -33,65 +33,65 @@ func appendField(b []byte, v value, depth int) (_ []byte, ok bool) {
 }
 
 // appendNumber appends a value of fixed size, if 0-9-1 has a type that can hold it.
-func appendNumber(b []byte, v value) (_ []byte, ok bool) {
-	same := func(kind byte) []byte { return append(append(b, kind), v.data...) }
-	switch v.code {
-	case codeNull:
+func appendNumber(b []byte, v Value) (_ []byte, ok bool) {
+	same := func(kind byte) []byte { return append(append(b, kind), v.Data...) }
+	switch v.Code {
+	case CodeNull:
 		return same(amqp.KindVoid), true
-	case codeTrue, codeFalse, codeBool:
-		return amqp.Bool(v.isTrue()).Append(b), true
-	case codeUbyte:
+	case CodeTrue, CodeFalse, CodeBool:
+		return amqp.Bool(v.IsTrue()).Append(b), true
+	case CodeUbyte:
 		return same(amqp.KindUnsignedByte), true
-	case codeByte:
+	case CodeByte:
 		return same(amqp.KindByte), true
-	case codeUshort:
+	case CodeUshort:
 		return same(amqp.KindUnsignedShort), true
-	case codeShort:
+	case CodeShort:
 		return same(amqp.KindShort), true
-	case codeUint0, codeSmallUint, codeUint:
+	case CodeUint0, CodeSmallUint, CodeUint:
 		return amqp.Uint32(uint32(v.bits())).Append(b), true
-	case codeSmallInt, codeInt:
-		return amqp.Int32(int32(v.signed())).Append(b), true
-	case codeSmallLong, codeLong:
-		return amqp.Long(v.signed()).Append(b), true
-	case codeUlong0, codeSmallUlong, codeUlong:
+	case CodeSmallInt, CodeInt:
+		return amqp.Int32(int32(v.Signed())).Append(b), true
+	case CodeSmallLong, CodeLong:
+		return amqp.Long(v.Signed()).Append(b), true
+	case CodeUlong0, CodeSmallUlong, CodeUlong:
 		return amqp.Long(int64(v.bits())).Append(b), v.bits() <= math.MaxInt64
-	case codeTimestamp:
-		return amqp.Timestamp(v.bits() / 1000).Append(b), v.signed() >= 0
-	case codeFloat:
-		return same(amqp.KindFloat), math.Abs(v.float()) <= math.MaxFloat64
-	case codeDouble:
-		return same(amqp.KindDouble), math.Abs(v.float()) <= math.MaxFloat64
+	case CodeTimestamp:
+		return amqp.Timestamp(v.bits() / 1000).Append(b), v.Signed() >= 0
+	case CodeFloat:
+		return same(amqp.KindFloat), math.Abs(v.Float()) <= math.MaxFloat64
+	case CodeDouble:
+		return same(amqp.KindDouble), math.Abs(v.Float()) <= math.MaxFloat64
 	}
 	return b, false
 }
 
-// float returns the value of a float or a double.
-func (v value) float() float64 {
-	if v.code == codeFloat {
+// Float returns the value of a float or a double.
+func (v Value) Float() float64 {
+	if v.Code == CodeFloat {
 		return float64(math.Float32frombits(uint32(v.bits())))
 	}
 	return math.Float64frombits(v.bits())
 }
 
 // appendCompound appends a map as a table, and a list or an array as an array.
-func appendCompound(b []byte, v value, depth int) (_ []byte, ok bool) {
-	e, ok := v.elements()
+func appendCompound(b []byte, v Value, depth int) (_ []byte, ok bool) {
+	e, ok := v.Elements()
 	if !ok || depth > maxDepth {
 		return b, false
 	}
 	kind := amqp.KindArray
-	if v.code == codeMap {
+	if v.Code == CodeMap {
 		kind = amqp.KindTable
 	}
 	b, at := beginSized(append(b, kind))
-	for ok && e.left > 0 {
-		if v.code == codeMap {
-			key, _ := e.next() // a malformed key makes its value fail
+	for ok && e.Left > 0 {
+		if v.Code == CodeMap {
+			key, _ := e.Next() // a malformed key makes its value fail
 			b = appendName(b, key)
 		}
-		var element value
-		if element, ok = e.next(); ok {
+		var element Value
+		if element, ok = e.Next(); ok {
 			b, ok = appendField(b, element, depth)
 		}
 	}
@@ -99,8 +99,8 @@ func appendCompound(b []byte, v value, depth int) (_ []byte, ok bool) {
 }
 
 // appendName appends a key of a map as the name of a field. A longer one is cut between characters.
-func appendName(b []byte, key value) []byte {
-	key.data = key.data[:min(len(key.data), amqp.MaxShortString+1)]
+func appendName(b []byte, key Value) []byte {
+	key.Data = key.Data[:min(len(key.Data), amqp.MaxShortString+1)]
 	at := len(b)
 	b = appendString(append(b, 0), key)
 	size := len(b) - at - 1
@@ -115,31 +115,31 @@ func appendName(b []byte, key value) []byte {
 }
 
 // appendString appends the text of a value. One that has no usual text is spelled in hexadecimal.
-func appendString(b []byte, v value) []byte {
-	if n, ok := v.unsigned(); ok {
+func appendString(b []byte, v Value) []byte {
+	if n, ok := v.Unsigned(); ok {
 		return strconv.AppendUint(b, n, 10)
 	}
-	switch v.code {
-	case codeBinary, codeString, codeSymbol:
-		return append(b, v.data...)
-	case codeTrue, codeFalse, codeBool:
-		return strconv.AppendBool(b, v.isTrue())
-	case codeByte, codeShort, codeSmallInt, codeInt, codeSmallLong, codeLong, codeTimestamp:
-		return strconv.AppendInt(b, v.signed(), 10)
-	case codeFloat, codeDouble:
-		return strconv.AppendFloat(b, v.float(), 'g', -1, 8*len(v.data))
-	case codeChar:
+	switch v.Code {
+	case CodeBinary, CodeString, CodeSymbol:
+		return append(b, v.Data...)
+	case CodeTrue, CodeFalse, CodeBool:
+		return strconv.AppendBool(b, v.IsTrue())
+	case CodeByte, CodeShort, CodeSmallInt, CodeInt, CodeSmallLong, CodeLong, CodeTimestamp:
+		return strconv.AppendInt(b, v.Signed(), 10)
+	case CodeFloat, CodeDouble:
+		return strconv.AppendFloat(b, v.Float(), 'g', -1, 8*len(v.Data))
+	case CodeChar:
 		return utf8.AppendRune(b, rune(v.bits()))
-	case codeUUID:
-		return appendUUIDText(b, v.data)
-	case codeDecimal32:
-		return appendDecimal(b, v.data, 8, 101)
-	case codeDecimal64:
-		return appendDecimal(b, v.data, 10, 398)
-	case codeDecimal128:
-		return appendDecimal(b, v.data, 14, 6176)
+	case CodeUUID:
+		return appendUUIDText(b, v.Data)
+	case CodeDecimal32:
+		return appendDecimal(b, v.Data, 8, 101)
+	case CodeDecimal64:
+		return appendDecimal(b, v.Data, 10, 398)
+	case CodeDecimal128:
+		return appendDecimal(b, v.Data, 14, 6176)
 	}
-	return hex.AppendEncode(b, v.data)
+	return hex.AppendEncode(b, v.Data)
 }
 
 func appendUUIDText(b, uuid []byte) []byte {

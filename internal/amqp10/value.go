@@ -1,71 +1,76 @@
 package amqp10
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"iter"
+)
 
 // The format codes of AMQP 1.0 (part 1, section 1.6). The high four bits give the size of a value.
 const (
-	codeDescribed  = 0x00
-	codeNull       = 0x40
-	codeTrue       = 0x41
-	codeFalse      = 0x42
-	codeUint0      = 0x43
-	codeUlong0     = 0x44
-	codeList0      = 0x45
-	codeUbyte      = 0x50
-	codeByte       = 0x51
-	codeSmallUint  = 0x52
-	codeSmallUlong = 0x53
-	codeSmallInt   = 0x54
-	codeSmallLong  = 0x55
-	codeBool       = 0x56
-	codeUshort     = 0x60
-	codeShort      = 0x61
-	codeUint       = 0x70
-	codeInt        = 0x71
-	codeFloat      = 0x72
-	codeChar       = 0x73
-	codeDecimal32  = 0x74
-	codeUlong      = 0x80
-	codeLong       = 0x81
-	codeDouble     = 0x82
-	codeTimestamp  = 0x83
-	codeDecimal64  = 0x84
-	codeDecimal128 = 0x94
-	codeUUID       = 0x98
-	codeBinary     = 0xa0
-	codeString     = 0xa1
-	codeSymbol     = 0xa3
-	codeList       = 0xc0
-	codeMap        = 0xc1
-	codeArray      = 0xe0
+	CodeDescribed  = 0x00
+	CodeNull       = 0x40
+	CodeTrue       = 0x41
+	CodeFalse      = 0x42
+	CodeUint0      = 0x43
+	CodeUlong0     = 0x44
+	CodeList0      = 0x45
+	CodeUbyte      = 0x50
+	CodeByte       = 0x51
+	CodeSmallUint  = 0x52
+	CodeSmallUlong = 0x53
+	CodeSmallInt   = 0x54
+	CodeSmallLong  = 0x55
+	CodeBool       = 0x56
+	CodeUshort     = 0x60
+	CodeShort      = 0x61
+	CodeUint       = 0x70
+	CodeInt        = 0x71
+	CodeFloat      = 0x72
+	CodeChar       = 0x73
+	CodeDecimal32  = 0x74
+	CodeUlong      = 0x80
+	CodeLong       = 0x81
+	CodeDouble     = 0x82
+	CodeTimestamp  = 0x83
+	CodeDecimal64  = 0x84
+	CodeDecimal128 = 0x94
+	CodeUUID       = 0x98
+	CodeBinary     = 0xa0
+	CodeString     = 0xa1
+	CodeSymbol     = 0xa3
+	CodeList       = 0xc0
+	CodeMap        = 0xc1
+	CodeArray      = 0xe0
 
-	// wide is set in a code from codeBinary on if its size and count have four bytes instead of one.
+	// wide is set in a code from CodeBinary on if its size and count have four bytes instead of one.
 	wide = 0x10
 )
 
 // The descriptors of a message's sections (part 3, section 3.2).
 const (
-	sectionHeader = 0x70 + iota
-	sectionDeliveryAnnotations
-	sectionAnnotations
-	sectionProperties
-	sectionApplication
-	sectionData
-	sectionSequence
-	sectionValue
-	sectionFooter
+	SectionHeader = 0x70 + iota
+	SectionDeliveryAnnotations
+	SectionAnnotations
+	SectionProperties
+	SectionApplication
+	SectionData
+	SectionSequence
+	SectionValue
+	SectionFooter
 )
 
-// The indexes of the fields of the properties section that have a counterpart.
+// The indexes of the fields of the properties section.
 const (
-	fieldMessageID       = 0
-	fieldUserID          = 1
-	fieldReplyTo         = 4
-	fieldCorrelationID   = 5
-	fieldContentType     = 6
-	fieldContentEncoding = 7
-	fieldCreationTime    = 9
-	fieldGroupID         = 10
+	FieldMessageID       = 0
+	FieldUserID          = 1
+	FieldTo              = 2
+	FieldSubject         = 3
+	FieldReplyTo         = 4
+	FieldCorrelationID   = 5
+	FieldContentType     = 6
+	FieldContentEncoding = 7
+	FieldCreationTime    = 9
+	FieldGroupID         = 10
 )
 
 // The annotations for what AMQP 1.0 has no field for.
@@ -73,6 +78,8 @@ const (
 	keyExchange   = "x-exchange"
 	keyRoutingKey = "x-routing-key"
 	keyType       = "x-basic-type"
+	keyOffset     = "x-stream-offset"
+	keyDeaths     = "x-opt-deaths"
 	keyCC         = "x-cc"
 )
 
@@ -84,18 +91,18 @@ const (
 	maxDepth = 32
 )
 
-// value is an encoded value that points into its message. The zero value is an absent one.
-type value struct {
-	code byte   // without the bit wide
+// Value is an encoded value that points into its message. The zero value is an absent one.
+type Value struct {
+	Code byte   // without the bit wide
 	long bool   // code had the bit wide
-	data []byte // what follows the code and the size
+	Data []byte // what follows the code and the size
 }
 
-// next reads the value at the front of b. A described value is read without its descriptor.
-func next(b []byte) (v value, rest []byte, ok bool) {
+// Next reads the value at the front of b. A described value is read without its descriptor.
+func Next(b []byte) (v Value, rest []byte, ok bool) {
 	code, b, ok := constructor(b, 0)
 	if !ok {
-		return value{}, nil, false
+		return Value{}, nil, false
 	}
 	return read(code, b)
 }
@@ -103,7 +110,7 @@ func next(b []byte) (v value, rest []byte, ok bool) {
 // constructor reads a format code, after any descriptors.
 func constructor(b []byte, depth int) (code byte, rest []byte, ok bool) {
 	for ; len(b) > 0 && depth <= maxDepth; depth++ {
-		if b[0] != codeDescribed {
+		if b[0] != CodeDescribed {
 			return b[0], b[1:], true
 		}
 		if code, b, ok = constructor(b[1:], depth+1); ok {
@@ -117,23 +124,23 @@ func constructor(b []byte, depth int) (code byte, rest []byte, ok bool) {
 }
 
 // read reads a value whose format code is known.
-func read(code byte, b []byte) (v value, rest []byte, ok bool) {
+func read(code byte, b []byte) (v Value, rest []byte, ok bool) {
 	var size uint64
 	switch class := code >> 4; {
 	case class < 4:
-		return value{}, nil, false
+		return Value{}, nil, false
 	case class < 0xa:
 		size = 1 << (class - 4) >> 1
 	default:
 		v.long, code = code&wide != 0, code&^wide
 		if size, b, ok = length(b, v.long); !ok {
-			return value{}, nil, false
+			return Value{}, nil, false
 		}
 	}
 	if size > uint64(len(b)) {
-		return value{}, nil, false
+		return Value{}, nil, false
 	}
-	v.code, v.data = code, b[:size]
+	v.Code, v.Data = code, b[:size]
 	return v, b[size:], true
 }
 
@@ -149,74 +156,146 @@ func length(b []byte, long bool) (n uint64, rest []byte, ok bool) {
 }
 
 // bits returns the bytes of a number of at most 64 bits.
-func (v value) bits() (n uint64) {
-	for _, c := range v.data {
+func (v Value) bits() (n uint64) {
+	for _, c := range v.Data {
 		n = n<<8 | uint64(c)
 	}
 	return n
 }
 
-// unsigned returns the value and true if v is an unsigned integer.
-func (v value) unsigned() (uint64, bool) {
-	switch v.code {
-	case codeUint0, codeUlong0, codeUbyte, codeSmallUint, codeSmallUlong, codeUshort, codeUint, codeUlong:
+// Unsigned returns the value and true if v is an unsigned integer.
+func (v Value) Unsigned() (uint64, bool) {
+	switch v.Code {
+	case CodeUint0, CodeUlong0, CodeUbyte, CodeSmallUint, CodeSmallUlong, CodeUshort, CodeUint, CodeUlong:
 		return v.bits(), true
 	}
 	return 0, false
 }
 
-// signed returns the value of a signed integer or a timestamp.
-func (v value) signed() int64 {
-	shift := 64 - 8*len(v.data)
+// Signed returns the value of a signed integer or a timestamp.
+func (v Value) Signed() int64 {
+	shift := 64 - 8*len(v.Data)
 	return int64(v.bits()<<shift) >> shift
 }
 
-func (v value) isTrue() bool { return v.code == codeTrue || v.code == codeBool && v.data[0] != 0 }
+// IsTrue reports whether v is the boolean true.
+func (v Value) IsTrue() bool { return v.Code == CodeTrue || v.Code == CodeBool && v.Data[0] != 0 }
 
-func (v value) isText() bool { return v.code == codeString || v.code == codeSymbol }
+// IsText reports whether v is a string or a symbol.
+func (v Value) IsText() bool { return v.Code == CodeString || v.Code == CodeSymbol }
 
-func (v value) absent() bool { return v.code == 0 || v.code == codeNull }
+// Absent reports whether v is missing or null.
+func (v Value) Absent() bool { return v.Code == 0 || v.Code == CodeNull }
 
-// elements reads the elements of a list, a map or an array.
-type elements struct {
-	left uint64
+// Elements reads the elements of a list, a map or an array.
+type Elements struct {
+	Left uint64
 	code byte // of every element of an array; 0 if each has its own
 	rest []byte
 }
 
-// elements returns false if v is not compound, or is malformed. Null has no elements.
-func (v value) elements() (e elements, ok bool) {
-	switch v.code {
-	case codeNull, codeList0:
+// Elements returns false if v is not compound, or is malformed. Null has no elements.
+func (v Value) Elements() (e Elements, ok bool) {
+	switch v.Code {
+	case CodeNull, CodeList0:
 		return e, true
-	case codeList, codeMap, codeArray:
-		e.left, e.rest, ok = length(v.data, v.long)
+	case CodeList, CodeMap, CodeArray:
+		e.Left, e.rest, ok = length(v.Data, v.long)
 	}
-	if ok && v.code == codeArray && e.left > 0 {
+	if ok && v.Code == CodeArray && e.Left > 0 {
 		e.code, e.rest, ok = constructor(e.rest, 0)
 	}
 	return e, ok
 }
 
-// next returns the next element, or false if there is none or it is malformed.
-func (e *elements) next() (v value, ok bool) {
-	if e.left == 0 {
-		return value{}, false
+// Next returns the next element, or false if there is none or it is malformed.
+func (e *Elements) Next() (v Value, ok bool) {
+	if e.Left == 0 {
+		return Value{}, false
 	}
-	e.left--
+	e.Left--
 	if e.code != 0 {
 		v, e.rest, ok = read(e.code, e.rest)
 	} else {
-		v, e.rest, ok = next(e.rest)
+		v, e.rest, ok = Next(e.rest)
 	}
 	return v, ok
 }
 
-// fields reads the first elements of a list into dst, and reports whether they are well formed.
-func (v value) fields(dst []value) bool {
-	e, ok := v.elements()
-	for i := 0; ok && e.left > 0 && i < len(dst); i++ {
-		dst[i], ok = e.next()
+// Fields reads the first elements of a list into dst, and reports whether they are well formed.
+func (v Value) Fields(dst []Value) bool {
+	e, ok := v.Elements()
+	for i := 0; ok && e.Left > 0 && i < len(dst); i++ {
+		dst[i], ok = e.Next()
+	}
+	return ok
+}
+
+// NextEncoded is Next for a list or a map, and also returns the element's encoding with its descriptor.
+func (e *Elements) NextEncoded() (v Value, encoded []byte, ok bool) {
+	before := e.rest
+	if v, ok = e.Next(); !ok {
+		return Value{}, nil, false
+	}
+	return v, before[:len(before)-len(e.rest)], true
+}
+
+// Pair is an entry of a map.
+type Pair struct {
+	Key, Value               Value
+	EncodedKey, EncodedValue []byte
+}
+
+// Append appends the entry as it was encoded.
+func (p Pair) Append(b []byte) []byte { return append(append(b, p.EncodedKey...), p.EncodedValue...) }
+
+// Pairs yields the entries of a map, up to one that is malformed. Another value has none.
+func (v Value) Pairs() iter.Seq[Pair] {
+	return func(yield func(Pair) bool) {
+		for e, ok := v.Elements(); ok && v.Code == CodeMap; {
+			var p Pair
+			p.Key, p.EncodedKey, _ = e.NextEncoded()
+			p.Value, p.EncodedValue, ok = e.NextEncoded()
+			ok = ok && yield(p)
+		}
+	}
+}
+
+// Get returns the value of a map's key, which may be a string or a symbol.
+func (v Value) Get(key string) Value {
+	for p := range v.Pairs() {
+		if p.Key.IsText() && string(p.Key.Data) == key {
+			return p.Value
+		}
+	}
+	return Value{}
+}
+
+// Described reads a value with its descriptor.
+func Described(b []byte) (descriptor, v Value, rest []byte, ok bool) {
+	if len(b) == 0 || b[0] != CodeDescribed {
+		return Value{}, Value{}, nil, false
+	}
+	descriptor, rest, _ = Next(b[1:])
+	v, rest, ok = Next(rest)
+	return descriptor, v, rest, ok
+}
+
+// maxEmptyElements limits the elements of an array that take no bytes.
+const maxEmptyElements = 256
+
+// WellFormed reports whether all of v can be decoded, and is nested at most maxDepth deep.
+func (v Value) WellFormed() bool { return v.wellFormed(1) }
+
+func (v Value) wellFormed(depth int) bool {
+	if v.Code < CodeList {
+		return true
+	}
+	e, ok := v.Elements()
+	ok = ok && depth <= maxDepth && e.Left <= uint64(len(v.Data))+maxEmptyElements && (v.Code != CodeMap || e.Left%2 == 0)
+	for ok && e.Left > 0 {
+		element, found := e.Next()
+		ok = found && element.wellFormed(depth+1)
 	}
 	return ok
 }

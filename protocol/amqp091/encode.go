@@ -14,7 +14,11 @@ func (c *conn) AppendDelivery(b []byte, channel uint16, d *protocol.Delivery) []
 	} else {
 		b = amqp.AppendDeliver(b, channel, d.Consumer, d.Tag, d.Redelivered, d.Envelope)
 	}
-	b = amqp.AppendHeaderFrame(b, channel, d.Header)
+	if amqp.HasTrailer(d.Header) && c.relay == nil {
+		b = amqp.AppendHeaderFrameWithoutTrailer(b, channel, d.Header)
+	} else {
+		b = amqp.AppendHeaderFrame(b, channel, d.Header)
+	}
 	return amqp.AppendBodyFrames(b, channel, d.Body, c.frameMax)
 }
 

@@ -3,6 +3,7 @@ package mqtt
 import (
 	"bytes"
 	"encoding/binary"
+	"net/url"
 	"strconv"
 	"time"
 
@@ -147,7 +148,7 @@ type outgoing struct {
 	qos    byte
 	retain bool
 	number uint64 // of a message with QoS 2
-	props  []byte // the encoded properties, starting with their flags; nil if it has only a delivery mode
+	props  []byte // the content header; nil if it has only a delivery mode
 	own    []byte // the fields of headerOwn
 }
 
@@ -159,7 +160,7 @@ func readOutgoing(header []byte) (m outgoing) {
 		}
 		return m
 	}
-	m.props = raw
+	m.props = header
 	p := m.properties()
 	if p.DeliveryMode == 2 {
 		m.qos = 1
@@ -175,8 +176,7 @@ func readOutgoing(header []byte) (m outgoing) {
 }
 
 func (m *outgoing) properties() amqp.Properties {
-	p, _ := amqp.ParseProperties(binary.BigEndian.Uint16(m.props), m.props[2:]) // checked when it was published
-	return p
+	return message.Properties(m.props)
 }
 
 // field returns a field of headerOwn, or the zero value.
@@ -220,6 +220,8 @@ func (s *Server) appendProperties(b []byte, m *outgoing) []byte {
 	}
 	if long := m.text(ownContentType); long != nil {
 		b = appendBinary(append(b, propContentType), long)
+	} else if string(p.Type) == message.TypeEncoded {
+		b = appendBinary(append(b, propContentType), []byte(message.ContentTypeEncoded))
 	} else if p.Has(amqp.FlagContentType) && validText(p.ContentType) {
 		b = appendBinary(append(b, propContentType), p.ContentType)
 	}
@@ -228,7 +230,7 @@ func (s *Server) appendProperties(b []byte, m *outgoing) []byte {
 	} else if p.Has(amqp.FlagCorrelationID) {
 		b = appendBinary(append(b, propCorrelationData), p.CorrelationID)
 	}
-	if key, ok := headerText(p.Headers, headerResponseTopic); ok {
+	if key, ok := responseKey(&p); ok {
 		topic := m.text(ownResponseTopic)
 		if topic == nil {
 			topic = s.appendTopic(nil, key)
@@ -238,6 +240,15 @@ func (s *Server) appendProperties(b []byte, m *outgoing) []byte {
 		}
 	}
 	return m.appendUserProperties(b, p.Headers)
+}
+
+// responseKey returns the routing key of a message's response topic, which AMQP 1.0 gives as an address.
+func responseKey(p *amqp.Properties) ([]byte, bool) {
+	if escaped, is := bytes.CutPrefix(p.ReplyTo, []byte(message.TopicAddressPrefix)); is {
+		key, err := url.PathUnescape(string(escaped))
+		return []byte(key), err == nil
+	}
+	return headerText(p.Headers, headerResponseTopic)
 }
 
 // headerText returns a header that is a string or byte array which fits a property.
