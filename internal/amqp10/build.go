@@ -116,3 +116,22 @@ func (v Value) Table() (amqp.Table, bool) {
 	field, _ := v.Field()
 	return field.Table()
 }
+
+// Value decodes e. The result is absent if e is empty or malformed.
+func (e Encoded) Value() Value {
+	v, _, _ := Next(e)
+	return v
+}
+
+// Encode returns the encoding of v, without a descriptor.
+func (v Value) Encode() Encoded {
+	switch {
+	case v.Absent():
+		return nil
+	case v.long:
+		return append(binary.BigEndian.AppendUint32([]byte{v.Code | wide}, uint32(len(v.Data))), v.Data...)
+	case v.Code >= CodeBinary:
+		return AppendSized(nil, v.Code, v.Data)
+	}
+	return append([]byte{v.Code}, v.Data...)
+}

@@ -50,6 +50,15 @@ func (m *Message) Property(field int) Value { return m.properties[field] }
 // Annotation returns a message annotation.
 func (m *Message) Annotation(key string) Value { return m.annotations.Get(key) }
 
+// EncodedValue returns Value with its descriptor.
+func (m *Message) EncodedValue() []byte {
+	if m.Value.Absent() {
+		return nil
+	}
+	_, rest, _ := Next(m.bodies[1:])
+	return rest
+}
+
 // Parse finds the sections of a message, and checks their types and order.
 func (m *Message) Parse(encoded []byte) error {
 	*m = Message{}

@@ -181,6 +181,9 @@ func (v Value) Signed() int64 {
 // IsTrue reports whether v is the boolean true.
 func (v Value) IsTrue() bool { return v.Code == CodeTrue || v.Code == CodeBool && v.Data[0] != 0 }
 
+// IsBool reports whether v is a boolean.
+func (v Value) IsBool() bool { return v.Code == CodeTrue || v.Code == CodeFalse || v.Code == CodeBool }
+
 // IsText reports whether v is a string or a symbol.
 func (v Value) IsText() bool { return v.Code == CodeString || v.Code == CodeSymbol }
 
