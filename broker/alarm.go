@@ -64,6 +64,7 @@ func (b *Broker) relieve() bool {
 func (b *Broker) broadcastAlarms() {
 	for told, some := alarm.Set(0), false; ; some = true {
 		own := b.alarms.Apply()
+		b.tellAlarms()
 		if b.cluster == nil || some && own == told {
 			return
 		}
@@ -123,6 +124,7 @@ func (b *Broker) readPeerAlarms() {
 		}
 	}
 	b.alarms.SetOthers(others)
+	b.tellAlarms()
 }
 
 // blockOnAlarm stops reading from a publishing connection until all alarms clear. Earlier messages are

@@ -53,6 +53,7 @@ type Broker struct {
 	tenants      *tenant.Quotas
 	waiters      waiters
 	outputBudget wire.Budget
+	linkWatchers linkWatchers
 	replies      sync.Map // *replyConsumer by reply address
 
 	// Work on queues that no client waits for.

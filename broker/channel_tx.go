@@ -67,12 +67,20 @@ func (ch *channel) txSelect(*amqp.TxSelect) error {
 	if ch.tx == nil {
 		ch.tx = &transaction{}
 	}
+	if err := ch.transactRelays(); err != nil {
+		return err
+	}
+	ch.send(&amqp.TxSelectOk{})
+	return nil
+}
+
+// transactRelays puts the channel's counterparts on other nodes into transaction mode.
+func (ch *channel) transactRelays() error {
 	for rc := range ch.relayChannels() {
 		if err := rc.transact(); err != nil && err != errRelayLost {
 			return err
 		}
 	}
-	ch.send(&amqp.TxSelectOk{})
 	return nil
 }
 
@@ -296,15 +304,24 @@ func (ch *channel) txRollback(*amqp.TxRollback) error {
 	if ch.tx == nil {
 		return amqp.PreconditionFailed(amqp.MethodTxRollback, "channel is not transactional")
 	}
-	o := &ch.c.out
-	o.Mu.Lock()
-	for _, s := range ch.tx.settled {
-		ch.unacked.list[ch.unacked.find(s.tag)].held = false
-	}
-	o.Mu.Unlock()
+	ch.unhold(ch.tx)
 	ch.replaceTx(&transaction{})
+	if ch.c.relaysLinks() {
+		ch.replaceTx(nil)
+	}
 	ch.send(&amqp.TxRollbackOk{})
 	return nil
+}
+
+// unhold lets the client settle again what tx has not.
+func (ch *channel) unhold(tx *transaction) {
+	ch.c.out.Mu.Lock()
+	defer ch.c.out.Mu.Unlock()
+	for _, s := range tx.settled {
+		if i := ch.unacked.find(s.tag); i >= 0 {
+			ch.unacked.list[i].held = false
+		}
+	}
 }
 
 // txGroup is a run of deliveries with the same source and the same settlement.

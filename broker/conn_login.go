@@ -255,7 +255,7 @@ func (c *conn) freshPermissions() {
 // order of amqp-behaviour §1.5.
 func (b *Broker) enter(c *conn, name string) (*vhost, *amqp.Error) {
 	const id = amqp.MethodConnectionOpen
-	who := clientOf{name, c.login.user.Name}
+	who := clientOf{Vhost: name, User: c.login.user.Name}
 	most, now := b.limitsOf(who), openCounts{}
 	limited := min(most.ToVhost, most.OfUser) < unlimited
 	if limited {
@@ -309,7 +309,7 @@ func (b *Broker) admitChannel(c *conn) *amqp.Error {
 	if c.origin.relayed {
 		return nil
 	}
-	who := clientOf{c.vhost.name, c.login.user.Name}
+	who := clientOf{Vhost: c.vhost.name, User: c.login.user.Name}
 	most, now := b.limitsOf(who), openCounts{}
 	if most.Channels < unlimited {
 		now = b.openOnPeers(who)
@@ -354,19 +354,19 @@ const serviceOpenCounts = "openings"
 // as zero.
 const openCountsTimeout = time.Second
 
-// clientOf identifies a user in a virtual host.
-type clientOf struct{ Vhost, User string }
+// clientOf identifies a user, or a container of AMQP 1.0, in a virtual host.
+type clientOf struct{ Vhost, User, Container string }
 
-// openCounts holds counts or limits: connections to the virtual host, connections of the user, and
-// channels of the user.
-type openCounts struct{ ToVhost, OfUser, Channels int64 }
+// openCounts holds counts or limits: connections to the virtual host, connections of the user,
+// channels of the user, and connections of the container.
+type openCounts struct{ ToVhost, OfUser, Channels, OfContainer int64 }
 
 // unlimited stands for no limit.
 const unlimited = 1 << 62
 
 // limitsOf returns the limits for a user and virtual host.
 func (b *Broker) limitsOf(who clientOf) openCounts {
-	most := openCounts{unlimited, unlimited, unlimited}
+	most := openCounts{unlimited, unlimited, unlimited, unlimited}
 	view := b.state.View()
 	if v, there := view.Vhost(who.Vhost); there {
 		if n, limited := v.Limit(meta.MaxConnections); limited {
@@ -394,7 +394,8 @@ func (b *Broker) openLocally(who clientOf) (n openCounts) {
 // countOpen is openLocally for a caller that holds registry.mu.
 func (b *Broker) countOpen(who clientOf) openCounts {
 	r := &b.registry
-	return openCounts{int64(r.connsTo[r.vhosts[who.Vhost]]), int64(r.connsOf[who.User]), int64(r.channelsOf[who.User])}
+	ofContainer := b.linkWatchers.containers.Count(container{who.Vhost, who.Container})
+	return openCounts{int64(r.connsTo[r.vhosts[who.Vhost]]), int64(r.connsOf[who.User]), int64(r.channelsOf[who.User]), int64(ofContainer)}
 }
 
 // countEntered adds n to the counts of a connection's virtual host and user. REQUIRES mu.
@@ -439,4 +440,5 @@ func (n *openCounts) add(other openCounts) {
 	n.ToVhost += other.ToVhost
 	n.OfUser += other.OfUser
 	n.Channels += other.Channels
+	n.OfContainer += other.OfContainer
 }

@@ -51,6 +51,7 @@ func (r *queueRef) cacheSettings() {
 		d, f := r.def.Load(), r.policies.Load()
 		s, _ := b.settingsOf(d, f)
 		r.ownTimeout.Store(min(s.ConsumerTimeout, math.MaxInt64/int64(time.Millisecond)))
+		r.delaysDelivery.Store(s.DelayedDelivery)
 		r.hasTTL.Store(s.MessageTTL > 0)
 		if s.ConsumerTimeout >= 0 {
 			b.timeouts.byQueue.Store(true)

@@ -334,6 +334,7 @@ func (b *Broker) remove(removed *meta.Objects, todo *followUp) {
 	for _, d := range removed.Queues {
 		if v := b.vhost(d.Vhost); v != nil {
 			v.removeQueue(d, todo)
+			b.linkWatchers.deletions.Notify(d.ID)
 		}
 	}
 	for _, x := range removed.Exchanges {

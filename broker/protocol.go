@@ -200,7 +200,7 @@ func (ch *channel) Do(m amqp.Method) error {
 		ch.send(relaywire.Notice{ID: relaywire.NoticeNotLeader})
 		err = nil
 	}
-	return ch.endMethod(false, refuse.Definitions(id, err))
+	return ch.refuseOverRelay(ch.endMethod(false, refuse.Definitions(id, err)))
 }
 
 func (ch *channel) Close() {

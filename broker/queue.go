@@ -39,8 +39,9 @@ type queueRef struct {
 	def          atomic.Pointer[meta.Queue]   // replaced when the arguments change
 	policies     atomic.Pointer[match.Result] // last matched policies; never nil
 	// ownTimeout is the consumer timeout in ms that its argument or policy sets, or -1.
-	ownTimeout atomic.Int64
-	hasTTL     atomic.Bool // its argument or policy sets a message TTL above 0
+	ownTimeout     atomic.Int64
+	delaysDelivery atomic.Bool // its argument or policy makes messages wait for their delivery time
+	hasTTL         atomic.Bool // its argument or policy sets a message TTL above 0
 
 	local       atomic.Pointer[localQueue]  // the queue itself if this node leads it
 	replicated  atomic.Bool                 // it has or is getting replicas, so all its messages go to disk

@@ -352,6 +352,9 @@ func (rc *relayChannel) take(m *relaywire.Method) (err error) {
 	case relaywire.NoticeFailures:
 		rc.failures = relaywire.ParseFailures(m.Args)
 		return nil
+	case relaywire.NoticeRefused:
+		rc.fail(relaywire.Refusal(m.Args))
+		return nil
 	case relaywire.NoticeNotLeader:
 	case amqp.MethodBasicGetOk:
 		err = rc.getOk(m)

@@ -173,6 +173,10 @@ type Client struct {
 	// CloseOnLostConsumer asks for Codec.CloseChannel when a consumer ends because its queue's node is lost. It is
 	// for clients that subscribe again only on a new connection.
 	CloseOnLostConsumer bool
+
+	// A client of AMQP 1.0 has these. Any goroutine may call Sessions.
+	ContainerID string
+	Sessions    func() []SessionView
 	// Encoded asks for the messages of streams as they are stored; see Delivery.Encoded.
 	Encoded bool
 }

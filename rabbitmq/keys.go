@@ -25,7 +25,7 @@ const socketOptions = "num_acceptors.$kind tcp_listen_options tcp_listen_options
 // wins. In groups that control access, the harmless keys are listed and all others are refused, so
 // that an unreviewed key cannot open up a node.
 var keyRules = slices.Concat(backendRules, []keyRule{
-	{noEffect, "amqpd does not support this protocol", `amqp1_0.* session_max_per_connection link_max_per_session`},
+	{noEffect, "amqpd speaks AMQP 1.0 as RabbitMQ 4 does", `amqp1_0.*`},
 
 	{refused, "a step of a chain is a backend, or has one in each of authn and authz", "auth_backends.* http_dispatch.auth_backends.*"},
 	{refused, "amqpd has no trust store; put the CAs that sign the certificates into ssl_options.cacertfile",
@@ -146,8 +146,7 @@ var asHere = []struct{ pattern, values string }{
 // notHere lists unsupported values of keys that map to a setting.
 var notHere = []struct{ key, value, why string }{
 	{"cluster_partition_handling", "pause_if_all_down", "amqpd does not support pause_if_all_down; pause_minority pauses nodes that cannot reach a majority"},
-	{"auth_mechanisms.$name", "RABBIT-CR-DEMO", "amqpd supports PLAIN, AMQPLAIN and EXTERNAL"},
-	{"auth_mechanisms.$name", "ANONYMOUS", "amqpd supports PLAIN, AMQPLAIN and EXTERNAL"},
+	{"auth_mechanisms.$name", "RABBIT-CR-DEMO", "amqpd supports PLAIN, AMQPLAIN, EXTERNAL and ANONYMOUS"},
 }
 
 // NotHere reports whether the entry's key is supported but its value is not, and why.

@@ -34,9 +34,10 @@ func (p *process) listenerKinds(c *config.Config) []listenerKind {
 	if c.HTTPTLS {
 		web = "https"
 	}
+	serveAMQP := func(l net.Listener) error { return p.node.ServeProtocol(l, c.AMQP()) }
 	return append([]listenerKind{
-		{"amqp", "amqp-listen", true, c.AMQPListen, p.node.Serve, nil, "amqp", c.ProxyProtocol},
-		{"amqps", "amqps-listen", true, c.AMQPSListen, p.node.Serve, (*certificates).listenerConfig, "amqp/ssl", c.ProxyProtocol},
+		{"amqp", "amqp-listen", true, c.AMQPListen, serveAMQP, nil, "amqp", c.ProxyProtocol},
+		{"amqps", "amqps-listen", true, c.AMQPSListen, serveAMQP, (*certificates).listenerConfig, "amqp/ssl", c.ProxyProtocol},
 		{"stream", "stream-listen", len(c.StreamAddresses()) > 0, c.StreamAddresses(), p.serveStreams, nil, "stream", c.ProxyProtocol},
 		{"stream-tls", "stream-tls-listen", true, c.Stream.TLSListen, p.serveStreams, (*certificates).listenerConfig, "stream/ssl", c.ProxyProtocol},
 		{web, "http-listen", c.Management, c.HTTPListen, p.api.Serve, either(c.HTTPTLS, (*certificates).webConfig), web, false},

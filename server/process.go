@@ -35,9 +35,7 @@ const stopTimeout = 8 * time.Second
 
 // node is the part of a broker that a process uses.
 type node interface {
-	// Serve accepts clients until l is closed, then returns nil. It recognises connections with TLS.
-	Serve(l net.Listener) error
-	// ServeProtocol is like Serve for another protocol than AMQP.
+	// ServeProtocol accepts clients until l is closed, then returns nil. It recognises connections with TLS.
 	ServeProtocol(l net.Listener, p protocol.Protocol) error
 	// SetStreamAddresses sets where clients of the stream protocol are told to reach the node.
 	SetStreamAddresses(plain, tls protocol.Address)

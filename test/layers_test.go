@@ -53,6 +53,8 @@ var layers = []layer{
 	{"broker", 5, nil},
 	{"mirror/link", 4, nil},
 	{"protocol/amqp091", 4, nil},
+	{"protocol/amqp10", 4, nil},
+	{"internal/amqp10/frame", 3, nil},
 	{"protocol/mqtt", 4, nil},
 	{"protocol/stomp", 4, nil},
 	{"protocol/stream", 4, nil},
@@ -255,6 +257,9 @@ func TestLayers_ProtocolsDoNotImportTheEngine(t *testing.T) {
 		allowed := []string{"amqp", "protocol"}
 		if s.dir != "test/toy" {
 			allowed = append(allowed, "message", s.dir)
+		}
+		if s.dir == "protocol/amqp10" {
+			allowed = append(allowed, "internal/amqp10", "internal/amqp10/frame", "internal/selector")
 		}
 		for _, spec := range s.file.Imports {
 			if pkg, ours := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`), module); ours && !slices.Contains(allowed, pkg) {

@@ -56,6 +56,9 @@ var Mechanisms = []Mechanism{
 	},
 }
 
+// Anonymous is the mechanism without credentials. Only AMQP 1.0 has it.
+const Anonymous = "ANONYMOUS"
+
 // MechanismNames returns the mechanisms to offer in connection.start. certificate says whether the
 // peer presented a verified certificate.
 func MechanismNames(certificate bool) []string {

@@ -43,7 +43,8 @@ type Config struct {
 	stomp            stompSettings
 	mqtt             mqttSettings
 	Shovels          shovel.Options
-	anonymous        credentials // of STOMP and MQTT clients that name no user
+	amqp10           amqp10Settings
+	anonymous        credentials // of clients that name no user
 
 	Management, Prometheus bool   // whether their listeners are open
 	PluginsFile            string // RabbitMQ's enabled_plugins, which need not exist; "" if none is read
@@ -148,7 +149,7 @@ type setting struct {
 // settings lists every setting, in the order of the docs. Flags, environment variables, file keys,
 // --help and docs/reference/settings.md are derived from it. A new setting needs a row here, a field in
 // config and the code that uses it.
-var settings = slices.Concat(listenRows, streamRows, stompRows, mqttRows, tlsRows, loginRows, backendRows, anonymousRows, DefinitionsTLS.rows(), firstStartRows, accessRows, vhostRows, clientRows, eventRows, retainedRows, shovelRows, nodeRows, tagRows)
+var settings = slices.Concat(listenRows, amqp10Rows, streamRows, stompRows, mqttRows, tlsRows, loginRows, backendRows, anonymousRows, DefinitionsTLS.rows(), firstStartRows, accessRows, vhostRows, clientRows, eventRows, retainedRows, shovelRows, nodeRows, tagRows)
 
 // listenRows configure the node's identity and listeners.
 var listenRows = []setting{
@@ -262,9 +263,9 @@ var listenRows = []setting{
 // loginRows configure how clients log in, and where users and other definitions come from.
 var loginRows = []setting{
 	{
-		key: "auth-mechanisms", kind: "list", def: strings.Join(auth.MechanismNames(true), ","),
+		key: "auth-mechanisms", kind: "list", def: strings.Join(append(auth.MechanismNames(true), auth.Anonymous), ","),
 		changes: connections,
-		doc:     "comma-separated SASL mechanisms for AMQP and stream clients; EXTERNAL alone requires certificates for AMQP, while the management API still takes passwords",
+		doc:     "comma-separated SASL mechanisms for AMQP and stream clients; only AMQP 1.0 has ANONYMOUS; EXTERNAL alone requires certificates for AMQP, while the management API still takes passwords",
 		rabbit:  rabbitKeys{keys: rabbitconf.MechanismKeys, text: rabbitconf.MechanismsOf},
 		set:     into(func(c *Config) *[]string { return &c.mechanisms }, parse.Mechanisms),
 	},

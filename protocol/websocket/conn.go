@@ -157,6 +157,9 @@ type innerConn struct {
 
 var _ protocol.HTTPConn = innerConn{}
 
+// Unwrap is for protocol.LinksOf.
+func (i innerConn) Unwrap() protocol.Conn { return i.Conn }
+
 func (i innerConn) BasicAuth() (user, password string, ok bool) {
 	return i.c.user, i.c.password, i.c.hasLogin
 }

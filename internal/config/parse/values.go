@@ -52,7 +52,7 @@ func Mechanisms(text string) ([]string, error) {
 		return nil, errors.New("names no supported mechanism, so no client could log in")
 	}
 	for _, name := range names {
-		if _, err := OneOf(Words(auth.MechanismNames(true)))(name); err != nil {
+		if _, err := OneOf(Words(append(auth.MechanismNames(true), auth.Anonymous)))(name); err != nil {
 			return nil, fmt.Errorf("names %s, which %w", name, err)
 		}
 	}

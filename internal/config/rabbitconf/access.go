@@ -39,7 +39,7 @@ const certificatePlugin = "rabbitmq_auth_mechanism_ssl"
 func MechanismsOf(found []rabbitmq.Entry) (string, bool) {
 	listed := rabbitmq.Conf(found).Find([]string{"auth_mechanisms.$name"})
 	if len(listed) == 0 {
-		return strings.Join(auth.MechanismNames(false), ","), ValueOf(found, ".cacertfile") != ""
+		return strings.Join(append(auth.MechanismNames(false), auth.Anonymous), ","), ValueOf(found, ".cacertfile") != ""
 	}
 	var names []string
 	for _, e := range listed {

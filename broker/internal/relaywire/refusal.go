@@ -1,0 +1,16 @@
+package relaywire
+
+import (
+	"encoding/json"
+
+	"amqpd/amqp"
+)
+
+// Refusal returns the error in a NoticeRefused.
+func Refusal(body []byte) *amqp.Error {
+	var e amqp.Error
+	if json.Unmarshal(body, &e) != nil {
+		return amqp.InternalError()
+	}
+	return &e
+}

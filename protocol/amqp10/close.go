@@ -1,0 +1,101 @@
+package amqp10
+
+import (
+	"cmp"
+	"errors"
+	"strings"
+	"time"
+
+	"amqpd/amqp"
+	"amqpd/internal/amqp10/frame"
+	"amqpd/protocol"
+)
+
+// How long the socket stays open: for the client to read a refusal, and to answer a close.
+const (
+	refusalLinger = time.Second
+	closeLinger   = 3 * time.Second
+)
+
+// errEnded stops the work on a frame whose session has ended.
+var errEnded = errors.New("the session has ended")
+
+// isFatal reports whether err leaves nobody to report it to.
+func isFatal(err error) bool { return err == errEnded || errors.Is(err, protocol.ErrHangUp) }
+
+// codeOf returns the reply code of the broker's error, or 0.
+func codeOf(err error) uint16 {
+	if e, is := errors.AsType[*amqp.Error](err); is {
+		return e.Code
+	}
+	return 0
+}
+
+var conditions = map[uint16]string{
+	amqp.CodeAccessRefused: frame.Unauthorized, amqp.CodeNotFound: frame.NotFound, amqp.CodeResourceLocked: frame.Locked,
+	amqp.CodePreconditionFailed: frame.PreconditionFailed, amqp.CodeCommandInvalid: frame.InvalidField,
+	amqp.CodeResourceError: frame.LimitExceeded, amqp.CodeNotAllowed: frame.NotAllowed, amqp.CodeNotImplemented: frame.NotImplemented,
+}
+
+// errorOf returns err as the client gets it. Where 0-9-1 has one code for several conditions, RabbitMQ's texts tell them apart.
+func errorOf(err error) *frame.Error {
+	if e, is := errors.AsType[*frame.Error](err); is || err == nil {
+		return e
+	}
+	e, is := errors.AsType[*amqp.Error](err)
+	if !is {
+		return frame.Errorf(frame.InternalError, "%v", err)
+	}
+	condition := cmp.Or(conditions[e.Code], frame.InternalError)
+	switch {
+	case e == protocol.ErrExpired:
+		return frame.Errorf(frame.Unauthorized, "credential expired")
+	case e == protocol.ErrSilent, e.Code == amqp.CodeNotAllowed && strings.Contains(e.Text, " limit "):
+		condition = frame.LimitExceeded
+	case e.Code == amqp.CodeConnectionForced:
+		return frame.Errorf(frame.Forced, "Connection forced: %s", e.Text)
+	case strings.HasPrefix(e.Text, "user_id property"), strings.HasPrefix(e.Text, "access to vhost"):
+		condition = frame.Unauthorized
+	case strings.HasSuffix(e.Text, "in exclusive use"):
+		condition = frame.Locked
+	}
+	return &frame.Error{Condition: condition, Description: e.Text}
+}
+
+// Close implements [protocol.Codec].
+func (c *conn) Close(e *amqp.Error) { c.close(errorOf(e)) }
+
+// CloseChannel implements [protocol.Codec].
+func (c *conn) CloseChannel(channel uint16, e *amqp.Error) {
+	if s := c.session(channel); s != nil {
+		_ = s.fail(e)
+	}
+}
+
+// close closes the connection, once. e may be nil.
+func (c *conn) close(e *frame.Error) {
+	if c.state < awaitOpen {
+		c.refuse(nil)
+	} else if c.state < closing {
+		c.state = closing
+		c.broker.Close(encoded(frame.Append(nil, 0, frame.KindClose, e.Encode())), closeLinger)
+	}
+}
+
+// refuse ends a connection that has not got as far as its open.
+func (c *conn) refuse(last protocol.Method) {
+	c.state = silent
+	c.broker.Close(last, refusalLinger)
+}
+
+// End implements [protocol.Ender]. The broker ends consumers and deletes temporary queues itself.
+func (c *conn) End() {
+	for _, stop := range c.stops {
+		stop()
+	}
+	for _, s := range c.sessions {
+		if s != nil {
+			s.release()
+		}
+	}
+}

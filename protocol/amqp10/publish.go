@@ -1,0 +1,214 @@
+package amqp10
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"amqpd/amqp"
+	"amqpd/internal/amqp10"
+	"amqpd/internal/amqp10/frame"
+)
+
+// incoming is what the frames of a message have said of it.
+type incoming struct {
+	id, format uint32
+	settled    bool
+	state      amqp10.Encoded
+}
+
+// transfer handles one frame of a message.
+func (s *session) transfer(f *frame.Frame) error {
+	var t frame.Transfer
+	if err := t.Read(&f.Fields); err != nil {
+		return err
+	}
+	attached, err := s.link(t.Handle)
+	if err != nil {
+		return err
+	}
+	l := attached.in
+	if l == nil {
+		return s.fail(frame.Errorf(frame.IllegalState, "a transfer on link %d, which receives", t.Handle))
+	}
+	first, most := l.partial == nil, int(s.c.settings.MaxMessageSize)
+	switch credited := l.countFrame(!t.More || t.Aborted); {
+	case l.detached:
+		return nil
+	case !credited:
+		return l.fail(frame.Errorf(frame.CreditExceeded, "a transfer without credit"))
+	case t.Resume:
+		return l.fail(frame.Errorf(frame.NotImplemented, "deliveries cannot be resumed"))
+	case first && !t.ID.Set, !first && t.ID.Set && t.ID.N != l.current.id:
+		return l.fail(frame.Errorf(frame.InvalidField, "a transfer has no delivery-id, or that of another message"))
+	case t.Aborted:
+		l.dropPartial()
+		return nil
+	case most > 0 && len(l.partial)+len(f.Payload) > most:
+		return l.fail(frame.Errorf(frame.MessageTooLarge, "a message exceeds the limit of %d bytes", most))
+	case first:
+		l.current = incoming{id: t.ID.N, format: t.Format}
+	}
+	l.current.settled = l.current.settled || t.Settled || l.senderMode == frame.SendSettled
+	if t.State != nil {
+		l.current.state = slices.Clone(t.State)
+	}
+	if l.role == publisher {
+		if err := s.admit(len(f.Payload)); err != nil {
+			return err
+		}
+	}
+	if first && !t.More {
+		return l.receive(f.Payload)
+	}
+	return l.assemble(f.Payload, t.More)
+}
+
+// alarmSlack is how many bytes a connection may have had in flight when an alarm closed its windows. Beyond that it is
+// no longer read from.
+const alarmSlack = 8 << 20
+
+// admit waits until the broker takes publishes.
+func (s *session) admit(size int) error {
+	c := s.c
+	if c.alarmed {
+		c.sinceAlarm += size + deliveryOverhead
+	}
+	if c.admitted {
+		return nil
+	}
+	c.admitted = true
+	if c.sinceAlarm > alarmSlack {
+		return s.check(c.broker.Admit())
+	}
+	return s.check(c.links.AdmitInFlight())
+}
+
+// assemble adds a frame to a message that has several.
+func (l *inLink) assemble(payload []byte, more bool) error {
+	c := l.s.c
+	if need := len(l.partial) + len(payload); l.partial == nil || need > cap(l.partial) {
+		grown := append(c.settings.Memory.Get(max(need, 2*len(l.partial), frame.MinSize)), l.partial...)
+		l.dropPartial()
+		l.partial, c.partial = grown, c.partial+cap(grown)
+	}
+	l.partial = append(l.partial, payload...)
+	if more {
+		return nil
+	}
+	whole := l.takePartial()
+	err := l.receive(whole)
+	c.broker.Flush()
+	c.settings.Memory.Put(whole)
+	return err
+}
+
+func (l *inLink) takePartial() (b []byte) {
+	b, l.partial = l.partial, nil
+	l.s.c.partial -= cap(b)
+	return b
+}
+
+func (l *inLink) dropPartial() {
+	if l.partial != nil {
+		l.s.c.settings.Memory.Put(l.takePartial())
+	}
+}
+
+// scratch is the memory for the messages of one read.
+type scratch struct {
+	message amqp10.Message
+	decoder amqp10.Decoder
+	headers []byte // which the batch borrows
+}
+
+// scratchHeaders is the size in bytes from which the headers are flushed and their memory is reused.
+const scratchHeaders = 128 << 10
+
+var scratches = sync.Pool{New: func() any { return new(scratch) }}
+
+func (c *conn) releaseScratch() {
+	if m := c.scratch; m != nil {
+		c.broker.Flush()
+		c.scratch, m.message, m.headers = nil, amqp10.Message{}, m.headers[:0]
+		if cap(m.headers) <= 4*scratchHeaders {
+			scratches.Put(m)
+		}
+	}
+}
+
+// receive handles a complete message. An error rejects it, or detaches the link if the client awaits no outcome.
+func (l *inLink) receive(payload []byte) error {
+	c := l.s.c
+	if c.scratch == nil || len(c.scratch.headers) > scratchHeaders {
+		c.releaseScratch()
+		c.scratch = scratches.Get().(*scratch)
+	}
+	m := &c.scratch.message
+	err := m.Parse(payload)
+	switch {
+	case l.current.format != 0:
+		err = frame.Errorf(frame.NotImplemented, "the message format %#x is unknown", l.current.format)
+	case err != nil:
+		err = frame.Errorf(frame.DecodeError, "%v", err)
+	case l.role == manager:
+		err = l.manage(m)
+	case l.role == coordinator:
+		err = l.coordinate(m)
+	default:
+		err = l.route(m)
+	}
+	if err == nil || isFatal(err) {
+		return err
+	}
+	e := errorOf(err)
+	if tx, _, _ := l.s.transactionOf(l.current.state); tx != nil {
+		tx.failure = e
+	}
+	switch {
+	case l.current.settled || e.Condition == frame.Unauthorized:
+	case codeOf(err) == amqp.CodeNotFound && l.address != "": // its exchange was deleted
+		l.answer(frame.Released)
+	default:
+		l.answer(frame.Encode(frame.KindRejected, e.Encode()))
+		return nil
+	}
+	return l.fail(e)
+}
+
+// answer settles the current message, unless the client has.
+func (l *inLink) answer(state amqp10.Encoded) {
+	if id := l.current.id; !l.current.settled {
+		l.s.send(&frame.Disposition{Receiver: true, First: id, Last: id, Settled: true, State: state})
+	}
+}
+
+// route publishes a message, or adds it to its transaction.
+func (l *inLink) route(m *amqp10.Message) error {
+	s, c := l.s, l.s.c
+	if err := l.aimFor(m); err != nil {
+		return err
+	}
+	if due := m.Annotation(amqp10.KeyDeliveryTime); len(due.Data) == 8 && due.Signed() > time.Now().UnixMilli() && !c.links.Delays(&l.publish) {
+		return frame.Errorf(frame.PreconditionFailed, "a message with a delivery time needs queues with x-delayed-delivery")
+	}
+	if l.target.kind == jmsTopic || c.noLocal && l.target.exchange != "" {
+		m.Origin = c.origin
+	}
+	headers, body, err := c.scratch.decoder.AppendStored(c.scratch.headers, m, c.options.UnwrapValues)
+	if err != nil {
+		return frame.Errorf(frame.DecodeError, "%v", err)
+	}
+	header := slices.Clip(headers[len(c.scratch.headers):])
+	c.scratch.headers, l.publish.Mandatory = headers, false
+	switch tx, _, err := s.transactionOf(l.current.state); {
+	case err != nil:
+		return err
+	case tx != nil:
+		return tx.add(l, header, body)
+	case l.current.settled:
+		return s.check(s.ch.PublishUnconfirmed(&l.publish, header, body))
+	}
+	l.publish.Mandatory = l.target.kind != jmsTopic // a topic needs no subscriber
+	return l.publishConfirmed(header, body)
+}

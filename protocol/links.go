@@ -1,0 +1,116 @@
+package protocol
+
+import "amqpd/amqp"
+
+// AMQP10 is the Protocol.Name of AMQP 1.0.
+const AMQP10 = "amqp10"
+
+// LinkConn is an optional extra of a Conn, for a protocol whose publishers and consumers come and go without their
+// channel. Its channels are [LinkChannel]s.
+type LinkConn interface {
+	Tokens
+
+	// Switch replaces the connection's codec before the login, for protocols that share a port.
+	Switch(protocol string, to Codec)
+
+	// Offers reports whether the node allows a SASL mechanism.
+	Offers(mechanism string) bool
+
+	// LoginAnonymous logs in a client that has used the mechanism ANONYMOUS.
+	LoginAnonymous(user, password string) error
+
+	// Node returns the node's name. The error says that some member of the cluster is of a release without links.
+	Node() (string, error)
+
+	// Alarmed reports whether an alarm blocks publishers.
+	Alarmed() bool
+
+	// AdmitInFlight is Conn.Admit without the wait for alarms, for a codec that holds its client back by itself.
+	AdmitInFlight() error
+
+	// WatchAlarms calls f, from any goroutine, when Alarmed may have changed. f must not block.
+	WatchAlarms(f func()) (stop func())
+
+	// WatchQueue is like WatchAlarms for the deletion of a queue, which must exist.
+	WatchQueue(name string, f func()) (stop func(), err error)
+
+	// EnterContainer lists the connection under a container ID until leave is called. With sole, taken reports whether
+	// another connection to the virtual host has that ID, on any node that answers.
+	EnterContainer(id string, sole bool) (leave func(), taken bool)
+
+	// CheckTarget checks the exchange and the permissions for a publish. A nil p.RoutingKey is not checked.
+	CheckTarget(p *amqp.Publish) error
+
+	// Delays reports false if a publish would reach a queue at once that ignores delivery times.
+	Delays(p *amqp.Publish) bool
+
+	// Describe returns the definition of a queue, without a check of permissions.
+	Describe(queue string) (q QueueDefinition, exists bool)
+
+	// BindingsTo returns the bindings to a queue or an exchange, without a check of permissions.
+	BindingsTo(destination string, isExchange bool) []Binding
+}
+
+// LinksOf returns the LinkConn of c, or of the Conn that c wraps and returns from a method Unwrap.
+func LinksOf(c Conn) LinkConn {
+	if wrapper, is := c.(interface{ Unwrap() Conn }); is {
+		return LinksOf(wrapper.Unwrap())
+	}
+	return c.(LinkConn)
+}
+
+// LinkChannel is a channel of a LinkConn. It stays usable after an error.
+type LinkChannel interface {
+	Channel
+	CreditChannel
+
+	// PublishUnconfirmed is Publish without a number and a confirm.
+	PublishUnconfirmed(p *amqp.Publish, header, body []byte) error
+
+	// SettleRanges settles deliveries together, and ignores unknown tags.
+	SettleRanges(tags []TagRange, how Settlement) error
+
+	// Commit calls work, and commits its publishes and settlements as tx.commit does. If work fails, none takes effect.
+	Commit(work func() error) error
+
+	// DeclareTemporary creates an exclusive queue with a generated name.
+	DeclareTemporary(arguments amqp.Table) (name string, err error)
+
+	// ConsumeReplies starts a consumer of direct replies, which has no credit. They are published to the returned queue.
+	ConsumeReplies(consumer string) (queue string, stop func())
+}
+
+// TagRange is the delivery tags from First to Last.
+type TagRange struct{ First, Last uint64 }
+
+// QueueDefinition describes a queue.
+type QueueDefinition struct {
+	Type                           string
+	Durable, AutoDelete, Exclusive bool
+	Arguments                      amqp.Table
+	Leader                         string // a node's name, or "" if there is none
+	Replicas                       []string
+}
+
+// SessionView is a snapshot of a session of AMQP 1.0.
+type SessionView struct {
+	Channel                                    uint16 // on the wire; the broker's number is one more
+	HandleMax                                  uint32
+	NextIncomingID, IncomingWindow             uint32
+	NextOutgoingID                             uint32
+	RemoteIncomingWindow, RemoteOutgoingWindow uint32
+	Unsettled                                  int // deliveries to the client
+	Incoming, Outgoing                         []LinkView
+}
+
+// LinkView is a snapshot of a link. Incoming ones carry messages to the broker.
+type LinkView struct {
+	Handle                uint32
+	Name, Address         string
+	SettleMode            string // the sender's: "unsettled", "settled" or "mixed"
+	MaxMessageSize        uint64 // bytes; 0 means no limit
+	DeliveryCount, Credit uint32
+	Unconfirmed           int        // of an incoming link
+	Queue                 string     // of an outgoing link
+	Filters               amqp.Table // of an outgoing link, by their names
+}
