@@ -16,6 +16,7 @@ type Open struct {
 	Properties          amqp10.Encoded
 }
 
+// Read reads the fields of a frame.
 func (o *Open) Read(f *Fields) error {
 	o.Container, o.Hostname, o.FrameMax = f.Text(), f.Text(), f.uintOr(math.MaxUint32)
 	o.ChannelMax, o.IdleTimeout = uint16(f.uintOr(math.MaxUint16)), f.uintOr(0)
@@ -24,6 +25,7 @@ func (o *Open) Read(f *Fields) error {
 	return f.Err()
 }
 
+// Append appends the frame.
 func (o *Open) Append(b []byte, channel uint16) []byte {
 	return Append(b, channel, KindOpen, o.Container, orNull(o.Hostname), o.FrameMax, o.ChannelMax, orNull(o.IdleTimeout),
 		nil, nil, o.Offered, o.Desired, o.Properties)
@@ -35,11 +37,13 @@ type Begin struct {
 	NextOutgoingID, IncomingWindow, OutgoingWindow, HandleMax uint32
 }
 
+// Read reads the fields of a frame.
 func (s *Begin) Read(f *Fields) error {
 	*s = Begin{f.optional(), f.Uint(), f.Uint(), f.Uint(), f.uintOr(math.MaxUint32)}
 	return f.Err()
 }
 
+// Append appends the frame.
 func (s *Begin) Append(b []byte, channel uint16) []byte {
 	var remote any
 	if s.RemoteChannel.Set {
@@ -69,6 +73,7 @@ type Attach struct {
 	Properties               amqp10.Encoded
 }
 
+// Read reads the fields of a frame.
 func (a *Attach) Read(f *Fields) error {
 	a.Name, a.Handle, a.Receiver = f.Text(), f.Uint(), f.Bool()
 	a.SenderMode, a.ReceiverMode = uint8(f.uintOr(SendMixed)), uint8(f.uintOr(0))
@@ -80,6 +85,7 @@ func (a *Attach) Read(f *Fields) error {
 	return f.Err()
 }
 
+// Append appends the frame.
 func (a *Attach) Append(b []byte, channel uint16) []byte {
 	count := amqp10.Encoded(Optional{a.DeliveryCount, !a.Receiver}.append(nil))
 	return Append(b, channel, KindAttach, a.Name, a.Handle, a.Receiver, a.SenderMode, a.ReceiverMode, a.Source, a.Target,
@@ -141,11 +147,13 @@ type Detach struct {
 	Error  *Error
 }
 
+// Read reads the fields of a frame.
 func (d *Detach) Read(f *Fields) error {
 	*d = Detach{f.Uint(), f.Bool(), f.Cause()}
 	return f.Err()
 }
 
+// Append appends the frame.
 func (d *Detach) Append(b []byte, channel uint16) []byte {
 	return Append(b, channel, KindDetach, d.Handle, d.Closed, d.Error.Encode())
 }

@@ -2,6 +2,7 @@ package frame
 
 import (
 	"math"
+	"unicode/utf8"
 
 	"amqpd/internal/amqp10"
 )
@@ -114,6 +115,7 @@ func (f *Fields) Bool() bool {
 func (f *Fields) Text() string {
 	v := f.Value()
 	f.check(v.Absent() || v.IsText())
+	f.check(utf8.Valid(v.Data))
 	return string(v.Data)
 }
 

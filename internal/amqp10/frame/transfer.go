@@ -15,6 +15,7 @@ type Flow struct {
 	Properties                                     amqp10.Encoded // only read
 }
 
+// Read reads the fields of a frame.
 func (w *Flow) Read(f *Fields) error {
 	w.NextIncomingID, w.IncomingWindow, w.NextOutgoingID, w.OutgoingWindow = f.optional(), f.Uint(), f.Uint(), f.Uint()
 	w.Handle, w.DeliveryCount, w.Credit, w.Available = f.optional(), f.optional(), f.optional(), f.optional()
@@ -22,6 +23,7 @@ func (w *Flow) Read(f *Fields) error {
 	return f.Err()
 }
 
+// Append appends the frame.
 func (w *Flow) Append(b []byte, channel uint16) []byte {
 	b, at := begin(b, channel, KindFlow)
 	numbers := [...]Optional{
@@ -54,6 +56,7 @@ type Transfer struct {
 // TransferOverhead is the most bytes that a transfer without a state adds to its payload.
 const TransferOverhead = 48
 
+// Read reads the fields of a frame.
 func (t *Transfer) Read(f *Fields) error {
 	t.Handle, t.ID = f.Uint(), f.optional()
 	f.skip(1) // the tag
@@ -100,12 +103,14 @@ var (
 	Released = Encode(KindReleased)
 )
 
+// Read reads the fields of a frame.
 func (d *Disposition) Read(f *Fields) error {
 	d.Receiver, d.First = f.Bool(), f.Uint()
 	d.Last, d.Settled, d.State = f.uintOr(d.First), f.Bool(), f.Encoded()
 	return f.Err()
 }
 
+// Append appends the frame.
 func (d *Disposition) Append(b []byte, channel uint16) []byte {
 	b, at := begin(b, channel, KindDisposition)
 	b = amqp10.AppendUint(amqp10.AppendUint(amqp10.AppendBool(b, d.Receiver), d.First), d.Last)
