@@ -184,7 +184,7 @@ func wantTexts(t *testing.T, c *Config, err error, wanted string) {
 
 func TestLoadConfig_RestrictionsThatAreObeyed(t *testing.T) {
 	for _, test := range []struct{ file, text, want string }{
-		{"r.conf", "ssl_options.cacertfile = ca\nssl_options.verify = verify_peer", "tls-verify-peer=true auth-mechanisms=PLAIN,AMQPLAIN"},
+		{"r.conf", "ssl_options.cacertfile = ca\nssl_options.verify = verify_peer", "tls-verify-peer=true auth-mechanisms=PLAIN,AMQPLAIN,ANONYMOUS"},
 		{"r.conf", "ssl_options.cacertfile = ca\nssl_options.verify = verify_peer\nssl_options.fail_if_no_peer_cert = false", "tls-ca=ca tls-verify-peer=false"},
 		{"r.conf", "management.ssl.versions.1 = tlsv1.3\nprometheus.ssl.versions.1 = tlsv1.2", "tls-versions= http-tls-versions=tlsv1.3 metrics-tls-versions=tlsv1.2"},
 		{"r.conf", "prometheus.tcp.listener = none\nprometheus.ssl.port = 1", "metrics-listen= metrics-tls-listen=:1"},

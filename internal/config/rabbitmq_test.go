@@ -32,7 +32,7 @@ func TestLoadConfig_RabbitMQ(t *testing.T) {
 		{"management.ssl.certfile = c\nmanagement.ssl.cacertfile = e\nmanagement.ssl.verify = verify_peer\nmanagement.ssl.fail_if_no_peer_cert = true",
 			"http-tls-cert=c http-tls-key=c http-tls-ca=e"},
 		{"auth_mechanisms.1 = EXTERNAL", "auth-mechanisms=EXTERNAL"},
-		{"auth_mechanisms.1 = PLAIN\nauth_mechanisms.2 = ANONYMOUS\nauth_mechanisms.3 = AMQPLAIN", "auth-mechanisms=PLAIN,AMQPLAIN"},
+		{"auth_mechanisms.1 = PLAIN\nauth_mechanisms.2 = ANONYMOUS\nauth_mechanisms.3 = AMQPLAIN", "auth-mechanisms=PLAIN,ANONYMOUS,AMQPLAIN"},
 		{"loopback_users.guest = false", "loopback-users=none"},
 		{"loopback_users = none", "loopback-users=none"},
 		{"loopback_users.guest = true\nloopback_users.boss = true", "loopback-users=boss,guest"},
@@ -93,13 +93,13 @@ func TestLoadConfig_NetTickTime(t *testing.T) {
 
 // A key without effect is reported with its reason, and an unknown key aborts the start.
 func TestLoadConfig_RabbitMQsOtherKeys(t *testing.T) {
-	c, err := load(t, "rabbitmq.conf", "amqp1_0.default_user = x\nauth_backends.1 = internal\nauth_backends.2 = other\n")
+	c, err := load(t, "rabbitmq.conf", "amqp1_0.protocol_strict_mode = true\nauth_backends.1 = internal\nauth_backends.2 = other\n")
 	var log strings.Builder
 	rabbitconf.LogUnused(slog.New(slog.NewTextHandler(&log, nil)), append(c.Unused, c.Unused...))
 	if strings.Count(log.String(), "\n") != 2 || !strings.Contains(log.String(), `keys="auth_backends.2 auth_backends.2"`) {
 		t.Errorf("want one line for each reason:\n%s", &log)
 	}
-	if err != nil || len(c.Unused) != 2 || c.Unused[0].Why != "amqpd does not support this protocol" || !strings.HasSuffix(c.Unused[1].Place, "rabbitmq.conf:3") {
+	if err != nil || len(c.Unused) != 2 || c.Unused[0].Why != "amqpd speaks AMQP 1.0 as RabbitMQ 4 does" || !strings.HasSuffix(c.Unused[1].Place, "rabbitmq.conf:3") {
 		t.Errorf("%+v, %v", c, err)
 	}
 	c, err = load(t, "rabbitmq.conf", "cluster_partition_handling = pause_if_all_down")
@@ -115,7 +115,7 @@ func TestLoadConfig_RabbitMQsOtherKeys(t *testing.T) {
 		"listener.tcp.default = 5672":          "rabbitmq.conf:1: neither RabbitMQ nor amqpd has a key listener.tcp.default; did you mean listeners.tcp.default?",
 		"\nvm_memory_highwatermark.relative=1": "did you mean vm_memory_high_watermark.relative?",
 		"auth_mechanisms.1 = PLANE":            "names PLANE, which is not one of PLAIN, AMQPLAIN, EXTERNAL",
-		"auth_mechanisms.1 = ANONYMOUS":        "names no supported mechanism",
+		"auth_mechanisms.1 = RABBIT-CR-DEMO":   "names no supported mechanism",
 		"heartbeat = soon":                     `rabbitmq.conf:1: "soon" is not a whole number`,
 		"default_pass = encrypted:uL+A4nxX":    "is encrypted by RabbitMQ",
 		"heartbeat: 12":                        "rabbitmq.conf: line 1, column 1: expected key = value",

@@ -34,15 +34,14 @@ func (p *published) trim() {
 	}
 }
 
-// countFrame counts a transfer frame, renews the window and the credit, and reports whether the link had credit. A
-// message counts with its last frame.
-func (l *inLink) countFrame(last bool) (credited bool) {
+// countFrame counts a transfer frame, and renews the window and the credit. A message counts with its last frame. A client
+// that exceeds its credit, as the shovels of RabbitMQ 3 do, is held back like one of 0-9-1.
+func (l *inLink) countFrame(last bool) {
 	s := l.s
 	s.c.mu.Lock()
 	s.nextIncoming++
-	credited = l.credit > 0
-	if credited && last {
-		l.credit--
+	if last {
+		l.credit -= min(l.credit, 1)
 		l.count++
 	}
 	credit, window := l.needsCredit(), s.nextIncoming-s.announcedAt >= incomingWindow/2
@@ -52,7 +51,6 @@ func (l *inLink) countFrame(last bool) (credited bool) {
 	} else if window {
 		s.emit(s.appendFlow)
 	}
-	return credited
 }
 
 // needsCredit REQUIRES conn.mu.

@@ -41,6 +41,9 @@ func (r *request) describe(n counts) amqp10.Map {
 	if strings.HasPrefix(n.queue, replyPrefix) {
 		q = protocol.QueueDefinition{Type: "rabbit_volatile_queue", AutoDelete: true, Exclusive: true}
 	}
+	if q.Exclusive && q.Leader != "" { // RabbitMQ's clients expect what they have asked for, although it has no effect
+		q.Durable = r.flag("durable", true)
+	}
 	if q.Replicas == nil { // some clients cannot read an empty array
 		node, _ := r.c.links.Node()
 		q.Replicas = []string{node}

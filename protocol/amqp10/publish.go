@@ -32,11 +32,10 @@ func (s *session) transfer(f *frame.Frame) error {
 		return s.fail(frame.Errorf(frame.IllegalState, "a transfer on link %d, which receives", t.Handle))
 	}
 	first, most := l.partial == nil, int(s.c.settings.MaxMessageSize)
-	switch credited := l.countFrame(!t.More || t.Aborted); {
+	l.countFrame(!t.More || t.Aborted)
+	switch {
 	case l.detached:
 		return nil
-	case !credited:
-		return l.fail(frame.Errorf(frame.CreditExceeded, "a transfer without credit"))
 	case t.Resume:
 		return l.fail(frame.Errorf(frame.NotImplemented, "deliveries cannot be resumed"))
 	case first && !t.ID.Set, !first && t.ID.Set && t.ID.N != l.current.id:
