@@ -42,16 +42,17 @@ type batch struct {
 	readsDisk bool // see withDisk
 
 	// The collected publishes, until reset.
-	msgs     []batchMessage
-	touched  []queueChain
-	links    []chainLink
-	index    map[*localQueue]int32 // position in touched, for queues beyond touchedScan
-	bytes    int
-	admitted int            // bytes for which the store awaits endAdmission
-	blocks   []*block.Block // hold large bodies; see blockOf
-	tally    tally
-	feed     tapFeed
-	use      use // toPublish or toForward, for the queues' barriers
+	msgs      []batchMessage
+	nextChain int // a guess at the next index in touched, since a fan-out meets its queues in the same order
+	touched   []queueChain
+	links     []chainLink
+	index     map[*localQueue]int32 // position in touched, for queues beyond touchedScan
+	bytes     int
+	admitted  int            // bytes for which the store awaits endAdmission
+	blocks    []*block.Block // hold large bodies; see blockOf
+	tally     tally
+	feed      tapFeed
+	use       use // toPublish or toForward, for the queues' barriers
 
 	diskFull bool         // read once for the dead letters being offered, so that they keep their order
 	noRoute  missingRoute // among those
@@ -186,7 +187,12 @@ func (t *batch) queueOf(msg int32) *queueRef {
 func (t *batch) link(q *localQueue, i int32, stamp uint64) {
 	n := int32(len(t.links))
 	t.links = append(t.links, chainLink{msg: i, next: -1, stamp: stamp})
-	if k := t.find(q); k >= 0 {
+	k := t.nextChain
+	if k >= len(t.touched) || t.touched[k].q != q {
+		k = t.find(q)
+	}
+	if k >= 0 {
+		t.nextChain = k + 1
 		t.links[t.touched[k].last].next = n
 		t.touched[k].last = n
 		return

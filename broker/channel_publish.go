@@ -56,11 +56,27 @@ func (ch *channel) publish(p *amqp.Publish, header, body []byte) error {
 	if c.metering.meter != nil {
 		c.chargeQuotas(1, (len(body)+diskuse.HeaderBytes(len(header))+storedOverhead)*max(len(r.queues), 1))
 	}
-	m := batchMessage{
-		ch: ch, env: p.Envelope, header: header, body: body, ttl: tr.ttl, priority: tr.priority,
-		mandatory: p.Mandatory, persistent: tr.persistent, taps: r.taps,
+	if !r.plain || len(r.queues) == 0 || tr.headers != nil || tr.replyTo || ch.tx != nil || c.vhost.traced.Load() {
+		return ch.publishSpecial(r, p, header, body, tr)
 	}
-	queues := r.queues
+	t := c.batch
+	t.msgs = append(t.msgs, batchMessage{}) // filled in place, because copying a fresh struct stalls the processor
+	t.msgs[len(t.msgs)-1].fill(ch, r, p, header, body, tr)
+	c.countPublish(r, r.queues)
+	ch.addressLast(r, r.queues, nil)
+	return nil
+}
+
+func (m *batchMessage) fill(ch *channel, r *route, p *amqp.Publish, header, body []byte, tr *traits) {
+	m.ch, m.env, m.header, m.body, m.taps = ch, p.Envelope, header, body, r.taps
+	m.ttl, m.priority, m.mandatory, m.persistent = tr.ttl, tr.priority, p.Mandatory, tr.persistent
+}
+
+// publishSpecial is the rest of publish for a message that does not simply go to the queues of its route.
+func (ch *channel) publishSpecial(r *route, p *amqp.Publish, header, body []byte, tr *traits) (err error) {
+	var m batchMessage
+	m.fill(ch, r, p, header, body, tr)
+	c, queues := ch.c, r.queues
 	if tr.replyTo {
 		if m.header, err = ch.replyAddress(header); err != nil {
 			return err
@@ -98,20 +114,27 @@ func (ch *channel) publish(p *amqp.Publish, header, body []byte) error {
 		ch.updateView()
 		return nil
 	}
+	c.batch.msgs = append(c.batch.msgs, m)
+	ch.addressLast(r, queues, stamps)
+	return nil
+}
+
+// addressLast gives the batch's last message its confirm tag and its queues.
+func (ch *channel) addressLast(r *route, queues []*queueRef, stamps []uint64) {
+	t := ch.c.batch
+	m := &t.msgs[len(t.msgs)-1]
 	if ch.confirms.selected {
 		ch.confirms.published++
 		m.tag = ch.confirms.published
 	}
-	t := c.batch
-	if len(body) >= block.Large {
-		t.borrow(c.in.BlockOf(body))
+	if len(m.body) >= block.Large {
+		t.borrow(ch.c.in.BlockOf(m.body))
 	}
 	t.countRouted(r.into, len(queues))
-	t.addStamped(&m, queues, stamps)
+	t.address(queues, stamps)
 	if t.full() {
 		t.flush()
 	}
-	return nil
 }
 
 // outOfSequence reports whether a message that a link brings has been in a stream, or is a dead letter. Its number

@@ -133,8 +133,9 @@ func (o *Output) SetTail(c []byte) {
 	k := len(o.waiting.chunks) - 1
 	grown := len(c) - len(o.waiting.chunks[k])
 	o.waiting.chunks[k] = c
-	o.size.Add(int64(grown))
-	o.budget.count(o)
+	if o.size.Add(int64(grown))-o.counted.Load() >= BudgetStep { // saves a call for most messages
+		o.budget.count(o)
+	}
 }
 
 // Append adds the frames that f encodes, which should take at most n bytes.
