@@ -77,6 +77,9 @@ func (l *Leader) advanceHorizon(now int64, gets int, fx *Effects) {
 	if l.horizon != before {
 		l.pace.measure(now, head)
 	}
+	if awaited := l.core.Awaited(); awaited != 0 {
+		l.extendHorizon(now, awaited, 0, fx)
+	}
 }
 
 // pace estimates the rate of a queue's deliveries from the advances of its horizon.
@@ -106,7 +109,7 @@ func (l *Leader) Known(seq uint64) bool { return l.awaited() == 0 || l.floor().H
 
 // blocked reports whether a delivery, or a move to another queue, is waiting for the horizon.
 func (l *Leader) blocked() bool {
-	return l.core.Held() || l.departed > 0 && !l.Known(l.departed-1)
+	return l.core.Held() || l.core.Awaited() != 0 || l.departed > 0 && !l.Known(l.departed-1)
 }
 
 // announce sets a new horizon and schedules it to be logged and sent to the mirrors.

@@ -26,14 +26,20 @@ type Consumer struct {
 	// Credit is nil if the consumer needs none. Otherwise there is no default for Prefetch, and the broker may change
 	// the Flow; see CreditChanged.
 	Credit *Credit
+	Filter Filter // nil means all messages
+	// Browses means that the consumer, which must be NoAck, gets a copy of each ready message, with a Seq of 0. It
+	// does not count as one of the queue's consumers.
+	Browses bool
 
 	state      consumerState
 	asking     bool // it is in the list Queue.asking
 	nextAsking *Consumer
+	view       *view     // or nil
+	turn       uint64    // orders the consumers by their last delivery, in a queue with views
 	limit      int       // effective prefetch limit; 0 means unlimited
 	unacked    int       // unsettled deliveries; still counted after Cancel
 	group      *group    // its priority group; nil if unsubscribed, on standby or yielding
-	prev, next *Consumer // list links while waiting or gated
+	prev, next *Consumer // list links while waiting, gated or idle
 }
 
 // consumerState is the scheduling state of a consumer.
@@ -44,6 +50,7 @@ const (
 	waiting                    // in its group's waiting list, served round-robin
 	full                       // at its prefetch limit, or without credit
 	gated                      // blocked by its gate until Wake or Dispatch
+	idle                       // its view has no message for it
 	standby                    // another consumer is the single active consumer, or the queue is suspended
 	yielding                   // the single active consumer, which is replaced once it has settled all
 )
@@ -62,15 +69,20 @@ func (c *Consumer) HasRoom() bool { return c.state == waiting }
 func (c *Consumer) Active() bool { return c.state != unsubscribed && c.state != standby }
 
 // Subscribe adds a consumer and starts delivering to it. The broker must send consume-ok before it
-// performs the effects. The error is ErrExclusive (amqp-behaviour §5.4) or ErrDeleted.
+// performs the effects. The error is ErrExclusive (amqp-behaviour §5.4), ErrTooManyViews or ErrDeleted.
 func (q *Queue) Subscribe(now int64, c *Consumer, fx *Effects) error {
 	switch {
 	case q.deleted:
 		return ErrDeleted
 	case c.state != unsubscribed:
 		panic("BUG: queue: a consumer is subscribed twice")
+	case c.Browses:
+		return q.subscribeBrowser(now, c, fx)
 	case q.kind.exclusive && (q.exclusive != nil || c.Exclusive && (q.singleActive || len(q.consumers) > 0)):
 		return ErrExclusive
+	}
+	if err := q.openView(c); err != nil {
+		return err
 	}
 	if c.Exclusive && q.kind.exclusive {
 		q.exclusive = c

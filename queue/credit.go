@@ -93,12 +93,18 @@ func (q *Queue) Reports(send func(*Consumer, Report)) {
 
 // hasMoreFor reports whether a message may be delivered to c without another publish or settlement.
 func (q *Queue) hasMoreFor(c *Consumer) bool {
-	return c.group != nil && !q.Paused() && q.ring.ready > 0
+	return c.group != nil && !q.Paused() && (q.nextFor(c) != 0 || c.view != nil && !c.view.complete())
 }
 
-func (q *Queue) availableTo(c *Consumer) int {
-	if c.group == nil {
-		return 0
+func (q *Queue) availableTo(c *Consumer) (n int) {
+	switch {
+	case c.group == nil:
+	case c.view == nil:
+		n = q.Ready()
+	default:
+		for _, m := range c.view.levels {
+			n += m.count(&q.ring, c.Browses)
+		}
 	}
-	return q.Ready()
+	return n
 }

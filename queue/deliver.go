@@ -28,6 +28,10 @@ func (q *Queue) dispatch(now int64, fx *Effects) { q.dispatchAsOf(now, now, fx) 
 // dispatchAsOf is dispatch for which only the messages count as expired that were at the time asOf.
 func (q *Queue) dispatchAsOf(now, asOf int64, fx *Effects) {
 	q.enter(now, fx)
+	if q.ring.views != nil {
+		q.dispatchViews(now, asOf, fx)
+		return
+	}
 	left := maxExpireBatch
 	for q.ring.ready > 0 && q.rotation.front() != nil && left > 0 {
 		level := q.headLevel()
@@ -138,7 +142,7 @@ func (q *Queue) handOver(now int64, c *Consumer, m *Message, fx *Effects) {
 // the message, so the broker may write it straight from the read buffer. If PassThrough returns nil,
 // the caller must use Publish. It is not for messages with a due time, a group or a key.
 func (q *Queue) PassThrough(now int64, size uint32) *Consumer {
-	if q.ring.ready != 0 || q.rules.limited && q.refuses(size) {
+	if q.ring.ready != 0 || q.ring.views != nil || q.rules.limited && q.refuses(size) {
 		return nil
 	}
 	for {

@@ -43,6 +43,11 @@
 // and a group is delivered one message at a time. tables.go has the overview. A queue that uses none of this
 // has no tables, and pays a comparison per operation. In the queue of a delayed exchange all messages wait (delay.go).
 //
+// # Credit, filters and browsers
+//
+// A consumer may have a limit on its number of deliveries (credit.go). One with a filter, or one that only browses,
+// reads through a view (view.go). A queue without views pays a few comparisons per message.
+//
 // # Replicas
 //
 // A queue may have replicas on other nodes, each a separate Queue. The leader works as described

@@ -117,6 +117,9 @@ func (q *Queue) Deadline() int64 {
 	if q.Stalled() {
 		return due
 	}
+	if q.ring.views != nil && q.ring.views.dispatchDue {
+		return 1
+	}
 	if q.tables != nil {
 		due = sooner(due, q.tablesDeadline())
 	}

@@ -20,9 +20,9 @@ func (f *fifo) push(seq uint64) {
 		f.buf[n-1].set |= bit
 		return
 	}
-	if len(f.buf) == cap(f.buf) && f.head > len(f.buf)/4 {
-		n := copy(f.buf, f.buf[f.head:])
-		f.buf, f.head = f.buf[:n], 0
+	if len(f.buf) == cap(f.buf) { // views take from the middle, where they leave empty bitmaps
+		n := copy(f.buf, slices.DeleteFunc(f.buf[f.head:], func(s slotSet) bool { return s.set == 0 }))
+		f.buf, f.head = slices.Grow(f.buf[:n], n/3), 0
 	}
 	f.buf = append(f.buf, slotSet{num, bit})
 }

@@ -66,15 +66,15 @@ func (q *Queue) Halt(l Leaving, fx *Effects) {
 
 // removeConsumers unsubscribes cs and, if necessary, activates the next single active consumer.
 func (q *Queue) removeConsumers(now int64, cs []*Consumer) {
-	gone := 0
+	gone := false
 	for _, c := range cs {
 		if c.state != unsubscribed {
 			q.unsubscribe(c)
-			gone++
+			gone = gone || !c.Browses
 		}
 	}
 	switch {
-	case gone == 0:
+	case !gone:
 		return
 	case len(cs) == 1: // fast path for many consumers that each have their own connection
 		i := slices.Index(q.consumers, cs[0])
@@ -102,7 +102,19 @@ func (q *Queue) unsubscribe(c *Consumer) {
 	if c.group != nil {
 		q.rotation.quit(c)
 	}
+	if c.view != nil {
+		q.closeView(c)
+	}
 	c.state = unsubscribed
+}
+
+// cancelAll unsubscribes all consumers and browsers, and lists them in fx.Cancelled.
+func (q *Queue) cancelAll(fx *Effects) {
+	for _, c := range q.subscribers() {
+		q.unsubscribe(c)
+		c.unacked = 0
+		fx.Cancelled = append(fx.Cancelled, c)
+	}
 }
 
 // requeueHeld makes the deliveries in l.Held ready again. If spare is set, the delivery limit is not

@@ -98,11 +98,9 @@ func (q *Queue) claimInGroup(seq uint64) {
 	if t.claims[group] = append(t.claims[group], seq); !q.ring.isReady(m.head) {
 		return
 	}
-	c, emptied := q.ring.chunkOf(m.head), 0
-	if q.ring.touch(c); q.ring.withhold(c, 1<<(m.head&slotMask)) {
-		emptied++
-	}
-	q.ring.reorder(emptied)
+	c := q.ring.chunkOf(m.head)
+	q.ring.touch(c)
+	q.ring.takeAny(c, m.head&slotMask)
 	q.ring.mark(m.head, markBlocked)
 }
 

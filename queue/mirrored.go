@@ -127,11 +127,7 @@ func (q *Queue) Departed() uint64 { return q.departed }
 // messages and any pending dead-lettered messages become ready at their original positions. They are
 // not marked as redelivered, since a follower does not deliver.
 func (q *Queue) Follow(fx *Effects) {
-	for _, c := range q.consumers {
-		q.unsubscribe(c)
-		c.unacked = 0
-	}
-	fx.Cancelled = append(fx.Cancelled, q.consumers...)
+	q.cancelAll(fx)
 	q.consumers, q.exclusive, q.active, q.limitsDue, q.suspended = nil, nil, nil, false, false
 	q.turn, q.source, q.stall, q.asking = 0, nil, stall{}, nil
 	if q.tables != nil {

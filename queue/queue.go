@@ -209,6 +209,9 @@ type Message struct {
 	Due   int64     // Unix ms before which it is not delivered; 0 means none
 	Group uint64    // hash of its group; 0 means none
 	Key   store.Key // hash of its key or ID; the zero value means none
+
+	// Header is the content header, which a queue needs if a consumer has a Filter. The pointer keeps Message comparable.
+	Header *[]byte
 }
 
 // Outcome is the result of Publish. It also determines who owns the message's reference.
@@ -248,6 +251,9 @@ func (q *Queue) Offer(now int64, m *Message, fx *Effects) Outcome {
 	if q.delaysAll {
 		return q.offerDelayed(now, m, fx)
 	}
+	if q.ring.views != nil {
+		q.ring.views.test(*m.Header, now)
+	}
 	if m.detailed() {
 		return q.offerDetailed(now, m, fx)
 	}
@@ -258,9 +264,11 @@ func (q *Queue) Offer(now int64, m *Message, fx *Effects) Outcome {
 		return q.refuse(m, fx)
 	}
 	q.counts.Published++
-	// The ceiling does not apply, since no follower has the message yet. But one may have the original of a
-	// resent message from an earlier leader, and must first learn to flag it.
-	if q.ring.ready == 0 && (!m.Redelivered || q.ceiling >= q.firstLed) && !q.overdue(now, m) {
+	if q.ring.views != nil {
+		q.offerToViews(now, m, q.mayHandOver(now, m), fx)
+		return Accepted
+	}
+	if q.ring.ready == 0 && q.mayHandOver(now, m) {
 		if c := q.rotation.next(); c != nil {
 			q.handOver(now, c, m, fx)
 			return Accepted
@@ -268,6 +276,13 @@ func (q *Queue) Offer(now int64, m *Message, fx *Effects) Outcome {
 	}
 	q.enqueue(now, m, fx)
 	return Accepted
+}
+
+// mayHandOver reports whether a new message may go straight to a consumer.
+// The ceiling does not apply, since no follower has the message yet. But one may have the original of a
+// resent message from an earlier leader, and must first learn to flag it.
+func (q *Queue) mayHandOver(now int64, m *Message) bool {
+	return (!m.Redelivered || q.ceiling >= q.firstLed) && !q.overdue(now, m)
 }
 
 // enqueue stores a message that no consumer can take now. A message that is dropped or expires
@@ -308,6 +323,9 @@ func (q *Queue) appendEntry(now int64, m *Message, ready bool) *entry {
 	}
 	if m.Redelivered {
 		e.flags = flagRedelivered
+	}
+	if q.ring.views != nil {
+		q.ring.views.added(q, q.ring.next-1, e.level)
 	}
 	return e
 }

@@ -132,8 +132,16 @@ func (q *Queue) requeueMoved(rs []store.Range, level uint8, spare bool, fx *Effe
 	q.inOrder(fx.moving, 0, func(e *numbered) bool {
 		fx.Renumbered = append(fx.Renumbered, Renumbered{e.seq, q.ring.next})
 		q.reinsert(&e.entry, level, fx)
+		if q.ring.views != nil {
+			q.ring.views.renumbered(&q.ring, e, q.ring.next-1, level)
+		}
 		return true
 	})
+	if q.ring.views != nil {
+		for _, v := range q.ring.views.all {
+			v.sweep(q)
+		}
+	}
 	fx.moving = emptied(fx.moving)
 	return n
 }

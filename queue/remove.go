@@ -92,11 +92,7 @@ func (q *Queue) Delete(now int64, fx *Effects) int {
 		c.live, c.ready = 0, 0
 		c.free()
 	}
-	for _, c := range q.consumers {
-		q.unsubscribe(c)
-		c.unacked = 0
-	}
-	fx.Cancelled = append(fx.Cancelled, q.consumers...)
+	q.cancelAll(fx)
 	*q = Queue{
 		id: q.id, durable: q.durable, deleted: true, kind: q.kind, singleActive: q.singleActive, rules: q.rules,
 		ring: ring{next: q.ring.next}, counts: q.counts,

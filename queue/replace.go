@@ -12,7 +12,7 @@ func (q *Queue) Replaceable(seq uint64) bool {
 
 // Replace points a Replaceable message at an edited copy with the same body, and takes over a reference to that.
 // A logged entry never changes, so the message gets a new number, under which its consumer then holds it.
-func (q *Queue) Replace(now int64, seq uint64, pos store.Pos, fx *Effects) (renumbered uint64) {
+func (q *Queue) Replace(now int64, seq uint64, pos store.Pos, header []byte, fx *Effects) (renumbered uint64) {
 	q.enter(now, fx)
 	old, renumbered := *q.ring.at(seq), q.ring.next
 	e := q.ring.push(old.level, false)
@@ -21,6 +21,10 @@ func (q *Queue) Replace(now int64, seq uint64, pos store.Pos, fx *Effects) (renu
 	q.unackedBytes += int64(e.size)
 	if old.logged() || q.logAll {
 		q.log(e, renumbered, 0, fx)
+	}
+	if vs := q.ring.views; vs != nil {
+		vs.test(header, now)
+		vs.added(q, renumbered, old.level)
 	}
 	q.ring.jump(q.ring.next)
 	q.discard(q.ring.chunkOf(seq), 1<<(seq&slotMask), settled, fx)

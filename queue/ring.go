@@ -37,6 +37,7 @@ type ring struct {
 	levels  *levels      // nil if there is one level, ordered by sequence number
 	warm    *warmChunks  // nil until a chunk is unpacked
 	details *detailTable // nil until an entry has details
+	views   *views       // nil unless a consumer has one
 }
 
 // push appends an entry for the caller to fill in. It needs the level now because the level determines
@@ -79,8 +80,12 @@ func (r *ring) open(num uint64) {
 	}
 }
 
-// take makes the head of a level, which is at slot in c, unacknowledged.
+// take makes the head of a level or of a view, which is at slot in c, unacknowledged.
 func (r *ring) take(level int, c *chunk, slot uint64) {
+	if r.views != nil {
+		r.takeAny(c, slot)
+		return
+	}
 	c.ready &^= 1 << slot
 	r.ready--
 	if r.levels != nil {
@@ -122,6 +127,9 @@ func (r *ring) back(c *chunk, set uint64) {
 	}
 	c.ready |= set
 	r.ready += bits.OnesCount64(set)
+	if r.views != nil {
+		r.views.returned(c.num, set)
+	}
 }
 
 // remove deletes unacknowledged entries from the ring. The caller must call trim after its last

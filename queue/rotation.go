@@ -71,28 +71,35 @@ func (r *rotation) join(c *Consumer) {
 	c.group = r.groups[i]
 	c.group.members++
 	r.top = min(r.top, int32(i))
-	c.group.line.push(c)
-	c.state = waiting
+	c.lineUp()
 }
 
-// rejoin moves the full or gated consumer c to the end of its waiting list.
+// rejoin moves the full, gated or idle consumer c to the end of its waiting list.
 func (r *rotation) rejoin(c *Consumer) {
-	if c.state == gated {
-		r.gated.remove(c)
-	}
+	r.unlink(c)
 	if int(r.top) == len(r.groups) || c.group.priority > r.groups[r.top].priority {
 		i, _ := r.search(c.group.priority)
 		r.top = int32(i)
 	}
-	c.group.line.push(c)
-	c.state = waiting
+	c.lineUp()
 }
 
-// leave removes c from its waiting list and makes it full or gated.
+func (c *Consumer) lineUp() {
+	c.group.line.push(c)
+	c.state = waiting
+	if c.view != nil {
+		c.view.owner.inLine = true
+	}
+}
+
+// leave removes c from its waiting list and makes it full, gated or idle.
 func (r *rotation) leave(c *Consumer, to consumerState) {
 	c.group.line.remove(c)
-	if to == gated {
+	switch to {
+	case gated:
 		r.gated.push(c)
+	case idle:
+		c.view.idle.push(c)
 	}
 	c.state = to
 }
@@ -112,6 +119,8 @@ func (r *rotation) unlink(c *Consumer) {
 		c.group.line.remove(c)
 	case gated:
 		r.gated.remove(c)
+	case idle:
+		c.view.idle.remove(c)
 	}
 }
 

@@ -40,12 +40,14 @@ func (q *Queue) safe() uint64 {
 }
 
 // stopped reports whether the head of a level must wait for the ceiling, or until it is safe.
-func (q *Queue) stopped(level int) bool { return q.held(level) || q.tables != nil && q.unsafe(level) }
+func (q *Queue) stopped(level int) bool {
+	return q.held(level) || q.tables != nil && q.unsafe(q.headOf(level))
+}
 
-// unsafe reports whether the head of a level may be, or be behind, a message with a key that is not safe.
-func (q *Queue) unsafe(level int) bool {
+// unsafe reports whether entry seq may be, or be behind, a message with a key that is not safe.
+func (q *Queue) unsafe(seq uint64) bool {
 	s, safe := &q.tables.safety, q.safe()
-	return safe < s.inherited || safe < s.keyed && q.headOf(level) >= safe
+	return safe < s.inherited || safe < s.keyed && seq >= safe
 }
 
 // AwaitsDurable reports whether something waits for SetDurable.

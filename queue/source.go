@@ -31,6 +31,7 @@ const (
 	forTimer
 	forExpiry
 	forDelivery
+	forView // a delivery that need not be the head
 )
 
 // SetSource sets the queue's source, until Follow. Without one, every message counts as readable.
@@ -72,7 +73,7 @@ func (q *Queue) Loaded(now int64, fx *Effects) {
 	if was.cause == running || q.deleted {
 		return
 	}
-	if was.cause == forDelivery {
+	if was.cause == forDelivery || was.cause == forView {
 		if q.timerDue(now) { // the queue may stall again before any Tick
 			q.enter(now, fx)
 			q.runTimers(fx)
@@ -98,6 +99,10 @@ func (q *Queue) Upcoming(now int64, most int) store.Upcoming {
 		q.stall.reading = true
 		if q.stall.cause == forTimer {
 			q.upcomingTimers(now, most, yield)
+			return
+		}
+		if vs := q.ring.views; vs != nil && (q.stall.cause == forView || !q.Stalled() && vs.reading != nil) {
+			q.upcomingMatches(most, yield)
 			return
 		}
 		if q.ring.ready == 0 {

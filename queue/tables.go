@@ -137,6 +137,7 @@ func (q *Queue) offerDetailed(now int64, m *Message, fx *Effects) Outcome {
 // serveNew delivers after a message with details has arrived or become ready. As for a plain message, a free
 // consumer comes before the TTL and the length limits.
 func (q *Queue) serveNew(now int64, fx *Effects) {
+	q.wakeViews()
 	if q.ring.ready == 1 && q.rotation.front() != nil {
 		q.offerHead(now, fx)
 	}
@@ -212,6 +213,9 @@ func (q *Queue) followDepartures(fx *Effects) {
 
 // deliverable reports whether dispatch would deliver. Operations that only remove messages leave that to Tick.
 func (q *Queue) deliverable() bool {
+	if q.ring.views != nil && q.ring.views.inLine { // a consumer waits for something that ends in a dispatch
+		return false
+	}
 	return q.ring.ready > 0 && q.rotation.front() != nil && !q.Stalled() && !q.stopped(q.headLevel())
 }
 

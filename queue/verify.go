@@ -190,13 +190,13 @@ func (q *Queue) verifyAccounts() error {
 // verifyConsumers checks that each consumer is consistent with its state.
 func (q *Queue) verifyConsumers() error {
 	unacked, states := 0, [yielding + 1]int{}
-	for _, c := range q.consumers {
+	for _, c := range q.subscribers() {
 		unacked += c.unacked
 		states[c.state]++
 		switch {
 		case c.state == unsubscribed:
 			return fmt.Errorf("consumer %q is listed but unsubscribed", c.Tag)
-		case (c.state == standby) != (q.suspended || q.singleActive && c != q.active):
+		case !c.Browses && (c.state == standby) != (q.suspended || q.singleActive && c != q.active):
 			return fmt.Errorf("consumer %q: standby is %t", c.Tag, c.state == standby)
 		case (c.state == standby || c.state == yielding) != (c.group == nil):
 			return fmt.Errorf("consumer %q: group is %v", c.Tag, c.group)

@@ -123,6 +123,7 @@ const instantGrace = 1000
 
 // lastChance delivers the ready message seq, which has a TTL of 0, if a consumer has room for it.
 func (q *Queue) lastChance(seq uint64, fx *Effects) {
+	q.wakeViews()
 	if !q.ring.isReady(seq) || q.Demand(q.ring.ready) < q.ring.ready {
 		return
 	}

@@ -129,6 +129,15 @@ func (r *ring) withhold(c *chunk, set uint64) (emptiedBehind bool) {
 	return false
 }
 
+// takeAny is take for a ready entry at any position. REQUIRES: c was touched.
+func (r *ring) takeAny(c *chunk, slot uint64) {
+	emptied := 0
+	if r.withhold(c, 1<<slot) {
+		emptied++
+	}
+	r.reorder(emptied)
+}
+
 // reorder repairs the delivery order after entries were withheld. It removes the emptied chunks from
 // the behind heap and advances the head.
 func (r *ring) reorder(emptied int) {

@@ -1,0 +1,125 @@
+package queue
+
+import "amqpd/store"
+
+// The limits of one step of a scan.
+const (
+	scanEntries = 1024
+	scanBytes   = 4 << 20
+	scanTests   = 16 * scanEntries // entries times views
+)
+
+// Scan tests a queue's backlog for its views, while one of their consumers has room and no message. The broker
+// repeats three calls: NextScan, Test for each of the Entries, and Scanned. Test needs no lock.
+type Scan struct {
+	Entries []ScanEntry
+
+	owner   *views
+	steps   int
+	targets []scanTarget
+	end     uint64 // the step covers the entries below it
+	found   []scanHit
+}
+
+// ScanEntry is a message to be tested. It owns no reference.
+type ScanEntry struct {
+	Seq   uint64
+	Pos   store.Pos
+	Size  uint32
+	level uint8
+}
+
+// scanTarget is a view, with the entries that it had yet to test when the step began.
+type scanTarget struct {
+	view      *view
+	from, end uint64
+}
+
+type scanHit struct{ target, entry int32 }
+
+// StartScan returns a scan for the broker to run, or nil if none is needed or one is running.
+func (q *Queue) StartScan() *Scan {
+	vs := q.ring.views
+	if vs == nil || !vs.scanDue || vs.scanning {
+		return nil
+	}
+	vs.scanning = true
+	return &Scan{owner: vs}
+}
+
+// NextScan prepares the next step of s, or ends s and returns false. Most steps go to the view that is furthest
+// behind, which so catches up and shares the reads of others. Every fourth goes to the one in front, lest it starve.
+func (q *Queue) NextScan(s *Scan) bool {
+	vs := s.owner
+	var lead *view
+	s.steps++
+	for _, v := range vs.all {
+		if !v.complete() && v.idle.first != nil && (lead == nil || (v.cursor < lead.cursor) == (s.steps%4 != 0)) {
+			lead = v
+		}
+	}
+	if lead == nil {
+		vs.scanning, vs.scanDue = false, false
+		return false
+	}
+	s.Entries, s.targets, s.found, s.end = s.Entries[:0], s.targets[:0], s.found[:0], lead.end
+	size, most := 0, min(max(scanTests/len(vs.all), slotsPerChunk), scanEntries)
+	for e := range q.Browse(lead.cursor) {
+		if e.Seq >= lead.end || len(s.Entries) == most || size >= scanBytes {
+			s.end = min(e.Seq, lead.end)
+			break
+		}
+		s.Entries, size = append(s.Entries, ScanEntry{e.Seq, e.Pos, e.Size, e.Priority}), size+int(e.Size)
+	}
+	for _, v := range vs.all {
+		if !v.complete() && v.cursor >= lead.cursor && v.cursor < s.end {
+			s.targets = append(s.targets, scanTarget{v, v.cursor, v.end})
+		}
+	}
+	return true
+}
+
+// NeedsHeaders reports whether Test looks at the headers in this step.
+func (s *Scan) NeedsHeaders() bool {
+	for _, t := range s.targets {
+		if t.view.filter != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// Test tests Entries[i], which has the given content header. An entry that is left out matches nothing.
+func (s *Scan) Test(i int, header []byte, now int64) {
+	for k, t := range s.targets {
+		if seq := s.Entries[i].Seq; seq >= t.from && seq < t.end && t.view.passes(header, now) {
+			s.found = append(s.found, scanHit{int32(k), int32(i)})
+		}
+	}
+}
+
+// Postpone leaves Entries[i] and those behind it to a later step.
+func (s *Scan) Postpone(i int) { s.end = s.Entries[i].Seq }
+
+// Scanned takes over the results of a step, and delivers.
+func (q *Queue) Scanned(now int64, s *Scan, fx *Effects) {
+	for _, hit := range s.found {
+		if v, e := s.targets[hit.target].view, &s.Entries[hit.entry]; v.users > 0 && q.ring.isLive(e.Seq) {
+			v.add(&q.ring, e.Seq, e.level)
+		}
+	}
+	for _, t := range s.targets {
+		t.view.cursor = max(t.from, min(s.end, t.end))
+		t.view.sweep(q)
+		t.view.wake()
+	}
+	q.dispatch(now, fx)
+}
+
+// Unscanned estimates the number of messages that are yet to be tested for c's filter.
+func (q *Queue) Unscanned(c *Consumer) int {
+	if c.view == nil || c.view.complete() {
+		return 0
+	}
+	return max(q.Since(c.view.cursor)-q.Since(c.view.end), 1)
+}
