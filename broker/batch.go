@@ -512,6 +512,9 @@ func (t *batch) perform(q *localQueue) {
 		t.replicate(q)
 	}
 	t.fx.Reset()
+	if s := q.core.StartScan(); s != nil {
+		t.b.scans.Start(q, s)
+	}
 	if q.core.Asked() {
 		q.core.Reports(t.report)
 	}
@@ -522,7 +525,7 @@ func (t *batch) perform(q *localQueue) {
 	if q.core.AwaitsDurable() {
 		q.watchSync()
 	}
-	q.usage.note(t.now, q.core.Ready() > 0 && q.core.Consumers() > 0)
+	q.usage.Note(t.now, q.core.Ready() > 0 && q.core.Consumers() > 0)
 	t.b.stats.changes.touch(q)
 }
 

@@ -151,7 +151,7 @@ func (t *batch) deliver(q *localQueue, d *queue.Delivery) {
 		payload, err = q.repairedCopy(d.Seq, err)
 	}
 	if err != nil {
-		c.undo(d.Seq, q.undelivered(d, c.NoAck, err))
+		c.undo(d.Seq, !c.Browses && q.undelivered(d, c.NoAck, err))
 		return
 	}
 	if d.Stays {

@@ -23,6 +23,7 @@ import (
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/reaper"
 	"amqpd/broker/internal/retained"
+	"amqpd/broker/internal/scan"
 	"amqpd/broker/internal/tenant"
 	"amqpd/broker/internal/timer"
 	"amqpd/broker/internal/trace"
@@ -65,6 +66,7 @@ type Broker struct {
 	syncWatch   syncWatch
 	workers     workers
 	coldReads   coldReads
+	scans       *scan.Set
 
 	// Sources of internal publishes.
 	firstDelayed chan struct{} // capacity 1; see wakeDelayWatcher
@@ -191,6 +193,7 @@ func Open(o Options) (*Broker, error) {
 		err = fmt.Errorf("read retained messages and sessions in %s: %w", o.DataDir, err)
 		return nil, errors.Join(err, b.streams.set.Load().Close(), b.store.Close())
 	}
+	b.scans = scan.NewSet(b.store, b.clock)
 	b.backups = backup.New(b.node, backupHost{b}, b.store, b.table)
 	b.logSetAside()
 	b.openAges(stopped)
@@ -325,6 +328,7 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.workers.consumed.Stop()
 	b.workers.abandoned.Stop()
 	b.syncWatch.worker.Stop()
+	b.scans.Stop()
 	b.coldReads.stop()
 	b.timers.Stop()
 	b.workers.coldLetters.Stop()

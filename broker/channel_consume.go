@@ -125,16 +125,9 @@ func (r *queueRef) limitApplies(m *amqp.BasicConsume) bool {
 func (ch *channel) newConsumer(q *localQueue, m *amqp.BasicConsume, prefetch uint16) *consumer {
 	k := &consumer{ch: ch, arguments: m.Arguments, typical: typicalMessage}
 	k.source = *ch.newSource(q, k, q.limitApplies(m))
-	k.Consumer = queue.Consumer{
-		Tag: m.ConsumerTag, NoAck: m.NoAck, Exclusive: m.Exclusive,
-		Prefetch: int(prefetch), Gate: k, Owner: k, Since: time.Now().UnixMicro(), Credit: consume.Credit(m.Arguments),
-	}
-	if v, ok := m.Arguments.Get("x-priority"); ok {
-		k.Priority, _ = v.Int()
-	}
-	if consume.IsLink(m.Arguments) {
-		k.Prefetch = 0
-	} else if q.kind == policy.Quorum && k.Prefetch == 0 && k.Credit == nil {
+	k.Consumer = consume.New(m, int(prefetch))
+	k.Gate, k.Owner, k.Since = k, k, time.Now().UnixMicro()
+	if q.kind == policy.Quorum && k.Prefetch == 0 && k.Credit == nil {
 		k.Prefetch = quorumPrefetch
 	}
 	if ch.consumers == nil {
@@ -155,7 +148,7 @@ func (ch *channel) newConsumer(q *localQueue, m *amqp.BasicConsume, prefetch uin
 // subscribe adds a consumer to a local queue. consume-ok is written under the queue's lock, so it
 // precedes the first delivery.
 func (ch *channel) subscribe(q *localQueue, m *amqp.BasicConsume, prefetch uint16) error {
-	if sent := q.markConsumed(); sent != nil {
+	if sent := q.markConsumed(m); sent != nil {
 		select {
 		case <-sent:
 		case <-time.After(consumedWait):
@@ -172,6 +165,9 @@ func (ch *channel) subscribe(q *localQueue, m *amqp.BasicConsume, prefetch uint1
 		return nil
 	}
 	ch.unlist(k)
+	if errors.Is(err, queue.ErrTooManyViews) {
+		return amqp.PreconditionFailed(amqp.MethodBasicConsume, "%s has %d selectors and browsers already", q.resource(), queue.MaxViews)
+	}
 	if errors.Is(err, queue.ErrExclusive) {
 		return amqp.AccessRefused(amqp.MethodBasicConsume, "%s in exclusive use", q.resource())
 	}

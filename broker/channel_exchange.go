@@ -87,7 +87,7 @@ func (ch *channel) newExchange(x exchange.Exchange) error {
 		// Some node would route nothing through it. After this error a downstream declares a fanout.
 		return c.b.typeError(exchange.UnknownType(exchange.FederationUpstream))
 	}
-	if e := c.b.localRandomRefusal(x); e != nil {
+	if e := c.b.typeRefusal(x); e != nil {
 		return e
 	}
 	if e := c.b.exchangeCap(c.vhost.name, x.Name); e != nil {
@@ -112,11 +112,13 @@ func (b *Broker) typeError(err error) error {
 	return amqp.PreconditionFailed(amqp.MethodExchangeDeclare, "%s", e.Text)
 }
 
-// localRandomRefusal returns the error for a new exchange that routes as x-local-random, if that type
+// typeRefusal returns the error for a new exchange if the type that it routes as
 // is disabled or some node would route nothing through it.
-func (b *Broker) localRandomRefusal(x exchange.Exchange) *amqp.Error {
+func (b *Broker) typeRefusal(x exchange.Exchange) *amqp.Error {
 	const id = amqp.MethodExchangeDeclare
 	switch t, _ := x.RoutesAs(); {
+	case t.Name == exchange.JMSTopic && !b.node.Allows(peer.FeatureAMQP10):
+		return amqp.PreconditionFailed(id, "x-jms-topic exchanges need all nodes of the cluster to be upgraded")
 	case t.Name != exchange.LocalRandom:
 	case b.options.Load().NoLocalRandom:
 		return amqp.PreconditionFailed(id, "x-local-random exchange is disabled by configuration")

@@ -307,7 +307,7 @@ func (q *localQueue) leave(t *batch, part *leaving) (last bool) {
 	l.Held, l.Unsent = seqrange.Merge(l.Held), seqrange.Merge(l.Unsent)
 	q.core.Leave(t.now, l, &t.fx)
 	t.perform(q)
-	return q.autoDelete && len(part.consumers) > 0 && q.core.Consumers() == 0
+	return q.autoDelete && q.core.Consumers() == 0 && slices.ContainsFunc(part.consumers, func(k *consumer) bool { return !k.Browses })
 }
 
 // heldAtStop collects the deliveries that clients held when the node began to stop.

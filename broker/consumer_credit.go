@@ -183,7 +183,7 @@ func (q *localQueue) annotate(t *batch, seq uint64, annotations amqp.Table) uint
 	q.lockFor(toPublish)
 	defer q.mu.Unlock()
 	if changed && !q.gone && q.core.Replaceable(seq) {
-		seq = q.core.Replace(t.now, seq, t.log.PutDurable(env, header, body), &t.fx)
+		seq = q.core.Replace(t.now, seq, t.log.PutDurable(env, header, body), header, &t.fx)
 		t.perform(q)
 	}
 	return seq

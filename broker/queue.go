@@ -11,6 +11,7 @@ import (
 	"amqpd/broker/internal/diskuse"
 	"amqpd/broker/internal/handling"
 	"amqpd/broker/internal/match"
+	"amqpd/broker/internal/pace"
 	"amqpd/broker/internal/timer"
 	"amqpd/broker/internal/wire"
 	"amqpd/cluster/meta"
@@ -166,7 +167,7 @@ type localQueue struct {
 	receipts *mirror.Receipts // guarded by mu: the forwarded messages that it has accepted, or nil
 
 	appliedPolicies appliedPolicies // guarded by mu
-	usage           usage           // guarded by mu
+	usage           pace.Usage      // guarded by mu
 	arrivals        age.Handle      // guarded by mu
 
 	change      changeLink
@@ -183,7 +184,7 @@ type localQueue struct {
 func newLocalQueue(r *queueRef, core *queue.Queue) *localQueue {
 	b := r.vhost.b
 	s, policies := r.settings()
-	q := &localQueue{queueRef: r, b: b, core: core, usage: usage{active: b.clock()}}
+	q := &localQueue{queueRef: r, b: b, core: core, usage: pace.Usage{Active: b.clock()}}
 	core.SetSource(q)
 	q.keep(&s, policies)
 	q.timer, q.leaderTimer = timer.New(q.tick), timer.New(q.tickLeader)
@@ -302,6 +303,7 @@ func (q *localQueue) offer(t *batch, m *batchMessage, as *queue.Message) {
 		as.Pos = t.transientCopy(m)
 	}
 	as.Waited = m.waited
+	q.core.Examine(t.now, m.header)
 	logged := len(t.fx.Persist)
 	outcome := q.core.Offer(t.now, as, &t.fx)
 	if t.fx.Trace {
@@ -609,53 +611,4 @@ func (q *localQueue) tick(t *batch) {
 		q.b.throttleMoves()
 	}
 	t.publishDeadLetters()
-}
-
-// usage tracks when a queue was last active and how long messages waited although it had consumers. It
-// is updated once per operation.
-type usage struct {
-	active  int64 // unix ms of the last operation, or of the queue's start
-	waited  int64 // total ms with both ready messages and consumers, up to since
-	since   int64 // unix ms
-	waiting bool  // that has been the case from since until now
-
-	// The current measuring window began at from, when waited was before.
-	from, before int64
-	last         float64 // capacity in the previous window
-}
-
-// usageWindow is the shortest window over which capacity is measured, in milliseconds.
-const usageWindow = 5000
-
-// note records an operation that ended at now. waiting means that it left ready messages although
-// there are consumers.
-func (u *usage) note(now int64, waiting bool) {
-	u.settle(now)
-	u.active, u.waiting = now, waiting
-}
-
-// settle advances waited to now.
-func (u *usage) settle(now int64) {
-	if u.waiting {
-		u.waited += max(now-u.since, 0)
-	}
-	u.since = now
-}
-
-// capacity returns the share of the last window in which a new message could have been delivered
-// immediately. It starts a new window if the current one is long enough.
-func (u *usage) capacity(now int64) float64 {
-	u.settle(now)
-	if u.from == 0 {
-		u.from, u.before, u.last = now, u.waited, 1
-		if u.waiting {
-			u.last = 0
-		}
-		return u.last
-	}
-	if span := now - u.from; span >= usageWindow {
-		u.last = 1 - min(float64(u.waited-u.before)/float64(span), 1)
-		u.from, u.before = now, u.waited
-	}
-	return u.last
 }

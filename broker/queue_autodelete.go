@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"amqpd/amqp"
+	"amqpd/broker/internal/consume"
 	"amqpd/broker/internal/peer"
 )
 
@@ -85,8 +87,8 @@ func (q *localQueue) isGone() bool {
 
 // markConsumed records that q gets a consumer. For the first one of an auto-delete queue it returns the
 // result of shareConsumed, and otherwise nil.
-func (q *localQueue) markConsumed() (sent <-chan struct{}) {
-	if q.consumed.Swap(true) || !q.autoDelete {
+func (q *localQueue) markConsumed(by *amqp.BasicConsume) (sent <-chan struct{}) {
+	if consume.Browses(by.Arguments) || q.consumed.Swap(true) || !q.autoDelete {
 		return nil
 	}
 	return q.shareConsumed()

@@ -150,3 +150,35 @@ func (q *localQueue) dropCold() {
 		close(c.filled)
 	}
 }
+
+// NextScan implements scan.Queue, as do the next two methods.
+func (q *localQueue) NextScan(s *queue.Scan) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.gone || !q.core.NextScan(s) {
+		return false
+	}
+	for _, e := range s.Entries {
+		q.b.store.Retain(e.Pos, 1)
+	}
+	return true
+}
+
+func (q *localQueue) ReadEntry(r *store.Reader, e queue.ScanEntry) ([]byte, error) {
+	return q.read(r, e.Seq, e.Pos)
+}
+
+func (q *localQueue) Scanned(s *queue.Scan) {
+	t := q.b.acquire()
+	defer q.b.release(t)
+	defer q.b.postponed.take(t)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !q.gone {
+		q.core.Scanned(t.now, s, &t.fx)
+		t.perform(q)
+	}
+}
+
+// unscanned returns ConsumerView.Unscanned. It is 0 once the queue is gone. REQUIRES mu.
+func (q *localQueue) unscanned(k *consumer) int { return q.core.Unscanned(&k.Consumer) }

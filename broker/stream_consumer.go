@@ -142,6 +142,7 @@ func (k *streamConsumer) newPart(r *streamRef, partition int, start protocol.Sta
 	p.source = source{ref: r.queueRef, part: p, subscribed: true}
 	p.filter, p.deleted, p.describe = k.filter, func() { k.drop(p) }, p.view
 	p.chunk.Form = streamread.Form{Stream: r.name, Filter: k.filter, Encoded: c.session.Load().client.Encoded, HeaderMax: c.convertedHeaderMax()}
+	p.chunk.Selector = consume.Selector(k.arguments)
 	var err error
 	if k.group == "" {
 		p.start, err = c.startOffset(r, start)

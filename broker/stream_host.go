@@ -62,7 +62,7 @@ func (q *localQueue) noteUsage(t *batch, node string, u *streamread.Usage) {
 	if delete(s.readers, node); u.Readers > 0 {
 		s.readers[node] = u.Readers
 	}
-	q.usage.note(t.now, false)
+	q.usage.Note(t.now, false)
 	t.b.stats.changes.touch(q)
 }
 

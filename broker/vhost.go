@@ -117,6 +117,7 @@ func (v *vhost) named(to []*queueRef, names []string) []*queueRef {
 // The result includes delay queues, and is valid until the batch routes again.
 func (v *vhost) route(t *batch, name string, m *batchMessage, into *exchangeCounter) ([]*queueRef, error) {
 	rm, res := &t.routing, &t.routed
+	rm.ContentHeader, rm.Now = m.header, t.now
 	for again := true; again; {
 		generation := v.router.Generation()
 		if err := v.router.Route(name, rm, res); err != nil {

@@ -443,6 +443,7 @@ type ConsumerView struct {
 
 	Rate      float64 `json:"-"` // messages per second that it settles, or gets without acknowledgement or from a stream
 	HeldSince int64   `json:"-"` // unix ms of its oldest unsettled delivery, or 0
+	Unscanned int     `json:"-"` // messages of the backlog that its selector has yet to test, roughly
 }
 
 // EachConsumer calls f for every consumer of a local queue, and every reader of a stream whose client is on
@@ -531,7 +532,7 @@ func (k *consumer) viewLocked(v *ConsumerView) {
 		Timeout: q.consumerTimeout(q.b.options.Load().ConsumerTimeout),
 	}
 	now := q.b.clock()
-	v.Rate = k.finished.Rate(now)
+	v.Rate, v.Unscanned = k.finished.Rate(now), q.unscanned(k)
 	if v.Unacked > 0 {
 		v.HeldSince = k.ch.heldSince(&k.source, now)
 	}

@@ -239,10 +239,10 @@ func (q *localQueue) view(v *QueueView) {
 		v.UndecidedAge = time.Duration(max(now-s.OldestUndecided, 1)) * time.Millisecond
 	}
 	if v.Consumers > 0 {
-		v.Capacity = q.usage.capacity(now)
+		v.Capacity = q.usage.Capacity(now)
 	}
-	v.LastActive = time.UnixMilli(q.usage.active)
-	if now-q.usage.active >= idleAfter.Milliseconds() {
+	v.LastActive = time.UnixMilli(q.usage.Active)
+	if now-q.usage.Active >= idleAfter.Milliseconds() {
 		v.State = "idle"
 	}
 	if q.leader != nil {

@@ -13,7 +13,6 @@ import (
 
 // unsupportedPlugins maps the RabbitMQ plugins that amqpd lacks to the consequence.
 var unsupportedPlugins = map[string]string{
-	"rabbitmq_jms_topic_exchange":    "its exchange type is not available",
 	"rabbitmq_management_visualiser": "the console has pages for exchanges and queues",
 	"rabbitmq_peer_discovery_aws":    "use --cluster-join with a DNS name that resolves to all nodes",
 	"rabbitmq_peer_discovery_common": "use --cluster-join with a DNS name that resolves to all nodes",

@@ -17,6 +17,7 @@ const (
 	Headers        = "headers"
 	ConsistentHash = "x-consistent-hash"
 	Random         = "x-random"
+	JMSTopic       = "x-jms-topic"
 	LocalRandom    = "x-local-random"
 	ModulusHash    = "x-modulus-hash"
 	RecentHistory  = "x-recent-history"

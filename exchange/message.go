@@ -22,6 +22,9 @@ type Message struct {
 	// Timestamp is in Unix seconds, and valid only if HasTimestamp is set.
 	Timestamp    uint64
 	HasTimestamp bool
+	// ContentHeader and Now, in Unix milliseconds, are for selectors. Without the former they see only Headers.
+	ContentHeader []byte
+	Now           int64
 }
 
 // Keys holds the routing keys of a CC or BCC header. It points into the headers that it was read from.

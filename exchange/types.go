@@ -68,6 +68,10 @@ var types = []Type{
 		ReplaysHistory: true, checkArguments: checkHistoryLength, build: newFanout,
 	},
 	{
+		Name: JMSTopic, Description: "JMS selector exchange",
+		checkBinding: checkSelector, build: newJMSTopic,
+	},
+	{
 		Name: DelayedMessage, Description: "Delayed Message Exchange.",
 		Delays: true, checkArguments: checkDelayedType, checkBinding: checkInnerBinding, build: newInner,
 	},

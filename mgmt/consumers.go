@@ -34,6 +34,7 @@ var consumerShape = shape.Of[*broker.ConsumerView]{
 	// amqpd extensions
 	{"consume_rate", func(x *broker.ConsumerView) value { return shape.Float(x.Rate) }},
 	{"messages_unacknowledged", func(x *broker.ConsumerView) value { return integer(x.Unacked) }},
+	{"messages_unscanned", func(x *broker.ConsumerView) value { return integer(x.Unscanned) }},
 	{"oldest_unacked_age_seconds", func(x *broker.ConsumerView) value { return ageOf(x.HeldSince) }},
 }
 

@@ -147,13 +147,13 @@ func TestDefinitions_Form(t *testing.T) {
 func TestDefinitions_WithoutEffect(t *testing.T) {
 	n := newNode(t)
 	if w := n.ask("POST", "/api/definitions", `{
-		"exchanges":[{"name":"near","vhost":"/","type":"x-jms-topic"}],
+		"exchanges":[{"name":"near","vhost":"/","type":"x-lvc"}],
 		"policies":[{"name":"up","vhost":"/","pattern":"^f","definition":{"shards-per-host":2}},{"name":"short","vhost":"/","pattern":"^s","definition":{"max-length":1}}],
 		"parameters":[{"component":"other","vhost":"/","name":"s","value":{}}]}`); w.Code != 204 {
 		t.Fatalf("%d %s", w.Code, w.Body)
 	}
 	for path, want := range map[string]string{
-		"exchanges/%2F/near":     `"without_effect":"amqpd does not have exchanges of type x-jms-topic, so it routes nothing"`,
+		"exchanges/%2F/near":     `"without_effect":"amqpd does not have exchanges of type x-lvc, so it routes nothing"`,
 		"policies/%2F/up":        `"without_effect":"amqpd does not have shards-per-host"`,
 		"parameters/other/%2F/s": `"without_effect":"amqpd does not have other"`,
 		"shovels":                `[]`,

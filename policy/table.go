@@ -466,6 +466,13 @@ var rabbitRows = []Row{
 		Kinds:  [kinds]Use{Stream: {Position: 3}},
 	},
 	{
+		Argument: "x-selector", On: OnConsumer,
+		Doc:    "A condition on headers and properties, in the syntax of JMS. The consumer gets only the messages that meet it.",
+		Arg:    Check{Form: FormAny},
+		Policy: Check{Form: FormNone},
+		Kinds:  [kinds]Use{Classic: {Position: 4}, Quorum: {Position: 4}, Stream: {Position: 4}},
+	},
+	{
 		Argument: "x-credit", On: OnConsumer,
 		Doc:    "Credit of the consumer, for bridges to AMQP 1.0.",
 		Arg:    Check{Form: FormCredit},

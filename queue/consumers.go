@@ -50,9 +50,9 @@ const (
 	waiting                    // in its group's waiting list, served round-robin
 	full                       // at its prefetch limit, or without credit
 	gated                      // blocked by its gate until Wake or Dispatch
-	idle                       // its view has no message for it
 	standby                    // another consumer is the single active consumer, or the queue is suspended
 	yielding                   // the single active consumer, which is replaced once it has settled all
+	idle                       // its view has no message for it
 )
 
 // atLimit reports whether the consumer's prefetch limit or credit allows no delivery.

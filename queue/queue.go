@@ -209,9 +209,6 @@ type Message struct {
 	Due   int64     // Unix ms before which it is not delivered; 0 means none
 	Group uint64    // hash of its group; 0 means none
 	Key   store.Key // hash of its key or ID; the zero value means none
-
-	// Header is the content header, which a queue needs if a consumer has a Filter. The pointer keeps Message comparable.
-	Header *[]byte
 }
 
 // Outcome is the result of Publish. It also determines who owns the message's reference.
@@ -250,9 +247,6 @@ func (q *Queue) Offer(now int64, m *Message, fx *Effects) Outcome {
 	q.enter(now, fx)
 	if q.delaysAll {
 		return q.offerDelayed(now, m, fx)
-	}
-	if q.ring.views != nil {
-		q.ring.views.test(*m.Header, now)
 	}
 	if m.detailed() {
 		return q.offerDetailed(now, m, fx)

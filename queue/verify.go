@@ -189,7 +189,7 @@ func (q *Queue) verifyAccounts() error {
 
 // verifyConsumers checks that each consumer is consistent with its state.
 func (q *Queue) verifyConsumers() error {
-	unacked, states := 0, [yielding + 1]int{}
+	unacked, states := 0, [idle + 1]int{}
 	for _, c := range q.subscribers() {
 		unacked += c.unacked
 		states[c.state]++
@@ -266,7 +266,7 @@ func (l *consumerList) count(ok func(*Consumer) bool) int {
 // verifyRest checks the conditions that hold after every operation.
 func (q *Queue) verifyRest() error {
 	switch {
-	case q.ring.ready > 0 && q.rotation.front() != nil && q.ceiling == NoCeiling && q.tables == nil:
+	case q.ring.ready > 0 && !q.Stalled() && q.rotation.front() != nil && q.ceiling == NoCeiling && q.tables == nil:
 		return fmt.Errorf("%d are ready and consumer %q waits", q.ring.ready, q.rotation.front().Tag)
 	case q.deleted && (q.ring.live != 0 || len(q.consumers) != 0):
 		return fmt.Errorf("deleted with %d messages and %d consumers", q.ring.live, len(q.consumers))

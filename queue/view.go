@@ -125,6 +125,14 @@ func (q *Queue) subscribers() []*Consumer {
 	return slices.Concat(q.consumers, q.ring.views.browsers)
 }
 
+// Examine shows the consumers' filters the content header of the message that is published next. If any consumer has
+// a filter or browses, it must precede each Publish or Offer.
+func (q *Queue) Examine(now int64, header []byte) {
+	if q.ring.views != nil {
+		q.ring.views.test(header, now)
+	}
+}
+
 // test sets hits for a new message.
 func (vs *views) test(header []byte, now int64) {
 	vs.hits = vs.hits[:0]

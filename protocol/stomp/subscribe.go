@@ -106,13 +106,34 @@ func (c *codec) subscribeToExchange(f *frame, d *destination, s *subscription, c
 	if err := c.do(c.main, declare); err != nil {
 		return err
 	}
-	if err = c.do(c.main, &amqp.QueueBind{Queue: s.queue, Exchange: string(d.exchange), RoutingKey: string(d.key)}); err == nil {
+	if err = c.bind(declare, d, consume.Arguments); err == nil {
 		err = c.consume(f, s, consume)
 	}
 	if e, is := errors.AsType[*amqp.Error](err); is && !e.Hard && !existed && !c.closed {
 		_ = c.main.Do(&amqp.QueueDelete{Queue: s.queue, NoWait: true}) // without a first consumer, auto-delete would never remove it
 	}
 	return err
+}
+
+// bind binds the queue of a subscription. With a selector, an exchange of the same name stands in between, or the
+// messages that the consumer does not want would fill the queue. That exchange goes with the queue.
+func (c *codec) bind(q *amqp.QueueDeclare, d *destination, arguments amqp.Table) error {
+	selector, selects := arguments.Get(protocol.SelectorArgument)
+	if !selects {
+		return c.do(c.main, &amqp.QueueBind{Queue: q.Queue, Exchange: string(d.exchange), RoutingKey: string(d.key)})
+	}
+	declare := &amqp.ExchangeDeclare{Exchange: q.Queue, Type: "x-jms-topic", Durable: q.Durable, AutoDelete: true, Internal: true, NoWait: true}
+	if err := c.do(c.main, declare); err != nil {
+		return err
+	}
+	arguments = amqp.Table{{Key: protocol.SelectorArgument, Value: selector}}
+	if err := c.do(c.main, &amqp.QueueBind{Queue: q.Queue, Exchange: q.Queue, Arguments: arguments, NoWait: true}); err != nil {
+		if !c.closed {
+			_ = c.main.Do(&amqp.ExchangeDelete{Exchange: q.Queue, IfUnused: true, NoWait: true}) // auto-delete needs a first binding
+		}
+		return err
+	}
+	return c.do(c.main, &amqp.ExchangeBind{Destination: q.Queue, Source: string(d.exchange), RoutingKey: string(d.key)})
 }
 
 // consume starts a subscription's consumer. The receipt precedes its first message.
@@ -169,6 +190,9 @@ func consumerOf(f *frame) (m *amqp.BasicConsume, prefetch uint16, err error) {
 			}
 			m.Arguments = append(m.Arguments, amqp.Field{Key: a.name, Value: value})
 		}
+	}
+	if text := bytes.TrimSpace(f.get("selector")); len(text) > 0 {
+		m.Arguments = m.Arguments.With(protocol.SelectorArgument, amqp.LongStr(string(text)))
 	}
 	return m, prefetch, nil
 }

@@ -249,7 +249,7 @@ func TestDefinitions(t *testing.T) {
 func TestWithoutEffect(t *testing.T) {
 	n := start(t)
 	n.must(http.MethodPost, "/definitions", map[string]any{
-		"exchanges": []any{map[string]any{"name": "near", "vhost": "/", "type": "x-jms-topic"}},
+		"exchanges": []any{map[string]any{"name": "near", "vhost": "/", "type": "x-lvc"}},
 		"policies":  []any{map[string]any{"name": "up", "vhost": "/", "pattern": "^f", "definition": map[string]any{"shards-per-host": 2}}},
 	})
 	p := n.asGuest()

@@ -121,6 +121,28 @@ func durableSubscriptions(t *testing.T, n *node.Node) {
 	}
 }
 
+func selectors(t *testing.T, n *node.Node) {
+	for destination, left := range map[string]int{"/queue/selected": 1, "/topic/colors": 0} {
+		c, sender, queue := connect(t, n), connect(t, n), []string{"of-topic", "selected"}[left]
+		c.call("SUBSCRIBE", "id:s", "destination:"+destination, "selector:color = 'red'", "x-queue-name:of-topic")
+		for _, color := range []string{"blue", "red"} {
+			sender.call("SEND", "destination:"+destination, "color:"+color, "="+color)
+		}
+		c.expect("MESSAGE", "=red")
+		if q := get[struct{ Messages int }](t, n, "/api/queues/%2F/"+queue); q.Messages != left {
+			t.Errorf("%s keeps %d messages", destination, q.Messages)
+		}
+		c.call("UNSUBSCRIBE", "id:s")
+		c.send("SUBSCRIBE", "id:bad", "destination:"+destination, "selector:color =")
+		c.expect("ERROR")
+	}
+	for _, x := range get[[]struct{ Name, Type string }](t, n, "/api/exchanges") {
+		if x.Type == "x-jms-topic" {
+			t.Errorf("the exchange %s is left", x.Name)
+		}
+	}
+}
+
 // filled subscribes to a new queue with the messages 0 to count-1, and returns the ack headers of the first window.
 func filled(c *client, queue, mode string, count, window int) (ids []string) {
 	c.t.Helper()

@@ -15,6 +15,8 @@ import (
 type Queue interface {
 	// NextScan calls queue.Queue.NextScan, and takes a reference to the message of each entry.
 	NextScan(s *queue.Scan) bool
+	// ReadEntry reads a message, from a replica if it is damaged here.
+	ReadEntry(r *store.Reader, e queue.ScanEntry) ([]byte, error)
 	// Scanned calls queue.Queue.Scanned, and performs the effects.
 	Scanned(s *queue.Scan)
 }
@@ -53,7 +55,9 @@ func (s *Set) Start(q Queue, scan *queue.Scan) {
 // Stop waits for the steps in progress.
 func (s *Set) Stop() {
 	s.mu.Lock()
-	close(s.stopped)
+	if !s.isStopped() {
+		close(s.stopped)
+	}
 	s.mu.Unlock()
 	s.running.Wait()
 }
@@ -70,7 +74,7 @@ func (s *Set) isStopped() bool {
 func (s *Set) run(q Queue, scan *queue.Scan) {
 	reader := s.store.NewReader()
 	for !s.isStopped() && q.NextScan(scan) {
-		whole := s.step(reader, scan)
+		whole := s.step(q, reader, scan)
 		for _, e := range scan.Entries {
 			s.store.Release(e.Pos)
 		}
@@ -88,7 +92,7 @@ func (s *Set) run(q Queue, scan *queue.Scan) {
 
 // step tests the scan's entries, and returns false if it has postponed some. A message that is damaged for good
 // matches no filter.
-func (s *Set) step(reader *store.Reader, scan *queue.Scan) bool {
+func (s *Set) step(q Queue, reader *store.Reader, scan *queue.Scan) bool {
 	if !scan.NeedsHeaders() {
 		for i := range scan.Entries {
 			scan.Test(i, nil, 0)
@@ -105,7 +109,7 @@ func (s *Set) step(reader *store.Reader, scan *queue.Scan) bool {
 	defer reader.Done()
 	now := s.clock()
 	for i, e := range scan.Entries {
-		switch stored, err := reader.Read(e.Pos); {
+		switch stored, err := q.ReadEntry(reader, e); {
 		case err == nil:
 			_, header, _ := message.Split(stored)
 			scan.Test(i, header, now)

@@ -2,8 +2,10 @@ package streamread
 
 import (
 	"iter"
+	"time"
 
 	"amqpd/internal/amqp10"
+	"amqpd/internal/selector"
 	"amqpd/message"
 	"amqpd/protocol"
 	"amqpd/stream"
@@ -19,10 +21,11 @@ type Message struct {
 
 // Form says which messages of a stream a reader wants, and how.
 type Form struct {
-	Stream    string         // its name
-	Filter    *stream.Filter // or nil
-	Encoded   bool           // messages are not converted, so only those published over 0-9-1 have that form
-	HeaderMax int            // see amqp10.Decoder
+	Stream    string             // its name
+	Filter    *stream.Filter     // or nil
+	Selector  *selector.Selector // or nil
+	Encoded   bool               // messages are not converted, so only those published over 0-9-1 have that form
+	HeaderMax int                // see amqp10.Decoder
 }
 
 // Messages yields the wanted messages of a chunk from an offset on. Each is valid until the next. It ends early if d
@@ -30,6 +33,10 @@ type Form struct {
 func (f Form) Messages(chunk stream.Record, from uint64, d *amqp10.Decoder) iter.Seq[*Message] {
 	return func(yield func(*Message) bool) {
 		var m Message
+		var now int64
+		if f.Selector != nil {
+			now = time.Now().UnixMilli()
+		}
 		next := chunk.First()
 		for e := range chunk.Entries() {
 			m.Offset, m.Redelivered = next, e.Redelivered
@@ -38,7 +45,7 @@ func (f Form) Messages(chunk stream.Record, from uint64, d *amqp10.Decoder) iter
 				continue
 			}
 			for encoded := range d.Messages(e.Data) {
-				if m.Offset >= from && f.fill(&m, e, encoded, d) && !yield(&m) {
+				if m.Offset >= from && (f.Selector == nil || f.Selector.MatchesEncoded(encoded, now)) && !yield(f.fill(&m, e, encoded, d)) {
 					return
 				}
 				m.Offset++
@@ -50,8 +57,8 @@ func (f Form) Messages(chunk stream.Record, from uint64, d *amqp10.Decoder) iter
 	}
 }
 
-// fill completes m, which is part of e, and reports whether it is wanted.
-func (f *Form) fill(m *Message, e *stream.Entry, encoded []byte, d *amqp10.Decoder) bool {
+// fill completes m, which is part of e, and returns it.
+func (f *Form) fill(m *Message, e *stream.Entry, encoded []byte, d *amqp10.Decoder) *Message {
 	if m.Encoded = encoded; encoded == nil {
 		m.Encoded = []byte{}
 	}
@@ -63,5 +70,5 @@ func (f *Form) fill(m *Message, e *stream.Entry, encoded []byte, d *amqp10.Decod
 	default:
 		m.Envelope, m.Header, m.Body = d.Convert(encoded, f.Stream)
 	}
-	return true
+	return m
 }

@@ -56,6 +56,7 @@ const typeWords = {
   'x-consistent-hash': 'spread evenly, the same key to the same queue',
   'x-delayed-message': 'after a delay given in the message',
   'x-random': 'to one random bound queue',
+  'x-jms-topic': 'to the bindings whose selector, the argument x-selector, matches',
   'x-local-random': 'to one random bound queue on the node of the publisher',
   'x-modulus-hash': 'to one bound queue by a hash of the key',
   'x-recent-history': 'to every queue, and the last messages to new ones',

@@ -21,6 +21,11 @@ function Options({ consumer: c }) {
   return html`<span class="clip narrow mono" title=${c.consumer_tag}>${c.consumer_tag}</span><span class="sub narrow" title=${options}>${options}</span>`;
 }
 
+// Activity also says how much of the backlog the consumer's selector has yet to test.
+const Activity = ({ consumer: c }) => html`
+  <${State} state=${c.activity_status || (c.active ? 'up' : 'waiting')} />
+  ${c.messages_unscanned > 0 && html`<span class="sub">${count(c.messages_unscanned)} to scan</span>`}`;
+
 const columns = (of, names) => [
   of === 'queue'
     ? { id: 'channel', label: 'Client', cell: ({ channel_details: c }) => html`<${Client} channel=${c} name=${names.get(c?.connection_name)} />` }
@@ -32,7 +37,7 @@ const columns = (of, names) => [
     cell: (c) => (c.messages_unacknowledged ? age(c.oldest_unacked_age_seconds) : '–'),
   },
   { id: 'prefetch', label: 'Prefetch', num: true, by: (c) => c.prefetch_count, cell: (c) => (c.prefetch_count ? count(c.prefetch_count) : 'unlimited') },
-  { id: 'active', label: 'Activity', cell: (c) => html`<${State} state=${c.activity_status || (c.active ? 'up' : 'waiting')} />` },
+  { id: 'active', label: 'Activity', cell: (c) => html`<${Activity} consumer=${c} />` },
   { id: 'user', label: 'Username', cell: (c) => c.channel_details?.user },
   { id: 'details', label: 'Tag and options', by: (c) => c.consumer_tag, cell: (c) => html`<${Options} consumer=${c} />` },
 ];
