@@ -155,7 +155,11 @@ func (q *Queue) PassThrough(now int64, size uint32) *Consumer {
 			q.counts.DeliveredNoAck++
 			q.passed = q.ring.next
 			q.endTurn(normalLevel)
-			q.rotation.served(c)
+			if c.Credit == nil { // saves the call
+				c.group.line.rotate()
+			} else {
+				q.rotation.served(c)
+			}
 			return c
 		}
 		q.rotation.leave(c, gated)
