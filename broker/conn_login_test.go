@@ -42,7 +42,7 @@ func TestLimits_CountAllNodes(t *testing.T) {
 		third.refused(m, limited.says)
 		second.bye()
 		none := func(b *Broker) func() bool {
-			return func() bool { return b.openLocally(clientOf{"/", "guest"}) == openCounts{} }
+			return func() bool { return b.openLocally(clientOf{Vhost: "/", User: "guest"}) == openCounts{} }
 		}
 		eventually(t, "there is room again", none(nodes[1]))
 		dial(t, nodes[1]).guest().bye()

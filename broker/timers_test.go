@@ -354,8 +354,8 @@ func (t *batch) put(q *localQueue, ttl int64) {
 	}
 }
 
-// watch polls until done returns true, and returns the peak number of goroutines and heap bytes.
-func watch(t *testing.T, done func() bool) (goroutines int, bytes uint64) {
+// watchPeaks polls until done returns true, and returns the peak number of goroutines and heap bytes.
+func watchPeaks(t *testing.T, done func() bool) (goroutines int, bytes uint64) {
 	t.Helper()
 	deadline := time.Now().Add(time.Minute)
 	for {
@@ -389,7 +389,7 @@ func TestManyQueuesExpireAtOnce(t *testing.T) {
 	w.end()
 	before := runtime.NumGoroutine()
 	left := len(queues)
-	goroutines, bytes := watch(t, func() bool {
+	goroutines, bytes := watchPeaks(t, func() bool {
 		for left > 0 {
 			if ready, _ := queues[left-1].counters(); ready > 0 {
 				return false
@@ -417,7 +417,7 @@ func TestManyMessagesExpireOneByOne(t *testing.T) {
 	}
 	w.end()
 	var early, late int
-	_, bytes := watch(t, func() bool {
+	_, bytes := watchPeaks(t, func() bool {
 		ready, _ := q.counters()
 		due := max(int(float64(b.clock()-start-500)/4000*float64(n)), 0)
 		gone := n - ready
