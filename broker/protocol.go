@@ -119,7 +119,7 @@ func (c *conn) Channel(number uint16) (protocol.Channel, error) {
 func (c *conn) HasQueue(name []byte) bool { return c.vhost.queue(string(name)) != nil }
 
 func (c *conn) Admit() error {
-	if err := c.awaitQuotas(); err != nil || c.state == closing {
+	if err := c.awaitQuotas(c.holdForQuota); err != nil || c.state == closing {
 		return err
 	}
 	if err := c.blockOnAlarm(); err != nil || c.state == closing {

@@ -10,6 +10,7 @@ import (
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/refuse"
 	"amqpd/broker/internal/relaywire"
+	"amqpd/broker/internal/tenant"
 	"amqpd/broker/internal/watch"
 	"amqpd/protocol"
 )
@@ -71,7 +72,14 @@ func (c *conn) Alarmed() bool {
 }
 
 func (c *conn) AdmitInFlight() error {
-	if err := c.awaitQuotas(); err != nil || c.state == closing {
+	err := c.awaitQuotas(func(h tenant.Hold) error {
+		if h.Blocked {
+			return protocol.ErrOverQuota
+		}
+		return c.holdForQuota(h)
+	})
+	c.metering.blocked.Store(err == protocol.ErrOverQuota)
+	if err != nil || c.state == closing {
 		return err
 	}
 	return c.awaitCatchUp()

@@ -22,7 +22,7 @@ type metering struct {
 var errClosedInHold = errors.New("the connection is closing")
 
 // awaitQuotas stops reading from a publisher until its quotas allow the next message.
-func (c *conn) awaitQuotas() error {
+func (c *conn) awaitQuotas(hold func(tenant.Hold) error) error {
 	m := &c.metering
 	if g := c.b.tenants.Generation(); g != m.generation && !c.origin.relayed {
 		m.meter, m.generation = c.b.tenants.Meter(m.meter, c.vhost.name, c.login.user.Name), g
@@ -30,7 +30,7 @@ func (c *conn) awaitQuotas() error {
 	if m.meter == nil {
 		return nil
 	}
-	err := m.meter.Admit(c.holdForQuota, c.isWorker)
+	err := m.meter.Admit(hold, c.isWorker)
 	if m.blocked.Swap(false) {
 		c.notifyUnblocked()
 	}

@@ -1,6 +1,13 @@
 package protocol
 
-import "amqpd/amqp"
+import (
+	"errors"
+
+	"amqpd/amqp"
+)
+
+// ErrOverQuota is an error of LinkConn.AdmitInFlight.
+var ErrOverQuota = errors.New("a quota is used up")
 
 // AMQP10 is the Protocol.Name of AMQP 1.0.
 const AMQP10 = "amqp10"
@@ -25,7 +32,8 @@ type LinkConn interface {
 	// Alarmed reports whether an alarm blocks publishers.
 	Alarmed() bool
 
-	// AdmitInFlight is Conn.Admit without the wait for alarms, for a codec that holds its client back by itself.
+	// AdmitInFlight is Conn.Admit for a codec that holds its client back by itself. It ignores alarms, and returns
+	// ErrOverQuota instead of waiting for a quota that time alone does not restore.
 	AdmitInFlight() error
 
 	// WatchAlarms calls f, from any goroutine, when Alarmed may have changed. f must not block.

@@ -26,6 +26,9 @@ func AppendMessage(b, envelope, header, body []byte, h History) (_, rest []byte)
 	b = appendAnnotations(b, envelope, &p, true)
 	var m Message
 	encoded := (string(p.Type) == message.TypeEncoded || string(p.ContentType) == message.ContentTypeEncoded) && m.Parse(body) == nil
+	if user := m.properties[FieldUserID].Data; len(user) > 0 && string(user) != string(p.UserID) {
+		encoded = false // nobody has checked it
+	}
 	if !encoded || m.bare == nil {
 		b = appendApplication(appendProperties(b, &p), p.Headers)
 	}

@@ -1,5 +1,6 @@
 // Package amqp10 converts messages between AMQP 0-9-1 and the encoding of AMQP 1.0, in which streams
-// store them. It knows the type system and the message format of AMQP 1.0, but not its protocol.
+// store them. It knows the type system and the message format of AMQP 1.0; its frames are in the package
+// below. stored.go says how a queue keeps the original bytes beside the converted message.
 //
 //	AMQP 0-9-1                              AMQP 1.0
 //	delivery mode, priority, expiration     header: durable, priority, ttl

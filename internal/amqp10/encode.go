@@ -123,14 +123,15 @@ func appendProperties(b []byte, p *amqp.Properties) []byte {
 	if p.Has(amqp.FlagUserID) {
 		b = AppendSized(field(b, FieldUserID), CodeBinary, p.UserID)
 	}
-	topic, fromMQTT := amqp.Lookup(p.Headers, "x-reply-to-topic")
+	_, fromMQTT := amqp.Lookup(p.Headers, "x-mqtt")
+	topic, hasTopic := amqp.Lookup(p.Headers, "x-reply-to-topic")
 	if p.Has(amqp.FlagReplyTo) {
 		b = appendAddress(field(b, FieldReplyTo), queuePrefix, p.ReplyTo)
-	} else if fromMQTT {
+	} else if hasTopic {
 		b = appendAddress(field(b, FieldReplyTo), message.TopicAddressPrefix, topic.Data)
 	}
 	switch id, long := amqp.Lookup(p.Headers, "x-correlation-id"); {
-	case p.Has(amqp.FlagCorrelationID) && fromMQTT:
+	case p.Has(amqp.FlagCorrelationID) && (hasTopic || fromMQTT):
 		b = AppendSized(field(b, FieldCorrelationID), CodeBinary, p.CorrelationID)
 	case p.Has(amqp.FlagCorrelationID):
 		b = appendID(field(b, FieldCorrelationID), p.CorrelationID)

@@ -28,6 +28,7 @@ const (
 // The errors of Message.Parse and Decoder.AppendStored.
 var (
 	errSections = errors.New("the message's sections are malformed or out of order")
+	ErrUserID   = errors.New("the user-id is no user's name")
 	errNoBody   = errors.New("the message has no body")
 	errValues   = errors.New("the message's annotations or properties are malformed or nested too deeply")
 )
@@ -129,6 +130,11 @@ func extend(first, second []byte) []byte {
 func (d *Decoder) AppendStored(b []byte, m *Message, unwrap bool) (_, body []byte, err error) {
 	if !m.annotations.WellFormed() || !m.application.WellFormed() {
 		return b, nil, errValues
+	}
+	if user := &m.properties[FieldUserID]; len(user.Data) == 0 {
+		*user = Value{}
+	} else if user.Code != CodeBinary && !user.IsText() || shortText(Value{Code: CodeString, Data: user.Data}) == nil {
+		return b, nil, ErrUserID // the broker would not see it, but consumers would
 	}
 	if !d.gatherHeaders(&m.parts) { // too large for a frame of 0-9-1, whose consumers get it encoded
 		d.table, m.encoded, m.bare, m.bodies, m.footer = d.table[:0], true, nil, m.whole, nil

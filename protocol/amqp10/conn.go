@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"sync"
+	"time"
 
 	"amqpd/internal/amqp10/frame"
 	"amqpd/protocol"
@@ -84,20 +85,24 @@ type conn struct {
 	noLocal                bool   // it has had such a subscription
 	stops                  []func()
 
-	busy       bool           // the reader is in Decode or a task
-	tasks      []func() error // that were posted meanwhile
-	admitted   bool           // the broker has admitted publishes during this Decode
-	sinceAlarm int            // bytes that were published since the alarm began
-	partial    int            // bytes of incomplete messages
-	inTx       int            // bytes of messages in transactions
-	scratch    *scratch       // nil between reads
-	settling   settling
+	busy        bool           // the reader is in Decode or a task
+	tasks       []func() error // that were posted meanwhile
+	admitted    bool           // the broker has admitted publishes during this Decode
+	inFlight    int            // bytes that were sent since the windows closed
+	parked      []parked
+	parkedBytes int
+	poll        *time.Timer // see pollQuota
+	partial     int         // bytes of incomplete messages
+	inTx        int         // bytes of messages in transactions
+	scratch     *scratch    // nil between reads
+	settling    settling
 
-	mu       sync.Mutex
-	sessions []*session // by channel; written under mu
-	alarmed  bool       // written under mu
-	kept     int        // guarded by mu: bytes of deliveries that wait for a window or credit
-	head     []byte     // the Encoder's scratch space
+	mu        sync.Mutex
+	sessions  []*session // by channel; written under mu
+	alarmed   bool       // written under mu
+	overQuota bool       // written under mu
+	kept      int        // guarded by mu: bytes of deliveries that wait for a window or credit
+	head      []byte     // the Encoder's scratch space
 }
 
 // Decode implements [protocol.Codec].
@@ -115,7 +120,7 @@ func (c *conn) Decode(b []byte) (p protocol.Progress, err error) {
 		err = cmp.Or(c.handle(c.settleGathered()), c.runTasks())
 	}
 	c.releaseScratch()
-	p.Held, p.Expected = c.partial+c.inTx, c.partial
+	p.Held, p.Expected = c.partial+c.inTx+c.parkedBytes, c.partial
 	return p, err
 }
 
@@ -149,6 +154,9 @@ func (c *conn) next(b []byte) (size int, err error) {
 }
 
 func (c *conn) dispatch(f *frame.Frame) error {
+	if err := c.unparkBefore(f.Kind); err != nil {
+		return err
+	}
 	switch {
 	case c.state < running:
 		return c.handshake(f)
@@ -159,7 +167,7 @@ func (c *conn) dispatch(f *frame.Frame) error {
 	case f.Kind == frame.KindClose:
 		c.close(nil)
 		c.broker.Log().Info("connection closed by client")
-		return protocol.ErrHangUp
+		return nil
 	case f.Kind == frame.KindBegin:
 		return c.begin(f)
 	case int(f.Channel) >= len(c.sessions) || c.sessions[f.Channel] == nil:
@@ -188,6 +196,7 @@ func (c *conn) later(task func() error) {
 		c.tasks = append(c.tasks, task)
 		if !c.busy {
 			_ = c.runTasks() // the reader notices a closed socket itself
+			c.releaseScratch()
 		}
 	})
 }

@@ -15,7 +15,7 @@
 //
 // Queues obey link credit. The session window counts frames and can close within a message, so only this package knows
 // it: it keeps the deliveries that were already chosen, in order, and pauses the channel until they are out. During an
-// alarm it closes its own window instead of not reading, so the client's consumers go on.
+// alarm it closes its own window instead of not reading, so the client's consumers go on (admit.go).
 //
 // # Concurrency
 //

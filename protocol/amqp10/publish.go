@@ -63,26 +63,6 @@ func (s *session) transfer(f *frame.Frame) error {
 	return l.assemble(f.Payload, t.More)
 }
 
-// alarmSlack is how many bytes a connection may have had in flight when an alarm closed its windows. Beyond that it is
-// no longer read from.
-const alarmSlack = 8 << 20
-
-// admit waits until the broker takes publishes.
-func (s *session) admit(size int) error {
-	c := s.c
-	if c.alarmed {
-		c.sinceAlarm += size + deliveryOverhead
-	}
-	if c.admitted {
-		return nil
-	}
-	c.admitted = true
-	if c.sinceAlarm > alarmSlack {
-		return s.check(c.broker.Admit())
-	}
-	return s.check(c.links.AdmitInFlight())
-}
-
 // assemble adds a frame to a message that has several.
 func (l *inLink) assemble(payload []byte, more bool) error {
 	c := l.s.c
@@ -136,8 +116,23 @@ func (c *conn) releaseScratch() {
 	}
 }
 
-// receive handles a complete message. An error rejects it, or detaches the link if the client awaits no outcome.
+// receive takes a complete message.
 func (l *inLink) receive(payload []byte) error {
+	switch c := l.s.c; {
+	case !c.overQuota || l.role == manager:
+	case l.role == publisher:
+		c.park(l, payload)
+		return nil
+	case slices.ContainsFunc(c.parked, func(m parked) bool { return m.link.s == l.s }): // they may belong to its transaction
+		if err := l.s.check(c.unpark(c.broker.Admit)); err != nil {
+			return err
+		}
+	}
+	return l.process(payload)
+}
+
+// process handles a message. An error rejects it, or detaches the link if the client awaits no outcome.
+func (l *inLink) process(payload []byte) error {
 	c := l.s.c
 	if c.scratch == nil || len(c.scratch.headers) > scratchHeaders {
 		c.releaseScratch()
@@ -195,7 +190,9 @@ func (l *inLink) route(m *amqp10.Message) error {
 		m.Origin = c.origin
 	}
 	headers, body, err := c.scratch.decoder.AppendStored(c.scratch.headers, m, c.options.UnwrapValues)
-	if err != nil {
+	if err == amqp10.ErrUserID {
+		return frame.Errorf(frame.Unauthorized, "%v", err)
+	} else if err != nil {
 		return frame.Errorf(frame.DecodeError, "%v", err)
 	}
 	header := slices.Clip(headers[len(c.scratch.headers):])

@@ -196,7 +196,7 @@ func (s *session) flowState() frame.Flow {
 
 // incomingWindow stays open during an alarm for a session that only manages, which may be what ends it. REQUIRES conn.mu.
 func (s *session) incomingWindow() uint32 {
-	if s.c.alarmed && s.publishes {
+	if (s.c.alarmed || s.c.overQuota) && s.publishes {
 		return 0
 	}
 	return incomingWindow - min(s.nextIncoming-s.announcedAt, incomingWindow)
@@ -205,18 +205,4 @@ func (s *session) incomingWindow() uint32 {
 func (s *session) appendFlow(b []byte) []byte {
 	w := s.flowState()
 	return w.Append(b, s.channel)
-}
-
-// followAlarms closes or opens the windows of the sessions that publish.
-func (c *conn) followAlarms() error {
-	alarmed := c.links.Alarmed()
-	c.mu.Lock()
-	c.alarmed, c.sinceAlarm = alarmed, 0
-	c.mu.Unlock()
-	for _, s := range c.sessions {
-		if s != nil && s.publishes {
-			s.emit(s.appendFlow)
-		}
-	}
-	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/internal/amqp10"
 	"amqpd/internal/amqp10/frame"
+	"amqpd/internal/selector"
 	"amqpd/protocol"
 )
 
@@ -54,7 +55,7 @@ func (l *outLink) subscribe(a address, t *frame.Terminus, consume *amqp.BasicCon
 		return err
 	}
 	// The bindings are repeated for an old queue, in case a crash has left it without them.
-	err = s.bindSubscription(l.queue, a, selector)
+	err = l.bindSubscription(a, selector)
 	if queue.Exclusive || created && err != nil {
 		l.temporary = l.queue
 	}
@@ -87,12 +88,13 @@ func (l *outLink) declareSubscription(m *amqp.QueueDeclare, shared bool) (create
 	return true, err
 }
 
-func (s *session) bindSubscription(queue string, a address, selector string) error {
+func (l *outLink) bindSubscription(a address, selector string) error {
+	s, queue := l.s, l.queue
 	if selector == "" {
 		return s.do(&amqp.QueueBind{Queue: queue, Exchange: a.exchange, RoutingKey: a.key})
 	}
 	err := s.do(
-		&amqp.ExchangeDeclare{Exchange: queue, Type: "x-jms-topic", Durable: true, AutoDelete: true, Internal: true},
+		&amqp.ExchangeDeclare{Exchange: queue, Type: "x-jms-topic", Durable: l.durable, AutoDelete: true, Internal: true},
 		&amqp.QueueBind{Queue: queue, Exchange: queue, Arguments: amqp.Table{{Key: protocol.SelectorArgument, Value: amqp.LongStr(selector)}}},
 	)
 	if err != nil {
@@ -104,7 +106,9 @@ func (s *session) bindSubscription(queue string, a address, selector string) err
 
 // selectorOf returns one selector for the filters of a subscription, or "".
 func (c *conn) selectorOf(filters amqp.Table, durable bool) (string, error) {
-	// CHECK
+	if err := selector.Check(filters); err != nil {
+		return "", frame.Errorf(frame.InvalidField, "%v", err)
+	}
 	var terms []string
 	for _, f := range filters {
 		switch text, _ := f.Value.Str(); f.Key {

@@ -140,7 +140,11 @@ func (tx *transaction) settle(d *frame.Disposition, state amqp10.Encoded, how pr
 
 func (s *session) commit(tx *transaction) error {
 	if len(tx.messages) > 0 {
-		if err := s.admit(0); err != nil {
+		err := s.admit(0)
+		if err == nil && s.c.overQuota {
+			err = s.check(s.c.unpark(s.c.broker.Admit))
+		}
+		if err != nil {
 			return err
 		}
 	}

@@ -30,7 +30,8 @@ const (
 	ownClient        = "client" // the publisher's ID, if it has a subscription with No Local
 	ownTopic         = "topic"  // if the envelope has only part of the key
 	ownExpires       = "expires"
-	ownUTF8          = "utf8" // true
+	ownUTF8          = "utf8"  // true
+	ownReply         = "reply" // true; tells AMQP 1.0 that the correlation ID is binary, if no response topic does
 	ownContentType   = "content-type"
 	ownResponseTopic = "response-topic"
 	ownUser          = "user-properties" // all names and values in turn, if the headers cannot hold them
@@ -111,6 +112,9 @@ func (s *Server) convert(m *incoming, p *amqp.PropertyList) (own amqp.Table) {
 			own = append(own, textField(ownContentType, e.data))
 		case e.id == propCorrelationData && short && validText(e.data):
 			p.CorrelationID, p.Present = string(e.data), p.Present|amqp.FlagCorrelationID
+			if m.props.get(propResponseTopic).data == nil {
+				own = append(own, amqp.Field{Key: ownReply, Value: amqp.Bool(true)})
+			}
 		case e.id == propCorrelationData:
 			p.Headers = append(p.Headers, textField(headerCorrelation, e.data))
 		case e.id == propResponseTopic:
