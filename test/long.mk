@@ -50,6 +50,8 @@ long.suites-elsewhere = AMQPD_BINARY=$(CURDIR)/test/elsewhere test/suites/all
 
 ## Protocols and links
 
+# AMQP 1.0 through FAULTS failovers, and 20,000 sessions with wrong bytes.
+long.amqp10-faults = AMQP10_FAILOVERS=$(or $(FAULTS),50) AMQP10_SEEDS=20000 $(RUN) 1h -run 'Ledger|Mutated' ./test/amqp10
 # MQTT through FAULTS lost connections, crashes and failovers, and 10,000 devices that reconnect at once.
 long.mqtt-faults = MQTT_FAULTS=$(or $(FAULTS),200) MQTT_DEVICES=10000 $(RUN) 4h -run 'Ledger|Devices' ./test/mqtt
 # Shovels through FAULTS cut connections, crashes, freezes and partitions each.
@@ -108,6 +110,8 @@ long.rates-against = RATES_BASE=$(BASE) $(RUN) 1h -run RatesAgainst ./test/bench
 long.fairness = BENCH_MS=5000 $(RUN) 1h -run Fairness ./test/bench
 # The stream protocol. STREAM_OTHER=host:5552 STREAM_OTHER_PID=n measures RabbitMQ beside it.
 long.stream-rates = STREAM_COUNT=5000000 $(RUN) 1h -run Rates ./test/streams
+# The CPU time per message over AMQP 1.0, beside the RabbitMQ that RABBITMQ_SERVER starts.
+long.amqp10-rates = $(RUN) 1h -run Rates ./test/amqp10
 # MQTT's CPU time and memory. MQTT_OTHERS="name,host:port,pid ..." measures running brokers beside it.
 long.mqtt-rates = MQTT_SECONDS=$(or $(MQTT_SECONDS),4) $(RUN) 1h -run Rates ./test/mqtt
 # The CPU time of a shovel per message, beside the RabbitMQ in RABBIT4, and of 1,000 idle shovels.

@@ -17,8 +17,6 @@ const (
 // refusedHeaders lists invalid protocol headers. The broker answers each with the header of the
 // version that it supports.
 var refusedHeaders = []struct{ what, header string }{
-	{"AMQP 1.0 (id 0)", "AMQP\x00\x01\x00\x00"},
-	{"AMQP 1.0 SASL", "AMQP\x03\x01\x00\x00"},
 	{"AMQP 1.0 id 2", "AMQP\x02\x01\x00\x00"},
 	{"version 0-9-2", "AMQP\x00\x00\x09\x02"},
 	{"lower case letters", "amqp\x00\x00\x09\x01"},
