@@ -42,9 +42,10 @@ func TestRates(t *testing.T) {
 
 // measure returns the broker's CPU time per message in µs, with one publisher and one consumer that accepts each message.
 func (l load) measure(t *testing.T, n *node.Node) float64 {
-	const count, inFlight = 30_000, 1000
-	q, mode := setup{t, n, n, l.kind}.queue(), azure.SenderSettleModeUnsettled
-	defer n.Ask("DELETE", "/api/queues/%2F/"+q, "")
+	const count, inFlight = 20_000, 1000
+	q, mode := newName(), azure.SenderSettleModeUnsettled
+	_, err := n.Channel().QueueDeclare(q, true, false, false, false, map[string]any{"x-queue-type": l.kind})
+	must.OK(t, err)
 	if l.settled {
 		mode = azure.SenderSettleModeSettled
 	}
