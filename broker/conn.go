@@ -285,6 +285,7 @@ func (c *conn) process(input []byte) error {
 	if err := c.in.PrepareRead(p, c.state == running && !c.origin.relayed); err != nil {
 		return err
 	}
+	time.Sleep(p.Pause)
 	return c.limitReplies()
 }
 

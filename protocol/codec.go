@@ -1,6 +1,10 @@
 package protocol
 
-import "amqpd/amqp"
+import (
+	"time"
+
+	"amqpd/amqp"
+)
 
 // Protocol is a wire protocol that the broker can serve.
 type Protocol struct {
@@ -50,7 +54,7 @@ type Ender interface {
 	End()
 }
 
-// Progress is the result of a Decode call. All fields are sizes in bytes.
+// Progress is the result of a Decode call. Sizes are in bytes.
 type Progress struct {
 	Used int // consumed from the front of the input
 	Need int // size of the incomplete frame that follows, or 0 if it is not known
@@ -58,6 +62,9 @@ type Progress struct {
 
 	// Expected is the announced size of the messages in Held, if the codec collects them in its own buffers.
 	Expected int
+
+	// Pause asks the broker to let input gather for a moment before it reads again.
+	Pause time.Duration
 }
 
 // Encoder turns the broker's output into a protocol's frames. Any goroutine may call it, one at a

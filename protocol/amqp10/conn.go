@@ -95,6 +95,7 @@ type conn struct {
 	partial     int         // bytes of incomplete messages
 	inTx        int         // bytes of messages in transactions
 	scratch     *scratch    // nil between reads
+	coalescing  coalescing
 	settling    settling
 
 	mu        sync.Mutex
@@ -120,6 +121,7 @@ func (c *conn) Decode(b []byte) (p protocol.Progress, err error) {
 		err = cmp.Or(c.handle(c.settleGathered()), c.runTasks())
 	}
 	c.releaseScratch()
+	p.Pause = c.coalescing.pause()
 	p.Held, p.Expected = c.partial+c.inTx+c.parkedBytes, c.partial
 	return p, err
 }

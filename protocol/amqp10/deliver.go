@@ -175,6 +175,9 @@ func (l *outLink) flow(w *frame.Flow) error {
 	if w.Credit.Set {
 		l.credit = frame.Remaining(w.Credit.N, w.DeliveryCount.N, l.count)
 	}
+	if !l.forReplies && (w.Drain || l.serial == 0 && min(l.credit, w.IncomingWindow) < ampleCredit) {
+		s.c.coalescing.off = true
+	}
 	l.serial++
 	l.report, l.echo = nil, l.echo || w.Echo
 	f := protocol.Flow{Consumer: l.consumer, UpTo: l.taken + uint64(l.credit), Drain: w.Drain, Echo: l.echo, Serial: l.serial}

@@ -65,6 +65,7 @@ func (s *session) attach(f *frame.Frame) error {
 	if err == nil {
 		s.send(reply)
 		if l.in != nil {
+			s.c.coalescing.off = s.c.coalescing.off || l.in.role != manager
 			s.emit(l.in.renewCredit)
 		}
 		return nil

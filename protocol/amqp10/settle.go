@@ -153,6 +153,7 @@ func (s *session) disposition(f *frame.Frame) error {
 	if err := d.Read(&f.Fields); err != nil || !d.Receiver { // the broker has settled the client's own messages
 		return err
 	}
+	s.c.coalescing.settled += 1 + int(min(d.Last-d.First, trickleSize))
 	tx, state, err := s.transactionOf(d.State)
 	if err != nil {
 		return s.fail(err)

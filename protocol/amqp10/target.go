@@ -91,8 +91,8 @@ var jmsKinds = [...]jmsKind{jmsQueue, jmsTopic, notJMS, jmsTopic}
 func (l *inLink) aimFor(m *amqp10.Message) error {
 	if l.address == "" {
 		to, kind := m.Property(amqp10.FieldTo).Data, notJMS
-		if v := m.Annotation("x-opt-jms-dest"); len(v.Data) == 1 && int(v.Data[0]) < len(jmsKinds) {
-			kind = jmsKinds[v.Data[0]]
+		if v := m.Annotation("x-opt-jms-dest"); !v.Absent() && len(v.Data) <= 8 && uint64(v.Signed()) < uint64(len(jmsKinds)) {
+			kind = jmsKinds[v.Signed()]
 		}
 		if len(to) == 0 {
 			return frame.Errorf(frame.PreconditionFailed, "a message on a link without an address needs the property 'to'")
