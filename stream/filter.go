@@ -1,5 +1,7 @@
 package stream
 
+import "slices"
+
 // A chunk's bloom filter grows with its filter values, within the range that its size field allows.
 // At two bytes for each value, one chunk in 200 matches a value that it does not have.
 const (
@@ -17,8 +19,11 @@ type Filter struct {
 }
 
 // NewFilter returns a filter for the messages that have one of the values and, if matchUnfiltered is
-// set, for those without a value.
+// set, for those without a value. As in RabbitMQ, that includes an empty one.
 func NewFilter(values []string, matchUnfiltered bool) *Filter {
+	if matchUnfiltered {
+		values = append(slices.Clip(values), "")
+	}
 	f := &Filter{values: make(map[string]struct{}, len(values)), unfiltered: matchUnfiltered}
 	for _, v := range values {
 		f.values[v] = struct{}{}

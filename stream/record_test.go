@@ -124,7 +124,7 @@ func TestFilters(t *testing.T) {
 	for _, c := range []struct {
 		filter *Filter
 		want   string
-	}{{nil, "xxxxxx"}, {NewFilter([]string{"red"}, false), ".x...."}, {NewFilter([]string{""}, true), "x.xxxx"}} {
+	}{{nil, "xxxxxx"}, {NewFilter([]string{"red"}, false), ".x...."}, {NewFilter([]string{""}, true), "x.xxxx"}, {NewFilter(nil, true), "x.xxxx"}} {
 		var got strings.Builder
 		for e := range r.Entries() {
 			got.WriteString(map[bool]string{true: "x", false: "."}[c.filter.Matches(e)])
