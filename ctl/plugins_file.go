@@ -28,6 +28,7 @@ var switches = []struct {
 	{"rabbitmq_web_mqtt", "web-mqtt-protocol", false},
 	{"rabbitmq_stomp", "stomp-protocol", false},
 	{"rabbitmq_web_stomp", "web-stomp-protocol", false},
+	{"rabbitmq_web_amqp", "web-amqp-protocol", false},
 	{"rabbitmq_message_timestamp", "message-timestamp", false},
 	{"rabbitmq_routing_node_stamp", "message-routed-by", false},
 }

@@ -58,7 +58,8 @@ type endpoint struct {
 
 // purposes describes each listener protocol.
 var purposes = map[string]string{
-	"amqp": "AMQP 0-9-1", "amqp/ssl": "AMQP 0-9-1 over TLS",
+	"amqp": "AMQP 0-9-1 and AMQP 1.0", "amqp/ssl": "AMQP 0-9-1 and AMQP 1.0 over TLS",
+	"http/web-amqp": "AMQP 1.0 over WebSocket", "https/web-amqp": "AMQP 1.0 over WebSocket and TLS",
 	"stream": "stream", "stream/ssl": "stream/ssl",
 	"stomp": "STOMP", "stomp/ssl": "STOMP over TLS", "http/web-stomp": "STOMP over WebSocket", "https/web-stomp": "STOMP over WebSocket and TLS",
 	"mqtt": "MQTT", "mqtt/ssl": "MQTT over TLS", "http/web-mqtt": "MQTT over WebSocket", "https/web-mqtt": "MQTT over WebSocket and TLS",

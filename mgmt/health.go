@@ -144,6 +144,7 @@ var protocolAliases = map[string]string{
 	"stomps": "stomp/ssl", "stomp+tls": "stomp/ssl", "stomp+ssl": "stomp/ssl",
 	"http1": "http", "http1.1": "http", "http_api": "http", "management": "http", "management_ui": "http", "ui": "http",
 	"cli": "clustering", "distribution": "clustering",
+	"webamqp": "http/web-amqp", "web-amqp": "http/web-amqp", "web_amqp": "http/web-amqp", "web-amqp/tls": "https/web-amqp", "web-amqp/ssl": "https/web-amqp",
 	"webmqtt": "http/web-mqtt", "web-mqtt": "http/web-mqtt", "web_mqtt": "http/web-mqtt",
 	"webmqtt/tls": "https/web-mqtt", "web-mqtt/tls": "https/web-mqtt", "webmqtt/ssl": "https/web-mqtt", "web-mqtt/ssl": "https/web-mqtt",
 	"webmqtt+tls": "https/web-mqtt", "web-mqtt+tls": "https/web-mqtt", "webmqtt+ssl": "https/web-mqtt", "web-mqtt+ssl": "https/web-mqtt",

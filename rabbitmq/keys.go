@@ -38,7 +38,7 @@ var keyRules = slices.Concat(backendRules, []keyRule{
 		hibernate_after handshake_timeout session_tickets middlebox_comp_mode`) + ` ssl_options ssl_allow_poodle_attack ssl_handshake_timeout
 		management.listener.ssl_opts definitions.tls.fail_if_no_peer_cert definitions.tls.customize_hostname_check.*
 		` + tlsKeys("crl_sources.$index.timeout")},
-	{noEffect, "the HTTP servers have fixed timeouts and limits", below("management.tcp management.ssl management.listener.server prometheus.tcp prometheus.ssl web_stomp.ssl web_mqtt.ssl",
+	{noEffect, "the HTTP servers have fixed timeouts and limits", below("management.tcp management.ssl management.listener.server prometheus.tcp prometheus.ssl web_amqp.ssl web_stomp.ssl web_mqtt.ssl",
 		"backlog compress idle_timeout inactivity_timeout request_timeout shutdown_timeout max_keepalive cowboy_opts.*")},
 	{refused, "amqpd reads certificates and keys from PEM files: use certfile, keyfile and cacertfile", tlsKeys("cert key key.* cacerts cacerts.*")},
 	{refused, "amqpd cannot enforce this TLS option", tlsKeys("*")},
@@ -57,15 +57,15 @@ var keyRules = slices.Concat(backendRules, []keyRule{
 		"credits_required_for_unblocking initial_credits read_ahead read_ahead_limit "+socketOptions)},
 
 	{refused, "put the address into the plugin's listeners.tcp and listeners.ssl, or tcp.ip and ssl.ip",
-		below("stomp.tcp_listen_options mqtt.tcp_listen_options web_stomp.tcp web_mqtt.tcp", "ip ifaddr bind_to_device netns")},
+		below("stomp.tcp_listen_options mqtt.tcp_listen_options web_amqp.tcp web_stomp.tcp web_mqtt.tcp", "ip ifaddr bind_to_device netns")},
 	{noEffect, "handshake_timeout limits the time to log in, for every protocol", "stomp.login_timeout mqtt.login_timeout"},
 	{noEffect, "WebSocket messages are not compressed, and only the limits and heartbeats of the protocol inside apply",
-		below("web_stomp web_mqtt", "ws_opts.* cowboy_opts.* cowboy_ws_opts.*")},
+		below("web_amqp web_stomp web_mqtt", "ws_opts.* cowboy_opts.* cowboy_ws_opts.*")},
 	{noEffect, "retained messages are always stored on disk, on every node", "mqtt.retained_message_store mqtt.retained_message_store_dets_sync_interval"},
 	{noEffect, "amqpd tunes STOMP and MQTT connections automatically", "mqtt.mailbox_soft_limit " + below("stomp mqtt", socketOptions) + " " +
-		below("web_stomp web_mqtt", "num_acceptors.$kind tcp.backlog use_file_handle_cache")},
+		below("web_amqp web_stomp web_mqtt", "num_acceptors.$kind tcp.backlog use_file_handle_cache")},
 	{refused, "amqpd has no limit for this listener alone; connection_max limits all clients",
-		below("mqtt stomp stream web_mqtt.tcp web_stomp.tcp management.tcp management.listener prometheus.tcp", "max_connections")},
+		below("mqtt stomp stream web_mqtt.tcp web_amqp.tcp web_stomp.tcp management.tcp management.listener prometheus.tcp", "max_connections")},
 	{refused, "put the address into the listener's ip", below("management.tcp management.listener prometheus.tcp", "ifaddr bind_to_device netns")},
 
 	{noEffect, "this configures Erlang, which amqpd does not use", `erlang.* hipe_compile background_gc_enabled background_gc_target_interval
@@ -105,7 +105,7 @@ var keyRules = slices.Concat(backendRules, []keyRule{
 
 // tlsKeys returns the keys of the given TLS options in every group that has them.
 func tlsKeys(options string) string {
-	return below("ssl_options management.ssl management.listener.ssl_opts prometheus.ssl definitions.tls web_stomp.ssl web_mqtt.ssl amqp_client.ssl_options", options)
+	return below("ssl_options management.ssl management.listener.ssl_opts prometheus.ssl definitions.tls web_amqp.ssl web_stomp.ssl web_mqtt.ssl amqp_client.ssl_options", options)
 }
 
 // below joins each of groups to each of names.

@@ -19,12 +19,12 @@ func VersionOf(generation int) string {
 
 // BuiltIn lists the RabbitMQ plugins whose features amqpd has built in, in alphabetical order.
 var BuiltIn = []string{
-	"rabbitmq_auth_backend_cache", "rabbitmq_auth_backend_http", "rabbitmq_auth_backend_ldap", "rabbitmq_auth_backend_oauth2",
+	"rabbitmq_amqp1_0", "rabbitmq_auth_backend_cache", "rabbitmq_auth_backend_http", "rabbitmq_auth_backend_ldap", "rabbitmq_auth_backend_oauth2",
 	"rabbitmq_auth_mechanism_ssl", "rabbitmq_consistent_hash_exchange", "rabbitmq_delayed_message_exchange", "rabbitmq_event_exchange",
 	"rabbitmq_federation", "rabbitmq_federation_management", "rabbitmq_jms_topic_exchange", "rabbitmq_management", "rabbitmq_management_agent",
 	"rabbitmq_message_timestamp", "rabbitmq_mqtt", "rabbitmq_prometheus", "rabbitmq_random_exchange", "rabbitmq_recent_history_exchange",
 	"rabbitmq_routing_node_stamp", "rabbitmq_sharding", "rabbitmq_shovel",
-	"rabbitmq_shovel_management", "rabbitmq_stomp", "rabbitmq_stream", "rabbitmq_stream_management", "rabbitmq_web_dispatch",
+	"rabbitmq_shovel_management", "rabbitmq_stomp", "rabbitmq_stream", "rabbitmq_stream_management", "rabbitmq_web_amqp", "rabbitmq_web_dispatch",
 	"rabbitmq_web_mqtt", "rabbitmq_web_stomp",
 }
 

@@ -3,24 +3,37 @@ package config
 import (
 	"cmp"
 
+	"amqpd/cluster/meta"
 	"amqpd/internal/config/parse"
 	"amqpd/protocol"
 	"amqpd/protocol/amqp091"
 	"amqpd/protocol/amqp10"
+	"amqpd/protocol/websocket"
 )
 
 // amqp10Settings configure AMQP 1.0.
 type amqp10Settings struct {
+	pluginListeners
 	options   amqp10.Options
 	addressV1 bool
 }
 
-// AMQP returns the protocol of the AMQP listeners, which speak both versions.
-func (c *Config) AMQP() protocol.Protocol {
-	return amqp10.Beside(amqp091.Protocol(), c.amqp10Options())
+var amqp10Plugin = &ProtocolPlugin{
+	Name: "amqp", title: "AMQP 1.0", webPort: "15678", webTLSPort: "15677",
+	field:    func(c *Config) *pluginListeners { return &c.amqp10.pluginListeners },
+	protocol: func(c *Config, _ func() *meta.View) protocol.Protocol { return amqp10.Protocol(c.AMQP10()) },
+	webSocket: func(*Config) websocket.Options {
+		return websocket.Options{Subprotocols: []string{"amqp", "AMQPWSB10"}, RequireSubprotocol: true} // the second is from the standard's drafts
+	},
 }
 
-func (c *Config) amqp10Options() amqp10.Options {
+// AMQP returns the protocol of the AMQP listeners, which speak both versions.
+func (c *Config) AMQP() protocol.Protocol {
+	return amqp10.Beside(amqp091.Protocol(), c.AMQP10())
+}
+
+// AMQP10 returns the options of AMQP 1.0.
+func (c *Config) AMQP10() amqp10.Options {
 	o := c.amqp10.options
 	o.Vhost, o.NoAddressV1 = cmp.Or(o.Vhost, c.first.Vhost), !c.amqp10.addressV1
 	// RabbitMQ 3 has a user without a password here. It can only narrow who gets in.

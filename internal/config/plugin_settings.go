@@ -19,7 +19,7 @@ import (
 type ProtocolPlugin struct {
 	Name  string // in settings, keys and plugins, such as "stomp"
 	title string // such as "STOMP"
-	// The usual ports.
+	// The usual ports. Without the first two it has only the listeners for WebSocket.
 	port, tlsPort, webPort, webTLSPort string
 
 	field     func(*Config) *pluginListeners
@@ -28,7 +28,7 @@ type ProtocolPlugin struct {
 }
 
 // ProtocolPlugins lists the protocols of this kind.
-var ProtocolPlugins = []*ProtocolPlugin{mqttPlugin, stompPlugin}
+var ProtocolPlugins = []*ProtocolPlugin{mqttPlugin, stompPlugin, amqp10Plugin}
 
 // pluginListeners are the settings of a ProtocolPlugin's listeners.
 type pluginListeners struct {
@@ -91,6 +91,9 @@ func (pl *ProtocolPlugin) rows() []setting {
 		func(c *Config) *listenerPair { return &pl.field(c).tcp },
 		rabbitKeys{keys: own + "listeners.tcp " + own + "listeners.tcp.$name", text: rabbitconf.ListenersOrNone},
 		rabbitKeys{keys: own + "listeners.ssl " + own + "listeners.ssl.$name", text: rabbitconf.Listeners})
+	if pl.port == "" {
+		tcpRows = nil
+	}
 	webKeys := func(names string) string { return web + strings.ReplaceAll(names, " ", " "+web) }
 	webRows := pairRows("web-"+pl.Name, pl.title+" over WebSocket", pl.webPort, pl.webTLSPort, "needs web-"+pl.Name+"-tls-cert or tls-cert",
 		func(c *Config) *listenerPair { return &pl.field(c).web },
@@ -194,7 +197,9 @@ func (c *Config) PluginListeners() (all []PluginListener) {
 			}
 		}
 		s, web := pl.field(c), "web-"+pl.Name
-		add(pl.Name, &s.tcp, pl.port, pl.Name, pl.Name+"/ssl")
+		if pl.port != "" {
+			add(pl.Name, &s.tcp, pl.port, pl.Name, pl.Name+"/ssl")
+		}
 		add(web, &s.web, pl.webPort, "http/"+web, "https/"+web)
 	}
 	return all
