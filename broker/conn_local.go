@@ -23,9 +23,13 @@ var localConnections atomic.Uint64
 // federation link. It has the permissions of user. For "" it has all permissions in any virtual host and may
 // publish any user_id, so the caller must have checked who asked for it (CheckLinkParameter).
 func (b *Broker) DialLocal(user string) (net.Conn, error) {
+	return b.DialLocalWith(amqp091.Protocol(), user)
+}
+
+// DialLocalWith is DialLocal for another protocol.
+func (b *Broker) DialLocalWith(p protocol.Protocol, user string) (net.Conn, error) {
 	client, server := socket.NewPipe(fmt.Sprintf("link.%d", localConnections.Add(1)), b.initial.NodeName)
 	end := &localEnd{Pipe: client}
-	p := amqp091.Protocol()
 	newCodec := p.NewCodec
 	p.NewCodec = func(pc protocol.Conn) protocol.Codec {
 		c := pc.(*conn)

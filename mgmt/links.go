@@ -88,7 +88,7 @@ var shovelShape = func() shape.Of[linkStatus] {
 		fields = append(fields, shape.Of[linkStatus]{{key, func(s linkStatus) value { return integer(s.Counters[key]) }}}...)
 	}
 	for _, side := range []string{"src_", "dest_"} {
-		for _, key := range []string{"uri", "protocol", "queue", "exchange", "exchange_key"} {
+		for _, key := range []string{"uri", "protocol", "queue", "exchange", "exchange_key", "address"} {
 			fields = append(fields, shape.Of[linkStatus]{{side + key, func(s linkStatus) value {
 				if text, has := s.Details[side+key]; has {
 					return str(text)

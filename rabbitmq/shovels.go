@@ -16,7 +16,8 @@ var shovelKeys = func() map[string]string {
 		src-queue queue:src-queue src-prefetch-count prefetch-count src-delete-after delete-after src-consumer-args
 		dest-exchange dest-dest-exchange:dest-exchange dest-routing-key:dest-exchange-key dest-dest-routing-key:dest-exchange-key
 		dest-publish-properties publish-properties dest-add-forward-headers add-forward-headers
-		dest-add-timestamp-header add-timestamp-header src-source-address:src-address dest-target-address:dest-address`) {
+		dest-add-timestamp-header add-timestamp-header src-source-address:src-address dest-target-address:dest-address
+		dest-properties dest-application-properties dest-message-annotations`) {
 		name, key, _ := strings.Cut(row, ":")
 		keys[name] = cmp.Or(key, name)
 	}
@@ -55,7 +56,7 @@ func addShovelKeys(keys map[string]any, side string, value any) (unknown []strin
 			unknown = append(unknown, plain(p[0]))
 		case name == "declarations":
 			keys[key] = declarations(p[1])
-		case name == "consumer-args" || name == "publish-properties":
+		case name == "consumer-args" || name == "message-annotations" || strings.HasSuffix(name, "properties"):
 			keys[key] = objectOf(p[1])
 		case (name == "ack-mode" || name == "delete-after") && p[1] == atom(plain(p[1])):
 			keys[key] = strings.ReplaceAll(plain(p[1]), "_", "-")

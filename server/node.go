@@ -55,7 +55,7 @@ func openBroker(c *config.Config, p *process) (services, error) {
 		p.log.Warn("could not store cluster-tags", "error", err)
 	}
 	announceCluster(b, p.membership.address())
-	shovel.Start(b, shovel.Options{Log: p.log, Static: c.Shovels.Static, Predeclared: c.Shovels.Predeclared, TLS: logins.LinkTLS})
+	shovel.Start(b, shovel.Options{Log: p.log, Static: c.Shovels.Static, Predeclared: c.Shovels.Predeclared, TLS: logins.LinkTLS, AMQP10: c.AMQP10()})
 	federation.RunWithTLS(b, p.log, logins.LinkTLS)
 	if _, guest := b.Definitions().User("guest"); guest && !slices.Contains(c.LoopbackUsers, "guest") {
 		p.log.Warn("the user guest may log in from other machines, and its default password is well known", "because_of", c.Source("loopback-users"))

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/internal/amqp10"
 	"amqpd/internal/link"
 	"amqpd/policy"
 )
@@ -23,7 +24,7 @@ const Kind = "shovel"
 const (
 	defaultPrefetch = 1000
 	defaultDelay    = 5 // seconds
-	amqp10          = "amqp10"
+	protocol10      = "amqp10"
 )
 
 // The values of definition.deleteAfter that are not a number of messages.
@@ -74,6 +75,10 @@ type definition struct {
 	consumerArgs                    amqp.Table
 	properties                      map[string]any // by the names of propertyKeys
 	forwardHeaders, timestampHeader bool
+
+	// These are for a destination of AMQP 1.0.
+	overlay     amqp10.Overlay
+	annotations amqp.Table
 }
 
 // end is the source or the destination of a shovel.
@@ -81,6 +86,7 @@ type end struct {
 	side, protocol       string // "src" or "dest"
 	uris                 []link.URI
 	queue, exchange, key *string // nil if not set; "" is the default exchange and a valid key
+	address              string  // "" unless the protocol is AMQP 1.0
 	queueArgs            amqp.Table
 	predeclared          bool
 	declarations         []amqp.Method // of a static shovel
@@ -149,6 +155,9 @@ func parse(name string, value map[string]any, predeclared bool) (*definition, er
 		if d.ackMode == link.NoAck { // without acknowledgements the source would also give up the later messages
 			d.ackMode = link.OnPublish
 		}
+	}
+	if d.dest.address != "" {
+		d.overlay, d.annotations = r.overlay(), r.table("dest-message-annotations")
 	}
 	d.properties, _ = r.value["dest-publish-properties"].(map[string]any)
 	properties := reader{value: d.properties, faults: link.Faults("dest-publish-properties", d.properties, propertyKeys)}
@@ -220,7 +229,8 @@ func (r *reader) end(side string, predeclared bool) end {
 		e.predeclared = is
 	}
 	switch {
-	case e.protocol == amqp10:
+	case e.protocol == protocol10:
+		e.address = r.address(side)
 	case e.queue != nil && e.exchange != nil:
 		r.fault("Cannot specify '%s-exchange' and '%[1]s-queue'", side)
 	case side == "src" && r.value["src-queue"] == nil && r.value["src-exchange"] == nil:
@@ -231,6 +241,9 @@ func (r *reader) end(side string, predeclared bool) end {
 
 // describe calls f with the keys that name the end, without a side, and their values.
 func (e *end) describe(f func(key, value string)) {
+	if e.address != "" {
+		f("address", e.address)
+	}
 	for i, value := range []*string{e.exchange, e.key, e.queue} {
 		if value != nil {
 			f([]string{"exchange", "exchange-key", "queue"}[i], *value)

@@ -7,6 +7,13 @@ import (
 	"amqpd/internal/link"
 )
 
+func (r *run) kind() string {
+	if r.parameter == nil {
+		return "static"
+	}
+	return "dynamic"
+}
+
 // forwardHeader returns the encoded entry for x-shovelled, or nil if the shovel adds none.
 func (r *run) forwardHeader(src, dest link.URI) []byte {
 	if !r.forwardHeaders {
@@ -16,10 +23,8 @@ func (r *run) forwardHeader(src, dest link.URI) []byte {
 	add := func(key, value string) { t = append(t, amqp.Field{Key: key, Value: amqp.LongStr(value)}) }
 	add("shovelled-by", r.b.ClusterName())
 	add("shovel-name", r.l.Name)
-	if r.parameter == nil {
-		add("shovel-type", "static")
-	} else {
-		add("shovel-type", "dynamic")
+	add("shovel-type", r.kind())
+	if r.parameter != nil {
 		add("shovel-vhost", r.l.Vhost)
 		for _, e := range []*end{&r.src, &r.dest} {
 			e.describe(func(key, value string) { add(e.side+"-"+key, value) })

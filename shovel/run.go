@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"net"
 	"sync"
 	"time"
 
 	"amqpd/amqp"
 	"amqpd/broker"
 	"amqpd/cluster/meta"
+	"amqpd/internal/amqp10/frame"
 	"amqpd/internal/link"
 	"amqpd/internal/pki"
 )
@@ -35,6 +37,7 @@ type run struct {
 	l        *broker.LinkRun
 	log      *slog.Logger
 	tls      pki.Options
+	local10  func(user string) (net.Conn, error) // link.Dialer.Local for AMQP 1.0
 	counters link.Counters
 	bookmark *bookmark
 	destConn *link.Conn // the latest connection to the destination
@@ -93,7 +96,11 @@ func (r *run) pauseAfter(ctx context.Context, err error) bool {
 }
 
 func (r *run) dial(ctx context.Context, e *end) (*link.Conn, error) {
-	return link.Dialer{Name: "Shovel " + r.l.Name, Local: r.b.DialLocal, TLS: r.tls}.DialAny(ctx, e.uris)
+	d := link.Dialer{Name: "Shovel " + r.l.Name, Local: r.b.DialLocal, TLS: r.tls, Address: e.address}
+	if e.address != "" {
+		d.Local = r.local10
+	}
+	return d.DialAny(ctx, e.uris)
 }
 
 // dialDestination sets destConn to a connection on which the destination is declared.
@@ -198,6 +205,9 @@ func (r *run) move(ctx context.Context, src, dest *link.Conn, queue string) erro
 		AckMode: r.ackMode, Prefetch: r.prefetch, Limit: uint64(max(r.remaining(), 0)), Counters: &r.counters,
 		Edit: r.editor(r.forwardHeader(src.URI(), dest.URI())), MayPublish: r.l.Leased, MayAcknowledge: r.l.MayAcknowledge, Returned: r.returned,
 	}
+	if r.dest.address != "" {
+		o.Edit = r.overlayEditor()
+	}
 	if r.suspects > 0 {
 		o.Prefetch, o.Limit = 1, min(uint64(r.suspects), cmp.Or(o.Limit, math.MaxUint64))
 	}
@@ -238,14 +248,20 @@ func (r *run) move(ctx context.Context, src, dest *link.Conn, queue string) erro
 
 // refusedMessage reports whether a destination has ended a connection over something that was published on it.
 func refusedMessage(err error) bool {
+	if e, is := errors.AsType[*frame.Error](err); is {
+		return e.Condition != frame.Forced && e.Condition != frame.InternalError
+	}
 	var e *amqp.Error
 	return errors.As(err, &e) && e.Code != amqp.CodeConnectionForced && e.Code != amqp.CodeInternalError
 }
 
 // redelivers reports whether the source delivers the unconfirmed messages, and only those, again after a reconnect.
 func (d *definition) redelivers() bool {
-	return d.ackMode == link.OnConfirm && d.src.queue != nil && *d.src.queue != ""
+	return d.ackMode == link.OnConfirm && d.src.isNamed()
 }
+
+// isNamed reports whether every connection finds the same queue or address at this end.
+func (e *end) isNamed() bool { return e.address != "" || e.queue != nil && *e.queue != "" }
 
 func (r *run) setPump(p *link.Pump) {
 	r.mu.Lock()
@@ -312,6 +328,7 @@ func (e *end) declare(ctx context.Context, c *link.Conn) (queue amqp.QueueDeclar
 		}
 	}
 	switch {
+	case e.address != "":
 	case e.queue != nil && *e.queue == "" && queue.Queue != "": // the last declared queue, which the broker may have named
 	case e.queue != nil:
 		// Passive first, so that the arguments of an existing queue do not matter.

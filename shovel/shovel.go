@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 
 	"amqpd/broker"
 	"amqpd/cluster/meta"
 	"amqpd/internal/pki"
+	"amqpd/protocol/amqp10"
 )
 
 // The states of a shovel after broker.LinkStarting. A terminated one tries again after its reconnect-delay.
@@ -25,6 +27,8 @@ type Options struct {
 	Predeclared bool
 	// TLS has the options for amqps that a URI does not set itself.
 	TLS pki.Options
+	// AMQP10 configures the node's side of an end that speaks AMQP 1.0 and has a URI without a host.
+	AMQP10 amqp10.Options
 }
 
 // config is the LinkSpec.Config of a shovel.
@@ -41,6 +45,7 @@ func Start(b *broker.Broker, o Options) {
 		Derive: func(d broker.LinkDefinitions) []broker.LinkSpec { return derive(d, o.Predeclared) },
 		Run: func(ctx context.Context, l *broker.LinkRun) {
 			r := &run{config: l.Config.(config), b: b, l: l, tls: o.TLS, log: o.Log.With(slog.String("shovel", l.Name), slog.String("vhost", l.Vhost))}
+			r.local10 = func(user string) (net.Conn, error) { return b.DialLocalWith(amqp10.Protocol(o.AMQP10), user) }
 			r.run(ctx)
 		},
 	}
@@ -78,9 +83,6 @@ func specOf(name string, c config) broker.LinkSpec {
 	spec := broker.LinkSpec{Name: name, Parameter: c.parameter}
 	if c.definition != nil {
 		spec.Details = c.details()
-		if c.unfit == nil && (c.src.protocol == amqp10 || c.dest.protocol == amqp10) {
-			c.unfit = errors.New("amqpd does not speak AMQP 1.0; both ends must use the protocol amqp091 or local")
-		}
 	}
 	spec.Config = c
 	return spec

@@ -16,6 +16,9 @@ func TestValidate(t *testing.T) {
 	for keys, want := range map[string]string{
 		`"src-queue":"q","src-queue-args":[],"src-protocol":"local"`:      "",
 		`"src-protocol":"amqp10","src-address":"a"`:                       "",
+		`"src-protocol":"amqp10"`:                                         "Must specify 'src-address'",
+		`"src-protocol":"amqp10","src-address":"a","src-queue":"q"`:       "Cannot specify 'src-queue'",
+		`"src-protocol":"amqp10","delete-after":"queue-length"`:           "Cannot specify 'queue-length'",
 		`"src-queue":"q","src-queue-args":{"x-delivery-limit":1}`:         "",
 		`"src-queue":"q","src-consumer-args":{"x-stream-offset":"first"}`: "",
 		`"src-queue":"q","dest-queue-args":{"x-max-length":"x"}`:          "invalid arg 'x-max-length' in dest-queue-args",

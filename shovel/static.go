@@ -38,6 +38,9 @@ func ParseStatic(text string) ([]Static, error) {
 		if err = cmp.Or(srcErr, destErr, err); err != nil {
 			return nil, fmt.Errorf("has an invalid shovel '%s': %s", name, inWords(err))
 		}
+		if d.src.address != "" && src != nil || d.dest.address != "" && dest != nil {
+			return nil, fmt.Errorf("has an invalid shovel '%s': an end with the protocol amqp10 takes no declarations", name)
+		}
 		d.src.declarations, d.dest.declarations = src, dest
 		list = append(list, Static{name, d})
 	}

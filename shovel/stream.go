@@ -24,7 +24,7 @@ import (
 // no name is sure to be unique there, so the shovel keeps a position of its own.
 
 const (
-	argOffset = "x-stream-offset" // also the header of a stream's deliveries
+	argOffset = "x-stream-offset"
 	argGroup  = "x-stream-group"
 	// savePause is the time between two saves of a position, and so how much a crash repeats.
 	savePause = time.Second
@@ -52,7 +52,7 @@ func (d *definition) reading() string {
 	fmt.Fprintf(h, "%q", d.consumerArgs.Canonical())
 	for _, e := range ends {
 		for _, u := range e.uris {
-			fmt.Fprintf(h, "%q", u.String())
+			fmt.Fprintf(h, "%q", u.String()+u.Hostname())
 		}
 		e.describe(func(key, value string) { fmt.Fprintf(h, "%q%q", key, value) })
 	}
@@ -153,11 +153,6 @@ func (k *bookmark) flush(last bool) (err error) {
 	return err
 }
 
-func offsetOf(m *link.Message) (offset int64, has bool) {
-	v, _ := amqp.Lookup(m.Properties().Headers, argOffset)
-	return v.Int()
-}
-
 // follow makes a pump advance the position. The first delivery without an offset ends that.
 func (k *bookmark) follow(o *link.Options) {
 	var offsets []int64 // guarded by mu: of the deliveries that are not acknowledged
@@ -166,7 +161,7 @@ func (k *bookmark) follow(o *link.Options) {
 	o.Edit = func(m *link.Message) {
 		if isStream {
 			var offset int64
-			offset, isStream = offsetOf(m)
+			offset, isStream = m.StreamOffset()
 			k.update(func(p *position) {
 				p.Queue = !isStream
 				if p.Queue {
@@ -191,10 +186,10 @@ func (k *bookmark) follow(o *link.Options) {
 // subscription returns the arguments with which the shovel goes on in a queue of src, and whether they rest on
 // its bookmark.
 func (r *run) subscription(src link.URI, queue string) (arguments amqp.Table, bookmarked bool) {
-	if _, grouped := r.consumerArgs.Get(argGroup); grouped || r.src.queue == nil || *r.src.queue == "" || r.ackMode == link.NoAck {
+	if _, grouped := r.consumerArgs.Get(argGroup); grouped || !r.src.isNamed() || r.ackMode == link.NoAck {
 		return r.consumerArgs, false
 	}
-	if src.Local() {
+	if src.Local() && r.src.address == "" {
 		if q, exists := r.b.Definitions().Queue(src.Vhost, queue); !exists || q.Kind != policy.Stream.String() {
 			return r.consumerArgs, false
 		}
@@ -215,8 +210,7 @@ func (r *run) subscription(src link.URI, queue string) (arguments amqp.Table, bo
 
 // refused reports whether a source has refused an offset of the bookmark, and notes that it is no stream.
 func (k *bookmark) refused(err error) (refused bool) {
-	var e *amqp.Error
-	if errors.As(err, &e) && strings.Contains(e.Text, argOffset) {
+	if strings.Contains(err.Error(), argOffset) {
 		k.update(func(p *position) { refused, p.Queue, p.Next = !p.Queue, true, -1 })
 	}
 	return refused
@@ -235,7 +229,7 @@ func (r *run) probe(ctx context.Context, src, dest *link.Conn, queue string) err
 	var end atomic.Int64
 	delivered := make(chan struct{}, 1)
 	pump, err := link.NewPump(ctx, src, dest, link.Options{Prefetch: math.MaxUint16, Edit: func(m *link.Message) {
-		offset, _ := offsetOf(m)
+		offset, _ := m.StreamOffset()
 		end.Store(offset + 1)
 		select {
 		case delivered <- struct{}{}:
@@ -255,7 +249,7 @@ func (r *run) probe(ctx context.Context, src, dest *link.Conn, queue string) err
 			return ctx.Err()
 		case <-time.After(probeTimeout):
 			// The answer comes behind any delivery that is on its way, so a slow network is not taken for the end.
-			if err := src.Call(ctx, &amqp.QueueDeclare{Queue: queue, Passive: true}, nil); err != nil {
+			if err := src.RoundTrip(ctx, queue); err != nil {
 				return err
 			}
 			if len(delivered) == 0 {

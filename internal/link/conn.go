@@ -31,12 +31,36 @@ const (
 	maxFrame = 32 << 20
 )
 
+// wire is what differs between the versions of AMQP. Deliveries have tags and publishes have numbers, both from 1.
+type wire interface {
+	// frames handles the whole frames in input, and returns their size.
+	frames(input []byte) (used int, err error)
+	// finish ends a pump's use of the connection. It returns when the broker has handled all that was written.
+	finish(context.Context) error
+	close(context.Context)
+
+	openSource(context.Context, *Options) error
+	consume(context.Context, *amqp.BasicConsume) (consumer string, err error)
+	cancel(ctx context.Context, consumer string) error
+	roundTrip(ctx context.Context, queue string) error
+	// appendAcks acknowledges ascending tags. oldest means that no earlier delivery is open.
+	appendAcks(b []byte, tags []uint64, oldest bool) []byte
+
+	openDestination(context.Context, AckMode) error
+	// appendMessage appends the pump's current message as send needs it.
+	appendMessage(b []byte, p *Pump) []byte
+	send(*batch) error
+}
+
 // Conn is a connection to a broker. It is safe for concurrent use.
 type Conn struct {
 	nc          net.Conn
 	uri         URI
 	clusterName string
-	frameMax    uint32
+	frameMax    uint32 // 0 for AMQP 1.0, whose messages are framed when they are sent
+	wire        wire
+	// countsReturns means that the broker may count the messages that come back, without a header that shows it.
+	countsReturns bool
 
 	life    context.Context // its cause is why the connection ended
 	end     context.CancelCauseFunc
@@ -44,6 +68,8 @@ type Conn struct {
 	// heard and wrote are set by traffic and cleared by keepAlive. paused is set while the reader does not read.
 	heard, wrote, paused atomic.Bool
 	blocked              atomic.Pointer[string] // the broker's reason; nil unless it blocks publishers
+	refusal              atomic.Pointer[string] // why it last refused a message; nil if it did not say
+	starvedAt            atomic.Int64           // Unix ns from which the batch that is being sent lacks credit, or 0
 	pump                 atomic.Pointer[Pump]
 
 	channels [callChannel + 1]channel
@@ -72,8 +98,12 @@ func newConn(nc net.Conn, u URI) *Conn {
 	for i := range c.channels {
 		c.channels[i].replies = make(chan amqp.Method, 1)
 	}
-	go func() { c.fail(c.read()) }()
 	return c
+}
+
+func (c *Conn) start(w wire) {
+	c.wire = w
+	go func() { c.fail(c.read()) }()
 }
 
 // URI returns the URI that the connection was made with.
@@ -85,7 +115,7 @@ func (c *Conn) ClusterName() string { return c.clusterName }
 // Done is closed when the connection has ended.
 func (c *Conn) Done() <-chan struct{} { return c.life.Done() }
 
-// Err returns why the connection has ended, or nil. It wraps an *amqp.Error if the broker gave a reason.
+// Err returns why the connection has ended, or nil. It wraps an *amqp.Error or a *frame.Error if the broker gave a reason.
 func (c *Conn) Err() error { return context.Cause(c.life) }
 
 // fail ends the connection at once. The first reason counts.
@@ -115,11 +145,16 @@ func (c *Conn) usesConfirms() bool {
 func (c *Conn) Close() {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
-	_ = c.request(ctx, 0, &amqp.ConnectionClose{ReplyCode: amqp.CodeReplySuccess, ReplyText: "Goodbye"}, nil)
+	c.wire.close(ctx)
 	c.fail(net.ErrClosed)
 }
 
-// Call sends a synchronous method and stores the broker's answer in reply, which may be nil. If the broker
+// RoundTrip returns when the deliveries have arrived that were on their way from the queue that a pump consumes.
+func (c *Conn) RoundTrip(ctx context.Context, queue string) error {
+	return c.wire.roundTrip(ctx, queue)
+}
+
+// Call sends a synchronous method of 0-9-1 and stores the broker's answer in reply, which may be nil. If the broker
 // refuses, the error is an *amqp.Error; unless that is Hard, the next Call works again. If the context ends
 // during a Call, so does the connection. Names must have at most 255 bytes.
 func (c *Conn) Call(ctx context.Context, m, reply amqp.Method) error {
@@ -202,29 +237,29 @@ func (c *Conn) write(frames []byte) error {
 	return c.Err()
 }
 
-// keepAlive sends heartbeats, and ends the connection after two silent intervals.
-func (c *Conn) keepAlive(interval time.Duration) {
+// keepAlive sends heartbeats, and ends the connection after a silence of timeout, unless that is 0.
+func (c *Conn) keepAlive(heartbeat []byte, interval, timeout time.Duration) {
 	ticker := time.NewTicker(interval / 2)
 	defer ticker.Stop()
 	var sending atomic.Bool
-	for silent := 0; silent < 4; {
+	for silent := time.Duration(0); timeout == 0 || silent < timeout; {
 		select {
 		case <-c.Done():
 			return
 		case <-ticker.C:
 		}
-		if silent++; c.heard.Swap(false) || c.paused.Load() {
+		if silent += interval / 2; c.heard.Swap(false) || c.paused.Load() {
 			silent = 0
 		}
 		if !c.wrote.Swap(false) && !sending.Swap(true) {
 			go func() { // a write that blocks must not stop the watch
-				_ = c.write(amqp.AppendHeartbeat(nil))
+				_ = c.write(heartbeat)
 				c.wrote.Store(false)
 				sending.Store(false)
 			}()
 		}
 	}
-	c.fail(fmt.Errorf("no heartbeat from the broker for %v", 2*interval))
+	c.fail(fmt.Errorf("no heartbeat from the broker for %v", timeout))
 }
 
 // read is the reader's loop. It returns why the connection ends.
@@ -237,7 +272,7 @@ func (c *Conn) read() error {
 		}
 		c.heard.Store(true)
 		end += n
-		used, err := c.frames(buf[:end])
+		used, err := c.wire.frames(buf[:end])
 		if p := c.pump.Load(); p != nil {
 			p.endRead(c, end == len(buf))
 		}
@@ -250,90 +285,6 @@ func (c *Conn) read() error {
 			buf = make([]byte, 2*len(buf))
 		}
 		end = copy(buf, rest)
-	}
-}
-
-// frames handles the whole frames in input, and returns their size.
-func (c *Conn) frames(input []byte) (used int, err error) {
-	for {
-		f, n, err := amqp.ParseFrame(input[used:], maxFrame)
-		if err != nil {
-			return used, errors.New("the peer does not speak AMQP 0-9-1; check the port, and amqp:// against amqps://")
-		}
-		if n == 0 {
-			return used, nil
-		}
-		used += n
-		if err := c.frame(f); err != nil {
-			return used, err
-		}
-	}
-}
-
-func (c *Conn) frame(f amqp.Frame) (err error) {
-	p := c.pump.Load()
-	pumped := f.Channel == pumpChannel && p != nil
-	var done bool
-	switch {
-	case f.Type == amqp.FrameHeartbeat:
-	case f.Type == amqp.FrameMethod && f.Channel <= callChannel:
-		id, args := amqp.SplitMethod(f.Payload)
-		switch {
-		case pumped && (c.content.Pending() || amqp.HasContent(id)):
-			return c.content.Method(id, args)
-		case pumped && c != p.src && (id == amqp.MethodBasicAck || id == amqp.MethodBasicNack):
-			return p.confirmed(c, id, args)
-		}
-		return c.method(f.Channel, id, args)
-	case f.Type == amqp.FrameHeader && pumped:
-		done, err = c.content.Header(f.Payload)
-	case f.Type == amqp.FrameBody && pumped:
-		done, err = c.content.Body(f.Payload)
-	default:
-		return fmt.Errorf("the broker sent an unexpected frame on channel %d", f.Channel)
-	}
-	if done {
-		err = p.received(c, c.content.Content())
-		c.content.Release()
-	}
-	return err
-}
-
-// method handles a method without content. An error ends the connection.
-func (c *Conn) method(number uint16, id amqp.MethodID, args []byte) error {
-	m := amqp.NewMethod(id)
-	// A reply text that was cut inside a character is still worth showing.
-	if m == nil {
-		return fmt.Errorf("the broker sent the unknown method %v", id)
-	} else if err := m.Parse(args); err != nil && !errors.Is(err, amqp.ErrUTF8) {
-		return fmt.Errorf("%v: %w", id, err)
-	}
-	switch m := m.(type) {
-	case *amqp.ConnectionClose:
-		c.farewell(amqp.ConnectionCloseOk{}.Append(nil, 0))
-		return refusal(m.ReplyCode, m.ReplyText, true)
-	case *amqp.ConnectionBlocked:
-		c.blocked.Store(&m.Reason)
-		return nil
-	case *amqp.ConnectionUnblocked:
-		c.blocked.Store(nil)
-		return nil
-	case *amqp.BasicCancel:
-		return errors.New("the broker cancelled the consumer: its queue was deleted or is down")
-	case *amqp.ChannelClose:
-		if number == pumpChannel {
-			c.farewell(amqp.ConnectionClose{ReplyCode: amqp.CodeReplySuccess}.Append(amqp.ChannelCloseOk{}.Append(nil, number), 0))
-			return refusal(m.ReplyCode, m.ReplyText, true)
-		}
-		if _, err := c.nc.Write(amqp.ChannelCloseOk{}.Append(nil, number)); err != nil { // one Write is never interleaved with another
-			return err
-		}
-	}
-	select {
-	case c.channels[number].replies <- m:
-		return nil
-	default:
-		return fmt.Errorf("the broker sent an unexpected %v", id)
 	}
 }
 

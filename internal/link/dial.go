@@ -31,6 +31,8 @@ type Dialer struct {
 	Local func(user string) (net.Conn, error)
 	// TLS has the options for amqps that a URI does not set itself.
 	TLS pki.Options
+	// Address, unless empty, makes the connection speak AMQP 1.0, and is the source or the target of its pump.
+	Address string
 }
 
 // DialAny tries every URI once, beginning with a random one so that many links spread over a cluster. The error
@@ -61,9 +63,12 @@ func (d Dialer) Dial(ctx context.Context, u URI) (*Conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot connect to %v: %w", u, cmp.Or(context.Cause(ctx), err))
 	}
-	c := newConn(nc, u)
-	if err := c.handshake(ctx, d.Name); err != nil {
-		c.fail(err)
+	open := d.open091
+	if d.Address != "" {
+		open = d.open10
+	}
+	c, err := open(ctx, nc, u)
+	if err != nil {
 		if lost := new(lostError); errors.As(err, &lost) {
 			err = lost.cause
 		}
@@ -84,6 +89,17 @@ func (d Dialer) connect(ctx context.Context, u URI) (net.Conn, error) {
 		return nil, err
 	}
 	return (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", u.address())
+}
+
+// open091 makes a connection of AMQP 0-9-1, or closes nc.
+func (d Dialer) open091(ctx context.Context, nc net.Conn, u URI) (*Conn, error) {
+	c := newConn(nc, u)
+	c.start(wire091{c})
+	if err := c.handshake(ctx, d.Name); err != nil {
+		c.fail(err)
+		return nil, err
+	}
+	return c, nil
 }
 
 func (c *Conn) handshake(ctx context.Context, name string) error {
@@ -110,8 +126,8 @@ func (c *Conn) handshake(ctx context.Context, name string) error {
 	if err := c.write(tune.Append(nil, 0)); err != nil {
 		return err
 	}
-	if tune.Heartbeat > 0 {
-		go c.keepAlive(time.Duration(tune.Heartbeat) * time.Second)
+	if interval := time.Duration(tune.Heartbeat) * time.Second; interval > 0 {
+		go c.keepAlive(amqp.AppendHeartbeat(nil), interval, 2*interval)
 	}
 	return c.request(ctx, 0, &amqp.ConnectionOpen{VirtualHost: c.uri.Vhost}, new(amqp.ConnectionOpenOk))
 }

@@ -70,14 +70,18 @@ func TestWindow_AcknowledgesWhatWasConfirmed(t *testing.T) {
 			}
 		}
 		confirm := func(number uint64, multiple, taken bool, most int) {
-			w.confirm(number, multiple, taken)
+			first := number
+			if multiple {
+				first = 0
+			}
+			w.confirm(first, number, taken)
 			for n, tag := range inFlight {
 				if n == number || multiple && n < number {
 					confirmed[tag] = taken
 					delete(inFlight, n)
 				}
 			}
-			for acks := w.appendAcks(nil, min(most, len(w.settled))); len(acks) > 0; {
+			for acks := w.appendAcks(nil, min(most, len(w.settled)), appendBasicAcks); len(acks) > 0; {
 				f, n, _ := amqp.ParseFrame(acks, 0)
 				var ack amqp.BasicAck
 				if acks = acks[n:]; ack.Parse(f.Payload[4:]) != nil || !slices.Contains(unacked, ack.DeliveryTag) {
@@ -139,7 +143,7 @@ func TestWindow_RetriesEachRouteSlowly(t *testing.T) {
 		var got []uint64
 		for i, m := range b.messages {
 			got = append(got, m.tag)
-			w.confirm(b.first+uint64(i), false, !slices.Contains(refused, m.tag))
+			w.confirm(b.first+uint64(i), b.first+uint64(i), !slices.Contains(refused, m.tag))
 		}
 		if b.release(); !slices.Equal(got, want) {
 			t.Fatalf("sent %v, want %v", got, want)
@@ -169,7 +173,7 @@ func TestMessage_EditsDoNotAllocate(t *testing.T) {
 		}
 		m.PrependHeader("list", nil)
 		m.SetHeader("a", amqp.Long(1))
-		frames = m.appendPublish(frames[:0], c, false, 0)
+		frames = m.appendPublish(frames[:0], false, 0)
 	}); n > 0 {
 		t.Errorf("%v allocations", n)
 	}

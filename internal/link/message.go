@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"amqpd/amqp"
+	"amqpd/internal/amqp10"
 )
 
 // Message is a delivery on its way to the destination. It is valid only during Options.Edit. Its slices
@@ -12,6 +13,13 @@ import (
 type Message struct {
 	Exchange, RoutingKey []byte // at most 255 bytes each
 	Redelivered          bool
+	// Overlay is the only change that reaches a destination of AMQP 1.0.
+	Overlay amqp10.Overlay
+
+	encoded                 []byte // the message as a source of AMQP 1.0 has sent it, or nil
+	envelope, payload, body []byte // its form in 0-9-1, if either end speaks that; payload is the content header
+	decoder                 amqp10.Decoder
+	converted               []byte // scratch space
 
 	header     amqp.Header
 	properties amqp.Properties
@@ -92,14 +100,59 @@ func (m *Message) parse(c *amqp.Content) (tag uint64, err error) {
 	}
 	args = args[1+int(args[0]):] // the consumer tag
 	m.Redelivered, m.header, m.parsed, m.err = args[8]&1 != 0, c.Header, false, nil
-	if m.Exchange, m.RoutingKey, err = amqp.SplitEnvelope(args[9:]); err != nil {
+	m.envelope, m.payload, m.body = args[9:], c.HeaderPayload, c.Body
+	if m.Exchange, m.RoutingKey, err = amqp.SplitEnvelope(m.envelope); err != nil {
 		return 0, errDelivery
 	}
 	return binary.BigEndian.Uint64(args), nil
 }
 
-// appendPublish appends the frames that publish m with the body of c.
-func (m *Message) appendPublish(b []byte, c *amqp.Content, mandatory bool, frameMax uint32) []byte {
+// setEncoded makes m a message of AMQP 1.0. It is converted if the destination has a frameMax.
+func (m *Message) setEncoded(encoded []byte, frameMax uint32) {
+	m.encoded, m.parsed, m.err = encoded, false, nil
+	if frameMax > 0 {
+		m.decoder.HeaderMax = int(frameMax) - amqp.FrameOverhead
+		m.envelope, m.payload, m.body = m.decoder.Convert(encoded, "")
+		m.Exchange, m.RoutingKey, m.err = amqp.SplitEnvelope(m.envelope)
+		m.header, _ = amqp.ParseHeader(m.payload) // Convert makes valid ones
+	}
+}
+
+// release lets go of the body, which may be large.
+func (m *Message) release() {
+	if len(m.encoded) > maxRead || len(m.body) > maxRead {
+		m.decoder = amqp10.Decoder{}
+		m.converted = nil
+	}
+	m.encoded, m.body = nil, nil
+}
+
+// StreamOffset returns the offset of a message that comes from a stream.
+func (m *Message) StreamOffset() (offset int64, has bool) {
+	const key = "x-stream-offset"
+	if m.encoded == nil {
+		v, _ := amqp.Lookup(m.Properties().Headers, key)
+		return v.Int()
+	}
+	var parsed amqp10.Message
+	_ = parsed.Parse(m.encoded) // the annotations count even if the rest is malformed
+	v, _ := parsed.Annotation(key).Field()
+	return v.Int()
+}
+
+// appendEncoded appends m in the encoding of AMQP 1.0.
+func (m *Message) appendEncoded(b []byte) []byte {
+	if m.encoded != nil {
+		return m.Overlay.Append(b, m.encoded)
+	}
+	head, rest := amqp10.AppendMessage(m.converted[:0], m.envelope, m.payload, m.body, amqp10.History{})
+	head = append(head, rest...) // which may begin with the properties
+	m.converted = head
+	return m.Overlay.Append(b, head)
+}
+
+// appendPublish appends the frames that publish m over 0-9-1.
+func (m *Message) appendPublish(b []byte, mandatory bool, frameMax uint32) []byte {
 	b = amqp.AppendFrameHeader(b, amqp.FrameMethod, pumpChannel, uint32(9+len(m.Exchange)+len(m.RoutingKey)))
 	b = append(binary.BigEndian.AppendUint32(b, uint32(amqp.MethodBasicPublish)), 0, 0)
 	b = append(appendShort(appendShort(b, m.Exchange), m.RoutingKey), 0, amqp.FrameEnd)
@@ -110,13 +163,13 @@ func (m *Message) appendPublish(b []byte, c *amqp.Content, mandatory bool, frame
 		const sizeAndClass = 12
 		b = amqp.AppendFrameHeader(b, amqp.FrameHeader, pumpChannel, 0)
 		at := len(b)
-		b = appendProperties(append(b, c.HeaderPayload[:sizeAndClass]...), &m.properties)
+		b = appendProperties(append(b, m.payload[:sizeAndClass]...), &m.properties)
 		binary.BigEndian.PutUint32(b[at-4:], uint32(len(b)-at))
 		b = append(b, amqp.FrameEnd)
 	} else {
-		b = amqp.AppendHeaderFrame(b, pumpChannel, c.HeaderPayload)
+		b = amqp.AppendHeaderFrame(b, pumpChannel, m.payload)
 	}
-	return amqp.AppendBodyFrames(b, pumpChannel, c.Body, frameMax)
+	return amqp.AppendBodyFrames(b, pumpChannel, m.body, frameMax)
 }
 
 func appendProperties(b []byte, p *amqp.Properties) []byte {

@@ -1,9 +1,8 @@
 package link
 
 import (
+	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"math"
 	"sync"
 	"sync/atomic"
@@ -129,24 +128,20 @@ func NewPump(ctx context.Context, src, dst *Conn, o Options) (*Pump, error) {
 	p.dst.Store(dst)
 	src.pump.Store(p)
 	dst.pump.Store(p)
-	var first amqp.Method = &amqp.BasicQos{} // only to open the channel
-	if o.AckMode == OnConfirm {
-		first = &amqp.ConfirmSelect{}
-	}
-	if err := dst.call(ctx, pumpChannel, first, nil); err != nil {
+	if err := dst.wire.openDestination(ctx, o.AckMode); err != nil {
 		return nil, err
 	}
-	return p, src.call(ctx, pumpChannel, &amqp.BasicQos{PrefetchCount: o.Prefetch}, nil)
+	return p, src.wire.openSource(ctx, &p.o)
 }
 
 // Consume subscribes to a queue of the source. A pump has one consumer at a time; an empty tag lets the broker choose.
+// Over AMQP 1.0 the source is the connection's address, and the arguments must be among Filters.
 func (p *Pump) Consume(ctx context.Context, queue, tag string, arguments amqp.Table) error {
-	var ok amqp.BasicConsumeOk
 	m := &amqp.BasicConsume{Queue: queue, ConsumerTag: tag, NoAck: p.o.AckMode == NoAck, Arguments: arguments}
-	err := p.src.call(ctx, pumpChannel, m, &ok)
+	consumer, err := p.src.wire.consume(ctx, m)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.consumer = ok.ConsumerTag
+	p.consumer = consumer
 	return err
 }
 
@@ -159,7 +154,7 @@ func (p *Pump) Cancel(ctx context.Context) error {
 	if tag == "" {
 		return nil
 	}
-	return p.src.call(ctx, pumpChannel, &amqp.BasicCancel{ConsumerTag: tag}, nil)
+	return p.src.wire.cancel(ctx, tag)
 }
 
 // Wake makes a pump that holds messages ask MayPublish again now.
@@ -172,17 +167,23 @@ func (p *Pump) Pending() int {
 	return len(p.open)
 }
 
-// Alarm begins the result of Pump.Blocked while the destination has sent connection.blocked.
+// Alarm begins the result of Pump.Blocked while the destination has sent connection.blocked, or gives no credit.
 const Alarm = "the destination blocks publishers: "
 
 // Blocked returns why the destination takes no messages, or "".
 func (p *Pump) Blocked() string {
-	if reason := p.dst.Load().blocked.Load(); reason != nil {
+	dst := p.dst.Load()
+	if reason := dst.blocked.Load(); reason != nil {
 		return Alarm + *reason
+	}
+	if at := dst.starvedAt.Load(); at != 0 && time.Now().UnixNano() > at {
+		return Alarm + "it gives no credit"
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.refusing() {
+	if why := dst.refusal.Load(); p.refusing() && why != nil {
+		return "the destination refuses messages: " + *why
+	} else if p.refusing() {
 		return "the destination refuses messages, as a full queue does"
 	}
 	return ""
@@ -217,12 +218,11 @@ func (p *Pump) Run(ctx context.Context) error {
 		p.awaitConfirms() // if only the source has failed, they keep the counters exact
 		return err
 	}
-	// A broker that answers has handled all that came before.
-	if err := p.dst.Load().call(ctx, pumpChannel, &amqp.BasicQos{}, nil); err != nil {
+	if err := p.dst.Load().wire.finish(ctx); err != nil {
 		return err
 	}
 	p.awaitConfirms()
-	return p.src.call(ctx, pumpChannel, &amqp.BasicQos{}, nil)
+	return p.src.wire.finish(ctx)
 }
 
 // drain finishes what can be finished at a stop.
@@ -233,7 +233,7 @@ func (p *Pump) drain() {
 		var cancelled atomic.Bool
 		go func() {
 			_ = p.Cancel(ctx)
-			p.src.awaitRead(ctx)
+			_ = p.src.wire.finish(ctx) // its answer comes after the read that brought the last messages
 			cancelled.Store(true)
 			signal(p.wake)
 		}()
@@ -241,9 +241,6 @@ func (p *Pump) drain() {
 	}
 	p.awaitConfirms()
 }
-
-// awaitRead returns when the reader has finished the read that brought the last reply, by asking for another.
-func (c *Conn) awaitRead(ctx context.Context) { _ = c.call(ctx, pumpChannel, &amqp.BasicQos{}, nil) }
 
 // awaitConfirms waits up to stopGrace until all that was published is confirmed and acknowledged.
 func (p *Pump) awaitConfirms() {
@@ -296,7 +293,7 @@ func (p *Pump) publishUntil(ctx context.Context, done func() bool) error {
 			return p.src.Err()
 		case <-p.dst.Load().Done():
 			if err := p.redial(ctx); err != nil {
-				return err
+				return cmp.Or(p.src.Err(), err)
 			}
 		}
 	}
@@ -319,7 +316,7 @@ func (p *Pump) next() (b *batch, wait time.Duration) {
 }
 
 func (p *Pump) publish(b *batch) error {
-	if err := p.dst.Load().write(b.frames); err != nil {
+	if err := p.dst.Load().wire.send(b); err != nil {
 		return err
 	}
 	p.mu.Lock()
@@ -336,21 +333,12 @@ func (p *Pump) publish(b *batch) error {
 	return nil
 }
 
-// received handles a message with content, in the reader of c.
-func (p *Pump) received(c *Conn, content *amqp.Content) error {
-	if c != p.src && content.Method == amqp.MethodBasicReturn && p.o.Returned != nil {
-		var m amqp.BasicReturn
-		_ = m.Parse(content.Args) // a routing key need not be UTF-8
-		p.o.Counters.Unroutable.Add(1)
-		return p.o.Returned(m.Exchange, m.RoutingKey)
-	}
-	if c != p.src || content.Method != amqp.MethodBasicDeliver {
-		return fmt.Errorf("the broker sent an unexpected %v", content.Method)
-	}
+// forward adds the current message to the batch of the source's reader.
+func (p *Pump) forward(tag uint64) error {
 	m := &p.message
-	tag, err := m.parse(content)
-	if err != nil || p.o.Limit > 0 && p.accepted == p.o.Limit {
-		return err
+	defer m.release()
+	if p.o.Limit > 0 && p.accepted == p.o.Limit {
+		return nil
 	}
 	if p.o.Edit != nil {
 		p.o.Edit(m)
@@ -362,25 +350,20 @@ func (p *Pump) received(c *Conn, content *amqp.Content) error {
 		p.reading = newBatch()
 	}
 	p.accepted++
-	p.reading.add(tag, m.appendPublish(p.reading.frames, content, p.o.Returned != nil, p.frameMax))
+	p.reading.add(tag, p.dst.Load().wire.appendMessage(p.reading.frames, p))
 	return nil
 }
 
-// confirmed handles a basic.ack or basic.nack of the destination.
-func (p *Pump) confirmed(c *Conn, id amqp.MethodID, args []byte) error {
-	var m amqp.BasicNack // a basic.ack has the same layout
-	if m.Parse(args) != nil {
-		return errors.New("the broker sent a malformed confirm")
-	}
+// confirmed handles a destination's answer to the publishes from first to last.
+func (p *Pump) confirmed(c *Conn, first, last uint64, taken bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if c != p.dst.Load() { // its messages are being sent again
-		return nil
+		return
 	}
-	if n := p.confirm(m.DeliveryTag, m.Multiple, id == amqp.MethodBasicAck); id == amqp.MethodBasicNack {
+	if n := p.confirm(first, last, taken); !taken {
 		p.o.Counters.Refused.Add(uint64(n))
 	}
-	return nil
 }
 
 // endRead passes on what one read of c has brought. more means that it has filled the buffer.
@@ -437,7 +420,7 @@ func (p *Pump) acknowledge() {
 		p.acknowledgeLater()
 	}
 	p.o.Counters.Forwarded.Add(n)
-	p.acks = p.appendAcks(p.acks[:0], int(n))
+	p.acks = p.appendAcks(p.acks[:0], int(n), p.src.wire.appendAcks)
 	first := p.queued
 	if len(p.open) > 0 {
 		first = p.open[0] - 1 // delivery tags count from 1
@@ -447,7 +430,7 @@ func (p *Pump) acknowledge() {
 		p.o.Acknowledged(first)
 	}
 	signal(p.room)
-	if len(p.acks) > 0 && p.o.AckMode != NoAck {
+	if len(p.acks) > 0 {
 		_ = p.src.write(p.acks) // Run sees a failure as the end of the connection
 	}
 }

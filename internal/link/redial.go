@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"context"
 	"slices"
-
-	"amqpd/amqp"
 )
 
 // A quorum queue of another broker counts each message that a closing connection gives back, and drops it at its
@@ -24,7 +22,7 @@ func (w *window) counted() bool {
 
 // restart treats all that was sent as refused, and numbers the publishes from 1 again.
 func (w *window) restart() {
-	w.confirm(0, true, false)
+	w.confirm(0, w.published, false)
 	w.published, w.retried = 0, 0
 }
 
@@ -32,7 +30,7 @@ func (w *window) restart() {
 func (p *Pump) redial(ctx context.Context) error {
 	old := p.dst.Load()
 	p.mu.Lock()
-	counted := p.counted()
+	counted := p.counted() || p.src.countsReturns && len(p.open) > 0
 	p.mu.Unlock()
 	if !counted || p.o.Redial == nil || p.o.AckMode != OnConfirm {
 		return old.Err()
@@ -53,7 +51,7 @@ func (p *Pump) redial(ctx context.Context) error {
 		p.dst.Store(dst)
 		p.mu.Unlock()
 		dst.pump.Store(p)
-		if cause = dst.call(ctx, pumpChannel, &amqp.ConfirmSelect{}, nil); cause == nil {
+		if cause = dst.wire.openDestination(ctx, OnConfirm); cause == nil {
 			return nil
 		}
 	}

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"bytes"
 	"cmp"
 	"slices"
 	"time"
@@ -32,7 +33,10 @@ type waitingMessage struct {
 
 // add copies message i of b, and returns its route.
 func (r *retries) add(b *batch, i int) string {
-	method, _, _ := amqp.ParseFrame(b.message(i), 0)
+	var method amqp.Frame
+	if bytes.HasPrefix(b.message(i), []byte{amqp.FrameMethod}) { // messages of AMQP 1.0 all have one route
+		method, _, _ = amqp.ParseFrame(b.message(i), 0)
+	}
 	m := waitingMessage{b.messages[i].tag, string(method.Payload), slices.Clone(b.message(i))}
 	r.waiting = append(r.waiting, m)
 	return m.route

@@ -29,6 +29,10 @@ type URI struct {
 	frameMax   uint32
 	timeout    time.Duration
 	tls        tlsOptions
+
+	// Only AMQP 1.0 uses these.
+	hostname, sasl string
+	anonymous      bool // it has no login
 }
 
 type secrets struct{ password, keyPassword string }
@@ -43,6 +47,9 @@ func (u URI) InVhost(vhost string) URI {
 	}
 	return u
 }
+
+// Hostname returns the parameter hostname, by which AMQP 1.0 may name a virtual host.
+func (u URI) Hostname() string { return u.hostname }
 
 // String returns the URI without its login and query.
 func (u URI) String() string {
@@ -114,7 +121,7 @@ func (u *URI) parseAuthority(text string) error {
 		return errors.New("the host is not a name or an address")
 	}
 	if host != "" && login == "" {
-		user = "guest"
+		user, u.anonymous = "guest", true
 	}
 	if !hasPassword {
 		password = "guest"
@@ -172,6 +179,17 @@ func (u *URI) setParameter(key, value string) (ok bool) {
 		value = strings.ToUpper(value)
 		u.mechanisms = append(u.mechanisms, value)
 		return value == "PLAIN" || value == "AMQPLAIN" || value == "EXTERNAL"
+	case "hostname":
+		u.hostname = value
+		if name, is := strings.CutPrefix(value, vhostPrefix); is && u.Local() && u.path == "" {
+			return u.parsePath("/"+url.PathEscape(name)) == nil
+		}
+	case "sasl":
+		u.sasl = value
+	case "idle_time_out":
+		if err == nil {
+			u.heartbeat = int(min((n+999)/1000, 1<<16-1))
+		}
 	case "cacertfile":
 		u.tls.caFile = value
 	case "certfile":

@@ -4,8 +4,6 @@ import (
 	"slices"
 	"sync"
 	"time"
-
-	"amqpd/amqp"
 )
 
 // batch holds encoded publishes that are written together.
@@ -115,20 +113,13 @@ func (w *window) take(confirms bool) (b *batch, wait time.Duration) {
 	return b, 0
 }
 
-// confirm applies an ack or nack of the destination, and returns the number of messages that it covers.
-func (w *window) confirm(number uint64, multiple, taken bool) (n int) {
-	if multiple && number == 0 {
-		number = w.published
-	}
+// confirm applies the destination's answer to the publishes from first to last, and returns how many were open.
+func (w *window) confirm(first, last uint64, taken bool) (n int) {
 	for _, b := range w.sent {
-		if b.first > number {
+		if b.first > last {
 			break
 		}
-		from := uint64(b.scanned)
-		if !multiple {
-			from = number - b.first
-		}
-		for i := from; i <= number-b.first && i < uint64(len(b.messages)); i++ {
+		for i := max(first, b.first+uint64(b.scanned)) - b.first; i <= last-b.first && i < uint64(len(b.messages)); i++ {
 			if !b.messages[i].settled {
 				w.settle(b, int(i), taken)
 				n++
@@ -161,22 +152,19 @@ func (w *window) settle(b *batch, i int, taken bool) {
 	w.retries.refuse(b, i)
 }
 
-// appendAcks appends the acknowledgements of the first count settled messages: one for all that have no open message
-// before them, and one each for the rest.
-func (w *window) appendAcks(b []byte, count int) []byte {
+// appendAcks appends the acknowledgements of the first count settled messages. encode is wire.appendAcks.
+func (w *window) appendAcks(b []byte, count int, encode func([]byte, []uint64, bool) []byte) []byte {
 	slices.Sort(w.settled)
 	n := 0
 	for n < count && w.settled[n] == w.open[n] {
 		n++
 	}
 	if n > 0 {
-		b = amqp.BasicAck{DeliveryTag: w.open[n-1], Multiple: true}.Append(b, pumpChannel)
+		b = encode(b, w.open[:n], true)
 		w.open = slices.Delete(w.open, 0, n)
 	}
 	if rest := w.settled[n:count]; len(rest) > 0 {
-		for _, tag := range rest {
-			b = amqp.BasicAck{DeliveryTag: tag}.Append(b, pumpChannel)
-		}
+		b = encode(b, rest, false)
 		w.open = slices.DeleteFunc(w.open, func(tag uint64) bool { _, found := slices.BinarySearch(rest, tag); return found })
 	}
 	w.settled = slices.Delete(w.settled, 0, count)

@@ -50,11 +50,12 @@ func (s site) audit(queue string, from, to int) (doubled int) {
 
 func TestLedger_TwoNodes(t *testing.T) {
 	t.Parallel()
-	runLedger(t, startSite(t), startSite(t))
+	runLedger(t, startSite(t), startSite(t), "")
 }
 
 // runLedger lets each fault hit a shovel between two brokers LINK_FAULTS times, while a whole prefetch is unconfirmed.
-func runLedger(t *testing.T, src, dest site) {
+// sides names the ends that speak AMQP 1.0.
+func runLedger(t *testing.T, src, dest site, sides string) {
 	runner := startSite(t)
 	in, out := proxy.New(t, src.Addr), proxy.New(t, dest.Addr)
 	restart := func(s site, w *proxy.Proxy) {
@@ -85,7 +86,7 @@ func runLedger(t *testing.T, src, dest site) {
 			dest.Ask("DELETE", "/api/policies/%2F/full", "")
 		}},
 	}
-	runner.shovel("s", object{"src-uri": in.URI(), "dest-uri": out.URI(), "src-prefetch-count": prefetch})
+	runner.shovel("s", over10("s", sides, object{"src-uri": in.URI(), "dest-uri": out.URI(), "src-prefetch-count": prefetch}))
 	if dest.Pprof == "" { // RabbitMQ's HTTP API cannot raise an alarm
 		kinds = slices.DeleteFunc(kinds, func(f fault) bool { return strings.Contains(f.name, "blocks") })
 	}

@@ -121,6 +121,6 @@ auth_mechanisms.2 = EXTERNAL`, tlsPort, caFile, serverFile))
 
 func TestRabbitMQ_Ledger(t *testing.T) {
 	withRabbitMQ(t)
-	t.Run("source", func(t *testing.T) { t.Parallel(); runLedger(t, startRabbitMQ(t, ""), startSite(t)) })
-	t.Run("destination", func(t *testing.T) { t.Parallel(); runLedger(t, startSite(t), startRabbitMQ(t, "")) })
+	t.Run("source", func(t *testing.T) { t.Parallel(); runLedger(t, startRabbitMQ(t, ""), startSite(t), "") })
+	t.Run("destination", func(t *testing.T) { t.Parallel(); runLedger(t, startSite(t), startRabbitMQ(t, ""), "") })
 }

@@ -293,10 +293,6 @@ var cases = map[string]func(t *testing.T, s site, name string){
 		w.DropReplies()
 		s.awaitReason(name, "source: ")
 	},
-	"amqp10": func(_ *testing.T, s site, name string) {
-		s.shovel(name, object{"dest-protocol": "amqp10", "dest-address": "a"})
-		s.awaitReason(name, "AMQP 1.0")
-	},
 	"imported": func(_ *testing.T, s site, name string) {
 		s.Ask("POST", "/api/definitions", `{"parameters":[{"component":"shovel","vhost":"/","name":"`+name+`","value":{"src-uri":"amqp://"}}]}`)
 		s.awaitReason(name, `invalid definition: Key "dest-uri" not found`)

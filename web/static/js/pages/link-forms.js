@@ -8,7 +8,7 @@ import { useScope } from '../ui/shell.js';
 
 /** @type {[string, string][]} */
 const ackModes = [['on-confirm', 'On confirm (safe)'], ['on-publish', 'On publish (may lose)'], ['no-ack', 'Never (may lose)']];
-const kinds = [['queue', 'Queue'], ['exchange', 'Exchange']];
+const kinds = [['queue', 'Queue'], ['exchange', 'Exchange'], ['address', 'Address (AMQP 1.0)']];
 const uriHint = 'amqp://user:password@host/vhost; separate several with spaces';
 const uris = (text) => (/\s/.test(text.trim()) ? text.trim().split(/\s+/) : text.trim());
 const whole = { type: 'number', min: 0, step: 1, inputmode: 'numeric' };
@@ -50,6 +50,7 @@ export function AddShovel() {
   const keysOf = (side) => ({
     [`${side}-uri`]: uris(f[`${side}-uri`]) || here,
     [`${side}-${f[`${side}-kind`]}`]: f[`${side}-name`],
+    ...(f[`${side}-kind`] === 'address' && { [`${side}-protocol`]: 'amqp10' }),
     ...(f[`${side}-kind`] === 'exchange' && f[`${side}-key`] !== '' && { [`${side}-exchange-key`]: f[`${side}-key`] }),
   });
   const send = () => store({
@@ -58,7 +59,8 @@ export function AddShovel() {
   const end = (side, label, keyHint) => html`
     <${Field} label=${`${label} URI`} value=${f[`${side}-uri`]} set=${on(`${side}-uri`)} wide placeholder=${here} hint=${`Empty for this virtual host, or ${uriHint}`} />
     <${Select} label=${`${label} type`} value=${f[`${side}-kind`]} set=${on(`${side}-kind`)} options=${kinds} />
-    <${Field} label=${`${label} ${f[`${side}-kind`]}`} value=${f[`${side}-name`]} set=${on(`${side}-name`)} required />
+    <${Field} label=${`${label} ${f[`${side}-kind`]}`} value=${f[`${side}-name`]} set=${on(`${side}-name`)} required
+      hint=${f[`${side}-kind`] === 'address' && 'Such as /queues/orders'} />
     ${f[`${side}-kind`] === 'exchange' && html`<${Field} label=${`${label} routing key`} value=${f[`${side}-key`]} set=${on(`${side}-key`)} hint=${keyHint} />`}`;
   return html`
     <${Form} send=${send} button="Add shovel" label="New shovel">

@@ -20,7 +20,8 @@ const stateOf = (l) => (l.blocked && l.state === 'running' ? 'blocked' : l.state
 const withoutLogin = (uri) => String(uri).replace(/\/\/.*@/s, '//').replace(/\?.*/s, '');
 const place = (uri) => (/^amqps?:\/\/(\/|$)/.test(uri) ? `this cluster, ${uri}` : uri);
 
-function resource(queue, exchange) {
+function resource(queue, exchange, address) {
+  if (address) return `address ${address}`;
   if (queue !== undefined) return `queue ${queue}`;
   return exchange === undefined ? 'each message’s own exchange' : `exchange ${exchange || '(default)'}`;
 }
@@ -29,7 +30,7 @@ function resource(queue, exchange) {
 function endsOf({ kind, details: d }) {
   if (kind !== 'shovel') return [[resource(d.upstream_queue, d.upstream_exchange), place(d.uri)], [resource(d.queue, d.exchange), 'this cluster']];
   if (!d.src_uri) return [[], []];
-  return [[resource(d.src_queue, d.src_exchange), place(d.src_uri)], [resource(d.dest_queue, d.dest_exchange), place(d.dest_uri)]];
+  return [[resource(d.src_queue, d.src_exchange, d.src_address), place(d.src_uri)], [resource(d.dest_queue, d.dest_exchange, d.dest_address), place(d.dest_uri)]];
 }
 
 /** @param {string[]} lines */
