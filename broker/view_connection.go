@@ -33,6 +33,10 @@ type ConnectionView struct {
 	ClientProperties amqp.Table // as the client sent them, including capabilities
 	ProvidedName     string     // connection_name from the client properties, or ""
 
+	// A client of AMQP 1.0 has these. Sessions is nil in a view that comes from another node.
+	ContainerID string                        `json:",omitempty"`
+	Sessions    func() []protocol.SessionView `json:"-"`
+
 	Channels      int
 	Subscriptions int           // of a stream protocol
 	ChannelMax    int           // 0 means no limit
@@ -113,6 +117,17 @@ func (b *Broker) ConnectionsByProtocol() map[string]int {
 	return counts
 }
 
+// EachSession calls f for every session of this node's AMQP 1.0 connections.
+func (b *Broker) EachSession(f func(*protocol.SessionView)) {
+	for _, c := range b.connections() {
+		if s := c.session.Load(); s != nil && s.client.Sessions != nil {
+			for _, v := range s.client.Sessions() {
+				f(&v)
+			}
+		}
+	}
+}
+
 // hostPort splits an address. An address without a port is returned whole as the host.
 func hostPort(a net.Addr) (host string, port int) {
 	host, p, err := net.SplitHostPort(a.String())
@@ -170,7 +185,7 @@ func (c *conn) view(v *ConnectionView) bool {
 	*v = ConnectionView{
 		ConnectionID: s.id, Node: c.b.initial.NodeName, Vhost: s.vhost, User: s.user, Protocol: s.client.Protocol,
 		Mechanism: s.mechanism, Type: "network", Host: s.host, Port: s.port, TLS: s.tls,
-		ClientProperties: s.client.Properties, ProvidedName: s.provided,
+		ClientProperties: s.client.Properties, ProvidedName: s.provided, ContainerID: s.client.ContainerID, Sessions: s.client.Sessions,
 		ChannelMax: int(s.client.ChannelMax), FrameMax: int(s.client.FrameMax), Heartbeat: s.heartbeat, ConnectedAt: c.since,
 		Received: uint64(c.traffic.received.Load()), Sent: uint64(c.out.Written()),
 		ReceivedPackets: c.traffic.reads.Load(), SentPackets: c.out.Writes(), SendPending: c.out.Size(),

@@ -163,7 +163,7 @@ var consumerList = listing{
 
 var connectionList = listing{
 	kind: "connections", banner: "Listing connections ...", defaults: []string{"user", "peer_host", "peer_port", "state"},
-	columns: with(same("auth_mechanism", "channel_max", "channels", "connected_at", "frame_max", "host", "name", "peer_cert_issuer",
+	columns: with(same("auth_mechanism", "channel_max", "channels", "connected_at", "container_id", "frame_max", "host", "name", "peer_cert_issuer",
 		"peer_cert_subject", "peer_cert_validity", "peer_host", "peer_port", "port", "recv_cnt", "recv_oct", "send_cnt",
 		"send_oct", "send_pend", "ssl", "ssl_cipher", "ssl_hash", "ssl_key_exchange", "ssl_protocol", "state", "timeout", "user", "vhost"),
 		map[string]column{

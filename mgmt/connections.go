@@ -66,6 +66,7 @@ var connectionShape = slices.Concat(shape.Of[*connection]{
 	{"peer_cert_validity", func(x *connection) value { return x.tls(func(t *broker.TLSView) string { return t.PeerValidity }) }},
 	{"client_properties", func(x *connection) value { return shape.Table(x.ClientProperties) }},
 	{"user_provided_name", func(x *connection) value { return shape.StringOrMissing(x.ProvidedName) }},
+	{"container_id", func(x *connection) value { return shape.StringOrMissing(x.ContainerID) }},
 	{"recv_cnt", func(x *connection) value { return integer(x.ReceivedPackets) }},
 	{"send_cnt", func(x *connection) value { return integer(x.SentPackets) }},
 	{"send_pend", func(x *connection) value { return integer(x.SendPending) }},
@@ -135,11 +136,11 @@ func (c *call) connections(want func(*broker.ConnectionView) bool) error {
 	return paged(c, s, rows, func(x *connection) string { return x.Name }, func(x *connection) string { return cmp.Or(clientName(&x.ConnectionView), x.Name) })
 }
 
-// clientName returns what a client calls itself, which for MQTT is its client ID, or "".
+// clientName returns what a client calls itself, which for MQTT is its client ID and for AMQP 1.0 its container, or "".
 func clientName(v *broker.ConnectionView) string {
 	property, _ := v.ClientProperties.Get("client_id")
 	id, _ := property.Str()
-	return cmp.Or(v.ProvidedName, id)
+	return cmp.Or(v.ProvidedName, id, v.ContainerID)
 }
 
 // getConnections handles GET /api/connections and /api/vhosts/{vhost}/connections.

@@ -196,7 +196,7 @@ func TestRuntime_Visibility(t *testing.T) {
 			t.Errorf("m sees at %s what is of %q", path, got)
 		}
 	}
-	for _, path := range []string{"/connections/" + guests, "/connections/" + guests + "/channels", "/channels/" + guests + "%20(1)"} {
+	for _, path := range []string{"/connections/" + guests, "/connections/" + guests + "/channels", "/connections/" + guests + "/sessions", "/channels/" + guests + "%20(1)"} {
 		n.want(401, "", "GET", "/api"+path, "", own)
 		n.want(200, "", "GET", "/api"+path, "", as("m"))
 	}
@@ -207,7 +207,7 @@ func TestRuntime_Visibility(t *testing.T) {
 	n.apply(putVhostNamed("other"))
 	has(t, "/overview in another virtual host", n.answers("/connections", header("X-Vhost", "other")), map[string]any{"0": nil})
 	for _, c := range [][2]string{
-		{"/connections/none", ""}, {"/connections/none/channels", ""}, {"/channels/none", ""}, {"/queues/%2F/none", ""}, {"/exchanges/%2F/none", ""},
+		{"/connections/none", ""}, {"/connections/none/channels", ""}, {"/connections/none/sessions", ""}, {"/channels/none", ""}, {"/queues/%2F/none", ""}, {"/exchanges/%2F/none", ""},
 		{"/vhosts/none/connections", ""}, {"/vhosts/none/channels", ""}, {"/queues/none", ""}, {"/exchanges/none", ""}, {"/consumers/none", ""}, {"/nodes/none", ""}, {"/nodes/none/memory", ""},
 	} {
 		n.want(404, c[1], "GET", "/api"+c[0], "")

@@ -199,6 +199,7 @@ var routes = []route{
 	{"GET", "/api/connections/{connection}", ownOrMonitor, live, getConnection, "One connection"},
 	{"DELETE", "/api/connections/{connection}", ownOrMonitor, 0, deleteConnection, "Close a connection; header X-Reason tells the client why"},
 	{"GET", "/api/connections/{connection}/channels", ownOrMonitor, live | listOut, getConnectionChannels, "The channels of a connection"},
+	{"GET", "/api/connections/{connection}/sessions", ownOrMonitor, live | listOut, getConnectionSessions, "The sessions and links of an AMQP 1.0 connection"},
 	{"GET", "/api/connections/username/{user}", ownOrMonitor, live | pagedOut, getUserConnections, "The connections of a user"},
 	{"DELETE", "/api/connections/username/{user}", ownOrMonitor, 0, onEachNode(deleteUserConnections), "Close all connections of a user"},
 	{"GET", "/api/vhosts/{vhost}/connections", vhostLogin, live | pagedOut, getConnections, "The connections of a virtual host"},

@@ -118,7 +118,13 @@ type LinkView struct {
 	SettleMode            string // the sender's: "unsettled", "settled" or "mixed"
 	MaxMessageSize        uint64 // bytes; 0 means no limit
 	DeliveryCount, Credit uint32
-	Unconfirmed           int        // of an incoming link
-	Queue                 string     // of an outgoing link
-	Filters               amqp.Table // of an outgoing link, by their names
+	Unconfirmed           int          // of an incoming link
+	Queue                 string       // of an outgoing link
+	Filters               []FilterView // of an outgoing link
+}
+
+// FilterView is a filter that is in force. Its descriptor is a name or a number.
+type FilterView struct {
+	Name              string
+	Descriptor, Value amqp.Value
 }

@@ -9,6 +9,7 @@ import (
 
 	"amqpd/broker"
 	"amqpd/broker/auth"
+	wire "amqpd/protocol"
 )
 
 // identityMetrics have exactly one sample each, because dashboards join everything else with them.
@@ -75,6 +76,8 @@ var nodeMetrics = []metric{
 
 	{rabbit, "connections", gauge, "connections", "", "Open connections", scalar(func(s *scrape) float64 { return float64(s.totals.Connections) })},
 	{ours, "connections", gauge, "connections", "", "Open connections by protocol, named as in the list of connections", several(connectionsByProtocol)},
+	{ours, "amqp10_sessions", gauge, "sessions", "", "Open sessions of AMQP 1.0, which also count as channels", scalar(func(s *scrape) float64 { return countSessions(s).sessions })},
+	{ours, "amqp10_links", gauge, "links", "", "Attached links of AMQP 1.0; incoming ones carry messages to the node", several(linksByDirection)},
 	{rabbit, "channels", gauge, "channels", "", "Open channels", scalar(func(s *scrape) float64 { return float64(s.totals.Channels) })},
 	{rabbit, "consumers", gauge, "consumers", "", "Consumers", scalar(func(s *scrape) float64 { return float64(s.totals.Consumers) })},
 	{rabbit, "queues", gauge, "queues", "", "Queues", scalar(func(s *scrape) float64 { return float64(s.totals.Queues) })},
@@ -131,6 +134,26 @@ func connectionsByProtocol(s *scrape, out *page) {
 	for _, name := range slices.Sorted(maps.Keys(counts)) {
 		out.add(labelled("protocol", name), float64(counts[name]))
 	}
+}
+
+type sessionCounts struct{ sessions, incoming, outgoing float64 }
+
+// countSessions counts the sessions and links of AMQP 1.0, once per scrape.
+func countSessions(s *scrape) *sessionCounts {
+	if s.sessions == nil {
+		s.sessions = new(sessionCounts)
+		s.broker.EachSession(func(v *wire.SessionView) {
+			s.sessions.sessions++
+			s.sessions.incoming += float64(len(v.Incoming))
+			s.sessions.outgoing += float64(len(v.Outgoing))
+		})
+	}
+	return s.sessions
+}
+
+func linksByDirection(s *scrape, out *page) {
+	out.add(labelled("direction", "incoming"), countSessions(s).incoming)
+	out.add(labelled("direction", "outgoing"), countSessions(s).outgoing)
 }
 
 // runnable returns the number of goroutines waiting for a CPU.

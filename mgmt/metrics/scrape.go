@@ -44,6 +44,8 @@ type scrape struct {
 	connectionLabels []labels
 
 	linkStatuses []broker.LinkStatus // see links
+
+	sessions *sessionCounts // nil until countSessions
 }
 
 // newScrape reads the statistics whose cost does not depend on the number of objects.

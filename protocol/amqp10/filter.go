@@ -61,7 +61,8 @@ func (l *outLink) readFilters(t *frame.Terminus, on sources) (arguments amqp.Tab
 			return nil, frame.Errorf(frame.InvalidField, "the filter %s is malformed, or given twice", k.name)
 		}
 		inForce = append(inForce, amqp10.Encoded(p.EncodedKey), amqp10.Encoded(p.EncodedValue))
-		l.filters = append(l.filters, amqp.Field{Key: amqp.Cut(string(p.Key.Data), amqp.MaxShortString), Value: v})
+		shown, _ := descriptor.Field()
+		l.filters = append(l.filters, protocol.FilterView{Name: string(p.Key.Data), Descriptor: shown, Value: v})
 		switch k.argument {
 		case protocol.PropertiesFilterArgument, protocol.ApplicationFilterArgument:
 			v = amqp.Binary(plain)

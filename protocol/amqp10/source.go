@@ -23,7 +23,7 @@ type outLink struct {
 	forReplies     bool
 	maxSize        uint64
 	defaultOutcome amqp10.Encoded
-	filters        amqp.Table
+	filters        []protocol.FilterView
 
 	// conn.mu guards the rest.
 	taken   uint64               // deliveries from the broker

@@ -14,6 +14,7 @@ import { Form, Field } from '../ui/forms.js';
 import { confirm } from '../ui/dialog.js';
 import { channelColumns } from './channels.js';
 import { nameOf } from './connections.js';
+import { Sessions } from './sessions.js';
 import { StreamClients } from './stream-connection.js';
 
 const crumbs = [['Connections', '#/connections']];
@@ -32,7 +33,7 @@ export function ConnectionPage({ name }) {
           <${DataChart} id="connection" object=${conn} />
           <${Card} title="Details"><${Facts} items=${details(conn)} /><//>
         </div>
-        ${conn.protocol === 'stream' ? html`<${StreamClients} connection=${conn} />` : html`<${Channels} name=${name} />`}
+        <${partsOf(conn)} connection=${conn} />
         ${conn.ssl && html`<${Fold} id="connection.tls" title="TLS"><${Facts} items=${tls(conn)} /><//>`}
         <${Fold} id="connection.client" title="Client properties"><${Properties} values=${conn.client_properties || {}} /><//>
         ${may.closeConnectionOf(conn.user) && html`<${Close} connection=${conn} title=${title} />`}
@@ -40,9 +41,15 @@ export function ConnectionPage({ name }) {
     <//>`;
 }
 
+// partsOf returns the component that lists what a connection has in its protocol.
+function partsOf({ protocol }) {
+  if (protocol === 'stream') return StreamClients;
+  return protocol?.endsWith('AMQP 1-0') ? Sessions : Channels;
+}
+
 const details = (c) => [
   ['Username', c.user], ['Virtual host', c.vhost], ['Node', c.node], ['Protocol', c.protocol],
-  ['Client-provided name', nameOf(c)],
+  ['Client-provided name', nameOf(c) === c.container_id ? '' : nameOf(c)], ['Container ID', c.container_id],
   ['Connected', time(c.connected_at)],
   ['TLS', c.ssl ? 'yes' : 'no'],
   ['Login', c.auth_mechanism],
@@ -66,7 +73,7 @@ const Properties = ({ values }) => html`
 
 const usual = channelColumns(false).filter((c) => c.on || c.fixed);
 
-function Channels({ name }) {
+function Channels({ connection: { name } }) {
   const poll = usePoll(at('connections', name, 'channels'));
   const none = html`
     <${Empty} icon="channels" title="No open channels">The client is connected but has not opened a channel.<//>`;

@@ -10,7 +10,7 @@ import { useScope } from '../ui/shell.js';
 const client = (c) => [c.client_properties?.product, c.client_properties?.version].filter(Boolean).join(' ');
 
 /** The client-provided name of a connection, if any. @param {object} c */
-export const nameOf = (c) => c.user_provided_name || c.client_properties?.connection_name || c.client_properties?.client_id;
+export const nameOf = (c) => c.user_provided_name || c.client_properties?.connection_name || c.client_properties?.client_id || c.container_id;
 
 const Name = ({ connection: c }) => html`
   <a class="strong clip name" title=${nameOf(c) || c.name} href=${connectionHref(c.name)}>${nameOf(c) || c.name}</a>
