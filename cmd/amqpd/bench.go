@@ -91,6 +91,7 @@ func benchCommand() *cobra.Command {
 
 // addScenarioFlags adds the flags that change a scenario.
 func addScenarioFlags(f *pflag.FlagSet, s *bench.Scenario) {
+	f.StringVar(&s.Protocol, "protocol", s.Protocol, "what producers and consumers speak: amqp091, or amqp10 with amqpd or RabbitMQ 4")
 	f.IntVar(&s.Size, "size", s.Size, "bytes in a message's body")
 	f.IntVar(&s.Rate, "rate", s.Rate, "messages a second from each producer, which also measures their latency; 0 is as fast as possible")
 	f.IntVar(&s.Producers, "producers", s.Producers, "number of producers, each with a connection")

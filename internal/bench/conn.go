@@ -16,6 +16,8 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"amqpd/amqp"
+	"amqpd/internal/amqp10/client"
+	"amqpd/internal/amqp10/frame"
 )
 
 // Broker is a broker to measure.
@@ -77,6 +79,7 @@ const (
 // conn is a connection with one channel. One goroutine reads it, and any may write whole frames.
 type conn struct {
 	nc       net.Conn
+	session  *client.Session // nil unless it speaks AMQP 1.0
 	frameMax uint32
 	product  string // the server's name and version
 	buf      []byte // buf[at:] has been read and not parsed
@@ -89,8 +92,8 @@ type method interface {
 	Append(to []byte, channel uint16) []byte
 }
 
-// dial logs in at an address, or else at the URL's, and opens the channel.
-func (b *Broker) dial(ctx context.Context, address string) (*conn, error) {
+// dial logs in at an address, or else at the URL's, and opens the channel or the session.
+func (b *Broker) dial(ctx context.Context, address, protocol string) (*conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
 	nc, err := new(net.Dialer).DialContext(ctx, "tcp", cmp.Or(address, b.Address()))
@@ -102,7 +105,11 @@ func (b *Broker) dial(ctx context.Context, address string) (*conn, error) {
 	if b.tls != nil {
 		c.nc = tls.Client(nc, b.tls)
 	}
-	if err := c.logIn(&b.uri); err != nil {
+	logIn := c.logIn
+	if protocol == protocol10 {
+		logIn = c.logIn10
+	}
+	if err := logIn(&b.uri); err != nil {
 		_ = nc.Close()
 		return nil, fmt.Errorf("logging in as %s: %w", b.uri.Username, err)
 	}
@@ -233,6 +240,10 @@ const closeTimeout = 3 * time.Second
 // beginClose asks the broker to close the connection, which ends its reader within closeTimeout.
 func (c *conn) beginClose() {
 	_ = c.nc.SetDeadline(time.Now().Add(closeTimeout))
+	if c.session != nil {
+		_ = c.session.Write(frame.Append(nil, 0, frame.KindClose))
+		return
+	}
 	_ = c.send(0, amqp.ConnectionClose{ReplyCode: amqp.CodeReplySuccess})
 }
 

@@ -15,22 +15,27 @@ type consumer struct {
 	*conn
 	run       *run
 	delivered atomic.Int64
+	granted   []uint64 // over AMQP 1.0, the messages that each link may get in all
 }
 
 // newConsumer subscribes consumer n of a run to its queues, which are still empty.
 func newConsumer(r *run, c *conn, n int) (*consumer, error) {
+	k, queues := &consumer{conn: c, run: r}, share(n, r.Consumers, r.Queues)
+	if c.session != nil {
+		return k, k.subscribe10(queues)
+	}
 	if r.Prefetch > 0 {
 		if err := c.call(amqp.BasicQos{PrefetchCount: uint16(r.Prefetch)}, amqp.MethodBasicQosOk); err != nil {
 			return nil, err
 		}
 	}
-	for _, queue := range share(n, r.Consumers, r.Queues) {
+	for _, queue := range queues {
 		m := amqp.BasicConsume{Queue: r.queue(queue), ConsumerTag: strconv.Itoa(queue), NoAck: r.Prefetch == 0}
 		if err := c.call(m, amqp.MethodBasicConsumeOk); err != nil {
 			return nil, err
 		}
 	}
-	return &consumer{conn: c, run: r}, nil
+	return k, nil
 }
 
 // consume reads until the connection ends. It acknowledges a tenth of its prefetch at a time, or fewer.
@@ -38,6 +43,9 @@ func (c *consumer) consume() error {
 	r, latency := c.run, recorder{to: &c.run.latency}
 	defer latency.flush()
 	perAck := uint64(min(max(r.Prefetch/10, 1), r.Batch))
+	if c.session != nil {
+		return c.consume10(&latency, perAck)
+	}
 	var tag uint64 // deliveries are numbered from 1
 	var ack []byte
 	for left := 0; ; { // bytes of the current body

@@ -1,4 +1,5 @@
-// Package bench measures any AMQP 0-9-1 broker, for the command amqpd bench.
+// Package bench measures any AMQP 0-9-1 broker, for the command amqpd bench. Producers and consumers can also speak
+// AMQP 1.0, with the addresses of RabbitMQ 4.
 //
 //	producers ─► exchange or queues of this run ─► consumers        one connection each
 //	    └──────── counters and histograms ──────────┘

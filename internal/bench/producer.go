@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/internal/amqp10/client"
 )
 
 // writeSize is the size, in bytes, beyond which a write takes no further message.
@@ -28,11 +29,15 @@ type producer struct {
 	confirmed atomic.Int64
 	refused   atomic.Int64
 	room      chan struct{} // capacity 1; signalled when settled grows
+
+	// These are for AMQP 1.0.
+	link *client.Link
+	read chan struct{} // capacity 1; signalled when credit may have come, and closed after the last read
 }
 
 // newProducer prepares producer n of a run.
 func newProducer(r *run, c *conn, n int) (*producer, error) {
-	p := &producer{conn: c, run: r, dueAt: make([]atomic.Int64, r.Confirm), room: make(chan struct{}, 1)}
+	p := &producer{conn: c, run: r, dueAt: make([]atomic.Int64, r.Confirm), room: make(chan struct{}, 1), read: make(chan struct{}, 1)}
 	body, properties := make([]byte, r.Size), amqp.PropertyList{DeliveryMode: 1}
 	_, _ = rand.NewChaCha8([32]byte{}).Read(body) // zeros would favour a disk or link that compresses
 	if r.Persistent {
@@ -40,7 +45,10 @@ func newProducer(r *run, c *conn, n int) (*producer, error) {
 	}
 	header := amqp.AppendHeaderPayload(nil, uint64(r.Size), &properties)
 	keys := share(n, r.Producers, r.keyCount())
-	for i := 0; i%len(keys) != 0 || i < r.Batch && len(p.frames) < writeSize; i++ {
+	if c.session != nil {
+		return p, p.prepare10(keys, body)
+	}
+	for i := 0; p.needsMessage(i, keys); i++ {
 		p.frames = amqp.BasicPublish{Exchange: r.exchange(), RoutingKey: r.key(keys[i%len(keys)])}.Append(p.frames, channel)
 		p.frames = amqp.AppendHeaderFrame(p.frames, channel, header)
 		p.stamps = append(p.stamps, len(p.frames)+amqp.FrameOverhead-1)
@@ -51,6 +59,11 @@ func newProducer(r *run, c *conn, n int) (*producer, error) {
 		return p, nil
 	}
 	return p, c.call(amqp.ConfirmSelect{}, amqp.MethodConfirmSelectOk)
+}
+
+// needsMessage reports whether n prepared messages are too few for a write, or for whole rounds of the keys.
+func (p *producer) needsMessage(n int, keys []int) bool {
+	return n%len(keys) != 0 || n < p.run.Batch && len(p.frames) < writeSize
 }
 
 // publish publishes until ctx ends. offset shifts the schedule of a paced producer, so that several take turns.
@@ -94,7 +107,13 @@ func (p *producer) publish(ctx context.Context, offset time.Duration) error {
 			end, sent = p.ends[i], sent+1
 		}
 		p.sent.Store(sent)
-		if _, err := p.nc.Write(p.frames[start:end]); err != nil {
+		var err error
+		if p.session != nil {
+			err = p.write10(first, start, end)
+		} else {
+			_, err = p.nc.Write(p.frames[start:end])
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -112,7 +131,10 @@ func wait[T any](ctx context.Context, event <-chan T) {
 func (p *producer) readConfirms() error {
 	latency := recorder{to: &p.run.confirmLatency}
 	defer latency.flush()
-	for window := int64(len(p.dueAt)); ; {
+	if p.session != nil {
+		return p.readOutcomes(&latency)
+	}
+	for {
 		_, id, args, err := p.next()
 		if p.blocked {
 			p.run.blocked.Store(true)
@@ -120,33 +142,46 @@ func (p *producer) readConfirms() error {
 		if err != nil {
 			return err
 		}
-		if id != amqp.MethodBasicAck && id != amqp.MethodBasicNack || window == 0 || len(args) < 9 {
+		if id != amqp.MethodBasicAck && id != amqp.MethodBasicNack || len(args) < 9 {
 			continue
 		}
-		low, sent := p.settled.Load(), p.sent.Load()
-		end := min(int64(binary.BigEndian.Uint64(args)), sent) // tags count from 1
-		from, count := max(end-1, low), int64(0)
+		end := int64(binary.BigEndian.Uint64(args)) // tags count from 1
+		from := end - 1
 		if multiple := args[8]&1 != 0; multiple {
-			from = low
+			from = 0
 		}
-		for n := from; n < end; n++ {
-			if stamp := time.Duration(p.dueAt[n%window].Swap(0)); stamp != 0 {
-				count++
-				p.run.record(&latency, stamp, p.readAt)
-			}
+		p.settle(&latency, from, end, id == amqp.MethodBasicAck)
+	}
+}
+
+// settle records the broker's answer to the messages numbered from to end-1.
+func (p *producer) settle(latency *recorder, from, end int64, taken bool) {
+	window, low, sent, count := int64(len(p.dueAt)), p.settled.Load(), p.sent.Load(), int64(0)
+	if window == 0 {
+		return
+	}
+	for n := max(from, low); n < min(end, sent); n++ {
+		if stamp := time.Duration(p.dueAt[n%window].Swap(0)); stamp != 0 {
+			count++
+			p.run.record(latency, stamp, p.readAt)
 		}
-		for low < sent && p.dueAt[low%window].Load() == 0 {
-			low++
-		}
-		if p.settled.Store(low); id == amqp.MethodBasicAck {
-			p.confirmed.Add(count)
-		} else {
-			p.refused.Add(count)
-		}
-		select {
-		case p.room <- struct{}{}:
-		default:
-		}
+	}
+	for low < sent && p.dueAt[low%window].Load() == 0 {
+		low++
+	}
+	p.settled.Store(low)
+	if taken {
+		p.confirmed.Add(count)
+	} else {
+		p.refused.Add(count)
+	}
+	signal(p.room)
+}
+
+func signal(event chan<- struct{}) {
+	select {
+	case event <- struct{}{}:
+	default:
 	}
 }
 

@@ -97,7 +97,7 @@ func Compare(ctx context.Context, brokers []Runner, s *Scenario, rounds int, dur
 // a second. It deletes what it has declared, also after an error or when ctx ends.
 func (b *Broker) Run(ctx context.Context, s *Scenario, duration time.Duration, progress func(Progress)) (result Result, err error) {
 	r := &run{topology: newTopology(s), warmUp: min(duration/5, time.Second), duration: duration}
-	c, err := b.dial(ctx, "")
+	c, err := b.dial(ctx, "", protocol091)
 	if err != nil {
 		return result, err
 	}
@@ -121,7 +121,7 @@ func (b *Broker) Run(ctx context.Context, s *Scenario, duration time.Duration, p
 		if n < s.Consumers {
 			address = b.ConsumersAt
 		}
-		c, err := b.dial(ctx, address)
+		c, err := b.dial(ctx, address, s.Protocol)
 		if err == nil {
 			conns = append(conns, c)
 			err = r.addClient(c, n)
@@ -156,7 +156,10 @@ func (r *run) load(ctx context.Context, b *Broker, progress func(Progress)) (Res
 		consuming.Go(func() { stop(c.consume()) })
 	}
 	for n, p := range r.producers {
-		producing.Go(func() { stop(p.readConfirms()) })
+		producing.Go(func() {
+			stop(p.readConfirms())
+			close(p.read)
+		})
 		producing.Go(func() {
 			defer context.AfterFunc(ctx, func() { _ = p.nc.SetDeadline(time.Now().Add(closeTimeout)) })() // it may be blocked
 			stop(p.publish(ctx, time.Duration(n)*time.Second/time.Duration(max(r.Rate*r.Producers, 1))))

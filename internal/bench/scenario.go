@@ -7,10 +7,17 @@ import (
 	"slices"
 )
 
+// The protocols of producers and consumers. Queues are always declared over 0-9-1.
+const (
+	protocol091 = "amqp091"
+	protocol10  = "amqp10"
+)
+
 // Scenario is a load. Its queues are durable, whether or not the messages are persistent.
 type Scenario struct {
 	Name       string `json:"name"`
 	About      string `json:"-"`
+	Protocol   string `json:"protocol"`
 	Size       int    `json:"size"` // of a body, in bytes
 	Rate       int    `json:"rate"` // messages a second from each producer; 0 means as fast as possible
 	Producers  int    `json:"producers"`
@@ -33,7 +40,7 @@ func Scenarios() []Scenario {
 	}
 	transient := Scenario{
 		Name: "transient", About: "16 bytes, transient, without confirms or acknowledgements",
-		Size: 16, Producers: 1, Consumers: 1, Queues: 1, QueueType: "classic", Exchange: "default", Batch: 200,
+		Protocol: protocol091, Size: 16, Producers: 1, Consumers: 1, Queues: 1, QueueType: "classic", Exchange: "default", Batch: 200,
 	}
 	acked := with("acked", "16 bytes, transient, with confirms and acknowledgements", transient, func(s *Scenario) { s.Confirm, s.Prefetch = 5000, 2000 })
 	persistent := with("persistent", "16 bytes, persistent, with confirms and acknowledgements", acked, func(s *Scenario) { s.Persistent = true })
@@ -79,6 +86,8 @@ func (s *Scenario) Check() error {
 		}
 	}
 	switch {
+	case s.Protocol != protocol091 && s.Protocol != protocol10:
+		return fmt.Errorf("--protocol must be amqp091 or amqp10, not %q", s.Protocol)
 	case !slices.Contains([]string{"classic", "quorum", "stream"}, s.QueueType):
 		return fmt.Errorf("--queue-type must be classic, quorum or stream, not %q", s.QueueType)
 	case !slices.Contains([]string{"default", "fanout", "topic"}, s.Exchange):

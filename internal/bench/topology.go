@@ -110,7 +110,7 @@ func (t *topology) declare(ctx context.Context, c *conn, length time.Duration) e
 
 // remove deletes the topology over a new connection, because an error may have closed the others.
 func (t *topology) remove(ctx context.Context, b *Broker) error {
-	c, err := b.dial(ctx, "")
+	c, err := b.dial(ctx, "", protocol091)
 	if err != nil {
 		return err
 	}

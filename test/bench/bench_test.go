@@ -88,8 +88,14 @@ func leftNothing(t *testing.T, n *node.Node) {
 
 // Every scenario runs, and reports no more messages than the node has counted.
 func TestBench_AllScenarios(t *testing.T) {
+	for _, protocol := range []string{"amqp091", "amqp10"} {
+		t.Run(protocol, func(t *testing.T) { allScenarios(t, protocol) })
+	}
+}
+
+func allScenarios(t *testing.T, protocol string) {
 	n := amqpd.Start(t)
-	rows := begin(t, n, "all", "--duration", "100ms", "--format", "json").rows()
+	rows := begin(t, n, "all", "--protocol", protocol, "--duration", "100ms", "--format", "json").rows()
 	var published, delivered float64
 	for _, r := range rows {
 		published, delivered = published+r.Results[0].Published*r.Results[0].Seconds, delivered+r.Results[0].Delivered*r.Results[0].Seconds
