@@ -34,6 +34,11 @@ func (m *migration) countStaying(ctx context.Context) error {
 		}
 	}
 	slices.Sort(m.staying)
+	for _, k := range holdings.Kinds {
+		if k.Migration == holdings.Converted { // no source tells whether it has any
+			m.banner("Queues are read over AMQP 0-9-1, without the %s; %s", k.Name, k.Advice)
+		}
+	}
 	if slices.Contains(slices.Collect(maps.Values(source.exchanges)), "x-recent-history") {
 		m.warnOfUnread(holdings.History)
 	}

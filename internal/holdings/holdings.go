@@ -75,7 +75,7 @@ type Kind struct {
 	// their way to a consumer: a restore asks before it adds to those, and migrate fails while any stay.
 	Field     string
 	Migration Migration
-	Advice    string // what to do if it stays on the source of a migration
+	Advice    string // what to do if it is not migrated
 }
 
 // Migration is what amqpd migrate does with a kind.
@@ -83,10 +83,11 @@ type Migration uint8
 
 // The ways to migrate.
 const (
-	Consumed Migration = iota + 1 // it is moved over AMQP
-	Read                          // it is copied with its stream
-	Exported                      // it is copied from an archive, which only amqpd can give
-	Stays                         // no client can take it from the source
+	Consumed  Migration = iota + 1 // it is moved over AMQP
+	Read                           // it is copied with its stream
+	Exported                       // it is copied from an archive, which only amqpd can give
+	Stays                          // no client can take it from the source
+	Converted                      // it is lost when its message is moved over AMQP 0-9-1
 )
 
 const whenDue = "run this command again when they are due"
@@ -98,6 +99,8 @@ var Kinds = []Kind{
 	{"delayed messages", Queue, "messages_delayed", Stays, whenDue},
 	{"prepared messages", Queue, "messages_prepared", Stays, "commit them or roll them back there"},
 	{"deduplication keys and decisions", Queue, "", Exported, ""},
+	{"durable subscriptions", Queue, "", Consumed, ""},
+	{"original bytes of AMQP 1.0 messages", Queue, "", Converted, "a shovel with the protocol amqp10 at both ends keeps them"},
 	{"stream messages", Stream, "next_offset", Read, ""},
 	{"stored offsets", Stream, "", Read, ""},
 	{"producer sequences", Stream, "", Read, ""},

@@ -1,6 +1,7 @@
 package holdings
 
 import (
+	"bytes"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -12,8 +13,10 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/internal/amqp10/frame"
 	"amqpd/internal/holdings"
 	"amqpd/test/internal/must"
+	"amqpd/test/internal/native"
 	"amqpd/test/node"
 )
 
@@ -26,8 +29,11 @@ type sample struct {
 }
 
 var (
-	stream    = amqp.Table{"x-queue-type": "stream"}
-	fromFirst = amqp.Table{"x-stream-offset": "first"}
+	stream       = amqp.Table{"x-queue-type": "stream"}
+	fromFirst    = amqp.Table{"x-stream-offset": "first"}
+	subscription = frame.Terminus{
+		Kind: frame.KindSource, Address: "news", Capabilities: []string{"topic"}, Durable: 1, Expiry: "never", Filter: native.Selector("size > 3"),
+	}
 )
 
 func key(k string) amqp.Table { return amqp.Table{"x-deduplication-header": k} }
@@ -86,6 +92,21 @@ var samples = map[string]sample{
 		c.equal("a rollback after the commit", c.send("", "keys", "", amqp.Table{"x-rollback": "yes"}), false)
 		c.equal("a prepare after the rollback", c.send("", "keys", "", amqp.Table{"x-prepare": "no"}), false)
 		c.take("keys", "queued", "new")
+	}},
+	"durable subscriptions": {"", func(c *client) {
+		native.Receive(c.t, c.Addr, subscription, 0)
+		native.Put(c.t, c.Addr, "/topic/news", native.Bare("earlier"))
+	}, func(c *client) {
+		c.send("amq.topic", "news", "unwanted", amqp.Table{"size": 1})
+		c.send("amq.topic", "news", "wanted later", amqp.Table{"size": 9})
+		got := native.Receive(c.t, c.Addr, subscription, 2)
+		c.equal("the subscription's messages", bytes.Contains(got[0], []byte("earlier")) && bytes.Contains(got[1], []byte("later")), true)
+	}},
+	"original bytes of AMQP 1.0 messages": {"", func(c *client) {
+		c.declare("native", nil)
+		native.Put(c.t, c.Addr, "/queues/native", native.Bare("exact"))
+	}, func(c *client) {
+		c.equal("the bytes are kept", bytes.HasSuffix(native.Take(c.t, c.Addr, "/queues/native"), native.Bare("exact")), true)
 	}},
 	"stream messages": {"Chunk End", func(c *client) {
 		c.declare("log", stream)

@@ -2,6 +2,7 @@ package holdings
 
 import (
 	"maps"
+	"net/http"
 	"strconv"
 	"sync"
 	"time"
@@ -14,7 +15,7 @@ import (
 // ledger publishes numbers through every way in which the broker moves messages by itself, and remembers which
 // were confirmed:
 //
-//	entry ── shovel ──► expiring ── dead letters ──► exit
+//	entry ── shovel ──► middle ── shovel over AMQP 1.0 ──► expiring ── dead letters ──► exit
 type ledger struct {
 	c    *client
 	stop func()
@@ -27,8 +28,12 @@ type ledger struct {
 func declareRoute(c *client) {
 	c.declare("exit", nil)
 	c.declare("expiring", amqp.Table{"x-message-ttl": 5, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "exit"})
+	c.declare("middle", nil)
+	c.Ask(http.MethodPut, "/api/parameters/shovel/%2F/onward", `{"value":{"reconnect-delay":0.1,
+		"src-protocol":"amqp10","src-uri":"amqp://","src-address":"/queues/middle",
+		"dest-protocol":"amqp10","dest-uri":"amqp://","dest-address":"/queues/expiring"}}`)
 	c.declare("entry", nil)
-	c.shovel("ledger", "amqp://", "entry", "expiring")
+	c.shovel("ledger", "amqp://", "entry", "middle")
 }
 
 // startLedger publishes through c's node until stop is called.

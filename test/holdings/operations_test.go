@@ -77,16 +77,19 @@ func TestMigrate(t *testing.T) {
 	migrate("migrate")
 	traffic.stop()
 	old.run(0, "ctl", "delete_shovel", "ledger")
+	old.run(0, "ctl", "delete_shovel", "onward")
+	old.shows("queues/%2F/middle?columns=consumers", ":0}")
 	old.shows("queues/%2F/entry?columns=consumers", ":0}")
 	stays := func(k holdings.Kind) bool { return k.Migration == holdings.Stays }
+	moved := func(k holdings.Kind) bool { return !stays(k) && k.Migration != holdings.Converted }
 	for _, out := range []string{migrate("migrate", "--dry-run"), migrate("migrate", "--links")} {
 		for _, k := range holdings.Kinds {
-			if stays(k) && !strings.Contains(out, k.Name) {
+			if !moved(k) && !strings.Contains(out, k.Name) {
 				t.Errorf("%s are not named in\n%s", k.Name, out)
 			}
 		}
 	}
-	c.check(func(k holdings.Kind) bool { return !stays(k) })
+	c.check(moved)
 	c.account(traffic.soFar())
 	migrate("migrate")
 	c.shows("mqtt/retained/%2F/door", `"shut"`) // it is newer than the source's

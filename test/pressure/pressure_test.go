@@ -121,17 +121,18 @@ func (s *run) anyNode() *node.Node { return s.nodes[s.r.IntN(len(s.nodes))] }
 func (s *run) publishers(n int, next func(i int) (planned, bool)) (finished func() error) {
 	var taken, running atomic.Int64
 	failures := make(chan error, n)
-	var channels []*amqp.Channel
+	channels := map[*amqp.Channel]string{} // with their nodes' addresses
 	for range n {
-		ch := s.anyNode().Channel()
+		at := s.anyNode()
+		ch := at.Channel()
 		must.OK(s.t, ch.Confirm(false))
-		channels = append(channels, ch)
+		channels[ch] = at.Addr
 	}
 	running.Store(int64(n))
-	for _, ch := range channels {
+	for ch, addr := range channels {
 		go func() {
 			for m, more := next(int(taken.Add(1) - 1)); more; m, more = next(int(taken.Add(1) - 1)) {
-				if err := m.publish(ch); err != nil {
+				if err := m.publish(ch, addr); err != nil {
 					failures <- err
 					return
 				}

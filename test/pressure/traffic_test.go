@@ -5,13 +5,17 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/internal/amqp10"
+	"amqpd/internal/amqp10/frame"
 	"amqpd/test/internal/must"
+	"amqpd/test/internal/native"
 )
 
 // lifetime says how long the messages of a flow stay.
@@ -31,6 +35,7 @@ type kind struct {
 	arguments amqp.Table
 	headers   amqp.Table
 	transient bool
+	amqp10    bool // published over AMQP 1.0, so the headers are stored twice
 	fanOut    bool // to a second durable queue and a non-durable one
 	lifetimes []lifetime
 }
@@ -47,6 +52,7 @@ var (
 		{name: "priority", arguments: amqp.Table{"x-max-priority": 5}, lifetimes: anyLifetime},
 		{name: "quorum", arguments: amqp.Table{"x-queue-type": "quorum"}, lifetimes: anyLifetime},
 		{name: "headers", headers: amqp.Table{"trace": strings.Repeat("t", 2000)}, lifetimes: anyLifetime},
+		{name: "amqp10", amqp10: true, headers: amqp.Table{"trace": strings.Repeat("t", 500)}, lifetimes: anyLifetime},
 		{name: "ttl", arguments: amqp.Table{"x-message-ttl": 300}, lifetimes: []lifetime{expires}},
 		{name: "dead-letter", arguments: amqp.Table{"x-queue-type": "quorum", "x-message-ttl": 300, "x-dead-letter-exchange": "ttl-1"}, lifetimes: []lifetime{expires}},
 		{name: "delayed", arguments: delaying, headers: amqp.Table{"x-delay": 300}, lifetimes: []lifetime{atOnce}},
@@ -112,8 +118,8 @@ func between(r *rand.Rand, low, high int) int {
 	return int(float64(low) * math.Pow(float64(high)/float64(low), r.Float64()))
 }
 
-// publish sends m and waits for its confirm.
-func (m planned) publish(ch *amqp.Channel) error {
+// publish sends m and waits for its confirm. addr is that of the channel's node.
+func (m planned) publish(ch *amqp.Channel, addr string) error {
 	f := m.flow
 	p := amqp.Publishing{
 		DeliveryMode: amqp.Persistent, Headers: f.headers, Priority: uint8(m.number % 6),
@@ -122,17 +128,27 @@ func (m planned) publish(ch *amqp.Channel) error {
 	if f.transient {
 		p.DeliveryMode = amqp.Transient
 	}
-	confirm, err := ch.PublishWithDeferredConfirm(f.exchange, "", false, false, p)
+	confirmed, err := f.send(ch, addr, p)
 	if err != nil {
 		return err
 	}
-	if !confirm.Wait() {
+	if !confirmed {
 		return fmt.Errorf("a message for %s was not confirmed", f.exchange)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.confirmed[m.number] = m.size
 	return nil
+}
+
+func (f *flow) send(ch *amqp.Channel, addr string, p amqp.Publishing) (confirmed bool, err error) {
+	if f.amqp10 {
+		outcome, err := native.Send(addr, "/exchanges/"+f.exchange, slices.Concat(native.Section(amqp10.SectionProperties, amqp10.List{p.MessageId}),
+			native.Section(amqp10.SectionApplication, amqp10.Map{"trace", p.Headers["trace"]}), native.Section(amqp10.SectionData, p.Body)))
+		return outcome == frame.KindAccepted, err
+	}
+	confirm, err := ch.PublishWithDeferredConfirm(f.exchange, "", false, false, p)
+	return err == nil && confirm.Wait(), err
 }
 
 // consume acknowledges f's messages in the background, and records those that are intact.
@@ -178,6 +194,9 @@ func (f *flow) live() (sum int64) {
 		return 0
 	}
 	trace, _ := f.headers["trace"].(string)
+	if f.amqp10 {
+		trace += trace
+	}
 	for _, size := range f.confirmed {
 		sum += int64(size + len(trace))
 	}
