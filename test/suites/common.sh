@@ -57,7 +57,8 @@ run_node() {
 	WEB_STOMP_PORT=$(sed -nE 's/.* web-stomp=[^ ]*:([0-9]+) .*/\1/p' <<<"$line")
 	MQTT_PORT=$(sed -nE 's/.* mqtt=[^ ]*:([0-9]+) .*/\1/p' <<<"$line")
 	WEB_MQTT_PORT=$(sed -nE 's/.* web-mqtt=[^ ]*:([0-9]+) .*/\1/p' <<<"$line")
-	export AMQP_PORT AMQPS_PORT HTTP_PORT STREAM_PORT STOMP_PORT WEB_STOMP_PORT MQTT_PORT WEB_MQTT_PORT
+	WEB_AMQP_PORT=$(sed -nE 's/.* web-amqp=[^ ]*:([0-9]+) .*/\1/p' <<<"$line")
+	export AMQP_PORT AMQPS_PORT HTTP_PORT STREAM_PORT STOMP_PORT WEB_STOMP_PORT MQTT_PORT WEB_MQTT_PORT WEB_AMQP_PORT
 }
 
 # stop_node N stops node N cleanly, and kills it after ten seconds.
@@ -172,6 +173,28 @@ go_tests() {
 	elif [ $code != 0 ]; then
 		grep -A 120 -m 1 '^panic: ' "$log" || tail -30 "$log"
 		fail "go test ended with exit code $code"
+	fi
+}
+
+# ginkgo_run PATH [ARG...] runs the Ginkgo tests in PATH.test until they have not crashed, and writes PATH.log.
+ginkgo_run() {
+	for _ in 1 2 3; do
+		"$1.test" -ginkgo.timeout=400s -ginkgo.seed=1 -ginkgo.no-color -ginkgo.flake-attempts=3 "${@:2}" >"$1.log" 2>&1
+		grep -q '^Ran [0-9]* of ' "$1.log" && return
+	done
+}
+
+# ginkgo_count PATH counts the tests of ginkgo_run, and prints the output of those that failed.
+ginkgo_count() {
+	local log=$1.log
+	if [[ $(grep -E '^(SUCCESS|FAIL)! ' "$log") =~ ^(SUCCESS|FAIL).*\ ([0-9]+)\ Passed\ \|\ ([0-9]+)\ Failed ]]; then
+		passed=$((passed + BASH_REMATCH[2])) failed=$((failed + BASH_REMATCH[3]))
+		[ "${BASH_REMATCH[1]}" = SUCCESS ] && return
+		[ "${BASH_REMATCH[3]}" != 0 ] || fail "${1##*/} failed outside its tests"
+		grep -A 12 '\[FAILED\]\|\[TIMEDOUT\]\|\[PANICKED\]' "$log"
+	else
+		grep -A 40 -m 1 '^panic: ' "$log" || tail -n 30 "$log"
+		fail "${1##*/} crashed"
 	fi
 }
 

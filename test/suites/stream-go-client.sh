@@ -15,33 +15,14 @@ grep -rlwE '5552|15672' --include='*.go' pkg | xargs sed -i -E "s/\b5552\b/$STRE
 packages=(stream ha integration_test)
 go test -c -vet=off -tags debug -o "$work" "${packages[@]/#/./pkg/}" || give_up "the tests do not build"
 
-# run PACKAGE [ARG...] runs a package's tests until they have not crashed.
-run() {
-	local package=$1
-	shift
-	for _ in 1 2 3; do
-		(cd "pkg/$package" && "$work/$package.test" -ginkgo.timeout=400s -ginkgo.seed=1 -ginkgo.no-color -ginkgo.flake-attempts=3 "$@") >"$work/$package.log" 2>&1
-		grep -q '^Ran [0-9]* of ' "$work/$package.log" && return
-	done
-}
-
 running=()
 for package in "${packages[@]}"; do
-	run "$package" "$@" &
+	(cd "pkg/$package" && ginkgo_run "$work/$package" "$@") &
 	running+=($!)
 done
 wait "${running[@]}"
 
 for package in "${packages[@]}"; do
-	log=$work/$package.log
-	if [[ $(grep -E '^(SUCCESS|FAIL)! ' "$log") =~ ^(SUCCESS|FAIL).*\ ([0-9]+)\ Passed\ \|\ ([0-9]+)\ Failed ]]; then
-		passed=$((passed + BASH_REMATCH[2])) failed=$((failed + BASH_REMATCH[3]))
-		[ "${BASH_REMATCH[1]}" = SUCCESS ] && continue
-		[ "${BASH_REMATCH[3]}" != 0 ] || fail "$package failed outside its tests"
-		grep -A 12 '\[FAILED\]\|\[TIMEDOUT\]\|\[PANICKED\]' "$log"
-	else
-		grep -A 40 -m 1 '^panic: ' "$log" || tail -n 30 "$log"
-		fail "$package crashed"
-	fi
+	ginkgo_count "$work/$package"
 done
 summary
