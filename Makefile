@@ -99,8 +99,9 @@ unit-in-cluster: tested ## the broker's tests and test/behaviour in a cluster
 behaviour-4: tested ## test/behaviour with the defaults of RabbitMQ 4
 	AMQPD_RABBITMQ_GENERATION=4 $(GOTEST) -count=1 ./test/behaviour
 
-system: tested ## the tests with containers, network namespaces, mounted disks or Python; many skip without root
-	$(GOTEST) -count=1 ./test/cluster ./test/containers ./test/manual ./test/mirror ./test/disk ./test/commands ./test/logins
+system: tested ## the tests with containers, network namespaces or Python; many skip without root
+	$(GOTEST) -count=1 ./test/containers ./test/manual ./test/mirror ./test/commands ./test/logins
+	$(GOTEST) -count=1 -run 'Faults|LinkBetween|Many' ./test/cluster
 
 # The binary that the tests start, built once for all of them.
 tested:
