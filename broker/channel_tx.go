@@ -386,6 +386,9 @@ func (t *batch) commit(settled []txGroup) store.LSN {
 	for _, q := range queues {
 		q.mu.Unlock()
 	}
+	for _, l := range t.appended { // before the wait for the replicas, whose sender waits for this node's commit
+		l.Logged()
+	}
 	t.endAdmission()
 	return lsn
 }
