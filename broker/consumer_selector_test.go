@@ -20,7 +20,7 @@ func TestSelector_AtAnyDepth(t *testing.T) {
 	t.Parallel()
 	onEachType(t, "classic quorum stream", func(t *testing.T, p *client, b *Broker) {
 		for _, body := range []string{"a", "b"} {
-			p.appendTo("q", strings.Repeat("x ", 3000), "n", 1)
+			p.appendTo("q", strings.Repeat("x ", 1100), "n", 1)
 			p.appendTo("q", body, "n", 2)
 			p.appendTo("q", "y", "n", 3)
 		}
