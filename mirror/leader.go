@@ -81,12 +81,13 @@ type Leader struct {
 
 // follower is the leader's view of a mirror.
 type follower struct {
-	node    uint8
-	process uint64
-	join    uint32 // ID of the current Want; 0 if none
-	greeted bool   // a part has been sent since that Want
-	awake   bool   // listed in Effects.Wake, and Behind has not returned false since
-	urgent  bool   // likewise for Effects.Urgent
+	node       uint8
+	process    uint64
+	join       uint32 // ID of the current Want; 0 if none
+	greeted    bool   // a part has been sent since that Want
+	awake      bool   // listed in Effects.Wake, and Behind has not returned false since
+	urgent     bool   // likewise for Effects.Urgent
+	awaitsDisk bool   // see Leader.AwaitsDisk; a wake-up for that commit would make the sender spin
 
 	sent       Place  // the mirror's place once it has everything sent so far
 	has        Place  // the place that the mirror has acknowledged
@@ -354,7 +355,7 @@ func (f *follower) wake(urgent bool, fx *Effects) {
 // hasPending reports whether Part has data for a mirror.
 func (l *Leader) hasPending(f *follower) bool {
 	return !f.greeted || f.sent.Next != l.log.NextSeq() || f.sent.Changes != l.changes && !l.partial(f) || f.again && !f.rebuilding ||
-		len(f.receipts) > 0 && l.takesReceipts(f) || f.commit < l.allowed
+		len(f.receipts) > 0 && l.takesReceipts(f) || f.commit < l.allowed && (!f.awaitsDisk || f.commit < l.stream.Commit())
 }
 
 // Behind reports whether Part has more data for a mirror. After it returns false, Effects.Wake signals
@@ -364,6 +365,7 @@ func (l *Leader) Behind(node uint8) bool {
 	if f == nil {
 		return false
 	}
+	f.awaitsDisk = false
 	f.awake = l.hasPending(f) || !l.keeps(node)
 	f.urgent = f.awake // the sender is already sending
 	return f.awake

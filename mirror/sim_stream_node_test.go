@@ -242,6 +242,9 @@ func (c *streamConn) send() {
 		}
 		if l.AwaitsDisk(c.to.id) {
 			c.unsynced = true
+			if l.hasPending(l.follower(c.to.id)) && len(l.follower(c.to.id).receipts) == 0 {
+				panic("the sender would spin until the sync")
+			}
 		} else if l.Behind(c.to.id) {
 			c.ready = true
 		}

@@ -163,7 +163,7 @@ func (l *Leader) AwaitsDisk(node uint8) bool {
 	if f == nil || !l.keeps(node) || !f.greeted || f.sent.Next != l.stream.End() || f.commit >= l.allowed || f.commit < l.stream.Commit() {
 		return false
 	}
-	f.awake, f.urgent = false, false
+	f.awake, f.urgent, f.awaitsDisk = false, false, true
 	return true
 }
 
