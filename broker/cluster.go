@@ -144,6 +144,7 @@ func (b *Broker) join() error {
 	b.logGenerations()
 	b.readPeerAlarms()
 	b.serveNodes()
+	heal.RecordZones(b.state.View(), b.cluster, b.maintain) // before the first client declares a queue
 	b.life.background.Go((&clusterMonitor{b: b}).run)
 	b.life.background.Go(b.watchDelayed)
 	b.life.background.Go(b.streams.reading.Watch)
@@ -166,6 +167,7 @@ func (b *Broker) clusterConfig() cluster.Config {
 	return cluster.Config{
 		ID: b.node.ID(), Name: b.initial.NodeName, Version: b.Version(), Dir: b.consensusDir(), Log: b.log, Fatal: b.initial.Fatal,
 		Features: b.announcedFeatures(), Failover: b.failover(),
+		Required: func() []string { return heal.RequiredFeatures(b.state.View()) },
 		Register: func(process uint64) []byte {
 			e := defs.Entry{Command: meta.RegisterNode{ID: b.node.ID(), Name: b.initial.NodeName, Process: process, Witness: b.initial.Witness, Lost: b.peers.mayHaveLostData}}
 			return e.Encode()

@@ -49,6 +49,7 @@ func (u *clusterMonitor) run() {
 			healer.Reset()
 			continue
 		}
+		heal.RecordZones(u.b.state.View(), u.b.cluster, u.b.maintain)
 		healer.Check(u.b.cluster.Members())
 		u.placeQueues()
 		u.growQueues()

@@ -62,6 +62,10 @@ type Config struct {
 	Keyring *Keyring
 	// Witness makes the node a voter that tells the others that it stores no queues.
 	Witness bool
+	// Zone names the group of nodes that may fail together with this one. Voters are spread over the zones.
+	Zone string
+	// Required, if set, returns the features without which a node is refused when it asks to join.
+	Required func() []string
 	// Encrypt enables TLS for the connections of Dial and Handle, and rejects unencrypted ones. This
 	// package's own connections are always encrypted.
 	Encrypt bool

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"net/url"
 	"slices"
 	"strings"
 )
@@ -28,7 +29,36 @@ func (r registration) release() (version string, features []string) {
 	if !found {
 		return version, nil
 	}
-	return version, strings.Split(list, ",")
+	return version, slices.DeleteFunc(strings.Split(list, ","), func(f string) bool { return strings.HasPrefix(f, zonePrefix) })
+}
+
+// zonePrefix marks the node's zone, which ends the list of features so that earlier releases keep it too.
+const zonePrefix = "zone="
+
+// withZone adds a zone, if there is one, to a list of features.
+func withZone(features []string, zone string) []string {
+	if zone == "" {
+		return features
+	}
+	return append(slices.Clone(features), zonePrefix+url.QueryEscape(zone))
+}
+
+// zone returns the Config.Zone of the registered process.
+func (r registration) zone() string {
+	_, escaped, _ := strings.Cut(r.Version, zonePrefix)
+	zone, _ := url.QueryUnescape(escaped) // withZone has escaped it
+	return zone
+}
+
+// requiredFeatures returns the features that a node needs to read the Raft log.
+func (c *Config) requiredFeatures() (features []string) {
+	if f := c.Failover; f != nil && f.Used != nil && f.Used() {
+		features = append(features, f.Feature)
+	}
+	if c.Required != nil {
+		features = append(features, c.Required()...)
+	}
+	return features
 }
 
 // Lacking returns the names of the members that keep a feature turned off. A member that has never

@@ -25,6 +25,7 @@ type Member struct {
 	Leader  bool
 	Voter   bool
 	Witness bool
+	Zone    string // the Config.Zone of its latest process
 	// Features is the Config.Features of the member's latest process. All nodes agree on this value.
 	Features []string
 	// Present is set if the member is up: its process is registered and not fenced. All nodes agree on
@@ -48,6 +49,7 @@ type Status struct {
 	Term      uint64 // increases with each election
 	Forced    uint64 // number of force boots in the cluster's history
 	Voters    int
+	Joining   int    // nodes that gossip reaches and that have never registered
 	Last      uint64 // index of the last entry in this node's Raft log
 	Committed uint64 // highest index known to be committed
 	Applied   uint64 // highest index applied to this node's machine
@@ -69,7 +71,7 @@ func (n *Node) Members() []Member {
 		m := Member{
 			ID: id, Name: s.About.Name, Address: s.About.Address,
 			Self: id == n.config.ID, Leader: id == leader, Voter: slices.Contains(voters, id), Witness: s.About.Witness,
-			Present: s.Present, Since: s.Since,
+			Present: s.Present, Since: s.Since, Zone: s.About.zone(),
 		}
 		m.Version, m.Features = s.About.release()
 		if i := slices.IndexFunc(heard, func(h gossipPeer) bool { return h.id == id }); i >= 0 {
@@ -151,6 +153,12 @@ func (n *Node) voters() []string {
 func (n *Node) Status() Status {
 	s := Status{Cluster: n.clusterID(), Voters: len(n.voters()), Applied: n.fsm.index(), LogSize: n.raftLog.size.Load()}
 	s.Leader, _ = n.leaderNow()
+	members := n.fsm.memberStates()
+	for _, p := range n.gossip.peers() {
+		if members[p.id].About.Name == "" {
+			s.Joining++
+		}
+	}
 	s.CommitLatency = time.Duration(n.commitLatency.Load())
 	s.Traffic, s.With = n.streams.traffic.now()
 	if r := n.consensus(); r != nil {

@@ -38,8 +38,10 @@ func (l *leadership) change(peer Peer, q question) string {
 // join adds a node as a non-voter. A member with the same name that is down is taken to be the same
 // node with an earlier disk, and is removed.
 func (l *leadership) join(peer Peer, q question) error {
-	if f := l.node.config.Failover; f != nil && f.Used != nil && !slices.Contains(q.Features, f.Feature) && f.Used() {
-		return fmt.Errorf("the cluster uses the feature %s, which the release of %s lacks: upgrade that node", f.Feature, q.Name)
+	for _, feature := range l.node.config.requiredFeatures() {
+		if !slices.Contains(q.Features, feature) {
+			return fmt.Errorf("the cluster uses the feature %s, which the release of %s lacks: upgrade that node", feature, q.Name)
+		}
 	}
 	old := ""
 	members := l.fsm.memberStates()

@@ -49,7 +49,7 @@ func (n *Node) keepRegistered() {
 func (n *Node) register() error {
 	about, err := json.Marshal(registration{
 		Name: n.config.Name, Address: n.gossipAddress(), Witness: n.config.Witness,
-		Version: withFeatures(n.config.Version, n.config.Features),
+		Version: withFeatures(n.config.Version, withZone(n.config.Features, n.config.Zone)),
 	})
 	if err != nil {
 		return err

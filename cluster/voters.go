@@ -28,6 +28,7 @@ func votersOf(n int) int { return min(maxVoters, (n-1)|1) }
 type possibleVoter struct {
 	id      string
 	host    string // members on the same host fail together
+	zone    string // and so do those in the same zone
 	voter   bool
 	leader  bool
 	witness bool
@@ -49,6 +50,9 @@ func changeOfVoters(all []possibleVoter) (promote, demote string) {
 	}
 	wanted := votersOf(could)
 	chosen := chooseVoters(all, wanted)
+	if fewer := chooseVoters(all, min(wanted, 3)); !survivesZoneLoss(chosen) && survivesZoneLoss(fewer) {
+		chosen, wanted = fewer, len(fewer) // zones of three, one and one members, for example
+	}
 	for _, c := range chosen {
 		if !c.voter && c.ready {
 			return c.id, ""
@@ -75,6 +79,7 @@ func chooseVoters(all []possibleVoter, n int) []possibleVoter {
 			return cmp.Or(
 				-compareBool(a.ready || a.voter && !a.gone, b.ready || b.voter && !b.gone),
 				-compareBool(a.witness, b.witness)*min(n-1, 1), // a witness must not be the only voter
+				cmp.Compare(inZone(chosen, a.zone), inZone(chosen, b.zone)),
 				cmp.Compare(sameHost(a), sameHost(b)),
 				-compareBool(a.leader, b.leader),
 				-compareBool(a.voter, b.voter),
@@ -86,6 +91,21 @@ func chooseVoters(all []possibleVoter, n int) []possibleVoter {
 		rest = slices.DeleteFunc(rest, func(c possibleVoter) bool { return c == best })
 	}
 	return chosen
+}
+
+// inZone counts the voters in a zone.
+func inZone(voters []possibleVoter, zone string) (n int) {
+	for _, c := range voters {
+		if c.zone == zone {
+			n++
+		}
+	}
+	return n
+}
+
+// survivesZoneLoss reports whether the voters keep a majority without any one zone.
+func survivesZoneLoss(voters []possibleVoter) bool {
+	return !slices.ContainsFunc(voters, func(c possibleVoter) bool { return 2*inZone(voters, c.zone) >= len(voters) })
 }
 
 // compareBool returns 1 if only a is true, -1 if only b is true, and otherwise 0.
@@ -111,7 +131,7 @@ func (l *leadership) possibleVoters() []possibleVoter {
 		id := string(server.ID)
 		state := members[id]
 		host, _, _ := net.SplitHostPort(state.About.Address)
-		c := possibleVoter{id: id, host: host, voter: server.Suffrage == raft.Voter, leader: id == l.id, witness: state.About.Witness}
+		c := possibleVoter{id: id, host: host, zone: state.About.zone(), voter: server.Suffrage == raft.Voter, leader: id == l.id, witness: state.About.Witness}
 		heartbeat, silent := l.lastHeartbeat(id)
 		here := state.Present && silent < leaseTime
 		c.ready = here && !heartbeat.Draining && heartbeat.Applied > 0 && heartbeat.Applied+voterLag >= committed

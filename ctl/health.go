@@ -273,6 +273,22 @@ func checkQuorum(c *call) error {
 	return c.checkCritical("node-is-quorum-critical", "quorum of any quorum queues", "quorum queues with minimum quorum", "quorum")
 }
 
+// checkZones implements rabbitmq-diagnostics check_zone_loss.
+func checkZones(c *call) error {
+	c.banner("Checking what the loss of each zone would stop ...")
+	var answer struct{ Zones []struct{} }
+	err := c.get(path("health", "checks", "zone-loss"), &answer)
+	switch {
+	case hasStatus(err, http.StatusServiceUnavailable):
+		return unhealthy("%s", err)
+	case err != nil:
+		return err
+	case len(answer.Zones) == 0:
+		return c.say("No cluster member has the tag zone, the check does not apply")
+	}
+	return c.say("The cluster and its replicated queues survive the loss of any one of %d zones", len(answer.Zones))
+}
+
 // checkMirrors implements rabbitmq-diagnostics check_if_node_is_mirror_sync_critical.
 func checkMirrors(c *call) error {
 	return c.checkCritical("node-is-mirror-sync-critical", "data safety of any classic mirrored queues",

@@ -51,6 +51,7 @@ var standingShape = shape.Of[*nodes.Standing]{
 	{"voter", func(n *nodes.Standing) value { return boolean(n.Voter) }},
 	{"needed", func(n *nodes.Standing) value { return boolean(n.Needed) }},
 	{"witness", func(n *nodes.Standing) value { return boolean(n.Witness) }},
+	{"zone", func(n *nodes.Standing) value { return shape.StringOrMissing(n.Zone) }},
 	{"draining", func(n *nodes.Standing) value { return boolean(n.Draining) }},
 	{"leaving", func(n *nodes.Standing) value { return boolean(n.Leaving) }},
 	{"heard", func(n *nodes.Standing) value { return boolean(n.Self || n.Heard) }},
@@ -92,6 +93,7 @@ func getCluster(c *call) error {
 		m("term", integer(status.Term)), m("last_index", integer(status.Last)), m("committed_index", integer(status.Committed)),
 		m("applied_index", integer(status.Applied)), m("snapshot_index", integer(status.Snapshot)), m("log_size", integer(status.LogSize)),
 		m("queues", integer(all.Queues)), m("queues_down", integer(all.Down)), m("nodes", list(shown...)),
+		m("zones", c.zoneSummaries(all.Nodes)),
 	))
 }
 

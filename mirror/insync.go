@@ -101,7 +101,7 @@ func (l *Leader) shrink(now int64, fx *Effects) bool {
 	less := l.placement.InSync
 	for node := range (l.placement.InSync &^ meta.Nodes(l.self)).All() {
 		without := less &^ meta.Nodes(node)
-		if without.Len() >= int(l.placement.Min) && (!l.placement.Target.Has(node) || l.probe(node).slow) {
+		if without.Len() >= int(l.placement.Min) && (l.replaced(node) || l.probe(node).slow) {
 			less = without
 		}
 	}
@@ -111,6 +111,11 @@ func (l *Leader) shrink(now int64, fx *Effects) bool {
 	l.proposed = less
 	l.ask(now, fx)
 	return true
+}
+
+// replaced reports whether a node is no longer a target, and need not wait for its successor to be in sync.
+func (l *Leader) replaced(node uint8) bool {
+	return !l.placement.Target.Has(node) && l.placement.Incoming == 0
 }
 
 // moveAway transfers leadership to a target node, because this node is no longer one.

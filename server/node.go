@@ -84,7 +84,7 @@ func (p *process) brokerOptions(c *config.Config) broker.Options {
 	o.Version, o.Log, o.Audit, o.Fatal, o.FS = p.version, p.log, p.logs.audit, p.fatal, p.fs
 	if p.membership != nil {
 		o.Join = func(member cluster.Config) (broker.Cluster, error) {
-			member.FS = p.fs
+			member.FS, member.Zone = p.fs, c.NodeTags["zone"]
 			n, err := p.membership.join(&c.Cluster, member)
 			if err != nil {
 				return nil, err

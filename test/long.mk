@@ -36,6 +36,8 @@ long.mutants = AMQPD_LONG=1 $(RUN) 4h -run Mutants ./mirror
 long.mirror-faults = MIRROR_FAULTS=$(or $(FAULTS),200) MIRROR_STALL_MS=$(or $(STALL_MS),500) $(RUN) 4h $(if $(MIRROR_ONLY)$(MIRROR_BROKER),-run Faults) ./test/mirror
 # Kills, stops and partitions three nodes under load for SPAN seconds. Needs root.
 long.cluster-faults = FAULTS_SECONDS=$(or $(SPAN),600) $(RUN) 4h -run Faults ./test/cluster
+# Six and nine nodes in three zones lose each zone in turn, and 100,000 queues are placed. Needs root.
+long.zones = AMQPD_LONG=1 $(RUN) 1h -p 1 -run Zones ./cluster/meta ./test/cluster
 # NODES nodes that start at the same moment must form one cluster.
 long.cluster-at-once = FORM_NODES=$(or $(NODES),25) go test -count=1 -v -run Forming_AtOnce ./test/cluster
 # Clusters of this build and of the last release, AMQPD_RELEASED=/path/to/amqpd, use each other's services.

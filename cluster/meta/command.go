@@ -80,6 +80,7 @@ var commands = [...]Command{
 	53: ReleaseLinks{},
 	54: FinishLink{},
 	55: AddDelayQueues{},
+	56: SetZone{},
 }
 
 var commandKinds = func() map[reflect.Type]byte {

@@ -87,6 +87,7 @@ var samples = []Command{
 	AssignLinks{[]Link{{LinkKey{"v", "k", "n"}, 300, "i", 301}}},
 	ReleaseLinks{[]Link{{LinkKey{"v", "k", "n"}, 300, "i", 301}}},
 	AddDelayQueues{},
+	SetZone{"id", "a"},
 	FinishLink{Link{LinkKey{"v", "k", "n"}, 300, "i", 301}, Parameter{"v", "c", "n", []byte(`{"a":1}`)}},
 }
 

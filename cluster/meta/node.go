@@ -22,6 +22,8 @@ type Node struct {
 	Draining bool // gets no new leaders or replicas
 	Leaving  bool // its replicas are also to be moved elsewhere
 	Replaced bool // down for so long that its replicas are re-created on other nodes
+
+	Zone string // see SetZone; "" if it has none
 }
 
 func (n *Node) code(c *coder) {
@@ -31,6 +33,9 @@ func (n *Node) code(c *coder) {
 	c.uint64(&n.Process)
 	for _, b := range []*bool{&n.Alive, &n.Witness, &n.Draining, &n.Leaving, &n.Replaced} {
 		c.boolean(b)
+	}
+	if n.Zone != "" || c.reading && len(c.buf) > 0 { // releases without zones do not know the field
+		c.str(&n.Zone)
 	}
 }
 
@@ -151,7 +156,7 @@ func (c RegisterNode) apply(t *txn) error {
 	}
 	n := Node{ID: c.ID, Name: c.Name, Process: c.Process, Witness: c.Witness, Alive: true}
 	if known {
-		n.Number, n.Leaving = old.Number, old.Leaving
+		n.Number, n.Leaving, n.Zone = old.Number, old.Leaving, old.Zone
 		n.Draining = old.Draining && old.Process == c.Process
 	} else {
 		free := t.next.freeNumber()
@@ -159,6 +164,9 @@ func (c RegisterNode) apply(t *txn) error {
 			return &Error{Err: ErrLimit, Kind: "node", Name: c.Name}
 		}
 		n.Number = uint8(free)
+		if taken { // it takes over replicas now, before its own SetZone
+			n.Zone = namesake.Zone
+		}
 	}
 	if known && *old == n {
 		return nil
@@ -177,6 +185,9 @@ func (c RegisterNode) apply(t *txn) error {
 	}
 	if !known || old.Name != n.Name || old.Replaced || old.Witness != n.Witness {
 		t.aimAll()
+	}
+	if n.Zone != "" && (known && old.Replaced || taken && namesake.Replaced) {
+		t.refillZone(n.Zone)
 	}
 	return nil
 }

@@ -37,6 +37,10 @@ type Placement struct {
 	// Jumps counts the times that a stream may have lost committed records. Its offsets jump ahead each
 	// time, so that none names two messages. It is 0 for other queues.
 	Jumps uint32
+
+	// Incoming has the nodes of Target that replace in-sync replicas and are not in sync yet. The leader
+	// keeps the replaced replicas until it is empty. It is set only in a cluster with zones.
+	Incoming NodeSet
 }
 
 // MaxEpoch is the highest epoch of a queue, because sequence numbers have 22 bits for it.
@@ -54,8 +58,11 @@ func (p *Placement) code(c *coder) {
 	c.uint64((*uint64)(&p.StayBehind))
 	c.uint64(&p.Ordered)
 	p.Wish.code(c)
-	if p.Jumps != 0 || c.reading && len(c.buf) > 0 { // releases without streams do not know the field
+	if p.Jumps != 0 || p.Incoming != 0 || c.reading && len(c.buf) > 0 { // releases without streams do not know the field
 		c.uint32(&p.Jumps)
+	}
+	if p.Incoming != 0 || c.reading && len(c.buf) > 0 { // nor do those without zones know this one
+		c.uint64((*uint64)(&p.Incoming))
 	}
 }
 
@@ -283,7 +290,7 @@ func (t *txn) elect(p *Placement) {
 }
 
 // rank is a sort key for choosing a node. Lower ranks are preferred.
-type rank [6]int
+type rank [7]int
 
 // best returns the node with the lowest rank, or 0 if among is empty. Ties go to the lower node
 // number.
@@ -385,6 +392,9 @@ func (t *txn) change(old *Placement, f func(*Placement) bool) {
 		t.dropQueue(v, q)
 		return
 	}
+	if added := p.Target &^ old.Target; added != 0 && p.InSync&^p.Target != 0 && t.next.UsesZones() {
+		p.Incoming |= added
+	}
 	if p != *old {
 		p.Version++
 		t.putPlacement(old, &p)
@@ -397,6 +407,7 @@ func (t *txn) putPlacement(old, p *Placement) {
 	c := t.ownCluster()
 	if p != nil {
 		p.pruneOverrides()
+		p.Incoming &= p.Target &^ p.InSync
 	}
 	c.count(old, -1)
 	c.count(p, 1)

@@ -86,8 +86,8 @@ func (c *replicaSpec) minFor(copies int) uint8 {
 }
 
 // aim sets Target and the fields derived from it. It chooses the wanted number of nodes, preferring
-// current targets, among those the leader and the in-sync members, and then live nodes with the fewest
-// replicas.
+// current targets, among those the leader and the in-sync members, and then live nodes: first in the
+// zones that the queue uses least, and there those with the fewest replicas.
 func (t *txn) aim(p *Placement, want replicaSpec) {
 	if want.pinned {
 		p.Target, p.Min, p.MinWanted = p.InSync, 1, 1
@@ -102,7 +102,7 @@ func (t *txn) aim(p *Placement, want replicaSpec) {
 			n := m.node
 			return rank{
 				no(!n.Replaced || want.count == 1), no(p.Target.Has(n.Number)), no(p.Leader == n.Number),
-				no(p.InSync.Has(n.Number)), no(n.accepting()), m.replicas,
+				no(p.InSync.Has(n.Number)), no(n.accepting()), t.crowding(target, n.Number), m.replicas,
 			}
 		}))
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// SpreadQueues balances replicas across the nodes with as few moves as possible. It skips exclusive
+// SpreadQueues spreads each queue's replicas over the zones, and then balances the nodes. It skips exclusive
 // queues and queues whose policy names their nodes. If the leader's own replica is to be moved, the
 // leader hands over leadership first.
 type SpreadQueues struct{}
@@ -26,27 +26,50 @@ func (c SpreadQueues) apply(t *txn) error {
 	return nil
 }
 
-// spreadOnce moves at most one replica of each queue. Every move reduces the imbalance between two
-// nodes, so repeated calls terminate.
+// spreadOnce moves at most one replica of each queue. Every move spreads a queue better over the zones,
+// or equally well with less imbalance between two nodes, so repeated calls terminate.
 func (t *txn) spreadOnce(queues []*Queue) (moved bool) {
 	takes := t.nodes((*Node).accepting)
 	for _, q := range queues {
-		p, _ := t.next.Placement(q.ID)
-		if want := t.wanted(q, p); want.pinned || want.named != 0 {
-			continue
+		if m := t.bestMove(q, takes, takes); m.zoneGain > 0 || m.zoneGain == 0 && m.loadGap >= 2 {
+			t.moveReplica(q, m)
+			moved = true
 		}
-		from := t.best(p.Target&takes, func(m *member) rank { return rank{-m.replicas, no(m.node.Number != p.Leader)} })
-		to := t.best(takes&^p.Target, func(m *member) rank { return rank{m.replicas} })
-		if from == 0 || to == 0 || t.replicasOn(from)-t.replicasOn(to) < 2 {
-			continue
-		}
-		moved = true
-		t.change(p, func(p *Placement) bool {
-			p.Target = p.Target&^Nodes(from) | Nodes(to)
-			return true
-		})
 	}
 	return moved
+}
+
+// replicaMove is a possible move of one replica.
+type replicaMove struct {
+	from, to uint8
+	zoneGain int // how many fewer of the queue's other replicas share its zone afterwards
+	loadGap  int // how many more replicas from has than to
+}
+
+// bestMove returns the most useful move of one of q's replicas, or the zero value if none can move.
+func (t *txn) bestMove(q *Queue, sources, destinations NodeSet) replicaMove {
+	p, _ := t.next.Placement(q.ID)
+	sources, destinations = sources&p.Target, destinations&^p.Target
+	if want := t.wanted(q, p); want.pinned || want.named != 0 || sources == 0 || destinations == 0 {
+		return replicaMove{}
+	}
+	moveFrom := func(from uint8) replicaMove {
+		others := p.Target &^ Nodes(from)
+		to := t.best(destinations, func(m *member) rank { return rank{t.crowding(others, m.node.Number), m.replicas} })
+		return replicaMove{from, to, t.crowding(others, from) - t.crowding(others, to), t.replicasOn(from) - t.replicasOn(to)}
+	}
+	return moveFrom(t.best(sources, func(m *member) rank {
+		move := moveFrom(m.node.Number)
+		return rank{-move.zoneGain, -move.loadGap, no(move.from != p.Leader)}
+	}))
+}
+
+func (t *txn) moveReplica(q *Queue, m replicaMove) {
+	p, _ := t.next.Placement(q.ID)
+	t.change(p, func(p *Placement) bool {
+		p.Target = p.Target&^Nodes(m.from) | Nodes(m.to)
+		return true
+	})
 }
 
 func (t *txn) replicasOn(node uint8) int { return t.next.cluster.members[node-1].replicas }

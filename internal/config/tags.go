@@ -19,7 +19,7 @@ var tagRows = []setting{
 	{
 		key: "node-tags", kind: "text",
 		changes: atStart,
-		doc:     "labels of this node for GET /api/overview, in JSON: `{\"zone\":\"a\"}`",
+		doc:     "labels of this node for GET /api/overview, in JSON: `{\"zone\":\"a\"}`; a cluster spreads replicas and voters over the values of the tag zone",
 		rabbit:  rabbitKeys{keys: "node_tags.$tag", text: rabbitconf.TagsOf},
 		set:     into(func(c *Config) *map[string]string { return &c.NodeTags }, tags),
 	},

@@ -47,6 +47,24 @@ func TestClusterPage(t *testing.T) {
 	p.says("Links to other nodes")
 }
 
+// The Cluster page, Health and the policy preview show zones.
+func TestZones(t *testing.T) {
+	nodes := cluster(t, 2, "--node-tags", `{"zone":"a"}`)
+	nodes[1].Stop()
+	nodes[1].SetFlags("--node-tags", `{"zone":"b"}`)
+	nodes[1].Restart()
+	p := nodes[0].asGuest()
+	p.visit("cluster")
+	p.until("a table for the zone", `document.querySelector('table[aria-label="Zone b"]')?.innerText.includes('amqpd@n2')`)
+	p.says("If lost: the cluster has no majority.")
+	p.visit("health")
+	p.says("If a zone is lost")
+	p.says("Add a node in a third zone.")
+	p.press("Policies")
+	p.press("all nodes")
+	p.says("Replicas go to 2 zones: a, b.")
+}
+
 // With ha-sync-mode manual, an operator can make a replica fetch the older messages.
 func TestSynchronise(t *testing.T) {
 	nodes := cluster(t, 2)

@@ -35,6 +35,7 @@ const (
 	FeatureQuotas       // max-stored-bytes, max-publish-rate, and reports of disk use
 	FeatureAges         // followers ask leaders when messages arrived
 	FeatureAMQP10       // messages of AMQP 1.0, link credit, selectors, and x-jms-topic exchanges
+	FeatureZones        // placement by zone
 )
 
 // SharedSessions is the name of FeatureSharedSessions.
@@ -62,6 +63,7 @@ var featureNames = [...]string{
 	FeatureQuotas:         "quotas",
 	FeatureAges:           "ages",
 	FeatureAMQP10:         "amqp-1.0",
+	FeatureZones:          "zones",
 }
 
 // Enabled reports whether every member of the cluster has f.

@@ -1,5 +1,6 @@
 /** Explains what the state of the nodes means for the cluster's users. */
 import { plural } from '../core/format.js';
+import { zoneProblems } from './zones.js';
 
 /**
  * @typedef {object} Standing a node from GET /cluster
@@ -36,10 +37,10 @@ function draining(n) {
 
 /**
  * A cluster's problems, worst first.
- * @param {{clustered: boolean, leader: string|null, nodes: Standing[]}} cluster
+ * @param {{clustered: boolean, leader: string|null, nodes: Standing[], zones?: import('./zones.js').Zone[]}} cluster
  * @returns {Problem[]}
  */
-export function clusterProblems({ clustered, leader, nodes }) {
+export function clusterProblems({ clustered, leader, nodes, zones = [] }) {
   if (!clustered) return [];
   /** @type {Problem[]} */
   const found = [];
@@ -60,6 +61,7 @@ export function clusterProblems({ clustered, leader, nodes }) {
         + `Replicated queues run without ${it}. Start ${it}, or check the log and the network.`,
     });
   }
+  if (down.length === 0) found.push(...zoneProblems(zones));
   const unheard = nodes.filter((n) => n.running && !n.heard).map((n) => n.name);
   if (unheard.length) {
     found.push({

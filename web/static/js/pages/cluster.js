@@ -13,6 +13,7 @@ import { NodeNotes } from '../ui/alarms.js';
 import { useFindings } from '../ui/findings.js';
 import { Timeline } from '../ui/timeline.js';
 import { loss } from '../domain/cluster.js';
+import { zoneTitle, zoneLoss } from '../domain/zones.js';
 import { NodeActions, RebalanceButton } from './node-actions.js';
 
 /** The page. */
@@ -35,6 +36,9 @@ function Members({ cluster: c, nodes }) {
   const shown = may.administer() && c.clustered ? [...columns, actions] : columns;
   const here = c.nodes.filter((n) => n.running).length;
   const alone = c.nodes.reduce((sum, n) => sum + (n.running ? n.queues_alone : 0), 0);
+  const groups = c.zones?.length
+    ? c.zones.map((z) => ({ title: zoneTitle(z), lead: `If lost: ${zoneLoss(z)}.`, rows: rows.filter((n) => z.nodes.includes(n.name)) }))
+    : [{ title: 'Nodes', rows }];
   return html`
     <${NodeNotes} />
     ${!c.clustered && html`
@@ -45,7 +49,10 @@ function Members({ cluster: c, nodes }) {
       <${Tile} value=${c.queues_down} label="queues unavailable" tone=${c.queues_down ? 'bad' : ''} />
       <${Tile} value=${alone} label="queues without a synced replica" />
     </div>
-    <${Card} title="Nodes" flush><${SmallTable} label="Nodes" columns=${shown} rows=${rows} keyOf=${(n) => n.name} stacks /><//>
+    ${groups.map((g) => html`
+      <${Card} key=${g.title} title=${g.title} lead=${g.lead} flush>
+        <${SmallTable} label=${g.title} columns=${shown} rows=${g.rows} keyOf=${(n) => n.name} stacks />
+      <//>`)}
     ${c.clustered && html`<${Raft} cluster=${c} />`}`;
 }
 

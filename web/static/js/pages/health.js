@@ -4,7 +4,7 @@ import { may } from '../core/session.js';
 import { usePoll } from '../core/poll.js';
 import { queueHref, messagesHref } from '../core/router.js';
 import { count } from '../core/format.js';
-import { Page, Card, Tile, Note, Loading, Empty, ErrorNote, Badge } from '../ui/parts.js';
+import { Page, Card, Facts, Tile, Note, Loading, Empty, ErrorNote, Badge } from '../ui/parts.js';
 import { Icon } from '../ui/icons.js';
 import { useFindings } from '../ui/findings.js';
 import { Unroutable, NodeNotes } from '../ui/alarms.js';
@@ -13,6 +13,7 @@ import { UsageNotes } from '../ui/usage.js';
 import { UnroutableKeys } from '../ui/unroutable.js';
 import { isShovel, nameOf, troubleOf } from '../domain/links.js';
 import { kinds } from '../domain/problems.js';
+import { zoneTitle, zoneLoss } from '../domain/zones.js';
 import { useScope } from '../ui/shell.js';
 
 const few = 5; // findings listed per kind at first
@@ -21,7 +22,7 @@ const most = 200; // findings listed per kind when expanded
 /** The page. */
 export function Health() {
   const { several } = useScope();
-  const { queues: state, links, usage, counts } = useFindings();
+  const { queues: state, links, usage, counts, cluster } = useFindings();
   const nodes = usePoll(may.monitor() ? '/nodes' : null);
   const stats = usePoll('/overview?columns=message_stats').data?.message_stats;
   const unroutable = usePoll('/unroutable').data;
@@ -50,6 +51,8 @@ export function Health() {
             ${count(state.seen)} of ${count(state.total)} queues were checked: the longest, and those that are down or lose messages.
             The others are empty or small.
           </p>`}`}
+      ${cluster.data?.zones?.length > 0 && html`
+        <${Card} title="If a zone is lost"><${Facts} items=${cluster.data.zones.map((z) => [zoneTitle(z), zoneLoss(z)])} /><//>`}
       <${Timeline} />
     <//>`;
 }

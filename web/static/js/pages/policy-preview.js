@@ -6,6 +6,8 @@ import { count, plural } from '../core/format.js';
 import { keyOf } from '../domain/keys.js';
 import { compile, covers, previewChanges, ignoredKeys, ignoredText, shadow } from '../domain/policies.js';
 import { Badge, Note } from '../ui/parts.js';
+import { useFindings } from '../ui/findings.js';
+import { policyZones } from '../domain/zones.js';
 
 const most = 500; // objects checked per kind: one API page
 const shown = 12; // objects whose changes are listed
@@ -74,6 +76,7 @@ export function PolicyPreview({ draft, old, all }) {
       ${error && html`<${Note} tone="warn" title=${error.message}>${error.advice}<//>`}
       ${draft.pattern !== '' && !error && html`<${Matches} items=${items.filter((o) => o.matches)} more=${more} />`}
       <${Passed} draft=${draft} items=${items.filter((o) => o.matches && ignoredKeys(draft, o))} />
+      <${Zones} definition=${draft.definition} />
       <${Hidden} by=${shadow(draft, all)} />
       <${Kept} kept=${verdict.kept} />
       <${Changes} title=${(n) => `${plural(n, 'object')} will change`} list=${verdict.changed} vhost=${draft.vhost} />
@@ -91,6 +94,11 @@ function Matches({ items, more }) {
     <p><b>${count(items.length)}${more ? '+' : ''}</b> ${items.length === 1 ? 'object matches' : 'objects match'} now: ${kinds}.
       ${more > 0 && html` <span class="muted">The first ${count(most)} of each kind are checked.</span>`}</p>
     ${items.length === 0 && html`<p class="muted">New matching objects get the policy when they are declared.</p>`}`;
+}
+
+function Zones({ definition }) {
+  const words = policyZones(definition, useFindings().cluster.data?.nodes || []);
+  return words && html`<p>${words}</p>`;
 }
 
 function Passed({ draft, items }) {

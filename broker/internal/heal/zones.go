@@ -1,0 +1,43 @@
+package heal
+
+import (
+	"slices"
+
+	"amqpd/broker/internal/peer"
+	"amqpd/cluster"
+	"amqpd/cluster/meta"
+)
+
+// Membership is what RecordZones needs to know about a cluster.
+type Membership interface {
+	Members() []cluster.Member
+	Status() cluster.Status
+}
+
+// RecordZones copies the zones that the members announce into the definitions, where placement reads
+// them. An earlier release cannot apply that, so it begins only when the members differ in their zones,
+// all of them have the feature, and no node of an unknown release is about to join.
+func RecordZones(view *meta.View, c Membership, apply func(meta.Command)) {
+	members := c.Members()
+	var commands []meta.Command
+	for _, m := range members {
+		if n, known := view.Node(m.ID); known && n.Zone != m.Zone {
+			commands = append(commands, meta.SetZone{ID: m.ID, Zone: m.Zone})
+		}
+	}
+	if commands == nil || cluster.Lacking(members, peer.FeatureZones.String()) != nil {
+		return
+	}
+	differ := slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Zone != members[0].Zone })
+	if view.UsesZones() || differ && c.Status().Joining == 0 {
+		apply(meta.Batch{Commands: commands})
+	}
+}
+
+// RequiredFeatures returns the features without which a node cannot read the definitions.
+func RequiredFeatures(view *meta.View) []string {
+	if view.UsesZones() {
+		return []string{peer.FeatureZones.String()}
+	}
+	return nil
+}
