@@ -22,7 +22,8 @@ RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates
 RUN groupadd --system --gid 999 rabbitmq \
  && useradd --system --uid 999 --gid 999 --home-dir /var/lib/rabbitmq --no-create-home rabbitmq
 
-FROM ${VARIANT}
+# The default is repeated because buildah 1.28 ignores that of ARG when it decides which stages to skip.
+FROM ${VARIANT:-debian}
 COPY --from=build /programs /usr/bin
 COPY packaging/docker-entrypoint.sh /usr/local/bin/
 COPY packaging/10-defaults.conf /etc/rabbitmq/conf.d/

@@ -121,6 +121,13 @@ long.link-rates = LINK_RATES=1 $(RUN) 1h -run Rates ./test/links
 # The same for federation links, beside RABBITMQ and SECOND_RABBITMQ if those are set.
 long.federation-rates = FEDERATION_RATES=1 FEDERATION_RABBITMQ=$(RABBITMQ) $(RUN) 1h -run Rates ./test/federation
 
+## Packaging
+
+# Builds the image with buildah, and runs the container scenarios on it. Needs root, buildah and debootstrap.
+long.image = AMQPD_LONG=1 test/containers/buildah.sh
+# Lints, installs and upgrades the chart, and runs its pods. Needs root, helm, kube-apiserver and etcd.
+long.helm = AMQPD_LONG=1 $(RUN) 30m -run Chart ./test/containers
+
 ## The code and its tests
 
 # Every fuzz target for FUZZTIME, one after the other.

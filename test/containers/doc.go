@@ -15,6 +15,8 @@
 // binary. machine.sh runs them as root, on overlays of this machine's root file system. It builds the
 // image there from the Dockerfile's instructions, with this machine's packages in place of those that
 // the Dockerfile installs. The compose file and StatefulSet in packaging are parsed and run in the
-// same way. The pods of Bitnami's chart and of the cluster operator are written by hand: neither Helm
-// nor Kubernetes runs.
+// same way. The pods of Bitnami's chart and of the cluster operator are written by hand.
+//
+// Two long runs use real tools. `make image` builds the image with buildah and runs the scenarios on
+// it. `make helm` installs the chart against kube-apiserver, and runs the pods that it renders.
 package containers

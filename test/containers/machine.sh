@@ -6,6 +6,7 @@
 #   $PROGRAMS  amqpd and its links
 #   $BUILD     the commands that build the image from the Dockerfile; they use run and copy
 #   $MANIFEST  shell code that describes a file in packaging, for the scenarios that run one
+#   $IMAGE_ROOT, $IMAGE_VARIABLES  the files and environment of an image from buildah.sh, to use instead of $BUILD
 set -eu
 umask 022
 export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
@@ -23,10 +24,10 @@ eventually() {
 
 mount -t tmpfs none "$WORK"
 ip link set lo up
-# overlay NAME [LOWER:] mounts a root file system at $WORK/NAME.
+# overlay NAME [LOWER] mounts a root file system at $WORK/NAME.
 overlay() {
 	mkdir -p "$WORK/$1" "$WORK/$1.upper" "$WORK/$1.work"
-	mount -t overlay none -o "lowerdir=${2:-}/,upperdir=$WORK/$1.upper,workdir=$WORK/$1.work" "$WORK/$1" || exit 125
+	mount -t overlay none -o "lowerdir=${2:-/},upperdir=$WORK/$1.upper,workdir=$WORK/$1.work" "$WORK/$1" || exit 125
 	mount -t proc none "$WORK/$1/proc"
 	mount --rbind /dev "$WORK/$1/dev"
 }
@@ -38,14 +39,18 @@ bare() {
 	for file in passwd shadow group gshadow; do sed -i -E '/^(rabbitmq|amqpd):|^[^:]*:x:999:/d' "$root/etc/$file"; done
 }
 
-# build makes the image.
-build() {
+# imitate makes the image from this machine's files.
+imitate() {
 	bare image
 	run() { chroot "$WORK/image" sh -c "$1"; }
 	copy() { mkdir -p "$WORK/image$2" && cp -RP "$1" "$WORK/image$2"; }
 	IMAGE_ENV=()
 	eval "$BUILD"
 	umount -l "$WORK/image"
+}
+# build prepares the image and the network of the pods.
+build() {
+	if [ -n "$IMAGE_ROOT" ]; then mapfile -t IMAGE_ENV <<<"$IMAGE_VARIABLES"; else imitate; fi
 	ip link add pods type bridge
 	ip addr add 10.9.0.1/24 dev pods
 	ip link set pods up
@@ -70,7 +75,7 @@ pod() {
 container() {
 	local name=$1 root=$WORK/$1 option from to
 	POD_OF[$name]=$2 USER_OF[$name]=$3
-	overlay "$name" "$WORK/image.upper:"
+	overlay "$name" "${IMAGE_ROOT:-$WORK/image.upper:/}"
 	printf '%s\n' "PATH=$PATH" "${IMAGE_ENV[@]}" >"$root.env"
 	for option in "$WORK"/hosts:/etc/hosts "$WORK"/resolv.conf:/etc/resolv.conf "$WORK"/host.conf:/etc/host.conf "${@:4}"; do
 		case $option in

@@ -116,6 +116,7 @@ func runScenario(t *testing.T, scenario, manifest string, programs ...string) {
 	defer cancel()
 	c := exec.CommandContext(ctx, "unshare", namespaces("bash", "machine.sh", scenario)...)
 	c.Env = []string{"PATH=" + os.Getenv("PATH"), "WORK=" + t.TempDir(), "TREE=" + tree, "PROGRAMS=" + install(t), "BUILD=" + buildScript(t), "MANIFEST=" + manifest}
+	c.Env = append(c.Env, "IMAGE_ROOT="+os.Getenv("IMAGE_ROOT"), "IMAGE_VARIABLES="+os.Getenv("IMAGE_VARIABLES"))
 	out, err := c.CombinedOutput()
 	if exit := (*exec.ExitError)(nil); errors.As(err, &exit) && exit.ExitCode() == noOverlay {
 		t.Skipf("no overlay file system here: %s", out)

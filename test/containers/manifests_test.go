@@ -56,10 +56,11 @@ func TestPackagedComposeFile(t *testing.T) {
 	runScenario(t, "testdata/image/compose.sh", manifest.String(), "curl", "setpriv", "useradd")
 }
 
-// resource holds the fields of a Service or a StatefulSet that the scenario uses.
+// resource holds the fields of a Service, a Secret or a StatefulSet that the scenario uses.
 type resource struct {
 	Kind     string
 	Metadata struct{ Name string }
+	Data     map[string]string
 	Spec     struct {
 		ClusterIP       string `yaml:"clusterIP"`
 		PublishNotReady bool   `yaml:"publishNotReadyAddresses"`
@@ -91,15 +92,31 @@ type podContainer struct {
 		PreStop struct{ Exec struct{ Command []string } } `yaml:"preStop"`
 	}
 	Mounts []struct {
+		Name string
 		Path string `yaml:"mountPath"`
 	} `yaml:"volumeMounts"`
+	Ports []struct {
+		Number int `yaml:"containerPort"`
+	}
+	Security struct {
+		ReadOnly bool `yaml:"readOnlyRootFilesystem"`
+	} `yaml:"securityContext"`
 }
 
 // The pods of packaging/statefulset.yaml form a cluster, with the file's user, variables, volume, probe and preStop hook.
 func TestPackagedStatefulSet(t *testing.T) {
 	t.Parallel()
+	runScenario(t, "testdata/image/statefulset.sh", podManifest(t, "../../packaging/statefulset.yaml"), "curl", "setpriv", "useradd")
+}
+
+// podManifest describes the StatefulSet in a file as the shell variables that statefulset.sh reads.
+func podManifest(t *testing.T, path string) string {
+	t.Helper()
 	var manifest strings.Builder
-	for _, r := range documents[resource](t, "../../packaging/statefulset.yaml") {
+	for _, r := range documents[resource](t, path) {
+		if data := r.Data["definitions.json"]; data != "" {
+			fmt.Fprintf(&manifest, "mkdir $WORK/definitions; base64 -d <<<%s >$WORK/definitions/definitions.json\n", data)
+		}
 		if r.Kind == "Service" && r.Spec.ClusterIP == "None" && r.Spec.PublishNotReady {
 			fmt.Fprintf(&manifest, "headless=%s\n", r.Metadata.Name)
 		}
@@ -118,6 +135,15 @@ func TestPackagedStatefulSet(t *testing.T) {
 		fmt.Fprintf(&manifest, "set_name=%s replicas=%d user=%d:%d volume=%s probe=%s%s\nvariables=(%s)\npre_stop=(%s)\n",
 			r.Metadata.Name, r.Spec.Replicas, pod.Security.User, pod.Security.Group, c.Mounts[0].Path,
 			c.Readiness.Get.Port, c.Readiness.Get.Path, quoted(variables...), quoted(c.Lifecycle.PreStop.Exec.Command...))
+		for _, m := range c.Mounts[1:] {
+			fmt.Fprintf(&manifest, "options+=($WORK/%s:%s)\n", m.Name, m.Path)
+		}
+		if c.Security.ReadOnly {
+			manifest.WriteString("options+=(read-only)\n")
+		}
+		for _, p := range c.Ports {
+			fmt.Fprintf(&manifest, "ports+=(%d)\n", p.Number)
+		}
 	}
-	runScenario(t, "testdata/image/statefulset.sh", manifest.String(), "curl", "setpriv", "useradd")
+	return manifest.String()
 }

@@ -1,0 +1,6 @@
+apiVersion: v2
+name: amqpd
+description: A message broker that replaces RabbitMQ, as one node or a cluster
+type: application
+version: 0.1.0
+appVersion: "0.4.0"

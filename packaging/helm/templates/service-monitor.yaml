@@ -1,0 +1,12 @@
+{{- if .Values.serviceMonitor.enabled }}
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ include "amqpd.name" . }}
+  labels: {{ merge (include "amqpd.labels" . | fromYaml) .Values.serviceMonitor.labels | toJson }}
+spec:
+  selector:
+    matchLabels: {{ include "amqpd.labels" . }}
+  endpoints:
+    - {port: metrics, interval: {{ .Values.serviceMonitor.interval }}}
+{{- end }}

@@ -1,0 +1,27 @@
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "amqpd.name" . }}
+  labels: {{ include "amqpd.labels" . }}
+  annotations: {{ toJson .Values.service.annotations }}
+spec:
+  type: {{ .Values.service.type }}
+  selector: {{ include "amqpd.labels" . }}
+  ports:
+    {{- range $name, $port := include "amqpd.ports" . | fromYaml }}
+    - {name: {{ $name }}, port: {{ $port }}}
+    {{- end }}
+---
+# The nodes discover each other through this service, before they are ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "amqpd.name" . }}-nodes
+  labels: {{ include "amqpd.labels" . }}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {{ include "amqpd.labels" . }}
+  ports:
+    - {name: cluster, port: 25672}
+    - {name: metrics, port: 15692}

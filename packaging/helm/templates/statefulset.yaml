@@ -1,0 +1,146 @@
+{{- $name := include "amqpd.name" . }}
+{{- $labels := include "amqpd.labels" . }}
+{{- $image := printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) }}
+{{- $asksNode := eq .Values.zone.from "node" }}
+{{- $step := int .Values.stopStepSeconds }}
+{{- $secrets := dict }}
+{{- with .Values.tls.existingSecret }}{{ $_ := set $secrets "tls" . }}{{ end }}
+{{- if .Values.definitions.content }}{{ $_ := set $secrets "definitions" (printf "%s-definitions" $name) }}{{ end }}
+{{- with .Values.definitions.existingSecret }}{{ $_ := set $secrets "definitions" . }}{{ end }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  labels: {{ $labels }}
+spec:
+  serviceName: {{ $name }}-nodes
+  replicas: {{ .Values.replicas }}
+  # A node is not ready until it reaches a majority, so the pods must start together. Updates go one by one.
+  podManagementPolicy: Parallel
+  updateStrategy: {type: RollingUpdate}
+  minReadySeconds: 10
+  selector:
+    matchLabels: {{ $labels }}
+  template:
+    metadata:
+      labels: {{ $labels }}
+      annotations: {{ merge (dict "checksum/definitions" (toJson .Values.definitions | sha256sum)) .Values.podAnnotations | toJson }}
+    spec:
+      # Kubernetes would otherwise set AMQPD_PORT and similar variables.
+      enableServiceLinks: false
+      automountServiceAccountToken: {{ $asksNode }}
+      terminationGracePeriodSeconds: {{ add (mul 3 $step) 30 }}
+      securityContext: {{ toJson .Values.podSecurityContext }}
+      {{- range $key, $value := pick .Values "nodeSelector" "tolerations" "affinity" }}
+      {{- with $value }}
+      {{ $key }}: {{ toJson . }}
+      {{- end }}
+      {{- end }}
+      {{- with .Values.image.pullSecrets }}
+      imagePullSecrets:
+        {{- range . }}
+        - name: {{ quote . }}
+        {{- end }}
+      {{- end }}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: {{ .Values.zone.whenUnsatisfiable }}
+          labelSelector:
+            matchLabels: {{ $labels }}
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {{ $labels }}
+      {{- if $asksNode }}
+      serviceAccountName: {{ $name }}
+      initContainers:
+        - name: zone
+          image: {{ quote $image }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          securityContext: {{ include "amqpd.containerSecurity" . }}
+          resources: {{ toJson .Values.resources }}
+          command: [python3, -c, {{ .Files.Get "zone.py" | quote }}]
+          args: ["https://kubernetes.default.svc/api/v1/nodes/$(NODE)", /var/run/secrets/kubernetes.io/serviceaccount, /zone/zone.conf]
+          env:
+            - {name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+          volumeMounts:
+            - {name: zone, mountPath: /zone}
+      {{- end }}
+      containers:
+        - name: amqpd
+          image: {{ quote $image }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          securityContext: {{ include "amqpd.containerSecurity" . }}
+          resources: {{ toJson .Values.resources }}
+          env:
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: POD_ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}
+            - {name: AMQPD_CLUSTER_SECRET, valueFrom: {secretKeyRef: {name: {{ include "amqpd.secret" . }}, key: cluster-secret}}}
+            - {name: AMQPD_DEFAULT_PASS, valueFrom: {secretKeyRef: {name: {{ include "amqpd.secret" . }}, key: password}}}
+            {{- range $key, $value := mergeOverwrite (include "amqpd.settings" . | fromYaml) .Values.settings }}
+            - {name: AMQPD_{{ upper $key | replace "-" "_" }}, value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}}
+            {{- end }}
+            {{- range .Values.extraEnv }}
+            - {{ toJson . }}
+            {{- end }}
+          ports:
+            {{- range $name, $port := include "amqpd.ports" . | fromYaml }}
+            - {name: {{ $name }}, containerPort: {{ $port }}}
+            {{- end }}
+            - {name: metrics, containerPort: 15692}
+            - {name: cluster, containerPort: 25672}
+          # ping also passes while the node waits for a majority, which no restart would bring back.
+          startupProbe:
+            exec: {command: [rabbitmq-diagnostics, -q, ping]}
+            periodSeconds: 5
+            timeoutSeconds: 5
+            failureThreshold: 720
+          livenessProbe:
+            exec: {command: [rabbitmq-diagnostics, -q, ping]}
+            periodSeconds: 30
+            timeoutSeconds: 20
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /api/health/checks/is-in-service, port: 15672}
+            periodSeconds: 5
+            timeoutSeconds: 5
+          lifecycle:
+            preStop:
+              exec:
+                # The pod stops even if a wait times out, so it hands over its leaders in any case.
+                command:
+                  - sh
+                  - -c
+                  - >-
+                    rabbitmq-upgrade await_online_quorum_plus_one -t {{ $step }};
+                    rabbitmq-upgrade await_online_synchronized_mirror -t {{ $step }};
+                    rabbitmq-upgrade drain -t {{ $step }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/rabbitmq}
+            - {name: tmp, mountPath: /tmp}
+            {{- if $asksNode }}
+            - {name: zone, mountPath: /etc/rabbitmq/conf.d/20-zone.conf, subPath: zone.conf, readOnly: true}
+            {{- end }}
+            {{- range $volume, $_ := $secrets }}
+            - {name: {{ $volume }}, mountPath: /etc/amqpd/{{ $volume }}, readOnly: true}
+            {{- end }}
+      volumes:
+        - {name: tmp, emptyDir: {}}
+        {{- if $asksNode }}
+        - {name: zone, emptyDir: {}}
+        {{- end }}
+        {{- range $volume, $secret := $secrets }}
+        - {name: {{ $volume }}, secret: {secretName: {{ quote $secret }}}}
+        {{- end }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.persistence.storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests: {storage: {{ .Values.persistence.size }}}

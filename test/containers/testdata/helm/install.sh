@@ -1,0 +1,52 @@
+# Installs and upgrades the chart against a real API server, on the loopback interface of this scenario's own
+# network. There is no kubelet, so no pod runs. $MANIFEST is the PATH that has the programs.
+export PATH=$PATH:$MANIFEST HOME=$WORK
+chart=$TREE/packaging/helm everything=$PWD/testdata/helm/everything.yaml server=https://127.0.0.1:6443
+cd "$WORK"
+openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=api -addext subjectAltName=IP:127.0.0.1 -keyout key -out ca.crt 2>/dev/null
+echo 'test,admin,1,system:masters' >tokens
+etcd --data-dir etcd >etcd.log 2>&1 &
+kube-apiserver --etcd-servers http://127.0.0.1:2379 --bind-address 127.0.0.1 --advertise-address 10.9.0.1 \
+	--tls-cert-file ca.crt --tls-private-key-file key --token-auth-file tokens --authorization-mode RBAC \
+	--service-account-key-file key --service-account-signing-key-file key --service-account-issuer $server \
+	--service-cluster-ip-range 10.96.0.0/24 >apiserver.log 2>&1 &
+export HELM_KUBEAPISERVER=$server HELM_KUBETOKEN=test HELM_KUBECAFILE=$WORK/ca.crt HELM_NAMESPACE=mq
+# kube PATH [BODY] gets or creates an object.
+kube() { curl -fsS --cacert ca.crt -H 'Authorization: Bearer test' -H 'Content-Type: application/json' "$server/$1" ${2:+-d "$2"}; }
+field() { kube "$1" | jq -ce "$2"; }
+secret=api/v1/namespaces/mq/secrets/amqpd set=apis/apps/v1/namespaces/mq/statefulsets/amqpd
+
+helm lint --strict "$chart"
+helm lint --strict "$chart" -f "$everything" --set zone.from=node
+for wrong in replicas=0 replica=3 zone.from=host tls.verifyClients=true persistence.size=big; do
+	! helm template "$chart" --set $wrong >/dev/null 2>&1 || fail "$wrong is accepted"
+done
+
+eventually kube readyz
+{
+	kube api/v1/namespaces '{"metadata":{"name":"mq","labels":{"pod-security.kubernetes.io/enforce":"restricted"}}}'
+	kube api/v1/nodes '{"metadata":{"name":"host","labels":{"topology.kubernetes.io/zone":"eu-1a"}}}'
+	kube apis/apiextensions.k8s.io/v1/customresourcedefinitions '{"metadata":{"name":"servicemonitors.monitoring.coreos.com"},
+		"spec":{"group":"monitoring.coreos.com","scope":"Namespaced","names":{"plural":"servicemonitors","kind":"ServiceMonitor"},
+		"versions":[{"name":"v1","served":true,"storage":true,"schema":{"openAPIV3Schema":{"type":"object","x-kubernetes-preserve-unknown-fields":true}}}]}}'
+} >/dev/null
+eventually kube apis/monitoring.coreos.com/v1
+
+helm install amqpd "$chart" --set replicas=1
+secrets=$(field $secret .data) template=$(field $set .spec.template)
+helm upgrade amqpd "$chart" --set replicas=1
+is "$template" field $set .spec.template # so no pod restarts
+helm upgrade amqpd "$chart" -f "$everything" --set zone.from=node
+is 3 field $set .spec.replicas
+is "$secrets" field $secret .data
+
+# The pod meets the restricted security standard, and its account can read its zone.
+kube api/v1/namespaces/mq/pods "$(field $set '.spec.template | .metadata.name = "p" | .spec.volumes += [{name: "data", emptyDir: {}}]')" >/dev/null
+kube api/v1/namespaces/mq/serviceaccounts/amqpd/token '{}' | jq -j .status.token >token
+python3 -c "$(kube $set | jq -r '.spec.template.spec.initContainers[0].command[2]')" $server/api/v1/nodes/host . zone.conf
+is 'node_tags.zone = eu-1a' cat zone.conf
+
+helm rollback amqpd 1
+helm uninstall amqpd
+helm install amqpd "$chart"
+is "$secrets" field $secret .data
