@@ -58,7 +58,7 @@ func (c *client) awaitBlocked(blocked bool) {
 		if !open || b.Active != blocked || blocked && !strings.Contains(b.Reason, "max-stored-bytes") {
 			c.t.Fatalf("the notice is %+v", b)
 		}
-	case <-time.After(node.Patience):
+	case <-time.After(must.Timeout):
 		c.t.Fatalf("no notice that blocked is %t", blocked)
 	}
 }
@@ -81,7 +81,7 @@ func stored(t *testing.T, n *node.Node, vhost string) kinds {
 
 func awaitStored(t *testing.T, n *node.Node, want kinds) {
 	t.Helper()
-	must.Within(t, node.Patience, func() error {
+	must.Within(t, must.Timeout, func() error {
 		if got := stored(t, n, "%2F"); got != want {
 			return fmt.Errorf("stored: %+v, want %+v", got, want)
 		}
@@ -109,7 +109,7 @@ func fillAllKinds(t *testing.T, n *node.Node) kinds {
 
 func awaitAllKinds(t *testing.T, n *node.Node) (k kinds) {
 	t.Helper()
-	must.Within(t, node.Patience, func() error {
+	must.Within(t, must.Timeout, func() error {
 		k = stored(t, n, "%2F")
 		if k.Queues != 10*messageSize || k.Delayed != k.Queues || k.Streams/bodySize != 10 || k.Retained/bodySize != 10 {
 			return fmt.Errorf("stored: %+v", k)
@@ -209,7 +209,7 @@ func TestFloodHoldsOnlyTheOffender(t *testing.T) {
 			if len(d.Body) != bodySize {
 				t.Fatalf("message %d has %d bytes", i, len(d.Body))
 			}
-		case <-time.After(node.Patience):
+		case <-time.After(must.Timeout):
 			t.Fatalf("only %d messages have arrived", i)
 		}
 	}

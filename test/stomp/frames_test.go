@@ -27,7 +27,7 @@ func TestOneNode(t *testing.T) {
 		"versions": versions, "errors before the login": errorsBeforeLogin, "errors": errorsAfterLogin, "framing": framing,
 		"heartbeats": heartbeats, "receipts": receipts, "refused message": refusedMessage, "destinations": destinations,
 		"to AMQP": toAMQP, "from AMQP": fromAMQP, "temporary queues": temporaryQueues, "durable subscriptions": durableSubscriptions,
-		"selectors": selectors,
+		"selectors":        selectors,
 		"acknowledgements": acknowledgements, "transactions": transactions, "deleted queue": deletedQueue, "streams": streams,
 		"permissions": permissions, "WebSocket": webSocket,
 	})
