@@ -46,8 +46,6 @@ var differsFrom4 = byCase(map[string][]string{
 		"§11 a header frame larger than the reader's frame_max is sent unsplit",
 	},
 	"it speaks AMQP 1.0, and answers with that header": {
-		"§1.1 AMQP 1.0 (id 0) gets the 0-9-1 header and a disconnect",
-		"§1.1 AMQP 1.0 SASL gets the 0-9-1 header and a disconnect",
 		"§1.1 AMQP 1.0 id 2 gets the 0-9-1 header and a disconnect",
 		"§1.1 an HTTP request gets the 0-9-1 header and a disconnect",
 		"§1.1 eight zero bytes gets the 0-9-1 header and a disconnect",
