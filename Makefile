@@ -39,10 +39,10 @@ test: fetch-modules tested ## every test that needs only Go
 # Cheapest first. The second passes and the system tests mostly wait, so they share the cores.
 suites: fetch lint api tested ## all other checks; as root on Debian it installs what they need
 	test/suites/system-packages
-	@$(MAKE) --no-print-directory -j2 unit-race-rest unit-race unit-in-cluster behaviour-4 system
+	@$(MAKE) --no-print-directory -j2 unit-race system unit-in-cluster behaviour-4
 	test/suites/all
 
-unit: test ## all Go tests of `make test` and `make suites`, without installing anything
+unit: test ## all Go tests of `make test`, `make suites` and `make unit-race-rest`, without installing anything
 	@$(MAKE) --no-print-directory -j2 unit-race-rest unit-race unit-in-cluster behaviour-4 system
 
 # Downloads, with retries. The client suites fetch their own dependencies.
@@ -62,11 +62,11 @@ api: ## check that every exported Go name of a release still works
 	test/api/check
 
 # The race detector makes a test about six times as expensive, so `make test` runs without it, and
-# `make suites` runs the concurrent packages again with it. The packages fall into groups:
+# `make suites` runs the broker again with it. The packages fall into groups:
 #   CORE    the broker and its concurrent parts: `make unit-race`.
 #   SERIAL  never run under it, because it would find nothing: packages without goroutines, and the
 #           tests in test/, whose broker is another process (except in test/powercut).
-#   others  `make unit-race-rest`. The store checks only a sample of its crash points there.
+#   others  `make unit-race-rest`, a long run. The store checks only a sample of its crash points there.
 #   SYSTEM  need programs other than Go, so only `make suites` runs them.
 CORE = ^amqpd/(broker|protocol|message|exchange|kv|disk|memory|audit|test/powercut)(/|$$)
 SERIAL = ^amqpd/(amqp|policy|queue|schedule|cluster/meta|mirror|test)(/|$$)

@@ -130,6 +130,8 @@ long.helm = AMQPD_LONG=1 $(RUN) 30m -run Chart ./test/containers
 
 ## The code and its tests
 
+# The concurrent packages that `make unit-race` leaves out, under the race detector.
+long.race = $(MAKE) --no-print-directory unit-race-rest
 # Every fuzz target for FUZZTIME, one after the other.
 long.fuzz = set -e; for package in $$(go list ./...); do \
 		for target in $$(go test -list '^Fuzz' $$package | grep '^Fuzz' || true); do \
