@@ -48,7 +48,13 @@ func (r *reader) overlay() amqp10.Overlay {
 			r.fault("%s in dest-application-properties should not be a list or a map", p.Key.Data)
 		}
 	}
-	given, _ := r.value["dest-properties"].(map[string]any)
+	all, _ := r.value["dest-properties"].(map[string]any)
+	given := map[string]any{} // RabbitMQ ignores other keys, so existing definitions may have them
+	for _, k := range fieldKeys {
+		if v, set := all[k.Name]; set {
+			given[k.Name] = v
+		}
+	}
 	fields := reader{value: given, faults: link.Faults("dest-properties", given, fieldKeys)}
 	for i, k := range fieldKeys {
 		if given[k.Name] != nil {
