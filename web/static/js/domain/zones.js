@@ -17,7 +17,7 @@ export const zoneLoss = (zone) => [
   zone.loses_majority && 'the cluster has no majority', stop(zone.replicated_queues_stopped, 'replicated'), stop(zone.unreplicated_queues_stopped, 'unreplicated'),
 ].filter(Boolean).join(', and ') || 'nothing stops';
 
-/** Warns of each zone that the cluster depends on, unless it is the only one. @param {Zone[]} zones */
+/** Warns of each zone that the cluster depends on, unless it is the only one. @param {Zone[]} zones @returns {import('./cluster.js').Problem[]} */
 export const zoneProblems = (zones) => zones.filter((z) => zones.length > 1 && (z.loses_majority || z.replicated_queues_stopped > 0)).map((z) => ({
   id: `zone ${z.name}`, tone: 'warn', title: `Without ${z.name ? `zone ${z.name}` : 'the nodes that have no zone'}, ${zoneLoss(z)}`,
   next: zones.length < 3 ? 'Add a node in a third zone.' : 'Rebalance the queues on the Cluster page, and check that each has three replicas in sync.',
