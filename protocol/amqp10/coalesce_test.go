@@ -23,3 +23,26 @@ func TestCoalescing_PausesOnlyForATrickle(t *testing.T) {
 		}
 	})
 }
+
+func TestFlood_KeepsThePublishersRate(t *testing.T) {
+	for _, client := range []struct {
+		gap      time.Duration // between two messages
+		inFlight int
+		gathers  bool
+	}{{25 * time.Microsecond, 1000, true}, {25 * time.Microsecond, 8, false}, {50 * time.Microsecond, 1, false}, {time.Millisecond, 1000, false}} {
+		synctest.Test(t, func(t *testing.T) {
+			const length = 2 * time.Second
+			var f flood
+			messages, reads := 0, 0
+			for began := time.Now(); time.Since(began) < length; reads++ {
+				wait := max(f.pause(), client.gap)
+				time.Sleep(wait)
+				f.published = min(int(wait/client.gap), client.inFlight)
+				messages += f.published
+			}
+			if 10*messages < 9*int(length/client.gap) || (messages > 10*reads) != client.gathers {
+				t.Errorf("%+v: %d messages in %d reads", client, messages, reads)
+			}
+		})
+	}
+}

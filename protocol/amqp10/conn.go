@@ -96,6 +96,7 @@ type conn struct {
 	inTx        int         // bytes of messages in transactions
 	scratch     *scratch    // nil between reads
 	coalescing  coalescing
+	flood       flood
 	settling    settling
 
 	mu        sync.Mutex
@@ -121,7 +122,7 @@ func (c *conn) Decode(b []byte) (p protocol.Progress, err error) {
 		err = cmp.Or(c.handle(c.settleGathered()), c.runTasks())
 	}
 	c.releaseScratch()
-	p.Pause = c.coalescing.pause()
+	p.Pause = max(c.coalescing.pause(), c.flood.pause())
 	p.Held, p.Expected = c.partial+c.inTx+c.parkedBytes, c.partial
 	return p, err
 }

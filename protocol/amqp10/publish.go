@@ -150,6 +150,7 @@ func (l *inLink) process(payload []byte) error {
 	case l.role == coordinator:
 		err = l.coordinate(m)
 	default:
+		c.flood.published++
 		err = l.route(m)
 	}
 	if err == nil || isFatal(err) {

@@ -58,6 +58,7 @@ func (l *outLink) open(a *frame.Attach, t *frame.Terminus) (err error) {
 	s.c.mu.Lock()
 	s.consumers[l.consumer] = l
 	s.c.mu.Unlock()
+	s.c.flood.off = s.c.flood.off || t.Address != managementAddress
 	if l.forReplies {
 		return nil
 	}
