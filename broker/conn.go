@@ -285,7 +285,9 @@ func (c *conn) process(input []byte) error {
 	if err := c.in.PrepareRead(p, c.state == running && !c.origin.relayed); err != nil {
 		return err
 	}
-	time.Sleep(p.Pause)
+	if p.Pause > 0 {
+		c.in.Gather(p.Pause)
+	}
 	return c.limitReplies()
 }
 

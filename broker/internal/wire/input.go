@@ -177,6 +177,22 @@ func (r *Input) TakeTurns(took time.Duration) {
 	}
 }
 
+// Gather lets input collect in the socket for a while. The raised low-water mark keeps each packet from waking the
+// runtime's poller meanwhile.
+func (r *Input) Gather(d time.Duration) {
+	const mark = 32 << 10 // bytes
+	r.setLowWater(mark)
+	time.Sleep(d)
+	r.setLowWater(1)
+}
+
+// setLowWater ignores errors, because it fails either both times or on a closed socket.
+func (r *Input) setLowWater(bytes int) {
+	if r.socket != nil {
+		_ = r.socket.Control(func(fd uintptr) { _ = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVLOWAT, bytes) })
+	}
+}
+
 // Consume drops the first used bytes and makes room for the next frame, whose size is need bytes,
 // or unknown if need is 0.
 func (r *Input) Consume(used, need int) {
