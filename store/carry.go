@@ -59,19 +59,20 @@ func (k *compactor) carryAll(chosen []*segment, limit float64) error {
 // copyOut measures g exactly. If it is worth carrying and there is room, copyOut appends its live messages
 // to the log, in order of queue and priority, and returns their new locations.
 func (k *compactor) copyOut(g *segment, c census, limit float64) (moves []movedMessage, copied bool, err error) {
-	if !c[g.id].exact() || !k.s.hasRoom(g.live()) {
+	if !c[g.id].exact() || !k.s.hasRoom(g.live(), 0) {
 		k.postpone(g)
 		return nil, false, nil
 	}
-	list, live := c.contents(g), 0
+	list, live, largest := c.contents(g), 0, 0
 	if err := k.s.eachStored(list, func(_ stored, message []byte) error {
-		live += recordHeaderSize + carriedHead + len(message)
+		size := recordHeaderSize + carriedHead + len(message)
+		live, largest = live+size, max(largest, size)
 		return nil
 	}); err != nil {
 		return nil, false, err
 	}
 	g.usage.live, g.usage.measuredAt = live, g.usage.stamp
-	if g.liveFraction() > limit || !k.s.hasRoom(live) {
+	if g.liveFraction() > limit || !k.s.hasRoom(live, largest) {
 		k.postpone(g)
 		return nil, false, nil
 	}

@@ -439,14 +439,15 @@ func (c *committer) retryShortage(f func() error) error {
 			}
 			return err
 		}
+		if noSpace(err) && c.files.dropUnused() {
+			c.files.full(err)
+			continue
+		}
 		if c.shortage.Swap(&err) == nil {
 			c.logger.Error(shortOf(err)+": publisher confirms are delayed until this is resolved", "err", err)
 			c.wakeWaiters()
 		}
 		c.nudge()
-		if noSpace(err) && c.files.dropSpare() {
-			continue
-		}
 		select {
 		case <-c.space:
 		case <-time.After(fullRetry):

@@ -24,9 +24,11 @@ func (k *compactor) sealed() []*segment {
 }
 
 // checkpointDue reports whether it is time for a checkpoint, because enough segments are sealed, space
-// is tight or the log is quiet. The caller holds mu.
+// is tight, the log is quiet, or the last one failed. The caller holds mu.
 func (k *compactor) checkpointDue() bool {
-	if n := len(k.sealed()); n == 0 || n < indexAfter && !k.s.Tight() && !k.quiet {
+	n := len(k.sealed())
+	wanted := n >= indexAfter || n > 0 && (k.s.Tight() || k.quiet) || k.rooted < k.replay
+	if !wanted {
 		return false
 	}
 	if wait := k.pause - time.Since(k.last); wait > 0 {
@@ -39,6 +41,7 @@ func (k *compactor) checkpointDue() bool {
 // checkpoint indexes the sealed segments and writes a new root. It does so even if a run cannot be
 // read for merging, since otherwise no segment could ever be reclaimed again. The caller holds mu.
 func (k *compactor) checkpoint(clean bool) error {
+	defer func() { k.last = time.Now() }() // a failed attempt is followed by a pause too
 	for some := range slices.Chunk(k.sealed(), indexAtOnce) {
 		if err := k.indexSegments(some); err != nil {
 			return err
@@ -52,7 +55,6 @@ func (k *compactor) checkpoint(clean bool) error {
 	if err := k.writeRoot(&checkpoint{replay: k.replay, base: k.baseOf(k.replay), clean: clean}); err != nil {
 		return err
 	}
-	k.last = time.Now()
 	return errors.Join(unread, k.removeRuns())
 }
 

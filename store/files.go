@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"amqpd/disk"
 )
@@ -47,7 +48,7 @@ type segmentFile struct {
 type segmentFiles struct {
 	fs   disk.FS
 	dir  string
-	full func(error) // called when there is no space for a new segment; must not block
+	full func(error) // called when there is no space for the log; must not block
 
 	mu          sync.Mutex
 	spares      []string            // names of reusable files, all of the default size
@@ -95,6 +96,9 @@ func (s *segmentFiles) create(id, size uint32) (disk.File, error) {
 func (s *segmentFiles) createLocked(id, size uint32) (disk.File, error) {
 	if _, ok := s.prepared[id]; !ok {
 		f, err := s.makeLocked(id, size, 1)
+		if err == nil && len(s.spares) <= 1 && s.free() < uint64(size) { // the compactor is late to notice
+			s.full(syscall.ENOSPC)
+		}
 		if noSpace(err) {
 			s.full(err)
 			f, err = s.makeLocked(id, size, 0)

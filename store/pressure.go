@@ -55,9 +55,9 @@ func (s *segmentFiles) free() uint64 {
 	return unknownSpace
 }
 
-// hasRoom reports whether the log is sure to take n more bytes of messages, and still has an eighth of a
-// segment for the records that settle them. A write that does not fit would hold those up.
-func (s *Store) hasRoom(n int) bool {
+// hasRoom reports whether the log is sure to take n more bytes of messages, none above largest, and still has
+// an eighth of a segment for the records that settle them. A write that does not fit would hold those up.
+func (s *Store) hasRoom(n, largest int) bool {
 	size, free := int64(s.o.SegmentSize), s.files.free()
 	if n == 0 || free == unknownSpace && !s.Full() {
 		return true
@@ -76,9 +76,13 @@ func (s *Store) hasRoom(n int) bool {
 	if f.copyOnWrite {
 		return need+unwritten <= int64(free)
 	}
-	files := int64(len(f.prepared)+len(f.spares)) - min(int64(id)-int64(f.begun), 1) // the current segment may still need one
+	unused := int64(len(f.prepared) + len(f.spares))
 	if f.unallocated == f.begun {
-		return need+unwritten <= int64(free)+int64(len(f.spares))*size // the committer deletes spares for it
+		return need+unwritten <= int64(free)+unused*size // the committer deletes these for it
 	}
-	return need <= rest+files*size+int64(free)
+	unused -= min(int64(id)-int64(f.begun), 1) // the current segment may still need a file
+	if int64(n) > rest {
+		rest = max(rest-int64(largest), 0) // a message that does not fit leaves the end of the segment empty
+	}
+	return need <= rest+unused*size+int64(free)
 }

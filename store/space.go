@@ -3,7 +3,9 @@ package store
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
+	"slices"
 	"syscall"
 
 	"amqpd/disk"
@@ -19,19 +21,20 @@ import (
 //     nearly empty node takes little disk space.
 //   - The reserve is a file that is never written. It is deleted when a checkpoint or a start runs out
 //     of space. The segments freed by that checkpoint make room for a new reserve.
-//   - If one of these files cannot be created, or the log needs a segment first and finds no space,
-//     the store is low on space. Throttle then blocks publishers, leaving the remaining space for
-//     other records.
+//   - The store is low on space if one of these files cannot be created, or leaves less than a segment
+//     free. Throttle then blocks publishers. Those that are past it may append up to a segment more, and
+//     dead-lettering a backlog appends another before it frees the first.
 //   - A start that has no space for a segment uses half of a spare or of the reserve.
-//   - As a last resort, the log continues in a sparse file that takes space as it is written.
+//   - As a last resort, the log continues in a sparse file that takes space as it is written. A write
+//     that runs out of space deletes the segment files that are not in use yet.
 //   - Carrying frees more than it takes, so it goes on while the store is low on space, as far as these
 //     files have room (pressure.go).
 //   - Segments are made smaller if the disk cannot hold sixteen of them, so that most of it is left for
 //     messages.
 //
 // On copy-on-write file systems (btrfs, ZFS), overwriting an allocated file needs new space. There the
-// store is also low on space while less than cowHeadroom is free, reclaimed segments are removed
-// rather than recycled, and a log write that runs out of space deletes spares.
+// store is also low on space while less than cowHeadroom is free, and reclaimed segments are removed
+// rather than recycled.
 //
 // A write that still runs out of space is retried until it succeeds; see committer.retryShortage.
 
@@ -110,8 +113,8 @@ func (k *compactor) makeRoom() error {
 	if err == nil && k.s.Tight() {
 		err = files.trimSpares(1)
 	}
-	if err == nil {
-		err = files.checkHeadroom(cowHeadroom(l.segmentSize))
+	if err == nil && files.copyOnWrite {
+		err = files.checkFree(cowHeadroom(l.segmentSize))
 	}
 	if err == nil {
 		err = files.keepReserve(size)
@@ -125,7 +128,9 @@ func (k *compactor) makeRoom() error {
 	case k.quiet && !k.low.Load():
 		err = files.trimSpares(0)
 	case k.grown:
-		err = files.keepSpare(size)
+		if err = files.keepSpare(size); err == nil {
+			err = files.checkFree(uint64(size))
+		}
 	}
 	if noSpace(err) {
 		k.holdBack(err)
@@ -166,26 +171,19 @@ func (k *compactor) withSpace(f func() error) error {
 	return err
 }
 
-// checkHeadroom returns ENOSPC if the file system is copy-on-write and has fewer than least bytes
-// free.
-func (s *segmentFiles) checkHeadroom(least uint64) error {
-	if !s.copyOnWrite {
-		return nil
-	}
-	freeSpace, ok := s.fs.(disk.FreeTeller)
-	if !ok {
-		return nil
-	}
-	free, err := freeSpace.Free(s.dir)
-	if settler, ok := s.fs.(disk.Settler); ok && err == nil && free < least {
-		if err = settler.Settle(s.dir); err == nil {
-			free, err = freeSpace.Free(s.dir)
+// checkFree returns ENOSPC if fewer than least bytes are free.
+func (s *segmentFiles) checkFree(least uint64) error {
+	free := s.free()
+	if settler, ok := s.fs.(disk.Settler); ok && s.copyOnWrite && free < least {
+		if err := settler.Settle(s.dir); err != nil {
+			return err
 		}
+		free = s.free()
 	}
-	if err == nil && free < least {
-		err = fmt.Errorf("only %d bytes are free: %w", free, syscall.ENOSPC)
+	if free < least {
+		return fmt.Errorf("only %d bytes are free: %w", free, syscall.ENOSPC)
 	}
-	return err
+	return nil
 }
 
 // keepReserve creates the reserve if it is missing. A quarter of a segment is enough to index the
@@ -300,7 +298,7 @@ func (s *segmentFiles) claim(id, size uint32) (uint32, error) {
 	return half, nil
 }
 
-// dropReserve removes the reserve, or else a spare, and reports whether it removed a file.
+// dropReserve removes the reserve, or else an unused segment file, and reports whether it removed a file.
 func (s *segmentFiles) dropReserve() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -308,23 +306,30 @@ func (s *segmentFiles) dropReserve() bool {
 		s.reserved = false
 		return s.fs.Remove(s.path(reserveName)) == nil
 	}
-	return s.dropSpareLocked()
+	return s.dropUnusedLocked()
 }
 
-// dropSpare removes a spare and reports whether there was one.
-func (s *segmentFiles) dropSpare() bool {
+// dropUnused removes a spare, or else the file of a future segment, and reports whether there was one. The log
+// would never reach that segment while the current one waits for its space.
+func (s *segmentFiles) dropUnused() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.dropSpareLocked()
+	return s.dropUnusedLocked()
 }
 
-// dropSpareLocked implements dropSpare. The caller holds mu.
-func (s *segmentFiles) dropSpareLocked() bool {
-	n := len(s.spares)
-	if n == 0 {
+// dropUnusedLocked implements dropUnused. The caller holds mu.
+func (s *segmentFiles) dropUnusedLocked() bool {
+	var name string
+	switch n := len(s.spares); {
+	case n > 0:
+		name, s.spares = s.spares[n-1], s.spares[:n-1]
+	case len(s.prepared) > 0:
+		id := slices.Max(slices.Collect(maps.Keys(s.prepared)))
+		delete(s.prepared, id)
+		name = segmentName(id)
+	default:
 		return false
 	}
-	name := s.spares[n-1]
-	s.spares = s.spares[:n-1]
+	delete(s.overwritten, name)
 	return s.fs.Remove(s.path(name)) == nil
 }

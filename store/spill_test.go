@@ -166,6 +166,7 @@ func TestSpillLeavesSpace(t *testing.T) {
 	o.FS, o.TransientMemory, o.DiskLeft = drive, 4*chunkSize, left
 	s := open(t, o)
 	s.Wait(s.End())
+	s.compactor.work() // creates the reserve
 	drive.Limit(drive.Used() + space)
 	ps := putTransients(s, 16_000, 1000)
 	if free, _ := drive.Free("/data"); free < left {

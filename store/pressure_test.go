@@ -1,0 +1,130 @@
+package store
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"path/filepath"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"amqpd/disk"
+)
+
+// TestBacklogMovesOnAFullDisk does what dead-lettering does: it appends each message of a backlog again when Takes
+// allows it, and then settles both. Whatever space is left over, that must empty the disk.
+func TestBacklogMovesOnAFullDisk(t *testing.T) {
+	for seed := range few(uint64(40), 5) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { moveBacklog(t, rand.New(rand.NewPCG(seed, 0))) })
+		})
+	}
+}
+
+func moveBacklog(t *testing.T, rnd *rand.Rand) {
+	drive := disk.NewMemoryFS()
+	s := open(t, crashOptions(t, drive, SyncAlways))
+	defer closeStore(t, s)
+	s.RecoveryDone()
+	drive.Limit(12*testSegmentSize + rnd.Int64N(testSegmentSize))
+	defer drive.Limit(0)
+
+	size := testSegmentSize >> (2 + rnd.IntN(5))
+	size += rnd.IntN(size * 3 / 2)
+	put := func(queue, seq uint64) Entry {
+		e := Entry{Seq: seq, Pos: s.PutDurable(body(0, size), nil, nil), Size: uint32(size)}
+		s.Enqueue(queue, []Entry{e})
+		s.Kick()
+		synctest.Wait()
+		return e
+	}
+	settle := func(queue uint64, e Entry) {
+		s.Settle(queue, []Range{{e.Seq, e.Seq}})
+		s.Release(e.Pos)
+	}
+
+	var backlog []Entry
+	// Publishers that have passed Throttle go on for a moment.
+	for late := rnd.IntN(testSegmentSize) / size; !s.Full() || late > 0; {
+		if s.Full() {
+			late--
+		}
+		backlog = append(backlog, put(1, uint64(len(backlog))))
+	}
+	for _, e := range backlog {
+		for began := time.Now(); !s.Takes(size); time.Sleep(100 * time.Millisecond) {
+			if time.Since(began) > time.Minute {
+				free, _ := drive.Free("")
+				t.Fatalf("no room for message %d of %d bytes: %d bytes are free, the log is at %d in segment %d, its error is %v, and the files are %v",
+					e.Seq, size, free, s.log.offset(), s.log.seg.id, s.committer.hasNoSpace(), drive.Names())
+			}
+		}
+		settle(2, put(2, e.Seq))
+		settle(1, e)
+		if rnd.IntN(testSegmentSize) < size {
+			time.Sleep(checkpointPause)
+		}
+	}
+	time.Sleep(time.Minute)
+	if s.Full() {
+		t.Errorf("the emptied disk is still full, with %v", drive.Names())
+	}
+}
+
+// TestSparseSegmentGetsFreedSpace lets the compactor preallocate the next segment with all the space that was freed,
+// while the current one is a sparse file.
+func TestSparseSegmentGetsFreedSpace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		drive := disk.NewMemoryFS()
+		s := open(t, crashOptions(t, drive, SyncAlways))
+		defer closeStore(t, s)
+		defer drive.Limit(0)
+		s.RecoveryDone()
+		put := func(size int) {
+			s.PutDurable(body(0, size), nil, nil)
+			time.Sleep(2 * retryPause)
+		}
+		put(1000)
+		drive.Limit(drive.Used() + testSegmentSize/4)
+		for s.End() < testSegmentSize {
+			put(1000)
+		}
+		drive.Limit(drive.Used() + testSegmentSize + 1000)
+		time.Sleep(2 * retryPause)
+
+		if !s.Takes(testSegmentSize / 2) {
+			t.Errorf("there is no room beside %v", drive.Names())
+		}
+		put(testSegmentSize / 2)
+		if s.Durable() < s.End() {
+			t.Errorf("the log cannot be written beside %v", drive.Names())
+		}
+	})
+}
+
+// TestFailedCheckpointIsRetried checks that segments are reclaimed even if no further one is ever sealed.
+func TestFailedCheckpointIsRetried(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var fail atomic.Bool
+		s := open(t, crashOptions(t, &disk.FaultyFS{FS: disk.NewMemoryFS(), Before: func(op disk.Op) error {
+			if op.Kind == disk.OpRename && filepath.Base(op.Name) == checkpointNames[0] && fail.Load() {
+				return syscall.ENOSPC
+			}
+			return nil
+		}}, SyncAlways))
+		defer closeStore(t, s)
+		s.RecoveryDone()
+		fail.Store(true)
+		for s.End() < 2*testSegmentSize {
+			s.Release(s.PutDurable(body(0, 1000), nil, nil))
+		}
+		time.Sleep(time.Minute)
+		fail.Store(false)
+		time.Sleep(time.Minute)
+		if got := s.stats.reclaimed.Load(); got != 2*testSegmentSize {
+			t.Errorf("%d bytes were reclaimed, want two segments", got)
+		}
+	})
+}
