@@ -238,7 +238,12 @@ func (n *Node) Dial() (*amqp.Connection, error) {
 	if err != nil {
 		return nil, err
 	}
-	n.t.Cleanup(func() { c.Close() })
+	n.t.Cleanup(func() {
+		if n.t.Failed() { // a node that blocks the connection would never answer
+			n.Kill()
+		}
+		c.Close()
+	})
 	return c, nil
 }
 
