@@ -135,6 +135,7 @@ func (k *compactor) work() {
 	k.wait = 0
 	k.updateQuiet()
 	k.updatePressure()
+	k.sealGarbage()
 	err := k.makeRoom()
 	if err == nil {
 		err = k.withSpace(k.foldDefinitions)

@@ -14,9 +14,13 @@ import (
 )
 
 // TestBacklogMovesOnAFullDisk does what dead-lettering does: it appends each message of a backlog again when Takes
-// allows it, and then settles both. Whatever space is left over, that must empty the disk.
+// allows it, and then settles both. Whatever space is left over, that must end the lack of space.
 func TestBacklogMovesOnAFullDisk(t *testing.T) {
-	for seed := range few(uint64(40), 5) {
+	seeds := few(uint64(40), 5)
+	if long() {
+		seeds = 4000
+	}
+	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { moveBacklog(t, rand.New(rand.NewPCG(seed, 0))) })
 		})
@@ -46,12 +50,17 @@ func moveBacklog(t *testing.T, rnd *rand.Rand) {
 	}
 
 	var backlog []Entry
+	staying := rnd.IntN(4) // of ten messages belong to another queue, so that segments have to be carried
 	// Publishers that have passed Throttle go on for a moment.
-	for late := rnd.IntN(testSegmentSize) / size; !s.Full() || late > 0; {
+	for seq, late := uint64(0), rnd.IntN(testSegmentSize)/size; !s.Full() || late > 0; seq++ {
 		if s.Full() {
 			late--
 		}
-		backlog = append(backlog, put(1, uint64(len(backlog))))
+		if int(seq*3%10) < staying {
+			put(3, seq)
+		} else {
+			backlog = append(backlog, put(1, seq))
+		}
 	}
 	for _, e := range backlog {
 		for began := time.Now(); !s.Takes(size); time.Sleep(100 * time.Millisecond) {
@@ -69,7 +78,7 @@ func moveBacklog(t *testing.T, rnd *rand.Rand) {
 	}
 	time.Sleep(time.Minute)
 	if s.Full() {
-		t.Errorf("the emptied disk is still full, with %v", drive.Names())
+		t.Errorf("the disk is still full, with %v", drive.Names())
 	}
 }
 

@@ -48,6 +48,21 @@ func (k *compactor) reclaim() error {
 	return nil
 }
 
+// sealGarbage ends the current segment early if none of its messages is needed and the disk is almost full. The
+// appends that would fill it may be waiting for the space that it holds. The caller holds mu.
+func (k *compactor) sealGarbage() {
+	l := &k.s.log
+	if k.s.Takes(l.segmentSize) || k.s.committer.shortage.Load() != nil {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if g := l.seg; g.idle() && g.carriedIn.Load() == 0 && l.offset() > g.size/2 {
+		l.roll(l.segmentSize)
+		l.wake()
+	}
+}
+
 // freeSegment removes g from the segment table and recycles its file.
 func (k *compactor) freeSegment(g *segment) error {
 	k.s.segments.set(g.id, nil)

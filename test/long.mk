@@ -19,6 +19,8 @@ long.crash = CRASH_ROUNDS=$(ROUNDS) $(RUN) 4h ./test/crash
 long.powercut = POWERCUT_ROUNDS=$(ROUNDS) $(RUN) 4h ./test/powercut
 # Power cuts and I/O errors at every disk operation of the store, with more seeds and disk images.
 long.enumerate = AMQPD_LONG=1 $(RUN) 2h -run 'Enumerated|EveryOperation' ./store
+# A backlog is dead-lettered on a simulated full disk, with 4,000 seeds.
+long.full-disk = AMQPD_LONG=1 $(RUN) 1h -run BacklogMoves ./store
 # A node must start and keep writing on each of FILES damaged history files.
 long.damaged-history = HISTORY_FILES=$(or $(FILES),300) $(RUN) 1h -run DamagedHistory ./test/disk
 # Mixed traffic on a 1 GB volume with the memory of a 256 MiB container. Needs root, or PRESSURE_VOLUME.
