@@ -76,6 +76,15 @@ func (s NodeSet) All() iter.Seq[uint8] {
 	}
 }
 
+// list returns the node numbers in ascending order. It is inlined, so the list stays on the caller's stack.
+func (s NodeSet) list() []uint8 {
+	numbers := make([]uint8, 0, MaxNodes)
+	for ; s != 0; s &= s - 1 {
+		numbers = append(numbers, uint8(bits.TrailingZeros64(uint64(s))))
+	}
+	return numbers
+}
+
 // RegisterNode records that a process is running on a node. If the process is new, the node's
 // non-durable queues are gone, and the queues that the previous process led get a new epoch. Lost
 // means that the disk lacks confirmed data; the node then leaves every in-sync set that has another

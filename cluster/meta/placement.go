@@ -289,28 +289,10 @@ func (t *txn) elect(p *Placement) {
 	})
 }
 
-// rank is a sort key for choosing a node. Lower ranks are preferred.
-type rank [7]int
-
 // best returns the node with the lowest rank, or 0 if among is empty. Ties go to the lower node
 // number.
-func (t *txn) best(among NodeSet, rankOf func(*member) rank) (best uint8) {
-	var least rank
-	for number := range among.All() {
-		r := rankOf(&t.next.cluster.members[number-1])
-		if best == 0 || slices.Compare(r[:], least[:]) < 0 {
-			best, least = number, r
-		}
-	}
-	return best
-}
-
-// no returns 0 for true and 1 for false, so that true ranks first.
-func no(b bool) int {
-	if b {
-		return 0
-	}
-	return 1
+func (t *txn) best(among NodeSet, rankOf func(*member) rank) uint8 {
+	return t.next.members().best(among.list(), rankOf)
 }
 
 // cluster holds the nodes, the placements and the owners of links. It is stored in Raft snapshots, not
@@ -442,7 +424,7 @@ func (t *txn) unplace(q *Queue) {
 // iterating.
 func (t *txn) everyPlacement() []*Placement { return slices.Collect(t.next.Placements()) }
 
-func (v *View) members() []member {
+func (v *View) members() roster {
 	if v.cluster == nil {
 		return nil
 	}

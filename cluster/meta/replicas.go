@@ -85,9 +85,7 @@ func (c *replicaSpec) minFor(copies int) uint8 {
 	return uint8(copies/2 + 1)
 }
 
-// aim sets Target and the fields derived from it. It chooses the wanted number of nodes, preferring
-// current targets, among those the leader and the in-sync members, and then live nodes: first in the
-// zones that the queue uses least, and there those with the fewest replicas.
+// aim sets Target and the fields derived from it.
 func (t *txn) aim(p *Placement, want replicaSpec) {
 	if want.pinned {
 		p.Target, p.Min, p.MinWanted = p.InSync, 1, 1
@@ -98,13 +96,7 @@ func (t *txn) aim(p *Placement, want replicaSpec) {
 		target = fit
 	}
 	for rest := fit &^ target; target.Len() < want.count && rest != 0; rest &^= target {
-		target |= Nodes(t.best(rest, func(m *member) rank {
-			n := m.node
-			return rank{
-				no(!n.Replaced || want.count == 1), no(p.Target.Has(n.Number)), no(p.Leader == n.Number),
-				no(p.InSync.Has(n.Number)), no(n.accepting()), t.crowding(target, n.Number), m.replicas,
-			}
-		}))
+		target |= Nodes(t.next.members().nextReplica(p, want.count, target.list(), rest.list()))
 	}
 	if target == 0 { // no node is eligible, so the queue stays where it is
 		target = cmp.Or(p.Target&t.nodes(func(*Node) bool { return true }), p.InSync)

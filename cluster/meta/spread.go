@@ -26,24 +26,16 @@ func (c SpreadQueues) apply(t *txn) error {
 	return nil
 }
 
-// spreadOnce moves at most one replica of each queue. Every move spreads a queue better over the zones,
-// or equally well with less imbalance between two nodes, so repeated calls terminate.
+// spreadOnce moves at most one replica of each queue.
 func (t *txn) spreadOnce(queues []*Queue) (moved bool) {
 	takes := t.nodes((*Node).accepting)
 	for _, q := range queues {
-		if m := t.bestMove(q, takes, takes); m.zoneGain > 0 || m.zoneGain == 0 && m.loadGap >= 2 {
+		if m := t.bestMove(q, takes, takes); m.improves() {
 			t.moveReplica(q, m)
 			moved = true
 		}
 	}
 	return moved
-}
-
-// replicaMove is a possible move of one replica.
-type replicaMove struct {
-	from, to uint8
-	zoneGain int // how many fewer of the queue's other replicas share its zone afterwards
-	loadGap  int // how many more replicas from has than to
 }
 
 // bestMove returns the most useful move of one of q's replicas, or the zero value if none can move.
@@ -53,15 +45,7 @@ func (t *txn) bestMove(q *Queue, sources, destinations NodeSet) replicaMove {
 	if want := t.wanted(q, p); want.pinned || want.named != 0 || sources == 0 || destinations == 0 {
 		return replicaMove{}
 	}
-	moveFrom := func(from uint8) replicaMove {
-		others := p.Target &^ Nodes(from)
-		to := t.best(destinations, func(m *member) rank { return rank{t.crowding(others, m.node.Number), m.replicas} })
-		return replicaMove{from, to, t.crowding(others, from) - t.crowding(others, to), t.replicasOn(from) - t.replicasOn(to)}
-	}
-	return moveFrom(t.best(sources, func(m *member) rank {
-		move := moveFrom(m.node.Number)
-		return rank{-move.zoneGain, -move.loadGap, no(move.from != p.Leader)}
-	}))
+	return t.next.members().bestMove(p.Leader, p.Target.list(), sources.list(), destinations.list())
 }
 
 func (t *txn) moveReplica(q *Queue, m replicaMove) {
@@ -71,8 +55,6 @@ func (t *txn) moveReplica(q *Queue, m replicaMove) {
 		return true
 	})
 }
-
-func (t *txn) replicasOn(node uint8) int { return t.next.cluster.members[node-1].replicas }
 
 // ReplicaMovesAmong plans what SpreadQueues would do if only the given queues existed. It returns a
 // PlaceQueue for each queue that should move.

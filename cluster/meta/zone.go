@@ -31,17 +31,6 @@ func (v *View) UsesZones() bool {
 	return found
 }
 
-// crowding returns how many of the replicas are in the zone of the given node.
-func (t *txn) crowding(replicas NodeSet, node uint8) (count int) {
-	members := t.next.cluster.members
-	for number := range replicas.All() {
-		if members[number-1].node.Zone == members[node-1].node.Zone {
-			count++
-		}
-	}
-	return count
-}
-
 // refillZone moves replicas back from crowded zones after a zone has been down for so long that its
 // replicas were replaced. It waits for the zone's last node, because the first would get them all.
 func (t *txn) refillZone(zone string) {

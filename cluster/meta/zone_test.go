@@ -80,24 +80,33 @@ func simulateZones(t *testing.T, sizes []int, queues int) {
 			apply(t, s, SpreadQueues{})
 		}
 		t.Logf("%d queues, repair=%t: %v", queues, repair, time.Since(began))
-		checkZones(t, s.View(), len(sizes))
+		for p := range s.View().Placements() {
+			checkSpread(t, s.View().members(), p.Target.list(), min(len(sizes), int(p.Wish.Copies)))
+			if p.Incoming != p.Target&^p.InSync {
+				t.Fatalf("%+v does not wait for its new replicas", p)
+			}
+		}
+		checkLoads(t, s.View().members())
 	}
 }
 
-// checkZones checks that each queue uses as many zones as it can, and that loads within a zone differ by 10 % at most.
-func checkZones(t *testing.T, v *View, zones int) {
+// checkSpread checks the number of zones that a queue's replicas are in.
+func checkSpread(t *testing.T, r roster, replicas []uint8, zones int) {
 	t.Helper()
-	for p := range v.Placements() {
-		used := map[string]bool{}
-		for number := range p.Target.All() {
-			used[v.members()[number-1].node.Zone] = true
-		}
-		if len(used) != min(zones, int(p.Wish.Copies)) || p.Incoming != p.Target&^p.InSync {
-			t.Fatalf("%+v is in the zones %v", p, used)
-		}
+	used := map[string]bool{}
+	for _, number := range replicas {
+		used[r[number-1].node.Zone] = true
 	}
+	if len(used) != zones {
+		t.Fatalf("the replicas %v are in the zones %v, want %d zones", replicas, used, zones)
+	}
+}
+
+// checkLoads checks that loads within a zone differ by 10 % at most.
+func checkLoads(t *testing.T, r roster) {
+	t.Helper()
 	loads := map[string][]int{}
-	for _, m := range v.members() {
+	for _, m := range r {
 		loads[m.node.Zone] = append(loads[m.node.Zone], m.replicas)
 	}
 	for zone, load := range loads {
