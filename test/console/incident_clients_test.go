@@ -29,11 +29,6 @@ func (p *page) firstRow(table, pattern string) {
 	p.until(pattern+" first in "+table, `/`+pattern+`/s.test(document.querySelector('table[aria-label="`+table+`" i] tbody tr')?.innerText)`)
 }
 
-// showsAllColumns waits until a table needs no scrolling at the window's current width.
-func (p *page) showsAllColumns(table string) {
-	p.until("all columns of "+table, `(e => e.scrollWidth <= e.clientWidth)(document.querySelector('.table-wrap[aria-label="`+table+`"]'))`)
-}
-
 // clickOn waits for the element that a CSS selector names, and clicks it.
 func (p *page) clickOn(selector string) {
 	p.until(selector, `(a => (a?.click(), !!a))(document.querySelector('`+selector+`'))`)
@@ -64,8 +59,7 @@ func TestIncident_Flood(t *testing.T) {
 		p.fill("Filter", "upload-b")
 		p.says("1 of ")
 		p.firstRow(list, "upload-b")
-		p.fits("flood-"+list, "")
-		p.showsAllColumns(list)
+		p.fits("flood-"+list, list)
 	}
 	nodes[0].must(http.MethodPut, at("parameters", "shovel", "/", culprit), map[string]any{"value": map[string]any{
 		"src-uri": "amqp://", "src-queue": culprit, "dest-uri": "amqp://" + nodes[0].Addr, "dest-queue": culprit + "2",

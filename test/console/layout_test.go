@@ -11,6 +11,8 @@ import (
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/test/internal/must"
 )
 
 // named opens a channel on a connection with a client-provided name.
@@ -129,6 +131,12 @@ func TestLayout(t *testing.T) {
 	p.press("Change arguments")
 	dialog("arguments", "takes effect immediately")
 	show("queues", "queues", "stuck", "queues")
+	client := nodes[0].DialTenant("/")
+	for range 70 { // more rows than a wide table renders at once
+		_, err := client.Channel()
+		must.OK(t, err)
+	}
+	show("channels", "channels", "72 channels", "channels")
 	show("messages", "", "Rejected by a consumer", "messages", "/", "orders.failed")
 	p.press("Redrive")
 	dialog("redrive", "24 messages will be redriven")
@@ -163,5 +171,6 @@ func TestLayout(t *testing.T) {
 	look("long-name", "Nodes")
 	show("overview", "Nodes", "Unavailable queues: reports", "")
 	show("health", "", "Failovers", "health")
+	show("audit", `"Audit records"`, "parameter.put", "audit")
 	show("replicas", "", "2 of 3 replicas in sync", "queues", "/", "orders.billing")
 }

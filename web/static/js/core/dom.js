@@ -29,6 +29,7 @@ export function useMedia(text) {
   useEffect(() => {
     const listener = () => set(query.matches);
     query.addEventListener('change', listener);
+    listener(); // the window may have changed since the render
     return () => query.removeEventListener('change', listener);
   }, [query]);
   return matches;

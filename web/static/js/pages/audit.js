@@ -21,18 +21,18 @@ const actions = ['login', 'user', 'permission', 'vhost', 'policy', 'exchange', '
 const moment = (local) => (local ? Date.parse(local) || local : '');
 
 /** @param {string} text */
-const clipped = (text) => html`<span class="clip medium" title=${text}>${text}</span>`;
+const wrapped = (text) => text && html`<span class="audit-text">${text}</span>`;
 
 /** @type {import('../ui/table.js').Column[]} */
 const columns = [
   { id: 'time', label: 'Time', cell: (r) => html`${time(r.timestamp)}${r.times > 1 && html`<span class="sub">${count(r.times)} times since ${time(r.since)}</span>`}` },
-  { id: 'user', label: 'User', cell: (r) => (r.via === 'node' ? html`<span class="muted">the node</span>` : clipped(r.user)) },
+  { id: 'user', label: 'User', cell: (r) => (r.via === 'node' ? html`<span class="muted">the node</span>` : wrapped(r.user)) },
   {
     id: 'action', label: 'Action',
     cell: (r) => html`<span class="badges"><span class="strong">${r.action}</span>${r.outcome === 'refused' && html`<${Badge} tone="bad">refused<//>`}</span>`,
   },
-  { id: 'object', label: 'Object', cell: (r) => html`${clipped(r.object)}${r.vhost && html`<span class="sub">in ${r.vhost}</span>`}` },
-  { id: 'detail', label: 'Details', cell: (r) => clipped([r.reason, r.detail].filter(Boolean).join(' · ')) },
+  { id: 'object', label: 'Object', cell: (r) => html`${wrapped(r.object)}${r.vhost && html`<span class="sub">in ${r.vhost}</span>`}` },
+  { id: 'detail', label: 'Details', cell: (r) => wrapped([r.reason, r.detail].filter(Boolean).join(' · ')) },
   { id: 'peer', label: 'From', cell: (r) => html`${r.peer}<span class="sub">${r.peer && `${r.via}, `}${r.node}</span>` },
 ];
 

@@ -57,6 +57,6 @@ export function Channels() {
   return html`
     <${Page} title="Channels" lead="Clients publish and consume on channels within their connections.">
       <${ServerList} id="channels" noun="channels" path=${vhost ? at('vhosts', vhost, 'channels') : '/channels'}
-        columns=${channelColumns(several, clustered)} keyOf=${(c) => c.name} empty=${none} />
+        columns=${channelColumns(several, clustered)} keyOf=${(c) => c.name} empty=${none} stacks />
     <//>`;
 }

@@ -79,7 +79,7 @@ function Channels({ connection: { name } }) {
     <${Empty} icon="channels" title="No open channels">The client is connected but has not opened a channel.<//>`;
   return html`
     <${Fold} id="connection.channels" title="Channels" count=${poll.data?.length} flush>
-      <${Loaded} poll=${poll}>${(rows) => html`<${SmallTable} label="Channels" columns=${usual} rows=${rows} keyOf=${(x) => x.name} empty=${none} />`}<//>
+      <${Loaded} poll=${poll}>${(rows) => html`<${SmallTable} label="Channels" columns=${usual} rows=${rows} stacks keyOf=${(x) => x.name} empty=${none} />`}<//>
     <//>`;
 }
 

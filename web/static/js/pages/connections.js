@@ -54,6 +54,6 @@ export function Connections() {
   return html`
     <${Page} title="Connections" lead="Clients that are currently connected.">
       <${ServerList} id="connections" noun="connections" path=${vhost ? at('vhosts', vhost, 'connections') : '/connections'}
-        columns=${columns(several, clustered)} keyOf=${(c) => c.name} empty=${none} />
+        columns=${columns(several, clustered)} keyOf=${(c) => c.name} empty=${none} stacks />
     <//>`;
 }

@@ -38,7 +38,7 @@ function useOrder(id, first) {
 /**
  * A list that the API pages.
  * @param {{id: string, noun: string, path: string, columns: import('./table.js').Column[], keyOf: Function, empty: *, tools?: *,
- *   params?: object, first?: string}} props
+ *   params?: object, first?: string, stacks?: boolean}} props
  * noun is the plural shown to the user; first is the default numeric sort column
  */
 export function ServerList(props) {
@@ -101,7 +101,7 @@ function Amount({ data, noun, filter }) {
 // The windows in which a column with that value of on is shown. The first is as in the style sheets.
 const widths = { wide: 'not (max-width: 46rem)', widest: '(min-width: 87.5rem)', huge: '(min-width: 112rem)' };
 
-function Frame({ id, noun, columns, keyOf, empty, tools, order, poll, data }) {
+function Frame({ id, noun, columns, keyOf, empty, tools, stacks, order, poll, data }) {
   const [chosen, choose] = usePref(`columns.${id}`, null);
   const fits = { true: true, wide: useMedia(widths.wide), widest: useMedia(widths.widest), huge: useMedia(widths.huge) };
   const visible = columns.filter((c) => c.fixed || (chosen ? chosen.includes(c.id) : fits[c.on]));
@@ -131,7 +131,7 @@ function Frame({ id, noun, columns, keyOf, empty, tools, order, poll, data }) {
         <//>`}
       ${data && data.items.length > 0 && html`
         <${Table} label=${noun} columns=${visible} rows=${data.items} keyOf=${keyOf} sort=${order.sort} reverse=${order.reverse} onSort=${order.onSort}
-          start=${((data.page || order.page) - 1) * order.size} total=${data.filtered_count} />`}
+          start=${((data.page || order.page) - 1) * order.size} total=${data.filtered_count} stacks=${stacks} />`}
     </section>`;
 }
 

@@ -1,16 +1,17 @@
 /** A table with sortable headers. A long table renders only its visible rows. */
-import { html, cx, useState, useLayoutEffect, useRef } from '../core/dom.js';
+import { html, cx, useState, useLayoutEffect, useRef, useMedia } from '../core/dom.js';
 import { Icon } from './icons.js';
 
 const rowHeight = 44; // --row in tokens.css
 const drawAll = 60; // tables up to this size are rendered in full
+const stackAll = 500; // the same for stacked rows, whose heights differ; longer tables do not stack
 const margin = 12; // rows rendered beyond the visible ones
 
-// useWindow returns the range [from, to) of rows to render.
-function useWindow(body, total) {
+// useWindow returns the range [from, to) of rows to render, which is all unless there are many.
+function useWindow(body, total, many) {
   const [range, set] = useState([0, drawAll]);
   useLayoutEffect(() => {
-    if (total <= drawAll) return undefined;
+    if (!many) return undefined;
     let frame = 0;
     const look = () => {
       frame = 0;
@@ -29,8 +30,8 @@ function useWindow(body, total) {
       window.removeEventListener('scroll', soon);
       window.removeEventListener('resize', soon);
     };
-  }, [total > drawAll, total]);
-  return total <= drawAll ? [0, total] : [Math.min(range[0], Math.max(0, total - 1)), Math.min(range[1], total)];
+  }, [many, total]);
+  return many ? [Math.min(range[0], Math.max(0, total - 1)), Math.min(range[1], total)] : [0, total];
 }
 
 /**
@@ -53,8 +54,9 @@ function useWindow(body, total) {
  */
 export function Table({ label, columns, rows, keyOf, sort, reverse, onSort, start = 0, total, stacks }) {
   const body = useRef(null);
-  const [from, to] = useWindow(body, rows.length);
-  const many = rows.length > drawAll;
+  const phone = useMedia('(max-width: 46rem)');
+  const many = rows.length > (stacks && phone ? stackAll : drawAll);
+  const [from, to] = useWindow(body, rows.length, many);
   const groups = new Set(columns.map((c) => c.group || '')).size > 2;
   return html`
     <div class="table-wrap" role="group" aria-label=${label} tabindex="0">
