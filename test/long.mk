@@ -127,7 +127,7 @@ long.federation-rates = FEDERATION_RATES=1 FEDERATION_RABBITMQ=$(RABBITMQ) $(RUN
 
 # Builds the image with buildah, and runs the container scenarios on it. Needs root, buildah and debootstrap.
 long.image = AMQPD_LONG=1 test/containers/buildah.sh
-# Lints, installs and upgrades the chart, and runs its pods. Needs root, helm, kube-apiserver and etcd.
+# Lints, installs and upgrades the chart, and runs its pods. Needs root, helm, kube-apiserver, kube-scheduler and etcd.
 long.helm = AMQPD_LONG=1 $(RUN) 30m -run Chart ./test/containers
 
 ## The code and its tests

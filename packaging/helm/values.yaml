@@ -44,7 +44,7 @@ definitions:
   content: {}
   existingSecret: "" # has the key definitions.json, and replaces content
 
-# Any of amqpd's settings, such as `heartbeat: 30`.
+# Any of amqpd's settings, such as `heartbeat: 30`. node-tags replaces the zone too.
 settings: {}
 extraEnv: []
 
@@ -75,4 +75,4 @@ podSecurityContext:
 podAnnotations: {}
 nodeSelector: {}
 tolerations: []
-affinity: {}
+affinity: {} # a podAntiAffinity replaces the chart's, which prefers one pod for each host

@@ -31,7 +31,7 @@ spec:
       automountServiceAccountToken: {{ $asksNode }}
       terminationGracePeriodSeconds: {{ add (mul 3 $step) 30 }}
       securityContext: {{ toJson .Values.podSecurityContext }}
-      {{- range $key, $value := pick .Values "nodeSelector" "tolerations" "affinity" }}
+      {{- range $key, $value := pick .Values "nodeSelector" "tolerations" }}
       {{- with $value }}
       {{ $key }}: {{ toJson . }}
       {{- end }}
@@ -48,11 +48,20 @@ spec:
           whenUnsatisfiable: {{ .Values.zone.whenUnsatisfiable }}
           labelSelector:
             matchLabels: {{ $labels }}
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels: {{ $labels }}
+      affinity:
+        {{- range $key, $value := .Values.affinity }}
+        {{ $key }}: {{ toJson $value }}
+        {{- end }}
+        {{- if not (hasKey .Values.affinity "podAntiAffinity") }}
+        # This is not a second spread constraint, because the scheduler ignores them all for a host without a zone.
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {{ $labels }}
+        {{- end }}
       {{- if $asksNode }}
       serviceAccountName: {{ $name }}
       initContainers:

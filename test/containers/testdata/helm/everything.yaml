@@ -9,3 +9,6 @@ settings: {heartbeat: 30, max-message-size: 16000000}
 serviceMonitor: {enabled: true, labels: {release: prometheus}}
 image: {pullSecrets: [registry]}
 tolerations: [{key: brokers, operator: Exists}]
+affinity:
+  nodeAffinity:
+    preferredDuringSchedulingIgnoredDuringExecution: [{weight: 1, preference: {matchExpressions: [{key: brokers, operator: Exists}]}}]
