@@ -80,15 +80,23 @@ func (c *conn) chargeQuotas(messages, bytes int) {
 // ErrQuota means that a quota of the virtual host or the user does not allow a publish now.
 var ErrQuota = errors.New("the message was not published")
 
-// AwaitQuotas counts a message with a body of the given size against the quotas, before a call of Publish. It waits
-// for a rate until ctx is done, and does not wait for a full virtual host. The error wraps ErrQuota.
-func (a *Agent) AwaitQuotas(ctx context.Context, size int) error {
+// AwaitQuotas counts a message against the quotas, before a call of Publish. It waits for a rate until ctx is done,
+// and does not wait for a full virtual host. The error then wraps ErrQuota. A user who may not write to the exchange
+// gets the error of Publish, and so cannot use up the rate of those who may.
+func (a *Agent) AwaitQuotas(ctx context.Context, msg *Message) error {
 	m := a.b.tenants.Meter(nil, a.vhost.name, a.user.Name)
 	if m == nil {
 		return nil
 	}
+	err := a.withChannel(func(ch *channel) error {
+		_, err := ch.c.writable(msg.Exchange)
+		return err
+	})
+	if err != nil {
+		return err
+	}
 	defer m.Settle()
-	err := m.Admit(func(h tenant.Hold) error {
+	err = m.Admit(func(h tenant.Hold) error {
 		if !h.Blocked {
 			select {
 			case <-h.Ready:
@@ -99,7 +107,7 @@ func (a *Agent) AwaitQuotas(ctx context.Context, size int) error {
 		return fmt.Errorf("%w: %s", ErrQuota, h.Reason())
 	}, nil)
 	if err == nil {
-		m.Charge(1, size+storedOverhead)
+		m.Charge(1, len(msg.Body)+storedOverhead)
 	}
 	return err
 }

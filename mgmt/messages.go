@@ -49,8 +49,10 @@ func postPublish(c *call) error {
 	}
 	ctx, cancel := context.WithTimeout(c.r.Context(), quotaTimeout)
 	defer cancel()
-	if err := a.AwaitQuotas(ctx, len(msg.Body)); err != nil {
+	if err := a.AwaitQuotas(ctx, &msg); errors.Is(err, broker.ErrQuota) {
 		return &apiError{http.StatusTooManyRequests, "quota", str(err.Error())}
+	} else if err != nil {
+		return messageError(err)
 	}
 	p, err := a.Publish(msg)
 	switch {

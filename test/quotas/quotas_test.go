@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -171,13 +172,14 @@ func TestCluster(t *testing.T) {
 	fillAllKinds(t, nodes[0])
 	limit(nodes[0], "vhost-limits/%2F/max-stored-bytes", 35*bodySize)
 	c := dial(t, nodes[1], "/")
-	go c.send("", "q", 1, bodySize)
+	var confirmed atomic.Bool
+	go func() { confirmed.Store(c.send("amq.direct", "", 1, bodySize)) }() // it is not stored, because a slow failover lets it pass
 	c.awaitBlocked(true)
 	nodes[0].Kill()
 	awaitAllKinds(t, nodes[2])
 	limit(nodes[2], "vhost-limits/%2F/max-stored-bytes", 45*bodySize)
 	c.awaitBlocked(false)
-	must.Eventually(t, "the held message is stored", func() bool { return stored(t, nodes[2], "%2F").Queues == 11*messageSize })
+	must.Eventually(t, "the held message is confirmed", confirmed.Load)
 }
 
 // A tenant sends several times its quota, itself and through a shovel. Another is not held, and nothing is lost.
@@ -221,9 +223,11 @@ func TestSize_CountsLargeHeaders(t *testing.T) {
 	declare(n, "%2F/q", "classic")
 	limit(n, "vhost-limits/%2F/max-stored-bytes", 3*bodySize)
 	c := dial(t, n, "/")
-	for range 6 {
-		must.OK(t, c.Publish("", "q", false, false, amqp.Publishing{Headers: amqp.Table{"h": make([]byte, bodySize)}}))
-	}
+	go func() {
+		for range 100 { // far more than the limit, because a measurement can miss the latest messages
+			_ = c.Publish("", "q", false, false, amqp.Publishing{Headers: amqp.Table{"h": make([]byte, bodySize)}})
+		}
+	}()
 	c.awaitBlocked(true)
 	n.Ask(http.MethodDelete, "/api/queues/%2F/q/contents", "")
 	c.awaitBlocked(false)
@@ -293,6 +297,18 @@ func TestRestore(t *testing.T) {
 	run(to, `"max-publish-rate":7`, "ctl", "list_user_limits", "--user", "guest")
 	if status := publishOverHTTP(to); status != http.StatusTooManyRequests {
 		t.Errorf("a publish got %d", status)
+	}
+}
+
+// A publish that is not permitted does not draw on the virtual host's rate.
+func TestPermissionComesBeforeTheQuota(t *testing.T) {
+	t.Parallel()
+	n := amqpd.Start(t)
+	n.Ask(http.MethodPut, "/api/permissions/%2F/guest", `{"configure":"","write":"","read":".*"}`)
+	refusal := publishOverHTTP(n)
+	limit(n, "vhost-limits/%2F/max-publish-rate", 0)
+	if status := publishOverHTTP(n); status != refusal {
+		t.Errorf("a publish got %d, and %d without the quota", status, refusal)
 	}
 }
 

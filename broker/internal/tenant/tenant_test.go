@@ -188,3 +188,16 @@ func TestSpace_StaysFullWhileALeaderMoves(t *testing.T) {
 		w.expect(load{0, 1, flood, 0}, load{2, 1, flood, 0})
 	})
 }
+
+func TestSpace_StaysFullThroughAFailover(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.limit(meta.MaxStoredBytes, 1e6)
+		w.hosts[2].Store(1e6)
+		time.AfterFunc(time.Second, func() {
+			w.Apply(w.t, meta.FenceNode{ID: "2", Process: 1})
+			time.Sleep(time.Second)
+			w.hosts[1].Store(1e6)
+		})
+		w.expect(load{0, 1, flood, 0})
+	})
+}
