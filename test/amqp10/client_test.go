@@ -79,6 +79,7 @@ func same[T comparable](t *testing.T, got, want T) {
 }
 
 func (c *client) write(b []byte) {
+	c.conn.SetDeadline(time.Now().Add(must.Timeout))
 	_, err := c.conn.Write(b)
 	must.OK(c.t, err)
 }

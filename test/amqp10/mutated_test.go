@@ -69,6 +69,7 @@ func TestMutatedSessions(t *testing.T) {
 			t.Fatalf("seed %d hangs:\n%s", seed, n.Stacks())
 		}
 		c.conn.Close()
+		bystander.write([]byte(frame.Heartbeat))
 	}
 	bystander.put("a")
 	n.Shows("/api/consumers", `^\[\]`)
