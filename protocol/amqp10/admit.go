@@ -103,15 +103,27 @@ func (c *conn) unpark(admit func() error) error {
 		}
 		m := c.parked[0]
 		c.parked[0], c.parked, c.parkedBytes = parked{}, c.parked[1:], c.parkedBytes-len(m.payload)
-		if l, arriving := m.link, m.link.current; !l.detached {
-			l.current = m.current
-			err := l.process(m.payload)
-			l.current = arriving
-			if err != nil && err != errEnded {
-				return err
-			}
+		if err := m.process(); err != nil && err != errEnded {
+			return err
 		}
 	}
+}
+
+// process handles a parked message, while its link may be in the middle of another.
+func (m *parked) process() error {
+	l := m.link
+	if l.detached {
+		l.s.failTransaction(m.current.state, errDetached)
+		return nil
+	}
+	arriving, incomplete := l.current, l.partial != nil
+	l.current = m.current
+	err := l.process(m.payload)
+	l.current = arriving
+	if incomplete && l.detached {
+		l.s.failTransaction(arriving.state, errDetached)
+	}
+	return err
 }
 
 // unparkBefore makes a frame that ends links wait for the pre-settled messages that are parked. The client sends the

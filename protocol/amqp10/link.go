@@ -196,7 +196,8 @@ func (l *link) release() {
 		l.stop = nil
 		stop()
 	}
-	if l.in != nil {
+	if l.in != nil && l.in.partial != nil {
+		l.s.failTransaction(l.in.current.state, errDetached)
 		l.in.dropPartial()
 	}
 	l.s.c.mu.Lock()

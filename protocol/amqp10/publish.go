@@ -35,16 +35,16 @@ func (s *session) transfer(f *frame.Frame) error {
 	l.countFrame(!t.More || t.Aborted)
 	switch {
 	case l.detached:
-		return nil
+		return l.refuse(&t, errDetached)
 	case t.Resume:
-		return l.fail(frame.Errorf(frame.NotImplemented, "deliveries cannot be resumed"))
+		return l.refuse(&t, frame.Errorf(frame.NotImplemented, "deliveries cannot be resumed"))
 	case first && !t.ID.Set, !first && t.ID.Set && t.ID.N != l.current.id:
-		return l.fail(frame.Errorf(frame.InvalidField, "a transfer has no delivery-id, or that of another message"))
+		return l.refuse(&t, frame.Errorf(frame.InvalidField, "a transfer has no delivery-id, or that of another message"))
 	case t.Aborted:
 		l.dropPartial()
 		return nil
 	case most > 0 && len(l.partial)+len(f.Payload) > most:
-		return l.fail(frame.Errorf(frame.MessageTooLarge, "a message exceeds the limit of %d bytes", most))
+		return l.refuse(&t, frame.Errorf(frame.MessageTooLarge, "a message exceeds the limit of %d bytes", most))
 	case first:
 		l.current = incoming{id: t.ID.N, format: t.Format}
 	}
@@ -56,11 +56,23 @@ func (s *session) transfer(f *frame.Frame) error {
 		if err := s.admit(len(f.Payload)); err != nil {
 			return err
 		}
+		if l.detached { // by a parked message
+			return l.refuse(&t, errDetached)
+		}
 	}
 	if first && !t.More {
 		return l.receive(f.Payload)
 	}
 	return l.assemble(f.Payload, t.More)
+}
+
+// refuse drops the message of a transfer, and detaches the link.
+func (l *inLink) refuse(t *frame.Transfer, e *frame.Error) error {
+	l.s.failTransaction(t.State, e)
+	if l.detached {
+		return nil
+	}
+	return l.fail(e)
 }
 
 // assemble adds a frame to a message that has several.
@@ -157,9 +169,7 @@ func (l *inLink) process(payload []byte) error {
 		return err
 	}
 	e := errorOf(err)
-	if tx, _, _ := l.s.transactionOf(l.current.state); tx != nil {
-		tx.failure = e
-	}
+	l.s.failTransaction(l.current.state, e)
 	switch {
 	case l.current.settled || e.Condition == frame.Unauthorized:
 	case codeOf(err) == amqp.CodeNotFound && l.address != "": // its exchange was deleted

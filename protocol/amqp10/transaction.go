@@ -36,7 +36,11 @@ type txSettlement struct {
 	answer *frame.Disposition // nil if the client has settled
 }
 
-var errDistributed = frame.Errorf(frame.NotImplemented, "distributed transactions (XA) are not supported")
+var (
+	errDistributed = frame.Errorf(frame.NotImplemented, "distributed transactions (XA) are not supported")
+	errDetached    = frame.Errorf(frame.IllegalState, "the link of one of the transaction's messages was detached")
+	errIncomplete  = frame.Errorf(frame.IllegalState, "one of the transaction's messages is incomplete")
+)
 
 func (l *inLink) openCoordinator(t *frame.Terminus) error {
 	const local = "amqp:local-transactions"
@@ -113,6 +117,27 @@ func (s *session) transactionOf(state amqp10.Encoded) (*transaction, amqp10.Enco
 	return tx, f.Encoded(), err
 }
 
+// failTransaction rules out the commit of the transaction that a dropped message belongs to, if any. A client need not
+// wait for outcomes before it commits, and would otherwise settle its input without the output.
+func (s *session) failTransaction(state amqp10.Encoded, e *frame.Error) {
+	if tx, _, _ := s.transactionOf(state); tx != nil && tx.failure == nil {
+		tx.failure = e
+	}
+}
+
+// awaitsFrames reports whether a message of the transaction has only partly arrived.
+func (tx *transaction) awaitsFrames() bool {
+	s := tx.coordinator.s
+	for _, l := range s.links {
+		if l.in != nil && l.in.partial != nil {
+			if of, _, _ := s.transactionOf(l.in.current.state); of == tx {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // add keeps a copy of l's current message.
 func (tx *transaction) add(l *inLink, header, body []byte) error {
 	c := l.s.c
@@ -176,6 +201,9 @@ func (s *session) commit(tx *transaction) error {
 func (s *session) prepare(tx *transaction) error {
 	if tx.failure != nil {
 		return tx.failure
+	}
+	if tx.awaitsFrames() {
+		return errIncomplete
 	}
 	for i := range tx.messages {
 		m := &tx.messages[i]

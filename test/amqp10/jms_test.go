@@ -10,20 +10,26 @@ import (
 
 // These tests send what Qpid JMS sends.
 
+func (c *client) coordinator() *link {
+	return c.attach(frame.Attach{Target: (&frame.Terminus{Kind: frame.KindCoordinator}).Encode()})
+}
+
+func (l *link) declare() (id []byte) {
+	return l.send(nil, section(types.SectionValue, frame.Encode(frame.KindDeclare))).Value().Data
+}
+
+func discharge(id []byte, fail bool) []byte {
+	return section(types.SectionValue, frame.Encode(frame.KindDischarge, id, fail))
+}
+
 func transactions(s setup) {
 	c, in, out := s.dial(), s.queue(), s.queue()
-	coordinator := c.attach(frame.Attach{Target: (&frame.Terminus{Kind: frame.KindCoordinator}).Encode()})
-	declare := func() []byte {
-		return coordinator.send(nil, section(types.SectionValue, frame.Encode(frame.KindDeclare))).Value().Data
-	}
-	discharge := func(id []byte, fail bool) []byte {
-		return section(types.SectionValue, frame.Encode(frame.KindDischarge, id, fail))
-	}
+	coordinator := c.coordinator()
 	c.sender(in).put("a", "b")
 	source, target, result := c.receiver(in), c.sender(out), dial(s.T, s.home).receiver(out)
 	move := func(body string, failures uint32) []byte {
 		s.Helper()
-		id, d := declare(), source.get()
+		id, d := coordinator.declare(), source.get()
 		same(s.T, d.body, body)
 		same(s.T, d.failures, failures)
 		c.settle(d, frame.Encode(frame.KindTransactional, id, frame.Accepted))
@@ -47,6 +53,34 @@ func transactions(s setup) {
 	source.detach(true)
 	c.receiver(in).drains()
 	result.drains()
+}
+
+// A transaction that lacks one of its messages must not consume its input.
+func incompleteTransactions(s setup) {
+	c, in, out := s.dial(), s.queue(), s.queue()
+	c.sender(in).put("a")
+	coordinator, source := c.coordinator(), c.receiver(in)
+	for _, lose := range []func(*link, types.Encoded){
+		func(l *link, tx types.Encoded) {
+			for range 40 {
+				l.transfer(frame.Transfer{More: true, State: tx}, make([]byte, 60_000))
+				tx = nil // only the first frame needs it
+			}
+			c.ends(frame.KindDetach, frame.MessageTooLarge)
+		},
+		func(l *link, tx types.Encoded) {
+			l.transfer(frame.Transfer{Settled: true}, []byte("malformed"))
+			l.transfer(frame.Transfer{State: tx}, text("crosses the detach"))
+			c.ends(frame.KindDetach, frame.DecodeError)
+		},
+		func(l *link, tx types.Encoded) { l.transfer(frame.Transfer{More: true, State: tx}, durable) },
+	} {
+		id := coordinator.declare()
+		c.settle(source.get(), frame.Encode(frame.KindTransactional, id, frame.Accepted))
+		lose(c.sender(out), frame.Encode(frame.KindTransactional, id))
+		coordinator.rejected(frame.RolledBack, discharge(id, false))
+	}
+	source.drains("a")
 }
 
 func selectors(s setup) {
