@@ -19,6 +19,7 @@ type outLink struct {
 	consuming       bool // the broker has the consumer
 	noAck           bool // the broker awaits no settlement
 	durable         bool // the queue is a durable subscription
+	volatile        bool // the queue is a shared subscription that goes with its last consumer
 	// forReplies means that its messages come from no queue, so they wait for credit here.
 	forReplies     bool
 	maxSize        uint64
@@ -69,6 +70,9 @@ func (l *outLink) open(a *frame.Attach, t *frame.Terminus) (err error) {
 	}
 	err = s.do(consume)
 	l.consuming = err == nil
+	if err != nil && l.volatile { // a queue that never had a consumer would stay and fill up
+		_ = s.do(&amqp.QueueDelete{Queue: l.queue, IfUnused: true})
+	}
 	if codeOf(err) == amqp.CodePreconditionFailed {
 		return frame.Errorf(frame.InvalidField, "%s", errorOf(err).Description)
 	}

@@ -34,6 +34,7 @@ func (l *outLink) subscribe(a address, t *frame.Terminus, consume *amqp.BasicCon
 		return err
 	}
 	l.durable = t.Durable > 0 && t.Expiry == "never"
+	l.volatile = shared && !l.durable
 	selector, err := s.c.selectorOf(filters, l.durable)
 	if err != nil {
 		return err
@@ -42,7 +43,7 @@ func (l *outLink) subscribe(a address, t *frame.Terminus, consume *amqp.BasicCon
 		return err
 	}
 	queue := &amqp.QueueDeclare{
-		Durable: l.durable, AutoDelete: shared && !l.durable, Exclusive: !shared && !l.durable,
+		Durable: l.durable, AutoDelete: l.volatile, Exclusive: !shared && !l.durable,
 		Arguments: append(filters, delayArguments()...).With(topicArgument, amqp.LongStr(t.Address)).With(sharedArgument, amqp.Bool(shared)),
 	}
 	if !queue.Exclusive {

@@ -154,6 +154,22 @@ func sharedSubscriptions(s setup) {
 	s.awaitGone("/api/queues/%2F/jms.durable." + name)
 }
 
+func refusedSubscription(s setup) {
+	c, name := s.dial(), newName()
+	good := named(name, from(topic(name, "", "shared", "global")))
+	bad := good
+	bad.Properties = types.Append(nil, types.Map{types.Symbol("rabbitmq:priority"), "high"})
+	c.attach(bad)
+	c.ends(frame.KindDetach, frame.InvalidField)
+	manager(c)("GET", "/queues/jms.shared."+name, nil, "404")
+
+	l := dial(s.T, s.home).attach(good)
+	c.attach(bad)
+	c.ends(frame.KindDetach, frame.InvalidField)
+	c.attach(to(name, "topic")).put("a")
+	l.drains("a")
+}
+
 func deliveryTime(s setup) {
 	c, q := s.dial(), newName()
 	at := func(t time.Time) []byte {
