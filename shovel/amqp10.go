@@ -49,7 +49,7 @@ func (r *reader) overlay() amqp10.Overlay {
 		}
 	}
 	all, _ := r.value["dest-properties"].(map[string]any)
-	given := map[string]any{} // RabbitMQ ignores other keys, so existing definitions may have them
+	given := map[string]any{} // without the ignoredKeys
 	for _, k := range fieldKeys {
 		if v, set := all[k.Name]; set {
 			given[k.Name] = v
@@ -63,6 +63,22 @@ func (r *reader) overlay() amqp10.Overlay {
 	}
 	r.faults = append(r.faults, fields.faults...)
 	return o
+}
+
+// ignoredKeys lists the keys for a destination of AMQP 1.0 that have no effect. RabbitMQ accepts them, so existing
+// definitions may have them.
+func (r *reader) ignoredKeys(dest *end) (ignored []string) {
+	for _, key := range []string{"dest-properties", "dest-application-properties", "dest-message-annotations"} {
+		object, _ := r.value[key].(map[string]any)
+		for name := range object {
+			unknown := key == "dest-properties" && !slices.ContainsFunc(fieldKeys, func(k link.Key) bool { return k.Name == name })
+			if unknown || dest.address == "" {
+				ignored = append(ignored, key+"."+name)
+			}
+		}
+	}
+	slices.Sort(ignored)
+	return ignored
 }
 
 // field encodes the value of one of fieldKeys with the type that the standard gives it.

@@ -79,6 +79,7 @@ type definition struct {
 	// These are for a destination of AMQP 1.0.
 	overlay     amqp10.Overlay
 	annotations amqp.Table
+	ignored     []string // see ignoredKeys
 }
 
 // end is the source or the destination of a shovel.
@@ -159,6 +160,7 @@ func parse(name string, value map[string]any, predeclared bool) (*definition, er
 	if d.dest.address != "" {
 		d.overlay, d.annotations = r.overlay(), r.table("dest-message-annotations")
 	}
+	d.ignored = r.ignoredKeys(&d.dest)
 	d.properties, _ = r.value["dest-publish-properties"].(map[string]any)
 	properties := reader{value: d.properties, faults: link.Faults("dest-publish-properties", d.properties, propertyKeys)}
 	properties.number("delivery_mode", 0, 2)

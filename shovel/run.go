@@ -64,6 +64,9 @@ func (r *run) run(ctx context.Context) {
 		r.log.Warn("shovel cannot run", slog.Any("error", r.unfit))
 		return
 	}
+	if len(r.ignored) > 0 {
+		r.log.Warn("shovel has keys without effect", slog.Any("keys", r.ignored))
+	}
 	r.limit = r.deleteAfter
 	r.l.Describe(r.describe)
 	r.bookmark = r.openBookmark()

@@ -101,9 +101,10 @@ var cases10 = map[string]func(case10){
 	},
 	"overlay": func(c case10) {
 		c.start("dest", object{
-			"dest-properties": object{"content_type": "a/b", "creation_time": 5000}, "dest-application-properties": object{"a": 2},
+			"dest-properties": object{"content_type": "a/b", "creation_time": 5000, "colour": "red"}, "dest-application-properties": object{"a": 2},
 			"dest-message-annotations": object{"x-note": "new"},
 		})
+		c.AwaitLog("[dest-properties.colour]")
 		c.far.publish("", c.in, amqp.Publishing{MessageId: "id", ContentType: "old", Headers: amqp.Table{"a": 1, "b": 3, "x-note": "old"}})
 		d := c.far.take(c.out, 1)[0]
 		if got := fmt.Sprintln(d.MessageId, d.ContentType, d.Timestamp.Unix(), d.Headers["a"], d.Headers["b"], d.Headers["x-note"]); got != "id a/b 5 2 3 new\n" {
