@@ -25,6 +25,25 @@ type Error struct {
 	// Hard means that the error closes the connection instead of the channel. It normally follows from
 	// Code; the broker also sets it on channel 0 and during login.
 	Hard bool
+	// Cause is for protocols that tell more errors apart than Code does. It is not sent over 0-9-1.
+	Cause Cause `json:",omitempty"`
+}
+
+// Cause refines a reply code. Most errors have none. The nodes of a cluster exchange these values.
+type Cause string
+
+// The causes.
+const (
+	CausePermission Cause = "permission" // the user lacks one
+	CauseLimit      Cause = "limit"      // on the number or the size of some kind of object
+	CauseExclusive  Cause = "exclusive"  // a consumer excludes others
+	CauseArgument   Cause = "argument"   // it is invalid, or differs from that of the existing object
+)
+
+// Because sets the cause of a new error, and returns e.
+func (e *Error) Because(c Cause) *Error {
+	e.Cause = c
+	return e
 }
 
 // NewError returns an error for method id, which is 0 if no method caused it. Hard is set according to

@@ -169,7 +169,7 @@ func (ch *channel) subscribe(q *localQueue, m *amqp.BasicConsume, prefetch uint1
 		return amqp.PreconditionFailed(amqp.MethodBasicConsume, "%s has %d selectors and browsers already", q.resource(), queue.MaxViews)
 	}
 	if errors.Is(err, queue.ErrExclusive) {
-		return amqp.AccessRefused(amqp.MethodBasicConsume, "%s in exclusive use", q.resource())
+		return amqp.AccessRefused(amqp.MethodBasicConsume, "%s in exclusive use", q.resource()).Because(amqp.CauseExclusive)
 	}
 	return ch.c.noQueue(amqp.MethodBasicConsume, q.name)
 }

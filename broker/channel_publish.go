@@ -183,7 +183,7 @@ func (ch *channel) readTraits(t *traits, header []byte) error {
 	if p.Has(amqp.FlagUserID) {
 		if user := ch.c.login.user; string(p.UserID) != user.Name && !ch.c.impersonator() {
 			return amqp.PreconditionFailed(amqp.MethodBasicPublish,
-				"user_id property set to '%s' but authenticated user was '%s'", p.UserID, user.Name)
+				"user_id property set to '%s' but authenticated user was '%s'", p.UserID, user.Name).Because(amqp.CausePermission)
 		}
 	}
 	if p.Has(amqp.FlagExpiration) {

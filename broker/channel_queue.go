@@ -157,7 +157,7 @@ func (ch *channel) equivalent(q *queueRef, m *amqp.QueueDeclare) error {
 	}
 	if q.kind == policy.Quorum && ch.c.b.options.Load().RelaxedRedeclare && namesClassic(m.Arguments) {
 		if text := policy.InequivalentRelaxed(q.def.Load().Arguments, m.Arguments); text != nil {
-			return amqp.PreconditionFailed(id, "%s", text(q.resource()))
+			return amqp.PreconditionFailed(id, "%s", text(q.resource())).Because(amqp.CauseArgument)
 		}
 		return nil
 	}
@@ -168,7 +168,7 @@ func (ch *channel) equivalent(q *queueRef, m *amqp.QueueDeclare) error {
 	}{{"durable", q.durable, durable}, {"auto_delete", q.autoDelete, m.AutoDelete}} {
 		if attribute.have != attribute.want {
 			return amqp.PreconditionFailed(id, "inequivalent arg '%s' for %s: received '%t' but current is '%t'",
-				attribute.name, q.resource(), attribute.want, attribute.have)
+				attribute.name, q.resource(), attribute.want, attribute.have).Because(amqp.CauseArgument)
 		}
 	}
 	// A declare without a type matches a queue of the default type. It also matches a classic queue,
@@ -178,7 +178,7 @@ func (ch *channel) equivalent(q *queueRef, m *amqp.QueueDeclare) error {
 		args = ch.c.vhost.withDefaultType(m)
 	}
 	if text := policy.Inequivalent(q.kind, q.def.Load().Arguments, args); text != nil {
-		return amqp.PreconditionFailed(id, "%s", text(q.resource()))
+		return amqp.PreconditionFailed(id, "%s", text(q.resource())).Because(amqp.CauseArgument)
 	}
 	return nil
 }

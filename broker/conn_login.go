@@ -195,7 +195,7 @@ func (v *vhost) refusal(id amqp.MethodID, err error) *amqp.Error {
 	if !there || v.b.vhost(v.name) != v {
 		return refuse.VhostDeleted(v.name)
 	}
-	return amqp.AccessRefused(id, "%s", err.Error())
+	return amqp.AccessRefused(id, "%s", err.Error()).Because(amqp.CausePermission)
 }
 
 // authorizeTopic checks a routing or binding key against the topic permissions. They apply only to
@@ -286,17 +286,17 @@ func (b *Broker) enter(c *conn, name string) (*vhost, *amqp.Error) {
 	}
 	if now.ToVhost >= most.ToVhost {
 		return nil, amqp.NotAllowed(id, "access to vhost '%s' refused for user '%s': connection limit (%d) is reached",
-			name, c.login.user.Name, most.ToVhost)
+			name, c.login.user.Name, most.ToVhost).Because(amqp.CauseLimit)
 	}
 	if now.OfUser >= most.OfUser {
 		return nil, amqp.NotAllowed(id, "connection refused for user '%s': user connection limit (%d) is reached",
-			c.login.user.Name, most.OfUser)
+			c.login.user.Name, most.OfUser).Because(amqp.CauseLimit)
 	}
 	if !outside && !c.login.operator {
 		refused = b.access.authorizer.AuthorizeVhost(c.login.user.Name, name)
 	}
 	if refused != nil {
-		return nil, amqp.NotAllowed(id, "%s", refused.Error())
+		return nil, amqp.NotAllowed(id, "%s", refused.Error()).Because(amqp.CausePermission)
 	}
 	c.login.entered, c.login.enteredAs = v, c.login.user.Name
 	b.registry.countEntered(c, 1)
@@ -318,7 +318,7 @@ func (b *Broker) admitChannel(c *conn) *amqp.Error {
 	defer b.registry.mu.Unlock()
 	if now.Channels += int64(b.registry.channelsOf[c.login.user.Name]); now.Channels >= most.Channels {
 		return amqp.NotAllowed(0, "number of channels opened for user '%s' has reached the maximum allowed user limit of (%d)",
-			c.login.user.Name, most.Channels)
+			c.login.user.Name, most.Channels).Because(amqp.CauseLimit)
 	}
 	if e := b.channelCap(); e != nil {
 		return e

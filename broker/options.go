@@ -170,7 +170,7 @@ func (b *Broker) connectionCap() *amqp.Error {
 	if !reached(clients, limit) {
 		return nil
 	}
-	return amqp.NotAllowed(amqp.MethodConnectionOpen, "connection refused: node connection limit (%d) is reached", limit)
+	return amqp.NotAllowed(amqp.MethodConnectionOpen, "connection refused: node connection limit (%d) is reached", limit).Because(amqp.CauseLimit)
 }
 
 // channelCap returns the error for one channel too many, or nil. REQUIRES registry.mu.
@@ -186,7 +186,8 @@ func (b *Broker) channelCap() *amqp.Error {
 	if !reached(channels, limit) {
 		return nil
 	}
-	return amqp.NotAllowed(0, "number of channels opened on node '%s' has reached the maximum allowed limit of (%d)", b.initial.NodeName, limit)
+	return amqp.NotAllowed(0, "number of channels opened on node '%s' has reached the maximum allowed limit of (%d)", b.initial.NodeName, limit).
+		Because(amqp.CauseLimit)
 }
 
 // consumerCap returns the error for one consumer too many on the channel, or nil. For a relayed
@@ -205,7 +206,8 @@ func (b *Broker) queueCap(name string) *amqp.Error {
 	if limit == 0 || !reached(b.state.View().Counts().Queues, limit) {
 		return nil
 	}
-	return amqp.PreconditionFailed(amqp.MethodQueueDeclare, "cannot declare queue '%s': queue limit in cluster (%d) is reached", name, limit)
+	return amqp.PreconditionFailed(amqp.MethodQueueDeclare, "cannot declare queue '%s': queue limit in cluster (%d) is reached", name, limit).
+		Because(amqp.CauseLimit)
 }
 
 // exchangeCap returns the error for one exchange too many, or nil.
@@ -214,7 +216,8 @@ func (b *Broker) exchangeCap(vhost, name string) *amqp.Error {
 	if limit == 0 || !reached(b.state.View().Counts().Exchanges, limit) {
 		return nil
 	}
-	return amqp.PreconditionFailed(amqp.MethodExchangeDeclare, "cannot declare %s: exchange limit of %d is reached", resource("exchange", vhost, name), limit)
+	return amqp.PreconditionFailed(amqp.MethodExchangeDeclare, "cannot declare %s: exchange limit of %d is reached", resource("exchange", vhost, name), limit).
+		Because(amqp.CauseLimit)
 }
 
 // Fixed limits of the broker. Sizes are in bytes.

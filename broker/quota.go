@@ -103,7 +103,7 @@ func (k quotaKind) setting() string { return "max-" + quotaKinds[k].name + "-mem
 
 // refusal returns the error for a method that the quota has refused.
 func (k quotaKind) refusal(id amqp.MethodID) *amqp.Error {
-	return amqp.PreconditionFailed(id, "the node's limit %s is reached", k.setting())
+	return amqp.PreconditionFailed(id, "the node's limit %s is reached", k.setting()).Because(amqp.CauseLimit)
 }
 
 // takeQuota returns the refusal of size more bytes, or nil. tied means that they end with the connection.

@@ -3,7 +3,6 @@ package amqp10
 import (
 	"cmp"
 	"errors"
-	"strings"
 	"time"
 
 	"amqpd/amqp"
@@ -31,13 +30,21 @@ func codeOf(err error) uint16 {
 	return 0
 }
 
+// causeOf returns the cause of the broker's error, or "".
+func causeOf(err error) amqp.Cause {
+	if e, is := errors.AsType[*amqp.Error](err); is {
+		return e.Cause
+	}
+	return ""
+}
+
 var conditions = map[uint16]string{
 	amqp.CodeAccessRefused: frame.Unauthorized, amqp.CodeNotFound: frame.NotFound, amqp.CodeResourceLocked: frame.Locked,
 	amqp.CodePreconditionFailed: frame.PreconditionFailed, amqp.CodeCommandInvalid: frame.InvalidField,
 	amqp.CodeResourceError: frame.LimitExceeded, amqp.CodeNotAllowed: frame.NotAllowed, amqp.CodeNotImplemented: frame.NotImplemented,
 }
 
-// errorOf returns err as the client gets it. Where 0-9-1 has one code for several conditions, RabbitMQ's texts tell them apart.
+// errorOf returns err as the client gets it.
 func errorOf(err error) *frame.Error {
 	if e, is := errors.AsType[*frame.Error](err); is || err == nil {
 		return e
@@ -50,13 +57,13 @@ func errorOf(err error) *frame.Error {
 	switch {
 	case e == protocol.ErrExpired:
 		return frame.Errorf(frame.Unauthorized, "credential expired")
-	case e == protocol.ErrSilent, e.Code == amqp.CodeNotAllowed && strings.Contains(e.Text, " limit "):
+	case e == protocol.ErrSilent, e.Code == amqp.CodeNotAllowed && e.Cause == amqp.CauseLimit:
 		condition = frame.LimitExceeded
 	case e.Code == amqp.CodeConnectionForced:
 		return frame.Errorf(frame.Forced, "Connection forced: %s", e.Text)
-	case strings.HasPrefix(e.Text, "user_id property"), strings.HasPrefix(e.Text, "access to vhost"):
+	case e.Cause == amqp.CausePermission:
 		condition = frame.Unauthorized
-	case strings.HasSuffix(e.Text, "in exclusive use"):
+	case e.Cause == amqp.CauseExclusive:
 		condition = frame.Locked
 	}
 	return &frame.Error{Condition: condition, Description: e.Text}

@@ -90,15 +90,15 @@ func badRequest(format string, args ...any) error {
 
 // statusOf returns the status for an error, or 0 if the session ends instead.
 func statusOf(err error) int {
-	e := errorOf(err)
+	e, cause := errorOf(err), causeOf(err)
 	switch {
-	case isFatal(err), e.Condition == frame.Unauthorized && strings.Contains(e.Description, "refused for user"):
+	case isFatal(err), cause == amqp.CausePermission:
 		return 0
-	case e.Condition == frame.Unauthorized, e.Condition == frame.LimitExceeded, strings.HasSuffix(e.Description, "is reached"):
+	case e.Condition == frame.Unauthorized, e.Condition == frame.LimitExceeded, cause == amqp.CauseLimit:
 		return http.StatusForbidden
 	case e.Condition == frame.NotFound:
 		return http.StatusNotFound
-	case strings.HasPrefix(e.Description, "inequivalent"), strings.HasPrefix(e.Description, "invalid arg"):
+	case cause == amqp.CauseArgument:
 		return http.StatusConflict
 	case e.Condition == frame.InternalError:
 		return http.StatusServiceUnavailable

@@ -171,7 +171,8 @@ func (i innerConn) LoginClient(mechanism string, response []byte, clientID, vhos
 func (i innerConn) Open(vhost string, client protocol.Client) (err error) {
 	s := i.c.server
 	if open := s.open.Add(1); s.MaxConnections > 0 && open > int64(s.MaxConnections) {
-		err = amqp.NotAllowed(amqp.MethodConnectionOpen, "connection refused: the listener's connection limit (%d) is reached", s.MaxConnections)
+		err = amqp.NotAllowed(amqp.MethodConnectionOpen, "connection refused: the listener's connection limit (%d) is reached", s.MaxConnections).
+			Because(amqp.CauseLimit)
 	} else {
 		client.Protocol = "Web " + client.Protocol
 		err = i.Conn.Open(vhost, client)

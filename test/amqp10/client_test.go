@@ -62,12 +62,17 @@ func dial(t *testing.T, n *node.Node) *client {
 }
 
 func dialAs(t *testing.T, n *node.Node, user string, o frame.Open) *client {
+	c := beginOpen(t, n, user, o)
+	must.OK(t, c.open.Read(&c.expect(frame.KindOpen).Fields))
+	return c
+}
+
+func beginOpen(t *testing.T, n *node.Node, user string, o frame.Open) *client {
 	c := connect(t, n)
 	same(t, c.login(user), 0)
 	c.header(frame.HeaderAMQP, frame.HeaderAMQP)
 	o.FrameMax, o.ChannelMax = cmp.Or(o.FrameMax, 1<<20), 1000
 	c.write((&frame.Begin{NextOutgoingID: c.sent, IncomingWindow: c.window, HandleMax: 1 << 20}).Append(o.Append(nil, 0), 0))
-	must.OK(t, c.open.Read(&c.expect(frame.KindOpen).Fields))
 	return c
 }
 

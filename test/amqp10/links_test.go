@@ -227,6 +227,9 @@ func management(s setup) {
 	ask("PUT", "/queues/"+x, types.Map{"durable", false}, "409")
 	ask("PUT", "/queues/"+x, types.Map{"durable", "yes"}, "400")
 	ask("PUT", "/queues/amq.x", nil, "403")
+	ask("PUT", "/queues/amq.refused%20for%20user", nil, "403")
+	ask("PUT", "/queues/"+x, types.Map{"arguments", types.Map{"x-max-length", uint32(1)}}, "409")
+	ask("PUT", "/queues/"+newName(), types.Map{"arguments", types.Map{"x-max-length", "many"}}, "409")
 	ask("DELETE", "/queues/", nil, "400")
 	ask("POST", "/other", nil, "400")
 	ask("PUT", "/exchanges/"+x, types.Map{"type", "none"}, "400")
@@ -268,6 +271,20 @@ func permissions(s setup) {
 		c.ends(frame.KindEnd, frame.Unauthorized)
 	}
 	same(s.T, connect(s.T, s.front).login("nobody"), 1)
+}
+
+func vhostRefusals(s setup) {
+	vhost := newName()
+	o := frame.Open{Hostname: "vhost:" + vhost}
+	beginOpen(s.T, s.front, "", frame.Open{Hostname: "vhost:no limit here"}).ends(frame.KindClose, frame.NotAllowed)
+	s.front.Ask("PUT", "/api/vhosts/"+vhost, "{}")
+	s.front.Ask("DELETE", "/api/permissions/"+vhost+"/guest", "")
+	beginOpen(s.T, s.front, "", o).ends(frame.KindClose, frame.Unauthorized)
+	s.front.Ask("PUT", "/api/permissions/"+vhost+"/guest", `{"configure":".*","write":".*","read":".*"}`)
+	s.front.Ask("PUT", "/api/vhost-limits/"+vhost+"/max-queues", `{"value":0}`)
+	s.front.Ask("PUT", "/api/vhost-limits/"+vhost+"/max-connections", `{"value":1}`)
+	manager(dialAs(s.T, s.front, "", o))("PUT", "/queues/q", nil, "403")
+	beginOpen(s.T, s.front, "", o).ends(frame.KindClose, frame.LimitExceeded)
 }
 
 func badInput(s setup) {

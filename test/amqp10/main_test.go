@@ -60,7 +60,7 @@ func TestBehaviour(t *testing.T) {
 		for _, test := range []func(setup){
 			exactBytes, otherProtocols, outcomes, publisherOutcomes, smallWindow, refusalKeepsSession, deletedQueue, addresses, directReply,
 			management, permissions, badInput, transactions, selectors, subscriptions, sharedSubscriptions, deliveryTime, soleContainer,
-			incompleteTransactions, refusedSubscription,
+			incompleteTransactions, refusedSubscription, vhostRefusals,
 		} {
 			_, function, _ := strings.Cut(runtime.FuncForPC(reflect.ValueOf(test).Pointer()).Name(), ".")
 			t.Run(function+"/"+name, func(t *testing.T) {

@@ -22,7 +22,7 @@ func VhostDeleted(name string) *amqp.Error {
 // QueueLimit returns the 406 for a declare that exceeds a virtual host's queue limit (amqp-behaviour
 // §4.1).
 func QueueLimit(id amqp.MethodID, vhost, name string, limit int64) *amqp.Error {
-	return amqp.PreconditionFailed(id, "cannot declare queue '%s': queue limit in vhost '%s' (%d) is reached", name, vhost, limit)
+	return amqp.PreconditionFailed(id, "cannot declare queue '%s': queue limit in vhost '%s' (%d) is reached", name, vhost, limit).Because(amqp.CauseLimit)
 }
 
 // Definitions converts an error of package meta to the error for the client, and returns other
@@ -60,7 +60,7 @@ func Argument(id amqp.MethodID, ae *policy.ArgumentError, resource string) *amqp
 	if ae.Code == amqp.CodeInternalError {
 		return amqp.InternalError()
 	}
-	return amqp.NewError(ae.Code, id, "%s", ae.Text(resource))
+	return amqp.NewError(ae.Code, id, "%s", ae.Text(resource)).Because(amqp.CauseArgument)
 }
 
 // GeneratedName returns an error if the queue type in args cannot be server-named.
