@@ -11,6 +11,7 @@ import (
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
 	"amqpd/policy"
+	"amqpd/protocol"
 )
 
 // queueName replaces an empty name with the queue last declared on the channel (amqp-behaviour §4.3).
@@ -125,9 +126,12 @@ func (ch *channel) declareNamed(m *amqp.QueueDeclare, name string) error {
 // declarePassive checks that a queue exists, and ignores the properties in m.
 func (ch *channel) declarePassive(m *amqp.QueueDeclare, name string) error {
 	const id = amqp.MethodQueueDeclare
-	q, err := ch.queue(id, name)
-	if err != nil {
-		return err
+	q := ch.c.findQueue(name)
+	switch {
+	case q == nil:
+		return ch.c.noQueue(id, name)
+	case q.lockedFor(ch.c) && ch.c.protocol != protocol.AMQP10: // whose management describes any queue
+		return locked(id, q)
 	}
 	ch.c.b.awaitPeersFor(q.name)
 	if alive, err := ch.declared(q, m.NoWait); alive {
