@@ -83,6 +83,12 @@ func TestSelector_Refusals(t *testing.T) {
 			t.Errorf("got %+v, want %q", e, why)
 		}
 	}
+	for _, kind := range []string{`"x-jms-topic"`, `"x-delayed-message","arguments":{"x-delayed-type":"x-jms-topic"}`} {
+		file := `{"exchanges":[{"vhost":"/","name":"x","durable":true,"auto_delete":false,"type":` + kind + `}]}`
+		if err := nodes[0].Import(Actor{}, strings.NewReader(file), ImportOptions{}); err == nil || !strings.Contains(err.Error(), "upgraded") {
+			t.Errorf("import of %s: %v", kind, err)
+		}
+	}
 }
 
 func TestJMSTopic_BehindATopicExchange(t *testing.T) {

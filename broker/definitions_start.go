@@ -20,6 +20,7 @@ import (
 	"amqpd/broker/internal/seed"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
+	"amqpd/exchange"
 	"amqpd/policy"
 	"amqpd/queue"
 	"amqpd/store"
@@ -306,6 +307,11 @@ func (b *Broker) Import(who Actor, r io.Reader, o ImportOptions) error {
 	commands, err := b.readDefinitions(r, o)
 	if err != nil {
 		return err
+	}
+	if !b.node.Allows(peer.FeatureAMQP10) {
+		if err := defs.CheckNoExchange(commands, exchange.JMSTopic); err != nil {
+			return err
+		}
 	}
 	return b.importCommands(t, commands)
 }

@@ -8,6 +8,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker/internal/refuse"
 	"amqpd/cluster/meta"
+	"amqpd/exchange"
 	"amqpd/policy"
 )
 
@@ -34,6 +35,22 @@ func CheckNoDelivery(view *meta.View, c meta.Command) error {
 		if i := slices.IndexFunc(names, policy.IsDelivery); i >= 0 {
 			return amqp.PreconditionFailed(amqp.MethodQueueDeclare, "invalid arg '%s' for %s: it needs all nodes of the cluster to be upgraded",
 				names[i], object)
+		}
+	}
+	return nil
+}
+
+// CheckNoExchange refuses commands that create an exchange which routes as a type that some node lacks.
+func CheckNoExchange(commands []meta.Command, lacking exchange.Kind) error {
+	for _, c := range commands {
+		put, is := c.(meta.PutExchange)
+		if !is {
+			continue
+		}
+		x := &put.Exchange
+		if t, _ := (exchange.Exchange{Type: x.Type, Arguments: x.Arguments}).RoutesAs(); t.Name == lacking {
+			why := string(lacking) + " exchanges need all nodes of the cluster to be upgraded"
+			return &meta.Error{Err: meta.ErrInvalid, Kind: "exchange", Vhost: x.Vhost, Name: x.Name, Why: why}
 		}
 	}
 	return nil
