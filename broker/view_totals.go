@@ -7,6 +7,7 @@ import (
 	"amqpd/broker/internal/age"
 	"amqpd/broker/internal/procstat"
 	"amqpd/policy"
+	"amqpd/protocol"
 	"amqpd/queue"
 )
 
@@ -110,8 +111,27 @@ type Totals struct {
 	ReceivedPackets, SentPackets uint64 // socket reads and writes, including closed connections
 	PublishedConfirm             uint64 // the part of Publish in confirm mode
 
+	// AMQP10 is the part of Publishes that came over AMQP 1.0. Other nodes are not told.
+	AMQP10 PublishCounts `json:"-"`
+
 	// StoredBytes is what counts against max-stored-bytes. Only a virtual host has it.
 	StoredBytes int64 `json:",omitempty"`
+}
+
+// PublishCounts counts the messages that clients have published.
+type PublishCounts struct {
+	All, InConfirmMode, Confirmed uint64
+	Returned, Dropped             uint64 // unroutable ones
+}
+
+func (p *PublishCounts) add(d PublishCounts) {
+	p.All, p.InConfirmMode, p.Confirmed = p.All+d.All, p.InConfirmMode+d.InConfirmMode, p.Confirmed+d.Confirmed
+	p.Returned, p.Dropped = p.Returned+d.Returned, p.Dropped+d.Dropped
+}
+
+// Publishes returns the counts of publishers.
+func (t *Totals) Publishes() PublishCounts {
+	return PublishCounts{t.Stats[Publish], t.PublishedConfirm, t.Stats[Confirm], t.Stats[ReturnUnroutable], t.Stats[DropUnroutable]}
 }
 
 // Messages returns the number of messages in all queues.
@@ -180,6 +200,7 @@ func (t *Totals) Add(d *Totals) {
 	t.ReceivedPackets, t.SentPackets = t.ReceivedPackets+d.ReceivedPackets, t.SentPackets+d.SentPackets
 	t.InStreams += d.InStreams
 	t.PublishedConfirm += d.PublishedConfirm
+	t.AMQP10.add(d.AMQP10)
 	t.StoredBytes += d.StoredBytes
 }
 
@@ -473,6 +494,9 @@ func (ch *channel) reportLocked(v *vhost) {
 	confirm := ch.published.confirm.Load()
 	d.PublishedConfirm = confirm - ch.reportedConfirm
 	ch.reportedConfirm = confirm
+	if ch.c.protocol == protocol.AMQP10 {
+		d.AMQP10 = d.Publishes()
+	}
 	if d.Stats.Any() {
 		v.ledger.add(&d)
 		ch.c.b.stats.ledger.add(&d)

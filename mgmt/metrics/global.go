@@ -17,12 +17,12 @@ var kindLabels = map[string]string{
 // globalMetrics are the node-wide counters that dashboards are built on. Every label combination has a
 // sample from the start, because rate() needs the first zero.
 var globalMetrics = []metric{
-	{rabbit, "global_messages_received_total", counter, "messages", "", "Messages published by clients", withStreams(func(s *scrape) float64 { return float64(s.totals.Stats[broker.Publish]) }, streamsPublished)},
-	{rabbit, "global_messages_received_confirm_total", counter, "messages", "", "Messages published on channels in confirm mode", withStreams(func(s *scrape) float64 { return float64(s.totals.PublishedConfirm) }, streamsPublished)},
-	{rabbit, "global_messages_confirmed_total", counter, "messages", "", "Messages confirmed to publishers", withStreams(func(s *scrape) float64 { return float64(s.totals.Stats[broker.Confirm]) }, func(s *scrape) float64 { return float64(s.streams.Confirmed) })},
-	{rabbit, "global_messages_routed_total", counter, "messages", "", "Messages routed to queues, counted once per queue, including dead-lettered messages", onProtocol(routed)},
-	{rabbit, "global_messages_unroutable_dropped_total", counter, "messages", "", "Unroutable messages dropped", onProtocol(func(s *scrape) float64 { return float64(s.totals.Stats[broker.DropUnroutable]) })},
-	{rabbit, "global_messages_unroutable_returned_total", counter, "messages", "", "Unroutable mandatory messages returned to publishers", onProtocol(func(s *scrape) float64 { return float64(s.totals.Stats[broker.ReturnUnroutable]) })},
+	{rabbit, "global_messages_received_total", counter, "messages", "", "Messages published by clients", byPublisher(func(p broker.PublishCounts) uint64 { return p.All }, streamsPublished)},
+	{rabbit, "global_messages_received_confirm_total", counter, "messages", "", "Messages published on channels in confirm mode", byPublisher(func(p broker.PublishCounts) uint64 { return p.InConfirmMode }, streamsPublished)},
+	{rabbit, "global_messages_confirmed_total", counter, "messages", "", "Messages confirmed to publishers", byPublisher(func(p broker.PublishCounts) uint64 { return p.Confirmed }, func(s *scrape) float64 { return float64(s.streams.Confirmed) })},
+	{rabbit, "global_messages_routed_total", counter, "messages", "", "Messages routed to queues, counted once per queue, including dead-lettered messages", withStreams(routed, noneInStreams)},
+	{rabbit, "global_messages_unroutable_dropped_total", counter, "messages", "", "Unroutable messages dropped", byPublisher(func(p broker.PublishCounts) uint64 { return p.Dropped }, noneInStreams)},
+	{rabbit, "global_messages_unroutable_returned_total", counter, "messages", "", "Unroutable mandatory messages returned to publishers", byPublisher(func(p broker.PublishCounts) uint64 { return p.Returned }, noneInStreams)},
 	{rabbit, "message_size_bytes", dto.MetricType_HISTOGRAM, "bytes", "", "Sizes of the bodies published by clients", several(messageSizes)},
 	{rabbit, "global_publishers", gauge, "channels", "", "Open channels that have published, and publishers of the stream protocol", withStreams(func(s *scrape) float64 { return s.sum().publishers }, func(s *scrape) float64 { return float64(s.streams.Publishers) })},
 	{rabbit, "global_consumers", gauge, "consumers", "", "Consumers", withStreams(func(s *scrape) float64 { return float64(s.totals.Consumers) }, func(s *scrape) float64 { return float64(s.streams.Subscriptions) })},
@@ -51,10 +51,19 @@ func messageSizes(s *scrape, out *page) {
 	out.histogram(labelled("protocol", protocol), sizes.Counts[:], float64(sizes.Bytes), func(i int) float64 { return float64(sizes.Bound(i)) })
 }
 
-// onProtocol adds the protocol label to a value that is always 0 for the stream protocol.
-func onProtocol(f scalar) source { return withStreams(f, func(*scrape) float64 { return 0 }) }
+func noneInStreams(*scrape) float64 { return 0 }
 
-// withStreams returns a source with one sample per protocol.
+// byPublisher is withStreams with a sample for AMQP 1.0. Only channels can tell that apart, not queues.
+func byPublisher(count func(broker.PublishCounts) uint64, stream scalar) source {
+	return several(func(s *scrape, out *page) {
+		all, amqp10 := count(s.totals.Publishes()), count(s.totals.AMQP10)
+		out.add(labelled("protocol", protocol), float64(all-amqp10))
+		out.add(labelled("protocol", "amqp10"), float64(amqp10))
+		out.add(labelled("protocol", streamProtocol), stream(s))
+	})
+}
+
+// withStreams returns a source with one sample for the stream protocol, and one for all others.
 func withStreams(amqp, stream scalar) source {
 	return several(func(s *scrape, out *page) {
 		out.add(labelled("protocol", protocol), amqp(s))

@@ -14,6 +14,7 @@ import (
 	types "amqpd/internal/amqp10"
 	"amqpd/internal/amqp10/frame"
 	"amqpd/test/internal/must"
+	"amqpd/test/node"
 )
 
 // odd has all that the conversion to 0-9-1 loses.
@@ -373,13 +374,17 @@ func TestSettings(t *testing.T) {
 	same(t, string(c.receiver(q).get().Value.Data), "plain")
 }
 
-func TestQuotaAndTrace(t *testing.T) {
+func TestQuotaTraceAndMetrics(t *testing.T) {
 	t.Parallel()
 	n := amqpd.Start(t, flags...)
 	l := dial(t, n).attach(to("q"))
 	await := n.Trace("queue=q")
 	l.put("a").receiver("q").drains("a")
 	await("published amqp10", "enqueued", "delivered amqp10")
+	must.Await(t, func() (bool, any) {
+		page := string(node.Ask(t, n.Metrics, "GET", "/metrics", ""))
+		return strings.Contains(page, `received_total{protocol="amqp10"} 1`) && strings.Contains(page, `received_total{protocol="amqp091"} 0`), page
+	})
 	n.HoldsBurst(func() {
 		for range 12 {
 			l.transfer(frame.Transfer{Settled: true}, text(strings.Repeat("x", 100)))
