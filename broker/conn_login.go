@@ -358,15 +358,15 @@ const openCountsTimeout = time.Second
 type clientOf struct{ Vhost, User, Container string }
 
 // openCounts holds counts or limits: connections to the virtual host, connections of the user,
-// channels of the user, and connections of the container.
-type openCounts struct{ ToVhost, OfUser, Channels, OfContainer int64 }
+// channels of the user, connections of the container, and those of them that want to be its only one.
+type openCounts struct{ ToVhost, OfUser, Channels, OfContainer, Sole int64 }
 
 // unlimited stands for no limit.
 const unlimited = 1 << 62
 
 // limitsOf returns the limits for a user and virtual host.
 func (b *Broker) limitsOf(who clientOf) openCounts {
-	most := openCounts{unlimited, unlimited, unlimited, unlimited}
+	most := openCounts{ToVhost: unlimited, OfUser: unlimited, Channels: unlimited}
 	view := b.state.View()
 	if v, there := view.Vhost(who.Vhost); there {
 		if n, limited := v.Limit(meta.MaxConnections); limited {
@@ -394,8 +394,9 @@ func (b *Broker) openLocally(who clientOf) (n openCounts) {
 // countOpen is openLocally for a caller that holds registry.mu.
 func (b *Broker) countOpen(who clientOf) openCounts {
 	r := &b.registry
-	ofContainer := b.linkWatchers.containers.Count(container{who.Vhost, who.Container})
-	return openCounts{int64(r.connsTo[r.vhosts[who.Vhost]]), int64(r.connsOf[who.User]), int64(r.channelsOf[who.User]), int64(ofContainer)}
+	sole := int64(b.linkWatchers.containers.Count(container{who.Vhost, who.Container, true}))
+	others := int64(b.linkWatchers.containers.Count(container{who.Vhost, who.Container, false}))
+	return openCounts{int64(r.connsTo[r.vhosts[who.Vhost]]), int64(r.connsOf[who.User]), int64(r.channelsOf[who.User]), sole + others, sole}
 }
 
 // countEntered adds n to the counts of a connection's virtual host and user. REQUIRES mu.
@@ -441,4 +442,5 @@ func (n *openCounts) add(other openCounts) {
 	n.OfUser += other.OfUser
 	n.Channels += other.Channels
 	n.OfContainer += other.OfContainer
+	n.Sole += other.Sole
 }

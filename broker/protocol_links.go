@@ -31,7 +31,10 @@ type linkWatchers struct {
 	alarmed bool // as last told; guarded by mu
 }
 
-type container struct{ vhost, id string }
+type container struct {
+	vhost, id string
+	sole      bool // the connection has asked to be the only one
+}
 
 // tellAlarms notifies the watchers if publishers have been blocked or unblocked.
 func (b *Broker) tellAlarms() {
@@ -100,9 +103,11 @@ func (c *conn) WatchQueue(name string, f func()) (func(), error) {
 }
 
 func (c *conn) EnterContainer(id string, sole bool) (leave func(), taken bool) {
-	leave = c.b.linkWatchers.containers.Add(container{c.vhost.name, id}, nil)
+	leave = c.b.linkWatchers.containers.Add(container{c.vhost.name, id, sole}, nil)
 	who := clientOf{Vhost: c.vhost.name, Container: id}
-	return leave, sole && c.b.openLocally(who).OfContainer+c.b.openOnPeers(who).OfContainer > 1
+	open := c.b.openOnPeers(who)
+	open.add(c.b.openLocally(who))
+	return leave, open.Sole > 0 && open.OfContainer > 1
 }
 
 func (c *conn) CheckTarget(p *amqp.Publish) (err error) {

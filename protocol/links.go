@@ -42,8 +42,8 @@ type LinkConn interface {
 	// WatchQueue is like WatchAlarms for the deletion of a queue, which must exist.
 	WatchQueue(name string, f func()) (stop func(), err error)
 
-	// EnterContainer lists the connection under a container ID until leave is called. With sole, taken reports whether
-	// another connection to the virtual host has that ID, on any node that answers.
+	// EnterContainer lists the connection under a container ID until leave is called. taken reports whether another
+	// connection to the virtual host has that ID, on any node that answers, and either of them is sole.
 	EnterContainer(id string, sole bool) (leave func(), taken bool)
 
 	// CheckTarget checks the exchange and the permissions for a publish. A nil p.RoutingKey is not checked.

@@ -188,6 +188,7 @@ func soleContainer(s setup) {
 	first, second := dialAs(s.T, s.home, "", o), dialAs(s.T, s.front, "", o)
 	same(s.T, second.open.Properties.Value().Get("amqp:connection-establishment-failed").IsTrue(), true)
 	second.ends(frame.KindClose, frame.InvalidField)
+	beginOpen(s.T, s.front, "", frame.Open{Container: o.Container}).ends(frame.KindClose, frame.InvalidField)
 	first.write(frame.Append(nil, 0, frame.KindClose))
 	first.ends(frame.KindClose, "")
 	dialAs(s.T, s.front, "", o).expect(frame.KindBegin)
