@@ -26,11 +26,13 @@ const (
 	starvedAfter = time.Second
 	// durableTerminus makes a queue durable that the broker creates for an address.
 	durableTerminus = 2
+
+	selectorArgument = "x-selector"
 )
 
 // Filters has the filters of AMQP 1.0 by the consumer arguments that they stand for.
 var Filters = map[string]string{
-	"x-selector":                "apache.org:selector-filter:string",
+	selectorArgument:            "apache.org:selector-filter:string",
 	"x-stream-offset":           "rabbitmq:stream-offset-spec",
 	"x-stream-filter":           "rabbitmq:stream-filter",
 	"x-stream-match-unfiltered": "rabbitmq:stream-match-unfiltered",
@@ -174,6 +176,9 @@ func (w *wire10) consume(ctx context.Context, m *amqp.BasicConsume) (string, err
 	}
 	if err := w.attach(ctx, frame.KindSource, filters, m.NoAck); err != nil {
 		return "", err
+	}
+	if _, selects := m.Arguments.Get(selectorArgument); selects && w.link.Filter.Value().Get(Filters[selectorArgument]).Absent() {
+		return "", errors.New("the source does not obey " + selectorArgument + ", and would give up all its messages")
 	}
 	return w.address, w.write(w.appendAcks(nil, nil, false))
 }

@@ -164,6 +164,21 @@ var cases10 = map[string]func(case10){
 		c.far.send("", c.in, 0, 10)
 		c.far.expect(c.out, 0, 10)
 	},
+	"selector": func(c case10) {
+		if c.far.Node != c.Node {
+			c.t.Skip("the other broker may have no selectors")
+		}
+		selects := object{"x-selector": "n = 2"}
+		c.start("src", object{"src-consumer-args": selects, "src-address": "/management", "reconnect-delay": 0}) // it takes no filters
+		c.awaitReason(c.name, "does not obey x-selector")
+		for n := range 3 {
+			c.far.publish("", c.in, amqp.Publishing{Headers: amqp.Table{"n": n}})
+		}
+		c.start("src", object{"src-consumer-args": selects})
+		if got := fmt.Sprint(c.far.take(c.out, 1)[0].Headers["n"]); got != "2" {
+			c.t.Errorf("message %s was moved", got)
+		}
+	},
 	"login": func(c case10) {
 		c.start("src", object{"src-uri": "amqp://guest:wrong@" + c.far.Addr, "reconnect-delay": 0})
 		c.awaitReason(c.name, "refused the login")

@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"crypto/rand"
 
+	"amqpd/internal/amqp10"
 	"amqpd/internal/amqp10/frame"
 )
 
 // Link is a link in either direction.
 type Link struct {
 	Handle uint32 // the links of a session count from 0
+	// Filter has the filters that the broker has put in force, once Attach has succeeded.
+	Filter amqp10.Encoded
 
 	s                 *Session
 	name              string

@@ -3,6 +3,7 @@ package client
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"amqpd/internal/amqp10/frame"
@@ -85,6 +86,8 @@ func (s *Session) attached(f *frame.Fields) error {
 	l.attached = a.Target != nil // a refusal lacks the broker's terminus, and its detach has the reason
 	if l.receiver {
 		l.attached, l.count = a.Source != nil, a.DeliveryCount
+		source, _ := frame.ParseTerminus(a.Source) // a malformed one confirms no filter
+		l.Filter = slices.Clone(source.Filter)
 	}
 	return nil
 }
