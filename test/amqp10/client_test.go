@@ -89,11 +89,11 @@ func (c *client) write(b []byte) {
 	must.OK(c.t, err)
 }
 
-// expect returns the first frame of a kind. One that ends something with an error must be expected in its turn.
-func (c *client) expect(kind frame.Kind) *frame.Frame {
+// expect returns the first frame of one of the kinds. One that ends something with an error must be expected in its turn.
+func (c *client) expect(kinds ...frame.Kind) *frame.Frame {
 	c.t.Helper()
 	for {
-		if i := slices.IndexFunc(c.backlog, func(f frame.Frame) bool { return f.Kind == kind }); i >= 0 {
+		if i := slices.IndexFunc(c.backlog, func(f frame.Frame) bool { return slices.Contains(kinds, f.Kind) }); i >= 0 {
 			f := c.backlog[i]
 			c.backlog = slices.Delete(c.backlog, i, i+1)
 			return &f
@@ -107,8 +107,8 @@ func (c *client) expect(kind frame.Kind) *frame.Frame {
 		var f frame.Frame
 		_, err = f.Parse(b, 1<<20)
 		must.OK(c.t, err)
-		if f.Kind != kind && f.Kind >= frame.KindDetach && f.Kind <= frame.KindClose {
-			c.t.Fatalf("waiting for %#x: %q", kind, b)
+		if !slices.Contains(kinds, f.Kind) && f.Kind >= frame.KindDetach && f.Kind <= frame.KindClose {
+			c.t.Fatalf("waiting for %#x: %q", kinds, b)
 		}
 		if f.Kind == frame.KindTransfer {
 			c.received++

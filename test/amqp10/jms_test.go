@@ -6,6 +6,7 @@ import (
 
 	types "amqpd/internal/amqp10"
 	"amqpd/internal/amqp10/frame"
+	"amqpd/test/internal/must"
 )
 
 // These tests send what Qpid JMS sends.
@@ -185,11 +186,28 @@ func deliveryTime(s setup) {
 
 func soleContainer(s setup) {
 	o := frame.Open{Container: newName(), Desired: []string{"sole-connection-for-container"}}
-	first, second := dialAs(s.T, s.home, "", o), dialAs(s.T, s.front, "", o)
-	same(s.T, second.open.Properties.Value().Get("amqp:connection-establishment-failed").IsTrue(), true)
-	second.ends(frame.KindClose, frame.InvalidField)
-	beginOpen(s.T, s.front, "", frame.Open{Container: o.Container}).ends(frame.KindClose, frame.InvalidField)
-	first.write(frame.Append(nil, 0, frame.KindClose))
-	first.ends(frame.KindClose, "")
+	first := dialAs(s.T, s.home, "", o)
+	leave := func(c *client) {
+		c.write(frame.Append(nil, 0, frame.KindClose))
+		c.ends(frame.KindClose, "")
+	}
+	for _, o := range []frame.Open{o, {Container: o.Container}} {
+		// A newcomer gets in if the other node is too slow to answer.
+		must.Eventually(s, "a second connection is refused", func() bool {
+			c := beginOpen(s.T, s.front, "", o)
+			f := c.expect(frame.KindBegin, frame.KindClose)
+			if f.Kind == frame.KindBegin {
+				leave(c)
+				return false
+			}
+			same(s.T, f.Cause().Condition, frame.InvalidField)
+			if o.Desired != nil {
+				must.OK(s, c.open.Read(&c.expect(frame.KindOpen).Fields))
+				same(s.T, c.open.Properties.Value().Get("amqp:connection-establishment-failed").IsTrue(), true)
+			}
+			return true
+		})
+	}
+	leave(first)
 	dialAs(s.T, s.front, "", o).expect(frame.KindBegin)
 }
