@@ -290,7 +290,8 @@ func (s *segmentFiles) recycle(g *segment, usual uint32) error {
 	defer g.replaced.Add(1)
 	s.closeLocked(g.id, g)
 	path := s.path(segmentName(g.id))
-	if g.size != usual || g.trimmed || g.id == s.unallocated || len(s.spares) >= sparesMax || s.copyOnWrite && len(s.spares) > 0 {
+	mayHaveHoles := g.trimmed || g.id <= s.unallocated // a spare counts as room for a whole segment
+	if g.size != usual || mayHaveHoles || len(s.spares) >= sparesMax || s.copyOnWrite && len(s.spares) > 0 {
 		return ignoreMissing(s.fs.Remove(path))
 	}
 	n := len(s.spares)

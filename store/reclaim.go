@@ -57,7 +57,7 @@ func (k *compactor) sealGarbage() {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if g := l.seg; g.idle() && g.carriedIn.Load() == 0 && l.offset() > g.size/2 {
+	if g := l.seg; g.idle() && g.carriedIn.Load() == 0 && l.offset() > g.size/8 {
 		l.roll(l.segmentSize)
 		l.wake()
 	}

@@ -107,8 +107,10 @@ func (s *Store) Pace(n int) bool {
 }
 
 // Takes reports whether such work may append n bytes of messages. On an almost full disk that depends on the space
-// that is set aside.
-func (s *Store) Takes(n int) bool { return !s.Full() || s.hasRoom(n, n) }
+// that is set aside, less what the compactor is about to use.
+func (s *Store) Takes(n int) bool {
+	return n == 0 || !s.Full() || s.hasRoom(n+int(s.compactor.carrying.Load()), n)
+}
 
 // Unthrottle makes all current and future calls of Throttle return immediately. It is for shutdown,
 // when goroutines must not wait for disk space.
