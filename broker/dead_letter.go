@@ -172,7 +172,7 @@ func (t *batch) publishDeadLetters() {
 
 // throttleMoves slows the broker's own publishing to the speed of the disk. It does not wait for space, because
 // timers and moves are what frees some.
-func (b *Broker) throttleMoves() { b.store.Pace(0) }
+func (b *Broker) throttleMoves() { b.store.Pace() }
 
 // moveStep limits the body bytes of the dead letters that are published before their originals are dropped, and
 // so the extra disk space that moving a backlog takes.
@@ -291,7 +291,8 @@ func (t *batch) offer(letters []deadLetter) {
 	for i := range letters {
 		size += int(letters[i].Size) + deathOverhead
 	}
-	t.diskFull = !t.b.store.Takes(size)
+	claim, fits := t.b.store.Claim(size)
+	t.diskFull = !fits
 	t.reader.Expect(store.Messages(letters, (*deadLetter).toRead))
 	defer t.reader.Done()
 	for i := range letters {
@@ -301,6 +302,7 @@ func (t *batch) offer(letters []deadLetter) {
 		}
 	}
 	t.publishGathered(nil)
+	claim.Release()
 	t.noRoute = missingRoute{}
 	if replicated { // the replicas drop them next, and their disks may be faster than this one
 		t.b.awaitDurable(t.b.store.End())

@@ -72,9 +72,9 @@ func (k *compactor) copyOut(g *segment, c census, limit float64) (moves []movedM
 		return nil, false, err
 	}
 	g.usage.live, g.usage.measuredAt = live, g.usage.stamp
-	k.carrying.Store(int64(live + largest))
-	defer k.carrying.Store(0)
-	if g.liveFraction() > limit || !k.s.hasRoom(live, largest) {
+	claim, fits := k.s.claimIfRoom(live, largest)
+	defer claim.Release()
+	if g.liveFraction() > limit || !fits {
 		k.postpone(g)
 		return nil, false, nil
 	}

@@ -66,7 +66,6 @@ type compactor struct {
 
 	grown bool // a segment has been half full, so the log is worth a spare
 
-	carrying     atomic.Int64 // bytes of room that the running copyOut has claimed
 	lastPressure atomic.Uint32
 	low          atomic.Bool // there is no space to preallocate segments
 	view         atomic.Pointer[compactorView]

@@ -108,6 +108,7 @@
 //	                              ├─► definitions.folding ─► definitions.mu ─┐
 //	                              └─► segmentFiles.mu ─► committer.waiters ──┴─► appendLog.mu ─► table.mu
 //	committer.mu ─► index.mu, segmentFiles.mu and what follows them
+//	compactor.mu ─► Store.claiming ─► segmentFiles.mu and what follows it
 //	spill.mu ─► transient.mu, spill.slots, diskCache.mu
 //
 // recovered.mu, compactor.mu, committer.mu, definitions.folding, segmentFiles.mu and spill.mu are held during disk

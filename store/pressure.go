@@ -54,35 +54,3 @@ func (s *segmentFiles) free() uint64 {
 	}
 	return unknownSpace
 }
-
-// hasRoom reports whether the log is sure to take n more bytes of messages, none above largest, and still has
-// an eighth of a segment for the records that settle them. A write that does not fit would hold those up.
-func (s *Store) hasRoom(n, largest int) bool {
-	f := s.files
-	f.mu.Lock() // so that no space is counted both as free and as a file
-	defer f.mu.Unlock()
-	written := s.committer.written.Load() // before the free space, which a write reduces
-	size, free := int64(s.o.SegmentSize), f.free()
-	if n == 0 || free == unknownSpace && !s.Full() {
-		return true
-	}
-	if free == unknownSpace {
-		free = 0
-	}
-	s.log.mu.Lock()
-	id, rest, unwritten := s.log.seg.id, int64(s.log.seg.size-s.log.offset()), int64(uint64(s.log.endLocked())-written)
-	s.log.mu.Unlock()
-
-	need, unused := int64(n)+size/8, int64(len(f.prepared)+len(f.spares))
-	if f.copyOnWrite {
-		return need+unwritten <= int64(free)
-	}
-	if f.unallocated == f.begun {
-		return need+unwritten <= int64(free)+unused*size // the committer deletes these for it
-	}
-	unused -= int64(id - f.begun) // the segments that still need a file
-	if int64(n) > rest {
-		rest = max(rest-int64(largest), 0) // a message that does not fit leaves the end of the segment empty
-	}
-	return need <= rest+unused*size+int64(free)
-}

@@ -13,18 +13,24 @@ import (
 	"amqpd/disk"
 )
 
-// TestBacklogMovesOnAFullDisk does what dead-lettering does: it appends each message of a backlog again when Takes
+// TestBacklogMovesOnAFullDisk does what dead-lettering does: it appends each message of a backlog again when Claim
 // allows it, and then settles both. Whatever space is left over, that must end the lack of space.
 func TestBacklogMovesOnAFullDisk(t *testing.T) {
 	seeds := few(uint64(40), 5)
 	if long() {
 		seeds = 4000
 	}
-	for seed := range seeds {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+	run := func(name string, seed uint64) {
+		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { moveBacklog(t, rand.New(rand.NewPCG(seed, 0))) })
 		})
 	}
+	for seed := range seeds {
+		run(fmt.Sprint(seed), seed)
+	}
+	run("a claim needs the rest of an idle segment", 245)
+	run("a checkpoint needs the space of the reserve", 490)
+	run("claims exceed a disk that is not full yet", 522)
 }
 
 func moveBacklog(t *testing.T, rnd *rand.Rand) {
@@ -62,23 +68,44 @@ func moveBacklog(t *testing.T, rnd *rand.Rand) {
 			backlog = append(backlog, put(1, seq))
 		}
 	}
-	for _, e := range backlog {
-		for began := time.Now(); !s.Takes(size); time.Sleep(100 * time.Millisecond) {
-			if time.Since(began) > time.Minute {
-				free, _ := drive.Free("")
-				t.Fatalf("no room for message %d of %d bytes: %d bytes are free, the log is at %d in segment %d, its error is %v, and the files are %v",
-					e.Seq, size, free, s.log.offset(), s.log.seg.id, s.committer.hasNoSpace(), drive.Names())
+	// Several queues move at once, and each takes a while to read its message.
+	movers := 1 + rnd.IntN(8)
+	for progress := time.Now(); len(backlog) > 0; {
+		var claims []Claim
+		for range min(movers, len(backlog)) {
+			if claim, fits := s.Claim(size); fits {
+				claims = append(claims, claim)
 			}
 		}
-		settle(2, put(2, e.Seq))
-		settle(1, e)
+		if len(claims) == 0 {
+			if time.Since(progress) > time.Minute {
+				free, _ := drive.Free("")
+				t.Fatalf("no room for message %d of %d bytes: %d bytes are free, the log is at %d in segment %d, its error is %v, and the files are %v",
+					backlog[0].Seq, size, free, s.log.offset(), s.log.seg.id, s.committer.hasNoSpace(), drive.Names())
+			}
+			time.Sleep(100 * time.Millisecond)
+			continue
+		}
 		if rnd.IntN(testSegmentSize) < size {
 			time.Sleep(checkpointPause)
 		}
+		var moved []Entry
+		for i, claim := range claims {
+			moved = append(moved, put(2, backlog[i].Seq))
+			claim.Release()
+		}
+		for i, e := range moved {
+			settle(2, e)
+			settle(1, backlog[i])
+		}
+		backlog, progress = backlog[len(moved):], time.Now()
 	}
 	time.Sleep(time.Minute)
 	if s.Full() {
 		t.Errorf("the disk is still full, with %v", drive.Names())
+	}
+	if n := s.claimed.Load(); n != 0 {
+		t.Errorf("%d bytes are still claimed", n)
 	}
 }
 
@@ -103,7 +130,7 @@ func TestSparseSegmentGetsFreedSpace(t *testing.T) {
 		drive.Limit(drive.Used() + testSegmentSize + 1000)
 		time.Sleep(2 * retryPause)
 
-		if !s.Takes(testSegmentSize / 2) {
+		if _, fits := s.Claim(testSegmentSize / 2); !fits {
 			t.Errorf("there is no room beside %v", drive.Names())
 		}
 		put(testSegmentSize / 2)

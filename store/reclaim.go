@@ -52,7 +52,12 @@ func (k *compactor) reclaim() error {
 // appends that would fill it may be waiting for the space that it holds. The caller holds mu.
 func (k *compactor) sealGarbage() {
 	l := &k.s.log
-	if k.s.Takes(l.segmentSize) || k.s.committer.shortage.Load() != nil {
+	if !k.s.Full() || k.s.hasRoom(l.segmentSize, l.segmentSize) || k.s.committer.shortage.Load() != nil {
+		return
+	}
+	k.s.claiming.Lock()
+	defer k.s.claiming.Unlock()
+	if k.s.claimed.Load() > 0 { // they count on the rest of the segment
 		return
 	}
 	l.mu.Lock()

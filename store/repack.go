@@ -69,6 +69,6 @@ func (r *Repacker) Copy(p Pos, size uint32) Pos {
 // Done ends the repacking, and reports whether it stopped at its limit.
 func (r *Repacker) Done() (more bool) {
 	r.reader.Done()
-	r.s.Pace(0)
+	r.s.Pace()
 	return r.left <= 0
 }

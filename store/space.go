@@ -28,7 +28,7 @@ import (
 //   - As a last resort, the log continues in a sparse file that takes space as it is written. A write
 //     that runs out of space deletes the segment files that are not in use yet.
 //   - Carrying frees more than it takes, so it goes on while the store is low on space, as far as these
-//     files have room (pressure.go).
+//     files have room (room.go).
 //   - Segments are made smaller if the disk cannot hold sixteen of them, so that most of it is left for
 //     messages.
 //
@@ -186,15 +186,17 @@ func (s *segmentFiles) checkFree(least uint64) error {
 	return nil
 }
 
-// keepReserve creates the reserve if it is missing. A quarter of a segment is enough to index the
-// backlog in a dozen segments.
+// The reserve has 1/reserveShare of a segment, which is enough to index the backlog in a dozen segments.
+const reserveShare = 4
+
+// keepReserve creates the reserve if it is missing.
 func (s *segmentFiles) keepReserve(segmentSize uint32) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.reserved {
 		return nil
 	}
-	err := s.makeUnused(reserveName, segmentSize/4)
+	err := s.makeUnused(reserveName, segmentSize/reserveShare)
 	s.reserved = err == nil
 	return err
 }

@@ -44,6 +44,9 @@ type Store struct {
 
 	diskLeft atomic.Uint64 // Options.DiskLeft, or that of SetLimits
 
+	claiming sync.Mutex   // makes the check for room and its Claim one step
+	claimed  atomic.Int64 // bytes of all open Claims
+
 	unthrottled atomic.Bool
 	interrupted atomic.Bool
 }

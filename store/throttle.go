@@ -94,8 +94,8 @@ func (s *Store) Appended(publisher any, n int, logged bool) {
 }
 
 // Pace is Throttle for work that frees space, and so must not wait for any. It blocks only while the disk is
-// too far behind. It returns Takes(n).
-func (s *Store) Pace(n int) bool {
+// too far behind.
+func (s *Store) Pace() {
 	if !s.Full() {
 		s.transient.relieve()
 	}
@@ -103,13 +103,6 @@ func (s *Store) Pace(n int) bool {
 		s.Kick()
 		s.committer.waitUntil(func() bool { return s.keepsUp() || s.unthrottled.Load() })
 	}
-	return s.Takes(n)
-}
-
-// Takes reports whether such work may append n bytes of messages. On an almost full disk that depends on the space
-// that is set aside, less what the compactor is about to use.
-func (s *Store) Takes(n int) bool {
-	return n == 0 || !s.Full() || s.hasRoom(n+int(s.compactor.carrying.Load()), n)
 }
 
 // Unthrottle makes all current and future calls of Throttle return immediately. It is for shutdown,

@@ -131,10 +131,12 @@ func (r *Receiver) read() error {
 			return err
 		}
 		bodies = bodies[:0]
-		if r.admit(b) {
+		claim, admitted := r.admit(b)
+		if admitted {
 			bodies = r.putMessages(b, large.block, bodies)
 		}
 		refused, err := r.take(b, bodies)
+		claim.Release()
 		large.stored()
 		r.store.ReleaseAll(slices.DeleteFunc(bodies, func(pos store.Pos) bool { return pos == 0 }))
 		if err != nil {
@@ -155,18 +157,19 @@ func (r *Receiver) read() error {
 
 // admit applies back pressure to the leader, and reports whether the batch's messages may be stored. If not, the
 // replicas that need them refuse their parts.
-func (r *Receiver) admit(b *mirror.Batch) bool {
+func (r *Receiver) admit(b *mirror.Batch) (store.Claim, bool) {
 	r.throttle()
 	if r.onFull == nil {
 		r.store.Throttle()
-		return true
+		return store.Claim{}, true
 	}
 	size := 0
 	for _, body := range b.Bodies {
 		size += len(body)
 	}
-	if r.store.Pace(size) {
-		return true
+	r.store.Pace()
+	if claim, fits := r.store.Claim(size); fits {
+		return claim, true
 	}
 	for i := range b.Parts {
 		p := &b.Parts[i]
@@ -177,7 +180,7 @@ func (r *Receiver) admit(b *mirror.Batch) bool {
 			}
 		})
 	}
-	return false
+	return store.Claim{}, false
 }
 
 // putMessages stores the bodies that queues refer to, and returns their positions. The position of any other
