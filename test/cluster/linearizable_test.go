@@ -178,12 +178,12 @@ func (c *client) route(queue string, returned <-chan amqp.Return) (outcome strin
 	if err != nil || !ok {
 		return unreachable, errors.Join(err, errNotConfirmed)
 	}
-	select {
-	case <-returned:
-		return absent, nil
-	default:
+	// A return arrives before its confirm. A receive would also succeed after the connection has ended.
+	if len(returned) == 0 {
 		return done, nil
 	}
+	<-returned
+	return absent, nil
 }
 
 var errNotConfirmed = errors.New("a message was not confirmed")

@@ -139,10 +139,10 @@ func (w *worker) fill(returns <-chan amqp.Return) error {
 	if err != nil || !c.Wait() {
 		return err
 	}
-	select {
-	case <-returns: // a return arrives before its confirm
+	if len(returns) > 0 { // a return arrives before its confirm, and a power cut may have closed the channel since
+		<-returns
 		w.ledger.removing(m.copies...)
-	default:
+	} else {
 		w.ledger.noteConfirm(m)
 	}
 	return nil
