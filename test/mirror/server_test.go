@@ -128,8 +128,14 @@ func (s *scenario) leaderOf(queue string) int {
 func (s *scenario) awaitInSync(replicas int, queues ...string) {
 	s.t.Helper()
 	for _, name := range queues {
+		logged := time.Now()
 		must.Eventually(s.t, fmt.Sprintf("%s has %d replicas in sync", name, replicas), func() bool {
 			leader := s.Nodes[s.leaderOf(name)]
+			if time.Since(logged) > 20*time.Second {
+				logged = time.Now()
+				state, err := request(s.t, leader, http.MethodGet, "/api/queues/%2F/"+name+"?columns=node,state,messages,effective_policy_definition,copies", "", 2*time.Second)
+				s.t.Logf("%s does not have %d replicas in sync yet: %s (error: %v)", name, replicas, state, err)
+			}
 			if s.isRabbitMQ {
 				return s.quorumInSync(leader, name) == replicas
 			}
