@@ -21,20 +21,40 @@ type owner struct{ _ byte } // not zero-sized, so that each owner has a distinct
 // which clones once per owner. Any number of goroutines may clone the same tree; imports do so
 // concurrently with the writer.
 type tree[T any] struct {
-	items *btree.BTreeG[T]
+	items sortedSet[T]
 	owner *owner
+}
+
+// sortedSet hides the B-tree's type from the compiler. Go compiles the methods of a generic type again
+// in every package that reaches it through fields, even private ones (go.dev/issue/56718), and most of
+// the broker reaches a View. Only newTree may name the implementation.
+type sortedSet[T any] interface {
+	Get(key T) (T, bool)
+	Max() (T, bool)
+	Len() int
+	ReplaceOrInsert(item T) (T, bool)
+	Delete(item T) (T, bool)
+	Ascend(visit btree.ItemIteratorG[T])
+	AscendGreaterOrEqual(pivot T, visit btree.ItemIteratorG[T])
+	clone() sortedSet[T]
+}
+
+type btreeSet[T any] struct{ *btree.BTreeG[T] }
+
+func (s btreeSet[T]) clone() sortedSet[T] {
+	items := *s.BTreeG // Clone modifies its receiver, so clone a copy
+	return btreeSet[T]{items.Clone()}
 }
 
 // newTree returns an empty tree. It has no free list, which would waste memory in each of many small
 // trees, and could never hold nodes that a View still uses.
 func newTree[T any](less btree.LessFunc[T]) tree[T] {
-	return tree[T]{items: btree.NewWithFreeListG(degree, less, btree.NewFreeListG[T](0))}
+	return tree[T]{items: btreeSet[T]{btree.NewWithFreeListG(degree, less, btree.NewFreeListG[T](0))}}
 }
 
 func (t *tree[T]) own(o *owner) {
 	if t.owner != o {
-		items := *t.items // Clone modifies its receiver, so clone a copy
-		t.items = items.Clone()
+		t.items = t.items.clone()
 		t.owner = o
 	}
 }
