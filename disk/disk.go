@@ -112,6 +112,10 @@ type (
 		SendTo(socket uintptr, off int64, n int) (int, error)
 	}
 
+	// NameChecker is a file that can tell whether it was removed, renamed or replaced since it was opened. Writes to
+	// such a file succeed, but the next process does not find them.
+	NameChecker interface{ LostName() bool }
+
 	// Puncher is a file that supports punching holes. A hole uses no disk space and reads as zeros.
 	Puncher interface{ Punch(off, n int64) error }
 )

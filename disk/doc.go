@@ -5,4 +5,6 @@
 //   - MemoryFS keeps everything in memory and can simulate a power cut, which keeps all, none or part
 //     of the unsynced data.
 //   - FaultyFS wraps another FS and injects errors.
+//
+// Data that cannot be read now (ErrUnreadable) is not damaged. Open and ReadAround tell the two apart for all callers.
 package disk

@@ -1,5 +1,10 @@
 package disk
 
+import (
+	"errors"
+	"io"
+)
+
 // Op describes a file system operation that FaultyFS is about to perform.
 type Op struct {
 	Kind OpKind
@@ -7,6 +12,9 @@ type Op struct {
 	Off  int64  // offset of a read or write; new size for an allocation or truncation
 	Len  int    // length of a read or write
 }
+
+// Touches reports whether a read or write includes the byte at off.
+func (op Op) Touches(off int64) bool { return op.Off <= off && off < op.Off+int64(op.Len) }
 
 // OpKind is the kind of an Op.
 type OpKind uint8
@@ -34,6 +42,9 @@ type FaultyFS struct {
 	FS
 	// Before is called before each operation that can fail. If it returns an error, the operation is
 	// skipped and returns that error. Calls may be concurrent.
+	//
+	// For a read, io.ErrUnexpectedEOF makes it a short one. EIO for all reads of a file is a device that is down, and
+	// EIO for those that touch one range (Op.Touches) is a bad sector.
 	Before func(Op) error
 }
 
@@ -102,7 +113,11 @@ type faultyFile struct {
 
 func (f *faultyFile) ReadAt(p []byte, off int64) (int, error) {
 	if err := f.fs.Before(Op{OpRead, f.name, off, len(p)}); err != nil {
-		return 0, err
+		n := 0
+		if errors.Is(err, io.ErrUnexpectedEOF) {
+			n, _ = f.File.ReadAt(p[:len(p)/2], off)
+		}
+		return n, err
 	}
 	return f.File.ReadAt(p, off)
 }

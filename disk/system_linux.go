@@ -2,7 +2,6 @@ package disk
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -115,37 +114,6 @@ func (s SystemFS) replace(f systemFile) error {
 		return errors.Join(err, s.Remove(f.Name()+".new"))
 	}
 	return errors.Join(s.Rename(f.Name()+".new", f.Name()), s.SyncDir(filepath.Dir(f.Name())))
-}
-
-// readSectors implements sectorReader with O_DIRECT. It tries the whole block first, because the
-// cached read may have failed on a neighbouring block, and some file systems cannot read anything
-// smaller.
-func (f systemFile) readSectors(p []byte, off int64) (some bool) {
-	const sector, largestPage = 512, 2 << 20
-	direct, err := os.OpenFile(fmt.Sprint("/proc/self/fd/", f.Fd()), os.O_RDONLY|unix.O_DIRECT, 0) // the file may have been renamed
-	if err != nil {
-		return false
-	}
-	defer direct.Close()
-	aligned, err := unix.Mmap(-1, 0, readBlock, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
-	if err != nil {
-		return false
-	}
-	defer func() { _ = unix.Munmap(aligned) }()
-	// btrfs uses the cache even with O_DIRECT while the failed page is cached.
-	_ = unix.Fadvise(int(f.Fd()), off-off%largestPage, largestPage, unix.FADV_DONTNEED)
-	for _, size := range []int64{readBlock, sector} {
-		for at := off - off%size; at < off+int64(len(p)); at += size {
-			from := max(at, off)
-			if n, err := direct.ReadAt(aligned[:size], at); int64(n) > from-at {
-				copy(p[from-off:], aligned[from-at:n])
-				if some = true; size == readBlock && err == nil {
-					return true
-				}
-			}
-		}
-	}
-	return some
 }
 
 // SendTo implements Sender with sendfile.

@@ -4,6 +4,7 @@ package disk
 
 import (
 	"errors"
+	"io/fs"
 	"os"
 
 	"golang.org/x/sys/unix"
@@ -34,3 +35,13 @@ func (f systemFile) Reload() error { return f.Sync() }
 
 // Allocate only sets the length, because there is no portable way to reserve space.
 func (f systemFile) Allocate(size int64) error { return f.Truncate(size) }
+
+// LostName implements NameChecker.
+func (f systemFile) LostName() bool {
+	named, err := os.Stat(f.Name())
+	if err != nil {
+		return errors.Is(err, fs.ErrNotExist)
+	}
+	own, err := f.Stat()
+	return err == nil && !os.SameFile(named, own)
+}
