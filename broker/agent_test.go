@@ -234,7 +234,7 @@ func TestAgent_PublishToFrozenNode(t *testing.T) {
 	w.leave(nodes[1])
 	put(t, nodes[0], meta.FenceNode{ID: nodes[1].node.ID(), Process: nodes[1].cluster.(*testNode).process})
 	known := time.Now()
-	if p := <-told; !p.Away || time.Since(known) >= forwardTimeout {
+	if p := <-told; !p.Away || time.Since(known) >= remoteTimeout {
 		t.Errorf("%+v, after %s", p, time.Since(known))
 	}
 }

@@ -215,7 +215,7 @@ func Open(o Options) (*Broker, error) {
 		return nil, errors.Join(err, b.Stop(context.Background()))
 	}
 	b.table.Start()
-	b.life.background.Go(func() { reaper.Run(b.node, expiryHost{b}, forwardTimeout) })
+	b.life.background.Go(func() { reaper.Run(b.node, expiryHost{b}, remoteTimeout) })
 	b.timers.Start()
 	return b, nil
 }

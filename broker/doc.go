@@ -45,16 +45,24 @@
 //	cluster*                      membership and partitions
 //	forward*, relay*              queues on other nodes
 //	mirror*                       replication
+//	remote_acks                   confirms that wait for other nodes or for replicas
 //	link*, retained*, backup*     the engine's side of the parts job, retained and backup
 //	agent*, view*, events, audit  the management API's side
 //	alarm, quota                  back-pressure and limits on memory
 //
-// # What belongs elsewhere
+// # Where a line belongs
 //
-// A part with its own state and its own goroutine or service is a package under internal. It gets a
-// *peer.Node and a small Host interface, which it declares itself and this package implements. Code
-// that takes a queue's lock or fills a batch stays here.
+// Take the first rule that fits:
 //
-// The rules of ordering are in package queue, routing in exchange, the meaning of arguments in
-// policy, durability in store, and frames in protocol/amqp091.
+//  1. A rule that needs no lock, clock or socket goes to the package of its noun: queue, mirror,
+//     policy, exchange, message or cluster/meta.
+//  2. State with its own goroutine or service, which takes no queue's lock, is a part: a package under
+//     internal, with tests. It gets a *peer.Node and a small Host interface, which it declares itself
+//     and this package implements. internal/tenant is an example.
+//  3. Any other feature is one type, in files named after the feature, as confirms is in
+//     channel_confirm.go. It adds at most one field to each of Broker, conn, channel, localQueue and
+//     batch, and no private method to Broker.
+//  4. conn.go, channel.go, queue.go and batch.go have only what every client or message passes through.
+//
+// A helper stays beside its only caller. A package needs a subject: that code could move is no reason.
 package broker

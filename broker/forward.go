@@ -38,8 +38,6 @@ const (
 	forwardChunk = 256 << 10
 	// forwardHigh is the amount of unacknowledged bytes for one node at which publishers must wait.
 	forwardHigh = 32 << 20
-	// forwardTimeout is how long messages wait for a node that is down before they are nacked.
-	forwardTimeout = 30 * time.Second
 	// forwardPause is the pause between two connection attempts.
 	forwardPause = 100 * time.Millisecond
 	// forwardPoll is the interval of the checks that have no wake-up of their own.

@@ -227,7 +227,7 @@ func (s *ackWriter) postpone(numbers []store.Range) (ticket uint64) {
 }
 
 // ackTickets sends the result of each ticket whose wait is over. A leader completes waits in order,
-// after forwardTimeout at the latest. It returns false if the connection must end.
+// after remoteTimeout at the latest. It returns false if the connection must end.
 func (s *ackWriter) ackTickets() bool {
 	for queue, waits := range s.postponed {
 		for ; len(waits) > 0 && waits[0].replicas.complete(); waits = waits[1:] {

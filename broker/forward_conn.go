@@ -73,7 +73,7 @@ func (f *forwarder) connect() (net.Conn, error) {
 }
 
 // wait pauses after a failed connection attempt, and nacks messages that have waited for
-// forwardTimeout. It returns false if there will be no further attempt.
+// remoteTimeout. It returns false if there will be no further attempt.
 func (f *forwarder) wait(err error) bool {
 	f.mu.Lock()
 	f.inlineUploads()
@@ -88,7 +88,7 @@ func (f *forwarder) wait(err error) bool {
 				slog.String("node", f.b.node.NameOf(f.node)), slog.Any("error", err))
 		}
 	}
-	over := time.Since(f.downSince) > forwardTimeout
+	over := time.Since(f.downSince) > remoteTimeout
 	ended := f.ended
 	f.mu.Unlock()
 	if over {

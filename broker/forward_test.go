@@ -291,7 +291,7 @@ func TestCluster_TransactionWithoutAnAnswer(t *testing.T) {
 	k.publish(1, "", "q", persistent, d.body)
 	k.send(1, &amqp.BasicAck{DeliveryTag: d.DeliveryTag}, &amqp.TxCommit{})
 	<-sent
-	nodes[0].node.EndWaits() // as after forwardTimeout
+	nodes[0].node.EndWaits() // as after remoteTimeout
 	if m := want[amqp.ChannelClose](k, 1); m.ReplyText != "PRECONDITION_FAILED - partial tx completion" {
 		t.Errorf("%+v", m)
 	}

@@ -146,7 +146,7 @@ func (q *localQueue) tickLeader(*batch) {
 	q.mu.Unlock()
 	q.withLeader(func(now int64, l *mirror.Leader, fx *mirror.Effects) {
 		l.Tick(now, fx)
-		giveUp(l.Overdue(now-forwardTimeout.Milliseconds()), fx)
+		giveUp(l.Overdue(now-remoteTimeout.Milliseconds()), fx)
 	})
 }
 

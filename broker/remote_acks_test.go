@@ -262,7 +262,7 @@ func TestForward_QueueDeletedWithItsNode(t *testing.T) {
 // A publisher that fills the buffer for a silent node is told that it is blocked. Once the cluster knows
 // that the node is down, it continues and its other queues get their messages.
 func TestForward_FullBufferForANodeThatIsDown(t *testing.T) {
-	budget.SetLimit(32 << 20) // so that even a slow machine fills the buffer within forwardTimeout
+	budget.SetLimit(32 << 20) // so that even a slow machine fills the buffer within remoteTimeout
 	defer budget.SetLimit(0)
 	t.Run("the buffer fills first", func(t *testing.T) { fillForwarder(t, false) })
 	t.Run("the node is fenced first", func(t *testing.T) { fillForwarder(t, true) })

@@ -15,6 +15,9 @@ import (
 // For a client's publishes no goroutine waits: the last ack sends the confirms. Internal publishes and
 // agents block in awaitAcks.
 
+// remoteTimeout is how long messages wait for another node, or for replicas, before they are nacked.
+const remoteTimeout = 30 * time.Second
+
 // ackRange is a range of message numbers together with the waiter for their acks.
 type ackRange struct {
 	from, to uint64
@@ -131,7 +134,7 @@ func (b *Broker) awaitAcks(a *remoteAcks, hopeless func() bool) bool {
 	if a.complete() {
 		return !a.unknown.Load()
 	}
-	late := time.NewTimer(forwardTimeout - time.Since(a.since))
+	late := time.NewTimer(remoteTimeout - time.Since(a.since))
 	defer late.Stop()
 	var look <-chan time.Time
 	if hopeless != nil {
