@@ -8,16 +8,24 @@ GOLANGCI = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 TEST_TIMEOUT ?= $(or $(PATIENCE),40m)
 VERSION ?= $(shell sed -n 's/^var version = "\(.*\)"/\1/p' cmd/amqpd/version.go)
 
-.PHONY: run cluster build package profile docs help test suites unit lint api clients system long
-.PHONY: fetch fetch-modules tested unit-plain unit-race unit-race-rest unit-in-cluster behaviour-4
+# All targets compile with the same flags, so that each package is compiled once. Leaving out the data for
+# debuggers saves a seventh of the time; stack traces and profiles do not need it.
+PLAIN_GOFLAGS := $(shell go env GOFLAGS)
+QUICK_GOFLAGS = -pgo=off -gcflags=all=-dwarf=false -ldflags=-w
+export GOFLAGS := $(QUICK_GOFLAGS) $(filter-out $(QUICK_GOFLAGS),$(PLAIN_GOFLAGS))
+# What is shipped is built with Go's defaults.
+build package: export GOFLAGS := $(filter-out $(QUICK_GOFLAGS),$(PLAIN_GOFLAGS))
 
-run: build ## one node on this machine, until Ctrl-C
+.PHONY: run cluster build package profile docs help test test-rest test-all suites unit lint api clients system long
+.PHONY: fetch fetch-modules tested releases unit-race unit-in-cluster behaviour-4
+
+run: tested ## one node on this machine, until Ctrl-C
 	@./amqpd
 
-cluster: build ## three nodes on this machine, until Ctrl-C
+cluster: tested ## three nodes on this machine, until Ctrl-C
 	@packaging/local-cluster ./amqpd amqpd-cluster
 
-build: ## the binary ./amqpd
+build: ## the binary ./amqpd, as it is shipped
 	go build -trimpath -o amqpd ./cmd/amqpd
 
 package: ## a release in dist: Debian packages, archives and checksums
@@ -28,85 +36,93 @@ profile: build ## renew the CPU profile by which the compiler optimizes the bina
 	packaging/profile ./amqpd
 
 docs: ## regenerate the parts of the docs that come from tables in the code
-	go test -vet=off -pgo=off ./internal/config ./ctl ./mgmt/metrics ./policy -run Docs -update
+	go test -vet=off ./internal/config ./ctl ./mgmt/metrics ./policy -run Docs -update
 
 help: ## this list
 	@awk -F ':.* ## ' '/^[a-z0-9-]+:.* ## / { printf "make %-16s %s\n", $$1, $$2 }' Makefile
 
-test: fetch-modules tested ## every test that needs only Go
-	@$(MAKE) --no-print-directory unit-plain
+# $(call matching,PATTERN) and $(call except,PATTERN) are lists of packages. Each pass is defined by what it
+# leaves out, so a new package is never forgotten.
+matching = $$(go list ./... | grep -E '$1')
+except = $$(go list ./... | grep -vE '$1')
+# The folders of test/ that belong to `make test`, and those that need programs other than Go.
+QUICK = ^amqpd/test/(behaviour|crash|failover|powercut|upgrade)$$
+SYSTEM = ^amqpd/test/(containers|manual)$$
+# $(call pass,NAME) is go test with progress and a summary. Vet is part of lint.
+pass = go run ./test/runner test $1 -vet=off -timeout $(TEST_TIMEOUT) $(if $(ONLY),-run '$(ONLY)')
+
+test: fetch-modules tested ## the quick tests, which need only Go; PKG=./store ONLY=TestName selects some
+	@echo "Compiling and running the tests. The first time, this takes about five minutes on two cores."
+	@$(call pass,quick) -p 4 $(or $(PKG),./amqp ./broker $(call matching,$(QUICK)) $(call except,^amqpd/test/))
+
+# These packages spend most of their time waiting, so they start first and overlap with the others.
+WAITING = ./test/cluster ./test/scale ./test/mirror ./test/abuse ./test/backlog ./test/pressure ./test/mqtt
+# Without a rate, the publishers of test/mirror take all cores for as long as its faults last. `make system` has none.
+test-rest: fetch-modules tested releases ## the other tests that need only Go: clusters, faults, mixed versions
+	@MIRROR_RATE=$(or $(MIRROR_RATE),200) $(call pass,rest) -p 6 $(WAITING) $$(go list ./test/... | grep -vE '^amqpd/test$$|$(QUICK)|$(SYSTEM)')
+
+test-all: export TEST_RECORD = $(CURDIR)/bin/tests.tsv
+test-all: ## everything, as in CI: test and suites; fails on a skip that is not in test/skips.txt
+	@mkdir -p bin && rm -f "$$TEST_RECORD"
+	@$(MAKE) --no-print-directory test
+	@$(MAKE) --no-print-directory suites
+	@go run ./test/runner skips test/skips.txt
 
 # Cheapest first. The second passes and the system tests mostly wait, so they share the cores.
-suites: fetch lint api tested ## all other checks; as root on Debian it installs what they need
+suites: fetch lint api ## all checks but `make test`; as root on Debian it installs what they need
 	test/suites/system-packages
+	@$(MAKE) --no-print-directory test-rest
 	@$(MAKE) --no-print-directory -j2 unit-race system unit-in-cluster behaviour-4
-	test/suites/all
+	@$(MAKE) --no-print-directory clients
 
-unit: test ## all Go tests of `make test`, `make suites` and `make unit-race-rest`, without installing anything
-	@$(MAKE) --no-print-directory -j2 unit-race-rest unit-race unit-in-cluster behaviour-4 system
+unit: test test-rest ## all Go tests, without installing anything
+	@$(MAKE) --no-print-directory -j2 unit-race system unit-in-cluster behaviour-4
 
 # Downloads, with retries. The client suites fetch their own dependencies.
 fetch-modules:
-	test/again go list -test -deps ./... >/dev/null
+	@test/again go list -test -deps ./... >/dev/null
 fetch: fetch-modules
-	test/again go run $(GOLANGCI) version
+	GOGC=400 test/again go run $(GOLANGCI) version
 	test/again test/api/check fetch
 
 lint: ## gofmt, golangci-lint, vet for macOS and go mod tidy
 	@test -z "$$(gofmt -l .)" || { echo "gofmt would change:"; gofmt -l .; exit 1; }
-	go run $(GOLANGCI) run ./...
-	GOOS=darwin GOARCH=arm64 CGO_ENABLED=0 go vet -pgo=off ./...
+	GOGC=400 go run $(GOLANGCI) run ./...
+	GOGC=400 GOOS=darwin GOARCH=arm64 CGO_ENABLED=0 go vet ./...
 	go mod tidy -diff
 
 api: ## check that every exported Go name of a release still works
 	test/api/check
 
-# The race detector makes a test about six times as expensive, so `make test` runs without it, and
-# `make suites` runs the broker again with it. The packages fall into groups:
-#   CORE    the broker and its concurrent parts: `make unit-race`.
-#   SERIAL  never run under it, because it would find nothing: packages without goroutines, and the
-#           tests in test/, whose broker is another process (except in test/powercut).
-#   others  `make unit-race-rest`, a long run. The store checks only a sample of its crash points there.
-#   SYSTEM  need programs other than Go, so only `make suites` runs them.
-CORE = ^amqpd/(broker|protocol|message|exchange|kv|disk|memory|audit|test/powercut)(/|$$)
-SERIAL = ^amqpd/(amqp|policy|queue|schedule|cluster/meta|mirror|test)(/|$$)
-SYSTEM = ^amqpd/test/(containers|manual)$$
-RACING = $$(go list ./... | grep -vE '$(SERIAL)') ./test/powercut
+# The race detector would find nothing in packages without goroutines, nor in test/, whose broker is another
+# process (except in test/powercut). The store checks only a sample of its crash points under it.
+SERIAL = ^amqpd/(amqp|policy|queue|schedule|cluster/meta|mirror|test|test/.*)$$
+RACING = $(call except,$(SERIAL)) ./test/powercut
 PLAIN = $$(go list ./... | grep -E '$(SERIAL)' | grep -v powercut) ./store
-# These packages spend most of their time waiting, so they start first and overlap with the others.
-WAITING = ./broker ./test/cluster ./test/scale ./test/mirror ./test/abuse ./test/backlog ./test/behaviour ./test/pressure ./test/mqtt
-# Vet is part of lint. With cmd/amqpd/default.pgo, the tests of that package would compile everything once more.
-GOTEST = go test -vet=off -pgo=off -timeout $(TEST_TIMEOUT)
-# Go disables cgo if it finds no C compiler, and the race detector needs cgo.
-RACE = $(if $(filter 1,$(shell go env CGO_ENABLED)),-race)
-
-# Without a rate, the publishers of test/mirror take all cores for as long as its faults last. `make system` has none.
-unit-plain:
-	MIRROR_RATE=$(or $(MIRROR_RATE),200) $(GOTEST) -p 6 $(WAITING) $$(go list ./... | grep -vE '$(SYSTEM)')
-unit-race: ## the broker and its concurrent parts, under the race detector
-	@test -n "$(RACE)" || echo "No C compiler was found, or cgo is disabled: running without the race detector."
-	$(GOTEST) $(RACE) -parallel 6 $$(go list ./... | grep -E '$(CORE)')
-unit-race-rest: ## the other concurrent packages, under the race detector
-	$(GOTEST) -race $$(go list ./... | grep -vE '$(CORE)|$(SERIAL)')
-	$(GOTEST) -race -run Beside ./cluster/meta
+unit-race: tested ## all concurrent packages under the race detector, which needs a C compiler
+	@$(call pass,race) -race -parallel 6 $(RACING)
+	@$(call pass,race) -race -run Beside ./cluster/meta
 
 # The broker's tests again, each on the only node of a cluster, and test/behaviour again with the
 # clients on one node and the queues on another.
 unit-in-cluster: tested ## the broker's tests and test/behaviour in a cluster
-	BROKER_IN_CLUSTER=1 $(GOTEST) -parallel 6 ./broker
-	AMQPD_BINARY=$(CURDIR)/test/elsewhere $(GOTEST) -count=1 ./test/behaviour
+	@BROKER_IN_CLUSTER=1 $(call pass,cluster) -parallel 6 ./broker
+	@AMQPD_BINARY=$(CURDIR)/test/elsewhere $(call pass,cluster) -count=1 ./test/behaviour
 
 behaviour-4: tested ## test/behaviour with the defaults of RabbitMQ 4
-	AMQPD_RABBITMQ_GENERATION=4 $(GOTEST) -count=1 ./test/behaviour
+	@AMQPD_RABBITMQ_GENERATION=4 $(call pass,generation4) -count=1 ./test/behaviour
 
-system: tested ## the tests with containers, network namespaces or Python; many skip without root
-	$(GOTEST) -count=1 ./test/containers ./test/manual ./test/mirror ./test/commands ./test/logins
-	$(GOTEST) -count=1 -run 'Faults|LinkBetween|Many' ./test/cluster
+system: tested ## containers, the commands in the docs, and mirrors at full speed; many skip without root
+	@$(call pass,system) -count=1 ./test/mirror $(call matching,$(SYSTEM))
 
-# The binary that the tests start, built once for all of them.
+# The binary that `make run` and the tests start.
 tested:
-	go build -o amqpd ./cmd/amqpd
-test unit behaviour-4 system slow suites clients: export AMQPD_BINARY = $(CURDIR)/amqpd
+	@packaging/compile amqpd
+test test-rest unit-race behaviour-4 system slow clients mixed-versions: export AMQPD_BINARY = $(CURDIR)/amqpd
+
+export AMQPD_RELEASES ?= $(CURDIR)/bin/releases
+releases:
+	@test/releases "$$AMQPD_RELEASES"
 
 clients: tested ## real clients and the browser, each against its own node
 	test/suites/all

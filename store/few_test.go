@@ -7,7 +7,7 @@ import (
 )
 
 // few returns the number of cases to test: all normally, and racing under the race detector. There a
-// case costs eight times as much, and further cases run the same code. `make unit` also runs this
+// case costs eight times as much, and further cases run the same code. `make test` also runs this
 // package's tests without the race detector.
 func few[N int | int64 | uint64](all, racing N) N {
 	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {

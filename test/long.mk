@@ -42,9 +42,9 @@ long.cluster-faults = FAULTS_SECONDS=$(or $(SPAN),600) $(RUN) 4h -run Faults ./t
 long.zones = AMQPD_LONG=1 $(RUN) 1h -p 1 -run Zones ./cluster/meta ./test/cluster
 # NODES nodes that start at the same moment must form one cluster.
 long.cluster-at-once = FORM_NODES=$(or $(NODES),25) go test -count=1 -v -run Forming_AtOnce ./test/cluster
-# Clusters of this build and of the last release, AMQPD_RELEASED=/path/to/amqpd, use each other's services.
-long.mixed-versions = AMQPD_RELEASED=$(abspath $(call required,AMQPD_RELEASED,the binary of the last release)) \
-	$(RUN) 1h -run MixedVersions $(sort $(dir $(wildcard ./test/*/mixed_test.go)))
+# Only the tests of `make test-rest` in which a cluster has nodes of this build and of a release.
+long.mixed-versions = $(RUN) 1h -run 'MixedVersions|RollingUpgrade|^TestUpgrade_|EarlierRelease' \
+	$(sort $(dir $(wildcard ./test/*/mixed_test.go))) ./test/federation ./test/logins
 # Three nodes under a mixed load with churn for SOAK_SECONDS: no message is lost, and nothing grows.
 long.soak = SOAK_SECONDS=$(or $(SOAK_SECONDS),1800) $(RUN) 0 ./test/soak
 # test/behaviour on queues that have a replica on another node.
@@ -132,8 +132,8 @@ long.helm = AMQPD_LONG=1 $(RUN) 30m -run Chart ./test/containers
 
 ## The code and its tests
 
-# The concurrent packages that `make unit-race` leaves out, under the race detector.
-long.race = $(MAKE) --no-print-directory unit-race-rest
+# The same as `make unit-race`.
+long.race = $(MAKE) --no-print-directory unit-race
 # Every fuzz target for FUZZTIME, one after the other.
 long.fuzz = set -e; for package in $$(go list ./...); do \
 		for target in $$(go test -list '^Fuzz' $$package | grep '^Fuzz' || true); do \
@@ -153,6 +153,7 @@ LONG := $(patsubst long.%,%,$(filter long.%,$(.VARIABLES)))
 $(LONG):
 	$(long.$@)
 behaviour-mirrored suites-elsewhere slow: tested
+mixed-versions: tested releases
 
 LIST_LONG = awk '/^\#\# / { print "\n" substr($$0, 4) } /^long\./ { printf "  %-20s %s\n", substr($$1, 6), text } \
 	{ text = /^\# / ? (text == "" ? "" : text " ") substr($$0, 3) : "" }' test/long.mk

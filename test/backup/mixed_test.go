@@ -13,7 +13,7 @@ import (
 
 // A node backs up and restores what a node of another version holds.
 func TestMixedVersions(t *testing.T) {
-	mixed.BothWays(t, amqpd, 2, nil, func(t *testing.T, nodes []*node.Node) {
+	mixed.BothWays(t, mixed.Last, amqpd, 2, nil, func(t *testing.T, nodes []*node.Node) {
 		const count = 100
 		home, other, file := nodes[0], nodes[1], filepath.Join(t.TempDir(), "backup")
 		fill(t, home, "classic", nil, count, 1000)

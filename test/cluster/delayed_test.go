@@ -3,7 +3,6 @@ package cluster
 import (
 	"bytes"
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"sync"
@@ -13,6 +12,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/mixed"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
@@ -171,14 +171,10 @@ func TestDelayedExchangeFailsOver(t *testing.T) {
 	r.audit()
 }
 
-// Messages that each node stored before and during an upgrade from AMQPD_RELEASED get replicas after it.
+// Messages that each node stored before and during an upgrade from 0.3.0 get replicas after it.
 func TestDelayedExchangeRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	path := os.Getenv("AMQPD_RELEASED")
-	if path == "" {
-		t.Skip("needs the binary of an earlier release in AMQPD_RELEASED")
-	}
-	nodes := node.At(path).StartCluster(t, 3).Nodes
+	nodes := mixed.Release(t, "0.3.0").StartCluster(t, 3).Nodes
 	r := newReminders(t, nodes[0])
 	for _, upgraded := range nodes {
 		for _, n := range nodes {

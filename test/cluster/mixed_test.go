@@ -13,7 +13,7 @@ import (
 
 // Publishers, consumers and transactions reach queues on nodes of another version, also after each node was killed.
 func TestMixedVersions(t *testing.T) {
-	mixed.BothWays(t, amqpd, 3, nil, func(t *testing.T, nodes []*node.Node) {
+	mixed.BothWays(t, mixed.Last, amqpd, 3, nil, func(t *testing.T, nodes []*node.Node) {
 		c := faults.OnLoopback[*node.Node](t, len(nodes))
 		c.Nodes = nodes
 		s := scenarioOn(t, c, 0)
@@ -33,7 +33,7 @@ func TestMixedVersions(t *testing.T) {
 
 // A trace says which nodes it cannot see, and their queues' discards are known all the same.
 func TestMixedVersions_Trace(t *testing.T) {
-	mixed.BothWays(t, amqpd, 3, nil, func(_ *testing.T, nodes []*node.Node) {
+	mixed.BothWays(t, "0.3.0", amqpd, 3, nil, func(_ *testing.T, nodes []*node.Node) {
 		current, released := nodes[0], nodes[1]
 		if status, _ := current.Request("GET", "/api/unroutable", ""); status != http.StatusOK {
 			current, released = released, current

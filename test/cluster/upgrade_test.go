@@ -12,21 +12,21 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"amqpd/test/internal/faults"
+	"amqpd/test/internal/mixed"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
-// Upgrades a cluster node by node under load, starting from the binary in AMQPD_RELEASED.
+// Upgrades a cluster node by node under load.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	path := os.Getenv("AMQPD_RELEASED")
-	if path == "" {
-		t.Skip("needs the binary of an earlier release in AMQPD_RELEASED")
-	}
-	for _, encrypt := range []bool{false, true} {
-		t.Run("encrypt="+strconv.FormatBool(encrypt), func(t *testing.T) {
-			s := newScenario(t, node.At(path), faults.OnLoopback[*node.Node](t, 3), 0, "--cluster-encrypt="+strconv.FormatBool(encrypt))
-			beforeKeys := !strings.Contains(string(s.Nodes[0].Ask("GET", "/api/nodes?columns=rabbitmq_version", "")), "3.13.7")
+	for _, from := range []struct {
+		release string
+		encrypt bool
+	}{{mixed.Last, false}, {mixed.Last, true}, {"0.2.0", false}} {
+		t.Run(from.release+",encrypt="+strconv.FormatBool(from.encrypt), func(t *testing.T) {
+			s := newScenario(t, mixed.Release(t, from.release), faults.OnLoopback[*node.Node](t, 3), 0, "--cluster-encrypt="+strconv.FormatBool(from.encrypt))
+			beforeKeys := from.release == "0.2.0"
 			s.Nodes[0].Ask("PUT", "/api/queues/%2F/keyed", keyedQueue) // such a release stores the arguments unread
 			for round, n := range s.Nodes {
 				s.load = startLoad(s.Nodes, s.ledger, uint64(round))

@@ -3,11 +3,11 @@ package cluster
 import (
 	"fmt"
 	"net/http"
-	"os"
 	"strconv"
 	"strings"
 	"testing"
 
+	"amqpd/test/internal/mixed"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
@@ -56,11 +56,7 @@ func TestZones_Rebalance(t *testing.T) {
 
 // Zones take effect with the last node of a rolling upgrade, after which the earlier release cannot join.
 func TestMixedVersions_Zones(t *testing.T) {
-	path := os.Getenv("AMQPD_RELEASED")
-	if path == "" {
-		t.Skip("needs the binary of the last release in AMQPD_RELEASED")
-	}
-	c := startZones(t, node.At(path), node.Loopback(4), "aabc")
+	c := startZones(t, mixed.Release(t, "0.3.0"), node.Loopback(4), "aabc")
 	for i, n := range c.Nodes {
 		n.Stop()
 		n.SetBinary(amqpd)

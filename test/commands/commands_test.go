@@ -292,7 +292,7 @@ func compare(t *testing.T, blocks []*block) {
 		}
 		want, got := b.rabbitMQ, s.run(b.line[2:])
 		if _, err := exec.LookPath("python3"); err != nil && strings.Contains(b.line, "python3") {
-			t.Logf("not compared, because python3 is missing: %s", b.line) // make system compares it
+			t.Logf("not compared, because python3 is missing: %s", b.line) // make test-all compares it
 			continue
 		}
 		if b.reason != "" {

@@ -1,25 +1,21 @@
 package federation
 
 import (
-	"os"
 	"strings"
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/mixed"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
 func released(t *testing.T) *node.Binary {
-	path := os.Getenv("AMQPD_RELEASED")
-	if path == "" {
-		t.Skip("needs the binary of release 063e5a5 in AMQPD_RELEASED")
-	}
-	return node.At(path)
+	return mixed.Release(t, "0.2.0")
 }
 
-// A cluster of the last release has stored a shovel and upstreams, which begin to run when its last node is upgraded.
+// A cluster of 0.2.0 has stored a shovel and upstreams, which begin to run when its last node is upgraded.
 func TestUpgrade_LinksWaitForAllNodes(t *testing.T) {
 	var nodes []site
 	for _, n := range released(t).StartCluster(t, 3).Nodes {

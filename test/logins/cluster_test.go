@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"amqpd/test/internal/mixed"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
@@ -119,12 +120,8 @@ func TestCluster_EveryUserThroughEveryNode(t *testing.T) {
 
 // A node of the release before login backends takes none of their users for an internal one of the same name.
 func TestCluster_WithEarlierRelease(t *testing.T) {
-	path := os.Getenv("AMQPD_RELEASED")
-	if path == "" {
-		t.Skip("needs the binary of a release without login backends in AMQPD_RELEASED")
-	}
 	c := newCompany(t)
-	nodes := node.At(path).StartCluster(t, 3, configured(t, c.conf, c.advanced)...).Nodes
+	nodes := mixed.Release(t, "0.2.0").StartCluster(t, 3, configured(t, c.conf, c.advanced)...).Nodes
 	for _, n := range nodes[1:] {
 		n.Stop()
 		n.SetBinary(amqpd)

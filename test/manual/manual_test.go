@@ -104,7 +104,7 @@ func TestManual_MakeCluster(t *testing.T) {
 set -m # a job gets its own process group, as in a terminal
 up() {
 	: >out
-	make -o build cluster >>out &
+	make -o tested cluster >>out &
 	until grep -q 'cluster is ready' out; do kill -0 $!; sleep 0.2; done
 	AMQPD_DATA_DIR=amqpd-cluster/node1 amqpd ctl await_online_nodes 3
 	$(grep -o '\./amqpd ctl .*' out) # the command that it suggests

@@ -9,9 +9,9 @@ import (
 	"amqpd/test/node"
 )
 
-// What a node of the last release would ignore is refused, by every route.
+// What a node of a release without quotas would ignore is refused, by every route.
 func TestMixedVersions(t *testing.T) {
-	mixed.BothWays(t, amqpd, 2, nil, func(t *testing.T, nodes []*node.Node) {
+	mixed.BothWays(t, "0.3.0", amqpd, 2, nil, func(t *testing.T, nodes []*node.Node) {
 		n := nodes[0]
 		if status, _ := n.Request(http.MethodGet, "/api/disk-use", ""); status != http.StatusOK {
 			n = nodes[1]

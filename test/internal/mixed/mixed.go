@@ -4,20 +4,34 @@ package mixed
 
 import (
 	"os"
+	"path/filepath"
 	"strconv"
 	"testing"
 
 	"amqpd/test/node"
 )
 
-// BothWays runs f on two clusters of n nodes that alternate between current and the binary in AMQPD_RELEASED. Each
-// version is once that of the first node, so whatever f does between neighbours is done in both directions.
-func BothWays(t *testing.T, current *node.Binary, n int, flags []string, f func(*testing.T, []*node.Node)) {
-	path := os.Getenv("AMQPD_RELEASED")
-	if path == "" {
-		t.Skip("needs the binary of the last release in AMQPD_RELEASED")
+// Last is the version of the last release.
+const Last = "0.4.0"
+
+// Release returns the binary of a version from the directory AMQPD_RELEASES, which test/releases fills.
+// AMQPD_RELEASED names another binary for the last release. Without a binary, the test is skipped.
+func Release(t *testing.T, version string) *node.Binary {
+	t.Helper()
+	if path := os.Getenv("AMQPD_RELEASED"); path != "" && version == Last {
+		return node.At(path)
 	}
-	versions := []*node.Binary{node.At(path), current}
+	path := filepath.Join(os.Getenv("AMQPD_RELEASES"), version)
+	if _, err := os.Stat(path); err != nil {
+		t.Skipf("needs release %s, which `make test-rest` builds from the git history", version)
+	}
+	return node.At(path)
+}
+
+// BothWays runs f on two clusters of n nodes that alternate between current and a release. Each
+// version is once that of the first node, so whatever f does between neighbours is done in both directions.
+func BothWays(t *testing.T, release string, current *node.Binary, n int, flags []string, f func(*testing.T, []*node.Node)) {
+	versions := []*node.Binary{Release(t, release), current}
 	for first, name := range []string{"released first", "current first"} {
 		t.Run(name, func(t *testing.T) {
 			c := current.NewCluster(t, node.Loopback(n), flags...)

@@ -1,0 +1,54 @@
+// Command runner is how make calls go test. It prints progress, the output of failed tests and a summary.
+//
+//	runner test PASS ARGUMENT...   go test ARGUMENT...; PASS names the run, such as "race"
+//	runner skips LIST              print the tests that no pass has run, and fail if LIST does not allow one
+//
+// If TEST_RECORD names a file, each pass appends a line for every test to it, which is what skips reads.
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+)
+
+const recordVariable = "TEST_RECORD"
+
+func main() {
+	var err error
+	switch args := os.Args[1:]; {
+	case len(args) > 2 && args[0] == "test":
+		err = runPass(args[1], args[2:])
+	case len(args) == 2 && args[0] == "skips":
+		err = checkSkipFiles(os.Getenv(recordVariable), args[1])
+	default:
+		err = errors.New("usage: runner test PASS ARGUMENT... | runner skips LIST")
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
+
+func runPass(name string, args []string) error {
+	// The compiler is faster with fewer garbage collections. The tests keep the caller's setting,
+	// because some measure memory.
+	restore := "-exec=env -u GOGC"
+	if percent := os.Getenv("GOGC"); percent != "" {
+		restore = "-exec=env GOGC=" + percent
+	}
+	cmd := exec.Command("go", append([]string{"test", "-json", restore}, args...)...)
+	cmd.Env = append(os.Environ(), "GOGC=400")
+	cmd.Stderr = os.Stderr
+	events, err := cmd.StdoutPipe()
+	if err != nil {
+		return err
+	}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	p := newPass(name, os.Stdout)
+	p.follow(events)
+	return errors.Join(p.summarize(), cmd.Wait(), appendRecord(os.Getenv(recordVariable), p.results))
+}

@@ -1,0 +1,56 @@
+package main
+
+import (
+	"io"
+	"strings"
+	"testing"
+)
+
+func TestPass_ShowsOnlyFailures(t *testing.T) {
+	var out strings.Builder
+	p := newPass("quick", &out)
+	p.follow(strings.NewReader(`{"Action":"build-output","Output":"syntax error\n"}
+{"Action":"output","Package":"amqpd/a","Test":"Good","Output":"chatter\n"}
+{"Action":"pass","Package":"amqpd/a","Test":"Good"}
+{"Action":"output","Package":"amqpd/a","Test":"Bad","Output":"got 1, want 2\n"}
+{"Action":"fail","Package":"amqpd/a","Test":"Bad"}
+{"Action":"fail","Package":"amqpd/a"}
+{"Action":"output","Package":"amqpd/b","Test":"Hangs","Output":"panic: test timed out\n"}
+{"Action":"fail","Package":"amqpd/b"}
+`))
+	if err := p.summarize(); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"syntax error", "got 1, want 2", "test timed out", "FAILED a.Bad\nFAILED b\nquick: 1 passed, 2 failed, 0 skipped"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("%q is missing in:\n%s", want, &out)
+		}
+	}
+	if strings.Contains(out.String(), "chatter") {
+		t.Error("the output of a passing test is shown")
+	}
+}
+
+func TestPass_WithoutTestsFails(t *testing.T) {
+	if newPass("quick", io.Discard).summarize() == nil {
+		t.Error("no error")
+	}
+}
+
+func TestCheckSkips(t *testing.T) {
+	const skip = "race\tskip\ta.TestOne\tneeds root\n"
+	for name, c := range map[string]struct {
+		record, list string
+		ok           bool
+	}{
+		"not listed":          {skip, "", false},
+		"listed":              {skip, "# why\na.TestOne\n", true},
+		"a prefix is listed":  {skip, "# why\na.Test\n", false},
+		"without a reason":    {skip, "# why\n\na.TestOne\n", false},
+		"run in another pass": {"quick\tpass\ta.TestOne\t\n" + skip, "", true},
+	} {
+		if err := checkSkips(io.Discard, c.record, c.list); (err == nil) != c.ok {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
