@@ -124,7 +124,7 @@ export AMQPD_RELEASES ?= $(CURDIR)/bin/releases
 releases:
 	@test/releases "$$AMQPD_RELEASES"
 
-clients: tested ## real clients and the browser, each against its own node
+clients: build ## real clients and the browser, against the binary as it is shipped
 	test/suites/all
 
 long: ## list the long runs and measurements; NAME=crash starts one
