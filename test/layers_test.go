@@ -223,6 +223,34 @@ func checkImport(t *testing.T, from layer, imported string, extra []string) {
 	t.Errorf("%s imports %s; list a dependency with its package in test/layers_test.go, and say why in the commit", from.pkg, imported)
 }
 
+// A package that only the broker's tests can exercise is a piece of the broker, and belongs beside its caller.
+func TestLayers_InternalPackagesOfTheBrokerHaveTests(t *testing.T) {
+	imported, tested := map[string]bool{}, map[string]bool{}
+	eachSource(t, func(s *source) bool { return s.dir == "broker" && !s.test }, func(s *source) {
+		for _, spec := range s.file.Imports {
+			pkg, ours := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`), module)
+			if ours && slices.Contains(strings.Split(pkg, "/"), "internal") {
+				imported[pkg] = true
+			}
+		}
+	})
+	if len(imported) == 0 {
+		t.Fatal("found no internal package that broker imports")
+	}
+	eachSource(t, func(s *source) bool { return s.test }, func(s *source) {
+		for _, d := range s.file.Decls {
+			if f, ok := d.(*ast.FuncDecl); ok && f.Recv == nil && strings.HasPrefix(f.Name.Name, "Test") && f.Name.Name != "TestMain" {
+				tested[s.dir] = true
+			}
+		}
+	})
+	for pkg := range imported {
+		if !tested[pkg] {
+			t.Errorf("broker imports %s, which has no tests of its own: write some, or move its code beside its caller", pkg)
+		}
+	}
+}
+
 func TestLayers_Bans(t *testing.T) {
 	for _, p := range packages(t) {
 		for _, b := range bans {
