@@ -14,7 +14,7 @@ import (
 const members = 3
 
 // TestMakeCluster records the data directories of a cluster. The queue "plain" is mirrored on all
-// nodes, "voted" is a quorum queue, and the others have no replicas.
+// nodes, "voted" is a quorum queue, and the others of definitions.json have no replicas.
 func TestMakeCluster(t *testing.T) {
 	nodes := released(t).StartCluster(t, members, "--segment-size", "1MiB").Nodes
 	nodes[1].Ask("PUT", "/api/queues/%2F/urgent", `{"durable":true,"arguments":{"x-max-priority":5}}`)
@@ -37,7 +37,7 @@ func TestMakeCluster(t *testing.T) {
 
 // TestReleasedClusterOpensIntact starts all nodes on their recorded directories, with new ports.
 func TestReleasedClusterOpensIntact(t *testing.T) {
-	for _, release := range []string{"format-2-cluster", "format-4-cluster"} {
+	for _, release := range []string{"format-2-cluster", "format-4-cluster", "format-6-cluster"} {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			clusterOpensIntact(t, "testdata/"+release)

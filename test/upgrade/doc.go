@@ -8,9 +8,10 @@
 // set comes with the definitions as that release exported them.
 //
 // The data of format 3 also has a stream, and that of format 4 a waiting message, a remembered key and a retained
-// message as well. A further directory has a stream with expired segments, and there is a backup archive.
+// message as well. Format 6 adds sorted segments, a busy stream, messages of AMQP 1.0 and subscriptions of JMS.
+// A further directory has a stream with expired segments, and formats 4 and 6 have a backup archive.
 //
 // With UPGRADE_FROM=path/to/amqpd, the tests named TestMake… regenerate testdata/format-N* with
 // that binary, and TestReleaseOpensOurDirectory makes it open a directory of the current version.
-// UPGRADE_FORMAT=3 or 4 makes them add the state of that format.
+// UPGRADE_FORMAT=3, 4 or 6 makes them add the state of that format.
 package upgrade

@@ -11,9 +11,6 @@ import (
 	"amqpd/test/node"
 )
 
-// backupData is the archive of a node with the data of format 4.
-const backupData = "testdata/format-4-backup.tar.zst"
-
 // fillNewer adds the kinds of state that raise a directory to the format in UPGRADE_FORMAT.
 func fillNewer(t *testing.T, n *node.Node) {
 	format := node.Setting(t, "UPGRADE_FORMAT", 2)
@@ -28,6 +25,10 @@ func fillNewer(t *testing.T, n *node.Node) {
 		expectMessages(t, n, "keyed", []int{0})
 		publishKeyed(t, n, 1, 3600*24*3600_000)
 		n.Retain("/", map[string]string{"kept": "body"})
+	}
+	if format >= 6 {
+		fillAMQP10(t, n)
+		fillLayouts(t, n)
 	}
 }
 
@@ -52,6 +53,10 @@ func sameNewer(t *testing.T, n *node.Node, release string) {
 	if format >= 3 {
 		expectStream(t, n, amqp.Table{"x-stream-offset": "first"}, 0, others, 1)
 	}
+	if format >= 6 {
+		sameAMQP10(t, n)
+		sameLayouts(t, n)
+	}
 	if format < 4 {
 		return
 	}
@@ -64,20 +69,29 @@ func sameNewer(t *testing.T, n *node.Node, release string) {
 	}
 }
 
-// TestMakeBackup records backupData.
+// TestMakeBackup records the archive of a single node.
 func TestMakeBackup(t *testing.T) {
 	old := released(t)
 	n := old.Start(t, smallSegments...)
 	define(t, n)
 	fillNewer(t, n)
 	fill(t, n)
-	if out, code := old.Run(t, "backup", backupData, "--data-dir", n.Data()); code != 0 {
+	if out, code := old.Run(t, "backup", releaseOf(t, n.Data())+"-backup.tar.zst", "--data-dir", n.Data()); code != 0 {
 		t.Fatal(out)
 	}
 }
 
-// The archive is restored into a cluster, whose own backup is then restored into a single node.
 func TestReleasedBackupRestores(t *testing.T) {
+	for _, release := range []string{"format-4", "format-6"} {
+		t.Run(release, func(t *testing.T) {
+			t.Parallel()
+			backupRestores(t, "testdata/"+release+"-backup.tar.zst")
+		})
+	}
+}
+
+// backupRestores restores an archive into a cluster, and that cluster's own backup into a single node.
+func backupRestores(t *testing.T, archive string) {
 	member, single, file := amqpd.StartCluster(t, members).Nodes[2], amqpd.Start(t), t.TempDir()+"/backup"
 	run := func(n *node.Node, command, file string) {
 		t.Helper()
@@ -85,13 +99,13 @@ func TestReleasedBackupRestores(t *testing.T) {
 			t.Fatalf("%s: %s", command, out)
 		}
 	}
-	run(member, "restore", backupData)
+	run(member, "restore", archive)
 	stillDelayed(t, member)
 	run(member, "backup", file)
 	run(single, "restore", file)
 	for _, n := range []*node.Node{member, single} {
 		sameMessages(t, n)
 		stillDelayed(t, n)
-		sameNewer(t, n, backupData)
+		sameNewer(t, n, archive)
 	}
 }

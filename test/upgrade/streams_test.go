@@ -42,18 +42,24 @@ func publishToStream(t *testing.T, n *node.Node, from, to int) {
 	}
 }
 
-// expectStream reads and acknowledges the messages from one offset to another, in steps.
+// expectStream is readStream for the stream "history".
 func expectStream(t *testing.T, n *node.Node, arguments amqp.Table, from, to, step int) {
+	t.Helper()
+	readStream(t, n, "history", streamMessage, arguments, from, to, step)
+}
+
+// readStream reads, compares and acknowledges the messages from one offset to another, in steps.
+func readStream(t *testing.T, n *node.Node, name string, want func(int) amqp.Publishing, arguments amqp.Table, from, to, step int) {
 	t.Helper()
 	ch := n.Channel()
 	defer ch.Close()
 	must.OK(t, ch.Qos(streamEnd, 0, false))
-	deliveries, err := ch.Consume("history", "", false, false, false, false, arguments)
+	deliveries, err := ch.Consume(name, "", false, false, false, false, arguments)
 	must.OK(t, err)
 	for i := from; i < to; i += step {
 		select {
 		case d := <-deliveries:
-			if m := streamMessage(i); d.Headers["x-stream-offset"] != int64(i) || d.MessageId != m.MessageId || !bytes.Equal(d.Body, m.Body) {
+			if m := want(i); d.Headers["x-stream-offset"] != int64(i) || d.MessageId != m.MessageId || !bytes.Equal(d.Body, m.Body) {
 				t.Fatalf("%v: got message %s at offset %v, want %d", arguments, d.MessageId, d.Headers["x-stream-offset"], i)
 			}
 			must.OK(t, d.Ack(false))

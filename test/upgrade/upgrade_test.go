@@ -24,8 +24,8 @@ var amqpd *node.Binary
 func TestMain(m *testing.M) { os.Exit(node.Main(m, &amqpd)) }
 
 // releases lists the file name prefix of each release's test data: fe6f806 wrote format 1, 063e5a5
-// format 2, and c54e943 formats 3 and 4.
-var releases = []string{"testdata/format-1", "testdata/format-2", "testdata/format-3", "testdata/format-4"}
+// format 2, c54e943 formats 3 and 4, and a999755 format 6, which includes the layouts of format 5.
+var releases = []string{"testdata/format-1", "testdata/format-2", "testdata/format-3", "testdata/format-4", "testdata/format-6"}
 
 // smallSegments holds flags that make even a little data span several segments.
 var smallSegments = []string{"--segment-size", "1MiB", "--node-name", "amqpd@before"}
