@@ -2,7 +2,7 @@
 # Runs the tests of rabbitmq/amqp091-go, RabbitMQ's own Go client, including its integration tests.
 . "$(dirname "$0")/common.sh"
 
-# This test raises the memory alarm with rabbitmqctl, so it runs on a separate node.
+# This test raises the memory alarm with rabbitmqctl, so it runs last.
 needs_alarm=TestConnection_Close_WhenMemoryAlarmIsActive
 
 go_module github.com/rabbitmq/amqp091-go@v1.16.0
@@ -10,25 +10,23 @@ go_module github.com/rabbitmq/amqp091-go@v1.16.0
 sed -i -E 's/(product\.\(string\)|server) == "RabbitMQ"/\1 != ""/' integration_test.go
 # Many tests have deadlines of 1 to 250 ms, which a busy machine misses.
 sed -i -E '/case <-time.After\(.*Millisecond\):$/{N;/t\.(Error|Fatal)/s/After\([^)]*\)/After(10 * time.Second)/}' client_test.go consumers_test.go integration_test.go
-# The client looks up where a reply will arrive only after it has sent the request. If a fast broker closes the
-# channel and the client's recovery reopens it in between, the caller takes the recovery's channel.open-ok, and the
-# recovery hangs. This moves the lookup before the send.
-sed -i '/^func (ch \*Channel) call(/,/^}/{/^\t\tch.m.Lock()$/,/^\t\tch.m.Unlock()$/d
-	s/^\tif err := ch.send(req)/\tch.m.Lock(); errors, rpc := ch.errors, ch.rpc; ch.m.Unlock()\n&/}' channel.go
 
-use_broker
+# The alarm's limit is 0.0001 of the total, which on a very large machine would be enough for a node.
+echo 'total_memory_available_override_value = 4GB' >"$work/rabbitmq.conf"
+use_broker --config "$work/rabbitmq.conf"
 # The connection recovery tests find and close their connections over HTTP.
 sed -i "s/15672/${HTTP_PORT:-15672}/g" recovery_test.go internal/utils/http.go
 export AMQP_URL="amqp://guest:guest@127.0.0.1:$AMQP_PORT/"
-go_tests -tags integration -timeout 300s -skip "^$needs_alarm$" .
+go_tests -tags integration -timeout 300s -skip "^($needs_alarm|$(retried | paste -sd '|'))$" .
+go_retried_tests -tags integration -timeout 60s .
 
 if [ -n "$given" ]; then
-	skip "$needs_alarm: the given broker has no alarm"
+	skip "$needs_alarm: it needs the rabbitmqctl of the given broker"
 else
-	# Every process uses more than a megabyte, so the alarm is always on, and a rabbitmqctl that does nothing is
-	# enough.
-	start_amqpd --memory-limit 1MB
-	export AMQP_URL="amqp://guest:guest@127.0.0.1:$AMQP_PORT/" RABBITMQ_RABBITMQCTL_PATH=/bin/true
+	binary=$AMQPD_BINARY data=$work/node0
+	[[ $binary != */elsewhere ]] || binary=${AMQPD_HERE:-$top/amqpd} data=$data/clients
+	ln -s "$binary" "$work/rabbitmqctl"
+	export RABBITMQ_RABBITMQCTL_PATH=$work/rabbitmqctl AMQPD_DATA_DIR=$data
 	go_tests -tags integration -timeout 60s -run "^$needs_alarm$" .
 fi
 summary

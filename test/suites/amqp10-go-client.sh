@@ -1,8 +1,7 @@
 #!/bin/bash
 # Runs the tests of RabbitMQ's Go client for AMQP 1.0. Arguments go to Ginkgo, as in -ginkgo.focus=Filter.
-#
-# Some tests have a token that expires at the next full second, so one that fails gets two more attempts.
 . "$(dirname "$0")/common.sh"
+. "$suites/ginkgo.sh"
 debian curl openssl
 go_module github.com/rabbitmq/rabbitmq-amqp-go-client@v0.4.0
 
@@ -48,7 +47,7 @@ done
 sed -i -E "s,^(const Base64Key = ).*,\1\"$(base64 -w0 "$key")\",; s,HS256,RS256,
 	s,decodedKey(. _ := base64.*),pem\1; decodedKey\, _ := jwt.ParseRSAPrivateKeyFromPEM(pem)," oauth2_test.go
 
-go test -c -vet=off -o "$work/client.test" . || give_up "the tests do not build"
+ginkgo_build "$work/client" .
 ginkgo_run "$work/client" -test.run TestPkg "$@"
 ginkgo_count "$work/client"
 summary

@@ -8,7 +8,6 @@ use_broker
 export URL=amqp://127.0.0.1:$AMQP_PORT
 cd node_modules/amqplib || give_up "npm installed no amqplib"
 # Two tests connect with options that omit the port, and one connects over IPv6 to the default port.
-sed -i "s/var config = parts.query || {};/var config = Object.assign({port: $AMQP_PORT}, parts.query);/; s/test(\"ipv6\"/test.skip(\"ipv6\"/" test/connect.js
-echo "skip ipv6: it takes the usual port"
+sed -i "s/var config = parts.query || {};/var config = Object.assign({port: $AMQP_PORT}, parts.query);/; s/test(\"ipv6\"/test.skip(\"ipv6\", \"it needs port 5672\"/" test/connect.js
 node_tests --require "$suites/node/mocha.cjs" test/connect.js test/channel_api.js test/callback_api.js
 summary

@@ -2,13 +2,19 @@
 # a free port with an empty data directory. If AMQP_PORT is set, no broker is started and the suite runs
 # against that loopback port, which is how to run a suite against another broker.
 #
-# A suite ends by calling `summary`, which prints "N passed, N failed, N skipped" and sets the exit code.
+# A suite ends by calling `summary`, which prints "N passed, N failed, N skipped" and sets the exit code. Before that
+# it prints a line that starts with "skip" for each skipped test, and with "RETRY" for each further attempt.
+#
+# A suite may edit a client's tests, but not the client. docs/reference/clients.md names every edit.
 set -u
 suites=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 top=$(cd "$suites/../.." && pwd)
 work=$(mktemp -d)
 passed=0 failed=0 skipped=0
 nodes=()
+suite=$(basename "$0" .sh)
+attempts=3 # for each test in retried/$suite.txt
+released=  # the unedited copy of the suite's Go module
 trap finish EXIT
 
 # finish stops every node that was started and removes the scratch directory.
@@ -79,6 +85,16 @@ use_broker() {
 pass() { passed=$((passed + 1)); }
 fail() { failed=$((failed + 1)); echo "FAIL $*"; }
 skip() { skipped=$((skipped + 1)); echo "skip $*"; }
+retry() { echo "RETRY $suite: $*"; }
+
+# skip_each calls skip for each line of its input.
+skip_each() {
+	local line
+	while IFS= read -r line; do skip "$line"; done
+}
+
+# retried prints the names of the suite's tests that may be tried again.
+retried() { grep -sv -e '^#' -e '^$' "$suites/retried/$suite.txt"; }
 
 # give_up aborts the suite and counts one failure.
 give_up() {
@@ -104,9 +120,19 @@ nodes_alive() {
 	done
 }
 
+# client_unpatched counts a failure for each file of the Go module that was edited and is no part of its tests.
+client_unpatched() {
+	local file
+	[ -n "$released" ] || return
+	for file in $(cd "$released" && find . -name '*.go' | grep -vE '_test\.go$|/test_utils\.go$|/test-helper/|^./internal/utils/http\.go$'); do
+		cmp -s "$released/$file" "$work/src/$file" || fail "the suite has patched the client's $file"
+	done
+}
+
 # summary prints the totals. It returns 1 if a test failed or if no test ran.
 summary() {
 	nodes_alive
+	client_unpatched
 	echo "$passed passed, $failed failed, $skipped skipped"
 	[ "$failed" = 0 ] && [ "$passed" -gt 0 ]
 }
@@ -152,20 +178,48 @@ from_apt() {
 # go_module PATH@VERSION downloads a Go module into a writable copy at $work/src, and changes to that
 # directory.
 go_module() {
-	local dir
+	local dir name
 	(cd "$work" && "$top/test/again" go mod download -json "$1") >"$work/module.json" || give_up "cannot download $1"
 	dir=$(sed -n 's/^\t"Dir": "\(.*\)",$/\1/p' "$work/module.json")
 	cp -r "$dir" "$work/src" && chmod -R u+w "$work/src" && cd "$work/src" || give_up "cannot unpack $1"
 	"$top/test/again" go list -test -deps -tags integration ./... >/dev/null || give_up "cannot download what $1 needs"
+	released=$dir
+	while IFS= read -r name; do
+		grep -rqF --include='*_test.go' -e "$name" . || give_up "retried/$suite.txt names no test: $name"
+	done < <(retried)
 }
 
-# go_tests ARG... runs go test -v, counts the tests and subtests, and prints the output of those that failed.
+# go_tests ARG... runs go test, counts the tests and subtests, and prints the output of those that failed.
 go_tests() {
-	local log="$work/go-test.log" code f
-	go test -v -count=1 -vet=off "$@" >"$log" 2>&1
-	code=$?
+	go_run "$@"
+	go_count $?
+}
+
+# go_retried_tests ARG... is go_tests for the tests that may be tried again. Each attempt has its own process.
+go_retried_tests() {
+	local name attempt code
+	for name in $(retried); do
+		for ((attempt = 1; attempt <= attempts; attempt++)); do
+			((attempt == 1)) || retry "$name (attempt $attempt): $(grep -E '^ +\w+\.go:[0-9]+: |^panic: ' "$work/go-test.log" | tail -n 1)"
+			go_run -run "^$name$" "$@"
+			code=$?
+			[ $code != 0 ] || break
+		done
+		go_count $code
+	done
+}
+
+go_run() { go test -v -count=1 -vet=off "$@" >"$work/go-test.log" 2>&1; }
+
+# go_count CODE counts the tests of a go_run that has ended with that exit code.
+go_count() {
+	local log="$work/go-test.log" code=$1 f
 	passed=$((passed + $(grep -cE '^\s*--- PASS: ' "$log")))
-	skipped=$((skipped + $(grep -cE '^\s*--- SKIP: ' "$log")))
+	# The reason for a skip is the last line that the test has logged.
+	skip_each < <(awk '
+		$1 == "===" { test = $3 }
+		sub(/^ +[^ ]+\.go:[0-9]+: /, "") { logged[test] = $0 }
+		$1 == "---" && $2 == "SKIP:" { print $3 ": " logged[$3] }' "$log")
 	f=$(grep -cE '^\s*--- FAIL: ' "$log")
 	failed=$((failed + f))
 	if [ "$f" != 0 ]; then
@@ -173,28 +227,6 @@ go_tests() {
 	elif [ $code != 0 ]; then
 		grep -A 120 -m 1 '^panic: ' "$log" || tail -30 "$log"
 		fail "go test ended with exit code $code"
-	fi
-}
-
-# ginkgo_run PATH [ARG...] runs the Ginkgo tests in PATH.test until they have not crashed, and writes PATH.log.
-ginkgo_run() {
-	for _ in 1 2 3; do
-		"$1.test" -ginkgo.timeout=400s -ginkgo.seed=1 -ginkgo.no-color -ginkgo.flake-attempts=3 "${@:2}" >"$1.log" 2>&1
-		grep -q '^Ran [0-9]* of ' "$1.log" && return
-	done
-}
-
-# ginkgo_count PATH counts the tests of ginkgo_run, and prints the output of those that failed.
-ginkgo_count() {
-	local log=$1.log
-	if [[ $(grep -E '^(SUCCESS|FAIL)! ' "$log") =~ ^(SUCCESS|FAIL).*\ ([0-9]+)\ Passed\ \|\ ([0-9]+)\ Failed ]]; then
-		passed=$((passed + BASH_REMATCH[2])) failed=$((failed + BASH_REMATCH[3]))
-		[ "${BASH_REMATCH[1]}" = SUCCESS ] && return
-		[ "${BASH_REMATCH[3]}" != 0 ] || fail "${1##*/} failed outside its tests"
-		grep -A 12 '\[FAILED\]\|\[TIMEDOUT\]\|\[PANICKED\]' "$log"
-	else
-		grep -A 40 -m 1 '^panic: ' "$log" || tail -n 30 "$log"
-		fail "${1##*/} crashed"
 	fi
 }
 
@@ -211,7 +243,8 @@ node_tests() {
 	timeout 200 node --test --test-force-exit --test-concurrency=1 --test-reporter=tap "$@" >"$log" 2>&1
 	code=$?
 	number() { sed -nE "s/^# $1 ([0-9]+)$/\1/p" "$log"; }
-	passed=$(number pass) failed=$(($(number fail) + $(number cancelled))) skipped=$(number skipped)
+	passed=$(number pass) failed=$(($(number fail) + $(number cancelled)))
+	skip_each < <(sed -nE 's/^ *ok [0-9]+ - (.*) # SKIP ?/\1: /p' "$log")
 	[ "$failed" = 0 ] || grep -A 15 -E '^ *not ok' "$log"
 	[ $code = 0 ] || [ "$failed" != 0 ] || { tail -n 20 "$log"; fail "node ended with exit code $code"; }
 }
@@ -223,7 +256,7 @@ python_tests() {
 	(cd "$(dirname "$1")" && timeout 300 /usr/bin/python3 -B -m unittest -v "$(basename "$1" .py)") >"$log" 2>&1
 	code=$?
 	passed=$((passed + $(grep -cE ' \.\.\. ok$|^ok$' "$log")))
-	skipped=$((skipped + $(grep -cE ' \.\.\. skipped ' "$log")))
+	skip_each < <(sed -n 's/ \.\.\. skipped /: /p' "$log")
 	f=$(grep -cE '^(FAIL|ERROR): ' "$log")
 	failed=$((failed + f))
 	[ $code = 0 ] && return

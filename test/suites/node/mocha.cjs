@@ -3,6 +3,6 @@ const { after, before, beforeEach, afterEach, describe, it } = require("node:tes
 
 // A test that takes a callback ends when it calls the callback.
 global.test = (name, run) => it(name, { timeout: 60_000 }, run.length ? (_, done) => run(done) : () => run());
-global.test.skip = it.skip;
+global.test.skip = (name, reason) => it(name, { skip: reason });
 global.suite = describe;
 Object.assign(global, { setup: beforeEach, teardown: afterEach, suiteSetup: before, suiteTeardown: after });
