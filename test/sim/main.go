@@ -1,0 +1,113 @@
+// Command sim runs whole clusters with clients on a simulated network, disks and clocks, and injects random faults.
+// A seed determines its run. docs/internals/simulation.md explains it.
+//
+//	go run ./test/sim -seeds 1-200        search
+//	go run ./test/sim -seeds 7 -log       replay one run, with the logs of all nodes
+//	go run ./test/sim -seeds 7 -shrink    find fewer faults and flows that break the same invariant
+package main
+
+import (
+	"cmp"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strconv"
+	"strings"
+
+	"amqpd/test/sim/overlay"
+)
+
+var (
+	seeds   = flag.String("seeds", "1-20", "a seed or a range of seeds, or a list of those")
+	steps   = flag.String("steps", "", "inject only the faults with these numbers, such as 3,7")
+	flows   = flag.String("flows", "", "run these flows instead of those that the seed selects")
+	faults  = flag.String("faults", "", "choose among these faults instead of those that the seed selects")
+	log     = flag.Bool("log", false, "print the faults, the clients' connections and the logs of all nodes")
+	follow  = flag.String("follow", "", "with -log, also print each step of this flow's messages")
+	stacks  = flag.Bool("stacks", false, "with -log, print all goroutines at a violation")
+	shrinks = flag.Bool("shrink", false, "reduce the faults and flows of each failing seed")
+	twice   = flag.Bool("twice", false, "run each seed twice, and fail if the runs differ")
+	events  = flag.Bool("events", false, "count each kind of fault and log message, to show what the seeds reach")
+	mutants = flag.String("mutants", "", "remove each replication rule whose name matches this pattern; one of the seeds must fail")
+	workers = flag.Int("workers", runtime.GOMAXPROCS(0), "seeds that run at a time")
+)
+
+// binary is the simulator. It stays between calls, so that go links it only after a change.
+const binary = "bin/sim.test"
+
+func main() {
+	flag.Parse()
+	if err := simulate(); err != nil {
+		fmt.Fprintln(os.Stderr, "sim:", err)
+		os.Exit(1)
+	}
+}
+
+func simulate() error {
+	runs, err := parseSeeds(*seeds)
+	if err != nil {
+		return err
+	}
+	rules, err := build()
+	if err != nil {
+		return err
+	}
+	if *mutants != "" {
+		return detectMutants(rules, runs)
+	}
+	return search(runs)
+}
+
+func parseSeeds(list string) (runs []run, err error) {
+	for item := range strings.SplitSeq(list, ",") {
+		from, to, _ := strings.Cut(item, "-")
+		first, errFirst := strconv.Atoi(from)
+		last, errLast := strconv.Atoi(cmp.Or(to, from))
+		if errFirst != nil || errLast != nil || last < first {
+			return nil, fmt.Errorf("-seeds: %q is neither a number nor a range", item)
+		}
+		for seed := first; seed <= last; seed++ {
+			runs = append(runs, run{seed: seed, steps: *steps, flows: *flows})
+		}
+	}
+	return runs, nil
+}
+
+// build compiles the simulator. With -mutants, it returns their names.
+func build() (rules []string, err error) {
+	env, err := exec.Command("go", "env", "GOROOT", "GOMOD").Output()
+	if err != nil {
+		return nil, err
+	}
+	goroot, gomod, _ := strings.Cut(strings.TrimSpace(string(env)), "\n")
+	if err := os.Chdir(filepath.Dir(gomod)); err != nil {
+		return nil, err
+	}
+	o, err := overlay.New(goroot, filepath.Dir(gomod))
+	if err == nil && *mutants != "" {
+		rules, err = o.AddMutants()
+	}
+	if err != nil {
+		return nil, err
+	}
+	dir, err := os.MkdirTemp("", "amqpd-overlay")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(dir)
+	list, err := o.Write(dir)
+	if err != nil {
+		return nil, err
+	}
+	cmd := exec.Command("go", "test", "-c", "-vet=off", "-tags=sim", "-overlay", list, "-o", binary, "./test/sim/world")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOGC=400")
+	cmd.Stderr = os.Stderr
+	if cmd.Run() != nil {
+		return nil, errors.New("the simulator does not compile")
+	}
+	return rules, nil
+}

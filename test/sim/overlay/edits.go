@@ -1,0 +1,66 @@
+package overlay
+
+// extended lists the packages that get the file of their name from testdata.
+var extended = []string{
+	"runtime", "internal/runtime/maps", "net", "time",
+	"amqpd/broker", "amqpd/cluster", "amqpd/disk", "amqpd/mirror", "amqpd/mirror/link", "amqpd/server",
+}
+
+var edits = []edit{
+	// Goroutines belong to processes, and the simulator's scheduler runs them.
+	after("runtime/runtime2.go", "\tbubble  *synctestBubble", "; simProcess int"),
+	after("runtime/proc.go", "newg.bubble = callergp.bubble", "; newg.simProcess = callergp.simProcess"),
+	begin("runtime/proc.go", "runqput", "if simEnqueue(gp) { return }"),
+	begin("runtime/proc.go", "globrunqput", "if simEnqueue(gp) { return }"),
+	replace("runtime/proc.go", "\t// Poll network.\n", "if gp := simNext(); gp != nil { return gp, false, false }\n"),
+	begin("runtime/proc.go", "retake", "if sim.on { return 0 }"), // no preemption
+	begin("time/sleep.go", "AfterFunc", "f = inCallersProcess(f)"),
+	after("sync/mutex.go", "package sync", `; import "runtime"`),
+	after("sync/mutex.go", "m.mu.Unlock()", "; runtime.SimMaybeYield()"),
+
+	// Time passes while a goroutine waits for a mutex, and each process has a wall clock.
+	after("runtime/runtime2.go", "waitReasonSynctestSelect:        true,",
+		"waitReasonSyncMutexLock: true, waitReasonSyncRWMutexLock: true, waitReasonSyncRWMutexRLock: true,"),
+	begin("runtime/sema.go", "internal_sync_nanotime", "return time_runtimeNano()"),
+	begin("runtime/time.go", "time_runtimeNow", "if getg().bubble != nil { return simNow() }"),
+	replace("amqpd/cluster/config.go", "c.uptime = systemUptime", "c.uptime = nil"),
+
+	// All randomness comes from the seed, and no order depends on an address.
+	replace("runtime/rand.go", "globalRand.state.Init(*seed)", "globalRand.state.Init([32]byte{})"),
+	begin("runtime/rand.go", "rand", "if getg().bubble != nil { return simRandom() }"),
+	replace("runtime/select.go", "cheaprandn(", "randn("),
+	replace("runtime/time.go", "t.rand = cheaprand()", "t.rand = uint32(simRandom())"),
+	replace("internal/runtime/maps/*.go", "typ.Hasher(", "simHash(typ, "),
+	begin("internal/runtime/maps/table.go", "table.split", `if hasAddress(typ.Key) { fatal("too many pointers in a simulated map") }`),
+
+	// Nodes learn nothing about the real process.
+	begin("os/exec.go", "Getpid", "return 1"),
+	begin("amqpd/memory/*.go", "Resident", "return 64 << 20, nil"),
+	begin("amqpd/memory/*.go", "Total", "return 4 << 30"),
+	begin("amqpd/broker/view_*.go", "NodeView.readRuntime", "return"),
+	replace("amqpd/broker/view_*.go", "runtime.NumGoroutine()", "0"),
+	begin("amqpd/broker/internal/procstat/*.go", "DescriptorLimit", "return 65536"),
+	begin("amqpd/broker/internal/procstat/*.go", "descriptors", "return 0, 0"),
+	begin("amqpd/internal/socket/yield.go", "Yield", "return"),
+
+	// The network and the disks are simulated.
+	begin("net/dial.go", "Dialer.DialContext", "return simDial(ctx, d, address)"),
+	begin("net/dial.go", "ListenConfig.Listen", "return Simulated().Listen(address)"),
+	begin("net/dial.go", "ListenConfig.ListenPacket", "return Simulated().ListenPacket(address)"),
+	onDisk("MkdirAll", "dir"), onDisk("Create", "name"), onDisk("Open", "name"), onDisk("Rename", "from, to"),
+	onDisk("Remove", "name"), onDisk("Reload", "name"), onDisk("List", "dir"), onDisk("SyncDir", "dir"),
+	onDisk("Lock", "name, content"), onDisk("Size", "name"), onDisk("Free", "dir"),
+	begin("amqpd/disk/system*.go", "SystemFS.KeepsPlace", "return true"),
+	begin("amqpd/disk/system*.go", "SystemFS.Settle", "return nil"),
+
+	// Limits shrink, so that kilobytes reach the code for gigabytes.
+	begin("amqpd/cluster/*.go", "raftLog.kept", "return SimKeptEntries << 10, 1 << 10"),
+	replace("amqpd/cluster/*.go", "fileSize: raftFileSize", "fileSize: 64 << 10"),
+	replace("amqpd/mirror/link/packing.go", "batchBytes", "SimBatchBytes"),
+	replace("amqpd/server/internal/alarm/*.go", "/ fillRate *", "/ (fillRate >> 7) *"),
+}
+
+// onDisk passes a method of disk.SystemFS to the disk of the calling process.
+func onDisk(method, arguments string) edit {
+	return begin("amqpd/disk/system*.go", "SystemFS."+method, "return Simulated()."+method+"("+arguments+")")
+}

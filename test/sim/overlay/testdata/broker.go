@@ -1,0 +1,22 @@
+package broker
+
+import "maps"
+
+// SimReplica returns the sequence numbers in this node's replica of a queue, as the words of a bitmap, and the end
+// of its log if it is a stream. It does without the queue's lock, which a frozen goroutine may hold.
+func (b *Broker) SimReplica(id uint64) (live map[uint64]uint64, end uint64) {
+	r := b.queueByID(id)
+	if r == nil {
+		return nil, 0
+	}
+	if l := r.log.Load(); l != nil {
+		return nil, l.End()
+	}
+	if q := r.here(); q != nil {
+		return maps.Collect(q.core.Live(0)), 0
+	}
+	if f := b.mirrors.followers[id]; f != nil && f.copy != nil {
+		return maps.Collect(f.copy.Core.Live(0)), 0
+	}
+	return nil, 0
+}

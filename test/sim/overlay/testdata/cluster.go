@@ -1,0 +1,4 @@
+package cluster
+
+// SimKeptEntries is about the number of Raft entries between two snapshots.
+var SimKeptEntries int64

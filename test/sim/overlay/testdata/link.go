@@ -1,0 +1,4 @@
+package link
+
+// SimBatchBytes takes the place of batchBytes when a batch is packed.
+var SimBatchBytes = batchBytes

@@ -1,0 +1,4 @@
+package mirror
+
+// SimSetMaxLag sets maxLag.
+func SimSetMaxLag(entries int) { maxLag = entries }

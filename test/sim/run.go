@@ -1,0 +1,72 @@
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"time"
+
+	"amqpd/test/sim/report"
+)
+
+// withCPULimit ends a run in which a goroutine spins, so that simulated time stands still. A run takes a few seconds.
+// Unlike a timeout, the limit does not depend on the machine's load.
+const withCPULimit = `ulimit -t 40; exec "$0" "$@"`
+
+// run is a seed, or a part of its plan.
+type run struct {
+	seed                 int
+	steps, flows, mutant string
+}
+
+// outcome is what a run has found and cost.
+type outcome struct {
+	run
+	report.Report
+	cpu time.Duration
+}
+
+// command returns the command that replays the run.
+func (r run) command() string {
+	text := fmt.Sprint("go run ./test/sim -log -seeds ", r.seed)
+	for _, option := range [][2]string{{"-steps", r.steps}, {"-flows", r.flows}, {"-faults", *faults}} {
+		if option[1] != "" {
+			text += " " + option[0] + " " + option[1]
+		}
+	}
+	return text
+}
+
+// execute starts a process for the run, because the goroutines of a killed node never end.
+func (r run) execute() outcome {
+	cmd := exec.Command("sh", "-c", withCPULimit, binary, "-test.run=^TestSeed$", "-seed", strconv.Itoa(r.seed), "-steps", r.steps, "-flows", r.flows,
+		"-faults", *faults, "-mutant", r.mutant, "-follow", *follow, fmt.Sprint("-log=", *log), fmt.Sprint("-stacks=", *stacks))
+	cmd.Env = []string{"GOMAXPROCS=1", "GOGC=off", "TZ=UTC"}
+	var stderr bytes.Buffer
+	cmd.Stdout, cmd.Stderr = io.Discard, &stderr
+	if *log {
+		cmd.Stdout = os.Stdout
+	}
+	err := cmd.Run()
+	o := outcome{run: r}
+	if cmd.ProcessState != nil {
+		o.cpu = cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+	}
+	// A report precedes the run too, so that one that panics can be shrunk.
+	var rest []string
+	for line := range strings.Lines(stderr.String()) {
+		text, isReport := strings.CutPrefix(line, report.Prefix)
+		if !isReport || json.Unmarshal([]byte(text), &o.Report) != nil {
+			rest = append(rest, line)
+		}
+	}
+	if err != nil || o.Simulated == 0 {
+		o.Invariant, o.Detail = "no panic", fmt.Sprint(err, ": ", strings.Join(rest[:min(len(rest), 12)], ""))
+	}
+	return o
+}

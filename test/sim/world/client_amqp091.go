@@ -1,0 +1,131 @@
+package world
+
+import (
+	"errors"
+	"net"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+)
+
+// onChannel turns work for a channel into work for a socket.
+func onChannel(work func(*amqp.Channel) error) func(net.Conn) error {
+	return func(socket net.Conn) error {
+		c, err := amqp.Open(socket, amqp.Config{
+			SASL: []amqp.Authentication{&amqp.PlainAuth{Username: "guest", Password: "guest"}}, Vhost: "/", Locale: "en_US", Heartbeat: 10 * time.Second,
+		})
+		if err != nil {
+			return err
+		}
+		ch, err := c.Channel()
+		if err != nil {
+			return err
+		}
+		closed := ch.NotifyClose(make(chan *amqp.Error, 1))
+		err = work(ch)
+		if len(closed) > 0 {
+			return <-closed
+		}
+		return err
+	}
+}
+
+// confirming is onChannel with publisher confirms.
+func confirming(work func(*amqp.Channel) error) func(net.Conn) error {
+	return onChannel(func(ch *amqp.Channel) error {
+		if err := ch.Confirm(false); err != nil {
+			return err
+		}
+		return work(ch)
+	})
+}
+
+func (t *traffic) publishing(m *message) amqp.Publishing {
+	p := amqp.Publishing{DeliveryMode: amqp.Persistent, Body: m.body()}
+	if t.headers != nil {
+		p.Headers = t.headers(m)
+	}
+	if t.arguments["x-max-priority"] != nil {
+		p.Priority = uint8(m.Number % 3)
+	}
+	return p
+}
+
+// publishAndWait returns nil if the message is confirmed.
+func (t *traffic) publishAndWait(ch *amqp.Channel, p amqp.Publishing) error {
+	confirm, err := ch.PublishWithDeferredConfirm(t.exchange, t.name, true, false, p)
+	if err == nil && !confirm.Wait() {
+		return errors.New("not confirmed")
+	}
+	return err
+}
+
+// publish starts the usual publisher, which does not wait for its confirms.
+func (t *traffic) publish() {
+	t.w.client("publisher of "+t.name, portAMQP, confirming(func(ch *amqp.Channel) error {
+		for m := range t.outgoing() {
+			confirm, err := ch.PublishWithDeferredConfirm(t.exchange, t.name, false, false, t.publishing(m))
+			if err != nil {
+				return err
+			}
+			go func() { t.answer(m, confirm.Wait()) }()
+		}
+		return nil
+	}))
+}
+
+// probe reports whether a new connection to the node gets a message confirmed.
+func (t *traffic) probe(n *node) bool {
+	m := t.newMessage("probe at " + t.w.now().String())
+	err := n.visit(portAMQP, 3*time.Second, confirming(func(ch *amqp.Channel) error { return t.publishAndWait(ch, t.publishing(m)) }))
+	t.answer(m, err == nil)
+	return err == nil
+}
+
+// receive passes a queue's deliveries to handle, until that fails or the consumer ends.
+func receive(ch *amqp.Channel, queue string, arguments amqp.Table, handle func(amqp.Delivery) error) error {
+	if err := ch.Qos(20, 0, false); err != nil {
+		return err
+	}
+	deliveries, err := ch.Consume(queue, "consumer", false, false, false, false, arguments)
+	if err != nil {
+		return err
+	}
+	for d := range deliveries {
+		if err := handle(d); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// consume starts a consumer. It requeues the messages for which accept, unless it is nil, returns false.
+func (t *traffic) consume(queue string, arguments amqp.Table, accept func(*message, amqp.Delivery) bool) {
+	work := onChannel(func(ch *amqp.Channel) error {
+		return receive(ch, queue, arguments, func(d amqp.Delivery) error {
+			m := t.deliver(d.Body, d.Redelivered)
+			if accept != nil && !accept(m, d) {
+				return d.Reject(true)
+			}
+			m.arrived = true
+			return d.Ack(false)
+		})
+	})
+	go func() {
+		for t.backlog && !t.w.ending {
+			time.Sleep(time.Second)
+		}
+		t.w.client("consumer of "+queue, portAMQP, work)
+	}()
+}
+
+// readRecovered consumes messages that a node has set aside. They may be of any flow, and may be repeats.
+func (w *World) readRecovered(queue string) {
+	w.report.Events["recovered queues"]++
+	w.client("reader of "+queue, portAMQP, onChannel(func(ch *amqp.Channel) error {
+		return receive(ch, queue, nil, func(d amqp.Delivery) error {
+			w.identify(d.Body).arrived = true
+			return d.Ack(false)
+		})
+	}))
+}

@@ -1,0 +1,233 @@
+package world
+
+import (
+	"syscall"
+	"time"
+
+	"amqpd/disk"
+)
+
+// fault is something that happens to a cluster. inject causes it, calls hold, and repairs it.
+type fault struct {
+	name   string
+	traits traits
+	inject func(incident)
+}
+
+func (f fault) String() string { return f.name }
+
+// traits say in which rounds a fault can appear (plan.go), and what the invariants may expect.
+type traits uint
+
+const (
+	passing   traits = 1 << iota // it may overlap with any other
+	lasting                      // the other nodes must work while it stays
+	harmless                     // it slows the cluster down at most
+	planned                      // an operator's command
+	procedure                    // a sequence of commands from the manual, for a healthy cluster
+	losesDisk                    // a node loses data that it had synced
+	stopsAll                     // every node goes down
+	failsIO                      // a node may exit because of it
+	cutsSome                     // a node still reaches some of the others
+)
+
+var faults = []fault{
+	{"kill", passing | lasting, down((*node).kill)},
+	{"stop", passing | lasting, down((*node).stop)},
+	{"power", passing | lasting, down((*node).cutPower)},
+	{"freeze", passing | lasting, freeze},
+	{"blackout", passing | stopsAll, allDown((*node).cutPower, 0)},
+	{"shutdown", stopsAll, allDown((*node).stop, 2*time.Second)},
+	{"clock", passing | lasting, stepClock},
+
+	{"isolate", passing | lasting, func(i incident) { i.cut(i.others(), true) }},
+	{"links", passing | lasting | cutsSome, func(i incident) { i.cut(i.others()[:len(i.w.nodes)/2], true) }},
+	{"one-way", passing | lasting | cutsSome, func(i incident) { i.cut(i.others()[:1], false) }},
+	{"reset", passing, func(i incident) { i.node.host.ResetSome() }},
+	{"far", passing | lasting | harmless, func(i incident) {
+		setFor(i, &i.node.host.Delay, oneOf[time.Duration](i.random, 10, 40, 150)*time.Millisecond)
+	}},
+	{"thin", passing | harmless, thinLinks},
+
+	{"slow-disk", passing | lasting, func(i incident) { setFor(i, &i.node.volume.slowness, 20*time.Millisecond<<i.random.IntN(7)) }},
+	{"hung-disk", passing | lasting | failsIO, func(i incident) { setFor(i, &i.node.volume.hung, true) }},
+	{"failed-sync", passing | lasting | failsIO, func(i incident) { setFor(i, &i.node.volume.failsSync, true) }},
+	{"failed-reads", passing | failsIO, failReads},
+	{"full", passing | failsIO, fillDisk},
+	{"damage", losesDisk, damageMessages},
+	{"lost-disk", losesDisk, func(i incident) { i.replaceDisk(disk.NewMemoryFS()) }},
+	{"old-disk", losesDisk, func(i incident) { i.replaceDisk(i.node.volume.snapshot.Kill()) }},
+
+	{"backlog", passing | harmless, stopConsumers},
+	{"flood", passing | harmless, flood},
+
+	{"lead", planned, moveLeaders},
+	{"rebalance", planned, rebalance},
+	{"policy", planned, changePolicy},
+	{"drain", planned, retire("drain")},
+	{"leave", planned, retire("leave")},
+	{"rolling-restart", procedure, rollingRestart},
+	{"replace-node", procedure, replaceNode},
+}
+
+// incident is a fault that is being injected.
+type incident struct {
+	w *World
+	*step
+	node *node
+}
+
+// hold waits until it is time for the repair.
+func (i incident) hold() {
+	if i.w.round.theme.lasts {
+		<-i.w.verified
+		return
+	}
+	time.Sleep(i.span)
+	if i.fault.traits&harmless != 0 && i.w.round.has(procedure) {
+		time.Sleep(20 * time.Second) // a procedure takes longer than a command
+	}
+}
+
+// setFor gives a field a value for the time of the incident.
+func setFor[T any](i incident, field *T, value T) {
+	var zero T
+	i.w.logf("  %s %v: %v", i.fault.name, i.node, value)
+	*field = value
+	i.hold()
+	*field = zero
+}
+
+// shuffled returns all nodes in a random order.
+func (i incident) shuffled() (nodes []*node) {
+	for _, index := range i.random.Perm(len(i.w.nodes)) {
+		nodes = append(nodes, i.w.nodes[index])
+	}
+	return nodes
+}
+
+// others returns the other nodes in a random order.
+func (i incident) others() (nodes []*node) {
+	for _, n := range i.shuffled() {
+		if n != i.node {
+			nodes = append(nodes, n)
+		}
+	}
+	return nodes
+}
+
+func down(end func(*node)) func(incident) {
+	return func(i incident) {
+		release := i.node.keepDown(end)
+		i.hold()
+		release()
+	}
+}
+
+// allDown ends the nodes in one order, with pauses, and starts them in another.
+func allDown(end func(*node), pause time.Duration) func(incident) {
+	return func(i incident) {
+		release := map[*node]func(){}
+		for _, n := range i.shuffled() {
+			release[n] = n.keepDown(end)
+			time.Sleep(pause)
+		}
+		time.Sleep(time.Second)
+		for _, n := range i.shuffled() {
+			release[n]()
+			time.Sleep(randomSpan(i.random) / 2)
+		}
+	}
+}
+
+func freeze(i incident) {
+	process := i.node.process
+	if process == 0 {
+		return
+	}
+	i.w.seams.Freeze(process, true)
+	i.hold()
+	i.w.seams.Freeze(process, i.node.process != process) // one that was killed meanwhile stays dead
+}
+
+// stepClock sets the wall clock of a running node. A node that starts has the right time.
+func stepClock(i incident) {
+	process := i.node.process
+	if i.node.server == nil {
+		return
+	}
+	skew := oneOf(i.random, -2*time.Hour, -20*time.Second, 20*time.Second, 2*time.Hour)
+	i.w.logf("  the clock of %v is off by %v", i.node, skew)
+	i.w.seams.SetSkew(process, int64(skew))
+	i.hold()
+	i.w.seams.SetSkew(process, 0)
+}
+
+func (i incident) cut(from []*node, bothWays bool) {
+	i.w.logf("  %v does not reach %v", i.node, from)
+	for _, other := range from {
+		defer i.node.host.Cut(other.host)()
+		if bothWays {
+			defer other.host.Cut(i.node.host)()
+		}
+	}
+	i.hold()
+}
+
+func thinLinks(i incident) {
+	i.node.host.SetBandwidth(oneOf(i.random, 4<<10, 32<<10))
+	i.hold()
+	i.node.host.SetBandwidth(0)
+}
+
+func failReads(i incident) {
+	setFor(i, &i.node.volume.readError, oneOf[error](i.random, syscall.EIO, syscall.EMFILE, syscall.ENOMEM))
+}
+
+func fillDisk(i incident) {
+	v := i.node.volume
+	v.resize(max(v.files.Used(), 1))
+	i.hold()
+	v.resize(i.w.plan.diskSize)
+}
+
+// damageMessages flips a bit in some older messages of a node that is down. None is ever damaged on two nodes.
+func damageMessages(i incident) {
+	release := i.node.keepDown((*node).kill)
+	for _, t := range i.w.traffic {
+		if len(t.messages) == 0 || t.oneDisk {
+			continue
+		}
+		if m := oneOf(i.random, t.messages...); !m.damaged && m.confirmed != 0 && m.confirmed < i.w.roundBegan-time.Second {
+			i.w.logf("  %v is damaged", m)
+			m.damaged = true
+			i.node.volume.damage(m.label())
+		}
+	}
+	release()
+}
+
+// replaceDisk restarts the node on other files. If all nodes go down in this round, it happens then.
+func (i incident) replaceDisk(files *disk.MemoryFS) {
+	n := i.node
+	if i.w.round.has(stopsAll) {
+		i.w.await(20*time.Second, func() bool { return n.process == 0 })
+	}
+	release := n.keepDown((*node).kill)
+	i.w.diskLost(n)
+	n.volume.mount(files)
+	n.volume.snapshot = files.Kill() // nobody restores a node that has been replaced
+	i.hold()
+	release()
+}
+
+func stopConsumers(i incident) {
+	i.w.stalls++
+	i.hold()
+	i.w.stalls--
+}
+
+// flood makes the publishers of one flow send many messages without a pause.
+func flood(i incident) {
+	oneOf(i.random, i.w.traffic...).burst += 150
+}

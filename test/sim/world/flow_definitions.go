@@ -1,0 +1,67 @@
+package world
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/anishathalye/porcupine"
+	amqp "github.com/rabbitmq/amqp091-go"
+)
+
+// exchangeModel is one exchange on a single node. Its state says whether it exists, which is also the output of "look".
+var exchangeModel = porcupine.Model{
+	Init: func() any { return false },
+	Step: func(exists, verb, output any) (bool, any) {
+		if verb == "look" {
+			return output == exists, exists
+		}
+		return true, verb == "declare"
+	},
+}
+
+// defining has two clients that declare, delete and look for the same exchanges. The results must be linearizable.
+func defining(t *traffic) {
+	consumers(1)(t)
+	w := t.w
+	histories := map[string][]porcupine.Operation{}
+	for range 2 {
+		w.client("declarer", portAMQP, onChannel(func(ch *amqp.Channel) (err error) {
+			for err == nil {
+				time.Sleep(rand.N(time.Second))
+				name := fmt.Sprint("defined.", int(w.now().Seconds())/20)
+				at := len(histories[name])
+				verb := []string{"declare", "declare", "delete", "look", "look"}[rand.N(5)]
+				op := porcupine.Operation{Input: verb, Call: int64(w.now()), Return: math.MaxInt64} // without an answer it may happen at any time
+				histories[name] = append(histories[name], op)
+				switch verb {
+				case "declare":
+					err = ch.ExchangeDeclare(name, "fanout", true, false, false, false, nil)
+				case "delete":
+					err = ch.ExchangeDelete(name, false, false)
+				default:
+					err = ch.ExchangeDeclarePassive(name, "fanout", true, false, false, false, nil)
+				}
+				if refusal, _ := errors.AsType[*amqp.Error](err); err == nil || refusal != nil && refusal.Code == amqp.NotFound {
+					op.Output, op.Return = err == nil, int64(w.now())
+					histories[name][at] = op
+					w.logf("  %s %s, since %.4f: %v", verb, name, time.Duration(op.Call).Seconds(), op.Output)
+				}
+			}
+			return err
+		}))
+	}
+	t.check = func() error {
+		for _, name := range slices.Sorted(maps.Keys(histories)) {
+			history := slices.DeleteFunc(slices.Clone(histories[name]), func(op porcupine.Operation) bool { return op.Input == "look" && op.Output == nil })
+			if !porcupine.CheckOperations(exchangeModel, history) {
+				return fmt.Errorf("the history of the exchange %s is not linearizable", name)
+			}
+		}
+		return nil
+	}
+}

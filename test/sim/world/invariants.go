@@ -1,0 +1,236 @@
+package world
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"amqpd/broker"
+	"amqpd/cluster/meta"
+)
+
+// invariant is a condition that must hold at the latest within some time after its phase has begun.
+//
+// Each delivery is checked as it happens (traffic.deliver): it is of a message that was sent, unchanged, not early,
+// in order, and flagged if it is a repeat.
+type invariant struct {
+	name   string
+	when   phase
+	within time.Duration
+	check  func(*World) error
+}
+
+type phase int
+
+const (
+	always       phase = iota
+	whileLasting       // one node has a fault that stays
+	afterRepair        // all faults of a round are repaired
+	atEnd              // the publishers have stopped
+)
+
+var invariants = []invariant{
+	{"a move adds before it removes", always, 0, replicasStay},
+	{"no queue disappears", always, 0, queuesStay},
+	{"a disk with room raises no alarm", always, 0, noDiskAlarm},
+	{"a node rejoins a healthy cluster at once", always, 0, rejoinsAtOnce},
+
+	{"a healthy majority confirms", whileLasting, 40 * time.Second, majorityConfirms},
+	{"a login waits for no silent node", whileLasting, 40 * time.Second, loginsAreQuick},
+	{"a replica that keeps pace is in sync", whileLasting, time.Minute, nearReplicaInSync},
+	{"a move ends", whileLasting, 90 * time.Second, moveEnds},
+
+	{"every node serves", afterRepair, 2 * time.Minute, allReady},
+	{"every replica catches up", afterRepair, 2 * time.Minute, allInSync},
+	{"every flow confirms again", afterRepair, 2 * time.Minute, eachFlow((*traffic).confirmsAgain)},
+	{"every publish is answered", afterRepair, 2 * time.Minute, eachFlow((*traffic).allAnswered)},
+	{"every confirmed message arrives", afterRepair, 2 * time.Minute, eachFlow((*traffic).allArrived)},
+
+	{"the replicas end up equal and empty", atEnd, time.Minute, replicasAgree},
+	{"a flow's own check passes", atEnd, time.Minute, eachFlow((*traffic).audit)},
+}
+
+func eachFlow(check func(*traffic) error) func(*World) error {
+	return func(w *World) error {
+		for _, t := range w.traffic {
+			if err := check(t); err != nil {
+				return fmt.Errorf("%s: %w", t.name, err)
+			}
+		}
+		return nil
+	}
+}
+
+// replicasStay checks that only the loss of a disk lowers the number of replicas that have a backlog.
+func replicasStay(w *World) error {
+	for _, r := range w.replicas {
+		complete := slices.DeleteFunc(slices.Clone(w.nodes), func(n *node) bool { return !r.complete[n] })
+		wanted := r.wanted
+		if w.round.has(losesDisk) {
+			wanted--
+		}
+		if !w.ending && r.backlog != nil && len(complete) < wanted {
+			return fmt.Errorf("only %v have the backlog of %s, instead of %d nodes", complete, r.name, wanted)
+		}
+	}
+	return nil
+}
+
+func queuesStay(w *World) error {
+	for _, t := range w.traffic {
+		if _, exists := w.definitions().Queue("/", t.name); !exists {
+			return fmt.Errorf("%s is gone", t.name)
+		}
+	}
+	return nil
+}
+
+func noDiskAlarm(w *World) error {
+	for _, n := range w.nodes {
+		if n.broker != nil && !w.round.has(failsIO) && n.broker.OwnAlarms()&broker.AlarmDisk != 0 {
+			return fmt.Errorf("%v has %v of %d bytes", n, n.volume.usage(), n.volume.size)
+		}
+	}
+	return nil
+}
+
+func rejoinsAtOnce(w *World) error {
+	if len(w.round.steps) != 1 || w.round.has(stopsAll|losesDisk|failsIO|procedure) {
+		return nil
+	}
+	// After a short absence the others may still be electing a leader.
+	for _, n := range w.nodes {
+		if n.process != 0 && n.server == nil && n.started > w.roundBegan+8*time.Second && w.now() > n.started+3*time.Second {
+			return fmt.Errorf("%v is not ready after 3 s", n)
+		}
+	}
+	return nil
+}
+
+// victim returns the node with the lasting fault, and the others.
+func (w *World) victim() (*node, []*node) {
+	index := w.round.steps[0].target
+	return w.nodes[index], slices.Concat(w.nodes[:index], w.nodes[index+1:])
+}
+
+// majorityConfirms checks that each queue with enough replicas on healthy nodes confirms through one of those.
+func majorityConfirms(w *World) error {
+	victim, healthy := w.victim()
+	v := healthy[0].broker.Definitions()
+	for _, t := range w.traffic {
+		q, _ := v.Queue("/", t.name)
+		p, _ := v.Placement(q.ID)
+		rest := slices.DeleteFunc(w.members(v, p.Target), func(n *node) bool { return n == victim })
+		if t.ownFormat || len(rest) < int(p.Min) || t.lastConfirmed > w.roundBegan+5*time.Second {
+			continue
+		}
+		if !slices.ContainsFunc(healthy, t.probe) {
+			return fmt.Errorf("%s: %s", t.name, w.describe(v, p))
+		}
+	}
+	return nil
+}
+
+func loginsAreQuick(w *World) error {
+	_, healthy := w.victim()
+	for _, n := range healthy {
+		if err := n.visit(portAMQP, 800*time.Millisecond, loginAMQP10); err != nil {
+			return fmt.Errorf("AMQP 1.0 on %v: %w", n, err)
+		}
+	}
+	return nil
+}
+
+// nearReplicaInSync applies to a node with a wrong clock, or with a round trip of up to 80 ms.
+func nearReplicaInSync(w *World) error {
+	victim, _ := w.victim()
+	if kind := w.round.steps[0].fault.name; kind != "clock" && kind != "far" || victim.host.Delay > 40*time.Millisecond {
+		return nil
+	}
+	return allInSync(w)
+}
+
+// moveEnds moves an idle queue to two working nodes, one of which may be far away.
+func moveEnds(w *World) error {
+	victim, healthy := w.victim()
+	if w.round.has(cutsSome) { // a leader cannot fill a replica that it does not reach
+		return nil
+	}
+	to := []*node{healthy[0], healthy[len(healthy)-1]}
+	if w.round.has(harmless) {
+		to[1] = victim
+	}
+	v := to[0].broker.Definitions()
+	q, _ := v.Queue("/", idleQueue)
+	p, _ := v.Placement(q.ID)
+	are := func(set meta.NodeSet) bool {
+		nodes := w.members(v, set)
+		return len(nodes) == 2 && slices.Contains(nodes, to[0]) && slices.Contains(nodes, to[1])
+	}
+	if !are(p.Target) {
+		to[0].order("PUT", "policies/%2F/"+idleQueue, mirrorPolicy(idleQueue, "nodes", []string{to[0].name(), to[1].name()}, 1))
+	}
+	if !are(p.InSync) {
+		return fmt.Errorf("to %v: %s", to, w.describe(v, p))
+	}
+	return nil
+}
+
+func allReady(w *World) error {
+	for _, n := range w.nodes {
+		if n.server == nil {
+			return fmt.Errorf("%v is not ready", n)
+		}
+	}
+	for _, n := range w.nodes {
+		if n.broker.OwnAlarms() != 0 {
+			return fmt.Errorf("%v has an alarm", n)
+		}
+		for _, other := range w.nodes {
+			if m, known := n.broker.Definitions().Node(other.broker.ID()); !known || !m.Alive {
+				return fmt.Errorf("%v takes %v for down", n, other)
+			}
+		}
+	}
+	return nil
+}
+
+func allInSync(w *World) error {
+	if err := allReady(w); err != nil {
+		return err
+	}
+	for _, n := range w.nodes {
+		v := n.broker.Definitions()
+		for q := range v.AllQueues("/") {
+			if p, _ := v.Placement(q.ID); p.Leader == 0 || p.InSync != p.Target {
+				return fmt.Errorf("%s on %v: %s", q.Name, n, w.describe(v, p))
+			}
+		}
+	}
+	return nil
+}
+
+func replicasAgree(w *World) (err error) {
+	v := w.definitions()
+	for q := range v.AllQueues("/") {
+		p, _ := v.Placement(q.ID)
+		nodes := w.members(v, p.InSync)
+		first, firstEnd := w.seams.Replica(nodes[0].broker, q.ID)
+		for _, n := range nodes[1:] {
+			live, end := w.seams.Replica(n.broker, q.ID)
+			if lacking(live, first)+lacking(first, live) > 0 || end != firstEnd {
+				return fmt.Errorf("%s differs on %v and %v", q.Name, nodes[0], n)
+			}
+		}
+	}
+	for _, n := range w.nodes {
+		n.broker.EachQueue("/", "", func(q *broker.QueueView) bool {
+			if q.Kind != "stream" && q.Ready+q.Unacked > 0 {
+				err = errors.Join(err, fmt.Errorf("%s has %d ready and %d unacknowledged messages", q.Name, q.Ready, q.Unacked))
+			}
+			return true
+		})
+	}
+	return err
+}

@@ -1,0 +1,180 @@
+package world
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+	"time"
+
+	"amqpd/broker"
+	"amqpd/cluster/meta"
+	"amqpd/server"
+	"amqpd/test/sim/network"
+)
+
+// The ports of every node.
+const (
+	portAMQP    = 5672
+	portHTTP    = 15672
+	portCluster = 25672
+	portMQTT    = 1883
+	portSTOMP   = 61613
+	portStream  = 5552
+)
+
+const (
+	// dataDir cannot exist on the real machine. So the histories, which bypass package disk, stay in memory.
+	dataDir = "/proc/amqpd"
+	// restartDelay and killTimeout are those of the node's supervisor.
+	restartDelay = 2 * time.Second
+	killTimeout  = 30 * time.Second
+)
+
+// node is a machine that runs amqpd under a supervisor.
+type node struct {
+	w      *World
+	index  int
+	host   *network.Host
+	volume *Volume
+
+	process  int            // 0 while it is down
+	server   *server.Server // nil unless it is ready
+	broker   *broker.Broker // likewise
+	observed *meta.View     // the definitions that observeReplicas saw last
+	started  time.Duration
+	keptDown int // faults that keep it from starting
+}
+
+func newNode(w *World, index int) *node {
+	return &node{w: w, index: index, host: w.network.Add(), volume: newVolume(w.plan.diskSize)}
+}
+
+func (n *node) String() string          { return fmt.Sprint("n", n.index+1) }
+func (n *node) name() string            { return "amqpd@" + n.String() }
+func (n *node) address(port int) string { return fmt.Sprint(n.host.IP, ":", port) }
+
+func (w *World) anyNode() *node { return w.nodes[rand.N(len(w.nodes))] }
+
+func (n *node) settings() map[string]string {
+	var members []string
+	for _, m := range n.w.nodes {
+		members = append(members, m.address(portCluster))
+	}
+	s := map[string]string{
+		"node-name": n.name(), "data-dir": dataDir, "segment-size": strconv.Itoa(n.w.plan.segmentSize), "disk-free-limit": "1MB",
+		"cluster-listen": n.address(portCluster), "cluster-join": strings.Join(members, ","),
+		"cluster-expect": strconv.Itoa(len(members)), "cluster-secret": "a secret of the simulation",
+		"amqp-listen": n.address(portAMQP), "http-listen": n.address(portHTTP), "mqtt-listen": n.address(portMQTT),
+		"stomp-listen": n.address(portSTOMP), "stream-listen": n.address(portStream), "prometheus": "false",
+		"default-queue-type": "quorum", "password-hashing": "rabbit_password_hashing_sha256", "log-format": "text",
+	}
+	if n.w.plan.zones {
+		s["node-tags"] = fmt.Sprintf(`{"zone":"z%d"}`, n.index%3)
+	}
+	return s
+}
+
+// start starts a process, unless there is one or a fault keeps the node down.
+func (n *node) start() {
+	w := n.w
+	if n.process != 0 || n.keptDown > 0 {
+		return
+	}
+	process := len(w.processes)
+	w.processes = append(w.processes, n)
+	n.process, n.started, n.host.Off = process, w.now(), false
+	w.logf("%v starts", n)
+	go func() {
+		w.seams.Enter(process)
+		s, err := server.Start(context.Background(), server.Options{Settings: n.settings(), Log: n, Process: &server.Process{Exit: n.exit}})
+		if err != nil {
+			n.exit(err)
+		}
+		n.server, n.broker = s, w.seams.Broker(s)
+		n.exit(s.Wait())
+	}()
+}
+
+// exit is called by a goroutine of the node to end its process. It does not return.
+func (n *node) exit(err error) {
+	w, process := n.w, n.process
+	w.seams.Enter(0)
+	time.Sleep(time.Nanosecond) // until its other goroutines block, and so hold no lock that processes share
+	if n.process == process {
+		w.logf("%v exits: %v", n, err)
+		if err != nil && n.keptDown == 0 && !w.round.has(failsIO|losesDisk) {
+			w.violate("a node with a working disk keeps running", "%v: %v", n, err)
+		}
+		n.kill()
+		time.AfterFunc(restartDelay, n.start)
+	}
+	select {}
+}
+
+// kill is kill -9.
+func (n *node) kill() {
+	if n.process == 0 {
+		return
+	}
+	n.w.observeReplicas()
+	n.w.seams.Freeze(n.process, true)
+	n.process, n.server, n.broker = 0, nil, nil
+	n.volume.mount(n.volume.files.Kill())
+	n.host.CloseAll()
+}
+
+func (n *node) cutPower() {
+	n.host.Off = true
+	n.kill()
+	n.volume.mount(n.volume.files.Crash(rand.IntN))
+}
+
+// stop is SIGTERM, followed by a kill if the process does not exit.
+func (n *node) stop() {
+	process, s := n.process, n.server
+	if s != nil {
+		n.w.logf("%v stops", n)
+		go func() { _ = s.Stop() }() // exit gets the error
+		n.w.await(killTimeout, func() bool { return n.process != process })
+	}
+	if n.process == process {
+		n.kill()
+	}
+}
+
+// keepDown ends the node's process with end, and keeps it from starting until release is called.
+func (n *node) keepDown(end func(*node)) (release func()) {
+	n.keptDown++
+	end(n)
+	return func() {
+		n.keptDown--
+		n.start()
+	}
+}
+
+// Write takes the node's log.
+func (n *node) Write(lines []byte) (int, error) {
+	process := n.w.seams.Process()
+	n.w.seams.Enter(0) // printing must not change the run
+	defer n.w.seams.Enter(process)
+	for line := range strings.Lines(string(lines)) {
+		_, line, _ = strings.Cut(strings.TrimSpace(line), " ") // its time
+		n.w.logf("    %v %s", n, line)
+		_, message, _ := strings.Cut(line, `msg="`)
+		message, _, _ = strings.Cut(message, `"`)
+		n.w.report.Events["log: "+message]++
+	}
+	return len(lines), nil
+}
+
+// await reports whether a condition holds within the timeout.
+func (w *World) await(timeout time.Duration, condition func() bool) bool {
+	for end := w.now() + timeout; !condition(); time.Sleep(pollInterval) {
+		if w.now() > end {
+			return false
+		}
+	}
+	return true
+}

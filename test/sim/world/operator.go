@@ -1,0 +1,162 @@
+package world
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"amqpd/ctl"
+	"amqpd/disk"
+)
+
+// object is a JSON object.
+type object = map[string]any
+
+// request calls the node's HTTP API, and decodes the answer into result unless that is nil.
+func (n *node) request(method, path string, body object, result any) error {
+	var text []byte
+	if body != nil {
+		text, _ = json.Marshal(body) // it has only plain values
+	}
+	r, err := http.NewRequest(method, n.url()+"/api/"+path, bytes.NewReader(text))
+	if err != nil {
+		return err
+	}
+	r.Close = true
+	r.Header.Set("Content-Type", "application/json")
+	answer, err := (&http.Client{Timeout: 40 * time.Second}).Do(r)
+	if err != nil {
+		return err
+	}
+	defer answer.Body.Close()
+	text, err = io.ReadAll(answer.Body)
+	switch {
+	case answer.StatusCode >= http.StatusMultipleChoices:
+		return fmt.Errorf("%s %s: %s: %s", method, path, answer.Status, text)
+	case err != nil || result == nil:
+		return err
+	}
+	return json.Unmarshal(text, result)
+}
+
+func (n *node) url() string { return "http://guest:guest@" + n.address(portHTTP) }
+
+// order is a request that may fail, because the cluster has faults. It reports whether it has succeeded.
+func (n *node) order(method, path string, body object) bool {
+	err := n.request(method, path, body, nil)
+	n.w.logf("  operator at %v: %s %s %v: %v", n, method, path, body, err)
+	return err == nil
+}
+
+// insist repeats an order on any node until it succeeds.
+func (w *World) insist(method, path string, body object) {
+	if !w.await(5*time.Minute, func() bool { return w.anyNode().order(method, path, body) }) {
+		w.violate("an operator's order succeeds in the end", "%s %s %v", method, path, body)
+	}
+}
+
+// command runs amqpd ctl against the node, and reports whether it has succeeded.
+func (n *node) command(args ...string) bool {
+	var out strings.Builder
+	code := ctl.Run("amqpd ctl", append([]string{"--url", n.url()}, args...), ctl.IO{Out: &out, Err: &out})
+	n.w.logf("  operator at %v: %v exits with %d: %q", n, args, code, &out)
+	return code == 0
+}
+
+func queuePath(name string) string { return "queues/%2F/" + url.PathEscape(name) }
+
+// mirrorPolicy returns a policy for the queues whose names begin with prefix.
+func mirrorPolicy(prefix, mode string, params any, minInSync int) object {
+	definition := object{"ha-mode": mode, "ha-sync-mode": "automatic", "ha-min-in-sync": minInSync}
+	if params != nil {
+		definition["ha-params"] = params
+	}
+	return object{"pattern": "^" + prefix, "apply-to": "queues", "definition": definition}
+}
+
+func moveLeaders(i incident) {
+	for q := range i.w.definitions().Queues("/") {
+		go i.node.order("POST", queuePath(q.Name)+"/actions", object{"action": "lead", "node": i.others()[0].name()})
+	}
+	time.Sleep(time.Second)
+}
+
+func rebalance(i incident) { i.node.order("POST", "rebalance/queues", nil) }
+
+func changePolicy(i incident) {
+	nodes := i.shuffled()
+	i.node.order("PUT", "policies/%2F/moving", oneOf(i.random,
+		mirrorPolicy("moving", "all", nil, 2),
+		mirrorPolicy("moving", "exactly", 2+i.random.IntN(2), 2),
+		mirrorPolicy("moving", "nodes", []string{nodes[0].name(), nodes[1].name()}, 2)))
+}
+
+// retire drains a node or tells it to leave, and revives it later.
+func retire(action string) func(incident) {
+	return func(i incident) {
+		path := "nodes/" + i.node.name() + "/actions"
+		i.node.order("POST", path, object{"action": action})
+		i.hold()
+		i.w.insist("POST", path, object{"action": "revive"})
+	}
+}
+
+// rollingRestart follows docs/run/upgrade.md. Like the script there, it ends at a step that fails.
+func rollingRestart(i incident) {
+	for _, n := range i.shuffled() {
+		if !n.command("await_online_quorum_plus_one", "--timeout", "40") || !n.command("await_online_synchronized_mirror", "--timeout", "40") {
+			return
+		}
+		if err := i.w.canDoWithout(n); err != nil {
+			i.w.violate("a rolling restart waits for the replicas", "%v", err)
+		}
+		n.command("drain")
+		release := n.keepDown((*node).stop)
+		flood(i)
+		time.Sleep(time.Second + i.span/4)
+		release()
+		if !i.w.await(time.Minute, func() bool { return n.server != nil }) {
+			return
+		}
+	}
+}
+
+// replaceNode removes a node as docs/run/maintenance.md says, and adds an empty one. A node that a queue cannot
+// do without, as in a cluster of three, stays.
+func replaceNode(i incident) {
+	w, n, path := i.w, i.node, "nodes/"+i.node.name()
+	w.insist("POST", path+"/actions", object{"action": "leave"})
+	if !w.await(10*time.Second, func() bool { return !w.inSyncAnywhere(n) }) {
+		w.insist("POST", path+"/actions", object{"action": "revive"})
+		return
+	}
+	release := n.keepDown((*node).stop)
+	w.insist("DELETE", path, nil)
+	n.volume.mount(disk.NewMemoryFS())
+	n.volume.snapshot = disk.NewMemoryFS()
+	release()
+}
+
+// salvage is what docs/run/recovery.md tells an operator after the loss of a disk: to read the recovered queues, and
+// to promote the best replica of a queue whose only in-sync replica is gone.
+func (w *World) salvage() {
+	for q := range w.definitions().Queues("/") {
+		if strings.HasPrefix(q.Name, "amqpd.recovered.") && !w.salvaged[q.Name] {
+			w.salvaged[q.Name] = true
+			w.readRecovered(q.Name)
+		}
+		r := w.replicas[q.ID]
+		if r == nil || r.heir == nil || w.repaired < w.roundBegan || allReady(w) != nil || w.now() < w.repaired+10*time.Second {
+			continue
+		}
+		if r.placement.Leader == 0 {
+			go w.insist("POST", queuePath(q.Name)+"/actions", object{"action": "force_lead", "node": r.heir.name()})
+		}
+		r.heir = nil
+	}
+}

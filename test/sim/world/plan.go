@@ -1,0 +1,181 @@
+package world
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Options are the flags that the command in test/sim passes on.
+type Options struct {
+	Seed                         uint64
+	steps, flows, faults, follow string
+	log, stacks                  bool
+}
+
+// Register defines the flags.
+func (o *Options) Register(flags *flag.FlagSet) {
+	flags.Uint64Var(&o.Seed, "seed", 1, "")
+	flags.StringVar(&o.steps, "steps", "", "")
+	flags.StringVar(&o.flows, "flows", "", "")
+	flags.StringVar(&o.faults, "faults", "", "")
+	flags.StringVar(&o.follow, "follow", "", "")
+	flags.BoolVar(&o.log, "log", false, "")
+	flags.BoolVar(&o.stacks, "stacks", false, "")
+}
+
+// Plan is what a seed decides before its run. It has a generator of its own, so leaving out a step or a flow changes
+// no other.
+type Plan struct {
+	MaxLag, BatchBytes int
+	RaftEntries        int64
+
+	nodes                 int
+	zones                 bool
+	segmentSize, bodySize int
+	diskSize              int64 // 0 means no limit
+	flows                 []*flow
+	rounds                []*round
+}
+
+// round is a set of overlapping faults. It begins with a healthy cluster, and ends when that has recovered.
+type round struct {
+	theme *theme
+	steps []*step
+}
+
+// has reports whether the round has a fault with one of the traits.
+func (r *round) has(t traits) bool {
+	return slices.ContainsFunc(r.steps, func(s *step) bool { return s.fault.traits&t != 0 })
+}
+
+// step is one fault of a round.
+type step struct {
+	number      int
+	fault       *fault
+	target      int           // the index of a node
+	delay, span time.Duration // before it begins, counted from the previous step; until its repair
+	random      *rand.Rand    // for the fault's own choices
+}
+
+// theme is a way to compose a round.
+type theme struct {
+	name   string
+	weight int
+	draws  []draw
+	lasts  bool // the fault stays until the invariants for lasting faults hold
+}
+
+// draw selects from least to most faults with a trait.
+type draw struct {
+	trait       traits
+	least, most int
+}
+
+// No theme loses more than one disk, which is what two replicas in sync can bear.
+var themes = []theme{
+	{name: "burst", weight: 10, draws: []draw{{passing | planned, 3, 12}}},
+	{name: "single", weight: 1, draws: []draw{{passing, 1, 1}}},
+	{name: "lasting", weight: 3, draws: []draw{{lasting, 1, 1}}, lasts: true},
+	{name: "maintenance", weight: 2, draws: []draw{{harmless, 0, 3}, {planned | procedure, 1, 1}}},
+	{name: "disk loss", weight: 2, draws: []draw{{passing | planned, 0, 4}, {losesDisk, 1, 1}}},
+	{name: "disaster", weight: 1, draws: []draw{{stopsAll, 1, 1}, {losesDisk, 1, 1}}},
+}
+
+const roundsPerSeed = 10
+
+func oneOf[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
+
+// randomSpan is between 10 ms and 20 s, evenly on a logarithmic scale.
+func randomSpan(r *rand.Rand) time.Duration {
+	least := 10 * time.Millisecond << r.IntN(11)
+	return least + time.Duration(r.Int64N(int64(least)))
+}
+
+// NewPlan returns the plan of a seed. Each seed uses only some of the flows and faults: a few kinds that meet again
+// and again reach rarer states than all kinds together.
+func NewPlan(o Options) (*Plan, error) {
+	r := rand.New(rand.NewPCG(o.Seed, 0))
+	p := &Plan{
+		MaxLag: oneOf(r, 8, 64, 4096), BatchBytes: oneOf(r, 1<<10, 16<<10, 1<<20), RaftEntries: oneOf[int64](r, 32, 4096),
+		nodes: oneOf(r, 3, 3, 5), zones: r.IntN(4) == 0, segmentSize: oneOf(r, 64<<10, 256<<10), bodySize: oneOf(r, 40, 40, 600),
+	}
+	var err error
+	p.flows, err = choose(r, flows, 5, o.flows)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range p.flows {
+		p.diskSize = max(p.diskSize, f.diskSize)
+	}
+	kinds, err := choose(r, faults, 4+r.IntN(16), o.faults)
+	if err != nil {
+		return nil, err
+	}
+	var weighted []*theme
+	for i := range themes {
+		weighted = append(weighted, slices.Repeat([]*theme{&themes[i]}, themes[i].weight)...)
+	}
+	count := 0
+	for range roundsPerSeed {
+		next := &round{theme: oneOf(r, weighted...)}
+		for _, f := range next.theme.compose(r, kinds, o.faults != "") {
+			count++
+			s := &step{count, f, r.IntN(p.nodes), randomSpan(r) / 6, randomSpan(r), rand.New(rand.NewPCG(o.Seed, uint64(count)))}
+			if o.steps == "" || slices.Contains(strings.Split(o.steps, ","), strconv.Itoa(count)) {
+				next.steps = append(next.steps, s)
+			}
+		}
+		if len(next.steps) > 0 {
+			p.rounds = append(p.rounds, next)
+		}
+	}
+	return p, nil
+}
+
+// compose selects the faults of a round among kinds. If none fits a draw, any fault may, unless only is set.
+func (t *theme) compose(r *rand.Rand, kinds []*fault, only bool) (list []*fault) {
+	for _, d := range t.draws {
+		var preferred, all []*fault
+		for i := range faults {
+			f := &faults[i]
+			if f.traits&d.trait == 0 {
+				continue
+			}
+			all = append(all, f)
+			if slices.Contains(kinds, f) {
+				preferred = append(preferred, f)
+			}
+		}
+		if len(preferred) == 0 && !only {
+			preferred = all
+		}
+		for n := d.least + r.IntN(d.most-d.least+1); n > 0 && len(preferred) > 0; n-- {
+			list = append(list, oneOf(r, preferred...))
+		}
+	}
+	return list
+}
+
+// choose returns n random rows of a table, or those of a list of names.
+func choose[T fmt.Stringer](r *rand.Rand, table []T, n int, names string) (rows []*T, err error) {
+	random := r.Perm(len(table))[:n] // in any case, so that the rest of the plan stays the same
+	if names == "" {
+		for _, i := range random {
+			rows = append(rows, &table[i])
+		}
+		return rows, nil
+	}
+	for name := range strings.SplitSeq(names, ",") {
+		i := slices.IndexFunc(table, func(row T) bool { return row.String() == name })
+		if i < 0 {
+			return nil, fmt.Errorf("%q is not among %v", name, table)
+		}
+		rows = append(rows, &table[i])
+	}
+	return rows, nil
+}

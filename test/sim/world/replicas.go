@@ -1,0 +1,184 @@
+package world
+
+import (
+	"fmt"
+	"math/bits"
+	"time"
+
+	"amqpd/cluster/meta"
+)
+
+// replicaRecord is what the simulator has seen of a queue's replicas.
+type replicaRecord struct {
+	name       string
+	placement  meta.Placement          // the newest on any node
+	inSync     map[*node]bool          // by that placement
+	lastInSync map[*node]time.Duration // when each node was last seen in sync
+	heir       *node                   // the replica to promote, after the only one in sync was lost
+
+	// For a queue without consumers:
+	backlog  map[uint64]uint64 // the entries that all its replicas had when the round began
+	complete map[*node]bool    // the nodes that have them
+	wanted   int               // the least number of replicas that it has had or should have had in this round
+}
+
+// definitions returns those of the first node that is ready, or else the last that were seen.
+func (w *World) definitions() *meta.View {
+	for _, n := range w.nodes {
+		if n.broker != nil {
+			w.lastView = n.broker.Definitions()
+			break
+		}
+	}
+	return w.lastView
+}
+
+// members returns the nodes of a set.
+func (w *World) members(v *meta.View, set meta.NodeSet) (nodes []*node) {
+	for _, n := range w.nodes {
+		if m, known := v.NodeNamed(n.name()); known && set.Has(m.Number) {
+			nodes = append(nodes, n)
+		}
+	}
+	return nodes
+}
+
+func (w *World) describe(v *meta.View, p *meta.Placement) string {
+	return fmt.Sprintf("epoch %d, version %d, leader %v, in sync %v of %v, min %d",
+		p.Epoch, p.Version, w.members(v, meta.Nodes(p.Leader)), w.members(v, p.InSync), w.members(v, p.Target), p.Min)
+}
+
+// observeReplicas updates the records from all running nodes.
+func (w *World) observeReplicas() {
+	for _, n := range w.nodes {
+		if n.broker != nil && n.broker.Definitions() != n.observed {
+			n.observed = n.broker.Definitions()
+			w.observePlacements(n.observed)
+		}
+	}
+	for id, r := range w.replicas {
+		for _, n := range w.nodes {
+			if r.inSync[n] {
+				r.lastInSync[n] = w.now()
+			}
+			if r.backlog != nil && n.broker != nil && n.keptDown == 0 {
+				live, _ := w.seams.Replica(n.broker, id)
+				r.complete[n] = lacking(live, r.backlog) == 0
+			}
+		}
+	}
+}
+
+func (w *World) observePlacements(v *meta.View) {
+	for q := range v.AllQueues("/") {
+		r := w.replicas[q.ID]
+		if r == nil {
+			r = &replicaRecord{name: q.Name, inSync: map[*node]bool{}, lastInSync: map[*node]time.Duration{}, complete: map[*node]bool{}}
+			w.replicas[q.ID] = r
+		}
+		p, placed := v.Placement(q.ID)
+		if !placed || len(r.inSync) > 0 && p.Version <= r.placement.Version {
+			continue
+		}
+		w.logf("  queue %s: %s", q.Name, w.describe(v, p))
+		r.placement = *p
+		r.wanted = min(r.wanted, p.Target.Len())
+		clear(r.inSync)
+		for _, n := range w.members(v, p.InSync) {
+			r.inSync[n] = true
+		}
+	}
+}
+
+// lacking counts the entries of want that a replica does not have.
+func lacking(replica, want map[uint64]uint64) (n int) {
+	for word, set := range want {
+		n += bits.OnesCount64(set &^ replica[word])
+	}
+	return n
+}
+
+// recordBacklogs begins the records of a round. The cluster is healthy.
+func (w *World) recordBacklogs() {
+	for id, r := range w.replicas {
+		*r = replicaRecord{name: r.name, inSync: map[*node]bool{}, lastInSync: r.lastInSync, complete: map[*node]bool{}}
+		p, exists := w.definitions().Placement(id)
+		if t := w.trafficNamed(r.name); !exists || t == nil || !t.backlog {
+			continue
+		}
+		for _, n := range w.members(w.definitions(), p.InSync) {
+			if n.broker == nil {
+				continue
+			}
+			live, _ := w.seams.Replica(n.broker, id)
+			if r.backlog == nil {
+				r.backlog = live
+			}
+			for word := range r.backlog {
+				r.backlog[word] &= live[word]
+			}
+			r.wanted++
+		}
+	}
+	w.observePlacements(w.definitions())
+	w.observeReplicas()
+}
+
+// diskLost notes what the loss of a node's data may cost. That is nothing, except for the messages that a queue has
+// confirmed while this node alone was in sync, as ha-min-in-sync 1 permits.
+func (w *World) diskLost(lost *node) {
+	for _, r := range w.replicas {
+		r.complete[lost] = false
+		if len(r.inSync) > 1 || !r.inSync[lost] {
+			continue
+		}
+		for _, n := range w.nodes {
+			if n != lost && (r.heir == nil || r.lastInSync[n] > r.lastInSync[r.heir]) {
+				r.heir = n
+			}
+		}
+		if t := w.trafficNamed(r.name); t != nil && t.oneDisk {
+			for _, m := range t.messages {
+				m.mayBeLost = m.mayBeLost || m.confirmed == 0 || m.confirmed > r.lastInSync[r.heir]
+			}
+		}
+	}
+}
+
+func (w *World) inSyncAnywhere(n *node) bool {
+	for p := range w.definitions().Placements() {
+		if r := w.replicas[p.Queue]; r != nil && r.inSync[n] {
+			return true
+		}
+	}
+	return false
+}
+
+// canDoWithout returns an error if a quorum queue needs the node, because its other replicas are far behind.
+func (w *World) canDoWithout(leaving *node) error {
+	const farBehind = 50 // entries
+	w.observeReplicas()
+	v := w.definitions()
+	for q := range v.Queues("/") {
+		r := w.replicas[q.ID]
+		if q.Kind != "quorum" || !r.inSync[leaving] {
+			continue
+		}
+		all, _ := w.seams.Replica(leaving.broker, q.ID)
+		others := 0
+		for _, n := range w.members(v, r.placement.Target) {
+			if n == leaving || n.broker == nil {
+				continue
+			}
+			// One that has just dropped out was in sync when the command looked.
+			live, _ := w.seams.Replica(n.broker, q.ID)
+			if w.now()-r.lastInSync[n] < time.Second || lacking(live, all) < farBehind {
+				others++
+			}
+		}
+		if others < int(r.placement.Min) {
+			return fmt.Errorf("%s needs %v: %s", q.Name, leaving, w.describe(v, &r.placement))
+		}
+	}
+	return nil
+}

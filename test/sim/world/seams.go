@@ -1,0 +1,17 @@
+package world
+
+import (
+	"amqpd/broker"
+	"amqpd/server"
+)
+
+// Seams are the functions that only exist with the overlay, where they are documented. They are passed in so that
+// this package compiles without it.
+type Seams struct {
+	Process func() int
+	Enter   func(process int)
+	Freeze  func(process int, frozen bool)
+	SetSkew func(process int, nanoseconds int64)
+	Broker  func(*server.Server) *broker.Broker
+	Replica func(b *broker.Broker, queue uint64) (live map[uint64]uint64, end uint64)
+}

@@ -1,0 +1,49 @@
+//go:build sim
+
+package world
+
+import (
+	"flag"
+	"net"
+	"runtime"
+	"testing"
+	"testing/cryptotest"
+	"testing/synctest"
+
+	"amqpd/broker"
+	"amqpd/cluster"
+	"amqpd/disk"
+	"amqpd/mirror"
+	"amqpd/mirror/link"
+	"amqpd/server"
+)
+
+var options Options
+
+func init() {
+	options.Register(flag.CommandLine)
+	flag.StringVar(&runtime.SimMutant, "mutant", "", "")
+}
+
+// TestSeed connects a world to the overlay and runs it. The command in test/sim starts it, and judges its report.
+func TestSeed(t *testing.T) {
+	plan, err := NewPlan(options)
+	if err != nil {
+		t.Fatal(err)
+	}
+	mirror.SimSetMaxLag(plan.MaxLag)
+	link.SimBatchBytes = plan.BatchBytes
+	cluster.SimKeptEntries = plan.RaftEntries
+	cryptotest.SetGlobalRandom(t, options.Seed)
+	runtime.GC() // starts the collector's goroutines outside the bubble
+	synctest.Test(t, func(*testing.T) {
+		runtime.SimStart(options.Seed)
+		w := New(plan, options, Seams{
+			Process: runtime.SimProcess, Enter: runtime.SimEnter, Freeze: runtime.SimFreeze, SetSkew: runtime.SimSetSkew,
+			Broker: (*server.Server).SimBroker, Replica: (*broker.Broker).SimReplica,
+		})
+		net.Simulated = func() net.SimHost { return w.Host() }
+		disk.Simulated = func() disk.SimVolume { return w.Volume() }
+		w.Run()
+	})
+}

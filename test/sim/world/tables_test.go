@@ -1,0 +1,39 @@
+package world
+
+import (
+	"slices"
+	"testing"
+
+	"amqpd/internal/holdings"
+)
+
+// A new kind of state needs a flow, unless it ends with its node anyway.
+func TestFlows_CoverAllHoldings(t *testing.T) {
+	for _, kind := range holdings.Kinds {
+		covered := slices.ContainsFunc(flows, func(f flow) bool { return slices.Contains(f.holds, kind.Name) })
+		if !covered && kind.Holder.HandOver != holdings.Never {
+			t.Errorf("no flow holds %s", kind.Name)
+		}
+	}
+}
+
+func TestPlans_UseEveryFlowAndFault(t *testing.T) {
+	used := map[any]bool{}
+	for seed := range uint64(200) {
+		p, err := NewPlan(Options{Seed: seed})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, f := range p.flows {
+			used[f] = true
+		}
+		for _, r := range p.rounds {
+			for _, s := range r.steps {
+				used[s.fault] = true
+			}
+		}
+	}
+	if want := len(flows) + len(faults); len(used) != want {
+		t.Errorf("the plans use %d of %d flows and faults", len(used), want)
+	}
+}

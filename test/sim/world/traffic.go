@@ -1,0 +1,273 @@
+package world
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"iter"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"strconv"
+	"time"
+
+	"amqpd/test/internal/ledger"
+)
+
+// idleQueue has no messages. It is there to be moved.
+const idleQueue = "idle"
+
+// traffic is a flow that is running.
+type traffic struct {
+	*flow
+	w        *World
+	ledger   *ledger.Ledger
+	messages []*message
+
+	burst         int           // messages to send without a pause
+	lastConfirmed time.Duration // when the newest confirmed message was sent
+	check         func() error  // the flow's own check at the end, or nil
+}
+
+// message is what the clients know about one.
+type message struct {
+	ledger.Message
+	size            int
+	sent, confirmed time.Duration // confirmed is 0 until it is
+	waiting         bool          // its publisher is still connected, and has no answer
+	arrived         bool          // a consumer has processed it
+	withdrawn       bool          // it was rolled back or purged, and that was confirmed
+	mayBeLost       bool          // the manual does not promise that it arrives
+	damaged         bool          // on one node
+}
+
+func (m *message) String() string {
+	return fmt.Sprintf("message %d of %s (sent at %.3f s)", m.Number, m.Queue, m.sent.Seconds())
+}
+
+// label is the beginning of the body, by which the message is recognised in any encoding.
+func (m *message) label() []byte { return fmt.Appendf(nil, "<<%s#%d>>", m.Queue, m.Number) }
+
+func (m *message) body() []byte {
+	return append(m.label(), bytes.Repeat([]byte{'a' + byte(m.Number%26)}, m.size)...)
+}
+
+func (w *World) startTraffic() {
+	w.put("policies/%2F/"+idleQueue, mirrorPolicy(idleQueue, "exactly", 2, 1))
+	w.declare(idleQueue, "classic", nil)
+	for _, f := range w.plan.flows {
+		if f.policy != nil {
+			w.put("policies/%2F/"+f.policy["pattern"].(string)[1:], f.policy)
+		}
+		w.declare(f.name, cmp.Or(f.kind, "quorum"), f.arguments)
+	}
+	w.verify(afterRepair) // a new queue confirms with fewer replicas until it has all
+	for _, f := range w.plan.flows {
+		t := &traffic{flow: f, w: w}
+		t.ledger = ledger.New(func(format string, args ...any) {
+			w.violate("deliveries are in order, and repeats flagged", format, args...)
+		}, f.rules)
+		w.traffic = append(w.traffic, t)
+		w.report.Flows = append(w.report.Flows, f.name)
+		f.start(t)
+	}
+}
+
+func (w *World) put(path string, body object) { w.must(w.anyNode().request("PUT", path, body, nil)) }
+
+func (w *World) declare(queue, kind string, arguments object) {
+	all := object{"x-queue-type": kind}
+	for name, value := range arguments {
+		all[name] = value
+	}
+	w.put(queuePath(queue), object{"durable": true, "arguments": all})
+}
+
+func (w *World) bind(exchange, key, queue string) {
+	w.must(w.anyNode().request("POST", "bindings/%2F/e/"+exchange+"/q/"+queue, object{"routing_key": key}, nil))
+}
+
+func (w *World) trafficNamed(name string) *traffic {
+	for _, t := range w.traffic {
+		if t.name == name {
+			return t
+		}
+	}
+	return nil
+}
+
+// visit runs work on a connection to the node. A timeout other than 0 closes the connection.
+func (n *node) visit(port int, timeout time.Duration, work func(net.Conn) error) error {
+	c, err := net.DialTimeout("tcp", n.address(port), 2*time.Second)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	if timeout > 0 {
+		defer time.AfterFunc(timeout, func() { c.Close() }).Stop()
+	}
+	return work(c)
+}
+
+// client runs work on a random node, and again whenever it returns. It has no timeout, so a client that the broker
+// leaves hanging stays so, and an invariant notices.
+func (w *World) client(name string, port int, work func(net.Conn) error) {
+	go func() {
+		for {
+			n := w.anyNode()
+			_ = n.visit(port, 0, func(c net.Conn) error {
+				w.logf("  %s connects to %v from %v", name, n, c.LocalAddr())
+				w.logf("  %s ends: %v", name, work(c))
+				return nil
+			})
+			time.Sleep(200*time.Millisecond + rand.N(600*time.Millisecond))
+		}
+	}()
+}
+
+// newMessage records a message that is about to be sent. The messages of one publisher must arrive in order.
+func (t *traffic) newMessage(publisher string) *message {
+	m := &message{
+		Message: ledger.Message{Queue: t.name, Publisher: publisher, Number: len(t.messages)},
+		size:    cmp.Or(t.bodySize, t.w.plan.bodySize), sent: t.w.now(), waiting: true,
+	}
+	t.messages = append(t.messages, m)
+	t.ledger.Sent(m.Message)
+	t.tracef(m, "is sent")
+	return m
+}
+
+// outgoing yields the messages for one connection, at the flow's pace.
+func (t *traffic) outgoing() iter.Seq[*message] {
+	return func(yield func(*message) bool) {
+		var own []*message
+		publisher := t.w.now().String()
+		for {
+			if t.burst > 0 {
+				t.burst--
+				time.Sleep(rand.N[time.Duration](2) * time.Millisecond)
+			} else {
+				time.Sleep(rand.N(800 * time.Millisecond))
+			}
+			if t.w.ending {
+				continue
+			}
+			own = append(own, t.newMessage(publisher))
+			if !yield(own[len(own)-1]) {
+				break
+			}
+		}
+		for _, m := range own {
+			m.waiting = false
+		}
+	}
+}
+
+// oneByOne sends messages until send fails, each after the answer to the previous one.
+func (t *traffic) oneByOne(send func(*message) (confirmed bool, err error)) error {
+	for m := range t.outgoing() {
+		confirmed, err := send(m)
+		if err != nil {
+			return err
+		}
+		t.answer(m, confirmed)
+	}
+	return nil
+}
+
+func (t *traffic) answer(m *message, confirmed bool) {
+	t.tracef(m, "is confirmed: %t", confirmed)
+	m.waiting = false
+	if confirmed {
+		m.confirmed = t.w.now()
+		t.lastConfirmed = max(t.lastConfirmed, m.sent)
+		t.w.report.Confirmed++
+	}
+}
+
+// identify returns the message whose body is in data.
+func (w *World) identify(data []byte) *message {
+	label, _, _ := bytes.Cut(data[bytes.LastIndex(data, []byte("<<"))+1:], []byte(">>"))
+	name, digits, _ := bytes.Cut(bytes.TrimPrefix(label, []byte("<")), []byte("#"))
+	t := w.trafficNamed(string(name))
+	number, err := strconv.Atoi(string(digits))
+	if t == nil || err != nil || number >= len(t.messages) || !bytes.Contains(data, t.messages[number].body()) {
+		w.violate("messages arrive as they were sent", "%.100q", data)
+	}
+	return t.messages[number]
+}
+
+// deliver checks a delivery, and returns its message when the consumer has worked on it.
+func (t *traffic) deliver(data []byte, redelivered bool) *message {
+	w := t.w
+	m := w.identify(data)
+	t.tracef(m, "is delivered, flagged: %t", redelivered)
+	switch {
+	case m.Queue != t.name:
+		w.violate("messages arrive as they were sent", "%v arrives in %s", m, t.name)
+	case m.withdrawn:
+		w.violate("a withdrawn message stays so", "%v", m)
+	case w.now() < m.sent+t.delay-time.Millisecond: // the broker counts whole milliseconds
+		w.violate("no message is early", "%v", m)
+	}
+	t.ledger.Delivered(m.Message, redelivered)
+	if !w.ending && rand.N(4) == 0 {
+		time.Sleep(rand.N(100 * time.Millisecond))
+	}
+	for w.stalls > 0 {
+		time.Sleep(pollInterval)
+	}
+	return m
+}
+
+func (t *traffic) tracef(m *message, format string, args ...any) {
+	if t.name == t.w.options.follow {
+		t.w.logf("  message %d %s", m.Number, fmt.Sprintf(format, args...))
+	}
+}
+
+func (t *traffic) confirmsAgain() error {
+	if !t.w.ending && t.lastConfirmed <= t.w.repaired {
+		return errors.New("no new message was confirmed")
+	}
+	return nil
+}
+
+func (t *traffic) allAnswered() error {
+	for _, m := range t.messages {
+		if m.waiting && m.sent <= t.w.repaired {
+			return errors.New(m.String())
+		}
+	}
+	return nil
+}
+
+func (t *traffic) allArrived() error {
+	w := t.w
+	if t.backlog && !w.ending {
+		return nil
+	}
+	var missing []*message
+	for _, m := range t.messages {
+		if m.confirmed == 0 || m.arrived || m.mayBeLost || m.sent > w.repaired {
+			continue
+		}
+		m.arrived = t.kind == "stream" && slices.ContainsFunc(w.nodes, func(n *node) bool { return n.volume.hasSetAside(m.label()) })
+		missing = append(missing, m)
+	}
+	if len(missing) > 0 {
+		return fmt.Errorf("%d are missing, first %v", len(missing), missing[0])
+	}
+	return nil
+}
+
+func (t *traffic) audit() error {
+	if t.check == nil {
+		return nil
+	}
+	return t.check()
+}
+
+// settle gives a subscriber or a link the time to declare its queue, before the first publish.
+func (w *World) settle() { time.Sleep(time.Second) }

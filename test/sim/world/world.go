@@ -1,0 +1,196 @@
+package world
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"runtime"
+	"runtime/pprof"
+	"sync"
+	"syscall"
+	"testing/synctest"
+	"time"
+
+	"amqpd/cluster/meta"
+	"amqpd/test/sim/network"
+	"amqpd/test/sim/report"
+)
+
+// World is the state of a run.
+type World struct {
+	plan    *Plan
+	options Options
+	seams   Seams
+	began   time.Time
+	report  report.Report
+
+	network   *network.Network
+	clients   *network.Host
+	nodes     []*node
+	processes []*node // the node of each process so far; process 0 is the simulator
+	traffic   []*traffic
+	replicas  map[uint64]*replicaRecord // by queue
+	salvaged  map[string]bool           // the recovered queues that the operator is reading
+	lastView  *meta.View
+
+	round      *round
+	roundBegan time.Duration
+	repaired   time.Duration // when the round's last fault ended
+	verified   chan struct{} // closed when a lasting fault may end
+	stalls     int           // faults that stop the consumers
+	ending     bool          // publishers stop, and backlogs are consumed
+}
+
+// New returns a world whose nodes have not started yet.
+func New(p *Plan, o Options, s Seams) *World {
+	w := &World{
+		plan: p, options: o, seams: s, began: time.Now(), report: report.Report{Nodes: p.nodes, Events: map[string]int{}},
+		processes: []*node{nil}, replicas: map[uint64]*replicaRecord{}, salvaged: map[string]bool{}, round: &round{theme: &theme{}},
+	}
+	w.network, w.clients = network.New()
+	for i := range p.nodes {
+		w.nodes = append(w.nodes, newNode(w, i))
+	}
+	return w
+}
+
+// Host returns the machine of the calling process.
+func (w *World) Host() *network.Host {
+	if n := w.processes[w.seams.Process()]; n != nil {
+		return n.host
+	}
+	return w.clients
+}
+
+// Volume returns the disk of the calling process.
+func (w *World) Volume() *Volume { return w.processes[w.seams.Process()].volume }
+
+// Run plays the plan, prints the report and exits.
+func (w *World) Run() {
+	w.logf("%d nodes, zones %t, max lag %d, batches of %d, flows %v", w.plan.nodes, w.plan.zones, w.plan.MaxLag, w.plan.BatchBytes, w.plan.flows)
+	go collectGarbage()
+	for _, n := range w.nodes {
+		n.start()
+	}
+	w.verify(afterRepair)
+	w.startTraffic()
+	w.verify(afterRepair)
+	go w.watch()
+	for i, r := range w.plan.rounds {
+		if i == 0 || i+1 < len(w.plan.rounds) && w.plan.rounds[i+1].has(losesDisk) {
+			w.takeSnapshots()
+		}
+		w.play(r)
+	}
+	w.logf("ROUND end")
+	w.ending = true
+	w.repaired = w.now()
+	w.verify(afterRepair)
+	w.verify(atEnd)
+	w.exit()
+}
+
+// collectGarbage collects at fixed times while everything waits, so that it changes the order of nothing.
+func collectGarbage() {
+	for range time.Tick(15 * time.Second) {
+		synctest.Wait()
+		runtime.GC()
+	}
+}
+
+func (w *World) play(r *round) {
+	w.logf("ROUND %s", r.theme.name)
+	w.round, w.roundBegan, w.verified = r, w.now(), make(chan struct{})
+	w.recordBacklogs()
+	var injected sync.WaitGroup
+	for _, s := range r.steps {
+		time.Sleep(s.delay)
+		w.report.Steps = append(w.report.Steps, s.number)
+		w.report.Events["fault: "+s.fault.name]++
+		printReport(report.Report{Steps: w.report.Steps, Flows: w.report.Flows})
+		injected.Go(func() {
+			n := w.nodes[s.target]
+			w.logf("FAULT %d: %s %v", s.number, s.fault.name, n)
+			s.fault.inject(incident{w, s, n})
+			w.logf("REPAIRED %d: %s %v", s.number, s.fault.name, n)
+		})
+	}
+	if r.theme.lasts {
+		time.Sleep(5*time.Second + r.steps[0].span) // until the fault shows
+		w.verify(whileLasting)
+	}
+	close(w.verified)
+	injected.Wait()
+	w.repaired = w.now()
+	w.verify(afterRepair)
+}
+
+// pollInterval is how often invariants are checked. It is no round number, so that nothing else runs at that instant.
+const pollInterval = 200*time.Millisecond + 1
+
+// watch checks the invariants that always hold, and lets the operator react.
+func (w *World) watch() {
+	for range time.Tick(pollInterval) {
+		w.observeReplicas()
+		w.salvage()
+		w.verify(always)
+	}
+}
+
+// verify waits for each invariant of a phase, and ends the run if one does not hold in time.
+func (w *World) verify(when phase) {
+	began := w.now()
+	for _, i := range invariants {
+		if i.when != when {
+			continue
+		}
+		for err := i.check(w); err != nil; err = i.check(w) {
+			if w.now()-began >= i.within {
+				w.violate(i.name, "%v", err)
+			}
+			time.Sleep(pollInterval)
+		}
+	}
+}
+
+// now returns the true time since the start.
+func (w *World) now() time.Duration { return time.Since(w.began) }
+
+func (w *World) logf(format string, args ...any) {
+	if w.options.log {
+		fmt.Printf("%9.4f %s\n", w.now().Seconds(), fmt.Sprintf(format, args...))
+	}
+}
+
+// violate ends the run.
+func (w *World) violate(invariant, format string, args ...any) {
+	var kinds []*fault
+	for _, s := range w.round.steps {
+		kinds = append(kinds, s.fault)
+	}
+	w.report.Invariant = invariant
+	w.report.Detail = fmt.Sprintf("%s (at %.1f s, %d nodes, %s %v)", fmt.Sprintf(format, args...), w.now().Seconds(), len(w.nodes), w.round.theme.name, kinds)
+	if w.options.stacks {
+		_ = pprof.Lookup("goroutine").WriteTo(os.Stdout, 2)
+	}
+	w.exit()
+}
+
+// must is for steps that cannot fail on a healthy cluster.
+func (w *World) must(err error) {
+	if err != nil {
+		w.violate("a healthy cluster works", "%v", err)
+	}
+}
+
+func (w *World) exit() {
+	w.seams.Enter(0) // nothing interrupts the simulator's own process
+	w.report.Digest, w.report.Simulated = w.network.Digest, w.now()
+	printReport(w.report)
+	syscall.Exit(0) // package testing forbids os.Exit(0)
+}
+
+func printReport(r report.Report) {
+	text, _ := json.Marshal(r) // it has only numbers and strings
+	fmt.Fprintf(os.Stderr, "%s%s\n", report.Prefix, text)
+}
