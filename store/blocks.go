@@ -96,7 +96,7 @@ func newBlockReader(f io.ReaderAt, name string, size int64) *blockReader {
 
 // openBlocks opens a block file. The caller closes the returned file.
 func openBlocks(fsys disk.FS, path string) (*blockReader, disk.File, error) {
-	f, err := fsys.Open(path)
+	f, err := disk.Open(fsys, path)
 	if err != nil {
 		return nil, nil, err
 	}

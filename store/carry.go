@@ -44,7 +44,9 @@ func (k *compactor) carryAll(chosen []*segment, limit float64) error {
 			return err
 		case err != nil:
 			k.s.logger.Error("the message store cannot be compacted", "err", fmt.Errorf("carrying the messages of log segment %d: %w", g.id, err))
-			g.stuck = Lost(err)
+			if Lost(err) {
+				g.stuckWith = references(g.usage.stamp)
+			}
 			k.postpone(g)
 		case copied:
 			done, bytes = append(done, carried{g, moves}), bytes+g.live()
@@ -128,8 +130,7 @@ func (k *compactor) finishCarrying(done []carried, c census) error {
 	for _, d := range done {
 		k.publishMoves(d, c)
 		d.g.gone.Store(true)
-		k.s.stats.reclaimed.Add(uint64(d.g.size))
-		if err := k.s.files.recycle(d.g, uint32(k.s.o.SegmentSize)); err != nil {
+		if err := k.s.retire(d.g); err != nil {
 			return fmt.Errorf("reusing log segment %d: %w", d.g.id, err)
 		}
 	}

@@ -124,7 +124,7 @@ func (k *compactor) countEntries(c census, r *run, late map[placement]survivor) 
 				id = e.Pos.segment()
 				v = c[id]
 			}
-			if v != nil {
+			if v != nil && v.g.has(e.Pos.offset()) { // the entry of a missing message has no reference
 				v.add(survivorOf(b.queue, e))
 				delete(late, placement{b.queue, e.Pos})
 			}

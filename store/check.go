@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"log/slog"
 	"maps"
 	"path/filepath"
 	"slices"
+
+	"amqpd/disk"
+	"amqpd/store/internal/permuted"
 )
 
 // Check verifies the data directory of a stopped node. It prints one line to w for each problem, then
@@ -76,6 +78,7 @@ type lostPlace struct {
 func newChecker(o Options, w io.Writer) *checker {
 	o.Log = slog.New(slog.DiscardHandler)
 	c := &checker{w: w, format: plainFormat, places: map[uint32]*places{}, lost: map[lostPlace]*lostMessages{}, s: newParts(o)}
+	c.s.checking = true
 	c.s.damages.report = func(d Damage) {
 		c.bad++
 		fmt.Fprintln(w, d)
@@ -112,11 +115,17 @@ func (c *checker) check() error {
 	if err := c.root(r); err != nil {
 		return err
 	}
-	c.definitions(r)
+	if err := c.definitions(r); err != nil {
+		return err
+	}
 	if err := r.findFiles(); err != nil {
 		return err
 	}
-	if r.fresh && r.used(len(r.root.runs)) {
+	used, err := r.used(len(r.root.runs))
+	if err != nil {
+		return err
+	}
+	if r.fresh && used {
 		c.s.damage(Damage{File: inLog(checkpointNames[0]), What: "missing"})
 	}
 	if err := r.replay(); err != nil {
@@ -159,13 +168,17 @@ func (c *checker) root(r *recovery) error {
 }
 
 // definitions checks both files of the definitions table.
-func (c *checker) definitions(r *recovery) {
+func (c *checker) definitions(r *recovery) error {
 	c.folded, r.folded = r.root.folded, r.root.folded
 	if c.format > 1 {
-		if r.openDefinitions() != nil { // openDefinitions reports the damage
+		err := r.openDefinitions()
+		if errors.Is(err, disk.ErrUnreadable) {
+			return err
+		}
+		if err != nil { // openDefinitions reports the damage
 			r.folded, r.from = 0, 0 // a repair would replay the whole log
 		}
-		return
+		return nil
 	}
 	t := &c.s.definitions.table
 	for _, f := range []struct {
@@ -179,6 +192,7 @@ func (c *checker) definitions(r *recovery) {
 			c.s.damage(Damage{File: f.name, What: err.Error(), remedy: newDefinitions})
 		}
 	}
+	return nil
 }
 
 // segment reads all records of a segment and notes the offsets of its messages. Damage that the replay
@@ -187,11 +201,14 @@ func (c *checker) segment(f *logFile) error {
 	g := &segment{id: f.segment, size: f.size, base: f.base}
 	g.end.Store(f.end)
 	c.s.segments.set(g.id, g)
-	file, err := openSegment(c.s.o.FS, c.s.files.path(segmentName(f.segment)))
+	file, err := openWhole(c.s.o.FS, c.s.files.path(segmentName(f.segment)))
 	if err != nil {
 		return err
 	}
 	defer file.Close()
+	if sorted, is := file.(*permuted.File); is && !sorted.Redundant() {
+		c.s.damage(Damage{File: inLog(segmentName(f.segment)), What: "a copy of the sorted file's table is damaged", remedy: newLayout})
+	}
 	p := &places{}
 	c.places[f.segment] = p
 	sc := c.s.scan(file, f.segment, f.end)
@@ -227,13 +244,7 @@ func (c *checker) note(p *places, rec record) {
 // the replayed segments.
 func (c *checker) indexed(r *recovery) error {
 	for _, run := range r.root.runs {
-		err := c.s.eachBlock(run, func(b runBlock, payload []byte) error {
-			return c.s.eachLive(b, payload, func(e *Entry) { c.entry(b.queue, e) })
-		})
-		switch {
-		case errors.Is(err, ErrCorrupt), errors.Is(err, fs.ErrNotExist):
-			c.s.damage(Damage{File: inLog(run.name()), What: err.Error(), remedy: setAside})
-		case err != nil:
+		if err := c.run(run); err != nil {
 			return err
 		}
 	}
@@ -254,24 +265,41 @@ func (c *checker) indexed(r *recovery) error {
 	return nil
 }
 
+// run checks both files of r, and the entries in an intact one. Open repairs runs, so their damage has no remedy.
+func (c *checker) run(r *run) error {
+	first, second, err := c.s.verifyRun(r)
+	if !first && !second {
+		return err
+	}
+	name := r.name()
+	if !first {
+		name = r.copyName()
+	}
+	return c.s.eachBlockOf(r, name, func(b runBlock, payload []byte) error {
+		return c.s.eachLive(b, payload, func(e *Entry) { c.entry(b.queue, e) })
+	})
+}
+
+// intact reports whether the check has found the message at pos, in the place where a Reader looks for it.
+func (c *checker) intact(pos Pos) bool {
+	g := c.s.segments.get(pos.segment())
+	if g == nil {
+		return false
+	}
+	found := false
+	if now, carried := g.moved.Load().find(pos.offset()); carried {
+		_, found = slices.BinarySearch(c.places[now.segment()].carried, now.offset())
+	} else if p := c.places[g.id]; p != nil {
+		_, found = slices.BinarySearch(p.messages, pos.offset())
+	}
+	return found
+}
+
 // entry checks that the message of e, if it has one, is intact.
 func (c *checker) entry(queue uint64, e *Entry) {
-	if c.entries++; e.Note() {
+	c.entries++
+	if e.Note() || c.intact(e.Pos) {
 		return
-	}
-	if g := c.s.segments.get(e.Pos.segment()); g != nil {
-		if now, carried := g.moved.Load().find(e.Pos.offset()); carried {
-			if p := c.places[now.segment()]; p != nil {
-				if _, ok := slices.BinarySearch(p.carried, now.offset()); ok {
-					return
-				}
-			}
-		}
-	}
-	if p := c.places[e.Pos.segment()]; p != nil {
-		if _, ok := slices.BinarySearch(p.messages, e.Pos.offset()); ok {
-			return
-		}
 	}
 	at := lostPlace{e.Pos.segment(), queue}
 	some := c.lost[at]

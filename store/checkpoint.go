@@ -173,7 +173,7 @@ func (s *Store) readCheckpoint() (*checkpoint, error) {
 			s.index.queues, s.index.dropped = x.queues, x.dropped
 			newest = c
 		case failure == nil:
-		case isReadError(failure):
+		case errors.Is(failure, ErrCorrupt):
 			s.damage(Damage{File: inLog(name), What: failure.Error(), remedy: setAside})
 			err = failure
 		case !errors.Is(failure, fs.ErrNotExist):

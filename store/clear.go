@@ -43,7 +43,7 @@ func Clear(fsys disk.FS, dir string, subdirs ...string) error {
 
 // finishClear completes a Clear in progress, if there is one. It is idempotent.
 func finishClear(fsys disk.FS, dir string) error {
-	f, err := fsys.Open(filepath.Join(dir, clearName))
+	f, err := disk.Open(fsys, filepath.Join(dir, clearName))
 	if err != nil {
 		return ignoreMissing(err)
 	}

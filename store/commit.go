@@ -45,7 +45,8 @@ type committer struct {
 
 	durableFunc func(LSN) // Options.Durable
 	fatal       func(error)
-	nudge       func() // wakes the compactor; must not block
+	setAside    func(name string) error // Store.setAside
+	nudge       func()                  // wakes the compactor; must not block
 
 	outside atomic.Pointer[func() error] // see Store.BeforeWrite
 
@@ -199,6 +200,9 @@ func (c *committer) tryCommit(to goal) bool {
 		return false
 	}
 	err := c.commit(to)
+	if err == nil {
+		err = c.checkName()
+	}
 	if err != nil {
 		c.fail(err)
 	}
@@ -332,6 +336,9 @@ func (c *committer) writeError(err error) error {
 func (c *committer) enter(g *segment) error {
 	if c.cur != nil {
 		if err := c.syncBefore(); err != nil {
+			return err
+		}
+		if err := c.checkName(); err != nil {
 			return err
 		}
 		c.files.written(c.cur)

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sync"
@@ -144,6 +145,9 @@ func (k *compactor) work() {
 		err = k.withSpace(func() error { return k.checkpoint(false) })
 	}
 	err = errors.Join(err, k.reclaim())
+	if err == nil {
+		err = k.copyRuns()
+	}
 	if (err == nil || noSpace(err)) && !k.pinned {
 		if failure := k.collectGarbage(); failure != nil {
 			err = failure
@@ -151,6 +155,9 @@ func (k *compactor) work() {
 	}
 	if err == nil && !k.pinned {
 		err = k.sortBacklog()
+	}
+	if isReadError(err) && destroyed(err) {
+		err = cmp.Or(k.restoreRuns(), err)
 	}
 	if err != nil {
 		k.failed(err)

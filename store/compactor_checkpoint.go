@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"amqpd/disk"
 )
 
 // This file decides when the compactor writes a checkpoint and what the checkpoint contains.
@@ -112,6 +114,11 @@ func (k *compactor) finish() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	last := k.s.log.finish()
+	return disk.Retry(func() error { return k.finishAt(last) })
+}
+
+// finishAt is the part of finish that can be repeated.
+func (k *compactor) finishAt(last *segment) error {
 	if err := k.withSpace(func() error { return k.checkpoint(!k.s.unclean || !k.pinned) }); err != nil {
 		return err
 	}
@@ -119,6 +126,9 @@ func (k *compactor) finish() error {
 		return err
 	}
 	if err := k.s.files.cut(last); err != nil {
+		return err
+	}
+	if err := k.copyRuns(); err != nil {
 		return err
 	}
 	return k.sortRest()

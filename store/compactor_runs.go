@@ -53,18 +53,22 @@ func (k *compactor) gather(g *gatherer, seg *segment, end uint32) error {
 		readExactly(f)
 	}
 	sc := k.s.scan(f, seg.id, end)
-	sc.skipMessages = true
-	for {
+	sc.skipMessages = k.s.damageCount() == 0
+	for verified := sc.off; ; {
 		r, err := sc.next()
 		if err == nil && r.kind == kindEnqueue {
 			err = g.enqueue(r.payload)
 		}
 		switch {
+		case err == nil && r.kind == kindMessage:
 		case err == nil:
+			verified = sc.off
 		case errors.Is(err, errEnd) && sc.off == sc.end:
 			return nil
 		case errors.Is(err, errReading):
 			return err
+		case sc.skipMessages && !errors.Is(err, errPayload): // a damaged length may have skipped intact records
+			sc.off, sc.skipMessages = verified, false
 		default:
 			if err := k.s.skipDamage(sc); err != nil {
 				return err
@@ -161,7 +165,7 @@ func (k *compactor) chooseRuns() (from, to int) {
 func (k *compactor) mergeRuns(runs []*run) (*run, error) {
 	sources := make([]*blockReader, 0, len(runs))
 	for _, r := range runs {
-		f, err := k.s.o.FS.Open(k.s.files.path(r.name()))
+		f, err := disk.Open(k.s.o.FS, k.s.files.path(r.name()))
 		if err != nil {
 			return nil, fmt.Errorf("%w: %w", errReading, err)
 		}
@@ -181,9 +185,17 @@ func (k *compactor) mergeRuns(runs []*run) (*run, error) {
 // removeRuns removes the runs that the root no longer lists. The caller holds mu.
 func (k *compactor) removeRuns() error {
 	for len(k.garbage) > 0 {
-		err := k.s.o.FS.Remove(k.s.files.path(k.garbage[0].name()))
-		if ignoreMissing(err) != nil {
-			return fmt.Errorf("removing index run: %w", err)
+		r := k.garbage[0]
+		for _, name := range []string{r.copyName(), r.name()} {
+			var err error
+			if r.damaged {
+				err = k.s.setAside(name)
+			} else {
+				err = k.s.o.FS.Remove(k.s.files.path(name))
+			}
+			if ignoreMissing(err) != nil {
+				return fmt.Errorf("removing index run: %w", err)
+			}
 		}
 		k.garbage = k.garbage[1:]
 	}

@@ -33,6 +33,7 @@ const (
 	blankOut              // save the bytes and overwrite them with a blank record
 	newHeader             // save the bytes and rewrite the segment header
 	setAside              // move the file aside
+	newLayout             // replace a sorted file with a plain one
 	newDefinitions        // move the definitions file aside and rebuild it from its copy
 )
 
@@ -58,13 +59,13 @@ func (s *Store) Damage() []Damage {
 	return slices.Clone(s.damages.list)
 }
 
-// damage reports d unless it was reported before. The store keeps running.
-func (s *Store) damage(d Damage) {
+// damage reports d unless it was reported before, and returns whether it is new. The store keeps running.
+func (s *Store) damage(d Damage) bool {
 	s.damages.mu.Lock()
 	defer s.damages.mu.Unlock()
 	known := func(k Damage) bool { return k.File == d.File && k.From == d.From && k.To == d.To && k.What == d.What }
 	if slices.ContainsFunc(s.damages.list, known) {
-		return
+		return false
 	}
 	s.damages.count++
 	if len(s.damages.list) < damageMax {
@@ -72,9 +73,10 @@ func (s *Store) damage(d Damage) {
 	}
 	if s.damages.report != nil {
 		s.damages.report(d)
-		return
+		return true
 	}
 	s.logger.Error("damage", "file", d.File, "from", d.From, "to", d.To, "what", d.What)
+	return true
 }
 
 func (s *Store) damageCount() int {
@@ -89,12 +91,15 @@ func (s *Store) skipDamage(sc *scanner) error {
 	if err := sc.resync(); err != nil {
 		return err
 	}
-	s.damage(Damage{
-		File: inLog(segmentName(sc.segment)), From: int64(from), To: int64(sc.off),
-		What: describeLoss(sc.f, sc.segment, from, sc.off), remedy: blankOut,
-	})
+	what := describeLoss(sc.f, sc.segment, from, sc.off)
+	s.damage(Damage{File: inLog(segmentName(sc.segment)), From: int64(from), To: int64(sc.off), What: what, remedy: blankOut})
+	if what != lossPrefix+kindLosses[kindMessage] { // intact messages may have lost their entries
+		s.keepSegment(sc.segment)
+	}
 	return nil
 }
+
+const lossPrefix = "corrupt; lost: "
 
 // kindLosses describes what is lost with a record of each kind, unless the record was already indexed.
 var kindLosses = [kindCount]string{
@@ -135,5 +140,5 @@ func describeLoss(f io.ReaderAt, segment, from, to uint32) string {
 			parts = append(parts, fmt.Sprintf("%d × %s", count, kindLosses[k]))
 		}
 	}
-	return "corrupt; lost: " + strings.Join(parts, ", ")
+	return lossPrefix + strings.Join(parts, ", ")
 }

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -87,7 +88,7 @@ func keepLatest(found map[string]salvaged, key string, s salvaged) {
 
 // salvageFile adds the pairs in a file's intact blocks to found, and returns the highest LSN in them.
 func salvageFile(fsys disk.FS, path string, found map[string]salvaged) (reach LSN, err error) {
-	f, err := fsys.Open(path)
+	f, err := disk.Open(fsys, path)
 	if err != nil {
 		return 0, ignoreMissing(err)
 	}
@@ -97,9 +98,8 @@ func salvageFile(fsys disk.FS, path string, found map[string]salvaged) (reach LS
 		return 0, err
 	}
 	p := make([]byte, size)
-	const step = 4 << 10
-	for off := int64(0); off < size; off += step {
-		_, _ = f.ReadAt(p[off:min(off+step, size)], off) // unreadable ranges stay zero
+	if _, err := disk.ReadAround(f, p, 0); errors.Is(err, disk.ErrUnreadable) {
+		return 0, err
 	}
 	run := LSN(0) // LSN of the current run; 0 if its first block may be damaged
 	for at := 0; at+blockHeaderSize <= len(p); {

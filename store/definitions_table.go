@@ -90,6 +90,9 @@ func (t *definitionsTable) read(upTo LSN) error {
 		f := &t.files[i]
 		f.runs = nil
 		err := t.readRuns(f, upTo)
+		if errors.Is(err, disk.ErrUnreadable) {
+			return err
+		}
 		if f.damaged = err; f.reach() >= upTo {
 			f.damaged = nil
 		} else if missing := errors.Is(err, fs.ErrNotExist); missing && upTo == everything {
@@ -166,7 +169,7 @@ func (t *definitionsTable) apply(cs []Change, reach LSN) error {
 	for i := range t.files {
 		if f := &t.files[i]; t.current(f) {
 			err := t.extend(f, cs, reach)
-			if isReadError(err) {
+			if destroyed(err) {
 				f.damaged = err // the other file is complete
 			} else if err != nil {
 				return err
@@ -203,7 +206,7 @@ func (t *definitionsTable) extend(f *definitionsFile, cs []Change, reach LSN) er
 }
 
 func (t *definitionsTable) append(f *definitionsFile, reach LSN, changes eachPair) error {
-	file, err := t.fs.Open(filepath.Join(t.dir, f.name))
+	file, err := disk.Open(t.fs, filepath.Join(t.dir, f.name))
 	if err != nil {
 		return err
 	}

@@ -1,11 +1,15 @@
 package store
 
-import "errors"
+import (
+	"errors"
+
+	"amqpd/disk"
+)
 
 // Lost reports whether an error from Reader.Read means that the message is permanently lost, because
 // it is damaged or was lost to earlier damage. The store has already reported the damage. The owner of
-// the entry should settle it and release its reference, as if it had expired. Any other error is an
-// I/O error, and the message may be readable later.
+// the entry should settle it and release its reference, as if it had expired. After any other error,
+// such as disk.ErrUnreadable, it must keep the message and try again later.
 func Lost(err error) bool { return errors.Is(err, ErrCorrupt) || errors.Is(err, ErrGone) }
 
 var (
@@ -24,4 +28,18 @@ var (
 )
 
 // isReadError reports whether err is a failed read or damaged data.
-func isReadError(err error) bool { return errors.Is(err, errReading) || errors.Is(err, ErrCorrupt) }
+func isReadError(err error) bool {
+	return errors.Is(err, errReading) || errors.Is(err, disk.ErrUnreadable) || errors.Is(err, ErrCorrupt)
+}
+
+// retryUnlessShort is disk.Retry for the committer, which any error but a shortage stops. It waits those out by itself.
+func retryUnlessShort(read func() error) (err error) {
+	_ = disk.Retry(func() error {
+		err = read()
+		if isShortage(err) {
+			return nil
+		}
+		return err
+	})
+	return err
+}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"amqpd/store/internal/permuted"
 )
@@ -36,6 +37,10 @@ type fetch struct {
 	loaded   atomic.Int64 // bytes of payloads
 	misses   int          // ranges that were not in the page cache
 
+	failing atomic.Bool           // a message could not be read now, so only the first is still worth an attempt
+	failure atomic.Pointer[error] // why the first could not be read now, or nil
+	pause   time.Duration         // by which a failure delays the end of the fetch, and so the next attempt
+
 	mu     sync.Mutex
 	chunks []*chunk // held for the items; guarded by mu until finished
 
@@ -48,7 +53,7 @@ type fetchItem struct {
 	size    uint32 // of the body
 	payload []byte
 	c       *chunk // has the payload; nil if that is the garbage collector's
-	err     error
+	err     error  // only if the message is Lost
 }
 
 // located is the place of an item's record.
@@ -103,7 +108,6 @@ func (f *fetch) run() {
 			f.s.release(p.segment(), n)
 		}
 	})
-	f.finished.Store(true)
 }
 
 // eachSegment calls do for each series of n items in one segment, with the position of the first.
@@ -191,10 +195,17 @@ func (f *fetch) read(r *fetchRange, wait bool) bool {
 	defer reader.Done()
 	for i := range r.records {
 		it := r.records[i].item
-		if it.payload != nil || f.skips(it) {
+		if it.payload != nil || f.skips(it) || f.failing.Load() && it.pos != f.first {
 			continue
 		}
 		f.s.fetches.atDisk(int(it.size), func() { it.payload, it.err = reader.Read(it.pos) })
+		if it.err != nil && !Lost(it.err) {
+			f.failing.Store(true)
+			if it.pos == f.first {
+				f.failure.Store(new(it.err))
+			}
+			it.err = nil
+		}
 		f.loaded.Add(int64(len(it.payload)))
 		if c := reader.c; c != nil && c.disk != nil && len(it.payload) >= len(c.mem.b)/2 {
 			it.c = f.keep(c)

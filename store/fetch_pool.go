@@ -39,6 +39,8 @@ type fetchPool struct {
 	windows   atomic.Int64        // that hold a fetch
 	running   atomic.Int64        // fetches
 
+	failureLogged atomic.Int64 // unix nanoseconds; see failureLogPause
+
 	usualLine, oversizedLine taskLine
 }
 
@@ -66,7 +68,15 @@ func (p *fetchPool) start(f *fetch, done func()) {
 		}
 		f.run()
 		f.release()
-		done()
+		finish := func() {
+			f.finished.Store(true)
+			done()
+		}
+		if f.failure.Load() != nil {
+			time.AfterFunc(f.pause, finish) // without holding a place in the line
+			return
+		}
+		finish()
 	})
 }
 

@@ -109,7 +109,7 @@ func (s *segmentFiles) createLocked(id, size uint32) (disk.File, error) {
 		}
 		return f, err
 	}
-	f, err := s.fs.Open(s.path(segmentName(id)))
+	f, err := s.openForWrite(s.path(segmentName(id)))
 	if err != nil {
 		return nil, err
 	}
@@ -134,7 +134,7 @@ func (s *segmentFiles) makeLocked(id, size uint32, keep int) (disk.File, error) 
 			s.overwritten[segmentName(id)] = true
 		}
 		s.spares = s.spares[:n-1]
-		f, err = s.fs.Open(path)
+		f, err = s.openForWrite(path)
 	} else {
 		f, err = s.fs.Create(path)
 	}
@@ -142,6 +142,15 @@ func (s *segmentFiles) makeLocked(id, size uint32, keep int) (disk.File, error) 
 		return nil, err
 	}
 	return s.syncName(f, path, fit(f, size))
+}
+
+// openForWrite opens an existing file for a new segment.
+func (s *segmentFiles) openForWrite(path string) (f disk.File, err error) {
+	err = retryUnlessShort(func() error {
+		f, err = disk.Open(s.fs, path)
+		return err
+	})
+	return f, err
 }
 
 // makeSparse creates a segment file without allocating space for it.

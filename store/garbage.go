@@ -106,7 +106,7 @@ func (k *compactor) stampFiles() (files []*segment) {
 			stamps[host] += refs
 		}
 		g.usage.before, g.usage.stamp = g.usage.stamp, stamps[id]+refs
-		if !g.gone.Load() && !g.stuck && references(g.usage.stamp) > 0 {
+		if !g.gone.Load() && references(g.usage.stamp) != g.stuckWith && references(g.usage.stamp) > 0 {
 			files = append(files, g)
 		}
 		return true

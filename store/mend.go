@@ -17,5 +17,5 @@ func (s *Store) Mend(p Pos, message []byte) {
 		list = append(list, movedMessage{makePos(g.id, off), now})
 	}
 	s.setMoves(g, newMoves(append(list, movedMessage{p, s.log.putCarried(p, message)})))
-	g.stuck = false // all of the segment's messages may be readable now
+	g.stuckWith = 0 // all of the segment's messages may be readable now
 }

@@ -29,7 +29,7 @@ type moveGroup struct{ first, at uint32 }
 const movesPerGroup = 16
 
 // newMoves builds the table for messages that were all carried from one segment. If a message was
-// carried more than once, the last element for it wins.
+// carried more than once, the newest location wins.
 func newMoves(list []movedMessage) *moves {
 	sortMoves(list)
 	m := &moves{hosts: map[uint32]int{}}
@@ -52,7 +52,7 @@ func newMoves(list []movedMessage) *moves {
 }
 
 func sortMoves(list []movedMessage) {
-	slices.SortStableFunc(list, func(a, b movedMessage) int { return cmp.Compare(a.pos, b.pos) })
+	slices.SortFunc(list, func(a, b movedMessage) int { return cmp.Or(cmp.Compare(a.pos, b.pos), cmp.Compare(a.now, b.now)) })
 }
 
 // bySegment sorts list, and splits it by the segments of the positions.

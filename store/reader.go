@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"time"
 
 	"amqpd/disk"
+	"amqpd/store/internal/permuted"
 )
 
 // Reader reads messages. It keeps a hold on the chunk it last read from, whether that is part of the
@@ -41,6 +43,15 @@ func (r *Reader) Read(p Pos) ([]byte, error) {
 		return c.payload(p.offset()), nil
 	}
 	return r.readSlow(p)
+}
+
+// ReadRetrying is Read with disk.Retry, for a caller that cannot come back later.
+func (r *Reader) ReadRetrying(p Pos) (payload []byte, err error) {
+	err = disk.Retry(func() error {
+		payload, err = r.Read(p)
+		return err
+	})
+	return payload, err
 }
 
 // Done releases the memory that the reader holds. The reader remains usable.
@@ -175,7 +186,15 @@ func (r *Reader) readAt(g *segment, off uint32, k kind) ([]byte, error) {
 		r.release() // truncated, or cached before the record was written
 		want = readMax
 	}
-	c, err := r.s.readChunk(g, off, want)
+	var err error
+	if r.s.serving.Load() {
+		c, err = r.s.readChunk(g, off, want)
+	} else { // a start has no other way to wait
+		err = disk.Retry(func() error {
+			c, err = r.s.readChunk(g, off, want)
+			return err
+		})
+	}
 	if err != nil {
 		return nil, fmt.Errorf("message %v: %w", makePos(g.id, off), err)
 	}
@@ -183,8 +202,10 @@ func (r *Reader) readAt(g *segment, off uint32, k kind) ([]byte, error) {
 	if payload, ok := c.checked(off, k); ok {
 		return payload, nil
 	}
-	r.s.damage(Damage{File: inLog(segmentName(g.id)), From: int64(off), To: int64(off + recordHeaderSize),
-		What: "a requested message is corrupt"})
+	d := Damage{File: inLog(segmentName(g.id)), From: int64(off), To: int64(off + recordHeaderSize), What: "a requested message is corrupt"}
+	if r.s.hasFile(g) && r.s.damage(d) {
+		r.s.saveCorrupt(g, off, c.mem.b[:c.end.Load()-off])
+	}
 	return nil, fmt.Errorf("message %v: %w", makePos(g.id, off), ErrCorrupt)
 }
 
@@ -215,17 +236,20 @@ const readAheadSize = 1 << 20
 func (s *Store) readChunk(g *segment, off uint32, want int) (*chunk, error) {
 	f, err := s.files.openForRead(g)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, ErrGone
+		return nil, s.fileMissing(g)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if isSorted(f.File) { // the bytes behind a record are elsewhere
-		want = recordHeaderSize
+	g.missingSince.Store(0)
+	from := g.bad.Around(f.File, s.grace())
+	if sorted, is := f.File.(*permuted.File); is {
+		from = sorted.Via(g.bad.Around(sorted.File, s.grace()))
+		want = recordHeaderSize // the bytes behind a record are elsewhere
 	}
 	c := &chunk{segment: g.id, base: off, lengths: 4, head: recordHeaderSize, mem: s.memory.get(want), disk: &diskRead{}}
 	c.word.Store(oneHold)
-	n, err := s.readInto(c.mem.b, f.File, off, min(want, int(g.size-off)))
+	n, err := s.readInto(c.mem.b, from, off, min(want, int(g.size-off)))
 	if ahead, ok := f.File.(disk.AheadReader); ok && want == readMax {
 		ahead.ReadAhead(int64(off)+int64(n), readAheadSize)
 	}
@@ -234,7 +258,7 @@ func (s *Store) readChunk(g *segment, off uint32, want int) (*chunk, error) {
 		if whole := recordHeaderSize + length; bad == nil && whole > n {
 			s.memory.put(c.mem)
 			c.mem = s.memory.get(whole)
-			n, err = s.readInto(c.mem.b, f.File, off, min(whole, int(g.size-off)))
+			n, err = s.readInto(c.mem.b, from, off, min(whole, int(g.size-off)))
 		}
 	}
 	if err != nil {
@@ -248,9 +272,38 @@ func (s *Store) readChunk(g *segment, off uint32, want int) (*chunk, error) {
 	return c, nil
 }
 
+// damageGrace is how long a block must stay bad, or a file missing, before its messages are given up.
+const damageGrace = 5 * time.Second
+
+// grace returns damageGrace, or 0 during a start, which would otherwise wait that long for each bad block.
+func (s *Store) grace() time.Duration {
+	if !s.serving.Load() {
+		return 0
+	}
+	return damageGrace
+}
+
+// hasFile reports whether g should have a file. A read may be overtaken by the carrying of its message.
+func (s *Store) hasFile(g *segment) bool { return !g.gone.Load() && s.segments.get(g.id) == g }
+
+// fileMissing returns the error for a message whose file does not exist.
+func (s *Store) fileMissing(g *segment) error {
+	if !s.hasFile(g) {
+		return ErrGone
+	}
+	now, name := time.Now().UnixNano(), inLog(segmentName(g.id))
+	g.missingSince.CompareAndSwap(0, now)
+	if since := g.missingSince.Load(); since == 0 || time.Duration(now-since) < s.grace() {
+		return fmt.Errorf("%w: %s is missing", disk.ErrUnreadable, name)
+	}
+	s.damage(Damage{File: name, What: "missing, along with its messages"})
+	s.keepSegment(g.id) // it may be put back
+	return ErrGone
+}
+
 // readInto reads up to n bytes at off from f. A short read at the end of the file is not an error.
-func (s *Store) readInto(p []byte, f disk.File, off uint32, n int) (int, error) {
-	got, err := disk.ReadAround(f, p[:n], int64(off))
+func (s *Store) readInto(p []byte, f io.ReaderAt, off uint32, n int) (int, error) {
+	got, err := f.ReadAt(p[:n], int64(off))
 	s.countRead(got)
 	if errors.Is(err, io.EOF) {
 		err = nil

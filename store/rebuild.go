@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"amqpd/disk"
 	"amqpd/internal/varint"
 )
 
@@ -57,8 +58,10 @@ func (r *recovery) mustBeNewest() error {
 	if err != nil {
 		return err
 	}
-	others := slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, runSuffix) && !r.listed(name) })
-	missing := slices.ContainsFunc(r.root.runs, func(o *run) bool { return !slices.Contains(names, o.name()) })
+	others := slices.ContainsFunc(names, r.unlistedRun)
+	missing := slices.ContainsFunc(r.root.runs, func(o *run) bool {
+		return !slices.Contains(names, o.name()) && !slices.Contains(names, o.copyName())
+	})
 	if !others || !missing {
 		return nil
 	}
@@ -71,21 +74,28 @@ func (r *recovery) mustBeNewest() error {
 // mustBeFresh rejects a used directory that has no checkpoint. The first checkpoint is written before
 // any other data.
 func (r *recovery) mustBeFresh(runs int) error {
-	if r.fresh && !r.s.o.rebuild && r.used(runs) {
+	if !r.fresh || r.s.o.rebuild {
+		return nil
+	}
+	used, err := r.used(runs)
+	if used {
 		return fmt.Errorf("%w: log/%s is missing: restore the directory from a backup, "+
 			"or run amqpd check --repair", ErrCorrupt, checkpointNames[0])
 	}
-	return nil
+	return err
 }
 
 // used reports whether the directory has ever had a checkpoint. If an operator mistook the segments
 // for text logs and deleted them all, the definitions are the only evidence.
-func (r *recovery) used(runs int) bool {
-	t := newDefinitionsTable(r.s.o.FS, r.s.o.Dir)
-	if len(r.logs) == 0 && runs == 0 {
-		_ = t.read(everything) // any intact run is proof
+func (r *recovery) used(runs int) (bool, error) {
+	if len(r.logs) > 0 || runs > 0 {
+		return true, nil
 	}
-	return len(r.logs) > 0 || runs > 0 || t.files[0].reach() > 0 || t.files[1].reach() > 0
+	t := newDefinitionsTable(r.s.o.FS, r.s.o.Dir)
+	if err := t.read(everything); errors.Is(err, disk.ErrUnreadable) {
+		return false, err
+	}
+	return t.files[0].reach() > 0 || t.files[1].reach() > 0, nil // any intact run is proof
 }
 
 // rootFromRuns builds a checkpoint from the intact index runs. If two runs cover the same segments,
@@ -97,15 +107,22 @@ func (r *recovery) rootFromRuns() (*checkpoint, error) {
 	if err != nil {
 		return nil, err
 	}
+	for i := range names {
+		names[i] = strings.TrimSuffix(names[i], copySuffix)
+	}
 	slices.Sort(names)
+	names = slices.Compact(names)
 	slices.Reverse(names)
 	root := &checkpoint{ends: map[uint32]uint32{}, replay: 1}
 	for _, name := range names {
 		if !strings.HasSuffix(name, runSuffix) {
 			continue
 		}
-		found, err := r.scanRun(name)
-		if errors.Is(err, errReading) {
+		found, err := r.scanRun(name, "")
+		if destroyed(err) {
+			found, err = r.scanRun(name, copySuffix)
+		}
+		if errors.Is(err, disk.ErrUnreadable) {
 			return nil, err
 		}
 		if err == nil && slices.ContainsFunc(root.runs, func(o *run) bool { return o.first <= found.last && found.first <= o.last }) {
@@ -127,13 +144,13 @@ func sortRuns(runs []*run) {
 }
 
 // scanRun reads a run that no checkpoint lists and adds its queues to the index. Every sequence number
-// up to a queue's last entry counts as used.
-func (r *recovery) scanRun(name string) (*run, error) {
+// up to a queue's last entry counts as used. suffix chooses between the run and its copy.
+func (r *recovery) scanRun(name, suffix string) (*run, error) {
 	found := &run{}
 	if _, err := fmt.Sscanf(name, "%08x"+runSuffix, &found.number); err != nil || name != found.name() {
 		return nil, errors.New("not the name of an index run")
 	}
-	b, f, err := openBlocks(r.s.o.FS, r.s.files.path(name))
+	b, f, err := openBlocks(r.s.o.FS, r.s.files.path(name+suffix))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errReading, err)
 	}

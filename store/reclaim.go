@@ -78,6 +78,5 @@ func (k *compactor) freeSegment(g *segment) error {
 	if g.gone.Load() {
 		return nil
 	}
-	k.s.stats.reclaimed.Add(uint64(g.size))
-	return k.s.files.recycle(g, uint32(k.s.o.SegmentSize))
+	return k.s.retire(g)
 }

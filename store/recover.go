@@ -30,7 +30,17 @@ func logDir(dir string) string { return filepath.Join(dir, logDirName) }
 //     new checkpoint is written.
 //
 // Errors that the user can fix are worded as complete sentences.
-func Open(o Options) (*Store, error) {
+//
+// A failed read ends an attempt as a crash would, and Open begins again, for up to disk.RetryTimeout.
+func Open(o Options) (s *Store, err error) {
+	err = disk.Retry(func() error {
+		s, err = tryOpen(o)
+		return err
+	})
+	return s, err
+}
+
+func tryOpen(o Options) (*Store, error) {
 	start := time.Now()
 	o, err := o.withDefaults()
 	if err != nil {
@@ -76,6 +86,8 @@ type recovery struct {
 	fresh   bool   // there is no checkpoint
 	scanned bool   // the checkpoint was reconstructed from the runs; see rebuild.go
 
+	returned bool // a missing segment is back, so replicas have messages that their leaders do not expect
+
 	unused    []string // files that are named for a segment but hold none of its data
 	cutOff    []string // segment files with records after the end of the log
 	spares    []string // reusable files
@@ -98,8 +110,8 @@ type groupStart struct{ segment, off uint32 }
 func (s *Store) recover() error {
 	r := &recovery{s: s}
 	steps := []func() error{
-		r.readRoot, r.openDefinitions, r.findFiles, r.replay, r.tidy, r.startLog,
-		r.indexReplayed, r.count, r.finish,
+		s.findKept, r.readRoot, r.openDefinitions, r.findFiles, r.replay, r.tidy, r.startLog,
+		s.compactor.restoreRuns, r.indexReplayed, r.count, r.finish,
 	}
 	for _, step := range steps {
 		if err := step(); err != nil {
@@ -123,6 +135,9 @@ func (r *recovery) openDefinitions() error {
 		}
 	}
 	err := t.read(upTo)
+	if errors.Is(err, disk.ErrUnreadable) {
+		return err
+	}
 	for i := range t.files {
 		if f := &t.files[i]; f.damaged != nil {
 			what := f.damaged.Error()
@@ -175,7 +190,7 @@ func (r *recovery) findFiles() error {
 			files.reserved = true
 		case strings.HasPrefix(name, sparePrefix):
 			r.spares = append(r.spares, name)
-		case strings.HasSuffix(name, unfinished), strings.HasSuffix(name, runSuffix) && !r.listed(name):
+		case strings.HasSuffix(name, unfinished), r.unlistedRun(strings.TrimSuffix(name, copySuffix)):
 			r.leftovers = append(r.leftovers, name)
 		}
 	}
@@ -201,7 +216,7 @@ func (r *recovery) reload(path string) error {
 func (r *recovery) reportMisnamed() {
 	r.unused = slices.DeleteFunc(r.unused, func(name string) bool {
 		id, _ := parseSegmentName(name)
-		if len(r.logs) == 0 || id > r.logs[len(r.logs)-1].segment {
+		if !r.hadRecords(id) && (len(r.logs) == 0 || id > r.logs[len(r.logs)-1].segment) {
 			return false
 		}
 		r.s.damage(Damage{File: inLog(name), What: "holds the wrong segment; the original is lost", remedy: setAside})
@@ -217,7 +232,7 @@ func (r *recovery) checkHeaders() error {
 		if !f.bad {
 			continue
 		}
-		if i == len(r.logs)-1 {
+		if i == len(r.logs)-1 && !r.hadRecords(f.segment) {
 			synced, err := r.everSynced(f)
 			if err != nil {
 				return err
@@ -274,10 +289,13 @@ func (r *recovery) tidy() error {
 	return nil
 }
 
-// listed reports whether the root lists the run file name.
-func (r *recovery) listed(name string) bool {
-	return slices.ContainsFunc(r.root.runs, func(run *run) bool { return run.name() == name })
+// unlistedRun reports whether name is that of a run which the root does not list.
+func (r *recovery) unlistedRun(name string) bool {
+	return strings.HasSuffix(name, runSuffix) && !slices.ContainsFunc(r.root.runs, func(run *run) bool { return run.name() == name })
 }
+
+// hadRecords reports whether the root knows of records in a segment, so that its file cannot be an unused one.
+func (r *recovery) hadRecords(id uint32) bool { return r.root.ends[id] > segmentHeaderSize }
 
 // readHeader reads the header of a segment file. It returns nil if nothing was written to the file
 // since it was renamed.
@@ -298,13 +316,14 @@ func (r *recovery) readHeader(name string, id uint32) (*logFile, error) {
 	if h, ok := parseSegmentHeader(p); ok && h.segment == id {
 		return &logFile{segmentHeader: h, length: length, sorted: isSorted(f)}, nil
 	}
-	sc := r.s.scan(f, id, uint32(min(length, headerSearch)))
+	whole := r.s.scan(f, id, uint32(min(length, maxSegmentLength)))
+	sc := r.s.scan(f, id, min(whole.end, max(headerSearch, r.root.ends[id])))
 	sc.off = 0
 	if err := sc.resync(); err != nil {
 		return nil, err
 	}
-	if sc.off == sc.end && !r.s.scan(f, id, uint32(min(length, maxSegmentLength))).atIntactRecord() {
-		return nil, nil
+	if sc.off == sc.end && !whole.atIntactRecord() {
+		return nil, whole.err
 	}
 	return &logFile{
 		segmentHeader: segmentHeader{segment: id, size: uint32(max(length, int64(r.s.o.SegmentSize)))},
@@ -349,9 +368,42 @@ func (r *recovery) replay() error {
 		} else if err := r.replaySegment(f, last); err != nil {
 			return err
 		}
+		if err := r.takeBack(f); err != nil {
+			return err
+		}
 	}
 	r.dropTail()
 	return nil
+}
+
+// takeBack handles an old segment that the root does not list, because it was missing at an earlier start. Its indexed
+// entries are still live, but the root has forgotten which messages were carried into it. Messages that were never
+// indexed cannot return, since their numbers count as settled, so the file is set aside in the end.
+func (r *recovery) takeBack(f *logFile) error {
+	if _, listed := r.root.ends[f.segment]; listed || r.scanned || f.segment >= r.root.replay {
+		return nil
+	}
+	file, err := openWhole(r.s.o.FS, r.s.files.path(segmentName(f.segment)))
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	r.s.logger.Warn("a missing segment is back", "file", inLog(segmentName(f.segment)))
+	r.s.keepSegment(f.segment)
+	r.returned = true
+	sc := r.s.scan(file, f.segment, f.end)
+	for f.end = sc.off; sc.off < sc.end && sc.err == nil; {
+		rec, err := sc.next()
+		if err != nil {
+			_ = sc.resync() // sc keeps the error
+			continue
+		}
+		f.end = sc.off
+		if rec.kind == kindCarried {
+			r.apply(pendingRecord{rec, f.segment, f.base})
+		}
+	}
+	return sc.err
 }
 
 // checkChain reports gaps in the sequence of segments to replay.

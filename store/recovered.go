@@ -18,6 +18,8 @@ type recovered struct {
 	known []uint64             // queues found by Open
 	taken map[uint64]struct{}  // queues that have been claimed
 	files map[uint32]disk.File // open run files, by run number
+
+	doubtful bool // damage may be the reason why a queue has no definition
 }
 
 // countRun records the location of each queue's blocks in r and counts the references held by live
@@ -45,7 +47,9 @@ func (s *Store) countRun(r *run) error {
 	c.apply()
 	r.weight = s.compactor.weigh(r) + settled
 	for segment, n := range c.lost {
-		s.damage(Damage{File: inLog(segmentName(segment)), What: fmt.Sprintf("missing, along with %d queued messages", n)})
+		s.stats.missing += n
+		s.damage(Damage{File: inLog(segmentName(segment)), What: fmt.Sprintf("missing, along with %d queued messages: "+
+			"put the file back, or give them up with amqpd check --repair", n)})
 	}
 	return nil
 }
@@ -125,13 +129,13 @@ func (s *Store) RecoveredEach(queue uint64, f func([]Entry)) (next uint64) {
 	h := handover{s: s, queue: queue, f: f}
 	for _, r := range s.compactor.startRuns() {
 		for _, b := range r.find(queue) {
-			if err := h.block(r, b); err != nil {
-				s.damage(Damage{File: inLog(r.name()), From: b.off, To: b.off + int64(b.size),
-					What: fmt.Sprintf("%d entries of queue %d: %v", b.n, queue, err), remedy: setAside})
+			// Open has verified the block. Without it the queue would go on out of order, so the node must start again.
+			if err := disk.Retry(func() error { return h.block(r, b) }); err != nil {
+				s.Fail(fmt.Errorf("%d entries of queue %d: %w", b.n, queue, err))
 			}
 		}
 	}
-	if len(h.lost) > 0 {
+	if len(h.lost) > 0 && s.o.rebuild { // otherwise they stay live, for a start that has their file again
 		s.Settle(queue, h.lost)
 	}
 	next, _ = s.index.progress(queue)
@@ -197,7 +201,7 @@ func (r *recovered) open(s *Store, of *run) (disk.File, error) {
 	if f := r.files[of.number]; f != nil {
 		return f, nil
 	}
-	f, err := s.o.FS.Open(s.files.path(of.name()))
+	f, err := disk.Open(s.o.FS, s.files.path(of.name()))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errReading, err)
 	}
@@ -244,6 +248,9 @@ func (s *Store) RecoveryDone() {
 			}
 		})
 		s.logger.Warn("dropping a queue that no definition refers to", "queue", queue, "messages", len(ps))
+		if s.recovered.doubtful {
+			s.keepMessages(ps)
+		}
 		s.DropQueue(queue)
 		s.ReleaseAll(ps)
 	}
@@ -253,6 +260,7 @@ func (s *Store) RecoveryDone() {
 	}
 	s.recovered.files, s.recovered.taken, s.recovered.known = nil, nil, nil
 	s.recovered.mu.Unlock()
+	s.serving.Store(true)
 	k := s.compactor
 	k.mu.Lock()
 	for _, r := range k.runs {

@@ -7,14 +7,10 @@ import (
 	"io/fs"
 	"log/slog"
 	"path/filepath"
-	"strings"
-	"time"
+	"slices"
 
 	"amqpd/disk"
 )
-
-// DamagedDir is the subdirectory of the data directory in which Repair saves the data that it removes.
-const DamagedDir = "damaged"
 
 // repairedName is a marker file that says that Repair found damage, which Open can no longer detect.
 // The next Open applies Options.OnDamage as if it had found the damage itself, and removes the file.
@@ -45,7 +41,7 @@ func repairDir(o Options, w io.Writer) error {
 	if _, err := readFormat(o.FS, o.Dir); err != nil {
 		return fmt.Errorf("%s is not a data directory of amqpd: %w", o.Dir, err)
 	}
-	r := &repairer{o: o, w: w, aside: filepath.Join(o.Dir, DamagedDir, time.Now().UTC().Format("20060102T150405Z"))}
+	r := &repairer{o: o, w: w, aside: newAsideDir(o)}
 	damaged, err := r.repairFiles()
 	if err != nil || !damaged {
 		return err
@@ -60,8 +56,8 @@ func repairDir(o Options, w io.Writer) error {
 type repairer struct {
 	o     Options
 	w     io.Writer
-	aside string // directory for damaged data
-	made  bool   // aside has been created
+	aside asideDir
+	last  *checker // of the last pass
 }
 
 func (r *repairer) say(format string, args ...any) { fmt.Fprintf(r.w, format+"\n", args...) }
@@ -77,6 +73,7 @@ func (r *repairer) repairFiles() (damaged bool, err error) {
 	for range repairRounds {
 		var found []Damage
 		c := newChecker(r.o, r.w)
+		r.last = c
 		report := c.s.damages.report
 		c.s.damages.report = func(d Damage) {
 			found = append(found, d)
@@ -99,14 +96,10 @@ func (r *repairer) repairFiles() (damaged bool, err error) {
 				return true, fmt.Errorf("repairing a stream: %w", err)
 			}
 		}
-		for _, d := range found {
-			if d.remedy == noRemedy {
-				continue
-			}
-			repaired++
-			if err := r.repair(c, d); err != nil {
-				return true, fmt.Errorf("repairing %s: %w", d.File, err)
-			}
+		found = slices.DeleteFunc(found, func(d Damage) bool { return d.remedy == noRemedy })
+		repaired += len(found)
+		if err := r.repairAll(c, found); err != nil {
+			return true, err
 		}
 		if repaired == 0 {
 			break
@@ -121,6 +114,23 @@ func (r *repairer) noteRepair() error {
 		return err
 	}
 	return r.o.FS.SyncDir(r.o.Dir)
+}
+
+// repairAll applies the remedies for the damage that one pass has found.
+func (r *repairer) repairAll(c *checker, found []Damage) (err error) {
+	replaced := map[string]bool{} // the next pass finds what is left in these
+	for _, d := range found {
+		if !replaced[d.File] && (d.remedy == blankOut || d.remedy == newHeader || d.remedy == newLayout) {
+			replaced[d.File], err = r.unsort(d.File, found)
+		}
+		if !replaced[d.File] && err == nil {
+			err = r.repair(c, d)
+		}
+		if err != nil {
+			return fmt.Errorf("repairing %s: %w", d.File, err)
+		}
+	}
+	return nil
 }
 
 // repair applies the remedy for d.
@@ -138,29 +148,13 @@ func (r *repairer) repair(c *checker, d Damage) error {
 	return nil
 }
 
-// path returns the path under which the file name is saved, creating the directory if necessary.
-func (r *repairer) path(name string) (string, error) {
-	if !r.made {
-		if err := r.o.FS.MkdirAll(r.aside); err != nil {
-			return "", err
-		}
-		r.made = true
-	}
-	return filepath.Join(r.aside, strings.ReplaceAll(name, "/", "-")), nil
-}
-
 // putAside moves a file into the directory for damaged data.
 func (r *repairer) putAside(file string) error {
-	to, err := r.path(file)
-	if err != nil {
-		return err
+	to, err := r.aside.move(file)
+	if err == nil {
+		r.say("%s: moved to %s", file, to)
 	}
-	from := filepath.Join(r.o.Dir, filepath.FromSlash(file))
-	if err := r.o.FS.Rename(from, to); err != nil {
-		return ignoreMissing(err)
-	}
-	r.say("%s: moved to %s", file, to)
-	return errors.Join(r.o.FS.SyncDir(r.aside), r.o.FS.SyncDir(filepath.Dir(from)))
+	return ignoreMissing(err)
 }
 
 // saveRange saves a copy of the damaged byte range and returns the bytes. Bytes beyond the end of the
@@ -169,25 +163,14 @@ func (r *repairer) saveRange(f disk.File, d Damage) ([]byte, error) {
 	p := make([]byte, d.To-d.From)
 	n, err := disk.ReadAround(f, p, d.From)
 	if err != nil && !errors.Is(err, io.EOF) {
-		n = 0 // the range is unreadable
-	}
-	path, err := r.path(fmt.Sprintf("%s-%d-%d", d.File, d.From, d.To))
-	if err != nil {
 		return nil, err
 	}
-	to, err := r.o.FS.Create(path)
+	path, err := r.aside.save(d.File, d.From, p[:n])
 	if err != nil {
-		return nil, err
-	}
-	_, err = to.WriteAt(p[:n], 0)
-	if err == nil {
-		err = to.Sync()
-	}
-	if err = errors.Join(err, to.Close()); err != nil {
 		return nil, err
 	}
 	r.say("%s: bytes %d to %d saved in %s", d.File, d.From, d.To, path)
-	return p, r.o.FS.SyncDir(r.aside)
+	return p, nil
 }
 
 // blank saves the damaged bytes of a segment and replaces them with one blank record.
@@ -196,10 +179,13 @@ func (r *repairer) blank(d Damage) error {
 	if !ok || d.To-d.From < recordHeaderSize {
 		return fmt.Errorf("%w: no room for a record", ErrCorrupt)
 	}
-	return r.rewrite(d, func(p []byte) {
-		putRecordHeader(p, kindBlank, id, len(p)-recordHeaderSize)
-		sealRecord(p, uint32(d.From))
-	})
+	return r.rewrite(d, func(p []byte) { putBlank(p, id, uint32(d.From)) })
+}
+
+// putBlank makes p, which is at off of a segment, one blank record.
+func putBlank(p []byte, segment, off uint32) {
+	putRecordHeader(p, kindBlank, segment, len(p)-recordHeaderSize)
+	sealRecord(p, off)
 }
 
 // rewrite saves the byte range of d, modifies it with change, and writes it back.
@@ -243,14 +229,14 @@ func (r *repairer) writeHeader(d Damage) error {
 
 // segmentEnd returns the header of a segment and the end of its last intact record.
 func (r *repairer) segmentEnd(id uint32) (h segmentHeader, end uint32, err error) {
-	f, err := openSegment(r.o.FS, filepath.Join(logDir(r.o.Dir), segmentName(id)))
+	f, err := openWhole(r.o.FS, filepath.Join(logDir(r.o.Dir), segmentName(id)))
 	if err != nil {
 		return h, 0, err
 	}
 	defer f.Close()
 	p := make([]byte, segmentHeaderSize)
-	if _, err := f.ReadAt(p, 0); err != nil {
-		return h, 0, fmt.Errorf("%w: %w", ErrCorrupt, err)
+	if _, err := disk.ReadAround(f, p, 0); errors.Is(err, disk.ErrUnreadable) {
+		return h, 0, err
 	}
 	h, ok := parseSegmentHeader(p)
 	if !ok || h.segment != id {
@@ -285,7 +271,7 @@ func (r *repairer) settleLost() error {
 		n := 0
 		s.RecoveredEach(queue, func(some []Entry) {
 			for i := range some {
-				if some[i].Note() {
+				if some[i].Note() || r.last.intact(some[i].Pos) {
 					continue
 				}
 				if _, err := reader.Read(some[i].Pos); Lost(err) {

@@ -3,7 +3,6 @@ package store
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"path/filepath"
 	"slices"
 
@@ -13,7 +12,7 @@ import (
 // replaySegment applies the records of one segment to the index and finds the segment's end.
 func (r *recovery) replaySegment(f *logFile, last bool) error {
 	r.s.stats.segments++
-	file, err := openSegment(r.s.o.FS, r.s.files.path(segmentName(f.segment)))
+	file, err := openWhole(r.s.o.FS, r.s.files.path(segmentName(f.segment)))
 	if err != nil {
 		return err
 	}
@@ -226,9 +225,10 @@ func (r *recovery) count() error {
 		run := r.s.compactor.runs[i]
 		progress.Tell(Count{"entries", done, r.s.compactor.entries()})
 		err := r.s.countRun(run)
-		if errors.Is(err, ErrCorrupt) || errors.Is(err, fs.ErrNotExist) {
+		if destroyed(err) {
 			r.s.damage(Damage{File: inLog(run.name()), remedy: setAside,
-				What: fmt.Sprintf("%v; rebuilding it from the remaining segments", err)})
+				What: fmt.Sprintf("%v; rebuilding it from the remaining segments, without the up to %d messages that were compacted",
+					err, r.keepCarried(run))})
 			if err = r.rebuild(i); err == nil {
 				i-- // count the replacement run
 				continue
@@ -252,8 +252,24 @@ func (k *compactor) entries() (n int) {
 	return n
 }
 
-// rebuild replaces the damaged run i with a run built from its remaining segments. The segments that
-// no longer exist had no live messages of their own, but their notes are lost.
+// keepCarried keeps the files with the messages whose entries are lost with a run, and returns the number of those
+// messages, of which some may have been settled.
+func (r *recovery) keepCarried(lost *run) (n int) {
+	r.s.segments.each(func(id uint32, g *segment) bool {
+		if id >= lost.first && id <= lost.last && g.gone.Load() {
+			for host, messages := range g.moved.Load().hostCounts() {
+				r.s.keepSegment(host)
+				n += messages
+			}
+		}
+		return true
+	})
+	r.s.stats.missing += n
+	return n
+}
+
+// rebuild replaces run i, of which both files are damaged, with a run built from its remaining segments. The entries and
+// notes of the segments that no longer exist are lost.
 func (r *recovery) rebuild(i int) error {
 	k := r.s.compactor
 	bad := k.runs[i]
@@ -270,6 +286,7 @@ func (r *recovery) rebuild(i int) error {
 		return err
 	}
 	k.runs = append(k.runs, behind...)
+	bad.damaged = true
 	k.garbage = append(k.garbage, bad)
 	return nil
 }
@@ -282,9 +299,10 @@ func (r *recovery) finish() error {
 	if err != nil {
 		return err
 	}
+	r.s.recovered.doubtful = r.s.damageCount() > 0 || slices.Contains(names, repairedName)
 	onDamage := r.s.o.OnDamage
 	repaired := onDamage.Key != "" && slices.Contains(names, repairedName)
-	if repaired || onDamage.Key != "" && r.s.damageCount() > 0 {
+	if repaired || onDamage.Key != "" && (r.s.damageCount() > 0 || r.returned) {
 		r.s.definitions.recovered(c.base, []Change{onDamage}) // folded before the checkpoint is written
 	}
 	if err := k.withSpace(func() error { return k.writeRoot(c) }); err != nil {
@@ -295,7 +313,7 @@ func (r *recovery) finish() error {
 			return err
 		}
 	}
-	if err := errors.Join(k.removeRuns(), k.reclaim()); err != nil {
+	if err := errors.Join(k.removeRuns(), k.reclaim(), k.copyRuns()); err != nil {
 		return err
 	}
 	k.started = true

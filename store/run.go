@@ -19,6 +19,8 @@ type run struct {
 	first, last uint32 // range of segments covered
 	bytes       int64
 	entries     int
+	copied      bool // it needs no new copy; see run_copy.go
+	damaged     bool // its files are set aside instead of being removed
 
 	// weight estimates the live entries when the run was written: the segments' reference count, plus the
 	// notes. When few of those remain, the run is rewritten.
@@ -169,7 +171,12 @@ func openRun(f disk.File, r *run) (*blockReader, error) {
 
 // eachBlock calls f with every block of a run. The payload is valid only during the call.
 func (s *Store) eachBlock(r *run, f func(b runBlock, payload []byte) error) error {
-	file, err := s.o.FS.Open(s.files.path(r.name()))
+	return s.eachBlockOf(r, r.name(), f)
+}
+
+// eachBlockOf is eachBlock for one of the run's two files.
+func (s *Store) eachBlockOf(r *run, name string, f func(b runBlock, payload []byte) error) error {
+	file, err := disk.Open(s.o.FS, s.files.path(name))
 	if err != nil {
 		return fmt.Errorf("%w index run %s: %w", errReading, r.name(), err)
 	}

@@ -27,6 +27,9 @@ type scanner struct {
 
 	readSize int // in bytes
 
+	// err is the first failed read. It ends the scan, so that no search takes it for the absence of a record.
+	err error
+
 	buf   []byte // buffered file contents, beginning at start
 	start uint32
 	mem   []byte // backing array of buf; grown for large records
@@ -45,6 +48,9 @@ func (s *Store) scan(f io.ReaderAt, segment, end uint32) *scanner {
 
 // need fills buf with n bytes starting at off, or with as many as remain before end.
 func (s *scanner) need(n int) error {
+	if s.err != nil {
+		return s.err
+	}
 	if s.off >= s.start && int(s.off-s.start) <= len(s.buf) {
 		s.buf = s.buf[s.off-s.start:]
 		s.start = s.off
@@ -68,7 +74,8 @@ func (s *scanner) need(n int) error {
 	if err == nil || errors.Is(err, io.EOF) {
 		return nil // the file may be shorter than its allocated size
 	}
-	return fmt.Errorf("%w log segment %d: %w", errReading, s.segment, err)
+	s.err = fmt.Errorf("%w log segment %d: %w", errReading, s.segment, err)
+	return s.err
 }
 
 // next returns the record at off and advances past it. The payload is valid until the next call. If
@@ -125,7 +132,7 @@ func (s *scanner) resync() error {
 		s.off++
 	}
 	s.off = s.end
-	return nil
+	return s.err
 }
 
 // atIntactRecord reports whether an intact record starts at off.

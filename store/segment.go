@@ -5,6 +5,8 @@ import (
 	"sort"
 	"sync"
 	"sync/atomic"
+
+	"amqpd/disk"
 )
 
 // segment is one part of the log and the state of its file. Positions refer to segments by number, so
@@ -59,9 +61,13 @@ type segment struct {
 	// modified under compactor.mu.
 	carriedIn atomic.Int32
 
-	// stuck is set if the segment cannot be carried because a message is damaged. Guarded by
-	// compactor.mu.
-	stuck bool
+	// stuckWith is the number of references with which a damaged message kept the segment from being carried, or 0.
+	// Once that changes, the message may be gone. Guarded by compactor.mu.
+	stuckWith int
+
+	bad          disk.BadBlocks // of the file
+	missingSince atomic.Int64   // when a reader first missed the file, in unix nanoseconds, or 0
+	saved        atomic.Int32   // corrupt messages that were set aside
 
 	// idleAt is the end of the log when the compactor found the segment idle, or 0. Guarded by
 	// compactor.mu.

@@ -3,7 +3,6 @@ package store
 import (
 	"errors"
 	"fmt"
-	"syscall"
 
 	"amqpd/disk"
 	"amqpd/store/internal/permuted"
@@ -11,7 +10,7 @@ import (
 
 // openSegment opens the file of a segment. A sorted one reads as it did before it was sorted.
 func openSegment(fsys disk.FS, path string) (disk.File, error) {
-	f, err := fsys.Open(path)
+	f, err := disk.Open(fsys, path)
 	if err != nil {
 		return nil, err
 	}
@@ -20,7 +19,7 @@ func openSegment(fsys disk.FS, path string) (disk.File, error) {
 
 // openExactly is openSegment with readExactly from the first read on.
 func openExactly(fsys disk.FS, path string) (disk.File, error) {
-	f, err := fsys.Open(path)
+	f, err := disk.Open(fsys, path)
 	if err != nil {
 		return nil, err
 	}
@@ -28,21 +27,32 @@ func openExactly(fsys disk.FS, path string) (disk.File, error) {
 	return asSegment(f, path)
 }
 
-// asSegment tells a sorted file from a plain one. It closes f if it fails.
+// openWhole is openSegment for a stopped node that reads every record. A sorted file is loaded into memory, because
+// reading it in the order of the log would take a disk operation for each message.
+func openWhole(fsys disk.FS, path string) (disk.File, error) {
+	f, err := openSegment(fsys, path)
+	if sorted, is := f.(*permuted.File); is {
+		if err := sorted.Load(); err != nil {
+			return nil, errors.Join(err, f.Close())
+		}
+	}
+	return f, err
+}
+
+// asSegment tells a sorted file from a plain one, and never guesses after a failed read. It closes f if it fails.
 func asSegment(f disk.File, path string) (disk.File, error) {
 	header := make([]byte, segmentHeaderSize)
-	_, _ = f.ReadAt(header, 0) // permuted.Open meets an error again
+	if _, err := disk.ReadAround(f, header, 0); errors.Is(err, disk.ErrUnreadable) {
+		return nil, errors.Join(fmt.Errorf("%w %s: %w", errReading, path, err), f.Close())
+	}
 	if _, plain := parseSegmentHeader(header); plain {
 		return f, nil
 	}
 	sorted, err := permuted.Open(f)
-	if errors.Is(err, syscall.EIO) { // a bad sector is damage of a plain file, but a disk that reads nothing may recover
-		_, err = disk.ReadAround(f, make([]byte, readFirst), 0)
-	}
 	switch {
-	case sorted != nil:
+	case err == nil:
 		return sorted, nil
-	case err == nil || errors.Is(err, permuted.ErrPlain):
+	case errors.Is(err, permuted.ErrPlain):
 		return f, nil
 	}
 	return nil, errors.Join(fmt.Errorf("%w %s: %w", errReading, path, err), f.Close())

@@ -197,7 +197,7 @@ func (s sortSource) ReadAt(p []byte, off int64) (int, error) {
 	}
 	n, err := s.file.ReadAt(p, off)
 	if n < len(p) {
-		return n, fmt.Errorf("%w: %w", errReading, err)
+		return n, fmt.Errorf("%w: %w", disk.ErrUnreadable, err)
 	}
 	return n, nil
 }

@@ -196,7 +196,7 @@ func TestSort_Damage(t *testing.T) {
 			t.Errorf("%s: %d messages lost", name, n)
 		}
 		closeStore(t, s)
-		if err := checkDir(o, io.Discard); errors.Is(err, ErrCorrupt) != (row.least > 0) {
+		if err := checkDir(o, io.Discard); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("%s: check: %v", name, err)
 		}
 		if err := errors.Join(repairDir(o, io.Discard), checkDir(o, io.Discard)); err != nil {

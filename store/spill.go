@@ -2,6 +2,7 @@ package store
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"slices"
@@ -135,13 +136,14 @@ func (s *Store) readSpilled(k *chunk, off uint32, want int) (*chunk, error) {
 		n := min((want+spillBlock-1)/spillBlock*spillBlock, to.bytes-from*spillBlock)
 		c := &chunk{segment: k.segment, base: uint32(from * spillBlock), head: transientHead, mem: s.memory.get(n), disk: &diskRead{}}
 		c.word.Store(oneHold)
-		c.end.Store(c.base + uint32(n))
-		if err := s.readBlocks(c.mem.b[:n], to, from); err != nil {
+		intact, err := s.readBlocks(c.mem.b[:n], to, from)
+		c.end.Store(c.base + uint32(intact))
+		_, want = c.spilledPayload(off)
+		if want > intact {
 			s.memory.put(c.mem)
-			return nil, err
-		}
-		if _, want = c.spilledPayload(off); want > n {
-			s.memory.put(c.mem)
+			if err != nil {
+				return nil, err
+			}
 			continue
 		}
 		if len(c.mem.b) <= readMax {
@@ -151,27 +153,28 @@ func (s *Store) readSpilled(k *chunk, off uint32, want int) (*chunk, error) {
 	}
 }
 
-// readBlocks fills p from a spilled chunk, starting at block from.
-func (s *Store) readBlocks(p []byte, to *spilled, from int) error {
+// readBlocks fills p from a spilled chunk, starting at block from. It returns the number of bytes before the first
+// block that is unreadable or corrupt.
+func (s *Store) readBlocks(p []byte, to *spilled, from int) (int, error) {
 	f, off := s.transient.spill.file(), int64(to.slot)*chunkSize+int64(from)*spillBlock
 	if f == nil { // the store was closed during the read
-		return ErrClosed
+		return 0, ErrClosed
 	}
-	got, err := f.ReadAt(p, off)
+	got, err := s.transient.spill.bad.Around(f, damageGrace).ReadAt(p, off)
 	s.countRead(got)
 	if ahead, ok := f.(disk.AheadReader); ok && len(p) > readMax/2 {
 		ahead.ReadAhead(off+int64(got), readAheadSize)
 	}
-	if got == len(p) {
-		err = nil
-		if sums := checksums(p); !slices.Equal(sums, to.sums[from:from+len(sums)]) {
-			err = ErrCorrupt
+	if !errors.Is(err, disk.ErrUnreadable) {
+		err = ErrCorrupt
+	}
+	clear(p[got:])
+	for i, sum := range checksums(p) {
+		if sum != to.sums[from+i] {
+			return i * spillBlock, fmt.Errorf("transient messages in %s at %d: %w", s.transient.spill.path, off+int64(i*spillBlock), err)
 		}
 	}
-	if err != nil {
-		return fmt.Errorf("transient messages in %s at %d: %w", s.transient.spill.path, off, err)
-	}
-	return nil
+	return len(p), nil
 }
 
 // spilledPayload returns the message at off from a chunk that was read back from the spill file. need

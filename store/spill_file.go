@@ -26,6 +26,7 @@ type spill struct {
 	fs   disk.FS
 	path string
 	log  *slog.Logger
+	bad  disk.BadBlocks
 
 	budget  atomic.Int64  // memory budget in bytes; 0 disables spilling
 	written atomic.Uint64 // total bytes written

@@ -80,6 +80,7 @@ type counters struct {
 	live              [LiveShares]atomic.Int64 // set by the compactor
 	recovery          time.Duration            // set before Open returns, as are segments and records
 	segments, records int                      // replayed by Open
+	missing           int                      // see Store.Missing; set before Open returns
 	throttled         atomic.Uint64            // nanoseconds
 	throttling        atomic.Int64             // callers currently blocked in Throttle
 }
@@ -115,6 +116,9 @@ func (c *commitStats) synced(took time.Duration) {
 	}
 	c.histogram[i].Add(1)
 }
+
+// Missing returns the number of queued messages that Open did not find, because a file was missing or destroyed.
+func (s *Store) Missing() int { return s.stats.missing }
 
 // Stats returns the current counters and sizes.
 func (s *Store) Stats() Stats {

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"log/slog"
@@ -32,6 +33,11 @@ type Store struct {
 	stats       counters
 	recovered   recovered
 	damages     damages
+
+	aside    asideDir
+	kept     sync.Map    // the numbers of the segments to set aside; see keepSegment
+	checking bool        // the store belongs to a checker, and writes nothing
+	serving  atomic.Bool // RecoveryDone was called
 
 	identifying sync.Mutex // held while FORMAT is rewritten
 
@@ -218,10 +224,24 @@ func (s *Store) Definitions(f func(key string, value []byte) error) error {
 			return err
 		}
 	}
-	if err := s.definitions.fold(s.compactor.synced()); err != nil {
+	if err := disk.Retry(func() error { return s.definitions.fold(s.compactor.synced()) }); err != nil {
 		return err
 	}
-	return s.definitions.each(f)
+	last := "" // a retry skips the keys up to this one
+	var stopped error
+	err := disk.Retry(func() error {
+		return s.definitions.each(func(key string, value []byte) error {
+			if key <= last {
+				return nil
+			}
+			last, stopped = key, f(key, value)
+			if stopped != nil {
+				return io.EOF // the error of f must not cause a retry
+			}
+			return nil
+		})
+	})
+	return cmp.Or(stopped, err)
 }
 
 // Close shuts the store down cleanly. It syncs and indexes everything, so that the next Open has
@@ -252,7 +272,7 @@ func (s *Store) close() error {
 
 // newParts builds a Store without starting its goroutines.
 func newParts(o Options) *Store {
-	s := &Store{o: o, logger: o.Log, index: newIndex(), fetches: newFetchPool()}
+	s := &Store{o: o, logger: o.Log, index: newIndex(), fetches: newFetchPool(), aside: newAsideDir(o)}
 	s.definitions.table = newDefinitionsTable(o.FS, o.Dir)
 	s.transient.memory, s.transient.cache = &s.memory, &s.cache
 	s.transient.spill.fs, s.transient.spill.path, s.transient.spill.log = o.FS, filepath.Join(o.Dir, spillName), o.Log
@@ -297,6 +317,7 @@ func newCommitter(s *Store) *committer {
 		durableFunc: s.o.Durable,
 		fatal:       s.o.Fatal,
 		nudge:       s.compactor.nudge,
+		setAside:    s.setAside,
 		upgrade:     s.raiseFormat,
 		kicks:       make(chan struct{}, 1),
 		syncs:       make(chan struct{}, 1),

@@ -75,7 +75,11 @@ func (s *Store) raiseFormat(format int) error {
 func (s *Store) requireFormat(format int) error {
 	s.identifying.Lock()
 	defer s.identifying.Unlock()
-	own, err := readFormat(s.o.FS, s.o.Dir)
+	var own identity
+	err := retryUnlessShort(func() (err error) {
+		own, err = readFormat(s.o.FS, s.o.Dir)
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -202,14 +206,14 @@ func (own identity) checkSupported(dir string) error {
 
 func readFormat(fsys disk.FS, dir string) (own identity, err error) {
 	path := filepath.Join(dir, formatName)
-	f, err := fsys.Open(path)
+	f, err := disk.Open(fsys, path)
 	if err != nil {
 		return own, err
 	}
 	defer f.Close()
 	text, err := io.ReadAll(io.NewSectionReader(f, 0, 256))
 	if err != nil {
-		return own, fmt.Errorf("reading %s: %w", path, err)
+		return own, fmt.Errorf("reading %s: %w", path, disk.Unreadable(err))
 	}
 	first, second, _ := strings.Cut(string(text), "\n")
 	if n, _ := fmt.Sscanf(strings.TrimSpace(first), strings.TrimSpace(formatText), &own.format); n != 1 || own.format < 1 {

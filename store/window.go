@@ -1,6 +1,11 @@
 package store
 
-import "iter"
+import (
+	"iter"
+	"time"
+
+	"amqpd/disk"
+)
 
 // Upcoming yields the positions and body sizes of messages, in the order in which they will be read.
 type Upcoming = iter.Seq2[Pos, uint32]
@@ -29,6 +34,7 @@ func (s *Store) Resident(p Pos) bool {
 
 // Window holds the next messages of one queue in memory, for an owner that must not wait for the disk. The owner uses
 // a message only if it is Resident or the window Has it. Otherwise it calls Fill, and goes on when that is done.
+// A message that cannot be read now stays out of the window, so the owner calls Fill again. The window paces that.
 //
 // A Window is not safe for concurrent use. Has and Read also work on a nil one.
 type Window struct {
@@ -37,6 +43,9 @@ type Window struct {
 	pending      *fetch
 	most, extra  int  // for the next fetch
 	last         bool // nothing was worth reading ahead of newer
+
+	failure      error // of the last fetch, or nil
+	failingSince time.Time
 }
 
 // NewWindow returns an empty window. Call Close at the end.
@@ -54,7 +63,7 @@ func (w *Window) Close() {
 	w.s.fetches.windows.Add(-1)
 }
 
-// Has reports whether Read has the message at p, or the error from reading it.
+// Has reports whether Read has the message at p, or knows that it is Lost.
 func (w *Window) Has(p Pos) bool {
 	_, it := w.find(p)
 	return it != nil
@@ -86,6 +95,14 @@ func (w *Window) Read(r *Reader, p Pos) ([]byte, error) {
 	it.err = nil // the message may be repaired before the next attempt
 	f.used++
 	return it.payload, err
+}
+
+// Failing returns for how long and why the owner's next message has been unreadable, or a nil error.
+func (w *Window) Failing() (time.Duration, error) {
+	if w.failure == nil {
+		return 0, nil
+	}
+	return time.Since(w.failingSince), w.failure
 }
 
 // Reach returns the most messages that Fill looks at.
@@ -141,6 +158,8 @@ func (w *Window) choose(upcoming Upcoming, needed bool) bool {
 		return false
 	}
 	f.oversized = f.expected > max(share, mergeGap)
+	failing, _ := w.Failing()
+	f.pause = disk.RetryPause(failing)
 	f.owners.Store(2)
 	f.eachSegment(w.s.Retain)
 	w.pending = f
@@ -155,6 +174,7 @@ func (w *Window) Advance() bool {
 	f := w.pending
 	w.older.release()
 	w.older, w.newer, w.pending = w.newer, f, nil
+	w.noteFailure(f.failure.Load())
 	switch {
 	case f.misses > 2*windowMisses:
 		w.most = max(w.most/2, windowFirst)
@@ -166,6 +186,27 @@ func (w *Window) Advance() bool {
 		w.extra = max(w.extra, len(f.items[i].payload)-int(f.items[i].size)+usualExtra/4)
 	}
 	return true
+}
+
+// failureLogPause is the least time between two log lines about failed fetches, of however many windows.
+const failureLogPause = 10 * time.Second
+
+// noteFailure records the outcome of a fetch.
+func (w *Window) noteFailure(err *error) {
+	if err == nil {
+		w.failure = nil
+		return
+	}
+	now := time.Now()
+	if w.failure == nil {
+		w.failingSince = now
+	}
+	w.failure = *err
+	logged := &w.s.fetches.failureLogged
+	last := logged.Load()
+	if now.UnixNano()-last >= int64(failureLogPause) && logged.CompareAndSwap(last, now.UnixNano()) {
+		w.s.logger.Error("the disk cannot be read: the messages are kept, and their queues wait", "err", *err)
+	}
 }
 
 // expected is the list of messages that a Reader is about to read.
@@ -208,6 +249,7 @@ func (e *expected) load(p Pos) bool {
 			e.list = e.list[i:]
 			w.choose(e.upcoming, true)
 			w.pending.run()
+			w.pending.finished.Store(true)
 			w.pending.release()
 			w.Advance()
 			break

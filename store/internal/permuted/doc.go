@@ -1,5 +1,5 @@
 // Package permuted stores the bytes of a file in another order, so that parts which are read together lie together.
-// A File reads and writes like the original, at the original offsets. It knows nothing of their meaning.
+// A File reads like the original, at the original offsets. It knows nothing of their meaning.
 //
 // An extent is a range of the original that stays contiguous. The table lists all extents in their original order.
 // It stays on disk: an open File keeps four bytes for each of its pages. The head and the table are stored twice,

@@ -1,12 +1,13 @@
 package permuted
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sort"
 	"sync"
-	"syscall"
 
 	"amqpd/disk"
 )
@@ -14,35 +15,47 @@ import (
 // ErrPlain means that a file has no intact head, so it is not a permuted one.
 var ErrPlain = errors.New("not a permuted file")
 
-// errTable is an I/O error, because the extents of such a page are as good as bad sectors.
-var errTable = fmt.Errorf("both copies of a page of the extent table are damaged: %w", syscall.EIO)
+// errTable means that the extents of a page cannot be found.
+var errTable = errors.New("both copies of a page of the extent table are damaged")
 
 // File is an open permuted file. Its size is fixed. It is safe for concurrent use.
 type File struct {
 	disk.File // the bytes as they are stored
 
+	stored io.ReaderAt // reads them, with zeros for bad blocks
+	loaded []byte      // all of them, after Load
+
 	size   uint32
 	firsts []uint32 // the first original offset of each page
 }
 
-// Open reads the head of f. Closing the result closes f.
+// Open reads the head of f. Closing the result closes f. The error is ErrPlain only if both places of a head were read.
 func Open(f disk.File) (*File, error) {
 	length, err := f.Size()
 	if err != nil {
+		return nil, disk.Unreadable(err)
+	}
+	stored := disk.Around(f)
+	p, err := readHead(stored, 0, length)
+	if errors.Is(err, ErrPlain) {
+		p, err = readLastHead(stored, length)
+	}
+	if err != nil {
 		return nil, err
 	}
-	p, err := readHead(f, 0, length)
-	var last [4]byte
-	if err == nil || readFull(f, last[:], max(length-4, 0)) != nil {
-		return p, err
-	}
-	if p, again := readHead(f, max(length-4-int64(le.Uint32(last[:])), 0), length); again == nil {
-		return p, nil
-	}
-	return nil, err
+	p.File = f
+	return p, nil
 }
 
-func readHead(f disk.File, at, length int64) (*File, error) {
+func readLastHead(f io.ReaderAt, length int64) (*File, error) {
+	var last [4]byte
+	if err := readFull(f, last[:], max(length-4, 0)); err != nil {
+		return nil, err
+	}
+	return readHead(f, max(length-4-int64(le.Uint32(last[:])), 0), length)
+}
+
+func readHead(f io.ReaderAt, at, length int64) (*File, error) {
 	b := make([]byte, fixedHead)
 	if at+int64(len(b)) > length {
 		return nil, ErrPlain
@@ -61,7 +74,7 @@ func readHead(f disk.File, at, length int64) (*File, error) {
 	if !intact(b) {
 		return nil, ErrPlain
 	}
-	p := &File{File: f, size: le.Uint32(b[len(magic):]), firsts: make([]uint32, pages)}
+	p := &File{stored: f, size: le.Uint32(b[len(magic):]), firsts: make([]uint32, pages)}
 	for i := range p.firsts {
 		p.firsts[i] = le.Uint32(b[fixedHead+4*i:])
 	}
@@ -92,52 +105,80 @@ func (f *File) Truncate(size int64) error {
 // Allocate is like Truncate.
 func (f *File) Allocate(size int64) error { return f.Truncate(size) }
 
-// ReadAt reads bytes of the original, with one read for each extent. An unreadable extent reads as zeros if
-// another is readable, as with disk.ReadAround.
-func (f *File) ReadAt(p []byte, off int64) (int, error) {
-	var failed error
-	readable := false
-	n, err := f.each(p, off, func(part []byte, at int64) error {
-		err := readFull(f.File, part, at)
-		if !errors.Is(err, syscall.EIO) {
-			readable = true
+// Via returns a view of f that reads the stored bytes through another reader.
+func (f *File) Via(stored io.ReaderAt) *File {
+	view := *f
+	view.stored = stored
+	return &view
+}
+
+// Load reads the whole file into memory, in stored order. It is for a sole user that is about to read all of it.
+func (f *File) Load() error {
+	length, err := f.File.Size()
+	if err != nil {
+		return disk.Unreadable(err)
+	}
+	all := make([]byte, length)
+	for at := int64(0); at < length; at += WriteSize {
+		if err := readFull(f.stored, all[at:min(at+WriteSize, length)], at); err != nil {
 			return err
 		}
-		clear(part)
-		_, failed = disk.ReadAround(f.File, part, at)
-		readable = readable || failed == nil
-		return nil
-	})
-	if failed != nil && !readable {
-		return 0, failed
 	}
-	return n, err
+	f.stored, f.loaded = bytes.NewReader(all), all
+	return nil
 }
 
-// WriteAt overwrites bytes of the original.
-func (f *File) WriteAt(p []byte, off int64) (int, error) {
-	return f.each(p, off, func(part []byte, at int64) error { return disk.WriteOver(f.File, part, at) })
+// Loaded returns the stored bytes after Load.
+func (f *File) Loaded() []byte { return f.loaded }
+
+// Redundant reports, after Load, whether both copies of the head and of the table are the same.
+func (f *File) Redundant() bool {
+	head, extents := f.pageAt(0), f.pageAt(len(f.firsts))
+	second := extents + int64(f.size)
+	if int64(len(f.loaded)) < second {
+		return false
+	}
+	return bytes.Equal(f.loaded[second:], le.AppendUint32(slices.Concat(f.loaded[head:extents], f.loaded[:head]), uint32(head)))
 }
 
-// each splits p, which belongs at off of the original, by extents, and calls do with the stored offset of each part.
-func (f *File) each(p []byte, off int64, do func(part []byte, at int64) error) (n int, err error) {
-	c := f.Cursor(f.File)
+// ReadAt reads bytes of the original, with one read for each extent. What damage has made unreachable reads as zeros,
+// as with disk.ReadAround.
+func (f *File) ReadAt(p []byte, off int64) (n int, err error) {
+	c := f.Cursor(f.stored)
 	defer c.Close()
 	for n < len(p) {
 		if off+int64(n) >= int64(f.size) {
 			return n, io.EOF
 		}
-		at, size, err := c.Locate(uint32(off)+uint32(n), nil)
-		if err != nil {
-			return n, err
+		from := uint32(off) + uint32(n)
+		at, size, err := c.Locate(from, nil)
+		switch {
+		case errors.Is(err, errTable):
+			size, err = min(int(f.pageEnd(from)-from), len(p)-n), nil
+			clear(p[n : n+size])
+		case err == nil:
+			size = min(size, len(p)-n)
+			err = readFull(f.stored, p[n:n+size], at)
 		}
-		size = min(size, len(p)-n)
-		if err := do(p[n:n+size], at); err != nil {
+		if err != nil {
 			return n, err
 		}
 		n += size
 	}
 	return n, nil
+}
+
+// WriteAt fails, because a permuted file is only ever replaced.
+func (f *File) WriteAt([]byte, int64) (int, error) {
+	return 0, fmt.Errorf("writing to a permuted file: %w", errors.ErrUnsupported)
+}
+
+// pageEnd returns the end of the original bytes that share a page with the one at off.
+func (f *File) pageEnd(off uint32) uint32 {
+	if next := f.pageOf(off) + 1; next < len(f.firsts) && f.firsts[next] > off {
+		return min(f.firsts[next], f.size)
+	}
+	return f.size
 }
 
 // pageAt returns the stored offset of page n of the first table.
@@ -209,8 +250,9 @@ func (c *Cursor) turnTo(n int, following []uint32) error {
 			}
 			c.n = max(c.n, more)
 		}
-		if b := c.buf[:c.n*pageSize]; readFull(c.from, b, c.f.pageAt(n)) != nil {
-			clear(b)
+		if err := readFull(c.from, c.buf[:c.n*pageSize], c.f.pageAt(n)); err != nil {
+			c.n = 0
+			return err
 		}
 	}
 	page := c.buf[(n-c.first)*pageSize:][:pageSize]

@@ -44,14 +44,11 @@ func TestFile_ActsLikeTheOriginal(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		at := len(original) / 3
-		changed := original[at:min(at+1000, len(original))]
-		clear(changed)
-		if _, err := f.WriteAt(changed, int64(at)); err != nil {
-			t.Fatal(err)
-		}
 		if got, err := io.ReadAll(io.NewSectionReader(f, 0, 1<<32)); err != nil || !bytes.Equal(got, original) {
 			t.Errorf("%d extents: read %d of %d bytes: %v", extents, len(got), len(original), err)
+		}
+		if err := f.Load(); err != nil || !f.Redundant() {
+			t.Errorf("%d extents: the copies of the table differ: %v", extents, err)
 		}
 		if _, err := openBytes(original); !errors.Is(err, ErrPlain) {
 			t.Errorf("%d extents: opening the original: %v", extents, err)

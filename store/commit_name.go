@@ -1,0 +1,26 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+	"io"
+
+	"amqpd/disk"
+)
+
+// checkName fails if the file being written was removed or replaced, since no start would find what is confirmed
+// into it. The open file is then all that is left of its messages, so checkName first writes it back. The caller
+// holds mu.
+func (c *committer) checkName() error {
+	f, can := c.file.(disk.NameChecker)
+	if !can || !f.LostName() {
+		return nil
+	}
+	name := segmentName(c.cur.id)
+	err := c.setAside(name)
+	if err == nil {
+		err = writeFile(c.files.fs, c.files.path(name), io.NewSectionReader(c.file, 0, int64(c.cur.size)))
+	}
+	return errors.Join(fmt.Errorf("%s was removed or replaced by another program: it holds messages, and is not a text log",
+		c.files.path(name)), err)
+}
