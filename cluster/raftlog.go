@@ -4,10 +4,10 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -67,12 +67,17 @@ type place struct {
 // has lost what it acknowledged must not vote again.
 var errDamaged = errors.New("the Raft log is damaged")
 
-// readError classifies an error from reading a file at startup. An unreadable sector counts as damage.
-func readError(err error) error {
-	if errors.Is(err, syscall.EIO) {
-		return errors.Join(errDamaged, err)
+// strictReader reads a file like disk.ReadAround, but a bad block is errDamaged. As zeros it could pass for the end of
+// the log. A disk that cannot be read now is no damage.
+type strictReader struct{ f io.ReaderAt }
+
+func (r strictReader) ReadAt(p []byte, off int64) (int, error) {
+	var bad disk.BadBlocks
+	n, err := bad.Around(r.f, 0).ReadAt(p, off)
+	if bad.Any() {
+		return 0, fmt.Errorf("%w: a block cannot be read", errDamaged)
 	}
-	return err
+	return n, err
 }
 
 // errNotFound has the text that Raft recognizes as a missing key.
@@ -113,7 +118,11 @@ func (l *raftLog) GetLog(index uint64, log *raft.Log) error {
 	}
 	p := l.places[index-l.first]
 	b := make([]byte, p.size)
-	if _, err := p.file.f.ReadAt(b, int64(p.off)); err != nil {
+	err := disk.Retry(func() error { // Raft panics if it cannot read a committed entry
+		_, err := strictReader{p.file.f}.ReadAt(b, int64(p.off))
+		return err
+	})
+	if err != nil {
 		return fmt.Errorf("entry %d in %s: %w", index, p.file.name, err)
 	}
 	kind, body, _ := cutRecord(b)

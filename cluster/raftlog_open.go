@@ -61,7 +61,7 @@ func raftFiles(fs disk.FS, dir, suffix string) ([]uint32, error) {
 // being written when the process exited and so was never acknowledged.
 func (l *raftLog) openFile(number uint32, last bool) error {
 	file := &raftFile{number: number, name: raftFileName(l.dir, number)}
-	f, err := l.fs.Open(file.name)
+	f, err := disk.Open(l.fs, file.name)
 	if err != nil {
 		return err
 	}
@@ -70,8 +70,8 @@ func (l *raftLog) openFile(number uint32, last bool) error {
 		return errors.Join(err, f.Close())
 	}
 	b := make([]byte, file.size)
-	if _, err := f.ReadAt(b, 0); err != nil && file.size > 0 {
-		return errors.Join(readError(err), f.Close())
+	if _, err := (strictReader{f}).ReadAt(b, 0); err != nil && file.size > 0 {
+		return errors.Join(err, f.Close())
 	}
 	for {
 		batch := intactBatch(b[file.end:], number, file.end)

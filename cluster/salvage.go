@@ -8,7 +8,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -62,7 +61,7 @@ func (r *salvaged) read(fs disk.FS, path string, number uint32) error {
 	return err
 }
 
-// readFile reads a file, leaving unreadable parts as zeros.
+// readFile reads a file, leaving bad blocks as zeros.
 func readFile(fs disk.FS, path string) ([]byte, error) {
 	f, err := fs.Open(path)
 	if err != nil {
@@ -74,7 +73,7 @@ func readFile(fs disk.FS, path string) ([]byte, error) {
 		return nil, err
 	}
 	b := make([]byte, size)
-	if _, err = disk.ReadAround(f, b, 0); errors.Is(err, io.EOF) || errors.Is(err, syscall.EIO) {
+	if _, err = disk.ReadAround(f, b, 0); errors.Is(err, io.EOF) {
 		err = nil
 	}
 	return b, err

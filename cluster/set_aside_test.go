@@ -79,9 +79,29 @@ func TestOpenFiles_BadSectors(t *testing.T) {
 	if err := errors.Join(sink.Close(), l.Close()); err != nil {
 		t.Fatal(err)
 	}
+	for first := range 12 { // a passing error is no damage
+		reads := 0
+		fs := &disk.FaultyFS{FS: memory, Before: func(op disk.Op) error {
+			if op.Kind.Changes() {
+				return nil
+			}
+			reads++
+			if reads > first && reads <= first+6 {
+				return syscall.EIO
+			}
+			return nil
+		}}
+		n := &Node{config: Config{FS: fs, Dir: testDir}, log: slog.New(slog.DiscardHandler)}
+		if err := n.openFiles(); err != nil || strings.Contains(strings.Join(memory.Names(), " "), DamagedSuffix) {
+			t.Fatalf("read %d fails: %v; files %v", first, err, memory.Names())
+		}
+		if err := n.raftLog.Close(); err != nil {
+			t.Error(err)
+		}
+	}
 	for _, bad := range []string{snapshotSuffix, ".log"} {
 		fs := &disk.FaultyFS{FS: memory, Before: func(op disk.Op) error {
-			if op.Kind == disk.OpRead && strings.HasSuffix(op.Name, "1"+bad) {
+			if op.Kind == disk.OpRead && strings.HasSuffix(op.Name, "1"+bad) && op.Off < 4096 {
 				return syscall.EIO
 			}
 			return nil

@@ -141,8 +141,7 @@ func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	hash := crc32.New(castagnoli)
 	size, err := f.Size()
 	if err == nil {
-		_, err = io.Copy(hash, io.NewSectionReader(f, 0, size-snapshotFooter))
-		err = readError(err)
+		_, err = io.Copy(hash, io.NewSectionReader(strictReader{f}, 0, size-snapshotFooter))
 	}
 	if err == nil && hash.Sum32() != sum {
 		err = fmt.Errorf("snapshot %s: %w", id, errDamaged)
@@ -158,7 +157,7 @@ func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 
 // open returns a snapshot's metadata, file and expected checksum.
 func (s *snapshots) open(id string) (*raft.SnapshotMeta, disk.File, uint32, error) {
-	f, err := s.fs.Open(s.path(id))
+	f, err := disk.Open(s.fs, s.path(id))
 	if err != nil {
 		return nil, nil, 0, err
 	}
@@ -171,20 +170,23 @@ func (s *snapshots) open(id string) (*raft.SnapshotMeta, disk.File, uint32, erro
 
 func readFooter(f disk.File) (*raft.SnapshotMeta, uint32, error) {
 	size, err := f.Size()
-	if err != nil || size < snapshotFooter {
-		return nil, 0, errors.Join(err, errDamaged)
+	if err != nil {
+		return nil, 0, disk.Unreadable(err)
+	}
+	if size < snapshotFooter {
+		return nil, 0, errDamaged
 	}
 	var footer [snapshotFooter]byte
-	if _, err := f.ReadAt(footer[:], size-snapshotFooter); err != nil {
-		return nil, 0, readError(err)
+	if _, err := (strictReader{f}).ReadAt(footer[:], size-snapshotFooter); err != nil {
+		return nil, 0, err
 	}
 	length := int64(binary.LittleEndian.Uint32(footer[:]))
 	if binary.LittleEndian.Uint32(footer[8:]) != snapshotMagic || length > size-snapshotFooter {
 		return nil, 0, errDamaged
 	}
 	text := make([]byte, length)
-	if _, err := f.ReadAt(text, size-snapshotFooter-length); err != nil {
-		return nil, 0, readError(err)
+	if _, err := (strictReader{f}).ReadAt(text, size-snapshotFooter-length); err != nil {
+		return nil, 0, err
 	}
 	meta := &raft.SnapshotMeta{}
 	if err := json.Unmarshal(text, meta); err != nil || meta.Size != size-snapshotFooter-length {

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"amqpd/disk"
 )
 
 // Start opens the node's ports and returns. Discovery, and then joining or bootstrapping a cluster,
@@ -65,7 +67,7 @@ func (n *Node) open() error {
 // aside: the node has lost state that it acknowledged, so it must resync from the other members.
 func (n *Node) openFiles() error {
 	fs, dir := n.config.FS, n.config.Dir
-	err := n.openLog()
+	err := disk.Retry(n.openLog)
 	if errors.Is(err, errDamaged) {
 		n.log.Error("the Raft log is damaged; setting it aside and resyncing from the other members", "dir", dir, "err", err)
 		if err = setAside(fs, dir); err == nil {
