@@ -152,7 +152,7 @@ func (p *pager) add(e *peeked) {
 	payload, err := p.q.read(p.t.reader, e.Seq, e.Pos)
 	p.read += len(payload)
 	switch {
-	case err != nil && !p.match.indexOnly:
+	case store.Lost(err) && !p.match.indexOnly: // one that cannot be read now may match
 		return
 	case err != nil:
 		m.Unreadable = true

@@ -212,7 +212,7 @@ func (x *transfer) examine(t *batch, e *peeked) (p pick, chosen bool) {
 	switch {
 	case err != nil:
 		p.err = errDamaged
-		return p, x.match.indexOnly
+		return p, x.match.indexOnly || !store.Lost(err) // one that cannot be read now may match
 	case !x.match.payload(payload):
 		return p, false
 	}

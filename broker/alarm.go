@@ -104,6 +104,7 @@ func (b *Broker) watchSpace() {
 		if b.OwnAlarms()&AlarmDisk != 0 && time.Since(explained) >= time.Minute {
 			explained = time.Now()
 			b.life.background.Go(b.logLargest)
+			b.life.background.Go(b.logSetAside)
 		}
 		for _, c := range b.connections() {
 			if !full {

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"cmp"
+	"errors"
 	"iter"
 	"log/slog"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"amqpd/broker/internal/seqrange"
 	"amqpd/broker/internal/timer"
 	"amqpd/broker/xdeath"
+	"amqpd/disk"
 	"amqpd/exchange"
 	"amqpd/message"
 	"amqpd/policy"
@@ -75,8 +77,8 @@ type attemptResult uint8
 const (
 	offered  attemptResult = iota // published; the target queues decide whether it is done
 	lost                          // there is nothing to publish, now or later
-	stuck                         // must wait for the local disk or a target queue
-	unrouted                      // must wait until the node's bindings are current
+	stuck                         // must wait for a repair or a target queue
+	unrouted                      // must wait until the node's bindings are current or the disk is readable; so must all later ones
 )
 
 // accepted records that a target queue took the message.
@@ -191,6 +193,11 @@ func (t *batch) publishStep(letters []deadLetter) (n int) {
 	for left := t.b.moveStep(); n < len(letters) && left > 0; n++ {
 		left -= int(letters[n].Size)
 	}
+	for some := range byQueue(letters[:n]) {
+		if some[0].q.hasUnrouted() {
+			some[0].result = unrouted
+		}
+	}
 	t.offer(letters[:n])
 	for letters[0].result == unrouted && n < len(letters) { // the rest must not overtake them
 		letters[n].result = unrouted
@@ -295,8 +302,17 @@ func (t *batch) offer(letters []deadLetter) {
 	t.diskFull = !fits
 	t.reader.Expect(store.Messages(letters, (*deadLetter).toRead))
 	defer t.reader.Done()
+	var waiting []*localQueue // their later letters must not overtake one that is unrouted
 	for i := range letters {
-		t.addDeadLetter(&letters[i])
+		d := &letters[i]
+		if d.result == unrouted || slices.Contains(waiting, d.q) {
+			d.result = unrouted
+		} else {
+			t.addDeadLetter(d)
+		}
+		if d.result == unrouted && !slices.Contains(waiting, d.q) {
+			waiting = append(waiting, d.q)
+		}
 		if t.full() {
 			t.publishGathered(nil)
 		}
@@ -336,6 +352,9 @@ func (t *batch) addDeadLetter(d *deadLetter) {
 	if err != nil {
 		if !d.q.unreadable(&queue.Delivery{Seq: d.Seq, Pos: d.Pos}, false, err) {
 			d.result = stuck
+		}
+		if errors.Is(err, disk.ErrUnreadable) {
+			d.result = unrouted
 		}
 		return
 	}

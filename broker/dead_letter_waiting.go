@@ -29,7 +29,7 @@ type retryList struct {
 	timer    timer.Timer[*batch]
 	list     []waitingLetter // oldest first; each holds a store reference
 	pause    int64           // ms until the next attempt
-	unrouted bool            // some wait for current bindings, so all newer ones must wait too
+	unrouted bool            // some wait for current bindings or for the disk, so all newer ones must wait too
 }
 
 // waitingLetter is a message in a retryList.
@@ -63,6 +63,14 @@ func (x *retryList) add(letters []queue.Dead) {
 		size += int64(letters[i].Size)
 	}
 	x.q.park(len(letters), size)
+}
+
+// hasUnrouted reports whether the queue has dead letters that all newer ones must wait for.
+func (q *localQueue) hasUnrouted() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	x := q.waiting[0]
+	return x != nil && x.unrouted
 }
 
 // retryLater puts unfinished dead letters on the queue's retry lists. It returns false if the queue

@@ -2,8 +2,10 @@ package broker
 
 import (
 	"sync"
+	"time"
 
 	"amqpd/broker/internal/timer"
+	"amqpd/disk"
 	"amqpd/queue"
 	"amqpd/store"
 )
@@ -11,6 +13,8 @@ import (
 // A queue never reads the disk under its lock. It stalls at a message that is not in memory (queue.Source):
 //
 //	perform ─► readAhead ─► Window.Fill ═► the store's pool ═► loaded ─► Queue.Loaded ─► perform
+//
+// If the read fails, the queue stalls again at the same message, and so retries in order.
 
 // coldRead is the state of a queue whose next messages come from the disk. Its fields are guarded by the queue's mu.
 type coldRead struct {
@@ -41,12 +45,25 @@ func (q *localQueue) Has(pos store.Pos) bool {
 }
 
 // readLocked reads a message that the queue Has. REQUIRES mu.
-func (q *localQueue) readLocked(t *batch, pos store.Pos) ([]byte, error) {
+func (q *localQueue) readLocked(t *batch, pos store.Pos) (payload []byte, err error) {
 	if q.cold == nil {
-		return t.reader.Read(pos)
+		payload, err = t.reader.Read(pos)
+	} else {
+		q.cold.used = true
+		payload, err = q.cold.window.Read(t.reader, pos)
 	}
-	q.cold.used = true
-	return q.cold.window.Read(t.reader, pos)
+	if err != nil && !store.Lost(err) { // it has left memory since Has, and it is too late to stall
+		return t.reader.ReadRetrying(pos)
+	}
+	return payload, err
+}
+
+// diskFailure returns for how long and why the queue has been waiting for a failing disk, or a nil error. REQUIRES mu.
+func (q *localQueue) diskFailure() (time.Duration, error) {
+	if q.cold == nil {
+		return 0, nil
+	}
+	return q.cold.window.Failing()
 }
 
 // readAhead starts to read what the queue waits for, or soon will. REQUIRES mu.
@@ -94,6 +111,9 @@ func (q *localQueue) loaded() {
 func (q *localQueue) whileCold(t *batch, try func() bool) {
 	for done := try(); !done && q.core.AwaitsHead(); {
 		t.perform(q)
+		if failing, _ := q.diskFailure(); failing > disk.RetryTimeout { // the client's other channels wait too
+			return
+		}
 		if c := q.cold; !c.window.Filled() {
 			if c.filled == nil {
 				c.filled = make(chan struct{})

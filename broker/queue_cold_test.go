@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"amqpd/amqp"
@@ -16,6 +17,7 @@ import (
 // hangingDisk is a file system whose reads of the first log segment hang while it is on.
 type hangingDisk struct {
 	on      atomic.Bool
+	failing atomic.Bool // they fail instead
 	waiting atomic.Int32
 	over    chan struct{}
 	resume  func()
@@ -31,6 +33,9 @@ func startCold(t *testing.T, o Options, args amqp.Table, of func(i int) *amqp.Pr
 	o.FS = &disk.FaultyFS{FS: disk.NewMemoryFS(), Before: func(op disk.Op) error {
 		if h.on.Load() && op.Kind == disk.OpRead && strings.HasSuffix(op.Name, "01.log") {
 			h.waiting.Add(1)
+			if h.failing.Load() {
+				return syscall.EIO
+			}
 			<-h.over
 		}
 		return nil
@@ -108,6 +113,37 @@ func TestColdReads_BlockNobodyElse(t *testing.T) {
 			row.start(b, k)
 			h.othersGoOn(t, b)
 			k.wantDeliveries(interval(0, coldMessages))
+		})
+	}
+}
+
+// While reads fail, a queue waits and says why. Nothing is lost or reordered.
+func TestColdReads_FailingDisk(t *testing.T) {
+	t.Parallel()
+	for name, row := range map[string]struct {
+		args  amqp.Table
+		from  string
+		noAck bool
+	}{
+		"acknowledged": {nil, "q", false}, "automatic": {nil, "q", true}, "quorum": {replicated(nil), "q", true},
+		"dead letters": {nil, "dead", true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b, h := startCold(t, Options{}, row.args, persistentOnly)
+			h.failing.Store(true)
+			k := dial(t, b).guest()
+			k.consume(1, row.from, row.noAck)
+			if row.from == "dead" {
+				put(t, b, limitPolicy(0))
+			} else {
+				eventually(t, "the queue shows the error", func() bool { v, _ := b.Queue("/", "q"); return v.ReadError != "" })
+			}
+			h.othersGoOn(t, b)
+			h.on.Store(false)
+			k.wantDeliveries(interval(0, coldMessages+1))
+			if v, _ := b.Queue("/", "q"); v.ReadError != "" || b.DamagedMessages() > 0 {
+				t.Errorf("%d messages are damaged; error %q", b.DamagedMessages(), v.ReadError)
+			}
 		})
 	}
 }

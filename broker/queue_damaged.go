@@ -12,15 +12,15 @@ import (
 	"amqpd/broker/internal/procstat"
 	"amqpd/broker/internal/timer"
 	"amqpd/cluster/meta"
+	"amqpd/disk"
 	"amqpd/mirror"
 	"amqpd/queue"
 	"amqpd/store"
 )
 
 // This file handles messages that cannot be read back. A message that is lost for good is settled and
-// released, so that the queue can drain. After a temporary read error the message is set aside until
-// the next start. Each case is logged once, when it is found. A replicated queue first tries to repair
-// the message from a replica.
+// released, so that the queue can drain. The store has set its bytes aside. A replicated queue first tries to
+// repair the message from a replica. A message that cannot be read now makes its queue wait (queue_cold.go).
 
 // unreadable logs a read error and reports whether the message is lost for good. If it is, it is
 // counted as damaged.
@@ -68,8 +68,8 @@ func (q *localQueue) readForGet(t *batch, d *queue.Delivery, noAck bool) (payloa
 	return payload, err == nil
 }
 
-// DamagedMessages returns the number of unreadable messages that were dropped since the node started.
-func (b *Broker) DamagedMessages() uint64 { return b.stats.damaged.Load() }
+// DamagedMessages returns the number of unreadable messages that were missing at the start, or dropped since.
+func (b *Broker) DamagedMessages() uint64 { return b.stats.damaged.Load() + uint64(b.store.Missing()) }
 
 // A message that is damaged on this node's disk is fetched from a replica and written back:
 //
@@ -196,7 +196,8 @@ func (m *mirrors) message(w messageRequest) (message []byte) {
 	defer m.b.store.Release(entry[0].Pos)
 	r := m.b.store.NewReader()
 	defer r.Done()
-	if payload, err := r.Read(entry[0].Pos); err == nil {
+	// The retries outlast repairTimeout, so the other node does not take a failing disk for a lost message.
+	if payload, err := r.ReadRetrying(entry[0].Pos); err == nil {
 		message = slices.Clone(payload)
 	}
 	return message
@@ -232,9 +233,14 @@ func (m *mirrors) scanReplicas(ids []uint64) {
 	for _, id := range ids {
 		for from, more := uint64(0), true; more; {
 			began := time.Now()
+			start := from
 			from, more = m.scanSome(id, from, reader)
+			pause := scanIdleFactor * time.Since(began)
+			if more && from == start {
+				pause = max(pause, repairPause*time.Millisecond)
+			}
 			select {
-			case <-time.After(scanIdleFactor * time.Since(began)):
+			case <-time.After(pause):
 			case <-m.b.life.done:
 				return
 			}
@@ -243,7 +249,7 @@ func (m *mirrors) scanReplicas(ids []uint64) {
 }
 
 // scanSome reads up to about scanStep messages of a replica, starting at from, and returns where to
-// continue.
+// continue. That is from again if the disk cannot be read now.
 func (m *mirrors) scanSome(id, from uint64, reader *store.Reader) (next uint64, more bool) {
 	var entries []store.Entry
 	var places []store.Pos
@@ -263,12 +269,13 @@ func (m *mirrors) scanSome(id, from uint64, reader *store.Reader) (next uint64, 
 	defer m.b.store.ReleaseAll(places)
 	r := m.b.queueByID(id)
 	reader.Expect(store.Messages(entries, (*store.Entry).Message))
-	for i := range entries {
-		if r != nil {
-			_, _ = r.read(reader, entries[i].Seq, entries[i].Pos) // a message that stays damaged is logged when it is due for delivery
+	defer reader.Done()
+	for i := 0; i < len(entries) && r != nil; i++ {
+		// A message that stays damaged is logged when it is due for delivery.
+		if _, err := r.read(reader, entries[i].Seq, entries[i].Pos); errors.Is(err, disk.ErrUnreadable) {
+			return from, true
 		}
 	}
-	reader.Done()
 	return next, more
 }
 
@@ -439,14 +446,15 @@ type SetAside struct {
 }
 
 func setAside(dataDir string) SetAside {
-	files, bytes := procstat.CountDamaged(dataDir, consensusName)
+	files, bytes := procstat.CountDamaged(dataDir)
 	return SetAside{Files: files, Octets: bytes}
 }
 
-// logSetAside warns at start if there are such files.
+// logSetAside warns, at the start and with a disk alarm, if there are such files.
 func (b *Broker) logSetAside() {
 	if found := setAside(b.initial.DataDir); found.Files > 0 {
-		b.log.Warn("damaged files were set aside and take disk space: delete them once you have checked that no data is missing",
+		b.log.Warn("damaged files were set aside and take disk space: once you have checked that no data is missing, "+
+			"delete them with amqpd damaged --delete",
 			slog.Int("files", found.Files), slog.Int64("octets", found.Octets), slog.String("dir", b.initial.DataDir))
 	}
 }

@@ -115,7 +115,7 @@ func (b *Broker) Node() NodeView {
 	v.MemoryLimit, v.DiskLimit = l.Memory, l.DiskFree
 	alarms := b.OwnAlarms()
 	v.MemoryAlarm, v.DiskAlarm = alarms&AlarmMemory != 0, alarms&AlarmDisk != 0
-	m := b.stats.process.Read(b.initial.DataDir, consensusName, b.links)
+	m := b.stats.process.Read(b.initial.DataDir, b.links)
 	files, sockets := b.stats.process.OpenFiles(b.clientSockets())
 	v.FilesUsed, v.FilesTotal, v.DiskFree = files, m.FilesTotal, m.DiskFree
 	v.SocketsUsed, v.SocketsTotal = sockets, procstat.MaxSockets(m.FilesTotal)

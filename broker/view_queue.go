@@ -110,6 +110,8 @@ type QueueState struct {
 	// UndecidedAge is the age of the oldest prepared message that has no decision yet, or 0 if there is none.
 	UndecidedAge time.Duration `json:",omitempty"`
 
+	ReadError string `json:",omitempty"` // why the queue waits for the disk, if reads fail
+
 	Oldest        Oldest `json:"-"`
 	SlowConsumers int    `json:"-"` // consumers that are hung, or far slower than the fastest
 	SlowestGroup  string `json:"-"` // the group of Oldest.Unread
@@ -231,6 +233,9 @@ func (q *localQueue) view(v *QueueView) {
 	if q.led != nil {
 		v.Stream = q.streamState()
 		v.Oldest.Message = v.Stream.FirstTime
+	}
+	if _, err := q.diskFailure(); err != nil {
+		v.ReadError = err.Error()
 	}
 	now := q.b.clock()
 	q.viewAges(&v.QueueState, now)

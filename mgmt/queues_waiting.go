@@ -7,14 +7,20 @@ import (
 	"amqpd/mgmt/internal/shape"
 )
 
-// waitingFields are a queue's fields for retries, delays, deduplication, groups and prepared messages. All but
-// the two counts are omitted until they have something to say, which keeps a list of 50,000 plain queues short.
+// waitingFields are a queue's fields for retries, delays, deduplication, groups, prepared messages and the disk.
+// All but the two counts are omitted until they have something to say, which keeps a list of 50,000 plain queues short.
 var waitingFields = omitIfQueueUnknown(slices.Concat(waitingLength(history.Delayed), waitingLength(history.Prepared), shape.Of[*queueRow]{
 	{"message_bytes_waiting", func(q *queueRow) value { return unlessZero(q.now().WaitingBytes) }},
 	{"oldest_undecided_age", func(q *queueRow) value { return unlessZero(q.now().UndecidedAge.Milliseconds()) }},
 	{"decisions_refused", func(q *queueRow) value { return unlessZero(int64(q.now().DecisionsRefused)) }},
 	{"deduplication_keys", func(q *queueRow) value { return unlessZero(int64(q.now().Keys)) }},
 	{"duplicates_dropped", func(q *queueRow) value { return unlessZero(int64(q.now().Duplicates)) }},
+	{"read_error", func(q *queueRow) value {
+		if q.now().ReadError == "" {
+			return missing
+		}
+		return str(q.now().ReadError)
+	}},
 	{"message_groups", func(q *queueRow) value { return unlessZero(int64(q.now().Groups)) }},
 }))
 

@@ -44,9 +44,10 @@
 //	DIR/definitions.db        the definitions, duplicated in definitions.copy (definitions_table.go)
 //	DIR/spill                 transient messages that do not fit into memory (spill.go)
 //	DIR/log/0000002a.log      a segment, named by its number in hexadecimal
-//	DIR/log/00000007.idx      a run
+//	DIR/log/00000007.idx      a run, duplicated in 00000007.idx.copy (run_copy.go)
 //	DIR/log/checkpoint        the root, duplicated in checkpoint.copy
 //	DIR/log/spare-3           a segment file waiting to be reused
+//	DIR/damaged/              what was given up (set_aside.go)
 //
 // A large message that was received into a block is not copied at all: the block becomes a chunk
 // (adopt.go).
@@ -87,6 +88,9 @@
 // say how far the log had been synced, which distinguishes damage from a torn final write. Two kinds
 // of damage cannot be detected, because both look like a write that never happened: damage to the very
 // last write before a crash, and the loss of the entire last file.
+//
+// A failed read is not damage. It wraps disk.ErrUnreadable, changes nothing, and is tried again: by a Window, by the
+// compactor's next round, or by Open as a whole.
 //
 // After a failed sync the kernel marks the pages clean, so the page cache shows data that the disk
 // does not have. A start after an unclean stop therefore distrusts the files that are written in

@@ -105,7 +105,10 @@ func (x *readFixture) start(t *testing.T, o Options, last uint64) (s *Store, los
 		s, err = Open(o)
 		return err
 	})
-	t.Cleanup(func() { _ = s.Close() })
+	t.Cleanup(func() {
+		_ = s.Close()
+		s = nil // the parent test keeps this function, and would keep the disk of each case with it
+	})
 	pairs := ""
 	if err := s.Definitions(func(k string, v []byte) error { pairs += k + string(v); return nil }); err != nil || pairs != "a1b2" {
 		t.Errorf("definitions %q: %v", pairs, err)

@@ -169,3 +169,25 @@ func (s *Store) retire(g *segment) error {
 	}
 	return ignoreMissing(s.o.FS.Remove(s.keepMarker(g.id)))
 }
+
+// EachSetAside calls f with the path and size of each file that was set aside in a data directory: by the store or
+// Repair, with a stream's replica, or with a Raft log.
+func EachSetAside(dir fs.FS, f func(file string, bytes int64) error) (err error) {
+	visit := func(file string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return ignoreMissing(err)
+		}
+		info, err := entry.Info()
+		if err != nil {
+			return ignoreMissing(err)
+		}
+		return f(file, info.Size())
+	}
+	for _, pattern := range []string{DamagedDir, StreamsDir + "/*.aside", "consensus/*.damaged"} {
+		found, _ := fs.Glob(dir, pattern) // the patterns are valid
+		for _, top := range found {
+			err = errors.Join(err, fs.WalkDir(dir, top, visit))
+		}
+	}
+	return err
+}

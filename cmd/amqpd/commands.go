@@ -36,7 +36,7 @@ func rootCommand() *cobra.Command {
 	root.SilenceUsage = true
 	root.CompletionOptions.DisableDefaultCmd = true
 	root.SetFlagErrorFunc(flagError)
-	root.AddCommand(serveCommand(), rabbitmqServerCommand(), benchCommand(), checkCommand(), configCommand(), versionCommand())
+	root.AddCommand(serveCommand(), rabbitmqServerCommand(), benchCommand(), checkCommand(), damagedCommand(), configCommand(), versionCommand())
 	root.AddCommand(ctlCommands()...)
 	return root
 }

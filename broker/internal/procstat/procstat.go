@@ -1,15 +1,12 @@
 package procstat
 
 import (
-	"io/fs"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
 
-	"amqpd/cluster"
 	"amqpd/disk"
 	"amqpd/memory"
 	"amqpd/store"
@@ -56,22 +53,22 @@ func (m *Cache[L]) OpenFiles(clients int) (files, sockets int) {
 	return m.files + clients, m.sockets + clients
 }
 
-// Read returns a reading that is at most readingInterval old. raftDir is relative to dataDir.
-func (m *Cache[L]) Read(dataDir, raftDir string, links func() []L) Reading[L] {
+// Read returns a reading that is at most readingInterval old.
+func (m *Cache[L]) Read(dataDir string, links func() []L) Reading[L] {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if now := time.Now(); m.at.IsZero() || now.Sub(m.at) > readingInterval {
-		m.at, m.last = now, readProcess[L](dataDir, raftDir)
+		m.at, m.last = now, readProcess[L](dataDir)
 		m.last.Links = links()
 	}
 	return m.last
 }
 
-func readProcess[L any](dataDir, raftDir string) (f Reading[L]) {
+func readProcess[L any](dataDir string) (f Reading[L]) {
 	f.Resident, _ = memory.Resident()             // 0 if it cannot be read
 	f.DiskFree, _ = disk.SystemFS{}.Free(dataDir) // likewise
 	f.FilesTotal = DescriptorLimit()
-	f.DamagedFiles, f.DamagedBytes = CountDamaged(dataDir, raftDir)
+	f.DamagedFiles, f.DamagedBytes = CountDamaged(dataDir)
 	return f
 }
 
@@ -101,21 +98,11 @@ func descriptors(dir string) (files, sockets int) {
 	return len(entries) - 1, sockets // minus the descriptor used for the listing
 }
 
-// CountDamaged counts the files that a repair moved aside and the damaged Raft logs.
-func CountDamaged(dataDir, raftDir string) (files int, bytes int64) {
-	count := func(below string, damaged func(name string) bool) {
-		_ = filepath.WalkDir(filepath.Join(dataDir, below), func(_ string, f fs.DirEntry, err error) error {
-			if err != nil || f.IsDir() || !damaged(f.Name()) {
-				return nil // a missing directory takes no space
-			}
-			if info, err := f.Info(); err == nil {
-				files++
-				bytes += info.Size()
-			}
-			return nil
-		})
-	}
-	count(store.DamagedDir, func(string) bool { return true })
-	count(raftDir, func(name string) bool { return strings.HasSuffix(name, cluster.DamagedSuffix) })
+// CountDamaged counts the files that were set aside, as far as they can be listed.
+func CountDamaged(dataDir string) (files int, bytes int64) {
+	_ = store.EachSetAside(os.DirFS(dataDir), func(_ string, size int64) error {
+		files, bytes = files+1, bytes+size
+		return nil
+	})
 	return files, bytes
 }

@@ -15,7 +15,7 @@ func TestCache_ReadsOncePerInterval(t *testing.T) {
 			return []int{readings}
 		}
 		for i, want := range []int{1, 1, 2, 2} {
-			if got := c.Read(dir, "raft", links).Links[0]; got != want {
+			if got := c.Read(dir, links).Links[0]; got != want {
 				t.Errorf("call %d returns reading %d, want %d", i, got, want)
 			}
 			time.Sleep(readingInterval * 2 / 3)

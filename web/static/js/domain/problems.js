@@ -57,6 +57,10 @@ const rules = [
     next: `Publishers wait until more replicas are in sync. ${replicas(q, (c) => !c.running).length
       ? `Start ${replicas(q, (c) => !c.running).join(', ')}.` : 'They catch up automatically.'}`,
   },
+  (q) => q.read_error && {
+    id: 'unreadable', tone: 'bad', weight: 98, title: `The queue waits for the disk of ${q.node}: ${q.read_error}`,
+    next: 'Its messages are kept, and deliveries resume in order once they can be read. Check the volume, the kernel log and the limit on open files.',
+  },
   (q) => q.state === 'paused' && {
     id: 'paused', tone: 'warn', weight: 76, title: 'Deliveries are paused',
     next: 'Consumers get nothing, while publishing, expiry and limits go on. Resume the queue on its page.',
@@ -153,6 +157,7 @@ export const kinds = {
   nobody: ['Messages without consumers', 'no consumers'], growing: ['Growing backlogs', 'growing'], stuck: ['Consumers that acknowledge nothing', 'stuck'],
   held: ['Consumers that hold many messages', 'no acks'], loop: ['Redelivery loops', 'looping'], expiring: ['Messages that will expire unconsumed', 'expiring'],
   undecided: ['Old undecided messages', 'undecided'], paused: ['Paused queues', 'paused'],
+  unreadable: ['Queues that wait for an unreadable disk', 'unreadable'],
 };
 
 /**
@@ -167,6 +172,6 @@ export const columnsNeeded = [
   'recent_loss_percent', 'discarded', 'discarded_dead_lettered',
   'name', 'vhost', 'type', 'node', 'state', 'copies', 'consumers', ...ageColumns,
   'messages', 'messages_ready', 'messages_unacknowledged', 'messages_ready_details.rate', 'message_bytes_ready', 'arguments',
-  'messages_delayed', 'messages_prepared', 'oldest_undecided_age',
+  'messages_delayed', 'messages_prepared', 'oldest_undecided_age', 'read_error',
   'effective_policy_definition', ...['publish', 'deliver_get', 'redeliver', 'ack'].map((key) => `message_stats.${key}_details.rate`),
 ].join();

@@ -55,12 +55,18 @@ function filling(use, node) {
   };
 }
 
+const setAside = (node) => node.damaged_files > 0 && {
+  tone: node.disk_free_alarm ? 'bad' : 'warn',
+  title: `${node.name} has set aside ${bytes(node.damaged_files_size)} of damaged data${node.disk_free_alarm ? ', which count toward its disk alarm' : ''}`,
+  next: 'Its log says what was lost. Once you no longer need the files, run “amqpd damaged --delete” on that node.',
+};
+
 /**
  * @param {object} use GET /disk-use @param {object[]} vhosts GET /vhosts @param {object[]} nodes GET /nodes
  * @returns {{tone: string, title: string, next: string}[]}
  */
 export const usageProblems = (use, vhosts, nodes) => [
-  ...use.vhosts.flatMap((v) => quotaProblems(v, use.largest)), ...nodes.map((n) => filling(use, n)),
+  ...use.vhosts.flatMap((v) => quotaProblems(v, use.largest)), ...nodes.map((n) => filling(use, n)), ...nodes.map(setAside),
   ...use.throttled_users.map((name) => ({
     tone: 'warn', title: `The user “${name}” is slowed by max-publish-rate`, next: 'Its publishers wait, and nothing is dropped. Change it under Limits.',
   })),

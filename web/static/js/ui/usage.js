@@ -18,7 +18,7 @@ export function useUsage(vhost) {
   const options = { pace: refreshing ? pace : 0 };
   const poll = usePoll(vhost ? at('disk-use', vhost) : '/disk-use', options);
   const vhosts = usePoll('/vhosts?columns=name,message_stats.publish_details.rate', options).data || [];
-  const nodes = usePoll(may.monitor() ? '/nodes?columns=name,disk_free,disk_free_limit,disk_free_alarm' : null, options).data || [];
+  const nodes = usePoll(may.monitor() ? '/nodes?columns=name,disk_free,disk_free_limit,disk_free_alarm,damaged_files,damaged_files_size' : null, options).data || [];
   const problems = poll.data ? usageProblems(poll.data, vhosts, nodes) : [];
   return { poll, vhosts, problems: problems.sort((a, b) => tones.indexOf(a.tone) - tones.indexOf(b.tone)) };
 }
