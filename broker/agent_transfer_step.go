@@ -289,6 +289,7 @@ func (x *transfer) publish(ch *channel, picks []pick) (logged bool) {
 			p.err = x.route(ch, p)
 		}
 	}
+	t.admit()
 	t.tick()
 	t.publishGathered(func() {
 		for i := range picks {

@@ -152,15 +152,6 @@ func (c *conn) blockOnAlarm() error {
 	return nil
 }
 
-// throttle blocks while the store accepts no publishes, and notifies the client if the disk is full.
-func (c *conn) throttle() {
-	c.in.NotePublish()
-	c.b.store.ThrottleTelling(func() {
-		c.notifyDiskFull()
-		c.out.Flush()
-	})
-}
-
 // notifyDiskFull sends connection.blocked if the disk is full.
 func (c *conn) notifyDiskFull() {
 	if c.b.store.Full() {

@@ -84,11 +84,11 @@ func (b *Broker) Restore(ctx context.Context, to RestoreTarget, block []byte) er
 	}
 	t := b.acquire()
 	defer b.release(t)
-	t.throttle()
 	t.tick()
 	for i := range list {
 		t.addRestored(&list[i], queues, to.Again)
 	}
+	t.admit()
 	stored := true
 	t.publishGathered(func() {
 		for i := range t.msgs {

@@ -8,6 +8,7 @@ import (
 	"amqpd/broker/internal/backup"
 	"amqpd/broker/internal/peer"
 	"amqpd/internal/archive"
+	"amqpd/store"
 	"amqpd/stream"
 )
 
@@ -44,7 +45,11 @@ func (b *Broker) restoreStream(ctx context.Context, to RestoreTarget, block []by
 	if q == nil || r.minority() {
 		return peer.Unavailable(what.String() + " has no leader here, or too few replicas in sync")
 	}
-	b.store.Throttle()
+	room, fits := b.store.AwaitRoom(store.Need{Bytes: len(block), Largest: len(block)}, store.Briefly)
+	if !fits {
+		return peer.Unavailable("the disk has no room for the messages")
+	}
+	defer room.Release()
 	ctx, cancel := context.WithTimeout(ctx, restoreCommitWait)
 	defer cancel()
 	continues := true

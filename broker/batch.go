@@ -48,13 +48,15 @@ type batch struct {
 	links     []chainLink
 	index     map[*localQueue]int32 // position in touched, for queues beyond touchedScan
 	bytes     int
+	need      store.Need     // what they add to this node's log
+	room      store.Claim    // for that, until endAdmission
 	admitted  int            // bytes for which the store awaits endAdmission
 	blocks    []*block.Block // hold large bodies; see blockOf
 	tally     tally
 	feed      tapFeed
 	use       use // toPublish or toForward, for the queues' barriers
 
-	diskFull bool         // read once for the dead letters being offered, so that they keep their order
+	diskFull bool         // a dead letter found no room, so those offered after it wait too
 	noRoute  missingRoute // among those
 
 	// Publishes that involve other nodes.
@@ -109,15 +111,6 @@ func newBatch(b *Broker) *batch {
 	return &batch{b: b, who: nodeActor, use: toPublish, log: b.store, reader: b.store.NewReader()}
 }
 
-// throttle blocks until the store accepts publishes.
-func (t *batch) throttle() {
-	if t.owner != nil {
-		t.owner.throttle()
-		return
-	}
-	t.b.store.Throttle()
-}
-
 // add copies a message into the batch for the given queues. The caller flushes the batch when it is
 // full.
 func (t *batch) add(original *batchMessage, queues []*queueRef) { t.addStamped(original, queues, nil) }
@@ -150,6 +143,9 @@ func (t *batch) address(queues []*queueRef, stamps []uint64) {
 		}
 		if here := q.here(); here != nil {
 			t.link(here, i, stamp)
+			if m.durable || q.stream != nil {
+				t.need.Add(m.claimFor(q) + entrySize)
+			}
 		} else {
 			t.remote = append(t.remote, remoteLink{msg: i, q: q, stamp: stamp})
 		}
@@ -256,13 +252,14 @@ func (t *batch) find(q *localQueue) int {
 }
 
 // full reports whether the batch should be flushed before more is added.
-func (t *batch) full() bool { return len(t.msgs) >= batchMessages || t.bytes >= batchBytes }
+func (t *batch) full() bool {
+	return len(t.msgs) >= batchMessages || t.bytes >= batchBytes || t.need.Bytes >= batchNeed
+}
 
 // flush publishes the collected messages and any resulting dead letters, and then calls finish.
 func (t *batch) flush() {
 	if len(t.msgs) > 0 {
 		t.admit()
-		t.throttle()
 		t.tick()
 		t.publishGathered(nil)
 	}
@@ -303,6 +300,7 @@ func (t *batch) tick() { t.now, t.fx.Trace = t.b.clock(), t.b.traces.On() }
 func (t *batch) reset() {
 	t.msgs, t.touched, t.links, t.bytes = emptied(t.msgs), emptied(t.touched), emptied(t.links), 0
 	t.remote, t.forwarded, t.feed.due = emptied(t.remote), 0, false
+	t.need = store.Need{}
 	t.releaseBlocks()
 	switch n := len(t.index); {
 	case n > retainedCap:

@@ -1,31 +1,97 @@
 package broker
 
-import "slices"
+import (
+	"slices"
+	"time"
+
+	"amqpd/broker/internal/alarm"
+	"amqpd/internal/socket"
+	"amqpd/store"
+)
 
 // A client's persistent messages wait for their turn on the way to this node's disk and to each other node, so that
 // bulk publishers do not delay the confirms of the rest (package fair). What arrives from other nodes has had its
-// turn there.
+// turn there. Then they claim room on the disk (store/room.go).
+
+const (
+	entrySize = 64       // about what the log needs for a queue's entry and for record headers, in bytes
+	batchNeed = 32 << 20 // bytes in the log at which a batch is full; a fan-out to streams multiplies its size
+)
+
+// claimFor returns the bytes that storing m for q adds to the log. Each stream has its own copy, with the properties
+// in two forms. Queues share one, which only the first call counts.
+func (m *batchMessage) claimFor(q *queueRef) int {
+	size := len(m.env) + len(m.header) + len(m.body)
+	switch {
+	case q.stream != nil:
+		return size + len(m.env) + len(m.header) + 2*entrySize
+	case m.claimed || !q.persists(m) || m.source != 0 && !m.source.Transient():
+		return 0
+	}
+	m.claimed = true
+	return size
+}
 
 // durableSize returns about how many bytes m adds to a log.
 func (m *batchMessage) durableSize() int {
 	return oneIf(m.durable) * (len(m.env) + len(m.header) + len(m.body))
 }
 
-// admit waits for the batch's turn at the disk. endAdmission must follow. No lock may be held.
+// admit waits for the batch's turn at the disk, and for room there. endAdmission must follow. No lock may be held.
 func (t *batch) admit() {
-	if t.owner == nil || len(t.touched) == 0 {
-		return
-	}
-	for i := range t.msgs {
-		t.admitted += t.msgs[i].durableSize()
+	if t.owner != nil {
+		t.owner.in.NotePublish()
+		for i := 0; i < len(t.msgs) && len(t.touched) > 0; i++ {
+			t.admitted += t.msgs[i].durableSize()
+		}
 	}
 	if t.admitted > 0 {
 		t.b.store.Admit(t.owner, t.admitted)
 	}
+	room, fits := t.b.store.AwaitRoom(t.need, t.keepWaiting)
+	t.room = room
+	if !fits {
+		t.refuse()
+	}
+}
+
+// keepWaiting reports whether to go on waiting for room. A client is blocked for as long as it stays connected.
+func (t *batch) keepWaiting(waited time.Duration) bool {
+	c := t.owner
+	if c == nil {
+		return store.Briefly(waited)
+	}
+	if !t.b.store.Full() { // smaller batches still fit, and must not wait behind this one
+		t.endTurn()
+		c.in.ReleaseClaim()
+	}
+	if waited == 0 {
+		c.notifyBlocked(alarm.Disk.Reason())
+		c.out.Flush()
+		c.post(c.notifyUnblocked)
+	}
+	return !c.life.ending.Load() && !socket.PeerClosed(c.nc)
+}
+
+// refuse nacks the messages for local queues, and takes those queues out of the batch. Another node keeps the dead
+// letters among them, as if this one were down.
+func (t *batch) refuse() {
+	for _, l := range t.links {
+		m := &t.msgs[l.msg]
+		m.routed, m.refused, m.nodeDown = true, true, t.receiver != nil
+	}
+	t.touched, t.links, t.index = emptied(t.touched), t.links[:0], nil
 }
 
 // endAdmission tells the store that the local queues have the batch.
 func (t *batch) endAdmission() {
+	t.room.Release()
+	t.room = store.Claim{}
+	t.endTurn()
+}
+
+// endTurn ends the batch's turn at the disk.
+func (t *batch) endTurn() {
 	if t.admitted > 0 {
 		t.b.store.Appended(t.owner, t.admitted, slices.ContainsFunc(t.msgs, func(m batchMessage) bool { return m.logged }))
 		t.admitted = 0

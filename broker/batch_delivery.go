@@ -29,6 +29,7 @@ type batchMessage struct {
 	returnable   bool              // see unconfirmed
 	persistent   bool              // delivery mode 2
 	durable      bool              // goes to disk; see queueRef.persists
+	claimed      bool              // claimFor has counted the copy that its queues share
 	logged       bool              // a durable queue entry was written, so the confirm waits for the store
 	spare        bool              // the batch still holds the reference from storing it
 	shared       bool              // it has several queues, so the batch keeps its reference until all have theirs

@@ -107,7 +107,6 @@ func (ch *channel) txCommit(*amqp.TxCommit) error {
 	}
 	if len(tx.messages) > 0 {
 		t.admit()
-		t.throttle()
 		t.tick()
 	}
 	lsn, here, remote, whole := ch.commitGathered(tx)
@@ -230,7 +229,7 @@ func (ch *channel) commitGathered(tx *transaction) (lsn store.LSN, here, remote 
 // none has been nacked.
 func (t *batch) awaitAccepted() bool {
 	if len(t.remote) > 0 {
-		t.endAdmission() // a turn at the disk must not wait for other nodes
+		t.endTurn() // a turn at the disk must not wait for other nodes
 	}
 	t.forward(true)
 	t.awaitPeers(true)

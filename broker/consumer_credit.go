@@ -180,9 +180,11 @@ func (q *localQueue) annotate(t *batch, seq uint64, annotations amqp.Table) uint
 		return seq
 	}
 	env, header, body, changed := consume.Annotate(stored, annotations)
+	room, fits := q.b.store.Claim(len(env) + len(header) + len(body))
+	defer room.Release()
 	q.lockFor(toPublish)
 	defer q.mu.Unlock()
-	if changed && !q.gone && q.core.Replaceable(seq) {
+	if changed && fits && !q.gone && q.core.Replaceable(seq) {
 		seq = q.core.Replace(t.now, seq, t.log.PutDurable(env, header, body), header, &t.fx)
 		t.perform(q)
 	}

@@ -185,9 +185,6 @@ func (b *Broker) moveStep() int {
 	return 1 << 20
 }
 
-// deathOverhead is about what a dead letter takes in the store besides its body, in bytes.
-const deathOverhead = 512
-
 // publishStep publishes and concludes the first moveStep bytes of letters, and returns their number.
 func (t *batch) publishStep(letters []deadLetter) (n int) {
 	for left := t.b.moveStep(); n < len(letters) && left > 0; n++ {
@@ -294,12 +291,7 @@ func (t *batch) offer(letters []deadLetter) {
 			}
 		}
 	}
-	size := 0
-	for i := range letters {
-		size += int(letters[i].Size) + deathOverhead
-	}
-	claim, fits := t.b.store.Claim(size)
-	t.diskFull = !fits
+	t.diskFull = false
 	t.reader.Expect(store.Messages(letters, (*deadLetter).toRead))
 	defer t.reader.Done()
 	var waiting []*localQueue // their later letters must not overtake one that is unrouted
@@ -318,7 +310,6 @@ func (t *batch) offer(letters []deadLetter) {
 		}
 	}
 	t.publishGathered(nil)
-	claim.Release()
 	t.noRoute = missingRoute{}
 	if replicated { // the replicas drop them next, and their disks may be faster than this one
 		t.b.awaitDurable(t.b.store.End())
@@ -480,9 +471,15 @@ func (d *deadLetter) waitsBehind(queue uint64) bool {
 
 // unavailable reports whether a target queue cannot take m, a dead letter: it has too few replicas in sync to
 // confirm, or would write m to a disk that is full. The dead letter then waits for it. Publishing would block a
-// client or all timers, or use up the space that is kept for acknowledgements.
+// client or all timers, or use up the space that is kept for acknowledgements. Otherwise m has its room.
 func (t *batch) unavailable(q *queueRef, m *batchMessage) bool {
-	noSpace := t.diskFull && q.here() != nil && (q.stream != nil || q.persists(m) && (m.source == 0 || m.source.Transient()))
+	noSpace := false
+	if q.here() != nil {
+		size := m.claimFor(q)
+		noSpace = size > 0 && (t.diskFull || !t.b.store.Extend(&t.room, store.Need{Bytes: size + entrySize, Largest: size}))
+		t.diskFull = t.diskFull || noSpace
+		m.claimed = m.claimed && !noSpace && t.b.cluster == nil // see addInternal
+	}
 	if !noSpace && !q.minority() {
 		return false
 	}

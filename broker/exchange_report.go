@@ -82,8 +82,17 @@ func (x *reports) publish(t *batch) {
 			t.add(&m, queues)
 		}
 		if t.full() {
-			t.publishGathered(nil)
+			t.publishIfRoom()
 		}
+	}
+	t.publishIfRoom()
+}
+
+// publishIfRoom publishes the collected reports, or drops them if the disk has no room.
+func (t *batch) publishIfRoom() {
+	if !t.b.store.Extend(&t.room, t.need) {
+		t.b.log.Warn("dropped events or traces that do not fit on the disk", slog.Int("messages", len(t.msgs)))
+		t.refuse()
 	}
 	t.publishGathered(nil)
 }

@@ -261,9 +261,9 @@ func (in *receiver) flush() {
 	if len(t.msgs) == 0 || in.group {
 		return
 	}
-	t.b.store.Throttle()
-	t.tick()
 	t.receiver = in // only for these messages; resulting dead letters are local publishes
+	t.admit()
+	t.tick()
 	if in.grouped {
 		t.commit(nil)
 		t.forward(true)

@@ -12,6 +12,7 @@ import (
 	"amqpd/exchange"
 	"amqpd/internal/quota"
 	"amqpd/protocol"
+	"amqpd/store"
 )
 
 // DefaultRetainedMaxBytes is the default of Options.RetainedMaxBytes.
@@ -44,7 +45,11 @@ func (v *vhost) identity() retained.Vhost {
 type retainedClient struct{ c *conn }
 
 func (k retainedClient) ID() string { return k.c.login.allowed.ClientID }
-func (k retainedClient) Throttle()  { k.c.throttle() }
+
+func (k retainedClient) AwaitRoom(n int) (store.Claim, bool) {
+	k.c.in.NotePublish()
+	return k.c.b.store.AwaitRoom(store.Need{Bytes: n, Largest: n}, k.c.batch.keepWaiting)
+}
 
 func (k retainedClient) Authorize(r *protocol.Retained) error {
 	x, err := k.c.writable(r.Exchange)
@@ -96,7 +101,6 @@ func (h retainedHost) Record(ctx context.Context, timeout time.Duration, c meta.
 func (h retainedHost) Publish(wills []*retained.Will) {
 	t := h.b.acquire()
 	defer h.b.release(t)
-	t.throttle()
 	t.tick()
 	var of []*retained.Will // by index in t.msgs
 	for _, w := range wills {
@@ -106,6 +110,7 @@ func (h retainedHost) Publish(wills []*retained.Will) {
 			of = append(of, w)
 		}
 	}
+	t.admit()
 	t.publishGathered(func() {
 		for i, w := range of {
 			if t.msgs[i].nodeDown {

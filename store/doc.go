@@ -123,5 +123,5 @@
 //
 // The store does not order, route, expire or limit messages; queues do. It cannot detect a leaked
 // reference, which keeps its message until the next start. It never blocks an append, so callers that
-// append a lot must call Throttle first, and publishers Admit before that.
+// append messages must claim room first (room.go), and publishers Admit before that.
 package store

@@ -1,25 +1,78 @@
 package store
 
-// A Claim is room in the log for work that appends in order to free space: dead-lettering, replication and carrying.
-// These run concurrently, and must not count on the same last bytes of a disk. The zero Claim holds nothing.
+import "time"
+
+// The log is written in order, so a message that does not fit on the disk holds up the settlements behind it, which
+// alone could make room. Whoever appends messages therefore claims room first. Publishers wait for it (AwaitRoom).
+// Work that frees space, such as dead-lettering, replication and carrying, tries again later (Claim, Extend).
+
+// roomRetry is the pause between the attempts of AwaitRoom. Nothing announces the space that other programs free.
+const roomRetry = 100 * time.Millisecond
+
+// Need describes messages that are about to be appended. The zero Need has none.
+type Need struct {
+	Bytes   int // of all
+	Largest int // bytes of the largest
+}
+
+// Add adds a message of n bytes.
+func (d *Need) Add(n int) { d.Bytes, d.Largest = d.Bytes+n, max(d.Largest, n) }
+
+// spread returns the bytes that the messages take in segments of a size, with the ends that they may leave empty in
+// those that they fill.
+func (d Need) spread(segmentSize int) int {
+	others := d.Bytes - d.Largest
+	filled := others / max(segmentSize-d.Largest, segmentSize/2)
+	return d.Bytes + min(filled*d.Largest, others)
+}
+
+// A Claim is room on the disk that no other claim counts on. The zero Claim holds nothing.
 type Claim struct {
 	s     *Store
+	need  Need
 	bytes int64
 }
 
 // Claim reserves room for n bytes of messages. It fails if they may not fit on the disk, and never waits for space.
-func (s *Store) Claim(n int) (Claim, bool) {
-	if n == 0 {
-		return Claim{}, true
-	}
-	if !s.Full() { // a segment is set aside, so most claims need no lock and no system call
-		c := s.grant(n, n)
-		if all := uint64(s.claimed.Load()); all <= uint64(s.o.SegmentSize) || all <= s.files.free() {
+func (s *Store) Claim(n int) (Claim, bool) { return s.claimIfRoom(n, n) }
+
+// Extend adds room for more messages to c, and reports whether they fit. It never waits for space.
+func (s *Store) Extend(c *Claim, more Need) bool { return s.extend(c, more, 0) }
+
+// AwaitRoom is Throttle, followed by a claim that leaves a segment for the work that frees space. While it waits for
+// space it calls keepWaiting, with the time for which the messages have been too large for a disk that is not Full.
+// It fails if they do not fit when that returns false, or after Unthrottle. No lock may be held.
+func (s *Store) AwaitRoom(need Need, keepWaiting func(time.Duration) bool) (c Claim, fits bool) {
+	for waited := time.Duration(0); ; waited += roomRetry {
+		s.ThrottleTelling(func() { keepWaiting(0) })
+		if s.extend(&c, need, s.o.SegmentSize) {
 			return c, true
 		}
-		c.Release()
+		if s.unthrottled.Load() || s.committer.failed.Load() != nil || s.committer.over.Load() || !keepWaiting(waited) {
+			break
+		}
+		if waited == time.Second {
+			s.logger.Warn("a publisher waits, because its messages do not fit on the disk", "bytes", need.Bytes, "free", s.files.free())
+		}
+		s.stats.throttling.Add(1)
+		time.Sleep(roomRetry)
+		s.stats.throttling.Add(-1)
+		s.stats.throttled.Add(uint64(roomRetry))
 	}
-	return s.claimIfRoom(n, n)
+	fits = s.Extend(&c, need)
+	if !fits {
+		s.logger.Warn("refusing messages that do not fit on the disk", "bytes", need.Bytes, "free", s.files.free())
+	}
+	return c, fits
+}
+
+// Briefly is the argument of AwaitRoom for a caller that others wait behind.
+func Briefly(waited time.Duration) bool { return waited < 10*time.Second }
+
+// Hold keeps n bytes claimed that the caller has a claim for now, and writes outside the log later.
+func (s *Store) Hold(n int) Claim {
+	s.claimed.Add(int64(n))
+	return Claim{s, Need{Bytes: n}, int64(n)}
 }
 
 // Release ends the claim. Call it once, when the messages have been appended or never will be.
@@ -29,21 +82,40 @@ func (c Claim) Release() {
 	}
 }
 
-// claimIfRoom claims n bytes of messages, none above largest, if they fit beside the other claims.
-func (s *Store) claimIfRoom(n, largest int) (Claim, bool) {
-	s.claiming.Lock()
-	defer s.claiming.Unlock()
-	if n > 0 && !s.hasRoom(n+int(s.claimed.Load()), largest) {
-		return Claim{}, false
+// extend is Extend for messages that must leave spare bytes of room.
+func (s *Store) extend(c *Claim, more Need, spare int) bool {
+	if more.Bytes == 0 {
+		return true
 	}
-	return s.grant(n, largest), true
+	need := Need{c.need.Bytes + more.Bytes, max(c.need.Largest, more.Largest)}
+	// The largest message may also leave the end of the current segment empty.
+	grown := Claim{s, need, int64(need.spread(s.o.SegmentSize) + need.Largest)}
+	added := grown.bytes - c.bytes
+	if !s.hasPlenty(s.claimed.Add(added)) {
+		s.claimed.Add(-added)
+		s.claiming.Lock()
+		defer s.claiming.Unlock()
+		all := s.claimed.Add(added)
+		if !s.hasRoom(int(all)-need.Largest+spare, need.Largest) {
+			s.claimed.Add(-added)
+			return false
+		}
+	}
+	*c = grown
+	return true
 }
 
-// grant records a claim. It includes the end of a segment that the largest message may leave empty.
-func (s *Store) grant(n, largest int) Claim {
-	c := Claim{s, int64(n + largest)}
-	s.claimed.Add(c.bytes)
-	return c
+// hasPlenty reports whether claims of so many bytes clearly fit. Unless the disk is almost full, half a segment is
+// allocated ahead of the log, so most claims need no system call.
+func (s *Store) hasPlenty(claimed int64) bool {
+	size, pending := uint64(s.o.SegmentSize), uint64(claimed)+s.unwritten()
+	return !s.Full() && (pending <= size/4 || 2*(pending+size) <= s.files.free())
+}
+
+// claimIfRoom claims n bytes of messages, none above largest.
+func (s *Store) claimIfRoom(n, largest int) (c Claim, fits bool) {
+	fits = s.Extend(&c, Need{n, largest})
+	return c, fits
 }
 
 // hasRoom reports whether the log is sure to take n more bytes of messages, none above largest, and still has
@@ -74,7 +146,8 @@ func (s *Store) hasRoom(n, largest int) bool {
 	if f.unallocated == f.begun {
 		return need+unwritten <= int64(free)+unused*size // the committer deletes these for it
 	}
-	unused -= int64(id - f.begun) // the segments that still need a file
+	unused -= int64(id - f.begun)                      // the segments that still need a file
+	need += max(unwritten-int64(id-f.begun+1)*size, 0) // that of a huge message is larger
 	if int64(n) > rest {
 		rest = max(rest-int64(largest), 0) // a message that does not fit leaves the end of the segment empty
 	}

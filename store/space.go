@@ -22,8 +22,8 @@ import (
 //   - The reserve is a file that is never written. It is deleted when a checkpoint or a start runs out
 //     of space. The segments freed by that checkpoint make room for a new reserve.
 //   - The store is low on space if one of these files cannot be created, or leaves less than a segment
-//     free. Throttle then blocks publishers. Those that are past it may append up to a segment more, and
-//     dead-lettering a backlog appends another before it frees the first.
+//     free. Throttle then blocks publishers. Those that are past it append what they have claimed (room.go),
+//     and dead-lettering a backlog appends another segment before it frees the first.
 //   - A start that has no space for a segment uses half of a spare or of the reserve.
 //   - As a last resort, the log continues in a sparse file that takes space as it is written. A write
 //     that runs out of space deletes the segment files that are not in use yet.

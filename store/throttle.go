@@ -21,9 +21,12 @@ func (s *Store) maxUnwritten() int {
 }
 
 // keepsUp reports whether the disk is close enough behind the appends to take more.
-func (s *Store) keepsUp() bool {
+func (s *Store) keepsUp() bool { return s.unwritten() < uint64(s.maxUnwritten()) }
+
+// unwritten returns the bytes that have been appended and not written.
+func (s *Store) unwritten() uint64 {
 	written := s.committer.written.Load() // first, so that it cannot have passed the end
-	return uint64(s.log.end())-written < uint64(s.maxUnwritten())
+	return uint64(s.log.end()) - written
 }
 
 // ReleaseMemory empties the cache of the log's tail, and spills the transient messages. It is for a memory

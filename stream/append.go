@@ -52,7 +52,7 @@ func (l *Log) append(to Appender, r Record, a, b, c []byte) {
 	e := &l.entry[0]
 	f, place := l.placeDirect(to, r)
 	if f != nil {
-		l.set.flusher.add(directWrite{f, place, int64(r.size()), l.set.store.PutTransient(a, b, c)})
+		l.set.flusher.add(directWrite{f, place, int64(r.size()), l.set.store.PutTransient(a, b, c), l.set.store.Hold(r.size())})
 		a, b, c = r[:r.frontSize()], nil, nil
 	}
 	*e = store.Entry{Seq: l.seq, Pos: to.PutDurable(a, b, c), Expiry: r.Time(), Size: uint32(len(a) + len(b) + len(c))}

@@ -53,6 +53,7 @@ type directWrite struct {
 	file        *file
 	place, size int64
 	record      store.Pos // transient
+	room        store.Claim
 }
 
 // add must precede the append of the record's front, so that the commit that takes the front finds the record.
@@ -93,6 +94,7 @@ func (f *flusher) flush() error {
 	f.mu.Unlock()
 	for _, w := range f.batch {
 		f.bytes.Add(-w.size)
+		w.room.Release()
 		f.s.store.Release(w.record)
 		f.s.files.release(w.file)
 	}

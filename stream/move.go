@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"sync"
+	"syscall"
 	"time"
 
 	"amqpd/disk"
@@ -168,6 +169,11 @@ func (m *mover) takeItems(l *Log) (complete bool) {
 // write appends the taken records to the file, until enough is written to settle them. It passes the direct ones.
 func (m *mover) write(l *Log) error {
 	v := &l.moving
+	room, err := m.claim(m.toWrite(v))
+	if err != nil {
+		return err
+	}
+	defer room.Release()
 	out := gatherer{to: v.file, buffer: &m.buffer}
 	m.reader.Expect(store.Messages(m.items, (*item).message)) // those of a slow stream are scattered, and may be cold
 	defer m.reader.Done()
@@ -191,6 +197,23 @@ func (m *mover) write(l *Log) error {
 		v.weight += it.weight()
 	}
 	return out.flush()
+}
+
+// toWrite returns the bytes that write is about to add to the file.
+func (m *mover) toWrite(v *moving) (bytes int64) {
+	for i, weight := 0, v.weight; i < len(m.items) && weight < m.s.limits.sync; i++ {
+		_, size := m.items[i].message()
+		bytes, weight = bytes+int64(size), weight+m.items[i].weight()
+	}
+	return bytes
+}
+
+// claim claims room for a write to a segment, which must not take the space that the store's log counts on.
+func (m *mover) claim(bytes int64) (room store.Claim, err error) {
+	if !m.s.store.Extend(&room, store.Need{Bytes: int(bytes)}) {
+		err = syscall.ENOSPC
+	}
+	return room, err
 }
 
 // message returns the position and the size of a record in the store, or 0 if it is not to be read there.

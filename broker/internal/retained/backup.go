@@ -12,6 +12,7 @@ import (
 	"amqpd/internal/lww"
 	"amqpd/internal/varint"
 	"amqpd/protocol"
+	"amqpd/store"
 )
 
 // Every node has the whole table, so the coordinator of a backup reads its own. It lists the names first, because
@@ -133,7 +134,15 @@ type Connected func(vhost string, ids []string) (map[string]bool, error)
 func (x *Table) Restore(v Vhost, block *Block, keepNewer bool, connected Connected) (err error) {
 	kind, list, scope, seq := block.kind, block.items, v.scope(block.kind), uint64(0)
 	x.awaitCurrent()
-	x.store.Throttle()
+	var need store.Need
+	for i := range list {
+		need.Add(len(list[i].Name) + len(list[i].Value))
+	}
+	room, fits := x.store.AwaitRoom(need, store.Briefly)
+	if !fits {
+		return errNoRoom
+	}
+	defer room.Release()
 	var skipped map[string]bool
 	if kind != KindMessage {
 		ids := make([]string, len(list))

@@ -5,9 +5,11 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
 	"amqpd/internal/lww"
 	"amqpd/internal/varint"
 	"amqpd/protocol"
+	"amqpd/store"
 )
 
 // Client is a connection that uses the table.
@@ -16,8 +18,8 @@ type Client interface {
 	ID() string
 	// Authorize checks the permissions for publishing r.
 	Authorize(r *protocol.Retained) error
-	// Throttle waits while the store takes no messages.
-	Throttle()
+	// AwaitRoom waits until the store has room for a message of n bytes, or the client has left.
+	AwaitRoom(n int) (store.Claim, bool)
 	// AdmitTopic and AdmitSession return an error if a new entry may not take size bytes of memory.
 	AdmitTopic(size int64) error
 	AdmitSession(size int64) error
@@ -79,12 +81,18 @@ func (k *connTable) Retain(r *protocol.Retained) error {
 		return err
 	}
 	if len(r.Body) > 0 {
-		k.c.Throttle()
+		room, fits := k.c.AwaitRoom(len(r.Body))
+		if !fits {
+			return errNoRoom
+		}
+		defer room.Release()
 	}
 	seq, err := x.retain(k.retained, r)
 	k.wrote(seq)
 	return err
 }
+
+var errNoRoom = peer.Unavailable("the disk has no room for retained messages")
 
 // admitTopic returns nil if the table has an entry for r's topic, or may get one.
 func (x *Table) admitTopic(scope string, r *protocol.Retained, by interface{ AdmitTopic(int64) error }) error {

@@ -10,6 +10,7 @@ import (
 
 	"amqpd/cluster"
 	"amqpd/internal/lww"
+	"amqpd/store"
 )
 
 // serviceTable takes one node's lww.Requests.
@@ -243,10 +244,15 @@ func (x *Table) serveLink(from cluster.Peer, conn net.Conn) {
 		for _, record := range request.Records {
 			size += len(record)
 		}
+		room, fits := store.Claim{}, true
 		if size > smallRequest {
-			x.store.Throttle()
+			room, fits = x.store.AwaitRoom(store.Need{Bytes: size, Largest: size}, store.Briefly)
+		}
+		if !fits {
+			return // the sender connects again
 		}
 		reply, err := x.entries.Handle(from.ID, &request, tableReceiver{x})
+		room.Release()
 		if err != nil {
 			x.node.Log().Debug("cannot store the retained messages and sessions of a node", slog.String("node", x.node.NameOf(from.ID)), slog.Any("error", err))
 			return

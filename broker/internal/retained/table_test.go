@@ -12,6 +12,7 @@ import (
 	"amqpd/cluster/meta"
 	"amqpd/disk"
 	"amqpd/protocol"
+	"amqpd/store"
 )
 
 // fakeTable is a node with a table. It is its host, and its only client.
@@ -29,7 +30,7 @@ func (*fakeTable) AdmitSession(int64) error            { return nil }
 func (*fakeTable) Unreadable(error, ...slog.Attr) bool { return false }
 func (*fakeTable) ID() string                          { return "client" }
 func (*fakeTable) Authorize(*protocol.Retained) error  { return nil }
-func (*fakeTable) Throttle()                           {}
+func (*fakeTable) AwaitRoom(int) (store.Claim, bool)   { return store.Claim{}, true }
 
 func (h *fakeTable) Publish(wills []*Will) {
 	for _, w := range wills {
