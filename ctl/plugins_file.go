@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"amqpd/disk"
 	"amqpd/rabbitmq"
 )
 
@@ -118,7 +119,7 @@ func (c *call) savePlugins(path string, before, after []string) error {
 		return c.switchWithoutList(before, after)
 	}
 	// The file is written in place, because containers often mount it as a single file.
-	if err := os.WriteFile(path, []byte("["+strings.Join(after, ",")+"].\n"), 0o644); err != nil {
+	if err := disk.WriteFile(path, []byte("["+strings.Join(after, ",")+"].\n"), 0o644); err != nil {
 		if switched {
 			return fail(exitSoftware, "cannot write the list of plugins: %v", err)
 		}

@@ -13,7 +13,7 @@ import (
 type SystemFS struct{}
 
 // MkdirAll implements FS. Other users get no access to the directories.
-func (SystemFS) MkdirAll(dir string) error { return os.MkdirAll(dir, 0o750) }
+func (SystemFS) MkdirAll(dir string) error { return MkdirAll(dir, 0o750) }
 
 // Create implements FS.
 func (SystemFS) Create(name string) (File, error) {
@@ -24,7 +24,7 @@ func (SystemFS) Create(name string) (File, error) {
 func (SystemFS) Open(name string) (File, error) { return openSystem(name, os.O_RDWR) }
 
 func openSystem(name string, flag int) (File, error) {
-	f, err := os.OpenFile(name, flag, 0o640)
+	f, err := OpenFile(name, flag, 0o640)
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +68,7 @@ func (SystemFS) SyncDir(dir string) error {
 
 // Lock implements FS with flock, so the kernel releases the lock however the process exits.
 func (SystemFS) Lock(name, content string) (io.Closer, error) {
-	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o640)
+	f, err := OpenFile(name, os.O_RDWR|os.O_CREATE, 0o640)
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,8 @@ import (
 	"sync"
 
 	"go.etcd.io/bbolt"
+
+	"amqpd/disk"
 )
 
 // Limits for one transaction. bbolt splits pages only on commit, so a transaction's cost is quadratic
@@ -198,7 +200,7 @@ func (db *DB) open(create bool) (err error) {
 	if db.summary = (summary{}); !create {
 		return nil
 	}
-	if err := os.Mkdir(filepath.Dir(db.path), 0o750); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := disk.Mkdir(filepath.Dir(db.path), 0o750); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	if db.file, err = openFile(db.path, false); err != nil {
@@ -217,7 +219,7 @@ func (db *DB) verifyMarked() (summary, error) {
 	if len(attempts) >= fatalOpenings {
 		return summary{}, damaged("the process ended %d times while reading it", len(attempts))
 	}
-	_ = os.WriteFile(marker, append(attempts, '.'), 0o640)
+	_ = disk.WriteFile(marker, append(attempts, '.'), 0o640)
 	return verify(db.path)
 }
 

@@ -12,6 +12,8 @@ import (
 
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
+
+	"amqpd/disk"
 )
 
 // ErrDamaged is wrapped by every error about invalid file contents.
@@ -47,7 +49,7 @@ func openFile(path string, readOnly bool) (*file, error) {
 		f.bolt, err = bbolt.Open(path, 0o640, &bbolt.Options{
 			ReadOnly: readOnly, Timeout: lockTimeout, NoStatistics: true, InitialMmapSize: mapped,
 			OpenFile: func(name string, flag int, mode os.FileMode) (_ *os.File, err error) {
-				f.os, err = os.OpenFile(name, flag, mode)
+				f.os, err = disk.OpenFile(name, flag, mode)
 				return f.os, err
 			},
 		})

@@ -24,7 +24,7 @@ const joinFile = "join_cluster"
 // writeJoin writes the file atomically.
 func writeJoin(dataDir, address string) error {
 	path := filepath.Join(dataDir, joinFile)
-	f, err := os.Create(path + ".new")
+	f, err := disk.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o666)
 	if err != nil {
 		return err
 	}

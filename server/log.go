@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"runtime/debug"
 	"strings"
 
 	"amqpd/broker"
+	"amqpd/disk"
 	"amqpd/internal/config"
 	"amqpd/internal/config/parse"
 	"amqpd/internal/logfile"
@@ -36,7 +36,7 @@ func openLogs(c *config.Config, stderr io.Writer) (logs, error) {
 	if c.LogFile != "" {
 		from := c.Source("log-file")
 		if strings.HasPrefix(from, "log.") || strings.HasPrefix(from, "RABBITMQ_") { // RabbitMQ creates the directory
-			_ = os.MkdirAll(filepath.Dir(c.LogFile), 0o750) // opening the file reports any problem
+			_ = disk.MkdirAll(filepath.Dir(c.LogFile), 0o750) // opening the file reports any problem
 		}
 		var err error
 		if lines, err = logfile.Open(c.LogFile); err != nil {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"amqpd/disk"
 	"amqpd/internal/config"
 )
 
@@ -82,10 +83,10 @@ func writePID(node string) error {
 	if path == "" {
 		path = filepath.Join(cmp.Or(os.Getenv("RABBITMQ_MNESIA_BASE"), "/var/lib/rabbitmq/mnesia"), node+".pid")
 	}
-	if err := os.MkdirAll(filepath.Dir(path), 0o750); err != nil {
+	if err := disk.MkdirAll(filepath.Dir(path), 0o750); err != nil {
 		return err
 	}
-	return os.WriteFile(path, []byte(strconv.Itoa(os.Getpid())+"\n"), 0o640)
+	return disk.WriteFile(path, []byte(strconv.Itoa(os.Getpid())+"\n"), 0o640)
 }
 
 // useRabbitDefaults gives a command's flags RabbitMQ's defaults.

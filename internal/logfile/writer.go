@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"amqpd/disk"
 )
 
 // Limits of a line writer.
@@ -71,7 +73,7 @@ func Open(path string) (*Writer, error) {
 // AppendTo opens a file for appending. With O_NONBLOCK, a named pipe without a reader is an error
 // instead of blocking the open.
 func AppendTo(path string) (*os.File, error) {
-	return os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY|syscall.O_NONBLOCK, 0o640)
+	return disk.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY|syscall.O_NONBLOCK, 0o640)
 }
 
 // Start starts the goroutine. gap formats the line that reports dropped lines, and onError is called once when
