@@ -30,6 +30,9 @@ archive, compressed with zstd; "-" writes it to standard output.
 The backup fails if messages are on a node that is down and have no replica. --partial leaves those
 messages out, and names their queues.
 
+If messages are damaged on disk, the archive has the rest and the exit code is 65, or 0 with --partial.
+Without --partial such an archive replaces no earlier file, and gets the suffix .incomplete instead.
+
 `
 
 // backupNode implements amqpd backup.
@@ -42,22 +45,23 @@ func backupNode(c *call) error {
 			return c.misused("standard output is a terminal; name a file, or redirect the output.")
 		}
 		r, err := c.download(c.Out)
-		if err == nil {
-			c.warnOfGaps(r)
+		if err != nil {
+			return err
 		}
-		return err
+		c.warnOfGaps(r)
+		return c.checkComplete(r)
 	}
 	for attempt := 1; ; attempt++ {
 		var r *archive.Reader
-		size, err := replaceFile(name, func(w io.Writer) (err error) {
+		written, size, err := replaceFile(name, func(w io.Writer) (complete bool, err error) {
 			r, err = c.download(w)
-			return err
+			return err == nil && c.checkComplete(r) == nil, err
 		})
 		switch {
 		case err == nil:
 			c.warnOfGaps(r)
-			c.banner("Wrote %s to %s (%s) in %s.", contents(&r.Manifest), name, megabytes(size), time.Since(began).Round(10*time.Millisecond))
-			return nil
+			c.banner("Wrote %s to %s (%s) in %s.", contents(r), written, megabytes(size), time.Since(began).Round(10*time.Millisecond))
+			return c.checkComplete(r)
 		case c.ctx.Err() != nil:
 			return fmt.Errorf("no backup was written: %w", context.Cause(c.ctx))
 		case !errors.Is(err, archive.ErrIncomplete) || attempt == backupAttempts:
@@ -65,6 +69,27 @@ func backupNode(c *call) error {
 		}
 		fmt.Fprintf(c.Err, "Warning: %v; starting again\n", err)
 	}
+}
+
+// checkComplete returns an error if an archive lacks damaged messages, unless --partial allows that.
+func (c *call) checkComplete(r *archive.Reader) error {
+	damaged := total(r.Unreadable)
+	if damaged == 0 || c.flag("partial") {
+		return nil
+	}
+	return fail(exitData, "the backup is incomplete: it lacks %s, damaged on disk", counted(damaged, "message"))
+}
+
+func total(bySource map[int]int64) (sum int64) {
+	for _, n := range bySource {
+		sum += n
+	}
+	return sum
+}
+
+// archived returns the number of messages in an archive that has been read to its end.
+func archived(r *archive.Reader) int64 {
+	return r.Manifest.Messages() - total(r.Unreadable) - total(r.Expired)
 }
 
 // endOnSignal makes SIGINT and SIGTERM end the call's context, so that the command can clean up. A second
@@ -153,48 +178,54 @@ func (c *call) readArchive(label string, from io.Reader) (*archive.Reader, error
 	return nil, context.Cause(c.ctx)
 }
 
-// replaceFile makes name a file with what write produces, and returns its size. An earlier file stays
+// replaceFile makes name a file with what write produces, and returns its name and size. An earlier file stays
 // until the new one is complete and on disk. Only the owner may read it, since it has password hashes.
-func replaceFile(name string, write func(io.Writer) error) (size int64, err error) {
+func replaceFile(name string, write func(io.Writer) (complete bool, err error)) (written string, size int64, err error) {
+	written = name
 	if target, err := filepath.EvalSymlinks(name); err == nil {
 		name = target
 	}
 	if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() {
-		return 0, fail(exitUsage, "%s is not a regular file; name a file, or - for standard output", name)
+		return "", 0, fail(exitUsage, "%s is not a regular file; name a file, or - for standard output", name)
 	}
 	dir := filepath.Dir(name)
 	f, err := os.CreateTemp(dir, "."+filepath.Base(name)+".*.part")
 	if err != nil {
-		return 0, fmt.Errorf("cannot create a file in %s: %w", dir, errors.Unwrap(err))
+		return "", 0, fmt.Errorf("cannot create a file in %s: %w", dir, errors.Unwrap(err))
 	}
 	defer os.Remove(f.Name())
 	defer f.Close()
-	if err := write(f); err != nil {
-		return 0, err
+	complete, err := write(f)
+	if err != nil {
+		return "", 0, err
+	}
+	if _, err := os.Stat(name); err == nil && !complete {
+		name += ".incomplete"
+		written = name
 	}
 	size, err = f.Seek(0, io.SeekCurrent)
 	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return 0, fmt.Errorf("cannot write the archive: %w", err)
+		return "", 0, fmt.Errorf("cannot write the archive: %w", err)
 	}
 	if err := os.Rename(f.Name(), name); err != nil {
-		return 0, err
+		return "", 0, err
 	}
 	if d, err := os.Open(dir); err == nil {
 		_ = d.Sync() // some network file systems cannot sync a directory
 		_ = d.Close()
 	}
-	return size, nil
+	return written, size, nil
 }
 
 // contents describes what an archive holds.
-func contents(m *archive.Manifest) string {
+func contents(r *archive.Reader) string {
 	queues := int64(0)
-	for _, s := range m.Sources {
+	for _, s := range r.Manifest.Sources {
 		if !s.Exchange && !s.InTable() {
 			queues++
 		}
 	}
-	return fmt.Sprintf("the definitions with %s, and %s", counted(queues, "queue"), counted(m.Messages(), "message"))
+	return fmt.Sprintf("the definitions with %s, and %s", counted(queues, "queue"), counted(archived(r), "message"))
 }
 
 // warnOfGaps names the messages that an archive lacks.

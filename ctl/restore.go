@@ -103,7 +103,7 @@ func restoreNode(c *call) error {
 	}
 	x.manifest = checked.Manifest
 	c.warnOfGaps(checked)
-	c.banner("The archive is intact. It has %s, of %s at %s.", contents(&x.manifest), x.manifest.Cluster, x.manifest.Created.Format(time.RFC3339))
+	c.banner("The archive is intact. It has %s, of %s at %s.", contents(checked), x.manifest.Cluster, x.manifest.Created.Format(time.RFC3339))
 	if c.flag("check") {
 		return nil
 	}

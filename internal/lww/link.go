@@ -1,6 +1,7 @@
 package lww
 
 import (
+	"errors"
 	"maps"
 	"slices"
 )
@@ -211,7 +212,7 @@ func (l *Link) fill(r *Request, keys []Key, room *int) ([]Key, error) {
 			return keys, nil
 		}
 		record, err := l.t.record(keys[0], func(e *entry) bool { return (e.size > 0 || e.seq > l.t.stable) && !l.t.doubt.covers(e) })
-		if err != nil {
+		if err != nil && !errors.Is(err, ErrLost) {
 			return nil, err
 		}
 		if record != nil {

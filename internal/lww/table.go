@@ -274,8 +274,17 @@ func (t *Table) Stamp(k Key) int64 {
 	return 0
 }
 
-// Get returns the value of a key, unless it is deleted or expired.
+// Get returns the value of a key, unless it is deleted, expired or lost.
 func (t *Table) Get(k Key, now int64) (it Item, found bool, err error) {
+	it, found, err = t.Read(k, now)
+	if errors.Is(err, ErrLost) {
+		err = nil
+	}
+	return it, found, err
+}
+
+// Read is like Get, but returns ErrLost if it finds the value damaged.
+func (t *Table) Read(k Key, now int64) (it Item, found bool, err error) {
 	record, err := t.record(k, func(e *entry) bool { return e.visible(now) })
 	if record == nil {
 		return it, false, err
@@ -284,7 +293,7 @@ func (t *Table) Get(k Key, now int64) (it Item, found bool, err error) {
 	return it, err == nil, err
 }
 
-// record returns the record of a key, or nil if it has none, or one that is lost or not wanted.
+// record returns the record of a key, or nil if it has none, or one that is not wanted. It drops one that is lost.
 func (t *Table) record(k Key, wanted func(*entry) bool) ([]byte, error) {
 	t.mu.Lock()
 	e := t.find(k)
@@ -303,7 +312,7 @@ func (t *Table) record(k Key, wanted func(*entry) bool) ([]byte, error) {
 	if t.find(k) == e {
 		t.drop(k.Scope, e)
 	}
-	return nil, nil
+	return nil, err
 }
 
 // seekTurn is the number of entries that Seek visits under one lock. SeekSkipping visits skipTurn between two skips.

@@ -91,6 +91,27 @@ func leader(t *testing.T, nodes []*node.Node, queue string) int {
 	})
 }
 
+func TestIncompleteBackupFails(t *testing.T) {
+	t.Parallel()
+	n, file := amqpd.Start(t), filepath.Join(t.TempDir(), "backup")
+	fill(t, n, "q", nil, 20, 10_000)
+	run(t, n, 0, args("backup", file), "and 20 messages")
+	n.Stop()
+	segments, _ := filepath.Glob(filepath.Join(n.Data(), "log", "*.log"))
+	f, err := os.OpenFile(segments[0], os.O_WRONLY, 0)
+	must.OK(t, err)
+	defer f.Close()
+	_, err = f.WriteAt([]byte("damage"), 57_000)
+	must.OK(t, err)
+	n.Restart()
+
+	run(t, n, 65, args("backup", file), "and 19 messages", "incomplete: it lacks 1 message")
+	run(t, nil, 0, args("restore", "--check", file), "and 20 messages")
+	run(t, n, 65, args("backup", "-"), "incomplete: it lacks 1 message")
+	run(t, n, 0, args("backup", "--partial", file), "and 19 messages")
+	run(t, n, 0, args("restore", "--replace", file+".incomplete"), "and 19 messages", "Restored 19 messages")
+}
+
 func TestDamagedArchiveChangesNothing(t *testing.T) {
 	t.Parallel()
 	source, target, dir := amqpd.Start(t), amqpd.Start(t), t.TempDir()

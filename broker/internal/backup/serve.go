@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"amqpd/cluster"
+	"amqpd/disk"
 	"amqpd/store"
 )
 
@@ -139,8 +140,11 @@ func (s *server) send(reader *store.Reader, r *stepReport, failed error) error {
 		}
 		var payload []byte
 		if failed == nil {
-			var err error
-			if payload, err = from.Read(reader, &e); err != nil && !store.Lost(err) {
+			err := disk.Retry(func() (err error) {
+				payload, err = from.Read(reader, &e)
+				return err
+			})
+			if err != nil && !store.Lost(err) {
 				failed = fmt.Errorf("a message cannot be read: %w", err)
 			}
 		}

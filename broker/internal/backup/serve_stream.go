@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"amqpd/broker/internal/streamread"
+	"amqpd/disk"
 	"amqpd/internal/archive"
 	"amqpd/stream"
 )
@@ -66,7 +67,11 @@ func (s *server) sendStream(r *stepReport) (err error) {
 	reader := l.Read(from.first)
 	defer reader.Done()
 	for next := from.first; next < from.end && err == nil; {
-		chunk, failed := reader.Next()
+		var chunk stream.Record
+		failed := disk.Retry(func() (err error) {
+			chunk, err = reader.Next()
+			return err
+		})
 		if _, exists := s.node.View().QueueByID(from.id); errors.Is(failed, stream.ErrDeleted) && !exists {
 			break
 		} else if failed != nil {

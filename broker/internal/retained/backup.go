@@ -1,12 +1,14 @@
 package retained
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
+	"amqpd/disk"
 	"amqpd/internal/archive"
 	"amqpd/internal/holdings"
 	"amqpd/internal/lww"
@@ -86,7 +88,15 @@ func (x *Table) Write(w *archive.Writer, parts []Part) error {
 	for _, part := range parts {
 		var block []byte
 		for i, name := range part.names {
-			switch it, found, err := x.entries.Get(lww.Key{Scope: part.scope, Name: name}, time.Now().UnixNano()); {
+			var it lww.Item
+			var found bool
+			err := disk.Retry(func() (err error) {
+				it, found, err = x.entries.Read(lww.Key{Scope: part.scope, Name: name}, time.Now().UnixNano())
+				return err
+			})
+			switch {
+			case errors.Is(err, lww.ErrLost):
+				w.Unreadable(part.source, 1)
 			case err != nil:
 				return err
 			case !found:
