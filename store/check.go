@@ -50,6 +50,8 @@ type checker struct {
 
 	remedies []func(putAside func(file string) error) error // for the damage of streams
 
+	tails map[uint64][]Entry // by queue; see findTails
+
 	places   map[uint32]*places // by segment
 	messages int
 	bytes    uint64
@@ -137,11 +139,16 @@ func (c *checker) check() error {
 		}
 	}
 	c.s.restoreMoves(r.moved)
+	if err := disk.Retry(c.findTails); err != nil {
+		return err
+	}
 	if err := c.indexed(r); err != nil {
 		return err
 	}
 	c.reportLost()
 	if streams := c.s.o.streams; streams != nil {
+		defer c.s.files.closeAll()
+		defer c.s.cache.close()
 		if err := streams(Inspection{c}); err != nil {
 			return err
 		}
@@ -298,7 +305,11 @@ func (c *checker) intact(pos Pos) bool {
 // entry checks that the message of e, if it has one, is intact.
 func (c *checker) entry(queue uint64, e *Entry) {
 	c.entries++
-	if e.Note() || c.intact(e.Pos) {
+	if e.Note() {
+		return
+	}
+	if c.intact(e.Pos) {
+		c.keepTail(queue, e)
 		return
 	}
 	at := lostPlace{e.Pos.segment(), queue}

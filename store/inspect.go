@@ -1,8 +1,11 @@
 package store
 
 import (
+	"cmp"
 	"io"
 	"path/filepath"
+	"slices"
+	"strconv"
 
 	"amqpd/disk"
 )
@@ -10,7 +13,12 @@ import (
 // Inspect is Check or, with repair, Repair, extended to the files in StreamsDir, which the store cannot
 // read. streams checks those after the store has checked its own.
 func Inspect(dir string, w io.Writer, repair bool, streams func(Inspection) error) error {
-	o := Options{Dir: dir, streams: streams}
+	return InspectFS(disk.SystemFS{}, dir, w, repair, streams)
+}
+
+// InspectFS is Inspect on any file system.
+func InspectFS(fsys disk.FS, dir string, w io.Writer, repair bool, streams func(Inspection) error) error {
+	o := Options{Dir: dir, FS: fsys, streams: streams}
 	if repair {
 		return repairDir(o, w)
 	}
@@ -25,6 +33,46 @@ type Inspection struct{ c *checker }
 func (i Inspection) Progress(queue uint64) (delivered uint64, dropped bool) {
 	_, dropped = i.c.s.index.dropped[queue]
 	return i.c.s.DeliveredUpTo(queue), dropped
+}
+
+// Messages calls f with each intact message of a queue that has a folder in StreamsDir, in order.
+func (i Inspection) Messages(queue uint64, f func(message []byte)) error {
+	s, entries := i.c.s, i.c.tails[queue]
+	slices.SortFunc(entries, func(a, b Entry) int { return cmp.Compare(a.Seq, b.Seq) })
+	r := s.NewReader()
+	defer r.Done()
+	for _, e := range entries {
+		err := disk.Retry(func() error {
+			message, err := r.Read(e.Pos)
+			if err == nil {
+				f(message)
+			}
+			return err
+		})
+		if err != nil && !Lost(err) {
+			return err
+		}
+	}
+	return nil
+}
+
+// findTails makes keepTail keep the entries of the queues that have a folder in StreamsDir.
+func (c *checker) findTails() error {
+	c.tails = map[uint64][]Entry{}
+	names, err := c.s.o.FS.List(filepath.Join(c.s.o.Dir, StreamsDir))
+	for _, name := range names {
+		if queue, err := strconv.ParseUint(name, 10, 64); err == nil {
+			c.tails[queue] = nil
+		}
+	}
+	return disk.Unreadable(ignoreMissing(err))
+}
+
+// keepTail notes an entry whose message is intact, for Inspection.Messages.
+func (c *checker) keepTail(queue uint64, e *Entry) {
+	if entries, wanted := c.tails[queue]; wanted {
+		c.tails[queue] = append(entries, *e)
+	}
 }
 
 // Report reports damage.

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"amqpd/disk"
 	"amqpd/kv"
 	"amqpd/store"
 )
@@ -69,6 +70,13 @@ func (c *inspector) replica(number uint64, summary []byte) error {
 	}
 	l := c.s.newLog(number)
 	b := rebuild{l: l, files: files, must: synced, stop: math.MaxUint64, readOnly: true}
+	var tail []stored
+	if err == nil {
+		tail, err = c.tail(number, synced)
+	}
+	if len(tail) > 0 {
+		b.stop = tail[0].front.Position()
+	}
 	if err == nil {
 		err = b.segments(summary)
 	}
@@ -79,16 +87,25 @@ func (c *inspector) replica(number uint64, summary []byte) error {
 		c.Report(store.Damage{File: c.relative(files.folder(number)), What: loss})
 	}
 	damaged := len(b.losses) > 0
-	for _, g := range l.segments {
+	for i, g := range l.segments {
 		intact := len(l.segments) > 1 // a segment without a file is needed only if no other is left
 		if g.start > 0 {
 			if intact, err = c.segment(l, g); err != nil {
 				return err
 			}
 		}
-		if !intact && (g.start > 0 || damaged) {
+		var lost []lostDirect
+		if i+1 == len(l.segments) || !hasFile(l.segments[i+1]) {
+			if lost, err = c.direct(l, g, tail); err != nil {
+				return err
+			}
+			tail = nil
+		}
+		if len(lost) > 0 || !intact && (g.start > 0 || damaged) {
 			damaged = true
-			c.Remedy(func(putAside func(string) error) error { return c.rewrite(l, g, putAside) })
+			c.Remedy(func(putAside func(string) error) error {
+				return disk.Retry(func() error { return c.rewrite(l, g, lost, putAside) })
+			})
 		}
 	}
 	if damaged {
@@ -102,7 +119,10 @@ func (c *inspector) replica(number uint64, summary []byte) error {
 // segment reports the damage in a segment.
 func (c *inspector) segment(l *Log, g *segment) (intact bool, err error) {
 	file := c.relative(c.s.files.path(l.number, g.first, segmentSuffix))
-	_, err = l.headOf(g)
+	err = disk.Retry(func() error {
+		_, err := l.headOf(g)
+		return err
+	})
 	if intact = err == nil; errors.Is(err, errDamaged) {
 		c.Report(store.Damage{File: file, To: g.start, What: "the head of a stream's segment is corrupt"})
 	} else if err != nil {
@@ -112,20 +132,81 @@ func (c *inspector) segment(l *Log, g *segment) (intact bool, err error) {
 	defer r.Done()
 	for ; r.c.position < g.end.position; r.position++ {
 		from, hole := r.c.point, r.hole
-		if _, _, err := r.fromSegment(nil, false); err != nil {
+		err := disk.Retry(func() error {
+			_, _, err := r.fromSegment(nil, false)
+			return err
+		})
+		if err != nil {
 			return false, err
 		}
 		if r.hole == hole {
 			continue
 		}
 		intact = false
-		what := "corrupt; lost: no messages, but maybe sequences or stored offsets of a stream"
-		if r.hole.offset > from.offset {
-			what = fmt.Sprintf("corrupt; lost: offsets %d to %d of a stream, unless another replica has them", from.offset, r.hole.offset-1)
-		}
-		c.Report(store.Damage{File: file, From: from.place, To: r.hole.place, What: what})
+		c.reportHole(file, from, r.hole)
 	}
 	return intact, nil
+}
+
+func (c *inspector) reportHole(file string, from, to point) {
+	what := "corrupt; lost: no messages, but maybe sequences or stored offsets of a stream"
+	if to.offset > from.offset {
+		what = fmt.Sprintf("corrupt; lost: offsets %d to %d of a stream, unless another replica has them", from.offset, to.offset-1)
+	}
+	c.Report(store.Damage{File: file, From: from.place, To: to.place, What: what})
+}
+
+// stored describes a record of the tail.
+type stored struct {
+	front  Record
+	direct bool
+}
+
+// tail returns the intact records that the store has of a replica, from a position on.
+func (c *inspector) tail(number, from uint64) (tail []stored, err error) {
+	err = c.Messages(number, func(message []byte) {
+		if r := Record(message); r.frontIntact() && r.Position() >= from {
+			tail = append(tail, stored{slices.Clone(r[:r.frontSize()]), len(r) < r.size()})
+		}
+	})
+	return tail, err
+}
+
+// lostDirect is a damaged direct record of the tail.
+type lostDirect struct {
+	standIn  Record // of the same size
+	distance int64  // from the synced end of its segment, in bytes
+}
+
+// direct reports and returns the damaged direct records of a tail that continues g. It stops at a record that the
+// store has lost, because the places of the later ones depend on its size.
+func (c *inspector) direct(l *Log, g *segment, tail []stored) (lost []lostDirect, err error) {
+	r, at := l.Records(0), g.end
+	defer r.Done()
+	for _, s := range tail {
+		if s.front.Position() < at.position {
+			continue
+		}
+		if s.front.Position() > at.position {
+			break
+		}
+		from := point{at.position, s.front.First(), s.front.Time(), at.place}
+		at.pass(s.front)
+		if !s.direct {
+			continue
+		}
+		err := disk.Retry(func() error {
+			_, err := r.readDirect(g, from.position, &item{place: from.place, size: uint32(s.front.size())})
+			return err
+		})
+		if errors.Is(err, errDamaged) {
+			c.reportHole(c.relative(c.s.files.path(l.number, g.first, segmentSuffix)), from, at)
+			lost = append(lost, lostDirect{lostRecord(from, at.offset, s.front.Epoch(), s.front.size()), from.place - g.end.place})
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	return lost, nil
 }
 
 // copyRest copies a file from a place on.
@@ -142,17 +223,20 @@ func copyRest(to io.Writer, from io.ReaderAt, place int64) error {
 }
 
 // rewrite replaces a segment's file with one that has what a reader gets from it.
-func (c *inspector) rewrite(l *Log, g *segment, putAside func(string) error) error {
+func (c *inspector) rewrite(l *Log, g *segment, lost []lostDirect, putAside func(string) error) error {
 	files := &c.s.files
 	defer files.closeIdle(0)
 	head, err := l.headOf(g)
+	if errors.Is(err, disk.ErrUnreadable) {
+		return err
+	}
 	if err != nil {
-		head = l.substituteHead(g)
+		head = l.substituteHead(g.begin())
 	}
 	return files.createSegment(l.number, g.first, func(f io.WriterAt) error {
 		w := bufio.NewWriterSize(io.NewOffsetWriter(f, 0), writeSize)
 		_, _ = w.Write(head) // Flush returns the error
-		r := l.readSegment(g)
+		r, end := l.readSegment(g), int64(len(head))
 		defer r.Done()
 		for ; r.c.position < g.end.position; r.position++ {
 			record, _, err := r.fromSegment(nil, false)
@@ -160,16 +244,21 @@ func (c *inspector) rewrite(l *Log, g *segment, putAside func(string) error) err
 				return err
 			}
 			_, _ = w.Write(record)
+			end += int64(len(record))
 		}
 		if f, err := files.open(l.number, g); err == nil { // the direct records of the tail keep their distance
 			defer files.release(f)
-			if err := copyRest(w, f, g.end.place); err != nil {
+			if err := copyRest(w, f.File, g.end.place); err != nil {
 				return err
 			}
 		} else if ignoreMissing(err) != nil {
 			return err
 		}
-		return w.Flush()
+		err := w.Flush()
+		for i := 0; i < len(lost) && err == nil; i++ {
+			_, err = f.WriteAt(lost[i].standIn, end+lost[i].distance)
+		}
+		return err
 	}, func(path string) error {
 		if err := ignoreMissing(files.fs.Remove(files.path(l.number, g.first, indexSuffix))); err != nil {
 			return err

@@ -116,6 +116,26 @@ func (c *cursor) next() (Record, error) {
 	return r, err
 }
 
+// walk calls visit with the point before each intact front and that front, until it returns false or the limit is reached.
+func (c *cursor) walk(visit func(at point, front Record) bool) error {
+	for c.position < c.limit.position {
+		r, err := c.front()
+		switch {
+		case errors.Is(err, errDamaged):
+			c.point, err = c.resync()
+		case err != nil:
+		case visit(c.point, r):
+			c.pass(r)
+		default:
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // pass advances p past a record, of which r may be only the front.
 func (p *point) pass(r Record) {
 	*p = point{p.position + 1, r.Next(), max(p.time, r.Time()), p.place + int64(r.size())}

@@ -3,6 +3,8 @@ package stream
 import (
 	"errors"
 	"fmt"
+	"io"
+	"time"
 
 	"amqpd/disk"
 	"amqpd/store"
@@ -11,6 +13,17 @@ import (
 // errRepairing is returned instead of waiting for a repair. Two replicas that asked each other for the
 // same record would otherwise wait for each other.
 var errRepairing = errors.New("a damaged record is being fetched from another replica")
+
+// badGrace is how long a running node waits for a block that fails, before it takes its records for damaged.
+const badGrace = 5 * time.Second
+
+// around returns a reader of f for which bad blocks are zeros.
+func (s *Set) around(f *file) io.ReaderAt {
+	if s.store == nil { // a check drops nothing
+		return f.File
+	}
+	return f.of.bad.Around(f.File, badGrace)
+}
 
 // lockRepairs takes l.repairing. Unless wait is set, it fails if a repair is in progress.
 func (l *Log) lockRepairs(wait bool) error {
@@ -79,6 +92,26 @@ func (l *Log) readTail(from *store.Reader, position uint64, it *item, wait bool)
 	}
 	l.set.skipped.Add(1)
 	return lostRecord(at, it.next, l.epochOf(position), minRecord), nil
+}
+
+// fromDamagedDirect reports a damaged direct record of the tail, and returns another replica's copy or a stand-in.
+// The file is repaired when the record is read after it has left the tail.
+func (r *Reader) fromDamagedDirect(g *segment, position uint64, it *item) (Record, error) {
+	l := r.l
+	record, err := l.readTail(&r.tail, position, it, r.position == 0)
+	if err == nil {
+		err = l.lockRepairs(r.position == 0)
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer l.repairing.Unlock()
+	if _, known := g.holes[position]; !known {
+		l.set.damaged.Add(1)
+		g.suspect.Store(true)
+		l.noteHole(g, point{position, record.First(), 0, it.place}, point{offset: it.next, place: it.place + int64(it.size)}, !record.Lost())
+	}
+	return record, nil
 }
 
 // fromHole passes one record of the damaged part of a segment that ends at r.hole. It returns another

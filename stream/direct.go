@@ -78,7 +78,7 @@ func (m *mover) steer(l *Log, now time.Time) (waits bool) {
 		return false
 	}
 	m.endDirect(l)
-	if !busy || m.direct == directFiles || m.short || g.replaced || !m.s.store.SyncsAlways() || m.s.store.Tight() {
+	if !busy || m.direct == directFiles || m.short || !m.s.store.SyncsAlways() || m.s.store.Tight() {
 		return false
 	}
 	if begun && g.trimmed {
@@ -127,7 +127,7 @@ func (r *Reader) readDirect(g *segment, position uint64, it *item) (Record, erro
 	}
 	defer files.release(f)
 	c := &r.direct
-	c.file, c.held, c.ahead = f.File, nil, readMax
+	c.file, c.held, c.ahead = r.l.set.around(f), nil, readMax
 	c.point, c.limit = point{position: position, place: it.place}, point{place: it.place + int64(it.size)}
 	return c.next()
 }

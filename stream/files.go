@@ -19,7 +19,7 @@ import (
 const (
 	segmentSuffix  = ".seg"
 	indexSuffix    = ".idx"
-	unfinished     = ".new"
+	unfinished     = "segment.new" // one name for all, so that a crash leaves at most one
 	asideSuffix    = ".aside"
 	checkpointName = "state.db"
 
@@ -27,10 +27,21 @@ const (
 	idleFiles = 256
 )
 
+// fitDescriptors limits a number of open files to a fortieth of the process's descriptors. Clients may take all but
+// a tenth, and the store needs some of those.
+func fitDescriptors(files int) int {
+	var limit syscall.Rlimit
+	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil {
+		return files
+	}
+	return int(min(uint64(files), limit.Cur/40))
+}
+
 // files names the files of all replicas, and keeps the recently used segments open.
 type files struct {
-	fs  disk.FS
-	dir string
+	fs      disk.FS
+	dir     string
+	maxIdle int
 
 	mu    sync.Mutex // never held during disk I/O
 	cache map[*segment]*file
@@ -45,6 +56,27 @@ type file struct {
 	idle  *list.Element
 
 	reloadedAfter *error // the last failed sync that the flusher has dealt with
+}
+
+// SendTo implements disk.Sender, if the file does. After a failed read the segment's chunks are read and checked
+// instead, so that a client that connects again gets past a bad sector.
+func (f *file) SendTo(socket uintptr, off int64, n int) (int, error) {
+	sent, err := f.File.(disk.Sender).SendTo(socket, off, n)
+	if errors.Is(err, syscall.EIO) || err == nil && sent == 0 {
+		f.of.suspect.Store(true)
+	}
+	return sent, err
+}
+
+// errRemoved means that a file was removed or replaced while it was written, so that no start would find the writes.
+var errRemoved = errors.New("another program has removed a segment that is in use")
+
+// checkName returns errRemoved if f, the file of g, has lost its name although g is needed.
+func checkName(f disk.File, g *segment) error {
+	if named, can := f.(disk.NameChecker); can && named.LostName() && !g.gone.Load() {
+		return errRemoved
+	}
+	return nil
 }
 
 func (c *files) folder(number uint64) string {
@@ -65,7 +97,11 @@ func (c *files) segments(number uint64) ([]uint64, error) {
 
 // numbers returns, in order, the numbers whose path is in dir. Other files are ignored.
 func (c *files) numbers(dir string, path func(uint64) string) ([]uint64, error) {
-	names, err := c.fs.List(dir)
+	var names []string
+	err := disk.Retry(func() (err error) {
+		names, err = c.fs.List(dir)
+		return disk.Unreadable(err)
+	})
 	var numbers []uint64
 	for _, name := range names {
 		digits, _, _ := strings.Cut(name, ".")
@@ -78,8 +114,15 @@ func (c *files) numbers(dir string, path func(uint64) string) ([]uint64, error) 
 }
 
 // size returns the size of a segment's file.
-func (c *files) size(number, first uint64) (int64, error) {
-	path := c.path(number, first, segmentSuffix)
+func (c *files) size(number, first uint64) (size int64, err error) {
+	err = disk.Retry(func() error {
+		size, err = c.sizeOf(c.path(number, first, segmentSuffix))
+		return disk.Unreadable(err)
+	})
+	return size, err
+}
+
+func (c *files) sizeOf(path string) (int64, error) {
 	if teller, can := c.fs.(disk.SizeTeller); can {
 		return teller.Size(path)
 	}
@@ -102,7 +145,7 @@ func (c *files) open(number uint64, g *segment) (*file, error) {
 		opened, err = c.fs.Open(c.path(number, g.first, segmentSuffix))
 	}
 	if err != nil {
-		return nil, err
+		return nil, disk.Unreadable(err)
 	}
 	f := c.use(g, opened)
 	if f.File != opened {
@@ -134,32 +177,40 @@ func (c *files) release(f *file) {
 	c.mu.Lock()
 	if f.users--; f.users == 0 {
 		f.idle = c.idle.PushBack(f)
-		if f.of.gone.Load() {
+		if c.obsolete(f) {
 			c.idle.MoveToFront(f.idle)
 		}
 	}
 	c.mu.Unlock()
-	c.closeIdle(idleFiles)
+	c.closeIdle(c.maxIdle)
 }
 
-// forget closes the file of a segment that is gone, at once or when its last user releases it.
+// obsolete reports whether f gets no new users. The caller holds mu.
+func (c *files) obsolete(f *file) bool { return f.of.gone.Load() || c.cache[f.of] != f }
+
+// forget closes the file of a segment that is gone or has a new file, at once or when its last user releases it.
 func (c *files) forget(g *segment) {
 	if f := c.use(g, nil); f != nil {
+		c.mu.Lock()
+		delete(c.cache, g)
+		c.mu.Unlock()
 		c.release(f)
 	}
 }
 
-// closeIdle closes the idle files beyond keep, and those of segments that are gone.
+// closeIdle closes the idle files beyond keep, and the obsolete ones.
 func (c *files) closeIdle(keep int) {
 	for {
 		c.mu.Lock()
 		oldest := c.idle.Front()
-		if oldest == nil || c.idle.Len() <= keep && !oldest.Value.(*file).of.gone.Load() {
+		if oldest == nil || c.idle.Len() <= keep && !c.obsolete(oldest.Value.(*file)) {
 			c.mu.Unlock()
 			return
 		}
 		f := c.idle.Remove(oldest).(*file)
-		delete(c.cache, f.of)
+		if c.cache[f.of] == f {
+			delete(c.cache, f.of)
+		}
 		c.mu.Unlock()
 		_ = f.Close() // whatever was written to it is synced or abandoned
 	}
@@ -172,7 +223,8 @@ func (c *files) createSegment(number, first uint64, write func(io.WriterAt) erro
 	if err := c.fs.MkdirAll(c.folder(number)); err != nil {
 		return err
 	}
-	f, err := c.fs.Create(path + unfinished)
+	temporary := filepath.Join(c.folder(number), unfinished)
+	f, err := c.fs.Create(temporary)
 	if err != nil {
 		return err
 	}
@@ -183,10 +235,10 @@ func (c *files) createSegment(number, first uint64, write func(io.WriterAt) erro
 		err = replacing(path)
 	}
 	if err == nil {
-		err = c.fs.Rename(path+unfinished, path)
+		err = c.fs.Rename(temporary, path)
 	}
 	if err != nil {
-		return errors.Join(err, c.fs.Remove(path+unfinished))
+		return errors.Join(err, c.fs.Remove(temporary))
 	}
 	return c.syncNames(number, true)
 }
@@ -228,8 +280,12 @@ func (c *files) removeFolder(number uint64, aside bool) error {
 	return ignoreMissing(err)
 }
 
+func isMissing(err error) bool { return errors.Is(err, fs.ErrNotExist) }
+
+func noSpace(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
+
 func ignoreMissing(err error) error {
-	if errors.Is(err, fs.ErrNotExist) {
+	if isMissing(err) {
 		return nil
 	}
 	return err
@@ -242,6 +298,5 @@ func outOfDescriptors(err error) bool {
 // isShortage reports whether err is a lack that may pass, rather than a fault of the disk. EBUSY comes
 // from disk.File.Reload while sendfile holds pages of the file.
 func isShortage(err error) bool {
-	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || errors.Is(err, syscall.EBUSY) ||
-		outOfDescriptors(err)
+	return noSpace(err) || errors.Is(err, syscall.EBUSY) || outOfDescriptors(err)
 }

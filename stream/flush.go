@@ -130,7 +130,9 @@ func (f *flusher) writeBatch() error {
 	return cmp.Or(cmp.Or(slices.DeleteFunc(errs, isShortage)...), first) // a shortage must not hide a fault
 }
 
-func (f *file) syncDirect() error { return f.of.syncs.sync(f, f.reloadedAfter) }
+func (f *file) syncDirect() error {
+	return cmp.Or(f.of.syncs.sync(f, f.reloadedAfter), checkName(f.File, f.of))
+}
 
 // write writes the batch's records for one file.
 func (f *flusher) write(to *file) error {
@@ -147,7 +149,7 @@ func (f *flusher) write(to *file) error {
 		if w.file != to {
 			continue
 		}
-		record, err := f.reader.Read(w.record)
+		record, err := readStored(&f.reader, w.record) // it may have been spilled
 		if err == nil {
 			err = out.add(record, w.place)
 		}

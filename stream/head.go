@@ -80,7 +80,7 @@ func readHead(f disk.File, first uint64) (*head, []byte, error) {
 	}
 	size, err := f.Size()
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, disk.Unreadable(err)
 	}
 	if headSize(fixed) > size {
 		return nil, nil, errBadHead
@@ -96,7 +96,7 @@ func readHead(f disk.File, first uint64) (*head, []byte, error) {
 	return h, b, nil
 }
 
-// readAt reads as much of p as the file has. Unreadable blocks read as zeros.
+// readAt reads as much of p as the file has. Bad blocks read as zeros.
 func readAt(f io.ReaderAt, p []byte, at int64) (int, error) {
 	n, err := disk.ReadAround(f, p, at)
 	if errors.Is(err, io.EOF) {
@@ -130,8 +130,8 @@ func (l *Log) Head() ([]byte, error) {
 		case l.deleted.Load():
 			return nil, ErrDeleted
 		case g.gone.Load():
-		case errors.Is(err, errDamaged):
-			return l.substituteHead(g), nil
+		case errors.Is(err, errDamaged), isMissing(err):
+			return l.substituteHead(g.begin()), nil
 		default:
 			return b, err
 		}
@@ -148,13 +148,13 @@ func (l *Log) headOf(g *segment) ([]byte, error) {
 	return b, err
 }
 
-// substituteHead stands in for the damaged head of g. It has later sequences and stored offsets than
-// the original, which makes no difference once a replica has caught up.
-func (l *Log) substituteHead(g *segment) []byte {
+// substituteHead returns a head for a segment that begins at a synced point. It has later sequences and stored
+// offsets than the stream had there, which makes no difference once a replica has caught up.
+func (l *Log) substituteHead(at point) []byte {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	h := l.syncedHead()
-	h.position, h.offset, h.time, h.lastChunk = g.first, g.offset, 0, g.offset
-	h.epochs, h.previous, h.previousSize = l.epochs[:l.epochIndex(g.first-1)+1], 0, 0
+	h.position, h.offset, h.time, h.lastChunk = at.position, at.offset, at.time, at.offset
+	h.epochs, h.previous, h.previousSize = l.epochs[:l.epochIndex(at.position-1)+1], 0, 0
 	return h.encode()
 }

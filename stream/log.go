@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"amqpd/disk"
 	"amqpd/store"
 )
 
@@ -138,17 +139,24 @@ type segment struct {
 	start     int64  // size of its head, or 0 until its file is synced
 	end       point  // of what is synced in its file
 	directEnd int64  // no direct record reaches beyond this place
+	outgrown  bool   // it has grown under a higher size limit; see split.go
+	single    bool   // splitting it would leave nothing to remove
 
 	// These fields belong to the mover.
 	trimmed      bool   // the file has nothing from a failed attempt or an earlier process that the disk may lack
 	trimmedAfter *error // the last failed sync before that
-	replaced     bool   // the file was missing and has been created again, so a cached descriptor may be the old one
 
 	syncs   sharedSyncs
-	gone    atomic.Bool         // removed by retention or with the replica
+	bad     disk.BadBlocks
+	gone    atomic.Bool         // split, or removed by retention or with the replica
 	suspect atomic.Bool         // damage was found and not repaired
 	holes   map[uint64]struct{} // positions reported as damaged; guarded by Log.repairing
 }
+
+// begin returns the point before the first record.
+func (g *segment) begin() point { return point{g.first, g.offset, 0, g.start} }
+
+func hasFile(g *segment) bool { return g.start > 0 }
 
 func (s *Set) newLog(number uint64) *Log {
 	l := &Log{set: s, number: number, retention: Retention{-1, -1, -1}}

@@ -358,14 +358,14 @@ func TestManyStreamsShareFewDescriptors(t *testing.T) {
 			n.fill(n.single(number), 1, int(smallLimits.write))
 		}
 		synctest.Wait()
-		if open := fsys.open.Load(); open != heldFiles {
+		if open := fsys.open.Load(); open != int64(fitDescriptors(heldFiles)) {
 			t.Errorf("the mover has %d files open", open)
 		}
 		drain()
 		for number := range uint64(streams) {
 			expectOffsets(t, n.single(number), 0, 1)
 		}
-		if open := fsys.open.Load(); open != idleFiles {
+		if open := fsys.open.Load(); open != int64(fitDescriptors(idleFiles)) {
 			t.Errorf("readers have left %d files open", open)
 		}
 		if n.stop(); fsys.open.Load() != 0 {

@@ -1,9 +1,10 @@
 package stream
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
+	"io"
 	"sync"
 	"syscall"
 	"time"
@@ -37,7 +38,9 @@ type moving struct {
 	seen  progress
 }
 
-func (v *moving) sync() error { return v.g.syncs.sync(v.file, v.g.trimmedAfter) }
+func (v *moving) sync() error {
+	return cmp.Or(v.g.syncs.sync(v.file, v.g.trimmedAfter), checkName(v.file, v.g))
+}
 
 // progress says when the mover first saw the commit at a position.
 type progress struct {
@@ -71,7 +74,7 @@ func (m *mover) move(l *Log, due, hurry bool) error {
 			break
 		}
 	}
-	if due || v.weight >= m.s.limits.sync || m.held > heldFiles {
+	if due || v.weight >= m.s.limits.sync || m.held > m.maxHeld {
 		v.syncing = true
 		m.syncing = append(m.syncing, l)
 		return nil
@@ -95,7 +98,8 @@ func (m *mover) open(l *Log) error {
 	}
 	l.mu.Unlock()
 
-	open, path := files.fs.Open, files.path(l.number, g.first, segmentSuffix)
+	open := func(path string) (disk.File, error) { return disk.Open(files.fs, path) }
+	path := files.path(l.number, g.first, segmentSuffix)
 	if start == 0 {
 		if err := m.s.claim(); err != nil {
 			return err
@@ -110,10 +114,8 @@ func (m *mover) open(l *Log) error {
 		files.closeIdle(0)
 		f, err = open(path)
 	}
-	if start > 0 && errors.Is(err, fs.ErrNotExist) {
-		f, err = files.fs.Create(path) // someone removed it; readers treat what it had as damaged
-		g.replaced = true
-		m.endDirect(l)
+	if start > 0 && isMissing(err) {
+		f, err = m.recreate(l, g)
 	}
 	if err != nil {
 		return err
@@ -133,6 +135,20 @@ func (m *mover) open(l *Log) error {
 	v.start, v.end = int64(len(b)), h.at(int64(len(b)))
 	_, err = f.WriteAt(b, 0)
 	return err
+}
+
+// recreate gives a segment whose file was removed an empty one. Readers treat what it had as damaged.
+func (m *mover) recreate(l *Log, g *segment) (disk.File, error) {
+	files := &m.s.files
+	path := files.path(l.number, g.first, segmentSuffix)
+	m.endDirect(l)
+	defer files.forget(g)
+	if err := files.createSegment(l.number, g.first, func(io.WriterAt) error { return nil }, nil); err != nil {
+		return nil, err
+	}
+	m.s.log.Error("a segment of a stream was removed; its messages are lost unless another replica has them",
+		"file", path, "first_offset", g.offset, "next_offset", g.end.offset)
+	return disk.Open(files.fs, path)
 }
 
 // trim removes what an earlier attempt wrote behind the synced size and the direct records. Its sync may have
@@ -175,7 +191,8 @@ func (m *mover) write(l *Log) error {
 	}
 	defer room.Release()
 	out := gatherer{to: v.file, buffer: &m.buffer}
-	m.reader.Expect(store.Messages(m.items, (*item).message)) // those of a slow stream are scattered, and may be cold
+	m.prefetch()
+	m.reader.Expect(store.Messages(m.items, m.ahead.message))
 	defer m.reader.Done()
 	for i := 0; i < len(m.items) && v.weight < m.s.limits.sync; i++ {
 		it, from := &m.items[i], v.end.place
@@ -226,6 +243,9 @@ func (it *item) message() (store.Pos, uint32) {
 
 // read returns the next record to write. What stands in for a lost one gets its size, because direct records may follow.
 func (m *mover) read(l *Log, it *item) (Record, error) {
+	if r := m.ahead.records[it.pos]; r != nil {
+		return r, nil
+	}
 	position := l.moving.end.position
 	r, err := l.readTail(&m.reader, position, it, true)
 	if err != nil {
@@ -309,6 +329,7 @@ func (m *mover) settle(l *Log) {
 	moved := l.shift()
 	if len(moved) > 0 {
 		s.store.Settle(l.number, []store.Range{{From: 0, To: moved[len(moved)-1].seq}})
+		m.ahead.forget(moved)
 		s.release(moved)
 	}
 	if l.direct.Load() != nil { // the log hardly grows, so the store would not notice that the disk fills up

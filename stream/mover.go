@@ -1,10 +1,12 @@
 package stream
 
 import (
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
 
+	"amqpd/disk"
 	"amqpd/internal/budget"
 	"amqpd/store"
 )
@@ -71,16 +73,19 @@ type mover struct {
 
 	active   map[*Log]struct{} // logs to visit at each tick
 	held     int               // files with unsynced writes
-	syncing  []*Log            // logs whose writes are to be synced
-	retryAt  time.Time         // no write before this, after a shortage
-	short    bool              // a shortage was logged, and no sync has succeeded since
-	direct   int               // logs that write directly
-	upgraded bool              // the data directory's format allows that
-	burst    int64             // bytes that may be synced at once; see pace
+	maxHeld  int
+	syncing  []*Log    // logs whose writes are to be synced
+	retryAt  time.Time // no write before this, after a shortage
+	splitAt  time.Time // no split before this, after one has failed
+	short    bool      // a shortage was logged, and no sync has succeeded since
+	direct   int       // logs that write directly
+	upgraded bool      // the data directory's format allows that
+	burst    int64     // bytes that may be synced at once; see pace
 	doomed   []doomed
 	saver
 
 	reader store.Reader
+	ahead  prefetcher
 	items  []item
 	buffer []byte
 }
@@ -95,7 +100,7 @@ type doomed struct {
 
 func (m *mover) init(s *Set) {
 	m.s, m.kicks, m.active = s, make(chan struct{}, 1), map[*Log]struct{}{}
-	m.burst = minBurst
+	m.burst, m.maxHeld = minBurst, fitDescriptors(heldFiles)
 	m.reader.Init(s.store)
 	m.saver.init(s)
 }
@@ -261,6 +266,12 @@ func (m *mover) visit(l *Log, syncAt int64) {
 	} else {
 		delete(m.active, l)
 	}
+	if !v.syncing && !m.failed.Load() {
+		if err := m.splitOldest(l, now); err != nil {
+			m.splitAt = now.Add(m.s.limits.tick)
+			m.moveFailed(l, err)
+		}
+	}
 	if len(m.syncing) == syncsAtOnce || m.unsynced() >= m.burst {
 		m.syncAll()
 	}
@@ -283,7 +294,7 @@ func (m *mover) moveFailed(l *Log, err error) {
 	m.s.store.CheckSpace()
 	m.s.wakeThrottled()
 	err = fmt.Errorf("writing stream replica %d: %w", l.number, err)
-	if !isShortage(err) && !isTailError(err) {
+	if !isShortage(err) && !isTailError(err) && !errors.Is(err, disk.ErrUnreadable) && !errors.Is(err, errRemoved) {
 		m.s.fail(err)
 		return
 	}
@@ -306,6 +317,7 @@ func (m *mover) drop(l *Log) {
 	l.addMovable(-l.movable)
 	l.mu.Unlock()
 	s.store.DropQueue(l.number)
+	m.ahead.forget(tail)
 	s.release(tail)
 	s.store.Kick()
 	for _, g := range segments {

@@ -202,7 +202,7 @@ func (r *Reader) locate() (Record, error) {
 		files := l.segments[:l.segmentIndex(l.synced.position-1)+1]
 		if i := sort.Search(len(files), func(i int) bool { return !r.before(files[i].end) }); i < len(files) {
 			g := files[i]
-			start, end := point{g.first, g.offset, 0, g.start}, g.end
+			start, end := g.begin(), g.end
 			l.mu.Unlock()
 			return nil, r.enter(g, start, end)
 		}
@@ -242,11 +242,14 @@ func (r *Reader) fromTail(g *segment, position uint64, it *item) (Record, error)
 	if it.pos != 0 {
 		defer r.l.set.store.Release(it.pos)
 	} else if g != nil {
-		if record, err := r.readDirect(g, position, it); !errors.Is(err, errDamaged) {
+		switch record, err := r.readDirect(g, position, it); {
+		case err == nil && record.Lost(): // a repair has left it, and another replica may have the original
+		case !errors.Is(err, errDamaged):
 			return record, err
-		}
-		if g.gone.Load() {
+		case g.gone.Load():
 			return r.locate()
+		default:
+			return r.fromDamagedDirect(g, position, it)
 		}
 	}
 	return r.l.readTail(&r.tail, position, it, r.position == 0)
@@ -318,7 +321,7 @@ func (r *Reader) enter(g *segment, start, end point) error {
 func (r *Reader) open() (err error) {
 	switch r.file, err = r.l.set.files.open(r.l.number, r.g); {
 	case err == nil:
-		r.c.file = r.file.File
+		r.c.file = r.l.set.around(r.file)
 	case errors.Is(err, fs.ErrNotExist):
 		r.c.file, err = strings.NewReader(""), nil
 	}
@@ -338,13 +341,19 @@ func (r *Reader) fromSegment(f *Filter, extents bool) (record Record, extent Ext
 		return record, Extent{}, err
 	}
 	if record, extent, err = r.peek(f, extents); errors.Is(err, errDamaged) {
-		c.held = nil // it may have been repaired since it was read ahead
+		r.Done() // it may have been repaired since it was read ahead, or have a new file
+		if err := r.open(); err != nil {
+			return nil, Extent{}, err
+		}
 		record, extent, err = r.peek(f, extents)
 	}
 	if errors.Is(err, errDamaged) {
-		if r.hole, err = c.resync(); err == nil {
-			record, err = r.fromHole()
+		end, err := c.resync()
+		if err != nil || r.g.gone.Load() { // a split truncates the file
+			return nil, Extent{}, err
 		}
+		r.hole = end
+		record, err = r.fromHole()
 		return record, Extent{}, err
 	}
 	if err != nil {
@@ -365,8 +374,8 @@ func (r *Reader) peek(f *Filter, extents bool) (record Record, extent Extent, er
 		return nil, Extent{}, err
 	}
 	large, wanted := record.dataSize() >= extentMin, r.wants(record, f)
-	if file, can := c.file.(sendable); can && extents && wanted && large && !r.g.suspect.Load() {
-		extent = Extent{file, c.place + int64(len(record)), record.dataSize()}
+	if extents && wanted && large && r.canSend() {
+		extent = Extent{r.file, c.place + int64(len(record)), record.dataSize()}
 	} else if wanted {
 		record, err = c.whole(c.place, record.size())
 		return record, Extent{}, err
@@ -375,4 +384,10 @@ func (r *Reader) peek(f *Filter, extents bool) (record Record, extent Extent, er
 		c.ahead = 0 // the next record is probably large too, and only its front is needed
 	}
 	return record, extent, nil
+}
+
+// canSend reports whether chunks may go from the segment's file to a socket unchecked.
+func (r *Reader) canSend() bool {
+	_, can := r.file.File.(disk.Sender)
+	return can && !r.g.suspect.Load()
 }

@@ -3,7 +3,6 @@ package stream
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"math"
 	"slices"
 
@@ -20,8 +19,10 @@ type rebuild struct {
 	sealed   bool // the last segment is incomplete, and must not be appended to
 	unread   bool // its file has more than was read
 	changed  bool // the summary is out of date
+	inDoubt  bool // the store is damaged, so must and stop may be wrong
 	noFolder bool
 	readOnly bool
+	unlisted []uint64 // see findUnlisted
 	losses   []string
 }
 
@@ -52,7 +53,7 @@ func (b *rebuild) segments(summary []byte) error {
 		err = b.withFile(l.last().first, func(f disk.File, size int64) error { return b.scan(f, size, b.stop, false) })
 	}
 	if err == nil {
-		err = b.remove(firsts[n:])
+		err = b.ignore(firsts[n:])
 	}
 	if err != nil {
 		return err
@@ -102,39 +103,66 @@ func (b *rebuild) remove(firsts []uint64) error {
 	return nil
 }
 
+// withFile calls do with a segment's file, and again if it cannot be read now.
 func (b *rebuild) withFile(first uint64, do func(f disk.File, size int64) error) error {
-	f, err := b.files.fs.Open(b.files.path(b.l.number, first, segmentSuffix))
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	size, err := f.Size()
-	if err != nil {
-		return err
-	}
-	return do(f, size)
+	return disk.Retry(func() error {
+		f, err := disk.Open(b.files.fs, b.files.path(b.l.number, first, segmentSuffix))
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		size, err := f.Size()
+		if err != nil {
+			return disk.Unreadable(err)
+		}
+		return do(f, size)
+	})
 }
 
-// fromSummary adopts the segments of a summary, and returns the files that follow them.
+// fromSummary adopts the segments of a summary, unless it is nil or outdated, and returns the files that follow them.
 func (b *rebuild) fromSummary(s *summary) (later []uint64, err error) {
-	if s == nil {
-		return b.list()
+	firsts, err := b.list()
+	if s == nil || err != nil {
+		return firsts, err
 	}
-	l, h, segments := b.l, s.head, s.segments
-	if len(segments) > 0 && h.position < b.must && b.lacks(segments[0].first) {
-		return b.list() // the summary is old, and retention may have passed it
+	first, end := s.position, s.position
+	if n := len(s.segments); n > 0 {
+		first, end = s.segments[0].first, max(end, s.segments[n-1].first+1)
 	}
-	l.adopt(h)
-	b.must = max(b.must, h.position)
-	b.stop = max(b.stop, b.must)
-	for _, g := range segments {
-		size, err := b.files.size(l.number, g.first)
-		if ignoreMissing(err) != nil {
+	earlier, found := slices.BinarySearch(firsts, first)
+	if len(s.segments) > 0 && s.position < b.must && !found {
+		return firsts, nil // the summary is old, and retention may have passed it
+	}
+	if s.expiring {
+		if err := b.remove(firsts[:earlier]); err != nil {
 			return nil, err
 		}
-		if size < g.start {
+		firsts = firsts[earlier:]
+	}
+	b.must = max(b.must, s.position)
+	b.stop = max(b.stop, b.must)
+	known, _ := slices.BinarySearch(firsts, end)
+	if err := b.findUnlisted(s, firsts[:known]); err != nil || len(b.unlisted) > 0 {
+		return firsts, err
+	}
+	return firsts[known:], b.adopt(s)
+}
+
+// adopt takes over the segments of a summary, as far as their files have them.
+func (b *rebuild) adopt(s *summary) error {
+	l := b.l
+	l.adopt(s.head)
+	for _, g := range s.segments {
+		size, err := b.files.size(l.number, g.first)
+		if size > g.end.place {
+			err = b.findEnd(g)
+		}
+		if ignoreMissing(err) != nil {
+			return err
+		}
+		if size < g.start { // no record is left in it
 			if err := b.remove([]uint64{g.first}); err != nil {
-				return nil, err
+				return err
 			}
 			b.lose("segment %d is missing", g.first)
 			if b.sealed = true; len(l.segments) > 0 { // its records become a hole at the end of the one before
@@ -143,26 +171,13 @@ func (b *rebuild) fromSummary(s *summary) (later []uint64, err error) {
 			continue
 		}
 		l.segments, b.sealed, b.unread = append(l.segments, g), false, size > g.end.place
+		g.outgrown = b.unread && g != s.segments[len(s.segments)-1] // a split was interrupted
 		if size < g.end.place {
 			b.lose("segment %d has %d bytes instead of %d", g.first, size, g.end.place)
 			g.end.place, b.sealed = size, true
 		}
 	}
-	// A later file would begin where the summary ends. Listing 10,000 folders would slow down a start.
-	if !s.expiring && !b.unread && len(b.losses) == 0 && h.position == b.must && b.lacks(h.position) {
-		return nil, nil
-	}
-	firsts, err := b.list()
-	if err != nil {
-		return nil, err
-	}
-	first, end := h.position, h.position
-	if len(segments) > 0 {
-		first, end = segments[0].first, max(end, segments[len(segments)-1].first+1)
-	}
-	expired, _ := slices.BinarySearch(firsts, first)
-	known, _ := slices.BinarySearch(firsts, end)
-	return firsts[known:], b.remove(firsts[:expired])
+	return nil
 }
 
 // list returns the first positions of the segment files.
@@ -171,12 +186,6 @@ func (b *rebuild) list() ([]uint64, error) {
 		return nil, nil
 	}
 	return b.files.segments(b.l.number)
-}
-
-// lacks reports whether no segment file begins at a position.
-func (b *rebuild) lacks(first uint64) bool {
-	_, err := b.files.size(b.l.number, first)
-	return errors.Is(err, fs.ErrNotExist)
 }
 
 // head returns the head of a segment and its size, or nil if it is damaged.
@@ -210,6 +219,8 @@ func (b *rebuild) enter(first uint64) (entered bool, err error) {
 			n := slices.IndexFunc(append(l.epochs, h.epochs[0]), func(e Epoch) bool { return e.First >= h.epochs[0].First })
 			h.epochs = append(l.epochs[:n], h.epochs...)
 		}
+		// The head was written without knowledge of the segments before it, if those were missing then.
+		h.offset, h.time = max(h.offset, l.end.offset), max(h.time, l.end.time)
 		l.adopt(h)
 	}
 	l.end.position = first
@@ -235,7 +246,8 @@ func (b *rebuild) leave(h *head, first uint64) error {
 		g := l.last()
 		whole := h != nil && h.previous == g.first && h.previousSize == size
 		err := b.scan(f, size, first, whole)
-		if !whole && l.end.position == first { // any further bytes are direct records that were cut
+		if err != nil || !whole && l.end.position == first { // any further records were cut or split off
+			g.outgrown = size > g.end.place
 			return err
 		}
 		if g.end.place = max(size, g.start); !whole && l.end.position < first {
@@ -252,6 +264,9 @@ func (b *rebuild) findStart(f disk.File, size int64) error {
 	defer c.drop()
 	c.position--
 	found, err := c.resync()
+	if err != nil {
+		return err
+	}
 	if len(l.segments) == 1 && g.first > 1 {
 		b.lose("the head of segment %d is damaged, and with it sequences and stored offsets", g.first)
 		if found != c.limit {
@@ -262,7 +277,7 @@ func (b *rebuild) findStart(f disk.File, size int64) error {
 		g.start = found.place
 	}
 	g.end = l.end.at(g.start)
-	return err
+	return nil
 }
 
 // scan applies the records of the last segment up to a position. With peek it stops after the first
@@ -298,6 +313,9 @@ func (b *rebuild) scan(f disk.File, size int64, until uint64, peek bool) error {
 func (b *rebuild) skip(c *cursor) (found bool, err error) {
 	l := b.l
 	r, err := c.front()
+	if err != nil && !errors.Is(err, errDamaged) {
+		return false, err
+	}
 	if err == nil && r.kind() != kindBegin { // the front has all that recovery needs
 		l.apply(r)
 		c.pass(r)

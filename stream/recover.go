@@ -2,6 +2,7 @@ package stream
 
 import (
 	"bytes"
+	"errors"
 	"maps"
 	"math"
 	"slices"
@@ -54,12 +55,20 @@ func (r *recovery) has(number uint64) bool {
 	found, decided := r.folders[number], r.folders[number]
 	r.s.store.RecoveredEach(number, func(some []store.Entry) {
 		for i := 0; i < len(some) && !decided; i++ {
-			b, err := r.reader.Read(some[i].Pos)
+			b, err := readStored(&r.reader, some[i].Pos)
+			if err != nil && !store.Lost(err) { // a wrong answer would drop the tail
+				r.s.fail(err)
+				decided = true
+				return
+			}
 			found, decided = err == nil && Record(b).intact(), err == nil
 		}
 	})
 	return found
 }
+
+// inDoubt reports whether a replica that was not asked for may have lost its definition to damage.
+func (r *recovery) inDoubt(number uint64) bool { return r.damaged && !r.dropped[number] }
 
 // finish returns the numbers that have files or a summary, but were not asked for.
 func (r *recovery) finish() []uint64 {
@@ -69,7 +78,8 @@ func (r *recovery) finish() []uint64 {
 	}
 	for number := range r.folders {
 		if r.s.find(number) == nil && !r.dropped[number] {
-			r.s.log.Warn("removing a stream replica that no definition refers to", "folder", r.s.files.folder(number))
+			r.s.log.Warn("removing a stream replica that no definition refers to", "folder", r.s.files.folder(number),
+				"set_aside", r.inDoubt(number))
 		}
 	}
 	for number := range r.summaries {
@@ -87,6 +97,7 @@ func (r *recovery) recover(l *Log) error {
 	entries, next := s.store.Recovered(l.number)
 	l.seq = next
 	b := rebuild{l: l, files: &s.files, must: s.store.DeliveredUpTo(l.number), stop: math.MaxUint64, noFolder: !r.folders[l.number]}
+	b.inDoubt = r.damaged
 	delivered := b.must
 	if delivered > 0 && !r.damaged { // what the files have beyond the store's knowledge was cut, or never confirmed
 		b.stop = delivered
@@ -111,6 +122,9 @@ func (r *recovery) recover(l *Log) error {
 	if err := r.tail(&b, entries); err != nil {
 		return err
 	}
+	if err := b.saveRests(); err != nil {
+		return err
+	}
 	l.durable, l.epoch = l.end.position, l.lastEpoch
 	if b.changed || len(b.losses) > 0 {
 		s.mover.changed[l] = struct{}{}
@@ -127,10 +141,19 @@ func (r *recovery) recover(l *Log) error {
 
 // read returns the record of an entry, or nil if the store has lost it.
 func (r *recovery) read(e store.Entry) (Record, error) {
-	b, err := r.reader.Read(e.Pos)
+	b, err := readStored(&r.reader, e.Pos)
 	if store.Lost(err) || err == nil && !Record(b).frontIntact() {
 		return nil, nil
 	}
+	return b, err
+}
+
+// readStored reads a message of the store, and waits a while for one that cannot be read now.
+func readStored(from *store.Reader, pos store.Pos) (b []byte, err error) {
+	err = disk.Retry(func() error {
+		b, err = from.Read(pos)
+		return err
+	})
 	return b, err
 }
 
@@ -226,8 +249,15 @@ func (b *rebuild) findDirect(front Record) (place int64, err error) {
 		defer c.drop()
 		c.position, c.place = front.Position()-1, place+int64(len(unknown)*minRecord)
 		found, err := c.resync()
-		if r, _ := c.frontAt(found.place); bytes.Equal(r, front) {
+		if err != nil {
+			return err
+		}
+		r, err := c.frontAt(found.place)
+		if bytes.Equal(r, front) {
 			gap = found.place - place
+		}
+		if errors.Is(err, errDamaged) {
+			return nil
 		}
 		return err
 	})

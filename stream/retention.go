@@ -53,7 +53,7 @@ func (l *Log) noteOversized(r Retention) {
 	}
 	l.oversized = nil
 	if lowered && r.MaxBytes >= 0 && g.bytes > r.MaxBytes {
-		l.oversized = g
+		l.oversized, g.outgrown = g, true
 	}
 }
 
@@ -111,17 +111,24 @@ func (l *Log) segmentDue(now int64) bool {
 func (l *Log) expire(now int64) (removed []*segment, timed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if n := l.expired(now, func(next *segment) bool { return next.start > 0 }); n > 0 {
+	if n, _ := l.expired(now, hasFile); n > 0 {
 		removed = l.removeOldest(n)
 	}
 	return removed, l.retention.MaxAge >= 0 && len(l.segments) > 1
 }
 
-// expired counts the oldest segments that exceed the limits and whose successor is ready. The caller holds mu.
-func (l *Log) expired(now int64, ready func(next *segment) bool) (n int) {
+// remnant says what must stay of a segment that exceeds the size limit.
+type remnant struct {
+	bytes  int64 // that the limit leaves for it
+	newest bool  // it has the stream's newest chunk, which stays whatever its size
+}
+
+// expired counts the oldest segments that exceed the limits and whose successor is ready. keep is not nil if the next
+// one does too, but has to be split first. The caller holds mu.
+func (l *Log) expired(now int64, ready func(next *segment) bool) (n int, keep *remnant) {
 	r, committed := l.retention, l.bytes
 	if len(l.segments) == 1 || r.MaxBytes < 0 && r.MaxAge < 0 {
-		return 0
+		return 0, nil
 	}
 	for p := l.commit.position; p < l.end.position; p++ {
 		committed -= int64(l.item(p).size)
@@ -132,12 +139,24 @@ func (l *Log) expired(now int64, ready func(next *segment) bool) (n int) {
 		if end := l.segments[n+1].first; end > l.synced.position {
 			newest = l.item(end - 1).time
 		}
-		if (r.MaxBytes < 0 || committed <= r.MaxBytes) && (r.MaxAge < 0 || now-newest <= r.MaxAge) {
-			break
-		}
 		committed -= g.bytes
+		if r.MaxAge >= 0 && now-newest > r.MaxAge {
+			continue
+		}
+		after, left := l.segments[n+1].ordinal, r.MaxBytes-committed
+		switch {
+		case r.MaxBytes < 0 || g.bytes <= left:
+			return n, nil
+		case after == g.ordinal: // it has no messages
+		case after == l.ordinal(l.end.offset) && !g.single:
+			return n, &remnant{left, true}
+		case after >= l.ordinal(l.commit.offset): // no later message is committed
+			return n, nil
+		case left > 0 && (g.outgrown || g.bytes/2 > max(r.segmentBytes(), minSegmentBytes)):
+			return n, &remnant{left, false}
+		}
 	}
-	return n
+	return n, nil
 }
 
 // removeOldest takes n segments out of the log. The caller holds mu.

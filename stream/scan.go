@@ -139,6 +139,6 @@ func (l *Log) readSegment(g *segment) *Reader {
 	r := l.Records(g.first)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	r.g, r.c = g, cursor{point: point{g.first, g.offset, 0, g.start}, limit: g.end}
+	r.g, r.c = g, cursor{point: g.begin(), limit: g.end}
 	return r
 }

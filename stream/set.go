@@ -93,6 +93,7 @@ func newSet(o Options) *Set {
 	}
 	s.room.L = &s.mu
 	s.files.fs, s.files.dir, s.files.cache = o.FS, filepath.Join(o.Dir, store.StreamsDir), map[*segment]*file{}
+	s.files.maxIdle = fitDescriptors(idleFiles)
 	s.mover.init(s)
 	s.flusher.s = s
 	s.flusher.reader.Init(s.store)
@@ -211,7 +212,7 @@ func (s *Set) RecoveryDone() {
 		return
 	}
 	for _, number := range s.recovery.finish() {
-		s.mover.doomed = append(s.mover.doomed, doomed{number: number})
+		s.mover.doomed = append(s.mover.doomed, doomed{number: number, aside: s.recovery.inDoubt(number)})
 	}
 	s.recovery = nil
 	if logs := s.all(); len(logs) > 0 || len(s.mover.doomed) > 0 {

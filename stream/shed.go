@@ -18,12 +18,11 @@ import (
 // shed removes the expired segments of l, including those that are partly or wholly in the tail.
 func (m *mover) shed(l *Log, now int64) error {
 	s, v := m.s, &l.moving
-	l.mu.Lock()
-	g := l.segments[l.expired(now, func(next *segment) bool { return next.first < l.commit.position })]
-	if g == l.segments[0] || g.start > 0 {
-		l.mu.Unlock()
-		return nil
+	g, err := m.firstToStay(l, now)
+	if g == nil {
+		return err
 	}
+	l.mu.Lock()
 	skipped := slices.Clone(l.tail[:g.first-l.synced.position])
 	h := head{state: l.synced, tracking: l.syncedTracking.clone(), epochs: []Epoch{l.epochs[l.epochIndex(g.first-1)]}}
 	h.tracking.apply(l.updates[:l.updatesBefore(g.first)])
@@ -36,7 +35,7 @@ func (m *mover) shed(l *Log, now int64) error {
 
 	m.abandon(l)
 	raw := h.encode()
-	err := s.store.WithReserve(func() error {
+	err = s.store.WithReserve(func() error {
 		if err := s.claim(); err != nil {
 			return err
 		}
@@ -65,8 +64,37 @@ func (m *mover) shed(l *Log, now int64) error {
 	if len(skipped) > 0 {
 		s.store.Delivered(l.number, g.first)
 		s.store.Settle(l.number, []store.Range{{From: 0, To: skipped[len(skipped)-1].seq}})
+		m.ahead.forget(skipped)
 		s.release(skipped)
 	}
 	s.wakeThrottled()
 	return nil
+}
+
+// firstToStay returns the segment whose head shed must write, or nil. A segment that has to be split needs its tail
+// written first, which may use the store's reserve. If even that has no room, only records of the tail stay.
+func (m *mover) firstToStay(l *Log, now int64) (*segment, error) {
+	l.mu.Lock()
+	n, keep := l.expired(now, func(next *segment) bool { return next.first < l.commit.position })
+	g := l.segments[n]
+	waits := keep != nil && !hasFile(l.segments[n+1])
+	l.mu.Unlock()
+	switch {
+	case n > 0 && !hasFile(g):
+		return g, nil
+	case n > 0 || !waits || len(m.expired) > 0: // other files are about to be removed
+		return nil, nil
+	}
+	err := m.s.store.WithReserve(func() error {
+		m.abandon(l)
+		return m.move(l, true, true)
+	})
+	if !noSpace(err) {
+		return nil, err
+	}
+	m.s.warnOfExcess(l)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.splitTail(*keep)
+	return l.segments[1], nil
 }
