@@ -29,6 +29,8 @@
 // bytes that change. No confirm waits for the mover. If it cannot keep up, or the disk is full, the
 // tails grow until Set.Throttle blocks. Any other failure to write or sync stops the store.
 //
+// Retention removes whole segments, after splitting one that has outgrown the size limit (split.go).
+//
 // A stream that is not used is a struct: it has no goroutine and no open file, and no folder until the
 // mover needs one.
 //
@@ -68,9 +70,12 @@
 // mark, and settles the records. The files must therefore reach that position. What they have beyond
 // it, or beyond the start of the tail, is ignored, except for the direct records whose fronts the store has.
 // Recovery starts with the checkpoint, or else with the newest head, and reads on from there. A segment that
-// is missing or too short is reported to Options.Lost.
+// is missing or too short is reported to Options.Lost, and used again once it is put back (returned.go).
 //
 // # Damage
+//
+// A read that fails (disk.ErrUnreadable) is no damage: it changes no state, and is tried again. Every sync is
+// followed by a check that the file still has its name.
 //
 // A record is checked whenever it is read from a file, except for entries that go by sendfile, which
 // the client checks. A slow scan reads all segments once. A damaged record is fetched from another

@@ -18,7 +18,7 @@ long.crash = CRASH_ROUNDS=$(ROUNDS) $(RUN) 4h ./test/crash
 # Power cuts of a whole broker under load, with ROUNDS seeds.
 long.powercut = POWERCUT_ROUNDS=$(ROUNDS) $(RUN) 4h ./test/powercut
 # Power cuts and I/O errors at every disk operation of the store, with more seeds and disk images.
-long.enumerate = AMQPD_LONG=1 $(RUN) 2h -run 'Enumerated|EveryOperation' ./store
+long.enumerate = AMQPD_LONG=1 $(RUN) 2h -run 'Enumerated|EveryOperation' ./store ./stream
 # A backlog is dead-lettered on a simulated full disk, with 4,000 seeds.
 long.full-disk = AMQPD_LONG=1 $(RUN) 1h -run BacklogMoves ./store
 # A node must start and keep writing on each of FILES damaged history files.

@@ -131,7 +131,7 @@ function StreamSize({ stream: s, done }) {
       <${Form} send=${send} button="Delete what is older" danger extra=${cancel(done)} cols=${false} disabled=${!(Number(f.size) > 0)}>
         <${Field} label="Size in MiB" value=${f.size} set=${on('size')} required inputmode="decimal" fault=${faultOf(f.size)}
           hint=${`Now ${bytes(s.stored_bytes)}. This sets the policy “${name}”.`} />
-        <${Note} tone="warn" title="The oldest messages are deleted, read or not">They go in whole files of up to 500 MB, which can empty the stream.<//>
+        <${Note} tone="warn" title="The oldest messages are deleted, read or not">The newest stay, unless the disk has no room at all to rewrite them.<//>
       <//>
     <//>`;
 }
