@@ -42,7 +42,10 @@ func (s *Store) CheckSpace() { s.compactor.nudge() }
 func (s *Store) WithReserve(write func() error) error {
 	s.compactor.mu.Lock()
 	defer s.compactor.mu.Unlock()
-	return s.compactor.withSpace(write)
+	return s.compactor.withSpace(func() error {
+		_ = s.o.FS.SyncDir(s.files.dir) // a removed file's space may count as used until then
+		return write()
+	})
 }
 
 // free returns the free bytes on the disk, or unknownSpace if that is not known.

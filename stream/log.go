@@ -6,6 +6,7 @@ import (
 	"sort"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"amqpd/disk"
 	"amqpd/store"
@@ -81,8 +82,9 @@ type Log struct {
 	// bytes that it has freed, or the size of a lost record is unknown.
 	directAfter uint64
 
-	moving    moving     // belongs to the mover
-	repairing sync.Mutex // held while a damaged record is fetched and rewritten
+	moving      moving     // belongs to the mover
+	noRoomSince time.Time  // likewise; see givesUp
+	repairing   sync.Mutex // held while a damaged record is fetched and rewritten
 }
 
 // Epoch says at which position the records of an epoch begin.

@@ -27,12 +27,13 @@ type limits struct {
 	tick       time.Duration // between checks of the ages, and attempts after a shortage
 	checkpoint time.Duration // between checkpoints
 	scanDelay  time.Duration // before the scan for damage begins
+	splitWait  time.Duration // for the space to split a segment
 }
 
 var defaultLimits = limits{
 	write: 256 << 10, sync: 16 << 20, age: time.Minute, pressure: 512 << 20, behind: 128 << 20, crowded: 768 << 20,
 	unflushed: 16 << 20, busy: 1 << 20, idle: 5 * time.Second,
-	tick: 500 * time.Millisecond, checkpoint: time.Second, scanDelay: 5 * time.Second,
+	tick: 500 * time.Millisecond, checkpoint: time.Second, scanDelay: 5 * time.Second, splitWait: 10 * time.Second,
 }
 
 // fitted returns the limits for the node's memory. A tail of tiny records takes about a fifth of its weight there.
@@ -279,6 +280,9 @@ func (m *mover) visit(l *Log, syncAt int64) {
 
 // retire schedules the removal of expired segments, and tells the log's owner.
 func (m *mover) retire(l *Log, removed []*segment) {
+	if len(removed) > 0 {
+		l.noRoomSince = time.Time{}
+	}
 	m.discard(l, removed)
 	if f := l.onRemoval.Load(); f != nil && len(removed) > 0 {
 		(*f)()

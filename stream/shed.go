@@ -89,10 +89,9 @@ func (m *mover) firstToStay(l *Log, now int64) (*segment, error) {
 		m.abandon(l)
 		return m.move(l, true, true)
 	})
-	if !noSpace(err) {
+	if !m.givesUp(l, err) {
 		return nil, err
 	}
-	m.s.warnOfExcess(l)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.splitTail(*keep)

@@ -43,12 +43,7 @@ func (m *mover) splitOldest(l *Log, now time.Time) error {
 		m.freeSplit(l, g)
 		err = m.s.store.WithReserve(func() error { return m.split(l, g, *keep, size) })
 	}
-	if noSpace(err) {
-		if len(m.expired) > 0 { // their removal makes room
-			return err
-		}
-		m.s.warnOfExcess(l)
-	} else if !errors.Is(err, errNothingToKeep) {
+	if !m.givesUp(l, err) && !errors.Is(err, errNothingToKeep) {
 		return err
 	}
 	l.mu.Lock()
@@ -59,9 +54,22 @@ func (m *mover) splitOldest(l *Log, now time.Time) error {
 	return nil
 }
 
-func (s *Set) warnOfExcess(l *Log) {
-	s.log.Warn("a stream keeps less than its size limit, because the disk has no room to rewrite its newest messages",
-		"folder", s.files.folder(l.number))
+// givesUp notes the result of a write that a split needs. It reports whether those have lacked space for so long that
+// the limit has to delete more than it asks for, which is then the only way to free the disk.
+func (m *mover) givesUp(l *Log, err error) bool {
+	switch {
+	case !noSpace(err) || len(m.expired) > 0: // their removal makes room
+		l.noRoomSince = time.Time{}
+		return false
+	case l.noRoomSince.IsZero():
+		l.noRoomSince = time.Now()
+	}
+	if time.Since(l.noRoomSince) < m.s.limits.splitWait {
+		return false
+	}
+	m.s.log.Warn("a stream keeps less than its size limit, because the disk has no room to rewrite its newest messages",
+		"folder", m.s.files.folder(l.number))
+	return true
 }
 
 var errNothingToKeep = errors.New("no chunk of the segment is within the limit")
@@ -111,7 +119,7 @@ func (m *mover) freeSplit(l *Log, g *segment) {
 	defer f.Close()
 	end := (g.end.place/splitAlign + 1) * splitAlign
 	if size, _ := f.Size(); size > end {
-		_ = f.Truncate(end)
+		_ = errors.Join(f.Truncate(end), f.Sync())
 	}
 }
 
