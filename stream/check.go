@@ -74,6 +74,7 @@ func (c *inspector) replica(number uint64, summary []byte) error {
 	if err == nil {
 		tail, err = c.tail(number, synced)
 	}
+	b.tail = func() ([]stored, error) { return tail, nil }
 	if len(tail) > 0 {
 		b.stop = tail[0].front.Position()
 	}
@@ -156,17 +157,11 @@ func (c *inspector) reportHole(file string, from, to point) {
 	c.Report(store.Damage{File: file, From: from.place, To: to.place, What: what})
 }
 
-// stored describes a record of the tail.
-type stored struct {
-	front  Record
-	direct bool
-}
-
 // tail returns the intact records that the store has of a replica, from a position on.
 func (c *inspector) tail(number, from uint64) (tail []stored, err error) {
 	err = c.Messages(number, func(message []byte) {
 		if r := Record(message); r.frontIntact() && r.Position() >= from {
-			tail = append(tail, stored{slices.Clone(r[:r.frontSize()]), len(r) < r.size()})
+			tail = append(tail, storedOf(r))
 		}
 	})
 	return tail, err

@@ -25,8 +25,8 @@ const (
 )
 
 // everyLayout leaves a stopped node whose replica 1 has two sealed segments with indexes, an open one, and a tail with
-// direct records and one that the store has whole.
-func everyLayout(t *testing.T, fsys disk.FS, o Options) {
+// direct records and others. It returns the offsets of those, which do not depend on a segment.
+func everyLayout(t *testing.T, fsys disk.FS, o Options) (inStore []uint64) {
 	o.limits = &directLimits
 	n := start(t, fsys, o)
 	l := n.single(1)
@@ -42,6 +42,12 @@ func everyLayout(t *testing.T, fsys disk.FS, o Options) {
 		t.Fatal("the tail lacks a kind of record")
 	}
 	n.stop()
+	for _, it := range l.tail {
+		if it.place == 0 {
+			inStore = append(inStore, it.next-1)
+		}
+	}
+	return inStore
 }
 
 // stride returns the step through a list of faults: 1 in a long run.
@@ -223,7 +229,7 @@ var regions = map[string]func(content []byte) []int{
 // Damage costs the records whose bytes it hits and no others, and the node, the check and the repair agree on that.
 func TestLastingDamageEnumerated(t *testing.T) {
 	bothWays(t, func(t *testing.T, image *disk.MemoryFS, o Options) {
-		everyLayout(t, image, o)
+		inStore := everyLayout(t, image, o)
 		for _, file := range image.Names() {
 			if !strings.Contains(file, store.StreamsDir) {
 				continue
@@ -233,10 +239,10 @@ func TestLastingDamageEnumerated(t *testing.T) {
 			for i := 0; i < len(places); i += stride(23) {
 				fsys := image.Kill()
 				fsys.Edit(file, func(b []byte) []byte { b[places[i]] ^= 4; return b })
-				expectDamage(t, image, fsys, cloned(o), file, places[i], places[i]+1)
+				expectDamage(t, image, inStore, fsys, cloned(o), file, places[i], places[i]+1)
 			}
 			for at := 0; at < len(content); at += 4096 * stride(9) {
-				expectDamage(t, image, withBadSector(image.Kill(), file, int64(at)), cloned(o), file, at, at+4096)
+				expectDamage(t, image, inStore, withBadSector(image.Kill(), file, int64(at)), cloned(o), file, at, at+4096)
 			}
 		}
 	})
@@ -258,12 +264,17 @@ func withBadSector(below disk.FS, file string, at int64) disk.FS {
 }
 
 // expectDamage checks a copy of the intact disk on which some bytes of a file are damaged.
-func expectDamage(t *testing.T, intact *disk.MemoryFS, fsys disk.FS, o Options, file string, from, to int) {
+func expectDamage(t *testing.T, intact *disk.MemoryFS, inStore []uint64, fsys disk.FS, o Options, file string, from, to int) {
 	t.Logf("%s, bytes %d to %d", file, from, to)
 	var lost []uint64
+	needed := strings.HasSuffix(file, segmentSuffix)
 	for offset := range uint64(layoutMessages) {
-		if name, begin, end := placeOf(intact, offset); name == file && begin < to && from < end {
+		switch name, begin, end := placeOf(intact, offset); {
+		case name != file || to <= begin || end <= from:
+		case !slices.Contains(inStore, offset):
 			lost = append(lost, offset)
+		case begin <= from && to <= end:
+			needed = false
 		}
 	}
 	report, err := inspectOn(fsys, false)
@@ -275,7 +286,7 @@ func expectDamage(t *testing.T, intact *disk.MemoryFS, fsys disk.FS, o Options, 
 			reported = append(reported, first)
 		}
 	}
-	if errors.Is(err, store.ErrCorrupt) != strings.HasSuffix(file, segmentSuffix) || !slices.Equal(reported, lost) {
+	if errors.Is(err, store.ErrCorrupt) != needed || !slices.Equal(reported, lost) {
 		t.Fatalf("%v are damaged, and the check says %v\n%s", lost, err, report)
 	}
 	n := start(t, fsys, o, 1)

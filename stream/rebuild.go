@@ -13,8 +13,9 @@ import (
 type rebuild struct {
 	l     *Log
 	files *files
-	must  uint64 // the records before this position were synced
-	stop  uint64 // those from here on are in the store, and whatever the files have of them is ignored
+	must  uint64                   // the records before this position were synced
+	stop  uint64                   // those from here on are in the store, and whatever the files have of them is ignored
+	tail  func() ([]stored, error) // reads those
 
 	sealed   bool // the last segment is incomplete, and must not be appended to
 	unread   bool // its file has more than was read
@@ -322,9 +323,42 @@ func (b *rebuild) skip(c *cursor) (found bool, err error) {
 		return true, nil
 	}
 	next, err := c.resync()
+	if err == nil && next == c.limit && next.position == b.stop {
+		next, err = b.findTail(c)
+	}
 	if err != nil || next == c.limit {
 		return false, err
 	}
 	c.point, l.end.position, l.end.offset = next, next.position, next.offset
 	return true, nil
+}
+
+// stored describes a record of the tail.
+type stored struct {
+	front  Record
+	direct bool
+}
+
+func storedOf(r Record) stored { return stored{slices.Clone(r[:r.frontSize()]), len(r) < r.size()} }
+
+// findTail returns the point at which the tail begins, when damage at the cursor reaches beyond that. It counts back
+// from the first intact record, because the places of the direct ones depend on it. Otherwise it returns the limit.
+func (b *rebuild) findTail(c *cursor) (point, error) {
+	beyond := cursor{file: c.file, point: c.point, limit: c.limit}
+	defer beyond.drop()
+	beyond.limit.position = math.MaxUint64
+	at, err := beyond.resync()
+	if err != nil || at == beyond.limit {
+		return c.limit, err
+	}
+	tail, err := b.tail()
+	for _, s := range slices.Backward(tail) {
+		if r := s.front; r.Position()+1 == at.position && at.position > b.stop {
+			at = point{r.Position(), r.First(), c.time, at.place - int64(r.size())}
+		}
+	}
+	if at.position != b.stop || at.place <= c.place {
+		return c.limit, err
+	}
+	return at, err
 }

@@ -98,6 +98,7 @@ func (r *recovery) recover(l *Log) error {
 	l.seq = next
 	b := rebuild{l: l, files: &s.files, must: s.store.DeliveredUpTo(l.number), stop: math.MaxUint64, noFolder: !r.folders[l.number]}
 	b.inDoubt = r.damaged
+	b.tail = func() ([]stored, error) { return r.fronts(entries) }
 	delivered := b.must
 	if delivered > 0 && !r.damaged { // what the files have beyond the store's knowledge was cut, or never confirmed
 		b.stop = delivered
@@ -146,6 +147,20 @@ func (r *recovery) read(e store.Entry) (Record, error) {
 		return nil, nil
 	}
 	return b, err
+}
+
+// fronts describes the records of those entries that the store has not lost.
+func (r *recovery) fronts(entries []store.Entry) (tail []stored, err error) {
+	for _, e := range entries {
+		record, err := r.read(e)
+		if err != nil {
+			return nil, err
+		}
+		if record != nil {
+			tail = append(tail, storedOf(record))
+		}
+	}
+	return tail, nil
 }
 
 // readStored reads a message of the store, and waits a while for one that cannot be read now.
