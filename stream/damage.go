@@ -14,8 +14,23 @@ import (
 // same record would otherwise wait for each other.
 var errRepairing = errors.New("a damaged record is being fetched from another replica")
 
-// badGrace is how long a running node waits for a block that fails, before it takes its records for damaged.
+// badGrace is how long a running node waits for a block that fails or a missing file, before it takes its records for damaged.
 const badGrace = 5 * time.Second
+
+// openToRead opens the file of g. One that has only just gone missing cannot be read now.
+func (l *Log) openToRead(g *segment) (*file, error) {
+	f, err := l.set.files.open(l.number, g)
+	if !isMissing(err) || g.gone.Load() || l.set.store == nil {
+		g.missing.Store(0)
+		return f, err
+	}
+	now := time.Now().UnixNano()
+	g.missing.CompareAndSwap(0, now)
+	if since := g.missing.Load(); since == 0 || time.Duration(now-since) < badGrace {
+		return nil, fmt.Errorf("%w: %s is missing", disk.ErrUnreadable, l.set.files.path(l.number, g.first, segmentSuffix))
+	}
+	return nil, err
+}
 
 // around returns a reader of f for which bad blocks are zeros.
 func (s *Set) around(f *file) io.ReaderAt {

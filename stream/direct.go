@@ -118,7 +118,7 @@ func (m *mover) endDirect(l *Log) {
 // readDirect returns a direct record of the tail from the file of g, or errDamaged.
 func (r *Reader) readDirect(g *segment, position uint64, it *item) (Record, error) {
 	files := &r.l.set.files
-	f, err := files.open(r.l.number, g)
+	f, err := r.l.openToRead(g)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, errDamaged
 	}

@@ -151,6 +151,7 @@ type segment struct {
 	syncs   sharedSyncs
 	bad     disk.BadBlocks
 	gone    atomic.Bool         // split, or removed by retention or with the replica
+	missing atomic.Int64        // since when readers have not found its file, in Unix nanoseconds, or 0
 	suspect atomic.Bool         // damage was found and not repaired
 	holes   map[uint64]struct{} // positions reported as damaged; guarded by Log.repairing
 }

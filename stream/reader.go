@@ -319,7 +319,7 @@ func (r *Reader) enter(g *segment, start, end point) error {
 
 // open opens the segment's file. A missing file reads as an empty one, so all its records are damaged.
 func (r *Reader) open() (err error) {
-	switch r.file, err = r.l.set.files.open(r.l.number, r.g); {
+	switch r.file, err = r.l.openToRead(r.g); {
 	case err == nil:
 		r.c.file = r.l.set.around(r.file)
 	case errors.Is(err, fs.ErrNotExist):

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"amqpd/disk"
 	"amqpd/store"
@@ -111,4 +112,18 @@ func TestNothingIsMovedIntoARemovedSegment(t *testing.T) {
 		expectOffsets(t, l, 2, 5)
 		expectOffsets(t, n.restart(1).single(1), 2, 5)
 	})
+}
+
+func TestAReaderWaitsForASegmentThatHasJustGoneMissing(t *testing.T) {
+	for absence, want := range map[time.Duration]int{badGrace / 2: 30, 2 * badGrace: 20} {
+		synctest.Test(t, func(t *testing.T) {
+			fsys := disk.NewMemoryFS()
+			l := threeSegments(start(t, fsys, Options{}))
+			l.set.files.closeIdle(0)
+			defer time.AfterFunc(absence, takeAway(fsys, segmentFiles(fsys)[1], -1)).Stop()
+			if got := offsetsOf(t, l.Read(0)); len(got) != want {
+				t.Errorf("after %v the reader gets %v", absence, got)
+			}
+		})
+	}
 }
