@@ -231,7 +231,7 @@ func (q *localQueue) view(v *QueueView) {
 	v.NextSeq, v.HeadSeq = q.core.NextSeq(), q.core.Head()
 	v.ReadyHigh, v.ReadyReturned = q.core.Preferred()
 	if q.led != nil {
-		v.Stream = q.streamState()
+		v.Stream, v.ReadError = q.streamState(), q.led.log.ReadError()
 		v.Oldest.Message = v.Stream.FirstTime
 	}
 	if _, err := q.diskFailure(); err != nil {

@@ -42,14 +42,10 @@ func (i Inspection) Messages(queue uint64, f func(message []byte)) error {
 	r := s.NewReader()
 	defer r.Done()
 	for _, e := range entries {
-		err := disk.Retry(func() error {
-			message, err := r.Read(e.Pos)
-			if err == nil {
-				f(message)
-			}
-			return err
-		})
-		if err != nil && !Lost(err) {
+		message, err := r.ReadRetrying(e.Pos)
+		if err == nil {
+			f(message)
+		} else if !Lost(err) {
 			return err
 		}
 	}

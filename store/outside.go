@@ -27,3 +27,6 @@ func (c *committer) flushOutside() error {
 
 // SyncsAlways reports whether Options.Sync is SyncAlways. In the other modes no commit should wait for a sync.
 func (s *Store) SyncsAlways() bool { return s.o.Sync == SyncAlways }
+
+// AsidePath returns an unused path in DamagedDir for a file whose name is relative to the data directory.
+func (s *Store) AsidePath(file string) (string, error) { return s.aside.place(file) }

@@ -17,6 +17,29 @@ var errRepairing = errors.New("a damaged record is being fetched from another re
 // badGrace is how long a running node waits for a block that fails or a missing file, before it takes its records for damaged.
 const badGrace = 5 * time.Second
 
+// readFailure is a read that has to be tried again.
+type readFailure struct {
+	err error
+	at  time.Time
+}
+
+// failureAge is how long ReadError reports a failure. All who wait for a read repeat it sooner.
+const failureAge = 6 * time.Second
+
+func (l *Log) noteRead(err error) {
+	if errors.Is(err, disk.ErrUnreadable) {
+		l.readFailure.Store(&readFailure{err, time.Now()})
+	}
+}
+
+// ReadError returns why a reader or the mover waits for the disk, or "" if none does.
+func (l *Log) ReadError() string {
+	if f := l.readFailure.Load(); f != nil && time.Since(f.at) < failureAge {
+		return f.err.Error()
+	}
+	return ""
+}
+
 // openToRead opens the file of g. One that has only just gone missing cannot be read now.
 func (l *Log) openToRead(g *segment) (*file, error) {
 	f, err := l.set.files.open(l.number, g)

@@ -149,7 +149,7 @@ func (f *flusher) write(to *file) error {
 		if w.file != to {
 			continue
 		}
-		record, err := readStored(&f.reader, w.record) // it may have been spilled
+		record, err := f.reader.ReadRetrying(w.record) // it may have been spilled
 		if err == nil {
 			err = out.add(record, w.place)
 		}

@@ -33,7 +33,8 @@ type Log struct {
 	number      uint64
 	deleted     atomic.Bool
 	onRemoval   atomic.Pointer[func()]
-	copiedUntil atomic.Int64 // see copyPause
+	readFailure atomic.Pointer[readFailure] // the latest
+	copiedUntil atomic.Int64                // see copyPause
 
 	// These fields belong to the appends.
 	seq       uint64         // the next store.Entry.Seq

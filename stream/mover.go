@@ -291,6 +291,7 @@ func (m *mover) retire(l *Log, removed []*segment) {
 
 // moveFailed pauses after a shortage or a failed read. Any other error is fatal, as it is for the store.
 func (m *mover) moveFailed(l *Log, err error) {
+	l.noteRead(err)
 	if v := &l.moving; v.g != nil && isShortage(err) {
 		_ = m.trim(l) // the store needs the space; open trims again
 	}

@@ -84,6 +84,7 @@ func (r *Reader) Offset() uint64 { return r.offset }
 // call. After an error other than ErrDeleted and ErrRetained, a later call may succeed.
 func (r *Reader) Next() (Record, error) {
 	record, _, err := r.read(nil, false)
+	r.l.noteRead(err)
 	return record, err
 }
 
@@ -112,7 +113,11 @@ func (r *Reader) InMemory() bool {
 //
 // Of a large chunk in a segment file it returns only the front, which ends with the chunk header, and
 // an Extent for the entries. They are not checked. The Extent is valid until the next call.
-func (r *Reader) NextExtent(f *Filter) (Record, Extent, error) { return r.read(f, true) }
+func (r *Reader) NextExtent(f *Filter) (Record, Extent, error) {
+	record, extent, err := r.read(f, true)
+	r.l.noteRead(err)
+	return record, extent, err
+}
 
 // Done releases the reader's memory and its file. The reader remains usable.
 func (r *Reader) Done() {

@@ -55,7 +55,7 @@ func (r *recovery) has(number uint64) bool {
 	found, decided := r.folders[number], r.folders[number]
 	r.s.store.RecoveredEach(number, func(some []store.Entry) {
 		for i := 0; i < len(some) && !decided; i++ {
-			b, err := readStored(&r.reader, some[i].Pos)
+			b, err := r.reader.ReadRetrying(some[i].Pos)
 			if err != nil && !store.Lost(err) { // a wrong answer would drop the tail
 				r.s.fail(err)
 				decided = true
@@ -142,7 +142,7 @@ func (r *recovery) recover(l *Log) error {
 
 // read returns the record of an entry, or nil if the store has lost it.
 func (r *recovery) read(e store.Entry) (Record, error) {
-	b, err := readStored(&r.reader, e.Pos)
+	b, err := r.reader.ReadRetrying(e.Pos)
 	if store.Lost(err) || err == nil && !Record(b).frontIntact() {
 		return nil, nil
 	}
@@ -161,15 +161,6 @@ func (r *recovery) fronts(entries []store.Entry) (tail []stored, err error) {
 		}
 	}
 	return tail, nil
-}
-
-// readStored reads a message of the store, and waits a while for one that cannot be read now.
-func readStored(from *store.Reader, pos store.Pos) (b []byte, err error) {
-	err = disk.Retry(func() error {
-		b, err = from.Read(pos)
-		return err
-	})
-	return b, err
 }
 
 // tail appends the store's records that follow the segments, and settles the others.

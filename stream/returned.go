@@ -7,7 +7,6 @@ import (
 	"io"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"amqpd/disk"
 	"amqpd/store"
@@ -93,14 +92,13 @@ func (b *rebuild) ignore(firsts []uint64) error {
 // setAside calls save with the path of a segment and one for it among the damaged data.
 func (b *rebuild) setAside(first uint64, save func(from, to string) error) error {
 	s, from := b.l.set, b.files.path(b.l.number, first, segmentSuffix)
-	dir := filepath.Join(s.o.Dir, store.DamagedDir, time.Now().UTC().Format("20060102T150405Z"))
-	to := filepath.Join(dir, fmt.Sprintf("%s-%d-%s", store.StreamsDir, b.l.number, filepath.Base(from)))
-	if err := s.o.FS.MkdirAll(dir); err != nil {
+	to, err := s.store.AsidePath(fmt.Sprintf("%s/%d/%s", store.StreamsDir, b.l.number, filepath.Base(from)))
+	if err != nil {
 		return err
 	}
 	if err := save(from, to); err != nil {
 		return err
 	}
 	s.log.Error("records that no longer continue their stream were set aside", "file", from, "to", to)
-	return errors.Join(s.o.FS.SyncDir(dir), s.o.FS.SyncDir(filepath.Dir(dir)), s.o.FS.SyncDir(s.o.Dir))
+	return s.o.FS.SyncDir(filepath.Dir(to))
 }

@@ -124,6 +124,11 @@ func TestAReaderWaitsForASegmentThatHasJustGoneMissing(t *testing.T) {
 			if got := offsetsOf(t, l.Read(0)); len(got) != want {
 				t.Errorf("after %v the reader gets %v", absence, got)
 			}
+			reported := l.ReadError()
+			time.Sleep(failureAge)
+			if !strings.Contains(reported, "is missing") || l.ReadError() != "" {
+				t.Errorf("the read error is %q, and later %q", reported, l.ReadError())
+			}
 		})
 	}
 }
