@@ -30,8 +30,8 @@ archive, compressed with zstd; "-" writes it to standard output.
 The backup fails if messages are on a node that is down and have no replica. --partial leaves those
 messages out, and names their queues.
 
-If messages are damaged on disk, the archive has the rest and the exit code is 65, or 0 with --partial.
-Without --partial such an archive replaces no earlier file, and gets the suffix .incomplete instead.
+If messages are damaged on disk, the archive has the rest and the exit code is 65. It then gets the
+suffix .incomplete instead of replacing an earlier file. With --partial it counts as complete.
 
 `
 
