@@ -28,6 +28,8 @@ type node struct {
 	set   atomic.Pointer[Set]
 	w     Writer
 
+	running *atomic.Pointer[node] // nil after stop, so that a test with thousands of nodes does not keep their memory
+
 	mu    sync.Mutex
 	lost  []uint64
 	fatal error
@@ -71,7 +73,14 @@ func start(t testing.TB, fsys disk.FS, o Options, numbers ...uint64) *node {
 		t.Fatal(err)
 	}
 	n.set.Store(s)
-	t.Cleanup(n.stop)
+	running := new(atomic.Pointer[node])
+	running.Store(n)
+	n.running = running
+	t.Cleanup(func() {
+		if n := running.Load(); n != nil {
+			n.stop()
+		}
+	})
 	for _, number := range numbers {
 		s.Log(number)
 	}
@@ -99,6 +108,7 @@ func (n *node) failure() error {
 }
 
 func (n *node) stop() {
+	n.running.Store(nil)
 	_ = n.set.Load().Close()
 	_ = n.store.Close() // tests of failures check them themselves
 }
