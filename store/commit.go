@@ -89,6 +89,7 @@ type committer struct {
 	parts       [][]byte               // scratch space for writeSpans
 	sealed      []span                 // not written yet
 	unsynced    []span                 // written since the last sync of cur
+	lastPage    lastPage
 	copies      *copies
 	unsyncedEnd LSN       // LSN of the end of the last write
 	cur         *segment  // the segment being written; only the committer changes it
@@ -313,10 +314,14 @@ func (c *committer) writeCurrent() error {
 	return nil
 }
 
-// writeSpans writes consecutive spans and pads them to a page, so no record may have been written behind them. The
+// writeSpans writes consecutive spans and pads them to whole pages, so no record may have been written behind them. The
 // caller holds mu.
 func (c *committer) writeSpans(spans []span) error {
 	c.parts = c.parts[:0]
+	front := c.lastPage.before(spans[0], c.cur.id)
+	if len(front) > 0 {
+		c.parts = append(c.parts, front)
+	}
 	for _, p := range spans {
 		c.parts = append(c.parts, p.bytes())
 	}
@@ -324,7 +329,11 @@ func (c *committer) writeSpans(spans []span) error {
 		c.parts = append(c.parts, zeros[:c.cur.pageEnd(end)-end])
 	}
 	defer clear(c.parts)
-	return disk.WriteParts(c.file, c.parts, int64(spans[0].from))
+	if err := disk.WriteParts(c.file, c.parts, int64(spans[0].from)-int64(len(front))); err != nil {
+		return err
+	}
+	c.lastPage.advance(spans, c.cur.id)
+	return nil
 }
 
 func (c *committer) writeError(err error) error {

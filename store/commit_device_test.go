@@ -2,6 +2,7 @@ package store
 
 import (
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -271,4 +272,22 @@ func TestUnawaitedBatchInNewSegment(t *testing.T) {
 			d.Wait(d.End())
 		}
 	})
+}
+
+// A write that begins within a page would fail whenever the disk cannot read that page.
+func TestCommit_BeginsAtAPage(t *testing.T) {
+	var end int64 // of the last write; the parts of a gathered write continue there
+	s := reopenAll(t, sortOptions(t, &disk.FaultyFS{FS: disk.NewMemoryFS(), Before: func(op disk.Op) error {
+		if op.Kind == disk.OpWrite && strings.HasSuffix(op.Name, segmentSuffix) {
+			if op.Off != end && op.Off%int64(filePage) != 0 {
+				t.Errorf("a write begins at %d", op.Off)
+			}
+			end = op.Off + int64(op.Len)
+		}
+		return nil
+	}}))
+	for i := range 100 {
+		s.PutDurable(body(i, 5*i*i), nil, nil)
+		s.Wait(s.End())
+	}
 }

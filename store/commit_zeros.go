@@ -31,6 +31,32 @@ var (
 // pageEnd rounds an offset up to a page boundary, or to the end of g's file.
 func (g *segment) pageEnd(off uint32) uint32 { return min((off+filePage-1)&^(filePage-1), g.size) }
 
+// lastPage has the bytes of the page in which the written log ends. The next write repeats them, because the kernel
+// would read an evicted page first, and report a failure of that read as a failed write, which stops the node.
+type lastPage struct {
+	end   Pos
+	bytes []byte
+}
+
+// before returns the bytes that precede s in its page, as far as they are known.
+func (l *lastPage) before(s span, segment uint32) []byte {
+	if l.end != makePos(segment, s.from) {
+		return l.bytes[:0]
+	}
+	return l.bytes
+}
+
+// advance notes that consecutive spans were written.
+func (l *lastPage) advance(spans []span, segment uint32) {
+	for _, s := range spans {
+		kept, added := l.before(s, segment), s.bytes()
+		if inPage := int(s.to % filePage); inPage <= len(added) {
+			kept, added = kept[:0], added[len(added)-inPage:]
+		}
+		l.bytes, l.end = append(kept, added...), makePos(segment, s.to)
+	}
+}
+
 // series counts the latest consecutive small commits that a caller waited for.
 type series struct{ commits, bytes int }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"math"
 	"path/filepath"
@@ -212,6 +213,12 @@ func (t *definitionsTable) append(f *definitionsFile, reach LSN, changes eachPai
 	}
 	if f.torn {
 		err = file.Reload()
+	}
+	if err == nil { // the write needs the last page, and would report a failed read of it as its own failure
+		_, err = disk.ReadAround(file, make([]byte, 1), f.end()-1)
+	}
+	if errors.Is(err, io.EOF) {
+		err = errOlder
 	}
 	var run definitionsRun
 	if err == nil {
