@@ -17,6 +17,7 @@ import (
 	"amqpd/internal/amqp10/frame"
 	"amqpd/internal/link"
 	"amqpd/internal/pki"
+	"amqpd/internal/steady"
 )
 
 const (
@@ -171,7 +172,7 @@ func (r *run) connect(ctx context.Context) error {
 			return fmt.Errorf("destination: %w", err)
 		}
 	}
-	queue, err := r.src.declare(ctx, src)
+	queue, err := r.declareSource(ctx, src)
 	if err != nil {
 		return fmt.Errorf("source: %w", err)
 	}
@@ -220,7 +221,7 @@ func (r *run) move(ctx context.Context, src, dest *link.Conn, queue string) erro
 	arguments, bookmarked := r.subscription(src.URI(), queue)
 	if bookmarked {
 		r.bookmark.follow(&o)
-		r.bookmark.update(func(p *position) { p.Since = cmp.Or(p.Since, time.Now().Unix()) })
+		r.bookmark.update(func(p *position) { p.Since = cmp.Or(p.Since, steady.Now().Unix()) })
 	}
 	before := r.counters.Forwarded.Load()
 	pump, err := link.NewPump(ctx, src, dest, o)
@@ -259,8 +260,8 @@ func refusedMessage(err error) bool {
 }
 
 // redelivers reports whether the source delivers the unconfirmed messages, and only those, again after a reconnect.
-func (d *definition) redelivers() bool {
-	return d.ackMode == link.OnConfirm && d.src.isNamed()
+func (c config) redelivers() bool {
+	return c.ackMode == link.OnConfirm && (c.src.isNamed() || c.backlogName() != "")
 }
 
 // isNamed reports whether every connection finds the same queue or address at this end.

@@ -41,8 +41,9 @@ type config struct {
 // Start runs shovels on a broker until that stops.
 func Start(b *broker.Broker, o Options) {
 	kind := broker.LinkKind{
-		Name:   Kind,
-		Derive: func(d broker.LinkDefinitions) []broker.LinkSpec { return derive(d, o.Predeclared) },
+		Name:    Kind,
+		Orphans: orphanedBacklogs,
+		Derive:  func(d broker.LinkDefinitions) []broker.LinkSpec { return derive(d, o.Predeclared) },
 		Run: func(ctx context.Context, l *broker.LinkRun) {
 			r := &run{config: l.Config.(config), b: b, l: l, tls: o.TLS, log: o.Log.With(slog.String("shovel", l.Name), slog.String("vhost", l.Vhost))}
 			r.local10 = func(user string) (net.Conn, error) { return b.DialLocalWith(amqp10.Protocol(o.AMQP10), user) }
@@ -83,6 +84,7 @@ func specOf(name string, c config) broker.LinkSpec {
 	spec := broker.LinkSpec{Name: name, Parameter: c.parameter}
 	if c.definition != nil {
 		spec.Details = c.details()
+		spec.Exclusive = c.fromExchange() && c.backlogName() == ""
 	}
 	spec.Config = c
 	return spec

@@ -101,6 +101,8 @@ var layers = []layer{
 	{"web", 0, nil},
 	{"disk", -1, []string{"golang.org/x/sys/unix"}},
 	{"internal/varint", -1, nil},
+	{"internal/steady", -1, nil},
+	{"internal/outage", -1, nil},
 }
 
 // testModules are additional modules that any test may import.

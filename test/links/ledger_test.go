@@ -276,3 +276,27 @@ func TestShovel_QueuesOnOtherNodes(t *testing.T) {
 	}
 	sites[0].expect("s.in", 0, 1)
 }
+
+func TestShovel_BacklogOfAnExchangeLastsAsLongAsItsSource(t *testing.T) {
+	t.Parallel()
+	sites := startSites(t)
+	awaitWhole(t, sites)
+	sites[0].queue("s.out", map[string]any{"x-queue-type": "quorum"})
+	keys := object{"src-queue": nil, "src-exchange": "amq.fanout"}
+	sites[0].shovel("s", keys)
+	victim, other, _ := owner(t, sites, "s")
+	awaitWhole(t, sites)
+	victim.Kill()
+	other.send("amq.fanout", "", 0, 20)
+	other.audit("s.out", 0, 20)
+
+	before := other.fanoutQueues()
+	keys["src-exchange-key"] = "changed"
+	other.shovel("s", keys)
+	must.Eventually(t, "the queue is replaced", func() bool {
+		now := other.fanoutQueues()
+		return len(now) == 1 && now[0] != before[0]
+	})
+	other.Ask("DELETE", "/api/parameters/shovel/%2F/s", "")
+	must.Eventually(t, "the queue is deleted", func() bool { return len(other.fanoutQueues()) == 0 })
+}

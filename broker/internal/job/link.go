@@ -25,6 +25,9 @@ type LinkKind struct {
 	// itself. If it returns earlier, the link keeps its status until it is changed or restarted.
 	// context.Cause(ctx) is ErrLinkRemoved if the link is no longer defined.
 	Run func(ctx context.Context, l *LinkRun)
+	// Orphans, unless nil, returns the IDs of the queues that links of this kind have declared for themselves, and that
+	// none of those now defined uses. They are deleted.
+	Orphans func(view *meta.View, defined []LinkSpec) []uint64
 }
 
 // LinkDefinitions is what the links of a virtual host are derived from.
@@ -45,6 +48,9 @@ type LinkSpec struct {
 	Config  any               // for LinkKind.Run
 	// Parameter is the shovel or upstream that the link is derived from, and paused with. It may be nil.
 	Parameter *meta.Parameter
+	// Exclusive says that messages would be lost with the link's connections. Without a lease it then only pauses,
+	// until it is known to have moved.
+	Exclusive bool
 }
 
 // ErrLinkRemoved is the cause of a link's end when its definition is gone.

@@ -17,7 +17,7 @@ const (
 	// notices a lost lease, a new Raft leader and a lease of another node that has run out.
 	linkTick = 250 * time.Millisecond
 	// linkLeaseTimeout is how long links pause without a lease before they are ended. An election is shorter,
-	// and should not cost a link its exclusive queue.
+	// and should not cost a link its connections.
 	linkLeaseTimeout = 10 * time.Second
 	// linkRest makes the runner rest this many times as long as a pass took, so that clients that create
 	// and delete queues all the time cannot keep it busy.
@@ -74,6 +74,10 @@ type Runner struct {
 	loop    sync.WaitGroup
 	running sync.WaitGroup // the runs
 	owners  linkOwners
+
+	// Only passes use these.
+	searchDue bool     // queues may have been orphaned
+	orphans   []uint64 // their IDs
 
 	// changed holds, by virtual host, what has changed since the last derive. It is nil until the first kind is added.
 	// Guarded by the host's lock.
@@ -175,7 +179,7 @@ func (r *Runner) run() {
 		select {
 		case <-r.woken:
 		case <-tick:
-			if r.stillSteady() {
+			if len(r.orphans) == 0 && r.stillSteady() {
 				tick = time.After(linkTick)
 				continue
 			}
@@ -186,8 +190,9 @@ func (r *Runner) run() {
 		commands, busy := r.pass(began)
 		rest := min(linkRest*time.Since(began), maxLinkRest)
 		r.propose(r.owners.proposing, commands)
+		r.deleteOrphans()
 		tick = nil
-		if busy && !r.node.Single() {
+		if busy && !r.node.Single() || len(r.orphans) > 0 {
 			tick = time.After(linkTick)
 		}
 		select {
@@ -224,8 +229,10 @@ func (r *Runner) pass(now time.Time) (commands []meta.Command, busy bool) {
 		// A run with a record stays listed until that is released, so that its epoch is not used twice.
 		if l.over() && !view.Owns(l.record) {
 			delete(r.runs, key)
+			r.searchDue = true // it may have declared a queue as it ended
 		}
 	}
+	r.findOrphans(view)
 	allowed := r.node.Allows(peer.FeatureLinks)
 	if allowed {
 		for key, w := range r.wanted {
@@ -261,6 +268,7 @@ func (r *Runner) derive() *meta.View {
 	}
 	derived := map[linkKey]*wantedLink{}
 	for vhost, what := range changed {
+		r.searchDue = r.searchDue || what&settingsChanged != 0
 		policies, exists := r.host.Policies(view, vhost)
 		if !exists {
 			continue
@@ -293,7 +301,7 @@ func (r *Runner) causeToEnd(view *meta.View, l *LinkRun, now time.Time) error {
 		return ErrLinkRemoved
 	case w.Version != l.Version, !errors.Is(w.pause(view), l.pause):
 		return errLinkChanged
-	case l.record.Epoch != 0 && now.Sub(r.leased) >= linkLeaseTimeout:
+	case l.record.Epoch != 0 && !l.Exclusive && now.Sub(r.leased) >= linkLeaseTimeout:
 		return errLinkNoLease
 	}
 	if record, here := r.placedHere(view, l.key, w); !here || record != l.record {

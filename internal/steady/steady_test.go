@@ -1,0 +1,35 @@
+package steady
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestFollow_AdoptsOnlyALastingStepAndSlowly(t *testing.T) {
+	for _, step := range []time.Duration{2 * time.Hour, -2 * time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			defer current.Store(nil)
+			current.Store(&segment{start: time.Now(), base: time.Now().Add(-step).UnixNano()})
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			go Follow(ctx)
+			time.Sleep(followAfter - time.Second)
+			if Skew() != step {
+				t.Fatalf("a recent step of %v leaves a skew of %v", step, Skew())
+			}
+			for range 201 {
+				before := Now()
+				time.Sleep(time.Hour)
+				took := Now().Sub(before)
+				if (took - time.Hour).Abs() > time.Hour/slewDivisor {
+					t.Fatalf("an hour takes %v", took)
+				}
+			}
+			if Skew().Abs() > tolerance {
+				t.Errorf("a lasting step of %v leaves a skew of %v", step, Skew())
+			}
+		})
+	}
+}
