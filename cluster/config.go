@@ -66,6 +66,8 @@ type Config struct {
 	Zone string
 	// Required, if set, returns the features without which a node is refused when it asks to join.
 	Required func() []string
+	// Departed, if set, reports whether a removed node must stay out, although a supervisor may start it again.
+	Departed func(id string) bool
 	// Encrypt enables TLS for the connections of Dial and Handle, and rejects unencrypted ones. This
 	// package's own connections are always encrypted.
 	Encrypt bool

@@ -24,11 +24,13 @@ func (n *Node) during(ctx context.Context) (context.Context, context.CancelFunc)
 
 // Drain hands leadership and this node's vote to other members where possible, so that stopping the
 // node does not pause the cluster. The node stays drained until it is closed.
-func (n *Node) Drain(ctx context.Context) error {
+func (n *Node) Drain(ctx context.Context) error { return n.drainWhile(ctx, n.needed) }
+
+func (n *Node) drainWhile(ctx context.Context, needed func() bool) error {
 	ctx, cancel := n.during(ctx)
 	defer cancel()
 	n.draining.Store(true)
-	for n.needed() {
+	for needed() {
 		if r := n.consensus(); r != nil && r.State() == raft.Leader {
 			r.LeadershipTransfer().Error() // repeated until another voter can take over
 		}
@@ -55,7 +57,7 @@ func (n *Node) needed() bool {
 }
 
 // Forget removes a member that is down from the cluster. If the node returns, it joins as a new
-// member.
+// member, unless Config.Departed forbids that.
 func (n *Node) Forget(ctx context.Context, id string) error {
 	if _, member := n.fsm.memberState(id); !member {
 		return ErrNoMember
@@ -90,8 +92,42 @@ func (n *Node) Close() error {
 	if !n.closing.CompareAndSwap(false, true) {
 		return nil
 	}
+	n.handOverVote()
 	n.retire()
 	return n.close()
+}
+
+// handOverTimeout limits how long a stop waits for another member to get this node's vote.
+const handOverTimeout = 5 * time.Second
+
+// handOverVote keeps a planned stop from costing the others their majority.
+func (n *Node) handOverVote() {
+	if !n.isMember() || n.failing.Load() || !n.Leased() || !n.voteMustMove() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(n.ctx, handOverTimeout)
+	defer cancel()
+	err := n.drainWhile(ctx, n.voteMustMove)
+	if err != nil {
+		n.log.Warn("no other node has taken this node's vote: they may have no majority until it is back")
+	}
+}
+
+// voteMustMove reports whether the other members that are up have no majority, but would after a change of voters.
+func (n *Node) voteMustMove() bool {
+	voters := n.voters()
+	members := n.fsm.memberStates()
+	up, voting := 0, 0
+	for id, s := range members {
+		if id == n.config.ID || !s.Present {
+			continue
+		}
+		up++
+		if slices.Contains(voters, id) {
+			voting++
+		}
+	}
+	return slices.Contains(voters, n.config.ID) && voting <= len(voters)/2 && up > votersOf(len(members))/2
 }
 
 // retire fences this process and transfers leadership, if that can be done quickly.

@@ -57,6 +57,8 @@ func (l *leadership) join(peer Peer, q question) error {
 	id := raft.ServerID(peer.ID)
 	_, member := members[peer.ID]
 	switch {
+	case !member && l.node.config.Departed != nil && l.node.config.Departed(peer.ID):
+		return fmt.Errorf("%s has left the cluster: to add it again, start it with an empty data directory", q.Name)
 	case member && q.Empty: // the node has lost its votes and its log
 		if err := l.raft.DemoteVoter(id, 0, raftTimeout).Error(); err != nil {
 			return err
