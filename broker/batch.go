@@ -32,12 +32,13 @@ type chainLink struct {
 // out the queues' effects and remembers which outputs to flush. A connection's reader holds one while it
 // has input (conn.takeBatch), and other goroutines get one from Broker.acquire. It is not safe for concurrent use.
 type batch struct {
-	b      *Broker
-	who    Actor     // for the audit log
-	now    int64     // unix ms, read once per batch
-	log    logWriter // the store, or a transaction's group during its commit
-	reader *store.Reader
-	owner  *conn // the connection whose reader holds the batch, or nil
+	b       *Broker
+	who     Actor     // for the audit log
+	now     int64     // steady time in unix ms, read once per batch
+	arrived int64     // wall clock in unix ms, read only for interceptors
+	log     logWriter // the store, or a transaction's group during its commit
+	reader  *store.Reader
+	owner   *conn // the connection whose reader holds the batch, or nil
 
 	readsDisk bool // see withDisk
 
@@ -294,7 +295,7 @@ func (t *batch) publishToQueues() {
 }
 
 // tick reads the clock into now, and notes whether a trace runs.
-func (t *batch) tick() { t.now, t.fx.Trace = t.b.clock(), t.b.traces.On() }
+func (t *batch) tick() { t.now, t.arrived, t.fx.Trace = t.b.clock(), 0, t.b.traces.On() }
 
 // reset drops the collected messages.
 func (t *batch) reset() {

@@ -29,6 +29,7 @@ import (
 	"amqpd/broker/internal/trace"
 	"amqpd/broker/internal/wire"
 	"amqpd/cluster/meta"
+	"amqpd/internal/steady"
 	"amqpd/message"
 	"amqpd/store"
 )
@@ -256,8 +257,8 @@ func (b *Broker) ended() bool {
 	}
 }
 
-// clock returns the current time in unix milliseconds.
-func (b *Broker) clock() int64 { return time.Now().UnixMilli() }
+// clock returns the steady time in unix milliseconds.
+func (b *Broker) clock() int64 { return steady.Now().UnixMilli() }
 
 // awaitDurable blocks until the store is durable up to lsn.
 func (b *Broker) awaitDurable(lsn store.LSN) {

@@ -9,6 +9,7 @@ import (
 	"amqpd/broker/internal/footprint"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/refuse"
+	"amqpd/internal/steady"
 	"amqpd/message"
 	"amqpd/policy"
 	"amqpd/protocol"
@@ -93,7 +94,7 @@ func (ch *channel) consumeNamed(m *amqp.BasicConsume, name string) error {
 			return err
 		}
 	}
-	return ch.consumeRemote(q, &subscription{*m, ch.prefetch, time.Now().UnixMicro(), consume.Credit(m.Arguments)})
+	return ch.consumeRemote(q, &subscription{*m, ch.prefetch, steady.Now().UnixMicro(), consume.Credit(m.Arguments)})
 }
 
 // admitConsumer checks that the channel may have another consumer with m's tag, which it generates if needed.
@@ -126,7 +127,7 @@ func (ch *channel) newConsumer(q *localQueue, m *amqp.BasicConsume, prefetch uin
 	k := &consumer{ch: ch, arguments: m.Arguments, typical: typicalMessage}
 	k.source = *ch.newSource(q, k, q.limitApplies(m))
 	k.Consumer = consume.New(m, int(prefetch))
-	k.Gate, k.Owner, k.Since = k, k, time.Now().UnixMicro()
+	k.Gate, k.Owner, k.Since = k, k, steady.Now().UnixMicro()
 	if q.kind == policy.Quorum && k.Prefetch == 0 && k.Credit == nil {
 		k.Prefetch = quorumPrefetch
 	}

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"time"
+
 	"amqpd/amqp"
 	"amqpd/message"
 )
@@ -30,8 +32,9 @@ func (i Intercept) sets(present bool) bool {
 // intercept returns a copy of a published content header with the interceptors' values. A malformed
 // header is returned unchanged, for the caller's checks to refuse.
 func (t *batch) intercept(i Interceptors, header []byte) []byte {
-	if len(t.msgs) == 0 { // the messages of a batch arrived together
+	if len(t.msgs) == 0 || t.arrived == 0 { // the messages of a batch arrived together
 		t.tick()
+		t.arrived = time.Now().UnixMilli()
 	}
 	p := message.Properties(header)
 	headers, err := amqp.ParseTable(p.Headers)
@@ -40,10 +43,10 @@ func (t *batch) intercept(i Interceptors, header []byte) []byte {
 	}
 	edit := amqp.Edit{Headers: &headers}
 	if i.Timestamp.sets(p.Has(amqp.FlagTimestamp)) {
-		edit.Timestamp = uint64(t.now / 1000)
+		edit.Timestamp = uint64(t.arrived / 1000)
 	}
 	if _, present := headers.Get("timestamp_in_ms"); i.Timestamp.sets(present) {
-		headers = headers.With("timestamp_in_ms", amqp.Long(t.now))
+		headers = headers.With("timestamp_in_ms", amqp.Long(t.arrived))
 	}
 	if _, present := headers.Get("x-routed-by"); i.RoutingNode.sets(present) {
 		headers = headers.With("x-routed-by", amqp.LongStr(t.b.initial.NodeName))

@@ -168,6 +168,7 @@ func (b *Broker) clusterConfig() cluster.Config {
 		ID: b.node.ID(), Name: b.initial.NodeName, Version: b.Version(), Dir: b.consensusDir(), Log: b.log, Fatal: b.initial.Fatal,
 		Features: b.announcedFeatures(), Failover: b.failover(),
 		Required: func() []string { return heal.RequiredFeatures(b.state.View()) },
+		Departed: func(id string) bool { return b.state.View().Departed(id) },
 		Register: func(process uint64) []byte {
 			e := defs.Entry{Command: meta.RegisterNode{ID: b.node.ID(), Name: b.initial.NodeName, Process: process, Witness: b.initial.Witness, Lost: b.peers.mayHaveLostData}}
 			return e.Encode()
@@ -351,7 +352,8 @@ func (b *Broker) deleted(q *queueRef) bool {
 // HeldAlone names the kinds of state of which the node with the given ID may have the only replica, apart from those
 // in queues and streams, whose placements tell.
 func HeldAlone(view *meta.View, node string) (kinds []string) {
-	alone := map[holdings.HandOver]bool{holdings.ByDelayQueue: view.HoldsDelayed(node), holdings.ByTable: view.HoldsTableAlone(node)}
+	table := view.HoldsTableAlone(node) || view.TableOf(node).Silent
+	alone := map[holdings.HandOver]bool{holdings.ByDelayQueue: view.HoldsDelayed(node), holdings.ByTable: table}
 	for _, k := range holdings.Kinds {
 		if alone[k.Holder.HandOver] {
 			kinds = append(kinds, k.Name)
@@ -372,17 +374,20 @@ func (b *Broker) Forget(ctx context.Context, who Actor, name string, withQueues 
 			if n.Alive {
 				return &meta.Error{Err: meta.ErrInUse, Kind: "node", Name: name}
 			}
-			what, until := strings.Join(alone, " or "), "another node has them"
+			what, until := "may hold "+strings.Join(alone, " or "), "another node has them"
 			if b.state.View().HoldsDelayed(id) {
-				what, until = "delayed messages", "they are due"
+				what, until = "holds delayed messages", "they are due"
 			}
 			return &meta.Error{Err: meta.ErrInUse, Kind: "node", Name: name, Why: fmt.Sprintf(
-				"node '%s' holds %s that no other node has: start it and wait until %s", name, what, until)}
+				"node '%s' %s that no other node has: start it and wait until %s", name, what, until)}
 		}
 		if err := b.ApplyFor(who, meta.ForgetNode{ID: id, Queues: withQueues}); err != nil {
 			return err
 		}
 		_ = b.recordDelayed(ctx, id, false) // a leftover record is harmless
+		if n.Leaving && !withQueues {
+			_ = b.record(ctx, peer.CommitTimeout, meta.RecordDeparture(id)) // without it, the node may rejoin
+		}
 	} else if b.cluster != nil { // an earlier attempt may have stopped halfway
 		members := b.cluster.Members()
 		if i := slices.IndexFunc(members, func(m cluster.Member) bool { return m.Name == name }); i >= 0 {

@@ -426,7 +426,7 @@ func (b *Broker) openOnPeers(who clientOf) (sum openCounts) {
 			continue
 		}
 		asking.Go(func() {
-			if n, err := peer.Ask[openCounts](b.node, m.ID, serviceOpenCounts, openCountsTimeout, who); err == nil {
+			if n, err := peer.AskIfAnswering[openCounts](b.node, m.ID, serviceOpenCounts, openCountsTimeout, who); err == nil {
 				mu.Lock()
 				defer mu.Unlock()
 				sum.add(n)

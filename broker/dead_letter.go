@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"time"
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/handling"
@@ -354,7 +355,7 @@ func (t *batch) addDeadLetter(d *deadLetter) {
 		t.addDelayed(d, payload)
 		return
 	}
-	m, deaths, err := d.message(payload, t.now)
+	m, deaths, err := d.message(payload, time.Now().UnixMilli())
 	if err != nil { // the properties were valid at publish, so this is damage that the checksum missed
 		t.b.log.Error("dropping a dead-lettered message whose properties cannot be read", slog.String("vhost", d.q.vhost.name),
 			slog.String("queue", d.q.name), slog.Uint64("seq", d.Seq), slog.Any("error", err))

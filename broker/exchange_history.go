@@ -12,6 +12,7 @@ import (
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
+	"amqpd/internal/steady"
 	"amqpd/message"
 	"amqpd/store"
 )
@@ -98,7 +99,7 @@ func (v *vhost) remember(names []string, m *batchMessage, generation uint64) boo
 			v.histories[name] = h
 		}
 		// The batch's clock is too coarse: a client may publish on two nodes within one millisecond.
-		h.last = max(h.last, time.Now().UnixNano())
+		h.last = max(h.last, steady.Now().UnixNano())
 		h.Add(historyEntry{v.b.store.PutTransient(m.env, m.forQueue(), m.body), h.last})
 	}
 	return true

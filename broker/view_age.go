@@ -7,6 +7,7 @@ import (
 	"amqpd/broker/internal/pace"
 	"amqpd/broker/internal/peer"
 	"amqpd/internal/historyfile"
+	"amqpd/internal/steady"
 	"amqpd/kv"
 	"amqpd/mirror"
 	"amqpd/queue"
@@ -25,7 +26,7 @@ func SecondsSince(at int64) float64 {
 	if at == 0 {
 		return 0
 	}
-	return float64(max(time.Now().UnixMilli()-at, 0)/100) / 10
+	return float64(max(steady.Now().UnixMilli()-at, 0)/100) / 10
 }
 
 // serviceAges returns a leader's arrival times to a follower.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"amqpd/broker/internal/procstat"
+	"amqpd/internal/steady"
 	"amqpd/store"
 )
 
@@ -22,6 +23,9 @@ type NodeView struct {
 
 	NetTickTime     time.Duration // Options.NetTickTime; 0 from an earlier release
 	RabbitMQVersion string        // announced to clients; "" from an earlier release
+
+	Clock     time.Time     // the steady time, which timers use; zero from an earlier release
+	ClockStep time.Duration // how far the wall clock is ahead of Clock
 
 	Processors int // GOMAXPROCS
 	Goroutines int
@@ -108,7 +112,7 @@ func (b *Broker) OwnAlarms() Alarm {
 func (b *Broker) Node() NodeView {
 	v := NodeView{
 		Name: b.initial.NodeName, Version: b.Version(), OSPid: os.Getpid(), Started: b.started, Uptime: time.Since(b.started),
-		NetTickTime: b.initial.NetTickTime, RabbitMQVersion: b.RabbitMQVersion(),
+		NetTickTime: b.initial.NetTickTime, RabbitMQVersion: b.RabbitMQVersion(), Clock: steady.Now(), ClockStep: steady.Skew(),
 		DataDir: b.initial.DataDir, Processors: runtime.GOMAXPROCS(0), Goroutines: runtime.NumGoroutine(),
 	}
 	l := b.Limits()

@@ -131,6 +131,7 @@ type CopyProgress struct {
 	Node    string
 	Behind  int  // approximate number of messages not on its disk yet
 	Syncing bool // it is far behind and catching up
+	Partial bool // it lacks older messages, and not just the latest
 }
 
 // idleAfter is the time without activity after which a queue or channel is shown as idle.
@@ -254,7 +255,7 @@ func (q *localQueue) view(v *QueueView) {
 		definitions := q.b.state.View()
 		for _, p := range q.leader.Progress() {
 			if n, there := definitions.NodeNumbered(p.Node); there {
-				v.Copies = append(v.Copies, CopyProgress{n.Name, p.Behind, p.Syncing})
+				v.Copies = append(v.Copies, CopyProgress{n.Name, p.Behind, p.Syncing, q.leader.Partial(p.Node)})
 			}
 		}
 	}

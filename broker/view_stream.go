@@ -10,6 +10,7 @@ import (
 
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
+	"amqpd/internal/steady"
 	"amqpd/policy"
 	"amqpd/stream"
 )
@@ -218,7 +219,7 @@ func ageAt(l *stream.Log, offset uint64, until time.Time) (time.Duration, int64)
 	if chunk == nil {
 		return -1, 0
 	}
-	return max(now.Sub(time.UnixMilli(chunk.Time())), 0), chunk.Time()
+	return max(steady.Now().Sub(time.UnixMilli(chunk.Time())), 0), chunk.Time()
 }
 
 // groupViews describes the members of each group.

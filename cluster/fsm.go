@@ -62,11 +62,13 @@ type memberState struct {
 
 	// fenced is when this node learned that another had fenced the process. It is not replicated.
 	fenced time.Time
+	// noticed is when this process learned of the change at Since. It is not replicated.
+	noticed time.Time
 }
 
 // copy returns a copy of the state without Done.
 func (s *memberState) copy() memberState {
-	return memberState{About: s.About, Process: s.Process, Present: s.Present, Since: s.Since, Mark: s.Mark, fenced: s.fenced}
+	return memberState{About: s.About, Process: s.Process, Present: s.Present, Since: s.Since, Mark: s.Mark, fenced: s.fenced, noticed: s.noticed}
 }
 
 // errNotRegistered is the outcome of an item from a process that is not currently registered. The item
@@ -135,7 +137,7 @@ func (f *fsm) admit(b *bundle, i *item, index uint64, at time.Time) error {
 		if err := json.Unmarshal(i.about, &from.About); err != nil {
 			return err
 		}
-		from.Present, from.Since = true, at
+		from.Present, from.Since, from.noticed = true, at, time.Now()
 		f.changed()
 	case itemFence:
 		target := f.members[i.target]
@@ -143,6 +145,7 @@ func (f *fsm) admit(b *bundle, i *item, index uint64, at time.Time) error {
 			return errTwice
 		}
 		target.Present, target.Since, target.fenced = false, at, time.Now()
+		target.noticed = target.fenced
 		if target == from { // it has stopped serving clients, so its lease does not matter
 			target.fenced = time.Time{}
 		}
@@ -339,7 +342,7 @@ func (f *fsm) restore(snapshot io.Reader) error {
 		return err
 	}
 	for _, s := range p.Members {
-		s.fenced = time.Now()
+		s.fenced, s.noticed = time.Now(), time.Now()
 	}
 	f.mu.Lock()
 	f.members, f.changes = p.Members, p.Applied

@@ -40,7 +40,12 @@ type Member struct {
 	RoundTrip time.Duration
 	// News is the metadata that the member last published with Tell.
 	News []byte
+
+	noticed time.Time // when this process learned of the change at Since
 }
+
+// Unchanged returns how long Present has had its value at least. Unlike Since, it depends on no wall clock.
+func (m *Member) Unchanged() time.Duration { return time.Since(cmp.Or(m.noticed, m.Since)) }
 
 // Status is this node's view of the cluster.
 type Status struct {
@@ -71,7 +76,7 @@ func (n *Node) Members() []Member {
 		m := Member{
 			ID: id, Name: s.About.Name, Address: s.About.Address,
 			Self: id == n.config.ID, Leader: id == leader, Voter: slices.Contains(voters, id), Witness: s.About.Witness,
-			Present: s.Present, Since: s.Since, Zone: s.About.zone(),
+			Present: s.Present, Since: s.Since, noticed: s.noticed, Zone: s.About.zone(),
 		}
 		m.Version, m.Features = s.About.release()
 		if i := slices.IndexFunc(heard, func(h gossipPeer) bool { return h.id == id }); i >= 0 {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"amqpd/broker"
+	"amqpd/internal/steady"
 	"amqpd/mgmt/internal/history"
 	"amqpd/mgmt/internal/shape"
 	"amqpd/mgmt/nodes"
@@ -75,7 +76,7 @@ var connectionShape = slices.Concat(shape.Of[*connection]{
 		if x.LastBlocked.IsZero() {
 			return missing
 		}
-		return integer(int64(time.Since(x.LastBlocked) / time.Second))
+		return integer(int64(steady.Now().Sub(x.LastBlocked) / time.Second))
 	}},
 	{"reductions", func(*connection) value { return integer(0) }},
 	{"reductions_details", func(x *connection) value {

@@ -3,9 +3,9 @@ package mgmt
 import (
 	"cmp"
 	"slices"
-	"time"
 
 	"amqpd/broker"
+	"amqpd/internal/steady"
 	"amqpd/mgmt/internal/shape"
 	"amqpd/mgmt/nodes"
 )
@@ -41,7 +41,7 @@ var consumerShape = shape.Of[*broker.ConsumerView]{
 // consumerDetails lists the consumers of one channel or queue. Those that have held a message longest come first,
 // then the slowest.
 func consumerDetails(views []broker.ConsumerView) value {
-	now := time.Now().UnixMilli()
+	now := steady.Now().UnixMilli()
 	held := func(v *broker.ConsumerView) int64 { return (now - cmp.Or(v.HeldSince, now)) / 1000 }
 	slices.SortStableFunc(views, func(a, b broker.ConsumerView) int {
 		return cmp.Or(cmp.Compare(held(&b), held(&a)), cmp.Compare(a.Rate, b.Rate))

@@ -2,9 +2,9 @@ package mgmt
 
 import (
 	"net/http"
-	"time"
 
 	"amqpd/broker"
+	"amqpd/internal/steady"
 	"amqpd/mgmt/internal/shape"
 )
 
@@ -17,7 +17,7 @@ var discardFields = omitIfQueueUnknown(shape.Of[*queueRow]{
 			return integer(0)
 		}
 		d := q.now().Discarded()
-		return integer(d.LossPercent(time.Now().UnixMilli()))
+		return integer(d.LossPercent(steady.Now().UnixMilli()))
 	}},
 })
 

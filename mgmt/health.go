@@ -214,11 +214,11 @@ func getCertificateHealth(c *call) error {
 // node does not start unless all virtual hosts do.
 func getVhostHealth(c *call) error { return c.healthy() }
 
-// getSyncHealth fails if this node holds the last in-sync replica of a mirrored queue.
+// getSyncHealth fails if this node holds the last in-sync replica of a mirrored queue, and no other is current.
 func getSyncHealth(c *call) error {
 	return c.checkQueues("There are classic mirrored queues without online synchronised mirrors",
 		func(q *meta.Queue, copies nodes.Copies) bool {
-			if q.Kind != "classic" || !copies.LastOn(c.s.broker.NodeName()) {
+			if q.Kind != "classic" || !copies.LastOn(c.s.broker.NodeName()) || c.s.nodes.CurrentElsewhere(q, copies) > 0 {
 				return false
 			}
 			v, _ := c.s.broker.Outline(q)
@@ -226,12 +226,12 @@ func getSyncHealth(c *call) error {
 		})
 }
 
-// getQuorumHealth fails if a quorum queue or a stream would lose its majority without this node.
+// getQuorumHealth fails if a quorum queue or a stream would have no majority of current replicas without this node.
 func getQuorumHealth(c *call) error {
 	return c.checkQueues("There are quorum queues that would lose their quorum if the target node is shut down",
 		func(q *meta.Queue, copies nodes.Copies) bool {
 			online := copies.Names(nodes.Online)
-			return q.Kind != "classic" && slices.Contains(online, c.s.broker.NodeName()) && len(online)-1 <= len(copies)/2
+			return q.Kind != "classic" && slices.Contains(online, c.s.broker.NodeName()) && c.s.nodes.CurrentElsewhere(q, copies) <= len(copies)/2
 		})
 }
 
@@ -241,6 +241,7 @@ func (c *call) checkQueues(reason string, critical func(*meta.Queue, nodes.Copie
 	if len(slices.Collect(c.view().Nodes())) < 2 {
 		return c.healthy(m("reason", str("single node cluster")))
 	}
+	c.s.nodes.Look(0)
 	var found []value
 	for q := range c.view().QueuesByID() {
 		if critical(q, c.s.nodes.Copies(q)) {
@@ -413,4 +414,19 @@ func (c *call) roundTripMessage(a *broker.Agent, queue string) error {
 		})
 	}
 	return c.healthy()
+}
+
+// getClockHealth handles GET /api/health/checks/clock-skew.
+func getClockHealth(c *call) error {
+	c.s.nodes.Look(0)
+	var found []value
+	for _, n := range c.s.nodes.Nodes() {
+		if n.Skew() != 0 {
+			found = append(found, of(obj(m("name", str(n.Name)), m("clock_skew", integer(n.Skew().Milliseconds())))))
+		}
+	}
+	if found == nil {
+		return c.healthy()
+	}
+	return c.unhealthy("There are nodes with clock skew", m("nodes", list(found...)))
 }

@@ -14,9 +14,9 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
-	"time"
 
 	"amqpd/broker/auth"
+	"amqpd/internal/steady"
 )
 
 // A user from a login backend is not in the definitions. A proxied request carries the login in a header.
@@ -85,7 +85,7 @@ func (c *call) resumeOutside(token string, sealed, login []byte) (auth.User, boo
 		c.s.sessions.end(*c.session)
 		return auth.User{}, false
 	}
-	c.s.sessions.keepLogin(token, u.Outside, time.Now())
+	c.s.sessions.keepLogin(token, u.Outside, steady.Now())
 	return u, true
 }
 

@@ -16,6 +16,7 @@ import (
 	"amqpd/audit"
 	"amqpd/broker"
 	"amqpd/cluster"
+	"amqpd/internal/outage"
 	"amqpd/kv"
 	"amqpd/mgmt/internal/history"
 	"amqpd/mgmt/nodes"
@@ -78,8 +79,9 @@ type Server struct {
 	drained atomic.Bool // a standalone node is under maintenance
 
 	sessions sessions
-	lookups  chan struct{} // one element for each search for a session on other nodes
-	unwatch  func()        // ends watchUsers
+	outages  outage.Tracker // of the nodes that sessions are shared with
+	lookups  chan struct{}  // one element for each search for a session on other nodes
+	unwatch  func()         // ends watchUsers
 	attempts attempts
 	bodies   bodyBudget
 
@@ -182,6 +184,7 @@ func (s *Server) Stop(ctx context.Context) {
 	}
 	s.archive.Wait(ctx)
 	s.nodes.Stop()
+	s.outages.Close()
 	s.running.Wait()
 }
 

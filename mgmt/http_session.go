@@ -4,10 +4,10 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-	"time"
 
 	"amqpd/broker"
 	"amqpd/broker/auth"
+	"amqpd/internal/steady"
 )
 
 // Programs send a user name and password with each request. The console should not keep a password
@@ -47,7 +47,7 @@ func (c *call) resume() bool {
 	id := sessionOf(cookie.Value)
 	u, found := c.s.useSession(c.r.Context(), id)
 	c.session = &id
-	if sealed, login := c.s.sessions.secrets(id, time.Now()); found && sealed != nil {
+	if sealed, login := c.s.sessions.secrets(id, steady.Now()); found && sealed != nil {
 		u, found = c.resumeOutside(cookie.Value, sealed, login)
 	}
 	if !found || c.s.restrictions.NoPasswords && !u.Outside.ByToken() { // another node may have taken a password
@@ -105,7 +105,7 @@ func postLogin(c *call) error {
 
 // beginSession starts a session for the caller, and sets its cookie.
 func (c *call) beginSession() {
-	token := c.s.sessions.begin(c.user, c.presented, time.Now())
+	token := c.s.sessions.begin(c.user, c.presented, steady.Now())
 	c.s.shareSession(sessionOf(token))
 	c.setCookie(token, 0)
 	c.audited("login", "", c.user.Name, "session")

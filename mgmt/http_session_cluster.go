@@ -12,6 +12,7 @@ import (
 	"amqpd/broker"
 	"amqpd/broker/auth"
 	"amqpd/cluster"
+	"amqpd/internal/steady"
 )
 
 // Every node keeps every session in memory. Two nodes compare a session by sending each other what they
@@ -101,7 +102,7 @@ func (s *sessions) claimShare(id sessionID, now time.Time) (known, due bool) {
 
 // useSession returns the user of a session that is valid in the cluster.
 func (s *Server) useSession(ctx context.Context, id sessionID) (auth.User, bool) {
-	switch known, due := s.sessions.claimShare(id, time.Now()); {
+	switch known, due := s.sessions.claimShare(id, steady.Now()); {
 	case !known:
 		select {
 		case s.lookups <- struct{}{}:
@@ -110,10 +111,10 @@ func (s *Server) useSession(ctx context.Context, id sessionID) (auth.User, bool)
 		case <-ctx.Done():
 		}
 	case due:
-		s.sessions.use(id, s.broker.Definitions(), time.Now()) // so that the other nodes learn of this use
+		s.sessions.use(id, s.broker.Definitions(), steady.Now()) // so that the other nodes learn of this use
 		s.shareSession(id)
 	}
-	return s.sessions.use(id, s.broker.Definitions(), time.Now())
+	return s.sessions.use(id, s.broker.Definitions(), steady.Now())
 }
 
 // shareSession compares a session with every reachable node that has the feature.
@@ -126,7 +127,12 @@ func (s *Server) shareSession(id sessionID) {
 	for _, member := range c.Members() {
 		if member.Present && !member.Self && slices.Contains(member.Features, broker.SharedSessions) {
 			asking.Go(func() {
-				if err := s.shareWith(&member, id); err != nil {
+				share := func() error { return s.shareWith(&member, id) }
+				err := s.outages.Do(member.ID, share, func() bool {
+					n, known := s.broker.Definitions().Node(member.ID)
+					return !known || !n.Alive || share() == nil
+				})
+				if err != nil {
 					s.log.Debug("could not share a session with another node", "node", member.Name, "error", err)
 				}
 			})
@@ -162,7 +168,7 @@ func (s *Server) serveSessions(_ cluster.Peer, conn net.Conn) {
 }
 
 func (s *Server) sendSession(conn net.Conn, id sessionID) error {
-	return gob.NewEncoder(conn).Encode(s.sessions.state(id, time.Now()))
+	return gob.NewEncoder(conn).Encode(s.sessions.state(id, steady.Now()))
 }
 
 func (s *Server) receiveSession(conn net.Conn) (sessionID, error) {
@@ -170,7 +176,7 @@ func (s *Server) receiveSession(conn net.Conn) (sessionID, error) {
 	if err := gob.NewDecoder(conn).Decode(&other); err != nil {
 		return other.ID, err
 	}
-	s.sessions.merge(&other, time.Now())
+	s.sessions.merge(&other, steady.Now())
 	if other.Ended {
 		s.hub.wake() // ends the session's streams
 	}

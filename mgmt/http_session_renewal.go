@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"amqpd/broker/auth"
+	"amqpd/internal/steady"
 )
 
 // A session from a login at an identity provider outlasts its access token: the first request that finds the
@@ -65,7 +66,7 @@ func (c *call) renew(token string) credentials {
 	id := *c.session
 	latest := func() credentials {
 		c.s.shareSession(id)
-		sealed, _ := c.s.sessions.secrets(id, time.Now())
+		sealed, _ := c.s.sessions.secrets(id, steady.Now())
 		given, _ := unseal(token, sealed) // empty credentials are refused
 		return given
 	}

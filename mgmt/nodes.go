@@ -60,6 +60,12 @@ var nodeShape = slices.Concat(nodeIdentity, shape.Of[*node]{{"cluster_links", (*
 	{"uptime", func(n *node) value { return integer(n.Uptime.Milliseconds()) }},
 	{"run_queue", func(*node) value { return integer(0) }},
 	{"processors", func(n *node) value { return integer(n.Processors) }},
+	{"clock_skew", func(n *node) value {
+		if n.Skew() == 0 {
+			return missing
+		}
+		return integer(n.Skew().Milliseconds())
+	}},
 	{"fd_total", func(n *node) value { return integer(n.FilesTotal) }},
 	{"sockets_total", func(n *node) value { return integer(n.SocketsTotal) }},
 	{"proc_total", func(*node) value { return integer(procTotal) }},

@@ -7,6 +7,7 @@ import (
 
 	"amqpd/broker"
 	"amqpd/cluster/meta"
+	"amqpd/internal/steady"
 	"amqpd/mgmt/internal/history"
 	"amqpd/mgmt/internal/shape"
 	"amqpd/mgmt/nodes"
@@ -353,7 +354,7 @@ func (q *queueRow) replicaDetails() value {
 // idleSince returns missing while the queue is active.
 func (q *queueRow) idleSince() value {
 	v := q.now()
-	if v.LastActive.IsZero() || time.Since(v.LastActive) < idleAfter {
+	if v.LastActive.IsZero() || steady.Now().Sub(v.LastActive) < idleAfter {
 		return missing
 	}
 	return idleSince(v.LastActive)

@@ -33,3 +33,14 @@ func messagesFrom(log StreamLog, position uint64) int {
 	}
 	return int(float64(log.Stats().Messages) * float64(end-position) / float64(end-first))
 }
+
+// Partial reports whether a mirror lacks older messages, which following the leader does not bring it.
+func (l *Leader) Partial(node uint8) bool {
+	for i := range l.followers {
+		f := &l.followers[i]
+		if f.node == node {
+			return l.stream == nil && (f.rebuilding || l.heldBack(f) || f.gap.end != 0)
+		}
+	}
+	return true
+}

@@ -22,6 +22,7 @@ import (
 	"amqpd/internal/config/rabbitconf"
 	"amqpd/internal/exitcode"
 	"amqpd/internal/logfile"
+	"amqpd/internal/steady"
 	"amqpd/protocol"
 	"amqpd/protocol/stream"
 	"amqpd/rabbitmq"
@@ -132,6 +133,7 @@ func (p *process) run(c *config.Config) error {
 	defer p.membership.endStandby()
 	defer p.end()
 	go p.watchCertificates(p.ending)
+	go steady.Follow(p.ending)
 	var owner Process // a guest has no signals and no ready line
 	if p.owner != nil {
 		owner = *p.owner

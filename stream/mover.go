@@ -8,6 +8,7 @@ import (
 
 	"amqpd/disk"
 	"amqpd/internal/budget"
+	"amqpd/internal/steady"
 	"amqpd/store"
 )
 
@@ -255,10 +256,10 @@ func (m *mover) visit(l *Log, syncAt int64) {
 			m.moveFailed(l, err)
 		}
 	}
-	removed, timed := l.expire(now.UnixMilli())
+	removed, timed := l.expire(steady.Now().UnixMilli())
 	m.retire(l, removed)
 	if m.short && !v.syncing && !m.failed.Load() {
-		if err := m.shed(l, now.UnixMilli()); err != nil {
+		if err := m.shed(l, steady.Now().UnixMilli()); err != nil {
 			m.moveFailed(l, err)
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"sync/atomic"
 	"time"
+
+	"amqpd/internal/steady"
 )
 
 // Backend is a source of users outside the cluster, such as a directory. Its methods must be safe for
@@ -128,7 +130,7 @@ func (s *Service) inTurn(ctx context.Context, request func(context.Context) erro
 
 // warn logs a line, unless it has done so within warnEvery.
 func (s *Service) warn(text string, attributes ...any) {
-	now, last := time.Now().UnixNano(), s.warnedAt.Load()
+	now, last := steady.Now().UnixNano(), s.warnedAt.Load()
 	if s.Log != nil && now-last >= int64(warnEvery) && s.warnedAt.CompareAndSwap(last, now) {
 		s.Log.With(slog.String("backend", s.Name)).Warn(text, attributes...)
 	}

@@ -194,7 +194,8 @@ func (v *View) GlobalParameters() iter.Seq[*GlobalParameter] {
 	return func(yield func(*GlobalParameter) bool) {
 		for p := range v.globals.all() {
 			own := strings.HasPrefix(p.Name, delayedPrefix) || strings.HasPrefix(p.Name, lostPrefix) || isProgress(p.Name) ||
-				p.Name == restartParameter || p.Name == splitFenceParameter || p.Name == birthsParameter || p.Name == restoringParameter
+				p.Name == restartParameter || p.Name == splitFenceParameter || p.Name == birthsParameter || p.Name == restoringParameter ||
+				strings.HasPrefix(p.Name, departedPrefix)
 			if !own && p.Name != delayQueuesParameter && !yield(p) {
 				return
 			}

@@ -13,6 +13,10 @@ type TableRecord struct {
 	// Outdated, unless 0, says that the replica may have missed the deletions before this time, in Unix nanoseconds.
 	Outdated int64 `json:"outdated,omitempty"`
 	Removed  bool  `json:"removed,omitempty"` // it missed them because its node was no member
+	// Stopped says that the node wrote the record as it stopped, after its last client had gone.
+	Stopped bool `json:"stopped,omitempty"`
+	// Silent is set by the others when the node stops answering. It may be cut off, and accept entries that it cannot record.
+	Silent bool `json:"silent,omitempty"`
 }
 
 // RecordTable returns the command that stores a node's TableRecord.

@@ -16,6 +16,7 @@ import (
 	"amqpd/internal/amqp10"
 	"amqpd/internal/amqp10/client"
 	"amqpd/internal/amqp10/frame"
+	"amqpd/internal/steady"
 )
 
 const (
@@ -250,7 +251,7 @@ func (w *wire10) send(b *batch) error {
 	src := w.pump.Load().src
 	defer context.AfterFunc(src.life, func() { w.fail(errors.New("the source has failed")) })()
 	defer w.starvedAt.Store(0)
-	w.starvedAt.Store(time.Now().Add(starvedAfter).UnixNano())
+	w.starvedAt.Store(steady.Now().Add(starvedAfter).UnixNano())
 	for i := range b.messages {
 		if err := w.link.Send(b.message(i)); err != nil {
 			return err

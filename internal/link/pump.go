@@ -10,6 +10,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/internal/budget"
+	"amqpd/internal/steady"
 )
 
 // AckMode says when a pump acknowledges a message to its source.
@@ -176,7 +177,7 @@ func (p *Pump) Blocked() string {
 	if reason := dst.blocked.Load(); reason != nil {
 		return Alarm + *reason
 	}
-	if at := dst.starvedAt.Load(); at != 0 && time.Now().UnixNano() > at {
+	if at := dst.starvedAt.Load(); at != 0 && steady.Now().UnixNano() > at {
 		return Alarm + "it gives no credit"
 	}
 	p.mu.Lock()

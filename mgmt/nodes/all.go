@@ -7,6 +7,7 @@ import (
 
 	"amqpd/broker"
 	"amqpd/cluster/meta"
+	"amqpd/internal/steady"
 )
 
 // Want selects optional data for [All.Look] to fetch.
@@ -70,7 +71,7 @@ func (a *All) Stop() {
 // Look refreshes the data of the other nodes, waiting at most lookTimeout. The other methods return
 // data as of the last Look.
 func (a *All) Look(want Want) {
-	now := time.Now()
+	now := steady.Now()
 	for i, w := range wants {
 		if want&w != 0 {
 			a.wanted[i].Store(now.UnixMilli())
@@ -112,7 +113,7 @@ func (a *All) Stale() {
 
 // interests returns what has been wanted recently.
 func (a *All) interests() (want Want) {
-	now := time.Now().UnixMilli()
+	now := steady.Now().UnixMilli()
 	for i, w := range wants {
 		if now-a.wanted[i].Load() < interest.Milliseconds() {
 			want |= w

@@ -7,6 +7,7 @@ import (
 
 	"amqpd/broker"
 	"amqpd/cluster/meta"
+	"amqpd/internal/steady"
 )
 
 // Node describes one node.
@@ -20,6 +21,8 @@ type Node struct {
 	Store     broker.StoreStats
 	Churn     broker.Churn
 	Listeners []broker.Listener
+
+	ahead time.Duration // of its steady clock over this node's
 }
 
 // Definitions returns the cluster's definitions as this node knows them.
@@ -61,6 +64,9 @@ func (o *peer) fill(v *Node) {
 	defer o.mu.RUnlock()
 	if p := o.snapshot; p != nil {
 		v.Known, v.At, v.NodeView, v.Store, v.Churn, v.Listeners = true, p.at, p.Node, p.Store, p.Churn, p.Listeners
+		if !v.Clock.IsZero() {
+			v.ahead = v.Clock.Sub(steady.Now()) + time.Since(p.at)
+		}
 	}
 }
 

@@ -99,3 +99,27 @@ func Syncing(v *broker.QueueView) (messages int, does bool) {
 	}
 	return max(messages, 0), does
 }
+
+// currentLag is the number of missing messages from which a replica that is not in sync no longer counts as current.
+const currentLag = 50
+
+// CurrentElsewhere counts a queue's replicas on other running nodes that are in sync or nearly so. A distant replica
+// may keep pace without being in sync for as long as nearer ones make a majority.
+func (a *All) CurrentElsewhere(d *meta.Queue, copies Copies) int {
+	return len(copies.Names(func(c *Copy) bool {
+		if !c.Alive || c.Node == a.own.NodeName() {
+			return false
+		}
+		if c.InSync {
+			return true
+		}
+		v, _ := a.Queue(d)
+		return keepsPace(&v, c.Node)
+	}))
+}
+
+// keepsPace reports whether the replica on node is known to lack only the last few messages.
+func keepsPace(v *broker.QueueView, node string) bool {
+	p, known := Progress(v, node)
+	return known && !p.Syncing && !p.Partial && p.Behind < currentLag
+}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/internal/steady"
 	"amqpd/message"
 )
 
@@ -218,7 +219,7 @@ func (s *Server) appendProperties(b []byte, m *outgoing) []byte {
 	}
 	if ms, why := message.ParseExpiration(string(p.Expiration)); why == "" {
 		if at, ok := m.field(ownExpires).Int(); ok {
-			ms = min(ms, max(at-time.Now().UnixMilli(), 0))
+			ms = min(ms, max(at-steady.Now().UnixMilli(), 0))
 		}
 		b = binary.BigEndian.AppendUint32(append(b, propMessageExpiry), uint32((ms+999)/1000))
 	}

@@ -3,9 +3,9 @@ package mqtt
 import (
 	"bytes"
 	"log/slog"
-	"time"
 
 	"amqpd/amqp"
+	"amqpd/internal/steady"
 	"amqpd/protocol"
 )
 
@@ -108,7 +108,7 @@ func (c *conn) route(m *incoming, id uint16) error {
 		return err
 	}
 	if m.props.has(propMessageExpiry) {
-		m.expires = time.Now().Add(m.lifetime())
+		m.expires = steady.Now().Add(m.lifetime())
 	}
 	c.reserveScratch(len(m.topic) + len(m.props.raw))
 	p, header := c.encode(m)

@@ -3,6 +3,8 @@ package mqtt
 import (
 	"encoding/binary"
 	"time"
+
+	"amqpd/internal/steady"
 )
 
 // A persistent session's stored state is what its queues and bindings do not hold:
@@ -68,9 +70,9 @@ func (c *conn) saveState() error {
 	s.changed, s.releasing = false, false
 	var expires time.Time
 	if d := lifetime(s.expiry); d > 0 && s.ended {
-		expires = time.Now().Add(d)
+		expires = steady.Now().Add(d)
 	} else if d > 0 {
-		expires = time.Now().Add(d + 2*stateRefresh)
+		expires = steady.Now().Add(d + 2*stateRefresh)
 		if s.refresh == nil {
 			s.refresh = time.AfterFunc(stateRefresh, func() { c.broker.Post(c.refreshState) })
 		}

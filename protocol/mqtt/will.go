@@ -3,6 +3,8 @@ package mqtt
 import (
 	"bytes"
 	"time"
+
+	"amqpd/internal/steady"
 )
 
 // will is the message that is published if the connection ends without a normal DISCONNECT. It owns its bytes.
@@ -28,7 +30,7 @@ func (c *conn) sendWill() error {
 	}
 	delay := time.Duration(min(w.props.get(propWillDelay).number, c.session.expiry)) * time.Second
 	if w.props.has(propMessageExpiry) {
-		w.expires = time.Now().Add(delay + w.lifetime())
+		w.expires = steady.Now().Add(delay + w.lifetime())
 	}
 	c.in.scratch = nil // the reader may be in the middle of a Decode
 	p, header := c.encode(&w.incoming)

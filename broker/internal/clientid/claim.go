@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"amqpd/internal/steady"
 )
 
 // Timeout limits the wait for the previous holders of a client ID.
@@ -67,7 +69,7 @@ func (k *Claim) Superseded() bool {
 func (s *clientIDs) add(k *Claim) (older []*Claim) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.clock = max(s.clock+1, uint64(time.Now().UnixNano()))
+	s.clock = max(s.clock+1, uint64(steady.Now().UnixNano()))
 	k.stamp.time = s.clock
 	if s.claims == nil {
 		s.claims = map[clientID][]*Claim{}

@@ -65,7 +65,7 @@ const ServiceReplicaEnds = "copies"
 func (h *Healer) replaceNodes(members []cluster.Member) {
 	for _, m := range members {
 		n, known := h.node.View().Node(m.ID)
-		if m.Present || !known || n.Alive || n.Replaced || time.Since(m.Since) < replaceAfter {
+		if m.Present || !known || n.Alive || n.Replaced || m.Unchanged() < replaceAfter {
 			continue
 		}
 		h.node.Log().Info("node is still down: placing replacement replicas on other nodes", slog.String("node", n.Name))

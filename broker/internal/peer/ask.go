@@ -22,6 +22,19 @@ func Ask[A, Q any](n *Node, node, service string, timeout time.Duration, questio
 	return ask[A](n.ending, n, node, service, timeout, question)
 }
 
+// AskIfAnswering is Ask for a client that can do without the reply. After one such request to a node has timed out,
+// the next ones fail at once until that node answers again. The request must be safe to repeat.
+func AskIfAnswering[A, Q any](n *Node, node, service string, timeout time.Duration, question Q) (answer A, err error) {
+	err = n.outages.Do(node, func() (err error) {
+		answer, err = Ask[A](n, node, service, timeout, question)
+		return err
+	}, func() bool {
+		_, err := Ask[A](n, node, service, timeout, question)
+		return err == nil || n.ending.Err() != nil || !IsUp(n.View(), node)
+	})
+	return answer, err
+}
+
 // AskWhileUp is Ask for a reply that is worth a long timeout. It also gives up within a second once the other node
 // is down, or this one cannot know that.
 func AskWhileUp[A, Q any](n *Node, node, service string, timeout time.Duration, question Q) (answer A, err error) {

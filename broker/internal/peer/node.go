@@ -12,6 +12,7 @@ import (
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/internal/mux"
+	"amqpd/internal/outage"
 )
 
 // Cluster is the part of *cluster.Node that a Node uses. The methods are documented there.
@@ -50,6 +51,7 @@ type Node struct {
 
 	isolation isolation
 	silence   silence
+	outages   outage.Tracker
 	incoming  incoming
 	shared    mux.Pool[sharedKey]
 	warnings  warnings
@@ -107,5 +109,6 @@ func (n *Node) Sleep(d time.Duration) {
 // Close ends the node's goroutines and its connections to other nodes. It comes after EndWaits.
 func (n *Node) Close() {
 	n.silence.probes.Stop()
+	n.outages.Close()
 	n.shared.Close()
 }

@@ -31,7 +31,7 @@ type silence struct {
 // IsSilent reports whether a member is silent. It does not block: it probes in the background, so a
 // later call has the result.
 func (n *Node) IsSilent(m cluster.Member) bool {
-	if m.Present || time.Since(m.Since) >= n.options.NetTickTime {
+	if m.Present || m.Unchanged() >= n.options.NetTickTime {
 		return false
 	}
 	s := &n.silence

@@ -2,7 +2,8 @@ package peer
 
 import (
 	"sync"
-	"time"
+
+	"amqpd/internal/steady"
 )
 
 // warnPeriod is the shortest time, in ms, between two equal warnings about a queue's messages, and
@@ -26,7 +27,7 @@ type warning struct {
 
 // MayWarn reports whether a warning about a queue, or about none if that is 0, may be logged now.
 func (n *Node) MayWarn(queue uint64, why string) bool {
-	s, w, now := &n.warnings, warning{queue, why}, time.Now().UnixMilli()
+	s, w, now := &n.warnings, warning{queue, why}, steady.Now().UnixMilli()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.given == nil || now-s.since >= warnPeriod || now < s.since-warnPeriod {

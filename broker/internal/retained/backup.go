@@ -12,6 +12,7 @@ import (
 	"amqpd/internal/archive"
 	"amqpd/internal/holdings"
 	"amqpd/internal/lww"
+	"amqpd/internal/steady"
 	"amqpd/internal/varint"
 	"amqpd/protocol"
 	"amqpd/store"
@@ -68,7 +69,7 @@ func (x *Table) List(view *meta.View, manifest *archive.Manifest) (parts []Part)
 				continue
 			}
 			part := Part{source: len(manifest.Sources), scope: tableScope{Kind(kind), v.Birth, v.Name}.encode()}
-			x.entries.Seek(part.scope, "", "", time.Now().UnixNano(), func(name string) bool {
+			x.entries.Seek(part.scope, "", "", steady.Now().UnixNano(), func(name string) bool {
 				part.names = append(part.names, name)
 				return false
 			})
@@ -91,7 +92,7 @@ func (x *Table) Write(w *archive.Writer, parts []Part) error {
 			var it lww.Item
 			var found bool
 			err := disk.Retry(func() (err error) {
-				it, found, err = x.entries.Read(lww.Key{Scope: part.scope, Name: name}, time.Now().UnixNano())
+				it, found, err = x.entries.Read(lww.Key{Scope: part.scope, Name: name}, steady.Now().UnixNano())
 				return err
 			})
 			switch {
@@ -164,7 +165,7 @@ func (x *Table) Restore(v Vhost, block *Block, keepNewer bool, connected Connect
 		}
 	}
 	for _, it := range list {
-		key, now := lww.Key{Scope: scope, Name: it.Name}, time.Now().UnixNano()
+		key, now := lww.Key{Scope: scope, Name: it.Name}, steady.Now().UnixNano()
 		switch {
 		case skipped[it.Name], keepNewer && x.entries.Stamp(key) > it.Stamp:
 		case kind == KindMessage:

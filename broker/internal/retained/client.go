@@ -7,6 +7,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
 	"amqpd/internal/lww"
+	"amqpd/internal/steady"
 	"amqpd/internal/varint"
 	"amqpd/protocol"
 	"amqpd/store"
@@ -108,7 +109,7 @@ func (x *Table) admitTopic(scope string, r *protocol.Retained, by interface{ Adm
 
 // retain sets or deletes a retained message. The error says that the limit is reached.
 func (x *Table) retain(scope string, r *protocol.Retained) (seq uint64, err error) {
-	key, now := lww.Key{Scope: scope, Name: r.Topic}, time.Now()
+	key, now := lww.Key{Scope: scope, Name: r.Topic}, steady.Now()
 	if len(r.Body) == 0 {
 		return x.entries.Delete(key, now.UnixNano()), nil
 	}
@@ -146,7 +147,7 @@ func (k *connTable) SeekRetained(prefix, after string, match func(topic string) 
 
 // seekRetained is protocol.RetainedSeeker.SeekRetained. It passes over a message that cannot be read, which is logged.
 func (x *Table) seekRetained(scope, prefix, after string, match func(topic string) bool, skip func(topic string) string) (r protocol.Retained, found bool) {
-	for now := time.Now().UnixNano(); !found; {
+	for now := steady.Now().UnixNano(); !found; {
 		if after, found = x.entries.SeekSkipping(scope, prefix, after, now, match, skip); !found {
 			break
 		}
@@ -172,7 +173,7 @@ func (k *connTable) State() []byte {
 	if err != nil {
 		return nil
 	}
-	it, _, _ := x.entries.Get(k.own(k.session), time.Now().UnixNano()) // a failure is logged
+	it, _, _ := x.entries.Get(k.own(k.session), steady.Now().UnixNano()) // a failure is logged
 	return it.Value
 }
 
@@ -184,7 +185,7 @@ func (k *connTable) SetState(state []byte, expires time.Time) error {
 	case err != nil:
 		return err
 	case len(state) == 0:
-		k.wrote(x.entries.Clear(k.own(k.session), time.Now().UnixNano()))
+		k.wrote(x.entries.Clear(k.own(k.session), steady.Now().UnixNano()))
 		return nil
 	}
 	if key := k.own(k.session); x.entries.Stamp(key) == 0 {
@@ -192,7 +193,7 @@ func (k *connTable) SetState(state []byte, expires time.Time) error {
 			return err
 		}
 	}
-	seq, _ := x.entries.Put(&lww.Write{Key: k.own(k.session), Value: state, Expires: nanoseconds(expires)}, time.Now().UnixNano())
+	seq, _ := x.entries.Put(&lww.Write{Key: k.own(k.session), Value: state, Expires: nanoseconds(expires)}, steady.Now().UnixNano())
 	k.wrote(seq)
 	return nil
 }
@@ -205,7 +206,7 @@ func (k *connTable) DelayWill(w *protocol.Retained, delay time.Duration) error {
 	if err != nil {
 		return err
 	}
-	now := time.Now()
+	now := steady.Now()
 	d := delayedWill{Retained: *w, due: now.Add(delay).UnixMilli() + 1, node: x.node.ID()} // rounded up, so that it is never early
 	seq, _ := x.entries.Put(&lww.Write{Key: k.own(k.will), Value: d.appendHead(nil), Rest: w.Body}, now.UnixNano())
 	k.wrote(seq)
@@ -220,7 +221,7 @@ func (k *connTable) EndWill(publish bool) error {
 	if publish {
 		k.wrote(x.wills.publishNow(k.own(k.will)))
 	}
-	k.wrote(x.entries.Clear(k.own(k.will), time.Now().UnixNano()))
+	k.wrote(x.entries.Clear(k.own(k.will), steady.Now().UnixNano()))
 	return nil
 }
 

@@ -2,13 +2,16 @@ package retained
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"reflect"
 	"slices"
+	"syscall"
 	"time"
 
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
+	"amqpd/internal/steady"
 )
 
 // A node is removed while it is down and cannot be asked, and one that starts from an old directory cannot know what
@@ -42,7 +45,7 @@ func (x *Table) ReadRecord(outdated bool) error {
 		return nil
 	}
 	if outdated && len(r.With) > 0 {
-		r.Outdated = time.Now().UnixNano()
+		r.Outdated = steady.Now().UnixNano()
 		if err := x.host.Record(x.node.Context(), peer.CommitTimeout, meta.RecordTable(x.node.ID(), r)); err != nil { // the next start will look current
 			return err
 		}
@@ -70,7 +73,7 @@ func (x *Table) updateRecord(ctx context.Context) error {
 	if !x.node.Enabled(peer.FeatureHoldings) || x.entries.InDoubt() {
 		return nil
 	}
-	r := meta.TableRecord{Filled: len(x.entries.Scopes()) > 0}
+	r := meta.TableRecord{Filled: len(x.entries.Scopes()) > 0, Stopped: x.node.Context().Err() != nil && x.node.HoldsLease()}
 	x.mu.Lock()
 	seq := x.noteShared()
 	for id, has := range x.shared {
@@ -90,6 +93,47 @@ func (x *Table) updateRecord(ctx context.Context) error {
 		}
 	}
 	return x.host.Record(ctx, recordTimeout, meta.RecordTable(x.node.ID(), r))
+}
+
+// recordIfAlone updates the record at once if no other node has the writes up to seq, because this node may die
+// before the next tick. Without a lease that is impossible, and left to recordSilence on the others.
+func (x *Table) recordIfAlone(seq uint64) {
+	if x.node.Single() || !x.node.HoldsLease() {
+		return
+	}
+	shared := false
+	x.mu.Lock()
+	for _, l := range x.links {
+		shared = shared || l.acked >= seq
+	}
+	x.mu.Unlock()
+	if !shared {
+		_ = x.updateRecord(x.node.Context()) // the next tick retries
+	}
+}
+
+// recordSilence marks the record of a node that has just been declared down, unless its process is known to have ended.
+func (x *Table) recordSilence(node string) {
+	ctx, cancel := context.WithTimeout(x.node.Context(), maxLag)
+	defer cancel()
+	conn, err := x.node.Dial(ctx, node, serviceTable)
+	if err == nil {
+		_ = conn.Close()
+	}
+	if errors.Is(err, syscall.ECONNREFUSED) {
+		return
+	}
+	for x.node.Context().Err() == nil && x.node.Enabled(peer.FeatureHoldings) {
+		view := x.node.View()
+		n, member := view.Node(node)
+		r := view.TableOf(node)
+		if !member || n.Alive || r.Stopped || r.Silent {
+			return
+		}
+		r.Silent = true
+		_ = x.host.Record(x.node.Context(), recordTimeout, meta.RecordTable(node, r)) // the next turn checks it
+		x.node.Sleep(tableTick)
+	}
 }
 
 // keepRecord calls updateRecord until the broker stops, and once more then.
@@ -112,5 +156,5 @@ func (x *Table) RecordRemoval(ctx context.Context, node string) error {
 	if !x.node.View().TableOf(node).Filled {
 		return nil
 	}
-	return x.host.Record(ctx, peer.CommitTimeout, meta.RecordTable(node, meta.TableRecord{Outdated: time.Now().UnixNano(), Removed: true}))
+	return x.host.Record(ctx, peer.CommitTimeout, meta.RecordTable(node, meta.TableRecord{Outdated: steady.Now().UnixNano(), Removed: true}))
 }

@@ -74,6 +74,9 @@ func (x *Table) followMembers() {
 			l.cancel()
 			delete(x.links, id)
 			x.catchUp.end(id)
+			if !alive {
+				x.work.Go(func() { x.recordSilence(id) })
+			}
 			x.announce()
 		}
 	}

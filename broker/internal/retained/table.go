@@ -14,6 +14,7 @@ import (
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/internal/lww"
+	"amqpd/internal/steady"
 	"amqpd/store"
 )
 
@@ -189,9 +190,9 @@ func (x *Table) run() {
 		select {
 		case <-x.node.Context().Done():
 			return
-		case now := <-tick.C:
+		case <-tick.C:
 			if ticks%sweepTicks == 0 {
-				x.entries.Sweep(now.UnixNano())
+				x.entries.Sweep(steady.Now().UnixNano())
 			}
 			if ticks%repairTicks == 0 {
 				x.entries.Repair()
@@ -255,5 +256,9 @@ func (x *Table) commit(seq uint64) error {
 	if err := x.sync(); err != nil {
 		return err
 	}
-	return x.awaitLinks(func(l *sender) bool { return l.acked >= seq })
+	err := x.awaitLinks(func(l *sender) bool { return l.acked >= seq })
+	if err == nil {
+		x.recordIfAlone(seq)
+	}
+	return err
 }

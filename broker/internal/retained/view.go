@@ -1,9 +1,8 @@
 package retained
 
 import (
-	"time"
-
 	"amqpd/internal/lww"
+	"amqpd/internal/steady"
 	"amqpd/protocol"
 )
 
@@ -36,12 +35,12 @@ func (m *Messages) Next(prefix, after string) (protocol.Retained, bool) {
 
 // Get returns the message of a topic.
 func (m *Messages) Get(topic string) (protocol.Retained, bool) {
-	return m.x.retained(lww.Key{Scope: m.scope, Name: topic}, time.Now().UnixNano())
+	return m.x.retained(lww.Key{Scope: m.scope, Name: topic}, steady.Now().UnixNano())
 }
 
 // Delete deletes the message of a topic.
 func (m *Messages) Delete(topic string) {
-	m.written = max(m.written, m.x.entries.Clear(lww.Key{Scope: m.scope, Name: topic}, time.Now().UnixNano()))
+	m.written = max(m.written, m.x.entries.Clear(lww.Key{Scope: m.scope, Name: topic}, steady.Now().UnixNano()))
 }
 
 // Commit waits until the deletions are on disk here and on the live nodes.

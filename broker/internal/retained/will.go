@@ -4,10 +4,10 @@ import (
 	"encoding/binary"
 	"slices"
 	"sync"
-	"time"
 
 	"amqpd/broker/internal/timer"
 	"amqpd/internal/lww"
+	"amqpd/internal/steady"
 	"amqpd/internal/varint"
 	"amqpd/protocol"
 )
@@ -127,7 +127,7 @@ func (s *wills) run(timer.NoBatch) {
 	s.mu.Unlock()
 	for some := range slices.Chunk(ready, willsPerBatch) {
 		stale := s.x.node.MustCatchUp() || s.x.entries.InDoubt()
-		now := time.Now().UnixMilli()
+		now := steady.Now().UnixMilli()
 		var turns []willTurn
 		for _, w := range some {
 			if turn, due := s.look(w, now, stale); due {
@@ -176,7 +176,7 @@ func (s *wills) look(w *willWatch, now int64, stale bool) (turn willTurn, due bo
 
 // read returns the will of a key.
 func (s *wills) read(key lww.Key) (turn willTurn, found bool, err error) {
-	it, found, err := s.x.entries.Get(key, time.Now().UnixNano())
+	it, found, err := s.x.entries.Get(key, steady.Now().UnixNano())
 	if found {
 		turn.key, turn.version = key, it.Version
 		turn.delayedWill, found = decodeWill(it.Value)

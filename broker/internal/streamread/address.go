@@ -47,7 +47,7 @@ func (s *Set) Address(node string, secure bool) (a protocol.Address, ok bool) {
 		both = cached.(advertised)
 	} else if node == s.node.ID() {
 		both = s.ownAddresses(true)
-	} else if both, _ = peer.Ask[advertised](s.node, node, serviceStreamAddress, streamAddressTimeout, true); both != (advertised{}) {
+	} else if both, _ = peer.AskIfAnswering[advertised](s.node, node, serviceStreamAddress, streamAddressTimeout, true); both != (advertised{}) {
 		s.addresses.others.Store(key, both)
 	}
 	a = both.Plain

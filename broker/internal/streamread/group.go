@@ -4,6 +4,7 @@ import (
 	"maps"
 	"time"
 
+	"amqpd/internal/steady"
 	"amqpd/stream"
 )
 
@@ -98,7 +99,7 @@ func (r *Stream) assign(name string, g *stream.Group) {
 		delete(l.groups, name)
 		return
 	}
-	if log == nil || len(l.uncounted) > 0 || time.Now().UnixMilli()-r.set.fencedAt.Load() <= leaseLength.Milliseconds() || r.set.node.Isolated() {
+	if log == nil || len(l.uncounted) > 0 || steady.Now().UnixMilli()-r.set.fencedAt.Load() <= leaseLength.Milliseconds() || r.set.node.Isolated() {
 		l.postponed = true
 		return
 	}
@@ -181,7 +182,7 @@ func (s *Set) FollowNodes(all bool) {
 		was, known := s.nodes[id]
 		if is := now[id]; all || is != was {
 			if !is.alive && (was.alive || !known) || all {
-				s.fencedAt.Store(time.Now().UnixMilli())
+				s.fencedAt.Store(steady.Now().UnixMilli())
 			}
 			for _, r := range s.list() {
 				r.nodeChanged(id, is.alive)

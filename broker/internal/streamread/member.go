@@ -2,8 +2,8 @@ package streamread
 
 import (
 	"sync/atomic"
-	"time"
 
+	"amqpd/internal/steady"
 	"amqpd/stream"
 )
 
@@ -40,7 +40,7 @@ type Turn struct {
 func (s *Set) NewMemberID() stream.MemberID {
 	for {
 		last := s.joined.Load()
-		if next := max(time.Now().UnixMicro(), last+1); s.joined.CompareAndSwap(last, next) {
+		if next := max(steady.Now().UnixMicro(), last+1); s.joined.CompareAndSwap(last, next) {
 			return stream.MemberID{Time: next, Node: s.node.ID()}
 		}
 	}

@@ -2,10 +2,10 @@ package streamread
 
 import (
 	"iter"
-	"time"
 
 	"amqpd/internal/amqp10"
 	"amqpd/internal/selector"
+	"amqpd/internal/steady"
 	"amqpd/message"
 	"amqpd/protocol"
 	"amqpd/stream"
@@ -35,7 +35,7 @@ func (f Form) Messages(chunk stream.Record, from uint64, d *amqp10.Decoder) iter
 		var m Message
 		var now int64
 		if f.Selector != nil {
-			now = time.Now().UnixMilli()
+			now = steady.Now().UnixMilli()
 		}
 		next := chunk.First()
 		for e := range chunk.Entries() {

@@ -1,6 +1,8 @@
 package timer
 
-import "time"
+import (
+	"amqpd/internal/steady"
+)
 
 // Batches provides the batch that timers and tasks work on.
 type Batches[B any] interface {
@@ -27,6 +29,6 @@ type clockOnly struct{}
 func (clockOnly) Acquire() NoBatch  { return NoBatch{} }
 func (clockOnly) Release(NoBatch)   {}
 func (clockOnly) Tick(NoBatch)      {}
-func (clockOnly) Now(NoBatch) int64 { return time.Now().UnixMilli() }
+func (clockOnly) Now(NoBatch) int64 { return steady.Now().UnixMilli() }
 func (clockOnly) End(NoBatch)       {}
 func (clockOnly) Pace()             {}

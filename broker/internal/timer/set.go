@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"amqpd/internal/steady"
 )
 
 // Set runs functions when they are due. They share one time.Timer and run sequentially in one
@@ -36,7 +38,7 @@ const (
 	// timersPerBatch is the number of timers that share a batch, so that their work for the same
 	// queues and clients is combined.
 	timersPerBatch = 64
-	// longestSleep limits a sleep, in milliseconds, so that a change of the wall clock is noticed.
+	// longestSleep limits a sleep, in milliseconds, because the steady clock may run slightly faster than a time.Timer.
 	longestSleep = 10_000
 )
 
@@ -105,7 +107,7 @@ func (g *Set[B]) arm() {
 	if !g.started || g.ended || g.running || len(g.heap) == 0 {
 		return
 	}
-	wait := time.Duration(min(max(g.heap[0].at-time.Now().UnixMilli(), 0), longestSleep)) * time.Millisecond
+	wait := time.Duration(min(max(g.heap[0].at-steady.Now().UnixMilli(), 0), longestSleep)) * time.Millisecond
 	if g.wakeup == nil {
 		g.wakeup = time.AfterFunc(wait, g.tick)
 		return

@@ -31,6 +31,7 @@ export function Health() {
       <${UsageNotes} usage=${usage} />
       <${NodeNotes} />
       ${(nodes.data || []).map((n) => html`<${FewFiles} key=${n.name} node=${n} />`)}
+      ${(nodes.data || []).map((n) => html`<${ClockSkew} key=${n.name} node=${n} />`)}
       <${Unroutable} stats=${stats} late />
       <${UnroutableKeys} rows=${unroutable?.slice(0, 2 * few)} />
       ${state.error && html`<${ErrorNote} error=${state.error} />`}
@@ -115,4 +116,9 @@ const Links = ({ links, several }) => links.length > 0 && html`
 const FewFiles = ({ node: n }) => n.fd_used > n.fd_total * 0.9 && html`
   <${Note} tone="warn" title=${`${n.name} is running out of file descriptors`}>
     ${count(n.fd_used)} of ${count(n.fd_total)} are used; connections are refused when none are left. Raise the service’s limit.
+  <//>`;
+
+const ClockSkew = ({ node: n }) => Boolean(n.clock_skew) && html`
+  <${Note} tone="warn" title=${`The clock of ${n.name} is ${count(Math.abs(n.clock_skew) / 1000)} s ${n.clock_skew > 0 ? 'ahead' : 'behind'}`}>
+    A restart or a failover can shift TTLs and delays by that much. Check the time service of each node.
   <//>`;
