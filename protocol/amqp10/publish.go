@@ -7,7 +7,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/internal/amqp10"
 	"amqpd/internal/amqp10/frame"
-	"amqpd/internal/steady"
+	"amqpd/protocol"
 )
 
 // incoming is what the frames of a message have said of it.
@@ -194,7 +194,7 @@ func (l *inLink) route(m *amqp10.Message) error {
 	if err := l.aimFor(m); err != nil {
 		return err
 	}
-	if due := m.Annotation(amqp10.KeyDeliveryTime); len(due.Data) == 8 && due.Signed() > steady.Now().UnixMilli() && !c.links.Delays(&l.publish) {
+	if due := m.Annotation(amqp10.KeyDeliveryTime); len(due.Data) == 8 && due.Signed() > protocol.Now().UnixMilli() && !c.links.Delays(&l.publish) {
 		return frame.Errorf(frame.PreconditionFailed, "a message with a delivery time needs queues with x-delayed-delivery")
 	}
 	if l.target.kind == jmsTopic || c.noLocal && l.target.exchange != "" {

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"amqpd/amqp"
-	"amqpd/internal/steady"
 	"amqpd/message"
+	"amqpd/protocol"
 )
 
 // Headers that hold properties of version 5, as in RabbitMQ.
@@ -219,7 +219,7 @@ func (s *Server) appendProperties(b []byte, m *outgoing) []byte {
 	}
 	if ms, why := message.ParseExpiration(string(p.Expiration)); why == "" {
 		if at, ok := m.field(ownExpires).Int(); ok {
-			ms = min(ms, max(at-steady.Now().UnixMilli(), 0))
+			ms = min(ms, max(at-protocol.Now().UnixMilli(), 0))
 		}
 		b = binary.BigEndian.AppendUint32(append(b, propMessageExpiry), uint32((ms+999)/1000))
 	}

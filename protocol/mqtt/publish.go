@@ -5,7 +5,6 @@ import (
 	"log/slog"
 
 	"amqpd/amqp"
-	"amqpd/internal/steady"
 	"amqpd/protocol"
 )
 
@@ -108,7 +107,7 @@ func (c *conn) route(m *incoming, id uint16) error {
 		return err
 	}
 	if m.props.has(propMessageExpiry) {
-		m.expires = steady.Now().Add(m.lifetime())
+		m.expires = protocol.Now().Add(m.lifetime())
 	}
 	c.reserveScratch(len(m.topic) + len(m.props.raw))
 	p, header := c.encode(m)

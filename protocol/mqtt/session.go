@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"amqpd/amqp"
-	"amqpd/internal/steady"
 	"amqpd/protocol"
 )
 
@@ -236,7 +235,7 @@ func (c *conn) consumeOwn(qos byte) error {
 		return c.consume(uint16(min(qos, 1))+1, m)
 	}
 	// If a partition has hidden an older connection from the claim, this one is preferred.
-	m.Arguments = amqp.Table{{Key: "x-priority", Value: amqp.Long(steady.Now().Unix() - priorityEpoch)}}
+	m.Arguments = amqp.Table{{Key: "x-priority", Value: amqp.Long(protocol.Now().Unix() - priorityEpoch)}}
 	return c.consume(uint16(qos)+1, m)
 }
 

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"time"
 
-	"amqpd/internal/steady"
+	"amqpd/protocol"
 )
 
 // A persistent session's stored state is what its queues and bindings do not hold:
@@ -70,9 +70,9 @@ func (c *conn) saveState() error {
 	s.changed, s.releasing = false, false
 	var expires time.Time
 	if d := lifetime(s.expiry); d > 0 && s.ended {
-		expires = steady.Now().Add(d)
+		expires = protocol.Now().Add(d)
 	} else if d > 0 {
-		expires = steady.Now().Add(d + 2*stateRefresh)
+		expires = protocol.Now().Add(d + 2*stateRefresh)
 		if s.refresh == nil {
 			s.refresh = time.AfterFunc(stateRefresh, func() { c.broker.Post(c.refreshState) })
 		}

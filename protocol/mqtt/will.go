@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"time"
 
-	"amqpd/internal/steady"
+	"amqpd/protocol"
 )
 
 // will is the message that is published if the connection ends without a normal DISCONNECT. It owns its bytes.
@@ -30,7 +30,7 @@ func (c *conn) sendWill() error {
 	}
 	delay := time.Duration(min(w.props.get(propWillDelay).number, c.session.expiry)) * time.Second
 	if w.props.has(propMessageExpiry) {
-		w.expires = steady.Now().Add(delay + w.lifetime())
+		w.expires = protocol.Now().Add(delay + w.lifetime())
 	}
 	c.in.scratch = nil // the reader may be in the middle of a Decode
 	p, header := c.encode(&w.incoming)

@@ -180,7 +180,8 @@ func (s *Registry) run(p *clientPeer) {
 func (s *Registry) unlink(p *clientPeer, retry, silent bool) (member bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	p.link, p.silent = nil, silent
+	// Dials over a broken link may also fail quickly, which is no answer.
+	p.link, p.silent = nil, silent || p.silent && peer.IsUp(s.node.View(), p.node)
 	if _, member = s.node.View().Node(p.node); !member {
 		delete(s.to, p.node)
 	} else if retry {
