@@ -24,6 +24,7 @@ var safeBounds = []struct {
 	{"-min 1 -values 1 -moves 1 -crashes 1 -fences 1 -changes 1", false},
 	{"-min 2 -values 2 -moves 1 -settles 1 -fences 1", false},
 	{"-min 1 -copies 2 -drops 1 -fences 1 -changes 2 -values 1 -moves 1 -versions 5", false},
+	{"-min 2 -drops 1 -fences 1 -changes 1 -values 1 -moves 1 -epochs 2", true},
 	// Settlements in transactions.
 	{"-min 2 -values 1 -commits 1 -moves 1 -crashes 1 -fences 1 -changes 1", false},
 	{"-min 1 -values 2 -commits 1 -crashes 1 -fences 1", false},
@@ -120,6 +121,7 @@ var leftOut = []struct {
 	{"has-all", "-fences 1 -changes 1 -moves 1 -values 1", false},
 	{"awaited-first", "-fences 1 -changes 1 -values 1", false},
 	{"settle-last", "-transfers 1 -moves 1 -values 1", false},
+	{"trim-unawaited", "-drops 1 -moves 1 -values 1", false},
 	{"log-order", "-crashes 1 -moves 1 -values 1", false},
 	{"one-connection", "-links -transfers 1 -breaks 1 -commits 1 -values 1", false},
 	{"gap", "-links -copies 2 -gaps 1 -changes 1 -values 1", false},
