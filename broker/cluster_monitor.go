@@ -38,6 +38,7 @@ func (u *clusterMonitor) run() {
 		case <-u.b.life.done:
 			return
 		}
+		u.b.mirrors.speeds.SetNodes(u.b.node.RoundTrips(), u.b.mirrors.linked())
 		if u.b.node.CutOff() {
 			u.b.peers.relays.disconnectUnreachable(u.b)
 		}

@@ -35,6 +35,7 @@ type mirrors struct {
 	known   map[uint64]uint64 // guarded by Broker.definitions: store number by queue ID, where the two differ; 0 means that a new one is needed
 	// incomplete has the store numbers of the streams that have lost records. Guarded by Broker.definitions.
 	incomplete map[uint64]bool
+	forked     bool // forkedKey exists; used only during the start
 
 	// timers runs the leaders' deadlines. It is separate from Broker.timers, whose functions may wait
 	// for replicas.
@@ -173,6 +174,16 @@ func (m *mirrors) serve(from cluster.Peer, conn net.Conn) {
 	err := s.Run()
 	m.senders[n.Number].CompareAndSwap(s, nil)
 	m.logEnd(n.Name, err)
+}
+
+// linked returns the nodes whose mirrors are connected to this one.
+func (m *mirrors) linked() (nodes meta.NodeSet) {
+	for i := range m.senders {
+		if m.senders[i].Load() != nil {
+			nodes |= meta.Nodes(uint8(i))
+		}
+	}
+	return nodes
 }
 
 // flush makes all senders write immediately, because a caller is waiting for the replicas.

@@ -98,8 +98,12 @@ func (m *mirrors) followerOf(id uint64) *follower {
 
 // follow makes a replica follow the leader in p, whenever that node is reachable.
 func (m *mirrors) follow(c *follower, p *meta.Placement) {
+	self, known := m.b.state.View().Node(m.b.node.ID())
 	c.mu.Lock()
 	c.at = p
+	if c.copy != nil {
+		c.copy.OutOfSync = !known || !p.InSync.Has(self.Number)
+	}
 	c.mu.Unlock()
 	n, ok := m.b.state.View().NodeNumbered(p.Leader)
 	if !ok || n.ID == m.b.node.ID() {

@@ -46,7 +46,7 @@ type Part struct {
 	First   bool    // with Anew: discard any earlier partial rebuild
 	Keep    Numbers // with Anew: entries to copy from the old replica
 	Entries []Entry // in sequence order
-	Level   bool    // all entries that precede the settlements in Gone have been sent
+	Level   bool    // all entries that precede the settlements in Gone have been sent, or the mirror is not awaited
 	Gone    Numbers // entries that the mirror has and the leader no longer has
 	Delete  bool    // the mirror must delete its replica
 	// Receipts lists forwarded messages that the mirror has, or that were settled, once it has taken the part.

@@ -40,6 +40,8 @@ type Copy struct {
 	Stream StreamLog
 	// Incomplete means that the stream's log has lost records, so that the leader must replace it.
 	Incomplete bool
+	// OutOfSync means that the node's latest placement does not have it in the in-sync set.
+	OutOfSync bool
 
 	levelled bool // a Level part, or any part of a stream, has answered the current Want
 	epoch    uint32

@@ -27,6 +27,7 @@ func (l *Leader) consider(now int64, fx *Effects) {
 		}
 	case l.nominate(now, fx):
 		l.consider(now, fx) // on an idle queue, it has already reached its goal
+	case l.leaveCutOff(now, fx):
 	case !l.placement.Target.Has(l.self):
 		l.moveAway(now, fx)
 	default:
@@ -101,7 +102,7 @@ func (l *Leader) shrink(now int64, fx *Effects) bool {
 	less := l.placement.InSync
 	for node := range (l.placement.InSync &^ meta.Nodes(l.self)).All() {
 		without := less &^ meta.Nodes(node)
-		if without.Len() >= int(l.placement.Min) && (l.replaced(node) || l.probe(node).slow) {
+		if without.Len() >= int(l.placement.Min) && (l.replaced(node, without) || l.probe(node).slow) {
 			less = without
 		}
 	}
@@ -113,9 +114,17 @@ func (l *Leader) shrink(now int64, fx *Effects) bool {
 	return true
 }
 
-// replaced reports whether a node is no longer a target, and need not wait for its successor to be in sync.
-func (l *Leader) replaced(node uint8) bool {
-	return !l.placement.Target.Has(node) && l.placement.Incoming == 0
+// replaced reports whether a node is no longer a target, and the given in-sync set is large enough without it. Every
+// move therefore adds a replica before it removes one.
+func (l *Leader) replaced(node uint8, inSync meta.NodeSet) bool {
+	p := &l.placement
+	return !p.Target.Has(node) && p.Incoming == 0 && inSync.Len() >= p.Target.Len()
+}
+
+// moveAwaits reports whether node is a target, while a replica that is none waits to be removed.
+func (l *Leader) moveAwaits(node uint8) bool {
+	p := &l.placement
+	return p.Target.Has(node) && p.InSync&^p.Target != 0
 }
 
 // moveAway transfers leadership to a target node, because this node is no longer one.
@@ -145,14 +154,20 @@ func (l *Leader) Move(now int64, to uint8, fx *Effects) {
 
 func (l *Leader) askMove(now int64, fx *Effects) {
 	switch {
-	case len(l.published)+len(l.changed) == 0 && (l.asked != 0 || l.hasSettlements(l.moving)):
-		if l.asked == 0 || now-l.asked >= proposalRetry {
-			l.asked = now
-			fx.Moves = append(fx.Moves, meta.LeadMove{Queue: l.placement.Queue, Epoch: l.placement.Epoch, Version: l.placement.Version, To: l.moving})
+	case l.asked != 0:
+		if now-l.asked >= proposalRetry {
+			l.proposeMove(now, fx)
 		}
-	case l.asked == 0 && now-l.since >= mirrorTimeout:
+	case len(l.published)+len(l.changed) == 0 && l.hasSettlements(l.moving):
+		l.proposeMove(now, fx)
+	case now-l.since >= mirrorTimeout:
 		l.moving, l.stay = 0, now+mirrorTimeout
 	}
+}
+
+func (l *Leader) proposeMove(now int64, fx *Effects) {
+	l.asked = now
+	fx.Moves = append(fx.Moves, meta.LeadMove{Queue: l.placement.Queue, Epoch: l.placement.Epoch, Version: l.placement.Version, To: l.moving})
 }
 
 // hasSettlements reports whether a node has acknowledged the settlements made before it was chosen as

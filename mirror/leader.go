@@ -61,7 +61,8 @@ type Leader struct {
 	goal      Place // during a move, what the next leader must acknowledge first
 	since     int64 // when candidate or moving was set
 
-	checked int64 // when consider was last called
+	checked     int64 // when consider was last called
+	cutOffSince int64 // since when too few mirrors follow although their nodes are up, or 0
 
 	// The speed of the replicas; see slow.go.
 	shared    *Speeds
@@ -167,6 +168,9 @@ func (l *Leader) begin(p *meta.Placement) {
 // FirstNumber returns the first sequence number of an epoch.
 func FirstNumber(epoch uint32) uint64 { return uint64(epoch)<<40 | 1 }
 
+// EpochOf returns the epoch in which a sequence number was assigned.
+func EpochOf(seq uint64) uint64 { return seq >> 40 }
+
 // Placed applies a placement that names this node as the leader and is not older than the last one. If
 // the epoch has changed, the queue continues unchanged and the mirrors must join again.
 func (l *Leader) Placed(now int64, p *meta.Placement, fx *Effects) {
@@ -235,7 +239,7 @@ func (l *Leader) compareEntries(f *follower, w *Want) {
 	lacks := l.firstLacking(w)
 	held := !l.placement.InSync.Has(f.node) && l.holdBack(f, lacks)
 	f.rebuilding = lacks != 0 && !held
-	if !f.rebuilding {
+	if !f.rebuilding || !l.awaited().Has(f.node) { // see dropsFirst
 		for word, set := range w.Has.Words() {
 			f.gone.AddWord(word, set&^l.core.LiveAt(word))
 		}
@@ -371,8 +375,11 @@ func (l *Leader) Behind(node uint8) bool {
 	return f.awake
 }
 
-// keeps reports whether a mirror should keep its replica.
-func (l *Leader) keeps(node uint8) bool { return (l.awaited() | l.placement.Target).Has(node) }
+// keeps reports whether a mirror should keep its replica. Even one that is out of sync may have more than the
+// successor that is being filled.
+func (l *Leader) keeps(node uint8) bool {
+	return l.awaited().Has(node) || !l.replaced(node, l.placement.InSync)
+}
 
 // Synced records that a mirror has everything up to place at on disk. join identifies the Want that
 // the data answered.

@@ -33,6 +33,11 @@ func (l *Leader) PartFor(k *Packer, node uint8, most, bytes int, p *Part) (at Pl
 		l.unfollow(node)
 		return at, true
 	}
+	if l.dropsFirst(f) {
+		p.Anew, p.First, p.Level, p.Gone = false, false, true, f.gone
+		f.gone = Numbers{}
+		return at, true
+	}
 	if f.due.mark == 0 && (f.sent.Changes != l.changes || !f.greeted) {
 		f.due = notice{l.core.NextSeq(), f.gone, l.changes}
 		f.gone = Numbers{}
@@ -54,6 +59,19 @@ func (l *Leader) PartFor(k *Packer, node uint8, most, bytes int, p *Part) (at Pl
 	some = p.Level || len(p.Entries) > 0 || !p.Keep.Empty() || len(p.Receipts) > 0
 	f.first = f.first && !some
 	return at, some
+}
+
+// dropsFirst reports whether the mirror gets its settlements now, ahead of the entries that it lacks, so that it never
+// needs room for an old backlog and a new one. That is safe only if it is not awaited, because one of those entries may
+// be the successor of a settled one. During a rebuild, only the first part is for the old replica.
+func (l *Leader) dropsFirst(f *follower) bool {
+	if l.awaited().Has(f.node) || f.gone.Empty() || f.due.mark != 0 || f.gap.end != 0 {
+		return false
+	}
+	if f.rebuilding {
+		return !f.greeted
+	}
+	return l.core.Since(max(f.sent.Next, f.end)) > 0
 }
 
 // counts reports whether the mirror can be relied on for the entries below sent.Next. It cannot while it has

@@ -162,7 +162,12 @@ func (l *Leader) judge(now int64, p *probe) {
 		return
 	}
 	if p.late == 0 {
-		if due := p.began + lateFactor*others + lateMargin; now < due {
+		// A distant mirror is measured by its round trip. One that a move waits for only has to keep its own pace.
+		usual := max(others, l.speeds().roundTrip(p.node))
+		if l.moveAwaits(p.node) && p.took < mirrorTimeout {
+			usual = max(usual, p.took)
+		}
+		if due := p.began + lateFactor*usual + lateMargin; now < due {
 			p.due = due
 			return
 		}
@@ -214,7 +219,8 @@ func (l *Leader) othersTake(now int64, p *probe) (takes int64, mirrors int, enou
 }
 
 // mayReturn reports whether an out-of-sync mirror keeps up well enough to be awaited: its disk has
-// everything or had the last probe in time, and its node's probation is over.
+// everything or had the last probe in time, and its node's probation is over. That protects confirms, so it
+// does not apply to an idle queue. Nor does it hold up a move.
 func (l *Leader) mayReturn(now int64, f *follower) bool {
 	if l.probe(f.node).slow {
 		return false
@@ -225,7 +231,7 @@ func (l *Leader) mayReturn(now int64, f *follower) bool {
 	if !l.probe(f.node).fit && f.has.Next < l.log.NextSeq() {
 		return false
 	}
-	if end := l.speeds().probationEnd(f.node); now < end {
+	if end := min(l.speeds().probationEnd(f.node), l.active+maxProbation); now < end && !l.moveAwaits(f.node) {
 		l.recheck(end)
 		return false
 	}

@@ -14,6 +14,9 @@ type Speeds struct {
 	mu    sync.Mutex
 	nodes [meta.MaxNodes + 1]nodeSpeed // guarded by mu: by node number, and 0 for this node
 	disk  diskSpeed                    // guarded by mu
+
+	up, linked meta.NodeSet    // guarded by mu; see SetNodes
+	roundTrips map[uint8]int64 // likewise
 }
 
 // nodeSpeed is the record of one mirror's node.
@@ -42,12 +45,42 @@ const (
 	maxProbation  = 16_000
 	relapseWindow = 30_000
 
+	// maxRoundTrip is the distance up to which confirms wait for a mirror, however much nearer the others are.
+	maxRoundTrip = 100
+
 	// A healthy node stores a large message in busyMargin milliseconds, plus one for every busyRate bytes
 	// beyond busyFree. That is generous, because all replicas may share one busy machine.
 	busyMargin = 300
 	busyRate   = 8 << 10
 	busyFree   = 4 << 20
 )
+
+// SetNodes records the nodes that are up, with their round trips in milliseconds, and those whose mirrors are connected.
+// A node without contact to the controller knows of none that is up. The map must not change afterwards.
+func (s *Speeds) SetNodes(up map[uint8]int64, linked meta.NodeSet) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.up, s.linked, s.roundTrips = 0, linked, up
+	for node := range up {
+		s.up |= meta.Nodes(node)
+	}
+}
+
+func (s *Speeds) reach() (up, linked meta.NodeSet) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.up, s.linked
+}
+
+// roundTrip returns the distance of a node, or 0 if it is unknown or above maxRoundTrip.
+func (s *Speeds) roundTrip(node uint8) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if trip := s.roundTrips[node]; trip <= maxRoundTrip {
+		return trip
+	}
+	return 0
+}
 
 // Busy records that a node is receiving or storing a large message of the given size. It is not late until
 // it has had time for that. Node 0 is this node.

@@ -57,3 +57,10 @@ func (s *segmentFiles) free() uint64 {
 	}
 	return unknownSpace
 }
+
+// NearLimit reports whether what has been claimed or appended may leave less than Options.DiskLeft free, together with
+// the segment and the spare that are allocated ahead of it.
+func (s *Store) NearLimit() bool {
+	durable := s.Durable() // first, so that it is not beyond the end
+	return s.files.free() < s.diskLeft.Load()+uint64(s.claimed.Load())+uint64(s.End()-durable)+2*uint64(s.o.SegmentSize)
+}

@@ -130,12 +130,9 @@ func (r *Receiver) read() error {
 		if err := large.complete(b); err != nil {
 			return err
 		}
-		bodies = bodies[:0]
-		claim, admitted := r.admit(b)
-		if admitted {
-			bodies = r.putMessages(b, large.block, bodies)
-		}
-		refused, err := r.take(b, bodies)
+		claim, noRoom := r.admit(b)
+		bodies = r.putMessages(b, large.block, bodies[:0])
+		refused, err := r.take(b, bodies, noRoom)
 		claim.Release()
 		large.stored()
 		r.store.ReleaseAll(slices.DeleteFunc(bodies, func(pos store.Pos) bool { return pos == 0 }))
@@ -155,32 +152,40 @@ func (r *Receiver) read() error {
 	})
 }
 
-// admit applies back pressure to the leader, and reports whether the batch's messages may be stored. If not, the
-// replicas that need them refuse their parts.
-func (r *Receiver) admit(b *mirror.Batch) (store.Claim, bool) {
+// admit applies back pressure to the leader, and claims room for the batch's messages. It empties the parts whose
+// messages may not be stored, and returns their indexes. A replica that is catching up stops short of the disk alarm,
+// which would block the publishers of the whole cluster.
+func (r *Receiver) admit(b *mirror.Batch) (claim store.Claim, noRoom map[int]bool) {
 	r.throttle()
 	if r.onFull == nil {
 		r.store.Throttle()
-		return store.Claim{}, true
+		return claim, nil
 	}
 	size := 0
 	for _, body := range b.Bodies {
 		size += len(body)
 	}
 	r.store.Pace()
-	if claim, fits := r.store.Claim(size); fits {
-		return claim, true
+	claim, fits := r.store.Claim(size)
+	if fits && (size == 0 || !r.catchesUp(b.Parts) || !r.store.NearLimit()) {
+		return claim, nil
 	}
+	noRoom = map[int]bool{}
 	for i := range b.Parts {
-		p := &b.Parts[i]
-		r.follows.Copy(p.Queue, func(c *mirror.Copy) {
-			if len(p.Entries)+p.Records.Count > 0 && c.Holds(p) {
-				c.Unfollow(r.copies)
-				r.onFull(p.Queue)
-			}
-		})
+		if p := &b.Parts[i]; len(p.Entries)+p.Records.Count > 0 && (!fits || r.catchesUp(b.Parts[i:i+1])) {
+			p.Entries, noRoom[i] = p.Entries[:0], true
+		}
 	}
-	return store.Claim{}, false
+	return claim, noRoom
+}
+
+// catchesUp reports whether one of the parts is for a replica that is out of sync.
+func (r *Receiver) catchesUp(parts []mirror.Part) (found bool) {
+	look := func(c *mirror.Copy) { found = c.OutOfSync }
+	for i := 0; i < len(parts) && !found; i++ {
+		r.follows.Copy(parts[i].Queue, look)
+	}
+	return found
 }
 
 // putMessages stores the bodies that queues refer to, and returns their positions. The position of any other
@@ -211,11 +216,18 @@ func (r *Receiver) putMessages(b *mirror.Batch, large *block.Block, bodies []sto
 }
 
 // take passes each part to its replica, and returns the refused parts.
-func (r *Receiver) take(b *mirror.Batch, bodies []store.Pos) (refused []mirror.Refusal, err error) {
+func (r *Receiver) take(b *mirror.Batch, bodies []store.Pos, noRoom map[int]bool) (refused []mirror.Refusal, err error) {
 	for i := range b.Parts {
 		p := &b.Parts[i]
 		taken, deleted := false, false
 		r.follows.Copy(p.Queue, func(c *mirror.Copy) {
+			if noRoom[i] && c.Holds(p) { // only now, because an earlier part may free space
+				c.Unfollow(r.copies)
+				r.onFull(p.Queue)
+			}
+			if noRoom[i] {
+				return
+			}
 			if deleted = p.Delete && c.Holds(p); deleted {
 				c.Delete(r.copies)
 				taken = true

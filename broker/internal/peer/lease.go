@@ -122,3 +122,18 @@ func (n *Node) AwaitPeers() {
 	defer cancel()
 	n.cluster.Spread(ctx)
 }
+
+// RoundTrips returns the distance in milliseconds of each node that is up, by its number. It is empty while this node
+// is Isolated.
+func (n *Node) RoundTrips() map[uint8]int64 {
+	if n.Isolated() {
+		return nil
+	}
+	trips := map[uint8]int64{}
+	for _, m := range n.cluster.Members() {
+		if node, known := n.View().Node(m.ID); known && node.Alive {
+			trips[node.Number] = m.RoundTrip.Milliseconds()
+		}
+	}
+	return trips
+}
