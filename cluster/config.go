@@ -98,6 +98,9 @@ type Config struct {
 	// of Durable. The disk then lacks data that the node had acknowledged, as after a restore from
 	// backup.
 	Restored func()
+	// Forked, if set, is called by the Start that follows ErrForked. The caller's data may depend on changes that the
+	// cluster has lost, and it must record that durably before it returns.
+	Forked func()
 	// Fence returns the entry that tells the machines that a process is down. It is called on the
 	// leader, and by Close.
 	Fence func(id string, process uint64) []byte

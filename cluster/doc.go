@@ -125,7 +125,8 @@
 // log reaches back to it.
 //
 // The other members detect a disk that is intact but stale, such as one restored from a backup
-// (restored.go). The node then registers as having lost data.
+// (restored.go). The node then registers as having lost data. If it forms a majority before anybody can tell,
+// the members that know better notice when they return (fork.go).
 //
 // # Assumptions and limits
 //

@@ -37,6 +37,7 @@ type Node struct {
 	proposals *proposals
 	session   *session
 	formation *formation
+	branch    branch
 
 	handedOver time.Time // when keepFastLeader last gave leadership away
 
@@ -75,6 +76,8 @@ const (
 	keyProcess   = "Process"
 	keyFound     = "Found"     // Config.Found of starts that have not registered; see restored.go
 	keyAddresses = "Addresses" // JSON
+	keyProgress  = "Progress"  // see fork.go
+	keyForked    = "Forked"    // the log is of an abandoned branch
 	keyDamaged   = "Damaged"   // an earlier log was damaged, so the node must not bootstrap a cluster
 )
 

@@ -30,13 +30,15 @@ func newQuorum() *quorum {
 	return &quorum{accepted: map[raft.ServerID]acceptance{}, asking: map[raft.ServerID]bool{}}
 }
 
-// AppendEntries implements raft.Transport, and shows every response to the quorum.
-func (t *raftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+// appendOnce makes one request, and shows the response to the quorum.
+func (t *raftTransport) appendOnce(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	q := t.quorum
 	q.mu.Lock()
 	sent := acceptance{args.Term, q.round}
 	q.mu.Unlock()
-	err := t.NetworkTransport.AppendEntries(id, target, args, resp)
+	request := *args
+	request.Leader = t.branch.encoded() //nolint:staticcheck // see progressTag
+	err := t.NetworkTransport.AppendEntries(id, target, &request, resp)
 	if err != nil || resp.Term != sent.term {
 		return err
 	}

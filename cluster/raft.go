@@ -36,7 +36,11 @@ func (n *Node) startRaft() error {
 	config.ShutdownOnRemove = false
 	config.NoLegacyTelemetry = true
 	config.SnapshotThreshold = math.MaxUint64 // keepLogShort triggers snapshots by size instead
-	r, err := raft.NewRaft(config, n.fsm, n.raftLog, n.raftLog, n.snapshots, n.transport)
+	store, err := newRaftStore(n.raftLog, n.snapshots)
+	if err != nil {
+		return err
+	}
+	r, err := raft.NewRaft(config, n.fsm, store, n.raftLog, n.snapshots, n.transport)
 	if err != nil {
 		return fmt.Errorf("%w; to resync this node from the other members, move %s away", err, n.config.Dir)
 	}

@@ -3,7 +3,9 @@ package cluster
 import (
 	"context"
 	"errors"
+	"io"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -25,6 +27,13 @@ type raftTransport struct {
 	// and must not keep winning elections against one that can.
 	mute   func() bool
 	quorum *quorum
+	// replicates reports whether this node leads in a term, and the other is still a member.
+	replicates func(id raft.ServerID, term uint64) bool
+
+	branch   *branch
+	admitted chan raft.RPC // the requests that branch has let pass
+	closed   context.Context
+	close    context.CancelFunc
 }
 
 var errMute = errors.New("this node's disk is full")
@@ -39,7 +48,85 @@ func (t *raftTransport) RequestVote(id raft.ServerID, target raft.ServerAddress,
 	if t.mute() {
 		return errMute
 	}
-	return pastDeadConnections(func() error { return t.NetworkTransport.RequestVote(id, target, args, resp) })
+	request := *args
+	request.Candidate = t.branch.encoded() //nolint:staticcheck // see progressTag
+	return pastDeadConnections(func() error { return t.NetworkTransport.RequestVote(id, target, &request, resp) })
+}
+
+// appendRetry is the pause before entries are sent again to a node that has not answered.
+const appendRetry = 250 * time.Millisecond
+
+// AppendEntries implements raft.Transport. It repeats a request with entries until there is an answer. Raft itself
+// would back off to ten seconds, for which a node that returns would have to wait.
+func (t *raftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	for pause := time.Millisecond; ; pause = min(2*pause, appendRetry) {
+		err := t.appendOnce(id, target, args, resp)
+		if err == nil || len(args.Entries) == 0 {
+			return err
+		}
+		sleep(t.closed, pause)
+		if t.closed.Err() != nil || !t.replicates(id, args.Term) {
+			return err
+		}
+	}
+}
+
+// replicatesTo implements raftTransport.replicates.
+func (n *Node) replicatesTo(id raft.ServerID, term uint64) bool {
+	r := n.consensus()
+	if r == nil || r.State() != raft.Leader || r.CurrentTerm() != term {
+		return false
+	}
+	return slices.ContainsFunc(r.GetConfiguration().Configuration().Servers, func(s raft.Server) bool { return s.ID == id })
+}
+
+// InstallSnapshot implements raft.Transport.
+func (t *raftTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	request := *args
+	request.Leader = t.branch.encoded()
+	return t.NetworkTransport.InstallSnapshot(id, target, &request, resp, data)
+}
+
+// guard passes on only the requests that b admits, until the transport is closed.
+func (t *raftTransport) guard(b *branch) {
+	t.branch, t.admitted = b, make(chan raft.RPC)
+	t.closed, t.close = context.WithCancel(context.Background())
+	go func() {
+		for t.closed.Err() == nil {
+			select {
+			case rpc := <-t.NetworkTransport.Consumer():
+				t.pass(rpc)
+			case <-t.closed.Done():
+			}
+		}
+	}()
+}
+
+func (t *raftTransport) pass(rpc raft.RPC) {
+	if t.branch.admit(rpc) {
+		select {
+		case t.admitted <- rpc:
+		case <-t.closed.Done():
+		}
+	}
+}
+
+// Consumer implements raft.Transport.
+func (t *raftTransport) Consumer() <-chan raft.RPC { return t.admitted }
+
+// SetHeartbeatHandler implements raft.Transport. Heartbeats bypass Consumer.
+func (t *raftTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
+	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
+		if t.branch.admit(rpc) {
+			handle(rpc)
+		}
+	})
+}
+
+// Close implements raft.WithClose.
+func (t *raftTransport) Close() error {
+	t.close()
+	return t.NetworkTransport.Close()
 }
 
 // RequestPreVote implements raft.WithPreVote.

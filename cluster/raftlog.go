@@ -29,6 +29,7 @@ type raftLog struct {
 	fileSize int64
 	fatal    func(error) // called when the disk fails or a write takes longer than limit
 	limit    time.Duration
+	progress func() []byte // if set, returns keyProgress, which is stored along with entries to save a sync
 
 	size atomic.Int64 // total size of the files in bytes
 
@@ -106,9 +107,6 @@ func (l *raftLog) LastIndex() (uint64, error) {
 	return l.nextIndex() - 1, nil
 }
 
-// IsMonotonic implements raft.MonotonicLogStore. The log allows no gaps between entries.
-func (l *raftLog) IsMonotonic() bool { return true }
-
 // GetLog implements raft.LogStore.
 func (l *raftLog) GetLog(index uint64, log *raft.Log) error {
 	l.mu.RLock()
@@ -148,6 +146,9 @@ func (l *raftLog) StoreLogs(logs []*raft.Log) error {
 		}
 		for _, log := range logs {
 			b = appendEntry(b, log)
+		}
+		if l.progress != nil && !urgent {
+			b = appendSet(b, keyProgress, l.progress())
 		}
 		return b, nil
 	})

@@ -26,6 +26,10 @@ func openRaftLog(fs disk.FS, dir string, limit time.Duration, fatal func(error))
 		return nil, err
 	}
 	numbers, err := raftFiles(fs, dir, logSuffix)
+	if len(numbers) > 0 {
+		// The last process may have ended before a sync, or because one failed. Only what the disk has may count.
+		err = errors.Join(fs.Reload(raftFileName(dir, numbers[len(numbers)-1])), fs.SyncDir(dir))
+	}
 	for i, number := range numbers {
 		if err == nil && i > 0 && number != numbers[i-1]+1 {
 			err = fmt.Errorf("%w: %s is missing", errDamaged, raftFileName(dir, number-1))

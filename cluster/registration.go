@@ -30,6 +30,9 @@ func (n *Node) keepRegistered() {
 				n.advanceMark()
 				n.running.Go(n.keepMark)
 				close(n.gate)
+				if n.branch.abandoned.Load() { // leaveBranch may have found the gate closed
+					n.fatal(ErrForked)
+				}
 				n.changes.notify()
 			}
 			select {

@@ -32,6 +32,8 @@ type snapshots struct {
 	fs     disk.FS
 	dir    string
 	suffix string // file name suffix
+
+	saved func(*raft.SnapshotMeta) error // if set, it is called when a new one is durable
 }
 
 const (
@@ -236,7 +238,10 @@ func (w *snapshotWriter) Close() error {
 			err = errors.Join(err, w.f.Close(), w.s.fs.Remove(w.s.path(w.meta.ID)+unfinished))
 			return
 		}
-		err = w.s.removeOld()
+		if w.s.saved != nil {
+			err = w.s.saved(&w.meta)
+		}
+		err = errors.Join(err, w.s.removeOld())
 	})
 	return err
 }

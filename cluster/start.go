@@ -44,12 +44,15 @@ func (n *Node) open() error {
 	n.streams.self, n.streams.allow, n.streams.met, n.streams.encrypt = n.introduction, n.allow, n.met, n.config.Encrypt
 	n.streams.handleCommands(n.config.Commands)
 	n.transport = newRaftTransport(n.config.ID, n.streams, n.dial, n.full, n.libraryLogger())
+	n.transport.replicates = n.replicatesTo
+	n.transport.guard(&n.branch)
 	n.commits = &commitNotifier{id: n.config.ID, transport: n.transport, sending: map[raft.ServerID]bool{}}
 	n.fsm.outcome = n.proposals.outcome
 	n.fsm.restored = func() { n.proposals.restored(n.fsm.done) }
 	n.fsm.changed = n.changes.notify
 	n.fsm.fatal = n.fatal
 	n.fsm.committed = func(index, term uint64) {
+		n.fsm.stopped = !n.branch.advance(n.fsm.progress(index, term))
 		if r := n.consensus(); r != nil {
 			n.commits.announce(r, index, term)
 		}
@@ -74,9 +77,16 @@ func (n *Node) openFiles() error {
 			err = n.openLog()
 		}
 	}
+	if err == nil && n.raftLog.has(keyForked) {
+		err = n.setBranchAside()
+	}
 	if err != nil {
 		return err
 	}
+	known, _ := n.raftLog.Get([]byte(keyProgress))
+	n.branch.known.Store(&known)
+	n.branch.onAbandon = n.leaveBranch
+	n.raftLog.progress = n.branch.encoded
 	if cluster, err := n.raftLog.Get([]byte(keyCluster)); err == nil {
 		n.cluster = string(cluster)
 	}
@@ -233,7 +243,9 @@ func (n *Node) fail(err error) {
 		n.log.Error("this node cannot become a member of a cluster", "err", err)
 	}
 	n.mu.Lock()
-	n.failure = err
-	n.mu.Unlock()
-	close(n.ended)
+	defer n.mu.Unlock()
+	if n.failure == nil {
+		n.failure = err
+		close(n.ended)
+	}
 }

@@ -1,0 +1,184 @@
+package cluster
+
+import (
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"sync/atomic"
+
+	"github.com/hashicorp/raft"
+
+	"amqpd/internal/varint"
+)
+
+// Raft assumes that no disk goes back in time. A restored node and one that had stopped earlier can form a majority
+// that knows nothing of later commits, and reuses their indexes and even their terms. The history has then forked, and
+// Raft would overwrite or mix the two branches without a word.
+//
+// So every Raft request carries its sender's progress, and is refused by a node of another branch. The branch with
+// the newest process goes on, because it has the majority. A node of the other starts again: its caller sets aside
+// what only this node may have (Config.Forked), and it rejoins with an empty Raft log.
+
+// ErrForked means that the cluster has gone on without changes that this node knows to be committed. The node must be
+// started again.
+var ErrForked = errors.New("the cluster has lost changes that this node knows of, as after another node was restored from a backup: " +
+	"start this node again, and it sets its messages aside and rejoins")
+
+var errOtherBranch = errors.New("the request is from another branch of the cluster's history")
+
+// progress is a vector clock of the applied entries. Along one history no member's count falls as the index grows.
+type progress struct {
+	index   uint64
+	era     uint64               // the number of force boots, which give up changes on purpose
+	members map[uint32]itemCount // by the checksum of the ID
+}
+
+// itemCount is a member's latest process, and the serial up to which its proposals are applied.
+type itemCount struct{ process, serial uint64 }
+
+// progress returns the encoded progress as of the entry that has just been applied.
+func (f *fsm) progress(index, term uint64) []byte {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	b := binary.AppendUvarint(binary.AppendUvarint([]byte{progressTag}, index), term/forceBootLead)
+	for id, s := range f.members {
+		if s.Process != 0 {
+			b = binary.LittleEndian.AppendUint32(b, crc32.ChecksumIEEE([]byte(id)))
+			b = binary.AppendUvarint(binary.AppendUvarint(b, s.Process), s.Done.UpTo)
+		}
+	}
+	return b
+}
+
+// progressTag begins an encoded progress. That travels in a field which Raft no longer reads, and in which earlier
+// releases send their ID as text.
+const progressTag = 0
+
+// decodeProgress returns the zero progress, which contradicts none, if b is not one.
+func decodeProgress(b []byte) progress {
+	r := varint.NewReader(b)
+	r.FailIf(r.Uint8() != progressTag)
+	p := progress{r.Uvarint(), r.Uvarint(), map[uint32]itemCount{}}
+	for r.Len() > 0 {
+		id := r.Uint32()
+		p.members[id] = itemCount{r.Uvarint(), r.Uvarint()}
+	}
+	if r.Failed() {
+		return progress{}
+	}
+	return p
+}
+
+// contradicts reports whether p and other cannot be of one history.
+func (p progress) contradicts(other progress) bool {
+	return p.era == other.era && (p.lostIn(other) || other.lostIn(p))
+}
+
+// lostIn reports whether later has got at least as far as p, and yet lacks a proposal that p has.
+func (p progress) lostIn(later progress) bool {
+	if later.index < p.index {
+		return false
+	}
+	for id, own := range p.members {
+		other, known := later.members[id]
+		if known && (other.process < own.process || other.process == own.process && other.serial < own.serial) {
+			return true
+		}
+	}
+	return false
+}
+
+// newest returns the highest process number, which is the time of that start.
+func (p progress) newest() (process uint64) {
+	for _, m := range p.members {
+		process = max(process, m.process)
+	}
+	return process
+}
+
+// branch is the furthest progress that a node has had, in this process or an earlier one.
+type branch struct {
+	known     atomic.Pointer[[]byte] // encoded
+	abandoned atomic.Bool
+	onAbandon func() // called once
+}
+
+// encoded returns the progress, or nil if there is none.
+func (b *branch) encoded() []byte {
+	if known := b.known.Load(); known != nil {
+		return *known
+	}
+	return nil
+}
+
+func (b *branch) abandon() {
+	if b.abandoned.CompareAndSwap(false, true) {
+		b.onAbandon()
+	}
+}
+
+// advance takes the progress after each applied entry, and reports whether the node may apply more.
+func (b *branch) advance(encoded []byte) bool {
+	switch known, now := decodeProgress(b.encoded()), decodeProgress(encoded); {
+	case known.contradicts(now):
+		b.abandon()
+	case now.index > known.index: // a start applies old entries again
+		b.known.Store(&encoded)
+	}
+	return !b.abandoned.Load()
+}
+
+// admit reports whether Raft may handle a request, and answers it if not.
+func (b *branch) admit(rpc raft.RPC) bool {
+	var sender progress
+	switch request := rpc.Command.(type) {
+	case *raft.AppendEntriesRequest:
+		sender = decodeProgress(request.Leader) //nolint:staticcheck // see progressTag
+	case *raft.RequestVoteRequest:
+		sender = decodeProgress(request.Candidate) //nolint:staticcheck // likewise
+	case *raft.InstallSnapshotRequest:
+		sender = decodeProgress(request.Leader)
+	}
+	own := decodeProgress(b.encoded())
+	forked := own.contradicts(sender)
+	if forked && sender.newest() >= own.newest() {
+		b.abandon()
+	}
+	if forked || b.abandoned.Load() {
+		rpc.Respond(nil, errOtherBranch)
+		return false
+	}
+	return true
+}
+
+// leaveBranch ends this process's membership, so that the next start can set the branch aside.
+func (n *Node) leaveBranch() {
+	if err := n.raftLog.remember(keyForked, []byte{1}); err != nil {
+		n.fatal(errors.Join(ErrForked, err))
+		return
+	}
+	n.fail(ErrForked)
+	select {
+	case <-n.gate:
+		n.fatal(ErrForked)
+	default: // Registered returns the error
+	}
+}
+
+// setBranchAside replaces the Raft log of an abandoned branch with an empty one. The caller comes first, so that a
+// crash in between repeats both steps.
+func (n *Node) setBranchAside() error {
+	n.log.Warn("setting the Raft log aside, because the cluster has gone on from an earlier state", "dir", n.config.Dir)
+	if n.config.Forked != nil {
+		n.config.Forked()
+	}
+	abandoned := n.raftLog
+	n.raftLog = nil
+	if err := abandoned.Close(); err != nil {
+		return err
+	}
+	if err := setAside(n.config.FS, n.config.Dir); err != nil {
+		return err
+	}
+	return n.openLog()
+}
