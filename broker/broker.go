@@ -28,6 +28,7 @@ import (
 	"amqpd/broker/internal/timer"
 	"amqpd/broker/internal/trace"
 	"amqpd/broker/internal/wire"
+	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/internal/steady"
 	"amqpd/message"
@@ -204,7 +205,11 @@ func Open(o Options) (*Broker, error) {
 	}
 	b.timeouts.init(o.ConsumerTimeout)
 	if err := start(); err != nil {
-		return nil, errors.Join(err, b.Stop(context.Background()))
+		stopErr := b.Stop(context.Background())
+		if errors.Is(err, cluster.ErrForked) && stopErr == nil {
+			return Open(o)
+		}
+		return nil, errors.Join(err, stopErr)
 	}
 	b.life.background.Go(b.watchAges)
 	b.life.background.Go(b.watchConsumers)

@@ -128,7 +128,8 @@ func (b *Broker) join() error {
 	_, _ = rand.Read(process[:])
 	a := &raftAgreement{b: b, process: binary.BigEndian.Uint64(process[:]), waiting: map[uint64]*pendingProposal{}}
 	b.definitions.agreement = a
-	config := b.clusterConfig()
+	joined := make(chan struct{})
+	config := b.clusterConfig(joined)
 	config.Grown, config.First, config.Machine = grown, func(w io.Writer) error { return b.bootstrap(own, w) }, a
 	node, err := b.initial.Join(config)
 	if err != nil {
@@ -136,6 +137,7 @@ func (b *Broker) join() error {
 	}
 	b.cluster = node
 	b.node.Join(node)
+	close(joined)
 	if err := b.startMember(a); err != nil {
 		return fmt.Errorf("cluster: %w", err)
 	}
@@ -161,8 +163,9 @@ func (b *Broker) readFeatures() {
 	}
 }
 
-// clusterConfig returns the node's identity and its callbacks for package cluster.
-func (b *Broker) clusterConfig() cluster.Config {
+// clusterConfig returns the node's identity and its callbacks for package cluster. joined is closed once b.node
+// has its cluster.
+func (b *Broker) clusterConfig(joined <-chan struct{}) cluster.Config {
 	around, mark := memberWatch{b: b}, b.store.Began()
 	return cluster.Config{
 		ID: b.node.ID(), Name: b.initial.NodeName, Version: b.Version(), Dir: b.consensusDir(), Log: b.log, Fatal: b.initial.Fatal,
@@ -170,10 +173,17 @@ func (b *Broker) clusterConfig() cluster.Config {
 		Required: func() []string { return heal.RequiredFeatures(b.state.View()) },
 		Departed: func(id string) bool { return b.state.View().Departed(id) },
 		Register: func(process uint64) []byte {
-			e := defs.Entry{Command: meta.RegisterNode{ID: b.node.ID(), Name: b.initial.NodeName, Process: process, Witness: b.initial.Witness, Lost: b.peers.mayHaveLostData}}
+			c := meta.RegisterNode{ID: b.node.ID(), Name: b.initial.NodeName, Process: process, Witness: b.initial.Witness, Lost: b.peers.mayHaveLostData}
+			e := defs.Entry{Command: c}
+			if b.peers.outdated {
+				<-joined
+				if len(b.node.Lacking(peer.FeatureOutdated)) == 0 {
+					e.Command = meta.RegisterOutdated{RegisterNode: c}
+				}
+			}
 			return e.Encode()
 		},
-		Found: uint64(mark),
+		Found: uint64(mark), Forked: b.mirrors.noteFork,
 		Durable: func() uint64 {
 			// On a full disk, keep the remaining Raft log space for commands that free space. Nothing
 			// is published meanwhile.
@@ -211,6 +221,9 @@ func (b *Broker) startMember(a *raftAgreement) error {
 		return err
 	}
 	if err := b.recoverUndefined(); err != nil {
+		return err
+	}
+	if err := b.mirrors.setAsideForked(); err != nil {
 		return err
 	}
 	if err := b.dropTransientExchanges(); err != nil {

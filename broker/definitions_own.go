@@ -87,6 +87,9 @@ func (b *Broker) loadLocalDefinitions(into *meta.State) error {
 		case key == dataLossKey:
 			b.peers.mayHaveLostData = true
 			return nil
+		case key == forkedKey:
+			b.mirrors.forked = true
+			return nil
 		case strings.HasPrefix(key, mirror.DefinitionPrefix):
 			return b.mirrors.loadNumber(key, value)
 		}
@@ -142,36 +145,23 @@ func (b *Broker) recoverUndefined() error {
 	view, vhost := b.state.View(), b.initial.Default.Vhost
 	last := meta.FirstOf(b.cluster.Status().Forced)
 	var commands []meta.Command
-	var queues []uint64
-	addQueues := func(last uint64) {
-		commands, queues = append(commands, meta.RecoverQueues{Vhost: vhost, Home: b.node.ID(), IDs: queues, Last: last}), nil
-	}
 	lost := b.undefined(view.LastIDs())
 	for _, id := range slices.Sorted(maps.Keys(lost)) { // an ID below the last one assigned would be skipped
-		number, messages := lost[id], uint64(0)
-		if last = max(last, id); b.streams.set.Load().Has(number) {
-			if len(queues) > 0 {
-				addQueues(0)
-			}
-			var c meta.RecoverStream
-			c, messages = b.mirrors.rescueStream(id, number)
-			commands = append(commands, c)
-		} else {
-			b.store.RecoveredEach(number, func(some []store.Entry) { messages += uint64(len(withoutNotes(some))) })
-			if messages == 0 {
-				b.store.DropQueue(number)
-				continue
-			}
-			queues = append(queues, id)
+		last = max(last, id)
+		c, messages := b.mirrors.rescue(vhost, id, lost[id])
+		if _, isQueue := c.(meta.RecoverQueues); isQueue && messages == 0 {
+			b.store.DropQueue(lost[id])
+			continue
 		}
+		commands = append(commands, c)
 		b.log.Warn("the definition of a queue is lost; its messages are in a new one",
 			slog.String("vhost", vhost), slog.String("queue", meta.RecoveredName(id)), slog.Uint64("messages", messages))
 	}
-	some := len(commands)+len(queues) > 0
+	some := len(commands) > 0
 	if last <= view.LastID() && !some {
 		return nil
 	}
-	addQueues(last)
+	commands = append(commands, meta.RecoverQueues{Vhost: vhost, Home: b.node.ID(), Last: last})
 	if _, there := view.Vhost(vhost); !there && some {
 		commands = slices.Insert(commands, 0, meta.Command(meta.PutVhost{Vhost: meta.Vhost{Name: vhost}}))
 	}

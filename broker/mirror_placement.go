@@ -41,7 +41,7 @@ func (b *Broker) locate(r *queueRef) (here bool) {
 	r.hadReplicas.Store(r.hadReplicas.Load() || r.replicated.Load())
 	// Any node with a replica may become the next leader. So a queue without a leader is served only
 	// if this node has its only replica.
-	return n.ID == b.node.ID() && (led || p.InSync.Len() == 1)
+	return n.ID == b.node.ID() && (led || p.InSync.Len() == 1 && !p.Outdated)
 }
 
 // relocateAll applies changed placements. REQUIRES definitions.

@@ -165,14 +165,17 @@ const epochGap = 1 << 16
 
 // rescueStream opens the replica of a stream that has no definition. It returns the command that defines it again,
 // and its number of messages. Another replica may have had more, so the offsets jump.
-func (m *mirrors) rescueStream(id, number uint64) (c meta.RecoverStream, messages uint64) {
+func (m *mirrors) rescueStream(vhost string, id, number uint64) (c meta.RecoverStream, messages uint64) {
 	b := m.b
 	b.definitions.Lock()
 	defer b.definitions.Unlock()
 	l := b.streams.set.Load().Log(number)
 	s, epochs := l.Stats(), l.Epochs()
+	if len(epochs) == 0 {
+		epochs = []stream.Epoch{{}}
+	}
 	return meta.RecoverStream{
-		Vhost: b.initial.Default.Vhost, Home: b.node.ID(), ID: id,
+		Vhost: vhost, Home: b.node.ID(), ID: id,
 		Epoch: uint32(min(epochs[len(epochs)-1].Epoch+epochGap, meta.MaxEpoch)), Jumps: uint32(s.EndOffset/lossJump) + 1,
 	}, s.Messages + s.Pending
 }

@@ -81,6 +81,7 @@ var commands = [...]Command{
 	54: FinishLink{},
 	55: AddDelayQueues{},
 	56: SetZone{},
+	57: RegisterOutdated{},
 }
 
 var commandKinds = func() map[reflect.Type]byte {

@@ -79,6 +79,7 @@ var samples = []Command{
 	RecoverQueues{"v", "n@h", []uint64{300, 301}, 302},
 	SuspendNode{"i", 300},
 	ExpireNode{"i", 300, 301},
+	RegisterOutdated{RegisterNode{"i", "n", 300, true, true}},
 	LoseReplicas{"i", []uint64{300, 301}},
 	RecoverStream{"v", "n@h", 300, 301, 302},
 	BindLongKey{Binding{Vhost: "v", Source: "x", Destination: "q", DestinationType: "queue", Key: "k"}},

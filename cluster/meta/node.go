@@ -156,7 +156,9 @@ func (c ForgetNode) code(k *coder) Command {
 	return c
 }
 
-func (c RegisterNode) apply(t *txn) error {
+func (c RegisterNode) apply(t *txn) error { return c.register(t, false) }
+
+func (c RegisterNode) register(t *txn, outdated bool) error {
 	old, known := t.next.Node(c.ID)
 	namesake, taken := t.next.NodeNamed(c.Name)
 	taken = taken && namesake.ID != c.ID
@@ -187,7 +189,12 @@ func (c RegisterNode) apply(t *txn) error {
 	}
 	restarted := known && old.Process != c.Process
 	for _, p := range t.everyPlacement() {
-		t.change(p, func(p *Placement) bool { return t.onRegister(p, &n, restarted, c.Lost) })
+		t.change(p, func(p *Placement) bool {
+			if outdated && restarted && p.InSync == Nodes(n.Number) && p.Target&^p.InSync != 0 {
+				p.Outdated = true
+			}
+			return t.onRegister(p, &n, restarted, c.Lost)
+		})
 	}
 	if first {
 		t.placeAll(&n)

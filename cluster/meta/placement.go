@@ -41,6 +41,10 @@ type Placement struct {
 	// Incoming has the nodes of Target that replace in-sync replicas and are not in sync yet. The leader
 	// keeps the replaced replicas until it is empty. It is set only in a cluster with zones.
 	Incoming NodeSet
+
+	// Outdated means that the only member of InSync has returned with an older copy of its disk. The queue has no
+	// leader until a ForceLead, because that one would make the other replicas drop what it lacks.
+	Outdated bool
 }
 
 // MaxEpoch is the highest epoch of a queue, because sequence numbers have 22 bits for it.
@@ -58,11 +62,14 @@ func (p *Placement) code(c *coder) {
 	c.uint64((*uint64)(&p.StayBehind))
 	c.uint64(&p.Ordered)
 	p.Wish.code(c)
-	if p.Jumps != 0 || p.Incoming != 0 || c.reading && len(c.buf) > 0 { // releases without streams do not know the field
+	if p.Jumps != 0 || p.Incoming != 0 || p.Outdated || c.reading && len(c.buf) > 0 { // releases without streams do not know the field
 		c.uint32(&p.Jumps)
 	}
-	if p.Incoming != 0 || c.reading && len(c.buf) > 0 { // nor do those without zones know this one
+	if p.Incoming != 0 || p.Outdated || c.reading && len(c.buf) > 0 { // nor do those without zones know this one
 		c.uint64((*uint64)(&p.Incoming))
+	}
+	if p.Outdated || c.reading && len(c.buf) > 0 { // nor those without RegisterOutdated this one
+		c.boolean(&p.Outdated)
 	}
 }
 
@@ -99,7 +106,7 @@ type LeadMove struct {
 
 // ForceLead makes a node the leader and the only in-sync member, whatever data it has. Messages that
 // it lacks are lost. It fails with ErrNotFound if the queue is missing or no live node has the name,
-// and with ErrInUse if an in-sync node is alive and To is not in sync.
+// and with ErrInUse if an in-sync node is alive and To is not in sync, unless the placement is Outdated.
 type ForceLead struct {
 	Vhost, Name string
 	ID          uint64 // the queue's ID; 0 matches any queue with the name
@@ -228,7 +235,7 @@ func (c ForceLead) apply(t *txn) error {
 		return noNode(c.To)
 	}
 	p, _ := t.next.Placement(q.ID) // the state has nodes, so every queue has a placement
-	if alive := p.InSync & t.alive(); alive != 0 && !alive.Has(n.Number) {
+	if alive := p.InSync & t.alive(); alive != 0 && !alive.Has(n.Number) && !p.Outdated {
 		return &Error{Err: ErrInUse, Kind: "queue", Vhost: c.Vhost, Name: c.Name}
 	}
 	t.change(p, func(p *Placement) bool {
@@ -236,6 +243,7 @@ func (c ForceLead) apply(t *txn) error {
 			p.noteLoss(q)
 		}
 		p.InSync, p.Min = Nodes(n.Number), 1
+		p.Outdated = false
 		p.Target |= p.InSync
 		t.elect(p)
 		t.aim(p, t.wanted(q, p))
@@ -276,7 +284,7 @@ func (c PlaceQueue) apply(t *txn) error {
 // the fewest queues is chosen, preferring nodes that will keep their replica.
 func (t *txn) elect(p *Placement) {
 	alive := p.InSync & t.alive() // any of these is a safe choice
-	if p.Epoch >= MaxEpoch {
+	if p.Epoch >= MaxEpoch || p.Outdated {
 		alive = 0
 	} else {
 		p.Epoch++

@@ -28,6 +28,8 @@ func FailoverOf(c meta.Command, before, after *meta.View, r *meta.Result) (f Fai
 		f.Node = c.ID
 	case meta.ExpireNode:
 		f.Node = c.ID
+	case meta.RegisterOutdated:
+		f.Node = c.ID
 	case meta.RegisterNode:
 		f.Node = c.ID
 	default:

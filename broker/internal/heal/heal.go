@@ -36,6 +36,7 @@ type Healer struct {
 	node    *peer.Node
 	host    Host
 	waiting map[uint64]time.Time // by queue ID: when this node first saw it without a leader
+	warned  time.Time            // when compareOutdated last logged that queues wait
 }
 
 // New returns a healer that has seen no queue wait yet.
@@ -52,6 +53,7 @@ func (h *Healer) Check(members []cluster.Member) {
 	for _, c := range h.node.View().ForgetLost() {
 		h.host.Apply(c)
 	}
+	h.compareOutdated()
 	h.promote()
 }
 

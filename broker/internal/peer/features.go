@@ -36,6 +36,7 @@ const (
 	FeatureAges         // followers ask leaders when messages arrived
 	FeatureAMQP10       // messages of AMQP 1.0, link credit, selectors, and x-jms-topic exchanges
 	FeatureZones        // placement by zone
+	FeatureOutdated     // meta.RegisterOutdated
 )
 
 // SharedSessions is the name of FeatureSharedSessions.
@@ -64,6 +65,7 @@ var featureNames = [...]string{
 	FeatureAges:           "ages",
 	FeatureAMQP10:         "amqp-1.0",
 	FeatureZones:          "zones",
+	FeatureOutdated:       "outdated-replicas",
 }
 
 // Enabled reports whether every member of the cluster has f.

@@ -1,0 +1,113 @@
+package broker
+
+import (
+	"log/slog"
+	"maps"
+	"slices"
+
+	"amqpd/cluster/meta"
+	"amqpd/mirror"
+	"amqpd/store"
+)
+
+// After cluster.ErrForked, this node's replicas may have confirmed messages that no other node knows of, under
+// sequence numbers and queue IDs that the others have used again. So they cannot be compared with their leaders'. Each
+// becomes a queue of its own, and the node fills new ones.
+
+// forkedKey is a node-local definition that exists until that is done.
+const forkedKey = "forked"
+
+// noteFork implements cluster.Config.Forked.
+func (m *mirrors) noteFork() {
+	m.forked, m.b.peers.mayHaveLostData = true, true
+	m.b.awaitDurable(m.b.store.WriteDefinitions([]store.Change{markDataLoss, {Key: forkedKey, Value: []byte{1}}}))
+}
+
+// setAsideForked runs after the node has registered as Lost, and before its queues start. A queue for which the node
+// is still in sync has had no other leader, and keeps its messages.
+func (m *mirrors) setAsideForked() error {
+	if !m.forked {
+		return nil
+	}
+	view, stored := m.b.state.View(), m.b.undefined(nil)
+	for _, id := range slices.Sorted(maps.Keys(stored)) {
+		handle := m.setAside
+		if home, _, _ := view.HomeOf(id); home != nil && home.ID == m.b.node.ID() {
+			handle = m.skipLostEpochs
+		}
+		if err := handle(id, stored[id]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// skipLostEpochs raises a queue's epoch above those of its stored entries, so that no sequence number is used twice.
+func (m *mirrors) skipLostEpochs(id, number uint64) error {
+	var last uint64
+	if streams := m.b.streams.set.Load(); streams.Has(number) {
+		m.b.definitions.Lock()
+		for _, e := range streams.Log(number).Epochs() {
+			last = e.Epoch
+		}
+		m.b.definitions.Unlock()
+	} else {
+		last = mirror.EpochOf(m.b.store.RecoveredEach(number, func([]store.Entry) {}))
+	}
+	for {
+		p, placed := m.b.state.View().Placement(id)
+		if !placed || p.Leader == 0 || uint64(p.Epoch) > last {
+			return nil
+		}
+		if err := m.b.Apply(meta.MoveLead{Moves: []meta.LeadMove{{Queue: id, Epoch: p.Epoch, Version: p.Version, To: p.Leader}}}); err != nil {
+			return err
+		}
+	}
+}
+
+// setAside gives the replica with a number in the store to a new queue, and leaves queue id without one.
+func (m *mirrors) setAside(id, number uint64) error {
+	b := m.b
+	origin := &meta.Queue{Vhost: b.initial.Default.Vhost}
+	if q, exists := b.state.View().QueueByID(id); exists {
+		origin = q
+	}
+	for {
+		next := b.state.View().LastID() + 1
+		c, messages := m.rescue(origin.Vhost, next, number)
+		if messages == 0 {
+			m.renumber(map[uint64]uint64{id: 0})
+			return nil
+		}
+		if err := b.Apply(c); err != nil {
+			return err
+		}
+		if q, exists := b.state.View().QueueByID(next); exists && q.Home == b.node.ID() { // or else a client's queue got the ID
+			m.renumber(map[uint64]uint64{id: 0, next: number})
+			b.log.Warn("a replica may have messages that the cluster has lost: they are in a new queue, from which you can move them back",
+				slog.String("vhost", q.Vhost), slog.String("queue", q.Name), slog.String("from", origin.Name), slog.Uint64("messages", messages))
+			return nil
+		}
+	}
+}
+
+// rescue returns the command that defines a queue or stream for what is stored under number, and its number of messages.
+func (m *mirrors) rescue(vhost string, id, number uint64) (c meta.Command, messages uint64) {
+	if m.b.streams.set.Load().Has(number) {
+		return m.rescueStream(vhost, id, number)
+	}
+	m.b.store.RecoveredEach(number, func(some []store.Entry) { messages += uint64(len(withoutNotes(some))) })
+	return meta.RecoverQueues{Vhost: vhost, Home: m.b.node.ID(), IDs: []uint64{id}}, messages
+}
+
+// renumber sets the store numbers of queues, in one atomic change.
+func (m *mirrors) renumber(numbers map[uint64]uint64) {
+	m.b.definitions.Lock()
+	defer m.b.definitions.Unlock()
+	var changes []store.Change
+	for id, number := range numbers {
+		m.known[id] = number
+		changes = append(changes, mirror.NumberOf(id, number))
+	}
+	m.b.store.WriteDefinitions(changes)
+}
