@@ -17,7 +17,7 @@ export GOFLAGS := $(QUICK_GOFLAGS) $(filter-out $(QUICK_GOFLAGS),$(PLAIN_GOFLAGS
 build package: export GOFLAGS := $(filter-out $(QUICK_GOFLAGS),$(PLAIN_GOFLAGS))
 
 .PHONY: run cluster build package profile docs help test test-rest test-all suites unit lint api clients system long
-.PHONY: fetch fetch-modules tested releases unit-race unit-in-cluster behaviour-4
+.PHONY: simulate fetch fetch-modules tested releases unit-race unit-in-cluster behaviour-4
 
 run: tested ## one node on this machine, until Ctrl-C
 	@./amqpd
@@ -74,6 +74,7 @@ suites: fetch lint api ## all checks but `make test`; as root on Debian it insta
 	@$(MAKE) --no-print-directory test-rest
 	@$(MAKE) --no-print-directory -j2 unit-race system unit-in-cluster behaviour-4
 	@$(MAKE) --no-print-directory clients
+	@$(MAKE) --no-print-directory simulate
 
 unit: test test-rest ## all Go tests, without installing anything
 	@$(MAKE) --no-print-directory -j2 unit-race system unit-in-cluster behaviour-4
@@ -114,6 +115,11 @@ behaviour-4: tested ## test/behaviour with the defaults of RabbitMQ 4
 
 system: tested ## containers, the commands in the docs, and mirrors at full speed; many skip without root
 	@$(call pass,system) -count=1 ./test/mirror $(call matching,$(SYSTEM))
+
+simulate: ## whole clusters under random faults, on simulated time
+	go run ./test/sim -seeds 1-4 -twice
+	go run ./test/sim -seeds 5-50
+	go run ./test/sim -seeds 1-30 -flows pair,backlog,stream -faults shutdown,old-disk
 
 # The binary that `make run` and the tests start.
 tested:

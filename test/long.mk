@@ -32,6 +32,8 @@ long.pressure = PRESSURE_SEEDS=$(or $(SEEDS),50) PRESSURE_MB=1000 PRESSURE_ALARM
 long.model = AMQPD_LONG=1 $(RUN) 4h ./test/model/...
 # The simulation of replicated queues and streams with SEEDS seeds. A failing seed is printed.
 long.sim = $(RUN) 2h -run Simulation ./mirror -sim.seeds=$(or $(SEEDS),10000)
+# Whole clusters under random faults on simulated time, with SEEDS seeds of about 50 faults each.
+long.simulation = go run ./test/sim -seeds 1-$(or $(SEEDS),400)
 # Removes each rule of the replication protocol in turn; the simulation must fail every time.
 long.mutants = AMQPD_LONG=1 $(RUN) 4h -run Mutants ./mirror
 # Leaders fail FAULTS times; clients of healthy nodes must not stall for STALL_MS. Needs root, strace, tc, nft.

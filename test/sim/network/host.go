@@ -30,7 +30,8 @@ func (h *Host) Cut(to *Host) (restore func()) {
 	return func() { h.cuts[to.IP]-- }
 }
 
-func (h *Host) reaches(to *Host) bool { return !h.Off && !to.Off && h.cuts[to.IP] == 0 }
+// Reaches reports whether packets from h get to another host.
+func (h *Host) Reaches(to *Host) bool { return !h.Off && !to.Off && h.cuts[to.IP] == 0 }
 
 // SetBandwidth limits each connection with another node to so many bytes a second. 0 ends the limit, also for the
 // data that is waiting.
@@ -81,9 +82,12 @@ func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
 	for answered := false; !answered; pause = time.Second {
 		select {
 		case <-ctx.Done():
+			if ctx.Err() == context.Canceled {
+				return nil, &net.OpError{Op: "dial", Err: ctx.Err()}
+			}
 			return nil, &net.OpError{Op: "dial", Err: os.ErrDeadlineExceeded}
 		case <-time.After(pause):
-			answered = h.reaches(to) && to.reaches(h)
+			answered = h.Reaches(to) && to.Reaches(h)
 		}
 	}
 	l := to.listeners[port]

@@ -3,6 +3,7 @@ package network
 import (
 	"math/rand/v2"
 	"net/netip"
+	"runtime/debug"
 	"slices"
 	"syscall"
 	"time"
@@ -75,6 +76,7 @@ func (n *Network) latency(from, to *Host) time.Duration {
 func (n *Network) countDial(address string) {
 	n.dials++
 	if n.dials > 5000 {
+		debug.SetTraceback("all")
 		panic("a busy loop dials " + address)
 	}
 }
@@ -85,7 +87,7 @@ func (n *Network) probe() {
 		n.dials = 0
 		n.conns = slices.DeleteFunc(n.conns, func(c *conn) bool { return c.err != nil })
 		for _, c := range n.conns {
-			if !c.host.reaches(c.peer.host) || !c.peer.host.reaches(c.host) {
+			if !c.host.Reaches(c.peer.host) || !c.peer.host.Reaches(c.host) {
 				c.silence += probeInterval
 			} else {
 				c.silence = 0

@@ -48,7 +48,7 @@ func newConn(h *Host, port uint16) *conn {
 
 // nextArrival returns when the first segment of the input can be read.
 func (c *conn) nextArrival() time.Duration {
-	if len(c.input) == 0 || !c.peer.host.reaches(c.host) {
+	if len(c.input) == 0 || !c.peer.host.Reaches(c.host) {
 		return never
 	}
 	return c.input[0].arrival
@@ -108,7 +108,7 @@ func (c *conn) Write(p []byte) (int, error) {
 			return 0, &net.OpError{Op: "write", Err: c.err}
 		case c.host.network.now() >= c.writeDeadline:
 			return 0, os.ErrDeadlineExceeded
-		case c.peer.err != nil && c.peer.unread > 0 && c.peer.host.reaches(c.host):
+		case c.peer.err != nil && c.peer.unread > 0 && c.peer.host.Reaches(c.host):
 			return 0, &net.OpError{Op: "write", Err: syscall.EPIPE}
 		case c.peer.unread >= bufferSize:
 			time.Sleep(5 * time.Millisecond)

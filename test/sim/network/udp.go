@@ -49,7 +49,7 @@ func (s *socket) WriteTo(p []byte, address net.Addr) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	if to := host.sockets[port]; to != nil && s.host.reaches(host) && len(to.input) < cap(to.input) {
+	if to := host.sockets[port]; to != nil && s.host.Reaches(host) && len(to.input) < cap(to.input) {
 		to.input <- datagram{segment{slices.Clone(p), n.now() + n.latency(s.host, host)}, s.LocalAddr()}
 	}
 	return len(p), nil

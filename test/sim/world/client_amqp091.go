@@ -6,6 +6,8 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/cluster/meta"
 )
 
 // onChannel turns work for a channel into work for a socket.
@@ -120,10 +122,14 @@ func (t *traffic) consume(queue string, arguments amqp.Table, accept func(*messa
 }
 
 // readRecovered consumes messages that a node has set aside. They may be of any flow, and may be repeats.
-func (w *World) readRecovered(queue string) {
+func (w *World) readRecovered(q *meta.Queue) {
+	var arguments amqp.Table
+	if q.Kind == "stream" {
+		arguments = amqp.Table{"x-stream-offset": "first"}
+	}
 	w.report.Events["recovered queues"]++
-	w.client("reader of "+queue, portAMQP, onChannel(func(ch *amqp.Channel) error {
-		return receive(ch, queue, nil, func(d amqp.Delivery) error {
+	w.client("reader of "+q.Name, portAMQP, onChannel(func(ch *amqp.Channel) error {
+		return receive(ch, q.Name, arguments, func(d amqp.Delivery) error {
 			w.identify(d.Body).arrived = true
 			return d.Ack(false)
 		})

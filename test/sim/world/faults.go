@@ -26,6 +26,7 @@ const (
 	planned                      // an operator's command
 	procedure                    // a sequence of commands from the manual, for a healthy cluster
 	losesDisk                    // a node loses data that it had synced
+	rewinds                      // and does not know it
 	stopsAll                     // every node goes down
 	failsIO                      // a node may exit because of it
 	cutsSome                     // a node still reaches some of the others
@@ -56,7 +57,7 @@ var faults = []fault{
 	{"full", passing | failsIO, fillDisk},
 	{"damage", losesDisk, damageMessages},
 	{"lost-disk", losesDisk, func(i incident) { i.replaceDisk(disk.NewMemoryFS()) }},
-	{"old-disk", losesDisk, func(i incident) { i.replaceDisk(i.node.volume.snapshot.Kill()) }},
+	{"old-disk", losesDisk | rewinds, func(i incident) { i.replaceDisk(i.node.volume.snapshot.Kill()) }},
 
 	{"backlog", passing | harmless, stopConsumers},
 	{"flood", passing | harmless, flood},

@@ -92,7 +92,7 @@ func deciding(t *traffic) {
 		}
 		if inDoubt != nil && send(inDoubt, "x-rollback") == nil {
 			inDoubt.withdrawn = true
-			if inDoubt.arrived {
+			if inDoubt.arrived && t.w.remembers(inDoubt.sent) {
 				t.w.violate("a withdrawn message stays so", "%v was delivered before its rollback", inDoubt)
 			}
 		}

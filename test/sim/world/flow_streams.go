@@ -18,7 +18,7 @@ func (t *traffic) readStream(seen map[int64]*message) {
 	arguments := amqp.Table{"x-stream-offset": "first"}
 	t.consume(t.name, arguments, func(m *message, d amqp.Delivery) bool {
 		offset, _ := d.Headers["x-stream-offset"].(int64)
-		if before := seen[offset]; before != nil && before != m {
+		if before := seen[offset]; before != nil && before != m && t.w.remembers(before.sent) {
 			t.w.violate("an offset keeps its message", "%d was %v, and is %v", offset, before, m)
 		}
 		seen[offset] = m
@@ -33,6 +33,9 @@ func streamReaders(t *traffic) {
 	t.publish()
 	t.readStream(seen)
 	t.check = func() error {
+		if len(t.w.salvaged) > 0 { // some are in a recovered stream, and the operator has read both
+			return nil
+		}
 		for _, m := range t.messages {
 			m.arrived = false
 		}

@@ -70,7 +70,7 @@ func replicasStay(w *World) error {
 		if w.round.has(losesDisk) {
 			wanted--
 		}
-		if !w.ending && r.backlog != nil && len(complete) < wanted {
+		if !w.ending && len(w.salvaged) == 0 && r.backlog != nil && len(complete) < wanted {
 			return fmt.Errorf("only %v have the backlog of %s, instead of %d nodes", complete, r.name, wanted)
 		}
 	}
@@ -114,6 +114,16 @@ func (w *World) victim() (*node, []*node) {
 	return w.nodes[index], slices.Concat(w.nodes[:index], w.nodes[index+1:])
 }
 
+// blamed reports whether n is at the other end of a cut link, and the cluster has taken that end for the faulty one.
+func (w *World) blamed(n *node) bool {
+	victim, _ := w.victim()
+	if !w.round.has(cutsSome) || victim.host.Reaches(n.host) {
+		return false
+	}
+	m, _ := victim.broker.Definitions().NodeNamed(n.name())
+	return !m.Alive
+}
+
 // majorityConfirms checks that each queue with enough replicas on healthy nodes confirms through one of those.
 func majorityConfirms(w *World) error {
 	victim, healthy := w.victim()
@@ -121,7 +131,7 @@ func majorityConfirms(w *World) error {
 	for _, t := range w.traffic {
 		q, _ := v.Queue("/", t.name)
 		p, _ := v.Placement(q.ID)
-		rest := slices.DeleteFunc(w.members(v, p.Target), func(n *node) bool { return n == victim })
+		rest := slices.DeleteFunc(w.members(v, p.Target), func(n *node) bool { return n == victim || w.blamed(n) })
 		if t.ownFormat || len(rest) < int(p.Min) || t.lastConfirmed > w.roundBegan+5*time.Second {
 			continue
 		}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"amqpd/cluster/meta"
 	"amqpd/ctl"
 	"amqpd/disk"
 )
@@ -146,9 +147,10 @@ func replaceNode(i incident) {
 // to promote the best replica of a queue whose only in-sync replica is gone.
 func (w *World) salvage() {
 	for q := range w.definitions().Queues("/") {
-		if strings.HasPrefix(q.Name, "amqpd.recovered.") && !w.salvaged[q.Name] {
+		// The offsets that readers had no longer hold either, so streams are read again.
+		if (meta.Recovered(q) || q.Kind == "stream" && len(w.salvaged) > 0) && !w.salvaged[q.Name] {
 			w.salvaged[q.Name] = true
-			w.readRecovered(q.Name)
+			w.readRecovered(q)
 		}
 		r := w.replicas[q.ID]
 		if r == nil || r.heir == nil || w.repaired < w.roundBegan || allReady(w) != nil || w.now() < w.repaired+10*time.Second {

@@ -78,7 +78,7 @@ type draw struct {
 
 // No theme loses more than one disk, which is what two replicas in sync can bear.
 var themes = []theme{
-	{name: "burst", weight: 10, draws: []draw{{passing | planned, 3, 12}}},
+	{name: "burst", weight: 10, draws: []draw{{passing | planned, 3, 16}}},
 	{name: "single", weight: 1, draws: []draw{{passing, 1, 1}}},
 	{name: "lasting", weight: 3, draws: []draw{{lasting, 1, 1}}, lasts: true},
 	{name: "maintenance", weight: 2, draws: []draw{{harmless, 0, 3}, {planned | procedure, 1, 1}}},

@@ -77,7 +77,7 @@ func (w *World) observePlacements(v *meta.View) {
 			w.replicas[q.ID] = r
 		}
 		p, placed := v.Placement(q.ID)
-		if !placed || len(r.inSync) > 0 && p.Version <= r.placement.Version {
+		if !placed || p.Version <= r.placement.Version {
 			continue
 		}
 		w.logf("  queue %s: %s", q.Name, w.describe(v, p))

@@ -206,12 +206,14 @@ func (t *traffic) deliver(data []byte, redelivered bool) *message {
 	switch {
 	case m.Queue != t.name:
 		w.violate("messages arrive as they were sent", "%v arrives in %s", m, t.name)
-	case m.withdrawn:
+	case m.withdrawn && w.remembers(m.sent):
 		w.violate("a withdrawn message stays so", "%v", m)
 	case w.now() < m.sent+t.delay-time.Millisecond: // the broker counts whole milliseconds
 		w.violate("no message is early", "%v", m)
 	}
-	t.ledger.Delivered(m.Message, redelivered)
+	if w.remembers(m.sent) {
+		t.ledger.Delivered(m.Message, redelivered)
+	}
 	if !w.ending && rand.N(4) == 0 {
 		time.Sleep(rand.N(100 * time.Millisecond))
 	}

@@ -38,6 +38,8 @@ type World struct {
 	repaired   time.Duration // when the round's last fault ended
 	verified   chan struct{} // closed when a lasting fault may end
 	stalls     int           // faults that stop the consumers
+	mayFork    bool          // this round restores a disk during other faults
+	rewoundAt  time.Duration // when the last such round ended
 	ending     bool          // publishers stop, and backlogs are consumed
 }
 
@@ -81,6 +83,9 @@ func (w *World) Run() {
 			w.takeSnapshots()
 		}
 		w.play(r)
+		if len(w.salvaged) > 0 { // clients have offsets and sessions that the cluster has forgotten
+			break
+		}
 	}
 	w.logf("ROUND end")
 	w.ending = true
@@ -101,6 +106,7 @@ func collectGarbage() {
 func (w *World) play(r *round) {
 	w.logf("ROUND %s", r.theme.name)
 	w.round, w.roundBegan, w.verified = r, w.now(), make(chan struct{})
+	w.mayFork = r.has(rewinds) && len(r.steps) > 1
 	w.recordBacklogs()
 	var injected sync.WaitGroup
 	for _, s := range r.steps {
@@ -123,7 +129,15 @@ func (w *World) play(r *round) {
 	injected.Wait()
 	w.repaired = w.now()
 	w.verify(afterRepair)
+	if w.mayFork {
+		w.rewoundAt = w.now()
+	}
 }
+
+// remembers reports whether the cluster is sure to know what it has told clients about something from the given time.
+// A restored disk can be part of a majority while other faults keep the nodes away that know better. Nothing may be
+// lost even then, but deliveries, decisions and definitions may be forgotten.
+func (w *World) remembers(since time.Duration) bool { return !w.mayFork && since > w.rewoundAt }
 
 // pollInterval is how often invariants are checked. It is no round number, so that nothing else runs at that instant.
 const pollInterval = 200*time.Millisecond + 1
@@ -157,8 +171,9 @@ func (w *World) verify(when phase) {
 func (w *World) now() time.Duration { return time.Since(w.began) }
 
 func (w *World) logf(format string, args ...any) {
+	text := fmt.Sprintf(format, args...) // in any case, because ranging over a map uses random numbers
 	if w.options.log {
-		fmt.Printf("%9.4f %s\n", w.now().Seconds(), fmt.Sprintf(format, args...))
+		fmt.Printf("%9.4f %s\n", w.now().Seconds(), text)
 	}
 }
 
