@@ -375,7 +375,7 @@ func losesDisk(before *View, c Command, p *Placement) bool {
 	case RegisterNode:
 		_, taken := before.NodeNamed(c.Name)
 		return c.Lost || !q.Durable || taken
-	case ForgetNode, LoseReplicas:
+	case ForgetNode, LoseReplicas, RegisterOutdated:
 		return true
 	}
 	return false
@@ -409,7 +409,7 @@ func (v *View) verifyPlacements() error {
 		if p.InSync == 0 || p.Target == 0 || (p.InSync|p.Target)&^known != 0 || p.Min == 0 || p.Min > p.MinWanted || int(p.MinWanted) > p.Target.Len() {
 			return fmt.Errorf("%+v makes no sense", p)
 		}
-		if led&^(p.InSync&alive) != 0 || led == 0 && p.InSync&alive != 0 {
+		if led&^(p.InSync&alive) != 0 || led == 0 && p.InSync&alive != 0 && !p.Outdated || led != 0 && p.Outdated {
 			return fmt.Errorf("%+v has the wrong leader; alive are %b", p, alive)
 		}
 		leads[p.Leader]++

@@ -211,6 +211,10 @@ var placers = map[int]func(t *rapid.T) Command{
 		return FinishLink{anyLink(t), Parameter{"/", "shovel", anyName.Draw(t, "name"), json.RawMessage(`{"a":1}`)}}
 	},
 	55: func(*rapid.T) Command { return AddDelayQueues{} },
+	57: func(t *rapid.T) Command {
+		id := anyNode.Draw(t, "node")
+		return RegisterOutdated{RegisterNode{ID: id, Name: id, Process: anyProcess.Draw(t, "process"), Witness: id == "n5", Lost: true}}
+	},
 	56: func(t *rapid.T) Command {
 		return SetZone{anyNode.Draw(t, "node"), oneOf([]string{"", "x", "y"}).Draw(t, "zone")}
 	},
