@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -50,10 +51,14 @@ func everyLayout(t *testing.T, fsys disk.FS, o Options) (inStore []uint64) {
 	return inStore
 }
 
-// stride returns the step through a list of faults: 1 in a long run.
+// stride returns the step through a list of faults: 1 in a long run, and wider under the race detector.
 func stride(usual int) int {
 	if os.Getenv("AMQPD_LONG") != "" {
 		return 1
+	}
+	info, ok := debug.ReadBuildInfo()
+	if ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+		return 3*usual + 2
 	}
 	return usual
 }

@@ -34,10 +34,12 @@ func (b *rebuild) findUnlisted(s *summary, firsts []uint64) error {
 	return nil
 }
 
-// findEnd extends g over those of its records that lie beyond its recorded size.
+// findEnd extends g over those of its records that lie beyond its recorded size. If it has any, the file was
+// put back whole, and counts as unlisted.
 func (b *rebuild) findEnd(g *segment) error {
 	index := b.files.readIndex(b.l.number, g.first, g.end.place)
-	return b.withFile(g.first, func(f disk.File, size int64) error {
+	recorded := g.end.place
+	err := b.withFile(g.first, func(f disk.File, size int64) error {
 		c := cursor{file: f, point: searchIndex(index, g.begin(), g.end, func(point) bool { return true }), limit: g.end}
 		defer c.drop()
 		c.limit.place = size
@@ -48,6 +50,10 @@ func (b *rebuild) findEnd(g *segment) error {
 			return true
 		})
 	})
+	if g.end.place > recorded {
+		b.unlisted = append(b.unlisted, g.first)
+	}
+	return err
 }
 
 // saveRests sets aside a copy of what the unlisted segments have beyond their records. That may be direct records,

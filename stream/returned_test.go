@@ -71,20 +71,37 @@ func putBack(t *testing.T, fsys *disk.MemoryFS, o Options, segments []int, size,
 }
 
 func TestDirectRecordsOfASegmentThatIsPutBackAreSetAside(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		fsys := disk.NewMemoryFS()
-		n, _ := directTail(t, fsys, Options{checkpoint: &memoryCheckpoint{}})
-		n.stop()
-		undo := takeAway(fsys, segmentFiles(fsys)[0], -1)
-		n.restart(1).stop()
-		undo()
-		n.restart(1)
-		if !slices.ContainsFunc(fsys.Names(), func(name string) bool {
-			return strings.Contains(name, store.DamagedDir) && bytes.Contains(fsys.Content(name), []byte(numbered(9, 1000)))
-		}) {
-			t.Errorf("the files are %v", fsys.Names())
+	for _, size := range []int{-1, 0, 1} { // missing, empty, or with one byte after its head
+		for published := range 2 {
+			t.Run(fmt.Sprint(size, published), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { putBackDirect(t, size, published) })
+			})
 		}
-	})
+	}
+}
+
+func putBackDirect(t *testing.T, size, published int) {
+	fsys := disk.NewMemoryFS()
+	n, l := directTail(t, fsys, Options{checkpoint: &memoryCheckpoint{}})
+	n.stop()
+	if size > 0 {
+		size += int(l.last().start)
+	}
+	undo := takeAway(fsys, segmentFiles(fsys)[0], size)
+	n = n.restart(1)
+	for range published {
+		n.single(1).Lead(1, 1)
+		n.publish(n.single(1), "new")
+		drain()
+	}
+	n.stop()
+	undo()
+	n.restart(1)
+	if !slices.ContainsFunc(fsys.Names(), func(name string) bool {
+		return strings.Contains(name, store.DamagedDir) && bytes.Contains(fsys.Content(name), []byte(numbered(9, 1000)))
+	}) {
+		t.Errorf("the files are %v", fsys.Names())
+	}
 }
 
 func TestNothingIsCommittedIntoARemovedSegment(t *testing.T) {

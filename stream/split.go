@@ -5,8 +5,6 @@ import (
 	"io"
 	"slices"
 	"time"
-
-	"amqpd/disk"
 )
 
 // A segment that has grown under a higher limit may hold most of what the present one allows. Before it is removed,
@@ -77,15 +75,15 @@ var errNothingToKeep = errors.New("no chunk of the segment is within the limit")
 // split makes about the last size bytes of g, the oldest segment, a segment of their own.
 func (m *mover) split(l *Log, g *segment, keep remnant, size int64) error {
 	files := &m.s.files
-	f, err := disk.Open(files.fs, files.path(l.number, g.first, segmentSuffix))
+	f, err := l.openToRead(g)
 	if isMissing(err) {
 		return errNothingToKeep
 	}
 	if err != nil {
 		return err
 	}
-	defer f.Close()
-	from := g.bad.Around(f, badGrace)
+	defer files.release(f)
+	from := m.s.around(f)
 	cut, firstTime, err := findCut(from, files.readIndex(l.number, g.first, g.end.place), g, g.end.place-min(size, keep.bytes))
 	switch {
 	case err != nil:
@@ -135,6 +133,9 @@ func findCut(f io.ReaderAt, index []byte, g *segment, place int64) (cut point, t
 		}
 		return time == 0 || cut.place < place
 	})
+	if err == nil && time == 0 && len(index) > 0 { // all is damaged from the indexed point on
+		return findCut(f, nil, g, place)
+	}
 	return cut, time, err
 }
 

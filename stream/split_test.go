@@ -1,9 +1,11 @@
 package stream
 
 import (
+	"io/fs"
 	"math/rand/v2"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -123,6 +125,49 @@ func TestSplit_CrashAtEveryOperation(t *testing.T) {
 				t.Errorf("the stored offset is %d, and the log has\n%s", offset, &n.lines)
 			}
 			n.stop()
+		}
+	})
+}
+
+func TestSplit_WaitsForASegmentThatHasJustGoneMissing(t *testing.T) {
+	for absence, want := range map[time.Duration]uint64{badGrace / 2: 30, 2 * badGrace: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			drive := disk.NewMemoryFS()
+			var missing atomic.Value
+			n := start(t, &disk.FaultyFS{FS: drive, Before: func(op disk.Op) error {
+				if op.Kind == disk.OpOpen && op.Name == missing.Load() {
+					return fs.ErrNotExist
+				}
+				return nil
+			}}, Options{})
+			l := unlimited(n)
+			n.limit(l, 4_500_000) // seals the segment
+			n.fill(l, 1, 10)
+			drain()
+			n.set.Load().files.closeIdle(0)
+			missing.Store(segmentFiles(drive)[0])
+			n.limit(l, 3_050_000)
+			time.Sleep(absence)
+			missing.Store("")
+			drain()
+			expectOffsets(t, l, 40-want, 41)
+		})
+	}
+}
+
+func TestSplit_KeepsWhatPrecedesADamagedEnd(t *testing.T) {
+	bothWays(t, func(t *testing.T, fsys *disk.MemoryFS, o Options) {
+		n := start(t, fsys, o)
+		l := unlimited(n)
+		fsys.Edit(segmentFiles(fsys)[0], func(b []byte) []byte {
+			clear(b[len(b)-1_450_000:])
+			return b
+		})
+		n.limit(l, 3_050_000)
+		drain()
+		got := offsetsOf(t, l.Read(0))
+		if len(got) != 15 || got[0] != 10 {
+			t.Errorf("the limit has left %v", got)
 		}
 	})
 }
