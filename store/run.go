@@ -156,6 +156,8 @@ func writeRunHeader(w *blockWriter, r *run) {
 	w.flush(blockHeader{typ: blockRun})
 }
 
+var errOtherRun = fmt.Errorf("holds a different run: %w", ErrCorrupt)
+
 // openRun reads the first block of a run file and checks that it matches r.
 func openRun(f disk.File, r *run) (*blockReader, error) {
 	b := newBlockReader(f, r.name(), r.bytes)
@@ -164,7 +166,7 @@ func openRun(f disk.File, r *run) (*blockReader, error) {
 	}
 	d := varint.NewReader(b.payload)
 	if b.typ != blockRun || d.Uint32() != r.first || d.Uint32() != r.last || !d.Done() {
-		return nil, fmt.Errorf("%s holds a different run: %w", r.name(), ErrCorrupt)
+		return nil, fmt.Errorf("%s %w", r.name(), errOtherRun)
 	}
 	return b, nil
 }

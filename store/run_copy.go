@@ -11,6 +11,7 @@ import (
 
 // Once a segment has been carried, a run is the only record of its entries. So each run has a copy, which is made after
 // the checkpoint that lists the run. A missing copy is no damage: a crash, a full disk or an older release leaves none.
+// Nor is the copy of another run, whose number an older release has used again.
 
 const copySuffix = ".copy"
 
@@ -34,7 +35,7 @@ func (s *Store) verifyRun(r *run) (first, second bool, err error) {
 	case inFirst != nil:
 		s.damage(Damage{File: inLog(r.name()), What: inFirst.Error() + "; it has no intact copy"})
 	}
-	if errors.Is(inSecond, ErrCorrupt) {
+	if errors.Is(inSecond, ErrCorrupt) && !errors.Is(inSecond, errOtherRun) {
 		s.damage(Damage{File: inLog(r.copyName()), What: inSecond.Error()})
 	}
 	return inFirst == nil, inSecond == nil, nil

@@ -167,3 +167,25 @@ func TestOpenSegmentLosesItsName(t *testing.T) {
 		}
 	}
 }
+
+// A release that knows no copies leaves them behind, and may give their numbers to new runs.
+func TestCopyOfAnotherRunIsNoDamage(t *testing.T) {
+	x := newReadFixture(t)
+	s, _ := x.start(t, readOptions(t, x.stopped.Kill()), fixtureQueues)
+	s.compactor.mu.Lock()
+	r := s.compactor.runs[0]
+	s.compactor.mu.Unlock()
+	x.stopped.Edit(s.files.path(r.copyName()), func(b []byte) []byte {
+		h, n := parseBlockHeader(b)
+		b[blockHeaderSize]++ // its first segment
+		sealBlock(b[:blockHeaderSize+n], h)
+		return b
+	})
+	s, lost := x.start(t, readOptions(t, x.stopped), fixtureQueues)
+	if len(lost) > 0 || len(s.Damage()) > 0 {
+		t.Errorf("lost %v; damage %v", lost, s.Damage())
+	}
+	if !bytes.Equal(x.stopped.Content(s.files.path(r.copyName())), x.stopped.Content(s.files.path(r.name()))) {
+		t.Error("the copy was not replaced")
+	}
+}
