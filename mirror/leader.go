@@ -102,10 +102,11 @@ type follower struct {
 	again   bool // another rebuild, without a gap, must follow this one
 	retried bool // a timed retry of the gap has begun since the placement last changed
 
-	gone  Numbers // settled since due was created, and possibly on the mirror
-	kept  Numbers // settled, but withheld until the gap is closed
-	due   notice
-	later int64 // not to be a candidate before this time
+	gone    Numbers // settled since due was created, and possibly on the mirror
+	kept    Numbers // settled, but withheld until the gap is closed
+	due     notice
+	dropped bool  // the last part had only settlements; see dropsFirst
+	later   int64 // not to be a candidate before this time
 
 	levelled bool            // a Level part has been sent since the Want
 	receipts []unsentReceipt // by ascending mark

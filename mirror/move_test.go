@@ -45,6 +45,11 @@ func TestOutdatedMirror_DropsFirstUnlessAwaited(t *testing.T) {
 		if p.Gone.Empty() == dropsFirst || (len(p.Entries) == 0) != dropsFirst || at.Changes != 0 {
 			t.Errorf("with %b in sync, the first part is %+v, for the place %+v", inSync, p, at)
 		}
+		b.follower(2).forget([]store.Range{{From: 5, To: 5}})
+		b.Part(2, 2, 1<<20, &p)
+		if len(p.Entries) == 0 {
+			t.Error("a further settlement keeps the entries back")
+		}
 	}
 }
 

@@ -33,7 +33,8 @@ func (l *Leader) PartFor(k *Packer, node uint8, most, bytes int, p *Part) (at Pl
 		l.unfollow(node)
 		return at, true
 	}
-	if l.dropsFirst(f) {
+	f.dropped = !f.dropped && l.dropsFirst(f) // never twice in a row, or busy consumers would keep all entries back
+	if f.dropped {
 		p.Anew, p.First, p.Level, p.Gone = false, false, true, f.gone
 		f.gone = Numbers{}
 		return at, true

@@ -58,9 +58,14 @@ func (s *segmentFiles) free() uint64 {
 	return unknownSpace
 }
 
-// NearLimit reports whether what has been claimed or appended may leave less than Options.DiskLeft free, together with
-// the segment and the spare that are allocated ahead of it.
-func (s *Store) NearLimit() bool {
-	durable := s.Durable() // first, so that it is not beyond the end
-	return s.files.free() < s.diskLeft.Load()+uint64(s.claimed.Load())+uint64(s.End()-durable)+2*uint64(s.o.SegmentSize)
+// MayCatchUp reports whether a replica may store more of a backlog. What has been claimed or appended must leave
+// Options.DiskLeft free, together with the segment and the spare that are allocated ahead of it.
+func (s *Store) MayCatchUp() bool {
+	free, needed := s.files.free(), s.diskLeft.Load()+uint64(s.claimed.Load())+s.unwritten()+2*uint64(s.o.SegmentSize)
+	paused := free < needed
+	wasPaused := s.catchUpPaused.Swap(paused)
+	if paused && !wasPaused {
+		s.logger.Warn("replicas stay out of sync until the disk has more room", "free", free, "needed", needed)
+	}
+	return !paused
 }

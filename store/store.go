@@ -48,7 +48,8 @@ type Store struct {
 	closeOnce sync.Once
 	closeErr  error
 
-	diskLeft atomic.Uint64 // Options.DiskLeft, or that of SetLimits
+	diskLeft      atomic.Uint64 // Options.DiskLeft, or that of SetLimits
+	catchUpPaused atomic.Bool   // MayCatchUp last returned false
 
 	claiming sync.Mutex   // makes the check for room and its Claim one step
 	claimed  atomic.Int64 // bytes of all open Claims

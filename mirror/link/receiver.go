@@ -167,7 +167,7 @@ func (r *Receiver) admit(b *mirror.Batch) (claim store.Claim, noRoom map[int]boo
 	}
 	r.store.Pace()
 	claim, fits := r.store.Claim(size)
-	if fits && (size == 0 || !r.catchesUp(b.Parts) || !r.store.NearLimit()) {
+	if fits && (size == 0 || !r.catchesUp(b.Parts) || r.store.MayCatchUp()) {
 		return claim, nil
 	}
 	noRoom = map[int]bool{}
@@ -179,11 +179,13 @@ func (r *Receiver) admit(b *mirror.Batch) (claim store.Claim, noRoom map[int]boo
 	return claim, noRoom
 }
 
-// catchesUp reports whether one of the parts is for a replica that is out of sync.
+// catchesUp reports whether one of the parts is for a replica that is out of sync, and needs more than that part.
 func (r *Receiver) catchesUp(parts []mirror.Part) (found bool) {
 	look := func(c *mirror.Copy) { found = c.OutOfSync }
 	for i := 0; i < len(parts) && !found; i++ {
-		r.follows.Copy(parts[i].Queue, look)
+		if !parts[i].Level {
+			r.follows.Copy(parts[i].Queue, look)
+		}
 	}
 	return found
 }
