@@ -101,7 +101,7 @@ var layers = []layer{
 	{"web", 0, nil},
 	{"disk", -1, []string{"golang.org/x/sys/unix"}},
 	{"internal/varint", -1, nil},
-	{"internal/steady", -1, nil},
+	{"internal/steady", -1, []string{"golang.org/x/sys/unix"}},
 	{"internal/outage", -1, nil},
 }
 

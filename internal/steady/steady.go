@@ -61,11 +61,16 @@ func Skew() time.Duration {
 // Follow steers the clock towards a wall clock that differs for long, until ctx ends.
 func Follow(ctx context.Context) {
 	var f follower
+	slept := suspended()
 	for tick := time.Tick(followInterval); ; {
 		select {
 		case <-tick:
 		case <-ctx.Done():
 			return
+		}
+		if asleep := suspended() - slept; asleep > tolerance { // that time has really passed
+			slept += asleep
+			current.Store(&segment{start: time.Now(), base: Now().Add(min(asleep, max(Skew(), 0))).UnixNano()})
 		}
 		slew := f.next(Skew())
 		if slew != 0 {
