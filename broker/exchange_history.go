@@ -242,7 +242,7 @@ func (v *vhost) pastBindings(source string, bindings []bindingName) []uint64 {
 
 // readHistory returns a copy of a message in a history, or logs why it cannot be read.
 func (v *vhost) readHistory(r *store.Reader, source string, pos store.Pos) (payload []byte, ok bool) {
-	payload, err := r.Read(pos)
+	payload, err := r.ReadRetrying(pos)
 	if err != nil {
 		v.b.unreadable(err, slog.String("vhost", v.name), slog.String("history", source), slog.Any("position", pos))
 		return nil, false
