@@ -151,23 +151,25 @@ func (b *Broker) recoverUndefined() error {
 		c, messages := b.mirrors.rescue(vhost, id, lost[id])
 		if _, isQueue := c.(meta.RecoverQueues); isQueue && messages == 0 {
 			b.store.DropQueue(lost[id])
+			delete(lost, id)
 			continue
 		}
 		commands = append(commands, c)
 		b.log.Warn("the definition of a queue is lost; its messages are in a new one",
 			slog.String("vhost", vhost), slog.String("queue", meta.RecoveredName(id)), slog.Uint64("messages", messages))
 	}
-	some := len(commands) > 0
-	if last <= view.LastID() && !some {
+	if len(commands) > 0 {
+		commands = view.Recovery(vhost, b.node.ID(), commands...).Commands
+	} else if last <= view.LastID() {
 		return nil
 	}
 	commands = append(commands, meta.RecoverQueues{Vhost: vhost, Home: b.node.ID(), Last: last})
-	if _, there := view.Vhost(vhost); !there && some {
-		commands = slices.Insert(commands, 0, meta.Command(meta.PutVhost{Vhost: meta.Vhost{Name: vhost}}))
-	}
 	t := b.acquire()
 	defer b.release(t)
 	_, err := b.propose(t, meta.Batch{Commands: commands}, nil)
+	for id, number := range lost {
+		err = errors.Join(err, b.mirrors.skipLostEpochs(id, number))
+	}
 	return err
 }
 

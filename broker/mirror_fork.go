@@ -67,26 +67,26 @@ func (m *mirrors) skipLostEpochs(id, number uint64) error {
 
 // setAside gives the replica with a number in the store to a new queue, and leaves queue id without one.
 func (m *mirrors) setAside(id, number uint64) error {
-	b := m.b
-	origin := &meta.Queue{Vhost: b.initial.Default.Vhost}
+	b, vhost := m.b, m.b.initial.Default.Vhost // not that of queue id, which may be another tenant's by now
+	origin := "unknown"
 	if q, exists := b.state.View().QueueByID(id); exists {
-		origin = q
+		origin = resource("queue", q.Vhost, q.Name)
 	}
 	for {
 		next := b.state.View().LastID() + 1
-		c, messages := m.rescue(origin.Vhost, next, number)
+		c, messages := m.rescue(vhost, next, number)
 		if messages == 0 {
 			m.renumber(map[uint64]uint64{id: 0})
 			return nil
 		}
-		if err := b.Apply(c); err != nil {
+		if err := b.Apply(b.state.View().Recovery(vhost, b.node.ID(), c)); err != nil {
 			return err
 		}
 		if q, exists := b.state.View().QueueByID(next); exists && q.Home == b.node.ID() { // or else a client's queue got the ID
 			m.renumber(map[uint64]uint64{id: 0, next: number})
 			b.log.Warn("a replica may have messages that the cluster has lost: they are in a new queue, from which you can move them back",
-				slog.String("vhost", q.Vhost), slog.String("queue", q.Name), slog.String("from", origin.Name), slog.Uint64("messages", messages))
-			return nil
+				slog.String("vhost", q.Vhost), slog.String("queue", q.Name), slog.String("from", origin), slog.Uint64("messages", messages))
+			return m.skipLostEpochs(next, number) // a policy may give it replicas
 		}
 	}
 }

@@ -112,6 +112,7 @@ func (n *Node) forceBoot() error {
 	}
 	index := last.Index + forceBootLead
 	n.fsm.advance(index)
+	n.branch.advance(n.fsm.progress(index, term)) // a new era, because other nodes may have committed other entries
 	if err := n.writeSnapshot(index, term, configuration); err != nil {
 		return err
 	}

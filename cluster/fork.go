@@ -4,7 +4,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
+	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -101,6 +103,9 @@ type branch struct {
 	known     atomic.Pointer[[]byte] // encoded
 	abandoned atomic.Bool
 	onAbandon func() // called once
+
+	mu                        sync.Mutex
+	refusedSince, refusedLast time.Time // guarded by mu; the latest series of requests from another branch's leader
 }
 
 // encoded returns the progress, or nil if there is none.
@@ -131,17 +136,19 @@ func (b *branch) advance(encoded []byte) bool {
 // admit reports whether Raft may handle a request, and answers it if not.
 func (b *branch) admit(rpc raft.RPC) bool {
 	var sender progress
+	fromLeader := true
 	switch request := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
 		sender = decodeProgress(request.Leader) //nolint:staticcheck // see progressTag
 	case *raft.RequestVoteRequest:
 		sender = decodeProgress(request.Candidate) //nolint:staticcheck // likewise
+		fromLeader = false
 	case *raft.InstallSnapshotRequest:
 		sender = decodeProgress(request.Leader)
 	}
 	own := decodeProgress(b.encoded())
 	forked := own.contradicts(sender)
-	if forked && sender.newest() >= own.newest() {
+	if forked && fromLeader && (sender.newest() >= own.newest() || b.otherLeaderLasts()) {
 		b.abandon()
 	}
 	if forked || b.abandoned.Load() {
@@ -149,6 +156,19 @@ func (b *branch) admit(rpc raft.RPC) bool {
 		return false
 	}
 	return true
+}
+
+// otherLeaderLasts records a request from the leader of another branch, and reports whether those have come for
+// longer than a leader without a majority lasts. That decides if a wrong clock has numbered the processes.
+func (b *branch) otherLeaderLasts() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	now := time.Now()
+	if now.Sub(b.refusedLast) > silenceLimit {
+		b.refusedSince = now
+	}
+	b.refusedLast = now
+	return now.Sub(b.refusedSince) > 3*silenceLimit
 }
 
 // leaveBranch ends this process's membership, so that the next start can set the branch aside.

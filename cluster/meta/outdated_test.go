@@ -32,3 +32,15 @@ func TestRegisterOutdated_WaitsForAChoice(t *testing.T) {
 		}
 	}
 }
+
+func TestRecovery_OnALeavingNodeWithoutTheVhost(t *testing.T) {
+	s := New()
+	for _, name := range []string{"a", "b"} {
+		apply(t, s, RegisterNode{ID: name, Name: name, Process: 1})
+	}
+	apply(t, s, DrainNode{ID: "b", Leaving: true})
+	apply(t, s, s.View().Recovery("/", "b", RecoverQueues{Vhost: "/", Home: "b", IDs: []uint64{7}}))
+	if p, _ := s.View().Placement(7); p.InSync != Nodes(2) || p.Target != Nodes(1) {
+		t.Errorf("the queue does not move from the node that has its messages: %+v", p)
+	}
+}

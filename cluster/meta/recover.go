@@ -2,6 +2,7 @@ package meta
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"amqpd/amqp"
@@ -106,6 +107,20 @@ func (t *txn) recoverQueue(v *vhostState, q *Queue) bool {
 	t.putQueue(v, q)
 	t.result.Added.Queues = append(t.result.Added.Queues, q)
 	return true
+}
+
+// Recovery returns a batch of RecoverQueues and RecoverStream commands, with what they need: their virtual host, and
+// a home that takes queues. One that is leaving would hand them to a node without their messages.
+func (v *View) Recovery(vhost, home string, commands ...Command) Batch {
+	var before, after []Command
+	if _, exists := v.Vhost(vhost); !exists {
+		before = append(before, PutVhost{Vhost: Vhost{Name: vhost}})
+	}
+	if n, known := v.Node(home); known && (n.Draining || n.Leaving) {
+		before = append(before, DrainNode{ID: home})
+		after = append(after, DrainNode{ID: home, Draining: n.Draining, Leaving: n.Leaving})
+	}
+	return Batch{Commands: slices.Concat(before, commands, after)}
 }
 
 // RecoveredName returns the name that RecoverQueues gives the queue with an ID.

@@ -86,7 +86,7 @@ func (h *Healer) promote() {
 	h.waiting = map[uint64]time.Time{}
 	var due []*meta.Placement
 	for p := range view.Placements() {
-		if p.Leader != 0 {
+		if p.Leader != 0 || p.Outdated {
 			continue
 		}
 		since, known := before[p.Queue]
