@@ -60,6 +60,7 @@ WAITING = ./test/cluster ./test/scale ./test/mirror ./test/abuse ./test/backlog 
 # Without a rate, the publishers of test/mirror take all cores for as long as its faults last. `make system` has none.
 test-rest: fetch-modules tested releases ## the other tests that need only Go: clusters, faults, mixed versions
 	@MIRROR_RATE=$(or $(MIRROR_RATE),200) $(call pass,rest) -p 6 $(WAITING) $$(go list ./test/... | grep -vE '^amqpd/test$$|$(QUICK)|$(SYSTEM)')
+	@$(call pass,rest) -count=1 -run 'TestRelease[A-Z]' ./test/upgrade
 
 test-all: export TEST_RECORD = $(CURDIR)/bin/tests.tsv
 test-all: ## everything, as in CI: test and suites; fails on a skip that is not in test/skips.txt

@@ -9,6 +9,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/mixed"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
@@ -102,7 +103,7 @@ func TestStreamsOpenIntact(t *testing.T) {
 
 // TestReleaseRefusesStreams needs a release without streams in UPGRADE_FROM.
 func TestReleaseRefusesStreams(t *testing.T) {
-	if out, code := released(t).Run(t, "check", "--data-dir", unpack(t, streamsData)); code == 0 || !strings.Contains(out, "written by a newer amqpd") {
+	if out, code := mixed.Release(t, "0.2.0").Run(t, "check", "--data-dir", unpack(t, streamsData)); code == 0 || !strings.Contains(out, "written by a newer amqpd") {
 		t.Errorf("exit code %d: %s", code, out)
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/mixed"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
@@ -186,7 +187,7 @@ func TestReleasedDirectoriesOpenIntact(t *testing.T) {
 
 // TestReleaseOpensOurDirectory downgrades to UPGRADE_FROM, which must support the current format.
 func TestReleaseOpensOurDirectory(t *testing.T) {
-	old := released(t)
+	old := mixed.Release(t, "0.2.0")
 	n := amqpd.Start(t, smallSegments...)
 	define(t, n)
 	fill(t, n)

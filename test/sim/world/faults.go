@@ -46,7 +46,7 @@ var faults = []fault{
 	{"one-way", passing | lasting | cutsSome, func(i incident) { i.cut(i.others()[:1], false) }},
 	{"reset", passing, func(i incident) { i.node.host.ResetSome() }},
 	{"far", passing | lasting | harmless, func(i incident) {
-		setFor(i, &i.node.host.Delay, oneOf[time.Duration](i.random, 10, 40, 150)*time.Millisecond)
+		setFor(i, &i.node.host.Delay, time.Duration(oneOf(i.random, 10, 40, 150))*time.Millisecond)
 	}},
 	{"thin", passing | harmless, thinLinks},
 

@@ -146,7 +146,7 @@ func (t *traffic) outgoing() iter.Seq[*message] {
 		for {
 			if t.burst > 0 {
 				t.burst--
-				time.Sleep(rand.N[time.Duration](2) * time.Millisecond)
+				time.Sleep(time.Duration(rand.N(2)) * time.Millisecond)
 			} else {
 				time.Sleep(rand.N(800 * time.Millisecond))
 			}
