@@ -284,7 +284,10 @@ func (c PlaceQueue) apply(t *txn) error {
 // the fewest queues is chosen, preferring nodes that will keep their replica.
 func (t *txn) elect(p *Placement) {
 	alive := p.InSync & t.alive() // any of these is a safe choice
-	if p.Epoch >= MaxEpoch || p.Outdated {
+	if p.Outdated {
+		alive = 0
+	}
+	if p.Epoch >= MaxEpoch {
 		alive = 0
 	} else {
 		p.Epoch++
