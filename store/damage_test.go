@@ -403,15 +403,15 @@ func TestDamagedRunStopsNoCheckpoint(t *testing.T) {
 		round()
 	}
 	s.compactor.mu.Lock()
-	name := s.files.path(s.compactor.runs[0].name())
+	for _, name := range []string{s.compactor.runs[0].name(), s.compactor.runs[0].copyName()} { // an intact copy would replace it
+		if path := s.files.path(name); drive.Content(path) != nil {
+			drive.Edit(path, func(data []byte) []byte {
+				copy(data, bytes.Repeat([]byte{0xa5}, 100))
+				return data
+			})
+		}
+	}
 	s.compactor.mu.Unlock()
-	f, err := drive.Open(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := f.WriteAt(bytes.Repeat([]byte{0xa5}, 100), 0); err != nil {
-		t.Fatal(err)
-	}
 	for range 10 {
 		round()
 	}
