@@ -8,13 +8,18 @@ GOLANGCI = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 TEST_TIMEOUT ?= $(or $(PATIENCE),40m)
 VERSION ?= $(shell sed -n 's/^var version = "\(.*\)"/\1/p' cmd/amqpd/version.go)
 
-# All targets compile with the same flags, so that each package is compiled once. Leaving out the data for
-# debuggers saves a seventh of the time; stack traces and profiles do not need it.
-PLAIN_GOFLAGS := $(shell go env GOFLAGS)
-QUICK_GOFLAGS = -pgo=off -gcflags=all=-dwarf=false -ldflags=-w
-export GOFLAGS := $(QUICK_GOFLAGS) $(filter-out $(QUICK_GOFLAGS),$(PLAIN_GOFLAGS))
+# All targets compile with the same flags, so that each package is compiled once. They leave out the data for
+# debuggers, which stack traces and profiles do not need, and inlining in the COLD packages, off the path of messages.
+COLD = $(addprefix amqpd/,cmd ctl federation internal/config mgmt migrate rabbitmq server shovel broker/auth) \
+	$(addprefix amqpd/broker/internal/,backup defs diskuse event heal job reaper retained seed) \
+	github.com golang.org google.golang.org go.etcd.io go.yaml.in \
+	archive crypto/x509 database encoding/gob encoding/xml go html net/http text vendor/golang.org/x/net vendor/golang.org/x/text
+ifeq ($(origin USER_GOFLAGS),undefined)
+export USER_GOFLAGS := $(shell go env GOFLAGS)
+endif
+export GOFLAGS := -pgo=off -ldflags=-w -gcflags=all=-dwarf=false $(foreach p,$(COLD),'-gcflags=$p/...=-dwarf=false -l') $(USER_GOFLAGS)
 # What is shipped is built with Go's defaults.
-build package: export GOFLAGS := $(filter-out $(QUICK_GOFLAGS),$(PLAIN_GOFLAGS))
+build package: export GOFLAGS := $(USER_GOFLAGS)
 
 .PHONY: run cluster build package profile docs help test test-rest test-all suites unit lint api clients system long
 .PHONY: simulate fetch fetch-modules tested releases unit-race unit-in-cluster behaviour-4
@@ -53,7 +58,7 @@ pass = go run ./test/runner test $1 -vet=off -timeout $(TEST_TIMEOUT) $(if $(ONL
 
 test: fetch-modules tested ## the quick tests, which need only Go; PKG=./store ONLY=TestName selects some
 	@echo "Compiling and running the tests. The first time, this takes about five minutes on two cores."
-	@$(call pass,quick) -p 4 $(or $(PKG),./amqp ./broker $(call matching,$(QUICK)) $(call except,^amqpd/test/))
+	@$(call pass,quick) -p 6 $(or $(PKG),./amqp ./store ./cluster ./broker ./mgmt ./server $(call matching,$(QUICK)) $(call except,^amqpd/test/))
 
 # These packages spend most of their time waiting, so they start first and overlap with the others.
 WAITING = ./test/cluster ./test/scale ./test/mirror ./test/abuse ./test/backlog ./test/pressure ./test/mqtt

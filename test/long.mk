@@ -159,6 +159,7 @@ mixed-versions: tested releases
 # Speed is measured on the binary as it is shipped.
 TIMED = bench fairness waiting connections login-burst backlog scale $(filter cloud% rates% %-rates,$(LONG))
 $(TIMED): build
+$(TIMED): export GOFLAGS := $(USER_GOFLAGS)
 $(TIMED): export AMQPD_BINARY ?= $(CURDIR)/amqpd
 
 LIST_LONG = awk '/^\#\# / { print "\n" substr($$0, 4) } /^long\./ { printf "  %-20s %s\n", substr($$1, 6), text } \
