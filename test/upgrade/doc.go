@@ -12,6 +12,6 @@
 // A further directory has a stream with expired segments, and formats 4 and 6 have a backup archive.
 //
 // With UPGRADE_FROM=path/to/amqpd, the tests named TestMake… regenerate testdata/format-N* with
-// that binary, and TestReleaseOpensOurDirectory makes it open a directory of the current version.
+// that binary.
 // UPGRADE_FORMAT=3, 4 or 6 makes them add the state of that format.
 package upgrade

@@ -185,7 +185,7 @@ func TestReleasedDirectoriesOpenIntact(t *testing.T) {
 	}
 }
 
-// TestReleaseOpensOurDirectory downgrades to UPGRADE_FROM, which must support the current format.
+// TestReleaseOpensOurDirectory downgrades a directory that has used no newer feature.
 func TestReleaseOpensOurDirectory(t *testing.T) {
 	old := mixed.Release(t, "0.2.0")
 	n := amqpd.Start(t, smallSegments...)
