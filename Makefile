@@ -10,10 +10,8 @@ VERSION ?= $(shell sed -n 's/^var version = "\(.*\)"/\1/p' cmd/amqpd/version.go)
 
 # All targets compile with the same flags, so that each package is compiled once. They leave out the data for
 # debuggers, which stack traces and profiles do not need, and inlining in the COLD packages, off the path of messages.
-COLD = $(addprefix amqpd/,cmd ctl federation internal/config mgmt migrate rabbitmq server shovel broker/auth) \
-	$(addprefix amqpd/broker/internal/,backup defs diskuse event heal job reaper retained seed) \
-	github.com golang.org google.golang.org go.etcd.io go.yaml.in \
-	archive crypto/x509 database encoding/gob encoding/xml go html net/http text vendor/golang.org/x/net vendor/golang.org/x/text
+# That list is short because each pattern costs go test a second.
+COLD = github.com google.golang.org amqpd/mgmt amqpd/server amqpd/ctl
 ifeq ($(origin USER_GOFLAGS),undefined)
 export USER_GOFLAGS := $(shell go env GOFLAGS)
 endif
@@ -87,7 +85,7 @@ unit: test test-rest ## all Go tests, without installing anything
 
 # Downloads, with retries. The client suites fetch their own dependencies.
 fetch-modules:
-	@test/again go list -test -deps ./... >/dev/null
+	@GOFLAGS="-pgo=off $$USER_GOFLAGS" test/again go list -test -deps ./... >/dev/null
 fetch: fetch-modules
 	GOGC=400 test/again go run $(GOLANGCI) version
 	test/again test/api/check fetch
