@@ -86,6 +86,8 @@ func TestLongRoundTrip(t *testing.T) {
 		leader := w.leader(a, b, c)
 		rest := others(leader, a, b, c)
 		rest[0].propose(t, "before")
+		// The first renewal that needs the new voters may have to connect to them, which takes most of a lease here.
+		pass(leaseTime)
 		for range 100 {
 			if pass(70 * time.Millisecond); !rest[1].Leased() {
 				t.Fatal("a follower has no lease")
