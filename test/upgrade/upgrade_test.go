@@ -185,9 +185,9 @@ func TestReleasedDirectoriesOpenIntact(t *testing.T) {
 	}
 }
 
-// TestReleaseOpensOurDirectory downgrades a directory that has used no newer feature.
+// TestReleaseOpensOurDirectory goes back to the last release, which has the same format.
 func TestReleaseOpensOurDirectory(t *testing.T) {
-	old := mixed.Release(t, "0.2.0")
+	old := mixed.Release(t, mixed.Last)
 	n := amqpd.Start(t, smallSegments...)
 	define(t, n)
 	fill(t, n)
