@@ -27,7 +27,7 @@ func (d *definition) fromExchange() bool { return d.src.address == "" && d.src.q
 
 // backlogName returns the name of the shovel's durable backlog queue, or "" if it has none. The name changes with the source.
 func (c config) backlogName() string {
-	if c.parameter == nil || c.definition == nil || !c.fromExchange() || !c.endless() {
+	if c.parameter == nil || c.definition == nil || !c.fromExchange() {
 		return ""
 	}
 	vhost := c.src.uris[0].Vhost
@@ -56,17 +56,24 @@ func (r *run) declareSource(ctx context.Context, c *link.Conn) (amqp.QueueDeclar
 	return queue, c.Call(ctx, &amqp.QueueBind{Queue: name, Exchange: *r.src.exchange, RoutingKey: *r.src.key}, nil)
 }
 
-// orphanedBacklogs implements broker.LinkKind.Orphans.
+// orphanedBacklogs implements broker.LinkKind.Orphans. A shovel that has become invalid, or cannot use its backlog
+// after an edit, keeps it until it is deleted.
 func orphanedBacklogs(view *meta.View, defined []broker.LinkSpec) (ids []uint64) {
-	used := map[string]bool{}
+	used, inDoubt := map[string]bool{}, map[string]bool{} // by the name of the queue, and of the shovel
 	for _, spec := range defined {
-		used[spec.Config.(config).backlogName()] = true
+		c := spec.Config.(config)
+		used[c.backlogName()] = true
+		if c.definition == nil || c.fromExchange() && c.backlogName() == "" {
+			inDoubt[spec.Name] = true
+		}
 	}
 	for q := range view.QueuesByID() {
 		if !strings.HasPrefix(q.Name, backlogPrefix) || used[q.Name] {
 			continue
 		}
-		if _, marked := q.Arguments.Get(argShovel); marked {
+		mark, marked := q.Arguments.Get(argShovel)
+		shovel, _ := mark.Str()
+		if marked && !inDoubt[shovel] {
 			ids = append(ids, q.ID)
 		}
 	}

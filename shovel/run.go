@@ -161,6 +161,11 @@ func (r *run) connect(ctx context.Context) error {
 		return fmt.Errorf("source: %w", err)
 	}
 	defer src.Close()
+	if r.backlogName() != "" { // it fills even if the destination is down
+		if _, err := r.declareSource(ctx, src); err != nil {
+			return fmt.Errorf("source: %w", err)
+		}
+	}
 	if err := r.dialDestination(ctx); err != nil {
 		return fmt.Errorf("destination: %w", err)
 	}

@@ -300,3 +300,15 @@ func TestShovel_BacklogOfAnExchangeLastsAsLongAsItsSource(t *testing.T) {
 	other.Ask("DELETE", "/api/parameters/shovel/%2F/s", "")
 	must.Eventually(t, "the queue is deleted", func() bool { return len(other.fanoutQueues()) == 0 })
 }
+
+// An edit that makes the shovel finish must not cost it the backlog of an outage.
+func TestShovel_BacklogOfAnExchangeSurvivesAnEdit(t *testing.T) {
+	t.Parallel()
+	s := startSites(t)[0]
+	s.queue("s.out", nil)
+	s.shovel("s", object{"src-queue": nil, "src-exchange": "amq.fanout", "dest-uri": "amqp://127.0.0.1:1"})
+	must.Eventually(t, "the queue is bound", func() bool { return len(s.fanoutQueues()) == 1 })
+	s.send("amq.fanout", "", 0, 20)
+	s.shovel("s", object{"src-queue": nil, "src-exchange": "amq.fanout", "src-delete-after": "queue-length"})
+	s.audit("s.out", 0, 20)
+}
