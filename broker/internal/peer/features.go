@@ -37,6 +37,7 @@ const (
 	FeatureAMQP10       // messages of AMQP 1.0, link credit, selectors, and x-jms-topic exchanges
 	FeatureZones        // placement by zone
 	FeatureOutdated     // meta.RegisterOutdated
+	FeatureSilentTables // records of the table say whether their node has stopped or gone silent
 )
 
 // SharedSessions is the name of FeatureSharedSessions.
@@ -66,6 +67,7 @@ var featureNames = [...]string{
 	FeatureAMQP10:         "amqp-1.0",
 	FeatureZones:          "zones",
 	FeatureOutdated:       "outdated-replicas",
+	FeatureSilentTables:   "silent-tables",
 }
 
 // Enabled reports whether every member of the cluster has f.

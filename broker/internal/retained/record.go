@@ -123,7 +123,7 @@ func (x *Table) recordSilence(node string) {
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		return
 	}
-	for x.node.Context().Err() == nil && x.node.Enabled(peer.FeatureHoldings) {
+	for x.node.Context().Err() == nil && x.node.Enabled(peer.FeatureSilentTables) {
 		view := x.node.View()
 		n, member := view.Node(node)
 		r := view.TableOf(node)

@@ -148,7 +148,8 @@ func (x *Table) Serve() {
 
 // Start activates the table if it has entries, or its record says so. The node has the current definitions by now.
 func (x *Table) Start() {
-	if len(x.entries.Scopes()) > 0 || x.node.View().TableOf(x.node.ID()).Filled {
+	record := x.node.View().TableOf(x.node.ID())
+	if len(x.entries.Scopes()) > 0 || record.Filled || record.Silent || record.Stopped {
 		x.activate()
 	}
 	x.wills.timers.Start()
