@@ -5,6 +5,8 @@ import (
 	"io"
 	"slices"
 	"time"
+
+	"amqpd/internal/steady"
 )
 
 // A segment that has grown under a higher limit may hold most of what the present one allows. Before it is removed,
@@ -23,7 +25,7 @@ const (
 // splitOldest takes one step towards removing the oldest segment, if retention waits for that.
 func (m *mover) splitOldest(l *Log, now time.Time) error {
 	l.mu.Lock()
-	n, keep := l.expired(now.UnixMilli(), hasFile)
+	n, keep := l.expired(steady.Now().UnixMilli(), hasFile)
 	g, size := l.segments[0], min(max(l.retention.MaxBytes/segmentsInMaxBytes, minSegmentBytes), maxPiece)
 	l.mu.Unlock()
 	if n > 0 || keep == nil {
