@@ -77,8 +77,7 @@ suites: fetch lint api ## all checks but `make test`; as root on Debian it insta
 	test/suites/system-packages
 	@$(MAKE) --no-print-directory test-rest
 	@$(MAKE) --no-print-directory -j2 unit-race system unit-in-cluster behaviour-4
-	@$(MAKE) --no-print-directory clients
-	@$(MAKE) --no-print-directory simulate
+	@$(MAKE) --no-print-directory -j2 clients simulate
 
 unit: test test-rest ## all Go tests, without installing anything
 	@$(MAKE) --no-print-directory -j2 unit-race system unit-in-cluster behaviour-4
@@ -105,7 +104,7 @@ SERIAL = ^amqpd/(amqp|policy|queue|schedule|cluster/meta|mirror|test|test/.*)$$
 RACING = $(call except,$(SERIAL)) ./test/powercut
 PLAIN = $$(go list ./... | grep -E '$(SERIAL)' | grep -v powercut) ./store
 unit-race: tested ## all concurrent packages under the race detector, which needs a C compiler
-	@$(call pass,race) -race -parallel 6 $(RACING)
+	@GORACE=atexit_sleep_ms=0 $(call pass,race) -race -p 3 -parallel 6 $(RACING)
 	@$(call pass,race) -race -run Beside ./cluster/meta
 
 # The broker's tests again, each on the only node of a cluster, and test/behaviour again with the
@@ -120,10 +119,11 @@ behaviour-4: tested ## test/behaviour with the defaults of RabbitMQ 4
 system: tested ## containers, the commands in the docs, and mirrors at full speed; many skip without root
 	@$(call pass,system) -count=1 ./test/mirror $(call matching,$(SYSTEM))
 
+# It has no real deadlines, so it takes only the time that the client suites leave.
 simulate: ## whole clusters under random faults, on simulated time
-	go run ./test/sim -seeds 1-4 -twice
-	go run ./test/sim -seeds 5-50
-	go run ./test/sim -seeds 1-30 -flows pair,backlog,stream -faults shutdown,old-disk
+	nice -n 19 go run ./test/sim -seeds 1-4 -twice
+	nice -n 19 go run ./test/sim -seeds 5-50
+	nice -n 19 go run ./test/sim -seeds 1-30 -flows pair,backlog,stream -faults shutdown,old-disk
 
 # The binary that `make run` and the tests start.
 tested:
