@@ -35,6 +35,8 @@ func TestIncident_WhyIsTheDiskFull(t *testing.T) {
 	p.fill("Size in MiB", "2")
 	p.fits("disk-dialog", "")
 	p.press("Delete what is older")
+	n.Shows("/api/queues/%2F/click.log?columns=messages", `"messages":1}`) // the newest fits the limit
+	n.must(http.MethodDelete, at("queues", "/", "click.log"), nil)
 	p.says("is in the delayed exchange “reminders”")
 	p.press("reminders")
 	p.says("8 messages")
