@@ -15,8 +15,8 @@ type Speeds struct {
 	nodes [meta.MaxNodes + 1]nodeSpeed // guarded by mu: by node number, and 0 for this node
 	disk  diskSpeed                    // guarded by mu
 
-	up, linked meta.NodeSet    // guarded by mu; see SetNodes
-	roundTrips map[uint8]int64 // likewise
+	up, linked meta.NodeSet             // guarded by mu; see SetNodes
+	roundTrips [meta.MaxNodes + 1]int64 // likewise
 }
 
 // nodeSpeed is the record of one mirror's node.
@@ -56,12 +56,14 @@ const (
 )
 
 // SetNodes records the nodes that are up, with their round trips in milliseconds, and those whose mirrors are connected.
-// A node without contact to the controller knows of none that is up. The map must not change afterwards.
+// A node without contact to the controller knows of none that is up.
 func (s *Speeds) SetNodes(up map[uint8]int64, linked meta.NodeSet) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.up, s.linked, s.roundTrips = 0, linked, up
-	for node := range up {
+	s.up, s.linked = 0, linked
+	clear(s.roundTrips[:])
+	for node, trip := range up {
+		s.roundTrips[node] = trip
 		s.up |= meta.Nodes(node)
 	}
 }
