@@ -95,14 +95,14 @@ func TestUnit_Command(t *testing.T) {
 }
 
 // Log rotation sends SIGHUP to every process named amqpd, and a running check must survive that. The
-// test keeps the check waiting on a named pipe.
+// test keeps the check waiting for its settings on a named pipe.
 func TestRun_CheckOutlivesSIGHUP(t *testing.T) {
 	data := t.TempDir()
-	pipe := filepath.Join(data, "FORMAT")
+	pipe := filepath.Join(t.TempDir(), "settings.yaml")
 	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	check := amqpd(t, "check", "--data-dir", data)
+	check := amqpd(t, "check", "--data-dir", data, "--config", pipe)
 	if err := check.Start(); err != nil {
 		t.Fatal(err)
 	}
