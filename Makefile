@@ -29,7 +29,7 @@ cluster: tested ## three nodes on this machine, until Ctrl-C
 	@packaging/local-cluster ./amqpd amqpd-cluster
 
 build: ## the binary ./amqpd, as it is shipped
-	go build -trimpath -o amqpd ./cmd/amqpd
+	GOGC=400 go build -trimpath -o amqpd ./cmd/amqpd
 
 package: ## a release in dist: Debian packages, archives and checksums
 	packaging/package $(VERSION) dist
@@ -102,9 +102,11 @@ api: ## check that every exported Go name of a release still works
 # process (except in test/powercut). The store checks only a sample of its crash points under it.
 SERIAL = ^amqpd/(amqp|policy|queue|schedule|cluster/meta|mirror|test|test/.*)$$
 RACING = $(call except,$(SERIAL)) ./test/powercut
+# Clearing the shadow of a large allocation in place saves the page faults of mapping it again.
+RACE_OPTIONS = atexit_sleep_ms=0 clear_shadow_mmap_threshold=1073741824
 PLAIN = $$(go list ./... | grep -E '$(SERIAL)' | grep -v powercut) ./store
 unit-race: tested ## all concurrent packages under the race detector, which needs a C compiler
-	@GORACE=atexit_sleep_ms=0 $(call pass,race) -race -p 3 -parallel 6 $(RACING)
+	@GORACE="$(RACE_OPTIONS)" $(call pass,race) -race -p 3 -parallel 6 $(RACING)
 	@$(call pass,race) -race -run Beside ./cluster/meta
 
 # The broker's tests again, each on the only node of a cluster, and test/behaviour again with the

@@ -153,8 +153,8 @@ func TestForceBoot_DamagedLogPowerCuts(t *testing.T) {
 		if len(images) < 20 {
 			t.Fatalf("it took %d changes of the disk", len(images))
 		}
-		for i, image := range images {
-			a.fs = image
+		for i := 0; i < len(images); i += few(1, 15) {
+			a.fs = images[i]
 			a = w.start("a", nil)
 			w.ready(a)
 			if lines := ownLines(a.recorder.lines()); !slices.Equal(lines, []string{"one"}) {

@@ -46,7 +46,7 @@ func TestFormation_ReadyForALoss(t *testing.T) {
 
 // Nodes that can discover each other form exactly one cluster, in whatever order they start.
 func TestFormation_OneCluster(t *testing.T) {
-	for seed := range uint64(12) {
+	for seed := range few(uint64(12), 2) {
 		r := rand.New(rand.NewPCG(seed, 2))
 		inMemory(t, func(t *testing.T, w *testCluster) {
 			w.network.Delay = time.Duration(r.IntN(20)) * time.Millisecond

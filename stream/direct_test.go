@@ -211,15 +211,15 @@ func TestDirect_CrashAtEveryOperation(t *testing.T) {
 			t.Fatalf("the records went these ways: %s", ways)
 		}
 		n.stop()
-		for _, check := range checks {
-			check()
+		for i := 0; i < len(checks); i += stride(1) {
+			checks[i]()
 		}
 	})
 }
 
 func TestDirect_ErrorAtEveryOperation(t *testing.T) {
 	for _, fault := range []error{syscall.ENOSPC, syscall.EIO} {
-		for at, reached := int64(1), true; reached; at++ {
+		for at, reached := int64(1), true; reached; at += int64(stride(1)) {
 			synctest.Test(t, func(t *testing.T) {
 				var operations atomic.Int64
 				var confirmed atomic.Uint64

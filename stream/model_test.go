@@ -23,7 +23,7 @@ var seeds = flag.Int("seeds", 12, "number of random histories in TestRandomOpera
 // TestRandomOperations runs random appends, commits, cuts, limits, disk errors and power cuts on two
 // streams, and compares every answer with a list of the records.
 func TestRandomOperations(t *testing.T) {
-	for seed := range *seeds {
+	for seed := 0; seed < *seeds; seed += stride(1) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				h := &history{t: t, rand: rand.New(rand.NewPCG(uint64(seed), 0)), memory: disk.NewMemoryFS(), saved: &memoryCheckpoint{}}

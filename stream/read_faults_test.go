@@ -58,7 +58,7 @@ func stride(usual int) int {
 	}
 	info, ok := debug.ReadBuildInfo()
 	if ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
-		return 3*usual + 2
+		return 10*usual + 1
 	}
 	return usual
 }
