@@ -24,7 +24,7 @@ const (
 type alarms struct {
 	alarm.State
 	limits atomic.Pointer[Limits] // thresholds, from SetLimits
-	space  chan struct{}          // capacity 1; signals that an alarm went on, or that the store has space again
+	space  chan struct{}          // capacity 1; signals that an alarm went on, all are off, or the store has space again
 }
 
 // SetAlarm turns an alarm on or off. While any alarm is on, no node of the cluster reads from

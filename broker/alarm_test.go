@@ -194,3 +194,16 @@ func TestAlarm_EndsWhatCannotBeFinished(t *testing.T) {
 		})
 	}
 }
+
+// A client that was blocked while it waited for a confirm may send nothing more, so its reader never meets the alarm.
+func TestEndOfAlarmUnblocksAnIdleClient(t *testing.T) {
+	t.Parallel()
+	b := open(t, Options{})
+	k := dial(t, b).guest()
+	b.SetAlarm(AlarmDisk, true)
+	c := b.connections()[0]
+	c.post(func() { c.notifyBlocked("low on disk") })
+	want[amqp.ConnectionBlocked](k, 0)
+	b.SetAlarm(AlarmDisk, false)
+	want[amqp.ConnectionUnblocked](k, 0)
+}

@@ -44,6 +44,9 @@ func (b *Broker) tellAlarms() {
 	if on := b.alarms.Active() != 0; on != w.alarmed {
 		w.alarmed = on
 		w.alarms.Notify(struct{}{})
+		if !on {
+			b.spaceChanged() // a client may have been told that it is blocked while its reader waits for no alarm
+		}
 	}
 }
 
