@@ -85,6 +85,7 @@ func (q *Queue) Tick(now int64, fx *Effects) {
 		q.runTimers(fx)
 		q.forgetOldKeys(fx)
 	}
+	q.stall.tickDue = false
 	q.expireHeads(now, fx)
 	q.dispatch(now, fx) // an earlier dispatch may have stopped at maxExpireBatch
 	if q.mayExpire() && q.idleSince == 0 {

@@ -21,6 +21,7 @@ type stall struct {
 	cause   stallCause
 	level   uint8  // whose head it is, unless the cause is a timer
 	reading bool   // the broker has begun to read it
+	tickDue bool   // for Verify: the stall is over, and Loaded has left the deliveries to a Tick
 	since   uint16 // the low bits of the time
 }
 
@@ -81,6 +82,8 @@ func (q *Queue) Loaded(now int64, fx *Effects) {
 		q.dispatchAsOf(now, now-min(int64(uint16(now)-was.since), instantGrace), fx)
 	} else if due := q.Deadline(); due == 0 || due > now {
 		q.dispatch(now, fx)
+	} else {
+		q.stall.tickDue = true
 	}
 }
 

@@ -69,6 +69,9 @@ func TestSource_KeepsTheOrder(t *testing.T) {
 				}
 				source.read(q, now)
 				q.Loaded(now, fx)
+				if err := q.Verify(); err != nil {
+					t.Fatalf("%s: %v", name, err)
+				}
 			}
 			return order, reads
 		}

@@ -265,8 +265,9 @@ func (l *consumerList) count(ok func(*Consumer) bool) int {
 
 // verifyRest checks the conditions that hold after every operation.
 func (q *Queue) verifyRest() error {
+	resumes := q.Stalled() || q.stall.tickDue && q.Deadline() != 0
 	switch {
-	case q.ring.ready > 0 && !q.Stalled() && q.rotation.front() != nil && q.ceiling == NoCeiling && q.tables == nil:
+	case q.ring.ready > 0 && !resumes && q.rotation.front() != nil && q.ceiling == NoCeiling && q.tables == nil:
 		return fmt.Errorf("%d are ready and consumer %q waits", q.ring.ready, q.rotation.front().Tag)
 	case q.deleted && (q.ring.live != 0 || len(q.consumers) != 0):
 		return fmt.Errorf("deleted with %d messages and %d consumers", q.ring.live, len(q.consumers))
