@@ -99,7 +99,7 @@ api: ## check that every exported Go name of a release still works
 	test/api/check
 
 # The race detector would find nothing in packages without goroutines, nor in test/, whose broker is another
-# process (except in test/powercut). The store checks only a sample of its crash points under it.
+# process (except in test/powercut). Under it, store, stream and cluster check only a sample of their faults and seeds.
 SERIAL = ^amqpd/(amqp|policy|queue|schedule|cluster/meta|mirror|test|test/.*)$$
 RACING = $(call except,$(SERIAL)) ./test/powercut
 # Clearing the shadow of a large allocation in place saves the page faults of mapping it again.
