@@ -33,9 +33,16 @@ const RetryTimeout = 10 * time.Second
 // Retry calls read until its error is not ErrUnreadable, for up to RetryTimeout, and returns the last error. It is for
 // callers that cannot go on without the data, such as a start. It does not wait for permissions to change.
 func Retry(read func() error) error {
+	return RetryWhile(func(waited time.Duration, err error) bool {
+		return waited < RetryTimeout && !errors.Is(err, fs.ErrPermission)
+	}, read)
+}
+
+// RetryWhile is Retry for as long as keepTrying returns true, given the sum of the pauses and the last error.
+func RetryWhile(keepTrying func(time.Duration, error) bool, read func() error) error {
 	for waited := time.Duration(0); ; {
 		err := read()
-		if !errors.Is(err, ErrUnreadable) || errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrClosed) || waited >= RetryTimeout {
+		if !errors.Is(err, ErrUnreadable) || errors.Is(err, fs.ErrClosed) || !keepTrying(waited, err) {
 			return err
 		}
 		pause := RetryPause(waited)

@@ -43,7 +43,8 @@ func (q *Queue) dispatchAsOf(now, asOf int64, fx *Effects) {
 			}
 		}
 		in, slot := q.ring.head(level)
-		if q.stopped(level) || q.lacks(&in.slots[slot&slotMask], forDelivery, now) {
+		e := &in.slots[slot&slotMask]
+		if q.stopped(level) || !fx.keepsInMemory(e) && q.lacks(e, forDelivery, now) {
 			return
 		}
 		c := q.rotation.next()
@@ -188,7 +189,7 @@ func (q *Queue) Get(now int64, noAck bool, fx *Effects) (Delivery, bool) {
 		return Delivery{}, false
 	}
 	c, slot := q.ring.head(q.headLevel())
-	if q.lacks(&c.slots[slot], forDelivery, now) {
+	if !fx.keepsInMemory(&c.slots[slot]) && q.lacks(&c.slots[slot], forDelivery, now) {
 		return Delivery{}, false
 	}
 	if noAck {

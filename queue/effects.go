@@ -1,6 +1,10 @@
 package queue
 
-import "amqpd/store"
+import (
+	"slices"
+
+	"amqpd/store"
+)
 
 // Reason is the reason why a message is dead-lettered (amqp-behaviour §5.8).
 type Reason uint8
@@ -102,8 +106,26 @@ type Effects struct {
 	Steps        []Step
 	StepsSkipped int
 
+	// Reader, unless nil, is what the broker reads the deliveries with, and survives Reset. The queue has it Keep
+	// the message of each entry before it takes that, because a delivery cannot be undone.
+	Reader *store.Reader
+
 	moving []numbered // scratch space for Queue.requeueMoved; empty between operations
 }
+
+// PersistentDead returns the sorted sequence numbers of the persistent messages in DeadLetter.
+func (f *Effects) PersistentDead() (seqs []uint64) {
+	for i := range f.DeadLetter {
+		if f.DeadLetter[i].Persistent {
+			seqs = append(seqs, f.DeadLetter[i].Seq)
+		}
+	}
+	slices.Sort(seqs)
+	return seqs
+}
+
+// keepsInMemory reports whether the message of e is in memory, and stays there for its delivery.
+func (f *Effects) keepsInMemory(e *entry) bool { return f.Reader != nil && f.Reader.Keep(e.pos) }
 
 // keepMax is the largest list capacity that Reset keeps for reuse, so that purging a long queue does
 // not pin its memory for ever.

@@ -31,7 +31,7 @@ func (q *Queue) dispatchViews(now, asOf int64, fx *Effects) {
 				left--
 				continue
 			}
-		} else if seq != 0 && q.mayDeliver(now, c, seq) {
+		} else if seq != 0 && q.mayDeliver(now, c, seq, fx) {
 			q.deliverEntry(c, seq, fx)
 			continue
 		}
@@ -110,7 +110,7 @@ func (q *Queue) outranked(level int) bool {
 }
 
 // mayDeliver reports whether message seq is below the ceiling, safe and readable, and asks for that if not.
-func (q *Queue) mayDeliver(now int64, c *Consumer, seq uint64) bool {
+func (q *Queue) mayDeliver(now int64, c *Consumer, seq uint64, fx *Effects) bool {
 	const ceilingStep = 4096 // entries, so that not every match waits for the replicas
 	switch vs := q.ring.views; {
 	case c.Browses:
@@ -122,7 +122,7 @@ func (q *Queue) mayDeliver(now int64, c *Consumer, seq uint64) bool {
 	case q.tables != nil && q.unsafe(seq):
 		return false
 	}
-	return !q.lacksFor(now, c, seq)
+	return fx.keepsInMemory(q.ring.at(seq)) || !q.lacksFor(now, c, seq)
 }
 
 // lacksFor is lacks for the next message of c.

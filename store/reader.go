@@ -24,6 +24,9 @@ type Reader struct {
 	k *chunk // if c was read from the spill file, the held original; else nil
 
 	expected *expected // see Expect; nil if no message needs the disk
+
+	keeping bool        // between Keep and EndKeep
+	kept    *keptChunks // nil until it is first needed
 }
 
 // NewReader returns a reader, which holds no memory until it is used.
@@ -39,8 +42,8 @@ func (r *Reader) Init(s *Store) { r.s = s }
 // The error wraps ErrCorrupt if the message is damaged on disk, or ErrGone if it was lost to earlier
 // damage. Lost distinguishes these two from I/O errors.
 func (r *Reader) Read(p Pos) ([]byte, error) {
-	if c := r.c; c != nil && c.disk == nil && c.segment == p.segment() && c.contains(p.offset()) {
-		return c.payload(p.offset()), nil
+	if r.c.hasInMemory(p) {
+		return r.c.payload(p.offset()), nil
 	}
 	return r.readSlow(p)
 }
@@ -56,6 +59,7 @@ func (r *Reader) ReadRetrying(p Pos) (payload []byte, err error) {
 
 // Done releases the memory that the reader holds. The reader remains usable.
 func (r *Reader) Done() {
+	r.EndKeep()
 	r.release()
 	if r.expected != nil {
 		r.expected.window.Close()
@@ -63,16 +67,18 @@ func (r *Reader) Done() {
 	}
 }
 
-// release releases the reader's holds.
+// release gives up the current chunk. While the reader is keeping, one in memory stays held.
 func (r *Reader) release() {
-	if c := r.c; c != nil {
-		if c.segment&transientSegment != 0 && c.disk == nil {
-			r.s.transient.unpin(c)
-		} else if c.drop(1) {
-			r.s.memory.put(c.mem)
-		}
-		r.c = nil
+	switch {
+	case r.c == nil:
+	case !r.keeping || r.c.disk != nil:
+		r.s.dropHold(r.c)
+	case r.kept == nil:
+		r.kept = &keptChunks{list: []*chunk{r.c}}
+	default:
+		r.kept.list = append(r.kept.list, r.c)
 	}
+	r.c = nil
 	if r.k != nil {
 		r.s.transient.drop(r.k, 1)
 		r.k = nil
@@ -117,6 +123,9 @@ func (r *Reader) readTransient(p Pos) ([]byte, error) {
 }
 
 func (r *Reader) readSlow(p Pos) ([]byte, error) {
+	if r.kept != nil && r.returnToKept(p) {
+		return r.c.payload(p.offset()), nil
+	}
 	if r.expected != nil && r.expected.load(p) {
 		return r.expected.window.Read(r, p)
 	}

@@ -19,7 +19,7 @@ const (
 )
 
 // Resident reports whether reading the message at p, to which the caller has a reference, needs no file. That can
-// change at any time, but what has just left memory was written lately, and so is in the page cache.
+// change at any time, so a caller whose read must not fail uses Reader.Keep.
 func (s *Store) Resident(p Pos) bool {
 	if p.Transient() {
 		return s.transient.spill.bytes.Load() == 0 || s.transient.at(p.segment()).out.Load() == nil
