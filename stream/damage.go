@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"amqpd/disk"
@@ -91,6 +92,22 @@ func (l *Log) fetch(from point, next uint64) Record {
 	return r
 }
 
+// IntactRecord returns a copy of the record at a position, or nil if it is missing or damaged.
+// It serves the Options.Fetch of another replica. keepTrying is for disk.RetryWhile.
+func (l *Log) IntactRecord(position uint64, keepTrying func(time.Duration, error) bool) []byte {
+	reader := l.Records(position)
+	defer reader.Done()
+	var record Record
+	_ = disk.RetryWhile(keepTrying, func() (err error) {
+		record, err = reader.Next()
+		return err
+	})
+	if record != nil && !record.Lost() {
+		return slices.Clone(record)
+	}
+	return nil
+}
+
 // replace returns another replica's copy of the record that a segment has a stand-in for, or else the
 // stand-in.
 func (l *Log) replace(standIn Record, position, next uint64) Record {
@@ -129,6 +146,7 @@ func (l *Log) readTail(from *store.Reader, position uint64, it *item, wait bool)
 		return beginRecord(at, l.epochOf(position), it.jumps), nil
 	}
 	l.set.skipped.Add(1)
+	l.giveUp(at.offset, it.next)
 	return lostRecord(at, it.next, l.epochOf(position), minRecord), nil
 }
 
@@ -181,6 +199,7 @@ func (r *Reader) fromHole() (Record, error) {
 		}
 		c.place = r.hole.place // the places of the records up to there are unknown now
 	}
+	l.giveUp(c.offset, record.First()) // those of the stand-ins before a fetched record
 	if c.pass(record); last {
 		c.point = point{r.hole.position, max(c.offset, r.hole.offset), c.time, r.hole.place}
 	}
@@ -196,6 +215,7 @@ func (r *Reader) standIn(last bool) Record {
 		next = max(next, r.hole.offset)
 	}
 	r.l.set.skipped.Add(1)
+	r.l.giveUp(r.c.offset, next)
 	return lostRecord(r.c.point, next, r.l.epochOf(r.c.position), minRecord)
 }
 

@@ -49,6 +49,7 @@
 //
 //	DIR/streams/7/00000000000000000001.seg   a segment of replica 7, named by its first position
 //	DIR/streams/7/00000000000000000001.idx   its sparse index (index.go)
+//	DIR/streams/7/00000000000000000009.lost  empty; a start has lacked that direct record (returned.go)
 //	DIR/streams/state.db                     the checkpoint (checkpoint.go)
 //
 // A segment is a head (head.go) followed by records. Fixed-size numbers are big-endian.

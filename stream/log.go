@@ -83,9 +83,10 @@ type Log struct {
 	// bytes that it has freed, or the size of a lost record is unknown.
 	directAfter uint64
 
-	moving      moving     // belongs to the mover
-	noRoomSince time.Time  // likewise; see givesUp
-	repairing   sync.Mutex // held while a damaged record is fetched and rewritten
+	moving      moving        // belongs to the mover
+	noRoomSince time.Time     // likewise; see givesUp
+	repairing   sync.Mutex    // held while a damaged record is fetched and rewritten
+	givenUp     []offsetRange // sorted and disjoint; guarded by repairing
 }
 
 // Epoch says at which position the records of an epoch begin.

@@ -297,6 +297,7 @@ func expectDamage(t *testing.T, intact *disk.MemoryFS, inStore []uint64, fsys di
 	n := start(t, fsys, o, 1)
 	expectAllBut(t, n.single(1), lost)
 	n.stop()
+	expectLost(t, n, len(lost))
 	if lost != nil && n.logged("level=ERROR") == 0 {
 		t.Fatalf("the loss of %v is not logged", lost)
 	}

@@ -21,6 +21,8 @@ type rebuild struct {
 	unread   bool // its file has more than was read
 	changed  bool // the summary is out of date
 	inDoubt  bool // the store is damaged, so must and stop may be wrong
+	direct   bool // the tail begins with a direct record
+	marked   bool // see markLoss
 	noFolder bool
 	readOnly bool
 	unlisted []uint64 // see findUnlisted
@@ -63,8 +65,9 @@ func (b *rebuild) segments(summary []byte) error {
 		b.lose("its segments end at record %d instead of %d", l.end.position, b.must)
 		l.end.position, b.sealed = b.must, true
 	}
+	err = b.reserveDirect()
 	b.finish()
-	return nil
+	return err
 }
 
 // finish derives the counts of the segments, and ensures that the last can be appended to.
@@ -166,6 +169,7 @@ func (b *rebuild) adopt(s *summary) error {
 				return err
 			}
 			b.lose("segment %d is missing", g.first)
+			b.giveUp(g.offset, g.end.offset)
 			if b.sealed = true; len(l.segments) > 0 { // its records become a hole at the end of the one before
 				l.last().end = point{g.end.position, g.end.offset, g.end.time, l.last().end.place}
 			}

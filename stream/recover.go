@@ -110,6 +110,7 @@ func (r *recovery) recover(l *Log) error {
 		}
 		if record != nil {
 			b.stop = max(b.must, record.Position())
+			b.direct = len(record) < record.size()
 			break
 		}
 		b.stop = math.MaxUint64
@@ -222,8 +223,12 @@ func (b *rebuild) take(r Record, seq uint64) (it item, applied bool, err error) 
 	if len(r) < r.size() {
 		if place, err = b.findDirect(r); place == 0 {
 			b.lose("its segment lacks record %d", r.Position())
+			b.giveUp(r.First(), r.Next())
 			l.directAfter = r.Position()
-			return it, false, ignoreMissing(err)
+			if ignoreMissing(err) != nil {
+				return it, false, err
+			}
+			return it, false, b.markLoss(r.Position())
 		}
 		l.last().directEnd = place + int64(r.size())
 	}

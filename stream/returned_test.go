@@ -3,6 +3,7 @@ package stream
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -21,12 +22,14 @@ func takeAway(fsys *disk.MemoryFS, name string, size int) (putBack func()) {
 	if size < 0 {
 		fsys.Remove(name)
 	}
-	return func() {
-		f, _ := fsys.Create(name)
-		f.WriteAt(content, 0)
-		f.Sync()
-		f.Close()
-	}
+	return func() { writeWhole(fsys, name, content) }
+}
+
+func writeWhole(fsys disk.FS, name string, content []byte) {
+	f, _ := fsys.Create(name)
+	f.WriteAt(content, 0)
+	f.Sync()
+	f.Close()
 }
 
 func TestASegmentThatIsPutBackReturnsItsMessages(t *testing.T) {
@@ -70,38 +73,78 @@ func putBack(t *testing.T, fsys *disk.MemoryFS, o Options, segments []int, size,
 	}
 }
 
-func TestDirectRecordsOfASegmentThatIsPutBackAreSetAside(t *testing.T) {
-	for _, size := range []int{-1, 0, 1} { // missing, empty, or with one byte after its head
-		for published := range 2 {
-			t.Run(fmt.Sprint(size, published), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) { putBackDirect(t, size, published) })
-			})
+// directLoss is a way in which a start lacks direct records whose file is put back later.
+type directLoss struct {
+	size      int  // that is left of the file; -1 removes it
+	alone     bool // Options.Alone
+	mixed     bool // the tail begins with records that the store has
+	published bool // in between
+	killed    bool // the node that lacks them
+}
+
+func TestDirectRecordsOfASegmentThatIsPutBack(t *testing.T) {
+	for _, size := range []int{-1, 0, 200, 9500} {
+		for flags := range 16 {
+			c := directLoss{size, flags&1 != 0, flags&2 != 0, flags&4 != 0, flags&8 != 0}
+			t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) { bothWays(t, c.run) })
 		}
 	}
 }
 
-func putBackDirect(t *testing.T, size, published int) {
-	fsys := disk.NewMemoryFS()
-	n, l := directTail(t, fsys, Options{checkpoint: &memoryCheckpoint{}})
-	n.stop()
-	if size > 0 {
-		size += int(l.last().start)
+// run expects each message to return, or at least to be set aside, once.
+func (c directLoss) run(t *testing.T, fsys *disk.MemoryFS, o Options) {
+	o.Alone = c.alone
+	n, l := directTail(t, fsys, o)
+	if c.mixed {
+		drain()
+		n.fillSlowly(l, 10)
 	}
-	undo := takeAway(fsys, segmentFiles(fsys)[0], size)
+	total := l.Stats().EndOffset
+	if (l.tail[0].place == 0) != c.mixed || !lastIsDirect(l) {
+		t.Fatalf("the tail is %+v", l.tail)
+	}
+	n.stop()
+	name := segmentFiles(fsys)[0]
+	content := slices.Clone(fsys.Content(name))
+	takeAway(fsys, name, c.size)
 	n = n.restart(1)
-	for range published {
-		n.single(1).Lead(1, 1)
+	n.single(1).Lead(1, 1)
+	if c.published {
 		n.publish(n.single(1), "new")
+	}
+	if c.killed {
+		fsys, n.o = fsys.Kill(), cloned(n.o)
+	} else {
 		drain()
 	}
 	n.stop()
-	undo()
-	n.restart(1)
-	if !slices.ContainsFunc(fsys.Names(), func(name string) bool {
-		return strings.Contains(name, store.DamagedDir) && bytes.Contains(fsys.Content(name), []byte(numbered(9, 1000)))
-	}) {
-		t.Errorf("the files are %v", fsys.Names())
+	writeWhole(fsys, name, content)
+	for round := range 2 {
+		n = start(t, fsys, n.o, 1)
+		l = n.single(1)
+		drain()
+		got := slices.Collect(maps.Values(readAll(t, l.Read(0))))
+		aside := asideBytes(fsys)
+		for offset := range total {
+			m := numbered(offset, 1000)
+			if !slices.Contains(got, m) && (c.alone && !c.mixed || !bytes.Contains(aside, []byte(m))) {
+				t.Fatalf("message %d is lost; the files are %v\n%s", offset, fsys.Names(), &n.lines)
+			}
+		}
+		if slices.Contains(got, "new") != c.published || (n.logged("set aside") > 0) != (round == 0 && len(aside) > 0) {
+			t.Fatalf("start %d has %d messages\n%s", round, len(got), &n.lines)
+		}
+		n.stop()
 	}
+}
+
+func asideBytes(fsys *disk.MemoryFS) (all []byte) {
+	for _, name := range fsys.Names() {
+		if strings.Contains(name, store.DamagedDir) {
+			all = append(all, fsys.Content(name)...)
+		}
+	}
+	return all
 }
 
 func TestNothingIsCommittedIntoARemovedSegment(t *testing.T) {

@@ -31,6 +31,9 @@ type Options struct {
 	// by readers, the mover and the scan, and may block for a few seconds.
 	Fetch func(number, position uint64) ([]byte, bool)
 
+	// Alone says that the node is in no cluster, so that every durable record is committed and has no other replica.
+	Alone bool
+
 	checkpoint checkpoint // set by tests
 	limits     *limits    // set by tests
 }
@@ -64,6 +67,7 @@ type Set struct {
 	tailBytes                             atomic.Int64
 	appended                              atomic.Uint64
 	damaged, repaired, skipped, overtaken atomic.Uint64
+	lostMessages                          atomic.Uint64
 
 	stop      chan struct{}
 	closeOnce sync.Once
