@@ -109,7 +109,8 @@ type logWriter interface {
 }
 
 func newBatch(b *Broker) *batch {
-	return &batch{b: b, who: nodeActor, use: toPublish, log: b.store, reader: b.store.NewReader()}
+	reader := b.store.NewReader()
+	return &batch{b: b, who: nodeActor, use: toPublish, log: b.store, reader: reader, fx: queue.Effects{Reader: reader}}
 }
 
 // add copies a message into the batch for the given queues. The caller flushes the batch when it is
@@ -170,14 +171,23 @@ func (t *batch) queueOf(msg int32) *queueRef {
 			return t.remote[i].q
 		}
 	}
-	for i := range t.touched {
-		for n := t.touched[i].first; n >= 0; n = t.links[n].next {
-			if t.links[n].msg == msg {
-				return t.touched[i].q.queueRef
-			}
+	for q, i := range t.localTargets {
+		if i == msg {
+			return q.queueRef
 		}
 	}
 	return nil
+}
+
+// localTargets yields each local queue with the index of each of its messages.
+func (t *batch) localTargets(yield func(*localQueue, int32) bool) {
+	for _, chain := range t.touched {
+		for n := chain.first; n >= 0; n = t.links[n].next {
+			if !yield(chain.q, t.links[n].msg) {
+				return
+			}
+		}
+	}
 }
 
 // link appends message i to q's chain.

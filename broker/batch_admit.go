@@ -70,8 +70,11 @@ func (t *batch) keepWaiting(waited time.Duration) bool {
 		c.out.Flush()
 		c.post(c.notifyUnblocked)
 	}
-	return !c.life.ending.Load() && !socket.PeerClosed(c.nc)
+	return c.connected()
 }
+
+// connected tells a reader that waits whether its client is still there.
+func (c *conn) connected() bool { return !c.life.ending.Load() && !socket.PeerClosed(c.nc) }
 
 // refuse nacks the messages for local queues, and takes those queues out of the batch. Another node keeps the dead
 // letters among them, as if this one were down.

@@ -117,6 +117,7 @@ func (t *batch) performDeliveries(q *localQueue) {
 		t.deliver(q, &t.fx.Deliver[i])
 	}
 	t.fx.Deliver = t.fx.Deliver[:0]
+	t.reader.EndKeep()
 	if len(t.written) > 0 {
 		q.core.Remove(t.written, &t.fx)
 		t.written = t.written[:0]

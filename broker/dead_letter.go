@@ -138,7 +138,7 @@ func (t *batch) gatherDeadLetters(q *localQueue, fx *queue.Effects) (gone []stor
 		}
 		q.takePayloads(t, t.deadLetters[first:])
 	}
-	return seqrange.Without(fx.Settled, persistentSeqs(fx.DeadLetter))
+	return seqrange.Without(fx.Settled, fx.PersistentDead())
 }
 
 // sentBefore reports whether a previous leader or an earlier run of this node may have already sent
@@ -315,17 +315,6 @@ func (t *batch) offer(letters []deadLetter) {
 	if replicated { // the replicas drop them next, and their disks may be faster than this one
 		t.b.awaitDurable(t.b.store.End())
 	}
-}
-
-// persistentSeqs returns the sorted sequence numbers of the persistent messages in letters.
-func persistentSeqs(letters []queue.Dead) (seqs []uint64) {
-	for i := range letters {
-		if letters[i].Persistent {
-			seqs = append(seqs, letters[i].Seq)
-		}
-	}
-	slices.Sort(seqs)
-	return seqs
 }
 
 // addDeadLetter routes one dead letter and adds it to the batch (amqp-behaviour §5.8).

@@ -177,7 +177,7 @@ func (f *forwarder) inlineUploads() {
 	chunks := f.chunks
 	f.chunks, f.bytes, f.chunk, f.offset = nil, 0, 0, 0
 	for _, c := range chunks {
-		for number, one := range forwarded(c.bytes) {
+		for number, one := range forwardwire.Messages(c.bytes) {
 			if number > f.acked {
 				head, rest := f.whole(number, one)
 				f.appendEncoded(number, head, rest)

@@ -3,7 +3,6 @@ package broker
 import (
 	"cmp"
 	"encoding/binary"
-	"iter"
 	"maps"
 	"slices"
 	"sort"
@@ -26,20 +25,6 @@ type ticket struct {
 	messages []byte              // as in the buffer, in order
 	queues   map[uint64]struct{} // IDs of the messages' queues
 	dropped  bool                // there was no room for the messages
-}
-
-// forwarded iterates over a sequence of encoded messages. It yields each one's number and its bytes,
-// including the size.
-func forwarded(b []byte) iter.Seq2[uint64, []byte] {
-	return func(yield func(uint64, []byte) bool) {
-		for len(b) > 0 {
-			size := 4 + int(binary.BigEndian.Uint32(b))
-			if !yield(binary.BigEndian.Uint64(b[4:]), b[:size]) {
-				return
-			}
-			b = b[size:]
-		}
-	}
 }
 
 // postpone makes the waiters of some messages also wait for a ticket. ranges holds pairs of first and
@@ -80,7 +65,7 @@ func (f *forwarder) keepPostponed(k *ticket, ranges []byte) {
 		if c.upTo < binary.BigEndian.Uint64(ranges) {
 			continue
 		}
-		for number, one := range forwarded(c.bytes) {
+		for number, one := range forwardwire.Messages(c.bytes) {
 			for len(ranges) >= 16 && binary.BigEndian.Uint64(ranges[8:]) < number {
 				ranges = ranges[16:]
 			}
@@ -165,7 +150,7 @@ func (f *forwarder) restore(tickets []*ticket) {
 	var back []message
 	for _, k := range tickets {
 		waiting := k.waiting
-		for number, one := range forwarded(k.messages) {
+		for number, one := range forwardwire.Messages(k.messages) {
 			for len(waiting) > 0 && waiting[0].to < number {
 				waiting = waiting[1:]
 			}
@@ -193,7 +178,7 @@ func (f *forwarder) restore(tickets []*ticket) {
 		}
 	}
 	for _, c := range chunks {
-		for number, one := range forwarded(c.bytes) {
+		for number, one := range forwardwire.Messages(c.bytes) {
 			if number > f.acked {
 				f.appendEncoded(number, one, nil)
 			}

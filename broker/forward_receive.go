@@ -33,7 +33,7 @@ var errMisrouted = errors.New("the queue is led by another node")
 // have stored it.
 func (b *Broker) serveForward(from cluster.Peer, conn net.Conn) {
 	in := &receiver{b: b, from: from, out: newAckWriter(b, conn), t: newBatch(b)}
-	in.t.use, in.t.origin = toForward, originOf(from.ID, from.Process)
+	in.t.use, in.t.origin = toForward, forwardwire.Origin(from.ID, from.Process)
 	end := b.node.Replace(serviceForward, from, conn)
 	written := make(chan struct{})
 	go func() { in.out.run(); close(written) }()

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"encoding/binary"
+	"log/slog"
 	"slices"
 
 	"amqpd/broker/internal/forwardwire"
@@ -256,12 +257,18 @@ func (f *forwarder) split(one []byte, number uint64, who *ackRange) (l rerouted,
 }
 
 // publishAgain publishes rerouted messages to their queues' current leaders, and completes their
-// waiters once they are stored there.
+// waiters once they are stored there. It does not wait for room on this node's disk, because the held queues and their
+// acknowledgements, which would free some, wait for it. Messages that do not fit go back to their senders.
 func (f *forwarder) publishAgain(left []rerouted) {
 	t := f.b.acquire()
 	t.use, t.origin = toForward, f.b.origin()
 	for i := range left {
 		t.addStamped(&left[i].batchMessage, left[i].queues, left[i].stamps)
+	}
+	fits := f.b.store.Extend(&t.room, t.need)
+	if !fits {
+		f.b.log.Warn("refusing rerouted messages that do not fit on the disk", slog.Int("bytes", t.need.Bytes))
+		t.refuse()
 	}
 	t.bypassHolds = true
 	t.publishToQueues()
@@ -291,7 +298,7 @@ func (f *forwarder) publishAgain(left []rerouted) {
 			if refused[i] || !known || remote[i].refused(i) {
 				l.waiter.refuse(l.number)
 			}
-			if !known {
+			if !known || refused[i] && !fits { // the source of a dead letter tries again
 				l.waiter.acks.unknown.Store(true)
 			}
 			l.waiter.acks.end(1)

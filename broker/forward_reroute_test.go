@@ -5,7 +5,9 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"amqpd/amqp"
 	"amqpd/broker/internal/forwardwire"
+	"amqpd/disk"
 )
 
 // While placements change, a held queue still shows its old node. The forwarder must not take that as
@@ -136,4 +138,56 @@ func TestStop_DoesNotWaitForOtherNodes(t *testing.T) {
 	q.updateBarrier()
 	q.mu.Unlock()
 	stop(t, b)
+}
+
+const littleRoom = 2 << 20
+
+func openWithLittleRoom(t *testing.T) *Broker {
+	fs := disk.NewMemoryFS()
+	fs.Limit(littleRoom)
+	return open(t, Options{DataDir: "/data", FS: fs, SegmentSize: 64 << 10})
+}
+
+// rerouteTo reroutes a persistent message of size bytes to the local queue "q", and returns its outcome.
+func rerouteTo(t *testing.T, b *Broker, size int) *remoteAcks {
+	f := &forwarder{b: b}
+	l := rerouted{queues: []*queueRef{b.vhost("/").queue("q")}, waiter: &ackRange{acks: newRemoteAcks(f)}}
+	l.env, _ = amqp.AppendEnvelope(nil, "", "q")
+	l.header, l.body, l.ttl = amqp.AppendHeaderPayload(nil, uint64(size), persistent), make([]byte, size), -1
+	l.takeTraits()
+	go f.publishAgain([]rerouted{l})
+	eventually(t, "the message is answered", l.waiter.acks.complete)
+	return l.waiter.acks
+}
+
+func TestForwarder_ReroutesOnlyWhatFitsOnTheDisk(t *testing.T) {
+	t.Parallel()
+	b := openWithLittleRoom(t)
+	dial(t, b).guest().durable(1, "q", nil)
+	for _, size := range []int{2 * littleRoom, 100} {
+		acks, tooLarge := rerouteTo(t, b, size), size > littleRoom
+		if acks.refused[0] != tooLarge || acks.unknown.Load() != tooLarge {
+			t.Errorf("%d bytes: refused %t, to be retried %t", size, acks.refused[0], acks.unknown.Load())
+		}
+	}
+}
+
+// A dead-letter queue that has failed over too waits for the forwarder, which therefore must not wait for it.
+func TestForwarder_DoesNotDeadLetterWhileItReroutes(t *testing.T) {
+	t.Parallel()
+	b := open(t, Options{})
+	k := dial(t, b).guest()
+	k.durable(1, "dead", nil)
+	k.durable(1, "q", append(lettersTo("dead"), fields("x-max-length", 0)...))
+	dead := b.queue("/", "dead")
+	hold := func(held bool) {
+		dead.mu.Lock()
+		defer dead.mu.Unlock()
+		dead.awaitsForwarded = held
+		dead.updateBarrier()
+	}
+	hold(true)
+	rerouteTo(t, b, 100)
+	hold(false)
+	k.awaitGet(1, "dead")
 }

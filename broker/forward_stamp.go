@@ -1,10 +1,9 @@
 package broker
 
 import (
-	"encoding/binary"
-	"hash/fnv"
 	"math/rand/v2"
 
+	"amqpd/broker/internal/forwardwire"
 	"amqpd/mirror"
 )
 
@@ -27,17 +26,10 @@ func (r *queueRef) nextStamp() uint64 {
 	return r.stamp.Add(1)
 }
 
-// originOf returns the value that identifies a node's process in receipts.
-func originOf(node string, process uint64) uint64 {
-	h := fnv.New64a()
-	_, _ = h.Write(binary.BigEndian.AppendUint64([]byte(node), process))
-	return h.Sum64()
-}
-
 // origin returns the origin of the messages that this process forwards.
 func (b *Broker) origin() uint64 {
 	if n, ok := b.state.View().Node(b.node.ID()); ok {
-		return originOf(b.node.ID(), n.Process)
+		return forwardwire.Origin(b.node.ID(), n.Process)
 	}
 	return 0
 }

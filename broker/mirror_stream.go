@@ -113,16 +113,6 @@ func (m *mirrors) fetchRecord(number, position uint64) (record []byte, found boo
 	return record, len(record) > 0
 }
 
-// intactRecord returns a copy of the record at a position, or nil if it is missing or damaged.
-func intactRecord(l *stream.Log, position uint64) []byte {
-	reader := l.Records(position)
-	defer reader.Done()
-	if record, _ := reader.Next(); record != nil && !record.Lost() {
-		return slices.Clone(record)
-	}
-	return nil
-}
-
 // lost implements stream.Options.Lost. If the node crashes before reportLosses, it registers as Lost next time.
 // REQUIRES definitions, in a cluster.
 func (m *mirrors) lost(number uint64) {

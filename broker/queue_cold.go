@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -44,7 +45,8 @@ func (q *localQueue) Has(pos store.Pos) bool {
 	return q.cold != nil && q.cold.window.Has(pos) || q.b.store.Resident(pos)
 }
 
-// readLocked reads a message that the queue Has. REQUIRES mu.
+// readLocked reads a message that the queue Has. For a delivery only damage makes that fail: the window or the reader
+// holds an entry's message, and the batch still has one that goes straight to a consumer. REQUIRES mu.
 func (q *localQueue) readLocked(t *batch, pos store.Pos) (payload []byte, err error) {
 	if q.cold == nil {
 		payload, err = t.reader.Read(pos)
@@ -52,10 +54,21 @@ func (q *localQueue) readLocked(t *batch, pos store.Pos) (payload []byte, err er
 		q.cold.used = true
 		payload, err = q.cold.window.Read(t.reader, pos)
 	}
-	if err != nil && !store.Lost(err) { // it has left memory since Has, and it is too late to stall
-		return t.reader.ReadRetrying(pos)
+	if err != nil {
+		return t.publishedCopy(q, pos, err)
 	}
-	return payload, err
+	return payload, nil
+}
+
+// publishedCopy returns the message at pos if the batch is publishing it to q, and otherwise err. REQUIRES q.mu.
+func (t *batch) publishedCopy(q *localQueue, pos store.Pos, err error) ([]byte, error) {
+	for to, i := range t.localTargets {
+		m := &t.msgs[i]
+		if to == q && (m.pos == pos || m.transientPos == pos) {
+			return slices.Concat(m.env, m.forQueue(), m.body), nil
+		}
+	}
+	return nil, err
 }
 
 // diskFailure returns for how long and why the queue has been waiting for a failing disk, or a nil error. REQUIRES mu.

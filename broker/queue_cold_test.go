@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 	"sync"
@@ -12,12 +13,14 @@ import (
 	"amqpd/cluster/meta"
 	"amqpd/disk"
 	"amqpd/policy"
+	"amqpd/queue"
 )
 
 // hangingDisk is a file system whose reads of the first log segment hang while it is on.
 type hangingDisk struct {
 	on      atomic.Bool
-	failing atomic.Bool // they fail instead
+	failing atomic.Bool  // they fail instead
+	denied  atomic.Int32 // so many are refused first
 	waiting atomic.Int32
 	over    chan struct{}
 	resume  func()
@@ -25,14 +28,16 @@ type hangingDisk struct {
 
 const coldMessages = 150
 
-// startCold returns a broker whose queue "q" has coldMessages on a hanging disk. Message i has the properties of(i).
-func startCold(t *testing.T, o Options, args amqp.Table, of func(i int) *amqp.PropertyList) (*Broker, *hangingDisk) {
+func openHanging(t *testing.T, o Options) (*Broker, *hangingDisk) {
 	h := &hangingDisk{over: make(chan struct{})}
 	h.resume = sync.OnceFunc(func() { close(h.over) })
 	o.DataDir, o.SegmentSize = "data", 1<<20
 	o.FS = &disk.FaultyFS{FS: disk.NewMemoryFS(), Before: func(op disk.Op) error {
 		if h.on.Load() && op.Kind == disk.OpRead && strings.HasSuffix(op.Name, "01.log") {
 			h.waiting.Add(1)
+			if h.denied.Add(-1) >= 0 {
+				return syscall.EACCES
+			}
 			if h.failing.Load() {
 				return syscall.EIO
 			}
@@ -42,6 +47,22 @@ func startCold(t *testing.T, o Options, args amqp.Table, of func(i int) *amqp.Pr
 	}}
 	b := open(t, o)
 	t.Cleanup(h.resume)
+	t.Cleanup(func() { h.on.Store(false) })
+	return b, h
+}
+
+// fail takes all messages out of memory, and makes their reads fail.
+func (h *hangingDisk) fail(b *Broker) {
+	b.store.Release(b.store.PutDurable(make([]byte, 300<<10), nil, nil)) // the log's last chunk stays in memory
+	awaitLog(b)
+	h.failing.Store(true)
+	h.on.Store(true)
+	b.store.ReleaseMemory()
+}
+
+// startCold returns a broker whose queue "q" has coldMessages on a hanging disk. Message i has the properties of(i).
+func startCold(t *testing.T, o Options, args amqp.Table, of func(i int) *amqp.PropertyList) (*Broker, *hangingDisk) {
+	b, h := openHanging(t, o)
 	k := dial(t, b).guest()
 	k.durable(1, "dead", nil)
 	k.durable(1, "filler", nil)
@@ -197,4 +218,82 @@ func TestColdReads_ReplicaSync(t *testing.T) {
 	inSync(t, b, "q", 2)
 	handOver(t, b, other, "q")
 	k.wantDrained(interval(0, coldMessages))
+}
+
+type gateFunc func() bool
+
+func (f gateFunc) Take() bool { return f() }
+
+// A message leaves memory for a failing disk after the queue has chosen it, when it is too late to stall.
+func TestColdReads_DiskFailsDuringADelivery(t *testing.T) {
+	t.Parallel()
+	expiring := &amqp.PropertyList{DeliveryMode: 2, Expiration: "3600000"} // which does not pass through
+	for _, noAck := range []bool{false, true} {
+		for _, backlog := range []int{0, 4} {
+			t.Run(fmt.Sprint(noAck, backlog), func(t *testing.T) {
+				b, h := openHanging(t, Options{})
+				k, publisher := dial(t, b).guest(), dial(t, b).guest()
+				k.durable(1, "q", nil)
+				k.consume(1, "q", noAck)
+				q, chosen := b.queue("/", "q"), 0
+				q.mu.Lock()
+				for c := range q.core.EachConsumer {
+					gate := c.Gate
+					c.Gate = gateFunc(func() bool {
+						if chosen+q.core.Ready() < backlog {
+							return false
+						}
+						chosen++
+						if chosen == max(backlog, 1) {
+							h.fail(b)
+						}
+						return gate.Take()
+					})
+				}
+				q.mu.Unlock()
+				numbers := interval(0, max(backlog, 1))
+				for _, i := range numbers {
+					b.store.Release(b.store.PutDurable(make([]byte, 100<<10), nil, nil)) // spreads them over chunks
+					publisher.publish(1, "", "q", expiring, strconv.Itoa(i))
+					publisher.durable(1, "q", nil)
+				}
+				work := b.acquire()
+				q.mu.Lock()
+				q.core.Dispatch(work.now, &work.fx)
+				work.perform(q)
+				q.mu.Unlock()
+				b.release(work)
+				k.wantDeliveries(numbers)
+			})
+		}
+	}
+}
+
+func TestColdReads_DiskFailsDuringAGet(t *testing.T) {
+	t.Parallel()
+	b, h := openHanging(t, Options{})
+	k := dial(t, b).guest()
+	k.durable(1, "q", nil)
+	wantNacked(t, k.burst("q", []int{0}, persistentOnly), nil)
+	q, work := b.queue("/", "q"), b.acquire()
+	defer b.release(work)
+	got := q.get(work, true, func(d queue.Delivery, _ int) bool {
+		h.fail(b)
+		_, ok := q.readForGet(work, &d, true)
+		return ok
+	})
+	if !got {
+		t.Error("the message is lost")
+	}
+}
+
+// A leader drops a damaged message if no replica has it, so a replica must not say that after a failed read.
+func TestColdReads_ReplicaDeniesNoMessage(t *testing.T) {
+	t.Parallel()
+	b, h := startCold(t, Options{}, nil, persistentOnly)
+	h.resume()
+	h.denied.Store(3)
+	if b.mirrors.message(messageRequest{b.queue("/", "q").id, 1}) == nil {
+		t.Error("the message counts as missing")
+	}
 }

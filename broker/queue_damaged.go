@@ -68,8 +68,11 @@ func (q *localQueue) readForGet(t *batch, d *queue.Delivery, noAck bool) (payloa
 	return payload, err == nil
 }
 
-// DamagedMessages returns the number of unreadable messages that were missing at the start, or dropped since.
-func (b *Broker) DamagedMessages() uint64 { return b.stats.damaged.Load() + uint64(b.store.Missing()) }
+// DamagedMessages returns the number of unreadable messages that were missing at the start, or that queues have
+// dropped and streams have given up since.
+func (b *Broker) DamagedMessages() uint64 {
+	return b.stats.damaged.Load() + uint64(b.store.Missing()) + b.streams.set.Load().LostMessages()
+}
 
 // A message that is damaged on this node's disk is fetched from a replica and written back:
 //
@@ -178,7 +181,7 @@ type backoff struct {
 func (m *mirrors) message(w messageRequest) (message []byte) {
 	if r := m.b.queueByID(w.Queue); r != nil {
 		if l := r.log.Load(); l != nil {
-			return intactRecord(l, w.Seq)
+			return l.IntactRecord(w.Seq, repairAwaited)
 		}
 	}
 	var entry []store.Entry
@@ -196,12 +199,15 @@ func (m *mirrors) message(w messageRequest) (message []byte) {
 	defer m.b.store.Release(entry[0].Pos)
 	r := m.b.store.NewReader()
 	defer r.Done()
-	// The retries outlast repairTimeout, so the other node does not take a failing disk for a lost message.
-	if payload, err := r.ReadRetrying(entry[0].Pos); err == nil {
-		message = slices.Clone(payload)
-	}
-	return message
+	_ = disk.RetryWhile(repairAwaited, func() (err error) {
+		message, err = r.Read(entry[0].Pos)
+		return err
+	})
+	return slices.Clone(message)
 }
+
+// repairAwaited lets retries outlast repairTimeout, so that the other node does not take a failing disk for a lost message.
+func repairAwaited(waited time.Duration, _ error) bool { return waited < 2*repairTimeout }
 
 func withoutNotes(entries []store.Entry) []store.Entry {
 	return slices.DeleteFunc(entries, func(e store.Entry) bool { return e.Note() })

@@ -46,6 +46,8 @@ type retainedClient struct{ c *conn }
 
 func (k retainedClient) ID() string { return k.c.login.allowed.ClientID }
 
+func (k retainedClient) Connected() bool { return k.c.connected() }
+
 func (k retainedClient) AwaitRoom(n int) (store.Claim, bool) {
 	k.c.in.NotePublish()
 	return k.c.b.store.AwaitRoom(store.Need{Bytes: n, Largest: n}, k.c.batch.keepWaiting)
@@ -110,7 +112,13 @@ func (h retainedHost) Publish(wills []*retained.Will) {
 			of = append(of, w)
 		}
 	}
-	t.admit()
+	t.b.store.Throttle()
+	if !t.b.store.Extend(&t.room, t.need) {
+		for q, i := range t.localTargets {
+			of[i].Owed = append(of[i].Owed, q.id)
+		}
+		t.refuse()
+	}
 	t.publishGathered(func() {
 		for i, w := range of {
 			if t.msgs[i].nodeDown {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"amqpd/broker/internal/retained"
 	"amqpd/disk"
 	"amqpd/protocol"
 )
@@ -56,6 +57,57 @@ func TestTable_OverwritesDoNotFillTheDisk(t *testing.T) {
 	d.retain("0", "")
 	eventually(t, "the log has shrunk", func() bool { return b.store.Stats().Segments <= 5 })
 	d.sees("old", "old=1")
+}
+
+// What cannot be read now does not count as absent, or a client would replace its session and delete its will.
+func TestTable_WaitsForAFailingDisk(t *testing.T) {
+	t.Parallel()
+	for name, use := range map[string]func(d *device, wills *client){
+		"session":  func(d *device, _ *client) { d.hasState("state") },
+		"retained": func(d *device, _ *client) { d.sees("a", "a=1") },
+		"will": func(d *device, wills *client) {
+			d.must(func(x protocol.Table) error { return x.EndWill(true) })
+			wills.awaitGet(1, "wills")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b, h := openHanging(t, Options{})
+			wills, d := watching(t, b, "wills", "will"), newDevice(t, b, "/", "one")
+			d.setState("state", time.Time{})
+			d.retain("a", "1")
+			d.delayWill(onTopic("will", "2"), time.Hour)
+			h.fail(b)
+			h.denied.Store(3)
+			h.failing.Store(false)
+			h.resume()
+			use(d, wills)
+		})
+	}
+}
+
+func TestTable_UnreadSessionIsNotReplaced(t *testing.T) {
+	t.Parallel()
+	b, h := openHanging(t, Options{})
+	d := newDevice(t, b, "/", "one")
+	d.setState("state", time.Time{})
+	h.fail(b)
+	_ = d.do(func(x protocol.Table) error {
+		d.c.retire()
+		return x.SetState(x.State(), time.Time{})
+	})
+	h.on.Store(false)
+	newDevice(t, b, "/", "one").hasState("state")
+}
+
+func TestTable_WillWithoutRoomIsOwed(t *testing.T) {
+	t.Parallel()
+	b := openWithLittleRoom(t)
+	watching(t, b, "wills", "will")
+	w := &retained.Will{Retained: onTopic("will", strings.Repeat("x", 2*littleRoom)), Vhost: b.vhost("/").identity()}
+	retainedHost{b: b}.Publish([]*retained.Will{w})
+	if len(w.Owed) != 1 {
+		t.Errorf("the will is owed to %v", w.Owed)
+	}
 }
 
 // retainMany retains count messages of 100 bytes on the given number of topics, and commits them.

@@ -53,7 +53,10 @@ type streamRef struct {
 func (s *streams) open(b *Broker) error {
 	s.reading, s.supers = streamread.New(b.node, streamHost{b}), map[*streamConsumer]struct{}{}
 	o := &b.initial
-	set, err := stream.Open(stream.Options{Dir: o.DataDir, FS: o.FS, Store: b.store, Log: o.Log, Lost: b.mirrors.lost, Fetch: b.mirrors.fetchRecord})
+	set, err := stream.Open(stream.Options{
+		Dir: o.DataDir, FS: o.FS, Store: b.store, Log: o.Log, Lost: b.mirrors.lost, Fetch: b.mirrors.fetchRecord,
+		Alone: o.Join == nil,
+	})
 	s.set.Store(set)
 	return err
 }

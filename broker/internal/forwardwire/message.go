@@ -1,6 +1,10 @@
 package forwardwire
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"hash/fnv"
+	"iter"
+)
 
 // The flags of a forwarded message.
 const (
@@ -51,4 +55,25 @@ func AppendStamp(list []uint64, stamps []byte, at int) []uint64 {
 		return list
 	}
 	return append(list, binary.BigEndian.Uint64(stamps[at:]))
+}
+
+// Messages iterates over a sequence of encoded messages. It yields each one's number and its bytes,
+// including the size.
+func Messages(b []byte) iter.Seq2[uint64, []byte] {
+	return func(yield func(uint64, []byte) bool) {
+		for len(b) > 0 {
+			size := 4 + int(binary.BigEndian.Uint32(b))
+			if !yield(binary.BigEndian.Uint64(b[4:]), b[:size]) {
+				return
+			}
+			b = b[size:]
+		}
+	}
+}
+
+// Origin returns the value that identifies a node's process in receipts.
+func Origin(node string, process uint64) uint64 {
+	h := fnv.New64a()
+	_, _ = h.Write(binary.BigEndian.AppendUint64([]byte(node), process))
+	return h.Sum64()
 }

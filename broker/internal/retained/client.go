@@ -1,11 +1,13 @@
 package retained
 
 import (
+	"errors"
 	"log/slog"
 	"time"
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
+	"amqpd/disk"
 	"amqpd/internal/lww"
 	"amqpd/internal/steady"
 	"amqpd/internal/varint"
@@ -17,6 +19,8 @@ import (
 type Client interface {
 	// ID returns its client ID.
 	ID() string
+	// Connected reports whether the client is still there.
+	Connected() bool
 	// Authorize checks the permissions for publishing r.
 	Authorize(r *protocol.Retained) error
 	// AwaitRoom waits until the store has room for a message of n bytes, or the client has left.
@@ -32,6 +36,7 @@ type connTable struct {
 	c                       Client
 	retained, session, will string // scopes
 	written                 uint64 // sequence number of the last write; 0 once that is committed
+	stateUnread             bool   // the client left before State could be read, so its session must stay as it is
 }
 
 // Connect returns the table as a client of a virtual host uses it.
@@ -63,6 +68,12 @@ func (k *connTable) current() (*Table, error) {
 // own returns the key of the connection's client ID in a scope.
 func (k *connTable) own(scope string) lww.Key {
 	return lww.Key{Scope: scope, Name: k.c.ID()}
+}
+
+// retry repeats a read that fails now, for as long as the client waits. It returns false if that has left first.
+func (k *connTable) retry(read func() error) bool {
+	waits := func(time.Duration, error) bool { return k.c.Connected() && k.x.node.Context().Err() == nil }
+	return !errors.Is(disk.RetryWhile(waits, read), disk.ErrUnreadable)
 }
 
 func (k *connTable) wrote(seq uint64) { k.written = max(k.written, seq) }
@@ -142,44 +153,59 @@ func (k *connTable) SeekRetained(prefix, after string, match func(topic string) 
 		// its entry yet. The subscriber would be left with the previous value.
 		x.pull()
 	}
-	return x.seekRetained(k.retained, prefix, after, match, skip)
+	return x.seekRetained(k.retained, prefix, after, match, skip, k.retry)
 }
 
-// seekRetained is protocol.RetainedSeeker.SeekRetained. It passes over a message that cannot be read, which is logged.
-func (x *Table) seekRetained(scope, prefix, after string, match func(topic string) bool, skip func(topic string) string) (r protocol.Retained, found bool) {
+// seekRetained is protocol.RetainedSeeker.SeekRetained. It reads through attempt, and ends if that returns false.
+// Otherwise it passes over a message that cannot be read, which is logged.
+func (x *Table) seekRetained(scope, prefix, after string, match func(topic string) bool, skip func(topic string) string,
+	attempt func(read func() error) bool,
+) (r protocol.Retained, found bool) {
 	for now := steady.Now().UnixNano(); !found; {
 		if after, found = x.entries.SeekSkipping(scope, prefix, after, now, match, skip); !found {
 			break
 		}
-		r, found = x.retained(lww.Key{Scope: scope, Name: after}, now)
+		read := func() (err error) {
+			r, found, err = x.retained(lww.Key{Scope: scope, Name: after}, now)
+			return err
+		}
+		if !attempt(read) {
+			break
+		}
 	}
 	return r, found
 }
 
 // retained returns the retained message of a topic.
-func (x *Table) retained(key lww.Key, now int64) (r protocol.Retained, found bool) {
-	it, found, _ := x.entries.Get(key, now)
+func (x *Table) retained(key lww.Key, now int64) (r protocol.Retained, found bool, err error) {
+	it, found, err := x.entries.Get(key, now)
 	if !found {
-		return r, false
+		return r, false, err
 	}
 	f := varint.NewReader(it.Value)
 	r = readMessage(&f)
 	r.Topic, r.Expires = key.Name, timeOf(it.Expires)
-	return r, !f.Failed()
+	return r, !f.Failed(), nil
 }
 
-func (k *connTable) State() []byte {
+func (k *connTable) State() (state []byte) {
 	x, err := k.current()
 	if err != nil {
 		return nil
 	}
-	it, _, _ := x.entries.Get(k.own(k.session), steady.Now().UnixNano()) // a failure is logged
-	return it.Value
+	k.stateUnread = !k.retry(func() error {
+		it, _, err := x.entries.Get(k.own(k.session), steady.Now().UnixNano())
+		state = it.Value
+		return err
+	})
+	return state
 }
 
 func (k *connTable) SetState(state []byte, expires time.Time) error {
 	x, err := k.current()
 	switch {
+	case k.stateUnread:
+		return protocol.ErrHangUp
 	case len(state) == 0 && err != nil:
 		return nil
 	case err != nil:
@@ -218,8 +244,13 @@ func (k *connTable) EndWill(publish bool) error {
 	if err != nil {
 		return nil //nolint:nilerr // a witness has no will to end
 	}
-	if publish {
-		k.wrote(x.wills.publishNow(k.own(k.will)))
+	publishNow := func() error {
+		seq, err := x.wills.publishNow(k.own(k.will))
+		k.wrote(seq)
+		return err
+	}
+	if k.stateUnread || publish && !k.retry(publishNow) {
+		return protocol.ErrHangUp
 	}
 	k.wrote(x.entries.Clear(k.own(k.will), steady.Now().UnixNano()))
 	return nil

@@ -3,6 +3,8 @@ package retained
 import (
 	"log/slog"
 	"slices"
+	"sync/atomic"
+	"time"
 
 	"amqpd/internal/lww"
 	"amqpd/store"
@@ -15,6 +17,8 @@ const tableQueue = 1 << 63
 // other data, and need no code of their own for recovery, checksums, compaction or a full disk. The price
 // is that a start reads every record, for its key.
 type tableLog struct {
+	warnedAt atomic.Int64 // when a read that is tried again was last logged, in Unix seconds
+
 	host  Host
 	store *store.Store
 	// Scratch space, guarded by the lock of the lww.Table.
@@ -50,6 +54,12 @@ func (l *tableLog) Take(pos uint64) ([]byte, error) {
 // read returns a record as store.Reader.Read does, and logs a failure.
 func (l *tableLog) read(r *store.Reader, pos store.Pos) ([]byte, error) {
 	record, err := r.Read(pos)
+	if err != nil && !store.Lost(err) { // thousands of clients may be retrying
+		now := time.Now().Unix()
+		if l.warnedAt.Swap(now) == now {
+			return nil, err
+		}
+	}
 	if err != nil && l.host.Unreadable(err, slog.String("in", "retained messages and sessions"), slog.Any("position", pos)) {
 		return nil, lww.ErrLost
 	}

@@ -30,6 +30,7 @@ func (*fakeTable) AdmitSession(int64) error            { return nil }
 func (*fakeTable) Unreadable(error, ...slog.Attr) bool { return false }
 func (*fakeTable) ID() string                          { return "client" }
 func (*fakeTable) Authorize(*protocol.Retained) error  { return nil }
+func (*fakeTable) Connected() bool                     { return true }
 func (*fakeTable) AwaitRoom(int) (store.Claim, bool)   { return store.Claim{}, true }
 
 func (h *fakeTable) Publish(wills []*Will) {

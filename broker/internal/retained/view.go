@@ -30,12 +30,17 @@ func (m *Messages) Usage() lww.Usage { return m.x.entries.Usage(m.scope) }
 
 // Next returns the first message after a topic that has the prefix.
 func (m *Messages) Next(prefix, after string) (protocol.Retained, bool) {
-	return m.x.seekRetained(m.scope, prefix, after, func(string) bool { return true }, nil)
+	once := func(read func() error) bool {
+		_ = read() // a failure is logged
+		return true
+	}
+	return m.x.seekRetained(m.scope, prefix, after, func(string) bool { return true }, nil, once)
 }
 
 // Get returns the message of a topic.
 func (m *Messages) Get(topic string) (protocol.Retained, bool) {
-	return m.x.retained(lww.Key{Scope: m.scope, Name: topic}, steady.Now().UnixNano())
+	message, found, _ := m.x.retained(lww.Key{Scope: m.scope, Name: topic}, steady.Now().UnixNano()) // a failure is logged
+	return message, found
 }
 
 // Delete deletes the message of a topic.

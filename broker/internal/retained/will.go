@@ -200,8 +200,8 @@ func (x *Table) answersFor(node string) bool {
 }
 
 // publishNow publishes a key's will before it is due, unless that has begun. seq is for Table.commit.
-func (s *wills) publishNow(key lww.Key) (seq uint64) {
-	turn, found, _ := s.read(key) // a failure is logged
+func (s *wills) publishNow(key lww.Key) (seq uint64, err error) {
+	turn, found, err := s.read(key)
 	s.mu.Lock()
 	w := s.watches[key]
 	if found = found && w != nil && w.begun != turn.version; found {
@@ -209,9 +209,9 @@ func (s *wills) publishNow(key lww.Key) (seq uint64) {
 	}
 	s.mu.Unlock()
 	if !found {
-		return 0
+		return 0, err
 	}
-	return s.publish([]willTurn{turn})
+	return s.publish([]willTurn{turn}), nil
 }
 
 // publish publishes wills, and deletes those that all their queues have stored.
