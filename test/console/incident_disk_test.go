@@ -2,6 +2,8 @@ package console
 
 import (
 	"net/http"
+	"os"
+	"path/filepath"
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -42,4 +44,32 @@ func TestIncident_WhyIsTheDiskFull(t *testing.T) {
 	p.says("8 messages")
 	p.visit("queues")
 	p.says("Delayed exchanges hold 8 more messages")
+}
+
+func TestIncident_TheDiskCannotBeRead(t *testing.T) {
+	n := cluster(t, 1, "--segment-size", "1MiB")[0]
+	n.queue("orders")
+	ch := n.Channel()
+	must.OK(t, ch.Tx())
+	must.OK(t, ch.Publish("", "orders", false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: make([]byte, 900<<10)})) // too much to compact
+	must.OK(t, ch.TxCommit())
+	n.Stop()
+	aside := filepath.Join(n.Data(), "damaged", "20260101T000000Z")
+	must.OK(t, os.MkdirAll(aside, 0o750))
+	must.OK(t, os.WriteFile(filepath.Join(aside, "part"), make([]byte, 3<<20), 0o640))
+	n.Restart()
+	segments, err := filepath.Glob(filepath.Join(n.Data(), "log", "*.log"))
+	must.OK(t, err)
+	must.OK(t, os.Rename(segments[0], segments[0]+".away"))
+	must.OK(t, os.Symlink(segments[0], segments[0])) // not even root can open it
+	_, err = n.Channel().Consume("orders", "", true, false, false, false, nil)
+	must.OK(t, err)
+
+	p := n.asGuest()
+	p.visit("health")
+	p.says("has set aside")
+	p.says("cannot read this queue’s next message: open")
+	p.fits("unreadable-health", "")
+	must.OK(t, os.Rename(segments[0]+".away", segments[0]))
+	n.Shows("/api/queues/%2F/orders?columns=messages", `"messages":0}`)
 }

@@ -58,8 +58,9 @@ const rules = [
       ? `Start ${replicas(q, (c) => !c.running).join(', ')}.` : 'They catch up automatically.'}`,
   },
   (q) => q.read_error && {
-    id: 'unreadable', tone: 'bad', weight: 98, title: `The queue waits for the disk of ${q.node}: ${q.read_error}`,
-    next: 'Its messages are kept, and deliveries resume in order once they can be read. Check the volume, the kernel log and the limit on open files.',
+    id: 'unreadable', tone: 'bad', weight: 98,
+    title: `${q.node} cannot read this queue’s next message: ${q.read_error.split('cannot be read now: ').pop()}`,
+    next: 'The messages are kept. The node tries again every second, and then delivers them in order. Check the volume, the kernel log and the limit on open files.',
   },
   (q) => q.state === 'paused' && {
     id: 'paused', tone: 'warn', weight: 76, title: 'Deliveries are paused',

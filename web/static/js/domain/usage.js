@@ -58,12 +58,14 @@ function filling(use, node) {
 const setAside = (node) => node.damaged_files > 0 && {
   tone: node.disk_free_alarm ? 'bad' : 'warn',
   title: `${node.name} has set aside ${bytes(node.damaged_files_size)} of damaged data${node.disk_free_alarm ? ', which count toward its disk alarm' : ''}`,
-  next: 'Its log says what was lost. Once you no longer need the files, run “amqpd damaged --delete” on that node.',
+  next: 'Messages may be missing; the node’s log says which. On that node, “amqpd damaged” lists the files. '
+    + 'They stay until you run “amqpd damaged --delete”.',
+  unlisted: true,
 };
 
 /**
  * @param {object} use GET /disk-use @param {object[]} vhosts GET /vhosts @param {object[]} nodes GET /nodes
- * @returns {{tone: string, title: string, next: string}[]}
+ * @returns {{tone: string, title: string, next: string, unlisted?: boolean}[]} unlisted: the Usage page has no more to say
  */
 export const usageProblems = (use, vhosts, nodes) => [
   ...use.vhosts.flatMap((v) => quotaProblems(v, use.largest)), ...nodes.map((n) => filling(use, n)), ...nodes.map(setAside),

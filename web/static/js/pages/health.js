@@ -95,7 +95,7 @@ const Finding = ({ queue: q, words, several }) => html`
   <li>
     <div class="grow">
       <p><a class="strong break" href=${queueHref(q.vhost, q.name)}>${q.name}</a> ${several && html`<${Badge}>${q.vhost}<//>`}</p>
-      <p class="muted small">${words}</p>
+      <p class="muted small break">${words}</p>
     </div>
     ${q.messages > 0 && html`<a class="btn small" href=${messagesHref(q)}>Messages</a>`}
   </li>`;

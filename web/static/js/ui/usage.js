@@ -28,7 +28,7 @@ export const UsageLink = () => html`<a class="btn small" href="#/usage">See the 
 
 /** The worst problems. @param {{usage: ReturnType<typeof useUsage>, here?: boolean}} props here: on the Usage page */
 export const UsageNotes = ({ usage, here }) => usage.problems.slice(0, mostNotes)
-  .map((p) => html`<${Note} tone=${p.tone} title=${p.title} action=${!here && html`<${UsageLink} />`}>${p.next}<//>`);
+  .map((p) => html`<${Note} tone=${p.tone} title=${p.title} action=${!here && !p.unlisted && html`<${UsageLink} />`}>${p.next}<//>`);
 
 /** Mentions the messages that are in no queue yet. @param {{usage: ReturnType<typeof useUsage>}} props */
 export function InDelayedExchanges({ usage }) {
