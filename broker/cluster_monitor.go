@@ -42,7 +42,7 @@ func (u *clusterMonitor) run() {
 		if u.b.node.CutOff() {
 			u.b.peers.relays.disconnectUnreachable(u.b)
 		}
-		if n, known := u.b.state.View().Node(u.b.node.ID()); known && n.Draining && time.Since(u.lastDrain) >= drainInterval {
+		if n, known := u.b.state.View().Node(u.b.node.ID()); known && (n.Draining || n.Leaving) && time.Since(u.lastDrain) >= drainInterval {
 			u.b.SpreadLeads()
 			u.lastDrain = time.Now()
 		}

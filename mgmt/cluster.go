@@ -65,6 +65,7 @@ var standingShape = shape.Of[*nodes.Standing]{
 	{"queues_alone", func(n *nodes.Standing) value { return integer(n.Alone) }},
 	{"holds_delayed_messages", func(n *nodes.Standing) value { return boolean(n.HoldsDelayed) }},
 	{"holds_alone", func(n *nodes.Standing) value { return strs(n.HeldAlone) }},
+	{"leave_waits_for", func(n *nodes.Standing) value { return strs(n.WaitsFor) }},
 }
 
 // unixMillis returns t in Unix milliseconds, or missing for the zero time.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"amqpd/broker"
+	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/mgmt/internal/history"
 	"amqpd/mgmt/internal/shape"
@@ -291,6 +292,9 @@ func postNodeAction(c *call) error {
 		return err
 	case move && action != "drain":
 		return badRequest("move_queues needs the action drain")
+	}
+	if command.Leaving && cluster.Lacking(c.s.broker.Cluster().Members(), meta.FeatureStandIns) == nil {
+		return c.done(c.apply(meta.LeaveNode{ID: n.ID}))
 	}
 	command.ID = n.ID
 	if err = c.apply(command); err == nil && move {

@@ -82,6 +82,7 @@ var commands = [...]Command{
 	55: AddDelayQueues{},
 	56: SetZone{},
 	57: RegisterOutdated{},
+	58: LeaveNode{},
 }
 
 var commandKinds = func() map[reflect.Type]byte {

@@ -24,6 +24,8 @@ type Node struct {
 	Replaced bool // down for so long that its replicas are re-created on other nodes
 
 	Zone string // see SetZone; "" if it has none
+
+	StandsIn bool // it is Leaving, but keeps the replicas that no other node can take; see LeaveNode
 }
 
 func (n *Node) code(c *coder) {
@@ -34,8 +36,11 @@ func (n *Node) code(c *coder) {
 	for _, b := range []*bool{&n.Alive, &n.Witness, &n.Draining, &n.Leaving, &n.Replaced} {
 		c.boolean(b)
 	}
-	if n.Zone != "" || c.reading && len(c.buf) > 0 { // releases without zones do not know the field
+	if n.Zone != "" || n.StandsIn || c.reading && len(c.buf) > 0 { // releases without zones do not know the field
 		c.str(&n.Zone)
+	}
+	if n.StandsIn || c.reading && len(c.buf) > 0 { // nor do those without LeaveNode know this one
+		c.boolean(&n.StandsIn)
 	}
 }
 
@@ -111,8 +116,8 @@ type FenceNode struct {
 type ReplaceNode struct{ ID string }
 
 // DrainNode sets a node's Draining and Leaving flags. Draining keeps new leaders and replicas off the
-// node and is cleared by a restart. Leaving also moves its replicas elsewhere. It fails with
-// ErrNotFound for an unknown node.
+// node and is cleared by a restart. Leaving also moves its replicas elsewhere and, unlike LeaveNode, gives
+// up those that no node can take. It fails with ErrNotFound for an unknown node.
 type DrainNode struct {
 	ID                string
 	Draining, Leaving bool
@@ -167,7 +172,7 @@ func (c RegisterNode) register(t *txn, outdated bool) error {
 	}
 	n := Node{ID: c.ID, Name: c.Name, Process: c.Process, Witness: c.Witness, Alive: true}
 	if known {
-		n.Number, n.Leaving, n.Zone = old.Number, old.Leaving, old.Zone
+		n.Number, n.Leaving, n.StandsIn, n.Zone = old.Number, old.Leaving, old.StandsIn, old.Zone
 		n.Draining = old.Draining && old.Process == c.Process
 	} else {
 		free := t.next.freeNumber()
@@ -312,18 +317,21 @@ func (c ReplaceNode) apply(t *txn) error {
 	return nil
 }
 
-func (c DrainNode) apply(t *txn) error {
+func (c DrainNode) apply(t *txn) error { return c.set(t, false) }
+
+func (c DrainNode) set(t *txn, standsIn bool) error {
 	old, ok := t.next.Node(c.ID)
 	if !ok {
 		return noNode(c.ID)
 	}
 	n := *old
 	n.Draining, n.Leaving = c.Draining, c.Leaving
+	n.StandsIn = standsIn || old.StandsIn && c.Leaving
 	if n == *old {
 		return nil
 	}
 	t.putNode(&n)
-	if n.Leaving != old.Leaving {
+	if n.Leaving != old.Leaving || n.StandsIn != old.StandsIn {
 		t.aimAll()
 	}
 	return nil

@@ -118,6 +118,9 @@ func (v *View) Recovery(vhost, home string, commands ...Command) Batch {
 	}
 	if n, known := v.Node(home); known && (n.Draining || n.Leaving) {
 		before = append(before, DrainNode{ID: home})
+		if n.StandsIn {
+			after = append(after, LeaveNode{ID: home})
+		}
 		after = append(after, DrainNode{ID: home, Draining: n.Draining, Leaving: n.Leaving})
 	}
 	return Batch{Commands: slices.Concat(before, commands, after)}

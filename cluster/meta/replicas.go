@@ -95,15 +95,27 @@ func (t *txn) aim(p *Placement, want replicaSpec) {
 	if want.count >= fit.Len() && target == 0 {
 		target = fit
 	}
-	for rest := fit &^ target; target.Len() < want.count && rest != 0; rest &^= target {
-		target |= Nodes(t.next.members().nextReplica(p, want.count, target.list(), rest.list()))
-	}
+	target = t.fill(p, target, want.count, fit)
+	var standIns NodeSet
 	if target == 0 { // no node is eligible, so the queue stays where it is
 		target = cmp.Or(p.Target&t.nodes(func(*Node) bool { return true }), p.InSync)
+	} else {
+		standIns = t.standIns(p, want, target)
 	}
-	p.Target = target
+	p.Target = target | standIns
 	p.MinWanted = want.minFor(p.Target.Len())
+	if standIns != 0 { // confirms must go on between the stop of one and its removal
+		p.MinWanted = min(p.MinWanted, uint8(p.Target.Len()-1))
+	}
 	p.updateMin()
+}
+
+// fill adds nodes from among to target until that has count members.
+func (t *txn) fill(p *Placement, target NodeSet, count int, among NodeSet) NodeSet {
+	for rest := among &^ target; target.Len() < count && rest != 0; rest &^= target {
+		target |= Nodes(t.next.members().nextReplica(p, count, target.list(), rest.list()))
+	}
+	return target
 }
 
 // placeAll gives every queue a placement on n, a standalone node that is becoming the first member of

@@ -92,7 +92,7 @@ func (v *View) ReplicaMovesAmong(queues []*Queue) (moves []Command) {
 
 // LeadMoves plans how to balance queue leaders across the nodes, and returns the new leader for each
 // queue that should move. Only a node that is in sync and in Target can become the leader. A draining
-// node keeps only the queues that no other node can lead.
+// or leaving node keeps only the queues that no other node can lead.
 func (v *View) LeadMoves() map[uint64]uint8 { return v.leadMoves(slices.Collect(v.Placements())) }
 
 // LeadMovesAmong is like LeadMoves, but counts and moves only the given queues.
@@ -116,7 +116,7 @@ func (v *View) leadMoves(placements []*Placement) map[uint64]uint8 {
 		switch {
 		case n.accepting():
 			takes |= Nodes(n.Number)
-		case n.Alive && n.Draining:
+		case n.Alive && (n.Draining || n.Leaving):
 			drained |= Nodes(n.Number)
 		}
 	}

@@ -68,6 +68,11 @@ func Predict(before *meta.View, o Operation) Preview {
 			f.up |= meta.Nodes(n.Number)
 		}
 	}
+	for n := range before.Nodes() {
+		if n.StandsIn {
+			f.standIns |= meta.Nodes(n.Number)
+		}
+	}
 	if o.Spreads {
 		f.leaders = after.LeadMoves()
 	}
@@ -114,6 +119,7 @@ func movableQueues(view *meta.View, node string) map[uint64]bool {
 type forecast struct {
 	before, after *meta.View
 	up, stops     meta.NodeSet     // the nodes that stay up, and the one that stops
+	standIns      meta.NodeSet     // the nodes whose replicas the preview of their leave has already counted as gone
 	movable       map[uint64]bool  // see movableQueues
 	leaders       map[uint64]uint8 // planned handovers, by queue ID
 }
@@ -143,7 +149,7 @@ func (f *forecast) outcome(q *meta.Queue, old *meta.Placement) (c Change, leader
 		c.Effect, c.Reason = Unavailable, f.reason(q, old)
 	case hit && ready.Len() < int(p.Min):
 		c.Effect = Unconfirmed
-	case p.Target.Len() < old.Target.Len():
+	case (p.Target &^ f.standIns).Len() < (old.Target &^ f.standIns).Len():
 		c.Effect = FewerReplicas
 	case moves:
 		c.Effect = Moves

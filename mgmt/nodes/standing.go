@@ -14,6 +14,7 @@ type Standing struct {
 	Needed            bool     // losing it would cost the cluster its majority
 	HoldsDelayed      bool     // delayed exchanges hold messages on it, which no other node has
 	HeldAlone         []string // see broker.HeldAlone
+	WaitsFor          []string // if it is leaving, why InSync is not 0 yet
 }
 
 // Group is the state of the cluster as this node sees it.
@@ -42,11 +43,13 @@ func Standings(b *broker.Broker) Group {
 	voters, present := 0, 0
 	for _, m := range group.Members() {
 		s := Standing{Member: m, HoldsDelayed: view.HoldsDelayed(m.ID), HeldAlone: broker.HeldAlone(view, m.ID)}
-		if n, known := view.Node(m.ID); known {
+		n, known := view.Node(m.ID)
+		if known {
 			s.Share, s.Draining, s.Leaving = shares[n.Number], n.Draining, n.Leaving
 		}
-		if s.Leaving && view.HoldsTableAlone(m.ID) {
-			s.InSync++ // operators wait for 0 before they stop the node
+		if s.Leaving {
+			d := view.Departure(n)
+			s.InSync, s.WaitsFor = d.Needed, d.WaitsFor // operators wait for 0 before they stop the node
 		}
 		if m.Voter {
 			voters++

@@ -35,9 +35,12 @@ func RecordZones(view *meta.View, c Membership, apply func(meta.Command)) {
 }
 
 // RequiredFeatures returns the features without which a node cannot read the definitions.
-func RequiredFeatures(view *meta.View) []string {
+func RequiredFeatures(view *meta.View) (features []string) {
 	if view.UsesZones() {
-		return []string{peer.FeatureZones.String()}
+		features = append(features, peer.FeatureZones.String())
 	}
-	return nil
+	if view.UsesStandIns() {
+		features = append(features, peer.FeatureStandIns.String())
+	}
+	return features
 }

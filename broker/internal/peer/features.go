@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"amqpd/cluster"
+	"amqpd/cluster/meta"
 )
 
 // Feature is a change to what nodes say to each other. A node always understands its features, but
@@ -38,6 +39,7 @@ const (
 	FeatureZones        // placement by zone
 	FeatureOutdated     // meta.RegisterOutdated
 	FeatureSilentTables // records of the table say whether their node has stopped or gone silent
+	FeatureStandIns     // meta.LeaveNode
 )
 
 // SharedSessions is the name of FeatureSharedSessions.
@@ -68,6 +70,7 @@ var featureNames = [...]string{
 	FeatureZones:          "zones",
 	FeatureOutdated:       "outdated-replicas",
 	FeatureSilentTables:   "silent-tables",
+	FeatureStandIns:       meta.FeatureStandIns,
 }
 
 // Enabled reports whether every member of the cluster has f.

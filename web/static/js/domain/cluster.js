@@ -9,7 +9,7 @@ import { zoneProblems } from './zones.js';
  * @property {boolean} heard reachable from the responding node @property {string} version
  * @property {boolean} needed the cluster would lose its majority without it
  * @property {boolean} draining @property {boolean} leaving @property {boolean} holds_delayed_messages
- * @property {number} copies_in_sync
+ * @property {number} copies_in_sync @property {string[]} [leave_waits_for]
  * @property {number} queues_alone queues with no in-sync replica on another running node
  */
 
@@ -29,8 +29,8 @@ export function loss(node, clustered) {
 // draining says what is left to do for a node that is draining or being removed.
 function draining(n) {
   if (!n.leaving) return `It gets no new queues until it is restarted or revived.${n.queues_alone ? ` If it stops now, ${loss({ ...n, needed: false }, true)}.` : ''}`;
-  if (n.copies_in_sync > 0) return `It still has ${plural(n.copies_in_sync, 'replica')}. Wait until they have moved; exclusive queues stay until their clients leave.`;
-  return n.holds_delayed_messages ? 'It still holds delayed messages. Wait until they are due.' : 'It has no replicas left. Stop it, and then remove it.';
+  if (n.copies_in_sync > 0) return `It still has ${plural(n.copies_in_sync, 'replica')}. Wait for ${n.leave_waits_for?.join(', and for ') || 'the move'}.`;
+  return n.holds_delayed_messages ? 'It still holds delayed messages. Wait until they are due.' : 'It has no replicas left to hand over. Stop it, and then remove it.';
 }
 
 /** @typedef {{id: string, tone: 'bad'|'warn'|'info', title: string, next: string, everywhere?: boolean}} Problem everywhere: every page shows it */

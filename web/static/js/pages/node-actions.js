@@ -70,7 +70,7 @@ const Revive = ({ node, done }) => html`
 
 const Leave = ({ node, done }) => html`
   <${Operation} title=${`Move all replicas off ${node}`} button="Start moving" said=${`${node} is being removed`} done=${done}
-    text="This prepares the node's removal. Once it has no replicas left, stop it and remove it here. The preview includes that stop."
+    text="This prepares the node's removal. Once it has no replicas left to hand over, stop it and remove it here. The preview includes that stop."
     harmless="No queue is interrupted when the node stops" path=${previewOf(node, 'leave')} run=${() => act(node, 'leave')}>
     ${(p) => html`<${Stopping} preview=${p} />`}
   <//>`;
