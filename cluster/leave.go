@@ -102,7 +102,13 @@ const handOverTimeout = 5 * time.Second
 
 // handOverVote keeps a planned stop from costing the others their majority.
 func (n *Node) handOverVote() {
-	if !n.isMember() || n.failing.Load() || !n.Leased() || !n.voteMustMove() {
+	if !n.isMember() || n.failing.Load() || n.dependants() == 0 {
+		return
+	}
+	// Right after an election or a removal, this node may have no lease yet, or still count the removed member.
+	brief, endBrief := context.WithTimeout(n.ctx, time.Second)
+	defer endBrief()
+	if n.Barrier(brief) != nil && !n.Leased() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(n.ctx, handOverTimeout)
@@ -114,11 +120,13 @@ func (n *Node) handOverVote() {
 }
 
 // voteMustMove reports whether the other members that are up have no majority, but would after a change of voters.
-func (n *Node) voteMustMove() bool {
+func (n *Node) voteMustMove() bool { return n.dependants() > votersOf(len(n.fsm.memberStates()))/2 }
+
+// dependants returns the number of other members that are up, or 0 if they do not need this node's vote for a majority.
+func (n *Node) dependants() int {
 	voters := n.voters()
-	members := n.fsm.memberStates()
 	up, voting := 0, 0
-	for id, s := range members {
+	for id, s := range n.fsm.memberStates() {
 		if id == n.config.ID || !s.Present {
 			continue
 		}
@@ -127,7 +135,10 @@ func (n *Node) voteMustMove() bool {
 			voting++
 		}
 	}
-	return slices.Contains(voters, n.config.ID) && voting <= len(voters)/2 && up > votersOf(len(members))/2
+	if !slices.Contains(voters, n.config.ID) || voting > len(voters)/2 {
+		return 0
+	}
+	return up
 }
 
 // retire fences this process and transfers leadership, if that can be done quickly.

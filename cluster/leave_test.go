@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"time"
 )
@@ -54,6 +55,29 @@ func TestForget_WhileTheLeaderChanges(t *testing.T) {
 			pass(time.Duration(wait) * time.Millisecond)
 			if err := leader.Forget(t.Context(), gone.config.ID); err != nil {
 				t.Errorf("after %d ms: %v", wait, err)
+			}
+		})
+	}
+}
+
+// Three nodes shrink to one without a pause, so the second stops while it has just got a leader and lost a member.
+func TestClose_HandsOverTheVoteRightAfterARemoval(t *testing.T) {
+	for wait := range 4 {
+		situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
+			first := w.leader(a, b, c)
+			rest := slices.DeleteFunc([]*testNode{a, b, c}, func(n *testNode) bool { return n == first })
+			first.Close()
+			last, second := w.leader(rest...), rest[0]
+			if last == second {
+				second = rest[1]
+			}
+			if err := last.Forget(t.Context(), first.config.ID); err != nil {
+				t.Fatal(err)
+			}
+			pass(time.Duration(wait*wait) * time.Millisecond)
+			second.Close()
+			if voters := last.voters(); !slices.Equal(voters, []string{last.config.ID}) {
+				t.Errorf("after %d ms, the voters are %v", wait*wait, voters)
 			}
 		})
 	}
