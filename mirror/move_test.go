@@ -53,6 +53,20 @@ func TestOutdatedMirror_DropsFirstUnlessAwaited(t *testing.T) {
 	}
 }
 
+func TestOutdatedMirror_KeepsWhatOnlyTheLeaderMayHaveRenumbered(t *testing.T) {
+	for inSync, dropsFirst := range map[meta.NodeSet]bool{meta.Nodes(1): false, meta.Nodes(1, 3): true} {
+		b := newLeaderFixture(policy.Quorum, inSync, 10)
+		w := &Want{Queue: 1, Epoch: 1, Version: 1, Join: 1, End: 6}
+		w.Has.Add(store.Range{From: 1, To: 5})
+		b.Join(0, 2, 1, w, &b.fx)
+		var p Part
+		b.Part(2, 2, 1<<20, &p)
+		if p.Gone.Empty() == dropsFirst {
+			t.Errorf("with %b in sync, the first part is %+v", inSync, p)
+		}
+	}
+}
+
 func TestCutOffLeader_HandsOver(t *testing.T) {
 	all := meta.Nodes(1, 2, 3)
 	for name, c := range map[string]struct {

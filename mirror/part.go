@@ -69,6 +69,10 @@ func (l *Leader) dropsFirst(f *follower) bool {
 	if l.awaited().Has(f.node) || f.gone.Empty() || f.due.mark != 0 || f.gap.end != 0 {
 		return false
 	}
+	// A queue that counts deliveries renumbers a requeued message, which would be left on this node's disk alone.
+	if l.core.CountsDeliveries() && l.placement.InSync.Len() == 1 {
+		return false
+	}
 	if f.rebuilding {
 		return !f.greeted
 	}
