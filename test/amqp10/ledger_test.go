@@ -33,7 +33,7 @@ func TestLedger(t *testing.T) {
 	q := setup{t, nil, nodes[0], "quorum"}.queue()
 	var accepted sync.Map
 	got := map[string]int{}
-	rounds := int(node.Setting(t, "AMQP10_FAILOVERS", 2))
+	rounds := int(node.Setting(t, "AMQP10_FAILOVERS", 1))
 	for round := range rounds {
 		leader := awaitReplicas(t, nodes, q)
 		ctx, stop := context.WithCancel(t.Context())

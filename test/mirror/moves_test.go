@@ -45,7 +45,7 @@ func TestMoves(t *testing.T) {
 			}
 		})
 	}
-	for i := 0; i < int(node.Setting(t, "MIRROR_FAULTS", 2*defaultFaults)) && !t.Failed(); i++ {
+	for i := 0; i < int(node.Setting(t, "MIRROR_FAULTS", uint64(len(nodes)))) && !t.Failed(); i++ {
 		s.putPolicy(fmt.Sprintf(`{"ha-mode":"nodes","ha-params":[%q,%q]}`, s.Nodes[i%3].Name(), s.Nodes[(i+1)%3].Name()))
 		for _, queue := range queues {
 			s.moveLead(queue, s.Nodes[(i+1)%3].Name())

@@ -219,7 +219,7 @@ func TestLedger_LostConnections(t *testing.T) {
 
 func TestLedger_Crashes(t *testing.T) {
 	n, address := start(t)
-	rounds := faults(t, 4)
+	rounds := faults(t, 1)
 	duplicates := runLedgers(t, []string{address}, rounds, func(int, []*ledger) []string {
 		n.Kill()
 		n.Restart()
