@@ -31,6 +31,7 @@ func (b *Broker) failover() *cluster.Failover {
 			return e.Encode()
 		},
 		Expire: func(id string, process uint64) []byte {
+			b.runner.NodeGone(id)
 			if !b.state.View().HoldsTransient(id, process) {
 				return nil
 			}

@@ -122,8 +122,8 @@ func owner(t *testing.T, sites []site, name string) (owner, other site, ownerNam
 
 func startSites(t *testing.T) []site { return startSitesOn(t, node.Loopback(3)) }
 
-func startSitesOn(t *testing.T, hosts []node.Host) (sites []site) {
-	for _, n := range binary.StartClusterOn(t, hosts, "--loopback-users", "none").Nodes {
+func startSitesOn(t *testing.T, hosts []node.Host, flags ...string) (sites []site) {
+	for _, n := range binary.StartClusterOn(t, hosts, append(flags, "--loopback-users", "none")...).Nodes {
 		sites = append(sites, site{n, t})
 	}
 	return sites
@@ -144,7 +144,7 @@ func eachOutage(t *testing.T, f func(t *testing.T, sites []site, far site, out f
 					t.Skip("links cannot be cut")
 				}
 			}
-			c.Nodes = startSitesOn(t, c.Hosts)
+			c.Nodes = startSitesOn(t, c.Hosts, "--cluster-net-ticktime", "5") // a shovel with an exclusive queue waits that long
 			far := startSite(t, "--amqp-listen", c.Outside+":0", "--loopback-users", "none")
 			f(t, c.Nodes, far, func(s site) func() {
 				switch i := slices.Index(c.Nodes, s); kind {
@@ -158,7 +158,8 @@ func eachOutage(t *testing.T, f func(t *testing.T, sites []site, far site, out f
 					if out, code := binary.Run(t, "rabbitmq-upgrade", "--data-dir", s.Data(), "drain"); code != 0 {
 						t.Fatal(out)
 					}
-					c.OnHeal(func() { s.Stop(); s.Restart(); binary.Run(t, "rabbitmq-upgrade", "--data-dir", s.Data(), "revive") })
+					s.Stop()
+					c.OnHeal(func() { s.Restart(); binary.Run(t, "rabbitmq-upgrade", "--data-dir", s.Data(), "revive") })
 				}
 				return c.Heal
 			})
@@ -248,7 +249,7 @@ func TestLedger_NeverTwoOwners(t *testing.T) {
 			}
 			round++
 		}
-	}, "freeze", "partition", "drain")
+	}, "kill", "freeze", "partition", "drain")
 }
 
 // The ends of a shovel may be queues on other nodes than its own, and it deletes itself on all, for good.

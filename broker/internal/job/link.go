@@ -48,8 +48,8 @@ type LinkSpec struct {
 	Config  any               // for LinkKind.Run
 	// Parameter is the shovel or upstream that the link is derived from, and paused with. It may be nil.
 	Parameter *meta.Parameter
-	// Exclusive says that messages would be lost with the link's connections. Without a lease it then only pauses,
-	// until it is known to have moved.
+	// Exclusive says that messages would be lost with the link's connections. Without a lease it then only pauses.
+	// It stays on a node that is drained or silent, and moves when that stops or is gone.
 	Exclusive bool
 }
 

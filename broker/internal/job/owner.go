@@ -33,6 +33,7 @@ type linkOwners struct {
 	mu      sync.Mutex
 	changed map[string]time.Time // guarded by mu: by node ID, when its record last changed
 	all     time.Time            // guarded by mu: when any record may last have changed unnoticed
+	gone    map[string]bool      // guarded by mu: the IDs passed to Runner.NodeGone since their records last changed
 }
 
 // follow notes that the records of nodes have changed.
@@ -44,9 +45,11 @@ func (o *linkOwners) follow(nodes []string, snapshot bool) {
 	defer o.mu.Unlock()
 	for _, id := range nodes {
 		o.changed[id] = time.Now()
+		delete(o.gone, id)
 	}
 	if snapshot {
 		o.all = time.Now()
+		clear(o.gone)
 	}
 }
 
@@ -58,6 +61,21 @@ func (o *linkOwners) abandoned(view *meta.View, l *meta.Link, now time.Time) boo
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return !view.OwnerRuns(l) && now.Sub(o.changed[l.Node]) >= linkLeaseWait && now.Sub(o.all) >= linkLeaseWait
+}
+
+// NodeGone tells the Raft leader's runner that a fenced node has crashed, or has been silent for too long.
+func (r *Runner) NodeGone(id string) {
+	r.owners.mu.Lock()
+	defer r.owners.mu.Unlock()
+	r.owners.gone[id] = true
+}
+
+// mayReturn reports whether the owner of l may only be frozen or cut off, and still have the link's connections.
+func (o *linkOwners) mayReturn(view *meta.View, l *meta.Link) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	n, known := view.Node(l.Node)
+	return known && n.Process == l.Process && !n.Replaced && !o.gone[l.Node]
 }
 
 // propose commits commands in order, until one fails. It bypasses the audit log, because no one changed
@@ -106,7 +124,7 @@ func (r *Runner) settleOwners(view *meta.View, now time.Time) []meta.Command {
 			}
 			if l, owned := view.Link(key.LinkKey); !owned {
 				open = append(open, meta.Link{LinkKey: key.LinkKey})
-			} else if r.owners.abandoned(view, l, now) {
+			} else if r.owners.abandoned(view, l, now) && (!w.Exclusive || !r.owners.mayReturn(view, l)) {
 				open = append(open, *l)
 			}
 		}

@@ -99,7 +99,7 @@ func New(node *peer.Node, host Host) *Runner {
 	r := &Runner{
 		node: node, host: host, woken: make(chan struct{}, 1), quit: make(chan struct{}),
 		wanted: map[linkKey]*wantedLink{}, runs: map[linkKey]*LinkRun{},
-		owners: linkOwners{changed: map[string]time.Time{}},
+		owners: linkOwners{changed: map[string]time.Time{}, gone: map[string]bool{}},
 	}
 	r.owners.proposing, r.owners.endProposals = context.WithCancel(context.Background())
 	return r
@@ -321,7 +321,7 @@ func (r *Runner) placedHere(view *meta.View, key linkKey, w *wantedLink) (record
 	}
 	l, owned := view.Link(key.LinkKey)
 	self, known := view.Node(r.node.ID())
-	if !owned || !known || l.Node != self.ID || l.Process != self.Process || self.Draining || self.Leaving {
+	if !owned || !known || l.Node != self.ID || l.Process != self.Process || (self.Draining || self.Leaving) && !w.Exclusive {
 		return record, false
 	}
 	return *l, true

@@ -55,7 +55,7 @@ func withLinks(t *testing.T, size int, test func(t *testing.T, k *testLinks, nod
 func deriveTestLinks(d LinkDefinitions) (specs []LinkSpec) {
 	for p := range d.View.Parameters(d.Vhost) {
 		if p.Component == "test" {
-			specs = append(specs, LinkSpec{Name: p.Name, Version: string(p.Value), Queue: p.Name, Config: p, Parameter: p})
+			specs = append(specs, LinkSpec{Name: p.Name, Version: string(p.Value), Queue: p.Name, Config: p, Parameter: p, Exclusive: p.Name == "exclusive"})
 		}
 	}
 	return specs
@@ -180,6 +180,29 @@ func TestLinks_PartitionedOwner(t *testing.T) {
 			t.Error("the former owner may publish again")
 		}
 		k.await(0, func(l *LinkRun) bool { return l == old })
+	})
+}
+
+func TestLinks_ExclusiveOneStaysUntilItsNodeIsGone(t *testing.T) {
+	withLinks(t, 2, func(t *testing.T, k *testLinks, nodes []*fakeHost) {
+		owner, id := nodes[1], nodes[1].Node.ID()
+		k.apply(owner, meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: "exclusive", Durable: true, Kind: "classic", Home: id}}, putTestLink("exclusive", "1"))
+		run := k.await(1, anyRun)[0]
+		k.apply(nodes[0], meta.DrainNode{ID: id, Draining: true})
+		owner.CutOff()
+		k.apply(nodes[0], meta.SuspendNode{ID: id, Process: 1})
+		time.Sleep(3 * linkLeaseTimeout)
+		owner.Reconnect()
+		k.apply(owner, meta.RegisterNode{ID: id, Name: owner.Node.Name(), Process: 1})
+		time.Sleep(linkLeaseTimeout)
+		if run.ctx.Err() != nil || !run.Leased() {
+			t.Fatalf("the link does not go on after a drain and a partition: %v", context.Cause(run.ctx))
+		}
+
+		owner.CutOff()
+		k.apply(nodes[0], meta.SuspendNode{ID: id, Process: 1})
+		nodes[0].runner.NodeGone(id)
+		k.await(1, func(l *LinkRun) bool { return l.runner == nodes[0].runner })
 	})
 }
 
