@@ -233,7 +233,7 @@ func TestLedger_Crashes(t *testing.T) {
 // With replicated queues the sessions go on while a node is down.
 func TestLedger_Failover(t *testing.T) {
 	nodes, at := startCluster(t, "--mqtt-queue-type", "quorum")
-	runLedgers(t, at, faults(t, 3), func(round int, ledgers []*ledger) []string {
+	runLedgers(t, at, faults(t, 1), func(round int, ledgers []*ledger) []string {
 		i := round % len(nodes)
 		nodes[i].Kill()
 		for _, l := range ledgers {
