@@ -176,6 +176,9 @@ func TestDelayedExchangeRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	nodes := mixed.Release(t, "0.3.0").StartCluster(t, 3).Nodes
 	r := newReminders(t, nodes[0])
+	// One message outlasts the test, so that the leader shows however slow the machine is.
+	nodes[0].Ask("POST", "/api/exchanges/%2F/later/publish",
+		`{"routing_key":"","payload":"","payload_encoding":"string","properties":{"delivery_mode":2,"headers":{"x-delay":3600000}}}`)
 	for _, upgraded := range nodes {
 		for _, n := range nodes {
 			ch := n.Channel()
@@ -190,6 +193,13 @@ func TestDelayedExchangeRollingUpgrade(t *testing.T) {
 		upgraded.SetBinary(amqpd)
 		upgraded.Restart()
 		r.consume(upgraded)
+	}
+	// The leader too must have handed its own messages over. Otherwise they wait on its disk until it returns.
+	for _, n := range nodes {
+		must.Await(t, func() (bool, any) {
+			text := n.Ask("GET", "/api/cluster", "")
+			return bytes.Count(text, []byte(`"holds_delayed_messages":false`)) == len(nodes), string(text)
+		})
 	}
 	delayLeader(t, nodes).Kill()
 	r.audit()
