@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -30,10 +31,14 @@ type pass struct {
 	running  map[string]map[string][]string // output lines by package and unfinished test; "" is the package itself
 	results  []result
 	failures []string
+	causes   map[string]string // by failed test
 }
 
 func newPass(name string, out io.Writer) *pass {
-	return &pass{name: name, out: out, began: time.Now(), silence: time.NewTimer(maxSilence), running: map[string]map[string][]string{}}
+	return &pass{
+		name: name, out: out, began: time.Now(), silence: time.NewTimer(maxSilence),
+		running: map[string]map[string][]string{}, causes: map[string]string{},
+	}
 }
 
 // follow handles the output of go test -json until it ends.
@@ -107,11 +112,21 @@ func (p *pass) endTest(e event) {
 	switch {
 	case e.Action == failed:
 		p.failures = append(p.failures, r.test)
+		p.causes[r.test] = lastMessages(output)
 		fmt.Fprint(p.out, strings.Join(output, ""))
 	case e.Action == skipped && len(output) > 1: // the last line is "--- SKIP"
 		r.reason = strings.TrimSpace(output[len(output)-2])
 	}
 	p.results = append(p.results, r)
+}
+
+// message matches the first line of a test's message, unless that only introduces a text such as a node's log.
+var message = regexp.MustCompile(`^ +\w+\.go:\d+: .*[^:\n]\n`)
+
+// lastMessages returns the lines of a test's output that most likely say why it failed.
+func lastMessages(output []string) string {
+	lines := slices.DeleteFunc(slices.Clone(output), func(line string) bool { return !message.MatchString(line) })
+	return strings.Join(lines[max(len(lines)-3, 0):], "")
 }
 
 func (p *pass) endPackage(e event) {
@@ -139,7 +154,7 @@ func (p *pass) summarize() error {
 		count[r.outcome]++
 	}
 	for _, test := range p.failures {
-		fmt.Fprintln(p.out, "FAILED", test)
+		fmt.Fprintf(p.out, "FAILED %s\n%s", test, p.causes[test])
 	}
 	fmt.Fprintf(p.out, "%s: %d passed, %d failed, %d skipped\n", p.name, count[passed], len(p.failures), count[skipped])
 	if len(p.results) == 0 {

@@ -12,7 +12,8 @@ func TestPass_ShowsOnlyFailures(t *testing.T) {
 	p.follow(strings.NewReader(`{"Action":"build-output","Output":"syntax error\n"}
 {"Action":"output","Package":"amqpd/a","Test":"Good","Output":"chatter\n"}
 {"Action":"pass","Package":"amqpd/a","Test":"Good"}
-{"Action":"output","Package":"amqpd/a","Test":"Bad","Output":"got 1, want 2\n"}
+{"Action":"output","Package":"amqpd/a","Test":"Bad","Output":"    a_test.go:7: got 1\n"}
+{"Action":"output","Package":"amqpd/a","Test":"Bad","Output":"    node.go:9: the log:\n"}
 {"Action":"fail","Package":"amqpd/a","Test":"Bad"}
 {"Action":"fail","Package":"amqpd/a"}
 {"Action":"output","Package":"amqpd/b","Test":"Hangs","Output":"panic: test timed out\n"}
@@ -21,7 +22,8 @@ func TestPass_ShowsOnlyFailures(t *testing.T) {
 	if err := p.summarize(); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"syntax error", "got 1, want 2", "test timed out", "FAILED a.Bad\nFAILED b\nquick: 1 passed, 2 failed, 0 skipped"} {
+	const summary = "FAILED a.Bad\n    a_test.go:7: got 1\nFAILED b\nquick: 1 passed, 2 failed, 0 skipped"
+	for _, want := range []string{"syntax error", "the log:", "test timed out", summary} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q is missing in:\n%s", want, &out)
 		}
