@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -95,15 +94,6 @@ type testNode struct {
 func inMemory(t *testing.T, test func(t *testing.T, w *testCluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) { test(t, newTestCluster(t)) })
-}
-
-// few returns all, or racing under the race detector, where further cases of a test cost much and run the same code.
-func few[N int | uint64](all, racing N) N {
-	info, ok := debug.ReadBuildInfo()
-	if ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
-		return racing
-	}
-	return all
 }
 
 // pass advances simulated time.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"amqpd/disk"
+	"amqpd/internal/race"
 )
 
 // killForced kills a node and requests a force boot for its next start.
@@ -153,7 +154,7 @@ func TestForceBoot_DamagedLogPowerCuts(t *testing.T) {
 		if len(images) < 20 {
 			t.Fatalf("it took %d changes of the disk", len(images))
 		}
-		for i := 0; i < len(images); i += few(1, 15) {
+		for i := 0; i < len(images); i += race.Pick(1, 15) {
 			a.fs = images[i]
 			a = w.start("a", nil)
 			w.ready(a)

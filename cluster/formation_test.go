@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"amqpd/internal/race"
 )
 
 func TestFormation_Concurrent(t *testing.T) {
@@ -46,7 +48,7 @@ func TestFormation_ReadyForALoss(t *testing.T) {
 
 // Nodes that can discover each other form exactly one cluster, in whatever order they start.
 func TestFormation_OneCluster(t *testing.T) {
-	for seed := range few(uint64(12), 2) {
+	for seed := range race.Pick(uint64(12), 2) {
 		r := rand.New(rand.NewPCG(seed, 2))
 		inMemory(t, func(t *testing.T, w *testCluster) {
 			w.network.Delay = time.Duration(r.IntN(20)) * time.Millisecond

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"amqpd/disk"
+	"amqpd/internal/race"
 )
 
 // crashOptions returns the options for a store on fsys.
@@ -33,7 +34,7 @@ func chooser(kind int, rnd *rand.Rand) func(int) int {
 // unsynced data. Recovery must yield a prefix of the operations that includes every durable one. The
 // test then closes and reopens the store.
 func TestCrashAnywhere(t *testing.T) {
-	for seed := range few(uint64(4), 1) {
+	for seed := range race.Pick(uint64(4), 1) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			crashAnywhere(t, seed)
@@ -109,7 +110,7 @@ func openHurried(t testing.TB, o Options) *Store {
 // the store continues from the recovered state.
 func TestCrashAgainAndAgain(t *testing.T) {
 	for mode := SyncAlways; mode <= SyncOS; mode++ {
-		for seed := range few(uint64(8), 2) {
+		for seed := range race.Pick(uint64(8), 2) {
 			t.Run(fmt.Sprint(mode, seed), func(t *testing.T) {
 				t.Parallel()
 				crashAgain(t, mode, seed)

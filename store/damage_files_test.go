@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"amqpd/internal/race"
 )
 
 // These tests damage real files, one case for each row of the table in docs/reference/storage.md.
@@ -336,7 +338,7 @@ func TestEachDamage(t *testing.T) {
 	if err := Check(whole.copy(t).dir, t.Output()); err != nil {
 		t.Fatal(err)
 	}
-	for _, c := range damageCases[:few(len(damageCases), 3)] {
+	for _, c := range damageCases[:race.Pick(len(damageCases), 3)] {
 		t.Run(c.name, func(t *testing.T) {
 			d := whole.copy(t)
 			file := c.harm(t, d)

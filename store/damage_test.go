@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"amqpd/disk"
+	"amqpd/internal/race"
 )
 
 // damagedDisk is a store's disk after some work, with or without a clean stop, together with its
@@ -73,7 +74,7 @@ func TestDamageAnywhere(t *testing.T) {
 		for seed := range uint64(2) {
 			d := newDamagedDisk(t, seed, clean)
 			rnd := rand.New(rand.NewPCG(seed, 4))
-			for n := range few(100, 5) {
+			for n := range race.Pick(100, 5) {
 				image := d.image()
 				names := logFiles(image)
 				name := names[rnd.IntN(len(names))]

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"amqpd/disk"
+	"amqpd/internal/race"
 )
 
 // These tests enumerate read faults, as enumerate_test.go does with crashes and failed writes.
@@ -186,7 +187,7 @@ func (x *readFixture) wantLost(t *testing.T, o Options, last uint64, want []uint
 }
 
 // sampled reports whether case n is one of those that run: all in a long run, and otherwise one in every.
-func sampled(n, every int) bool { return long() || n%few(every, 10*every+1) == 0 }
+func sampled(n, every int) bool { return long() || n%race.Pick(every, 10*every+1) == 0 }
 
 // A passing error at any read or open loses nothing, and is not taken for damage.
 func TestEnumeratedReads_PassingErrors(t *testing.T) {

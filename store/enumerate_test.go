@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"amqpd/disk"
+	"amqpd/internal/race"
 )
 
 // Crash enumeration
@@ -348,7 +349,7 @@ func hash(m *disk.MemoryFS, seed maphash.Seed) uint64 {
 // TestCrashesEnumerated is described at the top of this file. "make enumerate" checks more seeds and
 // more images per point.
 func TestCrashesEnumerated(t *testing.T) {
-	seeds, ways := few(uint64(4), 1), imageLimits{each: few(6, 1), random: few(3, 1), again: 20}
+	seeds, ways := race.Pick(uint64(4), 1), imageLimits{each: race.Pick(6, 1), random: race.Pick(3, 1), again: 20}
 	if long() {
 		seeds, ways = 12, imageLimits{each: 24, random: 12, again: 5}
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"amqpd/disk"
+	"amqpd/internal/race"
 )
 
 // long reports whether to check every case ("make enumerate") rather than a sample.
@@ -35,7 +36,7 @@ func eachFailure(t *testing.T, f func(t *testing.T, failing *failing) (reached b
 			t.Parallel()
 			step := int64(1)
 			if !long() {
-				step = few(int64(9), 90)
+				step = race.Pick(int64(9), 90)
 			}
 			n := int64(i)
 			for !t.Failed() && f(t, &failing{err: way.err, from: n, to: n + way.row, kind: way.kind}) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"amqpd/disk"
+	"amqpd/internal/race"
 )
 
 // TestGroupsAreAtomic truncates the log at every byte of three transactions. Each moves a message and,
@@ -40,9 +41,9 @@ func cutGroups(t *testing.T, size int) {
 	}
 	end := s.End()
 	s.Wait(end)
-	step := LSN(few(1, 10))
+	step := LSN(race.Pick(1, 10))
 	if size > 1000 {
-		step = LSN(few(97, 970))
+		step = LSN(race.Pick(97, 970))
 	}
 	// Use one snapshot for all cuts. The store keeps running, and its later cleanup would refer to the
 	// full log rather than the truncated one.

@@ -11,12 +11,13 @@ import (
 	"time"
 
 	"amqpd/disk"
+	"amqpd/internal/race"
 )
 
 // TestBacklogMovesOnAFullDisk does what dead-lettering does: it appends each message of a backlog again when Claim
 // allows it, and then settles both. Whatever space is left over, that must end the lack of space.
 func TestBacklogMovesOnAFullDisk(t *testing.T) {
-	seeds := few(uint64(40), 5)
+	seeds := race.Pick(uint64(40), 5)
 	if long() {
 		seeds = 4000
 	}

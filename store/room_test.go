@@ -7,11 +7,12 @@ import (
 	"time"
 
 	"amqpd/disk"
+	"amqpd/internal/race"
 )
 
 // Whatever the sizes of the messages, those that get room are written, and so is a settlement behind them.
 func TestClaimedMessagesFit(t *testing.T) {
-	for seed := range few(uint64(60), 5) {
+	for seed := range race.Pick(uint64(60), 5) {
 		synctest.Test(t, func(t *testing.T) {
 			rnd, drive := rand.New(rand.NewPCG(seed, 0)), disk.NewMemoryFS()
 			s := open(t, crashOptions(t, drive, SyncAlways))

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"amqpd/disk"
+	"amqpd/internal/race"
 )
 
 // backlog is a set of lanes that were filled side by side. A message is body(Seq, Size).
@@ -140,7 +141,7 @@ func TestSort_CrashAtEveryOperation(t *testing.T) {
 		if strings.HasSuffix(op.Name, "FORMAT") && op.Kind == disk.OpOpen && len(m.Content("/data/log/"+segmentName(3))) > 0 {
 			sorting.Store(true)
 		}
-		if sorting.Load() && op.Kind.Changes() && (long() || len(images) < few(24, 4)) {
+		if sorting.Load() && op.Kind.Changes() && (long() || len(images) < race.Pick(24, 4)) {
 			images = append(images, m.Kill(), m.Crash(rnd.IntN))
 		}
 		return nil

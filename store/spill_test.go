@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"amqpd/disk"
+	"amqpd/internal/race"
 )
 
 // spilling opens a store with a small memory budget for transient messages.
@@ -298,7 +299,7 @@ func TestSpillUnderLoad(t *testing.T) {
 				refs    int
 			}
 			var queue []kept
-			for i := range few(4000, 2000) {
+			for i := range race.Pick(4000, 2000) {
 				if i%16 == 0 {
 					s.Throttle()
 				}

@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -17,6 +16,7 @@ import (
 	"time"
 
 	"amqpd/disk"
+	"amqpd/internal/race"
 	"amqpd/store"
 )
 
@@ -56,11 +56,7 @@ func stride(usual int) int {
 	if os.Getenv("AMQPD_LONG") != "" {
 		return 1
 	}
-	info, ok := debug.ReadBuildInfo()
-	if ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
-		return 10*usual + 1
-	}
-	return usual
+	return race.Pick(usual, 10*usual+1)
 }
 
 // offsetsOf returns the offsets of the chunks that a reader gets, if it waits after an error as the broker's do.

@@ -103,6 +103,7 @@ var layers = []layer{
 	{"internal/varint", -1, nil},
 	{"internal/steady", -1, []string{"golang.org/x/sys/unix"}},
 	{"internal/outage", -1, nil},
+	{"internal/race", -1, nil},
 }
 
 // testModules are additional modules that any test may import.

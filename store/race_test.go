@@ -1,0 +1,15 @@
+package store
+
+import (
+	"testing"
+
+	"amqpd/internal/race"
+)
+
+// skipUnderRace skips a test that gains nothing from the race detector.
+func skipUnderRace(t *testing.T) {
+	t.Helper()
+	if race.Enabled() {
+		t.Skip("runs without the race detector")
+	}
+}
