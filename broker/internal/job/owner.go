@@ -33,7 +33,7 @@ type linkOwners struct {
 	mu      sync.Mutex
 	changed map[string]time.Time // guarded by mu: by node ID, when its record last changed
 	all     time.Time            // guarded by mu: when any record may last have changed unnoticed
-	gone    map[string]bool      // guarded by mu: the IDs passed to Runner.NodeGone since their records last changed
+	gone    map[string]bool      // guarded by mu: the IDs passed to Runner.NodeGone since they were last alive
 }
 
 // follow notes that the records of nodes have changed.
@@ -45,11 +45,9 @@ func (o *linkOwners) follow(nodes []string, snapshot bool) {
 	defer o.mu.Unlock()
 	for _, id := range nodes {
 		o.changed[id] = time.Now()
-		delete(o.gone, id)
 	}
 	if snapshot {
 		o.all = time.Now()
-		clear(o.gone)
 	}
 }
 
@@ -68,6 +66,22 @@ func (r *Runner) NodeGone(id string) {
 	r.owners.mu.Lock()
 	defer r.owners.mu.Unlock()
 	r.owners.gone[id] = true
+}
+
+// noteReturns undoes NodeGone for those of nodes that are alive again or removed. Other changes must not, because a
+// leader reports a node only once. A snapshot may hide a return, and only a follower gets one.
+func (o *linkOwners) noteReturns(view *meta.View, nodes []string, snapshot bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if snapshot {
+		clear(o.gone)
+	}
+	for _, id := range nodes {
+		n, known := view.Node(id)
+		if !known || n.Alive {
+			delete(o.gone, id)
+		}
+	}
 }
 
 // mayReturn reports whether the owner of l may only be frozen or cut off, and still have the link's connections.

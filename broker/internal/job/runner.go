@@ -145,6 +145,7 @@ func (r *Runner) changeAll() {
 // Follow notes a change of definitions. REQUIRES the host's lock.
 func (r *Runner) Follow(result *meta.Result, snapshot bool) {
 	r.owners.follow(result.Nodes, snapshot)
+	r.owners.noteReturns(r.node.View(), result.Nodes, snapshot)
 	if r.changed == nil {
 		return
 	}

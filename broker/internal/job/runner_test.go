@@ -188,6 +188,7 @@ func TestLinks_ExclusiveOneStaysUntilItsNodeIsGone(t *testing.T) {
 		owner, id := nodes[1], nodes[1].Node.ID()
 		k.apply(owner, meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: "exclusive", Durable: true, Kind: "classic", Home: id}}, putTestLink("exclusive", "1"))
 		run := k.await(1, anyRun)[0]
+		nodes[0].runner.NodeGone(id) // void once the node is seen alive
 		k.apply(nodes[0], meta.DrainNode{ID: id, Draining: true})
 		owner.CutOff()
 		k.apply(nodes[0], meta.SuspendNode{ID: id, Process: 1})
@@ -201,7 +202,9 @@ func TestLinks_ExclusiveOneStaysUntilItsNodeIsGone(t *testing.T) {
 
 		owner.CutOff()
 		k.apply(nodes[0], meta.SuspendNode{ID: id, Process: 1})
-		nodes[0].runner.NodeGone(id)
+		nodes[0].runner.NodeGone(id) // it is said only once, so neither of the next two may undo it
+		nodes[0].runner.owners.follow(nil, true)
+		k.apply(nodes[0], meta.LeaveNode{ID: id})
 		k.await(1, func(l *LinkRun) bool { return l.runner == nodes[0].runner })
 	})
 }
