@@ -124,6 +124,34 @@ func TestWill_OutlivesItsNode(t *testing.T) {
 	})
 }
 
+// A queue that missed a will still gets it if the client returns, whether that is before the will is due or after.
+func TestWill_StaysOwedWhenItsClientReturns(t *testing.T) {
+	for _, absence := range []time.Duration{time.Second, time.Minute + time.Second/2} {
+		t.Run(absence.String(), func(t *testing.T) {
+			withTables(t, func(t *testing.T, nodes []*fakeTable) {
+				h := nodes[0]
+				h.owed = []uint64{7}
+				h.commit(t, h.DelayWill(&protocol.Retained{Body: []byte("first")}, time.Minute))
+				time.Sleep(absence)
+				h.commit(t, h.EndWill(true))
+				h.commit(t, h.DelayWill(&protocol.Retained{Body: []byte("second")}, time.Minute))
+				time.Sleep(2 * time.Minute)
+				got, left := "", 0
+				for _, h := range nodes {
+					h.stop()
+					left += len(h.x.wills.watches) + h.x.Totals().Wills
+					for len(h.published) > 0 {
+						got += <-h.published
+					}
+				}
+				if got != "first[]first[7]second[]" || left != 0 {
+					t.Errorf("published %s; %d wills and watches are left", got, left)
+				}
+			})
+		})
+	}
+}
+
 func TestTableCatchUp_IsBounded(t *testing.T) {
 	for sending, want := range map[string]time.Duration{"pending": maxCatchUp, "other": catchUpTimeout} {
 		synctest.Test(t, func(t *testing.T) {

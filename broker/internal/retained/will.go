@@ -1,8 +1,10 @@
 package retained
 
 import (
+	"crypto/rand"
 	"encoding/binary"
 	"slices"
+	"strings"
 	"sync"
 
 	"amqpd/broker/internal/timer"
@@ -21,6 +23,9 @@ const willRetry = 1000
 
 // willsPerBatch limits the wills that are published together.
 const willsPerBatch = 512
+
+// detachedPrefix begins the name of a will that no longer belongs to its client. No client ID contains it.
+const detachedPrefix = "\x00"
 
 // delayedWill is the value of an entry of KindWill.
 type delayedWill struct {
@@ -62,6 +67,7 @@ type willWatch struct {
 	// Guarded by wills.mu.
 	begun   lww.Version // of the will that this node has begun to publish
 	changes int         // number of the key's versions, to notice one that arrives during a look
+	missed  []uint64    // if this node has detached the will, the IDs of the queues that lacked it then
 
 	owed []uint64 // IDs of the queues that did not get begun; only the worker uses it
 }
@@ -79,8 +85,8 @@ type willTurn struct {
 	delayedWill
 	key     lww.Key
 	version lww.Version
-	watch   *willWatch
-	owed    []uint64 // see Will.Owed
+	watch   *willWatch // nil if its client has ended it early
+	owed    []uint64   // see Will.Owed
 }
 
 func (s *wills) init(x *Table) {
@@ -96,6 +102,13 @@ func (s *wills) changed(key lww.Key) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	w := s.watch(key)
+	w.changes++
+	s.timers.Set(&w.timer, 1)
+}
+
+// watch returns the watch of a key, which it adds if necessary. REQUIRES mu.
+func (s *wills) watch(key lww.Key) *willWatch {
 	w := s.watches[key]
 	if w == nil {
 		w = &willWatch{key: key}
@@ -105,8 +118,7 @@ func (s *wills) changed(key lww.Key) {
 		}
 		s.watches[key] = w
 	}
-	w.changes++
-	s.timers.Set(&w.timer, 1)
+	return w
 }
 
 // wake hands a watch to the worker, because publishing may wait for the disk and for other nodes.
@@ -170,6 +182,7 @@ func (s *wills) look(w *willWatch, now int64, stale bool) (turn willTurn, due bo
 	}
 	if due {
 		w.begun, w.owed = turn.version, nil
+		turn.owed = w.missed
 	}
 	return turn, due
 }
@@ -235,10 +248,33 @@ func (s *wills) publish(turns []willTurn) (seq uint64) {
 		return seq
 	}
 	for i := range turns {
-		if turn := &turns[i]; turn.owed == nil {
+		turn := &turns[i]
+		if turn.owed != nil && !strings.HasPrefix(turn.key.Name, detachedPrefix) {
+			seq = max(seq, s.detach(turn))
+		}
+		if turn.owed == nil {
 			seq = max(seq, s.x.entries.Retire(turn.key, turn.version))
 		}
 	}
+	return seq
+}
+
+// detach hands what a turn still owes to a copy of its will under a name of its own, which the client's return cannot
+// delete or replace. Without room on the disk it does so only for a will that is about to be deleted.
+func (s *wills) detach(turn *willTurn) (seq uint64) {
+	now, d := steady.Now(), turn.delayedWill
+	d.due, d.node = now.UnixMilli()+willRetry, s.x.node.ID()
+	d.Topic = "" // it has been retained
+	w := lww.Write{Key: lww.Key{Scope: turn.key.Scope, Name: detachedPrefix + rand.Text()}, Value: d.appendHead(nil), Rest: d.Body}
+	room, fits := s.x.store.Claim(len(w.Value) + len(w.Rest))
+	defer room.Release()
+	if !fits && turn.watch != nil {
+		return 0
+	}
+	s.mu.Lock()
+	s.watch(w.Key).missed, turn.owed = turn.owed, nil
+	s.mu.Unlock()
+	seq, _ = s.x.entries.Put(&w, now.UnixNano()) // only a limit makes it fail
 	return seq
 }
 
