@@ -15,6 +15,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -33,6 +34,7 @@ var (
 	twice   = flag.Bool("twice", false, "run each seed twice, and fail if the runs differ")
 	events  = flag.Bool("events", false, "count each kind of fault and log message, to show what the seeds reach")
 	mutants = flag.String("mutants", "", "remove each replication rule whose name matches this pattern; one of the seeds must fail")
+	without = flag.String("without", "", "remove this one replication rule, to replay or shrink the failure of a mutant")
 	workers = flag.Int("workers", runtime.GOMAXPROCS(0), "seeds that run at a time")
 )
 
@@ -56,6 +58,9 @@ func simulate() error {
 	if err != nil {
 		return err
 	}
+	if *without != "" && !slices.Contains(rules, *without) {
+		return fmt.Errorf("-without: %q is not among %v", *without, rules)
+	}
 	if *mutants != "" {
 		return detectMutants(rules, runs)
 	}
@@ -71,13 +76,13 @@ func parseSeeds(list string) (runs []run, err error) {
 			return nil, fmt.Errorf("-seeds: %q is neither a number nor a range", item)
 		}
 		for seed := first; seed <= last; seed++ {
-			runs = append(runs, run{seed: seed, steps: *steps, flows: *flows})
+			runs = append(runs, run{seed: seed, steps: *steps, flows: *flows, faults: *faults, mutant: *without})
 		}
 	}
 	return runs, nil
 }
 
-// build compiles the simulator. With -mutants, it returns their names.
+// build compiles the simulator. With -mutants or -without, it returns the names of all mutants.
 func build() (rules []string, err error) {
 	env, err := exec.Command("go", "env", "GOROOT", "GOMOD").Output()
 	if err != nil {
@@ -88,7 +93,7 @@ func build() (rules []string, err error) {
 		return nil, err
 	}
 	o, err := overlay.New(goroot, filepath.Dir(gomod))
-	if err == nil && *mutants != "" {
+	if err == nil && *mutants+*without != "" {
 		rules, err = o.AddMutants()
 	}
 	if err != nil {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"sync"
 	"time"
@@ -77,42 +76,6 @@ func search(runs []run) error {
 	fmt.Printf("sim: %d passed, %d failed\n", done-failed, failed)
 	if failed > 0 {
 		return errors.New("an invariant was violated")
-	}
-	return nil
-}
-
-// detectMutants executes the runs without each rule in turn, until one fails that passes with the rule.
-func detectMutants(rules []string, runs []run) error {
-	pattern, err := regexp.Compile(*mutants)
-	if err != nil {
-		return err
-	}
-	rules = slices.DeleteFunc(rules, func(rule string) bool { return !pattern.MatchString(rule) })
-	detect := func(rule string) outcome {
-		var cpu time.Duration
-		for _, intact := range runs {
-			mutated := intact
-			mutated.mutant = rule
-			o := mutated.execute()
-			cpu += o.cpu
-			if o.Invariant != "" && intact.execute().Invariant == "" {
-				o.cpu = cpu
-				return o
-			}
-		}
-		return outcome{run: run{mutant: rule}, cpu: cpu}
-	}
-	missed := 0
-	for o := range inParallel(rules, detect) {
-		verdict := fmt.Sprintf("seed %d: %s", o.seed, o.Invariant)
-		if o.Invariant == "" {
-			verdict = "not detected"
-			missed++
-		}
-		fmt.Printf("%-22s %5.1f s  %s\n", o.mutant, o.cpu.Seconds(), verdict)
-	}
-	if missed > 0 {
-		return fmt.Errorf("%d of %d mutants were not detected", missed, len(rules))
 	}
 	return nil
 }

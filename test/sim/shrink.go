@@ -8,7 +8,9 @@ import (
 
 // shrink returns a run with fewer faults and flows that violates the same invariant.
 func shrink(smallest outcome) outcome {
-	fails := func(r run) bool {
+	fails := func(steps, flows string) bool {
+		r := smallest.run
+		r.steps, r.flows = steps, flows
 		o := r.execute()
 		if o.Invariant != smallest.Invariant {
 			return false
@@ -20,8 +22,8 @@ func shrink(smallest outcome) outcome {
 	for _, step := range smallest.Steps {
 		numbers = append(numbers, strconv.Itoa(step))
 	}
-	reduce(numbers, func(kept string) bool { return fails(run{seed: smallest.seed, steps: kept, flows: smallest.flows}) })
-	reduce(smallest.Flows, func(kept string) bool { return fails(run{seed: smallest.seed, steps: smallest.steps, flows: kept}) })
+	reduce(numbers, func(kept string) bool { return fails(kept, smallest.flows) })
+	reduce(smallest.Flows, func(kept string) bool { return fails(smallest.steps, kept) })
 	return smallest
 }
 

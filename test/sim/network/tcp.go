@@ -12,8 +12,9 @@ import (
 )
 
 const (
-	bufferSize  = 512 << 10 // unread bytes at which a writer waits
-	segmentSize = 4 << 10   // the unit in which bytes pass a limited link
+	bufferSize  = 512 << 10             // unread bytes at which a writer waits
+	segmentSize = 4 << 10               // the unit in which bytes pass a limited link
+	sendAhead   = 20 * time.Millisecond // a writer waits while a limited link needs longer for its earlier bytes
 	never       = time.Duration(math.MaxInt64)
 )
 
@@ -112,6 +113,8 @@ func (c *conn) Write(p []byte) (int, error) {
 			return 0, &net.OpError{Op: "write", Err: syscall.EPIPE}
 		case c.peer.unread >= bufferSize:
 			time.Sleep(5 * time.Millisecond)
+		case c.busyUntil > c.host.network.now()+sendAhead:
+			time.Sleep(sendAhead)
 		default:
 			latency := c.host.network.latency(c.host, c.peer.host)
 			for data := range slices.Chunk(slices.Clone(p), segmentSize) {

@@ -3,7 +3,7 @@ package overlay
 // extended lists the packages that get the file of their name from testdata.
 var extended = []string{
 	"runtime", "internal/runtime/maps", "net", "time",
-	"amqpd/broker", "amqpd/cluster", "amqpd/disk", "amqpd/mirror", "amqpd/mirror/link", "amqpd/server",
+	"amqpd/broker", "amqpd/cluster", "amqpd/disk", "amqpd/mirror", "amqpd/mirror/link", "amqpd/server", "amqpd/stream",
 }
 
 var edits = []edit{
@@ -52,6 +52,24 @@ var edits = []edit{
 	onDisk("Lock", "name, content"), onDisk("Size", "name"), onDisk("Free", "dir"),
 	begin("amqpd/disk/system*.go", "SystemFS.KeepsPlace", "return true"),
 	begin("amqpd/disk/system*.go", "SystemFS.Settle", "return nil"),
+
+	// Package audit sees each step of replication.
+	begin("amqpd/broker/mirror*.go", "Broker.relocate", "b.simPlaced(r.id)"),
+	begin("amqpd/broker/mirror*.go", "localQueue.startLeader", "q.b.simPlaced(q.id)"),
+	begin("amqpd/broker/mirror*.go", "mirrors.follow", "m.b.simPlaced(p.Queue)"),
+	begin("amqpd/broker/batch*.go", "batch.deliver", "t.simDelivers(q, d)"),
+	begin("amqpd/mirror/*.go", "Leader.begin", "defer SimAuditor.Began(l)"),
+	begin("amqpd/mirror/*.go", "Leader.Inherit", "defer SimAuditor.Inherited(l)"),
+	begin("amqpd/mirror/*.go", "Leader.Abandon", "SimAuditor.Abandoned(l)"),
+	begin("amqpd/mirror/*.go", "Leader.Received", "SimAuditor.Received(l, origin, number)"),
+	begin("amqpd/mirror/*.go", "Leader.Performed", "SimAuditor.Performed(l, done)"),
+	begin("amqpd/mirror/*.go", "Leader.update", "defer SimAuditor.Updated(l)"),
+	begin("amqpd/mirror/*.go", "Leader.Synced", "defer SimAuditor.Synced(l, node)"),
+	begin("amqpd/mirror/*.go", "Leader.AwaitChanges", "defer SimAuditor.AwaitedChanges(l)"),
+	begin("amqpd/mirror/*.go", "Copy.Follow", "SimAuditor.Follows(c, in.Log)"),
+	begin("amqpd/mirror/*.go", "Copy.Delete", "SimAuditor.Deletes(c)"),
+	begin("amqpd/mirror/*.go", "Copy.Take", "defer c.simTakes(p, in, &taken)()"),
+	begin("amqpd/mirror/*.go", "Copy.TakeRecords", "defer c.simTakes(p, in, &taken)()"),
 
 	// Limits shrink, so that kilobytes reach the code for gigabytes.
 	begin("amqpd/cluster/*.go", "raftLog.kept", "return SimKeptEntries << 10, 1 << 10"),

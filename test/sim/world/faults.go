@@ -29,6 +29,7 @@ const (
 	rewinds                      // and does not know it
 	stopsAll                     // every node goes down
 	failsIO                      // a node may exit because of it
+	handsOver                    // leaders move once, in a healthy cluster
 	cutsSome                     // a node still reaches some of the others
 )
 
@@ -39,6 +40,7 @@ var faults = []fault{
 	{"freeze", passing | lasting, freeze},
 	{"blackout", passing | stopsAll, allDown((*node).cutPower, 0)},
 	{"shutdown", stopsAll, allDown((*node).stop, 2*time.Second)},
+	{"successors", passing, failSuccessors},
 	{"clock", passing | lasting, stepClock},
 
 	{"isolate", passing | lasting, func(i incident) { i.cut(i.others(), true) }},
@@ -63,6 +65,8 @@ var faults = []fault{
 	{"flood", passing | harmless, flood},
 
 	{"lead", planned, moveLeaders},
+	{"handover", handsOver, handOver},
+	{"manual-sync", planned, syncManually},
 	{"rebalance", planned, rebalance},
 	{"policy", planned, changePolicy},
 	{"drain", planned, retire("drain")},
@@ -138,6 +142,34 @@ func allDown(end func(*node), pause time.Duration) func(incident) {
 			release[n]()
 			time.Sleep(randomSpan(i.random) / 2)
 		}
+	}
+}
+
+// failSuccessors takes a queue from three leaders in a row, each soon after it has taken over.
+func failSuccessors(i incident) {
+	w, name := i.w, oneOf(i.random, i.w.traffic...).name
+	for range 3 {
+		i.node = w.leaderOf(name)
+		if i.node == nil {
+			return
+		}
+		repair := func() {}
+		if i.random.IntN(2) == 0 {
+			go i.node.order("POST", queuePath(name)+"/actions", object{"action": "lead", "node": i.others()[0].name()})
+		} else {
+			// Its last messages reach only some of its mirrors.
+			reconnect := i.node.host.Cut(i.others()[0].host)
+			w.hurry(name)
+			time.Sleep(randomSpan(i.random) / 50)
+			i.node.host.ResetSome()
+			repair = i.node.keepDown((*node).kill)
+			reconnect()
+		}
+		for end := w.now() + time.Second; w.leaderOf(name) == i.node && w.now() < end; {
+			time.Sleep(5 * time.Millisecond)
+		}
+		repair()
+		time.Sleep(randomSpan(i.random) / 50)
 	}
 }
 

@@ -168,7 +168,6 @@ func bulk(t *traffic) {
 				continue
 			}
 			m := t.newMessage("")
-			m.mayBeLost = true
 			stored++
 			if stored > bulkBacklog {
 				m.size = 0

@@ -26,6 +26,8 @@ type flow struct {
 	bodySize  int                       // 0 leaves it to the seed
 	diskSize  int64                     // of each node, in a run with this flow; 0 means no limit
 	backlog   bool                      // nobody consumes before the end
+	unread    bool                      // nobody ever consumes
+	seamless  bool                      // its consumers do not notice a handover
 	oneDisk   bool                      // a message may be confirmed when one node has it
 	ownFormat bool                      // only its own clients can publish for it
 }
@@ -41,12 +43,12 @@ const (
 
 var flows = []flow{
 	// Queues.
-	{name: "quorum", start: consumers(1), rules: ordered, holds: []string{"ready messages", "unacknowledged messages"}},
+	{name: "quorum", start: consumers(1), rules: ordered, seamless: true, holds: []string{"ready messages", "unacknowledged messages"}},
 	{name: "mirrored", kind: "classic", policy: mirrorPolicy("mirrored", "all", nil, 2), start: consumers(1), rules: ordered},
-	{name: "moving", kind: "classic", policy: mirrorPolicy("moving", "all", nil, 2), start: consumers(2), rules: flagged},
+	{name: "moving", kind: "classic", policy: mirrorPolicy("moving", "all", nil, 2), start: consumers(2), rules: flagged, seamless: true},
 	{name: "priorities", kind: "classic", policy: mirrorPolicy("priorities", "exactly", 3, 2), arguments: object{"x-max-priority": 3}, start: consumers(1), rules: flagged},
 	{name: "requeued", arguments: object{"x-quorum-initial-group-size": 3}, start: rejecting, rules: flagged},
-	{name: "single-active", arguments: object{"x-single-active-consumer": true}, start: consumers(2), rules: flagged},
+	{name: "single-active", arguments: object{"x-single-active-consumer": true}, start: consumers(2), rules: flagged, seamless: true},
 	{name: "paused", start: paused, rules: ordered},
 
 	// Backlogs.
@@ -54,11 +56,17 @@ var flows = []flow{
 	{name: "moving-backlog", kind: "classic", policy: mirrorPolicy("moving", "exactly", 2, 2), start: consumers(1), rules: ordered, backlog: true},
 	{name: "pair", kind: "classic", policy: mirrorPolicy("pair", "exactly", 2, 1), start: consumers(1), rules: flagged, backlog: true, oneDisk: true},
 	{name: "unexpired", arguments: object{"x-expires": hour, "x-message-ttl": hour}, start: consumers(1), rules: ordered, backlog: true},
-	{name: "bulk", arguments: object{"x-quorum-initial-group-size": 3}, start: bulk, bodySize: bulkBody, diskSize: bulkDisk, ownFormat: true},
+	{name: "bulk", arguments: object{"x-quorum-initial-group-size": 3}, start: bulk, bodySize: bulkBody, diskSize: bulkDisk, unread: true, ownFormat: true},
 
 	// Features of delivery.
 	{name: "retried", arguments: object{"x-delayed-retry-type": "all", "x-delayed-retry-min": 200, "x-delayed-retry-max": 500}, start: rejecting, rules: flagged},
 	{name: "grouped", arguments: object{"x-group-by": "group"}, headers: numbered("group", 7), start: rejecting, rules: flagged},
+	{
+		name: "grouped-delayed", arguments: object{"x-group-by": "group", "x-delayed-delivery": true}, start: consumers(2), rules: flagged,
+		headers: func(m *message) amqp.Table {
+			return amqp.Table{"group": strconv.Itoa(m.Number % 3), "x-delay": 200 * (m.Number % 4)}
+		},
+	},
 	{name: "selected", headers: numbered("half", 2), start: selecting, rules: flagged},
 	{
 		name: "deduplicated", arguments: object{"x-message-deduplication": true, "x-cache-ttl": hour}, headers: numbered("x-deduplication-header", 1<<30),
@@ -84,6 +92,9 @@ var flows = []flow{
 	{name: "stream", kind: "stream", arguments: smallSegments, start: streamReaders, holds: []string{"stream messages"}},
 	{name: "stream-group", kind: "stream", arguments: smallSegments, start: streamGroup, holds: []string{"stored offsets"}},
 	{name: "stream-protocol", kind: "stream", start: namedProducer, rules: ordered, ownFormat: true, holds: []string{"producer sequences"}},
+	{name: "stream-retention", kind: "stream", start: (*traffic).publish, bodySize: 2000, unread: true, arguments: object{
+		"x-stream-max-segment-size-bytes": 16 << 10, "x-max-length-bytes": 32 << 10,
+	}},
 
 	// Links.
 	{name: "shovel", start: shovelFromQueue},

@@ -13,7 +13,7 @@ import (
 // invariant is a condition that must hold at the latest within some time after its phase has begun.
 //
 // Each delivery is checked as it happens (traffic.deliver): it is of a message that was sent, unchanged, not early,
-// in order, and flagged if it is a repeat.
+// in order, and flagged if it is a repeat. So is each step of replication (package audit).
 type invariant struct {
 	name   string
 	when   phase
@@ -39,6 +39,7 @@ var invariants = []invariant{
 	{"a healthy majority confirms", whileLasting, 40 * time.Second, majorityConfirms},
 	{"a login waits for no silent node", whileLasting, 40 * time.Second, loginsAreQuick},
 	{"a replica that keeps pace is in sync", whileLasting, time.Minute, nearReplicaInSync},
+	{"confirms do not wait for one slow disk", whileLasting, time.Minute, slowDiskLeftOut},
 	{"a move ends", whileLasting, 90 * time.Second, moveEnds},
 
 	{"every node serves", afterRepair, 2 * time.Minute, allReady},
@@ -48,6 +49,7 @@ var invariants = []invariant{
 	{"every confirmed message arrives", afterRepair, 2 * time.Minute, eachFlow((*traffic).allArrived)},
 
 	{"the replicas end up equal and empty", atEnd, time.Minute, replicasAgree},
+	{"the mirrors end up with all receipts and commits", atEnd, time.Minute, func(w *World) error { return w.auditor.AtRest() }},
 	{"a flow's own check passes", atEnd, time.Minute, eachFlow((*traffic).audit)},
 }
 
@@ -159,6 +161,22 @@ func nearReplicaInSync(w *World) error {
 		return nil
 	}
 	return allInSync(w)
+}
+
+// slowDiskLeftOut checks that a node with a very slow disk has left the in-sync set of each busy queue that can do
+// without it. It may have returned since.
+func slowDiskLeftOut(w *World) error {
+	victim, _ := w.victim()
+	if victim.volume.slowness < 300*time.Millisecond {
+		return nil
+	}
+	for _, r := range w.replicas {
+		t := w.trafficNamed(r.name)
+		if t != nil && t.rules == ordered && r.placement.Target.Len() > int(r.placement.Min) && !r.wasOut[victim.index] {
+			return fmt.Errorf("%s: %s", r.name, w.describe(w.definitions(), &r.placement))
+		}
+	}
+	return nil
 }
 
 // moveEnds moves an idle queue to two working nodes, one of which may be far away.

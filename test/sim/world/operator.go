@@ -87,6 +87,26 @@ func moveLeaders(i incident) {
 	time.Sleep(time.Second)
 }
 
+// handOver moves the leaders while the consumers hold deliveries.
+func handOver(i incident) {
+	i.w.stalls++
+	time.Sleep(time.Second)
+	moveLeaders(i)
+	i.w.stalls--
+}
+
+// syncManually moves queues to nodes that get only the new messages at first.
+func syncManually(i incident) {
+	nodes := i.shuffled()
+	policy := mirrorPolicy("moving", "nodes", []string{nodes[0].name(), nodes[1].name()}, 2)
+	definition := policy["definition"].(object)
+	definition["ha-sync-mode"] = "manual"
+	i.node.order("PUT", "policies/%2F/moving", policy)
+	i.hold()
+	definition["ha-sync-mode"] = "automatic"
+	i.w.insist("PUT", "policies/%2F/moving", policy)
+}
+
 func rebalance(i incident) { i.node.order("POST", "rebalance/queues", nil) }
 
 func changePolicy(i incident) {

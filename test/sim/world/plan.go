@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"amqpd/test/sim/audit"
 )
 
 // Options are the flags that the command in test/sim passes on.
@@ -53,6 +55,16 @@ func (r *round) has(t traits) bool {
 	return slices.ContainsFunc(r.steps, func(s *step) bool { return s.fault.traits&t != 0 })
 }
 
+func (r *round) loss() audit.Loss {
+	switch {
+	case r.has(rewinds):
+		return audit.HiddenLoss
+	case r.has(losesDisk):
+		return audit.KnownLoss
+	}
+	return audit.NoLoss
+}
+
 // step is one fault of a round.
 type step struct {
 	number      int
@@ -82,11 +94,15 @@ var themes = []theme{
 	{name: "single", weight: 1, draws: []draw{{passing, 1, 1}}},
 	{name: "lasting", weight: 3, draws: []draw{{lasting, 1, 1}}, lasts: true},
 	{name: "maintenance", weight: 2, draws: []draw{{harmless, 0, 3}, {planned | procedure, 1, 1}}},
+	{name: "handover", weight: 1, draws: []draw{{handsOver, 1, 1}}},
 	{name: "disk loss", weight: 2, draws: []draw{{passing | planned, 0, 4}, {losesDisk, 1, 1}}},
 	{name: "disaster", weight: 1, draws: []draw{{stopsAll, 1, 1}, {losesDisk, 1, 1}}},
 }
 
-const roundsPerSeed = 10
+const (
+	roundsPerSeed = 10
+	maxNodes      = 5
+)
 
 func oneOf[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
 
@@ -101,8 +117,8 @@ func randomSpan(r *rand.Rand) time.Duration {
 func NewPlan(o Options) (*Plan, error) {
 	r := rand.New(rand.NewPCG(o.Seed, 0))
 	p := &Plan{
-		MaxLag: oneOf(r, 8, 64, 4096), BatchBytes: oneOf(r, 1<<10, 16<<10, 1<<20), RaftEntries: oneOf[int64](r, 32, 4096),
-		nodes: oneOf(r, 3, 3, 5), zones: r.IntN(4) == 0, segmentSize: oneOf(r, 64<<10, 256<<10), bodySize: oneOf(r, 40, 40, 600),
+		MaxLag: oneOf(r, 8, 64, 4096), BatchBytes: oneOf(r, 128, 1<<10, 16<<10, 1<<20), RaftEntries: oneOf[int64](r, 32, 4096),
+		nodes: oneOf(r, 3, 3, maxNodes), zones: r.IntN(4) == 0, segmentSize: oneOf(r, 64<<10, 256<<10), bodySize: oneOf(r, 40, 40, 600),
 	}
 	var err error
 	p.flows, err = choose(r, flows, 5, o.flows)

@@ -14,6 +14,7 @@ type replicaRecord struct {
 	placement  meta.Placement          // the newest on any node
 	inSync     map[*node]bool          // by that placement
 	lastInSync map[*node]time.Duration // when each node was last seen in sync
+	wasOut     [maxNodes]bool          // by index: the node has been out of sync in this round
 	heir       *node                   // the replica to promote, after the only one in sync was lost
 
 	// For a queue without consumers:
@@ -43,6 +44,21 @@ func (w *World) members(v *meta.View, set meta.NodeSet) (nodes []*node) {
 	return nodes
 }
 
+// leaderOf returns nil if a queue has no leader.
+func (w *World) leaderOf(queue string) *node {
+	v := w.definitions()
+	q, exists := v.Queue("/", queue)
+	if !exists {
+		return nil
+	}
+	p, _ := v.Placement(q.ID)
+	nodes := w.members(v, meta.Nodes(p.Leader))
+	if len(nodes) == 0 {
+		return nil
+	}
+	return nodes[0]
+}
+
 func (w *World) describe(v *meta.View, p *meta.Placement) string {
 	return fmt.Sprintf("epoch %d, version %d, leader %v, in sync %v of %v, min %d",
 		p.Epoch, p.Version, w.members(v, meta.Nodes(p.Leader)), w.members(v, p.InSync), w.members(v, p.Target), p.Min)
@@ -60,10 +76,12 @@ func (w *World) observeReplicas() {
 		for _, n := range w.nodes {
 			if r.inSync[n] {
 				r.lastInSync[n] = w.now()
+			} else {
+				r.wasOut[n.index] = true
 			}
-			if r.backlog != nil && n.broker != nil && n.keptDown == 0 {
+			if r.backlog != nil && n.broker != nil {
 				live, _ := w.seams.Replica(n.broker, id)
-				r.complete[n] = lacking(live, r.backlog) == 0
+				r.complete[n] = lacking(live, r.backlog) == 0 || r.complete[n] && n.keptDown > 0 // a stopping node may have closed it
 			}
 		}
 	}

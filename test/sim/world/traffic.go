@@ -25,6 +25,7 @@ type traffic struct {
 	ledger   *ledger.Ledger
 	messages []*message
 
+	hurried       chan struct{} // ends the pause of a publisher
 	burst         int           // messages to send without a pause
 	lastConfirmed time.Duration // when the newest confirmed message was sent
 	check         func() error  // the flow's own check at the end, or nil
@@ -64,7 +65,7 @@ func (w *World) startTraffic() {
 	}
 	w.verify(afterRepair) // a new queue confirms with fewer replicas until it has all
 	for _, f := range w.plan.flows {
-		t := &traffic{flow: f, w: w}
+		t := &traffic{flow: f, w: w, hurried: make(chan struct{})}
 		t.ledger = ledger.New(func(format string, args ...any) {
 			w.violate("deliveries are in order, and repeats flagged", format, args...)
 		}, f.rules)
@@ -130,12 +131,39 @@ func (w *World) client(name string, port int, work func(net.Conn) error) {
 func (t *traffic) newMessage(publisher string) *message {
 	m := &message{
 		Message: ledger.Message{Queue: t.name, Publisher: publisher, Number: len(t.messages)},
-		size:    cmp.Or(t.bodySize, t.w.plan.bodySize), sent: t.w.now(), waiting: true,
+		size:    cmp.Or(t.bodySize, t.w.plan.bodySize), sent: t.w.now(), waiting: true, mayBeLost: t.unread,
 	}
 	t.messages = append(t.messages, m)
 	t.ledger.Sent(m.Message)
 	t.tracef(m, "is sent")
 	return m
+}
+
+// hurry sometimes makes a queue's publisher send a few messages now. Most rules matter only to a message that is on its
+// way while something changes, and a high steady rate would cost too much.
+func (w *World) hurry(queue string) {
+	t := w.trafficNamed(queue)
+	if t == nil || rand.N(3) > 0 {
+		return
+	}
+	select {
+	case t.hurried <- struct{}{}:
+	default:
+	}
+}
+
+// pause waits until the next message is due.
+func (t *traffic) pause() {
+	if t.burst > 0 {
+		t.burst--
+		time.Sleep(time.Duration(rand.N(2)) * time.Millisecond)
+		return
+	}
+	select {
+	case <-time.After(rand.N(1100 * time.Millisecond)):
+	case <-t.hurried:
+		t.burst += rand.N(5)
+	}
 }
 
 // outgoing yields the messages for one connection, at the flow's pace.
@@ -144,12 +172,7 @@ func (t *traffic) outgoing() iter.Seq[*message] {
 		var own []*message
 		publisher := t.w.now().String()
 		for {
-			if t.burst > 0 {
-				t.burst--
-				time.Sleep(time.Duration(rand.N(2)) * time.Millisecond)
-			} else {
-				time.Sleep(rand.N(800 * time.Millisecond))
-			}
+			t.pause()
 			if t.w.ending {
 				continue
 			}
@@ -208,6 +231,8 @@ func (t *traffic) deliver(data []byte, redelivered bool) *message {
 		w.violate("messages arrive as they were sent", "%v arrives in %s", m, t.name)
 	case m.withdrawn && w.remembers(m.sent):
 		w.violate("a withdrawn message stays so", "%v", m)
+	case t.seamless && w.round.has(handsOver) && m.sent > w.roundBegan && t.ledger.Arrived(m.Message):
+		w.violate("a handover repeats no delivery", "%v", m)
 	case w.now() < m.sent+t.delay-time.Millisecond: // the broker counts whole milliseconds
 		w.violate("no message is early", "%v", m)
 	}

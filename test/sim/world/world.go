@@ -3,6 +3,7 @@ package world
 import (
 	"encoding/json"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"runtime"
 	"runtime/pprof"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"amqpd/cluster/meta"
+	"amqpd/test/sim/audit"
 	"amqpd/test/sim/network"
 	"amqpd/test/sim/report"
 )
@@ -31,6 +33,7 @@ type World struct {
 	traffic   []*traffic
 	replicas  map[uint64]*replicaRecord // by queue
 	salvaged  map[string]bool           // the recovered queues that the operator is reading
+	auditor   *audit.Auditor
 	lastView  *meta.View
 
 	round      *round
@@ -49,6 +52,7 @@ func New(p *Plan, o Options, s Seams) *World {
 		plan: p, options: o, seams: s, began: time.Now(), report: report.Report{Nodes: p.nodes, Events: map[string]int{}},
 		processes: []*node{nil}, replicas: map[uint64]*replicaRecord{}, salvaged: map[string]bool{}, round: &round{theme: &theme{}},
 	}
+	w.auditor = audit.New(s.Process, w.violate, w.hurry)
 	w.network, w.clients = network.New()
 	for i := range p.nodes {
 		w.nodes = append(w.nodes, newNode(w, i))
@@ -107,10 +111,13 @@ func (w *World) play(r *round) {
 	w.logf("ROUND %s", r.theme.name)
 	w.round, w.roundBegan, w.verified = r, w.now(), make(chan struct{})
 	w.mayFork = r.has(rewinds) && len(r.steps) > 1
+	w.auditor.BeginRound(r.loss())
 	w.recordBacklogs()
 	var injected sync.WaitGroup
 	for _, s := range r.steps {
 		time.Sleep(s.delay)
+		w.hurry(w.traffic[rand.N(len(w.traffic))].name)
+		time.Sleep(rand.N(3 * time.Millisecond))
 		w.report.Steps = append(w.report.Steps, s.number)
 		w.report.Events["fault: "+s.fault.name]++
 		printReport(report.Report{Steps: w.report.Steps, Flows: w.report.Flows})
@@ -179,6 +186,7 @@ func (w *World) logf(format string, args ...any) {
 
 // violate ends the run.
 func (w *World) violate(invariant, format string, args ...any) {
+	w.seams.Enter(0) // nothing interrupts the simulator's own process
 	var kinds []*fault
 	for _, s := range w.round.steps {
 		kinds = append(kinds, s.fault)
@@ -199,7 +207,6 @@ func (w *World) must(err error) {
 }
 
 func (w *World) exit() {
-	w.seams.Enter(0) // nothing interrupts the simulator's own process
 	w.report.Digest, w.report.Simulated = w.network.Digest, w.now()
 	printReport(w.report)
 	syscall.Exit(0) // package testing forbids os.Exit(0)

@@ -1,6 +1,19 @@
 package broker
 
-import "maps"
+import (
+	"maps"
+
+	"amqpd/mirror"
+	"amqpd/queue"
+)
+
+func (b *Broker) simPlaced(id uint64) { mirror.SimAuditor.Placed(b.state.View(), b.node.ID(), id) }
+
+func (t *batch) simDelivers(q *localQueue, d *queue.Delivery) {
+	if q.leader != nil {
+		mirror.SimAuditor.Delivers(q.leader, d, &t.fx)
+	}
+}
 
 // SimReplica returns the sequence numbers in this node's replica of a queue, as the words of a bitmap, and the end
 // of its log if it is a stream. It does without the queue's lock, which a frozen goroutine may hold.

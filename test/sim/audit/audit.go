@@ -1,0 +1,148 @@
+package audit
+
+import (
+	"fmt"
+	"time"
+
+	"amqpd/cluster/meta"
+	"amqpd/mirror"
+	"amqpd/queue"
+	"amqpd/stream"
+)
+
+// leader is a mirror.Leader with the methods that the overlay adds.
+type leader interface {
+	Seen() uint64
+	SimQueue() (*queue.Queue, mirror.StreamLog, *mirror.Receipts)
+	SimPlacement() (p *meta.Placement, self uint8)
+	SimAwaited() (awaited, proposed meta.NodeSet)
+	SimHas(node uint8) mirror.Place
+	SimConfirmable() (next uint64, settlements bool)
+}
+
+// streamLog is a stream.Log with the method that the overlay adds.
+type streamLog interface {
+	SimState() (commit, end uint64, epochs []stream.Epoch)
+}
+
+// Auditor knows all replicas of a cluster.
+type Auditor struct {
+	process func() int
+	violate func(invariant, format string, args ...any)
+	changes func(queue string)
+
+	loss     Loss
+	damaged  bool               // a disk has had a loss, which its node may report again at any later start
+	numbers  map[int]uint8      // of the nodes, by process
+	received map[[2]uint64]bool // the origin and number of each receipt so far
+	queues   map[uint64]*record
+}
+
+// Loss is the worst that the faults of a round do to a disk.
+type Loss int
+
+// The values of Loss.
+const (
+	NoLoss     Loss = iota
+	KnownLoss       // the node notices it, so only what was promised in earlier epochs may be lost
+	HiddenLoss      // the controller's history may fork, so nothing is checked
+)
+
+// record is what is known about a queue or stream.
+type record struct {
+	*Auditor
+	name       string
+	placement  *meta.Placement      // the newest that a node has acted on
+	term       *term                // that of the placement's epoch, or nil
+	replicas   map[uint8]*replica   // of the mirrors, by node number; those of dead processes stay
+	incomplete meta.NodeSet         // in-sync nodes that have found damage in a stream, and are about to report it
+	ended      map[uint32]time.Time // by epoch: when the controller was seen to have chosen another leader
+
+	assigned  uint64         // the highest sequence number so far
+	unflagged mirror.Numbers // the entries that were delivered without the redelivered flag in this round
+	committed uint64         // a stream's highest commit in this round
+}
+
+// New returns an Auditor. process returns the caller's process, and violate ends the run. changes is told when
+// a mirror joins, or a leader begins to await other nodes.
+func New(process func() int, violate func(invariant, format string, args ...any), changes func(queue string)) *Auditor {
+	return &Auditor{
+		process: process, violate: violate, changes: changes,
+		numbers: map[int]uint8{}, queues: map[uint64]*record{}, received: map[[2]uint64]bool{},
+	}
+}
+
+// BeginRound is called while the cluster is healthy.
+func (a *Auditor) BeginRound(loss Loss) {
+	if loss == HiddenLoss { // afterwards, each queue is checked again from its next epoch on
+		clear(a.queues)
+	}
+	a.loss = loss
+	a.damaged = a.damaged || loss != NoLoss
+	for _, q := range a.queues {
+		q.unflagged, q.committed = mirror.Numbers{}, 0
+	}
+}
+
+func (q *record) failf(invariant, format string, args ...any) {
+	q.violate(invariant, "%s in epoch %d: %s", q.name, q.placement.Epoch, fmt.Sprintf(format, args...))
+}
+
+// Placed is called before a node acts on the placement of a queue.
+func (a *Auditor) Placed(v *meta.View, node string, id uint64) {
+	self, known := v.Node(node)
+	p, placed := v.Placement(id)
+	if !known || !placed || a.loss == HiddenLoss {
+		return
+	}
+	a.numbers[a.process()] = self.Number
+	definition, _ := v.QueueByID(id)
+	q := a.queues[id]
+	if q == nil {
+		q = &record{Auditor: a, name: definition.Name, placement: p, replicas: map[uint8]*replica{}, ended: map[uint32]time.Time{}}
+		a.queues[id] = q
+	}
+	before := q.placement
+	if p.Version <= before.Version {
+		return
+	}
+	q.placement = p
+	q.incomplete &= p.InSync
+	if p.Leader != 0 && !p.InSync.Has(p.Leader) {
+		q.failf("the leader is in sync", "node %d leads", p.Leader)
+	}
+	if !a.damaged && definition.Durable && p.InSync.Len() < min(int(p.Min), before.InSync.Len()) {
+		q.failf("the in-sync set keeps its minimum", "it has %d of %d nodes", p.InSync.Len(), p.Min)
+	}
+	if p.Leader != before.Leader && p.Leader != 0 {
+		q.ended[before.Epoch] = time.Now()
+	}
+	if p.Epoch != before.Epoch {
+		q.term = nil
+	}
+	if q.term != nil {
+		q.term.checkInSync()
+	}
+}
+
+// AtRest returns an error unless the in-sync mirrors know all that their leaders have to tell.
+func (a *Auditor) AtRest() error {
+	for _, q := range a.queues {
+		if q.term == nil {
+			continue
+		}
+		for r := range q.mirrors(q.placement.InSync) {
+			if !covers(r.Receipts, q.term.receipts) {
+				return fmt.Errorf("%s: %v lacks receipts", q.name, r)
+			}
+			if r.Stream != nil && stateOf(r.Stream).commit != stateOf(q.term.log).commit {
+				return fmt.Errorf("%s: %v lacks the commit", q.name, r)
+			}
+		}
+	}
+	return nil
+}
+
+func covers(all, some *mirror.Receipts) bool {
+	return any(all).(interface{ SimCovers(*mirror.Receipts) bool }).SimCovers(some)
+}

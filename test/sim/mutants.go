@@ -1,0 +1,107 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"sync"
+	"time"
+)
+
+// subjects narrows a mutant's runs to the flows and the kinds of faults of the first row that matches its name, because
+// most seeds never use a given feature. The seed still chooses the faults, with their nodes and times.
+var subjects = []struct{ rules, flows, faults string }{
+	{"^stream-(candidate|goal|retained)", streams, lag},
+	{"^stream-", streams, failovers},
+	{"group", "grouped,grouped-delayed", failovers},
+	{"^key-", "deduplicated,prepared", lag},
+	{"^(safe|queue)-", "deduplicated,prepared", failovers},
+	{"^commit-", "transactions", ""},
+	{"^slow-|probation|needed|least", "quorum,mirrored", "slow-disk,far,kill"},
+	{"gap|old-copy", "moving,moving-backlog", "manual-sync,policy,backlog,thin,kill"},
+	{"enough|loss", "moving-backlog,pair", "old-disk,lost-disk,damage,far,thin"},
+	{"unsent", "backlog,moving-backlog,requeued", "damage,lost-disk,failed-reads,policy,kill"},
+	{"moved|awaited|has-all|version", "requeued,pair", lag},
+	{"own-sync|crash", "quorum,backlog,pair", "slow-disk,power,blackout,backlog,flood"},
+	{"takeover|claim", "moving,single-active", "handover"},
+	{"^term-|stale|resend|repeats", queues, failovers},
+	{"lease", "mirrored,moving,priorities", "isolate,backlog"},
+	{"", queues, ""},
+}
+
+const (
+	queues  = "quorum,moving,requeued,pair"
+	streams = "stream,stream-protocol,stream-retention"
+
+	failovers = "successors,isolate,lead,backlog,thin"
+	lag       = "thin,far,slow-disk,flood,reset,kill"
+)
+
+// mutated returns the run without a rule. The flags -flows and -faults overrule its subject.
+func (r run) mutated(rule string) run {
+	r.mutant = rule
+	for _, s := range subjects {
+		if regexp.MustCompile(s.rules).MatchString(rule) {
+			r.flows, r.faults = cmp.Or(r.flows, s.flows), cmp.Or(r.faults, s.faults)
+			break
+		}
+	}
+	return r
+}
+
+// detectMutants executes the runs without each rule in turn, until one fails that passes with the rule.
+func detectMutants(rules []string, runs []run) error {
+	pattern, err := regexp.Compile(*mutants)
+	if err != nil {
+		return err
+	}
+	rules = slices.DeleteFunc(rules, func(rule string) bool { return !pattern.MatchString(rule) })
+	if len(rules) == 0 {
+		return fmt.Errorf("-mutants: no rule matches %q", *mutants)
+	}
+	missed := 0
+	for o := range inParallel(rules, func(rule string) outcome { return detect(rule, runs) }) {
+		verdict := fmt.Sprintf("seed %d: %s\n    %s", o.seed, o.Invariant, o.command())
+		if o.Invariant == "" {
+			verdict = "not detected"
+			missed++
+		}
+		fmt.Printf("%-22s %5.1f s  %s\n", o.mutant, o.cpu.Seconds(), verdict)
+	}
+	if missed > 0 {
+		return fmt.Errorf("%d of %d mutants were not detected", missed, len(rules))
+	}
+	return nil
+}
+
+// detect returns the first run that fails only without the rule, with the CPU time of all mutated runs up to it.
+func detect(rule string, runs []run) outcome {
+	var cpu time.Duration
+	for _, r := range runs {
+		r = r.mutated(rule)
+		o := r.execute()
+		cpu += o.cpu
+		if o.Invariant != "" && passesIntact(r) {
+			o.cpu = cpu
+			return o
+		}
+	}
+	return outcome{run: run{mutant: rule}, cpu: cpu}
+}
+
+// intactRuns has a func() bool for each run, which executes it only once.
+var intactRuns sync.Map
+
+// passesIntact reports whether a run passes with all rules, and prints it otherwise.
+func passesIntact(r run) bool {
+	r.mutant = ""
+	passes, _ := intactRuns.LoadOrStore(r, sync.OnceValue(func() bool {
+		o := r.execute()
+		if o.Invariant != "" {
+			fmt.Printf("FAILED seed %d, with all rules: %s: %s\n    %s\n", o.seed, o.Invariant, o.Detail, o.command())
+		}
+		return o.Invariant == ""
+	}))
+	return passes.(func() bool)()
+}
