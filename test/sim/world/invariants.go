@@ -171,6 +171,10 @@ func slowDiskLeftOut(w *World) error {
 		return nil
 	}
 	for _, r := range w.replicas {
+		// A leader hands over when it is 1 s late. Shorter syncs add up to that only if a confirm waits for each.
+		if victim.volume.slowness < 1200*time.Millisecond && w.leaderOf(r.name) == victim {
+			continue
+		}
 		t := w.trafficNamed(r.name)
 		if t != nil && t.rules == ordered && r.placement.Target.Len() > int(r.placement.Min) && !r.wasOut[victim.index] {
 			return fmt.Errorf("%s: %s", r.name, w.describe(w.definitions(), &r.placement))
