@@ -148,11 +148,11 @@ func rollingRestart(i incident) {
 }
 
 // replaceNode removes a node as docs/run/maintenance.md says, and adds an empty one. A node that a queue cannot
-// do without, as in a cluster of three, stays.
+// do without stays.
 func replaceNode(i incident) {
 	w, n, path := i.w, i.node, "nodes/"+i.node.name()
 	w.insist("POST", path+"/actions", object{"action": "leave"})
-	if !w.await(10*time.Second, func() bool { return !w.inSyncAnywhere(n) }) {
+	if !w.await(10*time.Second, func() bool { return w.hasLeft(n) }) {
 		w.insist("POST", path+"/actions", object{"action": "revive"})
 		return
 	}

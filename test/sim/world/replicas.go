@@ -79,6 +79,9 @@ func (w *World) observeReplicas() {
 			} else {
 				r.wasOut[n.index] = true
 			}
+			if n.broker == nil && r.inSync[n] && !w.round.has(losesDisk) {
+				r.complete[n] = true // it may have filled while it starts, and is checked once it is ready
+			}
 			if r.backlog != nil && n.broker != nil {
 				live, _ := w.seams.Replica(n.broker, id)
 				r.complete[n] = lacking(live, r.backlog) == 0 || r.complete[n] && n.keptDown > 0 // a stopping node may have closed it
@@ -163,13 +166,11 @@ func (w *World) diskLost(lost *node) {
 	}
 }
 
-func (w *World) inSyncAnywhere(n *node) bool {
-	for p := range w.definitions().Placements() {
-		if r := w.replicas[p.Queue]; r != nil && r.inSync[n] {
-			return true
-		}
-	}
-	return false
+// hasLeft reports whether the node is leaving, and no queue needs it any more.
+func (w *World) hasLeft(n *node) bool {
+	v := w.definitions()
+	m, known := v.NodeNamed(n.name())
+	return known && m.Leaving && v.Departure(m).Needed == 0
 }
 
 // canDoWithout returns an error if a quorum queue needs the node, because its other replicas are far behind.
