@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math"
 	"math/rand/v2"
+	"net"
 	"slices"
 	"time"
 
@@ -30,30 +31,16 @@ func defining(t *traffic) {
 	w := t.w
 	histories := map[string][]porcupine.Operation{}
 	for range 2 {
-		w.client("declarer", portAMQP, onChannel(func(ch *amqp.Channel) (err error) {
-			for err == nil {
-				time.Sleep(rand.N(time.Second))
-				name := fmt.Sprint("defined.", int(w.now().Seconds())/20)
-				at := len(histories[name])
-				verb := []string{"declare", "declare", "delete", "look", "look"}[rand.N(5)]
-				op := porcupine.Operation{Input: verb, Call: int64(w.now()), Return: math.MaxInt64} // without an answer it may happen at any time
-				histories[name] = append(histories[name], op)
-				switch verb {
-				case "declare":
-					err = ch.ExchangeDeclare(name, "fanout", true, false, false, false, nil)
-				case "delete":
-					err = ch.ExchangeDelete(name, false, false)
-				default:
-					err = ch.ExchangeDeclarePassive(name, "fanout", true, false, false, false, nil)
+		w.client("declarer", portAMQP, func(c net.Conn) error {
+			at := slices.IndexFunc(w.nodes, func(n *node) bool { return n.address(portAMQP) == c.RemoteAddr().String() })
+			return onChannel(func(ch *amqp.Channel) (err error) {
+				for err == nil {
+					time.Sleep(rand.N(time.Second))
+					err = w.nodes[at].define(ch, histories)
 				}
-				if refusal, _ := errors.AsType[*amqp.Error](err); err == nil || refusal != nil && refusal.Code == amqp.NotFound {
-					op.Output, op.Return = err == nil, int64(w.now())
-					histories[name][at] = op
-					w.logf("  %s %s, since %.4f: %v", verb, name, time.Duration(op.Call).Seconds(), op.Output)
-				}
-			}
-			return err
-		}))
+				return err
+			})(c)
+		})
 	}
 	t.check = func() error {
 		for _, name := range slices.Sorted(maps.Keys(histories)) {
@@ -64,4 +51,31 @@ func defining(t *traffic) {
 		}
 		return nil
 	}
+}
+
+// define makes one random request on a channel to n, and adds it to the history of its exchange.
+func (n *node) define(ch *amqp.Channel, histories map[string][]porcupine.Operation) (err error) {
+	w := n.w
+	name := fmt.Sprint("defined.", int(w.now().Seconds())/20)
+	at := len(histories[name])
+	verb := []string{"declare", "declare", "delete", "look", "look"}[rand.N(5)]
+	op := porcupine.Operation{Input: verb, Call: int64(w.now()), Return: math.MaxInt64} // without an answer it may happen at any time
+	histories[name] = append(histories[name], op)
+	switch verb {
+	case "declare":
+		err = ch.ExchangeDeclare(name, "fanout", true, false, false, false, nil)
+	case "delete":
+		err = ch.ExchangeDelete(name, false, false)
+	default:
+		err = ch.ExchangeDeclarePassive(name, "fanout", true, false, false, false, nil)
+	}
+	refusal, _ := errors.AsType[*amqp.Error](err)
+	answered := err == nil || refusal != nil && refusal.Code == amqp.NotFound
+	mayBeStale := n.broker != nil && w.seams.CutOff(n.broker) // cluster-partition-handling is "ignore"
+	if answered && !mayBeStale {
+		op.Output, op.Return = err == nil, int64(w.now())
+		histories[name][at] = op
+		w.logf("  %s %s, since %.4f: %v", verb, name, time.Duration(op.Call).Seconds(), op.Output)
+	}
+	return err
 }

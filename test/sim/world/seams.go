@@ -13,5 +13,6 @@ type Seams struct {
 	Freeze  func(process int, frozen bool)
 	SetSkew func(process int, nanoseconds int64)
 	Broker  func(*server.Server) *broker.Broker
+	CutOff  func(*broker.Broker) bool
 	Replica func(b *broker.Broker, queue uint64) (live map[uint64]uint64, end uint64)
 }

@@ -40,7 +40,7 @@ func TestSeed(t *testing.T) {
 		runtime.SimStart(options.Seed)
 		w := New(plan, options, Seams{
 			Process: runtime.SimProcess, Enter: runtime.SimEnter, Freeze: runtime.SimFreeze, SetSkew: runtime.SimSetSkew,
-			Broker: (*server.Server).SimBroker, Replica: (*broker.Broker).SimReplica,
+			Broker: (*server.Server).SimBroker, CutOff: (*broker.Broker).SimCutOff, Replica: (*broker.Broker).SimReplica,
 		})
 		net.Simulated = func() net.SimHost { return w.Host() }
 		disk.Simulated = func() disk.SimVolume { return w.Volume() }

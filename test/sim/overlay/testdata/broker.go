@@ -15,6 +15,9 @@ func (t *batch) simDelivers(q *localQueue, d *queue.Delivery) {
 	}
 }
 
+// SimCutOff reports whether the node has stopped waiting for a majority.
+func (b *Broker) SimCutOff() bool { return b.node.CutOff() }
+
 // SimReplica returns the sequence numbers in this node's replica of a queue, as the words of a bitmap, and the end
 // of its log if it is a stream. It does without the queue's lock, which a frozen goroutine may hold.
 func (b *Broker) SimReplica(id uint64) (live map[uint64]uint64, end uint64) {
