@@ -16,6 +16,7 @@ type replicaRecord struct {
 	lastInSync map[*node]time.Duration // when each node was last seen in sync
 	wasOut     [maxNodes]bool          // by index: the node has been out of sync in this round
 	heir       *node                   // the replica to promote, after the only one in sync was lost
+	lost       *node                   // a node that has lost its disk in this round, while others were in sync too
 
 	// For a queue without consumers:
 	backlog  map[uint64]uint64 // the entries that all its replicas had when the round began
@@ -108,6 +109,10 @@ func (w *World) observePlacements(v *meta.View) {
 		for _, n := range w.members(v, p.InSync) {
 			r.inSync[n] = true
 		}
+		// The others may leave the set before the cluster knows of the loss. No message may be missing then.
+		if r.lost != nil && p.Min == 1 && p.InSync.Len() == 0 {
+			w.chooseHeir(r, r.lost)
+		}
 	}
 }
 
@@ -145,19 +150,28 @@ func (w *World) recordBacklogs() {
 	w.observeReplicas()
 }
 
+// chooseHeir selects the node that was in sync last, other than the one whose disk is lost.
+func (w *World) chooseHeir(r *replicaRecord, lost *node) {
+	for _, n := range w.nodes {
+		if n != lost && (r.heir == nil || r.lastInSync[n] > r.lastInSync[r.heir]) {
+			r.heir = n
+		}
+	}
+}
+
 // diskLost notes what the loss of a node's data may cost. That is nothing, except for the messages that a queue has
 // confirmed while this node alone was in sync, as ha-min-in-sync 1 permits.
 func (w *World) diskLost(lost *node) {
 	for _, r := range w.replicas {
 		r.complete[lost] = false
-		if len(r.inSync) > 1 || !r.inSync[lost] {
+		if !r.inSync[lost] {
 			continue
 		}
-		for _, n := range w.nodes {
-			if n != lost && (r.heir == nil || r.lastInSync[n] > r.lastInSync[r.heir]) {
-				r.heir = n
-			}
+		if len(r.inSync) > 1 {
+			r.lost = lost
+			continue
 		}
+		w.chooseHeir(r, lost)
 		if t := w.trafficNamed(r.name); t != nil && t.oneDisk {
 			for _, m := range t.messages {
 				m.mayBeLost = m.mayBeLost || m.confirmed == 0 || m.confirmed > r.lastInSync[r.heir]
