@@ -17,7 +17,7 @@ func TestReadCold(t *testing.T) {
 	if _, err := file.WriteAt([]byte("abcdef"), far); err != nil {
 		t.Fatal(err)
 	}
-	f := systemFile{File: file}
+	f := newSystemFile(file)
 	check := func(off int64, want string, wantErr error) {
 		t.Helper()
 		p := make([]byte, 4)

@@ -66,5 +66,10 @@ func (f systemFile) LostName() bool {
 	if err := unix.Statx(unix.AT_FDCWD, f.Name(), flags, unix.STATX_INO, &named); err != nil {
 		return errors.Is(err, unix.ENOENT)
 	}
-	return unix.Statx(int(f.Fd()), "", flags|unix.AT_EMPTY_PATH, unix.STATX_INO, &own) == nil && own.Ino != named.Ino
+	if named.Ino == f.inode.Load() { // saves each commit a second system call
+		return false
+	}
+	err := unix.Statx(int(f.Fd()), "", flags|unix.AT_EMPTY_PATH, unix.STATX_INO, &own)
+	f.inode.Store(own.Ino)
+	return err == nil && own.Ino != named.Ino
 }

@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 )
@@ -29,7 +30,7 @@ func openSystem(name string, flag int) (File, error) {
 		return nil, err
 	}
 	readOnce(f)
-	return systemFile{f}, nil
+	return newSystemFile(f), nil
 }
 
 // Size implements SizeTeller.
@@ -92,7 +93,12 @@ func (SystemFS) Lock(name, content string) (io.Closer, error) {
 }
 
 // systemFile adds the platform-specific methods to os.File; see system_linux.go.
-type systemFile struct{ *os.File }
+type systemFile struct {
+	*os.File
+	inode *atomic.Uint64 // 0 until LostName has read it
+}
+
+func newSystemFile(f *os.File) systemFile { return systemFile{f, new(atomic.Uint64)} }
 
 func (f systemFile) Size() (int64, error) {
 	info, err := f.Stat()

@@ -62,9 +62,9 @@ func (s SystemFS) Reload(name string) error {
 	if err != nil {
 		return err
 	}
-	err = systemFile{f}.Reload()
+	err = newSystemFile(f).Reload()
 	if errors.Is(err, unix.EBUSY) {
-		err = s.replace(systemFile{f})
+		err = s.replace(newSystemFile(f))
 	}
 	return errors.Join(err, f.Close())
 }
