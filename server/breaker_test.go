@@ -40,7 +40,8 @@ func TestDiskFails(t *testing.T) {
 	for _, request := range []string{"confirm", "stream", "commit", "declare", "HTTP", "command"} {
 		t.Run(request, func(t *testing.T) {
 			fs, fail := failingDisk(false)
-			settings := map[string]string{"data-dir": t.TempDir()}
+			settings := single()
+			settings["data-dir"] = t.TempDir()
 			s := startGuest(t, Options{Settings: settings, fs: fs})
 			if !confirmed(channelTo(t, s, "classic"), "classic", "before") {
 				t.Fatal("no confirm")
@@ -126,7 +127,7 @@ func TestStart_Interrupted(t *testing.T) {
 
 // startInterrupted reports whether the start has come as far as operation number at.
 func startInterrupted(t *testing.T, how string, at int64) bool {
-	settings := map[string]string{}
+	settings := single()
 	if strings.HasPrefix(how, "member") {
 		settings = member("")
 	}

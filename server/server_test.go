@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -27,9 +28,17 @@ func startGuest(t *testing.T, o Options) *Server {
 	return s
 }
 
+// single returns the settings of a node outside a cluster. With the default hash, the logins of parallel tests could
+// outlast the handshake timeout under the race detector.
+func single() map[string]string {
+	return map[string]string{"password-hashing": "rabbit_password_hashing_sha256"}
+}
+
 // member returns the settings of a node that joins the one at an address, or forms a cluster for "".
 func member(join string) map[string]string {
-	return map[string]string{"cluster-listen": "127.0.0.1:0", "cluster-secret": "a secret of the test", "cluster-join": join}
+	settings := map[string]string{"cluster-listen": "127.0.0.1:0", "cluster-secret": "a secret of the test", "cluster-join": join}
+	maps.Copy(settings, single())
+	return settings
 }
 
 // channelTo connects and declares a durable queue that is named after its type.
