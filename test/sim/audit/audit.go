@@ -18,6 +18,12 @@ type leader interface {
 	SimAwaited() (awaited, proposed meta.NodeSet)
 	SimHas(node uint8) mirror.Place
 	SimConfirmable() (next uint64, settlements bool)
+	SimChanges() uint64
+	SimCandidate() uint8
+	SimAdded() (process uint64)
+	SimFollower(node uint8) (process uint64, join uint32)
+	SimWait(node uint8) (began int64, late, slow bool)
+	SimDemand(now int64) (needsMirror bool, active int64)
 }
 
 // streamLog is a stream.Log with the method that the overlay adds.
@@ -33,9 +39,11 @@ type Auditor struct {
 
 	loss     Loss
 	damaged  bool               // a disk has had a loss, which its node may report again at any later start
-	numbers  map[int]uint8      // of the nodes, by process
+	nodes    map[int]meta.Node  // by process
 	received map[[2]uint64]bool // the origin and number of each receipt so far
 	queues   map[uint64]*record
+	links    map[link]int // the open connections
+	speeds   map[pair]*speed
 }
 
 // Loss is the worst that the faults of a round do to a disk.
@@ -52,11 +60,15 @@ const (
 type record struct {
 	*Auditor
 	name       string
-	placement  *meta.Placement      // the newest that a node has acted on
-	term       *term                // that of the placement's epoch, or nil
-	replicas   map[uint8]*replica   // of the mirrors, by node number; those of dead processes stay
-	incomplete meta.NodeSet         // in-sync nodes that have found damage in a stream, and are about to report it
-	ended      map[uint32]time.Time // by epoch: when the controller was seen to have chosen another leader
+	placement  *meta.Placement           // the newest that a node has acted on
+	term       *term                     // that of the placement's epoch, or nil
+	replicas   map[uint8]*replica        // of the mirrors, by node number; those of dead processes stay
+	incomplete meta.NodeSet              // in-sync nodes that have found damage in a stream, and are about to report it
+	ended      map[uint32]time.Time      // by epoch: when the controller was seen to have chosen another leader
+	processes  [meta.MaxNodes + 1]uint64 // by node number: the latest Process that has acted on a placement
+	needed     meta.NodeSet              // nodes that have been in sync, and have not been replaced since
+	deleted    bool
+	forced     bool // in this round, the operator promotes a replica that is out of sync
 
 	assigned  uint64         // the highest sequence number so far
 	unflagged mirror.Numbers // the entries that were delivered without the redelivered flag in this round
@@ -68,7 +80,8 @@ type record struct {
 func New(process func() int, violate func(invariant, format string, args ...any), changes func(queue string)) *Auditor {
 	return &Auditor{
 		process: process, violate: violate, changes: changes,
-		numbers: map[int]uint8{}, queues: map[uint64]*record{}, received: map[[2]uint64]bool{},
+		nodes: map[int]meta.Node{}, queues: map[uint64]*record{}, received: map[[2]uint64]bool{},
+		links: map[link]int{}, speeds: map[pair]*speed{},
 	}
 }
 
@@ -80,9 +93,19 @@ func (a *Auditor) BeginRound(loss Loss) {
 	a.loss = loss
 	a.damaged = a.damaged || loss != NoLoss
 	for _, q := range a.queues {
-		q.unflagged, q.committed = mirror.Numbers{}, 0
+		q.unflagged, q.committed, q.forced = mirror.Numbers{}, 0, false
 	}
 }
+
+// Forces is called before the operator gives up a queue's in-sync replicas.
+func (a *Auditor) Forces(name string) {
+	for _, q := range a.queues {
+		q.forced = q.forced || q.name == name
+	}
+}
+
+// self returns the caller's node.
+func (a *Auditor) self() meta.Node { return a.nodes[a.process()] }
 
 func (q *record) failf(invariant, format string, args ...any) {
 	q.violate(invariant, "%s in epoch %d: %s", q.name, q.placement.Epoch, fmt.Sprintf(format, args...))
@@ -95,7 +118,7 @@ func (a *Auditor) Placed(v *meta.View, node string, id uint64) {
 	if !known || !placed || a.loss == HiddenLoss {
 		return
 	}
-	a.numbers[a.process()] = self.Number
+	a.nodes[a.process()] = *self
 	definition, _ := v.QueueByID(id)
 	q := a.queues[id]
 	if q == nil {
@@ -103,11 +126,18 @@ func (a *Auditor) Placed(v *meta.View, node string, id uint64) {
 		a.queues[id] = q
 	}
 	before := q.placement
+	if p.Version == before.Version {
+		q.processes[self.Number] = self.Process
+	}
 	if p.Version <= before.Version {
 		return
 	}
 	q.placement = p
 	q.incomplete &= p.InSync
+	q.needed |= p.InSync
+	if p.InSync.Len() >= p.Target.Len() {
+		q.needed &= p.InSync | p.Target
+	}
 	if p.Leader != 0 && !p.InSync.Has(p.Leader) {
 		q.failf("the leader is in sync", "node %d leads", p.Leader)
 	}
@@ -121,6 +151,7 @@ func (a *Auditor) Placed(v *meta.View, node string, id uint64) {
 		q.term = nil
 	}
 	if q.term != nil {
+		q.term.checkAdded(before)
 		q.term.checkInSync()
 	}
 }

@@ -25,6 +25,11 @@ func below(word, end uint64) uint64 { return 1<<(end-min(end, 64*word)) - 1 }
 
 func has(q *queue.Queue, seq uint64) bool { return q.LiveAt(seq/64)>>(seq%64)&1 != 0 }
 
+// held reports whether a consumer holds a message.
+func held(q *queue.Queue, seq uint64) bool {
+	return any(q).(interface{ SimHeld(seq uint64) bool }).SimHeld(seq)
+}
+
 func entry(q *queue.Queue, seq uint64) store.Entry {
 	return q.AppendEntries(nil, seq/64, 1<<(seq%64))[0]
 }

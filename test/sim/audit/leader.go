@@ -22,6 +22,7 @@ type term struct {
 	receipts *mirror.Receipts
 
 	awaited   meta.NodeSet
+	candidate candidacy
 	inherited map[uint64]uint64    // the entries at its beginning, as the words of a bitmap
 	first     uint64               // the first sequence number that it assigns
 	logged    uint64               // the entries below this were passed to the store
@@ -84,7 +85,7 @@ func (a *Auditor) Began(m *mirror.Leader) {
 			t.keys[e.Key] = e.Seq
 		}
 	}
-	if a.loss != NoLoss {
+	if a.loss != NoLoss || q.forced {
 		q.unflagged, q.committed = mirror.Numbers{}, 0
 	}
 	if receipts == nil { // the Leader is new; one that continues knows its own deliveries
@@ -151,10 +152,10 @@ func (a *Auditor) Delivers(m *mirror.Leader, d *queue.Delivery, fx *queue.Effect
 	if t == nil && !d.Redelivered {
 		a.checkLease(any(m).(leader))
 	}
-	if t == nil || !has(t.core, d.Seq) || d.Stays || d.Consumer == nil || d.Consumer.Browses {
+	if t == nil || !has(t.core, d.Seq) || d.Stays || d.Consumer != nil && d.Consumer.Browses {
 		return
 	}
-	if d.Consumer.Unacked() < 1 || d.Consumer.Unacked() > t.core.Unacked() {
+	if d.Consumer != nil && (d.Consumer.Unacked() < 1 || d.Consumer.Unacked() > t.core.Unacked()) {
 		t.failf("each unacknowledged message counts once", "a consumer has %d of %d after %#x", d.Consumer.Unacked(), t.core.Unacked(), d.Seq)
 	}
 	if !d.Redelivered {
@@ -170,12 +171,35 @@ func (a *Auditor) Delivers(m *mirror.Leader, d *queue.Delivery, fx *queue.Effect
 		}
 	}
 	t.checkInSync()
-	if e.Group == 0 {
+	if e.Seq >= t.first && e.Flags&store.FlagRedelivered != 0 {
+		t.checkRepeat(e)
+	}
+	if e.Group != 0 {
+		t.checkGroup(e)
+	}
+}
+
+// checkRepeat checks the delivery of a new entry that may repeat one of an earlier epoch.
+func (t *term) checkRepeat(e store.Entry) {
+	if t.core.Ceiling() == queue.NoCeiling { // the wait for the horizon has timed out
 		return
 	}
-	for older := range entries(t.core, func(word uint64) uint64 { return below(word, e.Seq) }) {
-		if older.Group == e.Group && !older.Note() {
-			t.failf("a group delivers its oldest message", "%#x overtakes %#x", e.Seq, older.Seq)
+	for r := range t.mirrors(t.placement.InSync) {
+		if horizon := t.leader.SimHas(r.node).Horizon; horizon < t.first {
+			t.failf("a resend waits until its original would be flagged", "%#x is delivered, and %v has the horizon %#x", e.Seq, r, horizon)
+		}
+	}
+}
+
+// checkGroup checks the delivery of a message that is in a group.
+func (t *term) checkGroup(e store.Entry) {
+	for other := range entries(t.core, everything) {
+		switch {
+		case other.Group != e.Group || other.Note():
+		case other.Seq < e.Seq:
+			t.failf("a group delivers its oldest message", "%#x overtakes %#x", e.Seq, other.Seq)
+		case other.Seq > e.Seq && held(t.core, other.Seq):
+			t.failf("a group has one message out", "%#x joins %#x", e.Seq, other.Seq)
 		}
 	}
 }
@@ -204,6 +228,7 @@ func (a *Auditor) Updated(m *mirror.Leader) {
 	if next > t.promised && next > t.first && t.log == nil && p.InSync.Len() < int(p.Min) {
 		t.failf("a confirm needs the minimum in sync", "%d of %d nodes are", p.InSync.Len(), p.Min)
 	}
+	t.checkCandidate(next)
 	t.promised = max(t.promised, next)
 	if t.promised > t.next() {
 		t.failf(confirmedInSync, "the leader ends at %d, and confirms up to %d", t.next(), t.promised)
@@ -214,7 +239,10 @@ func (a *Auditor) Updated(m *mirror.Leader) {
 	t.checkInSync()
 }
 
-const confirmedInSync = "in-sync replicas have what is confirmed"
+const (
+	confirmedInSync  = "in-sync replicas have what is confirmed"
+	acknowledgedHeld = "a mirror has what it has acknowledged"
+)
 
 // checkInSync checks that each mirror could take over that is in sync, or that the controller may add at any moment.
 func (t *term) checkInSync() {
@@ -238,7 +266,6 @@ func (t *term) checkInSync() {
 
 // Synced is called when a leader has taken a mirror's acknowledgement.
 func (a *Auditor) Synced(m *mirror.Leader, node uint8) {
-	const invariant = "a mirror has what it has acknowledged"
 	t := a.termOf(m)
 	if t == nil {
 		return
@@ -247,9 +274,10 @@ func (a *Auditor) Synced(m *mirror.Leader, node uint8) {
 	if r == nil || next == 0 || !r.answered && t.loss != NoLoss { // the last may be from before the loss
 		return
 	}
-	t.checkStored(invariant, r, next)
+	t.checkStored(acknowledgedHeld, r, next)
+	t.checkPlace(r)
 	for e := range entries(r.Core, func(word uint64) uint64 { return below(word, t.first) &^ t.inherited[word] }) {
-		t.failf(invariant, "%v has not dropped %#x of an earlier leader", r, e.Seq)
+		t.failf(acknowledgedHeld, "%v has not dropped %#x of an earlier leader", r, e.Seq)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 type replica struct {
 	*mirror.Copy
 	node     uint8
+	process  uint64 // meta.Node.Process
 	store    *store.Store
 	answered bool // it has taken a part
 	unsynced []arrival
@@ -40,28 +41,40 @@ func (q *record) mirrors(nodes meta.NodeSet) iter.Seq[*replica] {
 
 // Follows is called when a mirror sends a Want.
 func (a *Auditor) Follows(c *mirror.Copy, log mirror.Log) {
-	q, node := a.queues[c.Queue], a.numbers[a.process()]
+	q, node := a.queues[c.Queue], a.self().Number
 	switch {
 	case q == nil:
 	case c.Incomplete || q.incomplete.Has(node):
 		q.incomplete |= meta.Nodes(node) & q.placement.InSync
 		delete(q.replicas, node)
 	default:
-		q.replicas[node] = &replica{Copy: c, node: node, store: log.(*store.Store)}
+		q.replicas[node] = &replica{Copy: c, node: node, process: a.self().Process, store: log.(*store.Store)}
 		a.changes(q.name)
 	}
 }
 
 // Deletes is called before a mirror deletes its replica.
 func (a *Auditor) Deletes(c *mirror.Copy) {
-	if q := a.queues[c.Queue]; q != nil {
-		delete(q.replicas, a.numbers[a.process()])
+	q, node := a.queues[c.Queue], a.self().Number
+	if q == nil {
+		return
+	}
+	if q.needed.Has(node) && !q.deleted {
+		q.failf("a replica stays until it is replaced", "node %d deletes it", node)
+	}
+	delete(q.replicas, node)
+}
+
+// QueueDeleted is called before a node deletes its replica of a deleted queue.
+func (a *Auditor) QueueDeleted(id uint64) {
+	if q := a.queues[id]; q != nil {
+		q.deleted = true
 	}
 }
 
 // Takes is called before a mirror applies a part. The result is called afterwards, with the end of its store.
 func (a *Auditor) Takes(c *mirror.Copy, p *mirror.Part) (taken func(store.LSN)) {
-	q, node := a.queues[c.Queue], a.numbers[a.process()]
+	q, node := a.queues[c.Queue], a.self().Number
 	if q == nil || q.term == nil || q.replicas[node] == nil || p.Epoch != q.placement.Epoch {
 		return func(store.LSN) {}
 	}

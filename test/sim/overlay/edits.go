@@ -3,7 +3,7 @@ package overlay
 // extended lists the packages that get the file of their name from testdata.
 var extended = []string{
 	"runtime", "internal/runtime/maps", "net", "time",
-	"amqpd/broker", "amqpd/cluster", "amqpd/disk", "amqpd/mirror", "amqpd/mirror/link", "amqpd/server", "amqpd/stream",
+	"amqpd/broker", "amqpd/cluster", "amqpd/disk", "amqpd/mirror", "amqpd/mirror/link", "amqpd/queue", "amqpd/server", "amqpd/stream",
 }
 
 var edits = []edit{
@@ -58,6 +58,10 @@ var edits = []edit{
 	begin("amqpd/broker/mirror*.go", "localQueue.startLeader", "q.b.simPlaced(q.id)"),
 	begin("amqpd/broker/mirror*.go", "mirrors.follow", "m.b.simPlaced(p.Queue)"),
 	begin("amqpd/broker/batch*.go", "batch.deliver", "t.simDelivers(q, d)"),
+	replace("amqpd/broker/queue.go", "if done = found(d,", "t.simDelivers(q, &d); if done = found(d,"),
+	begin("amqpd/broker/mirror*.go", "mirrors.recoverReplica", "m.b.simRecovers(r.id)"),
+	begin("amqpd/broker/mirror*.go", "mirrors.drop", "mirror.SimAuditor.QueueDeleted(id)"),
+	begin("amqpd/mirror/link/*.go", "Sender.Run", "defer mirror.SimAuditor.Serves(s.node, s.process)()"),
 	begin("amqpd/mirror/*.go", "Leader.begin", "defer SimAuditor.Began(l)"),
 	begin("amqpd/mirror/*.go", "Leader.Inherit", "defer SimAuditor.Inherited(l)"),
 	begin("amqpd/mirror/*.go", "Leader.Abandon", "SimAuditor.Abandoned(l)"),
@@ -68,13 +72,35 @@ var edits = []edit{
 	begin("amqpd/mirror/*.go", "Leader.AwaitChanges", "defer SimAuditor.AwaitedChanges(l)"),
 	begin("amqpd/mirror/*.go", "Copy.Follow", "SimAuditor.Follows(c, in.Log)"),
 	begin("amqpd/mirror/*.go", "Copy.Delete", "SimAuditor.Deletes(c)"),
-	begin("amqpd/mirror/*.go", "Copy.Take", "defer c.simTakes(p, in, &taken)()"),
-	begin("amqpd/mirror/*.go", "Copy.TakeRecords", "defer c.simTakes(p, in, &taken)()"),
+	begin("amqpd/mirror/*.go", "Copy.Take", "defer c.simTakes(p, in, &taken, &err)()"),
+	begin("amqpd/mirror/*.go", "Copy.TakeRecords", "defer c.simTakes(p, in, &taken, &err)()"),
+	begin("amqpd/mirror/*.go", "Leader.judge", "defer SimAuditor.Judges(l, p.node, now)()"),
+	begin("amqpd/mirror/*.go", "Leader.endProbe", "SimAuditor.Answered(l, p.node, now)"),
+	begin("amqpd/mirror/*.go", "Speeds.joined", "SimAuditor.Joined(node, process)"),
+	begin("amqpd/mirror/*.go", "Speeds.slow", "SimAuditor.FoundSlow(node, began, now)"),
+	begin("amqpd/mirror/*.go", "Speeds.Busy", "SimAuditor.Busy(node, now)"),
+	replace("amqpd/mirror/insync.go", "l.mayReturn(now, f)", "SimAuditor.Nominates(l, f.node, now, l.mayReturn(now, f))"),
+
+	// During the fault of its name, a detour makes common what is allowed at any time but rare.
+	pause("amqpd/mirror/link/*.go", "Sender.addRecords"), pause("amqpd/mirror/link/*.go", "Sender.fill"),
+	pause("amqpd/mirror/link/*.go", "Sender.synced"), pause("amqpd/mirror/link/*.go", "Receiver.take"),
+	pause("amqpd/broker/*.go", "Broker.runTakeovers"), pause("amqpd/broker/forward*.go", "receiver.message"),
+	replace("amqpd/broker/mirror.go", "var commands []meta.Command", `simPause("late-proposals"); var commands []meta.Command`),
+	begin("amqpd/broker/mirror*.go", "mirrors.propose", `if mirror.SimDetour("repeats") { m.simPlaceAgain(t) }`),
+	begin("amqpd/broker/mirror*.go", "mirrors.Copy", `if mirror.SimDetour("repeats") { m.simFollowAgain(id) }`),
+	begin("amqpd/mirror/*.go", "Leader.consider", `if SimDetour("abdications") { l.simAbdicate(now, fx) }`),
+	after("amqpd/mirror/link/packing.go", "message, err := s.current.Read(r, pos)", `; if mirror.SimDetour("unreadable") { err = simUnreadable }`),
+	begin("amqpd/mirror/link/*.go", "Sender.addPart", `if simPause("short-parts") { most = min(most, 1) }`),
+	after("amqpd/mirror/link/packing.go", "< batchBytes && s.nextReady()", ` && (k.Empty() || !mirror.SimDetour("short-parts"))`),
+	begin("amqpd/mirror/link/*.go", "Sender.share", `if mirror.SimDetour("short-parts") { return }`),
 
 	// Limits shrink, so that kilobytes reach the code for gigabytes.
 	begin("amqpd/cluster/*.go", "raftLog.kept", "return SimKeptEntries << 10, 1 << 10"),
 	replace("amqpd/cluster/*.go", "fileSize: raftFileSize", "fileSize: 64 << 10"),
 	replace("amqpd/mirror/link/packing.go", "batchBytes", "SimBatchBytes"),
+	replace("amqpd/mirror/link/large.go", "LargeMessage = 4 << 20", "LargeMessage = block.Large"), // the least that the broker allows for
+	replace("amqpd/mirror/link/large.go", "pieceBytes = 512 << 10", "pieceBytes = 16 << 10"),
+	replace("amqpd/mirror/link/packing.go", "size >= LargeMessage", "size >= LargeMessage+SimBatchBytes"),
 	replace("amqpd/server/internal/alarm/*.go", "/ fillRate *", "/ (fillRate >> 7) *"),
 }
 
@@ -82,3 +108,6 @@ var edits = []edit{
 func onDisk(method, arguments string) edit {
 	return begin("amqpd/disk/system*.go", "SystemFS."+method, "return Simulated()."+method+"("+arguments+")")
 }
+
+// pause lets the fault "pauses" delay a goroutine at the start of a function.
+func pause(files, function string) edit { return begin(files, function, `simPause("pauses")`) }

@@ -41,6 +41,7 @@ var faults = []fault{
 	{"blackout", passing | stopsAll, allDown((*node).cutPower, 0)},
 	{"shutdown", stopsAll, allDown((*node).stop, 2*time.Second)},
 	{"successors", passing, failSuccessors},
+	{"crash-loop", passing, crashLoop},
 	{"clock", passing | lasting, stepClock},
 
 	{"isolate", passing | lasting, func(i incident) { i.cut(i.others(), true) }},
@@ -53,6 +54,7 @@ var faults = []fault{
 	{"thin", passing | harmless, thinLinks},
 
 	{"slow-disk", passing | lasting, func(i incident) { setFor(i, &i.node.volume.slowness, 20*time.Millisecond<<i.random.IntN(7)) }},
+	{"stutter", passing, stutter},
 	{"hung-disk", passing | lasting | failsIO, func(i incident) { setFor(i, &i.node.volume.hung, true) }},
 	{"failed-sync", passing | lasting | failsIO, func(i incident) { setFor(i, &i.node.volume.failsSync, true) }},
 	{"failed-reads", passing | failsIO, failReads},
@@ -60,6 +62,13 @@ var faults = []fault{
 	{"damage", losesDisk, damageMessages},
 	{"lost-disk", losesDisk, func(i incident) { i.replaceDisk(disk.NewMemoryFS()) }},
 	{"old-disk", losesDisk | rewinds, func(i incident) { i.replaceDisk(i.node.volume.snapshot.Kill()) }},
+
+	{"pauses", passing, detour{oneIn: 6, pause: 400 * time.Millisecond}.inject},     // of single goroutines
+	{"late-proposals", passing, detour{oneIn: 2, pause: 8 * time.Second}.inject},    // from leaders to the controller
+	{"short-parts", passing, detour{oneIn: 1, pause: 60 * time.Millisecond}.inject}, // a batch has one entry
+	{"repeats", passing, detour{oneIn: 8, rest: 100 * time.Millisecond}.inject},     // of a Want or a placement
+	{"abdications", passing, detour{oneIn: 7}.inject},                               // a leader hands over at once
+	{"unreadable", passing, detour{oneIn: 32}.inject},                               // a message that is due for a mirror
 
 	{"backlog", passing | harmless, stopConsumers},
 	{"flood", passing | harmless, flood},
@@ -73,6 +82,7 @@ var faults = []fault{
 	{"leave", planned, retire("leave")},
 	{"rolling-restart", procedure, rollingRestart},
 	{"replace-node", procedure, replaceNode},
+	{"force-lead", procedure, forceLead},
 }
 
 // incident is a fault that is being injected.
@@ -173,6 +183,17 @@ func failSuccessors(i incident) {
 	}
 }
 
+// crashLoop kills a node twice, the second time soon after it has become ready.
+func crashLoop(i incident) {
+	ready := func() bool { return i.node.server != nil }
+	for kills := 0; kills < 2 && ready(); kills++ {
+		release := i.node.keepDown((*node).kill)
+		time.Sleep(randomSpan(i.random) / 20)
+		release()
+		i.w.await(time.Second, ready)
+	}
+}
+
 func freeze(i incident) {
 	process := i.node.process
 	if process == 0 {
@@ -211,6 +232,18 @@ func thinLinks(i incident) {
 	i.node.host.SetBandwidth(oneOf(i.random, 4<<10, 32<<10))
 	i.hold()
 	i.node.host.SetBandwidth(0)
+}
+
+// stutter slows down one random disk after another, each for a moment.
+func stutter(i incident) {
+	for range 6 {
+		v := oneOf(i.random, i.w.nodes...).volume
+		delay := 60 * time.Millisecond << i.random.IntN(4)
+		v.stutter += delay
+		i.w.keepBusy(300 * time.Millisecond)
+		v.stutter -= delay
+		time.Sleep(randomSpan(i.random) / 8)
+	}
 }
 
 func failReads(i incident) {

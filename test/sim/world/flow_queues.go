@@ -35,6 +35,46 @@ func rejecting(t *traffic) {
 	}
 }
 
+// inShifts has a slow consumer, and two that often disconnect right after an acknowledgement. No node repeats that one
+// to the next leader.
+func inShifts(t *traffic) {
+	t.publish()
+	t.consume(t.name, nil, func(*message, amqp.Delivery) bool {
+		time.Sleep(rand.N(200 * time.Millisecond))
+		return true
+	})
+	for range 2 {
+		t.w.client("worker of "+t.name, portAMQP, onChannel(func(ch *amqp.Channel) error {
+			return receive(ch, t.name, nil, func(d amqp.Delivery) error {
+				t.deliver(d.Body, d.Redelivered).arrived = true
+				if rand.N(3) > 0 {
+					return d.Ack(false)
+				}
+				return errors.Join(d.Ack(false), ch.Close(), errors.New("its shift is over"))
+			})
+		}))
+	}
+}
+
+// polling takes all messages with basic.get, and acknowledges them after a pause.
+func polling(t *traffic) {
+	t.publish()
+	t.w.client("poller of "+t.name, portAMQP, onChannel(func(ch *amqp.Channel) error {
+		for {
+			d, found, err := ch.Get(t.name, false)
+			if found {
+				t.deliver(d.Body, d.Redelivered).arrived = true
+				continue
+			}
+			time.Sleep(rand.N(time.Second))
+			err = errors.Join(err, ch.Ack(0, true))
+			if err != nil {
+				return err
+			}
+		}
+	}))
+}
+
 func selecting(t *traffic) {
 	t.publish()
 	for half := range 2 {
@@ -80,14 +120,18 @@ func repeating(t *traffic) {
 	}))
 }
 
-// deciding prepares messages, and rolls back every third. After an error it rolls back the one that is in doubt.
+// deciding has a second publisher, which prepares messages and rolls back every third, some before their confirm.
+// After an error it rolls back the one that is in doubt.
 func deciding(t *traffic) {
-	t.consume(t.name, nil, nil)
+	consumers(1)(t)
 	var inDoubt *message
 	t.w.client("publisher of "+t.name, portAMQP, confirming(func(ch *amqp.Channel) error {
 		send := func(m *message, header string) error {
 			p := t.publishing(m)
 			p.Headers = amqp.Table{header: strconv.Itoa(m.Number)}
+			if header == "x-prepare" && m.Number%6 == 0 {
+				return ch.Publish("", t.name, false, false, p)
+			}
 			return t.publishAndWait(ch, p)
 		}
 		if inDoubt != nil && send(inDoubt, "x-rollback") == nil {

@@ -45,6 +45,22 @@ func streamReaders(t *traffic) {
 	}
 }
 
+// forcedStream is the flow whose messages the fault force-lead gives up.
+const forcedStream = "stream-forced"
+
+// rereading is streamReaders for a stream that may lose messages. Their offsets must not be used again.
+func rereading(t *traffic) {
+	seen := map[int64]*message{}
+	t.publish()
+	t.readStream(seen)
+	t.check = func() error {
+		t.check = nil
+		t.readStream(seen)
+		t.w.settle()
+		return nil
+	}
+}
+
 func streamGroup(t *traffic) {
 	t.publish()
 	for range 2 {

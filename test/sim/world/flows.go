@@ -25,8 +25,9 @@ type flow struct {
 	headers   func(*message) amqp.Table // nil means none
 	bodySize  int                       // 0 leaves it to the seed
 	diskSize  int64                     // of each node, in a run with this flow; 0 means no limit
+	large     bool                      // some messages have largeBody
 	backlog   bool                      // nobody consumes before the end
-	unread    bool                      // nobody ever consumes
+	unread    bool                      // its messages need not arrive
 	seamless  bool                      // its consumers do not notice a handover
 	oneDisk   bool                      // a message may be confirmed when one node has it
 	ownFormat bool                      // only its own clients can publish for it
@@ -39,6 +40,8 @@ const (
 	ordered = ledger.RepeatsFlagged | ledger.InOrder
 
 	hour = 3_600_000 // milliseconds; longer than a run
+
+	largeBody = 64 << 10 // bytes; the overlay makes nodes send that in pieces
 )
 
 var flows = []flow{
@@ -50,6 +53,8 @@ var flows = []flow{
 	{name: "requeued", arguments: object{"x-quorum-initial-group-size": 3}, start: rejecting, rules: flagged},
 	{name: "single-active", arguments: object{"x-single-active-consumer": true}, start: consumers(2), rules: flagged, seamless: true},
 	{name: "paused", start: paused, rules: ordered},
+	{name: "large", start: consumers(1), rules: ordered, large: true},
+	{name: "polled", kind: "classic", policy: mirrorPolicy("polled", "exactly", 2, 1), start: polling, oneDisk: true},
 
 	// Backlogs.
 	{name: "backlog", arguments: object{"x-quorum-initial-group-size": 3}, start: consumers(1), rules: ordered, backlog: true, bodySize: 1000},
@@ -66,6 +71,10 @@ var flows = []flow{
 		headers: func(m *message) amqp.Table {
 			return amqp.Table{"group": strconv.Itoa(m.Number % 3), "x-delay": 200 * (m.Number % 4)}
 		},
+	},
+	{
+		name: "shifts", kind: "classic", policy: mirrorPolicy("shifts", "all", nil, 2), arguments: object{"x-group-by": "group"},
+		headers: numbered("group", 2), start: inShifts, rules: flagged,
 	},
 	{name: "selected", headers: numbered("half", 2), start: selecting, rules: flagged},
 	{
@@ -92,6 +101,7 @@ var flows = []flow{
 	{name: "stream", kind: "stream", arguments: smallSegments, start: streamReaders, holds: []string{"stream messages"}},
 	{name: "stream-group", kind: "stream", arguments: smallSegments, start: streamGroup, holds: []string{"stored offsets"}},
 	{name: "stream-protocol", kind: "stream", start: namedProducer, rules: ordered, ownFormat: true, holds: []string{"producer sequences"}},
+	{name: forcedStream, kind: "stream", start: rereading, unread: true},
 	{name: "stream-retention", kind: "stream", start: (*traffic).publish, bodySize: 2000, unread: true, arguments: object{
 		"x-stream-max-segment-size-bytes": 16 << 10, "x-max-length-bytes": 32 << 10,
 	}},

@@ -163,6 +163,33 @@ func replaceNode(i incident) {
 	release()
 }
 
+// forceLead shrinks a stream to one replica, whose node is then cut off. The operator promotes an empty replica, and
+// the old one returns.
+func forceLead(i incident) {
+	const path = "stream/%2F/" + forcedStream + "/replicas/"
+	w := i.w
+	i.node = w.leaderOf(forcedStream)
+	if i.node == nil {
+		return
+	}
+	for _, n := range i.others() {
+		w.insist("DELETE", path+"delete", object{"node": n.name()})
+	}
+	w.keepBusy(2 * time.Second)
+	for _, n := range i.others() {
+		defer i.node.host.Cut(n.host)()
+		defer n.host.Cut(i.node.host)()
+	}
+	time.Sleep(6 * time.Second) // until it is fenced
+	heirs := i.others()[:2]
+	for _, n := range heirs {
+		w.insist("POST", path+"add", object{"node": n.name()})
+	}
+	w.auditor.Forces(forcedStream)
+	heirs[0].order("POST", queuePath(forcedStream)+"/actions", object{"action": "force_lead", "node": heirs[0].name()})
+	i.hold()
+}
+
 // salvage is what docs/run/recovery.md tells an operator after the loss of a disk: to read the recovered queues, and
 // to promote the best replica of a queue whose only in-sync replica is gone.
 func (w *World) salvage() {

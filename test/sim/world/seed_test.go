@@ -45,6 +45,7 @@ func TestSeed(t *testing.T) {
 		net.Simulated = func() net.SimHost { return w.Host() }
 		disk.Simulated = func() disk.SimVolume { return w.Volume() }
 		mirror.SimAuditor = w.auditor
+		mirror.SimDetour, mirror.SimPause = w.Detour, w.Pause
 		w.Run()
 	})
 }

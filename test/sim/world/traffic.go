@@ -10,6 +10,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"amqpd/test/internal/ledger"
@@ -25,7 +26,7 @@ type traffic struct {
 	ledger   *ledger.Ledger
 	messages []*message
 
-	hurried       chan struct{} // ends the pause of a publisher
+	hurried       chan struct{} // closed to end the pauses of the publishers
 	burst         int           // messages to send without a pause
 	lastConfirmed time.Duration // when the newest confirmed message was sent
 	check         func() error  // the flow's own check at the end, or nil
@@ -133,6 +134,9 @@ func (t *traffic) newMessage(publisher string) *message {
 		Message: ledger.Message{Queue: t.name, Publisher: publisher, Number: len(t.messages)},
 		size:    cmp.Or(t.bodySize, t.w.plan.bodySize), sent: t.w.now(), waiting: true, mayBeLost: t.unread,
 	}
+	if t.large && m.Number%32 == 31 {
+		m.size = largeBody
+	}
 	t.messages = append(t.messages, m)
 	t.ledger.Sent(m.Message)
 	t.tracef(m, "is sent")
@@ -146,9 +150,14 @@ func (w *World) hurry(queue string) {
 	if t == nil || rand.N(3) > 0 {
 		return
 	}
-	select {
-	case t.hurried <- struct{}{}:
-	default:
+	close(t.hurried)
+	t.hurried = make(chan struct{})
+}
+
+// keepBusy hurries random publishers for some time.
+func (w *World) keepBusy(span time.Duration) {
+	for end := w.now() + span; w.now() < end; time.Sleep(rand.N(200 * time.Millisecond)) {
+		w.hurry(w.traffic[rand.N(len(w.traffic))].name)
 	}
 }
 
@@ -276,11 +285,12 @@ func (t *traffic) allArrived() error {
 		return nil
 	}
 	var missing []*message
+	setAside := sync.OnceValue(w.setAside)
 	for _, m := range t.messages {
 		if m.confirmed == 0 || m.arrived || m.mayBeLost || m.sent > w.repaired {
 			continue
 		}
-		m.arrived = t.kind == "stream" && slices.ContainsFunc(w.nodes, func(n *node) bool { return n.volume.hasSetAside(m.label()) })
+		m.arrived = t.kind == "stream" && slices.ContainsFunc(setAside(), func(file []byte) bool { return bytes.Contains(file, m.label()) })
 		missing = append(missing, m)
 	}
 	if len(missing) > 0 {

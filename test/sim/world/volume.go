@@ -20,6 +20,7 @@ type Volume struct {
 
 	size      int64         // 0 means no limit
 	slowness  time.Duration // added to each sync
+	stutter   time.Duration // likewise
 	hung      bool          // no write or sync returns
 	failsSync bool
 	readError error // of most reads and opens
@@ -49,7 +50,7 @@ func (v *Volume) before(op disk.Op) error {
 	}
 	switch op.Kind {
 	case disk.OpSync, disk.OpSyncDir:
-		time.Sleep(500*time.Microsecond + rand.N(1500*time.Microsecond) + v.slowness)
+		time.Sleep(500*time.Microsecond + rand.N(1500*time.Microsecond) + v.slowness + v.stutter)
 		if v.failsSync {
 			return syscall.EIO
 		}
@@ -98,14 +99,16 @@ func (v *Volume) damage(text []byte) {
 	}
 }
 
-// hasSetAside reports whether a text is in the files of a stream that the node keeps for the operator.
-func (v *Volume) hasSetAside(text []byte) bool {
-	for _, name := range v.files.Names() {
-		if strings.Contains(name, ".aside") && bytes.Contains(v.files.Content(name), text) {
-			return true
+// setAside returns the contents of the files of streams that the nodes keep for the operator.
+func (w *World) setAside() (files [][]byte) {
+	for _, n := range w.nodes {
+		for _, name := range n.volume.files.Names() {
+			if strings.Contains(name, ".aside") {
+				files = append(files, n.volume.files.Content(name))
+			}
 		}
 	}
-	return false
+	return files
 }
 
 // takeSnapshots copies all disks, and lets the copies age: nodes report their log positions only once a second.

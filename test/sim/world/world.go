@@ -35,6 +35,7 @@ type World struct {
 	salvaged  map[string]bool           // the recovered queues that the operator is reading
 	auditor   *audit.Auditor
 	lastView  *meta.View
+	detours   detours
 
 	round      *round
 	roundBegan time.Duration
@@ -52,6 +53,7 @@ func New(p *Plan, o Options, s Seams) *World {
 		plan: p, options: o, seams: s, began: time.Now(), report: report.Report{Nodes: p.nodes, Events: map[string]int{}},
 		processes: []*node{nil}, replicas: map[uint64]*replicaRecord{}, salvaged: map[string]bool{}, round: &round{theme: &theme{}},
 	}
+	w.detours = detours{open: map[string][]detour{}, taken: map[string]time.Duration{}}
 	w.auditor = audit.New(s.Process, w.violate, w.hurry)
 	w.network, w.clients = network.New()
 	for i := range p.nodes {

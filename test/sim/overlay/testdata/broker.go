@@ -2,6 +2,7 @@ package broker
 
 import (
 	"maps"
+	"slices"
 
 	"amqpd/mirror"
 	"amqpd/queue"
@@ -12,6 +13,30 @@ func (b *Broker) simPlaced(id uint64) { mirror.SimAuditor.Placed(b.state.View(),
 func (t *batch) simDelivers(q *localQueue, d *queue.Delivery) {
 	if q.leader != nil {
 		mirror.SimAuditor.Delivers(q.leader, d, &t.fx)
+	}
+}
+
+func (b *Broker) simRecovers(id uint64) {
+	mirror.SimAuditor.Recovers(b.state.View(), b.node.ID(), id, b.peers.mayHaveLostData)
+}
+
+func simPause(name string) { mirror.SimPause(name) }
+
+// simPlaceAgain applies the placements again for which a change is about to be proposed, as Deleted may.
+func (m *mirrors) simPlaceAgain(t *batch) {
+	m.b.definitions.Lock()
+	defer m.b.definitions.Unlock()
+	for _, id := range slices.Sorted(maps.Keys(m.inSync)) {
+		if r := m.b.queueByID(id); r != nil {
+			m.b.relocate(t, r)
+		}
+	}
+}
+
+// simFollowAgain sends another Want on the same link, as the timer after a full disk may.
+func (m *mirrors) simFollowAgain(id uint64) {
+	if c := m.followers[id]; c != nil && c.via != nil {
+		go m.followAgain(id, c.via)
 	}
 }
 

@@ -1,0 +1,6 @@
+package queue
+
+// SimHeld reports whether a consumer holds a message that the queue has.
+func (q *Queue) SimHeld(seq uint64) bool {
+	return !q.hasLeft(seq) && !q.ring.isReady(seq) && q.ring.detailsOf(seq).inactive()>>(seq&slotMask)&1 == 0
+}
