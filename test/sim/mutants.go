@@ -12,20 +12,36 @@ import (
 // subjects narrows a mutant's runs to the flows and the kinds of faults of the first row that matches its name, because
 // most seeds never use a given feature. The seed still chooses the faults, with their nodes and times.
 var subjects = []struct{ rules, flows, faults string }{
-	{"^stream-(candidate|goal|retained)", streams, lag},
+	{"^stream-(diverged|jump|commit-bound)", "stream-forced", "force-lead"},
+	{"^stream-(candidate|goal|retained|planned)", streams, "pauses,repeats,short-parts,flood,stutter"},
+	{"^stream-.*epochs", streams, "abdications,short-parts,pauses"},
 	{"^stream-", streams, failovers},
+	{"group-claim", "shifts", "abdications,short-parts,pauses"},
 	{"group", "grouped,grouped-delayed", failovers},
-	{"^key-", "deduplicated,prepared", lag},
+	{"^key-|rollback", "prepared", "abdications,short-parts"},
+	{"^(safe|queue)-inherited", "deduplicated", "abdications,short-parts,flood"},
 	{"^(safe|queue)-", "deduplicated,prepared", failovers},
 	{"^commit-", "transactions", ""},
-	{"^slow-|probation|needed|least", "quorum,mirrored", "slow-disk,far,kill"},
+	{"slow-(leaves|leader)", "quorum,mirrored", "slow-disk"},
+	{"slow-relative", "quorum,mirrored", "far"},
+	{"^slow-|probation|needed|least|busy", "large,mirrored", "stutter"},
+	{"to-drop", "pair,polled", "leave,crash-loop,late-proposals"},
 	{"gap|old-copy", "moving,moving-backlog", "manual-sync,policy,backlog,thin,kill"},
-	{"enough|loss", "moving-backlog,pair", "old-disk,lost-disk,damage,far,thin"},
-	{"unsent", "backlog,moving-backlog,requeued", "damage,lost-disk,failed-reads,policy,kill"},
-	{"moved|awaited|has-all|version", "requeued,pair", lag},
-	{"own-sync|crash", "quorum,backlog,pair", "slow-disk,power,blackout,backlog,flood"},
+	{"enough|loss", "moving-backlog,pair", "lost-disk,damage,far,thin"},
+	{"unsent", "requeued", "unreadable,short-parts"},
+	{"moved|settle-last", "requeued", "short-parts,flood,pauses"},
+	{"awaited|has-all", "requeued,pair", "repeats,stutter,short-parts"},
+	{"refusal", "backlog,pair", "full,flood"},
+	{"fenced|connection", "requeued,pair", "repeats,pauses,short-parts,reset"},
+	{"version", "moving,moving-backlog", "late-proposals,policy,stutter"},
+	{"process|gate", queues, "late-proposals,crash-loop"},
+	{"crash", "polled,delayed", "blackout,stutter"},
+	{"has-horizon", "polled", "power,kill,blackout,successors"},
+	{"own-sync", "backlog,pair,unexpired", "blackout,stutter"},
+	{"log-order", "requeued,backlog,pair", "slow-disk,blackout,flood"},
 	{"takeover|claim", "moving,single-active", "handover"},
-	{"^term-|stale|resend|repeats", queues, failovers},
+	{"^term-", "quorum,requeued", "abdications,short-parts,backlog"},
+	{"stale|resend|repeats", queues, failovers},
 	{"lease", "mirrored,moving,priorities", "isolate,backlog"},
 	{"", queues, ""},
 }
@@ -34,9 +50,13 @@ const (
 	queues  = "quorum,moving,requeued,pair"
 	streams = "stream,stream-protocol,stream-retention"
 
-	failovers = "successors,isolate,lead,backlog,thin"
-	lag       = "thin,far,slow-disk,flood,reset,kill"
+	failovers = "successors,abdications,pauses,short-parts,backlog"
 )
+
+// masked has the mutants that no run can detect, with the reasons.
+var masked = map[string]string{
+	"receipts-unsent": "the only caller of Leader.Unsent has just cleared the receipts; receipts-unsent-both removes that too",
+}
 
 // mutated returns the run without a rule. The flags -flows and -faults overrule its subject.
 func (r run) mutated(rule string) run {
@@ -63,7 +83,11 @@ func detectMutants(rules []string, runs []run) error {
 	missed := 0
 	for o := range inParallel(rules, func(rule string) outcome { return detect(rule, runs) }) {
 		verdict := fmt.Sprintf("seed %d: %s\n    %s", o.seed, o.Invariant, o.command())
-		if o.Invariant == "" {
+		switch {
+		case o.Invariant != "":
+		case masked[o.mutant] != "":
+			verdict = "masked: " + masked[o.mutant]
+		default:
 			verdict = "not detected"
 			missed++
 		}
