@@ -156,7 +156,7 @@ func (w *World) hurry(queue string) {
 
 // keepBusy hurries random publishers for some time.
 func (w *World) keepBusy(span time.Duration) {
-	for end := w.now() + span; w.now() < end; time.Sleep(rand.N(200 * time.Millisecond)) {
+	for end := w.now() + span; w.now() < end; time.Sleep(rand.N(400 * time.Millisecond)) {
 		w.hurry(w.traffic[rand.N(len(w.traffic))].name)
 	}
 }
