@@ -14,7 +14,7 @@ import (
 var subjects = []struct{ rules, flows, faults string }{
 	{"^stream-(diverged|jump|commit-bound)", "stream-forced", "force-lead"},
 	{"^stream-(candidate|goal|retained|planned)", streams, "pauses,repeats,short-parts,flood,stutter"},
-	{"^stream-.*epochs", streams, "abdications,short-parts,pauses"},
+	{"^stream-.*epochs", "stream-group", "isolate,abdications,short-parts"},
 	{"^stream-", streams, failovers},
 	{"group-claim", "shifts", "abdications,short-parts,pauses"},
 	{"group", "grouped,grouped-delayed", failovers},

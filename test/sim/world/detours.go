@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// detour is a fault inside the nodes: at the places that overlay/edits.go marks with the fault's name, they do
+// detour is a fault inside the nodes: at the places that the overlay marks with the fault's name, they do
 // something that is allowed at any time but rare.
 type detour struct {
 	oneIn int           // how rarely a node takes it

@@ -61,9 +61,10 @@ func rereading(t *traffic) {
 	}
 }
 
+// streamGroup has two publishers too, so that a deposed leader and its successor both write.
 func streamGroup(t *traffic) {
-	t.publish()
 	for range 2 {
+		t.publish()
 		t.consume(t.name, amqp.Table{"x-stream-group": "workers", "x-stream-offset": "first"}, nil)
 	}
 }
