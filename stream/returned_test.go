@@ -113,7 +113,8 @@ func (c directLoss) run(t *testing.T, fsys *disk.MemoryFS, o Options) {
 		n.publish(n.single(1), "new")
 	}
 	if c.killed {
-		fsys, n.o = fsys.Kill(), cloned(n.o)
+		n.o = cloned(n.o) // first, because the mover runs on, and no checkpoint is newer than its disk
+		fsys = fsys.Kill()
 	} else {
 		drain()
 	}
@@ -132,7 +133,7 @@ func (c directLoss) run(t *testing.T, fsys *disk.MemoryFS, o Options) {
 			}
 		}
 		if slices.Contains(got, "new") != c.published || (n.logged("set aside") > 0) != (round == 0 && len(aside) > 0) {
-			t.Fatalf("start %d has %d messages\n%s", round, len(got), &n.lines)
+			t.Fatalf("start %d has %d messages; the files are %v\n%s", round, len(got), fsys.Names(), &n.lines)
 		}
 		n.stop()
 	}
