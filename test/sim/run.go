@@ -46,7 +46,7 @@ func (r run) command() string {
 func (r run) execute() outcome {
 	cmd := exec.Command("sh", "-c", withCPULimit, binary, "-test.run=^TestSeed$", "-seed", strconv.Itoa(r.seed), "-steps", r.steps, "-flows", r.flows,
 		"-faults", r.faults, "-mutant", r.mutant, "-follow", *follow, fmt.Sprint("-log=", *log), fmt.Sprint("-stacks=", *stacks))
-	cmd.Env = []string{"GOMAXPROCS=1", "GOGC=off", "TZ=UTC", "GODEBUG=tlsmlkem=0,gcshrinkstackoff=1"} // the last only saves time
+	cmd.Env = []string{"GOMAXPROCS=1", "GOGC=off", "TZ=UTC", "GODEBUG=tlsmlkem=0,gcshrinkstackoff=1,madvdontneed=0"} // the last two only save time
 	var stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = io.Discard, &stderr
 	if *log {
