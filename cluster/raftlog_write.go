@@ -34,11 +34,18 @@ func (l slowLock) Unlock() { <-l }
 // because other nodes are waiting for this disk.
 func (l *raftLog) occupy() (release func()) {
 	l.writing.Lock()
-	late := time.AfterFunc(l.limit, func() {
-		l.fatal(fmt.Errorf("a write to the Raft log has been blocked for %s", l.limit))
+	released := make(chan struct{})
+	// The wait has two halves, so that a process that was frozen for long does not blame its disk when it resumes.
+	late := time.AfterFunc(l.limit/2, func() {
+		select {
+		case <-released:
+		case <-time.After(l.limit / 2):
+			l.fatal(fmt.Errorf("a write to the Raft log has been blocked for %s", l.limit))
+		}
 	})
 	return func() {
 		late.Stop()
+		close(released)
 		l.writing.Unlock()
 	}
 }
