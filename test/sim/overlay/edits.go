@@ -30,6 +30,9 @@ var edits = []edit{
 	begin("runtime/rand.go", "rand", "if getg().bubble != nil { return simRandom() }"),
 	replace("runtime/select.go", "cheaprandn(", "randn("),
 	replace("runtime/time.go", "t.rand = cheaprand()", "t.rand = uint32(simRandom())"),
+	after("runtime/chan.go", "*synctestBubble", "; simNumber uintptr"),
+	after("runtime/chan.go", "c.dataqsiz = uint(size)", "; sim.channels++; c.simNumber = sim.channels"),
+	begin("runtime/select.go", "hchan.sortkey", "return c.simNumber"), // a select starts its timers in this order
 	replace("internal/runtime/maps/*.go", "typ.Hasher(", "simHash(typ, "),
 	begin("internal/runtime/maps/table.go", "table.split", `if hasAddress(typ.Key) { fatal("too many pointers in a simulated map") }`),
 

@@ -5,7 +5,8 @@ package runtime
 var sim struct {
 	on       bool
 	random   uint64
-	count    int // of runnable
+	channels uintptr // made so far
+	count    int     // of runnable
 	runnable [1 << 16]guintptr
 
 	processes [1 << 12]struct {
