@@ -55,7 +55,7 @@ type session struct {
 	turns    queue              // streams with data that wait for room in batch
 	borrowed int                // the part of sharedBudget that is in use
 	err      error              // why the session has ended
-	sender   *stream            // the stream of the latest WriteNow
+	sender   *stream            // the stream of the latest write
 	busy     bool               // a goroutine is writing to conn
 	writable sync.Cond          // batch is not empty and busy is false, or err is set
 

@@ -81,7 +81,7 @@ func (st *stream) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// Write implements net.Conn. It returns when p has been copied to the session's batches.
+// Write implements net.Conn. It returns when p has been sent, or copied to the session's batches.
 func (st *stream) Write(p []byte) (int, error) {
 	st.s.mu.Lock()
 	defer st.s.mu.Unlock()
@@ -91,7 +91,8 @@ func (st *stream) Write(p []byte) (int, error) {
 	if err := st.writeError(); err != nil {
 		return 0, err
 	}
-	st.writing, st.sending = true, p
+	st.writing = true
+	st.sending = p[st.s.sendDirectly(st, [][]byte{p}):]
 	st.s.turns.push(st)
 	st.s.fill()
 	for len(st.sending) > 0 && st.writeError() == nil {

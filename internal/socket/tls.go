@@ -35,12 +35,20 @@ func Server(conn net.Conn, config *tls.Config) Encrypted { return encrypt(conn, 
 // Client is the same for tls.Client.
 func Client(conn net.Conn, config *tls.Config) Encrypted { return encrypt(conn, config, tls.Client) }
 
+// receiver is a *TCP, or a connection that embeds one.
+type receiver interface {
+	receive(fd int, p []byte) (int, error)
+}
+
 func encrypt(conn net.Conn, config *tls.Config, side func(net.Conn, *tls.Config) *tls.Conn) Encrypted {
 	raw := Raw(conn)
 	if raw == nil {
 		return side(conn, config)
 	}
-	t := &TLS{under: transport{Conn: conn, raw: raw}}
+	t := &TLS{under: transport{Conn: conn, raw: raw, receive: Read}}
+	if tcp, is := conn.(receiver); is {
+		t.under.receive = tcp.receive
+	}
 	t.Conn = side(&t.under, config)
 	return t
 }

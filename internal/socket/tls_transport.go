@@ -55,7 +55,8 @@ func (r *records) drop(n int) {
 type transport struct {
 	net.Conn
 	raw         syscall.RawConn
-	established atomic.Bool // the handshake is done
+	receive     func(fd int, p []byte) (int, error) // the system call that reads
+	established atomic.Bool                         // the handshake is done
 
 	// Guarded by TLS.reading.
 	in     records
@@ -82,10 +83,12 @@ var (
 func (c *transport) Read(p []byte) (int, error) {
 	switch {
 	case len(c.in.rest) > 0:
-	case c.wanted == 0 && c.established.Load():
+	case !c.established.Load():
+		return c.Conn.Read(p)
+	case c.wanted == 0:
 		return 0, errDrained
 	case c.wanted < readAheadFrom:
-		return c.Conn.Read(p)
+		return awaitRead(c.raw, c.receive, p)
 	default:
 		if err := c.readAhead(); err != nil {
 			return 0, err
@@ -101,7 +104,7 @@ func (c *transport) readAhead() error {
 	var failure error
 	err := c.raw.Read(func(fd uintptr) bool {
 		var n int
-		n, failure = syscall.Read(int(fd), c.in.open()[:min(c.wanted, recordsSize)])
+		n, failure = c.receive(int(fd), c.in.open()[:min(c.wanted, recordsSize)])
 		c.in.rest = c.in.rest[:max(n, 0)]
 		c.in.drop(0)
 		return !errors.Is(failure, syscall.EAGAIN)
@@ -141,7 +144,7 @@ func (c *transport) sendNow() {
 func (c *transport) send(fd int) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	n, err := syscall.Write(fd, c.out.rest)
+	n, err := writeOne(fd, c.out.rest)
 	c.out.drop(max(n, 0))
 	c.pending.Store(len(c.out.rest) > 0)
 	return err
