@@ -66,6 +66,7 @@ type committer struct {
 	soon      *time.Timer // fires flushDelay after Store.KickSoon
 	soonArmed atomic.Bool
 
+	promised  atomic.Uint64         // LSN that becomes durable without another kick, unless the log fails
 	written   atomic.Uint64         // LSN written to the operating system
 	synced    atomic.Uint64         // LSN synced to disk
 	committed atomic.Uint64         // written or synced at the end of the last commit, depending on mode
@@ -166,6 +167,9 @@ func (c *committer) step(to goal) {
 		c.soon.Stop()
 		c.soonArmed.Store(false)
 	}
+	if to != toWritten && len(c.kicks) > 0 { // this commit answers that kick too
+		<-c.kicks
+	}
 	began, callers := time.Now(), c.kicked.Swap(0)
 	if !c.tryCommit(to) {
 		return
@@ -216,7 +220,7 @@ func (c *committer) tryCommit(to goal) bool {
 // next mark would make recovery believe that the new segment had been synced (everSynced).
 func (c *committer) commit(to goal) error {
 	synced := c.synced.Load()
-	if err := c.writeAll(); err != nil {
+	if err := c.writeAll(to); err != nil {
 		return err
 	}
 	switch {
@@ -268,8 +272,11 @@ func (c *committer) seal(mark bool) (end LSN) {
 func (c *committer) upgradeDue() bool { return c.index.format > c.format }
 
 // writeAll writes everything that was appended, switching segments as needed. The caller holds mu.
-func (c *committer) writeAll() error {
+func (c *committer) writeAll(to goal) error {
 	end := uint64(c.seal(true))
+	if to != toWritten {
+		c.promised.Store(end)
+	}
 	if len(c.sealed) == 0 {
 		return nil
 	}

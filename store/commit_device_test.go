@@ -154,6 +154,25 @@ func TestSyncIsLazyWithoutWaiter(t *testing.T) {
 	})
 }
 
+func TestRunningCommitNeedsNoSecond(t *testing.T) {
+	onDevice(t, func(t *testing.T, d *device) {
+		results := make(chan error)
+		d.onSync.Store(new(func(int) error { return <-results }))
+		awaited := d.publish(100)
+		d.KickFor(awaited)
+		synctest.Wait()
+		d.KickSoon()
+		later := d.publish(100)
+		go d.Wait(awaited)
+		synctest.Wait()
+		close(results)
+		time.Sleep(lazySyncDelay / 2)
+		if d.Durable() < awaited || d.Durable() >= later {
+			t.Errorf("durable up to %d; want %d, and not %d", d.Durable(), awaited, later)
+		}
+	})
+}
+
 // TestWriteDuringSync checks that such a write does not count as synced, and is repeated if the sync discards it.
 func TestWriteDuringSync(t *testing.T) {
 	for _, result := range []error{nil, syscall.ENOSPC} {

@@ -44,7 +44,7 @@ func newDamagedDisk(t *testing.T, seed uint64, clean bool) *damagedDisk {
 		}
 	}
 	s.Wait(s.End())
-	s.PutDurable(nil, nil, nil) // forces a mark that says that everything earlier is synced
+	s.PutDurable(make([]byte, disk.SectorSize), nil, nil) // forces a mark, in a later sector, that says that everything earlier is synced
 	s.Wait(s.End())
 	if clean {
 		closeStore(t, s)
@@ -429,5 +429,21 @@ func TestDamagedRunStopsNoCheckpoint(t *testing.T) {
 	// Whether the last checkpoint reads the damaged run depends on the compactor's timing.
 	if err := s.Close(); err != nil && !errors.Is(err, ErrCorrupt) {
 		t.Errorf("close: %v", err)
+	}
+}
+
+// TestDamageAtTheEnd zeroes each of the log's last sectors, which TestDamageAnywhere rarely hits.
+func TestDamageAtTheEnd(t *testing.T) {
+	d := newDamagedDisk(t, 0, false)
+	for back := range 4 {
+		image := d.image()
+		name := newestSegment(image)
+		last := (len(bytes.TrimRight(image.Content(name), "\x00")) - 1) / disk.SectorSize
+		at := max(last-back, 1) * disk.SectorSize
+		image.Edit(name, func(data []byte) []byte {
+			clear(data[at:min(at+disk.SectorSize, len(data))])
+			return data
+		})
+		d.check(t, image, fmt.Sprintf("sector zeroed at %d of %s, %d before the last", at, name, back))
 	}
 }

@@ -191,7 +191,7 @@ func (l *appendLog) putLarge(a, b, c []byte, n int, copied uint32) Pos {
 	return pos
 }
 
-// reserveLarge reserves the record of a message for putLarge. The caller holds mu.
+// reserveLarge reserves the record of a message that is copied outside the lock. The caller holds mu.
 func (l *appendLog) reserveLarge(n int, copied uint32) (pos Pos, payload []byte) {
 	off, p := l.record(kindMessage, n)
 	l.seg.retain(1)

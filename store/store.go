@@ -181,9 +181,17 @@ func (s *Store) Durable() LSN { return LSN(s.committer.durable.Load()) }
 // Without it, appended bytes are written after about 10 ms, and in SyncAlways mode synced 200 ms later.
 func (s *Store) Kick() { s.committer.kick() }
 
-// KickSoon is Kick with a delay of up to 10 ms, in which another commit may take the bytes along. It never blocks.
+// KickFor is Kick, unless a commit that covers l has begun. Another would sync what was appended since, for nobody.
+func (s *Store) KickFor(l LSN) {
+	if l > LSN(s.committer.promised.Load()) {
+		s.Kick()
+	}
+}
+
+// KickSoon is Kick with a delay of up to 10 ms, in which another commit may take the bytes along.
 func (s *Store) KickSoon() {
-	if c := s.committer; !c.soonArmed.Load() && !c.soonArmed.Swap(true) {
+	c := s.committer
+	if !c.soonArmed.Load() && s.End() > LSN(c.promised.Load()) && !c.soonArmed.Swap(true) {
 		c.soon.Reset(flushDelay)
 	}
 }
@@ -194,7 +202,7 @@ func (s *Store) Wait(l LSN) {
 	if s.Durable() >= l {
 		return
 	}
-	s.Kick()
+	s.KickFor(l)
 	s.committer.waitUntil(func() bool { return s.Durable() >= l || s.interrupted.Load() })
 }
 
