@@ -3,15 +3,47 @@ package memory
 import (
 	"bufio"
 	"bytes"
+	"cmp"
+	"errors"
 	"io/fs"
 	"os"
 	"path"
 	"strconv"
 	"strings"
+	"sync/atomic"
 )
 
 // Total returns the memory that this process may use, in bytes, or 0 if it is unknown.
-func Total() uint64 { return total(os.DirFS("/")) }
+func Total() uint64 { return lastTotal.update(os.DirFS("/")) }
+
+var lastTotal totalCache
+
+// totalCache holds the last total that was read without an error. It stands in while files cannot be read, because
+// a lack of descriptors must not look like the removal of a limit.
+type totalCache struct{ bytes atomic.Uint64 }
+
+func (c *totalCache) update(root fs.FS) uint64 {
+	files := &watchedFS{FS: root}
+	n := total(files)
+	if files.failed {
+		return cmp.Or(c.bytes.Load(), n)
+	}
+	c.bytes.Store(n)
+	return n
+}
+
+// watchedFS notes the failures of reads that may work the next time.
+type watchedFS struct {
+	fs.FS
+	failed bool
+}
+
+// ReadFile implements fs.ReadFileFS.
+func (w *watchedFS) ReadFile(name string) ([]byte, error) {
+	text, err := fs.ReadFile(w.FS, name)
+	w.failed = w.failed || err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission)
+	return text, err
+}
 
 func total(root fs.FS) uint64 {
 	least, _ := readNumber(root, "proc/meminfo", "MemTotal:")

@@ -3,6 +3,7 @@ package memory
 import (
 	"io/fs"
 	"runtime"
+	"syscall"
 	"testing"
 	"testing/fstest"
 )
@@ -14,6 +15,20 @@ func machine(files map[string]string) fs.FS {
 		root[name] = &fstest.MapFile{Data: []byte(text)}
 	}
 	return root
+}
+
+type exhaustedFS struct{}
+
+func (exhaustedFS) Open(string) (fs.File, error) { return nil, syscall.EMFILE }
+
+func TestTotal_FollowsTheLimitButNotAFailedRead(t *testing.T) {
+	var c totalCache
+	c.update(machine(nil))
+	lowered := c.update(machine(map[string]string{"sys/fs/cgroup/memory.max": "4096\n"}))
+	failed := c.update(exhaustedFS{})
+	if lowered != 4096 || failed != 4096 {
+		t.Errorf("the total is %d after it was lowered to 4096, and then %d without descriptors", lowered, failed)
+	}
 }
 
 func TestTotal(t *testing.T) {
