@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"amqpd/internal/generation"
 )
 
 var update = goflag.Bool("update", false, "write the table of docs/reference/arguments.md")
@@ -65,6 +67,9 @@ func argumentsTable() string {
 	b.WriteString("| argument | policy key | applies to | if both are set | meaning |\n| --- | --- | --- | --- | --- |\n")
 	for _, r := range rows {
 		applies, wins := docsCells(&r)
+		if r.laterRule != Refused {
+			wins += "; from generation " + generation.Of(r.laterWith.Since()).Name + ": " + ruleWords[r.laterRule]
+		}
 		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", code(r.Argument, "¹", r.Running), code(r.Key, "²", r.Operator != Refused), applies, wins, r.Doc)
 	}
 	return b.String()

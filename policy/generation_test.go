@@ -48,3 +48,24 @@ func TestLeaderLocatorPolicyOnClassicQueues(t *testing.T) {
 		}
 	}
 }
+
+func TestExpiryOfAQuorumQueue(t *testing.T) {
+	for generation, want := range map[int]int64{3: 9000, 4: 1000} {
+		s, _ := ResolveIn(generation, Quorum, args("x-expires", 1000), policyOf(Definition{"expires": int64(9000)}), nil)
+		if s.Expires != want {
+			t.Errorf("generation %d: %d ms, want %d", generation, s.Expires, want)
+		}
+	}
+}
+
+func TestRetryPolicy(t *testing.T) {
+	p := policyOf(Definition{"delayed-retry-type": "failed", "delayed-retry-min": int64(5), "delayed-retry-max": int64(90), "delivery-limit": int64(3)})
+	own := args("x-delayed-retry-type", "all", "x-delayed-retry-min", 7, "x-delayed-retry-max", 70)
+	for generation, want := range map[int]Retry{4: {On: true, Min: 7, Max: 70}, 43: {On: true, Min: 5, Max: 70, Type: RetryFailed}} {
+		s, _ := ResolveIn(generation, Quorum, own, p, nil)
+		onClassic := (&Matcher{Generation: generation}).Renewed([]Policy{*p}).Match("q", TargetClassic) != nil
+		if s.Retry != want || onClassic != (generation == 4) {
+			t.Errorf("generation %d: %+v; on a classic queue: %t", generation, s.Retry, onClassic)
+		}
+	}
+}

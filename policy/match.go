@@ -3,7 +3,9 @@ package policy
 import (
 	"cmp"
 	"slices"
+	"sort"
 	"strings"
+	"sync/atomic"
 )
 
 // Target is the type of object that a policy applies to: a queue type, or exchanges.
@@ -33,15 +35,17 @@ func targetsOf(targets ...Target) (set targetSet) {
 func (s targetSet) has(t Target) bool { return s>>t&1 != 0 }
 
 // Matcher finds the policy that applies to a name. It is built from all policies, or all operator
-// policies, of one virtual host. It is immutable and safe for concurrent use.
+// policies, of one virtual host. Its results never change, and it is safe for concurrent use.
 type Matcher struct {
 	// Generation is the major version of RabbitMQ whose rules decide which queue types a policy applies
 	// to; 0 means 3. Set it in an empty Matcher, and Renewed keeps it.
 	Generation int
 
 	candidates []candidate // highest precedence first
-	size       int         // total size of all patterns
-	idle       int         // number of policies skipped because of MaxPatterns
+	byName     map[string]*candidate
+	changed    []int             // ascending indexes of the candidates whose pattern, priority or targets Renewed has changed
+	size       int               // total size of all patterns
+	idle       map[string]string // the patterns of the policies skipped because of MaxPatterns, by name
 }
 
 // Size returns the approximate number of instructions in all compiled patterns.
@@ -49,12 +53,17 @@ func (m *Matcher) Size() int { return m.size }
 
 // Idle returns the number of policies that are inactive because higher-precedence policies have used
 // up MaxPatterns.
-func (m *Matcher) Idle() int { return m.idle }
+func (m *Matcher) Idle() int { return len(m.idle) }
 
 type candidate struct {
-	policy  Policy
-	pattern *Pattern
-	targets targetSet
+	policy    Policy
+	pattern   *Pattern
+	targets   targetSet
+	undecided *atomic.Pointer[string] // the last name for which the pattern ran out of steps
+}
+
+func byPrecedence(a, b Policy) int {
+	return cmp.Or(cmp.Compare(b.Priority, a.Priority), strings.Compare(b.Name, a.Name))
 }
 
 // NewMatcher compiles policies, which may be in any order. The higher priority wins, and then the name
@@ -65,16 +74,18 @@ func NewMatcher(policies []Policy) *Matcher { return (*Matcher)(nil).Renewed(pol
 // Renewed is like NewMatcher but reuses the patterns that m has already compiled.
 func (m *Matcher) Renewed(policies []Policy) *Matcher {
 	compiled, generation := map[string]*Pattern{}, 0
+	var before map[string]*candidate
 	if m != nil {
-		generation = m.Generation
+		generation, before = m.Generation, m.byName
 		for _, c := range m.candidates {
 			compiled[c.pattern.source] = c.pattern
 		}
 	}
-	policies = slices.SortedFunc(slices.Values(policies), func(a, b Policy) int {
-		return cmp.Or(cmp.Compare(b.Priority, a.Priority), strings.Compare(b.Name, a.Name))
-	})
-	m = &Matcher{Generation: generation, candidates: make([]candidate, 0, len(policies))}
+	policies = slices.SortedFunc(slices.Values(policies), byPrecedence)
+	m = &Matcher{
+		Generation: generation, candidates: make([]candidate, 0, len(policies)),
+		byName: make(map[string]*candidate, len(policies)), idle: map[string]string{},
+	}
 	for _, p := range policies {
 		room := min(MaxPatterns-m.size, MaxPattern)
 		pattern := compiled[p.Pattern]
@@ -82,15 +93,27 @@ func (m *Matcher) Renewed(policies []Policy) *Matcher {
 			var err error
 			if pattern, err = compileWithin(p.Pattern, room); err != nil {
 				if room < MaxPattern && TooLarge(err) {
-					m.idle++
+					m.idle[p.Name] = p.Pattern
 				}
 				continue
 			}
 		}
-		m.candidates = append(m.candidates, candidate{p, pattern, p.targets(generation)})
-		m.size += pattern.Size()
+		m.add(candidate{policy: p, pattern: pattern, targets: p.targets(generation)}, before[p.Name])
 	}
 	return m
+}
+
+// add appends c, which replaces old if that is not nil. The candidates must have the capacity for it.
+func (m *Matcher) add(c candidate, old *candidate) {
+	if old != nil && old.policy.Pattern == c.policy.Pattern && old.policy.Priority == c.policy.Priority && old.targets == c.targets {
+		c.undecided = old.undecided
+	} else {
+		c.undecided = new(atomic.Pointer[string])
+		m.changed = append(m.changed, len(m.candidates))
+	}
+	m.candidates = append(m.candidates, c)
+	m.byName[c.policy.Name] = &m.candidates[len(m.candidates)-1]
+	m.size += c.pattern.Size()
 }
 
 // targets returns the targets selected by apply-to, minus the queue types that do not support one of
@@ -131,29 +154,67 @@ func (p *Policy) PassedOverIn(generation int, k Kind) (keys []string) {
 // Named returns the policy with that name, or nil if it does not exist or its pattern was not
 // compiled.
 func (m *Matcher) Named(name string) *Policy {
-	if m != nil {
-		for i := range m.candidates {
-			if p := &m.candidates[i].policy; p.Name == name {
-				return p
-			}
+	if m == nil || m.byName[name] == nil {
+		return nil
+	}
+	return &m.byName[name].policy
+}
+
+// Match returns the policy that applies to a queue or exchange, or nil. The result belongs to m and
+// must not be modified. A nil Matcher has no policies. Each pattern has maxSteps of its own, so no policy
+// keeps another from being tried. Skipped reports one that has run out of them.
+func (m *Matcher) Match(name string, target Target) *Policy {
+	if m == nil {
+		return nil
+	}
+	return firstMatch(m.candidates, name, target)
+}
+
+// Rematch returns the same as Match. before must be the result of Match in the Matcher from which m was Renewed.
+// Of the policies that outrank it, only the changed ones are tried.
+func (m *Matcher) Rematch(name string, target Target, before *Policy) *Policy {
+	rank := len(m.candidates)
+	if before != nil {
+		rank = sort.Search(rank, func(i int) bool { return byPrecedence(m.candidates[i].policy, *before) >= 0 })
+	}
+	for _, i := range m.changed {
+		if i < rank && m.candidates[i].matches(name, target) {
+			return &m.candidates[i].policy
+		}
+	}
+	return firstMatch(m.candidates[rank:], name, target)
+}
+
+func firstMatch(candidates []candidate, name string, target Target) *Policy {
+	for i := range candidates {
+		if candidates[i].matches(name, target) {
+			return &candidates[i].policy
 		}
 	}
 	return nil
 }
 
-// Match returns the policy that applies to a queue or exchange, or nil. The result belongs to m and
-// must not be modified. A nil Matcher has no policies. All patterns share one budget of maxSteps, so
-// many slow policies take no longer than one.
-func (m *Matcher) Match(name string, target Target) *Policy {
-	if m == nil {
-		return nil
+func (c *candidate) matches(name string, target Target) bool {
+	if !c.targets.has(target) {
+		return false
 	}
-	steps := maxSteps
-	for i := range m.candidates {
-		c := &m.candidates[i]
-		if c.targets.has(target) && c.pattern.match(name, &steps) {
-			return &c.policy
-		}
+	matches, decided := c.pattern.Decide(name)
+	if !decided {
+		c.undecided.Store(new(strings.Clone(name)))
 	}
-	return nil
+	return matches
+}
+
+// Skipped says why a policy of m with a valid pattern was not applied where it may match. It returns "" if that has
+// not happened.
+func (m *Matcher) Skipped(p *Policy) string {
+	pattern, idle := m.idle[p.Name]
+	if idle && pattern == p.Pattern {
+		return "the policy patterns of its virtual host exceed their total size limit"
+	}
+	c := m.byName[p.Name]
+	if c == nil || c.policy.Pattern != p.Pattern || c.undecided.Load() == nil {
+		return ""
+	}
+	return "its pattern takes too long for some names, such as '" + *c.undecided.Load() + "', which therefore do not match"
 }

@@ -153,8 +153,15 @@ func TestPatternBudget(t *testing.T) {
 		}
 		policies = append(policies, Policy{Name: pattern, Pattern: pattern})
 	}
-	if p := NewMatcher(policies).Match(name, TargetClassic); p != nil {
-		t.Errorf("policy %.20s is found: each pattern had steps of its own", p.Name)
+	m := NewMatcher(policies)
+	if p := m.Match(name, TargetClassic); p == nil || p.Name != "all" {
+		t.Errorf("policy %v is found behind patterns that give up", p)
+	}
+	m = m.Renewed(policies)
+	for _, p := range policies {
+		if strings.Contains(m.Skipped(&p), name) == (p.Name == "all") {
+			t.Errorf("%.20s is reported as %.60q", p.Name, m.Skipped(&p))
+		}
 	}
 	if p := NewMatcher(policies).Match("b", TargetClassic); p == nil || p.Name != "all" {
 		t.Errorf("policy %v is found for a name that takes few steps", p)

@@ -1,6 +1,9 @@
 package policy
 
-import "amqpd/amqp"
+import (
+	"amqpd/amqp"
+	"amqpd/internal/generation"
+)
 
 // Resolve computes the settings of a queue of kind k from its arguments, its policy and its operator
 // policy. Either policy may be nil. It also returns the merged definition that the management API
@@ -9,17 +12,22 @@ import "amqpd/amqp"
 //
 // The policies must be those that a Matcher found for this queue.
 func Resolve(k Kind, args amqp.Table, p, operator *Policy) (settings Settings, effective Definition) {
-	effective = Merge(p, operator)
-	if len(args) == 0 && len(effective) == 0 {
-		return NewSettings(k), effective
-	}
-	return resolve(k, args, effective), effective
+	return ResolveIn(generation.V3, k, args, p, operator)
 }
 
-func resolve(k Kind, args amqp.Table, effective Definition) Settings {
+// ResolveIn is Resolve with the rules and defaults of generation g.
+func ResolveIn(g int, k Kind, args amqp.Table, p, operator *Policy) (settings Settings, effective Definition) {
+	effective = Merge(p, operator)
+	if len(args) == 0 && len(effective) == 0 {
+		return NewSettings(k).InGeneration(g), effective
+	}
+	return resolve(g, k, args, effective).InGeneration(g), effective
+}
+
+func resolve(g int, k Kind, args amqp.Table, effective Definition) Settings {
 	settings := NewSettings(k)
 	for _, row := range index.settings[k] {
-		if v := row.inForce(row.use(k), args, effective); v != nil {
+		if v := row.inForce(row.useIn(g, k), args, effective); v != nil {
 			row.Set(&settings, v)
 		}
 	}

@@ -18,9 +18,12 @@ type RetryType uint8
 const (
 	RetryAll      RetryType = iota
 	RetryFailed             // basic.reject, or a channel that ends
-	RetryReturned           // basic.nack or basic.recover
+	RetryReturned           // basic.nack, basic.recover, or an outcome of AMQP 1.0 without a failure
 	RetryDisabled
 )
+
+// String returns the value of x-delayed-retry-type for t.
+func (t RetryType) String() string { return retryTypes[t] }
 
 // defaultRetryMax is the longest wait, in ms, of a retry with a multiplier and no maximum.
 const defaultRetryMax = 24 * 60 * 60 * 1000

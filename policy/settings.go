@@ -63,6 +63,7 @@ type Settings struct {
 	DeliveryLimit        int64 // requeues allowed before a message is dead-lettered
 	unlimitedDeliveries  bool  // DeliveryLimit is -1 on request, so no default applies
 	ConsumerTimeout      int64 // ms that a delivery may stay unacknowledged
+	DisconnectedTimeout  int64 // ms that consumers keep their deliveries after the connection to their node is lost
 
 	Retry           Retry
 	DelayedDelivery bool // messages wait for the time in their headers
@@ -73,6 +74,7 @@ type Settings struct {
 	DeduplicateBy string
 	CacheTTL      int64
 	CacheSize     int64
+	JMSGroups     bool   // without GroupBy: a group-id of AMQP 1.0 is with one consumer at a time
 	GroupBy       string // a header, "routing_key" or "correlation_id"
 	// Prepared means that the queue takes prepared messages. It checks an undecided one every PrepareTimeout ms,
 	// and asks about it if HasCheckExchange is set. CheckKey is valid only if HasCheckKey is set.
@@ -83,9 +85,13 @@ type Settings struct {
 	CheckKey         string
 	HasCheckKey      bool
 
-	// Behaviours of quorum queues in generation 4; see InGeneration.
-	TwoPriorities  bool // messages with a priority above 4 are preferred
-	ActivePreempts bool // a consumer with a higher priority replaces the single active consumer
+	// Behaviours of quorum queues in later generations; see InGeneration.
+	TwoPriorities    bool // messages with a priority above 4 are preferred
+	ActivePreempts   bool // a consumer with a higher priority replaces the single active consumer
+	StrictPriorities bool // 32 priorities, of which the highest always goes first
+	FreeReturns      bool // only failures count as deliveries
+	CountsReturns    bool // the other returns have a count of their own
+	ReturnsGoFirst   bool // also without a delivery limit
 
 	QueueMode     string // "default" or "lazy"
 	QueueVersion  int    // 1 or 2; 0: not set
@@ -117,20 +123,21 @@ type Settings struct {
 // NewSettings returns the settings of a queue of kind k that has no arguments or policies.
 func NewSettings(k Kind) Settings {
 	return Settings{
-		Kind:              k,
-		MessageTTL:        -1,
-		Expires:           -1,
-		MaxLength:         -1,
-		MaxBytes:          -1,
-		MaxInMemoryLength: -1,
-		MaxInMemoryBytes:  -1,
-		DeliveryLimit:     -1,
-		ConsumerTimeout:   -1,
-		CacheTTL:          -1,
-		CacheSize:         -1,
-		PrepareTimeout:    -1,
-		MaxAge:            -1,
-		MaxSegmentBytes:   -1,
+		Kind:                k,
+		MessageTTL:          -1,
+		Expires:             -1,
+		MaxLength:           -1,
+		MaxBytes:            -1,
+		MaxInMemoryLength:   -1,
+		MaxInMemoryBytes:    -1,
+		DeliveryLimit:       -1,
+		ConsumerTimeout:     -1,
+		DisconnectedTimeout: -1,
+		CacheTTL:            -1,
+		CacheSize:           -1,
+		PrepareTimeout:      -1,
+		MaxAge:              -1,
+		MaxSegmentBytes:     -1,
 	}
 }
 

@@ -3,6 +3,8 @@ package policy
 import (
 	"math"
 	"slices"
+
+	"amqpd/internal/generation"
 )
 
 // Scope identifies the method that takes an argument.
@@ -67,6 +69,10 @@ type Row struct {
 	// Delivery marks the rows of table_delivery.go. Earlier releases stored their values unchecked and
 	// ignored them. So an invalid value is an error only when it is new, and is otherwise ignored.
 	Delivery bool
+
+	// laterRule, unless it is Refused, replaces the rules of Kinds in the generations with laterWith.
+	laterRule Rule
+	laterWith generation.Change
 }
 
 // use returns how kind k treats the row, provided that the row named in ClassicWith is set.
@@ -78,11 +84,11 @@ func (r *Row) use(k Kind) Use {
 }
 
 // refusedBy reports whether queues of kind k ignore the policy d, which has the row's key.
-func (r *Row) refusedBy(k Kind, generation int, d Definition) bool {
+func (r *Row) refusedBy(k Kind, g int, d Definition) bool {
 	if k == Classic && r.ClassicWith != "" {
-		return index.byKey[r.ClassicWith].valueIn(d) == nil
+		return generation.NoClassicLimit.In(g) || index.byKey[r.ClassicWith].valueIn(d) == nil
 	}
-	return r.Kinds[k].Policy == Refused || k == Classic && generation < r.ClassicSince
+	return r.Kinds[k].Policy == Refused || k == Classic && g < r.ClassicSince
 }
 
 // Group determines the order in which policy keys are checked; only the first error is reported. Keys
@@ -111,8 +117,8 @@ var rabbitRows = []Row{
 		Policy:  atLeast(1),
 		Invalid: "{v} is not a valid queue expiry", Group: GroupPlain, Operator: Minimum,
 		Running: true,
-		Kinds:   [kinds]Use{Classic: {1, Minimum}, Quorum: {4, PolicyWins}},
-		Set:     integer(func(s *Settings) *int64 { return &s.Expires }),
+		Kinds:   [kinds]Use{Classic: {1, Minimum}, Quorum: {4, PolicyWins}}, laterRule: Minimum, laterWith: generation.SmallerExpiry,
+		Set: integer(func(s *Settings) *int64 { return &s.Expires }),
 	},
 	{
 		Argument: "x-message-ttl", Key: "message-ttl",
@@ -277,13 +283,23 @@ var rabbitRows = []Row{
 	},
 	{
 		Argument: "x-consumer-timeout", Key: "consumer-timeout",
-		Doc:     "Milliseconds that a delivery may stay unacknowledged before its channel is closed, in place of the node's consumer-timeout.",
+		Doc:     "Milliseconds that a delivery may stay unacknowledged, in place of the node's consumer-timeout. The same argument of a consumer overrides it.",
 		Arg:     Check{Form: FormAny},
 		Policy:  atLeast(0),
 		Invalid: "{v} is not a valid consumer timeout", Group: GroupPlain,
 		Running: true,
 		Kinds:   [kinds]Use{Classic: {uncompared, Minimum}, Quorum: {uncompared, Minimum}, Stream: {uncompared, Minimum}},
 		Set:     integer(func(s *Settings) *int64 { return &s.ConsumerTimeout }),
+	},
+	{
+		Argument: "x-consumer-disconnected-timeout", Key: "consumer-disconnected-timeout",
+		Doc:     "Milliseconds that consumers keep their messages after a quorum queue's leader has lost their node, in place of the node's setting. Other queue types ignore it.",
+		Arg:     Check{Form: FormAny},
+		Policy:  atLeast(0),
+		Invalid: "{v} is not a valid consumer disconnected timeout", Group: GroupPlain,
+		Running: true,
+		Kinds:   [kinds]Use{Classic: {uncompared, Minimum}, Quorum: {uncompared, Minimum}, Stream: {uncompared, Minimum}},
+		Set:     integer(func(s *Settings) *int64 { return &s.DisconnectedTimeout }),
 	},
 	{
 		Key: "target-group-size", On: OnPolicy,
@@ -341,7 +357,7 @@ var rabbitRows = []Row{
 		Arg:     word("invalid_queue_locator_arg", "client-local", "balanced", "random", "least-leaders", "min-masters"),
 		Policy:  word("invalid", "client-local", "balanced", "random", "least-leaders"),
 		Invalid: "{v} is not a valid queue leader locator value", Group: GroupPlain,
-		ClassicSince: 4,
+		ClassicSince: generation.ClassicLocator.Since(),
 		Kinds:        [kinds]Use{Classic: {uncompared, PolicyWins}, Quorum: {15, PolicyWins}, Stream: {6, PolicyWins}},
 		Set:          text(func(s *Settings, v string) { s.LeaderLocator = v }),
 	},

@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"amqpd/amqp"
+	"amqpd/internal/generation"
 )
 
 // The checks that several delivery rows share.
@@ -20,7 +21,7 @@ var retryTypes = [...]string{RetryAll: "all", RetryFailed: "failed", RetryReturn
 // deliveryRows is the part of Table for retries, delays, deduplication, groups and prepared messages.
 var deliveryRows = completed([]Row{
 	{
-		Argument: "x-delayed-retry-min", Key: "delayed-retry-min", Operator: PolicyWins,
+		Argument: "x-delayed-retry-min", Key: "delayed-retry-min", Operator: PolicyWins, laterRule: Minimum, laterWith: generation.RetryByPolicy,
 		Doc:   "Milliseconds that a requeued message waits before its first retry. Setting it turns retries on.",
 		Arg:   Check{Form: FormInteger, Max: maxMillis, Want: "a whole number of milliseconds, from 0 up to ten years"},
 		Kinds: adjustable,
@@ -34,15 +35,15 @@ var deliveryRows = completed([]Row{
 		Set:   func(s *Settings, v any) { s.Retry.Multiplier, _ = numberOf(v) },
 	},
 	{
-		Argument: "x-delayed-retry-max", Key: "delayed-retry-max", Operator: PolicyWins,
+		Argument: "x-delayed-retry-max", Key: "delayed-retry-max", Operator: PolicyWins, laterRule: Minimum, laterWith: generation.RetryByPolicy,
 		Doc:   "Longest wait before a retry, in milliseconds. The default is the first wait, or a day if there is a multiplier.",
 		Arg:   wantMillis,
 		Kinds: adjustable,
 		Set:   integer(func(s *Settings) *int64 { return &s.Retry.Max }),
 	},
 	{
-		Argument: "x-delayed-retry-type", Key: "delayed-retry-type", Operator: PolicyWins,
-		Doc:   "Which requeued messages wait: all (the default), failed (basic.reject, a closed channel), returned (basic.nack, basic.recover) or disabled.",
+		Argument: "x-delayed-retry-type", Key: "delayed-retry-type", Operator: PolicyWins, laterRule: PolicyWins, laterWith: generation.RetryByPolicy,
+		Doc:   "Which requeued messages wait: all (the default), failed (basic.reject, a closed channel), returned (basic.nack, basic.recover, released) or disabled.",
 		Arg:   Check{Form: FormWord, Words: retryTypes[:], Want: "all, failed, returned or disabled"},
 		Kinds: adjustable,
 		Set:   text(setRetryType),
@@ -88,6 +89,13 @@ var deliveryRows = completed([]Row{
 		Arg:      Check{Form: FormName, Min: 1, Want: "the name of a header, routing_key or correlation_id", Excludes: "x-max-priority"},
 		Kinds:    [kinds]Use{Classic: {Position: 15}, Quorum: {Position: 16}},
 		Set:      text(func(s *Settings, name string) { s.GroupBy = name }),
+	},
+	{
+		Argument: "x-jms-groups", Key: "jms-groups",
+		Doc:   "Delivers messages with the same JMSXGroupID to one consumer at a time, which may hold many of them. x-group-by overrides it.",
+		Arg:   wantFlag,
+		Kinds: adjustable,
+		Set:   flag(func(s *Settings, on bool) { s.JMSGroups = on }),
 	},
 	{
 		Argument: "x-prepared-messages",
@@ -145,10 +153,11 @@ func setRetryType(s *Settings, name string) {
 
 // WithoutDelivery returns s as if no argument or policy key of a delivery row were set.
 func (s Settings) WithoutDelivery() Settings {
-	s.Retry, s.DelayedDelivery, s.GroupBy = Retry{}, false, ""
+	s.Retry, s.DelayedDelivery, s.GroupBy, s.JMSGroups = Retry{}, false, "", false
 	s.Deduplicate, s.DeduplicateBy, s.CacheTTL, s.CacheSize = false, "", -1, -1
 	s.Prepared, s.PrepareTimeout = false, -1
 	s.HasCheckExchange, s.CheckExchange, s.HasCheckKey, s.CheckKey = false, "", false, ""
+	s.CountsReturns = false // that takes notes, as retries do
 	s.reconcile()
 	return s
 }
