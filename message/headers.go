@@ -42,9 +42,38 @@ func WithoutHeader(header []byte, key string) []byte {
 // WithDeliveryCount sets x-delivery-count, which deliveries from a quorum queue carry
 // (amqp-behaviour §5.5).
 func WithDeliveryCount(header []byte, count uint16) []byte {
-	return EditHeaders(header, func(t amqp.Table) amqp.Table {
-		return t.With("x-delivery-count", amqp.Long(int64(count)))
-	})
+	return Counts{Deliveries: count, ShowsZero: true}.In(header)
+}
+
+// Counts is what a delivery says of earlier ones. The zero value says nothing.
+type Counts struct {
+	Acquired   uint32
+	Deliveries uint16
+	ShowsZero  bool // for Deliveries
+}
+
+// AddTo returns a table of headers with the counts.
+func (c Counts) AddTo(t amqp.Table) amqp.Table {
+	if c.Acquired > 0 {
+		t = t.With("x-acquired-count", amqp.Long(int64(c.Acquired)))
+	}
+	if c.Deliveries > 0 || c.ShowsZero {
+		t = t.With("x-delivery-count", amqp.Long(int64(c.Deliveries)))
+	}
+	return t
+}
+
+// In returns a content header with the counts.
+func (c Counts) In(header []byte) []byte {
+	if c == (Counts{}) {
+		return header
+	}
+	return EditHeaders(header, c.AddTo)
+}
+
+// HasPriority reports whether a content header, which may be empty, has the property priority.
+func HasPriority(header []byte) bool {
+	return len(header) >= PropertiesAt+2 && binary.BigEndian.Uint16(header[PropertiesAt:])&amqp.FlagPriority != 0
 }
 
 // The headers that a stream adds to its deliveries.

@@ -12,16 +12,24 @@ import (
 type History struct {
 	Redelivered bool
 	Failures    uint32
+	ForJMS      bool // see trailer.adaptDeadLetter
 }
 
 // AppendMessage appends the encoding of a stored message, except for rest, a part of body that comes last. The bare
 // message and the footer of one that came over AMQP 1.0 have their original bytes.
 func AppendMessage(b, envelope, header, body []byte, h History) (_, rest []byte) {
 	p := message.Properties(header)
-	b = appendHeader(b, &p, h)
 	var t trailer
-	if t.read(header) {
-		return t.appendBody(append(t.appendAnnotations(b, envelope, p.Headers), t.bare...), body)
+	native := t.read(header)
+	edited := native && checksumOf(p.Headers) != t.checksum
+	if edited {
+		body = t.adaptDeadLetter(&p, &h, body)
+	} else if !native && !h.ForJMS && p.Headers != nil {
+		h.addEarlier(rejections(p.Headers))
+	}
+	b = appendHeader(b, &p, h)
+	if native {
+		return t.appendBody(append(t.appendAnnotations(b, envelope, p.Headers, edited), t.bare...), body)
 	}
 	b = appendAnnotations(b, envelope, &p, true)
 	var m Message
@@ -57,11 +65,11 @@ func (t *trailer) appendBody(b, body []byte) (_, rest []byte) {
 }
 
 // appendAnnotations appends the original annotations, with the changes that the broker has made to the headers.
-func (t *trailer) appendAnnotations(b, envelope, headers []byte) []byte {
+func (t *trailer) appendAnnotations(b, envelope, headers []byte, edited bool) []byte {
 	b, at, pairs := beginAnnotations(b, envelope)
 	_, original, _, _ := NextSection(t.annotated)
 	var changed map[string]bool
-	if checksumOf(headers) != t.checksum {
+	if edited {
 		changed = t.changes(original, headers)
 		for name, v := range amqp.Fields(headers) {
 			if before := len(b); changed[string(name)] {
@@ -93,7 +101,7 @@ func (t *trailer) changes(annotations Value, headers []byte) map[string]bool {
 		}
 	}
 	for name, v := range amqp.Fields(headers) {
-		changed[string(name)] = was[string(name)] != v.Value() && string(name) != HeaderOrigin
+		changed[string(name)] = was[string(name)] != v.Value() && string(name) != HeaderOrigin && string(name) != headerFailures
 	}
 	return changed
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
+	"slices"
 
 	"amqpd/amqp"
 	"amqpd/internal/varint"
@@ -17,6 +18,12 @@ import (
 //	size, the properties and application properties sections
 //	size, the footer section
 //	for each piece of the body: size, the bytes in front of it; the size of the piece
+//
+// Properties that are too large for a frame of 0-9-1 stay in the body. Their part is then empty, and a copy for selectors
+// follows the annotations section in its part.
+
+// maxBare limits the properties and application properties of a message, in bytes.
+const maxBare = 16 << 20
 
 const (
 	// KeyDeliveryTime is the annotation with the Unix time in ms before which a message is not delivered.
@@ -30,6 +37,7 @@ var (
 	errSections = errors.New("the message's sections are malformed or out of order")
 	ErrUserID   = errors.New("the user-id is no user's name")
 	errNoBody   = errors.New("the message has no body")
+	errBare     = errors.New("the message's properties exceed 16 MiB")
 	errValues   = errors.New("the message's annotations or properties are malformed or nested too deeply")
 )
 
@@ -43,6 +51,8 @@ type Message struct {
 	parts
 	// The encoded sections. whole reaches from the properties to the end.
 	annotated, bare, bodies, footer, whole []byte
+
+	ttl [8]byte // see ObeyExpiry
 }
 
 // Property returns a field of the properties section, up to FieldGroupID.
@@ -136,8 +146,11 @@ func (d *Decoder) AppendStored(b []byte, m *Message, unwrap bool) (_, body []byt
 	} else if user.Code != CodeBinary && !user.IsText() || shortText(Value{Code: CodeString, Data: user.Data}) == nil {
 		return b, nil, ErrUserID // the broker would not see it, but consumers would
 	}
-	if !d.gatherHeaders(&m.parts) { // too large for a frame of 0-9-1, whose consumers get it encoded
-		d.table, m.encoded, m.bare, m.bodies, m.footer = d.table[:0], true, nil, m.whole, nil
+	if len(m.bare) > maxBare {
+		return b, nil, errBare
+	}
+	if !d.gatherHeaders(&m.parts) {
+		d.leaveEncoded(m)
 	} else if unwrap && (m.Value.Code == CodeString || m.Value.Code == CodeBinary) {
 		m.encoded = false
 	}
@@ -153,6 +166,20 @@ func (d *Decoder) AppendStored(b []byte, m *Message, unwrap bool) (_, body []byt
 	b = binary.AppendUvarint(b, uint64(d.checksum))
 	b = appendPart(appendPart(appendPart(b, m.annotated), m.bare), m.footer)
 	return amqp.EndTrailer(append(b, d.pieces...), headerAt, trailerAt), m.body, nil
+}
+
+// leaveEncoded makes the properties of m a part of its body. The annotations still become headers if they fit alone,
+// because they route and delay it.
+func (d *Decoder) leaveEncoded(m *Message) {
+	d.table = d.table[:0]
+	if !d.gatherMap(m.annotations, &m.parts) {
+		d.table = d.table[:0]
+	}
+	if m.annotated == nil {
+		m.annotated = append(AppendDescriptor(nil, SectionAnnotations), CodeNull)
+	}
+	m.annotated = slices.Concat(m.annotated, m.bare)
+	m.encoded, m.bare, m.bodies, m.footer = true, nil, m.whole, nil
 }
 
 // joinBody sets m.body, and appends the trailer's list of its pieces.
@@ -195,12 +222,15 @@ func (t *trailer) read(header []byte) bool {
 	return !r.Failed()
 }
 
-// Original returns the properties and application properties sections of a stored message as they were published.
-// It is nil if the message came over another protocol.
+// Original returns the properties and application properties sections of a stored message as they were published,
+// perhaps behind its annotations. It is nil if the message came over another protocol.
 func Original(header []byte) []byte {
 	var t trailer
 	if !t.read(header) {
 		return nil
+	}
+	if len(t.bare) == 0 && len(t.annotated) > 0 {
+		return t.annotated
 	}
 	return t.bare
 }

@@ -69,6 +69,7 @@ const (
 	FieldCorrelationID   = 5
 	FieldContentType     = 6
 	FieldContentEncoding = 7
+	FieldExpiry          = 8
 	FieldCreationTime    = 9
 	FieldGroupID         = 10
 )

@@ -7,4 +7,6 @@
 //	the Erlang terms of RabbitMQ's JMS client         erlang.go
 //
 // Logic has three values, as in SQL. A missing property is unknown, and a message passes only if the result is true.
+//
+// A Set tests a message for many selectors at once, with an index of their comparisons for equality.
 package selector

@@ -39,7 +39,7 @@ type node struct {
 	literal  value
 	name     string
 	field    int
-	pattern  *pattern
+	pattern  pattern
 }
 
 func apply(op operator, operands ...*node) *node { return &node{op: op, operands: operands} }
@@ -81,7 +81,7 @@ var infixOperators = map[string]operator{
 
 // mayBeCondition reports whether n can have a boolean value.
 func (n *node) mayBeCondition() bool {
-	return n.op >= opAnd || n.op == opNamed || n.literal.kind == kindBool
+	return n.op >= opAnd || n.op == opNamed || n.field == fieldRedelivered || n.literal.kind == kindBool
 }
 
 func (n *node) eval(m *subject) value {
@@ -96,7 +96,7 @@ func (n *node) eval(m *subject) value {
 		if v := m.named(n.name); v.kind != kindUnknown {
 			return v
 		}
-		return m.field(n.field)
+		return m.jmsField(n.field)
 	case opNow:
 		return integer(m.now)
 	case opAnd, opOr:

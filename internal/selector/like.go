@@ -3,27 +3,18 @@ package selector
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"unicode/utf8"
 )
 
-// pattern is the right side of LIKE, split at each %. Every part between two of them is matched at its first
-// occurrence, so nothing backtracks.
-type pattern struct{ parts []part }
-
-type part struct {
-	runes []rune // anyRune stands for _
-	plain string // the same, if there is no _
-
-	// For a part with _ between two %, bit i of wild|at[r] says that r may stand at position i.
-	wild uint64
-	at   map[rune]uint64
-}
+// pattern is the right side of LIKE without escapes: its wildcards are two bytes that UTF-8 does not use. Every part
+// between two anyText is matched at its first occurrence, so nothing backtracks.
+type pattern string
 
 const (
-	anyRune     = -1
-	maxWildPart = 64 // characters: the bits of part.wild
+	anyText     = "\xff" // %
+	anyRune     = "\xfe" // _
+	maxWildPart = 64     // characters: the bits of the state in searchWild
 )
 
 // like returns the node for LIKE. escape is one character, or unknown.
@@ -31,83 +22,123 @@ func like(operand *node, source string, escape value) (*node, error) {
 	if escape.kind != kindUnknown && utf8.RuneCountInString(escape.data) != 1 {
 		return nil, errors.New("the escape of LIKE must be one character")
 	}
-	parts, escaped := []part{{}}, false
+	var p strings.Builder
+	escaped := false
 	for _, r := range source {
-		switch last := &parts[len(parts)-1]; {
+		switch {
 		case !escaped && string(r) == escape.data:
 			escaped = true
 		case !escaped && r == '%':
-			parts = append(parts, part{})
+			p.WriteString(anyText)
 		case !escaped && r == '_':
-			last.runes = append(last.runes, anyRune)
+			p.WriteString(anyRune)
 		default:
-			last.runes, escaped = append(last.runes, r), false
+			p.WriteRune(r)
+			escaped = false
 		}
 	}
 	if escaped {
 		return nil, errors.New("the pattern of LIKE ends with its escape")
 	}
+	parts := strings.Split(p.String(), anyText)
 	for i := 1; i < len(parts)-1; i++ {
-		if !parts[i].prepareSearch() {
+		if strings.Contains(parts[i], anyRune) && utf8.RuneCountInString(parts[i]) > maxWildPart {
 			return nil, fmt.Errorf("the pattern of LIKE has _ among over %d characters between two %%", maxWildPart)
 		}
 	}
-	return likeParts(operand, parts...), nil
+	return matching(operand, pattern(p.String())), nil
 }
 
-func likeParts(operand *node, parts ...part) *node {
-	return &node{op: opLike, operands: []*node{operand}, pattern: &pattern{parts}}
+func matching(operand *node, p pattern) *node {
+	return &node{op: opLike, operands: []*node{operand}, pattern: p}
 }
 
-func (p *part) prepareSearch() bool {
-	if !slices.Contains(p.runes, anyRune) {
-		p.plain = string(p.runes)
-		return true
+// exactly returns the pattern without wildcards for s.
+func exactly(s string) pattern { return pattern(strings.ToValidUTF8(s, string(utf8.RuneError))) }
+
+func (p pattern) matches(s string) bool {
+	first, rest, open := strings.Cut(string(p), anyText)
+	s, ok := cutPrefix(s, first)
+	if !ok || !open {
+		return ok && s == ""
 	}
-	p.at = map[rune]uint64{}
-	for i, r := range p.runes {
-		p.at[r] |= 1 << i
+	last := strings.LastIndex(rest, anyText) + 1
+	s, ok = cutSuffix(s, rest[last:])
+	for rest = rest[:last]; ok && rest != ""; {
+		var part string
+		part, rest, _ = strings.Cut(rest, anyText)
+		s, ok = search(s, part)
 	}
-	p.wild = p.at[anyRune]
-	return len(p.runes) <= maxWildPart
+	return ok
 }
 
-func (p *pattern) matches(s string) bool {
-	for _, want := range p.parts[0].runes {
-		r, size := utf8.DecodeRuneInString(s)
-		if size == 0 || r != want && want != anyRune {
-			return false
+func cutPrefix(s, part string) (rest string, found bool) {
+	for i := range len(part) {
+		switch {
+		case s != "" && part[i] == anyRune[0]:
+			_, size := utf8.DecodeRuneInString(s)
+			s = s[size:]
+		case s != "" && part[i] == s[0]:
+			s = s[1:]
+		default:
+			return "", false
 		}
-		s = s[size:]
 	}
-	last := len(p.parts) - 1
-	if last == 0 {
-		return len(s) == 0
-	}
-	for _, want := range slices.Backward(p.parts[last].runes) {
-		r, size := utf8.DecodeLastRuneInString(s)
-		if size == 0 || r != want && want != anyRune {
-			return false
-		}
-		s = s[:len(s)-size]
-	}
-	found := true
-	for i := 1; found && i < last; i++ {
-		s, found = p.parts[i].search(s)
-	}
-	return found
+	return s, true
 }
 
-// search returns what follows the first occurrence of p in s. With _ it uses the shift-and algorithm.
-func (p *part) search(s string) (rest string, found bool) {
-	if p.at == nil {
-		_, rest, found = strings.Cut(s, p.plain)
+func cutSuffix(s, part string) (rest string, found bool) {
+	for i := len(part) - 1; i >= 0; i-- {
+		switch {
+		case s != "" && part[i] == anyRune[0]:
+			_, size := utf8.DecodeLastRuneInString(s)
+			s = s[:len(s)-size]
+		case s != "" && part[i] == s[len(s)-1]:
+			s = s[:len(s)-1]
+		default:
+			return "", false
+		}
+	}
+	return s, true
+}
+
+// search returns what follows the first occurrence of part in s.
+func search(s, part string) (rest string, found bool) {
+	if !strings.Contains(part, anyRune) {
+		_, rest, found = strings.Cut(s, part)
 		return rest, found
 	}
-	for state := uint64(0); len(s) > 0 && !found; {
-		r, size := utf8.DecodeRuneInString(s)
-		s, state = s[size:], (state<<1|1)&(p.wild|p.at[r])
-		found = state>>(len(p.runes)-1) != 0
+	for plain := range strings.SplitSeq(part, anyRune) { // a match is near each of these, which are much faster to find
+		at := strings.Index(s, plain)
+		if at < 0 {
+			return "", false
+		}
+		s = s[max(at-maxWildPart*utf8.UTFMax, 0):]
 	}
-	return s, found
+	return searchWild(s, part)
+}
+
+// searchWild is search by the shift-and algorithm. Bit i of a mask says that a character may stand at position i. The
+// masks are indexed by seven bits of the character at a time, so that they fit on the stack.
+func searchWild(s, part string) (rest string, found bool) {
+	var low, middle, high [128]uint64
+	var wild, last uint64
+	for i, r := range part {
+		last = max(last<<1, 1)
+		if part[i] == anyRune[0] {
+			wild |= last
+			continue
+		}
+		low[r&127] |= last
+		middle[r>>7&127] |= last
+		high[r>>14&127] |= last
+	}
+	state := uint64(0)
+	for i, r := range s {
+		if state&last != 0 {
+			return s[i:], true
+		}
+		state = (state<<1 | 1) & (wild | low[r&127]&middle[r>>7&127]&high[r>>14&127])
+	}
+	return "", state&last != 0
 }

@@ -42,9 +42,9 @@ func hasValue(field *node, v amqp10.Value) (_ *node, ok bool) {
 		return nil, false
 	case !v.IsText() || !strings.HasPrefix(s, "&"):
 	case strings.HasPrefix(s, "&p:"):
-		return likeParts(field, part{runes: []rune(s[3:])}, part{}), true
+		return matching(field, exactly(s[3:])+anyText), true
 	case strings.HasPrefix(s, "&s:"):
-		return likeParts(field, part{}, part{runes: []rune(s[3:])}), true
+		return matching(field, anyText+exactly(s[3:])), true
 	case strings.HasPrefix(s, "&&"):
 		v.Data = v.Data[1:]
 	default:

@@ -11,9 +11,10 @@ import (
 
 var jmsFields = map[string]int{
 	"JMSMessageID": amqp10.FieldMessageID, "JMSCorrelationID": amqp10.FieldCorrelationID, "JMSType": fieldType,
-	"JMSTimestamp": amqp10.FieldCreationTime, "JMSExpiration": fieldExpiry, "JMSPriority": fieldPriority,
+	"JMSTimestamp": amqp10.FieldCreationTime, "JMSExpiration": amqp10.FieldExpiry, "JMSPriority": fieldPriority,
 	"JMSDeliveryMode": fieldDeliveryMode, "JMSXUserID": amqp10.FieldUserID, "JMSXGroupID": amqp10.FieldGroupID,
-	"JMSXGroupSeq": fieldGroupSequence,
+	"JMSXGroupSeq": fieldGroupSequence, "JMSXDeliveryCount": fieldDeliveryCount, "JMSRedelivered": fieldRedelivered,
+	"JMSDeliveryTime": fieldDeliveryTime,
 }
 
 func named(name string) *node { return &node{op: opNamed, name: name} }

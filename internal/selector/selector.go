@@ -2,6 +2,7 @@ package selector
 
 import (
 	"fmt"
+	"strings"
 
 	"amqpd/amqp"
 	"amqpd/protocol"
@@ -20,8 +21,9 @@ const (
 
 // Selector is a compiled set of filters. It is immutable.
 type Selector struct {
-	root *node
-	key  string
+	root  *node
+	key   string
+	slots map[string]int // see slotsOf
 }
 
 // language is an argument that holds a filter. parse returns nil for one that passes everything.
@@ -61,10 +63,7 @@ func compile(arguments amqp.Table, accepted []language) (*Selector, error) {
 		if !has || v.Kind() == amqp.KindVoid {
 			continue
 		}
-		text, is := v.Str()
-		if !is {
-			text, is = v.Binary()
-		}
+		text, is := textOf(v)
 		if !is || len(text) > maxBytes {
 			return nil, fmt.Errorf("invalid %s: not a string of at most %d bytes", l.argument, maxBytes)
 		}
@@ -77,7 +76,35 @@ func compile(arguments amqp.Table, accepted []language) (*Selector, error) {
 	if root == nil {
 		return nil, nil
 	}
-	return &Selector{root, key}, nil
+	return &Selector{root, key, slotsOf(root)}, nil
+}
+
+// tokenMemory is the most bytes that a word or a symbol takes once it is compiled, apart from its text.
+const tokenMemory = 256
+
+// Memory estimates the bytes that the filters among some arguments take once they are compiled, without compiling them.
+func Memory(arguments amqp.Table) int64 {
+	tokens := 0
+	for _, l := range languages {
+		v, _ := arguments.Get(l.argument)
+		text, _ := textOf(v)
+		inWord := false
+		for _, r := range text {
+			continues := inWord && inName(r)
+			if !continues && !strings.ContainsRune(" '()", r) {
+				tokens++
+			}
+			inWord = inName(r)
+		}
+	}
+	return int64(tokens * tokenMemory)
+}
+
+func textOf(v amqp.Value) (string, bool) {
+	if text, is := v.Str(); is {
+		return text, true
+	}
+	return v.Binary()
 }
 
 // Key is equal for selectors that were compiled from the same filters.
@@ -87,19 +114,12 @@ func (s *Selector) Key() string { return s.key }
 func (s *Selector) Matches(header []byte, now int64) bool {
 	m := subject{now: now}
 	m.readStored(header)
-	return s.root.eval(&m).isTrue()
-}
-
-// MatchesHeaders tests a message of which only the encoded table of headers is known.
-func (s *Selector) MatchesHeaders(headers []byte, now int64) bool {
-	m := subject{now: now}
-	m.basic.Headers = headers
-	return s.root.eval(&m).isTrue()
+	return s.test(&m)
 }
 
 // MatchesEncoded tests a message in the encoding of AMQP 1.0.
 func (s *Selector) MatchesEncoded(encoded []byte, now int64) bool {
 	m := subject{now: now}
 	m.readSections(encoded)
-	return s.root.eval(&m).isTrue()
+	return s.test(&m)
 }

@@ -1,8 +1,10 @@
 package selector
 
 import (
+	"fmt"
 	"math"
 	"regexp"
+	"runtime"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -61,6 +63,7 @@ var cases = []struct {
 		"big > 9223372036854775806", "color IN ('a', 'red')", "color NOT IN ('a')", "NOT color LIKE 'b%'", "s LIKE 'it''s%'", `s LIKE '%\__\%%' ESCAPE '\'`,
 		"yes OR yes AND FALSE", `"x-opt-origin" <> 'you'`, "JMSType = 'order'", "JMSPriority > 4", "JMSDeliveryMode = 'PERSISTENT'",
 		"JMSTimestamp = 1700000000000", "JMSXGroupID = 'g'", "JMSMessageID = 'm1'", "JMSMessageID IN ('ID:AMQP_NO_PREFIX:m1')",
+		"JMSXDeliveryCount = 1", "JMSExpiration = 0", "NOT JMSRedelivered", "JMSDeliveryTime = JMSTimestamp",
 		"JMSCorrelationID = 'urn:uuid:00112233-4455-6677-8899-aabbccddeeff'",
 	}, []string{
 		"N = 5", "none = 1", "none <> 1", "NOT (none = 1)", "NOT none", "none NOT IN ('a')", "none NOT LIKE 'a'", "n = '5'", "n <> '5'", "n NOT LIKE '6'",
@@ -144,6 +147,50 @@ func TestBlankSelectorIsNone(t *testing.T) {
 	}
 }
 
+// A message is too large for 0-9-1 with 20,000 properties.
+func TestLargeMessages_AreReadOnce(t *testing.T) {
+	for _, count := range []int{100, 20_000} {
+		properties := amqp10.Map{"twice", "first", "twice", "second"}
+		for i := range count {
+			properties = append(properties, fmt.Sprint("p", i), uint32(i))
+		}
+		sections := amqp10.Append(amqp10.AppendDescriptor(nil, amqp10.SectionAnnotations), amqp10.Map{amqp10.Symbol(typeAnnotation), "t"})
+		sections = amqp10.Append(amqp10.AppendDescriptor(sections, amqp10.SectionApplication), properties)
+		header := storedForm(t, amqp10.Append(amqp10.AppendDescriptor(sections, amqp10.SectionData), []byte("body")))
+		for source, want := range map[string]bool{"p99 = 99 AND twice = 'first' AND JMSType = 't'": true, "p99 = p98": false} {
+			s, err := ForConsumer(argument(jms, strings.Repeat("none OR ", 400)+source))
+			if err != nil {
+				t.Fatal(err)
+			}
+			var m subject
+			m.readStored(header)
+			if s.test(&m) != want || m.slots == nil {
+				t.Errorf("%s with %d properties: want %t from slots", source, count, want)
+			}
+		}
+	}
+}
+
+func TestMemory_CoversTheHeap(t *testing.T) {
+	heap := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	for _, repeated := range []string{"a OR ", "1+", "--a*", "a LIKE '%_%_' OR ", "a IN ('','','') OR ", "1=1or "} {
+		arguments := argument(jms, strings.Repeat(repeated, 4000/len(repeated))+"a = 1")
+		kept, before := make([]*Selector, 10), heap()
+		for i := range kept {
+			kept[i], _ = ForConsumer(arguments)
+		}
+		each := (heap() - before) / int64(len(kept))
+		if kept[0] == nil || each > Memory(arguments) {
+			t.Errorf("%q takes %d bytes, and counts as %d", repeated, each, Memory(arguments))
+		}
+	}
+}
+
 func FuzzSelector(f *testing.F) {
 	for _, c := range cases {
 		for i, source := range c.pass {
@@ -163,6 +210,9 @@ func FuzzSelector(f *testing.F) {
 func FuzzLike(f *testing.F) {
 	f.Add("a%b_b%_c", "abbab\néc")
 	f.Add("%aa%aa", "aaa")
+	f.Add("%é_\U0001F600%_", strings.Repeat("é", 500)+"\U0001F600x")
+	f.Add("%i_b%", "iéab")
+	f.Add("%a"+strings.Repeat("_", 62)+"b%", "xa"+strings.Repeat("\U0001F600", 62)+"b")
 	f.Fuzz(func(t *testing.T, source, s string) {
 		n, err := like(nil, source, value{})
 		if err != nil || !utf8.ValidString(source) || !utf8.ValidString(s) {

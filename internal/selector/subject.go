@@ -1,6 +1,8 @@
 package selector
 
 import (
+	"cmp"
+
 	"amqpd/amqp"
 	"amqpd/internal/amqp10"
 	"amqpd/message"
@@ -13,7 +15,6 @@ var fieldNames = [...]string{
 }
 
 const (
-	fieldExpiry        = 8
 	fieldGroupSequence = 11
 
 	// These are not in the properties section.
@@ -21,7 +22,13 @@ const (
 	fieldDeliveryMode = fieldPriority + 1
 	fieldType         = fieldPriority + 2 // the subject, or else the type of 0-9-1
 
+	// Only JMS has these.
+	fieldDeliveryCount = fieldPriority + 3
+	fieldRedelivered   = fieldPriority + 4
+	fieldDeliveryTime  = fieldPriority + 5
+
 	defaultPriority = 4
+	typeAnnotation  = "x-basic-type"
 )
 
 var persistent, nonPersistent = text([]byte("PERSISTENT")), text([]byte("NON_PERSISTENT"))
@@ -33,6 +40,10 @@ type subject struct {
 	basic                                amqp.Properties
 	properties, application, annotations amqp10.Value
 	native                               bool // it has sections
+
+	// If slots is set, named reads values instead of the message; see index.go.
+	slots  map[string]int
+	values []slot
 }
 
 func (m *subject) readStored(header []byte) {
@@ -83,6 +94,9 @@ func element(list amqp10.Value, i int) value {
 
 // named returns an application property, an annotation or a header.
 func (m *subject) named(name string) value {
+	if m.slots != nil {
+		return m.values[m.slots[name]].value
+	}
 	if m.native {
 		if v := m.application.Get(name); v.Code != 0 {
 			return ofEncoded(v)
@@ -93,6 +107,21 @@ func (m *subject) named(name string) value {
 	}
 	v, _ := amqp.Lookup(m.basic.Headers, name)
 	return ofField(v)
+}
+
+// jmsField returns a field as a JMS client reads it on the first delivery. A queue tests a message only once.
+func (m *subject) jmsField(i int) value {
+	switch i {
+	case fieldDeliveryCount:
+		return integer(1)
+	case fieldRedelivered:
+		return boolean(false)
+	case fieldDeliveryTime:
+		return cmp.Or(m.named(amqp10.KeyDeliveryTime), m.field(amqp10.FieldCreationTime), integer(0))
+	case amqp10.FieldExpiry, amqp10.FieldCreationTime:
+		return cmp.Or(m.field(i), integer(0))
+	}
+	return m.field(i)
 }
 
 func (m *subject) field(i int) value {
@@ -116,7 +145,7 @@ func (m *subject) field(i int) value {
 	if v := m.basicField(i); v.kind != kindUnknown && v.data != message.TypeEncoded {
 		return v
 	}
-	return m.named("x-basic-type")
+	return m.named(typeAnnotation)
 }
 
 // basicField returns the property of 0-9-1 that is converted to field i.

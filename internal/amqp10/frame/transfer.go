@@ -12,7 +12,7 @@ type Flow struct {
 	IncomingWindow, NextOutgoingID, OutgoingWindow uint32
 	Handle, DeliveryCount, Credit, Available       Optional
 	Drain, Echo                                    bool
-	Properties                                     amqp10.Encoded // only read
+	Properties                                     amqp10.Encoded
 }
 
 // Read reads the fields of a frame.
@@ -33,7 +33,11 @@ func (w *Flow) Append(b []byte, channel uint16) []byte {
 	for _, n := range numbers {
 		b = n.append(b)
 	}
-	return end(amqp10.AppendBool(amqp10.AppendBool(b, w.Drain), w.Echo), at, len(numbers)+2)
+	b = amqp10.AppendBool(amqp10.AppendBool(b, w.Drain), w.Echo)
+	if len(w.Properties) > 0 {
+		return end(append(b, w.Properties...), at, len(numbers)+3)
+	}
+	return end(b, at, len(numbers)+2)
 }
 
 // Remaining returns what is left of a window or a credit that the peer has granted when its counter was at theirs. All
