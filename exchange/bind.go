@@ -41,7 +41,7 @@ func (r *Router) Bind(b Binding) (added bool, err error) {
 	made.dest.to.push(made)
 	n.match.add(made)
 	n.used = true
-	r.generation.Add(1)
+	r.changed(n)
 	return true, nil
 }
 
@@ -90,7 +90,6 @@ func (r *Router) Unbind(b Binding) (removed bool) {
 		return false
 	}
 	r.unlink(have)
-	r.generation.Add(1)
 	return true
 }
 
@@ -101,6 +100,7 @@ func (r *Router) unlink(b *bound) {
 	b.source.from.remove(b)
 	b.dest.to.remove(b)
 	r.dests.release(b.dest)
+	r.changed(b.source)
 }
 
 // bindMethod returns queue.bind or exchange.bind, depending on b's destination.

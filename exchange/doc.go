@@ -37,7 +37,8 @@
 //
 // A [Router] allows many concurrent readers and one writer at a time. Route does not allocate once
 // its [Result] has been used a few times. A result marked Cacheable depends only on the exchange
-// name and the routing key while [Router.Generation] stays the same.
+// name and the routing key while [Router.Generation] stays the same, and after that until its [Basis]
+// is outdated.
 //
 // # Out of scope
 //

@@ -24,7 +24,7 @@ func (r *Router) Remove(name string) Removal {
 	gone.Spent = inward.Spent
 	delete(r.exchanges, name)
 	r.dests.drop(n.self)
-	r.generation.Add(1)
+	r.changed(n)
 	return gone
 }
 
@@ -36,7 +36,6 @@ func (r *Router) RemoveQueue(name string) Removal {
 	if dest == nil {
 		return Removal{}
 	}
-	r.generation.Add(1)
 	return r.unlinkAll(dest.to.list(), nil)
 }
 

@@ -1,5 +1,7 @@
 package exchange
 
+import "amqpd/internal/selector"
+
 // Result is the output of Route. The zero value is ready to use, and reusing a Result avoids
 // allocations. It is not safe for concurrent use.
 type Result struct {
@@ -26,11 +28,14 @@ type Result struct {
 	seen idset
 	// keys holds the routing key followed by the CC and BCC keys.
 	keys [][]byte
+	// readings is the content of Basis.
+	readings []reading
 
-	// Scratch space for topic and headers exchanges.
-	topic   *topicWalk
-	headers *headerWalk
-	taps    *TapResult
+	// Scratch space for matchers.
+	topic    *topicWalk
+	headers  *headerWalk
+	taps     *TapResult
+	selected []*selector.Member[*bound]
 }
 
 // Hold asks the caller to keep a message for a while and then route it from
@@ -46,7 +51,7 @@ type Hold struct {
 func (r *Result) reset() {
 	r.Queues, r.Cacheable = r.Queues[:0], true
 	r.History, r.Holds, r.Tapped = r.History[:0], r.Holds[:0], r.Tapped[:0]
-	r.hits, r.pending = 0, r.pending[:0]
+	r.hits, r.pending, r.readings = 0, r.pending[:0], r.readings[:0]
 	r.seen.reset()
 }
 

@@ -46,6 +46,7 @@ func (r *Router) Route(x string, m *Message, res *Result) error {
 // routeFrom adds the matching destinations of one exchange to res.
 func (r *Router) routeFrom(n *node, m *Message, res *Result) {
 	before := res.hits
+	res.dependOn(n.changes)
 	res.Cacheable = res.Cacheable && n.cacheable
 	if n.delays {
 		if ms, ok := Delay(m.Headers); ok {
@@ -71,6 +72,8 @@ func (r *Router) routeAlternate(n *node, res *Result) {
 	}
 	if alternate := r.exchanges[n.x.Alternate]; alternate != nil {
 		res.visit(alternate)
+	} else {
+		res.dependOn(&r.generation) // any change may be its declaration
 	}
 }
 

@@ -29,6 +29,7 @@ type Router struct {
 // node is an exchange with its bindings.
 type node struct {
 	x        Exchange
+	changes  *atomic.Uint64 // allocated apart, so that a Basis does not keep a removed exchange alive
 	match    matcher
 	self     *destination // this exchange as a binding destination
 	from     chain        // outgoing bindings, in order of creation
@@ -79,13 +80,13 @@ func (r *Router) Generation() uint64 { return r.generation.Load() }
 func (r *Router) Put(x Exchange) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	defer r.generation.Add(1)
 	n := r.exchanges[x.Name]
 	if n == nil {
-		n = &node{self: r.dests.create(ToExchange, x.Name), bindings: map[identity]*bound{}}
+		n = &node{changes: new(atomic.Uint64), self: r.dests.create(ToExchange, x.Name), bindings: map[identity]*bound{}}
 		n.self.node = n
 		r.exchanges[x.Name] = n
 	}
+	r.changed(n)
 	if n.match != nil && n.x.Type == x.Type && n.x.Arguments.Equal(x.Arguments) {
 		n.x = x
 		return

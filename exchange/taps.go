@@ -173,7 +173,7 @@ func (r *Router) MarkTapped(name string) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		n.tapped = true
-		r.generation.Add(1)
+		r.changed(n)
 	}
 }
 
