@@ -61,15 +61,18 @@ func (q *Queue) readNotes(c *chunk, d *details, fx *Effects) {
 }
 
 func (q *Queue) readReturnNote(seq, about uint64, due int64, fx *Effects) {
-	deliveries := q.ring.at(seq).deliveries
+	note := *q.ring.at(seq)
 	e := q.ring.at(about)
 	if e == nil {
 		q.dropNote(seq, fx)
 		return
 	}
-	e.deliveries, e.flags = max(e.deliveries, deliveries), e.flags&^flagInstant|flagRedelivered
+	e.deliveries, e.flags = max(e.deliveries, note.deliveries), e.flags&^flagInstant|flagRedelivered
 	d := q.ring.edit(about)
 	d.due.set(about, due)
+	if note.expiry > 0 {
+		d.freeReturns.set(about, uint16(note.expiry))
+	}
 	older := d.returnNote.get(about)
 	d.returnNote.set(about, seq)
 	q.dropNote(older, fx)
@@ -161,7 +164,7 @@ func (q *Queue) deactivate(c *chunk, d *details) (emptied bool) {
 	for ; set != 0; set &= set - 1 {
 		seq := c.seq(lowest(set))
 		e, due := &c.slots[seq&slotMask], d.due.get(seq)
-		first := t.groups.join(d.group.get(seq), seq)
+		first := q.joinGroup(d.group.get(seq), seq)
 		switch {
 		case c.ready>>lowest(set)&1 == 0: // claimed
 			continue

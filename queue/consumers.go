@@ -1,5 +1,7 @@
 package queue
 
+import "amqpd/internal/linked"
+
 // Gate reports whether a consumer's channel and connection can take another delivery. It represents
 // the channel-wide prefetch limit and the free space in the connection's output buffer.
 type Gate interface {
@@ -30,9 +32,16 @@ type Consumer struct {
 	// Browses means that the consumer, which must be NoAck, gets a copy of each ready message, with a Seq of 0. It
 	// does not count as one of the queue's consumers.
 	Browses bool
+	// CountsDoubt gives a Count of at least 1 to a message that may have been processed, as after a crash. It is for
+	// clients that do not read Redelivered.
+	CountsDoubt bool
+	// Watches asks for a Report whenever it becomes the single active consumer, or goes on standby.
+	Watches bool
 
+	link       linked.Link[*Consumer] // in Queue.consumers
 	state      consumerState
-	asking     bool // it is in the list Queue.asking
+	asking     bool     // it is in the list Queue.asking
+	told       Activity // by the last such Report
 	nextAsking *Consumer
 	view       *view     // or nil
 	turn       uint64    // orders the consumers by their last delivery, in a queue with views
@@ -78,7 +87,7 @@ func (q *Queue) Subscribe(now int64, c *Consumer, fx *Effects) error {
 		panic("BUG: queue: a consumer is subscribed twice")
 	case c.Browses:
 		return q.subscribeBrowser(now, c, fx)
-	case q.kind.exclusive && (q.exclusive != nil || c.Exclusive && (q.singleActive || len(q.consumers) > 0)):
+	case q.kind.exclusive && (q.exclusive != nil || c.Exclusive && (q.singleActive || q.consumers.Len() > 0)):
 		return ErrExclusive
 	}
 	if err := q.openView(c); err != nil {
@@ -88,7 +97,7 @@ func (q *Queue) Subscribe(now int64, c *Consumer, fx *Effects) error {
 		q.exclusive = c
 	}
 	c.limit = q.prefetch(c)
-	q.consumers = append(q.consumers, c)
+	q.consumers.Append(&c.link, c)
 	c.state = standby
 	q.noteAsking(c)
 	switch {
@@ -120,6 +129,7 @@ func (q *Queue) prefetch(c *Consumer) int {
 func (q *Queue) activate(c *Consumer) {
 	if q.singleActive {
 		q.active = c
+		q.noteAsking(c)
 	}
 	q.rotation.join(c)
 	q.rotation.checkLimit(c)
@@ -129,7 +139,7 @@ func (q *Queue) activate(c *Consumer) {
 // chooses by priority, the oldest with the highest priority.
 func (q *Queue) successor() *Consumer {
 	var next *Consumer
-	for _, c := range q.consumers {
+	for c := range q.consumers.All {
 		if next == nil || (q.kind.activeByPriority || q.preempts) && c.Priority > next.Priority {
 			next = c
 		}
@@ -158,22 +168,17 @@ func (q *Queue) preempt() {
 	}
 	if active.unacked == 0 {
 		active.state = standby
+		q.noteAsking(active)
 		q.activate(next)
 	}
 }
 
 // Consumers returns the number of subscriptions.
-func (q *Queue) Consumers() int { return len(q.consumers) }
+func (q *Queue) Consumers() int { return q.consumers.Len() }
 
 // EachConsumer calls f with every consumer, the oldest first, until f returns
 // false. f must not change the queue.
-func (q *Queue) EachConsumer(f func(*Consumer) bool) {
-	for _, c := range q.consumers {
-		if !f(c) {
-			return
-		}
-	}
-}
+func (q *Queue) EachConsumer(f func(*Consumer) bool) { q.consumers.All(f) }
 
 // ExclusiveConsumer returns the exclusive consumer, or nil.
 func (q *Queue) ExclusiveConsumer() *Consumer { return q.exclusive }

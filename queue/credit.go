@@ -20,11 +20,21 @@ type Credit struct {
 	Sent uint64 // deliveries so far
 }
 
-// Report answers a Flow.
+// Activity says whether a consumer is the single active one.
+type Activity uint8
+
+// The activities.
+const (
+	Active Activity = iota + 1
+	Standby
+)
+
+// Report answers a Flow, or has only an Activity.
 type Report struct {
 	Flow
-	Available uint32 // messages that are known to be ready for the consumer
-	Unused    uint64 // credit that a drain has removed
+	Available uint32   // messages that are known to be ready for the consumer
+	Unused    uint64   // credit that a drain has removed
+	Activity  Activity // see Consumer.Watches
 }
 
 // Left returns the number of deliveries that may still be made. A nil Credit has no limit.
@@ -66,7 +76,7 @@ func (q *Queue) CreditChanged(now int64, c *Consumer, fx *Effects) {
 
 // noteAsking lists c for Reports, if it waits for one.
 func (q *Queue) noteAsking(c *Consumer) {
-	if c.Credit.Asks() && !c.asking {
+	if (c.Credit.Asks() || c.Watches && q.singleActive) && !c.asking {
 		c.asking, c.nextAsking, q.asking = true, q.asking, c
 	}
 }
@@ -79,6 +89,7 @@ func (q *Queue) Asked() bool { return q.asking != nil }
 func (q *Queue) Reports(send func(*Consumer, Report)) {
 	for link := &q.asking; *link != nil && !q.suspended; {
 		c := *link
+		q.reportActivity(c, send)
 		if c.state != unsubscribed && c.Credit.Asks() {
 			if !c.Credit.Due(q.hasMoreFor(c), c.state == gated || c.state == full) {
 				link = &c.nextAsking
@@ -88,6 +99,17 @@ func (q *Queue) Reports(send func(*Consumer, Report)) {
 			q.rotation.checkLimit(c)
 		}
 		*link, c.nextAsking, c.asking = c.nextAsking, nil, false
+	}
+}
+
+func (q *Queue) reportActivity(c *Consumer, send func(*Consumer, Report)) {
+	is := Standby
+	if c.Active() {
+		is = Active
+	}
+	if c.Watches && q.singleActive && c.state != unsubscribed && c.told != is {
+		c.told = is
+		send(c, Report{Activity: is})
 	}
 }
 

@@ -28,6 +28,9 @@ func (q *Queue) dispatch(now int64, fx *Effects) { q.dispatchAsOf(now, now, fx) 
 // dispatchAsOf is dispatch for which only the messages count as expired that were at the time asOf.
 func (q *Queue) dispatchAsOf(now, asOf int64, fx *Effects) {
 	q.enter(now, fx)
+	if q.hasStickyGroups() {
+		q.feedStarved()
+	}
 	if q.ring.views != nil {
 		q.dispatchViews(now, asOf, fx)
 		return
@@ -46,6 +49,10 @@ func (q *Queue) dispatchAsOf(now, asOf int64, fx *Effects) {
 		e := &in.slots[slot&slotMask]
 		if q.stopped(level) || !fx.keepsInMemory(e) && q.lacks(e, forDelivery, now) {
 			return
+		}
+		if q.hasStickyGroups() && q.serveHolder(in.seq(slot), fx) {
+			left--
+			continue
 		}
 		c := q.rotation.next()
 		if c == nil {
@@ -74,9 +81,11 @@ func (q *Queue) delivered(c *Consumer) {
 func (q *Queue) takeHead(d *Delivery, level int, c *chunk, slot uint64, noAck bool, fx *Effects) {
 	e := &c.slots[slot&slotMask]
 	d.Seq, d.Pos, d.Size, d.Count = c.seq(slot), e.pos, e.size, e.deliveries
-	d.Redelivered = q.mayBeSeen(e, d.Seq)
+	d.Redelivered, d.Acquired = q.mayBeSeen(e, d.Seq), 0
 	if d.Redelivered {
+		d.Acquired = q.Acquired(d.Seq, e.deliveries)
 		q.counts.Redelivered++
+		d.countDoubt(e.released())
 	} else if e.logged() && !noAck {
 		q.noteDelivered(d.Seq, fx)
 	} else if !noAck {
@@ -88,6 +97,9 @@ func (q *Queue) takeHead(d *Delivery, level int, c *chunk, slot uint64, noAck bo
 	q.reached = max(q.reached, d.Seq+1)
 	q.ring.take(level, c, slot)
 	q.endTurn(level)
+	if q.kind.moves && !noAck {
+		q.noteOrder(d.Seq)
+	}
 	q.readyBytes -= int64(d.Size)
 	q.unackedBytes += int64(d.Size)
 	if d.Stays = noAck && q.logAll; noAck && !d.Stays {
@@ -96,6 +108,15 @@ func (q *Queue) takeHead(d *Delivery, level int, c *chunk, slot uint64, noAck bo
 	} else if d.Stays && q.tables != nil {
 		q.depart(c, 1<<slot, settled, true)
 		q.trim(fx)
+	} else if q.tables != nil {
+		q.stick(d.Consumer, d.Seq)
+	}
+}
+
+// countDoubt implements Consumer.CountsDoubt. released means that no earlier delivery can have been processed.
+func (d *Delivery) countDoubt(released bool) {
+	if d.Redelivered && !released && d.Consumer != nil && d.Consumer.CountsDoubt {
+		d.Count = max(d.Count, 1)
 	}
 }
 
@@ -117,7 +138,7 @@ func (q *Queue) noteDelivered(seq uint64, fx *Effects) {
 func (q *Queue) handOver(now int64, c *Consumer, m *Message, fx *Effects) {
 	d := grow(&fx.Deliver)
 	d.Consumer, d.Seq, d.Pos, d.Size = c, 0, m.Pos, m.Size
-	d.Count, d.Redelivered, d.Stays = m.Deliveries, m.Redelivered, false
+	d.Count, d.Redelivered, d.Stays, d.Acquired = m.Deliveries, m.Redelivered, false, 0
 	q.endTurn(normalLevel)
 	if c.NoAck {
 		fx.Release = append(fx.Release, m.Pos)
@@ -128,12 +149,17 @@ func (q *Queue) handOver(now int64, c *Consumer, m *Message, fx *Effects) {
 		q.handed, q.reached, q.taken = d.Seq+1, d.Seq+1, d.Seq+1
 		e := q.appendEntry(now, m, false)
 		q.unackedBytes += int64(m.Size)
+		if q.kind.moves {
+			q.noteOrder(d.Seq)
+		}
 		if q.logs(m) {
 			q.log(e, d.Seq, store.FlagRedelivered, fx)
 		}
 	}
 	if d.Redelivered {
 		q.counts.Redelivered++
+		d.Acquired = q.Acquired(0, m.Deliveries)
+		d.countDoubt(false)
 	}
 	q.delivered(c)
 }

@@ -20,9 +20,11 @@ type details struct {
 	key   column[store.Key]
 
 	// Only the leader has these.
-	returnNote column[uint64] // the note on the message's latest return
-	keyNote    column[uint64] // the note that committed the message, or says that it once left
-	arrived    column[int64]  // when an undecided message arrived
+	returnNote  column[uint64] // the note on the message's latest return
+	keyNote     column[uint64] // the note that committed the message, or says that it once left
+	arrived     column[int64]  // when an undecided message arrived
+	freeReturns column[uint16] // see notes.go
+	retryAt     column[int64]  // see Queue.RetryAt
 }
 
 // mark is a state of an entry that a chunk's two bitmaps cannot express. An entry with one of the first three
@@ -55,8 +57,8 @@ type anyColumn interface {
 	bytes() int
 }
 
-func (d *details) columns() [7]anyColumn {
-	return [...]anyColumn{&d.due, &d.group, &d.about, &d.key, &d.returnNote, &d.keyNote, &d.arrived}
+func (d *details) columns() [9]anyColumn {
+	return [...]anyColumn{&d.due, &d.group, &d.about, &d.key, &d.returnNote, &d.keyNote, &d.arrived, &d.freeReturns, &d.retryAt}
 }
 
 // detailTable holds the details of a ring, by chunk number.
@@ -156,6 +158,8 @@ func (d *details) clearLeaderColumns(set uint64) {
 	d.returnNote.clear(set)
 	d.keyNote.clear(set)
 	d.arrived.clear(set)
+	d.freeReturns.clear(set)
+	d.retryAt.clear(set)
 }
 
 // clipDetails frees the unused memory of a chunk that has gone cold.

@@ -10,7 +10,7 @@
 // while a consumer holds it. The head is the next ready entry to be delivered. A sequence number (Seq)
 // identifies an entry; the numbers grow in order of arrival and are never reused in a queue. A level
 // is a priority. Each level has its own head, and the head of the highest non-empty level is the head
-// of the queue, except in a quorum queue (quorum.go). A deadline is the time at which an entry expires. An entry is logged from when
+// of the queue, except in a quorum queue (quorum.go, strict.go). A deadline is the time at which an entry expires. An entry is logged from when
 // Effects.Persist lists it until Effects.Settled does.
 //
 // # Life of a message

@@ -38,6 +38,7 @@ type Delivery struct {
 	Seq         uint64    // used to settle the delivery; 0 if the message never became an entry
 	Pos         store.Pos // position in the message store
 	Size        uint32    // body size in bytes
+	Acquired    uint32    // see Queue.Acquired
 	Count       uint16    // earlier deliveries, for x-delivery-count (amqp-behaviour §5.5)
 	Redelivered bool
 	Stays       bool // a no-ack delivery that remains an entry until Queue.Remove

@@ -28,8 +28,9 @@ const (
 	flagRolledBack  // the outcome in a note
 	flagInstant     // the message has a TTL of 0, and must be offered to a consumer when its wait ends
 
-	flagExpired     = flagInstant    // in a note, with flagRolledBack: the message is dead-lettered
-	flagAfterLetter = flagRolledBack // in a message: an older one with its key may be a dead letter on its way
+	flagExpired     = flagInstant     // in a note, with flagRolledBack: the message is dead-lettered
+	flagAfterLetter = flagRolledBack  // in a message: an older one with its key may be a dead letter on its way
+	flagReleased    = flagCancellable // without flagPrepared, and not logged: see entry.released
 	loggedFlags     = store.FlagRedelivered | flagPrepared | flagCancellable | flagCommitted | flagRolledBack | flagInstant
 )
 
@@ -37,6 +38,9 @@ const (
 func (e *entry) expired(now int64) bool { return e.expiry != 0 && now >= e.expiry }
 
 func (e *entry) logged() bool { return e.flags&flagLogged != 0 }
+
+// released reports whether the entry has flagRedelivered only because this leader's consumers have given it back unused.
+func (e *entry) released() bool { return e.flags&(flagPrepared|flagReleased) == flagReleased }
 
 // markRequeued flags the entry as redelivered, counts the delivery and returns true. If the entry was
 // never sent to the consumer, it only clears flagUnsent and returns false.
@@ -56,6 +60,9 @@ func (e *entry) markRequeued() bool {
 func (e *entry) record(r *store.Entry, seq uint64) {
 	r.Seq, r.Pos, r.Expiry, r.Size = seq, e.pos, e.expiry, e.size
 	r.Deliveries, r.Priority, r.Flags = e.deliveries, e.level, uint8(e.flags&loggedFlags)
+	if e.released() {
+		r.Flags &^= uint8(flagReleased)
+	}
 	r.Due, r.Group, r.About, r.Key = 0, 0, 0, noKey
 }
 

@@ -84,6 +84,7 @@ func (q *Queue) Tick(now int64, fx *Effects) {
 	if q.enter(now, fx); q.tables != nil {
 		q.runTimers(fx)
 		q.forgetOldKeys(fx)
+		q.endDisconnected(now, fx)
 	}
 	q.stall.tickDue = false
 	q.expireHeads(now, fx)
@@ -102,7 +103,7 @@ func (q *Queue) Unused(now int64) bool {
 
 // mayExpire reports whether the x-expires timer is running. It does not run while there are consumers.
 func (q *Queue) mayExpire() bool {
-	return q.rules.expires >= 0 && len(q.consumers) == 0 && !q.deleted && !q.suspended
+	return q.rules.expires >= 0 && q.consumers.Len() == 0 && q.firstDisconnected() == nil && !q.deleted && !q.suspended
 }
 
 // Deadline returns the time of the next required Tick in Unix ms, or 0 if none is needed. Any
@@ -115,6 +116,7 @@ func (q *Queue) Deadline() int64 {
 			due += q.rules.expires
 		}
 	}
+	due = sooner(due, q.firstDisconnected().deadline())
 	if q.Stalled() {
 		return due
 	}

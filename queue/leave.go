@@ -26,10 +26,12 @@ type Leaving struct {
 	// Uncounted means that the consumers only carried the messages. They are marked as redelivered, but neither wait
 	// for a retry nor come closer to the delivery limit.
 	Uncounted bool
+	// Disconnected means that the connection to their node was lost, so they may still be at work; see disconnected.go.
+	Disconnected bool
 }
 
 // Leave removes a group of consumers in one step. It first unsubscribes them all, so that none gets
-// another delivery. It then requeues their messages at the front in the original order, marked as
+// another delivery. It then requeues their messages at the front in order (delivery_order.go), marked as
 // redelivered and counted once (amqp-behaviour §5.5). Only then does delivery resume, with a new
 // single active consumer if necessary.
 //
@@ -39,6 +41,10 @@ func (q *Queue) Leave(now int64, l Leaving, fx *Effects) {
 		return
 	}
 	q.enter(now, fx)
+	if l.Disconnected && q.rules.disconnectedTimeout > 0 && len(l.Held) > 0 {
+		q.awaitReconnect(now, l, fx)
+		return
+	}
 	q.removeConsumers(now, l.Consumers)
 	q.TraceHeld(Held{Ranges: l.Held}, "requeued", fx)
 	q.requeueHeld(now, l, l.NodeStops, fx)
@@ -73,17 +79,10 @@ func (q *Queue) removeConsumers(now int64, cs []*Consumer) {
 			gone = gone || !c.Browses
 		}
 	}
-	switch {
-	case !gone:
+	if !gone {
 		return
-	case len(cs) == 1: // fast path for many consumers that each have their own connection
-		i := slices.Index(q.consumers, cs[0])
-		q.consumers = slices.Delete(q.consumers, i, i+1)
-	default:
-		q.consumers = slices.DeleteFunc(q.consumers, func(c *Consumer) bool { return c.state == unsubscribed })
 	}
-	if len(q.consumers) == 0 {
-		q.consumers = nil
+	if q.consumers.Len() == 0 {
 		q.Touch(now)
 	}
 	if q.active != nil && q.active.state == unsubscribed {
@@ -94,7 +93,7 @@ func (q *Queue) removeConsumers(now int64, cs []*Consumer) {
 	q.preempt()
 }
 
-// unsubscribe removes c from the rotation.
+// unsubscribe removes c from the consumers and the rotation.
 func (q *Queue) unsubscribe(c *Consumer) {
 	if c == q.exclusive {
 		q.exclusive = nil
@@ -105,6 +104,7 @@ func (q *Queue) unsubscribe(c *Consumer) {
 	if c.view != nil {
 		q.closeView(c)
 	}
+	q.consumers.Remove(&c.link)
 	c.state = unsubscribed
 }
 
@@ -120,8 +120,9 @@ func (q *Queue) cancelAll(fx *Effects) {
 // requeueHeld makes the deliveries in l.Held ready again. If spare is set, the delivery limit is not
 // enforced.
 func (q *Queue) requeueHeld(now int64, l Leaving, spare bool, fx *Effects) {
-	if q.rules.retry.On && len(l.Held) > 0 {
-		q.useTables(now)
+	free := l.Returned && q.rules.freeReturns
+	if len(l.Held) > 0 {
+		q.expectReturns(now, !free)
 	}
 	late := q.undoDeliveries(l.Unsent)
 	q.ring.eachUnacked(l.Unsent, func(c *chunk, set uint64) {
@@ -133,10 +134,10 @@ func (q *Queue) requeueHeld(now int64, l Leaving, spare bool, fx *Effects) {
 			}
 		}
 	})
-	if l.Uncounted {
+	if l.Uncounted || free {
 		q.uncount(l.Held)
 	}
-	q.requeue(l.Held, returned{level: returnedLevel, failed: !l.Returned, spare: spare}, fx)
+	q.requeue(l.Held, returned{level: returnedLevel, failed: !l.Returned, spare: spare, free: free}, fx)
 	q.trim(fx)
 }
 
@@ -145,9 +146,15 @@ func (q *Queue) uncount(rs []store.Range) {
 	q.ring.eachUnacked(rs, func(c *chunk, set uint64) {
 		q.ring.touch(c)
 		for ; set != 0; set &= set - 1 {
-			if e := &c.slots[lowest(set)&slotMask]; e.flags&flagUnsent == 0 {
-				e.flags |= flagUnsent | flagRedelivered
+			e := &c.slots[lowest(set)&slotMask]
+			if e.flags&flagUnsent != 0 {
+				continue
 			}
+			if e.flags&flagPrepared == 0 && !q.mayBeSeen(e, c.seq(lowest(set))) {
+				e.flags |= flagReleased
+				q.hasReleased = true
+			}
+			e.flags |= flagUnsent | flagRedelivered
 		}
 	})
 }

@@ -46,6 +46,13 @@ func (t *groupTable) join(group, seq uint64) (first bool) {
 	return !exists
 }
 
+// joinGroup is join, unless the group is sticky. One that Begin has listed before a policy made groups sticky stays
+// listed until it is empty: a message outside the list could be blocked behind its head, and would never be woken.
+func (q *Queue) joinGroup(group, seq uint64) (first bool) {
+	t := &q.tables.groups
+	return q.rules.sticky && t.of[group].head == 0 || t.join(group, seq)
+}
+
 // leaveGroup removes message seq from its group. If it was the head, the next one becomes ready, unless that one
 // waits or is held.
 func (q *Queue) leaveGroup(group, seq uint64) {
@@ -89,7 +96,7 @@ func (q *Queue) groupIsHeld(seq uint64) bool {
 func (q *Queue) claimInGroup(seq uint64) {
 	t, group := &q.tables.groups, q.ring.detailsOf(seq).group.get(seq)
 	m, exists := t.of[group]
-	if !exists || m.head == seq {
+	if !exists || m.head == seq || slices.Contains(t.claims[group], seq) {
 		return
 	}
 	if t.claims == nil {

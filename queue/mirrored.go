@@ -2,6 +2,7 @@ package queue
 
 import (
 	"iter"
+	"slices"
 
 	"amqpd/store"
 )
@@ -128,14 +129,34 @@ func (q *Queue) Departed() uint64 { return q.departed }
 // not marked as redelivered, since a follower does not deliver.
 func (q *Queue) Follow(fx *Effects) {
 	q.cancelAll(fx)
-	q.consumers, q.exclusive, q.active, q.limitsDue, q.suspended = nil, nil, nil, false, false
+	q.exclusive, q.active, q.limitsDue, q.suspended = nil, nil, false, false
 	q.turn, q.source, q.stall, q.asking = 0, nil, stall{}, nil
+	q.forgetOrder()
 	if q.tables != nil {
 		q.dropTables(fx)
 	}
 	q.unackedBytes += q.deadLetterBytes
 	q.deadLetters, q.deadLetterBytes, q.parked, q.parkedBytes = 0, 0, 0, 0
 	q.requeueInPlace([]store.Range{{From: 0, To: q.ring.next}}, false)
+	q.forgetReleases()
+}
+
+// forgetReleases clears flagReleased, because another leader may deliver those messages.
+func (q *Queue) forgetReleases() {
+	var spare slots
+	for i := q.ring.first; q.hasReleased && i < len(q.ring.dir); i++ {
+		c := &q.ring.dir[i]
+		if c.live == 0 || !slices.ContainsFunc(c.view(&spare)[:], func(e entry) bool { return e.released() }) {
+			continue
+		}
+		q.ring.touch(c)
+		for k := range c.slots {
+			if c.slots[k].released() {
+				c.slots[k].flags &^= flagReleased
+			}
+		}
+	}
+	q.hasReleased = false
 }
 
 // Drop removes the ready entries and the notes in rs, which the leader has settled, from any position in a

@@ -23,6 +23,7 @@ type model struct {
 	yields  bool      // it gets no more messages, because another consumer has a higher priority
 	taken   int       // messages that have left the head, except returned ones
 	idle    int64
+	holds   int // deliveries so far that need a settlement
 
 	// State of a replicated queue; see mirrored_test.go. The test driver maintains next.
 	logAll              bool
@@ -46,6 +47,7 @@ type modelMessage struct {
 	seq               uint64
 	level, age, count int
 	deadline          int64 // 0 means none
+	delivery          int   // the value of holds at its latest delivery
 	redelivered       bool
 	with              *modelConsumer
 }
@@ -60,6 +62,11 @@ type modelConsumer struct {
 func (m *model) quorum() bool { return m.s.Kind == policy.Quorum }
 
 func (m *model) begin() { m.delivered, m.dead, m.released = nil, nil, nil }
+
+func (m *model) hold(x *modelMessage) {
+	m.holds++
+	x.delivery, m.unacked = m.holds, append(m.unacked, x)
+}
 
 // rank orders the levels. In a quorum queue, returned messages (1) precede high ones (2).
 func (m *model) rank(x *modelMessage) int {
@@ -200,7 +207,7 @@ func (m *model) hand(msg *modelMessage, mc *modelConsumer) {
 		m.finish(msg, "")
 	} else {
 		msg.with = mc
-		m.unacked = append(m.unacked, msg)
+		m.hold(msg)
 		mc.unacked++
 	}
 	if !mc.full(m) {
@@ -392,7 +399,7 @@ func (m *model) requeue(now int64, taken []*modelMessage, unsent []store.Pos, fr
 		return 0
 	})
 	m.undoDeliveries(slices.DeleteFunc(slices.Clone(taken), func(x *modelMessage) bool { return !slices.Contains(unsent, x.Pos) }))
-	var back []*modelMessage
+	var back, exhausted []*modelMessage
 	for _, x := range taken {
 		x.with = nil
 		if !slices.Contains(unsent, x.Pos) {
@@ -400,7 +407,7 @@ func (m *model) requeue(now int64, taken []*modelMessage, unsent []store.Pos, fr
 			x.count++
 			if m.quorum() && m.s.DeliveryLimit >= 0 && int64(x.count) > m.s.DeliveryLimit {
 				if !spare {
-					m.finish(x, "delivery_limit")
+					exhausted = append(exhausted, x)
 					continue
 				}
 				x.count = int(m.s.DeliveryLimit)
@@ -408,10 +415,10 @@ func (m *model) requeue(now int64, taken []*modelMessage, unsent []store.Pos, fr
 		}
 		back = append(back, x)
 	}
-	if m.quorum() {
-		back = m.interleave(back, 0)
+	for _, x := range m.byDelivery(exhausted) {
+		m.finish(x, "delivery_limit")
 	}
-	for _, x := range back {
+	for _, x := range m.byDelivery(back) {
 		if m.quorum() {
 			x.age, x.level, x.seq = m.age, 0, m.next
 			m.age++
@@ -423,6 +430,15 @@ func (m *model) requeue(now int64, taken []*modelMessage, unsent []store.Pos, fr
 		m.ready = append(m.ready, x)
 	}
 	m.sort()
+}
+
+// byDelivery puts messages from several levels of a quorum queue in the order of their deliveries. The list
+// must be sorted by level.
+func (m *model) byDelivery(list []*modelMessage) []*modelMessage {
+	if m.quorum() && len(list) > 0 && list[0].level != list[len(list)-1].level {
+		slices.SortFunc(list, func(a, b *modelMessage) int { return a.delivery - b.delivery })
+	}
+	return list
 }
 
 // serve resumes delivery after a requeue. Limits apply only to the messages that no consumer can take.

@@ -13,6 +13,14 @@ func (q *Queue) Peek() iter.Seq[store.Entry] {
 		if q.ring.ready == 0 {
 			return
 		}
+		if q.strict {
+			for _, level := range strictOrder {
+				if q.ring.levels.has(level) && !q.ring.eachReady(level, yield) {
+					break
+				}
+			}
+			return
+		}
 		if q.kind.moves && q.ring.levels.has(highLevel) {
 			q.peekQuorum(yield)
 			return

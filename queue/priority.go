@@ -1,6 +1,10 @@
 package queue
 
-import "math/bits"
+import (
+	"math/bits"
+
+	"amqpd/store"
+)
 
 // levels keeps the delivery order of a priority queue: higher levels first, and by sequence number
 // within a level (amqp-behaviour §5.9). A quorum queue has three levels, and its own order among them
@@ -10,6 +14,8 @@ import "math/bits"
 type levels struct {
 	at   []*level  // nil for a level that was never used
 	busy [4]uint64 // bit l is set if level l has a ready entry
+
+	delivered []store.Range // see delivery_order.go
 }
 
 // level orders the ready entries of one priority. Invariant: every number in behind is smaller than
@@ -135,6 +141,7 @@ func (r *ring) clearOrder() {
 	r.ready = 0
 	r.behind = slim(r.behind)
 	if r.levels != nil {
-		*r.levels = *newLevels(len(r.levels.at))
+		clear(r.levels.at)
+		clear(r.levels.busy[:])
 	}
 }

@@ -3,6 +3,7 @@ package queue
 import (
 	"errors"
 
+	"amqpd/internal/linked"
 	"amqpd/policy"
 	"amqpd/store"
 )
@@ -29,6 +30,7 @@ type Queue struct {
 	singleActive bool // only one consumer at a time gets messages
 
 	twoPriorities bool  // see policy.Settings
+	strict        bool  // see policy.Settings.StrictPriorities
 	preempts      bool  // see policy.Settings.ActivePreempts
 	turn          uint8 // position in the cycle of high and normal messages; see highTurns
 
@@ -55,6 +57,7 @@ type Queue struct {
 
 	// State of a replicated queue; see mirrored.go.
 	logAll           bool
+	hasReleased      bool // an entry may have flagReleased
 	suspended        bool // see Suspend
 	keepsDeadLetters bool
 	ceiling          uint64 // entries at or above it are not delivered
@@ -66,27 +69,30 @@ type Queue struct {
 	deadLetters     int    // number of dead-lettered entries; see KeepLetters
 	deadLetterBytes int64  // their total body size
 
-	rotation  rotation    // decides which consumer is served next
-	consumers []*Consumer // all consumers, oldest first
-	exclusive *Consumer   // the exclusive consumer, or nil
-	active    *Consumer   // the single active consumer, or nil
-	asking    *Consumer   // first of the consumers that wait for a Report, or nil
-	idleSince int64       // time of last use, for x-expires; 0 if unknown
+	rotation  rotation               // decides which consumer is served next
+	consumers linked.List[*Consumer] // all consumers, oldest first
+	exclusive *Consumer              // the exclusive consumer, or nil
+	active    *Consumer              // the single active consumer, or nil
+	asking    *Consumer              // first of the consumers that wait for a Report, or nil
+	idleSince int64                  // time of last use, for x-expires; 0 if unknown
 
 	counts Counts
 }
 
 // rules holds the settings that Configure can change.
 type rules struct {
-	ttl           int64 // in ms; -1 means none
-	expires       int64 // in ms; -1 means none
-	maxLength     int64 // -1 means no limit
-	maxBytes      int64 // -1 means no limit
-	deliveryLimit int64 // -1 means no limit
-	limited       bool  // maxLength or maxBytes is set
-	rejects       bool  // a full queue refuses publishes instead of dropping its head
-	rejectsToDLX  bool  // refused messages are also dead-lettered
-	deadLetter    bool  // there is a dead-letter exchange
+	ttl            int64 // in ms; -1 means none
+	expires        int64 // in ms; -1 means none
+	maxLength      int64 // -1 means no limit
+	maxBytes       int64 // -1 means no limit
+	deliveryLimit  int64 // -1 means no limit
+	limited        bool  // maxLength or maxBytes is set
+	rejects        bool  // a full queue refuses publishes instead of dropping its head
+	rejectsToDLX   bool  // refused messages are also dead-lettered
+	deadLetter     bool  // there is a dead-letter exchange
+	freeReturns    bool  // this and the next two are as in policy.Settings
+	countsReturns  bool
+	returnsGoFirst bool
 	*detailRules
 }
 
@@ -94,6 +100,7 @@ func (k *kind) rules(s *policy.Settings) rules {
 	r := rules{
 		ttl: s.MessageTTL, expires: s.Expires, maxLength: s.MaxLength, maxBytes: s.MaxBytes,
 		deliveryLimit: -1, deadLetter: s.DeadLetter,
+		freeReturns: s.FreeReturns, countsReturns: s.CountsReturns, returnsGoFirst: s.ReturnsGoFirst,
 		detailRules: newDetailRules(s),
 	}
 	if k.moves || s.Retry.On {
@@ -124,7 +131,11 @@ func New(id uint64, durable bool, s policy.Settings) *Queue {
 	q.twoPriorities, q.preempts = s.TwoPriorities && q.kind.moves, s.ActivePreempts
 	q.rules = q.kind.rules(&s)
 	q.ring.next = 1
+	q.strict = s.StrictPriorities && q.kind.moves
 	n := q.kind.levels
+	if q.strict {
+		n = strictLevels
+	}
 	if q.kind.priorities {
 		n = int(s.MaxPriority) + 1
 	}
@@ -161,7 +172,7 @@ func (q *Queue) Restore(entries []store.Entry, next uint64) {
 				continue
 			}
 		}
-		e := q.ring.push(min(r.Priority, q.topLevel()), true)
+		e := q.ring.push(q.restoredLevel(r.Priority), true)
 		if e.restore(r); detailed {
 			q.ring.setDetails(r)
 		}
@@ -182,6 +193,7 @@ func (q *Queue) Configure(now int64, s policy.Settings, fx *Effects) {
 	before := q.rules.expires
 	q.rules = q.kind.rules(&s)
 	q.enter(now, fx)
+	q.firstDisconnected().shorten(q.rules.disconnectedTimeout)
 	if q.rules.expires != before {
 		q.Touch(now)
 	}
@@ -197,11 +209,13 @@ type Message struct {
 	TTL         int64     // expiration property in ms; -1 means none
 	Size        uint32    // body size in bytes
 	Priority    uint8     // priority property; 0 if absent
+	HasPriority bool      // it has that property
 	Persistent  bool      // delivery mode 2
 	Redelivered bool      // it may have been delivered before it reached this Queue
 	Elsewhere   bool      // the sender keeps it if it is refused, so it is not dead-lettered here
 	Restored    bool      // it comes from a backup and was accepted once, so a full queue does not refuse it
-	Deliveries  uint16    // times that it was requeued before that backup
+	Admitted    bool      // a Trial has accepted it, so a full queue does not refuse it either
+	Deliveries  uint16    // times that it was requeued before its backup
 	Waited      uint32    // ms of its TTL that passed before it reached the queue
 
 	// Restored without a Pos stands for a remembered key. Role is then its outcome, and Due its expiry.
@@ -254,7 +268,7 @@ func (q *Queue) Offer(now int64, m *Message, fx *Effects) Outcome {
 	if q.deadlines {
 		q.expireHeads(now, fx)
 	}
-	if q.rules.limited && !m.Restored && q.refuses(m.Size) {
+	if q.rules.limited && !m.Restored && !m.Admitted && q.refuses(m.Size) {
 		return q.refuse(m, fx)
 	}
 	q.counts.Published++
@@ -308,7 +322,7 @@ func (q *Queue) logs(m *Message) bool { return q.durable && m.Persistent || q.lo
 
 // appendEntry adds an entry for m at the tail.
 func (q *Queue) appendEntry(now int64, m *Message, ready bool) *entry {
-	e := q.ring.push(q.level(m.Priority), ready)
+	e := q.ring.push(q.level(m), ready)
 	e.pos, e.size, e.deliveries = m.Pos, m.Size, m.Deliveries
 	e.expiry, e.flags = 0, 0
 	if q.rules.ttl >= 0 || m.TTL >= 0 {
@@ -335,8 +349,12 @@ func (q *Queue) log(e *entry, seq uint64, flags uint8, fx *Effects) {
 	r.Flags |= flags
 }
 
-// level returns the level for a message priority (amqp-behaviour §5.9).
-func (q *Queue) level(priority uint8) uint8 {
+// level returns the level for a message's priority (amqp-behaviour §5.9).
+func (q *Queue) level(m *Message) uint8 {
+	priority := m.Priority
+	if q.strict && m.HasPriority && !q.rules.grouped {
+		return strictLevel(priority)
+	}
 	if q.twoPriorities && priority > normalPriority && !q.rules.grouped {
 		return highLevel
 	}
@@ -361,5 +379,6 @@ func (q *Queue) trim(fx *Effects) {
 	q.ring.trim()
 	if q.ring.live == 0 {
 		q.deadlines = false
+		q.forgetOrder()
 	}
 }

@@ -28,6 +28,9 @@ const (
 // headLevel returns the level to deliver from. REQUIRES: an entry is ready.
 func (q *Queue) headLevel() int {
 	top := q.ring.top()
+	if q.strict {
+		return q.ring.levels.strictHead(top)
+	}
 	if top != highLevel || !q.kind.moves {
 		return top
 	}
@@ -62,9 +65,9 @@ type numbered struct {
 }
 
 // inOrder yields entries in the order of delivery, starting with the given turn. The list must
-// be sorted by level: returned, high, normal.
+// be sorted by level, as in strictOrder.
 func (q *Queue) inOrder(list []numbered, turn uint8, yield func(*numbered) bool) {
-	for ; len(list) > 0 && list[0].level == returnedLevel; list = list[1:] {
+	for ; len(list) > 0 && (q.strict || list[0].level == returnedLevel); list = list[1:] {
 		if !yield(&list[0]) {
 			return
 		}
@@ -112,31 +115,51 @@ func (q *Queue) Preferred() (high, front int) {
 	if q.twoPriorities {
 		high = q.ring.levels.ready(highLevel)
 	}
+	for level := highLevel; q.strict && level < strictLevels; level++ {
+		if strictRanks[level] > normalPriority {
+			high += q.ring.levels.ready(level)
+		}
+	}
 	return high, q.ring.levels.ready(returnedLevel)
 }
 
-// requeueMoved moves unacknowledged entries to the end of a level, in the order in which the queue
-// would deliver them. It returns their number, including those that exceeded the delivery limit.
+// requeueMoved moves unacknowledged entries to the end of a level, in the order in which they
+// were delivered. It returns their number, including those that exceeded the delivery limit.
 func (q *Queue) requeueMoved(rs []store.Range, level uint8, spare bool, fx *Effects) int {
-	lift := func(from uint8) int {
-		return q.ring.eachUnacked(rs, func(c *chunk, set uint64) {
+	var exhausted []numbered
+	lift := func(from uint8) {
+		q.ring.eachUnacked(rs, func(c *chunk, set uint64) {
 			if set = q.ring.ofLevel(c, set, from); set != 0 {
-				q.detach(c, set, spare, fx)
+				exhausted = q.detach(c, set, spare, exhausted, fx)
 			}
 		})
 	}
-	n := lift(returnedLevel) // the result counts all levels
-	lift(highLevel)
-	lift(normalLevel)
+	used := uint64(0) // a bitmap of levels
+	n := q.ring.eachUnacked(rs, func(c *chunk, set uint64) {
+		q.ring.touch(c)
+		for ; set != 0; set &= set - 1 {
+			used |= 1 << c.slots[lowest(set)&slotMask].level
+		}
+	})
+	for _, from := range strictOrder {
+		if used>>from&1 != 0 {
+			lift(uint8(from))
+		}
+	}
+	q.sortByDelivery(exhausted)
+	for _, e := range exhausted {
+		q.ring.eachUnacked([]store.Range{{From: e.seq, To: e.seq}}, func(c *chunk, set uint64) { q.discard(c, set, DeliveryLimit, fx) })
+	}
 	fx.Moved = fx.Moved || len(fx.moving) > 0
-	q.inOrder(fx.moving, 0, func(e *numbered) bool {
+	q.sortByDelivery(fx.moving)
+	for i := range fx.moving {
+		e := &fx.moving[i]
 		fx.Renumbered = append(fx.Renumbered, Renumbered{e.seq, q.ring.next})
 		q.reinsert(&e.entry, level, fx)
 		if q.ring.views != nil {
 			q.ring.views.renumbered(&q.ring, e, q.ring.next-1, level)
 		}
-		return true
-	})
+	}
 	if q.ring.views != nil {
 		for _, v := range q.ring.views.all {
 			v.sweep(q)
@@ -157,8 +180,8 @@ func (r *ring) ofLevel(c *chunk, set uint64, level uint8) (of uint64) {
 	return of
 }
 
-// detach moves entries from the ring to fx.moving, and discards those that exceed the delivery limit.
-func (q *Queue) detach(c *chunk, set uint64, spare bool, fx *Effects) {
+// detach moves entries from the ring to fx.moving. Those that exceed the delivery limit stay, and are appended to exhausted.
+func (q *Queue) detach(c *chunk, set uint64, spare bool, exhausted []numbered, fx *Effects) []numbered {
 	dead := uint64(0)
 	q.ring.touch(c)
 	for left := set; left != 0; left &= left - 1 {
@@ -166,6 +189,7 @@ func (q *Queue) detach(c *chunk, set uint64, spare bool, fx *Effects) {
 		e := &c.slots[slot&slotMask]
 		if e.markRequeued() && q.overDeliveryLimit(e, spare) {
 			dead |= 1 << slot
+			exhausted = append(exhausted, numbered{*e, c.seq(slot)})
 			continue
 		}
 		e.flags &^= flagInstant // it leaves its details behind
@@ -177,10 +201,8 @@ func (q *Queue) detach(c *chunk, set uint64, spare bool, fx *Effects) {
 			fx.settle(c.seq(slot))
 		}
 	}
-	if dead != 0 {
-		q.discard(c, dead, DeliveryLimit, fx)
-	}
 	q.ring.remove(c, set&^dead)
+	return exhausted
 }
 
 // reinsert appends a detached entry under a new sequence number.

@@ -256,7 +256,7 @@ func (p *pair) get(t *rapid.T) {
 			p.end(&d)
 			p.m.finish(head, "")
 		} else {
-			p.m.unacked = append(p.m.unacked, head)
+			p.m.hold(head)
 			p.handed(nil, d)
 		}
 	}

@@ -42,6 +42,7 @@ func (q *Queue) purgeDetailed(fx *Effects) {
 	t := q.tables
 	q.unackedBytes += t.waitingBytes
 	t.waitingBytes = 0
+	t.sticky.forgetParked()
 	for i := len(q.ring.dir) - 1; i >= q.ring.first; i-- {
 		c := &q.ring.dir[i]
 		if c.live == 0 {

@@ -27,6 +27,7 @@ func (q *Queue) Replace(now int64, seq uint64, pos store.Pos, header []byte, fx 
 		vs.added(q, renumbered, old.level)
 	}
 	q.ring.jump(q.ring.next)
+	q.carryReturns(renumbered, q.ring.detailsOf(seq).freeReturns.get(seq), fx)
 	q.discard(q.ring.chunkOf(seq), 1<<(seq&slotMask), settled, fx)
 	q.counts.Dead[settled]-- // the message has not left
 	fx.Moved, fx.Renumbered = true, append(fx.Renumbered, Renumbered{seq, renumbered})

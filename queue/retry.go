@@ -1,33 +1,100 @@
 package queue
 
-import "amqpd/store"
+import (
+	"math"
+
+	"amqpd/store"
+)
 
 // ShowsCount reports whether deliveries carry the number of earlier ones. Configure can change that.
 func (q *Queue) ShowsCount() bool { return q.kind.moves || q.rules.retry.On }
 
-// requeueDetailed is requeue for a queue with tables. A message that waits for a retry, or has a key or a group,
-// keeps its number, and a note records its count. The others are left to requeueMoved, if the queue type
-// moves them: the result lists those.
-func (q *Queue) requeueDetailed(rs []store.Range, how returned, fx *Effects) (n int, moving []store.Range) {
-	for _, seq := range q.heldIn(rs) {
-		e, d := q.ring.at(seq), q.ring.detailsOf(seq)
-		wait := int64(0)
-		if e.flags&flagUnsent == 0 && !how.spare {
-			wait = q.rules.retry.Wait(int(e.deliveries)+1, how.failed)
-		}
-		if stays := d.key.has | d.group.has | d.returnNote.has; q.kind.moves && wait == 0 && !q.rules.grouped && stays>>(seq&slotMask)&1 == 0 {
-			moving = appendSeq(moving, seq)
-			continue
-		}
-		n++
-		q.endClaim(d.group.get(seq), seq)
-		q.giveBack(seq, q.ring.at(seq), wait, how.spare, fx)
+// Acquired returns the number of all returns of message seq, given those that have counted as deliveries. It is 0 unless
+// the queue has policy.Settings.CountsReturns.
+func (q *Queue) Acquired(seq uint64, deliveries uint16) uint32 {
+	if !q.rules.countsReturns {
+		return 0
 	}
-	return n, moving
+	return uint32(deliveries) + uint32(q.ring.detailsOf(seq).freeReturns.get(seq))
 }
 
-// giveBack returns the unacknowledged message seq, which is e, to its place after wait ms.
-func (q *Queue) giveBack(seq uint64, e *entry, wait int64, spare bool, fx *Effects) {
+// longestWait limits the waits that a client or a policy asks for, in ms, to ten years.
+const longestWait = 10 * 365 * 24 * 60 * 60 * 1000
+
+// RetryAt makes the unacknowledged message seq wait until due when it is next returned, whatever the queue's retries say.
+func (q *Queue) RetryAt(now int64, seq uint64, due int64) {
+	if q.ring.eachUnacked([]store.Range{{From: seq, To: seq}}, func(*chunk, uint64) {}) == 1 {
+		q.useTables(now)
+		q.ring.edit(seq).retryAt.set(seq, min(max(due, 1), now+longestWait))
+	}
+}
+
+// expectReturns creates the tables if a return needs them.
+func (q *Queue) expectReturns(now int64, counted bool) {
+	if q.rules.retry.On || q.rules.countsReturns && !counted {
+		q.useTables(now)
+	}
+}
+
+// requeueDetailed is requeue for a queue with tables. A message that waits for a retry, or has a key or a group,
+// keeps its number, and a note records its counts. The others are left to requeueMoved, if the queue type
+// moves them: the result lists those, and the free returns that they take along.
+func (q *Queue) requeueDetailed(rs []store.Range, how returned, fx *Effects) (n int, moving []store.Range, carried map[uint64]uint16) {
+	for _, seq := range q.heldIn(rs) {
+		wait, d := q.takeWait(seq, how), q.ring.detailsOf(seq)
+		free, stays := d.freeReturns.get(seq), d.key.has|d.group.has
+		if how.free && q.rules.countsReturns && free < math.MaxUint16 {
+			free++
+		}
+		if !q.rules.returnsGoFirst {
+			stays |= d.returnNote.has
+		}
+		if !q.kind.moves || wait > 0 || q.rules.grouped || stays>>(seq&slotMask)&1 != 0 {
+			n++
+			q.endClaim(d.group.get(seq), seq)
+			q.unstick(d.group.get(seq), seq)
+			q.giveBack(seq, wait, free, how.spare, fx)
+			continue
+		}
+		moving = appendSeq(moving, seq)
+		q.dropNote(d.returnNote.get(seq), fx)
+		if free > 0 {
+			if carried == nil {
+				carried = map[uint64]uint16{}
+			}
+			carried[seq] = free
+		}
+	}
+	return n, moving, carried
+}
+
+// takeWait returns the ms that message seq waits after this return, which uses up a time from RetryAt.
+func (q *Queue) takeWait(seq uint64, how returned) int64 {
+	e, d := q.ring.at(seq), q.ring.detailsOf(seq)
+	switch due := d.retryAt.get(seq); {
+	case due != 0:
+		d.retryAt.clear(1 << (seq & slotMask))
+		return max(due-q.tables.now, 0)
+	case how.spare:
+	case how.free:
+		return q.rules.retry.Wait(max(int(e.deliveries), 1), false)
+	case e.flags&flagUnsent == 0:
+		return q.rules.retry.Wait(int(e.deliveries)+1, how.failed)
+	}
+	return 0
+}
+
+// carryReturns records the free returns that message seq had under its last number.
+func (q *Queue) carryReturns(seq uint64, free uint16, fx *Effects) {
+	if free > 0 {
+		q.ring.edit(seq).freeReturns.set(seq, free)
+		q.noteReturn(store.Entry{About: seq, Deliveries: q.ring.at(seq).deliveries}, fx)
+	}
+}
+
+// giveBack returns the unacknowledged message seq to its place after wait ms. free is its number of free returns.
+func (q *Queue) giveBack(seq uint64, wait int64, free uint16, spare bool, fx *Effects) {
+	e := q.ring.at(seq)
 	counted := e.markRequeued()
 	if counted && q.overDeliveryLimit(e, spare) {
 		q.discard(q.ring.chunkOf(seq), 1<<(seq&slotMask), DeliveryLimit, fx)
@@ -42,7 +109,10 @@ func (q *Queue) giveBack(seq uint64, e *entry, wait int64, spare bool, fx *Effec
 	} else {
 		q.place(seq)
 	}
-	if counted && logged && q.ShowsCount() {
+	if free > 0 {
+		q.ring.edit(seq).freeReturns.set(seq, free)
+	}
+	if (counted || wait > 0 || free > 0) && logged && q.ShowsCount() {
 		q.noteReturn(note, fx)
 	}
 }
@@ -50,6 +120,7 @@ func (q *Queue) giveBack(seq uint64, e *entry, wait int64, spare bool, fx *Effec
 // noteReturn adds a return note, in place of its message's last one.
 func (q *Queue) noteReturn(note store.Entry, fx *Effects) {
 	seq := note.About
+	note.Expiry = int64(q.ring.detailsOf(seq).freeReturns.get(seq))
 	older := q.ring.detailsOf(seq).returnNote.get(seq)
 	q.ring.edit(seq).returnNote.set(seq, q.addNote(note, fx))
 	q.dropNote(older, fx)

@@ -47,6 +47,22 @@ func (r *rotation) next() *Consumer {
 	}
 }
 
+// jumpLine is next for a certain consumer. It reports whether c has room, and has become the first in its line.
+func (r *rotation) jumpLine(c *Consumer) bool {
+	if c.state != waiting {
+		return false
+	}
+	if c.Gate != nil && !c.Gate.Take() {
+		r.leave(c, gated)
+		return false
+	}
+	line := &c.group.line
+	line.remove(c)
+	line.push(c)
+	line.first = c
+	return true
+}
+
 // served advances the rotation after a delivery to c, the front consumer.
 func (r *rotation) served(c *Consumer) {
 	if !c.NoAck {

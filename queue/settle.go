@@ -15,18 +15,20 @@ const (
 	Ack     Settlement = iota // remove the message
 	Requeue                   // basic.nack or basic.recover with requeue
 	Discard                   // without requeue: dead-letter the message as rejected, or drop it
-	Fail                      // basic.reject with requeue; only retries tell it from Requeue
+	Fail                      // basic.reject with requeue
 	Release                   // requeue at the front and mark as redelivered, without counting the delivery
+	Decline                   // Release by a consumer that has seen the message, which therefore waits for its retry
 )
 
 // Requeues reports whether s returns the message to its queue.
-func (s Settlement) Requeues() bool { return s == Requeue || s == Fail || s == Release }
+func (s Settlement) Requeues() bool { return s != Ack && s != Discard }
 
 // returned says how messages come back to the queue.
 type returned struct {
 	level  uint8 // where they go, if they move
 	failed bool  // see policy.Retry.Wait
 	spare  bool  // they are not at fault, so they neither wait nor exceed the delivery limit
+	free   bool  // they were delivered, but uncount has kept that from counting
 }
 
 // Held lists deliveries to one consumer. Consumer is nil for deliveries made by Get.
@@ -47,8 +49,8 @@ func (q *Queue) Settle(now int64, c *Consumer, rs []store.Range, how Settlement,
 // are ignored, so the call does nothing on a deleted queue.
 func (q *Queue) SettleAll(now int64, held []Held, how Settlement, fx *Effects) {
 	q.enter(now, fx)
-	if q.rules.retry.On && how.Requeues() && !q.deleted {
-		q.useTables(now)
+	if how.Requeues() && !q.deleted {
+		q.expectReturns(now, how == Fail)
 	}
 	if fx.Trace {
 		q.traceSettlement(held, how, fx)
@@ -87,16 +89,19 @@ func (q *Queue) serveAgain(now int64, fx *Effects) {
 
 // settleAs settles unacknowledged entries and returns their number. The caller must call trim.
 func (q *Queue) settleAs(rs []store.Range, how Settlement, fx *Effects) (n int) {
+	if how == Requeue && q.rules.freeReturns {
+		how = Decline
+	}
 	switch how {
 	case Requeue, Fail:
 		level := uint8(normalLevel)
-		if q.rules.deliveryLimit >= 0 {
+		if q.rules.deliveryLimit >= 0 || q.rules.returnsGoFirst {
 			level = returnedLevel
 		}
 		return q.requeue(rs, returned{level: level, failed: how == Fail}, fx)
-	case Release:
+	case Release, Decline:
 		q.uncount(rs)
-		return q.requeue(rs, returned{level: returnedLevel}, fx)
+		return q.requeue(rs, returned{level: returnedLevel, free: true, spare: how == Release}, fx)
 	case Discard:
 		return q.settle(rs, Rejected, fx)
 	}
@@ -135,11 +140,16 @@ func (q *Queue) settle(rs []store.Range, why Reason, fx *Effects) int {
 
 // requeue makes unacknowledged entries ready again and returns their number. The caller must call trim.
 func (q *Queue) requeue(rs []store.Range, how returned, fx *Effects) (n int) {
+	var carried map[uint64]uint16
 	if q.tables != nil {
-		n, rs = q.requeueDetailed(rs, how, fx)
+		n, rs, carried = q.requeueDetailed(rs, how, fx)
 	}
 	if q.kind.moves {
+		first := len(fx.Renumbered)
 		n += q.requeueMoved(rs, how.level, how.spare, fx)
+		for _, moved := range fx.Renumbered[first:] {
+			q.carryReturns(moved.New, carried[moved.Old], fx)
+		}
 	} else {
 		n += q.requeueInPlace(rs, true)
 	}

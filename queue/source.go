@@ -112,6 +112,14 @@ func (q *Queue) Upcoming(now int64, most int) store.Upcoming {
 			return
 		}
 		each := func(e *numbered) bool { return yield(e.pos, e.size) }
+		if q.strict && q.stall.cause != forExpiry {
+			for _, level := range strictOrder {
+				if q.ring.levels.has(level) && !q.ring.walk(level, each) {
+					break
+				}
+			}
+			return
+		}
 		if q.kind.moves && q.ring.levels.has(highLevel) && q.stall.cause != forExpiry {
 			q.inOrder(q.firstOfLevels(most), q.turn, each)
 			return

@@ -24,35 +24,44 @@ type tables struct {
 
 	times        schedule.Schedule // of waiting messages; it may list others too
 	suspect      schedule.Schedule // more timers, which dropStaleTimers has yet to examine
+	lastDue      int64             // the latest time of any message since none waited
 	waitingBytes int64             // total body size of the waiting messages
 	keys         keyIndex
 	letters      map[store.Key]int // see addLetter
 	groups       groupTable
+	sticky       stickyTable
 	safety       safety
+	disconnected *disconnected // the first of a list, or nil
 
 	left []departure // since the last call of followDepartures
 	seqs []uint64    // scratch space for Queue.heldIn
 }
 
-// detailRules holds the settings that concern details. The queues that have none share plainRules.
+// detailRules holds the settings that concern details, and others that are rare. The queues that have none share plainRules.
 type detailRules struct {
 	grouped        bool // messages may belong to groups
+	sticky         bool // messages may belong to sticky groups instead
 	asks           bool // undecided messages are asked about
 	retry          policy.Retry
 	cacheTTL       int64 // in ms; -1 means none
 	cacheSize      int64 // -1 means no limit
 	prepareTimeout int64 // in ms
+
+	disconnectedTimeout int64 // in ms; 0 means none
 }
 
 var plainRules = detailRules{cacheTTL: -1, cacheSize: -1, prepareTimeout: DefaultPrepareTimeout}
 
 func newDetailRules(s *policy.Settings) *detailRules {
 	r := detailRules{
-		grouped: s.GroupBy != "", asks: s.HasCheckExchange, retry: s.Retry,
+		grouped: s.GroupBy != "", sticky: s.JMSGroups && s.GroupBy == "", asks: s.HasCheckExchange, retry: s.Retry,
 		cacheTTL: s.CacheTTL, cacheSize: s.CacheSize, prepareTimeout: s.PrepareTimeout,
 	}
 	if r.prepareTimeout <= 0 {
 		r.prepareTimeout = DefaultPrepareTimeout
+	}
+	if s.Kind == policy.Quorum {
+		r.disconnectedTimeout = min(max(s.DisconnectedTimeout, 0), longestWait)
 	}
 	if r == plainRules {
 		return &plainRules
@@ -99,7 +108,7 @@ func (q *Queue) offerDetailed(now int64, m *Message, fx *Effects) Outcome {
 	// unless its first delay is yet to end.
 	instant := (q.rules.ttl == 0 || m.TTL == 0) && (d.Due > now && m.Deliveries == 0 || d.Key != noKey && !m.Restored)
 	waits := d.Due != 0 || instant
-	if q.rules.limited && !m.Restored && (q.refuses(m.Size) || waits && q.fullOfWaiting(m.Size)) {
+	if q.rules.limited && !m.Restored && !m.Admitted && (q.refuses(m.Size) || waits && q.fullOfWaiting(m.Size)) {
 		return q.refuse(m, fx)
 	}
 	q.counts.Published++
@@ -109,7 +118,7 @@ func (q *Queue) offerDetailed(now int64, m *Message, fx *Effects) Outcome {
 	if d.Key != noKey && q.mayFollowLetter(d.Key) {
 		flags |= flagAfterLetter
 	}
-	first := q.tables.groups.join(d.Group, d.Seq)
+	first := q.joinGroup(d.Group, d.Seq)
 	e := q.appendEntry(max(now, d.Due), m, first && !waits)
 	e.flags |= flags
 	q.ring.setDetails(&d)
@@ -206,6 +215,7 @@ func (q *Queue) followDepartures(fx *Effects) {
 		q.dropNote(left.returnNote, fx)
 		if left.group != 0 {
 			q.leaveGroup(left.group, left.seq)
+			q.unstick(left.group, left.seq)
 		}
 	}
 	t.left = emptied(t.left)

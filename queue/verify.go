@@ -214,10 +214,10 @@ func (q *Queue) verifyConsumers() error {
 	case q.rotation.count(waiting) != states[waiting] || q.rotation.count(gated) != states[gated]:
 		return fmt.Errorf("lists hold %d and %d consumers, want %d waiting and %d gated",
 			q.rotation.count(waiting), q.rotation.count(gated), states[waiting], states[gated])
-	case q.exclusive != nil && len(q.consumers) != 1:
-		return fmt.Errorf("%d consumers beside an exclusive one", len(q.consumers)-1)
-	case (q.active != nil) != (q.singleActive && len(q.consumers) > 0 && !q.suspended):
-		return fmt.Errorf("active consumer of %d is %v", len(q.consumers), q.active)
+	case q.exclusive != nil && q.consumers.Len() != 1:
+		return fmt.Errorf("%d consumers beside an exclusive one", q.consumers.Len()-1)
+	case (q.active != nil) != (q.singleActive && q.consumers.Len() > 0 && !q.suspended):
+		return fmt.Errorf("active consumer of %d is %v", q.consumers.Len(), q.active)
 	}
 	return nil
 }
@@ -269,8 +269,8 @@ func (q *Queue) verifyRest() error {
 	switch {
 	case q.ring.ready > 0 && !resumes && q.rotation.front() != nil && q.ceiling == NoCeiling && q.tables == nil:
 		return fmt.Errorf("%d are ready and consumer %q waits", q.ring.ready, q.rotation.front().Tag)
-	case q.deleted && (q.ring.live != 0 || len(q.consumers) != 0):
-		return fmt.Errorf("deleted with %d messages and %d consumers", q.ring.live, len(q.consumers))
+	case q.deleted && (q.ring.live != 0 || q.consumers.Len() != 0):
+		return fmt.Errorf("deleted with %d messages and %d consumers", q.ring.live, q.consumers.Len())
 	}
 	return nil
 }
@@ -310,6 +310,7 @@ func (q *Queue) verifyTables() (err error) {
 func (q *Queue) verifyEntry(seq uint64, d *details) error {
 	about, key := d.about.get(seq), d.key.get(seq)
 	switch blocked := q.ring.marked(seq, markBlocked); {
+	case blocked && q.tables.sticky.of[d.group.get(seq)] != nil:
 	case blocked && !q.behindHead(seq), q.ring.isReady(seq) && q.behindHead(seq):
 		return fmt.Errorf("seq %d: blocked is %t", seq, blocked)
 	case blocked && q.hasLeft(q.tables.groups.of[d.group.get(seq)].head):

@@ -13,16 +13,11 @@ import (
 //	entries   . . m . . . m m . . ? ? ? ? ? ? ? . m . . m
 //	                              ^ cursor      ^ end
 
-// Filter selects messages for a consumer. It must be safe for concurrent use.
-type Filter interface {
-	// Key is equal only for filters that select the same messages.
-	Key() string
-	// Matches tests the message with the given content header.
-	Matches(header []byte, now int64) bool
-}
-
-// MaxViews limits the distinct filters and the browsers of a queue, because each publish is tested for all.
+// MaxViews limits the distinct filters and the browsers of a queue, because a publish may be tested for all.
 const MaxViews = 1000
+
+// maxListed limits the chunks of matches, of about 50 bytes each, that a queue's views list ahead of their consumers.
+const maxListed = 1 << 16
 
 // ErrTooManyViews is returned by Subscribe for a consumer that would exceed MaxViews.
 var ErrTooManyViews = errors.New("queue has too many selectors and browsers")
@@ -30,6 +25,7 @@ var ErrTooManyViews = errors.New("queue has too many selectors and browsers")
 // views exists while a queue has a view.
 type views struct {
 	all      []*view
+	filters  filterSet[*view]
 	browsers []*Consumer // they are not among Queue.consumers
 	hits     []*view     // those that the message being added passes
 	woken    []*view     // those that may have a message for their idle consumers
@@ -59,10 +55,6 @@ type view struct {
 // complete reports whether all entries have been tested.
 func (v *view) complete() bool { return v.cursor >= v.end }
 
-func (v *view) passes(header []byte, now int64) bool {
-	return v.filter == nil || v.filter.Matches(header, now)
-}
-
 // openView gives c its view, if it needs one.
 func (q *Queue) openView(c *Consumer) error {
 	if c.Filter == nil && !c.Browses {
@@ -84,6 +76,7 @@ func (q *Queue) openView(c *Consumer) error {
 			c.view.end = q.ring.next
 		}
 		vs.all = append(vs.all, c.view)
+		vs.filters.add(c.view, c.Filter)
 	}
 	c.view.users++
 	return nil
@@ -97,6 +90,7 @@ func (q *Queue) closeView(c *Consumer) {
 		return
 	}
 	v.levels = nil
+	vs.filters.remove(v)
 	vs.browsers = slices.DeleteFunc(vs.browsers, func(other *Consumer) bool { return other == c })
 	if vs.all = slices.DeleteFunc(vs.all, func(other *view) bool { return other == v }); len(vs.all) == 0 {
 		q.ring.views = nil
@@ -120,9 +114,9 @@ func (q *Queue) subscribeBrowser(now int64, c *Consumer, fx *Effects) error {
 // subscribers returns a new list of the consumers and the browsers.
 func (q *Queue) subscribers() []*Consumer {
 	if q.ring.views == nil {
-		return slices.Clone(q.consumers)
+		return slices.Collect(q.consumers.All)
 	}
-	return slices.Concat(q.consumers, q.ring.views.browsers)
+	return append(slices.Collect(q.consumers.All), q.ring.views.browsers...)
 }
 
 // Examine shows the consumers' filters the content header of the message that is published next. If any consumer has
@@ -135,26 +129,44 @@ func (q *Queue) Examine(now int64, header []byte) {
 
 // test sets hits for a new message.
 func (vs *views) test(header []byte, now int64) {
-	vs.hits = vs.hits[:0]
-	for _, v := range vs.all {
-		if v.passes(header, now) {
-			vs.hits = append(vs.hits, v)
-		}
-	}
+	vs.hits = vs.filters.match(vs.hits[:0], header, now)
 }
 
 // added records that the tested message has become entry seq.
 func (vs *views) added(q *Queue, seq uint64, level uint8) {
 	for _, v := range vs.hits {
-		v.add(&q.ring, seq, level)
-		v.sweep(q)
+		if !v.saturated() {
+			v.add(&q.ring, seq, level)
+			v.sweep(q)
+			continue
+		}
+		if v.complete() {
+			v.cursor = seq
+		}
+		v.end = seq + 1
 	}
+}
+
+// saturated reports whether the view has its share of maxListed, and no consumer that waits for more. Further matches are
+// then left to a later scan.
+func (v *view) saturated() bool {
+	listed := 0
+	for _, m := range v.levels {
+		listed += len(m.order)
+	}
+	return listed*len(v.owner.all) > maxListed && v.idle.first == nil
+}
+
+// has reports whether entry seq is known to pass the filter.
+func (v *view) has(seq uint64, level uint8) bool {
+	i, found := v.find(level)
+	return found && v.levels[i].has(seq)
 }
 
 // renumbered records that the entry old has become entry seq.
 func (vs *views) renumbered(r *ring, old *numbered, seq uint64, level uint8) {
 	for _, v := range vs.all {
-		if i, found := v.find(old.level); found && v.levels[i].has(old.seq) {
+		if v.has(old.seq, old.level) {
 			v.add(r, seq, level)
 		} else if old.seq >= v.cursor && old.seq < v.end {
 			v.end = seq + 1

@@ -7,6 +7,10 @@ import (
 	"amqpd/store"
 )
 
+// browseStep is about the most bytes that one dispatch gives to browsers. Each gets its own copy of a message, and their
+// gates close only once that is written.
+const browseStep = 4 << 20
+
 // dispatchViews is dispatchAsOf for a queue with views. Each consumer in turn gets its own next message. One whose
 // view has none becomes idle, and costs nothing until that changes. One whose message cannot be delivered yet
 // steps aside for the others.
@@ -32,6 +36,12 @@ func (q *Queue) dispatchViews(now, asOf int64, fx *Effects) {
 				continue
 			}
 		} else if seq != 0 && q.mayDeliver(now, c, seq, fx) {
+			if c.Browses {
+				left -= min(int(q.ring.at(seq).size/(browseStep/maxExpireBatch)), left)
+			} else if q.hasStickyGroups() && q.serveHolder(seq, fx) {
+				left--
+				continue
+			}
 			q.deliverEntry(c, seq, fx)
 			continue
 		}
@@ -87,7 +97,7 @@ func (q *Queue) nextFor(c *Consumer) (seq uint64) {
 func (q *Queue) headOfView(v *view) (in *matches, head uint64) {
 	for _, m := range v.levels {
 		seq := m.first(&q.ring, v.browses)
-		if seq != 0 && (in == nil || m.level == returnedLevel || in.level == highLevel && !q.highFirst(q.turn, head, seq)) {
+		if seq != 0 && (in == nil || q.overtakes(m.level, seq, in.level, head)) {
 			in, head = m, seq
 		}
 		if in != nil && !q.kind.moves {
@@ -100,10 +110,21 @@ func (q *Queue) headOfView(v *view) (in *matches, head uint64) {
 	return in, head
 }
 
+// overtakes reports whether entry seq of a quorum queue goes before the entry other, whose level has a higher number.
+func (q *Queue) overtakes(level uint8, seq uint64, otherLevel uint8, other uint64) bool {
+	if q.strict {
+		return strictRanks[level] > strictRanks[otherLevel]
+	}
+	return level == returnedLevel || otherLevel == highLevel && !q.highFirst(q.turn, other, seq)
+}
+
 // outranked reports whether a level that goes before the given one has a ready entry.
 func (q *Queue) outranked(level int) bool {
 	if !q.kind.moves {
 		return q.ring.top() > level
+	}
+	if q.strict {
+		return q.ring.ready > 0 && strictRanks[q.headLevel()] > strictRanks[level]
 	}
 	ls := q.ring.levels
 	return level != returnedLevel && ls.has(returnedLevel) || level == normalLevel && ls.has(highLevel)
@@ -179,6 +200,8 @@ func (q *Queue) deliverEntry(c *Consumer, seq uint64, fx *Effects) {
 	e, d := q.ring.at(seq), grow(&fx.Deliver)
 	if c.Browses {
 		*d = Delivery{Consumer: c, Pos: e.pos, Size: e.size, Count: e.deliveries, Redelivered: q.mayBeSeen(e, seq)}
+		d.Acquired = q.Acquired(seq, e.deliveries)
+		d.countDoubt(e.released())
 		q.pass(c.view, seq)
 		q.rotation.served(c)
 		return

@@ -1,6 +1,10 @@
 package queue
 
-import "amqpd/store"
+import (
+	"slices"
+
+	"amqpd/store"
+)
 
 // The limits of one step of a scan.
 const (
@@ -19,6 +23,11 @@ type Scan struct {
 	targets []scanTarget
 	end     uint64 // the step covers the entries below it
 	found   []scanHit
+
+	// Test cannot use the queue's filters without its lock. It builds these, which last while the targets stay the same.
+	filters filterSet[int32] // by index in targets
+	indexed []*view          // the views in filters
+	passed  []int32          // scratch space
 }
 
 // ScanEntry is a message to be tested. It owns no reference.
@@ -72,9 +81,12 @@ func (q *Queue) NextScan(s *Scan) bool {
 		s.Entries, size = append(s.Entries, ScanEntry{e.Seq, e.Pos, e.Size, e.Priority}), size+int(e.Size)
 	}
 	for _, v := range vs.all {
-		if !v.complete() && v.cursor >= lead.cursor && v.cursor < s.end {
+		if !v.complete() && v.cursor >= lead.cursor && v.cursor < s.end && !v.saturated() {
 			s.targets = append(s.targets, scanTarget{v, v.cursor, v.end})
 		}
+	}
+	if !slices.EqualFunc(s.indexed, s.targets, func(v *view, t scanTarget) bool { return v == t.view }) {
+		s.filters, s.indexed = filterSet[int32]{}, nil
 	}
 	return true
 }
@@ -91,9 +103,17 @@ func (s *Scan) NeedsHeaders() bool {
 
 // Test tests Entries[i], which has the given content header. An entry that is left out matches nothing.
 func (s *Scan) Test(i int, header []byte, now int64) {
-	for k, t := range s.targets {
-		if seq := s.Entries[i].Seq; seq >= t.from && seq < t.end && t.view.passes(header, now) {
-			s.found = append(s.found, scanHit{int32(k), int32(i)})
+	if len(s.indexed) != len(s.targets) {
+		for k, t := range s.targets {
+			s.filters.add(int32(k), t.view.filter)
+			s.indexed = append(s.indexed, t.view)
+		}
+	}
+	seq := s.Entries[i].Seq
+	s.passed = s.filters.match(s.passed[:0], header, now)
+	for _, k := range s.passed {
+		if t := &s.targets[k]; seq >= t.from && seq < t.end {
+			s.found = append(s.found, scanHit{k, int32(i)})
 		}
 	}
 }

@@ -158,7 +158,7 @@ func (r *viewRun) step() {
 	case op < 2:
 		for range r.IntN(25) {
 			m := Message{Priority: uint8(r.IntN(7)), TTL: []int64{-1, -1, -1, 5}[r.IntN(4)]}
-			if r.q.rules.grouped {
+			if r.q.rules.grouped || r.q.rules.sticky {
 				m.Group, m.Due = r.Uint64N(9), r.now+r.Int64N(3)
 			}
 			r.publish("aaabbc"[r.IntN(6)], m)
@@ -250,6 +250,58 @@ func TestViews_StuckHead(t *testing.T) {
 	sizes := []int{r.q.Ready(), len(r.q.ring.dir), len(r.q.ring.levels.at[0].waiting.buf), len(c.view.levels[0].sets)}
 	if slices.Max(sizes) > 50 {
 		t.Error(sizes)
+	}
+}
+
+func TestViews_ListOnlyTheirShareAhead(t *testing.T) {
+	const others, messages = 511, 10_000
+	r := newViewRun(t, 0, policy.Classic, func(*policy.Settings) {})
+	for i := range others {
+		r.subscribe(&Consumer{Filter: letters(fmt.Sprint(i))})
+	}
+	c := r.subscribe(&Consumer{NoAck: true, Browses: true, Credit: new(Credit)})
+	for range messages {
+		r.publish('a', Message{TTL: -1})
+	}
+	if n := len(c.view.levels[0].sets); n > maxListed/others+1 {
+		t.Errorf("%d chunks are listed", n)
+	}
+	c.Credit.UpTo = 2 * messages
+	r.q.CreditChanged(r.now, c, &r.fx)
+	for r.work() {
+	}
+	if len(r.got[c]) != messages || !slices.IsSorted(r.got[c]) {
+		t.Errorf("the browser got %d messages, or not in order", len(r.got[c]))
+	}
+}
+
+func TestViews_BrowsersGetALargeMessageInSteps(t *testing.T) {
+	r := newViewRun(t, 0, policy.Classic, func(*policy.Settings) {})
+	for range 5 {
+		r.subscribe(&Consumer{NoAck: true, Browses: true})
+	}
+	r.publish('a', Message{TTL: -1, Size: browseStep})
+	if len(r.got) != 1 {
+		t.Errorf("%d copies at once", len(r.got))
+	}
+	r.finishWork()
+}
+
+func TestCountsDoubt_SparesOnlyWhatThisLeaderSawReleased(t *testing.T) {
+	for _, kind := range []policy.Kind{policy.Classic, policy.Quorum} {
+		r := newViewRun(t, 0, kind, func(*policy.Settings) {})
+		r.publish('a', Message{TTL: -1})
+		for i, want := range []uint16{0, 0, 0, 1, 1} {
+			if i == 3 {
+				r.q.Follow(&r.fx)
+			}
+			c := r.subscribe(&Consumer{CountsDoubt: true, Credit: &Credit{Flow: Flow{UpTo: 1}}})
+			d := r.held[i]
+			if d.Count != want {
+				t.Errorf("%v: delivery %d has the count %d", kind, i, d.Count)
+			}
+			r.q.Settle(r.now, c, []store.Range{{From: d.Seq, To: d.Seq}}, Release, &r.fx)
+		}
 	}
 }
 

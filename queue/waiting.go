@@ -20,6 +20,9 @@ func (q *Queue) wait(seq uint64, e *entry) {
 	t.waitingBytes += int64(e.size)
 	q.ring.mark(seq, markWaiting)
 	due := d.due.get(seq)
+	if q.Waiting() == 1 || due > t.lastDue {
+		t.lastDue = due
+	}
 	if due > t.now {
 		t.times.Add(schedule.Entry{Due: due, Seq: seq, Pos: timerDue})
 	}
@@ -138,6 +141,16 @@ func (q *Queue) lastChance(seq uint64, fx *Effects) {
 
 // Waiting returns the number of messages that are delayed, undecided, or before their retry.
 func (q *Queue) Waiting() int { return q.ring.count(markWaiting) }
+
+// DelayedBetween returns bounds for the times of the delayed messages, or zeros if there are none. They are exact unless
+// messages were prepared, or have stopped waiting early.
+func (q *Queue) DelayedBetween() (first, last int64) {
+	if q.Waiting() == q.ring.count(markUndecided) {
+		return 0, 0
+	}
+	first, _ = q.tables.soonest().Next()
+	return first, q.tables.lastDue
+}
 
 // Waits reports whether message seq waits, and if so whether for a client's decision.
 func (q *Queue) Waits(seq uint64) (waits, undecided bool) {
