@@ -35,6 +35,16 @@ type Batch struct {
 	Parts  []Part
 }
 
+// Lazy reports whether the mirror may put off the sync for b. A batch without parts is a request to sync.
+func (b *Batch) Lazy() bool {
+	for i := range b.Parts {
+		if !b.Parts[i].Lazy {
+			return false
+		}
+	}
+	return len(b.Parts) > 0
+}
+
 // Part is the portion of a batch for one queue. Its fields are in the order in which the mirror must
 // log them.
 type Part struct {
@@ -56,6 +66,9 @@ type Part struct {
 	// Anew, the first body is the head of a segment, at which the mirror starts a new replica.
 	Stream  bool
 	Records Records
+
+	// Lazy means that nobody waits for the part, so the mirror need not sync for it.
+	Lazy bool
 }
 
 // Records is a run of a stream's records, which are consecutive bodies of the batch.
@@ -131,6 +144,7 @@ const (
 	partFirst
 	partReceipts
 	partStream // only in answer to a kindStreamWant
+	partLazy   // older releases ignore it, and sync
 )
 
 // Append appends the encoding of w to p.
@@ -217,7 +231,7 @@ func (q *Part) append(p []byte) (_ []byte, kind byte) {
 	p = binary.AppendUvarint(p, uint64(q.Join))
 	p = binary.AppendUvarint(p, q.Horizon)
 	p = append(p, bit(q.Anew, partAnew)|bit(q.Level, partLevel)|bit(q.Delete, partDelete)|bit(q.First, partFirst)|
-		bit(len(q.Receipts) > 0, partReceipts)|bit(q.Stream, partStream))
+		bit(len(q.Receipts) > 0, partReceipts)|bit(q.Stream, partStream)|bit(q.Lazy, partLazy))
 	if len(q.Receipts) > 0 {
 		kind = kindReceiptBatch
 		p = binary.AppendUvarint(p, uint64(len(q.Receipts)))
@@ -417,6 +431,7 @@ func (d *decoder) part(bodies int) Part {
 	q := Part{Queue: d.Uvarint(), Epoch: d.uvarint32(), Join: d.uvarint32(), Horizon: d.number()}
 	flags := d.Uint8()
 	q.Anew, q.Level, q.Delete, q.First = flags&partAnew != 0, flags&partLevel != 0, flags&partDelete != 0, flags&partFirst != 0
+	q.Lazy = flags&partLazy != 0
 	if flags&partReceipts != 0 {
 		q.Receipts = d.receipts()
 	}

@@ -10,8 +10,8 @@ type Waiter any
 type Effects struct {
 	// Done lists the waiters whose data is now replicated.
 	Done []Waiter
-	// Wake is the set of nodes for which Part has data. Urgent is the subset with more than
-	// settlements, which alone may be delayed for batching.
+	// Wake is the set of nodes for which Part has data. Settlements alone may be delayed for batching. The nodes
+	// in Urgent must get their data now, and sync the lazy parts that they have.
 	Wake, Urgent meta.NodeSet
 	// Committed means that the nodes in Wake need a stream's new commit, which their readers wait for.
 	Committed bool

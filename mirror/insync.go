@@ -149,6 +149,7 @@ func (l *Leader) Move(now int64, to uint8, fx *Effects) {
 	if f := l.follower(to); f != nil && f.sent.Changes < l.changes {
 		f.wake(true, fx)
 	}
+	fx.Urgent |= meta.Nodes(to) // it may have the settlements from a lazy part
 	l.askMove(now, fx)
 }
 

@@ -17,6 +17,7 @@ type Packer struct {
 	start               int
 	messages, partCount uint32 // numbers of bodies and parts so far
 	parts               []byte // encoded parts, which End appends after the messages
+	lazy                bool   // see Lazy
 
 	// These lead from a position to its body. A queue's messages mostly come in the order of the log, and a hash table
 	// would miss the processor's cache for each.
@@ -107,6 +108,9 @@ func (k *Packer) Size() int { return len(k.p) - k.start + k.borrowed + len(k.par
 // Empty reports whether the batch has no parts.
 func (k *Packer) Empty() bool { return k.partCount == 0 }
 
+// Lazy is Batch.Lazy for the batch so far.
+func (k *Packer) Lazy() bool { return k.lazy && !k.Empty() }
+
 // Message returns the Entry.Body index for the message at pos in the leader's store. If the batch does
 // not have the message yet, Message reads and adds it.
 func (k *Packer) Message(pos store.Pos, read func(store.Pos) ([]byte, error)) (body int, err error) {
@@ -182,6 +186,7 @@ func (k *Packer) Part(q *Part) {
 	var kind byte
 	k.parts, kind = q.append(k.parts)
 	k.p[k.start+4] = max(k.p[k.start+4], kind)
+	k.lazy = q.Lazy && (k.lazy || k.Empty())
 	k.partCount++
 }
 

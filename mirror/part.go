@@ -57,9 +57,17 @@ func (l *Leader) PartFor(k *Packer, node uint8, most, bytes int, p *Part) (at Pl
 		}
 	}
 	l.addReceipts(f, p)
+	p.Lazy = len(p.Entries) == 0 && !p.Anew && l.awaitsNothing(f)
 	some = p.Level || len(p.Entries) > 0 || !p.Keep.Empty() || len(p.Receipts) > 0
 	f.first = f.first && !some
 	return at, some
+}
+
+// awaitsNothing reports whether an in-sync mirror has acknowledged all but settlements for which nobody waits. Whoever
+// begins to wait for them later must make the mirror sync; see Effects.Urgent.
+func (l *Leader) awaitsNothing(f *follower) bool {
+	return len(l.changed) == 0 && l.moving == 0 && l.placement.InSync.Has(f.node) &&
+		f.has.covers(Place{Next: l.log.NextSeq(), Changes: 1, Horizon: l.horizon})
 }
 
 // dropsFirst reports whether the mirror gets its settlements now, ahead of the entries that it lacks, so that it never

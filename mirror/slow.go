@@ -93,6 +93,7 @@ func (l *Leader) timed() meta.NodeSet {
 // startProbes times the wait for goal, on the mirrors that have no running probe.
 func (l *Leader) startProbes(now int64, goal Place) {
 	l.active = now
+	l.speeds().awaited.Store(true)
 	for node := range l.timed().All() {
 		l.startProbe(l.probe(node), now, goal)
 	}

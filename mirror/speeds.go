@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"amqpd/cluster/meta"
 	"amqpd/store"
@@ -14,6 +15,8 @@ type Speeds struct {
 	mu    sync.Mutex
 	nodes [meta.MaxNodes + 1]nodeSpeed // guarded by mu: by node number, and 0 for this node
 	disk  diskSpeed                    // guarded by mu
+
+	awaited atomic.Bool // a wait for mirrors has begun since the disk was last timed
 
 	up, linked meta.NodeSet             // guarded by mu; see SetNodes
 	roundTrips [meta.MaxNodes + 1]int64 // likewise
@@ -100,13 +103,13 @@ func (s *Speeds) busyUntil(node uint8) int64 {
 }
 
 // Disk times the syncs of this node's log. Call it after each sync, and before a Leader is given an
-// acknowledgement or a tick. A log that puts off its syncs would look slow, so Disk asks it for one.
+// acknowledgement or a tick. A log that puts off its syncs would look slow, so Disk asks it for one. It therefore
+// times only the syncs that follow the start of a wait for mirrors.
 func (s *Speeds) Disk(now int64, log interface {
 	End() store.LSN
 	Durable() store.LSN
 },
 ) {
-	end := log.End()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	d, durable := &s.disk, log.Durable() // read under mu, or a sync could end unnoticed
@@ -116,10 +119,15 @@ func (s *Speeds) Disk(now int64, log interface {
 		}
 		d.took, d.since, d.late = now-d.since, 0, 0
 	}
-	if d.since == 0 && durable < end {
-		d.goal, d.since = end, now
+	if d.since != 0 || !s.awaited.Swap(false) {
+		return
 	}
-	if lazy, ok := log.(interface{ KickSoon() }); ok && durable < end {
+	end := log.End() // only now, so that it covers what the wait is for
+	if durable >= end {
+		return
+	}
+	d.goal, d.since = end, now
+	if lazy, ok := log.(interface{ KickSoon() }); ok {
 		lazy.KickSoon()
 	}
 }

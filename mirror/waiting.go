@@ -22,7 +22,7 @@ func (l *Leader) AwaitPublished(now int64, w Waiter) bool {
 }
 
 // AwaitChanges adds w to Effects.Done once all awaited replicas have the current settlements and
-// horizon. If they already do, it returns false instead.
+// horizon. If they already do, it returns false instead. Otherwise the caller treats all mirrors as Effects.Urgent.
 func (l *Leader) AwaitChanges(now int64, w Waiter) bool {
 	if l.enoughInSync() && len(l.changed) == 0 && l.floor().Changes >= l.changes {
 		return false

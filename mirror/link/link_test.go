@@ -183,6 +183,11 @@ func connect(t testing.TB, leader, follower *node, p *meta.Placement) (cut func(
 	if err != nil {
 		t.Fatal(err)
 	}
+	return connectOver(here, there, leader, follower, p)
+}
+
+// connectOver is connect for the two ends of a given connection.
+func connectOver(here, there net.Conn, leader, follower *node, p *meta.Placement) (cut func()) {
 	s := NewSender(follower.number, 1, counted{here, &leader.sent}, leader.store, leader)
 	r := NewReceiver(there, follower.store, &follower.in, follower)
 	leader.mu.Lock()

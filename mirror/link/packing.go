@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"amqpd/internal/socket"
 	"amqpd/mirror"
 	"amqpd/store"
 )
@@ -48,15 +49,17 @@ func (s *Sender) sendBatch(k *mirror.Packer, r *store.Reader) (some bool, err er
 	pieces := s.transfer.done && s.transfer.sent > 0 // the mirror needs a batch behind them
 	defer s.loans.end()
 	s.loans.from = r
+	s.pressing = s.hurried.Swap(false) && s.lastLazy
 	some, err = s.pack(k, r)
 	r.Done() // its chunk may be as large as a message, and the link may now block or go idle
 	if s.carried != 0 {
 		s.store.Release(s.carried)
 		s.carried = 0
 	}
-	if !some || k.Empty() && !pieces {
+	if !some || k.Empty() && !pieces && !s.pressing {
 		return some, err
 	}
+	s.lastLazy = k.Lazy()
 	size, own := k.Size(), k.Size()-s.loans.bytes
 	if size >= LargeMessage {
 		s.options.Busy(size)
@@ -73,7 +76,7 @@ func (s *Sender) sendBatch(k *mirror.Packer, r *store.Reader) (some bool, err er
 // send writes parts, with one system call if the connection allows it.
 func (s *Sender) send(parts [][]byte) error {
 	s.parts, s.writing = parts, parts
-	_, err := s.writing.WriteTo(s.conn)
+	err := socket.WriteAll(s.conn, &s.writing)
 	if clear(parts); err != nil {
 		return fmt.Errorf("sending to a mirror: %w", err)
 	}
@@ -91,7 +94,7 @@ func (s *Sender) pack(k *mirror.Packer, r *store.Reader) (some bool, err error) 
 		s.pace = pace{}
 	}
 	paced := len(s.slow) > 0 && s.pace.may(time.Now())
-	if !s.nextReady() && !paced && !s.transfer.done {
+	if !s.nextReady() && !paced && !s.transfer.done && !s.pressing {
 		return false, nil
 	}
 	n := s.flight.Next()
@@ -111,7 +114,7 @@ func (s *Sender) pack(k *mirror.Packer, r *store.Reader) (some bool, err error) 
 		next, _ := s.addPart(k, r, queue, partEntries, batchBytes-k.Size())
 		s.mu.Lock()
 		s.giveTurn(queue, next)
-		if added := k.Size() - before; added > 0 && !k.Empty() {
+		if added := k.Size() - before; added > 0 && !k.Empty() && !k.Lazy() { // the window would take a late sync for latency
 			s.window.Add(queue, added, n)
 		}
 	}
@@ -287,6 +290,7 @@ func (s *Sender) packPart(k *mirror.Packer, part *mirror.Part, at mirror.Place) 
 	if len(part.Receipts) > 0 && !s.options.Receipts() {
 		part.Receipts = part.Receipts[:0]
 	}
+	part.Lazy = part.Lazy && !s.pressing
 	s.mu.Lock()
 	s.flight.Note(part, at)
 	s.mu.Unlock()

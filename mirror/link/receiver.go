@@ -145,7 +145,7 @@ func (r *Receiver) read() error {
 		r.mu.Unlock()
 		if r.store.Durable() >= end {
 			r.nudge()
-		} else {
+		} else if !b.Lazy() {
 			r.store.Kick()
 		}
 		return nil

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"amqpd/internal/fair"
@@ -54,6 +55,11 @@ type Sender struct {
 	durable     store.LSN           // the store's durable position when they last had their turn; guarded by mu
 	commitsDue  bool                // commitTimer is armed; guarded by mu
 	commitTimer *time.Timer
+
+	// A wait may begin after its settlements have left in a lazy batch. test/model/lazy has the rules.
+	hurried  atomic.Bool // Hurry was called since the last batch began
+	lastLazy bool        // the last batch that was sent is lazy; only write uses it, like the next
+	pressing bool        // the current batch must make the mirror sync, even if it is empty
 
 	wake  chan struct{} // signals that data should be sent now, or that ended is set
 	later *time.Timer
@@ -173,12 +179,17 @@ func (s *Sender) settle() {
 	some := len(s.ready) > 0
 	s.mu.Unlock()
 	if some {
-		s.Hurry()
+		s.nudge()
 	}
 }
 
-// Hurry sends the pending data immediately. It never blocks.
+// Hurry sends the pending data immediately, and makes the mirror's node sync what was sent before. It never blocks.
 func (s *Sender) Hurry() {
+	s.hurried.Store(true)
+	s.nudge()
+}
+
+func (s *Sender) nudge() {
 	select {
 	case s.wake <- struct{}{}:
 	default:
