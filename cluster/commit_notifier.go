@@ -37,10 +37,33 @@ func (n *commitNotifier) announce(r *raft.Raft, index, term uint64) {
 		Term:      term, PrevLogEntry: index, PrevLogTerm: term, LeaderCommitIndex: index,
 	}
 	for _, server := range servers {
-		if id := server.ID; id != raft.ServerID(n.id) && !n.sending[id] {
-			n.sending[id] = true
-			go n.send(id)
+		if id := server.ID; id != raft.ServerID(n.id) {
+			n.start(id)
 		}
+	}
+}
+
+// announceConfiguration announces a change of the members or voters, whose term Raft does not pass to the fsm.
+func (n *Node) announceConfiguration(index uint64) {
+	var entry raft.Log
+	r := n.consensus()
+	if r != nil && n.raftLog.GetLog(index, &entry) == nil {
+		n.commits.announce(r, index, entry.Term)
+	}
+}
+
+// repeat sends the latest announcement to one node again.
+func (n *commitNotifier) repeat(id raft.ServerID) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.start(id)
+}
+
+// start runs send for a node, unless it is running. The caller holds mu.
+func (n *commitNotifier) start(id raft.ServerID) {
+	if !n.sending[id] {
+		n.sending[id] = true
+		go n.send(id)
 	}
 }
 

@@ -3,6 +3,8 @@ package cluster
 import (
 	"maps"
 	"time"
+
+	"amqpd/internal/tick"
 )
 
 // deadAfter is how long the remote host may leave data unacknowledged. It matches the time that
@@ -14,11 +16,9 @@ const deadAfter = 10 * time.Second
 // is in flight, and TCP retransmits for about 15 minutes. TCP_USER_TIMEOUT is unsuitable because it
 // also closes a connection whose reader is only applying back pressure.
 func (n *Node) endDeadConnections() {
-	tick := time.NewTicker(deadAfter / 5)
-	defer tick.Stop()
 	for {
 		select {
-		case <-tick.C:
+		case <-tick.Next(deadAfter / 5):
 		case <-n.ctx.Done():
 			return
 		}

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"amqpd/internal/tick"
 )
 
 // Raft replaces only a leader that has been silent for a second or two. This file replaces a leader
@@ -24,7 +26,7 @@ const (
 	// would be no faster.
 	shortLease = 1100 * time.Millisecond
 	nearbyTrip = 50 * time.Millisecond
-	// pausedCheck is the time between two checks for that silence.
+	// pausedCheck is the time between two checks of a leader that is late, or has yet to answer.
 	pausedCheck = 50 * time.Millisecond
 	// slowerBy is the factor by which a node must be slower than others to count as slow.
 	slowerBy = 4
@@ -62,7 +64,7 @@ func (n *Node) replacePausedLeader(ctx context.Context, leader string) {
 		}
 	}
 	n.answeredBy.Store(&ctx)
-	for sleep(ctx, pausedCheck) {
+	for sleep(ctx, n.untilLeaderIsLate()) {
 		r := n.consensus()
 		heard := r.LastContact()
 		if !n.leaderIsLate() || !slices.Contains(n.voters(), n.config.ID) {
@@ -83,6 +85,15 @@ func (n *Node) replacePausedLeader(ctx context.Context, leader string) {
 			sleep(ctx, leaderTick) // on slow links, leases are short all the time
 		}
 	}
+}
+
+// untilLeaderIsLate returns the least time after which leaderIsLate can be true, or pausedCheck if it can be now.
+func (n *Node) untilLeaderIsLate() time.Duration {
+	left := min(pausedAfter-time.Since(n.consensus().LastContact()), n.session.leaseLeft(n.fsm.index())-shortLease)
+	if left <= 0 {
+		return pausedCheck
+	}
+	return left
 }
 
 // leaderIsLate reports whether the current leader has answered this process before, and is now silent or
@@ -124,7 +135,7 @@ func (n *Node) campaign() {
 // keepFastLeader hands leadership over if this node's disk or link is much slower than another voter's,
 // because every commit waits for both. It returns when ctx ends.
 func (n *Node) keepFastLeader(ctx context.Context, l *leadership) {
-	for wait := leaderTick; sleep(ctx, wait); {
+	for wait := leaderTick; sleep(ctx, wait-leaderTick+tick.Until(leaderTick)); {
 		sync, _ := n.raftLog.syncs.bounds()
 		_, trip := l.trips.bounds()
 		if sync+trip < lagLimit || time.Since(n.handedOver) < handOverInterval {

@@ -98,6 +98,23 @@ func (l *leadership) timedOut(id string, p *presence) bool {
 	return now.Sub(heard) > silenceLimit || down && now.Sub(answered) > leaseTime+leaderTick
 }
 
+// nextTimeout returns a channel that receives when a process has been silent for too long, or nil if none will be within
+// leaderTick.
+func (l *leadership) nextTimeout() <-chan time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	least := leaderTick
+	for _, p := range l.members {
+		if left := silenceLimit - time.Since(later(l.began, p.heard)); left >= 0 {
+			least = min(least, left)
+		}
+	}
+	if least == leaderTick {
+		return nil
+	}
+	return time.After(least + time.Millisecond)
+}
+
 // nextTask returns the next slow step for a process, or nil. Only one runs at a time. The caller holds
 // mu.
 func (l *leadership) nextTask(ctx context.Context, id string, p *presence, state memberState, f *Failover) func() {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"amqpd/disk"
+	"amqpd/internal/tick"
 )
 
 // grayCluster is a testCluster with Config.Failover, firewalls and disks that can be slowed.
@@ -318,4 +319,18 @@ func TestCandidate(t *testing.T) {
 			t.Errorf("%q stands, not %q", got, want)
 		}
 	}
+}
+
+func TestFence_DoesNotWaitForATick(t *testing.T) {
+	gray(t, 3, func(t *testing.T, g *grayCluster, nodes []*testNode) {
+		pass(2 * time.Second)
+		<-tick.Next(leaderTick)
+		nodes[1].session.sendNow()
+		pass(leaderTick / 10)
+		g.cut(nodes[1].config.Name)
+		pass(silenceLimit + leaderTick/4)
+		if nodes[0].count("suspend", nodes[1]) == 0 {
+			t.Error("the silent node is not fenced")
+		}
+	})
 }

@@ -30,8 +30,10 @@ type fsm struct {
 	restored func()
 	// committed is called after each entry is applied.
 	committed func(index, term uint64)
-	changed   func()
-	fatal     func(error)
+	// configured is called instead after an entry that changes the members or voters.
+	configured func(index uint64)
+	changed    func()
+	fatal      func(error)
 
 	stopped bool // set after an undecodable entry; needs no lock, as Raft serializes calls
 
@@ -170,6 +172,7 @@ func (f *fsm) StoreConfiguration(index uint64, configuration raft.Configuration)
 	f.mu.Unlock()
 	f.changed()
 	f.advance(index)
+	f.configured(index)
 }
 
 // advance records that everything up to index is applied.

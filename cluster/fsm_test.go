@@ -25,6 +25,7 @@ func newFSMHarness() *fsmHarness {
 	s.outcome = func(serial uint64, o outcome) { s.outcomes[serial] = o.err }
 	s.restored, s.changed, s.fatal = func() {}, func() {}, func(error) {}
 	s.committed = func(uint64, uint64) {}
+	s.configured = func(uint64) {}
 	s.StoreConfiguration(1, raft.Configuration{Servers: []raft.Server{{ID: "a"}, {ID: "b"}}})
 	return s
 }

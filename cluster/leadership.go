@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"amqpd/internal/tick"
 )
 
 const (
@@ -94,7 +96,7 @@ func (l *leadership) run(ctx context.Context) {
 	l.mu.Unlock()
 	last, votersAt := time.Now(), time.Now()
 	for ctx.Err() == nil {
-		asked := time.Now()
+		asked, next := time.Now(), tick.Next(leaderTick)
 		if asked.Sub(last) > time.Second { // this process was paused and may have missed heartbeats
 			l.mu.Lock()
 			l.began, l.formerHeard = asked, asked
@@ -114,6 +116,7 @@ func (l *leadership) run(ctx context.Context) {
 		l.own.answered(a)
 		l.answer(waiting, a)
 		l.announceAll()
+		l.repeatCommit(a.Index)
 		if time.Since(asked) < time.Second { // otherwise it was this process that stalled
 			l.checkMembers(ctx)
 		}
@@ -128,10 +131,23 @@ func (l *leadership) run(ctx context.Context) {
 			})
 		}
 		select {
-		case <-time.After(leaderTick - time.Since(asked)):
+		case <-next:
+		case <-l.nextTimeout():
 		case <-l.urgent:
 		case <-l.own.wake:
 		case <-ctx.Done():
+		}
+	}
+}
+
+// repeatCommit announces the commit index again to the members that have not applied it. They may have been down, or have
+// received the entry after the announcement.
+func (l *leadership) repeatCommit(index uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for id, p := range l.members {
+		if p.answers != nil && p.heartbeat.Applied < index {
+			l.node.commits.repeat(raft.ServerID(id))
 		}
 	}
 }

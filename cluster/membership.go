@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"amqpd/internal/tick"
 )
 
 // This file handles membership changes on the leader, and the return of a removed member.
@@ -94,7 +96,7 @@ func (l *leadership) remove(id string) error {
 func (n *Node) keepMembership() {
 	for {
 		select {
-		case <-time.After(time.Second):
+		case <-tick.Next(time.Second):
 		case <-n.ctx.Done():
 			return
 		}

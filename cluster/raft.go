@@ -31,8 +31,8 @@ func (n *Node) startRaft() error {
 	config.LocalID = raft.ServerID(n.config.ID)
 	config.Logger = n.libraryLogger()
 	config.HeartbeatTimeout, config.ElectionTimeout, config.LeaderLeaseTimeout = electionTimeout, electionTimeout, fastElectionTimeout
-	config.CommitTimeout = 200 * time.Millisecond // commitNotifier announces commits sooner
-	config.MaxAppendEntries = 16                  // each entry is a bundle, which may be large
+	config.CommitTimeout = time.Second // commitNotifier announces commits sooner
+	config.MaxAppendEntries = 16       // each entry is a bundle, which may be large
 	config.ShutdownOnRemove = false
 	config.NoLegacyTelemetry = true
 	config.SnapshotThreshold = math.MaxUint64 // keepLogShort triggers snapshots by size instead

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"math"
 	"time"
+
+	"amqpd/internal/tick"
 )
 
 // A disk can look intact and still lack data that its node has acknowledged: it was restored from a
@@ -11,7 +13,7 @@ import (
 // Each node therefore commits its mark, the durable position from Config.Durable, through Raft. A
 // process that starts with a lower position has lost data.
 
-// markInterval is the minimum time between mark updates. A loss within the last interval goes
+// markInterval is the time between mark updates. A loss within the last interval goes
 // undetected.
 const markInterval = time.Second
 
@@ -56,7 +58,7 @@ func (n *Node) advanceMark() {
 
 // keepMark calls advanceMark periodically.
 func (n *Node) keepMark() {
-	for n.pause(markInterval); n.ctx.Err() == nil; n.pause(markInterval) {
+	for sleep(n.ctx, tick.Until(markInterval)) {
 		n.advanceMark()
 	}
 }

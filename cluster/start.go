@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"amqpd/disk"
+	"amqpd/internal/socket"
 )
 
 // Start opens the node's ports and returns. Discovery, and then joining or bootstrapping a cluster,
@@ -51,6 +52,7 @@ func (n *Node) open() error {
 	n.fsm.restored = func() { n.proposals.restored(n.fsm.done) }
 	n.fsm.changed = n.changes.notify
 	n.fsm.fatal = n.fatal
+	n.fsm.configured = n.announceConfiguration
 	n.fsm.committed = func(index, term uint64) {
 		n.fsm.stopped = !n.branch.advance(n.fsm.progress(index, term))
 		if r := n.consensus(); r != nil {
@@ -121,12 +123,12 @@ func (n *Node) listen() error {
 		return err
 	}
 	self.News = nil
-	socket, err := n.bind(n.listenAddress())
+	udp, err := n.bind(n.listenAddress())
 	if err != nil {
 		return err
 	}
 	n.bound = n.listeners[0].Addr().String() // a name may resolve to more addresses than the one bound
-	port := &gossipPort{streams: n.streams, socket: socket, advertised: n.gossipAddress, route: n.route, dial: n.dialGossip}
+	port := &gossipPort{streams: n.streams, socket: socket.QuietUDP(udp), advertised: n.gossipAddress, route: n.route, dial: n.dialGossip}
 	n.gossip = newGossip(n.config.ID, self, port, &n.contacts, n.log, n.changes.notify)
 	if err := n.gossip.start(); err != nil {
 		return err
@@ -150,10 +152,10 @@ func (n *Node) bind(address string) (net.PacketConn, error) {
 			return nil, err
 		}
 		_, bound, _ := net.SplitHostPort(first.Addr().String())
-		second, socket, err := n.bindBeside(net.JoinHostPort(host, bound))
+		second, udp, err := n.bindBeside(net.JoinHostPort(host, bound))
 		if err == nil {
 			n.listeners = []net.Listener{first, second}
-			return socket, nil
+			return udp, nil
 		}
 		_ = first.Close()
 		if port != "0" || attempt == bindAttempts {
@@ -172,12 +174,12 @@ func (n *Node) bindBeside(address string) (net.Listener, net.PacketConn, error) 
 	if err != nil {
 		return nil, nil, err
 	}
-	socket, err := n.config.Network.ListenPacket(address)
+	udp, err := n.config.Network.ListenPacket(address)
 	if err != nil {
 		_ = listener.Close()
 		return nil, nil, err
 	}
-	return listener, socket, nil
+	return listener, udp, nil
 }
 
 // release closes everything that open opened.

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"net"
 	"sync"
+
+	"amqpd/internal/socket"
 )
 
 // Traffic counts the TCP bytes exchanged with other nodes: Raft, messages, statistics, and the small
@@ -26,7 +28,7 @@ type connInfo struct {
 
 // counted is a tracked TCP connection.
 type counted struct {
-	*net.TCPConn
+	*socket.TCP
 	all *traffic
 }
 
@@ -39,7 +41,7 @@ type uncounted struct {
 // count wraps conn so that it is tracked until it is closed.
 func (t *traffic) count(conn net.Conn) net.Conn {
 	if tcp, ok := conn.(*net.TCPConn); ok {
-		conn = &counted{tcp, t}
+		conn = &counted{socket.NewTCP(tcp), t}
 	} else {
 		conn = &uncounted{conn, t}
 	}

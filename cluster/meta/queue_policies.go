@@ -123,7 +123,8 @@ func nameOf(p *Policy) string {
 func (q *Queue) settings(ordinary, operator *Policy) policy.Settings {
 	kind, _ := policy.ParseKind(q.Kind)
 	s, _ := policy.Resolve(kind, q.Arguments, ordinary, operator)
-	if q.DelaysFor != "" {
+	_, replicated := q.Arguments.Get(ReplicatedArgument)
+	if q.DelaysFor != "" || replicated && s.HAMode == "" {
 		s.HAMode, s.HAParams = "exactly", int64(groupSize)
 	}
 	return s

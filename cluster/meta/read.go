@@ -193,14 +193,20 @@ func (v *View) Parameter(vhost, component, name string) (*Parameter, bool) {
 func (v *View) GlobalParameters() iter.Seq[*GlobalParameter] {
 	return func(yield func(*GlobalParameter) bool) {
 		for p := range v.globals.all() {
-			own := strings.HasPrefix(p.Name, delayedPrefix) || strings.HasPrefix(p.Name, lostPrefix) || isProgress(p.Name) ||
-				p.Name == restartParameter || p.Name == splitFenceParameter || p.Name == birthsParameter || p.Name == restoringParameter ||
-				strings.HasPrefix(p.Name, departedPrefix)
-			if !own && p.Name != delayQueuesParameter && !yield(p) {
+			if !IsOwnRecord(p.Name) && !yield(p) {
 				return
 			}
 		}
 	}
+}
+
+// IsOwnRecord reports whether the cluster keeps state of its own in the global parameter with a name.
+func IsOwnRecord(name string) bool {
+	switch name {
+	case restartParameter, splitFenceParameter, birthsParameter, restoringParameter, delayQueuesParameter:
+		return true
+	}
+	return strings.HasPrefix(name, delayedPrefix) || strings.HasPrefix(name, lostPrefix) || strings.HasPrefix(name, departedPrefix) || isProgress(name)
 }
 
 // GlobalParameter looks up a global parameter.

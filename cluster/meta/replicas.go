@@ -28,6 +28,10 @@ func (w *Wish) code(c *coder) {
 // groupSize is the default number of replicas of a quorum queue or stream.
 const groupSize = 3
 
+// ReplicatedArgument gives a classic queue groupSize replicas, unless a policy has a ha-mode for it. Nodes of 0.4.0 ignore it,
+// so it may be set only when all are upgraded.
+const ReplicatedArgument = "x-amqpd-replicated"
+
 // wishOf derives the Wish from a queue's settings.
 func wishOf(s *policy.Settings) Wish {
 	w := Wish{Copies: 1, MinInSync: int32(s.HAMinInSync)}
