@@ -11,6 +11,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/auth"
+	"amqpd/broker/internal/confirm"
 	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/refuse"
 	"amqpd/cluster/meta"
@@ -86,6 +87,7 @@ func (a *Agent) withChannel(f func(ch *channel) error) error {
 	t.flush()
 	c.life.ending.Store(true)
 	c.endRelays(nil)
+	c.noteDeparture("")
 	c.out.Mu.Lock()
 	ch.reportLocked(a.vhost)
 	c.out.Mu.Unlock()
@@ -229,7 +231,7 @@ func (a *Agent) Publish(m Message) (p Publishing, err error) {
 		return p, err
 	}
 	err = a.withChannel(func(ch *channel) error {
-		ch.confirms.selected = true
+		ch.confirms.Selected = true
 		publish := amqp.Publish{
 			Exchange: []byte(m.Exchange), RoutingKey: []byte(m.RoutingKey), Envelope: envelope, Mandatory: true,
 		}
@@ -252,14 +254,11 @@ func (a *Agent) Publish(m Message) (p Publishing, err error) {
 
 // pendingRemoteAcks returns the acks from other nodes that the channel's only publish waits for, or
 // nil.
-func (ch *channel) pendingRemoteAcks() *ackList {
+func (ch *channel) pendingRemoteAcks() *confirm.List {
 	o := &ch.c.out
 	o.Mu.Lock()
 	defer o.Mu.Unlock()
-	if len(ch.confirms.pending) == 0 {
-		return nil
-	}
-	return ch.confirms.pending[0].remote
+	return ch.confirms.Awaited()
 }
 
 // publishOutcome returns the outcome of the channel's only publish, once that is durable.
@@ -267,8 +266,8 @@ func (ch *channel) publishOutcome() Publishing {
 	o := &ch.c.out
 	o.Mu.Lock()
 	defer o.Mu.Unlock()
-	ch.confirms.emit(nil, ch.c.codec, ch.id, ch.c.b.store.Durable())
-	return Publishing{Routed: ch.published.returned.Load() == 0, Refused: ch.confirms.refused > 0}
+	ch.confirms.Emit(nil, ch.c.codec, ch.id, ch.c.b.store.Durable())
+	return Publishing{Routed: ch.published.returned.Load() == 0, Refused: ch.confirms.Refused > 0}
 }
 
 // Settlement says what [Agent.GetMessages] does with the messages that it fetched.
@@ -320,9 +319,7 @@ func (a *Agent) GetMessages(name string, count, maxBody int, how Settlement) (li
 				m := copyMessage(payload, maxBody)
 				size += len(payload) - m.Size + len(m.Body)
 				m.Redelivered, m.Left = d.Redelivered, left
-				if q.showsCount(d.Count) {
-					m.Properties.Headers = m.Properties.Headers.With("x-delivery-count", amqp.Long(int64(d.Count)))
-				}
+				m.Properties.Headers = q.shownCounts(d.Count, d.Acquired).AddTo(m.Properties.Headers)
 				list = append(list, m)
 				return true
 			})

@@ -1,12 +1,10 @@
 package broker
 
 import (
-	"bytes"
 	"time"
 
 	"amqpd/amqp"
-	"amqpd/broker/xdeath"
-	"amqpd/exchange"
+	"amqpd/broker/internal/browse"
 	"amqpd/internal/budget"
 	"amqpd/message"
 	"amqpd/store"
@@ -28,6 +26,7 @@ type BrowseQuery struct {
 type Browsed struct {
 	Message
 	Seq        uint64    // sequence number; increases over the life of the queue
+	Position   uint64    // identifies it for ActOnPositions; no other message or queue gets the same
 	Unacked    bool      // held by a consumer, a basic.get or a transfer
 	Delayed    bool      // waits until Due, or for a moment until it is safe
 	Prepared   bool      // waits for a decision
@@ -73,7 +72,7 @@ func (a *Agent) Browse(query BrowseQuery) (page BrowsePage, err error) {
 			return err
 		}
 		p := pager{
-			t: ch.c.batch, q: here, match: query.Filter.compile(ch.c.batch.now), maxBody: query.MaxBody,
+			t: ch.c.batch, q: here, numbering: here.numbering(), match: query.Filter.compile(ch.c.batch.now), maxBody: query.MaxBody,
 			at: span{from: query.From, newest: query.Newest}, limit: min(max(query.Limit, 1), browseMaxMessages),
 		}
 		p.fill()
@@ -88,6 +87,7 @@ type pager struct {
 	t         *batch
 	q         *localQueue
 	match     matcher
+	numbering browse.Numbering
 	maxBody   int
 	limit     int
 	at        span
@@ -139,7 +139,7 @@ func (p *pager) take(list []peeked) bool {
 // add reads a message and adds it to the page if it matches the filter.
 func (p *pager) add(e *peeked) {
 	m := Browsed{
-		Seq: e.Seq, Deliveries: int(e.Deliveries), Priority: int(e.Priority),
+		Seq: e.Seq, Position: p.numbering.Position(e.Seq), Deliveries: int(e.Deliveries), Priority: int(e.priority),
 		Unacked: e.state == UnackedState, Delayed: e.state == DelayedState, Prepared: e.state == PreparedState,
 	}
 	if (m.Delayed || m.Prepared) && e.Due > p.t.now {
@@ -160,9 +160,7 @@ func (p *pager) add(e *peeked) {
 		return
 	default:
 		m.Message = copyMessage(payload, p.maxBody)
-		if p.q.showsCount(e.Deliveries) {
-			m.Properties.Headers = m.Properties.Headers.With("x-delivery-count", amqp.Long(int64(e.Deliveries)))
-		}
+		m.Properties.Headers = p.q.shownCounts(e.Deliveries, e.acquired).AddTo(m.Properties.Headers)
 	}
 	m.Redelivered = e.redelivered()
 	p.bodyBytes += len(m.Body)
@@ -172,7 +170,9 @@ func (p *pager) add(e *peeked) {
 // peeked is a queue entry found by peek. It holds a store reference to its message.
 type peeked struct {
 	store.Entry
-	state MessageState
+	state    MessageState
+	acquired uint32 // see queue.Queue.Acquired
+	priority uint8  // for display
 }
 
 func (g *peeked) redelivered() bool { return g.Flags&store.FlagRedelivered != 0 }
@@ -210,7 +210,7 @@ func (q *localQueue) peek(at *span, most int) (list []peeked) {
 			break
 		}
 		q.b.store.Retain(e.Pos, 1)
-		list = append(list, peeked{Entry: e, state: q.stateOf(e.Seq, ready)})
+		list = append(list, peeked{e, q.stateOf(e.Seq, ready), q.core.Acquired(e.Seq, e.Deliveries), q.core.PriorityOf(e.Priority)})
 	}
 	return list
 }
@@ -269,24 +269,20 @@ const (
 // matcher is a compiled MessageFilter.
 type matcher struct {
 	MessageFilter
-	indexOnly bool                   // the filter needs only the queue's index, not the message
-	pattern   *exchange.TopicPattern // nil matches every routing key
-	body      []byte
-	now       int64 // unix ms
+	content   browse.Filter
+	indexOnly bool // the filter needs only the queue's index, not the message
 }
 
 func (f MessageFilter) compile(now int64) matcher {
-	m := matcher{MessageFilter: f, body: []byte(f.Body), now: now}
-	if f.RoutingPattern != "" {
-		m.pattern = exchange.NewTopicPattern(f.RoutingPattern)
+	content := browse.Filter{
+		Exchange: f.Exchange, RoutingKey: f.RoutingKey, Pattern: browse.Pattern(f.RoutingPattern), MessageID: f.MessageID,
+		Body: []byte(f.Body), OlderThan: f.OlderThan, YoungerThan: f.YoungerThan, Now: now,
 	}
-	m.indexOnly = f.Exchange == nil && f.RoutingKey == nil && m.pattern == nil && len(f.Headers) == 0 && f.Body == "" &&
-		f.MessageID == "" && !m.filtersAge()
-	return m
+	for _, h := range f.Headers {
+		content.Headers = append(content.Headers, browse.Header(h))
+	}
+	return matcher{f, content, content.Empty()}
 }
-
-// filtersAge reports whether the filter has an age condition.
-func (m *matcher) filtersAge() bool { return m.OlderThan > 0 || m.YoungerThan > 0 }
 
 // entry checks the conditions that the queue's index can answer.
 func (m *matcher) entry(e *peeked) bool {
@@ -304,72 +300,5 @@ func (m *matcher) toRead(e *peeked) (store.Pos, uint32) {
 
 // payload checks the conditions that need the stored message.
 func (m *matcher) payload(p []byte) bool {
-	return m.indexOnly || m.parts(message.Split(p))
-}
-
-// parts is payload for a message that is already split.
-func (m *matcher) parts(env, header, body []byte) bool {
-	name, key, err := amqp.SplitEnvelope(env)
-	return err == nil &&
-		(m.Exchange == nil || *m.Exchange == string(name)) &&
-		(m.RoutingKey == nil || *m.RoutingKey == string(key)) &&
-		(m.pattern == nil || m.pattern.Matches(key)) &&
-		(m.MessageID == "" || m.MessageID == string(message.Properties(header).MessageID)) &&
-		m.properties(header) &&
-		bytes.Contains(body, m.body)
-}
-
-// properties checks the conditions on headers and age.
-func (m *matcher) properties(header []byte) bool {
-	if len(m.Headers) == 0 && !m.filtersAge() {
-		return true
-	}
-	msg := batchMessage{header: header}
-	p := msg.properties()
-	headers, err := amqp.ParseTable(p.Headers)
-	if err != nil {
-		return false
-	}
-	for _, want := range m.Headers {
-		if v, ok := headers.Get(want.Name); !ok || want.HasValue && !sameText(v, want.Value) {
-			return false
-		}
-	}
-	if !m.filtersAge() {
-		return true
-	}
-	born, known := ageOrigin(&p, headers)
-	age := m.now/1000 - born
-	return known && (m.OlderThan == 0 || age >= int64(m.OlderThan/time.Second)) &&
-		(m.YoungerThan == 0 || age < int64(m.YoungerThan/time.Second))
-}
-
-// ageOrigin returns the time from which a message's age is counted, in unix seconds.
-func ageOrigin(p *amqp.Properties, headers amqp.Table) (at int64, known bool) {
-	seconds := p.Timestamp
-	if known = p.Has(amqp.FlagTimestamp); !known {
-		if v, has := headers.Get("x-death"); has {
-			if ds := xdeath.Read(v); len(ds) > 0 {
-				died, _ := ds[0].Get("time")
-				seconds, known = died.Time()
-			}
-		}
-	}
-	if limit := uint64(maxTime); seconds > limit {
-		seconds = limit
-	}
-	return int64(seconds), known
-}
-
-// maxTime is the year 9999. Timestamps from publishers are clamped to it, so that differences cannot
-// overflow.
-const maxTime = 253_402_300_799
-
-// sameText reports whether a header value equals text, as a string or else as JSON.
-func sameText(v amqp.Value, text string) bool {
-	if s, ok := v.Str(); ok {
-		return s == text
-	}
-	json, err := v.MarshalJSON()
-	return err == nil && string(json) == text
+	return m.indexOnly || m.content.Matches(message.Split(p))
 }

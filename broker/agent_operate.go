@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/browse"
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/mirror"
@@ -44,9 +45,37 @@ var messageActions = map[MessageAction]queue.Action{
 	"delete": queue.DeleteMessage, "commit": queue.CommitMessage, "rollback": queue.RollBackMessage, "deliver": queue.DeliverMessage,
 }
 
-// ActOnMessages applies an action to messages of a local queue, which are named by Browsed.Seq. It returns those whose
-// state allowed that, once the change is as safe as a confirmed message. Like a purge it needs the read permission.
+// ActOnPositions applies an action to messages of a local queue, which are named by Browsed.Position. It returns those
+// whose state allowed that, once the change is as safe as a confirmed message. Like a purge it needs the read permission.
+// Only a user who may also publish to the queue can decide or delete an undecided message.
+func (a *Agent) ActOnPositions(name string, action MessageAction, positions []uint64) (done []uint64, err error) {
+	return a.act(name, action, positions, (*localQueue).numbering)
+}
+
+// ActOnMessages is like ActOnPositions, for messages that are named by Browsed.Seq. Such a number may stand for
+// another message after a restart, or once the queue has been declared anew.
 func (a *Agent) ActOnMessages(name string, action MessageAction, seqs []uint64) (done []uint64, err error) {
+	return a.act(name, action, seqs, func(*localQueue) browse.Numbering { return browse.Numbering{} })
+}
+
+func (q *localQueue) numbering() browse.Numbering {
+	return browse.NewNumbering(q.b.textParameter(meta.InternalClusterID, ""), q.id, fmt.Sprint(q.b.ID(), q.b.started.UnixNano()))
+}
+
+// mayPublishTo reports whether the user may write to the default exchange, or to one that the queue is bound to.
+func (c *conn) mayPublishTo(queue string) bool {
+	if c.authorize(0, write, "exchange", "") == nil {
+		return true
+	}
+	for b := range c.b.state.View().BindingsTo(c.vhost.name, "queue", queue) {
+		if x, err := c.writable(b.Source); err == nil && c.authorizeTopic(0, write, x, b.Key) == nil {
+			return true
+		}
+	}
+	return false
+}
+
+func (a *Agent) act(name string, action MessageAction, positions []uint64, numbering func(*localQueue) browse.Numbering) (done []uint64, err error) {
 	const id = amqp.MethodQueuePurge
 	act, known := messageActions[action]
 	if !known {
@@ -64,8 +93,12 @@ func (a *Agent) ActOnMessages(name string, action MessageAction, seqs []uint64) 
 		if err != nil {
 			return err
 		}
-		t := ch.c.batch
-		if done = q.act(t, act, seqs); len(done) > 0 {
+		t, mayDecide := ch.c.batch, ch.c.mayPublishTo(name)
+		if !mayDecide && (act == queue.CommitMessage || act == queue.RollBackMessage) {
+			return amqp.AccessRefused(id, "a decision needs write access to an exchange of %s", r.resource())
+		}
+		done = q.act(t, act, positions, numbering(q), mayDecide)
+		if len(done) > 0 {
 			a.b.Audit(AuditEvent{
 				Actor: t.who, Action: "message." + string(action), Vhost: q.vhost.name, Object: name,
 				Detail: fmt.Sprintf("messages=%d positions=%v", len(done), done),
@@ -81,7 +114,7 @@ func (a *Agent) ActOnMessages(name string, action MessageAction, seqs []uint64) 
 	return done, err
 }
 
-func (q *localQueue) act(t *batch, action queue.Action, seqs []uint64) (done []uint64) {
+func (q *localQueue) act(t *batch, action queue.Action, positions []uint64, n browse.Numbering, mayDecide bool) (done []uint64) {
 	q.lockToRead(t)
 	defer q.mu.Unlock()
 	if q.gone {
@@ -89,9 +122,11 @@ func (q *localQueue) act(t *batch, action queue.Action, seqs []uint64) (done []u
 	}
 	paused := q.core.Paused()
 	q.core.SetPaused(paused || action == queue.DeleteMessage) // or deleting the first message of a group would deliver the next chosen one
-	for _, seq := range seqs {
-		if q.core.Act(t.now, action, seq, &t.fx) {
-			done = append(done, seq)
+	for _, position := range positions {
+		seq := n.Seq(position)
+		_, undecided := q.core.Waits(seq)
+		if (mayDecide || !undecided) && q.core.Act(t.now, action, seq, &t.fx) {
+			done = append(done, position)
 		}
 	}
 	q.core.SetPaused(paused)

@@ -81,6 +81,15 @@ func (t *Trace) Next(a *Agent) (events []TraceEvent, err error) {
 // Close ends the trace.
 func (t *Trace) Close() { t.events.Close() }
 
+// MayReadKey reports whether the user could get the messages that are published to an exchange with a key.
+func (a *Agent) MayReadKey(exchange, key string) (may bool) {
+	_ = a.withChannel(func(ch *channel) error {
+		may = ch.c.mayTrace(&TraceEvent{Summary: &trace.Summary{Exchange: exchange, RoutingKey: key}}, false)
+		return nil
+	})
+	return may
+}
+
 // mayTrace reports whether the user could get an event's message, from one of its queues or by binding to its exchange.
 func (c *conn) mayTrace(e *TraceEvent, administrator bool) bool {
 	mayRead := func(queue string) bool {

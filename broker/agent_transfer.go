@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"amqpd/amqp"
@@ -80,6 +81,8 @@ const (
 	transferFailures = 1000
 	// stepsPerSecond is how often a rate-limited transfer moves messages.
 	stepsPerSecond = 10
+	// quotaPause is the time after which a transfer tries again in a full virtual host.
+	quotaPause = 500 * time.Millisecond
 )
 
 // transfer is one running or finished transfer. Its goroutine owns all fields that are not guarded.
@@ -92,7 +95,9 @@ type transfer struct {
 
 	at              span              // part of the queue that remains to be scanned
 	failedInRow     int               // messages that failed since the last success
-	next            time.Time         // earliest time of the next step under MaxRate
+	next            time.Time         // earliest time of the next step under MaxRate or a quota
+	overQuota       bool              // a message of this step has found no room in the virtual host
+	held            atomic.Bool       // overQuota of the last step; any goroutine reads it
 	reported        TransferState     // last state reported to watchers
 	bytes           []byte            // copies of the messages in this step
 	picks           []pick            // messages in this step
@@ -329,7 +334,11 @@ func (s *transfers) count(action TransferAction, moved, failed int) {
 func (s *transfers) begin(x *transfer) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed || s.active >= maxTransfers {
+	active := s.active
+	for _, o := range s.list { // one tenant's quota must not keep another from starting a transfer
+		active -= oneIf(o.held.Load() && o.q.vhost != x.q.vhost)
+	}
+	if s.closed || active >= maxTransfers {
 		return false
 	}
 	s.active++
@@ -348,6 +357,7 @@ func (s *transfers) ended(x *transfer) {
 	x.view.Ended = time.Now()
 	state := x.view.State
 	x.mu.Unlock()
+	x.held.Store(false)
 	s.active--
 	if s.totals.Ended == nil {
 		s.totals.Ended = map[TransferState]uint64{}

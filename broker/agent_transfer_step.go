@@ -116,6 +116,7 @@ func (x *transfer) step() {
 	b.store.Throttle()
 	begin := time.Now()
 	moved := 0
+	x.overQuota = false
 	err := x.agent.withChannel(func(ch *channel) error {
 		if err := x.recheck(ch); err != nil {
 			return err
@@ -138,6 +139,10 @@ func (x *transfer) step() {
 			x.next = begin
 		}
 		x.next = x.next.Add(time.Duration(moved) * time.Second / time.Duration(x.request.MaxRate))
+	}
+	x.held.Store(x.overQuota)
+	if x.overQuota && time.Until(x.next) < quotaPause {
+		x.next = time.Now().Add(quotaPause)
 	}
 	if err != nil {
 		x.fail(err)
@@ -333,6 +338,7 @@ var (
 	errDamaged         = errors.New("it is damaged on disk")
 	errNoQueue         = errors.New("it is unroutable")
 	errFull            = errors.New("the destination is full")
+	errOverQuota       = errors.New("it waits for room under the virtual host's max-stored-bytes")
 	errDestinationDown = errors.New("the destination's node is down")
 	errBehindGroup     = errors.New("an earlier message of its group waits, is unacknowledged or could not be moved")
 	errRolledBack      = errors.New("it left its queue undecided, so it counts as rolled back")
@@ -393,7 +399,9 @@ func (x *transfer) notePartlyDelivered(seq uint64) {
 }
 
 // retryable reports whether the destination may accept the message later.
-func (p *pick) retryable() bool { return p.err == errFull || p.err == errDestinationDown }
+func (p *pick) retryable() bool {
+	return p.err == errFull || p.err == errDestinationDown || p.err == errOverQuota
+}
 
 // count records the result of a step. A retryable failure pauses the transfer, and too many
 // consecutive failures end it.
@@ -405,6 +413,9 @@ func (x *transfer) count(examined, moved, failed int, problem *pick) {
 	v.Moved += int64(moved)
 	v.Failed += int64(failed)
 	x.rate.note(time.Now(), v.Moved)
+	if x.held.Load() {
+		v.Error = ""
+	}
 	if problem == nil {
 		return
 	}
@@ -413,6 +424,7 @@ func (x *transfer) count(examined, moved, failed int, problem *pick) {
 		return
 	}
 	switch {
+	case problem.err == errOverQuota: // it goes on by itself
 	case problem.retryable():
 		v.State = TransferPaused
 	case x.failedInRow >= transferFailures:
@@ -497,9 +509,21 @@ func (x *transfer) route(ch *channel, p *pick) error {
 	if (x.request.Action == TransferRedrive || slices.ContainsFunc(queues, func(q *queueRef) bool { return q.prepared })) && handling.IsRolledBack(header) {
 		return errRolledBack
 	}
+	x.overQuota = x.overQuota || !x.takeRoom(len(queues), m.storedSize())
+	if x.overQuota {
+		return errOverQuota
+	}
 	p.at = len(t.msgs)
 	t.add(&m, queues)
 	return nil
+}
+
+// takeRoom counts what a message adds to the virtual host, or returns false if that is full.
+func (x *transfer) takeRoom(queues, size int) bool {
+	if x.request.Action == TransferCopy {
+		return x.q.vhost.space().Copy(queues, size)
+	}
+	return queues == 1 || x.q.vhost.space().Spread(queues-1, size)
 }
 
 // into prepares m for a single queue and returns that queue as a target list, which is empty if q is
@@ -549,7 +573,7 @@ func (ch *channel) routeFrom(to exchange.Exchange, key string, m *batchMessage, 
 	t, v := ch.c.batch, ch.c.vhost
 	queues, err := t.routeBy(v, to.Name, m, senderKeys)
 	if err == nil {
-		t.countRouted(v.exchangeCounter(to.Name, true), len(queues))
+		t.countRouted(v.exchanges.Of(to.Name), len(queues))
 	}
 	return queues, err
 }

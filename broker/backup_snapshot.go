@@ -7,6 +7,7 @@ import (
 
 	"amqpd/broker/internal/backup"
 	"amqpd/broker/internal/handling"
+	"amqpd/broker/internal/retry"
 	"amqpd/message"
 	"amqpd/queue"
 	"amqpd/store"
@@ -89,7 +90,7 @@ func (q *localQueue) departedEntries() (list []store.Entry, doubtful map[store.P
 			doubtful[d.Pos] = true
 		}
 	}
-	added := map[*int]bool{} // the messages that are on several lists
+	added := map[*retry.Lists]bool{} // the messages that are on several lists
 	for _, x := range q.waiting {
 		for i := range x.list {
 			l := &x.list[i]

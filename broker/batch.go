@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 
+	"amqpd/broker/internal/confirm"
+	"amqpd/broker/internal/retry"
 	"amqpd/broker/internal/streamread"
 	"amqpd/broker/internal/wire"
 	"amqpd/exchange"
@@ -40,7 +42,10 @@ type batch struct {
 	reader  *store.Reader
 	owner   *conn // the connection whose reader holds the batch, or nil
 
+	outer *batch // of a task that runs: the batch that its connection had before
+
 	readsDisk bool // see withDisk
+	checked   bool // its queues have agreed to take all its messages; see commit
 
 	// The collected publishes, until reset.
 	msgs      []batchMessage
@@ -57,8 +62,9 @@ type batch struct {
 	feed      tapFeed
 	use       use // toPublish or toForward, for the queues' barriers
 
-	diskFull bool         // a dead letter found no room, so those offered after it wait too
-	noRoute  missingRoute // among those
+	diskFull  bool               // a dead letter found no room, so those offered after it wait too
+	noRoute   retry.MissingRoute // among those
+	overQuota []*localQueue      // like diskFull, for the dead letters of these queues
 
 	// Publishes that involve other nodes.
 	remote      []remoteLink    // messages for remote queues, in publish order
@@ -79,7 +85,7 @@ type batch struct {
 	deadLetters []deadLetter
 	marks       []deliveredMark
 	released    []store.Pos
-	acked       []*remoteAcks      // waits that the replicas have satisfied
+	acked       []*confirm.Acks    // waits that the replicas have satisfied
 	idle        []*localQueue      // expired queues to delete
 	dirty       wire.Dirty         // outputs to flush
 	appended    []*stream.Log      // streams that were written to
@@ -91,6 +97,7 @@ type batch struct {
 	targets    []*queueRef       // routing, like the next two fields
 	routing    exchange.Message
 	routed     exchange.Result
+	puts       store.Puts     // storeChain
 	behind     []*consumer    // deliverMore
 	written    []store.Range  // performDeliveries: written messages that need no ack
 	holders    []queue.Held   // localQueue.settle
@@ -351,7 +358,7 @@ func (t *batch) finish() {
 	t.reader.Done()
 	t.delivery = protocol.Delivery{}
 	for i := 0; i < len(t.acked); i++ {
-		t.acked[i].end(1)
+		t.acked[i].End(1)
 	}
 	t.acked = emptied(t.acked)
 	if len(t.appended) > 0 {
@@ -392,6 +399,23 @@ func (t *batch) store(m *batchMessage) {
 		m.pos = t.b.store.PutTransient(m.env, m.forQueue(), m.body)
 	}
 	m.spare = true
+}
+
+// storeChain stores the small durable messages of a chain, from link first on, with one lock of the log. A transaction
+// holds that lock anyway. REQUIRES a queue's mu.
+func (t *batch) storeChain(first int32) {
+	if _, outsideGroup := t.log.(*store.Store); !outsideGroup {
+		return
+	}
+	for i := first; i >= 0; i = t.links[i].next {
+		m := &t.msgs[t.links[i].msg]
+		if m.durable && m.pos == 0 && !m.spare && m.source == 0 && m.saved == nil && len(m.body) < block.Large {
+			t.puts.Add(&m.pos, m.env, m.forQueue(), m.body)
+			m.spare = true
+		}
+	}
+	t.unlock()
+	t.b.store.PutAll(&t.puts)
 }
 
 // storeLarge stores a large message, in the block that it was received into if possible.
@@ -501,7 +525,7 @@ func (t *batch) queueConfirms(end store.LSN) {
 		}
 		c = m.ch.c
 		t.lock(&c.out)
-		m.ch.confirms.add(m.tag, lsn, m.refused, m.remote)
+		m.ch.confirms.Add(m.tag, lsn, m.refused, m.remote)
 		if k := len(t.confirming); k == 0 || t.confirming[k-1] != m.ch {
 			t.confirming = append(t.confirming, m.ch)
 		}

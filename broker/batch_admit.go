@@ -66,6 +66,7 @@ func (t *batch) keepWaiting(waited time.Duration) bool {
 		c.in.ReleaseClaim()
 	}
 	if waited == 0 {
+		c.tasks.Launch()
 		c.notifyBlocked(alarm.Disk.Reason())
 		c.out.Flush()
 		c.post(c.notifyUnblocked)

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"amqpd/amqp"
+	"amqpd/broker/internal/confirm"
 	"amqpd/broker/internal/consume"
 	"amqpd/broker/internal/handling"
 	"amqpd/broker/internal/relaywire"
@@ -37,7 +38,7 @@ type batchMessage struct {
 	onlyTaps     bool              // a client's message that is unroutable unless it matches a tap
 	refused      bool              // it is nacked, for example by reject-publish
 	nodeDown     bool              // an internal message that is nacked because its queue's node is down
-	waitsBriefly bool              // an internal message whose source picks up late acks; see flight
+	waitsBriefly bool              // an internal message whose source picks up late acks; see retry.Flight
 	inFlight     bool              // its acks were late
 	keptBySender bool              // its source keeps it after a nack, as a transfer or at-least-once dead-lettering does
 	redelivered  bool              // a queue may already have it
@@ -46,7 +47,7 @@ type batchMessage struct {
 	deliveries   uint16            // times that it was requeued before that backup
 	waited       uint32            // ms on the way to its queue's node; see forwardwire.SenderClock
 	saved        *handling.Message // how its queue handled it before that backup, or nil
-	remote       *ackList          // acks from other nodes that it waits for, or nil
+	remote       *confirm.List     // acks from other nodes that it waits for, or nil
 	deadLetter   *deadLetter       // set if it is a dead letter
 	taps         *tapRoute         // nil unless it has passed an exchange with taps
 	source       store.Pos         // where the store already has these bytes, or 0; its dead letter holds the reference
@@ -161,8 +162,8 @@ func (t *batch) deliver(q *localQueue, d *queue.Delivery) {
 	}
 	c.typical = max(len(payload), c.typical-c.typical/8)
 	env, header, body := message.Split(payload)
-	if d.Count > 0 && q.countsDeliveries.Load() {
-		header = message.WithDeliveryCount(header, d.Count)
+	if d.Count > 0 || d.Acquired > 0 {
+		header = q.shownCounts(d.Count, d.Acquired).In(header)
 	}
 	t.write(q, c, d.Seq, d.Count, d.Redelivered, env, header, body)
 }
@@ -198,6 +199,7 @@ func (t *batch) write(q *localQueue, c *consumer, seq uint64, failures uint16, r
 		counts[DeliverNoAck]++
 		c.finished.Add(t.now, 1)
 	} else {
+		c.jobs.Take(t.now)
 		c.ch.unacked.setTime(t.now)
 		tag = c.ch.unacked.push(&c.source, seq, 0)
 		counts[Deliver]++

@@ -59,6 +59,7 @@ func (r *rig) do(t testing.TB, input []byte) {
 		if err := r.c.process(read); err != nil || r.c.state != running {
 			t.Fatalf("state %d, %v", r.c.state, err)
 		}
+		r.c.tasks.replay(true)
 	}
 }
 

@@ -20,7 +20,10 @@ import (
 	"amqpd/broker/internal/diskuse"
 	"amqpd/broker/internal/event"
 	"amqpd/broker/internal/job"
+	"amqpd/broker/internal/openings"
+	"amqpd/broker/internal/overdue"
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/procstat"
 	"amqpd/broker/internal/reaper"
 	"amqpd/broker/internal/retained"
 	"amqpd/broker/internal/scan"
@@ -30,6 +33,7 @@ import (
 	"amqpd/broker/internal/wire"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
+	"amqpd/internal/generation"
 	"amqpd/internal/steady"
 	"amqpd/message"
 	"amqpd/store"
@@ -53,6 +57,7 @@ type Broker struct {
 
 	// Back-pressure and replies for clients.
 	alarms       alarms
+	channels     *openings.Channels
 	tenants      *tenant.Quotas
 	waiters      waiters
 	outputBudget wire.Budget
@@ -64,7 +69,7 @@ type Broker struct {
 	expired     expired
 	autoDeletes autoDeletes
 	takeovers   takeovers
-	timeouts    consumerTimeouts
+	timeouts    overdue.Ticker
 	syncWatch   syncWatch
 	workers     workers
 	coldReads   coldReads
@@ -110,16 +115,15 @@ type lifecycle struct {
 // registry lists the virtual hosts, connections and listeners. They share one mutex, so that a
 // connection cannot enter a virtual host unnoticed while that is deleted or the broker stops.
 type registry struct {
-	mu         sync.Mutex // guards all fields
-	vhosts     map[string]*vhost
-	conns      map[*conn]struct{}
-	streams    int                     // how many of conns are streams of shared connections
-	connsTo    map[*vhost]int          // open connections by virtual host, without relays
-	connsOf    map[string]int          // likewise by user
-	channelsOf map[string]int          // open channels by user
-	listeners  map[net.Listener]string // with their protocols
-	announced  []Listener              // served by other packages
-	stopping   bool
+	mu        sync.Mutex // guards all fields
+	vhosts    map[string]*vhost
+	conns     map[*conn]struct{}
+	streams   int                     // how many of conns are streams of shared connections
+	connsTo   map[*vhost]int          // open connections by virtual host, without relays
+	connsOf   map[string]int          // likewise by user
+	listeners map[net.Listener]string // with their protocols
+	announced []Listener              // served by other packages
+	stopping  bool
 }
 
 // workers holds the broker's background workers. They are separate so that slow work of one kind
@@ -137,7 +141,7 @@ type workers struct {
 // Open recovers the data directory and returns a broker that is ready to serve clients.
 func Open(o Options) (*Broker, error) {
 	o.defaults()
-	if err := checkGeneration(o.Generation); err != nil {
+	if err := generation.Check(o.Generation); err != nil {
 		return nil, err
 	}
 	b := &Broker{
@@ -146,8 +150,8 @@ func Open(o Options) (*Broker, error) {
 		alarms: alarms{space: make(chan struct{}, 1)},
 		registry: registry{
 			vhosts: make(map[string]*vhost), conns: make(map[*conn]struct{}),
-			listeners: make(map[net.Listener]string), channelsOf: make(map[string]int),
-			connsTo: make(map[*vhost]int), connsOf: make(map[string]int),
+			listeners: make(map[net.Listener]string),
+			connsTo:   make(map[*vhost]int), connsOf: make(map[string]int),
 		},
 	}
 	b.node = peer.New(peer.Options{
@@ -164,6 +168,7 @@ func Open(o Options) (*Broker, error) {
 	b.events.init(b, event.Exchange)
 	b.mirrors.init(b)
 	b.runner = job.New(b.node, jobHost{b})
+	b.channels = openings.NewChannels(b.node)
 	b.tenants = tenant.New(b.node, tenantHost{b})
 	b.definitions.agreement = localAgreement{b}
 	w := &b.workers
@@ -173,8 +178,10 @@ func Open(o Options) (*Broker, error) {
 	b.peers.forwarders.b = b
 	b.clients = clientid.New(b.node, clientHost{b})
 	b.stats.changes.epoch.Store(1)
-	b.stats.logins.counts = []LoginCounts{{Protocol: "amqp091"}, {Protocol: "http"}}
-	b.access.authenticator = auth.NewAuthenticator(defs.Directory{State: b.state}, auth.Options{LoopbackUsers: o.LoopbackUsers})
+	b.access.authenticator = auth.NewAuthenticator(defs.Directory{State: b.state}, auth.Options{
+		LoopbackUsers: o.LoopbackUsers,
+		MaxWaiting:    procstat.MaxSockets(procstat.DescriptorLimit()) / 2, // the rest is for users who need no hash
+	})
 	b.access.authorizer = auth.NewAuthorizer(defs.Directory{State: b.state})
 	stopped := store.LastWrite(o.DataDir)
 	var err error
@@ -203,7 +210,7 @@ func Open(o Options) (*Broker, error) {
 	if o.Join != nil {
 		start = b.join
 	}
-	b.timeouts.init(o.ConsumerTimeout)
+	b.timeouts.Init(o.ConsumerTimeout)
 	if err := start(); err != nil {
 		stopErr := b.Stop(context.Background())
 		if errors.Is(err, cluster.ErrForked) && stopErr == nil {
@@ -234,7 +241,7 @@ func (b *Broker) Tune(o Options) {
 	b.options.Store(&o)
 	b.access.authenticator.SetLoopbackUsers(o.LoopbackUsers)
 	b.store.SetLimits(o.TransientMemory, o.DiskLeft)
-	b.timeouts.cover(o.ConsumerTimeout)
+	b.timeouts.Cover(o.ConsumerTimeout)
 	b.declareEventExchange()
 }
 
@@ -267,10 +274,6 @@ func (b *Broker) clock() int64 { return steady.Now().UnixMilli() }
 
 // awaitDurable blocks until the store is durable up to lsn.
 func (b *Broker) awaitDurable(lsn store.LSN) {
-	if lsn == 0 || b.store.Durable() >= lsn {
-		return
-	}
-	b.store.Kick()
 	b.store.Wait(lsn)
 }
 
@@ -326,7 +329,7 @@ func (b *Broker) Stop(ctx context.Context) error {
 	close(b.life.done)
 	b.streams.reading.Wait()
 	b.transfers.stop()
-	b.timeouts.ticker.Stop()
+	b.timeouts.Stop()
 	b.life.background.Wait()
 	b.table.Stop()
 	b.takeovers.stop()

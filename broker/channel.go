@@ -6,9 +6,15 @@ import (
 	"sync/atomic"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/confirm"
+	"amqpd/broker/internal/consume"
+	"amqpd/broker/internal/fate"
+	"amqpd/broker/internal/overdue"
 	"amqpd/broker/internal/refuse"
 	"amqpd/cluster"
+	"amqpd/internal/linked"
 	"amqpd/protocol"
+	"amqpd/store"
 )
 
 // channel is one channel of a connection. The connection's reader owns all fields except those guarded
@@ -21,16 +27,20 @@ type channel struct {
 	closing bool
 
 	lastTraits traitCache
+	admitted   bool   // the consumer that is being started has passed admitConsumer, which must not refuse it now
 	lastQueue  string // last queue declared, which an empty queue name refers to
+	// definedAt is the store position that its last declaration depends on. After one with no-wait, the next reply waits for it.
+	definedAt store.LSN
 
-	confirms  confirms
+	confirms  confirm.Channel
 	published publishCounts
 	viewState viewState
 	tx        *transaction // nil outside transaction mode
 
 	consumers   map[string]*consumer
 	remote      map[string]*remoteConsumer // consumers of queues on other nodes, by tag; written under out.Mu
-	rotation    []*consumer                // local consumers, in the order in which they get room under limit
+	rotation    linked.List[*consumer]     // local consumers, in the order in which they continue after a pause
+	refused     consume.Line[*consumer]    // those with a message for which limit had no room
 	prefetch    uint16                     // limit for new consumers
 	limit       atomic.Int64               // channel-wide prefetch (basic.qos with global), or 0
 	counted     atomic.Int64               // unacknowledged deliveries that count against limit
@@ -53,8 +63,8 @@ type channel struct {
 	reportedConfirm uint64
 	// activeAt is when the counts were last seen to change, in unix ms. Guarded by out.Mu.
 	activeAt int64
-	marks    []ackMark // guarded by out.Mu
-	ended    bool      // guarded by out.Mu: see mute
+	timeouts overdue.Marks[*source]
+	ended    bool // guarded by out.Mu: see mute
 
 	reportedConsumers map[string]string // queues by consumer tag, if the event exchange is on
 
@@ -78,7 +88,12 @@ func (ch *channel) send(m protocol.Method) {
 }
 
 // closeWith closes the channel for an error that no method of the client caused.
-func (ch *channel) closeWith(e *amqp.Error) { ch.c.codec.CloseChannel(ch.id, e) }
+func (ch *channel) closeWith(e *amqp.Error) {
+	ch.c.tasks.Join(ch.id)
+	if !ch.closing && ch.c.state != closing {
+		ch.c.codec.CloseChannel(ch.id, e)
+	}
+}
 
 // dropChannel removes a closed channel, so that its number can be reused.
 func (c *conn) dropChannel(ch *channel) {
@@ -139,8 +154,9 @@ func init() {
 // answer sends the reply to a method, unless noWait is set. It first waits until the definitions that
 // the reply depends on are durable.
 func (ch *channel) answer(noWait bool, ok protocol.Method) error {
+	ch.definedAt = ch.c.b.definedAt()
 	if !noWait {
-		ch.c.b.awaitDurable(ch.c.b.definedAt())
+		ch.c.batch.awaitDurable(ch.definedAt)
 		ch.send(ok)
 	}
 	return nil
@@ -211,12 +227,12 @@ func (p *publishCounts) add(n, returned, dropped uint64, confirm bool) {
 
 // tally accumulates a batch's counts for one exchange, to save an atomic add per message.
 type tally struct {
-	into    *exchangeCounter
+	into    *fate.Exchange
 	in, out uint64
 }
 
 // countRouted counts a publish to an exchange that reached the given number of queues.
-func (t *batch) countRouted(into *exchangeCounter, queues int) {
+func (t *batch) countRouted(into *fate.Exchange, queues int) {
 	if t.tally.into != into {
 		t.flushTally()
 		t.tally.into = into
@@ -231,9 +247,9 @@ func (t *batch) flushTally() {
 	if y.in == 0 {
 		return
 	}
-	y.into.in.Add(y.in)
+	y.into.In.Add(y.in)
 	if y.out > 0 {
-		y.into.out.Add(y.out)
+		y.into.Out.Add(y.out)
 	}
 	y.in, y.out = 0, 0
 }
@@ -252,7 +268,7 @@ func (t *batch) countPublished() {
 				sizes.note(len(m.body))
 			}
 			switch {
-			case m.routed:
+			case m.routed || !m.unroutable():
 			case m.mandatory:
 				returned++
 			default:
@@ -273,7 +289,7 @@ func (t *batch) countPublished() {
 func (ch *channel) countsLocked() Counters {
 	c, p := ch.counts, &ch.published
 	c[Publish], c[ReturnUnroutable], c[DropUnroutable] = p.all.Load(), p.returned.Load(), p.dropped.Load()
-	if c[Confirm] = ch.confirms.acked; ch.publisher != nil {
+	if c[Confirm] = ch.confirms.Acked; ch.publisher != nil {
 		c[Publish], c[Confirm] = ch.publisher.published.Load(), ch.publisher.confirmed
 	}
 	c.sum()
@@ -306,7 +322,7 @@ const (
 func (ch *channel) updateView() {
 	modes := uint64(len(ch.consumers)+len(ch.remote)+len(ch.failover.byTag)+len(ch.streams))<<32 | uint64(ch.prefetch)<<8
 	var uncommitted uint64
-	if ch.confirms.selected {
+	if ch.confirms.Selected {
 		modes |= viewConfirm
 	}
 	if ch.tx != nil {

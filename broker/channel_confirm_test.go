@@ -1,8 +1,6 @@
 package broker
 
 import (
-	"math/rand/v2"
-	"reflect"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -10,8 +8,6 @@ import (
 	"amqpd/amqp"
 	"amqpd/disk"
 	"amqpd/protocol"
-	"amqpd/protocol/amqp091"
-	"amqpd/store"
 )
 
 // Pending confirms of a closed channel are dropped, because its number may be reused.
@@ -49,163 +45,19 @@ func TestLogFasterThanItsCommitter(t *testing.T) {
 	ch := newChannel(c, 7)
 	durable := awaitLog(b)
 	c.out.Mu.Lock()
-	ch.confirms.add(1, durable, false, nil)
-	ch.confirms.waits, c.lists.awaiting = true, append(c.lists.awaiting, ch) // from an earlier batch
-	ch.confirms.add(2, 0, false, nil)
+	ch.confirms.Add(1, durable, false, nil)
+	ch.confirms.Waits, c.lists.awaiting = true, append(c.lists.awaiting, ch) // from an earlier batch
+	ch.confirms.Add(2, 0, false, nil)
 	c.sendConfirms([]*channel{ch})
 	c.out.Mu.Unlock()
 	c.awaitLog()
 	c.out.Mu.Lock()
 	defer c.out.Mu.Unlock()
-	if ch.confirms.sent != 2 || len(ch.confirms.pending) != 0 {
-		t.Errorf("sent %d, pending %+v", ch.confirms.sent, ch.confirms.pending)
+	if ch.confirms.Acked != 2 || ch.confirms.Outstanding() {
+		t.Errorf("%+v", ch.confirms)
 	}
-	if ch.confirms.waits || len(c.lists.awaiting) != 0 {
-		t.Errorf("waits %t, %d channels awaiting", ch.confirms.waits, len(c.lists.awaiting))
-	}
-}
-
-// outcome is a run of publishes that a test adds.
-type outcome struct {
-	upTo uint64
-	lsn  store.LSN
-	nack bool
-}
-
-func TestConfirmRuns(t *testing.T) {
-	t.Parallel()
-	ack := func(tag uint64, multiple bool) amqp.Method {
-		return &amqp.BasicAck{DeliveryTag: tag, Multiple: multiple}
-	}
-	nack := func(tag uint64) amqp.Method {
-		return &amqp.BasicNack{DeliveryTag: tag, Multiple: true, Requeue: true}
-	}
-	for _, row := range []struct {
-		name    string
-		add     []outcome
-		durable store.LSN
-		sent    []amqp.Method
-		left    int // runs still pending
-	}{
-		{"one", []outcome{{upTo: 1}}, 0, []amqp.Method{ack(1, false)}, 0},
-		{"a batch", []outcome{{upTo: 9}}, 0, []amqp.Method{ack(9, true)}, 0},
-		{"two that join", []outcome{{upTo: 1}, {upTo: 2}}, 0, []amqp.Method{ack(2, true)}, 0},
-		{"nack between", []outcome{{upTo: 1}, {upTo: 2, nack: true}, {upTo: 3}}, 0,
-			[]amqp.Method{ack(1, false), nack(2), ack(3, false)}, 0},
-		{"nacks join", []outcome{{upTo: 1, nack: true}, {upTo: 4, nack: true}}, 0, []amqp.Method{nack(4)}, 0},
-		{"not durable yet", []outcome{{upTo: 1, lsn: 100}}, 99, nil, 1},
-		{"durable to the byte", []outcome{{upTo: 1, lsn: 100}}, 100, []amqp.Method{ack(1, false)}, 0},
-		{"first half durable", []outcome{{upTo: 3, lsn: 100}, {upTo: 5, lsn: 200}}, 150, []amqp.Method{ack(3, true)}, 1},
-		{"both durable join", []outcome{{upTo: 3, lsn: 100}, {upTo: 5, lsn: 200}}, 200, []amqp.Method{ack(5, true)}, 0},
-		{"transient behind persistent waits", []outcome{{upTo: 1, lsn: 100}, {upTo: 2}}, 50, nil, 1},
-		{"nack behind persistent waits", []outcome{{upTo: 1, lsn: 100}, {upTo: 2, nack: true}}, 50, nil, 2},
-		{"transient in front does not", []outcome{{upTo: 1}, {upTo: 2, lsn: 100}}, 50, []amqp.Method{ack(1, false)}, 1},
-	} {
-		t.Run(row.name, func(t *testing.T) {
-			var c confirms
-			for _, o := range row.add {
-				c.add(o.upTo, o.lsn, o.nack, nil)
-			}
-			got := methodsOf(t, c.emit(nil, amqp091.Protocol().NewCodec(nil), 5, row.durable))
-			if !reflect.DeepEqual(got, row.sent) {
-				t.Errorf("sent %+v, want %+v", got, row.sent)
-			}
-			if len(c.pending) != row.left {
-				t.Errorf("%d runs left, want %d", len(c.pending), row.left)
-			}
-		})
-	}
-}
-
-func TestConfirms_ConsecutiveNacksOfAnotherNodeShareAFrame(t *testing.T) {
-	t.Parallel()
-	var c confirms
-	c.add(6, 0, false, nil)
-	for _, tag := range []uint64{2, 3, 4, 6, 7} {
-		c.nack(tag)
-	}
-	want := []amqp.Method{
-		&amqp.BasicAck{DeliveryTag: 1}, &amqp.BasicNack{DeliveryTag: 4, Multiple: true, Requeue: true},
-		&amqp.BasicAck{DeliveryTag: 5}, &amqp.BasicNack{DeliveryTag: 6, Multiple: true, Requeue: true},
-	}
-	if got := methodsOf(t, c.emit(nil, amqp091.Protocol().NewCodec(nil), 5, 0)); !reflect.DeepEqual(got, want) || len(c.nacked) != 1 {
-		t.Errorf("got %v, and %v are left", got, c.nacked)
-	}
-}
-
-// methodsOf parses method frames that all belong to one channel.
-func methodsOf(t *testing.T, b []byte) (all []amqp.Method) {
-	t.Helper()
-	for len(b) > 0 {
-		f, n, err := amqp.ParseFrame(b, 0)
-		if err != nil || n == 0 || f.Channel != 5 {
-			t.Fatalf("frame %+v, %d bytes, %v", f, n, err)
-		}
-		b = b[n:]
-		id, args := amqp.SplitMethod(f.Payload)
-		m := amqp.NewMethod(id)
-		if err := m.Parse(args); err != nil {
-			t.Fatal(err)
-		}
-		all = append(all, m)
-	}
-	return all
-}
-
-// Every tag is answered once and in order, whenever the store becomes durable.
-func TestConfirmsAnswerEachTagOnce(t *testing.T) {
-	t.Parallel()
-	for seed := range uint64(200) {
-		rnd := rand.New(rand.NewPCG(seed, 2))
-		var c confirms
-		refused := map[uint64]bool{}
-		var tag, answered uint64
-		lsn, durable := store.LSN(0), store.LSN(0)
-		take := func() {
-			for _, m := range methodsOf(t, c.emit(nil, amqp091.Protocol().NewCodec(nil), 5, durable)) {
-				upTo, bad := uint64(0), false
-				switch m := m.(type) {
-				case *amqp.BasicAck:
-					upTo = m.DeliveryTag
-					if !m.Multiple && upTo != answered+1 {
-						t.Fatalf("seed %d: ack %d alone behind %d", seed, upTo, answered)
-					}
-				case *amqp.BasicNack:
-					upTo, bad = m.DeliveryTag, true
-				}
-				if upTo <= answered {
-					t.Fatalf("seed %d: %d answered behind %d", seed, upTo, answered)
-				}
-				for ; answered < upTo; answered++ {
-					if refused[answered+1] != bad {
-						t.Fatalf("seed %d: tag %d: nack %t", seed, answered+1, bad)
-					}
-				}
-			}
-		}
-		for range 300 {
-			n := uint64(1 + rnd.IntN(3))
-			nack := rnd.IntN(5) == 0
-			for range n {
-				tag++
-				refused[tag] = nack
-			}
-			at := store.LSN(0)
-			if rnd.IntN(2) == 0 {
-				lsn += store.LSN(rnd.IntN(10))
-				at = lsn
-			}
-			c.add(tag, at, nack, nil)
-			if rnd.IntN(3) == 0 {
-				durable = min(lsn, durable+store.LSN(rnd.IntN(20)))
-				take()
-			}
-		}
-		durable = lsn
-		take()
-		if answered != tag || len(c.pending) != 0 {
-			t.Fatalf("seed %d: answered %d of %d", seed, answered, tag)
-		}
+	if ch.confirms.Waits || len(c.lists.awaiting) != 0 {
+		t.Errorf("waits %t, %d channels awaiting", ch.confirms.Waits, len(c.lists.awaiting))
 	}
 }
 

@@ -2,13 +2,13 @@ package broker
 
 import (
 	"errors"
-	"time"
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/consume"
 	"amqpd/broker/internal/footprint"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/refuse"
+	"amqpd/broker/internal/wire"
 	"amqpd/internal/steady"
 	"amqpd/message"
 	"amqpd/policy"
@@ -99,6 +99,9 @@ func (ch *channel) consumeNamed(m *amqp.BasicConsume, name string) error {
 
 // admitConsumer checks that the channel may have another consumer with m's tag, which it generates if needed.
 func (ch *channel) admitConsumer(m *amqp.BasicConsume) error {
+	if ch.admitted {
+		return nil
+	}
 	if e := ch.consumerCap(); e != nil {
 		return e
 	}
@@ -108,7 +111,7 @@ func (ch *channel) admitConsumer(m *amqp.BasicConsume) error {
 	if ch.hasConsumer(m.ConsumerTag) {
 		return amqp.NotAllowed(amqp.MethodBasicConsume, "attempt to reuse consumer tag '%s'", m.ConsumerTag)
 	}
-	return ch.c.takeQuota(amqp.MethodBasicConsume, quotaSubscriptions, footprint.Of(footprint.Consumer, m.ConsumerTag, m.Arguments), true)
+	return ch.c.takeQuota(amqp.MethodBasicConsume, quotaSubscriptions, footprint.OfConsumer(m.ConsumerTag, m.Arguments), true)
 }
 
 func (ch *channel) hasConsumer(tag string) bool {
@@ -126,8 +129,11 @@ func (r *queueRef) limitApplies(m *amqp.BasicConsume) bool {
 func (ch *channel) newConsumer(q *localQueue, m *amqp.BasicConsume, prefetch uint16) *consumer {
 	k := &consumer{ch: ch, arguments: m.Arguments, typical: typicalMessage}
 	k.source = *ch.newSource(q, k, q.limitApplies(m))
-	k.Consumer = consume.New(m, int(prefetch))
+	k.Consumer, k.ownTimeout = consume.New(m, int(prefetch)), q.b.timeouts.OfConsumer(m.Arguments)
 	k.Gate, k.Owner, k.Since = k, k, steady.Now().UnixMicro()
+	if k.Credit != nil { // its client may take less than it has credit for, so the first step is small
+		k.typical = wire.OutputHigh
+	}
 	if q.kind == policy.Quorum && k.Prefetch == 0 && k.Credit == nil {
 		k.Prefetch = quorumPrefetch
 	}
@@ -135,7 +141,7 @@ func (ch *channel) newConsumer(q *localQueue, m *amqp.BasicConsume, prefetch uin
 		ch.consumers = make(map[string]*consumer)
 	}
 	ch.consumers[k.Tag] = k
-	ch.rotation = append(ch.rotation, k)
+	ch.rotation.Append(&k.turn, k)
 	o := &ch.c.out
 	o.Mu.Lock()
 	ch.c.lists.consumers.add(k)
@@ -150,10 +156,7 @@ func (ch *channel) newConsumer(q *localQueue, m *amqp.BasicConsume, prefetch uin
 // precedes the first delivery.
 func (ch *channel) subscribe(q *localQueue, m *amqp.BasicConsume, prefetch uint16) error {
 	if sent := q.markConsumed(m); sent != nil {
-		select {
-		case <-sent:
-		case <-time.After(consumedWait):
-		}
+		ch.c.batch.waitFor(sent, consumedWait)
 	}
 	k := ch.newConsumer(q, m, prefetch)
 	ready := func() {
@@ -193,11 +196,11 @@ func (ch *channel) basicCancel(m *amqp.BasicCancel) error {
 	if k == nil && ch.reply != nil && ch.reply.tag == m.ConsumerTag {
 		ch.dropReply()
 	}
+	if last {
+		ch.c.waitApart(func(t *batch) { t.b.deleteUnused(t, k.queue) })
+	}
 	if !m.NoWait {
 		ch.send(&amqp.BasicCancelOk{ConsumerTag: m.ConsumerTag})
-	}
-	if last {
-		ch.c.b.deleteUnused(ch.c.batch, k.queue)
 	}
 	return nil
 }
@@ -212,6 +215,7 @@ func (ch *channel) basicGet(m *amqp.BasicGet) error {
 	if err != nil {
 		return err
 	}
+	ch.c.targets.Use(r.id, false, ch.c.queueExists)
 	q := ch.find(r)
 	if q == nil {
 		return ch.getRemote(r, m.NoAck)
@@ -249,9 +253,7 @@ func (ch *channel) getOk(t *batch, q *localQueue, d queue.Delivery, noAck bool, 
 		return false
 	}
 	env, header, body := message.Split(payload)
-	if q.showsCount(d.Count) {
-		header = message.WithDeliveryCount(header, d.Count)
-	}
+	header = q.shownCounts(d.Count, d.Acquired).In(header)
 	if t.fx.Trace {
 		q.traceDelivery(ch.c, d.Redelivered, noAck, traced(env, header, body))
 	}
@@ -265,6 +267,7 @@ func (ch *channel) getOk(t *batch, q *localQueue, d queue.Delivery, noAck bool, 
 		tag = ch.unacked.tag()
 	} else {
 		ch.counts[Get]++
+		q.getters.Take(t.now)
 		src := ch.getSource(q)
 		if src.counted {
 			ch.counted.Add(1)

@@ -9,6 +9,7 @@ import (
 	"amqpd/broker/internal/refuse"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
+	"amqpd/internal/generation"
 	"amqpd/policy"
 )
 
@@ -22,10 +23,13 @@ func (ch *channel) exchangeDeclare(m *amqp.ExchangeDeclare) error {
 		if name == "" {
 			return exchange.OnDefault(id)
 		}
+		if e := c.authorizePassive(id, "exchange", name); e != nil {
+			return e
+		}
 		if _, ok := c.vhost.router.Exchange(name); !ok {
 			return c.noExchange(id, name)
 		}
-		c.b.awaitPeersFor(name)
+		c.awaitPeersFor(name)
 		return ch.answer(m.NoWait, &amqp.ExchangeDeclareOk{})
 	}
 	x := exchange.Exchange{
@@ -46,7 +50,7 @@ func (ch *channel) exchangeDeclare(m *amqp.ExchangeDeclare) error {
 			if e := exchange.Equivalent(have, x, c.vhost.name); e != nil {
 				return e
 			}
-			c.b.awaitPeersFor(name)
+			c.awaitPeersFor(name)
 			return ch.answer(m.NoWait, &amqp.ExchangeDeclareOk{})
 		}
 		err := ch.newExchange(x)
@@ -96,17 +100,17 @@ func (ch *channel) newExchange(x exchange.Exchange) error {
 	if err := c.takeQuota(id, quotaDefinitions, footprint.Of(footprint.Exchange, x.Name, x.Arguments), false); err != nil {
 		return err
 	}
-	return c.b.change(ch.c.batch, meta.PutExchange{Exchange: meta.Exchange{
+	return c.change(meta.PutExchange{Exchange: meta.Exchange{
 		Vhost: c.vhost.name, Name: x.Name, Type: x.Type, Durable: x.Durable, AutoDelete: x.AutoDelete,
 		Internal: x.Internal, Arguments: x.Arguments,
-	}})
+	}}, nil)
 }
 
 // typeError returns the error of a declare for the node's generation. An unknown exchange type closes
 // the connection in generation 3, and only the channel in generation 4.
 func (b *Broker) typeError(err error) error {
 	var e *amqp.Error
-	if b.Generation() < 4 || !errors.As(err, &e) || e.Code != amqp.CodeCommandInvalid {
+	if !generation.SoftTypeError.In(b.Generation()) || !errors.As(err, &e) || e.Code != amqp.CodeCommandInvalid {
 		return err
 	}
 	return amqp.PreconditionFailed(amqp.MethodExchangeDeclare, "%s", e.Text)
@@ -142,7 +146,7 @@ func (ch *channel) exchangeDelete(m *amqp.ExchangeDelete) error {
 	if e := c.authorize(id, configure, "exchange", name); e != nil {
 		return e
 	}
-	err := c.b.change(c.batch, meta.DeleteExchange{Vhost: c.vhost.name, Name: name, IfUnused: m.IfUnused})
+	err := c.change(meta.DeleteExchange{Vhost: c.vhost.name, Name: name, IfUnused: m.IfUnused}, nil)
 	if errors.Is(err, meta.ErrInUse) {
 		return exchange.InUse(name, c.vhost.name)
 	}
@@ -209,17 +213,21 @@ func (ch *channel) queueBinding(id amqp.MethodID, name, source, key string, args
 	}, nil
 }
 
-// bind adds a binding to a queue or exchange.
+// bind adds a binding to a queue or exchange. One that exists needs no Raft commit.
 func (ch *channel) bind(id amqp.MethodID, b meta.Binding) error {
 	c := ch.c
 	b.Vhost = c.vhost.name
 	if err := c.checkBind(id, &b); err != nil {
 		return err
 	}
-	if c.agent == nil { // the HTTP API has the limit of AMQP
-		return c.b.change(c.batch, meta.NewBind(b))
+	if _, current := c.b.node.Lease(); c.b.cluster != nil && current && c.vhost.router.Has(toBinding(&b)) {
+		c.awaitPeersFor(peer.BindingName(&b))
+		return nil
 	}
-	return c.b.change(c.batch, meta.Bind{Binding: b})
+	if c.agent == nil { // the HTTP API has the limit of AMQP
+		return c.change(meta.NewBind(b), nil)
+	}
+	return c.change(meta.Bind{Binding: b}, nil)
 }
 
 // checkBind validates a new binding. The checks run in the order of amqp-behaviour §3.4.
@@ -259,7 +267,7 @@ func (ch *channel) unbind(id amqp.MethodID, b meta.Binding) error {
 			return locked(id, q)
 		}
 	}
-	if err := c.b.change(c.batch, meta.Unbind{Binding: b}); err != nil && !errors.Is(err, meta.ErrNotFound) {
+	if err := c.change(meta.Unbind{Binding: b}, nil); err != nil && !errors.Is(err, meta.ErrNotFound) {
 		return err
 	}
 	return nil

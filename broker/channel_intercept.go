@@ -3,8 +3,7 @@ package broker
 import (
 	"time"
 
-	"amqpd/amqp"
-	"amqpd/message"
+	"amqpd/broker/internal/handling"
 )
 
 // Interceptors says what the node adds to each message that a client publishes, before it is routed.
@@ -29,31 +28,11 @@ func (i Intercept) sets(present bool) bool {
 	return i == InterceptOverwrite || i == InterceptIfMissing && !present
 }
 
-// intercept returns a copy of a published content header with the interceptors' values. A malformed
-// header is returned unchanged, for the caller's checks to refuse.
+// intercept returns a copy of a published content header with the interceptors' values.
 func (t *batch) intercept(i Interceptors, header []byte) []byte {
 	if len(t.msgs) == 0 || t.arrived == 0 { // the messages of a batch arrived together
 		t.tick()
 		t.arrived = time.Now().UnixMilli()
 	}
-	p := message.Properties(header)
-	headers, err := amqp.ParseTable(p.Headers)
-	if err != nil {
-		return header
-	}
-	edit := amqp.Edit{Headers: &headers}
-	if i.Timestamp.sets(p.Has(amqp.FlagTimestamp)) {
-		edit.Timestamp = uint64(t.arrived / 1000)
-	}
-	if _, present := headers.Get("timestamp_in_ms"); i.Timestamp.sets(present) {
-		headers = headers.With("timestamp_in_ms", amqp.Long(t.arrived))
-	}
-	if _, present := headers.Get("x-routed-by"); i.RoutingNode.sets(present) {
-		headers = headers.With("x-routed-by", amqp.LongStr(t.b.initial.NodeName))
-	}
-	edited, err := edit.Append(nil, header)
-	if err != nil {
-		return header
-	}
-	return edited
+	return handling.Intercept(header, t.arrived, t.b.initial.NodeName, i.Timestamp.sets, i.RoutingNode.sets)
 }

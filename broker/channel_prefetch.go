@@ -86,7 +86,7 @@ func (ch *channel) shareLimit(local bool) {
 		return
 	}
 	nodes := 0
-	if local || len(ch.rotation) > 0 {
+	if local || ch.rotation.Len() > 0 {
 		nodes++
 	}
 	for range ch.relayChannels() {
@@ -154,12 +154,16 @@ func (rc *relayChannel) allowed(body []byte) error {
 	return nil
 }
 
-// unreserve takes back up to n of the room that the other node was given, and offers the free room to
-// the channel's consumers. REQUIRES out.Mu.
+// unreserve takes back up to n of the room that the other node was given. REQUIRES out.Mu.
 func (rc *relayChannel) unreserve(n int64) {
-	ch := rc.ch
 	n = min(n, rc.share.reserved)
 	rc.share.reserved -= n
+	rc.ch.freeRoom(n)
+}
+
+// freeRoom uncounts n deliveries that were not made. No acknowledgement will follow for them, so it has the reader offer
+// the room to the waiting consumers. Any goroutine may call it.
+func (ch *channel) freeRoom(n int64) {
 	if ch.counted.Add(-n) < ch.limit.Load() {
 		ch.c.post(func() {
 			ch.c.batch.tick()

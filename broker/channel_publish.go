@@ -2,11 +2,12 @@ package broker
 
 import (
 	"bytes"
+	"maps"
 	"slices"
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/consume"
-	"amqpd/broker/internal/diskuse"
+	"amqpd/broker/internal/fate"
 	"amqpd/broker/xdeath"
 	"amqpd/exchange"
 	"amqpd/internal/block"
@@ -53,11 +54,11 @@ func (ch *channel) publish(p *amqp.Publish, header, body []byte) error {
 	if err != nil {
 		return err
 	}
-	if c.metering.meter != nil {
-		c.chargeQuotas(1, (len(body)+diskuse.HeaderBytes(len(header))+storedOverhead)*max(len(r.queues), 1))
-	}
 	if !r.plain || len(r.queues) == 0 || tr.headers != nil || tr.replyTo || ch.tx != nil || c.vhost.traced.Load() {
 		return ch.publishSpecial(r, p, header, body, tr)
+	}
+	if c.metering.meter != nil {
+		c.chargeQuotas(1, len(r.queues)*storedSize(header, len(body)))
 	}
 	t := c.batch
 	t.msgs = append(t.msgs, batchMessage{}) // filled in place, because copying a fresh struct stalls the processor
@@ -94,7 +95,12 @@ func (ch *channel) publishSpecial(r *route, p *amqp.Publish, header, body []byte
 			queues = c.batch.restrictPrepared(&m, tr.headers, queues)
 		}
 		if ch.tx == nil && (!c.caps.link || !outOfSequence(tr.headers)) { // a transaction may yet be rolled back
-			stamps = ch.producerStamps(tr.headers, queues)
+			stamps = ch.producerStamps(tr.headers, queues, false)
+		}
+	}
+	if c.metering.meter != nil {
+		if err := ch.chargeRouted(len(queues), storedSize(header, len(body))); err != nil {
+			return err
 		}
 	}
 	c.countPublish(r, queues)
@@ -123,9 +129,9 @@ func (ch *channel) publishSpecial(r *route, p *amqp.Publish, header, body []byte
 func (ch *channel) addressLast(r *route, queues []*queueRef, stamps []uint64) {
 	t := ch.c.batch
 	m := &t.msgs[len(t.msgs)-1]
-	if ch.confirms.selected {
-		ch.confirms.published++
-		m.tag = ch.confirms.published
+	if ch.confirms.Selected {
+		ch.confirms.Published++
+		m.tag = ch.confirms.Published
 	}
 	if len(m.body) >= block.Large {
 		t.borrow(ch.c.in.BlockOf(m.body))
@@ -256,16 +262,26 @@ type route struct {
 	targets  []*publishTarget // one for each queue
 	// plain means that queues is right for every message without CC or BCC.
 	plain bool
-	into  *exchangeCounter   // the exchange's counter
+	into  *fate.Exchange     // the exchange's counter
 	topic *exchange.Exchange // the exchange, if topic permissions apply to it; otherwise nil
 	taps  *tapRoute          // of a plain route that passes an exchange with taps; otherwise nil
+
+	basis   exchange.Basis
+	checked uint64 // the last vhost.generation in which it was found to be valid
 }
 
-// routeCache caches one connection's routes by envelope. It is emptied when vhost.generation changes, because
-// stale routes would keep deleted queues in memory.
+// outdated reports whether one of the route's exchanges has changed, or one of its queues is deleted.
+func (r *route) outdated() bool {
+	return r.basis.Outdated() || slices.ContainsFunc(r.queues, func(q *queueRef) bool { return q.removed.Load() })
+}
+
+// routeCache caches one connection's routes by envelope. After a change of vhost.generation, each is checked
+// before its next use.
 type routeCache struct {
 	v          *vhost
 	generation uint64
+	access     uint64 // the epoch of the permissions that the routes have passed
+	unswept    int    // calls of advance since the last sweep
 	last       *route
 	lastEnv    []byte
 	m          map[string]*route
@@ -276,11 +292,26 @@ type routeCache struct {
 
 func (rc *routeCache) clear() { rc.last, rc.m, rc.tapsOnly = nil, nil, nil }
 
+// sweepShare is how many routes a sweep may check for each call of advance.
+const sweepShare = 8
+
+// advance follows a change of definitions. Now and then it sweeps, because unused routes keep deleted queues in memory.
+func (rc *routeCache) advance(generation uint64) {
+	rc.generation, rc.last, rc.tapsOnly = generation, nil, nil
+	rc.unswept++
+	if access := rc.v.b.access.epoch.Load(); access != rc.access {
+		rc.access, rc.m = access, nil
+	}
+	if rc.unswept*sweepShare >= len(rc.m) {
+		rc.unswept = 0
+		maps.DeleteFunc(rc.m, func(_ string, r *route) bool { return r.outdated() })
+	}
+}
+
 // lookup returns the route of a publish, and resolves it if it is not cached.
 func (rc *routeCache) lookup(c *conn, p *amqp.Publish) (*route, error) {
 	if generation := rc.v.generation(); generation != rc.generation {
-		rc.generation = generation
-		rc.clear()
+		rc.advance(generation)
 	}
 	if len(p.RoutingKey) > amqp.MaxShortString { // the envelope has only its start
 		return c.resolve(p)
@@ -289,12 +320,19 @@ func (rc *routeCache) lookup(c *conn, p *amqp.Publish) (*route, error) {
 		return rc.last, nil
 	}
 	r := rc.m[string(p.Envelope)]
+	if r != nil && r.checked != rc.generation && r.outdated() {
+		delete(rc.m, string(p.Envelope))
+		r = nil
+	}
 	if r == nil && rc.reachesOnlyTaps(c.batch, p) {
 		r = rc.tapsOnly
 	} else if r == nil {
 		var err error
 		if r, err = c.resolve(p); err != nil {
 			return nil, err
+		}
+		if rc.v.generation() != rc.generation {
+			return r, nil // not cached, because the checks may have seen another exchange than the basis has
 		}
 		if r.plain && len(r.queues) == 0 {
 			if r.taps == nil {
@@ -310,6 +348,7 @@ func (rc *routeCache) lookup(c *conn, p *amqp.Publish) (*route, error) {
 		}
 		rc.m[string(p.Envelope)] = r
 	}
+	r.checked = rc.generation
 	rc.last, rc.lastEnv = r, append(rc.lastEnv[:0], p.Envelope...)
 	return r, nil
 }
@@ -352,7 +391,7 @@ func (c *conn) resolve(p *amqp.Publish) (*route, error) {
 	if e := c.authorizeTopic(id, write, x, string(p.RoutingKey)); e != nil {
 		return nil, e
 	}
-	r := &route{exchange: name, into: c.vhost.exchangeCounter(name, true)}
+	r := &route{exchange: name, into: c.vhost.exchanges.Of(name)}
 	if isTopic(x) {
 		r.topic = new(x)
 	}
@@ -360,8 +399,8 @@ func (c *conn) resolve(p *amqp.Publish) (*route, error) {
 	if err := c.vhost.router.Route(name, &c.batch.routing, &c.batch.routed); err != nil {
 		return nil, c.noExchange(id, name)
 	}
-	// The default exchange's route is cacheable too, because deleting the queue changes the
-	// generation.
+	r.basis = c.batch.routed.Basis()
+	// The default exchange's route is cacheable too, because deleting the queue outdates it.
 	if r.plain = c.batch.routed.Cacheable || name == ""; r.plain {
 		r.queues = c.vhost.named(nil, c.batch.routed.Queues)
 		r.taps = c.batch.tapRoute(c.vhost, &c.batch.routing, &c.batch.routed, r.into)

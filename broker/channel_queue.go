@@ -1,15 +1,17 @@
 package broker
 
 import (
-	"context"
 	"errors"
 	"slices"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/footprint"
 	"amqpd/broker/internal/refuse"
+	"amqpd/broker/internal/topicsub"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
+	"amqpd/internal/generation"
 	"amqpd/policy"
 	"amqpd/protocol"
 )
@@ -28,15 +30,17 @@ func (ch *channel) queueName(id amqp.MethodID, name string) (string, error) {
 // findQueue returns the queue with the given name, or nil. If it is missing, the node first catches up
 // where that could help: the node at the other end of a relay may know of a newer queue.
 func (c *conn) findQueue(name string) *queueRef {
-	c.b.CatchUpIfSlow()
+	if held, current := c.b.node.Lease(); held && !current {
+		_ = c.catchUp()
+	}
 	q := c.vhost.queue(name)
 	switch {
 	case q != nil:
 		return q
 	case c.origin.relayed:
-		_ = c.b.node.CatchUp()
+		_ = c.catchUp()
 	default:
-		_ = c.b.awaitCatchUp(context.Background()) // if the node pauses, the connection is closed shortly
+		_ = c.awaitDefinitions() // if the node pauses, the connection is closed shortly
 	}
 	return c.vhost.queue(name)
 }
@@ -49,6 +53,9 @@ func (ch *channel) queue(id amqp.MethodID, name string) (*queueRef, error) {
 	}
 	if q.lockedFor(ch.c) {
 		return nil, locked(id, q)
+	}
+	if e := ch.c.authorizeSubscriber(id, topicsub.TopicOf(name, q.def.Load().Arguments)); e != nil { // q may be newer than the caller's check
+		return nil, e
 	}
 	return q, nil
 }
@@ -99,7 +106,7 @@ func (ch *channel) declareNamed(m *amqp.QueueDeclare, name string) error {
 			if err := ch.equivalent(q, m); err != nil {
 				return err
 			}
-			c.b.awaitPeersFor(q.name)
+			c.awaitPeersFor(q.name)
 			if alive, err := ch.declared(q, m.NoWait); alive {
 				return err
 			}
@@ -123,9 +130,22 @@ func (ch *channel) declareNamed(m *amqp.QueueDeclare, name string) error {
 	}
 }
 
+// authorizePassive checks that the user has some permission for a name, in the generations that ask for one. A relay's
+// client has passed the check of its own node.
+func (c *conn) authorizePassive(id amqp.MethodID, kind, name string) *amqp.Error {
+	if !generation.PassiveNeedsPermission.In(c.b.Generation()) || c.origin.relayed ||
+		c.authorizeName(id, read, kind, name) == nil || c.authorizeName(id, write, kind, name) == nil {
+		return nil
+	}
+	return c.authorizeName(id, configure, kind, name)
+}
+
 // declarePassive checks that a queue exists, and ignores the properties in m.
 func (ch *channel) declarePassive(m *amqp.QueueDeclare, name string) error {
 	const id = amqp.MethodQueueDeclare
+	if e := ch.c.authorizePassive(id, "queue", name); e != nil {
+		return e
+	}
 	q := ch.c.findQueue(name)
 	switch {
 	case q == nil:
@@ -133,7 +153,7 @@ func (ch *channel) declarePassive(m *amqp.QueueDeclare, name string) error {
 	case q.lockedFor(ch.c) && ch.c.protocol != protocol.AMQP10: // whose management describes any queue
 		return locked(id, q)
 	}
-	ch.c.b.awaitPeersFor(q.name)
+	ch.c.awaitPeersFor(q.name)
 	if alive, err := ch.declared(q, m.NoWait); alive {
 		return err
 	}
@@ -159,38 +179,7 @@ func (ch *channel) equivalent(q *queueRef, m *amqp.QueueDeclare) error {
 	if q.lockedFor(ch.c) || q.def.Load().Exclusive != m.Exclusive {
 		return locked(id, q)
 	}
-	if q.kind == policy.Quorum && ch.c.b.options.Load().RelaxedRedeclare && namesClassic(m.Arguments) {
-		if text := policy.InequivalentRelaxed(q.def.Load().Arguments, m.Arguments); text != nil {
-			return amqp.PreconditionFailed(id, "%s", text(q.resource())).Because(amqp.CauseArgument)
-		}
-		return nil
-	}
-	durable := m.Durable && !m.Exclusive
-	for _, attribute := range []struct {
-		name       string
-		have, want bool
-	}{{"durable", q.durable, durable}, {"auto_delete", q.autoDelete, m.AutoDelete}} {
-		if attribute.have != attribute.want {
-			return amqp.PreconditionFailed(id, "inequivalent arg '%s' for %s: received '%t' but current is '%t'",
-				attribute.name, q.resource(), attribute.want, attribute.have).Because(amqp.CauseArgument)
-		}
-	}
-	// A declare without a type matches a queue of the default type. It also matches a classic queue,
-	// which may predate the default.
-	args := m.Arguments
-	if q.kind != policy.Classic {
-		args = ch.c.vhost.withDefaultType(m)
-	}
-	if text := policy.Inequivalent(q.kind, q.def.Load().Arguments, args); text != nil {
-		return amqp.PreconditionFailed(id, "%s", text(q.resource())).Because(amqp.CauseArgument)
-	}
-	return nil
-}
-
-// namesClassic reports whether arguments ask for a classic queue or for no type.
-func namesClassic(args amqp.Table) bool {
-	kind, err := policy.KindOf(args)
-	return err == nil && kind == policy.Classic
+	return refuse.Redeclare(q.def.Load(), q.kind, m, ch.c.vhost.withDefaultType(m), ch.c.b.options.Load().RelaxedRedeclare, q.resource)
 }
 
 // newQueue validates and creates a queue. It returns meta.ErrExists if another client was faster.
@@ -201,10 +190,10 @@ func (ch *channel) newQueue(m *amqp.QueueDeclare, name string) error {
 		return err
 	}
 	if !m.Exclusive {
-		return c.b.change(c.batch, meta.PutQueue{Queue: q})
+		return c.change(meta.PutQueue{Queue: q}, nil)
 	}
 	q.Owner = c.name
-	return c.b.changeFor(c.batch, meta.PutQueue{Queue: q}, c)
+	return c.change(meta.PutQueue{Queue: q}, c)
 }
 
 // checkNewQueue validates a declare, and returns the definition of its queue.
@@ -212,10 +201,14 @@ func (c *conn) checkNewQueue(m *amqp.QueueDeclare, name string) (q meta.Queue, e
 	const id = amqp.MethodQueueDeclare
 	res := resource("queue", c.vhost.name, name)
 	args := c.vhost.withDefaultType(m)
-	if limit, full := c.vhost.queueLimit(); full {
+	adds := c.vhost.queue(name) == nil // a subscription may replace its queue
+	if limit, full := c.vhost.queueLimit(); full && adds {
 		return q, refuse.QueueLimit(id, c.vhost.name, name, limit)
 	}
-	if e := c.b.queueCap(name); e != nil {
+	if e := c.b.queueCap(name); e != nil && adds {
+		return q, e
+	}
+	if e := c.authorizeSubscriber(id, topicsub.TopicOf(name, args)); e != nil {
 		return q, e
 	}
 	if err := c.mayDeadLetter(id, args, name); err != nil {
@@ -301,7 +294,7 @@ func (ch *channel) queueDelete(m *amqp.QueueDelete) error {
 	}
 	q := c.findQueue(name)
 	if q == nil {
-		c.b.node.AwaitPeers()
+		c.awaitPeers()
 		return ch.answer(m.NoWait, &amqp.QueueDeleteOk{})
 	}
 	if q.lockedFor(c) {
@@ -317,15 +310,20 @@ func (ch *channel) queueDelete(m *amqp.QueueDelete) error {
 }
 
 // deleteHere deletes a queue that this node leads.
-func (ch *channel) deleteHere(q *localQueue, m *amqp.QueueDelete) error {
-	deleted := func(ready int) { _ = ch.answer(m.NoWait, &amqp.QueueDeleteOk{MessageCount: uint32(ready)}) }
-	err := ch.c.b.deleteQueue(q, ch.c.batch, condition{ifEmpty: m.IfEmpty, ifUnused: m.IfUnused}, deleted)
+func (ch *channel) deleteHere(q *localQueue, m *amqp.QueueDelete) (err error) {
+	deleted := func(ready int) {
+		if !m.NoWait {
+			ch.send(&amqp.QueueDeleteOk{MessageCount: uint32(ready)})
+		}
+	}
+	ch.c.waitApart(func(t *batch) {
+		err = t.b.deleteQueue(q, t, condition{ifEmpty: m.IfEmpty, ifUnused: m.IfUnused}, deleted)
+	})
 	switch {
 	case errors.Is(err, meta.ErrNotFound) && q.deposed():
 		return ch.queueDelete(m)
 	case errors.Is(err, meta.ErrNotFound):
-		deleted(0)
-		return nil
+		return ch.answer(m.NoWait, &amqp.QueueDeleteOk{})
 	case errors.Is(err, errNotEmpty):
 		return amqp.PreconditionFailed(amqp.MethodQueueDelete, "%s not empty", q.resource())
 	case errors.Is(err, errInUse):
@@ -388,25 +386,9 @@ func (c *conn) setArguments(q *queueRef, set amqp.Table, remove []string) error 
 // changedArguments returns the command for the arguments that differ from q's.
 func changedArguments(by *conn, q *queueRef, set amqp.Table, remove []string) (meta.SetQueueArguments, error) {
 	const id = amqp.MethodQueueDeclare
-	c := meta.SetQueueArguments{Vhost: q.vhost.name, Name: q.name, ID: q.id, Had: q.def.Load().Arguments}
-	all := slices.Concat(c.Had, set)
-	for _, f := range set {
-		if v, had := c.Had.Get(f.Key); had && v.Equivalent(f.Value) {
-			continue
-		}
-		if !policy.ChangeableBeside(q.kind, f.Key, all) {
-			return c, unchangeable(q, f.Key)
-		}
-		c.Set = append(c.Set, f)
-	}
-	for _, name := range remove {
-		if _, had := c.Had.Get(name); !had {
-			continue
-		}
-		if !policy.ChangeableBeside(q.kind, name, all) {
-			return c, unchangeable(q, name)
-		}
-		c.Remove = append(c.Remove, name)
+	c, fixed := defs.ChangeArguments(q.def.Load(), q.kind, set, remove)
+	if fixed != nil {
+		return c, amqp.PreconditionFailed(id, "invalid arg '%s' for %s: it cannot be changed", fixed[0], q.resource())
 	}
 	checked := c
 	checked.Had, _ = policy.Usable(q.kind, c.Had) // a stored value that is ignored does not block a change
@@ -418,11 +400,6 @@ func changedArguments(by *conn, q *queueRef, set amqp.Table, remove []string) (m
 		return c, refuse.Argument(id, ae, q.resource())
 	}
 	return c, nil
-}
-
-// unchangeable returns the error for an argument that is fixed when a queue is created.
-func unchangeable(q *queueRef, argument string) error {
-	return amqp.PreconditionFailed(amqp.MethodQueueDeclare, "invalid arg '%s' for %s: it cannot be changed", argument, q.resource())
 }
 
 // redefine applies a changed queue definition. REQUIRES definitions.

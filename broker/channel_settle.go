@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/overdue"
 	"amqpd/broker/internal/pace"
 	"amqpd/broker/internal/seqrange"
 	"amqpd/queue"
@@ -103,7 +104,7 @@ func (ch *channel) settleGathered(how queue.Settlement) {
 	if ch.readStreams {
 		ch.settleStreams(how)
 	}
-	if ch.c.b.cluster != nil {
+	if ch.c.b.cluster != nil || ch.timeouts.TookBack {
 		ch.settleRemote(how)
 	}
 	if how != queue.Ack && len(ch.acks) > 1 {
@@ -127,34 +128,34 @@ func (ch *channel) settleGathered(how queue.Settlement) {
 	}
 }
 
-// redispatch wakes all of the channel's consumers. It rotates their order, so that no consumer takes
-// all the room under a channel-wide limit.
+// redispatch offers the room under the channel-wide limit to the consumers that wait for it, in turn.
 func (ch *channel) redispatch() {
 	if ch.remoteFirst = !ch.remoteFirst; ch.remoteFirst {
 		ch.allowRemote()
 	} else {
 		defer ch.allowRemote()
 	}
-	for _, k := range ch.rotation {
-		k.queue.wake(ch.c.batch, k)
-	}
-	if n := len(ch.rotation); n > 1 {
-		first := ch.rotation[0]
-		copy(ch.rotation, ch.rotation[1:])
-		ch.rotation[n-1] = first
-	}
+	ch.refused.Serve(ch.hasRoom, func(k *consumer) { k.queue.wake(ch.c.batch, k) })
+}
+
+// hasRoom reports whether the channel-wide limit may allow a delivery. A metered channel that has asked for room has none
+// until the answer.
+func (ch *channel) hasRoom() bool {
+	limit := ch.limit.Load()
+	return limit == 0 || ch.counted.Load() < limit && !ch.allowance.wanted.Load()
 }
 
 // source is the origin of a delivery: a local queue, a queue on another node, one that has lost its
 // leader, or a stream. With none of these the delivery is lost: the queue has taken it back, and settling it
 // has no effect.
 type source struct {
-	ref      *queueRef
-	queue    *localQueue   // set for a local queue
-	consumer *consumer     // set for a local queue, except for basic.get
-	remote   *relayChannel // set for a queue on another node
-	stranded *stranded     // set while the queue's next leader is awaited
-	part     *streamPart   // set for a stream
+	ref        *queueRef
+	queue      *localQueue   // set for a local queue
+	consumer   *consumer     // set for a local queue, except for basic.get
+	remote     *relayChannel // set for a queue on another node
+	stranded   *stranded     // set while the queue's next leader is awaited
+	part       *streamPart   // set for a stream
+	ownTimeout overdue.Own   // of the consumer
 	// gathered is the source's index in channel.acks, during a settlement.
 	gathered int
 	// oldest is the time of its oldest delivery as of scanned; see heldSince. Both are guarded by out.Mu.
@@ -165,6 +166,7 @@ type source struct {
 	claimable  bool // this node claims the delivery from the queue's next leader
 	served     bool // guarded by out.Mu: the consumer has had a delivery
 	cancelled  bool // guarded by out.Mu: a relay that is not extended has cancelled the consumer
+	timedOut   bool // guarded by out.Mu: the queue has taken back its deliveries
 }
 
 // newSource returns a source for deliveries from a local queue to k, which is nil for basic.get.

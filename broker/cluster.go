@@ -12,13 +12,14 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
+	"amqpd/broker/internal/confirm"
 	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/diskuse"
 	"amqpd/broker/internal/heal"
+	"amqpd/broker/internal/history"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/seed"
 	"amqpd/cluster"
@@ -54,9 +55,6 @@ type peers struct {
 	outdated        bool        // the data directory is older than the previous process; likewise
 	paused          atomic.Bool // see pauseMinority; set under registry.mu
 
-	loggingGenerations sync.Mutex // orders the calls of logGenerations
-	otherGeneration    string     // guarded by loggingGenerations; the nodes that logGenerations last logged
-
 	predecessor atomic.Pointer[meta.Node] // the node whose name this one took; see cluster_lost.go
 
 	moves atomic.Uint64 // how often a queue has changed its node
@@ -64,12 +62,11 @@ type peers struct {
 	forwarders forwarders
 	arrivals   peer.Arrivals
 	uploads    uploads
-	lateAcks   lateAcks
+	lateAcks   confirm.LateAcks
 	relays     relays
-	ownRelays  ownRelays
+	ownRelays  peer.OwnRelays
 
-	// noHistoryFrom holds, by node number, the process whose failure to return a history was already logged.
-	noHistoryFrom [meta.MaxNodes + 1]atomic.Uint64
+	noHistoryFrom history.Failures
 }
 
 // Cluster returns the node's cluster, or nil for a single node. Other packages may handle any service
@@ -143,7 +140,7 @@ func (b *Broker) join() error {
 	}
 	b.node.BeginServing()
 	b.readFeatures()
-	b.logGenerations()
+	b.node.LogGenerations(b.Generation())
 	b.readPeerAlarms()
 	b.serveNodes()
 	heal.RecordZones(b.state.View(), b.cluster, b.maintain) // before the first client declares a queue
@@ -169,7 +166,7 @@ func (b *Broker) clusterConfig(joined <-chan struct{}) cluster.Config {
 	around, mark := memberWatch{b: b}, b.store.Began()
 	return cluster.Config{
 		ID: b.node.ID(), Name: b.initial.NodeName, Version: b.Version(), Dir: b.consensusDir(), Log: b.log, Fatal: b.initial.Fatal,
-		Features: b.announcedFeatures(), Failover: b.failover(),
+		Features: peer.FeaturesIn(b.Generation()), Failover: b.failover(),
 		Required: func() []string { return heal.RequiredFeatures(b.state.View()) },
 		Departed: func(id string) bool { return b.state.View().Departed(id) },
 		Register: func(process uint64) []byte {
@@ -200,7 +197,7 @@ func (b *Broker) clusterConfig(joined <-chan struct{}) cluster.Config {
 		Changed: func() {
 			if b.node.Serving() {
 				b.readFeatures()
-				b.logGenerations()
+				b.node.LogGenerations(b.Generation())
 				b.readPeerAlarms()
 				around.update(b.cluster.Members())
 			}
@@ -256,10 +253,12 @@ func (b *Broker) serveNodes() {
 	b.node.HandleShared(serviceRelay, b.serveRelay)
 	heal.Serve(b.node, healHost{b})
 	peer.Answer(b.node, serviceMoveLeaders, moveLeadersTimeout, b.moveLeaders)
-	peer.Answer(b.node, serviceOpenCounts, openCountsTimeout, b.openLocally)
+	peer.Answer(b.node, serviceCounts, countsTimeout, func(r countsRequest) queueCounts { return r.answer(b) })
+	b.channels.Serve(b.openLocally)
 	peer.Answer(b.node, serviceMessage, repairTimeout, b.mirrors.message)
 	peer.Answer(b.node, serviceTakeover, takeoverTimeout, b.answerTakeover)
 	peer.Answer(b.node, serviceUnroutable, unroutableTimeout, b.localUnroutable)
+	peer.Answer(b.node, serviceQueueClients, queueClientsTimeout, b.QueueClients)
 	b.traces.Serve()
 	peer.Answer(b.node, serviceConsumed, consumedTimeout, b.noteConsumed)
 	peer.Answer(b.node, serviceDelayed, delayedCountTimeout, b.countDelayed)
@@ -268,7 +267,7 @@ func (b *Broker) serveNodes() {
 	peer.Answer(b.node, serviceStreamReplica, streamReplicaTimeout, b.ownReplica)
 	peer.Answer(b.node, serviceAges, time.Second, b.stats.ages.Answer)
 	b.runner.Serve()
-	peer.Answer(b.node, serviceHistory, historyTimeout, b.localHistory)
+	peer.Answer(b.node, history.Service, history.Timeout, b.localHistory)
 }
 
 // dataLossKey is a node-local definition. It means that the node may have lost data that it

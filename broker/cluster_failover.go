@@ -85,7 +85,7 @@ func outlastingAbsentNodes(h handler) handler {
 			if err := c.holdDuring(func(ctx context.Context) { again = c.b.outlast(ctx, q, before) }); err != nil {
 				return err
 			}
-			if c.state == closing || ch.closing {
+			if c.life.ending.Load() || ch.closing {
 				return nil
 			}
 			if !again {

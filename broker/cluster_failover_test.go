@@ -65,7 +65,7 @@ func TestFailover_SilentNodeKeepsItsQueues(t *testing.T) {
 	other.publish(1, "", "own", persistent, "meanwhile")
 	declarer := dial(t, nodes[0]).guest()
 	declarer.send(1, &amqp.QueueDeclare{Queue: "jobs"})
-	awaitHeldConnection(t, nodes[0])
+	awaitHeldChannel(t, nodes[0])
 	resume()
 	if m := want[amqp.QueueDeclareOk](declarer, 1); m.MessageCount != 1 {
 		t.Errorf("%+v", m)
@@ -98,10 +98,10 @@ func TestFailover_ConsumerOutlastsTheSilenceOfItsQueuesNode(t *testing.T) {
 	}
 }
 
-func awaitHeldConnection(t *testing.T, b *Broker) {
+func awaitHeldChannel(t *testing.T, b *Broker) {
 	t.Helper()
-	eventually(t, "a connection waits", func() bool {
-		return slices.ContainsFunc(b.connections(), func(c *conn) bool { return c.flow.blocked.Load() })
+	eventually(t, "a channel waits", func() bool {
+		return slices.ContainsFunc(b.connections(), (*conn).isSuspended)
 	})
 }
 
@@ -115,7 +115,7 @@ func TestFailover_ExpiryEndsQueuesAndTheirOwners(t *testing.T) {
 	bystander.publish(1, "", "jobs", persistent, "job")
 	resume, expire := w.suspend(t, nodes[1], nodes[0])
 	other.send(1, &amqp.QueueDeclare{Queue: "jobs"})
-	awaitHeldConnection(t, nodes[0])
+	awaitHeldChannel(t, nodes[0])
 	expire()
 	if m := want[amqp.QueueDeclareOk](other, 1); m.MessageCount != 0 {
 		t.Errorf("%+v", m)
@@ -145,7 +145,7 @@ func TestFailover_ExclusiveQueueIsTakenOverOnlyFromAFencedNode(t *testing.T) {
 	nodes[0].cluster.(*testNode).unreachable.Store(true) // the owner's node has crashed, and is not fenced yet
 	nodes[0].node.DropShared(nodes[1].node.ID())
 	other.send(1, &amqp.QueueDeclare{Queue: "own", Exclusive: true})
-	awaitHeldConnection(t, nodes[0])
+	awaitHeldChannel(t, nodes[0])
 	resume, _ := w.suspend(t, nodes[1], nodes[0])
 	want[amqp.QueueDeclareOk](other, 1)
 	refused(&amqp.QueueDeclare{Queue: "second", Exclusive: true, Passive: true})

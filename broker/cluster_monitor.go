@@ -7,6 +7,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker/internal/heal"
 	"amqpd/cluster/meta"
+	"amqpd/internal/tick"
 	"amqpd/mirror"
 	"amqpd/policy"
 )
@@ -30,11 +31,9 @@ type clusterMonitor struct {
 // run is the monitor's goroutine. It ends when the broker stops.
 func (u *clusterMonitor) run() {
 	healer := heal.New(u.b.node, healHost{u.b})
-	tick := time.NewTicker(monitorInterval)
-	defer tick.Stop()
-	for {
+	for due := time.After(monitorInterval); ; due = tick.Next(monitorInterval) {
 		select {
-		case <-tick.C:
+		case <-due:
 		case <-u.b.life.done:
 			return
 		}

@@ -35,7 +35,7 @@ func awaitBusy(t testing.TB, b *Broker, n int) {
 	eventually(t, "the clients wait", func() bool {
 		busy := 0
 		for _, c := range b.connections() {
-			if c.flow.busy.Load() {
+			if c.flow.busy.Load() || c.isSuspended() {
 				busy++
 			}
 		}

@@ -8,6 +8,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/cluster"
+	"amqpd/internal/tick"
 )
 
 // CatchUpIfSlow waits until a node that the others do not wait for, because it is slow, has every
@@ -44,10 +45,36 @@ func (c *conn) awaitCatchUp() error {
 	return err
 }
 
-// holdDuring stops reading from the client until wait returns. The context ends if the connection does.
+// awaitDefinitions is Broker.awaitCatchUp for a client's method.
+func (c *conn) awaitDefinitions() error {
+	if _, current := c.b.node.Lease(); !current && c.catchUp() != nil && c.b.initial.PauseMinority {
+		return ErrPaused
+	}
+	return nil
+}
+
+// catchUp is Node.CatchUp for a client's method.
+func (c *conn) catchUp() (err error) {
+	c.batch.wait(func() { err = c.b.node.CatchUp() })
+	return err
+}
+
+// awaitPeers is Node.AwaitPeers for a client's method.
+func (c *conn) awaitPeers() {
+	if c.b.cluster != nil {
+		c.batch.wait(c.b.node.AwaitPeers)
+	}
+}
+
+// holdDuring holds the current task, or else the client, until wait returns. The context ends if the connection does.
 func (c *conn) holdDuring(wait func(context.Context)) error {
 	c.endBatch()
 	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	if c.tasks.InTask() {
+		c.batch.waitOrCancel(func() { wait(ctx) }, cancel)
+		return nil
+	}
 	over := make(chan struct{})
 	go func() {
 		defer close(over)
@@ -64,12 +91,12 @@ func (c *conn) holdDuring(wait func(context.Context)) error {
 // call awaitPeers itself before it replies.
 func withCurrentDefinitions(h handler) handler {
 	return func(ch *channel, m amqp.Method) error {
-		if ch.c.b.awaitCatchUp(context.Background()) != nil {
+		if ch.c.awaitDefinitions() != nil {
 			return pausedError()
 		}
 		err := h(ch, m)
 		if err != nil {
-			ch.c.b.node.AwaitPeers()
+			ch.c.awaitPeers()
 		}
 		return err
 	}
@@ -93,11 +120,9 @@ const pausedText = "broker forced connection closure with reason 'pause_minority
 // resumes it once it has caught up. While it is paused, its queues behave like those of a node that is
 // down.
 func (b *Broker) pauseMinority() {
-	tick := time.NewTicker(pauseTick)
-	defer tick.Stop()
 	for {
 		select {
-		case <-tick.C:
+		case <-tick.Next(pauseTick):
 		case <-b.life.done:
 			return
 		}

@@ -3,6 +3,7 @@ package broker
 import (
 	"testing"
 
+	"amqpd/broker/internal/openings"
 	"amqpd/broker/internal/peer"
 )
 
@@ -26,7 +27,7 @@ func TestShared_ConnectionsDoNotGrowWithClients(t *testing.T) {
 		for range clients {
 			k := dial(t, nodes[1]).guest()
 			k.consume(1, "q", false)
-			if _, err := peer.Ask[openCounts](nodes[1].node, nodes[0].node.ID(), serviceOpenCounts, testTimeout, clientOf{}); err != nil {
+			if _, err := peer.Ask[openings.Counts](nodes[1].node, nodes[0].node.ID(), openings.Service, testTimeout, openings.Client{}); err != nil {
 				t.Fatal(err)
 			}
 			k.bye()
@@ -62,8 +63,8 @@ func TestShared_FirstRelaysHaveOwnConnections(t *testing.T) {
 	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	own := &nodes[1].peers.ownRelays
-	for range maxOwnRelays {
-		own.release(nodes[0].node.ID())
+	for range peer.MaxOwnRelays {
+		own.Release(nodes[0].node.ID())
 	}
 	declareOn(t, nodes[0], "q")
 	r := &nodes[0].registry
@@ -77,16 +78,18 @@ func TestShared_FirstRelaysHaveOwnConnections(t *testing.T) {
 	eventually(t, "the declaring client has left", has(0, 0))
 	first := dial(t, nodes[1]).guest()
 	first.consume(1, "q", false)
-	for range maxOwnRelays + 1 {
+	for range peer.MaxOwnRelays + 1 {
 		dial(t, nodes[1]).guest().consume(1, "q", false)
 	}
-	eventually(t, "two relays share a connection", has(maxOwnRelays+2, maxOwnRelays))
+	eventually(t, "two relays share a connection", has(peer.MaxOwnRelays+2, peer.MaxOwnRelays))
 	first.bye()
 	eventually(t, "the first relay's place is free", func() bool {
-		own.mu.Lock()
-		defer own.mu.Unlock()
-		return own.to[nodes[0].node.ID()] == maxOwnRelays-1
+		free := own.Take(nodes[0].node.ID())
+		if free {
+			own.Release(nodes[0].node.ID())
+		}
+		return free
 	})
 	dial(t, nodes[1]).guest().consume(1, "q", false)
-	eventually(t, "the new relay has its own connection", has(maxOwnRelays+2, maxOwnRelays))
+	eventually(t, "the new relay has its own connection", has(peer.MaxOwnRelays+2, peer.MaxOwnRelays))
 }

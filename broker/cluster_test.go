@@ -20,6 +20,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/forwardwire"
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/message"
@@ -175,9 +176,9 @@ func (n *testNode) Members() (list []cluster.Member) {
 	w := n.cluster
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, other := range w.nodes {
+	for i, other := range w.nodes {
 		features := slices.DeleteFunc(slices.Clone(other.config.Features), func(f string) bool { return slices.Contains(n.hidden, f) })
-		list = append(list, cluster.Member{ID: other.config.ID, Name: other.config.Name, Self: other == n, Present: true, News: other.news, Features: features})
+		list = append(list, cluster.Member{ID: other.config.ID, Name: other.config.Name, Self: other == n, Leader: i == 0, Present: true, News: other.news, Features: features})
 	}
 	return list
 }
@@ -341,8 +342,8 @@ func (w *testCluster) settle(t testing.TB, n int) []*Broker {
 	}
 	for _, b := range list { // these tests have few clients, and are to cover shared connections
 		for _, other := range list {
-			for range maxOwnRelays {
-				b.peers.ownRelays.take(other.node.ID())
+			for range peer.MaxOwnRelays {
+				b.peers.ownRelays.Take(other.node.ID())
 			}
 		}
 	}

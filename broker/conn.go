@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/heartbeat"
+	"amqpd/broker/internal/roster"
 	"amqpd/broker/internal/wire"
 	"amqpd/cluster"
 	"amqpd/internal/socket"
@@ -51,8 +53,9 @@ type conn struct {
 
 	in      wire.ClientInput
 	out     wire.Output
-	beat    heartbeat
+	beat    heartbeat.Monitor
 	inbox   inbox
+	tasks   tasks
 	flow    flow
 	traffic traffic
 
@@ -60,7 +63,7 @@ type conn struct {
 	lists     connLists
 	batch     *batch // nil in the handshake, and while the reader waits for input
 	routes    routeCache
-	targets   publishTargets
+	targets   roster.Targets[*conn]
 	remote    remoteState
 	exclusive exclusiveQueues
 	metering  metering
@@ -168,7 +171,7 @@ func (c *conn) run(v *vhost, who Actor) {
 	c.vhost, c.routes.v, c.who = v, v, who
 	c.channels = make(map[uint16]*channel)
 	c.takeBatch()
-	c.life.deadline.Stop()
+	c.b.access.lobby.Leave(c.login.user.Name, c.life.deadline)
 	c.state = running
 }
 
@@ -236,7 +239,7 @@ func (c *conn) readOnce() bool {
 		c.traffic.received.Add(int64(n))
 		c.traffic.reads.Add(1)
 		began := time.Since(c.since) // cheaper than time.Now
-		c.beat.heard.Store(int64(began))
+		c.beat.Heard(began)
 		if perr := c.process(input); perr != nil {
 			c.drop(perr)
 			return false
@@ -244,10 +247,11 @@ func (c *conn) readOnce() bool {
 		c.in.TakeTurns(time.Since(c.since) - began)
 	}
 	if err != nil && !c.interrupted(err) {
+		c.tasks.replay(true) // the client may have sent its last messages without waiting for a reply
 		c.logEnd(err)
 		return false
 	}
-	return true
+	return !c.tasks.Due() || c.tasks.replay(false)
 }
 
 // limitReplies stops reading from a client that keeps causing replies without reading them. The
@@ -257,7 +261,7 @@ func (c *conn) limitReplies() error {
 	if waiting < wire.OutputLow {
 		c.flow.replyBytes = 0
 	}
-	if most := c.out.Limit(c.flow.replyMax); c.flow.replyBytes < most || waiting < most || c.life.codecEnding {
+	if most := c.out.Limit(c.flow.replyMax); c.flow.replyBytes < most || waiting < most || c.life.codecEnding || c.tasks.InTask() {
 		return nil
 	}
 	c.endBatch()
@@ -273,13 +277,7 @@ func (c *conn) limitReplies() error {
 func (c *conn) process(input []byte) error {
 	c.in.HoldBuffer()
 	p, err := c.decode(input)
-	c.noteUnfinished(p.Held)
-	c.metering.meter.Settle()
-	c.endBatch()
-	if err != nil {
-		return err
-	}
-	if err := c.awaitForwarder(); err != nil { // first, so that its claim still covers the forwarded message
+	if err := c.endDecode(p, err); err != nil { // first, so that its claim still covers a forwarded message
 		return err
 	}
 	if err := c.in.PrepareRead(p, c.state == running && !c.origin.relayed); err != nil {
@@ -289,6 +287,17 @@ func (c *conn) process(input []byte) error {
 		c.in.Gather(p.Pause)
 	}
 	return c.limitReplies()
+}
+
+// endDecode ends the batch of a call of Decode, whose results it takes.
+func (c *conn) endDecode(p protocol.Progress, err error) error {
+	c.noteUnfinished(p.Held + c.tasks.Held())
+	c.metering.meter.Settle()
+	c.endBatch()
+	if err != nil {
+		return err
+	}
+	return c.awaitForwarder()
 }
 
 func (c *conn) decode(input []byte) (protocol.Progress, error) {
@@ -303,10 +312,11 @@ func (c *conn) decode(input []byte) (protocol.Progress, error) {
 func (c *conn) endBatch() {
 	if c.batch != nil {
 		c.batch.flush()
+		c.tasks.Launch()
 		behind := c.batch.flushDirty()
 		c.out.Flush()
 		c.awaitLog()
-		c.updateRates(c.batch.now)
+		c.targets.Update(c.batch.now)
 		if behind = cmp.Or(c.batch.feed.takeBehind(c.in.LastRead()), behind); behind != nil {
 			c.stall(behind)
 		}
@@ -396,9 +406,10 @@ func (c *conn) hangUp() {
 
 // finish releases everything that the connection holds. The reader calls it last.
 func (c *conn) finish() {
-	c.life.deadline.Stop()
-	c.beat.stop()
+	c.b.access.lobby.Leave(c.login.user.Name, c.life.deadline)
+	c.beat.Stop()
 	c.hangUp()
+	c.tasks.Close()
 	c.out.Finish()
 	c.in.ReleaseBuffer()
 	c.release()
@@ -407,8 +418,10 @@ func (c *conn) finish() {
 	if v != nil {
 		c.b.stats.churn.connectionsClosed.Add(1)
 	}
+	c.b.stats.open.Remove(c.name, c)
 	c.b.forget(c)
 	if s := c.session.Load(); s != nil && !c.origin.relayed {
+		c.noteDeparture(s.id.PeerHost)
 		c.b.notifyConnection(s, "deleted")
 		c.connectionEvent("connection.closed")
 	}
@@ -505,7 +518,7 @@ func (c *conn) runPosted() {
 	}
 	for _, f := range asked {
 		if c.state != closing {
-			f()
+			c.tasks.AsReader(f)
 		}
 	}
 	c.endBatch()
@@ -517,6 +530,7 @@ func (c *conn) hold(ready <-chan struct{}) error {
 	c.flow.blocked.Store(true)
 	defer c.flow.blocked.Store(false)
 	for c.state != closing {
+		c.tasks.PostPassing()
 		select {
 		case <-ready:
 			return nil

@@ -5,20 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"slices"
-	"sync"
 	"sync/atomic"
-	"time"
 
 	"amqpd/amqp"
 	"amqpd/broker/auth"
-	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/openings"
 	"amqpd/broker/internal/refuse"
-	"amqpd/cluster/meta"
+	"amqpd/broker/internal/topicsub"
 	"amqpd/exchange"
 	"amqpd/internal/quota"
 	"amqpd/internal/socket"
+	"amqpd/protocol"
 )
 
 // access holds the node's authentication and authorization.
@@ -27,6 +25,7 @@ type access struct {
 	authorizer    *auth.Authorizer
 	epoch         atomic.Uint64 // counts changes of users and permissions
 	quotas        quotas
+	lobby         openings.Lobby
 }
 
 // login holds a connection's user and its cached permissions.
@@ -37,6 +36,7 @@ type login struct {
 	operator  bool                   // a local administrator, whose permissions are not checked
 
 	accounts [quotaCount]quota.Account
+	reserved atomic.Int64 // bytes that its links keep; they count in quotaSubscriptions
 
 	anyMechanism bool // see protocol.Protocol.OwnLogins
 
@@ -53,7 +53,7 @@ type login struct {
 // authenticate checks a login, counts it, and audits a refusal. Refused credentials give a 403.
 // vhost is where the client says it is going, or "".
 func (c *conn) authenticate(mechanism string, response []byte, vhost string) (user auth.User, err error) {
-	attempt := auth.Attempt{Mechanism: mechanism, Response: response, Peer: peerIP(c.nc)}
+	attempt := auth.Attempt{Mechanism: mechanism, Response: response, Peer: openings.PeerIP(c.nc)}
 	if certificate := c.certificate(); certificate != nil {
 		attempt.Certified, attempt.External = true, c.b.options.Load().CertificateName.Of(certificate)
 	}
@@ -62,9 +62,15 @@ func (c *conn) authenticate(mechanism string, response []byte, vhost string) (us
 	if !c.offers(mechanism) {
 		err = fmt.Errorf("%w %q", auth.ErrMechanism, mechanism)
 	} else if claim.Credentials, err = attempt.Credentials(); err == nil {
-		user, err = c.b.loginThrough(c.b.initial.Backends, auth.Request{Claim: claim, Peer: attempt.Peer})
+		present := openings.Presence(c.nc, protocol.Pipelined(c.codec), &c.life.ending)
+		user, err = c.b.loginThrough(c.b.initial.Backends, auth.Request{Claim: claim, Peer: attempt.Peer, Present: present})
 	}
-	c.b.stats.logins.note(c.protocol, err)
+	if errors.Is(err, auth.ErrBusy) {
+		c.Log().Warn("login not checked", slog.Any("error", err))
+		c.hangUp()
+		return user, err
+	}
+	c.b.stats.logins.Note(c.protocol, err)
 	c.loginEvent(mechanism, user.Name, err)
 	if err == nil || errors.Is(err, auth.ErrMalformed) || errors.Is(err, auth.ErrMechanism) {
 		return user, err
@@ -112,58 +118,19 @@ func (b *Broker) serverProperties() amqp.Table {
 	}
 }
 
-// peerIP returns the client's IP address, or nil. If a proxy reports a loopback address, the client is
-// local to the proxy and not necessarily to this machine, so the proxy's own address is used.
-func peerIP(nc net.Conn) net.IP {
-	if secured, is := nc.(socket.Encrypted); is {
-		nc = secured.NetConn()
-	}
-	a, _ := nc.RemoteAddr().(*net.TCPAddr)
-	if proxied, is := nc.(interface{ ProxyAddr() *net.TCPAddr }); is && (a == nil || a.IP.IsLoopback()) {
-		a = proxied.ProxyAddr()
-	}
-	if a == nil {
-		return nil
-	}
-	return a.IP
-}
-
 // LoginCounts holds the number of login attempts with one protocol.
 type LoginCounts struct {
 	Protocol          string // "amqp091", "http"
 	Succeeded, Failed uint64
 }
 
-// logins counts login attempts by protocol.
-type logins struct {
-	mu     sync.Mutex
-	counts []LoginCounts // guarded by mu
-}
-
-// note counts a login attempt whose result was err.
-func (l *logins) note(protocol string, err error) {
-	if protocol == "amqp" {
-		protocol = "amqp091" // the label in RabbitMQ's metrics
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	i := slices.IndexFunc(l.counts, func(c LoginCounts) bool { return c.Protocol == protocol })
-	if i < 0 {
-		i, l.counts = len(l.counts), append(l.counts, LoginCounts{Protocol: protocol})
-	}
-	if err != nil {
-		l.counts[i].Failed++
-	} else {
-		l.counts[i].Succeeded++
-	}
-}
-
 // Logins returns the login attempts of each protocol since the node started. AMQP 0-9-1 and HTTP are
 // always listed, and come first.
-func (b *Broker) Logins() []LoginCounts {
-	b.stats.logins.mu.Lock()
-	defer b.stats.logins.mu.Unlock()
-	return slices.Clone(b.stats.logins.counts)
+func (b *Broker) Logins() (list []LoginCounts) {
+	for _, n := range b.stats.logins.All() {
+		list = append(list, LoginCounts(n))
+	}
+	return list
 }
 
 // Short names for the kinds of access.
@@ -173,8 +140,16 @@ const (
 	read      = auth.Read
 )
 
-// authorize checks the user's permission for a resource. Results are cached until permissions change.
+// authorize checks the user's permission for a resource, and for its topic if it belongs to a subscription.
 func (c *conn) authorize(id amqp.MethodID, access auth.Access, kind, name string) *amqp.Error {
+	if e := c.authorizeName(id, access, kind, name); e != nil {
+		return e
+	}
+	return c.authorizeSubscriber(id, topicsub.Guard(c.b.state.View(), c.vhost.name, name, c.login.user.Name, access))
+}
+
+// authorizeName checks the user's permission for a name. Results are cached until permissions change.
+func (c *conn) authorizeName(id amqp.MethodID, access auth.Access, kind, name string) *amqp.Error {
 	if c.login.operator {
 		return nil
 	}
@@ -255,11 +230,11 @@ func (c *conn) freshPermissions() {
 // order of amqp-behaviour §1.5.
 func (b *Broker) enter(c *conn, name string) (*vhost, *amqp.Error) {
 	const id = amqp.MethodConnectionOpen
-	who := clientOf{Vhost: name, User: c.login.user.Name}
-	most, now := b.limitsOf(who), openCounts{}
-	limited := min(most.ToVhost, most.OfUser) < unlimited
+	who := openings.Client{Vhost: name, User: c.login.user.Name}
+	most, now := openings.LimitsOf(b.state.View(), who), openings.Counts{}
+	limited := min(most.ToVhost, most.OfUser) < openings.Unlimited
 	if limited {
-		now = b.openOnPeers(who)
+		now = openings.OnPeers(b.node, who)
 	}
 	var refused error
 	outside := c.login.user.Outside.Decides()
@@ -267,7 +242,7 @@ func (b *Broker) enter(c *conn, name string) (*vhost, *amqp.Error) {
 		if b.vhost(name) == nil {
 			return nil, amqp.NotAllowed(id, "vhost %s not found", name)
 		}
-		refused = b.authorizeVhost(&c.login.user, name, c.login.allowed.ClientID, peerIP(c.nc))
+		refused = b.authorizeVhost(&c.login.user, name, c.login.allowed.ClientID, openings.PeerIP(c.nc))
 	}
 	b.registry.mu.Lock()
 	defer b.registry.mu.Unlock()
@@ -282,15 +257,10 @@ func (b *Broker) enter(c *conn, name string) (*vhost, *amqp.Error) {
 		return nil, amqp.NotAllowed(id, "vhost %s not found", name)
 	}
 	if limited {
-		now.add(b.countOpen(who))
+		now.Add(b.countOpen(who))
 	}
-	if now.ToVhost >= most.ToVhost {
-		return nil, amqp.NotAllowed(id, "access to vhost '%s' refused for user '%s': connection limit (%d) is reached",
-			name, c.login.user.Name, most.ToVhost).Because(amqp.CauseLimit)
-	}
-	if now.OfUser >= most.OfUser {
-		return nil, amqp.NotAllowed(id, "connection refused for user '%s': user connection limit (%d) is reached",
-			c.login.user.Name, most.OfUser).Because(amqp.CauseLimit)
+	if e := now.RefuseConnection(most, who); e != nil {
+		return nil, e
 	}
 	if !outside && !c.login.operator {
 		refused = b.access.authorizer.AuthorizeVhost(c.login.user.Name, name)
@@ -309,21 +279,9 @@ func (b *Broker) admitChannel(c *conn) *amqp.Error {
 	if c.origin.relayed {
 		return nil
 	}
-	who := clientOf{Vhost: c.vhost.name, User: c.login.user.Name}
-	most, now := b.limitsOf(who), openCounts{}
-	if most.Channels < unlimited {
-		now = b.openOnPeers(who)
-	}
-	b.registry.mu.Lock()
-	defer b.registry.mu.Unlock()
-	if now.Channels += int64(b.registry.channelsOf[c.login.user.Name]); now.Channels >= most.Channels {
-		return amqp.NotAllowed(0, "number of channels opened for user '%s' has reached the maximum allowed user limit of (%d)",
-			c.login.user.Name, most.Channels).Because(amqp.CauseLimit)
-	}
-	if e := b.channelCap(); e != nil {
+	if e := b.channels.Open(c.login.user.Name, b.options.Load().Caps.Channels); e != nil {
 		return e
 	}
-	b.registry.channelsOf[c.login.user.Name]++
 	b.stats.churn.channelsCreated.Add(1)
 	return nil
 }
@@ -334,9 +292,7 @@ func (b *Broker) releaseChannels(c *conn, n int) {
 		return
 	}
 	b.stats.churn.channelsClosed.Add(uint64(n))
-	b.registry.mu.Lock()
-	defer b.registry.mu.Unlock()
-	addCount(b.registry.channelsOf, c.login.user.Name, -n)
+	b.channels.Close(c.login.user.Name, n)
 }
 
 // impersonator reports whether the user may set another user's name in user_id.
@@ -344,59 +300,22 @@ func (c *conn) impersonator() bool {
 	return slices.Contains(c.login.user.Tags, "impersonator")
 }
 
-// Limits on connections and channels apply to the whole cluster. If a limit is set, the client's node
-// asks the other nodes for their counts.
-
-// serviceOpenCounts returns a node's openCounts for one user and virtual host.
-const serviceOpenCounts = "openings"
-
-// openCountsTimeout limits a request to serviceOpenCounts. A node that does not reply in time counts
-// as zero.
-const openCountsTimeout = time.Second
-
-// clientOf identifies a user, or a container of AMQP 1.0, in a virtual host.
-type clientOf struct{ Vhost, User, Container string }
-
-// openCounts holds counts or limits: connections to the virtual host, connections of the user,
-// channels of the user, connections of the container, and those of them that want to be its only one.
-type openCounts struct{ ToVhost, OfUser, Channels, OfContainer, Sole int64 }
-
-// unlimited stands for no limit.
-const unlimited = 1 << 62
-
-// limitsOf returns the limits for a user and virtual host.
-func (b *Broker) limitsOf(who clientOf) openCounts {
-	most := openCounts{ToVhost: unlimited, OfUser: unlimited, Channels: unlimited}
-	view := b.state.View()
-	if v, there := view.Vhost(who.Vhost); there {
-		if n, limited := v.Limit(meta.MaxConnections); limited {
-			most.ToVhost = n
-		}
-	}
-	if u, there := view.User(who.User); there {
-		if n, limited := u.Limit(meta.MaxConnections); limited {
-			most.OfUser = n
-		}
-		if n, limited := u.Limit(meta.MaxChannels); limited {
-			most.Channels = n
-		}
-	}
-	return most
-}
-
-// openLocally returns the counts on this node.
-func (b *Broker) openLocally(who clientOf) (n openCounts) {
+// openLocally returns the counts of connections on this node.
+func (b *Broker) openLocally(who openings.Client) (n openings.Counts) {
 	b.registry.mu.Lock()
 	defer b.registry.mu.Unlock()
 	return b.countOpen(who)
 }
 
 // countOpen is openLocally for a caller that holds registry.mu.
-func (b *Broker) countOpen(who clientOf) openCounts {
+func (b *Broker) countOpen(who openings.Client) openings.Counts {
 	r := &b.registry
 	sole := int64(b.linkWatchers.containers.Count(container{who.Vhost, who.Container, true}))
 	others := int64(b.linkWatchers.containers.Count(container{who.Vhost, who.Container, false}))
-	return openCounts{int64(r.connsTo[r.vhosts[who.Vhost]]), int64(r.connsOf[who.User]), int64(r.channelsOf[who.User]), sole + others, sole}
+	return openings.Counts{
+		ToVhost: int64(r.connsTo[r.vhosts[who.Vhost]]), OfUser: int64(r.connsOf[who.User]),
+		OfContainer: sole + others, Sole: sole,
+	}
 }
 
 // countEntered adds n to the counts of a connection's virtual host and user. REQUIRES mu.
@@ -412,35 +331,4 @@ func addCount[K comparable](counts map[K]int, key K, n int) {
 	if counts[key] += n; counts[key] == 0 {
 		delete(counts, key)
 	}
-}
-
-// openOnPeers returns the sum of the counts on all other nodes.
-func (b *Broker) openOnPeers(who clientOf) (sum openCounts) {
-	if b.cluster == nil {
-		return sum
-	}
-	var asking sync.WaitGroup
-	var mu sync.Mutex
-	for _, m := range b.cluster.Members() {
-		if m.Self || !m.Present || m.Witness {
-			continue
-		}
-		asking.Go(func() {
-			if n, err := peer.AskIfAnswering[openCounts](b.node, m.ID, serviceOpenCounts, openCountsTimeout, who); err == nil {
-				mu.Lock()
-				defer mu.Unlock()
-				sum.add(n)
-			}
-		})
-	}
-	asking.Wait()
-	return sum
-}
-
-func (n *openCounts) add(other openCounts) {
-	n.ToVhost += other.ToVhost
-	n.OfUser += other.OfUser
-	n.Channels += other.Channels
-	n.OfContainer += other.OfContainer
-	n.Sole += other.Sole
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/openings"
 	"amqpd/cluster/meta"
 )
 
@@ -42,7 +43,7 @@ func TestLimits_CountAllNodes(t *testing.T) {
 		third.refused(m, limited.says)
 		second.bye()
 		none := func(b *Broker) func() bool {
-			return func() bool { return b.openLocally(clientOf{Vhost: "/", User: "guest"}) == openCounts{} }
+			return func() bool { return b.openLocally(openings.Client{Vhost: "/", User: "guest"}) == openings.Counts{} }
 		}
 		eventually(t, "there is room again", none(nodes[1]))
 		dial(t, nodes[1]).guest().bye()

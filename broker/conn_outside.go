@@ -8,6 +8,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/auth"
+	"amqpd/broker/internal/openings"
 	"amqpd/protocol"
 )
 
@@ -56,14 +57,14 @@ func (b *Broker) TakesTokens() bool { return b.httpBackends().TakesTokens() }
 // LoginOverHTTP is like Login for any kind of request.
 func (b *Broker) LoginOverHTTP(r auth.Request) (auth.User, error) {
 	u, err := b.loginThrough(b.httpBackends(), r)
-	b.stats.logins.note("http", err)
+	b.stats.logins.Note("http", err)
 	return u, err
 }
 
 // LoginAsClient is like LoginOverHTTP with the backends of messaging clients, which may be others.
 func (b *Broker) LoginAsClient(r auth.Request) (auth.User, error) {
 	u, err := b.loginThrough(b.initial.Backends, r)
-	b.stats.logins.note("http", err)
+	b.stats.logins.Note("http", err)
 	return u, err
 }
 
@@ -202,7 +203,7 @@ func (c *conn) renewLogin(user auth.User) error {
 	if c.vhost == nil || user.Outside == nil && c.login.user.Outside == nil {
 		return nil
 	}
-	if err := c.b.authorizeVhost(&user, c.vhost.name, c.login.allowed.ClientID, peerIP(c.nc)); err != nil {
+	if err := c.b.authorizeVhost(&user, c.vhost.name, c.login.allowed.ClientID, openings.PeerIP(c.nc)); err != nil {
 		return err
 	}
 	c.forgetAnswers()

@@ -8,9 +8,11 @@ import (
 	"sync/atomic"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/consume"
 	"amqpd/broker/internal/pace"
 	"amqpd/broker/internal/seqrange"
 	"amqpd/broker/internal/wire"
+	"amqpd/internal/linked"
 	"amqpd/queue"
 	"amqpd/store"
 )
@@ -22,6 +24,8 @@ type consumer struct {
 	listIndex
 	ch        *channel
 	arguments amqp.Table
+	turn      linked.Link[*consumer]   // in ch.rotation
+	place     consume.Place[*consumer] // in ch.refused
 
 	// chosen counts the deliveries that the queue has assigned but that are not in the output yet.
 	// typical is their estimated size in bytes, from earlier messages. Both are guarded by the queue's
@@ -29,6 +33,7 @@ type consumer struct {
 	chosen, typical int
 	// finished counts the deliveries that are settled or need no settlement. Guarded by the queue's mu.
 	finished pace.Meter
+	jobs     pace.Jobs // guarded by the queue's mu
 	// retired means that the consumer is about to end, so it gets no more deliveries.
 	retired atomic.Bool
 	// unsent holds deliveries that were assigned after the channel or socket had closed. They are
@@ -44,7 +49,7 @@ type consumer struct {
 // error is permanent. REQUIRES the queue's mu.
 func (c *consumer) undo(seq uint64, lost bool) {
 	if c.counted {
-		c.ch.counted.Add(-1)
+		c.ch.freeRoom(1)
 		if c.ch.allowance.metered.Load() {
 			c.ch.returnAllowance()
 		}
@@ -99,6 +104,17 @@ func (c *consumer) Take() bool {
 // delivery with automatic acknowledgement is not counted, but also waits for room (amqp-behaviour
 // §2.1).
 func (c *consumer) withinLimit() bool {
+	if c.ch.limit.Load() > 0 {
+		return c.ch.refused.Admit(&c.place, c, c.reserve)
+	}
+	if c.counted {
+		c.ch.counted.Add(1)
+	}
+	return true
+}
+
+// reserve is withinLimit under the lock of ch.refused.
+func (c *consumer) reserve() bool {
 	limit := c.ch.limit.Load()
 	if !c.counted {
 		return limit == 0 || !c.queue.countsAgainstLimit() || c.ch.counted.Load() < limit
@@ -128,7 +144,8 @@ func (ch *channel) remove(k *consumer) (last bool) {
 func (ch *channel) unlist(k *consumer) {
 	if ch.consumers[k.Tag] == k {
 		delete(ch.consumers, k.Tag)
-		ch.rotation = slices.DeleteFunc(ch.rotation, func(other *consumer) bool { return other == k })
+		ch.rotation.Remove(&k.turn)
+		ch.refused.Leave(&k.place)
 		ch.updateView()
 	}
 	o := &ch.c.out
@@ -167,13 +184,14 @@ func (k *consumer) cancelled(t *batch) {
 
 // leaving holds the consumers and deliveries that leave one queue together.
 type leaving struct {
-	queue     *localQueue
-	consumers []*consumer
-	held      []store.Range // unacknowledged deliveries
-	unsent    []store.Range // those among them that never reached the socket
-	nodeStops bool          // the client is on another node, which shuts down
-	link      bool          // the client is a shovel or federation link
-	returned  bool          // see queue.Leaving
+	queue        *localQueue
+	consumers    []*consumer
+	held         []store.Range // unacknowledged deliveries
+	unsent       []store.Range // those among them that never reached the socket
+	nodeStops    bool          // the client is on another node, which shuts down
+	link         bool          // the client is a shovel or federation link
+	returned     bool          // see queue.Leaving
+	disconnected bool          // likewise
 }
 
 // leavingSet holds a leaving for each affected queue.
@@ -216,7 +234,9 @@ func (c *conn) retire() {
 // and rolls back their transactions. It may be called twice.
 func (c *conn) endChannels(chs ...*channel) {
 	for _, ch := range chs {
-		for _, k := range ch.rotation {
+		c.tasks.Join(ch.id)
+		c.batch.awaitDurable(ch.definedAt)
+		for k := range ch.rotation.All {
 			k.retired.Store(true)
 		}
 		ch.dropReply()
@@ -232,24 +252,26 @@ func (c *conn) endChannels(chs ...*channel) {
 	t.flush()
 	t.tick()
 	for _, ch := range chs {
-		ch.replaceTx(nil)
+		ch.tx.end()
+		ch.tx = nil
 	}
 	var unused []*localQueue
 	l := c.detach(chs)
+	disconnected := c.origin.relayed && c.life.ending.Load() && !c.origin.closed // the client may still be there
 	for i := range l.list {
 		part := &l.list[i]
-		part.nodeStops, part.link = c.origin.stops, c.caps.link
+		part.nodeStops, part.link, part.disconnected = c.origin.stops, c.caps.link, disconnected
 		if part.queue.leave(t, part) {
 			unused = append(unused, part.queue)
 		}
 	}
 	t.publishDeadLetters()
 	t.finish()
-	if c.origin.relayed && c.life.ending.Load() && !c.origin.closed { // the client may still be there
+	if disconnected {
 		c.b.deleteAbandoned(unused...)
-		return
+	} else if len(unused) > 0 {
+		c.waitApart(func(t *batch) { c.b.deleteUnused(t, unused...) })
 	}
-	c.b.deleteUnused(t, unused...)
 }
 
 // detach mutes the channels and removes their consumers and deliveries, which it returns by queue. It
@@ -276,13 +298,13 @@ func (c *conn) detach(chs []*channel) (l leavingSet) {
 		}
 		*u = unacked{next: u.next}
 		ch.remote, ch.failover = nil, failover{}
-		for _, k := range ch.rotation {
+		for k := range ch.rotation.All {
 			if c.lists.consumers.remove(k) && !aboutToGo(k.queue) {
 				part := l.of(k.queue)
 				part.consumers = append(part.consumers, k)
 			}
 		}
-		ch.consumers, ch.rotation = nil, nil
+		ch.consumers, ch.rotation = nil, linked.List[*consumer]{}
 	}
 	return l
 }
@@ -296,11 +318,15 @@ func (q *localQueue) leave(t *batch, part *leaving) (last bool) {
 		return false
 	}
 	l := queue.Leaving{Held: part.held, Unsent: part.unsent, NodeStops: part.nodeStops, Returned: part.returned, Uncounted: part.link}
+	l.Disconnected = part.disconnected && !part.nodeStops
+	consumed := 0
 	for _, k := range part.consumers {
+		consumed += k.Unacked()
 		l.Consumers = append(l.Consumers, &k.Consumer)
 		l.Held = append(l.Held, k.unsent...)
 		l.Unsent = append(l.Unsent, k.unsent...)
 	}
+	q.getters.Abandon(seqrange.Count(l.Held) - consumed)
 	if q.b.life.held.halting.Load() {
 		q.b.life.held.keep(q, &l)
 	}

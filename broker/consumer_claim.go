@@ -53,9 +53,7 @@ func (ch *channel) acceptClaim(q *localQueue, c *relaywire.Claim) (src *source, 
 	q.lockFor(toReattach)
 	if r.Accepted = !q.gone; r.Accepted {
 		if r.Void = !q.recognizes(c); !r.Void {
-			r.Unsettled = !q.settleAgain(t, c.Acked, queue.Ack)
-			r.Unsettled = !q.settleAgain(t, c.Discarded, queue.Discard) || r.Unsettled
-			ch.giveBack(src, c.Held, q.claim(k, c.Held), &r)
+			ch.giveBack(src, c.Held, q.claim(t, k, c, &r), &r)
 		}
 		r.Subscribed = k != nil && q.subscribeLocked(t, k) == nil
 		t.perform(q)
@@ -85,45 +83,12 @@ func (q *localQueue) recognizes(c *relaywire.Claim) bool {
 		func(r store.Range) bool { return r.From < mirror.FirstNumber(1) })
 }
 
-// settleAgain settles the ready entries in ranges. It returns false if another of them is still in the
-// queue, because a consumer has got it meanwhile. REQUIRES mu.
-func (q *localQueue) settleAgain(t *batch, ranges []store.Range, how queue.Settlement) (all bool) {
-	live := q.liveIn(ranges)
-	n := len(live)
-	taken := q.core.Claim(nil, live)
-	if len(taken) > 0 {
-		var settle []store.Range
-		for _, seq := range taken {
-			settle = seqrange.Append(settle, seq)
-		}
-		q.core.Settle(t.now, nil, settle, how, &t.fx)
-	}
-	return len(taken) == n
-}
-
-// liveIn returns the sequence numbers in ranges that are entries of the queue, ascending and without
-// duplicates. REQUIRES mu.
-func (q *localQueue) liveIn(ranges []store.Range) (seqs []uint64) {
-	for _, r := range ranges {
-		for block, set := range q.core.Live(r.From) {
-			if block<<6 > r.To {
-				break
-			}
-			for seq := max(r.From, block<<6); seq <= min(r.To, block<<6|63); seq++ {
-				if set>>(seq&63)&1 != 0 {
-					seqs = append(seqs, seq)
-				}
-			}
-		}
-	}
-	slices.Sort(seqs)
-	return slices.Compact(seqs)
-}
-
-// claim makes the ready entries in held deliveries to k, and returns them in ascending order. REQUIRES
-// mu.
-func (q *localQueue) claim(k *consumer, held []store.Range) []uint64 {
-	return q.core.Claim(k.core(), q.liveIn(held))
+// claim repeats the settlements of c, makes the ready entries that it holds deliveries to k, and returns those in
+// ascending order. REQUIRES mu.
+func (q *localQueue) claim(t *batch, k *consumer, c *relaywire.Claim, r *relaywire.ClaimResult) []uint64 {
+	acked := q.core.SettleAgain(t.now, c.Acked, queue.Ack, &t.fx)
+	r.Unsettled = !q.core.SettleAgain(t.now, c.Discarded, queue.Discard, &t.fx) || !acked
+	return q.core.Claim(k.core(), q.core.LiveIn(c.Held))
 }
 
 // giveBack records which of the held entries were taken for src. On a relay they get new tags; a local
@@ -173,7 +138,7 @@ func (ch *channel) detachQueues(ids []uint64) {
 	slices.Sort(ids)
 	listed := func(q *localQueue) bool { _, found := slices.BinarySearch(ids, q.id); return found }
 	var l leavingSet
-	for _, k := range slices.Clone(ch.rotation) {
+	for k := range ch.rotation.All {
 		if listed(k.queue) {
 			k.retired.Store(true)
 			k.queue.counters() // takes the lock, so that a delivery in progress is written first
@@ -185,7 +150,7 @@ func (ch *channel) detachQueues(ids []uint64) {
 	o, u := &ch.c.out, &ch.unacked
 	o.Mu.Lock()
 	for i := u.first; u.live > 0 && i < len(u.list); i++ {
-		if src := u.list[i].src; src != nil && listed(src.queue) {
+		if src := u.list[i].src; src != nil && src.queue != nil && listed(src.queue) {
 			part := l.of(src.queue)
 			part.held = seqrange.Append(part.held, u.list[i].seq)
 			u.remove(i)

@@ -134,7 +134,11 @@ func (ch *channel) Resume() {
 	for _, k := range ch.streams {
 		k.pump.Kick()
 	}
-	ch.redispatch()
+	for k := range ch.rotation.All {
+		k.queue.wake(ch.c.batch, k)
+	}
+	ch.rotation.Rotate()
+	ch.allowRemote()
 	ch.c.batch.finish()
 }
 
@@ -161,6 +165,7 @@ func (ch *channel) annotate(tag uint64, annotations amqp.Table) {
 		d.src.remote.send(relaywire.Annotate(d.relayTag, annotations))
 	case d.src.queue != nil:
 		seq := d.src.queue.annotate(ch.c.batch, d.seq, annotations)
+		d.src.queue.setRetryTime(seq, annotations)
 		o.Mu.Lock()
 		u.list[u.find(tag)].seq = seq
 		o.Mu.Unlock()
@@ -189,4 +194,13 @@ func (q *localQueue) annotate(t *batch, seq uint64, annotations amqp.Table) uint
 		t.perform(q)
 	}
 	return seq
+}
+
+// setRetryTime obeys protocol.RetryAnnotation for the unacknowledged message seq.
+func (q *localQueue) setRetryTime(seq uint64, annotations amqp.Table) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if due, has := consume.RetryTime(annotations); has && !q.gone {
+		q.core.RetryAt(q.b.clock(), seq, due)
+	}
 }

@@ -131,10 +131,12 @@ func (c *conn) followMovesSoon() {
 // followMoves reattaches the client to the queues that have moved, as far as they have leaders. Only
 // the reader calls it.
 func (c *conn) followMoves() {
-	c.strandMoved()
-	for _, ch := range c.channels {
-		ch.reattach()
-	}
+	c.tasks.AsReader(func() {
+		c.strandMoved()
+		for _, ch := range c.channels {
+			ch.reattach()
+		}
+	})
 }
 
 // strandMoved replaces the connection's stale sources with stranded ones.
@@ -160,6 +162,9 @@ func (c *conn) strandMoved() {
 	}
 	c.out.Mu.Unlock()
 	for ch := range affected {
+		if c.tasks.putsOffMoves(ch) {
+			continue
+		}
 		for rc := range ch.relayChannels() {
 			rc.detachMoved()
 		}
@@ -174,13 +179,13 @@ func (ch *channel) strand() {
 	bySource, byQueue := map[*source]*stranded{}, map[*queueRef]*stranded{}
 	add := func(s *source, sub *subscription) *stranded {
 		p := &stranded{sub: sub, from: ch.c.b.issuerOf(s), fenced: s.remote != nil && s.remote.r.fenced}
-		p.source = source{ref: s.ref, stranded: p, counted: s.counted, served: s.served}
+		p.source = source{ref: s.ref, stranded: p, counted: s.counted, served: s.served, ownTimeout: s.ownTimeout}
 		f.waiting, bySource[s] = append(f.waiting, p), p
 		return p
 	}
 	var local []*consumer
 	o.Mu.Lock()
-	for _, k := range ch.rotation {
+	for k := range ch.rotation.All {
 		if k.claimable && k.detached() {
 			add(&k.source, k.subscription())
 			local = append(local, k)
@@ -257,7 +262,7 @@ func (ch *channel) replaceSources(f func(s *source, d *outstanding) *source) {
 // reattached, and schedules another attempt for what has no leader yet.
 func (ch *channel) reattach() {
 	f, b := &ch.failover, ch.c.b
-	if len(f.waiting) == 0 || ch.closing {
+	if len(f.waiting) == 0 || ch.closing || ch.c.tasks.putsOffMoves(ch) {
 		return
 	}
 	ch.c.batch.tick()
@@ -453,27 +458,21 @@ func (ch *channel) cancelStranded(tag string) {
 	}
 }
 
-// awaitReattached reattaches the channel until done returns true, for at most relayTimeout.
-func (ch *channel) awaitReattached(done func() bool) bool {
+// awaitReattached reattaches the client until done returns true, for at most relayTimeout.
+func (c *conn) awaitReattached(done func() bool) bool {
 	for late := time.Now().Add(relayTimeout); ; {
-		if ch.c.followMoves(); done() {
+		c.followMoves()
+		if done() {
 			return true
 		}
-		if time.Now().After(late) || !ch.c.pause() {
+		if time.Now().After(late) || !c.pause() {
 			return false
 		}
 	}
 }
 
 // pause waits for rejoinPause. It returns false if the connection closes first.
-func (c *conn) pause() bool {
-	select {
-	case <-time.After(rejoinPause * time.Millisecond):
-		return true
-	case <-c.life.gone:
-		return false
-	}
-}
+func (c *conn) pause() bool { return !c.batch.waitFor(c.life.gone, rejoinPause*time.Millisecond) }
 
 // closeForLostConsumer obeys protocol.Client.CloseOnLostConsumer for a consumer of q.
 func (ch *channel) closeForLostConsumer(q *queueRef) {

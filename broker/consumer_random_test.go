@@ -47,6 +47,7 @@ type endings struct {
 	queues  []*queueModel
 	workers []*subscriber
 	names   int
+	looks   int      // checks so far
 	done    []string // the steps so far
 }
 
@@ -65,6 +66,7 @@ type messageModel struct {
 	body   string
 	level  uint8
 	seq    uint64
+	look   int  // in a quorum queue: the check that saw its latest delivery
 	failed int  // number of holders that ended without settling it
 	unsure bool // the store may have recorded it as delivered
 }
@@ -358,7 +360,9 @@ func (w *endings) everybody() (left []*reader) {
 
 // back requeues, in the model, the messages of consumers that ended together.
 func (w *endings) back(left []*reader) {
-	order := func(a, b *messageModel) int { return cmp.Or(cmp.Compare(b.level, a.level), cmp.Compare(a.seq, b.seq)) }
+	order := func(a, b *messageModel) int {
+		return cmp.Or(a.look-b.look, cmp.Compare(b.level, a.level), cmp.Compare(a.seq, b.seq))
+	}
 	for _, s := range w.queues {
 		var held []*messageModel
 		for _, r := range left {
@@ -387,6 +391,7 @@ func (w *endings) back(left []*reader) {
 // separately may have been requeued in any order.
 func (w *endings) look(strict bool) {
 	synctest.Wait()
+	w.looks++
 	for _, s := range w.queues {
 		before := slices.Clone(s.ready)
 		var got []*messageModel
@@ -439,6 +444,9 @@ func (w *endings) received(k *subscriber, s *queueModel, order []*messageModel) 
 			w.fail("%s: %s got %s too late", s.name, r.tag, m.body)
 		}
 		last[r] = place
+		if s.quorum {
+			m.look = w.looks
+		}
 		r.held, r.tags = append(r.held, m), append(r.tags, d.DeliveryTag)
 		got = append(got, m)
 		return true

@@ -1,82 +1,50 @@
 package broker
 
 import (
+	"log/slog"
 	"maps"
-	"math"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
-	"amqpd/amqp"
+	"amqpd/broker/internal/consume"
+	"amqpd/broker/internal/overdue"
+	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/seqrange"
+	"amqpd/internal/generation"
+	"amqpd/policy"
+	"amqpd/protocol"
+	"amqpd/queue"
+	"amqpd/store"
 )
 
-// A channel is closed if it makes no progress with its deliveries (amqp-behaviour §5.6). A delivery's
-// timeout is that of its queue, or else the node's. Deliveries carry no time, to keep the clock off the
-// hot path. Instead a ticker samples the oldest unacknowledged delivery of each timeout, and the channel
-// is overdue if that stays the same for so long.
+// A delivery's timeout is that of its consumer, or else of its queue, or else of the node. It closes the channel, and both
+// the client's node and the queue's enforce it. With generation.TimeoutCancels only the queue's node does, and takes back
+// the deliveries of just that consumer. They stay in the channel with a lost source, so that the client may still
+// settle them.
 
-// consumerTimeoutTick is the longest interval between checks of the consumer timeout.
-const consumerTimeoutTick = 60 * time.Second
+// lateGroups lists the overdue deliveries of a connection.
+type lateGroups map[*channel][]overdue.Group[*source]
 
-// consumerTimeouts schedules the checks.
-type consumerTimeouts struct {
-	ticker  *time.Ticker
-	byQueue atomic.Bool // some queue has had a timeout of its own
-
-	mu       sync.Mutex
-	interval time.Duration // guarded by mu; it only gets shorter
-}
-
-func (t *consumerTimeouts) init(node time.Duration) {
-	t.ticker, t.interval = time.NewTicker(consumerTimeoutTick), consumerTimeoutTick
-	t.cover(node)
-}
-
-// cover makes the checks frequent enough for a timeout, which is negative if there is none.
-func (t *consumerTimeouts) cover(timeout time.Duration) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if interval := max(timeout, time.Second); timeout >= 0 && interval < t.interval {
-		t.interval = interval
-		t.ticker.Reset(interval)
-	}
-}
-
-// cacheSettings applies changed arguments or policies to ownTimeout and hasTTL. Every node does so, because
-// the client's node enforces the timeout too.
+// cacheSettings applies changed arguments or policies to ownTimeout and hasTTL, on every node.
 func (r *queueRef) cacheSettings() {
 	b := r.vhost.b
 	for again := true; again; {
 		d, f := r.def.Load(), r.policies.Load()
 		s, _ := b.settingsOf(d, f)
-		r.ownTimeout.Store(min(s.ConsumerTimeout, math.MaxInt64/int64(time.Millisecond)))
+		r.ownTimeout.Store(int64(b.timeouts.Own(s.ConsumerTimeout)))
 		r.delaysDelivery.Store(s.DelayedDelivery)
 		r.hasTTL.Store(s.MessageTTL > 0)
-		if s.ConsumerTimeout >= 0 {
-			b.timeouts.byQueue.Store(true)
-			b.timeouts.cover(r.consumerTimeout(-1))
-		}
 		again = d != r.def.Load() || f != r.policies.Load()
 	}
 }
 
-// consumerTimeout returns the timeout of the queue's deliveries, given the node's. It is negative if
-// there is none. r may be nil.
-func (r *queueRef) consumerTimeout(node time.Duration) time.Duration {
-	if r != nil {
-		if ms := r.ownTimeout.Load(); ms >= 0 {
-			return time.Duration(ms) * time.Millisecond
-		}
+// timeout returns the timeout of the source's deliveries, which is negative if there is none.
+func (s *source) timeout() time.Duration {
+	b := s.ref.vhost.b
+	if s.ref.kind != policy.Quorum && generation.OnlyQuorumTimeout.In(b.Generation()) {
+		return -1
 	}
-	return node
-}
-
-// ackMark records when a delivery was first seen as its channel's oldest with that timeout.
-type ackMark struct {
-	timeout time.Duration
-	tag     uint64
-	at      time.Time
+	return s.ownTimeout.Or(overdue.Own(s.ref.ownTimeout.Load()).Or(b.options.Load().ConsumerTimeout))
 }
 
 // watchConsumers is the goroutine that enforces the consumer timeout.
@@ -85,15 +53,15 @@ func (b *Broker) watchConsumers() {
 		select {
 		case <-b.life.done:
 			return
-		case now := <-b.timeouts.ticker.C:
+		case now := <-b.timeouts.C:
 			b.checkConsumers(now)
 		}
 	}
 }
 
-// checkConsumers makes each connection's reader close its channels that have overdue deliveries.
+// checkConsumers makes each connection's reader act on its overdue deliveries.
 func (b *Broker) checkConsumers(now time.Time) {
-	late := make(map[*conn]map[*channel]time.Duration)
+	late := make(map[*conn]lateGroups)
 	for _, c := range b.connections() {
 		if chs := c.overdue(now); len(chs) > 0 {
 			late[c] = chs
@@ -104,60 +72,116 @@ func (b *Broker) checkConsumers(now time.Time) {
 	}
 }
 
-// overdue returns the channels that have exceeded a timeout, with that timeout. It retires their
-// consumers.
-func (c *conn) overdue(now time.Time) (late map[*channel]time.Duration) {
+// overdue returns the deliveries that have exceeded a timeout, and retires their consumers.
+func (c *conn) overdue(now time.Time) lateGroups {
 	c.out.Mu.Lock()
 	defer c.out.Mu.Unlock()
+	late := lateGroups{}
 	for _, ch := range c.lists.channels {
-		ch.markOldest(now)
-		for _, m := range ch.marks {
-			if m.timeout >= 0 && now.After(m.at) && now.Sub(m.at) >= m.timeout {
-				if late == nil {
-					late = map[*channel]time.Duration{}
-				}
-				late[ch] = m.timeout
-			}
+		if groups := ch.timeouts.Sample(now, ch.timedDeliveries); groups != nil {
+			late[ch] = groups
 		}
 	}
 	for _, k := range c.lists.consumers {
-		if _, is := late[k.ch]; is {
+		if slices.ContainsFunc(late[k.ch], func(g overdue.Group[*source]) bool { return g.Source == nil || g.Source == &k.source }) {
 			k.retired.Store(true)
 		}
 	}
 	return late
 }
 
-// markOldest brings the channel's marks up to date. REQUIRES out.Mu.
-func (ch *channel) markOldest(now time.Time) {
+// timedDeliveries is the argument of Marks.Sample. REQUIRES out.Mu.
+func (ch *channel) timedDeliveries(yield func(uint64, overdue.Group[*source]) bool) {
 	b, u := ch.c.b, &ch.unacked
-	node, before := b.options.Load().ConsumerTimeout, ch.marks
-	ch.marks = nil
+	apart := generation.TimeoutCancels.In(b.Generation())
 	var last *source
 	for _, d := range u.list[u.first:] {
-		if d.src == nil || d.src == last {
+		if d.src == nil || d.src == last || apart && d.src.queue == nil {
 			continue
 		}
 		last = d.src
-		m := ackMark{timeout: d.src.ref.consumerTimeout(node), tag: d.tag, at: now}
-		if slices.ContainsFunc(ch.marks, func(other ackMark) bool { return other.timeout == m.timeout }) {
-			continue
+		g := overdue.Group[*source]{Timeout: d.src.timeout()}
+		if apart {
+			g.Source = d.src
 		}
-		if i := slices.IndexFunc(before, func(old ackMark) bool { return old.tag == m.tag }); i >= 0 {
-			m.at = before[i].at
-		}
-		if ch.marks = append(ch.marks, m); !b.timeouts.byQueue.Load() {
-			return // all others have the same timeout
+		if !yield(d.tag, g) || !apart && !b.timeouts.Varied() {
+			return
 		}
 	}
 }
 
-// timeOut closes channels for a consumer timeout. Only the reader calls it.
-func (c *conn) timeOut(late map[*channel]time.Duration) {
-	maps.DeleteFunc(late, func(ch *channel, _ time.Duration) bool { return ch.closing || c.channels[ch.id] != ch })
-	c.endChannels(slices.Collect(maps.Keys(late))...)
-	for ch, timeout := range late {
-		ch.closeWith(amqp.PreconditionFailed(0, "delivery acknowledgement on channel %d timed out. Timeout value used: %d ms. "+
-			"This timeout value can be configured, see consumers doc guide to learn more", ch.id, timeout.Milliseconds()))
+// timeOut cancels the overdue consumers, or closes their channels. Only the reader calls it.
+func (c *conn) timeOut(late lateGroups) {
+	closing := map[*channel]time.Duration{}
+	for ch, groups := range late {
+		c.tasks.Join(ch.id)
+		for _, g := range groups {
+			if !ch.closing && c.channels[ch.id] == ch && (g.Source == nil || !ch.takeBack(g.Source)) {
+				closing[ch] = g.Timeout
+			}
+		}
+	}
+	c.endChannels(slices.Collect(maps.Keys(closing))...)
+	for ch, timeout := range closing {
+		ch.closeWith(overdue.Error(ch.id, timeout))
+	}
+}
+
+// takeBack requeues the deliveries from a local queue, and then cancels their consumer, so that its successor begins with
+// them. It returns false if the client cannot be told so.
+func (ch *channel) takeBack(src *source) bool {
+	c, k := ch.c, src.consumer
+	c.batch.tick()
+	src.queue.counters() // takes the lock, so that a delivery in progress is written first
+	tell := k != nil && ch.consumers[k.Tag] == k && c.caps.cancelNotify && (!c.origin.relayed || c.b.node.Enabled(peer.FeatureReturns))
+	c.out.Mu.Lock()
+	held := ch.lose(src)
+	if tell && (c.origin.relayed || consume.IsLink(k.arguments)) {
+		c.writeMethod(ch.id, consume.Notice(k.Tag, protocol.ConsumerTimedOut, c.origin.relayed))
+	}
+	for i := ch.unacked.first; c.origin.relayed && i < len(ch.unacked.list); i++ {
+		if d := &ch.unacked.list[i]; d.waits() && d.src.lost() { // the client's node will not settle it
+			ch.unacked.remove(i)
+		}
+	}
+	c.out.Mu.Unlock()
+	ch.timeouts.TookBack = true
+	src.queue.settle(c.batch, []settled{{src, held}}, queue.Decline)
+	if tell {
+		c.Log().Warn("a consumer has timed out: its messages are requeued", slog.String("queue", k.ref.name), slog.String("consumer", k.Tag))
+		ch.remove(k)
+		k.cancelled(c.batch)
+	}
+	return tell
+}
+
+// lose gives the unacknowledged deliveries of src a lost source, and returns them. REQUIRES out.Mu.
+func (ch *channel) lose(src *source) (held []store.Range) {
+	lost := &source{ref: src.ref, subscribed: true, timedOut: true}
+	src.timedOut = true
+	ch.replaceSources(func(s *source, d *outstanding) *source {
+		if s != src || d == nil {
+			return s
+		}
+		held = seqrange.Append(held, d.seq)
+		return lost
+	})
+	return held
+}
+
+// takeNotice handles a relaywire.NoticeConsumer. REQUIRES out.Mu.
+func (rc *relayChannel) takeNotice(n *protocol.ConsumerNotice) {
+	ch, k := rc.ch, rc.consumers[n.Consumer]
+	if k == nil || ch.ended {
+		return
+	}
+	if consume.IsLink(k.consume.Arguments) {
+		ch.c.writeMethod(ch.id, n)
+	}
+	if n.Event == protocol.ConsumerTimedOut {
+		ch.lose(&k.source)
+		if !ch.c.caps.cancelNotify {
+			ch.c.post(func() { ch.c.timeOut(lateGroups{ch: {{Timeout: k.timeout()}}}) })
+		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/handling"
+	"amqpd/broker/internal/retry"
 	"amqpd/broker/internal/seqrange"
 	"amqpd/broker/internal/timer"
 	"amqpd/broker/xdeath"
@@ -58,12 +59,15 @@ type deadLetter struct {
 	payload []byte // the stored message, if its queue had read it; else nil
 
 	result      attemptResult
-	wanted, got int             // number of target queues, and of those that accepted it
+	got         int             // number of queues that accepted it in this attempt
+	wanted      []uint64        // at least once only: queues that it was offered to in this attempt
 	reached     []uint64        // at least once only: queues that already have it
 	redelivered bool            // a target queue may already have it
 	to          uint64          // ID of its only target queue, or 0 if it must be routed
-	missing     []missingTarget // without at-least-once: targets to retry later
-	flights     []flight        // targets whose acks are late
+	checksRoute bool            // it waits for that queue only while its route leads there
+	shared      bool            // other queues than that still wait for it too
+	missing     []missingTarget // targets to retry later
+	flights     []retry.Flight  // targets whose acks are late
 }
 
 // missingTarget is a queue that has not received a dead letter yet.
@@ -78,7 +82,8 @@ type attemptResult uint8
 const (
 	offered  attemptResult = iota // published; the target queues decide whether it is done
 	lost                          // there is nothing to publish, now or later
-	stuck                         // must wait for a repair or a target queue
+	stuck                         // must be routed again later
+	unbound                       // its route no longer leads to the queue that it has waited for
 	unrouted                      // must wait until the node's bindings are current or the disk is readable; so must all later ones
 )
 
@@ -90,29 +95,27 @@ func (d *deadLetter) accepted(queue uint64) {
 	}
 }
 
-// missed records that a target queue's node did not answer. again means that the queue may have the
-// message.
+// missed records that a target queue's node did not answer. again means that the queue may have got the
+// message in this attempt. One that an earlier leader may have sent keeps its flag too.
 func (d *deadLetter) missed(queue uint64, again bool) {
-	if !d.from.atLeastOnce {
-		d.missing = append(d.missing, missingTarget{queue, again})
-		return
-	}
-	d.result = stuck // keep it in the source queue and retry
+	d.missing = append(d.missing, missingTarget{queue, again || d.redelivered})
 	d.reached = slices.DeleteFunc(d.reached, func(q uint64) bool { return q == queue })
-	d.redelivered = d.redelivered || again
+}
+
+// noteRefusals makes d wait for the queues in wanted that have not accepted it.
+func (d *deadLetter) noteRefusals() {
+	for _, id := range d.wanted {
+		if !slices.Contains(d.reached, id) && !slices.ContainsFunc(d.missing, func(m missingTarget) bool { return m.queue == id }) {
+			d.missed(id, false)
+		}
+	}
 }
 
 // done reports whether the source queue may drop the message. With at-least-once, it must have at
 // least one target and all targets must have accepted it. Otherwise it is enough that every target was
 // offered it.
 func (d *deadLetter) done() bool {
-	switch {
-	case d.result != offered:
-		return d.result == lost
-	case !d.from.atLeastOnce:
-		return len(d.missing) == 0
-	}
-	return d.got == d.wanted && len(d.reached) > 0
+	return d.result == lost || d.result == offered && len(d.missing) == 0 && (!d.from.atLeastOnce || len(d.reached) > 0)
 }
 
 // gatherDeadLetters moves the dead letters in fx to the batch. They stay in the store until they are
@@ -126,19 +129,26 @@ func (t *batch) gatherDeadLetters(q *localQueue, fx *queue.Effects) (gone []stor
 			t.b.store.Retain(d.Pos, 1)
 		}
 	}
-	if x := q.waiting[0]; x != nil && (q.deadLetterTo.atLeastOnce || x.unrouted) {
-		x.add(fx.DeadLetter) // queue up behind earlier ones, to keep the order
+	if x := q.waiting[0]; x != nil && (x.unrouted || q.deadLetterTo.atLeastOnce && x.sweep.Precedes(q.routes(), len(x.list))) {
+		x.add(t, fx.DeadLetter) // queue up behind earlier ones, to keep the order
 	} else {
 		first := len(t.deadLetters)
 		for _, d := range fx.DeadLetter {
 			t.deadLetters = append(t.deadLetters, deadLetter{Dead: d, q: q, from: q.deadLetterTo, redelivered: q.mayRepeat(&d)})
 		}
-		if !t.b.moves.Admit(q, t.deadLetters[first:]) {
-			t.deadLetters = slices.Delete(t.deadLetters, first, len(t.deadLetters))
-		}
+		t.admitDeadLetters(q, first)
 		q.takePayloads(t, t.deadLetters[first:])
 	}
 	return seqrange.Without(fx.Settled, fx.PersistentDead())
+}
+
+// admitDeadLetters counts the batch's dead letters from first on, which are q's, as on their way. During a backup its
+// gate takes them over. REQUIRES q.mu.
+func (t *batch) admitDeadLetters(q *localQueue, first int) {
+	q.vhost.countLeaving(t.deadLetters[first:], 1)
+	if !t.b.moves.Admit(q, t.deadLetters[first:]) {
+		t.deadLetters = slices.Delete(t.deadLetters, first, len(t.deadLetters))
+	}
 }
 
 // sentBefore reports whether a previous leader or an earlier run of this node may have already sent
@@ -202,6 +212,7 @@ func (t *batch) publishStep(letters []deadLetter) (n int) {
 		n++
 	}
 	for some := range byQueue(letters[:n]) {
+		some[0].q.vhost.countLeaving(some, -1)
 		some[0].q.conclude(t, some)
 	}
 	return n
@@ -292,7 +303,7 @@ func (t *batch) offer(letters []deadLetter) {
 			}
 		}
 	}
-	t.diskFull = false
+	t.diskFull, t.overQuota = false, emptied(t.overQuota)
 	t.reader.Expect(store.Messages(letters, (*deadLetter).toRead))
 	defer t.reader.Done()
 	var waiting []*localQueue // their later letters must not overtake one that is unrouted
@@ -311,7 +322,10 @@ func (t *batch) offer(letters []deadLetter) {
 		}
 	}
 	t.publishGathered(nil)
-	t.noRoute = missingRoute{}
+	for i := range letters {
+		letters[i].noteRefusals()
+	}
+	t.noRoute = retry.MissingRoute{}
 	if replicated { // the replicas drop them next, and their disks may be faster than this one
 		t.b.awaitDurable(t.b.store.End())
 	}
@@ -319,7 +333,7 @@ func (t *batch) offer(letters []deadLetter) {
 
 // addDeadLetter routes one dead letter and adds it to the batch (amqp-behaviour §5.8).
 func (t *batch) addDeadLetter(d *deadLetter) {
-	d.wanted, d.got, d.missing = 0, 0, nil
+	d.wanted, d.got, d.missing = nil, 0, nil
 	if !d.land() {
 		return
 	}
@@ -351,13 +365,20 @@ func (t *batch) addDeadLetter(d *deadLetter) {
 		return
 	}
 	d.result = offered
-	if d.to != 0 {
+	if d.to != 0 && !d.checksRoute {
 		t.addRetry(m)
 		return
 	}
 	generation := d.q.vhost.router.Generation()
 	queues, err := t.routeInternal(d.q.vhost, d.from.exchange, &m)
-	if d.from.atLeastOnce && t.noRoute.holdsBack(d.q, generation, len(queues) > 0) {
+	if d.to != 0 {
+		queues, m.taps = slices.DeleteFunc(queues, func(q *queueRef) bool { return q.id != d.to }), nil
+	}
+	if d.to != 0 && len(queues) == 0 {
+		d.result = unbound
+		return
+	}
+	if d.from.atLeastOnce && t.noRoute.HoldsBack(d.q.id, generation, d.q.vhost.router.Generation(), len(queues) > 0) {
 		d.result = stuck
 		return
 	}
@@ -378,29 +399,11 @@ func (t *batch) addDeadLetter(d *deadLetter) {
 	}))
 }
 
-// missingRoute remembers the first dead letter of a queue that found no target, among those that are offered together.
-type missingRoute struct {
-	source     *localQueue
-	generation uint64 // of the router, before that attempt
-}
-
-// holdsBack notes the outcome of routing a dead letter. It reports whether that must wait, because a binding that was
-// made meanwhile would let it overtake an earlier one.
-func (r *missingRoute) holdsBack(source *localQueue, generation uint64, routed bool) bool {
-	if r.source == source {
-		return r.generation != source.vhost.router.Generation()
-	}
-	if !routed {
-		*r = missingRoute{source, generation}
-	}
-	return false
-}
-
 // addRetry adds the message of a dead letter that has only one target queue left.
 func (t *batch) addRetry(m batchMessage) {
 	d := m.deadLetter
 	m.prepareInternal()
-	if q := t.b.queueByID(d.to); q != nil && !t.unavailable(q, &m) {
+	if q := t.b.queueByID(d.to); q != nil && !t.exceedsQuota(q, &m, !d.shared) && !t.unavailable(q, &m) {
 		t.addInternal(m, []*queueRef{q})
 	}
 }
@@ -408,10 +411,16 @@ func (t *batch) addRetry(m batchMessage) {
 // addRouted adds the message of a dead letter for those of its queues that lack it and can take it now.
 func (t *batch) addRouted(m batchMessage, queues []*queueRef) {
 	d := m.deadLetter
+	queues = slices.DeleteFunc(queues, func(q *queueRef) bool { return slices.Contains(d.reached, q.id) })
+	left := len(queues)
 	queues = slices.DeleteFunc(queues, func(q *queueRef) bool {
-		return slices.Contains(d.reached, q.id) || d.waitsBehind(q.id) || t.unavailable(q, &m)
+		left--
+		last := left == 0 && len(d.missing) == 0 && !d.shared
+		return d.waitsBehind(q.id) || t.exceedsQuota(q, &m, last) || t.unavailable(q, &m)
 	})
-	d.wanted = len(queues)
+	for i := 0; d.from.atLeastOnce && i < len(queues); i++ {
+		d.wanted = append(d.wanted, queues[i].id)
+	}
 	if slices.Contains(d.reached, tapsReached) {
 		m.taps = nil
 	}
@@ -422,7 +431,7 @@ func (t *batch) addRouted(m batchMessage, queues []*queueRef) {
 
 // message builds the message for the dead-letter exchange from the stored one, and returns its x-death
 // history.
-func (d *deadLetter) message(payload []byte, now int64) (m batchMessage, deaths xdeath.Deaths, err error) {
+func (d *deadLetter) message(payload []byte, now int64) (m batchMessage, deaths xdeath.History, err error) {
 	env, header, body, _ := message.SplitWithBCC(payload)
 	name, key, err := amqp.SplitEnvelope(env)
 	if err != nil {
@@ -433,7 +442,7 @@ func (d *deadLetter) message(payload []byte, now int64) (m batchMessage, deaths 
 		body: slices.Clone(body), ttl: -1, deadLetter: d, redelivered: d.redelivered,
 		verbatim: true, keptBySender: d.from.atLeastOnce, waitsBriefly: true,
 	}
-	if m.header, deaths, err = died.Record(d.from.headers.Spend(header, d.Undecided), d.from.hasKey); err != nil {
+	if m.header, deaths, err = died.Edit(d.from.headers.SpendDead(header, &d.Dead), d.from.hasKey); err != nil {
 		return m, nil, err
 	}
 	target := died.Key
@@ -447,7 +456,7 @@ func (d *deadLetter) message(payload []byte, now int64) (m batchMessage, deaths 
 // waitsBehind reports whether older dead letters of the same source are waiting for a target queue. If
 // so, d waits for it too.
 func (d *deadLetter) waitsBehind(queue uint64) bool {
-	if d.from.atLeastOnce || d.q.delays == nil && d.q.b.stats.deadLettersWaiting.Load() == 0 {
+	if d.to != 0 || d.q.delays == nil && d.q.b.stats.deadLettersWaiting.Load() == 0 {
 		return false
 	}
 	d.q.mu.Lock()
@@ -457,6 +466,21 @@ func (d *deadLetter) waitsBehind(queue uint64) bool {
 		d.missed(queue, false)
 	}
 	return wait
+}
+
+// exceedsQuota reports whether m, a dead letter, has to wait for room in its virtual host before it goes to q. The last
+// of its targets takes over the room that it has in its source, so it waits only to keep the order.
+func (t *batch) exceedsQuota(q *queueRef, m *batchMessage, last bool) bool {
+	d := m.deadLetter
+	if !slices.Contains(t.overQuota, d.q) {
+		if last || d.q.ending.Load() || q.vhost.space().Spread(1, m.storedSize()) {
+			return false
+		}
+		t.overQuota = append(t.overQuota, d.q)
+		d.q.metQuota.Store(true)
+	}
+	d.missed(q.id, m.redelivered)
+	return true
 }
 
 // unavailable reports whether a target queue cannot take m, a dead letter: it has too few replicas in sync to

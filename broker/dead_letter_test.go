@@ -235,3 +235,13 @@ func TestMirrored_RejectionsInOneRead(t *testing.T) {
 	}
 	k.bye()
 }
+
+func TestDeadLetter_KeepsItsFlagWhileItWaitsForATarget(t *testing.T) {
+	for _, inherited := range []bool{false, true} {
+		d := deadLetter{redelivered: inherited}
+		d.missed(7, false)
+		if d.missing[0].redelivered != inherited {
+			t.Errorf("a dead letter with redelivered=%t waits as %+v", inherited, d.missing)
+		}
+	}
+}

@@ -2,9 +2,11 @@ package broker
 
 import (
 	"log/slog"
+	"maps"
 	"slices"
 
 	"amqpd/broker/internal/backup"
+	"amqpd/broker/internal/retry"
 	"amqpd/broker/internal/timer"
 	"amqpd/queue"
 	"amqpd/store"
@@ -12,11 +14,11 @@ import (
 
 // retryList holds dead letters of one source queue that must be published again, oldest first.
 //
-// A source queue has one list for each target queue whose node is down or out of disk space. Newer dead letters for that
-// target queue up behind, while other targets get theirs immediately. One more list holds messages
-// that must be routed again, with the bindings and dead-letter exchange at the time of the retry. A
-// message goes there if the disk could not read it, if the node's bindings may be stale, or if it is
-// dead-lettered at least once and was nacked or unroutable (amqp-behaviour §5.8).
+// A source queue has one list for each target queue whose node is down or out of disk space, or that has refused an
+// at-least-once letter. Newer dead letters for that target queue up behind, while other targets get theirs
+// immediately. One more list holds messages that must be routed again, with the bindings and dead-letter exchange at
+// the time of the retry. A message goes there if the disk could not read it, if the node's bindings may be stale, or
+// if it is dead-lettered at least once and has no route (amqp-behaviour §5.8).
 //
 // In the store and on replicas the messages remain live entries of the source queue, so a restart or
 // the next leader finds them. They count toward that queue's limits.
@@ -29,7 +31,23 @@ type retryList struct {
 	timer    timer.Timer[*batch]
 	list     []waitingLetter // oldest first; each holds a store reference
 	pause    int64           // ms until the next attempt
-	unrouted bool            // some wait for current bindings or for the disk, so all newer ones must wait too
+	unrouted bool            // some wait for current bindings, the disk or a sweep, so all newer ones must wait too
+	ticking  bool            // the timer function has begun, and will set the timer
+	sweep    retry.Sweep[letterRoutes]
+}
+
+// letterRoutes identifies the state that decides where a queue's dead letters go.
+type letterRoutes struct {
+	generation uint64
+	target     deadLetterTarget
+}
+
+// routes REQUIRES mu.
+func (q *localQueue) routes() letterRoutes {
+	if q.deadLetterTo.exchange == "" {
+		return letterRoutes{q.vhost.declared.Load() + 1, q.deadLetterTo}
+	}
+	return letterRoutes{q.vhost.router.Generation() + 1, q.deadLetterTo}
 }
 
 // waitingLetter is a message in a retryList.
@@ -38,31 +56,39 @@ type waitingLetter struct {
 	from        *deadLetterTarget // the settings that it was routed with; nil if it is not routed yet
 	reached     []uint64          // queues that already have it
 	redelivered bool              // other queues may have it too
-	flights     []flight          // queues whose acks are late
-	lists       *int              // number of lists that it is on; nil if only one
+	flights     []retry.Flight    // queues whose acks are late
+	lists       *retry.Lists      // nil if it is on only one
 }
 
 const (
-	// retryWindow is the number of unrouted messages that are retried together. If none of them
-	// succeeds, the rest of the list is not tried. Lists for one target queue use batchMessages
-	// instead.
+	// retryWindow is the number of messages that are retried together if they are likely to fail. Otherwise it is
+	// batchMessages.
 	retryWindow = 32
 	// retryTurns limits the windows that one run of the timer tries.
 	retryTurns = 16
-	// retryPause is the pause after a failed attempt, in milliseconds. It doubles with each failure,
-	// up to retryPauseMax, except for delayed messages and while the disk is full.
-	retryPause    = 1000
-	retryPauseMax = 30_000
+	// retryPause is the pause after a failed attempt, in milliseconds.
+	retryPause = retry.First
 )
 
 // add appends dead letters to the list. REQUIRES q.mu.
-func (x *retryList) add(letters []queue.Dead) {
+func (x *retryList) add(t *batch, letters []queue.Dead) {
 	size := int64(0)
 	for i := range letters {
 		x.list = append(x.list, waitingLetter{Dead: letters[i], redelivered: x.q.mayRepeat(&letters[i])})
 		size += int64(letters[i].Size)
 	}
 	x.q.park(len(letters), size)
+	x.unrouted = true
+	x.expedite(t)
+}
+
+// expedite brings the next attempt forward for a letter that has not had one. REQUIRES q.mu.
+func (x *retryList) expedite(t *batch) {
+	x.sweep.Untried()
+	if x.pause > retry.Soon && !x.ticking {
+		t.b.timers.Set(&x.timer, t.now+retry.Soon)
+	}
+	x.pause = min(x.pause, retry.Soon)
 }
 
 // hasUnrouted reports whether the queue has dead letters that all newer ones must wait for.
@@ -109,13 +135,16 @@ func (q *localQueue) noteSent(t *batch, d *deadLetter) {
 func (q *localQueue) addWaiting(t *batch, d *deadLetter) {
 	if len(d.missing) == 0 {
 		x := q.waitingFor(t, 0, d)
-		x.unrouted = x.unrouted || d.result == unrouted
-		x.list = append(x.list, waitingLetter{Dead: d.Dead, reached: d.reached, redelivered: d.redelivered, flights: d.flights})
+		x.unrouted = x.unrouted || d.result == unrouted || d.result == unbound
+		x.list = append(x.list, waitingLetter{Dead: d.Dead, reached: d.reached, redelivered: d.redelivered})
+		if d.result != offered && d.from.atLeastOnce {
+			x.expedite(t)
+		}
 		return
 	}
-	l := waitingLetter{Dead: d.Dead}
+	l := waitingLetter{Dead: d.Dead, reached: d.reached}
 	if n := len(d.missing); n > 1 {
-		l.lists = &n
+		l.lists = retry.OnLists(n)
 	}
 	for _, lack := range d.missing {
 		x := q.waitingFor(t, lack.queue, d)
@@ -126,8 +155,11 @@ func (q *localQueue) addWaiting(t *batch, d *deadLetter) {
 			*l.from = d.from
 		}
 		l.redelivered = lack.redelivered
-		l.flights = slices.DeleteFunc(slices.Clone(d.flights), func(f flight) bool { return f.queue != lack.queue })
+		l.flights = slices.DeleteFunc(slices.Clone(d.flights), func(f retry.Flight) bool { return f.Queue != lack.queue })
 		x.list = append(x.list, l)
+		if d.from.atLeastOnce && len(x.list) > 1 { // the target may have had room for a while
+			x.expedite(t)
+		}
 	}
 }
 
@@ -150,20 +182,28 @@ func (q *localQueue) waitingFor(t *batch, to uint64, d *deadLetter) *retryList {
 	return x
 }
 
-// last counts the message's removal from one list, and reports whether that was its last.
-func (l *waitingLetter) last() bool {
-	if l.lists == nil {
-		return true
+// releaseFromQuota gives the waiting dead letters of a queue that is being deleted a last attempt, which passes the quota.
+// Without one they would be in their targets by now. A concurrent retry may have sent some, so they are flagged. REQUIRES mu.
+func (q *localQueue) releaseFromQuota(t *batch) {
+	q.ending.Store(true)
+	if !q.metQuota.Load() {
+		return
 	}
-	*l.lists--
-	return *l.lists == 0
+	first := len(t.deadLetters)
+	for _, to := range slices.Backward(slices.Sorted(maps.Keys(q.waiting))) { // the unrouted ones are the newest
+		for _, d := range q.waiting[to].letters(q.waiting[to].list) {
+			d.redelivered = true
+			t.deadLetters = append(t.deadLetters, d)
+		}
+	}
+	t.admitDeadLetters(q, first)
 }
 
 // dropDeadLetters releases the waiting dead letters of a deleted queue. REQUIRES mu.
 func (q *localQueue) dropDeadLetters(t *batch) {
 	for _, x := range q.waiting {
 		for i := range x.list {
-			if !x.list[i].last() {
+			if !x.list[i].lists.Leave(&x.list[i].reached) {
 				continue
 			}
 			t.released = append(t.released, x.list[i].Pos)
@@ -176,8 +216,12 @@ func (q *localQueue) dropDeadLetters(t *batch) {
 	q.waiting = nil
 }
 
-// tick retries windows of messages for as long as some succeed.
+// tick retries windows of messages for as long as some succeed, or a sweep lasts.
 func (x *retryList) tick(t *batch) {
+	x.q.mu.Lock()
+	x.ticking = true
+	t.b.timers.Cancel(&x.timer) // expedite may have set it since it fired
+	x.q.mu.Unlock()
 	if t.b.node.MustCatchUp() {
 		t.b.timers.Set(&x.timer, t.now+retryPause)
 		return
@@ -187,8 +231,8 @@ func (x *retryList) tick(t *batch) {
 		return
 	}
 	defer t.b.moves.Leave(1)
-	taken := 1
-	for turn := 0; turn < retryTurns && taken > 0 && !x.inFlight(); turn++ {
+	more := true
+	for turn := 0; turn < retryTurns && more && !x.inFlight(); turn++ {
 		t.b.throttleMoves()
 		window := x.window()
 		if t.mustNotRead(window) {
@@ -199,16 +243,17 @@ func (x *retryList) tick(t *batch) {
 			return
 		}
 		t.offer(window)
-		taken = x.conclude(t, window)
+		more = x.conclude(t, window)
 		t.publishDeadLetters()
 	}
 	x.q.mu.Lock()
 	defer x.q.mu.Unlock()
+	x.ticking = false
 	switch {
 	case x.q.waiting[x.to] != x:
 	case len(x.list[0].flights) > 0:
 		t.b.timers.Set(&x.timer, t.now+flightPause)
-	case taken > 0:
+	case more:
 		t.b.timers.Set(&x.timer, t.now) // let other timers run, then continue
 	default:
 		t.b.timers.Set(&x.timer, t.now+x.pause)
@@ -219,10 +264,10 @@ func (x *retryList) tick(t *batch) {
 func (x *retryList) inFlight() bool {
 	x.q.mu.Lock()
 	defer x.q.mu.Unlock()
-	return len(x.list) > 0 && inFlight(x.list[0].flights)
+	return len(x.list) > 0 && retry.InFlight(x.list[0].flights)
 }
 
-// window returns the next messages to retry, each with an extra reference. Unrouted ones use the
+// window returns the next messages to retry, each with an extra reference. Unrouted and at-least-once ones use the
 // queue's current dead-letter settings.
 func (x *retryList) window() []deadLetter {
 	x.q.mu.Lock()
@@ -230,87 +275,94 @@ func (x *retryList) window() []deadLetter {
 	if x.q.waiting[x.to] != x {
 		return nil
 	}
-	most := retryWindow
-	if x.to != 0 {
+	if x.to == 0 {
+		x.sweep.Begin(x.q.routes(), len(x.list))
+	}
+	n, most, rest := 0, retryWindow, x.list[x.sweep.Next:]
+	if x.sweep.Active() || x.to != 0 && !x.q.deadLetterTo.atLeastOnce {
 		most = batchMessages
 	}
-	n := 0
-	for left := x.q.b.moveStep(); n < min(len(x.list), most) && left > 0; n++ {
-		left -= int(x.list[n].Size)
+	for left := x.q.b.moveStep(); n < min(len(rest), most) && left > 0; n++ {
+		left -= int(rest[n].Size)
 	}
-	window := make([]deadLetter, n)
+	return x.letters(rest[:n])
+}
+
+// letters returns some messages of the list, each with an extra reference. REQUIRES q.mu.
+func (x *retryList) letters(some []waitingLetter) []deadLetter {
+	window := make([]deadLetter, len(some))
 	for i := range window {
-		l := &x.list[i]
+		l := &some[i]
 		x.q.b.store.Retain(l.Pos, 1)
-		window[i] = deadLetter{Dead: l.Dead, q: x.q, from: x.q.deadLetterTo, reached: l.reached, redelivered: l.redelivered, to: x.to, flights: l.flights}
-		if l.from != nil {
+		window[i] = deadLetter{Dead: l.Dead, q: x.q, from: x.q.deadLetterTo, reached: slices.Clone(l.reached), redelivered: l.redelivered, to: x.to, flights: l.flights}
+		window[i].shared = l.lists.Several()
+		window[i].checksRoute = l.from == nil || l.from.atLeastOnce
+		if !window[i].checksRoute {
 			window[i].from = *l.from
 		}
 	}
 	return window
 }
 
-// conclude removes from the list the messages of window that are finished or now wait for specific
-// queues, and returns their number. It releases the window's references.
-func (x *retryList) conclude(t *batch, window []deadLetter) (taken int) {
+// conclude removes from the list the messages of window that are finished or now belong on other
+// lists, and reports whether to go on at once. It releases the window's references.
+func (x *retryList) conclude(t *batch, window []deadLetter) (more bool) {
 	for i := range window {
 		t.released = append(t.released, window[i].Pos)
 	}
 	x.q.mu.Lock()
 	defer x.q.mu.Unlock()
 	if x.q.waiting[x.to] != x {
-		return 0 // the queue and its dead letters were deleted in the meantime
+		return false // the queue and its dead letters were deleted in the meantime
 	}
 	var gone []store.Range
-	left, news := 0, false
+	from, left, news := x.sweep.Next, 0, false
 	for i := range window {
-		d, l := &window[i], x.list[i]
+		d, l := &window[i], x.list[from+i]
 		if !d.done() {
 			x.q.noteSent(t, d)
 		}
 		switch {
+		case (d.done() || d.result == unbound) && !l.lists.Leave(&d.reached):
+			l.lists.Unbound = l.lists.Unbound || d.result == unbound
+		case d.done() && d.result == offered && d.from.atLeastOnce && l.lists != nil && l.lists.Unbound:
+			d.result = unbound
+			x.q.addWaiting(t, d)
 		case d.done():
-			if !l.last() {
-				continue
-			}
 			gone = t.finishDeadLetter(d, gone)
 			x.q.park(-1, -int64(d.Size))
-		case x.to == 0 && len(d.missing) > 0:
+		case x.to == 0 && len(d.missing) > 0, d.result == unbound:
 			x.q.addWaiting(t, d)
 		default:
 			l.reached, l.redelivered = d.reached, d.redelivered || len(d.missing) > 0 && d.missing[0].redelivered
 			l.flights = d.flights
-			x.list[left] = l
+			x.list[from+left] = l
 			left++
 			news = news || d.result == unrouted
 		}
 	}
-	taken = len(window) - left
-	copy(x.list[taken:], x.list[:left]) // close the gap before the untried messages
+	taken := len(window) - left
+	copy(x.list[taken:], x.list[:from+left]) // close the gap before the untried messages
 	clear(x.list[:taken])
 	x.list = x.list[taken:]
 	if len(gone) > 0 {
 		x.q.forget(t, gone)
 	}
-	x.unrouted = news || x.unrouted && taken > 0
-	x.adjustPause(taken > 0, t.diskFull)
+	x.sweep.Advance(left, len(x.list))
+	if news {
+		x.sweep.Abort()
+	}
+	x.unrouted = news || x.unrouted && (x.sweep.Active() || taken > 0 && from+left < len(x.list))
+	if taken > 0 || from == 0 { // a full disk has space again within moments, if a backlog is moving
+		x.pause = retry.Pause(x.pause, taken > 0, t.diskFull || len(t.overQuota) > 0 || x.q.delays != nil)
+	}
 	if len(x.list) == 0 {
 		delete(x.q.waiting, x.to)
 	}
-	return taken
-}
-
-// adjustPause sets the pause after an attempt. A backlog that moves on a full disk waits for space after each
-// segment, which the store frees within moments. REQUIRES q.mu.
-func (x *retryList) adjustPause(progress, diskFull bool) {
-	switch {
-	case progress:
-		x.pause = flightPause
-	case diskFull || x.q.delays != nil:
-		x.pause = min(2*x.pause, retryPause)
-	default:
-		x.pause = min(max(2*x.pause, retryPause), retryPauseMax)
+	if len(x.q.waiting) == 0 && x.q.metQuota.Load() && x.q.autoDelete && x.q.consumed.Load() {
+		t.b.deleteAbandoned(x.q) // its last consumer may have left meanwhile; see check
 	}
+	return taken > 0 || x.sweep.Active()
 }
 
 // DeadLettersWaiting returns the number of dead letters that are waiting for a target queue.
@@ -321,9 +373,9 @@ func (b *Broker) DeadLettersWaiting() int { return int(b.stats.deadLettersWaitin
 func (b *Broker) DeadLettersConfirmed() uint64 { return b.stats.deadLettersConfirmed.Load() }
 
 // leaveInFlight keeps d for a retry, because the acks of f are late.
-func (d *deadLetter) leaveInFlight(f flight) {
+func (d *deadLetter) leaveInFlight(f retry.Flight) {
 	d.flights = append(d.flights, f)
-	d.missed(f.queue, false)
+	d.missed(f.Queue, false)
 }
 
 // land applies the outcomes of an earlier attempt's flights. It returns true if d must be published
@@ -333,17 +385,17 @@ func (d *deadLetter) land() (again bool) {
 	if len(flights) == 0 {
 		return true
 	}
-	if d.result = offered; inFlight(flights) {
-		d.missed(flights[0].queue, false)
+	if d.result = offered; retry.InFlight(flights) {
+		d.missed(flights[0].Queue, false)
 		return false
 	}
-	d.flights, again = nil, d.to == 0 // routing tells whether other queues still lack it
+	d.flights = nil
 	for _, f := range flights {
-		accepted, known := f.outcome()
+		accepted, known := f.Outcome()
 		if accepted {
-			d.reached = append(slices.Clip(d.reached), f.queue)
+			d.reached = append(slices.Clip(d.reached), f.Queue)
 		}
-		d.redelivered, again = d.redelivered || !known, again || !known
+		d.redelivered, again = d.redelivered || !known, again || !known || !accepted && d.checksRoute
 	}
 	return again
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/retry"
 )
 
 // atLeastOnceQueue declares the quorum queue "source", which holds at most limit messages and
@@ -96,6 +97,9 @@ func TestAtLeastOnceLetters_AreNotRepeatedToWhoHasThem(t *testing.T) {
 		if got := b.DeadLettersWaiting(); got != n-1 {
 			t.Fatalf("%d letters wait, want %d", got, n-1)
 		}
+		if ready, _ := b.queue("/", "all").counters(); ready != n {
+			t.Errorf("the queue with room has %d letters, want %d", ready, n)
+		}
 		for i := range n {
 			if d := k.awaitGet(1, "full"); d.body != fmt.Sprint(i) {
 				t.Errorf("got %s, want %d", d.body, i)
@@ -103,7 +107,6 @@ func TestAtLeastOnceLetters_AreNotRepeatedToWhoHasThem(t *testing.T) {
 			tryAgain(b)
 		}
 		eventually(t, "all have gone", func() bool { return b.DeadLettersWaiting() == 0 })
-		// Later messages queued up behind the first, and reached "all" one by one.
 		var bodies []string
 		for {
 			d, ok := k.get(1, "all", true)
@@ -251,5 +254,108 @@ func TestDeadLetters_NewBindingKeepsTheirOrder(t *testing.T) {
 		if d := k.awaitGet(1, "dead"); d.body != "first" {
 			t.Errorf("the %s arrives first", d.body)
 		}
+	})
+}
+
+// expiringTo declares the queue "source" behind amq.fanout, whose messages go to amq.direct at once and at least once.
+func expiringTo(k *client, targets map[string]amqp.Table) {
+	k.guest().durable(1, "source", fields("x-queue-type", "quorum", "x-dead-letter-exchange", "amq.direct",
+		"x-dead-letter-strategy", "at-least-once", "x-overflow", "reject-publish", "x-message-ttl", 0))
+	call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: "source", Exchange: "amq.fanout"})
+	for name, arguments := range targets {
+		k.durable(1, name, arguments)
+		call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: name, Exchange: "amq.direct", RoutingKey: name})
+	}
+}
+
+var refusesAll = fields("x-max-length", 0, "x-overflow", "reject-publish")
+
+func TestAtLeastOnceLetters_HoldUpOnlyTheirOwnTarget(t *testing.T) {
+	t.Parallel()
+	for _, stuck := range []int{1, 100, 600} {
+		timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
+			expiringTo(k, map[string]amqp.Table{"work": nil, "full": refusesAll})
+			for range stuck {
+				k.publish(1, "amq.fanout", "gone", nil, "stuck")
+				k.publish(1, "amq.fanout", "full", nil, "stuck")
+			}
+			k.publish(1, "amq.fanout", "late", nil, "old")
+			elapse(35 * time.Second)
+			k.publish(1, "amq.fanout", "work", nil, "prompt")
+			elapse(time.Millisecond)
+			k.fetches("work", "prompt")
+
+			call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: "work", Exchange: "amq.direct", RoutingKey: "late"})
+			k.publish(1, "amq.fanout", "late", nil, "new")
+			elapse(time.Second)
+			if stuck < retry.Short {
+				k.fetches("work", "old new")
+			} else {
+				k.fetches("work", "new")
+				elapse(time.Minute)
+				k.fetches("work", "old")
+			}
+			if n := b.DeadLettersWaiting(); n != 2*stuck {
+				t.Errorf("%d letters wait, want %d", n, 2*stuck)
+			}
+		})
+	}
+}
+
+// A letter outlasts the queues that have refused it.
+func TestAtLeastOnceLetters_FollowTheirRoute(t *testing.T) {
+	t.Parallel()
+	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
+		expiringTo(k, map[string]amqp.Table{"work": nil, "a": refusesAll, "b": refusesAll})
+		call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: "b", Exchange: "amq.direct", RoutingKey: "a"})
+		k.publish(1, "amq.fanout", "a", nil, "1")
+		k.publish(1, "amq.fanout", "a", nil, "2")
+		elapse(time.Second)
+		call[amqp.QueueDeleteOk](k, 1, &amqp.QueueDelete{Queue: "a"})
+		call[amqp.QueueUnbindOk](k, 1, &amqp.QueueUnbind{Queue: "b", Exchange: "amq.direct", RoutingKey: "a"})
+		elapse(time.Minute)
+		call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: "work", Exchange: "amq.direct", RoutingKey: "a"})
+		elapse(time.Minute)
+		k.fetches("work", "1 2")
+		nothingLeft(t, b, "source")
+	})
+}
+
+// One of two full targets is replaced, and the other makes room only after that.
+func TestAtLeastOnceLetters_ReachAReplacedTarget(t *testing.T) {
+	t.Parallel()
+	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
+		expiringTo(k, map[string]amqp.Table{"a": refusesAll, "b": fields("x-max-length", 1, "x-overflow", "reject-publish")})
+		call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: "b", Exchange: "amq.direct", RoutingKey: "a"})
+		k.publish(1, "", "b", nil, "filler")
+		k.publish(1, "amq.fanout", "a", nil, "letter")
+		elapse(time.Second)
+		call[amqp.QueueDeleteOk](k, 1, &amqp.QueueDelete{Queue: "a"})
+		k.durable(1, "a", nil)
+		call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: "a", Exchange: "amq.direct", RoutingKey: "a"})
+		elapse(time.Minute)
+		k.fetches("b", "filler")
+		elapse(time.Minute)
+		k.fetches("a", "letter")
+		k.fetches("b", "letter")
+		nothingLeft(t, b, "source")
+	})
+}
+
+// A long list is swept only after a change of routes, and for the default exchange a declaration is one.
+func TestAtLeastOnceLetters_FindANewQueueBehindManyOthers(t *testing.T) {
+	t.Parallel()
+	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
+		k.guest().durable(1, "source", replicated(fields("x-dead-letter-exchange", "",
+			"x-dead-letter-strategy", "at-least-once", "x-overflow", "reject-publish", "x-message-ttl", 0)))
+		call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: "source", Exchange: "amq.fanout"})
+		for range 2 * retry.Short {
+			k.publish(1, "amq.fanout", "source", nil, "a cycle")
+		}
+		k.publish(1, "amq.fanout", "late", nil, "letter")
+		elapse(time.Minute)
+		k.durable(1, "late", nil)
+		elapse(time.Minute)
+		k.fetches("late", "letter")
 	})
 }

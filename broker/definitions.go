@@ -6,6 +6,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/defs"
+	"amqpd/broker/internal/history"
 	"amqpd/broker/internal/match"
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
@@ -32,10 +33,10 @@ type definitions struct {
 // applying policies.
 type followUp struct {
 	queues     []*localQueue
-	replicas   []uint64     // IDs of removed queues that other nodes led
-	bound      []newBinding // new bindings from exchanges that may keep a history
-	policiesOf []*vhost     // virtual hosts whose policies changed
-	late       meta.Objects // see applyLatePolicies
+	replicas   []uint64             // IDs of removed queues that other nodes led
+	bound      []history.NewBinding // new bindings from exchanges that may keep a history
+	policiesOf []*vhost             // virtual hosts whose policies changed
+	late       meta.Objects         // see applyLatePolicies
 	lsn        store.LSN
 }
 
@@ -190,7 +191,7 @@ func (b *Broker) propose(t *batch, c meta.Command, owner *conn) (followUp, error
 		return followUp{}, err
 	}
 	c = b.withPolicies(c)
-	if err := b.checkLocators(c); err != nil {
+	if err := match.CheckLocators(c, b.node, b.Generation(), b.compiledPolicies); err != nil {
 		return followUp{}, err
 	}
 	return b.definitions.agreement.propose(proposal{who: t.who, command: c, owner: owner})
@@ -252,7 +253,7 @@ func (b *Broker) add(added *meta.Objects, by map[match.Object]meta.Found, owner 
 	for _, x := range added.Exchanges {
 		if v := b.vhost(x.Vhost); v != nil {
 			f := v.policies.Load().Named(by[match.Object{Vhost: x.Vhost, Name: x.Name, Exchange: true}])
-			v.router.Put(match.ExchangeOf(x, f))
+			v.router.Put(v.exchangePolicies.Apply(x, f))
 			if f.By == nil {
 				todo.late.Exchanges = append(todo.late.Exchanges, x)
 			}
@@ -275,8 +276,8 @@ func (b *Broker) add(added *meta.Objects, by map[match.Object]meta.Found, owner 
 	}
 	for _, d := range added.Bindings {
 		if v := b.vhost(d.Vhost); v != nil {
-			if past, replayed := v.addBinding(d); replayed {
-				todo.bound = append(todo.bound, newBinding{d, past})
+			if past, replayed := v.histories.Bind(d, toBinding(d)); replayed {
+				todo.bound = append(todo.bound, history.NewBinding{Binding: d, Past: past})
 			}
 		}
 	}
@@ -319,6 +320,7 @@ func (v *vhost) addQueue(d *meta.Queue, f *match.Result, owner *conn) *queueRef 
 	}
 	v.mu.Lock()
 	v.queues[d.Name] = r
+	v.declared.Add(1)
 	v.mu.Unlock()
 	return r
 }
@@ -328,7 +330,7 @@ func (v *vhost) addQueue(d *meta.Queue, f *match.Result, owner *conn) *queueRef 
 func (b *Broker) remove(removed *meta.Objects, todo *followUp) {
 	for _, d := range removed.Bindings {
 		if v := b.vhost(d.Vhost); v != nil {
-			v.removeBinding(d)
+			v.histories.Unbind(d, toBinding(d))
 		}
 	}
 	for _, d := range removed.Queues {
@@ -364,11 +366,12 @@ func (v *vhost) removeQueue(d *meta.Queue, todo *followUp) {
 	} else if r != nil {
 		r.delays.shared.Store(nil)
 	}
-	v.epoch.Add(1)
 	v.b.mirrors.forget(d.ID)
 	if r == nil {
 		return
 	}
+	r.removed.Store(true)
+	v.epoch.Add(1)
 	if r.stream != nil {
 		r.stream.end()
 	}
@@ -389,8 +392,9 @@ func (v *vhost) removeQueue(d *meta.Queue, todo *followUp) {
 // removeExchange unlists an exchange and leaves its delayed messages to todo. REQUIRES definitions.
 func (v *vhost) removeExchange(x *meta.Exchange, todo *followUp) {
 	v.router.Remove(x.Name)
-	v.forgetHistory(x.Name)
-	v.forgetCounter(x.Name)
+	v.histories.Forget(x.Name)
+	v.exchanges.Forget(x.Name)
+	v.exchangePolicies.Forget(x.Name)
 	if d := v.delayedExchange(x.Name); d != nil {
 		v.mu.Lock()
 		delete(v.delayed, x.Name)
@@ -413,5 +417,24 @@ func (b *Broker) closeWhere(f func(*conn) bool, text, name string) {
 	forceClose(conns, text, name)
 }
 
-// awaitPeersFor waits until all nodes know the named queue or exchange.
-func (b *Broker) awaitPeersFor(name string) { b.node.AwaitPeersFor(&b.definitions.declared, name) }
+// awaitPeersFor waits until all nodes know the named queue, exchange or binding.
+func (c *conn) awaitPeersFor(name string) {
+	if c.b.node.Spreading(&c.b.definitions.declared, name) {
+		c.batch.wait(c.b.node.AwaitPeers)
+	}
+}
+
+// change is Broker.changeFor for a client's method. The caller must wait for Broker.definedAt before it replies, as
+// channel.answer does. A task on a single node does not wait here, so that methods with no-wait share a sync.
+func (c *conn) change(command meta.Command, owner *conn) (err error) {
+	if c.b.cluster != nil || !c.tasks.InTask() {
+		c.waitApart(func(t *batch) { err = c.b.changeFor(t, command, owner) })
+		return err
+	}
+	todo, err := c.b.propose(c.batch, command, owner)
+	if err == nil {
+		todo.lsn = 0
+		c.b.finish(c.batch, todo, nil)
+	}
+	return err
+}

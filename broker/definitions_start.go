@@ -125,7 +125,7 @@ func (b *Broker) startVhost(t *batch, name string, p *recoveryProgress) {
 			q.restore(p)
 			restored = append(restored, q)
 		}
-		v.router.Put(match.ExchangeOf(x, ps.Find(x.Name, policy.TargetExchange)))
+		v.router.Put(v.exchangePolicies.Apply(x, ps.Find(x.Name, policy.TargetExchange)))
 	}
 	for d := range view.AllQueues(name) {
 		f := &match.Result{}
@@ -144,7 +144,7 @@ func (b *Broker) startVhost(t *batch, name string, p *recoveryProgress) {
 		}
 	}
 	for d := range view.Bindings(name) {
-		v.addBinding(d)
+		v.histories.Bind(d, toBinding(d))
 	}
 	// Arm the timers last, because messages that expired during the downtime are dead-lettered to
 	// other queues.

@@ -49,6 +49,7 @@
 //	link*, retained*, backup*     the engine's side of the parts job, retained and backup
 //	agent*, view*, events, audit  the management API's side
 //	alarm, quota                  back-pressure and limits on memory
+//	tenant*                       the quotas of virtual hosts and users
 //
 // # Where a line belongs
 //

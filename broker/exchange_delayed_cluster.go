@@ -12,6 +12,7 @@ import (
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
+	"amqpd/internal/tick"
 )
 
 // In a cluster a delayed exchange has one shared delay queue, which is replicated. A node has messages in its
@@ -50,10 +51,8 @@ func (u *clusterMonitor) addDelayQueues() {
 // watchDelayed hands over the messages of this node's own delay queues, and keeps the cluster's record of them
 // current, until the broker stops.
 func (b *Broker) watchDelayed() {
-	tick := time.NewTicker(monitorInterval)
-	defer tick.Stop()
 	var lastHeld time.Time
-	for {
+	for due := time.After(monitorInterval); ; due = tick.Next(monitorInterval) {
 		self, known := b.state.View().Node(b.node.ID())
 		holds := b.unreplicatedDelayed() > 0
 		if holds {
@@ -67,7 +66,7 @@ func (b *Broker) watchDelayed() {
 			b.handOverDelayed()
 		}
 		select {
-		case <-tick.C:
+		case <-due:
 		case <-b.firstDelayed:
 			lastHeld = time.Now()
 		case <-b.life.done:

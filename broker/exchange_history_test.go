@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/history"
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
@@ -123,9 +124,9 @@ func TestHistories_WithoutANode(t *testing.T) {
 		logged int
 	}{
 		{"it is down", func(b *Broker) { stop(t, b) }, 0},
-		{"it is of a release without histories", func(b *Broker) { b.cluster.Handle("shared/"+serviceHistory, nil) }, 1},
+		{"it is of a release without histories", func(b *Broker) { b.cluster.Handle("shared/"+history.Service, nil) }, 1},
 		{"it ends in the middle", func(b *Broker) {
-			peer.Answer(b.node, serviceHistory, testTimeout, func(w historyRequest) historyPart {
+			peer.Answer(b.node, history.Service, testTimeout, func(w history.Request) history.Part {
 				if w.From > 0 {
 					b.cluster.(*testNode).cut()
 				}
@@ -135,7 +136,7 @@ func TestHistories_WithoutANode(t *testing.T) {
 			})
 		}, 1},
 		{"it says nothing", func(b *Broker) {
-			b.node.HandleShared(serviceHistory, func(_ cluster.Peer, conn net.Conn) { _, _ = io.Copy(io.Discard, conn) })
+			b.node.HandleShared(history.Service, func(_ cluster.Peer, conn net.Conn) { _, _ = io.Copy(io.Discard, conn) })
 		}, 1},
 	} {
 		t.Run(row.name, func(t *testing.T) {
@@ -189,9 +190,7 @@ func TestHistories_EndWithTheBinding(t *testing.T) {
 	}
 	call[amqp.QueueUnbindOk](k, 1, &amqp.QueueUnbind{Queue: "q", Exchange: "old"})
 	v := nodes[1].vhost("/")
-	v.historyMu.Lock()
-	n := len(v.histories["old"].bound)
-	v.historyMu.Unlock()
+	n := v.histories.Bindings("old")
 	if n != 0 {
 		t.Errorf("the other node remembers %d bindings that are gone", n)
 	}
@@ -218,9 +217,9 @@ func TestHistories_Long(t *testing.T) {
 	}
 	answers(t, other, small+large)
 	var asked atomic.Int32
-	peer.Answer(nodes[1].node, serviceHistory, testTimeout, func(w historyRequest) historyPart {
+	peer.Answer(nodes[1].node, history.Service, testTimeout, func(w history.Request) history.Part {
 		if asked.Add(1) == 2 {
-			nodes[1].node.Sleep(2 * historyRetryTimeout)
+			nodes[1].node.Sleep(2 * history.RetryTimeout)
 		}
 		return nodes[1].localHistory(w)
 	})

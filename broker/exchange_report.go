@@ -78,6 +78,9 @@ func (x *reports) publish(t *batch) {
 			ttl: -1, verbatim: true, persistent: r.properties.DeliveryMode == 2,
 		}
 		queues, err := t.routeInternal(r.v, x.exchange, &m)
+		if x.exchange == traceExchange {
+			queues = r.v.ifRoom(&m, queues, "did not get a message of the firehose")
+		}
 		if err == nil && (len(queues) > 0 || m.taps != nil) {
 			t.add(&m, queues)
 		}

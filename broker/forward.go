@@ -10,8 +10,10 @@ import (
 	"sync"
 	"time"
 
+	"amqpd/broker/internal/confirm"
 	"amqpd/broker/internal/forwardwire"
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/topicsub"
 	"amqpd/broker/internal/wire"
 	"amqpd/internal/block"
 	"amqpd/internal/budget"
@@ -123,7 +125,7 @@ func (t *batch) forward(grouped bool) {
 			continue
 		}
 		if (m.ch == nil || m.ch.c.agent != nil) && !l.q.home().led {
-			m.refuseForNodeDown() // only a client's publishes wait for the node to return
+			m.refuseForNodeDown(l.q) // only a client's publishes wait for the node to return
 			continue
 		}
 		if m.tag != 0 && m.ch.c.agent != nil {
@@ -143,7 +145,10 @@ func (t *batch) forward(grouped bool) {
 }
 
 // refuseForNodeDown nacks a message that is not forwarded because its queue's node is down.
-func (m *batchMessage) refuseForNodeDown() {
+func (m *batchMessage) refuseForNodeDown(q *queueRef) {
+	if topicsub.EndsWithNode(q.vhost.b.state.View(), q.id) {
+		return
+	}
 	m.refused = true
 	switch {
 	case m.ch == nil:
@@ -173,7 +178,7 @@ func (t *batch) forwarderFor(i int) *forwarder {
 // take buffers the batch's messages for this forwarder's node. A message is sent once for all its
 // queues there. It returns the number of the forwarder's newest message.
 func (f *forwarder) take(t *batch, grouped bool) (last uint64) {
-	a := newRemoteAcks(f)
+	a := confirm.NewAcks(f)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for i := range t.remote {
@@ -183,12 +188,15 @@ func (f *forwarder) take(t *batch, grouped bool) (last uint64) {
 	}
 	f.shed(t)
 	f.now = f.b.uptime()
-	latest := -1
+	latest, fenced := -1, f.fenced()
 	var publisher *conn // the client messages of a batch all come from one connection
 	for i := 0; i < len(t.remote); {
 		msg, first := t.remote[i].msg, i
-		n := 0
-		for ; i < len(t.remote) && t.remote[i].msg == msg && n < forwardwire.MaxQueues; i++ {
+		n, most := 0, forwardwire.MaxQueues
+		if grouped && latest < 0 && msg == t.remote[len(t.remote)-1].msg {
+			most = 1 // only two or more make a group, so a single message for several queues is sent twice
+		}
+		for ; i < len(t.remote) && t.remote[i].msg == msg && n < most; i++ {
 			if t.remote[i].by == f {
 				n++
 			}
@@ -201,12 +209,14 @@ func (f *forwarder) take(t *batch, grouped bool) (last uint64) {
 		if m.ch != nil {
 			publisher = m.ch.c
 		}
-		f.await(t, msg, a, grouped)
+		if !fenced || f.worthWaiting(f.ids[:n]) {
+			f.await(t, msg, a, grouped)
+		}
 	}
 	if publisher != nil {
 		publisher.noteForwarded(f.node, f.last)
 	}
-	a.left.Add(-1) // waitFor has counted each range, and no ack can arrive while mu is held
+	a.Left.Add(-1) // waitFor has counted each range, and no ack can arrive while mu is held
 	if latest >= 0 && grouped {
 		f.chunks[len(f.chunks)-1].bytes[latest] &^= forwardwire.Group // the last message ends the group
 	}
@@ -214,9 +224,7 @@ func (f *forwarder) take(t *batch, grouped bool) (last uint64) {
 	for i := range t.remote {
 		if l := &t.remote[i]; l.by == f {
 			l.by = nil
-			if _, held := f.holds[l.q]; held {
-				f.holds[l.q] = f.last
-			}
+			f.extendHold(l.q)
 			mustWait = mustWait || f.bytes >= forwardLimit() && !f.overflows(l.q)
 		}
 	}
@@ -255,7 +263,7 @@ func (f *forwarder) shed(t *batch) {
 				slog.String("node", f.b.node.NameOf(f.node)))
 		}
 		l.by = nil
-		m.refuseForNodeDown()
+		m.refuseForNodeDown(l.q)
 	}
 }
 
@@ -270,6 +278,11 @@ func (f *forwarder) unreachable() bool { return !f.downSince.IsZero() && f.node 
 
 // fenced reports whether the cluster considers the forwarder's node down.
 func (f *forwarder) fenced() bool { return !peer.IsUp(f.b.state.View(), f.node) }
+
+// worthWaiting reports whether a publisher waits for any of these queues while their node is down.
+func (f *forwarder) worthWaiting(queues []uint64) bool {
+	return slices.ContainsFunc(queues, func(id uint64) bool { return !topicsub.EndsWithNode(f.b.state.View(), id) })
+}
 
 // add buffers m for those links that belong to this forwarder. It returns the offset of the message's
 // flags in the last chunk. REQUIRES mu.
@@ -344,21 +357,21 @@ func (f *forwarder) chunkFor(size int) *forwardBuffer {
 
 // await registers the waiter, if any, for the ack of the message added last, which is t.msgs[msg].
 // REQUIRES mu.
-func (f *forwarder) await(t *batch, msg int32, a *remoteAcks, grouped bool) {
+func (f *forwarder) await(t *batch, msg int32, a *confirm.Acks, grouped bool) {
 	m := &t.msgs[msg]
 	w := ackRange{from: f.last, to: f.last, acks: a}
 	switch {
 	case m.ch == nil || grouped:
 		w.tag, w.retried = uint64(msg), t.isRetried(m)
 	case m.tag != 0:
-		w.ch, w.tag, a.c = m.ch, m.tag, m.ch.c
+		w.ch, w.tag, a.Waiter = m.ch, m.tag, m.ch.c
 	default:
 		if m.returnable {
 			f.unconfirmed = append(f.unconfirmed, unconfirmed{f.last, m.ch})
 		}
 		return
 	}
-	m.remote = a.prependTo(m.remote)
+	m.remote = a.PrependTo(m.remote)
 	f.waitFor(w)
 }
 
@@ -372,7 +385,7 @@ func (f *forwarder) waitFor(one ackRange) {
 			return
 		}
 	}
-	one.acks.left.Add(1)
+	one.acks.Left.Add(1)
 	f.waiting = append(f.waiting, one)
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"amqpd/broker/internal/confirm"
 	"amqpd/broker/internal/forwardwire"
 	"amqpd/broker/internal/seqrange"
 	"amqpd/store"
@@ -43,14 +44,14 @@ type pendingAck struct {
 type passedOn struct {
 	msg    int // index in its batch
 	number uint64
-	acks   *ackList
+	acks   *confirm.List
 }
 
 // isHeldUp reports whether some messages of the batch wait for no replica, or no longer.
 func (a *pendingAck) isHeldUp() bool {
 	waiting := len(a.passedOn)
 	for _, w := range a.waits {
-		if w.replicas.complete() {
+		if w.replicas.Complete() {
 			continue
 		}
 		for _, r := range w.numbers {
@@ -64,7 +65,7 @@ func (a *pendingAck) isHeldUp() bool {
 type queueWait struct {
 	queue    uint64
 	numbers  []store.Range
-	replicas *remoteAcks
+	replicas *confirm.Acks
 	ticket   uint64 // set once it is postponed
 	stamped  bool   // the next leader recognises the messages if it has them
 }
@@ -72,7 +73,7 @@ type queueWait struct {
 // needsResend reports whether the wait has failed because this node lost the queue. The connection is
 // closed then, and the sender resends the messages to the next leader instead of nacking them.
 func (w *queueWait) needsResend() bool {
-	return w.stamped && w.replicas.unknown.Load() && w.replicas.to.(*localQueue).deposed()
+	return w.stamped && w.replicas.Unknown.Load() && w.replicas.To.(*localQueue).deposed()
 }
 
 // ackWriter writes the acks of one receiver. Its goroutine, run, owns all fields that are not guarded.
@@ -176,7 +177,7 @@ func (s *ackWriter) await(list []pendingAck) bool {
 	for _, m := range a.passedOn {
 		if !s.b.awaitAll(m.acks, nil) {
 			a.unknown = seqrange.Append(a.unknown, m.number)
-		} else if m.acks.refused(m.msg) {
+		} else if m.acks.Refused(m.msg) {
 			a.refused = append(a.refused, m.number)
 		}
 	}
@@ -186,14 +187,14 @@ func (s *ackWriter) await(list []pendingAck) bool {
 // inTime waits for the replicas of one queue in the batch list[0], until its ack should be postponed. It
 // reports whether they have replied. It does not wait if they were late last time.
 func (s *ackWriter) inTime(list []pendingAck, w queueWait) bool {
-	if s.slow[w.queue] || w.replicas.complete() {
-		return w.replicas.complete()
+	if s.slow[w.queue] || w.replicas.Complete() {
+		return w.replicas.Complete()
 	}
 	waited := max(s.b.clock()-list[0].at, 0)
 	for waited < postponeEarly || waited < postponeAfter && !s.holdsUpOthers(list) {
 		pause := max(postponeEarly-waited, forwardPoll.Milliseconds())
 		select {
-		case <-w.replicas.done:
+		case <-w.replicas.Done:
 			return true
 		case <-time.After(time.Duration(pause) * time.Millisecond):
 			waited += pause
@@ -201,7 +202,7 @@ func (s *ackWriter) inTime(list []pendingAck, w queueWait) bool {
 			return false
 		}
 	}
-	return w.replicas.complete()
+	return w.replicas.Complete()
 }
 
 // holdsUpOthers reports whether list, or the acks that were queued since, cover a message that only
@@ -230,11 +231,11 @@ func (s *ackWriter) postpone(numbers []store.Range) (ticket uint64) {
 // after remoteTimeout at the latest. It returns false if the connection must end.
 func (s *ackWriter) ackTickets() bool {
 	for queue, waits := range s.postponed {
-		for ; len(waits) > 0 && waits[0].replicas.complete(); waits = waits[1:] {
+		for ; len(waits) > 0 && waits[0].replicas.Complete(); waits = waits[1:] {
 			if waits[0].needsResend() {
 				return false
 			}
-			if waits[0].replicas.unknown.Load() {
+			if waits[0].replicas.Unknown.Load() {
 				s.append(forwardwire.AckUnknown, waits[0].ticket, nil)
 				continue
 			}

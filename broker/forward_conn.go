@@ -14,6 +14,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker/internal/forwardwire"
 	"amqpd/broker/internal/peer"
+	"amqpd/internal/socket"
 )
 
 // This file is a forwarder's connection. It writes the buffered messages, reads acks, and after a
@@ -169,7 +170,7 @@ func (f *forwarder) write(conn net.Conn) {
 		f.sent = f.last
 		f.mu.Unlock()
 		pieces = f.withClock(pieces, &nextClock)
-		_, err := pieces.WriteTo(conn)
+		err := socket.WriteAll(conn, &pieces)
 		f.mu.Lock()
 		if err != nil {
 			return
@@ -289,7 +290,7 @@ func (f *forwarder) ack(upTo uint64, refused []byte) error {
 	f.mu.Unlock()
 	f.window.Done(upTo)
 	for _, w := range over {
-		w.acks.end(1)
+		w.acks.End(1)
 	}
 	return nil
 }
@@ -330,7 +331,7 @@ func (f *forwarder) refuseAll() {
 	}
 	last := f.last
 	for i := range f.waiting {
-		f.waiting[i].acks.unknown.Store(true)
+		f.waiting[i].acks.Unknown.Store(true)
 	}
 	f.mu.Unlock()
 	_ = f.ack(last, refused)

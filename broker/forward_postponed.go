@@ -50,7 +50,7 @@ func (f *forwarder) postpone(number uint64, ranges []byte) {
 			}
 			skipped := max(from, w.from) - w.from
 			w.from, w.to, w.tag = w.from+skipped, min(w.to, to), w.tag+skipped
-			w.acks.left.Add(1)
+			w.acks.Left.Add(1)
 			k.waiting = append(k.waiting, w)
 		}
 	}
@@ -113,7 +113,7 @@ func (k *ticket) end(ok bool) {
 		if !ok {
 			w.giveUp()
 		}
-		w.acks.end(1)
+		w.acks.End(1)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/confirm"
 	"amqpd/broker/internal/forwardwire"
 	"amqpd/broker/internal/seqrange"
 	"amqpd/broker/internal/wire"
@@ -262,13 +263,17 @@ func (in *receiver) flush() {
 		return
 	}
 	t.receiver = in // only for these messages; resulting dead letters are local publishes
-	t.admit()
-	t.tick()
 	if in.grouped {
-		t.commit(nil)
+		t.tick()
+		_, _, refusal := t.commit(nil)
+		if refusal != nil {
+			t.refuseAll()
+		}
 		t.forward(true)
 		in.grouped = false
 	} else {
+		t.admit()
+		t.tick()
 		t.publishToQueues()
 	}
 	t.receiver = nil
@@ -289,7 +294,7 @@ func (in *receiver) flush() {
 // q.mu.
 func (in *receiver) awaitReplicas(q *localQueue, first int32) {
 	t := in.t
-	w := queueWait{queue: q.id, stamped: in.stamped, replicas: newRemoteAcks(q)}
+	w := queueWait{queue: q.id, stamped: in.stamped, replicas: confirm.NewAcks(q)}
 	if !q.leader.AwaitPublished(t.now, &replicaWait{acks: w.replicas}) {
 		return
 	}

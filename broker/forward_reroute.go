@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 
+	"amqpd/broker/internal/confirm"
 	"amqpd/broker/internal/forwardwire"
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
@@ -32,11 +33,38 @@ func (s *forwarders) hold(r *queueRef) {
 	f := s.to(at.node) // create it if needed: the first message may be about to reach it
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.holdUpTo(r, f.latest())
+	r.forwarder.Store(f)
+}
+
+// holdUpTo records the number of the last message that a held queue waits for. REQUIRES mu.
+func (f *forwarder) holdUpTo(r *queueRef, number uint64) {
 	if f.holds == nil {
 		f.holds = map[*queueRef]uint64{}
 	}
-	f.holds[r] = f.latest()
-	r.forwarder.Store(f)
+	f.holds[r] = number
+}
+
+// extendHold makes the hold on r, if any, last until the newest message has left. The forwarder to this
+// node also begins one: the queue has moved here since the message was routed, so newer messages would
+// go straight to it. REQUIRES mu.
+func (f *forwarder) extendHold(r *queueRef) {
+	if f.node == f.b.node.ID() && !f.ended && r.forwarder.CompareAndSwap(nil, f) {
+		r.holdChanged()
+	}
+	if r.forwarder.Load() == f {
+		f.holdUpTo(r, f.last)
+	}
+}
+
+// holdChanged makes the publishers of a local queue wait if a forwarder holds it, and continue if none does.
+func (r *queueRef) holdChanged() {
+	if q := r.here(); q != nil {
+		q.mu.Lock()
+		q.awaitsForwarded = r.forwarder.Load() != nil
+		q.updateBarrier()
+		q.mu.Unlock()
+	}
 }
 
 // latest returns the number of the newest buffered message, or 0. Higher numbers up to f.last were
@@ -98,12 +126,7 @@ func (f *forwarder) releaseHolds() {
 		}
 		delete(f.holds, r)
 		r.forwarder.Store(nil)
-		if q := r.here(); q != nil {
-			q.mu.Lock()
-			q.awaitsForwarded = false
-			q.updateBarrier()
-			q.mu.Unlock()
-		}
+		r.holdChanged()
 	}
 }
 
@@ -150,7 +173,7 @@ func (f *forwarder) reroute() {
 		}
 		f.mu.Unlock()
 		for _, a := range over {
-			a.end(1)
+			a.End(1)
 		}
 		if len(left) == 0 {
 			return
@@ -163,7 +186,7 @@ func (f *forwarder) reroute() {
 
 // extractMoved removes and returns the messages that belong to other nodes. It rebuilds f.waiting, so
 // the caller must end one count on each of over. REQUIRES mu, with no write in progress.
-func (f *forwarder) extractMoved() (left []rerouted, over []*remoteAcks) {
+func (f *forwarder) extractMoved() (left []rerouted, over []*confirm.Acks) {
 	f.inlineUploads()
 	chunks, waiting := f.chunks, f.waiting
 	f.chunks, f.waiting, f.bytes, f.chunk, f.offset = nil, nil, 0, 0, 0
@@ -187,7 +210,7 @@ func (f *forwarder) extractMoved() (left []rerouted, over []*remoteAcks) {
 			if len(l.queues) > 0 {
 				left = append(left, l)
 				if who != nil {
-					who.acks.left.Add(1)
+					who.acks.Left.Add(1)
 				}
 			}
 			if stays != nil {
@@ -228,6 +251,8 @@ func (f *forwarder) split(one []byte, number uint64, who *ackRange) (l rerouted,
 	}
 	switch {
 	case who == nil || len(kept) == 0:
+	case f.fenced() && !f.worthWaiting(kept):
+		who = nil
 	case who.retried && (f.unreachable() || f.fenced()):
 		who.giveUp()
 		kept = nil
@@ -273,7 +298,7 @@ func (f *forwarder) publishAgain(left []rerouted) {
 	t.bypassHolds = true
 	t.publishToQueues()
 	t.bypassHolds = false
-	refused, remote := make([]bool, len(left)), make([]*ackList, len(left))
+	refused, remote := make([]bool, len(left)), make([]*confirm.List, len(left))
 	logged := false
 	for i := range t.msgs {
 		refused[i], remote[i] = t.msgs[i].refused, t.msgs[i].remote
@@ -295,13 +320,13 @@ func (f *forwarder) publishAgain(left []rerouted) {
 				continue
 			}
 			known := f.b.awaitAll(remote[i], nil)
-			if refused[i] || !known || remote[i].refused(i) {
+			if refused[i] || !known || remote[i].Refused(i) {
 				l.waiter.refuse(l.number)
 			}
 			if !known || refused[i] && !fits { // the source of a dead letter tries again
-				l.waiter.acks.unknown.Store(true)
+				l.waiter.acks.Unknown.Store(true)
 			}
-			l.waiter.acks.end(1)
+			l.waiter.acks.End(1)
 		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/confirm"
 	"amqpd/broker/internal/forwardwire"
 	"amqpd/disk"
 )
@@ -93,6 +94,37 @@ func TestForwarder_HoldsBeforeTheFirstMessage(t *testing.T) {
 	}
 }
 
+// A queue may move to the publisher's node after a message was routed, for example during its upload.
+// Newer messages wait for that one.
+func TestForwarder_HoldsAQueueThatHasMovedHere(t *testing.T) {
+	t.Parallel()
+	b := new(testCluster).settle(t, 2)[0]
+	k := dial(t, b).guest()
+	k.durable(1, "q", nil)
+	k.confirms(1)
+	q, f := b.queue("/", "q"), b.peers.forwarders.to(b.node.ID())
+	f.mu.Lock()
+	f.running = true // its goroutine is started below
+	f.mu.Unlock()
+	m := batchMessage{header: amqp.AppendHeaderPayload(nil, 5, persistent), body: []byte("older"), ttl: -1}
+	m.env, _ = amqp.AppendEnvelope(nil, "", "q")
+	routed := newBatch(b)
+	routed.msgs, routed.remote = []batchMessage{m}, []remoteLink{{q: q.queueRef}}
+	routed.forward(false)
+	q.mu.Lock()
+	if q.barrier == nil || q.barrier.forbids&toPublish == 0 {
+		t.Error("newer messages do not wait")
+	}
+	q.mu.Unlock()
+	k.publish(1, "", "q", persistent, "newer")
+	f.work.Go(f.run)
+	k.awaitConfirms(1, 1)
+	if got := drainBodies(k, "q"); len(got) != 2 || got[0] != "older" || got[1] != "newer" {
+		t.Errorf("the queue has %q", got)
+	}
+	k.bye()
+}
+
 // Acknowledged messages are not resent after a reconnect.
 func TestForwarder_RepeatsWhatIsNotAnswered(t *testing.T) {
 	t.Parallel()
@@ -149,14 +181,14 @@ func openWithLittleRoom(t *testing.T) *Broker {
 }
 
 // rerouteTo reroutes a persistent message of size bytes to the local queue "q", and returns its outcome.
-func rerouteTo(t *testing.T, b *Broker, size int) *remoteAcks {
+func rerouteTo(t *testing.T, b *Broker, size int) *confirm.Acks {
 	f := &forwarder{b: b}
-	l := rerouted{queues: []*queueRef{b.vhost("/").queue("q")}, waiter: &ackRange{acks: newRemoteAcks(f)}}
+	l := rerouted{queues: []*queueRef{b.vhost("/").queue("q")}, waiter: &ackRange{acks: confirm.NewAcks(f)}}
 	l.env, _ = amqp.AppendEnvelope(nil, "", "q")
 	l.header, l.body, l.ttl = amqp.AppendHeaderPayload(nil, uint64(size), persistent), make([]byte, size), -1
 	l.takeTraits()
 	go f.publishAgain([]rerouted{l})
-	eventually(t, "the message is answered", l.waiter.acks.complete)
+	eventually(t, "the message is answered", l.waiter.acks.Complete)
 	return l.waiter.acks
 }
 
@@ -166,8 +198,8 @@ func TestForwarder_ReroutesOnlyWhatFitsOnTheDisk(t *testing.T) {
 	dial(t, b).guest().durable(1, "q", nil)
 	for _, size := range []int{2 * littleRoom, 100} {
 		acks, tooLarge := rerouteTo(t, b, size), size > littleRoom
-		if acks.refused[0] != tooLarge || acks.unknown.Load() != tooLarge {
-			t.Errorf("%d bytes: refused %t, to be retried %t", size, acks.refused[0], acks.unknown.Load())
+		if acks.Refused(0) != tooLarge || acks.Unknown.Load() != tooLarge {
+			t.Errorf("%d bytes: refused %t, to be retried %t", size, acks.Refused(0), acks.Unknown.Load())
 		}
 	}
 }

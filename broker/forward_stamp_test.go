@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/confirm"
 	"amqpd/broker/internal/forwardwire"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
@@ -80,7 +81,7 @@ func TestResend_RecognisedByTheNextLeaders(t *testing.T) {
 			old := nodes[0]
 			for i, next := range leaders {
 				if i > 0 {
-					old.node.Sleep(2 * overtakeAfter) // so that the next ack may overtake
+					old.node.Sleep(2 * confirm.OvertakeAfter) // so that the next ack may overtake
 					publishNumbers(k, "q", 4, 4)
 					awaitReceipts(t, nodes[next], nodes[3], "q", 4)
 				}
@@ -211,7 +212,7 @@ func forceMove(t *testing.T, from, to *Broker, name string) {
 // Postponed messages beyond the limit are not kept, so they are nacked when the connection ends.
 func TestResend_PostponedWithinALimit(t *testing.T) {
 	t.Parallel()
-	f, a := &forwarder{last: 2}, newRemoteAcks(nil)
+	f, a := &forwarder{last: 2}, confirm.NewAcks(nil)
 	f.waiting = []ackRange{{from: 1, to: 2, tag: 1, acks: a}}
 	for n := uint64(1); n <= 2; n++ {
 		f.append(n, 0, []uint64{7}, make([]byte, postponedHigh/2))
@@ -223,7 +224,7 @@ func TestResend_PostponedWithinALimit(t *testing.T) {
 		t.Fatalf("error %v, %d bytes buffered", err, f.bytes)
 	}
 	f.resendPostponed()
-	if a.complete() || a.refused[1] || !a.refused[2] || f.latest() != 1 || f.acked != 0 {
-		t.Errorf("complete %t, nacked %v, buffered up to %d, acked %d", a.complete(), a.refused, f.latest(), f.acked)
+	if a.Complete() || a.Refused(1) || !a.Refused(2) || f.latest() != 1 || f.acked != 0 {
+		t.Errorf("complete %t, nacked %v, buffered up to %d, acked %d", a.Complete(), refusedOf(a), f.latest(), f.acked)
 	}
 }

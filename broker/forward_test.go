@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"math"
 	"net"
 	"slices"
 	"testing"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/confirm"
 	"amqpd/broker/internal/forwardwire"
 	"amqpd/broker/internal/timer"
 	"amqpd/cluster"
@@ -128,17 +128,17 @@ func TestForward_QueueThatWaitsHoldsUpNoOther(t *testing.T) {
 // A ticket covers only the messages that it lists, and not others in the same batch.
 func TestForward_TicketForAPartOfABatch(t *testing.T) {
 	t.Parallel()
-	f, a := &forwarder{last: 19}, newRemoteAcks(nil)
+	f, a := &forwarder{last: 19}, confirm.NewAcks(nil)
 	f.waiting = []ackRange{{from: 10, to: 19, tag: 100, acks: a}}
 	s := new(ackWriter)
 	ticket := s.postpone([]store.Range{{From: 8, To: 10}, {From: 14, To: 15}, {From: 19, To: 19}})
 	f.postpone(ticket, s.out[forwardwire.AckHead:])
-	if err := f.ack(19, nil); err != nil || a.complete() {
-		t.Fatalf("error %v, over before its ticket: %t", err, a.complete())
+	if err := f.ack(19, nil); err != nil || a.Complete() {
+		t.Fatalf("error %v, over before its ticket: %t", err, a.Complete())
 	}
 	f.lateAck(ticket, false)
-	if got := slices.Sorted(maps.Keys(a.refused)); !a.complete() || !slices.Equal(got, []uint64{100, 104, 105, 109}) {
-		t.Errorf("refused %v, over: %t", got, a.complete())
+	if got := refusedOf(a); !a.Complete() || !slices.Equal(got, []uint64{100, 104, 105, 109}) {
+		t.Errorf("refused %v, over: %t", got, a.Complete())
 	}
 }
 
@@ -367,4 +367,14 @@ func (q *localQueue) retryIn(ms int64) {
 			t.tick()
 		}
 	})), 0)
+}
+
+// refusedOf lists the nacked messages of a batch.
+func refusedOf(a *confirm.Acks) (list []uint64) {
+	for i := range batchMessages {
+		if a.Refused(i) {
+			list = append(list, uint64(i))
+		}
+	}
+	return list
 }

@@ -169,10 +169,11 @@ func TestUpgrade_NewDefinitionsWait(t *testing.T) {
 	withoutFeature(peer.FeatureRabbitMQ4, nodes...)
 	k := dial(t, nodes[0]).guest()
 	k.channel(2)
-	k.send(1, &amqp.ExchangeDeclare{Exchange: "x", Type: "x-local-random"})
-	k.send(2, &amqp.QueueDeclare{Queue: "q", Arguments: amqp.Table{{Key: "x-queue-leader-locator", Value: amqp.LongStr("balanced")}}})
-	for ch := range uint16(2) {
-		if m := want[amqp.ChannelClose](k, ch+1); m.ReplyCode != 406 || !strings.Contains(m.ReplyText, "to be upgraded") {
+	for i, declare := range []amqp.Method{
+		&amqp.ExchangeDeclare{Exchange: "x", Type: "x-local-random"},
+		&amqp.QueueDeclare{Queue: "q", Arguments: amqp.Table{{Key: "x-queue-leader-locator", Value: amqp.LongStr("balanced")}}},
+	} {
+		if m := call[amqp.ChannelClose](k, uint16(i+1), declare); m.ReplyCode != 406 || !strings.Contains(m.ReplyText, "to be upgraded") {
 			t.Errorf("%+v", m)
 		}
 	}
@@ -228,4 +229,48 @@ func TestTargetGroupSize(t *testing.T) {
 	replicas(4)
 	k.fetches("q", "m")
 	k.bye()
+}
+
+func TestQuorum_HeldMessagesReturnInTheOrderOfDelivery(t *testing.T) {
+	t.Parallel()
+	timed(t, Options{Generation: 4}, func(t *testing.T, b *Broker, k *client) {
+		k.guest().durable(1, "q", replicated(nil))
+		k.publishPrioritized("q", "1 2 3")
+		k.channel(2)
+		for range 3 {
+			k.get(2, "q", false)
+		}
+		k.send(2, &amqp.BasicReject{DeliveryTag: 3, Requeue: true})
+		k.get(2, "q", false)
+		for _, body := range []string{"4", "H5"} {
+			k.publishPrioritized("q", body)
+			k.get(2, "q", false)
+		}
+		call[amqp.ChannelCloseOk](k, 2, &amqp.ChannelClose{})
+		k.fetches("q", "1 2 3 4 H5")
+	})
+}
+
+func TestGeneration_PassiveDeclareNeedsAPermission(t *testing.T) {
+	t.Parallel()
+	for _, number := range []int{4, 43} {
+		timed(t, Options{Generation: number}, func(t *testing.T, b *Broker, k *client) {
+			k.guest()
+			for _, name := range []string{"c", "w", "r", "none"} {
+				k.durable(1, name, nil)
+			}
+			put(t, b, meta.PutPermission{Permission: meta.Permission{User: "guest", Vhost: "/", Configure: "^c$", Write: "^w$", Read: "^r$"}})
+			for _, name := range []string{"c", "w", "r"} {
+				call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: name, Passive: true})
+			}
+			k.channel(2)
+			for i, m := range []amqp.Method{&amqp.QueueDeclare{Queue: "none", Passive: true}, &amqp.ExchangeDeclare{Exchange: "amq.topic", Passive: true}} {
+				k.send(uint16(i+1), m)
+				_, reply := k.method()
+				if closed, is := reply.(*amqp.ChannelClose); (is && closed.ReplyCode == 403) != (number == 43) {
+					t.Errorf("generation %d: %+v", number, reply)
+				}
+			}
+		})
+	}
 }

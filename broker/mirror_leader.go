@@ -3,6 +3,7 @@ package broker
 import (
 	"time"
 
+	"amqpd/broker/internal/confirm"
 	"amqpd/mirror"
 	"amqpd/queue"
 )
@@ -16,7 +17,7 @@ import (
 
 // replicaWait is a waiter for a queue's replicas: the publishes of one batch, or a blocked goroutine.
 type replicaWait struct {
-	acks *remoteAcks
+	acks *confirm.Acks
 	msgs []ackRange // messages to nack if the wait fails
 }
 
@@ -26,7 +27,7 @@ func (w *replicaWait) refuse() {
 	for _, m := range w.msgs {
 		m.giveUp()
 	}
-	w.acks.unknown.Store(true)
+	w.acks.Unknown.Store(true)
 }
 
 // awaitReplicas makes the confirms for the messages just published to q wait for its replicas.
@@ -36,17 +37,17 @@ func (t *batch) awaitReplicas(q *localQueue, first int32) {
 		t.receiver.awaitReplicas(q, first)
 		return
 	}
-	w := &replicaWait{acks: newRemoteAcks(q)}
+	w := &replicaWait{acks: confirm.NewAcks(q)}
 	if !q.leader.AwaitPublished(t.now, w) {
 		return
 	}
 	for i := first; i >= 0; i = t.links[i].next {
 		n := uint64(t.links[i].msg)
 		m := &t.msgs[n]
-		m.remote = w.acks.prependTo(m.remote)
+		m.remote = w.acks.PrependTo(m.remote)
 		tag, ch := n, m.ch
 		if m.tag != 0 {
-			tag, w.acks.c = m.tag, ch.c
+			tag, w.acks.Waiter = m.tag, ch.c
 		} else {
 			ch = nil
 		}
@@ -166,7 +167,7 @@ func (q *localQueue) awaitChanges(t *batch) bool {
 
 // awaitFollowers is awaitChanges for the wait that begin starts.
 func (q *localQueue) awaitFollowers(t *batch, begin func(*mirror.Leader, int64, mirror.Waiter) bool) bool {
-	w := &replicaWait{acks: newRemoteAcks(q)}
+	w := &replicaWait{acks: confirm.NewAcks(q)}
 	q.mu.Lock()
 	waits := q.leader != nil && !q.gone && begin(q.leader, t.now, w)
 	if waits {
@@ -186,7 +187,7 @@ func (q *localQueue) awaitHorizon(t *batch) { q.awaitBriefly(t, (*mirror.Leader)
 
 // awaitBriefly is awaitHorizon for any wait of the leader.
 func (q *localQueue) awaitBriefly(t *batch, await func(*mirror.Leader, int64, mirror.Waiter) bool) {
-	w := &replicaWait{acks: newRemoteAcks(q)}
+	w := &replicaWait{acks: confirm.NewAcks(q)}
 	waits := await(q.leader, t.now, w)
 	q.armLeader(t.now)
 	q.mu.Unlock()
@@ -197,7 +198,7 @@ func (q *localQueue) awaitBriefly(t *batch, await func(*mirror.Leader, int64, mi
 	late := time.NewTimer(horizonTimeout)
 	defer late.Stop()
 	select {
-	case <-w.acks.done:
+	case <-w.acks.Done:
 	case <-late.C:
 	case <-q.b.node.Context().Done():
 	}

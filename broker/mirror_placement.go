@@ -130,7 +130,6 @@ func (b *Broker) becomeLeader(t *batch, r *queueRef) {
 	if r.policies.Load() != f { // applyPolicies ran before the queue was published in r.local
 		q.configure(t)
 	}
-	r.vhost.epoch.Add(1)
 }
 
 // startLeader begins to replicate the queue. REQUIRES mu, and either definitions or that the queue is
@@ -215,7 +214,6 @@ func (q *localQueue) depose(t *batch) {
 	q.b.stats.changes.forget(q)
 	q.b.timers.Cancel(&q.timer)
 	q.b.mirrors.timers.Cancel(&q.leaderTimer)
-	q.vhost.epoch.Add(1)
 	c := &mirror.Copy{Queue: q.id, Number: q.core.ID(), Core: q.core, Horizon: horizon, Receipts: q.receipts}
 	if q.led != nil {
 		c.Stream, c.Incomplete = q.led.log, q.b.mirrors.incomplete[c.Number]

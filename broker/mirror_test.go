@@ -287,6 +287,14 @@ func TestMirrored_LeaderFreezes(t *testing.T) {
 	ice, thaw, stuck := make(chan struct{}), make(chan struct{}), make(chan struct{}, 100)
 	defer close(thaw)
 	nodes[0].node.HandleShared(serviceRelay, func(peer cluster.Peer, conn net.Conn) { nodes[0].serveRelay(peer, freezable{conn, ice, thaw, stuck}) })
+	nodes[0].node.HandleShared(serviceCounts, func(cluster.Peer, net.Conn) {
+		select {
+		case <-ice:
+			stuck <- struct{}{}
+			<-thaw
+		default: // without an answer, the declare opens a relay
+		}
+	})
 	away := dial(t, nodes[1]).guest()
 	home := dial(t, nodes[0]).guest()
 	home.durable(1, "q", nil)
@@ -321,6 +329,10 @@ func TestMirrored_LeaderFreezes(t *testing.T) {
 		k.send(1, asks[i].method)
 		<-stuck
 	}
+	withoutRelay := dial(t, nodes[1]).guest()
+	withoutRelay.send(1, asks[2].method)
+	<-stuck
+	asks, clients = append(asks, asks[2]), append(clients, withoutRelay)
 	w.leave(nodes[0])
 	if _, err := nodes[2].cluster.Propose(t.Context(), first.config.Fence(nodes[0].node.ID(), first.process)); err != nil {
 		t.Fatal(err)
@@ -329,7 +341,7 @@ func TestMirrored_LeaderFreezes(t *testing.T) {
 	if d := away.deliver(1); d.body != "1" {
 		t.Errorf("got %q", d.body)
 	}
-	for i, right := range []string{"0", "0", "1", "0", "c"} { // the purged and deleted messages are already gone
+	for i, right := range []string{"0", "0", "1", "0", "c", "1"} { // the purged and deleted messages are already gone
 		if got := asks[i].answer(clients[i]); got != right {
 			t.Errorf("%T: %s, want %s", asks[i].method, got, right)
 		}

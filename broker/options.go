@@ -28,35 +28,36 @@ var platform = "Go " + runtime.Version()[len("go"):]
 // Options configures a broker. A zero value selects the default, which the field's comment gives after
 // a semicolon. A nil LoopbackUsers means guest.
 type Options struct {
-	NodeName         string // "amqpd@<hostname>"
-	DataDir          string // "./amqpd-data"
-	Log              *slog.Logger
-	Audit            *slog.Logger         // receives the audit log; Log
-	Sync             store.SyncMode       // what a confirm waits for
-	SegmentSize      int                  // size of a store segment in bytes; the store's default
-	TransientMemory  int                  // bytes of transient messages kept in memory before the oldest spill to disk; no limit
-	DiskLeft         uint64               // bytes of disk space that spilling leaves free
-	ChannelMax       uint16               // channels per connection; 2047
-	FrameMax         uint32               // bytes; 131072
-	Heartbeat        uint16               // seconds, proposed to clients; 60
-	NoHeartbeat      bool                 // leave Heartbeat at 0, to propose none
-	MaxMessageSize   uint32               // largest body in bytes; 128 MiB
-	HandshakeTimeout time.Duration        // from accept to open-ok; 10 s
-	ConsumerTimeout  time.Duration        // how long a delivery may stay unacknowledged, negative for no limit; 30 min
-	LoopbackUsers    []string             // users that may log in only from this machine
-	CertificateName  auth.CertificateName // the name in a client certificate that EXTERNAL logs in; the common name
-	Mechanisms       []string             // allowed SASL mechanisms; all
-	PasswordHashing  string               // one of auth.NewHashings, for new passwords; the first
-	Definitions      string               // a definitions file or directory to load at each start; none
-	Lenient          bool                 // skip unsupported definitions instead of failing the import
-	Default          Default              // what the first start creates
-	Witness          bool                 // vote in the cluster but host no queues
-	PauseMinority    bool                 // serve no clients while the node cannot reach a majority of its cluster
-	NetTickTime      time.Duration        // silence after which a node's exclusive and non-durable queues are deleted; 60 s
-	Join             Join                 // joins a cluster; run as a single node
-	JoinPatience     time.Duration        // timeout for joining the cluster; none
-	Fatal            func(error)          // called when the node cannot go on, as when its store cannot be written; os.Exit(1)
-	FS               disk.FS              // file system of the data directory, for tests; the operating system's
+	NodeName            string // "amqpd@<hostname>"
+	DataDir             string // "./amqpd-data"
+	Log                 *slog.Logger
+	Audit               *slog.Logger         // receives the audit log; Log
+	Sync                store.SyncMode       // what a confirm waits for
+	SegmentSize         int                  // size of a store segment in bytes; the store's default
+	TransientMemory     int                  // bytes of transient messages kept in memory before the oldest spill to disk; no limit
+	DiskLeft            uint64               // bytes of disk space that spilling leaves free
+	ChannelMax          uint16               // channels per connection; 2047
+	FrameMax            uint32               // bytes; 131072
+	Heartbeat           uint16               // seconds, proposed to clients; 60
+	NoHeartbeat         bool                 // leave Heartbeat at 0, to propose none
+	MaxMessageSize      uint32               // largest body in bytes; 128 MiB
+	HandshakeTimeout    time.Duration        // from accept to open-ok; 10 s
+	ConsumerTimeout     time.Duration        // how long a delivery may stay unacknowledged, negative for no limit; 30 min
+	DisconnectedTimeout time.Duration        // the default of policy.Settings.DisconnectedTimeout
+	LoopbackUsers       []string             // users that may log in only from this machine
+	CertificateName     auth.CertificateName // the name in a client certificate that EXTERNAL logs in; the common name
+	Mechanisms          []string             // allowed SASL mechanisms; all
+	PasswordHashing     string               // one of auth.NewHashings, for new passwords; the first
+	Definitions         string               // a definitions file or directory to load at each start; none
+	Lenient             bool                 // skip unsupported definitions instead of failing the import
+	Default             Default              // what the first start creates
+	Witness             bool                 // vote in the cluster but host no queues
+	PauseMinority       bool                 // serve no clients while the node cannot reach a majority of its cluster
+	NetTickTime         time.Duration        // silence after which a node's exclusive and non-durable queues are deleted; 60 s
+	Join                Join                 // joins a cluster; run as a single node
+	JoinPatience        time.Duration        // timeout for joining the cluster; none
+	Fatal               func(error)          // called when the node cannot go on, as when its store cannot be written; os.Exit(1)
+	FS                  disk.FS              // file system of the data directory, for tests; the operating system's
 
 	DefinitionsText  []byte   // content of Definitions, if the caller has already fetched it
 	SkipUnchanged    bool     // do not import Definitions again unless their content has changed
@@ -79,7 +80,7 @@ type Options struct {
 	HTTPBackends auth.Chain // the same for Login and LoginOverHTTP; Backends
 
 	Version    string // the build's version, for operators; Version
-	Generation int    // the major version of RabbitMQ whose defaults apply, 3 or 4; 3
+	Generation int    // the RabbitMQ whose defaults apply: 3, 4, or 43 for 4.3; 3
 }
 
 // defaults sets the default of each unset option.
@@ -171,23 +172,6 @@ func (b *Broker) connectionCap() *amqp.Error {
 		return nil
 	}
 	return amqp.NotAllowed(amqp.MethodConnectionOpen, "connection refused: node connection limit (%d) is reached", limit).Because(amqp.CauseLimit)
-}
-
-// channelCap returns the error for one channel too many, or nil. REQUIRES registry.mu.
-func (b *Broker) channelCap() *amqp.Error {
-	limit := b.options.Load().Caps.Channels
-	if limit == 0 {
-		return nil
-	}
-	channels := 0
-	for _, n := range b.registry.channelsOf {
-		channels += n
-	}
-	if !reached(channels, limit) {
-		return nil
-	}
-	return amqp.NotAllowed(0, "number of channels opened on node '%s' has reached the maximum allowed limit of (%d)", b.initial.NodeName, limit).
-		Because(amqp.CauseLimit)
 }
 
 // consumerCap returns the error for one consumer too many on the channel, or nil. For a relayed

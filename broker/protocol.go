@@ -63,10 +63,6 @@ func (c *conn) LoginClient(mechanism string, response []byte, clientID, vhost st
 	return nil
 }
 
-func (c *conn) Heartbeat(interval time.Duration) { c.beat.start(c, interval) }
-
-func (c *conn) KeepAlive(send, timeout time.Duration) { c.beat.keepAlive(c, send, timeout) }
-
 func (c *conn) Post(f func()) { c.post(f) }
 
 func (c *conn) PostWhenDrained(f func()) {
@@ -145,10 +141,15 @@ func (c *conn) Close(last protocol.Method, linger time.Duration) {
 	if c.life.codecEnding { // a posted function has run during End, and the close is already under way
 		return
 	}
-	c.origin.closed = true
 	c.retire()
+	before := c.state
+	c.tasks.Close()
+	if c.state != before { // by one of those tasks
+		return
+	}
+	c.origin.closed = true
 	c.endBatch()
-	c.release()
+	c.tasks.AsReader(c.release)
 	if last != nil {
 		c.Send(0, last)
 		c.out.Flush()
@@ -177,7 +178,7 @@ func (ch *channel) Publish(p *amqp.Publish, header, body []byte) error {
 
 var queueSettlements = [...]queue.Settlement{
 	protocol.Ack: queue.Ack, protocol.Requeue: queue.Requeue, protocol.Discard: queue.Discard, protocol.Fail: queue.Fail,
-	protocol.Release: queue.Release,
+	protocol.Release: queue.Release, protocol.Decline: queue.Decline,
 }
 
 func (ch *channel) Settle(id amqp.MethodID, tag uint64, multiple bool, how protocol.Settlement) error {
@@ -195,6 +196,9 @@ func (ch *channel) Do(m amqp.Method) error {
 		return amqp.CommandInvalid(id, "unimplemented method")
 	}
 	ch.beginMethod(false)
+	if id.Class() >= amqp.ClassBasic { // the methods of exchanges and queues wait in answer
+		ch.c.batch.awaitDurable(ch.definedAt)
+	}
 	err := handle(ch, m)
 	if err == errNotLeader {
 		ch.send(relaywire.Notice{ID: relaywire.NoticeNotLeader})
@@ -213,6 +217,7 @@ func (ch *channel) Free() { ch.c.dropChannel(ch) }
 
 // beginMethod hands earlier publishes to their queues, so that the method sees their effects.
 func (ch *channel) beginMethod(deferDeadLetters bool) {
+	ch.c.tasks.Join(ch.id)
 	t := ch.c.batch
 	if len(t.msgs) > 0 || len(t.deadLetters) > 0 && !deferDeadLetters {
 		t.flush()

@@ -7,6 +7,8 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/auth"
+	"amqpd/broker/internal/defs"
+	"amqpd/broker/internal/openings"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/refuse"
 	"amqpd/broker/internal/relaywire"
@@ -105,11 +107,27 @@ func (c *conn) WatchQueue(name string, f func()) (func(), error) {
 	return stop, nil
 }
 
+func (c *conn) WatchAvailable(name string) func() bool {
+	q := c.findQueue(name)
+	return func() bool {
+		return q != nil && (q.here() != nil || q.home().led) && !q.minority() && !c.b.node.Isolated()
+	}
+}
+
+// tellFull sends a protocol.QueueFull for a message that q has refused. REQUIRES q.mu.
+func (t *batch) tellFull(q *localQueue, m *batchMessage) {
+	if m.ch != nil && m.tag != 0 && m.ch.c.protocol == protocol.AMQP10 {
+		t.lock(&m.ch.c.out)
+		m.ch.c.writeMethod(m.ch.id, &protocol.QueueFull{Number: m.tag, Queue: q.name})
+		t.unlock()
+	}
+}
+
 func (c *conn) EnterContainer(id string, sole bool) (leave func(), taken bool) {
 	leave = c.b.linkWatchers.containers.Add(container{c.vhost.name, id, sole}, nil)
-	who := clientOf{Vhost: c.vhost.name, Container: id}
-	open := c.b.openOnPeers(who)
-	open.add(c.b.openLocally(who))
+	who := openings.Client{Vhost: c.vhost.name, Container: id}
+	open := openings.OnPeers(c.b.node, who)
+	open.Add(c.b.openLocally(who))
 	return leave, open.Sole > 0 && open.OfContainer > 1
 }
 
@@ -133,43 +151,34 @@ func (c *conn) Describe(queue string) (protocol.QueueDefinition, bool) {
 	if q == nil {
 		return protocol.QueueDefinition{}, false
 	}
-	d, view := q.def.Load(), c.b.state.View()
-	described := protocol.QueueDefinition{
-		Type: q.kind.String(), Durable: d.Durable, AutoDelete: d.AutoDelete, Exclusive: d.Exclusive, Arguments: d.DeclaredArguments(),
-	}
-	p, placed := view.Placement(q.id)
-	if !placed || c.b.cluster == nil {
-		described.Leader, described.Replicas = c.origin.node, []string{c.origin.node}
-		return described, true
-	}
-	for n := range view.Nodes() {
-		if (p.Target | p.InSync).Has(n.Number) {
-			described.Replicas = append(described.Replicas, view.NameOf(n))
-		}
-		if n.Number == p.Leader {
-			described.Leader = view.NameOf(n)
-		}
-	}
-	return described, true
+	return defs.QueueDefinition(c.b.state.View(), q.def.Load(), c.origin.node, c.b.cluster != nil), true
 }
 
-func (c *conn) BindingsTo(destination string, isExchange bool) (list []protocol.Binding) {
-	kind := "queue"
-	if isExchange {
-		kind = "exchange"
-	}
+func (c *conn) BindingsTo(destination string, isExchange bool) []protocol.Binding {
 	c.b.CatchUpIfSlow()
-	for b := range c.b.state.View().BindingsTo(c.vhost.name, kind, destination) {
-		list = append(list, protocol.Binding{Exchange: b.Source, Key: b.Key, Arguments: b.Arguments})
-	}
-	return list
+	return defs.BindingsTo(c.b.state.View(), c.vhost.name, destination, isExchange)
 }
+
+func (c *conn) AwaitOpen() {
+	who := openings.Client{User: c.login.user.Name}
+	c.b.access.lobby.Enter(who.User, c.life.deadline, openings.LimitsOf(c.b.state.View(), who).OfUser)
+}
+
+func (c *conn) Reserve(bytes int) error {
+	err := c.takeQuota(0, quotaSubscriptions, int64(bytes), true)
+	if err == nil {
+		c.login.reserved.Add(int64(bytes))
+	}
+	return err
+}
+
+func (c *conn) Unreserve(bytes int) { c.login.reserved.Add(-int64(bytes)) }
 
 func (ch *channel) PublishUnconfirmed(p *amqp.Publish, header, body []byte) error {
-	selected := ch.confirms.selected
-	ch.confirms.selected = false
+	selected := ch.confirms.Selected
+	ch.confirms.Selected = false
 	err := ch.Publish(p, header, body)
-	ch.confirms.selected = selected
+	ch.confirms.Selected = selected
 	return err
 }
 
@@ -186,28 +195,7 @@ func (ch *channel) SettleRanges(tags []protocol.TagRange, how protocol.Settlemen
 	return ch.endMethod(deferDeadLetters, nil)
 }
 
-func (ch *channel) Commit(work func() error) error {
-	tx := &transaction{}
-	ch.beginMethod(false)
-	ch.replaceTx(tx)
-	err := work()
-	if err == nil && len(tx.settled) > 0 {
-		err = ch.transactRelays()
-	}
-	if err == nil {
-		err = ch.Do(&amqp.TxCommit{})
-	}
-	ch.unhold(tx)
-	ch.replaceTx(nil)
-	for rc := range ch.relayChannels() {
-		if rc.transactional {
-			rc.transactional = false
-			_, _ = rc.call(&amqp.TxRollback{}, false) // ends the mode there; a lost relay has none
-		}
-	}
-	ch.updateView()
-	return err
-}
+func (ch *channel) Commit(work func() error) error { return ch.CommitWith(nil, work) }
 
 func (ch *channel) DeclareTemporary(arguments amqp.Table) (string, error) {
 	name := randomName("amq.dyn-")
@@ -225,7 +213,7 @@ func (ch *channel) ConsumeReplies(consumer string) (string, func()) {
 	return r.name, func() { ch.c.b.replies.Delete(r.name) }
 }
 
-// relaysLinks reports whether the connection serves another node's client whose channels outlast errors and transactions.
+// relaysLinks reports whether the connection serves another node's client whose channels outlast errors.
 func (c *conn) relaysLinks() bool { return c.origin.relayed && c.protocol == protocol.AMQP10 }
 
 // refuseOverRelay sends the error of a method to such a client's node. It returns an error that it has not sent.

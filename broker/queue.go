@@ -9,12 +9,16 @@ import (
 	"amqpd/broker/internal/age"
 	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/diskuse"
+	"amqpd/broker/internal/fate"
 	"amqpd/broker/internal/handling"
 	"amqpd/broker/internal/match"
 	"amqpd/broker/internal/pace"
 	"amqpd/broker/internal/timer"
 	"amqpd/broker/internal/wire"
 	"amqpd/cluster/meta"
+	"amqpd/internal/amqp10"
+	"amqpd/internal/generation"
+	"amqpd/message"
 	"amqpd/mirror"
 	"amqpd/policy"
 	"amqpd/queue"
@@ -39,12 +43,13 @@ type queueRef struct {
 	exclusive    *conn                        // owner of an exclusive queue, otherwise nil
 	def          atomic.Pointer[meta.Queue]   // replaced when the arguments change
 	policies     atomic.Pointer[match.Result] // last matched policies; never nil
-	// ownTimeout is the consumer timeout in ms that its argument or policy sets, or -1.
+	// ownTimeout is the overdue.Own that its argument or policy sets.
 	ownTimeout     atomic.Int64
 	delaysDelivery atomic.Bool // its argument or policy makes messages wait for their delivery time
 	hasTTL         atomic.Bool // its argument or policy sets a message TTL above 0
 
 	local       atomic.Pointer[localQueue]  // the queue itself if this node leads it
+	removed     atomic.Bool                 // its virtual host no longer lists it
 	replicated  atomic.Bool                 // it has or is getting replicas, so all its messages go to disk
 	hadReplicas atomic.Bool                 // replicated has been true since this node started
 	consumed    atomic.Bool                 // it has had a consumer; see queue_autodelete.go
@@ -174,10 +179,15 @@ type localQueue struct {
 	reported    *QueueCounts     // guarded by mu: counts already added to the totals, or nil
 	stored      atomic.Int64     // see reportStored
 	headerBytes *diskuse.Headers // guarded by mu
+	survey      queueSurvey
 	// deadLettered counts the messages that this queue dead-lettered, by reason. Guarded by mu.
 	deadLettered [queue.Reasons]uint64
-	discards     *queueDiscards // guarded by mu: nil until it discards a message
-	head         head           // guarded by mu: cached timestamp of the first message
+	discards     *fate.Account // guarded by mu: nil until it discards a message
+	unrouted     atomic.Uint64 // dead letters for which the exchange had no queue
+	metQuota     atomic.Bool   // a dead letter has had to wait for max-stored-bytes
+	ending       atomic.Bool   // it is deleted, so its dead letters cannot wait
+	getters      pace.Jobs     // guarded by mu: all clients of basic.get, as one worker
+	head         head          // guarded by mu: cached timestamp of the first message
 }
 
 // newLocalQueue returns the local queue for r, with the messages in core.
@@ -202,10 +212,12 @@ func (q *localQueue) keep(s *policy.Settings, policies appliedPolicies) {
 	q.core.SetPaused(q.def.Load().Paused())
 }
 
-// showsCount reports whether a message that is fetched or browsed gets the header x-delivery-count. In
-// generation 4 a message without earlier deliveries has none.
-func (q *localQueue) showsCount(deliveries uint16) bool {
-	return q.countsDeliveries.Load() && (deliveries > 0 || q.b.Generation() < 4)
+// shownCounts returns the counts that a message gets as headers.
+func (q *localQueue) shownCounts(deliveries uint16, acquired uint32) message.Counts {
+	if !q.countsDeliveries.Load() {
+		return message.Counts{}
+	}
+	return message.Counts{Acquired: acquired, Deliveries: deliveries, ShowsZero: !generation.NoFirstCount.In(q.b.Generation())}
 }
 
 // begin starts the x-expires countdown.
@@ -247,12 +259,18 @@ func (q *localQueue) publishLocked(t *batch, first int32) {
 func (q *localQueue) enqueueChain(t *batch, first int32) {
 	q.publishing = true
 	size := 0
+	storeAhead := q.headers == nil && q.delays == nil // otherwise the queue may edit or drop a message first
 	for i := first; i >= 0; i = t.links[i].next {
 		m := &t.msgs[t.links[i].msg]
+		unstored := m.pos == 0
 		if stamp := t.links[i].stamp; stamp != 0 {
 			q.publishStamped(t, m, stamp)
 		} else {
 			q.publishOne(t, m)
+		}
+		if storeAhead && unstored && m.logged { // it has not passed through, so the rest will hardly do so
+			t.storeChain(t.links[i].next)
+			storeAhead = false
 		}
 		if size += len(m.body) + deliverOverhead; size >= wire.OutputHigh {
 			t.performDeliveries(q)
@@ -302,7 +320,10 @@ func (q *localQueue) offer(t *batch, m *batchMessage, as *queue.Message) {
 	if !as.Persistent && m.pos != 0 && !m.pos.Transient() && q.leader == nil && (!q.durable || as.Key == store.Key{}) {
 		as.Pos = t.transientCopy(m)
 	}
-	as.Waited = m.waited
+	as.Waited, as.Admitted, as.HasPriority = m.waited, t.checked, message.HasPriority(m.header)
+	if m.ttl == 0 && amqp10.Expired(m.header, t.now) { // overdue, because a TTL of 0 would still reach a free consumer
+		as.TTL, as.Waited = 1, 2
+	}
 	q.core.Examine(t.now, m.header)
 	logged := len(t.fx.Persist)
 	outcome := q.core.Offer(t.now, as, &t.fx)
@@ -313,7 +334,10 @@ func (q *localQueue) offer(t *batch, m *batchMessage, as *queue.Message) {
 		m.logged = m.logged || q.durable || q.leader != nil
 		return
 	}
-	m.refused = m.refused || outcome != queue.Accepted
+	if outcome != queue.Accepted {
+		m.refused = true
+		t.tellFull(q, m)
+	}
 	m.logged = m.logged || len(t.fx.Persist) > logged
 	if outcome != queue.Refused {
 		t.retain(m, as.Pos)
@@ -339,7 +363,7 @@ func (q *localQueue) settleLocked(t *batch, held []queue.Held, how queue.Settlem
 	if q.gone {
 		return
 	}
-	countFinished(t.now, held)
+	q.countFinished(t.now, held)
 	q.core.SettleAll(t.now, held, how, &t.fx)
 	t.perform(q)
 }
@@ -495,6 +519,7 @@ func (q *localQueue) remove(t *batch) (ready int, consumers []*consumer) {
 		q.b.store.DropQueue(q.core.ID())
 	}
 	q.endLeader(t)
+	q.releaseFromQuota(t)
 	q.dropDeadLetters(t)
 	q.dropRepairs()
 	q.dropCold()

@@ -63,10 +63,11 @@ type barrier struct {
 
 // check returns why the condition does not hold, or nil. REQUIRES mu.
 func (q *localQueue) check(c condition, now int64) error {
+	owes := len(q.waiting) > 0 && q.metQuota.Load() // dead letters that would be in their targets, but for a quota
 	switch {
-	case c.ifEmpty && q.core.Ready()+q.core.Waiting() > 0:
+	case c.ifEmpty && (owes || q.core.Ready()+q.core.Waiting() > 0):
 		return errNotEmpty
-	case (c.ifUnused || c.idle) && q.core.Consumers() > 0, c.idle && !q.core.Unused(now):
+	case owes, (c.ifUnused || c.idle) && q.core.Consumers() > 0, c.idle && !q.core.Unused(now):
 		return errInUse
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"amqpd/internal/budget"
+	"amqpd/internal/tick"
 	"amqpd/store"
 )
 
@@ -28,7 +29,7 @@ func (b *Broker) watchSpill() {
 			return
 		}
 		if b.store.Spilled() < repackFrom {
-			kept, pause = 0, time.Second
+			kept, pause = 0, tick.Until(time.Second)
 			continue
 		}
 		began := time.Now()

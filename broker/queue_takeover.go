@@ -137,22 +137,18 @@ func (b *Broker) awaitClients(node string, pending map[uint64]*takeover) {
 	}
 }
 
-// awaitTakeover waits up to takeoverWait for the queue's takeover, and reports whether it has ended.
-func (q *localQueue) awaitTakeover() bool {
-	if q.tookOver == nil {
-		return true
+// awaitTakeover waits up to takeoverWait for the queue's takeover, and reports whether it has ended. It first
+// waits for a handover, in which the queue's lock would hold up the reader.
+func (q *localQueue) awaitTakeover(t *batch) bool {
+	if q.replicated.Load() {
+		q.mu.Lock()
+		s := q.barrier
+		q.mu.Unlock()
+		if s != nil && s.forbids == ^use(0) {
+			t.wait(func() { s.wait(q.b) })
+		}
 	}
-	select {
-	case <-q.tookOver: // usually long ago, so no timer is started
-		return true
-	default:
-	}
-	select {
-	case <-q.tookOver:
-		return true
-	case <-time.After(takeoverWait):
-		return false
-	}
+	return q.tookOver == nil || t.waitFor(q.tookOver, takeoverWait)
 }
 
 // inherit passes another node's term to the queue's leader, so that fewer entries are flagged.

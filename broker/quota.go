@@ -131,13 +131,16 @@ func (b *Broker) measureSubscriptions() int64 {
 	sum := b.taps.memory.Load()
 	for _, c := range b.connections() {
 		c.out.Mu.Lock()
-		sum += int64(len(c.lists.readers)) * footprint.Consumer
+		sum += c.login.reserved.Load()
+		for _, k := range c.lists.readers {
+			sum += max(k.memory, footprint.Consumer)
+		}
 		for _, k := range c.lists.consumers {
-			sum += footprint.Of(footprint.Consumer, k.Tag, k.arguments)
+			sum += footprint.OfConsumer(k.Tag, k.arguments)
 		}
 		for _, ch := range c.lists.channels {
 			for tag, k := range ch.remote {
-				sum += footprint.Of(footprint.Consumer, tag, k.consume.Arguments)
+				sum += footprint.OfConsumer(tag, k.consume.Arguments)
 			}
 		}
 		c.out.Mu.Unlock()

@@ -70,16 +70,21 @@ type relay struct {
 
 // connectRelay opens the client's relay to a node.
 func (c *conn) connectRelay(node string) (*relay, error) {
-	ctx, cancel := context.WithTimeout(c.b.peers.relays.whileUp(c.b, node), relayTimeout)
+	ctx, cancel := context.WithTimeout(c.b.peers.relays.up.While(c.b.node, node), relayTimeout)
 	defer cancel()
 	process := c.b.node.ProcessOf(node)
-	nc, own, err := c.b.dialRelay(ctx, node)
+	r := &relay{c: c, node: node, channels: make(map[uint16]*relayChannel), gone: make(chan struct{})}
+	var err error
+	c.batch.wait(func() { r.nc, r.own, err = c.b.peers.ownRelays.Dial(ctx, c.b.node, node, serviceRelay) })
 	if err != nil {
 		return nil, err
 	}
-	r := &relay{c: c, node: node, nc: nc, own: own, channels: make(map[uint16]*relayChannel), gone: make(chan struct{})}
+	if other := c.remote.relays[node]; other != nil && !other.lost() { // another channel was faster
+		r.hangUp()
+		return other, nil
+	}
 	r.process, r.extended, r.wake = process, c.b.node.Enabled(peer.FeatureReattach), make(chan struct{}, 1)
-	r.out.InitPeer(nc)
+	r.out.InitPeer(r.nc)
 	r.out.Append(methodRoom, r.appendIntroduction)
 	r.out.Flush()
 	if c.remote.relays == nil {
@@ -89,6 +94,14 @@ func (c *conn) connectRelay(node string) (*relay, error) {
 	c.b.peers.relays.add(r)
 	go r.read()
 	return r, nil
+}
+
+// hangUp closes the connection to the other node.
+func (r *relay) hangUp() {
+	_ = r.nc.Close()
+	if r.own {
+		r.c.b.peers.ownRelays.Release(r.node)
+	}
 }
 
 // relayTimeout limits how long a client waits for another node.
@@ -109,12 +122,9 @@ func (r *relay) lost() bool {
 func (r *relay) read() {
 	err := r.serve()
 	c := r.c
-	_ = r.nc.Close()
+	r.hangUp()
 	r.out.Close()
 	c.b.peers.relays.remove(r)
-	if r.own {
-		c.b.peers.ownRelays.release(r.node)
-	}
 	fenced := !r.closedByPeer && !c.b.node.Member(r.node).Present
 	c.out.Mu.Lock()
 	ended := r.ended
@@ -258,6 +268,13 @@ func (c *conn) endRelays(chs []*channel) {
 	if all {
 		c.remote.relays = nil
 	}
+	if len(ends) > 0 {
+		c.batch.wait(func() { c.awaitEnds(ends) })
+	}
+}
+
+// awaitEnds waits until each relay has closed its Go channel in ends, or is lost.
+func (c *conn) awaitEnds(ends map[*relay]<-chan struct{}) {
 	late := time.NewTimer(relayCloseTimeout)
 	defer late.Stop()
 	for r, done := range ends {
@@ -361,34 +378,7 @@ func (rc *relayChannel) fail(e *amqp.Error) bool {
 type relays struct {
 	mu sync.Mutex
 	to map[string]map[*relay]struct{} // guarded by mu: by node ID
-	up map[string]presence            // guarded by mu: by node ID
-}
-
-// presence is a context that ends when the cluster declares a node down.
-type presence struct {
-	context.Context
-	end context.CancelFunc
-}
-
-// whileUp returns a context that ends when the cluster declares the node down. A client that is
-// dialling a dead node then moves on to the queue's next leader.
-func (s *relays) whileUp(b *Broker, node string) context.Context {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	p, known := s.up[node]
-	if known {
-		return p
-	}
-	p.Context, p.end = context.WithCancel(b.node.Context())
-	if !peer.IsUp(b.state.View(), node) {
-		p.end()
-		return p
-	}
-	if s.up == nil {
-		s.up = map[string]presence{}
-	}
-	s.up[node] = p
-	return p
+	up peer.Presences
 }
 
 func (s *relays) add(r *relay) {
@@ -421,14 +411,7 @@ func (s *relays) nodes() []string {
 // disconnectDown closes the relays to nodes that the cluster considers down, so that their consumers
 // fail over.
 func (s *relays) disconnectDown(view *meta.View) {
-	s.mu.Lock()
-	for node, p := range s.up {
-		if !peer.IsUp(view, node) {
-			p.end()
-			delete(s.up, node)
-		}
-	}
-	s.mu.Unlock()
+	s.up.EndDown(view)
 	for _, node := range s.nodes() {
 		if !peer.IsUp(view, node) {
 			s.end(node)

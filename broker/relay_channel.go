@@ -162,7 +162,7 @@ func (rc *relayChannel) detachMoved() {
 
 // transact puts the relay channel into transaction mode if the client's channel is, once.
 func (rc *relayChannel) transact() error {
-	if rc.transactional || rc.ch.tx == nil {
+	if rc.transactional || rc.ch.tx == nil || rc.ch.tx.ofCodec {
 		return nil
 	}
 	rc.transactional = true
@@ -184,27 +184,27 @@ func (rc *relayChannel) call(m protocol.Method, echo bool) (relayReply, error) {
 	}
 	rc.r.orderAfterPublishes()
 	rc.send(m)
-	rc.r.out.Flush()
-	rc.ch.c.out.Flush()
-	select {
-	case a := <-asked.done:
-		if a.id == relaywire.NoticeNotLeader {
-			return a, rc.findLeader()
-		}
-		return a, a.err
-	case <-rc.r.gone:
+	a := relayReply{err: errRelayLost}
+	rc.ch.c.batch.wait(func() {
+		rc.r.out.Flush()
+		o.Flush()
 		select {
-		case a := <-asked.done: // the reply came just before the end
-			if a.id == relaywire.NoticeNotLeader {
-				return a, errRelayLost
+		case a = <-asked.done:
+		case <-rc.r.gone:
+			if len(asked.done) > 0 { // the reply came just before the end
+				a = <-asked.done
 			}
-			return a, a.err
-		default:
-			return relayReply{}, errRelayLost
+		case <-rc.ch.c.life.gone:
+			a.err = protocol.ErrHangUp
 		}
-	case <-rc.ch.c.life.gone:
-		return relayReply{}, protocol.ErrHangUp
+	})
+	switch {
+	case a.id != relaywire.NoticeNotLeader:
+		return a, a.err
+	case rc.r.lost():
+		return a, errRelayLost
 	}
+	return a, rc.findLeader()
 }
 
 // findLeader learns where a queue is that the other node no longer leads, and returns the error that
@@ -212,7 +212,7 @@ func (rc *relayChannel) call(m protocol.Method, echo bool) (relayReply, error) {
 func (rc *relayChannel) findLeader() error {
 	c := rc.ch.c
 	moves := c.b.peers.moves.Load()
-	if c.b.node.CatchUp() != nil {
+	if c.catchUp() != nil {
 		return amqp.NotFound(0, "the queue has left node '%s', and its new node is unknown", c.b.node.NameOf(rc.r.node))
 	}
 	if moves == c.remote.movesSeen && moves == c.b.peers.moves.Load() && !c.pause() { // the other node is not ready yet
@@ -266,6 +266,8 @@ func (rc *relayChannel) settle(ranges []store.Range, how queue.Settlement) {
 	o := &rc.ch.c.out
 	if how == queue.Fail && !rc.ch.c.b.hasDelivery() {
 		how = queue.Requeue
+	} else if how == queue.Decline && !rc.ch.c.b.node.Enabled(peer.FeatureReturns) {
+		how = queue.Release
 	}
 	if rc.r.extended {
 		o.Mu.Lock()
@@ -348,6 +350,9 @@ func (rc *relayChannel) take(m *relaywire.Method) (err error) {
 		return rc.allowed(m.Args)
 	case relaywire.NoticeReport:
 		rc.report(relaywire.ParseReport(m.Args))
+		return nil
+	case relaywire.NoticeConsumer:
+		rc.takeNotice(relaywire.ParseConsumerNotice(m.Args))
 		return nil
 	case relaywire.NoticeFailures:
 		rc.failures = relaywire.ParseFailures(m.Args)

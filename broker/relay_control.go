@@ -27,7 +27,10 @@ func (c *conn) serveRequest(payload []byte) error {
 	if kind == relaywire.RequestOrder {
 		return c.awaitArrival(body)
 	}
-	if ch == nil || ch.closing { // the other node is about to get channel.close
+	if ch != nil {
+		c.tasks.Join(ch.id)
+	}
+	if ch == nil || ch.closing || c.state == closing { // the other node is about to get channel.close
 		return nil
 	}
 	settles := kind == relaywire.RequestSettle || kind == relaywire.RequestFlow // consecutive settlements share the wait for dead letters
@@ -39,7 +42,7 @@ func (ch *channel) serveRequest(kind relaywire.RequestKind, body []byte) error {
 	var ids []uint64
 	var claims []relaywire.Claim
 	switch {
-	case kind == relaywire.RequestSettle && len(body)%16 == 1 && queue.Settlement(body[0]) <= queue.Release:
+	case kind == relaywire.RequestSettle && len(body)%16 == 1 && queue.Settlement(body[0]) <= queue.Decline:
 		ch.settleTags(body[1:], queue.Settlement(body[0]))
 	case kind == relaywire.RequestDetach && json.Unmarshal(body, &ids) == nil:
 		ch.detachQueues(ids)

@@ -5,9 +5,11 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/seqrange"
 	"amqpd/cluster/meta"
 	"amqpd/protocol"
 	"amqpd/queue"
+	"amqpd/store"
 )
 
 // The functions in this file run a client's methods on queues of other nodes, through its relay.
@@ -32,7 +34,7 @@ func (ch *channel) consumeRemote(q *queueRef, sub *subscription) error {
 func (rc *relayChannel) addConsumer(q *queueRef, sub *subscription) *remoteConsumer {
 	ch, tag := rc.ch, sub.consume.ConsumerTag
 	k := &remoteConsumer{source: *rc.newSource(q, q.limitApplies(&sub.consume)), subscription: *sub}
-	k.subscribed = true
+	k.subscribed, k.ownTimeout = true, ch.c.b.timeouts.OfConsumer(sub.consume.Arguments)
 	ch.c.out.Mu.Lock()
 	defer ch.c.out.Mu.Unlock()
 	if ch.remote == nil {
@@ -101,8 +103,8 @@ func (ch *channel) purge(q *queueRef) (n int, err error) {
 		return 0, err
 	}
 	if here := ch.find(q); here != nil {
-		n = here.purge(ch.c.batch)
-		everywhere := here.awaitChanges(ch.c.batch)
+		var everywhere bool
+		ch.c.waitApart(func(t *batch) { n, everywhere = here.purge(t), here.awaitChanges(t) })
 		if here.deposed() {
 			left, err := ch.purge(q)
 			return max(n, left), err
@@ -123,9 +125,8 @@ func (ch *channel) purge(q *queueRef) (n int, err error) {
 
 // deleteRemote deletes a queue on another node, or one whose last node is gone for good.
 func (ch *channel) deleteRemote(q *queueRef, m *amqp.QueueDelete) error {
-	b := ch.c.b
-	if b.isLost(q) {
-		err := b.change(ch.c.batch, meta.DeleteQueue{Vhost: q.vhost.name, Name: q.name, ID: q.id})
+	if ch.c.b.isLost(q) {
+		err := ch.c.change(meta.DeleteQueue{Vhost: q.vhost.name, Name: q.name, ID: q.id}, nil)
 		if err != nil && !errors.Is(err, meta.ErrNotFound) {
 			return err
 		}
@@ -143,6 +144,9 @@ func (ch *channel) deleteRemote(q *queueRef, m *amqp.QueueDelete) error {
 // counters returns the counts for declare-ok of a local or remote queue, and restarts its x-expires
 // countdown. alive is false if the queue was deleted.
 func (ch *channel) counters(q *queueRef) (ready, consumers uint32, alive bool, err error) {
+	if n := ch.c.askCounts(q); n.Known {
+		return uint32(n.Ready), uint32(n.Consumers), true, nil
+	}
 	if here := ch.find(q); here != nil {
 		ready, consumers, alive := here.declared(ch.c.batch)
 		if !alive && here.deposed() {
@@ -165,12 +169,19 @@ func (ch *channel) counters(q *queueRef) (ready, consumers uint32, alive bool, e
 }
 
 // settleRemote sends the gathered settlements for remote queues, and leaves only those for local queues
-// in ch.acks.
+// in ch.acks. What several consumers return goes to a node in one request, so that it keeps its order.
 func (ch *channel) settleRemote(how queue.Settlement) {
 	n := 0
+	var returned map[*relayChannel][]store.Range
+	if how != queue.Ack && len(ch.acks) > 1 {
+		returned = map[*relayChannel][]store.Range{}
+	}
 	for i := range ch.acks {
-		if rc := ch.acks[i].src.remote; rc != nil {
+		rc := ch.acks[i].src.remote
+		if rc != nil && returned == nil {
 			rc.settle(ch.acks[i].ranges, how)
+		} else if rc != nil {
+			returned[rc] = append(returned[rc], ch.acks[i].ranges...)
 		}
 		if ch.acks[i].src.queue == nil {
 			continue
@@ -179,6 +190,9 @@ func (ch *channel) settleRemote(how queue.Settlement) {
 		n++
 	}
 	ch.acks = ch.acks[:n]
+	for rc, ranges := range returned {
+		rc.settle(seqrange.Merge(ranges), how)
+	}
 }
 
 // find returns the queue itself if this node leads it, otherwise nil. For a replicated queue that has
@@ -190,9 +204,9 @@ func (ch *channel) find(q *queueRef) *localQueue {
 	c := ch.c
 	if c.origin.extended {
 		if q.here() == nil { // the other node may know that the queue has moved here
-			_ = c.b.node.CatchUp()
+			_ = c.catchUp()
 		}
-		if here := q.here(); here != nil && here.awaitTakeover() {
+		if here := q.here(); here != nil && here.awaitTakeover(c.batch) {
 			return here
 		}
 		return nil
@@ -203,13 +217,13 @@ func (ch *channel) find(q *queueRef) *localQueue {
 		}
 	}
 	if q.here() == nil && c.origin.relayed {
-		_ = c.b.node.CatchUp()
+		_ = c.catchUp()
 	}
-	if c.remote.movesSeen != c.b.peers.moves.Load() {
+	if c.remote.movesSeen != c.b.peers.moves.Load() || c.tasks.missedMoves {
 		c.followMoves()
 	}
 	here := q.here()
-	for ; here != nil && !here.awaitTakeover() && c.b.node.Context().Err() == nil; here = q.here() {
+	for ; here != nil && !here.awaitTakeover(c.batch) && c.b.node.Context().Err() == nil; here = q.here() {
 		c.followMoves()
 	}
 	return here

@@ -132,10 +132,19 @@ func (c *conn) noteForwarded(node string, number uint64) {
 	c.remote.lastForwarded[node] = number
 }
 
+// unackedForward returns the connection's latest forwarded message to a node, or 0 if that node has acknowledged it.
+func (c *conn) unackedForward(node string) uint64 {
+	number := c.remote.lastForwarded[node]
+	if number == 0 || c.b.peers.forwarders.to(node).isAcked(number) {
+		return 0
+	}
+	return number
+}
+
 // orderAfterPublishes makes the next request on the relay wait for the client's earlier publishes.
 func (r *relay) orderAfterPublishes() {
-	number := r.c.remote.lastForwarded[r.node]
-	if number <= r.behind || r.c.b.peers.forwarders.to(r.node).isAcked(number) {
+	number := r.c.unackedForward(r.node)
+	if number <= r.behind {
 		return
 	}
 	r.behind = number

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"io"
-	"math/rand/v2"
 	"net"
 	"strings"
 	"testing"
@@ -10,11 +9,11 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/confirm"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/seqrange"
 	"amqpd/cluster"
 	"amqpd/internal/budget"
-	"amqpd/protocol/amqp091"
 )
 
 // freeze makes a node accept forwarded messages and never acknowledge them.
@@ -84,119 +83,6 @@ func TestConfirms_OvertakeAFrozenNode(t *testing.T) {
 	revive(nodes[2])
 	acks(1, 5)
 	k.bye()
-}
-
-// Whatever the order in which destinations reply, each publish gets its own outcome once, and none before
-// its destinations have replied.
-func TestConfirms_OvertakingReportsEachPublishOnce(t *testing.T) {
-	t.Parallel()
-	for seed := range uint64(100) {
-		synctest.Test(t, func(t *testing.T) { overtakeAtRandom(t, seed) })
-	}
-}
-
-func overtakeAtRandom(t *testing.T, seed uint64) {
-	type publish struct {
-		remote *ackList
-		nack   bool
-	}
-	var (
-		rnd        = rand.New(rand.NewPCG(seed, 0))
-		enc        = amqp091.Protocol().NewCodec(nil)
-		c          confirms
-		last       uint64
-		unanswered = map[uint64]publish{}
-		open       []*remoteAcks
-	)
-	answer := func(tag uint64, multiple, nack bool) {
-		if _, known := unanswered[tag]; !known {
-			t.Fatalf("seed %d: tag %d is answered twice", seed, tag)
-		}
-		for n, p := range unanswered {
-			if n == tag || multiple && n < tag {
-				if p.remote.incomplete() != nil || p.nack != nack {
-					t.Fatalf("seed %d: tag %d: nack %t, want %+v", seed, n, nack, p)
-				}
-				delete(unanswered, n)
-			}
-		}
-	}
-	read := func(b []byte) {
-		for _, m := range methodsOf(t, b) {
-			switch m := m.(type) {
-			case *amqp.BasicAck:
-				answer(m.DeliveryTag, m.Multiple, false)
-			case *amqp.BasicNack:
-				answer(m.DeliveryTag, m.Multiple, true)
-			}
-		}
-	}
-	for range 200 {
-		var remote *ackList
-		for range rnd.IntN(3) {
-			a := newRemoteAcks(rnd.IntN(4))
-			open, remote = append(open, a), a.prependTo(remote)
-		}
-		nack := rnd.IntN(8) == 0
-		for range 1 + rnd.IntN(3) {
-			last++
-			nackedThere := remote != nil && rnd.IntN(8) == 0
-			if nackedThere {
-				c.nack(last)
-			}
-			unanswered[last] = publish{remote, nack || nackedThere}
-		}
-		c.add(last, 0, nack, remote)
-		if len(open) > 0 {
-			i := rnd.IntN(len(open))
-			open[i].end(1)
-			open = append(open[:i], open[i+1:]...)
-		}
-		time.Sleep(time.Duration(rnd.Int64N(int64(overtakeCheck))))
-		if rnd.IntN(4) == 0 {
-			read(c.emitLate(nil, enc, 5, 0))
-		}
-		read(c.emit(nil, enc, 5, 0))
-	}
-	time.Sleep(overtakeAfter)
-	read(c.emit(c.emitLate(nil, enc, 5, 0), enc, 5, 0))
-	for tag, p := range unanswered {
-		if p.remote.incomplete() == nil {
-			t.Fatalf("seed %d: tag %d waits for nothing and has no answer", seed, tag)
-		}
-	}
-	for _, a := range open {
-		a.end(1)
-	}
-	read(c.emit(nil, enc, 5, 0))
-	if len(unanswered) > 0 || c.outstanding() || len(c.nacked)+len(c.stalled) > 0 || c.acked+c.refused != last {
-		t.Fatalf("seed %d: %d publishes have no answer: %+v", seed, len(unanswered), c)
-	}
-}
-
-// Confirms keep publish order while no destination is late.
-func TestConfirms_KeepOrderUntilADestinationIsLate(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		var c confirms
-		enc := amqp091.Protocol().NewCodec(nil)
-		c.add(1, 0, false, newRemoteAcks("slow").prependTo(nil))
-		c.add(2, 0, false, nil)
-		time.Sleep(overtakeAfter - time.Millisecond)
-		if got := methodsOf(t, c.emit(nil, enc, 5, 0)); len(got) > 0 {
-			t.Fatalf("too early: %+v", got)
-		}
-		time.Sleep(time.Millisecond)
-		if got := methodsOf(t, c.emit(nil, enc, 5, 0)); len(got) != 1 || *got[0].(*amqp.BasicAck) != (amqp.BasicAck{DeliveryTag: 2}) {
-			t.Fatalf("got %+v", got)
-		}
-		// A destination that is known to be late costs later confirms no further wait.
-		c.add(3, 0, false, newRemoteAcks("slow").prependTo(nil))
-		c.add(4, 0, false, nil)
-		if got := methodsOf(t, c.emit(nil, enc, 5, 0)); len(got) != 1 || *got[0].(*amqp.BasicAck) != (amqp.BasicAck{DeliveryTag: 4}) {
-			t.Fatalf("got %+v", got)
-		}
-	})
 }
 
 // A dead letter for a crashed node holds up neither the worker that rejected it nor the timers, before
@@ -343,7 +229,7 @@ func TestAckWriter_PostponesEarlyOnlyForOthers(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			b := &Broker{node: peer.New(peer.Options{})}
 			s, began := newAckWriter(b, nil), time.Now()
-			w := queueWait{queue: 1, numbers: seqrange.Append(nil, 1), replicas: newRemoteAcks(nil)}
+			w := queueWait{queue: 1, numbers: seqrange.Append(nil, 1), replicas: confirm.NewAcks(nil)}
 			if others {
 				s.add(pendingAck{upTo: 2, size: 1})
 			}

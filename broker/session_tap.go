@@ -10,6 +10,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/clientid"
+	"amqpd/broker/internal/fate"
 	"amqpd/broker/internal/footprint"
 	"amqpd/broker/internal/wire"
 	"amqpd/exchange"
@@ -81,12 +82,12 @@ func (b *Broker) removeTap(p *tap, k exchange.TapKey) {
 // tapRoute says which taps a message is matched against. It is immutable.
 type tapRoute struct {
 	clientid.Route
-	into      *exchangeCounter // of the exchange that a client has published to, or nil
-	forwarded bool             // another node has sent it, so it is only for clients
+	into      *fate.Exchange // of the exchange that a client has published to, or nil
+	forwarded bool           // another node has sent it, so it is only for clients
 }
 
 // tapRoute returns the tapRoute of a message that was just routed, or nil if it has passed no tapped exchange.
-func (t *batch) tapRoute(v *vhost, rm *exchange.Message, res *exchange.Result, into *exchangeCounter) *tapRoute {
+func (t *batch) tapRoute(v *vhost, rm *exchange.Message, res *exchange.Result, into *fate.Exchange) *tapRoute {
 	if len(res.Tapped) == 0 {
 		return nil
 	}
@@ -162,7 +163,7 @@ func (t *batch) feedRun(run []batchMessage) {
 	}
 	matched := len(f.matched.Owners)
 	if r.into != nil && matched > 0 {
-		r.into.out.Add(uint64(matched * len(run)))
+		r.into.Out.Add(uint64(matched * len(run)))
 	}
 	for i := range run {
 		switch m := &run[i]; {

@@ -9,6 +9,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/consume"
+	"amqpd/broker/internal/footprint"
 	"amqpd/broker/internal/streamread"
 	"amqpd/protocol"
 	"amqpd/queue"
@@ -138,8 +139,8 @@ func (k *streamConsumer) newParts(refs []*queueRef) (_ []*streamPart, err error)
 // nothing published from now on is missed even if the consumer dies at once.
 func (k *streamConsumer) newPart(r *streamRef, partition int, start protocol.Start) (*streamPart, error) {
 	c := k.ch.c
-	p := &streamPart{k: k, streamReader: streamReader{ref: r, c: c}}
-	p.source = source{ref: r.queueRef, part: p, subscribed: true}
+	p := &streamPart{k: k, streamReader: streamReader{ref: r, c: c, memory: footprint.OfConsumer(k.tag, k.arguments)}}
+	p.source = source{ref: r.queueRef, part: p, subscribed: true, ownTimeout: c.b.timeouts.OfConsumer(k.arguments)}
 	p.filter, p.deleted, p.describe = k.filter, func() { k.drop(p) }, p.view
 	p.chunk.Form = streamread.Form{Stream: r.name, Filter: k.filter, Encoded: c.session.Load().client.Encoded, HeaderMax: c.convertedHeaderMax()}
 	p.chunk.Selector = consume.Selector(k.arguments)
@@ -189,6 +190,7 @@ func (k *streamConsumer) add(p *streamPart) {
 // drop ends a part whose stream was deleted or is no longer a partition. Without parts the consumer is
 // cancelled.
 func (k *streamConsumer) drop(p *streamPart) {
+	k.ch.c.tasks.Join(k.ch.id) // if this channel deletes the stream, its reply comes first
 	k.mu.Lock()
 	p.end()
 	last := !k.cancelled && !slices.ContainsFunc(k.parts, func(p *streamPart) bool { return !p.ended })
@@ -287,7 +289,7 @@ func (p *streamPart) settle(t *batch, numbers []store.Range, how queue.Settlemen
 		case how.Requeues():
 			for i := from; i < to; i++ {
 				p.held[i].returned = true
-				if how != queue.Release {
+				if how != queue.Release && how != queue.Decline {
 					p.held[i].failures++
 				}
 			}
@@ -320,7 +322,7 @@ func (p *streamPart) view(v *StreamConsumerView) {
 	k := p.k
 	v.Tag, v.Number, v.Channel = k.tag, int(k.ch.id), channelName(v.Conn.Name, k.ch.id)
 	v.AckRequired, v.Prefetch, v.Arguments = !k.noAck, k.prefetch, k.arguments
-	v.Timeout = p.ref.consumerTimeout(p.ref.b.options.Load().ConsumerTimeout)
+	v.Timeout = p.source.timeout()
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if v.Unacked = k.unsettled; p.member != nil {

@@ -99,7 +99,7 @@ func hasStream(queues []*queueRef) bool {
 
 // producerStamps returns a stamp for each queue if the message is from a named producer and some are
 // streams, and otherwise nil. The result is valid until the next call.
-func (ch *channel) producerStamps(headers []byte, queues []*queueRef) []uint64 {
+func (ch *channel) producerStamps(headers []byte, queues []*queueRef, inTx bool) []uint64 {
 	if !hasStream(queues) || ch.c.caps.migrates {
 		return nil
 	}
@@ -113,7 +113,7 @@ func (ch *channel) producerStamps(headers []byte, queues []*queueRef) []uint64 {
 		switch {
 		case q.stream == nil:
 			s.stamps = append(s.stamps, 0)
-		case ch.confirms.selected || ch.tx != nil:
+		case ch.confirms.Selected || inTx:
 			s.stamps = append(s.stamps, ch.chain(q, name).next(sequence))
 		default: // the publisher would never learn that its messages are refused
 			s.stamps = append(s.stamps, unchained)
@@ -145,7 +145,7 @@ func (ch *channel) afterNack(f func()) {
 	c := ch.c
 	c.out.Mu.Lock()
 	defer c.out.Mu.Unlock()
-	ch.confirms.afterNack = func() {
+	ch.confirms.AfterNack = func() {
 		c.post(func() {
 			if !ch.closing {
 				f()
@@ -279,10 +279,15 @@ func (q *localQueue) appendOne(t *batch, m *batchMessage, stamp uint64) {
 // and room for the name.
 func (s *streamScratch) follows(q *localQueue, producer string, stamp uint64) (last uint64, known, ok bool) {
 	last, known = s.writer.Sequence(producer)
+	return last, known, q.continues(producer, last, known, stamp)
+}
+
+// continues is the last result of follows. REQUIRES mu.
+func (q *localQueue) continues(producer string, last uint64, known bool, stamp uint64) bool {
 	if !known {
-		return last, false, stamp == unchained && q.admitName(producer)
+		return stamp == unchained && q.admitName(producer)
 	}
-	return last, true, stamp == unchained || last >= stamp-chained
+	return stamp == unchained || last >= stamp-chained
 }
 
 // addMessage adds a message of 0-9-1. It returns the number of messages added, and false for a refusal.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/confirm"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/streamread"
 	"amqpd/cluster"
@@ -163,7 +164,7 @@ func (q *localQueue) commit(ctx context.Context, f func(w *stream.Writer)) bool 
 	t := q.b.acquire()
 	q.lockFor(toPublish)
 	gone, waits := q.gone, false
-	w := &replicaWait{acks: newRemoteAcks(q)}
+	w := &replicaWait{acks: confirm.NewAcks(q)}
 	if !gone {
 		q.write(t, func(w *stream.Writer) {
 			if f(w); q.replicated.Load() {
@@ -181,12 +182,12 @@ func (q *localQueue) commit(ctx context.Context, f func(w *stream.Writer)) bool 
 	q.b.awaitDurable(end)
 	if waits {
 		select {
-		case <-w.acks.done:
+		case <-w.acks.Done:
 		case <-ctx.Done():
 			return false
 		}
 	}
-	return !gone && !w.acks.unknown.Load() && q.b.store.Durable() >= end
+	return !gone && !w.acks.Unknown.Load() && q.b.store.Durable() >= end
 }
 
 // resolveStart returns the offset that a start stands for. end is the offset of the next message.

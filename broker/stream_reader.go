@@ -25,6 +25,7 @@ type streamReader struct {
 	c      *conn
 	pump   *streamread.Pump
 	filter *stream.Filter // or nil
+	memory int64          // bytes of its consumer, or 0 in the stream protocol
 	cursor streamread.Cursor
 	member *streamread.Member // nil outside a group
 

@@ -282,7 +282,7 @@ func (s *streamSession) newPublisher(id uint8, stream, name string) (*streamPubl
 	}
 	p := &streamPublisher{ref: r, ch: newChannel(c, number), name: name, queues: [...]*queueRef{r.queueRef}}
 	p.envelope, _ = amqp.AppendEnvelope(nil, name, "")
-	p.ch.publisher, p.ch.confirms.selected, p.ch.confirms.counted = p, true, p.count
+	p.ch.publisher, p.ch.confirms.Selected, p.ch.confirms.Counted = p, true, p.count
 	if name != "" {
 		p.ch.afterNack(p.unavailable)
 	}
@@ -322,8 +322,8 @@ func (p *streamPublisher) Publish(entries []byte, filtered bool) error {
 	if ch.c.metering.meter != nil {
 		ch.c.chargeQuotas(int(messages), len(entries))
 	}
-	ch.confirms.published++
-	ch.c.targets.count(ch.c.target(p.queues[0]), messages)
+	ch.confirms.Published++
+	ch.c.targets.Count(ch.c.target(p.queues[0]), messages)
 	p.published.Add(uint64(messages))
 	ch.c.b.streams.counters.published.Add(uint64(messages))
 	ch.c.out.Mu.Lock()
@@ -335,7 +335,7 @@ func (p *streamPublisher) Publish(entries []byte, filtered bool) error {
 	}
 	at := len(s.headers)
 	s.headers = message.AppendEntriesHeader(s.headers, len(entries), filtered)
-	m := batchMessage{ch: ch, tag: ch.confirms.published, env: p.envelope, header: s.headers[at:], body: entries, ttl: -1}
+	m := batchMessage{ch: ch, tag: ch.confirms.Published, env: p.envelope, header: s.headers[at:], body: entries, ttl: -1}
 	if t.addStamped(&m, p.queues[:], p.stamps[:]); t.full() {
 		t.flush()
 	}

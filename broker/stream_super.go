@@ -88,7 +88,7 @@ func (ch *channel) newStream(name string, args amqp.Table) (meta.Queue, error) {
 	if err := ch.equivalent(q, m); err != nil {
 		return meta.Queue{}, err
 	}
-	ch.c.b.awaitPeersFor(name)
+	ch.c.awaitPeersFor(name)
 	return meta.Queue{}, protocol.ErrExists
 }
 

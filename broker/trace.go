@@ -23,7 +23,7 @@ func (traceHost) Compile(conditions []byte) func(trace.Message) bool {
 	var f MessageFilter
 	err := json.Unmarshal(conditions, &f)
 	match := f.compile(0)
-	return func(m trace.Message) bool { return err == nil && match.parts(m.Envelope, m.Header, m.Body) }
+	return func(m trace.Message) bool { return err == nil && match.content.Matches(m.Envelope, m.Header, m.Body) }
 }
 
 // Retain implements trace.Host.

@@ -1,17 +1,15 @@
 package broker
 
 import (
-	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/fate"
+	"amqpd/broker/internal/history"
 	"amqpd/broker/internal/match"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
-	"amqpd/policy"
 )
 
 // vhost is the runtime state of a virtual host: its router, queues and compiled policies. It changes
@@ -22,27 +20,29 @@ type vhost struct {
 	router *exchange.Router
 	// epoch counts queue deletions, which invalidate cached routes without changing the router.
 	epoch    atomic.Uint64
+	declared atomic.Uint64 // counts new queues, which the default exchange reaches without a change of the router
 	policies atomic.Pointer[match.Policies]
 
-	applying        sync.Mutex  // held during applyPolicies, which may be slow
-	policiesChanged atomic.Bool // since applyPolicies last began
-	placementsDue   atomic.Bool // placements may lag behind the policies; see placeQueues
+	exchangePolicies match.Exchanges
+	applying         sync.Mutex  // held during applyPolicies, which may be slow
+	policiesChanged  atomic.Bool // since applyPolicies last began
+	placementsDue    atomic.Bool // placements may lag behind the policies; see placeQueues
 
 	mu      sync.RWMutex
 	queues  map[string]*queueRef        // guarded by mu
 	delayed map[string]*delayedExchange // guarded by mu: by exchange name
 
-	historyMu sync.Mutex
-	histories map[string]*history // guarded by historyMu; by exchange
+	histories history.Set
 
 	ledger    ledger
 	stored    storedTotals
-	exchanges exchangeCounters
+	exchanges fate.Exchanges
 	traced    atomic.Bool // see tracing
 }
 
 func newVhost(b *Broker, name string) *vhost {
 	v := &vhost{b: b, name: name, router: exchange.NewRouter(), queues: make(map[string]*queueRef)}
+	v.histories = history.Set{Vhost: name, Router: v.router, Store: b.store, Node: b.node, Host: historyHost{b}, Failures: &b.peers.noHistoryFrom}
 	v.router.UseQueues(v.queueNamed)
 	v.router.UseLocality(func(queue string) bool { return v.local(queue) != nil })
 	v.router.UseTaps(&b.taps.Taps, name)
@@ -115,7 +115,7 @@ func (v *vhost) named(to []*queueRef, names []string) []*queueRef {
 // route routes t.routing, for a message whose queues depend on more than exchange and key. It also adds
 // the message to recent-history exchanges on its path, and notes those with taps. into may be nil.
 // The result includes delay queues, and is valid until the batch routes again.
-func (v *vhost) route(t *batch, name string, m *batchMessage, into *exchangeCounter) ([]*queueRef, error) {
+func (v *vhost) route(t *batch, name string, m *batchMessage, into *fate.Exchange) ([]*queueRef, error) {
 	rm, res := &t.routing, &t.routed
 	rm.ContentHeader, rm.Now = m.header, t.now
 	for again := true; again; {
@@ -123,7 +123,7 @@ func (v *vhost) route(t *batch, name string, m *batchMessage, into *exchangeCoun
 		if err := v.router.Route(name, rm, res); err != nil {
 			return nil, exchange.NoExchange(amqp.MethodBasicPublish, name, v.name)
 		}
-		again = len(res.History) > 0 && exchange.WantsHistory(rm.Headers) && !v.remember(res.History, m, generation)
+		again = len(res.History) > 0 && exchange.WantsHistory(rm.Headers) && !v.histories.Remember(res.History, m.env, m.forQueue(), m.body, generation)
 	}
 	m.taps = t.tapRoute(v, rm, res, into)
 	t.targets = v.named(t.targets[:0], res.Queues)
@@ -162,63 +162,14 @@ func (v *vhost) queueLimit() (limit int64, full bool) {
 	return limit, limited && int64(view.QueueCount(v.name)) >= limit
 }
 
-// exchangeCounter counts the messages into and out of one exchange. Cached routes point to it, which
-// saves a lookup per message.
-type exchangeCounter struct {
-	name    string
-	in, out atomic.Uint64
-
-	returned, dropped atomic.Uint64 // unroutable messages
-	unroutable        fate.Keys
-}
-
-// stats returns the counts as message_stats.
-func (x *exchangeCounter) stats() (c Counters) {
-	c[PublishIn], c[PublishOut] = x.in.Load(), x.out.Load()
-	c[ReturnUnroutable], c[DropUnroutable] = x.returned.Load(), x.dropped.Load()
+// exchangeStats returns the counts of an exchange as message_stats.
+func exchangeStats(x *fate.Exchange) (c Counters) {
+	c[PublishIn], c[PublishOut] = x.In.Load(), x.Out.Load()
+	c[ReturnUnroutable], c[DropUnroutable] = x.Returned.Load(), x.Dropped.Load()
 	return c
-}
-
-// exchangeCounters holds a virtual host's counters by exchange name. The first publish creates a
-// counter.
-type exchangeCounters struct {
-	mu sync.Mutex
-	m  map[string]*exchangeCounter // guarded by mu
-}
-
-// exchangeCounter returns the counter of an exchange. If there is none, it creates one if make is set
-// and otherwise returns nil.
-func (v *vhost) exchangeCounter(name string, make bool) *exchangeCounter {
-	e := &v.exchanges
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	x := e.m[name]
-	if x == nil && make {
-		x = &exchangeCounter{name: name}
-		if e.m == nil {
-			e.m = map[string]*exchangeCounter{}
-		}
-		e.m[name] = x
-	}
-	return x
-}
-
-// forgetCounter drops the counter of a deleted exchange.
-func (v *vhost) forgetCounter(name string) {
-	v.exchanges.mu.Lock()
-	defer v.exchanges.mu.Unlock()
-	delete(v.exchanges.m, name)
-}
-
-// allCounters lists the exchange counters.
-func (v *vhost) allCounters() []*exchangeCounter {
-	e := &v.exchanges
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return slices.Collect(maps.Values(e.m))
 }
 
 // exchangePolicy returns the name of an exchange's policy, or "".
 func (v *vhost) exchangePolicy(name string) string {
-	return match.PolicyName(v.policies.Load().Ordinary.Match(name, policy.TargetExchange))
+	return match.PolicyName(v.exchangePolicies.Find(v.policies.Load(), name).Ordinary)
 }

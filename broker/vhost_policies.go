@@ -5,10 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"amqpd/amqp"
 	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/match"
-	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/policy"
 )
@@ -30,9 +28,12 @@ func (r *queueRef) settings() (policy.Settings, appliedPolicies) {
 }
 
 func (b *Broker) settingsOf(d *meta.Queue, f *match.Result) (policy.Settings, appliedPolicies) {
-	s, effective := policy.Resolve(defs.KindOf(d.Arguments), d.Arguments, f.Ordinary, f.Operator)
-	if s = s.InGeneration(b.Generation()); !b.hasDelivery() {
+	s, effective := policy.ResolveIn(b.Generation(), defs.KindOf(d.Arguments), d.Arguments, f.Ordinary, f.Operator)
+	if !b.hasDelivery() {
 		s = s.WithoutDelivery()
+	}
+	if s.DisconnectedTimeout < 0 {
+		s.DisconnectedTimeout = b.initial.DisconnectedTimeout.Milliseconds()
 	}
 	if d.DelaysFor != "" {
 		s.DeadLetter, s.DeadLetterExchange = true, d.DelaysFor
@@ -52,13 +53,10 @@ func (v *vhost) compilePolicies() {
 
 // PolicyPatterns returns the approximate number of instructions in a virtual host's compiled policy
 // patterns.
-func (b *Broker) PolicyPatterns(vhost string) int {
-	v := b.vhost(vhost)
-	if v == nil {
-		return 0
-	}
-	return v.policies.Load().Size()
-}
+func (b *Broker) PolicyPatterns(vhost string) int { return b.compiledPolicies(vhost).Size() }
+
+// WhySkipped says why a policy was not applied to names that it may match, or returns "".
+func (b *Broker) WhySkipped(p *policy.Policy) string { return b.compiledPolicies(p.Vhost).Skipped(p) }
 
 // applyPolicies matches and applies the policies of all exchanges and queues. A concurrent caller
 // waits, and repeats the work only if the policies changed again.
@@ -100,11 +98,11 @@ func (b *Broker) applyLatePolicies(t *batch, late *meta.Objects) {
 // applyPolicy matches and applies the policy of an exchange.
 func (v *vhost) applyPolicy(x *meta.Exchange) {
 	ps := v.policies.Load()
-	f := ps.Find(x.Name, policy.TargetExchange)
+	f := v.exchangePolicies.Find(ps, x.Name)
 	v.b.definitions.Lock()
 	defer v.b.definitions.Unlock()
 	if now, _ := v.b.state.View().Exchange(v.name, x.Name); now == x && v.policies.Load() == ps {
-		v.router.Put(match.ExchangeOf(x, f))
+		v.router.Put(v.exchangePolicies.Apply(x, f))
 	}
 }
 
@@ -113,7 +111,7 @@ func (r *queueRef) applyPolicies(t *batch) {
 	for {
 		f := r.policies.Load() // load this first, so that a match against newer policies is kept
 		ps := r.vhost.policies.Load()
-		if f.By == ps || r.policies.CompareAndSwap(f, ps.Find(r.name, r.kind.Target())) {
+		if f.By == ps || r.policies.CompareAndSwap(f, ps.FindAgain(r.name, r.kind.Target(), f)) {
 			break
 		}
 	}
@@ -124,35 +122,15 @@ func (r *queueRef) applyPolicies(t *batch) {
 	}
 }
 
-// withPolicies returns c with the matching policies added to each declare in it.
-func (b *Broker) withPolicies(c meta.Command) meta.Command {
-	return match.Attach(c, b.state.View(), b.Generation(), func(vhost string) *match.Policies {
-		if v := b.vhost(vhost); v != nil {
-			return v.policies.Load()
-		}
-		return nil
-	})
-}
-
-// checkLocators refuses a new classic queue with a leader locator while some node is not upgraded. That
-// node would ignore the locator, and so compute another leader than the others. c must have its policies.
-func (b *Broker) checkLocators(c meta.Command) error {
-	if b.node.Allows(peer.FeatureRabbitMQ4) {
-		return nil
-	}
-	for _, c := range defs.Flatten(c, nil) {
-		put, is := c.(meta.PutQueue)
-		if !is {
-			continue
-		}
-		f := &match.Result{}
-		if v := b.vhost(put.Queue.Vhost); v != nil {
-			f = v.policies.Load().Named(put.Found)
-		}
-		if s, _ := b.settingsOf(&put.Queue, f); s.Kind == policy.Classic && s.LeaderLocator != "" {
-			return amqp.PreconditionFailed(amqp.MethodQueueDeclare, "cannot declare %s: a leader locator for a classic queue "+
-				"needs all nodes of the cluster to be upgraded", resource("queue", put.Queue.Vhost, put.Queue.Name))
-		}
+// compiledPolicies returns the policies of a virtual host, or nil.
+func (b *Broker) compiledPolicies(vhost string) *match.Policies {
+	if v := b.vhost(vhost); v != nil {
+		return v.policies.Load()
 	}
 	return nil
+}
+
+// withPolicies returns c with the matching policies added to each declare in it.
+func (b *Broker) withPolicies(c meta.Command) meta.Command {
+	return match.Attach(c, b.state.View(), b.Generation(), b.compiledPolicies)
 }

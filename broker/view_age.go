@@ -6,6 +6,7 @@ import (
 	"amqpd/broker/internal/age"
 	"amqpd/broker/internal/pace"
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/seqrange"
 	"amqpd/internal/historyfile"
 	"amqpd/internal/steady"
 	"amqpd/kv"
@@ -156,7 +157,7 @@ func (b *Broker) Oldest() (all Oldest) {
 	return all
 }
 
-// viewAges fills in Oldest, SlowestGroup and SlowConsumers. REQUIRES mu.
+// viewAges fills in Oldest, SlowestGroup and the verdicts on consumers. REQUIRES mu.
 func (q *localQueue) viewAges(v *QueueState, now int64) {
 	if q.led != nil {
 		v.SlowestGroup, v.Oldest.Unread = q.b.stats.lags.Worst(q.id)
@@ -166,17 +167,23 @@ func (q *localQueue) viewAges(v *QueueState, now int64) {
 	if q.core.Unacked() == 0 {
 		return
 	}
-	fastest := 0.0
+	review, gotten := pace.Review{Now: now}, q.core.Unacked()
 	for k := range q.core.EachConsumer {
-		fastest = max(fastest, k.Owner.(*consumer).finished.Rate(now))
+		c := k.Owner.(*consumer)
+		review.Compare(&c.jobs, &c.finished)
+		gotten -= k.Unacked()
 	}
 	for k := range q.core.EachConsumer {
 		if c := k.Owner.(*consumer); k.Unacked() > 0 {
 			since := c.ch.heldSince(&c.source, now)
 			v.Oldest.Unacked = age.Earlier(v.Oldest.Unacked, since)
-			v.SlowConsumers += oneIf(c.finished.Slow(now, now-since, fastest))
+			review.Judge(&c.jobs, &c.finished, since)
 		}
 	}
+	if gotten > 0 {
+		review.JudgeGetters(&q.getters)
+	}
+	v.SlowConsumers, v.StuckAt, v.ForgottenAt = review.Slow, review.StuckAt, review.ForgottenAt
 }
 
 // heldSince returns the time of a source's oldest unacknowledged delivery, or now if it has none. One scan serves
@@ -203,13 +210,15 @@ func (ch *channel) heldSince(src *source, now int64) int64 {
 }
 
 // countFinished adds settled deliveries to their consumers' rates. REQUIRES the queue's mu.
-func countFinished(now int64, held []queue.Held) {
+func (q *localQueue) countFinished(now int64, held []queue.Held) {
 	for _, h := range held {
+		n := uint32(seqrange.Count(h.Ranges))
 		if h.Consumer == nil {
+			q.getters.Finish(now, n)
 			continue
 		}
-		for _, r := range h.Ranges {
-			h.Consumer.Owner.(*consumer).finished.Add(now, uint32(r.To-r.From+1))
-		}
+		c := h.Consumer.Owner.(*consumer)
+		c.finished.Add(now, n)
+		c.jobs.Finish(now, n)
 	}
 }

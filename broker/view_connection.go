@@ -1,7 +1,7 @@
 package broker
 
 import (
-	"crypto/tls"
+	"cmp"
 	"fmt"
 	"maps"
 	"net"
@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
-	"amqpd/broker/auth"
+	"amqpd/broker/internal/tlsinfo"
 	"amqpd/internal/socket"
 	"amqpd/protocol"
 )
@@ -91,7 +91,7 @@ func (c *conn) opened(client protocol.Client) {
 	s := &session{
 		in:    c.vhost,
 		vhost: c.vhost.name, user: c.login.user.Name, mechanism: c.login.mechanism, client: client,
-		heartbeat: c.beat.interval(), tls: tlsView(c.nc),
+		heartbeat: c.beat.Interval(), tls: tlsView(c.nc),
 	}
 	s.host, s.port = hostPort(c.nc.LocalAddr())
 	s.id.Name = c.name
@@ -100,6 +100,8 @@ func (c *conn) opened(client protocol.Client) {
 		s.provided, _ = v.Str()
 	}
 	c.session.Store(s)
+	c.b.stats.open.Add(s.vhost, c.name, c)
+	c.targets.ListIn(&c.b.stats.byQueue, c)
 	c.b.stats.churn.connectionsCreated.Add(1)
 	c.b.notifyConnection(s, "created")
 	c.connectionEvent("connection.created")
@@ -109,10 +111,8 @@ func (c *conn) opened(client protocol.Client) {
 // such as "MQTT 5-0".
 func (b *Broker) ConnectionsByProtocol() map[string]int {
 	counts := map[string]int{}
-	for _, c := range b.connections() {
-		if s := c.session.Load(); s != nil && !c.origin.relayed && c.agent == nil {
-			counts[s.client.Protocol]++
-		}
+	for c := range b.stats.open.All {
+		counts[c.session.Load().client.Protocol]++
 	}
 	return counts
 }
@@ -138,11 +138,11 @@ func hostPort(a net.Addr) (host string, port int) {
 	return host, port
 }
 
-// EachConnection calls f for every open connection, in no particular order, until f returns false. The
+// EachConnection calls f for every open connection, by virtual host and name, until f returns false. The
 // view is valid only during the call. No lock is held while f runs.
 func (b *Broker) EachConnection(f func(*ConnectionView) bool) {
 	var v ConnectionView
-	for _, c := range b.connections() {
+	for c := range b.stats.open.All {
 		if c.view(&v) && !f(&v) {
 			return
 		}
@@ -165,16 +165,7 @@ func (b *Broker) connections() []*conn {
 }
 
 // connection returns the open client connection with the given name, or nil.
-func (b *Broker) connection(name string) *conn {
-	b.registry.mu.Lock()
-	defer b.registry.mu.Unlock()
-	for c := range b.registry.conns {
-		if !c.origin.relayed && c.name == name && c.session.Load() != nil { // check relayed first: a relay's name changes after it is listed
-			return c
-		}
-	}
-	return nil
-}
+func (b *Broker) connection(name string) *conn { return b.stats.open.Find(name) }
 
 // view fills in v. It returns false for a relay or a connection that is not open yet.
 func (c *conn) view(v *ConnectionView) bool {
@@ -273,37 +264,7 @@ func tlsView(nc net.Conn) *TLSView {
 	if !ok {
 		return nil
 	}
-	s := tc.ConnectionState()
-	v := describeSuite(s.Version, s.CipherSuite)
-	if len(s.PeerCertificates) > 0 {
-		peer := s.PeerCertificates[0]
-		v.PeerSubject, v.PeerIssuer = auth.DistinguishedName(peer.RawSubject), auth.DistinguishedName(peer.RawIssuer)
-		v.PeerValidity = peer.NotBefore.UTC().Format(time.RFC3339) + " - " + peer.NotAfter.UTC().Format(time.RFC3339)
-	}
-	return v
-}
-
-// tlsVersions holds RabbitMQ's names for the TLS versions.
-var tlsVersions = map[uint16]string{
-	tls.VersionTLS10: "tlsv1", tls.VersionTLS11: "tlsv1.1", tls.VersionTLS12: "tlsv1.2", tls.VersionTLS13: "tlsv1.3",
-}
-
-// describeSuite splits a cipher suite name such as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 or
-// TLS_AES_128_GCM_SHA256 into its parts.
-func describeSuite(version, suite uint16) *TLSView {
-	name := strings.ToLower(strings.TrimPrefix(tls.CipherSuiteName(suite), "TLS_"))
-	exchange, cipher, with := strings.Cut(name, "_with_")
-	if !with {
-		exchange, cipher = "any", name
-	}
-	v := &TLSView{Protocol: tlsVersions[version], KeyExchange: exchange, Cipher: cipher, Hash: "aead"}
-	if i := strings.LastIndexByte(cipher, '_'); i > 0 && strings.HasPrefix(cipher[i+1:], "sha") {
-		v.Cipher = cipher[:i]
-		if !strings.Contains(cipher, "_gcm") && !strings.Contains(cipher, "poly1305") {
-			v.Hash = cipher[i+1:]
-		}
-	}
-	return v
+	return (*TLSView)(tlsinfo.Describe(tc.ConnectionState()))
 }
 
 // ChannelView is a snapshot of a channel (management-api §8.4).
@@ -316,7 +277,7 @@ type ChannelView struct {
 	Conn   ConnectionID
 	State  string // "running", "flow", "closing"
 
-	ProvidedName string `json:",omitempty"` // of its connection
+	ProvidedName string `json:",omitempty"` // of its connection, or else the client ID or container ID
 
 	Confirm       bool // in confirm mode
 	Transactional bool // in transaction mode
@@ -342,11 +303,11 @@ func channelName(connection string, number uint16) string {
 }
 
 // EachChannel calls f for every channel until f returns false. The channels of one connection come
-// together, in the order in which they were opened. The view is valid only during the call. No lock is
+// together and by number, in the order of EachConnection. The view is valid only during the call. No lock is
 // held while f runs.
 func (b *Broker) EachChannel(f func(*ChannelView) bool) {
 	var v ChannelView
-	for _, c := range b.connections() {
+	for c := range b.stats.open.All {
 		if !c.eachChannel(&v, f) {
 			return
 		}
@@ -365,11 +326,7 @@ func (b *Broker) ChannelsOf(connection string, f func(*ChannelView) bool) bool {
 
 // Channel returns the channel with the given name.
 func (b *Broker) Channel(name string) (v ChannelView, ok bool) {
-	connection, _, found := cutLast(name, " (")
-	if !found {
-		return v, false
-	}
-	b.ChannelsOf(connection, func(w *ChannelView) bool {
+	b.ChannelsOf(connectionOf(name), func(w *ChannelView) bool {
 		if w.Name == name {
 			v, ok = *w, true
 		}
@@ -405,7 +362,8 @@ func (c *conn) eachChannel(v *ChannelView, f func(*ChannelView) bool) bool {
 func (ch *channel) view(v *ChannelView, s *session) {
 	*v = ChannelView{
 		Name: channelName(s.id.Name, ch.id), Number: int(ch.id), Node: ch.c.b.initial.NodeName,
-		Vhost: s.vhost, User: s.user, Conn: s.id, ProvidedName: s.provided, State: "running", GlobalPrefetch: int(ch.limit.Load()),
+		Vhost: s.vhost, User: s.user, Conn: s.id, State: "running", GlobalPrefetch: int(ch.limit.Load()),
+		ProvidedName: cmp.Or(s.provided, s.client.ID, s.client.ContainerID),
 	}
 	ch.viewState.fill(v)
 	o := &ch.c.out
@@ -416,23 +374,11 @@ func (ch *channel) view(v *ChannelView, s *session) {
 		v.IdleSince = time.UnixMilli(ch.activeAt)
 	}
 	v.Unacknowledged, v.Stats = ch.unacked.live, ch.countsLocked()
-	if c := &ch.confirms; c.outstanding() {
-		last := c.sent
-		if k := len(c.pending); k > 0 {
-			last = c.pending[k-1].upTo
-		}
-		v.Unconfirmed = int(last - c.acked - c.refused)
-	}
+	v.Unconfirmed = ch.confirms.Unconfirmed()
 }
 
-// cutLast cuts s around the last sep.
-func cutLast(s, sep string) (before, after string, found bool) {
-	i := strings.LastIndex(s, sep)
-	if i < 0 {
-		return s, "", false
-	}
-	return s[:i], s[i+len(sep):], true
-}
+// connectionOf returns the connection's part of a channel's name, or "".
+func connectionOf(channel string) string { return channel[:max(strings.LastIndex(channel, " ("), 0)] }
 
 // ConsumerView is a snapshot of a consumer (management-api §8.5). Arguments is shared and must not be
 // changed.
@@ -474,11 +420,7 @@ func (b *Broker) EachConsumer(f func(*ConsumerView) bool) {
 
 // ConsumersOf is EachConsumer for the channel with the given name.
 func (b *Broker) ConsumersOf(channel string, f func(*ConsumerView) bool) {
-	connection, _, found := cutLast(channel, " (")
-	if !found {
-		return
-	}
-	if c := b.connection(connection); c != nil {
+	if c := b.connection(connectionOf(channel)); c != nil {
 		c.eachConsumer(new(ConsumerView), &channel, f)
 	}
 }
@@ -544,7 +486,7 @@ func (k *consumer) viewLocked(v *ConsumerView) {
 		Tag: k.Tag, Vhost: q.vhost.name, Queue: q.name, Number: int(k.ch.id), Node: k.ch.c.origin.node,
 		AckRequired: !k.NoAck, Exclusive: k.Exclusive, Active: k.Active(), Status: "up",
 		Prefetch: k.Prefetch, Priority: k.Priority, Unacked: k.Unacked(), Arguments: k.arguments,
-		Timeout: q.consumerTimeout(q.b.options.Load().ConsumerTimeout),
+		Timeout: k.timeout(),
 	}
 	now := q.b.clock()
 	v.Rate, v.Unscanned = k.finished.Rate(now), q.unscanned(k)

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"iter"
-	"log/slog"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -14,7 +13,10 @@ import (
 const storedOverhead = 32
 
 // storedTotals holds the sums of localQueue.stored in a virtual host.
-type storedTotals struct{ queues, streams atomic.Int64 }
+type storedTotals struct {
+	queues, streams atomic.Int64
+	leaving         atomic.Int64 // see countLeaving
+}
 
 // storedBytes returns what a queue with the counts c adds to the stored bytes of its virtual host. REQUIRES mu.
 func (q *localQueue) storedBytes(c *QueueCounts) int64 {
@@ -37,6 +39,7 @@ func (q *localQueue) reportStored(bytes int64) {
 // holders that are not queues to r, which may be nil.
 func (v *vhost) diskUse(r *DiskUse) diskuse.Vhost {
 	use := diskuse.Vhost{Queues: v.stored.queues.Load(), Streams: v.stored.streams.Load(), Retained: v.b.table.Share(v.identity())}
+	use.Queues += v.histories.Bytes()
 	v.addHolder(r, "", "retained", use.Retained)
 	v.mu.RLock()
 	delayed := slices.Collect(maps.Values(v.delayed))
@@ -87,6 +90,7 @@ func (b *Broker) FileSizes() iter.Seq2[string, int64] {
 func (b *Broker) localDiskUse(vhosts []string) DiskUse {
 	b.updateQueueTotals()
 	r := DiskUse{Vhosts: map[string]diskuse.Vhost{}, Files: map[string]map[string]int64{b.initial.NodeName: maps.Collect(b.FileSizes())}}
+	r.Volumes = map[string]diskuse.Volume{b.NodeName(): b.fileSizes.Volume(b.Limits().DiskFree)}
 	for _, name := range vhosts {
 		v := b.vhost(name)
 		if v == nil {
@@ -113,14 +117,13 @@ func (b *Broker) localDiskUse(vhosts []string) DiskUse {
 	return r
 }
 
-// logLargest names what stores the most, for a disk alarm. Clients are not told, because it may be another tenant's.
+// logLargest explains a disk alarm. Clients are not told, because the cause may be another tenant's.
 func (b *Broker) logLargest() {
 	var vhosts []string
 	for _, v := range b.allVhosts() {
 		vhosts = append(vhosts, v.name)
 	}
-	if all := b.DiskUse(vhosts).Largest; len(all) > 0 {
-		b.log.Warn("low on disk space: this stores the most; list_disk_use shows the rest", slog.String("vhost", all[0].Vhost),
-			slog.String("name", all[0].Name), slog.String("kind", all[0].Kind), slog.Int64("bytes", all[0].Bytes))
-	}
+	b.fileSizes.Expire()
+	use := b.DiskUse(vhosts)
+	use.Cause(b.state.View(), b.NodeName()).Log(b.log)
 }

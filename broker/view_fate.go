@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
-	"sync"
 	"time"
 
 	"amqpd/amqp"
@@ -26,28 +25,8 @@ type (
 // DiscardReasons returns the names of the elements of DiscardCounts.
 func DiscardReasons() []string { return slices.Clone(fate.Reasons[:]) }
 
-// queueDiscards is the state of a queue that has discarded something. Guarded by the queue's mu.
-type queueDiscards struct {
-	Discards
-	consumed uint64 // as of the last update
-	// The state machine counts a refusal by reject-publish-dlx under maxlen too. These say how many there were,
-	// and for how many of them the dead-letter exchange existed.
-	refusedDead, refusedSent uint64
-}
-
-// discardLedger sums the discards of all queues, including deleted ones.
-type discardLedger struct {
-	mu  sync.Mutex
-	sum Discards // guarded by mu
-}
-
 // Discards returns the counts of this node's queues as of the last call of Totals.
-func (b *Broker) Discards() Discards {
-	l := &b.stats.discards
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.sum
-}
+func (b *Broker) Discards() Discards { return b.stats.discards.Sum() }
 
 // Discarded returns what the queue has discarded under its current leader.
 func (v *QueueView) Discarded() Discards {
@@ -64,16 +43,16 @@ func (c *QueueCounts) discardCounts() DiscardCounts {
 	}
 }
 
-func (c *QueueCounts) consumedCount() uint64 {
-	return c.Stats[Ack] + c.Stats[DeliverNoAck] + c.Stats[GetNoAck]
+func (c *QueueCounts) traffic(unrouted uint64) fate.Traffic {
+	return fate.Traffic{Accepted: c.Stats[Publish], Consumed: c.Stats[Ack] + c.Stats[DeliverNoAck] + c.Stats[GetNoAck], Unrouted: unrouted}
 }
 
 // useDiscards returns q.discards, which it creates if necessary. REQUIRES mu.
-func (q *localQueue) useDiscards() *queueDiscards {
+func (q *localQueue) useDiscards() *fate.Account {
 	if q.discards == nil {
-		q.discards = new(queueDiscards)
+		q.discards = new(fate.Account)
 		if q.reported != nil {
-			q.discards.consumed = q.reported.consumedCount()
+			q.discards.Traffic = q.reported.traffic(0)
 		}
 	}
 	return q.discards
@@ -91,21 +70,11 @@ func (q *localQueue) updateDiscards(c *QueueCounts) {
 	if all == (DiscardCounts{}) {
 		return
 	}
-	d := q.useDiscards()
-	all[fate.MaxLen] -= d.refusedDead
 	sent := DiscardCounts{
-		fate.Expired: q.deadLettered[queue.Expired], fate.MaxLen: q.deadLettered[queue.MaxLen] - d.refusedSent, fate.Refused: d.refusedSent,
+		fate.Expired: q.deadLettered[queue.Expired], fate.MaxLen: q.deadLettered[queue.MaxLen],
 		fate.Rejected: q.deadLettered[queue.Rejected], fate.DeliveryLimit: q.deadLettered[queue.DeliveryLimit],
 	}
-	l := &q.b.stats.discards
-	l.mu.Lock()
-	for i := range all {
-		l.sum.All[i] += all[i] - d.All[i]
-		l.sum.DeadLettered[i] += sent[i] - d.DeadLettered[i]
-	}
-	l.mu.Unlock()
-	d.Advance(q.b.clock(), all, sent, c.consumedCount()-d.consumed, c.Consumers > 0)
-	d.consumed = c.consumedCount()
+	q.b.stats.discards.Update(q.useDiscards(), q.b.clock(), all, sent, c.traffic(q.unrouted.Load()), c.Consumers > 0)
 }
 
 // asClient identifies the connection. Any goroutine may call it, except for an agent's connection.
@@ -117,31 +86,34 @@ func (c *conn) asClient() fate.Client {
 	return fate.Client{User: c.login.user.Name, Protocol: c.protocol}
 }
 
+// unroutable reports whether a client's message has reached nothing that keeps it.
+func (m *batchMessage) unroutable() bool { return !m.routed && m.ch != nil && !fate.Retained(m.header) }
+
 // noteUnroutable records those of the connection's messages that reached no queue with their exchanges.
 func (c *conn) noteUnroutable(now int64, msgs []batchMessage) {
 	from := c.asClient()
-	var x *exchangeCounter
+	var x *fate.Exchange
 	for n := 0; len(msgs) > 0; msgs = msgs[n:] {
 		m := &msgs[0]
-		if n = 1; m.routed {
+		if n = 1; !m.unroutable() {
 			continue
 		}
-		for n < len(msgs) && !msgs[n].routed && msgs[n].mandatory == m.mandatory && bytes.Equal(msgs[n].env, m.env) {
+		for n < len(msgs) && msgs[n].unroutable() && msgs[n].mandatory == m.mandatory && bytes.Equal(msgs[n].env, m.env) {
 			n++
 		}
 		name, key, _ := amqp.SplitEnvelope(m.env)
-		if x == nil || x.name != string(name) {
-			x = c.vhost.counterNamed(name)
+		if x == nil || x.Name != string(name) {
+			x = c.vhost.exchanges.Find(string(name))
 		}
 		if x == nil { // the exchange was just deleted
 			continue
 		}
-		count, reason := &x.dropped, "dropped"
+		count, reason := &x.Dropped, "dropped"
 		if m.mandatory {
-			count, reason = &x.returned, "returned"
+			count, reason = &x.Returned, "returned"
 		}
 		count.Add(uint64(n))
-		x.unroutable.Note(now, key, &from, uint64(n), m.mandatory)
+		x.Unroutable.Note(now, key, &from, uint64(n), m.mandatory)
 		for i := 0; i < n && c.b.traces.On(); i++ {
 			c.vhost.trace(trace.Event{Kind: "unroutable", Reason: reason, Client: from}, &msgs[i])
 		}
@@ -154,22 +126,16 @@ func (t *batch) noteIfUnroutable(exchange string, m *batchMessage, queues []*que
 		return
 	}
 	q := m.deadLetter.q
+	q.unrouted.Add(1)
 	e := q.traceEvent("unroutable")
 	e.Reason, e.Client = "dropped", fate.Client{Protocol: "internal", DeadLetteredBy: e.Queue}
 	_, key, _ := amqp.SplitEnvelope(m.env)
-	x := q.vhost.exchangeCounter(exchange, true)
-	x.dropped.Add(1)
-	x.unroutable.Note(t.now, key, &e.Client, 1, false)
+	x := q.vhost.exchanges.Of(exchange)
+	x.Dropped.Add(1)
+	x.Unroutable.Note(t.now, key, &e.Client, 1, false)
 	if t.b.traces.On() {
 		q.vhost.trace(e, m)
 	}
-}
-
-// counterNamed returns an exchange's counter or nil, without allocating.
-func (v *vhost) counterNamed(name []byte) *exchangeCounter {
-	v.exchanges.mu.Lock()
-	defer v.exchanges.mu.Unlock()
-	return v.exchanges.m[string(name)]
 }
 
 const (
@@ -196,9 +162,9 @@ func (b *Broker) localUnroutable(query unroutableQuery) (list []Unroutable) {
 		if v == nil {
 			continue
 		}
-		for _, x := range v.allCounters() {
-			if len(query.Exchanges) == 0 || slices.Contains(query.Exchanges, x.name) {
-				list = x.unroutable.AppendTo(list, name, x.name)
+		for _, x := range v.exchanges.All() {
+			if len(query.Exchanges) == 0 || slices.Contains(query.Exchanges, x.Name) {
+				list = x.Unroutable.AppendTo(list, name, x.Name)
 			}
 		}
 	}

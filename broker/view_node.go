@@ -3,7 +3,6 @@ package broker
 import (
 	"os"
 	"runtime"
-	"runtime/metrics"
 	"sync/atomic"
 	"time"
 
@@ -124,33 +123,13 @@ func (b *Broker) Node() NodeView {
 	v.FilesUsed, v.FilesTotal, v.DiskFree = files, m.FilesTotal, m.DiskFree
 	v.SocketsUsed, v.SocketsTotal = sockets, procstat.MaxSockets(m.FilesTotal)
 	v.SetAside = SetAside{Files: m.DamagedFiles, Octets: m.DamagedBytes}
-	v.Memory.Resident = m.Resident
-	v.readRuntime()
+	r := procstat.ReadRuntime()
+	v.Memory = NodeMemory{Resident: m.Resident, Total: r.Total, Heap: r.Heap, HeapFree: r.HeapFree, Stacks: r.Stacks, Runtime: r.Metadata}
+	v.GCCount, v.GCReclaimed = r.Collections, r.Reclaimed
 	v.MessageSizes = b.stats.sizes.read()
 	v.Unheard, v.Links = b.node.UnreachableNodes(), m.Links
 	v.Memory.Messages = uint64(max(b.store.Stats().Memory, 0))
 	return v
-}
-
-// readRuntime fills in the Go runtime's statistics without stopping the world.
-func (v *NodeView) readRuntime() {
-	samples := []metrics.Sample{
-		{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/objects:bytes"},
-		{Name: "/memory/classes/heap/free:bytes"}, {Name: "/memory/classes/heap/unused:bytes"},
-		{Name: "/memory/classes/heap/stacks:bytes"}, {Name: "/memory/classes/heap/released:bytes"},
-		{Name: "/gc/cycles/total:gc-cycles"}, {Name: "/gc/heap/frees:bytes"},
-	}
-	metrics.Read(samples)
-	at := func(i int) uint64 {
-		if samples[i].Value.Kind() != metrics.KindUint64 {
-			return 0
-		}
-		return samples[i].Value.Uint64()
-	}
-	m := &v.Memory
-	m.Total, m.Heap, m.HeapFree, m.Stacks = at(0)-at(5), at(1), at(2)+at(3), at(4)
-	m.Runtime = m.Total - min(m.Total, m.Heap+m.HeapFree+m.Stacks)
-	v.GCCount, v.GCReclaimed = at(6), at(7)
 }
 
 // clientSockets returns the number of clients that have a socket.

@@ -7,6 +7,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/cluster/meta"
+	"amqpd/internal/linked"
 	"amqpd/message"
 	"amqpd/policy"
 	"amqpd/queue"
@@ -105,6 +106,9 @@ type QueueState struct {
 
 	// The ready messages of a quorum queue that have a high priority, and that were requeued at the front.
 	ReadyHigh, ReadyReturned int `json:",omitempty"`
+	// ByPriority and the bounds in unix ms are as in queue.Queue.ByPriority and DelayedBetween.
+	ByPriority               map[uint8]int `json:",omitempty"`
+	NextDelayed, LastDelayed int64         `json:",omitempty"`
 
 	Groups int `json:",omitempty"` // message groups that have messages
 	// UndecidedAge is the age of the oldest prepared message that has no decision yet, or 0 if there is none.
@@ -115,6 +119,9 @@ type QueueState struct {
 	Oldest        Oldest `json:"-"`
 	SlowConsumers int    `json:"-"` // consumers that are hung, or far slower than the fastest
 	SlowestGroup  string `json:"-"` // the group of Oldest.Unread
+	// Unless something is settled first, all clients that hold messages are overdue from StuckAt, and one delivery is
+	// from ForgottenAt. Both are in unix ms, or 0.
+	StuckAt, ForgottenAt int64 `json:"-"`
 
 	Stream   *StreamState `json:",omitempty"` // nil unless it is a stream
 	Discards *Discards    `json:",omitempty"` // nil if there are none; see QueueView.Discarded
@@ -231,6 +238,8 @@ func (q *localQueue) view(v *QueueView) {
 	v.Memory = int64(q.core.Footprint()) + queueFootprint
 	v.NextSeq, v.HeadSeq = q.core.NextSeq(), q.core.Head()
 	v.ReadyHigh, v.ReadyReturned = q.core.Preferred()
+	v.ByPriority = q.core.ByPriority()
+	v.NextDelayed, v.LastDelayed = q.core.DelayedBetween()
 	if q.led != nil {
 		v.Stream, v.ReadError = q.streamState(), q.led.log.ReadError()
 		v.Oldest.Message = v.Stream.FirstTime
@@ -426,8 +435,8 @@ func (b *Broker) VisitQueues(cursor uint64, f func(*QueueSample) bool) (next uin
 func (b *Broker) VisitExchanges(f func(*ExchangeSample) bool) {
 	var s ExchangeSample
 	for _, v := range b.allVhosts() {
-		for _, x := range v.allCounters() {
-			s = ExchangeSample{Vhost: v.name, Name: x.name, Stats: x.stats()}
+		for _, x := range v.exchanges.All() {
+			s = ExchangeSample{Vhost: v.name, Name: x.Name, Stats: exchangeStats(x)}
 			if !f(&s) {
 				return
 			}
@@ -438,8 +447,8 @@ func (b *Broker) VisitExchanges(f func(*ExchangeSample) bool) {
 // ExchangeStats returns the message_stats of an exchange. They are zero if it does not exist.
 func (b *Broker) ExchangeStats(vhost, name string) Counters {
 	if v := b.vhost(vhost); v != nil {
-		if x := v.exchangeCounter(name, false); x != nil {
-			return x.stats()
+		if x := v.exchanges.Find(name); x != nil {
+			return exchangeStats(x)
 		}
 	}
 	return Counters{}
@@ -468,16 +477,16 @@ func (b *Broker) ExchangePolicy(vhost, name string) string {
 type changes struct {
 	epoch atomic.Uint64 // starts at 1; written under mu
 
-	mu          sync.Mutex
-	first, last *localQueue // guarded by mu
+	mu     sync.Mutex
+	queues linked.List[*localQueue] // guarded by mu
 }
 
 // changeLink is a queue's node in the changes list.
 type changeLink struct {
 	// stamp is the epoch of the last change, or 0 if the queue is not listed. Writing it needs both
 	// changes.mu and the queue's mu, and reading it either.
-	stamp      uint64
-	prev, next *localQueue // guarded by changes.mu
+	stamp uint64
+	link  linked.Link[*localQueue] // guarded by changes.mu
 }
 
 // touch moves q to the front after a change. REQUIRES q.mu.
@@ -490,15 +499,8 @@ func (l *changes) touch(q *localQueue) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.unlink(q)
 	q.change.stamp = l.epoch.Load()
-	q.change.next = l.first
-	if l.first != nil {
-		l.first.change.prev = q
-	} else {
-		l.last = q
-	}
-	l.first = q
+	l.queues.MoveToFront(&q.change.link, q)
 }
 
 // touch notes a change of the queue's counts that no operation on it has caused.
@@ -514,26 +516,8 @@ func (q *localQueue) touch() {
 func (l *changes) forget(q *localQueue) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.unlink(q)
-}
-
-// unlink removes q from the list. REQUIRES mu and q.mu.
-func (l *changes) unlink(q *localQueue) {
-	c := &q.change
-	if c.stamp == 0 {
-		return
-	}
-	if c.prev != nil {
-		c.prev.change.next = c.next
-	} else {
-		l.first = c.next
-	}
-	if c.next != nil {
-		c.next.change.prev = c.prev
-	} else {
-		l.last = c.prev
-	}
-	*c = changeLink{}
+	q.change.stamp = 0
+	l.queues.Remove(&q.change.link)
 }
 
 // since appends the queues that changed at or after cursor to list, and returns it with the next
@@ -541,7 +525,10 @@ func (l *changes) unlink(q *localQueue) {
 func (l *changes) since(cursor uint64, list []*localQueue) ([]*localQueue, uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for q := l.first; q != nil && q.change.stamp >= cursor; q = q.change.next {
+	for q := range l.queues.All {
+		if q.change.stamp < cursor {
+			break
+		}
 		list = append(list, q)
 	}
 	return list, l.epoch.Add(1)

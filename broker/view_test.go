@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"crypto/tls"
 	"fmt"
 	"reflect"
 	"runtime"
@@ -448,24 +447,6 @@ func TestNode_SaysWhatItIs(t *testing.T) {
 	}
 }
 
-func TestDescribeSuite(t *testing.T) {
-	t.Parallel()
-	for suite, want := range map[uint16]TLSView{
-		tls.TLS_AES_128_GCM_SHA256:                        {KeyExchange: "any", Cipher: "aes_128_gcm", Hash: "aead"},
-		tls.TLS_CHACHA20_POLY1305_SHA256:                  {KeyExchange: "any", Cipher: "chacha20_poly1305", Hash: "aead"},
-		tls.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384:         {KeyExchange: "ecdhe_rsa", Cipher: "aes_256_gcm", Hash: "aead"},
-		tls.TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA256:       {KeyExchange: "ecdhe_ecdsa", Cipher: "aes_128_cbc", Hash: "sha256"},
-		tls.TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA:            {KeyExchange: "ecdhe_rsa", Cipher: "aes_128_cbc", Hash: "sha"},
-		tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256:   {KeyExchange: "ecdhe_rsa", Cipher: "chacha20_poly1305", Hash: "aead"},
-		tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256: {KeyExchange: "ecdhe_ecdsa", Cipher: "chacha20_poly1305", Hash: "aead"},
-	} {
-		want.Protocol = "tlsv1.3"
-		if got := describeSuite(tls.VersionTLS13, suite); *got != want {
-			t.Errorf("%s: %+v, want %+v", tls.CipherSuiteName(suite), *got, want)
-		}
-	}
-}
-
 // names lists the queues that a visit saw.
 func names(list []*localQueue) (s string) {
 	for _, q := range list {
@@ -505,7 +486,7 @@ func TestChanges_EachVisitorSeesWhatChangedSinceItsOwn(t *testing.T) {
 	l.forget(b)
 	visit(&one, "")
 	l.touch(c)
-	if l.first != c || l.last != c || c.change.prev != nil || c.change.next != nil {
+	if l.queues.Len() != 1 || l.queues.First() != c {
 		t.Error("the list is not just c")
 	}
 	visit(&two, "c")

@@ -5,7 +5,11 @@ import (
 	"sync/atomic"
 
 	"amqpd/broker/internal/age"
+	"amqpd/broker/internal/fate"
+	"amqpd/broker/internal/openings"
+	"amqpd/broker/internal/pace"
 	"amqpd/broker/internal/procstat"
+	"amqpd/broker/internal/roster"
 	"amqpd/policy"
 	"amqpd/protocol"
 	"amqpd/queue"
@@ -14,14 +18,17 @@ import (
 // stats holds the node's statistics, for views.
 type stats struct {
 	changes      changes
+	open         roster.Names[*conn]  // clients that are in a virtual host, without relays
+	byQueue      roster.Queues[*conn] // those of them that have published to a queue or fetched from it
 	ledger       ledger
 	kinds        kindLedger
-	discards     discardLedger
+	discards     fate.Ledger
+	departed     pace.Departed
 	totalsCursor totalsCursor
 	churn        churn
 	ages         *age.Book
 	lags         age.Lags
-	logins       logins
+	logins       openings.Logins
 	sizes        sizeCounters
 	process      procstat.Cache[Link]
 
@@ -341,7 +348,7 @@ func (l *kindLedger) noteDeadLetters(q *localQueue, letters []queue.Dead) {
 		q.deadLettered[letters[i].Reason] += sent
 		if letters[i].Seq == 0 && letters[i].Reason == queue.MaxLen {
 			d := q.useDiscards()
-			d.refusedDead, d.refusedSent = d.refusedDead+1, d.refusedSent+sent
+			d.RefusedDead, d.RefusedSent = d.RefusedDead+1, d.RefusedSent+sent
 		}
 	}
 	l.mu.Lock()
@@ -415,6 +422,7 @@ func (q *localQueue) reportLocked() {
 		*now.deaths(queue.Reason(why)) -= n
 	}
 	q.reportStored(q.storedBytes(&now))
+	q.survey.delivering.Store(now.Unacked > 0)
 	was := q.reported
 	d := Totals{
 		Ready: int64(now.Ready - was.Ready), Unacked: int64(now.Unacked - was.Unacked),

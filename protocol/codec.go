@@ -54,6 +54,19 @@ type Ender interface {
 	End()
 }
 
+// Pipeliner is an optional extra of a Codec whose clients may publish without awaiting the answer to their login. The
+// broker checks such a login even if the client has closed its socket meanwhile.
+type Pipeliner interface {
+	// Pipelined reports whether the input of Decode continues behind the login. The broker calls it during Conn.Login.
+	Pipelined() bool
+}
+
+// Pipelined asks c if it is a Pipeliner, and otherwise returns false.
+func Pipelined(c Codec) bool {
+	p, is := c.(Pipeliner)
+	return is && p.Pipelined()
+}
+
 // Progress is the result of a Decode call. Sizes are in bytes.
 type Progress struct {
 	Used int // consumed from the front of the input
@@ -151,6 +164,7 @@ type Confirm struct {
 // Readmitter is a Codec whose client can be held between two messages of one Decode. Without it, quotas act only
 // between reads.
 type Readmitter interface {
-	// Readmit makes the codec call [Conn.Admit] again before its next publish. The broker calls it during a publish.
+	// Readmit makes the codec call [Conn.Admit] again before its next publish. The broker calls it during a publish
+	// or Admit.
 	Readmit()
 }

@@ -139,6 +139,7 @@ const (
 	Discard                   // dead-letter it, or drop it if its queue has no dead-letter exchange
 	Fail                      // like Requeue, but the client has tried and failed, which a queue's retries can tell apart
 	Release                   // like Requeue, but the delivery is not counted, so it brings the delivery limit no closer
+	Decline                   // like Release, but the client has seen the message, which therefore waits for its retry
 )
 
 // Settings are the node's limits for clients. The codec negotiates and enforces them.

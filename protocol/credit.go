@@ -9,6 +9,12 @@ const (
 	CreditArgument = "x-amqpd-credit"
 	// BrowseArgument, if true, makes a NoAck consumer get copies of the messages. It takes and marks none.
 	BrowseArgument = "x-amqpd-browse"
+	// DoubtArgument, if true, counts a failure for a message that may have been processed before a crash or a failover.
+	DoubtArgument = "x-amqpd-count-doubt"
+	// WatchArgument, if true, asks for a ConsumerNotice when the consumer becomes the single active one, or goes on standby.
+	WatchArgument = "x-amqpd-watch"
+	// TimeoutArgument replaces the consumer timeout of the queue, in ms.
+	TimeoutArgument = "x-consumer-timeout"
 
 	SelectorArgument  = "x-selector"         // a JMS selector, as text
 	SQLFilterArgument = "x-amqpd-sql-filter" // an AMQP SQL filter, as text
@@ -41,6 +47,31 @@ type FlowReport struct {
 
 // Append implements Method. It adds nothing, because each protocol has its own frame for a report.
 func (*FlowReport) Append(b []byte, _ uint16) []byte { return b }
+
+// ConsumerEvent is the subject of a ConsumerNotice. Nodes send these numbers to each other.
+type ConsumerEvent uint8
+
+// The events.
+const (
+	ConsumerActive ConsumerEvent = iota + 1
+	ConsumerStandby
+	// ConsumerTimedOut means that the queue has taken back the consumer's deliveries, so settling them has no effect.
+	// A basic.cancel follows.
+	ConsumerTimedOut
+)
+
+// ConsumerNotice is news for a consumer with CreditArgument. A pointer to it goes to Encoder.AppendMethod.
+type ConsumerNotice struct {
+	Consumer string
+	Event    ConsumerEvent
+}
+
+// Append implements Method, as for a FlowReport.
+func (*ConsumerNotice) Append(b []byte, _ uint16) []byte { return b }
+
+// RetryAnnotation is an annotation for CreditChannel.Modify that is not merged: the Unix time in ms until which a quorum
+// queue holds the message back.
+const RetryAnnotation = "x-amqpd-retry-at"
 
 // CreditChannel is what a Channel implements in addition for a protocol with link credit.
 type CreditChannel interface {

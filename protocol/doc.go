@@ -29,6 +29,8 @@
 // and posted functions, and only those may call Conn and Channel. Any goroutine may call the Encoder. State that
 // both sides use needs a mutex in the codec, which must not be held during a call to the broker.
 //
+// A codec with several channels runs the methods that may wait as tasks of a [Scheduler]. A task counts as the reader.
+//
 // # Adding a protocol
 //
 // Add a package below this one, and pass its [Protocol] to Broker.ServeProtocol. It must not import

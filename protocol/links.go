@@ -59,6 +59,33 @@ type LinkConn interface {
 	BindingsTo(destination string, isExchange bool) []Binding
 }
 
+// LinkLimits is what a LinkConn implements in addition.
+type LinkLimits interface {
+	// AwaitOpen gives a client that has logged in more time to open its connection than the handshake has.
+	AwaitOpen()
+
+	// Reserve counts bytes that links keep against the node's quota for consumers, until Unreserve.
+	Reserve(bytes int) error
+	Unreserve(bytes int)
+}
+
+// QueueFull names a queue on this node that has refused the publish with a number. For AMQP 1.0, a pointer to it goes to
+// Encoder.AppendMethod before the nack.
+type QueueFull struct {
+	Number uint64
+	Queue  string
+}
+
+// Append implements Method, as for a FlowReport.
+func (*QueueFull) Append(b []byte, _ uint16) []byte { return b }
+
+// Availability is what a LinkConn implements in addition, to explain the nacks of other nodes.
+type Availability interface {
+	// WatchAvailable returns a function that reports whether a queue has a leader with enough replicas. The Encoder
+	// may call that.
+	WatchAvailable(queue string) func() bool
+}
+
 // LinksOf returns the LinkConn of c, or of the Conn that c wraps and returns from a method Unwrap.
 func LinksOf(c Conn) LinkConn {
 	if wrapper, is := c.(interface{ Unwrap() Conn }); is {

@@ -40,7 +40,7 @@ var layers = []layer{
 	{"internal/logfile", 0, nil},
 	{"ctl", 7, []string{"github.com/spf13/pflag", "github.com/klauspost/compress/zstd", "github.com/mattn/go-isatty"}},
 	{"mgmt", 8, nil},
-	{"mgmt/metrics", 7, []string{"github.com/prometheus/"}},
+	{"mgmt/metrics", 7, []string{"github.com/prometheus/", "github.com/klauspost/compress/gzip"}},
 	{"mgmt/nodes", 6, nil},
 	{"mgmt/internal/history", 7, nil},
 	{"mgmt/internal/shape", 1, nil},
@@ -51,6 +51,7 @@ var layers = []layer{
 	{"shovel", 6, nil},
 	{"federation", 6, nil},
 	{"broker", 5, nil},
+	{"broker/internal/roster", 5, []string{"github.com/google/btree"}},
 	{"mirror/link", 4, nil},
 	{"protocol/amqp091", 4, nil},
 	{"protocol/amqp10", 4, nil},
@@ -72,6 +73,7 @@ var layers = []layer{
 	{"internal/selector", 3, nil},
 	{"internal/amqp10", 1, []string{"github.com/klauspost/compress/", "github.com/pierrec/lz4/v4"}},
 	{"cluster/meta", 2, []string{"github.com/google/btree"}},
+	{"protocol/internal/gather", 0, nil},
 	{"protocol", 1, nil},
 	{"message", 0, nil},
 	{"policy", 1, nil},
@@ -79,6 +81,7 @@ var layers = []layer{
 	{"store", 1, []string{"golang.org/x/sync/semaphore"}},
 	{"store/internal/permuted", 0, nil},
 	{"audit", 1, nil},
+	{"internal/plugins", 2, nil},
 	{"rabbitmq", 1, nil},
 	{"amqp", -1, nil},
 	{"internal/bench", 4, []string{"github.com/rabbitmq/amqp091-go", "github.com/HdrHistogram/hdrhistogram-go"}},
@@ -89,6 +92,7 @@ var layers = []layer{
 	{"internal/pki", 1, []string{"github.com/youmark/pkcs8"}},
 	{"internal/lww", 0, []string{"github.com/google/btree"}},
 	{"internal/budget", 0, nil},
+	{"internal/generation", 0, nil},
 	{"internal/fair", 0, nil},
 	{"internal/quota", 0, nil},
 	{"internal/block", 0, nil},
@@ -100,8 +104,10 @@ var layers = []layer{
 	{"memory", 0, []string{"golang.org/x/sys/unix"}},
 	{"web", 0, nil},
 	{"disk", -1, []string{"golang.org/x/sys/unix"}},
+	{"internal/linked", -1, nil},
 	{"internal/varint", -1, nil},
 	{"internal/steady", -1, []string{"golang.org/x/sys/unix"}},
+	{"internal/tick", -1, nil},
 	{"internal/outage", -1, nil},
 	{"internal/race", -1, nil},
 }
@@ -289,10 +295,10 @@ func TestLayers_ProtocolsDoNotImportTheEngine(t *testing.T) {
 		checked++
 		allowed := []string{"amqp", "protocol"}
 		if s.dir != "test/toy" {
-			allowed = append(allowed, "message", s.dir)
+			allowed = append(allowed, "message", "protocol/internal/gather", s.dir)
 		}
 		if s.dir == "protocol/amqp10" {
-			allowed = append(allowed, "internal/amqp10", "internal/amqp10/frame", "internal/selector")
+			allowed = append(allowed, "internal/amqp10", "internal/amqp10/frame", "internal/selector", "internal/budget")
 		}
 		for _, spec := range s.file.Imports {
 			if pkg, ours := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`), module); ours && !slices.Contains(allowed, pkg) {

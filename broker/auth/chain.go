@@ -58,6 +58,9 @@ type Request struct {
 	// StepTimeout limits each step but the last, so that a backend that hangs leaves time for the next.
 	// 0 means no limit.
 	StepTimeout time.Duration
+	// Present reports whether the client is still connected or has left input behind, so that no hash is computed for
+	// one that has given up. It may be nil, and must be safe for concurrent use.
+	Present func() bool
 }
 
 // Credentials parses the attempt's response. The error wraps ErrMechanism or ErrMalformed.
@@ -67,7 +70,7 @@ func (a Attempt) Credentials() (Credentials, error) { return parseResponse(a) }
 // must hold no lock. The error is a *LoginError.
 func (a *Authenticator) LoginThrough(ctx context.Context, chain Chain, r Request) (User, error) {
 	if !chain.HasBackend() && !r.Bearer || r.Proven && r.User == "" {
-		return a.decide(r.Credentials, r.Peer)
+		return a.decide(r)
 	}
 	// Clients send a token with any name, often "guest". That must not count as a guess of that user's password.
 	isToken := chain.TakesTokens() && strings.HasPrefix(r.Password, "eyJ") && strings.Count(r.Password, ".") == 2
@@ -90,6 +93,8 @@ func (a *Authenticator) LoginThrough(ctx context.Context, chain Chain, r Request
 				a.throttle.succeeded(r.Peer, r.User)
 			}
 			return user, nil
+		case errors.Is(err, ErrBusy): // a later step might let the user in with other rights
+			return User{}, &LoginError{r.User, err}
 		case err == ErrRefused: // adds nothing
 		case why == ErrRefused:
 			why = err
@@ -137,13 +142,10 @@ func (a *Authenticator) identify(ctx context.Context, s Source, r Request) (own 
 		return User{}, who, err
 	}
 	// An unknown name is not hashed or throttled, because it is how every user of a later step arrives.
-	own, found := a.directory.User(r.User)
-	if !found {
+	if _, found := a.directory.User(r.User); !found {
 		return User{}, who, ErrRefused
 	}
-	if !r.Proven {
-		err = a.proveByPassword(own, true, r.Password, r.Peer)
-	}
+	own, err = a.prove(r)
 	return own, Identity{Name: own.Name, Tags: own.Tags}, err
 }
 

@@ -4,34 +4,38 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/binary"
-	"runtime"
+	"maps"
+	"strings"
 	"sync"
 )
 
-// maxKnown is the capacity of a knownLogins cache, whose entries take 32 bytes each. A full cache is
-// cleared, so a broker with more users recomputes some hashes.
-const maxKnown = 4096
+// maxKnown is the capacity of a knownLogins cache, whose entries take 32 bytes each. In a full cache a
+// new entry replaces an arbitrary one.
+const maxKnown = 16 << 10
 
-// knownLogins caches password checks, each as an HMAC of the user name, the password and the stored
-// hash. An entry therefore stops matching when the password changes or the user is deleted. An entry
+// loginKey turns a password check into an HMAC of the user name, the password and the stored
+// hash. A cache entry therefore stops matching when the password changes or the user is deleted. An entry
 // in a core dump or swap file cannot be attacked offline without the key.
+type loginKey [32]byte
+
+func newLoginKey() loginKey { return loginKey(randomBytes(len(loginKey{}))) }
+
+// knownLogins is a bounded set of password checks.
 type knownLogins struct {
-	key [32]byte // random for each process
+	loginKey
 
 	mu      sync.RWMutex
 	digests map[[sha256.Size]byte]struct{}
 }
 
 func newKnownLogins() *knownLogins {
-	k := &knownLogins{digests: map[[sha256.Size]byte]struct{}{}}
-	copy(k.key[:], randomBytes(len(k.key)))
-	return k
+	return &knownLogins{loginKey: newLoginKey(), digests: map[[sha256.Size]byte]struct{}{}}
 }
 
 // digest returns the cache key for a login. Each part is prefixed with its length, so that the
 // boundaries are unambiguous.
-func (k *knownLogins) digest(u User, password string) (sum [sha256.Size]byte) {
-	mac := hmac.New(sha256.New, k.key[:])
+func (k *loginKey) digest(u User, password string) (sum [sha256.Size]byte) {
+	mac := hmac.New(sha256.New, k[:])
 	for _, part := range []string{u.Name, u.HashingAlgorithm, u.PasswordHash, password} {
 		var length [8]byte
 		binary.BigEndian.PutUint64(length[:], uint64(len(part)))
@@ -56,10 +60,48 @@ func (k *knownLogins) add(u User, password string) {
 	digest := k.digest(u, password)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if len(k.digests) >= maxKnown {
-		clear(k.digests)
+	for other := range k.digests {
+		if len(k.digests) < maxKnown {
+			break
+		}
+		delete(k.digests, other)
 	}
 	k.digests[digest] = struct{}{}
+}
+
+// rightLogins holds the last right password of each user, so no number of users displaces an entry.
+type rightLogins struct {
+	loginKey
+	directory Directory
+
+	mu      sync.RWMutex
+	byUser  map[string][sha256.Size]byte
+	pruneAt int // the size at which deleted users are next removed
+}
+
+func newRightLogins(directory Directory) *rightLogins {
+	return &rightLogins{loginKey: newLoginKey(), directory: directory, byUser: map[string][sha256.Size]byte{}}
+}
+
+func (r *rightLogins) has(u User, password string) bool {
+	digest := r.digest(u, password)
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.byUser[u.Name] == digest
+}
+
+func (r *rightLogins) add(u User, password string) {
+	digest := r.digest(u, password)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.byUser) >= r.pruneAt {
+		maps.DeleteFunc(r.byUser, func(name string, _ [sha256.Size]byte) bool {
+			_, exists := r.directory.User(name)
+			return !exists
+		})
+		r.pruneAt = 2 * len(r.byUser)
+	}
+	r.byUser[strings.Clone(u.Name)] = digest // the name may share its memory with the password
 }
 
 // dummyUser returns a user whose hash matches no password.
@@ -70,7 +112,3 @@ var dummyUser = sync.OnceValue(func() User {
 	}
 	return User{PasswordHash: hash, HashingAlgorithm: algorithm}
 })
-
-// hashSlots returns the number of password hashes that may be computed concurrently. It is half of the
-// CPUs, so that a login storm leaves the rest for messages.
-func hashSlots() int { return max(1, runtime.GOMAXPROCS(0)/2) }

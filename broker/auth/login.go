@@ -27,7 +27,7 @@ var (
 // LoginError reports a refused login.
 type LoginError struct {
 	User string // the name that the client sent; the user need not exist
-	Err  error  // ErrRefused, ErrLoopbackOnly, ErrNameless, ErrThrottled, or what backends said
+	Err  error  // ErrRefused, ErrLoopbackOnly, ErrNameless, ErrThrottled, ErrBusy, or what backends said
 }
 
 // Error returns the user name, truncated to 255 bytes, and the reason.
@@ -65,6 +65,8 @@ type Options struct {
 	// LoopbackUsers lists the users that may log in only from loopback. Nil means just "guest"; an
 	// empty list restricts no user.
 	LoopbackUsers []string
+	// MaxWaiting limits the logins that wait for a hash. Further ones fail with ErrBusy. 0 means no limit.
+	MaxWaiting int
 }
 
 // Authenticator checks logins. It caches correct passwords under a per-process key, so that PBKDF2
@@ -74,21 +76,21 @@ type Options struct {
 type Authenticator struct {
 	directory Directory
 	loopback  atomic.Pointer[[]string]
-	right     *knownLogins
+	right     *rightLogins
 	wrong     *knownLogins
 	throttle  *throttle
-	slots     chan struct{} // semaphore that limits concurrent hash computations
-	hashed    atomic.Int64  // number of hashes computed, for tests
+	line      hashLine
+	hashed    atomic.Int64 // number of hashes computed, for tests
 }
 
 // NewAuthenticator returns an Authenticator for the users in directory.
 func NewAuthenticator(directory Directory, options Options) *Authenticator {
 	a := &Authenticator{
 		directory: directory,
-		right:     newKnownLogins(),
+		right:     newRightLogins(directory),
 		wrong:     newKnownLogins(),
 		throttle:  newThrottle(),
-		slots:     make(chan struct{}, hashSlots()),
+		line:      hashLine{slots: make(chan struct{}, hashSlots()), maxWaiting: int64(options.MaxWaiting)},
 	}
 	a.SetLoopbackUsers(options.LoopbackUsers)
 	return a
@@ -109,87 +111,96 @@ func (a *Authenticator) Login(attempt Attempt) (User, error) {
 	if err != nil {
 		return User{}, err
 	}
-	return a.decide(claim, attempt.Peer)
+	return a.decide(Request{Claim: Claim{Credentials: claim}, Peer: attempt.Peer})
 }
 
 // LoginPassword checks a user name and password, for HTTP logins. The error is a *LoginError.
 func (a *Authenticator) LoginPassword(name, password string, peer net.IP) (User, error) {
-	return a.decide(Credentials{User: name, Password: password}, peer)
+	return a.decide(Request{Claim: Claim{Credentials: Credentials{User: name, Password: password}}, Peer: peer})
 }
 
-func (a *Authenticator) decide(claim Credentials, peer net.IP) (User, error) {
-	if claim.Proven && claim.User == "" {
+func (a *Authenticator) decide(r Request) (User, error) {
+	if r.Proven && r.User == "" {
 		return User{}, &LoginError{"", ErrNameless}
 	}
-	user, found := a.directory.User(claim.User)
-	if !claim.Proven {
-		user.Name = claim.User // so that an unknown user is cached and throttled by name too
-		if err := a.proveByPassword(user, found, claim.Password, peer); err != nil {
-			return User{}, &LoginError{claim.User, err}
-		}
+	user, err := a.prove(r)
+	if err != nil {
+		return User{}, &LoginError{r.User, err}
 	}
-	if !found {
-		return User{}, &LoginError{claim.User, ErrRefused}
-	}
-	if !local(peer) && slices.Contains(*a.loopback.Load(), user.Name) {
-		return User{}, &LoginError{claim.User, ErrLoopbackOnly}
+	if !local(r.Peer) && slices.Contains(*a.loopback.Load(), user.Name) {
+		return User{}, &LoginError{r.User, ErrLoopbackOnly}
 	}
 	return user, nil
 }
 
-// proveByPassword checks a password, waiting for its turn if the peer's address is throttled.
-func (a *Authenticator) proveByPassword(user User, found bool, password string, peer net.IP) error {
-	right, checked := a.check(user, found, password, peer, false)
-	if !checked && !a.throttle.blocked(peer, user.Name) {
-		leave, ok := a.throttle.waitTurn(peer)
-		if !ok {
-			return ErrThrottled
+// prove returns the internal user of a login. It checks the password unless the login is proven, waiting for its turn if
+// the peer's address is throttled.
+func (a *Authenticator) prove(r Request) (User, error) {
+	if r.Proven {
+		user, found := a.directory.User(r.User)
+		if !found {
+			return User{}, ErrRefused
 		}
-		defer leave()
-		right, checked = a.check(user, found, password, peer, true)
+		return user, nil
 	}
-	switch {
-	case right:
-		return nil
-	case checked:
-		return ErrRefused
+	user, err := a.check(r, false)
+	if err != ErrThrottled || a.throttle.blocked(r.Peer, r.User) {
+		return user, err
 	}
-	return ErrThrottled
+	leave, ok := a.throttle.waitTurn(r.Peer)
+	if !ok {
+		return User{}, ErrThrottled
+	}
+	defer leave()
+	return a.check(r, true)
 }
 
-// check reports whether a password is right, and whether it could be checked. An uncached password is
-// not checked while the user is blocked for this address, nor while the address is throttled unless
-// turn is set.
-func (a *Authenticator) check(user User, found bool, password string, peer net.IP, turn bool) (right, checked bool) {
-	if right, known := a.known(user, password); known {
-		return right, true
+// check returns the user, and no error if the password is right. An uncached password gets ErrThrottled while the user is
+// blocked for this address, and while the address is throttled unless turn is set.
+func (a *Authenticator) check(r Request, turn bool) (User, error) {
+	user, _ := a.lookUp(r.User)
+	if known, err := a.known(user, r.Password); known {
+		return user, err
 	}
-	// Limit concurrent hashing. If 2,000 connections of one user reconnect together, the first fills
-	// the cache, and the others find the result once they get a slot.
-	a.slots <- struct{}{}
-	defer func() { <-a.slots }()
-	if right, known := a.known(user, password); known {
-		return right, true
+	// If 2,000 connections of one user reconnect together, the first fills the cache, and the others find
+	// the result once they get a slot.
+	if err := a.line.enter(r.Present); err != nil {
+		return User{}, err
 	}
-	if a.throttle.blocked(peer, user.Name) || !turn && a.throttle.guessing(peer) {
-		return false, false
+	defer a.line.leave()
+	user, found := a.lookUp(r.User) // it may have been changed or deleted during the wait
+	if known, err := a.known(user, r.Password); known {
+		return user, err
 	}
-	if !a.verify(user, found, password) {
-		a.wrong.add(user, password)
-		a.throttle.failed(peer, user.Name)
-		return false, true
+	if a.throttle.blocked(r.Peer, user.Name) || !turn && a.throttle.guessing(r.Peer) {
+		return User{}, ErrThrottled
 	}
-	a.right.add(user, password)
-	a.throttle.succeeded(peer, user.Name)
-	return true, true
+	if !a.verify(user, found, r.Password) {
+		a.wrong.add(user, r.Password)
+		a.throttle.failed(r.Peer, user.Name)
+		return User{}, ErrRefused
+	}
+	a.right.add(user, r.Password)
+	a.throttle.succeeded(r.Peer, user.Name)
+	return user, nil
+}
+
+// lookUp gives an unknown user its name and no hash, so that it is cached and throttled by name too.
+func (a *Authenticator) lookUp(name string) (user User, found bool) {
+	user, found = a.directory.User(name)
+	if !found {
+		return User{Name: name}, false
+	}
+	user.Name = name
+	return user, true
 }
 
 // known returns the cached result for a password, if there is one.
-func (a *Authenticator) known(user User, password string) (right, known bool) {
+func (a *Authenticator) known(user User, password string) (known bool, result error) {
 	if a.right.has(user, password) {
-		return true, true
+		return true, nil
 	}
-	return false, a.wrong.has(user, password)
+	return a.wrong.has(user, password), ErrRefused
 }
 
 // verify hashes a password and compares it with the user's.

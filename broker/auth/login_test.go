@@ -132,8 +132,8 @@ func TestPBKDF2RunsOnce(t *testing.T) {
 		})
 	}
 	wait.Wait()
-	if n := a.hashed.Load(); n > int64(cap(a.slots)) {
-		t.Errorf("%d hashes were computed, want at most one for each of %d slots", n, cap(a.slots))
+	if n := a.hashed.Load(); n > int64(cap(a.line.slots)) {
+		t.Errorf("%d hashes were computed, want at most one for each of %d slots", n, cap(a.line.slots))
 	}
 }
 

@@ -2,7 +2,7 @@
 // dead-lettered and why (amqp-behaviour §5.8). Publishers can set this header too, so its content
 // is not trusted.
 //
-//	content header ─► Death.Record ─► dead-lettered header, Deaths ─► Cycle
+//	content header ─► Death.Edit ─► dead-lettered header, History ─► Cycle
 //	published header ─► Republished ─► header whose entries no longer form a cycle
 //	dead-lettered header ─► Revive ─► header without x-death
 //

@@ -51,3 +51,11 @@ func Republished(header, headers []byte) []byte {
 func beforePublish(entry amqp.Table) bool {
 	return len(entry) > 0 && entry[len(entry)-1].Key == "queue"
 }
+
+// rawBeforePublish is beforePublish for an encoded entry.
+func rawBeforePublish(entry amqp.RawValue) (marked bool) {
+	for key := range amqp.Fields(entry.Data) {
+		marked = string(key) == "queue"
+	}
+	return marked
+}

@@ -21,20 +21,7 @@ const rejected = "rejected"
 
 // Cycle reports whether routing a message dead-lettered for reason to queue would form a cycle: it was
 // dead-lettered from that queue before, and no client has rejected or republished it since.
-func (ds Deaths) Cycle(queue, reason string) bool {
-	if reason == rejected {
-		return false
-	}
-	for _, entry := range ds {
-		if text(entry, "reason") == rejected || beforePublish(entry) {
-			return false
-		}
-		if text(entry, "queue") == queue {
-			return true
-		}
-	}
-	return false
-}
+func (ds Deaths) Cycle(queue, reason string) bool { return ds.encode().Cycle(queue, reason) }
 
 // text returns a string field of an x-death entry, or "" if it is missing.
 func text(entry amqp.Table, key string) string {
@@ -48,32 +35,48 @@ func text(entry amqp.Table, key string) string {
 // dead-letter routing key replaces the message's own, it also removes CC and BCC. seen is the new
 // x-death.
 func (d Death) Record(header []byte, otherKey bool) (edited []byte, seen Deaths, err error) {
+	edited, history, err := d.Edit(header, otherKey)
+	return edited, Read(history.value()), err
+}
+
+// Edit is Record without decoding the earlier entries.
+func (d Death) Edit(header []byte, otherKey bool) (edited []byte, seen History, err error) {
 	headers, p, err := parse(header)
 	if err != nil {
 		return nil, nil, err
 	}
 	old, had := headers.Get("x-death")
-	fresh := d.entry(headers, p)
-	seen = d.add(Read(old), fresh)
+	seen = historyOf(old).with(d, headers, p)
 	if !had {
-		headers = headers.With("x-first-death-exchange", amqp.LongStr(d.Exchange)).
-			With("x-first-death-queue", amqp.LongStr(d.Queue)).
-			With("x-first-death-reason", amqp.LongStr(d.Reason))
+		headers = slices.Grow(headers, 7)
+		headers = set(headers, "x-first-death-exchange", amqp.LongStr(d.Exchange))
+		headers = set(headers, "x-first-death-queue", amqp.LongStr(d.Queue))
+		headers = set(headers, "x-first-death-reason", amqp.LongStr(d.Reason))
 	}
-	headers = headers.With("x-last-death-exchange", amqp.LongStr(d.Exchange)).
-		With("x-last-death-queue", amqp.LongStr(d.Queue)).
-		With("x-last-death-reason", amqp.LongStr(d.Reason))
-	values := make([]amqp.Value, len(seen))
-	for i, entry := range seen {
-		values[i] = amqp.TableOf(entry)
-	}
-	headers = headers.With("x-death", amqp.ArrayOf(values...))
+	headers = set(headers, "x-last-death-exchange", amqp.LongStr(d.Exchange))
+	headers = set(headers, "x-last-death-queue", amqp.LongStr(d.Queue))
+	headers = set(headers, "x-last-death-reason", amqp.LongStr(d.Reason))
+	headers = set(headers, "x-death", seen.value())
 	if otherKey {
-		headers = headers.Without("CC").Without("BCC")
+		headers = slices.DeleteFunc(headers, func(f amqp.Field) bool { return f.Key == "CC" || f.Key == "BCC" })
 	}
 	headers.Sort()
-	edited, err = amqp.Edit{Headers: &headers, RemoveExpiration: true}.Append(nil, header)
-	return edited, seen, err
+	edited, err = amqp.Edit{Headers: &headers, RemoveExpiration: true}.Append(make([]byte, 0, len(header)+2*entrySize), header)
+	if err != nil {
+		return nil, nil, err
+	}
+	return edited, seen, nil
+}
+
+// set is amqp.Table.With in place.
+func set(t amqp.Table, key string, v amqp.Value) amqp.Table {
+	for i := range t {
+		if t[i].Key == key {
+			t[i].Value = v
+			return t
+		}
+	}
+	return append(t, amqp.Field{Key: key, Value: v})
 }
 
 // parse returns the headers and the properties in a content header.
@@ -157,24 +160,4 @@ func (ds Deaths) grouped() Deaths {
 		one = append(one, entry)
 	}
 	return one
-}
-
-// add puts d at the front of ds. An existing entry with the same queue and reason moves there with its
-// count incremented; otherwise fresh is inserted. As in RabbitMQ, the entry's fields are sorted unless
-// it records the message's first event.
-func (d Death) add(ds Deaths, fresh amqp.Table) Deaths {
-	ds = ds.grouped()
-	own := cause{d.Queue, d.Reason}
-	i := slices.IndexFunc(ds, func(t amqp.Table) bool { return causeOf(t) == own })
-	if i < 0 {
-		if len(ds) > 0 {
-			fresh.Sort()
-		}
-		return append(Deaths{fresh}, ds...)
-	}
-	count, _ := ds[i].Get("count")
-	n, _ := count.Int()
-	entry := ds[i].With("count", amqp.Long(n+1))
-	entry.Sort()
-	return slices.Concat(Deaths{entry}, ds[:i], ds[i+1:])
 }

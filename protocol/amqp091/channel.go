@@ -48,13 +48,16 @@ func (c *conn) channelFrame(f *amqp.Frame) error {
 		return ch.content.Method(id, args) // an error: content is due
 	case id == amqp.MethodBasicPublish:
 		c.partial++
+		c.messages++
 		return ch.content.Method(id, args)
 	case id == amqp.MethodBasicAck: // as frequent as messages, so parsed without allocating
+		c.messages++
 		if len(args) != 9 {
 			return decodeError(id, args, amqp.ErrMalformed)
 		}
 		return ch.broker.Settle(id, binary.BigEndian.Uint64(args), args[8]&1 == 1, protocol.Ack)
 	}
+	c.flood.Interrupt()
 	return ch.method(id, args)
 }
 
@@ -79,7 +82,7 @@ func (c *conn) openChannel(number uint16, id amqp.MethodID, args []byte) error {
 	ch, settings := &channel{c: c, id: number, broker: opened}, c.broker.Settings()
 	ch.content.Max, ch.content.Memory = uint64(settings.MaxMessageSize), settings.Memory
 	if c.channels == nil {
-		c.channels = make(map[uint16]*channel)
+		c.channels, c.tasks = make(map[uint16]*channel), protocol.SchedulerOf(c.broker, c)
 	}
 	c.channels[number] = ch
 	ch.send(&amqp.ChannelOpenOk{})
@@ -103,11 +106,7 @@ func (ch *channel) method(id amqp.MethodID, args []byte) error {
 	case *amqp.ChannelOpen:
 		return secondOpen()
 	case *amqp.ChannelClose:
-		// The number is freed at the end of this read. Frames that the client sent before it could
-		// see close-ok are treated as on a closing channel.
-		ch.close()
-		ch.c.closed = append(ch.c.closed, ch)
-		ch.send(&amqp.ChannelCloseOk{})
+		return ch.start(m, ch.closeForClient)
 	case *amqp.ChannelFlow:
 		// A channel is always active. Clients slow deliveries with basic.qos (amqp-behaviour §2).
 		if !m.Active {
@@ -117,8 +116,17 @@ func (ch *channel) method(id amqp.MethodID, args []byte) error {
 	case *amqp.AccessRequest: // from AMQP 0-8; old clients still send it
 		ch.reply(&amqp.AccessRequestOk{Ticket: 1})
 	default:
-		return ch.broker.Do(m)
+		return ch.start(m, func() error { return ch.broker.Do(m) })
 	}
+	return nil
+}
+
+// closeForClient handles channel.close. The number is freed at the end of the read. Frames that the client sent before
+// it could see close-ok are treated as on a closing channel.
+func (ch *channel) closeForClient() error {
+	ch.close()
+	ch.c.closed = append(ch.c.closed, ch)
+	ch.send(&amqp.ChannelCloseOk{})
 	return nil
 }
 

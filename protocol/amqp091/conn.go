@@ -6,6 +6,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/protocol"
+	"amqpd/protocol/internal/gather"
 )
 
 // Protocol returns AMQP 0-9-1 for Broker.ServeProtocol.
@@ -72,18 +73,33 @@ type conn struct {
 	partial  int        // upper bound on the number of channels with an incomplete message
 	frame    openFrame  // see direct.go; ch is nil if there is none
 	admitted bool       // Conn.Admit was called during this Decode
+
+	tasks      protocol.Scheduler // nil before the first channel, or if the broker has none
+	waits      bool               // tasks may be busy
+	unanswered []uint16           // channels whose latest task is a method with no-wait; it may have ended
+	admitting  uint16             // the channel that is in Conn.Admit, or 0
+
+	messages int // publishes and acknowledgements in this Decode
+	flood    gather.Trial
 }
 
 // Decode implements [protocol.Codec].
 func (c *conn) Decode(b []byte) (p protocol.Progress, err error) {
 	c.admitted = false
-	p.Used, err = c.frames(b)
+	if c.waits {
+		err = c.tasks.Replay()
+		c.waits = c.tasks.Busy()
+	}
+	if err == nil {
+		p.Used, err = c.frames(b)
+	}
 	for _, ch := range c.closed {
 		ch.free()
 	}
 	c.closed = c.closed[:0]
 	p.Held, p.Expected = c.keepPartial()
 	p.Need = int(min(amqp.FrameSize(b[p.Used:]), uint64(c.frameMax)+amqp.FrameOverhead))
+	p.Pause = c.pause(len(b) + p.Expected)
 	return p, err
 }
 
@@ -117,7 +133,12 @@ func (c *conn) frames(b []byte) (used int, err error) {
 			return used + c.beginFrame(b[used:]), nil
 		}
 		used += n
+		held := false
+		if c.waits {
+			held, err = c.hold(&f, b[used-n:used])
+		}
 		switch {
+		case held, err != nil:
 		case c.state == running && f.Channel != 0:
 			if err = c.channelFrame(&f); err != nil {
 				err = c.fail(f.Channel, err)

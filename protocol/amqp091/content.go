@@ -1,13 +1,19 @@
 package amqp091
 
-import "amqpd/amqp"
+import (
+	"amqpd/amqp"
+	"amqpd/protocol"
+)
 
 // contentFrame handles a header or body frame, and publishes the message once it is complete.
 func (ch *channel) contentFrame(f *amqp.Frame) (err error) {
 	c := ch.c
 	if !c.admitted && !ch.closing {
-		c.admitted = true
-		if err := c.broker.Admit(); err != nil {
+		c.admitted, c.admitting = true, ch.id
+		ch.announce(f)
+		err = c.broker.Admit()
+		c.admitting = 0
+		if err != nil {
 			return err
 		}
 	}
@@ -36,6 +42,22 @@ func (ch *channel) contentFrame(f *amqp.Frame) (err error) {
 		ch.content.Release()
 	}
 	return err
+}
+
+// announce describes the message of a frame to the size quota, if there is one.
+func (ch *channel) announce(f *amqp.Frame) {
+	quota := protocol.SizeQuotaOf(ch.c.broker)
+	if quota == nil || !ch.content.Pending() {
+		return
+	}
+	m := ch.content.Content()
+	next := protocol.Upcoming{Exchange: m.Publish.Exchange, RoutingKey: m.Publish.RoutingKey, Header: m.HeaderPayload}
+	if f.Type == amqp.FrameHeader {
+		next.Header = f.Payload
+	}
+	h, _ := amqp.ParseHeader(next.Header) // a malformed one is refused later
+	next.BodySize = int(min(h.BodySize, largestFrame))
+	quota.Expect(next)
 }
 
 // keepPartial copies incomplete messages out of the read buffer. It returns the bytes that they take now, and

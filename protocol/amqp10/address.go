@@ -120,7 +120,7 @@ func (s *session) declare(a *address, durable bool) error {
 	}
 	m := &amqp.QueueDeclare{Queue: a.key, Durable: durable}
 	if a.kind == jmsQueue {
-		m.Durable, m.Arguments = true, delayArguments()
+		m.Durable, m.Arguments = true, withGroups(delayArguments())
 	}
 	err := s.do(m)
 	if codeOf(err) == amqp.CodePreconditionFailed && s.c.broker.HasQueue([]byte(a.key)) {

@@ -1,6 +1,7 @@
 package amqp10
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -10,12 +11,17 @@ import (
 
 // An alarm or a full quota closes the windows of the sessions that publish, and the reader goes on. What was in flight is
 // published during an alarm. Over a quota it is parked, or each new connection could add to the excess.
+//
+// A commit is a transfer too, and may be what ends the alarm. So a session with transactions keeps its window, and its
+// publishers lose their credit instead.
 
 const (
 	// inFlightMax is how many bytes a connection may send into closed windows before it is no longer read from.
 	inFlightMax = 8 << 20
 	// quotaPoll is the time between two attempts to publish parked messages.
 	quotaPoll = 100 * time.Millisecond
+	// announcedMax is the size in bytes up to which a message is parsed for the quota, which looks for decisions.
+	announcedMax = 4 << 10
 )
 
 // parked is a message that waits for a quota.
@@ -25,10 +31,27 @@ type parked struct {
 	payload []byte
 }
 
+// announce describes a message to the size quota, if there is one. On a link that leaves the target open, it assumes
+// that of the previous message.
+func (l *inLink) announce(payload []byte, whole bool) {
+	quota := protocol.SizeQuotaOf(l.s.c.broker)
+	if quota == nil {
+		return
+	}
+	next := protocol.Upcoming{Exchange: l.publish.Exchange, RoutingKey: l.publish.RoutingKey, BodySize: len(payload)}
+	if whole && len(payload) <= announcedMax && l.address != "" && !l.target.bySubject {
+		var s scratch
+		if s.message.Parse(payload) == nil {
+			next.Header, _, _ = s.decoder.AppendStored(nil, &s.message, l.s.c.options.UnwrapValues) // route reports an error
+		}
+	}
+	quota.Expect(next)
+}
+
 // admit waits until the broker takes publishes, or sets overQuota.
 func (s *session) admit(size int) error {
 	c := s.c
-	if c.alarmed || c.overQuota {
+	if c.blocked() {
 		c.inFlight += size + deliveryOverhead
 	}
 	switch {
@@ -57,9 +80,27 @@ func (c *conn) setBlocked(cause *bool, on bool) {
 	c.mu.Unlock()
 	for _, s := range c.sessions {
 		if s != nil && s.publishes {
-			s.emit(s.appendFlow)
+			s.emit(s.appendAdmission)
 		}
 	}
+}
+
+// blocked reports whether publishers are held back. REQUIRES mu, except in the reader.
+func (c *conn) blocked() bool { return c.alarmed || c.overQuota }
+
+// withheld reports whether the link gets no credit for now. REQUIRES conn.mu.
+func (l *inLink) withheld() bool { return l.role == publisher && l.s.transacts && l.s.c.blocked() }
+
+// appendAdmission appends the flows that stop or resume the session's publishers.
+func (s *session) appendAdmission(b []byte) []byte {
+	if s.transacts {
+		for _, handle := range slices.Sorted(maps.Keys(s.links)) {
+			if l := s.links[handle].in; l != nil && l.role == publisher && !l.detached {
+				b = l.renewCredit(b)
+			}
+		}
+	}
+	return s.appendFlow(b)
 }
 
 func (c *conn) followAlarms() error {
@@ -93,6 +134,9 @@ func (c *conn) park(l *inLink, payload []byte) {
 // unpark publishes the parked messages for as long as admit succeeds, and then opens the windows.
 func (c *conn) unpark(admit func() error) error {
 	for {
+		if len(c.parked) > 0 {
+			c.parked[0].link.announce(c.parked[0].payload, true)
+		}
 		if err := admit(); err != nil || c.state != running {
 			return err
 		}

@@ -18,6 +18,7 @@ type published struct {
 
 type unconfirmed struct {
 	link     *inLink // nil once it has its outcome
+	full     *string // the name of a queue that has refused it, or nil
 	id       uint32
 	returned bool
 }
@@ -55,11 +56,14 @@ func (l *inLink) countFrame(last bool) {
 
 // needsCredit REQUIRES conn.mu.
 func (l *inLink) needsCredit() bool {
-	return l.credit <= incomingCredit/2 && l.unconfirmed < incomingCredit && !l.detached
+	return l.credit <= incomingCredit/2 && l.unconfirmed < incomingCredit && !l.detached && !l.withheld()
 }
 
 func (l *inLink) renewCredit(b []byte) []byte {
 	l.credit = incomingCredit
+	if l.withheld() {
+		l.credit = 0
+	}
 	return l.appendFlow(b)
 }
 
@@ -95,8 +99,6 @@ func (c *conn) AppendReturn(b []byte, number uint16, r protocol.Return) []byte {
 	return b
 }
 
-var nacked = frame.Encode(frame.KindRejected, frame.Errorf(frame.LimitExceeded, "a queue is full or unavailable, or has refused the message").Encode())
-
 // AppendConfirm implements [protocol.Encoder]. Consecutive deliveries of a link with the same outcome share a frame.
 func (c *conn) AppendConfirm(b []byte, number uint16, confirm protocol.Confirm) []byte {
 	c.mu.Lock()
@@ -114,7 +116,7 @@ func (c *conn) AppendConfirm(b []byte, number uint16, confirm protocol.Confirm) 
 			l.unconfirmed--
 			next.id++
 		}
-		d := frame.Disposition{Receiver: true, First: first.id, Last: next.id - 1, Settled: true, State: outcome(confirm.Nack, first.returned)}
+		d := frame.Disposition{Receiver: true, First: first.id, Last: next.id - 1, Settled: true, State: first.outcome(confirm.Nack)}
 		if !l.detached {
 			b = d.Append(b, s.channel)
 		}
@@ -126,12 +128,28 @@ func (c *conn) AppendConfirm(b []byte, number uint16, confirm protocol.Confirm) 
 	return b
 }
 
-func outcome(nack, returned bool) amqp10.Encoded {
+func (u *unconfirmed) outcome(nack bool) amqp10.Encoded {
 	switch {
 	case nack:
-		return nacked
-	case returned:
+		return u.rejection()
+	case u.returned:
 		return frame.Released
 	}
 	return frame.Accepted
+}
+
+// rejection names the queue and the reason, if they are known. Another node's nack has neither, but a link to one queue
+// can tell.
+func (u *unconfirmed) rejection() amqp10.Encoded {
+	e := frame.Errorf(frame.LimitExceeded, "a queue is full or unavailable, or has refused the message")
+	queue, reason := u.link.queue, "maxlen"
+	if u.full != nil {
+		queue = *u.full
+	} else if queue != "" && !u.link.available() {
+		reason = "unavailable"
+	}
+	if queue != "" {
+		e.Info = amqp10.Map{amqp10.Symbol("queue"), queue, amqp10.Symbol("reason"), amqp10.Symbol(reason)}
+	}
+	return frame.Encode(frame.KindRejected, e.Encode())
 }

@@ -14,17 +14,20 @@ import (
 type Options struct {
 	Vhost          string // of a client that names none; "" means "/"
 	User, Password string // for the mechanism ANONYMOUS; "" turns it off
-	MaxSessions    uint16 // per connection; 0 means 64
-	MaxLinks       uint32 // per session; 0 means 256
+	MaxSessions    uint16 // per connection; 0 means 64, or 2,047 for a JMS client
+	MaxLinks       uint32 // per session; 0 means 256, or 65,536 for a JMS client
 	NoAddressV1    bool   // refuse the addresses of RabbitMQ 3, and bare names
 	UnwrapValues   bool   // other protocols get a string or binary value as the plain body
 }
 
 // Protocol returns AMQP 1.0 for Broker.ServeProtocol.
 func Protocol(o Options) protocol.Protocol {
-	o.Vhost, o.MaxSessions, o.MaxLinks = cmp.Or(o.Vhost, "/"), cmp.Or(o.MaxSessions, 64), cmp.Or(o.MaxLinks, 256)
+	o.Vhost = cmp.Or(o.Vhost, "/")
 	return protocol.Protocol{Name: protocol.AMQP10, NewCodec: func(broker protocol.Conn) protocol.Codec {
-		return &conn{options: &o, broker: broker, links: protocol.LinksOf(broker), frameMax: loginFrameMax}
+		links := protocol.LinksOf(broker)
+		c := &conn{options: &o, broker: broker, links: links, limits: links.(protocol.LinkLimits), frameMax: loginFrameMax}
+		c.scheduler = protocol.SchedulerOf(broker, c)
+		return c
 	}}
 }
 
@@ -75,6 +78,7 @@ type conn struct {
 	options  *Options
 	broker   protocol.Conn
 	links    protocol.LinkConn
+	limits   protocol.LinkLimits
 	state    state
 	settings protocol.Settings
 
@@ -83,7 +87,15 @@ type conn struct {
 	vhost, container       string
 	origin                 string // see noLocalSelector
 	noLocal                bool   // it has had such a subscription
+	jms                    bool   // see jms.go
+	unanswered             int    // see maxUnanswered
 	stops                  []func()
+
+	scheduler  protocol.Scheduler
+	waits      bool                    // scheduler may be busy
+	txs        map[string]*transaction // the open ones of all sessions, by ID
+	lastTx     uint64
+	rolledBack string // see rollbackCondition
 
 	busy        bool           // the reader is in Decode or a task
 	tasks       []func() error // that were posted meanwhile
@@ -110,6 +122,10 @@ type conn struct {
 // Decode implements [protocol.Codec].
 func (c *conn) Decode(b []byte) (p protocol.Progress, err error) {
 	c.busy, c.admitted = true, false
+	if c.waits {
+		err = c.scheduler.Replay()
+		c.waits = c.scheduler.Busy()
+	}
 	for err == nil && p.Used < len(b) {
 		var size int
 		if size, err = c.next(b[p.Used:]); size > len(b)-p.Used {
@@ -148,18 +164,16 @@ func (c *conn) next(b []byte) (size int, err error) {
 	if size > len(b) || f.Kind == frame.None {
 		return size, nil
 	}
-	if f.Kind != frame.KindDisposition && c.settling.s != nil {
-		if err := c.handle(c.settleGathered()); err != nil {
+	if c.waits {
+		held, err := c.hold(f, b[:size])
+		if held || err != nil {
 			return size, err
 		}
 	}
-	return size, c.handle(c.dispatch(&f))
+	return size, c.handleFrame(&f, b[:size])
 }
 
 func (c *conn) dispatch(f *frame.Frame) error {
-	if err := c.unparkBefore(f.Kind); err != nil {
-		return err
-	}
 	switch {
 	case c.state < running:
 		return c.handshake(f)
@@ -168,6 +182,7 @@ func (c *conn) dispatch(f *frame.Frame) error {
 	case c.state > running:
 		return nil
 	case f.Kind == frame.KindClose:
+		releasePrefetched(f, c.sessions...)
 		c.close(nil)
 		c.broker.Log().Info("connection closed by client")
 		return nil

@@ -44,25 +44,27 @@ func (c *conn) AppendDelivery(b []byte, number uint16, m *protocol.Delivery) []b
 	if m.Header == nil || m.Encoded != nil {
 		d.head, d.rest = amqp10.AppendStreamed(c.head[:0], m.Encoded, m.Offset)
 	} else {
-		history := amqp10.History{Redelivered: m.Redelivered, Failures: m.Failures}
+		history := amqp10.History{Redelivered: m.Redelivered, Failures: m.Failures, ForJMS: l.jms}
 		d.head, d.rest = amqp10.AppendMessage(c.head[:0], m.Envelope, m.Header, m.Body, history)
 	}
 	if cap(d.head) <= maxHead {
 		c.head = d.head
 	}
 	size := uint64(len(d.head) + len(d.rest))
-	tooLarge := l.maxSize > 0 && size > l.maxSize
-	if tooLarge {
-		l.failLater(frame.Errorf(frame.MessageTooLarge, "a message of %d bytes exceeds the link's limit of %d", size, l.maxSize))
-	}
 	switch {
-	case l.detached || tooLarge || l.unsent != nil:
-		l.unsent = addTag(l.unsent, d.tag)
-		return b
+	case l.detached || l.failing:
+	case l.maxSize > 0 && size > l.maxSize:
+		l.failLater(frame.Errorf(frame.MessageTooLarge, "a message of %d bytes exceeds the link's limit of %d", size, l.maxSize))
 	case l.forReplies:
 		return l.appendReply(b, &d)
+	case l.mayTake(size):
+		return l.appendDelivery(b, &d)
+	default:
+		l.failLater(errKept)
 	}
-	return l.appendDelivery(b, &d)
+	l.failing = !l.noAck || l.copies // later deliveries must not overtake this one, unless they would be lost
+	l.unsent = addTag(l.unsent, d.tag)
+	return b
 }
 
 // appendDelivery spends credit on d, and sends it or makes it wait for the window. REQUIRES conn.mu.
@@ -88,7 +90,7 @@ func (c *conn) keep(d *delivery) delivery {
 	if d.kept == 0 {
 		d.head, d.rest = nil, slices.Concat(d.head, d.rest)
 		d.kept = len(d.rest) + deliveryOverhead
-		c.kept += d.kept
+		c.countKept(d.kept)
 	}
 	return *d
 }
@@ -109,7 +111,7 @@ func (s *session) appendTransfers(b []byte, d *delivery) (_ []byte, done bool) {
 		s.nextOutgoing++
 	}
 	if !t.More {
-		s.c.kept -= d.kept
+		s.c.countKept(-d.kept)
 	}
 	return b, !t.More
 }
@@ -118,6 +120,10 @@ func (s *session) appendTransfers(b []byte, d *delivery) (_ []byte, done bool) {
 func (s *session) setWindow(w *frame.Flow) {
 	s.c.mu.Lock()
 	s.window, s.remoteOutgoingWindow = frame.Remaining(w.IncomingWindow, w.NextIncomingID.N, s.nextOutgoing), w.OutgoingWindow
+	if s.window == 0 {
+		s.paused = true
+		s.ch.Pause()
+	}
 	paused := s.paused
 	s.c.mu.Unlock()
 	if paused {
@@ -135,16 +141,16 @@ func (s *session) appendWaiting(b []byte) []byte {
 		l := s.waiting[0].link
 		s.waiting[0], s.waiting = delivery{}, s.waiting[1:]
 		l.waiting--
-		b = l.appendReport(b)
+		b = l.appendReport(l.appendActivity(b))
 	}
 	s.waiting = nil
 	return b
 }
 
-// resume resumes a paused channel if nothing waits. If a delivery slips in between, the next one pauses it again.
+// resume resumes a paused channel if it can send. If a delivery slips in between, the next one pauses it again.
 func (s *session) resume() {
 	s.c.mu.Lock()
-	due := s.paused && len(s.waiting) == 0
+	due := s.paused && len(s.waiting) == 0 && s.window > 0
 	s.paused = s.paused && !due
 	s.c.mu.Unlock()
 	if due {
@@ -152,13 +158,13 @@ func (s *session) resume() {
 	}
 }
 
-// dropWaiting removes the waiting deliveries of a link, or of all if it is nil, and returns their tags. REQUIRES conn.mu.
+// dropWaiting removes the waiting deliveries of a link, and returns their tags. REQUIRES conn.mu.
 func (s *session) dropWaiting(of *outLink) (tags []protocol.TagRange) {
 	s.waiting = slices.DeleteFunc(s.waiting, func(d delivery) bool {
-		if of != nil && d.link != of {
+		if d.link != of {
 			return false
 		}
-		s.c.kept -= d.kept
+		s.c.countKept(-d.kept)
 		tags = addTag(tags, d.tag)
 		return true
 	})
@@ -181,8 +187,12 @@ func (l *outLink) flow(w *frame.Flow) error {
 	l.serial++
 	l.report, l.echo = nil, l.echo || w.Echo
 	f := protocol.Flow{Consumer: l.consumer, UpTo: l.taken + uint64(l.credit), Drain: w.Drain, Echo: l.echo, Serial: l.serial}
+	untold, timedOut := l.activity != 0, l.timedOut
 	s.c.mu.Unlock()
-	if l.forReplies {
+	if untold {
+		s.emit(l.appendActivity)
+	}
+	if l.forReplies || timedOut { // the broker has no consumer that would answer
 		l.flowReplies(f)
 		return nil
 	}
@@ -236,7 +246,7 @@ func (l *outLink) flowReplies(f protocol.Flow) {
 // dropReplies REQUIRES conn.mu.
 func (l *outLink) dropReplies() {
 	for _, d := range l.replies {
-		l.s.c.kept -= d.kept
+		l.s.c.countKept(-d.kept)
 	}
 	l.replies = nil
 }

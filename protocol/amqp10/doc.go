@@ -5,6 +5,7 @@
 //	link to the broker        mandatory publishes                     target.go, publish.go, confirm.go
 //	link from the broker      a consumer with credit                  source.go, deliver.go, settle.go
 //	subscription to a topic   a queue with a binding                  subscription.go
+//	what only JMS gets                                                jms.go
 //	transaction               kept here until its commit              transaction.go
 //	management request        a method of 0-9-1                       management*.go
 //
@@ -15,7 +16,8 @@
 //
 // Queues obey link credit. The session window counts frames and can close within a message, so only this package knows
 // it: it keeps the deliveries that were already chosen, in order, and pauses the channel until they are out. During an
-// alarm it closes its own window instead of not reading, so the client's consumers go on (admit.go).
+// alarm it closes its own window instead of not reading, so the client's consumers go on (admit.go). What links
+// and waiting deliveries keep is counted and limited (limits.go).
 //
 // # Concurrency
 //
@@ -23,5 +25,5 @@
 // under that lock (session.emit), so it is never older than the frames before it.
 //
 // The broker may end a session or the connection during any call to it. session.check turns that into errEnded. The
-// codec's own tasks (conn.later) never interrupt a frame.
+// functions of conn.later never interrupt a frame, but another session's frames may run while one waits (tasks.go).
 package amqp10

@@ -61,8 +61,14 @@ func (c *conn) AppendMethod(b []byte, number uint16, m protocol.Method) []byte {
 			l.report = new(*m)
 			return l.appendReport(b)
 		}
+	case *protocol.ConsumerNotice:
+		if l := s.consumers[m.Consumer]; l != nil && !l.detached {
+			return l.appendNotice(b, m.Event)
+		}
+	case *protocol.QueueFull:
+		s.published.at(m.Number).full = &m.Queue
 	case *amqp.BasicCancel:
-		if l := s.consumers[m.ConsumerTag]; l != nil {
+		if l := s.consumers[m.ConsumerTag]; l != nil && !l.timedOut {
 			l.failLater(frame.Errorf(frame.Deleted, "queue '%s' was deleted, or its node is down", l.queue))
 		}
 	case *amqp.QueueDeclareOk:

@@ -20,9 +20,6 @@ const (
 	onAll = onQueues | onStreams | onTopics
 )
 
-// noLocalArgument marks a subscription without the messages of its own connection.
-const noLocalArgument = "x-jms-no-local"
-
 // filterKind is a filter, and the argument that it becomes.
 type filterKind struct {
 	name     string
@@ -33,7 +30,7 @@ type filterKind struct {
 
 var filterKinds = []filterKind{
 	{"apache.org:selector-filter:string", 0x468C_0000_0004, protocol.SelectorArgument, onAll},
-	{"apache.org:no-local-filter:list", 0x468C_0000_0003, noLocalArgument, onTopics},
+	{"apache.org:no-local-filter:list", 0x468C_0000_0003, protocol.NoLocalArgument, onTopics},
 	{"amqp:sql-filter", 0x120, protocol.SQLFilterArgument, onAll},
 	{"amqp:properties-filter", 0x173, protocol.PropertiesFilterArgument, onAll},
 	{"amqp:application-properties-filter", 0x174, protocol.ApplicationFilterArgument, onAll},
@@ -62,11 +59,14 @@ func (l *outLink) readFilters(t *frame.Terminus, on sources) (arguments amqp.Tab
 		}
 		inForce = append(inForce, amqp10.Encoded(p.EncodedKey), amqp10.Encoded(p.EncodedValue))
 		shown, _ := descriptor.Field()
+		if err := l.reserve(len(shown.Append(v.Append(nil)))); err != nil { // they may be much larger than their encoding
+			return nil, err
+		}
 		l.filters = append(l.filters, protocol.FilterView{Name: string(p.Key.Data), Descriptor: shown, Value: v})
 		switch k.argument {
 		case protocol.PropertiesFilterArgument, protocol.ApplicationFilterArgument:
 			v = amqp.Binary(plain)
-		case noLocalArgument:
+		case protocol.NoLocalArgument:
 			v = amqp.Bool(true)
 		case protocol.SelectorArgument:
 			if strings.TrimSpace(string(p.Value.Data)) == "" {

@@ -99,6 +99,7 @@ func (c *conn) login(mechanism string, response []byte) {
 	}
 	c.send(0, frame.KindOutcome, ok)
 	c.state = awaitHeader
+	c.limits.AwaitOpen()
 }
 
 func (c *conn) open(f *frame.Frame) error {
@@ -130,12 +131,15 @@ func (c *conn) enter(o *frame.Open, timeout time.Duration, sole bool) error {
 	if o.FrameMax < frame.MinSize || idle > 0 && idle < minIdleTimeout {
 		return frame.Errorf(frame.InvalidField, "the frame size must be at least %d bytes, and an idle timeout %v", frame.MinSize, minIdleTimeout)
 	}
-	c.sendFrameMax, c.channelMax = min(o.FrameMax, c.frameMax), min(o.ChannelMax, c.options.MaxSessions-1)
+	c.jms = sole
+	sessions, _ := c.maxima()
+	c.sendFrameMax, c.channelMax = min(o.FrameMax, c.frameMax), min(o.ChannelMax, sessions-1)
 	c.container, c.vhost, c.origin = o.Container, c.options.Vhost, digest(o.Container)+"."+rand.Text()[:12]
 	if name, named := strings.CutPrefix(o.Hostname, "vhost:"); named {
 		c.vhost = name
 	}
 	properties, _ := o.Properties.Value().Table()
+	c.rolledBack = rollbackCondition(properties)
 	c.broker.KeepAlive(idle/2, timeout)
 	err := c.broker.Open(c.vhost, protocol.Client{
 		Protocol: "AMQP 1-0", Properties: properties, ChannelMax: c.channelMax + 1, FrameMax: c.sendFrameMax,

@@ -22,6 +22,9 @@ type link struct {
 	out        *outLink
 	temporary  string // a queue that goes with the link
 	stop       func() // ends what it has begun outside the channel; may be nil
+	reserved   int    // bytes
+	jms        bool   // see jms.go
+	unanswered bool   // it only stands for a link that the broker has detached
 
 	detached bool // written under conn.mu
 
@@ -41,14 +44,16 @@ func (s *session) attach(f *frame.Frame) error {
 	switch err := a.Read(&f.Fields); {
 	case err != nil:
 		return err
-	case a.Handle > s.handleMax:
+	case s.c.unanswered >= maxUnanswered:
+		return frame.Errorf(frame.LimitExceeded, "the client has not answered the detach of %d links", maxUnanswered)
+	case a.Handle > s.handleMax && !s.c.jms:
 		return frame.Errorf(frame.FramingError, "handle %d exceeds the limit of %d links in a session", a.Handle, s.handleMax+1)
 	case s.links[a.Handle] != nil:
 		return s.fail(frame.Errorf(frame.HandleInUse, "another link has the handle %d", a.Handle))
-	case len(a.Name) > maxName || a.SenderMode > frame.SendMixed:
+	case len(a.Name) > maxName && !s.c.jms || a.SenderMode > frame.SendMixed:
 		return s.fail(frame.Errorf(frame.InvalidField, "a link has a name of over %d bytes, or an unknown settle mode", maxName))
 	}
-	l := &link{s: s, handle: a.Handle, name: a.Name, senderMode: a.SenderMode}
+	l := &link{s: s, handle: a.Handle, name: a.Name, senderMode: a.SenderMode, jms: s.c.jms}
 	reply := &frame.Attach{
 		Name: a.Name, Handle: a.Handle, Receiver: !a.Receiver, SenderMode: a.SenderMode, ReceiverMode: a.ReceiverMode,
 		Source: a.Source, Target: a.Target,
@@ -61,7 +66,12 @@ func (s *session) attach(f *frame.Frame) error {
 	s.c.mu.Lock()
 	s.links[l.handle] = l
 	s.publishes = s.publishes || err == nil && l.in != nil && l.in.role == publisher
+	beginsToTransact := !s.transacts && err == nil && l.in != nil && l.in.role == coordinator
+	s.transacts = s.transacts || beginsToTransact
 	s.c.mu.Unlock()
+	if beginsToTransact && s.c.blocked() {
+		s.emit(s.appendAdmission)
+	}
 	if err == nil {
 		s.send(reply)
 		if l.in != nil {
@@ -70,7 +80,10 @@ func (s *session) attach(f *frame.Frame) error {
 		}
 		return nil
 	}
-	if errorOf(err).Condition != frame.Unauthorized {
+	if causeOf(err) == amqp.CauseLimit {
+		err = frame.Errorf(frame.LimitExceeded, "%s", errorOf(err).Description)
+	}
+	if !l.endsSession(errorOf(err)) {
 		reply.Source, reply.Target = nil, nil // some clients see a refusal only if both are null
 		s.send(reply)
 	}
@@ -86,17 +99,24 @@ func (l *link) open(a, reply *frame.Attach) error {
 		l.in, l.count = &inLink{link: l}, a.DeliveryCount
 	}
 	t, err := frame.ParseTerminus(*own)
+	l.jms = l.jms || namesDestination(&t)
 	switch {
 	case err != nil:
 		return err
 	case a.Resumes:
 		return frame.Errorf(frame.NotImplemented, "links cannot be resumed")
-	case len(t.Address) > maxName:
-		return frame.Errorf(frame.InvalidField, "an address has over %d bytes", maxName)
-	case a.Receiver:
+	case max(len(t.Address), len(a.Name)) > maxName:
+		return frame.Errorf(frame.InvalidField, "an address or the name of a link has over %d bytes", maxName)
+	case a.Handle > l.s.handleMax: // Qpid JMS ignores the announced limit
+		return frame.Errorf(frame.LimitExceeded, "a session can have %d links", l.s.handleMax+1)
+	}
+	if err := l.reserve(linkMemory + len(a.Name) + 2*len(*own)); err != nil {
+		return err
+	}
+	if a.Receiver {
 		reply.Offered = amqp10.Symbols{sharedSubs}
 		err = l.out.open(a, &t)
-	default:
+	} else {
 		reply.Offered, reply.MaxMessageSize = amqp10.Symbols{delayed}, uint64(l.s.c.settings.MaxMessageSize)
 		err = l.in.open(&t)
 	}
@@ -139,22 +159,47 @@ func (s *session) detach(f *frame.Frame) error {
 		}
 		s.send(&frame.Detach{Handle: l.handle, Closed: d.Closed, Error: errorOf(err)})
 	}
-	s.c.mu.Lock()
-	delete(s.links, l.handle)
-	s.c.mu.Unlock()
+	l.unlist()
 	if isFatal(err) {
 		return err
 	}
 	return nil
 }
 
-// fail detaches the link with an error. A missing permission ends its session instead.
+// unlist frees the link's handle.
+func (l *link) unlist() {
+	c := l.s.c
+	if l.unanswered {
+		c.unanswered--
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(l.s.links, l.handle)
+}
+
+// awaitDetach replaces a link that the broker has detached by one that keeps nothing but its handle.
+func (l *link) awaitDetach() {
+	c, rest := l.s.c, &link{s: l.s, handle: l.handle, detached: true, unanswered: true}
+	if l.in != nil {
+		rest.in = &inLink{link: rest}
+	}
+	c.unanswered++
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	l.s.links[l.handle] = rest
+}
+
+// endsSession reports whether an error of the link ends its session, as a missing permission does in RabbitMQ. Qpid JMS
+// would go on waiting for the link.
+func (l *link) endsSession(e *frame.Error) bool { return e.Condition == frame.Unauthorized && !l.jms }
+
+// fail detaches the link with an error, or ends its session.
 func (l *link) fail(err error) error {
 	if isFatal(err) {
 		return err
 	}
 	e := errorOf(err)
-	if e.Condition == frame.Unauthorized {
+	if l.endsSession(e) {
 		return l.s.fail(e)
 	}
 	l.s.c.broker.Log().Warn("detaching link", "link", amqp.Cut(l.name, amqp.MaxShortString), "reason", e.Error())
@@ -162,12 +207,14 @@ func (l *link) fail(err error) error {
 		return err
 	}
 	l.s.send(&frame.Detach{Handle: l.handle, Closed: true, Error: e})
+	l.awaitDetach()
 	return nil
 }
 
 // failLater is fail for any goroutine.
 func (l *link) failLater(e *frame.Error) {
 	l.s.c.later(func() error {
+		l.s.c.scheduler.Join(l.s.channel + 1)
 		if l.detached {
 			return nil
 		}
@@ -192,6 +239,8 @@ func (l *link) close() (err error) {
 
 // release frees what the link holds outside its channel. It may be called twice.
 func (l *link) release() {
+	l.s.c.limits.Unreserve(l.reserved)
+	l.reserved = 0
 	if stop := l.stop; stop != nil {
 		l.stop = nil
 		stop()

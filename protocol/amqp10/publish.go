@@ -40,6 +40,8 @@ func (s *session) transfer(f *frame.Frame) error {
 		return l.refuse(&t, frame.Errorf(frame.NotImplemented, "deliveries cannot be resumed"))
 	case first && !t.ID.Set, !first && t.ID.Set && t.ID.N != l.current.id:
 		return l.refuse(&t, frame.Errorf(frame.InvalidField, "a transfer has no delivery-id, or that of another message"))
+	case len(t.State) > maxState:
+		return l.refuse(&t, frame.Errorf(frame.InvalidField, "the state of a transfer has over %d bytes", maxState))
 	case t.Aborted:
 		l.dropPartial()
 		return nil
@@ -53,6 +55,9 @@ func (s *session) transfer(f *frame.Frame) error {
 		l.current.state = slices.Clone(t.State)
 	}
 	if l.role == publisher {
+		if !s.c.admitted && !s.c.overQuota {
+			l.announce(f.Payload, first && !t.More)
+		}
 		if err := s.admit(len(f.Payload)); err != nil {
 			return err
 		}
@@ -130,15 +135,9 @@ func (c *conn) releaseScratch() {
 
 // receive takes a complete message.
 func (l *inLink) receive(payload []byte) error {
-	switch c := l.s.c; {
-	case !c.overQuota || l.role == manager:
-	case l.role == publisher:
+	if c := l.s.c; c.overQuota && l.role == publisher {
 		c.park(l, payload)
 		return nil
-	case slices.ContainsFunc(c.parked, func(m parked) bool { return m.link.s == l.s }): // they may belong to its transaction
-		if err := l.s.check(c.unpark(c.broker.Admit)); err != nil {
-			return err
-		}
 	}
 	return l.process(payload)
 }
@@ -158,20 +157,28 @@ func (l *inLink) process(payload []byte) error {
 	case err != nil:
 		err = frame.Errorf(frame.DecodeError, "%v", err)
 	case l.role == manager:
-		err = l.manage(m)
+		err = l.startManaging(payload)
 	case l.role == coordinator:
 		err = l.coordinate(m)
 	default:
 		c.flood.published++
 		err = l.route(m)
 	}
+	if err == nil {
+		return nil
+	}
+	return l.conclude(err)
+}
+
+// conclude tells the client if the current message has failed.
+func (l *inLink) conclude(err error) error {
 	if err == nil || isFatal(err) {
 		return err
 	}
 	e := errorOf(err)
 	l.s.failTransaction(l.current.state, e)
 	switch {
-	case l.current.settled || e.Condition == frame.Unauthorized:
+	case l.current.settled || l.endsSession(e):
 	case codeOf(err) == amqp.CodeNotFound && l.address != "": // its exchange was deleted
 		l.answer(frame.Released)
 	default:
@@ -194,8 +201,11 @@ func (l *inLink) route(m *amqp10.Message) error {
 	if err := l.aimFor(m); err != nil {
 		return err
 	}
-	if due := m.Annotation(amqp10.KeyDeliveryTime); len(due.Data) == 8 && due.Signed() > protocol.Now().UnixMilli() && !c.links.Delays(&l.publish) {
+	if l.target.kind != jmsTopic && isDelayed(m) && !c.links.Delays(&l.publish) { // every subscription to a topic delays
 		return frame.Errorf(frame.PreconditionFailed, "a message with a delivery time needs queues with x-delayed-delivery")
+	}
+	if l.jms || l.target.v1 { // RabbitMQ ignores it, and its clients use neither
+		m.ObeyExpiry(protocol.Now)
 	}
 	if l.target.kind == jmsTopic || c.noLocal && l.target.exchange != "" {
 		m.Origin = c.origin
@@ -208,7 +218,7 @@ func (l *inLink) route(m *amqp10.Message) error {
 	}
 	header := slices.Clip(headers[len(c.scratch.headers):])
 	c.scratch.headers, l.publish.Mandatory = headers, false
-	switch tx, _, err := s.transactionOf(l.current.state); {
+	switch tx, _, err := c.transactionOf(l.current.state); {
 	case err != nil:
 		return err
 	case tx != nil:
@@ -218,4 +228,9 @@ func (l *inLink) route(m *amqp10.Message) error {
 	}
 	l.publish.Mandatory = l.target.kind != jmsTopic // a topic needs no subscriber
 	return l.publishConfirmed(header, body)
+}
+
+func isDelayed(m *amqp10.Message) bool {
+	due := m.Annotation(amqp10.KeyDeliveryTime)
+	return len(due.Data) == 8 && due.Signed() > protocol.Now().UnixMilli()
 }

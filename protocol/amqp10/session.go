@@ -17,14 +17,16 @@ type session struct {
 	channel   uint16
 	ch        protocol.LinkChannel
 	handleMax uint32
-	numbers   uint64 // for consumer tags and transactions
-	txs       map[string]*transaction
+	numbers   uint64     // for consumer tags
+	openTxs   int        // transactions that it has declared
+	timedOut  []*outLink // see notice.go
 
 	// The reader writes these under conn.mu.
 	ended     bool
 	links     map[uint32]*link
 	consumers map[string]*outLink // by consumer tag
 	publishes bool                // it has had a link to an exchange or a queue
+	transacts bool                // it has had a link to the coordinator
 
 	// conn.mu guards the rest.
 	counts counts
@@ -55,8 +57,9 @@ func (c *conn) begin(f *frame.Frame) error {
 	if err != nil {
 		return err
 	}
+	_, links := c.maxima()
 	s := &session{
-		c: c, channel: f.Channel, ch: ch.(protocol.LinkChannel), handleMax: min(theirs.HandleMax, c.options.MaxLinks-1),
+		c: c, channel: f.Channel, ch: ch.(protocol.LinkChannel), handleMax: min(theirs.HandleMax, links-1),
 		links: map[uint32]*link{}, consumers: map[string]*outLink{},
 		nextIncoming: theirs.NextOutgoingID, announcedAt: theirs.NextOutgoingID,
 		window: theirs.IncomingWindow, remoteOutgoingWindow: theirs.OutgoingWindow,
@@ -80,6 +83,7 @@ func (c *conn) setSession(channel uint16, s *session) {
 func (s *session) dispatch(f *frame.Frame) error {
 	switch {
 	case f.Kind == frame.KindEnd:
+		releasePrefetched(f, s)
 		s.end(nil)
 		s.ch.Free()
 		s.c.setSession(s.channel, nil)
@@ -144,7 +148,8 @@ func (s *session) end(e *frame.Error) {
 	s.ch.Close()
 	s.release()
 	s.c.mu.Lock()
-	s.dropWaiting(nil)
+	s.waiting, s.unsettled, s.published = nil, unsettled{}, published{} // the client need not answer the end
+	clear(s.consumers)
 	s.c.mu.Unlock()
 	s.c.send(s.channel, frame.KindEnd, e.Encode())
 }
@@ -153,13 +158,16 @@ func (s *session) end(e *frame.Error) {
 func (s *session) release() {
 	s.c.mu.Lock()
 	s.ended = true
+	for i := range s.waiting { // Unsent still needs their tags
+		s.c.countKept(-s.waiting[i].kept)
+		s.waiting[i].kept = 0
+	}
 	s.c.mu.Unlock()
 	for _, l := range s.links {
 		l.release()
+		l.unlist()
 	}
-	for _, tx := range s.txs {
-		s.forget(tx)
-	}
+	s.endTransactions()
 }
 
 func (s *session) flow(f *frame.Frame) error {
@@ -194,9 +202,9 @@ func (s *session) flowState() frame.Flow {
 	}
 }
 
-// incomingWindow stays open during an alarm for a session that only manages, which may be what ends it. REQUIRES conn.mu.
+// incomingWindow stays open during an alarm for a session that commits or only manages, which may be what ends it. REQUIRES conn.mu.
 func (s *session) incomingWindow() uint32 {
-	if (s.c.alarmed || s.c.overQuota) && s.publishes {
+	if s.c.blocked() && s.publishes && !s.transacts {
 		return 0
 	}
 	return incomingWindow - min(s.nextIncoming-s.announcedAt, incomingWindow)

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"amqpd/amqp"
+	"amqpd/internal/amqp10"
 	"amqpd/internal/amqp10/frame"
 	"amqpd/protocol"
 )
@@ -15,6 +16,8 @@ type unsettled struct {
 	list []sent
 	live int
 	next int64
+
+	requeued requeued // by the detach of their links
 }
 
 type sent struct {
@@ -57,6 +60,7 @@ func (u *unsettled) span(first, last uint32) []sent {
 func (u *unsettled) takeAll(l *outLink) (tags []protocol.TagRange) {
 	for i := range u.list {
 		if u.list[i].link == l {
+			u.requeued.add(u.list[i].id)
 			tags = u.remove(tags, &u.list[i])
 		}
 	}
@@ -134,18 +138,33 @@ func decide(state []byte) (d decision, final bool, err error) {
 	case frame.KindRejected:
 		d.how = protocol.Discard
 	case frame.KindReleased:
+		d.how = protocol.Decline
 	case frame.KindModified:
+		d.how = protocol.Decline
 		if failed, undeliverable := f.Bool(), f.Bool(); undeliverable {
 			d.how = protocol.Discard
 		} else if failed {
 			d.how = protocol.Fail
 		}
-		all, _ := f.Value().Table()
+		annotations := f.Value()
+		all, _ := annotations.Table()
 		d.annotations = slices.DeleteFunc(all, func(a amqp.Field) bool { return !strings.HasPrefix(a.Key, "x-") })
+		if due, is := millis(annotations.Get("x-opt-delivery-time")); is {
+			d.annotations = d.annotations.With(protocol.RetryAnnotation, amqp.Long(due))
+		}
 	default:
 		return d, false, f.Err()
 	}
 	return d, true, f.Err()
+}
+
+// millis reads a timestamp or an integer. A table would keep only a timestamp's seconds.
+func millis(v amqp10.Value) (int64, bool) {
+	if v.Code == amqp10.CodeTimestamp {
+		return v.Signed(), true
+	}
+	field, _ := v.Field()
+	return field.Int()
 }
 
 func (s *session) disposition(f *frame.Frame) error {
@@ -153,8 +172,11 @@ func (s *session) disposition(f *frame.Frame) error {
 	if err := d.Read(&f.Fields); err != nil || !d.Receiver { // the broker has settled the client's own messages
 		return err
 	}
+	if len(s.timedOut) > 0 {
+		s.c.later(s.restartTimedOut)
+	}
 	s.c.coalescing.settled += 1 + int(min(d.Last-d.First, trickleSize))
-	tx, state, err := s.transactionOf(d.State)
+	tx, state, err := s.c.transactionOf(d.State)
 	if err != nil {
 		return s.fail(err)
 	}
@@ -165,7 +187,7 @@ func (s *session) disposition(f *frame.Frame) error {
 	case !final:
 		return s.settleByDefault(d.First, d.Last)
 	case tx != nil:
-		tx.settle(&d, state, outcome.how)
+		tx.settle(s, &d, state, outcome.how)
 		return nil
 	}
 	if err := s.gather(d.First, d.Last, outcome); err != nil || d.Settled {

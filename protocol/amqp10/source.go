@@ -19,21 +19,26 @@ type outLink struct {
 	consuming       bool // the broker has the consumer
 	noAck           bool // the broker awaits no settlement
 	durable         bool // the queue is a durable subscription
-	volatile        bool // the queue is a shared subscription that goes with its last consumer
+	single          bool // its queue has a single active consumer
+	copies          bool // its messages stay in their queue or stream
 	// forReplies means that its messages come from no queue, so they wait for credit here.
 	forReplies     bool
+	consume        *amqp.BasicConsume // that has started the consumer
 	maxSize        uint64
 	defaultOutcome amqp10.Encoded
 	filters        []protocol.FilterView
 
 	// conn.mu guards the rest.
-	taken   uint64               // deliveries from the broker
-	serial  uint64               // of the client's last flow
-	echo    bool                 // the client has asked for a flow
-	report  *protocol.FlowReport // the answer to that flow, while deliveries wait in front of it
-	waiting int                  // deliveries in session.waiting
-	replies []delivery           // that wait for credit
-	unsent  []protocol.TagRange  // deliveries that the link could not take
+	taken    uint64                 // deliveries from the broker
+	serial   uint64                 // of the client's last flow
+	echo     bool                   // the client has asked for a flow
+	report   *protocol.FlowReport   // the answer to that flow, while deliveries wait in front of it
+	waiting  int                    // deliveries in session.waiting
+	replies  []delivery             // that wait for credit
+	unsent   []protocol.TagRange    // deliveries that the link could not take
+	failing  bool                   // it takes no more deliveries
+	timedOut bool                   // the broker has cancelled the consumer for that
+	activity protocol.ConsumerEvent // that the client has yet to be told, or 0
 }
 
 // open starts the consumer for a source, and changes that to what is in force.
@@ -43,6 +48,7 @@ func (l *outLink) open(a *frame.Attach, t *frame.Terminus) (err error) {
 	l.consumer = amqp.Cut(fmt.Sprintf("%d.%s", s.numbers, l.name), amqp.MaxShortString)
 	l.noAck, l.maxSize, l.defaultOutcome = a.SenderMode == frame.SendSettled, a.MaxMessageSize, slices.Clone(t.DefaultOutcome)
 	consume := &amqp.BasicConsume{ConsumerTag: l.consumer}
+	var subscription *protocol.TopicSubscription
 	switch {
 	case t.Address == managementAddress:
 		l.forReplies, l.noAck, t.Filter = true, true, nil
@@ -51,7 +57,7 @@ func (l *outLink) open(a *frame.Attach, t *frame.Terminus) (err error) {
 	case t.Kind == frame.None:
 		err = l.findSubscription(a, t, consume)
 	default:
-		err = l.findQueue(t, consume)
+		subscription, err = l.findQueue(t, consume)
 	}
 	if err != nil {
 		return err
@@ -68,12 +74,19 @@ func (l *outLink) open(a *frame.Attach, t *frame.Terminus) (err error) {
 		priority, _ := v.Field()
 		consume.Arguments = consume.Arguments.With("x-priority", priority)
 	}
+	if ms, is := millis(a.Properties.Value().Get("rabbitmq:consumer-timeout")); is {
+		consume.Arguments = consume.Arguments.With(protocol.TimeoutArgument, amqp.Long(ms))
+	}
+	l.consume = consume
+	if l.jms { // JMSRedelivered reads only the delivery-count
+		consume.Arguments = consume.Arguments.With(protocol.DoubtArgument, amqp.Bool(true))
+	}
+	if subscription != nil {
+		return l.subscribe(subscription, consume)
+	}
 	err = s.do(consume)
 	l.consuming = err == nil
-	if err != nil && l.volatile { // a queue that never had a consumer would stay and fill up
-		_ = s.do(&amqp.QueueDelete{Queue: l.queue, IfUnused: true})
-	}
-	if codeOf(err) == amqp.CodePreconditionFailed {
+	if codeOf(err) == amqp.CodePreconditionFailed && causeOf(err) != amqp.CauseLimit {
 		return frame.Errorf(frame.InvalidField, "%s", errorOf(err).Description)
 	}
 	return err
@@ -90,30 +103,34 @@ func (l *outLink) openReplies(t *frame.Terminus) error {
 	return nil
 }
 
-// findQueue finds or creates the queue of a source, and adds its filters to consume.
-func (l *outLink) findQueue(t *frame.Terminus, consume *amqp.BasicConsume) error {
+// findQueue finds or creates the queue of a source, and adds its filters to consume. For a topic it only returns the
+// subscription to make.
+func (l *outLink) findQueue(t *frame.Terminus, consume *amqp.BasicConsume) (*protocol.TopicSubscription, error) {
 	if t.Dynamic && kindOf(t) == jmsTopic {
 		t.Address = temporaryTopic()
 	} else if t.Dynamic {
 		if err := l.declareTemporary(t); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	a, err := l.s.c.options.parseAddress(t.Address, kindOf(t))
 	switch {
 	case err != nil:
-		return err
+		return nil, err
 	case a.bySubject || !a.isQueue() && !a.v1:
-		return frame.Errorf(frame.InvalidField, "'%s' can only be a target", t.Address)
+		return nil, frame.Errorf(frame.InvalidField, "'%s' can only be a target", t.Address)
 	case !a.isQueue():
-		return l.subscribe(a, t, consume)
+		return l.subscriptionFor(a, t, consume)
 	}
 	if err := l.s.declare(&a, t.Durable > 0); err != nil {
-		return err
+		return nil, err
 	}
 	l.queue = a.key
 	on := onQueues
-	if q, _ := l.s.c.links.Describe(l.queue); q.Type == "stream" {
+	q, _ := l.s.c.links.Describe(l.queue)
+	single, _ := q.Arguments.Get("x-single-active-consumer")
+	l.single, _ = single.Bool()
+	if q.Type == "stream" {
 		on, t.Distribution = onStreams, "copy"
 	}
 	consume.Arguments, err = l.readFilters(t, on)
@@ -121,7 +138,11 @@ func (l *outLink) findQueue(t *frame.Terminus, consume *amqp.BasicConsume) error
 		l.noAck, consume.Arguments = true, consume.Arguments.With(protocol.BrowseArgument, amqp.Bool(true))
 	}
 	t.Distribution = cmp.Or(t.Distribution, "move")
-	return err
+	l.copies = t.Distribution == "copy"
+	if l.single && q.Type == "quorum" && !l.copies {
+		consume.Arguments = consume.Arguments.With(protocol.WatchArgument, amqp.Bool(true))
+	}
+	return nil, err
 }
 
 // temporaryTopic returns the address of a fresh key.
@@ -129,16 +150,51 @@ func temporaryTopic() string { return "/topic/temporary-" + rand.Text() }
 
 // cancel ends the consumer of a detached link, and gives its deliveries back.
 func (l *outLink) cancel() error {
-	s := l.s
-	if l.consuming {
-		if err := s.do(&amqp.BasicCancel{ConsumerTag: l.consumer}); err != nil {
-			return err
-		}
+	if err := l.handOver(); err != nil {
+		return err
 	}
+	if err := l.stopConsumer(); err != nil {
+		return err
+	}
+	tags := l.takeDeliveries()
+	l.s.resume()
+	return l.s.settle(tags, protocol.Release)
+}
+
+// handOver gives the deliveries of a single active consumer back while it is still active, and leaves it no credit. Its
+// successor would otherwise begin with later messages.
+func (l *outLink) handOver() error {
+	if !l.single || !l.consuming || l.noAck {
+		return nil
+	}
+	s := l.s
+	if err := s.check(s.ch.Flow(protocol.Flow{Consumer: l.consumer})); err != nil {
+		return err
+	}
+	// The reply follows the deliveries that are on their way from another node. The queue may be gone.
+	if err := s.do(&amqp.QueueDeclare{Queue: l.queue, Passive: true}); isFatal(err) {
+		return err
+	}
+	return s.settle(l.takeDeliveries(), protocol.Release)
+}
+
+func (l *outLink) stopConsumer() error {
+	if !l.consuming {
+		return nil
+	}
+	l.consuming = false
+	return l.s.do(&amqp.BasicCancel{ConsumerTag: l.consumer})
+}
+
+// takeDeliveries returns the tags that the link has not settled, and forgets its consumer if that has stopped.
+func (l *outLink) takeDeliveries() []protocol.TagRange {
+	s := l.s
 	s.c.mu.Lock()
-	delete(s.consumers, l.consumer)
+	defer s.c.mu.Unlock()
+	if !l.consuming {
+		delete(s.consumers, l.consumer)
+	}
 	tags := slices.Concat(s.unsettled.takeAll(l), s.dropWaiting(l), l.unsent)
-	s.c.mu.Unlock()
-	s.resume()
-	return s.settle(tags, protocol.Release)
+	l.unsent = nil
+	return tags
 }

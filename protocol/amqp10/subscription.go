@@ -15,94 +15,75 @@ import (
 	"amqpd/protocol"
 )
 
-// A subscription is a queue whose arguments say what it was made for. With a selector it has an exchange of the same name,
-// which goes with it, so unwanted messages are never stored:
-//
-//	amq.topic ── key ─► x-jms-topic ── selector ─► queue
-
-// The arguments of a subscription's queue, beside its filters.
-const (
-	topicArgument  = "x-jms-topic"
-	sharedArgument = "x-jms-shared"
-)
-
-// subscribe finds or creates the queue for a source that is an exchange and a key.
-func (l *outLink) subscribe(a address, t *frame.Terminus, consume *amqp.BasicConsume) error {
-	s, shared := l.s, has(t, "shared")
+// subscriptionFor returns the subscription for a source that is an exchange and a key.
+func (l *outLink) subscriptionFor(a address, t *frame.Terminus, consume *amqp.BasicConsume) (*protocol.TopicSubscription, error) {
+	c, shared, global := l.s.c, has(t, "shared"), has(t, "global")
 	filters, err := l.readFilters(t, onTopics)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	l.durable = t.Durable > 0 && t.Expiry == "never"
-	l.volatile = shared && !l.durable
-	selector, err := s.c.selectorOf(filters, l.durable)
+	sub := &protocol.TopicSubscription{Exchange: a.exchange, Key: a.key}
+	sub.Selector, err = c.selectorOf(filters, l.durable)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if err := s.do(&amqp.ExchangeDeclare{Exchange: a.exchange, Passive: true}); err != nil {
-		return err
+	q := &sub.Queue
+	q.Durable = l.durable
+	q.Arguments = append(filters, delayArguments()...).With(protocol.TopicArgument, amqp.LongStr(t.Address)).With(protocol.SharedArgument, amqp.Bool(shared))
+	switch {
+	case shared:
+		q.Queue, q.AutoDelete, q.Arguments = c.subscriptionName(beforeBar(l.name), l.durable, global), !l.durable, withGroups(q.Arguments)
+	case l.durable:
+		consume.Exclusive = true
+		q.Queue = l.durableName(global, func(old amqp.Table) bool { return !isShared(old) && !hasOwner(old) && sub.Matches(old) })
+	case a.kind == jmsTopic || sub.Selector != "":
+		q.Queue, q.Exclusive = "jms.temporary."+rand.Text(), true
+	default:
+		q.Exclusive = true
 	}
-	queue := &amqp.QueueDeclare{
-		Durable: l.durable, AutoDelete: l.volatile, Exclusive: !shared && !l.durable,
-		Arguments: append(filters, delayArguments()...).With(topicArgument, amqp.LongStr(t.Address)).With(sharedArgument, amqp.Bool(shared)),
-	}
-	if !queue.Exclusive {
-		queue.Queue, consume.Exclusive = s.c.subscriptionName(l.name, l.durable, has(t, "global")), !shared
-	} else if a.kind == jmsTopic || selector != "" {
-		queue.Queue = "jms.temporary." + rand.Text()
-	}
-	created, err := l.declareSubscription(queue, shared)
-	if err != nil {
-		return err
-	}
-	// The bindings are repeated for an old queue, in case a crash has left it without them.
-	err = l.bindSubscription(a, selector)
-	if queue.Exclusive || created && err != nil {
+	return sub, l.s.do(&amqp.ExchangeDeclare{Exchange: a.exchange, Passive: true}) // also waits for current definitions
+}
+
+func (l *outLink) subscribe(sub *protocol.TopicSubscription, consume *amqp.BasicConsume) error {
+	s := l.s
+	err := s.check(s.ch.(protocol.TopicChannel).SubscribeTopic(sub, consume))
+	s.c.mu.Lock()
+	l.queue, l.consuming = sub.Queue.Queue, err == nil
+	s.c.mu.Unlock()
+	if sub.Queue.Exclusive {
 		l.temporary = l.queue
 	}
 	return err
 }
 
-// declareSubscription sets l.queue. It replaces an unused subscription that was made for something else.
-func (l *outLink) declareSubscription(m *amqp.QueueDeclare, shared bool) (created bool, err error) {
-	s := l.s
-	l.queue = m.Queue
-	old, exists := s.c.links.Describe(m.Queue)
-	differs := func(name string) bool {
-		was, _ := old.Arguments.Get(name)
-		is, _ := m.Arguments.Get(name)
-		return was != is
-	}
-	switch {
-	case !exists:
-	case slices.ContainsFunc([]string{topicArgument, protocol.SelectorArgument, noLocalArgument}, differs):
-		if err := s.unsubscribe(m.Queue); err != nil {
-			return false, err
-		}
-	case shared:
-		return false, nil
-	default:
-		return false, s.checkUnused(m.Queue)
-	}
-	declared, err := s.ask(m)
-	l.queue = declared.queue
-	return true, err
+// beforeBar returns the name of a shared subscription. Its links add a bar and a suffix, to differ from each other.
+func beforeBar(link string) string {
+	name, _, _ := strings.Cut(link, "|")
+	return name
 }
 
-func (l *outLink) bindSubscription(a address, selector string) error {
-	s, queue := l.s, l.queue
-	if selector == "" {
-		return s.do(&amqp.QueueBind{Queue: queue, Exchange: a.exchange, RoutingKey: a.key})
+func isShared(arguments amqp.Table) bool {
+	v, _ := arguments.Get(protocol.SharedArgument)
+	return v == amqp.Bool(true)
+}
+
+// hasOwner is false for a subscription of 0.4.0, which ended every name at a bar.
+func hasOwner(arguments amqp.Table) bool {
+	_, has := arguments.Get(protocol.OwnerArgument)
+	return has
+}
+
+// durableName returns the queue for the link's whole name. If that is missing, one for the part before a bar will do,
+// provided that its arguments fit.
+func (l *outLink) durableName(global bool, fits func(amqp.Table) bool) string {
+	c := l.s.c
+	whole, cut := c.subscriptionName(l.name, true, global), c.subscriptionName(beforeBar(l.name), true, global)
+	q, exists := c.links.Describe(cut)
+	if exists && fits(q.Arguments) && !c.broker.HasQueue([]byte(whole)) {
+		return cut
 	}
-	err := s.do(
-		&amqp.ExchangeDeclare{Exchange: queue, Type: "x-jms-topic", Durable: l.durable, AutoDelete: true, Internal: true},
-		&amqp.QueueBind{Queue: queue, Exchange: queue, Arguments: amqp.Table{{Key: protocol.SelectorArgument, Value: amqp.LongStr(selector)}}},
-	)
-	if err != nil {
-		_ = s.do(&amqp.ExchangeDelete{Exchange: queue, IfUnused: true})
-		return err
-	}
-	return s.do(&amqp.ExchangeBind{Destination: queue, Source: a.exchange, RoutingKey: a.key})
+	return whole
 }
 
 // selectorOf returns one selector for the filters of a subscription, or "".
@@ -115,14 +96,18 @@ func (c *conn) selectorOf(filters amqp.Table, durable bool) (string, error) {
 		switch text, _ := f.Value.Str(); f.Key {
 		case protocol.SelectorArgument:
 			terms = append(terms, "("+text+")")
-		case noLocalArgument:
+		case protocol.NoLocalArgument:
 			terms, c.noLocal = append(terms, c.noLocalSelector(durable)), true
 		default:
 			return "", frame.Errorf(frame.NotImplemented, "a subscription to a topic takes only a JMS selector and no-local")
 		}
 	}
 	slices.Sort(terms)
-	return strings.Join(terms, " AND "), nil
+	all := strings.Join(terms, " AND ")
+	if err := selector.Check(amqp.Table{{Key: protocol.SelectorArgument, Value: amqp.LongStr(all)}}); err != nil { // it has grown
+		return "", frame.Errorf(frame.InvalidField, "%v", err)
+	}
+	return all, nil
 }
 
 // noLocalSelector excludes the messages of this connection, or for a durable subscription those of its container. The
@@ -143,12 +128,11 @@ func digest(s string) string {
 var withoutDots = strings.NewReplacer("%", "%25", ".", "%2E")
 
 // subscriptionName returns the queue of a named subscription, such as jms.durable.CONTAINER.NAME.
-func (c *conn) subscriptionName(link string, durable, global bool) string {
+func (c *conn) subscriptionName(name string, durable, global bool) string {
 	prefix := "jms.shared."
 	if durable {
 		prefix = "jms.durable."
 	}
-	name, _, _ := strings.Cut(link, "|")
 	name = withoutDots.Replace(name)
 	if !global {
 		name = withoutDots.Replace(c.container) + "." + name
@@ -162,7 +146,7 @@ func (c *conn) subscriptionName(link string, durable, global bool) string {
 // findSubscription attaches a link without a source to the durable subscription of its name, and describes that in t.
 func (l *outLink) findSubscription(a *frame.Attach, t *frame.Terminus, consume *amqp.BasicConsume) error {
 	global := slices.Contains(a.Desired, "global") || strings.Contains(l.name, "|global")
-	l.queue, l.durable = l.s.c.subscriptionName(l.name, true, global), true
+	l.queue, l.durable = l.durableName(global, func(old amqp.Table) bool { return isShared(old) || !hasOwner(old) }), true
 	q, exists := l.s.c.links.Describe(l.queue)
 	if !exists {
 		return frame.Errorf(frame.NotFound, "there is no durable subscription '%s'", l.name)
@@ -172,9 +156,9 @@ func (l *outLink) findSubscription(a *frame.Attach, t *frame.Terminus, consume *
 		Kind: frame.KindSource, Durable: unsettledState, Expiry: "never", Distribution: "copy",
 		Filter: encodeFilters(q.Arguments), Capabilities: amqp10.Symbols{"topic"},
 	}
-	topic, _ := q.Arguments.Get(topicArgument)
+	topic, _ := q.Arguments.Get(protocol.TopicArgument)
 	t.Address, _ = topic.Str()
-	if shared, _ := q.Arguments.Get(sharedArgument); shared == amqp.Bool(true) {
+	if isShared(q.Arguments) {
 		t.Capabilities = append(t.Capabilities, "shared")
 		return nil
 	}

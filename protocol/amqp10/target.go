@@ -6,6 +6,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/internal/amqp10"
 	"amqpd/internal/amqp10/frame"
+	"amqpd/protocol"
 )
 
 // role says what an incoming link's messages are for.
@@ -26,6 +27,9 @@ type inLink struct {
 	target  address
 	to      string
 	publish amqp.Publish
+
+	queue     string      // if the link's address is that of a queue
+	available func() bool // of that queue
 
 	current incoming
 	partial []byte // of current; nil between messages
@@ -65,6 +69,9 @@ func (l *inLink) open(t *frame.Terminus) (err error) {
 	if err := l.s.declare(&a, t.Durable > 0); err != nil || !a.isQueue() || strings.HasPrefix(a.key, replyPrefix) {
 		return err
 	}
+	if broker, is := c.links.(protocol.Availability); is {
+		l.queue, l.available = a.key, broker.WatchAvailable(a.key)
+	}
 	l.stop, err = c.links.WatchQueue(a.key, func() { l.failLater(frame.Errorf(frame.Deleted, "queue '%s' was deleted", a.key)) })
 	return err
 }
@@ -99,9 +106,10 @@ func (l *inLink) aimFor(m *amqp10.Message) error {
 		}
 		if string(to) != l.to || kind != l.target.kind {
 			a, err := l.s.c.options.parseAddress(string(to), kind)
-			if err != nil || a.declares && kind == notJMS {
+			if err != nil || a.declares && kind == notJMS && !l.s.c.broker.HasQueue([]byte(a.key)) {
 				return frame.Errorf(frame.PreconditionFailed, "bad 'to' address: %.300s", to)
 			}
+			a.declares = a.declares && kind != notJMS
 			l.to = string(to)
 			l.aim(a)
 		}

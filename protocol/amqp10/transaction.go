@@ -1,6 +1,8 @@
 package amqp10
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,7 +16,7 @@ import (
 // maxTransactions limits the open transactions of a session.
 const maxTransactions = 256
 
-// transaction holds work until its discharge. The broker sees none of it before.
+// transaction holds work until its discharge. The broker sees none of it before. Any session of the connection may add to it.
 type transaction struct {
 	id          string
 	coordinator *inLink
@@ -31,6 +33,7 @@ type txMessage struct {
 }
 
 type txSettlement struct {
+	s      *session
 	tags   []protocol.TagRange
 	how    protocol.Settlement
 	answer *frame.Disposition // nil if the client has settled
@@ -39,15 +42,26 @@ type txSettlement struct {
 var (
 	errDistributed = frame.Errorf(frame.NotImplemented, "distributed transactions (XA) are not supported")
 	errDetached    = frame.Errorf(frame.IllegalState, "the link of one of the transaction's messages was detached")
+	errRequeued    = frame.Errorf(frame.IllegalState, "one of the transaction's deliveries went back to its queue when its link or session ended")
 	errIncomplete  = frame.Errorf(frame.IllegalState, "one of the transaction's messages is incomplete")
 )
+
+// rollbackCondition returns the condition that tells a client with these properties that its commit has rolled back. Qpid JMS
+// reports the standard one as a transaction in doubt, and every other as a rollback.
+func rollbackCondition(properties amqp.Table) string {
+	v, _ := properties.Get("product")
+	if product, _ := v.Str(); product == "QpidJMS" {
+		return frame.PreconditionFailed
+	}
+	return frame.RolledBack
+}
 
 func (l *inLink) openCoordinator(t *frame.Terminus) error {
 	const local = "amqp:local-transactions"
 	if has(t, "amqp:distributed-transactions") && !has(t, local) {
 		return errDistributed
 	}
-	l.role, t.Capabilities = coordinator, amqp10.Symbols{local, "amqp:multi-txns-per-ssn"}
+	l.role, t.Capabilities = coordinator, amqp10.Symbols{local, "amqp:multi-txns-per-ssn", "amqp:multi-ssns-per-txn"}
 	return nil
 }
 
@@ -70,67 +84,90 @@ func (l *inLink) coordinate(m *amqp10.Message) error {
 }
 
 func (l *inLink) declare() error {
-	s := l.s
-	if len(s.txs) >= maxTransactions {
+	s, c := l.s, l.s.c
+	if s.openTxs >= maxTransactions {
 		return frame.Errorf(frame.LimitExceeded, "a session can have %d open transactions", maxTransactions)
 	}
-	s.numbers++
-	id := fmt.Appendf(nil, "%d.%d", s.channel, s.numbers)
-	if s.txs == nil {
-		s.txs = map[string]*transaction{}
+	s.openTxs++
+	c.lastTx++
+	id := fmt.Appendf(nil, "%d.%d", s.channel, c.lastTx)
+	if c.txs == nil {
+		c.txs = map[string]*transaction{}
 	}
-	s.txs[string(id)] = &transaction{id: string(id), coordinator: l, accepted: frame.Encode(frame.KindTransactional, id, frame.Accepted)}
+	c.txs[string(id)] = &transaction{id: string(id), coordinator: l, accepted: frame.Encode(frame.KindTransactional, id, frame.Accepted)}
 	l.answer(frame.Encode(frame.KindDeclared, id))
 	return nil
 }
 
 func (l *inLink) discharge(id []byte, fail bool) error {
-	tx, err := l.s.transaction(id)
+	tx, err := l.s.c.transaction(id)
 	switch {
 	case err != nil:
-	case fail:
-		err = l.s.rollBack(tx)
-	default:
-		err = l.s.commit(tx)
+	case tx.coordinator.s != l.s:
+		err = frame.Errorf(frame.UnknownTransaction, "another session has declared the transaction %q", id)
+	case !fail:
+		err = tx.admit()
 	}
-	if err == nil {
-		l.answer(frame.Accepted)
+	if err != nil {
+		return err
 	}
-	return err
+	end := tx.commit
+	if fail {
+		end = tx.rollBack
+	}
+	return l.request(func() error {
+		err := l.s.check(end())
+		if errors.Is(err, protocol.ErrInDoubt) { // clients take any rejection for a rollback
+			return l.fail(frame.Errorf(frame.InternalError, "the outcome of the commit is unknown: some queues may have its messages"))
+		}
+		if err == nil {
+			l.answer(frame.Accepted)
+		}
+		return err
+	})
 }
 
-func (s *session) transaction(id []byte) (*transaction, error) {
-	if tx := s.txs[string(id)]; tx != nil {
+func (c *conn) transaction(id []byte) (*transaction, error) {
+	if tx := c.txs[string(id)]; tx != nil {
 		return tx, nil
 	}
-	return nil, frame.Errorf(frame.UnknownTransaction, "this session has no transaction %.32q, and none can span sessions", id)
+	return nil, frame.Errorf(frame.UnknownTransaction, "this connection has no transaction %.32q", id)
 }
 
 // transactionOf returns the transaction that a delivery state names, if any, and the state without it.
-func (s *session) transactionOf(state amqp10.Encoded) (*transaction, amqp10.Encoded, error) {
+func (c *conn) transactionOf(state amqp10.Encoded) (*transaction, amqp10.Encoded, error) {
 	var f frame.Fields
 	f.Reset(state)
 	if f.Kind != frame.KindTransactional {
 		return nil, state, nil
 	}
-	tx, err := s.transaction(f.Value().Data)
+	tx, err := c.transaction(f.Value().Data)
 	return tx, f.Encoded(), err
 }
 
 // failTransaction rules out the commit of the transaction that a dropped message belongs to, if any. A client need not
 // wait for outcomes before it commits, and would otherwise settle its input without the output.
 func (s *session) failTransaction(state amqp10.Encoded, e *frame.Error) {
-	if tx, _, _ := s.transactionOf(state); tx != nil && tx.failure == nil {
+	if tx, _, _ := s.c.transactionOf(state); tx != nil && tx.failure == nil {
 		tx.failure = e
 	}
 }
 
+// has reports whether a message belongs to the transaction.
+func (tx *transaction) has(m *incoming) bool {
+	of, _, _ := tx.coordinator.s.c.transactionOf(m.state)
+	return of == tx
+}
+
 // awaitsFrames reports whether a message of the transaction has only partly arrived.
 func (tx *transaction) awaitsFrames() bool {
-	s := tx.coordinator.s
-	for _, l := range s.links {
-		if l.in != nil && l.in.partial != nil {
-			if of, _, _ := s.transactionOf(l.in.current.state); of == tx {
+	c := tx.coordinator.s.c
+	for _, s := range c.sessions {
+		if s == nil || c.partial == 0 {
+			continue
+		}
+		for _, l := range s.links {
+			if l.in != nil && l.in.partial != nil && tx.has(&l.in.current) {
 				return true
 			}
 		}
@@ -152,9 +189,50 @@ func (tx *transaction) add(l *inLink, header, body []byte) error {
 	return nil
 }
 
-// settle takes over deliveries. They outlast their link from now on.
-func (tx *transaction) settle(d *frame.Disposition, state amqp10.Encoded, how protocol.Settlement) {
-	taken := txSettlement{tags: tx.coordinator.s.take(nil, d.First, d.Last), how: how}
+// maxRequeued limits the ranges in a requeued.
+const maxRequeued = 256
+
+// requeued lists the IDs of deliveries that were taken back from the client. Its oldest ranges are merged, so it may
+// include others.
+type requeued []idRange
+
+type idRange struct{ first, last int64 }
+
+func (r *requeued) add(id int64) {
+	list := *r
+	if n := len(list); n > 0 && list[n-1].last+1 == id {
+		list[n-1].last = id
+		return
+	}
+	if len(list) == maxRequeued {
+		list[1].first, list[1].last = min(list[0].first, list[1].first), max(list[0].last, list[1].last)
+		list = list[1:]
+	}
+	*r = append(list, idRange{id, id})
+}
+
+// lost reports whether a range of IDs has a delivery that was taken back.
+func (u *unsettled) lost(first, last uint32) bool {
+	from := u.next + int64(int32(first-uint32(u.next)))
+	to := from + int64(last-first)
+	missing := to - from + 1
+	for _, d := range u.span(first, last) {
+		if d.link != nil {
+			missing--
+		}
+	}
+	return missing > 0 && slices.ContainsFunc(u.requeued, func(r idRange) bool { return r.first <= to && r.last >= from })
+}
+
+// settle takes over deliveries of s. They outlast their link from now on. It is too late to remove one whose link is gone.
+func (tx *transaction) settle(s *session, d *frame.Disposition, state amqp10.Encoded, how protocol.Settlement) {
+	s.c.mu.Lock()
+	lost := s.unsettled.lost(d.First, d.Last)
+	s.c.mu.Unlock()
+	if lost && (how == protocol.Ack || how == protocol.Discard) {
+		tx.failure = cmp.Or(tx.failure, errRequeued)
+	}
+	taken := txSettlement{s: s, tags: s.take(nil, d.First, d.Last), how: how}
 	if !d.Settled {
 		taken.answer = &frame.Disposition{First: d.First, Last: d.Last, Settled: true, State: slices.Clone(state)}
 	}
@@ -163,47 +241,53 @@ func (tx *transaction) settle(d *frame.Disposition, state amqp10.Encoded, how pr
 	}
 }
 
-func (s *session) commit(tx *transaction) error {
-	if len(tx.messages) > 0 {
-		err := s.admit(0)
-		if err == nil && s.c.overQuota {
-			err = s.check(s.c.unpark(s.c.broker.Admit))
+// admit waits until the broker takes the transaction's messages. One that only settles passes every alarm and quota.
+func (tx *transaction) admit() error {
+	s, c := tx.coordinator.s, tx.coordinator.s.c
+	if len(tx.messages) == 0 && !slices.ContainsFunc(c.parked, func(m parked) bool { return tx.has(&m.current) }) {
+		return nil
+	}
+	err := s.admit(0)
+	if err == nil && c.overQuota {
+		err = s.check(c.unpark(c.broker.Admit))
+	}
+	return err
+}
+
+// commit returns protocol.ErrInDoubt, or an error for the client after a rollback.
+func (tx *transaction) commit() error {
+	s := tx.coordinator.s
+	if tx.awaitsFrames() {
+		tx.failure = cmp.Or(tx.failure, errIncomplete)
+	}
+	tx.forget()
+	var others []protocol.Channel
+	for _, d := range tx.settlements {
+		if d.s != s && !d.s.ended && !slices.Contains(others, protocol.Channel(d.s.ch)) {
+			others = append(others, d.s.ch)
 		}
-		if err != nil {
+	}
+	err := s.ch.(protocol.Committer).CommitWith(others, tx.prepare)
+	if err != nil {
+		err = cmp.Or(tx.rollBack(), err)
+		if isFatal(err) || errors.Is(err, protocol.ErrInDoubt) {
 			return err
 		}
+		return frame.Errorf(s.c.rolledBack, "%s", errorOf(err).Description)
 	}
-	prepared := false
-	err := s.check(s.ch.Commit(func() error {
-		err := s.prepare(tx)
-		prepared = err == nil
-		return err
-	}))
-	if err != nil {
-		if e := s.rollBack(tx); e != nil || isFatal(err) {
-			return errEnded
-		}
-		if prepared {
-			return frame.Errorf(frame.InternalError, "the commit has failed, and some queues may have its messages: %s", errorOf(err).Description)
-		}
-		return frame.Errorf(frame.RolledBack, "%s", errorOf(err).Description)
-	}
-	s.forget(tx)
 	for _, d := range tx.settlements {
 		if d.answer != nil {
-			s.send(d.answer)
+			d.s.send(d.answer)
 		}
 	}
 	return nil
 }
 
-// prepare passes a transaction's work to the channel.
-func (s *session) prepare(tx *transaction) error {
+// prepare passes a transaction's work to the channels.
+func (tx *transaction) prepare() error {
+	s := tx.coordinator.s
 	if tx.failure != nil {
 		return tx.failure
-	}
-	if tx.awaitsFrames() {
-		return errIncomplete
 	}
 	for i := range tx.messages {
 		m := &tx.messages[i]
@@ -214,35 +298,69 @@ func (s *session) prepare(tx *transaction) error {
 			return err
 		}
 	}
+	tx.messages = nil // the broker has its own copies
 	for _, d := range tx.settlements {
-		if err := s.settle(d.tags, d.how); err != nil {
+		if d.s.ended {
+			return errRequeued
+		}
+		if err := d.s.settle(d.tags, d.how); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// rollBack redelivers what a transaction has settled, as failed.
-func (s *session) rollBack(tx *transaction) error {
-	s.forget(tx)
-	var tags []protocol.TagRange
+// rollBack redelivers what a transaction has settled, as failed. Those of one session return together, to keep their order.
+func (tx *transaction) rollBack() error {
+	tx.forget()
+	tags := map[*session][]protocol.TagRange{}
 	for _, d := range tx.settlements {
-		tags = append(tags, d.tags...)
+		tags[d.s] = append(tags[d.s], d.tags...)
 	}
-	return s.settle(tags, protocol.Fail)
+	for s, some := range tags {
+		if err := s.settle(some, protocol.Fail); err != nil && err != errEnded {
+			return err
+		}
+	}
+	return nil
 }
 
 // rollBackAll rolls back the transactions that were declared on l.
 func (l *inLink) rollBackAll() (err error) {
-	for _, tx := range l.s.txs {
+	for _, tx := range l.s.c.txs {
 		if tx.coordinator == l && err == nil {
-			err = l.s.rollBack(tx)
+			err = tx.rollBack()
 		}
 	}
 	return err
 }
 
-func (s *session) forget(tx *transaction) {
-	delete(s.txs, tx.id)
-	s.c.inTx, tx.bytes = s.c.inTx-tx.bytes, 0
+// endTransactions rolls back the transactions of a session that has ended. They may hold deliveries of other sessions.
+func (s *session) endTransactions() {
+	for _, tx := range s.c.txs {
+		if tx.coordinator.s == s {
+			_ = tx.rollBack() // the reader notices a closed socket itself
+		}
+	}
+}
+
+// forget unlists the transaction, and drops its messages that wait for a quota. It may be called twice.
+func (tx *transaction) forget() {
+	s, c := tx.coordinator.s, tx.coordinator.s.c
+	if c.txs[tx.id] == nil {
+		return
+	}
+	c.parked = slices.DeleteFunc(c.parked, func(m parked) bool {
+		if !tx.has(&m.current) {
+			return false
+		}
+		c.parkedBytes -= len(m.payload)
+		if id := m.current.id; !m.current.settled && !m.link.detached {
+			m.link.s.send(&frame.Disposition{Receiver: true, First: id, Last: id, Settled: true, State: tx.accepted})
+		}
+		return true
+	})
+	delete(c.txs, tx.id)
+	s.openTxs--
+	c.inTx -= tx.bytes
 }

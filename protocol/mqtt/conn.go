@@ -39,6 +39,7 @@ type conn struct {
 
 	greeted   bool // a CONNECT has arrived
 	connected bool // and was accepted
+	pipelined bool // input follows the packet that is being handled
 	closed    bool
 	working   bool // the reader is in Decode or work
 	putOff    bool // work was called meanwhile
@@ -72,6 +73,7 @@ func (c *conn) Decode(b []byte) (p protocol.Progress, err error) {
 			break
 		}
 		p.Used += size
+		c.pipelined = p.Used < len(b)
 		err = c.handle(rest[0], &reader{b: rest[head:size]})
 	}
 	if err = c.endTurn(err); c.closed {
@@ -79,6 +81,9 @@ func (c *conn) Decode(b []byte) (p protocol.Progress, err error) {
 	}
 	return p, err
 }
+
+// Pipelined implements protocol.Pipeliner.
+func (c *conn) Pipelined() bool { return c.pipelined }
 
 // frame is like packetSize, and checks what can be checked before the packet is complete.
 func (c *conn) frame(b []byte) (head, size int, err error) {

@@ -106,6 +106,9 @@ func (c *conn) connect(r *reader) error {
 	if err := c.open(vhost, &g); err != nil {
 		return err
 	}
+	if err := c.admitWill(g.will); err != nil {
+		return err
+	}
 	present, err := c.enterSession(clean)
 	if err != nil {
 		return err

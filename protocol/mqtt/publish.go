@@ -50,7 +50,7 @@ func (c *conn) publish(first byte, r *reader) error {
 		c.replies = c.appendAck(c.replies, typePubrec, id, success)
 		return nil
 	}
-	if err := c.admit(m.qos); err != nil {
+	if err := c.admit(&m); err != nil {
 		return err
 	}
 	if err := c.route(&m, id); err != nil {
@@ -87,8 +87,8 @@ func (c *conn) resolveAlias(m *incoming) error {
 }
 
 // admit waits until the node takes a publish. It first commits what must not wait for that, or be overtaken.
-func (c *conn) admit(qos byte) error {
-	if !c.in.admitted || qos < 2 && c.session.inTx {
+func (c *conn) admit(m *incoming) error {
+	if !c.in.admitted || m.qos < 2 && c.session.inTx {
 		if err := c.commit(); err != nil {
 			return err
 		}
@@ -97,6 +97,12 @@ func (c *conn) admit(qos byte) error {
 		return nil
 	}
 	c.in.admitted = true
+	if quota := protocol.SizeQuotaOf(c.broker); quota != nil {
+		quota.Expect(protocol.Upcoming{
+			Exchange: []byte(c.server.Exchange), RoutingKey: c.server.appendKey(nil, m.topic),
+			BodySize: len(m.payload), Unretains: m.retain && len(m.payload) == 0,
+		})
+	}
 	return c.checked(c.broker.Admit())
 }
 

@@ -22,6 +22,17 @@ func (c *conn) readWill(r *reader, flags byte) *will {
 	return w
 }
 
+// admitWill refuses a will that the virtual host has no room for. w may be nil.
+func (c *conn) admitWill(w *will) error {
+	if w == nil {
+		return nil
+	}
+	if quota := protocol.SizeQuotaOf(c.broker); quota != nil {
+		return quota.AdmitWill(len(w.topic) + len(w.props.raw) + len(w.payload))
+	}
+	return nil
+}
+
 // sendWill publishes the will, or leaves it to the broker if it has a delay and the session lasts.
 func (c *conn) sendWill() error {
 	w := c.will

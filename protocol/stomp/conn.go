@@ -1,6 +1,7 @@
 package stomp
 
 import (
+	"bytes"
 	"errors"
 	"sync"
 	"sync/atomic"
@@ -40,7 +41,6 @@ func Protocol(o Options) protocol.Protocol {
 // The channels; see the package comment.
 const (
 	mainChannel = 1 + iota
-	txChannel
 	firstAckChannel
 )
 
@@ -56,13 +56,12 @@ type codec struct {
 	version version
 	session string
 
-	main      protocol.Channel // nil before the login
-	committer protocol.Channel // nil before the first COMMIT of messages
-	maxBody   int
-	scanned   int      // bytes of an incomplete frame in which it does not end
-	work      *scratch // nil outside Decode
-	ending    bool     // no more frames are handled
-	closed    bool     // Conn.Close was called
+	main    protocol.Channel // nil before the login
+	maxBody int
+	scanned int      // bytes of an incomplete frame in which it does not end
+	work    *scratch // nil outside Decode
+	ending  bool     // no more frames are handled
+	closed  bool     // Conn.Close was called
 
 	published    uint64              // on main
 	declared     map[string]struct{} // queues that this connection has declared
@@ -84,6 +83,7 @@ type scratch struct {
 	publish  amqp.Publish
 	lent     []byte // envelopes and content headers, which the broker borrows until Conn.Flush
 	admitted bool
+	followed bool   // before the login: more than padding follows frame
 	checked  []byte // the queue that the last SEND has found to exist
 }
 
@@ -104,6 +104,7 @@ func (c *codec) Decode(b []byte) (p protocol.Progress, err error) {
 			return p, nil
 		}
 		if p.Used += size; err == nil {
+			c.work.followed = c.main == nil && len(bytes.TrimLeft(b[p.Used:], "\n\r\x00")) > 0
 			err = c.handle(&c.work.frame)
 		}
 		if err != nil && !c.report(err) {
@@ -112,6 +113,9 @@ func (c *codec) Decode(b []byte) (p protocol.Progress, err error) {
 	}
 	return protocol.Progress{Used: len(b)}, nil
 }
+
+// Pipelined implements protocol.Pipeliner.
+func (c *codec) Pipelined() bool { return c.work.followed }
 
 func (c *codec) returnScratch() {
 	w := c.work
@@ -207,12 +211,16 @@ func (c *codec) unlessClosed(err error) error {
 	return err
 }
 
-// admit waits until the node takes publishes.
-func (c *codec) admit() error {
+// admit waits until the node takes a message.
+func (c *codec) admit(envelope, header, body []byte) error {
 	if c.work.admitted {
 		return nil
 	}
 	c.work.admitted = true
+	if quota := protocol.SizeQuotaOf(c.broker); quota != nil {
+		exchange, key, _ := amqp.SplitEnvelope(envelope)
+		quota.Expect(protocol.Upcoming{Exchange: exchange, RoutingKey: key, Header: header, BodySize: len(body)})
+	}
 	return c.unlessClosed(c.broker.Admit())
 }
 

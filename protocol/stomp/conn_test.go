@@ -48,6 +48,8 @@ func (fakeChannel) Settle(amqp.MethodID, uint64, bool, protocol.Settlement) erro
 func (fakeChannel) Close()                                                        {}
 func (fakeChannel) Free()                                                         {}
 
+func (fakeChannel) CommitWith(_ []protocol.Channel, work func() error) error { return work() }
+
 func (ch fakeChannel) Do(m amqp.Method) error {
 	if m, is := m.(*amqp.BasicConsume); is {
 		ch.channel, ch.delivery.Consumer = ch.number, m.ConsumerTag
@@ -147,7 +149,7 @@ func TestDurableName(t *testing.T) {
 func roundTrip() (f *fake, once func()) {
 	f = newFake(connected + "SUBSCRIBE\nid:1\ndestination:/queue/q\nack:client\n\n\x00")
 	input := "SEND\ndestination:/queue/q\nreceipt:r\npersistent:true\npriority:1\nown:header\ncontent-length:5\n\nhello\x00" +
-		"ACK\nid:T_1@@" + f.codec.(*codec).session + ".3@@1\n\n\x00"
+		"ACK\nid:T_1@@" + f.codec.(*codec).session + ".2@@1\n\n\x00"
 	var n uint64
 	return f, func() {
 		f.out, n = f.out[:0], n+1
@@ -179,7 +181,7 @@ func FuzzDecode(f *testing.F) {
 	const subscribed = "SUBSCRIBE\nid:a\\c\ndestination:/topic/a/b\nack:client\nx-max-length:1\nx-stream-offset:offset=1\nreceipt:1\n\n\x00"
 	f.Add(connected+subscribed+"\r\nSEND\r\ndestination:/exchange/x/%2F\nreply-to:/temp-queue/t\ntimestamp:1\na\\n:b\ncontent-length:1\n\n\x00\x00", uint8(1))
 	f.Add("STOMP\nheart-beat:1,1\n\n\x00"+subscribed+"BEGIN\ntransaction: t\n\n\x00SEND\ndestination:q\ntransaction:t\n\nx\x00COMMIT\ntransaction:t\n\n\x00", uint8(7))
-	f.Add(connected+subscribed+"NACK\nid:a@@b.3@@1\n\n\x00UNSUBSCRIBE\nid:a\\c\ndurable:true\n\n\x00DISCONNECT\nreceipt:1\n\n\x00", uint8(0))
+	f.Add(connected+subscribed+"NACK\nid:a@@b.2@@1\n\n\x00UNSUBSCRIBE\nid:a\\c\ndurable:true\n\n\x00DISCONNECT\nreceipt:1\n\n\x00", uint8(0))
 	f.Fuzz(func(t *testing.T, input string, step uint8) {
 		run := func(step int) string {
 			c := newFake("")

@@ -3,8 +3,7 @@
 // A connection uses these channels:
 //
 //	1       SEND, in confirm mode; declarations; all subscriptions with ack:auto
-//	2       the SEND frames of one transaction at a time, at its COMMIT
-//	3 ...   one for each subscription that acknowledges, so that prefetch and cumulative acks are its own
+//	2 ...   one for each subscription that acknowledges, so that prefetch and cumulative acks are its own
 //
 // The encoder needs no table of subscriptions. The consumer tag holds the subscription's id, the channel says
 // whether it acknowledges, and a message-id holds all that an ACK needs. The reader and the encoder share only the

@@ -22,11 +22,11 @@ func (c *codec) send(f *frame) error {
 	if err != nil {
 		return err
 	}
-	if err := c.admit(); err != nil {
-		return err
-	}
 	header, err := c.contentHeader(f)
 	if err != nil {
+		return err
+	}
+	if err := c.admit(d.envelope, header, f.body); err != nil {
 		return err
 	}
 	w := c.work

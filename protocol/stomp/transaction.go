@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"amqpd/amqp"
+	"amqpd/protocol"
 )
 
 // Limits of a connection's open transactions. Their messages are limited by the memory alarm.
@@ -95,8 +96,7 @@ func (t *transactions) addSettlement(tx *transaction, s settlement) error {
 	return nil
 }
 
-// endTransaction handles COMMIT and ABORT. The messages are safe before anything is settled, so a crash in between
-// causes a redelivery and no loss.
+// endTransaction handles COMMIT and ABORT.
 func (c *codec) endTransaction(f *frame) error {
 	t := &c.transactions
 	tx, err := t.of(f)
@@ -107,37 +107,18 @@ func (c *codec) endTransaction(f *frame) error {
 	}
 	delete(t.open, string(f.get("transaction")))
 	t.bytes, t.settlements = t.bytes-tx.bytes, t.settlements-len(tx.settlements)
-	commit := string(f.command) == "COMMIT"
-	if commit && len(tx.messages) > 0 {
-		if err := c.commitMessages(tx); err != nil {
-			return err
-		}
+	if string(f.command) == "COMMIT" {
+		err = c.commit(tx)
 	}
 	for _, s := range tx.settlements {
-		if commit {
-			if err := c.settle(s); err != nil {
-				return err
-			}
-		}
 		s.sub.pending--
 		c.closeChannel(s.sub)
 	}
-	return nil
+	return err
 }
 
-// commitMessages publishes a transaction's messages, all or none, and returns when they are safe.
-func (c *codec) commitMessages(tx *transaction) (err error) {
-	if err := c.admit(); err != nil {
-		return err
-	}
-	if c.committer == nil {
-		if c.committer, err = c.broker.Channel(txChannel); err != nil {
-			return err
-		}
-		if err := c.do(c.committer, &amqp.TxSelect{}); err != nil {
-			return err
-		}
-	}
+// commit returns when a transaction is safe. One without messages passes alarms and quotas.
+func (c *codec) commit(tx *transaction) error {
 	for name, declare := range tx.queues {
 		if !c.broker.HasQueue([]byte(name)) {
 			if err := c.do(c.main, declare); err != nil {
@@ -145,16 +126,32 @@ func (c *codec) commitMessages(tx *transaction) (err error) {
 			}
 		}
 	}
+	var channels []protocol.Channel
+	for i, s := range tx.settlements {
+		if i == 0 || s.sub != tx.settlements[i-1].sub {
+			channels = append(channels, s.sub.channel)
+		}
+	}
+	return c.unlessClosed(c.main.(protocol.Committer).CommitWith(channels, func() error { return c.prepare(tx) }))
+}
+
+// prepare passes a transaction's work to the channels.
+func (c *codec) prepare(tx *transaction) error {
 	p := &c.work.publish
 	for i, m := range tx.messages {
-		if err := c.admit(); err != nil {
+		if err := c.admit(m.envelope, m.header, m.body); err != nil {
 			return err
 		}
 		p.Envelope, tx.messages[i] = m.envelope, txMessage{} // the broker makes its own copy
 		p.Exchange, p.RoutingKey, _ = amqp.SplitEnvelope(m.envelope)
-		if err := c.unlessClosed(c.committer.Publish(p, m.header, m.body)); err != nil {
+		if err := c.unlessClosed(c.main.Publish(p, m.header, m.body)); err != nil {
 			return err
 		}
 	}
-	return c.do(c.committer, &amqp.TxCommit{})
+	for _, s := range tx.settlements {
+		if err := c.settle(s); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -15,6 +15,8 @@ type Options struct {
 	RequireSubprotocol bool     // refuse a client that offers none of them
 	Text               bool     // send text messages, unless one is not valid UTF-8
 	MaxConnections     int      // open connections; 0 means no limit
+	Origins            []string // that a browser may name, or "*"; empty means all
+	HSTS               string   // the header Strict-Transport-Security, or ""
 	// Split returns the size of the first frame in the inner encoder's output, so that each gets a message of its own.
 	// A delivery is always one message. If Split is nil, so is the output of every other call.
 	Split func(frames []byte) int
@@ -148,6 +150,9 @@ func (c *codec) Readmit() {
 		r.Readmit()
 	}
 }
+
+// Pipelined implements protocol.Pipeliner.
+func (c *codec) Pipelined() bool { return protocol.Pipelined(c.inner) }
 
 // innerConn is the inner codec's view of the connection.
 type innerConn struct {

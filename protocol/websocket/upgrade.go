@@ -71,12 +71,17 @@ func (o *Options) accept(r *http.Request) (response string, refused *refusal) {
 		return "", &refusal{http.StatusUpgradeRequired, "this is a WebSocket endpoint; a proxy must pass on the headers Upgrade and Connection", upgrade}
 	case !has("Sec-WebSocket-Version", "13"):
 		return "", &refusal{http.StatusUpgradeRequired, "only WebSocket version 13 is supported", upgrade}
+	case slices.ContainsFunc(r.Header.Values("Origin"), o.refusesOrigin):
+		return "", &refusal{status: http.StatusForbidden, text: "pages of this origin may not connect"}
 	case key == "":
 		return "", &refusal{status: http.StatusBadRequest, text: "the header Sec-WebSocket-Key is missing"}
 	}
 	sum := sha1.Sum([]byte(key + acceptGUID))
 	response = "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Accept: " +
 		base64.StdEncoding.EncodeToString(sum[:]) + "\r\n"
+	if o.HSTS != "" {
+		response += "Strict-Transport-Security: " + strings.Join(strings.Fields(o.HSTS), " ") + "\r\n"
+	}
 	offered := tokens(r, "Sec-WebSocket-Protocol")
 	if i := slices.IndexFunc(o.Subprotocols, func(name string) bool { return slices.Contains(offered, name) }); i >= 0 {
 		response += "Sec-WebSocket-Protocol: " + o.Subprotocols[i] + "\r\n"
@@ -84,6 +89,10 @@ func (o *Options) accept(r *http.Request) (response string, refused *refusal) {
 		return "", &refusal{status: http.StatusBadRequest, text: "Sec-WebSocket-Protocol must offer one of " + strings.Join(o.Subprotocols, ", ")}
 	}
 	return response + "\r\n", nil
+}
+
+func (o *Options) refusesOrigin(origin string) bool {
+	return len(o.Origins) > 0 && !slices.ContainsFunc(o.Origins, func(allowed string) bool { return allowed == "*" || strings.EqualFold(allowed, origin) })
 }
 
 // tokens returns the comma-separated values of a header.

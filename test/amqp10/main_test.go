@@ -61,6 +61,9 @@ func TestBehaviour(t *testing.T) {
 			exactBytes, otherProtocols, outcomes, publisherOutcomes, smallWindow, refusalKeepsSession, deletedQueue, addresses, directReply,
 			management, permissions, badInput, transactions, selectors, subscriptions, sharedSubscriptions, deliveryTime, soleContainer,
 			incompleteTransactions, refusedSubscription, vhostRefusals,
+			subscriptionRights, namesWithABar, joinWhileLastLeaves, orderlyClose, deadLetters, absoluteExpiry, largeProperties,
+			jmsRefusals, jmsAddresses, refusedCommit, acceptAfterDetach, acrossSessions, successorKeepsOrder, convertedDeadLetter,
+			releasedWaits, retryTime, toldIfActive, rejectionInfo,
 		} {
 			_, function, _ := strings.Cut(runtime.FuncForPC(reflect.ValueOf(test).Pointer()).Name(), ".")
 			t.Run(function+"/"+name, func(t *testing.T) {

@@ -41,7 +41,7 @@ func (f *specCase) skipped() string {
 var chapters = [][]specCase{
 	handshakeCases, connectionCases, frameCases, channelCases, exchangeCases, bindingCases,
 	topicCases, headersCases, exchangeTypeCases, queueCases, argumentCases, lengthCases,
-	publishCases, confirmCases, deliveryCases, ackCases, endingCases, deathCases, priorityCases, txCases,
+	publishCases, confirmCases, deliveryCases, ackCases, endingCases, deathCases, priorityCases, txCases, atomicCases,
 	permissionCases, policyCases, headerTableCases, extensionCases, addedCases, generationCases, streamCases,
 	patternCases,
 }

@@ -115,14 +115,14 @@ var txCases = []specCase{
 		c.expect("tx.commit-ok")
 		c.expect("queue.declare-ok", "message-count", 1)
 	}},
-	{name: "§6 a queue refuses a message: partial tx completion, the rest is applied", run: func(c *client) {
+	{name: "§6 a queue refuses a message: partial tx completion", differs: refusalChangesNothing, run: func(c *client) {
 		q := c.queue()
 		full := c.queue(table{"x-max-length", 0, "x-overflow", "reject-publish"})
 		c.call("tx.select")
 		c.put(q, "m")
 		c.put(full, "m")
 		c.refuse(406, "partial tx completion", "tx.commit")
-		c.drain(q, "m")
+		c.empty(q)
 	}},
 	{name: "§6 the channel's end rolls back", run: func(c *client) {
 		q := c.queue()

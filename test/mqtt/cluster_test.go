@@ -1,12 +1,15 @@
 package mqtt
 
 import (
+	"encoding/json"
 	"fmt"
+	"net/http"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -127,5 +130,31 @@ func TestWithoutTheOtherNodes(t *testing.T) {
 		moved.bye()
 		resumed.bye()
 		nodes[2].Kill()
+	}
+}
+
+func TestManyFiltersShareACommit(t *testing.T) {
+	t.Parallel()
+	nodes, at := startCluster(t)
+	entries := func() int {
+		var status struct {
+			Applied int `json:"applied_index"`
+		}
+		must.OK(t, json.Unmarshal(nodes[0].Ask(http.MethodGet, "/api/cluster", ""), &status))
+		return status.Applied
+	}
+	const filters = 500
+	fields := []any{uint16(1), props{}}
+	for i := range filters {
+		fields = append(fields, fmt.Sprint("t/", i), 1)
+	}
+	s := dial(t, at[0], hello{id: "s", resume: true, expiry: 60}).subscribe("first", 1)
+	before := entries()
+	s.send(packet(subscribe, fields...))
+	s.expect(suback, uint16(1), 0, 1, 1, 1)
+	added := entries() - before
+	t.Log(added, "Raft entries")
+	if added == 0 || added > filters/10 { // the nodes also commit entries of their own
+		t.Errorf("%d filters take %d entries", filters, added)
 	}
 }

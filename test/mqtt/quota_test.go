@@ -2,6 +2,8 @@ package mqtt
 
 import (
 	"fmt"
+	"net/http"
+	"strings"
 	"testing"
 )
 
@@ -19,4 +21,17 @@ func TestTenantQuota(t *testing.T) {
 			watcher.receive(fmt.Sprintf("%100d", i))
 		}
 	}
+}
+
+func TestTenantQuota_BoundsWillsAndPassesDeletions(t *testing.T) {
+	t.Parallel()
+	n, address := start(t)
+	large := strings.Repeat("x", 20_000)
+	dial(t, address, hello{id: "a"}).publish(message{topic: "t", qos: 1, retain: true, payload: large})
+	n.Ask(http.MethodPut, "/api/vhost-limits/%2F/max-stored-bytes", `{"value":10000}`)
+	same(t, "a large will", refusal(t, address, hello{id: "b", will: &message{topic: "will", payload: large}}), 0x97)
+	c := dial(t, address, hello{id: "c", will: &message{topic: "will", payload: "gone"}}).subscribe("next", 1)
+	c.publish(message{topic: "t", qos: 1, retain: true})
+	dial(t, address, hello{id: "d"}).publish(message{topic: "next", qos: 1, payload: "has room"})
+	c.receive("has room")
 }

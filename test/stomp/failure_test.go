@@ -151,3 +151,35 @@ func failover(t *testing.T, nodes []*node.Node) {
 		reader.send("ACK", "id:"+m.headers["ack"])
 	}
 }
+
+// A COMMIT that fails neither publishes nor acknowledges, on the node of the queues or another.
+func TestFailedCommitChangesNothing(t *testing.T) {
+	t.Parallel()
+	nodes := amqpd.StartCluster(t, 3, listen...).Nodes
+	home := connect(t, nodes[0])
+	for i, n := range nodes[:2] {
+		in, out, full := fmt.Sprint("destination:in", i), fmt.Sprint("destination:out", i), fmt.Sprint("full", i)
+		nodes[0].Ask("PUT", "/api/queues/%2F/"+full, `{"durable":true,"arguments":{"x-max-length":0,"x-overflow":"reject-publish"}}`)
+		for _, body := range []string{"=committed", "=plain", "=kept"} {
+			home.call("SEND", in, body)
+		}
+		home.call("SUBSCRIBE", "id:"+full, out)
+		c := connect(t, n)
+		c.call("SUBSCRIBE", "id:1", in, "ack:client-individual")
+		next := func() string { return "id:" + c.expect("MESSAGE").headers["ack"] }
+		committed, plain, kept := next(), next(), next()
+		c.call("BEGIN", "transaction:t")
+		c.call("ACK", "transaction:t", committed)
+		c.call("COMMIT", "transaction:t")
+		c.call("ACK", plain)
+		c.call("BEGIN", "transaction:t")
+		c.call("ACK", "transaction:t", kept)
+		c.call("SEND", "transaction:t", out)
+		c.call("SEND", "transaction:t", "destination:/amq/queue/"+full)
+		c.send("COMMIT", "transaction:t")
+		c.expect("ERROR", "message:precondition_failed")
+		home.call("SUBSCRIBE", fmt.Sprint("id:", i), in)
+		home.expect("MESSAGE", "=kept", "redelivered:true")
+		home.idle()
+	}
+}

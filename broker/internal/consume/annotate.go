@@ -6,6 +6,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/message"
+	"amqpd/protocol"
 )
 
 // maxHeader is the size up to which annotations may grow a content header: what fits into a frame of the default
@@ -37,4 +38,10 @@ func Annotate(stored []byte, annotations amqp.Table) (env, header, body []byte, 
 		header = message.MarkBCC(header)
 	}
 	return env, header, body, ok
+}
+
+// RetryTime returns the value of protocol.RetryAnnotation.
+func RetryTime(annotations amqp.Table) (due int64, ok bool) {
+	v, _ := annotations.Get(protocol.RetryAnnotation)
+	return v.Int()
 }

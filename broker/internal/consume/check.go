@@ -35,16 +35,16 @@ func Selector(arguments amqp.Table) *selector.Selector {
 func New(m *amqp.BasicConsume, prefetch int) queue.Consumer {
 	c := queue.Consumer{
 		Tag: m.ConsumerTag, NoAck: m.NoAck, Exclusive: m.Exclusive, Prefetch: prefetch,
-		Credit: Credit(m.Arguments), Browses: m.NoAck && Browses(m.Arguments),
+		Credit: Credit(m.Arguments), Browses: m.NoAck && Browses(m.Arguments), CountsDoubt: isSet(m.Arguments, protocol.DoubtArgument),
 	}
 	if v, ok := m.Arguments.Get("x-priority"); ok {
 		c.Priority, _ = v.Int()
 	}
 	if s := Selector(m.Arguments); s != nil {
-		c.Filter = s
+		c.Filter = filter{s}
 	}
 	if IsLink(m.Arguments) {
-		c.Prefetch = 0
+		c.Prefetch, c.Watches = 0, isSet(m.Arguments, protocol.WatchArgument)
 	}
 	return c
 }

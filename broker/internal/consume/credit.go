@@ -50,6 +50,10 @@ func SetFlow(c *queue.Credit, f queue.Flow) bool {
 // means that it goes to another node.
 func ReportMethod(tag string, r queue.Report, relayed bool) protocol.Method {
 	switch {
+	case r.Activity == queue.Active:
+		return Notice(tag, protocol.ConsumerActive, relayed)
+	case r.Activity == queue.Standby:
+		return Notice(tag, protocol.ConsumerStandby, relayed)
 	case r.Basic && r.Unused == 0:
 		return nil
 	case r.Basic:
@@ -58,4 +62,12 @@ func ReportMethod(tag string, r queue.Report, relayed bool) protocol.Method {
 		return relaywire.Report(tag, r)
 	}
 	return &protocol.FlowReport{Consumer: tag, Serial: r.Serial, Available: r.Available, Drained: r.Drain}
+}
+
+// Notice is ReportMethod for an event.
+func Notice(tag string, event protocol.ConsumerEvent, relayed bool) protocol.Method {
+	if relayed {
+		return relaywire.ConsumerNotice(tag, event)
+	}
+	return &protocol.ConsumerNotice{Consumer: tag, Event: event}
 }

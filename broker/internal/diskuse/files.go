@@ -3,6 +3,7 @@ package diskuse
 import (
 	"cmp"
 	"io/fs"
+	"math"
 	"os"
 	"strings"
 	"sync"
@@ -32,6 +33,7 @@ const (
 type Files struct {
 	mu      sync.Mutex
 	sizes   map[string]int64
+	volume  Volume
 	staleAt time.Time
 }
 
@@ -52,6 +54,7 @@ func (f *Files) Sizes(dir string) map[string]int64 {
 		}
 		return nil
 	})
+	f.volume = measureVolume(dir)
 	f.staleAt = began.Add(max(minAge, ageFactor*time.Since(began)))
 	return f.sizes
 }
@@ -62,4 +65,27 @@ func allocated(entry fs.DirEntry) int64 {
 		return 0
 	}
 	return info.Sys().(*syscall.Stat_t).Blocks * blockSize
+}
+
+// Volume returns the volume as of the last call of Sizes, with the limit of its alarm.
+func (f *Files) Volume(limit uint64) Volume {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return Volume{f.volume.Used, f.volume.Free, int64(min(limit, math.MaxInt64))}
+}
+
+// Expire makes the next call of Sizes measure again.
+func (f *Files) Expire() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.staleAt = time.Time{}
+}
+
+func measureVolume(dir string) Volume {
+	var s syscall.Statfs_t
+	if syscall.Statfs(dir, &s) != nil {
+		return Volume{}
+	}
+	unit := blockUnit(&s)
+	return Volume{Used: int64(s.Blocks-s.Bfree) * unit, Free: int64(s.Bavail) * unit}
 }

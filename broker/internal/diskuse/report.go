@@ -40,6 +40,7 @@ type Report struct {
 	Vhosts         map[string]Vhost
 	Largest        []Holder                    // largest first
 	Files          map[string]map[string]int64 // bytes by node name and kind
+	Volumes        map[string]Volume           // by node name; nodes of 0.4.0 have none
 	ThrottledUsers []string                    // whose publishers wait for their max-publish-rate
 	Missing        []string                    // names of the nodes that have not answered
 }
@@ -66,6 +67,7 @@ func (r *Report) add(o Report) {
 	r.Largest = append(r.Largest, o.Largest...)
 	r.ThrottledUsers = append(r.ThrottledUsers, o.ThrottledUsers...)
 	maps.Copy(r.Files, o.Files)
+	maps.Copy(r.Volumes, o.Volumes)
 }
 
 // Local returns this node's report on some virtual hosts.

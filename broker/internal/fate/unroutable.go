@@ -5,6 +5,9 @@ import (
 	"cmp"
 	"slices"
 	"sync"
+
+	"amqpd/amqp"
+	"amqpd/message"
 )
 
 // Client identifies the sender or receiver of a message.
@@ -77,4 +80,15 @@ const maxListed = 200
 func Latest(list []Unroutable) []Unroutable {
 	slices.SortStableFunc(list, func(a, b Unroutable) int { return cmp.Compare(b.Last, a.Last) })
 	return list[:min(len(list), maxListed)]
+}
+
+// Retained reports whether a content header is that of a retained MQTT message. Such a message is kept for later
+// subscribers, so it is not lost if it has none yet.
+func Retained(header []byte) bool {
+	own, found := amqp.Lookup(message.Properties(header).Headers, "x-mqtt")
+	if !found || own.Kind != amqp.KindTable {
+		return false
+	}
+	_, found = amqp.Lookup(own.Data, "retain")
+	return found
 }

@@ -5,6 +5,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/cluster/meta"
+	"amqpd/internal/selector"
 	"amqpd/policy"
 )
 
@@ -39,7 +40,12 @@ func OfQueue(kind, name string, arguments amqp.Table) int64 {
 
 // OfKey estimates the memory of a routing key in a router.
 func OfKey(key string, arguments amqp.Table) int64 {
-	return Of(bindingMemory+levelMemory*(strings.Count(key, ".")+1), key, arguments)
+	return Of(bindingMemory+levelMemory*(strings.Count(key, ".")+1), key, arguments) + selector.Memory(arguments)
+}
+
+// OfConsumer estimates the memory of a consumer.
+func OfConsumer(tag string, arguments amqp.Table) int64 {
+	return Of(Consumer, tag, arguments) + selector.Memory(arguments)
 }
 
 // OfBinding estimates the memory of a binding.

@@ -8,6 +8,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/exchange"
+	"amqpd/internal/amqp10"
 	"amqpd/internal/spent"
 	"amqpd/message"
 	"amqpd/policy"
@@ -41,19 +42,20 @@ type Message struct {
 
 // Rules says which headers a queue reads. It is immutable.
 type Rules struct {
-	delays   bool
-	prepared bool
-	keyBy    string // "" without deduplication
-	GroupBy  string // "" without groups
-	Check    CheckTarget
+	delays    bool
+	prepared  bool
+	jmsGroups bool
+	keyBy     string // "" without deduplication
+	GroupBy   string // "" without groups
+	Check     CheckTarget
 }
 
 // NewRules returns nil for a queue that reads no header.
 func NewRules(s *policy.Settings) *Rules {
-	if !s.DelayedDelivery && !s.Prepared && !s.Deduplicate && s.GroupBy == "" {
+	if !s.DelayedDelivery && !s.Prepared && !s.Deduplicate && !s.JMSGroups && s.GroupBy == "" {
 		return nil
 	}
-	r := &Rules{delays: s.DelayedDelivery, prepared: s.Prepared, GroupBy: s.GroupBy, Check: newCheckTarget(s)}
+	r := &Rules{delays: s.DelayedDelivery, prepared: s.Prepared, jmsGroups: s.JMSGroups, GroupBy: s.GroupBy, Check: newCheckTarget(s)}
 	if s.Deduplicate {
 		r.keyBy = cmp.Or(s.DeduplicateBy, DefaultKeyHeader)
 	}
@@ -67,7 +69,8 @@ func (r *Rules) Read(h *Message, env, header []byte, verbatim bool, now int64) (
 		return ""
 	}
 	p := message.Properties(header)
-	if h.Group = 0; r.GroupBy != "" {
+	h.Group = 0
+	if r.GroupBy != "" || r.jmsGroups && len(p.AppID) > 0 && amqp.HasTrailer(header) {
 		h.Group = r.groupOf(env, &p)
 	}
 	if verbatim {
@@ -125,6 +128,15 @@ func (r *Rules) Spend(header []byte, undecided bool) []byte {
 	return spent.Add(header, s)
 }
 
+// SpendDead is Spend for a dead letter, which also takes the number of its failed deliveries along.
+func (r *Rules) SpendDead(header []byte, d *queue.Dead) []byte {
+	failures := uint32(d.Count)
+	if d.Reason == queue.Rejected {
+		failures++
+	}
+	return amqp10.AddFailures(r.Spend(header, d.Undecided), failures)
+}
+
 // IsRolledBack reports whether the message with a content header has left a queue undecided.
 func IsRolledBack(header []byte) bool {
 	return spent.In(message.Properties(header).Headers)&spent.RolledBack != 0
@@ -135,6 +147,8 @@ func (r *Rules) groupOf(env []byte, p *amqp.Properties) uint64 {
 	var name []byte
 	var digits [20]byte
 	switch r.GroupBy {
+	case "":
+		name = p.AppID // the group-id of AMQP 1.0
 	case byRoutingKey:
 		_, name, _ = amqp.SplitEnvelope(env)
 	case byCorrelationID:

@@ -1,10 +1,10 @@
 package match
 
 import (
+	"cmp"
 	"sync/atomic"
 
 	"amqpd/cluster/meta"
-	"amqpd/exchange"
 	"amqpd/policy"
 )
 
@@ -12,6 +12,7 @@ import (
 type Policies struct {
 	Ordinary, operator *policy.Matcher
 	Sum                uint64 // meta.View.PoliciesSum
+	previous           uint64 // Sum of the policies from which these were compiled
 	none               Result // the empty match, shared because most names have it
 }
 
@@ -27,8 +28,16 @@ var OnFind atomic.Pointer[func(name string)]
 // Find matches a name against all patterns. Once the node serves clients, it must not be called with a
 // shared lock held.
 func (ps *Policies) Find(name string, target policy.Target) *Result {
+	return ps.FindAgain(name, target, &Result{})
+}
+
+// FindAgain is Find for a name with an earlier result. If that is from just before the last change, it tries few patterns.
+func (ps *Policies) FindAgain(name string, target policy.Target, before *Result) *Result {
 	if f := OnFind.Load(); f != nil {
 		(*f)(name)
+	}
+	if before.By != nil && before.By.Sum == ps.previous {
+		return ps.matched(ps.Ordinary.Rematch(name, target, before.Ordinary), ps.operator.Rematch(name, target, before.Operator))
 	}
 	return ps.matched(ps.Ordinary.Match(name, target), ps.operator.Match(name, target))
 }
@@ -62,15 +71,6 @@ func PolicyName(p *policy.Policy) string {
 	return p.Name
 }
 
-// ExchangeOf converts a definition to a router's exchange, taking the alternate exchange from its
-// argument or policy.
-func ExchangeOf(d *meta.Exchange, f *Result) exchange.Exchange {
-	return exchange.Exchange{
-		Name: d.Name, Type: d.Type, Durable: d.Durable, AutoDelete: d.AutoDelete, Internal: d.Internal,
-		Arguments: d.Arguments, Alternate: policy.ResolveExchange(d.Arguments, f.Ordinary).AlternateExchange,
-	}
-}
-
 // Compile compiles the policies in view, reusing the patterns of ps, which may be nil.
 func Compile(ps *Policies, generation int, view *meta.View, vhost string) *Policies {
 	if ps == nil {
@@ -81,13 +81,27 @@ func Compile(ps *Policies, generation int, view *meta.View, vhost string) *Polic
 		Ordinary: ps.Ordinary.Renewed(view.Policies(vhost)),
 		operator: ps.operator.Renewed(view.OperatorPolicies(vhost)),
 		Sum:      view.PoliciesSum(vhost),
+		previous: ps.Sum,
 	}
 	now.none.By = now
 	return now
 }
 
-// Size returns the approximate number of instructions in the compiled patterns.
-func (ps *Policies) Size() int { return ps.Ordinary.Size() + ps.operator.Size() }
+// Size returns the approximate number of instructions in the compiled patterns. ps may be nil.
+func (ps *Policies) Size() int {
+	if ps == nil {
+		return 0
+	}
+	return ps.Ordinary.Size() + ps.operator.Size()
+}
+
+// Skipped is policy.Matcher.Skipped for a policy or an operator policy. ps may be nil.
+func (ps *Policies) Skipped(p *policy.Policy) string {
+	if ps == nil {
+		return ""
+	}
+	return cmp.Or(ps.Ordinary.Skipped(p), ps.operator.Skipped(p))
+}
 
 // Idle returns the number of policies that have no effect, because the patterns exceed their total size limit.
 func (ps *Policies) Idle() int { return ps.Ordinary.Idle() + ps.operator.Idle() }

@@ -138,7 +138,6 @@ func (m *Member) Stop() {
 type network struct{ *Member }
 
 func (network) Spread(context.Context)                 {}
-func (network) Status() cluster.Status                 { return cluster.Status{Leader: "0"} }
 func (network) LeaseUntil() time.Time                  { return time.Time{} }
 func (n network) Leased() bool                         { return !n.cutOff.Load() && !n.Slow.Load() }
 func (n network) Lease() (held, current bool)          { return !n.cutOff.Load(), n.Leased() }
@@ -153,12 +152,12 @@ func (n network) Barrier(ctx context.Context) error {
 }
 
 func (n network) Members() (list []cluster.Member) {
-	for _, m := range n.cluster.Members {
+	for i, m := range n.cluster.Members {
 		features := peer.AllFeatures()
 		if f := m.lacks.Load(); f != nil {
 			features = slices.DeleteFunc(features, func(name string) bool { return name == f.String() })
 		}
-		list = append(list, cluster.Member{ID: m.Node.ID(), Name: m.Node.Name(), Self: m == n.Member, Present: true, Features: features})
+		list = append(list, cluster.Member{ID: m.Node.ID(), Name: m.Node.Name(), Self: m == n.Member, Leader: i == 0, Present: true, Features: features})
 	}
 	return list
 }

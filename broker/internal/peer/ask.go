@@ -2,7 +2,6 @@ package peer
 
 import (
 	"context"
-	"encoding/gob"
 	"fmt"
 	"net"
 	"slices"
@@ -22,11 +21,37 @@ func Ask[A, Q any](n *Node, node, service string, timeout time.Duration, questio
 	return ask[A](n.ending, n, node, service, timeout, question)
 }
 
-// AskIfAnswering is Ask for a client that can do without the reply. After one such request to a node has timed out,
-// the next ones fail at once until that node answers again. The request must be safe to repeat.
+// AskOften is Ask for a small, frequent request that is safe to repeat. It keeps its stream for the next one.
+func AskOften[A, Q any](n *Node, node, service string, timeout time.Duration, question Q) (A, error) {
+	ctx, cancel := n.withTimeout(n.ending, node, timeout)
+	defer cancel()
+	key := sharedKey{node, service}
+	for {
+		var answer A
+		var err error
+		l, kept := n.idle.take(key)
+		if !kept {
+			l, err = n.openLine(ctx, key)
+		}
+		if err != nil {
+			return answer, err
+		}
+		err = l.exchange(ctx, question, &answer)
+		if err != nil || !n.Enabled(FeatureSharedRelays) || !n.idle.keep(key, l) {
+			_ = l.Close()
+		}
+		// A kept stream may have ended since. Earlier releases end each after one reply.
+		if err == nil || !kept || ctx.Err() != nil {
+			return answer, err
+		}
+	}
+}
+
+// AskIfAnswering is AskOften for a client that can do without the reply. After one such request to a node has timed out,
+// the next ones fail at once until that node answers again.
 func AskIfAnswering[A, Q any](n *Node, node, service string, timeout time.Duration, question Q) (answer A, err error) {
 	err = n.outages.Do(node, func() (err error) {
-		answer, err = Ask[A](n, node, service, timeout, question)
+		answer, err = AskOften[A](n, node, service, timeout, question)
 		return err
 	}, func() bool {
 		_, err := Ask[A](n, node, service, timeout, question)
@@ -54,26 +79,20 @@ func AskWhileUp[A, Q any](n *Node, node, service string, timeout time.Duration, 
 }
 
 func ask[A, Q any](ctx context.Context, n *Node, node, service string, timeout time.Duration, question Q) (answer A, err error) {
-	for _, m := range n.cluster.Members() {
-		if m.ID == node {
-			timeout += askRoundTrips * m.RoundTrip
-		}
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := n.withTimeout(ctx, node, timeout)
 	defer cancel()
-	conn, err := n.DialShared(ctx, node, service)
+	l, err := n.openLine(ctx, sharedKey{node, service})
 	if err != nil {
 		return answer, err
 	}
-	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	defer conn.Close()
-	if err = gob.NewEncoder(conn).Encode(question); err == nil {
-		err = gob.NewDecoder(conn).Decode(&answer)
-	}
-	if err != nil && ctx.Err() != nil { // the timeout closed the connection
-		err = ctx.Err()
-	}
+	defer l.Close()
+	err = l.exchange(ctx, question, &answer)
 	return answer, err
+}
+
+// withTimeout returns the context for a request to a node.
+func (n *Node) withTimeout(ctx context.Context, node string, timeout time.Duration) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(ctx, timeout+askRoundTrips*n.Member(node).RoundTrip)
 }
 
 // AskOthers asks all other nodes that are up, one after another. It stops at the first that does not answer.
@@ -95,9 +114,13 @@ func AskOthers[A, Q any](n *Node, service string, timeout time.Duration, questio
 func Answer[Q, A any](n *Node, service string, timeout time.Duration, answer func(Q) A) {
 	n.HandleShared(service, func(_ cluster.Peer, conn net.Conn) {
 		_ = conn.SetDeadline(time.Now().Add(timeout))
-		var question Q
-		if gob.NewDecoder(conn).Decode(&question) == nil {
-			_ = gob.NewEncoder(conn).Encode(answer(question))
+		l := newLine(conn)
+		for {
+			var question Q
+			if l.in.Decode(&question) != nil || l.out.Encode(answer(question)) != nil {
+				return
+			}
+			_ = conn.SetDeadline(time.Time{}) // the asking node closes the stream when it is done, or gives up
 		}
 	})
 }

@@ -25,21 +25,26 @@ const (
 	FeatureRabbitMQ4 // x-local-random exchanges, leader locators of classic queues, and protected virtual hosts
 	FeatureBackup
 	FeatureStreams
-	FeatureDelivery     // retries, delays, keys, groups and prepared messages
-	FeatureMQTT         // client IDs, subscriptions without a queue, retained messages, and keys of over 255 bytes
-	FeatureLinks        // owners of shovels and federation links, and x-federation-upstream exchanges
-	FeatureHoldings     // paused links, records of the table, and exports without messages
-	FeatureDelayQueues  // replicas for delayed exchanges
-	FeatureTrace        // live traces, and lists of unroutable keys
-	FeatureForwardTimes // forwarded messages say how long they have waited
-	FeaturePause        // paused queues
-	FeatureQuotas       // max-stored-bytes, max-publish-rate, and reports of disk use
-	FeatureAges         // followers ask leaders when messages arrived
-	FeatureAMQP10       // messages of AMQP 1.0, link credit, selectors, and x-jms-topic exchanges
-	FeatureZones        // placement by zone
-	FeatureOutdated     // meta.RegisterOutdated
-	FeatureSilentTables // records of the table say whether their node has stopped or gone silent
-	FeatureStandIns     // meta.LeaveNode
+	FeatureDelivery       // retries, delays, keys, groups and prepared messages
+	FeatureMQTT           // client IDs, subscriptions without a queue, retained messages, and keys of over 255 bytes
+	FeatureLinks          // owners of shovels and federation links, and x-federation-upstream exchanges
+	FeatureHoldings       // paused links, records of the table, and exports without messages
+	FeatureDelayQueues    // replicas for delayed exchanges
+	FeatureTrace          // live traces, and lists of unroutable keys
+	FeatureForwardTimes   // forwarded messages say how long they have waited
+	FeaturePause          // paused queues
+	FeatureQuotas         // max-stored-bytes, max-publish-rate, and reports of disk use
+	FeatureAges           // followers ask leaders when messages arrived
+	FeatureAMQP10         // messages of AMQP 1.0, link credit, selectors, and x-jms-topic exchanges
+	FeatureZones          // placement by zone
+	FeatureQueueClients   // nodes list the publishers of one queue
+	FeatureOutdated       // meta.RegisterOutdated
+	FeatureSilentTables   // records of the table say whether their node has stopped or gone silent
+	FeatureStandIns       // meta.LeaveNode
+	FeatureSharedReplicas // meta.ReplicatedArgument
+	FeatureCheckedCommits // a forwarded group is refused whole, and tx.rollback ends the transaction mode of any relay
+	FeatureReturns        // queue.Decline, and consumer timeouts that leave a relay's channel open
+	FeatureQueueCounts    // a declare gets its counts without a relay
 )
 
 // SharedSessions is the name of FeatureSharedSessions.
@@ -68,9 +73,14 @@ var featureNames = [...]string{
 	FeatureAges:           "ages",
 	FeatureAMQP10:         "amqp-1.0",
 	FeatureZones:          "zones",
+	FeatureQueueClients:   "queue-clients",
 	FeatureOutdated:       "outdated-replicas",
 	FeatureSilentTables:   "silent-tables",
 	FeatureStandIns:       meta.FeatureStandIns,
+	FeatureSharedReplicas: "shared-replicas",
+	FeatureCheckedCommits: "checked-commits",
+	FeatureReturns:        "returns",
+	FeatureQueueCounts:    "queue-counts",
 }
 
 // Enabled reports whether every member of the cluster has f.

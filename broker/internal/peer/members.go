@@ -39,6 +39,14 @@ type Process struct {
 	Process uint64
 }
 
+// Members returns the members of the cluster, or nil on a single node.
+func (n *Node) Members() []cluster.Member {
+	if n.Single() {
+		return nil
+	}
+	return n.cluster.Members()
+}
+
 // Member returns the member with the given ID, or the zero value.
 func (n *Node) Member(id string) cluster.Member {
 	members := n.cluster.Members()
@@ -98,4 +106,4 @@ func (n *Node) AwaitPlannedNodes() {
 func (n *Node) Self() Process { return Process{n.id, n.ProcessOf(n.id)} }
 
 // LeadsCluster reports whether this member is the Raft leader.
-func (n *Node) LeadsCluster() bool { return n.cluster.Status().Leader == n.id }
+func (n *Node) LeadsCluster() bool { return n.Member(n.id).Leader }

@@ -22,7 +22,6 @@ type Cluster interface {
 	Handle(service string, serve func(cluster.Peer, net.Conn))
 	Dial(ctx context.Context, id, service string) (net.Conn, error)
 	Members() []cluster.Member
-	Status() cluster.Status
 	Leased() bool
 	LeaseUntil() time.Time
 }
@@ -48,12 +47,14 @@ type Node struct {
 
 	features        atomic.Uint64 // one bit for each feature that is on
 	readingFeatures sync.Mutex    // orders the calls of ReadFeatures
+	otherGeneration string        // guarded by readingFeatures: the nodes that LogGenerations last logged
 
 	isolation isolation
 	silence   silence
 	outages   outage.Tracker
 	incoming  incoming
 	shared    mux.Pool[sharedKey]
+	idle      idleLines
 	warnings  warnings
 }
 

@@ -135,3 +135,19 @@ func TestAskWhileUp_EndsWithTheNode(t *testing.T) {
 		}
 	})
 }
+
+func TestPresences_EndWithTheirNode(t *testing.T) {
+	c := parttest.NewCluster(t, 3)
+	self := c.Members[0].Node
+	var s peer.Presences
+	fenced, other := s.While(self, "1"), s.While(self, "2")
+	c.Apply(t, meta.FenceNode{ID: "1", Process: 1})
+	s.EndDown(self.View())
+	if fenced.Err() == nil || s.While(self, "1").Err() == nil || other.Err() != nil {
+		t.Errorf("the fenced node has %v, and the other %v", fenced.Err(), other.Err())
+	}
+	c.Apply(t, meta.RegisterNode{ID: "1", Name: "node1", Process: 2})
+	if err := s.While(self, "1").Err(); err != nil {
+		t.Errorf("a node that has returned has %v", err)
+	}
+}

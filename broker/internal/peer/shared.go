@@ -41,5 +41,6 @@ func (n *Node) DialShared(ctx context.Context, node, service string) (net.Conn, 
 // DropShared closes the shared connections to a node that is down or unreachable, so that the next
 // stream does not use a connection that is dead.
 func (n *Node) DropShared(node string) {
+	n.idle.forget(node)
 	n.shared.Drop(func(k sharedKey) bool { return k.node == node })
 }

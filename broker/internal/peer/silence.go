@@ -73,5 +73,5 @@ func (n *Node) probeSilent(m cluster.Member) {
 
 // AnyNodeSilent reports whether another node is silent, or this one is isolated.
 func (n *Node) AnyNodeSilent() bool {
-	return n.Isolated() || slices.ContainsFunc(n.cluster.Members(), n.IsSilent)
+	return n.cluster != nil && (n.Isolated() || slices.ContainsFunc(n.cluster.Members(), n.IsSilent))
 }

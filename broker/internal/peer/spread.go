@@ -34,17 +34,21 @@ func (d *DeclaredAt) Note(index uint64, r *meta.Result) {
 	for _, q := range r.Added.Queues {
 		d.of(q.Name).Store(index)
 	}
+	for _, b := range r.Added.Bindings {
+		d.of(BindingName(b)).Store(index)
+	}
 	for _, q := range r.Redefined {
 		d.of(q.Name).Store(index)
 	}
 }
 
-// AwaitPeersFor is AwaitPeers for a reply that only says that the named queue or exchange exists.
-func (n *Node) AwaitPeersFor(d *DeclaredAt, name string) {
+// BindingName returns the name under which DeclaredAt knows a binding.
+func BindingName(b *meta.Binding) string { return b.Source + "\n" + b.Destination + "\n" + b.Key }
+
+// Spreading reports whether a reply that only says that the named queue, exchange or binding exists needs AwaitPeers.
+func (n *Node) Spreading(d *DeclaredAt, name string) bool {
 	c, knows := n.cluster.(interface{ AppliedEverywhere() uint64 })
-	if !knows || max(d.all.Load(), d.of(name).Load()) > c.AppliedEverywhere() {
-		n.AwaitPeers()
-	}
+	return n.cluster != nil && (!knows || max(d.all.Load(), d.of(name).Load()) > c.AppliedEverywhere())
 }
 
 // NoteSnapshot records that a snapshot has replaced the definitions.

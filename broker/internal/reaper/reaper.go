@@ -12,6 +12,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
+	"amqpd/internal/tick"
 	"amqpd/protocol"
 )
 
@@ -71,7 +72,7 @@ type membership struct {
 // for its next leader.
 func Run(node *peer.Node, host Host, promotionWait time.Duration) {
 	r := reaper{node: node, host: host, promotionWait: promotionWait}
-	for ; r.node.Context().Err() == nil; r.node.Sleep(reapInterval) {
+	for ; r.node.Context().Err() == nil; r.node.Sleep(tick.Until(reapInterval)) {
 		r.read(r.node.View())
 		if len(r.shared) == 0 && !r.anyNodeDown() && len(r.down) == 0 {
 			continue

@@ -37,6 +37,7 @@ const (
 	NoticeReport                                      // serial uint64, available uint32, consumer tag: the answer to a RequestFlow
 	NoticeFailures                                    // varint: protocol.Delivery.Failures of the delivery that follows, if it is for a link and not 0
 	NoticeRefused                                     // JSON: replaces the reply to a method whose error leaves the channel open
+	NoticeConsumer                                    // a protocol.ConsumerEvent, consumer tag; a timeout needs peer.FeatureReturns
 )
 
 // SeqSize is the size of a sequence number in a delivery, in bytes.

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"amqpd/amqp"
+	"amqpd/protocol"
 	"amqpd/queue"
 )
 
@@ -80,4 +81,17 @@ func ParseAnnotate(body []byte) (tag uint64, annotations amqp.Table) {
 	}
 	annotations, _ = amqp.ParseTable(body[fieldsAt:])
 	return binary.BigEndian.Uint64(body), annotations
+}
+
+// ConsumerNotice returns a NoticeConsumer.
+func ConsumerNotice(tag string, event protocol.ConsumerEvent) Notice {
+	return Notice{ID: NoticeConsumer, Body: append([]byte{byte(event)}, tag...)}
+}
+
+// ParseConsumerNotice reads the body of a NoticeConsumer, as ParseFlow does.
+func ParseConsumerNotice(body []byte) *protocol.ConsumerNotice {
+	if len(body) == 0 {
+		return new(protocol.ConsumerNotice)
+	}
+	return &protocol.ConsumerNotice{Consumer: string(body[1:]), Event: protocol.ConsumerEvent(body[0])}
 }

@@ -53,3 +53,11 @@ func Without(ranges []store.Range, seqs []uint64) []store.Range {
 	}
 	return left
 }
+
+// Count returns how many numbers some disjoint ranges have.
+func Count(rs []store.Range) (n int) {
+	for _, r := range rs {
+		n += int(r.To - r.From + 1)
+	}
+	return n
+}

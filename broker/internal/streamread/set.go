@@ -10,6 +10,7 @@ import (
 
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
+	"amqpd/internal/tick"
 )
 
 // Host is what a Set needs of the broker.
@@ -115,13 +116,11 @@ const CheckInterval = 500 * time.Millisecond
 // Watch is the goroutine of a cluster member that notices when a lease returns, a fenced node's lease
 // has expired, or a replica stops or starts being worth reading.
 func (s *Set) Watch() {
-	tick := time.NewTicker(CheckInterval)
-	defer tick.Stop()
-	for {
+	for due := time.After(CheckInterval); ; due = tick.Next(CheckInterval) {
 		select {
 		case <-s.node.Context().Done():
 			return
-		case <-tick.C:
+		case <-due:
 		}
 		for _, r := range s.list() {
 			r.check()

@@ -10,13 +10,34 @@ import (
 
 // Meter applies the quotas to one publisher. It is not safe for concurrent use.
 type Meter struct {
-	quotas    *Quotas
-	vhost     *account  // nil without limits
-	space     *space    // nil without that limit
-	credits   [2]credit // the user's and the virtual host's
-	admitted  bool      // the next message may pass, so that none is held when half of it has been read
-	inReserve bool      // it was admitted to the reserve
+	quotas   *Quotas
+	vhost    *account  // nil without limits
+	space    *Space    // nil without that limit
+	credits  [2]credit // the user's and the virtual host's
+	admitted bool      // the next message may pass, so that none is held when half of it has been read
+	exempt   bool      // it may pass only because of what it is
+	next     Message
 }
+
+// Message describes a publisher's next message. The zero value is an unknown one.
+type Message struct {
+	Size    int // stored bytes in each queue; above 0
+	Queues  []string
+	Free    bool // it is stored nowhere, and may make room
+	Removes bool // it is stored, but makes room too
+}
+
+// Expect describes the message that the next Admit is for.
+func (m *Meter) Expect(next Message) {
+	next.Queues = append(m.next.Queues[:0], next.Queues...)
+	m.next, m.admitted = next, m.admitted && !m.exempt
+}
+
+// Exempt reports whether the last Admit holds only for the expected message.
+func (m *Meter) Exempt() bool { return m.exempt }
+
+// LimitsSize reports whether max-stored-bytes applies. m may be nil.
+func (m *Meter) LimitsSize() bool { return m != nil && m.space != nil }
 
 // credit is the tokens that a publisher has taken from a bucket.
 type credit struct {
@@ -55,7 +76,11 @@ func (m *Meter) Admit(wait func(Hold) error, isWorker func() bool) error {
 			return err
 		}
 	}
-	err := m.awaitSpace(wait, isWorker)
+	var err error
+	m.exempt = m.next.Free
+	if m.space != nil && !m.exempt {
+		m.exempt, err = m.awaitSpace(request{more: int64(m.next.Size) * int64(len(m.next.Queues)-1)}, wait, isWorker)
+	}
 	m.admitted = err == nil
 	return err
 }
@@ -73,26 +98,44 @@ func (m *Meter) awaitTokens(c *credit, wait func(Hold) error) (err error) {
 	return err
 }
 
-func (m *Meter) awaitSpace(wait func(Hold) error, isWorker func() bool) (err error) {
-	for m.space != nil && err == nil {
-		changed, full, limit := m.space.check()
-		m.inReserve = full && isWorker != nil && isWorker()
-		if m.inReserve {
-			m.vhost.reserve.used.Store(true)
-			changed, full, _ = m.vhost.reserve.check()
+// noWait is a closed channel.
+var noWait = func() chan struct{} {
+	c := make(chan struct{})
+	close(c)
+	return c
+}()
+
+// awaitSpace completes r with what is known of the publisher, and waits until it is granted.
+func (m *Meter) awaitSpace(r request, wait func(Hold) error, isWorker func() bool) (inReserve bool, err error) {
+	for err == nil {
+		r.routed, r.queues = m.next.Size > 0, m.next.Queues
+		r.worker = r.worker || m.next.Removes
+		w, last := m.space.enter(r)
+		if w == nil {
+			return last.full(), nil
 		}
-		if changed == nil {
-			break
-		}
-		h := Hold{changed, full, m.vhost.owner, meta.Limit{Name: meta.MaxStoredBytes, Value: limit}}
-		if full {
+		h := Hold{w.changed, w.verdict == blocked, m.vhost.owner, meta.Limit{Name: meta.MaxStoredBytes, Value: last.limit}}
+		switch {
+		case !r.worker && isWorker != nil && isWorker(): // asked only now, because it visits all channels
+			r.worker = true
+		case h.Blocked:
 			err = m.hold(wait, h)
-		} else {
-			m.quotas.hurry()
-			err = wait(h)
+		default:
+			err = m.awaitRound(wait, h)
 		}
+		w.left.Store(true)
 	}
-	return err
+	return false, err
+}
+
+// awaitRound brings the next round forward and waits. A publisher hands its messages to their queues when it begins to
+// wait, so an empty wait comes first: the round would miss them otherwise.
+func (m *Meter) awaitRound(wait func(Hold) error, h Hold) error {
+	if err := wait(Hold{noWait, false, h.owner, h.limit}); err != nil {
+		return err
+	}
+	m.quotas.hurry()
+	return wait(h)
 }
 
 // hold calls wait, and counts the time if a limit of the virtual host is the cause.
@@ -106,11 +149,8 @@ func (m *Meter) hold(wait func(Hold) error, h Hold) error {
 
 // Charge counts a publish, and reports whether another may follow without a call of Admit.
 func (m *Meter) Charge(messages, bytes int) (more bool) {
-	if m.inReserve {
-		m.vhost.reserve.allowance.Add(-int64(bytes))
-	}
-	m.admitted, m.inReserve = false, false
-	more = m.space == nil || m.space.allowance.Add(-int64(bytes)) > 0
+	m.admitted, m.next.Free, m.next.Removes = false, false, false
+	more = m.space == nil || m.space.charged.Add(int64(bytes)) < m.space.allowed.Load()
 	for i := range m.credits {
 		if c := &m.credits[i]; c.bucket != nil {
 			c.tokens -= int64(messages)

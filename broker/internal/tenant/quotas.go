@@ -14,6 +14,14 @@ import (
 type Host interface {
 	// StoredBytes returns this node's share of each virtual host's stored bytes. It may leave out those with none.
 	StoredBytes() map[string]int64
+	// Survey describes this node's queues in a virtual host that has a size limit. minBacklog is in bytes.
+	Survey(vhost string, minBacklog int64) Usage
+}
+
+// Usage is the result of Host.Survey.
+type Usage struct {
+	Backlogs []string // the queues that store at least minBacklog, and have unacknowledged deliveries
+	Counting bool     // the size of some queue is not known yet
 }
 
 // Owner names a virtual host or a user.
@@ -42,9 +50,8 @@ func (o Owner) limit(view *meta.View, name string) int64 {
 // account is the state of one owner's limits.
 type account struct {
 	owner    Owner
-	bucket   *bucket // guarded by Quotas.mu; nil without that limit
-	space    *space  // likewise
-	reserve  reserve
+	bucket   *bucket   // guarded by Quotas.mu; nil without that limit
+	space    *Space    // likewise
 	warnedAt time.Time // guarded by Quotas.mu
 	held     stopwatch
 }
@@ -96,7 +103,7 @@ func (q *Quotas) Generation() uint64 { return q.generation.Load() }
 // Meter returns a meter for a publisher, or nil if no quota applies to it. It replaces old, which may be nil.
 func (q *Quotas) Meter(old *Meter, vhost, user string) *Meter {
 	old.Settle()
-	m := Meter{quotas: q, admitted: old != nil && old.admitted}
+	m := Meter{quotas: q, admitted: old != nil && old.admitted && !old.exempt}
 	_, m.credits[0], _ = q.open(Owner{User: true, Name: user})
 	m.vhost, m.credits[1], m.space = q.open(Owner{Name: vhost})
 	if m.vhost == nil && m.credits[0].bucket == nil {
@@ -110,8 +117,14 @@ func (q *Quotas) Meter(old *Meter, vhost, user string) *Meter {
 	return new(m)
 }
 
+// Space returns a virtual host's space, or nil if it has no size limit.
+func (q *Quotas) Space(vhost string) *Space {
+	_, _, s := q.open(Owner{Name: vhost})
+	return s
+}
+
 // open returns an owner's account and the parts of it that have a limit, and creates what is missing.
-func (q *Quotas) open(o Owner) (a *account, c credit, s *space) {
+func (q *Quotas) open(o Owner) (a *account, c credit, s *Space) {
 	view := q.node.View()
 	rate, size := o.limit(view, meta.MaxPublishRate), o.limit(view, meta.MaxStoredBytes)
 	if rate < 0 && size < 0 {
@@ -133,7 +146,8 @@ func (q *Quotas) open(o Owner) (a *account, c credit, s *space) {
 	}
 	if size >= 0 {
 		if a.space == nil {
-			a.space = &space{limit: size}
+			a.space = &Space{hurry: q.hurry, measurement: measurement{limit: size, nodes: 1}}
+			q.hurry()
 		}
 		s = a.space
 		s.expect(size)

@@ -24,6 +24,7 @@ const (
 // report is what a node tells the others.
 type report struct {
 	Stored  map[string]int64  // bytes by virtual host
+	Usage   map[string]Usage  // by virtual host; empty from a node of release 0.4
 	Demands map[Owner]float64 // messages a second
 	Moving  bool              // it has given up a queue within failoverTime
 }
@@ -31,20 +32,41 @@ type report struct {
 // other is what this node knows of another. Guarded by Quotas.mu.
 type other struct {
 	report
-	asking bool
-	asked  bool // a request has ended, with or without an answer
+	asking  bool
+	asked   bool    // a request has ended, with or without an answer
+	covered charges // at the start of that request; nil without an answer
 }
 
 // Serve registers the service that other nodes call.
 func (q *Quotas) Serve() {
 	peer.Answer(q.node, service, askTimeout, func(bool) report {
-		r := report{Stored: q.host.StoredBytes(), Demands: q.demands()}
+		r := q.measure()
+		r.Demands = q.demands()
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		r.Moving = time.Since(q.movedAt) < failoverTime
 		return r
 	})
 }
+
+// measure returns this node's figures. Sizes come last, so that they include what the survey has found counted.
+func (q *Quotas) measure() report {
+	usage := q.survey()
+	return report{Usage: usage, Stored: q.host.StoredBytes()}
+}
+
+func (q *Quotas) survey() map[string]Usage {
+	usage := map[string]Usage{}
+	for v := range q.node.View().Vhosts() {
+		if limit, set := v.Limit(meta.MaxStoredBytes); set && limit >= 0 {
+			usage[v.Name] = q.host.Survey(v.Name, limit/backlogShare)
+		}
+	}
+	return usage
+}
+
+// charges holds the values of Space.charged at one time.
+type charges map[*Space]int64
 
 func (q *Quotas) demands() map[Owner]float64 {
 	q.mu.Lock()
@@ -72,7 +94,7 @@ func (q *Quotas) hurry() {
 // Run keeps the accounts current until the node stops.
 func (q *Quotas) Run() {
 	defer q.asking.Wait()
-	var due <-chan time.Time
+	due := time.After(0)
 	for {
 		select {
 		case <-q.node.Context().Done():
@@ -80,11 +102,14 @@ func (q *Quotas) Run() {
 		case <-q.early:
 		case <-due:
 		}
-		if q.askOthers() {
+		covered := q.askOthers()
+		if covered != nil {
 			began := time.Now()
-			q.update(q.host.StoredBytes())
+			q.update(q.measure(), covered)
 			due = time.After(roundInterval)
 			q.node.Sleep(min(max(pauseFactor*time.Since(began), minPause), roundInterval))
+		} else if len(q.survey()) > 0 { // which counts the queues that the node has taken over, for the operator to see
+			due = time.After(roundInterval)
 		}
 	}
 }
@@ -104,30 +129,38 @@ func (q *Quotas) listOthers(view *meta.View) {
 	}
 }
 
-// askOthers starts a request to each node that has none under way. It returns false if there is no account to ask for.
-func (q *Quotas) askOthers() bool {
+// askOthers starts a request to each node that has none under way. It returns nil if there is no account to ask for.
+func (q *Quotas) askOthers() charges {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(q.accounts) == 0 {
 		clear(q.others)
-		return false
+		return nil
+	}
+	covered := charges{}
+	for _, a := range q.accounts {
+		if a.space != nil {
+			covered[a.space] = a.space.charged.Load()
+		}
 	}
 	q.listOthers(q.node.View())
 	for id, o := range q.others {
 		if !o.asking {
 			o.asking = true
-			q.asking.Go(func() { q.ask(id, o) })
+			q.asking.Go(func() { q.ask(id, o, covered) })
 		}
 	}
-	return true
+	return covered
 }
 
-func (q *Quotas) ask(id string, o *other) {
+func (q *Quotas) ask(id string, o *other, covered charges) {
 	r, err := peer.Ask[report](q.node, id, service, askTimeout, true)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if err == nil { // otherwise its last report holds until it is marked as down
-		o.report = r
+		o.report, o.covered = r, covered
+	} else {
+		o.Usage, o.covered = nil, nil // nobody waits for a silent node
 	}
 	if !o.asked {
 		q.hurry()
@@ -135,8 +168,8 @@ func (q *Quotas) ask(id string, o *other) {
 	o.asking, o.asked = false, true
 }
 
-// update applies the current limits and reports to all accounts. stored is this node's share.
-func (q *Quotas) update(stored map[string]int64) {
+// update applies the current limits and reports to all accounts.
+func (q *Quotas) update(own report, covered charges) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	view, elapsed := q.node.View(), time.Since(q.sampledAt)
@@ -152,7 +185,7 @@ func (q *Quotas) update(stored map[string]int64) {
 			q.updateRate(a, o.limit(view, meta.MaxPublishRate))
 		}
 		if a.space != nil {
-			q.updateSpace(a, stored[o.Name], o.limit(view, meta.MaxStoredBytes))
+			q.updateSpace(a, own, covered[a.space], o.limit(view, meta.MaxStoredBytes))
 		}
 		if a.bucket == nil && a.space == nil {
 			delete(q.accounts, o)
@@ -173,21 +206,36 @@ func (q *Quotas) updateRate(a *account, limit int64) {
 }
 
 // updateSpace is update for a space. REQUIRES mu.
-func (q *Quotas) updateSpace(a *account, stored, limit int64) {
-	nodes, mayBeLow := len(q.others)+1, min(time.Since(q.lostAt), time.Since(q.movedAt)) < failoverTime
-	for _, o := range q.others {
-		if !o.asked && limit >= 0 { // a node that has just started must not take a full virtual host for empty
-			return
+func (q *Quotas) updateSpace(a *account, own report, covered, limit int64) {
+	m := measurement{limit: limit, covered: covered, nodes: int64(len(q.others) + 1), backlogs: map[string]bool{}}
+	complete, mayBeLow := true, min(time.Since(q.lostAt), time.Since(q.movedAt)) < failoverTime
+	add := func(r *report) {
+		usage := r.Usage[a.owner.Name]
+		m.stored += r.Stored[a.owner.Name]
+		for _, name := range usage.Backlogs {
+			m.backlogs[name] = true
 		}
-		stored += o.Stored[a.owner.Name]
-		mayBeLow = mayBeLow || o.Moving
+		complete, mayBeLow = complete && !usage.Counting, mayBeLow || r.Moving
 	}
-	a.reserve.follow(stored, limit, nodes, mayBeLow)
-	filled := a.space.measured(stored, limit, nodes, mayBeLow)
+	add(&own)
+	for _, o := range q.others {
+		add(&o.report)
+		complete = complete && o.asked
+		if o.covered != nil {
+			m.covered = min(m.covered, o.covered[a.space])
+		}
+	}
+	if !complete && limit >= 0 { // a node that has just started must not take a full virtual host for empty
+		return
+	}
+	filled, again := a.space.measured(m, mayBeLow)
+	if again {
+		q.hurry()
+	}
 	if filled && time.Since(a.warnedAt) >= warnInterval {
 		a.warnedAt = time.Now()
 		q.node.Log().Warn("a virtual host has reached max-stored-bytes: its publishers are blocked",
-			slog.String("vhost", a.owner.Name), slog.Int64("bytes", stored), slog.Int64("limit", limit))
+			slog.String("vhost", a.owner.Name), slog.Int64("bytes", m.stored), slog.Int64("limit", limit))
 	}
 	if limit < 0 {
 		a.space = nil

@@ -2,97 +2,254 @@ package tenant
 
 import (
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 )
 
-// An allowance is 1/roomShare of a node's part of the room, and at least 1/limitShare of the limit.
+// The inverses of parts of a limit. docs/run/quotas.md states the bound that they add up to.
 const (
-	roomShare  = 2
-	limitShare = 100
+	roomShare    = 2    // of a node's part of the room: its allowance
+	limitShare   = 100  // the least allowance
+	othersShare  = 20   // the allowances of all nodes but one, which they may still use when that one has filled the room
+	reserveShare = 10   // the reserves of all nodes
+	slackShare   = 20   // by which a fan-out or a commit may be larger than the room
+	willShare    = 20   // the wills that all nodes accept in a full virtual host
+	backlogShare = 1000 // the smallest backlog
 )
 
-// space is this node's view of one max-stored-bytes. It allows nothing before its first measurement.
-type space struct {
-	allowance atomic.Int64 // bytes that may be published before the next measurement
+// minWillBytes lets consumers that have a will connect under a small limit.
+const minWillBytes = 16 << 10
 
-	mu       sync.Mutex
-	limit    int64
-	full     bool
-	outdated bool          // the limit has changed since the last measurement
-	changed  chan struct{} // closed when publishers should look again; nil while none waits
+// Space is this node's view of one max-stored-bytes. It is safe for concurrent use, and nil allows everything.
+type Space struct {
+	hurry   func()       // brings the next round forward
+	charged atomic.Int64 // all bytes that this node has admitted
+	allowed atomic.Int64 // the value of charged at which the allowance of ordinary publishers ends
+
+	mu sync.Mutex
+	measurement
+	current   bool  // the measurement exists, and is for the current limit
+	base      int64 // the stored bytes at which the reserve begins
+	inReserve bool  // the reserve has been used since the space became full, so base is fixed
+	wills     int64 // bytes of the wills accepted since then
+	estimated int64 // bytes that takeEstimated has counted since the measurement
+	missed    int64 // those before it that it did not find: they are consumed, or were not in their queues yet
+	waiters   []*waiter
 }
 
-// check returns nil if a publisher may go on, and otherwise a channel to wait for.
-func (s *space) check() (changed <-chan struct{}, full bool, limit int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.allowance.Load() > 0 {
-		return nil, false, s.limit
-	}
-	if s.changed == nil {
-		s.changed = make(chan struct{})
-	}
-	return s.changed, s.full && !s.outdated, s.limit
+// measurement is the result of a round.
+type measurement struct {
+	limit    int64 // negative for none
+	stored   int64
+	covered  int64 // the value of Space.charged before the oldest figure was taken
+	nodes    int64
+	backlogs map[string]bool // see Usage
 }
 
-// measured renews the allowance, and reports whether the space has just become full. A negative
-// limit means none. If stored may be too low, a full space stays so until its limit changes.
-func (s *space) measured(stored, limit int64, nodes int, mayBeLow bool) (filled bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	full := limit >= 0 && stored >= limit || s.full && mayBeLow && limit == s.limit
-	filled = full && !s.full
-	s.limit, s.full = limit, full
+func (m *measurement) full() bool { return m.limit >= 0 && m.stored >= m.limit }
+
+// allowance returns how many bytes of some room this node may admit without another measurement.
+func (m *measurement) allowance(room int64) int64 {
+	part := max(room/(roomShare*m.nodes), m.limit/limitShare)
+	if m.nodes > 1 {
+		part = min(part, m.limit/(othersShare*(m.nodes-1)))
+	}
+	return min(room, max(part, 1))
+}
+
+// request asks for room for one message of any size.
+type request struct {
+	more     int64 // bytes that are stored together with it
+	charge   int64 // bytes to count if it is granted
+	worker   bool  // it may use the whole reserve
+	internal bool  // it may use half, so that a loop of dead letters leaves the rest to workers
+	routed   bool  // queues is known
+	queues   []string
+}
+
+type verdict uint8
+
+const (
+	granted    verdict = iota
+	unmeasured         // the next rounds will tell
+	blocked
+)
+
+// waiter is a request that was not granted.
+type waiter struct {
+	request
+	verdict verdict
+	changed chan struct{} // closed when it would get another verdict
+	left    atomic.Bool
+}
+
+// judge changes nothing. REQUIRES mu.
+func (s *Space) judge(r *request) verdict {
+	if s.limit < 0 {
+		return granted
+	}
+	if !s.current {
+		return unmeasured
+	}
+	room, unseen := s.room(r), s.charged.Load()-s.covered
+	free, excess := max(s.limit-s.stored, 0), r.more-s.limit/slackShare
 	switch {
-	case full:
-		s.allowance.Store(0)
-	case limit < 0:
-		s.allowance.Store(math.MaxInt64)
-	default:
-		s.allowance.Store(max((limit-stored)/int64(roomShare*nodes), limit/limitShare, 1))
+	case room <= 0 || excess > free:
+		return blocked
+	case unseen >= s.allowance(room) || excess > max(free-unseen, 0):
+		return unmeasured
 	}
-	if s.changed != nil && (filled || s.outdated || !full) {
-		close(s.changed)
-		s.changed = nil
+	return granted
+}
+
+// room returns the bytes that were left for a request at the last measurement. REQUIRES mu.
+func (s *Space) room(r *request) int64 {
+	reserve := s.limit / (reserveShare * s.nodes)
+	switch {
+	case !s.full():
+		return s.limit - s.stored
+	case r.worker || s.mayBeResult(r):
+		return s.base + reserve - s.stored
+	case r.internal:
+		return s.base + reserve/2 - s.stored
 	}
-	s.outdated = false
-	return filled
+	return 0
+}
+
+// mayBeResult reports whether a worker with a second connection may be waiting for this publish before it acknowledges:
+// consumers work on some backlog, and the message adds to none. REQUIRES mu.
+func (s *Space) mayBeResult(r *request) bool {
+	return r.routed && len(s.backlogs) > 0 && !slices.ContainsFunc(r.queues, func(q string) bool { return s.backlogs[q] })
+}
+
+// decide is judge that records a grant. REQUIRES mu.
+func (s *Space) decide(r *request) verdict {
+	v := s.judge(r)
+	if v == granted {
+		s.charged.Add(r.charge)
+		s.inReserve = s.full()
+	}
+	return v
+}
+
+// enter grants a request and returns nil, or returns its place among the waiters.
+func (s *Space) enter(r request) (*waiter, measurement) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	v := s.decide(&r)
+	if v == granted {
+		return nil, s.measurement
+	}
+	r.queues = slices.Clone(r.queues)
+	w := &waiter{request: r, verdict: v, changed: make(chan struct{})}
+	s.waiters = append(s.waiters, w)
+	return w, s.measurement
+}
+
+// Copy counts copies of a message of size bytes, or returns false if the caller must try again later.
+func (s *Space) Copy(copies, size int) bool { return s.take(copies, size, false) }
+
+// Spread is Copy for the additional queues of a message that leaves its own. That may be the only way in which it can
+// reach a consumer, so it draws on the reserve.
+func (s *Space) Spread(copies, size int) bool { return s.take(copies, size, true) }
+
+func (s *Space) take(copies, size int, internal bool) bool {
+	if s == nil || copies == 0 {
+		return true
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	bytes := int64(copies) * int64(size)
+	v := s.decide(&request{more: bytes - int64(size), charge: bytes, internal: internal})
+	// An early round may miss the caller's last copies. Only the small allowances of a cluster need it, and can afford that.
+	if v == unmeasured && s.nodes > 1 {
+		s.hurry()
+	}
+	return v == granted
+}
+
+// CopyNow is Copy for a caller that cannot come back. It goes by an estimate where Copy would wait for a measurement.
+func (s *Space) CopyNow(copies, size int) bool {
+	if s == nil || copies == 0 {
+		return true
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.takeEstimated(int64(copies) * int64(size))
+}
+
+// takeEstimated counts bytes if they fit, assuming that nothing was removed since the measurement. REQUIRES mu.
+func (s *Space) takeEstimated(bytes int64) bool {
+	if s.limit >= 0 && s.stored+s.missed+s.charged.Load()-s.covered+bytes > s.limit {
+		return false
+	}
+	s.charged.Add(bytes)
+	s.estimated += bytes
+	return true
+}
+
+// AcceptWill reports whether a client may leave a will of size bytes. Once accepted, a will cannot be held back.
+func (s *Space) AcceptWill(size int) bool {
+	if s == nil {
+		return true
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.takeEstimated(int64(size)) {
+		return true
+	}
+	if s.wills+int64(size) > max(s.limit/(willShare*s.nodes), minWillBytes) {
+		return false
+	}
+	s.wills += int64(size)
+	return true
+}
+
+// measured applies a measurement. If that may be too low, a full space stays so until its limit changes. It reports
+// whether the space has just become full, and whether a request waits for another round.
+func (s *Space) measured(m measurement, mayBeLow bool) (filled, again bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	wasFull := s.current && s.full() && m.limit == s.limit
+	if wasFull && mayBeLow {
+		m.stored = max(m.stored, s.stored)
+	}
+	expected := s.stored + s.missed + m.covered - s.covered
+	s.missed, s.estimated = min(max(expected-m.stored, 0), s.estimated), 0
+	s.measurement, s.current = m, true
+	if !wasFull || !m.full() {
+		s.inReserve, s.wills = false, 0
+	}
+	if !s.inReserve { // publishers may have overshot the limit, or it was lowered
+		s.base = m.stored
+	}
+	if m.limit < 0 {
+		s.allowed.Store(math.MaxInt64)
+	} else {
+		s.allowed.Store(m.covered + m.allowance(m.limit-m.stored))
+	}
+	return m.full() && !wasFull, s.wake()
+}
+
+// wake ends the waits whose verdict has changed, and reports whether one of the rest needs a measurement. REQUIRES mu.
+func (s *Space) wake() bool {
+	s.waiters = slices.DeleteFunc(s.waiters, func(w *waiter) bool {
+		over := w.left.Load() || s.judge(&w.request) != w.verdict
+		if over {
+			close(w.changed)
+		}
+		return over
+	})
+	return slices.ContainsFunc(s.waiters, func(w *waiter) bool { return w.verdict == unmeasured })
 }
 
 // expect makes publishers wait for a measurement if the last one was for another limit.
-func (s *space) expect(limit int64) {
+func (s *Space) expect(limit int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.outdated = limit != s.limit; s.outdated {
-		s.allowance.Store(0)
+	if limit != s.limit {
+		s.limit, s.current = limit, false
+		s.allowed.Store(0)
 	}
-}
-
-// reserveShare is the inverse of the part of a limit that the reserves of all nodes add to it.
-const reserveShare = 10
-
-// reserve is the room above a full space for workers: publishers whose acknowledgements would wait behind a held
-// publish. Without it, a virtual host whose consumers publish their results would stay full for ever.
-type reserve struct {
-	space
-	used    atomic.Bool // a worker has drawn on it since the space became full
-	of      int64       // the space's limit; guarded by Quotas.mu
-	ceiling int64       // in bytes; likewise
-}
-
-// follow is like measured, for the limit of the space below. The ceiling moves with the stored bytes until the
-// reserve is first used, because other publishers may have overshot the limit.
-func (r *reserve) follow(stored, limit int64, nodes int, mayBeLow bool) {
-	if stored < limit && !mayBeLow || limit != r.of {
-		r.of = limit
-		r.used.Store(false)
-	}
-	switch {
-	case limit <= 0 || limit > math.MaxInt64/2:
-		r.ceiling = limit
-	case !r.used.Load():
-		r.ceiling = max(stored, limit) + limit/int64(reserveShare*nodes)
-	}
-	r.measured(stored, r.ceiling, nodes, mayBeLow)
 }

@@ -17,6 +17,8 @@ type host struct{ atomic.Int64 }
 
 func (h *host) StoredBytes() map[string]int64 { return map[string]int64{"/": h.Load()} }
 
+func (h *host) Survey(string, int64) Usage { return Usage{} }
+
 // world is three nodes on a fake clock. All messages are stored on the last.
 type world struct {
 	*parttest.Cluster
@@ -140,7 +142,7 @@ func TestSpace(t *testing.T) {
 		fillsTo := func(want int64, loads ...load) {
 			t.Helper()
 			w.publish(3, loads...)
-			if got := w.hosts[2].Load(); got < want || got > want*5/4 {
+			if got := w.hosts[2].Load(); got < want || got > want*21/20 {
 				t.Errorf("%d bytes are stored, want %d", got, want)
 			}
 		}

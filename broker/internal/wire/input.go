@@ -84,7 +84,7 @@ func (r *Input) tryRead(fd uintptr) bool {
 // receive makes the system call for tryRead.
 func (r *Input) receive(fd int) (int, error) {
 	if len(r.space) == 0 {
-		return syscall.Read(fd, r.buf[r.end:])
+		return socket.Read(fd, r.buf[r.end:])
 	}
 	return socket.ReadBoth(fd, r.space, r.buf[:min(len(r.buf), readBehind)])
 }

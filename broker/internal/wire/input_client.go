@@ -57,10 +57,12 @@ type ClientInput struct {
 	bodies bodyMemory
 	owner  Client
 
-	claim     *budget.Claim // nil until it is needed
-	claimed   int           // bytes
-	buffer    int           // bytes counted in intakeBudget.buffers
-	published bool          // a message was completed since the claim last changed
+	claim      *budget.Claim // nil until it is needed
+	claimed    int           // bytes
+	buffer     int           // bytes counted in intakeBudget.buffers
+	published  bool          // a message was completed since the claim last changed
+	awaiting   bool          // the reader is in AwaitMemory
+	releaseDue bool          // ReleaseClaim was called meanwhile
 }
 
 // Init prepares a zero value for reading from nc.
@@ -118,7 +120,7 @@ func (c *ClientInput) PrepareRead(p protocol.Progress, budgeted bool) error {
 		c.Consume(p.Used, 0)
 		c.HoldBuffer()
 		p.Used = 0
-		if err := c.owner.AwaitMemory(granted); err != nil {
+		if err := c.awaitClaim(granted); err != nil {
 			return err
 		}
 	}
@@ -129,6 +131,17 @@ func (c *ClientInput) PrepareRead(p protocol.Progress, budgeted bool) error {
 		c.ReleaseBuffer()
 	}
 	return nil
+}
+
+// awaitClaim puts off a ReleaseClaim by a posted function, which would take the claim out of line without waking the reader.
+func (c *ClientInput) awaitClaim(granted <-chan struct{}) error {
+	c.awaiting, c.releaseDue = true, false
+	err := c.owner.AwaitMemory(granted)
+	c.awaiting = false
+	if c.releaseDue {
+		c.ReleaseClaim()
+	}
+	return err
 }
 
 func (c *ClientInput) growClaim(want int) (granted <-chan struct{}) {
@@ -144,6 +157,10 @@ func (c *ClientInput) growClaim(want int) (granted <-chan struct{}) {
 
 // ReleaseClaim returns the memory for an incomplete message to the budget.
 func (c *ClientInput) ReleaseClaim() {
+	if c.awaiting {
+		c.releaseDue = true
+		return
+	}
 	if c.claimed > 0 {
 		c.claim.Release()
 	}

@@ -1,0 +1,164 @@
+package broker
+
+import (
+	"cmp"
+	"slices"
+
+	"amqpd/amqp"
+	"amqpd/broker/internal/handling"
+	"amqpd/queue"
+	"amqpd/store"
+)
+
+// This file is one node's part of a commit. It locks all queues, checks that they take all messages, and only then applies
+// anything, as one atomic group of the store.
+
+// notCommitted returns the error of a commit that has changed nothing.
+func notCommitted(format string, args ...any) error {
+	return amqp.PreconditionFailed(amqp.MethodTxCommit, "the transaction is rolled back: "+format, args...)
+}
+
+// commit publishes the batch to its local queues, or returns why it has done nothing. It also settles the inputs, unless
+// the messages have to reach other disks first: the order of this node's log says nothing about those.
+func (t *batch) commit(inputs []txGroup) (lsn store.LSN, settled bool, refusal error) {
+	queues := t.lockAll(inputs)
+	defer t.unlockAll(queues)
+	if err := t.check(inputs); err != nil || len(queues) == 0 {
+		return 0, err == nil, err
+	}
+	group := t.b.store.Begin()
+	t.log, t.checked = group, true
+	for _, chain := range t.touched {
+		chain.q.publishLocked(t, chain.first)
+	}
+	spreads := func(q *localQueue) bool { return q.moved || q.replicated.Load() }
+	settled = len(t.touched) == 0 || !t.anyRefused() && !slices.ContainsFunc(queues, spreads)
+	if settled {
+		for _, g := range inputs {
+			g.src.queue.settleLocked(t, []queue.Held{{Consumer: g.src.consumer.core(), Ranges: g.ranges}}, g.how)
+		}
+	}
+	t.log, t.checked = t.b.store, false
+	return group.End(), settled, nil
+}
+
+// lockAll admits the batch, and locks its local queues and those of inputs in the order of their IDs. It holds nothing while
+// it waits for a barrier. Settlements alone need no admission, so they pass on a full disk.
+func (t *batch) lockAll(inputs []txGroup) (queues []*localQueue) {
+	t.relinkLocal()
+	if len(t.touched) > 0 {
+		t.admit()
+		t.tick()
+	}
+	for _, chain := range t.touched {
+		queues = append(queues, chain.q)
+	}
+	for _, g := range inputs {
+		queues = append(queues, g.src.queue)
+	}
+	slices.SortFunc(queues, func(a, b *localQueue) int {
+		return cmp.Or(cmp.Compare(a.id, b.id), cmp.Compare(a.inheritedBefore, b.inheritedBefore)) // a queue may have left and returned
+	})
+	queues = slices.Compact(queues)
+	for i, q := range queues {
+		q.mu.Lock()
+		if s := q.barrier; s != nil && s.forbids&t.use != 0 && t.b.node.Context().Err() == nil {
+			t.unlockAll(queues[:i+1])
+			t.wait(func() { s.wait(t.b) })
+			return t.lockAll(inputs)
+		}
+	}
+	return queues
+}
+
+// unlockAll undoes lockAll.
+func (t *batch) unlockAll(queues []*localQueue) {
+	for _, q := range queues {
+		q.mu.Unlock()
+	}
+	for _, l := range t.appended { // before the wait for the replicas, whose sender waits for this node's commit
+		l.Logged()
+	}
+	t.endAdmission()
+}
+
+// check returns why the local queues would not take all messages of the batch, or nil. REQUIRES lockAll.
+func (t *batch) check(inputs []txGroup) error {
+	if t.anyRefused() {
+		return notCommitted("a message cannot be routed or stored")
+	}
+	for _, chain := range t.touched {
+		q := chain.q
+		if m := q.firstRefused(t, chain.first, inputs); m != nil {
+			if t.fx.Trace {
+				q.traceOffer(m, queue.Plain, queue.Refused)
+			}
+			t.perform(q)
+			return notCommitted("%s is full, or refuses a message", q.resource())
+		}
+	}
+	return nil
+}
+
+// firstRefused returns the first message of a chain that the queue would refuse, and counts it. REQUIRES mu.
+func (q *localQueue) firstRefused(t *batch, first int32, inputs []txGroup) *batchMessage {
+	if q.led != nil && !q.gone {
+		return q.firstUnchained(t, first)
+	}
+	if q.gone || q.delays != nil || q.headers == nil && !q.core.MayRefuse() {
+		return nil
+	}
+	q.core.Tick(t.now, &t.fx)
+	t.perform(q)
+	trial := q.core.Try(t.now)
+	for _, g := range inputs {
+		if g.src.queue == q && !g.how.Requeues() {
+			trial.Remove(g.ranges)
+		}
+	}
+	for i := first; i >= 0; i = t.links[i].next {
+		m, stamp := &t.msgs[t.links[i].msg], t.links[i].stamp
+		if stamp != 0 && q.receipts != nil && q.receipts.Has(t.origin, stamp) {
+			continue
+		}
+		var h handling.Message
+		invalid := q.headers != nil && q.headers.Read(&h, m.env, m.header, m.verbatim, t.now) != ""
+		offered := queue.Message{TTL: m.ttl, Size: uint32(len(m.body)), Due: h.Due, Group: h.Group, Key: h.Key, Role: h.Role}
+		if invalid || !h.RolledBack && !trial.Accepts(&offered) {
+			q.core.CountRefusal()
+			return m
+		}
+	}
+	return nil
+}
+
+// firstUnchained is firstRefused for a stream. Only the first message of each named producer can be refused. REQUIRES mu.
+func (q *localQueue) firstUnchained(t *batch, first int32) *batchMessage {
+	seen := map[string]bool{}
+	for i := first; i >= 0; i = t.links[i].next {
+		m, stamp := &t.msgs[t.links[i].msg], t.links[i].stamp
+		if !isNamed(stamp) {
+			continue
+		}
+		name, _, _ := producerOf(m.properties().Headers)
+		last, known := q.led.log.Sequence(string(name))
+		if !seen[string(name)] && !q.continues(string(name), last, known, stamp) {
+			q.led.refused++
+			return m
+		}
+		seen[string(name)] = true
+	}
+	return nil
+}
+
+func (t *batch) anyRefused() bool {
+	return slices.ContainsFunc(t.msgs, func(m batchMessage) bool { return m.refused })
+}
+
+// refuseAll nacks the messages of a commit that has failed, so that none is forwarded or returned.
+func (t *batch) refuseAll() {
+	for i := range t.msgs {
+		t.msgs[i].routed, t.msgs[i].refused = true, true
+	}
+	t.forwarded = len(t.remote)
+}

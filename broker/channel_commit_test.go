@@ -1,0 +1,91 @@
+package broker
+
+import (
+	"testing"
+
+	"amqpd/amqp"
+)
+
+func rejecting(limit string, n int64) amqp.Table {
+	return amqp.Table{{Key: limit, Value: amqp.Long(n)}, {Key: "x-overflow", Value: amqp.LongStr("reject-publish")}}
+}
+
+func TestCommit_OwnAcksMakeRoom(t *testing.T) {
+	t.Parallel()
+	for _, limit := range []string{"x-max-length", "x-max-length-bytes"} {
+		b := open(t, Options{})
+		k := dial(t, b).guest()
+		k.durable(1, "q", rejecting(limit, 1))
+		k.send(1, oneMessage)
+		first := k.awaitHeld(1, "q")
+		k.send(1, oneMessage)
+		call[amqp.TxSelectOk](k, 1, &amqp.TxSelect{})
+		k.send(1, oneMessage, &amqp.BasicAck{DeliveryTag: first})
+		call[amqp.TxCommitOk](k, 1, &amqp.TxCommit{})
+		k.send(1, oneMessage, &amqp.BasicReject{DeliveryTag: k.awaitHeld(1, "q"), Requeue: true})
+		call[amqp.ChannelClose](k, 1, &amqp.TxCommit{})
+		wantReady(t, b, "q", 2)
+	}
+}
+
+func TestCommit_RefusalDelaysNothing(t *testing.T) {
+	t.Parallel()
+	k := dial(t, open(t, Options{})).guest()
+	transacted(t, k, 0)
+	k.durable(1, "full", rejecting("x-max-length", 0))
+	call[amqp.ExchangeDeclareOk](k, 1, &amqp.ExchangeDeclare{
+		Exchange: "later", Type: "x-delayed-message", Arguments: amqp.Table{{Key: "x-delayed-type", Value: amqp.LongStr("fanout")}},
+	})
+	call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: "q", Exchange: "later"})
+	delayed := &amqp.PropertyList{Headers: amqp.Table{{Key: "x-delay", Value: amqp.Long(1)}}}
+	k.publish(1, "later", "", delayed, "refused")
+	k.publish(1, "", "full", nil, "m")
+	call[amqp.ChannelClose](k, 1, &amqp.TxCommit{})
+	k.channel(2)
+	k.publish(2, "later", "", delayed, "kept")
+	if d := k.awaitGet(2, "q"); d.body != "kept" {
+		t.Errorf("got %q", d.body)
+	}
+}
+
+func TestCommit_RefusedByAMirroredQueue(t *testing.T) {
+	t.Parallel()
+	nodes := new(testCluster).settle(t, 2)
+	mirrorAll(t, nodes[0])
+	home := dial(t, nodes[0]).guest()
+	for _, name := range []string{"in", "other", "q"} {
+		home.durable(1, name, rejecting("x-max-length", 1))
+		inSync(t, nodes[0], name, 2)
+	}
+	home.confirms(1)
+	home.publish(1, "", "in", persistent, "order")
+	want[amqp.BasicAck](home, 1)
+	home.bye()
+	for _, b := range nodes {
+		k := dial(t, b).guest()
+		call[amqp.TxSelectOk](k, 1, &amqp.TxSelect{})
+		k.publish(1, "", "other", persistent, "copy")
+		k.send(1, oneMessage, oneMessage, &amqp.BasicAck{DeliveryTag: k.awaitHeld(1, "in")})
+		call[amqp.ChannelClose](k, 1, &amqp.TxCommit{})
+		wantReady(t, nodes[0], "in", 1)
+		wantReady(t, nodes[0], "other", 0)
+		wantReady(t, nodes[0], "q", 0)
+		k.bye()
+	}
+}
+
+func TestCommit_SettlementsAndRollbacksPassAlarms(t *testing.T) {
+	t.Parallel()
+	b := open(t, Options{})
+	k := dial(t, b).guest()
+	transacted(t, k, 1)
+	k.send(1, oneMessage)
+	tag := k.awaitHeld(1, "q")
+	b.SetAlarm(AlarmMemory, true)
+	b.SetAlarm(AlarmDisk, true)
+	call[amqp.TxRollbackOk](k, 1, &amqp.TxRollback{})
+	k.send(1, &amqp.BasicAck{DeliveryTag: tag})
+	call[amqp.TxCommitOk](k, 1, &amqp.TxCommit{})
+	k.bye()
+	wantReady(t, b, "q", 0)
+}

@@ -1,0 +1,292 @@
+package broker
+
+import (
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"amqpd/amqp"
+	"amqpd/disk"
+	"amqpd/protocol"
+)
+
+// committing runs f while channel 1 waits for the disk in the commit of one message to q. Channel 2 is open too.
+func committing(t *testing.T, f func(t *testing.T, b *Broker, k *client, release func())) {
+	t.Helper()
+	t.Parallel()
+	var slow stalled
+	timed(t, Options{SegmentSize: 1 << 20, FS: &disk.FaultyFS{FS: disk.NewMemoryFS(), Before: slow.before}}, func(t *testing.T, b *Broker, k *client) {
+		transacted(t, k.guest(), 0)
+		k.channel(2)
+		release := slow.stall()
+		k.send(1, oneMessage, &amqp.TxCommit{})
+		synctest.Wait()
+		f(t, b, k, release)
+	})
+}
+
+var oneMessage = raw(publishing(1, "", "q", false, persistent, "m"))
+
+func wantReady(t *testing.T, b *Broker, queue string, n int) {
+	t.Helper()
+	if ready, _ := b.queue("/", queue).counters(); ready != n {
+		t.Errorf("%s has %d messages, want %d", queue, ready, n)
+	}
+}
+
+func TestTasks_OnlyTheCommittingChannelWaits(t *testing.T) {
+	committing(t, func(t *testing.T, b *Broker, k *client, release func()) {
+		k.send(1, oneMessage, &amqp.TxCommit{}, oneMessage, &amqp.ChannelClose{})
+		call[amqp.BasicQosOk](k, 2, &amqp.BasicQos{})
+		k.channel(3)
+		wantReady(t, b, "q", 1)
+		release()
+		want[amqp.TxCommitOk](k, 1)
+		want[amqp.TxCommitOk](k, 1)
+		want[amqp.ChannelCloseOk](k, 1)
+		k.channel(1)
+		wantReady(t, b, "q", 2)
+	})
+}
+
+func TestTasks_ConnectionCloseFollowsHeldFrames(t *testing.T) {
+	committing(t, func(_ *testing.T, _ *Broker, k *client, release func()) {
+		k.send(1, oneMessage, &amqp.TxCommit{})
+		k.send(0, &amqp.ConnectionClose{})
+		synctest.Wait()
+		release()
+		want[amqp.TxCommitOk](k, 1)
+		want[amqp.TxCommitOk](k, 1)
+		want[amqp.ConnectionCloseOk](k, 0)
+	})
+}
+
+func TestTasks_HeldFramesOutlastTheSocket(t *testing.T) {
+	committing(t, func(t *testing.T, b *Broker, k *client, release func()) {
+		k.send(1, oneMessage, &amqp.TxCommit{})
+		k.nc.Close()
+		synctest.Wait()
+		release()
+		time.Sleep(time.Second)
+		wantReady(t, b, "q", 2)
+		if n := len(b.connections()); n != 0 {
+			t.Errorf("%d connections are left", n)
+		}
+	})
+}
+
+func TestTasks_ForcedCloseAnswersTheCommitFirst(t *testing.T) {
+	committing(t, func(t *testing.T, b *Broker, k *client, release func()) {
+		k.send(1, oneMessage, &amqp.TxCommit{})
+		forceClose(b.connections(), "shutdown")
+		synctest.Wait()
+		release()
+		want[amqp.TxCommitOk](k, 1)
+		want[amqp.ConnectionClose](k, 0)
+		wantReady(t, b, "q", 1)
+	})
+}
+
+func TestTasks_CommitEndsWhileAnAlarmBlocksTheReader(t *testing.T) {
+	committing(t, func(t *testing.T, b *Broker, k *client, release func()) {
+		b.SetAlarm(AlarmMemory, true)
+		k.publish(2, "", "q", nil, "blocked")
+		synctest.Wait()
+		release()
+		for ch := uint16(0); ch == 0; { // connection.blocked may come first
+			var m amqp.Method
+			ch, m = k.method()
+			if ch != 0 && m.ID() != amqp.MethodTxCommitOk {
+				t.Errorf("got %+v", m)
+			}
+		}
+		wantReady(t, b, "q", 1)
+	})
+}
+
+func TestTasks_HeldMethodsPassABlockedPublish(t *testing.T) {
+	committing(t, func(t *testing.T, b *Broker, k *client, release func()) {
+		b.SetAlarm(AlarmMemory, true)
+		k.send(1, &amqp.BasicGet{Queue: "q"}, &amqp.BasicAck{DeliveryTag: 1}, &amqp.TxCommit{}, oneMessage, &amqp.TxCommit{})
+		k.publish(2, "", "q", nil, "blocked")
+		synctest.Wait()
+		release()
+		time.Sleep(time.Second)
+		wantReady(t, b, "q", 0)
+		b.SetAlarm(AlarmMemory, false)
+		time.Sleep(time.Second)
+		k.nc.Close() // which would requeue the first message, without its ack
+		time.Sleep(time.Second)
+		wantReady(t, b, "q", 2)
+	})
+}
+
+func TestTasks_FloodBehindACommitIsNotRead(t *testing.T) {
+	committing(t, func(t *testing.T, b *Broker, k *client, release func()) {
+		go func() {
+			for range 1000 {
+				k.publish(1, "", "q", nil, strings.Repeat("x", 4000))
+			}
+			k.send(1, &amqp.TxCommit{})
+		}()
+		synctest.Wait()
+		if n := b.theOnly(t).traffic.received.Load(); n > 2<<20 {
+			t.Errorf("%d bytes were read", n)
+		}
+		release()
+		want[amqp.TxCommitOk](k, 1)
+		want[amqp.TxCommitOk](k, 1)
+		wantReady(t, b, "q", 1001)
+	})
+}
+
+func TestTasks_ShareSyncs(t *testing.T) {
+	t.Parallel()
+	var syncs atomic.Int32
+	count := func(op disk.Op) error {
+		syncs.Add(int32(oneIf(op.Kind == disk.OpSync)))
+		return nil
+	}
+	timed(t, Options{SegmentSize: 1 << 20, FS: &disk.FaultyFS{FS: disk.NewMemoryFS(), Before: count}}, func(t *testing.T, b *Broker, k *client) {
+		k.guest().durable(1, "q", nil)
+		var commits, binds []byte
+		for ch := uint16(2); ch < 34; ch++ {
+			k.channel(ch)
+			call[amqp.TxSelectOk](k, ch, &amqp.TxSelect{})
+			commits = amqp.TxCommit{}.Append(append(commits, publishing(ch, "", "q", false, persistent, "m")...), ch)
+			binds = amqp.QueueBind{Queue: "q", Exchange: "amq.direct", RoutingKey: fmt.Sprint(ch), NoWait: true}.Append(binds, 1)
+		}
+		syncs.Store(0)
+		k.write(commits)
+		for range 32 {
+			if _, m := k.method(); m.ID() != amqp.MethodTxCommitOk {
+				t.Fatalf("got %+v", m)
+			}
+		}
+		k.write(binds)
+		call[amqp.BasicQosOk](k, 1, &amqp.BasicQos{})
+		if n := syncs.Load(); n > 6 || b.store.Durable() < b.definedAt() {
+			t.Errorf("%d syncs, up to %d of %d", n, b.store.Durable(), b.definedAt())
+		}
+	})
+}
+
+// While the cluster commits nothing, a channel can still repeat a binding.
+func TestTasks_RaftHoldsUpOnlyItsChannel(t *testing.T) {
+	t.Parallel()
+	w := new(testCluster)
+	k := dial(t, w.settle(t, 2)[0]).guest()
+	k.channel(2)
+	k.durable(2, "old", nil)
+	bind := &amqp.QueueBind{Queue: "old", Exchange: "amq.direct"}
+	call[amqp.QueueBindOk](k, 2, bind)
+	for _, m := range []protocol.Method{
+		&amqp.QueueDeclare{Queue: "q", NoWait: true}, &amqp.ExchangeDeclare{Exchange: "x", Type: "fanout", NoWait: true},
+		&amqp.QueueBind{Queue: "q", Exchange: "x", NoWait: true}, &amqp.QueueDelete{Queue: "q", IfEmpty: true, NoWait: true},
+	} {
+		func() {
+			w.turn.Lock()
+			defer w.turn.Unlock()
+			k.send(1, m, &amqp.BasicQos{})
+			call[amqp.QueueBindOk](k, 2, bind)
+		}()
+		want[amqp.BasicQosOk](k, 1)
+	}
+	k.bye()
+}
+
+// A client cannot know when a method with no-wait is done, so its other channels must not publish past it.
+func TestTasks_PublishFollowsNoWaitOfAnotherChannel(t *testing.T) {
+	t.Parallel()
+	for name, b := range map[string]*Broker{"alone": open(t, Options{}), "cluster": new(testCluster).settle(t, 2)[0]} {
+		k := dial(t, b).guest()
+		k.channel(2)
+		k.confirms(2)
+		declare := amqp.QueueDeclare{Queue: "q", Durable: true, NoWait: true}.Append(nil, 1)
+		create := amqp.QueueBind{Queue: "q", Exchange: "amq.fanout", NoWait: true}.Append(declare, 1)
+		purge := amqp.QueuePurge{Queue: "q", NoWait: true}.Append(nil, 1)
+		replace := append(amqp.QueueDelete{Queue: "q", NoWait: true}.Append(nil, 1), create...)
+		for i, methods := range [][]byte{create, purge, replace} {
+			k.write(append(methods, publishing(2, "amq.fanout", "", false, persistent, "m")...))
+			want[amqp.BasicAck](k, 2)
+			ok := call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: "q", Passive: true})
+			if ok.MessageCount != 1 {
+				t.Errorf("%s, step %d: the queue has %d messages", name, i, ok.MessageCount)
+			}
+		}
+		k.bye()
+	}
+}
+
+// Each round ends the connection at another point, while all its channels wait for Raft or for the other node.
+func TestTasks_EndOfConnectionLeavesNothing(t *testing.T) {
+	t.Parallel()
+	nodes := new(testCluster).settle(t, 2)
+	declareOn(t, nodes[1], "far")
+	b := nodes[0]
+	for round := range 12 {
+		k := dial(t, b).guest()
+		var frames []byte
+		for ch := uint16(2); ch < 6; ch++ {
+			k.channel(ch)
+			name := fmt.Sprint("own", ch)
+			for _, m := range []protocol.Method{
+				&amqp.QueueDeclare{Queue: name, Exclusive: true}, &amqp.QueueBind{Queue: name, Exchange: "amq.fanout"},
+				&amqp.BasicConsume{Queue: "far"}, &amqp.TxSelect{}, raw(publishing(ch, "", name, false, persistent, "m")),
+				&amqp.TxCommit{}, &amqp.QueuePurge{Queue: name}, &amqp.ChannelClose{},
+			} {
+				frames = m.Append(frames, ch)
+			}
+		}
+		k.write(frames)
+		for range 2 * round {
+			k.method()
+		}
+		if round%2 == 0 {
+			forceClose(b.connections(), "shutdown")
+		}
+		k.nc.Close()
+		eventually(t, "the connection and its consumers are gone", func() bool {
+			_, consumers := nodes[1].queue("/", "far").counters()
+			return len(b.connections())+consumers == 0
+		})
+		for ch := 2; ch < 6; ch++ {
+			if b.vhost("/").queue(fmt.Sprint("own", ch)) != nil {
+				t.Fatalf("round %d: the queue of channel %d is left", round, ch)
+			}
+		}
+	}
+}
+
+func TestTasks_SilentNodeHoldsUpOnlyItsChannel(t *testing.T) {
+	t.Parallel()
+	nodes := new(testCluster).settle(t, 2)
+	declareOn(t, nodes[1], "far")
+	freeze(nodes[1])
+	k := dial(t, nodes[0]).guest()
+	transacted(t, k, 0)
+	k.channel(2)
+	call[amqp.TxSelectOk](k, 2, &amqp.TxSelect{})
+	k.publish(2, "", "far", persistent, "m")
+	k.send(2, &amqp.TxCommit{})
+	k.send(1, oneMessage)
+	call[amqp.TxCommitOk](k, 1, &amqp.TxCommit{})
+	nodes[0].node.EndWaits()
+	want[amqp.ChannelClose](k, 2)
+	k.bye()
+}
+
+// isSuspended reports whether channel 1 waits in a task. A reader that is blocked does not answer.
+func (c *conn) isSuspended() bool {
+	answer := make(chan bool, 1)
+	c.post(func() { answer <- c.tasks.Suspended(1) })
+	select {
+	case is := <-answer:
+		return is
+	case <-time.After(100 * time.Millisecond):
+		return false
+	}
+}

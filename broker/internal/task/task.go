@@ -1,0 +1,350 @@
+// Package task lets the channels of one connection wait independently, although one reader serves them all.
+//
+// A task is a method of a channel that runs as a coroutine of the reader. Where it would block, it calls Suspend: a
+// goroutine does the waiting, the reader goes on, and the channel's later frames are held.
+//
+//	reader     Start ─┐        ┌─ other channels ─ posted ─┐       ┌─ Replay
+//	task              └─ work ─┤                     ▲     └─ rest ┘
+//	goroutine                  └─ wait ──────────────┘
+//
+// The reader and its tasks never run at once, so they share the connection's state without locks. In return, a task
+// must hold nothing during Suspend that the reader could block on, and other code must Join a channel before it uses it.
+package task
+
+import (
+	"cmp"
+	"iter"
+	"runtime"
+	"slices"
+	"sync"
+
+	"amqpd/internal/budget"
+)
+
+const (
+	// maxHeld limits the held frames of a connection, in bytes. On a small node the limit is 1/heldShare of its memory.
+	maxHeld   = 1 << 20
+	heldShare = 1024
+	// frameOverhead is the memory of a held frame besides its bytes.
+	frameOverhead = 48
+)
+
+// Host is the connection of a Scheduler.
+type Host interface {
+	// Post makes the reader call f. Any goroutine may call it.
+	Post(f func())
+	// Idle blocks the reader until it has run some posted functions, or FinishAll.
+	Idle()
+	// HandleHeld handles a frame that was held.
+	HandleHeld(frame []byte) error
+	// Passes reports whether a held frame may be handled while the reader is blocked.
+	Passes(frame []byte) bool
+}
+
+// Scheduler runs the tasks of one connection. protocol.Scheduler documents the methods that codecs use. Only the reader
+// and its tasks may call it. Host must be set before the first Start.
+type Scheduler struct {
+	Host Host
+
+	current    *task            // the task that runs and may be suspended, or nil
+	lines      map[uint16]*line // the channels that have a task or held frames
+	ready      []uint16         // channels with held frames whose tasks have ended
+	unlaunched []*task          // suspended tasks whose waits have not begun
+	held       int              // bytes
+	due        bool             // a task that had waited has ended since the last Replay
+	err        error            // of the first such task that failed
+	passing    bool             // replayPassing is posted or running
+	closed     bool
+
+	mu    sync.Mutex
+	ended []*wait // guarded by mu: the waits that resumeEnded will find
+}
+
+// line is the state of a channel that waits.
+type line struct {
+	task   *task // nil once it has ended
+	frames [][]byte
+}
+
+type task struct {
+	channels []uint16
+	next     func() (*wait, bool)
+	yield    func(*wait) bool
+	wait     *wait // nil unless it is suspended
+	err      error
+}
+
+// wait is one call of Suspend.
+type wait struct {
+	task          *task
+	block, cancel func()
+	over          chan struct{} // closed when block has returned
+}
+
+// Start runs work until it ends or is suspended.
+func (s *Scheduler) Start(channel uint16, work func() error) error {
+	t := new(task)
+	t.next, _ = iter.Pull(func(yield func(*wait) bool) { // every task runs to its end, so none needs to be stopped
+		growStack(0)
+		t.yield = yield
+		s.Join(channel)
+		t.err = work()
+	})
+	s.step(t)
+	return t.err
+}
+
+// growStack gives a new goroutine the 8 KiB of stack that a commit needs. Growing takes time for each frame on the stack, so
+// it is cheap now, and would be a fifth of the commit later. The index only keeps the compiler from removing the array.
+//
+//go:noinline
+func growStack(index uint8) byte {
+	var frame [5 << 10]byte
+	return frame[index]
+}
+
+// step runs t until it ends or is suspended.
+func (s *Scheduler) step(t *task) {
+	outer := s.current
+	s.current, t.wait = t, nil
+	t.wait, _ = t.next()
+	s.current = outer
+	if t.wait != nil {
+		s.unlaunched = append(s.unlaunched, t)
+		return
+	}
+	for _, channel := range t.channels {
+		l := s.lines[channel]
+		l.task = nil
+		if len(l.frames) == 0 {
+			delete(s.lines, channel)
+		} else {
+			s.ready = append(s.ready, channel)
+		}
+	}
+}
+
+// resume continues the task of w, unless that has happened already.
+func (s *Scheduler) resume(w *wait) {
+	t := w.task
+	if t.wait != w {
+		return
+	}
+	s.step(t)
+	if t.wait == nil {
+		s.due, s.err = true, cmp.Or(s.err, t.err)
+	}
+}
+
+// InTask reports whether the caller may Suspend.
+func (s *Scheduler) InTask() bool { return s.current != nil }
+
+// Suspend returns when block has run on another goroutine. cancel, which may be nil, is called if the reader cannot go on
+// without the task. After Close nothing would resume the task, so it waits in place.
+func (s *Scheduler) Suspend(block, cancel func()) {
+	if !s.closed {
+		s.current.yield(&wait{s.current, block, cancel, make(chan struct{})})
+		return
+	}
+	if cancel != nil {
+		cancel()
+	}
+	block()
+}
+
+// Launch begins the waits of the tasks that were suspended since the last call. The reader calls it at the end of a batch,
+// so that they share a sync or a write, and before it blocks for long.
+func (s *Scheduler) Launch() {
+	for _, t := range s.unlaunched {
+		go s.await(t.wait, len(s.lines) > 1)
+	}
+	s.unlaunched = nil
+}
+
+// await is the goroutine of a wait. One sync or reply usually ends many. The first of them yields to the others before it
+// wakes the reader, which Go would run next, so that all their replies share a write.
+func (s *Scheduler) await(w *wait, others bool) {
+	w.block()
+	close(w.over)
+	s.mu.Lock()
+	s.ended = append(s.ended, w)
+	first := len(s.ended) == 1
+	s.mu.Unlock()
+	if !first {
+		return
+	}
+	if others {
+		runtime.Gosched()
+	}
+	s.Host.Post(s.resumeEnded)
+}
+
+func (s *Scheduler) resumeEnded() {
+	s.mu.Lock()
+	ended := s.ended
+	s.ended = nil
+	s.mu.Unlock()
+	for _, w := range ended {
+		s.resume(w)
+	}
+}
+
+// AsReader runs f outside the current task, if any. It is for work on the whole connection, which must not be suspended.
+func (s *Scheduler) AsReader(f func()) {
+	outer := s.current
+	s.current = nil
+	f()
+	s.current = outer
+}
+
+// Suspended reports whether a channel is in the middle of a task that is not running.
+func (s *Scheduler) Suspended(channel uint16) bool {
+	l := s.lines[channel]
+	return l != nil && l.task != nil && l.task.wait != nil
+}
+
+// Join finishes the suspended task of a channel, and gives the channel to the current task, if any.
+func (s *Scheduler) Join(channel uint16) {
+	if s.current != nil || len(s.lines) > 0 { // inlined, because every settlement passes here
+		s.join(channel)
+	}
+}
+
+func (s *Scheduler) join(channel uint16) {
+	s.finish(channel)
+	if s.current == nil {
+		return
+	}
+	if s.lines == nil {
+		s.lines = map[uint16]*line{}
+	}
+	if s.lines[channel] == nil {
+		s.lines[channel] = new(line)
+	}
+	if l := s.lines[channel]; l.task == nil {
+		l.task = s.current
+		l.task.channels = append(l.task.channels, channel)
+	}
+}
+
+// finish blocks until a channel has no suspended task.
+func (s *Scheduler) finish(channel uint16) {
+	for s.Suspended(channel) {
+		t := s.lines[channel].task
+		s.Launch()
+		if t.wait.cancel != nil {
+			t.wait.cancel()
+		}
+		<-t.wait.over
+		s.resume(t.wait)
+	}
+}
+
+// FinishAll blocks until no task is suspended.
+func (s *Scheduler) FinishAll() {
+	for channel := range s.lines {
+		s.finish(channel)
+	}
+}
+
+// Close finishes the suspended tasks, and drops the held frames.
+func (s *Scheduler) Close() {
+	s.FinishAll()
+	for channel, l := range s.lines {
+		l.frames = nil
+		if l.task == nil {
+			delete(s.lines, channel)
+		}
+	}
+	s.held, s.closed = 0, true
+}
+
+// Busy reports whether a channel Waits, or Replay is Due.
+func (s *Scheduler) Busy() bool { return len(s.lines) > 0 || s.due }
+
+// Due reports whether a task has ended since the last Replay.
+func (s *Scheduler) Due() bool { return s.due }
+
+// Waits reports whether a channel has a task or held frames.
+func (s *Scheduler) Waits(channel uint16) bool { return s.lines[channel] != nil }
+
+// Held returns the memory of the held frames, in bytes.
+func (s *Scheduler) Held() int { return s.held }
+
+// Hold keeps a copy of a frame if its channel Waits.
+func (s *Scheduler) Hold(channel uint16, frame []byte) (held bool, err error) {
+	size := len(frame) + frameOverhead
+	err = s.runUntil(func() bool { return !s.Waits(channel) || s.held+size <= budget.Fit(maxHeld, heldShare) })
+	l := s.lines[channel]
+	if err != nil || l == nil {
+		return false, err
+	}
+	l.frames = append(l.frames, slices.Clone(frame))
+	s.held += size
+	return true, nil
+}
+
+// Drain waits for all tasks, and replays all frames.
+func (s *Scheduler) Drain() error { return s.runUntil(func() bool { return !s.Busy() }) }
+
+func (s *Scheduler) runUntil(done func() bool) (err error) {
+	for err == nil && !done() {
+		if !s.due {
+			s.Launch()
+			s.Host.Idle()
+		}
+		err = s.Replay()
+	}
+	return err
+}
+
+// Replay handles the held frames of each channel, up to the next that has to wait.
+func (s *Scheduler) Replay() error {
+	for len(s.ready) > 0 && s.err == nil {
+		channel := s.ready[0]
+		l := s.lines[channel]
+		if l == nil || l.task != nil {
+			s.ready = s.ready[1:]
+			continue
+		}
+		s.replayFirst(channel)
+	}
+	s.ready, s.due = nil, false
+	return s.err
+}
+
+// replayFirst handles the first held frame of a channel.
+func (s *Scheduler) replayFirst(channel uint16) {
+	l := s.lines[channel]
+	frame := l.frames[0]
+	l.frames[0], l.frames = nil, l.frames[1:]
+	s.held -= len(frame) + frameOverhead
+	if len(l.frames) == 0 {
+		delete(s.lines, channel)
+	}
+	err := s.Host.HandleHeld(frame)
+	s.err = cmp.Or(s.err, err)
+}
+
+// PostPassing is for a blocked reader, which runs posted functions but cannot Replay. It posts the replay of the frames
+// that pass: they may be the acknowledgements that end the wait. The next Replay returns an error.
+func (s *Scheduler) PostPassing() {
+	if !s.passing && slices.ContainsFunc(s.ready, s.passes) {
+		s.passing = true
+		s.Host.Post(s.replayPassing)
+	}
+}
+
+func (s *Scheduler) replayPassing() {
+	for _, channel := range s.ready {
+		for s.passes(channel) {
+			s.replayFirst(channel)
+		}
+	}
+	s.passing = false
+}
+
+func (s *Scheduler) passes(channel uint16) bool {
+	l := s.lines[channel]
+	return s.err == nil && l != nil && l.task == nil && s.Host.Passes(l.frames[0])
+}

@@ -1,0 +1,2 @@
+// Package tlsinfo describes a TLS session in the words of RabbitMQ's management API.
+package tlsinfo

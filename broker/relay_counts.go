@@ -1,0 +1,52 @@
+package broker
+
+import (
+	"time"
+
+	"amqpd/broker/internal/peer"
+	"amqpd/cluster"
+)
+
+// Many clients connect, declare a queue, publish and leave. They need only two numbers from the queue's node, for which a
+// request is much cheaper than a relay. It covers the ordinary case, and leaves all failures to the relay.
+const (
+	serviceCounts = "queue-counts"
+	countsTimeout = time.Second
+)
+
+type countsRequest struct {
+	Queue uint64
+	From  peer.Process
+	After uint64 // the forwarded message that must arrive first, or 0
+}
+
+type queueCounts struct {
+	Ready, Consumers int
+	Known            bool
+}
+
+// askCounts asks the node of a remote queue. A client with relays does not, because it would overtake its own settlements.
+func (c *conn) askCounts(q *queueRef) (n queueCounts) {
+	node, at := c.b.node, q.home()
+	if !node.Enabled(peer.FeatureQueueCounts) || !at.led || at.node == node.ID() || c.origin.relayed || len(c.remote.relays) > 0 {
+		return n
+	}
+	request := countsRequest{q.id, node.Self(), c.unackedForward(at.node)}
+	c.batch.wait(func() { n, _ = peer.AskOften[queueCounts](node, at.node, serviceCounts, countsTimeout, request) })
+	return n
+}
+
+// answer is the other node's side of askCounts.
+func (r countsRequest) answer(b *Broker) (n queueCounts) {
+	b.peers.arrivals.Await(cluster.Peer{ID: r.From.Node, Process: r.From.Process}, r.After, b.node.Context().Done())
+	ref := b.queueByID(r.Queue)
+	if _, current := b.node.Lease(); !current || ref == nil {
+		return n
+	}
+	t := b.acquire()
+	defer b.release(t)
+	if q := ref.here(); q != nil && q.awaitTakeover(t) {
+		n.Ready, n.Consumers, n.Known = q.declared(t)
+	}
+	return n
+}

@@ -1,0 +1,82 @@
+package amqp10
+
+import (
+	"slices"
+
+	"amqpd/internal/amqp10"
+	"amqpd/internal/amqp10/frame"
+)
+
+// What may wait for a disk or another node runs as a task of its session (protocol.Scheduler): attach, detach and end, and
+// the requests to a coordinator or to management. Meanwhile the session's later frames are held, and other sessions go on.
+
+// start runs work as a task of the session on a channel. The error drops the connection.
+func (c *conn) start(channel uint16, work func() error) error {
+	c.waits = true
+	return c.scheduler.Start(channel+1, func() error { return c.handle(work()) })
+}
+
+// handleFrame handles a frame that need not be held. f is parsed from encoded.
+func (c *conn) handleFrame(f *frame.Frame, encoded []byte) error {
+	if f.Kind != frame.KindDisposition && c.settling.s != nil {
+		if err := c.handle(c.settleGathered()); err != nil {
+			return err
+		}
+	}
+	if err := c.unparkBefore(f.Kind); err != nil {
+		return c.handle(err)
+	}
+	if f.Kind != frame.KindAttach && f.Kind != frame.KindDetach && f.Kind != frame.KindEnd || c.state != running {
+		return c.handle(c.dispatch(f))
+	}
+	own := new(frame.Frame)
+	_, _ = own.Parse(slices.Clone(encoded), c.frameMax) // it was parsed before
+	return c.start(f.Channel, func() error { return c.dispatch(own) })
+}
+
+// HandleHeld implements [protocol.Replayer].
+func (c *conn) HandleHeld(encoded []byte) error {
+	var f frame.Frame
+	_, _ = f.Parse(encoded, c.frameMax) // it was parsed before
+	return c.handleFrame(&f, encoded)
+}
+
+// Passes implements [protocol.Replayer]. Alarms and quotas close windows, and rarely block the reader.
+func (c *conn) Passes([]byte) bool { return false }
+
+// hold reports whether a frame is kept until its session's task has ended. A close waits for all that came before it. So
+// does work for the transaction of another session, whose discharge would otherwise overtake it.
+func (c *conn) hold(f frame.Frame, encoded []byte) (held bool, err error) {
+	if f.Kind == frame.KindClose || c.scheduler.Waits(f.Channel+1) && c.isForOtherSession(&f) {
+		return false, c.scheduler.Drain()
+	}
+	return c.scheduler.Hold(f.Channel+1, encoded)
+}
+
+// isForOtherSession reads f, and reports whether it names a transaction that another session has declared.
+func (c *conn) isForOtherSession(f *frame.Frame) bool {
+	var state amqp10.Encoded
+	var t frame.Transfer
+	var d frame.Disposition
+	switch {
+	case f.Kind == frame.KindTransfer && t.Read(&f.Fields) == nil:
+		state = t.State
+	case f.Kind == frame.KindDisposition && d.Read(&f.Fields) == nil:
+		state = d.State
+	}
+	tx, _, _ := c.transactionOf(state)
+	return tx != nil && tx.coordinator.s.channel != f.Channel
+}
+
+// request runs the work for the current message of a coordinator or of management as a task.
+func (l *inLink) request(work func() error) error {
+	err := l.s.c.start(l.s.channel, func() error { return l.conclude(work()) })
+	return l.s.check(err)
+}
+
+// startManaging is manage as a task, with a message of its own.
+func (l *inLink) startManaging(payload []byte) error {
+	m := new(amqp10.Message)
+	_ = m.Parse(slices.Clone(payload)) // it was parsed before
+	return l.request(func() error { return l.manage(m) })
+}

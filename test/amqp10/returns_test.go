@@ -1,0 +1,112 @@
+package amqp10
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	types "amqpd/internal/amqp10"
+	"amqpd/internal/amqp10/frame"
+	"amqpd/test/internal/must"
+)
+
+const singleActive = `"x-single-active-consumer":true`
+
+func successorKeepsOrder(s setup) {
+	c, q := s.dial(), s.queue(singleActive)
+	c.sender(q).put("1", "2", "3", "4")
+	first := c.receiver(q)
+	first.get()
+	first.get()
+	second := c.receiver(q)
+	second.credit(9, false)
+	first.detach(true)
+	for _, want := range []string{"1", "2", "3", "4"} {
+		same(s.T, second.next().body, want)
+	}
+}
+
+func convertedDeadLetter(s setup) {
+	q, dead := s.withDeadLetters()
+	s.home.Ask("POST", "/api/exchanges/%2F/amq.default/publish", `{"routing_key":"`+q+`","properties":{},"payload":"m","payload_encoding":"string"}`)
+	c := s.dial()
+	c.settle(c.receiver(q).get(), frame.Encode(frame.KindRejected))
+	same(s.T, c.receiver(dead).get().failures, 1)
+}
+
+func releasedWaits(s setup) {
+	c, q := s.dial(), s.queue(`"x-delayed-retry-type":"returned","x-delayed-retry-min":3600000`)
+	c.sender(q).put("released", "modified", "prefetched")
+	l := c.receiver(q)
+	c.settle(l.get(), frame.Released)
+	c.settle(l.get(), frame.Encode(frame.KindModified))
+	l.get()
+	l.detach(true)
+	c.receiver(q).drains("prefetched")
+	s.home.Shows("/api/queues/%2F/"+q, `"messages_delayed":2`, `"type":"returned","min":3600000,"max":3600000`, `"next_delayed_at":\d{13}`)
+}
+
+func retryTime(s setup) {
+	s.kind = "quorum"
+	c := s.dial()
+	returnFor := func(wait time.Duration, q string) *link {
+		c.sender(q).put("m")
+		l := c.receiver(q)
+		c.settle(l.get(), frame.Encode(frame.KindModified, false, false, types.Map{types.Symbol("x-opt-delivery-time"), timestamp(wait)}))
+		return l
+	}
+	returnFor(time.Hour, s.queue()).drains()
+	same(s.T, returnFor(50*time.Millisecond, s.queue(`"x-delayed-retry-min":3600000`)).get().body, "m")
+}
+
+func toldIfActive(s setup) {
+	s.kind = "quorum"
+	q := s.queue(singleActive)
+	isTold := func(l *link, active bool) {
+		s.Helper()
+		w := l.awaitFlow(func(w frame.Flow) bool { return len(w.Properties) > 0 })
+		same(s.T, w.Properties.Value().Get("rabbitmq:active").IsTrue(), active)
+	}
+	first, second := s.dial().receiver(q), s.dial().receiver(q)
+	first.credit(1, false)
+	isTold(first, true)
+	second.credit(1, false)
+	isTold(second, false)
+	first.detach(true)
+	isTold(second, true)
+}
+
+func rejectionInfo(s setup) {
+	q := s.queue(`"x-max-length":1,"x-overflow":"reject-publish"`)
+	s.home.Ask("POST", "/api/bindings/%2F/e/amq.direct/q/"+q, `{"routing_key":"`+q+`"}`)
+	direct := s.dial().sender(q).put("1")
+	direct.send(nil, data("a quorum queue takes one more"))
+	for _, l := range []*link{direct, dial(s.T, s.home).attach(to("/exchanges/amq.direct/" + q))} {
+		var e frame.Fields
+		e.Reset(l.send(nil, data("m")).Encoded())
+		_, _, info := e.Text(), e.Text(), e.Value()
+		same(s.T, string(info.Get("queue").Data)+" "+string(info.Get("reason").Data), q+" maxlen")
+	}
+}
+
+func TestTimeoutReleases(t *testing.T) {
+	t.Parallel()
+	nodes := amqpd.StartCluster(t, 2, append([]string{"--rabbitmq-generation=4.3"}, flags...)...).Nodes
+	for _, front := range nodes {
+		s := setup{t, front, nodes[0], "quorum"}
+		c, q := s.dial(), s.queue()
+		c.sender(q).put("m")
+		a := from(frame.Terminus{Address: "/queues/" + q})
+		a.Properties = types.Append(nil, types.Map{types.Symbol("rabbitmq:consumer-timeout"), uint32(1)})
+		l := c.attach(a)
+		l.credit(2, false)
+		late := l.next()
+		var d frame.Disposition
+		must.OK(t, d.Read(&c.expect(frame.KindDisposition).Fields))
+		same(t, string(d.State), string(frame.Released))
+		s.home.Shows("/api/queues/%2F/"+q, `"messages_ready":1`)
+		c.settle(late, frame.Accepted)
+		again := l.next()
+		same(t, fmt.Sprint(again.first, again.failures), "false 0")
+	}
+}
