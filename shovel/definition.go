@@ -43,6 +43,7 @@ var keys = keysOf(`src-protocol:amqp091|amqp10|local dest-protocol:amqp091|amqp1
 	dest-add-forward-headers:switch add-forward-headers:switch dest-add-timestamp-header:switch add-timestamp-header:switch
 	dest-publish-properties:object publish-properties:object
 	dest-properties:object dest-application-properties:object dest-message-annotations:object
+	src-consumer-name:name src-delete-after-duration:number
 	internal:switch internal_owner:object`)
 
 // propertyKeys lists the keys of dest-publish-properties.
@@ -71,6 +72,8 @@ type definition struct {
 	prefetch    uint16
 	delay       time.Duration // before a reconnect; 0 means that there is none
 	deleteAfter int64         // a number of messages, never or queueLength
+	lifetime    time.Duration // of a run, after which the shovel deletes itself; 0 means no limit
+	consumer    string        // the consumer tag or the name of the link at the source, or ""
 
 	consumerArgs                    amqp.Table
 	properties                      map[string]any // by the names of propertyKeys
@@ -144,6 +147,8 @@ func parse(name string, value map[string]any, predeclared bool) (*definition, er
 		forwardHeaders: r.value["dest-add-forward-headers"] == true, timestampHeader: r.value["dest-add-timestamp-header"] == true,
 		deleteAfter: never,
 	}
+	d.consumer, _ = r.value["src-consumer-name"].(string)
+	d.lifetime = time.Duration(r.number("src-delete-after-duration", 0, math.MaxInt32) * float64(time.Second))
 	mode, _ := r.value["ack-mode"].(string)
 	d.ackMode = link.AckModes[mode]
 	if n, is := link.Number(r.value["src-delete-after"]); is {

@@ -34,16 +34,17 @@ const (
 // run is a shovel that runs on this node, through any number of reconnects.
 type run struct {
 	config
-	b        *broker.Broker
-	l        *broker.LinkRun
-	log      *slog.Logger
-	tls      pki.Options
-	local10  func(user string) (net.Conn, error) // link.Dialer.Local for AMQP 1.0
-	counters link.Counters
-	bookmark *bookmark
-	destConn *link.Conn // the latest connection to the destination
-	logged   string     // the error that was logged last
-	loggedAt time.Time
+	b           *broker.Broker
+	l           *broker.LinkRun
+	log         *slog.Logger
+	tls, tls10  pki.Options
+	minLifetime time.Duration
+	local10     func(user string) (net.Conn, error) // link.Dialer.Local for AMQP 1.0
+	counters    link.Counters
+	bookmark    *bookmark
+	destConn    *link.Conn // the latest connection to the destination
+	logged      string     // the error that was logged last
+	loggedAt    time.Time
 
 	// suspects is the number of messages to move one at a time, after the destination has closed its channel over one
 	// of them. Otherwise each attempt would double those before it.
@@ -72,19 +73,36 @@ func (r *run) run(ctx context.Context) {
 	r.l.Describe(r.describe)
 	r.bookmark = r.openBookmark()
 	defer r.closeBookmark(ctx)
+	life := ctx
+	if r.lifetime > 0 {
+		var cancel context.CancelFunc
+		life, cancel = context.WithTimeout(ctx, max(r.lifetime, r.minLifetime))
+		defer cancel()
+	}
+	finished := r.moveAll(life)
+	if !finished && r.lifetime > 0 {
+		<-life.Done() // it may have given up early
+		finished = ctx.Err() == nil
+	}
+	if finished {
+		r.finish(ctx)
+	}
+}
+
+// moveAll connects again and again. It reports whether the shovel has moved all that src-delete-after allows.
+func (r *run) moveAll(ctx context.Context) bool {
 	for {
 		err := r.connect(ctx)
 		switch {
 		case r.remaining() == 0 && r.unsure == 0:
-			r.finish(ctx)
-			return
+			return true
 		case ctx.Err() != nil:
-			return
+			return false
 		case err == nil: // the suspects have passed, or the position is checked
 			continue
 		}
 		if !r.pauseAfter(ctx, err) {
-			return
+			return false
 		}
 	}
 }
@@ -102,7 +120,7 @@ func (r *run) pauseAfter(ctx context.Context, err error) bool {
 func (r *run) dial(ctx context.Context, e *end) (*link.Conn, error) {
 	d := link.Dialer{Name: "Shovel " + r.l.Name, Local: r.b.DialLocal, TLS: r.tls, Address: e.address}
 	if e.address != "" {
-		d.Local = r.local10
+		d.Local, d.TLS = r.local10, r.tls10
 	}
 	return d.DialAny(ctx, e.uris)
 }
@@ -194,11 +212,12 @@ func (r *run) connect(ctx context.Context) error {
 	if r.remaining() == 0 {
 		return nil
 	}
-	use := r.move
 	if r.bookmark.needsProbe(length) {
-		use = r.probe
+		err = r.probe(ctx, src, dest, queue.Queue)
+	} else {
+		err = r.move(ctx, src, dest, queue.Queue, length)
 	}
-	switch err := use(ctx, src, dest, queue.Queue); {
+	switch {
 	case err == nil, r.bookmark.refused(err):
 		return nil
 	case errors.Is(err, r.destConn.Err()):
@@ -208,8 +227,8 @@ func (r *run) connect(ctx context.Context) error {
 	}
 }
 
-// move runs a pump until it fails or reaches its limit.
-func (r *run) move(ctx context.Context, src, dest *link.Conn, queue string) error {
+// move runs a pump until it fails or reaches its limit. length is that of the queue before.
+func (r *run) move(ctx context.Context, src, dest *link.Conn, queue string, length int64) error {
 	o := link.Options{
 		AckMode: r.ackMode, Prefetch: r.prefetch, Limit: uint64(max(r.remaining(), 0)), Counters: &r.counters,
 		Edit: r.editor(r.forwardHeader(src.URI(), dest.URI())), MayPublish: r.l.Leased, MayAcknowledge: r.l.MayAcknowledge, Returned: r.returned,
@@ -233,7 +252,7 @@ func (r *run) move(ctx context.Context, src, dest *link.Conn, queue string) erro
 	if err != nil {
 		return err
 	}
-	if err := pump.Consume(ctx, queue, "", arguments); err != nil {
+	if err := pump.Consume(ctx, queue, r.consumer, arguments); err != nil {
 		return err
 	}
 	r.setPump(pump)
@@ -247,7 +266,9 @@ func (r *run) move(ctx context.Context, src, dest *link.Conn, queue string) erro
 	moved := int64(r.counters.Forwarded.Load() - before)
 	r.suspects = max(r.suspects-moved, 0)
 	if refusedMessage(r.destConn.Err()) && r.redelivers() {
-		r.suspects = max(r.suspects, int64(min(pump.Pending(), maxSuspects)))
+		// Deliveries that the pump has not read yet count too: a quorum queue puts the refused message behind them.
+		delivered := max(int64(pump.Pending()), min(length-moved, cmp.Or(int64(o.Prefetch), length)))
+		r.suspects = max(r.suspects, min(delivered, maxSuspects))
 	}
 	if err != nil && src.Err() != nil && r.deleteAfter == queueLength && r.bookmark.position().Next < 0 {
 		r.unsure = min(moved, cmp.Or(int64(o.Prefetch), moved))
@@ -294,7 +315,7 @@ func (r *run) returned(exchange, key string) error {
 	return nil
 }
 
-// finish deletes a shovel that has moved all its messages.
+// finish deletes a shovel that has moved all its messages, or reached its lifetime.
 func (r *run) finish(ctx context.Context) {
 	r.log.Info("shovel finished", slog.Uint64("messages", r.counters.Forwarded.Load()))
 	if r.parameter == nil {

@@ -1,11 +1,13 @@
 package shovel
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
+	"time"
 
 	"amqpd/broker"
 	"amqpd/cluster/meta"
@@ -27,6 +29,10 @@ type Options struct {
 	Predeclared bool
 	// TLS has the options for amqps that a URI does not set itself.
 	TLS pki.Options
+	// TLS10, unless nil, replaces TLS for the ends that speak AMQP 1.0.
+	TLS10 *pki.Options
+	// MinLifetime replaces a shorter src-delete-after-duration.
+	MinLifetime time.Duration
 	// AMQP10 configures the node's side of an end that speaks AMQP 1.0 and has a URI without a host.
 	AMQP10 amqp10.Options
 }
@@ -47,6 +53,7 @@ func Start(b *broker.Broker, o Options) {
 		Run: func(ctx context.Context, l *broker.LinkRun) {
 			r := &run{config: l.Config.(config), b: b, l: l, tls: o.TLS, log: o.Log.With(slog.String("shovel", l.Name), slog.String("vhost", l.Vhost))}
 			r.local10 = func(user string) (net.Conn, error) { return b.DialLocalWith(amqp10.Protocol(o.AMQP10), user) }
+			r.tls10, r.minLifetime = *cmp.Or(o.TLS10, &o.TLS), o.MinLifetime
 			r.run(ctx)
 		},
 	}

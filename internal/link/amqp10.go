@@ -146,10 +146,10 @@ func (w *wire10) within(ctx context.Context, f func() error) error {
 	return f()
 }
 
-func (w *wire10) attach(ctx context.Context, kind frame.Kind, filter amqp10.Map, settled bool) error {
+func (w *wire10) attach(ctx context.Context, name string, kind frame.Kind, filter amqp10.Map, settled bool) error {
 	return w.within(ctx, func() error {
 		t := frame.Terminus{Kind: kind, Address: w.address, Durable: durableTerminus, Filter: amqp10.Append(nil, filter)}
-		l, err := w.session.Attach("", t, settled)
+		l, err := w.session.Attach(name, t, settled)
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.link = l
@@ -158,7 +158,7 @@ func (w *wire10) attach(ctx context.Context, kind frame.Kind, filter amqp10.Map,
 }
 
 func (w *wire10) openDestination(ctx context.Context, mode AckMode) error {
-	return w.attach(ctx, frame.KindTarget, nil, mode != OnConfirm)
+	return w.attach(ctx, "", frame.KindTarget, nil, mode != OnConfirm)
 }
 
 func (w *wire10) openSource(_ context.Context, o *Options) error {
@@ -175,7 +175,7 @@ func (w *wire10) consume(ctx context.Context, m *amqp.BasicConsume) (string, err
 			filters = append(filters, amqp10.Symbol(name), amqp10.Encoded(append(descriptor, p.EncodedValue...)))
 		}
 	}
-	if err := w.attach(ctx, frame.KindSource, filters, m.NoAck); err != nil {
+	if err := w.attach(ctx, m.ConsumerTag, frame.KindSource, filters, m.NoAck); err != nil {
 		return "", err
 	}
 	if _, selects := m.Arguments.Get(selectorArgument); selects && w.link.Filter.Value().Get(Filters[selectorArgument]).Absent() {
