@@ -169,7 +169,7 @@ func browsedObject(msg *broker.Browsed, encoding string) object {
 	if !msg.Expires.IsZero() {
 		expires = integer(msg.Expires.UnixMilli())
 	}
-	o := obj(m("position", integer(msg.Seq)), m("state", str(state)), m("redelivered", boolean(msg.Redelivered)),
+	o := obj(m("position", integer(msg.Position)), m("state", str(state)), m("redelivered", boolean(msg.Redelivered)),
 		m("delivery_count", integer(msg.Deliveries)), m("priority", integer(msg.Priority)), m("expires_at", expires),
 		m("payload_bytes", integer(msg.Size)))
 	if !msg.Due.IsZero() {

@@ -79,7 +79,7 @@ func TestBrowse(t *testing.T) {
 		t.Errorf("the second page: %+v", rest)
 	}
 	m := n.browse(at + "?limit=1&truncate=3&encoding=base64").Messages[0]
-	if m.Payload != "bWVz" || m.PayloadEncoding != "base64" || m.PayloadBytes != 9 || m.State != "ready" || m.Position != 1 ||
+	if m.Payload != "bWVz" || m.PayloadEncoding != "base64" || m.PayloadBytes != 9 || m.State != "ready" || m.Position == 0 ||
 		string(m.Properties) != `{"headers":{"n":0,"odd":"false"},"delivery_mode":2}` {
 		t.Errorf("a message: %+v %s", m, m.Properties)
 	}

@@ -2,6 +2,7 @@ package mgmt
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 	"time"
 
@@ -79,8 +80,8 @@ func (c *call) channel(v *broker.ChannelView, w history.Windows) *channel {
 	return &channel{ChannelView: *v, read: c.s.sampler.Channel(v.Name, v.Node, w)}
 }
 
-// channels collects the channels that the caller may see and that want accepts.
-func (c *call) channels(want func(*broker.ChannelView) bool) ([]*channel, error) {
+// channels collects those of the channels that the caller may see.
+func (c *call) channels(views iter.Seq[*broker.ChannelView]) ([]*channel, error) {
 	if c.disableStats() {
 		return nil, errNoStats
 	}
@@ -89,12 +90,11 @@ func (c *call) channels(want func(*broker.ChannelView) bool) ([]*channel, error)
 		return nil, err
 	}
 	var rows []*channel
-	c.all(nodes.Clients).EachChannel(func(v *broker.ChannelView) bool {
-		if c.sees(v.User) && want(v) {
+	for v := range views {
+		if c.sees(v.User) {
 			rows = append(rows, c.channel(v, w))
 		}
-		return true
-	})
+	}
 	slices.SortFunc(rows, func(a, b *channel) int {
 		return cmp.Or(cmp.Compare(a.Vhost, b.Vhost), cmp.Compare(a.Name, b.Name))
 	})
@@ -107,11 +107,23 @@ func getChannels(c *call) error {
 	if err != nil {
 		return err
 	}
-	rows, err := c.channels(func(v *broker.ChannelView) bool { return only == "" || v.Vhost == only })
+	needed, omitted := c.clientsNeeded(), 0
+	rows, err := c.channels(func(yield func(*broker.ChannelView) bool) {
+		taken, last := 0, ""
+		c.all(nodes.Clients).EachChannel(func(v *broker.ChannelView) bool {
+			if taken >= needed && v.Conn.Name != last { // a connection's channels come by number, but are listed by name
+				churn := c.s.broker.Churn()
+				omitted = max(int(churn.ChannelsCreated-churn.ChannelsClosed)-taken, 0)
+				return false
+			}
+			taken, last = taken+1, v.Conn.Name
+			return only != "" && v.Vhost != only || yield(v)
+		})
+	})
 	if err != nil {
 		return err
 	}
-	return paged(c, channelShape, rows, func(x *channel) string { return x.Name }, func(x *channel) string { return cmp.Or(x.ProvidedName, x.Name) })
+	return pagedPrefix(c, channelShape, rows, omitted, func(x *channel) string { return x.Name }, func(x *channel) string { return cmp.Or(x.ProvidedName, x.Name) })
 }
 
 // getConnectionChannels handles GET /api/connections/{connection}/channels.
@@ -120,7 +132,7 @@ func getConnectionChannels(c *call) error {
 	if err != nil {
 		return err
 	}
-	rows, err := c.channels(func(v *broker.ChannelView) bool { return v.Conn.Name == of.Name })
+	rows, err := c.channels(func(yield func(*broker.ChannelView) bool) { c.s.nodes.ChannelsOf(of.Name, yield) })
 	if err != nil {
 		return err
 	}

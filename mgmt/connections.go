@@ -2,6 +2,7 @@ package mgmt
 
 import (
 	"cmp"
+	"math"
 	"net/http"
 	"slices"
 	"strconv"
@@ -114,14 +115,21 @@ func (c *call) connection(v *broker.ConnectionView, w history.Windows) *connecti
 	return &connection{ConnectionView: *v, read: c.s.sampler.Connection(v.Name, v.Node, w)}
 }
 
-// connections responds with the connections that the caller may see and that want accepts.
-func (c *call) connections(want func(*broker.ConnectionView) bool) error {
+// connections responds with the connections that the caller may see and that want accepts. It reads only the first
+// needed of them, so that must be math.MaxInt unless all pass; see clientsNeeded.
+func (c *call) connections(needed int, want func(*broker.ConnectionView) bool) error {
 	w, err := c.windows(rangeFault)
 	if err != nil {
 		return err
 	}
 	var rows []*connection
+	omitted := 0
 	c.all(nodes.Clients).EachConnection(func(v *broker.ConnectionView) bool {
+		if len(rows) >= needed {
+			churn := c.s.broker.Churn()
+			omitted = max(int(churn.ConnectionsCreated-churn.ConnectionsClosed)-len(rows), 0)
+			return false
+		}
 		if c.sees(v.User) && want(v) {
 			rows = append(rows, c.connection(v, w))
 		}
@@ -134,7 +142,7 @@ func (c *call) connections(want func(*broker.ConnectionView) bool) error {
 	if c.disableStats() {
 		s = connectionNoStats
 	}
-	return paged(c, s, rows, func(x *connection) string { return x.Name }, func(x *connection) string { return cmp.Or(clientName(&x.ConnectionView), x.Name) })
+	return pagedPrefix(c, s, rows, omitted, func(x *connection) string { return x.Name }, func(x *connection) string { return cmp.Or(clientName(&x.ConnectionView), x.Name) })
 }
 
 // clientName returns what a client calls itself, which for MQTT is its client ID and for AMQP 1.0 its container, or "".
@@ -150,12 +158,12 @@ func getConnections(c *call) error {
 	if err != nil {
 		return err
 	}
-	return c.connections(func(v *broker.ConnectionView) bool { return only == "" || v.Vhost == only })
+	return c.connections(c.clientsNeeded(), func(v *broker.ConnectionView) bool { return only == "" || v.Vhost == only })
 }
 
 // getUserConnections handles GET /api/connections/username/{user}.
 func getUserConnections(c *call) error {
-	return c.connections(func(v *broker.ConnectionView) bool { return v.User == c.path("user") })
+	return c.connections(math.MaxInt, func(v *broker.ConnectionView) bool { return v.User == c.path("user") })
 }
 
 // visibleConnection returns the connection named in the path. It fails with 401 if the caller may not

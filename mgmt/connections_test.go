@@ -2,6 +2,7 @@ package mgmt
 
 import (
 	"encoding/json"
+	"fmt"
 	"net"
 	"net/http"
 	"net/url"
@@ -244,4 +245,29 @@ func TestRuntime_Close(t *testing.T) {
 	}
 	n.eventually("[]", "/api/connections")
 	n.want(http.StatusNotFound, "", "DELETE", "/api/connections/"+url.PathEscape(name), "")
+}
+
+// A filter that every name passes makes the node read all clients.
+func TestClients_PagesAgreeWithTheWholeList(t *testing.T) {
+	n := newBusy(t)
+	for i := range 24 {
+		ch, err := []*amqp091.Connection{n.guest, n.u}[i%2].Channel()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if i%7 == 0 {
+			ch.Close()
+		}
+	}
+	for _, list := range []string{"connections", "channels"} {
+		for _, user := range []string{"m", "u"} {
+			for i := range 40 {
+				path := fmt.Sprintf("/api/%s?columns=name&page=%d&page_size=%d", list, 1+i/5, 1+i%5)
+				got, want := n.ask("GET", path, "", as(user)).Body.String(), n.ask("GET", path+"&name=127", "", as(user)).Body.String()
+				if got != want || i == 0 && !strings.Contains(got, "127.0.0.1") {
+					t.Fatalf("%s as %s: got %s, want %s", path, user, got, want)
+				}
+			}
+		}
+	}
 }

@@ -27,7 +27,7 @@ func getDiskUse(c *call) error {
 	}
 	if c.isMonitor() {
 		for _, name := range slices.Sorted(maps.Keys(use.Files)) {
-			files = append(files, nodeUse(name, use.Files[name]))
+			files = append(files, c.nodeUse(name, &use))
 		}
 	}
 	users := slices.DeleteFunc(use.ThrottledUsers, func(name string) bool { return !c.isMonitor() && name != c.user.Name })
@@ -58,12 +58,20 @@ func vhostUse(v *meta.Vhost, all *broker.DiskUse) value {
 		m("blocked", boolean(limited && use.Bytes() >= most)), m("throttled", boolean(use.Throttled))))
 }
 
-func nodeUse(name string, sizes map[string]int64) value {
+func (c *call) nodeUse(name string, use *broker.DiskUse) value {
+	sizes, cause := use.Files[name], use.Cause(c.view(), name)
+	outside, culprit := missing, missing
+	if use.Volumes[name].Used > 0 {
+		outside = integer(cause.Outside)
+	}
+	if h := cause.Holder; h != nil {
+		culprit = of(obj(m("vhost", str(h.Vhost)), m("name", str(h.Name)), m("kind", str(h.Kind)), m("stored_bytes", integer(h.Bytes))))
+	}
 	var total int64
 	kinds := obj()
 	for _, kind := range slices.Sorted(maps.Keys(sizes)) {
 		total += sizes[kind]
 		kinds = append(kinds, m(kind, integer(sizes[kind])))
 	}
-	return of(obj(m("name", str(name)), m("used_bytes", integer(total)), m("kinds", of(kinds))))
+	return of(obj(m("name", str(name)), m("used_bytes", integer(total)), m("kinds", of(kinds)), m("outside_bytes", outside), m("main_holder", culprit)))
 }

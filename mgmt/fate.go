@@ -13,13 +13,36 @@ var discardFields = omitIfQueueUnknown(shape.Of[*queueRow]{
 	{"discarded", func(q *queueRow) value { return byReason(q.now().Discarded().All) }},
 	{"discarded_dead_lettered", func(q *queueRow) value { return byReason(q.now().Discarded().DeadLettered) }},
 	{"recent_loss_percent", func(q *queueRow) value {
-		if q.isStream() { // what it refuses is sent again
-			return integer(0)
-		}
-		d := q.now().Discarded()
-		return integer(d.LossPercent(steady.Now().UnixMilli()))
+		percent, _ := q.loss()
+		return integer(percent)
 	}},
+	{"recent_loss_reason", func(q *queueRow) value {
+		_, reason := q.loss()
+		return shape.StringOrMissing(reason)
+	}},
+	{"dead_letter_exchange_missing", func(q *queueRow) value { return boolean(q.lacksDeadLetterExchange()) }},
 })
+
+func (q *queueRow) loss() (percent int64, reason string) {
+	if q.isStream() { // what it refuses is sent again
+		return 0, ""
+	}
+	d := q.now().Discarded()
+	return d.Loss(steady.Now().UnixMilli())
+}
+
+// lacksDeadLetterExchange reports whether the queue names a dead-letter exchange that does not exist.
+func (q *queueRow) lacksDeadLetterExchange() bool {
+	name, _ := q.now().EffectivePolicy["dead-letter-exchange"].(string)
+	if argument, set := q.def.Arguments.Get("x-dead-letter-exchange"); set {
+		name, _ = argument.Str()
+	}
+	if name == "" || q.isStream() {
+		return false
+	}
+	_, exists := q.shared.all.Definitions().Exchange(q.def.Vhost, name)
+	return !exists
+}
 
 // noDiscards is shared by all queues without any, so that a long list allocates nothing for them.
 var noDiscards = namedCounts(broker.DiscardCounts{})
@@ -61,16 +84,23 @@ func getUnroutable(c *call) error {
 	return c.respond(http.StatusOK, func(e *encoder) { e.Value(c.unroutable(names), nil) })
 }
 
-// unroutable lists the unroutable keys of the clients that the caller may see.
+// unroutable lists the unroutable keys of the clients that the caller may see and, without their senders, those that
+// the caller may read.
 func (c *call) unroutable(vhosts []string, exchanges ...string) value {
 	var rows []value
 	for _, u := range c.s.broker.Unroutable(vhosts, exchanges...) {
-		if from := u.Client; c.sees(from.User) {
-			rows = append(rows, of(obj(m("vhost", str(u.Vhost)), m("exchange", str(u.Exchange)), m("routing_key", str(string(u.Key))),
-				m("count", integer(u.Count)), m("last_at", integer(u.Last)), m("returned", boolean(u.Returned)),
-				m("user", str(from.User)), m("protocol", str(from.Protocol)), m("dead_lettered_by", shape.StringOrMissing(from.DeadLetteredBy)),
-				m("connection", shape.StringOrMissing(from.Connection)), m("connection_name", shape.StringOrMissing(from.ProvidedName)))))
+		from := u.Client
+		if !c.sees(from.User) {
+			a, err := c.s.broker.AsUser(c.actor(), c.user, c.peer(), u.Vhost)
+			if err != nil || !a.MayReadKey(u.Exchange, string(u.Key)) {
+				continue
+			}
+			from.User, from.Connection, from.ProvidedName = "", "", ""
 		}
+		rows = append(rows, of(obj(m("vhost", str(u.Vhost)), m("exchange", str(u.Exchange)), m("routing_key", str(string(u.Key))),
+			m("count", integer(u.Count)), m("last_at", integer(u.Last)), m("returned", boolean(u.Returned)),
+			m("user", str(from.User)), m("protocol", str(from.Protocol)), m("dead_lettered_by", shape.StringOrMissing(from.DeadLetteredBy)),
+			m("connection", shape.StringOrMissing(from.Connection)), m("connection_name", shape.StringOrMissing(from.ProvidedName)))))
 	}
 	return list(rows...)
 }

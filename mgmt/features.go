@@ -3,6 +3,7 @@ package mgmt
 import (
 	"slices"
 
+	"amqpd/internal/generation"
 	"amqpd/mgmt/internal/shape"
 )
 
@@ -34,6 +35,7 @@ var featureFlags = []featureFlag{
 	{"rabbitmq_4.0.0", "The defaults of RabbitMQ 4.0", "rabbit", 4},
 	{"rabbitmq_4.1.0", "The defaults of RabbitMQ 4.1", "rabbit", 4},
 	{"rabbitmq_4.2.0", "The defaults of RabbitMQ 4.2", "rabbit", 4},
+	{"rabbitmq_4.3.0", "The defaults of RabbitMQ 4.3", "rabbit", generation.V43},
 	{"restart_streams", "Moving a stream's leader with restart_stream", "rabbit", 3},
 	{"stream_filtering", "Filters for the consumers of streams", "rabbit", 3},
 	{"stream_queue", "Streams", "rabbit", 3},

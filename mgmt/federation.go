@@ -9,6 +9,7 @@ import (
 	"amqpd/federation"
 	"amqpd/internal/link"
 	"amqpd/mgmt/internal/shape"
+	"amqpd/mgmt/nodes"
 	"amqpd/policy"
 )
 
@@ -66,7 +67,9 @@ func (c *call) showFederationLinks(wanted func(linkStatus) bool) error {
 		}
 	}
 	if len(byConnection) > 0 && !c.disableStats() {
-		channels, err := c.channels(func(v *broker.ChannelView) bool { return byConnection[v.Conn.Name] != nil })
+		channels, err := c.channels(func(yield func(*broker.ChannelView) bool) {
+			c.all(nodes.Clients).EachChannel(func(v *broker.ChannelView) bool { return byConnection[v.Conn.Name] == nil || yield(v) })
+		})
 		if err != nil {
 			return err
 		}

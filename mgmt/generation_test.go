@@ -10,7 +10,7 @@ import (
 
 // Every resource that names a version names the same ones.
 func TestVersions(t *testing.T) {
-	for generation, want := range map[int]string{0: `"3.13.7"`, 4: `"4.2.5"`} {
+	for generation, want := range map[int]string{0: `"3.13.7"`, 4: `"4.2.5"`, 43: `"4.3.5"`} {
 		n := newNodeWith(t, func(o *broker.Options) { o.Generation, o.Version = generation, "7.8.9" })
 		n.want(200, want, "GET", "/api/version", "", as(""))
 		for path, fields := range map[string]string{

@@ -13,6 +13,8 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker"
 	"amqpd/cluster/meta"
+	"amqpd/internal/generation"
+	"amqpd/mgmt/internal/shape"
 	"amqpd/mgmt/nodes"
 	"amqpd/policy"
 )
@@ -167,7 +169,7 @@ func getProtocolHealth(c *call) error {
 		}
 	}
 	switch {
-	case absent != nil && len(wanted) == 1 && c.s.broker.Generation() == 3: // RabbitMQ 3 takes no list
+	case absent != nil && len(wanted) == 1 && !generation.ListsProtocols.In(c.s.broker.Generation()): // RabbitMQ 3 takes no list
 		return c.unhealthy("No active listener", m("missing", str(absent[0])), m("protocols", strs(active)))
 	case absent != nil:
 		return c.unhealthy("No active listener", m("missing", strs(absent)), m("protocols", strs(active)))
@@ -332,11 +334,11 @@ func getTargetSize(c *call) error {
 
 // getGenerationHealth handles GET /api/health/checks/rabbitmq-generation.
 func getGenerationHealth(c *call) error {
-	generation := m("generation", integer(c.s.broker.Generation()))
+	own := m("generation", shape.RawJSON([]byte(generation.Of(c.s.broker.Generation()).Name)))
 	if others := c.s.broker.OtherGeneration(); others != nil {
-		return c.unhealthy("There are nodes with another rabbitmq-generation", generation, m("nodes", strs(others)))
+		return c.unhealthy("There are nodes with another rabbitmq-generation", own, m("nodes", strs(others)))
 	}
-	return c.healthy(generation)
+	return c.healthy(own)
 }
 
 // alivenessQueue is the queue that the aliveness test declares. It is never deleted.

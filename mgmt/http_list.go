@@ -34,6 +34,23 @@ func items[T any](c *call, s shape.Of[T], rows []T) error {
 // paged is like items, but supports filtering with name= and paging with page= (management-api §4).
 // The filter must match one of a row's names. The rows are reordered in place.
 func paged[T any](c *call, s shape.Of[T], rows []T, names ...func(T) string) error {
+	return pagedPrefix(c, s, rows, 0, names...)
+}
+
+// clientsNeeded returns how many connections or channels, in the broker's order, reach to the end of the requested page.
+// It returns math.MaxInt if the response depends on all of them.
+func (c *call) clientsNeeded() int {
+	p, err := c.pageParameters()
+	filters := p.match != nil || !c.isMonitor() || c.has("vhost") || c.r.Header.Get("X-Vhost") != ""
+	sorts := c.query("sort") != "" || c.query("sort_reverse") == "true"
+	if err != nil || filters || sorts || c.s.broker.Cluster() != nil {
+		return math.MaxInt
+	}
+	return p.number * p.size
+}
+
+// pagedPrefix is paged for a list that lacks its last omitted rows. Those must lie beyond the page.
+func pagedPrefix[T any](c *call, s shape.Of[T], rows []T, omitted int, names ...func(T) string) error {
 	if !c.queries().Has("page") {
 		return items(c, s, rows)
 	}
@@ -41,7 +58,7 @@ func paged[T any](c *call, s shape.Of[T], rows []T, names ...func(T) string) err
 	if err != nil {
 		return err
 	}
-	total := len(rows)
+	total := len(rows) + omitted
 	if p.match != nil {
 		matches := func(t T) bool {
 			return slices.ContainsFunc(names, func(name func(T) string) bool { return p.match(name(t)) })
@@ -63,11 +80,11 @@ func paged[T any](c *call, s shape.Of[T], rows []T, names ...func(T) string) err
 	return c.respond(http.StatusOK, func(e *encoder) {
 		e.Begin('{')
 		e.Member("total_count", integer(total), nil)
-		e.Member("filtered_count", integer(len(rows)), nil)
+		e.Member("filtered_count", integer(len(rows)+omitted), nil)
 		e.Member("item_count", integer(len(shown)), nil)
 		e.Member("page", integer(p.number), nil)
 		e.Member("page_size", integer(p.size), nil)
-		e.Member("page_count", integer((len(rows)+p.size-1)/p.size), nil)
+		e.Member("page_count", integer((len(rows)+omitted+p.size-1)/p.size), nil)
 		e.Key("items")
 		writeRows(e, s, shown, cols)
 		e.End('}')

@@ -1,6 +1,7 @@
 package mgmt
 
 import (
+	"context"
 	"encoding/base64"
 	"errors"
 	"net"
@@ -10,6 +11,7 @@ import (
 
 	"amqpd/broker/auth"
 	"amqpd/cluster/meta"
+	"amqpd/internal/socket"
 )
 
 // access is the authorisation that a route requires (management-api §3, §6).
@@ -93,6 +95,9 @@ func (c *call) allowed() error {
 	if row := accessTable[c.route.access]; !row.allows(c) {
 		return unauthorised(row.text)
 	}
+	if c.changesReservedParameter() && !c.isAdministrator() {
+		return unauthorised(accessTable[administrator].text)
+	}
 	return c.restricted()
 }
 
@@ -126,6 +131,9 @@ func (c *call) login(name, password string) error {
 // loggedIn makes the user of a login the caller, or reports its refusal.
 func (c *call) loggedIn(user auth.User, err error) error {
 	switch {
+	case errors.Is(err, auth.ErrBusy):
+		c.w.Header().Set("Retry-After", "1")
+		return &apiError{http.StatusServiceUnavailable, "service_unavailable", str(auth.ErrBusy.Error())}
 	case errors.Is(err, auth.ErrLoopbackOnly):
 		c.s.broker.AuditRefusedLogin(c.actor(), "", err)
 		return unauthorised("User can only log in via localhost")
@@ -162,6 +170,20 @@ func (c *call) credentials() (name, password string, given bool) {
 		return "", "", false
 	}
 	return strings.Cut(string(pair), ":")
+}
+
+// socketKey is the context key of a request's net.Conn.
+type socketKey struct{}
+
+// connContext is the http.Server's ConnContext.
+func connContext(ctx context.Context, conn net.Conn) context.Context {
+	return context.WithValue(markProxied(ctx, conn), socketKey{}, conn)
+}
+
+// presence returns an auth.Request.Present for a request. Its context alone does not tell while the body is unread.
+func presence(ctx context.Context) func() bool {
+	conn, _ := ctx.Value(socketKey{}).(net.Conn)
+	return func() bool { return ctx.Err() == nil && !socket.PeerClosed(conn) }
 }
 
 // peer returns the client's IP address, or 0.0.0.0 if it is unknown, which never happens on a
@@ -265,7 +287,7 @@ func (c *call) restricted() error {
 	switch {
 	case c.isOperator || c.route.method == http.MethodGet:
 		return nil
-	case r.NoOperatorPolicyChanges && strings.HasPrefix(c.route.path, "/api/operator-policies/"):
+	case r.NoOperatorPolicyChanges && (strings.HasPrefix(c.route.path, "/api/operator-policies/") || c.hasComponent(meta.ComponentOperatorPolicy)):
 		why = "Broker settings disallow editing of operator policies."
 	case r.NoReplicaChanges && strings.Contains(c.route.path, "/replicas/"):
 		why = "Broker settings disallow quorum queue replica operations."

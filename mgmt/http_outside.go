@@ -8,6 +8,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/gob"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -33,7 +34,7 @@ type credentials struct {
 // present logs in with credentials, and notes them for a session.
 func (c *call) present(given credentials) (auth.User, error) {
 	c.presented = given
-	r := auth.Request{Peer: c.peer(), Bearer: given.Bearer}
+	r := auth.Request{Peer: c.peer(), Bearer: given.Bearer, Present: presence(c.r.Context())}
 	r.User, r.Password = given.User, given.Password
 	if c.operator() != nil { // rabbitmqctl authenticate_user
 		return c.s.broker.LoginAsClient(r)
@@ -81,6 +82,9 @@ func (c *call) resumeOutside(token string, sealed, login []byte) (auth.User, boo
 		return auth.User{}, false
 	}
 	u, err := c.present(given)
+	if errors.Is(err, auth.ErrBusy) {
+		return auth.User{}, false
+	}
 	if err != nil || u.Outside == nil {
 		c.s.sessions.end(*c.session)
 		return auth.User{}, false

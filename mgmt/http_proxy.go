@@ -48,7 +48,7 @@ const catchUpTimeout = time.Second
 // proxiedKey is the context key that marks connections from other nodes.
 type proxiedKey struct{}
 
-// markProxied is the http.Server's ConnContext.
+// markProxied marks the context of a connection from another node.
 func markProxied(ctx context.Context, conn net.Conn) context.Context {
 	if _, handed := conn.(*cluster.Accepted); handed {
 		return context.WithValue(ctx, proxiedKey{}, true)

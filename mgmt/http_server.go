@@ -138,7 +138,7 @@ func New(o Options) *Server {
 	s.http = &http.Server{
 		Handler: s, Protocols: protocols, MaxHeaderBytes: maxHeaderBytes,
 		ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout,
-		ErrorLog: slog.NewLogLogger(o.Log.Handler(), slog.LevelDebug), ConnContext: markProxied,
+		ErrorLog: slog.NewLogLogger(o.Log.Handler(), slog.LevelDebug), ConnContext: connContext,
 	}
 	s.proxy, s.proxied = s.newProxy(), cluster.NewListener()
 	if c := o.Broker.Cluster(); c != nil {

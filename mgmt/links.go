@@ -9,6 +9,7 @@ import (
 
 	"amqpd/broker"
 	"amqpd/cluster/meta"
+	"amqpd/internal/generation"
 	"amqpd/internal/link"
 	"amqpd/mgmt/internal/shape"
 	"amqpd/shovel"
@@ -155,7 +156,7 @@ func getShovel(c *call) error {
 	if err != nil {
 		return err
 	}
-	if c.s.broker.Generation() == 3 {
+	if !generation.ShovelAsParameter.In(c.s.broker.Generation()) {
 		return items(c, shovelShape, []linkStatus{s})
 	}
 	p, exists := c.view().Parameter(s.Vhost, shovel.Kind, s.Name)

@@ -13,11 +13,11 @@ import (
 	"amqpd/broker"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
+	"amqpd/internal/plugins"
 	"amqpd/mgmt/internal/history"
 	"amqpd/mgmt/internal/shape"
 	"amqpd/mgmt/nodes"
 	"amqpd/policy"
-	"amqpd/rabbitmq"
 )
 
 // node is one row of GET /api/nodes (management-api §8.2).
@@ -31,6 +31,19 @@ type node struct {
 // measure returns one of the node's metrics.
 func (n *node) measure(f history.Metric) history.Measurement {
 	return n.read.MeasureFrom(f, n.readings, n.read.Node)
+}
+
+// enabledPlugins lists the node's plugins. Those without a listener follow the settings of the node that answers.
+func (n *node) enabledPlugins() value {
+	var protocols []string
+	for _, l := range n.Listeners {
+		protocols = append(protocols, l.Protocol)
+	}
+	settings := map[string]string{}
+	for _, s := range n.c.s.settings.Settings() {
+		settings[s.Name] = s.Value
+	}
+	return strs(plugins.Running(protocols, settings))
 }
 
 // nodeMetrics lists the node metrics that have a rate.
@@ -83,7 +96,7 @@ var nodeShape = slices.Concat(nodeIdentity, shape.Of[*node]{{"cluster_links", (*
 	{"damaged_files_size", func(n *node) value { return integer(n.SetAside.Octets) }},
 	{"config_files", func(*node) value { return list() }},
 	{"log_files", func(*node) value { return list() }},
-	{"enabled_plugins", func(*node) value { return strs(rabbitmq.BuiltIn) }},
+	{"enabled_plugins", (*node).enabledPlugins},
 	{"exchange_types", func(n *node) value { return exchangeTypes(n.c.s.broker) }},
 	{"auth_mechanisms", func(n *node) value { return mechanisms(n.c.s.broker) }},
 	{"applications", (*node).applications},

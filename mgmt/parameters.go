@@ -3,6 +3,7 @@ package mgmt
 import (
 	"bytes"
 	"encoding/json"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -43,7 +44,7 @@ func parameters(c *call) error {
 	}
 	rows := []*meta.Parameter{}
 	for _, v := range vhosts {
-		if c.has("component") && c.path("component") == meta.ComponentPolicy {
+		if c.hasComponent(meta.ComponentPolicy) {
 			rows = append(rows, policiesAsParameters(c.view(), v.Name)...)
 			continue
 		}
@@ -67,6 +68,23 @@ func policiesAsParameters(view *meta.View, vhost string) []*meta.Parameter {
 	}
 	slices.SortFunc(rows, func(a, b *meta.Parameter) int { return strings.Compare(a.Name, b.Name) })
 	return rows
+}
+
+func (c *call) hasComponent(name string) bool {
+	return c.has("component") && c.path("component") == name
+}
+
+// changesReservedParameter reports whether the call would change, as a parameter, what only an administrator may: the
+// caps on a tenant, or the cluster's identity and records.
+func (c *call) changesReservedParameter() bool {
+	switch {
+	case c.route.method == http.MethodGet:
+		return false
+	case c.route.path == "/api/global-parameters/{name}":
+		name := c.path("name")
+		return name == meta.ClusterName || name == meta.InternalClusterID || meta.IsOwnRecord(name)
+	}
+	return c.hasComponent(meta.ComponentVhostLimits) || c.hasComponent(meta.ComponentOperatorPolicy)
 }
 
 // findParameter returns the parameter named in the path.

@@ -52,6 +52,10 @@ var supportedKinds = []policy.Kind{policy.Classic, policy.Quorum, policy.Stream}
 // policyWithoutEffect explains which parts of a policy have no effect in amqpd. It returns missing if
 // all of it applies.
 func (c *call) policyWithoutEffect(p policy.Policy) value {
+	skipped := c.s.broker.WhySkipped(&p)
+	if skipped != "" {
+		return str(skipped)
+	}
 	if keys := p.Definition.Unknown(); len(keys) > 0 {
 		return str("amqpd does not have " + strings.Join(keys, ", "))
 	}
@@ -222,7 +226,9 @@ var policyKeyShape = shape.Of[*policy.Row]{
 	}},
 	{"operator", func(r *policy.Row) value { return boolean(r.Operator != policy.Refused) }},
 	{"changeable", func(r *policy.Row) value { return onlyTrue(r.Running) }},
-	{"without_effect", func(r *policy.Row) value { return onlyTrue(strings.HasPrefix(r.Doc, noEffect)) }},
+	{"without_effect", func(r *policy.Row) value {
+		return onlyTrue(strings.HasPrefix(r.Doc, "Accepted") && strings.Contains(r.Doc, noEffect))
+	}},
 	{"description", func(r *policy.Row) value { return str(r.Doc) }},
 	{"classic_with", func(r *policy.Row) value { return shape.StringOrMissing(r.ClassicWith) }}, // classic queues take the row beside that key
 	{"passed_over_by", func(r *policy.Row) value { // queue types that ignore a policy with this key
@@ -236,8 +242,8 @@ var policyKeyShape = shape.Of[*policy.Row]{
 	}},
 }
 
-// noEffect begins the description of a key that is accepted only for compatibility.
-const noEffect = "Accepted but has no effect"
+// noEffect is in the description of a key that is accepted only for compatibility.
+const noEffect = "but has no effect"
 
 // formNames maps each value form to the input type that the console shows.
 var formNames = [...]string{

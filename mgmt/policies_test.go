@@ -18,6 +18,19 @@ import (
 	"amqpd/policy"
 )
 
+func TestPolicies_SlowPatternIsReported(t *testing.T) {
+	n := newNode(t)
+	name := strings.Repeat("a", 100)
+	n.ask("PUT", "/api/policies/%2F/slow", `{"pattern":"(?=a)(a*)*(a*)*b","priority":1,"definition":{"max-length":1}}`)
+	n.ask("PUT", "/api/policies/%2F/all", `{"pattern":".*","definition":{"max-length":2}}`)
+	n.ask("PUT", "/api/queues/%2F/"+name, `{}`)
+	n.want(200, `{"policy":"all"}`, "GET", "/api/queues/%2F/"+name+"?columns=policy", "")
+	reported := n.ask("GET", "/api/policies/%2F/slow?columns=without_effect", "").Body.String()
+	if !strings.Contains(reported, name) {
+		t.Errorf("the policy does not name the queue: %s", reported)
+	}
+}
+
 // TestPolicies_AsRecorded compares the responses to 162 policies, most of them invalid, with those of
 // RabbitMQ 3.10.8, or of 4.2.5 where only that accepts a policy. Where RabbitMQ failed with 500, amqpd
 // rejects the request.

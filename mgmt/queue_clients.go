@@ -5,32 +5,25 @@ import (
 	"slices"
 
 	"amqpd/broker"
+	"amqpd/cluster/meta"
 	"amqpd/mgmt/internal/shape"
 	"amqpd/mgmt/nodes"
 )
 
-// queuePublisher is a connection with its messages per second to one queue.
-type queuePublisher struct {
-	name string
-	rate float64
-}
-
-// publishersOf returns the open connections that have published to a queue. They are
-// collected for all queues on first use, so a response without them does not ask the other nodes.
-func (a *queueContext) publishersOf(queue uint64) []queuePublisher {
+// publisherCount returns the number of open connections that have published to a queue. For a list they are counted
+// for all queues on first use, so a response without the field does not ask the other nodes.
+func (a *queueContext) publisherCount(queue uint64) int {
+	if a.clients != nil {
+		return a.clients().publishers
+	}
 	if a.publishers == nil {
-		a.publishers = map[uint64][]queuePublisher{}
+		a.publishers = map[uint64]int{}
 		a.all.Look(nodes.Publishers)
-		a.all.EachPublisher(func(p *broker.PublisherView) bool {
-			for i, id := range p.Queues {
-				x := queuePublisher{name: p.Connection}
-				if i < len(p.Rates) {
-					x.rate = p.Rates[i]
-				}
-				a.publishers[id] = append(a.publishers[id], x)
+		for p := range a.all.EachPublisher {
+			for _, id := range p.Queues {
+				a.publishers[id]++
 			}
-			return true
-		})
+		}
 	}
 	return a.publishers[queue]
 }
@@ -58,41 +51,114 @@ var queueClientShape = shape.Of[*queueClient]{
 	{"publish_rate", func(x *queueClient) value { return shape.Float(x.publishRate) }},
 }
 
-// clients lists the connections that publish to the queue or consume from it and that the caller may
-// see. Those that hold the most messages come first, then the fastest publishers. It is an amqpd extension.
-func (q *queueRow) clients() value {
-	a, uses := q.shared, map[string]*queueClient{}
-	use := func(connection string) *queueClient {
-		if uses[connection] == nil {
-			uses[connection] = new(queueClient)
+// queueClients describes the clients of one queue. Its fields are amqpd extensions.
+type queueClients struct {
+	open, closed value // lists of those that the caller may see
+	hidden       int64 // the number of the others
+	publishers   int   // open connections, hidden or not
+}
+
+// queueUses holds the clients of a queue by connection name.
+type queueUses map[string]*queueClient
+
+func (u queueUses) of(connection string) *queueClient {
+	if u[connection] == nil {
+		u[connection] = new(queueClient)
+	}
+	return u[connection]
+}
+
+// addPublishers finds a queue's publishers among those of all queues, which is all that a node of 0.4.0 tells.
+func (u queueUses) addPublishers(all *nodes.All, queue uint64) {
+	all.Look(nodes.Publishers)
+	for p := range all.EachPublisher {
+		if i := slices.Index(p.Queues, queue); i >= 0 {
+			x := u.of(p.Connection)
+			x.publishes = true
+			if i < len(p.Rates) {
+				x.publishRate = p.Rates[i]
+			}
 		}
-		return uses[connection]
 	}
-	for _, p := range a.publishersOf(q.def.ID) {
-		x := use(p.name)
-		x.publishes, x.publishRate = true, p.rate
+}
+
+// queueClients asks all nodes who publishes to a queue and who takes its messages.
+func (c *call) queueClients(q *meta.Queue) *queueClients {
+	uses := queueUses{}
+	byNode, complete := c.s.broker.AllQueueClients(q.ID)
+	if !complete {
+		uses.addPublishers(c.s.nodes, q.ID)
 	}
-	for _, k := range a.all.QueueConsumers(q.def.Vhost, q.def.Name) {
-		x := use(k.Conn.Name)
+	var closed []broker.ClosedPublishers
+	for _, found := range byNode {
+		for name, rate := range found.Publishers {
+			x := uses.of(name)
+			x.publishes, x.publishRate = true, rate
+		}
+		for name, n := range found.Gotten {
+			uses.of(name).unacked += n
+		}
+		closed = append(closed, found.Closed...)
+	}
+	for _, k := range c.s.nodes.QueueConsumers(q.Vhost, q.Name) {
+		x := uses.of(k.Conn.Name)
 		x.consumers++
 		x.unacked += k.Unacked
 		x.consumeRate += k.Rate
 		x.heldFor = max(x.heldFor, int64(broker.SecondsSince(k.HeldSince)))
 	}
+	clients := new(queueClients)
+	clients.listOpen(c, uses)
+	clients.listClosed(c, closed)
+	return clients
+}
+
+// listOpen puts the connections that hold the most messages first, and then the fastest publishers.
+func (l *queueClients) listOpen(c *call, uses queueUses) {
 	var rows []*queueClient
-	a.all.EachConnection(func(v *broker.ConnectionView) bool {
-		if x := uses[v.Name]; x != nil && a.sees(v.User) {
-			x.ConnectionView = *v
+	for name, x := range uses {
+		if v, open := c.s.nodes.Connection(name); open {
+			x.ConnectionView = v
 			rows = append(rows, x)
 		}
-		return len(rows) < len(uses)
-	})
+	}
 	slices.SortFunc(rows, func(a, b *queueClient) int {
 		return cmp.Or(cmp.Compare(b.unacked, a.unacked), cmp.Compare(b.publishRate, a.publishRate), cmp.Compare(a.Name, b.Name))
 	})
-	shown := make([]value, len(rows))
-	for i, x := range rows {
-		shown[i] = queueClientShape.Bind(x)
+	var shown []value
+	for _, x := range rows {
+		if x.publishes {
+			l.publishers++
+		}
+		if c.sees(x.User) {
+			shown = append(shown, queueClientShape.Bind(x))
+		}
 	}
-	return list(shown...)
+	l.open = list(shown...)
+	l.hidden += int64(len(rows) - len(shown))
+}
+
+// listClosed joins the groups that one user and host have on several nodes, as behind a load balancer.
+func (l *queueClients) listClosed(c *call, groups []broker.ClosedPublishers) {
+	slices.SortFunc(groups, func(a, b broker.ClosedPublishers) int {
+		return cmp.Or(cmp.Compare(a.User, b.User), cmp.Compare(a.Host, b.Host), cmp.Compare(a.Last, b.Last))
+	})
+	var shown []value
+	for i, g := range groups {
+		switch {
+		case i+1 < len(groups) && groups[i+1].User == g.User && groups[i+1].Host == g.Host:
+			groups[i+1].Connections += g.Connections
+			groups[i+1].Rate += g.Rate
+		case c.sees(g.User):
+			shown = append(shown, of(obj(m("user", str(g.User)), m("peer_host", shape.StringOrMissing(g.Host)),
+				m("user_provided_name", shape.StringOrMissing(g.Name)), m("protocol", str(g.Protocol)),
+				m("connections", integer(g.Connections)), m("publish_rate", shape.Float(g.Rate)), m("last_at", integer(g.Last)))))
+		default:
+			l.hidden++
+		}
+	}
+	l.closed = missing
+	if len(shown) > 0 {
+		l.closed = list(shown...)
+	}
 }

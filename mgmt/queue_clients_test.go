@@ -3,7 +3,9 @@ package mgmt
 import (
 	"encoding/json"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	wire "github.com/rabbitmq/amqp091-go"
 
@@ -40,10 +42,61 @@ func TestQueueClients(t *testing.T) {
 			n.want(200, `[{"publishers":3},{"publishers":0}]`, "GET", "/api/queues?columns=publishers", "")
 		}
 		a.addUser("m", []string{"management"}, "/")
-		a.want(200, `{"connections":[]}`, "GET", "/api/queues/%2F/q?columns=connections", "", as("m"))
+		a.want(200, `{"connections":[],"hidden_clients":3}`, "GET", "/api/queues/%2F/q?columns=connections,hidden_clients", "", as("m"))
 		a.want(204, "", "DELETE", "/api/connections/username/guest", "")
 		w.Eventually("closed connections do not count", func() bool {
 			return a.ask("GET", "/api/queues/%2F/q?columns=publishers", "").Body.String() == `{"publishers":0}`
 		})
+	})
+}
+
+// The queue, the client and the API are on three nodes. A client that has left does not count against the next.
+func TestQueueClients_AGetterThatHangs(t *testing.T) {
+	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+		const stuck = "/api/queues/%2F/q?columns=name,stuck"
+		n := apis[2]
+		apis[0].want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true}`)
+		n.want(200, "", "POST", "/api/exchanges/%2F/amq.default/publish", publishToQ)
+		first := w.Dial(1)
+		d, _, err := first.Get("q", false)
+		w.Must(err)
+		w.Must(d.Reject(true)) // a short job
+		_, _, err = first.Get("q", false)
+		w.Must(err)
+		w.Must(first.Close())
+		w.Pass(15 * time.Second)
+		_, _, err = w.Dial(1).Get("q", false)
+		w.Must(err)
+		w.Pass(5 * time.Second)
+		n.want(200, `{"name":"q"}`, "GET", stuck, "")
+		w.Pass(10 * time.Second)
+		n.want(200, `{"name":"q","stuck":true}`, "GET", stuck, "")
+		got := n.ask("GET", "/api/queues/%2F/q?columns=connections,closed_publishers", "").Body.String()
+		if !strings.Contains(got, `"messages_unacknowledged":1`) || !strings.Contains(got, `"closed_publishers":[{"user":"guest"`) {
+			w.T.Errorf("the getter or the publisher is missing in %s", got)
+		}
+	})
+}
+
+// A node learns of another's connection only when somebody looks.
+func TestRates_ADiscoveredConnectionHasNoSpike(t *testing.T) {
+	inCluster(t, 2, func(w *town.Town, apis []*fixture) {
+		apis[0].startSampling()
+		ch, highest := w.Dial(1), 0.0
+		for second := range 80 {
+			w.Must(ch.Publish("", "none", false, false, wire.Publishing{Body: make([]byte, 1000)}))
+			w.Pass(time.Second)
+			if second < 60 {
+				continue
+			}
+			var list []struct {
+				Received struct{ Rate float64 } `json:"recv_oct_details"`
+			}
+			w.Must(json.Unmarshal(apis[0].ask("GET", "/api/connections", "").Body.Bytes(), &list))
+			highest = max(highest, list[0].Received.Rate)
+		}
+		if highest < 500 || highest > 2000 {
+			w.T.Errorf("1,000 bytes a second showed as up to %v", highest)
+		}
 	})
 }

@@ -2,11 +2,15 @@ package mgmt
 
 import (
 	"encoding/json"
+	"maps"
 	"slices"
+	"strconv"
+	"sync"
 	"time"
 
 	"amqpd/broker"
 	"amqpd/cluster/meta"
+	"amqpd/internal/generation"
 	"amqpd/internal/steady"
 	"amqpd/mgmt/internal/history"
 	"amqpd/mgmt/internal/shape"
@@ -31,14 +35,14 @@ type queueContext struct {
 	windows history.Windows
 	heads   *nodes.Heads
 
-	sees       func(user string) bool      // see call.sees
-	publishers map[uint64][]queuePublisher // see publishersOf
+	publishers map[uint64]int       // see publisherCount
+	clients    func() *queueClients // nil in a list
 	generation int
 }
 
 func (c *call) queueContext(w history.Windows, want nodes.Want) *queueContext {
 	all := c.all(want)
-	return &queueContext{all: all, sampler: c.s.sampler, windows: w, heads: all.Heads(), sees: c.sees, generation: c.s.broker.Generation()}
+	return &queueContext{all: all, sampler: c.s.sampler, windows: w, heads: all.Heads(), generation: c.s.broker.Generation()}
 }
 
 // queueState is a snapshot of a queue, with a reader for its history.
@@ -99,7 +103,7 @@ func (q *queueRow) hasMembers() bool { return q.isQuorum() || q.isStream() }
 // default limit of RabbitMQ 4.
 func (q *queueRow) deliveryLimit() value {
 	switch {
-	case q.shared.generation < 4:
+	case !generation.ShowsDeliveryLimit.In(q.shared.generation):
 		return missing
 	case q.now().DeliveryLimit < 0:
 		return str("unlimited")
@@ -125,6 +129,24 @@ func quorum(get func(*queueRow) value) func(*queueRow) value {
 		}
 		return get(q)
 	}
+}
+
+// strict wraps a field that only quorum queues with strict priorities have.
+func strict(get func(*queueRow) value) func(*queueRow) value {
+	return quorum(func(q *queueRow) value {
+		if !generation.StrictPriorities.In(q.shared.generation) {
+			return missing
+		}
+		return get(q)
+	})
+}
+
+func (q *queueRow) byPriority() value {
+	all, counts := obj(), q.now().ByPriority
+	for _, priority := range slices.Sorted(maps.Keys(counts)) {
+		all = append(all, m(strconv.Itoa(int(priority)), integer(counts[priority])))
+	}
+	return of(all)
 }
 
 // replicated wraps a field that quorum queues and streams have.
@@ -215,7 +237,7 @@ var queueShape = slices.Concat(queueDefinition, omitIfQueueUnknown(queueLengthFi
 }, omitIfQueueUnknown(shape.Of[*queueRow]{
 	{"message_stats", func(q *queueRow) value { return q.messageStats() }},
 	{"consumers", func(q *queueRow) value { return integer(q.now().Consumers) }},
-	{"publishers", replicated(func(q *queueRow) value { return integer(len(q.shared.publishersOf(q.def.ID))) })},
+	{"publishers", replicated(func(q *queueRow) value { return integer(q.shared.publisherCount(q.def.ID)) })},
 	{"consumer_capacity", (*queueRow).capacity},
 	{"consumer_utilisation", (*queueRow).capacity},
 	{"exclusive_consumer_tag", classic(func(q *queueRow) value { return shape.StringOrNull(q.now().ExclusiveTag) })},
@@ -251,6 +273,8 @@ var queueShape = slices.Concat(queueDefinition, omitIfQueueUnknown(queueLengthFi
 	{"messages_ready_high", quorum(func(q *queueRow) value { return integer(q.now().ReadyHigh) })},
 	{"messages_ready_normal", quorum(func(q *queueRow) value { v := q.now(); return integer(max(v.Ready-v.ReadyHigh-v.ReadyReturned, 0)) })},
 	{"messages_ready_returned", quorum(func(q *queueRow) value { return integer(q.now().ReadyReturned) })},
+	{"messages_by_priority", strict((*queueRow).byPriority)},
+	{"messages_active_priorities", strict(func(q *queueRow) value { return integer(len(q.now().ByPriority)) })},
 	{"messages_dlx", quorum(func(q *queueRow) value { return integer(q.now().Letters) })},
 	{"recoverable_slaves", classic(func(q *queueRow) value {
 		if v := q.mirrors(nodes.Mirror); !v.IsMissing() {
@@ -282,7 +306,9 @@ var singleQueueShape = append(queueShape[:len(queueShape):len(queueShape)], shap
 	{"consumer_details", func(q *queueRow) value {
 		return consumerDetails(q.shared.all.QueueConsumers(q.def.Vhost, q.def.Name))
 	}},
-	{"connections", (*queueRow).clients},
+	{"connections", func(q *queueRow) value { return q.shared.clients().open }},
+	{"closed_publishers", func(q *queueRow) value { return q.shared.clients().closed }},
+	{"hidden_clients", func(q *queueRow) value { return unlessZero(q.shared.clients().hidden) }},
 	{"deliveries", func(*queueRow) value { return list() }},
 	{"incoming", func(*queueRow) value { return list() }},
 }...)
@@ -463,6 +489,29 @@ func getQueues(c *call) error {
 	return paged(c, c.queueShapeOf(queueShape), rows, func(q *queueRow) string { return q.def.Name })
 }
 
+// getUserQueues handles GET /api/users/{user}/queues. Only an exclusive queue has an owner here.
+func getUserQueues(c *call) error {
+	u, err := c.userOfPath()
+	if err != nil {
+		return err
+	}
+	w, err := c.windows(listRangeFault)
+	if err != nil {
+		return err
+	}
+	answer, rows, owners := c.queueContext(w, nodes.Clients), []*queueRow{}, map[string]bool{}
+	answer.all.EachConnection(func(v *broker.ConnectionView) bool {
+		owners[v.Name] = v.User == u.Name
+		return true
+	})
+	for def := range c.view().QueuesByID() {
+		if def.Exclusive && owners[def.Owner] {
+			rows = append(rows, &queueRow{def: def, shared: answer})
+		}
+	}
+	return paged(c, c.queueShapeOf(queueShape), rows, func(q *queueRow) string { return q.def.Name })
+}
+
 // getDetailedQueues handles GET /api/queues/detailed. If a virtual host has that name, the path lists
 // its queues instead.
 func getDetailedQueues(c *call) error {
@@ -486,5 +535,6 @@ func getQueue(c *call) error {
 		return err
 	}
 	answer := c.queueContext(w, nodes.Clients)
+	answer.clients = sync.OnceValue(func() *queueClients { return c.queueClients(def) })
 	return single(c, c.queueShapeOf(singleQueueShape), &queueRow{def: def, shared: answer})
 }

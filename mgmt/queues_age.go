@@ -12,6 +12,8 @@ var ageFields = omitIfQueueUnknown(shape.Of[*queueRow]{
 	{"oldest_message_age_seconds", func(q *queueRow) value { return ageOf(q.now().Oldest.Message) }},
 	{"oldest_unacked_age_seconds", func(q *queueRow) value { return ageOf(q.now().Oldest.Unacked) }},
 	{"slow_consumers", func(q *queueRow) value { return unlessZero(int64(q.now().SlowConsumers)) }},
+	{"stuck", func(q *queueRow) value { return onlyTrue(broker.SecondsSince(q.now().StuckAt) > 0) }},
+	{"delivery_overdue", func(q *queueRow) value { return onlyTrue(broker.SecondsSince(q.now().ForgottenAt) > 0) }},
 	{"slowest_group", func(q *queueRow) value {
 		v := q.now()
 		if v.Oldest.Unread == 0 {

@@ -59,7 +59,7 @@ func postMessageAction(c *call) error {
 	if err != nil {
 		return err
 	}
-	changed, err := a.ActOnMessages(q.Name, broker.MessageAction(action), positions)
+	changed, err := a.ActOnPositions(q.Name, broker.MessageAction(action), positions)
 	if err != nil {
 		return readError(err)
 	}

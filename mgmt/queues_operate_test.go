@@ -1,8 +1,11 @@
 package mgmt
 
 import (
+	"encoding/json"
+	"fmt"
 	"testing"
 
+	"amqpd/cluster/meta"
 	"amqpd/test/town"
 )
 
@@ -39,5 +42,57 @@ func TestOperate_Refusals(t *testing.T) {
 		n.want(400, "", "POST", q+"/messages", body)
 	}
 	n.want(200, "", "POST", "/api/exchanges/%2F/amq.default/publish", `{"properties":{},"routing_key":"q","payload":"m","payload_encoding":"string"}`)
-	n.want(200, `{"done":[1],"skipped":[2]}`, "POST", q+"/messages", `{"action":"delete","positions":[2,"1",1]}`)
+	p := n.firstPosition()
+	n.want(200, fmt.Sprintf(`{"done":[%d],"skipped":[1]}`, p), "POST", q+"/messages", fmt.Sprintf(`{"action":"delete","positions":[1,"%d",%[1]d]}`, p))
+}
+
+// firstPosition returns the position of the first message of the queue q.
+func (n *fixture) firstPosition() uint64 {
+	n.t.Helper()
+	var page struct{ Messages []struct{ Position uint64 } }
+	err := json.Unmarshal(n.want(200, "", "GET", "/api/queues/%2F/q/browse", "").Body.Bytes(), &page)
+	if err != nil || len(page.Messages) == 0 {
+		n.t.Fatalf("no message: %v", err)
+	}
+	return page.Messages[0].Position
+}
+
+// acts applies an action to a position of the queue q, and checks whether it was done.
+func (n *fixture) acts(done bool, action string, position uint64, edits ...edit) {
+	n.t.Helper()
+	want := fmt.Sprintf(`{"done":[],"skipped":[%d]}`, position)
+	if done {
+		want = fmt.Sprintf(`{"done":[%d],"skipped":[]}`, position)
+	}
+	n.want(200, want, "POST", "/api/queues/%2F/q/messages", fmt.Sprintf(`{"action":%q,"positions":[%d]}`, action, position), edits...)
+}
+
+func TestOperate_APositionNamesOneMessage(t *testing.T) {
+	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+		n := apis[1]
+		var positions []uint64
+		for _, kind := range []string{"classic", "classic", "quorum", "quorum"} {
+			n.ask("DELETE", "/api/queues/%2F/q", "")
+			apis[0].want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true,"arguments":{"x-queue-type":"`+kind+`"}}`)
+			n.want(200, "", "POST", "/api/exchanges/%2F/amq.default/publish", publishToQ)
+			for _, stale := range positions {
+				n.acts(false, "delete", stale)
+			}
+			positions = append(positions, n.firstPosition())
+		}
+		w.Stop(0)
+		w.Eventually("a new leader", func() bool { return n.ask("GET", "/api/queues/%2F/q/browse", "").Code == 200 })
+		n.acts(true, "delete", positions[3])
+	})
+}
+
+func TestOperate_OnlyAPublisherDecides(t *testing.T) {
+	n := newNode(t)
+	n.addUser("u", []string{"management"})
+	n.apply(meta.PutPermission{Permission: meta.Permission{User: "u", Vhost: "/", Configure: "^$", Write: "^amq.direct$", Read: ".*"}})
+	n.want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true,"arguments":{"x-prepared-messages":true}}`)
+	n.want(200, "", "POST", "/api/exchanges/%2F/amq.default/publish", `{"properties":{"headers":{"x-prepare":"t"}},"routing_key":"q","payload":"m","payload_encoding":"string"}`)
+	n.acts(false, "delete", n.firstPosition(), as("u"))
+	n.want(201, "", "POST", "/api/bindings/%2F/e/amq.direct/q/q", `{}`)
+	n.acts(true, "commit", n.firstPosition(), as("u"))
 }

@@ -1,10 +1,12 @@
 package mgmt
 
 import (
+	"math"
 	"slices"
 
 	"amqpd/mgmt/internal/history"
 	"amqpd/mgmt/internal/shape"
+	"amqpd/policy"
 )
 
 // waitingFields are a queue's fields for retries, delays, deduplication, groups, prepared messages and the disk.
@@ -21,8 +23,22 @@ var waitingFields = omitIfQueueUnknown(slices.Concat(waitingLength(history.Delay
 		}
 		return str(q.now().ReadError)
 	}},
+	{"delayed_retry", (*queueRow).delayedRetry},
+	{"next_delayed_at", func(q *queueRow) value { return unlessZero(q.now().NextDelayed) }},
+	{"last_delayed_at", func(q *queueRow) value { return unlessZero(q.now().LastDelayed) }},
 	{"message_groups", func(q *queueRow) value { return unlessZero(int64(q.now().Groups)) }},
 }))
+
+// delayedRetry returns the retries in force, with their first and longest wait in ms.
+func (q *queueRow) delayedRetry() value {
+	kind, _ := policy.KindOf(q.def.Arguments)
+	s, _ := policy.ResolveIn(q.shared.generation, kind, q.def.Arguments, &policy.Policy{Definition: q.now().EffectivePolicy}, nil)
+	r := s.Retry
+	if !r.On || r.Type == policy.RetryDisabled {
+		return missing
+	}
+	return of(obj(m("type", str(r.Type.String())), m("min", integer(r.Min)), m("max", integer(r.Wait(math.MaxInt32, r.Type == policy.RetryFailed)))))
+}
 
 // waitingLength returns the fields of a number of waiting messages, and of its history.
 func waitingLength(f history.Metric) shape.Of[*queueRow] {

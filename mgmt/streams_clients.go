@@ -2,6 +2,7 @@ package mgmt
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"amqpd/broker"
@@ -18,7 +19,7 @@ func getStreamConnections(c *call) error {
 	if err != nil {
 		return err
 	}
-	return c.connections(func(v *broker.ConnectionView) bool {
+	return c.connections(math.MaxInt, func(v *broker.ConnectionView) bool {
 		return v.Protocol == streamProtocol && (only == "" || v.Vhost == only)
 	})
 }

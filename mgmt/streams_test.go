@@ -224,3 +224,11 @@ func TestStreams_Cluster(t *testing.T) {
 		n.comesToShow("/api/queues/%2F/s?columns=members", `{"members":["amqpd@1","amqpd@2"]}`)
 	})
 }
+
+func TestStreams_PageOfConnectionsCountsNoOtherProtocol(t *testing.T) {
+	n := newBusy(t)
+	n.streamClient()
+	n.streamClient()
+	n.comesToShow("/api/stream/connections?page=1&page_size=1&columns=protocol",
+		`{"total_count":2,"filtered_count":2,"item_count":1,"page":1,"page_size":1,"page_count":2,"items":[{"protocol":"stream"}]}`)
+}

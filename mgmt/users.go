@@ -59,6 +59,17 @@ func user(c *call) error {
 	return single(c, userShape, u)
 }
 
+// checkUnprotected refuses a change of users that have the tag protected, except by a command on the node's machine.
+func (c *call) checkUnprotected(names ...string) error {
+	for _, name := range names {
+		u, exists := c.view().User(name)
+		if exists && !c.isOperator && slices.Contains(u.Tags, "protected") {
+			return badRequest("user '%s' is protected: only rabbitmqctl on a node can change or delete it", name)
+		}
+	}
+	return nil
+}
+
 // putUser handles PUT /api/users/{user} (management-api §7.2). The change is atomic, whereas RabbitMQ
 // may create the user without the requested permissions.
 func putUser(c *call) error {
@@ -67,6 +78,9 @@ func putUser(c *call) error {
 		return err
 	}
 	u := meta.User{Name: c.path("user")}
+	if err := c.checkUnprotected(u.Name); err != nil {
+		return err
+	}
 	if err := b.user(c, &u); err != nil {
 		return err
 	}
@@ -191,6 +205,9 @@ func (b body) userPermissions(c *call, user string) ([]meta.Command, error) {
 
 // deleteUser handles DELETE /api/users/{user}.
 func deleteUser(c *call) error {
+	if err := c.checkUnprotected(c.path("user")); err != nil {
+		return err
+	}
 	return c.done(c.apply(meta.DeleteUser{Name: c.path("user")}))
 }
 
@@ -203,6 +220,9 @@ func bulkDeleteUsers(c *call) error {
 	var names []string
 	if json.Unmarshal(b["users"], &names) != nil {
 		return badRequest("users must be a list of names")
+	}
+	if err := c.checkUnprotected(names...); err != nil {
+		return err
 	}
 	for _, name := range names {
 		err := c.apply(meta.DeleteUser{Name: name})

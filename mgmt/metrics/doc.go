@@ -9,7 +9,7 @@
 //	view     one of the three responses: aggregated (/metrics), per-object, or
 //	         detailed (the families that the query selects).
 //	scrape   one response in progress, with the statistics it has read.
-//	page     the buffered samples of one metric.
+//	page     the writer of the text format.
 //
 // A request flows like this:
 //

@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"errors"
 	"net"
 	"net/http"
 	"net/netip"
@@ -11,7 +12,7 @@ import (
 )
 
 // admit reports whether a request authenticates a user with the monitoring or administrator tag.
-// Otherwise it answers 401.
+// Otherwise it answers 401, or 503 if the node is too busy to tell.
 func (s *Server) admit(w http.ResponseWriter, r *http.Request) bool {
 	login := auth.Request{Peer: net.IPv4zero} // an unknown address does not count as loopback
 	var given bool
@@ -23,7 +24,12 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request) bool {
 		if from, err := netip.ParseAddrPort(r.RemoteAddr); err == nil {
 			login.Peer = from.Addr().AsSlice()
 		}
+		login.Present = func() bool { return r.Context().Err() == nil }
 		user, err := s.broker.LoginOverHTTP(login)
+		if errors.Is(err, auth.ErrBusy) {
+			answer(w, http.StatusServiceUnavailable, "text/plain", auth.ErrBusy.Error())
+			return false
+		}
 		if err != nil {
 			s.broker.AuditRefusedLogin(broker.Actor{Peer: r.RemoteAddr, Via: "http"}, "metrics", err)
 		} else if auth.ParseTags(user.Tags).Has(auth.Monitoring) {

@@ -3,7 +3,8 @@ package metrics
 import (
 	"fmt"
 	"io"
-	"regexp"
+	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -12,107 +13,89 @@ import (
 	"github.com/prometheus/common/expfmt"
 )
 
-// page buffers the samples of one metric. Its memory is reused for the next metric, so a response with
-// 20 metrics for each of 20,000 queues holds 20,000 samples at a time.
+// page writes samples in Prometheus's text format. Package expfmt would check and escape the labels of a queue again
+// for each of its metrics, so it writes only the metrics of the runtime.
 type page struct {
-	out    io.Writer
-	err    error // the first error from out
-	family dto.MetricFamily
-	cells  []*cell
-	used   int
+	out  io.Writer
+	err  error  // the first error from out
+	text []byte // not yet written
+
+	metric    *metric // the current one
+	name      string  // its full name
+	described bool    // its HELP and TYPE are written, which happens only if it has a sample
 }
 
-// cell is the storage for one sample of any kind.
-type cell struct {
-	metric  dto.Metric
-	counter dto.Counter
-	gauge   dto.Gauge
-	untyped dto.Untyped
-	value   float64
+// pageSize is the number of bytes at which a page is flushed.
+const pageSize = 32 << 10
+
+var (
+	helpEscaper  = strings.NewReplacer(`\`, `\\`, "\n", `\n`)
+	labelEscaper = strings.NewReplacer(`\`, `\\`, "\n", `\n`, `"`, `\"`)
+)
+
+// write writes a metric with its samples.
+func (p *page) write(s *scrape, m *metric) {
+	p.metric, p.name, p.described = m, m.fullName(s.registry), false
+	m.source.samples(s, p)
+	p.flush()
 }
 
-// cellBlock is how many cells are allocated at a time.
-const cellBlock = 256
-
-// next returns an unused cell.
-func (p *page) next() *cell {
-	if p.used == len(p.cells) {
-		block := make([]cell, cellBlock)
-		for i := range block {
-			c := &block[i]
-			c.counter.Value, c.gauge.Value, c.untyped.Value = &c.value, &c.value, &c.value
-			p.cells = append(p.cells, c)
-		}
+func (p *page) flush() {
+	if p.err == nil && len(p.text) > 0 {
+		_, p.err = p.out.Write(p.text)
 	}
-	c := p.cells[p.used]
-	p.used++
-	return c
+	p.text = p.text[:0]
 }
 
-// add adds a sample to the current metric. Labels may be shared between samples.
-func (p *page) add(labels labels, value float64) {
-	c := p.next()
-	c.value = value
-	c.metric.Label, c.metric.Counter, c.metric.Gauge, c.metric.Untyped = labels, nil, nil, nil
-	switch p.family.GetType() {
-	case counter:
-		c.metric.Counter = &c.counter
-	case gauge:
-		c.metric.Gauge = &c.gauge
-	default:
-		c.metric.Untyped = &c.untyped
+// add adds a sample to the current metric.
+func (p *page) add(labels labels, value float64) { p.sample("", labels, value) }
+
+// sample adds a line whose name is the metric's with a suffix.
+func (p *page) sample(suffix string, labels labels, value float64) {
+	text := p.text
+	if !p.described {
+		p.described = true
+		text = fmt.Appendf(text, "# HELP %s %s\n", p.name, helpEscaper.Replace(p.metric.help))
+		text = fmt.Appendf(text, "# TYPE %s %s\n", p.name, strings.ToLower(p.metric.kind.String()))
 	}
-	p.family.Metric = append(p.family.Metric, &c.metric)
+	text = append(append(text, p.name...), suffix...)
+	if len(labels) > 0 {
+		text = append(append(append(text, '{'), labels...), '}')
+	}
+	p.text = append(appendValue(append(text, ' '), value), '\n')
+	if len(p.text) >= pageSize {
+		p.flush()
+	}
+}
+
+// appendValue formats a value as expfmt does. Most are small integers, which have a faster way.
+func appendValue(text []byte, value float64) []byte {
+	if math.Abs(value) < 1e6 && value == math.Trunc(value) {
+		return strconv.AppendInt(text, int64(value), 10)
+	}
+	return strconv.AppendFloat(text, value, 'g', -1, 64)
 }
 
 // histogram adds the only sample of a histogram. counts are per bucket; the last bucket is unbounded.
 func (p *page) histogram(labels labels, counts []uint64, total float64, bound func(i int) float64) {
-	h := &dto.Histogram{SampleSum: &total}
+	format := byte('g')
+	if p.metric.space == rabbit { // dashboards select RabbitMQ's buckets by a text such as 1000000
+		format = 'f'
+	}
 	var n uint64
 	for i, count := range counts {
 		n += count
+		upTo := "+Inf"
 		if i < len(counts)-1 {
-			upTo, below := bound(i), n
-			h.Bucket = append(h.Bucket, &dto.Bucket{UpperBound: &upTo, CumulativeCount: &below})
+			upTo = strconv.FormatFloat(bound(i), format, -1, 64)
 		}
+		p.sample("_bucket", slices.Clip(labels).with("le", upTo), float64(n))
 	}
-	h.SampleCount = &n
-	p.family.Metric = append(p.family.Metric, &dto.Metric{Label: labels, Histogram: h})
+	p.sample("_sum", labels, total)
+	p.sample("_count", labels, float64(n))
 }
 
-// write collects a metric's samples and sends it.
-func (p *page) write(s *scrape, m *metric) {
-	name, help, kind := m.fullName(s.registry), m.help, m.kind
-	p.used = 0
-	p.family.Name, p.family.Help, p.family.Type = &name, &help, &kind
-	p.family.Metric = p.family.Metric[:0]
-	m.source.samples(s, p)
-	if m.space == rabbit && kind == dto.MetricType_HISTOGRAM {
-		p.sendPlainBounds(&p.family)
-		return
-	}
-	p.send(&p.family)
-}
-
-// exponentBound matches a bucket's label in the form that expfmt uses from a million on.
-var exponentBound = regexp.MustCompile(`le="([0-9.]+e\+[0-9]+)"`)
-
-// sendPlainBounds writes a histogram with bounds such as 1000000, as RabbitMQ does. Dashboards select
-// buckets by the text of that label.
-func (p *page) sendPlainBounds(f *dto.MetricFamily) {
-	var text strings.Builder
-	if p.err == nil {
-		_, p.err = expfmt.MetricFamilyToText(&text, f)
-	}
-	if p.err == nil {
-		_, p.err = io.WriteString(p.out, exponentBound.ReplaceAllStringFunc(text.String(), func(label string) string {
-			bound, _ := strconv.ParseFloat(exponentBound.FindStringSubmatch(label)[1], 64)
-			return fmt.Sprintf(`le="%.0f"`, bound)
-		}))
-	}
-}
-
-// send writes a metric, unless it has no samples.
+// send writes a metric of the runtime, unless it has no samples.
 func (p *page) send(f *dto.MetricFamily) {
 	if p.err != nil || len(f.Metric) == 0 {
 		return
@@ -120,19 +103,29 @@ func (p *page) send(f *dto.MetricFamily) {
 	_, p.err = expfmt.MetricFamilyToText(p.out, f)
 }
 
-// labels are the labels of a sample.
-type labels []*dto.LabelPair
+// labels is the text between the braces of a sample. Samples may share it.
+type labels []byte
 
 // labelled builds labels from alternating names and values.
 func labelled(pairs ...string) labels {
-	ls := make(labels, 0, len(pairs)/2)
-	block := make([]dto.LabelPair, len(pairs)/2)
-	for i := range block {
-		pairs[2*i+1] = labelText(pairs[2*i+1])
-		block[i].Name, block[i].Value = &pairs[2*i], &pairs[2*i+1]
-		ls = append(ls, &block[i])
+	size := 0
+	for _, text := range pairs {
+		size += len(text) + len(`="`)
+	}
+	ls := make(labels, 0, size)
+	for i := 0; i < len(pairs); i += 2 {
+		ls = ls.with(pairs[i], pairs[i+1])
 	}
 	return ls
+}
+
+// with appends a label.
+func (ls labels) with(name, value string) labels {
+	if len(ls) > 0 {
+		ls = append(ls, ',')
+	}
+	ls = append(append(ls, name...), `="`...)
+	return append(append(ls, labelEscaper.Replace(labelText(value))...), '"')
 }
 
 // labelText makes a name valid as a label value. Prometheus rejects the whole response if one value is

@@ -2,6 +2,8 @@ package metrics
 
 import (
 	"bytes"
+	"math"
+	"math/rand/v2"
 	"testing"
 	"unicode/utf8"
 
@@ -36,5 +38,32 @@ func TestPage_NamesOfAnyBytes(t *testing.T) {
 	}
 	if len(seen) != len(names) || seen["é"].GetGauge().GetValue() != 1 || seen[`\xff`].GetGauge().GetValue() != 4 {
 		t.Errorf("%d of %d names: %v", len(seen), len(names), seen)
+	}
+}
+
+func TestPage_WritesWhatExpfmtWould(t *testing.T) {
+	for kind, samples := range map[dto.MetricType]several{
+		gauge: func(_ *scrape, out *page) {
+			out.add(nil, math.Inf(1))
+			r := rand.New(rand.NewPCG(1, 0))
+			for range 2000 {
+				out.add(labelled("a", string(rune(r.IntN(200))), "b", ""), float64(r.IntN(200)-100)*math.Pow10(r.IntN(30)-10))
+			}
+		},
+		dto.MetricType_HISTOGRAM: func(_ *scrape, out *page) {
+			out.histogram(labelled("a", "b"), []uint64{1, 0, 3}, 4.5, func(i int) float64 { return math.Pow10(12*i - 5) })
+		},
+	} {
+		var got, want bytes.Buffer
+		(&page{out: &got}).write(new(scrape), &metric{space: ours, name: "m", kind: kind, help: "a\\b\n\"c\"", source: samples})
+		p := expfmt.NewTextParser(model.UTF8Validation)
+		all, err := p.TextToMetricFamilies(bytes.NewReader(got.Bytes()))
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = expfmt.MetricFamilyToText(&want, all["amqpd_m"])
+		if err != nil || got.String() != want.String() {
+			t.Errorf("%v: got %.500s, want %.500s", err, &got, &want)
+		}
 	}
 }

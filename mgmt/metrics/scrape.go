@@ -142,6 +142,7 @@ func (s *scrape) queues() []broker.QueueView {
 	if s.queueViews == nil {
 		s.queueViews = []broker.QueueView{}
 		s.eachVhost(func(vhost string) {
+			s.queueViews = slices.Grow(s.queueViews, s.definitions.QueueCount(vhost))
 			s.broker.EachQueue(vhost, "", func(q *broker.QueueView) bool {
 				s.queueViews = append(s.queueViews, *q)
 				s.queueLabels = append(s.queueLabels, labelled("vhost", q.Vhost, "queue", q.Name))

@@ -66,6 +66,13 @@ func (a *All) Connection(name string) (v broker.ConnectionView, ok bool) {
 	return v, ok
 }
 
+// ChannelsOf is EachChannel for one connection.
+func (a *All) ChannelsOf(connection string, f func(*broker.ChannelView) bool) {
+	if !a.own.ChannelsOf(connection, f) {
+		a.EachChannel(func(v *broker.ChannelView) bool { return v.Conn.Name != connection || f(v) })
+	}
+}
+
 // Channel returns a channel by name.
 func (a *All) Channel(name string) (v broker.ChannelView, ok bool) {
 	if v, ok = a.own.Channel(name); !ok {
@@ -81,14 +88,21 @@ func find[T any](in map[string]*T, name string, v *T, ok *bool) {
 }
 
 // ConsumersOf lists the consumers of a channel. Its queues may be on several nodes.
-func (a *All) ConsumersOf(channel string) []broker.ConsumerView {
+func (a *All) ConsumersOf(channel string) (list []broker.ConsumerView) {
+	if a.own.Cluster() == nil {
+		a.own.ConsumersOf(channel, func(v *broker.ConsumerView) bool {
+			list = append(list, *v)
+			return true
+		})
+		return list
+	}
 	return a.consumers(func(v *broker.ConsumerView) bool { return v.Channel == channel })
 }
 
 // QueueConsumers lists the consumers of a queue, oldest first if the queue is on this node. Those of a
 // stream are on their clients' nodes.
 func (a *All) QueueConsumers(vhost, queue string) []broker.ConsumerView {
-	if list := a.own.QueueConsumers(vhost, queue); len(list) > 0 && !list[0].ReadsStream || list != nil && a.own.Cluster() == nil {
+	if list := a.own.QueueConsumers(vhost, queue); len(list) > 0 && !list[0].ReadsStream || a.own.Cluster() == nil {
 		return list
 	}
 	return a.consumers(func(v *broker.ConsumerView) bool { return v.Vhost == vhost && v.Queue == queue })

@@ -170,3 +170,6 @@ func (a *All) Transfers() (list []Transfer) {
 	slices.SortStableFunc(list, func(a, b Transfer) int { return a.Started.Compare(b.Started) })
 	return list
 }
+
+// OwnName returns the name of this node.
+func (a *All) OwnName() string { return a.own.NodeName() }

@@ -13,6 +13,7 @@ type Reader struct {
 	series  *series // nil if the object has no samples
 	keep    retention
 	gaps    gaps
+	noRates bool // the counters have grown over an unknown time
 	Windows
 }
 
@@ -72,12 +73,20 @@ func (s *Sampler) Queue(id uint64, node string, w Windows) Reader {
 
 // Connection returns a reader for a connection to the given node.
 func (s *Sampler) Connection(name, node string, w Windows) Reader {
-	return readerOf(s, &s.connections, name, retainBasic, w.on(s.all, node))
+	return s.client(&s.connections, name, node, w)
 }
 
 // Channel returns a reader for a channel on the given node.
 func (s *Sampler) Channel(name, node string, w Windows) Reader {
-	return readerOf(s, &s.channels, name, retainBasic, w.on(s.all, node))
+	return s.client(&s.channels, name, node, w)
+}
+
+// client returns a reader for a connection or channel. One of another node may be old although it has no samples yet;
+// see sampleClients.
+func (s *Sampler) client(b *seriesMap[string], name, node string, w Windows) Reader {
+	r := readerOf(s, b, name, retainBasic, w.on(s.all, node))
+	r.noRates = r.series == nil && node != s.all.OwnName()
+	return r
 }
 
 // MeasureFrom is like Measure, but takes the current value from readings. It also
@@ -110,6 +119,9 @@ func (r *Reader) Measure(f Metric, value int64, w *Window) Measurement {
 // measure is Measure for a caller that holds the sampler's lock.
 func (r *Reader) measure(f Metric, value int64, w *Window) Measurement {
 	m := r.series.measure(r.keep, f, value, w, r.Now)
+	if r.noRates {
+		m.Rate = 0
+	}
 	if m.samples != nil {
 		m.samples.gaps = r.gaps
 	}

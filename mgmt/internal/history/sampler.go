@@ -192,16 +192,29 @@ func (s *Sampler) sampleObjects(now int64) {
 		return true
 	})
 	s.sampleExchanges(view, now)
-	s.all.EachConnection(func(v *broker.ConnectionView) bool {
-		updateByName(s, &s.connections, s.basic, v.Name, now,
-			append(s.readings[:0], Reading{Received, int64(v.Received)}, Reading{Sent, int64(v.Sent)}))
-		return true
-	})
+	s.sampleClients(now)
+}
+
+// sampleClients records the connections and channels. Those of other nodes are known only while somebody looks at
+// them. What they did before is their baseline, or it would all count for one interval.
+func (s *Sampler) sampleClients(now int64) {
+	own, discovered := s.all.OwnName(), map[string]bool{}
+	for v := range s.all.EachConnection {
+		s.readings = append(s.readings[:0], Reading{Received, int64(v.Received)}, Reading{Sent, int64(v.Sent)})
+		if v.Node != own && s.connections[v.Name] == nil && v.ConnectedAt.Unix() < now-Interval {
+			discovered[v.Name] = true
+			update(s, &s.connections, s.basic, v.Name, baseline, s.readings)
+		}
+		updateByName(s, &s.connections, s.basic, v.Name, now, s.readings)
+	}
 	dropUnseen(s, &s.connections, now)
-	s.all.EachChannel(func(v *broker.ChannelView) bool {
-		updateByName(s, &s.channels, s.basic, v.Name, now, counterReadings(s.readings[:0], &v.Stats))
-		return true
-	})
+	for v := range s.all.EachChannel {
+		readings := counterReadings(s.readings[:0], &v.Stats)
+		if discovered[v.Conn.Name] {
+			update(s, &s.channels, s.basic, v.Name, baseline, readings)
+		}
+		updateByName(s, &s.channels, s.basic, v.Name, now, readings)
+	}
 	dropUnseen(s, &s.channels, now)
 }
 
