@@ -13,6 +13,7 @@ var absent = map[string]string{
 	"discover_peers":                       "rabbitmqctl cluster_status lists the known nodes",
 	"erlang_cookie_hash":                   noErlang, "erlang_cookie_sources": noErlang, "eval_file": noErlang, "exec": noErlang, "hipe_compile": noErlang,
 	"maybe_stuck": noErlang, "observer": noErlang, "remote_shell": noErlang, "runtime_thread_stats": noErlang, "schema_info": noErlang,
+	"list_channel_interceptors":       "no plugin intercepts channels; the settings message-timestamp and message-routed-by change messages",
 	"list_ciphers":                    noSecrets,
 	"list_hashes":                     noSecrets,
 	"list_network_interfaces":         "rabbitmq-diagnostics listeners shows where the node listens",

@@ -8,13 +8,13 @@ type tools uint8
 const (
 	control      tools = 1 << iota // rabbitmqctl
 	diagnostics                    // rabbitmq-diagnostics
-	plugins                        // rabbitmq-plugins
+	pluginsTool                    // rabbitmq-plugins
 	queues                         // rabbitmq-queues
 	streams                        // rabbitmq-streams
 	upgrade                        // rabbitmq-upgrade
 	amqpd                          // amqpd itself
 	both         = control | diagnostics
-	all          = both | plugins | queues | streams | upgrade
+	all          = both | pluginsTool | queues | streams | upgrade
 	streamPlugin = both | streams // the tools to which RabbitMQ's stream plugin adds its commands
 )
 
@@ -139,8 +139,10 @@ var groups = []struct {
 	{"Replicas", []command{
 		{in: queues, use: "add_member [--vhost <vhost>] <queue> <node>", timed: true, minArgs: 2, maxArgs: 2, run: addMember, doc: "Add a replica of a quorum queue on a node"},
 		{in: queues, use: "delete_member [--vhost <vhost>] <queue> <node>", minArgs: 2, maxArgs: 2, run: deleteMember, doc: "Remove the replica of a quorum queue from a node"},
+		{in: queues | streams, use: "transfer_leadership [--vhost <vhost>] <queue> <node>", timed: true, minArgs: 2, maxArgs: 2, run: transferLeadership, doc: "Make the replica on a node the leader of a queue or stream"},
+		{in: queues, use: "grow_to_count <count> [<all | even>] [--vhost-pattern <pattern>] [--queue-pattern <pattern>] [--errors-only]", minArgs: 1, maxArgs: 2, run: growToCount, doc: "Add replicas on running nodes until each quorum queue has that many"},
 		{in: queues | streams, use: "grow <node> <all | even> [--vhost-pattern <pattern>] [--queue-pattern <pattern>] [--errors-only]", minArgs: 2, maxArgs: 2, run: grow, doc: "Add replicas on a node for all quorum queues, or for those with an even number of replicas; in rabbitmq-streams, for streams"},
-		{in: queues, use: "peek [--vhost <vhost>] <queue> <position>", timed: true, minArgs: 2, maxArgs: 2, run: peek, doc: "Show the ready message at a position in a queue, counting from 1"},
+		{in: queues, use: "peek [--vhost <vhost>] <queue> <position>", timed: true, minArgs: 2, maxArgs: 2, run: peek, doc: "Show the Nth ready message of a queue. Unlike the positions of list_messages, this number counts from the head"},
 		{in: diagnostics | queues, use: "quorum_status [--vhost <vhost>] <queue>", minArgs: 1, maxArgs: 1, run: quorumStatus, doc: "Show a quorum queue's replicas and its leader"},
 		{in: queues, use: "rebalance < all | classic | quorum | stream > [--vhost-pattern <pattern>] [--queue-pattern <pattern>]", minArgs: 1, maxArgs: 1, run: rebalance, doc: "Spread the replicas and leaders of the matching queues over the nodes in the background"},
 		{in: diagnostics | queues, use: "reclaim_quorum_memory [--vhost <vhost>] <quorum queue>", minArgs: 1, maxArgs: 1, run: reclaimMemory, doc: "Does nothing: memory is freed automatically"},
@@ -224,11 +226,11 @@ var groups = []struct {
 	{"Shovels", shovelCommands},
 	{"Federation", federationCommands},
 	{"Plugins", []command{
-		{in: plugins, use: "disable <plugin1> [ <plugin2>] | --all [--offline] [--online]", minArgs: 0, maxArgs: anyNumber, run: disablePlugins, doc: "Disable plugins; rabbitmq_management, rabbitmq_prometheus and those of protocols close their ports", needs: noNode},
-		{in: plugins, use: "enable <plugin1> [ <plugin2>] | --all [--offline] [--online]", minArgs: 0, maxArgs: anyNumber, run: enablePlugins, doc: "Enable plugins; rabbitmq_management, rabbitmq_prometheus and those of protocols open their ports", needs: noNode},
-		{in: plugins, use: "is_enabled <plugin1> [ <plugin2>] [--offline] [--online]", minArgs: 1, maxArgs: anyNumber, run: isEnabled, doc: "Fail if a plugin is not built in or is disabled", needs: noNode},
-		{in: plugins, use: "list [pattern] [--verbose] [--minimal] [--enabled] [--implicitly-enabled]", minArgs: 0, maxArgs: 1, run: listPlugins, doc: "List RabbitMQ's plugins, and which are built in", needs: noNode, letters: map[string]string{"verbose": "v", "minimal": "m", "enabled": "E", "implicitly-enabled": "e"}},
-		{in: plugins, use: "set <plugin1> [ <plugin2>] [--offline] [--online]", minArgs: 0, maxArgs: anyNumber, run: setPlugins, doc: "Replace the list of enabled plugins", needs: noNode},
+		{in: pluginsTool, use: "disable <plugin1> [ <plugin2>] | --all [--offline] [--online]", minArgs: 0, maxArgs: anyNumber, run: disablePlugins, doc: "Disable plugins; rabbitmq_management, rabbitmq_prometheus and those of protocols close their ports", needs: noNode},
+		{in: pluginsTool, use: "enable <plugin1> [ <plugin2>] | --all [--offline] [--online]", minArgs: 0, maxArgs: anyNumber, run: enablePlugins, doc: "Enable plugins; rabbitmq_management, rabbitmq_prometheus and those of protocols open their ports", needs: noNode},
+		{in: pluginsTool, use: "is_enabled <plugin1> [ <plugin2>] [--offline] [--online]", minArgs: 1, maxArgs: anyNumber, run: isEnabled, doc: "Fail if a plugin is not built in or is disabled", needs: noNode},
+		{in: pluginsTool, use: "list [pattern] [--verbose] [--minimal] [--enabled] [--implicitly-enabled]", minArgs: 0, maxArgs: 1, run: listPlugins, doc: "List RabbitMQ's plugins, and which are built in", needs: noNode, letters: map[string]string{"verbose": "v", "minimal": "m", "enabled": "E", "implicitly-enabled": "e"}},
+		{in: pluginsTool, use: "set <plugin1> [ <plugin2>] [--offline] [--online]", minArgs: 0, maxArgs: anyNumber, run: setPlugins, doc: "Replace the list of enabled plugins", needs: noNode},
 	}},
 	{"Backup and migration", []command{
 		{in: amqpd, use: "trace [--vhost <vhost>] [--exchange <name>] [--queue <name>] [--key <pattern>] [--header <name=value>] [--message-id <id>] [--count <events>]", minArgs: 0, maxArgs: 0, run: traceMessages, details: traceDetails, doc: "Follow messages from publish to acknowledgement or discard"},

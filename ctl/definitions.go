@@ -1,9 +1,11 @@
 package ctl
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
 	"html"
+	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -57,7 +59,12 @@ func importDefinitions(c *call) error {
 		c.banner(`Importing definitions in JSON from a file at "%s" ...`, c.args[0])
 		from = f
 	}
-	err := c.post("/api/definitions", from)
+	body := bufio.NewReader(from)
+	_, err := body.Peek(1)
+	if errors.Is(err, io.EOF) { // usually the result of a failed export
+		return fail(exitData, "the definitions are zero-sized")
+	}
+	err = c.post("/api/definitions", body)
 	var vhost string
 	if _, missing := fmt.Sscanf(fmt.Sprint(err), "{:no_such_vhost, :%s", &vhost); missing == nil {
 		return noVhost(strings.TrimSuffix(vhost, "}"))

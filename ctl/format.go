@@ -52,7 +52,7 @@ func printTable(c *call, r rows) {
 		fmt.Fprintln(c.Out, strings.Join(r.columns, "\t"))
 	}
 	for _, row := range r.list {
-		fmt.Fprintln(c.Out, strings.Join(texts(row), "\t"))
+		fmt.Fprintln(c.Out, strings.Join(printableTexts(row), "\t"))
 	}
 	if len(r.list) == 0 && r.blankIfEmpty {
 		fmt.Fprintln(c.Out)
@@ -64,6 +64,15 @@ func texts(row []any) []string {
 	cells := make([]string, len(row))
 	for i, v := range row {
 		cells[i] = text(v)
+	}
+	return cells
+}
+
+// printableTexts is like texts, for cells that must stay on their line and in their column.
+func printableTexts(row []any) []string {
+	cells := texts(row)
+	for i := range cells {
+		cells[i] = printable(cells[i])
 	}
 	return cells
 }
@@ -218,8 +227,12 @@ func printCSV(c *call, r rows) {
 	if len(r.list) > 0 {
 		printQuoted(c.Out, r.columns)
 	}
+	cells := texts
+	if isTerminal(c.Out) {
+		cells = printableTexts
+	}
 	for _, row := range r.list {
-		printQuoted(c.Out, texts(row))
+		printQuoted(c.Out, cells(row))
 	}
 }
 
@@ -248,34 +261,35 @@ func printPretty(c *call, r rows) {
 	widths := make([]int, len(r.columns))
 	cells := [][]string{r.columns}
 	for _, row := range r.list {
-		cells = append(cells, texts(row))
+		cells = append(cells, printableTexts(row))
 	}
 	for _, row := range cells {
 		for i, cell := range row {
 			widths[i] = max(widths[i], utf8.RuneCountInString(cell))
 		}
 	}
+	out := unguarded(c.Out)
 	rule := func(left, middle, right string) {
 		parts := make([]string, len(widths))
 		for i, w := range widths {
 			parts[i] = strings.Repeat("q", w+2)
 		}
-		fmt.Fprintln(c.Out, lines+left+strings.Join(parts, middle)+right+letters)
+		fmt.Fprintln(out, lines+left+strings.Join(parts, middle)+right+letters)
 	}
 	rule("l", "w", "k")
 	for i, row := range cells {
 		if i > 0 {
 			rule("t", "n", "u")
 		}
-		fmt.Fprint(c.Out, separator)
+		fmt.Fprint(out, separator)
 		for j, cell := range row {
 			pad := strings.Repeat(" ", widths[j]-utf8.RuneCountInString(cell))
 			if i == 0 {
 				cell = bold + cell + noBold
 			}
-			fmt.Fprint(c.Out, " "+cell+pad+" "+separator)
+			fmt.Fprint(out, " "+cell+pad+" "+separator)
 		}
-		fmt.Fprintln(c.Out)
+		fmt.Fprintln(out)
 	}
 	rule("m", "v", "j")
 }

@@ -6,7 +6,7 @@ import (
 )
 
 // bits maps tool names to their bits.
-var bits = map[string]tools{"rabbitmqctl": control, "rabbitmq-diagnostics": diagnostics, "rabbitmq-plugins": plugins,
+var bits = map[string]tools{"rabbitmqctl": control, "rabbitmq-diagnostics": diagnostics, "rabbitmq-plugins": pluginsTool,
 	"rabbitmq-queues": queues, "rabbitmq-streams": streams, "rabbitmq-upgrade": upgrade, "amqpd": amqpd, "amqpd ctl": all}
 
 // find returns a tool's command by name, or nil.

@@ -66,7 +66,7 @@ func actOnMessages(doing, action, needs string) func(*call) error {
 		var result struct{ Skipped []uint64 }
 		err := c.node.do(c.ctx, http.MethodPost, path("queues", c.vhost, c.args[0], "messages"), object{"action": action, "positions": c.args[1:]}, &result)
 		if err == nil && len(result.Skipped) > 0 {
-			return fail(exitUnavailable, "Skipped the positions %v, where the queue has no %s", result.Skipped, needs)
+			return fail(exitUnavailable, "Skipped the positions %v, where the queue has no %s. list_messages shows the positions", result.Skipped, needs)
 		}
 		return c.namingQueue(err)
 	}

@@ -17,6 +17,7 @@ import (
 	"sync"
 	"syscall"
 
+	"amqpd/internal/generation"
 	"amqpd/migrate"
 )
 
@@ -192,7 +193,7 @@ func (m *migration) cleanUp(ctx context.Context) {
 // dead-letter messages into a queue that the first pass has emptied.
 func (m *migration) moveQueues(ctx context.Context) error {
 	info, err := os.Stderr.Stat()
-	bar := &migrate.Bar{Out: m.Err, Terminal: err == nil && info.Mode()&os.ModeCharDevice != 0}
+	bar := &migrate.Bar{Out: unguarded(m.Err), Terminal: err == nil && info.Mode()&os.ModeCharDevice != 0}
 	m.mover.Moved = bar.Add
 	m.mover.Doubled = func(q migrate.Queue, n int) {
 		m.mu.Lock()
@@ -246,15 +247,22 @@ func (m *migration) moveQueues(ctx context.Context) error {
 	return m.say("Moved %d messages.", moved)
 }
 
-// warnOfGeneration warns if the target has other defaults than the source.
+// warnOfGeneration warns if the target has other rules than the source, and names the gravest difference.
 func (m *migration) warnOfGeneration() {
-	switch {
-	case m.to == nil:
-	case m.from.major >= 4 && m.to.major < 4:
-		fmt.Fprintln(m.Err, "Warning: the source is RabbitMQ 4; set rabbitmq-generation=4 on the target, or its quorum queues have no priorities and no default delivery limit")
-	case m.from.major == 3 && m.to.major >= 4:
-		fmt.Fprintln(m.Err, "Warning: the source is RabbitMQ 3; with rabbitmq-generation=4, quorum queues on the target get a default delivery limit of 20")
+	if m.to == nil || m.from.generation == m.to.generation {
+		return
 	}
+	from, to := m.from.generation, m.to.generation
+	effect := "count every basic.nack, and drop a message at the delivery limit"
+	switch {
+	case !generation.DefaultDeliveryLimit.In(to.Number):
+		effect = "have no priorities and no default delivery limit"
+	case !generation.DefaultDeliveryLimit.In(from.Number):
+		effect = "get a default delivery limit of 20"
+	case generation.FreeReturns.In(to.Number):
+		effect = "do not count a basic.nack, and may redeliver a message for ever"
+	}
+	fmt.Fprintf(m.Err, "Warning: the source is RabbitMQ %s; set rabbitmq-generation=%[1]s on the target, or its quorum queues %s\n", from.Name, effect)
 }
 
 // prepare plans a pass and gives the mover access to the virtual hosts that it needs.

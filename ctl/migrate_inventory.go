@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
+	"amqpd/internal/generation"
 	"amqpd/migrate"
 	"amqpd/policy"
 )
@@ -55,10 +55,10 @@ var policyKinds = [...]string{"policies", "operator-policies"}
 
 // inventory holds a broker's queues and the policies that set their limits.
 type inventory struct {
-	major    int // RabbitMQ's major version
-	queues   map[queueKey]*listedQueue
-	policies [len(policyKinds)][]policy.Policy
-	matchers map[string][]*policy.Matcher // by virtual host, built on demand
+	generation generation.Generation
+	queues     map[queueKey]*listedQueue
+	policies   [len(policyKinds)][]policy.Policy
+	matchers   map[string][]*policy.Matcher // by virtual host, built on demand
 }
 
 // readInventory fetches a node's inventory.
@@ -77,8 +77,7 @@ func readInventory(ctx context.Context, n *node) (*inventory, error) {
 			return nil, err
 		}
 	}
-	major, _, _ := strings.Cut(overview.Version, ".")
-	v.major, _ = strconv.Atoi(major)
+	v.generation = generation.OfVersion(overview.Version)
 	for _, q := range queues {
 		v.queues[queueKey{q.Vhost, q.Name}] = q
 	}
@@ -142,7 +141,7 @@ func (v *inventory) values(q *listedQueue, key string) (values []any) {
 	if v.matchers[q.Vhost] == nil {
 		for _, all := range v.policies {
 			own := slices.DeleteFunc(slices.Clone(all), func(p policy.Policy) bool { return p.Vhost != q.Vhost })
-			v.matchers[q.Vhost] = append(v.matchers[q.Vhost], (&policy.Matcher{Generation: v.major}).Renewed(own))
+			v.matchers[q.Vhost] = append(v.matchers[q.Vhost], (&policy.Matcher{Generation: v.generation.Number}).Renewed(own))
 		}
 	}
 	if value, ok := q.Arguments["x-"+key]; ok {
@@ -175,7 +174,7 @@ func (v *inventory) deliveryLimit(q *listedQueue) *int {
 	switch {
 	case q.Type != "quorum":
 		return nil
-	case v.major >= 4 && len(v.values(q, "delivery-limit")) == 0:
+	case generation.DefaultDeliveryLimit.In(v.generation.Number) && len(v.values(q, "delivery-limit")) == 0:
 		return new(defaultDeliveryLimit)
 	}
 	return v.limit(q, "delivery-limit")

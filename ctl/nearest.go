@@ -17,6 +17,9 @@ func Nearest(word string, candidates []string) string {
 // Similar returns a candidate that word may be a slip for: one within a few edits, or one that lacks or
 // adds a whole part at either end, such as amqp-listen for listen.
 func Similar(word string, candidates []string) (near string, found bool) {
+	if len(candidates) == 0 {
+		return "", false
+	}
 	if near = Nearest(word, candidates); Edits(word, near) <= min(max(2, len(word)/5), len(word)/2) {
 		return near, true
 	}

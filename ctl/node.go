@@ -39,6 +39,8 @@ type Identity struct {
 	PID     int    `json:"pid"`               // 0 for a remote or embedded node
 	// PluginsFile is the path of the node's enabled_plugins file, or "" if it reads none.
 	PluginsFile string `json:"plugins_file,omitempty"`
+	// PinnedPlugins names, with spaces between them, the plugins for which settings override that file.
+	PinnedPlugins string `json:"pinned_plugins,omitempty"`
 	// RabbitMQVersion is the version that the node announces. An earlier release does not report it.
 	RabbitMQVersion string `json:"rabbitmq_version,omitempty"`
 }

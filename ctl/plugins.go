@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"amqpd/internal/plugins"
 	"amqpd/rabbitmq"
 )
 
@@ -57,7 +58,7 @@ func listPlugins(c *call) error {
 	if err != nil {
 		return err
 	}
-	on := builtInOn(explicit)
+	on := plugins.Enabled(explicit)
 	found := slices.AppendSeq(slices.Clone(rabbitmq.BuiltIn), maps.Keys(unsupportedPlugins))
 	if c.flag("implicitly-enabled") {
 		found = slices.Concat(on, explicit)
@@ -165,11 +166,11 @@ func (c *call) configure(doing string, change func(enabled []string) []string) e
 		return err
 	}
 	outcome := "Plugin configuration unchanged."
-	if !slices.Equal(builtInOn(before), builtInOn(after)) {
+	if !slices.Equal(plugins.Enabled(before), plugins.Enabled(after)) {
 		outcome = "Plugin configuration changed."
 	}
 	return c.say("The following plugins have been configured:\n  %s\nApplying plugin configuration to %s...\n%s",
-		strings.Join(builtInOn(after), "\n  "), name, outcome)
+		strings.Join(plugins.Enabled(after), "\n  "), name, outcome)
 }
 
 // isEnabled implements rabbitmq-plugins is_enabled.

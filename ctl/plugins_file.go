@@ -6,52 +6,30 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"amqpd/disk"
+	"amqpd/internal/plugins"
 	"amqpd/rabbitmq"
 )
 
-// switches lists the built-in plugins that can be disabled, each with the setting that controls it.
-// The others do nothing until they are used, and are always on.
-var switches = []struct {
-	plugin, setting string // a plugin without a setting only depends on others
-	usual           bool   // it is on if there is no list of plugins
-}{
-	{"rabbitmq_management", "management", true},
-	{"rabbitmq_prometheus", "prometheus", true},
-	{"rabbitmq_stream", "stream-protocol", false},
-	{"rabbitmq_stream_management", "", false},
-	{"rabbitmq_event_exchange", "event-exchange", false},
-	{"rabbitmq_mqtt", "mqtt-protocol", false},
-	{"rabbitmq_web_mqtt", "web-mqtt-protocol", false},
-	{"rabbitmq_stomp", "stomp-protocol", false},
-	{"rabbitmq_web_stomp", "web-stomp-protocol", false},
-	{"rabbitmq_web_amqp", "web-amqp-protocol", false},
-	{"rabbitmq_message_timestamp", "message-timestamp", false},
-	{"rabbitmq_routing_node_stamp", "message-routed-by", false},
-}
-
-// switchValue returns the value that turns the setting of a plugin on or off.
-func switchValue(setting string, on bool) string {
-	switch {
-	case !strings.HasPrefix(setting, "message-"):
-		return strconv.FormatBool(on)
-	case on:
-		return "if-missing"
-	}
-	return "off"
-}
-
-// pluginsFile returns the path of the enabled_plugins file: that of the running local node, or else
+// pluginsFile returns the path of the list of enabled plugins: that of the running local node, or else
 // the one that a node would read. It returns "" for a node that reads none or is remote.
 func (c *call) pluginsFile() string {
-	if c.node == nil && c.reach() != nil {
-		return cmp.Or(os.Getenv("RABBITMQ_ENABLED_PLUGINS_FILE"), "/etc/rabbitmq/enabled_plugins")
+	if c.node != nil || c.reach() == nil {
+		return c.node.PluginsFile
 	}
-	return c.node.PluginsFile
+	usual := "/etc/rabbitmq/enabled_plugins"
+	settings := os.Getenv("AMQPD_CONFIG")
+	if _, err := os.Stat(filepath.Dir(usual)); err != nil {
+		settings = cmp.Or(settings, "/etc/amqpd/amqpd.yaml")
+	}
+	if _, err := os.Stat(settings); err == nil && slices.Contains([]string{".yaml", ".yml", ".toml"}, filepath.Ext(settings)) {
+		usual = plugins.ListOf(settings)
+	}
+	return cmp.Or(os.Getenv("RABBITMQ_ENABLED_PLUGINS_FILE"), usual)
 }
 
 // listed reads the list of enabled plugins. If there is no file, it returns the equivalent list: the
@@ -59,9 +37,9 @@ func (c *call) pluginsFile() string {
 func listed(path string) (names []string, err error) {
 	entries, err := rabbitmq.Plugins(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		for _, s := range switches {
-			if s.usual {
-				names = append(names, s.plugin)
+		for _, s := range plugins.Switches {
+			if s.Usual {
+				names = append(names, s.Plugin)
 			}
 		}
 		return append(names, "rabbitmq_auth_mechanism_ssl"), nil
@@ -75,37 +53,33 @@ func listed(path string) (names []string, err error) {
 	return names, nil
 }
 
-// enabledPlugins is like listed, but asks a running node that reads no list which optional protocols
-// it serves.
+// pinned reports whether the node's settings decide a switch, and not a list of plugins.
+func (c *call) pinned(s plugins.Switch) bool {
+	return c.node != nil && (c.node.PluginsFile == "" || slices.Contains(strings.Fields(c.node.PinnedPlugins), s.Plugin))
+}
+
+// enabledPlugins is like listed, but asks a running node about the switches that its settings decide.
 func (c *call) enabledPlugins(path string) ([]string, error) {
 	names, err := listed(path)
-	if path != "" || c.node == nil || !c.node.Running {
-		return names, err
-	}
-	for _, s := range switches {
+	for _, s := range plugins.Switches {
 		var setting struct{ Value string }
-		if !s.usual && s.setting != "" && c.get(c.settings(s.setting), &setting) == nil && (setting.Value == switchValue(s.setting, true) || setting.Value == "overwrite") {
-			names = append(names, s.plugin)
+		if !c.pinned(s) || !c.node.Running || s.Setting == "" || c.get(c.settings(s.Setting), &setting) != nil {
+			continue
+		}
+		names = slices.DeleteFunc(names, func(name string) bool {
+			return rabbitmq.Enables([]string{name}, s.Plugin) && !plugins.IsOn(setting.Value)
+		})
+		if plugins.IsOn(setting.Value) && !slices.Contains(names, s.Plugin) {
+			names = append(names, s.Plugin)
 		}
 	}
 	return names, err
 }
 
-// builtInOn returns the built-in plugins that are on, given the enabled list.
-func builtInOn(enabled []string) []string {
-	on := slices.Clone(rabbitmq.BuiltIn)
-	for _, s := range switches {
-		if !rabbitmq.Enables(enabled, s.plugin) {
-			on = slices.DeleteFunc(on, func(name string) bool { return name == s.plugin })
-		}
-	}
-	return on
-}
-
 // runningPlugins returns the built-in plugins that are on.
 func (c *call) runningPlugins() ([]string, error) {
 	enabled, err := c.enabledPlugins(c.pluginsFile())
-	return builtInOn(enabled), err
+	return plugins.Enabled(enabled), err
 }
 
 // savePlugins replaces the list of enabled plugins, and opens or closes a running node's listeners.
@@ -114,43 +88,65 @@ func (c *call) savePlugins(path string, before, after []string) error {
 	if slices.Equal(before, after) {
 		return nil
 	}
-	switched := !slices.Equal(builtInOn(before), builtInOn(after))
-	if path == "" {
-		return c.switchWithoutList(before, after)
+	switched := slices.DeleteFunc(slices.Clone(plugins.Switches), func(s plugins.Switch) bool {
+		return rabbitmq.Enables(before, s.Plugin) == rabbitmq.Enables(after, s.Plugin)
+	})
+	if path == "" || slices.ContainsFunc(switched, c.pinned) {
+		return c.switchWithoutList(switched, after, "the node's settings decide this, and not a list of plugins")
 	}
+	// A plugin that only the settings enable must end when they change.
+	list := slices.DeleteFunc(slices.Clone(after), func(name string) bool {
+		return slices.ContainsFunc(plugins.Switches, func(s plugins.Switch) bool { return s.Plugin == name && !s.Usual && c.pinned(s) })
+	})
 	// The file is written in place, because containers often mount it as a single file.
-	if err := disk.WriteFile(path, []byte("["+strings.Join(after, ",")+"].\n"), 0o644); err != nil {
-		if switched {
-			return fail(exitSoftware, "cannot write the list of plugins: %v", err)
-		}
+	err := disk.WriteFile(path, []byte("["+strings.Join(list, ",")+"].\n"), 0o644)
+	own := filepath.Ext(path) == plugins.Extension
+	switch {
+	case err == nil && own:
+		_ = os.Chmod(path, 0o644) // the node must read it whatever root's umask; this fails only for a file that existed
+	case err == nil:
+	case len(switched) == 0:
 		fmt.Fprintf(c.Err, "the list of plugins stays as it is: %v\n", err)
+	case own && c.node != nil:
+		return c.switchWithoutList(switched, after, "cannot write the list of plugins: "+err.Error())
+	default:
+		return fail(exitSoftware, "cannot write the list of plugins: %v", err)
 	}
-	return c.applySwitches(before, after)
+	return c.applySwitches(switched, after)
 }
 
-// switchWithoutList changes the plugins of a node that has no list to remember them in. It only opens
-// ports: one that an operator has closed must not open again at the next start.
-func (c *call) switchWithoutList(before, after []string) error {
-	was, is := builtInOn(before), builtInOn(after)
-	if slices.ContainsFunc(was, func(plugin string) bool { return !slices.Contains(is, plugin) }) {
-		return fail(exitUnavailable, "this node reads no list of plugins here; use its settings management, prometheus, and stream-protocol and the like")
+// switchWithoutList changes plugins that no list remembers. It only opens ports: one that an operator has closed must
+// not open again at the next start.
+func (c *call) switchWithoutList(switched []plugins.Switch, enabled []string, why string) error {
+	var settings []string
+	closes := false
+	for _, s := range switched {
+		on := rabbitmq.Enables(enabled, s.Plugin)
+		closes = closes || !on
+		if s.Setting != "" {
+			settings = append(settings, s.Setting+": "+s.Value(on))
+		}
 	}
-	if !slices.Equal(was, is) {
-		fmt.Fprintln(c.Err, "this node reads no list of plugins here, so the change lasts until its next start; use its setting stream-protocol or the like")
+	if closes {
+		return fail(exitUnavailable, "%s; set %s, and give the protocol no address", why, strings.Join(settings, ", "))
 	}
-	return c.applySwitches(before, after)
+	if len(settings) > 0 {
+		fmt.Fprintf(c.Err, "%s; the change lasts until the next start, unless you set %s\n", why, strings.Join(settings, ", "))
+	}
+	return c.applySwitches(switched, enabled)
 }
 
 // applySwitches opens and closes the listeners of a running node.
-func (c *call) applySwitches(before, after []string) error {
+func (c *call) applySwitches(switched []plugins.Switch, enabled []string) error {
 	if c.node == nil || !c.node.Running || c.flag("offline") {
 		return nil
 	}
-	for _, s := range switches {
-		if on := rabbitmq.Enables(after, s.plugin); s.setting != "" && on != rabbitmq.Enables(before, s.plugin) {
-			if err := c.put(c.settings(s.setting), object{"value": switchValue(s.setting, on)}); err != nil {
-				return err
-			}
+	for _, s := range switched {
+		if s.Setting == "" {
+			continue
+		}
+		if err := c.put(c.settings(s.Setting), object{"value": s.Value(rabbitmq.Enables(enabled, s.Plugin))}); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -9,8 +9,8 @@ import (
 	"net/http"
 	"slices"
 
+	"amqpd/internal/generation"
 	"amqpd/policy"
-	"amqpd/rabbitmq"
 )
 
 // raw validates JSON text, and fails with RabbitMQ's error if it is invalid.
@@ -155,10 +155,7 @@ func listMatchingPolicies(c *call) error {
 
 // matching returns the policies that match a name, in the order of their precedence.
 func (c *call) matching(all []listedPolicy, name string, target policy.Target) []listedPolicy {
-	rules := policy.Matcher{Generation: 3}
-	if c.rabbitMQVersion() == rabbitmq.VersionOf(4) {
-		rules.Generation = 4
-	}
+	rules := policy.Matcher{Generation: generation.OfVersion(c.rabbitMQVersion()).Number}
 	all = slices.DeleteFunc(all, func(one listedPolicy) bool {
 		p := policy.Policy{Name: one.Name, Pattern: one.Pattern, ApplyTo: one.ApplyTo}
 		return json.Unmarshal(one.Definition, &p.Definition) != nil || rules.Renewed([]policy.Policy{p}).Match(name, target) == nil

@@ -3,13 +3,10 @@ package ctl
 import (
 	"fmt"
 	"io"
-	"os"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/mattn/go-isatty"
 )
 
 const (
@@ -35,17 +32,12 @@ type progress struct {
 
 // newProgress starts a progress bar on standard error, unless quiet output was requested.
 func (c *call) newProgress(label string, total int64) *progress {
-	p := &progress{to: c.Err, label: label, total: total, began: time.Now(), shown: time.Now()}
+	p := &progress{to: unguarded(c.Err), label: printable(label), total: total, began: time.Now(), shown: time.Now()}
 	if c.quiet || c.silent {
 		p.to = io.Discard
 	}
 	p.terminal = isTerminal(p.to)
 	return p
-}
-
-func isTerminal(stream any) bool {
-	f, ok := stream.(*os.File)
-	return ok && isatty.IsTerminal(f.Fd())
 }
 
 // add counts messages that are done, and their size in bytes.
@@ -65,7 +57,7 @@ func (p *progress) note(format string, args ...any) {
 	if p.terminal {
 		fmt.Fprint(p.to, clearLine)
 	}
-	fmt.Fprintf(p.to, format+"\n", args...)
+	fmt.Fprintf(guarded(p.to), format+"\n", args...)
 }
 
 // end shows the final state.

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -136,6 +137,87 @@ func grow(c *call) error {
 	})
 }
 
+// growToCount implements rabbitmq-queues grow_to_count.
+func growToCount(c *call) error {
+	count, err := strconv.Atoi(c.args[0])
+	even := slices.Contains(c.args, "even")
+	if err != nil || count < 1 || len(c.args) == 2 && !even && c.args[1] != "all" {
+		return c.misused(`"the count must be a positive integer, and the strategy all or even"`)
+	}
+	vhost, queue, err := c.patterns()
+	if err != nil {
+		return err
+	}
+	queues, err := c.replicatedQueues()
+	if err != nil {
+		return err
+	}
+	load, err := c.replicasByNode(queues)
+	if err != nil {
+		return err
+	}
+	c.banner("Growing quorum queues to %d replicas...", count)
+	r := rows{columns: []string{"vhost", "name", "size", "result"}, blankIfEmpty: true}
+	for _, q := range queues {
+		if q.Type != "quorum" || len(q.Members) >= count || even && len(q.Members)%2 != 0 || !vhost.MatchString(q.Vhost) || !queue.MatchString(q.Name) {
+			continue
+		}
+		if err := c.growQueue(&q, count, load); err != nil {
+			r.list = append(r.list, []any{q.Vhost, q.Name, len(q.Members), "error: " + err.Error()})
+		} else if !c.flag("errors-only") {
+			r.list = append(r.list, []any{q.Vhost, q.Name, len(q.Members), "ok"})
+		}
+	}
+	return c.print(r)
+}
+
+// replicasByNode counts the members of queues on each running node.
+func (c *call) replicasByNode(queues []replicated) (map[string]int, error) {
+	all, running := map[string]int{}, map[string]int{}
+	for _, q := range queues {
+		for _, node := range q.Members {
+			all[node]++
+		}
+	}
+	nodes, err := c.nodes()
+	for _, n := range nodes {
+		if n.Running {
+			running[n.Name] = all[n.Name]
+		}
+	}
+	return running, err
+}
+
+// growQueue adds members to q on the nodes with the least load. It passes over one that refuses, as a witness does.
+func (c *call) growQueue(q *replicated, count int, load map[string]int) error {
+	failure := errors.New("too few nodes are running")
+	for _, node := range slices.SortedFunc(maps.Keys(load), func(a, b string) int { return cmp.Or(load[a]-load[b], cmp.Compare(a, b)) }) {
+		if slices.Contains(q.Members, node) {
+			continue
+		}
+		if err := c.changeReplica(true, q.Vhost, q.Name, node); err != nil {
+			failure = err
+			continue
+		}
+		load[node]++
+		q.Members = append(q.Members, node)
+		if len(q.Members) == count {
+			return nil
+		}
+	}
+	return failure
+}
+
+// transferLeadership implements transfer_leadership of rabbitmq-queues and rabbitmq-streams.
+func transferLeadership(c *call) error {
+	c.banner("Transferring the leadership of %s to node %s...", c.args[0], c.args[1])
+	err := c.post(path("queues", c.vhost, c.args[0], "actions"), object{"action": "lead", "node": c.args[1]})
+	if hasStatus(err, http.StatusNotFound) {
+		return errNoQueue
+	}
+	return err
+}
+
 // shrink implements rabbitmq-queues shrink.
 func shrink(c *call) error {
 	_, plural := c.replicatedKind()
@@ -236,7 +318,7 @@ func reclaimMemory(c *call) error {
 	return err
 }
 
-// peekPage is how many messages are fetched per request while seeking to the position, and peekBytes
+// peekPage is how many messages are fetched per request while seeking to the message, and peekBytes
 // is how much of the body is shown.
 const (
 	peekPage  = 500
@@ -245,29 +327,29 @@ const (
 
 // peek implements rabbitmq-queues peek.
 func peek(c *call) error {
-	position, err := strconv.Atoi(c.args[1])
-	if err != nil || position < 1 {
+	nth, err := strconv.Atoi(c.args[1])
+	if err != nil || nth < 1 {
 		return c.misused(`"position value must be a positive integer"`)
 	}
-	c.banner("Peeking at quorum queue %s at position %d on node %s ...", c.args[0], position, c.node.Node)
+	c.banner("Peeking at quorum queue %s at position %d on node %s ...", c.args[0], nth, c.node.Node)
 	for cursor := ""; ; {
 		var page struct {
 			Messages []object
 			Cursor   string
 		}
-		where := fmt.Sprintf("%s?state=ready&encoding=base64&truncate=%d&limit=%d&cursor=%s", path("queues", c.vhost, c.args[0], "browse"), peekBytes, min(position, peekPage), cursor)
+		where := fmt.Sprintf("%s?state=ready&encoding=base64&truncate=%d&limit=%d&cursor=%s", path("queues", c.vhost, c.args[0], "browse"), peekBytes, min(nth, peekPage), cursor)
 		err := c.get(where, &page)
 		switch {
 		case hasStatus(err, http.StatusNotFound):
 			return fail(exitUnavailable, "Target queue was not found in virtual host '%s'", c.vhost)
 		case err != nil:
 			return err
-		case position <= len(page.Messages):
-			return c.showMessage(page.Messages[position-1])
+		case nth <= len(page.Messages):
+			return c.showMessage(page.Messages[nth-1])
 		case page.Cursor == "":
 			return fail(exitUnavailable, "Target queue does not have a message at that position")
 		}
-		position, cursor = position-len(page.Messages), page.Cursor
+		nth, cursor = nth-len(page.Messages), page.Cursor
 	}
 }
 

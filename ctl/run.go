@@ -53,6 +53,7 @@ type call struct {
 
 // Run executes one command line of a tool and returns its exit code.
 func Run(tool string, args []string, std IO) int {
+	std.Out, std.Err = guarded(std.Out), guarded(std.Err)
 	c := &call{ctx: context.Background(), IO: std, tool: tool, given: args}
 	err := c.run()
 	if err == nil {

@@ -10,9 +10,9 @@ var backendRules = []keyRule{
 	{noEffect, "amqpd's login backends and links need no such option", `auth_cache.cache_module auth_cache.cache_module_args auth_cache.cache_module_args.*
 		auth_ldap.log auth_ldap.anon_auth auth_http.ssl_hostname_verification auth_ldap.ssl_hostname_verification ` +
 		below("auth_oauth2 auth_oauth2.oauth_providers.$name", "end_session_endpoint https.fail_if_no_peer_cert https.hostname_verification") + " " +
-		below("auth_http.ssl_options auth_ldap.ssl_options amqp_client.ssl_options", `dh dhfile honor_cipher_order honor_ecc_order client_renegotiation secure_renegotiate
+		below("auth_http.ssl_options auth_ldap.ssl_options amqp_client.ssl_options amqp10_client.ssl_options", `dh dhfile honor_cipher_order honor_ecc_order client_renegotiation secure_renegotiate
 			reuse_sessions psk_identity log_level log_alert fail_if_no_peer_cert hostname_verification customize_hostname_check.*`) +
-		" auth_http.ssl_options auth_ldap.ssl_options amqp_client.ssl_options"},
+		" auth_http.ssl_options auth_ldap.ssl_options amqp_client.ssl_options amqp10_client.ssl_options"},
 	{noEffect, NotInBackend, "auth_http.* auth_ldap.* auth_oauth2.* auth_cache.*"},
 }
 

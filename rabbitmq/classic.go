@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 
 	"amqpd/textfile"
@@ -266,7 +267,7 @@ func arguments(line, place string, depth int) ([]Entry, error) {
 			c = c.With(entries)
 			continue
 		}
-		if !strings.HasPrefix(application, "rabbit") && application != "kernel" && application != "ssl" && application != "amqp_client" {
+		if !strings.HasPrefix(application, "rabbit") && !slices.Contains([]string{"kernel", "ssl", "amqp_client", "amqp10_client"}, application) {
 			t.at += len(strings.Fields(rest)[0])
 			continue
 		}

@@ -61,6 +61,9 @@ var keyRules = slices.Concat(backendRules, []keyRule{
 	{noEffect, "handshake_timeout limits the time to log in, for every protocol", "stomp.login_timeout mqtt.login_timeout"},
 	{noEffect, "WebSocket messages are not compressed, and only the limits and heartbeats of the protocol inside apply",
 		below("web_amqp web_stomp web_mqtt", "ws_opts.* cowboy_opts.* cowboy_ws_opts.*")},
+	{noEffect, "amqpd has a fixed limit of its own", "stomp.max_frame_size_unauthenticated " +
+		below("stream", "initial_frame_max max_super_stream_partitions max_uncompressed_sub_entry_batch_size")},
+	{noEffect, "mqtt-retained-max-bytes and max-retained-memory limit the retained messages", "mqtt.retained_message_store.max_messages"},
 	{noEffect, "retained messages are always stored on disk, on every node", "mqtt.retained_message_store mqtt.retained_message_store_dets_sync_interval"},
 	{noEffect, "amqpd tunes STOMP and MQTT connections automatically", "mqtt.mailbox_soft_limit " + below("stomp mqtt", socketOptions) + " " +
 		below("web_amqp web_stomp web_mqtt", "num_acceptors.$kind tcp.backlog use_file_handle_cache")},
@@ -78,17 +81,19 @@ var keyRules = slices.Concat(backendRules, []keyRule{
 		mnesia_table_loading_retry_limit mnesia_table_loading_retry_timeout mnesia_table_loading_timeout
 		mirroring_sync_batch_size mirroring_sync_max_throughput metadata_store.* prevent_startup_if_node_was_reset`},
 	{noEffect, "set it with the policy key queue-master-locator", "queue_master_locator queue_leader_locator"},
+	{noEffect, "replicas are spread over the values of the node tag zone, so give the tag that name", "quorum_queue.member_placement_tag"},
 	{noEffect, "amqpd has a different message store; see segment-size", `queue_index_embed_msgs_below queue_index_max_journal_entries
 		msg_store_file_size_limit msg_store_credit_disc_bound raft.* quorum_queue.* classic_queue.* stream_queue.*`},
 	{noEffect, "operator policies do not mirror queues; use a policy", below("default_policies.operator.$id.classic_queues", "ha_mode ha_params ha_sync_mode")},
 	{noEffect, "amqpd has one log, set by log-level, log-format and log-file; use logrotate to rotate it", "log.* management.http_log_dir http_dispatch.access_log_dir"},
 	{noEffect, "the management API, the console and the metrics have no such option", below("management",
 		`cors.allow_origins cors.allow_origins.$name cors.max_age delegate_count disable_stats enable_queue_totals enable_uaa uaa_client_id uaa_location
-		rates_mode sample_retention_policies.$section.$interval`) + " " +
+		http.hide_allow_header definitions.require_json_extension rates_mode sample_retention_policies.$section.$interval`) + " " +
 		below("management management.oauth_resource_servers.$name", "oauth_initiated_logon_type oauth_response_type") + " " +
 		below("management_agent prometheus", "disable_metrics_collector filter_aggregated_queue_metrics_pattern") + " prometheus.format"},
+	{noEffect, "the console keeps a session in the browser, and no credentials", "management.credential_encryption_secret"},
 	{noEffect, "the console and the API always send strict headers of their own",
-		below("management", "csp.policy headers.content_type_options headers.frame_options headers.xss_protection")},
+		below("management", "csp.policy headers.content_type_options headers.frame_options headers.referrer_policy headers.xss_protection")},
 	{noEffect, "an empty directory is in the place of this file, as when Docker mounts a file that does not exist", "empty_directory"},
 	{noEffect, "amqpd connects to no cloud service", "aws.*"},
 	{noEffect, "a shovel or an upstream takes its options from its own definition and URI", "shovel.local.max_credit shovel.operating_mode " +
@@ -105,7 +110,7 @@ var keyRules = slices.Concat(backendRules, []keyRule{
 
 // tlsKeys returns the keys of the given TLS options in every group that has them.
 func tlsKeys(options string) string {
-	return below("ssl_options management.ssl management.listener.ssl_opts prometheus.ssl definitions.tls web_amqp.ssl web_stomp.ssl web_mqtt.ssl amqp_client.ssl_options", options)
+	return below("ssl_options management.ssl management.listener.ssl_opts prometheus.ssl definitions.tls web_amqp.ssl web_stomp.ssl web_mqtt.ssl amqp_client.ssl_options amqp10_client.ssl_options", options)
 }
 
 // below joins each of groups to each of names.
@@ -119,7 +124,7 @@ func below(groups, names string) string {
 	return strings.Join(keys, " ")
 }
 
-// ruleOf returns the rule for a key, or nil if RabbitMQ has no such key.
+// ruleOf returns the rule for a key, or nil if there is none.
 func ruleOf(key string) *keyRule {
 	for i := range keyRules {
 		for pattern := range strings.FieldsSeq(keyRules[i].keys) {

@@ -3,19 +3,16 @@ package rabbitmq
 import (
 	"slices"
 	"strings"
+
+	"amqpd/internal/generation"
 )
 
 // Version is the RabbitMQ release that amqpd announces by default. It is the last one with mirrored
 // queues and without a default delivery limit.
 const Version = "3.13.7"
 
-// VersionOf returns the release that amqpd announces in a generation, 3 or 4.
-func VersionOf(generation int) string {
-	if generation == 4 {
-		return "4.2.5"
-	}
-	return Version
-}
+// VersionOf returns the release that amqpd announces in the generation with a number.
+func VersionOf(number int) string { return generation.Of(number).Version }
 
 // BuiltIn lists the RabbitMQ plugins whose features amqpd has built in, in alphabetical order.
 var BuiltIn = []string{

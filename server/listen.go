@@ -153,6 +153,9 @@ func (p *process) openListener(kind listenerKind, address string, headerTimeout 
 	if kind.tls != nil {
 		l = secured{l, kind.tls(p.certs), kind.protocol}
 	}
+	if kind.name == "amqps" {
+		p.log.Info("listening with TLS", "status", "started TLS (SSL) listener on "+l.Addr().String()) // RabbitMQ's text, which Testcontainers waits for
+	}
 	p.serving.Go(func() {
 		if err := kind.serve(l); err != nil && !errors.Is(err, net.ErrClosed) {
 			select {

@@ -3,6 +3,7 @@ package server
 import (
 	"os"
 	"runtime/debug"
+	"time"
 
 	"amqpd/internal/budget"
 	"amqpd/internal/config"
@@ -12,6 +13,7 @@ import (
 // sizes the buffers and configures the garbage collector for it.
 func (p *process) memoryBudget(c *config.Config) uint64 {
 	limit := c.MemoryBytes()
+	p.memoryLimit.Store(limit)
 	if limit == 0 {
 		p.log.Warn("no memory alarm: cannot determine the system's memory size; set memory-limit to a size")
 	} else if limit < config.EmptyNodeMemory {
@@ -22,6 +24,23 @@ func (p *process) memoryBudget(c *config.Config) uint64 {
 		boundHeap(limit, os.Getenv("GOMEMLIMIT"))
 	}
 	return limit
+}
+
+// memorySizeInterval is how often the size of the memory is read again. A unit or pod can be resized while it runs.
+const memorySizeInterval = 3 * time.Second
+
+// followMemorySize applies a change of that size. It does not wait for a reload, which may hang on a disk.
+func (p *process) followMemorySize() {
+	if p.halted {
+		return
+	}
+	p.settings.TryLocked(func(c *config.Config) {
+		limit, before := c.MemoryBytes(), p.memoryLimit.Load()
+		if limit != 0 && limit != before {
+			p.log.Info("the size of the memory has changed", "memory_limit", limit, "before", before)
+			p.tune(c)
+		}
+	})
 }
 
 // binaryResident is about what the program's own code and data add to the runtime's memory, in bytes.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"slices"
@@ -48,6 +49,14 @@ func openBroker(c *config.Config, p *process) (services, error) {
 	}
 	p.breaker.connect(clientSockets, b.Abort)
 	trail.Start()
+	opened := openedBroker{b, trail, logins}
+	if c.ResetUser {
+		if err := resetDefaultUser(b, &o, p.log); err != nil {
+			ctx, cancel := context.WithTimeout(p.breaker.tripped, stopTimeout)
+			defer cancel()
+			return services{}, errors.Join(fmt.Errorf("default-user-reset: %w", err), opened.Stop(ctx))
+		}
+	}
 	if err := renameCluster(b, c.Cluster.Name); err != nil {
 		p.log.Warn("could not rename the cluster", "name", b.ClusterName(), "wanted", c.Cluster.Name, "error", err)
 	}
@@ -55,7 +64,10 @@ func openBroker(c *config.Config, p *process) (services, error) {
 		p.log.Warn("could not store cluster-tags", "error", err)
 	}
 	announceCluster(b, p.membership.address())
-	shovel.Start(b, shovel.Options{Log: p.log, Static: c.Shovels.Static, Predeclared: c.Shovels.Predeclared, TLS: logins.LinkTLS, AMQP10: c.AMQP10()})
+	shovel.Start(b, shovel.Options{
+		Log: p.log, Static: c.Shovels.Static, Predeclared: c.Shovels.Predeclared, MinLifetime: c.Shovels.MinLifetime,
+		TLS: logins.LinkTLS, TLS10: logins.LinkTLS10, AMQP10: c.AMQP10(),
+	})
 	federation.RunWithTLS(b, p.log, logins.LinkTLS)
 	if _, guest := b.Definitions().User("guest"); guest && !slices.Contains(c.LoopbackUsers, "guest") {
 		p.log.Warn("the user guest may log in from other machines, and its default password is well known", "because_of", c.Source("loopback-users"))
@@ -64,7 +76,7 @@ func openBroker(c *config.Config, p *process) (services, error) {
 		p.log.Warn("there are no users, so nobody can log in; add one to the definitions, or with rabbitmqctl add_user")
 	}
 	return services{
-		node: openedBroker{b, trail, logins},
+		node: opened,
 		api: mgmt.New(mgmt.Options{
 			Broker: b, Log: p.log, Certificate: p.certs.expiry(), WebCertificate: p.certs.webExpiry(), Certificates: p.certs.pluginExpiries(),
 			Settings: p.settings, Prefix: c.HTTPPrefix,

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"runtime"
 	"sync"
 	"time"
 )
@@ -16,8 +17,12 @@ type profiler struct {
 	serving sync.WaitGroup
 }
 
+// mutexSampling is the number of waits for a mutex of which the mutex profile records one.
+const mutexSampling = 100
+
 // startProfiler serves on l until stop is called.
 func startProfiler(l net.Listener, profiles http.Handler, log *slog.Logger) *profiler {
+	runtime.SetMutexProfileFraction(mutexSampling)
 	p := &profiler{server: &http.Server{Handler: profiles, ReadHeaderTimeout: 10 * time.Second,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug)}}
 	p.serving.Go(func() {
@@ -34,4 +39,5 @@ func (p *profiler) stop(ctx context.Context) {
 		p.server.Close()
 	}
 	p.serving.Wait()
+	runtime.SetMutexProfileFraction(0)
 }

@@ -10,7 +10,9 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -23,6 +25,7 @@ import (
 	"amqpd/internal/exitcode"
 	"amqpd/internal/logfile"
 	"amqpd/internal/steady"
+	"amqpd/internal/tick"
 	"amqpd/protocol"
 	"amqpd/protocol/stream"
 	"amqpd/rabbitmq"
@@ -118,7 +121,8 @@ type process struct {
 	streams    *stream.Server
 	services
 	watcher       *alarm.Watcher
-	profiler      *profiler // nil if disabled
+	memoryLimit   atomic.Uint64 // the last result of memoryBudget
+	profiler      *profiler     // nil if disabled
 	listeners     openListeners
 	reloading     sync.Mutex     // held during a reload
 	reloadPending bool           // SIGHUP arrived before the broker was running
@@ -175,7 +179,10 @@ func prepare(c *config.Config, o Options) (*process, error) {
 		return nil, exitcode.AsUsage(err)
 	}
 	p.logs, p.log, p.settings = l, l.log, config.NewRunning(c, l.log, p.apply)
-	identity := ctl.Identity{Node: c.NodeName, PluginsFile: c.PluginsFile, RabbitMQVersion: rabbitmq.VersionOf(c.Generation)}
+	identity := ctl.Identity{
+		Node: c.NodeName, RabbitMQVersion: rabbitmq.VersionOf(c.Generation),
+		PluginsFile: c.PluginsFile, PinnedPlugins: strings.Join(c.PinnedPlugins, " "),
+	}
 	if p.owner != nil {
 		p.version, p.supervisor.socket, identity.PID = cmp.Or(p.owner.Version, p.version), os.Getenv("NOTIFY_SOCKET"), os.Getpid()
 		p.logs.crashes = c.LogFile != ""
@@ -265,6 +272,8 @@ func (p *process) untilStopped(signals <-chan os.Signal) error {
 			}
 			p.log.Info("stopping; a second signal stops immediately", "signal", s.String())
 			return p.stopUnless(signals)
+		case <-tick.Next(memorySizeInterval):
+			p.followMemorySize()
 		case <-p.ending.Done():
 			return p.stopUnless(signals)
 		case err := <-p.broken:

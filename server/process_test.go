@@ -14,6 +14,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -417,6 +418,9 @@ func TestProfiler(t *testing.T) {
 	r.Body.Close()
 	if r.StatusCode != http.StatusOK {
 		t.Error(r.Status)
+	}
+	if runtime.SetMutexProfileFraction(-1) == 0 {
+		t.Error("the mutex profile is off")
 	}
 	p.stop(t.Context())
 	if c, err := net.Dial("tcp", l.Addr().String()); err == nil {

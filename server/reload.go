@@ -11,14 +11,19 @@ import (
 // apply applies the settings that can change at runtime.
 func (p *process) apply(c *config.Config) error {
 	p.logs.setLevel(c.LogLevel)
-	budget := p.memoryBudget(c)
-	p.node.Tune(p.brokerOptions(c))
-	p.node.SetLimits(broker.Limits{Memory: budget, DiskFree: c.DiskFreeLimit})
-	p.watcher.SetLimits(budget, c.DiskFreeLimit)
+	p.tune(c)
 	if _, err := p.relisten(c); err != nil || p.certs == nil {
 		return err
 	}
 	return p.certs.load(c)
+}
+
+// tune passes the settings and the limits of memory and disk to the broker.
+func (p *process) tune(c *config.Config) {
+	budget := p.memoryBudget(c)
+	p.node.Tune(p.brokerOptions(c))
+	p.node.SetLimits(broker.Limits{Memory: budget, DiskFree: c.DiskFreeLimit})
+	p.watcher.SetLimits(budget, c.DiskFreeLimit)
 }
 
 // reloadTimeout is how long a reload may delay the handling of other signals.

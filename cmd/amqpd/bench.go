@@ -133,6 +133,10 @@ func chooseScenarios(names []string, given *pflag.FlagSet) (list []bench.Scenari
 				list[i].About += fmt.Sprintf(", --%s=%s", f.Name, value)
 			}
 		})
+	}
+	// "all" means all scenarios that the flags allow.
+	list = slices.DeleteFunc(list, func(s bench.Scenario) bool { return s.CheckPattern() != nil && !slices.Contains(names, s.Name) })
+	for i := range list {
 		if err := list[i].Check(); err != nil {
 			return nil, err
 		}

@@ -30,7 +30,7 @@ func checkCommand() *cobra.Command {
 	config.AddFlags(cmd.Flags(), "data-dir")
 	repair := cmd.Flags().Bool("repair", false, "move damaged data aside, so that the node can start with the rest")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		c, err := config.Load(config.FromFlags(cmd.Flags()), "data-dir")
+		c, err := config.Load(inspectedNode(cmd), "data-dir")
 		if err != nil {
 			return exitcode.AsUsage(err)
 		}

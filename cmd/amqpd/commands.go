@@ -24,9 +24,8 @@ import (
 func rootCommand() *cobra.Command {
 	root := serveCommand()
 	root.Use = "amqpd"
-	root.Short = "A message broker for AMQP 0-9-1 clients"
-	root.Long = "amqpd is a message broker that RabbitMQ's AMQP 0-9-1 clients connect to unchanged.\nWithout " +
-		"a command, it runs the broker.\n\n" + settingsHelp + "\n\n" + toolsHelp
+	root.Short = "A message broker for RabbitMQ's clients"
+	root.Long = "amqpd is a message broker for RabbitMQ's clients: AMQP 0-9-1 and 1.0, MQTT, STOMP and streams."
 	root.Example = examples
 	root.Version = versionLine()
 	root.SetVersionTemplate("{{.Version}}\n")

@@ -18,7 +18,7 @@ func configCommand() *cobra.Command {
 	}
 	config.AddFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		c, err := config.Load(config.FromFlags(cmd.Flags()))
+		c, err := config.Load(inspectedNode(cmd))
 		if err != nil {
 			return exitcode.AsUsage(err)
 		}

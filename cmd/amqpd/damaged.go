@@ -29,7 +29,7 @@ func damagedCommand() *cobra.Command {
 	remove := cmd.Flags().Bool("delete", false, "delete the files, except for Raft logs")
 	raft := cmd.Flags().Bool("raft", false, "with --delete, also Raft logs, which force_boot may need")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		c, err := config.Load(config.FromFlags(cmd.Flags()), "data-dir")
+		c, err := config.Load(inspectedNode(cmd), "data-dir")
 		if err != nil {
 			return exitcode.AsUsage(err)
 		}

@@ -20,7 +20,20 @@ const examples = `  amqpd                                  run a node: AMQP on :
   amqpd --config /etc/amqpd/amqpd.yaml   run a node with a settings file
   amqpd ctl list_queues                  run a rabbitmqctl command on the running node`
 
-// printHelp prints a command's examples, description, subcommands and flags.
+// commonSettings stands for all flags in the help of the root command.
+const commonSettings = `Common settings ("amqpd help serve" lists all, with their defaults):
+  --config path             a YAML or TOML file with settings, or a rabbitmq.conf
+  --data-dir path           where the node keeps its data
+  --amqp-listen addresses   where AMQP clients connect
+  --http-listen addresses   where the console and the HTTP API are served
+  --definitions path        users, queues and policies to import
+  --memory-limit size       the memory use at which publishers are blocked
+  --log-file path           the log, in place of standard error
+  --cluster-listen address  where other nodes connect
+  --cluster-join list       the addresses of other nodes
+  --cluster-secret text     the secret that the nodes share`
+
+// printHelp prints a command's examples, description, subcommands and flags. The root's help fits on a screen.
 func printHelp(cmd *cobra.Command, _ []string) {
 	var b strings.Builder
 	if cmd.Example != "" {
@@ -32,6 +45,10 @@ func printHelp(cmd *cobra.Command, _ []string) {
 		for _, sub := range slices.DeleteFunc(slices.Clone(cmd.Commands()), func(c *cobra.Command) bool { return c.Hidden }) {
 			fmt.Fprintf(&b, "  %-17s%s\n", sub.Name(), sub.Short)
 		}
+	}
+	if !cmd.HasParent() {
+		fmt.Fprintf(cmd.OutOrStdout(), "%s\n%s\n\n%s\n", &b, commonSettings, toolsHelp)
+		return
 	}
 	groups := make([]string, len(config.Groups))
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {

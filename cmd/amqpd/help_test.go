@@ -34,6 +34,19 @@ func TestHelp_FitsTheWidth(t *testing.T) {
 	}
 }
 
+func TestHelp_RootIsShort(t *testing.T) {
+	var out strings.Builder
+	run([]string{"--help"}, &out, io.Discard)
+	if lines := strings.Count(out.String(), "\n"); lines > 40 {
+		t.Errorf("%d lines:\n%s", lines, &out)
+	}
+	for word := range strings.FieldsSeq(commonSettings) {
+		if name, is := strings.CutPrefix(word, "--"); is && serveCommand().Flags().Lookup(name) == nil {
+			t.Errorf("there is no flag %s", word)
+		}
+	}
+}
+
 func TestRun_VersionFlag(t *testing.T) {
 	var out strings.Builder
 	if code := run([]string{"--version"}, &out, io.Discard); code != 0 || out.String() != versionLine()+"\n" {

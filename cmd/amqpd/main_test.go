@@ -182,12 +182,12 @@ func TestRun_VersionAndHelp(t *testing.T) {
 		t.Errorf("version: code %d, %q", code, out.String())
 	}
 	out.Reset()
-	if code := run([]string{"--help"}, &out, io.Discard); code != 0 {
-		t.Errorf("--help: code %d", code)
+	if code := run([]string{"help", "serve"}, &out, io.Discard); code != 0 {
+		t.Errorf("help serve: code %d", code)
 	}
 	for key := range config.FromFlags(serveCommand().Flags()).Defaults {
 		if !slices.Contains(strings.Fields(out.String()), "--"+key) {
-			t.Errorf("--help does not list --%s", key)
+			t.Errorf("help serve does not list --%s", key)
 		}
 	}
 }

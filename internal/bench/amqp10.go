@@ -99,7 +99,7 @@ func (p *producer) write10(i, start, end int) error {
 
 func (p *producer) readOutcomes(latency *recorder) error {
 	p.session.Answered = func(first, last uint64, outcome frame.Kind, _ *frame.Error) {
-		p.settle(latency, int64(first)-1, int64(last), outcome == frame.KindAccepted)
+		p.settle(latency, p.readAt, int64(first)-1, int64(last), outcome == frame.KindAccepted)
 	}
 	return p.read10(func() { signal(p.read) })
 }

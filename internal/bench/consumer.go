@@ -57,8 +57,12 @@ func (c *consumer) consume() error {
 			return errors.New("the broker cancelled a consumer")
 		case id == amqp.MethodBasicDeliver:
 			tag, left = tag+1, r.Size
+		case kind == amqp.FrameHeader && r.Pattern == patternRPC:
+			if err := c.reply(payload); err != nil {
+				return err
+			}
 		case kind == amqp.FrameBody:
-			if left == r.Size && r.Rate > 0 && len(payload) >= stampSize {
+			if left == r.Size && r.Rate > 0 && r.Pattern == "" && len(payload) >= stampSize {
 				r.record(&latency, time.Duration(binary.BigEndian.Uint64(payload)), c.readAt)
 			}
 			if left -= len(payload); left > 0 {

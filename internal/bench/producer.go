@@ -43,6 +43,9 @@ func newProducer(r *run, c *conn, n int) (*producer, error) {
 	if r.Persistent {
 		properties.DeliveryMode = 2
 	}
+	if r.Pattern == patternRPC {
+		properties.ReplyTo = replyQueue
+	}
 	header := amqp.AppendHeaderPayload(nil, uint64(r.Size), &properties)
 	keys := share(n, r.Producers, r.keyCount())
 	if c.session != nil {
@@ -53,12 +56,12 @@ func newProducer(r *run, c *conn, n int) (*producer, error) {
 		p.frames = amqp.AppendHeaderFrame(p.frames, channel, header)
 		p.stamps = append(p.stamps, len(p.frames)+amqp.FrameOverhead-1)
 		p.frames = amqp.AppendBodyFrames(p.frames, channel, body, c.frameMax)
+		if r.Pattern == patternTx {
+			p.frames = amqp.TxCommit{}.Append(p.frames, channel)
+		}
 		p.ends = append(p.ends, len(p.frames))
 	}
-	if r.Confirm == 0 {
-		return p, nil
-	}
-	return p, c.call(amqp.ConfirmSelect{}, amqp.MethodConfirmSelectOk)
+	return p, p.askForAnswers()
 }
 
 // needsMessage reports whether n prepared messages are too few for a write, or for whole rounds of the keys.
@@ -82,6 +85,9 @@ func (p *producer) publish(ctx context.Context, offset time.Duration) error {
 		now := time.Since(r.began)
 		if most == 0 {
 			wait(ctx, p.room)
+			continue
+		} else if r.backlogged() {
+			wait(ctx, time.After(time.Millisecond))
 			continue
 		} else if r.Rate > 0 && due(sent) > now {
 			wait(ctx, time.After(due(sent)-now))
@@ -108,9 +114,12 @@ func (p *producer) publish(ctx context.Context, offset time.Duration) error {
 		}
 		p.sent.Store(sent)
 		var err error
-		if p.session != nil {
+		switch {
+		case p.session != nil:
 			err = p.write10(first, start, end)
-		} else {
+		case r.Pattern == patternConnect:
+			err = p.publishApart(ctx, p.frames[start:end])
+		default:
 			_, err = p.nc.Write(p.frames[start:end])
 		}
 		if err != nil {
@@ -118,6 +127,21 @@ func (p *producer) publish(ctx context.Context, offset time.Duration) error {
 		}
 	}
 	return nil
+}
+
+// backlogged reports whether the consumers are Scenario.Backlog messages behind.
+func (r *run) backlogged() bool {
+	if r.Backlog == 0 || r.Consumers == 0 {
+		return false
+	}
+	var behind int64
+	for _, p := range r.producers {
+		behind += p.published()
+	}
+	for _, c := range r.consumers {
+		behind -= c.delivered.Load()
+	}
+	return behind >= int64(r.Backlog)
 }
 
 func wait[T any](ctx context.Context, event <-chan T) {
@@ -142,6 +166,9 @@ func (p *producer) readConfirms() error {
 		if err != nil {
 			return err
 		}
+		if id == amqp.MethodTxCommitOk || id == amqp.MethodBasicDeliver {
+			p.settle(&latency, p.readAt, 0, p.sent.Load(), true)
+		}
 		if id != amqp.MethodBasicAck && id != amqp.MethodBasicNack || len(args) < 9 {
 			continue
 		}
@@ -150,12 +177,12 @@ func (p *producer) readConfirms() error {
 		if multiple := args[8]&1 != 0; multiple {
 			from = 0
 		}
-		p.settle(&latency, from, end, id == amqp.MethodBasicAck)
+		p.settle(&latency, p.readAt, from, end, id == amqp.MethodBasicAck)
 	}
 }
 
 // settle records the broker's answer to the messages numbered from to end-1.
-func (p *producer) settle(latency *recorder, from, end int64, taken bool) {
+func (p *producer) settle(latency *recorder, arrived time.Time, from, end int64, taken bool) {
 	window, low, sent, count := int64(len(p.dueAt)), p.settled.Load(), p.sent.Load(), int64(0)
 	if window == 0 {
 		return
@@ -163,7 +190,7 @@ func (p *producer) settle(latency *recorder, from, end int64, taken bool) {
 	for n := max(from, low); n < min(end, sent); n++ {
 		if stamp := time.Duration(p.dueAt[n%window].Swap(0)); stamp != 0 {
 			count++
-			p.run.record(latency, stamp, p.readAt)
+			p.run.record(latency, stamp, arrived)
 		}
 	}
 	for low < sent && p.dueAt[low%window].Load() == 0 {

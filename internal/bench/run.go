@@ -58,6 +58,7 @@ type Progress struct {
 // run is one scenario on one broker.
 type run struct {
 	*topology
+	broker           *Broker
 	began            time.Time
 	warmUp, duration time.Duration
 	producers        []*producer
@@ -96,7 +97,7 @@ func Compare(ctx context.Context, brokers []Runner, s *Scenario, rounds int, dur
 // Run runs a scenario that has passed Check, for a short warm-up and then for duration. It calls progress about once
 // a second. It deletes what it has declared, also after an error or when ctx ends.
 func (b *Broker) Run(ctx context.Context, s *Scenario, duration time.Duration, progress func(Progress)) (result Result, err error) {
-	r := &run{topology: newTopology(s), warmUp: min(duration/5, time.Second), duration: duration}
+	r := &run{topology: newTopology(s), broker: b, warmUp: min(duration/5, time.Second), duration: duration}
 	c, err := b.dial(ctx, "", protocol091)
 	if err != nil {
 		return result, err
@@ -257,7 +258,7 @@ func (r *run) warnings(result *Result, refused int64) (list []string) {
 	if wanted := float64(r.Rate * r.Producers); (result.Published + float64(r.Producers)/result.Seconds) < slack*wanted {
 		list = append(list, fmt.Sprintf("the producers did not reach their %.0f messages a second", wanted))
 	}
-	if r.Consumers > 0 && result.Delivered+1/result.Seconds < slack*result.Published {
+	if r.Consumers > 0 && result.Delivered+float64(1+r.Backlog)/result.Seconds < slack*result.Published {
 		list = append(list, "the consumers fell behind, so a backlog grew")
 	}
 	return list

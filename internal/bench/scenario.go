@@ -26,9 +26,11 @@ type Scenario struct {
 	QueueType  string `json:"queue_type"`
 	Exchange   string `json:"exchange"` // "default", "fanout" or "topic"
 	Persistent bool   `json:"persistent"`
-	Confirm    int    `json:"confirm"`  // most unconfirmed messages of a producer; 0 means no confirms
-	Prefetch   int    `json:"prefetch"` // 0 means automatic acknowledgement
-	Batch      int    `json:"batch"`    // most messages in one write, and in one acknowledgement
+	Confirm    int    `json:"confirm"`           // most unconfirmed messages of a producer; 0 means no confirms
+	Prefetch   int    `json:"prefetch"`          // 0 means automatic acknowledgement
+	Batch      int    `json:"batch"`             // most messages in one write, and in one acknowledgement
+	Pattern    string `json:"pattern,omitempty"` // what a producer waits for instead of a plain confirm; see pattern.go
+	Backlog    int    `json:"backlog,omitempty"` // undelivered messages at which the producers pause; 0 means no limit
 }
 
 // Scenarios returns the named scenarios. The first is the default.
@@ -44,6 +46,9 @@ func Scenarios() []Scenario {
 	}
 	acked := with("acked", "16 bytes, transient, with confirms and acknowledgements", transient, func(s *Scenario) { s.Confirm, s.Prefetch = 5000, 2000 })
 	persistent := with("persistent", "16 bytes, persistent, with confirms and acknowledgements", acked, func(s *Scenario) { s.Persistent = true })
+	single := with("single", "one confirmed message at a time, with a consumer", persistent, func(s *Scenario) {
+		s.Size, s.Confirm, s.Prefetch, s.Batch = 64, 1, 10, 1
+	})
 	return []Scenario{
 		persistent, transient, acked,
 		with("1k", "persistent, 1 KB", persistent, func(s *Scenario) { s.Size = 1 << 10 }),
@@ -62,6 +67,13 @@ func Scenarios() []Scenario {
 		with("consumers", "one producer and 64 consumers", acked, func(s *Scenario) { s.Consumers, s.Prefetch = 64, 100 }),
 		with("quorum", "persistent, in a quorum queue", persistent, func(s *Scenario) { s.QueueType = "quorum" }),
 		with("stream", "persistent, in a stream", persistent, func(s *Scenario) { s.QueueType = "stream" }),
+		single,
+		with("rpc", "one transient request and its reply at a time", single, func(s *Scenario) { s.Pattern, s.Persistent, s.Prefetch = patternRPC, false, 0 }),
+		with("tx", "a transaction for each persistent message", single, func(s *Scenario) { s.Pattern = patternTx }),
+		with("connect", "a connection for each confirmed message", single, func(s *Scenario) { s.Pattern = patternConnect }),
+		with("prefetch1", "persistent, to 10 consumers with a prefetch of 1", single, func(s *Scenario) {
+			s.Confirm, s.Consumers, s.Prefetch, s.Backlog = 100, 10, 1, 1000
+		}),
 	}
 }
 
@@ -97,5 +109,5 @@ func (s *Scenario) Check() error {
 	case s.Size > maxEncoded/max(s.keyCount(), s.Producers):
 		return errors.New("the producers would need over 1 GiB for their messages: lower --size, --producers or --queues")
 	}
-	return nil
+	return s.CheckPattern()
 }

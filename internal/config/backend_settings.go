@@ -43,6 +43,7 @@ var backendRows = []setting{
 		keysBelow("resource_servers.$name", `id label disabled oauth_client_id oauth_client_secret oauth_scopes oauth_provider_url oauth_metadata_url
 			oauth_authorization_endpoint_params.$name oauth_token_endpoint_params.$name`)),
 	optionsRow("link-tls", "amqp_client.ssl_options.", "TLS for all shovels and federation links", clientTLSOptions),
+	optionsRow("link-amqp10-tls", "amqp10_client.ssl_options.", "TLS for the ends of shovels that speak AMQP 1.0, in place of link-tls", clientTLSOptions),
 }
 
 // chainRow returns the setting for a chain of backends.

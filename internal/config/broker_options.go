@@ -7,6 +7,7 @@ import (
 
 	"amqpd/broker"
 	"amqpd/internal/config/parse"
+	"amqpd/internal/generation"
 )
 
 // withoutGuest reports whether the first start creates no user. RabbitMQ creates none when its own
@@ -42,7 +43,7 @@ func (c *Config) BrokerOptions() broker.Options {
 		MaxMessageSize:   c.maxMessageSize,
 		RetainedMaxBytes: cmp.Or(int64(c.retainedMaxBytes), -1),
 		HandshakeTimeout: c.HandshakeTimeout,
-		ConsumerTimeout:  orForever(c.consumerTimeout),
+		ConsumerTimeout:  orForever(c.consumerTimeout), DisconnectedTimeout: c.disconnectedTimeout,
 		LoopbackUsers:    c.LoopbackUsers,
 		CertificateName:  c.certificateName,
 		Mechanisms:       c.mechanisms,
@@ -76,4 +77,12 @@ func orForever(d time.Duration) time.Duration {
 		return -1
 	}
 	return d
+}
+
+// generations returns the values of rabbitmq-generation.
+func generations() (choices []parse.Choice[int]) {
+	for _, g := range generation.All {
+		choices = append(choices, parse.Means(g.Name, g.Number))
+	}
+	return choices
 }

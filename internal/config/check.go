@@ -21,6 +21,8 @@ func (c *Config) check() error {
 	case len(c.AMQPListen)+len(c.AMQPSListen)+len(c.StreamAddresses())+len(c.Stream.TLSListen) == 0 &&
 		!slices.ContainsFunc(c.PluginListeners(), func(l PluginListener) bool { return l.On }):
 		return errors.New("amqp-listen and amqps-listen are both empty, so no client could connect; give one of them an address")
+	case c.ResetUser && c.IsDefault("default-pass"):
+		return errors.New("default-user-reset would set the well-known password; set default-pass")
 	case c.TLSVerifyPeer && c.TLS.CA == "":
 		return errors.New("tls-verify-peer needs a CA to verify against; set tls-ca")
 	}
@@ -59,6 +61,9 @@ func (c *Config) check() error {
 		if l.on && (l.tls.Cert == "" || l.tls.Key == "") {
 			return fmt.Errorf("%s needs a certificate; set tls-cert and tls-key", l.key)
 		}
+	}
+	if err := c.checkPassword(c.first.Password); err != nil && c.ResetUser {
+		return fmt.Errorf("default-user-reset: default-pass is refused: %w", err)
 	}
 	for _, u := range c.vhostUsers {
 		if err := c.checkPassword(u.Password); err != nil && u.Password != "" {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -43,7 +44,8 @@ func Load(in Input, keys ...string) (*Config, error) {
 		}
 		c.texts[s.key], c.sources[s.key], c.setHere[s.key] = text, place, from.setHere(s.key)
 	}
-	c.PluginsFile = from.value(rabbitconf.PluginsFileKey)
+	c.PluginsFile = cmp.Or(from.list.path, from.value(rabbitconf.PluginsFileKey))
+	c.PinnedPlugins = c.pinnedPlugins(from.list)
 	c.Unused, err = from.unused()
 	return c, err
 }

@@ -6,7 +6,7 @@ import "strings"
 // prefix of its name, or to the first group if no prefix matches.
 var Groups = []struct{ Title, prefixes string }{
 	{"General", "config data-dir node-name node-tags rabbitmq-generation"},
-	{"AMQP", "amqp proxy-protocol channel-max frame-max heartbeat handshake-timeout consumer-timeout max-message-size message- local-random- event-exchange"},
+	{"AMQP", "amqp proxy-protocol channel-max frame-max heartbeat handshake-timeout consumer- max-message-size message- local-random- event-exchange"},
 	{"AMQP 1.0", "amqp10- web-amqp-"},
 	{"Stream protocol", "stream-"},
 	{"MQTT", "mqtt- web-mqtt-"},

@@ -24,7 +24,7 @@ type ProtocolPlugin struct {
 
 	field     func(*Config) *pluginListeners
 	protocol  func(c *Config, definitions func() *meta.View) protocol.Protocol
-	webSocket func(*Config) websocket.Options // without Path and MaxConnections
+	webSocket func(*Config) websocket.Options // without what pluginListeners has
 }
 
 // ProtocolPlugins lists the protocols of this kind.
@@ -33,8 +33,10 @@ var ProtocolPlugins = []*ProtocolPlugin{mqttPlugin, stompPlugin, amqp10Plugin}
 // pluginListeners are the settings of a ProtocolPlugin's listeners.
 type pluginListeners struct {
 	tcp, web       listenerPair
-	path           string // of the WebSocket URL
-	maxConnections int    // per WebSocket listener; 0 means no limit
+	path           string   // of the WebSocket URL
+	maxConnections int      // per WebSocket listener; 0 means no limit
+	origins        []string // see websocket.Options
+	hsts           string
 	webTLS         TLSSettings
 }
 
@@ -116,6 +118,22 @@ func (pl *ProtocolPlugin) rows() []setting {
 			doc:     "maximum number of " + pl.title + " connections per WebSocket listener",
 			rabbit:  rabbitKeys{keys: web + "max_connections"},
 			set:     into(func(c *Config) *int { return &pl.field(c).maxConnections }, parse.CapValue),
+		},
+		{
+			key: "web-" + pl.Name + "-origins", kind: "list",
+			changes: atStart,
+			doc:     "origins of the web pages that may use " + pl.title + " over WebSocket, such as https://app.example; empty or * means all; a client that names no origin is no browser, and passes",
+			rabbit:  rabbitKeys{keys: webKeys("allow_origins allow_origins.$name"), text: rabbitconf.Origins},
+			set: into(func(c *Config) *[]string { return &pl.field(c).origins }, func(text string) ([]string, error) {
+				return strings.Fields(strings.ReplaceAll(text, ",", " ")), nil
+			}),
+		},
+		{
+			key: "web-" + pl.Name + "-hsts", kind: "text",
+			changes: atStart,
+			doc:     "like http-hsts, for " + pl.title + " over WebSocket",
+			rabbit:  rabbitKeys{keys: webKeys("hsts.policy strict_transport_security")},
+			set:     into(func(c *Config) *string { return &pl.field(c).hsts }, parse.Text),
 		},
 	}, pl.WebTLS().rows())
 }
@@ -212,7 +230,7 @@ func (c *Config) Served(l PluginListener, definitions func() *meta.View) protoco
 		return served
 	}
 	o, s := l.Plugin.webSocket(c), l.Plugin.field(c)
-	o.Path, o.MaxConnections = s.path, s.maxConnections
+	o.Path, o.MaxConnections, o.Origins, o.HSTS = s.path, s.maxConnections, s.origins, s.hsts
 	return websocket.Wrap(served, o)
 }
 

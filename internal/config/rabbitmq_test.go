@@ -112,7 +112,7 @@ func TestLoadConfig_RabbitMQsOtherKeys(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		"cluster_partition_handling = pause":   "is not one of ignore, autoheal, pause_minority",
-		"listener.tcp.default = 5672":          "rabbitmq.conf:1: neither RabbitMQ nor amqpd has a key listener.tcp.default; did you mean listeners.tcp.default?",
+		"listener.tcp.default = 5672":          "rabbitmq.conf:1: amqpd does not know the key listener.tcp.default; did you mean listeners.tcp.default?",
 		"\nvm_memory_highwatermark.relative=1": "did you mean vm_memory_high_watermark.relative?",
 		"auth_mechanisms.1 = PLANE":            "names PLANE, which is not one of PLAIN, AMQPLAIN, EXTERNAL",
 		"auth_mechanisms.1 = RABBIT-CR-DEMO":   "names no supported mechanism",

@@ -14,7 +14,7 @@ import (
 // name. It does if it is nearly a key that restricts access, because the node would run without that restriction.
 
 // restricts matches the keys of the settings that can keep clients out.
-var restricts = regexp.MustCompile(`tls|auth|login|listen|anonymous|loopback|password|max-|limits|http-no-|queue-types|client-id|session|^default-`)
+var restricts = regexp.MustCompile(`tls|auth|login|listen|anonymous|loopback|password|max-|limits|http-no-|queue-types|client-id|session|origins|^default-`)
 
 // verifyKey matches the keys whose mistyped value would turn off the verification of peers.
 var verifyKey = regexp.MustCompile(`(ssl|tls).*\.verify$`)
@@ -36,9 +36,11 @@ var restrictingKeys = sync.OnceValue(func() []string {
 // misspelledRestriction returns the restricting key that key becomes if a typo in one of its parts is corrected.
 func misspelledRestriction(key string) (meant string, found bool) {
 	parts := strings.Split(key, ".")
+	// The name of one group is no typo of another's, however near: amqp10_client and amqp_client.
+	isGroup := slices.ContainsFunc(restrictingKeys(), func(p string) bool { return strings.HasPrefix(p, parts[0]+".") })
 	for _, pattern := range restrictingKeys() {
 		for i, name := range strings.Split(pattern, ".") {
-			if i >= len(parts) || name == parts[i] || name[0] == '$' || ctl.Edits(name, parts[i]) > min(len(name)/4, 2) {
+			if i >= len(parts) || i == 0 && isGroup || name == parts[i] || name[0] == '$' || ctl.Edits(name, parts[i]) > min(len(name)/4, 2) {
 				continue
 			}
 			meant = strings.Join(slices.Replace(slices.Clone(parts), i, i+1, name), ".")

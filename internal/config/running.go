@@ -44,6 +44,14 @@ func (r *Running) Locked(f func(*Config) error) error {
 	return f(r.now)
 }
 
+// TryLocked is like Locked, but does nothing while the settings are in use.
+func (r *Running) TryLocked(f func(*Config)) {
+	if r.mu.TryLock() {
+		defer r.mu.Unlock()
+		f(r.now)
+	}
+}
+
 // Reload applies the settings that have changed in the sources since they were last read, so a value
 // set over HTTP survives. A changed setting that needs a restart is logged on each reload.
 // Certificates and the memory size are always reread.

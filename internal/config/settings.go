@@ -27,6 +27,7 @@ type Config struct {
 	skipUnchanged bool           // import them only when they have changed
 	lenient       bool           // skip unsupported definitions
 	first         broker.Default // what the first start creates
+	ResetUser     bool           // every start restores the user of first
 	sync          store.SyncMode // when a confirm may be sent
 	segmentSize   uint32         // bytes per file of the message store
 
@@ -46,8 +47,9 @@ type Config struct {
 	amqp10           amqp10Settings
 	anonymous        credentials // of clients that name no user
 
-	Management, Prometheus bool   // whether their listeners are open
-	PluginsFile            string // RabbitMQ's enabled_plugins, which need not exist; "" if none is read
+	Management, Prometheus bool     // whether their listeners are open
+	PluginsFile            string   // the list of enabled plugins, which need not exist; "" if none is read
+	PinnedPlugins          []string // those for which settings override the list of a settings file
 
 	MetricsPath      string // such as /metrics
 	MetricsPerObject bool   // MetricsPath has a series per queue
@@ -68,7 +70,7 @@ type Config struct {
 	vhostPolicies    []broker.VhostPolicy
 	queueTypes       []string // the types that may be declared
 	defaultQueueType string   // "" means classic
-	Generation       int      // the major version of RabbitMQ whose defaults apply
+	Generation       int      // see package generation
 	TargetSize       uint16   // members that the startup probe waits for
 
 	interceptors     broker.Interceptors
@@ -88,14 +90,15 @@ type Config struct {
 	memoryTotal   uint64      // replaces the detected size of the memory; 0 does not
 	DiskFreeLimit uint64      // free bytes below which publishers are blocked; 0 disables
 
-	channelMax       uint16        // highest channel number offered
-	frameMax         uint32        // maximum frame size offered, in bytes
-	heartbeat        uint16        // suggested interval, in seconds
-	maxMessageSize   uint32        // maximum body size, in bytes
-	retainedMaxBytes uint64        // per virtual host; 0 disables
-	HandshakeTimeout time.Duration // from accept to connection.open
-	consumerTimeout  time.Duration // limit for acknowledging a delivery; 0 disables
-	LoopbackUsers    []string      // users who may only connect from this machine
+	channelMax          uint16        // highest channel number offered
+	frameMax            uint32        // maximum frame size offered, in bytes
+	heartbeat           uint16        // suggested interval, in seconds
+	maxMessageSize      uint32        // maximum body size, in bytes
+	retainedMaxBytes    uint64        // per virtual host; 0 disables
+	HandshakeTimeout    time.Duration // from accept to connection.open
+	consumerTimeout     time.Duration // limit for acknowledging a delivery; 0 disables
+	disconnectedTimeout time.Duration
+	LoopbackUsers       []string // users who may only connect from this machine
 
 	passwordHashing string // algorithm for new passwords
 
@@ -168,15 +171,15 @@ var listenRows = []setting{
 		set:     into(func(c *Config) *string { return &c.NodeName }, parse.NodeName),
 	},
 	{
-		key: "rabbitmq-generation", kind: "3|4", def: "3",
+		key: "rabbitmq-generation", kind: "3|4|4.3", def: "3",
 		changes: atStart,
-		doc:     "the RabbitMQ whose defaults apply and whose version is announced: 3 for 3.13.7, 4 for 4.2.5; set the same on all nodes of a cluster",
-		set:     into(func(c *Config) *int { return &c.Generation }, parse.OneOf([]parse.Choice[int]{parse.Means("3", 3), parse.Means("4", 4)})),
+		doc:     "the RabbitMQ whose defaults apply and whose version is announced: 3 for 3.13.7, 4 for 4.2.5, 4.3 for 4.3.5; set the same on all nodes of a cluster",
+		set:     into(func(c *Config) *int { return &c.Generation }, parse.OneOf(generations())),
 	},
 	{
 		key: "amqp-listen", kind: "addresses", def: ":5672",
 		changes: atStart,
-		doc:     "comma-separated host:port list for AMQP clients; empty disables it, port 0 picks a free port",
+		doc:     "comma-separated host:port list for AMQP clients; none or empty disables it, port 0 picks a free port",
 		rabbit:  rabbitKeys{keys: "listeners.tcp listeners.tcp.$name", text: rabbitconf.Listeners},
 		set:     into(func(c *Config) *[]string { return &c.AMQPListen }, parse.Addresses),
 	},
@@ -330,6 +333,8 @@ var firstStartRows = []setting{
 		rabbit:  rabbitKeys{keys: "default_pass"},
 		set:     into(func(c *Config) *string { return &c.first.Password }, parse.Password),
 	},
+	switchRow("default-user-reset", "", func(c *Config) *bool { return &c.ResetUser },
+		"at every start, create default-user if it is missing, and set its password to default-pass"),
 	{
 		key: "default-user-tags", kind: "list", def: "administrator",
 		changes: atStart,
@@ -540,9 +545,16 @@ var nodeRows = []setting{
 		set:     into(func(c *Config) *time.Duration { return &c.HandshakeTimeout }, parse.Duration(time.Millisecond, time.Hour)),
 	},
 	{
+		key: "consumer-disconnected-timeout", kind: "duration", def: "0",
+		changes: atStart,
+		doc:     "time that consumers keep their messages after a quorum queue's leader has lost their node, by a partition or a crash; 0 requeues them at once",
+		rabbit:  rabbitKeys{keys: "consumer_disconnected_timeout", text: rabbitconf.Each(rabbitconf.Longest)},
+		set:     into(func(c *Config) *time.Duration { return &c.disconnectedTimeout }, parse.Duration(0, 365*24*time.Hour)),
+	},
+	{
 		key: "consumer-timeout", kind: "duration", def: "30m",
 		changes: immediately,
-		doc:     "time a consumer may leave a delivery unacknowledged before its channel is closed; 0 disables the limit",
+		doc:     "time a consumer may leave a delivery unacknowledged before its channel is closed or, in generation 4.3, a quorum queue cancels it; 0 disables the limit",
 		rabbit:  rabbitKeys{keys: "consumer_timeout", text: rabbitconf.Each(rabbitconf.Milliseconds)},
 		set:     into(func(c *Config) *time.Duration { return &c.consumerTimeout }, parse.Duration(0, 365*24*time.Hour)),
 	},

@@ -29,12 +29,17 @@ func readSettingsFile(path string) (*viper.Viper, error) {
 		}
 	}
 	v := viper.NewWithOptions(viper.WithCodecRegistry(codecs))
-	v.SetConfigType(strings.TrimPrefix(filepath.Ext(path), "."))
+	v.SetConfigType(strings.TrimPrefix(strings.ToLower(filepath.Ext(path)), "."))
 	text, err := textfile.Lines(path)
 	if err == nil {
 		err = v.ReadConfig(bytes.NewReader(text))
 	}
 	if err != nil {
+		var toml interface{ Position() (line, column int) }
+		if errors.As(err, &toml) {
+			line, _ := toml.Position()
+			return nil, fmt.Errorf("--config: cannot read %s: line %d: %w", path, line, err)
+		}
 		if strings.Contains(err.Error(), "cannot start any token") {
 			err = fmt.Errorf("%w; a text that begins with @ or %% has to be in quotes", err)
 		}
@@ -43,7 +48,7 @@ func readSettingsFile(path string) (*viper.Viper, error) {
 	known := keysOf(settings)
 	for _, key := range v.AllKeys() {
 		if !slices.Contains(known, key) {
-			return nil, fmt.Errorf("%s: there is no setting %s; %s", path, key, parse.Suggest("", key, known, "amqpd --help lists them"))
+			return nil, fmt.Errorf("%s: there is no setting %s; %s", path, key, parse.Suggest("", key, known, "amqpd help serve lists them"))
 		}
 		if textual(key) && !asTyped(v.Get(key), text) {
 			return nil, fmt.Errorf("%s: %s is read as a number or a date, which changes it; put it in quotes", path, key)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"amqpd/internal/config/login"
 	"amqpd/internal/config/parse"
@@ -28,6 +29,13 @@ var shovelRows = []setting{
 		doc:     "dynamic shovels wait for their queues instead of declaring them, unless src-predeclared or dest-predeclared says otherwise",
 		rabbit:  rabbitKeys{keys: "shovel.topology.predeclared rabbitmq_shovel.topology.predeclared"},
 		set:     into(func(c *Config) *bool { return &c.Shovels.Predeclared }, parse.Bool),
+	},
+	{
+		key: "shovel-min-lifetime", kind: "duration", def: "15s",
+		changes: atStart,
+		doc:     "replaces a shovel's src-delete-after-duration if that is shorter",
+		rabbit:  rabbitKeys{keys: "shovel.delete_after_duration_floor rabbitmq_shovel.delete_after_duration_floor", text: rabbitconf.Each(func(n string) string { return n + "s" })},
+		set:     into(func(c *Config) *time.Duration { return &c.Shovels.MinLifetime }, parse.Duration(0, 365*24*time.Hour)),
 	},
 	{
 		key: "parameter-limits", kind: "JSON",

@@ -27,12 +27,13 @@ type Input struct {
 }
 
 // sources holds everything that settings are read from. The first source with a value wins: flag,
-// AMQPD_ variable, RabbitMQ's variables and files, settings file.
+// AMQPD_ variable, RabbitMQ's variables and files, settings file, its list of plugins.
 type sources struct {
 	Input
 	rabbitmq.Conf
 	file string       // path of the settings file, or ""
 	own  *viper.Viper // the contents of that file
+	list pluginList
 }
 
 // openSources reads all sources. --config may name a settings file, a RabbitMQ configuration file, or
@@ -41,7 +42,7 @@ func openSources(in Input) (*sources, error) {
 	known := append(keysOf(settings), FileFlag)
 	for _, key := range slices.Sorted(maps.Keys(in.Flags)) {
 		if !slices.Contains(known, key) {
-			return nil, fmt.Errorf("there is no setting %s; %s", key, parse.Suggest("", key, known, "amqpd --help lists them"))
+			return nil, fmt.Errorf("there is no setting %s; %s", key, parse.Suggest("", key, known, "amqpd help serve lists them"))
 		}
 	}
 	s := &sources{Input: in, own: viper.New()}
@@ -56,8 +57,11 @@ func openSources(in Input) (*sources, error) {
 		path, asked = cmp.Or(named, path), named != ""
 	}
 	var err error
-	if slices.Contains([]string{".yaml", ".yml", ".toml"}, filepath.Ext(path)) {
+	if slices.Contains([]string{".yaml", ".yml", ".toml"}, strings.ToLower(filepath.Ext(path))) {
 		if s.own, err = readSettingsFile(path); err != nil {
+			return nil, err
+		}
+		if s.list, err = readPluginList(path); err != nil {
 			return nil, err
 		}
 		s.file, path = path, ""
@@ -88,6 +92,9 @@ func (s *sources) find(row setting) (text, place string, err error) {
 		}
 		return text, place, err
 	}
+	if text, listed := s.list.values[row.key]; listed {
+		return text, s.list.path, nil
+	}
 	if text, replaced := s.Defaults[row.key]; replaced {
 		return text, byDefault, nil
 	}
@@ -107,7 +114,7 @@ func (s *sources) setHere(key string) bool {
 const byDefault = "default"
 
 // unused lists the keys that no setting uses. A key that restricts access is an error, and so is one
-// that RabbitMQ does not know either.
+// that is unknown.
 func (s *sources) unused() ([]rabbitconf.UnusedKey, error) {
 	var idle []rabbitconf.UnusedKey
 	for _, e := range s.Conf {
@@ -156,22 +163,26 @@ func (s *sources) withoutEffect(e rabbitmq.Entry) (why string, err error) {
 	case taken, e.AsHere(), e.Key == rabbitconf.PluginsFileKey:
 		return "", nil
 	case !known && !e.Terms:
-		return "", fmt.Errorf("%s: neither RabbitMQ nor amqpd has a key %s; %s", e.Place, e.Key, parse.Suggest("", e.Key, keysLike(e.Key), "remove it"))
+		return "", fmt.Errorf("%s: amqpd does not know the key %s; %s", e.Place, e.Key, parse.Suggest("", e.Key, keysLike(e.Key), unknownKeyAdvice))
 	}
 	if meant, near := misspelledRestriction(e.Key); near && why != rabbitmq.NotInBackend { // that stops only a node that uses the backend
-		return "", fmt.Errorf("%s: neither RabbitMQ nor amqpd has a key %s; did you mean %s, which restricts access?", e.Place, e.Key, meant)
+		return "", fmt.Errorf("%s: amqpd does not know the key %s; did you mean %s, which restricts access?", e.Place, e.Key, meant)
 	}
 	return cmp.Or(why, "amqpd does not know it"), nil
 }
+
+// unknownKeyAdvice must not simply advise removal, because the key may be a restriction that amqpd has not heard of.
+const unknownKeyAdvice = "it may be misspelt, or belong to a plugin or a later RabbitMQ; check that it restricts no access before you leave it out"
 
 // has reports whether the setting uses key.
 func (t rabbitKeys) has(key string) bool {
 	return slices.ContainsFunc(strings.Fields(t.keys), func(p string) bool { return rabbitmq.Match(p, key) })
 }
 
-// keysLike lists the candidates for a mistyped key. Wildcard parts of a pattern are filled in from the
-// mistyped key.
+// keysLike lists the candidates for a mistyped key. The names that a pattern leaves to the user are filled in
+// from that. A pattern for a whole group gives none, since it does not say which keys exist.
 func keysLike(mistyped string) []string {
+	const maxTypos = 3
 	patterns := rabbitmq.Keys()
 	for _, row := range settings {
 		patterns = append(patterns, strings.Fields(row.rabbit.keys)...)
@@ -181,11 +192,14 @@ func keysLike(mistyped string) []string {
 	for _, p := range patterns {
 		names := strings.Split(p, ".")
 		for i, name := range names {
-			if (name == "*" || strings.HasPrefix(name, "$")) && i < len(parts) {
+			if strings.HasPrefix(name, "$") && i < len(parts) {
 				names[i] = parts[i]
 			}
 		}
-		keys = append(keys, strings.Join(names, "."))
+		key := strings.Join(names, ".")
+		if !strings.ContainsAny(key, "*$") && ctl.Edits(key, mistyped) <= maxTypos {
+			keys = append(keys, key)
+		}
 	}
 	return keys
 }

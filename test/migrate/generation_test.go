@@ -29,3 +29,14 @@ func TestMigrate_FromGeneration4(t *testing.T) {
 		})
 	}
 }
+
+func TestMigrate_AdvisesGeneration43(t *testing.T) {
+	source := amqpd.Start(t, "--sync", "os", "--rabbitmq-generation", "4.3")
+	target := amqpd.Start(t, "--sync", "os", "--rabbitmq-generation", "4")
+	p := nodes{"amqp://guest:guest@" + source.Addr, "http://guest:guest@" + source.HTTP, target}.pair(t)
+	p.source.fill("q", false, quorum, numbered(3))
+	if out, code := p.run(); code != 0 || !strings.Contains(out, "set rabbitmq-generation=4.3 on the target") {
+		t.Errorf("exit code %d:\n%s", code, out)
+	}
+	p.has(nil, numbered(3))
+}

@@ -36,6 +36,7 @@ type Backends struct {
 	Chain, HTTPChain auth.Chain
 	SignOn           *mgmt.SignOn // nil if the console has no login at a provider
 	LinkTLS          pki.Options  // for the logins of links at other brokers
+	LinkTLS10        *pki.Options // replaces LinkTLS for AMQP 1.0, or nil
 
 	options  map[string]Options
 	unused   []rabbitconf.UnusedKey
@@ -65,6 +66,12 @@ func Open(s Settings, source func(key string) string, unused []rabbitconf.Unused
 		l.LinkTLS = r.tlsOptions()
 		r.open(l.LinkTLS) // only to report errors at the start
 	})
+	if len(s.Options["link-amqp10-tls"]) > 0 {
+		l.read("link-amqp10-tls", "amqp10_client.ssl_options.", func(r *optionReader) {
+			l.LinkTLS10 = new(r.tlsOptions())
+			r.open(*l.LinkTLS10)
+		})
+	}
 	return l, l.err
 }
 

@@ -60,8 +60,11 @@ func WithoutSecrets(text string) string {
 	return u.Redacted()
 }
 
-// Addresses accepts a list of host:port.
+// Addresses accepts a list of host:port. none is an empty list, which a variable cannot express otherwise.
 func Addresses(text string) ([]string, error) {
+	if text == "none" {
+		return nil, nil
+	}
 	items := List(text)
 	for _, item := range items {
 		if err := checkAddress(item); err != nil {
@@ -71,9 +74,9 @@ func Addresses(text string) ([]string, error) {
 	return items, nil
 }
 
-// OptionalAddress accepts one host:port or an empty value.
+// OptionalAddress accepts one host:port, none or an empty value.
 func OptionalAddress(text string) (string, error) {
-	if text == "" {
+	if text == "" || text == "none" {
 		return "", nil
 	}
 	return text, checkAddress(text)

@@ -290,3 +290,14 @@ func TagsOf(found []rabbitmq.Entry) (string, bool) {
 	}
 	return JSONText(all), true
 }
+
+// Origins lists the values of allow_origins. As for RabbitMQ's other lists, "none" is the empty one, which sets no limit.
+func Origins(found []rabbitmq.Entry) (string, bool) {
+	var all []string
+	for _, e := range found {
+		if e.Value != "none" || !strings.HasSuffix(e.Key, ".allow_origins") { // as an element it admits no page
+			all = append(all, e.Value)
+		}
+	}
+	return strings.Join(all, ","), true
+}

@@ -10,6 +10,7 @@ import (
 
 	"amqpd/broker"
 	"amqpd/disk"
+	"amqpd/internal/tick"
 	"amqpd/memory"
 )
 
@@ -149,8 +150,13 @@ func (w *Watcher) check() (again time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	again = watchInterval
+	alarm := false
 	for _, g := range w.gauges {
 		again = min(again, g.check(w.log))
+		alarm = alarm || g.on
+	}
+	if again == watchInterval && !alarm { // in an alarm, an early reading would skip a release of memory
+		return tick.Until(watchInterval)
 	}
 	return again
 }

@@ -115,6 +115,25 @@ func TestWatcher_ReadsSoonerTheLessIsLeft(t *testing.T) {
 	})
 }
 
+func TestWatcher_SharesWakeUpsFarFromTheLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var at []int64 // milliseconds
+		begin := time.Now()
+		read := func(uint64) (uint64, error) {
+			at = append(at, time.Since(begin).Milliseconds())
+			return 2 * fillRate, nil
+		}
+		time.Sleep(300 * time.Millisecond)
+		w := startWatcher(slog.New(slog.DiscardHandler), diskGauge(1, read, func(bool) {}))
+		time.Sleep(2 * time.Second)
+		w.Stop()
+		want := []int64{300, 1000, 2000}
+		if !slices.Equal(at, want) {
+			t.Errorf("read at %v; want %v", at, want)
+		}
+	})
+}
+
 func TestReleasing_GivesPagesBackBeforeTheAlarm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		used, released := uint64(0), 0
