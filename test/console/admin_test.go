@@ -267,3 +267,14 @@ func (p *page) downloadsTo(dir string) {
 		p.t.Fatalf("browser: %v", err)
 	}
 }
+
+func TestUserPage_NamesTheHash(t *testing.T) {
+	n := start(t, "--password-hashing", "pbkdf2_sha256")
+	n.must(http.MethodPut, "/users/imported", map[string]any{"password_hash": "kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR", "tags": ""})
+	p := n.asGuest()
+	p.visit("users", "guest")
+	p.says("PBKDF2")
+	p.fits("user", "")
+	p.visit("users", "imported")
+	p.says("sha256")
+}

@@ -19,8 +19,8 @@ var everyPage = [][]string{
 
 // runAxe runs axe-core on the current page.
 const runAxe = `window.found = null;
-axe.run(document, { resultTypes: ['violations'] }).then(r => {
-	window.found = r.violations.filter(v => v.impact === 'serious' || v.impact === 'critical').map(v => v.id + ' at ' + v.nodes.map(n => n.target.join(' ')).slice(0, 4).join(', '));
+axe.run(document, { resultTypes: ['violations'], rules: { 'label-content-name-mismatch': { enabled: true } } }).then(r => {
+	window.found = r.violations.filter(v => v.impact === 'serious' || v.impact === 'critical' || v.id === 'heading-order').map(v => v.id + ' at ' + v.nodes.map(n => n.target.join(' ')).slice(0, 4).join(', '));
 });
 true`
 
@@ -98,6 +98,14 @@ func TestAccessibility(t *testing.T) {
 		}
 		p.examine(theme, check)
 	}
+	keepPublishing(t, ch, "nowhere", 1)
+	n.queue("unread")
+	n.put("unread", 1, "%d")
+	p.resize(390, 844)
+	p.visit("")
+	p.says("See their keys")
+	p.until("a count on the menu", "document.querySelector('.menu-btn .trouble')")
+	check("warnings on a phone")
 }
 
 // examine opens the dialogs and sections that appear only on interaction, and checks each.

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -35,11 +36,13 @@ func TestIncident_WhyIsTheDiskFull(t *testing.T) {
 	p.fits("disk-usage", "largest")
 	p.press("Limit size of click.log")
 	p.fill("Size in MiB", "2")
+	p.says("About 7 of 8 messages will be deleted")
 	p.fits("disk-dialog", "")
 	p.press("Delete what is older")
 	n.Shows("/api/queues/%2F/click.log?columns=messages", `"messages":1}`) // the newest fits the limit
 	n.must(http.MethodDelete, at("queues", "/", "click.log"), nil)
-	p.says("is in the delayed exchange “reminders”")
+	p.until("8 KiB not to be blamed", "!document.body.innerText.includes('The largest share')")
+	p.says("The limit exceeds the whole volume")
 	p.press("reminders")
 	p.says("8 messages")
 	p.visit("queues")
@@ -72,4 +75,32 @@ func TestIncident_TheDiskCannotBeRead(t *testing.T) {
 	p.fits("unreadable-health", "")
 	must.OK(t, os.Rename(segments[0]+".away", segments[0]))
 	n.Shows("/api/queues/%2F/orders?columns=messages", `"messages":0}`)
+}
+
+// A backup is put on one node's volume. The limit is set between the volume's free space and its size, so the other
+// files of the machine that runs the test count too.
+func TestIncident_ABackupFillsTheDisk(t *testing.T) {
+	nodes := cluster(t, 2)
+	n := nodes[1]
+	n.queue("thumbnails")
+	n.put("thumbnails", 5, "%100000d")
+	must.OK(t, os.WriteFile(filepath.Join(n.Data(), "backup.tar"), make([]byte, 20<<20), 0o600))
+	var state struct {
+		Free int64 `json:"disk_free"`
+	}
+	var use struct {
+		Nodes []struct {
+			Outside int64 `json:"outside_bytes"`
+		}
+	}
+	n.api(http.MethodGet, at("nodes", n.name()), nil, &state)
+	n.api(http.MethodGet, "/disk-use", nil, &use)
+	n.must(http.MethodPut, "/settings/disk-free-limit", map[string]any{"value": fmt.Sprint(state.Free + use.Nodes[0].Outside/2)})
+	p := nodes[0].asGuest()
+	p.says("Disk alarm on amqpd@n2")
+	p.says("Look for backups")
+	p.lacks("purge")
+	p.press("See the usage")
+	p.says("20.0 MiB")
+	p.fits("backup-usage", "files")
 }

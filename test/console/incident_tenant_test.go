@@ -50,3 +50,41 @@ func TestIncident_OneTenantStarvesTheOthers(t *testing.T) {
 	p.says("is in the queue “jobs” of “crawler”")
 	p.fits("tenant-health", "")
 }
+
+func TestIncident_OneTenantSendsLargeMessages(t *testing.T) {
+	n := start(t)
+	n.tenant("shop", 2)
+	n.tenant("video", 1)
+	ch, err := n.DialTenant("video").Channel()
+	must.OK(t, err)
+	must.OK(t, ch.Publish("", "jobs", false, false, amqp.Publishing{Body: make([]byte, 8<<20)}))
+	p := n.asGuest()
+	p.press("Usage")
+	p.firstRow("tenants", "video.*8.0 MiB")
+	p.press("Set quotas of video")
+	p.fill("Stored size in MiB", "5")
+	p.press("Save quotas")
+	p.says("is in the queue “jobs” of “video”")
+	p.lacks("“shop” has reached")
+}
+
+// A tenant's developer sees the keys that they may read, and that there are clients, but not whose.
+func TestIncident_SeenByADeveloper(t *testing.T) {
+	n := start(t)
+	n.queue("orders")
+	n.must(http.MethodPut, "/users/dev", map[string]any{"password": "pw", "tags": "management"})
+	n.must(http.MethodPut, "/permissions/%2F/dev", map[string]any{"configure": ".*", "write": ".*", "read": "orders|amq.topic"})
+	ch := n.named("checkout")
+	must.OK(t, ch.Publish("amq.direct", "secret", false, false, amqp.Publishing{}))
+	must.OK(t, ch.Publish("amq.topic", "odrer.paid", false, false, amqp.Publishing{}))
+	keepPublishing(t, ch, "orders", 1)
+	p := n.loggedIn("dev", "pw")
+	p.visit("health")
+	p.says("odrer.paid")
+	p.lacks("secret")
+	p.lacks("checkout")
+	p.press("orders")
+	p.says("1 client of another user is hidden")
+	p.lacks("0 publishers")
+	p.fits("developer-queue", "")
+}

@@ -30,21 +30,31 @@ func (n *console) named(name string) *amqp.Channel {
 	return ch
 }
 
-// stick gives a queue a backlog from the connection "shop", and a consumer "mailer" that holds ten
-// messages and acknowledges none.
+// stick gives a queue a backlog from the connection "shop", and a consumer "mailer" that hangs with ten
+// messages.
 func (n *console) stick(queue string) {
 	n.t.Helper()
-	shop, mailer := n.named("shop"), n.named("mailer")
-	err := mailer.Qos(10, 0, false)
-	if err == nil {
-		_, err = mailer.Consume(queue, "send", false, false, false, false, nil)
+	shop := n.named("shop")
+	for i := range 300 {
+		must.OK(n.t, shop.Publish("", queue, false, false, amqp.Publishing{Body: fmt.Appendf(nil, `{"letter":%d}`, i)}))
 	}
-	for i := 0; i < 300 && err == nil; i++ {
-		err = shop.Publish("", queue, false, false, amqp.Publishing{Body: fmt.Appendf(nil, `{"letter":%d}`, i)})
-	}
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	n.hang("mailer", queue, 10)
+}
+
+// hang starts a consumer that finishes one job, from which the node learns its usual time, and then no more.
+func (n *console) hang(name, queue string, prefetch int) {
+	n.t.Helper()
+	must.OK(n.t, (<-n.consume(name, queue, prefetch)).Ack(false))
+}
+
+// consume subscribes on a new connection with a name.
+func (n *console) consume(name, queue string, prefetch int) <-chan amqp.Delivery {
+	n.t.Helper()
+	ch := n.named(name)
+	must.OK(n.t, ch.Qos(prefetch, 0, false))
+	deliveries, err := ch.Consume(queue, name, false, false, false, false, nil)
+	must.OK(n.t, err)
+	return deliveries
 }
 
 // shop declares the queues of a small application on a cluster of three nodes.
@@ -158,7 +168,7 @@ func TestLayout(t *testing.T) {
 	for _, path := range []string{at("shovels", "vhost", "/", "archive-orders"), at("shovels", "vhost", "/", "waits-for-its-queue"), at("queues", "/", "archive")} {
 		nodes[0].must(http.MethodDelete, path, nil)
 	}
-	show("topology", "", "Dead-lettered messages", "topology")
+	show("topology", `"Diagram of the bindings"`, "Dead-lettered messages", "topology")
 	show("node", "", "Net tick time", "nodes", "amqpd@n2")
 	show("cluster", "Nodes", " MiB", "cluster")
 	p.act("amqpd@n3", "Drain")
@@ -173,4 +183,30 @@ func TestLayout(t *testing.T) {
 	show("health", "", "Failovers", "health")
 	show("audit", `"Audit records"`, "parameter.put", "audit")
 	show("replicas", "", "2 of 3 replicas in sync", "queues", "/", "orders.billing")
+}
+
+// Names as long as those in production are shown in full, and push no column out of sight.
+func TestLayout_LongNames(t *testing.T) {
+	const name = "prod.eu-west-1.order-service.payment-authorised.retry.v2"
+	n := cluster(t, 2)[0]
+	n.must(http.MethodPut, "/vhosts/logistics", map[string]any{"description": "Warehouses and carriers in Europe"})
+	n.must(http.MethodPut, "/policies/%2F/order-retries", map[string]any{"pattern": `^prod\.eu-west-1\.order-service\.`, "definition": map[string]any{"max-length": 100000, "message-ttl": 3600000}})
+	n.must(http.MethodPut, at("exchanges", "/", name), map[string]any{"type": "topic"})
+	n.declare(name, "amqpd@n1", quorum)
+	ch := n.named("checkout")
+	must.OK(t, ch.QueueBind(name, "order.*.payment.authorised.#", name, false, nil))
+	keepPublishing(t, ch, name, 2)
+	p := n.asGuest()
+	p.visit("queues")
+	p.says("no consumers")
+	for _, list := range [][2]string{{"queues", "queues"}, {"messages", "queues"}, {"exchanges", "exchanges"}, {"vhosts", `"virtual hosts"`}, {"policies", "policies"}} {
+		p.visit(list[0])
+		p.fits("long-"+list[0], list[1])
+		p.until("whole names", "[...document.querySelectorAll('td .name')].every(e => e.scrollHeight <= e.clientHeight + 2 && e.scrollWidth <= e.clientWidth)")
+	}
+	p.visit("exchanges", "/", name)
+	p.fits("long-exchange", `"Bindings from this"`)
+	p.visit("connections")
+	p.press("checkout")
+	p.fits("long-connection", "Channels")
 }

@@ -22,11 +22,9 @@ func TestOperator_SeesProblems(t *testing.T) {
 	p.until("the alarm to be over", "!document.body.innerText.includes('Disk alarm')")
 
 	n.queue("held")
-	n.put("held", 150, "message %d")
+	n.put("held", 151, "message %d")
 	ch := n.Channel()
-	if _, err := ch.Consume("held", "", false, false, false, false, nil); err != nil {
-		t.Fatal(err)
-	}
+	n.hang("hoarder", "held", 0)
 	if err := ch.Publish("amq.direct", "nowhere", false, false, amqp.Publishing{}); err != nil {
 		t.Fatal(err)
 	}

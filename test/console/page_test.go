@@ -220,6 +220,16 @@ func (p *page) says(words string) {
 	p.until("the words “"+words+"”", "document.body.innerText.includes("+text(words)+")")
 }
 
+// lacks fails the test if the given text is visible now.
+func (p *page) lacks(words string) {
+	p.t.Helper()
+	var all string
+	p.eval("document.body.innerText", &all)
+	if strings.Contains(all, words) {
+		p.t.Fatalf("the page has the words “%s”:\n%s", words, all)
+	}
+}
+
 // is waits until the page has the given heading.
 func (p *page) is(heading string) {
 	p.t.Helper()

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"encoding/json"
 	"net/http"
 	"testing"
 
@@ -67,7 +68,11 @@ func TestRedriveAll(t *testing.T) {
 	n.deadLetters(3)
 	p := n.asGuest()
 	p.visit("messages", "/", "graveyard")
-	p.until("the messages to be numbered from 1", "[...document.querySelectorAll('.m-no')].map(e => e.textContent).join() === '1,2,3'")
+	var page struct {
+		Messages []struct{ Position json.Number }
+	}
+	n.api(http.MethodGet, at("queues", "/", "graveyard", "browse"), nil, &page)
+	p.says("Position " + page.Messages[0].Position.String())
 	p.press("Redrive")
 	p.says("3 messages will be redriven")
 	p.press("Start redrive")

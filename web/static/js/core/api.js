@@ -70,7 +70,16 @@ export async function request(method, path, options = {}) {
     throw new ApiError(response.status, reasonOf(text), method, path);
   }
   if (options.text) return text;
-  return text === '' ? null : JSON.parse(text);
+  const hasMessages = text.includes('"payload_bytes"'); // their headers may hold IDs of 64 bits
+  return text === '' ? null : JSON.parse(text, hasMessages ? keepDigits : undefined);
+}
+
+// keepDigits replaces an integer that a Number would round with an object that prints exactly, also as JSON. Browsers
+// that pass no context keep the Number.
+function keepDigits(key, value, context = { source: '' }) {
+  const { source } = context;
+  if (typeof value !== 'number' || Number.isSafeInteger(value) || !/^-?\d+$/.test(source)) return value;
+  return { valueOf: () => value, toString: () => source, toJSON: () => /** @type {*} */ (JSON).rawJSON(source) };
 }
 
 async function readLines(response, onLines) {

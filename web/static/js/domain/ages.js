@@ -1,5 +1,5 @@
 /** Rules that detect messages and clients that take too long; see problems.js. */
-import { duration, plural, rateOf } from '../core/format.js';
+import { duration, plural } from '../core/format.js';
 
 // Seconds from which each age is a problem.
 const longHold = 300;
@@ -12,14 +12,17 @@ export const age = (seconds) => (seconds === 0 ? '< 1 s' : duration(seconds * 10
 /** Sorts consumers or connections: the longest hold first, then the slowest. @param {object[]} rows */
 export const slowestFirst = (rows) => [...rows].sort((a, b) => b.oldest_unacked_age_seconds - a.oldest_unacked_age_seconds || a.consume_rate - b.consume_rate);
 
-const outpaced = (q) => q.slow_consumers > 0 && rateOf(q.message_stats, 'deliver_get') > 0;
+// delay says who is late. The node judges that, by each client's usual time for a job.
+function delay(q) {
+  if (q.slow_consumers > 0) return { blames: 'slowest', title: `${q.slow_consumers} of ${plural(q.consumers, 'consumer')} hung or far slower than the fastest` };
+  if (q.oldest_unacked_age_seconds >= longHold) return { blames: 'slowest', title: `A consumer has held a message for ${age(q.oldest_unacked_age_seconds)}` };
+  return { blames: 'getters', title: 'A client does not settle what it took with basic.get' };
+}
 
 /** @type {((queue: *) => *)[]} */
 export const ageRules = [
-  (q) => (outpaced(q) || q.oldest_unacked_age_seconds >= longHold) && {
-    id: 'slow', blames: 'slowest', tone: 'warn', weight: 63,
-    title: outpaced(q) ? `${q.slow_consumers} of ${plural(q.consumers, 'consumer')} hung or far slower than the fastest`
-      : `A consumer has held a message for ${age(q.oldest_unacked_age_seconds)}`,
+  (q) => (q.slow_consumers > 0 || q.delivery_overdue) && !q.stuck && {
+    id: 'slow', tone: 'warn', weight: 63, ...delay(q),
     next: 'No other consumer gets the messages that it holds. Closing its connection requeues them, and a lower prefetch leaves it fewer.',
   },
   (q) => q.slowest_group?.lag_seconds >= longLag && {
@@ -36,4 +39,4 @@ export const ageRules = [
 export const ageKinds = { slow: ['Slow or hung consumers', 'slow consumer'], lag: ['Stream groups that are behind', 'lagging'], old: ['Old messages', 'old messages'] };
 
 /** The queue columns that these rules need. */
-export const ageColumns = ['oldest_message_age_seconds', 'oldest_unacked_age_seconds', 'slow_consumers', 'slowest_group'];
+export const ageColumns = ['oldest_message_age_seconds', 'oldest_unacked_age_seconds', 'slow_consumers', 'slowest_group', 'stuck', 'delivery_overdue'];

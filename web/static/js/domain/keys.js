@@ -85,7 +85,11 @@ const keys = [
   },
   {
     arg: 'x-consumer-timeout', key: 'consumer-timeout', type: 'ms', label: 'Consumer timeout', group: 'Consumers',
-    say: (v) => `a channel is closed if a delivery stays unacknowledged for ${span(v)}`,
+    say: (v) => `a consumer times out if a delivery stays unacknowledged for ${span(v)}`,
+  },
+  {
+    arg: 'x-consumer-disconnected-timeout', key: 'consumer-disconnected-timeout', type: 'ms', label: 'Wait for a lost node', group: 'Consumers',
+    say: (v) => `a quorum queue leaves messages with the consumers of a lost node for ${span(v)}`,
   },
   {
     arg: 'x-single-active-consumer', label: 'Single active consumer', badge: 'SAC', group: 'Consumers',
@@ -127,6 +131,10 @@ const keys = [
   {
     arg: 'x-group-by', label: 'Group by', badge: 'Groups', group: 'Consumers',
     say: (v) => `messages with the same ${groupedBy[v] || `header “${v}”`} are delivered one at a time, in order`,
+  },
+  {
+    arg: 'x-jms-groups', key: 'jms-groups', label: 'JMS groups', badge: 'JMSX', group: 'Consumers',
+    say: (v) => (v ? 'messages with the same JMSXGroupID go to one consumer at a time' : 'JMSXGroupID is ignored'),
   },
   {
     arg: 'x-delayed-delivery', key: 'delayed-delivery', label: 'Delayed delivery', badge: 'Delay', group: 'Waiting',

@@ -1,6 +1,6 @@
 /** Rules that detect queue problems, each with advice. */
 import { count, duration, plural, rate, rateOf, span } from '../core/format.js';
-import { losing } from './discards.js';
+import { lossRules } from './discards.js';
 import { ageRules, ageKinds, ageColumns } from './ages.js';
 
 /**
@@ -10,7 +10,7 @@ import { ageRules, ageKinds, ageColumns } from './ages.js';
  * @property {number} weight the higher, the more urgent
  * @property {string} title
  * @property {string} next what to do
- * @property {'holders'|'consumers'|'publishers'|'slowest'} [blames] the connections that cause it
+ * @property {'holders'|'getters'|'consumers'|'publishers'|'slowest'} [blames] the connections that cause it
  */
 
 const limit = (q, key) => {
@@ -36,8 +36,11 @@ function back(q) {
 
 const scale = (n) => Math.min(9, Math.log10(n + 1)); // among equal problems, the larger is more urgent
 const speed = (q, key) => rateOf(q.message_stats, key) ?? 0;
-const stalled = (q) => speed(q, 'ack') === 0 && q.messages_unacknowledged > 0;
+const served = (q) => q.consumers > 0 || speed(q, 'deliver_get') > 0; // basic.get needs no consumer
+const hoarded = (q) => q.consumers > 0 && q.messages_ready === 0 && q.messages_unacknowledged >= 100 * q.consumers;
 const setting = (q, key) => q.effective_policy_definition?.[key] ?? q.arguments?.[`x-${key}`];
+// A queue that has never delivered and dead-letters what expires is the usual way to delay messages.
+const delays = (q) => q.discarded?.expired > 0 && !q.message_stats?.deliver_get && setting(q, 'dead-letter-exchange') !== undefined;
 
 const defaultPrepareTimeout = 60_000; // ms
 const undecidedTimeouts = 3; // after which an undecided message is a problem
@@ -47,7 +50,7 @@ const undecidedTimeouts = 3; // after which an undecided message is a problem
  * @type {((queue: *) => *)[]} a Problem
  */
 const rules = [
-  losing,
+  ...lossRules,
   ...ageRules,
   (q) => ['down', 'crashed', 'stopped'].includes(q.state) && {
     id: 'down', tone: 'bad', weight: 100, title: `The queue is ${q.state}`, next: back(q),
@@ -98,30 +101,26 @@ const rules = [
       next: 'Add consumers, or raise max-length-bytes with a policy.',
     };
   },
-  (q) => q.messages_ready > 0 && q.consumers === 0 && {
-    id: 'nobody', blames: 'publishers', tone: 'warn', weight: 60 + scale(q.messages_ready), title: `${plural(q.messages_ready, 'message')} and no consumers`,
+  (q) => q.messages_ready > 0 && !served(q) && !q.stuck && !delays(q) && {
+    id: 'nobody', blames: q.messages_unacknowledged > 0 ? 'holders' : 'publishers', tone: 'warn', weight: 60 + scale(q.messages_ready),
+    title: `${plural(q.messages_ready, 'message')} and no consumers`,
     next: 'Start a consumer for this queue. If it is a dead-letter queue, inspect and redrive its messages on the Messages page.',
   },
   (q) => {
     const growth = q.messages_ready_details?.rate ?? 0;
-    return growth > 0.5 && q.consumers > 0 && q.messages_ready > 100 && q.state !== 'paused' && !stalled(q) && {
+    const midJob = speed(q, 'ack') === 0 && growth <= q.messages_unacknowledged; // the end of long jobs may make up for it
+    return growth > 0.5 && served(q) && q.messages_ready > 100 && q.state !== 'paused' && !q.stuck && !midJob && {
       id: 'growing', blames: 'publishers', tone: 'warn', weight: 50 + scale(growth), title: `The backlog grows by ${rate(growth)}`,
       next: `Consumers take ${rate(speed(q, 'deliver_get'))} of ${rate(speed(q, 'publish'))}. Add consumers, raise their prefetch, or make them faster.`,
     };
   },
-  (q) => {
-    const still = stalled(q) && speed(q, 'deliver_get') === 0;
-    return still && q.consumers > 0 && q.messages_ready > 0 && {
-      id: 'stuck', blames: 'holders', tone: 'warn', weight: 65, title: `${plural(q.messages_unacknowledged, 'message')} unacknowledged, and no progress`,
-      next: 'The consumers hold messages and acknowledge none. Check them; closing their connection requeues the messages.',
-    };
+  (q) => q.stuck && !hoarded(q) && {
+    id: 'stuck', blames: 'holders', tone: 'warn', weight: 65, title: `${plural(q.messages_unacknowledged, 'message')} unacknowledged, and no progress`,
+    next: 'The clients that hold them have settled none for much longer than a job should take. Check them; closing their connection requeues the messages.',
   },
-  (q) => {
-    const held = q.messages_unacknowledged / q.consumers;
-    return held >= 100 && speed(q, 'ack') === 0 && !(speed(q, 'deliver_get') === 0 && q.messages_ready > 0) && {
-      id: 'held', blames: 'holders', tone: 'warn', weight: 64, title: `Consumers hold ${plural(q.messages_unacknowledged, 'message')} and acknowledge none`,
-      next: 'Check them: a consumer that never acknowledges keeps receiving messages. A prefetch limit caps how many it holds.',
-    };
+  (q) => q.stuck && hoarded(q) && {
+    id: 'held', blames: 'holders', tone: 'warn', weight: 64, title: `Consumers hold ${plural(q.messages_unacknowledged, 'message')} and acknowledge none`,
+    next: 'Check them: a consumer that never acknowledges keeps receiving messages. A prefetch limit caps how many it holds.',
   },
   (q) => {
     const again = speed(q, 'redeliver');
@@ -139,7 +138,8 @@ const rules = [
   (q) => {
     const ttl = limit(q, 'message-ttl');
     const kept = setting(q, 'dead-letter-exchange') !== undefined;
-    return ttl > 0 && q.messages_ready > 0 && q.consumers === 0 && {
+    const broken = q.dead_letter_exchange_missing || q.recent_loss_reason === 'unroutable'; // these have their own findings
+    return ttl > 0 && q.messages_ready > 0 && !served(q) && !broken && {
       id: 'expiring', tone: 'info', weight: 40, title: `Messages expire ${span(ttl)} after they arrived`,
       next: kept ? 'They are then dead-lettered.' : 'They are then lost, because no dead letter exchange is set.',
     };
@@ -151,7 +151,7 @@ const ofStreams = ['paused', 'down', 'minority', 'sync', 'members', 'lag'];
 
 /** Each kind of problem, by id: its heading, and the word for it in a list of queues. */
 export const kinds = {
-  losing: ['Queues that lose messages', 'losing'],
+  losing: ['Queues that lose messages', 'losing'], 'no-exchange': ['Missing dead-letter exchanges', 'DLX missing'],
   ...ageKinds,
   down: ['Unavailable queues', 'down'], minority: ['Queues that cannot confirm', 'minority'], sync: ['Replicas not in sync', 'not in sync'],
   members: ['Replicas down', 'replica down'], full: ['Full queues', 'full'], 'full-bytes': ['Queues at their size limit', 'full'],
@@ -170,9 +170,9 @@ export const problems = (queue) => rules.map((rule) => rule(queue))
 
 /** The queue columns that the rules need. */
 export const columnsNeeded = [
-  'recent_loss_percent', 'discarded', 'discarded_dead_lettered',
+  'recent_loss_percent', 'recent_loss_reason', 'dead_letter_exchange_missing', 'discarded', 'discarded_dead_lettered',
   'name', 'vhost', 'type', 'node', 'state', 'copies', 'consumers', ...ageColumns,
   'messages', 'messages_ready', 'messages_unacknowledged', 'messages_ready_details.rate', 'message_bytes_ready', 'arguments',
-  'messages_delayed', 'messages_prepared', 'oldest_undecided_age', 'read_error',
+  'messages_delayed', 'messages_prepared', 'oldest_undecided_age', 'read_error', 'message_stats.deliver_get',
   'effective_policy_definition', ...['publish', 'deliver_get', 'redeliver', 'ack'].map((key) => `message_stats.${key}_details.rate`),
 ].join();

@@ -20,7 +20,7 @@ const worst = (found) => [...found].sort((a, b) => b.problem.weight - a.problem.
 
 /**
  * Finds queue problems in one virtual host or in all. It scans the longest queues until it reaches empty
- * ones, which rarely have problems, and then those that lose messages or are down.
+ * ones, which rarely have problems, and then those that lose messages, would lose them or are down.
  * @param {string} vhost '' is all
  * @param {number} pages the maximum number of pages to scan
  * @param {AbortSignal} signal
@@ -45,6 +45,7 @@ export async function survey(vhost, pages, signal, onPage = () => {}) {
     if (!items.at(-1)?.messages) break;
   }
   await look({ page: 1, page_size: 100, sort: 'recent_loss_percent', sort_reverse: true });
+  await look({ page: 1, page_size: 100, sort: 'dead_letter_exchange_missing', sort_reverse: true });
   await look({ page: 1, sort: 'state' }); // crashed, down, minority and paused come first
   return state;
 }

@@ -12,11 +12,30 @@ const remedies = {
   retained: 'Delete those that are no longer needed.',
 };
 
-/** Says what stores the most, and how to shrink it. @param {object|undefined} h an item of "largest" in GET /disk-use */
-export function blame(h) {
-  if (!h) return '';
+// largestShare describes an item of "largest" in GET /disk-use.
+function largestShare(h) {
   const what = h.kind === 'retained' ? 'the retained messages' : `${nouns[h.kind] || 'the queue'} “${h.name}”`;
-  return `The largest share, ${bytes(h.stored_bytes)}, is in ${what} of “${h.vhost}”. ${remedies[h.kind] || 'Consume or purge it.'}`;
+  return `The largest share, ${bytes(h.stored_bytes)}, is in ${what} of “${h.vhost}”.`;
+}
+
+const blame = (h) => `${largestShare(h)} ${remedies[h.kind] || 'Consume or purge it.'}`;
+
+/**
+ * Says what fills a node's volume. It advises deleting messages only if the node has found one holder to be the cause.
+ * @param {object|undefined} use GET /disk-use @param {string} name the node's @param {number} lacking bytes up to the alarm's limit
+ */
+export function diskCause(use, name, lacking) {
+  const n = use?.nodes.find((node) => node.name === name);
+  if (n?.outside_bytes === undefined) return 'Free some space.';
+  const messages = (n.kinds.messages ?? 0) + (n.kinds.streams ?? 0) + (n.kinds.transient ?? 0);
+  const other = n.used_bytes - messages;
+  const foreign = (size, where) => `${bytes(size)} are in ${where}, and only ${bytes(messages)} in message files. Look for backups and logs, or enlarge the volume.`;
+  if (lacking > n.used_bytes + n.outside_bytes) {
+    return `The limit exceeds the whole volume: lower disk-free-limit. ${n.main_holder ? largestShare(n.main_holder) : ''}`;
+  }
+  if (n.main_holder) return blame(n.main_holder);
+  if (messages >= Math.max(other, n.outside_bytes)) return `Message files take ${bytes(messages)}, but no single queue explains that.`;
+  return other >= n.outside_bytes ? foreign(other, 'other files in the data directory') : foreign(n.outside_bytes, 'files outside the data directory');
 }
 
 /** @param {object|undefined} vhost from GET /vhosts */
@@ -24,7 +43,10 @@ export const publishRate = (vhost) => rateOf(vhost?.message_stats, 'publish') ??
 
 function quotaProblems(v, largest) {
   const size = `${bytes(v.stored_bytes)} of ${bytes(v.max_stored_bytes)}`;
-  const advice = () => `${blame(largest.find((h) => h.vhost === v.name))} You can also raise max-stored-bytes.`;
+  const advice = () => {
+    const holder = largest.find((h) => h.vhost === v.name && h.stored_bytes >= v.stored_bytes / 2);
+    return `${holder ? blame(holder) : 'No single queue is known to hold most of it.'} You can also raise max-stored-bytes.`;
+  };
   return [
     v.blocked && { tone: 'bad', title: `“${v.name}” has reached its quota: ${size}`, next: `Its publishers are blocked. ${advice()}` },
     !v.blocked && v.max_stored_bytes > 0 && v.stored_bytes >= nearlyFull * v.max_stored_bytes
@@ -51,7 +73,7 @@ function filling(use, node) {
   const room = node.disk_free - node.disk_free_limit;
   const holder = use.largest.find((h) => h.node === node.name);
   return !node.disk_free_alarm && holder?.stored_bytes > room && {
-    tone: 'warn', title: `The disk of ${node.name} is filling up: ${bytes(Math.max(room, 0))} are left before its alarm`, next: blame(holder),
+    tone: 'warn', title: `The disk of ${node.name} is filling up: ${bytes(Math.max(room, 0))} are left before its alarm`, next: diskCause(use, node.name, 0),
   };
 }
 

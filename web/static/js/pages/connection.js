@@ -71,7 +71,7 @@ const Properties = ({ values }) => html`
   <dl class="facts rows">${Object.entries(values).map(([k, v]) => html`
     <div key=${k}><dt>${k}</dt><dd>${v && typeof v === 'object' ? html`<${Properties} values=${v} />` : String(v)}</dd></div>`)}</dl>`;
 
-const usual = channelColumns(false).filter((c) => c.on || c.fixed);
+const usual = channelColumns(false).filter((c) => c.fixed || (c.on && c.on !== 'huge' && c.id !== 'user'));
 
 function Channels({ connection: { name } }) {
   const poll = usePoll(at('connections', name, 'channels'));

@@ -16,7 +16,7 @@ import { Dialog, ask, say } from '../ui/dialog.js';
 import { useScope } from '../ui/shell.js';
 import { useVhosts, useTypes, useKeyTable } from '../ui/choices.js';
 
-const link = (x) => html`<a class="strong clip" href=${exchangeHref(x.vhost, x.name)}>${exchangeLabel(x.name)}</a>`;
+const link = (x) => html`<a class="strong clip name wrapped" href=${exchangeHref(x.vhost, x.name)}>${exchangeLabel(x.name)}</a>`;
 const speed = (id, key, label) => ({
   id, label, on: true, num: true, sort: `message_stats.${key}_details.rate`, cell: (x) => rate(rateOf(x.message_stats, key)),
 });
@@ -44,7 +44,7 @@ export function Exchanges() {
     <${Page} title="Exchanges" lead="Exchanges route published messages to queues according to their bindings."
       actions=${may.operate() && html`<button type="button" class="btn primary" onClick=${add}><${Icon} name="plus" />Add an exchange</button>`}>
       <${ServerList} id="exchanges" noun="exchanges" path=${vhost ? at('exchanges', vhost) : '/exchanges'}
-        columns=${columns(several)} keyOf=${(x) => `${x.vhost} ${x.name}`} empty=${none} />
+        columns=${columns(several)} keyOf=${(x) => `${x.vhost} ${x.name}`} empty=${none} stacks />
     <//>`;
 }
 

@@ -26,14 +26,13 @@ export function Health() {
   const nodes = usePoll(may.monitor() ? '/nodes' : null);
   const stats = usePoll('/overview?columns=message_stats').data?.message_stats;
   const unroutable = usePoll('/unroutable').data;
+  const found = groups(state.found || []);
+  const ofTone = (tone) => html`
+    <${NodeNotes} tone=${tone} />
+    <${UsageNotes} usage=${usage} tone=${tone} />
+    ${found.filter((g) => g.tone === tone).map((g) => html`<${Group} key=${g.id} group=${g} several=${several} />`)}`;
   return html`
     <${Page} title="Health" lead="Problems with queues, links and nodes, most urgent first, and how to fix them.">
-      <${UsageNotes} usage=${usage} />
-      <${NodeNotes} />
-      ${(nodes.data || []).map((n) => html`<${FewFiles} key=${n.name} node=${n} />`)}
-      ${(nodes.data || []).map((n) => html`<${ClockSkew} key=${n.name} node=${n} />`)}
-      <${Unroutable} stats=${stats} late />
-      <${UnroutableKeys} rows=${unroutable?.slice(0, 2 * few)} />
       ${state.error && html`<${ErrorNote} error=${state.error} />`}
       ${!state.found && !state.error && html`<${Loading} what="Checking the queues" />`}
       ${state.found && html`
@@ -44,14 +43,20 @@ export function Health() {
           <${Tile} value=${counts.info} label="notices" />
         </div>
         ${state.found.length + counts.bad + counts.warn === 0 && html`
-          <${Card}><${Empty} icon="ok" title="All queues are healthy">Messages are being consumed, replicas are in sync, and no limit is reached.<//><//>`}
-        <${Links} links=${links} several=${several} />
-        ${groups(state.found).map((g) => html`<${Group} key=${g.id} group=${g} several=${several} />`)}
-        ${state.seen < state.total && html`
-          <p class="muted">
-            ${count(state.seen)} of ${count(state.total)} queues were checked: the longest, and those that are down or lose messages.
-            The others are empty or small.
-          </p>`}`}
+          <${Card}><${Empty} icon="ok" title="All queues are healthy">Messages are being consumed, replicas are in sync, and no limit is reached.<//><//>`}`}
+      ${ofTone('bad')}
+      <${Links} links=${links} several=${several} />
+      ${ofTone('warn')}
+      ${(nodes.data || []).map((n) => html`<${FewFiles} key=${n.name} node=${n} />`)}
+      ${(nodes.data || []).map((n) => html`<${ClockSkew} key=${n.name} node=${n} />`)}
+      <${Unroutable} stats=${stats} late />
+      <${UnroutableKeys} rows=${unroutable?.slice(0, 2 * few)} />
+      ${ofTone('info')}
+      ${state.seen < state.total && html`
+        <p class="muted">
+          ${count(state.seen)} of ${count(state.total)} queues were checked: the longest, and those that are down or lose messages.
+          The others are empty or small.
+        </p>`}
       ${cluster.data?.zones?.length > 0 && html`
         <${Card} title="If a zone is lost"><${Facts} items=${cluster.data.zones.map((z) => [zoneTitle(z), zoneLoss(z)])} /><//>`}
       <${Timeline} />

@@ -17,7 +17,8 @@ async function act({ vhost, queue, changed }, action, messages, said) {
     done += (await post(at('queues', vhost, queue, 'messages'), { action, positions })).done.length;
   }
   const skipped = messages.length - done;
-  say(`${plural(done, 'message')} ${said}${skipped ? `; ${skipped} had left or changed meanwhile` : ''}`);
+  say(`${plural(done, 'message')} ${said}${skipped ? `; ${skipped} skipped` : ''}`,
+    skipped ? 'A message is skipped if it has left or changed, or if it is undecided and you may not publish to the queue.' : undefined);
   changed();
   refresh();
 }
@@ -27,7 +28,8 @@ const deletable = (m) => m.state !== 'unacknowledged';
 /** @param {Target} target @param {object[]} messages */
 const remove = (target, messages) => confirm({
   title: `Delete ${plural(messages.length, 'message')} from “${target.queue}”?`, action: messages.length === 1 ? 'Delete message' : 'Delete messages',
-  text: 'Deleted messages are not dead-lettered.', lost: [plural(messages.length, 'message')], run: () => act(target, 'delete', messages, 'deleted'),
+  text: 'Deleted messages are not dead-lettered.', run: () => act(target, 'delete', messages, 'deleted'),
+  lost: [messages.length === 1 ? `1 message, at position ${messages[0].position}` : plural(messages.length, 'message')],
 });
 
 /** @param {Target} target @param {object} m */

@@ -52,11 +52,11 @@ const Delete = ({ sort, policy: p }) => html`
 const columns = (sort, several, all, allowed) => [
   { id: 'name', label: 'Policy', fixed: true, by: (p) => p.name, cell: (p) => html`${link(sort, p)} <${Marks} policy=${p} all=${all} />` },
   { id: 'vhost', label: 'Virtual host', on: several, by: (p) => p.vhost, cell: (p) => p.vhost },
-  { id: 'pattern', label: 'Matches', on: true, by: (p) => p.pattern, cell: (p) => html`<code class="clip">${p.pattern}</code>` },
+  { id: 'pattern', label: 'Matches', on: true, by: (p) => p.pattern, cell: (p) => html`<code class="clip wrapped">${p.pattern}</code>` },
   { id: 'apply', label: 'Applies to', on: true, by: (p) => p['apply-to'], cell: (p) => p['apply-to'].replaceAll('_', ' ') },
   {
     id: 'definition', label: 'Effect', on: true,
-    cell: (p) => html`<span class="clip medium" title=${JSON.stringify(p.definition, null, 1)}>${sentence(p.definition)}</span>`,
+    cell: (p) => html`<span class="clip medium wrapped" title=${JSON.stringify(p.definition, null, 1)}>${sentence(p.definition)}</span>`,
   },
   { id: 'raw', label: 'Definition', cell: (p) => html`<code class="clip">${JSON.stringify(p.definition)}</code>` },
   { id: 'priority', label: 'Priority', on: true, num: true, by: (p) => p.priority, cell: (p) => p.priority },
@@ -89,7 +89,7 @@ function List({ kind, query }) {
   return html`
     <${Page} title=${sort.title} lead=${sort.lead}>
       <${LocalList} id=${sort.path} noun=${sort.noun} rows=${rows} poll=${poll} columns=${list} keyOf=${(p) => `${p.vhost} ${p.name}`}
-        textOf=${(p) => `${p.name} ${p.pattern}`} empty=${html`<${Empty} icon="admin" title=${`No ${sort.noun} yet`}>${sort.none}<//>`} />
+        textOf=${(p) => `${p.name} ${p.pattern}`} empty=${html`<${Empty} icon="admin" title=${`No ${sort.noun} yet`}>${sort.none}<//>`} stacks />
       ${missing && html`
         <${Note} tone="warn" title=${`There is no policy “${query.edit}”`}>
           It may have been deleted, or be in a different virtual host.

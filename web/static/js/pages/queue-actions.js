@@ -21,7 +21,8 @@ function purge(q) {
   return confirm({
     title: `Purge the queue “${q.name}”?`, action: 'Purge messages',
     text: 'Unacknowledged messages are kept. Purged messages are not dead-lettered.',
-    lost: [plural(q.messages_ready ?? 0, 'ready message')],
+    lost: ['ready', 'delayed', 'prepared'].filter((state) => state === 'ready' || q[`messages_${state}`] > 0)
+      .map((state) => plural(q[`messages_${state}`] ?? 0, `${state} message`)),
     run: () => del(`${where(q)}/contents`), said: `Queue “${q.name}” purged`, next: refresh,
   });
 }

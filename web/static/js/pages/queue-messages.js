@@ -134,11 +134,11 @@ function Nothing({ found: s, filter }) {
     : html`<${Empty} icon="messages" title="The queue is empty">Messages appear here until they are consumed.<//>`;
 }
 
-// Found numbers the messages by their place in the list. A message's position is only an identifier, and may have 13 digits.
+// Found does not number the rows, because such a number could be taken for a position.
 function Found({ found: s, queue, filter, target }) {
   if (s.messages.length === 0) return html`<${Nothing} found=${s} filter=${filter} />`;
   return html`
-    <${MessageList} messages=${s.messages} queue=${queue} idOf=${(m) => m.position} numberOf=${(m, i) => i + 1}
+    <${MessageList} messages=${s.messages} queue=${queue} idOf=${(m) => String(m.position)}
       actions=${(m) => target && html`<${MessageActions} target=${target} message=${m} />`}>
       ${s.cursor && html`
         <li class="row end pad">

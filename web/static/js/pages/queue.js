@@ -22,7 +22,7 @@ import { age } from '../domain/ages.js';
 import { retryWaits } from '../domain/retries.js';
 import { winner, ignoredKeys, ignoredText } from '../domain/policies.js';
 import { QueueActions } from './queue-actions.js';
-import { Culprits, Publishers, publishersOf } from './queue-clients.js';
+import { Culprits, Getters, Publishers, publishersOf } from './queue-clients.js';
 import { Replicas } from './queue-replicas.js';
 import { Discards } from './queue-discards.js';
 import { StreamNumbers, Extent, Groups } from './stream.js';
@@ -48,8 +48,11 @@ export function QueuePage({ vhost, name }) {
         <div class="grid two"><${QueuedChart} id="queue" object=${queue} /><${RatesChart} id="queue" stats=${queue.message_stats} /></div>
         <${Fold} id="queue.consumers" title="Consumers" count=${queue.consumer_details?.length ?? queue.consumers} flush>
           <${Consumers} rows=${queue.consumer_details || []} of="queue" connections=${queue.connections} />
+          <${Getters} queue=${queue} />
         <//>
-        <${Fold} id="queue.publishers" title="Publishers" count=${publishersOf(queue).length} flush><${Publishers} queue=${queue} /><//>
+        <${Fold} id="queue.publishers" title="Publishers" count=${queue.hidden_clients ? undefined : publishersOf(queue).length} flush>
+          <${Publishers} queue=${queue} />
+        <//>
         <${Replicas} queue=${queue} />
         <div class="grid two"><${Details} queue=${queue} /><${isStream ? Extent : Amounts} queue=${queue} /></div>
         <${Fold} id="queue.bindings" title="Bindings" count=${bindings.data?.length} flush>
@@ -78,7 +81,7 @@ function Numbers({ queue: q }) {
       ${q.messages_prepared_details && html`<${Kpi} label="prepared" value=${count(q.messages_prepared)} details=${q.messages_prepared_details} colour=${4} />`}
       ${!isStream && html`<${Tile} label="oldest message" value=${q.messages_ready + q.messages_unacknowledged > 0 ? age(q.oldest_message_age_seconds) : '–'} />`}
       <${Tile} label="consumers" value=${q.consumers} tone=${!isStream && q.consumers === 0 && q.messages_ready > 0 && 'warn'}
-        more=${plural(publishersOf(q).length, 'publisher')} />
+        more=${q.hidden_clients ? plural(q.hidden_clients, 'hidden client') : plural(publishersOf(q).length, 'publisher')} />
       <${Tile} label="leader" value=${down ? 'none' : q.node} tone=${down && 'bad'} words
         more=${q.copies ? `${synced} of ${plural(q.copies.length, 'replica')} in sync` : 'not replicated'} />
     </div>`;
@@ -109,6 +112,7 @@ const facts = (q) => [
   ['Consumer capacity', capacity(q)],
   ['Idle since', q.idle_since && time(q.idle_since)],
   ['Head message timestamp', q.head_message_timestamp && time(q.head_message_timestamp * 1000)],
+  ['Dead-letter exchange', q.dead_letter_exchange_missing && html`<span class="bad">does not exist</span>`],
   ['Retries', retryWaits({ ...q.effective_policy_definition, ...q.arguments })],
   ['Known keys', q.deduplication_keys && count(q.deduplication_keys)],
   ['Duplicates dropped', q.duplicates_dropped && count(q.duplicates_dropped)],

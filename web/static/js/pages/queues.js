@@ -38,28 +38,28 @@ function Replicas({ queue: q }) {
 
 // Name includes the queue's problem on a phone, which has no room for the State column.
 const Name = ({ queue: q }) => html`
-  <a class="strong clip name" title=${q.name} href=${queueHref(q.vhost, q.name)}>${q.name}</a><span class="sub only-s"><${QueueState} queue=${q} quiet /></span>`;
+  <a class="strong clip name wrapped" title=${q.name} href=${queueHref(q.vhost, q.name)}>${q.name}</a><span class="sub only-s"><${QueueState} queue=${q} quiet /></span>`;
 
 const percent = (share) => (typeof share === 'number' ? `${Math.round(share * 100)} %` : '–');
 
 const columns = (several, clustered) => [
   { id: 'name', label: 'Name', fixed: true, sort: 'name', cell: (q) => html`<${Name} queue=${q} />` },
-  { id: 'vhost', label: 'Virtual host', on: several && 'wide', sort: 'vhost', cell: (q) => html`<span class="clip">${q.vhost}</span>` },
-  { id: 'type', label: 'Type', on: clustered ? 'widest' : 'wide', sort: 'type', cell: (q) => q.type },
-  { id: 'features', label: 'Features', on: clustered || several ? 'widest' : 'wide', cell: (q) => html`<${Features} object=${q} />` },
+  { id: 'vhost', label: 'Virtual host', on: several && 'wide', sort: 'vhost', cell: (q) => html`<span class="clip narrow" title=${q.vhost}>${q.vhost}</span>` },
+  { id: 'type', label: 'Type', on: 'wide', sort: 'type', cell: (q) => html`${q.type} <${Replicas} queue=${q} />` },
+  { id: 'features', label: 'Features', on: clustered || several ? 'huge' : 'widest', cell: (q) => html`<${Features} object=${q} />` },
   { id: 'plain', label: 'Features without policy', cell: (q) => html`<${Features} object=${q} policy=${false} />` },
   { id: 'policy', label: 'Policy', sort: 'policy', cell: (q) => html`<span class="badges"><${PolicyBadges} object=${q} /></span>` },
   { id: 'state', label: 'State', on: 'wide', sort: 'state', cell: (q) => html`<${QueueState} queue=${q} />` },
-  { id: 'node', label: 'Node', on: clustered && 'wide', sort: 'node', cell: (q) => html`${q.node || q.leader} <${Replicas} queue=${q} />` },
+  { id: 'node', label: 'Node', on: clustered && 'widest', sort: 'node', cell: (q) => html`<span class="clip narrow" title=${q.node}>${q.node || q.leader}</span>` },
   { id: 'consumers', label: 'Consumers', on: 'wide', num: true, sort: 'consumers', cell: (q) => quiet(q.consumers, count) },
   { id: 'capacity', label: 'Consumer capacity', num: true, sort: 'consumer_capacity', cell: (q) => percent(q.consumer_capacity) },
   messages('messages_ready', 'Ready', true), messages('messages_unacknowledged', 'Unacked', true), messages('messages_ram', 'In memory'),
   messages('messages_delayed', 'Delayed'), messages('messages_prepared', 'Prepared'),
-  messages('messages_persistent', 'Persistent'), messages('messages', 'Total', true),
-  number('Messages', (s) => (s ? age(s) : '–'))('oldest_message_age_seconds', 'Oldest', 'wide'),
+  messages('messages_persistent', 'Persistent'), messages('messages', 'Total', clustered || several ? 'spare' : true),
+  number('Messages', (s) => (s ? age(s) : '–'))('oldest_message_age_seconds', 'Oldest', clustered && several ? 'huge' : 'wide'),
   size('message_bytes_ready', 'Ready'), size('message_bytes_unacknowledged', 'Unacked'), size('message_bytes_ram', 'In memory'),
   size('message_bytes_persistent', 'Persistent'), size('message_bytes', 'Total'),
-  speed('publish', 'Incoming', 'wide'), speed('deliver_get', 'Deliver / get', 'wide'), speed('redeliver', 'Redelivered', false), speed('ack', 'Ack', 'widest'),
+  speed('publish', 'Incoming', 'wide'), speed('deliver_get', 'Deliver / get', 'wide'), speed('redeliver', 'Redelivered', false), speed('ack', 'Ack', 'wide'),
 ];
 
 /** The page. */

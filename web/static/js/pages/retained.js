@@ -73,10 +73,16 @@ function Filters({ search, vhosts, again }) {
     <//>`;
 }
 
-/** @param {Search} search @param {() => void} again */
-const purge = ({ vhost, prefix }, again) => confirm({
+/** How many messages a search matches, as far as one page tells. @param {RetainedPage} page @param {Search} search @param {boolean} first */
+function matching(page, { prefix }, first) {
+  if (!prefix) return plural(page.total, 'message');
+  return `${first && !page.cursor ? '' : 'more than '}${plural(page.messages.length, 'message')}`;
+}
+
+/** @param {Search} search @param {string} amount @param {() => void} again */
+const purge = ({ vhost, prefix }, amount, again) => confirm({
   title: 'Delete retained messages?', action: 'Delete messages', word: 'delete', next: again,
-  lost: [`Every retained message in the virtual host “${vhost}”${prefix && ` whose topic begins with “${prefix}”`}`],
+  lost: [`Every retained message in the virtual host “${vhost}”${prefix && ` whose topic begins with “${prefix}”`}: ${amount}`],
   run: async () => {
     const { deleted, refused } = await request('DELETE', `${at('mqtt', 'retained', vhost)}?prefix=${encodeURIComponent(prefix)}`);
     say(`${plural(deleted, 'message')} deleted`, refused > 0 ? `${plural(refused, 'message')} kept for lack of the write permission` : undefined);
@@ -98,7 +104,8 @@ function Topics({ page, search, first, again }) {
           ${!first && html`<a class="btn small" href=${href(['retained'], search)}>First</a>`}
           ${page.cursor && html`<a class="btn small" href=${href(['retained'], { ...search, cursor: page.cursor })}>Next</a>`}
           ${page.messages.length > 0 && html`
-            <button type="button" class="btn small danger" onClick=${() => purge(search, again)}>${search.prefix ? 'Delete all matches' : 'Delete all'}</button>`}
+            <button type="button" class="btn small danger" onClick=${() => purge(search, matching(page, search, first), again)}>
+              ${search.prefix ? 'Delete all matches' : 'Delete all'}</button>`}
         </div>
       </div>
       ${page.messages.length === 0

@@ -4,7 +4,10 @@
  */
 
 /** The diagram's dimensions and capacity. */
-export const sizes = { width: 1000, row: 40, box: 300, edge: 4, most: 120 };
+export const sizes = { width: 1000, row: 40, box: 300, edge: 4, most: 120, letters: 30, bend: 170 };
+
+/** The same on a phone. */
+export const narrowSizes = { ...sizes, width: 380, box: 156, letters: 19, bend: 30 };
 const maxLines = 1000;
 const maxKeys = 12; // routing keys listed per line
 
@@ -43,7 +46,7 @@ function queuesOf({ bindings, queues }, left) {
 }
 
 // linesOf merges the bindings between the same two boxes into one line.
-function linesOf(bindings, left, right, path) {
+function linesOf(bindings, left, right, path, size) {
   const lines = new Map();
   for (const b of bindings) {
     const toQueue = b.destination_type === 'queue';
@@ -53,7 +56,7 @@ function linesOf(bindings, left, right, path) {
     const id = `${from} ${toQueue ? 'q' : 'x'}${to}`;
     let line = lines.get(id);
     if (!line) {
-      line = { id, source: b.source, destination: b.destination, curve: curve(y(from), y(to), toQueue), keys: [], count: 0, why: undefined };
+      line = { id, source: b.source, destination: b.destination, curve: curve(y(from), y(to), toQueue, size), keys: [], count: 0, why: undefined };
       lines.set(id, line);
     }
     line.count++;
@@ -63,26 +66,26 @@ function linesOf(bindings, left, right, path) {
   return [...lines.values()];
 }
 
-function curve(y1, y2, toQueue) {
-  const from = sizes.edge + sizes.box;
-  const to = sizes.width - from;
+function curve(y1, y2, toQueue, { edge, box, width, bend }) {
+  const from = edge + box;
+  const to = width - from;
   return toQueue
-    ? `M${from} ${y1} C${from + 170} ${y1} ${to - 170} ${y2} ${to} ${y2}`
-    : `M${from} ${y1} C${from + 90} ${y1} ${from + 90} ${y2} ${from} ${y2}`;
+    ? `M${from} ${y1} C${from + bend} ${y1} ${to - bend} ${y2} ${to} ${y2}`
+    : `M${from} ${y1} C${from + bend / 2} ${y1} ${from + bend / 2} ${y2} ${from} ${y2}`;
 }
 
 // deadLettersOf returns a line from each queue to its dead letter exchange. The default exchange has no box,
 // so that line ends at the queue that the routing key names.
-function deadLettersOf(queues, left, right) {
-  const exchangeEdge = sizes.edge + sizes.box;
-  const queueEdge = sizes.width - exchangeEdge;
+function deadLettersOf(queues, left, right, { edge, box, width, bend }) {
+  const exchangeEdge = edge + box;
+  const queueEdge = width - exchangeEdge;
   return queues.flatMap((q) => {
     const direct = setting(q, 'exchange') === '';
     const target = setting(q, direct ? 'routing-key' : 'exchange');
     const [from, to] = [right.get(q.name), (direct ? right : left).get(target)];
     if (from === undefined || to === undefined) return [];
     const [y1, y2] = [y(from) + 8, y(to) + (direct ? -8 : 8)]; // beside the bindings, which end in the middle
-    const rest = direct ? `${queueEdge - 60} ${y1} ${queueEdge - 60} ${y2} ${queueEdge}` : `${queueEdge - 170} ${y1} ${exchangeEdge + 170} ${y2} ${exchangeEdge}`;
+    const rest = direct ? `${queueEdge - 60} ${y1} ${queueEdge - 60} ${y2} ${queueEdge}` : `${queueEdge - bend} ${y1} ${exchangeEdge + bend} ${y2} ${exchangeEdge}`;
     return [{ queue: q.name, target, curve: `M${queueEdge} ${y1} C${rest} ${y2}` }];
   });
 }
@@ -99,10 +102,10 @@ function deadLettersOf(queues, left, right) {
 
 /**
  * Places exchanges on the left and queues on the right, giving priority to the routing path.
- * @param {import('../ui/topology-data.js').TopologyData} graph @param {object|null} path the result of route()
+ * @param {import('../ui/topology-data.js').TopologyData} graph @param {object|null} path the result of route() @param {typeof sizes} size
  * @returns {Picture}
  */
-export function layout(graph, path) {
+export function layout(graph, path, size) {
   const exchanges = exchangesOf(graph);
   const types = new Map(exchanges.map((x) => [x.name, x.type]));
   const leftNames = first([...types.keys()], path?.exchanges);
@@ -111,13 +114,13 @@ export function layout(graph, path) {
   const order = (a, b) => (nearest.get(a) === nearest.get(b) ? a.localeCompare(b) : nearest.get(a) - nearest.get(b));
   const rightNames = first([...nearest.keys()], path?.queues).sort(order);
   const right = rows(rightNames);
-  const lines = linesOf(graph.bindings, left, right, path).sort((a, b) => Number(!!b.why) - Number(!!a.why));
+  const lines = linesOf(graph.bindings, left, right, path, size).sort((a, b) => Number(!!b.why) - Number(!!a.why));
   const ready = new Map(graph.queues.map((q) => [q.name, q.messages_ready]));
   return {
-    left: leftNames.map((name, i) => ({ name, x: sizes.edge, y: y(i), type: types.get(name), on: !!path?.exchanges.has(name) })),
-    right: rightNames.map((name, i) => ({ name, x: sizes.width - sizes.box - sizes.edge, y: y(i), ready: ready.get(name), on: !!path?.queues.has(name) })),
+    left: leftNames.map((name, i) => ({ name, x: size.edge, y: y(i), type: types.get(name), on: !!path?.exchanges.has(name) })),
+    right: rightNames.map((name, i) => ({ name, x: size.width - size.box - size.edge, y: y(i), ready: ready.get(name), on: !!path?.queues.has(name) })),
     lines: lines.slice(0, maxLines),
-    deadLetters: deadLettersOf(graph.queues, left, right),
+    deadLetters: deadLettersOf(graph.queues, left, right, size),
     height: Math.max(leftNames.length, rightNames.length) * sizes.row + 16,
     hidden: { boxes: types.size - left.size + nearest.size - right.size, lines: Math.max(0, lines.length - maxLines) },
   };

@@ -1,5 +1,5 @@
 /** A diagram of a virtual host's exchanges, bindings and queues that shows where a message would be routed. */
-import { html, cx, useMemo } from '../core/dom.js';
+import { html, cx, useMemo, useMedia } from '../core/dom.js';
 import { patchQuery, exchangeHref, queueHref } from '../core/router.js';
 import { count, plural, short } from '../core/format.js';
 import { route } from '../domain/topic.js';
@@ -7,11 +7,10 @@ import { Page, Card, Empty, ErrorNote, Loading, Note } from '../ui/parts.js';
 import { Field, Select } from '../ui/forms.js';
 import { useScope } from '../ui/shell.js';
 import { useTopology } from '../ui/topology-data.js';
-import { layout, sizes } from './topology-layout.js';
+import { layout, sizes, narrowSizes } from './topology-layout.js';
 
 const lead = 'How messages are routed: exchanges on the left, queues on the right. Type a routing key to see where it goes, and why.';
 const maxWords = 12; // steps and names listed in a result
-const maxLetters = 30; // characters of a name in its box
 
 /** @param {{query: object}} props */
 export function Topology({ query: q }) {
@@ -46,7 +45,8 @@ function Question({ vhosts, vhost, exchanges, start, at: key }) {
 
 function Answered({ vhost, graph, start, at: key }) {
   const path = useMemo(() => (start ? route(graph, start, key) : null), [graph, start, key]);
-  const picture = useMemo(() => layout(graph, path), [graph, path]);
+  const size = useMedia('(max-width: 46rem)') ? narrowSizes : sizes;
+  const picture = useMemo(() => layout(graph, path, size), [graph, path, size]);
   if (picture.left.length + picture.right.length === 0) {
     return html`
       <${Card}><${Empty} icon="topology" title="Nothing to draw yet">
@@ -55,7 +55,7 @@ function Answered({ vhost, graph, start, at: key }) {
   }
   return html`
     ${path && html`<${Answer} path=${path} start=${start} at=${key} />`}
-    <${Picture} vhost=${vhost} picture=${picture} bindings=${graph.bindings.length} asked=${!!path} />`;
+    <${Picture} vhost=${vhost} picture=${picture} size=${size} bindings=${graph.bindings.length} asked=${!!path} />`;
 }
 
 const list = (names) => names.slice(0, maxWords).join(', ') + (names.length > maxWords ? ` and ${count(names.length - maxWords)} more` : '');
@@ -70,19 +70,19 @@ function Answer({ path, start, at: key }) {
     <//>`;
 }
 
-function Picture({ vhost, picture, bindings, asked }) {
+function Picture({ vhost, picture, size, bindings, asked }) {
   const { left, right, lines, deadLetters, height, hidden } = picture;
   const words = `${plural(left.length, 'exchange')}, ${plural(right.length, 'queue')}, ${plural(bindings, 'binding')}`;
   return html`
     <${Card} class="picture">
       <div class="table-wrap" tabindex="0" role="region" aria-label="Diagram of the bindings">
-        <svg class="topology" viewBox=${`0 0 ${sizes.width} ${height}`} role="group" aria-label=${words}>
+        <svg class="topology" viewBox=${`0 0 ${size.width} ${height}`} role="group" aria-label=${words}>
           ${lines.map((l) => html`<${Line} key=${l.id} line=${l} asked=${asked} />`)}
           <marker id="arrow" viewBox="0 0 8 8" refX="8" refY="4" markerWidth="6" markerHeight="6" orient="auto"><path d="M0 0L8 4L0 8z" /></marker>
           ${deadLetters.map((l) => html`
             <path key=${l.queue} class=${cx('dead', asked && 'dim')} d=${l.curve} marker-end="url(#arrow)"><title>${`${l.queue} dead-letters to ${l.target}`}</title></path>`)}
-          ${left.map((b) => html`<${Box} key=${b.name} kind="Exchange" box=${b} to=${exchangeHref(vhost, b.name)} asked=${asked} />`)}
-          ${right.map((b) => html`<${Box} key=${b.name} kind="Queue" box=${b} to=${queueHref(vhost, b.name)} asked=${asked} />`)}
+          ${left.map((b) => html`<${Box} key=${b.name} kind="Exchange" box=${b} size=${size} to=${exchangeHref(vhost, b.name)} asked=${asked} />`)}
+          ${right.map((b) => html`<${Box} key=${b.name} kind="Queue" box=${b} size=${size} to=${queueHref(vhost, b.name)} asked=${asked} />`)}
         </svg>
       </div>
       ${deadLetters.length > 0 && html`<p class="key muted small"><span><i></i>Binding</span><span><i class="dead"></i>Dead-lettered messages</span></p>`}
@@ -92,16 +92,17 @@ function Picture({ vhost, picture, bindings, asked }) {
     <//>`;
 }
 
-function Box({ kind, box, to, asked }) {
+function Box({ kind, box, size, to, asked }) {
   const { name, x, y, ready } = box;
   const more = box.type || (ready > 0 ? `${short(ready)} ready` : '');
-  const clip = name.length > maxLetters ? `${name.slice(0, maxLetters - 1)}…` : name;
+  const half = Math.floor(size.letters / 2); // related names differ at either end
+  const clip = name.length > size.letters ? `${name.slice(0, half - 1)}…${name.slice(-half)}` : name;
   return html`
     <a href=${to} class=${cx('box', box.on && 'on', asked && !box.on && 'dim')}>
       <title>${`${kind} ${name}${more ? `, ${more}` : ''}`}</title>
-      <rect x=${x} y=${y - 15} width=${sizes.box} height="30" rx="8" />
+      <rect x=${x} y=${y - 15} width=${size.box} height="30" rx="8" />
       <text x=${x + 12} y=${y + 5}>${clip}</text>
-      ${more && html`<text class="more" x=${x + sizes.box - 12} y=${y + 5}>${more}</text>`}
+      ${more && size === sizes && html`<text class="more" x=${x + size.box - 12} y=${y + 5}>${more}</text>`}
     </a>`;
 }
 

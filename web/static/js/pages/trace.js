@@ -2,7 +2,7 @@
 import { html, useState, useEffect } from '../core/dom.js';
 import { at, get, query } from '../core/api.js';
 import { patchQuery, queueHref } from '../core/router.js';
-import { clock, exchangeLabel, plural } from '../core/format.js';
+import { exchangeLabel, plural } from '../core/format.js';
 import { conditions } from '../domain/search.js';
 import { Page, Badge, Empty, ErrorNote, Note } from '../ui/parts.js';
 import { Field, Select, useForm } from '../ui/forms.js';
@@ -43,6 +43,7 @@ function useTrace(run) {
   return { ...state, live: state.live && !!run };
 }
 
+const preciseClock = new Intl.DateTimeFormat(undefined, { hour: 'numeric', minute: '2-digit', second: '2-digit', fractionalSecondDigits: 3 });
 const tones = { discarded: 'bad', unroutable: 'bad', requeued: 'warn', purged: 'warn', deleted: 'warn', acknowledged: 'ok' };
 const remarks = (e) => [e.reason, e.dead_lettered && 'dead-lettered', e.redelivered && 'again', e.auto_ack && 'auto-ack'].filter(Boolean).join(', ');
 const idOf = (e) => e.message_id || e.digest;
@@ -51,7 +52,7 @@ const queuesOf = (e, vhost) => (e.queues ?? (e.queue ? [e.queue] : [])).map((nam
 
 const columns = (vhost, pick) => [
   { id: 'event', label: 'Event', cell: (e) => pair(html`<${Badge} tone=${tones[e.event]}>${e.event}<//>`, remarks(e)) },
-  { id: 'time', label: 'Time', cell: (e) => pair(clock(Date.parse(e.time)), e.node) },
+  { id: 'time', label: 'Time', cell: (e) => pair(preciseClock.format(new Date(e.time)), e.node) },
   {
     id: 'message', label: 'Message',
     cell: (e) => pair(html`<button type="button" class="btn quiet small edge" onClick=${() => pick(idOf(e))}>${idOf(e).slice(0, 36)}</button>`,

@@ -2,9 +2,9 @@
 import { html } from '../core/dom.js';
 import { at, get, put, request } from '../core/api.js';
 import { may } from '../core/session.js';
-import { refresh } from '../core/poll.js';
+import { refresh, usePoll } from '../core/poll.js';
 import { href, queueHref, exchangeHref } from '../core/router.js';
-import { bytes, rate } from '../core/format.js';
+import { bytes, count, plural, rate } from '../core/format.js';
 import { publishRate } from '../domain/usage.js';
 import { Page, Card, Loaded, Empty, Note, Badge } from '../ui/parts.js';
 import { SmallTable } from '../ui/table.js';
@@ -56,6 +56,7 @@ const holderColumns = [
 const nodeColumns = [
   { id: 'name', label: 'Name', by: (n) => n.name, cell: (n) => html`<${NodeName} name=${n.name} />` },
   size('Total', (n) => n.used_bytes), ...['Messages', 'Streams', 'Transient', 'Definitions', 'History', 'Other'].map(kind),
+  size('Outside', (n) => n.outside_bytes),
 ];
 
 /** The page. */
@@ -76,7 +77,7 @@ export function Usage() {
             empty=${html`<${Empty} title="No messages are stored" />`} />
         <//>
         ${use.nodes.length > 0 && html`
-          <${Card} title="Files on each node" lead="With replicas, and space that is reserved or yet to be compacted." flush>
+          <${Card} title="Files on each node" lead="With replicas, and space that is reserved or yet to be compacted. Outside is the rest of the volume." flush>
             <${SmallTable} label="files" columns=${nodeColumns} rows=${use.nodes} keyOf=${(n) => n.name} stacks />
           <//>`}`}<//>
     <//>`;
@@ -110,10 +111,18 @@ function Quotas({ vhost: v, done }) {
     <//>`;
 }
 
+// lossAt estimates what a limit in bytes deletes from a stream, whose newest message always stays.
+function lossAt(limit, stream) {
+  if (!stream || !(limit > 0)) return 'The oldest messages are deleted, read or not';
+  const lost = Math.min(Math.ceil(stream.messages * (1 - limit / stream.message_bytes)), stream.messages - 1);
+  return lost > 0 ? `About ${count(lost)} of ${plural(stream.messages, 'message')} will be deleted, read or not` : 'No message is deleted until the stream grows';
+}
+
 // StreamSize sets a policy, because changed arguments would fail the clients that declare the stream. Only one policy
 // applies to a stream, so the new one takes over the keys of the current one.
 function StreamSize({ stream: s, done }) {
   const [f, on] = useForm({ size: '' });
+  const extent = usePoll(`${at('queues', s.vhost, s.name)}?columns=messages,message_bytes`).data;
   const name = `size of ${s.name}`;
   const send = async () => {
     const { policy } = await get(`${at('queues', s.vhost, s.name)}?columns=policy`);
@@ -131,7 +140,9 @@ function StreamSize({ stream: s, done }) {
       <${Form} send=${send} button="Delete what is older" danger extra=${cancel(done)} cols=${false} disabled=${!(Number(f.size) > 0)}>
         <${Field} label="Size in MiB" value=${f.size} set=${on('size')} required inputmode="decimal" fault=${faultOf(f.size)}
           hint=${`Now ${bytes(s.stored_bytes)}. This sets the policy “${name}”.`} />
-        <${Note} tone="warn" title="The oldest messages are deleted, read or not">The newest stay, unless the disk has no room at all to rewrite them.<//>
+        <${Note} tone="warn" title=${lossAt(Number(f.size) * mebibyte, extent)}>
+          The estimate assumes messages of equal size. The newest stay, unless the disk has no room at all to rewrite them.
+        <//>
       <//>
     <//>`;
 }

@@ -42,10 +42,18 @@ export function UserPage({ name }) {
     <//>`;
 }
 
+// A PBKDF2 hash is stored under the name of SHA-256, and differs by its 52 bytes (broker/auth/password.go).
+const pbkdf2Length = 72; // in base64
+
+function hashOf(user) {
+  const name = user.hashing_algorithm?.replace('rabbit_password_hashing_', '');
+  return name === 'sha256' && user.password_hash.length === pbkdf2Length ? 'PBKDF2 with SHA-256, which RabbitMQ cannot use' : name;
+}
+
 const details = (user) => [
   ['Access', allowed(tagList(user.tags))],
   ['Can log in with password', user.password_hash ? 'yes' : 'no'],
-  ['Password hash', user.hashing_algorithm?.replace('rabbit_password_hashing_', '')],
+  ['Password hash', user.password_hash && hashOf(user)],
   ['Limits', limitsOf(user)],
 ];
 

@@ -14,19 +14,19 @@ import { say } from '../ui/dialog.js';
 // vhostState is the worst state of a virtual host on its nodes.
 const vhostState = (v) => Object.values(v.cluster_state || {}).find((s) => s !== 'running') || 'running';
 
-const number = (id, label, valueOf, format) => ({ id, label, on: true, num: true, by: (v) => valueOf(v) ?? 0, cell: (v) => format(valueOf(v) ?? 0) });
+const number = (id, label, valueOf, format, on) => ({ id, label, on: on ?? true, num: true, by: (v) => valueOf(v) ?? 0, cell: (v) => format(valueOf(v) ?? 0) });
 const noUsers = html`<${Badge} tone="warn">No users<//>`;
 
 const columns = [
-  { id: 'name', label: 'Name', fixed: true, by: (v) => v.name, cell: (v) => html`<a class="strong clip" href=${href(['vhosts', v.name])}>${v.name}</a>` },
-  { id: 'users', label: 'Users', on: true, cell: (v) => (v.users.length ? html`<span class="clip">${v.users.join(', ')}</span>` : noUsers) },
+  { id: 'name', label: 'Name', fixed: true, by: (v) => v.name, cell: (v) => html`<a class="strong clip name wrapped" href=${href(['vhosts', v.name])}>${v.name}</a>` },
+  { id: 'users', label: 'Users', on: true, cell: (v) => (v.users.length ? html`<span class="clip narrow" title=${v.users.join(', ')}>${v.users.join(', ')}</span>` : noUsers) },
   { id: 'state', label: 'State', on: true, by: vhostState, cell: (v) => html`<${State} state=${vhostState(v)} />` },
-  { id: 'description', label: 'Description', on: true, by: (v) => v.description, cell: (v) => html`<span class="clip">${v.description}</span>` },
+  { id: 'description', label: 'Description', on: true, by: (v) => v.description, cell: (v) => html`<span class="clip wrapped">${v.description}</span>` },
   { id: 'tags', label: 'Tags', on: false, cell: (v) => tagList(v.tags).map((t) => html`<${Badge}>${t}<//> `) },
   { id: 'type', label: 'Default queue type', cell: (v) => (v.default_queue_type === 'undefined' ? '' : v.default_queue_type) },
   number('ready', 'Ready', (v) => v.messages_ready, count), number('unacked', 'Unacked', (v) => v.messages_unacknowledged, count),
-  number('total', 'Total', (v) => v.messages, count), number('stored', 'Stored', (v) => v.stored_bytes, bytes),
-  number('recv', 'From client', (v) => v.recv_oct_details?.rate, byteRate), number('send', 'To client', (v) => v.send_oct_details?.rate, byteRate),
+  number('total', 'Total', (v) => v.messages, count, 'huge'), number('stored', 'Stored', (v) => v.stored_bytes, bytes),
+  number('recv', 'From client', (v) => v.recv_oct_details?.rate, byteRate, 'huge'), number('send', 'To client', (v) => v.send_oct_details?.rate, byteRate, 'huge'),
   number('publish', 'Publish', (v) => rateOf(v.message_stats, 'publish'), rate),
   number('deliver', 'Deliver / get', (v) => rateOf(v.message_stats, 'deliver_get'), rate),
 ];
@@ -40,7 +40,7 @@ export function Vhosts() {
   return html`
     <${Page} title="Virtual hosts" lead="Isolated namespaces in one broker, each with its own queues and exchanges.">
       <${LocalList} id="vhosts" noun="virtual hosts" rows=${rows} poll=${poll} columns=${columns} keyOf=${(v) => v.name} textOf=${(v) => v.name}
-        empty=${html`<${Empty} title="No virtual hosts" />`} />
+        empty=${html`<${Empty} title="No virtual hosts" />`} stacks />
       <${AddVhost} />
     <//>`;
 }

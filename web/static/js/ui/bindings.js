@@ -14,9 +14,9 @@ import { confirm, say } from './dialog.js';
 import { useNames } from './choices.js';
 
 const unnamed = html`<span class="muted">(AMQP default)</span>`;
-const source = (b) => (b.source === '' ? unnamed : html`<a class="clip" href=${exchangeHref(b.vhost, b.source)}>${b.source}</a>`);
+const source = (b) => (b.source === '' ? unnamed : html`<a class="clip wrapped" href=${exchangeHref(b.vhost, b.source)}>${b.source}</a>`);
 const hrefOf = { queue: queueHref, exchange: exchangeHref };
-const target = (b) => html`<a class="clip" href=${hrefOf[b.destination_type](b.vhost, b.destination)}>${b.destination}</a>`;
+const target = (b) => html`<a class="clip wrapped" href=${hrefOf[b.destination_type](b.vhost, b.destination)}>${b.destination}</a>`;
 
 /** The path of a binding; properties_key is encoded once more (management-api §10). */
 const path = (b) => at('bindings', b.vhost, 'e', exchangeName(b.source), b.destination_type === 'queue' ? 'q' : 'e', b.destination, b.properties_key);
@@ -39,7 +39,7 @@ const columns = (show) => [
   show === 'from' && { id: 'from', label: 'From', by: (b) => b.source, cell: source },
   show === 'to' && { id: 'to', label: 'To', by: (b) => b.destination, cell: target },
   show === 'to' && { id: 'kind', label: 'Kind', by: (b) => b.destination_type, cell: (b) => b.destination_type },
-  { id: 'key', label: 'Routing key', by: (b) => b.routing_key, cell: (b) => html`<code class="clip">${b.routing_key}</code>` },
+  { id: 'key', label: 'Routing key', by: (b) => b.routing_key, cell: (b) => html`<code class="clip wrapped">${b.routing_key}</code>` },
   { id: 'arguments', label: 'Arguments', cell: (b) => Object.entries(b.arguments || {}).map(([k, v]) => html`<code>${k}: ${JSON.stringify(v)}</code> `) },
   may.operate() && { id: 'act', label: '', act: true, cell: (b) => b.source !== '' && html`<${Unbind} binding=${b} />` },
 ].filter(Boolean);
@@ -53,7 +53,7 @@ const empties = {
 /** @param {{rows: object[], show: 'from'|'to'}} props */
 export const Bindings = ({ rows, show }) => html`
   <${SmallTable} label=${show === 'from' ? 'Bindings to this' : 'Bindings from this'} columns=${columns(show)} rows=${rows}
-    keyOf=${(b) => JSON.stringify([b.source, b.destination_type, b.destination, b.properties_key])} empty=${empties[show]} />`;
+    keyOf=${(b) => JSON.stringify([b.source, b.destination_type, b.destination, b.properties_key])} empty=${empties[show]} stacks />`;
 
 /** Binds this queue to an exchange. @param {{vhost: string, queue: string}} props */
 export function BindQueue({ vhost, queue }) {

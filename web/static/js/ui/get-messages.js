@@ -34,6 +34,6 @@ export function GetMessages({ vhost, queue }) {
     <div aria-live="polite" class="stack">
       ${got && got.length === 0 && html`<${Note} title="Queue is empty">There was no message to get.<//>`}
       ${got?.length > 0 && html`<p class="muted">${count(got[got.length - 1].message_count)} messages remained in the queue.</p>`}
-      ${got?.map((m, i) => html`<${Message} key=${i} message=${m} number=${i + 1} />`)}
+      ${got?.map((m, i) => html`<${Message} key=${i} message=${m} number=${`${i + 1} of ${got.length}`} />`)}
     </div>`;
 }

@@ -57,7 +57,7 @@ export function ServerList(props) {
 /**
  * A list that is fully loaded, and filtered, sorted and paged in the browser.
  * @param {{id: string, noun: string, rows: *[]|undefined, poll: object, columns: import('./table.js').Column[], keyOf: Function,
- *   textOf: (row: *) => string, empty: *, tools?: *}} props
+ *   textOf: (row: *) => string, empty: *, tools?: *, stacks?: boolean}} props
  */
 export function LocalList(props) {
   const { id, rows, columns, textOf } = props;
@@ -104,6 +104,7 @@ const widths = { wide: 'not (max-width: 46rem)', widest: '(min-width: 87.5rem)',
 function Frame({ id, noun, columns, keyOf, empty, tools, stacks, order, poll, data }) {
   const [chosen, choose] = usePref(`columns.${id}`, null);
   const fits = { true: true, wide: useMedia(widths.wide), widest: useMedia(widths.widest), huge: useMedia(widths.huge) };
+  fits.spare = !fits.wide || fits.huge;
   const visible = columns.filter((c) => c.fixed || (chosen ? chosen.includes(c.id) : fits[c.on]));
   const nothing = data && data.total_count === 0;
   return html`
@@ -190,7 +191,7 @@ function Chooser({ columns, visible, choose }) {
         <${Icon} name="columns" /></button>
       ${open && html`
         <div class="panel" role="group" aria-label="Columns to show">
-          <div class="choices">${groups.map((g) => html`<h4>${g}</h4>
+          <div class="choices">${groups.map((g) => html`<h2>${g}</h2>
             ${columns.filter((c) => (c.group || 'General') === g && !c.fixed && c.label).map((c) => html`
               <${Tick} key=${c.id} label=${c.label} value=${visible.includes(c)} set=${(on) => flip(c, on)} />`)}`)}
           </div>

@@ -5,7 +5,7 @@ import { deathHistory } from '../domain/dead-letters.js';
 import { Message, MessageTags } from './message.js';
 
 /**
- * @param {{messages: object[], queue: string, idOf: (m: object) => *, numberOf: (m: object, i: number) => number,
+ * @param {{messages: object[], queue: string, idOf: (m: object) => *, numberOf?: (m: object) => number,
  *   note?: (m: object) => string, actions?: (m: object) => *, children?: *}} props note gives a row's second line; children follow the last row
  */
 export function MessageList({ messages, queue, idOf, numberOf, note = origin, actions, children }) {
@@ -19,21 +19,22 @@ export function MessageList({ messages, queue, idOf, numberOf, note = origin, ac
     const rows = [...e.currentTarget.querySelectorAll('.m-row')];
     rows[rows.indexOf(document.activeElement) + to]?.focus();
   };
-  const digits = count(numberOf(messages.at(-1), messages.length - 1)).length;
+  const digits = count(numberOf?.(messages.at(-1))).length;
   return html`
+    <h2 class="sr">Messages</h2>
     <div class="found-list" style=${{ '--digits': `${digits}ch` }}>
       <ul onKeyDown=${keys}>
-        ${messages.map((m, i) => html`
+        ${messages.map((m) => html`
           <li key=${idOf(m)}>
-            <${Row} message=${m} number=${numberOf(m, i)} note=${note(m)} open=${m === open} choose=${() => choose(!wide && m === open ? null : idOf(m))}
+            <${Row} message=${m} number=${numberOf?.(m)} note=${note(m)} open=${m === open} choose=${() => choose(!wide && m === open ? null : idOf(m))}
               onFocus=${wide ? () => choose(idOf(m)) : undefined} />
-            ${!wide && m === open && html`<${Message} message=${m} number=${numberOf(m, i)} here=${queue} actions=${actions?.(m)} />`}
+            ${!wide && m === open && html`<${Message} message=${m} number=${numberOf?.(m)} here=${queue} actions=${actions?.(m)} />`}
           </li>`)}
         ${children}
       </ul>
       ${wide && open && html`
         <div class="found-one">
-          <${Message} key=${idOf(open)} message=${open} number=${numberOf(open, messages.indexOf(open))} here=${queue} actions=${actions?.(open)} />
+          <${Message} key=${idOf(open)} message=${open} number=${numberOf?.(open)} here=${queue} actions=${actions?.(open)} />
         </div>`}
     </div>`;
 }
@@ -43,13 +44,13 @@ function origin(m) {
   if (m.due_at) return `due ${time(m.due_at)}`;
   const last = deathHistory(m.properties?.headers).at(-1);
   if (last) return `${last.what} in ${last.queue}`;
-  return [!m.unreadable && exchangeLabel(m.exchange), m.properties?.content_type].filter(Boolean).join(' · ');
+  return [!m.unreadable && exchangeLabel(m.exchange), m.properties?.message_id, m.properties?.content_type].filter(Boolean).join(' · ');
 }
 
 function Row({ message: m, number, note, open, choose, onFocus }) {
   return html`
     <button type="button" class="m-row" aria-expanded=${String(open)} onClick=${choose} onFocus=${onFocus}>
-      <span class="m-no">${count(number)}</span>
+      ${number !== undefined && html`<span class="m-no">${count(number)}</span>`}
       <span class="m-main">
         <code class="clip">${m.unreadable ? '(cannot be read)' : m.routing_key || '(no key)'}</code>
         <span class="m-sub">${note}</span></span>

@@ -40,6 +40,7 @@ export function Message({ message: m, number, here, actions }) {
         <h3 class="grow">Message${number !== undefined && html` <span class="num">${typeof number === 'number' ? count(number) : number}</span>`}</h3>
         <span class="badges"><${MessageTags} message=${m} /><${Badge}>${bytes(m.payload_bytes)}<//></span>
       </header>
+      ${m.position && html`<p class="muted small">Position <code>${String(m.position)}</code></p>`}
       ${actions}
       ${m.unreadable ? html`
         <${Note} tone="bad" title="This message is damaged on disk">

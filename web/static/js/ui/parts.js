@@ -89,7 +89,7 @@ export const ErrorNote = ({ error, retry }) => html`
 
 /** A placeholder for an empty list or section. @param {{icon?: string, title: string, children?: *}} props */
 export const Empty = ({ icon = 'info', title, children }) => html`
-  <div class="empty"><${Icon} name=${icon} /><h3>${title}</h3>${children && html`<p>${children}</p>`}</div>`;
+  <div class="empty"><${Icon} name=${icon} /><h2>${title}</h2>${children && html`<p>${children}</p>`}</div>`;
 
 /** @param {{what?: string}} props */
 export const Loading = ({ what = 'Loading' }) => html`<p class="loading" role="status">${what} …</p>`;

@@ -151,8 +151,10 @@ function Bar({ place, user, menu, open }) {
   const [pace, setPace] = usePref('refresh', 'live');
   return html`
     <header class="bar">
-      <button type="button" class="btn quiet icon menu-btn" aria-label="Open the menu" aria-expanded=${String(open)} onClick=${menu}>
-        <${Icon} name="menu" /><${Trouble} /></button>
+      <span class="menu-btn">
+        <button type="button" class="btn quiet icon" aria-label="Open the menu" aria-expanded=${String(open)} onClick=${menu}><${Icon} name="menu" /></button>
+        <${Trouble} />
+      </span>
       <button type="button" class="seek" onClick=${() => ask(Palette)} aria-label="Search">
         <${Icon} name="search" /><span class="grow">Search</span><kbd>/</kbd></button>
       <span class="grow hide-s"></span>

@@ -44,7 +44,8 @@ function useWindow(body, total, many) {
  * @property {boolean} [act] it has buttons
  * @property {string} [sort] key by which the API sorts, or a value to sort by here
  * @property {(row: *) => *} [by] the sort key for sorting in the browser
- * @property {boolean|'wide'|'widest'|'huge'} [on] shown by default; 'wide' means not on a phone, the others only on larger screens
+ * @property {boolean|'wide'|'widest'|'huge'|'spare'} [on] shown by default; 'wide' means not on a phone, 'widest' and 'huge' only on larger
+ *   screens, and 'spare' where the 'wide' columns leave room: on a phone and on a huge screen
  */
 
 /**

@@ -15,7 +15,8 @@ const exchange = (u) => html`<a class="strong wraps" href=${exchangeHref(u.vhost
 
 function sender(u) {
   if (u.dead_lettered_by) return html`<span class="wraps">Dead letters of <a href=${queueHref(u.vhost, u.dead_lettered_by)}>${u.dead_lettered_by}</a></span>`;
-  return u.protocol === 'internal' ? 'Delayed messages' : html`<${Client} of=${u} />`;
+  if (u.protocol === 'internal') return 'Delayed messages';
+  return u.user ? html`<${Client} of=${u} />` : 'Another user';
 }
 
 const columns = [

@@ -26,8 +26,8 @@ export function useUsage(vhost) {
 /** A link to the Usage page. */
 export const UsageLink = () => html`<a class="btn small" href="#/usage">See the usage</a>`;
 
-/** The worst problems. @param {{usage: ReturnType<typeof useUsage>, here?: boolean}} props here: on the Usage page */
-export const UsageNotes = ({ usage, here }) => usage.problems.slice(0, mostNotes)
+/** The worst problems. @param {{usage: ReturnType<typeof useUsage>, here?: boolean, tone?: string}} props here: on the Usage page; tone: only those */
+export const UsageNotes = ({ usage, here, tone }) => usage.problems.slice(0, mostNotes).filter((p) => !tone || p.tone === tone)
   .map((p) => html`<${Note} tone=${p.tone} title=${p.title} action=${!here && !p.unlisted && html`<${UsageLink} />`}>${p.next}<//>`);
 
 /** Mentions the messages that are in no queue yet. @param {{usage: ReturnType<typeof useUsage>}} props */
