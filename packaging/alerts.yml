@@ -1,6 +1,7 @@
 # A starting set of Prometheus alerts. Add this file to rule_files. The rules assume that the
-# job that scrapes the nodes is named amqpd. If another job scrapes figures per queue, the alerts on
-# queues fire for each one, with its name, and once for its node.
+# job that scrapes the nodes is named amqpd. If another job scrapes figures per queue, an alert names the
+# queue, and `or on (instance)` leaves out the one for its whole node. The optional target label
+# broker_cluster keeps several clusters apart.
 groups:
   - name: amqpd
     rules:
@@ -52,53 +53,67 @@ groups:
           summary: "{{ $labels.instance }} uses most of its file descriptors"
           description: "Raise LimitNOFILE, or look for leaked connections."
       - alert: AmqpdBacklogGrows
-        expr: deriv(amqpd_queue_messages_backlog[30m]) > 10 and amqpd_queue_messages_backlog > 100000
+        expr: >-
+          deriv(amqpd_queue_messages_backlog{queue!=""}[30m]) > 10 and amqpd_queue_messages_backlog{queue!=""} > 100000
+          or on (instance) deriv(amqpd_queue_messages_backlog[30m]) > 10 and amqpd_queue_messages_backlog > 100000
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "The backlog of {{ $labels.instance }} is growing"
+          summary: "The backlog{{ with $labels.queue }} in {{ . }} ({{ $labels.vhost }}){{ end }} on {{ $labels.instance }} is growing"
           description: "Add consumers, or make them faster. The Health page names the queues."
       - alert: AmqpdMessagesWithoutConsumers
-        expr: amqpd_queue_messages_without_consumers > 0
+        expr: >-
+          amqpd_queue_messages_without_consumers{queue!=""} > 0
+          or on (instance) amqpd_queue_messages_without_consumers > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "A queue on {{ $labels.instance }} has messages but no consumers"
+          summary: "{{ with $labels.queue }}The queue {{ . }} ({{ $labels.vhost }}){{ else }}A queue{{ end }} on {{ $labels.instance }} has messages but no consumers"
           description: "Start its consumers, or redrive its dead letters. The Health page names the queue."
       - alert: AmqpdOldMessage
-        expr: amqpd_queue_oldest_message_age_seconds > 3600
+        expr: >-
+          amqpd_queue_oldest_message_age_seconds{queue!=""} > 3600
+          or on (instance) amqpd_queue_oldest_message_age_seconds > 3600
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "A message on {{ $labels.instance }} has waited for over an hour"
+          summary: "A message{{ with $labels.queue }} in {{ . }} ({{ $labels.vhost }}){{ end }} on {{ $labels.instance }} has waited for over an hour"
           description: "Its queue's consumers are too slow, or missing. The Health page names the queue."
       - alert: AmqpdHungConsumer
-        expr: amqpd_queue_oldest_unacked_age_seconds > 900
+        expr: >-
+          amqpd_queue_oldest_unacked_age_seconds{queue!=""} > 900
+          or on (instance) amqpd_queue_oldest_unacked_age_seconds > 900
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "A consumer on {{ $labels.instance }} has held a message for over 15 minutes"
+          summary: "A consumer has held a message{{ with $labels.queue }} in {{ . }} ({{ $labels.vhost }}){{ end }} on {{ $labels.instance }} for over 15 minutes"
           description: "The queue's page lists that consumer first. Closing its connection requeues the message."
       - alert: AmqpdMessagesDropped
-        expr: rate(amqpd_queue_messages_discarded_total{dead_lettered="false",reason!="duplicate"}[5m]) > 0
+        expr: >-
+          rate(amqpd_queue_messages_discarded_total{queue!="",dead_lettered="false",reason!="duplicate"}[5m]) > 0
+          or on (instance) rate(amqpd_queue_messages_discarded_total{dead_lettered="false",reason!="duplicate"}[5m]) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Queues on {{ $labels.instance }} keep discarding messages: {{ $labels.reason }}"
+          summary: "{{ with $labels.queue }}The queue {{ . }} ({{ $labels.vhost }}){{ else }}A queue{{ end }} on {{ $labels.instance }} keeps discarding messages: {{ $labels.reason }}"
           description: "They are not dead-lettered. Add consumers, raise the limit or the TTL, or set a dead-letter exchange."
       - alert: AmqpdQueuePaused
-        expr: amqpd_queue_paused > 0
+        expr: >-
+          amqpd_queue_paused{queue!=""} > 0
+          or on (instance) amqpd_queue_paused > 0
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "A queue on {{ $labels.instance }} has been paused for an hour"
+          summary: "{{ with $labels.queue }}The queue {{ . }} ({{ $labels.vhost }}){{ else }}A queue{{ end }} on {{ $labels.instance }} has been paused for an hour"
           description: "Resume it, if that was forgotten. The audit trail says who paused it."
       - alert: AmqpdGroupLags
-        expr: amqpd_stream_group_lag_seconds > 300
+        expr: >-
+          amqpd_stream_group_lag_seconds{queue!=""} > 300
+          or on (instance) amqpd_stream_group_lag_seconds > 300
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "A stream's group on {{ $labels.instance }} is over five minutes behind"
+          summary: "A stream's group{{ with $labels.queue }} in {{ . }} ({{ $labels.vhost }}){{ end }} on {{ $labels.instance }} is over five minutes behind"
           description: "Start or speed up its consumer before retention deletes what it has not read."
       - alert: AmqpdLinkDown
         expr: amqpd_link_down > 0 or amqpd_link_blocked > 0
@@ -108,7 +123,7 @@ groups:
           summary: "A shovel or federation link on {{ $labels.instance }} moves no messages"
           description: "The Links page has its last error."
       - alert: AmqpdVhostNearQuota
-        expr: sum by (vhost) (amqpd_vhost_stored_bytes) > 0.9 * max by (vhost) (amqpd_vhost_stored_bytes_limit)
+        expr: sum by (broker_cluster, vhost) (amqpd_vhost_stored_bytes) > 0.9 * max by (broker_cluster, vhost) (amqpd_vhost_stored_bytes_limit)
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -179,7 +194,7 @@ groups:
   - name: amqpd-cluster
     rules:
       - alert: AmqpdNodeAway
-        expr: max(amqpd_cluster_nodes{state="away"}) > 0
+        expr: max by (broker_cluster) (amqpd_cluster_nodes{state="away"}) > 0
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -200,7 +215,7 @@ groups:
           summary: "{{ $labels.instance }} cannot reach {{ $value }} nodes of the cluster"
           description: "Fix the network. The nodes reconnect automatically."
       - alert: AmqpdQueuesDown
-        expr: max(amqpd_cluster_queues_down) > 0
+        expr: max by (broker_cluster) (amqpd_cluster_queues_down) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -214,7 +229,7 @@ groups:
           summary: "{{ $value }} replicas on {{ $labels.instance }} are out of sync"
           description: "These replicas cannot become leader. Check the node's disk and network."
       - alert: AmqpdGenerationsDiffer
-        expr: max(amqpd_cluster_nodes_other_generation) > 0
+        expr: max by (broker_cluster) (amqpd_cluster_nodes_other_generation) > 0
         for: 1h
         labels: {severity: warning}
         annotations:

@@ -87,3 +87,16 @@ tests:
       - expr: count(count by (alertname) (ALERTS{alertstate="firing"}))
         eval_time: 12h
         exp_samples: [{value: 32}]
+  # With both scrape jobs, an alert comes once and names its queue.
+  - interval: 1m
+    input_series:
+      - {series: 'amqpd_queue_paused{job="amqpd",instance="n"}', values: 1x90}
+      - {series: 'amqpd_queue_paused{job="amqpd-queues",instance="n",vhost="/",queue="orders"}', values: 1x90}
+    alert_rule_test:
+      - alertname: AmqpdQueuePaused
+        eval_time: 90m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: amqpd-queues, instance: "n", vhost: /, queue: orders}
+            exp_annotations:
+              summary: The queue orders (/) on n has been paused for an hour
+              description: Resume it, if that was forgotten. The audit trail says who paused it.

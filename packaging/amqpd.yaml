@@ -1,3 +1,2 @@
-# The settings of this node. `amqpd --help` lists all settings, and `amqpd config --config
-# /etc/amqpd/amqpd.yaml` prints their effective values.
+# The settings of this node. `amqpd help serve` lists all settings, and `amqpd config` prints their values.
 data-dir: /var/lib/amqpd

@@ -15,8 +15,6 @@ spec:
   ports:
     - {name: amqp, port: 5672}
     - {name: http, port: 15672}
-  # A console session is valid only on the node that issued it.
-  sessionAffinity: ClientIP
 ---
 # The nodes discover each other through this service, before they are ready.
 apiVersion: v1

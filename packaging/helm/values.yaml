@@ -1,4 +1,4 @@
-# The number of nodes. Before you lower it, remove the last nodes from the cluster.
+# The number of nodes. Before you lower it, remove the last nodes from the cluster. 0 only stops them all.
 replicas: 3
 
 image:
@@ -7,7 +7,8 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: [] # names of Secrets
 
-# The administrator is created at the first start, unless the definitions have users.
+# Every start creates this administrator if it is missing, and sets its password, unless definitions.content has the
+# user. The setting `default-user-reset: false` limits that to the first start.
 auth:
   username: admin
   password: "" # generated if empty
@@ -17,6 +18,7 @@ auth:
 
 # Kubernetes does not let an upgrade change these.
 persistence:
+  enabled: true # false loses a node's data with its pod, so use it only for tests
   size: 10Gi
   storageClass: ""
 
@@ -26,7 +28,7 @@ zone:
   from: pod
   whenUnsatisfiable: ScheduleAnyway # or DoNotSchedule, to insist on even zones
 
-# AMQP, HTTP and the metrics are always on.
+# AMQP, HTTP and the metrics are on, unless settings turn them off.
 protocols:
   stream: false
   mqtt: false
@@ -35,8 +37,9 @@ protocols:
   webStomp: false
 
 tls:
-  # A Secret with tls.crt and tls.key. It adds a TLS port for each protocol; the plain ports stay open.
+  # A Secret with tls.crt and tls.key. It adds a TLS port for each protocol.
   existingSecret: ""
+  only: false # closes all plain ports, also that of the metrics, and sets cluster-encrypt
   verifyClients: false # sets tls-verify-peer, with the Secret's ca.crt
 
 # RabbitMQ's definitions, loaded at a start if they have changed.
@@ -44,18 +47,38 @@ definitions:
   content: {}
   existingSecret: "" # has the key definitions.json, and replaces content
 
-# Any of amqpd's settings, such as `heartbeat: 30`. node-tags replaces the zone too.
+# Any of amqpd's settings, such as `heartbeat: 30`. A pod with an unknown one does not start. The services and
+# the readiness probe follow the listeners. node-tags replaces the zone too.
 settings: {}
 extraEnv: []
+extraVolumes: [] # for further files, such as the CA of an LDAP server
+extraVolumeMounts: []
 
 service:
   type: ClusterIP
   annotations: {}
 
+# For the console and the HTTP API. With tls.only, an annotation must tell your controller to connect with HTTPS.
+ingress:
+  enabled: false
+  host: ""
+  className: ""
+  tlsSecret: ""
+  annotations: {}
+
+# Lets only the nodes reach the cluster's ports. The lists hold peers, as a NetworkPolicy's `from` does; empty admits all.
+networkPolicy:
+  enabled: false
+  clients: []
+  metrics: []
+
 serviceMonitor:
   enabled: false
   interval: 30s
   labels: {}
+  # Further fields of both endpoints. With tls.only, the default tlsConfig needs ca.crt in the TLS Secret, and the
+  # name SERVICE.NAMESPACE.svc in the certificate.
+  endpoint: {}
 
 # How long each of the three steps before a pod stops may take. Two wait for other replicas to be in sync.
 stopStepSeconds: 60
@@ -73,6 +96,8 @@ podSecurityContext:
   seccompProfile: {type: RuntimeDefault}
 
 podAnnotations: {}
+podLabels: {}
+priorityClassName: ""
 nodeSelector: {}
 tolerations: []
 affinity: {} # a podAntiAffinity replaces the chart's, which prefers one pod for each host

@@ -114,8 +114,10 @@ func podManifest(t *testing.T, path string) string {
 	t.Helper()
 	var manifest strings.Builder
 	for _, r := range documents[resource](t, path) {
-		if data := r.Data["definitions.json"]; data != "" {
-			fmt.Fprintf(&manifest, "mkdir $WORK/definitions; base64 -d <<<%s >$WORK/definitions/definitions.json\n", data)
+		for volume, file := range map[string]string{"definitions": "definitions.json", "settings": "amqpd.yaml"} {
+			if r.Data[file] != "" {
+				fmt.Fprintf(&manifest, "mkdir $WORK/%s; base64 -d <<<%s >$WORK/%[1]s/%[3]s\n", volume, r.Data[file], file)
+			}
 		}
 		if r.Kind == "Service" && r.Spec.ClusterIP == "None" && r.Spec.PublishNotReady {
 			fmt.Fprintf(&manifest, "headless=%s\n", r.Metadata.Name)

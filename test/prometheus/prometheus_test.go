@@ -28,11 +28,11 @@ global: {scrape_interval: 2s, evaluation_interval: 2s}
 rule_files: [%q]
 scrape_configs:
   - job_name: amqpd
-    static_configs: [{targets: [%[2]s]}]
+    static_configs: [{targets: [%[2]s], labels: {broker_cluster: shop}}]
   - job_name: amqpd-queues
     metrics_path: /metrics/detailed
     params: {family: [queue_metrics, stream_consumer_metrics]}
-    static_configs: [{targets: [%[2]s]}]
+    static_configs: [{targets: [%[2]s], labels: {broker_cluster: shop}}]
 `
 
 // scrape starts Prometheus and returns a function that calls its API.
@@ -127,7 +127,7 @@ func dashboardQueries(t *testing.T) (queries []string) {
 	must.OK(t, json.Unmarshal(text, &dashboard))
 	for _, p := range dashboard.Panels {
 		for _, target := range p.Targets {
-			queries = append(queries, strings.ReplaceAll(target.Expr, "$__rate_interval", "1m"))
+			queries = append(queries, strings.NewReplacer("$__rate_interval", "1m", "$cluster", "shop").Replace(target.Expr))
 		}
 	}
 	if len(queries) == 0 {

@@ -12,6 +12,15 @@ data:
   password: {{ coalesce (b64enc .Values.auth.password) $old.password (randAlphaNum 32 | b64enc) | quote }}
   cluster-secret: {{ get $old "cluster-secret" | default (randAlphaNum 48 | b64enc) | quote }}
 {{- end }}
+---
+# A node refuses unknown keys and obeys empty values in a file, but not in variables. Settings may hold passwords.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $name }}-settings
+  labels: {{ include "amqpd.labels" . }}
+data:
+  amqpd.yaml: {{ include "amqpd.settings" . | fromJson | toPrettyJson | b64enc }}
 {{- if and .Values.definitions.content (not .Values.definitions.existingSecret) }}
 ---
 apiVersion: v1

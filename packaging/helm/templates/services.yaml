@@ -8,7 +8,7 @@ spec:
   type: {{ .Values.service.type }}
   selector: {{ include "amqpd.labels" . }}
   ports:
-    {{- range $name, $port := include "amqpd.ports" . | fromYaml }}
+    {{- range $name, $port := include "amqpd.clientPorts" . | fromJson }}
     - {name: {{ $name }}, port: {{ $port }}}
     {{- end }}
 ---
@@ -23,5 +23,6 @@ spec:
   publishNotReadyAddresses: true
   selector: {{ include "amqpd.labels" . }}
   ports:
-    - {name: cluster, port: 25672}
-    - {name: metrics, port: 15692}
+    {{- range $name, $port := pick (include "amqpd.ports" . | fromJson) "cluster" "metrics" "metrics-tls" }}
+    - {name: {{ $name }}, port: {{ $port }}}
+    {{- end }}

@@ -3,7 +3,12 @@
 {{- $image := printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) }}
 {{- $asksNode := eq .Values.zone.from "node" }}
 {{- $step := int .Values.stopStepSeconds }}
-{{- $secrets := dict }}
+{{- $settings := include "amqpd.settings" . | fromJson }}
+{{- /* A change of these restarts the pods. Only a new node reads cluster-expect, so scaling does not. */}}
+{{- $checksum := list (omit $settings "cluster-expect") .Values.definitions .Values.auth.password | toJson | sha256sum }}
+{{- /* An upgrade with --reuse-values may lack the key. */}}
+{{- $persists := ne (toString .Values.persistence.enabled) "false" }}
+{{- $secrets := dict "settings" (printf "%s-settings" $name) }}
 {{- with .Values.tls.existingSecret }}{{ $_ := set $secrets "tls" . }}{{ end }}
 {{- if .Values.definitions.content }}{{ $_ := set $secrets "definitions" (printf "%s-definitions" $name) }}{{ end }}
 {{- with .Values.definitions.existingSecret }}{{ $_ := set $secrets "definitions" . }}{{ end }}
@@ -23,15 +28,15 @@ spec:
     matchLabels: {{ $labels }}
   template:
     metadata:
-      labels: {{ $labels }}
-      annotations: {{ merge (dict "checksum/definitions" (toJson .Values.definitions | sha256sum)) .Values.podAnnotations | toJson }}
+      labels: {{ merge (fromYaml $labels) (.Values.podLabels | default dict) | toJson }}
+      annotations: {{ merge (dict "checksum/settings" $checksum) .Values.podAnnotations | toJson }}
     spec:
       # Kubernetes would otherwise set AMQPD_PORT and similar variables.
       enableServiceLinks: false
       automountServiceAccountToken: {{ $asksNode }}
       terminationGracePeriodSeconds: {{ add (mul 3 $step) 30 }}
       securityContext: {{ toJson .Values.podSecurityContext }}
-      {{- range $key, $value := pick .Values "nodeSelector" "tolerations" }}
+      {{- range $key, $value := pick .Values "nodeSelector" "tolerations" "priorityClassName" }}
       {{- with $value }}
       {{ $key }}: {{ toJson . }}
       {{- end }}
@@ -71,10 +76,15 @@ spec:
           securityContext: {{ include "amqpd.containerSecurity" . }}
           resources: {{ toJson .Values.resources }}
           command: [python3, -c, {{ .Files.Get "zone.py" | quote }}]
-          args: ["https://kubernetes.default.svc/api/v1/nodes/$(NODE)", /var/run/secrets/kubernetes.io/serviceaccount, /zone/zone.conf]
+          args:
+            - https://kubernetes.default.svc/api/v1/nodes/$(NODE)
+            - /var/run/secrets/kubernetes.io/serviceaccount
+            - /settings/amqpd.yaml
+            - /zone/amqpd.yaml
           env:
             - {name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
           volumeMounts:
+            - {name: settings, mountPath: /settings, readOnly: true}
             - {name: zone, mountPath: /zone}
       {{- end }}
       containers:
@@ -86,20 +96,26 @@ spec:
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: POD_ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}
+            - {name: AMQPD_CONFIG, value: /etc/amqpd/{{ ternary "zone" "settings" $asksNode }}/amqpd.yaml}
+            {{- if not (hasKey $settings "cluster-secret") }}
             - {name: AMQPD_CLUSTER_SECRET, valueFrom: {secretKeyRef: {name: {{ include "amqpd.secret" . }}, key: cluster-secret}}}
+            {{- end }}
+            {{- if not (hasKey $settings "default-pass") }}
             - {name: AMQPD_DEFAULT_PASS, valueFrom: {secretKeyRef: {name: {{ include "amqpd.secret" . }}, key: password}}}
-            {{- range $key, $value := mergeOverwrite (include "amqpd.settings" . | fromYaml) .Values.settings }}
-            - {name: AMQPD_{{ upper $key | replace "-" "_" }}, value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}}
+            {{- end }}
+            # Commands find the node by its data directory, and Kubernetes expands $(NAME) only here.
+            {{- range $key, $value := $settings }}
+            {{- if or (eq $key "data-dir") (regexMatch `\$\((POD|AMQPD)_\w+\)` $value) }}
+            - {name: AMQPD_{{ upper $key | replace "-" "_" }}, value: {{ quote $value }}}
+            {{- end }}
             {{- end }}
             {{- range .Values.extraEnv }}
             - {{ toJson . }}
             {{- end }}
           ports:
-            {{- range $name, $port := include "amqpd.ports" . | fromYaml }}
+            {{- range $name, $port := include "amqpd.ports" . | fromJson }}
             - {name: {{ $name }}, containerPort: {{ $port }}}
             {{- end }}
-            - {name: metrics, containerPort: 15692}
-            - {name: cluster, containerPort: 25672}
           # ping also passes while the node waits for a majority, which no restart would bring back.
           startupProbe:
             exec: {command: [rabbitmq-diagnostics, -q, ping]}
@@ -112,7 +128,7 @@ spec:
             timeoutSeconds: 20
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /api/health/checks/is-in-service, port: 15672}
+            {{ include "amqpd.readiness" . }}
             periodSeconds: 5
             timeoutSeconds: 5
           lifecycle:
@@ -130,19 +146,28 @@ spec:
             - {name: data, mountPath: /var/lib/rabbitmq}
             - {name: tmp, mountPath: /tmp}
             {{- if $asksNode }}
-            - {name: zone, mountPath: /etc/rabbitmq/conf.d/20-zone.conf, subPath: zone.conf, readOnly: true}
+            - {name: zone, mountPath: /etc/amqpd/zone, readOnly: true}
             {{- end }}
             {{- range $volume, $_ := $secrets }}
             - {name: {{ $volume }}, mountPath: /etc/amqpd/{{ $volume }}, readOnly: true}
             {{- end }}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
       volumes:
         - {name: tmp, emptyDir: {}}
         {{- if $asksNode }}
-        - {name: zone, emptyDir: {}}
+        - {name: zone, emptyDir: {medium: Memory}}
         {{- end }}
         {{- range $volume, $secret := $secrets }}
         - {name: {{ $volume }}, secret: {secretName: {{ quote $secret }}}}
         {{- end }}
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
+        {{- end }}
+  {{- if not $persists }}
+        - {name: data, emptyDir: {}}
+  {{- else }}
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -153,3 +178,4 @@ spec:
         {{- end }}
         resources:
           requests: {storage: {{ .Values.persistence.size }}}
+  {{- end }}

@@ -23,7 +23,7 @@ create_pod() {
 
 helm lint --strict "$chart"
 helm lint --strict "$chart" -f "$everything" --set zone.from=node
-for wrong in replicas=0 replica=3 zone.from=host tls.verifyClients=true persistence.size=big; do
+for wrong in replicas=-1 replica=3 zone.from=host tls.verifyClients=true persistence.size=big; do
 	! helm template "$chart" --set $wrong >/dev/null 2>&1 || fail "$wrong is accepted"
 done
 
@@ -43,6 +43,7 @@ helm upgrade amqpd "$chart" --set replicas=1
 is "$template" field $set .spec.template # so no pod restarts
 helm upgrade amqpd "$chart" -f "$everything" --set zone.from=node
 is 3 field $set .spec.replicas
+field api/v1/namespaces/mq/secrets/amqpd-settings '.data["amqpd.yaml"] | @base64d | fromjson' >settings.yaml
 job_label=$(field apis/monitoring.coreos.com/v1/namespaces/mq/servicemonitors/amqpd .spec.jobLabel)
 is '"amqpd"' field api/v1/namespaces/mq/services/amqpd-nodes ".metadata.labels[$job_label]"
 is "$secrets" field $secret .data
@@ -50,8 +51,8 @@ is "$secrets" field $secret .data
 # The pod meets the restricted security standard, and its account can read its zone.
 create_pod p
 kube api/v1/namespaces/mq/serviceaccounts/amqpd/token '{}' | jq -j .status.token >token
-python3 -c "$(kube $set | jq -r '.spec.template.spec.initContainers[0].command[2]')" $server/api/v1/nodes/host . zone.conf
-is 'node_tags.zone = eu-1a' cat zone.conf
+python3 -c "$(kube $set | jq -r '.spec.template.spec.initContainers[0].command[2]')" $server/api/v1/nodes/host . settings.yaml zoned.yaml
+is '30 {"zone": "eu-1a"}' jq -r '.heartbeat + " " + .["node-tags"]' zoned.yaml
 kube api/v1/namespaces/mq/pods/p/binding '{"metadata":{"name":"p"},"target":{"name":"host"}}' >/dev/null
 
 helm rollback amqpd 1

@@ -1,0 +1,27 @@
+{{- $policy := .Values.networkPolicy | default dict }}
+{{- if $policy.enabled }}
+{{- $clients := include "amqpd.clientPorts" . | fromJson }}
+{{- $metrics := pick (include "amqpd.ports" . | fromJson) "metrics" "metrics-tls" }}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "amqpd.name" . }}
+  labels: {{ include "amqpd.labels" . }}
+spec:
+  podSelector:
+    matchLabels: {{ include "amqpd.labels" . }}
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels: {{ include "amqpd.labels" . }}
+    {{- range $peers, $ports := dict "clients" $clients "metrics" $metrics }}
+    {{- if $ports }}{{/* a rule without ports would open all */}}
+    - from: {{ get $policy $peers | default list | toJson }}
+      ports:
+        {{- range $ports }}
+        - port: {{ . }}
+        {{- end }}
+    {{- end }}
+    {{- end }}
+{{- end }}
