@@ -40,7 +40,7 @@ var edits = []edit{
 	begin("os/exec.go", "Getpid", "return 1"),
 	begin("amqpd/memory/*.go", "Resident", "return 64 << 20, nil"),
 	begin("amqpd/memory/*.go", "Total", "return 4 << 30"),
-	begin("amqpd/broker/view_*.go", "NodeView.readRuntime", "return"),
+	begin("amqpd/broker/internal/procstat/*.go", "ReadRuntime", "return"),
 	replace("amqpd/broker/view_*.go", "runtime.NumGoroutine()", "0"),
 	begin("amqpd/broker/internal/procstat/*.go", "DescriptorLimit", "return 65536"),
 	begin("amqpd/broker/internal/procstat/*.go", "descriptors", "return 0, 0"),

@@ -11,11 +11,11 @@ import (
 )
 
 // onChannel turns work for a channel into work for a socket.
-func onChannel(work func(*amqp.Channel) error) func(net.Conn) error {
+func onChannel(work func(*amqp.Channel) error) func(net.Conn) error { return inVhost("/", work) }
+
+func inVhost(vhost string, work func(*amqp.Channel) error) func(net.Conn) error {
 	return func(socket net.Conn) error {
-		c, err := amqp.Open(socket, amqp.Config{
-			SASL: []amqp.Authentication{&amqp.PlainAuth{Username: "guest", Password: "guest"}}, Vhost: "/", Locale: "en_US", Heartbeat: 10 * time.Second,
-		})
+		c, err := openVhost(socket, vhost)
 		if err != nil {
 			return err
 		}
@@ -30,6 +30,14 @@ func onChannel(work func(*amqp.Channel) error) func(net.Conn) error {
 		}
 		return err
 	}
+}
+
+func openAMQP(socket net.Conn) (*amqp.Connection, error) { return openVhost(socket, "/") }
+
+func openVhost(socket net.Conn, vhost string) (*amqp.Connection, error) {
+	return amqp.Open(socket, amqp.Config{
+		SASL: []amqp.Authentication{&amqp.PlainAuth{Username: "guest", Password: "guest"}}, Vhost: vhost, Locale: "en_US", Heartbeat: 10 * time.Second,
+	})
 }
 
 // confirming is onChannel with publisher confirms.
@@ -107,7 +115,7 @@ func (t *traffic) consume(queue string, arguments amqp.Table, accept func(*messa
 		return receive(ch, queue, arguments, func(d amqp.Delivery) error {
 			m := t.deliver(d.Body, d.Redelivered)
 			if accept != nil && !accept(m, d) {
-				return d.Reject(true)
+				return t.requeue(m, d)
 			}
 			m.arrived = true
 			return d.Ack(false)
@@ -119,6 +127,14 @@ func (t *traffic) consume(queue string, arguments amqp.Table, accept func(*messa
 		}
 		t.w.client("consumer of "+queue, portAMQP, work)
 	}()
+}
+
+// requeue returns a delivery. Generation 4.3 counts basic.nack apart from basic.reject, so it gets both.
+func (t *traffic) requeue(m *message, d amqp.Delivery) error {
+	if t.w.plan.generation == "4.3" && m.Number%2 == 0 {
+		return d.Nack(false, true)
+	}
+	return d.Reject(true)
 }
 
 // readRecovered consumes messages that a node has set aside. They may be of any flow, and may be repeats.

@@ -112,9 +112,13 @@ type mqttConn struct {
 }
 
 func connectMQTT(socket net.Conn, id string, flags byte, will string) *mqttConn {
+	return connectMQTTAs(socket, "guest", id, flags, will)
+}
+
+func connectMQTTAs(socket net.Conn, user, id string, flags byte, will string) *mqttConn {
 	const noKeepAlive, sessionOfAnHour = "\x00\x00", "\x05\x11\x00\x00\x0e\x10"
 	c := &mqttConn{Conn: socket, in: bufio.NewReader(socket)}
-	c.send(mqttConnect, prefixed("MQTT")+string([]byte{5, flags})+noKeepAlive+sessionOfAnHour+prefixed(id)+will+prefixed("guest")+prefixed("guest"))
+	c.send(mqttConnect, prefixed("MQTT")+string([]byte{5, flags})+noKeepAlive+sessionOfAnHour+prefixed(id)+will+prefixed(user)+prefixed("guest"))
 	if _, body := c.next(); c.err == nil && body[1] >= mqttFailure {
 		c.err = fmt.Errorf("refused: %q", body)
 	}

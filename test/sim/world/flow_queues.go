@@ -160,22 +160,6 @@ func delayedExchange(t *traffic) {
 	consumers(1)(t)
 }
 
-// transacting has a worker that moves each message to the second queue in a transaction.
-func transacting(t *traffic) {
-	onward(t)
-	t.w.client("worker of "+t.name, portAMQP, onChannel(func(ch *amqp.Channel) error {
-		if err := ch.Tx(); err != nil {
-			return err
-		}
-		return receive(ch, t.name, nil, func(d amqp.Delivery) error {
-			m := t.w.identify(d.Body)
-			err := errors.Join(ch.Publish("", t.name+".out", false, false, t.publishing(m)), d.Ack(false), ch.TxCommit())
-			t.tracef(m, "is moved: %v", err)
-			return err
-		})
-	}))
-}
-
 func overHTTP(t *traffic) {
 	t.consume(t.name, nil, nil)
 	go func() {

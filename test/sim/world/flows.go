@@ -95,6 +95,8 @@ var flows = []flow{
 		"x-dead-letter-strategy": "at-least-once", "x-overflow": "reject-publish",
 	}},
 	{name: "transactions", start: transacting},
+	{name: "limited-transactions", start: transactingToLimits},
+	{name: "tenant", start: besideTenant, rules: ordered},
 	{name: "definitions", start: defining, rules: ordered},
 
 	// Streams.

@@ -69,6 +69,7 @@ func (n *node) settings() map[string]string {
 		"amqp-listen": n.address(portAMQP), "http-listen": n.address(portHTTP), "mqtt-listen": n.address(portMQTT),
 		"stomp-listen": n.address(portSTOMP), "stream-listen": n.address(portStream), "prometheus": "false",
 		"default-queue-type": "quorum", "password-hashing": "rabbit_password_hashing_sha256", "log-format": "text",
+		"rabbitmq-generation": n.w.plan.generation,
 	}
 	if n.w.plan.zones {
 		s["node-tags"] = fmt.Sprintf(`{"zone":"z%d"}`, n.index%3)

@@ -38,6 +38,7 @@ type Plan struct {
 
 	nodes                 int
 	zones                 bool
+	generation            string
 	segmentSize, bodySize int
 	diskSize              int64 // 0 means no limit
 	flows                 []*flow
@@ -120,6 +121,7 @@ func NewPlan(o Options) (*Plan, error) {
 		MaxLag: oneOf(r, 8, 64, 4096), BatchBytes: oneOf(r, 128, 1<<10, 16<<10, 1<<20), RaftEntries: oneOf[int64](r, 32, 4096),
 		nodes: oneOf(r, 3, 3, maxNodes), zones: r.IntN(4) == 0, segmentSize: oneOf(r, 64<<10, 256<<10), bodySize: oneOf(r, 40, 40, 600),
 	}
+	p.generation = [...]string{"4.3", "3", "3", "3"}[o.Seed%4]
 	var err error
 	p.flows, err = choose(r, flows, 5, o.flows)
 	if err != nil {

@@ -110,7 +110,7 @@ func (w *World) observePlacements(v *meta.View) {
 			r.inSync[n] = true
 		}
 		// The others may leave the set before the cluster knows of the loss. No message may be missing then.
-		if r.lost != nil && p.Min == 1 && p.InSync.Len() == 0 {
+		if r.lost != nil && p.Min == 1 && len(r.inSync) == 0 {
 			w.chooseHeir(r, r.lost)
 		}
 	}

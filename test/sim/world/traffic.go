@@ -80,6 +80,9 @@ func (w *World) put(path string, body object) { w.must(w.anyNode().request("PUT"
 
 func (w *World) declare(queue, kind string, arguments object) {
 	all := object{"x-queue-type": kind}
+	if kind == "quorum" && w.plan.generation != "3" { // the default limit would drop a message whose consumers often fail
+		all["x-delivery-limit"] = -1
+	}
 	for name, value := range arguments {
 		all[name] = value
 	}

@@ -75,7 +75,8 @@ func (w *World) Volume() *Volume { return w.processes[w.seams.Process()].volume 
 
 // Run plays the plan, prints the report and exits.
 func (w *World) Run() {
-	w.logf("%d nodes, zones %t, max lag %d, batches of %d, flows %v", w.plan.nodes, w.plan.zones, w.plan.MaxLag, w.plan.BatchBytes, w.plan.flows)
+	w.logf("%d nodes of generation %s, zones %t, max lag %d, batches of %d, flows %v",
+		w.plan.nodes, w.plan.generation, w.plan.zones, w.plan.MaxLag, w.plan.BatchBytes, w.plan.flows)
 	go collectGarbage()
 	for _, n := range w.nodes {
 		n.start()
