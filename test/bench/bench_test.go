@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -109,8 +110,21 @@ func allScenarios(t *testing.T, protocol string) {
 	if err := json.Unmarshal(n.Ask(http.MethodGet, "/api/overview", ""), &overview); err != nil {
 		t.Fatal(err)
 	}
-	if s := overview.Stats; len(rows) != len(bench.Scenarios()) || delivered == 0 || published > s.Publish || delivered > s.DeliverGet {
+	possible := slices.DeleteFunc(bench.Scenarios(), func(s bench.Scenario) bool { return s.Pattern != "" && protocol == "amqp10" })
+	if s := overview.Stats; len(rows) != len(possible) || delivered == 0 || published > s.Publish || delivered > s.DeliverGet {
 		t.Errorf("%d rows with %.0f published and %.0f delivered; the node has counted %+v", len(rows), published, delivered, s)
+	}
+	leftNothing(t, n)
+}
+
+// A producer that missed its answer would send one message during the warm-up, and no more.
+func TestBench_PatternsKeepGoing(t *testing.T) {
+	t.Parallel()
+	n := amqpd.Start(t)
+	for _, r := range begin(t, n, "rpc", "tx", "connect", "--rate", "200", "--duration", "2s", "--format", "json").rows() {
+		if result := r.Results[0]; result.Published == 0 || result.Delivered == 0 {
+			t.Errorf("%s: %+v", r.Scenario.Name, result)
+		}
 	}
 	leftNothing(t, n)
 }

@@ -1,0 +1,14 @@
+<!-- PerfTest, for perftest_test.go. Maven only downloads it. -->
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>amqpd</groupId>
+  <artifactId>perftest</artifactId>
+  <version>1</version>
+  <dependencies>
+    <dependency>
+      <groupId>com.rabbitmq</groupId>
+      <artifactId>perf-test</artifactId>
+      <version>2.22.1</version>
+    </dependency>
+  </dependencies>
+</project>
