@@ -39,7 +39,7 @@ profile: build ## renew the CPU profile by which the compiler optimizes the bina
 	packaging/profile ./amqpd
 
 docs: ## regenerate the parts of the docs that come from tables in the code
-	go test -vet=off ./internal/config ./ctl ./mgmt/metrics ./policy -run Docs -update
+	go test -vet=off ./internal/config ./ctl ./mgmt/metrics ./policy ./internal/generation -run Docs -update
 
 help: ## this list
 	@awk -F ':.* ## ' '/^[a-z0-9-]+:.* ## / { printf "make %-16s %s\n", $$1, $$2 }' Makefile

@@ -70,6 +70,10 @@ long.federation-faults = FEDERATION_FAULTS=$(or $(FAULTS),200) $(RUN) 4h -run Le
 # That broker needs the plugins rabbitmq_federation and rabbitmq_federation_management.
 long.federation-rabbitmq = FEDERATION_RABBITMQ=$(call required,RABBITMQ,the AMQP and HTTP address of a RabbitMQ whose data may be deleted) \
 	$(RUN) 1h -run RabbitMQ ./test/federation
+# PROGRAMS random programs on amqpd and on the RabbitMQ in RABBIT4 must give the same results.
+long.differential = AMQPD_LONG=1 DIFFER_PROGRAMS=$(or $(PROGRAMS),1000) $(RUN) 4h -run RabbitMQ ./test/differential
+# Spring Cloud Stream, RabbitMQ's Java clients and aio-pika; then Spring and Celery through ten crashes and a rolling restart.
+long.frameworks = set -e; for suite in test/suites/long/*.sh; do $$suite; done
 # ROUNDS interrupted migrations of random queues and policies. test/migrate/doc.go says how to use a RabbitMQ.
 long.migrations = MIGRATE_ROUNDS=$(ROUNDS) $(RUN) 4h ./test/migrate
 # 10,000 logins at once through each login backend. Needs slapd.
@@ -102,6 +106,8 @@ long.connections = CONNECTIONS=$(or $(CONNECTIONS),100000) CONNECTIONS_IDLE_SECO
 
 # `amqpd bench` on one node and on three, beside RABBITMQ_SERVER. Rewrites its table and chart in the docs.
 long.bench = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run BesideRabbitMQ ./test/bench
+# The same with RabbitMQ's PerfTest. Needs Java and Maven.
+long.perftest = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run PerfTest ./test/bench
 # Cold queues, confirms and streams on a disk like a cloud volume, beside RABBITMQ_SERVER. Needs root, or CLOUD_DIR.
 long.cloud = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run BesideRabbitMQ ./test/cloud
 # Drains MESSAGES cold messages of SIZE bytes from 100 queues on that disk, with the memory of a 256 MiB container.
@@ -112,6 +118,8 @@ long.cloud-quota = CLOUD_QUOTA_MB=$(or $(QUOTA_MB),300) $(RUN) 1h -run Quota ./t
 long.rates = BENCH_MS=$(or $(BENCH_MS),2000) $(RUN) 1h -run '^TestRates$$' ./test/bench
 # The same, beside another build: BASE=/path/to/amqpd.
 long.rates-against = RATES_BASE=$(BASE) $(RUN) 1h -run RatesAgainst ./test/bench
+# Commits of 32 channels of one connection, on one node and three, beside the quorum queues of RABBITMQ_SERVER.
+long.commit-rates = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run CommitRates ./test/bench
 # The shares of 64 producers and of 64 consumers, and the latency of a paced client beside a flood.
 long.fairness = BENCH_MS=5000 $(RUN) 1h -run Fairness ./test/bench
 # The stream protocol. STREAM_OTHER=host:5552 STREAM_OTHER_PID=n measures RabbitMQ beside it.
@@ -143,6 +151,8 @@ long.fuzz = set -e; for package in $$(go list ./...); do \
 			go test -run '^$$' -fuzz "^$$target$$" -fuzztime $(FUZZTIME) $$package; \
 		done; \
 	done
+# Health has no finding for over five minutes while workers take 30 s for a job. Needs chromium.
+long.slow-workers = AMQPD_LONG=1 CONSOLE_TESTS=1 $(RUN) 15m -run SlowWorkers ./test/console
 # Each alert rule and dashboard query has data in a real Prometheus, whose path is PROMETHEUS.
 long.prometheus = PROMETHEUS=$(or $(PROMETHEUS),prometheus) $(RUN) 10m ./test/prometheus
 # The tests of the packages PAUSED, on a build that pauses wherever another goroutine could interleave.
@@ -157,7 +167,7 @@ $(LONG):
 behaviour-mirrored suites-elsewhere slow: tested
 mixed-versions: tested releases
 # Speed is measured on the binary as it is shipped.
-TIMED = bench fairness waiting connections login-burst backlog scale $(filter cloud% rates% %-rates,$(LONG))
+TIMED = bench perftest fairness waiting connections login-burst backlog scale $(filter cloud% rates% %-rates,$(LONG))
 $(TIMED): build
 $(TIMED): export GOFLAGS := $(USER_GOFLAGS)
 $(TIMED): export AMQPD_BINARY ?= $(CURDIR)/amqpd

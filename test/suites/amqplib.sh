@@ -10,4 +10,9 @@ cd node_modules/amqplib || give_up "npm installed no amqplib"
 # Two tests connect with options that omit the port, and one connects over IPv6 to the default port.
 sed -i "s/var config = parts.query || {};/var config = Object.assign({port: $AMQP_PORT}, parts.query);/; s/test(\"ipv6\"/test.skip(\"ipv6\", \"it needs port 5672\"/" test/connect.js
 node_tests --require "$suites/node/mocha.cjs" test/connect.js test/channel_api.js test/callback_api.js
+
+# The manual's example, as it is printed.
+example js >"$work/orders.mjs"
+start_application env AMQP_URL="$URL" node "$work/orders.mjs"
+application_prints "received order 1"
 summary

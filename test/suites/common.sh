@@ -12,6 +12,9 @@ top=$(cd "$suites/../.." && pwd)
 work=$(mktemp -d)
 passed=0 failed=0 skipped=0
 nodes=()
+application=
+python=/usr/bin/python3 # Debian's, which has the packaged clients
+quick_java=(-XX:TieredStopAtLevel=1 -XX:+UseSerialGC) # short programs take less CPU time this way
 suite=$(basename "$0" .sh)
 attempts=3 # for each test in retried/$suite.txt
 released=  # the unedited copy of the suite's Go module
@@ -20,6 +23,7 @@ trap finish EXIT
 # finish stops every node that was started and removes the scratch directory.
 finish() {
 	local n
+	stop_application
 	for n in "${!nodes[@]}"; do stop_node "$n"; done
 	rm -rf "$work"
 }
@@ -249,11 +253,10 @@ node_tests() {
 	[ $code = 0 ] || [ "$failed" != 0 ] || { tail -n 20 "$log"; fail "node ended with exit code $code"; }
 }
 
-# python_tests FILE runs a unittest file and counts its tests. It uses Debian's Python, which has the packaged
-# clients.
+# python_tests FILE runs a unittest file and counts its tests.
 python_tests() {
 	local log="$work/unittest.log" code f
-	(cd "$(dirname "$1")" && timeout 300 /usr/bin/python3 -B -m unittest -v "$(basename "$1" .py)") >"$log" 2>&1
+	(cd "$(dirname "$1")" && timeout 300 "$python" -B -m unittest -v "$(basename "$1" .py)") >"$log" 2>&1
 	code=$?
 	passed=$((passed + $(grep -cE ' \.\.\. ok$|^ok$' "$log")))
 	skip_each < <(sed -n 's/ \.\.\. skipped /: /p' "$log")
@@ -262,4 +265,64 @@ python_tests() {
 	[ $code = 0 ] && return
 	cat "$log"
 	[ "$f" != 0 ] || fail "$(basename "$1") ended with exit code $code"
+}
+
+# python_packages FILE installs a list of requirements into a virtual environment, which becomes $python.
+python_packages() {
+	python3 -c 'import ensurepip' 2>/dev/null || debian python3-venv
+	python=$work/venv/bin/python
+	python3 -m venv "$work/venv" && "$top/test/again" timeout 300 "$python" -m pip install -q --no-compile -r "$1" >"$work/pip.log" 2>&1 ||
+		{ tail -n 20 "$work/pip.log"; give_up "pip cannot install $1"; }
+}
+
+# maven_project DIR copies a directory of the suites to $work and changes to it. It downloads what pom.xml names, and
+# exports CLASSPATH.
+maven_project() {
+	command -v javac >/dev/null || debian openjdk-17-jdk-headless
+	command -v mvn >/dev/null || debian maven
+	cp "$suites/$1"/* "$work" && cd "$work" || give_up "no $suites/$1"
+	# Maven's local repository is not safe for two suites at once.
+	MAVEN_OPTS="${MAVEN_OPTS:-} ${quick_java[*]}" flock -o /tmp/amqpd-maven.lock "$top/test/again" timeout 300 mvn -B -q -U \
+		org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath -Dmdep.outputFile=classpath >maven.log 2>&1 ||
+		{ tail -n 20 maven.log; give_up "Maven cannot download the clients"; }
+	export CLASSPATH=$work/classes:$(cat classpath)
+}
+
+compile_java() { javac "${quick_java[@]/#/-J}" -parameters -proc:none -d "$work/classes" "$@" || give_up "cannot compile $*"; }
+
+# java_scenarios CLASS runs a program that reports through spring/Check.java, and counts its scenarios.
+java_scenarios() {
+	local log=$work/$1.log code
+	timeout 600 java "${quick_java[@]}" "$1" >"$log" 2>&1
+	code=$?
+	passed=$((passed + $(grep -c '^ok ' "$log")))
+	[ $code = 0 ] && return
+	grep -v '^\s*at ' "$log" | tail -n 60 | cut -c1-400
+	fail "$1 ended with exit code $code: $(grep '^not ok ' "$log")"
+}
+
+# example LANGUAGE prints that code block of the manual's page on frameworks.
+example() { awk -v start="\`\`\`$1" '/^```/ { inside = $0 == start; next } inside' "$top/docs/use/frameworks.md"; }
+
+# start_application COMMAND... starts a program that runs until stop_application.
+start_application() {
+	: >"$work/application.log"
+	timeout -k 10 900 "$@" >>"$work/application.log" 2>&1 &
+	application=$!
+}
+
+stop_application() {
+	[ -z "$application" ] || { kill "$application" && wait "$application"; } 2>/dev/null
+	application=
+}
+
+# application_prints TEXT waits for that output, and counts as a test.
+application_prints() {
+	for _ in $(seq 600); do
+		grep -qF -e "$1" "$work/application.log" && pass && return
+		kill -0 "$application" 2>/dev/null || break
+		sleep 0.3
+	done
+	tail -n 40 "$work/application.log"
+	fail "the application has not printed: $1"
 }
