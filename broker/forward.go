@@ -65,6 +65,7 @@ type forwarder struct {
 	bytes          int                  // guarded by mu: total size of chunks
 	chunk          int                  // guarded by mu: index of the chunk being written
 	offset         int                  // guarded by mu: start of the next write in that chunk
+	writing        bool                 // guarded by mu: a write that ends in that chunk has not returned
 	last           uint64               // guarded by mu: number of the newest message
 	acked          uint64               // guarded by mu
 	sent           uint64               // guarded by mu: highest number that may have been written

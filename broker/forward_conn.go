@@ -167,11 +167,13 @@ func (f *forwarder) write(conn net.Conn) {
 			f.more.Wait()
 			continue
 		}
-		f.sent = f.last
+		f.sent, f.writing = f.last, true
 		f.mu.Unlock()
 		pieces = f.withClock(pieces, &nextClock)
 		err := socket.WriteAll(conn, &pieces)
 		f.mu.Lock()
+		f.writing = false
+		f.drop(f.acked) // the ack may have been faster than this goroutine
 		if err != nil {
 			return
 		}
@@ -300,7 +302,7 @@ func (f *forwarder) drop(upTo uint64) {
 	n := 0
 	for ; n < len(f.chunks) && f.chunks[n].upTo <= upTo; n++ {
 		c := f.chunks[n].bytes
-		if n > f.chunk || n == f.chunk && f.offset < len(c) {
+		if n > f.chunk || n == f.chunk && (f.writing || f.offset < len(c)) {
 			break
 		}
 		f.bytes -= len(c)

@@ -142,6 +142,34 @@ func TestForward_TicketForAPartOfABatch(t *testing.T) {
 	}
 }
 
+// hookedWrites is a connection that calls a function in place of each write.
+type hookedWrites struct {
+	net.Conn
+	during func()
+}
+
+func (c *hookedWrites) Write(p []byte) (int, error) {
+	c.during()
+	return len(p), nil
+}
+
+func TestForward_KeepsABufferUntilItsWriteReturns(t *testing.T) {
+	t.Parallel()
+	f := &forwarder{b: open(t, Options{}), last: 1}
+	f.append(1, 0, nil, emptyPayload)
+	f.conn = &hookedWrites{during: func() {
+		err := f.ack(1, nil)
+		if err != nil || len(f.chunks) != 1 {
+			t.Errorf("an ack during the write leaves %d buffers, want 1; error %v", len(f.chunks), err)
+		}
+		f.ended = true
+	}}
+	f.write(f.conn)
+	if len(f.chunks) != 0 || f.bytes != 0 {
+		t.Errorf("the write leaves %d buffers with %d bytes", len(f.chunks), f.bytes)
+	}
+}
+
 // A transferred message stays in its source if the other node nacks it.
 func TestCluster_TransferThatIsRefused(t *testing.T) {
 	t.Parallel()
