@@ -155,7 +155,8 @@ func (s *ackWriter) ackDue() bool {
 
 // ready reports whether an ack can be sent without waiting.
 func (s *ackWriter) ready(a *pendingAck) bool {
-	return len(a.passedOn) == 0 && len(a.waits) == 0 && a.lsn <= s.b.store.Durable()
+	open := func(w queueWait) bool { return !w.replicas.Complete() || w.replicas.Unknown.Load() }
+	return len(a.passedOn) == 0 && !slices.ContainsFunc(a.waits, open) && a.lsn <= s.b.store.Durable()
 }
 
 // await blocks until the first ack of list can be sent. It returns false if the connection must end.

@@ -142,6 +142,26 @@ func TestForward_TicketForAPartOfABatch(t *testing.T) {
 	}
 }
 
+// One ack covers the batches that their replicas have, but not one whose outcome is unknown.
+func TestForward_ReplicatedBatchesShareAnAck(t *testing.T) {
+	t.Parallel()
+	var written []byte
+	s := newAckWriter(open(t, Options{}), nil)
+	s.conn = &hookedWrites{during: func() { written = append(written, s.out...) }}
+	for n := uint64(1); n <= 4; n++ {
+		replicas := confirm.NewAcks(nil)
+		replicas.Unknown.Store(n == 4)
+		replicas.End(1)
+		s.add(pendingAck{upTo: n, waits: []queueWait{{numbers: []store.Range{{From: n, To: n}}, replicas: replicas}}})
+	}
+	var want ackWriter
+	want.append(forwardwire.AckUpTo, 3, nil)
+	want.append(forwardwire.AckUpTo, 4, []uint64{4})
+	if !s.ackDue() || !s.send() || !bytes.Equal(written, want.out) {
+		t.Errorf("the acks are %x, want %x", written, want.out)
+	}
+}
+
 // hookedWrites is a connection that calls a function in place of each write.
 type hookedWrites struct {
 	net.Conn
