@@ -17,8 +17,8 @@ import (
 const (
 	// earlyElectionTries is how often a member that the leader refuses asks the other voters.
 	earlyElectionTries = 8
-	// pausedAfter is the silence after which voters replace their leader. Raft's heartbeats come every
-	// 100 to 200 ms. The election must end before the leases do, or every node would block its publishers.
+	// pausedAfter is the silence after which voters replace their leader. They get a heartbeat twice
+	// per leaderTick. The election must end before the leases do, or every node would block its publishers.
 	// A node that was recently late asks the leader before each reply, so its clients wait this long.
 	pausedAfter = 350 * time.Millisecond
 	// shortLease is the remaining lease at which voters replace a leader that answers too slowly. A lease

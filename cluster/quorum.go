@@ -103,7 +103,7 @@ func (l *leadership) askVoter(ctx context.Context, q *quorum, id raft.ServerID) 
 	var response raft.AppendEntriesResponse
 	err := pastDeadConnections(func() error {
 		request := raft.AppendEntriesRequest{RPCHeader: raftHeader(l.id), Term: l.term}
-		return l.node.transport.AppendEntries(id, raft.ServerAddress(id), &request, &response)
+		return l.node.transport.appendOnce(id, raft.ServerAddress(id), &request, &response)
 	})
 	if err != nil || response.Term != l.term {
 		sleep(ctx, leaderTick) // paces the requests to a node that is down
