@@ -1,8 +1,6 @@
 package memory
 
 import (
-	"bufio"
-	"bytes"
 	"cmp"
 	"errors"
 	"io/fs"
@@ -107,8 +105,11 @@ func readNumber(root fs.FS, file, key string) (n uint64, known bool) {
 	if err != nil {
 		return 0, false
 	}
-	for lines := bufio.NewScanner(bytes.NewReader(text)); lines.Scan(); {
-		fields := strings.Fields(lines.Text())
+	for line := range strings.Lines(string(text)) {
+		if !strings.Contains(line, key) {
+			continue
+		}
+		fields := strings.Fields(line)
 		if key != "" {
 			if len(fields) == 0 || fields[0] != key {
 				continue

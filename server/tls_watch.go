@@ -3,11 +3,13 @@ package server
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
 	"amqpd/internal/config"
 	"amqpd/internal/pki"
+	"amqpd/internal/tick"
 )
 
 // certificatePoll is the time between two readings of the certificates' files.
@@ -54,19 +56,18 @@ func filesOf(groups ...config.TLSSettings) (paths []string) {
 	for _, s := range groups {
 		paths = append(paths, s.Options("", "").Files()...)
 	}
-	return paths
+	slices.Sort(paths)
+	return slices.Compact(paths) // listeners often share their files
 }
 
 // watchCertificates checks the process's certificates until ctx is done. Nothing waits for it to end,
 // because a reading may hang on a dead file system.
 func (p *process) watchCertificates(ctx context.Context) {
-	tick := time.NewTicker(certificatePoll)
-	defer tick.Stop()
 	for len(p.watched) > 0 {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-tick.Next(certificatePoll):
 		}
 		for _, w := range p.watched {
 			w.check(p.log)

@@ -15,6 +15,7 @@ import (
 	"amqpd/cluster/meta"
 	"amqpd/internal/lww"
 	"amqpd/internal/steady"
+	"amqpd/internal/tick"
 	"amqpd/store"
 )
 
@@ -181,8 +182,6 @@ func (x *Table) activate() {
 
 // run does the table's periodic work until the broker stops.
 func (x *Table) run() {
-	tick := time.NewTicker(tableTick)
-	defer tick.Stop()
 	for ticks := 1; ; ticks++ {
 		x.mu.Lock()
 		x.followMembers()
@@ -191,7 +190,7 @@ func (x *Table) run() {
 		select {
 		case <-x.node.Context().Done():
 			return
-		case <-tick.C:
+		case <-tick.Next(tableTick):
 			if ticks%sweepTicks == 0 {
 				x.entries.Sweep(steady.Now().UnixNano())
 			}
