@@ -87,3 +87,16 @@ func TestLeave_OutlastsARestartWithARecovery(t *testing.T) {
 		t.Errorf("the queue is %s, and these leaders are to move: %v", got, moves)
 	}
 }
+
+func TestLeave_StandInLeadsANewQueueWhileTheOthersAreDown(t *testing.T) {
+	s := clustered(t, "abc")
+	apply(t, s, LeaveNode{"b-id"})
+	apply(t, s, LeaveNode{"c-id"})
+	apply(t, s, fence("a", 1))
+	declare(t, s, "q", "quorum at=b")
+	const want = "1 b bc abc 2"
+	got := where(s, "q")
+	if got != want {
+		t.Errorf("the queue is %s, want %s", got, want)
+	}
+}

@@ -3,6 +3,7 @@ package meta
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"reflect"
 	"slices"
 	"testing"
@@ -357,6 +358,48 @@ func TestRandomCommands(t *testing.T) {
 		checkReload(t, state, (*View).DumpAll)
 		if a, b := dump(t, state, (*View).DumpAll), dump(t, twin, (*View).DumpAll); !slices.Equal(a, b) {
 			t.Fatalf("a state that was sent encoded commands differs:\n%q\n%q", a, b)
+		}
+	})
+}
+
+// TestRandomPlacements checks the placements under node commands alone, with new queues of every kind in between.
+// Among all commands, states such as "every staying node is down" are too rare to be reached in each run.
+func TestRandomPlacements(t *testing.T) {
+	rows := []int{28, 28, 29, 29, 29, 58, 58, 45, 30, 31, 32, 33, 34, 35, 36, 41, 42, 44, 46, 47, 49, 50, 56, 57}
+	policies := []policy.Definition{
+		{"ha-mode": "all"},
+		{"ha-mode": "exactly", "ha-params": int64(2)},
+		{"ha-mode": "nodes", "ha-params": []any{"n1", "n2"}},
+	}
+	rapid.Check(t, func(t *rapid.T) {
+		state := New()
+		run := func(c Command) error {
+			before := state.View()
+			result, err := state.Apply(withFound(before, c))
+			checkPlacements(t, before, state.View(), &result, c)
+			return err
+		}
+		must := func(c Command) {
+			err := run(c)
+			if err != nil {
+				t.Fatalf("%T: %v", c, err)
+			}
+		}
+		must(PutVhost{Vhost{Name: "/"}})
+		must(mirror("[13579]$", oneOf(policies).Draw(t, "policy")))
+		for _, id := range []string{"n1", "n2", "n3"} {
+			must(RegisterNode{ID: id, Name: id, Process: 1})
+		}
+		for i := range 40 {
+			must(PutQueue{Queue: Queue{
+				Vhost: "/", Name: fmt.Sprint("q", i), Durable: true, Home: anyNode.Draw(t, "home"),
+				Kind: oneOf([]string{"classic", "quorum", "stream"}).Draw(t, "kind"),
+			}})
+			c := anyCommand(t, rows)
+			_, forgets := c.(ForgetNode)
+			if !forgets || count(state.View().Nodes()) > 1 {
+				_ = run(c) // a refusal must keep the invariants too
+			}
 		}
 	})
 }

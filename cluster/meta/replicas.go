@@ -141,7 +141,7 @@ func (t *txn) place(v *vhostState, q *Queue, found Found) {
 		return
 	}
 	s := q.settings(v.named(found))
-	p := &Placement{Queue: q.ID, Version: 1, Epoch: 1, Wish: wishOf(&s)}
+	p := &Placement{Queue: q.ID, Version: 1, Wish: wishOf(&s)}
 	if s.Kind == policy.Stream { // a later policy's initial-cluster-size does not resize it
 		p.Copies = p.Wish.Copies
 	}
@@ -150,9 +150,8 @@ func (t *txn) place(v *vhostState, q *Queue, found Found) {
 	p.InSync = Nodes(p.Leader)
 	t.aim(p, want)
 	p.Min = p.MinWanted
-	if p.InSync = p.Target & t.alive(); p.InSync == 0 {
-		p.InSync, p.Leader = p.Target, 0
-	}
+	p.InSync = cmp.Or(p.Target&t.alive(), p.Target)
+	t.elect(p) // the located node may be down, while a stand-in is not
 	t.putPlacement(nil, p)
 	t.result.Placed = append(t.result.Placed, p)
 }
