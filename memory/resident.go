@@ -27,6 +27,9 @@ const (
 type meter struct {
 	root fs.FS
 
+	counted   sync.Once
+	uncounted uint64 // the maximum error of statm in bytes, with the CPUs that were online at the first reading
+
 	mu         sync.Mutex
 	correction int64     // bytes missing from statm; guarded by mu
 	due        time.Time // time of the next exact reading; guarded by mu
@@ -48,7 +51,9 @@ func (m *meter) read() (uint64, error) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if begin := time.Now(); uncounted(m.root) > quick/matters && !begin.Before(m.due) {
+	m.counted.Do(func() { m.uncounted = uncounted(m.root) })
+	begin := time.Now()
+	if m.uncounted > quick/matters && !begin.Before(m.due) {
 		m.correction = 0
 		if exact, known := readNumber(m.root, "proc/self/smaps_rollup", "Rss:"); known {
 			m.correction = int64(exact<<10) - int64(quick)
