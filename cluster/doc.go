@@ -77,7 +77,7 @@
 // its lease for the next ten minutes, so that a firewall does not move its work back and forth.
 //
 // If the leader's port refuses a majority of the voters, the one with the longest log starts an election
-// at once (election.go). It does the same if a majority has not heard from the leader for 0.35 s,
+// at once (election.go). It does the same if a majority has not heard from the leader for 0.4 s,
 // or if their leases run short although they reach each other quickly, so that the next leader renews the
 // leases before they expire. A single voter cannot depose the leader.
 //

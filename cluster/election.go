@@ -17,12 +17,12 @@ import (
 const (
 	// earlyElectionTries is how often a member that the leader refuses asks the other voters.
 	earlyElectionTries = 8
-	// pausedAfter is the silence after which voters replace their leader. They get a heartbeat twice
-	// per leaderTick. The election must end before the leases do, or every node would block its publishers.
+	// pausedAfter is the silence after which voters replace their leader. They get a heartbeat every
+	// leaderTick. The election must end before the leases do, or every node would block its publishers.
 	// A node that was recently late asks the leader before each reply, so its clients wait this long.
-	pausedAfter = 350 * time.Millisecond
+	pausedAfter = 2 * leaderTick
 	// shortLease is the remaining lease at which voters replace a leader that answers too slowly. A lease
-	// normally never falls below 1.25 s. They must reach each other within nearbyTrip, or the next leader
+	// normally never falls below 1.3 s. They must reach each other within nearbyTrip, or the next leader
 	// would be no faster.
 	shortLease = 1100 * time.Millisecond
 	nearbyTrip = 50 * time.Millisecond

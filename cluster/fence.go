@@ -95,7 +95,7 @@ func (l *leadership) timedOut(id string, p *presence) bool {
 	now := time.Now()
 	heard, answered := later(l.began, p.heard), later(l.began, p.answered)
 	down := p.refused || id == l.former && now.Sub(later(l.formerHeard, p.heard)) > silenceLimit
-	return now.Sub(heard) > silenceLimit || down && now.Sub(answered) > leaseTime+leaderTick
+	return now.Sub(heard) > silenceLimit || down && now.Sub(answered) > leaseTime+leaseMargin
 }
 
 // nextTimeout returns a channel that receives when a process has been silent for too long, or nil if none will be within

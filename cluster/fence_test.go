@@ -198,7 +198,7 @@ func TestFailover_FalseRefusal(t *testing.T) {
 		if leader.count("suspend", refused) != 1 || !refused.Leased() {
 			t.Fatalf("it is not fenced during its lease: %q", leader.recorder.lines())
 		}
-		if took := nodes[2].took(t, "after"); refused.Leased() || took > leaseTime+leaderTick {
+		if took := nodes[2].took(t, "after"); refused.Leased() || took > leaseTime+leaseMargin {
 			t.Errorf("after a proposal of %s, the process that lacks it has a lease: %t", took, refused.Leased())
 		}
 		pass(10 * time.Second)

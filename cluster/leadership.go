@@ -16,7 +16,7 @@ import (
 
 const (
 	// leaderTick is how often the leader checks the members and answers their heartbeats.
-	leaderTick = 250 * time.Millisecond
+	leaderTick = 200 * time.Millisecond
 	// votersTick is how often the leader reviews the voters. It is short because a new cluster starts
 	// with a single voter.
 	votersTick = leaderTick
@@ -36,9 +36,10 @@ type leadership struct {
 	changing atomic.Bool     // a change of voters is in progress
 	wait     *sync.WaitGroup // tracks the goroutines started here
 
-	urgent  chan struct{} // signals that a member is waiting for an answer, or may be down
-	spreads chan struct{} // signals that spreading has grown
-	trips   timings       // of confirming leadership with a majority
+	urgent  chan struct{}      // signals that a member is waiting for an answer, or may be down
+	spreads chan struct{}      // signals that spreading has grown
+	toAsk   chan raft.ServerID // unbuffered; hands a voter to an idle askVoters
+	trips   timings            // of confirming leadership with a majority
 
 	mu      sync.Mutex
 	began   time.Time // start of the heartbeat timeouts
@@ -292,6 +293,7 @@ func (n *Node) keepLeadership() {
 		l := &leadership{
 			node: n, id: n.config.ID, raft: n.consensus(), term: n.consensus().CurrentTerm(), fsm: n.fsm, own: n.session, log: n.log,
 			wait: &n.running, urgent: make(chan struct{}, 1), spreads: make(chan struct{}, 1), members: map[string]*presence{},
+			toAsk: make(chan raft.ServerID),
 		}
 		l.former, l.formerHeard = n.formerLeader()
 		n.setLeadership(l)

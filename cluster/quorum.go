@@ -21,13 +21,14 @@ type quorum struct {
 	round    uint64                       // the number of proofs asked for
 	accepted map[raft.ServerID]acceptance // the latest request that each node has accepted
 	asking   map[raft.ServerID]bool       // askVoter is running; once at most, so that a dead node collects no requests
+	released map[raft.ServerID]time.Time  // when holdHeartbeat last returned
 }
 
 // acceptance identifies a request by its term, and by the round that was current before it was sent.
 type acceptance struct{ term, round uint64 }
 
 func newQuorum() *quorum {
-	return &quorum{accepted: map[raft.ServerID]acceptance{}, asking: map[raft.ServerID]bool{}}
+	return &quorum{accepted: map[raft.ServerID]acceptance{}, asking: map[raft.ServerID]bool{}, released: map[raft.ServerID]time.Time{}}
 }
 
 // appendOnce makes one request, and shows the response to the quorum.
@@ -39,16 +40,21 @@ func (t *raftTransport) appendOnce(id raft.ServerID, target raft.ServerAddress, 
 	request := *args
 	request.Leader = t.branch.encoded() //nolint:staticcheck // see progressTag
 	err := t.NetworkTransport.AppendEntries(id, target, &request, resp)
-	if err != nil || resp.Term != sent.term {
-		return err
+	if err == nil && resp.Term == sent.term {
+		q.accept(id, sent)
 	}
+	return err
+}
+
+// accept records that a node has accepted a request.
+func (q *quorum) accept(id raft.ServerID, sent acceptance) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if last := q.accepted[id]; sent.term > last.term || sent.term == last.term && sent.round > last.round {
+	last := q.accepted[id]
+	if sent.term > last.term || sent.term == last.term && sent.round > last.round {
 		q.accepted[id] = sent
 		q.changed.notify()
 	}
-	return nil
 }
 
 // verify reports whether this node was the leader, in its term, at some moment during the call.
@@ -92,10 +98,27 @@ func (l *leadership) pollVoters(ctx context.Context, q *quorum, round uint64) bo
 			votes++
 		case !q.asking[id]:
 			q.asking[id] = true
-			l.wait.Go(func() { l.askVoter(ctx, q, id) })
+			select {
+			case l.toAsk <- id:
+			default:
+				l.wait.Go(func() { l.askVoters(ctx, q, id) })
+			}
 		}
 	}
 	return votes > voters/2
+}
+
+// askVoters asks one voter, and then those from toAsk until ctx ends. A new goroutine for each request would spend a
+// quarter of its time on growing its stack.
+func (l *leadership) askVoters(ctx context.Context, q *quorum, id raft.ServerID) {
+	for {
+		l.askVoter(ctx, q, id)
+		select {
+		case id = <-l.toAsk:
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // askVoter sends one Raft heartbeat, which a follower answers without using its disk.

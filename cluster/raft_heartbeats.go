@@ -2,42 +2,38 @@ package cluster
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"amqpd/internal/tick"
 )
 
-// heartbeatPacer places Raft's heartbeats halfway between the leader's ticks, at which quorum sends its own. Raft alone
-// would send one to each node after a random 100 to 200 ms. Paced, they are fewer, share a wake-up, and leave shorter gaps.
-type heartbeatPacer struct {
-	mu  sync.Mutex
-	due map[raft.ServerID]time.Time // at most leaderTick after the previous heartbeat, so a slow link gets no delay
-}
+// The leader sends each voter a heartbeat at every tick, for the quorum. The Raft library sends the same request 100 to
+// 200 ms after its previous one. To halve the traffic of an idle cluster, the library's heartbeat takes the response to the
+// quorum's, and is sent only if that is late.
 
-// await returns when the next heartbeat to a node is due, or ctx ends.
-func (p *heartbeatPacer) await(ctx context.Context, id raft.ServerID) {
-	p.mu.Lock()
-	due := p.due[id]
-	p.mu.Unlock()
-	sleep(ctx, time.Until(due))
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.due == nil {
-		p.due = map[raft.ServerID]time.Time{}
-	}
-	p.due[id] = time.Now().Add(untilMidTick())
-}
+// heartbeatHold is the longest time for which the library's heartbeat is held, counted from the previous one's release. A slow
+// link therefore gets no further delay.
+const heartbeatHold = leaderTick + 50*time.Millisecond
 
-// untilMidTick returns the time until the next moment that is halfway between two ticks.
-func untilMidTick() time.Duration {
-	pause := tick.Until(leaderTick) - leaderTick/2
-	if pause <= 0 {
-		return pause + leaderTick
+// holdHeartbeat reports whether a node accepts another request of the term before its heartbeat is due, or ctx ends.
+func (q *quorum) holdHeartbeat(ctx context.Context, id raft.ServerID, term uint64) (accepted bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	ctx, cancel := context.WithDeadline(ctx, q.released[id].Add(heartbeatHold))
+	defer cancel()
+	before := q.accepted[id]
+	for !accepted && ctx.Err() == nil {
+		changed := q.changed.next()
+		q.mu.Unlock()
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+		q.mu.Lock()
+		accepted = q.accepted[id] != before && q.accepted[id].term == term
 	}
-	return pause
+	q.released[id] = time.Now()
+	return accepted
 }
 
 // isHeartbeat reports whether a request says nothing about the log.

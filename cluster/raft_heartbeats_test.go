@@ -5,27 +5,35 @@ import (
 	"testing/synctest"
 	"time"
 
-	"amqpd/internal/tick"
+	"github.com/hashicorp/raft"
 )
 
-func TestHeartbeatPacer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var p heartbeatPacer
-		p.await(t.Context(), "a")
-		for _, ms := range []time.Duration{100, 199, 100, 150} {
-			time.Sleep(ms * time.Millisecond)
-			p.await(t.Context(), "a")
-			if tick.Until(leaderTick) != leaderTick/2 {
-				t.Errorf("after a pause of %d ms, the heartbeat is %v before a tick", ms, tick.Until(leaderTick))
-			}
-		}
-		for range 10 {
-			time.Sleep(leaderTick + 30*time.Millisecond)
-			began := time.Now()
-			p.await(t.Context(), "a")
-			if time.Since(began) != 0 {
-				t.Errorf("a heartbeat on a slow link waits %v", time.Since(began))
-			}
-		}
-	})
+func TestHoldHeartbeat(t *testing.T) {
+	const term, pause = 7, 100 * time.Millisecond
+	for name, c := range map[string]struct {
+		by           raft.ServerID
+		term         uint64
+		at, from, to time.Duration // of the response, and of the hold, since the previous heartbeat
+		accepted     bool
+	}{
+		"a response in time":   {"a", term, leaderTick, pause, leaderTick, true},
+		"an earlier response":  {"a", term, pause / 2, pause, heartbeatHold, false},
+		"a late response":      {"a", term, time.Second, pause, heartbeatHold, false},
+		"another node":         {"b", term, leaderTick, pause, heartbeatHold, false},
+		"another term":         {"a", term + 1, leaderTick, pause, heartbeatHold, false},
+		"a slow link's return": {"a", term, time.Second, 3 * pause, 3 * pause, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				q, began := newQuorum(), time.Now()
+				q.holdHeartbeat(t.Context(), "a", term)
+				time.AfterFunc(c.at, func() { q.accept(c.by, acceptance{c.term, 1}) })
+				time.Sleep(c.from)
+				accepted := q.holdHeartbeat(t.Context(), "a", term)
+				if accepted != c.accepted || time.Since(began) != c.to {
+					t.Errorf("accepted is %v after %v, want %v after %v", accepted, time.Since(began), c.accepted, c.to)
+				}
+			})
+		})
+	}
 }

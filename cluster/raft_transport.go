@@ -27,7 +27,6 @@ type raftTransport struct {
 	// and must not keep winning elections against one that can.
 	mute   func() bool
 	quorum *quorum
-	pacer  heartbeatPacer
 	// replicates reports whether this node leads in a term, and the other is still a member.
 	replicates func(id raft.ServerID, term uint64) bool
 
@@ -60,8 +59,9 @@ const appendRetry = 250 * time.Millisecond
 // AppendEntries implements raft.Transport. It repeats a request with entries until there is an answer. Raft itself
 // would back off to ten seconds, for which a node that returns would have to wait.
 func (t *raftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if isHeartbeat(args) {
-		t.pacer.await(t.closed, id)
+	if isHeartbeat(args) && t.quorum.holdHeartbeat(t.closed, id, args.Term) {
+		*resp = raft.AppendEntriesResponse{Term: args.Term, Success: true}
+		return nil
 	}
 	for pause := time.Millisecond; ; pause = min(2*pause, appendRetry) {
 		err := t.appendOnce(id, target, args, resp)

@@ -21,6 +21,8 @@ const (
 	// port refuses connections. The process counts from sending the heartbeat, and the leader from
 	// sending the answer.
 	leaseTime = 2 * time.Second
+	// leaseMargin is how much longer the leader waits, because clocks run at different rates.
+	leaseMargin = 250 * time.Millisecond
 	// silenceLimit is the heartbeat timeout, after which the leader fences a process.
 	silenceLimit = 3 * time.Second
 )
