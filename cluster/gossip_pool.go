@@ -34,6 +34,7 @@ func (g *gossip) newPool(k *keys) (*pool, error) {
 	config.Transport = transport
 	config.Label, config.SecretKey = k.label, k.gossip
 	config.EnableCompression = false // it allocates 64 KiB for each packet, and most have under 200 bytes
+	config.GossipInterval = leaderTick
 	config.TCPTimeout = 5 * time.Second
 	config.DeadNodeReclaimTime = time.Second // a container may return with a different address
 	config.Events, config.Delegate, config.Ping = p, g, g

@@ -11,6 +11,7 @@ import (
 
 	"amqpd/disk"
 	"amqpd/internal/socket"
+	"amqpd/internal/tick"
 )
 
 // Start opens the node's ports and returns. Discovery, and then joining or bootstrapping a cluster,
@@ -123,6 +124,8 @@ func (n *Node) listen() error {
 		return err
 	}
 	self.News = nil
+	// memberlist's timers count from its start. Started at a tick, they share the wake-ups of the other periodic work.
+	time.Sleep(tick.Until(leaderTick))
 	udp, err := n.bind(n.listenAddress())
 	if err != nil {
 		return err
