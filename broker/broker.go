@@ -27,6 +27,7 @@ import (
 	"amqpd/broker/internal/reaper"
 	"amqpd/broker/internal/retained"
 	"amqpd/broker/internal/scan"
+	"amqpd/broker/internal/task"
 	"amqpd/broker/internal/tenant"
 	"amqpd/broker/internal/timer"
 	"amqpd/broker/internal/trace"
@@ -49,6 +50,7 @@ type Broker struct {
 	life    lifecycle
 	store   *store.Store
 	batches sync.Pool // see acquire
+	tasks   task.Pool
 
 	state       *meta.State // the definitions
 	definitions definitions
@@ -349,6 +351,7 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.stats.ages.Close(b.clock())
 	b.mirrors.stop()
 	b.taps.writers.work.Wait()
+	b.tasks.Close()
 	b.node.Close()
 	inTime()
 	if b.cluster != nil {

@@ -21,7 +21,7 @@ type tasks struct {
 // Scheduler is for protocol.SchedulerOf.
 func (c *conn) Scheduler(codec protocol.Replayer) protocol.Scheduler {
 	s := &c.tasks
-	s.c, s.Replayer, s.Host = c, codec, s
+	s.c, s.Replayer, s.Host, s.Pool = c, codec, s, &c.b.tasks
 	return s
 }
 

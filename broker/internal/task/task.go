@@ -13,7 +13,6 @@ package task
 
 import (
 	"cmp"
-	"iter"
 	"runtime"
 	"slices"
 	"sync"
@@ -42,9 +41,10 @@ type Host interface {
 }
 
 // Scheduler runs the tasks of one connection. protocol.Scheduler documents the methods that codecs use. Only the reader
-// and its tasks may call it. Host must be set before the first Start.
+// and its tasks may call it. Host and Pool must be set before the first Start.
 type Scheduler struct {
 	Host Host
+	Pool *Pool
 
 	current    *task            // the task that runs and may be suspended, or nil
 	lines      map[uint16]*line // the channels that have a task or held frames
@@ -67,9 +67,9 @@ type line struct {
 }
 
 type task struct {
+	*coroutine // nil once it has ended
+
 	channels []uint16
-	next     func() (*wait, bool)
-	yield    func(*wait) bool
 	wait     *wait // nil unless it is suspended
 	err      error
 }
@@ -84,23 +84,12 @@ type wait struct {
 // Start runs work until it ends or is suspended.
 func (s *Scheduler) Start(channel uint16, work func() error) error {
 	t := new(task)
-	t.next, _ = iter.Pull(func(yield func(*wait) bool) { // every task runs to its end, so none needs to be stopped
-		growStack(0)
-		t.yield = yield
+	t.coroutine = s.Pool.coroutine(func() {
 		s.Join(channel)
 		t.err = work()
 	})
 	s.step(t)
 	return t.err
-}
-
-// growStack gives a new goroutine the 8 KiB of stack that a commit needs. Growing takes time for each frame on the stack, so
-// it is cheap now, and would be a fifth of the commit later. The index only keeps the compiler from removing the array.
-//
-//go:noinline
-func growStack(index uint8) byte {
-	var frame [5 << 10]byte
-	return frame[index]
 }
 
 // step runs t until it ends or is suspended.
@@ -113,6 +102,8 @@ func (s *Scheduler) step(t *task) {
 		s.unlaunched = append(s.unlaunched, t)
 		return
 	}
+	s.Pool.coroutines.put(t.coroutine)
+	t.coroutine = nil
 	for _, channel := range t.channels {
 		l := s.lines[channel]
 		l.task = nil
@@ -156,7 +147,8 @@ func (s *Scheduler) Suspend(block, cancel func()) {
 // so that they share a sync or a write, and before it blocks for long.
 func (s *Scheduler) Launch() {
 	for _, t := range s.unlaunched {
-		go s.await(t.wait, len(s.lines) > 1)
+		w, others := t.wait, len(s.lines) > 1
+		s.Pool.run(func() { s.await(w, others) })
 	}
 	s.unlaunched = nil
 }

@@ -15,7 +15,7 @@ type reader struct {
 
 func newReader() *reader {
 	r := &reader{posted: make(chan func(), 16)}
-	r.Host = r
+	r.Host, r.Pool = r, new(Pool)
 	return r
 }
 
