@@ -26,7 +26,13 @@ import (
 
 var amqpd *node.Binary
 
-func TestMain(m *testing.M) { os.Exit(node.Main(m, &amqpd)) }
+func TestMain(m *testing.M) {
+	paths := os.Getenv(floorFiles)
+	if paths != "" {
+		panic(runFloor(paths))
+	}
+	os.Exit(node.Main(m, &amqpd))
+}
 
 // running is a run of amqpd bench whose progress can be read.
 type running struct {

@@ -3,8 +3,12 @@ package bench
 import (
 	"bufio"
 	"errors"
+	"fmt"
 	"net"
+	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 
@@ -15,32 +19,53 @@ import (
 
 // floor is a server that shows what the client and the disk allow. It has no queues and no other nodes: it answers
 // all waiting commits after one sync of a file for each replica, and follows each acknowledgement with an empty delivery.
-type floor struct {
-	t     *testing.T
-	files []disk.File
+type floor struct{ files []disk.File }
+
+// floorFiles is the environment variable that makes the test binary a floor. It has a list of paths.
+const floorFiles = "BENCH_FLOOR_FILES"
+
+// startFloor starts a floor in a process of its own. In the client's process, they would share their threads and wake-ups,
+// which no broker can.
+func startFloor(t *testing.T, replicas int) []process {
+	var paths []string
+	for range replicas {
+		paths = append(paths, filepath.Join(t.TempDir(), "log"))
+	}
+	cmd := exec.CommandContext(t.Context(), os.Args[0])
+	cmd.Env = append(os.Environ(), floorFiles+"="+strings.Join(paths, string(filepath.ListSeparator)))
+	cmd.Stderr = os.Stderr
+	out, err := cmd.StdoutPipe()
+	must.OK(t, err)
+	must.OK(t, cmd.Start())
+	t.Cleanup(func() { _ = cmd.Wait() }) // it has been killed
+	var p process
+	_, err = fmt.Fscanln(out, &p.address)
+	must.OK(t, err)
+	return []process{p}
 }
 
-func startFloor(t *testing.T, replicas int) []process {
-	f := floor{t: t}
-	for range replicas {
-		file, err := disk.SystemFS{}.Create(filepath.Join(t.TempDir(), "log"))
-		must.OK(t, err)
-		t.Cleanup(func() { file.Close() })
+// runFloor prints its address, and serves until it fails.
+func runFloor(paths string) error {
+	var f floor
+	for _, path := range filepath.SplitList(paths) {
+		file, err := disk.SystemFS{}.Create(path)
+		if err != nil {
+			return err
+		}
 		f.files = append(f.files, file)
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must.OK(t, err)
-	t.Cleanup(func() { l.Close() })
-	go func() {
-		for {
-			conn, err := l.Accept()
-			if err != nil {
-				return
-			}
-			go f.serve(conn)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintln(os.Stdout, l.Addr())
+	for {
+		conn, err := l.Accept()
+		if err != nil {
+			return err
 		}
-	}()
-	return []process{{address: l.Addr().String()}}
+		go f.serve(conn)
+	}
 }
 
 // serve ignores failed writes, because the client reports them.
@@ -99,7 +124,7 @@ func (f floor) commit(conn net.Conn, commits <-chan []byte) {
 				_, err := file.WriteAt(replies, 0)
 				err = errors.Join(err, file.Sync())
 				if err != nil {
-					f.t.Error(err)
+					panic(err)
 				}
 			})
 		}
