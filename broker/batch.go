@@ -131,6 +131,8 @@ func (t *batch) addStamped(original *batchMessage, queues []*queueRef, stamps []
 }
 
 // address gives the batch's last message its queues, as addStamped does.
+//
+//go:noinline
 func (t *batch) address(queues []*queueRef, stamps []uint64) {
 	i := int32(len(t.msgs) - 1)
 	m := &t.msgs[i]
@@ -474,7 +476,7 @@ func (t *batch) unlock() {
 // returns first, then confirms.
 func (t *batch) reportOutcomes() {
 	t.countPublished()
-	logged, promised := false, false
+	logged, promised, returned := false, false, false
 	for i := range t.msgs {
 		m := &t.msgs[i]
 		if m.spare {
@@ -485,12 +487,13 @@ func (t *batch) reportOutcomes() {
 		}
 		logged = logged || m.logged
 		promised = promised || m.tag != 0
+		returned = returned || m.mandatory && !m.routed
 	}
 	var end store.LSN
 	if logged {
 		end = t.b.store.End() // must be read before an output is locked
 	}
-	for i := range t.msgs {
+	for i := 0; returned && i < len(t.msgs); i++ {
 		if m := &t.msgs[i]; m.mandatory && !m.routed {
 			m.ch.sendReturn(t, m)
 		}

@@ -34,6 +34,8 @@ type traitCache struct {
 
 // publish checks and routes a complete message, and adds it to the batch, which borrows its bytes
 // until the flush. The checks run in the order of amqp-behaviour §5.1.
+//
+//go:noinline
 func (ch *channel) publish(p *amqp.Publish, header, body []byte) error {
 	if p.Immediate {
 		return amqp.NotImplemented(amqp.MethodBasicPublish, "immediate=true")
@@ -260,14 +262,14 @@ type route struct {
 	exchange string
 	queues   []*queueRef
 	targets  []*publishTarget // one for each queue
+	checked  uint64           // the last vhost.generation in which it was found to be valid
 	// plain means that queues is right for every message without CC or BCC.
 	plain bool
 	into  *fate.Exchange     // the exchange's counter
 	topic *exchange.Exchange // the exchange, if topic permissions apply to it; otherwise nil
 	taps  *tapRoute          // of a plain route that passes an exchange with taps; otherwise nil
 
-	basis   exchange.Basis
-	checked uint64 // the last vhost.generation in which it was found to be valid
+	basis exchange.Basis
 }
 
 // outdated reports whether one of the route's exchanges has changed, or one of its queues is deleted.

@@ -321,6 +321,8 @@ func (q *Queue) enqueue(now int64, m *Message, fx *Effects) {
 func (q *Queue) logs(m *Message) bool { return q.durable && m.Persistent || q.logAll }
 
 // appendEntry adds an entry for m at the tail.
+//
+//go:noinline
 func (q *Queue) appendEntry(now int64, m *Message, ready bool) *entry {
 	e := q.ring.push(q.level(m), ready)
 	e.pos, e.size, e.deliveries = m.Pos, m.Size, m.Deliveries

@@ -104,6 +104,8 @@ func (c *conn) Decode(b []byte) (p protocol.Progress, err error) {
 }
 
 // frames handles the complete frames in b and returns how many bytes they take.
+//
+//go:noinline
 func (c *conn) frames(b []byte) (used int, err error) {
 	if c.state == awaitHeader {
 		if len(b) < len(offeredHeader) {
