@@ -28,5 +28,5 @@ isolated=()
 if unshare --net ip link set lo up 2>/dev/null; then
 	isolated=(-exec "unshare --net sh -c 'ip link set lo up && exec \"\$@\"' sh")
 fi
-go_tests -timeout 28m "${isolated[@]}" "${alone[@]}" ./test/console
+go_tests -timeout 18m "${isolated[@]}" "${alone[@]}" ./test/console
 summary
