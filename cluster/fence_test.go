@@ -27,6 +27,7 @@ type grayCluster struct {
 	open    map[link][]net.Conn
 	syncs   [5]atomic.Int64 // extra time of a sync, by node
 	delays  [5]atomic.Int64 // extra time of a write to or from a node
+	dialing atomic.Int64    // extra time of a dial
 }
 
 // walled is a host's network behind the firewall of a grayCluster.
@@ -38,6 +39,7 @@ type walled struct {
 
 func (h walled) Dial(ctx context.Context, address string) (net.Conn, error) {
 	host, _, _ := net.SplitHostPort(address)
+	pass(time.Duration(h.g.dialing.Load()))
 	conn, err := h.Network.Dial(ctx, address)
 	if err != nil {
 		return nil, err
@@ -249,6 +251,25 @@ func TestFailover_SlowLinksKeepTheLeader(t *testing.T) {
 			t.Errorf("%+v", nodes[0].Status())
 		}
 	})
+}
+
+// Requests that overlap on a slow link need more connections. The leader stays while those are made.
+func TestFailover_SlowDialsKeepTheLeader(t *testing.T) {
+	for range 5 { // the library's heartbeats have random times
+		gray(t, 3, func(t *testing.T, g *grayCluster, nodes []*testNode) {
+			term := nodes[0].Status().Term
+			nodes[0].transport.CloseStreams()
+			pass(leaderTick)
+			g.dialing.Store(int64(electionTimeout))
+			for i := range nodes {
+				g.delays[i].Store(int64(120 * time.Millisecond))
+			}
+			pass(3 * time.Second)
+			if nodes[0].Status().Term != term {
+				t.Errorf("%+v", nodes[0].Status())
+			}
+		})
+	}
 }
 
 func TestPastDeadConnections(t *testing.T) {

@@ -15,12 +15,55 @@ import (
 // link therefore gets no further delay.
 const heartbeatHold = leaderTick + 50*time.Millisecond
 
+// heartbeat answers a heartbeat of the library. If all pooled connections are in use, a request makes a new one, and on
+// a slow link that takes longer than Raft lets a leader go without a response. So the responses to other requests count
+// while the heartbeat is under way, and a late heartbeat is sent a second time, on a connection that may be free by then.
+func (t *raftTransport) heartbeat(id raft.ServerID, target raft.ServerAddress, args raft.AppendEntriesRequest) (raft.AppendEntriesResponse, error) {
+	accepted := raft.AppendEntriesResponse{Term: args.Term, Success: true}
+	if t.quorum.holdHeartbeat(t.closed, id, args.Term) {
+		return accepted, nil
+	}
+	type result struct {
+		response raft.AppendEntriesResponse
+		err      error
+	}
+	results := make(chan result, 2)
+	unanswered, answered := context.WithCancel(context.Background())
+	defer answered()
+	send := func() {
+		var r result
+		r.err = t.appendOnce(id, target, &args, &r.response)
+		results <- r
+		answered()
+	}
+	go send()
+	again := time.AfterFunc(heartbeatHold, send)
+	defer again.Stop()
+	if t.quorum.awaitAcceptance(unanswered, id, args.Term) {
+		return accepted, nil
+	}
+	first := <-results
+	return first.response, first.err
+}
+
 // holdHeartbeat reports whether a node accepts another request of the term before its heartbeat is due, or ctx ends.
 func (q *quorum) holdHeartbeat(ctx context.Context, id raft.ServerID, term uint64) (accepted bool) {
 	q.mu.Lock()
-	defer q.mu.Unlock()
-	ctx, cancel := context.WithDeadline(ctx, q.released[id].Add(heartbeatHold))
+	due := q.released[id].Add(heartbeatHold)
+	q.mu.Unlock()
+	ctx, cancel := context.WithDeadline(ctx, due)
 	defer cancel()
+	accepted = q.awaitAcceptance(ctx, id, term)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.released[id] = time.Now()
+	return accepted
+}
+
+// awaitAcceptance reports whether a node accepts a request of the term before ctx ends.
+func (q *quorum) awaitAcceptance(ctx context.Context, id raft.ServerID, term uint64) (accepted bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
 	before := q.accepted[id]
 	for !accepted && ctx.Err() == nil {
 		changed := q.changed.next()
@@ -32,7 +75,6 @@ func (q *quorum) holdHeartbeat(ctx context.Context, id raft.ServerID, term uint6
 		q.mu.Lock()
 		accepted = q.accepted[id] != before && q.accepted[id].term == term
 	}
-	q.released[id] = time.Now()
 	return accepted
 }
 

@@ -59,9 +59,10 @@ const appendRetry = 250 * time.Millisecond
 // AppendEntries implements raft.Transport. It repeats a request with entries until there is an answer. Raft itself
 // would back off to ten seconds, for which a node that returns would have to wait.
 func (t *raftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if isHeartbeat(args) && t.quorum.holdHeartbeat(t.closed, id, args.Term) {
-		*resp = raft.AppendEntriesResponse{Term: args.Term, Success: true}
-		return nil
+	if isHeartbeat(args) {
+		response, err := t.heartbeat(id, target, *args)
+		*resp = response
+		return err
 	}
 	for pause := time.Millisecond; ; pause = min(2*pause, appendRetry) {
 		err := t.appendOnce(id, target, args, resp)
