@@ -2,6 +2,8 @@ package broker
 
 import (
 	"fmt"
+	"io"
+	"net"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -9,8 +11,12 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/cluster/meta"
 	"amqpd/disk"
+	types "amqpd/internal/amqp10"
+	"amqpd/internal/amqp10/frame"
 	"amqpd/protocol"
+	"amqpd/protocol/amqp10"
 )
 
 // committing runs f while channel 1 waits for the disk in the commit of one message to q. Channel 2 is open too.
@@ -219,6 +225,52 @@ func TestTasks_PublishFollowsNoWaitOfAnotherChannel(t *testing.T) {
 		}
 		k.bye()
 	}
+}
+
+// The confirm of a message that is published while its channel closes would go to the next session with that number.
+func TestTasks_ParkedMessageIsDroppedWithItsSession(t *testing.T) {
+	t.Parallel()
+	var slow stalled
+	timed(t, Options{SegmentSize: 1 << 20, FS: &disk.FaultyFS{FS: disk.NewMemoryFS(), Before: slow.before}}, func(t *testing.T, b *Broker, k *client) {
+		k.guest().durable(1, "q", nil)
+		k.durable(1, "full", nil)
+		call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: "auto", Durable: true, AutoDelete: true})
+		k.publish(1, "", "full", nil, strings.Repeat("x", 2000))
+		synctest.Wait()
+		err := b.Apply(meta.PutVhostLimit{Vhost: "/", Limit: meta.Limit{Name: meta.MaxStoredBytes, Value: 1000}})
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		mine, theirs := net.Pipe()
+		b.start(theirs, amqp10.Protocol(amqp10.Options{User: "guest", Password: "guest"}))
+		go func() { _, _ = io.Copy(io.Discard, mine) }()
+		other := newClient(t, mine)
+		other.timeout = 0
+		begin := frame.Begin{IncomingWindow: 1, HandleMax: 1}
+		source := frame.Terminus{Kind: frame.KindSource, Address: "/queues/auto"}
+		target := frame.Terminus{Kind: frame.KindTarget, Address: "/queues/q"}
+		body := types.Append(types.AppendDescriptor(nil, types.SectionData), []byte("m"))
+		frames := frame.Append([]byte(frame.HeaderSASL), 0, frame.KindInit, types.Symbol("ANONYMOUS"))
+		frames = frame.Append(append(frames, frame.HeaderAMQP...), 0, frame.KindOpen, "container")
+		frames = begin.Append(frames, 0)
+		frames = (&frame.Attach{Name: "in", Receiver: true, Source: source.Encode()}).Append(frames, 0)
+		frames = (&frame.Attach{Name: "out", Handle: 1, Target: target.Encode()}).Append(frames, 0)
+		other.write((&frame.Transfer{Handle: 1, ID: frame.Some(0)}).Append(frames, 0, body, nil))
+		time.Sleep(10 * time.Second)
+
+		release := slow.stall() // the end waits for the deletion of the auto-delete queue
+		other.write(begin.Append(frame.Append(nil, 0, frame.KindEnd), 0))
+		synctest.Wait()
+		k.get(1, "full", true)
+		time.Sleep(10 * time.Second)
+		release()
+		time.Sleep(time.Second)
+		wantReady(t, b, "q", 0)
+		if b.vhost("/").queue("auto") != nil {
+			t.Error("the session has not had its consumer")
+		}
+	})
 }
 
 // Each round ends the connection at another point, while all its channels wait for Raft or for the other node.

@@ -156,6 +156,7 @@ func (c *conn) unpark(admit func() error) error {
 // process handles a parked message, while its link may be in the middle of another.
 func (m *parked) process() error {
 	l := m.link
+	l.s.c.scheduler.Join(l.s.channel + 1) // its session may be in the middle of its end
 	if l.detached {
 		l.s.failTransaction(m.current.state, errDetached)
 		return nil
