@@ -227,6 +227,20 @@ func TestTasks_PublishFollowsNoWaitOfAnotherChannel(t *testing.T) {
 	}
 }
 
+// A commit may wait for the room that another channel is about to make, so only a close must wait for it.
+func TestTasks_NoWaitAndNewSecretDoNotWaitForACommit(t *testing.T) {
+	committing(t, func(t *testing.T, _ *Broker, k *client, release func()) {
+		defer release()
+		k.timeout = time.Minute
+		k.channel(3)
+		k.send(2, &amqp.QueueDeclare{Queue: "empty", NoWait: true})
+		purge := amqp.QueuePurge{Queue: "empty", NoWait: true}.Append(nil, 2)
+		k.write(amqp.BasicGet{Queue: "empty"}.Append(purge, 3))
+		want[amqp.BasicGetEmpty](k, 3)
+		call[amqp.ConnectionUpdateSecretOk](k, 0, &amqp.ConnectionUpdateSecret{})
+	})
+}
+
 // The confirm of a message that is published while its channel closes would go to the next session with that number.
 func TestTasks_ParkedMessageIsDroppedWithItsSession(t *testing.T) {
 	t.Parallel()

@@ -28,6 +28,9 @@ type Scheduler interface {
 	// Drain waits for all tasks, and replays all frames.
 	Drain() error
 
+	// RunUntil is Drain that ends as soon as done returns true.
+	RunUntil(done func() bool) error
+
 	// Join waits for the task of a channel, if it has one. A task that calls it becomes that channel's too.
 	Join(channel uint16)
 }

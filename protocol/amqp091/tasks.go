@@ -26,23 +26,33 @@ func (ch *channel) start(m amqp.Method, work func() error) error {
 	})
 }
 
-// hold reports whether a frame is kept until its channel's task has ended. A method of the connection, such as its close,
-// waits for all that came before it.
+// hold reports whether a frame is kept until its channel's task has ended. Only the end of the connection waits for all that
+// came before it, because a commit may wait for the room that later frames make.
 func (c *conn) hold(f *amqp.Frame, encoded []byte) (held bool, err error) {
-	if f.Type == amqp.FrameMethod && (f.Channel == 0 || c.overtakes(f)) {
-		return false, c.tasks.Drain()
+	if f.Type != amqp.FrameMethod {
+		return c.tasks.Hold(f.Channel, encoded)
 	}
-	return c.tasks.Hold(f.Channel, encoded)
+	channel := f.Channel
+	id, _ := amqp.SplitMethod(f.Payload)
+	switch {
+	case channel == 0 && id != amqp.MethodConnectionUpdateSecret:
+		return false, c.tasks.Drain()
+	case c.overtakes(channel, id):
+		err = c.tasks.RunUntil(func() bool { return !c.overtakes(channel, id) })
+	}
+	if err != nil {
+		return false, err
+	}
+	return c.tasks.Hold(channel, encoded)
 }
 
 // overtakes reports whether a method would use queues ahead of another channel's method with no-wait. The client takes that
 // one for done, so a confirmed message could miss its binding, or be purged.
-func (c *conn) overtakes(f *amqp.Frame) bool {
-	id, _ := amqp.SplitMethod(f.Payload)
+func (c *conn) overtakes(channel uint16, id amqp.MethodID) bool {
 	if id != amqp.MethodBasicPublish && id != amqp.MethodBasicConsume && id != amqp.MethodBasicGet {
 		return false
 	}
-	return slices.ContainsFunc(c.unanswered, func(other uint16) bool { return other != f.Channel && c.tasks.Waits(other) })
+	return slices.ContainsFunc(c.unanswered, func(other uint16) bool { return other != channel && c.tasks.Waits(other) })
 }
 
 // hasNoWait reports whether the client expects no reply to m.

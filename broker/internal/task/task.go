@@ -255,7 +255,7 @@ func (s *Scheduler) Held() int { return s.held }
 // Hold keeps a copy of a frame if its channel Waits.
 func (s *Scheduler) Hold(channel uint16, frame []byte) (held bool, err error) {
 	size := len(frame) + frameOverhead
-	err = s.runUntil(func() bool { return !s.Waits(channel) || s.held+size <= budget.Fit(maxHeld, heldShare) })
+	err = s.RunUntil(func() bool { return !s.Waits(channel) || s.held+size <= budget.Fit(maxHeld, heldShare) })
 	l := s.lines[channel]
 	if err != nil || l == nil {
 		return false, err
@@ -266,9 +266,10 @@ func (s *Scheduler) Hold(channel uint16, frame []byte) (held bool, err error) {
 }
 
 // Drain waits for all tasks, and replays all frames.
-func (s *Scheduler) Drain() error { return s.runUntil(func() bool { return !s.Busy() }) }
+func (s *Scheduler) Drain() error { return s.RunUntil(func() bool { return !s.Busy() }) }
 
-func (s *Scheduler) runUntil(done func() bool) (err error) {
+// RunUntil resumes tasks and replays frames until done returns true.
+func (s *Scheduler) RunUntil(done func() bool) (err error) {
 	for err == nil && !done() {
 		if !s.due {
 			s.Launch()
