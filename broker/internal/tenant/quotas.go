@@ -52,6 +52,7 @@ type account struct {
 	owner    Owner
 	bucket   *bucket   // guarded by Quotas.mu; nil without that limit
 	space    *Space    // likewise
+	spaceAt  time.Time // guarded by Quotas.mu: when space was created
 	warnedAt time.Time // guarded by Quotas.mu
 	held     stopwatch
 }
@@ -147,6 +148,7 @@ func (q *Quotas) open(o Owner) (a *account, c credit, s *Space) {
 	if size >= 0 {
 		if a.space == nil {
 			a.space = &Space{hurry: q.hurry, measurement: measurement{limit: size, nodes: 1}}
+			a.spaceAt = time.Now()
 			q.hurry()
 		}
 		s = a.space

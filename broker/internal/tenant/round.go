@@ -17,6 +17,8 @@ const (
 	askTimeout    = time.Second
 	// failoverTime is how long after losing its leader a replicated queue may be counted nowhere.
 	failoverTime = 2 * time.Second
+	// countingWait is how long the first publishers wait for the size of every queue, which may take minutes to read.
+	countingWait = 2 * time.Second
 	minDemand    = 0.01        // messages a second; less is not reported
 	warnInterval = time.Minute // between two log records about one virtual host
 )
@@ -215,7 +217,7 @@ func (q *Quotas) updateSpace(a *account, own report, covered, limit int64) {
 		for _, name := range usage.Backlogs {
 			m.backlogs[name] = true
 		}
-		complete, mayBeLow = complete && !usage.Counting, mayBeLow || r.Moving
+		m.counting, mayBeLow = m.counting || usage.Counting, mayBeLow || r.Moving
 	}
 	add(&own)
 	for _, o := range q.others {
@@ -225,7 +227,10 @@ func (q *Quotas) updateSpace(a *account, own report, covered, limit int64) {
 			m.covered = min(m.covered, o.covered[a.space])
 		}
 	}
-	if !complete && limit >= 0 { // a node that has just started must not take a full virtual host for empty
+	// A node that has just started must not take a full virtual host for empty, so a long count gets it only one small
+	// allowance. It gets none in a full one, whose reserve would begin too low.
+	advances := time.Since(a.spaceAt) >= countingWait && !m.full() && !a.space.isCurrent()
+	if limit >= 0 && (!complete || m.counting && !advances) {
 		return
 	}
 	filled, again := a.space.measured(m, mayBeLow)

@@ -45,6 +45,7 @@ type measurement struct {
 	covered  int64 // the value of Space.charged before the oldest figure was taken
 	nodes    int64
 	backlogs map[string]bool // see Usage
+	counting bool            // likewise
 }
 
 func (m *measurement) full() bool { return m.limit >= 0 && m.stored >= m.limit }
@@ -52,6 +53,9 @@ func (m *measurement) full() bool { return m.limit >= 0 && m.stored >= m.limit }
 // allowance returns how many bytes of some room this node may admit without another measurement.
 func (m *measurement) allowance(room int64) int64 {
 	part := max(room/(roomShare*m.nodes), m.limit/limitShare)
+	if m.counting { // the room may be far smaller
+		part = m.limit / limitShare
+	}
 	if m.nodes > 1 {
 		part = min(part, m.limit/(othersShare*(m.nodes-1)))
 	}
@@ -242,6 +246,13 @@ func (s *Space) wake() bool {
 		return over
 	})
 	return slices.ContainsFunc(s.waiters, func(w *waiter) bool { return w.verdict == unmeasured })
+}
+
+// isCurrent reports whether there has been a measurement for the current limit.
+func (s *Space) isCurrent() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.current
 }
 
 // expect makes publishers wait for a measurement if the last one was for another limit.

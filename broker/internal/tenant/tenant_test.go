@@ -13,11 +13,14 @@ import (
 	"amqpd/cluster/meta"
 )
 
-type host struct{ atomic.Int64 }
+type host struct {
+	atomic.Int64
+	counting atomic.Bool
+}
 
 func (h *host) StoredBytes() map[string]int64 { return map[string]int64{"/": h.Load()} }
 
-func (h *host) Survey(string, int64) Usage { return Usage{} }
+func (h *host) Survey(string, int64) Usage { return Usage{Counting: h.counting.Load()} }
 
 // world is three nodes on a fake clock. All messages are stored on the last.
 type world struct {
@@ -174,6 +177,43 @@ func TestSpace_ReserveIsBounded(t *testing.T) {
 		}
 		time.AfterFunc(time.Second, func() { w.limit(meta.MaxStoredBytes, -1) })
 		w.expect(load{0, 1, 10, 10})
+	})
+}
+
+// A node that has restarted with many queues may read their headers for minutes.
+func TestSpace_AdmitsALittleDuringALongCount(t *testing.T) {
+	inWorld(t, func(w *world) {
+		admits := func(seconds int, want int64) {
+			t.Helper()
+			before := w.hosts[2].Load()
+			w.publish(seconds, load{0, 1, flood, 0})
+			if got := w.hosts[2].Load() - before; got != want {
+				t.Errorf("%d bytes were admitted in %d s, want %d", got, seconds, want)
+			}
+		}
+		w.hosts[2].counting.Store(true)
+		w.limit(meta.MaxStoredBytes, 1e6)
+		admits(1, 0)
+		admits(3, 1e4)
+		admits(60, 0)
+		w.hosts[2].counting.Store(false)
+		admits(60, 99e4)
+	})
+}
+
+// The reserve must not begin at a figure that is too low, or workers could never use it.
+func TestSpace_ReserveAwaitsTheCount(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.workers = true
+		w.hosts[2].Store(1e6)
+		w.hosts[2].counting.Store(true)
+		w.limit(meta.MaxStoredBytes, 1e6)
+		w.publish(5, load{0, 1, flood, 0})
+		w.hosts[2].Store(2e6)
+		w.hosts[2].counting.Store(false)
+		if rates := w.publish(5, load{0, 1, flood, 0}); rates[0] == 0 {
+			t.Error("the worker is blocked")
+		}
 	})
 }
 
