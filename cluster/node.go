@@ -20,8 +20,8 @@ type Node struct {
 	log     *slog.Logger
 	clock   *clock
 	process uint64
-	found   uint64    // lowest Config.Found of this start and of earlier starts that never registered
-	joined  time.Time // when this process joined the cluster; zero if an earlier process did
+	found   uint64 // lowest Config.Found of this start and of earlier starts that never registered
+	joined  bool   // this process has joined the cluster, and no earlier one
 
 	raftLog   *raftLog
 	snapshots *snapshots

@@ -12,6 +12,7 @@ func (n *Node) keepRegistered() {
 		return
 	}
 	opened := false
+	registered := time.Now()
 	for n.ctx.Err() == nil && !n.closing.Load() {
 		changed := n.changes.next()
 		self, _ := n.fsm.memberState(n.config.ID)
@@ -21,7 +22,7 @@ func (n *Node) keepRegistered() {
 			return
 		case self.Process == n.process && self.Present:
 			n.proposals.setRegistered(true)
-			if !opened && (time.Now().After(n.LeaseUntil()) || n.votersWait()) {
+			if !opened && (time.Now().After(n.LeaseUntil()) || n.votersWait(registered)) {
 				n.pause(10 * time.Millisecond)
 				continue
 			}
@@ -46,6 +47,7 @@ func (n *Node) keepRegistered() {
 			n.log.Debug("not registered", "err", err)
 			n.pause(discoveryPause)
 		}
+		registered = time.Now()
 	}
 }
 

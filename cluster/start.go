@@ -219,7 +219,7 @@ func (n *Node) run() {
 			n.fail(err)
 			return
 		}
-		n.joined = time.Now()
+		n.joined = true
 	}
 	if err := n.obeyForceBoot(); err != nil {
 		n.fail(err)

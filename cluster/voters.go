@@ -174,9 +174,9 @@ func (l *leadership) changeVoters() {
 
 // votersWait reports whether this node's new cluster still has voters to promote. Until then the
 // cluster may not survive the loss of a node, and a rolling restart relies on readiness to know when
-// it is safe to stop one.
-func (n *Node) votersWait() bool {
-	if n.joined.IsZero() || time.Since(n.joined) > votersTimeout {
+// it is safe to stop one. The timeout counts from the registration, which may have waited long for a majority.
+func (n *Node) votersWait(registered time.Time) bool {
+	if !n.joined || time.Since(registered) > votersTimeout {
 		return false
 	}
 	configuration := n.consensus().GetConfiguration()

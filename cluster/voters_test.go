@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 )
 
@@ -78,4 +79,21 @@ func TestVoters_Settle(t *testing.T) {
 			t.Fatalf("%d voters on %d of %d hosts: %+v", voters, len(usedHosts), len(hosts), all)
 		}
 	}
+}
+
+// A rolling restart stops the next node as soon as this one is ready.
+func TestVoters_ReplacementVotesWhenItIsReadyAfterAnOutage(t *testing.T) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
+		a, b, _ := w.three()
+		a.kill()
+		b.kill()
+		delete(w.nodes, "a")
+		a = w.start("a", func(config *Config) { config.ID, config.Expect = "id-new", 3 })
+		pass(4 * votersTimeout)
+		w.start("b", expect(3))
+		w.ready(a)
+		if !slices.Contains(a.voters(), a.config.ID) {
+			t.Errorf("the voters are %v", a.voters())
+		}
+	})
 }
