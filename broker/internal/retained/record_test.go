@@ -35,3 +35,20 @@ func TestRecord_MarksANodeThatWentSilent(t *testing.T) {
 		}
 	})
 }
+
+func TestRecord_PlannedStopLeavesNoOnlyReplica(t *testing.T) {
+	withTables(t, func(t *testing.T, nodes []*fakeTable) {
+		h := nodes[0]
+		h.commit(t, h.Retain(&protocol.Retained{Topic: "a", Body: []byte("1")}))
+		time.Sleep(5 * tableTick)
+		h.stop()
+		err := h.Retain(&protocol.Retained{Topic: "b", Body: []byte("2")})
+		if err != nil || h.Commit() == nil {
+			t.Errorf("a write during the stop fails with %v, or is confirmed", err)
+		}
+		err = h.x.updateRecord(t.Context())
+		if err != nil || h.Node.View().HoldsTableAlone(h.Node.ID()) {
+			t.Errorf("the node cannot be removed: %v, %+v", err, h.Node.View().TableOf(h.Node.ID()))
+		}
+	})
+}

@@ -104,6 +104,9 @@ func (x *Table) keepLinked(ctx context.Context, l *sender, out *lww.Link) {
 	for {
 		err := x.send(ctx, l, out)
 		out.Close()
+		if x.node.Context().Err() != nil {
+			return // commits fail from now on, so the last record may still name the link's node
+		}
 		x.mu.Lock()
 		if ctx.Err() == nil && !l.lagging {
 			x.node.Log().Debug("cannot send retained messages and sessions to a node", slog.String("node", x.node.NameOf(l.node)), slog.Any("error", err))
