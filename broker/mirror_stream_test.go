@@ -208,13 +208,18 @@ func TestReplicatedStream_UncommittedTailIsCut(t *testing.T) {
 // A replica that retention has passed starts again at the leader's first segment, also across a restart.
 func TestReplicatedStream_BehindRetention(t *testing.T) {
 	t.Parallel()
-	s := newReplicatedStream(t, 3, smallSegments, amqp.Field{Key: "x-max-length-bytes", Value: amqp.Long(100_000)})
+	const limit = 100_000
+	s := newReplicatedStream(t, 3, smallSegments, amqp.Field{Key: "x-max-length-bytes", Value: amqp.Long(limit)})
 	s.publish(0, 10)
 	stop(t, s.nodes[2])
 	s.publish(0, 500)
 	eventually(t, "retention has passed the replica", func() bool { return s.ref(0).log.Load().Stats().FirstOffset > 300 })
 	for range 2 {
 		s.restart(2)
+		eventually(t, "the replica's own retention has ended", func() bool {
+			l := s.ref(2).log.Load()
+			return l != nil && l.Stats().NextOffset == uint64(s.sent) && l.Stats().Bytes <= limit
+		})
 		if first := s.verify(2); first <= 300 {
 			t.Errorf("the replica begins at offset %d", first)
 		}
