@@ -44,13 +44,17 @@ func (c *conn) HandleHeld(encoded []byte) error {
 // Passes implements [protocol.Replayer]. Alarms and quotas close windows, and rarely block the reader.
 func (c *conn) Passes([]byte) bool { return false }
 
-// hold reports whether a frame is kept until its session's task has ended. A close waits for all that came before it. So
-// does work for the transaction of another session, whose discharge would otherwise overtake it.
+// hold reports whether a frame is kept until its session's task has ended. A close waits for all that came before it. Work
+// for the transaction of another session holds up the reader until its own session is free, or the discharge would overtake it.
 func (c *conn) hold(f frame.Frame, encoded []byte) (held bool, err error) {
-	if f.Kind == frame.KindClose || c.scheduler.Waits(f.Channel+1) && c.isForOtherSession(&f) {
-		return false, c.scheduler.Drain()
+	s, channel := c.scheduler, f.Channel+1
+	switch {
+	case f.Kind == frame.KindClose:
+		return false, s.Drain()
+	case s.Waits(channel) && c.isForOtherSession(&f):
+		return false, s.RunUntil(func() bool { return !s.Waits(channel) })
 	}
-	return c.scheduler.Hold(f.Channel+1, encoded)
+	return s.Hold(channel, encoded)
 }
 
 // isForOtherSession reads f, and reports whether it names a transaction that another session has declared.

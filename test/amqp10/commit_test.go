@@ -137,6 +137,27 @@ func TestCommitAcrossNodes(t *testing.T) {
 	c.expect(frame.KindDisposition, frame.KindDetach)
 }
 
+// A message for another session's transaction waits for the attach before it, but not for that session's commits.
+func TestWorkForAnotherSessionPassesItsCommit(t *testing.T) {
+	t.Parallel()
+	nodes := amqpd.StartCluster(t, 3, flags...).Nodes
+	near, far := setup{t, nodes[0], nodes[0], "classic"}, setup{t, nodes[0], nodes[1], "classic"}
+	c, in := near.dial(), near.queue()
+	c.sender(in).put("passes")
+	source, control := c.receiver(in), c.controller()
+	slow, next := control.declare(), control.declare()
+	c.sender(far.queue()).sendIn(slow, "waits")
+	nodes[1].Kill()
+	c.write((&frame.Transfer{ID: frame.Some(control.requests)}).Append(nil, 1, discharge(slow, false), nil))
+
+	attach := named("late", to(newName(), "queue"))
+	attach.Handle = 100
+	late := frame.Transfer{Handle: attach.Handle, ID: frame.Some(c.nextID), Settled: true, State: inTransaction(next)}
+	c.write(late.Append(attach.Append(nil, 0), 0, text("moved"), nil))
+	c.expect(frame.KindAttach)
+	same(t, source.get().body, "passes")
+}
+
 // A message that waits for a quota holds up neither its rollback nor a commit that only settles.
 func TestDischargesThatFreeSpacePassAQuota(t *testing.T) {
 	t.Parallel()
