@@ -48,7 +48,11 @@ func (s *tasks) Start(channel uint16, work func() error) error {
 		t := c.b.acquire()
 		t.owner, t.who, t.outer, c.batch = c, c.who, c.batch, t
 		err := work()
-		t.end()
+		t.flush()
+		if !t.dirty.Empty() && s.Alone() { // the reply goes before the deliveries, unless it can share a write
+			c.out.Flush()
+		}
+		t.flushDirty()
 		c.batch, t.owner, t.outer = t.outer, nil, nil
 		c.b.batches.Put(t)
 		if s.missedMoves {
@@ -90,18 +94,29 @@ func (t *batch) wait(block func()) { t.waitOrCancel(block, nil) }
 
 // waitOrCancel is wait for a block that lasts too long for the connection to finish it before it closes.
 func (t *batch) waitOrCancel(block, cancel func()) {
-	c := t.owner
-	if c == nil || !c.tasks.InTask() {
+	if !t.inTask() {
 		block()
 		return
 	}
-	t.finish()
-	c.batch = t.outer
-	c.tasks.Suspend(func() {
+	t.leaveTask()
+	t.owner.tasks.Suspend(func() {
 		t.flushDirty()
 		block()
 	}, cancel)
-	t.outer, c.batch = c.batch, t
+	t.reenterTask()
+}
+
+func (t *batch) inTask() bool { return t.owner != nil && t.owner.tasks.InTask() }
+
+// leaveTask gives the connection its own batch back, before t's task is suspended.
+func (t *batch) leaveTask() {
+	t.finish()
+	t.owner.batch = t.outer
+}
+
+// reenterTask undoes leaveTask.
+func (t *batch) reenterTask() {
+	t.outer, t.owner.batch = t.owner.batch, t
 	t.tick()
 }
 
@@ -119,11 +134,15 @@ func (c *conn) waitApart(work func(t *batch)) {
 	})
 }
 
-// awaitDurable is Broker.awaitDurable for a client's method.
+// awaitDurable is Broker.awaitDurable for a client's method. It flushes no outputs, because that would delay the sync.
 func (t *batch) awaitDurable(lsn store.LSN) {
-	if t.b.store.Durable() < lsn {
-		t.wait(func() { t.b.awaitDurable(lsn) })
+	if t.b.store.Durable() >= lsn || !t.inTask() {
+		t.b.awaitDurable(lsn)
+		return
 	}
+	t.leaveTask()
+	t.owner.tasks.SuspendUntil(func(end func()) { t.b.store.Notify(lsn, end) })
+	t.reenterTask()
 }
 
 // waitFor waits until done is closed, and returns false if the timeout comes first.

@@ -78,8 +78,9 @@ type committer struct {
 
 	waiters struct {
 		sync.Mutex
-		cond *sync.Cond
-		n    atomic.Int32
+		cond  *sync.Cond
+		calls []waitingCall
+		n     atomic.Int32 // goroutines in waitUntil, and calls
 	}
 
 	// mu guards the fields below against the sealer. The committer releases it during a commit's sync.
@@ -477,27 +478,6 @@ func (c *committer) retryShortage(f func() error) error {
 		case <-c.stop:
 			return errors.Join(errStopped, err)
 		}
-	}
-}
-
-func (c *committer) wakeWaiters() {
-	if c.waiters.n.Load() == 0 {
-		return
-	}
-	c.waiters.Lock()
-	c.waiters.cond.Broadcast()
-	c.waiters.Unlock()
-}
-
-// waitUntil blocks until done returns true or the committer has failed or exited. done is evaluated
-// after each commit.
-func (c *committer) waitUntil(done func() bool) {
-	c.waiters.n.Add(1)
-	defer c.waiters.n.Add(-1)
-	c.waiters.Lock()
-	defer c.waiters.Unlock()
-	for !done() && c.failed.Load() == nil && !c.over.Load() {
-		c.waiters.cond.Wait()
 	}
 }
 

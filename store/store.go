@@ -203,8 +203,17 @@ func (s *Store) Wait(l LSN) {
 		return
 	}
 	s.KickFor(l)
-	s.committer.waitUntil(func() bool { return s.Durable() >= l || s.interrupted.Load() })
+	s.committer.waitUntil(func() bool { return s.waitIsOver(l) })
 }
+
+// Notify calls f once, when Wait would return. f may run on the caller's goroutine or on one of the store, so it must
+// not block or use the store.
+func (s *Store) Notify(l LSN, f func()) {
+	s.KickFor(l)
+	s.committer.callWhen(func() bool { return s.waitIsOver(l) }, f)
+}
+
+func (s *Store) waitIsOver(l LSN) bool { return s.Durable() >= l || s.interrupted.Load() }
 
 // Interrupt makes all current and future calls of Wait return immediately, even if the data is not
 // durable. The caller must first ensure that no client will be told that it is.

@@ -63,11 +63,12 @@ type task struct {
 	err      error
 }
 
-// wait is one call of Suspend.
+// wait is one call of Suspend or SuspendUntil.
 type wait struct {
 	task          *task
-	block, cancel func()
-	over          chan struct{} // closed when block has returned
+	block, cancel func()           // of Suspend
+	begin         func(end func()) // of SuspendUntil
+	over          chan struct{}    // closed when the wait has ended
 }
 
 // Start runs work until it ends or is suspended.
@@ -123,7 +124,7 @@ func (s *Scheduler) InTask() bool { return s.current != nil }
 // without the task. After Close nothing would resume the task, so it waits in place.
 func (s *Scheduler) Suspend(block, cancel func()) {
 	if !s.closed {
-		s.current.yield(&wait{s.current, block, cancel, make(chan struct{})})
+		s.current.yield(&wait{task: s.current, block: block, cancel: cancel, over: make(chan struct{})})
 		return
 	}
 	if cancel != nil {
@@ -132,20 +133,38 @@ func (s *Scheduler) Suspend(block, cancel func()) {
 	block()
 }
 
+// SuspendUntil is Suspend for an event that calls back, which saves a goroutine switch. The reader calls begin, which
+// must not block, and any goroutine then calls end once.
+func (s *Scheduler) SuspendUntil(begin func(end func())) {
+	over := make(chan struct{})
+	if !s.closed {
+		s.current.yield(&wait{task: s.current, begin: begin, over: over})
+		return
+	}
+	begin(func() { close(over) })
+	<-over
+}
+
 // Launch begins the waits of the tasks that were suspended since the last call. The reader calls it at the end of a batch,
 // so that they share a sync or a write, and before it blocks for long.
 func (s *Scheduler) Launch() {
 	for _, t := range s.unlaunched {
 		w, others := t.wait, len(s.lines) > 1
-		s.Pool.run(func() { s.await(w, others) })
+		if w.begin != nil {
+			w.begin(func() { s.end(w, false) })
+			continue
+		}
+		s.Pool.run(func() {
+			w.block()
+			s.end(w, others)
+		})
 	}
 	s.unlaunched = nil
 }
 
-// await is the goroutine of a wait. One sync or reply usually ends many. The first of them yields to the others before it
-// wakes the reader, which Go would run next, so that all their replies share a write.
-func (s *Scheduler) await(w *wait, others bool) {
-	w.block()
+// end has the reader resume the task of w. One sync or reply usually ends many waits. If they have goroutines, the first
+// yields to the others before it wakes the reader, which Go would run next, so that all their replies share a write.
+func (s *Scheduler) end(w *wait, yield bool) {
 	close(w.over)
 	s.mu.Lock()
 	s.ended = append(s.ended, w)
@@ -154,7 +173,7 @@ func (s *Scheduler) await(w *wait, others bool) {
 	if !first {
 		return
 	}
-	if others {
+	if yield {
 		runtime.Gosched()
 	}
 	s.Host.Post(s.resumeEnded)
@@ -242,6 +261,9 @@ func (s *Scheduler) Close() {
 
 // Busy reports whether a channel Waits, or Replay is Due.
 func (s *Scheduler) Busy() bool { return len(s.lines) > 0 || s.due }
+
+// Alone reports whether at most one channel Waits, and no other task has just ended.
+func (s *Scheduler) Alone() bool { return len(s.lines) <= 1 && !s.due }
 
 // Due reports whether a task has ended since the last Replay.
 func (s *Scheduler) Due() bool { return s.due }

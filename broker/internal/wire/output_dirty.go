@@ -11,6 +11,9 @@ func (d *Dirty) Add(o *Output) {
 	}
 }
 
+// Empty reports whether no output is listed.
+func (d *Dirty) Empty() bool { return len(d.list) == 0 }
+
 // Flush flushes and unlists all outputs. It returns one that is still over OutputHigh, or nil.
 func (d *Dirty) Flush() (behind *Output) {
 	for i, o := range d.list {
