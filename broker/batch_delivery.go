@@ -217,7 +217,7 @@ func (t *batch) write(q *localQueue, c *consumer, seq uint64, failures uint16, r
 	d.Envelope, d.Header, d.Body = env, header, body
 	d.Consumer, d.Tag, d.Redelivered, d.Failures = c.Tag, tag, redelivered, uint32(failures)
 	if len(body) < block.Large {
-		c.ch.writeDelivery(d)
+		c.ch.writeDeliveryInRun(d)
 	} else {
 		c.ch.lendDelivery(d, t.blockOf(body))
 	}

@@ -39,6 +39,7 @@ func (ch *channel) settle(id amqp.MethodID, tag uint64, multiple bool, how queue
 func (ch *channel) gatherSpan(from, to int, how queue.Settlement) {
 	u := &ch.unacked
 	ch.forgetOld(ch.c.batch.now)
+	counted := 0
 	for i := from; i < to && u.live > 0; i++ {
 		d := &u.list[i]
 		if !d.waits() {
@@ -51,12 +52,14 @@ func (ch *channel) gatherSpan(from, to int, how queue.Settlement) {
 		if d.src.claimable || d.src.stranded != nil { // saves the call on a single node
 			ch.remember(d.src, d.seq, how)
 		}
+		counted += oneIf(d.src.counted)
 		ch.gather(d)
 		u.remove(i)
 		if how == queue.Ack {
 			ch.counts[Ack]++
 		}
 	}
+	ch.counted.Add(-int64(counted))
 }
 
 // requeueAll requeues the channel's unacknowledged deliveries, except those that an open transaction
@@ -67,6 +70,7 @@ func (ch *channel) requeueAll() {
 	u := &ch.unacked
 	for i := u.first; u.live > 0 && i < len(u.list); i++ {
 		if u.list[i].waits() {
+			ch.counted.Add(-int64(oneIf(u.list[i].src.counted)))
 			ch.gather(&u.list[i])
 			u.remove(i)
 		}
@@ -78,9 +82,6 @@ func (ch *channel) requeueAll() {
 // gather adds o to the current settlement. A source's sequence numbers usually ascend, so they merge
 // into ranges.
 func (ch *channel) gather(o *outstanding) {
-	if o.src.counted {
-		ch.counted.Add(-1)
-	}
 	if i := o.src.gathered; i < len(ch.acks) && ch.acks[i].src == o.src {
 		s := &ch.acks[i]
 		s.ranges = seqrange.Append(s.ranges, o.number())

@@ -268,8 +268,14 @@ func (c *conn) writeMethod(channel uint16, m protocol.Method) {
 // writeDelivery encodes d into the connection's output. d escapes through the Encoder interface,
 // so callers pass a field of a long-lived struct to avoid an allocation. REQUIRES out.Mu.
 func (ch *channel) writeDelivery(d *protocol.Delivery) {
+	ch.writeDeliveryInRun(d)
+	ch.c.out.EndRun()
+}
+
+// writeDeliveryInRun is writeDelivery for an output that a batch has locked: batch.unlock ends the run.
+func (ch *channel) writeDeliveryInRun(d *protocol.Delivery) {
 	if o := &ch.c.out; !o.Closed() {
-		o.SetTail(ch.c.codec.AppendDelivery(o.Tail(len(d.Consumer)+len(d.Encoded)+frameRoom(&d.Message)), ch.id, d))
+		o.SetTailInRun(ch.c.codec.AppendDelivery(o.Tail(len(d.Consumer)+len(d.Encoded)+frameRoom(&d.Message)), ch.id, d))
 	}
 }
 

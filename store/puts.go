@@ -1,6 +1,6 @@
 package store
 
-// Puts collects messages that are appended to the log together. The zero value is empty.
+// Puts collects messages that are stored together. The zero value is empty.
 type Puts struct{ list []pendingPut }
 
 type pendingPut struct {
@@ -8,6 +8,8 @@ type pendingPut struct {
 	pos     *Pos
 	payload []byte // its place in the log
 }
+
+func (p *pendingPut) size() int { return len(p.a) + len(p.b) + len(p.c) }
 
 // Add adds the message made of a, b and c, which it borrows until PutAll sets *pos.
 func (ps *Puts) Add(pos *Pos, a, b, c []byte) {
@@ -27,10 +29,19 @@ func (s *Store) PutAll(ps *Puts) {
 	}
 	l := &s.log
 	l.mu.Lock()
+	held := 0 // references to l.seg, which are added together
 	for i := range ps.list {
 		p := &ps.list[i]
-		*p.pos, p.payload = l.reserveLarge(len(p.a)+len(p.b)+len(p.c), 0)
+		if recordHeaderSize+p.size() > len(l.free) { // the segment may end here
+			l.seg.retain(held)
+			held = 0
+		}
+		var off uint32
+		off, p.payload = l.record(kindMessage, p.size())
+		*p.pos = makePos(l.seg.id, off)
+		held++
 	}
+	l.seg.retain(held)
 	running := l.copies
 	running.running.Add(1)
 	l.mu.Unlock()
@@ -41,6 +52,28 @@ func (s *Store) PutAll(ps *Puts) {
 		copy(p.payload[n:], p.c)
 	}
 	running.done()
+	ps.reset()
+}
+
+// PutAllTransient is PutTransient for each message in ps, which it empties. Small messages reserve their memory together.
+func (s *Store) PutAllTransient(ps *Puts) {
+	for left := ps.list; len(left) > 0; {
+		n, size := 1, transientHead+left[0].size()
+		for n < len(left) && size+transientHead+left[n].size() <= transientRun {
+			size += transientHead + left[n].size()
+			n++
+		}
+		if p := &left[0]; n == 1 {
+			*p.pos = s.transient.put(p.a, p.b, p.c)
+		} else {
+			s.transient.putRun(left[:n], size)
+		}
+		left = left[n:]
+	}
+	ps.reset()
+}
+
+func (ps *Puts) reset() {
 	clear(ps.list)
 	ps.list = ps.list[:0]
 }

@@ -40,3 +40,40 @@ func TestPutAll_IsRecovered(t *testing.T) {
 	}
 	verify(t, s)
 }
+
+// Runs span chunks, and lie between messages that are too large for one.
+func TestPutAllTransient(t *testing.T) {
+	s := open(t, testOptions(t, t.TempDir()))
+	var positions [3][2000]Pos
+	message := func(writer, i int) []byte {
+		if i%500 == 7 {
+			return body(i, transientMax+1)
+		}
+		return body(10000*writer+i, 2+i*37%(2*transientRun)/(1+i%9))
+	}
+	var writers sync.WaitGroup
+	for writer := range positions {
+		writers.Go(func() {
+			var puts Puts
+			for i := range positions[writer] {
+				b := message(writer, i)
+				puts.Add(&positions[writer][i], b[:1], b[1:2], b[2:])
+				if i%100 == 99 {
+					s.PutAllTransient(&puts)
+				}
+			}
+		})
+	}
+	writers.Wait()
+	for writer := range positions {
+		for i, p := range positions[writer] {
+			if !p.Transient() || read(t, s, p) != string(message(writer, i)) {
+				t.Fatalf("message %d of writer %d differs", i, writer)
+			}
+			s.Release(p)
+		}
+	}
+	if left := s.transient.resident.Load(); left > chunkSize {
+		t.Errorf("%d bytes stay in memory after all messages are released", left)
+	}
+}

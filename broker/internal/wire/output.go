@@ -22,6 +22,8 @@ const (
 	OutputLow  = 256 << 10
 	// inlineWrites limits the socket writes that a publisher's goroutine does for another connection.
 	inlineWrites = 4
+	// sizeStep is the number of bytes after which a run of messages is added to an output's size.
+	sizeStep = 4 << 10
 )
 
 // Output is the sending half of a connection. Any goroutine may append frames: the connection's
@@ -69,6 +71,7 @@ type Output struct {
 	ended   chan struct{} // guarded by Mu: closed when the writer stops; nil if no one waits
 	waiters []chan struct{}
 	dirtyBy *Dirty // guarded by Mu: the list that will flush this output
+	unsized int    // guarded by Mu: bytes from SetTailInRun that size lacks
 }
 
 // InitClient prepares a zero output for a client. resume is called when there is room again, and failed after a
@@ -130,12 +133,29 @@ func (o *Output) SmallTail(n int) []byte {
 
 // SetTail stores the chunk from Tail after frames were appended. REQUIRES Mu.
 func (o *Output) SetTail(c []byte) {
-	k := len(o.waiting.chunks) - 1
-	grown := len(c) - len(o.waiting.chunks[k])
-	o.waiting.chunks[k] = c
-	if o.size.Add(int64(grown))-o.counted.Load() >= BudgetStep { // saves a call for most messages
-		o.budget.count(o)
+	o.SetTailInRun(c)
+	o.EndRun()
+}
+
+// SetTailInRun is SetTail for one of many messages. It lets Size lag by less than sizeStep, which saves an atomic
+// operation. The caller must call EndRun before it unlocks Mu.
+func (o *Output) SetTailInRun(c []byte) {
+	last := &o.waiting.chunks[len(o.waiting.chunks)-1]
+	o.unsized += len(c) - len(*last)
+	*last = c
+	if o.unsized >= sizeStep {
+		o.EndRun()
 	}
+}
+
+// EndRun makes Size exact. REQUIRES Mu.
+func (o *Output) EndRun() {
+	if o.unsized == 0 {
+		return
+	}
+	o.size.Add(int64(o.unsized))
+	o.unsized = 0
+	o.budget.count(o)
 }
 
 // Append adds the frames that f encodes, which should take at most n bytes.

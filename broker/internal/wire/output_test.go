@@ -302,3 +302,21 @@ func TestOutputGivesWayToAFile(t *testing.T) {
 		arrives("second")
 	})
 }
+
+func TestOutputSizeLagsLittleInARun(t *testing.T) {
+	s, message := newSink(t, true), make([]byte, 100)
+	s.Mu.Lock()
+	defer s.Mu.Unlock()
+	appended := int64(0)
+	for range 1001 {
+		s.SetTailInRun(append(s.Tail(len(message)), message...))
+		appended += int64(len(message))
+		if lag := appended - s.Size(); lag < 0 || lag >= sizeStep {
+			t.Fatalf("size %d with %d bytes appended", s.Size(), appended)
+		}
+	}
+	s.EndRun()
+	if s.Size() != appended {
+		t.Errorf("size %d after the run, want %d", s.Size(), appended)
+	}
+}
