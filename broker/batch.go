@@ -403,25 +403,21 @@ func (t *batch) store(m *batchMessage) {
 	m.spare = true
 }
 
-// storeChain stores the small messages of a chain together, from link first on: the durable ones with one lock of the log,
-// or else the transient ones. A transaction holds that lock anyway. REQUIRES a queue's mu.
-func (t *batch) storeChain(first int32, durable bool) {
+// storeChain stores the small durable messages of a chain, from link first on, with one lock of the log. A transaction
+// holds that lock anyway. REQUIRES a queue's mu.
+func (t *batch) storeChain(first int32) {
 	if _, outsideGroup := t.log.(*store.Store); !outsideGroup {
 		return
 	}
 	for i := first; i >= 0; i = t.links[i].next {
 		m := &t.msgs[t.links[i].msg]
-		if m.durable == durable && m.pos == 0 && !m.spare && m.source == 0 && m.saved == nil && len(m.body) < block.Large {
+		if m.durable && m.pos == 0 && !m.spare && m.source == 0 && m.saved == nil && len(m.body) < block.Large {
 			t.puts.Add(&m.pos, m.env, m.forQueue(), m.body)
 			m.spare = true
 		}
 	}
 	t.unlock()
-	if durable {
-		t.b.store.PutAll(&t.puts)
-	} else {
-		t.b.store.PutAllTransient(&t.puts)
-	}
+	t.b.store.PutAll(&t.puts)
 }
 
 // storeLarge stores a large message, in the block that it was received into if possible.

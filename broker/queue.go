@@ -268,8 +268,8 @@ func (q *localQueue) enqueueChain(t *batch, first int32) {
 		} else {
 			q.publishOne(t, m)
 		}
-		if storeAhead && unstored && (m.logged || m.pos.Transient()) { // it has not passed through, so the rest will hardly do so
-			t.storeChain(t.links[i].next, m.durable)
+		if storeAhead && unstored && m.logged { // it has not passed through, so the rest will hardly do so
+			t.storeChain(t.links[i].next)
 			storeAhead = false
 		}
 		if size += len(m.body) + deliverOverhead; size >= wire.OutputHigh {

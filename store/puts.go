@@ -1,6 +1,6 @@
 package store
 
-// Puts collects messages that are stored together. The zero value is empty.
+// Puts collects messages that are appended to the log together. The zero value is empty.
 type Puts struct{ list []pendingPut }
 
 type pendingPut struct {
@@ -52,28 +52,6 @@ func (s *Store) PutAll(ps *Puts) {
 		copy(p.payload[n:], p.c)
 	}
 	running.done()
-	ps.reset()
-}
-
-// PutAllTransient is PutTransient for each message in ps, which it empties. Small messages reserve their memory together.
-func (s *Store) PutAllTransient(ps *Puts) {
-	for left := ps.list; len(left) > 0; {
-		n, size := 1, transientHead+left[0].size()
-		for n < len(left) && size+transientHead+left[n].size() <= transientRun {
-			size += transientHead + left[n].size()
-			n++
-		}
-		if p := &left[0]; n == 1 {
-			*p.pos = s.transient.put(p.a, p.b, p.c)
-		} else {
-			s.transient.putRun(left[:n], size)
-		}
-		left = left[n:]
-	}
-	ps.reset()
-}
-
-func (ps *Puts) reset() {
 	clear(ps.list)
 	ps.list = ps.list[:0]
 }

@@ -36,7 +36,6 @@ type residentEnds struct{ first, last *chunk }
 const (
 	transientHead = 4              // size of the length prefix
 	transientMax  = chunkSize >> 2 // larger messages get a chunk of their own
-	transientRun  = 4 << 10        // the most bytes that putRun takes, and so may leave unused at the end of a chunk
 )
 
 func (t *transient) put(a, b, c []byte) Pos {
@@ -46,22 +45,17 @@ func (t *transient) put(a, b, c []byte) Pos {
 		fillTransient(mem.b, a, b, c)
 		return t.putAlone(mem, n-transientHead)
 	}
-	k, off := t.reserve(n, 1)
-	fillTransient(k.mem.b[off:], a, b, c)
-	k.filled.Add(uint32(n))
-	return makePos(k.segment, off)
-}
-
-// putRun stores messages that take size bytes together, with their length prefixes.
-func (t *transient) putRun(run []pendingPut, size int) {
-	k, off := t.reserve(size, len(run))
-	for i := range run {
-		p := &run[i]
-		fillTransient(k.mem.b[off:], p.a, p.b, p.c)
-		*p.pos = makePos(k.segment, off)
-		off += uint32(transientHead + p.size())
+	for {
+		k := t.cur.Load()
+		if k != nil {
+			if off, ok := t.reserve(k, n); ok {
+				fillTransient(k.mem.b[off:], a, b, c)
+				k.filled.Add(uint32(n))
+				return makePos(k.segment, off)
+			}
+		}
+		t.replace(k)
 	}
-	k.filled.Add(uint32(size))
 }
 
 // putAlone makes mem the chunk of one message, whose n bytes it already has behind the length prefix.
@@ -82,22 +76,19 @@ func fillTransient(p, a, b, c []byte) {
 	copy(p, c)
 }
 
-// reserve allocates n bytes in the current chunk, or else in a new one, and takes holds on it.
+// reserve allocates n bytes in k and takes a hold on it. It fails if the bytes do not fit.
 //
-// The chunk may have been replaced and freed since it was loaded. It is then permanently full, so no
+// k may have been replaced and freed since the caller loaded it. It is then permanently full, so no
 // new hold can be taken.
-func (t *transient) reserve(n, holds int) (k *chunk, off uint32) {
+func (t *transient) reserve(k *chunk, n int) (off uint32, ok bool) {
 	for {
-		k = t.cur.Load()
-		if k == nil {
-			t.replace(nil)
-			continue
-		}
 		w := k.word.Load()
-		if uint32(w)+uint32(n) > chunkSize {
-			t.replace(k)
-		} else if k.word.CompareAndSwap(w, w+uint64(holds)*oneHold+uint64(n)) {
-			return k, uint32(w)
+		end := uint32(w) + uint32(n)
+		if end > chunkSize {
+			return 0, false
+		}
+		if k.word.CompareAndSwap(w, w+oneHold+uint64(n)) {
+			return end - uint32(n), true
 		}
 	}
 }
