@@ -125,6 +125,14 @@ func (c *conn) frames(b []byte) (used int, err error) {
 		if c.state == silent {
 			return len(b), nil
 		}
+		n, err := c.publishWhole(b[used:])
+		used += n
+		if err != nil {
+			return used, err
+		}
+		if n > 0 {
+			continue
+		}
 		// The limit applies to the payload, which gives sloppy clients 8 bytes of slack
 		// (amqp-behaviour §1.7).
 		f, n, err := amqp.ParseFrame(b[used:], c.frameMax)

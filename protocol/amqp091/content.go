@@ -44,6 +44,26 @@ func (ch *channel) contentFrame(f *amqp.Frame) (err error) {
 	return err
 }
 
+// publishWhole publishes the message at the start of b if amqp.Assembler.Whole can take it, and nothing has to be admitted
+// or held first. It returns the bytes that it has used.
+func (c *conn) publishWhole(b []byte) (used int, err error) {
+	ch := c.latest
+	if ch == nil || !c.admitted || c.waits || c.state != running || ch.closing {
+		return 0, nil
+	}
+	used = ch.content.Whole(b, ch.id, c.frameMax)
+	if used == 0 {
+		return 0, nil
+	}
+	c.messages++
+	m := ch.content.Content()
+	err = ch.broker.Publish(&m.Publish, m.HeaderPayload, m.Body)
+	if err != nil {
+		return used, c.fail(ch.id, err)
+	}
+	return used, nil
+}
+
 // announce describes the message of a frame to the size quota, if there is one.
 func (ch *channel) announce(f *amqp.Frame) {
 	quota := protocol.SizeQuotaOf(ch.c.broker)
