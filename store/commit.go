@@ -205,7 +205,10 @@ func (c *committer) tryCommit(to goal) bool {
 	if c.failing.Load() {
 		return false
 	}
-	err := c.commit(to)
+	err := c.checkNameAfterPause()
+	if err == nil {
+		err = c.commit(to)
+	}
 	if err == nil {
 		err = c.checkName()
 	}

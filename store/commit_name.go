@@ -4,9 +4,19 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"amqpd/disk"
 )
+
+// checkNameAfterPause is checkName before a commit, so that an idle node writes nothing more into a file that was
+// removed meanwhile. A busy one checks only after each commit.
+func (c *committer) checkNameAfterPause() error {
+	if time.Since(c.lastSync) < time.Second {
+		return nil
+	}
+	return c.checkName()
+}
 
 // checkName fails if the file being written was removed or replaced, since no start would find what is confirmed
 // into it. The open file is then all that is left of its messages, so checkName first writes it back. The caller

@@ -168,6 +168,34 @@ func TestOpenSegmentLosesItsName(t *testing.T) {
 	}
 }
 
+// The messages that an idle node could not confirm do not appear after its restart either.
+func TestOpenSegmentLosesItsName_WhileIdle(t *testing.T) {
+	o := testOptions(t, t.TempDir())
+	o.Fatal = func(error) {}
+	synctest.Test(t, func(t *testing.T) {
+		s, err := Open(o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		put := func(seq uint64) {
+			s.Enqueue(1, []Entry{{Seq: seq, Pos: s.PutDurable([]byte("message"), nil, nil)}})
+			s.Wait(s.End())
+		}
+		put(0)
+		time.Sleep(10 * time.Second)
+		if err := os.Remove(s.files.path(segmentName(1))); err != nil {
+			t.Error(err)
+		}
+		put(1)
+		if s.Close() == nil {
+			t.Error("the store has not failed")
+		}
+	})
+	if entries, _ := open(t, o).Recovered(1); len(entries) != 1 || entries[0].Seq != 0 {
+		t.Errorf("recovered %v", entries)
+	}
+}
+
 // A release that knows no copies leaves them behind, and may give their numbers to new runs.
 func TestCopyOfAnotherRunIsNoDamage(t *testing.T) {
 	x := newReadFixture(t)
