@@ -15,7 +15,8 @@ type tasks struct {
 	task.Scheduler
 	protocol.Replayer
 	c           *conn
-	missedMoves bool // followMoves has skipped a suspended channel
+	missedMoves bool   // followMoves has skipped a suspended channel
+	unflushed   *batch // of a task that waits for a sync, or nil; see awaitDurable
 }
 
 // Scheduler is for protocol.SchedulerOf.
@@ -134,15 +135,33 @@ func (c *conn) waitApart(work func(t *batch)) {
 	})
 }
 
-// awaitDurable is Broker.awaitDurable for a client's method. It flushes no outputs, because that would delay the sync.
+// awaitDurable is Broker.awaitDurable for a client's method. Writing its deliveries would delay the sync, so they wait too,
+// until another task begins such a wait or the reader is blocked.
 func (t *batch) awaitDurable(lsn store.LSN) {
 	if t.b.store.Durable() >= lsn || !t.inTask() {
 		t.b.awaitDurable(lsn)
 		return
 	}
 	t.leaveTask()
-	t.owner.tasks.SuspendUntil(func(end func()) { t.b.store.Notify(lsn, end) })
+	s := &t.owner.tasks
+	s.SuspendUntil(func(end func()) {
+		t.b.store.Notify(lsn, end)
+		s.flushWaiting()
+		s.unflushed = t
+	})
+	if s.unflushed == t {
+		s.unflushed = nil
+	}
 	t.reenterTask()
+}
+
+// flushWaiting flushes the outputs that awaitDurable has left.
+func (s *tasks) flushWaiting() {
+	t := s.unflushed
+	s.unflushed = nil
+	if t != nil {
+		t.flushDirty()
+	}
 }
 
 // waitFor waits until done is closed, and returns false if the timeout comes first.

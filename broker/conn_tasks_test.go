@@ -227,6 +227,41 @@ func TestTasks_PublishFollowsNoWaitOfAnotherChannel(t *testing.T) {
 	}
 }
 
+// The consumer's acknowledgement may be what makes the room.
+func TestTasks_CommitDeliversWhileTheReaderWaitsForRoom(t *testing.T) {
+	t.Parallel()
+	var slow stalled
+	memory := disk.NewMemoryFS()
+	memory.Limit(256 << 20)
+	drive := struct {
+		disk.FS
+		disk.FreeTeller
+	}{&disk.FaultyFS{FS: memory, Before: slow.before}, memory}
+	timed(t, Options{SegmentSize: 1 << 20, FS: drive}, func(t *testing.T, b *Broker, k *client) {
+		transacted(t, k.guest(), 0)
+		k.channel(2)
+		k.durable(2, "other", nil)
+		consumer := pipe(t, b).guest()
+		consumer.consume(1, "q", false)
+		time.Sleep(2 * renewAfter) // that flushes its output too
+		release := slow.stall()
+		k.send(1, oneMessage, &amqp.TxCommit{})
+		synctest.Wait()
+		const blockedFor = 5 * time.Second
+		time.AfterFunc(blockedFor, b.store.Hold(1<<30).Release)
+		k.publish(2, "", "other", persistent, "x")
+		want[amqp.ConnectionBlocked](k, 0)
+		release()
+		began := time.Now()
+		consumer.deliver(1)
+		if waited := time.Since(began); waited > time.Second {
+			t.Errorf("the delivery came after %v", waited)
+		}
+		time.Sleep(2 * blockedFor)
+		wantReady(t, b, "other", 1)
+	})
+}
+
 // A commit may wait for the room that another channel is about to make, so only a close must wait for it.
 func TestTasks_NoWaitAndNewSecretDoNotWaitForACommit(t *testing.T) {
 	committing(t, func(t *testing.T, _ *Broker, k *client, release func()) {
