@@ -9,15 +9,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"amqpd/internal/tick"
 )
 
 // serviceSession is the service on which members send heartbeats to the leader.
 const serviceSession = "session"
 
 const (
-	// heartbeatInterval is the longest time between a member's heartbeats.
+	// heartbeatInterval is the time between a member's heartbeats.
 	heartbeatInterval = 500 * time.Millisecond
 	// leaseTime is how long the leader promises not to fence a process that it has answered, unless its
 	// port refuses connections. The process counts from sending the heartbeat, and the leader from
@@ -286,7 +284,7 @@ func (s *session) run(ctx context.Context, conn net.Conn) {
 		if out.Encode(s.next()) != nil || s.clock.now()-last > leaseTime {
 			return
 		}
-		for pause := tick.Next(heartbeatInterval); pause != nil; {
+		for pause := time.After(heartbeatInterval); pause != nil; {
 			select {
 			case a, ok := <-answers:
 				if !ok {
