@@ -67,7 +67,7 @@ func (t *batch) keepWaiting(waited time.Duration) bool {
 	}
 	if waited == 0 {
 		c.tasks.Launch()
-		c.tasks.flushWaiting() // no task is resumed during this wait
+		c.tasks.Flush() // no task is resumed during this wait
 		c.notifyBlocked(alarm.Disk.Reason())
 		c.out.Flush()
 		c.post(c.notifyUnblocked)

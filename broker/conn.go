@@ -363,21 +363,7 @@ func (c *conn) stall(o *wire.Output) {
 		return
 	}
 	c.noteBlocked(false)
-	awaitDrained(drained, c.life.gone)
-}
-
-// awaitDrained waits for up to publishStall for the result of output.drained, or until stop is closed.
-func awaitDrained(drained, stop <-chan struct{}) {
-	if drained == nil {
-		return
-	}
-	t := time.NewTimer(publishStall)
-	defer t.Stop()
-	select {
-	case <-drained:
-	case <-t.C:
-	case <-stop:
-	}
+	wire.AwaitDrained(drained, c.life.gone, publishStall)
 }
 
 // drop logs why the reader ends after an error from process, unless the error is a normal hang-up.

@@ -15,8 +15,7 @@ type tasks struct {
 	task.Scheduler
 	protocol.Replayer
 	c           *conn
-	missedMoves bool   // followMoves has skipped a suspended channel
-	unflushed   *batch // of a task that waits for a sync, or nil; see awaitDurable
+	missedMoves bool // followMoves has skipped a suspended channel
 }
 
 // Scheduler is for protocol.SchedulerOf.
@@ -95,7 +94,7 @@ func (t *batch) wait(block func()) { t.waitOrCancel(block, nil) }
 
 // waitOrCancel is wait for a block that lasts too long for the connection to finish it before it closes.
 func (t *batch) waitOrCancel(block, cancel func()) {
-	if !t.inTask() {
+	if t.owner == nil || !t.owner.tasks.InTask() {
 		block()
 		return
 	}
@@ -106,8 +105,6 @@ func (t *batch) waitOrCancel(block, cancel func()) {
 	}, cancel)
 	t.reenterTask()
 }
-
-func (t *batch) inTask() bool { return t.owner != nil && t.owner.tasks.InTask() }
 
 // leaveTask gives the connection its own batch back, before t's task is suspended.
 func (t *batch) leaveTask() {
@@ -135,33 +132,16 @@ func (c *conn) waitApart(work func(t *batch)) {
 	})
 }
 
-// awaitDurable is Broker.awaitDurable for a client's method. Writing its deliveries would delay the sync, so they wait too,
-// until another task begins such a wait or the reader is blocked.
+// awaitDurable is Broker.awaitDurable for a client's method. Writing its deliveries would delay the sync, so they usually
+// wait too.
 func (t *batch) awaitDurable(lsn store.LSN) {
-	if t.b.store.Durable() >= lsn || !t.inTask() {
+	if t.b.store.Durable() >= lsn || t.owner == nil || !t.owner.tasks.InTask() {
 		t.b.awaitDurable(lsn)
 		return
 	}
 	t.leaveTask()
-	s := &t.owner.tasks
-	s.SuspendUntil(func(end func()) {
-		t.b.store.Notify(lsn, end)
-		s.flushWaiting()
-		s.unflushed = t
-	})
-	if s.unflushed == t {
-		s.unflushed = nil
-	}
+	t.owner.tasks.SuspendUntil(func(end func()) { t.b.store.Notify(lsn, end) }, func() { t.flushDirty() })
 	t.reenterTask()
-}
-
-// flushWaiting flushes the outputs that awaitDurable has left.
-func (s *tasks) flushWaiting() {
-	t := s.unflushed
-	s.unflushed = nil
-	if t != nil {
-		t.flushDirty()
-	}
 }
 
 // waitFor waits until done is closed, and returns false if the timeout comes first.

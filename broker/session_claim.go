@@ -7,6 +7,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/clientid"
+	"amqpd/broker/internal/wire"
 	"amqpd/exchange"
 	"amqpd/protocol"
 )
@@ -119,7 +120,7 @@ func (s *tapSink) Flush(read int) {
 		return
 	}
 	if o := t.feed.takeBehind(read); o != nil {
-		awaitDrained(o.Drained(), t.b.node.Context().Done())
+		wire.AwaitDrained(o.Drained(), t.b.node.Context().Done(), publishStall)
 	}
 }
 

@@ -39,6 +39,7 @@ type Scheduler struct {
 	lines      map[uint16]*line // the channels that have a task or held frames
 	ready      []uint16         // channels with held frames whose tasks have ended
 	unlaunched []*task          // suspended tasks whose waits have not begun
+	unflushed  *wait            // the launched wait whose flush has not run, or nil
 	held       int              // bytes
 	due        bool             // a task that had waited has ended since the last Replay
 	err        error            // of the first such task that failed
@@ -68,6 +69,7 @@ type wait struct {
 	task          *task
 	block, cancel func()           // of Suspend
 	begin         func(end func()) // of SuspendUntil
+	flush         func()           // of SuspendUntil
 	over          chan struct{}    // closed when the wait has ended
 }
 
@@ -111,6 +113,9 @@ func (s *Scheduler) resume(w *wait) {
 	if t.wait != w {
 		return
 	}
+	if s.unflushed == w {
+		s.unflushed = nil
+	}
 	s.step(t)
 	if t.wait == nil {
 		s.due, s.err = true, cmp.Or(s.err, t.err)
@@ -134,15 +139,25 @@ func (s *Scheduler) Suspend(block, cancel func()) {
 }
 
 // SuspendUntil is Suspend for an event that calls back, which saves a goroutine switch. The reader calls begin, which
-// must not block, and any goroutine then calls end once.
-func (s *Scheduler) SuspendUntil(begin func(end func())) {
+// must not block, and any goroutine then calls end once. flush writes the task's output. It runs only if another such wait
+// begins meanwhile, or the reader calls Flush.
+func (s *Scheduler) SuspendUntil(begin func(end func()), flush func()) {
 	over := make(chan struct{})
 	if !s.closed {
-		s.current.yield(&wait{task: s.current, begin: begin, over: over})
+		s.current.yield(&wait{task: s.current, begin: begin, flush: flush, over: over})
 		return
 	}
 	begin(func() { close(over) })
 	<-over
+}
+
+// Flush writes the output that SuspendUntil has left. A reader calls it before it blocks without resuming tasks.
+func (s *Scheduler) Flush() {
+	w := s.unflushed
+	s.unflushed = nil
+	if w != nil {
+		w.flush()
+	}
 }
 
 // Launch begins the waits of the tasks that were suspended since the last call. The reader calls it at the end of a batch,
@@ -152,6 +167,8 @@ func (s *Scheduler) Launch() {
 		w, others := t.wait, len(s.lines) > 1
 		if w.begin != nil {
 			w.begin(func() { s.end(w, false) })
+			s.Flush()
+			s.unflushed = w
 			continue
 		}
 		s.Pool.run(func() {

@@ -132,7 +132,7 @@ func TestSuspendUntil(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newReader()
 			work := func() error {
-				r.SuspendUntil(begin)
+				r.SuspendUntil(begin, func() { t.Error("a lone task was flushed") })
 				r.log = append(r.log, "called")
 				return nil
 			}

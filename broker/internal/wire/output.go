@@ -350,6 +350,20 @@ func (o *Output) Drained() <-chan struct{} {
 	return w
 }
 
+// AwaitDrained waits for a result of Drained, until stop is closed or the timeout has passed.
+func AwaitDrained(drained, stop <-chan struct{}, timeout time.Duration) {
+	if drained == nil {
+		return
+	}
+	t := time.NewTimer(timeout)
+	defer t.Stop()
+	select {
+	case <-drained:
+	case <-t.C:
+	case <-stop:
+	}
+}
+
 // fail closes the output after a write error. rest holds the wholly unwritten chunks.
 func (o *Output) fail(err error, rest [][]byte) {
 	o.Mu.Lock()
