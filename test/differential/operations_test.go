@@ -121,7 +121,7 @@ func (g *generator) remove() step {
 	if !g.deletesQueues() {
 		return call(&amqp.QueuePurge{Queue: queue})
 	}
-	classic := !g.quorum[queue] // the conditions are not implemented for the others
+	classic := !g.quorum[queue] // RabbitMQ refuses if-empty and if-unused for a quorum queue
 	return call(pick[amqp.Method](g,
 		&amqp.QueuePurge{Queue: queue},
 		&amqp.QueueDelete{Queue: queue, IfEmpty: classic && g.chance(50), IfUnused: classic && g.chance(50)},
