@@ -113,6 +113,7 @@ type logWriter interface {
 	PutDurable(a, b, c []byte) store.Pos
 	Enqueue(queue uint64, entries []store.Entry)
 	Settle(queue uint64, ranges []store.Range)
+	Update(queue uint64, added []store.Entry, gone []store.Range)
 }
 
 func newBatch(b *Broker) *batch {
@@ -584,18 +585,13 @@ func (t *batch) enact(q *localQueue) {
 	if len(fx.Ask) > 0 {
 		t.gatherQuestions(q, fx.Ask)
 	}
-	if len(fx.Persist) > 0 {
-		t.log.Enqueue(q.core.ID(), fx.Persist)
-	}
 	gone := fx.Settled
 	if len(fx.DeadLetter) > 0 {
 		// A dead letter is settled here only after its target queues have stored it, so a crash in
 		// between duplicates it.
 		gone = t.gatherDeadLetters(q, fx)
 	}
-	if len(gone) > 0 {
-		t.log.Settle(q.core.ID(), gone)
-	}
+	t.log.Update(q.core.ID(), fx.Persist, gone)
 	if fx.Delivered > 0 {
 		t.marks = append(t.marks, deliveredMark{queue: q.core.ID(), upTo: fx.Delivered})
 	}

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"slices"
+	"strings"
 	"testing"
 
 	"amqpd/amqp"
@@ -88,5 +90,35 @@ func TestQuorumQueueKeepsEveryMessage(t *testing.T) {
 				t.Errorf("after a power cut it holds %q", d.body)
 			}
 		})
+	}
+}
+
+// A quorum queue requeues a message by adding an entry and settling the old one. Wherever a power cut ends the log, the
+// message is recovered once.
+func TestRequeuedMessageIsRecoveredOnce(t *testing.T) {
+	t.Parallel()
+	fs, first := disk.NewMemoryFS(), func(int) int { return 0 }
+	b := open(t, Options{DataDir: "data", FS: fs, SegmentSize: 64 << 10})
+	k := dial(t, b).guest()
+	k.durable(1, "q", amqp.Table{{Key: "x-queue-type", Value: amqp.LongStr("quorum")}})
+	k.publish(1, "", "q", nil, "m")
+	d, _ := k.get(1, "q", false)
+	start := awaitLog(b)
+	k.send(1, &amqp.BasicNack{DeliveryTag: d.DeliveryTag, Requeue: true})
+	eventually(t, "it is back", func() bool { v, _ := b.Queue("/", "q"); return v.Ready == 1 })
+	end := awaitLog(b)
+	names := fs.Names()
+	segment := names[slices.IndexFunc(names, func(name string) bool { return strings.HasPrefix(name, "data/log/0") })]
+	for cut := start; cut <= end; cut += 4 {
+		image := fs.Crash(first)
+		image.Edit(segment, func(data []byte) []byte {
+			clear(data[cut:])
+			return data
+		})
+		after := open(t, Options{DataDir: "data", FS: image, SegmentSize: 64 << 10})
+		if v, _ := after.Queue("/", "q"); v.Ready != 1 {
+			t.Errorf("with %d of %d bytes of the requeue, the queue holds %d messages", cut-start, end-start, v.Ready)
+		}
+		stop(t, after)
 	}
 }

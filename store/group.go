@@ -36,6 +36,16 @@ func (g *Group) Settle(queue uint64, ranges []Range) {
 	g.s.log.appendLocked(kindSettle, appendSettle(scratch[:0], queue, ranges))
 }
 
+// Update is Store.Update as part of the group.
+func (g *Group) Update(queue uint64, added []Entry, gone []Range) {
+	if len(added) > 0 {
+		g.Enqueue(queue, added)
+	}
+	if len(gone) > 0 {
+		g.Settle(queue, gone)
+	}
+}
+
 // End ends the group and returns the LSN of its end.
 func (g *Group) End() LSN {
 	l := &g.s.log
@@ -44,6 +54,7 @@ func (g *Group) End() LSN {
 	}
 	l.group, l.last = 0, nil
 	end := l.endLocked()
+	l.kickIfDue()
 	l.mu.Unlock()
 	return end
 }

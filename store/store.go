@@ -155,6 +155,21 @@ func (s *Store) Settle(queue uint64, ranges []Range) {
 	s.log.append(kindSettle, appendSettle(scratch[:0], queue, ranges))
 }
 
+// Update is Enqueue followed by Settle; either list may be empty. A crash leaves both or neither, so a message that is
+// requeued under a new number is recovered once.
+func (s *Store) Update(queue uint64, added []Entry, gone []Range) {
+	switch {
+	case len(added) > 0 && len(gone) > 0:
+		g := s.Begin()
+		g.Update(queue, added, gone)
+		g.End()
+	case len(added) > 0:
+		s.Enqueue(queue, added)
+	case len(gone) > 0:
+		s.Settle(queue, gone)
+	}
+}
+
 // Delivered records that entries with Seq < upTo may have been delivered, so that after a crash they
 // are recovered with FlagRedelivered. It is cheap. Call it when a consumer attaches, and then in steps
 // ahead of the deliveries.
