@@ -23,6 +23,11 @@ func (s *settleSpy) Settle(queue uint64, rs []store.Range) {
 	s.Store.Settle(queue, rs)
 }
 
+func (s *settleSpy) Update(queue uint64, added []store.Entry, gone []store.Range) {
+	s.settled = append(s.settled, gone...)
+	s.Store.Update(queue, added, gone)
+}
+
 // Messages that leave a queue in the same operation as dead letters are settled before their
 // references are released, and in the same transaction. They do not wait for the dead letters, which
 // another goroutine may publish.
