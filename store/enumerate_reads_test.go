@@ -317,6 +317,16 @@ func TestEnumeratedReads_LastingDamage(t *testing.T) {
 	}
 }
 
+// A file may lose fewer bytes at its end than a record's header has.
+func TestEnumeratedReads_ShortCut(t *testing.T) {
+	x := newReadFixture(t)
+	for _, name := range x.stopped.Names() {
+		if strings.HasSuffix(name, segmentSuffix) && x.inUse(name) {
+			t.Run(filepath.Base(name), func(t *testing.T) { x.damage(t, name, "cut", len(x.stopped.Content(name))-6) })
+		}
+	}
+}
+
 // inUse reports whether a segment's file has been written under its name.
 func (x *readFixture) inUse(name string) bool {
 	p := x.stopped.Content(name)

@@ -123,7 +123,7 @@ func (r *repairer) repairAll(c *checker, found []Damage) (err error) {
 		if !replaced[d.File] && (d.remedy == blankOut || d.remedy == newHeader || d.remedy == newLayout) {
 			replaced[d.File], err = r.unsort(d.File, found)
 		}
-		if !replaced[d.File] && err == nil {
+		if !replaced[d.File] && err == nil && !slices.ContainsFunc(found, d.blankedWith) {
 			err = r.repair(c, d)
 		}
 		if err != nil {
@@ -131,6 +131,12 @@ func (r *repairer) repairAll(c *checker, found []Damage) (err error) {
 		}
 	}
 	return nil
+}
+
+// blankedWith reports whether d is too short for a blank record of its own, and lies within the one for other.
+func (d Damage) blankedWith(other Damage) bool {
+	return d.remedy == blankOut && other.remedy == blankOut && d.File == other.File &&
+		d.To-d.From < recordHeaderSize && other.From < d.From && other.To >= d.To
 }
 
 // repair applies the remedy for d.
