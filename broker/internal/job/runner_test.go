@@ -238,8 +238,10 @@ func TestLinks_WaitForAnUpgradedCluster(t *testing.T) {
 		b := nodes[0]
 		b.Lack(new(peer.FeatureLinks))
 		k.apply(b, putTestLink("l", "1"))
-		if commands, _ := b.runner.pass(time.Now()); len(commands) > 0 || b.runner.All()[0].Error == "" {
-			t.Fatalf("before the upgrade: commands %v, links %v", commands, b.runner.All())
+		time.Sleep(time.Minute) // the runner makes its passes
+		k.await(0, anyRun)
+		if links := b.runner.All(); links[0].Error == "" {
+			t.Fatalf("before the upgrade: links %v", links)
 		}
 		b.Lack(nil)
 		k.await(1, anyRun)
