@@ -112,7 +112,7 @@ func TestUserLife(t *testing.T) {
 	p.says("what “nina” may do")
 	p.press("Clear")
 	n.gone("/permissions/%2F/nina")
-	p.until("the dialog to close", "!document.querySelector('dialog[open]')")
+	p.closesDialog()
 	p.press("Delete user")
 	p.says("What will be lost")
 	p.press("Delete user")

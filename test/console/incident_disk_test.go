@@ -39,6 +39,8 @@ func TestIncident_WhyIsTheDiskFull(t *testing.T) {
 	p.says("About 7 of 8 messages will be deleted")
 	p.fits("disk-dialog", "")
 	p.press("Delete what is older")
+	// The dialog polls the stream, and would get a 404 once that is deleted.
+	p.closesDialog()
 	n.Shows("/api/queues/%2F/click.log?columns=messages", `"messages":1}`) // the newest fits the limit
 	n.must(http.MethodDelete, at("queues", "/", "click.log"), nil)
 	p.until("8 KiB not to be blamed", "!document.body.innerText.includes('The largest share')")

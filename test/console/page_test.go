@@ -236,6 +236,12 @@ func (p *page) is(heading string) {
 	p.until("the page “"+heading+"”", "document.querySelector('h1')?.textContent.trim() === "+text(heading))
 }
 
+// closesDialog waits until no dialog is open. A node shows a change before the page has the response to it.
+func (p *page) closesDialog() {
+	p.t.Helper()
+	p.until("the dialog to close", "!document.querySelector('dialog[open]')")
+}
+
 // settles waits until a page has its data.
 func (p *page) settles() {
 	p.t.Helper()
