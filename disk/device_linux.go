@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -8,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -73,3 +75,28 @@ func (f systemFile) LostName() bool {
 	f.inode.Store(own.Ino)
 	return err == nil && own.Ino != named.Ino
 }
+
+// staleLookup is the age at which a lookup no longer counts. A file may be removed while its disk hangs.
+const staleLookup = 5 * time.Millisecond
+
+// SyncNamed implements NamedSyncer.
+func (f systemFile) SyncNamed() (named bool, err error) {
+	began := time.Now()
+	early := f.startWriteback()
+	lost := f.LostName()
+	err = cmp.Or(f.Sync(), early)
+	return err == nil && !lost && time.Since(began) < staleLookup, err
+}
+
+// startWriteback hands the dirty pages to the disk and does not wait. Its error counts as that of a sync, because
+// fdatasync may not report it again. Kernels and sandboxes that refuse the call leave all work to fdatasync.
+func (f systemFile) startWriteback() error {
+	err := unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE)
+	if err == nil || errors.Is(err, errors.ErrUnsupported) || slices.Contains(refusals, err) {
+		return nil
+	}
+	return &os.PathError{Op: "sync_file_range", Path: f.Name(), Err: err}
+}
+
+// refusals are the errors of a call that has not touched the file's pages.
+var refusals = []error{unix.EPERM, unix.EACCES, unix.EINVAL, unix.ESPIPE, unix.EINTR}

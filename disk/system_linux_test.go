@@ -2,9 +2,11 @@ package disk
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 
 	"golang.org/x/sys/unix"
 )
@@ -77,4 +79,52 @@ func canTell(t *testing.T, f systemFile) bool {
 	var pages unix.Cachestat_t
 	err := unix.Cachestat(uint(f.Fd()), &unix.CachestatRange{}, &pages, 0)
 	return fs.Type != unix.TMPFS_MAGIC && err == nil && pages.Cache > 0
+}
+
+// SyncNamed may leave the answer to LostName, but never vouches for a name that is gone or belongs to another file.
+func TestSyncNamed(t *testing.T) {
+	for name, harm := range map[string]func(path string) error{
+		"removed": os.Remove,
+		"renamed": func(path string) error { return os.Rename(path, path+".1") },
+		"replaced": func(path string) error {
+			return errors.Join(os.Remove(path), os.WriteFile(path, nil, 0o600))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			path := filepath.Join(t.TempDir(), "file")
+			f, err := SystemFS{}.Create(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer f.Close()
+			synctest.Test(t, func(t *testing.T) { // in which a sync takes no time
+				expect := func(want bool) {
+					t.Helper()
+					_, wrote := f.WriteAt([]byte("message"), 0)
+					named, err := f.(NamedSyncer).SyncNamed()
+					if named != want || err != nil || wrote != nil {
+						t.Errorf("named is %v: %v, %v", named, wrote, err)
+					}
+				}
+				expect(true)
+				err := harm(path)
+				if err != nil {
+					t.Fatal(err)
+				}
+				expect(false)
+			})
+		})
+	}
+}
+
+func TestSyncNamed_Fails(t *testing.T) {
+	f, err := SystemFS{}.Create(filepath.Join(t.TempDir(), "file"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = f.Close()
+	named, err := f.(NamedSyncer).SyncNamed()
+	if named || !errors.Is(err, unix.EBADF) {
+		t.Errorf("named is %v: %v", named, err)
+	}
 }

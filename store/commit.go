@@ -104,6 +104,7 @@ type committer struct {
 	flush     *time.Timer // fires flushDelay after the first append that has no waiter
 	syncTick  *time.Timer // fires for a sync that was put off
 	syncArmed bool        // syncTick is running
+	named     bool        // this commit's sync has found cur under its name
 	lastSync  time.Time
 	stats     *commitStats
 }
@@ -205,11 +206,12 @@ func (c *committer) tryCommit(to goal) bool {
 	if c.failing.Load() {
 		return false
 	}
+	c.named = false
 	err := c.checkNameAfterPause()
 	if err == nil {
 		err = c.commit(to)
 	}
-	if err == nil {
+	if err == nil && !c.named {
 		err = c.checkName()
 	}
 	if err != nil {
@@ -387,10 +389,16 @@ func (c *committer) syncBefore() error {
 }
 
 // syncUnlocked syncs the current file, and lets the sealer write to it meanwhile. The caller holds mu.
-func (c *committer) syncUnlocked() error {
+func (c *committer) syncUnlocked() (err error) {
+	f, can := c.file.(disk.NamedSyncer)
+	small := uint64(c.unsyncedEnd)-c.synced.Load() <= smallSync
 	c.mu.Unlock()
 	defer c.mu.Lock()
-	return c.file.Sync()
+	if !can || !small {
+		return c.file.Sync()
+	}
+	c.named, err = f.SyncNamed()
+	return err
 }
 
 // syncCurrent syncs everything written so far. An overcommitted disk may report that it is full only
