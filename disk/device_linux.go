@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -76,16 +75,16 @@ func (f systemFile) LostName() bool {
 	return err == nil && own.Ino != named.Ino
 }
 
-// staleLookup is the age at which a lookup no longer counts. A file may be removed while its disk hangs.
-const staleLookup = 5 * time.Millisecond
-
 // SyncNamed implements NamedSyncer.
 func (f systemFile) SyncNamed() (named bool, err error) {
-	began := time.Now()
 	early := f.startWriteback()
 	lost := f.LostName()
-	err = cmp.Or(f.Sync(), early)
-	return err == nil && !lost && time.Since(began) < staleLookup, err
+	err = f.Sync()
+	if errors.Is(early, unix.EIO) { // ENOSPC from the sync would hide it, and the caller would retry
+		return false, early
+	}
+	err = cmp.Or(err, early)
+	return err == nil && !lost, err
 }
 
 // startWriteback hands the dirty pages to the disk and does not wait. Its error counts as that of a sync, because

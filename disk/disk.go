@@ -117,7 +117,7 @@ type (
 	NameChecker interface{ LostName() bool }
 
 	// NamedSyncer is a NameChecker that can look its name up while the disk works, which saves a small commit 3 % of
-	// its time. SyncNamed is Sync. If named is false, the caller still has to ask LostName.
+	// its time. SyncNamed is Sync. If named is false or stale, the caller still has to ask LostName.
 	NamedSyncer interface {
 		SyncNamed() (named bool, err error)
 	}

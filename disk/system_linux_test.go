@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"testing/synctest"
 
 	"golang.org/x/sys/unix"
 )
@@ -97,22 +96,20 @@ func TestSyncNamed(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer f.Close()
-			synctest.Test(t, func(t *testing.T) { // in which a sync takes no time
-				expect := func(want bool) {
-					t.Helper()
-					_, wrote := f.WriteAt([]byte("message"), 0)
-					named, err := f.(NamedSyncer).SyncNamed()
-					if named != want || err != nil || wrote != nil {
-						t.Errorf("named is %v: %v, %v", named, wrote, err)
-					}
+			expect := func(want bool) {
+				t.Helper()
+				_, wrote := f.WriteAt([]byte("message"), 0)
+				named, err := f.(NamedSyncer).SyncNamed()
+				if named != want || err != nil || wrote != nil {
+					t.Errorf("named is %v: %v, %v", named, wrote, err)
 				}
-				expect(true)
-				err := harm(path)
-				if err != nil {
-					t.Fatal(err)
-				}
-				expect(false)
-			})
+			}
+			expect(true)
+			err = harm(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			expect(false)
 		})
 	}
 }

@@ -104,7 +104,7 @@ type committer struct {
 	flush     *time.Timer // fires flushDelay after the first append that has no waiter
 	syncTick  *time.Timer // fires for a sync that was put off
 	syncArmed bool        // syncTick is running
-	named     bool        // this commit's sync has found cur under its name
+	namedAt   time.Time   // when this commit's sync found cur under its name, or zero
 	lastSync  time.Time
 	stats     *commitStats
 }
@@ -206,12 +206,12 @@ func (c *committer) tryCommit(to goal) bool {
 	if c.failing.Load() {
 		return false
 	}
-	c.named = false
+	c.namedAt = time.Time{}
 	err := c.checkNameAfterPause()
 	if err == nil {
 		err = c.commit(to)
 	}
-	if err == nil && !c.named {
+	if err == nil && time.Since(c.namedAt) >= staleLookup {
 		err = c.checkName()
 	}
 	if err != nil {
@@ -389,7 +389,7 @@ func (c *committer) syncBefore() error {
 }
 
 // syncUnlocked syncs the current file, and lets the sealer write to it meanwhile. The caller holds mu.
-func (c *committer) syncUnlocked() (err error) {
+func (c *committer) syncUnlocked() error {
 	f, can := c.file.(disk.NamedSyncer)
 	small := uint64(c.unsyncedEnd)-c.synced.Load() <= smallSync
 	c.mu.Unlock()
@@ -397,7 +397,11 @@ func (c *committer) syncUnlocked() (err error) {
 	if !can || !small {
 		return c.file.Sync()
 	}
-	c.named, err = f.SyncNamed()
+	began := time.Now()
+	named, err := f.SyncNamed()
+	if named {
+		c.namedAt = began
+	}
 	return err
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -192,6 +193,61 @@ func TestOpenSegmentLosesItsName_WhileIdle(t *testing.T) {
 		}
 	})
 	if entries, _ := open(t, o).Recovered(1); len(entries) != 1 || entries[0].Seq != 0 {
+		t.Errorf("recovered %v", entries)
+	}
+}
+
+// lateRemovalFS has segments that, once armed, are removed after a sync has looked their name up.
+type lateRemovalFS struct {
+	disk.SystemFS
+	armed *atomic.Bool
+}
+
+type lateRemovalFile struct {
+	disk.File
+	disk.NameChecker
+	path  string
+	armed *atomic.Bool
+}
+
+func (fs lateRemovalFS) Open(path string) (disk.File, error) {
+	f, err := fs.SystemFS.Open(path)
+	if err != nil || filepath.Ext(path) != segmentSuffix {
+		return f, err
+	}
+	return lateRemovalFile{f, f.(disk.NameChecker), path, fs.armed}, nil
+}
+
+func (f lateRemovalFile) SyncNamed() (named bool, err error) {
+	named = !f.LostName()
+	if f.armed.Swap(false) {
+		err = os.Remove(f.path)
+		time.Sleep(2 * staleLookup)
+	}
+	return named, errors.Join(err, f.Sync())
+}
+
+// A lookup does not count if the commit has waited since.
+func TestOpenSegmentLosesItsName_DuringASlowCommit(t *testing.T) {
+	var armed atomic.Bool
+	o := testOptions(t, t.TempDir())
+	o.FS, o.Fatal = lateRemovalFS{armed: &armed}, func(error) {}
+	s, err := Open(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Enqueue(1, []Entry{{Pos: s.PutDurable([]byte("before"), nil, nil)}})
+	s.Wait(s.End())
+	armed.Store(true)
+	s.PutDurable([]byte("after"), nil, nil)
+	end := s.End()
+	s.Wait(end)
+	err = s.Close()
+	if err == nil || s.Durable() >= end {
+		t.Errorf("durable to %d of %d: %v", s.Durable(), end, err)
+	}
+	entries, _ := open(t, o).Recovered(1)
+	if len(entries) != 1 {
 		t.Errorf("recovered %v", entries)
 	}
 }
