@@ -95,7 +95,7 @@ type committer struct {
 	copies      *copies
 	unsyncedEnd LSN       // LSN of the end of the last write
 	cur         *segment  // the segment being written; only the committer changes it
-	file        disk.File // cur's file
+	file        disk.File // cur's file, or nil between two segments
 
 	// Only the committer goroutine uses the fields below.
 	zeroed    uint32 // offset in cur below which zeroAhead has nothing to do
@@ -215,7 +215,7 @@ func (c *committer) tryCommit(to goal) bool {
 		err = c.checkName()
 	}
 	if err != nil {
-		c.fail(err)
+		c.failWrite(err)
 	}
 	return err == nil
 }
@@ -364,6 +364,7 @@ func (c *committer) enter(g *segment) error {
 			return err
 		}
 		c.files.written(c.cur)
+		c.file = nil // the compactor may remove it from now on, and writeBack must not restore it
 	}
 	c.nudge()
 	return c.retryShortage(func() error {
@@ -495,6 +496,10 @@ func (c *committer) retryShortage(f func() error) error {
 		}
 	}
 }
+
+// failWrite stops the log after a failed commit or write. Whatever the cause, the process is about to close the current
+// file, so this is the last chance to write it back. The caller holds mu.
+func (c *committer) failWrite(err error) { c.fail(errors.Join(err, c.writeBack())) }
 
 // fail stops the log permanently: a disk that has failed once is not trusted again. Waiters are woken
 // only after fatal returns, so that if fatal exits the process, none of them continues as if its data

@@ -57,7 +57,7 @@ func (c *committer) sealAhead() {
 		return
 	}
 	if err := c.writeAhead(); err != nil && !isShortage(err) {
-		c.fail(err)
+		c.failWrite(err)
 	}
 }
 

@@ -1,7 +1,6 @@
 package store
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -27,18 +26,30 @@ func (c *committer) checkNameAfterPause() error {
 }
 
 // checkName fails if the file being written was removed or replaced, since no start would find what is confirmed
-// into it. The open file is then all that is left of its messages, so checkName first writes it back. The caller
-// holds mu.
+// into it. The caller holds mu.
 func (c *committer) checkName() error {
+	if !c.lostName() {
+		return nil
+	}
+	return fmt.Errorf("%s was removed or replaced by another program: it holds messages, and is not a text log",
+		c.files.path(segmentName(c.cur.id)))
+}
+
+func (c *committer) lostName() bool {
 	f, can := c.file.(disk.NameChecker)
-	if !can || !f.LostName() {
+	return can && f.LostName()
+}
+
+// writeBack restores the file being written if it has lost its name: the open file is then all that is left of its
+// messages. The caller holds mu.
+func (c *committer) writeBack() error {
+	if !c.lostName() {
 		return nil
 	}
 	name := segmentName(c.cur.id)
 	err := c.setAside(name)
-	if err == nil {
-		err = writeFile(c.files.fs, c.files.path(name), io.NewSectionReader(c.file, 0, int64(c.cur.size)))
+	if err != nil {
+		return err
 	}
-	return errors.Join(fmt.Errorf("%s was removed or replaced by another program: it holds messages, and is not a text log",
-		c.files.path(name)), err)
+	return writeFile(c.files.fs, c.files.path(name), io.NewSectionReader(c.file, 0, int64(c.cur.size)))
 }

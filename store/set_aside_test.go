@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -197,17 +198,18 @@ func TestOpenSegmentLosesItsName_WhileIdle(t *testing.T) {
 	}
 }
 
-// lateRemovalFS has segments that, once armed, are removed after a sync has looked their name up.
+// lateRemovalFS has segments that, once armed, are removed after a sync has looked their name up. From then on their
+// syncs return the armed error.
 type lateRemovalFS struct {
 	disk.SystemFS
-	armed *atomic.Bool
+	armed *atomic.Pointer[error]
 }
 
 type lateRemovalFile struct {
 	disk.File
 	disk.NameChecker
 	path  string
-	armed *atomic.Bool
+	armed *atomic.Pointer[error]
 }
 
 func (fs lateRemovalFS) Open(path string) (disk.File, error) {
@@ -218,37 +220,50 @@ func (fs lateRemovalFS) Open(path string) (disk.File, error) {
 	return lateRemovalFile{f, f.(disk.NameChecker), path, fs.armed}, nil
 }
 
+func (f lateRemovalFile) Sync() error {
+	if result := f.armed.Load(); result != nil && f.LostName() {
+		return *result
+	}
+	return f.File.Sync()
+}
+
 func (f lateRemovalFile) SyncNamed() (named bool, err error) {
 	named = !f.LostName()
-	if f.armed.Swap(false) {
+	if named && f.armed.Load() != nil {
 		err = os.Remove(f.path)
 		time.Sleep(2 * staleLookup)
 	}
 	return named, errors.Join(err, f.Sync())
 }
 
-// A lookup does not count if the commit has waited since.
-func TestOpenSegmentLosesItsName_DuringASlowCommit(t *testing.T) {
-	var armed atomic.Bool
-	o := testOptions(t, t.TempDir())
-	o.FS, o.Fatal = lateRemovalFS{armed: &armed}, func(error) {}
-	s, err := Open(o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Enqueue(1, []Entry{{Pos: s.PutDurable([]byte("before"), nil, nil)}})
-	s.Wait(s.End())
-	armed.Store(true)
-	s.PutDurable([]byte("after"), nil, nil)
-	end := s.End()
-	s.Wait(end)
-	err = s.Close()
-	if err == nil || s.Durable() >= end {
-		t.Errorf("durable to %d of %d: %v", s.Durable(), end, err)
-	}
-	entries, _ := open(t, o).Recovered(1)
-	if len(entries) != 1 {
-		t.Errorf("recovered %v", entries)
+// A lookup does not count if the commit has waited since, and a commit that fails for another reason writes back too.
+func TestOpenSegmentLosesItsName_DuringACommit(t *testing.T) {
+	for name, result := range map[string]error{"slow": nil, "failing": syscall.EIO, "full until the stop": syscall.ENOSPC} {
+		t.Run(name, func(t *testing.T) {
+			var armed atomic.Pointer[error]
+			o := testOptions(t, t.TempDir())
+			o.FS, o.Fatal = lateRemovalFS{armed: &armed}, func(error) {}
+			s, err := Open(o)
+			if err != nil {
+				t.Fatal(err)
+			}
+			s.Enqueue(1, []Entry{{Pos: s.PutDurable([]byte("before"), nil, nil)}})
+			s.Wait(s.End())
+			armed.Store(&result)
+			s.PutDurable([]byte("after"), nil, nil)
+			end := s.End()
+			s.committer.kick()
+			s.committer.waitUntil(func() bool { return s.committer.shortage.Load() != nil })
+			err = s.Close()
+			if err == nil || s.Durable() >= end {
+				t.Errorf("durable to %d of %d: %v", s.Durable(), end, err)
+			}
+			armed.Store(nil)
+			entries, _ := open(t, o).Recovered(1)
+			if len(entries) != 1 {
+				t.Errorf("recovered %v", entries)
+			}
+		})
 	}
 }
 
