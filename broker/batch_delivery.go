@@ -161,64 +161,65 @@ func (t *batch) deliver(q *localQueue, d *queue.Delivery) {
 		t.written = seqrange.Append(t.written, d.Seq)
 	}
 	c.typical = max(len(payload), c.typical-c.typical/8)
-	env, header, body := message.Split(payload)
+	out := &t.delivery
+	out.Envelope, out.Header, out.Body = message.Split(payload)
+	out.Redelivered, out.Failures = d.Redelivered, uint32(d.Count)
 	if d.Count > 0 || d.Acquired > 0 {
-		header = q.shownCounts(d.Count, d.Acquired).In(header)
+		out.Header = q.shownCounts(d.Count, d.Acquired).In(out.Header)
 	}
-	t.write(q, c, d.Seq, d.Count, d.Redelivered, env, header, body)
+	t.write(q, c, d.Seq)
 }
 
 // passThrough writes a message straight from the read buffer to a consumer with automatic
 // acknowledgement, without storing it. REQUIRES q.mu.
 func (t *batch) passThrough(q *localQueue, c *consumer, m *batchMessage) {
 	c.chosen--
-	t.write(q, c, 0, 0, false, m.env, m.header, m.body)
+	out := &t.delivery
+	out.Envelope, out.Header, out.Body, out.Redelivered, out.Failures = m.env, m.header, m.body, false, 0
+	t.write(q, c, 0)
 }
 
-// write assigns a delivery tag and encodes the delivery into the consumer's output.
-func (t *batch) write(q *localQueue, c *consumer, seq uint64, failures uint16, redelivered bool, env, header, body []byte) {
-	if q.headers != nil && c.ch.c.caps.link {
-		header = handling.WithSpentDelayNegated(q.headers.Spend(header, false))
+// write completes t.delivery with a consumer and a tag, and encodes it into that consumer's output. The message is no
+// argument, because it would not fit into the registers.
+func (t *batch) write(q *localQueue, c *consumer, seq uint64) {
+	ch, d := c.ch, &t.delivery
+	if q.headers != nil && ch.c.caps.link {
+		d.Header = handling.WithSpentDelayNegated(q.headers.Spend(d.Header, false))
 	}
 	if t.fx.Trace {
-		q.traceDelivery(c.ch.c, redelivered, c.NoAck, traced(env, header, body))
+		q.traceDelivery(ch.c, d.Redelivered, c.NoAck, traced(d.Envelope, d.Header, d.Body))
 	}
 	if q.vhost.traced.Load() {
-		t.b.tracing.delivered(c.ch, q.queueRef, redelivered, env, header, body)
+		t.b.tracing.delivered(ch, q.queueRef, d.Redelivered, d.Envelope, d.Header, d.Body)
 	}
-	o := &c.ch.c.out
-	t.lock(o)
-	if (o.Closed() || c.ch.ended) && !c.NoAck {
+	t.lock(&ch.c.out)
+	switch {
+	case c.NoAck:
+		d.Tag = ch.unacked.tag()
+		ch.counts[DeliverNoAck]++
+		c.finished.Add(t.now, 1)
+	case ch.c.out.Closed() || ch.ended:
 		c.unsent = seqrange.Append(c.unsent, seq) // requeued when the consumer leaves
 		return
-	}
-	var tag uint64
-	counts := &c.ch.counts
-	if c.NoAck {
-		tag = c.ch.unacked.tag()
-		counts[DeliverNoAck]++
-		c.finished.Add(t.now, 1)
-	} else {
+	default:
 		c.jobs.Take(t.now)
-		c.ch.unacked.setTime(t.now)
-		tag = c.ch.unacked.push(&c.source, seq, 0)
-		counts[Deliver]++
+		ch.unacked.setTime(t.now)
+		d.Tag = ch.unacked.push(&c.source, seq, 0)
+		ch.counts[Deliver]++
 	}
-	if redelivered {
-		counts[Redeliver]++
+	if d.Redelivered {
+		ch.counts[Redeliver]++
 	}
-	if c.served = true; c.ch.c.origin.extended {
-		env = t.withSeq(env, seq)
-		if failures > 0 && consume.IsLink(c.arguments) {
-			c.ch.c.writeMethod(c.ch.id, relaywire.Failures(failures))
+	c.served, d.Consumer = true, c.Tag
+	if ch.c.origin.extended {
+		d.Envelope = t.withSeq(d.Envelope, seq)
+		if d.Failures > 0 && consume.IsLink(c.arguments) {
+			ch.c.writeMethod(ch.id, relaywire.Failures(uint16(d.Failures)))
 		}
 	}
-	d := &t.delivery
-	d.Envelope, d.Header, d.Body = env, header, body
-	d.Consumer, d.Tag, d.Redelivered, d.Failures = c.Tag, tag, redelivered, uint32(failures)
-	if len(body) < block.Large {
-		c.ch.writeDeliveryInRun(d)
+	if len(d.Body) < block.Large {
+		ch.writeDeliveryInRun(d)
 	} else {
-		c.ch.lendDelivery(d, t.blockOf(body))
+		ch.lendDelivery(d, t.blockOf(d.Body))
 	}
 }

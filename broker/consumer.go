@@ -86,7 +86,7 @@ func (c *consumer) Take() bool {
 	if c.retired.Load() {
 		return false
 	}
-	if (c.chosen >= batchMessages || c.chosen*c.typical >= wire.OutputHigh) && !c.queue.publishing {
+	if !c.queue.publishing && (c.chosen >= batchMessages || c.chosen*c.typical >= wire.OutputHigh) {
 		c.queue.behind = append(c.queue.behind, c)
 		return false
 	}

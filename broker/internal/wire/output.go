@@ -113,6 +113,13 @@ func (o *Output) Tail(n int) []byte {
 			return c
 		}
 	}
+	return o.addChunk(n)
+}
+
+// addChunk is the slow path of Tail, which is small enough to be inlined without it.
+//
+//go:noinline
+func (o *Output) addChunk(n int) []byte {
 	room := max(n, OutputChunk)
 	if len(o.waiting.chunks) == 0 && n <= outputSmall {
 		room = outputSmall
@@ -148,7 +155,9 @@ func (o *Output) SetTailInRun(c []byte) {
 	}
 }
 
-// EndRun makes Size exact. REQUIRES Mu.
+// EndRun makes Size exact. REQUIRES Mu. If it were inlined, SetTailInRun would be too large for that.
+//
+//go:noinline
 func (o *Output) EndRun() {
 	if o.unsized == 0 {
 		return
