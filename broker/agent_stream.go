@@ -82,7 +82,7 @@ func (a *Agent) BrowseStream(name string, start protocol.Start, count, maxBody i
 		if q == nil {
 			return r.elsewhere(0)
 		}
-		from, err := resolveStart(q.led.log, start, q.led.log.Stats().NextOffset)
+		from, err := streamread.Resolve(q.led.log, start, q.led.log.Stats().NextOffset)
 		if err != nil {
 			return err
 		}

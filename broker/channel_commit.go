@@ -8,6 +8,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
 	"amqpd/internal/generation"
+	"amqpd/mirror"
 	"amqpd/protocol"
 	"amqpd/store"
 )
@@ -172,7 +173,7 @@ func (x *commit) finishSettling() error {
 		t.wait(t.publishDeadLetters)
 	}
 	if slices.ContainsFunc(x.local, func(g txGroup) bool { return g.src.ref.replicated.Load() }) {
-		t.wait(func() { safe = x.awaitReplicas() })
+		safe = x.awaitReplicas()
 	}
 	if !x.awaitDurable() {
 		return protocol.ErrInDoubt
@@ -203,9 +204,17 @@ func (x *commit) timedOut() bool {
 // awaitReplicas waits until the replicas have the local settlements. It returns false if some may never get them, except
 // for a queue that has moved; see settleMoved.
 func (x *commit) awaitReplicas() bool {
-	x.t.b.store.KickFor(x.lsn)
-	for i, g := range x.local {
-		if (i == 0 || g.src.queue != x.local[i-1].src.queue) && !g.src.queue.awaitChanges(x.t) && !g.src.queue.deposed() {
+	b, safe := x.c.b, false
+	for _, g := range slices.CompactFunc(slices.Clone(x.local), func(a, b txGroup) bool { return a.src.queue == b.src.queue }) {
+		w := g.src.queue.beginWait(x.t, (*mirror.Leader).AwaitChanges)
+		if w == nil {
+			continue
+		}
+		x.t.expect(&w.over, func() {
+			b.store.KickFor(x.lsn)
+			b.mirrors.flush()
+		}, func() { safe = b.awaitAcks(w.acks, nil) })
+		if !safe && !g.src.queue.deposed() {
 			return false
 		}
 	}

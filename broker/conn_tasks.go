@@ -106,6 +106,21 @@ func (t *batch) waitOrCancel(block, cancel func()) {
 	t.reenterTask()
 }
 
+// expect is wait for the answer to a request; see task.Scheduler.Expect. block must not use t.
+func (t *batch) expect(answered *task.Signal, send, block func()) {
+	if t.owner == nil || !t.owner.tasks.InTask() {
+		send()
+		block()
+		return
+	}
+	t.leaveTask()
+	t.owner.tasks.Expect(answered, func() {
+		send()
+		t.flushDirty()
+	}, block)
+	t.reenterTask()
+}
+
 // leaveTask gives the connection its own batch back, before t's task is suspended.
 func (t *batch) leaveTask() {
 	t.finish()

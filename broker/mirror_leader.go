@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"amqpd/broker/internal/confirm"
+	"amqpd/broker/internal/task"
 	"amqpd/mirror"
 	"amqpd/queue"
 )
@@ -19,7 +20,11 @@ import (
 type replicaWait struct {
 	acks *confirm.Acks
 	msgs []ackRange // messages to nack if the wait fails
+	over task.Signal
 }
+
+// Acknowledged implements confirm.Waiter, for a wait from beginWait.
+func (w *replicaWait) Acknowledged() { w.over.Fire() }
 
 // refuse fails the wait with an unknown outcome, because the leader changed or too many replicas are
 // down.
@@ -167,15 +172,25 @@ func (q *localQueue) awaitChanges(t *batch) bool {
 
 // awaitFollowers is awaitChanges for the wait that begin starts.
 func (q *localQueue) awaitFollowers(t *batch, begin func(*mirror.Leader, int64, mirror.Waiter) bool) bool {
-	w := &replicaWait{acks: confirm.NewAcks(q)}
-	q.mu.Lock()
-	waits := q.leader != nil && !q.gone && begin(q.leader, t.now, w)
-	if waits {
-		t.b.mirrors.flush()
-		q.armLeader(t.now)
+	w := q.beginWait(t, begin)
+	if w == nil {
+		return true
 	}
-	q.mu.Unlock()
-	return !waits || t.b.awaitAcks(w.acks, nil)
+	t.b.mirrors.flush()
+	return t.b.awaitAcks(w.acks, nil)
+}
+
+// beginWait returns the wait that begin starts, or nil if none is needed. The caller must then call mirrors.flush.
+func (q *localQueue) beginWait(t *batch, begin func(*mirror.Leader, int64, mirror.Waiter) bool) *replicaWait {
+	w := &replicaWait{acks: confirm.NewAcks(q)}
+	w.acks.Waiter = w
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.leader == nil || q.gone || !begin(q.leader, t.now, w) {
+		return nil
+	}
+	q.armLeader(t.now)
+	return w
 }
 
 // horizonTimeout limits one wait for the replicas to learn that messages are leaving the queue.

@@ -368,8 +368,7 @@ func (rc *relayChannel) closed(args []byte) error {
 func (rc *relayChannel) fail(e *amqp.Error) bool {
 	asked := rc.pending
 	if asked != nil {
-		rc.pending = nil
-		asked.done <- relayReply{err: e}
+		rc.answer(relayReply{err: e})
 	}
 	return asked != nil
 }

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"cmp"
 	"encoding/binary"
 	"iter"
 	"log/slog"
@@ -11,6 +10,8 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/relaywire"
+	"amqpd/broker/internal/seqrange"
+	"amqpd/broker/internal/task"
 	"amqpd/protocol"
 	"amqpd/queue"
 	"amqpd/store"
@@ -37,9 +38,9 @@ type relayChannel struct {
 	// moved has the IDs of queues that have left the other node, with true once they are detached there.
 	// Guarded by out.Mu.
 	moved map[uint64]bool
-	// A relay that is not extended settles with basic.ack, whose flag multiple needs these two fields.
-	settled uint64        // guarded by out.Mu: all of the other node's tags up to this are settled
-	early   []store.Range // guarded by out.Mu: settled tags beyond that
+	// settled has the other node's tags that are settled. A relay that is not extended needs them for the flag multiple
+	// of basic.ack. Guarded by out.Mu.
+	settled seqrange.Set
 	// ended means that the other node has closed the channel. Its successor reuses the number and the
 	// tags, so nothing more may be sent for this one. Guarded by out.Mu.
 	ended bool
@@ -54,8 +55,16 @@ type remoteConsumer struct {
 
 // relayCall is a method that awaits its reply.
 type relayCall struct {
-	echo bool            // pass the reply on to the client
-	done chan relayReply // capacity 1
+	echo     bool            // pass the reply on to the client
+	done     chan relayReply // capacity 1
+	answered task.Signal
+}
+
+// answer completes the pending call. REQUIRES out.Mu.
+func (rc *relayChannel) answer(reply relayReply) {
+	rc.pending.done <- reply
+	rc.pending.answered.Fire()
+	rc.pending = nil
 }
 
 // relayReply is the result of a call: a method, or the error that closed the channel.
@@ -185,9 +194,10 @@ func (rc *relayChannel) call(m protocol.Method, echo bool) (relayReply, error) {
 	rc.r.orderAfterPublishes()
 	rc.send(m)
 	a := relayReply{err: errRelayLost}
-	rc.ch.c.batch.wait(func() {
+	rc.ch.c.batch.expect(&asked.answered, func() {
 		rc.r.out.Flush()
 		o.Flush()
+	}, func() {
 		select {
 		case a = <-asked.done:
 		case <-rc.r.gone:
@@ -280,8 +290,8 @@ func (rc *relayChannel) settle(ranges []store.Range, how queue.Settlement) {
 	}
 	for _, r := range ranges {
 		o.Mu.Lock()
-		multiple, ended := r.From == rc.settled+1 && how != queue.Fail, rc.ended
-		rc.note(r)
+		multiple, ended := r.From == rc.settled.UpTo+1 && how != queue.Fail, rc.ended
+		rc.settled.Add(r)
 		o.Mu.Unlock()
 		if ended {
 			return
@@ -307,29 +317,6 @@ func (rc *relayChannel) flushWithBatch() {
 	t := rc.ch.c.batch
 	t.lock(&rc.r.out)
 	t.unlock()
-}
-
-// note records that the tags in r are settled. REQUIRES out.Mu.
-func (rc *relayChannel) note(r store.Range) {
-	if r.From == rc.settled+1 && len(rc.early) == 0 {
-		rc.settled = r.To
-		return
-	}
-	i, _ := slices.BinarySearchFunc(rc.early, r.From, func(e store.Range, from uint64) int { return cmp.Compare(e.From, from) })
-	if i > 0 && rc.early[i-1].To+1 == r.From {
-		i--
-		rc.early[i].To = r.To
-	} else {
-		rc.early = slices.Insert(rc.early, i, r)
-	}
-	if i+1 < len(rc.early) && rc.early[i].To+1 == rc.early[i+1].From {
-		rc.early[i].To = rc.early[i+1].To
-		rc.early = slices.Delete(rc.early, i+1, i+2)
-	}
-	if rc.early[0].From == rc.settled+1 {
-		rc.settled = rc.early[0].To
-		rc.early = slices.Delete(rc.early, 0, 1)
-	}
 }
 
 // take handles a method from the other node. REQUIRES out.Mu.
@@ -369,8 +356,7 @@ func (rc *relayChannel) take(m *relaywire.Method) (err error) {
 		}
 	}
 	if asked != nil && err == nil {
-		rc.pending = nil
-		asked.done <- relayReply{id: m.ID, args: slices.Clone(m.Args)}
+		rc.answer(relayReply{id: m.ID, args: slices.Clone(m.Args)})
 	}
 	return err
 }
@@ -446,7 +432,7 @@ func (rc *relayChannel) pass(src *source, m *relaywire.Method, args []byte, noAc
 		d.Tag = ch.unacked.tag()
 		ch.counts[as[1]]++
 		if !rc.r.extended {
-			rc.note(store.Range{From: theirs, To: theirs})
+			rc.settled.Add(store.Range{From: theirs, To: theirs})
 		} else if seq != 0 { // 0 was never an entry of the queue
 			ch.forgetOld(rc.r.now)
 			ch.remember(src, seq, queue.Ack)

@@ -1,32 +1,13 @@
 package broker
 
 import (
-	"math/rand/v2"
 	"net"
 	"testing"
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster"
-	"amqpd/store"
 )
-
-// One delivery that is settled late or never does not make a relay remember every later tag.
-func TestRelay_RemembersWhatIsSettled(t *testing.T) {
-	t.Parallel()
-	rc := &relayChannel{}
-	order := rand.Perm(1000)
-	for _, i := range order {
-		rc.note(store.Range{From: uint64(2*i + 2), To: uint64(2*i + 3)})
-	}
-	if len(rc.early) != 1 || rc.settled != 0 {
-		t.Errorf("%d ranges, settled up to %d", len(rc.early), rc.settled)
-	}
-	rc.note(store.Range{From: 1, To: 1})
-	if len(rc.early) != 0 || rc.settled != 2001 {
-		t.Errorf("%d ranges, settled up to %d, want 2001", len(rc.early), rc.settled)
-	}
-}
 
 // Deliveries with automatic acknowledgement count as settled.
 func TestCluster_RelayOfBothSorts(t *testing.T) {
@@ -50,8 +31,8 @@ func TestCluster_RelayOfBothSorts(t *testing.T) {
 	for r := range nodes[1].peers.relays.to[nodes[0].node.ID()] {
 		r.c.out.Mu.Lock()
 		defer r.c.out.Mu.Unlock()
-		if rc := r.channels[1]; rc.settled != 200 || len(rc.early) != 0 {
-			t.Errorf("settled up to %d, and %d ranges behind that", rc.settled, len(rc.early))
+		if rc := r.channels[1]; rc.settled.UpTo != 200 || len(rc.settled.Early) != 0 {
+			t.Errorf("settled up to %d, and %d ranges behind that", rc.settled.UpTo, len(rc.settled.Early))
 		}
 	}
 }

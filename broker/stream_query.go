@@ -132,7 +132,7 @@ func (b *Broker) answerQuery(request streamQuery) (a streamAnswer) {
 		return a
 	}
 	var err error
-	if a.Value, err = resolveStart(q.led.log, request.Start, end); err != nil {
+	if a.Value, err = streamread.Resolve(q.led.log, request.Start, end); err != nil {
 		b.log.Warn("searching a stream by time failed", r.stream.LogAttrs(slog.Any("error", err))...)
 		return streamAnswer{}
 	}
@@ -188,21 +188,6 @@ func (q *localQueue) commit(ctx context.Context, f func(w *stream.Writer)) bool 
 		}
 	}
 	return !gone && !w.acks.Unknown.Load() && q.b.store.Durable() >= end
-}
-
-// resolveStart returns the offset that a start stands for. end is the offset of the next message.
-func resolveStart(l *stream.Log, start protocol.Start, end uint64) (uint64, error) {
-	switch s := l.Stats(); start.Kind {
-	case protocol.StartFirst:
-		return s.FirstOffset, nil
-	case protocol.StartLast:
-		return max(s.LastChunk, s.FirstOffset), nil
-	case protocol.StartOffset:
-		return start.At, nil
-	case protocol.StartTime:
-		return l.OffsetAt(int64(min(start.At, math.MaxInt64)))
-	}
-	return end, nil
 }
 
 // startOffset returns the offset that a start stands for. It asks the leader only if this node cannot know, so

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/streamread"
 	"amqpd/cluster/meta"
-	"amqpd/internal/steady"
 	"amqpd/policy"
 	"amqpd/stream"
 )
@@ -199,27 +199,12 @@ func (b *Broker) StreamTracking(vhost, name string, until time.Time) (v StreamTr
 	for name, offset := range offsets {
 		g := cmp.Or(groups[name], StreamGroup{Name: name, Partition: -1})
 		if g.Stored, g.Offset, g.Lag = true, int64(offset), l.Between(offset+1, end); g.Lag > 0 {
-			g.Behind, g.oldest = ageAt(l, offset+1, until)
+			g.Behind, g.oldest = streamread.AgeAt(l, offset+1, until)
 		}
 		groups[name] = g
 	}
 	v.Groups = slices.SortedFunc(maps.Values(groups), func(a, b StreamGroup) int { return cmp.Compare(a.Name, b.Name) })
 	return v, true
-}
-
-// ageAt returns the age and the time of the message at an offset, or -1 and 0 if it is too late to read it or that fails.
-func ageAt(l *stream.Log, offset uint64, until time.Time) (time.Duration, int64) {
-	now := time.Now()
-	if now.After(until) {
-		return -1, 0
-	}
-	reader := l.Read(max(offset, l.Stats().FirstOffset))
-	defer reader.Done()
-	chunk, _, _ := reader.NextExtent(nil)
-	if chunk == nil {
-		return -1, 0
-	}
-	return max(steady.Now().Sub(time.UnixMilli(chunk.Time())), 0), chunk.Time()
 }
 
 // groupViews describes the members of each group.

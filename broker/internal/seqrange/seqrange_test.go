@@ -2,6 +2,7 @@ package seqrange
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"testing"
 
 	"amqpd/store"
@@ -23,5 +24,22 @@ func TestWithout(t *testing.T) {
 		if got := fmt.Sprint(Without(row.ranges, row.seqs)); got != row.want {
 			t.Errorf("%v without %v: got %s, want %s", row.ranges, row.seqs, got, row.want)
 		}
+	}
+}
+
+// One number that comes late or never does not make the set remember every later one.
+func TestSet(t *testing.T) {
+	t.Parallel()
+	var s Set
+	order := rand.Perm(1000)
+	for _, i := range order {
+		s.Add(store.Range{From: uint64(2*i + 2), To: uint64(2*i + 3)})
+	}
+	if len(s.Early) != 1 || s.UpTo != 0 {
+		t.Errorf("%d ranges, complete up to %d", len(s.Early), s.UpTo)
+	}
+	s.Add(store.Range{From: 1, To: 1})
+	if len(s.Early) != 0 || s.UpTo != 2001 {
+		t.Errorf("%d ranges, complete up to %d, want 2001", len(s.Early), s.UpTo)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 // reader is a Host that logs its frames. The frame "wait" starts a task of channel 1.
@@ -144,6 +146,60 @@ func TestSuspendUntil(t *testing.T) {
 			r.Close()
 			_ = r.Start(1, work)
 			r.endsWith(t, "other called a called called")
+		})
+	}
+}
+
+func TestExpect(t *testing.T) {
+	for _, row := range []struct {
+		name         string
+		answer, took time.Duration // answer is 0 for one during send
+		fires        bool
+	}{
+		{"at once", 0, 0, true},
+		{"soon", time.Millisecond, time.Millisecond, true},
+		{"at the timeout", signalTimeout, signalTimeout, true},
+		{"late", time.Minute, time.Minute, true},
+		{"an early failure", time.Millisecond, signalTimeout, false},
+		{"a late failure", time.Minute, time.Minute, false},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r, blocks := newReader(), 0
+				work := func() error {
+					var signal Signal
+					done := make(chan struct{})
+					answer := func() {
+						close(done)
+						if row.fires {
+							signal.Fire()
+						}
+					}
+					send := answer
+					if row.answer > 0 {
+						send = func() { time.AfterFunc(row.answer, answer) }
+					}
+					r.Expect(&signal, send, func() {
+						<-done
+						blocks++
+					})
+					r.log = append(r.log, "answered")
+					return nil
+				}
+				began := time.Now()
+				_ = r.Start(1, work)
+				r.read(t, 1, "a")
+				r.read(t, 2, "other")
+				r.endsWith(t, "other answered a")
+				_ = r.Start(1, work)
+				r.Close()
+				_ = r.Start(1, work)
+				took := time.Since(began)
+				time.Sleep(time.Hour)
+				if blocks != 3 || took != 3*row.took {
+					t.Errorf("three waits took %v, and called block %d times", took, blocks)
+				}
+			})
 		})
 	}
 }
