@@ -96,6 +96,7 @@ type committer struct {
 	unsyncedEnd LSN       // LSN of the end of the last write
 	cur         *segment  // the segment being written; only the committer changes it
 	file        disk.File // cur's file, or nil between two segments
+	wroteBack   bool      // cur's name belongs to the result of writeBack, which a second failure must not set aside
 
 	// Only the committer goroutine uses the fields below.
 	zeroed    uint32 // offset in cur below which zeroAhead has nothing to do

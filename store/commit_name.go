@@ -43,9 +43,10 @@ func (c *committer) lostName() bool {
 // writeBack restores the file being written if it has lost its name: the open file is then all that is left of its
 // messages. The caller holds mu.
 func (c *committer) writeBack() error {
-	if !c.lostName() {
+	if c.wroteBack || !c.lostName() {
 		return nil
 	}
+	c.wroteBack = true
 	name := segmentName(c.cur.id)
 	err := c.setAside(name)
 	if err != nil {

@@ -288,3 +288,27 @@ func TestCopyOfAnotherRunIsNoDamage(t *testing.T) {
 		t.Error("the copy was not replaced")
 	}
 }
+
+// The sealer and the committer may both fail.
+func TestOpenSegmentLosesItsName_IsWrittenBackOnce(t *testing.T) {
+	o := testOptions(t, t.TempDir())
+	o.Fatal = func(error) {}
+	s, err := Open(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.PutDurable([]byte("message"), nil, nil)
+	s.Wait(s.End())
+	c, path := s.committer, s.files.path(segmentName(1))
+	c.mu.Lock()
+	removal := os.Remove(path)
+	c.failWrite(syscall.EIO)
+	first, missing := os.Stat(path)
+	c.failWrite(c.checkName())
+	second, _ := os.Stat(path)
+	c.mu.Unlock()
+	err = s.Close()
+	if removal != nil || missing != nil || !os.SameFile(first, second) || !errors.Is(err, syscall.EIO) {
+		t.Errorf("removal: %v, first attempt: %v, same file: %t, closing: %v", removal, missing, os.SameFile(first, second), err)
+	}
+}
