@@ -3,11 +3,14 @@ package link
 import (
 	"fmt"
 	"io"
+	"net"
 	"slices"
 	"sync"
+	"syscall"
 
 	"amqpd/cluster/meta"
 	"amqpd/internal/block"
+	"amqpd/internal/socket"
 	"amqpd/mirror"
 	"amqpd/store"
 )
@@ -25,6 +28,7 @@ type Follows interface {
 // and starts another one that writes.
 type Receiver struct {
 	conn     io.ReadWriteCloser
+	raw      syscall.RawConn // conn's socket, or nil
 	store    *store.Store
 	copies   *mirror.Copies
 	follows  Follows
@@ -32,18 +36,23 @@ type Receiver struct {
 	throttle func()
 	onFull   func(queue uint64) // nil: wait for space
 
-	mu     sync.Mutex
-	out    []byte        // Wants waiting to be written; guarded by mu
-	intake mirror.Intake // guarded by mu
-	busy   int           // size of the large message to announce, or 0; guarded by mu
-	ended  bool          // guarded by mu
+	mu      sync.Mutex
+	out     []byte        // Wants, and the rest of an acknowledgement; guarded by mu
+	intake  mirror.Intake // guarded by mu
+	busy    int           // size of the large message to announce, or 0; guarded by mu
+	writing bool          // the writer has taken bytes that the connection has not; guarded by mu
+	ended   bool          // guarded by mu
 
 	wake chan struct{} // signals that there may be data to write
 }
 
 // NewReceiver returns a Receiver that stores its replicas in s.
 func NewReceiver(conn io.ReadWriteCloser, s *store.Store, copies *mirror.Copies, follows Follows) *Receiver {
-	return &Receiver{conn: conn, store: s, copies: copies, follows: follows, onLarge: func(int) {}, throttle: func() {}, wake: make(chan struct{}, 1)}
+	r := &Receiver{conn: conn, store: s, copies: copies, follows: follows, onLarge: func(int) {}, throttle: func() {}, wake: make(chan struct{}, 1)}
+	if nc, ok := conn.(net.Conn); ok {
+		r.raw = socket.Raw(nc)
+	}
+	return r
 }
 
 // Run serves the connection until it ends, and returns the cause. The replicas must then call Follow
@@ -79,7 +88,26 @@ func (r *Receiver) Follow(c *mirror.Copy, p *meta.Placement) {
 }
 
 // Durable notifies the receiver that the store's durable position has advanced. It never blocks.
-func (r *Receiver) Durable() { r.nudge() }
+func (r *Receiver) Durable() {
+	if !r.acknowledgeNow() {
+		r.nudge()
+	}
+}
+
+// acknowledgeNow writes the acknowledgement that is due, which saves waking the writer. It returns false if the writer
+// is needed, because other data goes first or the socket is full.
+func (r *Receiver) acknowledgeNow() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.raw == nil || r.writing || len(r.out) > 0 || r.busy > 0 {
+		return false
+	}
+	if s, some := r.intake.Synced(r.store.Durable()); some {
+		r.out = s.Append(r.out)
+		r.out = slices.Delete(r.out, 0, socket.WriteNow(r.raw, [][]byte{r.out}))
+	}
+	return len(r.out) == 0
+}
 
 func (r *Receiver) nudge() {
 	select {
@@ -100,6 +128,7 @@ func (r *Receiver) write() error {
 		if s, some := r.intake.Synced(r.store.Durable()); some {
 			out = s.Append(out)
 		}
+		r.writing = len(out) > 0
 		ended := r.ended
 		r.mu.Unlock()
 		if ended {
@@ -111,6 +140,9 @@ func (r *Receiver) write() error {
 		if _, err := r.conn.Write(out); err != nil {
 			return fmt.Errorf("writing to a leader: %w", err)
 		}
+		r.mu.Lock()
+		r.writing = false
+		r.mu.Unlock()
 	}
 	return nil
 }
