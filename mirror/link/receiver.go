@@ -97,7 +97,9 @@ func (r *Receiver) Durable() {
 // acknowledgeNow writes the acknowledgement that is due, which saves waking the writer. It returns false if the writer
 // is needed, because other data goes first or the socket is full.
 func (r *Receiver) acknowledgeNow() bool {
-	r.mu.Lock()
+	if !r.mu.TryLock() { // Follow holds it while it lists a whole replica
+		return false
+	}
 	defer r.mu.Unlock()
 	if r.raw == nil || r.writing || len(r.out) > 0 || r.busy > 0 {
 		return false

@@ -41,6 +41,9 @@ func TestReceiver_AcknowledgesToAFullSocket(t *testing.T) {
 	for n := range uint64(batches) {
 		r.mu.Lock()
 		r.intake.Note(n+1, 0, refused)
+		if n == batches-1 {
+			r.Durable() // does not wait for the lock either
+		}
 		r.mu.Unlock()
 		r.Durable()
 	}
