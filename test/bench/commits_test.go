@@ -13,6 +13,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"amqpd/test/internal/must"
+	"amqpd/test/node"
 )
 
 // 32 channels of one connection commit one message at a time to a quorum queue. In a cluster another node leads it.
@@ -21,24 +22,26 @@ func TestCommitRates(t *testing.T) {
 	if server == "" {
 		t.Skip("set RABBITMQ_SERVER to the start script of a RabbitMQ")
 	}
+	rounds := node.Setting(t, "BENCH_ROUNDS", 15)
 	for _, count := range []int{1, 3} {
 		t.Run(fmt.Sprint(count, " nodes"), func(t *testing.T) {
 			brokers := [][]process{start(t, amqpd, count), startRabbitMQ(t, server, count), startFloor(t, count)}
 			for _, work := range []string{"publish", "acknowledge", "move"} {
-				var rates [3][]float64
-				for round := range 5 {
-					for i, nodes := range brokers {
-						rates[i] = append(rates[i], commitRate(t, nodes, work, fmt.Sprint(work, round)))
-						slices.Sort(rates[i])
-					}
+				var own, other, best []float64
+				for round := range rounds {
+					queue := fmt.Sprint(work, round)
+					own = append(own, commitRate(t, brokers[0], work, queue))
+					other = append(other, commitRate(t, brokers[1], work, queue))
+					best = append(best, commitRate(t, brokers[2], work, queue))
 				}
-				own, other, best := rates[0][2], rates[1][2], rates[2][2]
-				t.Logf("%-11s commits/s: amqpd %6.0f, RabbitMQ %6.0f, ratio %.1f; a server that only syncs %6.0f, ratio %.1f",
-					work, own, other, own/other, best, best/other)
+				t.Logf("%-11s commits/s: amqpd %6.0f, RabbitMQ %6.0f, ratio %.2f; a server that only syncs %6.0f, ratio %.2f",
+					work, median(own), median(other), median(own)/median(other), median(best), median(best)/median(other))
 			}
 		})
 	}
 }
+
+func median(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }
 
 // commitRate returns the commits per second, each of which publishes a message, acknowledges one, or does both.
 func commitRate(t *testing.T, nodes []process, work, queue string) float64 {
