@@ -39,6 +39,7 @@ func TestNotify(t *testing.T) {
 				t.Errorf("%d calls for a wait that is over, want one at once", len(calls))
 			}
 			drive.Limit(0)
+			s.committer.waitUntil(func() bool { return s.Durable() >= end }) // a stop between two attempts gives up
 			closeStore(t, s)
 			if len(calls) != 1 || s.committer.waiters.n.Load() != 0 {
 				t.Error("a call was made twice, or is still listed")
