@@ -205,7 +205,10 @@ func (x *commit) timedOut() bool {
 // for a queue that has moved; see settleMoved.
 func (x *commit) awaitReplicas() bool {
 	b, safe := x.c.b, false
-	for _, g := range slices.CompactFunc(slices.Clone(x.local), func(a, b txGroup) bool { return a.src.queue == b.src.queue }) {
+	for i, g := range x.local {
+		if i > 0 && g.src.queue == x.local[i-1].src.queue {
+			continue
+		}
 		w := g.src.queue.beginWait(x.t, (*mirror.Leader).AwaitChanges)
 		if w == nil {
 			continue
