@@ -74,7 +74,7 @@ func (l *Leader) advanceHorizon(now int64, gets int, fx *Effects) {
 			l.extendHorizon(now, min(head+uint64(wanted), l.core.NextSeq()), 0, fx)
 		}
 	}
-	if l.horizon != before {
+	if l.horizon != before && head != l.pace.head { // a grown step advances the horizon again, which says nothing about the rate
 		l.pace.measure(now, head)
 	}
 	if awaited := l.core.Awaited(); awaited != 0 {

@@ -11,6 +11,11 @@ import (
 
 // A quorum queue's horizon runs ahead of the deliveries only as far as their rate needs it.
 func TestHorizon_FollowsThePace(t *testing.T) {
+	t.Run("one operation per delivery", func(t *testing.T) { testHorizonPace(t, 1) })
+	t.Run("more operations while a delivery waits", func(t *testing.T) { testHorizonPace(t, 3) })
+}
+
+func testHorizonPace(t *testing.T, operations int) {
 	core := queue.New(1, true, policy.NewSettings(policy.Quorum))
 	for seq := range uint64(100_000) {
 		core.Restore([]store.Entry{{Seq: seq + 1, Pos: 1}}, 0)
@@ -25,7 +30,10 @@ func TestHorizon_FollowsThePace(t *testing.T) {
 			var fx queue.Effects
 			now += pause
 			l.Apply(now, &fx)
-			if l.Get(now, &Effects{}); core.Held() {
+			for range operations {
+				l.Get(now, &Effects{})
+			}
+			if core.Held() {
 				waits++
 			}
 			l.Synced(now, 2, 1, Place{Horizon: l.horizon}, &Effects{})
