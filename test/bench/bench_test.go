@@ -27,9 +27,9 @@ import (
 var amqpd *node.Binary
 
 func TestMain(m *testing.M) {
-	paths := os.Getenv(floorFiles)
-	if paths != "" {
-		panic(runFloor(paths))
+	path := os.Getenv(floorFile)
+	if path != "" {
+		panic(runFloor(path))
 	}
 	os.Exit(node.Main(m, &amqpd))
 }

@@ -4,67 +4,146 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 
 	"amqpd/amqp"
 	"amqpd/disk"
+	"amqpd/internal/socket"
 	"amqpd/test/internal/must"
 )
 
-// floor is a server that shows what the client and the disk allow. It has no queues and no other nodes: it answers
-// all waiting commits after one sync of a file for each replica, and follows each acknowledgement with an empty delivery.
-type floor struct{ files []disk.File }
-
-// floorFiles is the environment variable that makes the test binary a floor. It has a list of paths.
-const floorFiles = "BENCH_FLOOR_FILES"
-
-// startFloor starts a floor in a process of its own. In the client's process, they would share their threads and wake-ups,
-// which no broker can.
-func startFloor(t *testing.T, replicas int) []process {
-	var paths []string
-	for range replicas {
-		paths = append(paths, filepath.Join(t.TempDir(), "log"))
-	}
-	cmd := exec.CommandContext(t.Context(), os.Args[0])
-	cmd.Env = append(os.Environ(), floorFiles+"="+strings.Join(paths, string(filepath.ListSeparator)))
-	cmd.Stderr = os.Stderr
-	out, err := cmd.StdoutPipe()
-	must.OK(t, err)
-	must.OK(t, cmd.Start())
-	t.Cleanup(func() { _ = cmd.Wait() }) // it has been killed
-	var p process
-	_, err = fmt.Fscanln(out, &p.address)
-	must.OK(t, err)
-	return []process{p}
+// floor is a server that shows what the client, the network and the disk allow. It has no queues: it answers all waiting
+// commits after one sync on each node, and follows each acknowledgement with an empty delivery. Its first node is the
+// leader, and its nodes send each other one byte for each batch of commits.
+type floor struct {
+	file     disk.File
+	leader   net.Conn   // nil on the leader
+	replicas []net.Conn // of the leader
 }
 
-// runFloor prints its address, and serves until it fails.
-func runFloor(paths string) error {
-	var f floor
-	for _, path := range filepath.SplitList(paths) {
-		file, err := disk.SystemFS{}.Create(path)
-		if err != nil {
-			return err
-		}
-		f.files = append(f.files, file)
+// floorFile is the environment variable that makes the test binary a node of a floor. It has the path of its file.
+const floorFile = "BENCH_FLOOR_FILE"
+
+// startFloor starts each node in a process of its own. In one process they would share their threads and wake-ups, which
+// no broker can.
+func startFloor(t *testing.T, count int) []process {
+	nodes, peers := make([]process, count), make([]string, count)
+	var inputs []io.Writer
+	for i := range nodes {
+		cmd := exec.CommandContext(t.Context(), os.Args[0])
+		cmd.Env = append(os.Environ(), floorFile+"="+filepath.Join(t.TempDir(), "log"))
+		cmd.Stderr = os.Stderr
+		in, err := cmd.StdinPipe()
+		must.OK(t, err)
+		out, err := cmd.StdoutPipe()
+		must.OK(t, err)
+		must.OK(t, cmd.Start())
+		t.Cleanup(func() { _ = cmd.Wait() }) // it has been killed
+		_, err = fmt.Fscanln(out, &nodes[i].address, &peers[i])
+		must.OK(t, err)
+		inputs = append(inputs, in)
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	_, err := fmt.Fprintln(io.MultiWriter(inputs...), strings.Join(peers, ","))
+	must.OK(t, err)
+	return nodes
+}
+
+// runFloor prints its addresses for clients and for nodes, reads those of all nodes, and serves until it fails.
+func runFloor(path string) error {
+	file, fileErr := disk.SystemFS{}.Create(path)
+	clients, clientsErr := net.Listen("tcp", "127.0.0.1:0")
+	peers, peersErr := net.Listen("tcp", "127.0.0.1:0")
+	err := errors.Join(fileErr, clientsErr, peersErr)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintln(os.Stdout, l.Addr())
+	fmt.Fprintln(os.Stdout, clients.Addr(), peers.Addr())
+	var nodes string
+	_, err = fmt.Scanln(&nodes)
+	if err != nil {
+		return err
+	}
+	f := floor{file: file}
+	err = f.connect(peers.Addr().String(), strings.Split(nodes, ","))
+	if err != nil {
+		return err
+	}
+	failed := make(chan error)
+	go func() { failed <- acceptAll(peers, f.servePeer) }()
+	go func() { failed <- acceptAll(clients, f.serve) }()
+	return <-failed
+}
+
+// connect connects the leader to its replicas, or another node to the leader.
+func (f *floor) connect(own string, nodes []string) error {
+	leads := own == nodes[0]
+	others := nodes[:1]
+	if leads {
+		others = nodes[1:]
+	}
+	for _, address := range others {
+		conn, err := net.Dial("tcp", address)
+		switch {
+		case err != nil:
+			return err
+		case leads:
+			f.replicas = append(f.replicas, quiet(conn))
+		default:
+			f.leader = quiet(conn)
+		}
+	}
+	return nil
+}
+
+// quiet gives the floor the cheap system calls of amqpd.
+func quiet(conn net.Conn) net.Conn { return socket.NewTCP(conn.(*net.TCPConn)) }
+
+func acceptAll(l net.Listener, serve func(net.Conn)) error {
 	for {
 		conn, err := l.Accept()
 		if err != nil {
 			return err
 		}
-		go f.serve(conn)
+		go serve(quiet(conn))
+	}
+}
+
+// servePeer returns each byte that another node sends, after a sync.
+func (f floor) servePeer(conn net.Conn) {
+	requests := make([]byte, 64)
+	for {
+		n, err := conn.Read(requests)
+		if err != nil {
+			return
+		}
+		f.sync()
+		_, _ = conn.Write(requests[:n])
+	}
+}
+
+// sync writes and syncs a byte, here and on the replicas at the same time.
+func (f floor) sync() {
+	record := make([]byte, 1)
+	for _, replica := range f.replicas {
+		check(replica.Write(record))
+	}
+	check(f.file.WriteAt(record, 0))
+	check(0, f.file.Sync())
+	for _, replica := range f.replicas {
+		check(replica.Read(record))
+	}
+}
+
+// check ends a floor whose I/O has failed, since its rate would mean nothing.
+func check(_ int, err error) {
+	if err != nil {
+		panic(err)
 	}
 }
 
@@ -114,21 +193,17 @@ func (f floor) serve(conn net.Conn) {
 }
 
 func (f floor) commit(conn net.Conn, commits <-chan []byte) {
+	request := make([]byte, 1)
 	for replies := range commits {
 		for len(commits) > 0 {
 			replies = append(replies, <-commits...)
 		}
-		var syncs sync.WaitGroup
-		for _, file := range f.files {
-			syncs.Go(func() {
-				_, err := file.WriteAt(replies, 0)
-				err = errors.Join(err, file.Sync())
-				if err != nil {
-					panic(err)
-				}
-			})
+		if f.leader == nil {
+			f.sync()
+		} else {
+			check(f.leader.Write(request))
+			check(f.leader.Read(request))
 		}
-		syncs.Wait()
 		_, _ = conn.Write(replies)
 	}
 }
