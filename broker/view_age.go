@@ -9,6 +9,7 @@ import (
 	"amqpd/broker/internal/seqrange"
 	"amqpd/internal/historyfile"
 	"amqpd/internal/steady"
+	"amqpd/internal/tick"
 	"amqpd/kv"
 	"amqpd/mirror"
 	"amqpd/queue"
@@ -84,13 +85,11 @@ func (b *Broker) openAges(stopped time.Time) {
 
 // watchAges is the goroutine that saves arrival times and samples the lag of streams that have changed.
 func (b *Broker) watchAges() {
-	ticker := time.NewTicker(age.Interval)
-	defer ticker.Stop()
-	for cursor := uint64(0); ; {
+	for cursor, due := uint64(0), time.After(age.Interval); ; due = tick.Next(age.Interval) {
 		select {
 		case <-b.life.done:
 			return
-		case <-ticker.C:
+		case <-due:
 		}
 		b.stats.ages.Round(b.clock())
 		var changed []*localQueue

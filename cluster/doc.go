@@ -53,7 +53,7 @@
 //
 // # Failure detection and leases
 //
-// Each process keeps a session with the leader and sends a heartbeat every half second. The leader
+// Each process keeps a session with the leader and sends a heartbeat every 400 ms. The leader
 // answers only after a majority has confirmed its leadership (quorum.go). An answer gives the process
 // a lease of 2 s, counted from when it sent the heartbeat, on a clock that keeps running while the machine
 // is suspended (clock.go). The leader fences a process in two cases (fence.go):

@@ -64,7 +64,7 @@ func (n *Node) replacePausedLeader(ctx context.Context, leader string) {
 		}
 	}
 	n.answeredBy.Store(&ctx)
-	for sleep(ctx, n.untilLeaderIsLate()) {
+	for sleep(ctx, n.nextLeaderCheck()) {
 		r := n.consensus()
 		heard := r.LastContact()
 		if !n.leaderIsLate() || !slices.Contains(n.voters(), n.config.ID) {
@@ -87,13 +87,14 @@ func (n *Node) replacePausedLeader(ctx context.Context, leader string) {
 	}
 }
 
-// untilLeaderIsLate returns the least time after which leaderIsLate can be true, or pausedCheck if it can be now.
-func (n *Node) untilLeaderIsLate() time.Duration {
+// nextLeaderCheck returns the least time after which leaderIsLate can be true, or pausedCheck if it can be now. An earlier
+// tick comes first, so that with a healthy leader the check needs no wake-up of its own.
+func (n *Node) nextLeaderCheck() time.Duration {
 	left := min(pausedAfter-time.Since(n.consensus().LastContact()), n.session.leaseLeft(n.fsm.index())-shortLease)
 	if left <= 0 {
 		return pausedCheck
 	}
-	return left
+	return min(left, tick.Until(leaderTick))
 }
 
 // leaderIsLate reports whether the current leader has answered this process before, and is now silent or

@@ -163,6 +163,7 @@ func (n *Node) close() error {
 	err := n.closePorts()
 	n.running.Wait()
 	if r := n.consensus(); r != nil {
+		n.transport.close() // Shutdown would wait for the heartbeats that are held
 		r.Shutdown().Error()
 	}
 	return errors.Join(err, n.release())

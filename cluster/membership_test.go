@@ -91,9 +91,16 @@ func TestMembership_LeaderDies(t *testing.T) {
 	})
 }
 
-// The other members learn of a clean stop immediately.
+// The other members learn of a clean stop immediately, wherever it falls between two ticks.
 func TestMembership_Close(t *testing.T) {
+	for phase := time.Duration(0); phase < heartbeatInterval; phase += leaderTick / 4 {
+		t.Run(phase.String(), func(t *testing.T) { testCloseAfter(t, phase) })
+	}
+}
+
+func testCloseAfter(t *testing.T, phase time.Duration) {
 	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
+		pass(phase)
 		leader := w.leader(a, b, c)
 		followers := others(leader, a, b, c)
 		began := time.Now()

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"amqpd/internal/tick"
 )
 
 // The leader sends each voter a heartbeat at every tick, for the quorum. The Raft library sends the same request 100 to
@@ -14,6 +16,14 @@ import (
 // heartbeatHold is the longest time for which the library's heartbeat is held, counted from the previous one's release. A slow
 // link therefore gets no further delay.
 const heartbeatHold = leaderTick + 50*time.Millisecond
+
+// alignHeartbeats makes the library begin its next heartbeats at every tick, until ctx ends. Its own timers would wake an
+// idle leader twice as often as the ticks do. The result of VerifyLeader proves nothing; see quorum.
+func (l *leadership) alignHeartbeats(ctx context.Context) {
+	for sleep(ctx, tick.Until(leaderTick)) {
+		l.raft.VerifyLeader()
+	}
+}
 
 // heartbeat answers a heartbeat of the library. If all pooled connections are in use, a request makes a new one, and on
 // a slow link that takes longer than Raft lets a leader go without a response. So the responses to other requests count

@@ -9,14 +9,17 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"amqpd/internal/tick"
 )
 
 // serviceSession is the service on which members send heartbeats to the leader.
 const serviceSession = "session"
 
 const (
-	// heartbeatInterval is the time between a member's heartbeats.
-	heartbeatInterval = 500 * time.Millisecond
+	// heartbeatInterval is the longest time between a member's heartbeats. As a multiple of leaderTick it needs no wake-up
+	// of its own.
+	heartbeatInterval = 2 * leaderTick
 	// leaseTime is how long the leader promises not to fence a process that it has answered, unless its
 	// port refuses connections. The process counts from sending the heartbeat, and the leader from
 	// sending the answer.
@@ -284,7 +287,7 @@ func (s *session) run(ctx context.Context, conn net.Conn) {
 		if out.Encode(s.next()) != nil || s.clock.now()-last > leaseTime {
 			return
 		}
-		for pause := time.After(heartbeatInterval); pause != nil; {
+		for pause := tick.Next(heartbeatInterval); pause != nil; {
 			select {
 			case a, ok := <-answers:
 				if !ok {
