@@ -215,7 +215,8 @@ func (t *Totals) Add(d *Totals) {
 type totalsCursor struct {
 	mu     sync.Mutex // held during a run, and taken before any other lock
 	cursor uint64
-	queues []*localQueue // scratch space
+	queues []*localQueue      // scratch space
+	live   map[*vhost]*Totals // the virtual hosts that had connections in the last run
 }
 
 // updateQueueTotals adds the latest deltas of all changed queues to the ledgers.
@@ -251,25 +252,29 @@ func (b *Broker) updateTotals() {
 			t.Channels += channels
 		}
 	}
-	b.setLive(live)
+	b.stats.totalsCursor.setLive(live, &b.stats.ledger)
 }
 
-// setLive stores the current numbers of connections and channels.
-func (b *Broker) setLive(live map[*vhost]*Totals) {
-	var connections, channels int
-	for _, v := range b.allVhosts() {
-		var t Totals
-		if have := live[v]; have != nil {
-			t = *have
+// setLive stores the current numbers of connections and channels. REQUIRES mu.
+func (s *totalsCursor) setLive(live map[*vhost]*Totals, node *ledger) {
+	for v := range s.live {
+		if live[v] == nil {
+			v.ledger.setLive(0, 0)
 		}
-		connections, channels = connections+t.Connections, channels+t.Channels
-		v.ledger.mu.Lock()
-		v.ledger.t.Connections, v.ledger.t.Channels = t.Connections, t.Channels
-		v.ledger.mu.Unlock()
 	}
-	b.stats.ledger.mu.Lock()
-	b.stats.ledger.t.Connections, b.stats.ledger.t.Channels = connections, channels
-	b.stats.ledger.mu.Unlock()
+	s.live = live
+	var connections, channels int
+	for v, t := range live {
+		connections, channels = connections+t.Connections, channels+t.Channels
+		v.ledger.setLive(t.Connections, t.Channels)
+	}
+	node.setLive(connections, channels)
+}
+
+func (l *ledger) setLive(connections, channels int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.t.Connections, l.t.Channels = connections, channels
 }
 
 // The dead-letter strategies, as RabbitMQ's metrics name them.
@@ -468,8 +473,10 @@ func (c *conn) report() (v *vhost, channels int) {
 	if n := c.named; n != nil {
 		d.Stats[DeliverNoAck], n.tap.reported = n.tap.delivered-n.tap.reported, n.tap.delivered
 	}
-	s.in.ledger.add(&d)
-	c.b.stats.ledger.add(&d)
+	if now != was || d.Stats[DeliverNoAck] > 0 {
+		s.in.ledger.add(&d)
+		c.b.stats.ledger.add(&d)
+	}
 	return s.in, c.lists.openChannels()
 }
 

@@ -195,14 +195,7 @@ func (o *overview) sumVisible(w history.Windows) history.Reader {
 // objectTotals counts the objects of each kind. Consumers are omitted unless the caller sees
 // everything.
 func (o *overview) objectTotals() value {
-	view := o.c.view()
-	exchanges, queues := 0, 0
-	for v := range view.Vhosts() {
-		if o.all || o.c.mayEnter(v.Name) {
-			exchanges += view.ExchangeCount(v.Name)
-			queues += view.QueueCount(v.Name)
-		}
-	}
+	exchanges, queues := o.countVisible()
 	if o.c.disableStats() {
 		return of(indivisible{obj(m("connections", integer(o.totals.Connections)), m("exchanges", integer(exchanges)), m("queues", integer(queues)))})
 	}
@@ -212,6 +205,22 @@ func (o *overview) objectTotals() value {
 	}
 	return of(indivisible{obj(m("channels", integer(o.totals.Channels)), m("connections", integer(o.totals.Connections)),
 		m("consumers", consumers), m("exchanges", integer(exchanges)), m("queues", integer(queues)))})
+}
+
+// countVisible counts the exchanges and queues that the caller may see.
+func (o *overview) countVisible() (exchanges, queues int) {
+	view := o.c.view()
+	if o.all {
+		counts := view.Counts()
+		return counts.Exchanges, counts.Queues
+	}
+	for v := range view.Vhosts() {
+		if o.c.mayEnter(v.Name) {
+			exchanges += view.ExchangeCount(v.Name)
+			queues += view.QueueCount(v.Name)
+		}
+	}
+	return exchanges, queues
 }
 
 // indivisible is an object that is written in full if any of its keys is requested (management-api

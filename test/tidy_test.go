@@ -60,7 +60,7 @@ func TestTidy_PackageSizes(t *testing.T) {
 
 // A feature is a type of its own, not more methods of Broker (broker/doc.go). The limit only falls.
 func TestTidy_BrokerGainsNoPrivateMethods(t *testing.T) {
-	const limit = 207
+	const limit = 206
 	count := 0
 	eachSource(t, func(s *source) bool { return s.dir == "broker" && !s.test }, func(s *source) {
 		for _, d := range s.file.Decls {

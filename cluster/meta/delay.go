@@ -99,11 +99,10 @@ func (v *View) UsesDelayQueues() bool {
 
 // delayQueuesLedBy returns the number of delay queues that a node leads.
 func (v *View) delayQueuesLedBy(number uint8) (n int) {
-	for vhost := range v.vhosts.all() {
-		for q := range vhost.delayQueues.all() {
-			if p, placed := v.Placement(q.ID); placed && p.Leader == number {
-				n++
-			}
+	for _, id := range v.summary().delayQueues {
+		p, placed := v.Placement(id)
+		if placed && p.Leader == number {
+			n++
 		}
 	}
 	return n

@@ -212,21 +212,6 @@ func IsOwnRecord(name string) bool {
 // GlobalParameter looks up a global parameter.
 func (v *View) GlobalParameter(name string) (*GlobalParameter, bool) { return v.globals.get(name) }
 
-// Counts holds the number of objects of each kind.
-type Counts struct{ Vhosts, Users, Exchanges, Queues, Bindings int }
-
-// Counts counts all objects, including the predeclared exchanges. Its cost depends only on the number
-// of virtual hosts.
-func (v *View) Counts() Counts {
-	n := Counts{Vhosts: v.vhosts.len(), Users: v.users.len()}
-	for vhost := range v.vhosts.all() {
-		n.Queues += vhost.queues.len()
-		n.Exchanges += vhost.exchanges.len()
-		n.Bindings += vhost.bySource.items.Len()
-	}
-	return n
-}
-
 // LedBy returns the number of queues that a node leads, without delay queues. A standalone node leads all of them.
 func (v *View) LedBy(node string) int {
 	if v.cluster == nil {

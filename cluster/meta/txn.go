@@ -8,12 +8,17 @@ type txn struct {
 	result Result
 }
 
-func begin(base *View) *txn { return &txn{owner: &owner{}, next: *base} }
+func begin(base *View) *txn {
+	t := &txn{owner: &owner{}, next: *base}
+	t.next.cache = nil
+	return t
+}
 
 // end returns the new view. The transaction must not be used afterwards, because its trees are now
 // shared.
 func (t *txn) end() *View {
 	view := t.next
+	view.cache = new(summaryCache)
 	return &view
 }
 

@@ -11,7 +11,8 @@ type View struct {
 	globalBytes int // total size of the global parameters; see rulesFit
 	queuesByID  tree[idEntry]
 	queueIDs    queueIDs
-	cluster     *cluster // nil on a standalone node
+	cluster     *cluster      // nil on a standalone node
+	cache       *summaryCache // nil within a txn
 }
 
 func newView() *View {

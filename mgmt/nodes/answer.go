@@ -75,6 +75,7 @@ func (e *exactly[T]) GobDecode(b []byte) error { return json.Unmarshal(b, &e.val
 // responder answers one peer, and remembers what it has sent.
 type responder struct {
 	b        *broker.Broker
+	seed     maphash.Seed
 	answered bool
 	want     Want
 	cursor   uint64      // for Broker.VisitQueues
@@ -93,7 +94,7 @@ type queueName struct {
 
 // respond answers the questions on a connection.
 func (a *All) respond(_ cluster.Peer, conn net.Conn) {
-	t := &responder{b: a.own}
+	t := &responder{b: a.own, seed: maphash.MakeSeed()}
 	in, buffer := gob.NewDecoder(conn), bufio.NewWriter(conn)
 	out := gob.NewEncoder(buffer)
 	for {
@@ -117,7 +118,8 @@ func (t *responder) answer(want Want) *answer {
 	}
 	t.answered = true
 	for v := range b.Definitions().Vhosts() {
-		if sum, ok := b.VhostTotals(v.Name, false); ok && t.vhosts.changed(v.Name, &sum) {
+		sum, ok := b.VhostTotals(v.Name, false)
+		if ok && t.vhosts.hashChanged(v.Name, maphash.Comparable(t.seed, sum)) {
 			a.Vhosts = append(a.Vhosts, vhostTotals{v.Name, sum})
 		}
 	}
@@ -261,14 +263,20 @@ type trackedSum struct{ sum, round uint64 }
 // changed reports whether an object differs from what was last sent. view is a pointer to the object's
 // view.
 func (t *changeTracker) changed(name string, view any) bool {
-	if t.sums == nil {
-		t.sums = map[string]trackedSum{}
+	if t.encoder == nil {
 		t.encoder = gob.NewEncoder(&t.hash)
 		_ = t.encoder.Encode(view) // the first value is preceded by its type
 	}
 	t.hash.Reset()
 	_ = t.encoder.Encode(view) // cannot fail: a hash accepts every write, and the types suit gob
-	sum := t.hash.Sum64()
+	return t.hashChanged(name, t.hash.Sum64())
+}
+
+// hashChanged is changed for an object that can be hashed without encoding it.
+func (t *changeTracker) hashChanged(name string, sum uint64) bool {
+	if t.sums == nil {
+		t.sums = map[string]trackedSum{}
+	}
 	before, known := t.sums[name]
 	t.sums[name] = trackedSum{sum, t.round}
 	return !known || before.sum != sum
