@@ -95,9 +95,7 @@ func (c *call) channels(views iter.Seq[*broker.ChannelView]) ([]*channel, error)
 			rows = append(rows, c.channel(v, w))
 		}
 	}
-	slices.SortFunc(rows, func(a, b *channel) int {
-		return cmp.Or(cmp.Compare(a.Vhost, b.Vhost), cmp.Compare(a.Name, b.Name))
-	})
+	slices.SortFunc(rows, func(a, b *channel) int { return nodes.CompareChannels(&a.ChannelView, &b.ChannelView) })
 	return rows, nil
 }
 
@@ -107,17 +105,13 @@ func getChannels(c *call) error {
 	if err != nil {
 		return err
 	}
-	needed, omitted := c.clientsNeeded(), 0
+	omitted := 0
 	rows, err := c.channels(func(yield func(*broker.ChannelView) bool) {
-		taken, last := 0, ""
-		c.all(nodes.Clients).EachChannel(func(v *broker.ChannelView) bool {
-			if taken >= needed && v.Conn.Name != last { // a connection's channels come by number, but are listed by name
-				churn := c.s.broker.Churn()
-				omitted = max(int(churn.ChannelsCreated-churn.ChannelsClosed)-taken, 0)
-				return false
+		more := true
+		omitted = c.all(nodes.Clients).FirstChannels(c.clientsNeeded(), func(v *broker.ChannelView) {
+			if more && (only == "" || v.Vhost == only) {
+				more = yield(v)
 			}
-			taken, last = taken+1, v.Conn.Name
-			return only != "" && v.Vhost != only || yield(v)
 		})
 	})
 	if err != nil {

@@ -69,6 +69,30 @@ func TestCluster_MessagesOfOtherNodes(t *testing.T) {
 	})
 }
 
+// A filter that every name passes makes the node read all clients. Their relays to the queue's node do not count.
+func TestCluster_PagesOfClientsAgreeWithTheWholeList(t *testing.T) {
+	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+		apis[0].want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true,"node":"amqpd@1"}`)
+		for _, total := range []int{9, 18} {
+			for i := range 9 {
+				_, err := w.Dial(i%3).Consume("q", "", true, false, false, false, nil)
+				w.Must(err)
+			}
+			w.Pass(time.Second)
+			for _, list := range []string{"connections", "channels"} {
+				for i := range 40 {
+					path := fmt.Sprintf("/api/%s?columns=name&page=%d&page_size=%d", list, 1+i/4, 1+i%4)
+					got := apis[i%3].ask("GET", path, "").Body.String()
+					want := apis[i%3].ask("GET", path+"&name=.&use_regex=true", "").Body.String()
+					if got != want || i < 4 && !strings.Contains(got, fmt.Sprintf(`"total_count":%d,`, total)) {
+						w.T.Fatalf("%s of %d: got %s, want %s", path, total, got, want)
+					}
+				}
+			}
+		}
+	})
+}
+
 // The aliveness test does not depend on the node that was asked first, and needs permissions for only one name.
 func TestCluster_AlivenessOfEachNode(t *testing.T) {
 	inCluster(t, 3, func(w *town.Town, apis []*fixture) {

@@ -123,21 +123,12 @@ func (c *call) connections(needed int, want func(*broker.ConnectionView) bool) e
 		return err
 	}
 	var rows []*connection
-	omitted := 0
-	c.all(nodes.Clients).EachConnection(func(v *broker.ConnectionView) bool {
-		if len(rows) >= needed {
-			churn := c.s.broker.Churn()
-			omitted = max(int(churn.ConnectionsCreated-churn.ConnectionsClosed)-len(rows), 0)
-			return false
-		}
+	omitted := c.all(nodes.Clients).FirstConnections(needed, func(v *broker.ConnectionView) {
 		if c.sees(v.User) && want(v) {
 			rows = append(rows, c.connection(v, w))
 		}
-		return true
 	})
-	slices.SortFunc(rows, func(a, b *connection) int {
-		return cmp.Or(cmp.Compare(a.Vhost, b.Vhost), cmp.Compare(a.Name, b.Name))
-	})
+	slices.SortFunc(rows, func(a, b *connection) int { return nodes.CompareConnections(&a.ConnectionView, &b.ConnectionView) })
 	s := connectionShape
 	if c.disableStats() {
 		s = connectionNoStats

@@ -43,13 +43,13 @@ func (c *call) clientsNeeded() int {
 	p, err := c.pageParameters()
 	filters := p.match != nil || !c.isMonitor() || c.has("vhost") || c.r.Header.Get("X-Vhost") != ""
 	sorts := c.query("sort") != "" || c.query("sort_reverse") == "true"
-	if err != nil || filters || sorts || c.s.broker.Cluster() != nil {
+	if err != nil || filters || sorts {
 		return math.MaxInt
 	}
 	return p.number * p.size
 }
 
-// pagedPrefix is paged for a list that lacks its last omitted rows. Those must lie beyond the page.
+// pagedPrefix is paged for a list that lacks omitted rows. Those must lie beyond the page.
 func pagedPrefix[T any](c *call, s shape.Of[T], rows []T, omitted int, names ...func(T) string) error {
 	if !c.queries().Has("page") {
 		return items(c, s, rows)

@@ -20,6 +20,9 @@ type snapshot struct {
 	streamPublishers map[string]*broker.StreamPublisherView
 	subscriptions    map[string]*broker.StreamConsumerView
 	swept            time.Time // when deleted queues were last removed from queues
+
+	sortedConnections func() []*broker.ConnectionView
+	sortedChannels    func() []*broker.ChannelView
 }
 
 type exchangeName struct{ vhost, name string }
@@ -72,6 +75,8 @@ func (o *peer) apply(a *answer, want Want) {
 		merge(&p.channels, a.Channels, a.Gone.Channels, func(v *broker.ChannelView) string { return v.Name })
 		merge(&p.consumers, a.Consumers, a.Gone.Consumers, consumerName)
 	}
+	p.sortedConnections = sortOnce(p.connections, CompareConnections)
+	p.sortedChannels = sortOnce(p.channels, CompareChannels)
 	if want&Publishers == 0 {
 		p.publishers = nil
 	} else {
