@@ -54,6 +54,21 @@ func TestViews_CountMessages(t *testing.T) {
 	}
 }
 
+func TestViews_VhostLosesItsLastConnection(t *testing.T) {
+	t.Parallel()
+	b := open(t, Options{})
+	k := dial(t, b).guest()
+	before, _ := b.VhostTotals("/", true)
+	k.nc.Close()
+	for b.Totals().Connections > 0 {
+		time.Sleep(time.Millisecond)
+	}
+	after, _ := b.VhostTotals("/", false)
+	if before.Connections != 1 || before.Channels != 1 || after.Connections != 0 || after.Channels != 0 {
+		t.Errorf("before the close: %+v; after it: %+v", before, after)
+	}
+}
+
 // awaitConfirms reads confirms and returns up to tag.
 func (k *client) awaitConfirms(ch uint16, tag uint64) {
 	k.t.Helper()
