@@ -62,6 +62,9 @@ func (l *Leader) advanceHorizon(now int64, gets int, fx *Effects) {
 	if l.awaited() == 0 || l.core.Delivered() > l.horizon { // deliveries have passed the horizon
 		head = max(head, l.core.Delivered())
 	}
+	if l.pace.step >= minStep && head+l.pace.step/2 > l.horizon { // the consumers may have slowed down
+		l.pace.measure(now, head)
+	}
 	switch {
 	case !l.core.CountsDeliveries():
 		l.extendHorizon(now, head, horizonStep, fx)
@@ -74,7 +77,7 @@ func (l *Leader) advanceHorizon(now int64, gets int, fx *Effects) {
 			l.extendHorizon(now, min(head+uint64(wanted), l.core.NextSeq()), 0, fx)
 		}
 	}
-	if l.horizon != before && head != l.pace.head { // a grown step advances the horizon again, which says nothing about the rate
+	if l.horizon != before {
 		l.pace.measure(now, head)
 	}
 	if awaited := l.core.Awaited(); awaited != 0 {
@@ -89,10 +92,15 @@ type pace struct {
 	at   int64  // when that was
 }
 
-// measure records an advance. The step at most quadruples, so a short burst keeps it small.
+// measure records an advance. The step at most quadruples, and grows by at most two for each delivery, so a short burst
+// keeps it small. A second advance at the same head says nothing about the rate.
 func (p *pace) measure(now int64, head uint64) {
-	rate := min(head-p.head, horizonStep) * 1000 / uint64(max(now-p.at, 1))
-	*p = pace{step: min(rate, 4*p.step+1, horizonStep), head: head, at: now}
+	if head == p.head {
+		return
+	}
+	delivered := min(head-p.head, horizonStep)
+	rate := delivered * 1000 / uint64(max(now-p.at, 1))
+	*p = pace{step: min(rate, 4*p.step+1, p.step+2*delivered, horizonStep), head: head, at: now}
 }
 
 // extendHorizon announces a horizon of number plus step, unless the current one is at least half a

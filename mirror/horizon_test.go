@@ -47,6 +47,14 @@ func testHorizonPace(t *testing.T, operations int) {
 	if take(10, 1000); l.horizon != core.Head() {
 		t.Errorf("at one delivery a second the horizon is %d ahead", l.horizon-core.Head())
 	}
+	for _, burst := range []int{10, 100, 300} {
+		take(burst, 1)
+		ahead := int(l.horizon - core.Head())
+		take(ahead+1, 1000)
+		if ahead > 2*burst+1 || l.horizon != core.Head() {
+			t.Errorf("after a burst of %d the horizon is %d ahead, and %d when that is used up", burst, ahead, l.horizon-core.Head())
+		}
+	}
 	if waits := take(1000, 10); waits > 10 || l.horizon > core.Head()+256 {
 		t.Errorf("at 100 a second, %d deliveries waited and the horizon is %d ahead", waits, l.horizon-core.Head())
 	}
