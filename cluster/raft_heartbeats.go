@@ -21,8 +21,17 @@ const heartbeatHold = leaderTick + 50*time.Millisecond
 // idle leader twice as often as the ticks do. The result of VerifyLeader proves nothing; see quorum.
 func (l *leadership) alignHeartbeats(ctx context.Context) {
 	for sleep(ctx, tick.Until(leaderTick)) {
-		l.raft.VerifyLeader()
+		if l.isQuiet() {
+			l.raft.VerifyLeader()
+		}
 	}
+}
+
+// isQuiet reports whether the links are fast, and the library waits for neither the disk nor the fsm. Otherwise calls of
+// VerifyLeader would pile up in it, or add heartbeats to a slow link.
+func (l *leadership) isQuiet() bool {
+	_, trip := l.trips.bounds()
+	return trip < nearbyTrip && !l.node.raftLog.writing.held() && l.fsm.index() >= l.raft.CommitIndex()
 }
 
 // heartbeat answers a heartbeat of the library. If all pooled connections are in use, a request makes a new one, and on

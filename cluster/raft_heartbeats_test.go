@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"reflect"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -36,4 +37,20 @@ func TestHoldHeartbeat(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A full verifyCh would block the library's heartbeats and its shutdown.
+func TestAlignHeartbeats_QueuesNothingBehindASlowDisk(t *testing.T) {
+	gray(t, 3, func(t *testing.T, g *grayCluster, nodes []*testNode) {
+		pass(2 * time.Second)
+		g.syncs[0].Store(int64(4 * time.Second))
+		go func() { _, _ = nodes[0].Propose(t.Context(), []byte("slow")) }()
+		pass(3 * time.Second)
+		queued := reflect.ValueOf(nodes[0].consensus()).Elem().FieldByName("verifyCh").Len()
+		if queued > 1 {
+			t.Errorf("%d requests wait for the library", queued)
+		}
+		g.syncs[0].Store(0)
+		pass(2 * time.Second)
+	})
 }
