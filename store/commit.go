@@ -484,7 +484,7 @@ func (c *committer) retryShortage(f func() error) error {
 			c.files.full(err)
 			continue
 		}
-		if c.shortage.Swap(&err) == nil {
+		if c.shortage.Swap(new(err)) == nil {
 			c.logger.Error(shortOf(err)+": publisher confirms are delayed until this is resolved", "err", err)
 			c.wakeWaiters()
 		}

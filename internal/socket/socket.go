@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"sync"
 	"syscall"
 )
 
@@ -20,13 +21,31 @@ func Raw(conn net.Conn) syscall.RawConn {
 
 // WriteNow writes as much of the buffers as the socket takes without waiting, and returns that number of
 // bytes. It leaves errors to the next regular write.
-func WriteNow(raw syscall.RawConn, buffers [][]byte) (n int) {
-	_ = raw.Write(func(fd uintptr) bool {
-		n, _ = write(int(fd), buffers)
-		return true
-	})
+func WriteNow(raw syscall.RawConn, buffers [][]byte) int {
+	a := attempts.Get().(*attempt)
+	a.buffers = buffers
+	_ = raw.Write(a.run)
+	n := a.written
+	a.buffers, a.written = nil, 0
+	attempts.Put(a)
 	return n
 }
+
+// attempt is the state of a WriteNow. A closure would cost each write two allocations.
+type attempt struct {
+	buffers [][]byte
+	written int
+	run     func(fd uintptr) bool
+}
+
+var attempts = sync.Pool{New: func() any {
+	a := new(attempt)
+	a.run = func(fd uintptr) bool {
+		a.written, _ = write(int(fd), a.buffers)
+		return true
+	}
+	return a
+}}
 
 // WriteSome is like WriteNow, but waits until the socket takes something or its write deadline passes.
 func WriteSome(raw syscall.RawConn, buffers [][]byte) (n int, err error) {

@@ -189,11 +189,13 @@ func (o *Output) Flush() {
 	}
 	o.writing = true
 	o.Mu.Unlock()
+	var spare [][]byte
 	for range inlineWrites {
-		taken := o.take()
+		taken := o.take(spare)
 		if taken.chunks == nil {
 			return
 		}
+		spare = taken.chunks[:0]
 		o.writeNow(&taken)
 		if o.unfinished(&taken) {
 			go o.drain(taken)
@@ -204,10 +206,14 @@ func (o *Output) Flush() {
 }
 
 // take removes and returns all waiting chunks. If there are none, or the turn is claimed, it ends
-// the writer's turn and returns none.
-func (o *Output) take() (taken Backlog) {
+// the writer's turn and returns none. spare is nil or the emptied list of the last write, which saves the next an allocation.
+func (o *Output) take(spare [][]byte) (taken Backlog) {
+	const keptChunks = 4 // an idle connection keeps no longer list
 	o.Mu.Lock()
 	defer o.Mu.Unlock()
+	if o.waiting.chunks == nil && cap(spare) <= keptChunks {
+		o.waiting.chunks = spare
+	}
 	if len(o.waiting.chunks) == 0 || o.closed || o.claimed {
 		o.stopWriting()
 		return taken
@@ -230,7 +236,7 @@ func (o *Output) drain(taken Backlog) {
 			return
 		}
 		_ = o.conn.SetWriteDeadline(time.Time{}) // the deadline must not affect writeNow
-		if taken = o.take(); taken.chunks == nil {
+		if taken = o.take(nil); taken.chunks == nil {
 			return
 		}
 	}

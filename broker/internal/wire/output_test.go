@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"amqpd/broker/internal/parttest"
+	"amqpd/internal/race"
 	"amqpd/stream"
 )
 
@@ -318,5 +319,17 @@ func TestOutputSizeLagsLittleInARun(t *testing.T) {
 	s.EndRun()
 	if s.Size() != appended {
 		t.Errorf("size %d after the run, want %d", s.Size(), appended)
+	}
+}
+
+// A client that waits for each reply costs a write per message.
+func TestOutput_SmallWriteDoesNotAllocate(t *testing.T) {
+	s := newSink(t, true)
+	allocations := testing.AllocsPerRun(100, func() {
+		s.Append(1, func(b []byte) []byte { return append(b, 'x') })
+		s.Flush()
+	})
+	if allocations > 0 && !race.Enabled() { // the race detector empties pools at random
+		t.Errorf("%v allocations for a write", allocations)
 	}
 }
