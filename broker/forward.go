@@ -8,6 +8,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"amqpd/broker/internal/confirm"
@@ -30,7 +31,7 @@ import (
 // are resent on the next connection, flagged and ahead of newer ones. A queue drops those that it already
 // has (forward_stamp.go).
 //
-// Package forwardwire has the format. The acks are described in forward_answer.go.
+// Package forwardwire has the format, and package forwardack writes the acks.
 
 // serviceForward is the service that forwarders connect to.
 const serviceForward = "forward"
@@ -74,6 +75,9 @@ type forwarder struct {
 	postponedBytes int                  // guarded by mu: total size of the messages in postponed
 	unconfirmed    []unconfirmed        // guarded by mu: in order
 	conn           net.Conn             // guarded by mu; nil while disconnected
+	raw            syscall.RawConn      // guarded by mu: conn's socket, or nil
+	nextClock      int64                // guarded by mu: see withClock
+	torn           bool                 // guarded by mu: writeNow may have ended within a message
 	downSince      time.Time            // guarded by mu: zero while connected
 	room           chan struct{}        // guarded by mu: closed when publishers may continue; nil if none waits
 	overflowed     bool                 // guarded by mu: shed has logged a full buffer since the last connection
@@ -189,7 +193,7 @@ func (f *forwarder) take(t *batch, grouped bool) (last uint64) {
 	}
 	f.shed(t)
 	f.now = f.b.uptime()
-	latest, fenced := -1, f.fenced()
+	latest, fenced, idle := -1, f.fenced(), f.acked == f.last
 	var publisher *conn // the client messages of a batch all come from one connection
 	for i := 0; i < len(t.remote); {
 		msg, first := t.remote[i].msg, i
@@ -239,7 +243,9 @@ func (f *forwarder) take(t *batch, grouped bool) (last uint64) {
 		f.running = true
 		f.work.Go(f.run)
 	}
-	f.more.Signal()
+	if !idle || grouped || !f.writeNow() { // a busy link, and the commits of one read, gain by sharing a write
+		f.more.Signal()
+	}
 	return f.last
 }
 

@@ -34,6 +34,7 @@ func (f *forwarder) run() {
 		}
 		f.mu.Lock()
 		f.conn, f.downSince, f.overflowed = conn, time.Time{}, false
+		f.raw, f.nextClock, f.torn = socket.Raw(conn), 0, false
 		f.skipRerouted()
 		f.rewind()
 		f.mu.Unlock()
@@ -160,16 +161,17 @@ func (f *forwarder) rewind() {
 func (f *forwarder) write(conn net.Conn) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	var nextClock int64
 	for !f.ended && f.conn == conn {
 		pieces := f.unsent()
 		if len(pieces) == 0 {
 			f.more.Wait()
 			continue
 		}
-		f.sent, f.writing = f.last, true
+		if !f.torn {
+			pieces = f.withClock(pieces, &f.nextClock)
+		}
+		f.sent, f.writing, f.torn = f.last, true, false
 		f.mu.Unlock()
-		pieces = f.withClock(pieces, &nextClock)
 		err := socket.WriteAll(conn, &pieces)
 		f.mu.Lock()
 		f.writing = false
@@ -178,6 +180,19 @@ func (f *forwarder) write(conn net.Conn) {
 			return
 		}
 	}
+}
+
+// writeNow writes a few small messages without blocking, which saves waking the goroutine. It returns false if that is
+// needed after all. Only take calls it. REQUIRES mu.
+func (f *forwarder) writeNow() bool {
+	const most = 4 << 10 // bytes
+	if f.conn == nil || f.raw == nil || f.writing || f.now >= f.nextClock || f.chunk != len(f.chunks)-1 || f.bytes > most {
+		return false
+	}
+	rest := f.chunks[f.chunk].bytes[f.offset:]
+	n := socket.WriteNow(f.raw, [][]byte{rest})
+	f.sent, f.offset, f.torn = f.last, f.offset+n, n < len(rest)
+	return !f.torn
 }
 
 // unsent returns the bytes to write next and advances the write position. The bytes do not change

@@ -11,6 +11,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/confirm"
+	"amqpd/broker/internal/forwardack"
 	"amqpd/broker/internal/forwardwire"
 	"amqpd/broker/internal/seqrange"
 	"amqpd/broker/internal/wire"
@@ -33,19 +34,17 @@ var errMisrouted = errors.New("the queue is led by another node")
 // serveForward enqueues the messages that another node forwards, and acknowledges each once its queues
 // have stored it.
 func (b *Broker) serveForward(from cluster.Peer, conn net.Conn) {
-	in := &receiver{b: b, from: from, out: newAckWriter(b, conn), t: newBatch(b)}
+	in := &receiver{b: b, from: from, t: newBatch(b)}
 	in.t.use, in.t.origin = toForward, forwardwire.Origin(from.ID, from.Process)
 	end := b.node.Replace(serviceForward, from, conn)
-	written := make(chan struct{})
-	go func() { in.out.run(); close(written) }()
+	in.out = forwardack.Start(b.node.Context(), conn, b.store, func(l *confirm.List) bool { return b.awaitAll(l, nil) })
 	err := in.read(conn)
 	in.t.reset() // unacknowledged messages will be resent, and must not be enqueued after their duplicates
 	end()
 	if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) && !errors.Is(err, errMisrouted) {
 		b.log.Warn("connection from another node ended", slog.String("node", b.node.NameOf(from.ID)), slog.Any("error", err))
 	}
-	close(in.out.ended)
-	<-written
+	in.out.Close()
 	in.t.end()
 }
 
@@ -53,7 +52,7 @@ func (b *Broker) serveForward(from cluster.Peer, conn net.Conn) {
 type receiver struct {
 	b     *Broker
 	from  cluster.Peer
-	out   *ackWriter
+	out   *forwardack.Writer
 	t     *batch
 	clock forwardwire.SenderClock
 
@@ -70,7 +69,8 @@ type receiver struct {
 	catchUpTried bool         // catchUp was called since the last read
 	catchUpDone  bool         // and it succeeded
 	lateAcks     bool         // the sender set forwardwire.LateAcks
-	waits        []queueWait  // replicas that the batch's messages wait for
+
+	waits []forwardack.QueueWait // replicas that the batch's messages wait for
 }
 
 // read receives messages until the connection ends.
@@ -286,7 +286,7 @@ func (in *receiver) flush() {
 	t.flushDirty()
 	in.numbers, in.waits = in.numbers[:0], nil
 	if !t.misrouted {
-		in.out.add(a)
+		in.out.Add(a)
 	}
 }
 
@@ -294,36 +294,37 @@ func (in *receiver) flush() {
 // q.mu.
 func (in *receiver) awaitReplicas(q *localQueue, first int32) {
 	t := in.t
-	w := queueWait{queue: q.id, stamped: in.stamped, replicas: confirm.NewAcks(q)}
-	if !q.leader.AwaitPublished(t.now, &replicaWait{acks: w.replicas}) {
+	w := forwardack.QueueWait{Queue: q.id, Stamped: in.stamped, Replicas: confirm.NewAcks(q), Deposed: q.deposed}
+	w.Replicas.Waiter = in.out
+	if !q.leader.AwaitPublished(t.now, &replicaWait{acks: w.Replicas}) {
 		return
 	}
 	for i := first; i >= 0; i = t.links[i].next {
-		w.numbers = seqrange.Append(w.numbers, in.numbers[t.links[i].msg])
+		w.Numbers = seqrange.Append(w.Numbers, in.numbers[t.links[i].msg])
 	}
 	in.waits = append(in.waits, w)
 	q.armLeader(t.now)
 }
 
 // pendingAck returns the ack for the batch, after its queues have taken it.
-func (in *receiver) pendingAck() pendingAck {
+func (in *receiver) pendingAck() forwardack.Batch {
 	t := in.t
-	a := pendingAck{upTo: in.numbers[len(in.numbers)-1], size: len(in.numbers), at: t.now, lsn: t.b.definedAt(), waits: in.waits, lateAcks: in.lateAcks}
+	a := forwardack.Batch{UpTo: in.numbers[len(in.numbers)-1], Size: len(in.numbers), LSN: t.b.definedAt(), Waits: in.waits, LateAcks: in.lateAcks}
 	logged := false
 	for i := range t.msgs {
 		switch m := &t.msgs[i]; {
 		case m.nodeDown:
-			a.unknown = seqrange.Append(a.unknown, in.numbers[i])
+			a.Unknown = seqrange.Append(a.Unknown, in.numbers[i])
 		case m.refused:
-			a.refused = append(a.refused, in.numbers[i])
+			a.Refused = append(a.Refused, in.numbers[i])
 		}
 		if l := t.msgs[i].remote; l != nil {
-			a.passedOn = append(a.passedOn, passedOn{msg: i, number: in.numbers[i], acks: l})
+			a.PassedOn = append(a.PassedOn, forwardack.PassedOn{Index: i, Number: in.numbers[i], Acks: l})
 		}
 		logged = logged || t.msgs[i].logged
 	}
 	if logged {
-		a.lsn = t.b.store.End()
+		a.LSN = t.b.store.End()
 	}
 	return a
 }

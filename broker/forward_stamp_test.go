@@ -9,10 +9,8 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/confirm"
-	"amqpd/broker/internal/forwardwire"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
-	"amqpd/store"
 )
 
 // muteConn drops what is written to it.
@@ -216,8 +214,7 @@ func TestResend_PostponedWithinALimit(t *testing.T) {
 	f.waiting = []ackRange{{from: 1, to: 2, tag: 1, acks: a}}
 	for n := uint64(1); n <= 2; n++ {
 		f.append(n, 0, []uint64{7}, make([]byte, postponedHigh/2))
-		s := &ackWriter{tickets: n}
-		f.postpone(s.postpone([]store.Range{{From: n, To: n}}), s.out[forwardwire.AckHead:])
+		f.postpone(n, ackList(n, n))
 	}
 	f.unsent()
 	if err := f.ack(2, nil); err != nil || f.bytes != 0 {

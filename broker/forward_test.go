@@ -12,10 +12,10 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/confirm"
+	"amqpd/broker/internal/forwardack"
 	"amqpd/broker/internal/forwardwire"
 	"amqpd/broker/internal/timer"
 	"amqpd/cluster"
-	"amqpd/store"
 )
 
 // A message may have more queues on one node than fit into one wire message.
@@ -76,8 +76,11 @@ func TestForward_ReadsEndAnywhere(t *testing.T) {
 		f.append(uint64(i+1), flags[i], []uint64{b.queue("/", "q").id}, env, header, fmt.Append(nil, i))
 	}
 	sent := f.chunks[0].bytes
+	unread, _ := net.Pipe()
+	acks := forwardack.Start(t.Context(), unread, b.store, nil)
+	defer acks.Close()
 	for cut := range sent {
-		in := &receiver{b: b, out: newAckWriter(b, nil), t: newBatch(b)}
+		in := &receiver{b: b, out: acks, t: newBatch(b)}
 		if err := in.read(io.MultiReader(bytes.NewReader(sent[:cut]), bytes.NewReader(sent[cut:]))); !errors.Is(err, io.EOF) {
 			t.Fatal(err)
 		}
@@ -130,9 +133,8 @@ func TestForward_TicketForAPartOfABatch(t *testing.T) {
 	t.Parallel()
 	f, a := &forwarder{last: 19}, confirm.NewAcks(nil)
 	f.waiting = []ackRange{{from: 10, to: 19, tag: 100, acks: a}}
-	s := new(ackWriter)
-	ticket := s.postpone([]store.Range{{From: 8, To: 10}, {From: 14, To: 15}, {From: 19, To: 19}})
-	f.postpone(ticket, s.out[forwardwire.AckHead:])
+	const ticket = 1
+	f.postpone(ticket, ackList(8, 10, 14, 15, 19, 19))
 	if err := f.ack(19, nil); err != nil || a.Complete() {
 		t.Fatalf("error %v, over before its ticket: %t", err, a.Complete())
 	}
@@ -142,24 +144,9 @@ func TestForward_TicketForAPartOfABatch(t *testing.T) {
 	}
 }
 
-// One ack covers the batches that their replicas have, but not one whose outcome is unknown.
-func TestForward_ReplicatedBatchesShareAnAck(t *testing.T) {
-	t.Parallel()
-	var written []byte
-	s := newAckWriter(open(t, Options{}), nil)
-	s.conn = &hookedWrites{during: func() { written = append(written, s.out...) }}
-	for n := uint64(1); n <= 4; n++ {
-		replicas := confirm.NewAcks(nil)
-		replicas.Unknown.Store(n == 4)
-		replicas.End(1)
-		s.add(pendingAck{upTo: n, waits: []queueWait{{numbers: []store.Range{{From: n, To: n}}, replicas: replicas}}})
-	}
-	var want ackWriter
-	want.append(forwardwire.AckUpTo, 3, nil)
-	want.append(forwardwire.AckUpTo, 4, []uint64{4})
-	if !s.ackDue() || !s.send() || !bytes.Equal(written, want.out) {
-		t.Errorf("the acks are %x, want %x", written, want.out)
-	}
+// ackList encodes the list of an ack.
+func ackList(numbers ...uint64) []byte {
+	return forwardwire.AppendAck(nil, 0, 0, numbers)[forwardwire.AckHead:]
 }
 
 // hookedWrites is a connection that calls a function in place of each write.

@@ -5,13 +5,9 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"amqpd/amqp"
-	"amqpd/broker/internal/confirm"
-	"amqpd/broker/internal/peer"
-	"amqpd/broker/internal/seqrange"
 	"amqpd/cluster"
 	"amqpd/internal/budget"
 )
@@ -219,25 +215,6 @@ func TestStop_SendsBufferedPublishes(t *testing.T) {
 	}
 	if got, _ := nodes[1].queue("/", "q").counters(); got != n {
 		t.Errorf("%d of %d messages arrived", got, n)
-	}
-}
-
-// An ack is postponed early only if that lets the ack of another message through.
-func TestAckWriter_PostponesEarlyOnlyForOthers(t *testing.T) {
-	t.Parallel()
-	for others, want := range map[bool]time.Duration{false: postponeAfter * time.Millisecond, true: postponeEarly * time.Millisecond} {
-		synctest.Test(t, func(t *testing.T) {
-			b := &Broker{node: peer.New(peer.Options{})}
-			s, began := newAckWriter(b, nil), time.Now()
-			w := queueWait{queue: 1, numbers: seqrange.Append(nil, 1), replicas: confirm.NewAcks(nil)}
-			if others {
-				s.add(pendingAck{upTo: 2, size: 1})
-			}
-			inTime := s.inTime([]pendingAck{{upTo: 1, size: 1, at: b.clock(), waits: []queueWait{w}}}, w)
-			if took := time.Since(began); inTime || took != want {
-				t.Errorf("others wait: %t: postponed: %t after %v, want %v", others, !inTime, took, want)
-			}
-		})
 	}
 }
 

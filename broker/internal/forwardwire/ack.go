@@ -1,5 +1,7 @@
 package forwardwire
 
+import "encoding/binary"
+
 // An ack on the wire is
 //
 //	number u64, kind and count u16, list of count u64
@@ -19,3 +21,13 @@ const (
 	AckHead    = 8 + 2 // bytes before the list
 	AckListMax = 4096  // most entries in a list
 )
+
+// AppendAck encodes an ack, whose list has at most AckListMax numbers.
+func AppendAck(b []byte, kind uint16, number uint64, list []uint64) []byte {
+	b = binary.BigEndian.AppendUint64(b, number)
+	b = binary.BigEndian.AppendUint16(b, kind|uint16(len(list)))
+	for _, n := range list {
+		b = binary.BigEndian.AppendUint64(b, n)
+	}
+	return b
+}
