@@ -7,6 +7,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/task"
 	"amqpd/internal/generation"
 	"amqpd/mirror"
 	"amqpd/protocol"
@@ -59,7 +60,11 @@ func (x *commit) run() error {
 		tx.addMessages(t)
 		x.inputs = tx.appendGroups(x.inputs)
 	}
-	x.local = slices.DeleteFunc(slices.Clone(x.inputs), func(g txGroup) bool { return g.src.queue == nil })
+	for _, g := range x.inputs {
+		if g.src.queue != nil {
+			x.local = append(x.local, g)
+		}
+	}
 	settled, err := x.publish()
 	if err != nil {
 		t.refuseAll()
@@ -149,8 +154,9 @@ func (x *commit) awaitAccepted() bool {
 	t := x.t
 	t.forward(true)
 	if slices.ContainsFunc(t.msgs, func(m batchMessage) bool { return m.remote != nil }) {
+		lsn := x.lsn // keeps x on the stack
 		t.wait(func() {
-			t.b.awaitDurable(x.lsn)
+			t.b.awaitDurable(lsn)
 			t.awaitPeers(true)
 		})
 	}
@@ -204,7 +210,6 @@ func (x *commit) timedOut() bool {
 // awaitReplicas waits until the replicas have the local settlements. It returns false if some may never get them, except
 // for a queue that has moved; see settleMoved.
 func (x *commit) awaitReplicas() bool {
-	b, safe := x.c.b, false
 	for i, g := range x.local {
 		if i > 0 && g.src.queue == x.local[i-1].src.queue {
 			continue
@@ -213,16 +218,33 @@ func (x *commit) awaitReplicas() bool {
 		if w == nil {
 			continue
 		}
-		x.t.expect(&w.over, func() {
-			b.store.KickFor(x.lsn)
-			b.mirrors.flush()
-		}, func() { safe = b.awaitAcks(w.acks, nil) })
-		if !safe && !g.src.queue.deposed() {
+		r := &settling{c: x.c, lsn: x.lsn, wait: w}
+		x.t.expect(r)
+		if !r.safe && !g.src.queue.deposed() {
 			return false
 		}
 	}
 	return true
 }
+
+// settling is a commit's wait for the replicas of one queue. It implements task.Request.
+type settling struct {
+	c    *conn
+	lsn  store.LSN
+	wait *replicaWait
+	safe bool // the result
+}
+
+// Gathers is false on a relay, because the client's node has done that.
+func (r *settling) Gathers() bool { return !r.c.origin.relayed }
+
+func (r *settling) Send() *task.Signal {
+	r.c.b.store.KickFor(r.lsn)
+	r.c.b.mirrors.flush()
+	return &r.wait.over
+}
+
+func (r *settling) Await() { r.safe = r.c.b.awaitAcks(r.wait.acks, nil) }
 
 // settleRemote commits the inputs of one relay channel. It reports whether they are safe, or left to settleMoved.
 func (x *commit) settleRemote(rc *relayChannel) bool {

@@ -312,7 +312,7 @@ func (c *conn) decode(input []byte) (protocol.Progress, error) {
 func (c *conn) endBatch() {
 	if c.batch != nil {
 		c.batch.flush()
-		c.tasks.Launch()
+		c.tasks.EndBatch()
 		behind := c.batch.flushDirty()
 		c.out.Flush()
 		c.awaitLog()

@@ -106,18 +106,15 @@ func (t *batch) waitOrCancel(block, cancel func()) {
 	t.reenterTask()
 }
 
-// expect is wait for the answer to a request; see task.Scheduler.Expect. block must not use t.
-func (t *batch) expect(answered *task.Signal, send, block func()) {
+// expect is wait for the answer to a request; see task.Scheduler.Expect. Its Await must not use t.
+func (t *batch) expect(r task.Request) {
 	if t.owner == nil || !t.owner.tasks.InTask() {
-		send()
-		block()
+		r.Send()
+		r.Await()
 		return
 	}
 	t.leaveTask()
-	t.owner.tasks.Expect(answered, func() {
-		send()
-		t.flushDirty()
-	}, block)
+	t.owner.tasks.Expect(r, func() { t.flushDirty() })
 	t.reenterTask()
 }
 

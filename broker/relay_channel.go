@@ -53,18 +53,59 @@ type remoteConsumer struct {
 	deleted bool // guarded by out.Mu: the queue is deleted, and the client knows
 }
 
-// relayCall is a method that awaits its reply.
+// relayCall is a method that awaits its reply. It implements task.Request.
 type relayCall struct {
-	echo     bool            // pass the reply on to the client
-	done     chan relayReply // capacity 1
+	r        *relay
+	commits  bool
+	echo     bool          // pass the reply on to the client
+	reply    relayReply    // guarded by out.Mu; errRelayLost until it has come
+	done     chan struct{} // guarded by out.Mu: closed by the reply; nil unless Await has had to block
 	answered task.Signal
+	result   relayReply // of Await
+}
+
+func (a *relayCall) Gathers() bool { return a.commits }
+
+func (a *relayCall) Send() *task.Signal {
+	a.r.out.Flush()
+	a.r.c.out.Flush()
+	return &a.answered
+}
+
+func (a *relayCall) Await() {
+	if a.collect() {
+		return
+	}
+	select {
+	case <-a.done:
+	case <-a.r.gone: // the reply may have come just before
+	case <-a.r.c.life.gone:
+		a.result.err = protocol.ErrHangUp
+		return
+	}
+	a.collect()
+}
+
+// collect sets result, and reports whether the reply has come. If not, done can be waited for.
+func (a *relayCall) collect() bool {
+	o := &a.r.c.out
+	o.Mu.Lock()
+	defer o.Mu.Unlock()
+	a.result = a.reply
+	if a.reply.err == errRelayLost {
+		a.done = make(chan struct{})
+	}
+	return a.reply.err != errRelayLost
 }
 
 // answer completes the pending call. REQUIRES out.Mu.
 func (rc *relayChannel) answer(reply relayReply) {
-	rc.pending.done <- reply
-	rc.pending.answered.Fire()
-	rc.pending = nil
+	asked := rc.pending
+	asked.reply, rc.pending = reply, nil
+	if asked.done != nil {
+		close(asked.done)
+	}
+	asked.answered.Fire()
 }
 
 // relayReply is the result of a call: a method, or the error that closed the channel.
@@ -182,7 +223,8 @@ func (rc *relayChannel) transact() error {
 // call sends a method and waits for the reply. With echo the client also gets the reply, in order with
 // its deliveries.
 func (rc *relayChannel) call(m protocol.Method, echo bool) (relayReply, error) {
-	asked := &relayCall{echo: echo, done: make(chan relayReply, 1)}
+	asked := &relayCall{r: rc.r, echo: echo, reply: relayReply{err: errRelayLost}}
+	_, asked.commits = m.(*amqp.TxCommit)
 	o := &rc.ch.c.out
 	o.Mu.Lock()
 	rc.pending = asked
@@ -193,21 +235,8 @@ func (rc *relayChannel) call(m protocol.Method, echo bool) (relayReply, error) {
 	}
 	rc.r.orderAfterPublishes()
 	rc.send(m)
-	a := relayReply{err: errRelayLost}
-	rc.ch.c.batch.expect(&asked.answered, func() {
-		rc.r.out.Flush()
-		o.Flush()
-	}, func() {
-		select {
-		case a = <-asked.done:
-		case <-rc.r.gone:
-			if len(asked.done) > 0 { // the reply came just before the end
-				a = <-asked.done
-			}
-		case <-rc.ch.c.life.gone:
-			a.err = protocol.ErrHangUp
-		}
-	})
+	rc.ch.c.batch.expect(asked)
+	a := asked.result
 	switch {
 	case a.id != relaywire.NoticeNotLeader:
 		return a, a.err

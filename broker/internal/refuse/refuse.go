@@ -29,8 +29,8 @@ func QueueLimit(id amqp.MethodID, vhost, name string, limit int64) *amqp.Error {
 // errors unchanged. Handlers check before they propose, but another client may get in between. The
 // client then gets the error that the check would have given.
 func Definitions(id amqp.MethodID, err error) error {
-	var e *meta.Error
-	if !errors.As(err, &e) {
+	e, is := errors.AsType[*meta.Error](err)
+	if !is {
 		return err
 	}
 	switch e.Err {

@@ -26,28 +26,28 @@ func (p *Pool) Close() {
 
 // coroutine runs one task after another. next returns the wait of a task that is suspended, or nil when it has ended.
 type coroutine struct {
-	work  func()
+	task  *task
 	next  func() (*wait, bool)
 	yield func(*wait) bool
 	stop  func()
 }
 
-// coroutine returns a coroutine whose next starts work.
-func (p *Pool) coroutine(work func()) *coroutine {
+// coroutine returns a coroutine whose next starts t.
+func (p *Pool) coroutine(t *task) *coroutine {
 	c, found := p.coroutines.take()
 	if !found {
 		c = new(coroutine)
 		c.next, c.stop = iter.Pull(c.run)
 	}
-	c.work = work
+	c.task = t
 	return c
 }
 
 func (c *coroutine) run(yield func(*wait) bool) {
 	c.yield = yield
 	for more := true; more; more = yield(nil) {
-		c.work()
-		c.work = nil
+		c.task.perform()
+		c.task = nil
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"amqpd/internal/budget"
 )
@@ -45,9 +46,12 @@ type Scheduler struct {
 	err        error            // of the first such task that failed
 	passing    bool             // replayPassing is posted or running
 	closed     bool
+	gathering  gathering
 
 	mu    sync.Mutex
 	ended []*wait // guarded by mu: the waits that resumeEnded will find
+
+	expected expected
 }
 
 // line is the state of a channel that waits.
@@ -59,27 +63,48 @@ type line struct {
 type task struct {
 	*coroutine // nil once it has ended
 
+	s        *Scheduler
+	work     func() error
 	channels []uint16
 	wait     *wait // nil unless it is suspended
 	err      error
+
+	// Most tasks have one channel and one wait, which need no allocations of their own.
+	firstChannel [1]uint16
+	firstWait    wait
 }
 
-// wait is one call of Suspend or SuspendUntil.
+func (t *task) perform() {
+	t.s.join(t.firstChannel[0])
+	t.err = t.work()
+}
+
+// wait is one call of Suspend, SuspendUntil or Expect. It is never reused, because ended may still list it.
 type wait struct {
 	task          *task
 	block, cancel func()           // of Suspend
 	begin         func(end func()) // of SuspendUntil
-	flush         func()           // of SuspendUntil
-	over          chan struct{}    // closed when the wait has ended
+	flush         func()           // of SuspendUntil and Expect
+	request       Request          // of Expect, like the next two
+	claimed       atomic.Bool      // by its Signal or by a goroutine, whichever ends it
+	late          bool             // that was the goroutine
+	over          sync.WaitGroup   // done when the wait has ended
+}
+
+func (t *task) newWait() *wait {
+	w := &t.firstWait
+	if w.task != nil {
+		w = new(wait)
+	}
+	w.task = t
+	w.over.Add(1)
+	return w
 }
 
 // Start runs work until it ends or is suspended.
 func (s *Scheduler) Start(channel uint16, work func() error) error {
-	t := new(task)
-	t.coroutine = s.Pool.coroutine(func() {
-		s.Join(channel)
-		t.err = work()
-	})
+	t := &task{s: s, work: work, firstChannel: [1]uint16{channel}}
+	t.channels, t.coroutine = t.firstChannel[:0], s.Pool.coroutine(t)
 	s.step(t)
 	return t.err
 }
@@ -120,6 +145,9 @@ func (s *Scheduler) resume(w *wait) {
 	if t.wait == nil {
 		s.due, s.err = true, cmp.Or(s.err, t.err)
 	}
+	if t.wait == nil && w == &t.firstWait && w.gathers() {
+		s.gathering.replies++
+	}
 }
 
 // InTask reports whether the caller may Suspend.
@@ -129,7 +157,9 @@ func (s *Scheduler) InTask() bool { return s.current != nil }
 // without the task. After Close nothing would resume the task, so it waits in place.
 func (s *Scheduler) Suspend(block, cancel func()) {
 	if !s.closed {
-		s.current.yield(&wait{task: s.current, block: block, cancel: cancel, over: make(chan struct{})})
+		w := s.current.newWait()
+		w.block, w.cancel = block, cancel
+		s.current.yield(w)
 		return
 	}
 	if cancel != nil {
@@ -142,13 +172,14 @@ func (s *Scheduler) Suspend(block, cancel func()) {
 // must not block, and any goroutine then calls end once. flush writes the task's output. It runs only if another such wait
 // begins meanwhile, or the reader calls Flush.
 func (s *Scheduler) SuspendUntil(begin func(end func()), flush func()) {
-	over := make(chan struct{})
+	w := s.current.newWait()
 	if !s.closed {
-		s.current.yield(&wait{task: s.current, begin: begin, flush: flush, over: over})
+		w.begin, w.flush = begin, flush
+		s.current.yield(w)
 		return
 	}
-	begin(func() { close(over) })
-	<-over
+	begin(w.over.Done)
+	w.over.Wait()
 }
 
 // Flush writes the output that SuspendUntil has left. A reader calls it before it blocks without resuming tasks.
@@ -160,11 +191,16 @@ func (s *Scheduler) Flush() {
 	}
 }
 
-// Launch begins the waits of the tasks that were suspended since the last call. The reader calls it at the end of a batch,
-// so that they share a sync or a write, and before it blocks for long.
+// Launch begins the waits of the tasks that were suspended since the last call. They share a sync or a write. The reader
+// calls it before it blocks for long.
 func (s *Scheduler) Launch() {
 	for _, t := range s.unlaunched {
 		w, others := t.wait, len(s.lines) > 1
+		if w.request != nil {
+			s.send(w)
+			s.Flush()
+			continue
+		}
 		if w.begin != nil {
 			w.begin(func() { s.end(w, false) })
 			s.Flush()
@@ -176,13 +212,15 @@ func (s *Scheduler) Launch() {
 			s.end(w, others)
 		})
 	}
-	s.unlaunched = nil
+	s.gathering.launched(len(s.unlaunched))
+	clear(s.unlaunched)
+	s.unlaunched = s.unlaunched[:0]
 }
 
 // end has the reader resume the task of w. One sync or reply usually ends many waits. If they have goroutines, the first
 // yields to the others before it wakes the reader, which Go would run next, so that all their replies share a write.
 func (s *Scheduler) end(w *wait, yield bool) {
-	close(w.over)
+	w.over.Done()
 	s.mu.Lock()
 	s.ended = append(s.ended, w)
 	first := len(s.ended) == 1
@@ -252,7 +290,7 @@ func (s *Scheduler) finish(channel uint16) {
 		if t.wait.cancel != nil {
 			t.wait.cancel()
 		}
-		<-t.wait.over
+		t.wait.over.Wait()
 		s.resume(t.wait)
 	}
 }

@@ -150,6 +150,21 @@ func TestSuspendUntil(t *testing.T) {
 	}
 }
 
+// request is a Request made of functions.
+type request struct {
+	signal      *Signal
+	send, await func()
+	gathers     bool
+}
+
+func (r request) Await()        { r.await() }
+func (r request) Gathers() bool { return r.gathers }
+
+func (r request) Send() *Signal {
+	r.send()
+	return r.signal
+}
+
 func TestExpect(t *testing.T) {
 	for _, row := range []struct {
 		name         string
@@ -179,10 +194,11 @@ func TestExpect(t *testing.T) {
 					if row.answer > 0 {
 						send = func() { time.AfterFunc(row.answer, answer) }
 					}
-					r.Expect(&signal, send, func() {
+					await := func() {
 						<-done
 						blocks++
-					})
+					}
+					r.Expect(request{signal: &signal, send: send, await: await}, func() {})
 					r.log = append(r.log, "answered")
 					return nil
 				}
@@ -196,7 +212,7 @@ func TestExpect(t *testing.T) {
 				_ = r.Start(1, work)
 				took := time.Since(began)
 				time.Sleep(time.Hour)
-				if blocks != 3 || took != 3*row.took {
+				if blocks != 3 || took != 2*row.took+row.answer { // after Close it waits in place
 					t.Errorf("three waits took %v, and called block %d times", took, blocks)
 				}
 			})
