@@ -27,6 +27,23 @@ type FilterIndex interface {
 	Match(header []byte, now int64) []any
 }
 
+// ProbingFilter is a Filter that may demand certain values of one property.
+type ProbingFilter interface {
+	Filter
+	// Probe returns that demand, or nil.
+	Probe() Probe
+}
+
+// Probe rules out messages by the hash of one property. It must be safe for concurrent use.
+type Probe interface {
+	// Property is equal only for probes whose Hash is the same function.
+	Property() string
+	// Hash hashes the property of the message with the given content header. All its bits are used.
+	Hash(header []byte) uint64
+	// Wanted lists the hashes of all messages that pass the filter.
+	Wanted() []uint64
+}
+
 // filterSet holds a filter for each of its owners. A nil filter passes all messages.
 type filterSet[T comparable] struct {
 	index  FilterIndex      // nil until there is an IndexedFilter

@@ -34,12 +34,13 @@ type Queue struct {
 	preempts      bool  // see policy.Settings.ActivePreempts
 	turn          uint8 // position in the cycle of high and normal messages; see highTurns
 
-	kind   *kind // element of kinds
-	rules  rules
-	ring   ring
-	tables *tables // nil until an entry has details
-	source Source  // or nil
-	stall  stall
+	kind    *kind // element of kinds
+	rules   rules
+	ring    ring
+	tables  *tables  // nil until an entry has details
+	summary *summary // nil unless a scan has left one
+	source  Source   // or nil
+	stall   stall
 
 	readyBytes   int64 // total body size of ready messages
 	unackedBytes int64 // total body size of unacknowledged messages, excluding dead-lettered ones
@@ -379,6 +380,9 @@ func (q *Queue) trim(fx *Effects) {
 		q.followDepartures(fx)
 	}
 	q.ring.trim()
+	if q.summary != nil && q.summary.outlived(q.ring.live) {
+		q.summary = nil
+	}
 	if q.ring.live == 0 {
 		q.deadlines = false
 		q.forgetOrder()

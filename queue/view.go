@@ -43,6 +43,7 @@ type views struct {
 type view struct {
 	owner       *views
 	filter      Filter // nil passes all
+	probe       Probe  // of filter, or nil
 	browses     bool
 	woken       bool
 	users       int
@@ -74,6 +75,10 @@ func (q *Queue) openView(c *Consumer) error {
 		c.view = &view{owner: vs, filter: c.Filter, browses: c.Browses}
 		if q.ring.live > q.ring.count(markNote) {
 			c.view.end = q.ring.next
+		}
+		probing, can := c.Filter.(ProbingFilter)
+		if can && !c.view.complete() {
+			c.view.probe = probing.Probe()
 		}
 		vs.all = append(vs.all, c.view)
 		vs.filters.add(c.view, c.Filter)

@@ -24,6 +24,11 @@ type Scan struct {
 	end     uint64 // the step covers the entries below it
 	found   []scanHit
 
+	// If the step extends a summary, Test hashes the entries from hashFrom on with probe.
+	summary  *summary
+	probe    Probe
+	hashFrom uint64
+
 	// Test cannot use the queue's filters without its lock. It builds these, which last while the targets stay the same.
 	filters filterSet[int32] // by index in targets
 	indexed []*view          // the views in filters
@@ -32,10 +37,12 @@ type Scan struct {
 
 // ScanEntry is a message to be tested. It owns no reference.
 type ScanEntry struct {
-	Seq   uint64
-	Pos   store.Pos
-	Size  uint32
-	level uint8
+	Seq    uint64
+	Pos    store.Pos
+	Size   uint32
+	level  uint8
+	hashed bool
+	hash   uint64
 }
 
 // scanTarget is a view, with the entries that it had yet to test when the step began.
@@ -72,13 +79,16 @@ func (q *Queue) NextScan(s *Scan) bool {
 		return false
 	}
 	s.Entries, s.targets, s.found, s.end = s.Entries[:0], s.targets[:0], s.found[:0], lead.end
+	if s.useSummary(q.summaryFor(lead), lead) {
+		return true
+	}
 	size, most := 0, min(max(scanTests/len(vs.all), slotsPerChunk), scanEntries)
 	for e := range q.Browse(lead.cursor) {
 		if e.Seq >= lead.end || len(s.Entries) == most || size >= scanBytes {
 			s.end = min(e.Seq, lead.end)
 			break
 		}
-		s.Entries, size = append(s.Entries, ScanEntry{e.Seq, e.Pos, e.Size, e.Priority}), size+int(e.Size)
+		s.Entries, size = append(s.Entries, ScanEntry{Seq: e.Seq, Pos: e.Pos, Size: e.Size, level: e.Priority}), size+int(e.Size)
 	}
 	for _, v := range vs.all {
 		if !v.complete() && v.cursor >= lead.cursor && v.cursor < s.end && !v.saturated() {
@@ -91,11 +101,27 @@ func (q *Queue) NextScan(s *Scan) bool {
 	return true
 }
 
+// useSummary makes the step skip what m rules out for lead, and reports whether that is anything. If not, the step extends
+// m where it can. m may be nil.
+func (s *Scan) useSummary(m *summary, lead *view) (skips bool) {
+	s.summary = nil
+	if m == nil || lead.cursor > m.end {
+		return false
+	}
+	next := m.skip(lead.cursor, lead.probe.Wanted())
+	if next > lead.cursor {
+		s.end, s.targets = next, append(s.targets, scanTarget{lead, lead.cursor, lead.end})
+		return true
+	}
+	s.summary, s.probe, s.hashFrom = m, lead.probe, m.end
+	return false
+}
+
 // NeedsHeaders reports whether Test looks at the headers in this step.
 func (s *Scan) NeedsHeaders() bool {
 	for _, t := range s.targets {
 		if t.view.filter != nil {
-			return true
+			return len(s.Entries) > 0
 		}
 	}
 	return false
@@ -110,6 +136,9 @@ func (s *Scan) Test(i int, header []byte, now int64) {
 		}
 	}
 	seq := s.Entries[i].Seq
+	if s.summary != nil && seq >= s.hashFrom {
+		s.Entries[i].hash, s.Entries[i].hashed = s.probe.Hash(header), true
+	}
 	s.passed = s.filters.match(s.passed[:0], header, now)
 	for _, k := range s.passed {
 		if t := &s.targets[k]; seq >= t.from && seq < t.end {
@@ -123,6 +152,9 @@ func (s *Scan) Postpone(i int) { s.end = s.Entries[i].Seq }
 
 // Scanned takes over the results of a step, and delivers.
 func (q *Queue) Scanned(now int64, s *Scan, fx *Effects) {
+	if s.summary != nil {
+		s.extendSummary()
+	}
 	for _, hit := range s.found {
 		if v, e := s.targets[hit.target].view, &s.Entries[hit.entry]; v.users > 0 && q.ring.isLive(e.Seq) {
 			v.add(&q.ring, e.Seq, e.level)

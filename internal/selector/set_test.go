@@ -59,6 +59,9 @@ func TestSet_AgreesWithTestingEach(t *testing.T) {
 			if !slices.EqualFunc(set.Match(nil, header, now), want, func(m *Member[int], i int) bool { return m.Owner == i }) {
 				t.Fatalf("step %d: the matches of %q are not %v", step, header, want)
 			}
+			for _, i := range want {
+				checkProbe(t, pool[i], header)
+			}
 		}
 	}
 	for _, owner := range owners {
@@ -82,6 +85,28 @@ func TestSet_TestsFewOfMany(t *testing.T) {
 		allocations := testing.AllocsPerRun(1, func() { set.Match(list, basic, now) })
 		if len(list) > 2 || allocations > 0 {
 			t.Errorf("%s: %d candidates, %v allocations", form, len(list), allocations)
+		}
+	}
+}
+
+// checkProbe checks that the probe of s, which may be nil, does not rule out a message that passes s.
+func checkProbe(t *testing.T, s *Selector, header []byte) {
+	t.Helper()
+	if s == nil {
+		return
+	}
+	p := s.Probe()
+	if p != nil && !slices.Contains(p.Wanted(), p.Hash(header)) {
+		t.Fatalf("the probe of %s rules out %q", s.Key(), header)
+	}
+}
+
+func TestProbe_RulesOutOtherValues(t *testing.T) {
+	for _, source := range []string{"JMSCorrelationID = 'other'", "n IN (70, 71) AND f > 1", "color = 'a' OR color = 'b'"} {
+		s, _ := ForConsumer(argument(jms, source))
+		p := s.Probe()
+		if p == nil || slices.Contains(p.Wanted(), p.Hash(basic)) {
+			t.Errorf("%s has the probe %+v", source, p)
 		}
 	}
 }

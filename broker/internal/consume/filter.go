@@ -5,10 +5,18 @@ import (
 	"amqpd/queue"
 )
 
-// filter makes a selector a queue.IndexedFilter.
+// filter makes a selector a queue.IndexedFilter and a queue.ProbingFilter.
 type filter struct{ *selector.Selector }
 
 func (filter) NewIndex() queue.FilterIndex { return new(filterIndex) }
+
+func (f filter) Probe() queue.Probe {
+	p := f.Selector.Probe()
+	if p == nil {
+		return nil
+	}
+	return p
+}
 
 type filterIndex struct {
 	set     selector.Set[any]
