@@ -71,6 +71,13 @@ type matcher struct {
 
 func newMatcher(d broker.LinkDefinitions) *matcher {
 	m := &matcher{d, map[string][]*upstream{}}
+	hasUpstream := false
+	for parameter := range d.View.Parameters(d.Vhost) {
+		hasUpstream = hasUpstream || parameter.Component == ComponentUpstream
+	}
+	if !hasUpstream { // each declare comes here
+		return m
+	}
 	for _, p := range d.View.Policies(d.Vhost) {
 		if list := upstreamsOf(d.View, &p); len(list) > 0 {
 			m.byPolicy[p.Name] = list

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp/syntax"
 	"strings"
+	"unicode/utf8"
 )
 
 // Pattern is the compiled regular expression of a policy or a permission. It is unanchored and
@@ -18,10 +19,11 @@ import (
 // As in PCRE, resources are bounded: MaxPattern limits the compiled size, and maxSteps the work of one
 // match.
 type Pattern struct {
-	source string
-	size   int
-	linear *linearMatcher // set if the pattern has no lookarounds
-	around *aroundMatcher // set if it has lookarounds
+	source  string
+	size    int
+	literal string         // every name that matches contains it
+	linear  *linearMatcher // set if the pattern has no lookarounds
+	around  *aroundMatcher // set if it has lookarounds
 }
 
 // PatternError describes an invalid regular expression with PCRE's message and the byte offset of the
@@ -53,7 +55,25 @@ func compileWithin(text string, most int) (*Pattern, error) {
 	if err != nil {
 		return nil, explain(text, err)
 	}
-	return &Pattern{source: text, size: size(root), linear: linear}, nil
+	return &Pattern{source: text, size: size(root), literal: longestLiteral(root), linear: linear}, nil
+}
+
+// longestLiteral returns a text that is part of every match, or "". U+FFFD does not count, because it also matches
+// invalid bytes.
+func longestLiteral(re *syntax.Regexp) (text string) {
+	if re.Op == syntax.OpLiteral && re.Flags&syntax.FoldCase == 0 && !strings.ContainsRune(string(re.Rune), utf8.RuneError) {
+		return string(re.Rune)
+	}
+	if re.Op != syntax.OpConcat && re.Op != syntax.OpCapture {
+		return ""
+	}
+	for _, part := range re.Sub {
+		found := longestLiteral(part)
+		if len(found) > len(text) {
+			text = found
+		}
+	}
+	return text
 }
 
 // CheckPattern returns the error that CompilePattern would return, without the cost of compiling.
@@ -122,7 +142,7 @@ func (p *Pattern) match(s string, steps *int) bool {
 	if p.around != nil {
 		return p.around.match(s, steps)
 	}
-	return p.linear.match(s, steps)
+	return strings.Contains(s, p.literal) && p.linear.match(s, steps)
 }
 
 // pcreMessages maps Go's error codes to PCRE's messages.

@@ -143,7 +143,7 @@ func TestPatternFaultLayout(t *testing.T) {
 func TestPatternBudget(t *testing.T) {
 	name := strings.Repeat("a", 255)
 	policies := []Policy{{Name: "all", Pattern: ".*", Priority: -1}}
-	for _, pattern := range []string{`(?=a)(a*)*(a*)*b`, `^(?!(a*)*(a*)*b)`, `(?!(a|a?)+$b)x`, strings.Repeat("(a?){1000}", 2) + "bc"} {
+	for _, pattern := range []string{`(?=a)(a*)*(a*)*b`, `^(?!(a*)*(a*)*b)`, `(?!(a|a?)+$b)x`, strings.Repeat("(a?){1000}", 2) + "[bc][bc]"} {
 		p, err := CompilePattern(pattern)
 		if err != nil {
 			t.Fatal(err)
@@ -171,6 +171,9 @@ func TestPatternBudget(t *testing.T) {
 func FuzzPattern(f *testing.F) {
 	for _, seed := range []string{`(?m)^q$|\bx`, `^(?!amq\.).*`, `(?<=a)b`, `\Qa\E`, `[[:alpha:]]+?`, `(?i)x{2,3}`, `((a*)*)*`, `(?P<amqpdAround0>a)`} {
 		f.Add(seed, "amq.x")
+	}
+	for _, literal := range []string{`(?i)AMQ`, `(long)?amq`, `(long|q)\.`, `a(long)*(m(q))`, `x\x{FFFD}`, `(long){0,2}q`, `amq\.y`} {
+		f.Add(literal, "amq.x\xff")
 	}
 	f.Fuzz(func(t *testing.T, pattern, name string) {
 		if len(pattern) > 255 || len(name) > 255 {
