@@ -50,11 +50,12 @@ type committer struct {
 
 	outside atomic.Pointer[func() error] // see Store.BeforeWrite
 
-	kicks chan struct{} // signals that a caller is waiting for a commit
-	syncs chan struct{} // signals that the compactor needs a sync, in any mode
-	space chan struct{} // signals that the compactor has freed disk space
-	stop  chan struct{} // closed to make the committer flush and exit
-	ended chan struct{} // closed when run returns
+	kicks   chan struct{} // signals that a caller is waiting for a commit
+	flushes chan struct{} // signals that flush has fired
+	syncs   chan struct{} // signals that a sync is due, in any mode
+	space   chan struct{} // signals that the compactor has freed disk space
+	stop    chan struct{} // closed to make the committer flush and exit
+	ended   chan struct{} // closed when run returns
 
 	appends    chan struct{} // wakes the sealer
 	commits    chan struct{} // wakes the announcer
@@ -138,12 +139,8 @@ func (c *committer) run() {
 		select {
 		case <-c.kicks:
 			c.step(toDurable)
-		case <-c.soon.C:
-			c.step(toDurable)
-		case <-c.flush.C:
+		case <-c.flushes:
 			c.step(toWritten)
-		case <-c.syncTick.C:
-			c.step(toSynced)
 		case <-c.syncs:
 			c.step(toSynced)
 		case <-c.stop:

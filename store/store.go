@@ -353,6 +353,7 @@ func newCommitter(s *Store) *committer {
 		setAside:    s.setAside,
 		upgrade:     s.raiseFormat,
 		kicks:       make(chan struct{}, 1),
+		flushes:     make(chan struct{}, 1),
 		syncs:       make(chan struct{}, 1),
 		space:       make(chan struct{}, 1),
 		mu:          make(turnLock, 1),
@@ -362,10 +363,11 @@ func newCommitter(s *Store) *committer {
 		ended:       make(chan struct{}),
 		copies:      newCopies(),
 		stats:       &s.stats.commit,
-		flush:       time.NewTimer(time.Hour),
-		soon:        time.NewTimer(time.Hour),
-		syncTick:    time.NewTimer(time.Hour),
 	}
+	// In the select of run, timers would be added to the runtime's heap again after each commit.
+	c.flush = time.AfterFunc(time.Hour, func() { signal(c.flushes) })
+	c.soon = time.AfterFunc(time.Hour, func() { signal(c.kicks) })
+	c.syncTick = time.AfterFunc(time.Hour, c.wantSync)
 	c.budget.Store(int64(s.o.TailMemory))
 	c.flush.Stop()
 	c.soon.Stop()
