@@ -41,7 +41,9 @@ func (n *node) enabledPlugins() value {
 	}
 	settings := map[string]string{}
 	for _, s := range n.c.s.settings.Settings() {
-		settings[s.Name] = s.Value
+		if slices.ContainsFunc(plugins.Switches, func(w plugins.Switch) bool { return w.Setting == s.Name }) {
+			settings[s.Name] = s.Value
+		}
 	}
 	return strs(plugins.Running(protocols, settings))
 }

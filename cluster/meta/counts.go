@@ -14,17 +14,20 @@ type summary struct {
 	delayQueues []uint64 // IDs
 }
 
-// summaryCache keeps the summary of a view that no longer changes.
-type summaryCache = atomic.Pointer[summary]
+// summaryCache keeps what was computed from a view that no longer changes.
+type summaryCache struct {
+	summary atomic.Pointer[summary]
+	shares  atomic.Pointer[map[uint8]Share]
+}
 
 func (v *View) summary() *summary {
 	if v.cache == nil {
 		return v.summarize()
 	}
-	if v.cache.Load() == nil {
-		v.cache.Store(v.summarize())
+	if v.cache.summary.Load() == nil {
+		v.cache.summary.Store(v.summarize())
 	}
-	return v.cache.Load()
+	return v.cache.summary.Load()
 }
 
 func (v *View) summarize() *summary {

@@ -1,5 +1,7 @@
 package meta
 
+import "maps"
+
 // Share counts one node's part of the cluster's queues.
 type Share struct {
 	Leads  int // queues that the node leads
@@ -23,8 +25,18 @@ func (v *View) Waiting() int {
 	return n
 }
 
-// Shares returns each node's Share, by Node.Number. It is empty on a standalone node.
+// Shares returns each node's Share, by Node.Number. It is empty on a standalone node. The first call on a view visits its queues.
 func (v *View) Shares() map[uint8]Share {
+	if v.cache == nil {
+		return v.countShares()
+	}
+	if v.cache.shares.Load() == nil {
+		v.cache.shares.Store(new(v.countShares()))
+	}
+	return maps.Clone(*v.cache.shares.Load())
+}
+
+func (v *View) countShares() map[uint8]Share {
 	shares := map[uint8]Share{}
 	var alive NodeSet
 	for n := range v.Nodes() {

@@ -23,6 +23,7 @@ type Running struct {
 	mu      sync.Mutex
 	now     *Config           // guarded by mu; the settings in effect; replaced, never modified
 	sources map[string]string // guarded by mu; the values last read from the sources
+	shown   []mgmt.Setting    // guarded by mu; the result of Settings, or nil after a change
 }
 
 // NewRunning starts with c in effect.
@@ -75,7 +76,7 @@ func (r *Running) Reload() error {
 				changes[s.key] = text
 			}
 		}
-		r.sources = next.texts
+		r.sources, r.shown = next.texts, nil
 	}
 	return r.change(changes)
 }
@@ -106,7 +107,7 @@ func (r *Running) change(changes map[string]string) error {
 			r.log.Info("setting changed", "setting", s.key, "value", s.shown(text), "before", s.shown(r.now.texts[s.key]))
 		}
 	}
-	r.now = &next
+	r.now, r.shown = &next, nil
 	return err
 }
 
@@ -114,6 +115,14 @@ func (r *Running) change(changes map[string]string) error {
 func (r *Running) Settings() []mgmt.Setting {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.shown == nil {
+		r.shown = r.describe()
+	}
+	return slices.Clone(r.shown)
+}
+
+// describe lists the settings. Hiding their secrets takes longer than a whole request for /api/nodes. The caller holds mu.
+func (r *Running) describe() []mgmt.Setting {
 	list := make([]mgmt.Setting, len(settings))
 	for i, s := range settings {
 		list[i] = mgmt.Setting{

@@ -54,9 +54,11 @@ func Enabled(list []string) []string {
 	return builtIn(func(s Switch) bool { return rabbitmq.Enables(list, s.Plugin) })
 }
 
+// plain turns the protocol of a listener with TLS into that of one without.
+var plain = strings.NewReplacer("https", "http", "/ssl", "")
+
 // Running returns the built-in plugins of a node with these listeners and settings.
 func Running(protocols []string, settings map[string]string) []string {
-	plain := strings.NewReplacer("https", "http", "/ssl", "")
 	return builtIn(func(s Switch) bool {
 		if s.protocol == "" {
 			return IsOn(settings[s.Setting])

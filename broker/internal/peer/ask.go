@@ -128,6 +128,15 @@ func Answer[Q, A any](n *Node, service string, timeout time.Duration, answer fun
 // AskAll asks all other nodes at once, and returns their answers by node name. missing names the nodes that are
 // down, lack the feature or did not answer.
 func AskAll[A, Q any](n *Node, f Feature, service string, timeout time.Duration, question Q) (answers map[string]A, missing []string) {
+	return askEach(n, f, func(node string) (A, error) { return Ask[A](n, node, service, timeout, question) })
+}
+
+// AskAllOften is AskAll with AskOften.
+func AskAllOften[A, Q any](n *Node, f Feature, service string, timeout time.Duration, question Q) (answers map[string]A, missing []string) {
+	return askEach(n, f, func(node string) (A, error) { return AskOften[A](n, node, service, timeout, question) })
+}
+
+func askEach[A any](n *Node, f Feature, askOne func(node string) (A, error)) (answers map[string]A, missing []string) {
 	answers = map[string]A{}
 	if n.Single() {
 		return answers, nil
@@ -144,7 +153,8 @@ func AskAll[A, Q any](n *Node, f Feature, service string, timeout time.Duration,
 			continue
 		}
 		asking.Go(func() {
-			if answer, err := Ask[A](n, other.ID, service, timeout, question); err == nil {
+			answer, err := askOne(other.ID)
+			if err == nil {
 				mu.Lock()
 				defer mu.Unlock()
 				answers[other.Name] = answer

@@ -21,6 +21,7 @@ type Cache[L any] struct {
 
 	// The last listing of the descriptors, without those of clients. Guarded by mu.
 	listAgain      time.Time
+	listedAt       time.Time
 	files, sockets int
 }
 
@@ -43,14 +44,22 @@ const listingRest = 2 * time.Millisecond
 func (m *Cache[L]) OpenFiles(clients int) (files, sockets int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if now := time.Now(); now.After(m.listAgain) {
+	if now := time.Now(); now.After(m.listAgain) && !m.unchanged(now, clients) {
 		if files, sockets = descriptors("/proc/self/fd"); files == 0 {
 			return 0, 0
 		}
 		m.files, m.sockets = max(files-clients, 0), max(sockets-clients, 0)
+		m.listedAt = now
 		m.listAgain = now.Add(max(readingInterval, time.Duration(files)*listingRest))
 	}
 	return m.files + clients, m.sockets + clients
+}
+
+// unchanged reports whether a listing from the last minute still has the right number of descriptors. From Linux 6.2 on
+// that is the size of their directory. REQUIRES mu.
+func (m *Cache[L]) unchanged(now time.Time, clients int) bool {
+	info, err := os.Stat("/proc/self/fd")
+	return err == nil && info.Size() == int64(m.files+clients) && now.Sub(m.listedAt) < time.Minute
 }
 
 // Read returns a reading that is at most readingInterval old.
