@@ -140,7 +140,7 @@ func (g *gossip) run(rekeyed <-chan struct{}) {
 		select {
 		case <-g.update:
 			for _, p := range g.poolsNow() {
-				p.list.UpdateNode(time.Second) // a missed update arrives with the next state exchange
+				p.hurry(func() { p.list.UpdateNode(time.Second) }) // a missed update arrives with the next state exchange
 			}
 		case <-rekeyed:
 			rekeyed = g.port.streams.keyring.changed.next()

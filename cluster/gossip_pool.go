@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"errors"
 	"log"
+	"net"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -34,7 +36,9 @@ func (g *gossip) newPool(k *keys) (*pool, error) {
 	config.Transport = transport
 	config.Label, config.SecretKey = k.label, k.gossip
 	config.EnableCompression = false // it allocates 64 KiB for each packet, and most have under 200 bytes
-	config.GossipInterval = leaderTick
+	// These timers share the wake-ups of a member's heartbeats. The suspicion lasts about as long as by default.
+	config.GossipInterval, config.ProbeTimeout, config.ProbeInterval = heartbeatInterval, 2*heartbeatInterval, 4*heartbeatInterval
+	config.SuspicionMult = 3
 	config.TCPTimeout = 5 * time.Second
 	config.DeadNodeReclaimTime = time.Second // a container may return with a different address
 	config.Events, config.Delegate, config.Ping = p, g, g
@@ -48,8 +52,40 @@ func (g *gossip) newPool(k *keys) (*pool, error) {
 
 // close announces that this node is leaving the pool.
 func (p *pool) close() error {
-	p.list.Leave(500 * time.Millisecond) // fails harmlessly if no other node is left
+	p.hurry(func() { p.list.Leave(500 * time.Millisecond) }) // fails harmlessly if no other node is left
 	return p.list.Shutdown()
+}
+
+// hurry calls broadcast, which returns when memberlist has sent a message often enough. Meanwhile it pings a few members,
+// because a ping carries such messages too, and the next round of gossip may be far away.
+func (p *pool) hurry(broadcast func()) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		broadcast()
+	}()
+	for {
+		select {
+		case <-done:
+			return
+		case <-time.After(leaderTick / 4):
+			p.pingSome()
+		}
+	}
+}
+
+// pingSome pings as many members as a round of gossip reaches. It does not wait for their answers.
+func (p *pool) pingSome() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	left := 3
+	for id, other := range p.nodes {
+		address, err := netip.ParseAddrPort(other.address)
+		if err == nil && left > 0 {
+			left--
+			go p.list.Ping(id, net.UDPAddrFromAddrPort(address))
+		}
+	}
 }
 
 // NotifyJoin implements memberlist.EventDelegate.

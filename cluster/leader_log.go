@@ -59,10 +59,7 @@ func newRemoteLog(conn net.Conn, led <-chan struct{}, stop func()) *remoteLog {
 func (l *remoteLog) send(bundle []byte) error {
 	l.conn.SetWriteDeadline(time.Now().Add(writeLimit))
 	head := binary.LittleEndian.AppendUint32(nil, uint32(len(bundle)))
-	if _, err := l.conn.Write(head); err != nil {
-		return err
-	}
-	_, err := l.conn.Write(bundle)
+	_, err := l.conn.Write(append(head, bundle...)) // two writes would wake the leader twice
 	return err
 }
 

@@ -45,6 +45,8 @@ type raftLog struct {
 	places []place           // location of each entry, without gaps
 	first  uint64            // index of the first entry, or of the next one if the log is empty
 	stable map[string][]byte // the values passed to Set
+
+	lastRead atomic.Pointer[cachedRecord]
 }
 
 // raftFile is one file of the Raft log.
@@ -115,11 +117,7 @@ func (l *raftLog) GetLog(index uint64, log *raft.Log) error {
 		return raft.ErrLogNotFound
 	}
 	p := l.places[index-l.first]
-	b := make([]byte, p.size)
-	err := disk.Retry(func() error { // Raft panics if it cannot read a committed entry
-		_, err := strictReader{p.file.f}.ReadAt(b, int64(p.off))
-		return err
-	})
+	b, err := l.readRecord(p)
 	if err != nil {
 		return fmt.Errorf("entry %d in %s: %w", index, p.file.name, err)
 	}
@@ -300,4 +298,29 @@ func (l *raftLog) Close() error {
 	}
 	l.files, l.places, l.next = nil, nil, nil
 	return err
+}
+
+// cachedRecord is a record that was read from a place. Files are only appended to, so it stays valid.
+type cachedRecord struct {
+	place place
+	bytes []byte
+}
+
+// readRecord returns the bytes at p. It keeps a small last entry, which Raft reads again for each request between nodes,
+// even on an idle cluster. The caller holds mu.
+func (l *raftLog) readRecord(p place) ([]byte, error) {
+	const maxCached = 16 << 10 // bytes
+	cached := l.lastRead.Load()
+	if cached != nil && cached.place == p {
+		return slices.Clone(cached.bytes), nil
+	}
+	b := make([]byte, p.size)
+	err := disk.Retry(func() error { // Raft panics if it cannot read a committed entry
+		_, err := strictReader{p.file.f}.ReadAt(b, int64(p.off))
+		return err
+	})
+	if err == nil && len(b) <= maxCached && p == l.places[len(l.places)-1] {
+		l.lastRead.Store(&cachedRecord{p, slices.Clone(b)})
+	}
+	return b, err
 }

@@ -59,6 +59,7 @@ func (a answer) lastChange() uint64 { return cmp.Or(a.Changed, a.Index) }
 // directly.
 type session struct {
 	heartbeat func() heartbeat // returns the current heartbeat contents
+	oddTicks  bool             // see untilHeartbeat; set before the node listens
 
 	clock *clock         // source of all times in this struct
 	until atomic.Int64   // end of the lease
@@ -261,47 +262,53 @@ func (s *session) broken() {
 	}
 }
 
+// untilHeartbeat returns the time until this process's next tick. It uses every other one of the leader's, from the one
+// at which its gossip has started.
+func (s *session) untilHeartbeat() time.Duration {
+	even := tick.Until(heartbeatInterval)
+	switch {
+	case !s.oddTicks:
+		return even
+	case even > leaderTick:
+		return even - leaderTick
+	}
+	return even + leaderTick
+}
+
 // run exchanges heartbeats with the leader over conn, until the connection fails or ctx ends.
 func (s *session) run(ctx context.Context, conn net.Conn) {
 	defer s.broken()
-	answers := make(chan answer)
+	var last atomic.Int64 // when the last answer arrived
+	last.Store(int64(s.clock.now()))
+	lost := make(chan struct{})
 	go func() {
-		defer close(answers)
+		defer close(lost)
 		for d := json.NewDecoder(conn); ; {
 			var a answer
-			if d.Decode(&a) != nil {
+			if d.Decode(&a) != nil || ctx.Err() != nil {
 				return
 			}
-			answers <- a
+			last.Store(int64(s.clock.now()))
+			s.answered(a)
 		}
 	}()
 	defer func() {
 		conn.Close()
-		for range answers { // wait for the reader goroutine to exit
-		}
+		<-lost
 	}()
 	out := json.NewEncoder(conn)
-	last := s.clock.now() // when the last answer arrived
 	for {
 		conn.SetWriteDeadline(time.Now().Add(leaseTime))
-		if out.Encode(s.next()) != nil || s.clock.now()-last > leaseTime {
+		if out.Encode(s.next()) != nil || s.clock.now()-time.Duration(last.Load()) > leaseTime {
 			return
 		}
-		for pause := tick.Next(heartbeatInterval); pause != nil; {
-			select {
-			case a, ok := <-answers:
-				if !ok {
-					return
-				}
-				last = s.clock.now()
-				s.answered(a)
-			case <-s.wake:
-				pause = nil
-			case <-pause:
-				pause = nil
-			case <-ctx.Done():
-				return
-			}
+		select {
+		case <-s.wake:
+		case <-time.After(s.untilHeartbeat()):
+		case <-lost:
+			return
+		case <-ctx.Done():
+			return
 		}
 	}
 }

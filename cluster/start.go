@@ -125,7 +125,8 @@ func (n *Node) listen() error {
 	}
 	self.News = nil
 	// memberlist's timers count from its start. Started at a tick, they share the wake-ups of the other periodic work.
-	time.Sleep(tick.Until(leaderTick))
+	n.session.oddTicks = tick.Until(heartbeatInterval) > leaderTick
+	time.Sleep(n.session.untilHeartbeat())
 	udp, err := n.bind(n.listenAddress())
 	if err != nil {
 		return err

@@ -116,14 +116,17 @@ const CheckInterval = 500 * time.Millisecond
 // Watch is the goroutine of a cluster member that notices when a lease returns, a fenced node's lease
 // has expired, or a replica stops or starts being worth reading.
 func (s *Set) Watch() {
-	for due := time.After(CheckInterval); ; due = tick.Next(CheckInterval) {
+	for due := time.After(CheckInterval); ; {
 		select {
 		case <-s.node.Context().Done():
 			return
 		case <-due:
 		}
+		interval := time.Second // without streams, it shares the wake-ups of other periodic work
 		for _, r := range s.list() {
 			r.check()
+			interval = CheckInterval
 		}
+		due = tick.Next(interval)
 	}
 }
