@@ -564,7 +564,7 @@ func (t *batch) perform(q *localQueue) {
 		q.watchSync()
 	}
 	q.usage.Note(t.now, q.core.Ready() > 0 && q.core.Consumers() > 0)
-	t.b.stats.changes.touch(q)
+	q.touchLocked()
 }
 
 // enact writes the deliveries and store records that the effects call for. REQUIRES q.mu.

@@ -179,7 +179,6 @@ func Open(o Options) (*Broker, error) {
 	}
 	b.peers.forwarders.b = b
 	b.clients = clientid.New(b.node, clientHost{b})
-	b.stats.changes.epoch.Store(1)
 	b.access.authenticator = auth.NewAuthenticator(defs.Directory{State: b.state}, auth.Options{
 		LoopbackUsers: o.LoopbackUsers,
 		MaxWaiting:    procstat.MaxSockets(procstat.DescriptorLimit()) / 2, // the rest is for users who need no hash

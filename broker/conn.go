@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/changed"
 	"amqpd/broker/internal/heartbeat"
 	"amqpd/broker/internal/roster"
 	"amqpd/broker/internal/wire"
@@ -113,7 +114,9 @@ type flow struct {
 type traffic struct {
 	received atomic.Int64  // bytes
 	reads    atomic.Uint64 // socket reads
-	reported connTraffic   // guarded by out.Mu
+	finished atomic.Bool   // the connection no longer counts in gauges
+	mark     changed.Mark[*conn]
+	reported connTraffic // guarded by out.Mu
 }
 
 // connLists holds the parts of a connection that other goroutines iterate over. Guarded by out.Mu.
@@ -195,6 +198,7 @@ func (c *conn) returnBatch() {
 
 // serve begins the connection's reader goroutine.
 func (c *conn) serve() {
+	c.out.OnWrite(c.touch)
 	c.life.deadline = time.AfterFunc(c.b.options.Load().HandshakeTimeout, c.hangUp)
 	if tc, ok := c.nc.(socket.Encrypted); ok {
 		if err := tc.Handshake(); err != nil {
@@ -234,6 +238,7 @@ func (c *conn) readOnce() bool {
 	c.flow.busy.Store(false)
 	input, err := c.readInput()
 	c.flow.busy.Store(true)
+	c.touch()
 	c.takeBatch()
 	if n := c.in.LastRead(); n > 0 {
 		c.traffic.received.Add(int64(n))
@@ -400,8 +405,9 @@ func (c *conn) finish() {
 	c.in.ReleaseBuffer()
 	c.release()
 	c.returnBatch()
-	v, _ := c.report()
-	if v != nil {
+	c.traffic.finished.Store(true)
+	c.b.stats.active.Forget(&c.traffic.mark)
+	if c.report() {
 		c.b.stats.churn.connectionsClosed.Add(1)
 	}
 	c.b.stats.open.Remove(c.name, c)

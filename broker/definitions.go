@@ -265,7 +265,7 @@ func (b *Broker) add(added *meta.Objects, by map[match.Object]meta.Found, owner 
 			if q := v.addQueue(d, f, owner).here(); q != nil {
 				b.stats.churn.queuesCreated.Add(1)
 				q.mu.Lock()
-				b.stats.changes.touch(q) // otherwise other nodes show it as idle since this node started
+				q.touchLocked() // otherwise other nodes show it as idle since this node started
 				q.mu.Unlock()
 			}
 			if f.By == nil {

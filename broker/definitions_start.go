@@ -170,7 +170,7 @@ func (q *localQueue) restore(p *recoveryProgress) {
 	q.deliveredBefore = q.restoreCore(q.core, p)
 	q.inheritedBefore = q.core.NextSeq()
 	if q.core.Ready() > 0 || q.led != nil {
-		q.b.stats.changes.touch(q) // so that totals and samples include it before its first use
+		q.touchLocked() // so that totals and samples include it before its first use
 	}
 }
 

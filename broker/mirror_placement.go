@@ -211,7 +211,7 @@ func (q *localQueue) depose(t *batch) {
 	t.released = append(t.released, t.fx.Release...)
 	t.fx.Reset()
 	q.reportLocked()
-	q.b.stats.changes.forget(q)
+	q.leaveStats()
 	q.b.timers.Cancel(&q.timer)
 	q.b.mirrors.timers.Cancel(&q.leaderTimer)
 	c := &mirror.Copy{Queue: q.id, Number: q.core.ID(), Core: q.core, Horizon: horizon, Receipts: q.receipts}

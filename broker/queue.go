@@ -7,6 +7,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/age"
+	"amqpd/broker/internal/changed"
 	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/diskuse"
 	"amqpd/broker/internal/fate"
@@ -175,7 +176,7 @@ type localQueue struct {
 	usage           pace.Usage      // guarded by mu
 	arrivals        age.Handle      // guarded by mu
 
-	change      changeLink
+	change      changed.Mark[*localQueue]
 	reported    *QueueCounts     // guarded by mu: counts already added to the totals, or nil
 	stored      atomic.Int64     // see reportStored
 	headerBytes *diskuse.Headers // guarded by mu
@@ -525,7 +526,7 @@ func (q *localQueue) remove(t *batch) (ready int, consumers []*consumer) {
 	q.dropCold()
 	q.reportLocked()
 	q.reportStored(0)
-	q.b.stats.changes.forget(q)
+	q.leaveStats()
 	q.gone = true
 	q.b.timers.Cancel(&q.timer)
 	return ready, consumers
@@ -561,7 +562,7 @@ func (q *localQueue) park(n int, size int64) {
 	if q.delays == nil {
 		q.b.stats.deadLettersWaiting.Add(int64(n))
 	}
-	q.b.stats.changes.touch(q)
+	q.touchLocked()
 }
 
 // extent returns the next sequence number and the current number of messages that do not wait.

@@ -63,7 +63,7 @@ func (q *localQueue) noteUsage(t *batch, node string, u *streamread.Usage) {
 		s.readers[node] = u.Readers
 	}
 	q.usage.Note(t.now, false)
-	t.b.stats.changes.touch(q)
+	q.touchLocked()
 }
 
 // Readable implements streamread.Replica, like the methods that follow.
@@ -87,7 +87,7 @@ func (r *streamRef) Forget(node string) {
 		defer q.mu.Unlock()
 		delete(q.led.readers, node)
 		if !q.gone {
-			r.b.stats.changes.touch(q)
+			q.touchLocked()
 		}
 	}
 }

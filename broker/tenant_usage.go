@@ -98,7 +98,7 @@ func (q *localQueue) sampleHeaders(t *batch) {
 		var c QueueCounts
 		q.countsLocked(&c)
 		q.headerBytes = diskuse.HeadersLike(sizes, c.Messages())
-		q.b.stats.changes.touch(q)
+		q.touchLocked()
 	}
 }
 

@@ -93,7 +93,7 @@ func (b *Broker) watchAges() {
 		}
 		b.stats.ages.Round(b.clock())
 		var changed []*localQueue
-		changed, cursor = b.stats.changes.since(cursor, nil)
+		changed, cursor = b.stats.changes.Since(cursor, nil)
 		until := time.Now().Add(age.Interval / 10)
 		for _, q := range changed {
 			if q.led != nil {
@@ -137,11 +137,19 @@ func (b *Broker) LagHistory(stream uint64, group string, f func(at int64, messag
 }
 
 // Oldest returns the earliest times of the queues that this node leads, without the messages that streams retain.
-// It visits no idle, empty queue.
+// It visits an idle queue only if that has unacknowledged messages or consumer groups.
 func (b *Broker) Oldest() (all Oldest) {
-	for _, id := range append(b.stats.ages.Queues(), b.stats.lags.Streams()...) {
+	s := &b.stats.totalsCursor
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var due []*localQueue
+	due, s.oldestCursor = b.stats.changes.Since(s.oldestCursor, nil)
+	for _, q := range due {
+		q.reportOldest()
+	}
+	for _, id := range append(b.stats.earliest.Delivering(), b.stats.lags.Streams()...) {
 		q := b.ledByID(id)
-		if q == nil || q.delays != nil {
+		if q == nil {
 			continue
 		}
 		var v QueueState
@@ -150,10 +158,19 @@ func (b *Broker) Oldest() (all Oldest) {
 			q.viewAges(&v, b.clock())
 		}
 		q.mu.Unlock()
-		o := v.Oldest
-		all = Oldest{age.Earlier(all.Message, o.Message), age.Earlier(all.Unacked, o.Unacked), age.Earlier(all.Unread, o.Unread)}
+		all.Unacked, all.Unread = age.Earlier(all.Unacked, v.Oldest.Unacked), age.Earlier(all.Unread, v.Oldest.Unread)
 	}
+	all.Message = b.stats.earliest.Arrival()
 	return all
+}
+
+// reportOldest records the queue's oldest message for Broker.Oldest.
+func (q *localQueue) reportOldest() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !q.gone && q.led == nil {
+		q.b.stats.earliest.Set(q.id, q.b.stats.ages.Oldest(&q.arrivals, q.id, q.core), q.core.Unacked() > 0)
+	}
 }
 
 // viewAges fills in Oldest, SlowestGroup and the verdicts on consumers. REQUIRES mu.

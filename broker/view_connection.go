@@ -107,18 +107,11 @@ func (c *conn) opened(client protocol.Client) {
 	c.connectionEvent("connection.created")
 }
 
-// ConnectionsByProtocol returns the number of this node's open connections for each protocol that has any,
-// such as "MQTT 5-0".
-func (b *Broker) ConnectionsByProtocol() map[string]int {
-	counts := map[string]int{}
-	for c := range b.stats.open.All {
-		counts[c.session.Load().client.Protocol]++
-	}
-	return counts
-}
-
 // EachSession calls f for every session of this node's AMQP 1.0 connections.
 func (b *Broker) EachSession(f func(*protocol.SessionView)) {
+	if b.ClientGauges()[gaugeWithSessions] == 0 {
+		return
+	}
 	for _, c := range b.connections() {
 		if s := c.session.Load(); s != nil && s.client.Sessions != nil {
 			for _, v := range s.client.Sessions() {

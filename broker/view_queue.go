@@ -1,13 +1,10 @@
 package broker
 
 import (
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"amqpd/amqp"
 	"amqpd/cluster/meta"
-	"amqpd/internal/linked"
 	"amqpd/message"
 	"amqpd/policy"
 	"amqpd/queue"
@@ -414,7 +411,7 @@ type ExchangeSample struct {
 // a time, and none while f runs. If f returns false, the skipped queues are visited again only after
 // their next change.
 func (b *Broker) VisitQueues(cursor uint64, f func(*QueueSample) bool) (next uint64) {
-	list, next := b.stats.changes.since(cursor, nil)
+	list, next := b.stats.changes.Since(cursor, nil)
 	var s QueueSample
 	for _, q := range list {
 		q.mu.Lock()
@@ -463,73 +460,22 @@ func (b *Broker) ExchangePolicy(vhost, name string) string {
 	return v.exchangePolicy(name)
 }
 
-// changes lists the node's queues by their last change, newest first, so that a sampler can visit the
-// active queues and skip 50,000 idle ones.
-//
-//	first ─► q9 (stamp 7) ─► q2 (7) ─► q4 (6) ─► q1 (3) ─► …
-//	               a visitor with cursor 7 stops here ▲
-//
-// Each visit starts a new epoch. A queue moves to the front on its first change in an epoch, and later
-// changes cost one comparison. So all visitors share the list, and each keeps only a number.
-//
-// Invariant: stamps never increase along the list, and a queue that changed after a visitor saw it has
-// a stamp of at least that visitor's cursor.
-type changes struct {
-	epoch atomic.Uint64 // starts at 1; written under mu
-
-	mu     sync.Mutex
-	queues linked.List[*localQueue] // guarded by mu
-}
-
-// changeLink is a queue's node in the changes list.
-type changeLink struct {
-	// stamp is the epoch of the last change, or 0 if the queue is not listed. Writing it needs both
-	// changes.mu and the queue's mu, and reading it either.
-	stamp uint64
-	link  linked.Link[*localQueue] // guarded by changes.mu
-}
-
-// touch moves q to the front after a change. REQUIRES q.mu.
-func (l *changes) touch(q *localQueue) {
-	if q.change.stamp == l.epoch.Load() {
-		return // a concurrent visitor finds it in the list and waits for q.mu
+// touchLocked notes a change of the queue's counts. REQUIRES mu.
+func (q *localQueue) touchLocked() {
+	if q.delays == nil { // a delay queue is in no statistics of queues
+		q.b.stats.changes.Touch(&q.change, q)
 	}
-	if q.delays != nil {
-		return // it is in no statistics of queues
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	q.change.stamp = l.epoch.Load()
-	l.queues.MoveToFront(&q.change.link, q)
 }
 
 // touch notes a change of the queue's counts that no operation on it has caused.
 func (q *localQueue) touch() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if !q.gone {
-		q.b.stats.changes.touch(q)
-	}
+	q.touchLocked()
 }
 
-// forget removes a deleted queue from the list. REQUIRES q.mu.
-func (l *changes) forget(q *localQueue) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	q.change.stamp = 0
-	l.queues.Remove(&q.change.link)
-}
-
-// since appends the queues that changed at or after cursor to list, and returns it with the next
-// cursor.
-func (l *changes) since(cursor uint64, list []*localQueue) ([]*localQueue, uint64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for q := range l.queues.All {
-		if q.change.stamp < cursor {
-			break
-		}
-		list = append(list, q)
-	}
-	return list, l.epoch.Add(1)
+// leaveStats removes a queue that is deleted or has moved from the statistics. REQUIRES mu.
+func (q *localQueue) leaveStats() {
+	q.b.stats.changes.Forget(&q.change)
+	q.b.stats.earliest.Set(q.id, 0, false)
 }

@@ -76,6 +76,9 @@ type StreamConsumerView struct {
 // EachStreamConsumer calls f for every reader of a stream whose client is on this node, until f returns false.
 // The view is valid only during the call. No lock is held while f runs.
 func (b *Broker) EachStreamConsumer(f func(*StreamConsumerView) bool) {
+	if b.ClientGauges()[gaugeStreamConsumers] == 0 {
+		return
+	}
 	for _, c := range b.connections() {
 		if !c.eachStreamConsumer(f) {
 			return
@@ -297,18 +300,13 @@ type StreamTotals struct {
 // StreamTotals returns the node's statistics of streams.
 func (b *Broker) StreamTotals() StreamTotals {
 	n, set := &b.streams.counters, b.streams.set.Load()
-	s := set.Stats()
-	v := StreamTotals{
+	s, clients := set.Stats(), b.ClientGauges()
+	return StreamTotals{
+		Publishers: clients[gaugeStreamPublishers], Subscriptions: clients[gaugeSubscriptions],
 		Published: n.published.Load(), Confirmed: n.confirmed.Load(), Delivered: n.delivered.Load(), DeliveredInChunks: n.deliveredInChunks.Load(),
 		Segments: set.Segments(), TailBytes: s.TailBytes, Damaged: s.Damaged, Repaired: s.Repaired, Skipped: s.Skipped, Overtaken: s.Overtaken,
 	}
-	for _, c := range b.connections() {
-		c.out.Mu.Lock()
-		v.Publishers += len(c.lists.channels) - c.lists.openChannels()
-		v.Subscriptions += c.lists.subscriptions()
-		c.out.Mu.Unlock()
-	}
-	return v
+
 }
 
 // subscriptions returns the number of subscriptions of a stream protocol, which need no channel.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"reflect"
 	"runtime"
-	"sync"
 	"testing"
 	"time"
 
@@ -67,6 +66,38 @@ func TestViews_VhostLosesItsLastConnection(t *testing.T) {
 	if before.Connections != 1 || before.Channels != 1 || after.Connections != 0 || after.Channels != 0 {
 		t.Errorf("before the close: %+v; after it: %+v", before, after)
 	}
+}
+
+// The sums follow a connection that was idle, whether its own client or another changes them.
+func TestViews_GaugesFollowIdleConnections(t *testing.T) {
+	t.Parallel()
+	b := open(t, Options{})
+	consumer, publisher := dial(t, b).guest(), dial(t, b).guest()
+	consumer.durable(1, "q", nil)
+	consumer.write(amqp.BasicConsume{Queue: "q"}.Append(nil, 1))
+	consumer.method()
+	var cursor uint64
+	awaitIdle := func(unacked, publishers int) {
+		t.Helper()
+		for began := time.Now(); ; time.Sleep(time.Millisecond) {
+			visited := 0
+			cursor = b.VisitClients(cursor, func(*ConnectionView) { visited++ }, func(*ChannelView) {})
+			g := b.ClientGauges()
+			if visited == 0 && g[GaugeUnacknowledged] == unacked && g[GaugePublishers] == publishers {
+				return
+			}
+			if time.Since(began) > time.Minute {
+				t.Fatalf("%d connections are active, and the gauges are %v", visited, g)
+			}
+		}
+	}
+	awaitIdle(0, 0)
+	publisher.publish(1, "", "q", nil, "x")
+	awaitIdle(1, 1)
+	consumer.write(amqp.BasicAck{DeliveryTag: 1}.Append(nil, 1))
+	awaitIdle(0, 1)
+	publisher.nc.Close()
+	awaitIdle(0, 0)
 }
 
 // awaitConfirms reads confirms and returns up to tag.
@@ -460,112 +491,4 @@ func TestNode_SaysWhatItIs(t *testing.T) {
 	if got, _ := b.Connection(c.name); got.State != "blocking" {
 		t.Errorf("state under an alarm: %s", got.State)
 	}
-}
-
-// names lists the queues that a visit saw.
-func names(list []*localQueue) (s string) {
-	for _, q := range list {
-		s += q.name
-	}
-	return s
-}
-
-func TestChanges_EachVisitorSeesWhatChangedSinceItsOwn(t *testing.T) {
-	t.Parallel()
-	var l changes
-	l.epoch.Store(1)
-	a, b, c := &localQueue{queueRef: &queueRef{name: "a"}}, &localQueue{queueRef: &queueRef{name: "b"}}, &localQueue{queueRef: &queueRef{name: "c"}}
-	var one, two uint64
-	visit := func(cursor *uint64, want string) {
-		t.Helper()
-		list, next := l.since(*cursor, nil)
-		if got := names(list); got != want {
-			t.Errorf("visited %q, want %q", got, want)
-		}
-		*cursor = next
-	}
-	visit(&one, "")
-	l.touch(a)
-	l.touch(b)
-	l.touch(a)
-	visit(&one, "ba")
-	visit(&one, "")
-	l.touch(c)
-	visit(&two, "cba")
-	l.touch(a)
-	visit(&one, "ac")
-	visit(&two, "a")
-	l.touch(b)
-	l.forget(a)
-	l.forget(b)
-	l.forget(b)
-	visit(&one, "")
-	l.touch(c)
-	if l.queues.Len() != 1 || l.queues.First() != c {
-		t.Error("the list is not just c")
-	}
-	visit(&two, "c")
-}
-
-// A visitor never misses a change that finished before its visit or that it waited for, and its counts
-// are no older than the visit.
-func TestChanges_NothingIsMissed(t *testing.T) {
-	t.Parallel()
-	var l changes
-	l.epoch.Store(1)
-	const queues, rounds = 4, 3000
-	type counted struct {
-		localQueue
-		n int
-	}
-	all := make([]*counted, queues)
-	byQueue := map[*localQueue]*counted{}
-	for i := range all {
-		all[i] = &counted{localQueue: localQueue{queueRef: &queueRef{}}}
-		byQueue[&all[i].localQueue] = all[i]
-	}
-	var writers, visitors sync.WaitGroup
-	done := make(chan struct{})
-	for i := range all {
-		writers.Go(func() {
-			q := all[i]
-			for range rounds {
-				q.mu.Lock()
-				q.n++
-				l.touch(&q.localQueue)
-				q.mu.Unlock()
-			}
-		})
-	}
-	for range 2 {
-		visitors.Go(func() {
-			var cursor uint64
-			seen := map[*counted]int{}
-			visit := func() {
-				var list []*localQueue
-				list, cursor = l.since(cursor, nil)
-				for _, q := range list {
-					q.mu.Lock()
-					seen[byQueue[q]] = byQueue[q].n
-					q.mu.Unlock()
-				}
-			}
-			for open := true; open; {
-				select {
-				case <-done:
-					open = false
-				default:
-				}
-				visit()
-			}
-			for _, q := range all {
-				if seen[q] != rounds {
-					t.Errorf("saw %d changes of a queue, want %d", seen[q], rounds)
-				}
-			}
-		})
-	}
-	writers.Wait()
-	close(done)
-	visitors.Wait()
 }

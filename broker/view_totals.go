@@ -5,19 +5,22 @@ import (
 	"sync/atomic"
 
 	"amqpd/broker/internal/age"
+	"amqpd/broker/internal/changed"
 	"amqpd/broker/internal/fate"
 	"amqpd/broker/internal/openings"
 	"amqpd/broker/internal/pace"
 	"amqpd/broker/internal/procstat"
 	"amqpd/broker/internal/roster"
 	"amqpd/policy"
-	"amqpd/protocol"
 	"amqpd/queue"
 )
 
 // stats holds the node's statistics, for views.
 type stats struct {
-	changes      changes
+	changes      changed.List[*localQueue]
+	active       changed.List[*conn]
+	clients      clientLedger
+	earliest     age.Earliest
 	open         roster.Names[*conn]  // clients that are in a virtual host, without relays
 	byQueue      roster.Queues[*conn] // those of them that have published to a queue or fetched from it
 	ledger       ledger
@@ -151,7 +154,7 @@ type ledger struct {
 	t  Totals // guarded by mu
 }
 
-// Totals returns the node's current totals. It briefly visits every connection, and each queue that
+// Totals returns the node's current totals. It briefly visits each connection and queue that
 // has changed since the last call.
 func (b *Broker) Totals() Totals {
 	b.updateTotals()
@@ -215,8 +218,9 @@ func (t *Totals) Add(d *Totals) {
 type totalsCursor struct {
 	mu     sync.Mutex // held during a run, and taken before any other lock
 	cursor uint64
-	queues []*localQueue      // scratch space
-	live   map[*vhost]*Totals // the virtual hosts that had connections in the last run
+	queues []*localQueue // scratch space
+
+	connCursor, oldestCursor uint64
 }
 
 // updateQueueTotals adds the latest deltas of all changed queues to the ledgers.
@@ -224,7 +228,7 @@ func (b *Broker) updateQueueTotals() {
 	s := &b.stats.totalsCursor
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.queues, s.cursor = b.stats.changes.since(s.cursor, s.queues[:0])
+	s.queues, s.cursor = b.stats.changes.Since(s.cursor, s.queues[:0])
 	for i, q := range s.queues {
 		q.mu.Lock()
 		if !q.gone { // otherwise it has made its last report
@@ -238,43 +242,12 @@ func (b *Broker) updateQueueTotals() {
 // updateTotals is updateQueueTotals for queues and connections.
 func (b *Broker) updateTotals() {
 	b.updateQueueTotals()
-	b.stats.totalsCursor.mu.Lock()
-	defer b.stats.totalsCursor.mu.Unlock()
-	live := map[*vhost]*Totals{}
-	for _, c := range b.connections() {
-		if v, channels := c.report(); v != nil {
-			t := live[v]
-			if t == nil {
-				t = &Totals{}
-				live[v] = t
-			}
-			t.Connections++
-			t.Channels += channels
-		}
+	s := &b.stats.totalsCursor
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range b.stats.activeSince(&s.connCursor) {
+		c.report()
 	}
-	b.stats.totalsCursor.setLive(live, &b.stats.ledger)
-}
-
-// setLive stores the current numbers of connections and channels. REQUIRES mu.
-func (s *totalsCursor) setLive(live map[*vhost]*Totals, node *ledger) {
-	for v := range s.live {
-		if live[v] == nil {
-			v.ledger.setLive(0, 0)
-		}
-	}
-	s.live = live
-	var connections, channels int
-	for v, t := range live {
-		connections, channels = connections+t.Connections, channels+t.Channels
-		v.ledger.setLive(t.Connections, t.Channels)
-	}
-	node.setLive(connections, channels)
-}
-
-func (l *ledger) setLive(connections, channels int) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.t.Connections, l.t.Channels = connections, channels
 }
 
 // The dead-letter strategies, as RabbitMQ's metrics name them.
@@ -444,76 +417,4 @@ func (q *localQueue) reportLocked() {
 	*was = now
 	q.vhost.ledger.add(&d)
 	q.b.stats.ledger.add(&d)
-}
-
-// connTraffic holds the traffic of a connection that was already added to the ledgers. Guarded by
-// out.Mu.
-type connTraffic struct{ received, sent, reads, writes uint64 }
-
-// report adds the changes of the connection and its channels since the last call to the ledgers. It
-// returns the virtual host and the number of channels, or nil if the connection is not an open client
-// connection.
-func (c *conn) report() (v *vhost, channels int) {
-	s := c.session.Load()
-	if s == nil || c.origin.relayed {
-		return nil, 0
-	}
-	c.out.Mu.Lock()
-	defer c.out.Mu.Unlock()
-	for _, ch := range c.lists.channels {
-		ch.reportLocked(s.in)
-	}
-	now := connTraffic{uint64(c.traffic.received.Load()), uint64(c.out.Written()), c.traffic.reads.Load(), c.out.Writes()}
-	was := c.traffic.reported
-	c.traffic.reported = now
-	d := Totals{
-		Received: now.received - was.received, Sent: now.sent - was.sent,
-		ReceivedPackets: now.reads - was.reads, SentPackets: now.writes - was.writes,
-	}
-	if n := c.named; n != nil {
-		d.Stats[DeliverNoAck], n.tap.reported = n.tap.delivered-n.tap.reported, n.tap.delivered
-	}
-	if now != was || d.Stats[DeliverNoAck] > 0 {
-		s.in.ledger.add(&d)
-		c.b.stats.ledger.add(&d)
-	}
-	return s.in, c.lists.openChannels()
-}
-
-// closeViews reports the final counts of the connection's channels and unlists them.
-func (c *conn) closeViews() {
-	c.out.Mu.Lock()
-	defer c.out.Mu.Unlock()
-	for _, ch := range c.lists.channels {
-		ch.reportLocked(c.vhost)
-	}
-	c.lists.channels = nil
-}
-
-// channelCounters lists the counters that the ledgers take from channels. They take all others from
-// queues.
-var channelCounters = [...]Counter{Publish, Confirm, ReturnUnroutable, DropUnroutable}
-
-// reportLocked adds the channel's changes since the last call to the ledgers. REQUIRES out.Mu.
-func (ch *channel) reportLocked(v *vhost) {
-	now := ch.countsLocked()
-	if now == ch.reported {
-		return
-	}
-	ch.activeAt = ch.c.b.clock()
-	var d Totals
-	for _, i := range channelCounters {
-		d.Stats[i] = now[i] - ch.reported[i]
-	}
-	ch.reported = now
-	confirm := ch.published.confirm.Load()
-	d.PublishedConfirm = confirm - ch.reportedConfirm
-	ch.reportedConfirm = confirm
-	if ch.c.protocol == protocol.AMQP10 {
-		d.AMQP10 = d.Publishes()
-	}
-	if d.Stats.Any() {
-		v.ledger.add(&d)
-		ch.c.b.stats.ledger.add(&d)
-	}
 }

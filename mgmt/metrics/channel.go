@@ -19,27 +19,27 @@ var channelMetrics = []metric{
 		perChannel(func(c *broker.ChannelView) float64 { return float64(c.Consumers) }),
 	}},
 	{rabbit, "channel_messages_unacked", gauge, "messages", channelFine, "Messages delivered but not yet acknowledged", summed{
-		func(s *scrape) float64 { return s.sum().unacked },
+		clientSum(broker.GaugeUnacknowledged),
 		perChannel(func(c *broker.ChannelView) float64 { return float64(c.Unacknowledged) }),
 	}},
 	{rabbit, "channel_messages_unconfirmed", gauge, "messages", channelFine, "Messages published but not yet confirmed", summed{
-		func(s *scrape) float64 { return s.sum().unconfirmed },
+		clientSum(broker.GaugeUnconfirmed),
 		perChannel(func(c *broker.ChannelView) float64 { return float64(c.Unconfirmed) }),
 	}},
 	{rabbit, "channel_messages_uncommitted", gauge, "messages", channelFine, "Messages published in open transactions", summed{
-		func(s *scrape) float64 { return s.sum().uncommitted },
+		clientSum(broker.GaugeUncommittedMessages),
 		perChannel(func(c *broker.ChannelView) float64 { return float64(c.UncommittedMessages) }),
 	}},
 	{rabbit, "channel_acks_uncommitted", gauge, "messages", channelFine, "Acknowledgements in open transactions", summed{
-		func(s *scrape) float64 { return s.sum().acksUncommitted },
+		clientSum(broker.GaugeUncommittedAcks),
 		perChannel(func(c *broker.ChannelView) float64 { return float64(c.UncommittedAcks) }),
 	}},
 	{rabbit, "consumer_prefetch", gauge, "messages", channelFine, "Prefetch limit for new consumers", summed{
-		func(s *scrape) float64 { return s.sum().prefetch },
+		clientSum(broker.GaugePrefetch),
 		perChannel(func(c *broker.ChannelView) float64 { return float64(c.Prefetch) }),
 	}},
 	{rabbit, "channel_prefetch", gauge, "messages", channelFine, "Prefetch limit of the whole channel", summed{
-		func(s *scrape) float64 { return s.sum().globalPrefetch },
+		clientSum(broker.GaugeGlobalPrefetch),
 		perChannel(func(c *broker.ChannelView) float64 { return float64(c.GlobalPrefetch) }),
 	}},
 
@@ -84,7 +84,7 @@ var connectionMetrics = []metric{
 		perConnection(func(c *broker.ConnectionView) float64 { return float64(c.SentPackets) }),
 	}},
 	{rabbit, "connection_pending_packets", gauge, "bytes", connectionFine, "Bytes waiting to be sent", summed{
-		func(s *scrape) float64 { return s.sum().pending },
+		clientSum(broker.GaugeSendPending),
 		perConnection(func(c *broker.ConnectionView) float64 { return float64(c.SendPending) }),
 	}},
 	{rabbit, "connection_channels", gauge, "channels", connectionFine, "Channels", summed{

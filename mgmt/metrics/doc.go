@@ -23,8 +23,8 @@
 // # Cost
 //
 // /metrics, Prometheus's default path, has as many samples for one queue as for 50,000. It
-// visits no queue that has been idle since the last scrape, because the sums come from totals
-// that package broker keeps. The other two views have samples per object. They are written one
+// visits no queue or channel that has been idle since the last scrape, because the sums come from
+// totals that package broker keeps. The other two views have samples per object. They are written one
 // metric at a time through a reused buffer, so a large response needs little memory. At most
 // maxScrapes responses are built concurrently; more are refused.
 //

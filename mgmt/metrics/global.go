@@ -24,7 +24,7 @@ var globalMetrics = []metric{
 	{rabbit, "global_messages_unroutable_dropped_total", counter, "messages", "", "Unroutable messages dropped", byPublisher(func(p broker.PublishCounts) uint64 { return p.Dropped }, noneInStreams)},
 	{rabbit, "global_messages_unroutable_returned_total", counter, "messages", "", "Unroutable mandatory messages returned to publishers", byPublisher(func(p broker.PublishCounts) uint64 { return p.Returned }, noneInStreams)},
 	{rabbit, "message_size_bytes", dto.MetricType_HISTOGRAM, "bytes", "", "Sizes of the bodies published by clients", several(messageSizes)},
-	{rabbit, "global_publishers", gauge, "channels", "", "Open channels that have published, and publishers of the stream protocol", withStreams(func(s *scrape) float64 { return s.sum().publishers }, func(s *scrape) float64 { return float64(s.streams.Publishers) })},
+	{rabbit, "global_publishers", gauge, "channels", "", "Open channels that have published, and publishers of the stream protocol", withStreams(clientSum(broker.GaugePublishers), func(s *scrape) float64 { return float64(s.streams.Publishers) })},
 	{rabbit, "global_consumers", gauge, "consumers", "", "Consumers", withStreams(func(s *scrape) float64 { return float64(s.totals.Consumers) }, func(s *scrape) float64 { return float64(s.streams.Subscriptions) })},
 
 	{rabbit, "global_messages_delivered_total", counter, "messages", "", "Messages delivered to consumers or fetched with basic.get", onKind(broker.DeliverGet)},

@@ -30,7 +30,7 @@ type scrape struct {
 	streams      broker.StreamTotals
 	streamErrors map[string]uint64
 	earliest     *broker.Oldest
-	summed       *sums
+	clients      broker.ClientGauges
 	allQueues    *broker.QueueCounts
 	nodes        *nodes.Group
 
@@ -54,7 +54,7 @@ func newScrape(from *Server, r registry, endpoint string) *scrape {
 	return &scrape{
 		broker: b, dropped: from.dropped, certificates: from.certificates, registry: r, endpoint: endpoint,
 		definitions: b.Definitions(), node: b.Node(), totals: b.Totals(), churn: b.Churn(), store: b.Store(), kinds: b.KindTotals(),
-		streams: b.StreamTotals(), streamErrors: maps.Collect(from.streams.Errors()),
+		clients: b.ClientGauges(), streams: b.StreamTotals(), streamErrors: maps.Collect(from.streams.Errors()),
 	}
 }
 
@@ -86,37 +86,9 @@ func (s *scrape) queueSum() *broker.QueueCounts {
 	return s.allQueues
 }
 
-// sums are gauges over channels and connections for which the broker keeps no total.
-type sums struct {
-	unacked, unconfirmed, uncommitted, acksUncommitted float64
-	prefetch, globalPrefetch                           float64
-	publishers, pending                                float64
-}
-
-// sum walks channels and connections once.
-func (s *scrape) sum() *sums {
-	if s.summed != nil {
-		return s.summed
-	}
-	t := &sums{}
-	s.broker.EachChannel(func(c *broker.ChannelView) bool {
-		t.unacked += float64(c.Unacknowledged)
-		t.unconfirmed += float64(c.Unconfirmed)
-		t.uncommitted += float64(c.UncommittedMessages)
-		t.acksUncommitted += float64(c.UncommittedAcks)
-		t.prefetch += float64(c.Prefetch)
-		t.globalPrefetch += float64(c.GlobalPrefetch)
-		if c.Stats[broker.Publish] > 0 {
-			t.publishers++
-		}
-		return true
-	})
-	s.broker.EachConnection(func(c *broker.ConnectionView) bool {
-		t.pending += float64(c.SendPending)
-		return true
-	})
-	s.summed = t
-	return t
+// clientSum returns a sum over all connections or channels.
+func clientSum(g broker.ClientGauge) func(*scrape) float64 {
+	return func(s *scrape) float64 { return float64(s.clients[g]) }
 }
 
 // eachVhost calls f for every requested virtual host.

@@ -117,3 +117,14 @@ func (a *All) consumers(which func(*broker.ConsumerView) bool) (list []broker.Co
 	})
 	return list
 }
+
+// VisitOwnClients calls [broker.Broker.VisitClients] on this node.
+func (a *All) VisitOwnClients(cursor uint64, connection func(*broker.ConnectionView), channel func(*broker.ChannelView)) uint64 {
+	return a.own.VisitClients(cursor, connection, channel)
+}
+
+// HasRemoteClients reports whether EachConnection currently includes connections of other nodes.
+func (a *All) HasRemoteClients() (some bool) {
+	a.each(func(p *snapshot) { some = some || len(p.connections) > 0 })
+	return some
+}

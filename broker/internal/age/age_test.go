@@ -86,7 +86,7 @@ func TestBacklogOfADay(t *testing.T) {
 		r.take(day, queue.Ack)
 	}
 	r.Round(start + day)
-	if r.h.record != nil || len(r.Queues()) > 0 {
+	if r.h.record != nil || len(r.records) > 0 {
 		t.Error("an empty queue keeps its timeline")
 	}
 }

@@ -2,7 +2,6 @@ package age
 
 import (
 	"encoding/binary"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -115,13 +114,6 @@ func (b *Book) Oldest(h *Handle, id uint64, q *queue.Queue) int64 {
 		h.record = b.recordOf(id)
 	}
 	return h.record.line.oldest(q)
-}
-
-// Queues returns the IDs of the queues that have messages here, and of some that recently had.
-func (b *Book) Queues() []uint64 {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return slices.Collect(maps.Keys(b.records))
 }
 
 // Answer returns the encoded timelines of the given queues, for a follower.

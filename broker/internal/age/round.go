@@ -58,6 +58,9 @@ func (b *Book) review(now, before int64, limit int) (backlogs map[uint64]*record
 
 	backlogs = map[uint64]*record{}
 	for id, r := range due {
+		if len(backlogs) == limit { // the order is random, so each gets its turn
+			break
+		}
 		drop := func() {
 			b.mu.Lock()
 			defer b.mu.Unlock()
@@ -73,7 +76,7 @@ func (b *Book) review(now, before int64, limit int) (backlogs map[uint64]*record
 				return
 			}
 			old := func(s span) bool { return s.From < before && q.HasBetween(s.First, s.Last) }
-			if len(backlogs) < limit && slices.ContainsFunc(r.line, old) && r.changed.Swap(false) {
+			if slices.ContainsFunc(r.line, old) && r.changed.Swap(false) {
 				backlogs[id] = r
 			}
 		})

@@ -54,6 +54,8 @@ type Output struct {
 	resume func()
 	// failed is called once, after a write error.
 	failed func(error)
+	// onWrite is nil unless OnWrite has set it.
+	onWrite func()
 	// written counts the bytes written to the socket. Heartbeats use it to detect an idle connection.
 	written atomic.Int64
 	// writes counts socket writes, for views.
@@ -85,6 +87,15 @@ func (o *Output) InitClient(nc net.Conn, u *Budget, resume func(), failed func(e
 func (o *Output) InitPeer(nc net.Conn) {
 	o.conn, o.raw = nc, socket.Raw(nc)
 	o.resume, o.failed = func() {}, func(error) { _ = nc.Close() }
+}
+
+// OnWrite has f called before a flush writes, and after each write. Call it before the first.
+func (o *Output) OnWrite(f func()) { o.onWrite = f }
+
+func (o *Output) noteWrite() {
+	if o.onWrite != nil {
+		o.onWrite()
+	}
 }
 
 // DisableTimeout lets the client stop reading for any time. Call it before the first write.
@@ -182,6 +193,7 @@ func (o *Output) Flush() {
 	if o.size.Load() == 0 {
 		return
 	}
+	o.noteWrite()
 	o.Mu.Lock()
 	if o.writing || o.closed || len(o.waiting.chunks) == 0 {
 		o.Mu.Unlock()
@@ -302,6 +314,7 @@ func (o *Output) progress(n int) {
 	o.writes.Add(1)
 	left := o.size.Add(int64(-n))
 	o.budget.count(o)
+	o.noteWrite()
 	if left > OutputLow {
 		return
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // Sampler records the metrics of all nodes and their objects over time. One goroutine takes a sample
-// at every multiple of Interval. It visits every connection but only the queues that changed, so
+// at every multiple of Interval. It visits the connections and queues that changed, so
 // 50,000 idle queues cost nothing. Readers compare an object's current value with the samples, so
 // rates respond immediately instead of at the next sample.
 //
@@ -24,6 +24,7 @@ type Sampler struct {
 	// sampling is held, before mu, to change or save a series. Holding it is enough to read them.
 	sampling sync.Mutex
 	cursor   nodes.Cursor
+	clients  clientsCursor
 	readings []Reading
 	ticks    int64 // samples taken
 	// basic is the current retention for queues, exchanges, connections and channels: retainBasic,
@@ -177,7 +178,7 @@ func (s *Sampler) sampleNodes(now int64) {
 	s.links.dropUnseen(now)
 }
 
-// sampleObjects records every connection and the queues that changed. It drops deleted objects, except
+// sampleObjects records the connections and queues that changed. It drops deleted objects, except
 // queues, which Sweep drops.
 func (s *Sampler) sampleObjects(now int64) {
 	view := s.all.Definitions()
@@ -195,12 +196,38 @@ func (s *Sampler) sampleObjects(now int64) {
 	s.sampleClients(now)
 }
 
-// sampleClients records the connections and channels. Those of other nodes are known only while somebody looks at
-// them. What they did before is their baseline, or it would all count for one interval.
+// clientsCursor is what sampleClients keeps between samples.
+type clientsCursor struct {
+	own    uint64 // for VisitOwnClients
+	closed uint64 // connections and channels so far
+	remote bool   // there were clients of other nodes
+}
+
+// sampleClients records the active connections and channels. It takes a visit of all to find those that have closed.
 func (s *Sampler) sampleClients(now int64) {
+	before, churn := s.clients, s.all.Churn()
+	s.clients.closed, s.clients.remote = churn.ConnectionsClosed+churn.ChannelsClosed, s.all.HasRemoteClients()
+	if s.clients != before || before.remote || now == baseline || s.ticks%sweepEvery == 0 {
+		s.sampleAllClients(now)
+		return
+	}
+	s.clients.own = s.all.VisitOwnClients(before.own, func(v *broker.ConnectionView) {
+		updateByName(s, &s.connections, s.basic, v.Name, now, connectionReadings(s.readings[:0], v))
+	}, func(v *broker.ChannelView) {
+		updateByName(s, &s.channels, s.basic, v.Name, now, counterReadings(s.readings[:0], &v.Stats))
+	})
+}
+
+func connectionReadings(list []Reading, v *broker.ConnectionView) []Reading {
+	return append(list, Reading{Received, int64(v.Received)}, Reading{Sent, int64(v.Sent)})
+}
+
+// sampleAllClients records all connections and channels. Those of other nodes are known only while somebody looks at
+// them. What they did before is their baseline, or it would all count for one interval.
+func (s *Sampler) sampleAllClients(now int64) {
 	own, discovered := s.all.OwnName(), map[string]bool{}
 	for v := range s.all.EachConnection {
-		s.readings = append(s.readings[:0], Reading{Received, int64(v.Received)}, Reading{Sent, int64(v.Sent)})
+		s.readings = connectionReadings(s.readings[:0], v)
 		if v.Node != own && s.connections[v.Name] == nil && v.ConnectedAt.Unix() < now-Interval {
 			discovered[v.Name] = true
 			update(s, &s.connections, s.basic, v.Name, baseline, s.readings)
