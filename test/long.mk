@@ -120,6 +120,8 @@ long.rates = BENCH_MS=$(or $(BENCH_MS),2000) $(RUN) 1h -run '^TestRates$$' ./tes
 long.rates-against = RATES_BASE=$(BASE) $(RUN) 1h -run RatesAgainst ./test/bench
 # Commits of 32 channels of one connection, on one node and three, beside the quorum queues of RABBITMQ_SERVER.
 long.commit-rates = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run CommitRates ./test/bench
+# The CPU time of operations that a client waits for, beside RabbitMQ and a server that does only the unavoidable I/O.
+long.request-costs = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run RequestCosts ./test/bench
 # The shares of 64 producers and of 64 consumers, and the latency of a paced client beside a flood.
 long.fairness = BENCH_MS=5000 $(RUN) 1h -run Fairness ./test/bench
 # The stream protocol. STREAM_OTHER=host:5552 STREAM_OTHER_PID=n measures RabbitMQ beside it.

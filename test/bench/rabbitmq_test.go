@@ -6,6 +6,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -14,8 +16,8 @@ import (
 )
 
 // startRabbitMQ starts a cluster of count RabbitMQ nodes on loopback, with the start script server and default
-// settings. It needs no root, and has no management plugin, whose statistics would slow it down.
-func startRabbitMQ(t *testing.T, server string, count int) (nodes []process) {
+// settings. It needs no root. The statistics of the management plugin slow it down, so it has only the given plugins.
+func startRabbitMQ(t *testing.T, server string, count int, plugins ...string) (nodes []process) {
 	t.Helper()
 	port := func() int { return node.FreePorts(t, node.Loopback(1)) }
 	epmd, members := port(), "cluster_formation.peer_discovery_backend = classic_config\n"
@@ -28,7 +30,11 @@ func startRabbitMQ(t *testing.T, server string, count int) (nodes []process) {
 		address := fmt.Sprint("127.0.0.1:", at)
 		secure := newTLSListener(t, at+2)
 		conf := members + secure.conf() + "distribution.listener.interface = 127.0.0.1\nlisteners.tcp.1 = " + address + "\n"
-		for name, text := range map[string]string{"rabbitmq.conf": conf, "plugins": "[].", ".erlang.cookie": "KNOWNTOALLNODESOFTHETEST", "environment": ""} {
+		web, enabled := port(), "["+strings.Join(plugins, ",")+"]."
+		if slices.Contains(plugins, "rabbitmq_management") {
+			conf += fmt.Sprintln("management.tcp.ip = 127.0.0.1\nmanagement.tcp.port =", web)
+		}
+		for name, text := range map[string]string{"rabbitmq.conf": conf, "plugins": enabled, ".erlang.cookie": "KNOWNTOALLNODESOFTHETEST", "environment": ""} {
 			if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o400); err != nil {
 				t.Fatal(err)
 			}
@@ -42,7 +48,7 @@ func startRabbitMQ(t *testing.T, server string, count int) (nodes []process) {
 			"RUNNING_UNDER_SYSTEMD=true", // the script execs the node, which keeps its process ID
 		)
 		launch(t, dir, cmd)
-		nodes = append(nodes, process{address, cmd.Process.Pid, secure})
+		nodes = append(nodes, process{address, cmd.Process.Pid, secure, fmt.Sprint("127.0.0.1:", web)})
 	}
 	for _, n := range nodes {
 		awaitListener(t, n.address)
