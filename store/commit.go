@@ -163,12 +163,12 @@ func (c *committer) end() {
 
 // step commits the new records and announces the result.
 func (c *committer) step(to goal) {
-	if to != toWritten && c.soonArmed.Load() {
-		c.soon.Stop()
-		c.soonArmed.Store(false)
-	}
 	if to != toWritten && len(c.kicks) > 0 { // this commit answers that kick too
 		<-c.kicks
+	}
+	if to != toWritten && c.soonArmed.Load() { // only now, because that kick may have come from soon
+		c.soon.Stop()
+		c.soonArmed.Store(false)
 	}
 	began, callers := time.Now(), c.kicked.Swap(0)
 	if !c.tryCommit(to) {
