@@ -44,7 +44,7 @@ const listingRest = 2 * time.Millisecond
 func (m *Cache[L]) OpenFiles(clients int) (files, sockets int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if now := time.Now(); now.After(m.listAgain) && !m.unchanged(now, clients) {
+	if now := time.Now(); now.After(m.listAgain) && !m.recount(now, clients) {
 		if files, sockets = descriptors("/proc/self/fd"); files == 0 {
 			return 0, 0
 		}
@@ -55,11 +55,20 @@ func (m *Cache[L]) OpenFiles(clients int) (files, sockets int) {
 	return m.files + clients, m.sockets + clients
 }
 
-// unchanged reports whether a listing from the last minute still has the right number of descriptors. From Linux 6.2 on
-// that is the size of their directory. REQUIRES mu.
-func (m *Cache[L]) unchanged(now time.Time, clients int) bool {
+// recount updates the number of files without a listing, and reports whether that will do: the last one is under a minute
+// old, and at most 1 % off. From Linux 6.2 on, the number is the size of their directory. REQUIRES mu.
+func (m *Cache[L]) recount(now time.Time, clients int) bool {
 	info, err := os.Stat("/proc/self/fd")
-	return err == nil && info.Size() == int64(m.files+clients) && now.Sub(m.listedAt) < time.Minute
+	if err != nil || now.Sub(m.listedAt) >= time.Minute {
+		return false
+	}
+	files := int(info.Size())
+	change := files - clients - m.files
+	if 100*max(change, -change) > files {
+		return false
+	}
+	m.files = max(m.files+change, m.sockets)
+	return true
 }
 
 // Read returns a reading that is at most readingInterval old.
