@@ -13,6 +13,10 @@ import (
 	"amqpd/store"
 )
 
+// lastAcksTimeout is how long a connection that must end waits for the acks that are already encoded. Without them the
+// sender would resend messages that were accepted.
+const lastAcksTimeout = 100 * time.Millisecond
+
 // Log is the part of store.Store that a Writer waits for.
 type Log interface {
 	Durable() store.LSN
@@ -50,9 +54,7 @@ func Start(ctx context.Context, conn net.Conn, log Log, awaitAcks func(*confirm.
 	s.out.InitPeer(conn)
 	s.running.Go(func() {
 		s.run()
-		s.out.Close()
-		_ = conn.Close()
-		s.out.Finish()
+		s.out.Shutdown(lastAcksTimeout)
 	})
 	return s
 }

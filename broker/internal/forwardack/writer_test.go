@@ -153,3 +153,19 @@ func TestNoAckAfterTheStoreHasFailed(t *testing.T) {
 		s.expectEnd()
 	})
 }
+
+func TestEarlierAcksPrecedeTheEnd(t *testing.T) {
+	for _, pause := range []time.Duration{lastAcksTimeout / 2, 2 * lastAcksTimeout} {
+		withSender(t, func(s *sender) {
+			s.writer.Add(Batch{UpTo: 1})
+			replicas := s.replicate(Batch{UpTo: 2}, true)
+			replicas.Unknown.Store(true)
+			replicas.End(1)
+			time.Sleep(pause)
+			if pause < lastAcksTimeout {
+				s.expect(0, ack(forwardwire.AckUpTo, 1))
+			}
+			s.expectEnd()
+		})
+	}
+}

@@ -450,6 +450,17 @@ func (o *Output) Finish() {
 	o.budget.forget(o)
 }
 
+// Shutdown writes what is waiting, for at most timeout, and then closes and finishes the output and its socket.
+func (o *Output) Shutdown(timeout time.Duration) {
+	late := time.AfterFunc(timeout, func() { _ = o.conn.Close() })
+	defer late.Stop()
+	o.Flush()
+	o.awaitWriter()
+	o.Close()
+	_ = o.conn.Close()
+	o.Finish()
+}
+
 // TakeUnsent removes and returns the chunks that were wholly unwritten at the close. REQUIRES Mu.
 func (o *Output) TakeUnsent() (chunks [][]byte) {
 	chunks, o.unsent = o.unsent, nil
