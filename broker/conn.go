@@ -367,6 +367,7 @@ func (c *conn) stall(o *wire.Output) {
 	if drained == nil || o == &c.out {
 		return
 	}
+	c.tasks.Launch()
 	c.noteBlocked(false)
 	wire.AwaitDrained(drained, c.life.gone, publishStall)
 }

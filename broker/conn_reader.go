@@ -22,7 +22,10 @@ func (o claimOwner) Evict() {
 	forceClose([]*conn{o.c}, "stalled in a large message while other publishers wait for memory")
 }
 
-func (o claimOwner) AwaitDisk() { o.c.b.store.Pace() }
+func (o claimOwner) AwaitDisk() {
+	o.c.tasks.Launch()
+	o.c.b.store.Pace()
+}
 
 func (o claimOwner) AwaitMemory(granted <-chan struct{}) error {
 	o.c.noteBlocked(false)
