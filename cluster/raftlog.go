@@ -319,8 +319,12 @@ func (l *raftLog) readRecord(p place) ([]byte, error) {
 		_, err := strictReader{p.file.f}.ReadAt(b, int64(p.off))
 		return err
 	})
-	if err == nil && len(b) <= maxCached && p == l.places[len(l.places)-1] {
+	if err != nil || len(b) > maxCached || p != l.places[len(l.places)-1] {
+		return b, err
+	}
+	_, _, intact := cutRecord(b)
+	if intact > 0 { // the next read of a damaged record may succeed
 		l.lastRead.Store(&cachedRecord{p, slices.Clone(b)})
 	}
-	return b, err
+	return b, nil
 }

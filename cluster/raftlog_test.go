@@ -316,6 +316,26 @@ func TestRaftLog_ClosesFiles(t *testing.T) {
 	}
 }
 
+// A disk may return wrong bytes once. The cache of the last entry must not keep them.
+func TestRaftLog_ReadsADamagedEntryAgain(t *testing.T) {
+	memory := disk.NewMemoryFS()
+	l := testLog(t, memory)
+	err := l.StoreLog(&raft.Log{Index: 1, Data: []byte("entry")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []error{errDamaged, nil} {
+		memory.Edit(raftFileName(testDir, 1), func(data []byte) []byte {
+			data[l.places[0].off] ^= 1
+			return data
+		})
+		err = l.GetLog(1, new(raft.Log))
+		if !errors.Is(err, want) {
+			t.Errorf("got %v, want %v", err, want)
+		}
+	}
+}
+
 func TestRaftLog_FailedSyncEndsTheNode(t *testing.T) {
 	fail := false
 	faulty := &disk.FaultyFS{FS: disk.NewMemoryFS(), Before: func(op disk.Op) error {
