@@ -68,6 +68,10 @@ func (t *batch) keepWaiting(waited time.Duration) bool {
 	if waited == 0 {
 		c.tasks.Launch()
 		c.tasks.Flush() // no task is resumed during this wait
+		for b := t; b != nil; b = b.outer {
+			b.flushDirty()
+		}
+		c.awaitLog()
 		c.notifyBlocked(alarm.Disk.Reason())
 		c.out.Flush()
 		c.post(c.notifyUnblocked)

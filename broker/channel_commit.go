@@ -33,7 +33,7 @@ type commit struct {
 	lsn    store.LSN // the end of what it has written to this node's log
 }
 
-// commit commits parts, and returns when they are durable. After any error but protocol.ErrInDoubt nothing has changed.
+// commit commits parts, and returns when they are durable or after leaveReply. After any error but protocol.ErrInDoubt nothing has changed.
 func (c *conn) commit(parts ...*transaction) error {
 	x := commit{c: c, t: c.batch, parts: parts}
 	err := x.run()
@@ -79,7 +79,7 @@ func (x *commit) run() error {
 	if !settled {
 		x.lsn, _, _ = t.commit(x.local)
 	}
-	return cmp.Or(x.finishSettling(), err)
+	return cmp.Or(x.finishSettling(err == nil), err)
 }
 
 // awaitLeaders waits until the inputs are claimed from their queues' current leaders. It returns false if one is lost. The
@@ -169,8 +169,9 @@ func (x *commit) awaitDurable() bool {
 	return x.c.b.store.Durable() >= x.lsn
 }
 
-// finishSettling settles the inputs that are not from local queues, and waits until all settlements are safe.
-func (x *commit) finishSettling() error {
+// finishSettling settles the inputs that are not from local queues, and waits until all settlements are safe. Unless the
+// outputs are accepted, the commit is in doubt whatever it returns.
+func (x *commit) finishSettling(accepted bool) error {
 	t, safe := x.t, true
 	for _, tx := range x.parts {
 		tx.release()
@@ -180,6 +181,9 @@ func (x *commit) finishSettling() error {
 	}
 	if slices.ContainsFunc(x.local, func(g txGroup) bool { return g.src.ref.replicated.Load() }) {
 		safe = x.awaitReplicas()
+	}
+	if accepted && x.leaveReply() {
+		return nil
 	}
 	if !x.awaitDurable() {
 		return protocol.ErrInDoubt

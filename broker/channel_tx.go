@@ -87,7 +87,9 @@ func (ch *channel) txCommit(*amqp.TxCommit) error {
 	if err != nil {
 		return amqp.PreconditionFailed(amqp.MethodTxCommit, "partial tx completion")
 	}
-	ch.send(&amqp.TxCommitOk{})
+	if !ch.c.tasks.HasLeft(ch.id) {
+		ch.send(&amqp.TxCommitOk{})
+	}
 	return nil
 }
 

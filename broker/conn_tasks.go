@@ -49,6 +49,9 @@ func (s *tasks) Start(channel uint16, work func() error) error {
 		t.owner, t.who, t.outer, c.batch = c, c.who, c.batch, t
 		err := work()
 		t.flush()
+		if s.HasLeft(channel) { // like those of publishes, the deliveries of one read share a write
+			t.dirty.MoveTo(&t.outer.dirty)
+		}
 		if !t.dirty.Empty() && s.Alone() { // the reply goes before the deliveries, unless it can share a write
 			c.out.Flush()
 		}
@@ -70,7 +73,7 @@ func (s *tasks) Start(channel uint16, work func() error) error {
 // replay lets the codec handle the frames that were held for tasks that have ended. With all it waits for the other tasks
 // too. It returns false if the connection has ended.
 func (s *tasks) replay(all bool) bool {
-	for s.Due() || all && s.Busy() {
+	for s.Due() || all && s.Working() {
 		if !s.Due() {
 			s.Idle()
 		}

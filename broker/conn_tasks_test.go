@@ -58,6 +58,69 @@ func TestTasks_OnlyTheCommittingChannelWaits(t *testing.T) {
 	})
 }
 
+// The committer sends such a commit's reply. Whatever the channel gets next must still follow it.
+func TestTasks_CommitIsAnsweredBeforeLaterFrames(t *testing.T) {
+	for name, c := range map[string]struct {
+		next  protocol.Method
+		reply amqp.MethodID
+	}{
+		"a method of the codec": {&amqp.ChannelFlow{Active: true}, amqp.MethodChannelFlowOk},
+		"basic.get":             {&amqp.BasicGet{Queue: "q"}, amqp.MethodBasicGetOk},
+		"a wrong tag":           {&amqp.BasicAck{DeliveryTag: 9}, amqp.MethodChannelClose},
+		"a wrong exchange":      {raw(publishing(1, "none", "q", false, persistent, "m")), amqp.MethodChannelClose},
+	} {
+		t.Run(name, func(t *testing.T) {
+			committing(t, func(t *testing.T, _ *Broker, k *client, release func()) {
+				k.send(1, c.next)
+				call[amqp.BasicQosOk](k, 2, &amqp.BasicQos{})
+				release()
+				want[amqp.TxCommitOk](k, 1)
+				_, m := k.method()
+				if m.ID() != c.reply {
+					t.Errorf("got %+v", m)
+				}
+			})
+		})
+	}
+}
+
+func TestTasks_CommitIsAnsweredWhileTheReaderWaitsForRoom(t *testing.T) {
+	t.Parallel()
+	memory := disk.NewMemoryFS()
+	memory.Limit(256 << 20)
+	timed(t, Options{SegmentSize: 1 << 20, FS: memory}, func(t *testing.T, b *Broker, k *client) {
+		transacted(t, k.guest(), 1)
+		k.channel(2)
+		k.get(1, "q", false)
+		time.Sleep(2 * renewAfter)
+		held := b.store.Hold(1 << 30)
+		defer held.Release()
+		commit := amqp.TxCommit{}.Append(amqp.BasicAck{DeliveryTag: 1}.Append(nil, 1), 1)
+		k.write(append(commit, publishing(2, "", "q", false, persistent, "x")...))
+		for ch := uint16(0); ch == 0; { // connection.blocked may come first
+			var m amqp.Method
+			ch, m = k.method()
+			if ch != 0 && m.ID() != amqp.MethodTxCommitOk {
+				t.Errorf("got %+v", m)
+			}
+		}
+		wantReady(t, b, "q", 0)
+	})
+}
+
+func TestTasks_NoReplyPassesForThatOfALostCommit(t *testing.T) {
+	committing(t, func(t *testing.T, b *Broker, k *client, release func()) {
+		defer release()
+		k.send(1, &amqp.TxCommit{})
+		synctest.Wait()
+		b.store.Interrupt()
+		f, ok := k.frameOrEnd()
+		if ok {
+			t.Errorf("got %+v", f)
+		}
+	})
+}
+
 func TestTasks_ConnectionCloseFollowsHeldFrames(t *testing.T) {
 	committing(t, func(_ *testing.T, _ *Broker, k *client, release func()) {
 		k.send(1, oneMessage, &amqp.TxCommit{})

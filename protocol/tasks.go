@@ -19,7 +19,8 @@ type Scheduler interface {
 	// Waits reports whether a channel has a task or held frames.
 	Waits(channel uint16) bool
 
-	// Hold keeps a copy of a frame if its channel Waits. If too much is held, it first makes room as Drain does.
+	// Hold keeps a copy of a frame if its channel Waits, or has yet to get the reply to tx.commit. If too much is held, it
+	// first makes room as Drain does.
 	Hold(channel uint16, frame []byte) (held bool, err error)
 
 	// Replay passes the frames that need not be held any longer to the codec. Call it at the start of Decode.

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"amqpd/amqp"
 	"amqpd/protocol"
 	"amqpd/store"
 )
@@ -47,6 +48,7 @@ type Channel struct {
 	stalled map[any]bool // destinations that late waits for; see Acks.To
 	Waits   bool         // its connection lists it as waiting
 	nacked  []uint64     // tags that other nodes nacked, in order
+	commit  bool         // tx.commit-ok waits for Highest; such a channel has no runs
 
 	// Numbers of confirmed and nacked publishes, for statistics.
 	Acked, Refused uint64
@@ -71,18 +73,25 @@ func (c *Channel) Add(upTo uint64, lsn store.LSN, nack bool, remote *List) {
 	c.pending = append(c.pending, confirmRun{upTo: upTo, lsn: lsn, nack: nack, remote: remote})
 }
 
+// AddCommit records that tx.commit-ok is due once the store is durable up to lsn.
+func (c *Channel) AddCommit(lsn store.LSN) { c.commit, c.Highest = true, lsn }
+
 // ready reports whether the run's outcome may be sent.
 func (r *confirmRun) ready(durable store.LSN) bool {
 	r.remote = r.remote.Incomplete()
 	return r.lsn <= durable && r.remote == nil
 }
 
-// Outstanding reports whether some publishes have no outcome yet.
-func (c *Channel) Outstanding() bool { return len(c.pending)+len(c.late) > 0 }
+// Outstanding reports whether some publishes or a commit have no outcome yet.
+func (c *Channel) Outstanding() bool { return len(c.pending)+len(c.late) > 0 || c.commit }
 
 // Emit encodes the acks and nacks for channel ch that are ready once the store is durable up to
 // durable, and appends them to b. Of the late runs it checks only the oldest.
 func (c *Channel) Emit(b []byte, enc protocol.Encoder, ch uint16, durable store.LSN) []byte {
+	if c.commit && c.Highest <= durable {
+		c.commit = false
+		return enc.AppendMethod(b, ch, &amqp.TxCommitOk{})
+	}
 	for len(c.late) > 0 && c.late[0].ready(durable) {
 		b = c.appendRun(b, enc, ch, c.late[0], false)
 		if c.late = c.late[1:]; len(c.late) == 0 {
@@ -206,6 +215,8 @@ func (c *Channel) NextLSN() store.LSN {
 		return c.pending[0].lsn
 	case len(c.late) > 0:
 		return c.late[len(c.late)-1].lsn
+	case c.commit:
+		return c.Highest
 	}
 	return 0
 }
@@ -236,4 +247,6 @@ func (c *Channel) Unconfirmed() int {
 }
 
 // Drop forgets the publishes that have no outcome yet.
-func (c *Channel) Drop() { c.pending, c.late, c.stalled, c.nacked = nil, nil, nil, nil }
+func (c *Channel) Drop() {
+	c.pending, c.late, c.stalled, c.nacked, c.commit = nil, nil, nil, nil, false
+}

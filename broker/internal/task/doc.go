@@ -2,7 +2,7 @@
 //
 // A task is a method of a channel that runs as a coroutine of the reader. Where it would block, it calls Suspend: a
 // goroutine does the waiting, the reader goes on, and the channel's later frames are held. SuspendUntil needs no goroutine,
-// and Expect only for a long wait.
+// and Expect only for a long wait. A task that would wait only to send its reply can Leave that to another goroutine.
 //
 //	reader     Start ─┐        ┌─ other channels ─ posted ─┐       ┌─ Replay
 //	task              └─ work ─┤                     ▲     └─ rest ┘

@@ -22,6 +22,8 @@ const (
 type Host interface {
 	// Post makes the reader call f. Any goroutine may call it.
 	Post(f func())
+	// Start is Scheduler.Start with what the connection adds to a task.
+	Start(channel uint16, work func() error) error
 	// Idle blocks the reader until it has run some posted functions, or FinishAll.
 	Idle()
 	// HandleHeld handles a frame that was held.
@@ -38,6 +40,7 @@ type Scheduler struct {
 
 	current    *task            // the task that runs and may be suspended, or nil
 	lines      map[uint16]*line // the channels that have a task or held frames
+	tails      map[uint16]Tail  // of channels without a line
 	ready      []uint16         // channels with held frames whose tasks have ended
 	unlaunched []*task          // suspended tasks whose waits have not begun
 	unflushed  *wait            // the launched wait whose flush has not run, or nil
@@ -260,7 +263,7 @@ func (s *Scheduler) Suspended(channel uint16) bool {
 
 // Join finishes the suspended task of a channel, and gives the channel to the current task, if any.
 func (s *Scheduler) Join(channel uint16) {
-	if s.current != nil || len(s.lines) > 0 { // inlined, because every settlement passes here
+	if s.current != nil || len(s.lines)+len(s.tails) > 0 { // inlined, because every settlement passes here
 		s.join(channel)
 	}
 }
@@ -282,7 +285,7 @@ func (s *Scheduler) join(channel uint16) {
 	}
 }
 
-// finish blocks until a channel has no suspended task.
+// finish blocks until a channel has no suspended task and no tail.
 func (s *Scheduler) finish(channel uint16) {
 	for s.Suspended(channel) {
 		t := s.lines[channel].task
@@ -293,12 +296,16 @@ func (s *Scheduler) finish(channel uint16) {
 		t.wait.over.Wait()
 		s.resume(t.wait)
 	}
+	s.finishTail(channel)
 }
 
-// FinishAll blocks until no task is suspended.
+// FinishAll blocks until no task is suspended, and no tail is left.
 func (s *Scheduler) FinishAll() {
 	for channel := range s.lines {
 		s.finish(channel)
+	}
+	for channel := range s.tails {
+		s.finishTail(channel)
 	}
 }
 
@@ -314,8 +321,11 @@ func (s *Scheduler) Close() {
 	s.held, s.closed = 0, true
 }
 
-// Busy reports whether a channel Waits, or Replay is Due.
-func (s *Scheduler) Busy() bool { return len(s.lines) > 0 || s.due }
+// Busy reports whether frames have to be passed to Hold.
+func (s *Scheduler) Busy() bool { return s.Working() || s.anyTail() }
+
+// Working reports whether a channel Waits, or Replay is Due.
+func (s *Scheduler) Working() bool { return len(s.lines) > 0 || s.due }
 
 // Alone reports whether at most one channel Waits, and no other task has just ended.
 func (s *Scheduler) Alone() bool { return len(s.lines) <= 1 && !s.due }
@@ -329,21 +339,39 @@ func (s *Scheduler) Waits(channel uint16) bool { return s.lines[channel] != nil 
 // Held returns the memory of the held frames, in bytes.
 func (s *Scheduler) Held() int { return s.held }
 
-// Hold keeps a copy of a frame if its channel Waits.
+// Hold keeps a copy of a frame if its channel Waits, or has a tail whose reply is due.
 func (s *Scheduler) Hold(channel uint16, frame []byte) (held bool, err error) {
 	size := len(frame) + frameOverhead
-	err = s.RunUntil(func() bool { return !s.Waits(channel) || s.held+size <= budget.Fit(maxHeld, heldShare) })
-	l := s.lines[channel]
-	if err != nil || l == nil {
-		return false, err
+	fits := func() bool { return s.held+size <= budget.Fit(maxHeld, heldShare) }
+	for {
+		err = s.startTail(channel) // in a later round, the last of its held frames may have left one
+		if err != nil || !s.Waits(channel) {
+			return false, err
+		}
+		if fits() {
+			break
+		}
+		err = s.RunUntil(func() bool { return !s.Waits(channel) || fits() })
+		if err != nil {
+			return false, err
+		}
 	}
+	l := s.lines[channel]
 	l.frames = append(l.frames, slices.Clone(frame))
 	s.held += size
 	return true, nil
 }
 
-// Drain waits for all tasks, and replays all frames.
-func (s *Scheduler) Drain() error { return s.RunUntil(func() bool { return !s.Busy() }) }
+// Drain waits for all tasks and tails, and replays all frames.
+func (s *Scheduler) Drain() (err error) {
+	for err == nil && s.Busy() {
+		err = s.startTails()
+		if err == nil {
+			err = s.RunUntil(func() bool { return !s.Working() })
+		}
+	}
+	return err
+}
 
 // RunUntil resumes tasks and replays frames until done returns true.
 func (s *Scheduler) RunUntil(done func() bool) (err error) {

@@ -11,6 +11,17 @@ func (d *Dirty) Add(o *Output) {
 	}
 }
 
+// MoveTo leaves the flushing of all outputs to other. No output may be locked.
+func (d *Dirty) MoveTo(other *Dirty) {
+	for _, o := range d.list {
+		o.Mu.Lock()
+		other.Add(o)
+		o.Mu.Unlock()
+	}
+	clear(d.list)
+	d.list = d.list[:0]
+}
+
 // Empty reports whether no output is listed.
 func (d *Dirty) Empty() bool { return len(d.list) == 0 }
 
