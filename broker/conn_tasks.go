@@ -82,6 +82,9 @@ func (s *tasks) replay(all bool) bool {
 			return false
 		}
 	}
+	if all {
+		s.FinishAll() // the replies that were left to the committer
+	}
 	return true
 }
 

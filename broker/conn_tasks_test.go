@@ -108,6 +108,22 @@ func TestTasks_CommitIsAnsweredWhileTheReaderWaitsForRoom(t *testing.T) {
 	})
 }
 
+// A client that has shut down only its own direction still reads the reply.
+func TestTasks_SocketStaysOpenForACommitAfterEOF(t *testing.T) {
+	committing(t, func(t *testing.T, b *Broker, k *client, release func()) {
+		c := b.theOnly(t)
+		k.nc.Close()
+		synctest.Wait()
+		select {
+		case <-c.life.gone:
+			t.Error("the socket is closed before the sync")
+		default:
+		}
+		release()
+		<-c.life.gone
+	})
+}
+
 func TestTasks_NoReplyPassesForThatOfALostCommit(t *testing.T) {
 	committing(t, func(t *testing.T, b *Broker, k *client, release func()) {
 		defer release()
