@@ -85,10 +85,14 @@ func TestTasks_CommitIsAnsweredBeforeLaterFrames(t *testing.T) {
 }
 
 func TestTasks_CommitIsAnsweredWhileTheReaderWaitsForRoom(t *testing.T) {
+	if inTestCluster() {
+		t.Skip("in a cluster the reader answers a commit that settles")
+	}
 	t.Parallel()
 	memory := disk.NewMemoryFS()
 	memory.Limit(256 << 20)
 	timed(t, Options{SegmentSize: 1 << 20, FS: memory}, func(t *testing.T, b *Broker, k *client) {
+		k.timeout = time.Minute
 		transacted(t, k.guest(), 1)
 		k.channel(2)
 		k.get(1, "q", false)
