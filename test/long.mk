@@ -169,7 +169,7 @@ $(LONG):
 behaviour-mirrored suites-elsewhere slow: tested
 mixed-versions: tested releases
 # Speed is measured on the binary as it is shipped.
-TIMED = bench perftest fairness waiting connections login-burst backlog scale $(filter cloud% rates% %-rates,$(LONG))
+TIMED = bench perftest request-costs fairness waiting connections login-burst backlog scale $(filter cloud% rates% %-rates,$(LONG))
 $(TIMED): build
 $(TIMED): export GOFLAGS := $(USER_GOFLAGS)
 $(TIMED): export AMQPD_BINARY ?= $(CURDIR)/amqpd
