@@ -96,10 +96,9 @@ func (SystemFS) Lock(name, content string) (io.Closer, error) {
 type systemFile struct {
 	*os.File
 	inode *atomic.Uint64 // 0 until LostName has read it
-	slow  *atomic.Bool   // the last sync was slow
 }
 
-func newSystemFile(f *os.File) systemFile { return systemFile{f, new(atomic.Uint64), new(atomic.Bool)} }
+func newSystemFile(f *os.File) systemFile { return systemFile{f, new(atomic.Uint64)} }
 
 func (f systemFile) Size() (int64, error) {
 	info, err := f.Stat()

@@ -2,7 +2,6 @@ package disk
 
 import (
 	"syscall"
-	"time"
 	"unsafe"
 )
 
@@ -34,35 +33,6 @@ func blockingRead(fd int, v *syscall.Iovec, off int64) int {
 		return 0
 	}
 	return int(n)
-}
-
-// slowSync is the duration from which a sync gains by giving its processor away. The monitor then sleeps, where it would
-// poll every 20 µs, but it has to be woken again afterwards.
-const slowSync = 700 * time.Microsecond
-
-// fdatasync makes one attempt. It expects to take as long as the one before.
-func (f systemFile) fdatasync() error {
-	began := time.Now()
-	defer func() { f.slow.Store(time.Since(began) >= slowSync) }()
-	if !f.slow.Load() {
-		return syscall.Fdatasync(int(f.Fd()))
-	}
-	errno := blockingSync(f.Fd())
-	if errno != 0 {
-		return errno
-	}
-	return nil
-}
-
-// blockingSync is like blockingRead.
-//
-//go:nosplit
-//go:norace
-func blockingSync(fd uintptr) syscall.Errno {
-	entersyscallblock()
-	_, _, errno := syscall.RawSyscall6(syscall.SYS_FDATASYNC, fd, 0, 0, 0, 0, 0)
-	exitsyscall()
-	return errno
 }
 
 // The runtime keeps these two for other packages: go.dev/issue/67401.
