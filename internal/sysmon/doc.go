@@ -1,7 +1,12 @@
-// Package sysmon keeps the Go runtime's monitor thread from preempting other threads.
+// Package sysmon makes the Go runtime's monitor thread cheaper for a process that syncs all the time.
 //
 // After a blocking system call, such as a sync, the monitor polls every 20 µs until the process is idle. A node that
-// commits all the time thus wakes it thousands of times a second, and on a machine without a free core each wake-up
-// interrupts a thread that has real work. Under Linux's policy SCHED_BATCH the monitor keeps its share of the CPU, but
-// waits for a free core or the end of a time slice.
+// commits one message at a time thus wakes it thousands of times a second, which takes a fifth of its CPU time. The runtime
+// has no setting for this, but Linux has two:
+//
+//   - A timer slack of 1 ms stretches the monitor's sleeps. A goroutine in a system call then keeps its processor for up to
+//     2 ms, which is less than the 20 ms that it may once the monitor has backed off by itself.
+//   - Under the policy SCHED_BATCH the monitor keeps its share of the CPU, but does not interrupt a thread that has real work.
+//
+// No other thread gets either, so timers and sockets are served as promptly as before.
 package sysmon

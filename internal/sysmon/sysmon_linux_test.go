@@ -40,11 +40,16 @@ func demoted() []int {
 	}
 }
 
-func TestDemote(t *testing.T) {
-	main := os.Getpid()
-	if policyOf(main) != unix.SCHED_NORMAL {
+func needsNormalPolicy(t *testing.T) {
+	t.Helper()
+	if policyOf(os.Getpid()) != unix.SCHED_NORMAL {
 		t.Skip("the test was started with another scheduling policy")
 	}
+}
+
+func TestDemote(t *testing.T) {
+	needsNormalPolicy(t)
+	main := os.Getpid()
 	monitor := demoted()
 	workers := occupy(t)
 	if len(monitor) != 1 || slices.Contains(workers, monitor[0]) {
@@ -52,14 +57,14 @@ func TestDemote(t *testing.T) {
 	}
 
 	workers = slices.DeleteFunc(workers, func(id int) bool { return id == main })
-	change(workers[0], unix.SCHED_NORMAL, unix.SCHED_BATCH)
+	change(workers[0], unix.SCHED_NORMAL, unix.SCHED_BATCH, normalSlack())
 	if got := demoted(); !slices.Equal(got, monitor) {
 		t.Errorf("with a thread that has inherited the policy: %v, want %v", got, monitor)
 	}
 
-	change(main, unix.SCHED_NORMAL, unix.SCHED_BATCH)
-	defer change(main, unix.SCHED_BATCH, unix.SCHED_NORMAL)
-	defer change(monitor[0], unix.SCHED_BATCH, unix.SCHED_NORMAL)
+	change(main, unix.SCHED_NORMAL, unix.SCHED_BATCH, normalSlack())
+	defer change(main, unix.SCHED_BATCH, unix.SCHED_NORMAL, normalSlack())
+	defer change(monitor[0], unix.SCHED_BATCH, unix.SCHED_NORMAL, normalSlack())
 	if !slices.Contains(demoted(), main) {
 		t.Error("the operator's policy was replaced")
 	}
