@@ -32,9 +32,9 @@ func (b *Broker) AllQueueClients(id uint64) (byNode map[string]QueueClients, com
 
 // QueueClients returns this node's clients of the queue with an ID.
 func (b *Broker) QueueClients(id uint64) QueueClients {
-	now := b.clock()
-	v := QueueClients{map[string]float64{}, map[string]int{}, b.stats.departed.Of(now, id)}
-	for _, c := range b.stats.byQueue.Of(id) {
+	now, conns := b.clock(), b.stats.byQueue.Of(id)
+	v := QueueClients{make(map[string]float64, len(conns)), map[string]int{}, b.stats.departed.Of(now, id)}
+	for _, c := range conns {
 		v.add(c, now, id)
 	}
 	return v

@@ -3,6 +3,7 @@ package mgmt
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"amqpd/broker"
 	"amqpd/cluster/meta"
@@ -30,7 +31,8 @@ func (a *queueContext) publisherCount(queue uint64) int {
 
 // queueClient is a connection's use of one queue.
 type queueClient struct {
-	broker.ConnectionView
+	name, providedName       string
+	user, node, state        string
 	publishes                bool
 	consumers, unacked       int
 	publishRate, consumeRate float64
@@ -38,11 +40,11 @@ type queueClient struct {
 }
 
 var queueClientShape = shape.Of[*queueClient]{
-	{"name", func(x *queueClient) value { return str(x.Name) }},
-	{"user_provided_name", func(x *queueClient) value { return shape.StringOrMissing(clientName(&x.ConnectionView)) }},
-	{"user", func(x *queueClient) value { return str(x.User) }},
-	{"node", func(x *queueClient) value { return str(x.Node) }},
-	{"state", func(x *queueClient) value { return str(x.State) }},
+	{"name", func(x *queueClient) value { return str(x.name) }},
+	{"user_provided_name", func(x *queueClient) value { return shape.StringOrMissing(x.providedName) }},
+	{"user", func(x *queueClient) value { return str(x.user) }},
+	{"node", func(x *queueClient) value { return str(x.node) }},
+	{"state", func(x *queueClient) value { return str(x.state) }},
 	{"publishes", func(x *queueClient) value { return boolean(x.publishes) }},
 	{"consumers", func(x *queueClient) value { return integer(x.consumers) }},
 	{"messages_unacknowledged", func(x *queueClient) value { return integer(x.unacked) }},
@@ -62,10 +64,12 @@ type queueClients struct {
 type queueUses map[string]*queueClient
 
 func (u queueUses) of(connection string) *queueClient {
-	if u[connection] == nil {
-		u[connection] = new(queueClient)
+	x := u[connection]
+	if x == nil {
+		x = &queueClient{name: connection}
+		u[connection] = x
 	}
-	return u[connection]
+	return x
 }
 
 // addPublishers finds a queue's publishers among those of all queues, which is all that a node of 0.4.0 tells.
@@ -84,8 +88,12 @@ func (u queueUses) addPublishers(all *nodes.All, queue uint64) {
 
 // queueClients asks all nodes who publishes to a queue and who takes its messages.
 func (c *call) queueClients(q *meta.Queue) *queueClients {
-	uses := queueUses{}
 	byNode, complete := c.s.broker.AllQueueClients(q.ID)
+	publishers := 0
+	for _, found := range byNode {
+		publishers += len(found.Publishers)
+	}
+	uses := make(queueUses, publishers)
 	if !complete {
 		uses.addPublishers(c.s.nodes, q.ID)
 	}
@@ -115,22 +123,22 @@ func (c *call) queueClients(q *meta.Queue) *queueClients {
 
 // listOpen puts the connections that hold the most messages first, and then the fastest publishers.
 func (l *queueClients) listOpen(c *call, uses queueUses) {
-	var rows []*queueClient
+	rows := make([]*queueClient, 0, len(uses))
 	for name, x := range uses {
 		if v, open := c.s.nodes.Connection(name); open {
-			x.ConnectionView = v
+			x.providedName, x.user, x.node, x.state = clientName(&v), v.User, v.Node, v.State
 			rows = append(rows, x)
 		}
 	}
 	slices.SortFunc(rows, func(a, b *queueClient) int {
-		return cmp.Or(cmp.Compare(b.unacked, a.unacked), cmp.Compare(b.publishRate, a.publishRate), cmp.Compare(a.Name, b.Name))
+		return cmp.Or(cmp.Compare(b.unacked, a.unacked), cmp.Compare(b.publishRate, a.publishRate), strings.Compare(a.name, b.name))
 	})
-	var shown []value
+	shown := make([]value, 0, len(rows))
 	for _, x := range rows {
 		if x.publishes {
 			l.publishers++
 		}
-		if c.sees(x.User) {
+		if c.sees(x.user) {
 			shown = append(shown, queueClientShape.Bind(x))
 		}
 	}
