@@ -43,29 +43,38 @@ func TestSetSlack_ChangesAnotherThread(t *testing.T) {
 	}
 }
 
-func TestDemote_OnlyTheMonitorKeepsItsSlack(t *testing.T) {
+func TestDemote_RestoresAnInheritedSlack(t *testing.T) {
 	needsNormalPolicy(t)
-	monitor := demoted()[0]
+	Demote()
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	if unix.Gettid() == os.Getpid() { // the policy of the first thread stands for the operator's
-		t.Run("on another thread", TestDemote_OnlyTheMonitorKeepsItsSlack)
+	id := unix.Gettid()
+	if id == os.Getpid() { // the policy of the first thread stands for the operator's
+		t.Run("on another thread", TestDemote_RestoresAnInheritedSlack)
 		return
 	}
-
-	change(unix.Gettid(), unix.SCHED_NORMAL, unix.SCHED_BATCH, monitorSlack)
+	change(id, unix.SCHED_NORMAL, unix.SCHED_BATCH)
+	setSlack(id, monitorSlack)
 	awaitSlack(t, monitorSlack, ownSlack)
 	Demote()
 	awaitSlack(t, normalSlack(), ownSlack)
+}
 
-	path := fmt.Sprintf("/proc/%d/timerslack_ns", monitor)
-	_, err := os.ReadFile(path)
-	if err != nil || runtime.GOMAXPROCS(0) == 1 { // reading it takes CAP_SYS_NICE
-		return
-	}
-	awaitSlack(t, monitorSlack, func(*testing.T) time.Duration {
-		text, _ := os.ReadFile(path)
+func TestDemote_MonitorHasSlackUnlessThereIsOneProcessor(t *testing.T) {
+	needsNormalPolicy(t)
+	path := fmt.Sprintf("/proc/%d/timerslack_ns", demoted()[0])
+	slackOfMonitor := func(*testing.T) time.Duration {
+		text, err := os.ReadFile(path)
+		if err != nil { // without CAP_SYS_NICE, only the request can be checked
+			return time.Duration(givenSlack.Load())
+		}
 		slack, _ := time.ParseDuration(strings.TrimSpace(string(text)) + "ns")
 		return slack
-	})
+	}
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
+	Demote()
+	awaitSlack(t, monitorSlack, slackOfMonitor)
+	runtime.GOMAXPROCS(1)
+	Demote()
+	awaitSlack(t, normalSlack(), slackOfMonitor)
 }

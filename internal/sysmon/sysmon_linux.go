@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -26,16 +27,31 @@ func Demote() {
 	if policyOf(os.Getpid()) != unix.SCHED_NORMAL {
 		return
 	}
-	slack := max(monitorSlack, normalSlack())
-	if runtime.GOMAXPROCS(0) == 1 { // then nothing runs during a sync until the monitor has seen it
-		slack = normalSlack()
-	}
+	normal := normalSlack()
 	for i, id := range threads() {
-		if i == 1 { // the runtime starts the monitor before any other thread
-			change(id, unix.SCHED_NORMAL, unix.SCHED_BATCH, slack)
-		} else {
-			change(id, unix.SCHED_BATCH, unix.SCHED_NORMAL, normalSlack())
+		switch {
+		case i == 1: // the runtime starts the monitor before any other thread
+			demoteMonitor(id, normal)
+		case policyOf(id) == unix.SCHED_BATCH:
+			setSlack(id, normal) // first, because only the policy shows which threads have inherited a slack
+			change(id, unix.SCHED_BATCH, unix.SCHED_NORMAL)
 		}
+	}
+}
+
+// givenSlack is the last timer slack that the monitor was given, in nanoseconds.
+var givenSlack atomic.Int64
+
+// demoteMonitor leaves the slack normal while there is only one processor, because nothing else runs during a sync then
+// until the monitor has seen it.
+func demoteMonitor(id int, normal time.Duration) {
+	change(id, unix.SCHED_NORMAL, unix.SCHED_BATCH)
+	slack := normal
+	if runtime.GOMAXPROCS(0) > 1 {
+		slack = max(monitorSlack, normal)
+	}
+	if policyOf(id) == unix.SCHED_BATCH && givenSlack.Swap(int64(slack)) != int64(slack) {
+		setSlack(id, slack)
 	}
 }
 
@@ -68,14 +84,10 @@ func policyOf(id int) int {
 	return int(attr.Policy)
 }
 
-// change gives a thread that has the policy from another policy and timer slack. It keeps the thread's nice value.
-func change(id int, from, to uint32, slack time.Duration) {
+// change replaces one policy of a thread with another, and keeps its nice value.
+func change(id int, from, to uint32) {
 	attr, err := unix.SchedGetAttr(id, 0)
-	if err != nil || attr.Policy != from {
-		return
-	}
-	err = unix.SchedSetAttr(id, &unix.SchedAttr{Policy: to, Nice: attr.Nice}, 0)
-	if err == nil {
-		setSlack(id, slack)
+	if err == nil && attr.Policy == from {
+		_ = unix.SchedSetAttr(id, &unix.SchedAttr{Policy: to, Nice: attr.Nice}, 0)
 	}
 }

@@ -57,14 +57,14 @@ func TestDemote(t *testing.T) {
 	}
 
 	workers = slices.DeleteFunc(workers, func(id int) bool { return id == main })
-	change(workers[0], unix.SCHED_NORMAL, unix.SCHED_BATCH, normalSlack())
+	change(workers[0], unix.SCHED_NORMAL, unix.SCHED_BATCH)
 	if got := demoted(); !slices.Equal(got, monitor) {
 		t.Errorf("with a thread that has inherited the policy: %v, want %v", got, monitor)
 	}
 
-	change(main, unix.SCHED_NORMAL, unix.SCHED_BATCH, normalSlack())
-	defer change(main, unix.SCHED_BATCH, unix.SCHED_NORMAL, normalSlack())
-	defer change(monitor[0], unix.SCHED_BATCH, unix.SCHED_NORMAL, normalSlack())
+	change(main, unix.SCHED_NORMAL, unix.SCHED_BATCH)
+	defer change(main, unix.SCHED_BATCH, unix.SCHED_NORMAL)
+	defer change(monitor[0], unix.SCHED_BATCH, unix.SCHED_NORMAL)
 	if !slices.Contains(demoted(), main) {
 		t.Error("the operator's policy was replaced")
 	}
