@@ -39,6 +39,9 @@ type Leader struct {
 	pace               pace
 	departed           uint64 // core.Departed at the last check
 
+	// The entries from requeuedFrom up to next only replace messages that were requeued; see isUrgent.
+	requeuedFrom, next uint64
+
 	// changes counts settlements and horizon updates. Change 1 represents everything before this
 	// epoch: a mirror that has acknowledged it holds no entry that the leader lacked when the epoch
 	// began.
@@ -300,6 +303,11 @@ func (l *Leader) Performed(now int64, done *queue.Effects, fx *Effects) {
 			f.forget(done.Settled)
 		}
 	}
+	next := l.log.NextSeq()
+	if next > l.next+uint64(len(done.Renumbered)) {
+		l.requeuedFrom = next
+	}
+	l.next = next
 	if l.core.Consumers() > 0 {
 		l.advanceHorizon(now, 0, fx)
 	}
@@ -340,8 +348,22 @@ func (f *follower) unsent(rs []store.Range, end uint64) bool {
 func (l *Leader) wake(fx *Effects) {
 	for i := range l.followers {
 		if f := &l.followers[i]; l.hasPending(f) {
-			f.wake(!f.greeted || f.sent.Next != l.log.NextSeq() || f.sent.Horizon != l.horizon, fx)
+			f.wake(l.isUrgent(f), fx)
 		}
+	}
+}
+
+// isUrgent reports whether a mirror must get its pending data now. Settlements can wait for more. So can the new entry of
+// a requeued message, because the mirror keeps the old one until then.
+func (l *Leader) isUrgent(f *follower) bool {
+	switch next := l.log.NextSeq(); {
+	case !f.greeted, f.sent.Horizon != l.horizon:
+		return true
+	case f.sent.Next == next:
+		return false
+	default:
+		onlyRequeued := f.sent.Next >= l.requeuedFrom && next == l.next
+		return !onlyRequeued || len(l.published) > 0 || l.core.AwaitsReplicated()
 	}
 }
 
