@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/confirm"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/task"
 	"amqpd/internal/generation"
@@ -153,12 +154,14 @@ func (x *commit) publishRemote() error {
 func (x *commit) awaitAccepted() bool {
 	t := x.t
 	t.forward(true)
-	if slices.ContainsFunc(t.msgs, func(m batchMessage) bool { return m.remote != nil }) {
-		lsn := x.lsn // keeps x on the stack
-		t.wait(func() {
-			t.b.awaitDurable(lsn)
-			t.awaitPeers(true)
-		})
+	first := t.pendingAcks()
+	if first != nil { // most commits have no other destination, and so need no goroutine
+		t.expect(&ackRequest{c: x.c, lsn: x.lsn, acks: first})
+	}
+	if t.pendingAcks() != nil {
+		t.wait(func() { t.awaitPeers(true) })
+	} else {
+		t.awaitPeers(true)
 	}
 	return !t.anyRefused()
 }
@@ -222,7 +225,7 @@ func (x *commit) awaitReplicas() bool {
 		if w == nil {
 			continue
 		}
-		r := &settling{c: x.c, lsn: x.lsn, wait: w}
+		r := &ackRequest{c: x.c, lsn: x.lsn, acks: w.acks, settles: true}
 		x.t.expect(r)
 		if !r.safe && !g.src.queue.deposed() {
 			return false
@@ -231,24 +234,28 @@ func (x *commit) awaitReplicas() bool {
 	return true
 }
 
-// settling is a commit's wait for the replicas of one queue. It implements task.Request.
-type settling struct {
-	c    *conn
-	lsn  store.LSN
-	wait *replicaWait
-	safe bool // the result
+// ackRequest is a commit's wait for another node, or for the replicas of one queue. This node syncs meanwhile. It implements
+// task.Request.
+type ackRequest struct {
+	c       *conn
+	lsn     store.LSN
+	acks    *confirm.Acks
+	settles bool // the wait is for settlements, which are not sent by themselves
+	safe    bool // the result
 }
 
 // Gathers is false on a relay, because the client's node has done that.
-func (r *settling) Gathers() bool { return !r.c.origin.relayed }
+func (r *ackRequest) Gathers() bool { return r.settles && !r.c.origin.relayed }
 
-func (r *settling) Send() *task.Signal {
+func (r *ackRequest) Send() *task.Signal {
 	r.c.b.store.KickFor(r.lsn)
-	r.c.b.mirrors.flush()
-	return &r.wait.over
+	if r.settles {
+		r.c.b.mirrors.flush()
+	}
+	return &r.acks.Signal
 }
 
-func (r *settling) Await() { r.safe = r.c.b.awaitAcks(r.wait.acks, nil) }
+func (r *ackRequest) Await() { r.safe = r.c.b.awaitAcks(r.acks, nil) }
 
 // settleRemote commits the inputs of one relay channel. It reports whether they are safe, or left to settleMoved.
 func (x *commit) settleRemote(rc *relayChannel) bool {

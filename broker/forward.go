@@ -243,7 +243,8 @@ func (f *forwarder) take(t *batch, grouped bool) (last uint64) {
 		f.running = true
 		f.work.Go(f.run)
 	}
-	if !idle || grouped || !f.writeNow() { // a busy link, and the commits of one read, gain by sharing a write
+	shares := !idle || grouped && (t.owner == nil || len(t.owner.channels) > 1)
+	if shares || !f.writeNow() { // a busy link, and the commits of one read, gain by sharing a write
 		f.more.Signal()
 	}
 	return f.last

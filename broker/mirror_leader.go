@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"amqpd/broker/internal/confirm"
-	"amqpd/broker/internal/task"
 	"amqpd/mirror"
 	"amqpd/queue"
 )
@@ -20,11 +19,7 @@ import (
 type replicaWait struct {
 	acks *confirm.Acks
 	msgs []ackRange // messages to nack if the wait fails
-	over task.Signal
 }
-
-// Acknowledged implements confirm.Waiter, for a wait from beginWait.
-func (w *replicaWait) Acknowledged() { w.over.Fire() }
 
 // refuse fails the wait with an unknown outcome, because the leader changed or too many replicas are
 // down.
@@ -183,7 +178,6 @@ func (q *localQueue) awaitFollowers(t *batch, begin func(*mirror.Leader, int64, 
 // beginWait returns the wait that begin starts, or nil if none is needed. The caller must then call mirrors.flush.
 func (q *localQueue) beginWait(t *batch, begin func(*mirror.Leader, int64, mirror.Waiter) bool) *replicaWait {
 	w := &replicaWait{acks: confirm.NewAcks(q)}
-	w.acks.Waiter = w
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.leader == nil || q.gone || !begin(q.leader, t.now, w) {

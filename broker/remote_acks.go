@@ -93,6 +93,17 @@ func (b *Broker) awaitAll(l *confirm.List, hopeless func() bool) (known bool) {
 	return known
 }
 
+// pendingAcks returns the first counter that awaitPeers(true) would wait for, or nil.
+func (t *batch) pendingAcks() *confirm.Acks {
+	for i := range t.msgs {
+		l := t.msgs[i].remote.Incomplete()
+		if l != nil && !t.msgs[i].refused {
+			return l.Acks
+		}
+	}
+	return nil
+}
+
 // awaitPeers waits for the acks of the batch's internal messages, and with all also for those of
 // clients. It marks the messages that were nacked or not acknowledged.
 func (t *batch) awaitPeers(all bool) {

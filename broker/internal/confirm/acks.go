@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"amqpd/broker/internal/task"
 )
 
 // Waiter is a connection whose confirms wait for Acks.
@@ -22,6 +24,7 @@ type Acks struct {
 	Unknown atomic.Bool   // some messages were nacked because their outcome is unknown
 	Waiter  Waiter        // or nil
 	Done    chan struct{} // closed by the last ack
+	Signal  task.Signal   // fired by the last ack, for one task that waits without a goroutine
 	latest  *List         // result of the last call of PrependTo, which only the batch makes
 
 	mu      sync.Mutex
@@ -41,6 +44,7 @@ func (a *Acks) End(n int32) {
 		return
 	}
 	close(a.Done)
+	a.Signal.Fire()
 	if a.Waiter != nil {
 		a.Waiter.Acknowledged()
 	}
