@@ -89,6 +89,13 @@ func (n *Node) Members() []Member {
 	return all
 }
 
+// RoundTrip returns the duration of the last probe that a member has answered, or 0 if there was none.
+func (n *Node) RoundTrip(id string) time.Duration {
+	n.gossip.mu.Lock()
+	defer n.gossip.mu.Unlock()
+	return n.gossip.trips[id]
+}
+
 // Belongs reports whether dir, the Config.Dir of a stopped node, belongs to a cluster member, or did
 // before its Raft log was damaged. If so, the cluster owns the node's definitions. only reports
 // whether the cluster has no other member.

@@ -92,7 +92,16 @@ func ask[A, Q any](ctx context.Context, n *Node, node, service string, timeout t
 
 // withTimeout returns the context for a request to a node.
 func (n *Node) withTimeout(ctx context.Context, node string, timeout time.Duration) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(ctx, timeout+askRoundTrips*n.Member(node).RoundTrip)
+	return context.WithTimeout(ctx, timeout+askRoundTrips*n.roundTrip(node))
+}
+
+// roundTrip is Member(node).RoundTrip, without listing all members if the cluster allows that.
+func (n *Node) roundTrip(node string) time.Duration {
+	c, direct := n.cluster.(interface{ RoundTrip(id string) time.Duration })
+	if direct {
+		return c.RoundTrip(node)
+	}
+	return n.Member(node).RoundTrip
 }
 
 // AskOthers asks all other nodes that are up, one after another. It stops at the first that does not answer.
@@ -141,9 +150,12 @@ func askEach[A any](n *Node, f Feature, askOne func(node string) (A, error)) (an
 	if n.Single() {
 		return answers, nil
 	}
+	var lacking []string
+	if !n.Enabled(f) {
+		lacking = n.Lacking(f)
+	}
 	var mu sync.Mutex
-	var asking sync.WaitGroup
-	lacking := n.Lacking(f)
+	var requests []func()
 	for other := range n.View().Nodes() {
 		if other.ID == n.id {
 			continue
@@ -152,7 +164,7 @@ func askEach[A any](n *Node, f Feature, askOne func(node string) (A, error)) (an
 		if !other.Alive || slices.Contains(lacking, other.Name) {
 			continue
 		}
-		asking.Go(func() {
+		requests = append(requests, func() {
 			answer, err := askOne(other.ID)
 			if err == nil {
 				mu.Lock()
@@ -161,9 +173,22 @@ func askEach[A any](n *Node, f Feature, askOne func(node string) (A, error)) (an
 			}
 		})
 	}
-	asking.Wait()
+	runAll(requests)
 	return answers, slices.DeleteFunc(missing, func(name string) bool {
 		_, answered := answers[name]
 		return answered || name == n.Name()
 	})
+}
+
+// runAll runs the functions at once, and waits for them. The last uses the caller's goroutine, whose stack has grown already.
+func runAll(all []func()) {
+	var running sync.WaitGroup
+	for i, f := range all {
+		if i < len(all)-1 {
+			running.Go(f)
+		} else {
+			f()
+		}
+	}
+	running.Wait()
 }
