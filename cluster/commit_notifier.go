@@ -14,6 +14,7 @@ import (
 type commitNotifier struct {
 	id        string
 	transport *raftTransport
+	toNotify  chan raft.ServerID // unbuffered; hands a node to an idle sendAll
 
 	mu      sync.Mutex
 	latest  raft.AppendEntriesRequest
@@ -61,9 +62,27 @@ func (n *commitNotifier) repeat(id raft.ServerID) {
 
 // start runs send for a node, unless it is running. The caller holds mu.
 func (n *commitNotifier) start(id raft.ServerID) {
-	if !n.sending[id] {
-		n.sending[id] = true
-		go n.send(id)
+	if n.sending[id] {
+		return
+	}
+	n.sending[id] = true
+	select {
+	case n.toNotify <- id:
+	default:
+		go n.sendAll(id)
+	}
+}
+
+// sendAll notifies one node, and then those from toNotify until the transport is closed. A new goroutine for each commit
+// would have to grow its stack again.
+func (n *commitNotifier) sendAll(id raft.ServerID) {
+	for {
+		n.send(id)
+		select {
+		case id = <-n.toNotify:
+		case <-n.transport.closed.Done():
+			return
+		}
 	}
 }
 

@@ -46,7 +46,7 @@ type raftLog struct {
 	first  uint64            // index of the first entry, or of the next one if the log is empty
 	stable map[string][]byte // the values passed to Set
 
-	lastRead atomic.Pointer[cachedRecord]
+	lastRead [cachedEntries]atomic.Pointer[cachedRecord] // by index, modulo the length
 }
 
 // raftFile is one file of the Raft log.
@@ -117,7 +117,7 @@ func (l *raftLog) GetLog(index uint64, log *raft.Log) error {
 		return raft.ErrLogNotFound
 	}
 	p := l.places[index-l.first]
-	b, err := l.readRecord(p)
+	b, err := l.readRecord(index, p)
 	if err != nil {
 		return fmt.Errorf("entry %d in %s: %w", index, p.file.name, err)
 	}
@@ -306,11 +306,16 @@ type cachedRecord struct {
 	bytes []byte
 }
 
-// readRecord returns the bytes at p. It keeps a small last entry, which Raft reads again for each request between nodes,
-// even on an idle cluster. The caller holds mu.
-func (l *raftLog) readRecord(p place) ([]byte, error) {
+// cachedEntries is the number of entries at the end of the log that Raft reads again for each request between nodes: the
+// newest, even on an idle cluster, and the one before it.
+const cachedEntries = 2
+
+// readRecord returns the bytes of an entry, which are at p. It keeps small ones of the last cachedEntries. The caller
+// holds mu.
+func (l *raftLog) readRecord(index uint64, p place) ([]byte, error) {
 	const maxCached = 16 << 10 // bytes
-	cached := l.lastRead.Load()
+	slot := &l.lastRead[index%cachedEntries]
+	cached := slot.Load()
 	if cached != nil && cached.place == p {
 		return slices.Clone(cached.bytes), nil
 	}
@@ -319,12 +324,12 @@ func (l *raftLog) readRecord(p place) ([]byte, error) {
 		_, err := strictReader{p.file.f}.ReadAt(b, int64(p.off))
 		return err
 	})
-	if err != nil || len(b) > maxCached || p != l.places[len(l.places)-1] {
+	if err != nil || len(b) > maxCached || index+cachedEntries < l.nextIndex() {
 		return b, err
 	}
 	_, _, intact := cutRecord(b)
 	if intact > 0 { // the next read of a damaged record may succeed
-		l.lastRead.Store(&cachedRecord{p, slices.Clone(b)})
+		slot.Store(&cachedRecord{p, slices.Clone(b)})
 	}
 	return b, nil
 }

@@ -336,6 +336,30 @@ func TestRaftLog_ReadsADamagedEntryAgain(t *testing.T) {
 	}
 }
 
+// Each request of a leader needs the last entry and the term of the one before.
+func TestRaftLog_CachesTheLastTwoEntries(t *testing.T) {
+	memory := disk.NewMemoryFS()
+	l := testLog(t, memory)
+	err := l.StoreLogs([]*raft.Log{{Index: 1}, {Index: 2}, {Index: 3}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, first := range []error{nil, errDamaged} {
+		for index, want := range map[uint64]error{1: first, 2: nil, 3: nil} {
+			err = l.GetLog(index, new(raft.Log))
+			if !errors.Is(err, want) {
+				t.Errorf("entry %d: got %v, want %v", index, err, want)
+			}
+		}
+		memory.Edit(raftFileName(testDir, 1), func(data []byte) []byte {
+			for _, p := range l.places {
+				data[p.off] ^= 1
+			}
+			return data
+		})
+	}
+}
+
 func TestRaftLog_FailedSyncEndsTheNode(t *testing.T) {
 	fail := false
 	faulty := &disk.FaultyFS{FS: disk.NewMemoryFS(), Before: func(op disk.Op) error {

@@ -48,7 +48,7 @@ func (n *Node) open() error {
 	n.transport = newRaftTransport(n.config.ID, n.streams, n.dial, n.full, n.libraryLogger())
 	n.transport.replicates = n.replicatesTo
 	n.transport.guard(&n.branch)
-	n.commits = &commitNotifier{id: n.config.ID, transport: n.transport, sending: map[raft.ServerID]bool{}}
+	n.commits = &commitNotifier{id: n.config.ID, transport: n.transport, toNotify: make(chan raft.ServerID), sending: map[raft.ServerID]bool{}}
 	n.fsm.outcome = n.proposals.outcome
 	n.fsm.restored = func() { n.proposals.restored(n.fsm.done) }
 	n.fsm.changed = n.changes.notify
