@@ -119,6 +119,7 @@ type lifecycle struct {
 type registry struct {
 	mu        sync.Mutex // guards all fields
 	vhosts    map[string]*vhost
+	delaying  map[*vhost]struct{} // those of vhosts that have ever had a delayed exchange
 	conns     map[*conn]struct{}
 	streams   int                     // how many of conns are streams of shared connections
 	connsTo   map[*vhost]int          // open connections by virtual host, without relays
@@ -151,7 +152,7 @@ func Open(o Options) (*Broker, error) {
 		life:   lifecycle{done: make(chan struct{})},
 		alarms: alarms{space: make(chan struct{}, 1)},
 		registry: registry{
-			vhosts: make(map[string]*vhost), conns: make(map[*conn]struct{}),
+			vhosts: make(map[string]*vhost), delaying: make(map[*vhost]struct{}), conns: make(map[*conn]struct{}),
 			listeners: make(map[net.Listener]string),
 			connsTo:   make(map[*vhost]int), connsOf: make(map[string]int),
 		},

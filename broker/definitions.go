@@ -346,6 +346,7 @@ func (b *Broker) remove(removed *meta.Objects, todo *followUp) {
 	}
 	for _, name := range removed.Vhosts {
 		b.registry.mu.Lock()
+		delete(b.registry.delaying, b.registry.vhosts[name])
 		delete(b.registry.vhosts, name)
 		b.registry.mu.Unlock()
 		b.closeWhere(func(c *conn) bool { return c.login.entered != nil && c.login.entered.name == name }, "vhost '%s' is deleted", name)

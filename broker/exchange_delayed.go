@@ -52,6 +52,9 @@ func (v *vhost) addDelayedExchange(x *meta.Exchange) *delayedExchange {
 	r.delays = d
 	d.own = newLocalQueue(r, r.newCore(x.ID))
 	r.local.Store(d.own)
+	v.b.registry.mu.Lock()
+	v.b.registry.delaying[v] = struct{}{}
+	v.b.registry.mu.Unlock()
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.delayed == nil {
@@ -70,7 +73,10 @@ func (v *vhost) delayedExchange(name string) *delayedExchange {
 
 // delayedExchanges returns those of all virtual hosts.
 func (b *Broker) delayedExchanges() (list []*delayedExchange) {
-	for _, v := range b.allVhosts() {
+	b.registry.mu.Lock()
+	delaying := slices.Collect(maps.Keys(b.registry.delaying))
+	b.registry.mu.Unlock()
+	for _, v := range delaying {
 		v.mu.RLock()
 		list = slices.AppendSeq(list, maps.Values(v.delayed))
 		v.mu.RUnlock()

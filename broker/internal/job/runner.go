@@ -62,6 +62,7 @@ const (
 	settingsChanged linkChanges = 1 << iota
 	exchangesChanged
 	queuesChanged
+	linksChanged // a link's definition may be gone; comes with settingsChanged
 )
 
 // Runner starts and ends the links of this node. Its goroutine compares, in passes, the links that
@@ -138,7 +139,7 @@ func (r *Runner) wake() {
 // changeAll marks every virtual host as changed. REQUIRES the host's lock.
 func (r *Runner) changeAll() {
 	for v := range r.node.View().Vhosts() {
-		r.changed[v.Name] |= settingsChanged
+		r.changed[v.Name] |= settingsChanged | linksChanged
 	}
 }
 
@@ -150,12 +151,18 @@ func (r *Runner) Follow(result *meta.Result, snapshot bool) {
 		return
 	}
 	for _, s := range result.Settings {
-		if s.Vhost != "" {
-			r.changed[s.Vhost] |= settingsChanged
-		} else if s.Kind == "global-parameter" {
+		switch {
+		case s.Kind == "global-parameter":
 			r.changeAll()
 			r.wake() // a restore also pauses static links
+		case s.Kind == "parameter":
+			r.changed[s.Vhost] |= settingsChanged | linksChanged
+		case s.Vhost != "":
+			r.changed[s.Vhost] |= settingsChanged
 		}
+	}
+	for _, name := range result.Removed.Vhosts {
+		r.changed[name] |= linksChanged
 	}
 	for _, o := range [...]*meta.Objects{&result.Added, &result.Removed} {
 		for _, name := range o.Vhosts {
@@ -261,15 +268,15 @@ func (r *Runner) pass(now time.Time) (commands []meta.Command, busy bool) {
 // derive brings wanted up to date, and returns the definitions that it now reflects. REQUIRES mu.
 func (r *Runner) derive() *meta.View {
 	r.host.Lock()
-	view, changed := r.node.View(), maps.Clone(r.changed)
-	clear(r.changed)
+	view, changed := r.node.View(), r.changed
+	r.changed = map[string]linkChanges{} // a cleared one would stay as large as it ever was
 	r.host.Unlock()
 	if len(changed) == 0 {
 		return view
 	}
 	derived := map[linkKey]*wantedLink{}
 	for vhost, what := range changed {
-		r.searchDue = r.searchDue || what&settingsChanged != 0
+		r.searchDue = r.searchDue || what&linksChanged != 0
 		policies, exists := r.host.Policies(view, vhost)
 		if !exists {
 			continue

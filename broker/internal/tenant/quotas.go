@@ -2,6 +2,7 @@ package tenant
 
 import (
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -83,10 +84,12 @@ func New(node *peer.Node, host Host) *Quotas {
 // Follow notes that the definitions have changed.
 func (q *Quotas) Follow(r *meta.Result) {
 	q.generation.Add(1)
-	if len(r.Settings) > 0 {
+	if slices.ContainsFunc(r.Settings, isLimit) { // a round visits all virtual hosts
 		q.hurry()
 	}
 }
+
+func isLimit(s meta.Setting) bool { return s.Kind == "vhost-limit" || s.Kind == "user-limit" }
 
 // NoteMove must be called before this node stops counting a queue that gets another leader. The virtual host then
 // stays full, if it is, until that leader has had time to report the queue.
