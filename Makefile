@@ -59,7 +59,7 @@ test: fetch-modules tested ## the quick tests, which need only Go; PKG=./store O
 	@$(call pass,quick) -p 6 $(or $(PKG),./amqp ./store ./cluster ./broker ./mgmt ./server $(call matching,$(QUICK)) $(call except,^amqpd/test/))
 
 # These packages spend most of their time waiting, so they start first and overlap with the others.
-WAITING = ./test/cluster ./test/scale ./test/mirror ./test/abuse ./test/backlog ./test/pressure ./test/mqtt
+WAITING = ./test/cluster ./test/scale ./test/disk ./test/mirror ./test/abuse ./test/backlog ./test/pressure ./test/mqtt
 # Without a rate, the publishers of test/mirror take all cores for as long as its faults last. `make system` has none.
 test-rest: fetch-modules tested releases ## the other tests that need only Go: clusters, faults, mixed versions
 	@MIRROR_RATE=$(or $(MIRROR_RATE),200) $(call pass,rest) -p 6 $(WAITING) $$(go list ./test/... | grep -vE '^amqpd/test$$|$(QUICK)|$(SYSTEM)')
@@ -89,10 +89,11 @@ fetch: fetch-modules
 	GOGC=400 test/again go run $(GOLANGCI) version
 	test/again test/api/check fetch
 
+# Vet needs only the types of what it compiles, so that is not optimized.
 lint: ## gofmt, golangci-lint, vet for macOS and go mod tidy
 	@test -z "$$(gofmt -l .)" || { echo "gofmt would change:"; gofmt -l .; exit 1; }
 	GOGC=400 go run $(GOLANGCI) run ./...
-	GOGC=400 GOOS=darwin GOARCH=arm64 CGO_ENABLED=0 go vet ./...
+	GOGC=400 GOOS=darwin GOARCH=arm64 CGO_ENABLED=0 go vet -gcflags='all=-N -l -dwarf=false' ./...
 	go mod tidy -diff
 
 api: ## check that every exported Go name of a release still works
@@ -104,10 +105,12 @@ SERIAL = ^amqpd/(amqp|policy|queue|schedule|cluster/meta|mirror|test|test/.*)$$
 RACING = $(call except,$(SERIAL)) ./test/powercut
 # Clearing the shadow of a large allocation in place saves the page faults of mapping it again.
 RACE_OPTIONS = atexit_sleep_ms=0 clear_shadow_mmap_threshold=1073741824
+# The arithmetic of a TLS key exchange touches only its own keys. Instrumented, it takes half the time of a test of clusters.
+KEY_EXCHANGE = $(foreach p,edwards25519/field mlkem,'-gcflags=crypto/internal/fips140/$p=-dwarf=false -race=false')
 PLAIN = $$(go list ./... | grep -E '$(SERIAL)' | grep -v powercut) ./store
 unit-race: tested ## all concurrent packages under the race detector, which needs a C compiler
-	@GORACE="$(RACE_OPTIONS)" $(call pass,race) -race -p 3 -parallel 6 $(RACING)
-	@$(call pass,race) -race -run Beside ./cluster/meta
+	@GORACE="$(RACE_OPTIONS)" $(call pass,race) -race $(KEY_EXCHANGE) -p 3 -parallel 6 $(RACING)
+	@$(call pass,race) -race $(KEY_EXCHANGE) -run Beside ./cluster/meta
 
 # The broker's tests again, each on the only node of a cluster, and test/behaviour again with the
 # clients on one node and the queues on another.
