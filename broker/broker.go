@@ -324,6 +324,7 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.runner.Wait()
 	b.streams.reading.Drain()
 	b.peers.forwarders.drain()
+	b.mirrors.drain()
 	b.node.EndWaits()
 	b.node.Disconnect()
 	b.node.AwaitHandlers()

@@ -195,6 +195,30 @@ func (m *mirrors) flush() {
 	}
 }
 
+// drainTimeout limits how long a stopping node waits for the replicas of its queues. A slower one still gets what was sent.
+const drainTimeout = 300 * time.Millisecond
+
+// drain waits until the replicas have the last acknowledgements and requeues, which the next leader would otherwise
+// undo. It does not wait for those that are disconnected.
+func (m *mirrors) drain() {
+	if !m.hasLed.Load() {
+		return
+	}
+	queues, _ := m.b.stats.changes.Since(0, nil)
+	for deadline := time.Now().Add(drainTimeout); time.Now().Before(deadline) && m.b.node.Context().Err() == nil; {
+		queues = slices.DeleteFunc(queues, func(q *localQueue) bool {
+			q.mu.Lock()
+			defer q.mu.Unlock()
+			return q.leader == nil || !q.leader.SettlementsPending()
+		})
+		if len(queues) == 0 {
+			return
+		}
+		m.flush()
+		time.Sleep(forwardPoll)
+	}
+}
+
 func (m *mirrors) logEnd(node string, err error) {
 	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) {
 		m.b.log.Warn("replication link closed", slog.String("node", node), slog.Any("error", err))

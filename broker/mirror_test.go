@@ -3,6 +3,7 @@ package broker
 import (
 	"fmt"
 	"net"
+	"slices"
 	"testing"
 	"time"
 
@@ -536,5 +537,40 @@ func TestMirrored_ReadyConsumer(t *testing.T) {
 			}
 			k.bye()
 		})
+	}
+}
+
+// Settlements are sent with a delay, but a stop must not leave them behind.
+func TestMirrored_StopSendsTheLastSettlements(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		requeue bool
+		want    []string
+	}{{false, []string{"third"}}, {true, []string{"third", "second"}}} {
+		nodes := new(testCluster).settle(t, 3)
+		k := dial(t, nodes[0]).guest()
+		k.durable(1, "q", amqp.Table{{Key: "x-queue-type", Value: amqp.LongStr("quorum")}, {Key: "x-delivery-limit", Value: amqp.Long(-1)}})
+		inSync(t, nodes[0], "q", 3)
+		k.confirms(1)
+		for _, body := range []string{"first", "second", "third"} {
+			k.publish(1, "", "q", persistent, body)
+		}
+		answers(t, k, 3)
+		first, _ := k.get(1, "q", false)
+		second, _ := k.get(1, "q", false)
+		k.send(1, &amqp.BasicAck{DeliveryTag: first.DeliveryTag}, &amqp.BasicReject{DeliveryTag: second.DeliveryTag, Requeue: c.requeue})
+		k.bye()
+		stop(t, nodes[0])
+		nodes[0] = nil
+		eventually(t, "another node leads", func() bool { return nodes[1].queue("/", "q") != nil || nodes[2].queue("/", "q") != nil })
+		k = dial(t, nodes[1]).guest()
+		var got []string
+		for d, some := k.get(1, "q", true); some; d, some = k.get(1, "q", true) {
+			got = append(got, d.body)
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("requeue %t: got %q, want %q", c.requeue, got, c.want)
+		}
+		k.bye()
 	}
 }

@@ -32,6 +32,13 @@ func (l *Leader) AwaitChanges(now int64, w Waiter) bool {
 	return true
 }
 
+// SettlementsPending reports whether a connected in-sync mirror has yet to acknowledge a settlement or the horizon.
+func (l *Leader) SettlementsPending() bool {
+	return slices.ContainsFunc(l.followers, func(f follower) bool {
+		return l.placement.InSync.Has(f.node) && f.has.Changes < l.changes
+	})
+}
+
 // enoughInSync reports whether the in-sync set is large enough to confirm anything.
 func (l *Leader) enoughInSync() bool { return l.placement.InSync.Len() >= int(l.placement.Min) }
 
