@@ -105,12 +105,10 @@ SERIAL = ^amqpd/(amqp|policy|queue|schedule|cluster/meta|mirror|test|test/.*)$$
 RACING = $(call except,$(SERIAL)) ./test/powercut
 # Clearing the shadow of a large allocation in place saves the page faults of mapping it again.
 RACE_OPTIONS = atexit_sleep_ms=0 clear_shadow_mmap_threshold=1073741824
-# The arithmetic of a TLS key exchange touches only its own keys. Instrumented, it takes half the time of a test of clusters.
-KEY_EXCHANGE = $(foreach p,edwards25519/field mlkem,'-gcflags=crypto/internal/fips140/$p=-dwarf=false -race=false')
 PLAIN = $$(go list ./... | grep -E '$(SERIAL)' | grep -v powercut) ./store
 unit-race: tested ## all concurrent packages under the race detector, which needs a C compiler
-	@GORACE="$(RACE_OPTIONS)" $(call pass,race) -race $(KEY_EXCHANGE) -p 3 -parallel 6 $(RACING)
-	@$(call pass,race) -race $(KEY_EXCHANGE) -run Beside ./cluster/meta
+	@GORACE="$(RACE_OPTIONS)" $(call pass,race) -race -p 3 -parallel 6 $(RACING)
+	@$(call pass,race) -race -run Beside ./cluster/meta
 
 # The broker's tests again, each on the only node of a cluster, and test/behaviour again with the
 # clients on one node and the queues on another.
