@@ -8,5 +8,5 @@
 //     2 ms, which is less than the 20 ms that it may once the monitor has backed off by itself.
 //   - Under the policy SCHED_BATCH the monitor keeps its share of the CPU, but does not interrupt a thread that has real work.
 //
-// No other thread keeps either, so timers and sockets are served as promptly as before.
+// No other thread keeps either, so they do not delay timers or sockets.
 package sysmon

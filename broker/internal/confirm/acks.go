@@ -38,7 +38,7 @@ func NewAcks(to any) *Acks {
 	return a
 }
 
-// End counts n ranges as acknowledged. The last one sends the waiting confirms.
+// End counts n ranges as acknowledged. The last one ends all waits, and sends the waiting confirms.
 func (a *Acks) End(n int32) {
 	if a.Left.Add(-n) > 0 {
 		return
