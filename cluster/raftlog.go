@@ -46,7 +46,7 @@ type raftLog struct {
 	first  uint64            // index of the first entry, or of the next one if the log is empty
 	stable map[string][]byte // the values passed to Set
 
-	lastRead [cachedEntries]atomic.Pointer[cachedRecord] // by index, modulo the length
+	cached [cachedEntries]atomic.Pointer[cachedRecord] // by index, modulo the length
 }
 
 // raftFile is one file of the Raft log.
@@ -300,7 +300,7 @@ func (l *raftLog) Close() error {
 	return err
 }
 
-// cachedRecord is a record that was read from a place. Files are only appended to, so it stays valid.
+// cachedRecord is the record at a place. Files are only appended to, so it stays valid.
 type cachedRecord struct {
 	place place
 	bytes []byte
@@ -310,11 +310,26 @@ type cachedRecord struct {
 // newest, even on an idle cluster, and the one before it.
 const cachedEntries = 2
 
+// maxCached is the size in bytes of the largest cachedRecord.
+const maxCached = 16 << 10
+
+// cacheWritten keeps the last entries of a batch that was just written at an offset. Raft is about to read them.
+func (l *raftLog) cacheWritten(file *raftFile, offset int64, batch []byte) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	for i := max(0, len(l.places)-cachedEntries); i < len(l.places); i++ {
+		p := l.places[i]
+		at := int64(p.off) - offset
+		if p.file == file && at >= 0 && p.size <= maxCached {
+			l.cached[(l.first+uint64(i))%cachedEntries].Store(&cachedRecord{p, slices.Clone(batch[at:][:p.size])})
+		}
+	}
+}
+
 // readRecord returns the bytes of an entry, which are at p. It keeps small ones of the last cachedEntries. The caller
 // holds mu.
 func (l *raftLog) readRecord(index uint64, p place) ([]byte, error) {
-	const maxCached = 16 << 10 // bytes
-	slot := &l.lastRead[index%cachedEntries]
+	slot := &l.cached[index%cachedEntries]
 	cached := slot.Load()
 	if cached != nil && cached.place == p {
 		return slices.Clone(cached.bytes), nil

@@ -324,6 +324,7 @@ func TestRaftLog_ReadsADamagedEntryAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	l.cached[1].Store(nil) // as after a start
 	for _, want := range []error{errDamaged, nil} {
 		memory.Edit(raftFileName(testDir, 1), func(data []byte) []byte {
 			data[l.places[0].off] ^= 1
@@ -332,6 +333,28 @@ func TestRaftLog_ReadsADamagedEntryAgain(t *testing.T) {
 		err = l.GetLog(1, new(raft.Log))
 		if !errors.Is(err, want) {
 			t.Errorf("got %v, want %v", err, want)
+		}
+	}
+}
+
+// A follower applies an entry right after storing it, perhaps in the place of a deposed leader's.
+func TestRaftLog_CachesWhatItWrites(t *testing.T) {
+	memory := disk.NewMemoryFS()
+	l := testLog(t, memory)
+	err := errors.Join(
+		l.StoreLogs([]*raft.Log{{Index: 1, Term: 1}, {Index: 2, Term: 1}}),
+		l.DeleteRange(2, 2),
+		l.StoreLog(&raft.Log{Index: 2, Term: 2}),
+	)
+	if err != nil {
+		t.Fatal(err)
+	}
+	memory.Edit(raftFileName(testDir, 1), func(data []byte) []byte { return make([]byte, len(data)) })
+	for index := uint64(1); index <= 2; index++ {
+		var entry raft.Log
+		err = l.GetLog(index, &entry)
+		if err != nil || entry.Term != index {
+			t.Errorf("entry %d has term %d: %v", index, entry.Term, err)
 		}
 	}
 }

@@ -70,7 +70,10 @@ func (l *raftLog) append(urgent bool, fill func(b []byte) ([]byte, error)) error
 	if err != nil {
 		return err
 	}
-	return l.apply(file, b)
+	offset := file.end
+	err = l.apply(file, b)
+	l.cacheWritten(file, offset, b)
+	return err
 }
 
 // ready reports whether an entry of the given size will fit, preallocating a file if necessary.
