@@ -203,8 +203,8 @@ func (n *Node) AppliedEverywhere() uint64 {
 func (n *Node) awaitPeers(ctx context.Context, index uint64) {
 	if n.session.want(index) {
 		n.notifyLeader()
-		n.session.awaitAll(ctx, index)
 	}
+	n.session.awaitAll(ctx, index)
 }
 
 // Barrier blocks until the local machine has applied every entry that any node had applied when

@@ -158,13 +158,14 @@ func (s *session) read(ctx context.Context) (answer, error) {
 // sendNow triggers an immediate heartbeat.
 func (s *session) sendNow() { signal(s.wake) }
 
-// want records that a caller is waiting for all members to apply index. It returns false if they
-// already have.
-func (s *session) want(index uint64) (waits bool) {
+// want records that a caller is waiting for all members to apply index. It reports whether the leader has to be told,
+// because they have not, and no caller has wanted as much.
+func (s *session) want(index uint64) (tell bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	tell = index > max(s.wanted, s.all)
 	s.wanted = max(s.wanted, index)
-	return index > s.all
+	return tell
 }
 
 // awaitAll blocks until all serving members have applied index.
@@ -296,15 +297,17 @@ func (s *session) run(ctx context.Context, conn net.Conn) {
 		conn.Close()
 		<-lost
 	}()
-	out := json.NewEncoder(conn)
+	out, due := json.NewEncoder(conn), time.NewTimer(heartbeatInterval)
+	defer due.Stop()
 	for {
 		conn.SetWriteDeadline(time.Now().Add(leaseTime))
 		if out.Encode(s.next()) != nil || s.clock.now()-time.Duration(last.Load()) > leaseTime {
 			return
 		}
+		due.Reset(s.untilHeartbeat())
 		select {
 		case <-s.wake:
-		case <-time.After(s.untilHeartbeat()):
+		case <-due.C:
 		case <-lost:
 			return
 		case <-ctx.Done():

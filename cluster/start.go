@@ -49,7 +49,12 @@ func (n *Node) open() error {
 	n.transport.replicates = n.replicatesTo
 	n.transport.guard(&n.branch)
 	n.commits = &commitNotifier{id: n.config.ID, transport: n.transport, toNotify: make(chan raft.ServerID), sending: map[raft.ServerID]bool{}}
-	n.fsm.outcome = n.proposals.outcome
+	n.fsm.outcome = func(serial uint64, o outcome) {
+		if o.err == nil {
+			n.session.want(o.index) // with the heartbeat that reports the entry, which saves the proposer another
+		}
+		n.proposals.outcome(serial, o)
+	}
 	n.fsm.restored = func() { n.proposals.restored(n.fsm.done) }
 	n.fsm.changed = n.changes.notify
 	n.fsm.fatal = n.fatal
