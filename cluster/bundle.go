@@ -77,12 +77,10 @@ func (i *item) append(to []byte) []byte {
 		to = appendName(to, i.target)
 		to = binary.LittleEndian.AppendUint64(to, i.targetProcess)
 	case itemRegister:
-		to = binary.AppendUvarint(to, uint64(len(i.about)))
-		to = append(to, i.about...)
+		to = appendPrefixed(to, i.about)
 	case itemEntry:
 	}
-	to = binary.AppendUvarint(to, uint64(len(i.payload)))
-	return append(to, i.payload...)
+	return appendPrefixed(to, i.payload)
 }
 
 // readBundle decodes a bundle. The payloads alias data.

@@ -98,9 +98,7 @@ func (n *commitNotifier) send(id raft.ServerID) {
 			return
 		}
 		n.mu.Unlock()
-		var response raft.AppendEntriesResponse
-		err := n.transport.AppendEntries(id, raft.ServerAddress(id), &request, &response)
-		if err == nil && response.Success {
+		if n.transport.notify(id, request) {
 			told, tries = request.PrevLogEntry, 0
 			continue
 		}

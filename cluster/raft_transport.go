@@ -25,8 +25,9 @@ type raftTransport struct {
 	*raft.NetworkTransport
 	// mute reports whether the Raft log is out of space. A node with a full disk cannot act as leader,
 	// and must not keep winning elections against one that can.
-	mute   func() bool
-	quorum *quorum
+	mute    func() bool
+	quorum  *quorum
+	appends appendConns
 	// replicates reports whether this node leads in a term, and the other is still a member.
 	replicates func(id raft.ServerID, term uint64) bool
 
@@ -76,6 +77,31 @@ func (t *raftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddres
 	}
 }
 
+// sendAppend sends one request, over the member's own connection if possible.
+func (t *raftTransport) sendAppend(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	var conn *appendConn
+	if !isHeartbeat(args) && entryBytes(args) <= maxAppendBytes {
+		conn = t.appends.take(id)
+	}
+	if conn == nil {
+		return t.NetworkTransport.AppendEntries(id, target, args, resp)
+	}
+	err := conn.request(args, resp)
+	t.appends.release(id, conn, err)
+	return err
+}
+
+// notify sends a commit notice. It returns false if the member is down or does not have the entry yet.
+func (t *raftTransport) notify(id raft.ServerID, notice raft.AppendEntriesRequest) bool {
+	notice.Leader = t.branch.encoded() //nolint:staticcheck // see progressTag
+	if t.appends.notify(id, &notice) {
+		return true
+	}
+	var response raft.AppendEntriesResponse
+	err := t.NetworkTransport.AppendEntries(id, raft.ServerAddress(id), &notice, &response)
+	return err == nil && response.Success
+}
+
 // replicatesTo implements raftTransport.replicates.
 func (n *Node) replicatesTo(id raft.ServerID, term uint64) bool {
 	r := n.consensus()
@@ -95,23 +121,23 @@ func (t *raftTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddr
 // guard passes on only the requests that b admits, until the transport is closed.
 func (t *raftTransport) guard(b *branch) {
 	t.branch, t.admitted = b, make(chan raft.RPC)
-	t.closed, t.close = context.WithCancel(context.Background())
 	go func() {
 		for t.closed.Err() == nil {
 			select {
 			case rpc := <-t.NetworkTransport.Consumer():
-				t.pass(rpc)
+				t.pass(t.closed, rpc)
 			case <-t.closed.Done():
 			}
 		}
 	}()
 }
 
-func (t *raftTransport) pass(rpc raft.RPC) {
+// pass hands a request to Raft, unless the branch refuses it or ctx ends.
+func (t *raftTransport) pass(ctx context.Context, rpc raft.RPC) {
 	if t.branch.admit(rpc) {
 		select {
 		case t.admitted <- rpc:
-		case <-t.closed.Done():
+		case <-ctx.Done():
 		}
 	}
 }
@@ -160,7 +186,7 @@ func pastDeadConnections(request func() error) error {
 func newRaftTransport(id string, streams *streams, dial func(ctx context.Context, id, service string) (net.Conn, error), mute func() bool, logger hclog.Logger) *raftTransport {
 	layer := &raftLayer{Listener: NewListener(), id: id, dial: dial}
 	streams.handle(serviceRaft, layer.Serve)
-	return &raftTransport{mute: mute, quorum: newQuorum(), NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+	t := &raftTransport{mute: mute, quorum: newQuorum(), NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream:  layer,
 		MaxPool: pooledConnections,
 		// Disable pipelining. Overlapping requests can stall forever after a disk has been slow for a
@@ -169,6 +195,10 @@ func newRaftTransport(id string, streams *streams, dial func(ctx context.Context
 		Timeout:         raftTimeout,
 		Logger:          logger,
 	})}
+	t.closed, t.close = context.WithCancel(context.Background())
+	t.appends = appendConns{ctx: t.closed, dial: dial, open: map[raft.ServerID]*appendConn{}, dialled: map[raft.ServerID]time.Time{}}
+	streams.handle(serviceAppend, func(_ Peer, conn net.Conn) { t.serveAppends(streams.over, conn) })
+	return t
 }
 
 // raftLayer implements raft.StreamLayer.
