@@ -58,8 +58,19 @@ func (m *Matcher) Idle() int { return len(m.idle) }
 type candidate struct {
 	policy    Policy
 	pattern   *Pattern
+	needs     byteSet // of the pattern's literal; kept here so that most patterns are ruled out without a pointer
 	targets   targetSet
 	undecided *atomic.Pointer[string] // the last name for which the pattern ran out of steps
+}
+
+// byteSet has a bit for each byte of a string, modulo 64.
+type byteSet uint64
+
+func bytesOf(s string) (set byteSet) {
+	for i := range len(s) {
+		set |= 1 << (s[i] % 64)
+	}
+	return set
 }
 
 func byPrecedence(a, b Policy) int {
@@ -98,7 +109,7 @@ func (m *Matcher) Renewed(policies []Policy) *Matcher {
 				continue
 			}
 		}
-		m.add(candidate{policy: p, pattern: pattern, targets: p.targets(generation)}, before[p.Name])
+		m.add(candidate{policy: p, pattern: pattern, needs: bytesOf(pattern.literal), targets: p.targets(generation)}, before[p.Name])
 	}
 	return m
 }
@@ -186,8 +197,9 @@ func (m *Matcher) Rematch(name string, target Target, before *Policy) *Policy {
 }
 
 func firstMatch(candidates []candidate, name string, target Target) *Policy {
+	has := bytesOf(name)
 	for i := range candidates {
-		if candidates[i].matches(name, target) {
+		if candidates[i].needs&^has == 0 && candidates[i].matches(name, target) {
 			return &candidates[i].policy
 		}
 	}

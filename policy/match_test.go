@@ -102,7 +102,7 @@ func TestMatchIsTheFirstThatFits(t *testing.T) {
 		policies := rapid.SliceOfNDistinct(rapid.Custom(func(t *rapid.T) Policy {
 			return Policy{
 				Name:       rapid.StringMatching(`[a-c]{1,2}`).Draw(t, "name"),
-				Pattern:    rapid.SampledFrom([]string{"", "^a", "b$", "^(?!a)"}).Draw(t, "pattern"),
+				Pattern:    rapid.SampledFrom([]string{"", "^a", "b$", "^(?!a)", "ab", "(?i)A", "a|b"}).Draw(t, "pattern"),
 				ApplyTo:    rapid.SampledFrom([]string{"", "all", "queues", "exchanges", "streams"}).Draw(t, "apply-to"),
 				Priority:   rapid.IntRange(-1, 2).Draw(t, "priority"),
 				Definition: Definition{rapid.SampledFrom(keys).Draw(t, "key"): int64(1)},
