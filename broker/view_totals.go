@@ -182,6 +182,15 @@ func (b *Broker) VhostTotals(name string, fresh bool) (Totals, bool) {
 	return t, true
 }
 
+// VhostActivity is VhostTotals without an update, and without Queues and StoredBytes, which take most of its time.
+func (b *Broker) VhostActivity(name string) (Totals, bool) {
+	v := b.vhost(name)
+	if v == nil {
+		return Totals{}, false
+	}
+	return v.ledger.read(), true
+}
+
 // read returns the totals, with DeliverGet summed.
 func (l *ledger) read() Totals {
 	l.mu.Lock()

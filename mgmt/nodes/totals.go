@@ -62,10 +62,21 @@ func (a *All) Churn() broker.Churn {
 // if it does not exist.
 func (a *All) VhostTotals(name string) (broker.Totals, bool) {
 	own, ok := a.own.VhostTotals(name, false)
-	sum := counts{Totals: own}
+	return a.addUpVhost(name, &own), ok
+}
+
+// VhostActivity is [broker.Broker.VhostActivity] for all nodes.
+func (a *All) VhostActivity(name string) (broker.Totals, bool) {
+	own, ok := a.own.VhostActivity(name)
+	return a.addUpVhost(name, &own), ok
+}
+
+// addUpVhost adds the peers' totals of a virtual host to this node's.
+func (a *All) addUpVhost(name string, own *broker.Totals) broker.Totals {
+	sum := counts{Totals: *own}
 	a.addUp(&sum, func(o *peer) *tally { return o.vhosts[name] })
 	sum.Queues = own.Queues // already counts all nodes
-	return sum.Totals, ok
+	return sum.Totals
 }
 
 // addUp adds the tallies of the peers to sum.

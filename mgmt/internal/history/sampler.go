@@ -183,7 +183,7 @@ func (s *Sampler) sampleNodes(now int64) {
 func (s *Sampler) sampleObjects(now int64) {
 	view := s.all.Definitions()
 	for v := range view.Vhosts() {
-		if t, ok := s.all.VhostTotals(v.Name); ok {
+		if t, ok := s.all.VhostActivity(v.Name); ok {
 			s.archive.vhostChanged(v.Name, updateByName(s, &s.vhosts, retainGlobal, v.Name, now, vhostReadings(s.readings[:0], &t)))
 		}
 	}
