@@ -9,9 +9,17 @@ import (
 
 // QueueClients lists those who use a queue other than by consuming.
 type QueueClients struct {
-	Publishers map[string]float64 // messages per second, by the name of an open connection
-	Gotten     map[string]int     // unacknowledged messages from basic.get, likewise
-	Closed     []ClosedPublishers
+	Open   []QueueClient
+	Closed []ClosedPublishers
+}
+
+// QueueClient is an open connection that has published to a queue, or holds messages from basic.get.
+type QueueClient struct {
+	Name, ClientName, User, State string // as in ConnectionView
+
+	Publishes bool
+	Rate      float64 // published messages per second
+	Gotten    int     // unacknowledged messages
 }
 
 // ClosedPublishers stands for the recently closed connections of one user and host on one node.
@@ -33,17 +41,20 @@ func (b *Broker) AllQueueClients(id uint64) (byNode map[string]QueueClients, com
 // QueueClients returns this node's clients of the queue with an ID.
 func (b *Broker) QueueClients(id uint64) QueueClients {
 	now, conns := b.clock(), b.stats.byQueue.Of(id)
-	v := QueueClients{make(map[string]float64, len(conns)), map[string]int{}, b.stats.departed.Of(now, id)}
+	open := make([]QueueClient, 0, len(conns))
+	var v ConnectionView
 	for _, c := range conns {
-		v.add(c, now, id)
+		rate, publishes := c.targets.Rate(now, id)
+		gotten := c.gottenFrom(id)
+		if (publishes || gotten > 0) && c.view(&v) {
+			open = append(open, QueueClient{v.Name, v.ClientName(), v.User, v.State, publishes, rate, gotten})
+		}
 	}
-	return v
+	return QueueClients{open, b.stats.departed.Of(now, id)}
 }
 
-func (v *QueueClients) add(c *conn, now int64, queue uint64) {
-	if rate, publishes := c.targets.Rate(now, queue); publishes {
-		v.Publishers[c.name] = rate
-	}
+// gottenFrom counts the unacknowledged messages that basic.get has taken from a queue.
+func (c *conn) gottenFrom(queue uint64) (n int) {
 	c.out.Mu.Lock()
 	defer c.out.Mu.Unlock()
 	for _, ch := range c.lists.channels {
@@ -51,11 +62,10 @@ func (v *QueueClients) add(c *conn, now int64, queue uint64) {
 			continue
 		}
 		for _, d := range ch.unacked.list {
-			if d.src != nil && !d.src.subscribed && d.src.ref != nil && d.src.ref.id == queue {
-				v.Gotten[c.name]++
-			}
+			n += oneIf(d.src != nil && !d.src.subscribed && d.src.ref != nil && d.src.ref.id == queue)
 		}
 	}
+	return n
 }
 
 // noteDeparture keeps the rates of a connection from the given host that has ended.

@@ -142,6 +142,13 @@ func (b *Broker) EachConnection(f func(*ConnectionView) bool) {
 	}
 }
 
+// ClientName returns what a client calls itself, which for MQTT is its client ID and for AMQP 1.0 its container, or "".
+func (v *ConnectionView) ClientName() string {
+	property, _ := v.ClientProperties.Get("client_id")
+	id, _ := property.Str()
+	return cmp.Or(v.ProvidedName, id, v.ContainerID)
+}
+
 // Connection returns the open connection with the given name.
 func (b *Broker) Connection(name string) (v ConnectionView, ok bool) {
 	if c := b.connection(name); c != nil {

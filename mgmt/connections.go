@@ -133,14 +133,7 @@ func (c *call) connections(needed int, want func(*broker.ConnectionView) bool) e
 	if c.disableStats() {
 		s = connectionNoStats
 	}
-	return pagedPrefix(c, s, rows, omitted, func(x *connection) string { return x.Name }, func(x *connection) string { return cmp.Or(clientName(&x.ConnectionView), x.Name) })
-}
-
-// clientName returns what a client calls itself, which for MQTT is its client ID and for AMQP 1.0 its container, or "".
-func clientName(v *broker.ConnectionView) string {
-	property, _ := v.ClientProperties.Get("client_id")
-	id, _ := property.Str()
-	return cmp.Or(v.ProvidedName, id, v.ContainerID)
+	return pagedPrefix(c, s, rows, omitted, func(x *connection) string { return x.Name }, func(x *connection) string { return cmp.Or(x.ClientName(), x.Name) })
 }
 
 // getConnections handles GET /api/connections and /api/vhosts/{vhost}/connections.

@@ -75,7 +75,7 @@ func getConsumers(c *call) error {
 	})
 	names := map[string]string{} // by connection
 	for v := range c.s.nodes.EachConnection {
-		names[v.Name] = clientName(v)
+		names[v.Name] = v.ClientName()
 	}
 	return items(c, slices.Concat(consumerShape, shape.Of[*broker.ConsumerView]{
 		{"user_provided_name", func(x *broker.ConsumerView) value { return shape.StringOrMissing(names[x.Conn.Name]) }},

@@ -60,7 +60,7 @@ type queueClients struct {
 	publishers   int   // open connections, hidden or not
 }
 
-// queueUses holds the clients of a queue by connection name.
+// queueUses holds, by connection name, what is known of a queue's clients apart from broker.QueueClients.
 type queueUses map[string]*queueClient
 
 func (u queueUses) of(connection string) *queueClient {
@@ -86,63 +86,79 @@ func (u queueUses) addPublishers(all *nodes.All, queue uint64) {
 	}
 }
 
-// queueClients asks all nodes who publishes to a queue and who takes its messages.
-func (c *call) queueClients(q *meta.Queue) *queueClients {
-	byNode, complete := c.s.broker.AllQueueClients(q.ID)
-	publishers := 0
-	for _, found := range byNode {
-		publishers += len(found.Publishers)
-	}
-	uses := make(queueUses, publishers)
-	if !complete {
-		uses.addPublishers(c.s.nodes, q.ID)
-	}
-	var closed []broker.ClosedPublishers
-	for _, found := range byNode {
-		for name, rate := range found.Publishers {
-			x := uses.of(name)
-			x.publishes, x.publishRate = true, rate
-		}
-		for name, n := range found.Gotten {
-			uses.of(name).unacked += n
-		}
-		closed = append(closed, found.Closed...)
-	}
-	for _, k := range c.s.nodes.QueueConsumers(q.Vhost, q.Name) {
-		x := uses.of(k.Conn.Name)
+// addConsumers adds those of a queue.
+func (u queueUses) addConsumers(all *nodes.All, q *meta.Queue) {
+	for _, k := range all.QueueConsumers(q.Vhost, q.Name) {
+		x := u.of(k.Conn.Name)
 		x.consumers++
 		x.unacked += k.Unacked
 		x.consumeRate += k.Rate
 		x.heldFor = max(x.heldFor, int64(broker.SecondsSince(k.HeldSince)))
 	}
+}
+
+// takeRows appends a row for each client that a node has listed, and moves their uses into those rows.
+func (u queueUses) takeRows(rows []*queueClient, node string, listed []broker.QueueClient) []*queueClient {
+	added := make([]queueClient, len(listed))
+	for i := range listed {
+		from, x := &listed[i], &added[i]
+		if known := u[from.Name]; known != nil {
+			*x = *known
+			delete(u, from.Name)
+		}
+		x.name, x.providedName, x.user, x.node, x.state = from.Name, from.ClientName, from.User, node, from.State
+		x.publishes, x.publishRate = from.Publishes, from.Rate
+		x.unacked += from.Gotten
+		rows = append(rows, x)
+	}
+	return rows
+}
+
+// queueClients asks all nodes who publishes to a queue and who takes its messages.
+func (c *call) queueClients(q *meta.Queue) *queueClients {
+	byNode, complete := c.s.broker.AllQueueClients(q.ID)
+	uses := queueUses{}
+	if !complete {
+		uses.addPublishers(c.s.nodes, q.ID)
+	}
+	uses.addConsumers(c.s.nodes, q)
+	var rows []*queueClient
+	var closed []broker.ClosedPublishers
+	for node, found := range byNode {
+		rows = uses.takeRows(rows, node, found.Open)
+		closed = append(closed, found.Closed...)
+	}
+	for name, x := range uses {
+		if v, open := c.s.nodes.Connection(name); open {
+			x.providedName, x.user, x.node, x.state = v.ClientName(), v.User, v.Node, v.State
+			rows = append(rows, x)
+		}
+	}
 	clients := new(queueClients)
-	clients.listOpen(c, uses)
+	clients.listOpen(c, rows)
 	clients.listClosed(c, closed)
 	return clients
 }
 
 // listOpen puts the connections that hold the most messages first, and then the fastest publishers.
-func (l *queueClients) listOpen(c *call, uses queueUses) {
-	rows := make([]*queueClient, 0, len(uses))
-	for name, x := range uses {
-		if v, open := c.s.nodes.Connection(name); open {
-			x.providedName, x.user, x.node, x.state = clientName(&v), v.User, v.Node, v.State
-			rows = append(rows, x)
-		}
-	}
+func (l *queueClients) listOpen(c *call, rows []*queueClient) {
 	slices.SortFunc(rows, func(a, b *queueClient) int {
-		return cmp.Or(cmp.Compare(b.unacked, a.unacked), cmp.Compare(b.publishRate, a.publishRate), strings.Compare(a.name, b.name))
+		order := cmp.Or(cmp.Compare(b.unacked, a.unacked), cmp.Compare(b.publishRate, a.publishRate))
+		if order != 0 {
+			return order
+		}
+		return strings.Compare(a.name, b.name)
 	})
-	shown := make([]value, 0, len(rows))
+	shown := rows[:0]
 	for _, x := range rows {
 		if x.publishes {
 			l.publishers++
 		}
 		if c.sees(x.user) {
-			shown = append(shown, queueClientShape.Bind(x))
+			shown = append(shown, x)
 		}
 	}
-	l.open = list(shown...)
+	l.open = queueClientShape.List(shown)
 	l.hidden += int64(len(rows) - len(shown))
 }
 

@@ -54,11 +54,21 @@ func (e *Encoder) Key(key string) {
 	e.Buf = append(AppendString(e.Buf, key), ':')
 }
 
+// plainKey is Key for a key that needs no escaping.
+func (e *Encoder) plainKey(key string) {
+	e.Separate()
+	e.Buf = append(append(append(e.Buf, '"'), key...), '"', ':')
+}
+
 // Element writes an array element.
 func (e *Encoder) Element(v Value, cols Columns) {
 	e.Separate()
 	e.Value(v, cols)
 	e.comma = true
+	e.flushIfFull()
+}
+
+func (e *Encoder) flushIfFull() {
 	if e.Flush != nil && len(e.Buf) >= FlushAt {
 		e.Flush(e)
 	}

@@ -12,7 +12,7 @@ type Of[T any] []Field[T]
 // Field is one key of a shape. It is an alias of an unnamed struct, so that go vet
 // accepts tables of fields without field names.
 type Field[T any] = struct {
-	Key string
+	Key string // has no character that JSON would escape
 	Get func(T) Value
 }
 
@@ -21,6 +21,9 @@ func (s Of[T]) Bind(t T) Value { return Wrap(bound[T]{s, t}) }
 
 // Row is like Bind, but returns the object as a Composite.
 func (s Of[T]) Row(t T) Composite { return bound[T]{s, t} }
+
+// List returns an array with an object of this shape for each item.
+func (s Of[T]) List(items []T) Value { return Wrap(boundList[T]{s, items}) }
 
 // Member returns the value of one key for t.
 func (s Of[T]) Member(t T, key string) Value {
@@ -46,14 +49,38 @@ type bound[T any] struct {
 func (o bound[T]) Write(e *Encoder, cols Columns) {
 	e.Begin('{')
 	for _, f := range o.shape {
-		if sub, want := cols.Descend(f.Key); want {
-			e.Member(f.Key, f.Get(o.of), sub)
+		sub, want := cols.Descend(f.Key)
+		if !want {
+			continue
+		}
+		if v := f.Get(o.of); v.kind != kindMissing {
+			e.plainKey(f.Key)
+			e.Value(v, sub)
+			e.comma = true
 		}
 	}
 	e.End('}')
 }
 
 func (o bound[T]) Member(key string) Value { return o.shape.Member(o.of, key) }
+
+// boundList is many resources together with their shape.
+type boundList[T any] struct {
+	shape Of[T]
+	items []T
+}
+
+func (l boundList[T]) Write(e *Encoder, cols Columns) {
+	e.Begin('[')
+	for _, item := range l.items {
+		e.Separate()
+		bound[T]{l.shape, item}.Write(e, cols)
+		e.flushIfFull()
+	}
+	e.End(']')
+}
+
+func (boundList[T]) Member(string) Value { return Missing }
 
 // Columns is the parsed columns parameter: a tree of requested keys. nil requests everything.
 type Columns map[string]Columns
