@@ -110,6 +110,9 @@ func (c *floorClient) publish(ch uint16, args []byte) {
 	}
 	var m amqp.BasicPublish
 	check(0, m.Parse(args))
+	if strings.HasSuffix(m.RoutingKey, withPublishers) { // it has no consumer
+		return
+	}
 	if !c.confirming {
 		c.atLeader(consumerOf(m.RoutingKey))
 		return

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -35,6 +37,9 @@ type floor struct {
 
 	syncing sync.Mutex
 	syncs   atomic.Int64 // begun
+
+	answering sync.Mutex
+	answer    []byte // guarded by answering
 }
 
 // The requests between nodes. Lower numbers are deliveries to that consumer. Those from askSync on are answered.
@@ -212,11 +217,31 @@ func (f *floor) commit() {
 	}
 }
 
-// ServeHTTP asks the other nodes, which a queue's list of connections needs, and returns an empty object.
-func (f *floor) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
+// ServeHTTP asks the other nodes, which a queue's list of connections needs, and returns only that list.
+func (f *floor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f.withReplicas(askNothing, func() {})
+	f.answering.Lock()
+	defer f.answering.Unlock()
+	f.answer = append(f.answer[:0], `{"connections":[`...)
+	if strings.HasSuffix(r.URL.Path, withPublishers) {
+		for i := range int64(listedPublishers) {
+			f.answer = appendPublisher(f.answer, i)
+		}
+	}
+	f.answer = append(bytes.TrimSuffix(f.answer, []byte(",")), "]}"...)
 	w.Header().Set("Content-Type", "application/json")
-	_, _ = io.WriteString(w, "{}")
+	w.Header().Set("Content-Length", strconv.Itoa(len(f.answer)))
+	_, _ = w.Write(f.answer)
+}
+
+// appendPublisher appends an element of the list. It looks nothing up, and formats only the port and the rate.
+func appendPublisher(b []byte, i int64) []byte {
+	b = append(b, `{"name":"127.0.0.1:`...)
+	b = strconv.AppendInt(b, 40_000+i, 10)
+	b = append(b, ` -> 127.0.0.1:5672","user":"guest","node":"amqpd@localhost","state":"running","publishes":true,"consumers":0,`...)
+	b = append(b, `"messages_unacknowledged":0,"oldest_unacked_age_seconds":0,"consume_rate":0.0,"publish_rate":`...)
+	b = strconv.AppendFloat(b, float64(i)/100, 'g', -1, 64)
+	return append(b, "},"...)
 }
 
 // check ends a floor whose I/O has failed, since its figures would mean nothing.

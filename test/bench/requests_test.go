@@ -23,6 +23,12 @@ const (
 	servedAtThird = ".third"
 )
 
+// A queue whose name ends in withPublishers has listedPublishers connections that have published to it.
+const (
+	withPublishers   = ".publishers"
+	listedPublishers = 200
+)
+
 // requests lists workloads whose clients wait for each reply. start returns one client's operation.
 var requests = []struct {
 	name    string
@@ -39,6 +45,7 @@ var requests = []struct {
 	{"commit, 32 connections", 32, (*application).commit},
 	{"commit, 32 consumers", 32, (*application).consumeAndCommit},
 	{"read a queue over HTTP", 1, (*application).poll},
+	{"the same with 200 publishers", 1, (*application).pollWithPublishers},
 }
 
 // The CPU time of all nodes for an operation, beside RabbitMQ and a floor. In a cluster the first node leads the queues,
@@ -265,4 +272,13 @@ func (a *application) poll() func() error {
 		_, err = io.Copy(io.Discard, response.Body)
 		return err
 	}
+}
+
+func (a *application) pollWithPublishers() func() error {
+	a.queue += withPublishers
+	poll := a.poll()
+	for i := range listedPublishers {
+		must.OK(a.t, a.open(a.dial(i)).Publish("", a.queue, false, false, amqp.Publishing{}))
+	}
+	return poll
 }
