@@ -18,8 +18,12 @@ import (
 // releases without the service need no special case. Heartbeats always go there, because they must not wait for a disk.
 const serviceAppend = "append"
 
-// appendRedial is the least time between two attempts to open a member's connection.
-const appendRedial = 10 * time.Second
+const (
+	// appendRedial is the least time between two attempts to open a member's connection.
+	appendRedial = 10 * time.Second
+	// appendIdle is how long a connection stays open without a request, at least. A leader sends one every few seconds.
+	appendIdle = 30 * time.Second
+)
 
 // appendConns has this node's connections to the append service of other members.
 type appendConns struct {
@@ -36,6 +40,7 @@ type appendConn struct {
 	conn net.Conn
 	in   *bufio.Reader
 	busy bool // guarded by appendConns.mu: a request waits for its response
+	used bool // likewise: a request has begun since closeIfIdle last ran
 
 	writing slowLock
 	// Guarded by writing: the term of the last request, and the index up to which its entries reach.
@@ -55,7 +60,7 @@ func (a *appendConns) take(id raft.ServerID) *appendConn {
 	if c == nil || c.busy {
 		return nil
 	}
-	c.busy = true
+	c.busy, c.used = true, true
 	return c
 }
 
@@ -73,7 +78,25 @@ func (a *appendConns) connect(id raft.ServerID) {
 		conn.Close()
 		return
 	}
-	a.open[id] = &appendConn{conn: conn, in: bufio.NewReader(conn), writing: make(slowLock, 1)}
+	c := &appendConn{conn: conn, in: bufio.NewReader(conn), writing: make(slowLock, 1)}
+	a.open[id] = c
+	time.AfterFunc(appendIdle, func() { a.closeIfIdle(id, c) })
+}
+
+// closeIfIdle ends the connection to a member that was removed, or that this node no longer leads.
+func (a *appendConns) closeIfIdle(id raft.ServerID, c *appendConn) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	switch {
+	case a.open[id] != c:
+	case c.used || c.busy:
+		c.used = false
+		time.AfterFunc(appendIdle, func() { a.closeIfIdle(id, c) })
+	default:
+		c.conn.Close()
+		delete(a.open, id)
+		delete(a.dialled, id)
+	}
 }
 
 // release ends a reservation. After an error it closes the connection, whose response may still come.

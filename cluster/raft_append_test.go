@@ -94,6 +94,25 @@ func TestAppend_LargeEntriesKeepTheConnection(t *testing.T) {
 	})
 }
 
+func TestAppend_OnlyTheLeaderKeepsConnections(t *testing.T) {
+	gray(t, 3, func(t *testing.T, g *grayCluster, nodes []*testNode) {
+		pass(2 * appendRedial)
+		former, before := nodes[0], nodes[0].appendConnTo(nodes[1])
+		pass(2 * appendIdle)
+		if before == nil || former.appendConnTo(nodes[1]) != before {
+			t.Fatal("an idle leader does not keep its connection")
+		}
+		err := former.consensus().LeadershipTransfer().Error()
+		if err != nil {
+			t.Fatal(err)
+		}
+		pass(2*appendIdle + time.Second)
+		if g.leader(nodes...) == former || former.appendConnTo(nodes[1]) != nil {
+			t.Error("a former leader keeps its connection")
+		}
+	})
+}
+
 func sampleAppend() *raft.AppendEntriesRequest {
 	return &raft.AppendEntriesRequest{
 		RPCHeader: raftHeader("a"), Term: 1 << 40, Leader: []byte{progressTag, 1, 2}, PrevLogEntry: 300, PrevLogTerm: 4, LeaderCommitIndex: 299,
