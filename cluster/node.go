@@ -62,6 +62,7 @@ type Node struct {
 	addresses map[string]string // members' gossip addresses, as stored in the Raft log
 	own       ownAddresses
 	raft      *raft.Raft  // nil until there is a cluster
+	raftStore *raftStore  // likewise
 	leader    string      // the leader's ID; "" if unknown
 	former    string      // the previous leader's ID; "" if unknown
 	leading   *leadership // nil unless this node is the leader

@@ -51,7 +51,7 @@ func (n *Node) startRaft() error {
 		return false
 	}))
 	n.mu.Lock()
-	n.raft = r
+	n.raft, n.raftStore = r, store
 	n.mu.Unlock()
 	n.updateLeader(r) // a leader may have appeared before the observer was registered
 	n.electAlone(r)

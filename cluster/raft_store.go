@@ -62,6 +62,13 @@ func (s *raftStore) GetLog(index uint64, log *raft.Log) error {
 	return err
 }
 
+// contains reports whether an entry is in the log, or is the last of the snapshot.
+func (s *raftStore) contains(index, term uint64) bool {
+	var entry raft.Log
+	snapshot := s.snapshot.Load()
+	return snapshot.Index == index && snapshot.Term == term || s.raftLog.GetLog(index, &entry) == nil && entry.Term == term
+}
+
 // DeleteRange implements raft.LogStore. A range behind the snapshot is about to be replaced, even if it is the whole log.
 func (s *raftStore) DeleteRange(from, to uint64) error {
 	if from <= s.snapshot.Load().Index {

@@ -30,6 +30,9 @@ type raftTransport struct {
 	appends appendConns
 	// replicates reports whether this node leads in a term, and the other is still a member.
 	replicates func(id raft.ServerID, term uint64) bool
+	// isPast reports whether this node has committed the last entry of a snapshot. Raft would install that anyway, and
+	// take the machine back in time.
+	isPast func(*raft.InstallSnapshotRequest) bool
 
 	branch   *branch
 	admitted chan raft.RPC // the requests that branch has let pass
@@ -54,19 +57,28 @@ func (t *raftTransport) RequestVote(id raft.ServerID, target raft.ServerAddress,
 	return pastDeadConnections(func() error { return t.NetworkTransport.RequestVote(id, target, &request, resp) })
 }
 
-// appendRetry is the pause before entries are sent again to a node that has not answered.
-const appendRetry = 250 * time.Millisecond
+// The longest pauses before entries are sent again to a node that has not answered, or could not store them.
+const (
+	appendRetry = 250 * time.Millisecond
+	storeRetry  = time.Second
+)
 
-// AppendEntries implements raft.Transport. It repeats a request with entries until there is an answer. Raft itself
-// would back off to ten seconds, for which a node that returns would have to wait.
+var errNotStored = errors.New("the node cannot store the entries")
+
+// AppendEntries implements raft.Transport. It repeats a request with entries until the node has stored them or finds that
+// they do not continue its log. Raft itself would back off to ten seconds, for which a node that returns would have to
+// wait. It would also take a full disk for a mismatch, and go back through its log, as far as to an old snapshot.
 func (t *raftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if isHeartbeat(args) {
 		response, err := t.heartbeat(id, target, *args)
 		*resp = response
 		return err
 	}
-	for pause := time.Millisecond; ; pause = min(2*pause, appendRetry) {
-		err := t.appendOnce(id, target, args, resp)
+	for pause := time.Millisecond; ; {
+		err, longest := t.appendOnce(id, target, args, resp), appendRetry
+		if err == nil && isStoreFailure(args, resp) {
+			err, longest = errNotStored, storeRetry
+		}
 		if err == nil || len(args.Entries) == 0 {
 			return err
 		}
@@ -74,7 +86,13 @@ func (t *raftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddres
 		if t.closed.Err() != nil || !t.replicates(id, args.Term) {
 			return err
 		}
+		pause = min(2*pause, longest)
 	}
+}
+
+// isStoreFailure reports whether a node has refused a request for another reason than its term or a mismatch.
+func isStoreFailure(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) bool {
+	return !resp.Success && !resp.NoRetryBackoff && resp.Term == args.Term
 }
 
 // sendAppend sends one request, over the member's own connection if possible.
@@ -132,14 +150,37 @@ func (t *raftTransport) guard(b *branch) {
 	}()
 }
 
-// pass hands a request to Raft, unless the branch refuses it or ctx ends.
+// pass hands a request to Raft, unless it is refused, is not needed, or ctx ends.
 func (t *raftTransport) pass(ctx context.Context, rpc raft.RPC) {
-	if t.branch.admit(rpc) {
-		select {
-		case t.admitted <- rpc:
-		case <-ctx.Done():
-		}
+	if !t.branch.admit(rpc) {
+		return
 	}
+	snapshot, is := rpc.Command.(*raft.InstallSnapshotRequest)
+	if is && t.isPast(snapshot) {
+		go skipSnapshot(rpc, snapshot.Term)
+		return
+	}
+	select {
+	case t.admitted <- rpc:
+	case <-ctx.Done():
+	}
+}
+
+// skipSnapshot answers as if a snapshot had been installed. The leader reads that only after it has sent all of it.
+func skipSnapshot(rpc raft.RPC, term uint64) {
+	_, err := io.Copy(io.Discard, rpc.Reader)
+	rpc.Respond(&raft.InstallSnapshotResponse{Term: term, Success: true}, err)
+}
+
+// isPastSnapshot implements raftTransport.isPast.
+func (n *Node) isPastSnapshot(s *raft.InstallSnapshotRequest) bool {
+	n.mu.Lock()
+	r, store := n.raft, n.raftStore
+	n.mu.Unlock()
+	if r == nil || s.Term < r.CurrentTerm() { // Raft tells a deposed leader
+		return false
+	}
+	return s.LastLogIndex <= max(r.CommitIndex(), n.fsm.index()) && store.contains(s.LastLogIndex, s.LastLogTerm)
 }
 
 // Consumer implements raft.Transport.
