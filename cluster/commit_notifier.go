@@ -10,7 +10,7 @@ import (
 // commitNotifier sends a new commit index to the followers immediately. The Raft library sends it only
 // with the next entries or after a timeout, which would delay every declaration made on a follower.
 // The notification is an empty AppendEntries request, which a leader may send at any time: it names an
-// entry of the current term and says that the entry is committed.
+// entry of the current term and says that the entry is committed. If it gets lost, leadership.repeatCommit sends it again.
 type commitNotifier struct {
 	id        string
 	transport *raftTransport

@@ -77,7 +77,7 @@ func decodeAppend(body []byte) (*raft.AppendEntriesRequest, appendKind, error) {
 	request := &raft.AppendEntriesRequest{
 		RPCHeader:         raft.RPCHeader{ProtocolVersion: raft.ProtocolVersion(r.Uint8()), ID: r.Prefixed(), Addr: r.Prefixed()},
 		Term:              r.Uvarint(),
-		Leader:            r.Prefixed(),
+		Leader:            r.Prefixed(), //nolint:staticcheck // see progressTag
 		PrevLogEntry:      r.Uvarint(),
 		PrevLogTerm:       r.Uvarint(),
 		LeaderCommitIndex: r.Uvarint(),

@@ -115,7 +115,8 @@ func TestAppend_OnlyTheLeaderKeepsConnections(t *testing.T) {
 
 func sampleAppend() *raft.AppendEntriesRequest {
 	return &raft.AppendEntriesRequest{
-		RPCHeader: raftHeader("a"), Term: 1 << 40, Leader: []byte{progressTag, 1, 2}, PrevLogEntry: 300, PrevLogTerm: 4, LeaderCommitIndex: 299,
+		RPCHeader: raftHeader("a"), Term: 1 << 40, PrevLogEntry: 300, PrevLogTerm: 4, LeaderCommitIndex: 299,
+		Leader: []byte{progressTag, 1, 2}, //nolint:staticcheck // see progressTag
 		Entries: []*raft.Log{
 			{Index: 301, Term: 5, Type: raft.LogConfiguration, Data: []byte("data"), Extensions: []byte("more"), AppendedAt: time.Unix(7, 8)},
 			{Index: 302, Term: 6, Type: raft.LogNoop, Data: []byte{}},
