@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"sync"
 	"sync/atomic"
 	"syscall"
 )
@@ -14,14 +15,19 @@ import (
 type TCP struct {
 	*net.TCPConn
 	raw  syscall.RawConn
-	bulk atomic.Bool // the last read that got data exceeded quietBytes
+	read func(fd int, p []byte) (int, error) // receive, bound once
+	bulk atomic.Bool                         // the last read that got data exceeded quietBytes
 }
 
 // NewTCP wraps an open connection.
-func NewTCP(conn *net.TCPConn) *TCP { return &TCP{TCPConn: conn, raw: Raw(conn)} }
+func NewTCP(conn *net.TCPConn) *TCP {
+	c := &TCP{TCPConn: conn, raw: Raw(conn)}
+	c.read = c.receive
+	return c
+}
 
 // Read implements net.Conn.
-func (c *TCP) Read(p []byte) (int, error) { return awaitRead(c.raw, c.receive, p) }
+func (c *TCP) Read(p []byte) (int, error) { return awaitRead(c.raw, c.read, p) }
 
 func (c *TCP) receive(fd int, p []byte) (n int, err error) {
 	if c.bulk.Load() {
@@ -35,17 +41,38 @@ func (c *TCP) receive(fd int, p []byte) (n int, err error) {
 	return n, err
 }
 
-// awaitRead is net.Conn.Read with receive as its system call.
+// reading is the state of an awaitRead. A closure would cost each read three allocations.
+type reading struct {
+	receive func(fd int, p []byte) (int, error)
+	p       []byte
+	n       int
+	failure error
+	run     func(fd uintptr) bool // try, bound once
+}
+
+var readings = sync.Pool{New: func() any {
+	r := new(reading)
+	r.run = r.try
+	return r
+}}
+
+// try returns false if the socket has nothing.
+func (r *reading) try(fd uintptr) bool {
+	r.n, r.failure = r.receive(int(fd), r.p)
+	for r.failure == syscall.EINTR {
+		r.n, r.failure = r.receive(int(fd), r.p)
+	}
+	return r.failure != syscall.EAGAIN
+}
+
+// awaitRead is net.Conn.Read with receive as its system call, which returns a bare syscall.Errno.
 func awaitRead(raw syscall.RawConn, receive func(fd int, p []byte) (int, error), p []byte) (int, error) {
-	var n int
-	var failure error
-	err := raw.Read(func(fd uintptr) bool {
-		n, failure = receive(int(fd), p)
-		for errors.Is(failure, syscall.EINTR) {
-			n, failure = receive(int(fd), p)
-		}
-		return !errors.Is(failure, syscall.EAGAIN)
-	})
+	r := readings.Get().(*reading)
+	r.receive, r.p = receive, p
+	err := raw.Read(r.run)
+	n, failure := r.n, r.failure
+	*r = reading{run: r.run}
+	readings.Put(r)
 	switch {
 	case err != nil:
 		return 0, err

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-func nodePair(t *testing.T) (a, b *TCP) {
+func nodePair(t testing.TB) (a, b *TCP) {
 	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {
 		t.Fatal(err)
@@ -62,6 +62,16 @@ func TestTCP_FailsLikePackageNet(t *testing.T) {
 	fails(a.Write, net.ErrClosed)
 	fails(b.Read, syscall.ECONNRESET)
 	fails(b.Write, syscall.EPIPE)
+}
+
+func BenchmarkTCP_Read(b *testing.B) {
+	from, to := nodePair(b)
+	p := make([]byte, 1)
+	b.ReportAllocs()
+	go func() { _, _ = io.Copy(from, rand.Reader) }()
+	for b.Loop() {
+		must(to.Read(p))
+	}
 }
 
 func TestQuietGate_OpensForOnePeriodOfFrequentReads(t *testing.T) {

@@ -20,7 +20,7 @@ type Arrivals struct {
 type arrival struct {
 	process  uint64 // the sender's process; numbers restart with each
 	number   uint64
-	advanced chan struct{} // closed when number increases
+	advanced chan struct{} // closed when number increases; nil while nobody waits
 }
 
 // Reach records that the messages up to number have arrived.
@@ -30,8 +30,14 @@ func (s *Arrivals) Reach(from cluster.Peer, number uint64) {
 	a := s.of(from)
 	if a.process == from.Process && number > a.number {
 		a.number = number
+		a.wake()
+	}
+}
+
+func (a *arrival) wake() {
+	if a.advanced != nil {
 		close(a.advanced)
-		a.advanced = make(chan struct{})
+		a.advanced = nil
 	}
 }
 
@@ -40,9 +46,9 @@ func (s *Arrivals) of(from cluster.Peer) *arrival {
 	a := s.m[from.ID]
 	if a == nil || a.process < from.Process {
 		if a != nil {
-			close(a.advanced)
+			a.wake()
 		}
-		a = &arrival{process: from.Process, advanced: make(chan struct{})}
+		a = &arrival{process: from.Process}
 		if s.m == nil {
 			s.m = map[string]*arrival{}
 		}
@@ -59,7 +65,11 @@ func (s *Arrivals) Await(from cluster.Peer, number uint64, gone <-chan struct{})
 	for {
 		s.mu.Lock()
 		a := s.of(from)
-		over, rose := a.process != from.Process || a.number >= number, a.advanced
+		over := a.process != from.Process || a.number >= number
+		if !over && a.advanced == nil {
+			a.advanced = make(chan struct{})
+		}
+		rose := a.advanced
 		s.mu.Unlock()
 		if over {
 			return
