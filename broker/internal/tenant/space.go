@@ -33,6 +33,7 @@ type Space struct {
 	base      int64 // the stored bytes at which the reserve begins
 	inReserve bool  // the reserve has been used since the space became full, so base is fixed
 	wills     int64 // bytes of the wills accepted since then
+	moving    bool  // at the last measurement, queues were changing their nodes
 	estimated int64 // bytes that takeEstimated has counted since the measurement
 	missed    int64 // those before it that it did not find: they are consumed, or were not in their queues yet
 	waiters   []*waiter
@@ -228,6 +229,10 @@ func (s *Space) measured(m measurement, mayBeLow bool) (filled, again bool) {
 	if !s.inReserve { // publishers may have overshot the limit, or it was lowered
 		s.base = m.stored
 	}
+	if s.moving && !mayBeLow { // base may be from a moment at which a queue counted on two nodes
+		s.base = min(s.base, m.stored)
+	}
+	s.moving = mayBeLow
 	if m.limit < 0 {
 		s.allowed.Store(math.MaxInt64)
 	} else {

@@ -49,6 +49,19 @@ func TestSpace_DeadLettersLeaveRoomForWorkers(t *testing.T) {
 	}
 }
 
+func TestSpace_QueueThatCountedTwiceDoesNotWidenTheReserve(t *testing.T) {
+	s, worker := spaceWith(2e6), request{worker: true}
+	before := s.decide(&worker)
+	s.measured(measurement{limit: 1e6, stored: 1e6, nodes: 1}, true)
+	s.measured(measurement{limit: 1e6, stored: 1e6, nodes: 1}, false)
+	within := s.judge(&worker)
+	s.measured(measurement{limit: 1e6, stored: 1.1e6, nodes: 1}, false)
+	beyond := s.judge(&worker)
+	if before != granted || within != granted || beyond != blocked {
+		t.Errorf("a worker gets the verdicts %d, %d and %d", before, within, beyond)
+	}
+}
+
 func TestSpace_WillsAreBounded(t *testing.T) {
 	s := spaceWith(1e6)
 	if !s.AcceptWill(4e4) || s.AcceptWill(4e4) || !s.AcceptWill(100) {
