@@ -12,7 +12,7 @@ import (
 
 // serviceAppend carries a leader's entries and commit notices to one member, in order. A notice therefore never
 // overtakes its entry, and needs no response. The Raft library's transport answers every request and decodes by
-// reflection, which together took a sixth of the CPU time of a commit.
+// reflection, which together took a seventh of the CPU time of a commit.
 //
 // The library's transport is used whenever this connection is not open and free, so no request waits for it, and
 // releases without the service need no special case. Heartbeats always go there, because they must not wait for a disk.
