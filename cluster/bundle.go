@@ -66,6 +66,9 @@ func (b *bundle) appendHead(to []byte) []byte {
 	return binary.AppendUvarint(to, b.floor)
 }
 
+// appendPrefixed appends what varint.Reader.Prefixed reads.
+func appendPrefixed(b, v []byte) []byte { return append(binary.AppendUvarint(b, uint64(len(v))), v...) }
+
 func appendName(to []byte, name string) []byte { return append(append(to, byte(len(name))), name...) }
 
 // append appends the encoded item.

@@ -98,7 +98,8 @@ func (n *commitNotifier) send(id raft.ServerID) {
 			return
 		}
 		n.mu.Unlock()
-		if n.transport.notify(id, request) {
+		sent := n.transport.notify(id, request)
+		if sent {
 			told, tries = request.PrevLogEntry, 0
 			continue
 		}

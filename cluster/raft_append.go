@@ -12,7 +12,7 @@ import (
 
 // serviceAppend carries a leader's entries and commit notices to one member, in order. A notice therefore never
 // overtakes its entry, and needs no response. The Raft library's transport answers every request and decodes by
-// reflection, which together took a seventh of the CPU time of a commit.
+// reflection, which makes a commit cost about a sixth more CPU time.
 //
 // The library's transport is used whenever this connection is not open and free, so no request waits for it, and
 // releases without the service need no special case. Heartbeats always go there, because they must not wait for a disk.
@@ -47,8 +47,8 @@ type appendConn struct {
 	term, index uint64
 }
 
-// take reserves a member's connection for one request. It returns nil if that is busy or not open, and then opens it in
-// the background.
+// take reserves a member's connection for one request. It returns nil if that is busy or not open. A missing one is
+// opened in the background.
 func (a *appendConns) take(id raft.ServerID) *appendConn {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -121,7 +121,11 @@ func (a *appendConns) notify(id raft.ServerID, notice *raft.AppendEntriesRequest
 	}
 	c.writing.Lock()
 	defer c.writing.Unlock()
-	return c.term == notice.Term && c.index >= notice.PrevLogEntry && c.write(encodeAppend(notice, appendNotice)) == nil
+	if c.term != notice.Term || c.index < notice.PrevLogEntry {
+		return false
+	}
+	err := c.write(encodeAppend(notice, appendNotice))
+	return err == nil
 }
 
 // request sends a request and reads its response.
@@ -166,19 +170,23 @@ func (t *raftTransport) serveAppends(ctx context.Context, conn net.Conn) {
 		}
 		responses := make(chan raft.RPCResponse, 1)
 		t.pass(ctx, raft.RPC{Command: request, RespChan: responses})
-		if kind == appendRequest && !respondToAppend(ctx, conn, responses) {
+		if kind == appendNotice {
+			continue
+		}
+		err = respondToAppend(ctx, conn, responses)
+		if err != nil {
 			return
 		}
 	}
 }
 
 // respondToAppend waits for Raft's response and sends it.
-func respondToAppend(ctx context.Context, conn net.Conn, responses <-chan raft.RPCResponse) (ok bool) {
+func respondToAppend(ctx context.Context, conn net.Conn, responses <-chan raft.RPCResponse) error {
 	select {
 	case response := <-responses:
 		_, err := conn.Write(encodeAppendResponse(response))
-		return err == nil
+		return err
 	case <-ctx.Done():
-		return false
+		return ctx.Err()
 	}
 }

@@ -67,8 +67,6 @@ func encodeAppend(request *raft.AppendEntriesRequest, kind appendKind) []byte {
 	return endFrame(b)
 }
 
-func appendPrefixed(b, v []byte) []byte { return append(binary.AppendUvarint(b, uint64(len(v))), v...) }
-
 // decodeAppend decodes the body of a frame from encodeAppend. The result aliases body.
 func decodeAppend(body []byte) (*raft.AppendEntriesRequest, appendKind, error) {
 	r := varint.NewReader(body)

@@ -75,7 +75,8 @@ func (t *raftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddres
 		return err
 	}
 	for pause := time.Millisecond; ; {
-		err, longest := t.appendOnce(id, target, args, resp), appendRetry
+		longest := appendRetry
+		err := t.appendOnce(id, target, args, resp)
 		if err == nil && isStoreFailure(args, resp) {
 			err, longest = errNotStored, storeRetry
 		}
@@ -112,7 +113,8 @@ func (t *raftTransport) sendAppend(id raft.ServerID, target raft.ServerAddress, 
 // notify sends a commit notice. It returns false if the member is down or does not have the entry yet.
 func (t *raftTransport) notify(id raft.ServerID, notice raft.AppendEntriesRequest) bool {
 	notice.Leader = t.branch.encoded() //nolint:staticcheck // see progressTag
-	if t.appends.notify(id, &notice) {
+	sent := t.appends.notify(id, &notice)
+	if sent {
 		return true
 	}
 	var response raft.AppendEntriesResponse
@@ -210,7 +212,7 @@ func (t *raftTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddre
 }
 
 // pooledConnections is the number of idle connections that the transport keeps to each node: one each for
-// Raft's entries, Raft's heartbeats, commitNotifier and quorum.
+// Raft's heartbeats and quorum, and for the entries and notices that cannot use serviceAppend.
 const pooledConnections = 4
 
 // pastDeadConnections repeats a request that fails because a pooled connection has ended since its last

@@ -159,7 +159,7 @@ func (s *session) read(ctx context.Context) (answer, error) {
 func (s *session) sendNow() { signal(s.wake) }
 
 // want records that a caller is waiting for all members to apply index. It reports whether the leader has to be told,
-// because they have not, and no caller has wanted as much.
+// which it need not if they have applied it, or if an index at least as high is wanted already.
 func (s *session) want(index uint64) (tell bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -102,7 +102,8 @@ func (u queueUses) takeRows(rows []*queueClient, node string, listed []broker.Qu
 	added := make([]queueClient, len(listed))
 	for i := range listed {
 		from, x := &listed[i], &added[i]
-		if known := u[from.Name]; known != nil {
+		known := u[from.Name]
+		if known != nil {
 			*x = *known
 			delete(u, from.Name)
 		}
@@ -129,7 +130,8 @@ func (c *call) queueClients(q *meta.Queue) *queueClients {
 		closed = append(closed, found.Closed...)
 	}
 	for name, x := range uses {
-		if v, open := c.s.nodes.Connection(name); open {
+		v, open := c.s.nodes.Connection(name)
+		if open {
 			x.providedName, x.user, x.node, x.state = v.ClientName(), v.User, v.Node, v.State
 			rows = append(rows, x)
 		}

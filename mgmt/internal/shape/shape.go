@@ -53,7 +53,8 @@ func (o bound[T]) Write(e *Encoder, cols Columns) {
 		if !want {
 			continue
 		}
-		if v := f.Get(o.of); v.kind != kindMissing {
+		v := f.Get(o.of)
+		if v.kind != kindMissing {
 			e.plainKey(f.Key)
 			e.Value(v, sub)
 			e.comma = true
