@@ -19,7 +19,8 @@ import (
 const serviceAppend = "append"
 
 const (
-	// appendRedial is the least time between two attempts to open a member's connection.
+	// appendRedial is the longest pause between two attempts to open a member's connection. The first pauses are short,
+	// because a member that has just started may not be reachable yet.
 	appendRedial = 10 * time.Second
 	// appendIdle is how long a connection stays open without a request, at least. A leader sends one every few seconds.
 	appendIdle = 30 * time.Second
@@ -32,7 +33,13 @@ type appendConns struct {
 
 	mu      sync.Mutex
 	open    map[raft.ServerID]*appendConn
-	dialled map[raft.ServerID]time.Time // when the last attempt began
+	dialled map[raft.ServerID]redial
+}
+
+// redial is a member's last attempt to connect.
+type redial struct {
+	began time.Time
+	pause time.Duration // until the next may begin
 }
 
 // appendConn is the leader's end of a connection.
@@ -52,9 +59,9 @@ type appendConn struct {
 func (a *appendConns) take(id raft.ServerID) *appendConn {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	c := a.open[id]
-	if c == nil && time.Since(a.dialled[id]) >= appendRedial {
-		a.dialled[id] = time.Now()
+	c, last := a.open[id], a.dialled[id]
+	if c == nil && time.Since(last.began) >= last.pause {
+		a.dialled[id] = redial{time.Now(), min(max(2*last.pause, firstRetry), appendRedial)}
 		go a.connect(id)
 	}
 	if c == nil || c.busy {
@@ -91,6 +98,7 @@ func (a *appendConns) closeIfIdle(id raft.ServerID, c *appendConn) {
 	case a.open[id] != c:
 	case c.used || c.busy:
 		c.used = false
+		delete(a.dialled, id)
 		time.AfterFunc(appendIdle, func() { a.closeIfIdle(id, c) })
 	default:
 		c.conn.Close()

@@ -2,10 +2,14 @@ package cluster
 
 import (
 	"bytes"
+	"context"
 	"errors"
+	"net"
 	"reflect"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -182,6 +186,30 @@ func FuzzAppend(f *testing.F) {
 		second, _, err := decodeAppend(encodeAppend(first, kind)[frameHead:])
 		if err != nil || !reflect.DeepEqual(first, second) {
 			t.Errorf("%+v became %+v: %v", first, second, err)
+		}
+	})
+}
+
+// A member that has just started may be unreachable at the first attempt.
+func TestAppend_FirstAttemptsFollowQuickly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var attempts atomic.Int64
+		a := appendConns{ctx: t.Context(), dialled: map[raft.ServerID]redial{}, dial: func(context.Context, string, string) (net.Conn, error) {
+			attempts.Add(1)
+			return nil, ErrAway
+		}}
+		attemptsIn := func(d time.Duration) int64 {
+			for range d / (10 * time.Millisecond) {
+				a.take("member")
+				pass(10 * time.Millisecond)
+			}
+			return attempts.Swap(0)
+		}
+		early := attemptsIn(100 * time.Millisecond)
+		attemptsIn(2 * appendRedial)
+		late := attemptsIn(3 * appendRedial)
+		if early < 3 || late != 3 {
+			t.Errorf("%d attempts in the first 100 ms, and later %d in %v", early, late, 3*appendRedial)
 		}
 	})
 }

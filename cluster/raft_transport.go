@@ -239,7 +239,7 @@ func newRaftTransport(id string, streams *streams, dial func(ctx context.Context
 		Logger:          logger,
 	})}
 	t.closed, t.close = context.WithCancel(context.Background())
-	t.appends = appendConns{ctx: t.closed, dial: dial, open: map[raft.ServerID]*appendConn{}, dialled: map[raft.ServerID]time.Time{}}
+	t.appends = appendConns{ctx: t.closed, dial: dial, open: map[raft.ServerID]*appendConn{}, dialled: map[raft.ServerID]redial{}}
 	streams.handle(serviceAppend, func(_ Peer, conn net.Conn) { t.serveAppends(streams.over, conn) })
 	return t
 }
