@@ -255,8 +255,15 @@ func (c *call) visibleVhosts() ([]*meta.Vhost, error) {
 		return nil, err
 	}
 	var list []*meta.Vhost
+	if only != "" {
+		v, exists := c.view().Vhost(only)
+		if exists && c.seesVhost(only) {
+			list = append(list, v)
+		}
+		return list, nil
+	}
 	for v := range c.view().Vhosts() {
-		if (only == "" || v.Name == only) && c.seesVhost(v.Name) {
+		if c.seesVhost(v.Name) {
 			list = append(list, v)
 		}
 	}
