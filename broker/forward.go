@@ -78,6 +78,8 @@ type forwarder struct {
 	raw            syscall.RawConn      // guarded by mu: conn's socket, or nil
 	nextClock      int64                // guarded by mu: see withClock
 	torn           bool                 // guarded by mu: writeNow may have ended within a message
+	unhurried      uint64               // guarded by mu: last message that writeNow has marked, whose ack may be held
+	unhurriedAt    time.Time            // guarded by mu: the end of its write
 	downSince      time.Time            // guarded by mu: zero while connected
 	room           chan struct{}        // guarded by mu: closed when publishers may continue; nil if none waits
 	overflowed     bool                 // guarded by mu: shed has logged a full buffer since the last connection
@@ -193,7 +195,7 @@ func (f *forwarder) take(t *batch, grouped bool) (last uint64) {
 	}
 	f.shed(t)
 	f.now = f.b.uptime()
-	latest, fenced, idle := -1, f.fenced(), f.acked == f.last
+	latest, fenced, idle, persistent := -1, f.fenced(), f.idle(), false
 	var publisher *conn // the client messages of a batch all come from one connection
 	for i := 0; i < len(t.remote); {
 		msg, first := t.remote[i].msg, i
@@ -211,6 +213,7 @@ func (f *forwarder) take(t *batch, grouped bool) (last uint64) {
 		}
 		m := &t.msgs[msg]
 		latest = f.add(t, m, t.remote[first:i], grouped)
+		persistent = persistent || m.persistent
 		if m.ch != nil {
 			publisher = m.ch.c
 		}
@@ -244,7 +247,7 @@ func (f *forwarder) take(t *batch, grouped bool) (last uint64) {
 		f.work.Go(f.run)
 	}
 	shares := !idle || grouped && (t.owner == nil || len(t.owner.channels) > 1)
-	if shares || !f.writeNow() { // a busy link, and the commits of one read, gain by sharing a write
+	if shares || !f.writeNow(persistent) { // a busy link, and the commits of one read, gain by sharing a write
 		f.more.Signal()
 	}
 	return f.last

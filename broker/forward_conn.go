@@ -34,7 +34,7 @@ func (f *forwarder) run() {
 		}
 		f.mu.Lock()
 		f.conn, f.downSince, f.overflowed = conn, time.Time{}, false
-		f.raw, f.nextClock, f.torn = socket.Raw(conn), 0, false
+		f.raw, f.nextClock, f.torn, f.unhurried = socket.Raw(conn), 0, false, 0
 		f.skipRerouted()
 		f.rewind()
 		f.mu.Unlock()
@@ -182,16 +182,37 @@ func (f *forwarder) write(conn net.Conn) {
 	}
 }
 
+// idle reports whether a new message is unlikely to have others to share a write with. An ack that is due shows a busy
+// link, unless the other node may be holding it back. REQUIRES mu.
+func (f *forwarder) idle() bool {
+	const backToBack = 30 * time.Microsecond // less than any round trip through two nodes
+	return f.acked == f.last || f.unhurried == f.last && time.Since(f.unhurriedAt) > backToBack
+}
+
 // writeNow writes a few small messages without blocking, which saves waking the goroutine. It returns false if that is
-// needed after all. Only take calls it. REQUIRES mu.
-func (f *forwarder) writeNow() bool {
+// needed after all. Only take calls it, on an idle link. REQUIRES mu.
+func (f *forwarder) writeNow(persistent bool) bool {
 	const most = 4 << 10 // bytes
-	if f.conn == nil || f.raw == nil || f.writing || f.now >= f.nextClock || f.chunk != len(f.chunks)-1 || f.bytes > most {
+	if f.conn == nil || f.raw == nil || f.writing || f.now >= f.nextClock || f.chunk != len(f.chunks)-1 {
 		return false
 	}
 	rest := f.chunks[f.chunk].bytes[f.offset:]
+	if len(rest) > most {
+		return false
+	}
+	awaited := persistent || len(f.waiting)+len(f.unconfirmed) > 0 // f.window times the acks of persistent messages
+	unhurried := !awaited && f.last == f.sent+1 && f.b.node.Enabled(peer.FeatureUnhurriedAcks)
+	if unhurried {
+		forwardwire.ToggleUnhurried(rest)
+	}
 	n := socket.WriteNow(f.raw, [][]byte{rest})
 	f.sent, f.offset, f.torn = f.last, f.offset+n, n < len(rest)
+	if unhurried {
+		forwardwire.ToggleUnhurried(rest) // the buffer never has the mark, because a resend may go to an older release
+	}
+	if unhurried && !f.torn {
+		f.unhurried, f.unhurriedAt = f.last, time.Now()
+	}
 	return !f.torn
 }
 
@@ -214,7 +235,10 @@ func (f *forwarder) unsent() (pieces net.Buffers) {
 
 // listen reads acks until the connection fails.
 func (f *forwarder) listen(conn net.Conn) error {
-	err := f.readAcks(conn)
+	err := forwardwire.ReadAcks(conn, f.handleAck)
+	if errors.Is(err, io.EOF) {
+		err = errNodeDown
+	}
 	f.mu.Lock()
 	if f.conn == conn {
 		f.conn = nil
@@ -222,37 +246,6 @@ func (f *forwarder) listen(conn net.Conn) error {
 	f.mu.Unlock()
 	f.more.Signal()
 	return err
-}
-
-func (f *forwarder) readAcks(conn net.Conn) error {
-	buf := make([]byte, 64<<10)
-	held := 0
-	for {
-		n, err := conn.Read(buf[held:])
-		held += n
-		b := buf[:held]
-		for len(b) >= forwardwire.AckHead {
-			head := binary.BigEndian.Uint16(b[8:])
-			size := forwardwire.AckHead + 8*int(head&forwardwire.AckCountMask)
-			if size > len(buf) {
-				return peer.ErrBadReply
-			}
-			if len(b) < size {
-				break
-			}
-			if err := f.handleAck(head&^forwardwire.AckCountMask, binary.BigEndian.Uint64(b), b[forwardwire.AckHead:size]); err != nil {
-				return err
-			}
-			b = b[size:]
-		}
-		held = copy(buf, b)
-		if err != nil {
-			if errors.Is(err, io.EOF) {
-				return errNodeDown
-			}
-			return err
-		}
-	}
 }
 
 // handleAck dispatches an ack by its kind.

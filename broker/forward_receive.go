@@ -37,7 +37,7 @@ func (b *Broker) serveForward(from cluster.Peer, conn net.Conn) {
 	in := &receiver{b: b, from: from, t: newBatch(b)}
 	in.t.use, in.t.origin = toForward, forwardwire.Origin(from.ID, from.Process)
 	end := b.node.Replace(serviceForward, from, conn)
-	in.out = forwardack.Start(b.node.Context(), conn, b.store, func(l *confirm.List) bool { return b.awaitAll(l, nil) })
+	in.out = b.peers.ackWriters.Start(b.node.Context(), conn, b.store, func(l *confirm.List) bool { return b.awaitAll(l, nil) })
 	err := in.read(conn)
 	in.t.reset() // unacknowledged messages will be resent, and must not be enqueued after their duplicates
 	end()
@@ -69,6 +69,7 @@ type receiver struct {
 	catchUpTried bool         // catchUp was called since the last read
 	catchUpDone  bool         // and it succeeded
 	lateAcks     bool         // the sender set forwardwire.LateAcks
+	unhurried    bool         // the sender waits for no ack up to the last message
 
 	waits []forwardack.QueueWait // replicas that the batch's messages wait for
 }
@@ -90,9 +91,11 @@ func (in *receiver) read(conn io.Reader) error {
 		in.block = nil
 		need := 0
 		if rest := b[used:]; len(rest) >= 4 {
-			if need = 4 + int(binary.BigEndian.Uint32(rest)); need > maxForwarded {
-				return errForwarded
-			}
+			need, _ = forwardwire.Size(rest)
+			need += 4
+		}
+		if need > maxForwarded {
+			return errForwarded
 		}
 		from.Consume(used, need)
 		if err != nil {
@@ -104,13 +107,13 @@ func (in *receiver) read(conn io.Reader) error {
 // take adds the complete messages in b to the batch and returns their size in bytes.
 func (in *receiver) take(b []byte) (used int, err error) {
 	for len(b)-used >= 4 {
-		size := int(binary.BigEndian.Uint32(b[used:]))
+		size, unhurried := forwardwire.Size(b[used:])
 		if len(b)-used-4 < size {
 			break
 		}
 		if size == forwardwire.ClockSize {
 			in.clock.Report(int64(binary.BigEndian.Uint64(b[used+4:])), in.b.node.Isolated())
-		} else if err := in.message(b[used+4 : used+4+size : used+4+size]); err != nil {
+		} else if err := in.message(b[used+4:used+4+size:used+4+size], unhurried); err != nil {
 			return used, err
 		}
 		used += 4 + size
@@ -120,7 +123,7 @@ func (in *receiver) take(b []byte) (used int, err error) {
 
 // message adds one message to the batch. Its bytes are borrowed until flush, unless it is part of a
 // group.
-func (in *receiver) message(b []byte) error {
+func (in *receiver) message(b []byte, unhurried bool) error {
 	if len(b) < forwardwire.Head {
 		return errForwarded
 	}
@@ -175,10 +178,10 @@ func (in *receiver) message(b []byte) error {
 		m.waited = in.clock.Waited(forwardwire.PublishTime(b[:8*n]))
 	}
 	m.refused, m.nodeDown = !known, !known
-	in.lateAcks = flags&forwardwire.LateAcks != 0
-	if n == 1 && len(queues) == 0 && known {
+	in.lateAcks, in.unhurried = flags&forwardwire.LateAcks != 0, unhurried
+	if n == 1 && len(queues) == 0 && known && !(m.redelivered && in.b.peers.arrivals.Reached(in.from, number)) {
 		_, key, _ := amqp.SplitEnvelope(m.env)
-		in.t.reply(string(key), m) // a direct reply, or else the queue was deleted
+		in.t.reply(string(key), m) // a direct reply that was not delivered before, or else the queue was deleted
 	}
 	in.numbers = append(in.numbers, number)
 	in.stamps, in.stamped = in.stamps[:0], in.stamped || stamps != nil
@@ -309,7 +312,8 @@ func (in *receiver) awaitReplicas(q *localQueue, first int32) {
 // pendingAck returns the ack for the batch, after its queues have taken it.
 func (in *receiver) pendingAck() forwardack.Batch {
 	t := in.t
-	a := forwardack.Batch{UpTo: in.numbers[len(in.numbers)-1], Size: len(in.numbers), LSN: t.b.definedAt(), Waits: in.waits, LateAcks: in.lateAcks}
+	a := forwardack.Batch{UpTo: in.numbers[len(in.numbers)-1], Size: len(in.numbers), LSN: t.b.definedAt(), Waits: in.waits}
+	a.LateAcks, a.Unhurried = in.lateAcks, in.unhurried
 	logged := false
 	for i := range t.msgs {
 		switch m := &t.msgs[i]; {

@@ -9,11 +9,12 @@ import (
 
 // Batch describes messages that their queues have taken, until their ack can be sent.
 type Batch struct {
-	UpTo     uint64
-	Size     int  // number of messages
-	LateAcks bool // see forwardwire.LateAcks
-	Refused  []uint64
-	Unknown  []store.Range // nacked because their outcome is unknown
+	UpTo      uint64
+	Size      int  // number of messages
+	LateAcks  bool // see forwardwire.LateAcks
+	Unhurried bool // the sender waits for no ack up to this one; see held.go
+	Refused   []uint64
+	Unknown   []store.Range // nacked because their outcome is unknown
 
 	LSN      store.LSN
 	Waits    []QueueWait

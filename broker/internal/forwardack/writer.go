@@ -26,6 +26,7 @@ type Log interface {
 
 // Writer writes the acks of one connection. Its goroutine owns the fields below due.
 type Writer struct {
+	all       *Writers
 	ctx       context.Context
 	log       Log
 	awaitAcks func(*confirm.List) bool
@@ -37,6 +38,7 @@ type Writer struct {
 	mu    sync.Mutex // taken before out.Mu
 	taken bool       // guarded by mu: only the goroutine may write acks
 	timed bool       // guarded by mu: a call of expire is scheduled
+	held  heldAck    // guarded by mu
 	due   []Batch    // guarded by mu: in order
 
 	tickets   uint64
@@ -46,14 +48,17 @@ type Writer struct {
 
 // Start returns a Writer, which closes conn when the sender should resend what has no ack. ctx ends when the node stops.
 // awaitAcks blocks, with a timeout, and reports whether all outcomes are known.
-func Start(ctx context.Context, conn net.Conn, log Log, awaitAcks func(*confirm.List) bool) *Writer {
+func (all *Writers) Start(ctx context.Context, conn net.Conn, log Log, awaitAcks func(*confirm.List) bool) *Writer {
 	s := &Writer{
-		ctx: ctx, log: log, awaitAcks: awaitAcks, more: make(chan struct{}, 1), ended: make(chan struct{}),
+		all: all, ctx: ctx, log: log, awaitAcks: awaitAcks, more: make(chan struct{}, 1), ended: make(chan struct{}),
 		postponed: map[uint64][]QueueWait{}, slow: map[uint64]bool{},
 	}
 	s.out.InitPeer(conn)
+	all.open.Store(s, nil)
 	s.running.Go(func() {
 		s.run()
+		s.releaseHeld()
+		all.open.Delete(s)
 		s.out.Shutdown(lastAcksTimeout)
 	})
 	return s
@@ -87,7 +92,7 @@ func (s *Writer) Acknowledged() {
 		n++
 	}
 	if n > 0 {
-		s.append(forwardwire.AckUpTo, s.due[n-1].UpTo, nil)
+		s.ackOrHold(&s.due[n-1])
 		s.due = slices.Delete(s.due, 0, n)
 	}
 	switch {

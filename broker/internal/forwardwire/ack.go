@@ -1,6 +1,10 @@
 package forwardwire
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"errors"
+	"io"
+)
 
 // An ack on the wire is
 //
@@ -30,4 +34,35 @@ func AppendAck(b []byte, kind uint16, number uint64, list []uint64) []byte {
 		b = binary.BigEndian.AppendUint64(b, n)
 	}
 	return b
+}
+
+var errLongAck = errors.New("an ack of forwarded messages is too long")
+
+// ReadAcks calls handle for each ack, until that or r fails. The list is valid only during the call.
+func ReadAcks(r io.Reader, handle func(kind uint16, number uint64, list []byte) error) error {
+	buf := make([]byte, 64<<10)
+	held := 0
+	for {
+		n, readErr := r.Read(buf[held:])
+		b := buf[:held+n]
+		for len(b) >= AckHead {
+			head := binary.BigEndian.Uint16(b[8:])
+			size := AckHead + 8*int(head&AckCountMask)
+			if size > len(buf) {
+				return errLongAck
+			}
+			if len(b) < size {
+				break
+			}
+			err := handle(head&^AckCountMask, binary.BigEndian.Uint64(b), b[AckHead:size])
+			if err != nil {
+				return err
+			}
+			b = b[size:]
+		}
+		held = copy(buf, b)
+		if readErr != nil {
+			return readErr
+		}
+	}
 }

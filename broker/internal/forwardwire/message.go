@@ -27,6 +27,18 @@ const (
 	MaxQueues = 1 << 14
 )
 
+// unhurried is the highest bit of a message's size. It says that the sender waits for no ack up to this message.
+const unhurried = 1 << 31
+
+// ToggleUnhurried sets or clears the mark on the encoded message that b starts with.
+func ToggleUnhurried(b []byte) { b[0] ^= unhurried >> 24 }
+
+// Size decodes the first four bytes of a received message.
+func Size(b []byte) (size int, isUnhurried bool) {
+	n := binary.BigEndian.Uint32(b)
+	return int(n &^ unhurried), n&unhurried != 0
+}
+
 // AppendHead encodes what precedes a message's payload.
 func AppendHead(b []byte, size int, number uint64, flags byte, queues []uint64) []byte {
 	b = binary.BigEndian.AppendUint32(b, uint32(size))

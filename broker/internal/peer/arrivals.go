@@ -34,6 +34,14 @@ func (s *Arrivals) Reach(from cluster.Peer, number uint64) {
 	}
 }
 
+// Reached reports whether a message has arrived before.
+func (s *Arrivals) Reached(from cluster.Peer, number uint64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	a := s.of(from)
+	return a.process == from.Process && number <= a.number
+}
+
 func (a *arrival) wake() {
 	if a.advanced != nil {
 		close(a.advanced)

@@ -45,6 +45,7 @@ const (
 	FeatureCheckedCommits // a forwarded group is refused whole, and tx.rollback ends the transaction mode of any relay
 	FeatureReturns        // queue.Decline, and consumer timeouts that leave a relay's channel open
 	FeatureQueueCounts    // a declare gets its counts without a relay
+	FeatureUnhurriedAcks  // a forwarded message can say that nobody waits for its ack
 )
 
 // SharedSessions is the name of FeatureSharedSessions.
@@ -81,6 +82,7 @@ var featureNames = [...]string{
 	FeatureCheckedCommits: "checked-commits",
 	FeatureReturns:        "returns",
 	FeatureQueueCounts:    "queue-counts",
+	FeatureUnhurriedAcks:  "unhurried-acks",
 }
 
 // Enabled reports whether every member of the cluster has f.

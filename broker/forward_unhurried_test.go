@@ -1,0 +1,121 @@
+package broker
+
+import (
+	"fmt"
+	"net"
+	"sync/atomic"
+	"testing"
+
+	"amqpd/amqp"
+	"amqpd/broker/internal/forwardwire"
+	"amqpd/cluster"
+)
+
+// forwardTap is the receiving end of forwarders' connections. It counts the unhurried messages, and can drop acks.
+type forwardTap struct {
+	unhurried atomic.Int64
+	dropsAcks atomic.Bool
+}
+
+func tapForwards(b *Broker) *forwardTap {
+	tap := new(forwardTap)
+	intercept(b, serviceForward, func(_ cluster.Peer, nc net.Conn) net.Conn { return &tappedForward{Conn: nc, tap: tap} })
+	return tap
+}
+
+type tappedForward struct {
+	net.Conn
+	tap  *forwardTap
+	rest []byte
+}
+
+func (c *tappedForward) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	c.rest = append(c.rest, p[:n]...)
+	for len(c.rest) >= 4 {
+		size, unhurried := forwardwire.Size(c.rest)
+		if len(c.rest) < 4+size {
+			break
+		}
+		c.tap.unhurried.Add(int64(oneIf(unhurried)))
+		c.rest = c.rest[4+size:]
+	}
+	return n, err
+}
+
+func (c *tappedForward) Write(p []byte) (int, error) {
+	if c.tap.dropsAcks.Load() {
+		return len(p), nil
+	}
+	return c.Conn.Write(p)
+}
+
+func TestForward_UnhurriedOnlyIfNobodyWaits(t *testing.T) {
+	t.Parallel()
+	nodes := new(testCluster).settle(t, 2)
+	tap, f := tapForwards(nodes[0]), nodes[1].peers.forwarders.to(nodes[0].node.ID())
+	home := dial(t, nodes[0]).guest()
+	home.durable(1, "q", nil)
+	home.consume(1, "q", true)
+	delivered := func() {
+		home.deliver(1)
+		eventually(t, "the ack arrives", func() bool { return f.awaited() == 0 })
+	}
+	plain, confirmed, transacted := dial(t, nodes[1]).guest(), dial(t, nodes[1]).guest(), dial(t, nodes[1]).guest()
+	confirmed.confirms(1)
+	call[amqp.TxSelectOk](transacted, 1, &amqp.TxSelect{})
+	for range 10 {
+		plain.publish(1, "", "q", persistent, "m")
+		delivered()
+		confirmed.publish(1, "", "q", nil, "m")
+		want[amqp.BasicAck](confirmed, 1)
+		delivered()
+		transacted.publish(1, "", "q", nil, "m")
+		call[amqp.TxCommitOk](transacted, 1, &amqp.TxCommit{})
+		delivered()
+	}
+	if tap.unhurried.Load() > 0 {
+		t.Errorf("%d awaited messages are unhurried", tap.unhurried.Load())
+	}
+	eventually(t, "transient messages are unhurried", func() bool {
+		for range 3 {
+			plain.publish(1, "", "q", nil, "m")
+			home.deliver(1)
+		}
+		return tap.unhurried.Load() > 0
+	})
+	eventually(t, "the held ack arrives", func() bool { return f.awaited() == 0 })
+	for _, k := range []*client{home, plain, confirmed, transacted} {
+		k.bye()
+	}
+}
+
+// Messages and direct replies whose acks were lost with the connection are resent, but not delivered again.
+func TestForward_ResentRepliesAreNotDeliveredTwice(t *testing.T) {
+	t.Parallel()
+	nodes := new(testCluster).settle(t, 2)
+	tap := tapForwards(nodes[0])
+	asks, serves := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
+	asks.durable(1, "q", nil)
+	call[amqp.BasicConsumeOk](asks, 1, &amqp.BasicConsume{Queue: replyToAddress, ConsumerTag: "replies", NoAck: true})
+	asks.publish(1, "", "q", &amqp.PropertyList{ReplyTo: replyToAddress}, "question")
+	address := asks.awaitGet(1, "q").properties(t).ReplyTo
+	asks.consume(1, "q", true)
+	tap.dropsAcks.Store(true)
+	for i := range 10 {
+		if i == 5 {
+			tap.dropsAcks.Store(false)
+			nodes[0].cluster.(*testNode).cut()
+		}
+		for _, key := range []string{address, "q"} {
+			body := fmt.Sprint(key, i)
+			serves.publish(1, "", key, nil, body)
+			got := asks.deliver(1).body
+			if got != body {
+				t.Fatalf("got %q, want %q", got, body)
+			}
+		}
+	}
+	asks.bye()
+	serves.bye()
+}
