@@ -325,7 +325,6 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.streams.reading.Drain()
 	b.peers.forwarders.drain()
 	b.mirrors.drain()
-	b.peers.ackWriters.Hurry()
 	b.node.EndWaits()
 	b.node.Disconnect()
 	b.node.AwaitHandlers()

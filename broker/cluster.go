@@ -18,7 +18,6 @@ import (
 	"amqpd/broker/internal/confirm"
 	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/diskuse"
-	"amqpd/broker/internal/forwardack"
 	"amqpd/broker/internal/heal"
 	"amqpd/broker/internal/history"
 	"amqpd/broker/internal/peer"
@@ -62,7 +61,6 @@ type peers struct {
 
 	forwarders forwarders
 	arrivals   peer.Arrivals
-	ackWriters forwardack.Writers
 	uploads    uploads
 	lateAcks   confirm.LateAcks
 	relays     relays

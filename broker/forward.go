@@ -195,7 +195,7 @@ func (f *forwarder) take(t *batch, grouped bool) (last uint64) {
 	}
 	f.shed(t)
 	f.now = f.b.uptime()
-	latest, fenced, idle, persistent := -1, f.fenced(), f.idle(), false
+	latest, fenced, idle := -1, f.fenced(), f.idle()
 	var publisher *conn // the client messages of a batch all come from one connection
 	for i := 0; i < len(t.remote); {
 		msg, first := t.remote[i].msg, i
@@ -213,7 +213,6 @@ func (f *forwarder) take(t *batch, grouped bool) (last uint64) {
 		}
 		m := &t.msgs[msg]
 		latest = f.add(t, m, t.remote[first:i], grouped)
-		persistent = persistent || m.persistent
 		if m.ch != nil {
 			publisher = m.ch.c
 		}
@@ -228,11 +227,12 @@ func (f *forwarder) take(t *batch, grouped bool) (last uint64) {
 	if latest >= 0 && grouped {
 		f.chunks[len(f.chunks)-1].bytes[latest] &^= forwardwire.Group // the last message ends the group
 	}
-	mustWait := false
+	mustWait, lasting := false, false
 	for i := range t.remote {
 		if l := &t.remote[i]; l.by == f {
 			l.by = nil
 			f.extendHold(l.q)
+			lasting = lasting || l.q.durable || l.q.replicated.Load()
 			mustWait = mustWait || f.bytes >= forwardLimit() && !f.overflows(l.q)
 		}
 	}
@@ -247,7 +247,7 @@ func (f *forwarder) take(t *batch, grouped bool) (last uint64) {
 		f.work.Go(f.run)
 	}
 	shares := !idle || grouped && (t.owner == nil || len(t.owner.channels) > 1)
-	if shares || !f.writeNow(persistent) { // a busy link, and the commits of one read, gain by sharing a write
+	if shares || !f.writeNow(lasting) { // a busy link, and the commits of one read, gain by sharing a write
 		f.more.Signal()
 	}
 	return f.last

@@ -191,7 +191,10 @@ func (f *forwarder) idle() bool {
 
 // writeNow writes a few small messages without blocking, which saves waking the goroutine. It returns false if that is
 // needed after all. Only take calls it, on an idle link. REQUIRES mu.
-func (f *forwarder) writeNow(persistent bool) bool {
+//
+// A lone message is unhurried if nobody waits for its ack, and none of its queues is lasting. Such a queue outlives the
+// other node's process, and would take again what was delivered but not acknowledged.
+func (f *forwarder) writeNow(lasting bool) bool {
 	const most = 4 << 10 // bytes
 	if f.conn == nil || f.raw == nil || f.writing || f.now >= f.nextClock || f.chunk != len(f.chunks)-1 {
 		return false
@@ -200,8 +203,8 @@ func (f *forwarder) writeNow(persistent bool) bool {
 	if len(rest) > most {
 		return false
 	}
-	awaited := persistent || len(f.waiting)+len(f.unconfirmed) > 0 // f.window times the acks of persistent messages
-	unhurried := !awaited && f.last == f.sent+1 && f.b.node.Enabled(peer.FeatureUnhurriedAcks)
+	awaited := len(f.waiting)+len(f.unconfirmed) > 0
+	unhurried := !awaited && !lasting && f.last == f.sent+1 && f.b.node.Enabled(peer.FeatureUnhurriedAcks)
 	if unhurried {
 		forwardwire.ToggleUnhurried(rest)
 	}

@@ -37,7 +37,7 @@ func (b *Broker) serveForward(from cluster.Peer, conn net.Conn) {
 	in := &receiver{b: b, from: from, t: newBatch(b)}
 	in.t.use, in.t.origin = toForward, forwardwire.Origin(from.ID, from.Process)
 	end := b.node.Replace(serviceForward, from, conn)
-	in.out = b.peers.ackWriters.Start(b.node.Context(), conn, b.store, func(l *confirm.List) bool { return b.awaitAll(l, nil) })
+	in.out = forwardack.Start(b.node.Context(), conn, b.store, func(l *confirm.List) bool { return b.awaitAll(l, nil) })
 	err := in.read(conn)
 	in.t.reset() // unacknowledged messages will be resent, and must not be enqueued after their duplicates
 	end()
@@ -69,7 +69,7 @@ type receiver struct {
 	catchUpTried bool         // catchUp was called since the last read
 	catchUpDone  bool         // and it succeeded
 	lateAcks     bool         // the sender set forwardwire.LateAcks
-	unhurried    bool         // the sender waits for no ack up to the last message
+	unhurried    bool         // the ack for the last message may be late
 
 	waits []forwardack.QueueWait // replicas that the batch's messages wait for
 }
@@ -179,9 +179,8 @@ func (in *receiver) message(b []byte, unhurried bool) error {
 	}
 	m.refused, m.nodeDown = !known, !known
 	in.lateAcks, in.unhurried = flags&forwardwire.LateAcks != 0, unhurried
-	if n == 1 && len(queues) == 0 && known && !(m.redelivered && in.b.peers.arrivals.Reached(in.from, number)) {
-		_, key, _ := amqp.SplitEnvelope(m.env)
-		in.t.reply(string(key), m) // a direct reply that was not delivered before, or else the queue was deleted
+	if n == 1 && len(queues) == 0 && known { // a direct reply, or else the queue was deleted
+		in.reply(m, number)
 	}
 	in.numbers = append(in.numbers, number)
 	in.stamps, in.stamped = in.stamps[:0], in.stamped || stamps != nil
@@ -194,6 +193,15 @@ func (in *receiver) message(b []byte, unhurried bool) error {
 		in.flush()
 	}
 	return nil
+}
+
+// reply delivers a direct reply, unless that has happened before.
+func (in *receiver) reply(m *batchMessage, number uint64) {
+	first := in.b.peers.arrivals.TakeReply(in.from, number, m.redelivered)
+	if first {
+		_, key, _ := amqp.SplitEnvelope(m.env)
+		in.t.reply(string(key), m)
+	}
 }
 
 // takeFlags starts a message from the flags with which it was forwarded.

@@ -77,7 +77,7 @@ func TestForward_ReadsEndAnywhere(t *testing.T) {
 	}
 	sent := f.chunks[0].bytes
 	unread, _ := net.Pipe()
-	acks := new(forwardack.Writers).Start(t.Context(), unread, b.store, nil)
+	acks := forwardack.Start(t.Context(), unread, b.store, nil)
 	defer acks.Close()
 	for cut := range sent {
 		in := &receiver{b: b, out: acks, t: newBatch(b)}

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 	"net"
 	"sync/atomic"
@@ -50,13 +52,15 @@ func (c *tappedForward) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-func TestForward_UnhurriedOnlyIfNobodyWaits(t *testing.T) {
+func TestForward_UnhurriedOnlyIfNobodyWaitsAndTheQueueEndsWithItsNode(t *testing.T) {
 	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	tap, f := tapForwards(nodes[0]), nodes[1].peers.forwarders.to(nodes[0].node.ID())
 	home := dial(t, nodes[0]).guest()
-	home.durable(1, "q", nil)
-	home.consume(1, "q", true)
+	home.durable(1, "durable", nil)
+	call[amqp.QueueDeclareOk](home, 1, &amqp.QueueDeclare{Queue: "temporary", Exclusive: true})
+	home.consume(1, "durable", true)
+	home.consume(1, "temporary", true)
 	delivered := func() {
 		home.deliver(1)
 		eventually(t, "the ack arrives", func() bool { return f.awaited() == 0 })
@@ -65,21 +69,21 @@ func TestForward_UnhurriedOnlyIfNobodyWaits(t *testing.T) {
 	confirmed.confirms(1)
 	call[amqp.TxSelectOk](transacted, 1, &amqp.TxSelect{})
 	for range 10 {
-		plain.publish(1, "", "q", persistent, "m")
+		plain.publish(1, "", "durable", nil, "m")
 		delivered()
-		confirmed.publish(1, "", "q", nil, "m")
+		confirmed.publish(1, "", "temporary", nil, "m")
 		want[amqp.BasicAck](confirmed, 1)
 		delivered()
-		transacted.publish(1, "", "q", nil, "m")
+		transacted.publish(1, "", "temporary", nil, "m")
 		call[amqp.TxCommitOk](transacted, 1, &amqp.TxCommit{})
 		delivered()
 	}
 	if tap.unhurried.Load() > 0 {
-		t.Errorf("%d awaited messages are unhurried", tap.unhurried.Load())
+		t.Errorf("%d messages are unhurried", tap.unhurried.Load())
 	}
-	eventually(t, "transient messages are unhurried", func() bool {
+	eventually(t, "messages for the temporary queue are unhurried", func() bool {
 		for range 3 {
-			plain.publish(1, "", "q", nil, "m")
+			plain.publish(1, "", "temporary", nil, "m")
 			home.deliver(1)
 		}
 		return tap.unhurried.Load() > 0
@@ -90,6 +94,42 @@ func TestForward_UnhurriedOnlyIfNobodyWaits(t *testing.T) {
 	}
 }
 
+// replyAddress makes the client a requester, with a request through the queue q.
+func (k *client) replyAddress(t *testing.T) string {
+	call[amqp.BasicConsumeOk](k, 1, &amqp.BasicConsume{Queue: replyToAddress, ConsumerTag: "replies", NoAck: true})
+	k.publish(1, "", "q", &amqp.PropertyList{ReplyTo: replyToAddress}, "question")
+	return k.awaitGet(1, "q").properties(t).ReplyTo
+}
+
+// A reply is delivered before the rest of its read, which can still end the connection.
+func TestForward_ReplyBeforeAnErrorIsNotDeliveredTwice(t *testing.T) {
+	t.Parallel()
+	b := new(testCluster).settle(t, 1)[0]
+	k := dial(t, b).guest()
+	k.durable(1, "q", nil)
+	env, err := amqp.AppendEnvelope(nil, "", k.replyAddress(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	header := amqp.AppendHeaderPayload(nil, 1, &amqp.PropertyList{})
+	for last := range uint64(2) { // the second round resends the first reply
+		f, next := new(forwarder), fmt.Sprint(last)
+		for i := range last + 1 {
+			f.append(i+1, forwardwire.Resent, []uint64{0}, env, header, fmt.Append(nil, i))
+		}
+		f.append(3, forwardwire.Uploaded, []uint64{0}, make([]byte, 8))
+		in := &receiver{b: b, t: newBatch(b)}
+		err = in.read(bytes.NewReader(f.chunks[0].bytes))
+		in.t.reset()
+		in.t.end()
+		got := k.deliver(1).body
+		if !errors.Is(err, errNoUpload) || got != next {
+			t.Fatalf("got %q, want %q; error %v", got, next, err)
+		}
+	}
+	k.bye()
+}
+
 // Messages and direct replies whose acks were lost with the connection are resent, but not delivered again.
 func TestForward_ResentRepliesAreNotDeliveredTwice(t *testing.T) {
 	t.Parallel()
@@ -97,9 +137,7 @@ func TestForward_ResentRepliesAreNotDeliveredTwice(t *testing.T) {
 	tap := tapForwards(nodes[0])
 	asks, serves := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	asks.durable(1, "q", nil)
-	call[amqp.BasicConsumeOk](asks, 1, &amqp.BasicConsume{Queue: replyToAddress, ConsumerTag: "replies", NoAck: true})
-	asks.publish(1, "", "q", &amqp.PropertyList{ReplyTo: replyToAddress}, "question")
-	address := asks.awaitGet(1, "q").properties(t).ReplyTo
+	address := asks.replyAddress(t)
 	asks.consume(1, "q", true)
 	tap.dropsAcks.Store(true)
 	for i := range 10 {

@@ -12,7 +12,7 @@ type Batch struct {
 	UpTo      uint64
 	Size      int  // number of messages
 	LateAcks  bool // see forwardwire.LateAcks
-	Unhurried bool // the sender waits for no ack up to this one; see held.go
+	Unhurried bool // its ack may be late; see held.go
 	Refused   []uint64
 	Unknown   []store.Range // nacked because their outcome is unknown
 

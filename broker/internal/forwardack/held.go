@@ -1,16 +1,13 @@
 package forwardack
 
 import (
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"amqpd/broker/internal/forwardwire"
 )
 
 // An ack costs a write on one node and a wake-up on the other, which is a fifth of the CPU time of a small transient
-// message. So when the sender says that nobody waits, one ack covers the messages of holdTime. The sender keeps them that
-// much longer, and resends them if the connection is lost meanwhile.
+// message. So when the sender says that an ack may be late, one covers the messages of holdTime.
 
 const (
 	// holdTime is the longest that an ack is held. It matches the delay of settlements.
@@ -18,21 +15,6 @@ const (
 	// An ack is held only if its batch follows another within holdGap, because the timer would cost a lone one more than it saves.
 	holdGap = holdTime / 2
 )
-
-// Writers is the set of a node's Writers. The zero value is empty.
-type Writers struct {
-	open    sync.Map // the keys are *Writer
-	hurried atomic.Bool
-}
-
-// Hurry sends the held acks, and holds no more. A node that stops calls it before it disconnects, so that the senders
-// do not resend messages that it has delivered.
-func (all *Writers) Hurry() {
-	all.hurried.Store(true)
-	for s := range all.open.Range {
-		s.(*Writer).releaseHeld()
-	}
-}
 
 // heldAck is an ack that is ready, but not sent. It precedes those of all batches in Writer.due.
 type heldAck struct {
@@ -44,7 +26,7 @@ type heldAck struct {
 // ackOrHold acknowledges the batches up to a, which are plain and ready. REQUIRES mu.
 func (s *Writer) ackOrHold(a *Batch) {
 	h := &s.held
-	hold := a.Unhurried && a.added.Sub(h.previous) < holdGap && !s.all.hurried.Load()
+	hold := a.Unhurried && a.added.Sub(h.previous) < holdGap
 	first := h.upTo == 0
 	h.upTo, h.previous = a.UpTo, a.added
 	switch {

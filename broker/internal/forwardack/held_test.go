@@ -56,15 +56,6 @@ func TestHeld_DoesNotCoverWhatWaitsForReplicas(t *testing.T) {
 	})
 }
 
-func TestHeld_IsSentBeforeTheNodeStops(t *testing.T) {
-	withHeldAck(t, func(s *sender) {
-		s.writer.all.Hurry()
-		s.expect(0, ack(forwardwire.AckUpTo, 3))
-		s.writer.Add(Batch{UpTo: 4, Unhurried: true})
-		s.expect(0, ack(forwardwire.AckUpTo, 4))
-	})
-}
-
 func TestHeld_IsSentBeforeTheConnectionEnds(t *testing.T) {
 	withHeldAck(t, func(s *sender) {
 		replicas := s.replicate(Batch{UpTo: 4}, true)

@@ -26,7 +26,6 @@ type Log interface {
 
 // Writer writes the acks of one connection. Its goroutine owns the fields below due.
 type Writer struct {
-	all       *Writers
 	ctx       context.Context
 	log       Log
 	awaitAcks func(*confirm.List) bool
@@ -48,17 +47,15 @@ type Writer struct {
 
 // Start returns a Writer, which closes conn when the sender should resend what has no ack. ctx ends when the node stops.
 // awaitAcks blocks, with a timeout, and reports whether all outcomes are known.
-func (all *Writers) Start(ctx context.Context, conn net.Conn, log Log, awaitAcks func(*confirm.List) bool) *Writer {
+func Start(ctx context.Context, conn net.Conn, log Log, awaitAcks func(*confirm.List) bool) *Writer {
 	s := &Writer{
-		all: all, ctx: ctx, log: log, awaitAcks: awaitAcks, more: make(chan struct{}, 1), ended: make(chan struct{}),
+		ctx: ctx, log: log, awaitAcks: awaitAcks, more: make(chan struct{}, 1), ended: make(chan struct{}),
 		postponed: map[uint64][]QueueWait{}, slow: map[uint64]bool{},
 	}
 	s.out.InitPeer(conn)
-	all.open.Store(s, nil)
 	s.running.Go(func() {
 		s.run()
 		s.releaseHeld()
-		all.open.Delete(s)
 		s.out.Shutdown(lastAcksTimeout)
 	})
 	return s

@@ -43,7 +43,7 @@ func withSender(t *testing.T, f func(s *sender)) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		s := &sender{t: t, conn: far, over: make(chan struct{})}
-		s.writer = new(Writers).Start(t.Context(), near, s, func(l *confirm.List) bool {
+		s.writer = Start(t.Context(), near, s, func(l *confirm.List) bool {
 			<-l.Acks.Done
 			return !l.Unknown()
 		})

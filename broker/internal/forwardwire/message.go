@@ -27,7 +27,7 @@ const (
 	MaxQueues = 1 << 14
 )
 
-// unhurried is the highest bit of a message's size. It says that the sender waits for no ack up to this message.
+// unhurried is the highest bit of a message's size. It says that the ack up to this message may be late.
 const unhurried = 1 << 31
 
 // ToggleUnhurried sets or clears the mark on the encoded message that b starts with.

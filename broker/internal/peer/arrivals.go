@@ -20,6 +20,7 @@ type Arrivals struct {
 type arrival struct {
 	process  uint64 // the sender's process; numbers restart with each
 	number   uint64
+	reply    uint64        // number of the last direct reply, which is delivered before its batch reaches the queues
 	advanced chan struct{} // closed when number increases; nil while nobody waits
 }
 
@@ -34,12 +35,20 @@ func (s *Arrivals) Reach(from cluster.Peer, number uint64) {
 	}
 }
 
-// Reached reports whether a message has arrived before.
-func (s *Arrivals) Reached(from cluster.Peer, number uint64) bool {
+// TakeReply records that a direct reply is about to be delivered. It returns false if that has happened before: the sender
+// resends a reply whose ack it has not seen.
+func (s *Arrivals) TakeReply(from cluster.Peer, number uint64, resent bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	a := s.of(from)
-	return a.process == from.Process && number <= a.number
+	if a.process != from.Process {
+		return true
+	}
+	if resent && number <= a.reply {
+		return false
+	}
+	a.reply = number
+	return true
 }
 
 func (a *arrival) wake() {
