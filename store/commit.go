@@ -170,6 +170,7 @@ func (c *committer) step(to goal) {
 		c.soon.Stop()
 		c.soonArmed.Store(false)
 	}
+	c.flush.Stop() // this step takes the appends that it was started for
 	began, callers := time.Now(), c.kicked.Swap(0)
 	if !c.tryCommit(to) {
 		return
