@@ -21,6 +21,36 @@ func (f systemFile) ReadCold(p []byte, off int64) (int, error) {
 	return n + rest, err
 }
 
+// MayBeCold returns f such that ReadAt and SendTo wait for the disk as ReadCold does. It is for files that many clients
+// may read at once.
+func MayBeCold(f File) File {
+	system, is := f.(systemFile)
+	if !is {
+		return f
+	}
+	return coldFile{system}
+}
+
+type coldFile struct{ systemFile }
+
+// ReadAt implements File.
+func (f coldFile) ReadAt(p []byte, off int64) (int, error) {
+	if f.ReadCached(p, off) {
+		return len(p), nil
+	}
+	return f.ReadCold(p, off)
+}
+
+// SendTo implements Sender. It takes the last byte to stand for the range, since the kernel reads that in order.
+func (f coldFile) SendTo(socket uintptr, off int64, n int) (int, error) {
+	last, at := make([]byte, 1), off+int64(n)-1
+	if !f.ReadCached(last, at) {
+		f.ReadAhead(off, int64(n))
+		_, _ = f.ReadCold(last, at) // sendfile meets an error again, and reports it
+	}
+	return f.systemFile.SendTo(socket, off, n)
+}
+
 // blockingRead returns the number of bytes read, which is 0 after an error. The stack must not grow in it.
 //
 //go:nosplit

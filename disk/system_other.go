@@ -10,6 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// MayBeCold returns f, because only Linux can tell whether a read needs the disk.
+func MayBeCold(f File) File { return f }
+
 // Free returns the number of bytes available to this process on dir's disk.
 func (SystemFS) Free(dir string) (uint64, error) {
 	var s unix.Statfs_t

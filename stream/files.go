@@ -147,6 +147,7 @@ func (c *files) open(number uint64, g *segment) (*file, error) {
 	if err != nil {
 		return nil, disk.Unreadable(err)
 	}
+	opened = disk.MayBeCold(opened)
 	f := c.use(g, opened)
 	if f.File != opened {
 		_ = opened.Close() // another goroutine was faster

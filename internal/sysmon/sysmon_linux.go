@@ -12,7 +12,7 @@ import (
 )
 
 // monitorSlack is how much later than it has asked for the monitor may wake.
-const monitorSlack = time.Millisecond
+const monitorSlack = 5 * time.Millisecond
 
 // normalSlack is the timer slack with which the process was started.
 var normalSlack = sync.OnceValue(func() time.Duration {
