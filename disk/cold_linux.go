@@ -33,12 +33,22 @@ func MayBeCold(f File) File {
 
 type coldFile struct{ systemFile }
 
+// coldReaders limits the reads of coldFiles that wait for a disk, since each takes a thread.
+var coldReaders = make(chan struct{}, 64)
+
+// readInTurn is ReadCold within the limit of coldReaders.
+func (f coldFile) readInTurn(p []byte, off int64) (int, error) {
+	coldReaders <- struct{}{}
+	defer func() { <-coldReaders }()
+	return f.ReadCold(p, off)
+}
+
 // ReadAt implements File.
 func (f coldFile) ReadAt(p []byte, off int64) (int, error) {
-	if f.ReadCached(p, off) {
+	if off >= 0 && f.ReadCached(p, off) { // the system takes -1 for the file's position
 		return len(p), nil
 	}
-	return f.ReadCold(p, off)
+	return f.readInTurn(p, off)
 }
 
 // SendTo implements Sender. It takes the last byte to stand for the range, since the kernel reads that in order.
@@ -46,7 +56,7 @@ func (f coldFile) SendTo(socket uintptr, off int64, n int) (int, error) {
 	last, at := make([]byte, 1), off+int64(n)-1
 	if !f.ReadCached(last, at) {
 		f.ReadAhead(off, int64(n))
-		_, _ = f.ReadCold(last, at) // sendfile meets an error again, and reports it
+		_, _ = f.readInTurn(last, at) // sendfile meets an error again, and reports it
 	}
 	return f.systemFile.SendTo(socket, off, n)
 }
