@@ -57,7 +57,7 @@ func (a *raftAgreement) propose(p proposal) (followUp, error) {
 	return followUp{}, err
 }
 
-// Apply implements cluster.Machine.
+// Apply implements cluster.Machine. Its result is the error with which the command was refused, or nil.
 func (a *raftAgreement) Apply(index uint64, data []byte) any {
 	e, err := defs.DecodeEntry(data)
 	if err != nil {
@@ -82,7 +82,7 @@ func (a *raftAgreement) Apply(index uint64, data []byte) any {
 		b.auditChange(p.who, p.command, before, &result)
 		b.changeEvents(p.who, p.command, before, &result)
 	}
-	return nil
+	return err
 }
 
 // find returns the local proposal that waits for e, or nil. REQUIRES mu.

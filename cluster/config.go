@@ -88,7 +88,7 @@ type Config struct {
 	// Machine receives calls between Start and Close.
 	Machine Machine
 	// Register returns the entry that announces this process to the machines. It is called at startup
-	// and again after a fence.
+	// and again after a fence, and for as long as the result of Machine.Apply for that entry is an error.
 	Register func(process uint64) []byte
 	// Durable, if set, returns the durable position of the caller's own data, a number that never
 	// decreases. Found is that position at startup, before this process wrote anything.

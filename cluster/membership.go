@@ -19,7 +19,7 @@ const notLeading = "this node does not lead the cluster"
 // change handles a join or remove request. It returns the reason for a refusal, or "". l is nil if
 // this node is not the leader.
 func (l *leadership) change(peer Peer, q question) string {
-	if l == nil {
+	if l == nil || !l.knowsMembers() {
 		return notLeading
 	}
 	var err error
@@ -35,6 +35,13 @@ func (l *leadership) change(peer Peer, q question) string {
 		return notLeading
 	}
 	return err.Error()
+}
+
+// knowsMembers reports whether the entries of earlier terms are applied. Until then a member may seem down, or nameless.
+func (l *leadership) knowsMembers() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return !l.began.IsZero()
 }
 
 // join adds a node as a non-voter. A member with the same name that is down is taken to be the same

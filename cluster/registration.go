@@ -3,15 +3,22 @@ package cluster
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"time"
 )
+
+// errRefused means that the machine has refused this process's registration. The process then serves nothing.
+var errRefused = errors.New("the cluster refuses it")
+
+// refusalPause is the time until a refused registration is repeated. Each attempt is a Raft entry.
+const refusalPause = time.Second
 
 // keepRegistered registers this process, and again after each fence.
 func (n *Node) keepRegistered() {
 	if n.checkFound() != nil {
 		return
 	}
-	opened := false
+	opened, refused := false, false
 	registered := time.Now()
 	for n.ctx.Err() == nil && !n.closing.Load() {
 		changed := n.changes.next()
@@ -20,7 +27,7 @@ func (n *Node) keepRegistered() {
 		case self.Process > n.process:
 			n.fatal(errors.New("another process has registered as this node: two of them run on copies of one data directory"))
 			return
-		case self.Process == n.process && self.Present:
+		case self.Process == n.process && self.Present && !refused:
 			n.proposals.setRegistered(true)
 			if !opened && (time.Now().After(n.LeaseUntil()) || n.votersWait(registered)) {
 				n.pause(10 * time.Millisecond)
@@ -43,7 +50,13 @@ func (n *Node) keepRegistered() {
 			continue
 		}
 		n.proposals.setRegistered(false)
-		if err := n.register(); err != nil && n.ctx.Err() == nil {
+		err := n.register()
+		refused = errors.Is(err, errRefused) || refused && err != nil
+		switch {
+		case refused:
+			n.formation.logWaiting("waits to be registered", "because", err)
+			n.pause(refusalPause)
+		case err != nil:
 			n.log.Debug("not registered", "err", err)
 			n.pause(discoveryPause)
 		}
@@ -59,6 +72,10 @@ func (n *Node) register() error {
 	if err != nil {
 		return err
 	}
-	err = n.proposals.propose(n.ctx, item{kind: itemRegister, about: about, payload: n.config.Register(n.process)}).err
-	return err
+	o := n.proposals.propose(n.ctx, item{kind: itemRegister, about: about, payload: n.config.Register(n.process)})
+	refusal, refused := o.result.(error)
+	if refused {
+		return fmt.Errorf("%w: %w", errRefused, refusal)
+	}
+	return o.err
 }
