@@ -322,7 +322,7 @@ func (f *forwarder) add(t *batch, m *batchMessage, links []remoteLink, grouped b
 		flags |= forwardwire.Stamped
 		f.ids = f.appendStamps(f.ids, t, links)
 	}
-	if mayExpire(m, links) && f.b.node.Enabled(peer.FeatureForwardTimes) {
+	if f.ids[0] != 0 && mayExpire(m, links) && f.b.node.Enabled(peer.FeatureForwardTimes) { // 0.4.0 drops a timed reply
 		flags |= forwardwire.Timed
 		f.ids = append(f.ids, uint64(f.now-int64(m.waited)))
 	}

@@ -179,7 +179,7 @@ func (in *receiver) message(b []byte, unhurried bool) error {
 	}
 	m.refused, m.nodeDown = !known, !known
 	in.lateAcks, in.unhurried = flags&forwardwire.LateAcks != 0, unhurried
-	if n == 1 && len(queues) == 0 && known { // a direct reply, or else the queue was deleted
+	if n-times == 1 && len(queues) == 0 && known { // a direct reply, or else the queue was deleted
 		in.reply(m, number)
 	}
 	in.numbers = append(in.numbers, number)

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"sync/atomic"
 	"testing"
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/forwardwire"
 	"amqpd/cluster"
+	"amqpd/internal/block"
 )
 
 // forwardTap is the receiving end of forwarders' connections. It counts the unhurried messages, and can drop acks.
@@ -99,6 +101,59 @@ func (k *client) replyAddress(t *testing.T) string {
 	call[amqp.BasicConsumeOk](k, 1, &amqp.BasicConsume{Queue: replyToAddress, ConsumerTag: "replies", NoAck: true})
 	k.publish(1, "", "q", &amqp.PropertyList{ReplyTo: replyToAddress}, "question")
 	return k.awaitGet(1, "q").properties(t).ReplyTo
+}
+
+// Each kind of message takes its own way through a forwarder.
+func TestForward_RepliesOfAllKinds(t *testing.T) {
+	t.Parallel()
+	nodes := new(testCluster).settle(t, 2)
+	asks, serves := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
+	asks.durable(1, "q", nil)
+	address := asks.replyAddress(t)
+	call[amqp.ChannelOpenOk](serves, 2, &amqp.ChannelOpen{})
+	call[amqp.TxSelectOk](serves, 2, &amqp.TxSelect{})
+	for _, size := range []int{0, block.Large, 5 << 20} {
+		for _, properties := range []*amqp.PropertyList{persistent, {Expiration: "0"}, {Expiration: "60000"}} {
+			body := strings.Repeat("x", size)
+			serves.publish(1, "", address, properties, body)
+			serves.publish(2, "", address, properties, body+"1")
+			serves.publish(2, "", address, properties, body+"12")
+			call[amqp.TxCommitOk](serves, 2, &amqp.TxCommit{})
+			for extra := range 3 {
+				got := len(asks.deliver(1).body)
+				if got != size+extra {
+					t.Fatalf("%+v: got %d bytes, want %d", properties, got, size+extra)
+				}
+			}
+		}
+	}
+	asks.bye()
+	serves.bye()
+}
+
+// 0.4.0 sends a reply that has an expiration with its publish time.
+func TestForward_TimedReply(t *testing.T) {
+	t.Parallel()
+	b := new(testCluster).settle(t, 1)[0]
+	k := dial(t, b).guest()
+	k.durable(1, "q", nil)
+	env, err := amqp.AppendEnvelope(nil, "", k.replyAddress(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	f, header := new(forwarder), amqp.AppendHeaderPayload(nil, 1, &amqp.PropertyList{Expiration: "60000"})
+	f.append(1, forwardwire.Timed, []uint64{0, 1234}, env, header, []byte("m"))
+	conn, err := b.cluster.Dial(t.Context(), b.node.ID(), serviceForward)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	_, err = conn.Write(f.chunks[0].bytes)
+	got := k.deliver(1).body
+	if err != nil || got != "m" {
+		t.Errorf("got %q; error %v", got, err)
+	}
+	k.bye()
 }
 
 // A reply is delivered before the rest of its read, which can still end the connection.
