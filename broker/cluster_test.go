@@ -952,7 +952,8 @@ func TestCluster_MessageForAQueueUnheardOf(t *testing.T) {
 	forwarded = append(forwarded, make([]byte, 2+message.PropertiesAt)...)
 	in := &receiver{b: home, t: newBatch(home)}
 	for i := range 2 {
-		if err := in.message(forwarded, false); err != nil {
+		err := in.message(forwarded, false)
+		if err != nil {
 			t.Fatal(err)
 		}
 		if refused := in.t.msgs[i].refused; refused != (i == 0) {

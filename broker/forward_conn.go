@@ -192,8 +192,8 @@ func (f *forwarder) idle() bool {
 // writeNow writes a few small messages without blocking, which saves waking the goroutine. It returns false if that is
 // needed after all. Only take calls it, on an idle link. REQUIRES mu.
 //
-// A lone message is unhurried if nobody waits for its ack, and none of its queues is lasting. Such a queue outlives the
-// other node's process, and would take again what was delivered but not acknowledged.
+// A lone message is marked as unhurried if nobody waits for its ack. lasting prevents that: one of its queues outlives
+// the other node's process, and after a restart would take again what it has delivered but not acknowledged.
 func (f *forwarder) writeNow(lasting bool) bool {
 	const most = 4 << 10 // bytes
 	if f.conn == nil || f.raw == nil || f.writing || f.now >= f.nextClock || f.chunk != len(f.chunks)-1 {

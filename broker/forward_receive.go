@@ -113,7 +113,10 @@ func (in *receiver) take(b []byte) (used int, err error) {
 		}
 		if size == forwardwire.ClockSize {
 			in.clock.Report(int64(binary.BigEndian.Uint64(b[used+4:])), in.b.node.Isolated())
-		} else if err := in.message(b[used+4:used+4+size:used+4+size], unhurried); err != nil {
+		} else {
+			err = in.message(b[used+4:used+4+size:used+4+size], unhurried)
+		}
+		if err != nil {
 			return used, err
 		}
 		used += 4 + size
