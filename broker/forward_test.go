@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math"
 	"net"
 	"slices"
@@ -390,13 +391,14 @@ func TestCluster_ReplyToANodeThatFreezes(t *testing.T) {
 	eventually(t, "the reply is kept in case the node returns", connected(false))
 }
 
-// retryIn retries the unrouted dead letters as if ms milliseconds had passed.
+// retryIn retries the waiting dead letters as if ms milliseconds had passed. That includes the lists for single targets,
+// to which a letter moves if another node answers late: their timers are then as far ahead.
 func (q *localQueue) retryIn(ms int64) {
 	q.b.timers.Set(new(timer.New(func(t *batch) {
 		q.mu.Lock()
-		x := q.waiting[0]
+		lists := slices.Collect(maps.Values(q.waiting))
 		q.mu.Unlock()
-		if x != nil {
+		for _, x := range lists {
 			t.now += ms
 			x.tick(t)
 			t.tick()
