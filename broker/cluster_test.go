@@ -60,6 +60,7 @@ type testNode struct {
 	everywhere  atomic.Uint64                 // result of AppliedEverywhere
 	applied     int                           // guarded by testCluster.turn: number of entries applied
 	hidden      []string                      // guarded by testCluster.mu: features that it does not see
+	changing    sync.Mutex                    // held during config.Changed, which expects one caller at a time
 	news        []byte                        // guarded by testCluster.mu
 	mu          sync.Mutex
 	services    map[string]func(cluster.Peer, net.Conn) // guarded by mu
@@ -167,7 +168,9 @@ func (n *testNode) Tell(news []byte) error {
 	n.news = news
 	w.mu.Unlock()
 	for _, other := range w.list() {
+		other.changing.Lock()
 		other.config.Changed()
+		other.changing.Unlock()
 	}
 	return nil
 }
