@@ -131,9 +131,8 @@ func TestForward_RepliesOfAllKinds(t *testing.T) {
 	serves.bye()
 }
 
-// 0.4.0 sends a reply that has an expiration with its publish time.
-func TestForward_TimedReply(t *testing.T) {
-	t.Parallel()
+// loneRequester returns a cluster of one node, a requester on it, and the envelope of a reply.
+func loneRequester(t *testing.T) (*Broker, *client, []byte) {
 	b := new(testCluster).settle(t, 1)[0]
 	k := dial(t, b).guest()
 	k.durable(1, "q", nil)
@@ -141,6 +140,13 @@ func TestForward_TimedReply(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return b, k, env
+}
+
+// 0.4.0 sends a reply that has an expiration with its publish time.
+func TestForward_TimedReply(t *testing.T) {
+	t.Parallel()
+	b, k, env := loneRequester(t)
 	f, header := new(forwarder), amqp.AppendHeaderPayload(nil, 1, &amqp.PropertyList{Expiration: "60000"})
 	f.append(1, forwardwire.Timed, []uint64{0, 1234}, env, header, []byte("m"))
 	conn, err := b.cluster.Dial(t.Context(), b.node.ID(), serviceForward)
@@ -159,13 +165,7 @@ func TestForward_TimedReply(t *testing.T) {
 // A reply is delivered before the rest of its read, which can still end the connection.
 func TestForward_ReplyBeforeAnErrorIsNotDeliveredTwice(t *testing.T) {
 	t.Parallel()
-	b := new(testCluster).settle(t, 1)[0]
-	k := dial(t, b).guest()
-	k.durable(1, "q", nil)
-	env, err := amqp.AppendEnvelope(nil, "", k.replyAddress(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	b, k, env := loneRequester(t)
 	header := amqp.AppendHeaderPayload(nil, 1, &amqp.PropertyList{})
 	for last := range uint64(2) { // the second round resends the first reply
 		f, next := new(forwarder), fmt.Sprint(last)
@@ -174,7 +174,7 @@ func TestForward_ReplyBeforeAnErrorIsNotDeliveredTwice(t *testing.T) {
 		}
 		f.append(3, forwardwire.Uploaded, []uint64{0}, make([]byte, 8))
 		in := &receiver{b: b, t: newBatch(b)}
-		err = in.read(bytes.NewReader(f.chunks[0].bytes))
+		err := in.read(bytes.NewReader(f.chunks[0].bytes))
 		in.t.reset()
 		in.t.end()
 		got := k.deliver(1).body
