@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestColdReads(t *testing.T) {
+func TestReadCold(t *testing.T) {
 	for name, reader := range map[string]func(systemFile) func([]byte, int64) (int, error){
 		"ReadCold":  func(f systemFile) func([]byte, int64) (int, error) { return f.ReadCold },
 		"MayBeCold": func(f systemFile) func([]byte, int64) (int, error) { return MayBeCold(f).ReadAt },
