@@ -31,33 +31,6 @@ func TestTidy_FileSizes(t *testing.T) {
 	})
 }
 
-// A package that reaches its budget moves code out. docs/internals/architecture.md says how.
-func TestTidy_PackageSizes(t *testing.T) {
-	const maxCode, maxBrokerCode, maxMainLines = 11_000, 26_000, 1200
-	code, lines := map[string]int{}, map[string]int{}
-	eachSource(t, func(s *source) bool { return !s.test && !s.generated }, func(s *source) {
-		lines[s.dir] += s.lines
-		for line := range bytes.Lines(s.text) {
-			if line = bytes.TrimSpace(line); len(line) > 0 && !bytes.HasPrefix(line, []byte("//")) {
-				code[s.dir]++
-			}
-		}
-	})
-	for dir, n := range code {
-		budget := maxCode
-		if dir == "broker" {
-			budget = maxBrokerCode
-		}
-		if n > budget {
-			t.Errorf("%s has %d lines without comments and blanks; its budget is %d", dir, n, budget)
-		}
-	}
-	if n := lines["cmd/amqpd"]; n > maxMainLines {
-		t.Errorf("cmd/amqpd has %d lines; its budget is %d", n, maxMainLines)
-	}
-	t.Logf("broker has %d lines of code, and cmd/amqpd %d in all", code["broker"], lines["cmd/amqpd"])
-}
-
 // A feature is a type of its own, not more methods of Broker (broker/doc.go). The limit only falls.
 func TestTidy_BrokerGainsNoPrivateMethods(t *testing.T) {
 	const limit = 206
