@@ -10,12 +10,12 @@ VERSION ?= $(shell sed -n 's/^var version = "\(.*\)"/\1/p' cmd/amqpd/version.go)
 
 # All targets compile with the same flags, so that each package is compiled once. They leave out the data for
 # debuggers, which stack traces and profiles do not need, and inlining in the COLD packages, off the path of messages.
-# That list is short because each pattern costs go test a second.
+# That list is short because each pattern costs go test a second. With -trimpath, all clones share the build cache.
 COLD = github.com google.golang.org amqpd/mgmt amqpd/server amqpd/ctl
 ifeq ($(origin USER_GOFLAGS),undefined)
 export USER_GOFLAGS := $(shell go env GOFLAGS)
 endif
-export GOFLAGS := -pgo=off -ldflags=-w -gcflags=all=-dwarf=false $(foreach p,$(COLD),'-gcflags=$p/...=-dwarf=false -l') $(USER_GOFLAGS)
+export GOFLAGS := -trimpath -pgo=off -ldflags=-w -gcflags=all=-dwarf=false $(foreach p,$(COLD),'-gcflags=$p/...=-dwarf=false -l') $(USER_GOFLAGS)
 # What is shipped is built with Go's defaults.
 build package: export GOFLAGS := $(USER_GOFLAGS)
 
