@@ -132,7 +132,7 @@ func (t *batch) forward(grouped bool) {
 			continue
 		}
 		if (m.ch == nil || m.ch.c.agent != nil) && !l.q.home().led {
-			m.refuseForNodeDown(l.q) // only a client's publishes wait for the node to return
+			t.refuseForNodeDown(m, l.q) // only a client's publishes wait for the node to return
 			continue
 		}
 		if m.tag != 0 && m.ch.c.agent != nil {
@@ -151,9 +151,10 @@ func (t *batch) forward(grouped bool) {
 	t.forwarded, t.uploads = len(t.remote), nil
 }
 
-// refuseForNodeDown nacks a message that is not forwarded because its queue's node is down.
-func (m *batchMessage) refuseForNodeDown(q *queueRef) {
-	if topicsub.EndsWithNode(q.vhost.b.state.View(), q.id) {
+// refuseForNodeDown nacks a message that is not forwarded because its queue's node is down. q may stand for a reply
+// address, which has no virtual host.
+func (t *batch) refuseForNodeDown(m *batchMessage, q *queueRef) {
+	if topicsub.EndsWithNode(t.b.state.View(), q.id) {
 		return
 	}
 	m.refused = true
@@ -274,7 +275,7 @@ func (f *forwarder) shed(t *batch) {
 				slog.String("node", f.b.node.NameOf(f.node)))
 		}
 		l.by = nil
-		m.refuseForNodeDown(l.q)
+		t.refuseForNodeDown(m, l.q)
 	}
 }
 

@@ -212,3 +212,18 @@ func TestForward_ResentRepliesAreNotDeliveredTwice(t *testing.T) {
 	asks.bye()
 	serves.bye()
 }
+
+// A reply address has no virtual host, unlike the queues whose messages are refused in the same way.
+func TestForward_ReplyForANodeThatIsDownIsRefused(t *testing.T) {
+	t.Parallel()
+	nodes := new(testCluster).settle(t, 2)
+	asks := dial(t, nodes[0]).guest()
+	asks.durable(1, "q", nil)
+	requester := nodes[1].remoteRequester(asks.replyAddress(t))
+	var m batchMessage
+	newBatch(nodes[1]).refuseForNodeDown(&m, requester)
+	if !m.refused {
+		t.Error("the reply is not refused")
+	}
+	asks.bye()
+}
