@@ -2,7 +2,9 @@ package task
 
 import (
 	"cmp"
+	"fmt"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -78,8 +80,17 @@ type task struct {
 }
 
 func (t *task) perform() {
+	defer keepStack()
 	t.s.join(t.firstChannel[0])
 	t.err = t.work()
+}
+
+// keepStack adds a task's stack to its panic. iter.Pull repeats the panic in the reader, whose stack lacks the faulty line.
+func keepStack() {
+	fault := recover()
+	if fault != nil {
+		panic(fmt.Sprintf("%v\n\nin a task, %s", fault, debug.Stack()))
+	}
 }
 
 // wait is one call of Suspend, SuspendUntil or Expect. It is never reused, because ended may still list it.

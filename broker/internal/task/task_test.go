@@ -219,3 +219,15 @@ func TestExpect(t *testing.T) {
 		})
 	}
 }
+
+func faultyMethod() error { panic("the fault") }
+
+func TestPanicKeepsItsStack(t *testing.T) {
+	defer func() {
+		text, _ := recover().(string)
+		if !strings.HasPrefix(text, "the fault") || !strings.Contains(text, "task.faultyMethod") {
+			t.Errorf("the panic says %q", text)
+		}
+	}()
+	_ = newReader().Start(1, faultyMethod)
+}
