@@ -955,7 +955,7 @@ func TestCluster_MessageForAQueueUnheardOf(t *testing.T) {
 	forwarded = append(forwarded, make([]byte, 2+message.PropertiesAt)...)
 	in := &receiver{b: home, t: newBatch(home)}
 	for i := range 2 {
-		err := in.message(forwarded, false)
+		err := in.message(forwarded)
 		if err != nil {
 			t.Fatal(err)
 		}

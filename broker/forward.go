@@ -78,8 +78,6 @@ type forwarder struct {
 	raw            syscall.RawConn      // guarded by mu: conn's socket, or nil
 	nextClock      int64                // guarded by mu: see withClock
 	torn           bool                 // guarded by mu: writeNow may have ended within a message
-	unhurried      uint64               // guarded by mu: last message that writeNow has marked, whose ack may be held
-	unhurriedAt    time.Time            // guarded by mu: the end of its write
 	downSince      time.Time            // guarded by mu: zero while connected
 	room           chan struct{}        // guarded by mu: closed when publishers may continue; nil if none waits
 	overflowed     bool                 // guarded by mu: shed has logged a full buffer since the last connection
@@ -196,7 +194,8 @@ func (f *forwarder) take(t *batch, grouped bool) (last uint64) {
 	}
 	f.shed(t)
 	f.now = f.b.uptime()
-	latest, fenced, idle := -1, f.fenced(), f.idle()
+	latest, fenced := -1, f.fenced()
+	idle := f.acked == f.last
 	var publisher *conn // the client messages of a batch all come from one connection
 	for i := 0; i < len(t.remote); {
 		msg, first := t.remote[i].msg, i
@@ -228,12 +227,11 @@ func (f *forwarder) take(t *batch, grouped bool) (last uint64) {
 	if latest >= 0 && grouped {
 		f.chunks[len(f.chunks)-1].bytes[latest] &^= forwardwire.Group // the last message ends the group
 	}
-	mustWait, lasting := false, false
+	mustWait := false
 	for i := range t.remote {
 		if l := &t.remote[i]; l.by == f {
 			l.by = nil
 			f.extendHold(l.q)
-			lasting = lasting || l.q.durable || l.q.replicated.Load()
 			mustWait = mustWait || f.bytes >= forwardLimit() && !f.overflows(l.q)
 		}
 	}
@@ -248,7 +246,7 @@ func (f *forwarder) take(t *batch, grouped bool) (last uint64) {
 		f.work.Go(f.run)
 	}
 	shares := !idle || grouped && (t.owner == nil || len(t.owner.channels) > 1)
-	if shares || !f.writeNow(lasting) { // a busy link, and the commits of one read, gain by sharing a write
+	if shares || !f.writeNow() { // a busy link, and the commits of one read, gain by sharing a write
 		f.more.Signal()
 	}
 	return f.last

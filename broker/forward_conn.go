@@ -34,7 +34,7 @@ func (f *forwarder) run() {
 		}
 		f.mu.Lock()
 		f.conn, f.downSince, f.overflowed = conn, time.Time{}, false
-		f.raw, f.nextClock, f.torn, f.unhurried = socket.Raw(conn), 0, false, 0
+		f.raw, f.nextClock, f.torn = socket.Raw(conn), 0, false
 		f.skipRerouted()
 		f.rewind()
 		f.mu.Unlock()
@@ -182,19 +182,9 @@ func (f *forwarder) write(conn net.Conn) {
 	}
 }
 
-// idle reports whether a new message is unlikely to have others to share a write with. An ack that is due shows a busy
-// link, unless the other node may be holding it back. REQUIRES mu.
-func (f *forwarder) idle() bool {
-	const backToBack = 30 * time.Microsecond // less than any round trip through two nodes
-	return f.acked == f.last || f.unhurried == f.last && time.Since(f.unhurriedAt) > backToBack
-}
-
 // writeNow writes a few small messages without blocking, which saves waking the goroutine. It returns false if that is
 // needed after all. Only take calls it, on an idle link. REQUIRES mu.
-//
-// A lone message is marked as unhurried if nobody waits for its ack. lasting prevents that: one of its queues outlives
-// the other node's process, and after a restart would take again what it has delivered but not acknowledged.
-func (f *forwarder) writeNow(lasting bool) bool {
+func (f *forwarder) writeNow() bool {
 	const most = 4 << 10 // bytes
 	if f.conn == nil || f.raw == nil || f.writing || f.now >= f.nextClock || f.chunk != len(f.chunks)-1 {
 		return false
@@ -203,19 +193,8 @@ func (f *forwarder) writeNow(lasting bool) bool {
 	if len(rest) > most {
 		return false
 	}
-	awaited := len(f.waiting)+len(f.unconfirmed) > 0
-	unhurried := !awaited && !lasting && f.last == f.sent+1 && f.b.node.Enabled(peer.FeatureUnhurriedAcks)
-	if unhurried {
-		forwardwire.ToggleUnhurried(rest)
-	}
 	n := socket.WriteNow(f.raw, [][]byte{rest})
 	f.sent, f.offset, f.torn = f.last, f.offset+n, n < len(rest)
-	if unhurried {
-		forwardwire.ToggleUnhurried(rest) // the buffer never has the mark, because a resend may go to an older release
-	}
-	if unhurried && !f.torn {
-		f.unhurried, f.unhurriedAt = f.last, time.Now()
-	}
 	return !f.torn
 }
 

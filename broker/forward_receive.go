@@ -69,7 +69,6 @@ type receiver struct {
 	catchUpTried bool         // catchUp was called since the last read
 	catchUpDone  bool         // and it succeeded
 	lateAcks     bool         // the sender set forwardwire.LateAcks
-	unhurried    bool         // the ack for the last message may be late
 
 	waits []forwardack.QueueWait // replicas that the batch's messages wait for
 }
@@ -91,8 +90,7 @@ func (in *receiver) read(conn io.Reader) error {
 		in.block = nil
 		need := 0
 		if rest := b[used:]; len(rest) >= 4 {
-			need, _ = forwardwire.Size(rest)
-			need += 4
+			need = 4 + forwardwire.Size(rest)
 		}
 		if need > maxForwarded {
 			return errForwarded
@@ -107,14 +105,14 @@ func (in *receiver) read(conn io.Reader) error {
 // take adds the complete messages in b to the batch and returns their size in bytes.
 func (in *receiver) take(b []byte) (used int, err error) {
 	for len(b)-used >= 4 {
-		size, unhurried := forwardwire.Size(b[used:])
+		size := forwardwire.Size(b[used:])
 		if len(b)-used-4 < size {
 			break
 		}
 		if size == forwardwire.ClockSize {
 			in.clock.Report(int64(binary.BigEndian.Uint64(b[used+4:])), in.b.node.Isolated())
 		} else {
-			err = in.message(b[used+4:used+4+size:used+4+size], unhurried)
+			err = in.message(b[used+4 : used+4+size : used+4+size])
 		}
 		if err != nil {
 			return used, err
@@ -126,7 +124,7 @@ func (in *receiver) take(b []byte) (used int, err error) {
 
 // message adds one message to the batch. Its bytes are borrowed until flush, unless it is part of a
 // group.
-func (in *receiver) message(b []byte, unhurried bool) error {
+func (in *receiver) message(b []byte) error {
 	if len(b) < forwardwire.Head {
 		return errForwarded
 	}
@@ -181,7 +179,7 @@ func (in *receiver) message(b []byte, unhurried bool) error {
 		m.waited = in.clock.Waited(forwardwire.PublishTime(b[:8*n]))
 	}
 	m.refused, m.nodeDown = !known, !known
-	in.lateAcks, in.unhurried = flags&forwardwire.LateAcks != 0, unhurried
+	in.lateAcks = flags&forwardwire.LateAcks != 0
 	if n-times == 1 && len(queues) == 0 && known { // a direct reply, or else the queue was deleted
 		in.reply(m, number)
 	}
@@ -324,7 +322,7 @@ func (in *receiver) awaitReplicas(q *localQueue, first int32) {
 func (in *receiver) pendingAck() forwardack.Batch {
 	t := in.t
 	a := forwardack.Batch{UpTo: in.numbers[len(in.numbers)-1], Size: len(in.numbers), LSN: t.b.definedAt(), Waits: in.waits}
-	a.LateAcks, a.Unhurried = in.lateAcks, in.unhurried
+	a.LateAcks = in.lateAcks
 	logged := false
 	for i := range t.msgs {
 		switch m := &t.msgs[i]; {

@@ -15,9 +15,8 @@ import (
 	"amqpd/internal/block"
 )
 
-// forwardTap is the receiving end of forwarders' connections. It counts the unhurried messages, and can drop acks.
+// forwardTap is the receiving end of forwarders' connections. It can drop acks.
 type forwardTap struct {
-	unhurried atomic.Int64
 	dropsAcks atomic.Bool
 }
 
@@ -29,22 +28,7 @@ func tapForwards(b *Broker) *forwardTap {
 
 type tappedForward struct {
 	net.Conn
-	tap  *forwardTap
-	rest []byte
-}
-
-func (c *tappedForward) Read(p []byte) (int, error) {
-	n, err := c.Conn.Read(p)
-	c.rest = append(c.rest, p[:n]...)
-	for len(c.rest) >= 4 {
-		size, unhurried := forwardwire.Size(c.rest)
-		if len(c.rest) < 4+size {
-			break
-		}
-		c.tap.unhurried.Add(int64(oneIf(unhurried)))
-		c.rest = c.rest[4+size:]
-	}
-	return n, err
+	tap *forwardTap
 }
 
 func (c *tappedForward) Write(p []byte) (int, error) {
@@ -52,48 +36,6 @@ func (c *tappedForward) Write(p []byte) (int, error) {
 		return len(p), nil
 	}
 	return c.Conn.Write(p)
-}
-
-func TestForward_UnhurriedOnlyIfNobodyWaitsAndTheQueueEndsWithItsNode(t *testing.T) {
-	t.Parallel()
-	nodes := new(testCluster).settle(t, 2)
-	tap, f := tapForwards(nodes[0]), nodes[1].peers.forwarders.to(nodes[0].node.ID())
-	home := dial(t, nodes[0]).guest()
-	home.durable(1, "durable", nil)
-	call[amqp.QueueDeclareOk](home, 1, &amqp.QueueDeclare{Queue: "temporary", Exclusive: true})
-	home.consume(1, "durable", true)
-	home.consume(1, "temporary", true)
-	delivered := func() {
-		home.deliver(1)
-		eventually(t, "the ack arrives", func() bool { return f.awaited() == 0 })
-	}
-	plain, confirmed, transacted := dial(t, nodes[1]).guest(), dial(t, nodes[1]).guest(), dial(t, nodes[1]).guest()
-	confirmed.confirms(1)
-	call[amqp.TxSelectOk](transacted, 1, &amqp.TxSelect{})
-	for range 10 {
-		plain.publish(1, "", "durable", nil, "m")
-		delivered()
-		confirmed.publish(1, "", "temporary", nil, "m")
-		want[amqp.BasicAck](confirmed, 1)
-		delivered()
-		transacted.publish(1, "", "temporary", nil, "m")
-		call[amqp.TxCommitOk](transacted, 1, &amqp.TxCommit{})
-		delivered()
-	}
-	if tap.unhurried.Load() > 0 {
-		t.Errorf("%d messages are unhurried", tap.unhurried.Load())
-	}
-	eventually(t, "messages for the temporary queue are unhurried", func() bool {
-		for range 3 {
-			plain.publish(1, "", "temporary", nil, "m")
-			home.deliver(1)
-		}
-		return tap.unhurried.Load() > 0
-	})
-	eventually(t, "the held ack arrives", func() bool { return f.awaited() == 0 })
-	for _, k := range []*client{home, plain, confirmed, transacted} {
-		k.bye()
-	}
 }
 
 // replyAddress makes the client a requester, with a request through the queue q.
@@ -143,12 +85,13 @@ func loneRequester(t *testing.T) (*Broker, *client, []byte) {
 	return b, k, env
 }
 
-// 0.4.0 sends a reply that has an expiration with its publish time.
-func TestForward_TimedReply(t *testing.T) {
+// 0.4.0 sends a reply that has an expiration with its publish time, and 0.5.0 sets the highest bit of its size.
+func TestForward_ReplyOfEarlierReleases(t *testing.T) {
 	t.Parallel()
 	b, k, env := loneRequester(t)
 	f, header := new(forwarder), amqp.AppendHeaderPayload(nil, 1, &amqp.PropertyList{Expiration: "60000"})
 	f.append(1, forwardwire.Timed, []uint64{0, 1234}, env, header, []byte("m"))
+	f.chunks[0].bytes[0] |= 0x80
 	conn, err := b.cluster.Dial(t.Context(), b.node.ID(), serviceForward)
 	if err != nil {
 		t.Fatal(err)

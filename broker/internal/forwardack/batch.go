@@ -9,12 +9,11 @@ import (
 
 // Batch describes messages that their queues have taken, until their ack can be sent.
 type Batch struct {
-	UpTo      uint64
-	Size      int  // number of messages
-	LateAcks  bool // see forwardwire.LateAcks
-	Unhurried bool // its ack may be late; see held.go
-	Refused   []uint64
-	Unknown   []store.Range // nacked because their outcome is unknown
+	UpTo     uint64
+	Size     int  // number of messages
+	LateAcks bool // see forwardwire.LateAcks
+	Refused  []uint64
+	Unknown  []store.Range // nacked because their outcome is unknown
 
 	LSN      store.LSN
 	Waits    []QueueWait

@@ -2,7 +2,7 @@
 //
 // The goroutine that completes a batch usually writes its ack too. That is the receiver, the store's committer, or the
 // reader of the last replica's report (writer.go). The Writer's own goroutine takes over for nacks and for batches that
-// are late (slow.go). Acks that the sender does not need soon are combined (held.go).
+// are late (slow.go).
 //
 // A queue with too few replicas may confirm nothing for a long time and must not hold up other queues, so the ack for its
 // messages is postponed under a ticket and follows later.

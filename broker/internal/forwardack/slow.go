@@ -54,7 +54,6 @@ func (s *Writer) ackDue() bool {
 	s.mu.Lock()
 	list := s.due
 	s.due, s.taken = nil, true
-	s.appendHeld()
 	s.mu.Unlock()
 	for i := range list {
 		a := &list[i]

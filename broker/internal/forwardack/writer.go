@@ -37,7 +37,6 @@ type Writer struct {
 	mu    sync.Mutex // taken before out.Mu
 	taken bool       // guarded by mu: only the goroutine may write acks
 	timed bool       // guarded by mu: a call of expire is scheduled
-	held  heldAck    // guarded by mu
 	due   []Batch    // guarded by mu: in order
 
 	tickets   uint64
@@ -55,7 +54,6 @@ func Start(ctx context.Context, conn net.Conn, log Log, awaitAcks func(*confirm.
 	s.out.InitPeer(conn)
 	s.running.Go(func() {
 		s.run()
-		s.releaseHeld()
 		s.out.Shutdown(lastAcksTimeout)
 	})
 	return s
@@ -89,7 +87,7 @@ func (s *Writer) Acknowledged() {
 		n++
 	}
 	if n > 0 {
-		s.ackOrHold(&s.due[n-1])
+		s.append(forwardwire.AckUpTo, s.due[n-1].UpTo, nil)
 		s.due = slices.Delete(s.due, 0, n)
 	}
 	switch {

@@ -27,17 +27,11 @@ const (
 	MaxQueues = 1 << 14
 )
 
-// unhurried is the highest bit of a message's size. It says that the ack up to this message may be late.
+// unhurried is the highest bit of a message's size. Release 0.5.0 sets it to allow a late ack. It is ignored.
 const unhurried = 1 << 31
 
-// ToggleUnhurried sets or clears the mark on the encoded message that b starts with.
-func ToggleUnhurried(b []byte) { b[0] ^= unhurried >> 24 }
-
 // Size decodes the first four bytes of a received message.
-func Size(b []byte) (size int, isUnhurried bool) {
-	n := binary.BigEndian.Uint32(b)
-	return int(n &^ unhurried), n&unhurried != 0
-}
+func Size(b []byte) int { return int(binary.BigEndian.Uint32(b) &^ unhurried) }
 
 // AppendHead encodes what precedes a message's payload.
 func AppendHead(b []byte, size int, number uint64, flags byte, queues []uint64) []byte {

@@ -45,7 +45,7 @@ const (
 	FeatureCheckedCommits // a forwarded group is refused whole, and tx.rollback ends the transaction mode of any relay
 	FeatureReturns        // queue.Decline, and consumer timeouts that leave a relay's channel open
 	FeatureQueueCounts    // a declare gets its counts without a relay
-	FeatureUnhurriedAcks  // a forwarded message can say that its ack may be late
+	FeatureUnhurriedAcks  // a forwarded message can say that its ack may be late; only 0.5.0 does
 )
 
 // SharedSessions is the name of FeatureSharedSessions.
