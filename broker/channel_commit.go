@@ -244,9 +244,6 @@ type ackRequest struct {
 	safe    bool // the result
 }
 
-// Gathers is false on a relay, because the client's node has done that.
-func (r *ackRequest) Gathers() bool { return r.settles && !r.c.origin.relayed }
-
 func (r *ackRequest) Send() *task.Signal {
 	r.c.b.store.KickFor(r.lsn)
 	if r.settles {

@@ -317,7 +317,7 @@ func (c *conn) decode(input []byte) (protocol.Progress, error) {
 func (c *conn) endBatch() {
 	if c.batch != nil {
 		c.batch.flush()
-		c.tasks.EndBatch()
+		c.tasks.Launch()
 		behind := c.batch.flushDirty()
 		c.out.Flush()
 		c.awaitLog()

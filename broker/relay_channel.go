@@ -56,15 +56,12 @@ type remoteConsumer struct {
 // relayCall is a method that awaits its reply. It implements task.Request.
 type relayCall struct {
 	r        *relay
-	commits  bool
 	echo     bool          // pass the reply on to the client
 	reply    relayReply    // guarded by out.Mu; errRelayLost until it has come
 	done     chan struct{} // guarded by out.Mu: closed by the reply; nil unless Await has had to block
 	answered task.Signal
 	result   relayReply // of Await
 }
-
-func (a *relayCall) Gathers() bool { return a.commits }
 
 func (a *relayCall) Send() *task.Signal {
 	a.r.out.Flush()
@@ -224,7 +221,6 @@ func (rc *relayChannel) transact() error {
 // its deliveries.
 func (rc *relayChannel) call(m protocol.Method, echo bool) (relayReply, error) {
 	asked := &relayCall{r: rc.r, echo: echo, reply: relayReply{err: errRelayLost}}
-	_, asked.commits = m.(*amqp.TxCommit)
 	o := &rc.ch.c.out
 	o.Mu.Lock()
 	rc.pending = asked

@@ -15,8 +15,6 @@ type Request interface {
 	Send() *Signal
 	// Await blocks until the request is answered, has failed or has timed out. It must not block once the Signal has fired.
 	Await()
-	// Gathers reports whether the request is a client's commit, which may wait for those of other channels.
-	Gathers() bool
 }
 
 // Signal tells Expect that its wait is over. The zero value is ready for one wait.

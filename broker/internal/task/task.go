@@ -51,7 +51,6 @@ type Scheduler struct {
 	err        error            // of the first such task that failed
 	passing    bool             // replayPassing is posted or running
 	closed     bool
-	gathering  gathering
 
 	mu    sync.Mutex
 	ended []*wait // guarded by mu: the waits that resumeEnded will find
@@ -159,9 +158,6 @@ func (s *Scheduler) resume(w *wait) {
 	if t.wait == nil {
 		s.due, s.err = true, cmp.Or(s.err, t.err)
 	}
-	if t.wait == nil && w == &t.firstWait && w.gathers() {
-		s.gathering.replies++
-	}
 }
 
 // InTask reports whether the caller may Suspend.
@@ -226,7 +222,6 @@ func (s *Scheduler) Launch() {
 			s.end(w, others)
 		})
 	}
-	s.gathering.launched(len(s.unlaunched))
 	clear(s.unlaunched)
 	s.unlaunched = s.unlaunched[:0]
 }

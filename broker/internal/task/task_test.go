@@ -154,11 +154,9 @@ func TestSuspendUntil(t *testing.T) {
 type request struct {
 	signal      *Signal
 	send, await func()
-	gathers     bool
 }
 
-func (r request) Await()        { r.await() }
-func (r request) Gathers() bool { return r.gathers }
+func (r request) Await() { r.await() }
 
 func (r request) Send() *Signal {
 	r.send()
