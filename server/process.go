@@ -25,7 +25,6 @@ import (
 	"amqpd/internal/exitcode"
 	"amqpd/internal/logfile"
 	"amqpd/internal/steady"
-	"amqpd/internal/sysmon"
 	"amqpd/internal/tick"
 	"amqpd/protocol"
 	"amqpd/protocol/stream"
@@ -241,9 +240,6 @@ func (p *process) start(c *config.Config, signals <-chan os.Signal) error {
 // untilStopped handles signals and orders until one of them, Server.Stop or a failure stops the node.
 func (p *process) untilStopped(signals <-chan os.Signal) error {
 	for {
-		if p.owner != nil {
-			sysmon.Demote() // the tick below repeats it
-		}
 		orders := p.control.Orders()
 		if len(p.postponed) > 0 {
 			orders = p.postponed

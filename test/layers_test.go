@@ -107,7 +107,6 @@ var layers = []layer{
 	{"internal/linked", -1, nil},
 	{"internal/varint", -1, nil},
 	{"internal/steady", -1, []string{"golang.org/x/sys/unix"}},
-	{"internal/sysmon", -1, []string{"golang.org/x/sys/unix"}},
 	{"internal/tick", -1, nil},
 	{"internal/outage", -1, nil},
 	{"internal/race", -1, nil},
