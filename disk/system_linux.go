@@ -171,7 +171,7 @@ func (f systemFile) Punch(off, n int64) error {
 // Sync uses fdatasync, because the file's timestamps need not be durable.
 func (f systemFile) Sync() error {
 	for {
-		err := fdatasync(int(f.Fd()))
+		err := unix.Fdatasync(int(f.Fd()))
 		if err == nil {
 			return nil
 		}
