@@ -1,7 +1,6 @@
 package disk
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -77,25 +76,6 @@ func (f systemFile) LostName() bool {
 
 // SyncNamed implements NamedSyncer.
 func (f systemFile) SyncNamed() (named bool, err error) {
-	early := f.startWriteback()
-	lost := f.LostName()
 	err = f.Sync()
-	if errors.Is(early, unix.EIO) { // ENOSPC from the sync would hide it, and the caller would retry
-		return false, early
-	}
-	err = cmp.Or(err, early)
-	return err == nil && !lost, err
+	return err == nil && !f.LostName(), err
 }
-
-// startWriteback hands the dirty pages to the disk and does not wait. Its error counts as that of a sync, because
-// fdatasync may not report it again. Kernels and sandboxes that refuse the call leave all work to fdatasync.
-func (f systemFile) startWriteback() error {
-	err := unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE)
-	if err == nil || errors.Is(err, errors.ErrUnsupported) || slices.Contains(refusals, err) {
-		return nil
-	}
-	return &os.PathError{Op: "sync_file_range", Path: f.Name(), Err: err}
-}
-
-// refusals are the errors of a call that has not touched the file's pages.
-var refusals = []error{unix.EPERM, unix.EACCES, unix.EINVAL, unix.ESPIPE, unix.EINTR}

@@ -116,8 +116,9 @@ type (
 	// such a file succeed, but the next process does not find them.
 	NameChecker interface{ LostName() bool }
 
-	// NamedSyncer is a NameChecker that can look its name up while the disk works, which saves a small commit 3 % of
-	// its time. SyncNamed is Sync. If named is false or stale, the caller still has to ask LostName.
+	// NamedSyncer is a file that syncs, and then reports whether it still has its name.
+	//
+	// Deprecated: call Sync, and then NameChecker.LostName.
 	NamedSyncer interface {
 		SyncNamed() (named bool, err error)
 	}

@@ -80,7 +80,7 @@ func canTell(t *testing.T, f systemFile) bool {
 	return fs.Type != unix.TMPFS_MAGIC && err == nil && pages.Cache > 0
 }
 
-// SyncNamed may leave the answer to LostName, but never vouches for a name that is gone or belongs to another file.
+// SyncNamed never vouches for a name that is gone or belongs to another file.
 func TestSyncNamed(t *testing.T) {
 	for name, harm := range map[string]func(path string) error{
 		"removed": os.Remove,

@@ -106,7 +106,6 @@ type committer struct {
 	flush     *time.Timer // fires flushDelay after the first append that has no waiter
 	syncTick  *time.Timer // fires for a sync that was put off
 	syncArmed bool        // syncTick is running
-	namedAt   time.Time   // when this commit's sync found cur under its name, or zero
 	lastSync  time.Time
 	stats     *commitStats
 }
@@ -205,12 +204,11 @@ func (c *committer) tryCommit(to goal) bool {
 	if c.failing.Load() {
 		return false
 	}
-	c.namedAt = time.Time{}
 	err := c.checkNameAfterPause()
 	if err == nil {
 		err = c.commit(to)
 	}
-	if err == nil && time.Since(c.namedAt) >= staleLookup {
+	if err == nil {
 		err = c.checkName()
 	}
 	if err != nil {
@@ -390,19 +388,9 @@ func (c *committer) syncBefore() error {
 
 // syncUnlocked syncs the current file, and lets the sealer write to it meanwhile. The caller holds mu.
 func (c *committer) syncUnlocked() error {
-	f, can := c.file.(disk.NamedSyncer)
-	small := uint64(c.unsyncedEnd)-c.synced.Load() <= smallSync
 	c.mu.Unlock()
 	defer c.mu.Lock()
-	if !can || !small {
-		return c.file.Sync()
-	}
-	began := time.Now()
-	named, err := f.SyncNamed()
-	if named {
-		c.namedAt = began
-	}
-	return err
+	return c.file.Sync()
 }
 
 // syncCurrent syncs everything written so far. An overcommitted disk may report that it is full only

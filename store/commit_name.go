@@ -8,14 +8,6 @@ import (
 	"amqpd/disk"
 )
 
-// smallSync is the size in bytes up to which a sync checks the name as well. Beside a larger one, the check costs
-// nothing, and starting the writeback early would make the sync wait for what the sealer writes meanwhile.
-const smallSync = 16 << 10
-
-// staleLookup is the age at which a sync's lookup no longer counts. A file may be removed while the committer waits
-// for the disk, or for the sealer.
-const staleLookup = 5 * time.Millisecond
-
 // checkNameAfterPause is checkName before a commit, so that an idle node writes nothing more into a file that was
 // removed meanwhile. A busy one checks only after each commit.
 func (c *committer) checkNameAfterPause() error {

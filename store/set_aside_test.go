@@ -198,7 +198,7 @@ func TestOpenSegmentLosesItsName_WhileIdle(t *testing.T) {
 	}
 }
 
-// lateRemovalFS has segments that, once armed, are removed after a sync has looked their name up. From then on their
+// lateRemovalFS has segments that, once armed, are removed during a sync. From then on their
 // syncs return the armed error.
 type lateRemovalFS struct {
 	disk.SystemFS
@@ -221,22 +221,17 @@ func (fs lateRemovalFS) Open(path string) (disk.File, error) {
 }
 
 func (f lateRemovalFile) Sync() error {
-	if result := f.armed.Load(); result != nil && f.LostName() {
+	result := f.armed.Load()
+	switch {
+	case result == nil:
+		return f.File.Sync()
+	case f.LostName():
 		return *result
 	}
-	return f.File.Sync()
+	return errors.Join(os.Remove(f.path), *result)
 }
 
-func (f lateRemovalFile) SyncNamed() (named bool, err error) {
-	named = !f.LostName()
-	if named && f.armed.Load() != nil {
-		err = os.Remove(f.path)
-		time.Sleep(2 * staleLookup)
-	}
-	return named, errors.Join(err, f.Sync())
-}
-
-// A lookup does not count if the commit has waited since, and a commit that fails for another reason writes back too.
+// The name is checked after the sync, and a commit that fails for another reason writes back too.
 func TestOpenSegmentLosesItsName_DuringACommit(t *testing.T) {
 	for name, result := range map[string]error{"slow": nil, "failing": syscall.EIO, "full until the stop": syscall.ENOSPC} {
 		t.Run(name, func(t *testing.T) {
