@@ -10,7 +10,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"amqpd/disk"
-	"amqpd/internal/socket"
 	"amqpd/internal/tick"
 )
 
@@ -137,7 +136,7 @@ func (n *Node) listen() error {
 		return err
 	}
 	n.bound = n.listeners[0].Addr().String() // a name may resolve to more addresses than the one bound
-	port := &gossipPort{streams: n.streams, socket: socket.QuietUDP(udp), advertised: n.gossipAddress, route: n.route, dial: n.dialGossip}
+	port := &gossipPort{streams: n.streams, socket: udp, advertised: n.gossipAddress, route: n.route, dial: n.dialGossip}
 	n.gossip = newGossip(n.config.ID, self, port, &n.contacts, n.log, n.changes.notify)
 	if err := n.gossip.start(); err != nil {
 		return err
