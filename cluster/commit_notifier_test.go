@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -40,6 +41,20 @@ func TestCommitNotifier_AnnouncesAChangeOfMembers(t *testing.T) {
 			err := member.Barrier(t.Context())
 			if took := time.Since(began); err != nil || took > leaderTick {
 				t.Errorf("a barrier ends after %v: %v", took, err)
+			}
+		}
+	})
+}
+
+func TestCommitNotifier_ProposalsDoNotWaitForATick(t *testing.T) {
+	gray(t, 3, func(t *testing.T, _ *grayCluster, nodes []*testNode) {
+		for _, size := range []int{1, 1 << 20} {
+			nodes[0].propose(t, "%s", strings.Repeat("x", size))
+			for _, n := range nodes {
+				took := n.took(t, "line")
+				if took > leaderTick/5 {
+					t.Errorf("after %d bytes, a proposal of %s takes %v", size, n.config.Name, took)
+				}
 			}
 		}
 	})

@@ -36,7 +36,6 @@
 //	              commands   operator commands from another machine              external.go
 //	              meet       discovery, bootstrap and join requests              formation.go
 //	              raft       Raft RPCs                                           raft_transport.go
-//	              append     the leader's entries and commit notices             raft_append.go
 //	              session    heartbeats and the leader's answers                 sessions.go, leadership.go
 //	              opinion    what another member sees of a node                  opinions.go
 //	              proposals  bundles for the leader

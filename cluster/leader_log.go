@@ -2,7 +2,10 @@ package cluster
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
+	"fmt"
+	"io"
 	"net"
 	"sync"
 	"time"
@@ -24,7 +27,7 @@ type leaderLog interface {
 	close()
 }
 
-// remoteLog is a one-way connection to the leader that carries a bundle in each frame. The leader
+// remoteLog is a one-way connection to the leader that carries length-prefixed bundles. The leader
 // closes it when it cannot confirm that a bundle was committed.
 type remoteLog struct {
 	conn net.Conn
@@ -55,7 +58,8 @@ func newRemoteLog(conn net.Conn, led <-chan struct{}, stop func()) *remoteLog {
 
 func (l *remoteLog) send(bundle []byte) error {
 	l.conn.SetWriteDeadline(time.Now().Add(writeLimit))
-	_, err := l.conn.Write(endFrame(append(beginFrame(len(bundle)), bundle...)))
+	head := binary.LittleEndian.AppendUint32(nil, uint32(len(bundle)))
+	_, err := l.conn.Write(append(head, bundle...)) // two writes would wake the leader twice
 	return err
 }
 
@@ -139,8 +143,16 @@ func (n *Node) serveProposals(_ Peer, conn net.Conn) {
 // readBundles passes each bundle from a remoteLog to take, until reading or take fails.
 func readBundles(conn net.Conn, take func(bundle []byte) error) error {
 	for {
-		b, err := readFrame(conn, MaxEntry+bundleSize)
-		if err != nil {
+		var head [4]byte
+		if _, err := io.ReadFull(conn, head[:]); err != nil {
+			return err
+		}
+		n := binary.LittleEndian.Uint32(head[:])
+		if n > MaxEntry+bundleSize {
+			return fmt.Errorf("bundle of %d bytes is too large", n)
+		}
+		b := make([]byte, n)
+		if _, err := io.ReadFull(conn, b); err != nil {
 			return err
 		}
 		if err := take(b); err != nil {

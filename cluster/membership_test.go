@@ -554,12 +554,8 @@ func TestMembership_SnapshotOfSmallEntries(t *testing.T) {
 func TestMembership_FullDisk(t *testing.T) {
 	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
 		leader := w.leader(a, b, c)
-		followers := others(leader, a, b, c)
-		pass(2 * appendRedial)
-		if leader.appendConnTo(followers[0]) == nil || leader.appendConnTo(followers[1]) == nil {
-			t.Fatal("entries go through the library's transport")
-		}
 		leader.fs.Limit(leader.fs.Used())
+		followers := others(leader, a, b, c)
 		large := strings.Repeat("x", 100<<10)
 		for i := range 50 {
 			followers[i%2].propose(t, "%d %s", i, large)

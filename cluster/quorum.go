@@ -39,7 +39,7 @@ func (t *raftTransport) appendOnce(id raft.ServerID, target raft.ServerAddress, 
 	q.mu.Unlock()
 	request := *args
 	request.Leader = t.branch.encoded() //nolint:staticcheck // see progressTag
-	err := t.sendAppend(id, target, &request, resp)
+	err := t.NetworkTransport.AppendEntries(id, target, &request, resp)
 	if err == nil && resp.Term == sent.term {
 		q.accept(id, sent)
 	}

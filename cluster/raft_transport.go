@@ -25,9 +25,8 @@ type raftTransport struct {
 	*raft.NetworkTransport
 	// mute reports whether the Raft log is out of space. A node with a full disk cannot act as leader,
 	// and must not keep winning elections against one that can.
-	mute    func() bool
-	quorum  *quorum
-	appends appendConns
+	mute   func() bool
+	quorum *quorum
 	// replicates reports whether this node leads in a term, and the other is still a member.
 	replicates func(id raft.ServerID, term uint64) bool
 	// isPast reports whether this node has committed the last entry of a snapshot. Raft would install that anyway, and
@@ -96,27 +95,9 @@ func isStoreFailure(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesRes
 	return !resp.Success && !resp.NoRetryBackoff && resp.Term == args.Term
 }
 
-// sendAppend sends one request, over the member's own connection if possible.
-func (t *raftTransport) sendAppend(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	var conn *appendConn
-	if !isHeartbeat(args) && entryBytes(args) <= maxAppendBytes {
-		conn = t.appends.take(id)
-	}
-	if conn == nil {
-		return t.NetworkTransport.AppendEntries(id, target, args, resp)
-	}
-	err := conn.request(args, resp)
-	t.appends.release(id, conn, err)
-	return err
-}
-
 // notify sends a commit notice. It returns false if the member is down or does not have the entry yet.
 func (t *raftTransport) notify(id raft.ServerID, notice raft.AppendEntriesRequest) bool {
 	notice.Leader = t.branch.encoded() //nolint:staticcheck // see progressTag
-	sent := t.appends.notify(id, &notice)
-	if sent {
-		return true
-	}
 	var response raft.AppendEntriesResponse
 	err := t.NetworkTransport.AppendEntries(id, raft.ServerAddress(id), &notice, &response)
 	return err == nil && response.Success
@@ -145,15 +126,15 @@ func (t *raftTransport) guard(b *branch) {
 		for t.closed.Err() == nil {
 			select {
 			case rpc := <-t.NetworkTransport.Consumer():
-				t.pass(t.closed, rpc)
+				t.pass(rpc)
 			case <-t.closed.Done():
 			}
 		}
 	}()
 }
 
-// pass hands a request to Raft, unless it is refused, is not needed, or ctx ends.
-func (t *raftTransport) pass(ctx context.Context, rpc raft.RPC) {
+// pass hands a request to Raft, unless it is refused, is not needed, or the transport is closed.
+func (t *raftTransport) pass(rpc raft.RPC) {
 	if !t.branch.admit(rpc) {
 		return
 	}
@@ -164,7 +145,7 @@ func (t *raftTransport) pass(ctx context.Context, rpc raft.RPC) {
 	}
 	select {
 	case t.admitted <- rpc:
-	case <-ctx.Done():
+	case <-t.closed.Done():
 	}
 }
 
@@ -212,7 +193,7 @@ func (t *raftTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddre
 }
 
 // pooledConnections is the number of idle connections that the transport keeps to each node: one each for
-// Raft's heartbeats and quorum, and for the entries and notices that cannot use serviceAppend.
+// Raft's heartbeats and entries, the quorum, and commit notices.
 const pooledConnections = 4
 
 // pastDeadConnections repeats a request that fails because a pooled connection has ended since its last
@@ -239,8 +220,6 @@ func newRaftTransport(id string, streams *streams, dial func(ctx context.Context
 		Logger:          logger,
 	})}
 	t.closed, t.close = context.WithCancel(context.Background())
-	t.appends = appendConns{ctx: t.closed, dial: dial, open: map[raft.ServerID]*appendConn{}, dialled: map[raft.ServerID]redial{}}
-	streams.handle(serviceAppend, func(_ Peer, conn net.Conn) { t.serveAppends(streams.over, conn) })
 	return t
 }
 
