@@ -28,8 +28,6 @@ const (
 	nearbyTrip = 50 * time.Millisecond
 	// pausedCheck is the time between two checks of a leader that is late, or has yet to answer.
 	pausedCheck = 50 * time.Millisecond
-	// checkDelay lets the heartbeat of a tick arrive before the check at that tick, so that the next tick needs none.
-	checkDelay = 3 * time.Millisecond
 	// slowerBy is the factor by which a node must be slower than others to count as slow.
 	slowerBy = 4
 	// compareInterval is the longest time between two comparisons of a slow leader with the other voters.
@@ -89,14 +87,13 @@ func (n *Node) replacePausedLeader(ctx context.Context, leader string) {
 	}
 }
 
-// nextLeaderCheck returns the least time after which leaderIsLate can be true, or pausedCheck if it can be now. This
-// member's next heartbeat comes first, so that with a healthy leader the check shares its wake-up.
+// nextLeaderCheck returns the least time after which leaderIsLate can be true, or pausedCheck if it can be now.
 func (n *Node) nextLeaderCheck() time.Duration {
 	left := min(pausedAfter-time.Since(n.consensus().LastContact()), n.session.leaseLeft(n.fsm.index())-shortLease)
 	if left <= 0 {
 		return pausedCheck
 	}
-	return min(left, n.session.untilHeartbeat()) + checkDelay
+	return left
 }
 
 // leaderIsLate reports whether the current leader has answered this process before, and is now silent or

@@ -259,6 +259,7 @@ func TestFailover_SlowDialsKeepTheLeader(t *testing.T) {
 		gray(t, 3, func(t *testing.T, g *grayCluster, nodes []*testNode) {
 			term := nodes[0].Status().Term
 			nodes[0].transport.CloseStreams()
+			nodes[0].transport.heartbeats.CloseStreams()
 			pass(leaderTick)
 			g.dialing.Store(int64(electionTimeout))
 			for i := range nodes {

@@ -300,7 +300,6 @@ func (n *Node) keepLeadership() {
 		ctx, cancel := n.whileLeads(n.config.ID)
 		var duties sync.WaitGroup
 		duties.Go(func() { l.watchLag(ctx) })
-		duties.Go(func() { l.alignHeartbeats(ctx) })
 		duties.Go(func() { n.keepFastLeader(ctx, l) })
 		l.run(ctx)
 		cancel()

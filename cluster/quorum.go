@@ -21,25 +21,24 @@ type quorum struct {
 	round    uint64                       // the number of proofs asked for
 	accepted map[raft.ServerID]acceptance // the latest request that each node has accepted
 	asking   map[raft.ServerID]bool       // askVoter is running; once at most, so that a dead node collects no requests
-	released map[raft.ServerID]time.Time  // when holdHeartbeat last returned
 }
 
 // acceptance identifies a request by its term, and by the round that was current before it was sent.
 type acceptance struct{ term, round uint64 }
 
 func newQuorum() *quorum {
-	return &quorum{accepted: map[raft.ServerID]acceptance{}, asking: map[raft.ServerID]bool{}, released: map[raft.ServerID]time.Time{}}
+	return &quorum{accepted: map[raft.ServerID]acceptance{}, asking: map[raft.ServerID]bool{}}
 }
 
 // appendOnce makes one request, and shows the response to the quorum.
-func (t *raftTransport) appendOnce(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (t *raftTransport) appendOnce(pool *raft.NetworkTransport, id raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	q := t.quorum
 	q.mu.Lock()
 	sent := acceptance{args.Term, q.round}
 	q.mu.Unlock()
 	request := *args
 	request.Leader = t.branch.encoded() //nolint:staticcheck // see progressTag
-	err := t.NetworkTransport.AppendEntries(id, target, &request, resp)
+	err := pool.AppendEntries(id, raft.ServerAddress(id), &request, resp)
 	if err == nil && resp.Term == sent.term {
 		q.accept(id, sent)
 	}
@@ -123,10 +122,11 @@ func (l *leadership) askVoters(ctx context.Context, q *quorum, id raft.ServerID)
 
 // askVoter sends one Raft heartbeat, which a follower answers without using its disk.
 func (l *leadership) askVoter(ctx context.Context, q *quorum, id raft.ServerID) {
+	t := l.node.transport
 	var response raft.AppendEntriesResponse
 	err := pastDeadConnections(func() error {
 		request := raft.AppendEntriesRequest{RPCHeader: raftHeader(l.id), Term: l.term}
-		return l.node.transport.appendOnce(id, raft.ServerAddress(id), &request, &response)
+		return t.appendOnce(t.NetworkTransport, id, &request, &response)
 	})
 	if err != nil || response.Term != l.term {
 		sleep(ctx, leaderTick) // paces the requests to a node that is down

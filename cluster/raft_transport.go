@@ -23,6 +23,10 @@ const raftTimeout = 5 * time.Second
 // node keeps its identity when its network address changes.
 type raftTransport struct {
 	*raft.NetworkTransport
+	// heartbeats is a pool of outgoing connections for the library's heartbeats. In the common pool a heartbeat could find
+	// all connections in use, and on a slow link a new one takes longer than Raft lets a leader go without a response.
+	// Votes use it too, so that a new leader is already connected.
+	heartbeats *raft.NetworkTransport
 	// mute reports whether the Raft log is out of space. A node with a full disk cannot act as leader,
 	// and must not keep winning elections against one that can.
 	mute   func() bool
@@ -53,7 +57,7 @@ func (t *raftTransport) RequestVote(id raft.ServerID, target raft.ServerAddress,
 	}
 	request := *args
 	request.Candidate = t.branch.encoded() //nolint:staticcheck // see progressTag
-	return pastDeadConnections(func() error { return t.NetworkTransport.RequestVote(id, target, &request, resp) })
+	return pastDeadConnections(func() error { return t.heartbeats.RequestVote(id, target, &request, resp) })
 }
 
 // The longest pauses before entries are sent again to a node that has not answered, or could not store them.
@@ -67,15 +71,13 @@ var errNotStored = errors.New("the node cannot store the entries")
 // AppendEntries implements raft.Transport. It repeats a request with entries until the node has stored them or finds that
 // they do not continue its log. Raft itself would back off to ten seconds, for which a node that returns would have to
 // wait. It would also take a full disk for a mismatch, and go back through its log, as far as to an old snapshot.
-func (t *raftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (t *raftTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if isHeartbeat(args) {
-		response, err := t.heartbeat(id, target, *args)
-		*resp = response
-		return err
+		return t.appendOnce(t.heartbeats, id, args, resp)
 	}
 	for pause := time.Millisecond; ; {
 		longest := appendRetry
-		err := t.appendOnce(id, target, args, resp)
+		err := t.appendOnce(t.NetworkTransport, id, args, resp)
 		if err == nil && isStoreFailure(args, resp) {
 			err, longest = errNotStored, storeRetry
 		}
@@ -88,6 +90,11 @@ func (t *raftTransport) AppendEntries(id raft.ServerID, target raft.ServerAddres
 		}
 		pause = min(2*pause, longest)
 	}
+}
+
+// isHeartbeat reports whether a request says nothing about the log.
+func isHeartbeat(r *raft.AppendEntriesRequest) bool {
+	return len(r.Entries) == 0 && r.PrevLogEntry == 0 && r.LeaderCommitIndex == 0
 }
 
 // isStoreFailure reports whether a node has refused a request for another reason than its term or a mismatch.
@@ -181,7 +188,7 @@ func (t *raftTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 // Close implements raft.WithClose.
 func (t *raftTransport) Close() error {
 	t.close()
-	return t.NetworkTransport.Close()
+	return errors.Join(t.heartbeats.Close(), t.NetworkTransport.Close())
 }
 
 // RequestPreVote implements raft.WithPreVote.
@@ -189,11 +196,11 @@ func (t *raftTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddre
 	if t.mute() {
 		return errMute
 	}
-	return pastDeadConnections(func() error { return t.NetworkTransport.RequestPreVote(id, target, args, resp) })
+	return pastDeadConnections(func() error { return t.heartbeats.RequestPreVote(id, target, args, resp) })
 }
 
-// pooledConnections is the number of idle connections that the transport keeps to each node: one each for
-// Raft's heartbeats and entries, the quorum, and commit notices.
+// pooledConnections is the number of idle connections that a pool keeps to each node: one each for entries, commit
+// notices and the quorum, and a spare.
 const pooledConnections = 4
 
 // pastDeadConnections repeats a request that fails because a pooled connection has ended since its last
@@ -210,7 +217,19 @@ func pastDeadConnections(request func() error) error {
 func newRaftTransport(id string, streams *streams, dial func(ctx context.Context, id, service string) (net.Conn, error), mute func() bool, logger hclog.Logger) *raftTransport {
 	layer := &raftLayer{Listener: NewListener(), id: id, dial: dial}
 	streams.handle(serviceRaft, layer.Serve)
-	t := &raftTransport{mute: mute, quorum: newQuorum(), NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+	t := &raftTransport{
+		NetworkTransport: newRaftPool(layer, logger),
+		heartbeats:       newRaftPool(&raftLayer{Listener: NewListener(), id: id, dial: dial}, logger),
+		mute:             mute,
+		quorum:           newQuorum(),
+	}
+	t.closed, t.close = context.WithCancel(context.Background())
+	return t
+}
+
+// newRaftPool returns the library's transport over layer.
+func newRaftPool(layer *raftLayer, logger hclog.Logger) *raft.NetworkTransport {
+	return raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream:  layer,
 		MaxPool: pooledConnections,
 		// Disable pipelining. Overlapping requests can stall forever after a disk has been slow for a
@@ -218,9 +237,7 @@ func newRaftTransport(id string, streams *streams, dial func(ctx context.Context
 		MaxRPCsInFlight: 1,
 		Timeout:         raftTimeout,
 		Logger:          logger,
-	})}
-	t.closed, t.close = context.WithCancel(context.Background())
-	return t
+	})
 }
 
 // raftLayer implements raft.StreamLayer.

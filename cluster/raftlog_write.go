@@ -30,8 +30,6 @@ type slowLock chan struct{}
 func (l slowLock) Lock()   { l <- struct{}{} }
 func (l slowLock) Unlock() { <-l }
 
-func (l slowLock) held() bool { return len(l) > 0 }
-
 // occupy locks writing until release is called. Holding the lock for longer than limit is fatal,
 // because other nodes are waiting for this disk.
 func (l *raftLog) occupy() (release func()) {

@@ -59,7 +59,6 @@ func (a answer) lastChange() uint64 { return cmp.Or(a.Changed, a.Index) }
 // directly.
 type session struct {
 	heartbeat func() heartbeat // returns the current heartbeat contents
-	oddTicks  bool             // see untilHeartbeat; set before the node listens
 
 	clock *clock         // source of all times in this struct
 	until atomic.Int64   // end of the lease
@@ -263,19 +262,6 @@ func (s *session) broken() {
 	}
 }
 
-// untilHeartbeat returns the time until this process's next tick. It uses every other one of the leader's, from the one
-// at which its gossip has started.
-func (s *session) untilHeartbeat() time.Duration {
-	even := tick.Until(heartbeatInterval)
-	switch {
-	case !s.oddTicks:
-		return even
-	case even > leaderTick:
-		return even - leaderTick
-	}
-	return even + leaderTick
-}
-
 // run exchanges heartbeats with the leader over conn, until the connection fails or ctx ends.
 func (s *session) run(ctx context.Context, conn net.Conn) {
 	defer s.broken()
@@ -304,7 +290,7 @@ func (s *session) run(ctx context.Context, conn net.Conn) {
 		if out.Encode(s.next()) != nil || s.clock.now()-time.Duration(last.Load()) > leaseTime {
 			return
 		}
-		due.Reset(s.untilHeartbeat())
+		due.Reset(tick.Until(heartbeatInterval))
 		select {
 		case <-s.wake:
 		case <-due.C:

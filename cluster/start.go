@@ -10,7 +10,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"amqpd/disk"
-	"amqpd/internal/tick"
 )
 
 // Start opens the node's ports and returns. Discovery, and then joining or bootstrapping a cluster,
@@ -128,9 +127,6 @@ func (n *Node) listen() error {
 		return err
 	}
 	self.News = nil
-	// memberlist's timers count from its start. Started at a tick, they share the wake-ups of the other periodic work.
-	n.session.oddTicks = tick.Until(heartbeatInterval) > leaderTick
-	time.Sleep(n.session.untilHeartbeat())
 	udp, err := n.bind(n.listenAddress())
 	if err != nil {
 		return err
