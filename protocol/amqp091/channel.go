@@ -20,6 +20,8 @@ type channel struct {
 	// copied means that the message is in the assembler's memory and not in the read buffer. The next
 	// message reuses that memory, so the batch is flushed first.
 	copied bool
+
+	confirms confirmHabit
 }
 
 // channelFrame handles a frame of a running connection on a channel other than 0.
@@ -48,7 +50,7 @@ func (c *conn) channelFrame(f *amqp.Frame) error {
 		return ch.content.Method(id, args) // an error: content is due
 	case id == amqp.MethodBasicPublish:
 		c.partial++
-		c.messages++
+		ch.countPublish()
 		return ch.content.Method(id, args)
 	case id == amqp.MethodBasicAck: // as frequent as messages, so parsed without allocating
 		c.messages++
@@ -115,6 +117,9 @@ func (ch *channel) method(id amqp.MethodID, args []byte) error {
 		ch.reply(&amqp.ChannelFlowOk{Active: true})
 	case *amqp.AccessRequest: // from AMQP 0-8; old clients still send it
 		ch.reply(&amqp.AccessRequestOk{Ticket: 1})
+	case *amqp.ConfirmSelect:
+		ch.confirms.selected = true
+		return ch.start(m, func() error { return ch.broker.Do(m) })
 	default:
 		return ch.start(m, func() error { return ch.broker.Do(m) })
 	}
@@ -170,6 +175,7 @@ func (ch *channel) reply(m protocol.Method) {
 func (ch *channel) close() {
 	ch.broker.Close()
 	ch.content.Reset()
+	ch.resetHabit()
 	ch.closing = true
 }
 

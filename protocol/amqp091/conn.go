@@ -79,8 +79,10 @@ type conn struct {
 	unanswered []uint16           // channels whose latest task is a method with no-wait; it may have ended
 	admitting  uint16             // the channel that is in Conn.Admit, or 0
 
-	messages int // publishes and acknowledgements in this Decode
-	flood    gather.Trial
+	messages       int    // publishes and acknowledgements in this Decode
+	reads          uint64 // completed calls of Decode
+	confirmWaiters int    // channels that wait for each confirm; see confirmHabit
+	flood          gather.Trial
 }
 
 // Decode implements [protocol.Codec].

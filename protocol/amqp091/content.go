@@ -55,7 +55,7 @@ func (c *conn) publishWhole(b []byte) (used int, err error) {
 	if used == 0 {
 		return 0, nil
 	}
-	c.messages++
+	ch.countPublish()
 	m := ch.content.Content()
 	err = ch.broker.Publish(&m.Publish, m.HeaderPayload, m.Body)
 	if err != nil {
