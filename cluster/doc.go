@@ -128,6 +128,35 @@
 // (restored.go). The node then registers as having lost data. If it forms a majority before anybody can tell,
 // the members that know better notice when they return (fork.go).
 //
+// # What is assumed of hashicorp/raft
+//
+// The library promises none of this. Read the list again, and the library's error paths, before updating it.
+//
+//   - It sends the deprecated fields Leader and Candidate but does not read them, so they can carry a
+//     node's progress (TestLibrary_DeprecatedFieldsArriveUnread).
+//   - A refusal in the same term without NoRetryBackoff is a failed write, and the request may be repeated
+//     (TestLibrary_MismatchIsNoStoreFailure, TestTransport_FullFollowerKeepsItsStateAndCatchesUp).
+//   - It stores a vote's term and then its candidate, under known keys (TestLibrary_StoresAVoteTermFirst).
+//   - It answers a heartbeat without waiting for its disk (TestLibrary_HeartbeatsPassASlowDisk).
+//   - A leader stays for as long as its heartbeats are answered (TestFailover_SlowDialsKeepTheLeader).
+//   - It takes a commit index from a request that it did not make (TestCommitNotifier_ProposalsDoNotWaitForATick).
+//   - A TimeoutNow to itself starts an election that voters with a leader take part in
+//     (TestFailover_SilentLeaderCostsNoLease).
+//   - It deletes a suffix only right before it stores the replacement, and after a failure expects the log
+//     unchanged (TestRaftErrors_WhileEntriesAreReplaced, TestRaftErrors_FailedRemovalFailsNoAppend).
+//   - It expects that after a failed snapshot too, and hands the store's own reader to the machine
+//     (TestRaftErrors_WhileASnapshotIsInstalled).
+//   - Of a snapshot's last entry it needs only the term (TestRaftStore_ContinuesASnapshot, TestMembership_Snapshot).
+//
+// These faults of the library are worked around:
+//
+//   - VerifyLeader counts non-voters and old responses (TestQuorum_NonVotersProveNothing,
+//     TestQuorum_EarlierResponsesProveNothing).
+//   - It installs a snapshot that is older than its state (TestTransport_OldSnapshotIsNotInstalled).
+//   - It commits entries that no request has matched (TestLibrary_CommitsOnlyWhatARequestMatches).
+//   - It undoes a change of members before the replacement is stored (TestRaftErrors_RevertedMembersAreCommitted).
+//   - It panics if a term cannot be stored, so the node ends first (TestRaftLog_FailedSyncEndsTheNode).
+//
 // # Assumptions and limits
 //
 // The secret grants full access and should be long and random. A Keyring can also require

@@ -40,7 +40,7 @@ func (n *Node) startRaft() error {
 	if err != nil {
 		return err
 	}
-	r, err := raft.NewRaft(config, n.fsm, store, n.raftLog, n.snapshots, n.transport)
+	r, err := raft.NewRaft(config, storeFSM{n.fsm, store}, store, n.raftLog, n.snapshots, n.transport)
 	if err != nil {
 		return fmt.Errorf("%w; to resync this node from the other members, move %s away", err, n.config.Dir)
 	}
@@ -149,15 +149,19 @@ func (n *Node) pause(d time.Duration) {
 }
 
 // keepLogShort takes a snapshot when the Raft log has outgrown the last one, and logs an error when
-// the disk is full.
+// the disk is full or the node stays behind.
 func (n *Node) keepLogShort() {
 	said := ""
 	for {
+		committed := n.session.committed.Load()
 		n.pause(logInterval)
 		if n.ctx.Err() != nil {
 			return
 		}
 		trouble := ""
+		if n.fsm.index() < committed {
+			trouble = "this node lacks changes to definitions that its cluster made over " + logInterval.String() + " ago: check its disk and network"
+		}
 		if err := n.shorten(); err != nil {
 			trouble = "cannot take a Raft snapshot, so the Raft log keeps growing: " + err.Error()
 		}

@@ -150,6 +150,10 @@ func (t *raftTransport) pass(rpc raft.RPC) {
 		go skipSnapshot(rpc, snapshot.Term)
 		return
 	}
+	entries, is := rpc.Command.(*raft.AppendEntriesRequest)
+	if is { // the library would commit up to the end of its log, which may be a deposed leader's
+		entries.LeaderCommitIndex = min(entries.LeaderCommitIndex, entries.PrevLogEntry+uint64(len(entries.Entries)))
+	}
 	select {
 	case t.admitted <- rpc:
 	case <-t.closed.Done():

@@ -132,15 +132,21 @@ func (l *raftLog) GetLog(index uint64, log *raft.Log) error {
 func (l *raftLog) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{log}) }
 
 // StoreLogs implements raft.LogStore.
-func (l *raftLog) StoreLogs(logs []*raft.Log) error {
+func (l *raftLog) StoreLogs(logs []*raft.Log) error { return l.store(logs, false) }
+
+// store appends entries. With replace, the same batch first drops the entries from their first index on.
+func (l *raftLog) store(logs []*raft.Log, replace bool) error {
 	if len(logs) == 0 {
 		return nil
 	}
 	// Raft's own entries may use the reserve, or the node could not act as leader.
 	urgent := !slices.ContainsFunc(logs, func(log *raft.Log) bool { return log.Type == raft.LogCommand })
 	return l.append(urgent, func(b []byte) ([]byte, error) {
-		if next := l.nextIndex(); logs[0].Index < next {
-			return nil, fmt.Errorf("BUG: entry %d where %d is next", logs[0].Index, next)
+		switch {
+		case replace:
+			b = appendIndex(b, recordCut, logs[0].Index)
+		case logs[0].Index < l.nextIndex():
+			return nil, fmt.Errorf("BUG: entry %d where %d is next", logs[0].Index, l.nextIndex())
 		}
 		for _, log := range logs {
 			b = appendEntry(b, log)

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -200,8 +201,9 @@ func (f *raftFile) clear() error {
 	if err := f.f.Allocate(f.size); err != nil {
 		return err
 	}
-	f.dirty = false
-	return f.f.Sync()
+	err := f.f.Sync()
+	f.dirty = err != nil
+	return err
 }
 
 // apply applies the records of batch b, which is at the end of file, to the in-memory state.
@@ -220,7 +222,8 @@ func (l *raftLog) apply(file *raftFile, b []byte) error {
 		at += size
 	}
 	file.end += int64(len(b))
-	return l.dropFiles()
+	l.dropFiles()
+	return nil
 }
 
 // applyRecord applies one record to the in-memory state. The caller holds mu.
@@ -263,19 +266,21 @@ func (l *raftLog) applyRecord(kind recordKind, body []byte, at place) error {
 	return nil
 }
 
-// dropFiles removes the files before the one that holds the first entry. The caller holds mu.
-func (l *raftLog) dropFiles() error {
+// dropFiles removes the files before the one that holds the first entry. A failure is left to the next batch: this one
+// is durable, and Raft would not know that if it got an error. The caller holds mu.
+func (l *raftLog) dropFiles() {
 	keep := l.files[len(l.files)-1]
 	if len(l.places) > 0 {
 		keep = l.places[0].file
 	}
 	for l.files[0] != keep {
 		old := l.files[0]
+		err := l.fs.Remove(old.name)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return
+		}
+		old.f.Close()
 		l.files = slices.Delete(l.files, 0, 1)
 		l.size.Add(-old.size)
-		if err := errors.Join(old.f.Close(), l.fs.Remove(old.name)); err != nil {
-			return err
-		}
 	}
-	return nil
 }

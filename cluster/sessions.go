@@ -65,6 +65,8 @@ type session struct {
 	sure  atomic.Int64   // end of the latest lease whose index this process has applied
 	later []pendingLease // later leases whose indexes are not applied yet, oldest first; guarded by mu
 
+	committed atomic.Uint64 // index of the last change, as of the leader's latest answer
+
 	mu      sync.Mutex
 	seq     uint64
 	sent    map[uint64]time.Duration // send time of each unanswered heartbeat
@@ -227,6 +229,9 @@ func (s *session) begin() (seq, wanted uint64, urgent bool) {
 // answered processes an answer from the leader.
 func (s *session) answered(a answer) {
 	s.allHave(a.All)
+	if a.Index > 0 {
+		s.committed.Store(a.lastChange())
+	}
 	if a.Late {
 		signal(s.late)
 	}

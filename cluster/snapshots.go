@@ -151,10 +151,14 @@ func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if err != nil {
 		return nil, nil, errors.Join(err, f.Close())
 	}
-	return meta, struct {
-		io.Reader
-		io.Closer
-	}{bufio.NewReaderSize(io.NewSectionReader(f, 0, meta.Size), 256<<10), f}, nil
+	return meta, snapshotReader{bufio.NewReaderSize(io.NewSectionReader(f, 0, meta.Size), 256<<10), f, meta}, nil
+}
+
+// snapshotReader reads the state in a snapshot.
+type snapshotReader struct {
+	io.Reader
+	io.Closer
+	meta *raft.SnapshotMeta
 }
 
 // open returns a snapshot's metadata, file and expected checksum.
