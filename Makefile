@@ -49,32 +49,32 @@ help: ## this list
 matching = $$(go list ./... | grep -E '$1')
 except = $$(go list ./... | grep -vE '$1')
 # The folders of test/ that belong to `make test`, and those that need programs other than Go.
-QUICK = ^amqpd/test/(behaviour|crash|failover|powercut|upgrade)$$
-SYSTEM = ^amqpd/test/(containers|manual)$$
+QUICK = ^amqpd/test/(protocol/amqp091|storage/(crash|powercut)|cluster/failover|operations/upgrade|sim/overlay)$$
+SYSTEM = ^amqpd/test/operations/(containers|docs)$$
 # $(call pass,NAME) is go test with progress and a summary. Vet is part of lint.
-pass = go run ./test/runner test $1 -vet=off -timeout $(TEST_TIMEOUT) $(if $(ONLY),-run '$(ONLY)')
+pass = go run ./test/tools/runner test $1 -vet=off -timeout $(TEST_TIMEOUT) $(if $(ONLY),-run '$(ONLY)')
 
 test: fetch-modules tested ## the quick tests, which need only Go; PKG=./store ONLY=TestName selects some
 	@echo "Compiling and running the tests. The first time, this takes about five minutes on two cores."
 	@$(call pass,quick) -p 6 $(or $(PKG),./amqp ./store ./cluster ./broker ./mgmt ./server $(call matching,$(QUICK)) $(call except,^amqpd/test/))
 
 # These packages spend most of their time waiting, so they start first and overlap with the others.
-WAITING = ./test/cluster ./test/scale ./test/disk ./test/mirror ./test/abuse ./test/backlog ./test/pressure ./test/mqtt
-# Without a rate, the publishers of test/mirror take all cores for as long as its faults last. `make system` has none.
+WAITING = ./test/cluster/membership ./test/perf/scale ./test/storage/disk ./test/cluster/replication ./test/protocol/badclients ./test/storage/backlog ./test/storage/pressure ./test/protocol/mqtt
+# Without a rate, the publishers of test/cluster/replication take all cores for as long as its faults last. `make system` has none.
 test-rest: fetch-modules tested releases ## the other tests that need only Go: clusters, faults, mixed versions
 	@MIRROR_RATE=$(or $(MIRROR_RATE),200) $(call pass,rest) -p 6 $(WAITING) $$(go list ./test/... | grep -vE '^amqpd/test$$|$(QUICK)|$(SYSTEM)')
-	@$(call pass,rest) -count=1 -run 'TestRelease[A-Z]' ./test/upgrade
+	@$(call pass,rest) -count=1 -run 'TestRelease[A-Z]' ./test/operations/upgrade
 
 test-all: export TEST_RECORD = $(CURDIR)/bin/tests.tsv
 test-all: ## everything, as in CI: test and suites; fails on a skip that is not in test/skips.txt
 	@mkdir -p bin && rm -f "$$TEST_RECORD"
 	@$(MAKE) --no-print-directory test
 	@$(MAKE) --no-print-directory suites
-	@go run ./test/runner skips test/skips.txt
+	@go run ./test/tools/runner skips test/skips.txt
 
 # Cheapest first. The second passes and the system tests mostly wait, so they share the cores.
 suites: fetch lint api ## all checks but `make test`; as root on Debian it installs what they need
-	test/suites/system-packages
+	test/compat/clients/system-packages
 	@$(MAKE) --no-print-directory test-rest
 	@$(MAKE) --no-print-directory -j2 unit-race system unit-in-cluster behaviour-4
 	@$(MAKE) --no-print-directory -j2 clients simulate
@@ -84,10 +84,10 @@ unit: test test-rest ## all Go tests, without installing anything
 
 # Downloads, with retries. The client suites fetch their own dependencies.
 fetch-modules:
-	@GOFLAGS="-pgo=off $$USER_GOFLAGS" test/again go list -test -deps ./... >/dev/null
+	@GOFLAGS="-pgo=off $$USER_GOFLAGS" test/tools/retry go list -test -deps ./... >/dev/null
 fetch: fetch-modules
-	GOGC=400 test/again go run $(GOLANGCI) version
-	test/again test/api/check fetch
+	GOGC=400 test/tools/retry go run $(GOLANGCI) version
+	test/tools/retry test/compat/goapi/check fetch
 
 # Vet needs only the types of what it compiles, so that is not optimized.
 lint: ## gofmt, golangci-lint, vet for macOS and go mod tidy
@@ -97,12 +97,12 @@ lint: ## gofmt, golangci-lint, vet for macOS and go mod tidy
 	go mod tidy -diff
 
 api: ## check that every exported Go name of a release still works
-	test/api/check
+	test/compat/goapi/check
 
 # The race detector would find nothing in packages without goroutines, nor in test/, whose broker is another
-# process (except in test/powercut). Under it, store, stream and cluster check only a sample of their faults and seeds.
+# process (except in test/storage/powercut). Under it, store, stream and cluster check only a sample of their faults and seeds.
 SERIAL = ^amqpd/(amqp|policy|queue|schedule|cluster/meta|mirror|test|test/.*)$$
-RACING = $(call except,$(SERIAL)) ./test/powercut
+RACING = $(call except,$(SERIAL)) ./test/storage/powercut
 # Clearing the shadow of a large allocation in place saves the page faults of mapping it again.
 RACE_OPTIONS = atexit_sleep_ms=0 clear_shadow_mmap_threshold=1073741824
 PLAIN = $$(go list ./... | grep -E '$(SERIAL)' | grep -v powercut) ./store
@@ -110,17 +110,17 @@ unit-race: tested ## all concurrent packages under the race detector, which need
 	@GORACE="$(RACE_OPTIONS)" $(call pass,race) -race -p 3 -parallel 6 $(RACING)
 	@$(call pass,race) -race -run Beside ./cluster/meta
 
-# The broker's tests again, each on the only node of a cluster, and test/behaviour again with the
+# The broker's tests again, each on the only node of a cluster, and test/protocol/amqp091 again with the
 # clients on one node and the queues on another.
-unit-in-cluster: tested ## the broker's tests and test/behaviour in a cluster
+unit-in-cluster: tested ## the broker's tests and test/protocol/amqp091 in a cluster
 	@BROKER_IN_CLUSTER=1 $(call pass,cluster) -parallel 6 ./broker
-	@AMQPD_BINARY=$(CURDIR)/test/elsewhere $(call pass,cluster) -count=1 ./test/behaviour
+	@AMQPD_BINARY=$(CURDIR)/test/tools/remote-queues $(call pass,cluster) -count=1 ./test/protocol/amqp091
 
-behaviour-4: tested ## test/behaviour with the defaults of RabbitMQ 4
-	@AMQPD_RABBITMQ_GENERATION=4 $(call pass,generation4) -count=1 ./test/behaviour
+behaviour-4: tested ## test/protocol/amqp091 with the defaults of RabbitMQ 4
+	@AMQPD_RABBITMQ_GENERATION=4 $(call pass,generation4) -count=1 ./test/protocol/amqp091
 
 system: tested ## containers, the commands in the docs, and mirrors at full speed; many skip without root
-	@$(call pass,system) -count=1 ./test/mirror $(call matching,$(SYSTEM))
+	@$(call pass,system) -count=1 ./test/cluster/replication $(call matching,$(SYSTEM))
 
 # It has no real deadlines, so it takes only the time that the client suites leave.
 simulate: ## whole clusters under random faults, on simulated time
@@ -135,10 +135,10 @@ test test-rest unit-race behaviour-4 system slow clients mixed-versions: export 
 
 export AMQPD_RELEASES ?= $(CURDIR)/bin/releases
 releases:
-	@test/releases "$$AMQPD_RELEASES"
+	@test/tools/build-releases "$$AMQPD_RELEASES"
 
 clients: build ## real clients and the browser, against the binary as it is shipped
-	test/suites/all
+	test/compat/clients/all
 
 long: ## list the long runs and measurements; NAME=crash starts one
 	@$(if $(NAME),$(MAKE) --no-print-directory $(or $(filter $(NAME),$(LONG)),$(error no long run is named $(NAME); `make long` lists them)),$(LIST_LONG))

@@ -20,5 +20,5 @@
 //	                             rows, text ─► format.go ─► standard output
 //
 // Commands only translate between RabbitMQ's interface and the management API; no broker logic lives
-// here. test/commands compares every command with RabbitMQ's own.
+// here. test/compat/cli compares every command with RabbitMQ's own.
 package ctl

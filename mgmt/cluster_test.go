@@ -12,13 +12,13 @@ import (
 	wire "github.com/rabbitmq/amqp091-go"
 
 	"amqpd/broker"
-	"amqpd/test/town"
+	"amqpd/test/node/memcluster"
 )
 
 // inCluster runs a test against the APIs of several nodes.
-func inCluster(t *testing.T, size int, test func(w *town.Town, apis []*fixture)) {
+func inCluster(t *testing.T, size int, test func(w *memcluster.Cluster, apis []*fixture)) {
 	t.Helper()
-	town.Run(t, size, func(w *town.Town) {
+	memcluster.Run(t, size, func(w *memcluster.Cluster) {
 		var apis []*fixture
 		for i := range w.Brokers {
 			apis = append(apis, apiOf(w, i))
@@ -28,7 +28,7 @@ func inCluster(t *testing.T, size int, test func(w *town.Town, apis []*fixture))
 }
 
 // apiOf returns the API of a node that has just started.
-func apiOf(w *town.Town, i int) *fixture {
+func apiOf(w *memcluster.Cluster, i int) *fixture {
 	s := New(Options{Broker: w.Brokers[i]})
 	w.AtEnd(func() { s.Stop(w.T.Context()) })
 	return &fixture{s, w.T}
@@ -38,7 +38,7 @@ const publishToQ = `{"properties":{"delivery_mode":2},"routing_key":"q","payload
 
 // Every operation on a queue's messages works through any node.
 func TestCluster_MessagesOfOtherNodes(t *testing.T) {
-	inCluster(t, 3, func(_ *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(_ *memcluster.Cluster, apis []*fixture) {
 		a, b, c := apis[0], apis[1], apis[2]
 		a.want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true,"node":"amqpd@2"}`)
 		b.want(201, "", "PUT", "/api/queues/%2F/other", `{"durable":true,"node":"amqpd@1"}`)
@@ -71,7 +71,7 @@ func TestCluster_MessagesOfOtherNodes(t *testing.T) {
 
 // A filter that every name passes makes the node read all clients. Their relays to the queue's node do not count.
 func TestCluster_PagesOfClientsAgreeWithTheWholeList(t *testing.T) {
-	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		apis[0].want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true,"node":"amqpd@1"}`)
 		for _, total := range []int{9, 18} {
 			for i := range 9 {
@@ -95,7 +95,7 @@ func TestCluster_PagesOfClientsAgreeWithTheWholeList(t *testing.T) {
 
 // The aliveness test does not depend on the node that was asked first, and needs permissions for only one name.
 func TestCluster_AlivenessOfEachNode(t *testing.T) {
-	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		const path, ok = "/api/aliveness-test/%2F", `{"status":"ok"}`
 		for user, read := range map[string]string{"probe": "^aliveness-test$", "other": ""} {
 			apis[0].addUser(user, []string{"monitoring"})
@@ -117,7 +117,7 @@ func TestCluster_AlivenessOfEachNode(t *testing.T) {
 
 // A transfer runs on its queue's node and can be controlled through any node.
 func TestCluster_TransfersOfOtherNodes(t *testing.T) {
-	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		a, b, c := apis[0], apis[1], apis[2]
 		a.want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true,"node":"amqpd@2"}`)
 		a.want(201, "", "PUT", "/api/queues/%2F/to", `{"durable":true}`)
@@ -145,7 +145,7 @@ func TestCluster_TransfersOfOtherNodes(t *testing.T) {
 
 // Proxying a request to another node does not widen the user's permissions.
 func TestCluster_PermissionsAreTheUsersOwn(t *testing.T) {
-	inCluster(t, 2, func(_ *town.Town, apis []*fixture) {
+	inCluster(t, 2, func(_ *memcluster.Cluster, apis []*fixture) {
 		a, b := apis[0], apis[1]
 		a.want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true,"node":"amqpd@2"}`)
 		a.addUser("m", []string{"management"})
@@ -160,7 +160,7 @@ func TestCluster_PermissionsAreTheUsersOwn(t *testing.T) {
 }
 
 func TestCluster_ConnectionsOfOtherNodes(t *testing.T) {
-	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		closed := []<-chan *wire.Error{}
 		for range 3 {
 			closed = append(closed, w.Dial(1).NotifyClose(make(chan *wire.Error, 1)))
@@ -186,7 +186,7 @@ func TestCluster_ConnectionsOfOtherNodes(t *testing.T) {
 // their connections stay open. Once it is reachable again, its consumers resume, and get back the messages
 // that no one else has taken.
 func TestCluster_ConsumersOfASilentNode(t *testing.T) {
-	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		a := apis[0]
 		a.want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true,"node":"amqpd@1"}`)
 		a.want(200, `{"routed":true}`, "POST", "/api/exchanges/%2F/amq.default/publish", publishToQ)
@@ -228,7 +228,7 @@ func TestCluster_ConsumersOfASilentNode(t *testing.T) {
 
 // When a node is down, everything except its queues keeps working.
 func TestCluster_NodeAway(t *testing.T) {
-	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		a := apis[0]
 		a.want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true,"node":"amqpd@3"}`)
 		a.want(200, `{"cluster_links":[{"name":"amqpd@1","sock_addr":"10.0.0.2"},{"name":"amqpd@3","sock_addr":"10.0.0.2"}]}`,
@@ -323,7 +323,7 @@ func (n *fixture) standings() (c clusterNow, nodes string) {
 }
 
 func TestStandings_Features(t *testing.T) {
-	inCluster(t, 2, func(_ *town.Town, ns []*fixture) {
+	inCluster(t, 2, func(_ *memcluster.Cluster, ns []*fixture) {
 		c, _ := ns[0].standings()
 		if len(c.Nodes) != 2 || !slices.Contains(c.Nodes[1].Features, "reattach") {
 			t.Errorf("%+v", c.Nodes)
@@ -344,7 +344,7 @@ func TestStandings_NodeAlone(t *testing.T) {
 
 // Both sides of a partition immediately show which nodes are down and which queues that affects.
 func TestStandings_Partition(t *testing.T) {
-	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		a, cut := apis[0], apis[2]
 		for i := 1; i <= 3; i++ {
 			a.want(201, "", "PUT", fmt.Sprintf("/api/queues/%%2F/q%d", i), fmt.Sprintf(`{"durable":true,"node":"amqpd@%d"}`, i))

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/test/town"
+	"amqpd/test/node/memcluster"
 )
 
 func TestHealth_ListOfProtocols(t *testing.T) {
@@ -32,7 +32,7 @@ func TestHealth_MetadataStore(t *testing.T) {
 
 // The check names the quorum queues that a dead node has taken with it, to those who may see them.
 func TestHealth_QuorumQueuesWithoutLeaders(t *testing.T) {
-	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		const check = "/api/health/checks/quorum-queues-without-elected-leaders/"
 		n := apis[0]
 		n.addUser("stranger", []string{"management"})

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"amqpd/cluster/meta"
-	"amqpd/test/town"
+	"amqpd/test/node/memcluster"
 )
 
 // startSession logs a user of addUser in, and returns the edit that sends a request in that session.
@@ -30,7 +30,7 @@ func wantOnEach(status int, session edit, apis ...*fixture) {
 }
 
 func TestSessions_EndOnAllNodes(t *testing.T) {
-	inCluster(t, 3, func(_ *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(_ *memcluster.Cluster, apis []*fixture) {
 		a, b := apis[0], apis[1]
 		for name, end := range map[string]func(edit){
 			"leaves":  func(session edit) { b.want(204, "", "DELETE", "/api/login", "", session) },
@@ -54,7 +54,7 @@ func TestSessions_EndOnAllNodes(t *testing.T) {
 
 // A session outlives the node that started it and a rolling restart, and needs no majority.
 func TestSessions_OutliveNodes(t *testing.T) {
-	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		apis[0].addUser("u", []string{"management"})
 		session := apis[0].startSession("u")
 		for i := range apis {
@@ -73,7 +73,7 @@ func TestSessions_OutliveNodes(t *testing.T) {
 
 // Use on one node keeps a session valid on the others, and an unused one ends on all.
 func TestSessions_IdleTimeIsShared(t *testing.T) {
-	inCluster(t, 2, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 2, func(w *memcluster.Cluster, apis []*fixture) {
 		a, b := apis[0], apis[1]
 		a.addUser("u", []string{"management"})
 		session := a.startSession("u")
@@ -102,7 +102,7 @@ func TestSessions_IdleTimeIsShared(t *testing.T) {
 
 // A node that missed a logout learns of it, and does not bring the session back.
 func TestSessions_MissedLogout(t *testing.T) {
-	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		apis[0].addUser("u", []string{"management"})
 		session := apis[0].startSession("u")
 		w.CutOff(2)
@@ -115,7 +115,7 @@ func TestSessions_MissedLogout(t *testing.T) {
 
 // A node that takes no passwords accepts no session that another node gave for one.
 func TestSessions_NoPasswords(t *testing.T) {
-	inCluster(t, 2, func(_ *town.Town, apis []*fixture) {
+	inCluster(t, 2, func(_ *memcluster.Cluster, apis []*fixture) {
 		apis[1].restrictions.NoPasswords = true
 		apis[0].addUser("u", []string{"management"})
 		wantOnEach(401, apis[0].startSession("u"), apis[1])

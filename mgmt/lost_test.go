@@ -7,12 +7,12 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/test/town"
+	"amqpd/test/node/memcluster"
 )
 
 // The queues that were lost with a replaced node name it, and requests for them do not wait for it.
 func TestLost_QueuesNameTheirNode(t *testing.T) {
-	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		a := apis[0]
 		for _, name := range []string{"kept", "dropped"} {
 			a.want(201, "", "PUT", "/api/queues/%2F/"+name, `{"durable":true,"node":"amqpd@3"}`)

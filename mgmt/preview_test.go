@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/test/town"
+	"amqpd/test/node/memcluster"
 )
 
 // shownPreview is a preview as the API returns it.
@@ -44,7 +44,7 @@ func (n *fixture) wantEffects(query string, want ...string) {
 }
 
 // declareOnThird declares one queue of each kind, all led by node 3.
-func declareOnThird(w *town.Town, a *fixture) {
+func declareOnThird(w *memcluster.Cluster, a *fixture) {
 	a.want(201, "", "PUT", "/api/policies/%2F/pin", `{"pattern":"^pinned","definition":{"ha-mode":"nodes","ha-params":["amqpd@3"]}}`)
 	a.want(201, "", "PUT", "/api/policies/%2F/all", `{"pattern":"^strict","definition":{"ha-mode":"all","ha-min-in-sync":3}}`)
 	for name, fields := range map[string]string{
@@ -62,7 +62,7 @@ func declareOnThird(w *town.Town, a *fixture) {
 
 // A drain that moves queues, and the stop after it, do what the preview says.
 func TestPreview_Drain(t *testing.T) {
-	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		a := apis[0]
 		declareOnThird(w, a)
 		a.wantEffects("action=drain", "own deleted exclusive", "transient deleted no_replicas", "pinned unavailable cannot_move",
@@ -95,18 +95,18 @@ func TestPreview_Drain(t *testing.T) {
 
 // No queue is moved to a node that is draining too.
 func TestPreview_AllNodesDrain(t *testing.T) {
-	inCluster(t, 3, func(_ *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(_ *memcluster.Cluster, apis []*fixture) {
 		a := apis[0]
 		a.want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true,"node":"amqpd@3"}`)
 		for i := range apis {
-			a.want(204, "", "POST", "/api/nodes/"+town.Name(i)+"/actions", `{"action":"drain","move_queues":true}`)
+			a.want(204, "", "POST", "/api/nodes/"+memcluster.Name(i)+"/actions", `{"action":"drain","move_queues":true}`)
 		}
 		a.wantEffects("action=drain&move_queues=true", "q unavailable cannot_move")
 	})
 }
 
 func TestPreview_LeaveAndRemove(t *testing.T) {
-	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		a := apis[0]
 		declareOnThird(w, a)
 		a.wantEffects("action=leave", "own deleted exclusive", "quorum fewer_replicas", "strict fewer_replicas", "pinned moves", "q moves", "transient moves")
@@ -122,7 +122,7 @@ func TestPreview_LeaveAndRemove(t *testing.T) {
 }
 
 func TestPreview_Rebalance(t *testing.T) {
-	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		a := apis[0]
 		for i := range 6 {
 			a.want(201, "", "PUT", fmt.Sprintf("/api/queues/%%2F/q%d", i), `{"durable":true}`)
@@ -153,7 +153,7 @@ func TestPreview_BadRequests(t *testing.T) {
 	if p := alone.preview("/api/rebalance/queues/preview"); len(p.Queues) != 0 {
 		t.Errorf("a single node would rebalance %+v", p.Queues)
 	}
-	inCluster(t, 2, func(_ *town.Town, apis []*fixture) {
+	inCluster(t, 2, func(_ *memcluster.Cluster, apis []*fixture) {
 		a := apis[0]
 		a.want(404, "", "GET", "/api/nodes/amqpd@9/preview?action=drain", "")
 		for _, query := range []string{"", "action=stop", "action=drain&limit=-1"} {

@@ -9,7 +9,7 @@ import (
 
 	wire "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/test/town"
+	"amqpd/test/node/memcluster"
 )
 
 // Every node shows which connections publish to a queue and which hold its messages.
@@ -20,7 +20,7 @@ func TestQueueClients(t *testing.T) {
 		Consumers int
 		Unacked   int `json:"messages_unacknowledged"`
 	}
-	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		a := apis[0]
 		a.want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true,"arguments":{"x-queue-type":"quorum"}}`)
 		a.want(201, "", "PUT", "/api/queues/%2F/unused", `{"durable":true,"arguments":{"x-queue-type":"quorum"}}`)
@@ -52,7 +52,7 @@ func TestQueueClients(t *testing.T) {
 
 // The queue, the client and the API are on three nodes. A client that has left does not count against the next.
 func TestQueueClients_AGetterThatHangs(t *testing.T) {
-	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		const stuck = "/api/queues/%2F/q?columns=name,stuck"
 		n := apis[2]
 		apis[0].want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true}`)
@@ -80,7 +80,7 @@ func TestQueueClients_AGetterThatHangs(t *testing.T) {
 
 // A node learns of another's connection only when somebody looks.
 func TestRates_ADiscoveredConnectionHasNoSpike(t *testing.T) {
-	inCluster(t, 2, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 2, func(w *memcluster.Cluster, apis []*fixture) {
 		apis[0].startSampling()
 		ch, highest := w.Dial(1), 0.0
 		for second := range 80 {

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/test/town"
+	"amqpd/test/node/memcluster"
 )
 
 type queueFigures struct {
@@ -28,13 +28,13 @@ func (n *fixture) figuresOfQ() (f queueFigures) {
 func TestAge_SurvivesFailoverAndRestart(t *testing.T) {
 	for _, c := range []struct {
 		name, kind string
-		lose       func(*town.Town, int)
+		lose       func(*memcluster.Cluster, int)
 	}{
-		{"mirrored, cut off", "classic", (*town.Town).CutOff},
-		{"quorum, stopped", "quorum", (*town.Town).Stop},
+		{"mirrored, cut off", "classic", (*memcluster.Cluster).CutOff},
+		{"quorum, stopped", "quorum", (*memcluster.Cluster).Stop},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+			inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 				w.Mirror()
 				apis[0].want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true,"arguments":{"x-queue-type":"`+c.kind+`"}}`)
 				var published []time.Time
@@ -86,14 +86,14 @@ func TestAge_SurvivesFailoverAndRestart(t *testing.T) {
 }
 
 func TestRates_MovingALeaderIsNoTraffic(t *testing.T) {
-	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		apis[0].want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true,"arguments":{"x-queue-type":"quorum"}}`)
 		for _, n := range apis {
 			n.startSampling()
 		}
 		highest := 0.0
 		for turn, seconds := range []int{41, 12, 13, 14, 12} {
-			apis[2].want(204, "", "POST", "/api/queues/%2F/q/actions", `{"action":"lead","node":"`+town.Name(turn%2)+`"}`)
+			apis[2].want(204, "", "POST", "/api/queues/%2F/q/actions", `{"action":"lead","node":"`+memcluster.Name(turn%2)+`"}`)
 			for range seconds {
 				apis[2].want(200, "", "POST", "/api/exchanges/%2F/amq.default/publish", publishToQ)
 				w.Pass(time.Second)
@@ -110,7 +110,7 @@ func TestRates_MovingALeaderIsNoTraffic(t *testing.T) {
 
 // A group's lag is recorded although nobody watches and the stream is idle.
 func TestLag_OfAnIdleGroup(t *testing.T) {
-	inCluster(t, 2, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 2, func(w *memcluster.Cluster, apis []*fixture) {
 		apis[0].want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true,"arguments":{"x-queue-type":"stream"}}`)
 		for range 3 {
 			apis[0].want(200, "", "POST", "/api/exchanges/%2F/amq.default/publish", publishToQ)

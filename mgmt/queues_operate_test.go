@@ -6,11 +6,11 @@ import (
 	"testing"
 
 	"amqpd/cluster/meta"
-	"amqpd/test/town"
+	"amqpd/test/node/memcluster"
 )
 
 func TestPause_ThroughAnotherNode(t *testing.T) {
-	inCluster(t, 2, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 2, func(w *memcluster.Cluster, apis []*fixture) {
 		const q, get = "/api/queues/%2F/q", `{"count":1,"ackmode":"ack_requeue_true","encoding":"auto"}`
 		a, b := apis[0], apis[1]
 		a.want(201, "", "PUT", q, `{"durable":true}`)
@@ -68,7 +68,7 @@ func (n *fixture) acts(done bool, action string, position uint64, edits ...edit)
 }
 
 func TestOperate_APositionNamesOneMessage(t *testing.T) {
-	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		n := apis[1]
 		var positions []uint64
 		for _, kind := range []string{"classic", "classic", "quorum", "quorum"} {

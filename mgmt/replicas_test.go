@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"amqpd/cluster/meta"
-	"amqpd/test/town"
+	"amqpd/test/node/memcluster"
 )
 
 // shownQueue is a queue with its replicas, as the API returns it.
@@ -45,7 +45,7 @@ const haAll = `{"pattern":"^m","definition":{"ha-mode":"all"}}`
 // Any node reports a queue's replicas and their lag, and can move its leader. RabbitMQ's fields keep
 // their meaning.
 func TestCopies_LeadMoves(t *testing.T) {
-	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		a, b, c := apis[0], apis[1], apis[2]
 		a.want(201, "", "PUT", "/api/policies/%2F/ha", haAll)
 		a.want(201, "", "PUT", "/api/queues/%2F/m", `{"durable":true}`)
@@ -95,7 +95,7 @@ func TestCopies_LeadMoves(t *testing.T) {
 
 // The only node of a cluster has nowhere to move its queues.
 func TestCopies_OnlyNode(t *testing.T) {
-	inCluster(t, 1, func(_ *town.Town, apis []*fixture) {
+	inCluster(t, 1, func(_ *memcluster.Cluster, apis []*fixture) {
 		a := apis[0]
 		a.want(201, "", "PUT", "/api/policies/%2F/ha", haAll)
 		a.want(201, "", "PUT", "/api/queues/%2F/m", `{"durable":true}`)
@@ -109,7 +109,7 @@ func TestCopies_OnlyNode(t *testing.T) {
 // With ha-sync-mode manual, a new replica gets only new messages. It is in sync once the older
 // messages are gone or an operator syncs it.
 func TestCopies_Sync(t *testing.T) {
-	inCluster(t, 2, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 2, func(w *memcluster.Cluster, apis []*fixture) {
 		a, b := apis[0], apis[1]
 		publish := func(name string, n int) {
 			for range n {
@@ -150,7 +150,7 @@ func TestCopies_CancelSync(t *testing.T) {
 		{"POST", "/api/queues/%2F/m/actions", `{"action":"sync"}`},
 		{"PUT", "/api/policies/%2F/ha", `{"pattern":"^m","definition":{"ha-mode":"all","max-length":9}}`},
 	} {
-		inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+		inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 			a, b := apis[0], apis[1]
 			a.want(201, "", "PUT", "/api/queues/%2F/m", `{"durable":true}`)
 			for range 3 {
@@ -181,7 +181,7 @@ func TestCopies_CancelSync(t *testing.T) {
 
 // An operator drains a node before stopping it, and removes it once it is permanently down.
 func TestNodeActions(t *testing.T) {
-	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		a, b := apis[0], apis[1]
 		a.want(201, "", "PUT", "/api/policies/%2F/ha", haAll)
 		for i := range 6 {
@@ -230,7 +230,7 @@ func TestNodeActions(t *testing.T) {
 
 // A rebalance with a type or patterns spreads the matching queues and moves no other.
 func TestRebalance_OnlySelected(t *testing.T) {
-	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		a, b := apis[0], apis[1]
 		a.want(201, "", "PUT", "/api/policies/%2F/ha", `{"pattern":"^mirrored","definition":{"ha-mode":"all"}}`)
 		groups := []string{"quorum", "mirrored", "plain", "other"}
@@ -272,7 +272,7 @@ func TestRebalance_OnlySelected(t *testing.T) {
 
 // Delayed messages outlive the node that took them, and their replicas show up in no list of queues.
 func TestDeleteNode_DelayedMessages(t *testing.T) {
-	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		a := apis[0]
 		a.want(201, "", "PUT", "/api/exchanges/%2F/later", `{"type":"x-delayed-message","durable":true,"arguments":{"x-delayed-type":"fanout"}}`)
 		a.want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true}`)
@@ -294,7 +294,7 @@ func TestDeleteNode_DelayedMessages(t *testing.T) {
 
 // A queue of any type reports "minority" if it has too few replicas to confirm messages.
 func TestCopies_Minority(t *testing.T) {
-	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		a := apis[0]
 		for name, least := range map[string]string{"all": "3", "two": "2"} {
 			a.want(201, "", "PUT", "/api/policies/%2F/"+name, `{"pattern":"^`+name+`","definition":{"ha-mode":"all","ha-min-in-sync":`+least+`}}`)
@@ -311,7 +311,7 @@ func TestCopies_Minority(t *testing.T) {
 
 // Quorum queue members can be added and removed one at a time, for one queue or for many.
 func TestReplicas_Cluster(t *testing.T) {
-	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		a, b := apis[0], apis[1]
 		const queue = "/api/queues/quorum/%2F/k"
 		a.want(201, "", "PUT", "/api/queues/%2F/k", `{"durable":true,"arguments":{"x-queue-type":"quorum","x-quorum-initial-group-size":1}}`)
@@ -362,7 +362,7 @@ func TestReplicas_Cluster(t *testing.T) {
 
 // A node that stays down is replaced, and the queue moves no replica until then.
 func TestUpkeep_NodeIsReplaced(t *testing.T) {
-	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		a := apis[0]
 		a.want(201, "", "PUT", "/api/policies/%2F/ha", `{"pattern":"^m","definition":{"ha-mode":"exactly","ha-params":2}}`)
 		a.want(201, "", "PUT", "/api/queues/%2F/m", `{"durable":true}`)
@@ -382,7 +382,7 @@ func TestUpkeep_NodeIsReplaced(t *testing.T) {
 
 // If the policy always promotes, a replica that lacks messages becomes leader.
 func TestUpkeep_PromotesAlways(t *testing.T) {
-	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		a, c := apis[0], apis[2]
 		for name, promote := range map[string]string{"m": "always", "s": "when-synced"} {
 			a.want(201, "", "PUT", "/api/policies/%2F/"+name, `{"pattern":"^`+name+
@@ -447,7 +447,7 @@ func TestReplicas(t *testing.T) {
 
 // A policy that names unknown nodes is stored, because they may join later, and says what it lacks.
 func TestPolicy_UnknownNodes(t *testing.T) {
-	inCluster(t, 2, func(_ *town.Town, apis []*fixture) {
+	inCluster(t, 2, func(_ *memcluster.Cluster, apis []*fixture) {
 		for names, want := range map[string]string{
 			`"amqpd@1","amqpd@2"`:   `[]`,
 			`"amqpd@1","rabbit@2"`:  `{"without_effect":"the cluster has no node named rabbit@2, so only the other nodes get replicas"}`,

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"amqpd/cluster/meta"
-	"amqpd/test/town"
+	"amqpd/test/node/memcluster"
 )
 
 // The users of TestRights, as lists of names. A tenant is named after its tag and has all permissions, as has untagged.
@@ -152,7 +152,7 @@ func TestRights_EveryChangeHasARow(t *testing.T) {
 
 // TestRights runs the real handlers, since many of them check more than the route's access level.
 func TestRights(t *testing.T) {
-	inCluster(t, 1, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 1, func(w *memcluster.Cluster, apis []*fixture) {
 		n := apis[0]
 		n.addUsersOfEachKind()
 		n.addTargets()

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"amqpd/protocol/stream"
-	"amqpd/test/town"
+	"amqpd/test/node/memcluster"
 )
 
 const streamBody = `{"durable":true,"arguments":{"x-queue-type":"stream"}}`
@@ -173,7 +173,7 @@ func TestStreams_Super(t *testing.T) {
 
 // The stream is on one node, its clients are on a second, and a third is asked.
 func TestStreams_Cluster(t *testing.T) {
-	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		leader, n := apis[0], apis[2]
 		leader.want(201, "", "PUT", "/api/queues/%2F/s", streamBody)
 		n.fillStream("s", 0, 2)

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"amqpd/broker"
-	"amqpd/test/town"
+	"amqpd/test/node/memcluster"
 )
 
 func (n *fixture) publishID(exchange, key, id string) {
@@ -20,7 +20,7 @@ func (n *fixture) publishID(exchange, key, id string) {
 }
 
 // traceOf runs a trace on the fake clock during some steps, and returns its events in short form.
-func (n *fixture) traceOf(w *town.Town, query string, login edit, steps ...func()) (events []string) {
+func (n *fixture) traceOf(w *memcluster.Cluster, query string, login edit, steps ...func()) (events []string) {
 	ctx, cancel := context.WithCancel(context.Background())
 	body := make(chan string)
 	go func() {
@@ -54,7 +54,7 @@ func wantTraced(t testing.TB, got []string, want ...string) {
 }
 
 func TestTrace_AcrossNodes(t *testing.T) {
-	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		apis[0].want(201, "", "PUT", "/api/queues/%2F/dead", `{"durable":true}`)
 		apis[1].want(201, "", "PUT", "/api/queues/%2F/q",
 			`{"durable":true,"arguments":{"x-queue-type":"quorum","x-message-ttl":10,"x-dead-letter-exchange":"","x-dead-letter-routing-key":"dead"}}`)
@@ -75,7 +75,7 @@ func TestTrace_AcrossNodes(t *testing.T) {
 }
 
 func TestTrace_Rights(t *testing.T) {
-	inCluster(t, 1, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 1, func(w *memcluster.Cluster, apis []*fixture) {
 		n := apis[0]
 		n.addUser("ann", []string{"management"})
 		allow := func(read string) func() {
@@ -109,7 +109,7 @@ func TestTrace_WrongFilters(t *testing.T) {
 }
 
 func TestDiscarded_ThroughEachNode(t *testing.T) {
-	inCluster(t, 2, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 2, func(w *memcluster.Cluster, apis []*fixture) {
 		for name, c := range map[string]struct {
 			arguments, reason string
 			all, sent         int
@@ -142,7 +142,7 @@ func TestDiscarded_ThroughEachNode(t *testing.T) {
 
 // Messages that the broker itself routes have no publisher to return to.
 func TestUnroutable_DeadLettersAndDelayed(t *testing.T) {
-	inCluster(t, 2, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 2, func(w *memcluster.Cluster, apis []*fixture) {
 		n := apis[0]
 		n.want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true,"arguments":{"x-message-ttl":10,"x-dead-letter-exchange":"amq.direct"}}`)
 		n.want(201, "", "PUT", "/api/queues/%2F/loop", `{"durable":true,"arguments":{"x-message-ttl":10,"x-dead-letter-exchange":""}}`)

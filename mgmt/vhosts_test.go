@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/test/town"
+	"amqpd/test/node/memcluster"
 )
 
 const (
@@ -41,7 +41,7 @@ func TestVhost_Protection(t *testing.T) {
 
 // The protection holds on every node, and after a restart.
 func TestCluster_VhostProtection(t *testing.T) {
-	inCluster(t, 3, func(w *town.Town, apis []*fixture) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		apis[0].want(201, "", "PUT", "/api/vhosts/v", "{}")
 		apis[1].want(204, "", "POST", protection, "")
 		w.Stop(2)

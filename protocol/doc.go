@@ -34,5 +34,5 @@
 // # Adding a protocol
 //
 // Add a package below this one, and pass its [Protocol] to Broker.ServeProtocol. It must not import
-// broker, queue or store. The package in test/toy is a small complete example.
+// broker, queue or store. The package in test/internal/exampleprotocol is a small complete example.
 package protocol

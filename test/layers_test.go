@@ -289,12 +289,14 @@ func banned(b ban, imported string) bool {
 // A protocol reaches the engine only through package protocol. The toy protocol proves that this is
 // enough, so it may import only the two packages that every protocol needs.
 func TestLayers_ProtocolsDoNotImportTheEngine(t *testing.T) {
-	isProtocol := func(s *source) bool { return strings.HasPrefix(s.dir, "protocol/") || s.dir == "test/toy" && !s.test }
+	isProtocol := func(s *source) bool {
+		return strings.HasPrefix(s.dir, "protocol/") || s.dir == "test/internal/exampleprotocol" && !s.test
+	}
 	checked := 0
 	eachSource(t, isProtocol, func(s *source) {
 		checked++
 		allowed := []string{"amqp", "protocol"}
-		if s.dir != "test/toy" {
+		if s.dir != "test/internal/exampleprotocol" {
 			allowed = append(allowed, "message", "protocol/internal/gather", s.dir)
 		}
 		if s.dir == "protocol/amqp10" {

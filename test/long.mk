@@ -14,17 +14,17 @@ required = $(or $($1),$(error set $1 to $2))
 ## Storage
 
 # kill -9 under load, ROUNDS times.
-long.crash = CRASH_ROUNDS=$(ROUNDS) $(RUN) 4h ./test/crash
+long.crash = CRASH_ROUNDS=$(ROUNDS) $(RUN) 4h ./test/storage/crash
 # Power cuts of a whole broker under load, with ROUNDS seeds.
-long.powercut = POWERCUT_ROUNDS=$(ROUNDS) $(RUN) 4h ./test/powercut
+long.powercut = POWERCUT_ROUNDS=$(ROUNDS) $(RUN) 4h ./test/storage/powercut
 # Power cuts and I/O errors at every disk operation of the store, with more seeds and disk images.
 long.enumerate = AMQPD_LONG=1 $(RUN) 2h -run 'Enumerated|EveryOperation' ./store ./stream
 # A backlog is dead-lettered on a simulated full disk, with 4,000 seeds.
 long.full-disk = AMQPD_LONG=1 $(RUN) 1h -run BacklogMoves ./store
 # A node must start and keep writing on each of FILES damaged history files.
-long.damaged-history = HISTORY_FILES=$(or $(FILES),300) $(RUN) 1h -run DamagedHistory ./test/disk
+long.damaged-history = HISTORY_FILES=$(or $(FILES),300) $(RUN) 1h -run DamagedHistory ./test/storage/disk
 # Mixed traffic on a 1 GB volume with the memory of a 256 MiB container. Needs root, or PRESSURE_VOLUME.
-long.pressure = PRESSURE_SEEDS=$(or $(SEEDS),50) PRESSURE_MB=1000 PRESSURE_ALARM=10 $(RUN) 4h ./test/pressure
+long.pressure = PRESSURE_SEEDS=$(or $(SEEDS),50) PRESSURE_MB=1000 PRESSURE_ALARM=10 $(RUN) 4h ./test/storage/pressure
 
 ## Replication
 
@@ -37,110 +37,110 @@ long.simulation = go run ./test/sim -seeds 1-$(or $(SEEDS),400)
 # Removes each rule of the replication protocol in turn; the simulation must fail every time.
 long.mutants = AMQPD_LONG=1 $(RUN) 4h -run Mutants ./mirror
 # Leaders fail FAULTS times; clients of healthy nodes must not stall for STALL_MS. Needs root, strace, tc, nft.
-long.mirror-faults = MIRROR_FAULTS=$(or $(FAULTS),200) MIRROR_STALL_MS=$(or $(STALL_MS),500) $(RUN) 4h $(if $(MIRROR_ONLY)$(MIRROR_BROKER),-run Faults) ./test/mirror
+long.mirror-faults = MIRROR_FAULTS=$(or $(FAULTS),200) MIRROR_STALL_MS=$(or $(STALL_MS),500) $(RUN) 4h $(if $(MIRROR_ONLY)$(MIRROR_BROKER),-run Faults) ./test/cluster/replication
 # Kills, stops and partitions three nodes under load for SPAN seconds. Needs root.
-long.cluster-faults = FAULTS_SECONDS=$(or $(SPAN),600) $(RUN) 4h -run Faults ./test/cluster
+long.cluster-faults = FAULTS_SECONDS=$(or $(SPAN),600) $(RUN) 4h -run Faults ./test/cluster/membership
 # Six and nine nodes in three zones lose each zone in turn, and 100,000 queues are placed. Needs root.
-long.zones = AMQPD_LONG=1 $(RUN) 1h -p 1 -run Zones ./cluster/meta ./test/cluster
+long.zones = AMQPD_LONG=1 $(RUN) 1h -p 1 -run Zones ./cluster/meta ./test/cluster/membership
 # NODES nodes that start at the same moment must form one cluster.
-long.cluster-at-once = FORM_NODES=$(or $(NODES),25) go test -count=1 -v -run Forming_AtOnce ./test/cluster
+long.cluster-at-once = FORM_NODES=$(or $(NODES),25) go test -count=1 -v -run Forming_AtOnce ./test/cluster/membership
 # Only the tests of `make test-rest` in which a cluster has nodes of this build and of a release.
 long.mixed-versions = $(RUN) 1h -run 'MixedVersions|RollingUpgrade|^TestUpgrade_|EarlierRelease' \
-	$(sort $(dir $(wildcard ./test/*/mixed_test.go))) ./test/federation ./test/logins
+	$(sort $(dir $(wildcard ./test/*/*/mixed_test.go))) ./test/cluster/federation ./test/operations/logins
 # Three nodes under a mixed load with churn for SOAK_SECONDS: no message is lost, and nothing grows.
-long.soak = SOAK_SECONDS=$(or $(SOAK_SECONDS),1800) $(RUN) 0 ./test/soak
-# test/behaviour on queues that have a replica on another node.
-long.behaviour-mirrored = MIRRORED=1 AMQPD_BINARY=$(CURDIR)/test/elsewhere go test -count=1 ./test/behaviour
+long.soak = SOAK_SECONDS=$(or $(SOAK_SECONDS),1800) $(RUN) 0 ./test/perf/soak
+# test/protocol/amqp091 on queues that have a replica on another node.
+long.behaviour-mirrored = MIRRORED=1 AMQPD_BINARY=$(CURDIR)/test/tools/remote-queues go test -count=1 ./test/protocol/amqp091
 # The client suites with the clients on one node of a cluster and the queues on another.
-long.suites-elsewhere = AMQPD_BINARY=$(CURDIR)/test/elsewhere test/suites/all
+long.suites-elsewhere = AMQPD_BINARY=$(CURDIR)/test/tools/remote-queues test/compat/clients/all
 
 ## Protocols and links
 
 # AMQP 1.0 through FAULTS failovers, and 20,000 sessions with wrong bytes.
-long.amqp10-faults = AMQP10_FAILOVERS=$(or $(FAULTS),50) AMQP10_SEEDS=20000 $(RUN) 1h -run 'Ledger|Mutated' ./test/amqp10
+long.amqp10-faults = AMQP10_FAILOVERS=$(or $(FAULTS),50) AMQP10_SEEDS=20000 $(RUN) 1h -run 'Ledger|Mutated' ./test/protocol/amqp10
 # MQTT through FAULTS lost connections, crashes and failovers, and 10,000 devices that reconnect at once.
-long.mqtt-faults = MQTT_FAULTS=$(or $(FAULTS),200) MQTT_DEVICES=10000 $(RUN) 4h -run 'Ledger|Devices' ./test/mqtt
+long.mqtt-faults = MQTT_FAULTS=$(or $(FAULTS),200) MQTT_DEVICES=10000 $(RUN) 4h -run 'Ledger|Devices' ./test/protocol/mqtt
 # Shovels through FAULTS cut connections, crashes, freezes and partitions each.
-long.link-faults = LINK_FAULTS=$(or $(FAULTS),20) $(RUN) 4h -run TestLedger ./test/links
+long.link-faults = LINK_FAULTS=$(or $(FAULTS),20) $(RUN) 4h -run TestLedger ./test/cluster/shovel
 # Shovels with a RabbitMQ 4 at the far end. RABBIT4 names where conda-forge has installed it.
-long.link-rabbitmq = LINK_RABBITMQ=1 $(RUN) 1h -run RabbitMQ ./test/links
+long.link-rabbitmq = LINK_RABBITMQ=1 $(RUN) 1h -run RabbitMQ ./test/cluster/shovel
 # Federation links through FAULTS cuts, crashes, freezes and, as root, partitions.
-long.federation-faults = FEDERATION_FAULTS=$(or $(FAULTS),200) $(RUN) 4h -run Ledger ./test/federation
+long.federation-faults = FEDERATION_FAULTS=$(or $(FAULTS),200) $(RUN) 4h -run Ledger ./test/cluster/federation
 # Federation with RABBITMQ=host:5672,host:15672, which it renames and whose vhost "/" it empties.
 # That broker needs the plugins rabbitmq_federation and rabbitmq_federation_management.
 long.federation-rabbitmq = FEDERATION_RABBITMQ=$(call required,RABBITMQ,the AMQP and HTTP address of a RabbitMQ whose data may be deleted) \
-	$(RUN) 1h -run RabbitMQ ./test/federation
+	$(RUN) 1h -run RabbitMQ ./test/cluster/federation
 # PROGRAMS random programs on amqpd and on the RabbitMQ in RABBIT4 must give the same results.
-long.differential = AMQPD_LONG=1 DIFFER_PROGRAMS=$(or $(PROGRAMS),1000) $(RUN) 4h -run RabbitMQ ./test/differential
+long.differential = AMQPD_LONG=1 DIFFER_PROGRAMS=$(or $(PROGRAMS),1000) $(RUN) 4h -run RabbitMQ ./test/compat/differential
 # Spring Cloud Stream, RabbitMQ's Java clients and aio-pika; then Spring and Celery through ten crashes and a rolling restart.
-long.frameworks = set -e; for suite in test/suites/long/*.sh; do $$suite; done
-# ROUNDS interrupted migrations of random queues and policies. test/migrate/doc.go says how to use a RabbitMQ.
-long.migrations = MIGRATE_ROUNDS=$(ROUNDS) $(RUN) 4h ./test/migrate
+long.frameworks = set -e; for suite in test/compat/clients/long/*.sh; do $$suite; done
+# ROUNDS interrupted migrations of random queues and policies. test/operations/migrate/doc.go says how to use a RabbitMQ.
+long.migrations = MIGRATE_ROUNDS=$(ROUNDS) $(RUN) 4h ./test/operations/migrate
 # 10,000 logins at once through each login backend. Needs slapd.
-long.login-burst = LOGINS_BURST=10000 $(RUN) 1h -run Burst ./test/logins
-# The cases of test/logins that describe RabbitMQ 4.2.5, against RABBITMQ_SERVER. Needs slapd.
-long.logins-against = LOGINS_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run LikeRabbitMQ ./test/logins
+long.login-burst = LOGINS_BURST=10000 $(RUN) 1h -run Burst ./test/operations/logins
+# The cases of test/operations/logins that describe RabbitMQ 4.2.5, against RABBITMQ_SERVER. Needs slapd.
+long.logins-against = LOGINS_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run LikeRabbitMQ ./test/operations/logins
 
 ## Size
 
 # MESSAGES messages in one queue: memory, disk, rates, time to start.
-long.backlog = BACKLOG_COUNT=$(MESSAGES) $(RUN) 1h -skip 'NewCopy|Mirror|Backup|Stream|Waiting' ./test/backlog
+long.backlog = BACKLOG_COUNT=$(MESSAGES) $(RUN) 1h -skip 'NewCopy|Mirror|Backup|Stream|Waiting' ./test/storage/backlog
 # Syncs a new replica: MESSAGES messages without clients, and half as many with a busy publisher.
-long.copies = BACKLOG_COUNT=$(MESSAGES) $(RUN) 1h -run 'NewCopy|Mirror' ./test/backlog
+long.copies = BACKLOG_COUNT=$(MESSAGES) $(RUN) 1h -run 'NewCopy|Mirror' ./test/storage/backlog
 # Backs up a replicated queue of MESSAGES messages under load, and restores it on another cluster.
-long.backup = BACKLOG_COUNT=$(MESSAGES) $(RUN) 1h -run Backup ./test/backlog
+long.backup = BACKLOG_COUNT=$(MESSAGES) $(RUN) 1h -run Backup ./test/storage/backlog
 # 10,000 streams, and one of 20 GB: memory, the start after kill -9, a seek by time and a replay.
-long.streams = STREAMS_COUNT=10000 STREAMS_SECONDS=150 STREAM_MB=20000 $(RUN) 1h -run Stream ./test/backlog
+long.streams = STREAMS_COUNT=10000 STREAMS_SECONDS=150 STREAM_MB=20000 $(RUN) 1h -run Stream ./test/storage/backlog
 # Millions of delayed and expiring messages: memory, accuracy, restart.
 long.delayed = AMQPD_LONG=1 $(RUN) 30m -run 'ByTheMillion|ExpireAtOnce|ExpireOneByOne' ./broker
 # MESSAGES delayed messages and remembered keys, then the rates with deduplication and with groups.
 long.waiting = go test -run '^$$' -bench Memory -benchtime 1x ./queue && \
-	WAITING_COUNT=$(MESSAGES) $(RUN) 1h -run 'Waiting_(Delayed|Remembered)' ./test/backlog && \
-	WAITING_COUNT=1000000 RATES_PAIRS=9 $(RUN) 1h -run Waiting_Rates ./test/backlog
+	WAITING_COUNT=$(MESSAGES) $(RUN) 1h -run 'Waiting_(Delayed|Remembered)' ./test/storage/backlog && \
+	WAITING_COUNT=1000000 RATES_PAIRS=9 $(RUN) 1h -run Waiting_Rates ./test/storage/backlog
 # The management API, metrics and the sampler with 50,000 queues and 2,000 connections.
-long.scale = SCALE_QUEUES=50000 $(RUN) 30m ./test/scale
+long.scale = SCALE_QUEUES=50000 $(RUN) 30m ./test/perf/scale
 # Memory and CPU time of CONNECTIONS connections with a consumer each, idle for IDLE seconds.
-long.connections = CONNECTIONS=$(or $(CONNECTIONS),100000) CONNECTIONS_IDLE_SECONDS=$(or $(IDLE),300) $(RUN) 1h -run Connection ./test/bench
+long.connections = CONNECTIONS=$(or $(CONNECTIONS),100000) CONNECTIONS_IDLE_SECONDS=$(or $(IDLE),300) $(RUN) 1h -run Connection ./test/perf/bench
 
 ## Speed
 
 # `amqpd bench` on one node and on three, beside RABBITMQ_SERVER. Rewrites its table and chart in the docs.
-long.bench = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run BesideRabbitMQ ./test/bench
+long.bench = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run BesideRabbitMQ ./test/perf/bench
 # The same with RabbitMQ's PerfTest. Needs Java and Maven.
-long.perftest = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run PerfTest ./test/bench
+long.perftest = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run PerfTest ./test/perf/bench
 # Cold queues, confirms and streams on a disk like a cloud volume, beside RABBITMQ_SERVER. Needs root, or CLOUD_DIR.
-long.cloud = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run BesideRabbitMQ ./test/cloud
+long.cloud = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run BesideRabbitMQ ./test/perf/cloud
 # Drains MESSAGES cold messages of SIZE bytes from 100 queues on that disk, with the memory of a 256 MiB container.
-long.cloud-backlog = CLOUD_MESSAGES=$(MESSAGES) CLOUD_SIZE=$(or $(SIZE),200) $(RUN) 4h -run Backlog ./test/cloud
+long.cloud-backlog = CLOUD_MESSAGES=$(MESSAGES) CLOUD_SIZE=$(or $(SIZE),200) $(RUN) 4h -run Backlog ./test/perf/cloud
 # A tenant floods 1 GB of that disk under a quota of QUOTA_MB, beside a paced one.
-long.cloud-quota = CLOUD_QUOTA_MB=$(or $(QUOTA_MB),300) $(RUN) 1h -run Quota ./test/cloud
+long.cloud-quota = CLOUD_QUOTA_MB=$(or $(QUOTA_MB),300) $(RUN) 1h -run Quota ./test/perf/cloud
 # Persistent messages through one node, three nodes, and a queue with three replicas.
-long.rates = BENCH_MS=$(or $(BENCH_MS),2000) $(RUN) 1h -run '^TestRates$$' ./test/bench
+long.rates = BENCH_MS=$(or $(BENCH_MS),2000) $(RUN) 1h -run '^TestRates$$' ./test/perf/bench
 # The same, beside another build: BASE=/path/to/amqpd.
-long.rates-against = RATES_BASE=$(BASE) $(RUN) 1h -run RatesAgainst ./test/bench
+long.rates-against = RATES_BASE=$(BASE) $(RUN) 1h -run RatesAgainst ./test/perf/bench
 # Commits of 32 channels of one connection, on one node and three, beside the quorum queues of RABBITMQ_SERVER.
-long.commit-rates = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run CommitRates ./test/bench
+long.commit-rates = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run CommitRates ./test/perf/bench
 # The CPU time of operations that a client waits for, beside RabbitMQ and a server that does only the unavoidable I/O.
-long.request-costs = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run RequestCosts ./test/bench
+long.request-costs = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run RequestCosts ./test/perf/bench
 # The shares of 64 producers and of 64 consumers, and the latency of a paced client beside a flood.
-long.fairness = BENCH_MS=5000 $(RUN) 1h -run Fairness ./test/bench
+long.fairness = BENCH_MS=5000 $(RUN) 1h -run Fairness ./test/perf/bench
 # The stream protocol. STREAM_OTHER=host:5552 STREAM_OTHER_PID=n measures RabbitMQ beside it.
-long.stream-rates = STREAM_COUNT=5000000 $(RUN) 1h -run Rates ./test/streams
+long.stream-rates = STREAM_COUNT=5000000 $(RUN) 1h -run Rates ./test/protocol/streams
 # The CPU time per message over AMQP 1.0, beside the RabbitMQ that RABBITMQ_SERVER starts.
-long.amqp10-rates = $(RUN) 1h -run Rates ./test/amqp10
+long.amqp10-rates = $(RUN) 1h -run Rates ./test/protocol/amqp10
 # MQTT's CPU time and memory. MQTT_OTHERS="name,host:port,pid ..." measures running brokers beside it.
-long.mqtt-rates = MQTT_SECONDS=$(or $(MQTT_SECONDS),4) $(RUN) 1h -run Rates ./test/mqtt
+long.mqtt-rates = MQTT_SECONDS=$(or $(MQTT_SECONDS),4) $(RUN) 1h -run Rates ./test/protocol/mqtt
 # The CPU time of a shovel per message, beside the RabbitMQ in RABBIT4, and of 1,000 idle shovels.
-long.link-rates = LINK_RATES=1 $(RUN) 1h -run Rates ./test/links
+long.link-rates = LINK_RATES=1 $(RUN) 1h -run Rates ./test/cluster/shovel
 # The same for federation links, beside RABBITMQ and SECOND_RABBITMQ if those are set.
-long.federation-rates = FEDERATION_RATES=1 FEDERATION_RABBITMQ=$(RABBITMQ) $(RUN) 1h -run Rates ./test/federation
+long.federation-rates = FEDERATION_RATES=1 FEDERATION_RABBITMQ=$(RABBITMQ) $(RUN) 1h -run Rates ./test/cluster/federation
 
 ## Packaging
 
 # Builds the image with buildah, and runs the container scenarios on it. Needs root, buildah and debootstrap.
-long.image = AMQPD_LONG=1 test/containers/buildah.sh
+long.image = AMQPD_LONG=1 test/operations/containers/buildah.sh
 # Lints, installs and upgrades the chart, and runs its pods. Needs root, helm, kube-apiserver, kube-scheduler and etcd.
-long.helm = AMQPD_LONG=1 $(RUN) 30m -run Chart ./test/containers
+long.helm = AMQPD_LONG=1 $(RUN) 30m -run Chart ./test/operations/containers
 
 ## The code and its tests
 
@@ -154,13 +154,13 @@ long.fuzz = set -e; for package in $$(go list ./...); do \
 		done; \
 	done
 # Health has no finding for over five minutes while workers take 30 s for a job. Needs chromium.
-long.slow-workers = AMQPD_LONG=1 CONSOLE_TESTS=1 $(RUN) 15m -run SlowWorkers ./test/console
+long.slow-workers = AMQPD_LONG=1 CONSOLE_TESTS=1 $(RUN) 15m -run SlowWorkers ./test/operations/console
 # Each alert rule and dashboard query has data in a real Prometheus, whose path is PROMETHEUS.
-long.prometheus = PROMETHEUS=$(or $(PROMETHEUS),prometheus) $(RUN) 10m ./test/prometheus
+long.prometheus = PROMETHEUS=$(or $(PROMETHEUS),prometheus) $(RUN) 10m ./test/operations/prometheus
 # The tests of the packages PAUSED, on a build that pauses wherever another goroutine could interleave.
-long.pauses = go run ./test/pauses -timeout $(TEST_TIMEOUT) $(or $(PAUSED),$(RACING) ./test/...)
+long.pauses = go run ./test/tools/pauses -timeout $(TEST_TIMEOUT) $(or $(PAUSED),$(RACING) ./test/...)
 # Lists the tests that use the most CPU time.
-long.slow = go run ./test/slow -most 7m -plain "$(PLAIN)" $(RACING)
+long.slow = go run ./test/tools/slow -most 7m -plain "$(PLAIN)" $(RACING)
 
 LONG := $(patsubst long.%,%,$(filter long.%,$(.VARIABLES)))
 .PHONY: $(LONG)

@@ -3,7 +3,7 @@
 // log, and follow this one.
 //
 // A [Kind] of state is kept by a [Holder], such as a queue. The holder says how its state is saved, emptied and
-// handed over, and the kind how it is counted and migrated. test/holdings runs every kind through every operation,
+// handed over, and the kind how it is counted and migrated. test/operations/statekinds runs every kind through every operation,
 // and fails for stored state that has no row here.
 package holdings
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"amqpd/broker"
-	"amqpd/test/town"
+	"amqpd/test/node/memcluster"
 )
 
 // A bucket includes its bound, and is labelled as in RabbitMQ. Unroutable messages count too.
@@ -35,7 +35,7 @@ func TestMessageSizes(t *testing.T) {
 
 // A message counts on its publisher's node alone, and a stopped node as unreachable.
 func TestCluster_SizesAndPeers(t *testing.T) {
-	town.Run(t, 3, func(w *town.Town) {
+	memcluster.Run(t, 3, func(w *memcluster.Cluster) {
 		w.Mirror()
 		declare(w.T, w.Brokers[0], "q", nil)
 		_, err := agent(w.T, w.Brokers[1]).Publish(broker.Message{RoutingKey: "q", Body: []byte("12345")})

@@ -9,19 +9,19 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker"
 	"amqpd/cluster/meta"
-	"amqpd/test/town"
+	"amqpd/test/node/memcluster"
 )
 
 // testCluster is a cluster with an All for each node.
 type testCluster struct {
-	*town.Town
+	*memcluster.Cluster
 	all []*All
 }
 
 func inCluster(t *testing.T, size int, test func(*testCluster)) {
 	t.Helper()
-	town.Run(t, size, func(w *town.Town) {
-		s := &testCluster{Town: w}
+	memcluster.Run(t, size, func(w *memcluster.Cluster) {
+		s := &testCluster{Cluster: w}
 		for _, b := range w.Brokers {
 			a := New(b)
 			w.AtEnd(a.Stop)
@@ -68,7 +68,7 @@ func TestAll_QueuesOfOthers(t *testing.T) {
 		for i := range 3 {
 			for j := range 3 {
 				v, known := w.shown(i, fmt.Sprint("q", j))
-				if !known || v.Node != town.Name(j) || v.Ready != j+1 || v.Stats[broker.Publish] != uint64(j+1) || v.LastActive.IsZero() {
+				if !known || v.Node != memcluster.Name(j) || v.Ready != j+1 || v.Stats[broker.Publish] != uint64(j+1) || v.LastActive.IsZero() {
 					t.Errorf("node %d shows q%d as %+v, %t", i, j, v, known)
 				}
 			}
@@ -218,7 +218,7 @@ func TestAll_Silent(t *testing.T) {
 	inCluster(t, 3, func(w *testCluster) {
 		w.CutOff(2)
 		w.all[0].Look(Clients)
-		if silent := w.all[0].Silent(); !slices.Equal(silent, []string{town.Name(2)}) {
+		if silent := w.all[0].Silent(); !slices.Equal(silent, []string{memcluster.Name(2)}) {
 			t.Errorf("%q do not answer", silent)
 		}
 		w.Eventually("the node is gone", func() bool { return len(w.all[0].Silent()) == 0 })

@@ -13,7 +13,7 @@ import (
 	"amqpd/protocol"
 )
 
-// fake is a broker whose one queue delivers every message to the last consumer. test/stomp has the real one.
+// fake is a broker whose one queue delivers every message to the last consumer. test/protocol/stomp has the real one.
 type fake struct {
 	protocol.Conn
 	codec    protocol.Codec

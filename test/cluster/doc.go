@@ -1,3 +1,0 @@
-// Package cluster tests clusters of amqpd processes: how a cluster forms, which nodes may join, and
-// how restarts and failures affect clients.
-package cluster

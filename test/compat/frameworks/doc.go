@@ -1,0 +1,3 @@
+// Package frameworks takes a Spring application and a Celery worker through crashes and a rolling restart of three
+// nodes. Neither has code of its own for reconnecting. test/compat/clients/long/failover.sh builds them and starts the test.
+package frameworks

@@ -1,3 +1,0 @@
-// Package failover tests the README's main story with real processes: a policy that is set over HTTP mirrors
-// a queue, which then survives its node. It is part of `make test`; test/mirror has the faults under load.
-package failover

@@ -1,3 +1,0 @@
-// Package frameworks takes a Spring application and a Celery worker through crashes and a rolling restart of three
-// nodes. Neither has code of its own for reconnecting. test/suites/long/failover.sh builds them and starts the test.
-package frameworks

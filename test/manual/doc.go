@@ -1,7 +1,0 @@
-// Package manual runs the commands in the docs exactly as they are written: for each page, all
-// code blocks marked sh, in order, in one shell. It also checks the output that follows "It prints" or
-// is in a block marked text. Commands that need other machines, Docker or systemd are indented instead.
-//
-// Each page runs in its own Linux namespaces, with a loopback-only network and temporary
-// directories in place of /etc, /var and /usr/local/bin.
-package manual

@@ -1,0 +1,91 @@
+package containers
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"amqpd/test/internal/must"
+)
+
+// needHelm skips a test outside the long runs, or without Helm.
+func needHelm(t *testing.T) {
+	t.Helper()
+	if _, err := exec.LookPath("helm"); err != nil || os.Getenv("AMQPD_LONG") == "" {
+		t.Skip("runs with `make helm`, and needs helm")
+	}
+}
+
+// render returns the chart's manifests, or the reason why it refuses the values.
+func render(flags ...string) (string, error) {
+	out, err := exec.Command("helm", append([]string{"template", "mq", "../../../packaging/helm"}, flags...)...).CombinedOutput()
+	return string(out), err
+}
+
+func TestChart_Values(t *testing.T) {
+	needHelm(t)
+	const onlyTLS = "tls.only=true,tls.existingSecret=c,"
+	for _, c := range []struct {
+		values, has, lacks string // lacks is a list of words
+		refused            bool
+	}{
+		{values: onlyTLS + "protocols.mqtt=true", has: "port: 15671, scheme: HTTPS", lacks: "amqp, http, metrics, mqtt,"},
+		{values: onlyTLS + "settings.http-tls-ca=/ca", has: "check_running", lacks: "httpGet"},
+		{values: onlyTLS + "serviceMonitor.enabled=true", has: `"scheme":"https"`},
+		{values: onlyTLS + "settings.mqtt-listen=:1883", has: "mqtt-listen", refused: true},
+		{values: "tls.only=true", has: "tls.existingSecret", refused: true},
+		{values: "settings.http-listen=127.0.0.1:15672", has: "check_running", lacks: "http,"},
+		{values: "settings.amqp-listen={localhost:1,:5673}", has: "{name: amqp, port: 5673}"},
+		{values: "settings.tls-key-password=swordfish", lacks: "swordfish"},
+		{values: "serviceMonitor.enabled=true", has: `"path":"/metrics/detailed"`},
+		{values: "persistence.enabled=false", has: "{name: data, emptyDir: {}}", lacks: "volumeClaimTemplates"},
+		{values: "replicas=0,priorityClassName=high", has: `priorityClassName: "high"`},
+	} {
+		out, err := render("--set", c.values)
+		if (err != nil) != c.refused || !strings.Contains(out, c.has) {
+			t.Errorf("%s: error %v, want %q in:\n%s", c.values, err, c.has, out)
+		}
+		for word := range strings.FieldsSeq(c.lacks) {
+			if strings.Contains(out, word) {
+				t.Errorf("%s: the manifests have %q", c.values, word)
+			}
+		}
+	}
+}
+
+func TestChart_OnlySettingsRestartPods(t *testing.T) {
+	needHelm(t)
+	pod := func(values string) string {
+		out, err := render("--show-only=templates/statefulset.yaml", "--set", values)
+		must.OK(t, err)
+		_, template, _ := strings.Cut(out, "  template:")
+		return template
+	}
+	for values, restarts := range map[string]bool{"replicas=5": false, "settings.heartbeat=5": true, "auth.password=new": true} {
+		if (pod(values) != pod("replicas=3")) != restarts {
+			t.Errorf("%s: restarts the pods: %t", values, !restarts)
+		}
+	}
+}
+
+func TestChart_Install(t *testing.T) {
+	needHelm(t)
+	runScenario(t, "testdata/helm/install.sh", os.Getenv("PATH"), "etcd", "kube-apiserver", "kube-scheduler", "curl", "jq", "openssl", "python3")
+}
+
+func TestChart_Pods(t *testing.T) {
+	needHelm(t)
+	for name, values := range map[string]string{
+		"single": "--set=replicas=1", "cluster": "--values=testdata/helm/everything.yaml", "zoneless": "--set=replicas=3",
+	} {
+		t.Run(name, func(t *testing.T) {
+			rendered, err := render(values)
+			must.OK(t, err)
+			path := filepath.Join(t.TempDir(), "rendered.yaml")
+			must.OK(t, os.WriteFile(path, []byte(rendered), 0o600))
+			runScenario(t, "testdata/helm/pods.sh", podManifest(t, path)+"\nvariant="+name, "curl", "openssl", "setpriv", "useradd")
+		})
+	}
+}

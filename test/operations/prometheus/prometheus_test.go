@@ -1,0 +1,137 @@
+package prometheus
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"amqpd/test/internal/certs"
+	"amqpd/test/internal/must"
+	"amqpd/test/node"
+)
+
+var amqpd *node.Binary
+
+func TestMain(m *testing.M) { os.Exit(node.Main(m, &amqpd)) }
+
+// The jobs are those of docs/run/monitoring.md.
+const configuration = `
+global: {scrape_interval: 2s, evaluation_interval: 2s}
+rule_files: [%q]
+scrape_configs:
+  - job_name: amqpd
+    static_configs: [{targets: [%[2]s], labels: {broker_cluster: shop}}]
+  - job_name: amqpd-queues
+    metrics_path: /metrics/detailed
+    params: {family: [queue_metrics, stream_consumer_metrics]}
+    static_configs: [{targets: [%[2]s], labels: {broker_cluster: shop}}]
+`
+
+// scrape starts Prometheus and returns a function that calls its API.
+func scrape(t *testing.T, nodes []*node.Node) (get func(path string, data any) error) {
+	rules, err := filepath.Abs("../../../packaging/alerts.yml")
+	must.OK(t, err)
+	dir, targets := t.TempDir(), ""
+	for _, n := range nodes {
+		targets += fmt.Sprintf("%q,", n.Metrics)
+	}
+	must.OK(t, os.WriteFile(dir+"/config", fmt.Appendf(nil, configuration, rules, targets), 0o600))
+	address := fmt.Sprint("127.0.0.1:", node.FreePorts(t, node.Loopback(1)))
+	server := exec.CommandContext(t.Context(), os.Getenv("PROMETHEUS"),
+		"--config.file", dir+"/config", "--storage.tsdb.path", dir+"/data", "--web.listen-address", address, "--log.level", "warn")
+	server.Stderr = t.Output()
+	must.OK(t, server.Start())
+	t.Cleanup(func() { _ = server.Wait() })
+	return func(path string, data any) error {
+		r, err := http.Get("http://" + address + "/api/v1/" + path)
+		if err != nil {
+			return err
+		}
+		defer r.Body.Close()
+		return json.NewDecoder(r.Body).Decode(&struct{ Data any }{data})
+	}
+}
+
+func TestRulesAndDashboardHaveData(t *testing.T) {
+	if os.Getenv("PROMETHEUS") == "" {
+		t.Skip("needs the path of a Prometheus server in PROMETHEUS")
+	}
+	id := certs.Loopback(t)
+	nodes := amqpd.StartCluster(t, 3, "--amqps-listen", "127.0.0.1:0", "--tls-cert", id.File, "--tls-key", id.File).Nodes
+	n := nodes[0]
+	n.Ask("PUT", "/api/vhost-limits/%2F/max-stored-bytes", `{"value":1000000000}`)
+	n.Ask("PUT", "/api/vhost-limits/%2F/max-publish-rate", `{"value":1000}`)
+	for _, kind := range []string{"quorum", "stream"} {
+		n.Ask("PUT", "/api/queues/%2F/"+kind, `{"durable":true,"arguments":{"x-queue-type":"`+kind+`"}}`)
+		n.Ask("POST", "/api/bindings/%2F/e/amq.fanout/q/"+kind, `{}`)
+	}
+	n.Ask("PUT", "/api/policies/%2F/short", `{"pattern":"quorum","definition":{"max-length":1}}`)
+	for range 3 {
+		n.Ask("POST", "/api/exchanges/%2F/amq.fanout/publish", `{"properties":{},"routing_key":"","payload":"m","payload_encoding":"string"}`)
+	}
+	n.Ask("PUT", "/api/stream/%2F/stream/offsets/billing", `{"offset":1}`)
+	_, err := n.Channel().Consume("quorum", "", false, false, false, false, nil)
+	must.OK(t, err)
+
+	get := scrape(t, nodes)
+	queries := dashboardQueries(t)
+	must.Within(t, must.Timeout, func() error {
+		inputs, err := ruleInputs(get)
+		for _, query := range append(inputs, queries...) {
+			var answer struct{ Result []any }
+			if get("query?query="+url.QueryEscape(query), &answer) != nil || len(answer.Result) == 0 {
+				err = errors.Join(err, fmt.Errorf("no data: %s", query))
+			}
+		}
+		return err
+	})
+}
+
+var selector = regexp.MustCompile(`\b(up|(rabbitmq|amqpd)_\w+)(\{[^}]*\})?`)
+
+// ruleInputs returns the series that the rules select. packaging/alerts_test.yml shows that they fire.
+func ruleInputs(get func(string, any) error) (inputs []string, err error) {
+	var loaded struct {
+		Groups []struct {
+			Rules []struct{ Name, Query, Health string }
+		}
+	}
+	if err := get("rules", &loaded); err != nil || len(loaded.Groups) == 0 {
+		return nil, errors.Join(errors.New("no rules are loaded"), err)
+	}
+	for _, g := range loaded.Groups {
+		for _, r := range g.Rules {
+			inputs = append(inputs, selector.FindAllString(r.Query, -1)...)
+			if r.Health != "ok" {
+				err = errors.Join(err, fmt.Errorf("the health of %s is %s", r.Name, r.Health))
+			}
+		}
+	}
+	return inputs, err
+}
+
+func dashboardQueries(t *testing.T) (queries []string) {
+	text, err := os.ReadFile("../../../packaging/grafana-dashboard.json")
+	must.OK(t, err)
+	var dashboard struct {
+		Panels []struct{ Targets []struct{ Expr string } }
+	}
+	must.OK(t, json.Unmarshal(text, &dashboard))
+	for _, p := range dashboard.Panels {
+		for _, target := range p.Targets {
+			queries = append(queries, strings.NewReplacer("$__rate_interval", "1m", "$cluster", "shop").Replace(target.Expr))
+		}
+	}
+	if len(queries) == 0 {
+		t.Fatal("the dashboard has no queries")
+	}
+	return queries
+}

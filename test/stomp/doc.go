@@ -1,3 +1,0 @@
-// Package stomp tests STOMP against real processes: its frames, messages to and from AMQP, crashes, and clusters.
-// TLS is tested in package server, and real clients in test/suites.
-package stomp
