@@ -25,8 +25,11 @@ var amqpd *node.Binary
 func TestMain(m *testing.M) { os.Exit(node.Main(m, &amqpd)) }
 
 // releases lists the file name prefix of each release's test data: fe6f806 wrote format 1, 063e5a5
-// format 2, c54e943 formats 3 and 4, and a999755 format 6, which includes the layouts of format 5.
-var releases = []string{"testdata/format-1", "testdata/format-2", "testdata/format-3", "testdata/format-4", "testdata/format-6"}
+// format 2, c54e943 formats 3 and 4, and a999755 format 6, which includes the layouts of format 5. A later release
+// with the same format has its version in the name.
+var releases = []string{
+	"testdata/format-1", "testdata/format-2", "testdata/format-3", "testdata/format-4", "testdata/format-6", "testdata/format-6-0.5.0",
+}
 
 // smallSegments holds flags that make even a little data span several segments.
 var smallSegments = []string{"--segment-size", "1MiB", "--node-name", "amqpd@before"}
@@ -49,7 +52,7 @@ func releaseOf(t *testing.T, data string) string {
 	var format int
 	_, err = fmt.Sscanf(string(text), "amqpd data directory, format %d", &format)
 	must.OK(t, err)
-	return fmt.Sprint("testdata/format-", format)
+	return fmt.Sprint("testdata/format-", format, os.Getenv("UPGRADE_SUFFIX"))
 }
 
 // TestMakeNode records the data directories of a single node.
