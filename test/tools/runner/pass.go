@@ -30,6 +30,7 @@ type pass struct {
 	silence  *time.Timer
 	running  map[string]map[string][]string // output lines by package and unfinished test; "" is the package itself
 	results  []result
+	times    []timing
 	failures []string
 	causes   map[string]string // by failed test
 }
@@ -118,6 +119,7 @@ func (p *pass) endTest(e event) {
 		r.reason = strings.TrimSpace(output[len(output)-2])
 	}
 	p.results = append(p.results, r)
+	p.times = append(p.times, timing{kind: "test", pass: p.name, name: r.test, wall: e.Elapsed})
 }
 
 // message matches the first line of a test's message, unless that only introduces a text such as a node's log.

@@ -21,14 +21,19 @@ const (
 // result is a line of the record, where tabs separate the fields.
 type result struct{ pass, outcome, test, reason string }
 
-// appendRecord adds results to the file at path, if there is one. It writes once, because passes run side by side.
+// appendRecord adds results to the file at path, if there is one.
 func appendRecord(path string, results []result) error {
-	if path == "" {
-		return nil
-	}
 	var text []byte
 	for _, r := range results {
 		text = fmt.Appendf(text, "%s\t%s\t%s\t%s\n", r.pass, r.outcome, r.test, r.reason)
+	}
+	return appendFile(path, text)
+}
+
+// appendFile does nothing without a path. It writes once, because passes run side by side.
+func appendFile(path string, text []byte) error {
+	if path == "" {
+		return nil
 	}
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o644)
 	if err != nil {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"io"
+	"os"
 	"strings"
 	"testing"
 )
@@ -54,5 +55,18 @@ func TestCheckSkips(t *testing.T) {
 		if err := checkSkips(io.Discard, c.record, c.list); (err == nil) != c.ok {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+func TestStages_GoOnAndReportEveryFailure(t *testing.T) {
+	times := t.TempDir() + "/times"
+	t.Setenv(timesVariable, times)
+	err := runStages(io.Discard, []string{"1", "0+2", "3"}, func(s *timing) error { return s.measure("sh", "-c", "exit "+s.name) })
+	if err == nil || err.Error() != "FAILED stages: 1, 2, 3" {
+		t.Errorf("the error is %v", err)
+	}
+	text, err := os.ReadFile(times)
+	if err != nil || strings.Count(string(text), "stage\t") != 4 {
+		t.Errorf("recorded %q: %v", text, err)
 	}
 }
