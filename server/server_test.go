@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"os"
 	"os/exec"
@@ -83,11 +82,15 @@ func TestGuest_InAnotherModule(t *testing.T) {
 	module := strings.Replace(read("../go.mod"), "module amqpd", "module example.com/host", 1) // with the same versions, so that nothing is fetched
 	cmd := exec.CommandContext(t.Context(), "go", "test", "-v", "-vet=off", "-timeout=3m")
 	cmd.Dir = dirOf(t, map[string]string{
-		"go.mod":       module + fmt.Sprintf("require amqpd v0.0.0\nreplace amqpd => %q\n", root),
+		"go.mod":       module,
 		"go.sum":       read("../go.sum"),
 		"host_test.go": read("testdata/host/host_test.go"),
 	})
-	cmd.Env = append(cmd.Environ(), "GOPROXY=off", "GOWORK=off")
+	// In a workspace, unlike with a replace directive, amqpd's packages come from the build cache also with -trimpath.
+	cmd.Env = append(cmd.Environ(), "GOPROXY=off", "GOWORK="+filepath.Join(cmd.Dir, "go.work"))
+	workspace := exec.CommandContext(t.Context(), "go", "work", "init", ".", root)
+	workspace.Dir, workspace.Env = cmd.Dir, cmd.Env
+	noError(t, workspace.Run())
 	out, err := cmd.CombinedOutput()
 	t.Logf("%s", out)
 	noError(t, err)
