@@ -20,6 +20,7 @@ export GOFLAGS := -trimpath -pgo=off -ldflags=-w -gcflags=all=-dwarf=false $(for
 build package: export GOFLAGS := $(USER_GOFLAGS)
 
 .PHONY: run cluster build package profile docs help test test-rest test-all suites unit lint api clients system long
+.PHONY: ci sim-seeds sim-mutant race-nodes vet-macos linters prerequisites skips gate-skips last-release older-release gate-processes gate-clients
 .PHONY: simulate fetch fetch-modules tested releases unit-race unit-in-cluster behaviour-4
 
 run: tested ## one node on this machine, until Ctrl-C
@@ -65,22 +66,44 @@ test-rest: fetch-modules tested releases ## the other tests that need only Go: c
 	@MIRROR_RATE=$(or $(MIRROR_RATE),200) $(call pass,rest) -p 6 $(WAITING) $$(go list ./test/... | grep -vE '^amqpd/test$$|$(QUICK)|$(SYSTEM)')
 	@$(call pass,rest) -count=1 -run 'TestRelease[A-Z]' ./test/operations/upgrade
 
-test-all: export TEST_RECORD = $(CURDIR)/bin/tests.tsv
-test-all: ## everything, as in CI: test and suites; fails on a skip that is not in test/skips.txt
-	@mkdir -p bin && rm -f "$$TEST_RECORD"
-	@$(MAKE) --no-print-directory test
-	@$(MAKE) --no-print-directory suites
-	@go run ./test/tools/runner skips test/skips.txt
+# The gate's part of test-rest. It leaves out test/perf, and the suites that race-nodes runs.
+gate-processes: fetch-modules tested last-release
+	@MIRROR_RATE=200 $(call pass,rest) -p 6 $$(go list $(WAITING) ./test/... | grep -vE '^amqpd/test$$|/perf/|$(QUICK)|$(SYSTEM)|$(RACE_NODES)')
+	@$(call pass,rest) -count=1 -run 'TestRelease[A-Z]' ./test/operations/upgrade
 
-# Cheapest first. The second passes and the system tests mostly wait, so they share the cores.
-suites: fetch lint api ## all checks but `make test`; as root on Debian it installs what they need
+# The release before the last, in the tests of the last.
+older-release: tested releases
+	@AMQPD_RELEASED=$(AMQPD_RELEASES)/0.4.0 $(call pass,older) -count=1 -p 3 -run 'MixedVersions|RollingUpgrade|LastRelease|ReleaseOpens' \
+		$(sort $(dir $(wildcard ./test/*/*/mixed_test.go))) ./test/compat/differential ./test/operations/upgrade
+
+# $(stages) A B+C makes A, and then B beside C. It goes on after a failure, and ends with a table.
+stages = go run ./test/tools/runner stages
+SECOND_PASSES = unit-race+system race-nodes+unit-in-cluster+behaviour-4
+SUITES = prerequisites lint api test-rest older-release $(SECOND_PASSES) clients+sim-seeds sim-mutant
+
+ci test-all: export TEST_RECORD = $(CURDIR)/bin/tests.tsv
+ci test-all: export TEST_TIMES = $(CURDIR)/bin/times.tsv
+ci: ## the gate for every commit; as root on Debian it installs what it needs
+	@mkdir -p bin && rm -f "$$TEST_RECORD" "$$TEST_TIMES"
+	@$(stages) test prerequisites linters+api gate-processes unit-race race-nodes+unit-in-cluster gate-clients+sim-seeds gate-skips
+
+test-all: ## everything: before a release, and every night
+	@mkdir -p bin && rm -f "$$TEST_RECORD" "$$TEST_TIMES"
+	@$(stages) test $(SUITES) skips
+
+suites: ## all checks but `make test`
+	@$(stages) $(SUITES)
+
+unit: ## all Go tests, without installing anything
+	@$(stages) test test-rest older-release $(SECOND_PASSES)
+
+prerequisites: fetch
 	test/compat/clients/system-packages
-	@$(MAKE) --no-print-directory test-rest
-	@$(MAKE) --no-print-directory -j2 unit-race system unit-in-cluster behaviour-4
-	@$(MAKE) --no-print-directory -j2 clients simulate
 
-unit: test test-rest ## all Go tests, without installing anything
-	@$(MAKE) --no-print-directory -j2 unit-race system unit-in-cluster behaviour-4
+skips:
+	@go run ./test/tools/runner skips test/skips.txt
+gate-skips:
+	@go run ./test/tools/runner skips test/skips.txt test/skips-gate.txt
 
 # Downloads, with retries. The client suites fetch their own dependencies.
 fetch-modules:
@@ -89,12 +112,14 @@ fetch: fetch-modules
 	GOGC=400 test/tools/retry go run $(GOLANGCI) version
 	test/tools/retry test/compat/goapi/check fetch
 
-# Vet needs only the types of what it compiles, so that is not optimized.
-lint: ## gofmt, golangci-lint, vet for macOS and go mod tidy
+lint: linters vet-macos ## gofmt, golangci-lint, go mod tidy, and vet for macOS
+linters:
 	@test -z "$$(gofmt -l .)" || { echo "gofmt would change:"; gofmt -l .; exit 1; }
 	GOGC=400 go run $(GOLANGCI) run ./...
-	GOGC=400 GOOS=darwin GOARCH=arm64 CGO_ENABLED=0 go vet -gcflags='all=-N -l -dwarf=false' ./...
 	go mod tidy -diff
+# Vet needs only the types of what it compiles, so that is not optimized.
+vet-macos:
+	GOGC=400 GOOS=darwin GOARCH=arm64 CGO_ENABLED=0 go vet -gcflags='all=-N -l -dwarf=false' ./...
 
 api: ## check that every exported Go name of a release still works
 	test/compat/goapi/check
@@ -110,6 +135,16 @@ unit-race: tested ## all concurrent packages under the race detector, which need
 	@GORACE="$(RACE_OPTIONS)" $(call pass,race) -race -p 3 -parallel 6 $(RACING)
 	@$(call pass,race) -race -run Beside ./cluster/meta
 
+# Sessions, shovels and federation are tested mainly through processes. A node writes its races to a file, because a test
+# may kill it, or expect it to fail. Under the detector, the default password hash would take seconds.
+RACE_NODES = ^amqpd/test/(protocol/(amqp10|mqtt|stomp|streams)|cluster/(failover|federation|shovel))$$
+race-nodes: export AMQPD_PASSWORD_HASHING = rabbit_password_hashing_sha256
+race-nodes: last-release ## the suites of protocols and links, on nodes that are built with the race detector
+	@rm -rf bin/races && mkdir -p bin/races
+	GOGC=400 go build -race -o bin/amqpd-race ./cmd/amqpd
+	@AMQPD_BINARY=$(CURDIR)/bin/amqpd-race GORACE="$(RACE_OPTIONS) log_path=$(CURDIR)/bin/races/node" \
+		$(call pass,race-nodes) -count=1 -p 3 $(call matching,$(RACE_NODES)); code=$$?; ! grep -rh '' bin/races && exit $$code
+
 # The broker's tests again, each on the only node of a cluster, and test/protocol/amqp091 again with the
 # clients on one node and the queues on another.
 unit-in-cluster: tested ## the broker's tests and test/protocol/amqp091 in a cluster
@@ -123,24 +158,38 @@ system: tested ## containers, the commands in the docs, and mirrors at full spee
 	@$(call pass,system) -count=1 ./test/cluster/replication $(call matching,$(SYSTEM))
 
 # It has no real deadlines, so it takes only the time that the client suites leave.
-simulate: ## whole clusters under random faults, on simulated time
+sim-seeds: ## whole clusters under random faults, on simulated time
 	nice -n 19 go run ./test/sim -seeds 1-4 -twice
 	nice -n 19 go run ./test/sim -seeds 5-50
 	nice -n 19 go run ./test/sim -seeds 1-30 -flows pair,backlog,stream -faults shutdown,old-disk
+simulate: sim-seeds # its older name
+
+# Compiles all mutants, and detects one. The long run sim-mutants detects them all.
+sim-mutant:
+	go run ./test/sim -mutants '^own-sync$$' -seeds 1-40
 
 # The binary that `make run` and the tests start.
 tested:
 	@packaging/compile amqpd
-test test-rest unit-race behaviour-4 system slow clients mixed-versions: export AMQPD_BINARY = $(CURDIR)/amqpd
+test test-rest older-release gate-processes gate-clients unit-race behaviour-4 system slow clients mixed-versions: export AMQPD_BINARY = $(CURDIR)/amqpd
 
 export AMQPD_RELEASES ?= $(CURDIR)/bin/releases
 releases:
 	@test/tools/build-releases "$$AMQPD_RELEASES"
+gate-processes race-nodes last-release: export AMQPD_RELEASES = $(CURDIR)/bin/last-release
+last-release:
+	@test/tools/build-releases "$$AMQPD_RELEASES" last
 
 clients: build ## real clients and the browser, against the binary as it is shipped
 	test/compat/clients/all
 
+# A client for each protocol, Spring, and the console's types and main flows. None of their tests is ever retried.
+GATE_CLIENTS = console spring paho stomp-ruby amqplib azure-go-amqp stream-js-client console-types
+GATE_CONSOLE = Login|QueueLife|MirroringPolicy|MirroredQueue|ClusterPage|UserLife|Definitions|Redrive|HostileNames|Operator_SeesProblems
+gate-clients: tested
+	CONSOLE_ONLY='^Test($(GATE_CONSOLE))$$' test/compat/clients/all $(GATE_CLIENTS:=.sh)
+
 long: ## list the long runs and measurements; NAME=crash starts one
-	@$(if $(NAME),$(MAKE) --no-print-directory $(or $(filter $(NAME),$(LONG)),$(error no long run is named $(NAME); `make long` lists them)),$(LIST_LONG))
+	@$(if $(NAME),$(MAKE) --no-print-directory $(or $(filter $(NAME),$(LONG) $(ALIASES)),$(error no long run is named $(NAME); `make long` lists them)),$(LIST_LONG))
 
 -include test/long.mk

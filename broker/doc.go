@@ -60,8 +60,8 @@
 //  2. State with its own goroutine or service, which takes no queue's lock, is a part: a package under
 //     internal, with tests. It gets a *peer.Node and a small Host interface, which it declares itself
 //     and this package implements. internal/tenant is an example.
-//  3. Any other feature is one type, in files named after the feature, as confirms is in
-//     channel_confirm.go. It adds at most one field to each of Broker, conn, channel, localQueue and
+//  3. Any other feature is one type, in files named after the feature, as repair is in
+//     queue_damaged.go. It adds at most one field to each of Broker, conn, channel, localQueue and
 //     batch, and no private method to Broker.
 //  4. conn.go, channel.go, queue.go and batch.go have only what every client or message passes through.
 //

@@ -3,6 +3,7 @@
 
 ROUNDS ?= 200
 MESSAGES ?= 10000000
+FIRST_SEED ?= 1
 FUZZTIME ?= 10m
 # The start script of a RabbitMQ.
 RABBITMQ_SERVER ?= rabbitmq-server
@@ -31,10 +32,12 @@ long.pressure = PRESSURE_SEEDS=$(or $(SEEDS),50) PRESSURE_MB=1000 PRESSURE_ALARM
 # Every state of the replication model, with larger bounds.
 long.model = AMQPD_LONG=1 $(RUN) 4h ./test/model/...
 # The simulation of replicated queues and streams with SEEDS seeds. A failing seed is printed.
-long.sim = $(RUN) 2h -run Simulation ./mirror -sim.seeds=$(or $(SEEDS),10000)
-# Whole clusters under random faults on simulated time, with SEEDS seeds of about 50 faults each.
-long.simulation = go run ./test/sim -seeds 1-$(or $(SEEDS),400)
-# Removes each rule of the replication protocol in turn; the simulation must fail every time.
+long.replication-sim = $(RUN) 2h -run Simulation ./mirror -sim.seeds=$(or $(SEEDS),10000)
+# Whole clusters under random faults on simulated time, with SEEDS seeds from FIRST_SEED, of about 50 faults each.
+long.sim-search = go run ./test/sim -seeds $(FIRST_SEED)-$$(($(FIRST_SEED) + $(or $(SEEDS),400) - 1))
+# Removes each rule of the replication protocol in turn; one of SEEDS seeds of those clusters must fail every time.
+long.sim-mutants = go run ./test/sim -mutants . -seeds 1-$(or $(SEEDS),40)
+# Removes each rule of the replication protocol in turn; replication-sim must fail every time.
 long.mutants = AMQPD_LONG=1 $(RUN) 4h -run Mutants ./mirror
 # Leaders fail FAULTS times; clients of healthy nodes must not stall for STALL_MS. Needs root, strace, tc, nft.
 long.mirror-faults = MIRROR_FAULTS=$(or $(FAULTS),200) MIRROR_STALL_MS=$(or $(STALL_MS),500) $(RUN) 4h $(if $(MIRROR_ONLY)$(MIRROR_BROKER),-run Faults) ./test/cluster/replication
@@ -166,6 +169,11 @@ LONG := $(patsubst long.%,%,$(filter long.%,$(.VARIABLES)))
 .PHONY: $(LONG)
 $(LONG):
 	$(long.$@)
+# Older names.
+ALIASES = sim simulation
+.PHONY: $(ALIASES)
+sim: replication-sim
+simulation: sim-search
 behaviour-mirrored suites-elsewhere slow: tested
 mixed-versions: tested releases
 # Speed is measured on the binary as it is shipped.

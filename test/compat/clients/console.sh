@@ -1,6 +1,6 @@
 #!/bin/bash
 # Runs test/operations/console in Debian's Chromium, on single nodes and on clusters, including the accessibility checks.
-# axe-core is fetched from npm for this test and is not part of amqpd.
+# axe-core is fetched from npm for this test and is not part of amqpd. CONSOLE_ONLY selects tests by a pattern.
 . "$(dirname "$0")/common.sh"
 debian chromium
 
@@ -28,5 +28,5 @@ isolated=()
 if unshare --net ip link set lo up 2>/dev/null; then
 	isolated=(-exec "unshare --net sh -c 'ip link set lo up && exec \"\$@\"' sh")
 fi
-go_tests -timeout 18m "${isolated[@]}" "${alone[@]}" ./test/operations/console
+go_tests -timeout 18m -run "${CONSOLE_ONLY:-.}" "${isolated[@]}" "${alone[@]}" ./test/operations/console
 summary

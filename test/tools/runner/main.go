@@ -2,7 +2,7 @@
 //
 //	runner test PASS ARGUMENT...   go test ARGUMENT...; PASS names the run, such as "race"
 //	runner stages STAGE...         make each target, also after a failure; those joined by + run side by side
-//	runner skips LIST              print the tests that no pass has run, and fail if LIST does not allow one
+//	runner skips LIST...           print the tests that no pass has run, and fail if no LIST allows one
 //
 // If TEST_RECORD names a file, each pass appends a line for every test to it, which is what skips reads. If TEST_TIMES
 // names one, it gets the duration of every stage, package and test.
@@ -26,10 +26,10 @@ func main() {
 		err = runStages(os.Stdout, args[1:], makeStage)
 	case len(args) > 2 && args[0] == "package": // called by go test
 		err = runPackage(args[1], args[2:])
-	case len(args) == 2 && args[0] == "skips":
-		err = checkSkipFiles(os.Getenv(recordVariable), args[1])
+	case len(args) > 1 && args[0] == "skips":
+		err = checkSkipFiles(os.Getenv(recordVariable), args[1:])
 	default:
-		err = errors.New("usage: runner test PASS ARGUMENT... | runner stages STAGE... | runner skips LIST")
+		err = errors.New("usage: runner (test PASS ARGUMENT... | stages STAGE... | skips LIST...)")
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)

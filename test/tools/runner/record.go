@@ -43,17 +43,22 @@ func appendFile(path string, text []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-func checkSkipFiles(recordPath, listPath string) error {
+func checkSkipFiles(recordPath string, listPaths []string) error {
 	record, err := os.ReadFile(recordPath)
 	if err != nil {
 		return fmt.Errorf("%s: %w", recordVariable, err)
 	}
-	list, err := os.ReadFile(listPath)
-	if err != nil {
-		return err
+	var lists []string
+	for _, path := range listPaths {
+		list, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		lists = append(lists, string(list))
 	}
-	if err := checkSkips(os.Stdout, string(record), string(list)); err != nil {
-		return fmt.Errorf("%s: %w", listPath, err)
+	err = checkSkips(os.Stdout, string(record), strings.Join(lists, "\n"))
+	if err != nil {
+		return fmt.Errorf("%s: %w", strings.Join(listPaths, ", "), err)
 	}
 	return nil
 }
