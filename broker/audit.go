@@ -62,7 +62,8 @@ func (b *Broker) audit(level slog.Level, e AuditEvent) {
 // at debug level, because clients create and delete reply queues by the thousand. names is a view that
 // has the nodes that c refers to.
 func (b *Broker) auditChange(who Actor, c meta.Command, names *meta.View, r *meta.Result) {
-	if _, many := c.(meta.DeleteQueues); many {
+	switch c.(type) {
+	case meta.DeleteQueues, meta.EndQueues:
 		for _, q := range r.Removed.Queues {
 			one := meta.Result{Removed: meta.Objects{Queues: []*meta.Queue{q}}}
 			b.auditChange(who, meta.DeleteQueue{Vhost: q.Vhost, Name: q.Name}, names, &one)

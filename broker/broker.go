@@ -136,6 +136,7 @@ type workers struct {
 	deletions   timer.Worker[*batch] // deletes expired and orphaned queues
 	emptying    timer.Worker[*batch] // finishes changes that other nodes proposed
 	detached    timer.Worker[*batch] // requeues what clients held of queues that their nodes found elsewhere
+	undecided   timer.Worker[*batch] // repeats conditional deletes whose outcome is unknown
 	abandoned   timer.Worker[*batch] // deletes auto-delete queues whose consumers have disappeared
 	consumed    timer.Worker[*batch] // tells other nodes which auto-delete queues have had a consumer
 	policies    timer.Worker[*batch] // applies policies that other nodes changed
@@ -175,7 +176,7 @@ func Open(o Options) (*Broker, error) {
 	b.tenants = tenant.New(b.node, tenantHost{b})
 	b.definitions.agreement = localAgreement{b}
 	w := &b.workers
-	for _, w := range []*timer.Worker[*batch]{&w.coldLetters, &w.deletions, &w.emptying, &w.policies, &w.detached, &w.consumed, &w.abandoned, &b.syncWatch.worker} {
+	for _, w := range []*timer.Worker[*batch]{&w.coldLetters, &w.deletions, &w.emptying, &w.policies, &w.detached, &w.consumed, &w.undecided, &w.abandoned, &b.syncWatch.worker} {
 		w.Init(batchPool{b})
 	}
 	b.peers.forwarders.b = b
@@ -345,6 +346,7 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.timers.Stop()
 	b.workers.coldLetters.Stop()
 	b.workers.deletions.Stop()
+	b.workers.undecided.Stop()
 	b.workers.emptying.Stop()
 	b.workers.policies.Stop()
 	b.peers.forwarders.stop() // after everything that publishes

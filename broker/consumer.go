@@ -267,9 +267,7 @@ func (c *conn) endChannels(chs ...*channel) {
 	}
 	t.publishDeadLetters()
 	t.finish()
-	if disconnected {
-		c.b.deleteAbandoned(unused...)
-	} else if len(unused) > 0 {
+	if !disconnected && len(unused) > 0 {
 		c.waitApart(func(t *batch) { c.b.deleteUnused(t, unused...) })
 	}
 }
@@ -332,6 +330,9 @@ func (q *localQueue) leave(t *batch, part *leaving) (last bool) {
 	}
 	l.Held, l.Unsent = seqrange.Merge(l.Held), seqrange.Merge(l.Unsent)
 	q.core.Leave(t.now, l, &t.fx)
+	if part.disconnected && len(part.consumers) > 0 {
+		q.b.autoDeletes.await(q)
+	}
 	t.perform(q)
 	return q.autoDelete && q.core.Consumers() == 0 && slices.ContainsFunc(part.consumers, func(k *consumer) bool { return !k.Browses })
 }

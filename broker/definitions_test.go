@@ -33,7 +33,7 @@ var errRefused = errors.New("no majority")
 
 func (h *held) propose(p proposal) (followUp, error) {
 	switch p.command.(type) {
-	case meta.DeleteQueue, meta.DeleteQueues:
+	case meta.DeleteQueue, meta.DeleteQueues, meta.EndQueues:
 		h.asked <- struct{}{}
 		if err := <-h.verdict; err != nil {
 			return followUp{}, err

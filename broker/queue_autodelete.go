@@ -13,7 +13,8 @@ import (
 
 // An auto-delete queue is deleted when its last consumer leaves. In a cluster, a consumer can also
 // disappear with its node or with the connection to it. The queue is then abandoned, and is deleted
-// only once it is certain that the consumer will not reattach.
+// only once it is certain that the consumer will not reattach. Until then any queue counts as in use, also for
+// x-expires and if-unused.
 
 // serviceConsumed tells a node which auto-delete queues have had a consumer. A new leader could not
 // otherwise tell an abandoned queue from one that still waits for its first consumer.
@@ -50,17 +51,25 @@ func (b *Broker) deleteUnused(t *batch, queues ...*localQueue) {
 
 // deleteAbandoned deletes auto-delete queues later, unless they have a consumer again by then.
 func (b *Broker) deleteAbandoned(queues ...*localQueue) {
-	s := &b.autoDeletes
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if len(s.abandoned) == 0 && len(queues) > 0 && b.node.Context().Err() == nil {
-		b.workers.abandoned.Add(b.checkAbandoned)
+	for _, q := range queues {
+		b.autoDeletes.await(q)
 	}
-	s.abandoned = append(s.abandoned, queues...)
 }
 
-// checkAbandoned deletes the queues from deleteAbandoned after a pause in which no node was silent, and
-// otherwise tries again.
+// await makes q count as in use until no consumer can be waiting to reattach to it. It is then deleted, if it is an
+// auto-delete queue without its consumers.
+func (s *autoDeletes) await(q *localQueue) {
+	q.awaited.Add(1)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.abandoned) == 0 && q.b.node.Context().Err() == nil {
+		q.b.workers.abandoned.Add(q.b.checkAbandoned)
+	}
+	s.abandoned = append(s.abandoned, q)
+}
+
+// checkAbandoned ends the waits of await for the queues that no client wants, before and after a pause. It tries the
+// others again.
 func (b *Broker) checkAbandoned(t *batch) {
 	b.node.Sleep(abandonedPause / 2) // a crashed node is fenced meanwhile
 	s := &b.autoDeletes
@@ -68,14 +77,49 @@ func (b *Broker) checkAbandoned(t *batch) {
 	queues := s.abandoned
 	s.abandoned = nil
 	s.mu.Unlock()
-	if !b.node.AnyNodeSilent() {
-		if b.node.Sleep(abandonedPause); !b.node.AnyNodeSilent() && b.node.Context().Err() == nil {
-			t.tick()
-			b.deleteAll(queues, t, condition{ifUnused: true})
-			return
+	queues = s.unwanted(b, slices.DeleteFunc(queues, (*localQueue).isGone))
+	if len(queues) == 0 {
+		return
+	}
+	b.node.Sleep(abandonedPause)
+	var unused []*localQueue
+	for _, q := range s.unwanted(b, queues) {
+		q.awaited.Add(-1)
+		if q.autoDelete && q.consumed.Load() {
+			unused = append(unused, q)
 		}
 	}
-	b.deleteAbandoned(slices.DeleteFunc(queues, (*localQueue).isGone)...)
+	t.tick()
+	b.deleteAll(unused, t, condition{ifUnused: true})
+}
+
+// unwanted returns the queues to which no client of another node has yet to reattach, and leaves the others to the next
+// check. A node that is silent may have such clients, and so may one that is up but that this one cannot reach.
+func (s *autoDeletes) unwanted(b *Broker, queues []*localQueue) (rest []*localQueue) {
+	certain := !b.node.AnyNodeSilent() && b.node.Context().Err() == nil
+	wanted := map[uint64]bool{}
+	if certain && len(queues) > 0 && b.node.Enabled(peer.FeatureReattach) {
+		request := takeoverRequest{Node: b.node.ID()}
+		for _, q := range queues {
+			request.Queues = append(request.Queues, q.id)
+		}
+		answers, err := peer.AskOthers[takeoverAnswer](b.node, serviceTakeover, takeoverTimeout, request)
+		certain = err == nil
+		for _, answer := range answers {
+			for _, id := range answer.Pending {
+				wanted[id] = true
+			}
+		}
+	}
+	for _, q := range queues {
+		if certain && !wanted[q.id] {
+			rest = append(rest, q)
+			continue
+		}
+		s.await(q)
+		q.awaited.Add(-1)
+	}
+	return rest
 }
 
 // isGone reports whether the queue was deleted or has moved.

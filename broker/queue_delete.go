@@ -6,9 +6,11 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/timer"
+	"amqpd/cluster"
 	"amqpd/cluster/meta"
 )
 
@@ -16,6 +18,9 @@ import (
 // could break the condition waits until the delete is committed or fails. Once the queue has left the
 // definitions, it is gone and all operations fail. If the delete fails, the barrier is lifted and the
 // queue is unchanged.
+//
+// The barrier binds only this leader, so the command names its epoch and does nothing in another (meta.EndQueues).
+// A proposal that has timed out may still commit, so its barrier stays until the outcome is known.
 
 // condition is the precondition of a delete. The zero value always holds.
 type condition struct {
@@ -67,7 +72,7 @@ func (q *localQueue) check(c condition, now int64) error {
 	switch {
 	case c.ifEmpty && (owes || q.core.Ready()+q.core.Waiting() > 0):
 		return errNotEmpty
-	case owes, (c.ifUnused || c.idle) && q.core.Consumers() > 0, c.idle && !q.core.Unused(now):
+	case owes, (c.ifUnused || c.idle) && (q.core.Consumers() > 0 || q.awaited.Load() > 0), c.idle && !q.core.Unused(now):
 		return errInUse
 	}
 	return nil
@@ -93,22 +98,106 @@ func (s *barrier) wait(b *Broker) {
 	}
 }
 
-// beginDelete checks the condition of a delete and puts up its barrier.
-func (q *localQueue) beginDelete(c condition, now int64) error {
-	if c == (condition{}) {
-		return nil
+// beginDelete checks the condition of a delete and puts up its barrier. It returns the queue's part of the command.
+func (q *localQueue) beginDelete(c condition, now int64) (end meta.QueueEnd, err error) {
+	if c.forbids() == 0 {
+		q.mu.Lock()
+	} else {
+		q.lockFor(^use(0)) // one conditional delete at a time
 	}
-	q.lockFor(^use(0)) // one conditional delete at a time
 	defer q.mu.Unlock()
 	if q.gone {
-		return &meta.Error{Err: meta.ErrNotFound, Kind: "queue", Vhost: q.vhost.name, Name: q.name}
+		return end, &meta.Error{Err: meta.ErrNotFound, Kind: "queue", Vhost: q.vhost.name, Name: q.name}
+	}
+	end = meta.QueueEnd{Queue: q.id, Epoch: q.ownEpoch()}
+	if c.forbids() == 0 {
+		return end, nil
 	}
 	if err := q.check(c, now); err != nil {
-		return err
+		return end, err
 	}
 	q.deleting = c.forbids()
 	q.updateBarrier()
-	return nil
+	return end, nil
+}
+
+// ownEpoch returns the epoch in which this node serves the queue, or 0, which no placement has. The definitions name the
+// next leader a moment before this one is deposed.
+func (q *localQueue) ownEpoch() uint32 {
+	view := q.b.state.View()
+	home, _, _ := view.HomeOf(q.id)
+	if home == nil || home.ID != q.b.node.ID() {
+		return 0
+	}
+	p, _ := view.Placement(q.id)
+	return p.Epoch
+}
+
+// deletion is one proposal to delete queues that this node leads.
+type deletion struct {
+	condition condition
+	queues    []*localQueue // those that have passed beginDelete
+	command   meta.EndQueues
+}
+
+// add includes q, if the condition holds.
+func (d *deletion) add(q *localQueue, now int64) error {
+	end, err := q.beginDelete(d.condition, now)
+	if err == nil {
+		d.queues = append(d.queues, q)
+		d.command.Ends = append(d.command.Ends, end)
+	}
+	return err
+}
+
+// commit proposes the deletion, and returns the queues that are not known to be deleted by it.
+func (d *deletion) commit(t *batch) (todo followUp, stay []*localQueue, err error) {
+	todo, err = d.propose(t)
+	if errors.Is(err, cluster.ErrUnknown) && d.condition.forbids() != 0 {
+		t.b.workers.undecided.Add(d.repeat)
+		return todo, slices.Clone(d.queues), err
+	}
+	return todo, d.liftBarriers(todo), err
+}
+
+func (d *deletion) propose(t *batch) (followUp, error) {
+	command, err := t.b.node.EndCommand(d.command)
+	if err != nil {
+		return followUp{}, err
+	}
+	return t.b.propose(t, command, nil)
+}
+
+// repeat proposes the deletion until it commits. Each queue is then deleted or in a later epoch, so an earlier
+// attempt that is still on its way does nothing. Other workers may be waiting at the barriers, so it has its own.
+func (d *deletion) repeat(t *batch) {
+	for b := t.b; b.node.Context().Err() == nil; b.node.Sleep(repeatPause) {
+		todo, err := d.propose(t)
+		if err == nil {
+			d.liftBarriers(todo)
+			b.workers.emptying.Add(func(t *batch) { b.finish(t, todo, nil) })
+			return
+		}
+	}
+}
+
+// repeatPause is the pause between two attempts of deletion.repeat.
+const repeatPause = 100 * time.Millisecond
+
+// liftBarriers cancels the delete of the queues that todo does not remove, and returns them.
+func (d *deletion) liftBarriers(todo followUp) (stay []*localQueue) {
+	for _, q := range d.queues {
+		if slices.Contains(todo.queues, q) {
+			continue
+		}
+		stay = append(stay, q)
+		if d.condition.forbids() != 0 {
+			q.mu.Lock()
+			q.cancelDelete()
+			q.mu.Unlock()
+		}
+	}
+	return stay
 }
 
 // cancelDelete lifts the barrier of a conditional delete. REQUIRES mu.
@@ -161,16 +250,19 @@ func (b *Broker) deleteQueue(q *localQueue, t *batch, c condition, answer func(r
 // proposeDelete removes q from the definitions if the condition holds. The caller must drop its
 // messages.
 func (b *Broker) proposeDelete(q *localQueue, t *batch, c condition) (followUp, error) {
-	if err := q.beginDelete(c, t.now); err != nil {
-		return followUp{}, err
+	if c.forbids() == 0 {
+		return b.propose(t, meta.DeleteQueue{Vhost: q.vhost.name, Name: q.name, ID: q.id}, nil)
 	}
-	todo, err := b.propose(t, meta.DeleteQueue{Vhost: q.vhost.name, Name: q.name, ID: q.id}, nil)
-	if err != nil && c != (condition{}) {
-		q.mu.Lock()
-		q.cancelDelete()
-		q.mu.Unlock()
+	for { // once for each epoch
+		d := deletion{condition: c}
+		if err := d.add(q, t.now); err != nil {
+			return followUp{}, err
+		}
+		todo, stay, err := d.commit(t)
+		if err != nil || len(stay) == 0 {
+			return todo, err
+		}
 	}
-	return todo, err
 }
 
 // markDeleted makes all operations fail, because the queue has left the definitions.
@@ -181,44 +273,34 @@ func (q *localQueue) markDeleted() {
 	q.mu.Unlock()
 }
 
-// proposeDeleteAll is proposeDelete for many queues in one proposal. stay lists the queues that fail
-// the condition, or all of them if the proposal fails.
-func (b *Broker) proposeDeleteAll(queues []*localQueue, t *batch, c condition) (todo followUp, stay []*localQueue, err error) {
+// proposeDeleteAll is one attempt of proposeDelete for many queues. unmet lists the queues that fail the condition, and
+// again those for which the attempt has failed.
+func (b *Broker) proposeDeleteAll(queues []*localQueue, t *batch, c condition) (todo followUp, unmet, again []*localQueue) {
 	// Sort to avoid a deadlock with a concurrent call that has queues in common.
 	slices.SortFunc(queues, func(p, q *localQueue) int { return cmp.Compare(p.id, q.id) })
-	var deleting []*localQueue
-	var command meta.DeleteQueues
+	d := deletion{condition: c}
 	for _, q := range queues {
-		if q.beginDelete(c, t.now) != nil {
-			stay = append(stay, q)
+		if len(d.queues) > 0 && d.queues[len(d.queues)-1] == q { // it would wait at its own barrier
 			continue
 		}
-		deleting = append(deleting, q)
-		command.IDs = append(command.IDs, q.id)
-	}
-	if len(deleting) == 0 {
-		return todo, stay, nil
-	}
-	if todo, err = b.propose(t, command, nil); err != nil {
-		for _, q := range deleting {
-			q.mu.Lock()
-			q.cancelDelete()
-			q.mu.Unlock()
+		if err := d.add(q, t.now); err != nil {
+			unmet = append(unmet, q)
 		}
-		return todo, append(stay, deleting...), err
 	}
-	return todo, stay, nil
+	if len(d.queues) > 0 {
+		todo, again, _ = d.commit(t)
+	}
+	return todo, unmet, again
 }
 
 // deleteAll deletes the queues for which the condition holds. It retries in the background for as long
 // as the cluster cannot commit.
 func (b *Broker) deleteAll(queues []*localQueue, t *batch, c condition) {
 	for some := range slices.Chunk(queues, peer.CommandsPerProposal) {
-		todo, stay, err := b.proposeDeleteAll(some, t, c)
-		if err != nil {
-			again := new(timer.New(func(*batch) { b.workers.deletions.Add(func(t *batch) { b.deleteAll(stay, t, c) }) }))
-			b.timers.Set(again, t.now+deleteRetry)
-			continue
+		todo, _, again := b.proposeDeleteAll(some, t, c)
+		if len(again) > 0 {
+			retry := new(timer.New(func(*batch) { b.workers.deletions.Add(func(t *batch) { b.deleteAll(again, t, c) }) }))
+			b.timers.Set(retry, t.now+deleteRetry)
 		}
 		b.finish(t, todo, nil)
 	}
@@ -250,9 +332,15 @@ func (b *Broker) deleteExpired(t *batch) {
 	queues := b.expired.list
 	b.expired.list = nil
 	b.expired.mu.Unlock()
+	if b.node.Isolated() { // nothing can commit, and the barriers would hold up this node's clients
+		for _, q := range queues {
+			q.revive(t.now)
+		}
+		return
+	}
 	for some := range slices.Chunk(queues, peer.CommandsPerProposal) {
-		todo, stay, _ := b.proposeDeleteAll(some, t, condition{idle: true})
-		for _, q := range stay {
+		todo, unmet, again := b.proposeDeleteAll(some, t, condition{idle: true})
+		for _, q := range append(unmet, again...) {
 			q.revive(t.now)
 		}
 		b.dropRemoved(t, todo) // no consumers to cancel, because a queue with consumers does not expire

@@ -183,11 +183,12 @@ func (q *localQueue) endTakeover(t *batch) {
 	q.core.Resume(t.now, &t.fx)
 	t.perform(q)
 	q.updateBarrier()
-	abandoned, to := q.autoDelete && q.consumed.Load() && q.core.Consumers() == 0, q.handoverTo
-	q.mu.Unlock()
-	if abandoned {
-		q.b.deleteAbandoned(q)
+	abandoned := q.autoDelete && q.consumed.Load() && q.core.Consumers() == 0
+	if abandoned || (q.core.MayExpire() && q.b.node.AnyNodeSilent()) {
+		q.b.autoDeletes.await(q)
 	}
+	to := q.handoverTo
+	q.mu.Unlock()
 	if to != 0 {
 		q.b.moveLeader(q.id, to)
 	}

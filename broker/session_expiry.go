@@ -42,7 +42,6 @@ func (h expiryHost) DeleteIfUnused(ids []uint64) {
 	}
 	t := h.b.acquire()
 	defer h.b.release(t)
-	if todo, _, err := h.b.proposeDeleteAll(queues, t, condition{ifUnused: true}); err == nil {
-		h.b.finish(t, todo, nil)
-	}
+	todo, _, _ := h.b.proposeDeleteAll(queues, t, condition{ifUnused: true})
+	h.b.finish(t, todo, nil)
 }

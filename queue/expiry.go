@@ -89,7 +89,7 @@ func (q *Queue) Tick(now int64, fx *Effects) {
 	q.stall.tickDue = false
 	q.expireHeads(now, fx)
 	q.dispatch(now, fx) // an earlier dispatch may have stopped at maxExpireBatch
-	if q.mayExpire() && q.idleSince == 0 {
+	if q.MayExpire() && q.idleSince == 0 {
 		q.idleSince = now
 	}
 	fx.Delete = fx.Delete || q.Unused(now)
@@ -98,11 +98,11 @@ func (q *Queue) Tick(now int64, fx *Effects) {
 // Unused reports whether the queue has been unused for longer than x-expires. Before deleting the
 // queue, the caller should block new users and check again.
 func (q *Queue) Unused(now int64) bool {
-	return q.mayExpire() && q.idleSince != 0 && now >= q.idleSince+q.rules.expires
+	return q.MayExpire() && q.idleSince != 0 && now >= q.idleSince+q.rules.expires
 }
 
-// mayExpire reports whether the x-expires timer is running. It does not run while there are consumers.
-func (q *Queue) mayExpire() bool {
+// MayExpire reports whether the x-expires timer is running. It does not run while there are consumers.
+func (q *Queue) MayExpire() bool {
 	return q.rules.expires >= 0 && q.consumers.Len() == 0 && q.firstDisconnected() == nil && !q.deleted && !q.suspended
 }
 
@@ -110,7 +110,7 @@ func (q *Queue) mayExpire() bool {
 // operation may change the result, and the call is cheap.
 func (q *Queue) Deadline() int64 {
 	due := int64(0)
-	if q.mayExpire() {
+	if q.MayExpire() {
 		due = max(q.idleSince, 1)
 		if q.idleSince > 0 {
 			due += q.rules.expires

@@ -83,6 +83,7 @@ var commands = [...]Command{
 	56: SetZone{},
 	57: RegisterOutdated{},
 	58: LeaveNode{},
+	59: EndQueues{},
 }
 
 var commandKinds = func() map[reflect.Type]byte {

@@ -213,6 +213,9 @@ var placers = map[int]func(t *rapid.T) Command{
 	},
 	55: func(*rapid.T) Command { return AddDelayQueues{} },
 	58: func(t *rapid.T) Command { return LeaveNode{anyNode.Draw(t, "node")} },
+	59: func(t *rapid.T) Command {
+		return EndQueues{[]QueueEnd{{Queue: rapid.Uint64Range(1, 9).Draw(t, "id"), Epoch: rapid.Uint32Range(1, 2).Draw(t, "epoch")}}}
+	},
 	57: func(t *rapid.T) Command {
 		id := anyNode.Draw(t, "node")
 		return RegisterOutdated{RegisterNode{ID: id, Name: id, Process: anyProcess.Draw(t, "process"), Witness: id == "n5", Lost: true}}
@@ -275,7 +278,7 @@ var (
 		14, 11, 9, 14, 14, 15, 12, 10, 11, 9, 14, 14, 15, 12, 14, 14, 11, 9, 14, 14, 14, 14,
 		16, 5, 7, 18, 22, 24, 20, 3, 1, 13, 6, 8, 17, 19, 21, 23, 25, 39, 39, 40, 4, 2, 48,
 	}
-	allRows = append(slices.Clone(batchable), 26, 37, 38, 28, 28, 28, 28, 28, 29, 29, 30, 31, 32, 33, 34, 35, 36, 41, 42, 43, 43, 44, 45, 45, 46, 46, 47, 49, 50, 51, 52, 52, 53, 54, 55, 56, 56, 57, 58)
+	allRows = append(slices.Clone(batchable), 26, 37, 38, 28, 28, 28, 28, 28, 29, 29, 30, 31, 32, 33, 34, 35, 36, 41, 42, 43, 43, 44, 45, 45, 46, 46, 47, 49, 50, 51, 52, 52, 53, 54, 55, 56, 56, 57, 58, 59)
 )
 
 // populated builds the initial state for the random commands.

@@ -42,5 +42,8 @@ func RequiredFeatures(view *meta.View) (features []string) {
 	if view.UsesStandIns() {
 		features = append(features, peer.FeatureStandIns.String())
 	}
+	if view.UsesQueueEnds() {
+		features = append(features, peer.FeatureQueueEnds.String())
+	}
 	return features
 }

@@ -46,6 +46,7 @@ const (
 	FeatureReturns        // queue.Decline, and consumer timeouts that leave a relay's channel open
 	FeatureQueueCounts    // a declare gets its counts without a relay
 	FeatureUnhurriedAcks  // a forwarded message can say that its ack may be late; only 0.5.0 does
+	FeatureQueueEnds      // meta.EndQueues
 )
 
 // SharedSessions is the name of FeatureSharedSessions.
@@ -83,6 +84,7 @@ var featureNames = [...]string{
 	FeatureReturns:        "returns",
 	FeatureQueueCounts:    "queue-counts",
 	FeatureUnhurriedAcks:  "unhurried-acks",
+	FeatureQueueEnds:      "queue-ends",
 }
 
 // Enabled reports whether every member of the cluster has f.

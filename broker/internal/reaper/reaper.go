@@ -47,8 +47,8 @@ type reaper struct {
 
 	shared  map[uint64]*sharedWatch // by queue ID; nil before the first round
 	members map[*meta.Binding]*membership
-	down    map[uint64]time.Time // by queue ID: since when it has had no leader
-	view    *meta.View           // that shared and members were read from
+	down    map[meta.QueueEnd]time.Time // by queue and epoch: since when it has had no leader
+	view    *meta.View                  // that shared and members were read from
 }
 
 // sharedWatch is the reaper's state of a shared queue.
@@ -219,17 +219,19 @@ func (w *membership) expired(now time.Time, connected bool, stamp int64) bool {
 // consumer, and fails the publishers of its topics.
 func (r *reaper) expireUnavailable() {
 	before, view, now := r.down, r.node.View(), time.Now()
-	r.down = map[uint64]time.Time{}
+	r.down = map[meta.QueueEnd]time.Time{}
 	if !r.anyNodeDown() {
 		return
 	}
-	var ids []uint64
+	var ends []meta.QueueEnd
 	for v := range view.Vhosts() {
 		for q := range QueuesWithPrefix(view, v.Name, protocol.SessionQueuePrefix) {
 			if home, _, _ := view.HomeOf(q.ID); home == nil || home.Alive {
 				continue
 			}
-			r.down[q.ID] = cmp.Or(before[q.ID], now)
+			p, _ := view.Placement(q.ID)
+			end := meta.QueueEnd{Queue: q.ID, Epoch: p.Epoch}
+			r.down[end] = cmp.Or(before[end], now)
 			expires := expiresOf(q)
 			if r.shared[q.ID] != nil {
 				if hasMembers(view, q) {
@@ -237,16 +239,20 @@ func (r *reaper) expireUnavailable() {
 				}
 				expires = reapInterval
 			}
-			if p, _ := view.Placement(q.ID); expires > 0 && p.Target.Len() > 1 { // its consumers wait for a promotion
+			if expires > 0 && p.Target.Len() > 1 { // its consumers wait for a promotion
 				expires += r.promotionWait
 			}
-			if expires > 0 && now.Sub(r.down[q.ID]) >= expires {
-				ids = append(ids, q.ID)
+			if expires > 0 && now.Sub(r.down[end]) >= expires {
+				ends = append(ends, end)
 			}
 		}
 	}
-	for some := range slices.Chunk(ids, peer.CommandsPerProposal) {
-		if r.host.Apply(meta.DeleteQueues{IDs: some}) != nil {
+	for some := range slices.Chunk(ends, peer.CommandsPerProposal) {
+		command, err := r.node.EndCommand(meta.EndQueues{Ends: some})
+		if err == nil {
+			err = r.host.Apply(command)
+		}
+		if err != nil {
 			return // the next round retries
 		}
 		r.node.Log().Info("deleted the queues of sessions that have ended while their node is down", slog.Int("queues", len(some)))

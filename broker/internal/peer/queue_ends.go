@@ -1,0 +1,15 @@
+package peer
+
+import "amqpd/cluster/meta"
+
+// EndCommand returns c in a form that all members know. If that cannot name epochs, the node first catches up and
+// compares them itself.
+func (n *Node) EndCommand(c meta.EndQueues) (meta.Command, error) {
+	if n.Allows(FeatureQueueEnds) {
+		return c, nil
+	}
+	if err := n.CatchUp(); err != nil {
+		return nil, err
+	}
+	return c.AsOf(n.View()), nil
+}

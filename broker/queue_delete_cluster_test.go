@@ -1,0 +1,110 @@
+package broker
+
+import (
+	"errors"
+	"sync/atomic"
+	"testing"
+
+	"amqpd/amqp"
+	"amqpd/broker/internal/peer"
+	"amqpd/cluster"
+	"amqpd/cluster/meta"
+)
+
+// A leader that has not heard of its failover cannot delete the queue on any condition.
+func TestConditionalDelete_OfADeposedLeader(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]condition{"if-empty": {ifEmpty: true}, "if-unused": {ifUnused: true}, "expiry": {idle: true}, "mixed": {ifEmpty: true}} {
+		t.Run(name, func(t *testing.T) {
+			w := new(testCluster)
+			nodes := w.settle(t, 3)
+			old := nodes[0]
+			if name == "mixed" {
+				old.hideFeatures(peer.FeatureQueueEnds.String())
+			}
+			mirrorAll(t, old)
+			k := dial(t, old).guest()
+			k.durable(1, "q", amqp.Table{{Key: "x-expires", Value: amqp.Long(3_600_000)}})
+			k.bye()
+			inSync(t, old, "q", 3)
+			q, h := old.queue("/", "q"), old.acquire()
+			defer old.release(h)
+			d := deletion{condition: c}
+			if err := d.add(q, h.now+7_200_000); err != nil {
+				t.Fatal(err)
+			}
+			w.leave(old)
+			fence(t, nodes[1], old)
+			_, stay, err := d.commit(h)
+			if err != nil || len(stay) != 1 || nodes[1].vhost("/").queue("q") == nil {
+				t.Errorf("%d queues stay: %v", len(stay), err)
+			}
+		})
+	}
+}
+
+// timingOut is an agreement whose deletes have an unknown outcome until over is set.
+type timingOut struct {
+	agreement
+	over atomic.Bool
+}
+
+func (a *timingOut) propose(p proposal) (followUp, error) {
+	if _, ends := p.command.(meta.EndQueues); ends && !a.over.Load() {
+		return followUp{}, cluster.ErrUnknown
+	}
+	return a.agreement.propose(p)
+}
+
+// A delete with if-empty that has timed out may still commit, so the queue takes no message until that is known.
+func TestConditionalDelete_ThatCommitsLate(t *testing.T) {
+	t.Parallel()
+	b := open(t, Options{})
+	q := b.classic(t, "q", nil)
+	late := &timingOut{agreement: b.definitions.agreement}
+	b.definitions.agreement = late
+	w := b.acquire()
+	defer b.release(w)
+	if err := b.deleteQueue(q, w, condition{ifEmpty: true}, nil); !errors.Is(err, cluster.ErrUnknown) {
+		t.Fatal(err)
+	}
+	q.mu.Lock()
+	if q.barrier == nil || q.barrier.forbids&toPublish == 0 {
+		t.Error("the queue accepts messages")
+	}
+	q.mu.Unlock()
+	late.over.Store(true)
+	eventually(t, "the delete is decided", q.isGone)
+}
+
+// A queue that has lost a consumer is in use while the leader cannot ask a node that is up.
+func TestLostConsumer_KeepsItsQueueWhileALinkIsCut(t *testing.T) {
+	t.Parallel()
+	nodes := new(testCluster).settle(t, 2)
+	b := nodes[0]
+	home, k := dial(t, b).guest(), dial(t, nodes[1]).guest()
+	call[amqp.QueueDeclareOk](home, 1, &amqp.QueueDeclare{Queue: "q", Durable: true, AutoDelete: true})
+	k.consume(1, "q", true)
+	for _, n := range nodes {
+		n.cluster.(*testNode).unreachable.Store(true)
+	}
+	for _, n := range nodes {
+		n.cluster.(*testNode).cut()
+	}
+	q := b.queue("/", "q")
+	eventually(t, "the consumer is lost", func() bool { _, n := q.counters(); return n == 0 })
+	if _, err := q.beginDelete(condition{ifUnused: true}, b.clock()); !errors.Is(err, errInUse) {
+		t.Fatalf("if-unused: %v", err)
+	}
+	checked := make(chan struct{})
+	b.workers.abandoned.Add(func(*batch) { close(checked) })
+	<-checked
+	for _, n := range nodes {
+		n.cluster.(*testNode).unreachable.Store(false)
+	}
+	home.publish(1, "", "q", nil, "m")
+	k.fresh("m")
+	k.bye()
+	eventually(t, "the queue is deleted", q.isGone)
+	home.bye()
+}
