@@ -148,10 +148,7 @@ func (a *Agent) DeleteQueue(name string, ifUnused, ifEmpty bool) error {
 // PurgeQueue drops the ready messages of a queue and returns their number.
 func (a *Agent) PurgeQueue(name string) (n int, err error) {
 	err = a.withChannel(func(ch *channel) error {
-		q, err := ch.readable(amqp.MethodQueuePurge, name)
-		if err == nil {
-			n, err = ch.purge(q)
-		}
+		n, err = ch.purgeNamed(name)
 		return err
 	})
 	return n, err

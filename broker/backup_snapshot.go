@@ -32,7 +32,7 @@ func (b *Broker) snapshots() (list []backup.Snapshot) {
 		}
 	}
 	for _, q := range b.moves.Sources() {
-		if q.delays == nil && backup.Includes(q.def.Load()) {
+		if d := q.def.Load(); q.delays == nil && (backup.Includes(d) || d.Retired()) {
 			list = append(list, backup.Snapshot{Part: backup.Part{ID: q.id, Departing: true}, Entries: slices.Values([]store.Entry{})})
 		}
 	}

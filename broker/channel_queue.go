@@ -3,6 +3,7 @@ package broker
 import (
 	"errors"
 	"slices"
+	"strings"
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/defs"
@@ -33,7 +34,7 @@ func (c *conn) findQueue(name string) *queueRef {
 	if held, current := c.b.node.Lease(); held && !current {
 		_ = c.catchUp()
 	}
-	q := c.vhost.queue(name)
+	q := c.vhost.declaredQueue(name)
 	switch {
 	case q != nil:
 		return q
@@ -42,7 +43,7 @@ func (c *conn) findQueue(name string) *queueRef {
 	default:
 		_ = c.awaitDefinitions() // if the node pauses, the connection is closed shortly
 	}
-	return c.vhost.queue(name)
+	return c.vhost.declaredQueue(name)
 }
 
 // queue returns a queue that exists and is not exclusive to another connection.
@@ -270,15 +271,25 @@ func (ch *channel) queuePurge(m *amqp.QueuePurge) error {
 	if err != nil {
 		return err
 	}
-	q, err := ch.readable(id, name)
-	if err != nil {
-		return err
-	}
-	n, err := ch.purge(q)
+	n, err := ch.purgeNamed(name)
 	if err != nil {
 		return err
 	}
 	return ch.answer(m.NoWait, &amqp.QueuePurgeOk{MessageCount: uint32(n)})
+}
+
+// purgeNamed purges a queue. A purge leaves dead letters alone, so it does nothing to a retired queue. That is no error,
+// because scripts purge all queues that they have listed.
+func (ch *channel) purgeNamed(name string) (int, error) {
+	q, err := ch.readable(amqp.MethodQueuePurge, name)
+	e, refused := errors.AsType[*amqp.Error](err)
+	switch {
+	case refused && e.Code == amqp.CodeNotFound && strings.HasPrefix(name, meta.RetiredPrefix):
+		return 0, nil
+	case err != nil:
+		return 0, err
+	}
+	return ch.purge(q)
 }
 
 // queueDelete deletes a queue. A missing queue is not an error (amqp-behaviour §4.7).
@@ -293,6 +304,9 @@ func (ch *channel) queueDelete(m *amqp.QueueDelete) error {
 		return e
 	}
 	q := c.findQueue(name)
+	if d, exists := c.b.state.View().Queue(c.vhost.name, name); exists && d.Retired() {
+		return ch.deleteRetired(d, m)
+	}
 	if q == nil {
 		c.awaitPeers()
 		return ch.answer(m.NoWait, &amqp.QueueDeleteOk{})
@@ -307,6 +321,18 @@ func (ch *channel) queueDelete(m *amqp.QueueDelete) error {
 		return ch.deleteHere(here, m)
 	}
 	return ch.deleteRemote(q, m)
+}
+
+// deleteRetired discards a retired queue with its dead letters. That needs no leader.
+func (ch *channel) deleteRetired(d *meta.Queue, m *amqp.QueueDelete) error {
+	if m.IfEmpty || m.IfUnused {
+		return amqp.PreconditionFailed(amqp.MethodQueueDelete, "%s has dead letters to deliver", resource("queue", d.Vhost, d.Name))
+	}
+	err := ch.c.change(meta.DeleteQueue{Vhost: d.Vhost, Name: d.Name, ID: d.ID}, nil)
+	if err != nil && !errors.Is(err, meta.ErrNotFound) {
+		return err
+	}
+	return ch.answer(m.NoWait, &amqp.QueueDeleteOk{})
 }
 
 // deleteHere deletes a queue that this node leads.
@@ -326,7 +352,7 @@ func (ch *channel) deleteHere(q *localQueue, m *amqp.QueueDelete) (err error) {
 		return ch.answer(m.NoWait, &amqp.QueueDeleteOk{})
 	case errors.Is(err, errNotEmpty):
 		return amqp.PreconditionFailed(amqp.MethodQueueDelete, "%s not empty", q.resource())
-	case errors.Is(err, errInUse):
+	case errors.Is(err, errInUse), errors.Is(err, errOwes):
 		return amqp.PreconditionFailed(amqp.MethodQueueDelete, "%s in use", q.resource())
 	}
 	return err

@@ -333,6 +333,16 @@ func (b *Broker) queueByID(id uint64) *queueRef {
 	if r := v.queueOf(d); r != nil && r.id == id {
 		return r
 	}
+	// The queue may be changing its name. The definitions do so first, and then the virtual host.
+	d, ok = b.state.View().QueueByID(id)
+	if !ok || !d.Retired() {
+		return nil
+	}
+	for _, name := range [...]string{d.DeclaredName(), d.Name} {
+		if r := v.queue(name); r != nil && r.id == id {
+			return r
+		}
+	}
 	return nil
 }
 
@@ -358,7 +368,7 @@ func (b *Broker) awaitQueue(id uint64) (*queueRef, error) {
 
 // deleted reports whether a queue has been deleted, after catching up with the cluster.
 func (b *Broker) deleted(q *queueRef) bool {
-	return b.node.CatchUp() == nil && b.queueByID(q.id) == nil
+	return b.node.CatchUp() == nil && (q.removed.Load() || b.queueByID(q.id) == nil)
 }
 
 // HeldAlone names the kinds of state of which the node with the given ID may have the only replica, apart from those

@@ -55,7 +55,7 @@ func (ch *channel) acceptClaim(q *localQueue, c *relaywire.Claim) (src *source, 
 		if r.Void = !q.recognizes(c); !r.Void {
 			ch.giveBack(src, c.Held, q.claim(t, k, c, &r), &r)
 		}
-		r.Subscribed = k != nil && q.subscribeLocked(t, k) == nil
+		r.Subscribed = k != nil && !q.closed() && q.subscribeLocked(t, k) == nil
 		t.perform(q)
 	}
 	q.mu.Unlock()

@@ -145,6 +145,7 @@ func (t *batch) gatherDeadLetters(q *localQueue, fx *queue.Effects) (gone []stor
 // admitDeadLetters counts the batch's dead letters from first on, which are q's, as on their way. During a backup its
 // gate takes them over. REQUIRES q.mu.
 func (t *batch) admitDeadLetters(q *localQueue, first int) {
+	q.underway += len(t.deadLetters) - first
 	q.vhost.countLeaving(t.deadLetters[first:], 1)
 	if !t.b.moves.Admit(q, t.deadLetters[first:]) {
 		t.deadLetters = slices.Delete(t.deadLetters, first, len(t.deadLetters))
@@ -251,10 +252,11 @@ func (q *localQueue) conclude(t *batch, letters []deadLetter) {
 			gone = t.finishDeadLetter(&left[i], gone)
 		}
 	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.underway -= len(letters)
 	if len(gone) > 0 {
-		q.mu.Lock()
 		q.forget(t, gone)
-		q.mu.Unlock()
 	}
 }
 

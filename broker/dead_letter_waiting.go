@@ -359,9 +359,6 @@ func (x *retryList) conclude(t *batch, window []deadLetter) (more bool) {
 	if len(x.list) == 0 {
 		delete(x.q.waiting, x.to)
 	}
-	if len(x.q.waiting) == 0 && x.q.metQuota.Load() && x.q.autoDelete && x.q.consumed.Load() {
-		t.b.deleteAbandoned(x.q) // its last consumer may have left meanwhile; see check
-	}
 	return taken > 0 || x.sweep.Active()
 }
 

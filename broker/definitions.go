@@ -33,6 +33,7 @@ type definitions struct {
 // applying policies.
 type followUp struct {
 	queues     []*localQueue
+	retired    []*localQueue
 	replicas   []uint64             // IDs of removed queues that other nodes led
 	bound      []history.NewBinding // new bindings from exchanges that may keep a history
 	policiesOf []*vhost             // virtual hosts whose policies changed
@@ -95,6 +96,11 @@ func (b *Broker) dropRemoved(t *batch, todo followUp) (ready int, consumers []*c
 		if q.delays == nil {
 			ready += n
 		}
+		consumers = append(consumers, ks...)
+	}
+	for _, q := range todo.retired {
+		n, ks := q.retire(t)
+		ready += n
 		consumers = append(consumers, ks...)
 	}
 	for _, id := range todo.replicas {
@@ -261,6 +267,9 @@ func (b *Broker) add(added *meta.Objects, by map[match.Object]meta.Found, owner 
 	}
 	for _, d := range added.Queues {
 		if v := b.vhost(d.Vhost); v != nil && d.DelaysFor == "" {
+			if d.Retired() && v.queue(d.Name) != nil { // retireQueue has listed it
+				continue
+			}
 			f := v.policies.Load().Named(by[match.Object{Vhost: d.Vhost, Name: d.Name}])
 			if q := v.addQueue(d, f, owner).here(); q != nil {
 				b.stats.churn.queuesCreated.Add(1)
@@ -359,6 +368,10 @@ func (b *Broker) remove(removed *meta.Objects, todo *followUp) {
 // removeQueue unlists a queue and leaves its messages, if they are on this node, to todo. REQUIRES
 // definitions.
 func (v *vhost) removeQueue(d *meta.Queue, todo *followUp) {
+	if retired, stays := v.b.state.View().QueueByID(d.ID); stays && retired.Retired() {
+		v.retireQueue(retired, todo)
+		return
+	}
 	r := v.queueOf(d)
 	if d.DelaysFor == "" {
 		v.mu.Lock()

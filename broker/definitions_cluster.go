@@ -128,7 +128,7 @@ func (a *raftAgreement) finishInBackground(todo followUp) {
 		})
 	}
 	todo.bound, todo.policiesOf = nil, nil
-	if len(todo.queues)+len(todo.replicas)+len(todo.late.Queues)+len(todo.late.Exchanges) > 0 {
+	if len(todo.queues)+len(todo.retired)+len(todo.replicas)+len(todo.late.Queues)+len(todo.late.Exchanges) > 0 {
 		a.b.workers.emptying.Add(func(t *batch) {
 			a.b.finish(t, todo, nil)
 			t.publishDeadLetters()

@@ -130,7 +130,7 @@ func (b *Broker) startVhost(t *batch, name string, p *recoveryProgress) {
 	for d := range view.AllQueues(name) {
 		f := &match.Result{}
 		if d.DelaysFor == "" {
-			f = ps.Find(d.Name, defs.KindOf(d.Arguments).Target())
+			f = ps.Find(d.DeclaredName(), defs.KindOf(d.Arguments).Target())
 		}
 		r := v.addQueue(d, f, nil)
 		if q := r.here(); q != nil {

@@ -297,7 +297,7 @@ func (v *vhost) placeQueues() {
 				f = r.policies.Load()
 			}
 			if f.By != ps {
-				f = ps.Find(q.Name, defs.KindOf(q.Arguments).Target())
+				f = ps.Find(q.DeclaredName(), defs.KindOf(q.Arguments).Target())
 			}
 			return f.Ordinary, f.Operator
 		})

@@ -50,7 +50,7 @@ type queueRef struct {
 	hasTTL         atomic.Bool // its argument or policy sets a message TTL above 0
 
 	local       atomic.Pointer[localQueue]  // the queue itself if this node leads it
-	removed     atomic.Bool                 // its virtual host no longer lists it
+	removed     atomic.Bool                 // its virtual host no longer lists it under name
 	replicated  atomic.Bool                 // it has or is getting replicas, so all its messages go to disk
 	hadReplicas atomic.Bool                 // replicated has been true since this node started
 	consumed    atomic.Bool                 // it has had a consumer; see queue_autodelete.go
@@ -74,10 +74,11 @@ type place struct {
 func newQueueRef(v *vhost, d *meta.Queue, f *match.Result, owner *conn) *queueRef {
 	s, _ := policy.Resolve(defs.KindOf(d.Arguments), d.Arguments, nil, nil) // policies cannot change the settings used here
 	r := &queueRef{
-		vhost: v, id: d.ID, name: d.Name, kind: s.Kind, durable: d.Durable, autoDelete: d.AutoDelete,
+		vhost: v, id: d.ID, name: d.DeclaredName(), kind: s.Kind, durable: d.Durable, autoDelete: d.AutoDelete,
 		singleActive: s.SingleActiveConsumer, prepared: s.Prepared, exclusive: owner,
 	}
 	r.def.Store(d)
+	r.removed.Store(d.Retired())
 	r.policies.Store(f)
 	r.cacheSettings()
 	if r.kind == policy.Stream {
@@ -147,6 +148,7 @@ type localQueue struct {
 	repair       *repair               // guarded by mu: damaged messages being fetched from replicas, or nil
 	cold         *coldRead             // guarded by mu: nil unless messages are being read from the disk
 	coldLetters  atomic.Int32          // dead letters that are with workers.coldLetters
+	underway     int                   // guarded by mu: dead letters whose first attempt has not ended
 	behind       []*consumer           // guarded by mu: consumers to wake once their chosen deliveries are written
 	// publishing is set during publishLocked. A batch has a limited size, so consumers need not pause
 	// for its deliveries to be written. Guarded by mu.
@@ -159,6 +161,8 @@ type localQueue struct {
 	awaitsForwarded bool     // guarded by mu: older publishes are still in a forwarder
 	syncWatched     bool     // guarded by mu: it is listed in Broker.syncWatch
 	dying           bool     // guarded by mu: expired and scheduled for deletion
+
+	retirement retirement // guarded by mu
 
 	timer timer.Timer[*batch] // next expiry of a message or of the queue
 
@@ -197,6 +201,9 @@ func newLocalQueue(r *queueRef, core *queue.Queue) *localQueue {
 	b := r.vhost.b
 	s, policies := r.settings()
 	q := &localQueue{queueRef: r, b: b, core: core, usage: pace.Usage{Active: b.clock()}}
+	if r.def.Load().Retired() {
+		q.retirement = retiredEarlier
+	}
 	core.SetSource(q)
 	q.keep(&s, policies)
 	q.timer, q.leaderTimer = timer.New(q.tick), timer.New(q.tickLeader)
@@ -240,7 +247,7 @@ func (q *localQueue) publish(t *batch, first int32) {
 
 // publishLocked is like publish, for a transaction that already holds mu.
 func (q *localQueue) publishLocked(t *batch, first int32) {
-	if q.gone {
+	if q.closed() {
 		if q.moved {
 			t.forwardChain(q.queueRef, first)
 		}
@@ -374,7 +381,7 @@ func (q *localQueue) settleLocked(t *batch, held []queue.Held, how queue.Settlem
 func (q *localQueue) subscribe(t *batch, c *consumer, added func()) error {
 	q.lockFor(toSubscribe)
 	defer q.mu.Unlock()
-	if q.gone {
+	if q.closed() {
 		return errQueueGone
 	}
 	if err := q.subscribeLocked(t, c); err != nil {
@@ -408,7 +415,7 @@ func (q *localQueue) wake(t *batch, c *consumer) {
 func (q *localQueue) get(t *batch, noAck bool, found func(d queue.Delivery, remaining int) bool) bool {
 	q.lockToRead(t)
 	defer q.mu.Unlock()
-	if q.gone {
+	if q.closed() {
 		return false
 	}
 	done := false
@@ -446,7 +453,7 @@ func (q *localQueue) withhold(t *batch, picks []pick) (taken []pick) {
 	taken = picks[:0]
 	q.lockFor(toTouch)
 	defer q.mu.Unlock()
-	if q.gone {
+	if q.closed() {
 		return nil
 	}
 	q.core.Touch(t.now) // counts as use for x-expires, like basic.get
@@ -493,7 +500,7 @@ func (q *localQueue) purge(t *batch) int {
 func (q *localQueue) purgeNow(t *batch) (n int, changed bool) {
 	q.lockFor(toTouch)
 	defer q.mu.Unlock()
-	if q.gone {
+	if q.closed() {
 		return 0, false
 	}
 	n = q.core.Purge(t.now, &t.fx) + q.purgeRepairs(t)
@@ -591,7 +598,7 @@ func (q *localQueue) counters() (ready, consumers int) {
 func (q *localQueue) declared(t *batch) (ready, consumers int, alive bool) {
 	q.lockToRead(t)
 	defer q.mu.Unlock()
-	if q.gone {
+	if q.closed() {
 		return 0, 0, false
 	}
 	q.core.Touch(t.now)
@@ -606,7 +613,7 @@ func (q *localQueue) declared(t *batch) (ready, consumers int, alive bool) {
 // that fires early arms the next. A past deadline counts as now, so that other due queues run first.
 // REQUIRES mu.
 func (q *localQueue) arm(now int64) {
-	at := q.core.Deadline()
+	at := q.deadline(now)
 	if q.led != nil {
 		at = q.led.log.Deadline()
 	}
@@ -632,6 +639,9 @@ func (q *localQueue) tick(t *batch) {
 			t.appended = append(t.appended, q.led.log)
 		}
 		t.perform(q)
+		if q.retirement != inService {
+			q.drainRetired(t)
+		}
 	}
 	q.mu.Unlock()
 	if len(t.deadLetters) > 0 {

@@ -42,18 +42,11 @@ func (b *Broker) deleteUnused(t *batch, queues ...*localQueue) {
 	queues = slices.DeleteFunc(queues, func(q *localQueue) bool {
 		elsewhere := q.replicated.Load() && (b.node.Isolated() || b.life.held.halting.Load()) // the next leader may have consumers
 		if elsewhere {
-			b.deleteAbandoned(q)
+			b.autoDeletes.await(q)
 		}
 		return elsewhere
 	})
 	b.deleteAll(queues, t, condition{ifUnused: true})
-}
-
-// deleteAbandoned deletes auto-delete queues later, unless they have a consumer again by then.
-func (b *Broker) deleteAbandoned(queues ...*localQueue) {
-	for _, q := range queues {
-		b.autoDeletes.await(q)
-	}
 }
 
 // await makes q count as in use until no consumer can be waiting to reattach to it. It is then deleted, if it is an

@@ -12,6 +12,7 @@ import (
 	"amqpd/broker/internal/timer"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
+	"amqpd/queue"
 )
 
 // A conditional delete first checks its condition and puts up a barrier, so that any operation that
@@ -26,13 +27,14 @@ import (
 type condition struct {
 	ifEmpty  bool // no message is ready or waiting
 	ifUnused bool // it has no consumer
-	idle     bool // it has been unused for its x-expires
+	idle     bool // it has been unused for its x-expires, or is retired
 }
 
 // Reasons why a condition does not hold.
 var (
 	errNotEmpty = errors.New("queue is not empty")
 	errInUse    = errors.New("queue is in use")
+	errOwes     = errors.New("queue owes dead letters") // and cannot be retired
 )
 
 // use is a set of queue operations that a barrier can block.
@@ -68,11 +70,12 @@ type barrier struct {
 
 // check returns why the condition does not hold, or nil. REQUIRES mu.
 func (q *localQueue) check(c condition, now int64) error {
-	owes := len(q.waiting) > 0 && q.metQuota.Load() // dead letters that would be in their targets, but for a quota
+	overQuota := len(q.waiting) > 0 && q.metQuota.Load() // dead letters that would be in their targets, but for a quota
 	switch {
-	case c.ifEmpty && (owes || q.core.Ready()+q.core.Waiting() > 0):
+	case q.retirement != inService:
+	case c.ifEmpty && (overQuota || q.core.Ready()+q.core.Waiting() > 0):
 		return errNotEmpty
-	case owes, (c.ifUnused || c.idle) && (q.core.Consumers() > 0 || q.awaited.Load() > 0), c.idle && !q.core.Unused(now):
+	case (c.ifUnused || c.idle) && (q.core.Consumers() > 0 || q.awaited.Load() > 0), c.idle && !q.core.Unused(now):
 		return errInUse
 	}
 	return nil
@@ -106,19 +109,35 @@ func (q *localQueue) beginDelete(c condition, now int64) (end meta.QueueEnd, err
 		q.lockFor(^use(0)) // one conditional delete at a time
 	}
 	defer q.mu.Unlock()
-	if q.gone {
+	if q.gone || (q.retirement != inService && !c.idle) {
 		return end, &meta.Error{Err: meta.ErrNotFound, Kind: "queue", Vhost: q.vhost.name, Name: q.name}
-	}
-	end = meta.QueueEnd{Queue: q.id, Epoch: q.ownEpoch()}
-	if c.forbids() == 0 {
-		return end, nil
 	}
 	if err := q.check(c, now); err != nil {
 		return end, err
 	}
-	q.deleting = c.forbids()
+	endsWithNode := !q.durable && !q.replicated.Load() && q.b.life.held.halting.Load()
+	end = meta.QueueEnd{Queue: q.id, Epoch: q.ownEpoch(), Retire: q.owes(now) && !endsWithNode}
+	if end.Retire && (q.retirement != inService || !q.b.node.Allows(peer.FeatureQueueEnds)) {
+		return end, errOwes
+	}
+	q.deleting |= c.forbids()
 	q.updateBarrier()
 	return end, nil
+}
+
+// outlastsDelete reports whether a client's unconditional delete must retire the queue. To the client its dead letters have
+// left it, except for at-least-once ones, which count as its messages.
+func (q *localQueue) outlastsDelete() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.hasLetters() && !q.deadLetterTo.atLeastOnce && q.b.node.Allows(peer.FeatureQueueEnds)
+}
+
+// hasDeadLettered reports whether a message has left the queue as a dead letter under this leader.
+func (q *localQueue) hasDeadLettered() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.deadLettered != [queue.Reasons]uint64{}
 }
 
 // ownEpoch returns the epoch in which this node serves the queue, or 0, which no placement has. The definitions name the
@@ -152,6 +171,9 @@ func (d *deletion) add(q *localQueue, now int64) error {
 
 // commit proposes the deletion, and returns the queues that are not known to be deleted by it.
 func (d *deletion) commit(t *batch) (todo followUp, stay []*localQueue, err error) {
+	if t.b.cluster != nil && slices.ContainsFunc(d.queues, (*localQueue).hasDeadLettered) {
+		t.b.awaitDurable(t.b.store.End()) // the Raft log must not lose the source before this disk has the targets' entries
+	}
 	todo, err = d.propose(t)
 	if errors.Is(err, cluster.ErrUnknown) && d.condition.forbids() != 0 {
 		t.b.workers.undecided.Add(d.repeat)
@@ -187,7 +209,7 @@ const repeatPause = 100 * time.Millisecond
 // liftBarriers cancels the delete of the queues that todo does not remove, and returns them.
 func (d *deletion) liftBarriers(todo followUp) (stay []*localQueue) {
 	for _, q := range d.queues {
-		if slices.Contains(todo.queues, q) {
+		if slices.Contains(todo.queues, q) || slices.Contains(todo.retired, q) {
 			continue
 		}
 		stay = append(stay, q)
@@ -250,7 +272,7 @@ func (b *Broker) deleteQueue(q *localQueue, t *batch, c condition, answer func(r
 // proposeDelete removes q from the definitions if the condition holds. The caller must drop its
 // messages.
 func (b *Broker) proposeDelete(q *localQueue, t *batch, c condition) (followUp, error) {
-	if c.forbids() == 0 {
+	if c.forbids() == 0 && !q.outlastsDelete() {
 		return b.propose(t, meta.DeleteQueue{Vhost: q.vhost.name, Name: q.name, ID: q.id}, nil)
 	}
 	for { // once for each epoch
@@ -283,14 +305,18 @@ func (b *Broker) proposeDeleteAll(queues []*localQueue, t *batch, c condition) (
 		if len(d.queues) > 0 && d.queues[len(d.queues)-1] == q { // it would wait at its own barrier
 			continue
 		}
-		if err := d.add(q, t.now); err != nil {
+		err := d.add(q, t.now)
+		if errors.Is(err, errOwes) {
+			again = append(again, q)
+		} else if err != nil {
 			unmet = append(unmet, q)
 		}
 	}
-	if len(d.queues) > 0 {
-		todo, again, _ = d.commit(t)
+	if len(d.queues) == 0 {
+		return todo, unmet, again
 	}
-	return todo, unmet, again
+	todo, stay, _ := d.commit(t)
+	return todo, unmet, append(again, stay...)
 }
 
 // deleteAll deletes the queues for which the condition holds. It retries in the background for as long
@@ -343,7 +369,8 @@ func (b *Broker) deleteExpired(t *batch) {
 		for _, q := range append(unmet, again...) {
 			q.revive(t.now)
 		}
-		b.dropRemoved(t, todo) // no consumers to cancel, because a queue with consumers does not expire
+		todo.lsn = 0
+		b.finish(t, todo, nil)
 	}
 }
 
@@ -355,7 +382,7 @@ func (q *localQueue) revive(now int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.dying = false
-	if at := q.core.Deadline(); at != 0 && !q.gone {
+	if at := q.deadline(now); at != 0 && !q.gone {
 		q.armed = max(at, now+deleteRetry)
 		q.b.timers.Set(&q.timer, q.armed)
 	}

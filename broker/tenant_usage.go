@@ -32,7 +32,7 @@ func (h tenantHost) Survey(vhost string, minBacklog int64) (u tenant.Usage) {
 	visit := func(q *localQueue) {
 		u.Counting = !q.countInherited() || u.Counting
 		if q.survey.delivering.Load() && q.stored.Load() >= minBacklog {
-			u.Backlogs = append(u.Backlogs, q.name)
+			u.Backlogs = append(u.Backlogs, q.def.Load().Name)
 		}
 	}
 	v.mu.RLock()

@@ -39,7 +39,7 @@ func (ch *channel) SubscribeTopic(s *protocol.TopicSubscription, m *amqp.BasicCo
 		if err == nil && !ch.closing && c.state == running {
 			q := c.vhost.queue(m.Queue)
 			err = ch.Do(m)
-			raced = err != nil && (q == nil || c.catchUp() == nil && c.b.queueByID(q.id) == nil)
+			raced = err != nil && (q == nil || (c.catchUp() == nil && (q.removed.Load() || c.b.queueByID(q.id) == nil)))
 		}
 	}
 	return err

@@ -81,6 +81,14 @@ func (v *vhost) queueOf(d *meta.Queue) *queueRef {
 	return nil
 }
 
+// declaredQueue is like queue, but does not find a retired queue by its reserved name.
+func (v *vhost) declaredQueue(name string) *queueRef {
+	if r := v.queue(name); r != nil && r.name == name {
+		return r
+	}
+	return nil
+}
+
 // local returns the queue with the given name if this node leads it, or nil.
 func (v *vhost) local(name string) *localQueue {
 	if r := v.queue(name); r != nil {
@@ -94,7 +102,7 @@ func (v *vhost) queueNamed(key []byte) (name string, ok bool) {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
 	q, ok := v.queues[string(key)]
-	if !ok {
+	if !ok || q.removed.Load() {
 		return "", false
 	}
 	return q.name, true

@@ -35,6 +35,9 @@ func (b *Broker) settingsOf(d *meta.Queue, f *match.Result) (policy.Settings, ap
 	if s.DisconnectedTimeout < 0 {
 		s.DisconnectedTimeout = b.initial.DisconnectedTimeout.Milliseconds()
 	}
+	if d.Retired() {
+		s.Expires = -1
+	}
 	if d.DelaysFor != "" {
 		s.DeadLetter, s.DeadLetterExchange = true, d.DelaysFor
 	}

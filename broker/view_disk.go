@@ -100,7 +100,7 @@ func (b *Broker) localDiskUse(vhosts []string) DiskUse {
 		v.mu.RLock()
 		for _, ref := range v.queues {
 			if q := ref.here(); q != nil {
-				v.addHolder(&r, q.name, q.kind.String(), q.stored.Load())
+				v.addHolder(&r, q.def.Load().Name, q.kind.String(), q.stored.Load())
 			}
 		}
 		v.mu.RUnlock()

@@ -202,7 +202,7 @@ func (b *Broker) Outline(d *meta.Queue) (v QueueView, ok bool) {
 func (r *queueRef) outline(v *QueueView) {
 	d := r.def.Load()
 	*v = QueueView{
-		QueueSample: QueueSample{ID: r.id, Vhost: r.vhost.name, Name: r.name},
+		QueueSample: QueueSample{ID: r.id, Vhost: r.vhost.name, Name: d.Name},
 		Kind:        r.kind.String(), Node: r.vhost.b.initial.NodeName, Durable: r.durable, AutoDelete: r.autoDelete,
 		Exclusive: d.Exclusive, Arguments: d.Arguments, State: "running", SingleActive: r.singleActive,
 	}
@@ -278,7 +278,7 @@ const queueFootprint = 2 << 10
 
 // sampleLocked fills in s. REQUIRES mu.
 func (q *localQueue) sampleLocked(s *QueueSample) {
-	s.ID, s.Vhost, s.Name = q.id, q.vhost.name, q.name
+	s.ID, s.Vhost, s.Name = q.id, q.vhost.name, q.def.Load().Name
 	q.countsLocked(&s.QueueCounts)
 }
 

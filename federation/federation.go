@@ -122,6 +122,9 @@ func queueLinks(d broker.LinkDefinitions) (specs []broker.LinkSpec) {
 		return nil
 	}
 	for q := range d.View.Queues(d.Vhost) {
+		if q.Retired() {
+			continue
+		}
 		kind, _ := policy.KindOf(q.Arguments)
 		if kind == policy.Stream { // it is never empty, and its readers take nothing away
 			continue

@@ -131,6 +131,16 @@ func quorum(get func(*queueRow) value) func(*queueRow) value {
 	}
 }
 
+// deadLettering wraps a field that RabbitMQ has only for quorum queues. Others have it while their dead letters wait.
+func deadLettering(get func(*queueRow) value) func(*queueRow) value {
+	return func(q *queueRow) value {
+		if !q.isQuorum() && q.now().Letters == 0 {
+			return missing
+		}
+		return get(q)
+	}
+}
+
 // strict wraps a field that only quorum queues with strict priorities have.
 func strict(get func(*queueRow) value) func(*queueRow) value {
 	return quorum(func(q *queueRow) value {
@@ -261,7 +271,7 @@ var queueShape = slices.Concat(queueDefinition, omitIfQueueUnknown(queueLengthFi
 	}},
 	{"message_bytes_persistent", func(q *queueRow) value { return integer(q.now().PersistentBytes) }},
 	{"message_bytes_paged_out", classic(func(*queueRow) value { return integer(0) })},
-	{"message_bytes_dlx", quorum(func(q *queueRow) value { return integer(q.now().LettersBytes) })},
+	{"message_bytes_dlx", deadLettering(func(q *queueRow) value { return integer(q.now().LettersBytes) })},
 	{"messages_ram", func(q *queueRow) value { v := q.now(); return integer(v.Messages() - v.Letters - v.Persistent) }},
 	{"messages_persistent", func(q *queueRow) value { return integer(q.now().Persistent) }},
 	{"messages_ready_ram", classic(func(q *queueRow) value { v := q.now(); return integer(max(v.Ready-v.Persistent, 0)) })},
@@ -275,7 +285,7 @@ var queueShape = slices.Concat(queueDefinition, omitIfQueueUnknown(queueLengthFi
 	{"messages_ready_returned", quorum(func(q *queueRow) value { return integer(q.now().ReadyReturned) })},
 	{"messages_by_priority", strict((*queueRow).byPriority)},
 	{"messages_active_priorities", strict(func(q *queueRow) value { return integer(len(q.now().ByPriority)) })},
-	{"messages_dlx", quorum(func(q *queueRow) value { return integer(q.now().Letters) })},
+	{"messages_dlx", deadLettering(func(q *queueRow) value { return integer(q.now().Letters) })},
 	{"recoverable_slaves", classic(func(q *queueRow) value {
 		if v := q.mirrors(nodes.Mirror); !v.IsMissing() {
 			return v

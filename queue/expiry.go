@@ -101,6 +101,27 @@ func (q *Queue) Unused(now int64) bool {
 	return q.MayExpire() && q.idleSince != 0 && now >= q.idleSince+q.rules.expires
 }
 
+// HasDue reports whether a message is due to be dead-lettered, or a timer that may cause that. Either remains after a
+// Tick if there were more than maxExpireBatch, or the message has yet to be read.
+func (q *Queue) HasDue(now int64) bool {
+	if !q.rules.deadLetter {
+		return false
+	}
+	if q.timerDue(now) {
+		return true
+	}
+	if !q.deadlines || q.ring.ready == 0 {
+		return false
+	}
+	for level := q.ring.top(); level >= 0; level = q.ring.under(level) {
+		c, slot := q.ring.head(level)
+		if c.slots[slot].expired(now) {
+			return true
+		}
+	}
+	return false
+}
+
 // MayExpire reports whether the x-expires timer is running. It does not run while there are consumers.
 func (q *Queue) MayExpire() bool {
 	return q.rules.expires >= 0 && q.consumers.Len() == 0 && q.firstDisconnected() == nil && !q.deleted && !q.suspended

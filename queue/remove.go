@@ -68,6 +68,28 @@ func (q *Queue) purgeDetailed(fx *Effects) {
 	t.suspect.Clear()
 }
 
+// RejectReady discards up to maxExpireBatch messages from the head, as rejected unless they have expired.
+func (q *Queue) RejectReady(now int64, fx *Effects) {
+	q.enter(now, fx)
+	for n := 0; n < maxExpireBatch && q.ring.ready > 0; n++ {
+		level, why := q.headLevel(), Rejected
+		c, slot := q.ring.head(level)
+		if c.slots[slot].expired(now) {
+			why = Expired
+		}
+		q.dropHead(level, why, fx)
+		q.endTurn(level)
+	}
+	q.trim(fx)
+}
+
+// CancelAll is Cancel for all consumers and browsers, which it returns.
+func (q *Queue) CancelAll(now int64) []*Consumer {
+	all := q.subscribers()
+	q.removeConsumers(now, all)
+	return all
+}
+
 // Delete releases every message and lists the consumers in fx.Cancelled. It returns the number of
 // ready and waiting messages and dead-letters nothing (amqp-behaviour §4.7). It leaves fx.Settled alone, because
 // the broker deletes the whole queue from the store. Later operations on the queue do nothing.

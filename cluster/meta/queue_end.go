@@ -1,6 +1,11 @@
 package meta
 
-import "fmt"
+import (
+	"fmt"
+	"strings"
+
+	"amqpd/amqp"
+)
 
 // EndQueues deletes queues because of something that only their leaders know, such as that they have no consumer.
 // It skips a queue that is missing or has begun another epoch, because a later leader may know better. Result.Removed
@@ -11,6 +16,52 @@ type EndQueues struct{ Ends []QueueEnd }
 type QueueEnd struct {
 	Queue uint64
 	Epoch uint32 // of the placement when the proposer decided; ignored on a standalone node
+
+	// Retire keeps the queue's ID, placement and messages under a reserved name, because it still owes dead letters. Its
+	// name and bindings go as in a delete. The Result has the old definition in Removed, and the new one in Added.
+	Retire bool
+}
+
+// A retired queue is an ordinary record with a name and an argument of its own, so every release can load it.
+const (
+	RetiredPrefix   = "amq.retired."         // followed by its ID
+	retiredArgument = "x-amqpd-retired-from" // its former name
+)
+
+// DeclaredName returns the name under which the queue was declared. That is Name, unless it is retired.
+func (q *Queue) DeclaredName() string {
+	if !strings.HasPrefix(q.Name, RetiredPrefix) {
+		return q.Name
+	}
+	former, _ := q.Arguments.Get(retiredArgument)
+	if name, is := former.Str(); is {
+		return name
+	}
+	return q.Name
+}
+
+// Retired reports whether the queue has ended for clients, and exists only for its dead letters.
+func (q *Queue) Retired() bool { return q.DeclaredName() != q.Name }
+
+// retire implements QueueEnd.Retire.
+func (t *txn) retire(v *vhostState, q *Queue) {
+	if q.Retired() {
+		return
+	}
+	p, placed := t.next.Placement(q.ID)
+	t.dropQueue(v, q)
+	retired := *q
+	retired.Name = fmt.Sprint(RetiredPrefix, q.ID)
+	for _, taken := v.queues.get(retired.Name); taken; _, taken = v.queues.get(retired.Name) {
+		retired.Name += "+"
+	}
+	retired.AutoDelete = false
+	retired.Arguments = q.Arguments.Without("x-expires").With(retiredArgument, amqp.LongStr(q.Name))
+	t.putQueue(v, &retired)
+	if placed {
+		t.putPlacement(nil, new(*p))
+	}
+	t.result.Added.Queues = append(t.result.Added.Queues, &retired)
 }
 
 // queueEndsParameter names the global parameter that exists in a cluster after the first EndQueues.
@@ -27,6 +78,7 @@ func (c EndQueues) code(k *coder) Command {
 	for i := range c.Ends {
 		k.uint64(&c.Ends[i].Queue)
 		k.uint32(&c.Ends[i].Epoch)
+		k.boolean(&c.Ends[i].Retire)
 	}
 	return c
 }
@@ -45,7 +97,11 @@ func (c EndQueues) apply(t *txn) error {
 			continue
 		}
 		v, _ := t.vhost(q.Vhost)
-		t.dropQueue(v, q)
+		if end.Retire {
+			t.retire(v, q)
+		} else {
+			t.dropQueue(v, q)
+		}
 	}
 	return nil
 }
@@ -57,7 +113,7 @@ func (e QueueEnd) current(p *Placement, placed bool) bool { return !placed || p.
 // a failover between v and its commit.
 func (c EndQueues) AsOf(v *View) (plain DeleteQueues) {
 	for _, end := range c.Ends {
-		if end.current(v.Placement(end.Queue)) {
+		if !end.Retire && end.current(v.Placement(end.Queue)) {
 			plain.IDs = append(plain.IDs, end.Queue)
 		}
 	}

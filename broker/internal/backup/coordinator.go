@@ -97,7 +97,7 @@ func (k *attempt) prepare() (retry bool, err error) {
 	k.view = k.node.View()
 	for _, n := range k.nodes {
 		for _, p := range n.parts {
-			if _, exists := k.view.QueueByID(p.ID); p.Departing && !exists {
+			if q, exists := k.view.QueueByID(p.ID); p.Departing && (!exists || q.Retired()) {
 				return true, errors.New("a queue was deleted while its dead letters were on their way")
 			}
 		}

@@ -29,7 +29,7 @@ func OfChange(c meta.Command, before *meta.View, r *meta.Result, send func(key s
 			"internal", x.Internal, "arguments", x.Arguments)
 	}
 	for _, q := range r.Added.Queues {
-		if q.DelaysFor != "" {
+		if q.DelaysFor != "" || q.Retired() {
 			continue
 		}
 		send("queue.created", "vhost", q.Vhost, "name", q.Name, "type", defs.KindOf(q.Arguments).ModuleName(), "durable", q.Durable,
@@ -74,7 +74,7 @@ func removedEvents(o *meta.Objects, send func(string, ...any)) {
 		send("binding.deleted", bindingFacts(k)...)
 	}
 	for _, q := range o.Queues {
-		if q.DelaysFor != "" {
+		if q.DelaysFor != "" || q.Retired() {
 			continue
 		}
 		send("queue.deleted", "vhost", q.Vhost, "name", q.Name, "type", defs.KindOf(q.Arguments).ModuleName(), "arguments", q.Arguments)
