@@ -109,6 +109,10 @@ func awaitGone(t *testing.T, n *node.Node, queue string) {
 
 func expectAllIn(t *testing.T, n *node.Node, queues ...string) {
 	t.Helper()
+	must.Eventually(t, "no retired queue is left", func() bool {
+		status, body := n.Request(http.MethodGet, "/api/queues", "")
+		return status == http.StatusOK && !strings.Contains(string(body), "amq.retired.")
+	})
 	c := dial(t, n, "/")
 	for _, name := range queues {
 		q, err := c.QueueDeclarePassive(name, true, false, false, false, nil)
