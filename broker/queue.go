@@ -163,6 +163,7 @@ type localQueue struct {
 	dying           bool     // guarded by mu: expired and scheduled for deletion
 
 	retirement retirement // guarded by mu
+	endReason  fate.End   // guarded by mu: of the delete that is pending or committed
 
 	timer timer.Timer[*batch] // next expiry of a message or of the queue
 
@@ -517,6 +518,7 @@ func (q *localQueue) remove(t *batch) (ready int, consumers []*consumer) {
 	if q.core.Deleted() {
 		return 0, nil
 	}
+	q.noteDeleted(q.core.Ready() + q.core.Waiting() + q.core.Unacked())
 	ready = q.core.Delete(t.now, &t.fx)
 	for _, c := range t.fx.Cancelled {
 		consumers = append(consumers, c.Owner.(*consumer))

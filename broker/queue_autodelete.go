@@ -8,6 +8,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/consume"
+	"amqpd/broker/internal/fate"
 	"amqpd/broker/internal/peer"
 )
 
@@ -46,7 +47,7 @@ func (b *Broker) deleteUnused(t *batch, queues ...*localQueue) {
 		}
 		return elsewhere
 	})
-	b.deleteAll(queues, t, condition{ifUnused: true})
+	b.deleteAll(queues, t, condition{ifUnused: true, reason: fate.AutoDeleted})
 }
 
 // await makes q count as in use until no consumer can be waiting to reattach to it. It is then deleted, if it is an
@@ -83,7 +84,7 @@ func (b *Broker) checkAbandoned(t *batch) {
 		}
 	}
 	t.tick()
-	b.deleteAll(unused, t, condition{ifUnused: true})
+	b.deleteAll(unused, t, condition{ifUnused: true, reason: fate.AutoDeleted})
 }
 
 // unwanted returns the queues to which no client of another node has yet to reattach, and leaves the others to the next

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"amqpd/broker/internal/fate"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/timer"
 	"amqpd/cluster"
@@ -28,6 +29,8 @@ type condition struct {
 	ifEmpty  bool // no message is ready or waiting
 	ifUnused bool // it has no consumer
 	idle     bool // it has been unused for its x-expires, or is retired
+
+	reason fate.End // why the broker deletes it unasked; not part of the precondition
 }
 
 // Reasons why a condition does not hold.
@@ -119,6 +122,9 @@ func (q *localQueue) beginDelete(c condition, now int64) (end meta.QueueEnd, err
 	end = meta.QueueEnd{Queue: q.id, Epoch: q.ownEpoch(), Retire: q.owes(now) && !endsWithNode}
 	if end.Retire && (q.retirement != inService || !q.b.node.Allows(peer.FeatureQueueEnds)) {
 		return end, errOwes
+	}
+	if q.retirement != retiredHere {
+		q.endReason = c.reason
 	}
 	q.deleting |= c.forbids()
 	q.updateBarrier()
@@ -213,11 +219,14 @@ func (d *deletion) liftBarriers(todo followUp) (stay []*localQueue) {
 			continue
 		}
 		stay = append(stay, q)
-		if d.condition.forbids() != 0 {
-			q.mu.Lock()
-			q.cancelDelete()
-			q.mu.Unlock()
+		q.mu.Lock()
+		if !q.closed() { // otherwise an earlier attempt may have committed
+			q.endReason = 0
 		}
+		if d.condition.forbids() != 0 {
+			q.cancelDelete()
+		}
+		q.mu.Unlock()
 	}
 	return stay
 }
@@ -365,7 +374,7 @@ func (b *Broker) deleteExpired(t *batch) {
 		return
 	}
 	for some := range slices.Chunk(queues, peer.CommandsPerProposal) {
-		todo, unmet, again := b.proposeDeleteAll(some, t, condition{idle: true})
+		todo, unmet, again := b.proposeDeleteAll(some, t, condition{idle: true, reason: fate.QueueExpired})
 		for _, q := range append(unmet, again...) {
 			q.revive(t.now)
 		}
@@ -394,7 +403,7 @@ func (b *Broker) deleteExclusives(c *conn, t *batch) {
 	queues := slices.Collect(maps.Keys(c.exclusive.queues))
 	c.exclusive.queues, c.exclusive.deleted = nil, true
 	b.definitions.Unlock()
-	b.deleteAll(queues, t, condition{})
+	b.deleteAll(queues, t, condition{reason: fate.OwnerClosed})
 }
 
 // registerExclusive records an exclusive queue with its owner. If the owner has already closed, for
@@ -407,6 +416,6 @@ func (b *Broker) registerExclusive(q *localQueue) {
 		}
 		c.exclusive.queues[q] = struct{}{}
 	case d.Exclusive && d.Home == b.node.ID():
-		b.workers.deletions.Add(func(t *batch) { b.deleteAll([]*localQueue{q}, t, condition{}) })
+		b.workers.deletions.Add(func(t *batch) { b.deleteAll([]*localQueue{q}, t, condition{reason: fate.OwnerClosed}) })
 	}
 }

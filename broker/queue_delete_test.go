@@ -1,10 +1,16 @@
 package broker
 
 import (
+	"bytes"
 	"fmt"
+	"log/slog"
+	"maps"
 	"net"
+	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"amqpd/amqp"
 	"amqpd/cluster/meta"
@@ -184,4 +190,28 @@ func TestManyQueuesAreDeletedAtOnce(t *testing.T) {
 		}
 		eventually(t, "nothing is held", func() bool { return b.store.Stats().References == 0 })
 	})
+}
+
+func TestAutomaticDelete_IsCountedAndLogged(t *testing.T) {
+	t.Parallel()
+	var log bytes.Buffer
+	timed(t, Options{Log: slog.New(slog.NewTextHandler(&log, nil))}, func(t *testing.T, b *Broker, k *client) {
+		k.guest().durable(1, "asked", nil)
+		k.durable(1, "expiring", amqp.Table{{Key: "x-expires", Value: amqp.Long(5000)}})
+		call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: "own", Exclusive: true})
+		for _, name := range []string{"asked", "expiring", "expiring", "own"} {
+			k.publish(1, "", name, persistent, "m")
+		}
+		call[amqp.QueueDeleteOk](k, 1, &amqp.QueueDelete{Queue: "asked", IfUnused: true})
+		k.bye()
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		got := maps.Collect(b.DeletedWithQueues())
+		if !maps.Equal(got, map[string]uint64{"expires": 2, "exclusive": 1, "auto_delete": 0, "no_members": 0}) {
+			t.Errorf("counted %v", got)
+		}
+	})
+	if text := log.String(); strings.Count(text, "deleted automatically") != 1 || !strings.Contains(text, "queue=expiring reason=expires messages=2") {
+		t.Errorf("the log has:\n%s", text)
+	}
 }

@@ -96,7 +96,7 @@ func (q *localQueue) drainRetired(t *batch) {
 	case !q.owes(t.now):
 		t.fx.Delete = true
 	case q.retirement == retiredHere:
-		q.core.Purge(t.now, &t.fx)
+		q.noteDeleted(q.core.Purge(t.now, &t.fx))
 	case q.underway == 0:
 		q.core.RejectReady(t.now, &t.fx)
 	}

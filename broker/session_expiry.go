@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"amqpd/broker/internal/fate"
 	"amqpd/broker/internal/retained"
 	"amqpd/cluster/meta"
 )
@@ -42,6 +43,6 @@ func (h expiryHost) DeleteIfUnused(ids []uint64) {
 	}
 	t := h.b.acquire()
 	defer h.b.release(t)
-	todo, _, _ := h.b.proposeDeleteAll(queues, t, condition{ifUnused: true})
+	todo, _, _ := h.b.proposeDeleteAll(queues, t, condition{ifUnused: true, reason: fate.NoMembers})
 	h.b.finish(t, todo, nil)
 }

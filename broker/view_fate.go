@@ -3,6 +3,8 @@ package broker
 import (
 	"bytes"
 	"cmp"
+	"iter"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -27,6 +29,21 @@ func DiscardReasons() []string { return slices.Clone(fate.Reasons[:]) }
 
 // Discards returns the counts of this node's queues as of the last call of Totals.
 func (b *Broker) Discards() Discards { return b.stats.discards.Sum() }
+
+// DeletedWithQueues yields, by reason, the number of messages in the queues that this node has deleted by itself.
+func (b *Broker) DeletedWithQueues() iter.Seq2[string, uint64] { return b.stats.ends.All }
+
+// noteDeleted records that n messages end with the queue, unless a client has asked for that. REQUIRES mu.
+func (q *localQueue) noteDeleted(n int) {
+	if n == 0 || q.endReason == 0 {
+		return
+	}
+	q.b.stats.ends[q.endReason].Add(uint64(n))
+	if q.durable {
+		q.b.log.Warn("a durable queue was deleted automatically with its messages", slog.String("vhost", q.vhost.name),
+			slog.String("queue", q.name), slog.String("reason", q.endReason.String()), slog.Int("messages", n))
+	}
+}
 
 // Discarded returns what the queue has discarded under its current leader.
 func (v *QueueView) Discarded() Discards {

@@ -26,6 +26,7 @@ type stats struct {
 	ledger       ledger
 	kinds        kindLedger
 	discards     fate.Ledger
+	ends         fate.Ends
 	departed     pace.Departed
 	totalsCursor totalsCursor
 	churn        churn

@@ -255,7 +255,7 @@ func (r *reaper) expireUnavailable() {
 		if err != nil {
 			return // the next round retries
 		}
-		r.node.Log().Info("deleted the queues of sessions that have ended while their node is down", slog.Int("queues", len(some)))
+		r.node.Log().Warn("deleted the queues of sessions that have ended while their node is down", slog.Int("queues", len(some)))
 	}
 }
 
