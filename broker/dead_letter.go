@@ -57,6 +57,7 @@ type deadLetter struct {
 	q       *localQueue
 	from    deadLetterTarget
 	payload []byte // the stored message, if its queue had read it; else nil
+	number  uint64 // its place in the letterOrder, or 0
 
 	result      attemptResult
 	got         int             // number of queues that accepted it in this attempt
@@ -136,6 +137,7 @@ func (t *batch) gatherDeadLetters(q *localQueue, fx *queue.Effects) (gone []stor
 		for _, d := range fx.DeadLetter {
 			t.deadLetters = append(t.deadLetters, deadLetter{Dead: d, q: q, from: q.deadLetterTo, redelivered: q.mayRepeat(&d)})
 		}
+		q.numberLetters(t.deadLetters[first:])
 		t.admitDeadLetters(q, first)
 		q.takePayloads(t, t.deadLetters[first:])
 	}
@@ -170,8 +172,10 @@ func (q *localQueue) mayRepeat(d *queue.Dead) bool {
 // publishDeadLetters publishes the batch's dead letters, and any that those cause in turn. No queue
 // may be locked.
 func (t *batch) publishDeadLetters() {
+	var relief <-chan struct{}
 	for len(t.deadLetters) > 0 {
-		letters := t.handOverCold(t.deadLetters)
+		letters, crowded := t.takeTurns(t.handOverCold(t.deadLetters))
+		relief = cmp.Or(relief, crowded)
 		t.deadLetters = nil
 		for rest := letters; len(rest) > 0; {
 			rest = rest[t.publishStep(rest):]
@@ -182,6 +186,7 @@ func (t *batch) publishDeadLetters() {
 		}
 		t.b.moves.Leave(len(letters))
 	}
+	t.awaitRelief(relief)
 }
 
 // throttleMoves slows the broker's own publishing to the speed of the disk. It does not wait for space, because
@@ -239,8 +244,10 @@ func byQueue(letters []deadLetter) iter.Seq[[]deadLetter] {
 // the queue was deleted.
 func (q *localQueue) conclude(t *batch, letters []deadLetter) {
 	var gone []store.Range
+	var last uint64
 	left := letters[:0]
 	for i := range letters {
+		last = max(last, letters[i].number)
 		if d := &letters[i]; d.done() {
 			gone = t.finishDeadLetter(d, gone)
 		} else {
@@ -255,6 +262,9 @@ func (q *localQueue) conclude(t *batch, letters []deadLetter) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.underway -= len(letters)
+	if last != 0 {
+		q.b.postponed.add(t.now, q.order.end(last))
+	}
 	if len(gone) > 0 {
 		q.forget(t, gone)
 	}
@@ -555,18 +565,23 @@ func (f *postponed) init(b *Broker) {
 
 // take moves the dead letters out of t. No lock may be held.
 func (f *postponed) take(t *batch) {
-	if len(t.deadLetters) == 0 {
+	f.add(t.now, t.deadLetters)
+	clear(t.deadLetters)
+	t.deadLetters = t.deadLetters[:0]
+}
+
+// add copies letters for the timer goroutine.
+func (f *postponed) add(now int64, letters []deadLetter) {
+	if len(letters) == 0 {
 		return
 	}
 	f.mu.Lock()
-	f.deadLetters = append(f.deadLetters, t.deadLetters...)
+	f.deadLetters = append(f.deadLetters, letters...)
 	arranged := f.scheduled
 	f.scheduled = true
 	f.mu.Unlock()
-	clear(t.deadLetters)
-	t.deadLetters = t.deadLetters[:0]
 	if !arranged {
-		f.b.timers.Set(&f.timer, t.now)
+		f.b.timers.Set(&f.timer, now)
 	}
 }
 

@@ -148,6 +148,7 @@ type localQueue struct {
 	repair       *repair               // guarded by mu: damaged messages being fetched from replicas, or nil
 	cold         *coldRead             // guarded by mu: nil unless messages are being read from the disk
 	coldLetters  atomic.Int32          // dead letters that are with workers.coldLetters
+	order        *letterOrder          // guarded by mu: nil until a dead letter leaves its head
 	underway     int                   // guarded by mu: dead letters whose first attempt has not ended
 	behind       []*consumer           // guarded by mu: consumers to wake once their chosen deliveries are written
 	// publishing is set during publishLocked. A batch has a limited size, so consumers need not pause
@@ -633,7 +634,7 @@ func (q *localQueue) arm(now int64) {
 func (q *localQueue) tick(t *batch) {
 	q.mu.Lock()
 	q.armed = 0
-	if !q.gone && q.coldLetters.Load() > coldLettersMax {
+	if !q.gone && (q.coldLetters.Load() > coldLettersMax || q.order.crowded()) {
 		q.arm(t.now + flightPause)
 	} else if !q.gone {
 		if q.core.Tick(t.now, &t.fx); q.led != nil {
