@@ -33,7 +33,7 @@ func TestTidy_FileSizes(t *testing.T) {
 
 // A feature is a type of its own, not more methods of Broker (broker/doc.go). The limit only falls.
 func TestTidy_BrokerGainsNoPrivateMethods(t *testing.T) {
-	const limit = 206
+	const limit = 205
 	count := 0
 	eachSource(t, func(s *source) bool { return s.dir == "broker" && !s.test }, func(s *source) {
 		for _, d := range s.file.Decls {
