@@ -6,6 +6,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker/internal/browse"
 	"amqpd/internal/budget"
+	"amqpd/internal/steady"
 	"amqpd/message"
 	"amqpd/store"
 )
@@ -143,11 +144,11 @@ func (p *pager) add(e *peeked) {
 		Unacked: e.state == UnackedState, Delayed: e.state == DelayedState, Prepared: e.state == PreparedState,
 	}
 	if (m.Delayed || m.Prepared) && e.Due > p.t.now {
-		m.Due = time.UnixMilli(e.Due)
+		m.Due = time.UnixMilli(e.Due + steady.Offset())
 	}
 	m.Size = int(e.Size)
 	if e.Expiry != 0 {
-		m.Expires = time.UnixMilli(e.Expiry)
+		m.Expires = time.UnixMilli(e.Expiry + steady.Offset())
 	}
 	payload, err := p.q.read(p.t.reader, e.Seq, e.Pos)
 	p.read += len(payload)

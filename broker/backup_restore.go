@@ -12,6 +12,7 @@ import (
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/retained"
 	"amqpd/internal/archive"
+	"amqpd/internal/steady"
 	"amqpd/message"
 )
 
@@ -85,7 +86,9 @@ func (b *Broker) Restore(ctx context.Context, to RestoreTarget, block []byte) er
 	t := b.acquire()
 	defer b.release(t)
 	t.tick()
+	offset := steady.Offset()
 	for i := range list {
+		list[i].Shift(-offset)
 		t.addRestored(&list[i], queues, to.Again)
 	}
 	t.admit()

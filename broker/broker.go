@@ -29,6 +29,7 @@ import (
 	"amqpd/broker/internal/scan"
 	"amqpd/broker/internal/task"
 	"amqpd/broker/internal/tenant"
+	"amqpd/broker/internal/timebase"
 	"amqpd/broker/internal/timer"
 	"amqpd/broker/internal/trace"
 	"amqpd/broker/internal/wire"
@@ -67,6 +68,7 @@ type Broker struct {
 	replies      sync.Map // *replyConsumer by reply address
 
 	// Work on queues that no client waits for.
+	timebase    *timebase.Keeper
 	timers      timer.Set[*batch]
 	expired     expired
 	autoDeletes autoDeletes
@@ -197,6 +199,10 @@ func Open(o Options) (*Broker, error) {
 		return nil, err
 	}
 	b.node.SetID(b.store.Node())
+	b.timebase, err = timebase.Open(b.node, b.store, steady.Process{})
+	if err != nil {
+		return nil, errors.Join(err, b.store.Close())
+	}
 	b.mirrors.in.Log = b.store
 	if err := b.streams.open(b); err != nil {
 		return nil, errors.Join(err, b.store.Close())
@@ -221,6 +227,7 @@ func Open(o Options) (*Broker, error) {
 		}
 		return nil, errors.Join(err, stopErr)
 	}
+	b.life.background.Go(func() { b.timebase.Run(b.life.done) })
 	b.life.background.Go(b.watchAges)
 	b.life.background.Go(b.watchConsumers)
 	b.life.background.Go(b.watchSpace)

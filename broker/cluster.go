@@ -134,6 +134,7 @@ func (b *Broker) join() error {
 	}
 	b.cluster = node
 	b.node.Join(node)
+	b.timebase.Serve()
 	close(joined)
 	if err := b.startMember(a); err != nil {
 		return fmt.Errorf("cluster: %w", err)
@@ -211,6 +212,7 @@ func (b *Broker) startMember(a *raftAgreement) error {
 	if err := b.awaitRegistered(); err != nil {
 		return err
 	}
+	b.timebase.Join()
 	if err := b.table.ReadRecord(b.peers.outdated); err != nil {
 		return err
 	}

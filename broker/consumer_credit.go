@@ -1,10 +1,13 @@
 package broker
 
 import (
+	"math"
+
 	"amqpd/amqp"
 	"amqpd/broker/internal/consume"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/relaywire"
+	"amqpd/internal/steady"
 	"amqpd/policy"
 	"amqpd/protocol"
 	"amqpd/queue"
@@ -201,6 +204,6 @@ func (q *localQueue) setRetryTime(seq uint64, annotations amqp.Table) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if due, has := consume.RetryTime(annotations); has && !q.gone {
-		q.core.RetryAt(q.b.clock(), seq, due)
+		q.core.RetryAt(q.b.clock(), seq, min(max(due, 0), math.MaxInt64/2)-steady.Offset()) // bounded against an overflow
 	}
 }

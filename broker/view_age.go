@@ -79,7 +79,7 @@ func (b *Broker) openAges(stopped time.Time) {
 	if b.initial.FS == nil { // package kv needs a real file
 		db = historyfile.New(b.initial.DataDir, historyfile.Ages, b.log)
 	}
-	b.stats.ages = age.Open(ageHost{b}, db, stopped.UnixMilli())
+	b.stats.ages = age.Open(ageHost{b}, db, stopped.UnixMilli()-steady.Offset())
 	b.mirrors.in.Requeued = func(p *mirror.Part, q *queue.Queue) { b.stats.ages.Requeued(p, q, b.clock()) }
 }
 

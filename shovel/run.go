@@ -245,7 +245,7 @@ func (r *run) move(ctx context.Context, src, dest *link.Conn, queue string, leng
 	arguments, bookmarked := r.subscription(src.URI(), queue)
 	if bookmarked {
 		r.bookmark.follow(&o)
-		r.bookmark.update(func(p *position) { p.Since = cmp.Or(p.Since, steady.Now().Unix()) })
+		r.bookmark.update(func(p *position) { p.Since = cmp.Or(p.Since, steady.Earliest(steady.Now().UnixMilli())/1000) })
 	}
 	before := r.counters.Forwarded.Load()
 	pump, err := link.NewPump(ctx, src, dest, o)

@@ -26,15 +26,7 @@ func Clear(fsys disk.FS, dir string, subdirs ...string) error {
 	if err != nil {
 		return err
 	}
-	err = replaceFile(fsys, filepath.Join(dir, clearName), func(f disk.File) error {
-		if _, err := f.WriteAt([]byte(strings.Join(subdirs, "\n")), 0); err != nil {
-			return err
-		}
-		return f.Sync()
-	})
-	if err == nil {
-		err = fsys.SyncDir(dir)
-	}
+	err = writeWhole(fsys, dir, clearName, []byte(strings.Join(subdirs, "\n")))
 	if err == nil {
 		err = finishClear(fsys, dir)
 	}
@@ -56,7 +48,7 @@ func finishClear(fsys disk.FS, dir string) error {
 			return err
 		}
 	}
-	for _, name := range []string{definitionsName, definitionsCopy, spillName, reserveName, repairedName, formatName} {
+	for _, name := range []string{definitionsName, definitionsCopy, spillName, reserveName, repairedName, clockName, formatName} {
 		if err := ignoreMissing(fsys.Remove(filepath.Join(dir, name))); err != nil {
 			return err
 		}

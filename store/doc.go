@@ -40,6 +40,7 @@
 //	   |  compactor: writes runs and checkpoints, preallocates and reclaims segments
 //	   v
 //	DIR/FORMAT                the format version and the node's identity (version.go)
+//	DIR/CLOCK                 the clock that stored times refer to (clock.go)
 //	DIR/LOCK                  held by the running node
 //	DIR/definitions.db        the definitions, duplicated in definitions.copy (definitions_table.go)
 //	DIR/spill                 transient messages that do not fit into memory (spill.go)

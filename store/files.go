@@ -343,6 +343,20 @@ func replaceFile(fsys disk.FS, path string, write func(disk.File) error) error {
 	return fsys.Rename(path+unfinished, path)
 }
 
+// writeWhole atomically and durably creates or replaces a small file.
+func writeWhole(fsys disk.FS, dir, name string, content []byte) error {
+	err := replaceFile(fsys, filepath.Join(dir, name), func(f disk.File) error {
+		if _, err := f.WriteAt(content, 0); err != nil {
+			return err
+		}
+		return f.Sync()
+	})
+	if err != nil {
+		return err
+	}
+	return fsys.SyncDir(dir)
+}
+
 func ignoreMissing(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -20,6 +20,7 @@ type recovered struct {
 	files map[uint32]disk.File // open run files, by run number
 
 	doubtful bool // damage may be the reason why a queue has no definition
+	timed    bool // a live entry had an expiry or details
 }
 
 // countRun records the location of each queue's blocks in r and counts the references held by live
@@ -32,6 +33,7 @@ func (s *Store) countRun(r *run) error {
 	err := s.eachBlock(r, func(b runBlock, payload []byte) error {
 		blocks = append(blocks, b)
 		return s.eachLive(b, payload, func(e *Entry) {
+			s.recovered.timed = s.recovered.timed || e.Expiry != 0 || e.HasDetails()
 			if settled--; e.Note() {
 				notes.add(noteID{b.queue, e.Seq})
 			} else {

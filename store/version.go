@@ -224,16 +224,7 @@ func readFormat(fsys disk.FS, dir string) (own identity, err error) {
 }
 
 func writeFormat(fsys disk.FS, dir string, own identity) error {
-	err := replaceFile(fsys, filepath.Join(dir, formatName), func(f disk.File) error {
-		text := fmt.Appendf(nil, formatText, own.format)
-		if _, err := f.WriteAt(fmt.Appendf(text, nodeText, own.node), 0); err != nil {
-			return err
-		}
-		return f.Sync()
-	})
-	if err == nil {
-		err = fsys.SyncDir(dir)
-	}
+	err := writeWhole(fsys, dir, formatName, fmt.Appendf(nil, formatText+nodeText, own.format, own.node))
 	if err != nil {
 		return notWritable(dir, err)
 	}

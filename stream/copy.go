@@ -37,6 +37,18 @@ func (c *Chunk) Record() Record {
 	return append(append(d.appendFront(nil), d.data...), d.notes...)
 }
 
+// Postponed returns a copy of an intact record whose time is ms later, or r itself unless ms is positive. It keeps a chunk
+// from aging when it moves to a clock that is ahead.
+func (r Record) Postponed(ms int64) Record {
+	if ms <= 0 {
+		return r
+	}
+	r = slices.Clone(r)
+	be.PutUint64(r.header()[atTime:], uint64(r.Time()+ms))
+	be.PutUint32(r[atFrontSum:], checksum(r[atSize:r.frontSize()]))
+	return r
+}
+
 // IsChunk reports whether the record has messages.
 func (r Record) IsChunk() bool { return r.kind() == kindChunk && r.messages() > 0 }
 

@@ -44,6 +44,19 @@ const (
 
 var errBlock = errors.New("malformed block of messages")
 
+// Shift adds ms to the times that m has. An archive has those of the wall clock, from which a node's timers may differ.
+func (m *Message) Shift(ms int64) {
+	if m.Time > 0 {
+		m.Time = shifted(m.Time, ms)
+	}
+	if m.Due > 0 {
+		m.Due = shifted(m.Due, ms)
+	}
+}
+
+// shifted returns at+ms, but neither overflows nor reaches 0, which means never.
+func shifted(at, ms int64) int64 { return max(at+min(ms, math.MaxInt64-at), 1) }
+
 // HasDetails reports whether the message has a due time or a key.
 func (m *Message) HasDetails() bool { return m.Due != 0 || m.Key != [16]byte{} }
 

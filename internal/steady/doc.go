@@ -2,5 +2,6 @@
 // a monotonic reading. It starts at the wall clock's time and advances with the monotonic clock, so setting the wall
 // clock neither expires nor delays anything.
 //
-// The next process starts at the wall clock's time again, so Follow gradually adopts a correction that lasts.
+// A starting node may step it, to continue the clock of its stored deadlines (Process). Follow gradually adopts a correction
+// of the wall clock that lasts. Until then, times from and for the outside are converted with Offset.
 package steady

@@ -13,8 +13,8 @@ const (
 	followAfter = time.Hour
 	// slewDivisor limits the error of a duration during a correction to one part in so many.
 	slewDivisor = 100
-	// tolerance is the largest difference from the wall clock that is left alone.
-	tolerance = time.Second
+	// Tolerance is the largest difference from the wall clock that is left alone.
+	Tolerance = time.Second
 )
 
 // segment maps the monotonic clock to steady time from one instant on. It is immutable.
@@ -63,15 +63,22 @@ func Follow(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if asleep := suspended() - slept; asleep > tolerance { // that time has really passed
+		if asleep := suspended() - slept; asleep > Tolerance { // that time has really passed
 			slept += asleep
-			current.Store(&segment{start: time.Now(), base: Now().Add(min(asleep, max(Skew(), 0))).UnixNano()})
+			adjust(min(asleep, max(Skew(), 0)), 0)
 		}
 		slew := f.next(Skew())
 		if slew != 0 {
-			s, now := load(), time.Now()
-			current.Store(&segment{start: now, base: s.after(now.Sub(s.start)), slew: slew})
+			adjust(0, slew)
 		}
+	}
+}
+
+// adjust adds step to the clock at once, and slew gradually.
+func adjust(step, slew time.Duration) {
+	for done := false; !done; {
+		s, now := load(), time.Now()
+		done = current.CompareAndSwap(s, &segment{start: now, base: s.after(now.Sub(s.start)) + int64(step), slew: slew})
 	}
 }
 
@@ -81,7 +88,7 @@ type follower struct{ lasted time.Duration }
 // next returns the adjustment for the next followInterval.
 func (f *follower) next(skew time.Duration) time.Duration {
 	f.lasted += followInterval
-	if skew.Abs() <= tolerance {
+	if skew.Abs() <= Tolerance {
 		f.lasted = 0
 	}
 	if f.lasted < followAfter {

@@ -27,7 +27,7 @@ func TestFollow_AdoptsOnlyALastingStepAndSlowly(t *testing.T) {
 					t.Fatalf("an hour takes %v", took)
 				}
 			}
-			if Skew().Abs() > tolerance {
+			if Skew().Abs() > Tolerance {
 				t.Errorf("a lasting step of %v leaves a skew of %v", step, Skew())
 			}
 		})

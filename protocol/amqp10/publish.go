@@ -3,6 +3,7 @@ package amqp10
 import (
 	"slices"
 	"sync"
+	"time"
 
 	"amqpd/amqp"
 	"amqpd/internal/amqp10"
@@ -205,7 +206,7 @@ func (l *inLink) route(m *amqp10.Message) error {
 		return frame.Errorf(frame.PreconditionFailed, "a message with a delivery time needs queues with x-delayed-delivery")
 	}
 	if l.jms || l.target.v1 { // RabbitMQ ignores it, and its clients use neither
-		m.ObeyExpiry(protocol.Now)
+		m.ObeyExpiry(time.Now, protocol.Now)
 	}
 	if l.target.kind == jmsTopic || c.noLocal && l.target.exchange != "" {
 		m.Origin = c.origin
@@ -232,5 +233,5 @@ func (l *inLink) route(m *amqp10.Message) error {
 
 func isDelayed(m *amqp10.Message) bool {
 	due := m.Annotation(amqp10.KeyDeliveryTime)
-	return len(due.Data) == 8 && due.Signed() > protocol.Now().UnixMilli()
+	return len(due.Data) == 8 && due.Signed() > time.Now().UnixMilli()
 }

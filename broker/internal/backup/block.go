@@ -8,6 +8,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker/internal/streamread"
 	"amqpd/internal/archive"
+	"amqpd/internal/steady"
 	"amqpd/message"
 	"amqpd/stream"
 )
@@ -133,7 +134,7 @@ func RestoreItem(w *stream.Writer, it archive.Item, original bool) {
 		if original {
 			w.SkipTo(stream.Record(it.Data).First())
 		}
-		w.AddChunk(it.Data, original)
+		w.AddChunk(stream.Record(it.Data).Postponed(-steady.Offset()), original)
 	case !original:
 	case it.Kind == archive.Sequence:
 		w.SetSequence(string(it.Data), it.Value)

@@ -12,6 +12,7 @@ import (
 
 	"amqpd/cluster"
 	"amqpd/disk"
+	"amqpd/internal/steady"
 	"amqpd/store"
 )
 
@@ -133,6 +134,7 @@ func (s *server) send(reader *store.Reader, r *stepReport, failed error) error {
 		s.store.ReleaseAll(read)
 		r.Block, r.Unreadable, read = r.Block[:0], 0, read[:0]
 	}
+	offset := steady.Offset()
 	for e := range expecting(reader, from.Entries) {
 		if !s.messages {
 			s.store.Release(e.Pos)
@@ -157,6 +159,7 @@ func (s *server) send(reader *store.Reader, r *stepReport, failed error) error {
 			continue
 		}
 		m := from.Archived(&e, payload)
+		m.Shift(offset)
 		r.Block = m.Append(r.Block)
 	}
 	flush()
@@ -164,6 +167,7 @@ func (s *server) send(reader *store.Reader, r *stepReport, failed error) error {
 		n := 0
 		for e := range from.Keys {
 			m := from.Archived(&e, nil)
+			m.Shift(offset)
 			if r.Block, n = m.Append(r.Block), n+1; n%blockMessages == 0 {
 				flush()
 			}

@@ -10,6 +10,7 @@ import (
 	"amqpd/broker/internal/streamread"
 	"amqpd/disk"
 	"amqpd/internal/archive"
+	"amqpd/internal/steady"
 	"amqpd/stream"
 )
 
@@ -86,7 +87,7 @@ func (s *server) sendStream(r *stepReport) (err error) {
 		if first < from.end {
 			next = chunk.Next()
 			left -= int64(next - first)
-			add(archive.Item{Kind: archive.Chunk, Value: next - first, Data: chunk})
+			add(archive.Item{Kind: archive.Chunk, Value: next - first, Data: chunk.Postponed(steady.Offset())})
 		}
 	}
 	for i, values := range []map[string]uint64{from.sequences, from.offsets} {

@@ -47,6 +47,7 @@ const (
 	FeatureQueueCounts    // a declare gets its counts without a relay
 	FeatureUnhurriedAcks  // a forwarded message can say that its ack may be late; only 0.5.0 does
 	FeatureQueueEnds      // meta.EndQueues
+	FeatureClock          // a starting node asks the others for their steady time
 )
 
 // SharedSessions is the name of FeatureSharedSessions.
@@ -85,6 +86,7 @@ var featureNames = [...]string{
 	FeatureQueueCounts:    "queue-counts",
 	FeatureUnhurriedAcks:  "unhurried-acks",
 	FeatureQueueEnds:      "queue-ends",
+	FeatureClock:          "clock",
 }
 
 // Enabled reports whether every member of the cluster has f.

@@ -38,6 +38,7 @@ var tableHolders = []*holdings.Holder{KindMessage: holdings.Retained, KindSessio
 // Part is the entries of one scope in a backup.
 type Part struct {
 	source int // index in the manifest
+	kind   Kind
 	scope  string
 	names  []string
 }
@@ -68,7 +69,7 @@ func (x *Table) List(view *meta.View, manifest *archive.Manifest) (parts []Part)
 			if h == nil || !h.Saved && !manifest.StateOnly {
 				continue
 			}
-			part := Part{source: len(manifest.Sources), scope: tableScope{Kind(kind), v.Birth, v.Name}.encode()}
+			part := Part{source: len(manifest.Sources), kind: Kind(kind), scope: tableScope{Kind(kind), v.Birth, v.Name}.encode()}
 			x.entries.Seek(part.scope, "", "", steady.Now().UnixNano(), func(name string) bool {
 				part.names = append(part.names, name)
 				return false
@@ -103,7 +104,9 @@ func (x *Table) Write(w *archive.Writer, parts []Part) error {
 			case !found:
 				w.Expired(part.source, 1)
 			default:
+				it.Value = shiftValue(part.kind, it.Value, steady.Offset())
 				m := archive.Message{Payload: append(appendTableField(nil, name), it.Value...), Time: it.Expires / ms, Due: it.Stamp / ms}
+				m.Shift(steady.Offset())
 				block = m.Append(block)
 			}
 			if len(block) >= blockBytes || i == len(part.names)-1 {
@@ -115,6 +118,22 @@ func (x *Table) Write(w *archive.Writer, parts []Part) error {
 		}
 	}
 	return nil
+}
+
+// shiftValue is archive.Message.Shift for the times inside a value, which only a will has.
+func shiftValue(kind Kind, value []byte, ms int64) []byte {
+	if kind != KindWill || ms == 0 {
+		return value
+	}
+	d, ok := decodeWill(value)
+	if !ok {
+		return value
+	}
+	d.due += ms
+	if !d.Expires.IsZero() {
+		d.Expires = d.Expires.Add(time.Duration(ms) * time.Millisecond)
+	}
+	return append(d.appendHead(nil), d.Body...)
 }
 
 // Block is a checked block of a backup.
@@ -189,12 +208,14 @@ func (x *Table) Restore(v Vhost, block *Block, keepNewer bool, connected Connect
 func parseTableBlock(kind Kind, block []byte) (list []lww.Item, err error) {
 	messages, err := archive.Parse(nil, block)
 	for i, m := range messages {
+		m.Shift(-steady.Offset())
 		f := varint.NewReader(m.Payload)
 		it := lww.Item{Key: lww.Key{Name: string(f.Prefixed())}}
 		it.Value, it.Stamp = f.Rest(), nanoseconds(time.UnixMilli(m.Due))
 		if f.Failed() || it.Name == "" || !validTableValue(kind, it.Value) {
 			return nil, fmt.Errorf("message %d is malformed", i+1)
 		}
+		it.Value = shiftValue(kind, it.Value, -steady.Offset())
 		if m.Time != 0 {
 			it.Expires = nanoseconds(time.UnixMilli(m.Time))
 		}

@@ -19,7 +19,8 @@ func Resolve(l *stream.Log, start protocol.Start, end uint64) (uint64, error) {
 	case protocol.StartOffset:
 		return start.At, nil
 	case protocol.StartTime:
-		return l.OffsetAt(int64(min(start.At, math.MaxInt64)))
+		// The time is that of a wall clock or of a chunk. The earlier of the two readings skips no message.
+		return l.OffsetAt(int64(min(start.At, math.MaxInt64)) - max(steady.Offset(), 0))
 	}
 	return end, nil
 }

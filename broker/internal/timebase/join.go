@@ -1,0 +1,123 @@
+package timebase
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"time"
+
+	"amqpd/broker/internal/peer"
+)
+
+const (
+	service    = "clock"
+	askTimeout = time.Second
+	// maxDifference is the largest difference between two nodes that counts as agreement, as in the health check.
+	maxDifference = 10 * time.Second
+)
+
+// rank says how much depends on a node's clock. The highest decides.
+type rank uint8
+
+const (
+	startingEmpty rank = iota
+	startingWithTimes
+	running
+)
+
+// answer is the reply of service.
+type answer struct {
+	Steady int64 // in Unix ns
+	Rank   rank
+}
+
+// sample compares a node's clock with this one.
+type sample struct {
+	ahead time.Duration
+	rank  rank
+}
+
+// Serve tells starting nodes the time. Call it before the node waits for its cluster, so that nodes that start together
+// hear of each other.
+func (k *Keeper) Serve() {
+	peer.Answer(k.node, service, askTimeout, func(bool) answer {
+		own := k.rank() // first, so that a running node never tells the time from before its step
+		return answer{k.clock.Read().Steady, own}
+	})
+}
+
+func (k *Keeper) rank() rank {
+	switch {
+	case k.joined.Load():
+		return running
+	case k.host.HasTimes():
+		return startingWithTimes
+	}
+	return startingEmpty
+}
+
+// Join adopts the clock of the other nodes. Call it once the node has reached a majority, before its queues start.
+//
+// A step forward ages what the node has stored. It is therefore taken only if those times came from the cluster's clock,
+// and two nodes agree on what that shows now.
+func (k *Keeper) Join() {
+	by, agreeing := choose(append(k.askOthers(), sample{0, k.rank()}))
+	safe := by <= 0 || !k.host.HasTimes() || (k.last.Shared && agreeing >= 2)
+	if safe {
+		k.step(by, "the other nodes")
+	} else {
+		k.node.Log().Warn("timers stay behind those of other nodes: a failover from this node can expire messages early",
+			"behind", by.Round(time.Second))
+	}
+	k.joined.Store(true)
+	if by != 0 || safe != k.last.Shared {
+		k.last.Shared = safe
+		k.save()
+	}
+}
+
+// askOthers returns the samples of the nodes that answer. Unlike peer.AskAll, it includes those that have not registered yet.
+func (k *Keeper) askOthers() (samples []sample) {
+	var mu sync.Mutex
+	var asking sync.WaitGroup
+	lacking := k.node.Lacking(peer.FeatureClock)
+	for _, m := range k.node.Members() {
+		if m.ID == k.node.ID() || (!m.Present && !m.Heard) || slices.Contains(lacking, m.Name) {
+			continue
+		}
+		asking.Go(func() {
+			before := k.clock.Read().Steady
+			a, err := peer.Ask[answer](k.node, m.ID, service, askTimeout, true)
+			if err != nil {
+				return
+			}
+			// The answer is from some instant of the request. With the closest one, a delay never looks like a difference.
+			own := min(max(a.Steady, before), k.clock.Read().Steady)
+			mu.Lock()
+			defer mu.Unlock()
+			samples = append(samples, sample{time.Duration(a.Steady - own), a.Rank})
+		})
+	}
+	asking.Wait()
+	return samples
+}
+
+// choose returns the step to the clock to adopt, and the number of nodes that have that clock. Of running nodes it is the
+// closest, so that one that has drifted attracts nobody. Of starting nodes it is the earliest, which each of them chooses.
+func choose(samples []sample) (by time.Duration, agreeing int) {
+	best := slices.MinFunc(samples, func(a, b sample) int {
+		if a.rank == running && b.rank == running {
+			return cmp.Compare(a.ahead.Abs(), b.ahead.Abs())
+		}
+		return cmp.Or(cmp.Compare(b.rank, a.rank), cmp.Compare(a.ahead, b.ahead))
+	})
+	for _, s := range samples {
+		if (s.ahead - best.ahead).Abs() <= maxDifference {
+			agreeing++
+		}
+	}
+	if best.ahead.Abs() <= maxDifference {
+		return 0, agreeing
+	}
+	return best.ahead, agreeing
+}

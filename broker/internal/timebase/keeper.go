@@ -1,0 +1,109 @@
+package timebase
+
+import (
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"amqpd/broker/internal/peer"
+	"amqpd/internal/steady"
+	"amqpd/internal/tick"
+)
+
+const (
+	// checkInterval is the time after which a step of the wall clock is on the disk.
+	checkInterval = time.Second
+	// refreshInterval is the largest age of the record while the clocks differ. A start may then have nothing better
+	// than the recorded time.
+	refreshInterval = time.Minute
+)
+
+// Host is the node's data directory.
+type Host interface {
+	// HasTimes reports whether the start has found anything that may expire or come due.
+	HasTimes() bool
+	// ReadClock returns what WriteClock has written last, or nil.
+	ReadClock() ([]byte, error)
+	// WriteClock replaces the record, atomically and durably.
+	WriteClock([]byte) error
+}
+
+// Clock is the steady clock; see steady.Process.
+type Clock interface {
+	Read() steady.Reading
+	Claim() bool
+	Step(time.Duration)
+}
+
+// Keeper sets the clock at a start, and keeps the record for the next one. Call Serve, Join and Run in this order.
+type Keeper struct {
+	node   *peer.Node
+	host   Host
+	clock  Clock
+	joined atomic.Bool // Join has set the clock
+
+	last    record // written, unless failing
+	failing bool
+}
+
+// Open continues the clock of the previous process. It must precede every comparison of a stored time with the clock.
+func Open(node *peer.Node, host Host, clock Clock) (*Keeper, error) {
+	content, err := host.ReadClock()
+	if err != nil {
+		return nil, fmt.Errorf("reading the record of the clock: %w", err)
+	}
+	last, intact := parseRecord(content)
+	if content != nil && !intact {
+		node.Log().Warn("the record of the clock is damaged: timers start from the wall clock")
+	}
+	k := &Keeper{node: node, host: host, clock: clock, last: last}
+	unused := clock.Claim()
+	if unused && intact && host.HasTimes() {
+		now := clock.Read()
+		k.step(time.Duration(last.Steady-now.Steady)+elapsed(last.Reading, now), "the previous run")
+	}
+	k.save()
+	return k, nil
+}
+
+// step moves the clock, unless the difference is negligible.
+func (k *Keeper) step(by time.Duration, source string) {
+	if by.Abs() <= steady.Tolerance {
+		return
+	}
+	k.clock.Step(by)
+	k.node.Log().Warn("the wall clock is or was wrong: timers continue another clock, so that nothing expires early",
+		"clock_of", source, "wall_clock_ahead", k.clock.Read().Skew().Round(time.Second))
+}
+
+// Run keeps the record current until done is closed. While the clocks agree, it writes only at the end.
+func (k *Keeper) Run(done <-chan struct{}) {
+	for {
+		select {
+		case <-done:
+			k.save()
+			return
+		case <-tick.Next(checkInterval):
+		}
+		if k.failing || k.outdated() {
+			k.save()
+		}
+	}
+}
+
+func (k *Keeper) outdated() bool {
+	now := k.clock.Read()
+	stepped := (now.Skew() - k.last.Skew()).Abs() > steady.Tolerance
+	old := time.Duration(now.Steady-k.last.Steady) >= refreshInterval
+	return stepped || (old && now.Skew().Abs() > steady.Tolerance)
+}
+
+// save writes the record. A failure does not stop the node, which must be able to run on a full disk.
+func (k *Keeper) save() {
+	k.last.Reading = k.clock.Read()
+	err := k.host.WriteClock(k.last.encode())
+	if err != nil && !k.failing {
+		k.node.Log().Warn("the record of the clock cannot be written now", "error", err)
+	}
+	k.failing = err != nil
+}
