@@ -24,7 +24,13 @@ func (k *compactor) indexSegments(gs []*segment) error {
 		if k.s.index.drained(seg.id) {
 			continue
 		}
-		if err := k.gather(&g, seg, seg.end.Load()); err != nil {
+		var err error
+		if own := k.s.index.enqueuedIn(seg.id); own != nil {
+			err = own.each(g.enqueue)
+		} else {
+			err = k.gather(&g, seg, seg.end.Load())
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -38,6 +44,7 @@ func (k *compactor) indexSegments(gs []*segment) error {
 	}
 	for _, seg := range gs {
 		seg.indexed = true
+		k.s.index.forgetEnqueued(seg.id)
 	}
 	return nil
 }

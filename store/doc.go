@@ -65,7 +65,7 @@
 // # Why the entries are not indexed in memory
 //
 // Ten million queued messages mean ten million entries, and the queue that owns them already has them
-// in memory. The store therefore keeps none. Entries stay in the log until their segment is sealed,
+// in memory. The store therefore keeps only the newest (enqueued.go). Entries stay in the log until their segment is sealed,
 // and then move to a run, at about three bytes each. Only the settled sequence numbers are in memory,
 // and for a queue that is consumed in order they reduce to one number. The cost is that the store
 // knows which segments have live messages but must read the runs to find out which messages those are.

@@ -2,7 +2,7 @@ package store
 
 import "slices"
 
-// Indexing a segment means reading it again to find its live entries. While consumers keep up there are none, so
+// Indexing a segment means decoding its entries again to find the live ones. While consumers keep up there are none, so
 // the index notes where each queue's entries end in a segment, and the compactor skips one that is drained.
 
 // segmentEnds lists the queues that have entries in one segment.

@@ -8,8 +8,8 @@ import (
 )
 
 // index tracks, for each queue, which sequence numbers are used, which are settled, and how far
-// deliveries may have gone. It does not hold the entries, which are in the log and later in index runs
-// (run.go). Its size therefore depends on the number of queues and on how far out of order they are
+// deliveries may have gone. It holds entries only until they move from the log to an index run (enqueued.go,
+// run.go). Its size therefore depends on the number of queues and on how far out of order they are
 // consumed, not on the number of queued messages.
 //
 // The committer applies each record before writing it, and at startup recovery applies the records
@@ -20,6 +20,8 @@ type index struct {
 	queues  map[uint64]*queueState
 	dropped map[uint64]uint32       // maps a deleted queue to the segment of its drop record
 	ends    map[uint32]*segmentEnds // by segment, until it is indexed; see drained.go
+
+	enqueued enqueuedCopies
 
 	last   uint64 // last and lastQ cache the previous record's queue
 	lastQ  *queueState
@@ -46,7 +48,10 @@ type queueState struct {
 }
 
 func newIndex() *index {
-	return &index{queues: map[uint64]*queueState{}, dropped: map[uint64]uint32{}, ends: map[uint32]*segmentEnds{}}
+	return &index{
+		queues: map[uint64]*queueState{}, dropped: map[uint64]uint32{}, ends: map[uint32]*segmentEnds{},
+		enqueued: enqueuedCopies{segments: map[uint32]*enqueuedCopy{}},
+	}
 }
 
 // queue returns the state of a queue, creating it if necessary. The caller holds mu.
@@ -81,6 +86,9 @@ func (x *index) seal(spans []span) {
 				err := x.apply(record{off: off, kind: k, payload: p[recordHeaderSize:size]}, s.c.segment, lsn)
 				if err != nil {
 					panic(fmt.Sprintf("BUG: own %v record: %v", k, err))
+				}
+				if k == kindEnqueue {
+					x.enqueued.add(s.c.segment, p[recordHeaderSize:size])
 				}
 			} else if x.extended != nil && x.extended(p[recordHeaderSize:size]) {
 				x.format, x.extended = extendedFormat, nil
