@@ -24,6 +24,9 @@ func (SystemFS) Create(name string) (File, error) {
 // Open implements FS.
 func (SystemFS) Open(name string) (File, error) { return openSystem(name, os.O_RDWR) }
 
+// OpenToRead is SystemFS.Open for a file that need not be writable.
+func OpenToRead(name string) (File, error) { return openSystem(name, os.O_RDONLY) }
+
 func openSystem(name string, flag int) (File, error) {
 	f, err := OpenFile(name, flag, 0o640)
 	if err != nil {

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"syscall"
+	"time"
 
 	"go.etcd.io/bbolt"
 
@@ -54,6 +56,7 @@ type DB struct {
 	file    *file // nil while the file is closed
 	summary summary
 	failing bool // a failure was logged, and no write has succeeded since
+	tried   bool // verifyPatiently was called
 	closed  bool
 }
 
@@ -96,6 +99,7 @@ func (db *DB) Write(changes []Pair) error {
 			return err
 		})
 		if err != nil {
+			err = db.explain(err)
 			db.drop() // after a failed commit, the file must be verified again
 			return db.failed(err)
 		}
@@ -130,7 +134,7 @@ func (db *DB) scan(first, next func(*bbolt.Cursor) ([]byte, []byte), f func(key,
 	if err := db.open(false); err != nil || db.summary.size == 0 {
 		return db.failed(err)
 	}
-	return db.failed(db.file.view(func(tx *bbolt.Tx) error {
+	err := db.file.view(func(tx *bbolt.Tx) error {
 		c := tx.Bucket(pairsBucket).Cursor()
 		for key, sealed := first(c); key != nil; key, sealed = next(c) {
 			if value, _, err := unseal(key, sealed); err != nil || !f(key, value) {
@@ -138,7 +142,19 @@ func (db *DB) scan(first, next func(*bbolt.Cursor) ([]byte, []byte), f func(key,
 			}
 		}
 		return nil
-	}))
+	})
+	return db.failed(db.explain(err))
+}
+
+// explain returns the real cause of a transaction's error. After a fault in the mapping, only a new verification can say
+// whether the file is damaged.
+func (db *DB) explain(err error) error {
+	if !db.file.faulted {
+		return err
+	}
+	db.drop()
+	_, err = db.verifyMarked()
+	return cmp.Or(err, disk.Unreadable(syscall.EIO))
 }
 
 // Size returns the total size of all keys and values, as of the last successful call.
@@ -190,7 +206,7 @@ func (db *DB) open(create bool) (err error) {
 	}
 	switch _, err = os.Stat(db.path); {
 	case err == nil:
-		if db.summary, err = db.verifyMarked(); err == nil {
+		if db.summary, err = db.verifyPatiently(); err == nil {
 			db.file, err = openFile(db.path, false)
 		}
 		return err
@@ -207,6 +223,19 @@ func (db *DB) open(create bool) (err error) {
 		_ = os.Remove(db.path) // a partial file would look damaged
 	}
 	return err
+}
+
+// verifyPatiently is verifyMarked, whose first call waits for a device that does not answer. Most callers read their file
+// once, at the start, and begin anew without it.
+func (db *DB) verifyPatiently() (s summary, err error) {
+	err = disk.RetryWhile(func(waited time.Duration, err error) bool {
+		return !db.tried && waited < disk.RetryTimeout && errors.Is(err, syscall.EIO)
+	}, func() (err error) {
+		s, err = db.verifyMarked()
+		return err
+	})
+	db.tried = true
+	return s, err
 }
 
 // verifyMarked verifies the file while a marker exists next to it. The marker grows by one byte per

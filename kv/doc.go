@@ -14,6 +14,7 @@
 //   - The marker file NAME.opening exists while a file is being verified. If a file still kills the
 //     process, the marker breaks the crash loop.
 //
+// A read that fails, also in the mapping, is not damage: the call returns disk.ErrUnreadable, and the file stays.
 // A damaged file is renamed to NAME.damaged, replacing any earlier one, and the DB continues empty.
 // Use [ReadBuckets] for files that must not be discarded.
 //

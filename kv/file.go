@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"runtime/debug"
@@ -39,6 +40,7 @@ type file struct {
 	bolt     *bbolt.DB
 	os       *os.File // the descriptor that bolt uses
 	panicked bool     // bolt may still hold its locks, so it must not be called again
+	faulted  bool     // the panic was a fault in the mapping, which is also how a read fails there
 }
 
 // openFile opens a file, creating it unless readOnly is set. bbolt reads the freelist of a writable
@@ -72,10 +74,20 @@ func openFile(path string, readOnly bool) (*file, error) {
 
 // openChecked opens a file read-only and verifies its pages.
 func openChecked(path string, forWriting bool) (*file, error) {
-	if info, err := os.Stat(path); err != nil {
+	info, err := os.Stat(path)
+	if err != nil {
 		return nil, err
-	} else if info.Size() == 0 { // bbolt would treat it as a new file
+	}
+	if info.Size() == 0 { // bbolt would treat it as a new file
 		return nil, damaged("it is empty")
+	}
+	plain, err := disk.OpenToRead(path)
+	if err != nil {
+		return nil, err
+	}
+	defer plain.Close()
+	if err := readThrough(plain, info.Size()); err != nil {
+		return nil, err
 	}
 	f, err := openFile(path, true)
 	if err != nil {
@@ -87,11 +99,19 @@ func openChecked(path string, forWriting bool) (*file, error) {
 	return f, nil
 }
 
+// readThrough brings a file into the page cache, or fails with disk.ErrUnreadable. bbolt cannot tell a failed read from
+// invalid content, but after this call only a bad block still fails, and that is damage.
+func readThrough(f io.ReaderAt, size int64) error {
+	_, err := io.Copy(io.Discard, io.NewSectionReader(disk.Around(f), 0, size))
+	return err
+}
+
 // guard runs do, and converts a panic or a fault in the mapping into ErrDamaged.
 func (f *file) guard(do func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if r := recover(); r != nil {
+			_, f.faulted = r.(interface{ Addr() uintptr })
 			f.panicked, err = true, damaged("%v", r)
 		}
 	}()
@@ -126,6 +146,7 @@ func (f *file) close() error {
 	if !f.panicked {
 		return f.bolt.Close()
 	}
+	_ = syscall.Flock(int(f.os.Fd()), syscall.LOCK_UN) // the mapping would keep the lock
 	if err := f.os.Close(); !errors.Is(err, fs.ErrClosed) {
 		return err
 	}
