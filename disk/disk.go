@@ -38,6 +38,9 @@ type FS interface {
 }
 
 // File is an open file. ReadAt and WriteAt may run concurrently on different ranges.
+//
+// WriteAt and Truncate must read a block that they change in part. If that fails, their error wraps ErrUnreadable, no data is
+// in doubt, and the call may be repeated.
 type File interface {
 	io.ReaderAt
 	io.WriterAt

@@ -46,6 +46,8 @@ type FaultyFS struct {
 	// For a read, io.ErrUnexpectedEOF makes it a short one. EIO for all reads of a file is a device that is down, and
 	// EIO for those that touch one range (Op.Touches) is a bad sector.
 	Before func(Op) error
+	// Uncached makes WriteAt read the blocks that it changes in part, as SystemFS does when they have left the page cache.
+	Uncached bool
 }
 
 // Create implements FS.
@@ -123,6 +125,22 @@ func (f *faultyFile) ReadAt(p []byte, off int64) (int, error) {
 }
 
 func (f *faultyFile) WriteAt(p []byte, off int64) (int, error) {
+	if f.fs.Uncached {
+		size, err := f.Size()
+		if err == nil {
+			err = readEdges(io.NewSectionReader(f, 0, size), off, len(p))
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+	return f.write(p, off)
+}
+
+// gather implements gatherer, with an operation for each part. Like the system's, it reads nothing first.
+func (f *faultyFile) gather(parts [][]byte, off int64) (int, error) { return f.write(parts[0], off) }
+
+func (f *faultyFile) write(p []byte, off int64) (int, error) {
 	if err := f.fs.Before(Op{OpWrite, f.name, off, len(p)}); err != nil {
 		return 0, err
 	}

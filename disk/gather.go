@@ -6,7 +6,8 @@ type gatherer interface {
 }
 
 // WriteParts writes the concatenation of parts at off, and may modify the list. Where it can, it uses one system
-// call, so that the kernel does not read a page from the disk that two parts cover together.
+// call, so that the kernel does not read a page from the disk that two parts cover together. They should cover whole
+// pages, because unlike File.WriteAt it cannot tell the failure of such a read from that of the write.
 func WriteParts(f File, parts [][]byte, off int64) (err error) {
 	g, gathers := f.(gatherer)
 	for len(parts) > 0 && err == nil {

@@ -456,10 +456,13 @@ func (c *committer) hasNoSpace() error {
 }
 
 // retryShortage calls f until it no longer fails for lack of disk space or file descriptors.
-func (c *committer) retryShortage(f func() error) error {
+func (c *committer) retryShortage(f func() error) error { return c.retryWhile(isShortage, f) }
+
+// retryWhile calls f until its result is not an error that passes. Meanwhile that error counts as a shortage.
+func (c *committer) retryWhile(passes func(error) bool, f func() error) error {
 	for {
 		err := f()
-		if !isShortage(err) {
+		if !passes(err) {
 			if c.shortage.Swap(nil) != nil {
 				c.logger.Info("the message store is writing again")
 				c.nudge()

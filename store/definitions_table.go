@@ -214,8 +214,12 @@ func (t *definitionsTable) append(f *definitionsFile, reach LSN, changes eachPai
 	if f.torn {
 		err = file.Reload()
 	}
-	if err == nil { // the write needs the last page, and would report a failed read of it as its own failure
-		_, err = disk.ReadAround(file, make([]byte, 1), f.end()-1)
+	var bad disk.BadBlocks
+	if err == nil { // the write needs the last block, and would wait forever for a bad one
+		_, err = bad.Around(file, 0).ReadAt(make([]byte, 1), f.end()-1)
+	}
+	if bad.Any() {
+		err = fmt.Errorf("%s ends in a bad block: %w", f.name, ErrCorrupt)
 	}
 	if errors.Is(err, io.EOF) {
 		err = errOlder

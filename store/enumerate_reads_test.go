@@ -196,7 +196,7 @@ func TestEnumeratedReads_PassingErrors(t *testing.T) {
 		run := func(t *testing.T, first, count int64, failure error) int64 {
 			var reads atomic.Int64
 			image := from.Kill()
-			x.use(t, readOptions(t, &disk.FaultyFS{FS: image, Before: func(op disk.Op) error {
+			x.use(t, readOptions(t, &disk.FaultyFS{FS: image, Uncached: true, Before: func(op disk.Op) error {
 				if op.Kind.Changes() {
 					return nil
 				}
@@ -265,7 +265,7 @@ func withBadBlock(m *disk.MemoryFS, name string, at int) disk.FS {
 	var healed atomic.Bool
 	from := int64(at - at%badBlockSize)
 	to := min(from+badBlockSize, int64(len(m.Content(name))))
-	return &disk.FaultyFS{FS: m, Before: func(op disk.Op) error {
+	return &disk.FaultyFS{FS: m, Uncached: true, Before: func(op disk.Op) error {
 		switch end := op.Off + int64(op.Len); {
 		case op.Name != name || healed.Load():
 		case op.Kind == disk.OpRename, op.Kind == disk.OpWrite && op.Off <= from && end >= to:
@@ -387,4 +387,22 @@ func TestEnumeratedReads_MissingFiles(t *testing.T) {
 			x.wantLost(t, o, fixtureQueues, nil)
 		})
 	}
+}
+
+// A change of the definitions is appended to a block that has gone bad since the start.
+func TestEnumeratedReads_BadBlockBeforeAnAppend(t *testing.T) {
+	const name = "/data/" + definitionsName
+	x := newReadFixture(t)
+	var started atomic.Bool
+	bad := withBadBlock(x.stopped, name, len(x.stopped.Content(name))-1).(*disk.FaultyFS)
+	s := reopenAll(t, readOptions(t, &disk.FaultyFS{FS: x.stopped, Uncached: true, Before: func(op disk.Op) error {
+		if !started.Load() {
+			return nil
+		}
+		return bad.Before(op)
+	}}))
+	started.Store(true)
+	s.WriteDefinitions([]Change{{"b", []byte("2")}})
+	closeStore(t, s)
+	x.wantLost(t, readOptions(t, bad), fixtureQueues, nil)
 }

@@ -1,10 +1,17 @@
 package store
 
+import (
+	"errors"
+
+	"amqpd/disk"
+)
+
 // A record may refer to data outside the log, as those of a busy stream do. The committer makes that data durable
 // before it writes the record. So the log's order and Durable cover such data too.
 
 // BeforeWrite makes the committer call flush after it has taken records, and before it writes them. flush must make
-// the data durable that they refer to. After an error for lack of space it is called again; any other is fatal.
+// the data durable that they refer to. After an error for lack of space or a failed read it is called again;
+// any other is fatal.
 func (s *Store) BeforeWrite(flush func() error) {
 	withReserve := func() error { // the settlements that would free space wait for it
 		err := flush()
@@ -20,7 +27,7 @@ func (s *Store) BeforeWrite(flush func() error) {
 // flushOutside calls the function of BeforeWrite, if there is one.
 func (c *committer) flushOutside() error {
 	if flush := c.outside.Load(); flush != nil {
-		return c.retryShortage(*flush)
+		return c.retryWhile(func(err error) bool { return isShortage(err) || errors.Is(err, disk.ErrUnreadable) }, *flush)
 	}
 	return nil
 }

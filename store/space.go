@@ -99,7 +99,10 @@ func shortOf(err error) string {
 	if noSpace(err) {
 		return "disk full"
 	}
-	return "no file descriptors left"
+	if isShortage(err) {
+		return "no file descriptors left"
+	}
+	return "the disk cannot be read"
 }
 
 // makeRoom preallocates the files of future segments and updates the low-space state.

@@ -17,6 +17,20 @@ import (
 type sharedSyncs struct {
 	mu      sync.Mutex            // held during a sync
 	failure atomic.Pointer[error] // the latest
+	writing sync.Mutex            // held during a write, which may renew a block that both need
+}
+
+// segmentWriter writes records to a segment's file. A bad block at the end of the file costs the records that were in
+// it, and does not keep the stream from growing.
+type segmentWriter struct {
+	file disk.File
+	of   *segment
+}
+
+func (w segmentWriter) WriteAt(p []byte, place int64) (int, error) {
+	w.of.syncs.writing.Lock()
+	defer w.of.syncs.writing.Unlock()
+	return w.of.bad.WriteAt(w.file, p, place, badGrace)
 }
 
 // sync syncs f. It also fails if another sync has since failure was known, which the caller has read before it wrote.
@@ -114,7 +128,11 @@ func (f *flusher) writeBatch() error {
 	for _, w := range f.batch {
 		if !slices.Contains(f.files, w.file) {
 			f.files = append(f.files, w.file)
-			if err := f.write(w.file); err != nil {
+			err := f.write(w.file)
+			if errors.Is(err, disk.ErrUnreadable) { // the store will wait, unless the disk cannot be written either
+				err = cmp.Or(w.file.syncDirect(), err)
+			}
+			if err != nil {
 				return err
 			}
 		}
@@ -144,7 +162,7 @@ func (f *flusher) write(to *file) error {
 		}
 		to.reloadedAfter = latest
 	}
-	out := gatherer{to: to, buffer: &f.buffer}
+	out := gatherer{to: segmentWriter{to.File, to.of}, buffer: &f.buffer}
 	for _, w := range f.batch {
 		if w.file != to {
 			continue

@@ -190,7 +190,7 @@ func (m *mover) write(l *Log) error {
 		return err
 	}
 	defer room.Release()
-	out := gatherer{to: v.file, buffer: &m.buffer}
+	out := gatherer{to: segmentWriter{v.file, v.g}, buffer: &m.buffer}
 	m.prefetch()
 	m.reader.Expect(store.Messages(m.items, m.ahead.message))
 	defer m.reader.Done()

@@ -133,7 +133,7 @@ func eachPassingFault(t *testing.T, image *disk.MemoryFS, run func(faulty disk.F
 			var count atomic.Int64
 			below := image.Kill()
 			t.Logf("%d times %v, from operation %d", fault.times, fault.err, at)
-			run(&disk.FaultyFS{FS: below, Before: func(op disk.Op) error {
+			run(&disk.FaultyFS{FS: below, Uncached: true, Before: func(op disk.Op) error {
 				if op.Kind.Changes() || !strings.Contains(op.Name, store.StreamsDir) {
 					return nil
 				}
@@ -205,6 +205,55 @@ func TestPassingReadFaultsEnumerated_Split(t *testing.T) {
 			}
 		})
 	})
+}
+
+// An append must read the block in which the file ends. It waits out an outage of any length, and replaces a bad block.
+func TestReadFaults_BeforeAnAppend(t *testing.T) {
+	for i := range 4 {
+		direct, lasting := i%2 == 1, i/2 == 1
+		t.Run(fmt.Sprintf("direct=%t,lasting=%t", direct, lasting), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var failing atomic.Bool
+				var last int64 // the place of the last block
+				below := disk.NewMemoryFS()
+				n, l := directTail(t, &disk.FaultyFS{FS: below, Uncached: true, Before: func(op disk.Op) error {
+					switch {
+					case !failing.Load() || !strings.HasSuffix(op.Name, segmentSuffix):
+					case op.Kind == disk.OpWrite && op.Off == last && op.Len == 4096:
+						failing.Store(false)
+					case op.Kind == disk.OpRead && (!lasting || op.Off+int64(op.Len) > last):
+						return syscall.EIO
+					}
+					return nil
+				}}, Options{})
+				if !direct {
+					time.Sleep(2 * directLimits.idle)
+					drain()
+				}
+				content := below.Content(segmentFiles(below)[0])
+				last = int64(len(content) / 4096 * 4096)
+				var lost []uint64
+				for offset := range uint64(10) {
+					if lasting && !bytes.Contains(content[:last], []byte(numbered(offset, 1000))) {
+						lost = append(lost, offset)
+					}
+				}
+				failing.Store(true)
+				if !lasting {
+					time.AfterFunc(time.Minute, func() { failing.Store(false) })
+				}
+				n.fillSlowly(l, 1)
+				time.Sleep(2 * time.Minute)
+				drain()
+				if n.failure() != nil || n.set.Load().Stats().TailBytes > 0 || n.logged(disk.ErrUnreadable.Error()) == 0 {
+					t.Errorf("failure %v\n%s", n.failure(), &n.lines)
+				}
+				n = n.restart(1)
+				defer n.stop()
+				expectOffsets(t, n.single(1), 0, 11, lost...)
+			})
+		})
+	}
 }
 
 // regions has a row for each kind of file, by suffix. It returns a byte of each part of such a file.
