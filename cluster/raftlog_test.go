@@ -383,6 +383,29 @@ func TestRaftLog_CachesTheLastTwoEntries(t *testing.T) {
 	}
 }
 
+func TestRaftLog_AppendOutlastsFailedReads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		failures, memory := 0, disk.NewMemoryFS()
+		l := testLog(t, &disk.FaultyFS{FS: memory, Uncached: true, Before: func(op disk.Op) error {
+			if op.Kind != disk.OpRead || failures == 0 {
+				return nil
+			}
+			failures--
+			return syscall.EIO
+		}})
+		const entries = 20 // for several files
+		for index := range uint64(entries) {
+			failures = 6
+			if err := l.StoreLog(&raft.Log{Index: index + 1, Data: make([]byte, 300)}); err != nil || failures > 0 {
+				t.Fatalf("entry %d: %v, with %d failures left", index+1, err, failures)
+			}
+		}
+		if got := stateOf(t, testLog(t, memory.Kill())); len(got.entries) != entries {
+			t.Errorf("the log has %v", got)
+		}
+	})
+}
+
 func TestRaftLog_FailedSyncEndsTheNode(t *testing.T) {
 	fail := false
 	faulty := &disk.FaultyFS{FS: disk.NewMemoryFS(), Before: func(op disk.Op) error {

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"amqpd/disk"
 )
 
 // raftFileSize is the size of a Raft log file, unless a single append needs more.
@@ -171,7 +173,10 @@ func (l *raftLog) write(file *raftFile, b []byte) error {
 			return err
 		}
 	}
-	_, err := file.f.WriteAt(b, file.end)
+	err := disk.Retry(func() error { // the write must read the block in which the log ends
+		_, err := file.f.WriteAt(b, file.end)
+		return err
+	})
 	if errors.Is(err, syscall.ENOSPC) {
 		file.dirty = true
 		if file.end == 0 {
