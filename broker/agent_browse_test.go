@@ -65,6 +65,7 @@ func TestBrowse_PagesWithoutTaking(t *testing.T) {
 			}
 		}
 	}
+	end, _ := b.queue("/", "q").extent()
 	for _, row := range []struct {
 		query BrowseQuery
 		want  string
@@ -74,7 +75,7 @@ func TestBrowse_PagesWithoutTaking(t *testing.T) {
 		{BrowseQuery{Filter: MessageFilter{State: ReadyState}, Limit: 2}, "body 0001 body 0002", true},
 		{BrowseQuery{Filter: MessageFilter{Body: "149"}, Limit: 10}, "body 0149 body 1149 body 1490 body 1491 body 1492 body 1493 body 1494 body 1495 body 1496 body 1497", true},
 		{BrowseQuery{Filter: MessageFilter{Body: "149"}, Limit: 1, Newest: true}, "body 1499", true},
-		{BrowseQuery{Filter: MessageFilter{Body: "1"}, From: n + 10}, "", false},
+		{BrowseQuery{Filter: MessageFilter{Body: "1"}, From: end + 9}, "", false},
 	} {
 		row.query.Queue, row.query.MaxBody = "q", -1
 		page, err := a.Browse(row.query)

@@ -233,6 +233,9 @@ func (b *Broker) startMember(a *raftAgreement) error {
 	a.started = true
 	b.mirrors.start()
 	b.definitions.Unlock()
+	if err := b.mirrors.skipRestoredEpochs(); err != nil {
+		return err
+	}
 	if err := b.mirrors.reportLosses(); err != nil {
 		return err
 	}

@@ -73,8 +73,8 @@ func (ch *channel) acceptClaim(q *localQueue, c *relaywire.Claim) (src *source, 
 	return src, r
 }
 
-// recognizes reports whether a claim's sequence numbers mean the same messages here. A queue without
-// replicas may use a number again after a restart.
+// recognizes reports whether a claim's sequence numbers mean the same messages here. The numbers of
+// epoch 0 may be used again after a restart, and a queue without replicas has no claims to expect after one.
 func (q *localQueue) recognizes(c *relaywire.Claim) bool {
 	if n, known := q.b.state.View().Node(c.Issuer.Node); known && n.Process == c.Issuer.Process {
 		return true

@@ -49,18 +49,20 @@ func TestDeadLetters_HoldBackNothingElse(t *testing.T) {
 		return b.clock() >= q.core.Deadline()
 	})
 
+	next, _ := q.extent()
+	dies, taken := store.Range{From: next - 2, To: next - 2}, store.Range{From: next - 1, To: next - 1}
 	spy := &settleSpy{Store: b.store}
 	w := b.acquire()
 	w.log = spy
 	if !q.get(w, true, func(queue.Delivery, int) bool { return true }) {
 		t.Fatal("no message")
 	}
-	if got := fmt.Sprint(spy.settled); got != "[{2 2}]" {
-		t.Errorf("before they are published %s is settled, want [{2 2}]", got)
+	if got := fmt.Sprint(spy.settled); got != fmt.Sprint([]store.Range{taken}) {
+		t.Errorf("before they are published %s is settled, want %v", got, taken)
 	}
 	w.publishDeadLetters()
-	if got := fmt.Sprint(spy.settled); got != "[{2 2} {1 1}]" {
-		t.Errorf("after they are published %s is settled, want [{2 2} {1 1}]", got)
+	if got := fmt.Sprint(spy.settled); got != fmt.Sprint([]store.Range{taken, dies}) {
+		t.Errorf("after they are published %s is settled, want %v and %v", got, taken, dies)
 	}
 	if ready, _ := dead.counters(); ready != 1 {
 		t.Errorf("%d dead letters, want one", ready)

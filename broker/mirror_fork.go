@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/mirror"
 	"amqpd/store"
@@ -54,12 +55,44 @@ func (m *mirrors) skipLostEpochs(id, number uint64) error {
 	} else {
 		last = mirror.EpochOf(m.b.store.RecoveredEach(number, func([]store.Entry) {}))
 	}
+	return m.raiseEpochs(map[uint64]uint64{id: last})
+}
+
+// skipRestoredEpochs is skipLostEpochs for all queues that a starting node leads. Their entries are ahead of their
+// placements if the cluster has lost decisions, or if the node was in another cluster before.
+func (m *mirrors) skipRestoredEpochs() error {
+	used := map[uint64]uint64{}
+	for d := range m.b.state.View().QueuesByID() {
+		r := m.b.queueByID(d.ID)
+		if r == nil {
+			continue
+		}
+		q := r.here()
+		if q != nil {
+			used[d.ID] = mirror.EpochOf(q.inheritedBefore)
+		}
+	}
+	return m.raiseEpochs(used)
+}
+
+// raiseEpochs starts new epochs until each queue that this node leads is past the epoch that used has for its ID.
+func (m *mirrors) raiseEpochs(used map[uint64]uint64) error {
+	ids := slices.Sorted(maps.Keys(used))
 	for {
-		p, placed := m.b.state.View().Placement(id)
-		if !placed || p.Leader == 0 || uint64(p.Epoch) > last {
+		view := m.b.state.View()
+		var moves []meta.LeadMove
+		for _, id := range ids {
+			p, _ := view.Placement(id)
+			home, led, _ := view.HomeOf(id)
+			if led && home.ID == m.b.node.ID() && uint64(p.Epoch) <= used[id] && p.Epoch < meta.MaxEpoch {
+				moves = append(moves, meta.LeadMove{Queue: id, Epoch: p.Epoch, Version: p.Version, To: p.Leader})
+			}
+		}
+		if len(moves) == 0 {
 			return nil
 		}
-		if err := m.b.Apply(meta.MoveLead{Moves: []meta.LeadMove{{Queue: id, Epoch: p.Epoch, Version: p.Version, To: p.Leader}}}); err != nil {
+		err := m.b.Apply(meta.MoveLead{Moves: moves[:min(len(moves), peer.CommandsPerProposal)]})
+		if err != nil {
 			return err
 		}
 	}

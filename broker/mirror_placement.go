@@ -162,8 +162,12 @@ func (q *localQueue) placed(t *batch, p *meta.Placement) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
-	case q.gone, q.leader == nil && q.led == nil && (p.InSync|p.Target).Len() == 1 && q.core.NextSeq() < mirror.FirstNumber(1):
-		return // it has never had replicas, so there are no sequence numbers to avoid
+	case q.gone:
+		return
+	case q.leader == nil && q.led == nil && (p.InSync|p.Target).Len() == 1:
+		// A node that is away may still have a replica, with numbers of which this node's log has no trace.
+		q.core.SkipTo(mirror.FirstNumber(p.Epoch))
+		return
 	case q.leader == nil:
 		q.startLeader(t)
 	default:

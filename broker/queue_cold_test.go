@@ -292,8 +292,10 @@ func TestColdReads_ReplicaDeniesNoMessage(t *testing.T) {
 	t.Parallel()
 	b, h := startCold(t, Options{}, nil, persistentOnly)
 	h.resume()
+	q := b.queue("/", "q")
+	next, messages := q.extent()
 	h.denied.Store(3)
-	if b.mirrors.message(messageRequest{b.queue("/", "q").id, 1}) == nil {
+	if b.mirrors.message(messageRequest{q.id, next - uint64(messages)}) == nil {
 		t.Error("the message counts as missing")
 	}
 }

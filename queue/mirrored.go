@@ -30,6 +30,13 @@ func (q *Queue) Lead(next, seen uint64) {
 	q.seen = seen
 }
 
+// SkipTo numbers new entries from next, unless the queue's numbers are higher already.
+func (q *Queue) SkipTo(next uint64) {
+	if next > q.ring.next {
+		q.ring.jump(next)
+	}
+}
+
 // SetSeen replaces the seen value that was passed to Lead.
 func (q *Queue) SetSeen(seen uint64) { q.seen = seen }
 

@@ -10,10 +10,10 @@ import (
 
 // Numbering converts between a queue's sequence numbers and positions, by which operators name messages.
 //
-// A sequence number would not do. Every queue counts from 1, and a queue without replicas may use a number again
+// A sequence number would not do. Every queue counts from 1, and one outside a cluster may use a number again
 // after a restart. So a position is the sequence number plus a large offset, which is a hash of all that the number
 // is unique within. A position of another queue or an earlier run, or a count from the head, then names no message.
-// Positions ascend like sequence numbers, and are exact as a float64 for a queue's first 7,000 leaders.
+// Positions ascend like sequence numbers, and are exact as a float64 for a queue's first 7,000 epochs.
 type Numbering struct {
 	local      uint64 // the offset in epoch 0, which lasts for one run of one node
 	replicated uint64 // the offset in later epochs, whose numbers are never reused

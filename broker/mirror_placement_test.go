@@ -1,0 +1,68 @@
+package broker
+
+import (
+	"slices"
+	"testing"
+
+	"amqpd/cluster/meta"
+	"amqpd/mirror"
+)
+
+// The leader's log has no trace of a transient message, but a mirror that was away still has it under its number.
+func TestNumbers_NotReusedAfterAPolicyWasRemoved(t *testing.T) {
+	t.Parallel()
+	w := new(testCluster)
+	dirs := map[string]string{"one": t.TempDir(), "two": t.TempDir()}
+	start := func(name string) *Broker { return w.open(t, name, dirs[name]) }
+	one, two := start("one"), start("two")
+	k := dial(t, one).guest()
+	k.durable(1, "q", nil)
+	k.publish(1, "", "q", nil, "old")
+	k.bye()
+	mirrorAll(t, one)
+	inSync(t, one, "q", 2)
+	stop(t, two)
+	put(t, one, meta.DeletePolicy{Vhost: "/", Name: "ha"})
+	inSync(t, one, "q", 1)
+	stop(t, one)
+
+	one = start("one")
+	k = dial(t, one).guest()
+	k.publish(1, "", "q", persistent, "new")
+	k.bye()
+	mirrorAll(t, one)
+	two = start("two")
+	inSync(t, one, "q", 2)
+	handOver(t, one, two, "q")
+	got := drainBodies(dial(t, two).guest(), "q")
+	if !slices.Equal(got, []string{"new"}) {
+		t.Errorf("the mirror has %q", got)
+	}
+}
+
+func TestNumbers_StartRaisesTheEpochAboveStoredEntries(t *testing.T) {
+	t.Parallel()
+	const lostEpoch = 9
+	w, dir := new(testCluster), t.TempDir()
+	b := w.open(t, "one", dir)
+	k := dial(t, b).guest()
+	k.durable(1, "q", nil)
+	q := b.queue("/", "q")
+	q.mu.Lock()
+	q.core.SkipTo(mirror.FirstNumber(lostEpoch))
+	q.mu.Unlock()
+	k.publish(1, "", "q", persistent, "m")
+	k.bye()
+	stop(t, b)
+
+	q = w.open(t, "one", dir).queue("/", "q")
+	next, messages := q.extent()
+	if next != mirror.FirstNumber(lostEpoch+1) || messages != 1 {
+		t.Errorf("%d messages, and the next has number %#x", messages, next)
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.leader != nil {
+		t.Error("a queue without replicas pays for replication")
+	}
+}
