@@ -87,6 +87,9 @@ func (t *batch) check(inputs []txGroup) error {
 	if t.anyRefused() {
 		return notCommitted("a message cannot be routed or stored")
 	}
+	if err := t.checkRoutes(); err != nil {
+		return err
+	}
 	for _, chain := range t.touched {
 		q := chain.q
 		if m := q.firstRefused(t, chain.first, inputs); m != nil {
@@ -98,6 +101,56 @@ func (t *batch) check(inputs []txGroup) error {
 		}
 	}
 	return nil
+}
+
+// checkRoutes returns an error if a queue's deletion, since the messages were routed, would lose one of them: a new queue has
+// taken the name, or the message has no queue left. The end of a temporary queue alone loses nothing, because its consumer has
+// gone. The client's node decides for all queues, because only it knows the whole route.
+func (t *batch) checkRoutes() error {
+	if t.receiver != nil {
+		return nil
+	}
+	var needed map[int32]*queueRef // by message: a deleted queue that was not temporary
+	for q, msg := range t.allTargets {
+		switch {
+		case !q.removed.Load():
+		case q.vhost.queue(q.name) != nil:
+			return notCommitted("%s was deleted and declared again", q.resource())
+		case !q.autoDelete && !q.def.Load().Exclusive:
+			if needed == nil {
+				needed = map[int32]*queueRef{}
+			}
+			needed[msg] = q
+		}
+	}
+	if needed == nil {
+		return nil
+	}
+	for q, msg := range t.allTargets {
+		if !q.removed.Load() {
+			delete(needed, msg)
+		}
+	}
+	for _, msg := range t.allTargets {
+		if needed[msg] != nil {
+			return notCommitted("%s was deleted", needed[msg].resource())
+		}
+	}
+	return nil
+}
+
+// allTargets is localTargets for the queues of all nodes.
+func (t *batch) allTargets(yield func(*queueRef, int32) bool) {
+	for q, msg := range t.localTargets {
+		if !yield(q.queueRef, msg) {
+			return
+		}
+	}
+	for _, l := range t.remote {
+		if !yield(l.q, l.msg) {
+			return
+		}
+	}
 }
 
 // firstRefused returns the first message of a chain that the queue would refuse, and counts it. REQUIRES mu.

@@ -18,7 +18,7 @@ import (
 // commit is the commit of a transaction, in any protocol. Its outputs are the messages that it publishes, and its inputs
 // the deliveries that it settles. Each step begins only when the one before has succeeded:
 //
-//  1. The inputs are still the client's, and the local queues would take their outputs.
+//  1. The inputs are still the client's, no output has lost its queue, and the local queues would take their outputs.
 //  2. Other nodes store their outputs.
 //  3. This node stores its outputs, and so do their replicas.
 //  4. The inputs are settled.

@@ -89,3 +89,51 @@ func TestCommit_SettlementsAndRollbacksPassAlarms(t *testing.T) {
 	k.bye()
 	wantReady(t, b, "q", 0)
 }
+
+func TestCommit_OutputQueueIsDeleted(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ temporary, replaced, fanOut, commits bool }{
+		"the only queue":       {},
+		"replaced":             {replaced: true},
+		"one of two":           {fanOut: true, commits: true},
+		"one of two, replaced": {fanOut: true, replaced: true},
+		"temporary":            {temporary: true, commits: true},
+		"temporary, replaced":  {temporary: true, replaced: true},
+	} {
+		for at, place := range []string{"local", "remote"} {
+			t.Run(name+"/"+place, func(t *testing.T) {
+				w := new(testCluster)
+				nodes := w.settle(t, 2)
+				k, admin := dial(t, nodes[0]).guest(), dial(t, nodes[at]).guest()
+				declare := func(queue string) {
+					call[amqp.QueueDeclareOk](admin, 1, &amqp.QueueDeclare{Queue: queue, Durable: true, AutoDelete: c.temporary})
+					call[amqp.QueueBindOk](admin, 1, &amqp.QueueBind{Queue: queue, Exchange: "amq.fanout"})
+				}
+				declare("out")
+				if c.fanOut {
+					declare("other")
+				}
+				k.durable(1, "q", nil)
+				k.publish(1, "", "q", persistent, "input")
+				call[amqp.TxSelectOk](k, 1, &amqp.TxSelect{})
+				k.send(1, &amqp.BasicAck{DeliveryTag: k.awaitHeld(1, "q")})
+				k.publish(1, "amq.fanout", "", persistent, "output")
+				k.nothingMore()
+				call[amqp.QueueDeleteOk](admin, 1, &amqp.QueueDelete{Queue: "out"})
+				if c.replaced {
+					declare("out")
+				}
+				w.catchUp(t, nodes[0], nodes[at])
+				if c.commits {
+					call[amqp.TxCommitOk](k, 1, &amqp.TxCommit{})
+				} else {
+					call[amqp.ChannelClose](k, 1, &amqp.TxCommit{})
+				}
+				awaitCounts(t, nodes[:1], oneIf(!c.commits), 0)
+				if c.fanOut {
+					wantReady(t, nodes[at], "other", oneIf(c.commits))
+				}
+			})
+		}
+	}
+}

@@ -413,6 +413,7 @@ func (v *vhost) removeExchange(x *meta.Exchange, todo *followUp) {
 		v.mu.Lock()
 		delete(v.delayed, x.Name)
 		v.mu.Unlock()
+		d.own.removed.Store(true)
 		d.own.markDeleted()
 		todo.queues = append(todo.queues, d.own)
 	}
