@@ -2,7 +2,10 @@ package broker
 
 import (
 	"slices"
+	"sync"
 
+	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/relaywire"
 	"amqpd/queue"
 	"amqpd/store"
 )
@@ -57,4 +60,73 @@ func (ch *channel) forgetOld(now int64) {
 	}
 	r.list = slices.Delete(r.list, 0, r.older)
 	r.older, r.since = len(r.list), now
+}
+
+// closedSettlements keeps the recentSettlements of a node's closed channels, which can claim nothing. The node passes them
+// to a queue's next leader in its takeoverAnswer, so a close does not have to wait for that leader.
+type closedSettlements struct {
+	mu   sync.Mutex         // taken after out.Mu
+	list []closedSettlement // guarded by mu: oldest first
+}
+
+// closedSettlement has no pointer to its source, which would keep a connection and a queue in memory.
+type closedSettlement struct {
+	origin  settlementOrigin
+	seqs    store.Range
+	how     queue.Settlement
+	expires int64 // unix ms
+}
+
+// settlementOrigin is a queue's ID, and the process that has delivered from it.
+type settlementOrigin struct {
+	queue  uint64
+	issuer peer.Process
+}
+
+const (
+	// closedPeriod is how long a closed channel's settlements count, in milliseconds. It outlasts a failover.
+	closedPeriod = 30_000
+	// closedMax limits the ranges in closedSettlements, to about a megabyte.
+	closedMax = 4 * recentMax
+)
+
+// adopt copies the recent settlements of a closing channel. The channel keeps them, because a commit may still wait for them.
+// REQUIRES out.Mu.
+func (s *closedSettlements) adopt(ch *channel) {
+	b, recent := ch.c.b, ch.failover.recent.list
+	if len(recent) == 0 {
+		return
+	}
+	now := b.clock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, r := range recent {
+		if !r.src.lost() {
+			origin := settlementOrigin{r.src.ref.id, b.issuerOf(r.src)}
+			s.list = append(s.list, closedSettlement{origin, r.seqs, r.how, now + closedPeriod})
+		}
+	}
+	for len(s.list) > closedMax || (len(s.list) > 0 && s.list[0].expires < now) {
+		s.list = s.list[1:]
+	}
+}
+
+// claims returns the settlements for the queues with the given IDs.
+func (s *closedSettlements) claims(now int64, queues map[uint64]bool) (claims []*relaywire.Claim) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	byOrigin := map[settlementOrigin]*relaywire.Claim{}
+	for _, r := range s.list {
+		if r.expires < now || !queues[r.origin.queue] {
+			continue
+		}
+		c := byOrigin[r.origin]
+		if c == nil {
+			c = &relaywire.Claim{Queue: r.origin.queue, Issuer: r.origin.issuer}
+			byOrigin[r.origin] = c
+			claims = append(claims, c)
+		}
+		c.AddSettled(r.seqs, r.how)
+	}
+	return claims
 }

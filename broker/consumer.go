@@ -295,6 +295,7 @@ func (c *conn) detach(chs []*channel) (l leavingSet) {
 			}
 		}
 		*u = unacked{next: u.next}
+		c.b.takeovers.closed.adopt(ch)
 		ch.remote, ch.failover = nil, failover{}
 		for k := range ch.rotation.All {
 			if c.lists.consumers.remove(k) && !aboutToGo(k.queue) {

@@ -230,6 +230,9 @@ func (ch *channel) strand() {
 
 // issuerOf returns the process that makes a source's deliveries.
 func (b *Broker) issuerOf(s *source) peer.Process {
+	if s.stranded != nil {
+		return s.stranded.from
+	}
 	if s.remote != nil {
 		return peer.Process{Node: s.remote.r.node, Process: s.remote.r.process}
 	}
@@ -340,12 +343,9 @@ func (ch *channel) claims() map[*stranded]*relaywire.Claim {
 		}
 	}
 	for _, r := range ch.failover.recent.list {
-		switch c := claims[r.src.stranded]; {
-		case c == nil:
-		case r.how == queue.Ack:
-			c.Acked = append(c.Acked, r.seqs)
-		default:
-			c.Discarded = append(c.Discarded, r.seqs)
+		c := claims[r.src.stranded]
+		if c != nil {
+			c.AddSettled(r.seqs, r.how)
 		}
 	}
 	return claims

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/relaywire"
 	"amqpd/mirror"
 )
 
@@ -40,6 +41,7 @@ type takeoverRequest struct {
 type takeoverAnswer struct {
 	Pending []uint64               // queues that a client has yet to reattach to
 	Terms   map[uint64]mirror.Term // by queue ID: the node's last term as leader, if it had one
+	Settled []*relaywire.Claim     `json:",omitempty"` // by closed channels, for the queues that are not pending
 }
 
 // takeovers runs the waits of queues that this node has begun to lead.
@@ -48,6 +50,8 @@ type takeovers struct {
 	next    []*takeover // guarded by mu: those that no goroutine has taken yet
 	stopped bool        // guarded by mu
 	work    sync.WaitGroup
+
+	closed closedSettlements // for the takeovers of any node
 }
 
 // takeover is the wait of one queue.
@@ -120,6 +124,12 @@ func (b *Broker) awaitClients(node string, pending map[uint64]*takeover) {
 			}
 		}
 		t.tick()
+		for _, c := range answer.Settled {
+			w := pending[c.Queue]
+			if w != nil {
+				w.q.settleAgain(t, c)
+			}
+		}
 		slices.Sort(answer.Pending)
 		for id, w := range pending {
 			if before, led := answer.Terms[id]; led {
@@ -157,6 +167,16 @@ func (q *localQueue) inherit(before mirror.Term) {
 	defer q.mu.Unlock()
 	if q.leader != nil {
 		q.leader.Inherit(before)
+	}
+}
+
+// settleAgain repeats the settlements of closed channels.
+func (q *localQueue) settleAgain(t *batch, c *relaywire.Claim) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !q.gone && q.recognizes(c) {
+		q.claim(t, nil, c, new(relaywire.ClaimResult))
+		t.perform(q)
 	}
 }
 
@@ -221,15 +241,27 @@ func (b *Broker) answerTakeover(request takeoverRequest) (answer takeoverAnswer)
 		conns = slices.DeleteFunc(conns, func(c *conn) bool { return !c.mustReattach(queues, pending) })
 		if len(pending) == 0 || time.Now().After(late) || b.node.Context().Err() != nil {
 			answer.Pending = slices.Collect(maps.Keys(pending))
+			if b.node.Enabled(peer.FeatureHandoverState) {
+				reattached := map[uint64]bool{}
+				for _, id := range request.Queues {
+					reattached[id] = !pending[id]
+				}
+				answer.Settled = b.takeovers.closed.claims(b.clock(), reattached)
+			}
 			return answer
 		}
 	}
 }
 
 // mustReattach reports whether the client has yet to reattach to one of the given queues. If so, it
-// adds their IDs to pending and wakes the reader.
+// adds their IDs to pending and wakes the reader. A client that is closing only leaves its settlements.
 func (c *conn) mustReattach(queues map[*queueRef]bool, pending map[uint64]bool) (must bool) {
 	if c.life.ending.Load() {
+		c.out.Mu.Lock()
+		defer c.out.Mu.Unlock()
+		for _, ch := range c.lists.channels {
+			c.b.takeovers.closed.adopt(ch)
+		}
 		return false
 	}
 	c.out.Mu.Lock()

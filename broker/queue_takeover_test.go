@@ -436,3 +436,38 @@ func (b *Broker) hideFeatures(names ...string) {
 	n.cluster.mu.Unlock()
 	b.readFeatures()
 }
+
+// A leader that hands over drops the settlements that come too late. They count although their channel has closed.
+func TestTakeover_RepeatsSettlementsOfClosedChannels(t *testing.T) {
+	t.Parallel()
+	for at, place := range clientPlaces {
+		for _, closes := range []string{"channel", "connection"} {
+			t.Run(place+"/"+closes, func(t *testing.T) {
+				nodes := filledQueue(t, 3, nil)
+				k := dial(t, nodes[at]).guest()
+				for range 3 {
+					k.awaitHeld(1, "q")
+				}
+				old := leaderOf(t, nodes)
+				dropSettlements := func(drop bool) {
+					old.mu.Lock()
+					defer old.mu.Unlock()
+					old.gone = drop
+				}
+				dropSettlements(true)
+				k.send(1, &amqp.BasicAck{DeliveryTag: 1}, &amqp.BasicReject{DeliveryTag: 3})
+				if closes == "channel" {
+					call[amqp.ChannelCloseOk](k, 1, &amqp.ChannelClose{})
+				} else {
+					k.bye()
+				}
+				dropSettlements(false)
+				handOver(t, nodes[0], nodes[1], "q")
+				got := drainBodies(dial(t, nodes[1]).guest(), "q")
+				if len(got) != 1 || got[0] != "1" {
+					t.Errorf("the queue has %q", got)
+				}
+			})
+		}
+	}
+}

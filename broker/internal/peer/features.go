@@ -48,6 +48,7 @@ const (
 	FeatureUnhurriedAcks  // a forwarded message can say that its ack may be late; only 0.5.0 does
 	FeatureQueueEnds      // meta.EndQueues
 	FeatureClock          // a starting node asks the others for their steady time
+	FeatureHandoverState  // a takeover gets the settlements of closed channels, and a claim has a browser's position
 )
 
 // SharedSessions is the name of FeatureSharedSessions.
@@ -87,6 +88,7 @@ var featureNames = [...]string{
 	FeatureUnhurriedAcks:  "unhurried-acks",
 	FeatureQueueEnds:      "queue-ends",
 	FeatureClock:          "clock",
+	FeatureHandoverState:  "handover-state",
 }
 
 // Enabled reports whether every member of the cluster has f.

@@ -26,6 +26,15 @@ type Claim struct {
 	Durable   bool          `json:",omitempty"` // a commit waits for the settlements
 }
 
+// AddSettled adds a settlement that does not requeue.
+func (c *Claim) AddSettled(seqs store.Range, how queue.Settlement) {
+	if how == queue.Ack {
+		c.Acked = append(c.Acked, seqs)
+	} else {
+		c.Discarded = append(c.Discarded, seqs)
+	}
+}
+
 // ClaimResult is the leader's answer to a claim.
 type ClaimResult struct {
 	Accepted   bool     `json:",omitempty"` // this node leads the queue; the other fields are set only then
