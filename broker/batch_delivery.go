@@ -5,6 +5,7 @@ import (
 	"amqpd/broker/internal/confirm"
 	"amqpd/broker/internal/consume"
 	"amqpd/broker/internal/handling"
+	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/relaywire"
 	"amqpd/broker/internal/seqrange"
 	"amqpd/internal/block"
@@ -167,7 +168,23 @@ func (t *batch) deliver(q *localQueue, d *queue.Delivery) {
 	if d.Count > 0 || d.Acquired > 0 {
 		out.Header = q.shownCounts(d.Count, d.Acquired).In(out.Header)
 	}
+	if c.Browses {
+		t.writeCopy(q, c, d.CopyOf)
+		return
+	}
 	t.write(q, c, d.Seq)
+}
+
+// writeCopy is write for a browser, whose own node keeps its position.
+func (t *batch) writeCopy(q *localQueue, c *consumer, seq uint64) {
+	marked := uint64(0)
+	if t.b.node.Enabled(peer.FeatureHandoverState) {
+		marked = seq | relaywire.CopyMark
+	}
+	t.write(q, c, marked) // leaves the output locked
+	if c.claimable {
+		c.position.Add(marked)
+	}
 }
 
 // passThrough writes a message straight from the read buffer to a consumer with automatic

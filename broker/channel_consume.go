@@ -8,6 +8,7 @@ import (
 	"amqpd/broker/internal/footprint"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/refuse"
+	"amqpd/broker/internal/relaywire"
 	"amqpd/broker/internal/wire"
 	"amqpd/internal/steady"
 	"amqpd/message"
@@ -94,7 +95,9 @@ func (ch *channel) consumeNamed(m *amqp.BasicConsume, name string) error {
 			return err
 		}
 	}
-	return ch.consumeRemote(q, &subscription{*m, ch.prefetch, steady.Now().UnixMicro(), consume.Credit(m.Arguments)})
+	return ch.consumeRemote(q, &subscription{
+		consume: *m, prefetch: ch.prefetch, since: steady.Now().UnixMicro(), credit: consume.Credit(m.Arguments),
+	})
 }
 
 // admitConsumer checks that the channel may have another consumer with m's tag, which it generates if needed.
@@ -131,6 +134,9 @@ func (ch *channel) newConsumer(q *localQueue, m *amqp.BasicConsume, prefetch uin
 	k.source = *ch.newSource(q, k, q.limitApplies(m))
 	k.Consumer, k.ownTimeout = consume.New(m, int(prefetch)), q.b.timeouts.OfConsumer(m.Arguments)
 	k.Gate, k.Owner, k.Since = k, k, steady.Now().UnixMicro()
+	if k.Browses {
+		k.position = new(relaywire.Browsed)
+	}
 	if k.Credit != nil { // its client may take less than it has credit for, so the first step is small
 		k.typical = wire.OutputHigh
 	}

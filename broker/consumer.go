@@ -10,6 +10,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker/internal/consume"
 	"amqpd/broker/internal/pace"
+	"amqpd/broker/internal/relaywire"
 	"amqpd/broker/internal/seqrange"
 	"amqpd/broker/internal/wire"
 	"amqpd/internal/linked"
@@ -26,6 +27,7 @@ type consumer struct {
 	arguments amqp.Table
 	turn      linked.Link[*consumer]   // in ch.rotation
 	place     consume.Place[*consumer] // in ch.refused
+	position  *relaywire.Browsed       // guarded by out.Mu; nil unless it is a browser
 
 	// chosen counts the deliveries that the queue has assigned but that are not in the output yet.
 	// typical is their estimated size in bytes, from earlier messages. Both are guarded by the queue's
@@ -67,7 +69,7 @@ func (c *consumer) undo(seq uint64, lost bool) {
 
 // subscription returns the parameters that c was started with.
 func (c *consumer) subscription() *subscription {
-	return &subscription{prefetch: uint16(c.Prefetch), since: c.Since, credit: c.Credit, consume: amqp.BasicConsume{
+	return &subscription{prefetch: uint16(c.Prefetch), since: c.Since, credit: c.Credit, position: c.position, consume: amqp.BasicConsume{
 		Queue: c.queue.name, ConsumerTag: c.Tag, NoAck: c.NoAck, Exclusive: c.Exclusive, Arguments: c.arguments,
 	}}
 }

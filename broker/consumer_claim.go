@@ -47,6 +47,10 @@ func (ch *channel) acceptClaim(q *localQueue, c *relaywire.Claim) (src *source, 
 		q.markConsumed(&m)
 		k = ch.newConsumer(q, &m, c.Prefetch)
 		k.Since, k.WasActive, k.Credit, src = c.Since, c.Active, cmp.Or(c.Credit, k.Credit), &k.source
+		if k.Browses {
+			k.Browsed = &relaywire.Browsed{Ranges: c.Browsed}
+			k.position.Ranges = slices.Clone(c.Browsed)
+		}
 	} else {
 		src = ch.newSource(q, nil, q.countsAgainstLimit())
 	}
@@ -55,7 +59,8 @@ func (ch *channel) acceptClaim(q *localQueue, c *relaywire.Claim) (src *source, 
 		if r.Void = !q.recognizes(c); !r.Void {
 			ch.giveBack(src, c.Held, q.claim(t, k, c, &r), &r)
 		}
-		r.Subscribed = k != nil && !q.closed() && q.subscribeLocked(t, k) == nil
+		losesPosition := r.Void && len(c.Browsed) > 0
+		r.Subscribed = k != nil && !losesPosition && !q.closed() && q.subscribeLocked(t, k) == nil
 		t.perform(q)
 	}
 	q.mu.Unlock()
@@ -79,7 +84,7 @@ func (q *localQueue) recognizes(c *relaywire.Claim) bool {
 	if n, known := q.b.state.View().Node(c.Issuer.Node); known && n.Process == c.Issuer.Process {
 		return true
 	}
-	return q.replicated.Load() && !slices.ContainsFunc(slices.Concat(c.Held, c.Acked, c.Discarded),
+	return q.replicated.Load() && !slices.ContainsFunc(slices.Concat(c.Held, c.Acked, c.Discarded, c.Browsed),
 		func(r store.Range) bool { return r.From < mirror.FirstNumber(1) })
 }
 

@@ -27,14 +27,15 @@ import (
 // leader waits for that before it delivers (queue_takeover.go).
 //
 // The client gets basic.cancel instead if it asked for x-cancel-on-ha-failover, if an unreplicated
-// queue's node is gone, or if the queue refuses the consumer.
+// queue's node is gone, if a browser's position is unknown, or if the queue refuses the consumer.
 
 // subscription holds the parameters needed to start a consumer again.
 type subscription struct {
 	consume  amqp.BasicConsume
-	prefetch uint16        // the channel's prefetch when the consumer started
-	since    int64         // when that was, in unix microseconds
-	credit   *queue.Credit // or nil; guarded by out.Mu while the consumer is on a relay
+	prefetch uint16             // the channel's prefetch when the consumer started
+	since    int64              // when that was, in unix microseconds
+	credit   *queue.Credit      // or nil; guarded by out.Mu while the consumer is on a relay
+	position *relaywire.Browsed // guarded by out.Mu; nil unless it is a browser
 }
 
 // stranded is a consumer, or a queue's deliveries without one, that waits for the queue's next leader.
@@ -280,7 +281,7 @@ func (ch *channel) reattach() {
 	for _, p := range f.waiting {
 		q := p.ref
 		switch here, at := q.here(), q.home(); {
-		case ch.c.vhost.queue(q.name) != q, p.sub != nil && p.sub.cancelsOnFailover(q):
+		case ch.c.vhost.queue(q.name) != q, p.sub != nil && (p.sub.cancelsOnFailover(q) || p.sub.losesPosition(b)):
 			p.ended = true
 		case here != nil:
 			ch.shareLimit(p.sub != nil)
@@ -322,6 +323,12 @@ func (s *subscription) cancelsOnFailover(q *queueRef) bool {
 	return cancels && q.kind == policy.Classic
 }
 
+// losesPosition reports whether s is a stranded browser that would get messages again from the next leader.
+func (s *subscription) losesPosition(b *Broker) bool {
+	p := s.position
+	return p != nil && (p.Unknown || (len(p.Ranges) > 0 && !b.node.Enabled(peer.FeatureHandoverState)))
+}
+
 // claims returns the claim of everything that is stranded on the channel.
 func (ch *channel) claims() map[*stranded]*relaywire.Claim {
 	claims := make(map[*stranded]*relaywire.Claim, len(ch.failover.waiting))
@@ -331,6 +338,9 @@ func (ch *channel) claims() map[*stranded]*relaywire.Claim {
 			frame := p.sub.consume.Append(nil, 0)
 			c.Consume = frame[amqp.FrameOverhead-1+4 : len(frame)-1] // without the framing and the method ID
 			c.Prefetch, c.Since, c.Credit = p.sub.prefetch, p.sub.since, p.sub.credit
+			if p.sub.position != nil {
+				c.Browsed = slices.Clone(p.sub.position.Ranges)
+			}
 		}
 		claims[p] = c
 	}

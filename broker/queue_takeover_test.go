@@ -13,6 +13,7 @@ import (
 	"amqpd/broker/internal/relaywire"
 	"amqpd/cluster/meta"
 	"amqpd/mirror"
+	"amqpd/protocol"
 	"amqpd/store"
 )
 
@@ -470,4 +471,46 @@ func TestTakeover_RepeatsSettlementsOfClosedChannels(t *testing.T) {
 			})
 		}
 	}
+}
+
+var browseQ = &amqp.BasicConsume{Queue: "q", NoAck: true, Arguments: amqp.Table{{Key: protocol.BrowseArgument, Value: amqp.Bool(true)}}}
+
+// A browser gets each message once, also an older one that a consumer held at first, and removes none.
+func TestTakeover_BrowserKeepsItsPosition(t *testing.T) {
+	t.Parallel()
+	for at, place := range clientPlaces {
+		t.Run(place, func(t *testing.T) {
+			nodes := filledQueue(t, 2, nil)
+			k, worker := dial(t, nodes[at]).guest(), dial(t, nodes[2]).guest()
+			sees := func(body string) {
+				t.Helper()
+				d := k.deliver(1)
+				if d.body != body {
+					t.Fatalf("got %q, want %q", d.body, body)
+				}
+			}
+			worker.awaitHeld(1, "q")
+			call[amqp.BasicConsumeOk](k, 1, browseQ)
+			sees("1")
+			for i, body := range []string{"2", "3"} {
+				handOver(t, nodes[i], nodes[i+1], "q")
+				worker.publish(1, "", "q", persistent, body)
+				sees(body)
+			}
+			worker.bye()
+			sees("0")
+			awaitCounts(t, nodes, 4, 0)
+		})
+	}
+}
+
+func TestTakeover_BrowserWithoutAPositionIsCancelled(t *testing.T) {
+	t.Parallel()
+	nodes := filledQueue(t, 1, nil)
+	withoutFeature(peer.FeatureHandoverState, nodes...)
+	k := dial(t, nodes[2]).guest()
+	call[amqp.BasicConsumeOk](k, 1, browseQ)
+	k.deliver(1)
+	handOver(t, nodes[0], nodes[1], "q")
+	want[amqp.BasicCancel](k, 1)
 }

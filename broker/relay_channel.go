@@ -421,7 +421,10 @@ func (rc *relayChannel) deliver(m *relaywire.Method) error {
 // deliverTo passes on a valid basic.deliver for k. REQUIRES out.Mu.
 func (rc *relayChannel) deliverTo(k *remoteConsumer, m *relaywire.Method) {
 	rc.r.delivery.Consumer, rc.r.delivery.Left, rc.r.delivery.Failures = k.consume.ConsumerTag, 0, rc.failures
-	rc.pass(&k.source, m, m.Args[1+int(m.Args[0]):], k.consume.NoAck, deliverCounters)
+	seq := rc.pass(&k.source, m, m.Args[1+int(m.Args[0]):], k.consume.NoAck, deliverCounters)
+	if k.position != nil {
+		k.position.Add(seq)
+	}
 	if k.credit != nil {
 		rc.spend(k)
 	}
@@ -441,8 +444,9 @@ func (rc *relayChannel) getOk(m *relaywire.Method) error {
 }
 
 // pass completes relay.delivery with a delivery tag of the client's channel and writes it. args
-// holds the other node's delivery tag, the redelivered flag and the envelope. REQUIRES out.Mu.
-func (rc *relayChannel) pass(src *source, m *relaywire.Method, args []byte, noAck bool, as [2]Counter) {
+// holds the other node's delivery tag, the redelivered flag and the envelope. It returns the
+// delivery's sequence number, or 0. REQUIRES out.Mu.
+func (rc *relayChannel) pass(src *source, m *relaywire.Method, args []byte, noAck bool, as [2]Counter) uint64 {
 	ch, d := rc.ch, &rc.r.delivery
 	theirs, seq := binary.BigEndian.Uint64(args), uint64(0)
 	if end := len(args) - rc.r.seqSize(); rc.r.extended {
@@ -458,7 +462,7 @@ func (rc *relayChannel) pass(src *source, m *relaywire.Method, args []byte, noAc
 		ch.counts[as[1]]++
 		if !rc.r.extended {
 			rc.settled.Add(store.Range{From: theirs, To: theirs})
-		} else if seq != 0 { // 0 was never an entry of the queue
+		} else if seq != 0 && seq&relaywire.CopyMark == 0 { // 0 was never an entry of the queue
 			ch.forgetOld(rc.r.now)
 			ch.remember(src, seq, queue.Ack)
 		}
@@ -468,6 +472,7 @@ func (rc *relayChannel) pass(src *source, m *relaywire.Method, args []byte, noAc
 	}
 	d.Envelope, d.Header, d.Body = args[relaywire.TagAndFlag:], m.Header, m.Body
 	ch.lendDelivery(d, rc.r.in.Block())
+	return seq
 }
 
 // seqSize returns the number of bytes that follow the envelope of a delivery.

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/consume"
+	"amqpd/broker/internal/relaywire"
 	"amqpd/broker/internal/seqrange"
 	"amqpd/cluster/meta"
 	"amqpd/protocol"
@@ -34,6 +36,9 @@ func (ch *channel) consumeRemote(q *queueRef, sub *subscription) error {
 func (rc *relayChannel) addConsumer(q *queueRef, sub *subscription) *remoteConsumer {
 	ch, tag := rc.ch, sub.consume.ConsumerTag
 	k := &remoteConsumer{source: *rc.newSource(q, q.limitApplies(&sub.consume)), subscription: *sub}
+	if k.position == nil && consume.Browses(sub.consume.Arguments) {
+		k.position = new(relaywire.Browsed)
+	}
 	k.subscribed, k.ownTimeout = true, ch.c.b.timeouts.OfConsumer(sub.consume.Arguments)
 	ch.c.out.Mu.Lock()
 	defer ch.c.out.Mu.Unlock()

@@ -32,6 +32,8 @@ type Consumer struct {
 	// Browses means that the consumer, which must be NoAck, gets a copy of each ready message, with a Seq of 0. It
 	// does not count as one of the queue's consumers.
 	Browses bool
+	// Browsed is nil, or has the messages that a browser got from earlier leaders, and does not get again.
+	Browsed SeqSet
 	// CountsDoubt gives a Count of at least 1 to a message that may have been processed, as after a crash. It is for
 	// clients that do not read Redelivered.
 	CountsDoubt bool
@@ -50,6 +52,9 @@ type Consumer struct {
 	group      *group    // its priority group; nil if unsubscribed, on standby or yielding
 	prev, next *Consumer // list links while waiting, gated or idle
 }
+
+// SeqSet is a set of sequence numbers.
+type SeqSet interface{ Has(seq uint64) bool }
 
 // consumerState is the scheduling state of a consumer.
 type consumerState uint8

@@ -36,6 +36,7 @@ func (r Reason) String() string { return reasons[r] }
 type Delivery struct {
 	Consumer    *Consumer // nil for basic.get
 	Seq         uint64    // used to settle the delivery; 0 if the message never became an entry
+	CopyOf      uint64    // only for a browser: the message's sequence number
 	Pos         store.Pos // position in the message store
 	Size        uint32    // body size in bytes
 	Acquired    uint32    // see Queue.Acquired

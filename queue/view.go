@@ -44,6 +44,7 @@ type view struct {
 	owner       *views
 	filter      Filter // nil passes all
 	probe       Probe  // of filter, or nil
+	browsed     SeqSet // see Consumer.Browsed
 	browses     bool
 	woken       bool
 	users       int
@@ -72,7 +73,7 @@ func (q *Queue) openView(c *Consumer) error {
 	case len(vs.all) >= MaxViews:
 		return ErrTooManyViews
 	default:
-		c.view = &view{owner: vs, filter: c.Filter, browses: c.Browses}
+		c.view = &view{owner: vs, filter: c.Filter, browses: c.Browses, browsed: c.Browsed}
 		if q.ring.live > q.ring.count(markNote) {
 			c.view.end = q.ring.next
 		}
@@ -197,6 +198,9 @@ func (v *view) find(level uint8) (int, bool) {
 
 // add records that the live entry seq passes the filter.
 func (v *view) add(r *ring, seq uint64, level uint8) {
+	if v.browsed != nil && v.browsed.Has(seq) {
+		return
+	}
 	i, found := v.find(level)
 	if !found {
 		v.levels = slices.Insert(v.levels, i, &matches{level: level, sets: map[uint64]matchSet{}})

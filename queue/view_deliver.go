@@ -199,7 +199,7 @@ func (q *Queue) deliverEntry(c *Consumer, seq uint64, fx *Effects) {
 	}
 	e, d := q.ring.at(seq), grow(&fx.Deliver)
 	if c.Browses {
-		*d = Delivery{Consumer: c, Pos: e.pos, Size: e.size, Count: e.deliveries, Redelivered: q.mayBeSeen(e, seq)}
+		*d = Delivery{Consumer: c, CopyOf: seq, Pos: e.pos, Size: e.size, Count: e.deliveries, Redelivered: q.mayBeSeen(e, seq)}
 		d.Acquired = q.Acquired(seq, e.deliveries)
 		d.countDoubt(e.released())
 		q.pass(c.view, seq)

@@ -19,6 +19,7 @@ type Claim struct {
 	Since    int64         `json:",omitempty"` // see queue.Consumer
 	Active   bool          `json:",omitempty"` // the consumer holds deliveries, or had some from that leader
 	Credit   *queue.Credit `json:",omitempty"`
+	Browsed  []store.Range `json:",omitempty"` // see Browsed.Ranges
 
 	Held      []store.Range `json:",omitempty"` // unacknowledged, in the order of delivery
 	Acked     []store.Range `json:",omitempty"` // settlements that the previous leader may not have replicated
