@@ -75,6 +75,7 @@ type batch struct {
 	uploads     []*upload       // large messages that other nodes already have
 	origin      uint64          // the process that stamped the messages
 	misrouted   bool            // a forwarded message found that its queue has moved
+	misses      misses
 
 	// Effects of the locked queue and of its replication leader.
 	fx       queue.Effects
@@ -321,6 +322,7 @@ func (t *batch) tick() { t.now, t.arrived, t.fx.Trace = t.b.clock(), 0, t.b.trac
 func (t *batch) reset() {
 	t.msgs, t.touched, t.links, t.bytes = emptied(t.msgs), emptied(t.touched), emptied(t.links), 0
 	t.remote, t.forwarded, t.feed.due = emptied(t.remote), 0, false
+	t.misses = misses{}
 	t.need = store.Need{}
 	t.releaseBlocks()
 	switch n := len(t.index); {

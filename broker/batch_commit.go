@@ -6,6 +6,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/handling"
+	"amqpd/broker/internal/peer"
 	"amqpd/queue"
 	"amqpd/store"
 )
@@ -113,7 +114,7 @@ func (t *batch) checkRoutes() error {
 	var needed map[int32]*queueRef // by message: a deleted queue that was not temporary
 	for q, msg := range t.allTargets {
 		switch {
-		case !q.removed.Load():
+		case !t.findsDeleted(msg, q):
 		case q.vhost.queue(q.name) != nil:
 			return notCommitted("%s was deleted and declared again", q.resource())
 		case !q.autoDelete && !q.def.Load().Exclusive:
@@ -127,7 +128,7 @@ func (t *batch) checkRoutes() error {
 		return nil
 	}
 	for q, msg := range t.allTargets {
-		if !q.removed.Load() {
+		if !t.findsDeleted(msg, q) {
 			delete(needed, msg)
 		}
 	}
@@ -137,6 +138,15 @@ func (t *batch) checkRoutes() error {
 		}
 	}
 	return nil
+}
+
+// findsDeleted reports whether q was deleted before the message with index msg could reach it.
+func (t *batch) findsDeleted(msg int32, q *queueRef) bool {
+	if !q.removed.Load() {
+		return false
+	}
+	sent := t.msgs[msg].remote
+	return q.here() != nil || sent == nil || sent.Missed(int(msg)) > 0 || !t.b.node.Enabled(peer.FeatureMissedQueues)
 }
 
 // allTargets is localTargets for the queues of all nodes.

@@ -28,7 +28,7 @@ type batchMessage struct {
 	transientPos store.Pos // of a copy for the queues that do not log it, or 0; the batch holds a reference
 	priority     uint8
 	mandatory    bool
-	returnable   bool              // see unconfirmed
+	onlyRemote   bool              // it counts as routed only because it was forwarded; see forward_missed.go
 	persistent   bool              // delivery mode 2
 	durable      bool              // goes to disk; see queueRef.persists
 	claimed      bool              // claimFor has counted the copy that its queues share

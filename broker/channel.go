@@ -218,7 +218,7 @@ func (p *publishCounts) add(n, returned, dropped uint64, confirm bool) {
 		p.confirm.Store(p.confirm.Load() + n)
 	}
 	if returned > 0 {
-		p.returned.Store(p.returned.Load() + returned)
+		p.returned.Add(returned) // forwarders add to it too
 	}
 	if dropped > 0 {
 		p.dropped.Store(p.dropped.Load() + dropped)

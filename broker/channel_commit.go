@@ -150,9 +150,11 @@ func (x *commit) publishRemote() error {
 	return notCommitted("a queue on node '%s' is full, or refuses a message", node.NameOf(home.node))
 }
 
-// awaitAccepted forwards the outputs that are left, waits for other nodes and replicas, and reports whether none was nacked.
+// awaitAccepted forwards the outputs that are left, waits for other nodes and replicas, and reports whether none was nacked
+// or has lost its queue.
 func (x *commit) awaitAccepted() bool {
 	t := x.t
+	before := t.forwarded
 	t.forward(true)
 	first := t.pendingAcks()
 	if first != nil { // most commits have no other destination, and so need no goroutine
@@ -163,7 +165,15 @@ func (x *commit) awaitAccepted() bool {
 	} else {
 		t.awaitPeers(true)
 	}
-	return !t.anyRefused()
+	if t.anyRefused() {
+		return false
+	}
+	missed := func(l remoteLink) bool { return l.q.id != 0 && t.msgs[l.msg].remote.Missed(int(l.msg)) > 0 }
+	if !slices.ContainsFunc(t.remote[before:], missed) {
+		return true
+	}
+	err := x.c.catchUp() // this node may not know of the deletion yet
+	return err == nil && t.checkRoutes() == nil
 }
 
 // awaitDurable waits for this node's disk. It returns false if the store has failed or stops.

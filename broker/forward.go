@@ -73,7 +73,7 @@ type forwarder struct {
 	waiting        []ackRange           // guarded by mu: waiters for acks, in order
 	postponed      map[uint64]*ticket   // guarded by mu: postponed acks, by ticket number
 	postponedBytes int                  // guarded by mu: total size of the messages in postponed
-	unconfirmed    []unconfirmed        // guarded by mu: in order
+	missed         []uint64             // owned by listen: the lists of forwardwire.AckMissed, until their AckUpTo
 	conn           net.Conn             // guarded by mu; nil while disconnected
 	raw            syscall.RawConn      // guarded by mu: conn's socket, or nil
 	nextClock      int64                // guarded by mu: see withClock
@@ -119,18 +119,16 @@ type remoteLink struct {
 // forward hands the batch's remaining messages for remote queues to their forwarders. With grouped,
 // each node stores its share atomically. No lock may be held.
 func (t *batch) forward(grouped bool) {
+	t.routeRemote()
 	for i := t.forwarded; i < len(t.remote); i++ {
 		l := &t.remote[i]
 		m := &t.msgs[l.msg]
-		only := !m.routed && (i+1 == len(t.remote) || t.remote[i+1].msg != l.msg)
-		m.returnable = only && m.mandatory && m.ch != nil && m.tag == 0
-		m.routed = true
 		if m.saved != nil { // it would arrive without its due time and role
 			m.refused = true
 			continue
 		}
 		if (m.ch == nil || m.ch.c.agent != nil) && !l.q.home().led {
-			t.refuseForNodeDown(m, l.q) // only a client's publishes wait for the node to return
+			t.refuseForNodeDown(l) // only a client's publishes wait for the node to return
 			continue
 		}
 		if m.tag != 0 && m.ch.c.agent != nil {
@@ -149,19 +147,20 @@ func (t *batch) forward(grouped bool) {
 	t.forwarded, t.uploads = len(t.remote), nil
 }
 
-// refuseForNodeDown nacks a message that is not forwarded because its queue's node is down. q may stand for a reply
+// refuseForNodeDown nacks a message that is not forwarded because its queue's node is down. l.q may stand for a reply
 // address, which has no virtual host.
-func (t *batch) refuseForNodeDown(m *batchMessage, q *queueRef) {
-	if topicsub.EndsWithNode(t.b.state.View(), q.id) {
+func (t *batch) refuseForNodeDown(l *remoteLink) {
+	if topicsub.EndsWithNode(t.b.state.View(), l.q.id) {
 		return
 	}
+	m := &t.msgs[l.msg]
 	m.refused = true
 	switch {
 	case m.ch == nil:
 		m.nodeDown = true
 	case m.ch.c.agent != nil:
 		m.ch.c.agent.missed = true
-	case m.returnable:
+	case m.isReturnable() && m.tag == 0 && t.misses.spare.lose(int(l.msg)):
 		m.routed = false
 	}
 }
@@ -273,7 +272,7 @@ func (f *forwarder) shed(t *batch) {
 				slog.String("node", f.b.node.NameOf(f.node)))
 		}
 		l.by = nil
-		t.refuseForNodeDown(m, l.q)
+		t.refuseForNodeDown(l)
 	}
 }
 
@@ -370,15 +369,19 @@ func (f *forwarder) chunkFor(size int) *forwardBuffer {
 func (f *forwarder) await(t *batch, msg int32, a *confirm.Acks, grouped bool) {
 	m := &t.msgs[msg]
 	w := ackRange{from: f.last, to: f.last, acks: a}
+	if m.isReturnable() && !grouped {
+		w.returns = returnPath{to: m.ch, spare: t.misses.spare, first: f.last - uint64(msg)}
+	}
 	switch {
 	case m.ch == nil || grouped:
 		w.tag, w.retried = uint64(msg), t.isRetried(m)
 	case m.tag != 0:
 		w.ch, w.tag, a.Waiter = m.ch, m.tag, m.ch.c
+	case m.isReturnable():
+		w.tag = uint64(msg)
+		f.waitFor(w)
+		return
 	default:
-		if m.returnable {
-			f.unconfirmed = append(f.unconfirmed, unconfirmed{f.last, m.ch})
-		}
 		return
 	}
 	m.remote = a.PrependTo(m.remote)
@@ -390,7 +393,8 @@ func (f *forwarder) await(t *batch, msg int32, a *confirm.Acks, grouped bool) {
 func (f *forwarder) waitFor(one ackRange) {
 	if k := len(f.waiting) - 1; k >= 0 {
 		w := &f.waiting[k]
-		if w.acks == one.acks && w.ch == one.ch && w.retried == one.retried && w.to+1 == one.from && w.tag+(one.from-w.from) == one.tag {
+		alike := w.acks == one.acks && w.ch == one.ch && w.retried == one.retried && w.returns == one.returns
+		if alike && w.to+1 == one.from && w.tag+(one.from-w.from) == one.tag {
 			w.to = one.to
 			return
 		}

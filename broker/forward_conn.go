@@ -217,6 +217,7 @@ func (f *forwarder) unsent() (pieces net.Buffers) {
 
 // listen reads acks until the connection fails.
 func (f *forwarder) listen(conn net.Conn) error {
+	f.missed = nil
 	err := forwardwire.ReadAcks(conn, f.handleAck)
 	if errors.Is(err, io.EOF) {
 		err = errNodeDown
@@ -234,7 +235,12 @@ func (f *forwarder) listen(conn net.Conn) error {
 func (f *forwarder) handleAck(kind uint16, number uint64, list []byte) error {
 	switch kind {
 	case forwardwire.AckUpTo:
+		f.applyMissed(number)
 		return f.ack(number, list)
+	case forwardwire.AckMissed:
+		for ; len(list) > 0; list = list[8:] {
+			f.missed = append(f.missed, binary.BigEndian.Uint64(list))
+		}
 	case forwardwire.AckPostponed:
 		f.postpone(number, list)
 	case forwardwire.AckReplicated, forwardwire.AckUnknown:
@@ -271,11 +277,6 @@ func (f *forwarder) ack(upTo uint64, refused []byte) error {
 		over = append(over, w)
 	}
 	f.waiting = append(f.waiting[:0], f.waiting[n:]...)
-	n = 0
-	for n < len(f.unconfirmed) && f.unconfirmed[n].number <= upTo {
-		n++
-	}
-	f.unconfirmed = slices.Delete(f.unconfirmed, 0, n)
 	f.drop(upTo)
 	f.releaseUploads(upTo)
 	f.releaseHolds()
@@ -311,7 +312,7 @@ func (f *forwarder) drop(upTo uint64) {
 func (f *forwarder) refuseAll() {
 	f.mu.Lock()
 	f.inlineUploads()
-	returned := f.returnUnconfirmed()
+	f.returnUnconfirmed()
 	var refused []byte
 	for _, w := range f.waiting {
 		for n := w.from; n <= w.to; n++ {
@@ -327,9 +328,6 @@ func (f *forwarder) refuseAll() {
 	}
 	f.mu.Unlock()
 	_ = f.ack(last, refused)
-	for _, c := range returned {
-		c.out.Flush()
-	}
 }
 
 // end tells the forwarder to stop, without waiting.
@@ -349,53 +347,4 @@ func (f *forwarder) disconnect() {
 	if f.cancelDial != nil {
 		f.cancelDial()
 	}
-}
-
-// unconfirmed is a mandatory message without publisher confirm that is being forwarded to its only
-// queue. It is returned to the publisher if the queue's node stays down.
-type unconfirmed struct {
-	number uint64
-	ch     *channel
-}
-
-// returnUnconfirmed sends basic.return for all unconfirmed messages, and returns the connections to
-// flush. REQUIRES mu.
-func (f *forwarder) returnUnconfirmed() (to []*conn) {
-	left := f.unconfirmed
-	f.unconfirmed = nil
-	for _, c := range f.chunks {
-		for b := c.bytes; len(b) > 0 && len(left) > 0; b = b[4+binary.BigEndian.Uint32(b):] {
-			one := b[4 : 4+binary.BigEndian.Uint32(b)]
-			number := binary.BigEndian.Uint64(one)
-			for len(left) > 0 && left[0].number < number { // it was rerouted to another node
-				left = left[1:]
-			}
-			if len(left) == 0 || left[0].number != number {
-				continue
-			}
-			var m batchMessage
-			m.take(one[forwardwire.Head+8*int(binary.BigEndian.Uint16(one[9:])):])
-			ch := left[0].ch
-			o := &ch.c.out
-			o.Mu.Lock()
-			if !o.Closed() && !ch.ended {
-				ch.writeReturn(&m)
-				if !slices.Contains(to, ch.c) {
-					to = append(to, ch.c)
-				}
-			}
-			o.Mu.Unlock()
-		}
-	}
-	return to
-}
-
-// forget removes rerouted messages from f.unconfirmed. left is in ascending order. REQUIRES mu.
-func (f *forwarder) forget(left []rerouted) {
-	f.unconfirmed = slices.DeleteFunc(f.unconfirmed, func(u unconfirmed) bool {
-		for len(left) > 0 && left[0].number < u.number {
-			left = left[1:]
-		}
-		return len(left) > 0 && left[0].number == u.number
-	})
 }

@@ -13,6 +13,7 @@ import (
 	"amqpd/broker/internal/confirm"
 	"amqpd/broker/internal/forwardack"
 	"amqpd/broker/internal/forwardwire"
+	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/seqrange"
 	"amqpd/broker/internal/wire"
 	"amqpd/cluster"
@@ -180,8 +181,13 @@ func (in *receiver) message(b []byte) error {
 	}
 	m.refused, m.nodeDown = !known, !known
 	in.lateAcks = flags&forwardwire.LateAcks != 0
-	if n-times == 1 && len(queues) == 0 && known { // a direct reply, or else the queue was deleted
+	if len(ids) == 8 && binary.BigEndian.Uint64(ids) == 0 {
 		in.reply(m, number)
+	}
+	if known && !m.routed {
+		for range len(ids)/8 - len(queues) {
+			in.t.misses.here = append(in.t.misses.here, int32(len(in.numbers)))
+		}
 	}
 	in.numbers = append(in.numbers, number)
 	in.stamps, in.stamped = in.stamps[:0], in.stamped || stamps != nil
@@ -199,6 +205,7 @@ func (in *receiver) message(b []byte) error {
 // reply delivers a direct reply, unless that has happened before.
 func (in *receiver) reply(m *batchMessage, number uint64) {
 	first := in.b.peers.arrivals.TakeReply(in.from, number, m.redelivered)
+	m.routed = !first
 	if first {
 		_, key, _ := amqp.SplitEnvelope(m.env)
 		in.t.reply(string(key), m)
@@ -322,7 +329,10 @@ func (in *receiver) awaitReplicas(q *localQueue, first int32) {
 func (in *receiver) pendingAck() forwardack.Batch {
 	t := in.t
 	a := forwardack.Batch{UpTo: in.numbers[len(in.numbers)-1], Size: len(in.numbers), LSN: t.b.definedAt(), Waits: in.waits}
-	a.LateAcks = in.lateAcks
+	a.LateAcks, a.TellsMissed = in.lateAcks, t.b.node.Enabled(peer.FeatureMissedQueues)
+	for _, msg := range t.misses.here {
+		a.Missed = append(a.Missed, in.numbers[msg])
+	}
 	logged := false
 	for i := range t.msgs {
 		switch m := &t.msgs[i]; {

@@ -163,9 +163,10 @@ func TestForward_ReplyForANodeThatIsDownIsRefused(t *testing.T) {
 	asks := dial(t, nodes[0]).guest()
 	asks.durable(1, "q", nil)
 	requester := nodes[1].remoteRequester(asks.replyAddress(t))
-	var m batchMessage
-	newBatch(nodes[1]).refuseForNodeDown(&m, requester)
-	if !m.refused {
+	sent := newBatch(nodes[1])
+	sent.add(&batchMessage{}, []*queueRef{requester})
+	sent.refuseForNodeDown(&sent.remote[0])
+	if !sent.msgs[0].refused {
 		t.Error("the reply is not refused")
 	}
 	asks.bye()

@@ -140,10 +140,11 @@ func (f *forwarder) keeps(r *queueRef) bool {
 // rerouted is a message that must go to a different node than it was buffered for.
 type rerouted struct {
 	batchMessage
-	queues []*queueRef
-	stamps []uint64 // one for each queue, or none
-	number uint64
-	waiter *ackRange // nil if no one waits for its ack
+	queues  []*queueRef
+	stamps  []uint64 // one for each queue, or none
+	number  uint64
+	payload []byte    // as on the wire
+	waiter  *ackRange // nil if no one waits for its ack
 }
 
 // reroute republishes the messages whose queues have a new leader. No write may be in progress. It
@@ -228,7 +229,6 @@ func (f *forwarder) extractMoved() (left []rerouted, over []*confirm.Acks) {
 		over = append(over, w.acks)
 	}
 	f.drop(f.acked) // wakes publishers if there is room now
-	f.forget(left)
 	return left, over
 }
 
@@ -238,7 +238,7 @@ func (f *forwarder) extractMoved() (left []rerouted, over []*confirm.Acks) {
 func (f *forwarder) split(one []byte, number uint64, who *ackRange) (l rerouted, stays *byte) {
 	flags, n := one[8], int(binary.BigEndian.Uint16(one[9:]))
 	payload := one[forwardwire.Head+8*n:]
-	l = rerouted{number: number, waiter: who}
+	l = rerouted{number: number, payload: payload, waiter: who}
 	var kept, keptStamps []uint64
 	ids, stamps := forwardwire.SplitStamps(flags, one[forwardwire.Head:forwardwire.Head+8*n])
 	for at := 0; at < len(ids); at += 8 {
@@ -247,10 +247,12 @@ func (f *forwarder) split(one []byte, number uint64, who *ackRange) (l rerouted,
 			l.queues, l.stamps = append(l.queues, r), forwardwire.AppendStamp(l.stamps, stamps, at)
 		} else if _, exists := f.b.state.View().QueueByID(id); exists || id == 0 {
 			kept, keptStamps = append(kept, id), forwardwire.AppendStamp(keptStamps, stamps, at)
+		} else if who != nil {
+			who.miss(number, 1, payload)
 		}
 	}
 	switch {
-	case who == nil || len(kept) == 0:
+	case who == nil || len(kept) == 0 || who.onlyReturns():
 	case f.fenced() && !f.worthWaiting(kept):
 		who = nil
 	case who.retried && (f.unreachable() || f.fenced()):
@@ -304,6 +306,10 @@ func (f *forwarder) publishAgain(left []rerouted) {
 		refused[i], remote[i] = t.msgs[i].refused, t.msgs[i].remote
 		logged = logged || t.msgs[i].logged
 	}
+	missed := make([]int, len(left))
+	for _, msg := range t.misses.here {
+		missed[msg]++
+	}
 	lsn := store.LSN(0)
 	if logged {
 		lsn = f.b.store.End()
@@ -326,6 +332,7 @@ func (f *forwarder) publishAgain(left []rerouted) {
 			if !known || refused[i] && !fits { // the source of a dead letter tries again
 				l.waiter.acks.Unknown.Store(true)
 			}
+			l.waiter.miss(l.number, missed[i]+remote[i].Missed(i), l.payload)
 			l.waiter.acks.End(1)
 		}
 	})

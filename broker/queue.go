@@ -252,6 +252,8 @@ func (q *localQueue) publishLocked(t *batch, first int32) {
 	if q.closed() {
 		if q.moved {
 			t.forwardChain(q.queueRef, first)
+		} else {
+			t.missChain(first)
 		}
 		return
 	}

@@ -25,6 +25,7 @@ type ackRange struct {
 	tag      uint64   // confirm tag of the first message, or its index in batch.msgs; the rest are consecutive
 	acks     *confirm.Acks
 	retried  bool // internal messages, which their source keeps and retries after a nack
+	returns  returnPath
 }
 
 // refuse records that the other node nacked the message with the given number.
@@ -135,9 +136,10 @@ func (t *batch) awaitPeers(all bool) {
 			m.deadLetter.missed(t.queueOf(int32(i)).id, m.redelivered)
 		}
 	}
+	t.unrouteMissed(all)
 	for i := range t.remote {
 		l := &t.remote[i]
-		if m := &t.msgs[l.msg]; m.deadLetter != nil && !m.refused {
+		if m := &t.msgs[l.msg]; m.deadLetter != nil && !m.refused && m.remote.Missed(int(l.msg)) == 0 {
 			m.deadLetter.accepted(l.q.id)
 		}
 	}

@@ -29,6 +29,7 @@ type Acks struct {
 
 	mu      sync.Mutex
 	refused map[uint64]bool // guarded by mu: nacked messages without a channel, by index in the batch
+	missed  map[uint64]int  // guarded by mu: likewise, how many of their queues were gone
 }
 
 // NewAcks returns a counter that expects one ack from the destination to.
@@ -67,6 +68,16 @@ func (a *Acks) Refused(msg int) bool {
 	return a.refused[uint64(msg)]
 }
 
+// Miss records that one queue of the message at index msg of the batch was gone.
+func (a *Acks) Miss(msg uint64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.missed == nil {
+		a.missed = map[uint64]int{}
+	}
+	a.missed[msg]++
+}
+
 // Complete reports whether all acks have arrived.
 func (a *Acks) Complete() bool { return a.Left.Load() == 0 }
 
@@ -98,6 +109,16 @@ func (l *List) Incomplete() *List {
 
 // Refused reports whether a destination nacked the message at index msg of its batch.
 func (l *List) Refused(msg int) bool { return l != nil && (l.Acks.Refused(msg) || l.Next.Refused(msg)) }
+
+// Missed returns how many queues of the message at index msg of its batch were gone.
+func (l *List) Missed(msg int) (queues int) {
+	for ; l != nil; l = l.Next {
+		l.Acks.mu.Lock()
+		queues += l.Acks.missed[uint64(msg)]
+		l.Acks.mu.Unlock()
+	}
+	return queues
+}
 
 // Unknown reports whether a destination has left some outcome unknown.
 func (l *List) Unknown() bool { return l != nil && (l.Acks.Unknown.Load() || l.Next.Unknown()) }

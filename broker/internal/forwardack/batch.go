@@ -9,11 +9,13 @@ import (
 
 // Batch describes messages that their queues have taken, until their ack can be sent.
 type Batch struct {
-	UpTo     uint64
-	Size     int  // number of messages
-	LateAcks bool // see forwardwire.LateAcks
-	Refused  []uint64
-	Unknown  []store.Range // nacked because their outcome is unknown
+	UpTo        uint64
+	Size        int  // number of messages
+	LateAcks    bool // see forwardwire.LateAcks
+	Refused     []uint64
+	Unknown     []store.Range // nacked because their outcome is unknown
+	Missed      []uint64      // see forwardwire.AckMissed; in any order
+	TellsMissed bool          // the sender understands that
 
 	LSN      store.LSN
 	Waits    []QueueWait
@@ -36,7 +38,7 @@ func (a *Batch) isPlain() bool {
 			return false
 		}
 	}
-	return len(a.Refused)+len(a.Unknown)+len(a.PassedOn) == 0
+	return len(a.Refused)+len(a.Missed)+len(a.Unknown)+len(a.PassedOn) == 0
 }
 
 // isHeldUp reports whether some messages of the batch wait for no replica, or no longer.

@@ -61,7 +61,7 @@ func (s *Writer) ackDue() bool {
 			return false
 		}
 		s.nackUnknown(a)
-		if len(a.Refused) > 0 || i+1 == len(list) || !s.ready(&list[i+1]) { // otherwise the next ack covers this one
+		if len(a.Refused)+len(a.Missed) > 0 || i+1 == len(list) || !s.ready(&list[i+1]) { // otherwise the next ack covers this one
 			s.conclude(a)
 		}
 	}
@@ -90,6 +90,9 @@ func (s *Writer) await(list []Batch) bool {
 			a.Unknown = seqrange.Append(a.Unknown, m.Number)
 		} else if m.Acks.Refused(m.Index) {
 			a.Refused = append(a.Refused, m.Number)
+		}
+		for range m.Acks.Missed(m.Index) {
+			a.Missed = append(a.Missed, m.Number)
 		}
 	}
 	return s.ctx.Err() == nil && a.LSN <= s.log.Durable() // without an ack the sender keeps them for the next leader
@@ -176,6 +179,12 @@ func (s *Writer) nackUnknown(a *Batch) {
 
 // conclude acknowledges up to the end of a batch, with several acks if the list of nacks is long.
 func (s *Writer) conclude(a *Batch) {
+	if a.TellsMissed {
+		slices.Sort(a.Missed)
+		for some := range slices.Chunk(a.Missed, forwardwire.AckListMax) {
+			s.append(forwardwire.AckMissed, 0, some)
+		}
+	}
 	slices.Sort(a.Refused)
 	refused := slices.Compact(a.Refused)
 	for ; len(refused) > forwardwire.AckListMax; refused = refused[forwardwire.AckListMax:] {

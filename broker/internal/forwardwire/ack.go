@@ -16,6 +16,7 @@ const (
 	AckPostponed               // the number is a ticket; the list has pairs of first and last message that wait for it
 	AckReplicated              // all replicas have the ticket's messages
 	AckUnknown                 // the outcome of the ticket's messages is unknown, so they are nacked
+	AckMissed                  // the list has a message once for each of its queues that is gone; it ascends, and precedes their AckUpTo
 
 	AckCountMask = 1<<13 - 1
 )

@@ -49,6 +49,7 @@ const (
 	FeatureQueueEnds      // meta.EndQueues
 	FeatureClock          // a starting node asks the others for their steady time
 	FeatureHandoverState  // a takeover gets the settlements of closed channels, and a claim has a browser's position
+	FeatureMissedQueues   // forwardwire.AckMissed
 )
 
 // SharedSessions is the name of FeatureSharedSessions.
@@ -89,6 +90,7 @@ var featureNames = [...]string{
 	FeatureQueueEnds:      "queue-ends",
 	FeatureClock:          "clock",
 	FeatureHandoverState:  "handover-state",
+	FeatureMissedQueues:   "missed-queues",
 }
 
 // Enabled reports whether every member of the cluster has f.

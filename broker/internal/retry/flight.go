@@ -18,7 +18,7 @@ func (f *Flight) landed() bool { return f.Acks.Incomplete() == nil }
 
 // Outcome returns the result of a flight that has landed.
 func (f *Flight) Outcome() (accepted, known bool) {
-	accepted = !f.Acks.Refused(f.Msg)
+	accepted = !f.Acks.Refused(f.Msg) && f.Acks.Missed(f.Msg) == 0
 	return accepted, accepted || !f.Acks.Unknown()
 }
 
