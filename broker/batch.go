@@ -67,15 +67,15 @@ type batch struct {
 	overQuota []*localQueue      // like diskFull, for the dead letters of these queues
 
 	// Publishes that involve other nodes.
-	remote      []remoteLink    // messages for remote queues, in publish order
-	forwarded   int             // number of those already handed to forwarders
-	congested   <-chan struct{} // closed when a forwarder that was full has room again, or nil
-	bypassHolds bool            // send to the current leader even if a forwarder holds the queue
-	receiver    *receiver       // set for forwarded messages, which are never forwarded again
-	uploads     []*upload       // large messages that other nodes already have
-	origin      uint64          // the process that stamped the messages
-	misrouted   bool            // a forwarded message found that its queue has moved
-	misses      misses
+	remote    []remoteLink    // messages for remote queues, in publish order
+	forwarded int             // number of those already handed to forwarders
+	congested <-chan struct{} // closed when a forwarder that was full has room again, or nil
+	rerouter  *forwarder      // set for messages that it reroutes, which do not wait behind a hold
+	receiver  *receiver       // set for forwarded messages, which are never forwarded again
+	uploads   []*upload       // large messages that other nodes already have
+	origin    uint64          // the process that stamped the messages
+	misrouted bool            // a forwarded message found that its queue has moved
+	misses    misses
 
 	// Effects of the locked queue and of its replication leader.
 	fx       queue.Effects
@@ -154,7 +154,7 @@ func (t *batch) address(queues []*queueRef, stamps []uint64) {
 		if len(stamps) > 0 {
 			stamp = stamps[k]
 		}
-		if here := q.here(); here != nil {
+		if here := t.localQueueOf(q); here != nil {
 			t.link(here, i, stamp)
 			if m.durable || q.stream != nil {
 				t.need.Add(m.claimFor(q) + entrySize)
@@ -228,7 +228,7 @@ func (t *batch) link(q *localQueue, i int32, stamp uint64) {
 // this node since they were added. Later messages may already be on those chains, so it sorts them.
 func (t *batch) relinkLocal() {
 	left := slices.DeleteFunc(t.remote[t.forwarded:], func(l remoteLink) bool {
-		here := l.q.here()
+		here := t.localQueueOf(l.q)
 		if here != nil {
 			t.link(here, l.msg, l.stamp)
 		}

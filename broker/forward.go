@@ -127,7 +127,7 @@ func (t *batch) forward(grouped bool) {
 			m.refused = true
 			continue
 		}
-		if (m.ch == nil || m.ch.c.agent != nil) && !l.q.home().led {
+		if (m.ch == nil || m.ch.c.agent != nil) && !l.q.home().led && !t.rerouter.reroutes(l.q) {
 			t.refuseForNodeDown(l) // only a client's publishes wait for the node to return
 			continue
 		}
@@ -168,7 +168,7 @@ func (t *batch) refuseForNodeDown(l *remoteLink) {
 // isRetried reports whether m is an internal message of this node, which its source keeps and retries
 // after a nack.
 func (t *batch) isRetried(m *batchMessage) bool {
-	return m.ch == nil && t.receiver == nil && !t.bypassHolds
+	return m.ch == nil && t.receiver == nil && t.rerouter == nil
 }
 
 // forwarderFor returns the forwarder for t.remote[i]. It reuses the previous link's if that is for the
@@ -177,7 +177,11 @@ func (t *batch) forwarderFor(i int) *forwarder {
 	if i > 0 && t.remote[i-1].by != nil && t.remote[i-1].q == t.remote[i].q {
 		return t.remote[i-1].by
 	}
-	return t.b.peers.forwarders.of(t.remote[i].q, t.bypassHolds)
+	q := t.remote[i].q
+	if t.rerouter.reroutes(q) {
+		return t.rerouter.successorFor(q)
+	}
+	return t.b.peers.forwarders.of(q, t.rerouter != nil)
 }
 
 // take buffers the batch's messages for this forwarder's node. A message is sent once for all its
@@ -415,26 +419,32 @@ func (f *forwarder) releasePublishers() {
 type forwarders struct {
 	b  *Broker
 	mu sync.Mutex
-	m  map[string]*forwarder // guarded by mu: by node ID
+	m  map[string]*forwarder // guarded by mu: by node ID, or detourKey
 }
 
-func (s *forwarders) to(node string) *forwarder {
+// detourKey lists a second forwarder to this node; see successorFor.
+const detourKey = "detour"
+
+func (s *forwarders) to(node string) *forwarder { return s.listed(node, node) }
+
+// listed returns the forwarder with the given key, and creates it if needed.
+func (s *forwarders) listed(key, node string) *forwarder {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	f := s.m[node]
+	f := s.m[key]
 	if f == nil {
 		f = &forwarder{b: s.b, node: node}
 		f.more.L = &f.mu
 		if s.m == nil {
 			s.m = map[string]*forwarder{}
 		}
-		s.m[node] = f
+		s.m[key] = f
 	}
 	return f
 }
 
 // of returns the forwarder for a queue. That is the one that holds the queue during a move, unless
-// bypassHolds is set, and otherwise the one to its leader.
+// straight is set, and otherwise the one to its leader.
 func (s *forwarders) of(r *queueRef, straight bool) *forwarder {
 	if f := r.forwarder.Load(); f != nil && !straight {
 		return f

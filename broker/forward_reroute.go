@@ -19,6 +19,89 @@ import (
 //	move ─► hold ─► placements change ─► moved ─► all acked, or reroute ─► releaseHolds
 //
 // If this node is the new leader, its publishers wait in the meantime (localQueue.awaitsForwarded).
+//
+// The queue may move again at any time. Its messages keep their order because they all take the same way: once a
+// forwarder has begun to reroute them, it passes all to one successor, and then the hold too. Only then may the
+// successor reroute them.
+
+// rerouting names the forwarder that is passing on the messages of a queue that it holds. It is immutable.
+type rerouting struct {
+	from *forwarder
+	to   *forwarder // nil as long as the local queue has taken them
+}
+
+// reroutes reports whether f, which may be nil, is passing on the messages of r.
+func (f *forwarder) reroutes(r *queueRef) bool {
+	way := r.rerouting.Load()
+	return way != nil && way.from == f
+}
+
+// givesUp reports whether f must pass on its messages for r, and begins the rerouting if f holds r. REQUIRES mu.
+func (f *forwarder) givesUp(r *queueRef) bool {
+	way := r.rerouting.Load()
+	switch {
+	case way != nil && way.to != nil && (way.from == f || way.to == f):
+		return way.from == f
+	case f.keeps(r):
+		return false
+	case way == nil && r.forwarder.Load() == f:
+		f.holdUpTo(r, f.last)
+		r.rerouting.Store(&rerouting{from: f})
+	}
+	return true
+}
+
+// successorFor returns the forwarder that takes the messages of a queue that f reroutes.
+func (f *forwarder) successorFor(r *queueRef) *forwarder {
+	to := r.rerouting.Load().to
+	if to != nil {
+		return to
+	}
+	s := &f.b.peers.forwarders
+	to = s.to(r.home().node)
+	if to == f { // the queue is back, but f may have newer messages by now, so these take a detour
+		to = s.listed(detourKey, f.b.node.ID())
+	}
+	r.rerouting.Store(&rerouting{from: f, to: to})
+	return to
+}
+
+// localQueueOf is queueRef.here, but returns nil if the batch must follow older messages into a forwarder.
+func (t *batch) localQueueOf(r *queueRef) *localQueue {
+	if t.rerouter != nil && t.rerouter.reroutes(r) && r.rerouting.Load().to != nil {
+		return nil
+	}
+	return r.here()
+}
+
+// passHolds passes the holds on the queues that f has rerouted to their successors. The caller must call endRerouting for
+// the result, after unlocking. REQUIRES mu.
+func (f *forwarder) passHolds() (passed []*queueRef) {
+	for r := range f.holds {
+		if !f.reroutes(r) {
+			continue
+		}
+		to := r.rerouting.Load().to
+		if to == nil {
+			r.rerouting.Store(nil)
+			continue
+		}
+		delete(f.holds, r)
+		r.forwarder.Store(to)
+		passed = append(passed, r)
+	}
+	return passed
+}
+
+// endRerouting leaves r to the successor, which releases it unless it has moved again.
+func (r *queueRef) endRerouting() {
+	f := r.rerouting.Load().to
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	r.rerouting.Store(nil)
+	f.holdUpTo(r, f.latest())
+	f.releaseHold(r)
+}
 
 // hold pins a queue to the forwarder of its current leader until releaseHolds. Call it before the
 // queue's place changes.
@@ -112,22 +195,27 @@ func (s *forwarders) disconnectDown(view *meta.View) {
 	}
 }
 
-// releaseHolds releases the queues whose messages are all acknowledged, that have returned to this
-// forwarder's node, or that were deleted. REQUIRES mu.
+// releaseHolds calls releaseHold for each held queue. REQUIRES mu.
 func (f *forwarder) releaseHolds() {
-	if f.moving {
+	for r := range f.holds {
+		f.releaseHold(r)
+	}
+}
+
+// releaseHold releases a queue whose messages are all acknowledged, that has returned to this forwarder's node, or that
+// was deleted. REQUIRES mu.
+func (f *forwarder) releaseHold(r *queueRef) {
+	if f.moving || r.rerouting.Load() != nil {
 		return
 	}
-	for r, upTo := range f.holds {
-		at := r.home()
-		back, deleted := r.here() == nil && at.node == f.node, f.b.queueByID(r.id) == nil
-		if !back && !deleted && (!at.led || upTo > f.acked || f.mayResendTo(r.id)) {
-			continue
-		}
-		delete(f.holds, r)
-		r.forwarder.Store(nil)
-		r.holdChanged()
+	at := r.home()
+	back, deleted := r.here() == nil && at.node == f.node, f.b.queueByID(r.id) == nil
+	if !back && !deleted && (!at.led || f.holds[r] > f.acked || f.mayResendTo(r.id)) {
+		return
 	}
+	delete(f.holds, r)
+	r.forwarder.Store(nil)
+	r.holdChanged()
 }
 
 // keeps reports whether a queue's messages stay in this forwarder: its node leads the queue, or no
@@ -161,7 +249,9 @@ func (f *forwarder) reroute() {
 			return
 		}
 		left, over := f.extractMoved()
+		var passed []*queueRef
 		if len(left) == 0 {
+			passed = f.passHolds()
 			for r, upTo := range f.holds {
 				if f.keeps(r) {
 					f.holds[r] = min(upTo, f.latest())
@@ -173,6 +263,9 @@ func (f *forwarder) reroute() {
 			f.releaseHolds()
 		}
 		f.mu.Unlock()
+		for _, r := range passed {
+			r.endRerouting()
+		}
 		for _, a := range over {
 			a.End(1)
 		}
@@ -243,7 +336,7 @@ func (f *forwarder) split(one []byte, number uint64, who *ackRange) (l rerouted,
 	ids, stamps := forwardwire.SplitStamps(flags, one[forwardwire.Head:forwardwire.Head+8*n])
 	for at := 0; at < len(ids); at += 8 {
 		id := binary.BigEndian.Uint64(ids[at:])
-		if r := f.b.queueByID(id); r != nil && !f.keeps(r) {
+		if r := f.b.queueByID(id); r != nil && f.givesUp(r) {
 			l.queues, l.stamps = append(l.queues, r), forwardwire.AppendStamp(l.stamps, stamps, at)
 		} else if _, exists := f.b.state.View().QueueByID(id); exists || id == 0 {
 			kept, keptStamps = append(kept, id), forwardwire.AppendStamp(keptStamps, stamps, at)
@@ -288,7 +381,7 @@ func (f *forwarder) split(one []byte, number uint64, who *ackRange) (l rerouted,
 // acknowledgements, which would free some, wait for it. Messages that do not fit go back to their senders.
 func (f *forwarder) publishAgain(left []rerouted) {
 	t := f.b.acquire()
-	t.use, t.origin = toForward, f.b.origin()
+	t.use, t.origin, t.rerouter = toForward, f.b.origin(), f
 	for i := range left {
 		t.addStamped(&left[i].batchMessage, left[i].queues, left[i].stamps)
 	}
@@ -297,9 +390,8 @@ func (f *forwarder) publishAgain(left []rerouted) {
 		f.b.log.Warn("refusing rerouted messages that do not fit on the disk", slog.Int("bytes", t.need.Bytes))
 		t.refuse()
 	}
-	t.bypassHolds = true
 	t.publishToQueues()
-	t.bypassHolds = false
+	t.rerouter = nil
 	refused, remote := make([]bool, len(left)), make([]*confirm.List, len(left))
 	logged := false
 	for i := range t.msgs {

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"encoding/binary"
+	"slices"
 	"testing"
 	"testing/synctest"
 
@@ -222,4 +223,63 @@ func TestForwarder_DoesNotDeadLetterWhileItReroutes(t *testing.T) {
 	rerouteTo(t, b, 100)
 	hold(false)
 	k.awaitGet(1, "dead")
+}
+
+// A queue moves again when only a part of its messages has been rerouted.
+func TestForwarder_KeepsTheOrderThroughTwoMoves(t *testing.T) {
+	t.Parallel()
+	for name, last := range map[string]int{"back": 0, "onward": 2, "to the publisher": 3} {
+		t.Run(name, func(t *testing.T) {
+			nodes := new(testCluster).settle(t, 4)
+			mirrorAll(t, nodes[0])
+			dial(t, nodes[0]).guest().durable(1, "q", nil)
+			inSync(t, nodes[0], "q", 4)
+			s, k := &nodes[3].peers.forwarders, dial(t, nodes[3]).guest()
+			first, second := s.to(nodes[0].node.ID()), s.to(nodes[1].node.ID())
+			first.running, second.running = true, true // their goroutines are started below
+			publish := func(body string) {
+				k.publish(1, "", "q", persistent, body)
+				call[amqp.BasicQosOk](k, 1, &amqp.BasicQos{})
+			}
+			publish("1")
+			handOver(t, nodes[0], nodes[1], "q")
+			leaderOf(t, nodes)
+			first.mu.Lock()
+			left, _ := first.extractMoved()
+			first.mu.Unlock()
+			first.publishAgain(left)
+			publish("2")
+			handOver(t, nodes[1], nodes[last], "q")
+			leaderOf(t, nodes)
+			first.work.Go(first.run)
+			eventually(t, "the first forwarder is empty", func() bool {
+				return first.awaited() == 0 && nodes[3].vhost("/").queue("q").forwarder.Load() != first
+			})
+			k.publish(1, "", "q", persistent, "3")
+			second.work.Go(second.run)
+			awaitCounts(t, nodes, 3, 0)
+			got := drainBodies(k, "q")
+			if !slices.Equal(got, []string{"1", "2", "3"}) {
+				t.Errorf("the queue has %q", got)
+			}
+		})
+	}
+}
+
+// Messages that went back into their own forwarder would be behind newer ones.
+func TestForwarder_IsNeverItsOwnSuccessor(t *testing.T) {
+	t.Parallel()
+	nodes := new(testCluster).settle(t, 2)
+	dial(t, nodes[0]).guest().durable(1, "q", nil)
+	for _, b := range nodes {
+		r, f := b.vhost("/").queue("q"), b.peers.forwarders.to(nodes[0].node.ID())
+		for range 2 {
+			r.rerouting.Store(&rerouting{from: f})
+			next := f.successorFor(r)
+			if next == f {
+				t.Errorf("a forwarder of %s is its own successor", b.NodeName())
+			}
+			f = next
+		}
+	}
 }

@@ -57,6 +57,7 @@ type queueRef struct {
 	lastTerm    atomic.Pointer[mirror.Term] // this node's last term as its leader, or nil
 	place       atomic.Pointer[place]       // nil on a single node
 	forwarder   atomic.Pointer[forwarder]   // forwarder that holds unacknowledged publishes to it, or nil; see forward_reroute.go
+	rerouting   atomic.Pointer[rerouting]   // set while that forwarder passes them on
 	stamp       atomic.Uint64               // of the last message forwarded to it; see forward_stamp.go
 
 	delays *delayedExchange           // nil unless it is a delay queue
