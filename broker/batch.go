@@ -149,6 +149,9 @@ func (t *batch) address(queues []*queueRef, stamps []uint64) {
 		m.durable = m.durable || q.persists(m)
 	}
 	t.bytes += len(m.body) + len(m.header)
+	if m.requester != 0 {
+		t.addressReply(i)
+	}
 	for k, q := range queues {
 		stamp := uint64(0)
 		if len(stamps) > 0 {
@@ -228,6 +231,9 @@ func (t *batch) link(q *localQueue, i int32, stamp uint64) {
 // this node since they were added. Later messages may already be on those chains, so it sorts them.
 func (t *batch) relinkLocal() {
 	left := slices.DeleteFunc(t.remote[t.forwarded:], func(l remoteLink) bool {
+		if l.isReply() {
+			return false
+		}
 		here := t.localQueueOf(l.q)
 		if here != nil {
 			t.link(here, l.msg, l.stamp)

@@ -157,7 +157,7 @@ func (t *batch) allTargets(yield func(*queueRef, int32) bool) {
 		}
 	}
 	for _, l := range t.remote {
-		if !yield(l.q, l.msg) {
+		if !l.isReply() && !yield(l.q, l.msg) {
 			return
 		}
 	}

@@ -27,6 +27,7 @@ type batchMessage struct {
 	pos          store.Pos
 	transientPos store.Pos // of a copy for the queues that do not log it, or 0; the batch holds a reference
 	priority     uint8
+	requester    requesterNode // set for a direct reply, which has no queues
 	mandatory    bool
 	onlyRemote   bool              // it counts as routed only because it was forwarded; see forward_missed.go
 	persistent   bool              // delivery mode 2

@@ -136,13 +136,13 @@ func (x *commit) publishRemote() error {
 	if err != nil || len(t.remote) == 0 {
 		return err
 	}
-	home := place{t.remote[0].q.home().node, true}
+	home := place{t.remote[0].home().node, true}
 	process, moves := node.ProcessOf(home.node), t.b.peers.moves.Load()
 	if x.awaitAccepted() {
 		return nil
 	}
 	// A node refuses all or nothing. But another node, or an earlier process of that one, may have stored some.
-	uncertain := func(l remoteLink) bool { return !t.msgs[l.msg].refused || t.msgs[l.msg].nodeDown || l.q.home() != home }
+	uncertain := func(l remoteLink) bool { return !t.msgs[l.msg].refused || t.msgs[l.msg].nodeDown || l.home() != home }
 	if slices.ContainsFunc(t.remote, uncertain) || process != node.ProcessOf(home.node) || moves != t.b.peers.moves.Load() ||
 		!node.Enabled(peer.FeatureCheckedCommits) {
 		return protocol.ErrInDoubt
@@ -168,7 +168,7 @@ func (x *commit) awaitAccepted() bool {
 	if t.anyRefused() {
 		return false
 	}
-	missed := func(l remoteLink) bool { return l.q.id != 0 && t.msgs[l.msg].remote.Missed(int(l.msg)) > 0 }
+	missed := func(l remoteLink) bool { return !l.isReply() && t.msgs[l.msg].remote.Missed(int(l.msg)) > 0 }
 	if !slices.ContainsFunc(t.remote[before:], missed) {
 		return true
 	}

@@ -107,9 +107,9 @@ func (ch *channel) publishSpecial(r *route, p *amqp.Publish, header, body []byte
 	}
 	c.countPublish(r, queues)
 	if len(queues) == 0 && r.exchange == "" {
-		queues = c.batch.reply(string(p.RoutingKey), &m)
+		m.requester = c.batch.reply(string(p.RoutingKey), &m)
 	}
-	if len(queues) == 0 && !m.routed {
+	if len(queues) == 0 && !m.routed && m.requester == 0 {
 		if m.onlyTaps = m.taps != nil; !m.onlyTaps {
 			m.refuseIfIsolated(c.b)
 		}

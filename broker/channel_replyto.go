@@ -58,21 +58,30 @@ func (b *Broker) replyName() string {
 // The sizes in bytes of the two parts of a reply address.
 const replyNode, replyRandom = 9, 16
 
-// remoteRequester returns a pseudo queue that forwards to the node of a reply address. It returns nil
-// if key is not a reply address, or belongs to this node or to one that is down.
-func (b *Broker) remoteRequester(key string) *queueRef {
+// requesterNode is the number of the node to which a direct reply must be forwarded, or 0 for none.
+type requesterNode uint8
+
+// remoteRequester returns the node of a reply address. It returns 0 if key is not a reply address, or belongs to this node
+// or to one that is down.
+func (b *Broker) remoteRequester(key string) requesterNode {
 	part, _, _ := strings.Cut(strings.TrimPrefix(key, replyToPrefix), ".")
 	raw, err := base64.URLEncoding.DecodeString(part)
 	if err != nil || len(raw) != replyNode {
-		return nil
+		return 0
 	}
 	n, ok := b.state.View().NodeNumbered(raw[0])
 	if !ok || n.ID == b.node.ID() || !n.Alive {
-		return nil
+		return 0
 	}
-	way := &queueRef{}
-	way.place.Store(&place{node: n.ID, led: true})
-	return way
+	return requesterNode(n.Number)
+}
+
+// addressReply makes the batch forward its message i to the requester's node, unless that has left the cluster.
+func (t *batch) addressReply(i int32) {
+	n, member := t.b.state.View().NodeNumbered(uint8(t.msgs[i].requester))
+	if member {
+		t.remote = append(t.remote, remoteLink{msg: i, requester: n})
+	}
 }
 
 // dropReply cancels the reply consumer, if there is one.
@@ -106,21 +115,17 @@ func (b *Broker) requester(key string) *replyConsumer {
 	return nil
 }
 
-// reply delivers a direct reply to a local requester. If the requester is on another node, it returns
-// the pseudo queue that forwards there.
-func (t *batch) reply(key string, m *batchMessage) []*queueRef {
+// reply delivers a direct reply to a local requester. If the requester is on another node, it returns that.
+func (t *batch) reply(key string, m *batchMessage) requesterNode {
 	if !strings.HasPrefix(key, replyToPrefix) {
-		return nil
+		return 0
 	}
 	if r := t.b.requester(key); r != nil {
 		t.deliverReply(r, m)
 		m.routed = true
-		return nil
+		return 0
 	}
-	if way := t.b.remoteRequester(key); way != nil {
-		return []*queueRef{way}
-	}
-	return nil
+	return t.b.remoteRequester(key)
 }
 
 // deliverReply writes a reply straight to the requester's output. It shows the channel's next delivery
@@ -151,11 +156,19 @@ func (ch *channel) declareReplyName(m *amqp.QueueDeclare, name string) (answered
 
 // requesterOnPeer asks the node of a reply address whether the requester still exists.
 func (ch *channel) requesterOnPeer(name string) bool {
-	way := ch.c.b.remoteRequester(name)
-	if way == nil {
+	c := ch.c
+	n, remote := c.b.state.View().NodeNumbered(uint8(c.b.remoteRequester(name)))
+	if !remote || c.origin.extended {
 		return false
 	}
-	way.vhost, way.name = ch.c.vhost, name
-	_, err := ch.askRemote(amqp.MethodQueueDeclare, way, &amqp.QueueDeclare{Queue: name, Passive: true})
+	r, err := c.relayAt(place{node: n.ID, led: true})
+	if err != nil {
+		return false
+	}
+	rc, err := r.open(ch)
+	if err != nil {
+		return false
+	}
+	_, err = rc.call(&amqp.QueueDeclare{Queue: name, Passive: true}, false)
 	return err == nil
 }

@@ -16,6 +16,7 @@ import (
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/topicsub"
 	"amqpd/broker/internal/wire"
+	"amqpd/cluster/meta"
 	"amqpd/internal/block"
 	"amqpd/internal/budget"
 	"amqpd/internal/fair"
@@ -108,12 +109,31 @@ func (c *forwardBuffer) free() {
 	}
 }
 
-// remoteLink pairs a message of a batch with a queue on another node.
+// remoteLink pairs a message of a batch with a queue on another node, or a direct reply with its requester's node.
 type remoteLink struct {
-	msg   int32
-	q     *queueRef
-	by    *forwarder // set by forward until that forwarder has taken the message
-	stamp uint64     // set if it was forwarded before
+	msg       int32
+	q         *queueRef  // nil for a direct reply
+	requester *meta.Node // nil for a queue
+	by        *forwarder // set by forward until that forwarder has taken the message
+	stamp     uint64     // set if it was forwarded before
+}
+
+func (l *remoteLink) isReply() bool { return l.q == nil }
+
+// id returns the queue's ID, or 0 for a direct reply.
+func (l *remoteLink) id() uint64 {
+	if l.isReply() {
+		return 0
+	}
+	return l.q.id
+}
+
+// home returns where the message must go.
+func (l *remoteLink) home() place {
+	if l.isReply() {
+		return place{node: l.requester.ID, led: true}
+	}
+	return l.q.home()
 }
 
 // forward hands the batch's remaining messages for remote queues to their forwarders. With grouped,
@@ -127,11 +147,11 @@ func (t *batch) forward(grouped bool) {
 			m.refused = true
 			continue
 		}
-		if (m.ch == nil || m.ch.c.agent != nil) && !l.q.home().led && !t.rerouter.reroutes(l.q) {
+		if (m.ch == nil || m.ch.c.agent != nil) && !l.home().led && !t.rerouter.reroutes(l.q) {
 			t.refuseForNodeDown(l) // only a client's publishes wait for the node to return
 			continue
 		}
-		if m.tag != 0 && m.ch.c.agent != nil {
+		if m.tag != 0 && m.ch.c.agent != nil && !l.isReply() {
 			m.ch.c.agent.sentTo = append(m.ch.c.agent.sentTo, l.q)
 		}
 		l.by = t.forwarderFor(i)
@@ -147,10 +167,9 @@ func (t *batch) forward(grouped bool) {
 	t.forwarded, t.uploads = len(t.remote), nil
 }
 
-// refuseForNodeDown nacks a message that is not forwarded because its queue's node is down. l.q may stand for a reply
-// address, which has no virtual host.
+// refuseForNodeDown nacks a message that is not forwarded because the other node is down.
 func (t *batch) refuseForNodeDown(l *remoteLink) {
-	if topicsub.EndsWithNode(t.b.state.View(), l.q.id) {
+	if topicsub.EndsWithNode(t.b.state.View(), l.id()) {
 		return
 	}
 	m := &t.msgs[l.msg]
@@ -174,6 +193,9 @@ func (t *batch) isRetried(m *batchMessage) bool {
 // forwarderFor returns the forwarder for t.remote[i]. It reuses the previous link's if that is for the
 // same queue.
 func (t *batch) forwarderFor(i int) *forwarder {
+	if t.remote[i].isReply() {
+		return t.b.peers.forwarders.to(t.remote[i].requester.ID)
+	}
 	if i > 0 && t.remote[i-1].by != nil && t.remote[i-1].q == t.remote[i].q {
 		return t.remote[i-1].by
 	}
@@ -234,8 +256,10 @@ func (f *forwarder) take(t *batch, grouped bool) (last uint64) {
 	for i := range t.remote {
 		if l := &t.remote[i]; l.by == f {
 			l.by = nil
-			f.extendHold(l.q)
-			mustWait = mustWait || f.bytes >= forwardLimit() && !f.overflows(l.q)
+			if !l.isReply() {
+				f.extendHold(l.q)
+			}
+			mustWait = mustWait || f.bytes >= forwardLimit() && !f.overflows(l)
 		}
 	}
 	if mustWait && !f.ended {
@@ -268,7 +292,7 @@ func (f *forwarder) shed(t *batch) {
 		case l.by != f:
 			continue
 		case f.unreachable() && t.isRetried(m) && f.keeps(l.q):
-		case !f.overflows(l.q):
+		case !f.overflows(l):
 			continue
 		case !f.overflowed:
 			f.overflowed = true
@@ -280,10 +304,10 @@ func (f *forwarder) shed(t *batch) {
 	}
 }
 
-// overflows reports whether the buffer is full and the cluster knows that q is down with its node. A
+// overflows reports whether the buffer is full and the cluster knows that the destination is down. A
 // publisher does not wait for room then, because that would starve its other queues. REQUIRES mu.
-func (f *forwarder) overflows(q *queueRef) bool {
-	return f.bytes >= forwardLimit() && f.fenced() && f.keeps(q)
+func (f *forwarder) overflows(l *remoteLink) bool {
+	return f.bytes >= forwardLimit() && f.fenced() && (l.isReply() || f.keeps(l.q))
 }
 
 // unreachable reports whether the last attempt to connect to another node failed. REQUIRES mu.
@@ -317,7 +341,7 @@ func (f *forwarder) add(t *batch, m *batchMessage, links []remoteLink, grouped b
 	f.ids = f.ids[:0]
 	for i := range links {
 		if links[i].by == f {
-			f.ids = append(f.ids, links[i].q.id)
+			f.ids = append(f.ids, links[i].id())
 		}
 	}
 	if f.ids[0] != 0 && f.b.node.Enabled(peer.FeatureResendOnce) { // 0 stands for a direct reply

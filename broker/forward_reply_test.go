@@ -164,10 +164,38 @@ func TestForward_ReplyForANodeThatIsDownIsRefused(t *testing.T) {
 	asks.durable(1, "q", nil)
 	requester := nodes[1].remoteRequester(asks.replyAddress(t))
 	sent := newBatch(nodes[1])
-	sent.add(&batchMessage{}, []*queueRef{requester})
+	sent.add(&batchMessage{requester: requester}, nil)
 	sent.refuseForNodeDown(&sent.remote[0])
 	if !sent.msgs[0].refused {
 		t.Error("the reply is not refused")
 	}
 	asks.bye()
+}
+
+// A trace describes the queues of each publish, and a reply has none.
+func TestForward_ReplyDuringATrace(t *testing.T) {
+	t.Parallel()
+	nodes := new(testCluster).settle(t, 2)
+	asks, serves := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
+	asks.durable(1, "q", nil)
+	address := asks.replyAddress(t)
+	traceKinds(t, nodes[1])
+	serves.publish(1, "", address, nil, "answer")
+	asks.deliver(1)
+	serves.bye()
+}
+
+func TestForward_MandatoryReplyWithoutARequesterIsReturned(t *testing.T) {
+	t.Parallel()
+	nodes := new(testCluster).settle(t, 2)
+	asks, serves := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
+	asks.durable(1, "q", nil)
+	answer := publishing(1, "", asks.replyAddress(t), true, persistent, "answer")
+	serves.confirms(1)
+	serves.write(answer)
+	want[amqp.BasicAck](serves, 1)
+	asks.deliver(1)
+	asks.bye()
+	serves.write(answer)
+	want[amqp.BasicReturn](serves, 1)
 }

@@ -120,18 +120,30 @@ func (ch *channel) relayTo(id amqp.MethodID, q *queueRef) (*relayChannel, error)
 		return nil, errNotLeader
 	}
 	at := q.home()
-	r := c.remote.relays[at.node]
-	if r == nil || r.lost() {
-		err := errNodeDown // do not dial a node that is known to be down
-		if at.led {
-			r, err = c.connectRelay(at.node)
-		}
-		if err != nil {
-			c.Log().Warn("a queue's node is unreachable", slog.String("queue", q.name),
-				slog.String("node", c.b.node.NameOf(at.node)), slog.Any("error", err))
-			return nil, q.errHomeDown(id, at.node)
-		}
+	r, err := c.relayAt(at)
+	if err != nil {
+		c.Log().Warn("a queue's node is unreachable", slog.String("queue", q.name),
+			slog.String("node", c.b.node.NameOf(at.node)), slog.Any("error", err))
+		return nil, q.errHomeDown(id, at.node)
 	}
+	return r.open(ch)
+}
+
+// relayAt returns the client's relay to a node, and connects if needed.
+func (c *conn) relayAt(at place) (*relay, error) {
+	r := c.remote.relays[at.node]
+	switch {
+	case r != nil && !r.lost():
+		return r, nil
+	case !at.led: // do not dial a node that is known to be down
+		return nil, errNodeDown
+	}
+	return c.connectRelay(at.node)
+}
+
+// open returns the relay channel for ch, and opens it if needed.
+func (r *relay) open(ch *channel) (*relayChannel, error) {
+	c := r.c
 	if rc := r.channel(ch); rc != nil {
 		return rc, nil
 	}

@@ -76,7 +76,7 @@ func (c *conn) tracePublish(m *batchMessage, queues []*queueRef) {
 	if !c.b.traces.Wants(c.vhost.name, "") {
 		return
 	}
-	e := trace.Event{Kind: "published", Client: c.asClient(), Exclusive: m.routed} // only a direct reply is routed by now
+	e := trace.Event{Kind: "published", Client: c.asClient(), Exclusive: m.routed || m.requester != 0} // only a direct reply is routed by now
 	for _, q := range queues {
 		if q.delays != nil {
 			e.Reason = "delayed"
