@@ -66,3 +66,20 @@ func TestNumbers_StartRaisesTheEpochAboveStoredEntries(t *testing.T) {
 		t.Error("a queue without replicas pays for replication")
 	}
 }
+
+// Publishers can find a new queue before its placement is applied.
+func TestPlacement_FirstPublishStartsTheLeader(t *testing.T) {
+	t.Parallel()
+	b := new(testCluster).settle(t, 1)[0]
+	k := dial(t, b).guest()
+	k.durable(1, "q", nil)
+	q := b.queue("/", "q")
+	q.replicated.Store(true) // as between Broker.add and Broker.relocateAll
+	k.publish(1, "", "q", persistent, "m")
+	k.bye()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.leader == nil {
+		t.Error("the message has waited for no replica")
+	}
+}

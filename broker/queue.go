@@ -271,6 +271,9 @@ func (q *localQueue) publishLocked(t *batch, first int32) {
 
 // enqueueChain is publishLocked for a queue that is not a stream. REQUIRES mu.
 func (q *localQueue) enqueueChain(t *batch, first int32) {
+	if q.leader == nil && q.replicated.Load() { // it was declared a moment ago, and its replicas count as in sync
+		q.startLeader(t)
+	}
 	q.publishing = true
 	size := 0
 	storeAhead := q.headers == nil && q.delays == nil // otherwise the queue may edit or drop a message first
