@@ -67,15 +67,16 @@ type batch struct {
 	overQuota []*localQueue      // like diskFull, for the dead letters of these queues
 
 	// Publishes that involve other nodes.
-	remote    []remoteLink    // messages for remote queues, in publish order
-	forwarded int             // number of those already handed to forwarders
-	congested <-chan struct{} // closed when a forwarder that was full has room again, or nil
-	rerouter  *forwarder      // set for messages that it reroutes, which do not wait behind a hold
-	receiver  *receiver       // set for forwarded messages, which are never forwarded again
-	uploads   []*upload       // large messages that other nodes already have
-	origin    uint64          // the process that stamped the messages
-	misrouted bool            // a forwarded message found that its queue has moved
-	misses    misses
+	remote     []remoteLink    // messages for remote queues, in publish order
+	forwarded  int             // number of those already handed to forwarders
+	congested  <-chan struct{} // closed when a forwarder that was full has room again, or nil
+	rerouter   *forwarder      // set for messages that it reroutes, which do not wait behind a hold
+	receiver   *receiver       // set for forwarded messages, which are never forwarded again
+	uploads    []*upload       // large messages that other nodes already have
+	origin     uint64          // the process that stamped the messages
+	misrouted  bool            // a forwarded message found that its queue has moved
+	redirected []*queueRef     // the queues of forwardChain
+	misses     misses
 
 	// Effects of the locked queue and of its replication leader.
 	fx       queue.Effects
@@ -245,6 +246,7 @@ func (t *batch) relinkLocal() {
 		for i := range t.touched {
 			t.sortChain(t.touched[i].first)
 		}
+		t.relinkLocal() // a queue that arrived during this pass has got only its newer messages
 	}
 }
 
@@ -328,7 +330,7 @@ func (t *batch) tick() { t.now, t.arrived, t.fx.Trace = t.b.clock(), 0, t.b.trac
 func (t *batch) reset() {
 	t.msgs, t.touched, t.links, t.bytes = emptied(t.msgs), emptied(t.touched), emptied(t.links), 0
 	t.remote, t.forwarded, t.feed.due = emptied(t.remote), 0, false
-	t.misses = misses{}
+	t.misses, t.redirected = misses{}, nil
 	t.need = store.Need{}
 	t.releaseBlocks()
 	switch n := len(t.index); {

@@ -143,6 +143,10 @@ func (t *batch) forward(grouped bool) {
 	for i := t.forwarded; i < len(t.remote); i++ {
 		l := &t.remote[i]
 		m := &t.msgs[l.msg]
+		if t.receiver != nil && l.q.replicated.Load() { // it has just moved; the sender resends, in order
+			t.misrouted = true
+			continue
+		}
 		if m.saved != nil { // it would arrive without its due time and role
 			m.refused = true
 			continue

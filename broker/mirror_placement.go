@@ -258,6 +258,7 @@ func (q *localQueue) endLeader(t *batch) {
 // forwardChain redirects the chain of messages that starts at link first to the queue's new leader. It
 // sorts them in with later messages of the batch that were routed after the move.
 func (t *batch) forwardChain(r *queueRef, first int32) {
+	t.redirected = append(t.redirected, r)
 	if t.receiver != nil {
 		t.misrouted = true
 		return

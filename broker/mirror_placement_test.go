@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"amqpd/amqp"
 	"amqpd/cluster/meta"
 	"amqpd/mirror"
 )
@@ -81,5 +82,61 @@ func TestPlacement_FirstPublishStartsTheLeader(t *testing.T) {
 	defer q.mu.Unlock()
 	if q.leader == nil {
 		t.Error("the message has waited for no replica")
+	}
+}
+
+func TestPlacement_QueueLeavesAndReturnsWithinABatch(t *testing.T) {
+	t.Parallel()
+	nodes := filledQueue(t, 0, nil)
+	sent, received := newBatch(nodes[0]), newBatch(nodes[0])
+	received.receiver = &receiver{t: received, numbers: []uint64{1, 2}}
+	add := func(body string) {
+		m := batchMessage{header: amqp.AppendHeaderPayload(nil, 1, persistent), body: []byte(body), ttl: -1}
+		m.env, _ = amqp.AppendEnvelope(nil, "", "q")
+		sent.add(&m, []*queueRef{nodes[0].vhost("/").queue("q")})
+		received.add(&m, []*queueRef{nodes[0].vhost("/").queue("q")})
+	}
+	add("1")
+	handOver(t, nodes[0], nodes[1], "q")
+	handOver(t, nodes[1], nodes[0], "q")
+	add("2")
+	received.end() // takes nothing, because its sender resends both
+	sent.end()
+	got := drainBodies(dial(t, nodes[0]).guest(), "q")
+	if !slices.Equal(got, []string{"1", "2"}) {
+		t.Errorf("the queue has %q", got)
+	}
+}
+
+// The queue arrives at any moment of the batch's search for such queues.
+func TestPlacement_ArrivingQueueGetsAllOfABatchOrNothing(t *testing.T) {
+	t.Parallel()
+	for range 20 {
+		r, sent := new(queueRef), new(batch)
+		for i := range int32(50_000) {
+			sent.remote = append(sent.remote, remoteLink{msg: i, q: r})
+		}
+		go r.local.Store(&localQueue{queueRef: r})
+		for len(sent.links) == 0 {
+			sent.relinkLocal()
+		}
+		if len(sent.remote) > 0 {
+			t.Fatalf("%d older messages are left behind", len(sent.remote))
+		}
+	}
+}
+
+// A message that was passed on would overtake the older ones that its sender resends.
+func TestPlacement_ReceiverPassesNothingOnToANewLeader(t *testing.T) {
+	t.Parallel()
+	nodes := filledQueue(t, 0, nil)
+	received := newBatch(nodes[1])
+	received.receiver = new(receiver)
+	m := batchMessage{header: amqp.AppendHeaderPayload(nil, 0, persistent), ttl: -1}
+	m.env, _ = amqp.AppendEnvelope(nil, "", "q")
+	received.add(&m, []*queueRef{nodes[1].vhost("/").queue("q")})
+	received.end()
+	if !received.misrouted {
+		t.Error("the message was passed on")
 	}
 }

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -256,6 +257,10 @@ func (q *localQueue) publishLocked(t *batch, first int32) {
 		} else {
 			t.missChain(first)
 		}
+		return
+	}
+	if slices.Contains(t.redirected, q.queueRef) { // it has left and returned, and the batch's older messages must go first
+		t.forwardChain(q.queueRef, first)
 		return
 	}
 	if q.led != nil {
