@@ -496,17 +496,19 @@ func (t *batch) exceedsQuota(q *queueRef, m *batchMessage, last bool) bool {
 }
 
 // unavailable reports whether a target queue cannot take m, a dead letter: it has too few replicas in sync to
-// confirm, or would write m to a disk that is full. The dead letter then waits for it. Publishing would block a
-// client or all timers, or use up the space that is kept for acknowledgements. Otherwise m has its room.
+// confirm, awaits the outcome of a delete, or would write m to a disk that is full. The dead letter then waits for it.
+// Publishing would block a client or all timers, or use up the space that is kept for acknowledgements. Otherwise m has
+// its room.
 func (t *batch) unavailable(q *queueRef, m *batchMessage) bool {
-	noSpace := false
-	if q.here() != nil {
+	here, noSpace := q.here(), false
+	blocked := here != nil && here.keptEmpty.Load()
+	if here != nil && !blocked {
 		size := m.claimFor(q)
 		noSpace = size > 0 && (t.diskFull || !t.b.store.Extend(&t.room, store.Need{Bytes: size + entrySize, Largest: size}))
 		t.diskFull = t.diskFull || noSpace
 		m.claimed = m.claimed && !noSpace && t.b.cluster == nil // see addInternal
 	}
-	if !noSpace && !q.minority() {
+	if !blocked && !noSpace && !q.minority() {
 		return false
 	}
 	m.deadLetter.missed(q.id, m.redelivered)

@@ -194,6 +194,7 @@ type localQueue struct {
 	discards     *fate.Account // guarded by mu: nil until it discards a message
 	unrouted     atomic.Uint64 // dead letters for which the exchange had no queue
 	awaited      atomic.Int32  // open calls of autoDeletes.await: a consumer may be about to reattach
+	keptEmpty    atomic.Bool   // a delete with if-empty is pending, so its barrier blocks publishes
 	metQuota     atomic.Bool   // a dead letter has had to wait for max-stored-bytes
 	ending       atomic.Bool   // it is deleted, so its dead letters cannot wait
 	getters      pace.Jobs     // guarded by mu: all clients of basic.get, as one worker

@@ -242,6 +242,7 @@ func (q *localQueue) cancelDelete() {
 // reattached, and everything during a handover. REQUIRES mu.
 func (q *localQueue) updateBarrier() {
 	forbids := q.deleting
+	q.keptEmpty.Store(forbids&toPublish != 0)
 	if q.awaitsForwarded {
 		forbids |= toPublish
 	}

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
@@ -107,4 +109,32 @@ func TestLostConsumer_KeepsItsQueueWhileALinkIsCut(t *testing.T) {
 	k.bye()
 	eventually(t, "the queue is deleted", q.isGone)
 	home.bye()
+}
+
+// One goroutine runs the timers of all queues, so a dead letter must not make it wait for a delete to be decided.
+func TestConditionalDelete_DoesNotHoldUpTimers(t *testing.T) {
+	t.Parallel()
+	timed(t, Options{}, func(t *testing.T, b *Broker, _ *client) {
+		work, other := b.classic(t, "work", nil), b.classic(t, "other", nil)
+		source := b.classic(t, "source", lettersToWork)
+		w := b.acquire()
+		d := deletion{condition: condition{ifEmpty: true}}
+		if err := d.add(work, w.now); err != nil {
+			t.Fatal(err)
+		}
+		w.put(source, 1000)
+		w.put(other, 2000)
+		b.release(w)
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		if ready, _ := other.counters(); ready != 0 {
+			t.Error("the message of another queue has not expired")
+		}
+		d.liftBarriers(followUp{})
+		time.Sleep(time.Hour)
+		synctest.Wait()
+		if ready, _ := work.counters(); ready != 1 {
+			t.Errorf("%d dead letters have arrived", ready)
+		}
+	})
 }
