@@ -59,10 +59,11 @@ func (k *Keeper) rank() rank {
 // Join adopts the clock of the other nodes. Call it once the node has reached a majority, before its queues start.
 //
 // A step forward ages what the node has stored. It is therefore taken only if those times came from the cluster's clock,
-// and two nodes agree on what that shows now.
+// and two nodes agree on what that shows now. It would also age the messages of other nodes in this process.
 func (k *Keeper) Join() {
 	by, agreeing := choose(append(k.askOthers(), sample{0, k.rank()}))
-	safe := by <= 0 || !k.host.HasTimes() || (k.last.Shared && agreeing >= 2)
+	mayAge := k.first && (!k.host.HasTimes() || (k.last.Shared && agreeing >= 2))
+	safe := by <= 0 || mayAge
 	if safe {
 		k.step(by, "the other nodes")
 	} else {

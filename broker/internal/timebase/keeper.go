@@ -40,6 +40,7 @@ type Keeper struct {
 	node   *peer.Node
 	host   Host
 	clock  Clock
+	first  bool        // no other node of this process has used the clock
 	joined atomic.Bool // Join has set the clock
 
 	last    record // written, unless failing
@@ -56,9 +57,8 @@ func Open(node *peer.Node, host Host, clock Clock) (*Keeper, error) {
 	if content != nil && !intact {
 		node.Log().Warn("the record of the clock is damaged: timers start from the wall clock")
 	}
-	k := &Keeper{node: node, host: host, clock: clock, last: last}
-	unused := clock.Claim()
-	if unused && intact && host.HasTimes() {
+	k := &Keeper{node: node, host: host, clock: clock, first: clock.Claim(), last: last}
+	if k.first && intact && host.HasTimes() {
 		now := clock.Read()
 		k.step(time.Duration(last.Steady-now.Steady)+elapsed(last.Reading, now), "the previous run")
 	}

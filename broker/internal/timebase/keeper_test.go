@@ -22,6 +22,7 @@ type machine struct {
 	wall, steady time.Duration
 	boot         string
 	empty        bool
+	inUse        bool // another node of the process has claimed the clock
 	content      []byte
 	failure      error
 }
@@ -33,7 +34,7 @@ func (m *machine) change(f func()) {
 }
 
 func (m *machine) HasTimes() bool             { return !m.empty }
-func (m *machine) Claim() bool                { return true }
+func (m *machine) Claim() bool                { return !m.inUse }
 func (m *machine) Step(d time.Duration)       { m.change(func() { m.steady += d }) }
 func (m *machine) ReadClock() ([]byte, error) { return m.content, m.failure }
 
@@ -163,11 +164,13 @@ func TestJoin(t *testing.T) {
 		clocks, want    three
 		running         int  // the number of nodes, from the first, that have started before
 		empty, separate bool // the last node has no stored times; they are not from the cluster's clock
+		inUse           bool
 	}{
 		"ahead":                  {clocks: three{0, 0, wrong}, running: 2},
 		"late":                   {clocks: three{0, 0, -wrong}, running: 2},
 		"late with own times":    {clocks: three{0, 0, -wrong}, running: 2, separate: true, want: three{0, 0, -wrong}},
 		"late without times":     {clocks: three{0, 0, -wrong}, running: 2, separate: true, empty: true},
+		"late, clock in use":     {clocks: three{0, 0, -wrong}, running: 2, empty: true, inUse: true, want: three{0, 0, -wrong}},
 		"founder was late":       {clocks: three{-wrong, 0, 0}, running: 1, want: three{-wrong, -wrong, -wrong}},
 		"one alone is ahead":     {clocks: three{wrong, 0, 0}, running: 1, want: three{wrong, 0, 0}},
 		"one has drifted":        {clocks: three{-wrong, 0, 0}, running: 2, want: three{-wrong, 0, 0}},
@@ -181,6 +184,7 @@ func TestJoin(t *testing.T) {
 			for i, member := range parttest.NewCluster(t, 3).Members {
 				m := &machines[i]
 				m.wall, m.steady, m.empty = c.clocks[i], c.clocks[i], c.empty && i == 2
+				m.inUse = c.inUse
 				m.content = record{m.Read(), !c.separate}.encode()
 				keepers[i] = m.start(t, member.Node)
 				keepers[i].joined.Store(i < c.running)
