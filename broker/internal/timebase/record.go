@@ -40,7 +40,7 @@ func parseRecord(content []byte) (r record, intact bool) {
 // elapsed returns the least time that can have passed between a reading of an earlier process and one of this process.
 func elapsed(then, now steady.Reading) time.Duration {
 	d := time.Duration(now.Wall - then.Wall)
-	if now.Boot != "" && now.Boot == then.Boot {
+	if now.Boot != "" && now.Boot == then.Boot && now.Uptime >= then.Uptime {
 		d = min(d, now.Uptime-then.Uptime) // clones of a running machine share the ID, so the uptime is only a bound
 	} else {
 		d += min(then.Skew(), 0) // a wall clock that was behind may have been set since
