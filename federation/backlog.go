@@ -1,6 +1,7 @@
 package federation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -127,18 +128,35 @@ func (l *exchangeLink) retire(ctx context.Context, s *session, queue string, for
 	if err := s.up.Call(ctx, &amqp.QueueDeclare{Queue: l.collector, Passive: true}, nil); err != nil || s.pump.Pending() > 0 {
 		return err
 	}
-	var q amqp.QueueDeclareOk
-	err := s.up.Call(ctx, &amqp.QueueDeclare{Queue: queue, Passive: true}, &q)
-	if err != nil || q.MessageCount > 0 || q.ConsumerCount > 1 || s.pump.Pending() > 0 || l.counters.Forwarded.Load() != forwarded {
+	inUse := func() (bool, error) {
+		var q amqp.QueueDeclareOk
+		err := s.up.Call(ctx, &amqp.QueueDeclare{Queue: queue, Passive: true}, &q)
+		return q.MessageCount > 0 || q.ConsumerCount > 1 || s.pump.Pending() > 0 || l.counters.Forwarded.Load() != forwarded, err
+	}
+	used, err := inUse()
+	if err != nil || used {
 		return err
 	}
 	if err := s.pump.Cancel(ctx); err != nil {
 		return err
 	}
-	if err := l.call(ctx, s.up, &amqp.QueueDelete{Queue: queue}); err != nil {
-		return err
+	used, err = inUse() // if-empty does not see a message that was delivered just before the cancel
+	if err == nil && !used {
+		err = l.deleteIfEmpty(ctx, s.up, queue)
 	}
-	return errAgain
+	return cmp.Or(err, errAgain)
+}
+
+// deleteIfEmpty deletes an outdated queue, or leaves it to the next session. A quorum queue answers if-empty by closing
+// the connection, so it is deleted without.
+func (l *exchangeLink) deleteIfEmpty(ctx context.Context, up *link.Conn, queue string) error {
+	err := l.call(ctx, up, &amqp.QueueDelete{Queue: queue, IfEmpty: l.queueType != "quorum" && !l.noIfEmpty})
+	refusal, refused := errors.AsType[*amqp.Error](err)
+	l.noIfEmpty = refused && refusal.Code == amqp.CodeNotImplemented
+	if l.noIfEmpty || refusedFor(err, "not empty") {
+		return nil
+	}
+	return err
 }
 
 // cleanUp deletes the link's queues and exchanges upstream, and nothing else.

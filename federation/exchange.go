@@ -26,6 +26,7 @@ type exchangeLink struct {
 	backlog     string   // the name of the link's queue upstream, in that session
 	collector   string   // the queue that gets new messages in that session: the backlog, or its interim queue
 	plain       bool     // the next session declares a fanout, because the upstream has no x-federation-upstream
+	noIfEmpty   bool     // the upstream does not support if-empty for the outdated queue
 }
 
 func (l *exchangeLink) run(ctx context.Context) {
