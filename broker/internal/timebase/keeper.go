@@ -72,7 +72,8 @@ func (k *Keeper) step(by time.Duration, source string) {
 		return
 	}
 	k.clock.Step(by)
-	k.node.Log().Warn("the wall clock is or was wrong: timers continue another clock, so that nothing expires early",
+	k.node.Log().Warn("the wall clock is or was wrong: timers continue another clock, so that nothing expires early; "+
+		"docs/reference/cluster.md says under Clocks how to adopt the wall clock",
 		"clock_of", source, "wall_clock_ahead", k.clock.Read().Skew().Round(time.Second))
 }
 
