@@ -168,7 +168,7 @@ func (q *localQueue) firstRefused(t *batch, first int32, inputs []txGroup) *batc
 	if q.led != nil && !q.gone {
 		return q.firstUnchained(t, first)
 	}
-	if q.gone || q.delays != nil || q.headers == nil && !q.core.MayRefuse() {
+	if q.closed() || q.delays != nil || (q.headers == nil && !q.core.MayRefuse()) {
 		return nil
 	}
 	q.core.Tick(t.now, &t.fx)

@@ -137,3 +137,20 @@ func TestCommit_OutputQueueIsDeleted(t *testing.T) {
 		}
 	}
 }
+
+// The dead letters of a retired queue still count against its length limit.
+func TestCommit_RetiredQueueRefusesNothing(t *testing.T) {
+	t.Parallel()
+	b := open(t, Options{})
+	k := dial(t, b).guest()
+	retire := owingQueue(t, b)
+	fanOutTo(t, b, "q")
+	call[amqp.TxSelectOk](k, 1, &amqp.TxSelect{})
+	for range 3 {
+		k.publish(1, "amq.fanout", "", persistent, "output")
+	}
+	k.nothingMore()
+	retire()
+	call[amqp.TxCommitOk](k, 1, &amqp.TxCommit{})
+	wantReady(t, b, "q", 3)
+}

@@ -126,3 +126,42 @@ func TestMissed_InternalMessageIsNotAccepted(t *testing.T) {
 		}
 	})
 }
+
+// owingQueue declares a full queue on b, bound to amq.fanout, whose dead letter has no target. The result retires it.
+func owingQueue(t *testing.T, b *Broker) (retire func()) {
+	k := dial(t, b).guest()
+	k.durable(1, "source", lettersToWork.With("x-queue-type", amqp.LongStr("quorum")).With("x-max-length", amqp.Long(1)).
+		With("x-dead-letter-strategy", amqp.LongStr("at-least-once")).With("x-overflow", amqp.LongStr("reject-publish")))
+	call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: "source", Exchange: "amq.fanout"})
+	die(k, 0, 1)
+	k.bye()
+	q := b.queue("/", "source")
+	return func() {
+		put(t, b, meta.EndQueues{Ends: []meta.QueueEnd{{Queue: q.id, Epoch: q.ownEpoch(), Retire: true}}})
+	}
+}
+
+func TestMissed_RetiredQueue(t *testing.T) {
+	t.Parallel()
+	for _, commits := range []bool{false, true} {
+		nodes := new(testCluster).settle(t, 2)
+		retire := owingQueue(t, nodes[1])
+		arrived, resume := stallForwards(t, nodes[1])
+		k := dial(t, nodes[0]).guest()
+		if commits {
+			call[amqp.TxSelectOk](k, 1, &amqp.TxSelect{})
+		}
+		k.write(publishing(1, "amq.fanout", "", true, persistent, "m"))
+		if commits {
+			k.send(1, &amqp.TxCommit{})
+		}
+		<-arrived
+		retire()
+		resume()
+		if commits {
+			want[amqp.ChannelClose](k, 1)
+		} else {
+			want[amqp.BasicReturn](k, 1)
+		}
+	}
+}
