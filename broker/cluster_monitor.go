@@ -17,6 +17,8 @@ const (
 	monitorInterval = time.Second
 	// drainInterval is how often a draining node tries to hand over the queues that it still leads.
 	drainInterval = 5 * time.Second
+	// renewInterval is the time between two calls of renewEpochs. Half an epoch lasts 15 hours at ten million messages a second.
+	renewInterval = 10 * time.Minute
 )
 
 // clusterMonitor does the cluster's periodic work. On every node it hands over leaderships during a
@@ -25,6 +27,7 @@ const (
 type clusterMonitor struct {
 	b         *Broker
 	lastDrain time.Time  // last attempt to hand over leaderships
+	renewed   time.Time  // last call of renewEpochs
 	grown     *meta.View // the definitions in which growQueues last found all its work
 }
 
@@ -45,6 +48,9 @@ func (u *clusterMonitor) run() {
 			u.b.SpreadLeads()
 			u.lastDrain = time.Now()
 		}
+		if time.Since(u.renewed) >= renewInterval {
+			u.renewEpochs()
+		}
 		if !u.b.node.LeadsCluster() {
 			healer.Reset()
 			continue
@@ -54,6 +60,27 @@ func (u *clusterMonitor) run() {
 		u.placeQueues()
 		u.growQueues()
 		u.addDelayQueues()
+	}
+}
+
+// renewEpochs starts a new epoch for each local queue that has used half the sequence numbers of its current one. It would
+// otherwise count on into the next epoch, whose leader assigns the same numbers to other messages.
+func (u *clusterMonitor) renewEpochs() {
+	u.renewed = time.Now()
+	used := map[uint64]uint64{}
+	for d := range u.b.state.View().QueuesByID() {
+		q := u.b.ledQueue(d.ID)
+		if q == nil || q.stream != nil {
+			continue
+		}
+		next, _ := q.extent()
+		if mirror.LateInEpoch(next) {
+			used[d.ID] = mirror.EpochOf(next)
+		}
+	}
+	err := u.b.mirrors.raiseEpochs(used)
+	if err != nil {
+		u.b.log.Warn("queues that are running out of sequence numbers could not start a new epoch yet", slog.Any("error", err))
 	}
 }
 

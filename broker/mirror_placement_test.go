@@ -68,6 +68,33 @@ func TestNumbers_StartRaisesTheEpochAboveStoredEntries(t *testing.T) {
 	}
 }
 
+func TestNumbers_EpochEndsBeforeItsNumbers(t *testing.T) {
+	t.Parallel()
+	nodes := filledQueue(t, 1, nil)
+	b := nodes[0]
+	q, k := b.queue("/", "q"), dial(t, b).guest()
+	epoch := q.ownEpoch()
+	q.mu.Lock()
+	q.core.SkipTo(mirror.FirstNumber(epoch+1) - 100)
+	q.mu.Unlock()
+	k.confirms(1)
+	for _, body := range []string{"1", "2"} {
+		k.publish(1, "", "q", persistent, body)
+		want[amqp.BasicAck](k, 1)
+		monitor := clusterMonitor{b: b}
+		monitor.renewEpochs()
+	}
+	next, _ := q.extent()
+	if q.ownEpoch() != epoch+1 || next <= mirror.FirstNumber(epoch+1) {
+		t.Errorf("epoch %d is followed by %d, and the next number is %#x", epoch, q.ownEpoch(), next)
+	}
+	handOver(t, b, nodes[1], "q")
+	got := drainBodies(dial(t, nodes[1]).guest(), "q")
+	if !slices.Equal(got, []string{"0", "1", "2"}) {
+		t.Errorf("the mirror has %q", got)
+	}
+}
+
 // Publishers can find a new queue before its placement is applied.
 func TestPlacement_FirstPublishStartsTheLeader(t *testing.T) {
 	t.Parallel()

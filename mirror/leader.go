@@ -175,6 +175,9 @@ func FirstNumber(epoch uint32) uint64 { return uint64(epoch)<<40 | 1 }
 // EpochOf returns the epoch in which a sequence number was assigned.
 func EpochOf(seq uint64) uint64 { return seq >> 40 }
 
+// LateInEpoch reports whether a sequence number is in the second half of its epoch.
+func LateInEpoch(seq uint64) bool { return seq&(1<<39) != 0 }
+
 // Placed applies a placement that names this node as the leader and is not older than the last one. If
 // the epoch has changed, the queue continues unchanged and the mirrors must join again.
 func (l *Leader) Placed(now int64, p *meta.Placement, fx *Effects) {
