@@ -30,5 +30,10 @@ func (Process) Read() Reading {
 	return Reading{Steady: s.after(now.Sub(s.start)), Wall: now.UnixNano(), Boot: id, Uptime: uptime}
 }
 
-// Step moves the clock at once.
-func (Process) Step(by time.Duration) { adjust(by, 0) }
+// Step moves the clock at once. It reads no clock, so the opposite step undoes it to the nanosecond.
+func (Process) Step(by time.Duration) {
+	for done := false; !done; {
+		s := load()
+		done = current.CompareAndSwap(s, &segment{start: s.start, base: s.base + int64(by), slew: s.slew})
+	}
+}

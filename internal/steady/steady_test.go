@@ -33,3 +33,13 @@ func TestFollow_AdoptsOnlyALastingStepAndSlowly(t *testing.T) {
 		})
 	}
 }
+
+// Tests on a fake clock rely on a steady time that equals it, also after another test has stepped there and back.
+func TestStep_IsUndoneExactly(t *testing.T) {
+	before := *load()
+	Process{}.Step(time.Hour)
+	Process{}.Step(-time.Hour)
+	if *load() != before {
+		t.Errorf("%+v has become %+v", before, *load())
+	}
+}
