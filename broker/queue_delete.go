@@ -80,6 +80,8 @@ func (q *localQueue) check(c condition, now int64) error {
 		return errNotEmpty
 	case (c.ifUnused || c.idle) && (q.core.Consumers() > 0 || q.awaited.Load() > 0), c.idle && !q.core.Unused(now):
 		return errInUse
+	case c.idle && q.b.life.held.halting.Load(): // the stop has disconnected its consumers, which wait for the next leader
+		return errInUse
 	}
 	return nil
 }

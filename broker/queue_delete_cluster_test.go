@@ -138,3 +138,17 @@ func TestConditionalDelete_DoesNotHoldUpTimers(t *testing.T) {
 		}
 	})
 }
+
+// A node that stops has disconnected the consumers itself, so their absence expires no queue.
+func TestExpiry_NotWhileTheNodeStops(t *testing.T) {
+	t.Parallel()
+	b := open(t, Options{})
+	k := dial(t, b).guest()
+	k.durable(1, "q", amqp.Table{{Key: "x-expires", Value: amqp.Long(3_600_000)}})
+	k.bye()
+	b.life.held.halting.Store(true)
+	_, err := b.queue("/", "q").beginDelete(condition{idle: true}, b.clock()+7_200_000)
+	if !errors.Is(err, errInUse) {
+		t.Errorf("got %v", err)
+	}
+}
