@@ -138,6 +138,7 @@ func (b *Broker) startVhost(t *batch, name string, p *recoveryProgress) {
 			restored = append(restored, q)
 			if at, placed := view.Placement(d.ID); placed {
 				q.placed(t, at)
+				q.awaitEarlierConsumers()
 			}
 		} else {
 			b.mirrors.recoverReplica(r, p)

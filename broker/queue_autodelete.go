@@ -62,6 +62,16 @@ func (s *autoDeletes) await(q *localQueue) {
 	s.abandoned = append(s.abandoned, q)
 }
 
+// awaitEarlierConsumers keeps a replicated queue from expiring while consumers of this node's previous process may still
+// wait for it. A leader that has restarted has no takeover.
+func (q *localQueue) awaitEarlierConsumers() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.replicated.Load() && q.core.MayExpire() {
+		q.b.autoDeletes.await(q)
+	}
+}
+
 // checkAbandoned ends the waits of await for the queues that no client wants, before and after a pause. It tries the
 // others again.
 func (b *Broker) checkAbandoned(t *batch) {

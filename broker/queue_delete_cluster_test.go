@@ -152,3 +152,48 @@ func TestExpiry_NotWhileTheNodeStops(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+// After a takeover, a queue expires only once every node has said that no client waits for it.
+func TestExpiry_WaitsAfterATakeover(t *testing.T) {
+	t.Parallel()
+	nodes := new(testCluster).settle(t, 2)
+	declareExpiring(t, nodes[0])
+	b, ask := nodes[1], make(chan struct{})
+	b.workers.abandoned.Add(func(*batch) { <-ask })
+	defer close(ask)
+	handOver(t, nodes[0], b, "q")
+	leaderOf(t, nodes[1:])
+	mustNotExpire(t, b)
+}
+
+// The same holds for a leader that has restarted.
+func TestExpiry_WaitsAfterARestart(t *testing.T) {
+	t.Parallel()
+	w, dir := new(testCluster), t.TempDir()
+	b := w.open(t, "amqpd@1", dir)
+	other := w.open(t, "amqpd@2", t.TempDir())
+	declareExpiring(t, b)
+	w.leave(other)
+	fence(t, b, other)
+	stop(t, b)
+	mustNotExpire(t, w.open(t, "amqpd@1", dir))
+}
+
+// declareExpiring declares q with one mirror, and an x-expires of an hour.
+func declareExpiring(t *testing.T, b *Broker) {
+	t.Helper()
+	mirrorAll(t, b)
+	k := dial(t, b).guest()
+	k.durable(1, "q", amqp.Table{{Key: "x-expires", Value: amqp.Long(3_600_000)}})
+	k.bye()
+	inSync(t, b, "q", 2)
+}
+
+// mustNotExpire checks that q counts as in use, even two hours from now.
+func mustNotExpire(t *testing.T, b *Broker) {
+	t.Helper()
+	_, err := b.queue("/", "q").beginDelete(condition{idle: true}, b.clock()+7_200_000)
+	if !errors.Is(err, errInUse) {
+		t.Errorf("got %v", err)
+	}
+}

@@ -204,7 +204,7 @@ func (q *localQueue) endTakeover(t *batch) {
 	t.perform(q)
 	q.updateBarrier()
 	abandoned := q.autoDelete && q.consumed.Load() && q.core.Consumers() == 0
-	if abandoned || (q.core.MayExpire() && q.b.node.AnyNodeSilent()) {
+	if abandoned || q.core.MayExpire() { // a takeover does not wait for a node that is silent or unreachable
 		q.b.autoDeletes.await(q)
 	}
 	to := q.handoverTo
