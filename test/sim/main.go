@@ -33,8 +33,8 @@ var (
 	shrinks = flag.Bool("shrink", false, "reduce the faults and flows of each failing seed")
 	twice   = flag.Bool("twice", false, "run each seed twice, and fail if the runs differ")
 	events  = flag.Bool("events", false, "count each kind of fault and log message, to show what the seeds reach")
-	mutants = flag.String("mutants", "", "remove each replication rule whose name matches this pattern; one of the seeds must fail")
-	without = flag.String("without", "", "remove this one replication rule, to replay or shrink the failure of a mutant")
+	mutants = flag.String("mutants", "", "remove each rule whose name matches this pattern; one of the seeds must fail")
+	without = flag.String("without", "", "remove this one rule, to replay or shrink the failure of a mutant")
 	workers = flag.Int("workers", runtime.GOMAXPROCS(0), "seeds that run at a time")
 )
 

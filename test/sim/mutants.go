@@ -12,6 +12,12 @@ import (
 // subjects narrows a mutant's runs to the flows and the kinds of faults of the first row that matches its name, because
 // most seeds never use a given feature. The seed still chooses the faults, with their nodes and times.
 var subjects = []struct{ rules, flows, faults string }{
+	{"^ends-epoch", "expiring,auto-deleted", "isolate,links"},
+	{"^ends-", "tidied,expiring,auto-deleted", "isolate,freeze,links"},
+	{"^used-", "expiring,auto-deleted", "links,one-way,lead,abdications,kill"},
+	{"^owes-", "jobs,jobs-to-one-node,jobs-to-full-queue", "freeze,kill,backlog"},
+	{"^limit-", "capped,overflowing", "backlog,kill"},
+	{"^clock-", "unexpired", "clock-at-start,kill,lead"},
 	{"^stream-(diverged|jump|commit-bound)", "stream-forced", "force-lead"},
 	{"^stream-(candidate|goal|retained|planned)", streams, "pauses,repeats,short-parts,flood,stutter"},
 	{"^stream-.*epochs", "stream-group", "isolate,abdications,short-parts"},

@@ -4,6 +4,7 @@ package overlay
 var extended = []string{
 	"runtime", "internal/runtime/maps", "net", "time",
 	"amqpd/broker", "amqpd/cluster", "amqpd/disk", "amqpd/mirror", "amqpd/mirror/link", "amqpd/queue", "amqpd/server", "amqpd/stream",
+	"amqpd/internal/steady",
 }
 
 var edits = []edit{
@@ -18,12 +19,19 @@ var edits = []edit{
 	after("sync/mutex.go", "package sync", `; import "runtime"`),
 	after("sync/mutex.go", "m.mu.Unlock()", "; runtime.SimMaybeYield()"),
 
-	// Time passes while a goroutine waits for a mutex, and each process has a wall clock.
+	// Time passes while a goroutine waits for a mutex, and each process has its own clocks.
 	after("runtime/runtime2.go", "waitReasonSynctestSelect:        true,",
 		"waitReasonSyncMutexLock: true, waitReasonSyncRWMutexLock: true, waitReasonSyncRWMutexRLock: true,"),
 	begin("runtime/sema.go", "internal_sync_nanotime", "return time_runtimeNano()"),
 	begin("runtime/time.go", "time_runtimeNow", "if getg().bubble != nil { return simNow() }"),
 	replace("amqpd/cluster/config.go", "c.uptime = systemUptime", "c.uptime = nil"),
+	replace("amqpd/internal/steady/steady.go", "var current atomic.Pointer[segment]", "var current perProcess[atomic.Pointer[segment]]"),
+	after("amqpd/internal/steady/steady.go", "current.", "own()."),
+	replace("amqpd/internal/steady/process.go", "var claimed atomic.Bool", "var claimed perProcess[atomic.Bool]"),
+	after("amqpd/internal/steady/process.go", "claimed.", "own()."),
+	replace("amqpd/internal/steady/wall.go", "var offset atomic.Int64", "var offset perProcess[atomic.Int64]"),
+	after("amqpd/internal/steady/wall.go", "offset.", "own()."),
+	begin("amqpd/internal/steady/*.go", "boot", "return SimBoot()"),
 
 	// All randomness comes from the seed, and no order depends on an address.
 	replace("runtime/rand.go", "globalRand.state.Init(*seed)", "globalRand.state.Init([32]byte{})"),
@@ -105,6 +113,7 @@ var edits = []edit{
 	replace("amqpd/mirror/link/large.go", "pieceBytes = 512 << 10", "pieceBytes = 16 << 10"),
 	replace("amqpd/mirror/link/packing.go", "size >= LargeMessage", "size >= LargeMessage+SimBatchBytes"),
 	replace("amqpd/server/internal/alarm/*.go", "/ fillRate *", "/ (fillRate >> 7) *"),
+	replace("amqpd/queue/expiry.go", "maxExpireBatch = 4096", "maxExpireBatch = 16"),
 }
 
 // onDisk passes a method of disk.SystemFS to the disk of the calling process.

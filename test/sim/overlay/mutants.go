@@ -11,7 +11,7 @@ import (
 
 // AddMutants compiles in the mutants of mirror/testdata/mutants.txt, each of which removes a rule of the replication
 // protocol, and returns their names. Those that edit a test instead of the product are left out, unless
-// testdata/mutants.txt has a counterpart.
+// testdata/mutants.txt has a counterpart. That file also has the mutants that remove too many messages.
 //
 // One binary serves for all of them: a function begins with a mutated copy of its body, which runs if
 // runtime.SimMutant names the mutant.

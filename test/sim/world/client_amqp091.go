@@ -3,6 +3,8 @@ package world
 import (
 	"errors"
 	"net"
+	"strconv"
+	"strings"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -51,7 +53,8 @@ func confirming(work func(*amqp.Channel) error) func(net.Conn) error {
 }
 
 func (t *traffic) publishing(m *message) amqp.Publishing {
-	p := amqp.Publishing{DeliveryMode: amqp.Persistent, Body: m.body()}
+	m.hasProperties = true
+	p := amqp.Publishing{DeliveryMode: amqp.Persistent, CorrelationId: strconv.Itoa(m.Number), ContentType: "text/plain", Body: m.body()}
 	if t.headers != nil {
 		p.Headers = t.headers(m)
 	}
@@ -59,6 +62,21 @@ func (t *traffic) publishing(m *message) amqp.Publishing {
 		p.Priority = uint8(m.Number % 3)
 	}
 	return p
+}
+
+// checkProperties compares a delivery with what was published. Headers that begin with x- are the broker's to change.
+func (t *traffic) checkProperties(m *message, d amqp.Delivery) {
+	if !m.hasProperties {
+		return
+	}
+	p := t.publishing(m)
+	same := d.DeliveryMode == p.DeliveryMode && d.CorrelationId == p.CorrelationId && d.ContentType == p.ContentType && d.Priority == p.Priority
+	for name, value := range p.Headers {
+		same = same && (strings.HasPrefix(name, "x-") || d.Headers[name] == value)
+	}
+	if !same {
+		t.w.violate("messages arrive as they were sent", "%v has other properties: %+v", m, d)
+	}
 }
 
 // publishAndWait returns nil if the message is confirmed.
@@ -114,6 +132,7 @@ func (t *traffic) consume(queue string, arguments amqp.Table, accept func(*messa
 	work := onChannel(func(ch *amqp.Channel) error {
 		return receive(ch, queue, arguments, func(d amqp.Delivery) error {
 			m := t.deliver(d.Body, d.Redelivered)
+			t.checkProperties(m, d)
 			if accept != nil && !accept(m, d) {
 				return t.requeue(m, d)
 			}

@@ -31,6 +31,7 @@ const (
 	failsIO                      // a node may exit because of it
 	handsOver                    // leaders move once, in a healthy cluster
 	cutsSome                     // a node still reaches some of the others
+	setsClock                    // a node's wall clock is wrong
 )
 
 var faults = []fault{
@@ -42,7 +43,8 @@ var faults = []fault{
 	{"shutdown", stopsAll, allDown((*node).stop, 2*time.Second)},
 	{"successors", passing, failSuccessors},
 	{"crash-loop", passing, crashLoop},
-	{"clock", passing | lasting, stepClock},
+	{"clock", passing | lasting | setsClock, stepClock},
+	{"clock-at-start", passing | setsClock, startWithWrongClock},
 
 	{"isolate", passing | lasting, func(i incident) { i.cut(i.others(), true) }},
 	{"links", passing | lasting | cutsSome, func(i incident) { i.cut(i.others()[:len(i.w.nodes)/2], true) }},
@@ -204,7 +206,7 @@ func freeze(i incident) {
 	i.w.seams.Freeze(process, i.node.process != process) // one that was killed meanwhile stays dead
 }
 
-// stepClock sets the wall clock of a running node. A node that starts has the right time.
+// stepClock sets the wall clock of a running node. Its next process has the right time.
 func stepClock(i incident) {
 	process := i.node.process
 	if i.node.server == nil {
@@ -215,6 +217,21 @@ func stepClock(i incident) {
 	i.w.seams.SetSkew(process, int64(skew))
 	i.hold()
 	i.w.seams.SetSkew(process, 0)
+}
+
+// startWithWrongClock restarts a node whose wall clock is wrong, and corrects that later.
+func startWithWrongClock(i incident) {
+	n := i.node
+	if n.server == nil {
+		return
+	}
+	n.skew = oneOf(i.random, -2*time.Hour, 2*time.Hour)
+	i.w.logf("  the clock of %v is off by %v", n, n.skew)
+	release := n.keepDown(oneOf(i.random, (*node).kill, (*node).stop))
+	release()
+	i.hold()
+	n.skew = 0
+	i.w.seams.SetSkew(n.process, 0)
 }
 
 func (i incident) cut(from []*node, bothWays bool) {
@@ -261,7 +278,7 @@ func fillDisk(i incident) {
 func damageMessages(i incident) {
 	release := i.node.keepDown((*node).kill)
 	for _, t := range i.w.traffic {
-		if len(t.messages) == 0 || t.oneDisk {
+		if len(t.messages) == 0 || t.oneDisk || t.unmirrored {
 			continue
 		}
 		if m := oneOf(i.random, t.messages...); !m.damaged && m.confirmed != 0 && m.confirmed < i.w.roundBegan-time.Second {

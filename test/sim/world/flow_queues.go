@@ -209,3 +209,41 @@ func bulk(t *traffic) {
 		}
 	}))
 }
+
+// fanningOut routes each message to three queues, which share its body on a node. It has arrived when all have delivered it.
+func fanningOut(t *traffic) {
+	w := t.w
+	queues := []string{t.name, t.name + ".pair", t.name + ".three"}
+	w.declare(queues[1], "classic", nil)
+	w.declare(queues[2], "quorum", object{"x-quorum-initial-group-size": 3})
+	delivered := map[int]int{} // by message: a bit for each queue
+	for i, queue := range queues {
+		w.bind(t.exchange, "", queue)
+		w.client("consumer of "+queue, portAMQP, onChannel(func(ch *amqp.Channel) error {
+			return receive(ch, queue, nil, func(d amqp.Delivery) error {
+				m := t.deliver(d.Body, d.Redelivered)
+				delivered[m.Number] |= 1 << i
+				m.arrived = m.arrived || delivered[m.Number] == 1<<len(queues)-1
+				return d.Ack(false)
+			})
+		}))
+	}
+	w.settle()
+	t.publish()
+}
+
+// sometimesMirrored has an operator who removes the queue's mirror policy, and sets it again.
+func sometimesMirrored(t *traffic) {
+	consumers(1)(t)
+	change := func(method string, body object) {
+		time.Sleep(rand.N(12 * time.Second))
+		t.w.awaitSafeDisks()
+		t.w.anyNode().order(method, "policies/%2F/"+t.name, body)
+	}
+	go func() {
+		for !t.w.ending {
+			change("DELETE", nil)
+			change("PUT", t.policy)
+		}
+	}()
+}

@@ -31,6 +31,10 @@ type flow struct {
 	seamless  bool                      // its consumers do not notice a handover
 	oneDisk   bool                      // a message may be confirmed when one node has it
 	ownFormat bool                      // only its own clients can publish for it
+
+	temporary  bool // its clients declare its queue, which may end
+	autoDelete bool // of that queue
+	unmirrored bool // one of its queues has no mirror, at least at times
 }
 
 func (f flow) String() string { return f.name }
@@ -62,6 +66,34 @@ var flows = []flow{
 	{name: "pair", kind: "classic", policy: mirrorPolicy("pair", "exactly", 2, 1), start: consumers(1), rules: flagged, backlog: true, oneDisk: true},
 	{name: "unexpired", arguments: object{"x-expires": hour, "x-message-ttl": hour}, start: consumers(1), rules: ordered, backlog: true},
 	{name: "bulk", arguments: object{"x-quorum-initial-group-size": 3}, start: bulk, bodySize: bulkBody, diskSize: bulkDisk, unread: true, ownFormat: true},
+
+	// Other topologies.
+	{name: "unmirrored", kind: "classic", start: consumers(1), rules: flagged, unmirrored: true},
+	{name: "remirrored", kind: "classic", policy: mirrorPolicy("remirrored", "all", nil, 1), start: sometimesMirrored, rules: flagged, unmirrored: true},
+	{name: "fan-out", exchange: "amq.fanout", policy: mirrorPolicy("fan-out.pair", "exactly", 2, 2), start: fanningOut, ownFormat: true},
+
+	// Queues that remove messages.
+	{name: "capped", arguments: object{"x-max-length": shortLength}, start: capped, rules: flagged},
+	{name: "overflowing", kind: "classic", policy: mirrorPolicy("overflowing", "all", nil, 2), start: overflowing, arguments: object{
+		"x-max-length": shortLength, "x-message-ttl": shortTTL.Milliseconds(), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "overflowing.out",
+	}},
+
+	// Queues that end.
+	{name: "expiring", arguments: object{"x-expires": shortExpiry.Milliseconds()}, start: subscribing, rules: flagged, temporary: true},
+	{
+		name: "auto-deleted", kind: "classic", policy: mirrorPolicy("auto-deleted", "all", nil, 2), start: subscribing, rules: flagged,
+		temporary: true, autoDelete: true,
+	},
+	{name: "tidied", kind: "classic", policy: mirrorPolicy("tidied", "all", nil, 2), start: tidying, rules: flagged, temporary: true},
+	{name: "jobs", start: delayingJobs("classic", nil), delay: jobDelay, unmirrored: true, ownFormat: true},
+	{
+		name: "jobs-to-one-node", kind: "classic", policy: mirrorPolicy("jobs-to-one-node.delay", "all", nil, 2), start: delayingJobs("classic", nil),
+		delay: jobDelay, unmirrored: true, ownFormat: true,
+	},
+	{
+		name: "jobs-to-full-queue", arguments: object{"x-max-length": shortLength, "x-overflow": "reject-publish"}, delay: jobDelay, ownFormat: true,
+		start: delayingJobs("quorum", object{"x-dead-letter-strategy": "at-least-once", "x-overflow": "reject-publish"}),
+	},
 
 	// Features of delivery.
 	{name: "retried", arguments: object{"x-delayed-retry-type": "all", "x-delayed-retry-min": 200, "x-delayed-retry-max": 500}, start: rejecting, rules: flagged},

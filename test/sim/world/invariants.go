@@ -1,6 +1,8 @@
 package world
 
 import (
+	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -44,6 +46,7 @@ var invariants = []invariant{
 
 	{"every node serves", afterRepair, 2 * time.Minute, allReady},
 	{"every replica catches up", afterRepair, 2 * time.Minute, allInSync},
+	{"all nodes have the same definitions", afterRepair, 2 * time.Minute, definitionsAgree},
 	{"every flow confirms again", afterRepair, 2 * time.Minute, eachFlow((*traffic).confirmsAgain)},
 	{"every publish is answered", afterRepair, 2 * time.Minute, eachFlow((*traffic).allAnswered)},
 	{"every confirmed message arrives", afterRepair, 2 * time.Minute, eachFlow((*traffic).allArrived)},
@@ -81,7 +84,7 @@ func replicasStay(w *World) error {
 
 func queuesStay(w *World) error {
 	for _, t := range w.traffic {
-		if _, exists := w.definitions().Queue("/", t.name); !exists {
+		if _, exists := w.definitions().Queue("/", t.name); !exists && !t.temporary {
 			return fmt.Errorf("%s is gone", t.name)
 		}
 	}
@@ -90,7 +93,7 @@ func queuesStay(w *World) error {
 
 func noDiskAlarm(w *World) error {
 	for _, n := range w.nodes {
-		if n.broker != nil && !w.round.has(failsIO) && n.broker.OwnAlarms()&broker.AlarmDisk != 0 {
+		if n.broker != nil && !w.round.strikes(n, failsIO) && n.broker.OwnAlarms()&broker.AlarmDisk != 0 {
 			return fmt.Errorf("%v has %v of %d bytes", n, n.volume.usage(), n.volume.size)
 		}
 	}
@@ -131,6 +134,9 @@ func majorityConfirms(w *World) error {
 	victim, healthy := w.victim()
 	v := healthy[0].broker.Definitions()
 	for _, t := range w.traffic {
+		if t.temporary {
+			continue
+		}
 		q, _ := v.Queue("/", t.name)
 		p, _ := v.Placement(q.ID)
 		rest := slices.DeleteFunc(w.members(v, p.Target), func(n *node) bool { return n == victim || w.blamed(n) })
@@ -238,6 +244,20 @@ func allInSync(w *World) error {
 			if p, _ := v.Placement(q.ID); p.Leader == 0 || p.InSync != p.Target {
 				return fmt.Errorf("%s on %v: %s", q.Name, n, w.describe(v, p))
 			}
+		}
+	}
+	return nil
+}
+
+// definitionsAgree compares what the nodes export for the default virtual host.
+func definitionsAgree(w *World) error {
+	exports := make([]json.RawMessage, len(w.nodes))
+	for i, n := range w.nodes {
+		if err := n.request("GET", "definitions/%2F", nil, &exports[i]); err != nil {
+			return err
+		}
+		if !bytes.Equal(exports[i], exports[0]) {
+			return fmt.Errorf("%v has %s, and %v has %s", w.nodes[0], exports[0], n, exports[i])
 		}
 	}
 	return nil

@@ -30,6 +30,8 @@ const (
 	// restartDelay and killTimeout are those of the node's supervisor.
 	restartDelay = 2 * time.Second
 	killTimeout  = 30 * time.Second
+	// clockTolerance is how far from the timers of the others a node may start, if its wall clock is or was wrong.
+	clockTolerance = 10 * time.Second
 )
 
 // node is a machine that runs amqpd under a supervisor.
@@ -44,7 +46,9 @@ type node struct {
 	broker   *broker.Broker // likewise
 	observed *meta.View     // the definitions that observeReplicas saw last
 	started  time.Duration
-	keptDown int // faults that keep it from starting
+	booted   time.Duration
+	keptDown int           // faults that keep it from starting
+	skew     time.Duration // of the wall clock of a process that starts now
 }
 
 func newNode(w *World, index int) *node {
@@ -86,6 +90,10 @@ func (n *node) start() {
 	process := len(w.processes)
 	w.processes = append(w.processes, n)
 	n.process, n.started, n.host.Off = process, w.now(), false
+	w.seams.SetSkew(process, int64(n.skew))
+	if w.round.strikes(n, setsClock) {
+		w.clockError = clockTolerance
+	}
 	w.logf("%v starts", n)
 	go func() {
 		w.seams.Enter(process)
@@ -105,7 +113,7 @@ func (n *node) exit(err error) {
 	time.Sleep(time.Nanosecond) // until its other goroutines block, and so hold no lock that processes share
 	if n.process == process {
 		w.logf("%v exits: %v", n, err)
-		if err != nil && n.keptDown == 0 && !w.round.has(failsIO|losesDisk) {
+		if err != nil && n.keptDown == 0 && !w.round.strikes(n, failsIO|losesDisk) && !w.mayFork {
 			w.violate("a node with a working disk keeps running", "%v: %v", n, err)
 		}
 		n.kill()
@@ -128,6 +136,8 @@ func (n *node) kill() {
 
 func (n *node) cutPower() {
 	n.host.Off = true
+	n.booted = n.w.now()
+	n.skew = 0 // a clock that moves forward during a reboot looks like downtime
 	n.kill()
 	n.volume.mount(n.volume.files.Crash(rand.IntN))
 }

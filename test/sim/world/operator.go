@@ -194,6 +194,9 @@ func forceLead(i incident) {
 // to promote the best replica of a queue whose only in-sync replica is gone.
 func (w *World) salvage() {
 	for q := range w.definitions().Queues("/") {
+		if meta.Recovered(q) && !w.cameAfter(rewinds, 0) {
+			w.violate("only a restored disk leads to a recovered queue", "%s", q.Name)
+		}
 		// The offsets that readers had no longer hold either, so streams are read again.
 		if (meta.Recovered(q) || q.Kind == "stream" && len(w.salvaged) > 0) && !w.salvaged[q.Name] {
 			w.salvaged[q.Name] = true

@@ -49,11 +49,17 @@ type Plan struct {
 type round struct {
 	theme *theme
 	steps []*step
+	ended time.Duration // 0 until it has
 }
 
 // has reports whether the round has a fault with one of the traits.
 func (r *round) has(t traits) bool {
 	return slices.ContainsFunc(r.steps, func(s *step) bool { return s.fault.traits&t != 0 })
+}
+
+// strikes is has for the faults of one node.
+func (r *round) strikes(n *node, t traits) bool {
+	return slices.ContainsFunc(r.steps, func(s *step) bool { return s.target == n.index && s.fault.traits&t != 0 })
 }
 
 func (r *round) loss() audit.Loss {

@@ -3,6 +3,7 @@ package world
 import (
 	"fmt"
 	"math/bits"
+	"strings"
 	"time"
 
 	"amqpd/cluster/meta"
@@ -172,9 +173,10 @@ func (w *World) diskLost(lost *node) {
 			continue
 		}
 		w.chooseHeir(r, lost)
-		if t := w.trafficNamed(r.name); t != nil && t.oneDisk {
+		name, _, _ := strings.Cut(r.name, ".")
+		if t := w.trafficNamed(name); t != nil && (t.oneDisk || t.unmirrored) {
 			for _, m := range t.messages {
-				m.mayBeLost = m.mayBeLost || m.confirmed == 0 || m.confirmed > r.lastInSync[r.heir]
+				m.mayBeLost = m.mayBeLost || t.unmirrored || m.confirmed == 0 || m.confirmed > r.lastInSync[r.heir]
 			}
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"amqpd/broker"
 	"amqpd/cluster"
 	"amqpd/disk"
+	"amqpd/internal/steady"
 	"amqpd/mirror"
 	"amqpd/mirror/link"
 	"amqpd/server"
@@ -44,6 +45,7 @@ func TestSeed(t *testing.T) {
 		})
 		net.Simulated = func() net.SimHost { return w.Host() }
 		disk.Simulated = func() disk.SimVolume { return w.Volume() }
+		steady.SimBoot = w.Boot
 		mirror.SimAuditor = w.auditor
 		mirror.SimDetour, mirror.SimPause = w.Detour, w.Pause
 		w.Run()

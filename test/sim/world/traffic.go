@@ -26,10 +26,11 @@ type traffic struct {
 	ledger   *ledger.Ledger
 	messages []*message
 
-	hurried       chan struct{} // closed to end the pauses of the publishers
-	burst         int           // messages to send without a pause
-	lastConfirmed time.Duration // when the newest confirmed message was sent
-	check         func() error  // the flow's own check at the end, or nil
+	hurried       chan struct{}       // closed to end the pauses of the publishers
+	burst         int                 // messages to send without a pause
+	lastConfirmed time.Duration       // when the newest confirmed message was sent
+	check         func() error        // the flow's own check at the end, or nil
+	mayRemove     func(*message) bool // whether what the clients did allows the broker to remove a message; nil means never
 }
 
 // message is what the clients know about one.
@@ -37,6 +38,8 @@ type message struct {
 	ledger.Message
 	size            int
 	sent, confirmed time.Duration // confirmed is 0 until it is
+	delivered       time.Duration // when a consumer last worked on it
+	hasProperties   bool          // it was published with those of traffic.publishing
 	waiting         bool          // its publisher is still connected, and has no answer
 	arrived         bool          // a consumer has processed it
 	withdrawn       bool          // it was rolled back or purged, and that was confirmed
@@ -62,7 +65,9 @@ func (w *World) startTraffic() {
 		if f.policy != nil {
 			w.put("policies/%2F/"+f.policy["pattern"].(string)[1:], f.policy)
 		}
-		w.declare(f.name, cmp.Or(f.kind, "quorum"), f.arguments)
+		if !f.temporary {
+			w.declare(f.name, f.kind, f.arguments)
+		}
 	}
 	w.verify(afterRepair) // a new queue confirms with fewer replicas until it has all
 	for _, f := range w.plan.flows {
@@ -79,6 +84,12 @@ func (w *World) startTraffic() {
 func (w *World) put(path string, body object) { w.must(w.anyNode().request("PUT", path, body, nil)) }
 
 func (w *World) declare(queue, kind string, arguments object) {
+	w.put(queuePath(queue), object{"durable": true, "arguments": w.queueArguments(kind, arguments)})
+}
+
+// queueArguments adds those for a kind of queue, by default quorum.
+func (w *World) queueArguments(kind string, arguments object) object {
+	kind = cmp.Or(kind, "quorum")
 	all := object{"x-queue-type": kind}
 	if kind == "quorum" && w.plan.generation != "3" { // the default limit would drop a message whose consumers often fail
 		all["x-delivery-limit"] = -1
@@ -86,7 +97,7 @@ func (w *World) declare(queue, kind string, arguments object) {
 	for name, value := range arguments {
 		all[name] = value
 	}
-	w.put(queuePath(queue), object{"durable": true, "arguments": all})
+	return all
 }
 
 func (w *World) bind(exchange, key, queue string) {
@@ -150,9 +161,13 @@ func (t *traffic) newMessage(publisher string) *message {
 // way while something changes, and a high steady rate would cost too much.
 func (w *World) hurry(queue string) {
 	t := w.trafficNamed(queue)
-	if t == nil || rand.N(3) > 0 {
-		return
+	if t != nil && rand.N(3) == 0 {
+		t.wake()
 	}
+}
+
+// wake ends the pauses of the publishers.
+func (t *traffic) wake() {
 	close(t.hurried)
 	t.hurried = make(chan struct{})
 }
@@ -245,7 +260,9 @@ func (t *traffic) deliver(data []byte, redelivered bool) *message {
 		w.violate("a withdrawn message stays so", "%v", m)
 	case t.seamless && w.round.has(handsOver) && m.sent > w.roundBegan && t.ledger.Arrived(m.Message):
 		w.violate("a handover repeats no delivery", "%v", m)
-	case w.now() < m.sent+t.delay-time.Millisecond: // the broker counts whole milliseconds
+	case m.arrived && t.kind != "stream" && !w.mayRepeat(m):
+		w.violate("a message returns only near a fault", "%v was last delivered at %.3f s", m, m.delivered.Seconds())
+	case w.early(m, t.delay):
 		w.violate("no message is early", "%v", m)
 	}
 	if w.remembers(m.sent) {
@@ -257,7 +274,20 @@ func (t *traffic) deliver(data []byte, redelivered bool) *message {
 	for w.stalls > 0 {
 		time.Sleep(pollInterval)
 	}
+	m.delivered = w.now()
 	return m
+}
+
+// early reports whether less than delay has passed since m was sent.
+func (w *World) early(m *message, delay time.Duration) bool {
+	return w.now() < m.sent+delay-w.clockError-time.Millisecond // the broker counts whole milliseconds
+}
+
+// mayRepeat reports whether a message that a consumer has processed may come again. A fault can undo a recent
+// acknowledgement, and the repeat may arrive in the next round. A lost disk can undo any.
+func (w *World) mayRepeat(m *message) bool {
+	const recent = 15 * time.Second
+	return m.delivered > w.previousBegan-recent || w.cameAfter(losesDisk, m.sent)
 }
 
 func (t *traffic) tracef(m *message, format string, args ...any) {
@@ -293,7 +323,12 @@ func (t *traffic) allArrived() error {
 		if m.confirmed == 0 || m.arrived || m.mayBeLost || m.sent > w.repaired {
 			continue
 		}
-		m.arrived = t.kind == "stream" && slices.ContainsFunc(setAside(), func(file []byte) bool { return bytes.Contains(file, m.label()) })
+		if t.mayRemove != nil && t.mayRemove(m) {
+			m.mayBeLost = true
+			continue
+		}
+		m.arrived = t.kind == "stream" && w.cameAfter(rewinds, m.sent) &&
+			slices.ContainsFunc(setAside(), func(file []byte) bool { return bytes.Contains(file, m.label()) })
 		missing = append(missing, m)
 	}
 	if len(missing) > 0 {

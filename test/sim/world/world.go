@@ -7,6 +7,7 @@ import (
 	"os"
 	"runtime"
 	"runtime/pprof"
+	"slices"
 	"sync"
 	"syscall"
 	"testing/synctest"
@@ -37,14 +38,16 @@ type World struct {
 	lastView  *meta.View
 	detours   detours
 
-	round      *round
-	roundBegan time.Duration
-	repaired   time.Duration // when the round's last fault ended
-	verified   chan struct{} // closed when a lasting fault may end
-	stalls     int           // faults that stop the consumers
-	mayFork    bool          // this round restores a disk during other faults
-	rewoundAt  time.Duration // when the last such round ended
-	ending     bool          // publishers stop, and backlogs are consumed
+	round         *round
+	roundBegan    time.Duration
+	previousBegan time.Duration // when the round before it began
+	repaired      time.Duration // when the round's last fault ended
+	verified      chan struct{} // closed when a lasting fault may end
+	stalls        int           // faults that stop the consumers
+	mayFork       bool          // this round restores a disk during other faults
+	rewoundAt     time.Duration // when the last such round ended
+	clockError    time.Duration // how much the timers of two nodes may differ
+	ending        bool          // publishers stop, and backlogs are consumed
 }
 
 // New returns a world whose nodes have not started yet.
@@ -72,6 +75,12 @@ func (w *World) Host() *network.Host {
 
 // Volume returns the disk of the calling process.
 func (w *World) Volume() *Volume { return w.processes[w.seams.Process()].volume }
+
+// Boot identifies the boot of the calling process's machine, and returns the time since.
+func (w *World) Boot() (id string, uptime time.Duration) {
+	n := w.processes[w.seams.Process()]
+	return fmt.Sprint(n, " at ", n.booted), w.now() - n.booted
+}
 
 // Run plays the plan, prints the report and exits.
 func (w *World) Run() {
@@ -112,6 +121,7 @@ func collectGarbage() {
 
 func (w *World) play(r *round) {
 	w.logf("ROUND %s", r.theme.name)
+	w.previousBegan = w.roundBegan
 	w.round, w.roundBegan, w.verified = r, w.now(), make(chan struct{})
 	w.mayFork = r.has(rewinds) && len(r.steps) > 1
 	w.auditor.BeginRound(r.loss())
@@ -139,9 +149,15 @@ func (w *World) play(r *round) {
 	injected.Wait()
 	w.repaired = w.now()
 	w.verify(afterRepair)
+	r.ended = w.now()
 	if w.mayFork {
 		w.rewoundAt = w.now()
 	}
+}
+
+// cameAfter reports whether a round that has a fault with one of the traits is under way, or has ended after the given time.
+func (w *World) cameAfter(t traits, since time.Duration) bool {
+	return w.round.has(t) || slices.ContainsFunc(w.plan.rounds, func(r *round) bool { return r.ended > since && r.has(t) })
 }
 
 // remembers reports whether the cluster is sure to know what it has told clients about something from the given time.
