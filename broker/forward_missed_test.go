@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/confirm"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/mirror/link"
@@ -163,5 +164,24 @@ func TestMissed_RetiredQueue(t *testing.T) {
 		} else {
 			want[amqp.BasicReturn](k, 1)
 		}
+	}
+}
+
+// A message that only a lost leader had can still miss its queue when it is resent.
+func TestMissed_PostponedMessageStaysReturnable(t *testing.T) {
+	t.Parallel()
+	f, back := &forwarder{b: open(t, Options{}), last: 1}, returnPath{to: new(channel)}
+	a := new(confirm.Acks)
+	a.Left.Add(1)
+	f.append(1, 0, []uint64{7}, emptyPayload)
+	f.waitFor(ackRange{from: 1, to: 1, acks: a, returns: back})
+	f.postpone(1, ackList(1, 1))
+	f.unsent()
+	if err := f.ack(1, nil); err != nil {
+		t.Fatal(err)
+	}
+	f.resendPostponed()
+	if len(f.waiting) != 1 || f.waiting[0].returns != back {
+		t.Errorf("the waiters are %+v", f.waiting)
 	}
 }

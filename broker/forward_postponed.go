@@ -157,7 +157,6 @@ func (f *forwarder) restore(tickets []*ticket) {
 			m := message{number: number, bytes: one}
 			if len(waiting) > 0 && waiting[0].from <= number {
 				m.waiter = waiting[0].only(number)
-				m.waiter.returns = returnPath{} // it has reached a queue
 			}
 			if number <= f.acked { // the others are still in the buffer
 				back = append(back, m)
