@@ -163,7 +163,7 @@ func (q *localQueue) sentBefore(seq uint64, seen bool) bool {
 // mayRepeat reports whether the targets of a dead letter may get it more than once. REQUIRES mu.
 func (q *localQueue) mayRepeat(d *queue.Dead) bool {
 	if q.delays == nil {
-		return q.sentBefore(d.Seq, d.Seen)
+		return q.sentBefore(d.Seq, d.Seen) || (d.Seen && d.Seq < q.resentBefore)
 	}
 	// An earlier run of a single node cannot have released a message that was not due yet.
 	return d.Seen && (q.b.cluster != nil || d.Seq >= q.inheritedBefore || d.Expiry <= q.delays.started)

@@ -9,6 +9,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/confirm"
+	"amqpd/broker/internal/forwardwire"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
 )
@@ -224,4 +225,26 @@ func TestResend_PostponedWithinALimit(t *testing.T) {
 	if a.Complete() || a.Refused(1) || !a.Refused(2) || f.latest() != 1 || f.acked != 0 {
 		t.Errorf("complete %t, nacked %v, buffered up to %d, acked %d", a.Complete(), refusedOf(a), f.latest(), f.acked)
 	}
+}
+
+// The previous leader may have dead-lettered the original of a resent message.
+func TestResend_KeepsItsFlagAsADeadLetter(t *testing.T) {
+	t.Parallel()
+	b := open(t, Options{})
+	k := dial(t, b).guest()
+	k.durable(1, "out", nil)
+	call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: "out", Exchange: "amq.fanout"})
+	k.durable(1, "q", amqp.Table{{Key: "x-message-ttl", Value: amqp.Long(1)}, {Key: "x-dead-letter-exchange", Value: amqp.LongStr("amq.fanout")}})
+	k.consume(1, "out", true)
+	l := rerouted{queues: []*queueRef{b.vhost("/").queue("q")}}
+	l.takeFlags(forwardwire.Resent)
+	l.take(emptyPayload)
+	f := &forwarder{b: b}
+	f.publishAgain([]rerouted{l})
+	f.work.Wait()
+	if !want[amqp.BasicDeliver](k, 1).Redelivered {
+		t.Error("the dead letter is not flagged")
+	}
+	k.content()
+	k.bye()
 }

@@ -175,6 +175,7 @@ type localQueue struct {
 	handoverTo      uint8               // guarded by mu: see postponeHandover
 	deliveredBefore uint64              // earlier entries may have been delivered by a previous leader
 	inheritedBefore uint64              // earlier entries come from a previous leader or an earlier run
+	resentBefore    uint64              // guarded by mu: no later entry has arrived as a possible duplicate
 	leaderArmed     int64               // guarded by mu: when leaderTimer is due in unix ms, or 0
 	leaderTimer     timer.Timer[*batch] // next deadline of leader
 
@@ -350,6 +351,9 @@ func (q *localQueue) offer(t *batch, m *batchMessage, as *queue.Message) {
 	q.core.Examine(t.now, m.header)
 	logged := len(t.fx.Persist)
 	outcome := q.core.Offer(t.now, as, &t.fx)
+	if m.redelivered && !m.restored {
+		q.resentBefore = q.core.NextSeq()
+	}
 	if t.fx.Trace {
 		q.traceOffer(m, as.Role, outcome)
 	}
