@@ -139,6 +139,9 @@ func majorityConfirms(w *World) error {
 		}
 		q, _ := v.Queue("/", t.name)
 		p, _ := v.Placement(q.ID)
+		if t.unmirrored && slices.Equal(w.members(v, p.InSync), []*node{victim}) { // a new policy cannot copy from it
+			continue
+		}
 		rest := slices.DeleteFunc(w.members(v, p.Target), func(n *node) bool { return n == victim || w.blamed(n) })
 		if t.ownFormat || len(rest) < int(p.Min) || t.lastConfirmed > w.roundBegan+5*time.Second {
 			continue
