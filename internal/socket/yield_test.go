@@ -3,12 +3,14 @@ package socket
 import (
 	"os"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
 )
 
 // On one processor, a reader runs within a few turns of its input, and not after the thousands that fit into 10 ms.
+// Single inputs may take longer: another thread of the runtime can fetch the event, and then wait for a busy CPU.
 func TestYield_LetsAReaderRun(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	r, w, err := os.Pipe()
@@ -24,14 +26,15 @@ func TestYield_LetsAReaderRun(t *testing.T) {
 		}
 	}()
 	const inputs = 100
-	turns := 0
+	turns := make([]int, inputs)
 	for i := range int64(inputs) {
-		for w.Write([]byte{0}); read.Load() == i; turns++ {
+		for w.Write([]byte{0}); read.Load() == i; turns[i]++ {
 			Yield()
 		}
 	}
-	if turns > 10*inputs {
-		t.Errorf("%d inputs took %d turns", inputs, turns)
+	slices.Sort(turns)
+	if turns[inputs*9/10] > 10 {
+		t.Errorf("the inputs took these turns: %v", turns)
 	}
 }
 
