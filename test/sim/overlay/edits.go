@@ -27,6 +27,7 @@ var edits = []edit{
 	replace("amqpd/cluster/config.go", "c.uptime = systemUptime", "c.uptime = nil"),
 	replace("amqpd/internal/steady/steady.go", "var current atomic.Pointer[segment]", "var current perProcess[atomic.Pointer[segment]]"),
 	after("amqpd/internal/steady/steady.go", "current.", "own()."),
+	after("amqpd/internal/steady/process.go", "current.", "own()."),
 	replace("amqpd/internal/steady/process.go", "var claimed atomic.Bool", "var claimed perProcess[atomic.Bool]"),
 	after("amqpd/internal/steady/process.go", "claimed.", "own()."),
 	replace("amqpd/internal/steady/wall.go", "var offset atomic.Int64", "var offset perProcess[atomic.Int64]"),
