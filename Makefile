@@ -85,7 +85,7 @@ ci test-all: export TEST_RECORD = $(CURDIR)/bin/tests.tsv
 ci test-all: export TEST_TIMES = $(CURDIR)/bin/times.tsv
 ci: ## the gate for every commit; as root on Debian it installs what it needs
 	@mkdir -p bin && rm -f "$$TEST_RECORD" "$$TEST_TIMES"
-	@$(stages) test prerequisites linters+api gate-processes unit-race race-nodes+unit-in-cluster gate-clients+sim-seeds gate-skips
+	@$(stages) test prerequisites linters+api gate-processes unit-race race-nodes+unit-in-cluster+behaviour-4 gate-clients+sim-seeds gate-skips
 
 test-all: ## everything: before a release, and every night
 	@mkdir -p bin && rm -f "$$TEST_RECORD" "$$TEST_TIMES"
