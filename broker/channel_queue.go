@@ -358,9 +358,12 @@ func (ch *channel) deleteHere(q *localQueue, m *amqp.QueueDelete) (err error) {
 	return err
 }
 
-// checkDeleteFlags rejects if-empty and if-unused for quorum queues, which support neither.
+// checkDeleteFlags rejects if-empty and if-unused for quorum queues, which support neither. A federation link may
+// use them on its own queue, which it could not replace safely otherwise.
 func (q *queueRef) checkDeleteFlags(id amqp.MethodID, m *amqp.QueueDelete) *amqp.Error {
-	if q.kind != policy.Quorum {
+	value, _ := q.def.Load().Arguments.Get("x-internal-purpose")
+	purpose, _ := value.Str()
+	if q.kind != policy.Quorum || purpose == "federation" {
 		return nil
 	}
 	const text = "cannot delete %s. queue.delete operations with %s flag set are not supported by quorum queues"

@@ -60,6 +60,7 @@ func (u *clusterMonitor) run() {
 		u.placeQueues()
 		u.growQueues()
 		u.addDelayQueues()
+		u.deferAutoDeletes()
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/fate"
 	"amqpd/broker/internal/handling"
 	"amqpd/broker/internal/retry"
 	"amqpd/broker/internal/seqrange"
@@ -103,6 +104,13 @@ func (d *deadLetter) missed(queue uint64, again bool) {
 	d.reached = slices.DeleteFunc(d.reached, func(q uint64) bool { return q == queue })
 }
 
+// noteDrop counts that d does not reach a target. An at-least-once letter waits instead.
+func (d *deadLetter) noteDrop(why fate.Cause) {
+	if !d.from.atLeastOnce {
+		d.q.b.stats.drops.Add(why, 1)
+	}
+}
+
 // noteRefusals makes d wait for the queues in wanted that have not accepted it.
 func (d *deadLetter) noteRefusals() {
 	for _, id := range d.wanted {
@@ -129,6 +137,7 @@ func (t *batch) gatherDeadLetters(q *localQueue, fx *queue.Effects) (gone []stor
 		if d := &fx.DeadLetter[i]; d.Stays {
 			t.b.store.Retain(d.Pos, 1)
 		}
+		q.lettersBefore = max(q.lettersBefore, fx.DeadLetter[i].Seq+1)
 	}
 	if x := q.waiting[0]; x != nil && (x.unrouted || q.deadLetterTo.atLeastOnce && x.sweep.Precedes(q.routes(), len(x.list))) {
 		x.add(t, fx.DeadLetter) // queue up behind earlier ones, to keep the order
@@ -350,6 +359,7 @@ func (t *batch) addDeadLetter(d *deadLetter) {
 		return
 	}
 	if d.result = lost; !d.from.on {
+		t.b.stats.drops.Add(fate.NoExchange, 1)
 		return
 	}
 	payload, err := d.payload, error(nil)
@@ -372,6 +382,7 @@ func (t *batch) addDeadLetter(d *deadLetter) {
 	}
 	m, deaths, err := d.message(payload, time.Now().UnixMilli())
 	if err != nil { // the properties were valid at publish, so this is damage that the checksum missed
+		t.b.stats.drops.Add(fate.Damaged, 1)
 		t.b.log.Error("dropping a dead-lettered message whose properties cannot be read", slog.String("vhost", d.q.vhost.name),
 			slog.String("queue", d.q.name), slog.Uint64("seq", d.Seq), slog.Any("error", err))
 		return
@@ -395,6 +406,7 @@ func (t *batch) addDeadLetter(d *deadLetter) {
 		return
 	}
 	if err != nil {
+		d.noteDrop(fate.NoExchange)
 		return // no such exchange: dropped, or retried with at-least-once (amqp-behaviour §5.8)
 	}
 	t.noteIfUnroutable(d.from.exchange, &m, queues)
@@ -404,6 +416,9 @@ func (t *batch) addDeadLetter(d *deadLetter) {
 			return true
 		}
 		cycle := deaths.Cycle(q.name, d.Reason.String())
+		if cycle {
+			d.noteDrop(fate.Cycle)
+		}
 		if cycle && t.fx.Trace {
 			q.traceCycle(&m)
 		}
@@ -415,7 +430,10 @@ func (t *batch) addDeadLetter(d *deadLetter) {
 func (t *batch) addRetry(m batchMessage) {
 	d := m.deadLetter
 	m.prepareInternal()
-	if q := t.b.queueByID(d.to); q != nil && !t.exceedsQuota(q, &m, !d.shared) && !t.unavailable(q, &m) {
+	q := t.b.queueByID(d.to)
+	if q == nil {
+		d.noteDrop(fate.MissedQueue)
+	} else if !t.exceedsQuota(q, &m, !d.shared) && !t.unavailable(q, &m) {
 		t.addInternal(m, []*queueRef{q})
 	}
 }

@@ -103,7 +103,10 @@ func (q *localQueue) hasUnrouted() bool {
 // was deleted. No queue may be locked.
 func (q *localQueue) retryLater(t *batch, letters []deadLetter) bool {
 	q.mu.Lock()
-	if q.gone {
+	if q.gone && !q.lettersOutliveIt() {
+		if !q.moved {
+			q.noteDeleted(len(letters))
+		}
 		q.mu.Unlock()
 		return false
 	}
@@ -125,7 +128,7 @@ func (q *localQueue) retryLater(t *batch, letters []deadLetter) bool {
 // noteSent records in the store that a waiting dead letter may have reached some targets. If it is
 // dead-lettered again after a restart, it then gets the redelivered flag; see sentBefore. REQUIRES mu.
 func (q *localQueue) noteSent(t *batch, d *deadLetter) {
-	if d.Persistent && (d.got > 0 || d.redelivered || len(d.flights) > 0 || slices.ContainsFunc(d.missing, func(l missingTarget) bool { return l.redelivered })) {
+	if !q.gone && d.Persistent && (d.got > 0 || d.redelivered || len(d.flights) > 0 || slices.ContainsFunc(d.missing, func(l missingTarget) bool { return l.redelivered })) {
 		t.marks = append(t.marks, deliveredMark{queue: q.core.ID(), upTo: d.Seq + 1})
 	}
 }
@@ -185,7 +188,6 @@ func (q *localQueue) waitingFor(t *batch, to uint64, d *deadLetter) *retryList {
 // releaseFromQuota gives the waiting dead letters of a queue that is being deleted a last attempt, which passes the quota.
 // Without one they would be in their targets by now. A concurrent retry may have sent some, so they are flagged. REQUIRES mu.
 func (q *localQueue) releaseFromQuota(t *batch) {
-	q.ending.Store(true)
 	if !q.metQuota.Load() {
 		return
 	}
@@ -199,14 +201,15 @@ func (q *localQueue) releaseFromQuota(t *batch) {
 	t.admitDeadLetters(q, first)
 }
 
-// dropDeadLetters releases the waiting dead letters of a deleted queue. REQUIRES mu.
-func (q *localQueue) dropDeadLetters(t *batch) {
+// dropDeadLetters releases the waiting dead letters of a deleted queue, and returns their number. REQUIRES mu.
+func (q *localQueue) dropDeadLetters(t *batch) (n int) {
 	for _, x := range q.waiting {
 		for i := range x.list {
 			if !x.list[i].lists.Leave(&x.list[i].reached) {
 				continue
 			}
 			t.released = append(t.released, x.list[i].Pos)
+			n++
 			if q.delays == nil {
 				q.b.stats.deadLettersWaiting.Add(-1)
 			}
@@ -214,6 +217,7 @@ func (q *localQueue) dropDeadLetters(t *batch) {
 		q.b.timers.Cancel(&x.timer)
 	}
 	q.waiting = nil
+	return n
 }
 
 // tick retries windows of messages for as long as some succeed, or a sweep lasts.

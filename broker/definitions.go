@@ -34,6 +34,7 @@ type definitions struct {
 type followUp struct {
 	queues     []*localQueue
 	retired    []*localQueue
+	unbound    []*delayedExchange   // auto-delete ones that have lost their last binding
 	replicas   []uint64             // IDs of removed queues that other nodes led
 	bound      []history.NewBinding // new bindings from exchanges that may keep a history
 	policiesOf []*vhost             // virtual hosts whose policies changed
@@ -79,6 +80,9 @@ func (b *Broker) finish(t *batch, todo followUp, answer func(ready int)) {
 		v.placeQueues()
 	}
 	b.replayAll(t, todo.bound)
+	for _, d := range todo.unbound {
+		d.endIfUnbound(t)
+	}
 	b.awaitDurable(todo.lsn)
 	if answer != nil {
 		answer(ready)
@@ -210,6 +214,7 @@ func (b *Broker) follow(owner *conn, command meta.Command, result *meta.Result, 
 	t := b.acquire()
 	todo := followUp{lsn: lsn}
 	b.closeBereftOwners(command, result.Removed.Queues)
+	t.noteEnds(command, result.Removed.Queues)
 	b.remove(&result.Removed, &todo)
 	for _, name := range result.Policies {
 		if v := b.vhost(name); v != nil {
@@ -340,6 +345,7 @@ func (b *Broker) remove(removed *meta.Objects, todo *followUp) {
 	for _, d := range removed.Bindings {
 		if v := b.vhost(d.Vhost); v != nil {
 			v.histories.Unbind(d, toBinding(d))
+			todo.noteUnbound(v.delayedExchange(d.Source))
 		}
 	}
 	for _, d := range removed.Queues {

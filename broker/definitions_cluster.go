@@ -127,7 +127,10 @@ func (a *raftAgreement) finishInBackground(todo followUp) {
 			t.publishDeadLetters()
 		})
 	}
-	todo.bound, todo.policiesOf = nil, nil
+	for _, d := range todo.unbound {
+		a.b.workers.deletions.Add(d.endIfUnbound)
+	}
+	todo.bound, todo.policiesOf, todo.unbound = nil, nil, nil
 	if len(todo.queues)+len(todo.retired)+len(todo.replicas)+len(todo.late.Queues)+len(todo.late.Exchanges) > 0 {
 		a.b.workers.emptying.Add(func(t *batch) {
 			a.b.finish(t, todo, nil)

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/fate"
 	"amqpd/broker/internal/handling"
 	"amqpd/broker/internal/match"
 	"amqpd/cluster/meta"
@@ -36,6 +37,8 @@ type delayedExchange struct {
 	own *localQueue
 	// shared is the cluster's delay queue, or nil; see exchange_delayed_cluster.go.
 	shared atomic.Pointer[queueRef]
+
+	ending atomic.Bool // a call of endIfUnbound is scheduled
 
 	started int64 // when this node started the exchange, in Unix ms
 	// routed has the target queues of own's entries that an earlier release had already routed, by sequence
@@ -170,7 +173,8 @@ func (t *batch) addDelayed(d *deadLetter, payload []byte) {
 	}
 	queues, err := t.routeInternal(d.q.vhost, x.name, &m)
 	if err != nil {
-		return // the exchange was deleted, which drops the message
+		d.noteDrop(fate.NoExchange)
+		return
 	}
 	t.noteIfUnroutable(x.name, &m, queues)
 	queues = t.restrictPrepared(&m, m.properties().Headers, queues)

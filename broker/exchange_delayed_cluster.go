@@ -34,10 +34,17 @@ const (
 // start. A cluster without such exchanges is left able to return to an earlier release.
 func (b *Broker) useDelayQueues(c meta.Command) error {
 	put, is := c.(meta.PutExchange)
-	if !is || put.Exchange.Type != exchange.DelayedMessage || !b.node.Enabled(peer.FeatureDelayQueues) || b.state.View().UsesDelayQueues() {
+	if !is || put.Exchange.Type != exchange.DelayedMessage || !b.node.Enabled(peer.FeatureDelayQueues) {
 		return nil
 	}
-	return b.Apply(meta.AddDelayQueues{})
+	view := b.state.View()
+	switch {
+	case put.Exchange.AutoDelete && !view.UsesQueueEnds() && b.node.Enabled(peer.FeatureQueueEnds): // see deferAutoDeletes
+		return b.Apply(meta.Batch{Commands: []meta.Command{meta.AddDelayQueues{}, meta.EndQueues{}}})
+	case !view.UsesDelayQueues():
+		return b.Apply(meta.AddDelayQueues{})
+	}
+	return nil
 }
 
 // addDelayQueues gives a shared delay queue to exchanges that predate them, or that lost theirs with a node.

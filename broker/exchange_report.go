@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/fate"
 	"amqpd/broker/internal/timer"
 	"amqpd/internal/budget"
 )
@@ -44,6 +45,7 @@ func (x *reports) add(r *report, size int) {
 	defer x.mu.Unlock()
 	if x.bytes+size > budget.Fit(reportMaxBytes, 16) {
 		x.lost++
+		x.b.stats.drops.Add(fate.NoRoom, 1)
 		return
 	}
 	x.bytes += size
@@ -95,6 +97,7 @@ func (x *reports) publish(t *batch) {
 func (t *batch) publishIfRoom() {
 	if !t.b.store.Extend(&t.room, t.need) {
 		t.b.log.Warn("dropped events or traces that do not fit on the disk", slog.Int("messages", len(t.msgs)))
+		t.b.stats.drops.Add(fate.NoRoom, len(t.msgs))
 		t.refuse()
 	}
 	t.publishGathered(nil)

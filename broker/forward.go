@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"amqpd/broker/internal/confirm"
+	"amqpd/broker/internal/fate"
 	"amqpd/broker/internal/forwardwire"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/topicsub"
@@ -173,10 +174,13 @@ func (t *batch) forward(grouped bool) {
 
 // refuseForNodeDown nacks a message that is not forwarded because the other node is down.
 func (t *batch) refuseForNodeDown(l *remoteLink) {
-	if topicsub.EndsWithNode(t.b.state.View(), l.id()) {
+	m, unawaited := &t.msgs[l.msg], topicsub.EndsWithNode(t.b.state.View(), l.id())
+	if unawaited || (m.deadLetter == nil && !m.keptBySender) {
+		t.b.stats.drops.Add(fate.NodeDown, 1)
+	}
+	if unawaited {
 		return
 	}
-	m := &t.msgs[l.msg]
 	m.refused = true
 	switch {
 	case m.ch == nil:

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/fate"
 	"amqpd/broker/internal/forwardwire"
 	"amqpd/broker/internal/peer"
 	"amqpd/internal/socket"
@@ -313,6 +314,7 @@ func (f *forwarder) refuseAll() {
 	f.mu.Lock()
 	f.inlineUploads()
 	f.returnUnconfirmed()
+	f.b.stats.drops.Add(fate.NodeDown, f.unretried())
 	var refused []byte
 	for _, w := range f.waiting {
 		for n := w.from; n <= w.to; n++ {
@@ -328,6 +330,18 @@ func (f *forwarder) refuseAll() {
 	}
 	f.mu.Unlock()
 	_ = f.ack(last, refused)
+}
+
+// unretried returns the number of unacknowledged messages that no source will send again. REQUIRES mu.
+func (f *forwarder) unretried() (n int) {
+	for _, c := range f.chunks {
+		for number, one := range forwardwire.Messages(c.bytes) {
+			hasQueues := binary.BigEndian.Uint16(one[forwardwire.FlagsAt+1:]) > 0 // see skipRerouted
+			n += oneIf(number > f.acked && hasQueues)
+		}
+	}
+	f.eachAwaited(f.last, func(w *ackRange, _ uint64, _ int, _ []byte) { n -= oneIf(w.retried) })
+	return n
 }
 
 // end tells the forwarder to stop, without waiting.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"amqpd/broker/internal/fate"
 	"amqpd/broker/internal/forwardwire"
 )
 
@@ -57,7 +58,17 @@ func (t *batch) routeRemote() {
 // missChain records that the local queue of the chain that starts at link first is deleted.
 func (t *batch) missChain(first int32) {
 	for i := first; i >= 0; i = t.links[i].next {
-		t.misses.here = append(t.misses.here, t.links[i].msg)
+		t.miss(t.links[i].msg)
+	}
+}
+
+// miss records that the message with index msg has missed a queue on this node. One of a local client counts as
+// unroutable instead, if it misses all.
+func (t *batch) miss(msg int32) {
+	t.misses.here = append(t.misses.here, msg)
+	m := &t.msgs[msg]
+	if m.ch == nil && !m.keptBySender {
+		t.b.stats.drops.Add(fate.MissedQueue, 1)
 	}
 }
 

@@ -186,7 +186,7 @@ func (in *receiver) message(b []byte) error {
 	}
 	if known && !m.routed {
 		for range len(ids)/8 - len(queues) {
-			in.t.misses.here = append(in.t.misses.here, int32(len(in.numbers)))
+			in.t.miss(int32(len(in.numbers)))
 		}
 	}
 	in.numbers = append(in.numbers, number)
@@ -283,9 +283,7 @@ func (in *receiver) flush() {
 	}
 	t.receiver = in // only for these messages; resulting dead letters are local publishes
 	if in.grouped {
-		t.tick()
-		_, _, refusal := t.commit(nil)
-		if refusal != nil {
+		if !in.commit() {
 			t.refuseAll()
 		}
 		t.forward(true)
@@ -307,6 +305,20 @@ func (in *receiver) flush() {
 	if !t.misrouted {
 		in.out.Add(a)
 	}
+}
+
+// commit publishes a group, and reports whether its queues have taken it.
+func (in *receiver) commit() bool {
+	t := in.t
+	for _, chain := range t.touched {
+		if !chain.q.lockToPublish(t) {
+			return false
+		}
+		chain.q.mu.Unlock()
+	}
+	t.tick()
+	_, _, refusal := t.commit(nil)
+	return refusal == nil
 }
 
 // awaitReplicas makes the ack for the messages just published to q wait for its replicas. REQUIRES

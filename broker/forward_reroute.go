@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"amqpd/broker/internal/confirm"
+	"amqpd/broker/internal/fate"
 	"amqpd/broker/internal/forwardwire"
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
@@ -340,8 +341,11 @@ func (f *forwarder) split(one []byte, number uint64, who *ackRange) (l rerouted,
 			l.queues, l.stamps = append(l.queues, r), forwardwire.AppendStamp(l.stamps, stamps, at)
 		} else if _, exists := f.b.state.View().QueueByID(id); exists || id == 0 {
 			kept, keptStamps = append(kept, id), forwardwire.AppendStamp(keptStamps, stamps, at)
-		} else if who != nil {
-			who.miss(number, 1, payload)
+		} else {
+			f.b.stats.drops.Add(fate.MissedQueue, oneIf(flags&forwardwire.KeptBySender == 0))
+			if who != nil {
+				who.miss(number, 1, payload)
+			}
 		}
 	}
 	switch {
@@ -388,14 +392,16 @@ func (f *forwarder) publishAgain(left []rerouted) {
 	fits := f.b.store.Extend(&t.room, t.need)
 	if !fits {
 		f.b.log.Warn("refusing rerouted messages that do not fit on the disk", slog.Int("bytes", t.need.Bytes))
+		f.b.stats.drops.Add(fate.NoRoom, len(left))
 		t.refuse()
 	}
 	t.publishToQueues()
 	t.rerouter = nil
 	refused, remote := make([]bool, len(left)), make([]*confirm.List, len(left))
-	logged := false
+	retry, logged := make([]bool, len(left)), false
 	for i := range t.msgs {
 		refused[i], remote[i] = t.msgs[i].refused, t.msgs[i].remote
+		retry[i] = t.msgs[i].nodeDown || (refused[i] && !fits)
 		logged = logged || t.msgs[i].logged
 	}
 	missed := make([]int, len(left))
@@ -421,7 +427,7 @@ func (f *forwarder) publishAgain(left []rerouted) {
 			if refused[i] || !known || remote[i].Refused(i) {
 				l.waiter.refuse(l.number)
 			}
-			if !known || refused[i] && !fits { // the source of a dead letter tries again
+			if !known || retry[i] { // the source of a dead letter tries again
 				l.waiter.acks.Unknown.Store(true)
 			}
 			l.waiter.miss(l.number, missed[i]+remote[i].Missed(i), l.payload)

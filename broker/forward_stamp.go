@@ -3,6 +3,7 @@ package broker
 import (
 	"math/rand/v2"
 
+	"amqpd/broker/internal/fate"
 	"amqpd/broker/internal/forwardwire"
 	"amqpd/mirror"
 )
@@ -58,6 +59,7 @@ func (q *localQueue) publishStamped(t *batch, m *batchMessage, stamp uint64) {
 	}
 	if q.receipts.Has(t.origin, stamp) {
 		m.routed, m.logged = true, true
+		t.b.stats.drops.Add(fate.Resent, 1)
 		return
 	}
 	byOthers := m.refused

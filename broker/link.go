@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/fate"
 	"amqpd/broker/internal/job"
 	"amqpd/broker/internal/match"
 	"amqpd/cluster/meta"
@@ -55,6 +56,10 @@ func (h jobHost) MayMove() bool { return h.moves.IsOpen() }
 
 func (h jobHost) Record(ctx context.Context, timeout time.Duration, c meta.Command) error {
 	return h.record(ctx, timeout, c)
+}
+
+func (h jobHost) DeleteOrphans(view *meta.View, ids []uint64) {
+	h.workers.deletions.Add(func(t *batch) { t.tryToDelete(ids, condition{parametersOf: view, reason: fate.LinkRemoved}) })
 }
 
 func (h jobHost) Policies(view *meta.View, vhost string) (*policy.Matcher, bool) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"amqpd/broker/internal/defs"
+	"amqpd/broker/internal/fate"
 	"amqpd/broker/internal/match"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/seqrange"
@@ -275,6 +276,7 @@ func (q *localQueue) dropTransient(t *batch) {
 	if q.core.Unlogged() == 0 {
 		return
 	}
+	q.b.stats.drops.Add(fate.Unlogged, q.core.Unlogged())
 	q.receipts = nil // some may be for these messages
 	var gone []store.Range
 	for e := range q.core.Entries() {

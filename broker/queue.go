@@ -165,8 +165,9 @@ type localQueue struct {
 	syncWatched     bool     // guarded by mu: it is listed in Broker.syncWatch
 	dying           bool     // guarded by mu: expired and scheduled for deletion
 
-	retirement retirement // guarded by mu
-	endReason  fate.End   // guarded by mu: of the delete that is pending or committed
+	retirement    retirement // guarded by mu
+	endReason     fate.Cause // guarded by mu: of the delete that is pending or committed
+	lettersBefore uint64     // guarded by mu: no later entry has been dead-lettered by this leader
 
 	timer timer.Timer[*batch] // next expiry of a message or of the queue
 
@@ -208,7 +209,7 @@ func newLocalQueue(r *queueRef, core *queue.Queue) *localQueue {
 	s, policies := r.settings()
 	q := &localQueue{queueRef: r, b: b, core: core, usage: pace.Usage{Active: b.clock()}}
 	if r.def.Load().Retired() {
-		q.retirement = retiredEarlier
+		q.retirement, q.endReason = retiredEarlier, fate.Retired
 	}
 	core.SetSource(q)
 	q.keep(&s, policies)
@@ -246,14 +247,17 @@ func (q *localQueue) begin() {
 
 // publish enqueues the chain of messages that starts at link first.
 func (q *localQueue) publish(t *batch, first int32) {
-	q.lockFor(t.use)
+	if !q.lockToPublish(t) {
+		t.refuseChain(first)
+		return
+	}
 	q.publishLocked(t, first)
 	q.mu.Unlock()
 }
 
 // publishLocked is like publish, for a transaction that already holds mu.
 func (q *localQueue) publishLocked(t *batch, first int32) {
-	if q.closed() {
+	if q.closed() && !q.takesRestored(&t.msgs[t.links[first].msg]) {
 		if q.moved {
 			t.forwardChain(q.queueRef, first)
 		} else {
@@ -547,8 +551,7 @@ func (q *localQueue) remove(t *batch) (ready int, consumers []*consumer) {
 		q.b.store.DropQueue(q.core.ID())
 	}
 	q.endLeader(t)
-	q.releaseFromQuota(t)
-	q.dropDeadLetters(t)
+	q.endLetters(t)
 	q.dropRepairs()
 	q.dropCold()
 	q.reportLocked()
@@ -585,11 +588,13 @@ func (q *localQueue) configure(t *batch) {
 // park adds n messages of the given total size to the count of waiting dead letters. Both may be
 // negative. REQUIRES mu.
 func (q *localQueue) park(n int, size int64) {
-	q.core.Park(n, size)
 	if q.delays == nil {
 		q.b.stats.deadLettersWaiting.Add(int64(n))
 	}
-	q.touchLocked()
+	if !q.gone {
+		q.core.Park(n, size)
+		q.touchLocked()
+	}
 }
 
 // extent returns the next sequence number and the current number of messages that do not wait.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"amqpd/broker/internal/fate"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/procstat"
 	"amqpd/broker/internal/timer"
@@ -26,7 +27,7 @@ import (
 // counted as damaged.
 func (b *Broker) unreadable(err error, where ...slog.Attr) (lost bool) {
 	if lost = store.Lost(err); lost {
-		b.stats.damaged.Add(1)
+		b.stats.drops.Add(fate.Damaged, 1)
 	}
 	b.log.LogAttrs(context.Background(), slog.LevelError, "message cannot be read",
 		append(where, slog.Bool("lost", lost), slog.Any("error", err))...)
@@ -39,7 +40,7 @@ func (q *localQueue) unreadable(d *queue.Delivery, taken bool, err error) (lost 
 	lost = q.b.unreadable(err, slog.String("vhost", q.vhost.name), slog.String("queue", q.name),
 		slog.Uint64("seq", d.Seq), slog.Any("position", d.Pos))
 	if taken && !lost {
-		q.b.stats.damaged.Add(1)
+		q.b.stats.drops.Add(fate.Damaged, 1)
 	}
 	return lost || taken
 }
@@ -71,7 +72,7 @@ func (q *localQueue) readForGet(t *batch, d *queue.Delivery, noAck bool) (payloa
 // DamagedMessages returns the number of unreadable messages that were missing at the start, or that queues have
 // dropped and streams have given up since.
 func (b *Broker) DamagedMessages() uint64 {
-	return b.stats.damaged.Load() + uint64(b.store.Missing()) + b.streams.set.Load().LostMessages()
+	return b.stats.drops[fate.Damaged].Load() + uint64(b.store.Missing()) + b.streams.set.Load().LostMessages()
 }
 
 // A message that is damaged on this node's disk is fetched from a replica and written back:

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/fate"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/timer"
@@ -30,7 +31,10 @@ type condition struct {
 	ifUnused bool // it has no consumer
 	idle     bool // it has been unused for its x-expires, or is retired
 
-	reason fate.End // why the broker deletes it unasked; not part of the precondition
+	// The delete is void if the queue's bindings, or any parameters, differ from those in these views. Both may be nil.
+	bindingsOf, parametersOf *meta.View
+
+	reason fate.Cause // why the broker deletes it unasked; not part of the precondition
 }
 
 // Reasons why a condition does not hold.
@@ -69,6 +73,7 @@ func (c condition) forbids() (u use) {
 type barrier struct {
 	forbids use
 	decided chan struct{} // closed when the barrier is lifted
+	since   time.Time
 }
 
 // check returns why the condition does not hold, or nil. REQUIRES mu.
@@ -98,6 +103,40 @@ func (q *localQueue) lockFor(u use) {
 	}
 }
 
+// forwardBarrierWait is the age up to which the barrier of a delete makes forwarded messages wait.
+const forwardBarrierWait = 400 * time.Millisecond
+
+// lockToPublish is lockFor(t.use). One goroutine publishes the forwarded messages for all queues, so for those it
+// returns false, without the lock, if a delete stays undecided.
+func (q *localQueue) lockToPublish(t *batch) bool {
+	q.mu.Lock()
+	for q.barrier != nil && q.barrier.forbids&t.use != 0 && q.b.node.Context().Err() == nil {
+		seal := q.barrier
+		var late <-chan time.Time
+		if q.deleting&t.use == toForward {
+			late = time.After(forwardBarrierWait - time.Since(seal.since))
+		}
+		q.mu.Unlock()
+		select {
+		case <-seal.decided:
+		case <-q.b.node.Context().Done():
+		case <-late:
+			return false
+		}
+		q.mu.Lock()
+	}
+	return true
+}
+
+// refuseChain nacks the chain of messages that starts at link first, in such a way that the source of a dead letter retries.
+func (t *batch) refuseChain(first int32) {
+	for i := first; i >= 0; i = t.links[i].next {
+		m := &t.msgs[t.links[i].msg]
+		m.routed, m.refused, m.nodeDown = true, true, true
+		t.b.stats.drops.Add(fate.DeletePending, oneIf(!m.verbatim))
+	}
+}
+
 // wait blocks until the barrier is lifted or the broker stops.
 func (s *barrier) wait(b *Broker) {
 	select {
@@ -121,11 +160,17 @@ func (q *localQueue) beginDelete(c condition, now int64) (end meta.QueueEnd, err
 		return end, err
 	}
 	endsWithNode := !q.durable && !q.replicated.Load() && q.b.life.held.halting.Load()
-	end = meta.QueueEnd{Queue: q.id, Epoch: q.ownEpoch(), Retire: q.owes(now) && !endsWithNode}
-	if end.Retire && (q.retirement != inService || !q.b.node.Allows(peer.FeatureQueueEnds)) {
+	end = meta.QueueEnd{Queue: q.id, Epoch: q.ownEpoch(), Retire: q.owes(now, c.reason) && !endsWithNode}
+	if end.Retire && (q.retirement != inService || q.delays != nil || !q.b.node.Allows(peer.FeatureQueueEnds)) {
 		return end, errOwes
 	}
-	if q.retirement != retiredHere {
+	if end.Retire {
+		end.OwedBefore = q.mayOweBefore(c.reason)
+	}
+	if c.bindingsOf != nil {
+		end.Bindings = c.bindingsOf.BindingsSum(q.id)
+	}
+	if q.retirement == inService {
 		q.endReason = c.reason
 	}
 	q.deleting |= c.forbids()
@@ -181,6 +226,10 @@ func (d *deletion) add(q *localQueue, now int64) error {
 func (d *deletion) commit(t *batch) (todo followUp, stay []*localQueue, err error) {
 	if t.b.cluster != nil && slices.ContainsFunc(d.queues, (*localQueue).hasDeadLettered) {
 		t.b.awaitDurable(t.b.store.End()) // the Raft log must not lose the source before this disk has the targets' entries
+	}
+	d.command.Reason = d.condition.reason.String()
+	if d.condition.parametersOf != nil {
+		d.command.Parameters = d.condition.parametersOf.ParametersSum()
 	}
 	todo, err = d.propose(t)
 	if errors.Is(err, cluster.ErrUnknown) && d.condition.forbids() != 0 {
@@ -265,7 +314,7 @@ func (q *localQueue) updateBarrier() {
 		q.barrier = nil
 	}
 	if forbids != 0 {
-		q.barrier = &barrier{forbids: forbids, decided: make(chan struct{})}
+		q.barrier = &barrier{forbids: forbids, decided: make(chan struct{}), since: time.Now()}
 	}
 }
 
@@ -341,6 +390,67 @@ func (b *Broker) deleteAll(queues []*localQueue, t *batch, c condition) {
 			b.timers.Set(retry, t.now+deleteRetry)
 		}
 		b.finish(t, todo, nil)
+	}
+}
+
+// tryToDelete makes one attempt to delete those of the queues that this node leads, and for which the condition holds.
+func (t *batch) tryToDelete(ids []uint64, c condition) {
+	var queues []*localQueue
+	for _, id := range ids {
+		q := t.b.ledQueue(id)
+		if q != nil && len(queues) < peer.CommandsPerProposal {
+			queues = append(queues, q)
+		}
+	}
+	todo, _, _ := t.b.proposeDeleteAll(queues, t, c)
+	t.b.finish(t, todo, nil)
+}
+
+// endCommand returns the command that ends the queue without a word from its leader, which may be down. It does nothing
+// after a failover.
+func (r *queueRef) endCommand(why fate.Cause) meta.Command {
+	b := r.vhost.b
+	if !b.node.Allows(peer.FeatureQueueEnds) {
+		return meta.DeleteQueue{Vhost: r.vhost.name, Name: r.name, ID: r.id}
+	}
+	end := meta.QueueEnd{Queue: r.id, Retire: r.mayOwe()}
+	p, placed := b.state.View().Placement(r.id)
+	if placed {
+		end.Epoch = p.Epoch
+	}
+	return meta.EndQueues{Ends: []meta.QueueEnd{end}, Reason: why.String()}
+}
+
+// noteEnds tells the local queues that a command removes why it does, unless a client has asked. command is nil for a
+// snapshot. Call it before the queues are removed. REQUIRES definitions.
+func (t *batch) noteEnds(command meta.Command, removed []*meta.Queue) {
+	if len(removed) == 0 {
+		return
+	}
+	var why fate.Cause
+	for _, c := range defs.Flatten(command, nil) {
+		switch c := c.(type) {
+		case meta.EndQueues:
+			why = fate.CauseNamed(c.Reason)
+		case meta.ExpireNode, meta.FenceNode, nil:
+			why = fate.NodeExpired
+		}
+	}
+	for _, d := range removed {
+		v := t.b.vhost(d.Vhost)
+		if why == 0 || v == nil || (why == fate.NodeExpired && d.Durable) {
+			continue
+		}
+		r := v.queueOf(d)
+		if r == nil || r.here() == nil {
+			continue
+		}
+		q := r.here()
+		q.mu.Lock()
+		if q.retirement == inService || why == fate.NodeExpired {
+			q.endReason = why
+		}
+		q.mu.Unlock()
 	}
 }
 

@@ -206,12 +206,12 @@ func TestAutomaticDelete_IsCountedAndLogged(t *testing.T) {
 		k.bye()
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		got := maps.Collect(b.DeletedWithQueues())
-		if !maps.Equal(got, map[string]uint64{"expires": 2, "exclusive": 1, "auto_delete": 0, "no_members": 0}) {
+		got := dropped(b)
+		if !maps.Equal(got, map[string]uint64{"queue_expired": 2, "owner_closed": 1}) {
 			t.Errorf("counted %v", got)
 		}
 	})
-	if text := log.String(); strings.Count(text, "deleted automatically") != 1 || !strings.Contains(text, "queue=expiring reason=expires messages=2") {
+	if text := log.String(); strings.Count(text, "deleted automatically") != 1 || !strings.Contains(text, "queue=expiring reason=queue_expired messages=2") {
 		t.Errorf("the log has:\n%s", text)
 	}
 }

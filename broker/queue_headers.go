@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 
+	"amqpd/broker/internal/fate"
 	"amqpd/broker/internal/handling"
 	"amqpd/queue"
 	"amqpd/store"
@@ -13,8 +14,9 @@ import (
 // noHeaderRules reads no header.
 var noHeaderRules handling.Rules
 
-// warnOfRollback logs that a queue with prepared messages does not take one that is rolled back.
+// warnOfRollback counts and logs that a queue with prepared messages does not take one that is rolled back.
 func (r *queueRef) warnOfRollback() {
+	r.vhost.b.stats.drops.Add(fate.RolledBack, 1)
 	r.warn("dropped a message", "it expired undecided before it was moved here, which counts as a rollback")
 }
 

@@ -1,9 +1,16 @@
 package broker
 
 import (
+	"cmp"
 	"log/slog"
+	"math/bits"
+	"slices"
 
+	"amqpd/broker/internal/fate"
+	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/seqrange"
 	"amqpd/cluster/meta"
+	"amqpd/store"
 )
 
 // A queue that ends while it owes dead letters is retired instead of deleted (meta.QueueEnd). For clients it is gone,
@@ -17,23 +24,68 @@ type retirement uint8
 
 const (
 	inService retirement = iota
-	// retiredHere means that this leader has retired it. It owes only the ready messages that are due.
+	// retiredHere means that this leader was serving it when it was retired.
 	retiredHere
-	// retiredEarlier means that an earlier leader or process has. Its dead letters are ready messages again, and nothing
-	// tells them from others that it had yet to drop, so it owes them all.
+	// retiredEarlier means that an earlier leader or process was. Its dead letters are ready messages again; see owedBefore.
 	retiredEarlier
 )
 
 // retiredPause is the time between two checks of a retired queue, in milliseconds.
 const retiredPause = 1000
 
+// retiredStep is the number of messages that dropUnowed drops with one lock.
+const retiredStep = 4096
+
 // hasLetters reports whether dead letters have left the queue and not arrived yet. REQUIRES mu.
 func (q *localQueue) hasLetters() bool { return len(q.waiting) > 0 || q.underway > 0 }
 
-// owes reports whether deleting the queue would lose a message that belongs in another. REQUIRES mu.
-func (q *localQueue) owes(now int64) bool {
-	inherited := q.retirement == retiredEarlier && q.deadLetterTo.on && q.core.Ready() > 0
+// owes reports whether deleting the queue, for the given cause, would lose a message that belongs in another. REQUIRES mu.
+func (q *localQueue) owes(now int64, why fate.Cause) bool {
+	inherited := q.core.Ready() > 0 && q.oldestEntry().Seq < q.owedBefore(why)
 	return inherited || q.hasLetters() || q.core.HasDue(now)
+}
+
+// owedBefore returns the sequence number below which ready messages may be dead letters of an earlier leader or process.
+// No disk records a rejection before its dead letter has arrived, so all that a consumer may have had are in doubt,
+// unless the retirement has recorded a bound. REQUIRES mu.
+func (q *localQueue) owedBefore(why fate.Cause) uint64 {
+	delivered := min(q.deliveredBefore, q.inheritedBefore)
+	switch {
+	case !q.deadLetterTo.on:
+		return 0
+	case q.retirement == retiredEarlier:
+		return cmp.Or(q.def.Load().OwedBefore(), delivered)
+	case q.retirement == retiredHere:
+		why = q.endReason
+	}
+	delaysJobs := why == fate.QueueExpired && q.oldestEntry().Expiry != 0 // they must not leave early
+	if why == 0 || delaysJobs || !q.b.node.Allows(peer.FeatureQueueEnds) {
+		return 0
+	}
+	return delivered
+}
+
+// oldestEntry returns the message with the lowest sequence number, or the zero value. REQUIRES mu.
+func (q *localQueue) oldestEntry() store.Entry {
+	for e := range q.core.Entries() {
+		return e
+	}
+	return store.Entry{}
+}
+
+// mayOweBefore returns meta.QueueEnd.OwedBefore. REQUIRES mu.
+func (q *localQueue) mayOweBefore(why fate.Cause) uint64 {
+	before := max(1, q.lettersBefore, q.owedBefore(why))
+	if q.core.Unacked() > 0 { // they may yet be rejected
+		before = max(before, min(q.core.Delivered(), q.core.NextSeq()))
+	}
+	return before
+}
+
+// mayOwe reports whether a node must retire the queue, if it ends it without asking the leader.
+func (r *queueRef) mayOwe() bool {
+	s, _ := r.settings()
+	return s.DeadLetter && !r.vhost.b.isLost(r)
 }
 
 // closed reports whether the queue takes no more messages or consumers. REQUIRES mu.
@@ -92,15 +144,81 @@ func (q *localQueue) retire(t *batch) (ready int, consumers []*consumer) {
 // drainRetired takes the next step towards the deletion of a retired queue. REQUIRES mu.
 func (q *localQueue) drainRetired(t *batch) {
 	switch {
-	case q.core.Suspended(), q.core.HasDue(t.now):
-	case !q.owes(t.now):
+	case q.core.Suspended(), q.core.HasDue(t.now), q.awaitsRestore():
+	case !q.owes(t.now, q.endReason):
 		t.fx.Delete = true
-	case q.retirement == retiredHere:
+	case q.owedBefore(q.endReason) == 0:
 		q.noteDeleted(q.core.Purge(t.now, &t.fx))
+	case q.dropUnowed(t):
+		q.armed = t.now
+		q.b.timers.Set(&q.timer, t.now)
 	case q.underway == 0:
 		q.core.RejectReady(t.now, &t.fx)
 	}
 	t.perform(q)
+}
+
+// dropUnowed drops a batch of the ready messages that are neither owed nor due, and reports whether it found any.
+// REQUIRES mu.
+func (q *localQueue) dropUnowed(t *batch) bool {
+	for from := q.owedBefore(q.endReason); ; {
+		seqs := q.entriesFrom(from)
+		if len(seqs) == 0 {
+			return false
+		}
+		from = slices.Max(seqs) + 1
+		seqs = q.core.Withhold(t.now, seqs)
+		if len(seqs) == 0 {
+			continue
+		}
+		var gone []store.Range
+		for _, seq := range seqs {
+			gone = seqrange.Append(gone, seq)
+		}
+		q.core.Remove(gone, &t.fx)
+		q.noteDeleted(len(seqs))
+		return true
+	}
+}
+
+// entriesFrom returns the sequence numbers of about retiredStep entries, beginning at from. REQUIRES mu.
+func (q *localQueue) entriesFrom(from uint64) (seqs []uint64) {
+	for block, set := range q.core.Live(from) {
+		for ; set != 0; set &= set - 1 {
+			seq := 64*block + uint64(bits.TrailingZeros64(set))
+			if seq >= from {
+				seqs = append(seqs, seq)
+			}
+		}
+		if len(seqs) >= retiredStep {
+			break
+		}
+	}
+	return seqs
+}
+
+// awaitsRestore reports whether the queue is a retired one that a restore is filling. REQUIRES mu.
+func (q *localQueue) awaitsRestore() bool {
+	return !q.gone && q.def.Load().OwedBefore() == meta.AllOwed && q.b.state.View().Restoring()
+}
+
+// takesRestored reports whether a closed queue takes m, as one of its dead letters from a backup. REQUIRES mu.
+func (q *localQueue) takesRestored(m *batchMessage) bool { return m.restored && q.awaitsRestore() }
+
+// lettersOutliveIt reports whether the dead letters of a queue that is gone keep waiting for their targets, in memory. That
+// is so if the cluster has deleted it without this node, or they have left it while its end was being committed. REQUIRES mu.
+func (q *localQueue) lettersOutliveIt() bool {
+	unasked := q.endReason == fate.NodeExpired || (q.endReason != 0 && q.retirement == inService)
+	return unasked && !q.moved && q.delays == nil && !q.deadLetterTo.atLeastOnce
+}
+
+// endLetters deals with the waiting dead letters of a queue that is deleted. REQUIRES mu.
+func (q *localQueue) endLetters(t *batch) {
+	q.ending.Store(true)
+	if !q.lettersOutliveIt() {
+		q.releaseFromQuota(t)
+		q.noteDeleted(q.dropDeadLetters(t))
+	}
 }
 
 // deadline returns when the queue needs its next tick, or 0. REQUIRES mu.

@@ -6,6 +6,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/clientid"
+	"amqpd/broker/internal/fate"
 	"amqpd/broker/internal/footprint"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/refuse"
@@ -132,10 +133,10 @@ func (n *namedClient) SetExpires(queue string, d time.Duration) error {
 
 func (n *namedClient) Discard(queue string) error {
 	return n.changeQueue(amqp.MethodQueueDelete, queue, func(q *queueRef) error {
-		if q == nil {
-			return nil
+		var err error
+		for q != nil && !q.removed.Load() && err == nil { // once for each epoch
+			err = n.c.b.change(n.c.batch, q.endCommand(fate.SessionEnded))
 		}
-		err := n.c.b.change(n.c.batch, meta.DeleteQueue{Vhost: q.vhost.name, Name: q.name, ID: q.id})
 		if errors.Is(err, meta.ErrNotFound) {
 			return nil
 		}

@@ -34,15 +34,13 @@ func (h expiryHost) Consumers(id uint64) (n int, consumed, led bool) {
 	return n, q.consumed.Load(), true
 }
 
-func (h expiryHost) DeleteIfUnused(ids []uint64) {
-	var queues []*localQueue
-	for _, id := range ids {
-		if q := h.b.ledQueue(id); q != nil {
-			queues = append(queues, q)
-		}
-	}
+func (h expiryHost) MayOwe(id uint64) bool {
+	q := h.b.queueByID(id)
+	return q != nil && q.mayOwe()
+}
+
+func (h expiryHost) DeleteIfUnused(view *meta.View, ids []uint64) {
 	t := h.b.acquire()
 	defer h.b.release(t)
-	todo, _, _ := h.b.proposeDeleteAll(queues, t, condition{ifUnused: true, reason: fate.NoMembers})
-	h.b.finish(t, todo, nil)
+	t.tryToDelete(ids, condition{ifUnused: true, bindingsOf: view, reason: fate.NoMembers})
 }

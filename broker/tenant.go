@@ -10,6 +10,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/diskuse"
+	"amqpd/broker/internal/fate"
 	"amqpd/broker/internal/handling"
 	"amqpd/broker/internal/tenant"
 	"amqpd/exchange"
@@ -53,6 +54,7 @@ func (v *vhost) ifRoom(m *batchMessage, queues []*queueRef, warning string) []*q
 	if v.space().CopyNow(len(queues), m.storedSize()) {
 		return queues
 	}
+	v.b.stats.drops.Add(fate.NoRoom, len(queues))
 	queues[0].warn(warning, "the virtual host has reached max-stored-bytes")
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/auth"
+	"amqpd/broker/internal/fate"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/refuse"
 	"amqpd/broker/internal/topicsub"
@@ -105,6 +106,14 @@ func (k topicSubscriber) Consumers(queue string) (n uint32, err error) {
 		_, n, _, err = k.ch.counters(q)
 	}
 	return n, err
+}
+
+func (k topicSubscriber) EndCommand(d *meta.Queue) meta.Command {
+	q := k.ch.c.b.queueByID(d.ID)
+	if q == nil { // the command fails, and the client starts over
+		return meta.DeleteQueue{Vhost: d.Vhost, Name: d.Name, ID: d.ID}
+	}
+	return q.endCommand(fate.SubscriptionChanged)
 }
 
 // authorizeSubscriber checks that the user may read a subscription's topic, unless that is the zero value.

@@ -3,7 +3,6 @@ package broker
 import (
 	"bytes"
 	"cmp"
-	"iter"
 	"log/slog"
 	"slices"
 	"time"
@@ -30,15 +29,34 @@ func DiscardReasons() []string { return slices.Clone(fate.Reasons[:]) }
 // Discards returns the counts of this node's queues as of the last call of Totals.
 func (b *Broker) Discards() Discards { return b.stats.discards.Sum() }
 
-// DeletedWithQueues yields, by reason, the number of messages in the queues that this node has deleted by itself.
-func (b *Broker) DeletedWithQueues() iter.Seq2[string, uint64] { return b.stats.ends.All }
+// Dropped yields every reason for which this node drops messages, with their number. It begins with DiscardReasons, which
+// leave out dead letters here and are as of the last call of Totals.
+func (b *Broker) Dropped(yield func(reason string, messages uint64) bool) {
+	discards := b.Discards()
+	for i, reason := range fate.Reasons {
+		if !yield(reason, discards.All[i]-min(discards.DeadLettered[i], discards.All[i])) {
+			return
+		}
+	}
+	countedElsewhere := map[fate.Cause]uint64{
+		fate.SlowSubscriber:  b.taps.dropped.Load(),
+		fate.Damaged:         b.DamagedMessages(),
+		fate.Retention:       b.streams.set.Load().ExpiredMessages(),
+		fate.RetainedExpired: b.table.Expired(),
+	}
+	for cause, n := range b.stats.drops.All {
+		if !yield(cause.String(), cmp.Or(countedElsewhere[cause], n)) {
+			return
+		}
+	}
+}
 
 // noteDeleted records that n messages end with the queue, unless a client has asked for that. REQUIRES mu.
 func (q *localQueue) noteDeleted(n int) {
 	if n == 0 || q.endReason == 0 {
 		return
 	}
-	q.b.stats.ends[q.endReason].Add(uint64(n))
+	q.b.stats.drops.Add(q.endReason, n)
 	if q.durable {
 		q.b.log.Warn("a durable queue was deleted automatically with its messages", slog.String("vhost", q.vhost.name),
 			slog.String("queue", q.name), slog.String("reason", q.endReason.String()), slog.Int("messages", n))
@@ -118,6 +136,9 @@ func (c *conn) noteUnroutable(now int64, msgs []batchMessage) {
 		for n < len(msgs) && msgs[n].unroutable() && msgs[n].mandatory == m.mandatory && bytes.Equal(msgs[n].env, m.env) {
 			n++
 		}
+		if !m.mandatory {
+			c.b.stats.drops.Add(fate.NoRoute, n)
+		}
 		name, key, _ := amqp.SplitEnvelope(m.env)
 		if x == nil || x.Name != string(name) {
 			x = c.vhost.exchanges.Find(string(name))
@@ -144,6 +165,7 @@ func (t *batch) noteIfUnroutable(exchange string, m *batchMessage, queues []*que
 	}
 	q := m.deadLetter.q
 	q.unrouted.Add(1)
+	t.b.stats.drops.Add(fate.NoRoute, 1)
 	e := q.traceEvent("unroutable")
 	e.Reason, e.Client = "dropped", fate.Client{Protocol: "internal", DeadLetteredBy: e.Queue}
 	_, key, _ := amqp.SplitEnvelope(m.env)

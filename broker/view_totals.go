@@ -26,7 +26,7 @@ type stats struct {
 	ledger       ledger
 	kinds        kindLedger
 	discards     fate.Ledger
-	ends         fate.Ends
+	drops        fate.Drops
 	departed     pace.Departed
 	totalsCursor totalsCursor
 	churn        churn
@@ -36,7 +36,6 @@ type stats struct {
 	sizes        sizeCounters
 	process      procstat.Cache[Link]
 
-	damaged              atomic.Uint64 // unreadable messages that were dropped
 	deadLettersConfirmed atomic.Uint64 // at-least-once dead letters that have arrived
 	deadLettersWaiting   atomic.Int64  // dead letters in retry lists
 }

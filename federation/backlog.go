@@ -147,14 +147,28 @@ func (l *exchangeLink) retire(ctx context.Context, s *session, queue string, for
 	return cmp.Or(err, errAgain)
 }
 
-// deleteIfEmpty deletes an outdated queue, or leaves it to the next session. A quorum queue answers if-empty by closing
-// the connection, so it is deleted without.
+// deleteIfEmpty deletes an outdated queue, or leaves it to the next session. RabbitMQ answers if-empty for a quorum
+// queue by closing the connection, so the next session deletes it without.
 func (l *exchangeLink) deleteIfEmpty(ctx context.Context, up *link.Conn, queue string) error {
-	err := l.call(ctx, up, &amqp.QueueDelete{Queue: queue, IfEmpty: l.queueType != "quorum" && !l.noIfEmpty})
+	err := l.deleteQueue(ctx, up, queue, !l.noIfEmpty)
 	refusal, refused := errors.AsType[*amqp.Error](err)
 	l.noIfEmpty = refused && refusal.Code == amqp.CodeNotImplemented
 	if l.noIfEmpty || refusedFor(err, "not empty") {
 		return nil
+	}
+	return err
+}
+
+// deleteQueue deletes a queue upstream, and warns if it had messages.
+func (l *exchangeLink) deleteQueue(ctx context.Context, up *link.Conn, queue string, ifEmpty bool) error {
+	err := l.owner.Gate(ctx)
+	if err != nil {
+		return err
+	}
+	var deleted amqp.QueueDeleteOk
+	err = up.Call(ctx, &amqp.QueueDelete{Queue: queue, IfEmpty: ifEmpty}, &deleted)
+	if deleted.MessageCount > 0 {
+		l.log.Warn("deleted the queue of a federation link from its upstream, with its messages", "queue", queue, "messages", deleted.MessageCount)
 	}
 	return err
 }
@@ -183,7 +197,8 @@ func (l *exchangeLink) cleanUp(ctx context.Context) error {
 		if err := l.deleteHelpers(ctx, up, name); err != nil {
 			return err
 		}
-		if err := l.call(ctx, up, &amqp.QueueDelete{Queue: name}, &amqp.QueueDelete{Queue: interimName(name)}); err != nil {
+		err = cmp.Or(l.deleteQueue(ctx, up, name, false), l.deleteQueue(ctx, up, interimName(name), false))
+		if err != nil {
 			return err
 		}
 	}

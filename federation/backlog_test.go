@@ -89,7 +89,6 @@ func TestExchangeLink_KeepsALateMessageOfItsOutdatedQueue(t *testing.T) {
 			for _, ttl := range []int64{3_600_000, 7_200_000} {
 				value := fmt.Appendf(nil, `{"uri":"amqp://%s","exchange":"amq.direct","reconnect-delay":0,"queue-type":%q,"message-ttl":%d}`,
 					l.Addr(), kind, ttl)
-				kind = "classic" // so the link does not know the type of the outdated queue
 				must(b.Apply(meta.PutParameter{Parameter: meta.Parameter{Vhost: "/", Component: ComponentUpstream, Name: "u", Value: value}}))
 				for began := time.Now(); backlogTTL(b) != ttl; time.Sleep(time.Millisecond) {
 					if time.Since(began) > time.Minute {

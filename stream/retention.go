@@ -159,9 +159,13 @@ func (l *Log) expired(now int64, ready func(next *segment) bool) (n int, keep *r
 	return n, nil
 }
 
+// ExpiredMessages returns the number of messages that retention has removed from this node's replicas since Open.
+func (s *Set) ExpiredMessages() uint64 { return s.expiredMessages.Load() }
+
 // removeOldest takes n segments out of the log. The caller holds mu.
 func (l *Log) removeOldest(n int) (removed []*segment) {
 	removed = slices.Clone(l.segments[:n])
+	l.set.expiredMessages.Add(l.segments[n].ordinal - l.segments[0].ordinal)
 	for _, g := range removed {
 		l.bytes -= g.bytes
 		g.gone.Store(true)

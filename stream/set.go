@@ -67,7 +67,7 @@ type Set struct {
 	tailBytes                             atomic.Int64
 	appended                              atomic.Uint64
 	damaged, repaired, skipped, overtaken atomic.Uint64
-	lostMessages                          atomic.Uint64
+	lostMessages, expiredMessages         atomic.Uint64
 
 	stop      chan struct{}
 	closeOnce sync.Once

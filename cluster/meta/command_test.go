@@ -74,7 +74,7 @@ var samples = []Command{
 	AdoptQueues{"n@h"},
 	SetQueueArguments{"v", "q", 300, amqp.Table{{Key: "a", Value: amqp.Long(6)}}, amqp.Table{{Key: "b", Value: amqp.Long(7)}}, []string{"a"}, nil},
 	DeleteQueues{[]uint64{300, 301}},
-	EndQueues{[]QueueEnd{{Queue: 300, Epoch: 301, Retire: true}}},
+	EndQueues{[]QueueEnd{{Queue: 300, Epoch: 301, Retire: true, OwedBefore: 302, Bindings: 303}}, "reason", 304},
 	SpreadQueues{},
 	SyncQueue{"v", "q", 300, true, Found{1 << 63, "p", "o"}},
 	AimQueues{"v", 1 << 63, []Aim{{"p", "o", []uint64{300, 301}}}},

@@ -266,6 +266,9 @@ func (im *importer) queue(it *item) []Command {
 		return nil
 	}
 	q.Arguments = policy.WithoutUndefinedType(it.table("arguments"))
+	if q.Retired() {
+		q.Arguments = q.Arguments.With(owedArgument, amqp.Long(AllOwed))
+	}
 	if kind := it.textOr("type", ""); kind != "" && kind != policy.Classic.String() { // 3.13 and later
 		if _, ok := q.Arguments.Get(queueTypeArgument); !ok {
 			q.Arguments = q.Arguments.With(queueTypeArgument, amqp.LongStr(kind))

@@ -97,6 +97,27 @@ func (v *View) UsesDelayQueues() bool {
 	return set && v.cluster != nil
 }
 
+// DefersAutoDelete reports whether x outlasts its last binding although it is auto-delete, because it may hold delayed
+// messages. The leader of its delay queue deletes it, with EndQueues, once that is empty.
+func (v *View) DefersAutoDelete(x *Exchange) bool {
+	return x.AutoDelete && x.Type == delayedMessage && (v.cluster == nil || v.UsesQueueEnds())
+}
+
+// standaloneDelayQueue returns the delay queue of the exchange with the given ID, on a node that defines none.
+func (v *View) standaloneDelayQueue(id uint64) (*Queue, bool) {
+	if v.cluster != nil || id == 0 {
+		return nil, false
+	}
+	for vhost := range v.Vhosts() {
+		for x := range v.Exchanges(vhost.Name) {
+			if x.ID == id {
+				return DelayQueueOf(x), true
+			}
+		}
+	}
+	return nil, false
+}
+
 // delayQueuesLedBy returns the number of delay queues that a node leads.
 func (v *View) delayQueuesLedBy(number uint8) (n int) {
 	for _, id := range v.summary().delayQueues {

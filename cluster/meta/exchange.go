@@ -122,13 +122,13 @@ func (t *txn) dropExchanges(v *vhostState, x *Exchange) {
 		t.dropBindings(v, collect(v.bindingsFrom(x.Name)))
 		to := collect(v.bindingsTo(destinationExchange, x.Name))
 		t.dropBindings(v, to)
-		toDelete = append(toDelete, v.orphans(to)...)
+		toDelete = append(toDelete, t.orphans(v, to)...)
 	}
 }
 
 // dropOrphans removes the auto-delete exchanges whose last bindings were among gone.
 func (t *txn) dropOrphans(v *vhostState, gone []*Binding) {
-	for _, x := range v.orphans(gone) {
+	for _, x := range t.orphans(v, gone) {
 		t.dropExchanges(v, x)
 	}
 }
@@ -137,7 +137,7 @@ func (t *txn) dropOrphans(v *vhostState, gone []*Binding) {
 //
 // No exchange is dropped twice. An exchange can be an orphan of two sets of bindings only if it is
 // dropped in between, and then the lookup no longer finds it.
-func (v *vhostState) orphans(gone []*Binding) []*Exchange {
+func (t *txn) orphans(v *vhostState, gone []*Binding) []*Exchange {
 	var orphans []*Exchange
 	last := ""
 	for _, b := range gone { // sorted by source for each destination
@@ -146,7 +146,7 @@ func (v *vhostState) orphans(gone []*Binding) []*Exchange {
 		}
 		last = b.Source
 		x, ok := v.exchanges.get(b.Source)
-		if ok && x.AutoDelete && !v.isSource(x.Name) {
+		if ok && x.AutoDelete && !v.isSource(x.Name) && !t.next.DefersAutoDelete(x) {
 			orphans = append(orphans, x)
 		}
 	}

@@ -171,9 +171,6 @@ func (c PutQueue) apply(t *txn) error {
 		return err
 	}
 	q.ID, q.DelaysFor = t.newID(), ""
-	if q.Retired() { // it comes from a backup, and would be deleted before its messages are restored
-		q.Arguments = q.Arguments.Without(retiredArgument)
-	}
 	q.Vhost = v.info.Name // share the string
 	q.Durable = q.Durable && !q.Exclusive
 	t.putQueue(v, &q)

@@ -1,7 +1,10 @@
 package meta
 
 import (
+	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
+	"math"
 	"strings"
 
 	"amqpd/amqp"
@@ -10,7 +13,16 @@ import (
 // EndQueues deletes queues because of something that only their leaders know, such as that they have no consumer.
 // It skips a queue that is missing or has begun another epoch, because a later leader may know better. Result.Removed
 // lists the others. Applying it a second time changes nothing.
-type EndQueues struct{ Ends []QueueEnd }
+//
+// The end of a delay queue is that of its exchange, and is skipped if that has a binding. A standalone node names it by the
+// exchange's ID.
+type EndQueues struct {
+	Ends   []QueueEnd
+	Reason string // for the counters of the leaders; "" if a client has asked
+
+	// Parameters, unless 0, makes the command do nothing if View.ParametersSum differs.
+	Parameters uint64
+}
 
 // QueueEnd names a queue in EndQueues.
 type QueueEnd struct {
@@ -20,13 +32,21 @@ type QueueEnd struct {
 	// Retire keeps the queue's ID, placement and messages under a reserved name, because it still owes dead letters. Its
 	// name and bindings go as in a delete. The Result has the old definition in Removed, and the new one in Added.
 	Retire bool
+	// OwedBefore becomes Queue.OwedBefore of a retired queue.
+	OwedBefore uint64
+	// Bindings, unless 0, spares the queue if View.BindingsSum differs.
+	Bindings uint64
 }
 
-// A retired queue is an ordinary record with a name and an argument of its own, so every release can load it.
+// A retired queue is an ordinary record with a name and arguments of its own, so every release can load it.
 const (
 	RetiredPrefix   = "amq.retired."         // followed by its ID
 	retiredArgument = "x-amqpd-retired-from" // its former name
+	owedArgument    = "x-amqpd-owed-before"
 )
+
+// AllOwed is Queue.OwedBefore of a retired queue from a backup, whose messages get new sequence numbers.
+const AllOwed = math.MaxInt64
 
 // DeclaredName returns the name under which the queue was declared. That is Name, unless it is retired.
 func (q *Queue) DeclaredName() string {
@@ -43,8 +63,16 @@ func (q *Queue) DeclaredName() string {
 // Retired reports whether the queue has ended for clients, and exists only for its dead letters.
 func (q *Queue) Retired() bool { return q.DeclaredName() != q.Name }
 
+// OwedBefore returns a sequence number above those of a retired queue's dead letters. It is 0 if the queue was retired
+// without its leader.
+func (q *Queue) OwedBefore() uint64 {
+	value, _ := q.Arguments.Get(owedArgument)
+	seq, _ := value.Int()
+	return uint64(seq)
+}
+
 // retire implements QueueEnd.Retire.
-func (t *txn) retire(v *vhostState, q *Queue) {
+func (t *txn) retire(v *vhostState, q *Queue, owedBefore uint64) {
 	if q.Retired() {
 		return
 	}
@@ -57,6 +85,7 @@ func (t *txn) retire(v *vhostState, q *Queue) {
 	}
 	retired.AutoDelete = false
 	retired.Arguments = q.Arguments.Without("x-expires").With(retiredArgument, amqp.LongStr(q.Name))
+	retired.Arguments = retired.Arguments.With(owedArgument, amqp.Long(int64(owedBefore)))
 	t.putQueue(v, &retired)
 	if placed {
 		t.putPlacement(nil, new(*p))
@@ -79,7 +108,11 @@ func (c EndQueues) code(k *coder) Command {
 		k.uint64(&c.Ends[i].Queue)
 		k.uint32(&c.Ends[i].Epoch)
 		k.boolean(&c.Ends[i].Retire)
+		k.uint64(&c.Ends[i].OwedBefore)
+		k.uint64(&c.Ends[i].Bindings)
 	}
+	k.str(&c.Reason)
+	k.uint64(&c.Parameters)
 	return c
 }
 
@@ -91,31 +124,80 @@ func (c EndQueues) apply(t *txn) error {
 	if t.next.cluster != nil && !t.next.UsesQueueEnds() {
 		_ = PutGlobalParameter{Parameter: GlobalParameter{Name: queueEndsParameter, Value: []byte("true")}}.apply(t) // it fails only at the size limit
 	}
-	for _, end := range c.Ends {
+	for _, end := range c.valid(&t.next) {
 		q, exists := t.next.QueueByID(end.Queue)
-		if !exists || !end.current(t.next.Placement(end.Queue)) {
+		if !exists {
+			q, exists = t.next.standaloneDelayQueue(end.Queue)
+		}
+		if !exists {
 			continue
 		}
 		v, _ := t.vhost(q.Vhost)
-		if end.Retire {
-			t.retire(v, q)
-		} else {
+		switch {
+		case q.DelaysFor != "":
+			_ = DeleteExchange{Vhost: q.Vhost, Name: q.DelaysFor, IfUnused: true}.apply(t) // it fails if there is a new binding
+		case end.Retire:
+			t.retire(v, q, end.OwedBefore)
+		default:
 			t.dropQueue(v, q)
 		}
 	}
 	return nil
 }
 
-// current reports whether the queue is still in the epoch of e.
-func (e QueueEnd) current(p *Placement, placed bool) bool { return !placed || p.Epoch == e.Epoch }
-
-// AsOf returns the closest command that releases without EndQueues know. It compares the epochs with v, so it misses
-// a failover between v and its commit.
-func (c EndQueues) AsOf(v *View) (plain DeleteQueues) {
+// valid returns the ends for which v still is as their proposer has seen it.
+func (c EndQueues) valid(v *View) (ends []QueueEnd) {
+	if c.Parameters != 0 && c.Parameters != v.ParametersSum() {
+		return nil
+	}
 	for _, end := range c.Ends {
-		if !end.Retire && end.current(v.Placement(end.Queue)) {
+		p, placed := v.Placement(end.Queue)
+		failedOver := placed && p.Epoch != end.Epoch
+		rebound := end.Bindings != 0 && end.Bindings != v.BindingsSum(end.Queue)
+		if !failedOver && !rebound {
+			ends = append(ends, end)
+		}
+	}
+	return ends
+}
+
+// AsOf returns the closest command that releases without EndQueues know. It compares with v, so it misses a change between
+// v and its commit.
+func (c EndQueues) AsOf(v *View) (plain DeleteQueues) {
+	for _, end := range c.valid(v) {
+		if !end.Retire {
 			plain.IDs = append(plain.IDs, end.Queue)
 		}
 	}
 	return plain
+}
+
+// ParametersSum returns a checksum of what links are derived from: the parameters of all virtual hosts, and whether a
+// restore is running. It is never 0.
+func (v *View) ParametersSum() uint64 {
+	var k coder
+	k.boolean(new(v.Restoring()))
+	for vhost := range v.Vhosts() {
+		for p := range v.Parameters(vhost.Name) {
+			k.buf = append(k.buf, encodeRecord(p)...)
+		}
+	}
+	return nonZeroSum(k.buf)
+}
+
+// BindingsSum returns a checksum of the bindings to the queue with the given ID. It is never 0.
+func (v *View) BindingsSum(queue uint64) uint64 {
+	var keys []byte
+	q, exists := v.QueueByID(queue)
+	if exists {
+		for b := range v.BindingsTo(q.Vhost, destinationQueue, q.Name) {
+			keys = fmt.Appendf(keys, "%q%q%q", b.Source, b.Key, b.arguments)
+		}
+	}
+	return nonZeroSum(keys)
+}
+
+func nonZeroSum(data []byte) uint64 {
+	sum := sha256.Sum256(data)
+	return binary.BigEndian.Uint64(sum[:]) | 1
 }

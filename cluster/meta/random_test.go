@@ -214,7 +214,7 @@ var placers = map[int]func(t *rapid.T) Command{
 	55: func(*rapid.T) Command { return AddDelayQueues{} },
 	58: func(t *rapid.T) Command { return LeaveNode{anyNode.Draw(t, "node")} },
 	59: func(t *rapid.T) Command {
-		return EndQueues{[]QueueEnd{{Queue: rapid.Uint64Range(1, 9).Draw(t, "id"), Epoch: rapid.Uint32Range(1, 2).Draw(t, "epoch")}}}
+		return EndQueues{Ends: []QueueEnd{{Queue: rapid.Uint64Range(1, 9).Draw(t, "id"), Epoch: rapid.Uint32Range(1, 2).Draw(t, "epoch")}}}
 	},
 	57: func(t *rapid.T) Command {
 		id := anyNode.Draw(t, "node")

@@ -39,19 +39,22 @@ func (t *Table) ifCurrent(scope string, e *entry, f func()) {
 }
 
 // Sweep frees expired values and old tombstones, and asks for the rounds that newer tombstones need. Call
-// it from one goroutine, at intervals that are longer than a round usually takes.
-func (t *Table) Sweep(now int64) {
+// it from one goroutine, at intervals that are longer than a round usually takes. It returns the number of those values.
+func (t *Table) Sweep(now int64) (expired uint64) {
 	t.mu.Lock()
 	old := t.age()
 	if t.soonest > now && (old <= t.swept || t.buried <= t.swept) {
 		t.mu.Unlock()
-		return
+		return 0
 	}
 	t.swept, t.soonest = old, math.MaxInt64
 	all := t.snapshot()
 	t.mu.Unlock()
 	soonest := int64(math.MaxInt64)
 	for scope, e := range all {
+		if e.size > 0 && e.expired(now) {
+			expired++
+		}
 		switch {
 		case e.size == 0 && e.seq <= old, t.o.Alone && e.expired(now):
 			t.ifCurrent(scope, e, func() {
@@ -67,6 +70,7 @@ func (t *Table) Sweep(now int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.soonest = min(t.soonest, soonest)
+	return expired
 }
 
 // age advances stable, and returns the sequence number up to which tombstones may be dropped. REQUIRES mu.

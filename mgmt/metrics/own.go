@@ -27,7 +27,7 @@ var ownMetrics = []metric{
 	{ours, "log_disk_full", gauge, "", "", "1 while the message store is waiting for disk space or file descriptors", scalar(func(s *scrape) float64 { return truth(s.store.DiskFull) })},
 	{ours, "log_damage_total", counter, "places", "", "Damaged places found in the message store, including those found at startup", scalar(func(s *scrape) float64 { return float64(s.store.Damaged) })},
 	{ours, "messages_damaged_total", counter, "messages", "", "Messages that queues dropped or streams skip because they are damaged or missing on disk", scalar(func(s *scrape) float64 { return float64(s.broker.DamagedMessages()) })},
-	{ours, "messages_deleted_with_queue_total", counter, "messages", "", "Messages in queues that the node deleted by itself, by reason: expires, auto_delete, exclusive or no_members", several(deletedWithQueues)},
+	{ours, "messages_dropped_total", counter, "messages", "", "Messages that the node dropped without an acknowledgement, a purge or a delete, by reason", several(droppedByReason)},
 	{ours, "dead_letters_waiting", gauge, "messages", "", "Dead-lettered messages waiting for a target queue to accept them", scalar(func(s *scrape) float64 { return float64(s.broker.DeadLettersWaiting()) })},
 	{ours, "transfers", gauge, "transfers", "", "Transfers of messages between queues, by state: running or paused", several(transfersNow)},
 	{ours, "transfers_ended_total", counter, "transfers", "", "Transfers that have ended, by state: done, stopped or failed", several(transfersEnded)},
@@ -107,8 +107,8 @@ func transferred(s *scrape, out *page) {
 	}
 }
 
-func deletedWithQueues(s *scrape, out *page) {
-	for reason, n := range s.broker.DeletedWithQueues() {
+func droppedByReason(s *scrape, out *page) {
+	for reason, n := range s.broker.Dropped {
 		out.add(labelled("reason", reason), float64(n))
 	}
 }

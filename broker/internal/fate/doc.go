@@ -1,3 +1,3 @@
-// Package fate keeps account of the messages that reach no consumer: those that a queue discards, and those that an
-// exchange cannot route. Those are among the counters of each Exchange.
+// Package fate keeps account of the messages that reach no consumer: those that a queue discards, those that an
+// exchange cannot route, and those that the broker drops for any other Cause.
 package fate

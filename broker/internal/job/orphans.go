@@ -5,10 +5,11 @@ import (
 )
 
 // Every node looks for the queues that links have left behind, because a link may be deleted while no node runs it.
+// Each deletes those that it leads.
 
 // findOrphans sets orphans, if a search is due. view must be what derive has returned. REQUIRES mu.
 func (r *Runner) findOrphans(view *meta.View) {
-	r.orphans = nil
+	r.orphans, r.searched = nil, view
 	if !r.searchDue || view.Restoring() { // a restore may create a queue before its link
 		return
 	}
@@ -29,20 +30,7 @@ func (r *Runner) findOrphans(view *meta.View) {
 
 // deleteOrphans deletes what the last pass has found. The next pass finds again what remains.
 func (r *Runner) deleteOrphans() {
-	// An outdated view may lack a link that was defined again.
-	if len(r.orphans) > 0 && r.node.CatchUpContext(r.owners.proposing) == nil && !r.settingsChanged() {
-		_ = r.host.Record(r.owners.proposing, linkProposalTimeout, meta.DeleteQueues{IDs: r.orphans})
+	if len(r.orphans) > 0 && r.node.CatchUpContext(r.owners.proposing) == nil { // without a majority, attempts would pile up
+		r.host.DeleteOrphans(r.searched, r.orphans)
 	}
-}
-
-// settingsChanged reports whether parameters may have changed since the last pass.
-func (r *Runner) settingsChanged() bool {
-	r.host.Lock()
-	defer r.host.Unlock()
-	for _, what := range r.changed {
-		if what&settingsChanged != 0 {
-			return true
-		}
-	}
-	return false
 }

@@ -36,6 +36,8 @@ type Host interface {
 	Record(ctx context.Context, timeout time.Duration, c meta.Command) error
 	// MayMove is false while a backup takes its snapshots.
 	MayMove() bool
+	// DeleteOrphans begins to delete those of the queues that this node leads, unless parameters have changed since view.
+	DeleteOrphans(view *meta.View, queues []uint64)
 }
 
 // Apply changes definitions in the name of whoever has asked for it.
@@ -77,8 +79,9 @@ type Runner struct {
 	owners  linkOwners
 
 	// Only passes use these.
-	searchDue bool     // queues may have been orphaned
-	orphans   []uint64 // their IDs
+	searchDue bool       // queues may have been orphaned
+	orphans   []uint64   // their IDs
+	searched  *meta.View // in which they are orphans
 
 	// changed holds, by virtual host, what has changed since the last derive. It is nil until the first kind is added.
 	// Guarded by the host's lock.

@@ -45,11 +45,11 @@ func (i *finder) all(commands []meta.Command) []meta.Command {
 func (i *finder) one(c meta.Command) meta.Command {
 	switch c := c.(type) {
 	case meta.PutQueue:
-		c.Found = i.find(c.Queue.Vhost, c.Queue.Name, defs.KindOf(c.Queue.Arguments).Target())
+		c.Found = i.find(c.Queue.Vhost, c.Queue.DeclaredName(), defs.KindOf(c.Queue.Arguments).Target())
 		return c
 	case meta.SyncQueue:
 		if q, ok := i.view.Queue(c.Vhost, c.Name); ok {
-			c.Found = i.find(c.Vhost, c.Name, defs.KindOf(q.Arguments).Target())
+			c.Found = i.find(c.Vhost, q.DeclaredName(), defs.KindOf(q.Arguments).Target())
 		}
 		return c
 	case meta.PutExchange:

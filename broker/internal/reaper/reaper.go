@@ -2,6 +2,7 @@ package reaper
 
 import (
 	"cmp"
+	"errors"
 	"iter"
 	"log/slog"
 	"math"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/fate"
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/internal/tick"
@@ -35,8 +37,11 @@ type Host interface {
 	ChangeBindings(commands []meta.Command) error
 	// Consumers returns a queue's number of consumers, and whether it has had any, if this node leads it.
 	Consumers(queue uint64) (n int, consumed, led bool)
-	// DeleteIfUnused deletes those of this node's queues that have no consumer. After a failure the next round retries.
-	DeleteIfUnused(queues []uint64)
+	// MayOwe reports whether a queue may have dead letters to deliver.
+	MayOwe(queue uint64) bool
+	// DeleteIfUnused deletes those of this node's queues that have no consumer, and the same bindings as in view. After a
+	// failure the next round retries.
+	DeleteIfUnused(view *meta.View, queues []uint64)
 }
 
 // reaper belongs to its goroutine.
@@ -47,8 +52,9 @@ type reaper struct {
 
 	shared  map[uint64]*sharedWatch // by queue ID; nil before the first round
 	members map[*meta.Binding]*membership
-	down    map[meta.QueueEnd]time.Time // by queue and epoch: since when it has had no leader
-	view    *meta.View                  // that shared and members were read from
+	removed map[*meta.Binding]*membership // those that restoreMembers has yet to check
+	down    map[meta.QueueEnd]time.Time   // by queue and epoch: since when it has had no leader
+	view    *meta.View                    // that shared and members were read from
 }
 
 // sharedWatch is the reaper's state of a shared queue.
@@ -71,7 +77,7 @@ type membership struct {
 // Run runs until the node's context ends. promotionWait is how long the consumers of a replicated queue wait
 // for its next leader.
 func Run(node *peer.Node, host Host, promotionWait time.Duration) {
-	r := reaper{node: node, host: host, promotionWait: promotionWait}
+	r := reaper{node: node, host: host, promotionWait: promotionWait, removed: map[*meta.Binding]*membership{}}
 	for ; r.node.Context().Err() == nil; r.node.Sleep(tick.Until(reapInterval)) {
 		r.read(r.node.View())
 		if len(r.shared) == 0 && !r.anyNodeDown() && len(r.down) == 0 {
@@ -87,6 +93,7 @@ func Run(node *peer.Node, host Host, promotionWait time.Duration) {
 		} else {
 			r.restartClocks()
 		}
+		r.restoreMembers()
 		r.deleteUnused()
 	}
 }
@@ -190,6 +197,7 @@ func (r *reaper) checkMembers(vhost string, bindings []*meta.Binding) error {
 	for _, d := range bindings {
 		w := r.members[d]
 		if w.expired(now, connected[w.client], r.host.SessionStamp(v, w.client)) {
+			r.removed[d] = w
 			plain := *d // for the members without a persistent session
 			plain.Arguments = nil
 			binds, unbinds = append(binds, meta.NewBind(plain)), append(unbinds, meta.Unbind{Binding: *d})
@@ -201,6 +209,36 @@ func (r *reaper) checkMembers(vhost string, bindings []*meta.Binding) error {
 	return r.host.ChangeBindings(unbinds)
 }
 
+// restoreMembers gives their bindings back to clients that have connected while those were being removed. Such a client has
+// found its session whole. Connections are not in the definitions, so the removal itself cannot depend on them.
+func (r *reaper) restoreMembers() {
+	clients := map[string][]string{} // by virtual host
+	for d, w := range r.removed {
+		clients[d.Vhost] = append(clients[d.Vhost], w.client)
+	}
+	connected := map[string]map[string]bool{}
+	for vhost, ids := range clients {
+		var err error
+		connected[vhost], err = r.host.Connected(vhost, ids)
+		if err != nil {
+			return // the next round retries
+		}
+	}
+	for d, w := range r.removed {
+		v, exists := r.view.Vhost(d.Vhost)
+		if exists && (connected[d.Vhost][w.client] || w.renewed(r.host.SessionStamp(v, w.client))) {
+			err := r.host.ChangeBindings([]meta.Command{meta.NewBind(*d)})
+			if err != nil && !errors.Is(err, meta.ErrNotFound) {
+				return
+			}
+		}
+		delete(r.removed, d)
+	}
+}
+
+// renewed reports whether stamp shows a connection since the last check.
+func (w *membership) renewed(stamp int64) bool { return stamp != 0 && stamp != w.stamp }
+
 // expired records a check, and reports whether the session has expired. stamp is 0 if it has no state.
 func (w *membership) expired(now time.Time, connected bool, stamp int64) bool {
 	const checksPerExpiry = 8
@@ -209,7 +247,7 @@ func (w *membership) expired(now time.Time, connected bool, stamp int64) bool {
 	case connected:
 		w.offline = time.Time{}
 		return false
-	case w.offline.IsZero(), stamp != 0 && stamp != w.stamp:
+	case w.offline.IsZero(), w.renewed(stamp):
 		w.offline, w.stamp = now, stamp
 	}
 	return now.Sub(w.offline) >= w.expires
@@ -242,13 +280,17 @@ func (r *reaper) expireUnavailable() {
 			if expires > 0 && p.Target.Len() > 1 { // its consumers wait for a promotion
 				expires += r.promotionWait
 			}
-			if expires > 0 && now.Sub(r.down[end]) >= expires {
+			if expires <= 0 || now.Sub(r.down[end]) < expires {
+				continue
+			}
+			end.Retire, end.Bindings = r.host.MayOwe(q.ID), view.BindingsSum(q.ID)
+			if !end.Retire || r.node.Allows(peer.FeatureQueueEnds) {
 				ends = append(ends, end)
 			}
 		}
 	}
 	for some := range slices.Chunk(ends, peer.CommandsPerProposal) {
-		command, err := r.node.EndCommand(meta.EndQueues{Ends: some})
+		command, err := r.node.EndCommand(meta.EndQueues{Ends: some, Reason: fate.SessionEnded.String()})
 		if err == nil {
 			err = r.host.Apply(command)
 		}
@@ -276,7 +318,7 @@ func (r *reaper) deleteUnused() {
 			unused = append(unused, id)
 		}
 	}
-	r.host.DeleteIfUnused(unused)
+	r.host.DeleteIfUnused(view, unused)
 }
 
 // QueuesWithPrefix yields the queues of a virtual host whose names have the prefix.

@@ -15,14 +15,25 @@ import (
 // fakeHost is a node that leads all queues, which have had consumers and have none now.
 type fakeHost struct {
 	*parttest.Member
-	online atomic.Bool
-	stamp  atomic.Int64
+	online       atomic.Bool
+	stamp        atomic.Int64
+	connectsLate atomic.Bool // the client connects when its session has just been found expired
 }
 
 func (h *fakeHost) SessionStamp(*meta.Vhost, string) int64 { return h.stamp.Load() }
 func (*fakeHost) Consumers(uint64) (int, bool, bool)       { return 0, true, true }
-func (h *fakeHost) DeleteIfUnused(ids []uint64)            { _ = h.Apply(meta.DeleteQueues{IDs: ids}) }
-func (h *fakeHost) ChangeBindings(c []meta.Command) error  { return h.Apply(meta.Batch{Commands: c}) }
+func (*fakeHost) MayOwe(uint64) bool                       { return true }
+
+func (h *fakeHost) DeleteIfUnused(_ *meta.View, ids []uint64) {
+	_ = h.Apply(meta.DeleteQueues{IDs: ids})
+}
+
+func (h *fakeHost) ChangeBindings(c []meta.Command) error {
+	if len(c) > 0 && h.connectsLate.Swap(false) {
+		h.stamp.Add(1)
+	}
+	return h.Apply(meta.Batch{Commands: c})
+}
 
 func (h *fakeHost) Connected(string, []string) (map[string]bool, error) {
 	return map[string]bool{"client": h.online.Load()}, nil
@@ -38,6 +49,12 @@ func TestSharedQueue_EndsAfterItsLastMember(t *testing.T) {
 			h.online.Store(false)
 		},
 		"a connection between two checks": func(h *fakeHost) { h.stamp.Add(1) },
+		"a connection during the removal": func(h *fakeHost) {
+			h.connectsLate.Store(true)
+			for h.connectsLate.Load() {
+				time.Sleep(reapInterval / 2)
+			}
+		},
 		"a partition": func(h *fakeHost) {
 			h.CutOff()
 			time.Sleep(2 * expiry)
@@ -64,4 +81,27 @@ func TestSharedQueue_EndsAfterItsLastMember(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Only its node knows the dead letters of a session's queue, so the queue is retired until that returns.
+func TestSessionQueue_IsRetiredWhileItsNodeIsDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := parttest.NewCluster(t, 2)
+		h := &fakeHost{Member: c.Members[0]}
+		down, _ := h.Node.View().Node("1")
+		c.Apply(t, meta.PutQueue{Queue: meta.Queue{
+			Vhost: "/", Name: protocol.SessionQueuePrefix + "s", Durable: true, Kind: "classic", Home: down.ID,
+			Arguments: amqp.Table{{Key: "x-expires", Value: amqp.Long(60_000)}},
+		}}, meta.FenceNode{ID: down.ID, Process: down.Process})
+		r := reaper{node: h.Node, host: h}
+		for _, retired := range []bool{false, false, true} {
+			r.read(h.Node.View())
+			r.expireUnavailable()
+			q, exists := h.Node.View().QueueByID(1)
+			if !exists || q.Retired() != retired {
+				t.Fatalf("the queue is %+v, want it retired: %t", q, retired)
+			}
+			time.Sleep(40 * time.Second)
+		}
+	})
 }

@@ -41,6 +41,7 @@ type Table struct {
 	entries *lww.Table
 	wills   wills
 	refused atomic.Uint64 // retained messages over the limit
+	expired atomic.Uint64
 
 	active  atomic.Bool // run has been started
 	work    sync.WaitGroup
@@ -192,7 +193,7 @@ func (x *Table) run() {
 			return
 		case <-tick.Next(tableTick):
 			if ticks%sweepTicks == 0 {
-				x.entries.Sweep(steady.Now().UnixNano())
+				x.expired.Add(x.entries.Sweep(steady.Now().UnixNano()))
 			}
 			if ticks%repairTicks == 0 {
 				x.entries.Repair()
@@ -200,6 +201,9 @@ func (x *Table) run() {
 		}
 	}
 }
+
+// Expired returns the number of entries that have expired on this node.
+func (x *Table) Expired() uint64 { return x.expired.Load() }
 
 // dropDeleted drops the entries of deleted virtual hosts, which no one can reach any more.
 func (x *Table) dropDeleted() {

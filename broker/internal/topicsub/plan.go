@@ -27,6 +27,8 @@ type Checker interface {
 	Binding(b *meta.Binding) error
 	// Consumers counts the consumers of a queue.
 	Consumers(queue string) (uint32, error)
+	// EndCommand returns the command that ends a queue, but not the dead letters that it owes.
+	EndCommand(q *meta.Queue) meta.Command
 }
 
 // Request asks for a subscription.
@@ -61,7 +63,7 @@ func (r *Request) Plan(view *meta.View, check Checker) (commands []meta.Command,
 			commands, hasExchange = append(commands, meta.DeleteExchange{Vhost: r.Vhost, Name: name}), false
 		}
 		if exists {
-			commands = append(commands, meta.DeleteQueue{Vhost: r.Vhost, Name: name, ID: old.ID})
+			commands = append(commands, check.EndCommand(old))
 		}
 		commands = append(commands, meta.PutQueue{Queue: q})
 	}
