@@ -222,7 +222,8 @@ func Open(o Options) (*Broker, error) {
 	b.timeouts.Init(o.ConsumerTimeout)
 	if err := start(); err != nil {
 		stopErr := b.Stop(context.Background())
-		if errors.Is(err, cluster.ErrForked) && stopErr == nil {
+		again := errors.Is(err, cluster.ErrForked) || errors.Is(err, cluster.ErrRenumbered)
+		if again && stopErr == nil {
 			return Open(o)
 		}
 		return nil, errors.Join(err, stopErr)

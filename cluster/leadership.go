@@ -186,7 +186,7 @@ func (l *leadership) serve(peer Peer, conn net.Conn) {
 	p := &presence{process: peer.Process, answers: answers}
 	l.mu.Lock()
 	if old := l.members[peer.ID]; old != nil {
-		if old.process > peer.Process {
+		if old.process > peer.Process && time.Since(old.heard) < silenceLimit { // later, peer may be the newer one; see checkNumber
 			l.mu.Unlock()
 			return
 		}

@@ -15,9 +15,15 @@ const refusalPause = time.Second
 
 // keepRegistered registers this process, and again after each fence.
 func (n *Node) keepRegistered() {
-	if n.checkFound() != nil {
+	if n.Barrier(n.ctx) != nil {
 		return
 	}
+	err := n.checkNumber()
+	if err != nil {
+		n.fail(err)
+		return
+	}
+	n.checkFound()
 	opened, refused := false, false
 	registered := time.Now()
 	for n.ctx.Err() == nil && !n.closing.Load() {

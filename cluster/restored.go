@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"encoding/binary"
+	"errors"
 	"math"
 	"time"
 
@@ -30,18 +31,30 @@ func (n *Node) noteFound() (record []byte) {
 	return binary.LittleEndian.AppendUint64(nil, n.found)
 }
 
-// checkFound calls Config.Restored if the disk is behind the node's committed mark. It fails only if
-// the node is closed.
-func (n *Node) checkFound() error {
-	if err := n.Barrier(n.ctx); err != nil {
-		return err
-	}
+// checkFound calls Config.Restored if the disk is behind the node's committed mark. The node must have caught up.
+func (n *Node) checkFound() {
 	if self, _ := n.fsm.memberState(n.config.ID); self.Mark > n.found {
 		n.log.Warn("this node's data directory is older than the cluster expects, as after a restore from backup: its replicas count " +
 			"again once they have caught up, and unreplicated queues have lost their newer messages")
 		n.config.Restored()
 	}
-	return nil
+}
+
+// ErrRenumbered is an error of Registered. The node has served nothing, and must be started again.
+var ErrRenumbered = errors.New("an earlier process of this node had a later start time, and the next start will be numbered after it")
+
+// checkNumber returns ErrRenumbered unless this process, which has caught up and not registered, has a higher number than
+// its predecessors. The disk and the clock each ensure that, but an old disk may meet a clock that is or was wrong.
+func (n *Node) checkNumber() error {
+	self, _ := n.fsm.memberState(n.config.ID)
+	if self.Process < n.process {
+		return nil
+	}
+	err := n.raftLog.remember(keyProcess, binary.LittleEndian.AppendUint64(nil, self.Process))
+	if err != nil {
+		return err
+	}
+	return ErrRenumbered
 }
 
 // advanceMark commits the node's current durable position. An idle node proposes nothing, and neither

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"sync/atomic"
 	"testing"
@@ -134,4 +135,35 @@ func TestRestored_BesideTheOriginal(t *testing.T) {
 			t.Errorf("the original is %v", err)
 		}
 	})
+}
+
+// A process was numbered by a clock that was ahead, and the restored disk has forgotten it.
+func TestRestored_AfterAClockThatWasAhead(t *testing.T) {
+	for _, forgotten := range []uint64{1, 1000} { // starts; after one, the number would be used twice
+		situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
+			n := others(w.leader(a, b, c), a, b, c)[0]
+			restartAfter := func(last uint64) {
+				err := n.raftLog.remember(keyProcess, binary.LittleEndian.AppendUint64(nil, last))
+				if err != nil {
+					t.Fatal(err)
+				}
+				n, _ = w.restart(n, 0)
+			}
+			restartAfter(uint64(time.Now().Add(2 * time.Hour).UnixMilli()))
+			w.ready(n)
+			ahead := n.process
+			restartAfter(ahead - forgotten)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			err := n.Registered(ctx)
+			if !errors.Is(err, ErrRenumbered) {
+				t.Fatalf("the first start: %v", err)
+			}
+			n, _ = w.restart(n, 0)
+			w.ready(n)
+			if n.process <= ahead {
+				t.Errorf("process %d follows %d", n.process, ahead)
+			}
+		})
+	}
 }
