@@ -7,11 +7,14 @@ import (
 	"time"
 
 	"amqpd/broker/internal/peer"
+	"amqpd/internal/steady"
 )
 
 const (
-	service    = "clock"
-	askTimeout = time.Second
+	service = "clock"
+	// askTimeout is that of the first request. It doubles up to maxAskTimeout while no node answers.
+	askTimeout    = time.Second
+	maxAskTimeout = 8 * time.Second
 	// maxDifference is the largest difference between two nodes that counts as agreement, as in the health check.
 	maxDifference = 10 * time.Second
 )
@@ -40,7 +43,7 @@ type sample struct {
 // Serve tells starting nodes the time. Call it before the node waits for its cluster, so that nodes that start together
 // hear of each other.
 func (k *Keeper) Serve() {
-	peer.Answer(k.node, service, askTimeout, func(bool) answer {
+	peer.Answer(k.node, service, maxAskTimeout, func(bool) answer {
 		own := k.rank() // first, so that a running node never tells the time from before its step
 		return answer{k.clock.Read().Steady, own}
 	})
@@ -63,7 +66,7 @@ func (k *Keeper) rank() rank {
 func (k *Keeper) Join() {
 	by, agreeing := choose(append(k.askOthers(), sample{0, k.rank()}))
 	mayAge := k.first && (!k.host.HasTimes() || (k.last.Shared && agreeing >= 2))
-	safe := by <= 0 || mayAge
+	safe := by <= steady.Tolerance || mayAge
 	if safe {
 		k.step(by, "the other nodes")
 	} else {
@@ -77,8 +80,18 @@ func (k *Keeper) Join() {
 	}
 }
 
-// askOthers returns the samples of the nodes that answer. Unlike peer.AskAll, it includes those that have not registered yet.
-func (k *Keeper) askOthers() (samples []sample) {
+// askOthers returns the samples of the nodes that answer.
+func (k *Keeper) askOthers() []sample {
+	for timeout := askTimeout; ; timeout *= 2 {
+		samples, asked := k.askOnce(timeout)
+		if len(samples) > 0 || !asked || timeout >= maxAskTimeout || k.node.Context().Err() != nil {
+			return samples
+		}
+	}
+}
+
+// askOnce is one attempt of askOthers. Unlike peer.AskAll, it includes the nodes that have not registered yet.
+func (k *Keeper) askOnce(timeout time.Duration) (samples []sample, asked bool) {
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	lacking := k.node.Lacking(peer.FeatureClock)
@@ -86,9 +99,10 @@ func (k *Keeper) askOthers() (samples []sample) {
 		if m.ID == k.node.ID() || (!m.Present && !m.Heard) || slices.Contains(lacking, m.Name) {
 			continue
 		}
+		asked = true
 		asking.Go(func() {
 			before := k.clock.Read().Steady
-			a, err := peer.Ask[answer](k.node, m.ID, service, askTimeout, true)
+			a, err := peer.Ask[answer](k.node, m.ID, service, timeout, true)
 			if err != nil {
 				return
 			}
@@ -100,7 +114,7 @@ func (k *Keeper) askOthers() (samples []sample) {
 		})
 	}
 	asking.Wait()
-	return samples
+	return samples, asked
 }
 
 // choose returns the step to the clock to adopt, and the number of nodes that have that clock. Of running nodes it is the
@@ -116,9 +130,6 @@ func choose(samples []sample) (by time.Duration, agreeing int) {
 		if (s.ahead - best.ahead).Abs() <= maxDifference {
 			agreeing++
 		}
-	}
-	if best.ahead.Abs() <= maxDifference {
-		return 0, agreeing
 	}
 	return best.ahead, agreeing
 }

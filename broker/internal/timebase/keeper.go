@@ -60,18 +60,21 @@ func Open(node *peer.Node, host Host, clock Clock) (*Keeper, error) {
 	k := &Keeper{node: node, host: host, clock: clock, first: clock.Claim(), last: last}
 	if k.first && intact && host.HasTimes() {
 		now := clock.Read()
-		k.step(time.Duration(last.Steady-now.Steady)+elapsed(last.Reading, now), "the previous run")
+		by := time.Duration(last.Steady-now.Steady) + elapsed(last.Reading, now)
+		if by.Abs() > steady.Tolerance { // or the small errors of many starts would add up
+			k.step(by, "the previous run")
+		}
 	}
 	k.save()
 	return k, nil
 }
 
-// step moves the clock, unless the difference is negligible.
+// step moves the clock, and warns unless the difference is small.
 func (k *Keeper) step(by time.Duration, source string) {
+	k.clock.Step(by)
 	if by.Abs() <= steady.Tolerance {
 		return
 	}
-	k.clock.Step(by)
 	k.node.Log().Warn("the wall clock is or was wrong: timers continue another clock, so that nothing expires early; "+
 		"docs/reference/cluster.md says under Clocks how to adopt the wall clock",
 		"clock_of", source, "wall_clock_ahead", k.clock.Read().Skew().Round(time.Second))

@@ -166,17 +166,18 @@ func TestJoin(t *testing.T) {
 		empty, separate bool // the last node has no stored times; they are not from the cluster's clock
 		inUse           bool
 	}{
-		"ahead":                  {clocks: three{0, 0, wrong}, running: 2},
-		"late":                   {clocks: three{0, 0, -wrong}, running: 2},
-		"late with own times":    {clocks: three{0, 0, -wrong}, running: 2, separate: true, want: three{0, 0, -wrong}},
-		"late without times":     {clocks: three{0, 0, -wrong}, running: 2, separate: true, empty: true},
-		"late, clock in use":     {clocks: three{0, 0, -wrong}, running: 2, empty: true, inUse: true, want: three{0, 0, -wrong}},
-		"founder was late":       {clocks: three{-wrong, 0, 0}, running: 1, want: three{-wrong, -wrong, -wrong}},
-		"one alone is ahead":     {clocks: three{wrong, 0, 0}, running: 1, want: three{wrong, 0, 0}},
-		"one has drifted":        {clocks: three{-wrong, 0, 0}, running: 2, want: three{-wrong, 0, 0}},
-		"all start, one ahead":   {clocks: three{wrong, 0, 0}},
-		"all start, empty late":  {clocks: three{0, 0, -wrong}, empty: true},
-		"a negligible deviation": {clocks: three{0, 0, maxDifference}, running: 2, want: three{0, 0, maxDifference}},
+		"ahead":                 {clocks: three{0, 0, wrong}, running: 2},
+		"late":                  {clocks: three{0, 0, -wrong}, running: 2},
+		"late with own times":   {clocks: three{0, 0, -wrong}, running: 2, separate: true, want: three{0, 0, -wrong}},
+		"late without times":    {clocks: three{0, 0, -wrong}, running: 2, separate: true, empty: true},
+		"late, clock in use":    {clocks: three{0, 0, -wrong}, running: 2, empty: true, inUse: true, want: three{0, 0, -wrong}},
+		"founder was late":      {clocks: three{-wrong, 0, 0}, running: 1, want: three{-wrong, -wrong, -wrong}},
+		"one alone is ahead":    {clocks: three{wrong, 0, 0}, running: 1, want: three{wrong, 0, 0}},
+		"one has drifted":       {clocks: three{-wrong, 0, 0}, running: 2, want: three{-wrong, 0, 0}},
+		"all start, one ahead":  {clocks: three{wrong, 0, 0}},
+		"all start, empty late": {clocks: three{0, 0, -wrong}, empty: true},
+		"a little ahead":        {clocks: three{0, 0, time.Millisecond}, running: 2},
+		"a little late":         {clocks: three{0, 0, -maxDifference}, running: 1, want: three{0, 0, 0}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var machines [3]machine
