@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"amqpd/internal/admission"
 	"amqpd/internal/config"
 	"amqpd/internal/config/parse"
 	"amqpd/internal/exitcode"
@@ -51,6 +52,8 @@ func (p *process) listenerKinds(c *config.Config) []listenerKind {
 type openListeners struct {
 	mu    sync.Mutex
 	byKey map[string][]net.Listener // guarded by mu; by setting; nil while the broker is stopped
+
+	handshakes admission.Line // of all TLS listeners; the cluster's ports have a limit of their own
 }
 
 // close closes all listeners. None can be opened until the broker starts again.
@@ -151,7 +154,7 @@ func (p *process) openListener(kind listenerKind, address string, headerTimeout 
 		l = proxy.NewListener(l, headerTimeout, p.log)
 	}
 	if kind.tls != nil {
-		l = secured{l, kind.tls(p.certs), kind.protocol}
+		l = secured{l, socket.NewHandshakes(kind.tls(p.certs), &p.listeners.handshakes), kind.protocol}
 	}
 	if kind.name == "amqps" {
 		p.log.Info("listening with TLS", "status", "started TLS (SSL) listener on "+l.Addr().String()) // RabbitMQ's text, which Testcontainers waits for
@@ -188,8 +191,8 @@ func (p *process) consoleURL(c *config.Config) string {
 // secured is a TLS listener that reports its protocol name.
 type secured struct {
 	net.Listener
-	config   *tls.Config
-	protocol string
+	handshakes *socket.Handshakes
+	protocol   string
 }
 
 // Accept implements net.Listener.
@@ -199,9 +202,9 @@ func (s secured) Accept() (net.Conn, error) {
 	case err != nil:
 		return nil, err
 	case s.protocol == "https" || s.protocol == "https/prometheus": // net/http recognises only its own type
-		return tls.Server(conn, s.config), nil
+		return s.handshakes.StandardServer(conn), nil
 	}
-	return socket.Server(conn, s.config), nil
+	return s.handshakes.Server(conn), nil
 }
 
 // Protocol returns RabbitMQ's name for the listener's protocol.

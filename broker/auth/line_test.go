@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"amqpd/internal/admission"
 )
 
 func TestLine_SkipsClientsThatHaveLeftAndIsBounded(t *testing.T) {
@@ -26,22 +28,22 @@ func TestLine_SkipsClientsThatHaveLeftAndIsBounded(t *testing.T) {
 		if err := login("known", 0); err != nil {
 			t.Fatalf("a login that need not wait: %v", err)
 		}
-		for range cap(a.line.slots) {
-			a.line.slots <- struct{}{}
+		for range admission.Slots() {
+			_ = a.enterLine(nil)
 		}
 		var results [3]error
-		for i, stay := range []time.Duration{0, presenceInterval + 1, time.Hour} {
+		for i, stay := range []time.Duration{0, admission.PresenceInterval + 1, time.Hour} {
 			go func() { results[i] = login(names[i], stay) }()
 		}
 		synctest.Wait()
 		if surplus, known := login("surplus", time.Hour), login("known", time.Hour); !errors.Is(surplus, ErrBusy) || known != nil {
 			t.Errorf("with a full line, a new user gets %v and a known one %v", surplus, known)
 		}
-		time.Sleep(presenceInterval + 2)
-		if n := a.line.waiting.Load(); n != 2 {
+		time.Sleep(admission.PresenceInterval + 2)
+		if _, n := a.line.Use(); n != 2 {
 			t.Errorf("%d logins wait, want 2", n)
 		}
-		a.line.leave()
+		a.line.Leave()
 		synctest.Wait()
 		if !errors.Is(results[0], ErrBusy) || !errors.Is(results[1], ErrBusy) || results[2] != nil || a.hashed.Load() != 2 {
 			t.Errorf("%v after %d hashes", results, a.hashed.Load())
@@ -93,8 +95,8 @@ func TestLine_UserChangesWhileALoginWaits(t *testing.T) {
 			d.put(t, "u", "p", fast)
 			d.setTags("u", "administrator")
 			a := NewAuthenticator(d, Options{})
-			for range cap(a.line.slots) {
-				a.line.slots <- struct{}{}
+			for range admission.Slots() {
+				_ = a.enterLine(nil)
 			}
 			check := func(user User, err error) {
 				if !errors.Is(err, c.want) || len(user.Tags) > 0 {
@@ -107,7 +109,7 @@ func TestLine_UserChangesWhileALoginWaits(t *testing.T) {
 			go func() { check(a.try(t.Context(), Step{}, r)) }()
 			synctest.Wait()
 			c.change(d)
-			a.line.leave()
+			a.line.Leave()
 			synctest.Wait()
 		})
 	}

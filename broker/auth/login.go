@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"amqpd/amqp"
+	"amqpd/internal/admission"
 )
 
 // Reasons for refusing a login. The client gets RefusalText for all of them, and the reason is only
@@ -79,8 +80,8 @@ type Authenticator struct {
 	right     *rightLogins
 	wrong     *knownLogins
 	throttle  *throttle
-	line      hashLine
-	hashed    atomic.Int64 // number of hashes computed, for tests
+	line      admission.Line // to the hashes
+	hashed    atomic.Int64   // number of hashes computed, for tests
 }
 
 // NewAuthenticator returns an Authenticator for the users in directory.
@@ -90,7 +91,7 @@ func NewAuthenticator(directory Directory, options Options) *Authenticator {
 		right:     newRightLogins(directory),
 		wrong:     newKnownLogins(),
 		throttle:  newThrottle(),
-		line:      hashLine{slots: make(chan struct{}, hashSlots()), maxWaiting: int64(options.MaxWaiting)},
+		line:      admission.Line{MaxWaiting: options.MaxWaiting},
 	}
 	a.SetLoopbackUsers(options.LoopbackUsers)
 	return a
@@ -164,10 +165,10 @@ func (a *Authenticator) check(r Request, turn bool) (User, error) {
 	}
 	// If 2,000 connections of one user reconnect together, the first fills the cache, and the others find
 	// the result once they get a slot.
-	if err := a.line.enter(r.Present); err != nil {
+	if err := a.enterLine(r.Present); err != nil {
 		return User{}, err
 	}
-	defer a.line.leave()
+	defer a.line.Leave()
 	user, found := a.lookUp(r.User) // it may have been changed or deleted during the wait
 	if known, err := a.known(user, r.Password); known {
 		return user, err

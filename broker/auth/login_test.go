@@ -6,6 +6,8 @@ import (
 	"net"
 	"sync"
 	"testing"
+
+	"amqpd/internal/admission"
 )
 
 // directory is an in-memory Directory.
@@ -132,8 +134,8 @@ func TestPBKDF2RunsOnce(t *testing.T) {
 		})
 	}
 	wait.Wait()
-	if n := a.hashed.Load(); n > int64(cap(a.line.slots)) {
-		t.Errorf("%d hashes were computed, want at most one for each of %d slots", n, cap(a.line.slots))
+	if n := a.hashed.Load(); n > int64(admission.Slots()) {
+		t.Errorf("%d hashes were computed, want at most one for each of %d slots", n, admission.Slots())
 	}
 }
 

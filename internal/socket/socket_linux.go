@@ -25,10 +25,8 @@ func PeerClosed(conn net.Conn) (closed bool) {
 
 // control calls f with the socket below conn, if there is an open one.
 func control(conn net.Conn, f func(fd uintptr)) {
-	if encrypted, ok := conn.(Encrypted); ok {
-		conn = encrypted.NetConn()
-	}
-	if raw := Raw(conn); raw != nil {
+	raw := Raw(Plain(conn))
+	if raw != nil {
 		_ = raw.Control(f)
 	}
 }

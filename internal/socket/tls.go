@@ -164,3 +164,14 @@ func (t *TLS) seal(buffers [][]byte) (n int, err error) {
 	}
 	return n, nil
 }
+
+// Plain returns the connection below the TLS of conn, or conn if it has none.
+func Plain(conn net.Conn) net.Conn {
+	for {
+		upper, is := conn.(interface{ NetConn() net.Conn })
+		if !is {
+			return conn
+		}
+		conn = upper.NetConn()
+	}
+}

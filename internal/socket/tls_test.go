@@ -39,15 +39,19 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func newPair(t *testing.T, version uint16) *pair {
+func serverConfig() *tls.Config {
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	template := &x509.Certificate{SerialNumber: big.NewInt(1)}
 	cert := tls.Certificate{Certificate: [][]byte{must(x509.CreateCertificate(rand.Reader, template, template, key.Public(), key))}, PrivateKey: key}
+	return &tls.Config{Certificates: []tls.Certificate{cert}}
+}
+
+func newPair(t *testing.T, version uint16) *pair {
 	l := must(net.Listen("tcp", "127.0.0.1:0"))
 	defer l.Close()
 	p := &pair{T: t}
 	p.far = tls.Client(must(net.Dial("tcp", l.Addr().String())), &tls.Config{InsecureSkipVerify: true, MaxVersion: version, KeyLogWriter: &p.keyLog})
-	p.near = Server(must(l.Accept()), &tls.Config{Certificates: []tls.Certificate{cert}}).(*TLS)
+	p.near = Server(must(l.Accept()), serverConfig()).(*TLS)
 	t.Cleanup(func() { p.near.Close(); p.far.NetConn().Close() })
 	p.far.SetDeadline(time.Now().Add(time.Minute))
 	p.near.SetDeadline(time.Now().Add(time.Minute))

@@ -80,6 +80,9 @@ var (
 	errUnreading           = errors.New("the peer requests TLS messages and does not read them")
 )
 
+// NetConn is for Plain.
+func (c *transport) NetConn() net.Conn { return c.Conn }
+
 func (c *transport) Read(p []byte) (int, error) {
 	switch {
 	case len(c.in.rest) > 0:

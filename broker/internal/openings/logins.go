@@ -62,9 +62,7 @@ func (l *Logins) All() []Attempts {
 // PeerIP returns the client's IP address, or nil. If a proxy reports a loopback address, the client is
 // local to the proxy and not necessarily to this machine, so the proxy's own address is used.
 func PeerIP(nc net.Conn) net.IP {
-	if secured, is := nc.(socket.Encrypted); is {
-		nc = secured.NetConn()
-	}
+	nc = socket.Plain(nc)
 	a, _ := nc.RemoteAddr().(*net.TCPAddr)
 	if proxied, is := nc.(interface{ ProxyAddr() *net.TCPAddr }); is && (a == nil || a.IP.IsLoopback()) {
 		a = proxied.ProxyAddr()
