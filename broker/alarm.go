@@ -169,7 +169,8 @@ func (c *conn) notifyBlocked(reason string) {
 
 // notifyUnblocked sends connection.unblocked if the client was blocked and no alarm or quota holds it.
 func (c *conn) notifyUnblocked() {
-	if _, _, on := c.b.alarms.Wait(); !on && c.flow.toldBlocked && !c.metering.blocked.Load() && c.state != closing {
+	_, _, on := c.b.alarms.Wait()
+	if !on && c.flow.toldBlocked && !c.lacksRoom() && c.state != closing {
 		c.flow.toldBlocked = false
 		c.Send(0, &amqp.ConnectionUnblocked{})
 	}

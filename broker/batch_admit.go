@@ -2,10 +2,7 @@ package broker
 
 import (
 	"slices"
-	"time"
 
-	"amqpd/broker/internal/alarm"
-	"amqpd/internal/socket"
 	"amqpd/store"
 )
 
@@ -48,39 +45,12 @@ func (t *batch) admit() {
 	if t.admitted > 0 {
 		t.b.store.Admit(t.owner, t.admitted)
 	}
-	room, fits := t.b.store.AwaitRoom(t.need, t.keepWaiting)
+	room, fits := t.claimRoom(t.need)
 	t.room = room
 	if !fits {
 		t.refuse()
 	}
 }
-
-// keepWaiting reports whether to go on waiting for room. A client is blocked for as long as it stays connected.
-func (t *batch) keepWaiting(waited time.Duration) bool {
-	c := t.owner
-	if c == nil {
-		return store.Briefly(waited)
-	}
-	if !t.b.store.Full() { // smaller batches still fit, and must not wait behind this one
-		t.endTurn()
-		c.in.ReleaseClaim()
-	}
-	if waited == 0 {
-		c.tasks.Launch()
-		c.tasks.Flush() // no task is resumed during this wait
-		for b := t; b != nil; b = b.outer {
-			b.flushDirty()
-		}
-		c.awaitLog()
-		c.notifyBlocked(alarm.Disk.Reason())
-		c.out.Flush()
-		c.post(c.notifyUnblocked)
-	}
-	return c.connected()
-}
-
-// connected tells a reader that waits whether its client is still there.
-func (c *conn) connected() bool { return !c.life.ending.Load() && !socket.PeerClosed(c.nc) }
 
 // refuse nacks the messages for local queues, and takes those queues out of the batch. Another node keeps the dead
 // letters among them, as if this one were down.

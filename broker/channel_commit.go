@@ -5,12 +5,10 @@ import (
 	"log/slog"
 	"slices"
 
-	"amqpd/amqp"
 	"amqpd/broker/internal/confirm"
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/task"
 	"amqpd/internal/generation"
-	"amqpd/mirror"
 	"amqpd/protocol"
 	"amqpd/store"
 )
@@ -18,12 +16,14 @@ import (
 // commit is the commit of a transaction, in any protocol. Its outputs are the messages that it publishes, and its inputs
 // the deliveries that it settles. Each step begins only when the one before has succeeded:
 //
-//  1. The inputs are still the client's, no output has lost its queue, and the local queues would take their outputs.
-//  2. Other nodes store their outputs.
-//  3. This node stores its outputs, and so do their replicas.
-//  4. The inputs are settled.
+//  1. The quota and the disk have room. Only this wait has no timeout; see conn_room.go.
+//  2. The inputs are still the client's, no output has lost its queue, and the local queues would take their outputs.
+//  3. Other nodes store their outputs.
+//  4. This node stores its outputs, and so do their replicas.
+//  5. The inputs are settled (channel_commit_settle.go).
 //
-// So no input is gone without its outputs. Without replicas, steps 3 and 4 are one atomic group for the local queues.
+// So no input is gone without its outputs. Without replicas, steps 4 and 5 are one atomic group for the local queues.
+// Each method whose name begins with await lets the connection's other channels go on meanwhile.
 type commit struct {
 	c     *conn
 	t     *batch
@@ -50,15 +50,41 @@ func (c *conn) commit(parts ...*transaction) error {
 }
 
 func (x *commit) run() error {
-	if err := x.awaitSpace(); err != nil {
+	err := x.awaitRoom()
+	if err != nil {
 		return err
 	}
 	if !x.awaitLeaders() {
 		return notCommitted("a delivery has gone back to its queue")
 	}
-	t := x.t
+	x.gather()
+	settled, err := x.publish()
+	x.reportOutputs(err == nil)
+	if err != nil && !settled {
+		return err
+	}
+	if !settled {
+		x.lsn, _, _ = x.t.commit(x.local)
+	}
+	return cmp.Or(x.finishSettling(err == nil), err)
+}
+
+// awaitRoom waits for the quota, and while the disk is full. Storing the outputs would do the latter too, but by then the
+// checks of step 2 would be old, and other nodes might have their part.
+func (x *commit) awaitRoom() error {
+	if x.c.b.store.Full() && slices.ContainsFunc(x.parts, (*transaction).publishesHere) {
+		_, fits := x.t.claimRoom(store.Need{})
+		if !fits || !x.c.connected() {
+			return notCommitted("the disk is full")
+		}
+	}
+	return x.awaitQuota()
+}
+
+// gather adds the outputs to the batch, and lists the inputs.
+func (x *commit) gather() {
 	for _, tx := range x.parts {
-		tx.addMessages(t)
+		tx.addMessages(x.t)
 		x.inputs = tx.appendGroups(x.inputs)
 	}
 	for _, g := range x.inputs {
@@ -66,21 +92,18 @@ func (x *commit) run() error {
 			x.local = append(x.local, g)
 		}
 	}
-	settled, err := x.publish()
-	if err != nil {
+}
+
+// reportOutputs returns the unroutable outputs of a commit that has published, and empties the batch.
+func (x *commit) reportOutputs(published bool) {
+	t := x.t
+	if !published {
 		t.refuseAll()
 	} else if t.feed.due {
 		t.feedTaps()
 	}
 	t.reportOutcomes()
 	t.reset()
-	if err != nil && !settled {
-		return err
-	}
-	if !settled {
-		x.lsn, _, _ = t.commit(x.local)
-	}
-	return cmp.Or(x.finishSettling(err == nil), err)
 }
 
 // awaitLeaders waits until the inputs are claimed from their queues' current leaders. It returns false if one is lost. The
@@ -113,16 +136,23 @@ func (x *commit) awaitLeaders() bool {
 func (x *commit) publish() (settled bool, err error) {
 	t := x.t
 	if len(t.remote) > 0 {
-		if err := x.publishRemote(); err != nil {
+		err = x.publishRemote()
+		if err != nil {
 			return false, err
 		}
 	}
 	x.lsn, settled, err = t.commit(x.local)
-	switch {
-	case err != nil && t.forwarded == 0:
+	if err != nil && t.forwarded == 0 {
 		return false, err
-	case err != nil, !x.awaitAccepted(), !settled && !x.awaitDurable():
+	}
+	if err != nil { // other nodes have their part
+		return false, protocol.ErrInDoubt
+	}
+	if !x.awaitAccepted() {
 		return settled, protocol.ErrInDoubt
+	}
+	if !settled && !x.awaitDurable() {
+		return false, protocol.ErrInDoubt
 	}
 	return settled, nil
 }
@@ -182,68 +212,6 @@ func (x *commit) awaitDurable() bool {
 	return x.c.b.store.Durable() >= x.lsn
 }
 
-// finishSettling settles the inputs that are not from local queues, and waits until all settlements are safe. Unless the
-// outputs are accepted, the commit is in doubt whatever it returns.
-func (x *commit) finishSettling(accepted bool) error {
-	t, safe := x.t, true
-	for _, tx := range x.parts {
-		tx.release()
-	}
-	if len(t.deadLetters) > 0 {
-		t.wait(t.publishDeadLetters)
-	}
-	if slices.ContainsFunc(x.local, func(g txGroup) bool { return g.src.ref.replicated.Load() }) {
-		safe = x.awaitReplicas()
-	}
-	if accepted && x.leaveReply() {
-		return nil
-	}
-	if !x.awaitDurable() {
-		return protocol.ErrInDoubt
-	}
-	var relays []*relayChannel
-	for _, g := range x.inputs {
-		if g.src.part != nil { // a group's offset follows the outputs, and is not part of the commit
-			g.src.part.settle(t, g.ranges, g.how)
-		} else if rc := g.src.remote; rc != nil && !slices.Contains(relays, rc) {
-			relays = append(relays, rc)
-			safe = x.settleRemote(rc) && safe
-		}
-	}
-	if !safe || !x.settleMoved() || x.timedOut() {
-		return protocol.ErrInDoubt
-	}
-	return nil
-}
-
-// timedOut reports whether another node may have taken back an input since awaitLeaders. Its notice precedes its reply to
-// the commit, so a relay leaves the check to the client's node.
-func (x *commit) timedOut() bool {
-	x.c.out.Mu.Lock()
-	defer x.c.out.Mu.Unlock()
-	return !x.c.origin.relayed && slices.ContainsFunc(x.inputs, func(g txGroup) bool { return g.src.timedOut })
-}
-
-// awaitReplicas waits until the replicas have the local settlements. It returns false if some may never get them, except
-// for a queue that has moved; see settleMoved.
-func (x *commit) awaitReplicas() bool {
-	for i, g := range x.local {
-		if i > 0 && g.src.queue == x.local[i-1].src.queue {
-			continue
-		}
-		w := g.src.queue.beginWait(x.t, (*mirror.Leader).AwaitChanges)
-		if w == nil {
-			continue
-		}
-		r := &ackRequest{c: x.c, lsn: x.lsn, acks: w.acks, settles: true}
-		x.t.expect(r)
-		if !r.safe && !g.src.queue.deposed() {
-			return false
-		}
-	}
-	return true
-}
-
 // ackRequest is a commit's wait for another node, or for the replicas of one queue. This node syncs meanwhile. It implements
 // task.Request.
 type ackRequest struct {
@@ -263,64 +231,3 @@ func (r *ackRequest) Send() *task.Signal {
 }
 
 func (r *ackRequest) Await() { r.safe = r.c.b.awaitAcks(r.acks, nil) }
-
-// settleRemote commits the inputs of one relay channel. It reports whether they are safe, or left to settleMoved.
-func (x *commit) settleRemote(rc *relayChannel) bool {
-	var err error
-	// A client without tx.select gets that mode on the other node only for this commit. Earlier releases can end it only for AMQP 1.0.
-	briefly := !rc.transactional && (x.c.protocol == protocol.AMQP10 || x.c.b.node.Enabled(peer.FeatureCheckedCommits))
-	if briefly {
-		_, _ = rc.call(&amqp.TxSelect{}, false) // after an error the next call fails too
-	}
-	repeatable := true
-	for _, g := range x.inputs {
-		if g.src.remote == rc {
-			rc.settle(g.ranges, g.how)
-			repeatable = repeatable && g.src.claimable && g.src.ref.hadReplicas.Load()
-		}
-	}
-	if briefly || rc.transactional {
-		_, err = rc.call(&amqp.TxCommit{}, false)
-	}
-	if briefly {
-		_, _ = rc.call(&amqp.TxRollback{}, false) // a lost relay has no mode
-	}
-	return err == nil || err == errRelayLost && repeatable
-}
-
-// settleMoved repeats the settlements of queues that have moved during the commit, and reports whether their new leaders
-// have them on all replicas. On an extended relay it leaves that to the client's node.
-func (x *commit) settleMoved() bool {
-	c := x.c
-	if c.b.cluster == nil {
-		return true
-	}
-	moved := map[*queueRef]bool{}
-	c.out.Mu.Lock()
-	for _, g := range x.inputs {
-		if (g.src.claimable || g.src.queue != nil) && g.src.stale() {
-			moved[g.src.ref] = true
-		}
-	}
-	c.out.Mu.Unlock()
-	if c.origin.extended {
-		for q := range moved {
-			x.parts[0].ch.send(movedNotice(q))
-		}
-		return true
-	}
-	if len(moved) == 0 || c.origin.relayed {
-		return len(moved) == 0
-	}
-	c.tasks.AsReader(c.strandMoved)
-	var waits []*stranded
-	for _, tx := range x.parts {
-		for _, p := range tx.ch.failover.waiting {
-			if moved[p.ref] && p.ref.hadReplicas.Load() {
-				p.durable, waits = true, append(waits, p)
-			}
-		}
-	}
-	return c.awaitReattached(func() bool { return !slices.ContainsFunc(waits, func(p *stranded) bool { return !p.ended }) }) &&
-		!slices.ContainsFunc(waits, func(p *stranded) bool { return !p.settled })
-}

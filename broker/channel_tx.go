@@ -154,8 +154,15 @@ func (tx *transaction) end() {
 	tx.ch.updateView()
 }
 
+// publishesHere reports whether a message is for a queue that this node leads.
+func (tx *transaction) publishesHere() bool {
+	here := func(q *queueRef) bool { return q.here() != nil }
+	return slices.ContainsFunc(tx.messages, func(m txMessage) bool { return slices.ContainsFunc(m.queues, here) })
+}
+
 // addMessages adds the transaction's messages to t.
 func (tx *transaction) addMessages(t *batch) {
+	t.msgs = slices.Grow(t.msgs, len(tx.messages))
 	for i := range tx.messages {
 		m := &tx.messages[i]
 		t.countRouted(m.into, len(m.queues))

@@ -75,11 +75,12 @@ type conn struct {
 
 // connLife holds the state of a connection's start and end.
 type connLife struct {
-	deadline  *time.Timer // the handshake timeout, and then the timer of renewReader
-	renew     bool        // the reader is to continue on a new goroutine
-	ending    atomic.Bool // set by retire
-	until     time.Time   // when a closing connection hangs up; zero before that
-	closeOnce sync.Once
+	deadline   *time.Timer // the handshake timeout, and then the timer of renewReader
+	renew      bool        // the reader is to continue on a new goroutine
+	ending     atomic.Bool // set by retire
+	inputEnded atomic.Bool // a read has failed
+	until      time.Time   // when a closing connection hangs up; zero before that
+	closeOnce  sync.Once
 	// codecEnded is set when protocol.Ender is called, and codecEnding until it returns.
 	codecEnded, codecEnding bool
 	gone                    chan struct{} // closed with the socket
@@ -97,9 +98,10 @@ type origin struct {
 
 // flow holds a connection's back-pressure state.
 type flow struct {
-	busy        atomic.Bool // the reader is not in a socket read
-	blocked     atomic.Bool // the reader is in hold
-	toldBlocked bool        // connection.blocked was sent, and connection.unblocked was not
+	busy        atomic.Bool  // the reader is not in a socket read
+	blocked     atomic.Bool  // the reader is in hold
+	toldBlocked bool         // connection.blocked was sent, and connection.unblocked was not
+	roomWaits   atomic.Int32 // calls of waitForRoom that have not returned
 
 	blockedAt      atomic.Int64 // start of the last block in unix ms, for views
 	blockedByAlarm atomic.Bool  // an alarm caused that block
@@ -252,6 +254,7 @@ func (c *conn) readOnce() bool {
 		c.in.TakeTurns(time.Since(c.since) - began)
 	}
 	if err != nil && !c.interrupted(err) {
+		c.life.inputEnded.Store(true)
 		c.tasks.replay(true) // the client may have sent its last messages without waiting for a reply
 		c.logEnd(err)
 		return false

@@ -46,7 +46,8 @@ func (s *tasks) Start(channel uint16, work func() error) error {
 	c.batch.flush()
 	err := s.Scheduler.Start(channel, func() error {
 		t := c.b.acquire()
-		t.owner, t.who, t.outer, c.batch = c, c.who, c.batch, t
+		t.owner, t.who, t.outer = c, c.who, c.batch
+		c.batch = t
 		err := work()
 		t.flush()
 		if s.HasLeft(channel) { // like those of publishes, the deliveries of one read share a write
@@ -56,7 +57,8 @@ func (s *tasks) Start(channel uint16, work func() error) error {
 			c.out.Flush()
 		}
 		t.flushDirty()
-		c.batch, t.owner, t.outer = t.outer, nil, nil
+		c.batch = t.outer
+		t.owner, t.outer = nil, nil
 		c.b.batches.Put(t)
 		if s.missedMoves {
 			s.missedMoves = false

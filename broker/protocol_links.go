@@ -86,6 +86,9 @@ func (c *conn) AdmitInFlight() error {
 		}
 		return c.holdForQuota(h)
 	})
+	if err == nil && c.b.store.Full() {
+		err = protocol.ErrOverQuota
+	}
 	c.metering.blocked.Store(err == protocol.ErrOverQuota)
 	if err != nil || c.state == closing {
 		return err

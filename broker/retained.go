@@ -50,7 +50,7 @@ func (k retainedClient) Connected() bool { return k.c.connected() }
 
 func (k retainedClient) AwaitRoom(n int) (store.Claim, bool) {
 	k.c.in.NotePublish()
-	return k.c.b.store.AwaitRoom(store.Need{Bytes: n, Largest: n}, k.c.batch.keepWaiting)
+	return k.c.batch.claimRoom(store.Need{Bytes: n, Largest: n})
 }
 
 func (k retainedClient) Authorize(r *protocol.Retained) error {

@@ -163,8 +163,8 @@ func (ch *channel) chargeRouted(copies, size int) error {
 	return nil
 }
 
-// awaitSpace waits until the virtual host has room for the outputs.
-func (x *commit) awaitSpace() error {
+// awaitQuota waits until the virtual host has room for the outputs.
+func (x *commit) awaitQuota() error {
 	m := x.c.metering.meter
 	if !m.LimitsSize() {
 		return nil
@@ -179,32 +179,19 @@ func (x *commit) awaitSpace() error {
 	return m.AdmitCommit(outputs, acks, x.holdForQuota, x.c.isWorker)
 }
 
-// commitPoll is how often a commit that a quota blocks checks whether its client is still there.
-const commitPoll = 200 * time.Millisecond
-
-// holdForQuota lets the connection's other channels go on, whose acknowledgements may make the room.
 func (x *commit) holdForQuota(h tenant.Hold) error {
-	c, ready := x.c, false
+	ready := true
 	if h.Blocked {
-		c.metering.blocked.Store(true)
-		c.notifyBlocked(h.Reason())
-		c.out.Flush()
-		c.in.ReleaseClaim() // as in conn.holdForQuota
-		defer c.endQuotaHold()
-	}
-	var cancelled atomic.Bool
-	givesUp := func() bool {
-		return c.b.node.Context().Err() != nil || h.Blocked && (cancelled.Load() || !c.connected())
-	}
-	x.t.waitOrCancel(func() {
-		for !ready && !givesUp() {
+		ready = x.c.AwaitRoom(h.Reason(), h.Ready)
+	} else { // the nodes are counting their bytes
+		x.t.wait(func() {
 			select {
 			case <-h.Ready:
-				ready = true
-			case <-time.After(commitPoll):
+			case <-x.c.b.node.Context().Done():
+				ready = false
 			}
-		}
-	}, func() { cancelled.Store(true) })
+		})
+	}
 	if !ready {
 		return notCommitted("%s", h.Reason())
 	}

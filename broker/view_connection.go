@@ -215,7 +215,7 @@ func (c *conn) flowState() (state, by string) {
 	switch {
 	case c.life.ending.Load():
 		return "closing", by
-	case c.metering.blocked.Load():
+	case c.lacksRoom():
 		return "blocked", by
 	case c.b.alarms.Active() != 0:
 		if c.flow.blocked.Load() && by == "resource" {

@@ -12,3 +12,10 @@ type Committer interface {
 	// does. others may repeat channels. After any error but ErrInDoubt, none of it has taken effect.
 	CommitWith(others []Channel, work func() error) error
 }
+
+// RoomWaiter is an extra of the broker's Conn.
+type RoomWaiter interface {
+	// AwaitRoom makes the current task of a Scheduler wait until room is closed, and shows the client as blocked. It returns
+	// false if the connection ends first, or if the reader has to Join the task.
+	AwaitRoom(reason string, room <-chan struct{}) bool
+}

@@ -33,7 +33,7 @@ type LinkConn interface {
 	Alarmed() bool
 
 	// AdmitInFlight is Conn.Admit for a codec that holds its client back by itself. It ignores alarms, and returns
-	// ErrOverQuota instead of waiting for a quota that time alone does not restore.
+	// ErrOverQuota instead of waiting for a full disk, or for a quota that time alone does not restore.
 	AdmitInFlight() error
 
 	// WatchAlarms calls f, from any goroutine, when Alarmed may have changed. f must not block.

@@ -20,16 +20,16 @@ type Scheduler interface {
 	Waits(channel uint16) bool
 
 	// Hold keeps a copy of a frame if its channel Waits, or has yet to get the reply to tx.commit. If too much is held, it
-	// first makes room as Drain does.
+	// first makes room as RunUntil does.
 	Hold(channel uint16, frame []byte) (held bool, err error)
 
 	// Replay passes the frames that need not be held any longer to the codec. Call it at the start of Decode.
 	Replay() error
 
-	// Drain waits for all tasks, and replays all frames.
+	// Drain waits for all tasks, and replays all frames. It is for the end of the connection: a commit that lacks room fails.
 	Drain() error
 
-	// RunUntil is Drain that ends as soon as done returns true.
+	// RunUntil waits for tasks and replays frames until done returns true.
 	RunUntil(done func() bool) error
 
 	// Join waits for the task of a channel, if it has one. A task that calls it becomes that channel's too.

@@ -39,20 +39,30 @@ func (s *Store) Claim(n int) (Claim, bool) { return s.claimIfRoom(n, n) }
 // Extend adds room for more messages to c, and reports whether they fit. It never waits for space.
 func (s *Store) Extend(c *Claim, more Need) bool { return s.extend(c, more, 0) }
 
-// AwaitRoom is Throttle, followed by a claim that leaves a segment for the work that frees space. While it waits for
-// space it calls keepWaiting, with the time for which the messages have been too large for a disk that is not Full.
-// It fails if they do not fit when that returns false, or after Unthrottle. No lock may be held.
+// TryRoom is AwaitDisk, followed by a claim that leaves a segment for the work that frees space. It fails on a Full disk.
+// No lock may be held.
+func (s *Store) TryRoom(need Need) (c Claim, fits bool) {
+	s.AwaitDisk()
+	fits = !s.Full() && s.extend(&c, need, s.o.SegmentSize)
+	return c, fits
+}
+
+// AwaitRoom repeats TryRoom. In between it calls keepWaiting, with the time for which the messages have been too large for
+// a disk that is not Full. It fails if they do not fit when that returns false, or after Unthrottle.
 func (s *Store) AwaitRoom(need Need, keepWaiting func(time.Duration) bool) (c Claim, fits bool) {
-	for waited := time.Duration(0); ; waited += roomRetry {
-		s.ThrottleTelling(func() { keepWaiting(0) })
-		if s.extend(&c, need, s.o.SegmentSize) {
+	for waited := time.Duration(0); ; {
+		c, fits = s.TryRoom(need)
+		if fits {
 			return c, true
 		}
 		if s.unthrottled.Load() || s.committer.failed.Load() != nil || s.committer.over.Load() || !keepWaiting(waited) {
 			break
 		}
-		if waited == time.Second {
-			s.logger.Warn("a publisher waits, because its messages do not fit on the disk", "bytes", need.Bytes, "free", s.files.free())
+		if !s.Full() {
+			waited += roomRetry
+			if waited == time.Second {
+				s.logger.Warn("a publisher waits, because its messages do not fit on the disk", "bytes", need.Bytes, "free", s.files.free())
+			}
 		}
 		s.stats.throttling.Add(1)
 		time.Sleep(roomRetry)

@@ -49,21 +49,29 @@ func (s *Store) Throttle() { s.ThrottleTelling(func() {}) }
 
 // ThrottleTelling is like Throttle, but calls full once if it has to wait for disk space.
 func (s *Store) ThrottleTelling(full func()) {
+	s.AwaitDisk()
+	room := func() bool { return !s.Full() && s.keepsUp() || s.unthrottled.Load() }
+	if s.Full() && !room() {
+		full()
+		s.throttleUntil(room)
+	}
+}
+
+// AwaitDisk is Throttle without the wait for space, which only AwaitRoom lets a caller end.
+func (s *Store) AwaitDisk() {
 	if !s.Full() { // keep the remaining space for the log
 		s.transient.relieve()
 	}
-	room := func() bool { return !s.Full() && s.keepsUp() || s.unthrottled.Load() }
-	if room() {
-		return
+	if !s.keepsUp() {
+		s.throttleUntil(func() bool { return s.keepsUp() || s.Full() || s.unthrottled.Load() })
 	}
+}
+
+func (s *Store) throttleUntil(done func() bool) {
 	start := time.Now()
 	s.stats.throttling.Add(1)
 	s.Kick()
-	s.committer.waitUntil(func() bool { return room() || s.Full() })
-	if !room() {
-		full()
-		s.committer.waitUntil(room)
-	}
+	s.committer.waitUntil(done)
 	s.stats.throttling.Add(-1)
 	s.stats.throttled.Add(uint64(time.Since(start)))
 }

@@ -5,12 +5,11 @@ import (
 	"slices"
 	"time"
 
-	"amqpd/internal/amqp10/frame"
 	"amqpd/protocol"
 )
 
 // An alarm or a full quota closes the windows of the sessions that publish, and the reader goes on. What was in flight is
-// published during an alarm. Over a quota it is parked, or each new connection could add to the excess.
+// published during an alarm. Over a quota or on a full disk it is parked, or each new connection could add to the excess.
 //
 // A commit is a transfer too, and may be what ends the alarm. So a session with transactions keeps its window, and its
 // publishers lose their credit instead.
@@ -63,6 +62,7 @@ func (s *session) admit(size int) error {
 	c.admitted = true
 	err := c.links.AdmitInFlight()
 	if err == protocol.ErrOverQuota {
+		c.unparked = make(chan struct{})
 		c.setBlocked(&c.overQuota, true)
 		c.pollQuota()
 		err = nil
@@ -141,7 +141,10 @@ func (c *conn) unpark(admit func() error) error {
 			return err
 		}
 		if len(c.parked) == 0 {
-			c.parked = nil
+			if c.unparked != nil {
+				close(c.unparked)
+			}
+			c.parked, c.unparked = nil, nil
 			c.setBlocked(&c.overQuota, false)
 			return nil
 		}
@@ -156,7 +159,9 @@ func (c *conn) unpark(admit func() error) error {
 // process handles a parked message, while its link may be in the middle of another.
 func (m *parked) process() error {
 	l := m.link
-	l.s.c.scheduler.Join(l.s.channel + 1) // its session may be in the middle of its end
+	if !l.s.awaitsRoom {
+		l.s.c.scheduler.Join(l.s.channel + 1) // its session may be in the middle of its end
+	}
 	if l.detached {
 		l.s.failTransaction(m.current.state, errDetached)
 		return nil
@@ -171,12 +176,31 @@ func (m *parked) process() error {
 	return err
 }
 
-// unparkBefore makes a frame that ends links wait for the pre-settled messages that are parked. The client sends the
-// others again.
-func (c *conn) unparkBefore(k frame.Kind) error {
-	ends := k == frame.KindDetach || k == frame.KindEnd || k == frame.KindClose
-	if ends && c.state == running && slices.ContainsFunc(c.parked, func(m parked) bool { return m.current.settled }) {
-		return c.unpark(c.broker.Admit)
+// awaitUnparked suspends the session's task, which has done nothing yet, until no message is parked. Other sessions go on, and
+// may make the room. It returns false if the session or the connection cannot wait for that.
+func (s *session) awaitUnparked() bool {
+	c := s.c
+	if c.unparked == nil {
+		return true
+	}
+	s.awaitsRoom = true
+	defer func() { s.awaitsRoom = false }()
+	return c.links.(protocol.RoomWaiter).AwaitRoom("no room for its messages", c.unparked)
+}
+
+// awaitPresettled makes a detach or an end wait for the pre-settled messages of its session that are parked. The client
+// sends the others again.
+func (c *conn) awaitPresettled(channel uint16) {
+	i := slices.IndexFunc(c.parked, func(m parked) bool { return m.current.settled && m.link.s.channel == channel })
+	if i >= 0 {
+		c.parked[i].link.s.awaitUnparked()
+	}
+}
+
+// unparkBeforeClose is awaitPresettled for a close, after which there is nothing to read.
+func (c *conn) unparkBeforeClose() error {
+	if c.state == running && slices.ContainsFunc(c.parked, func(m parked) bool { return m.current.settled }) {
+		return c.handle(c.unpark(c.broker.Admit))
 	}
 	return nil
 }

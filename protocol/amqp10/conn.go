@@ -103,10 +103,12 @@ type conn struct {
 	inFlight    int            // bytes that were sent since the windows closed
 	parked      []parked
 	parkedBytes int
-	poll        *time.Timer // see pollQuota
-	partial     int         // bytes of incomplete messages
-	inTx        int         // bytes of messages in transactions
-	scratch     *scratch    // nil between reads
+	unparked    chan struct{} // closed and set to nil when overQuota ends
+	draining    bool          // a close waits for the frames before it
+	poll        *time.Timer   // see pollQuota
+	partial     int           // bytes of incomplete messages
+	inTx        int           // bytes of messages in transactions
+	scratch     *scratch      // nil between reads
 	coalescing  coalescing
 	flood       flood
 	settling    settling

@@ -13,13 +13,14 @@ const incomingWindow = 8192
 
 // session is one session. It stays in conn.sessions until the client has ended it too.
 type session struct {
-	c         *conn
-	channel   uint16
-	ch        protocol.LinkChannel
-	handleMax uint32
-	numbers   uint64     // for consumer tags
-	openTxs   int        // transactions that it has declared
-	timedOut  []*outLink // see notice.go
+	c          *conn
+	channel    uint16
+	ch         protocol.LinkChannel
+	handleMax  uint32
+	numbers    uint64     // for consumer tags
+	openTxs    int        // transactions that it has declared
+	timedOut   []*outLink // see notice.go
+	awaitsRoom bool       // its task is in awaitUnparked
 
 	// The reader writes these under conn.mu.
 	ended     bool
@@ -138,6 +139,9 @@ func (s *session) fail(err error) error {
 
 // end closes the channel, which requeues its deliveries, and tells the client. It may be called twice.
 func (s *session) end(e *frame.Error) {
+	if s.awaitsRoom { // that task must not go on in a session that has half ended
+		s.c.scheduler.Join(s.channel + 1)
+	}
 	_ = s.c.settleGathered()
 	for _, l := range s.links {
 		l.deleteTemporary()

@@ -23,15 +23,23 @@ func (c *conn) handleFrame(f *frame.Frame, encoded []byte) error {
 			return err
 		}
 	}
-	if err := c.unparkBefore(f.Kind); err != nil {
-		return c.handle(err)
+	if f.Kind == frame.KindClose || c.draining {
+		err := c.unparkBeforeClose()
+		if err != nil {
+			return err
+		}
 	}
 	if f.Kind != frame.KindAttach && f.Kind != frame.KindDetach && f.Kind != frame.KindEnd || c.state != running {
 		return c.handle(c.dispatch(f))
 	}
 	own := new(frame.Frame)
 	_, _ = own.Parse(slices.Clone(encoded), c.frameMax) // it was parsed before
-	return c.start(f.Channel, func() error { return c.dispatch(own) })
+	return c.start(f.Channel, func() error {
+		if own.Kind != frame.KindAttach {
+			c.awaitPresettled(own.Channel)
+		}
+		return c.dispatch(own)
+	})
 }
 
 // HandleHeld implements [protocol.Replayer].
@@ -50,11 +58,22 @@ func (c *conn) hold(f frame.Frame, encoded []byte) (held bool, err error) {
 	s, channel := c.scheduler, f.Channel+1
 	switch {
 	case f.Kind == frame.KindClose:
-		return false, s.Drain()
+		return false, c.drain()
 	case s.Waits(channel) && c.isForOtherSession(&f):
 		return false, s.RunUntil(func() bool { return !s.Waits(channel) })
 	}
 	return s.Hold(channel, encoded)
+}
+
+// drain finishes what came before a close. The scheduler's Drain ends the waits for room, so it must not meet a detach that
+// waits for pre-settled messages.
+func (c *conn) drain() error {
+	c.draining = true
+	err := c.unparkBeforeClose()
+	if err != nil {
+		return err
+	}
+	return c.scheduler.Drain()
 }
 
 // isForOtherSession reads f, and reports whether it names a transaction that another session has declared.

@@ -43,6 +43,7 @@ var (
 	errDistributed = frame.Errorf(frame.NotImplemented, "distributed transactions (XA) are not supported")
 	errDetached    = frame.Errorf(frame.IllegalState, "the link of one of the transaction's messages was detached")
 	errRequeued    = frame.Errorf(frame.IllegalState, "one of the transaction's deliveries went back to its queue when its link or session ended")
+	errNoRoom      = frame.Errorf(frame.LimitExceeded, "there is no room for the transaction's messages")
 	errIncomplete  = frame.Errorf(frame.IllegalState, "one of the transaction's messages is incomplete")
 )
 
@@ -105,8 +106,8 @@ func (l *inLink) discharge(id []byte, fail bool) error {
 	case err != nil:
 	case tx.coordinator.s != l.s:
 		err = frame.Errorf(frame.UnknownTransaction, "another session has declared the transaction %q", id)
-	case !fail:
-		err = tx.admit()
+	case !fail && tx.publishes():
+		err = l.s.admit(0)
 	}
 	if err != nil {
 		return err
@@ -241,22 +242,17 @@ func (tx *transaction) settle(s *session, d *frame.Disposition, state amqp10.Enc
 	}
 }
 
-// admit waits until the broker takes the transaction's messages. One that only settles passes every alarm and quota.
-func (tx *transaction) admit() error {
-	s, c := tx.coordinator.s, tx.coordinator.s.c
-	if len(tx.messages) == 0 && !slices.ContainsFunc(c.parked, func(m parked) bool { return tx.has(&m.current) }) {
-		return nil
-	}
-	err := s.admit(0)
-	if err == nil && c.overQuota {
-		err = s.check(c.unpark(c.broker.Admit))
-	}
-	return err
+// publishes reports whether the transaction has messages. One that only settles passes every alarm and quota.
+func (tx *transaction) publishes() bool {
+	return len(tx.messages) > 0 || slices.ContainsFunc(tx.coordinator.s.c.parked, func(m parked) bool { return tx.has(&m.current) })
 }
 
 // commit returns protocol.ErrInDoubt, or an error for the client after a rollback.
 func (tx *transaction) commit() error {
 	s := tx.coordinator.s
+	if tx.publishes() && !s.awaitUnparked() {
+		tx.failure = cmp.Or(tx.failure, errNoRoom)
+	}
 	if tx.awaitsFrames() {
 		tx.failure = cmp.Or(tx.failure, errIncomplete)
 	}

@@ -51,6 +51,7 @@ type Scheduler struct {
 	err        error            // of the first such task that failed
 	passing    bool             // replayPassing is posted or running
 	closed     bool
+	draining   atomic.Bool
 
 	mu    sync.Mutex
 	ended []*wait // guarded by mu: the waits that resumeEnded will find
@@ -370,6 +371,8 @@ func (s *Scheduler) Hold(channel uint16, frame []byte) (held bool, err error) {
 
 // Drain waits for all tasks and tails, and replays all frames.
 func (s *Scheduler) Drain() (err error) {
+	s.draining.Store(true)
+	defer s.draining.Store(false)
 	for err == nil && s.Busy() {
 		err = s.startTails()
 		if err == nil {
@@ -378,6 +381,9 @@ func (s *Scheduler) Drain() (err error) {
 	}
 	return err
 }
+
+// Draining reports whether the reader is in Drain, so that a wait without a timeout should give up. Any goroutine may call it.
+func (s *Scheduler) Draining() bool { return s.draining.Load() }
 
 // RunUntil resumes tasks and replays frames until done returns true.
 func (s *Scheduler) RunUntil(done func() bool) (err error) {

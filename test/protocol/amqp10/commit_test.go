@@ -180,3 +180,36 @@ func TestDischargesThatFreeSpacePassAQuota(t *testing.T) {
 	source.detach(true)
 	c.receiver("q").drains("last")
 }
+
+// A commit or a detach that waits for parked messages holds only its own session.
+func TestWaitForAQuotaHoldsOneSession(t *testing.T) {
+	t.Parallel()
+	n := amqpd.Start(t, flags...)
+	overfill := func(l *link, state types.Encoded) {
+		filler := l.attach(to(newName()))
+		for range 10 {
+			filler.transfer(frame.Transfer{Settled: true}, text(strings.Repeat("x", 1000)))
+		}
+		l.transfer(frame.Transfer{Settled: true, State: state}, text("parked"))
+	}
+
+	c := dial(t, n)
+	l, control := c.attach(to("committed")), c.controller()
+	id := control.declare()
+	n.HoldsBurst(func() {
+		overfill(l, inTransaction(id))
+		c.write((&frame.Transfer{ID: frame.Some(control.requests)}).Append(nil, 1, discharge(id, false), nil))
+		c.receiver("committed").drains()
+	})
+	same(t, dial(t, n).receiver("committed").get().body, "parked")
+
+	c = dial(t, n)
+	l, control = c.attach(to("detached")), c.controller()
+	n.HoldsBurst(func() {
+		overfill(l, nil)
+		c.write((&frame.Detach{Handle: l.handle, Closed: true}).Append(nil, 0))
+		control.declare()
+	})
+	c.expect(frame.KindDetach)
+	c.receiver("detached").drains("parked")
+}
