@@ -44,8 +44,9 @@ type batch struct {
 
 	outer *batch // of a task that runs: the batch that its connection had before
 
-	readsDisk bool // see withDisk
-	checked   bool // its queues have agreed to take all its messages; see commit
+	readsDisk    bool // see withDisk
+	checked      bool // its queues have agreed to take all its messages; see commit
+	bodiesStored bool // by storeBodies, until reset
 
 	// The collected publishes, until reset.
 	msgs      []batchMessage
@@ -331,7 +332,7 @@ func (t *batch) reset() {
 	t.msgs, t.touched, t.links, t.bytes = emptied(t.msgs), emptied(t.touched), emptied(t.links), 0
 	t.remote, t.forwarded, t.feed.due = emptied(t.remote), 0, false
 	t.misses, t.redirected = misses{}, nil
-	t.need = store.Need{}
+	t.need, t.bodiesStored = store.Need{}, false
 	t.releaseBlocks()
 	switch n := len(t.index); {
 	case n > retainedCap:

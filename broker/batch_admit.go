@@ -36,6 +36,10 @@ func (m *batchMessage) durableSize() int {
 
 // admit waits for the batch's turn at the disk, and for room there. endAdmission must follow. No lock may be held.
 func (t *batch) admit() {
+	if t.bodiesStored {
+		t.admitEntries()
+		return
+	}
 	if t.owner != nil {
 		t.owner.in.NotePublish()
 		for i := 0; i < len(t.msgs) && len(t.touched) > 0; i++ {

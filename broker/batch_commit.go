@@ -22,6 +22,7 @@ func notCommitted(format string, args ...any) error {
 // commit publishes the batch to its local queues, or returns why it has done nothing. It also settles the inputs, unless
 // the messages have to reach other disks first: the order of this node's log says nothing about those.
 func (t *batch) commit(inputs []txGroup) (lsn store.LSN, settled bool, refusal error) {
+	t.storeBodies()
 	queues := t.lockAll(inputs)
 	defer t.unlockAll(queues)
 	if err := t.check(inputs); err != nil || len(queues) == 0 {
