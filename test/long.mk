@@ -127,6 +127,8 @@ long.commit-rates = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run CommitRate
 long.request-costs = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run RequestCosts ./test/perf/bench
 # The shares of 64 producers and of 64 consumers, and the latency of a paced client beside a flood.
 long.fairness = BENCH_MS=5000 $(RUN) 1h -run Fairness ./test/perf/bench
+# The worst delay of a steady flow beside a purge, a new limit, a large commit or a TLS storm, and beside the RabbitMQ in RABBIT4.
+long.tails = TAILS_PERCENT=$(or $(PERCENT),100) TAILS_RABBITMQ=1 $(RUN) 2h ./test/perf/tails
 # The stream protocol. STREAM_OTHER=host:5552 STREAM_OTHER_PID=n measures RabbitMQ beside it.
 long.stream-rates = STREAM_COUNT=5000000 $(RUN) 1h -run Rates ./test/protocol/streams
 # The CPU time per message over AMQP 1.0, beside the RabbitMQ that RABBITMQ_SERVER starts.
@@ -177,7 +179,7 @@ simulation: sim-search
 behaviour-mirrored suites-elsewhere slow: tested
 mixed-versions: tested releases
 # Speed is measured on the binary as it is shipped.
-TIMED = bench perftest request-costs fairness waiting connections login-burst backlog scale $(filter cloud% rates% %-rates,$(LONG))
+TIMED = bench perftest request-costs fairness tails waiting connections login-burst backlog scale $(filter cloud% rates% %-rates,$(LONG))
 $(TIMED): build
 $(TIMED): export GOFLAGS := $(USER_GOFLAGS)
 $(TIMED): export AMQPD_BINARY ?= $(CURDIR)/amqpd

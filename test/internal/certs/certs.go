@@ -2,9 +2,11 @@
 package certs
 
 import (
+	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/rsa"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
@@ -30,6 +32,11 @@ func Issue(t testing.TB, ca *Identity, commonName string, names ...string) *Iden
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	must.OK(t, err)
+	return issue(t, key, ca, commonName, names...)
+}
+
+func issue(t testing.TB, key crypto.Signer, ca *Identity, commonName string, names ...string) *Identity {
+	t.Helper()
 	template := &x509.Certificate{
 		Subject: pkix.Name{CommonName: commonName}, IsCA: ca == nil, BasicConstraintsValid: true,
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
@@ -59,6 +66,13 @@ func Issue(t testing.TB, ca *Identity, commonName string, names ...string) *Iden
 
 // Loopback returns a self-signed certificate for 127.0.0.1.
 func Loopback(t testing.TB) *Identity { return Issue(t, nil, "loopback", "127.0.0.1") }
+
+// LoopbackRSA is Loopback with a key of 2,048 bits, whose handshakes cost the server far more than the client.
+func LoopbackRSA(t testing.TB) *Identity {
+	key, err := rsa.GenerateKey(rand.Reader, 2048)
+	must.OK(t, err)
+	return issue(t, key, nil, "loopback", "127.0.0.1")
+}
 
 // Config returns a configuration that presents the certificate, and trusts only that.
 func (id *Identity) Config() *tls.Config {

@@ -1,0 +1,123 @@
+package tails
+
+import (
+	"fmt"
+	"log"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/test/internal/certs"
+	"amqpd/test/internal/must"
+	"amqpd/test/node"
+)
+
+var amqpd *node.Binary
+
+func TestMain(m *testing.M) {
+	address := os.Getenv(flowAddress)
+	if address == "" {
+		os.Exit(node.Main(m, &amqpd))
+	}
+	err := runFlow(address)
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+// trial is one disturbance on a new broker. All clients use its first node.
+type trial struct {
+	*testing.T
+	nodes      []*node.Node
+	ch         *amqp.Channel
+	tlsAddress string
+}
+
+func TestTails(t *testing.T) {
+	for _, d := range disturbances {
+		t.Run(d.name+"/amqpd", func(t *testing.T) { startAmqpd(t, d.nodes).measure(d.prepare) })
+		if d.nodes == 1 && os.Getenv("TAILS_RABBITMQ") != "" {
+			t.Run(d.name+"/RabbitMQ", func(t *testing.T) { startRabbitMQ(t).measure(d.prepare) })
+		}
+	}
+}
+
+func newTrial(t *testing.T) (x *trial, certificate string) {
+	port := node.FreePorts(t, node.Loopback(1))
+	return &trial{T: t, tlsAddress: fmt.Sprint("127.0.0.1:", port)}, certs.LoopbackRSA(t).File
+}
+
+func startAmqpd(t *testing.T, count int) *trial {
+	x, certificate := newTrial(t)
+	withTLS := []string{"--amqps-listen", x.tlsAddress, "--tls-cert", certificate, "--tls-key", certificate}
+	if count == 1 {
+		x.nodes = []*node.Node{amqpd.Start(t, withTLS...)}
+		return x
+	}
+	cluster := amqpd.NewCluster(t, node.Loopback(count), fmt.Sprint("--cluster-expect=", count))
+	for range count {
+		n := cluster.Add(t.TempDir(), withTLS...)
+		n.Launch()
+		x.nodes, withTLS = append(x.nodes, n), nil
+	}
+	for _, n := range x.nodes {
+		n.AwaitReady()
+	}
+	return x
+}
+
+func startRabbitMQ(t *testing.T) *trial {
+	x, certificate := newTrial(t)
+	conf := fmt.Sprintf("listeners.ssl.1 = %s\nssl_options.certfile = %s\nssl_options.keyfile = %[2]s\n"+
+		"tcp_listen_options.backlog = 4096\ntcp_listen_options.nodelay = true", x.tlsAddress, certificate)
+	x.nodes = []*node.Node{node.StartRabbitMQ(t, conf)}
+	return x
+}
+
+func (x *trial) measure(prepare func(*trial) func()) {
+	n := x.nodes[0]
+	x.ch = n.Channel()
+	x.declare("steady", amqp.Table{})
+	must.OK(x, x.ch.QueueBind("steady", "", "amq.fanout", false, nil))
+	disturb := prepare(x)
+	n.ResetPeak()
+	stop := startFlow(x.T, n.Addr)
+	began := time.Now()
+	disturb()
+	took := time.Since(began)
+	time.Sleep(time.Duration(min(x.scaled(2000), 2000)) * time.Millisecond) // for the work that follows the reply
+	delays := stop()
+	percentile := func(p int) float64 { return delays[(len(delays)-1)*p/100].Seconds() * 1000 }
+	x.Logf("p50 %.1f ms, p99 %.0f ms, max %.0f ms; peak %d MB; took %.1f s", percentile(50), percentile(99), percentile(100), n.Peak()/1e6, took.Seconds())
+	for _, n := range x.nodes {
+		if strings.Contains(n.Log(), "a node of the cluster is down") {
+			x.Error("a node was declared down")
+		}
+	}
+}
+
+func (x *trial) scaled(n int) int { return n * int(node.Setting(x, "TAILS_PERCENT", 1)) / 100 }
+
+// declare declares a classic queue, or in a cluster a quorum queue.
+func (x *trial) declare(name string, arguments amqp.Table) {
+	if len(x.nodes) > 1 {
+		arguments["x-queue-type"] = "quorum"
+	}
+	_, err := x.ch.QueueDeclare(name, true, false, false, false, arguments)
+	must.OK(x, err)
+}
+
+// await waits until a queue has at least n ready messages.
+func (x *trial) await(queue string, n int) {
+	must.Within(x, 10*time.Minute, func() error {
+		q, err := x.ch.QueueDeclarePassive(queue, true, false, false, false, nil)
+		must.OK(x, err)
+		if q.Messages < n {
+			return fmt.Errorf("%s has %d of %d messages", queue, q.Messages, n)
+		}
+		return nil
+	})
+}
