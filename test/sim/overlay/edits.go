@@ -4,7 +4,7 @@ package overlay
 var extended = []string{
 	"runtime", "internal/runtime/maps", "net", "time",
 	"amqpd/broker", "amqpd/cluster", "amqpd/disk", "amqpd/mirror", "amqpd/mirror/link", "amqpd/queue", "amqpd/server", "amqpd/stream",
-	"amqpd/internal/steady",
+	"amqpd/internal/steady", "amqpd/store",
 }
 
 var edits = []edit{
@@ -64,6 +64,7 @@ var edits = []edit{
 	onDisk("Lock", "name, content"), onDisk("Size", "name"), onDisk("Free", "dir"),
 	begin("amqpd/disk/system*.go", "SystemFS.KeepsPlace", "return true"),
 	begin("amqpd/disk/system*.go", "SystemFS.Settle", "return nil"),
+	begin("amqpd/stream/*.go", "saver.init", "s.o.checkpoint = newSimCheckpoint(s.files.dir)"),
 
 	// Package audit sees each step of replication.
 	begin("amqpd/broker/mirror*.go", "Broker.relocate", "b.simPlaced(r.id)"),
@@ -93,6 +94,15 @@ var edits = []edit{
 	begin("amqpd/mirror/*.go", "Speeds.Busy", "SimAuditor.Busy(node, now)"),
 	replace("amqpd/mirror/insync.go", "l.mayReturn(now, f)", "SimAuditor.Nominates(l, f.node, now, l.mayReturn(now, f))"),
 
+	// The world follows each message through the stores and onto the disks.
+	after("amqpd/store/log.go", "type appendLog struct {", "sim simLog"),
+	begin("amqpd/store/*.go", "appendLog.record", "defer l.simRecorded(k, &off, &payload)"),
+	begin("amqpd/store/*.go", "appendLog.appendLocked", "defer l.simAppended(k, p)"),
+	begin("amqpd/store/*.go", "appendLog.dropChunk", "l.simComplete(0, c)"),
+	begin("amqpd/store/*.go", "Group.End", "g.s.log.simSettled()"),
+	begin("amqpd/mirror/*.go", "Copy.settle", "defer in.Log.(*store.Store).SimFollows(number)()"),
+	begin("amqpd/disk/memory.go", "memoryFile.sync", "f.simUnsynced(SimSynced)"),
+
 	// During the fault of its name, a detour makes common what is allowed at any time but rare.
 	pause("amqpd/mirror/link/*.go", "Sender.addRecords"), pause("amqpd/mirror/link/*.go", "Sender.fill"),
 	pause("amqpd/mirror/link/*.go", "Sender.synced"), pause("amqpd/mirror/link/*.go", "Receiver.take"),
@@ -115,6 +125,12 @@ var edits = []edit{
 	replace("amqpd/mirror/link/packing.go", "size >= LargeMessage", "size >= LargeMessage+SimBatchBytes"),
 	replace("amqpd/server/internal/alarm/*.go", "/ fillRate *", "/ (fillRate >> 7) *"),
 	replace("amqpd/queue/expiry.go", "maxExpireBatch = 4096", "maxExpireBatch = 16"),
+	replace("amqpd/stream/index.go", "indexStep = 64 << 10", "indexStep = 2 << 10"),
+	replace("amqpd/stream/direct.go", "busyRecord = 512", "busyRecord = 64"),
+	begin("amqpd/stream/mover.go", "limits.fitted", "if store.SimTight { l.simTighten() }"),
+	begin("amqpd/store/*.go", "Options.withDefaults", "if SimTight { o.TailMemory = 1 }"),
+	begin("amqpd/store/*.go", "Store.SetLimits", "transientMemory, s.memory.mangle = chunkSize, SimTight"),
+	begin("amqpd/store/*.go", "segment.worthSorting", "if SimTight && g.scatter.wasted > 0 && !g.sorted && g.liveFraction() > sparse/4 { return true }"),
 }
 
 // onDisk passes a method of disk.SystemFS to the disk of the calling process.

@@ -1,8 +1,12 @@
 package world
 
 import (
+	"bytes"
 	"errors"
+	"maps"
+	"math/rand/v2"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -14,6 +18,14 @@ import (
 
 // onChannel turns work for a channel into work for a socket.
 func onChannel(work func(*amqp.Channel) error) func(net.Conn) error { return inVhost("/", work) }
+
+// onChannelOfNode is onChannel for work that must know its node.
+func (w *World) onChannelOfNode(work func(*node, *amqp.Channel) error) func(net.Conn) error {
+	return func(socket net.Conn) error {
+		at := slices.IndexFunc(w.nodes, func(n *node) bool { return n.address(portAMQP) == socket.RemoteAddr().String() })
+		return onChannel(func(ch *amqp.Channel) error { return work(w.nodes[at], ch) })(socket)
+	}
+}
 
 func inVhost(vhost string, work func(*amqp.Channel) error) func(net.Conn) error {
 	return func(socket net.Conn) error {
@@ -52,14 +64,27 @@ func confirming(work func(*amqp.Channel) error) func(net.Conn) error {
 	})
 }
 
+const contentType = "text/plain"
+
+// priority returns 0 if the flow has none.
+func (t *traffic) priority(m *message) uint8 {
+	if t.arguments["x-max-priority"] == nil {
+		return 0
+	}
+	return uint8(1 + m.Number%3)
+}
+
 func (t *traffic) publishing(m *message) amqp.Publishing {
 	m.hasProperties = true
-	p := amqp.Publishing{DeliveryMode: amqp.Persistent, CorrelationId: strconv.Itoa(m.Number), ContentType: "text/plain", Body: m.body()}
-	if t.headers != nil {
-		p.Headers = t.headers(m)
+	p := amqp.Publishing{
+		DeliveryMode: amqp.Persistent, CorrelationId: strconv.Itoa(m.Number), ContentType: contentType, Priority: t.priority(m),
+		Headers: amqp.Table{"flow": t.name}, Body: m.body(),
 	}
-	if t.arguments["x-max-priority"] != nil {
-		p.Priority = uint8(m.Number % 3)
+	if t.headers != nil {
+		maps.Copy(p.Headers, t.headers(m))
+	}
+	if t.transient {
+		p.DeliveryMode = amqp.Transient
 	}
 	return p
 }
@@ -71,10 +96,11 @@ func (t *traffic) checkProperties(m *message, d amqp.Delivery) {
 	}
 	p := t.publishing(m)
 	same := d.DeliveryMode == p.DeliveryMode && d.CorrelationId == p.CorrelationId && d.ContentType == p.ContentType && d.Priority == p.Priority
+	same = same && (t.moves || t.forks || d.Exchange == t.exchange && d.RoutingKey == t.name)
 	for name, value := range p.Headers {
 		same = same && (strings.HasPrefix(name, "x-") || d.Headers[name] == value)
 	}
-	if !same {
+	if !same || !bytes.Equal(d.Body, p.Body) {
 		t.w.violate("messages arrive as they were sent", "%v has other properties: %+v", m, d)
 	}
 }
@@ -88,18 +114,39 @@ func (t *traffic) publishAndWait(ch *amqp.Channel, p amqp.Publishing) error {
 	return err
 }
 
-// publish starts the usual publisher, which does not wait for its confirms.
-func (t *traffic) publish() {
-	t.w.client("publisher of "+t.name, portAMQP, confirming(func(ch *amqp.Channel) error {
-		for m := range t.outgoing() {
-			confirm, err := ch.PublishWithDeferredConfirm(t.exchange, t.name, false, false, t.publishing(m))
-			if err != nil {
-				return err
-			}
-			go func() { t.answer(m, confirm.Wait()) }()
+// pipeline is the usual publisher, which does not wait for its confirms.
+func (t *traffic) pipeline(ch *amqp.Channel) error {
+	for m := range t.outgoing() {
+		confirm, err := ch.PublishWithDeferredConfirm(t.exchange, t.name, false, false, t.publishing(m))
+		if err != nil {
+			return err
 		}
-		return nil
-	}))
+		go func() { t.answer(m, confirm.Wait()) }()
+	}
+	return nil
+}
+
+func (t *traffic) publishAMQP091(socket net.Conn) error {
+	if rand.N(3) > 0 {
+		return confirming(t.pipeline)(socket)
+	}
+	return onChannel(func(ch *amqp.Channel) error {
+		return inTurn(ch.Tx, func() error {
+			return t.inBatches(func(batch []*message) error { return t.publishInTransaction(ch, batch) })
+		})
+	})(socket)
+}
+
+func (t *traffic) publishInTransaction(ch *amqp.Channel, batch []*message) error {
+	return t.transact(batch, func(commit bool) (err error) {
+		for _, m := range batch {
+			err = errors.Join(err, ch.Publish(t.exchange, t.name, false, false, t.publishing(m)))
+		}
+		if commit {
+			return errors.Join(err, ch.TxCommit())
+		}
+		return errors.Join(err, ch.TxRollback())
+	})
 }
 
 // probe reports whether a new connection to the node gets a message confirmed.
@@ -136,14 +183,12 @@ func (t *traffic) consume(queue string, arguments amqp.Table, accept func(*messa
 			if accept != nil && !accept(m, d) {
 				return t.requeue(m, d)
 			}
-			m.arrived = true
+			t.accept(m)
 			return d.Ack(false)
 		})
 	})
 	go func() {
-		for t.backlog && !t.w.ending {
-			time.Sleep(time.Second)
-		}
+		t.awaitOpening()
 		t.w.client("consumer of "+queue, portAMQP, work)
 	}()
 }

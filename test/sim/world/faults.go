@@ -32,35 +32,38 @@ const (
 	handsOver                    // leaders move once, in a healthy cluster
 	cutsSome                     // a node still reaches some of the others
 	setsClock                    // a node's wall clock is wrong
+	forces                       // the operator gives up messages of forcedStream
+	local                        // it can happen to a single node
 )
 
 var faults = []fault{
-	{"kill", passing | lasting, down((*node).kill)},
-	{"stop", passing | lasting, down((*node).stop)},
-	{"power", passing | lasting, down((*node).cutPower)},
-	{"freeze", passing | lasting, freeze},
+	{"kill", local | passing | lasting, down((*node).kill)},
+	{"stop", local | passing | lasting, down((*node).stop)},
+	{"power", local | passing | lasting, down((*node).cutPower)},
+	{"power-at-step", local | passing, cutPowerAtStep},
+	{"freeze", local | passing | lasting, freeze},
 	{"blackout", passing | stopsAll, allDown((*node).cutPower, 0)},
 	{"shutdown", stopsAll, allDown((*node).stop, 2*time.Second)},
 	{"successors", passing, failSuccessors},
-	{"crash-loop", passing, crashLoop},
+	{"crash-loop", local | passing, crashLoop},
 	{"clock", passing | lasting | setsClock, stepClock},
 	{"clock-at-start", passing | setsClock, startWithWrongClock},
 
 	{"isolate", passing | lasting, func(i incident) { i.cut(i.others(), true) }},
 	{"links", passing | lasting | cutsSome, func(i incident) { i.cut(i.others()[:len(i.w.nodes)/2], true) }},
 	{"one-way", passing | lasting | cutsSome, func(i incident) { i.cut(i.others()[:1], false) }},
-	{"reset", passing, func(i incident) { i.node.host.ResetSome() }},
+	{"reset", local | passing, func(i incident) { i.node.host.ResetSome() }},
 	{"far", passing | lasting | harmless, func(i incident) {
 		setFor(i, &i.node.host.Delay, time.Duration(oneOf(i.random, 10, 40, 150))*time.Millisecond)
 	}},
 	{"thin", passing | harmless, thinLinks},
 
-	{"slow-disk", passing | lasting, func(i incident) { setFor(i, &i.node.volume.slowness, 20*time.Millisecond<<i.random.IntN(7)) }},
-	{"stutter", passing, stutter},
-	{"hung-disk", passing | lasting | failsIO, func(i incident) { setFor(i, &i.node.volume.hung, true) }},
-	{"failed-sync", passing | lasting | failsIO, func(i incident) { setFor(i, &i.node.volume.failsSync, true) }},
-	{"failed-reads", passing | failsIO, failReads},
-	{"full", passing | failsIO, fillDisk},
+	{"slow-disk", local | passing | lasting, func(i incident) { setFor(i, &i.node.volume.slowness, 20*time.Millisecond<<i.random.IntN(7)) }},
+	{"stutter", local | passing, stutter},
+	{"hung-disk", local | passing | lasting | failsIO, func(i incident) { setFor(i, &i.node.volume.hung, true) }},
+	{"failed-sync", local | passing | lasting | failsIO, func(i incident) { setFor(i, &i.node.volume.failsSync, true) }},
+	{"failed-reads", local | passing | failsIO, failReads},
+	{"full", local | passing | failsIO, fillDisk},
 	{"damage", losesDisk, damageMessages},
 	{"lost-disk", losesDisk, func(i incident) { i.replaceDisk(disk.NewMemoryFS()) }},
 	{"old-disk", losesDisk | rewinds, func(i incident) { i.replaceDisk(i.node.volume.snapshot.Kill()) }},
@@ -72,8 +75,8 @@ var faults = []fault{
 	{"abdications", passing, detour{oneIn: 7}.inject},                               // a leader hands over at once
 	{"unreadable", passing, detour{oneIn: 32}.inject},                               // a message that is due for a mirror
 
-	{"backlog", passing | harmless, stopConsumers},
-	{"flood", passing | harmless, flood},
+	{"backlog", local | passing | harmless, stopConsumers},
+	{"flood", local | passing | harmless, flood},
 
 	{"lead", planned, moveLeaders},
 	{"handover", handsOver, handOver},
@@ -84,7 +87,7 @@ var faults = []fault{
 	{"leave", planned, retire("leave")},
 	{"rolling-restart", procedure, rollingRestart},
 	{"replace-node", procedure, replaceNode},
-	{"force-lead", procedure, forceLead},
+	{"force-lead", procedure | forces, forceLead},
 }
 
 // incident is a fault that is being injected.
@@ -196,6 +199,31 @@ func crashLoop(i incident) {
 	}
 }
 
+// cutPowerAtStep cuts the power in the middle of work on files: a few operations after one is created, renamed or removed.
+func cutPowerAtStep(i incident) {
+	n, reached := i.node, make(chan struct{})
+	steps, counting := i.random.IntN(8), false
+	n.volume.watch = func(op disk.Op) {
+		counting = counting || op.Kind != disk.OpWrite && op.Kind != disk.OpSync
+		if counting {
+			steps--
+		}
+		if steps < 0 {
+			n.volume.watch = nil
+			close(reached)
+			time.Sleep(time.Microsecond)
+		}
+	}
+	select {
+	case <-reached:
+		time.Sleep(time.Nanosecond) // see node.exit
+	case <-time.After(5 * time.Second):
+	}
+	release := n.keepDown((*node).cutPower)
+	time.Sleep(i.span / 8)
+	release()
+}
+
 func freeze(i incident) {
 	process := i.node.process
 	if process == 0 {
@@ -298,6 +326,7 @@ func (i incident) replaceDisk(files *disk.MemoryFS) {
 	}
 	release := n.keepDown((*node).kill)
 	i.w.diskLost(n)
+	clear(n.payloads)
 	n.volume.mount(files)
 	n.volume.snapshot = files.Kill() // nobody restores a node that has been replaced
 	i.hold()

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"math"
 	"math/rand/v2"
-	"net"
 	"slices"
 	"time"
 
@@ -31,16 +30,9 @@ func defining(t *traffic) {
 	w := t.w
 	histories := map[string][]porcupine.Operation{}
 	for range 2 {
-		w.client("declarer", portAMQP, func(c net.Conn) error {
-			at := slices.IndexFunc(w.nodes, func(n *node) bool { return n.address(portAMQP) == c.RemoteAddr().String() })
-			return onChannel(func(ch *amqp.Channel) (err error) {
-				for err == nil {
-					time.Sleep(rand.N(time.Second))
-					err = w.nodes[at].define(ch, histories)
-				}
-				return err
-			})(c)
-		})
+		w.client("declarer", portAMQP, w.onChannelOfNode(func(n *node, ch *amqp.Channel) error {
+			return repeat(func() error { return n.define(ch, histories) })
+		}))
 	}
 	t.check = func() error {
 		for _, name := range slices.Sorted(maps.Keys(histories)) {

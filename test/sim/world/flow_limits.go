@@ -1,6 +1,7 @@
 package world
 
 import (
+	"math/rand/v2"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -33,7 +34,6 @@ func capped(t *traffic) {
 // overflowing has a queue without consumers. Each message must become a dead letter, for a reason that is true.
 func overflowing(t *traffic) {
 	w := t.w
-	w.declare(t.name+".out", "quorum", nil)
 	t.publish()
 	t.consume(t.name+".out", nil, func(m *message, d amqp.Delivery) bool {
 		switch reason := d.Headers["x-first-death-reason"]; {
@@ -44,4 +44,89 @@ func overflowing(t *traffic) {
 		}
 		return true
 	})
+}
+
+// deliveryLimit is that of the flow poisoned.
+const deliveryLimit = 2
+
+// poisoned has a worker that fails at every message. It discards some, and requeues the others until the queue gives up.
+func poisoned(t *traffic) {
+	w := t.w
+	discards := func(m *message) bool { return m.Number%2 == 0 }
+	t.publish()
+	failed := map[int]time.Duration{} // when that last happened, by message
+	w.client("worker of "+t.name, portAMQP, onChannel(func(ch *amqp.Channel) error {
+		return receive(ch, t.name, nil, func(d amqp.Delivery) error {
+			m := w.identify(d.Body)
+			m.failures++
+			failed[m.Number] = w.now()
+			return d.Reject(!discards(m))
+		})
+	}))
+	t.consume(t.name+".out", nil, func(m *message, d amqp.Delivery) bool {
+		switch reason := d.Headers["x-first-death-reason"]; {
+		case !w.calm(m.sent, max(m.sent, failed[m.Number])+aftermath):
+		case reason == "rejected" && discards(m) && m.failures == 1:
+		case reason == "delivery_limit" && m.failures == deliveryLimit+1:
+		default:
+			w.violate("a dead letter has a true reason", "%v: %v after %d failures", m, reason, m.failures)
+		}
+		return true
+	})
+}
+
+// purger accounts for the purges of a queue that has no consumer.
+type purger struct {
+	t       *traffic
+	running bool
+	ended   time.Duration // when the last one did
+	inDoubt *round        // the last in which one got no answer, and so may have happened later
+}
+
+func (t *traffic) newPurger() *purger {
+	p := &purger{t: t}
+	t.mayRemove = func(m *message) bool {
+		return p.running || m.sent <= p.ended || p.inDoubt != nil && (p.inDoubt.ended == 0 || m.sent <= p.inDoubt.ended)
+	}
+	return p
+}
+
+// purge must remove what was confirmed before it, for good, and may remove nothing that is sent after it.
+func (p *purger) purge(ch *amqp.Channel) error {
+	w := p.t.w
+	began := w.now()
+	p.running = true
+	_, err := ch.QueuePurge(p.t.name, false)
+	p.running, p.ended = false, w.now()
+	if err != nil {
+		p.inDoubt = w.round
+		return err
+	}
+	for _, m := range p.t.messages {
+		m.withdrawn = m.withdrawn || m.confirmed != 0 && m.confirmed < began
+	}
+	return nil
+}
+
+// purging has a backlog that a client purges now and then.
+func purging(t *traffic) {
+	w, p := t.w, t.newPurger()
+	consumers(1)(t)
+	go func() {
+		for time.Sleep(3 * time.Second); !w.ending; time.Sleep(rand.N(40 * time.Second)) {
+			w.logf("  purger of %s: %v", t.name, w.anyNode().visit(portAMQP, time.Second, onChannel(p.purge)))
+		}
+	}()
+}
+
+// spilling sends bursts of transient messages, which may be lost only with a process.
+func spilling(t *traffic) {
+	w := t.w
+	t.mayRemove = func(m *message) bool { return m.sent <= w.lastExit }
+	consumers(1)(t)
+	go func() {
+		for ; !w.ending; time.Sleep(rand.N(time.Minute)) {
+			t.burst += 80
+		}
+	}()
 }

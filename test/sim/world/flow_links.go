@@ -15,13 +15,29 @@ func (w *World) uris() (list []string) {
 }
 
 func (t *traffic) shovel(value object) {
-	value["dest-uri"], value["reconnect-delay"] = "amqp://", 1
+	value["dest-uri"], value["reconnect-delay"] = []any{"amqp://", t.w.uris()}[t.choice%2], 1
 	t.w.put("parameters/shovel/%2F/"+t.name, object{"value": value})
 }
 
 func shovelFromQueue(t *traffic) {
 	onward(t)
 	t.shovel(object{"src-uri": "amqp://", "src-queue": t.name, "dest-queue": t.name + ".out"})
+}
+
+func shovelOverAMQP10(t *traffic) {
+	onward(t)
+	t.shovel(object{
+		"src-protocol": "amqp10", "src-uri": t.w.uris(), "src-address": "/queues/" + t.name,
+		"dest-protocol": "amqp10", "dest-address": "/queues/" + t.name + ".out",
+	})
+}
+
+// federatingQueue has a second queue that fetches the messages while it has a consumer.
+func federatingQueue(t *traffic) {
+	w := t.w
+	w.put("parameters/federation-upstream/%2F/"+t.name, object{"value": object{"uri": w.uris(), "queue": t.name, "reconnect-delay": 1, "prefetch-count": 5}})
+	w.put("policies/%2F/"+t.name, object{"pattern": "^" + t.name + ".out$", "apply-to": "queues", "definition": object{"federation-upstream": t.name}})
+	onward(t)
 }
 
 func shovelFromStream(t *traffic) {
@@ -32,6 +48,7 @@ func shovelFromStream(t *traffic) {
 // shovelFromExchange leaves it to the shovel to declare a queue for its backlog.
 func shovelFromExchange(t *traffic) {
 	t.shovel(object{"src-uri": "amqp://", "src-exchange": t.exchange, "src-exchange-key": t.name, "dest-queue": t.name, "src-prefetch-count": 2})
+	t.w.settle()
 	t.publishMandatory()
 	t.consume(t.name, nil, nil)
 }

@@ -16,22 +16,32 @@ func consumers(n int) func(*traffic) {
 	return func(t *traffic) {
 		t.publish()
 		for range n {
-			t.consume(t.name, nil, nil)
+			t.drain(t.name)
 		}
 	}
 }
 
 // onward is for messages that get from the flow's queue to a second one, NAME.out.
 func onward(t *traffic) {
-	t.w.declare(t.name+".out", "quorum", nil)
 	t.publish()
-	t.consume(t.name+".out", nil, nil)
+	t.drain(t.name + ".out")
 }
 
+// retryDelay is the least wait of a message that the flow retried has requeued.
+const retryDelay = 200 * time.Millisecond
+
+// rejecting has two consumers that requeue many messages.
 func rejecting(t *traffic) {
+	w, requeued := t.w, map[int]time.Duration{}
 	t.publish()
 	for range 2 {
-		t.consume(t.name, nil, func(*message, amqp.Delivery) bool { return rand.N(3) > 0 })
+		t.consume(t.name, nil, func(m *message, _ amqp.Delivery) bool {
+			if t.arguments["x-delayed-retry-min"] != nil && w.now() < requeued[m.Number]+retryDelay-time.Millisecond && w.calmSince(m.sent) {
+				w.violate("no message is early", "the retry of %v", m)
+			}
+			requeued[m.Number] = w.now()
+			return rand.N(3) > 0
+		})
 	}
 }
 
@@ -50,6 +60,7 @@ func inShifts(t *traffic) {
 				if rand.N(3) > 0 {
 					return d.Ack(false)
 				}
+				t.interrupt()
 				return errors.Join(d.Ack(false), ch.Close(), errors.New("its shift is over"))
 			})
 		}))
@@ -60,13 +71,18 @@ func inShifts(t *traffic) {
 func polling(t *traffic) {
 	t.publish()
 	t.w.client("poller of "+t.name, portAMQP, onChannel(func(ch *amqp.Channel) error {
+		var held []*message
 		for {
 			d, found, err := ch.Get(t.name, false)
 			if found {
-				t.deliver(d.Body, d.Redelivered).arrived = true
+				held = append(held, t.deliver(d.Body, d.Redelivered))
 				continue
 			}
 			time.Sleep(rand.N(time.Second))
+			for _, m := range held {
+				t.accept(m)
+			}
+			held = nil
 			err = errors.Join(err, ch.Ack(0, true))
 			if err != nil {
 				return err
@@ -112,6 +128,10 @@ func repeating(t *traffic) {
 				continue
 			}
 			m := t.messages[len(t.messages)-1-rand.N(5)]
+			if m.withdrawn {
+				continue
+			}
+			m.transaction = nil // its arrival no longer says anything about the others
 			if err := t.publishAndWait(ch, t.publishing(m)); err != nil {
 				return err
 			}
@@ -128,7 +148,7 @@ func deciding(t *traffic) {
 	t.w.client("publisher of "+t.name, portAMQP, confirming(func(ch *amqp.Channel) error {
 		send := func(m *message, header string) error {
 			p := t.publishing(m)
-			p.Headers = amqp.Table{header: strconv.Itoa(m.Number)}
+			p.Headers[header] = strconv.Itoa(m.Number)
 			if header == "x-prepare" && m.Number%6 == 0 {
 				return ch.Publish("", t.name, false, false, p)
 			}
@@ -157,11 +177,12 @@ func deciding(t *traffic) {
 func delayedExchange(t *traffic) {
 	t.w.put("exchanges/%2F/"+t.exchange, object{"type": "x-delayed-message", "durable": true, "arguments": object{"x-delayed-type": "direct"}})
 	t.w.bind(t.exchange, t.name, t.name)
+	t.w.settle()
 	consumers(1)(t)
 }
 
 func overHTTP(t *traffic) {
-	t.consume(t.name, nil, nil)
+	t.drain(t.name)
 	go func() {
 		for m := range t.outgoing() {
 			var result struct{ Routed bool }
@@ -180,15 +201,20 @@ const (
 	bulkDisk    = 16 << 20
 )
 
-// bulk replaces its whole backlog in each round in which one node is down for long. Its messages are never read.
+// bulk replaces its whole backlog in each round in which one node is down for long.
 func bulk(t *traffic) {
-	w, stored := t.w, 0
+	w, stored, purger := t.w, 0, t.newPurger()
+	t.drain(t.name)
 	var replacedIn *round
 	w.client("publisher of "+t.name, portAMQP, confirming(func(ch *amqp.Channel) error {
 		for {
 			down := slices.ContainsFunc(w.nodes, func(n *node) bool { return n.keptDown > 0 })
-			if w.ending || down && w.round.theme.lasts && replacedIn != w.round {
-				if _, err := ch.QueuePurge(t.name, false); err != nil {
+			if w.ending {
+				select {}
+			}
+			if down && w.round.theme.lasts && replacedIn != w.round {
+				err := purger.purge(ch)
+				if err != nil {
 					return err
 				}
 				stored, replacedIn = 0, w.round
@@ -210,34 +236,13 @@ func bulk(t *traffic) {
 	}))
 }
 
-// fanningOut routes each message to three queues, which share its body on a node. It has arrived when all have delivered it.
-func fanningOut(t *traffic) {
-	w := t.w
-	queues := []string{t.name, t.name + ".pair", t.name + ".three"}
-	w.declare(queues[1], "classic", nil)
-	w.declare(queues[2], "quorum", object{"x-quorum-initial-group-size": 3})
-	delivered := map[int]int{} // by message: a bit for each queue
-	for i, queue := range queues {
-		w.bind(t.exchange, "", queue)
-		w.client("consumer of "+queue, portAMQP, onChannel(func(ch *amqp.Channel) error {
-			return receive(ch, queue, nil, func(d amqp.Delivery) error {
-				m := t.deliver(d.Body, d.Redelivered)
-				delivered[m.Number] |= 1 << i
-				m.arrived = m.arrived || delivered[m.Number] == 1<<len(queues)-1
-				return d.Ack(false)
-			})
-		}))
-	}
-	w.settle()
-	t.publish()
-}
-
 // sometimesMirrored has an operator who removes the queue's mirror policy, and sets it again.
 func sometimesMirrored(t *traffic) {
 	consumers(1)(t)
 	change := func(method string, body object) {
 		time.Sleep(rand.N(12 * time.Second))
 		t.w.awaitSafeDisks()
+		t.interrupt()
 		t.w.anyNode().order(method, "policies/%2F/"+t.name, body)
 	}
 	go func() {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
 
@@ -44,7 +45,7 @@ func noSuchQueue(err error) bool {
 func subscribing(t *traffic) {
 	w, gone := t.w, true
 	t.publishMandatory()
-	w.client("consumer of "+t.name, portAMQP, onChannel(func(ch *amqp.Channel) error {
+	subscribe := func(n *node, ch *amqp.Channel) error {
 		if gone {
 			if err := t.declareOwn(ch); err != nil {
 				return err
@@ -54,9 +55,9 @@ func subscribing(t *traffic) {
 			}
 		}
 		since, cancelled := w.now(), ch.NotifyCancel(make(chan string, 1))
-		attached := false // a node that is cut off sends consume-ok before the leader knows of the consumer
+		attached := false // a node that is cut off sends consume-ok, and may deliver, before the leader knows of the consumer
 		err := receive(ch, t.name, nil, func(d amqp.Delivery) error {
-			attached = true
+			attached = attached || n.knowsLeader(t.name)
 			t.deliver(d.Body, d.Redelivered).arrived = true
 			if rand.N(30) == 0 {
 				return errors.New("it takes a break")
@@ -68,7 +69,27 @@ func subscribing(t *traffic) {
 			w.violate("a queue in use stays", "%s has cancelled its consumer from %.3f s", t.name, since.Seconds())
 		}
 		return err
-	}))
+	}
+	w.client("consumer of "+t.name, portAMQP, w.onChannelOfNode(subscribe))
+}
+
+// knowsLeader reports whether n has a queue that no other node knows to be deleted, or in a later epoch.
+func (n *node) knowsLeader(queue string) bool {
+	if n.broker == nil || n.w.plan.alone() {
+		return n.broker != nil
+	}
+	q, exists := n.broker.Definitions().Queue("/", queue)
+	if !exists {
+		return false
+	}
+	own, _ := n.broker.Definitions().Placement(q.ID)
+	return !slices.ContainsFunc(n.w.nodes, func(other *node) bool {
+		if other.broker == nil {
+			return false
+		}
+		p, placed := other.broker.Definitions().Placement(q.ID)
+		return !placed || p.Epoch > own.Epoch
+	})
 }
 
 // tidying has a client that empties the queue, and deletes it with if-empty just as the publisher sends more.
@@ -154,8 +175,9 @@ func (t *traffic) sendJobs(ch *amqp.Channel, queue string, arguments object) err
 			return err
 		}
 		go func() {
-			t.answer(m, confirm.Wait())
-			m.mayBeLost = m.mayBeLost || m.confirmed+jobDelay+t.w.clockError >= expires
+			confirmed := confirm.Wait()
+			m.mayBeLost = m.mayBeLost || t.w.now()+jobDelay+t.w.clockError >= expires
+			t.answer(m, confirmed)
 		}()
 	}
 	return nil

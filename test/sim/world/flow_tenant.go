@@ -1,7 +1,6 @@
 package world
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -36,6 +35,7 @@ func besideTenant(t *traffic) {
 	x.declare()
 	x.startAMQP()
 	x.startOthers()
+	x.startOrders(t)
 	go x.operate()
 	go x.watch()
 	consumers(1)(t)
@@ -91,6 +91,8 @@ func (x *tenant) declare() {
 	queue("t.heap", object{"x-queue-type": "quorum"}, "amq.fanout", "amq.topic", "amq.rabbitmq.trace", "later", "recent")
 	queue("t.loop", object{"x-queue-type": "quorum", "x-dead-letter-exchange": "amq.fanout"}, "amq.fanout")
 	queue("t.jobs", object{"x-queue-type": "quorum", "x-prepared-messages": true})
+	queue("t.orders", object{"x-queue-type": "quorum", "x-message-ttl": 300, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "t.due"})
+	queue("t.due", w.queueArguments("quorum", nil))
 	queue("t.stream", object{"x-queue-type": "stream", "x-stream-max-segment-size-bytes": 16 << 10, "x-max-length-bytes": 32 << 10}, "later")
 	w.put("parameters/shovel/tenant/back", object{"value": object{
 		"src-uri": "amqp:///tenant", "src-queue": "t.jobs", "dest-uri": "amqp:///tenant", "dest-exchange": "amq.topic", "src-prefetch-count": 1,
@@ -143,27 +145,52 @@ func (x *tenant) startAMQP() {
 func (x *tenant) startOthers() {
 	const user = tenantVhost + ":guest"
 	x.w.client("tenant's sensor", portMQTT, func(socket net.Conn) error {
-		c := connectMQTTAs(socket, user, "sensor", mqttClean, "")
-		return repeat(func() error {
-			c.call(mqttPublish|mqttQoS1|mqttRetain, prefixed(strconv.Itoa(rand.N(5)))+"\x00\x01"+noProperties+x.body)
-			return c.err
-		})
+		c := mqttLogin{user: user, id: "sensor", flags: mqttClean}.connect(socket)
+		return repeat(func() error { return c.retain(strconv.Itoa(rand.N(5)), []byte(x.body)) })
 	})
 	x.w.client("tenant's wills", portMQTT, func(socket net.Conn) error {
 		time.Sleep(time.Second)
-		return connectMQTTAs(socket, user, "device", mqttClean|mqttWill, noProperties+prefixed("will")+prefixed(x.body)).err
+		return mqttLogin{user: user, id: "device", flags: mqttClean | mqttWill, will: noProperties + prefixed("will") + prefixed(x.body)}.connect(socket).err
 	})
 	x.w.client("tenant's STOMP transactions", portSTOMP, func(socket net.Conn) error {
-		c := stompConn{socket, bufio.NewReader(socket)}
-		if _, err := c.call("CONNECT\naccept-version:1.2\nhost:tenant\nlogin:guest\npasscode:guest\n\n", "CONNECTED"); err != nil {
-			return err
-		}
-		send := "SEND\ndestination:/amq/queue/t.heap\ntransaction:t\n\n" + x.body + "\x00"
+		c := connectSTOMP(socket, tenantVhost)
 		return repeat(func() error {
-			_, err := c.call("BEGIN\ntransaction:t\n\n\x00"+send+send+"COMMIT\ntransaction:t\nreceipt:1\n\n", "RECEIPT")
-			return err
+			return c.transact(true, func(header string) {
+				for range 2 {
+					c.send("SEND\ndestination:/amq/queue/t.heap\n%s\n%s", header, x.body)
+				}
+			})
 		})
 	})
+}
+
+// startOrders sends messages of the flow through two queues of the tenant. A quota may delay them, but costs none.
+func (x *tenant) startOrders(t *traffic) {
+	w := x.w
+	// The operator reads only the recovered queues of the default virtual host.
+	t.mayRemove = func(m *message) bool {
+		return strings.HasPrefix(m.Publisher, tenantVhost) && w.cameAfter(rewinds, m.sent)
+	}
+	w.settle()
+	w.client("tenant's orders", portAMQP, inVhost(tenantVhost, func(ch *amqp.Channel) error {
+		err := ch.Confirm(false)
+		for ; err == nil && !w.ending; time.Sleep(rand.N(2 * time.Second)) {
+			m := t.newMessage(tenantVhost + w.now().String())
+			m.waiting = false // for as long as the quota blocks
+			var confirm *amqp.DeferredConfirmation
+			confirm, err = ch.PublishWithDeferredConfirm("", "t.orders", false, false, t.publishing(m))
+			if err == nil && confirm.Wait() {
+				t.confirm(m)
+			}
+		}
+		return err
+	}))
+	w.client("tenant's consumer", portAMQP, inVhost(tenantVhost, func(ch *amqp.Channel) error {
+		return receive(ch, "t.due", nil, func(d amqp.Delivery) error {
+			t.accept(t.deliver(d.Body, d.Redelivered))
+			return d.Ack(false)
+		})
+	}))
 }
 
 // operate copies the largest queue, and later makes room, so that the virtual host fills again and again.
@@ -218,6 +245,9 @@ func (x *tenant) watch() {
 func (x *tenant) leaders() string {
 	if allReady(x.w) != nil {
 		return ""
+	}
+	if x.w.plan.alone() {
+		return x.w.nodes[0].started.String()
 	}
 	for _, n := range x.w.nodes {
 		for _, other := range x.w.nodes {

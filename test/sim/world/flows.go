@@ -27,7 +27,8 @@ type flow struct {
 	diskSize  int64                     // of each node, in a run with this flow; 0 means no limit
 	large     bool                      // some messages have largeBody
 	backlog   bool                      // nobody consumes before the end
-	unread    bool                      // its messages need not arrive
+	late      bool                      // likewise, but its replicas are not counted
+	transient bool                      // its messages are not persistent
 	seamless  bool                      // its consumers do not notice a handover
 	oneDisk   bool                      // a message may be confirmed when one node has it
 	ownFormat bool                      // only its own clients can publish for it
@@ -35,6 +36,21 @@ type flow struct {
 	temporary  bool // its clients declare its queue, which may end
 	autoDelete bool // of that queue
 	unmirrored bool // one of its queues has no mirror, at least at times
+	clustered  bool // it makes no sense on a single node
+
+	fifo      bool // it has one consumer, and only a higher priority overtakes
+	groups    int  // the number of its message groups
+	moves     bool // its messages change queues
+	onward    bool // to NAME.out, which is declared for it
+	converts  bool // through AMQP 0-9-1
+	forks     bool // they reach several queues
+	elsewhere bool // they never reach the queue of its name
+
+	varies  freedoms   // what the seed may change, above and below
+	speaks  []protocol // of its clients; nil means AMQP 0-9-1, with one way to publish and to acknowledge
+	route   *route     // from its exchange to its queue, or nil
+	refuses bool       // its last queue is often full
+	choice  int        // a random number for start
 }
 
 func (f flow) String() string { return f.name }
@@ -49,34 +65,104 @@ const (
 )
 
 var flows = []flow{
+	// Every seed has this one.
+	{name: "mixed", start: consumers(1), rules: ordered, fifo: true, speaks: allProtocols, varies: anything},
+
 	// Queues.
-	{name: "quorum", start: consumers(1), rules: ordered, seamless: true, holds: []string{"ready messages", "unacknowledged messages"}},
-	{name: "mirrored", kind: "classic", policy: mirrorPolicy("mirrored", "all", nil, 2), start: consumers(1), rules: ordered},
-	{name: "moving", kind: "classic", policy: mirrorPolicy("moving", "all", nil, 2), start: consumers(2), rules: flagged, seamless: true},
-	{name: "priorities", kind: "classic", policy: mirrorPolicy("priorities", "exactly", 3, 2), arguments: object{"x-max-priority": 3}, start: consumers(1), rules: flagged},
-	{name: "requeued", arguments: object{"x-quorum-initial-group-size": 3}, start: rejecting, rules: flagged},
-	{name: "single-active", arguments: object{"x-single-active-consumer": true}, start: consumers(2), rules: flagged, seamless: true},
-	{name: "paused", start: paused, rules: ordered},
-	{name: "large", start: consumers(1), rules: ordered, large: true},
-	{name: "polled", kind: "classic", policy: mirrorPolicy("polled", "exactly", 2, 1), start: polling, oneDisk: true},
+	{
+		name: "quorum", start: consumers(1), rules: ordered, seamless: true, holds: []string{"ready messages", "unacknowledged messages"},
+		fifo: true, varies: anyRoute | anyClient,
+	},
+	{
+		name: "mirrored", kind: "classic", policy: mirrorPolicy("mirrored", "all", nil, 2), start: consumers(1), rules: ordered,
+		fifo: true, varies: anyRoute | anyClient | anyLimit,
+	},
+	{
+		name: "moving", kind: "classic", policy: mirrorPolicy("moving", "all", nil, 2), start: consumers(2), rules: flagged, seamless: true,
+		clustered: true, varies: anyRoute | anyClient,
+	},
+	{
+		name: "priorities", kind: "classic", policy: mirrorPolicy("priorities", "exactly", 3, 2), arguments: object{"x-max-priority": 3}, start: consumers(1), rules: flagged,
+		fifo: true, varies: anyUse,
+	},
+	{name: "requeued", arguments: object{"x-quorum-initial-group-size": 3}, start: rejecting, rules: flagged, varies: anyRoute},
+	{
+		name: "single-active", arguments: object{"x-single-active-consumer": true}, start: consumers(2), rules: flagged, seamless: true,
+		fifo: true, varies: anyReplicated | anyRoute | anyClient,
+	},
+	{name: "paused", start: paused, rules: ordered, fifo: true, varies: anyReplicated | anyRoute},
+	{name: "large", start: consumers(1), rules: ordered, large: true, fifo: true, varies: anyReplicated | anyRoute | anyClient},
+	{
+		name: "polled", kind: "classic", policy: mirrorPolicy("polled", "exactly", 2, 1), start: polling, oneDisk: true,
+		fifo: true, varies: anyRoute,
+	},
 
 	// Backlogs.
-	{name: "backlog", arguments: object{"x-quorum-initial-group-size": 3}, start: consumers(1), rules: ordered, backlog: true, bodySize: 1000},
-	{name: "moving-backlog", kind: "classic", policy: mirrorPolicy("moving", "exactly", 2, 2), start: consumers(1), rules: ordered, backlog: true},
-	{name: "pair", kind: "classic", policy: mirrorPolicy("pair", "exactly", 2, 1), start: consumers(1), rules: flagged, backlog: true, oneDisk: true},
-	{name: "unexpired", arguments: object{"x-expires": hour, "x-message-ttl": hour}, start: consumers(1), rules: ordered, backlog: true},
-	{name: "bulk", arguments: object{"x-quorum-initial-group-size": 3}, start: bulk, bodySize: bulkBody, diskSize: bulkDisk, unread: true, ownFormat: true},
+	{
+		name: "backlog", arguments: object{"x-quorum-initial-group-size": 3}, start: consumers(1), rules: ordered, backlog: true, bodySize: 1000,
+		fifo: true, varies: anyUse,
+	},
+	{
+		name: "moving-backlog", kind: "classic", policy: mirrorPolicy("moving", "exactly", 2, 2), start: consumers(1), rules: ordered, backlog: true,
+		fifo: true, clustered: true, varies: anyUse,
+	},
+	{
+		name: "pair", kind: "classic", policy: mirrorPolicy("pair", "exactly", 2, 1), start: consumers(1), rules: flagged, backlog: true, oneDisk: true,
+		clustered: true, varies: anyRoute,
+	},
+	{
+		name: "unexpired", arguments: object{"x-expires": hour, "x-message-ttl": hour}, start: consumers(1), rules: ordered, backlog: true,
+		fifo: true, varies: anyReplicated | anyUse,
+	},
+	{
+		name: "bulk", arguments: object{"x-quorum-initial-group-size": 3}, start: bulk, bodySize: bulkBody, diskSize: bulkDisk, late: true, ownFormat: true,
+		clustered: true,
+	},
 
 	// Other topologies.
-	{name: "unmirrored", kind: "classic", start: consumers(1), rules: flagged, unmirrored: true},
-	{name: "remirrored", kind: "classic", policy: mirrorPolicy("remirrored", "all", nil, 1), start: sometimesMirrored, rules: flagged, unmirrored: true},
-	{name: "fan-out", exchange: "amq.fanout", policy: mirrorPolicy("fan-out.pair", "exactly", 2, 2), start: fanningOut, ownFormat: true},
+	{name: "unmirrored", kind: "classic", start: consumers(1), rules: flagged, unmirrored: true, fifo: true, varies: anyUse | anyLimit},
+	{
+		name: "remirrored", kind: "classic", policy: mirrorPolicy("remirrored", "all", nil, 1), start: sometimesMirrored, rules: flagged, unmirrored: true,
+		clustered: true, varies: anyUse,
+	},
+	{
+		name: "fan-out", exchange: "amq.fanout", policy: mirrorPolicy("fan-out.pair", "exactly", 2, 2), start: fanningOut, ownFormat: true,
+		forks: true, varies: anyTime,
+	},
+	{
+		name: "rebound", exchange: "rebound.in", policy: mirrorPolicy("rebound.pair", "exactly", 2, 2), start: rebinding, ownFormat: true,
+		forks: true, varies: anyTime,
+	},
+	{name: "replies", start: replying, rules: flagged, ownFormat: true, varies: anyReplicated | anyRoute},
+	{
+		name: "transient", kind: "classic", start: spilling, rules: flagged, bodySize: 8 << 10, transient: true, unmirrored: true,
+		fifo: true, varies: anyRoute,
+	},
 
 	// Queues that remove messages.
-	{name: "capped", arguments: object{"x-max-length": shortLength}, start: capped, rules: flagged},
-	{name: "overflowing", kind: "classic", policy: mirrorPolicy("overflowing", "all", nil, 2), start: overflowing, arguments: object{
-		"x-max-length": shortLength, "x-message-ttl": shortTTL.Milliseconds(), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "overflowing.out",
-	}},
+	{name: "purged", start: purging, rules: flagged, late: true, fifo: true, varies: anyReplicated | anyUse},
+	{
+		name: "poisoned", start: poisoned, arguments: object{
+			"x-delivery-limit": deliveryLimit, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "poisoned.out",
+		},
+		onward: true, varies: anyUse,
+	},
+	{
+		name: "expired", start: onward, delay: jobDelay, arguments: object{
+			"x-message-ttl": jobDelay.Milliseconds(), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "expired.out",
+		},
+		onward: true, fifo: true, varies: anyType | anyUse,
+	},
+	{
+		name: "capped", arguments: object{"x-max-length": shortLength}, start: capped, rules: flagged,
+		varies: anyReplicated | anyRoute | anyTime,
+	},
+	{
+		name: "overflowing", kind: "classic", policy: mirrorPolicy("overflowing", "all", nil, 2), start: overflowing, arguments: object{
+			"x-max-length": shortLength, "x-message-ttl": shortTTL.Milliseconds(), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "overflowing.out",
+		},
+		onward: true, varies: anyRoute | anyTime,
+	},
 
 	// Queues that end.
 	{name: "expiring", arguments: object{"x-expires": shortExpiry.Milliseconds()}, start: subscribing, rules: flagged, temporary: true},
@@ -85,78 +171,127 @@ var flows = []flow{
 		temporary: true, autoDelete: true,
 	},
 	{name: "tidied", kind: "classic", policy: mirrorPolicy("tidied", "all", nil, 2), start: tidying, rules: flagged, temporary: true},
-	{name: "jobs", start: delayingJobs("classic", nil), delay: jobDelay, unmirrored: true, ownFormat: true},
+	{name: "jobs", start: delayingJobs("classic", nil), delay: jobDelay, unmirrored: true, ownFormat: true, moves: true, varies: anyTime},
 	{
 		name: "jobs-to-one-node", kind: "classic", policy: mirrorPolicy("jobs-to-one-node.delay", "all", nil, 2), start: delayingJobs("classic", nil),
 		delay: jobDelay, unmirrored: true, ownFormat: true,
+		moves: true, varies: anyTime,
 	},
 	{
 		name: "jobs-to-full-queue", arguments: object{"x-max-length": shortLength, "x-overflow": "reject-publish"}, delay: jobDelay, ownFormat: true,
 		start: delayingJobs("quorum", object{"x-dead-letter-strategy": "at-least-once", "x-overflow": "reject-publish"}),
+		moves: true,
 	},
 
 	// Features of delivery.
-	{name: "retried", arguments: object{"x-delayed-retry-type": "all", "x-delayed-retry-min": 200, "x-delayed-retry-max": 500}, start: rejecting, rules: flagged},
-	{name: "grouped", arguments: object{"x-group-by": "group"}, headers: numbered("group", 7), start: rejecting, rules: flagged},
+	{
+		name: "retried", arguments: object{"x-delayed-retry-type": "all", "x-delayed-retry-min": retryDelay.Milliseconds(), "x-delayed-retry-max": 500}, start: rejecting, rules: flagged,
+		varies: anyReplicated | anyRoute,
+	},
+	{
+		name: "grouped", arguments: object{"x-group-by": "group"}, headers: numbered("group", 7), start: rejecting, rules: flagged,
+		groups: 7, varies: anyReplicated | anyUse,
+	},
 	{
 		name: "grouped-delayed", arguments: object{"x-group-by": "group", "x-delayed-delivery": true}, start: consumers(2), rules: flagged,
 		headers: func(m *message) amqp.Table {
 			return amqp.Table{"group": strconv.Itoa(m.Number % 3), "x-delay": 200 * (m.Number % 4)}
 		},
+		groups: 3, varies: anyReplicated | anyUse,
 	},
 	{
 		name: "shifts", kind: "classic", policy: mirrorPolicy("shifts", "all", nil, 2), arguments: object{"x-group-by": "group"},
 		headers: numbered("group", 2), start: inShifts, rules: flagged,
+		groups: 2,
 	},
-	{name: "selected", headers: numbered("half", 2), start: selecting, rules: flagged},
+	{name: "selected", headers: numbered("half", 2), start: selecting, rules: flagged, varies: anyType | anyUse},
 	{
 		name: "deduplicated", arguments: object{"x-message-deduplication": true, "x-cache-ttl": hour}, headers: numbered("x-deduplication-header", 1<<30),
 		start: repeating, rules: flagged, holds: []string{"deduplication keys and decisions"},
+		varies: anyReplicated | anyUse,
 	},
-	{name: "prepared", arguments: object{"x-prepared-messages": true}, start: deciding, rules: flagged, ownFormat: true, holds: []string{"prepared messages"}},
+	{
+		name: "prepared", arguments: object{"x-prepared-messages": true}, start: deciding, rules: flagged, ownFormat: true, holds: []string{"prepared messages"},
+		varies: anyReplicated | anyClient | anyTime,
+	},
 	{
 		name: "delayed", arguments: object{"x-delayed-delivery": true}, headers: delayHeader, delay: time.Second,
 		start: consumers(1), rules: flagged, holds: []string{"delayed messages"},
+		varies: anyReplicated | anyUse,
 	},
 	{
 		name: "delayed-exchange", exchange: "later", headers: delayHeader, delay: time.Second, start: delayedExchange, rules: flagged,
 		holds: []string{"messages of delayed exchanges"},
+		moves: true, varies: anyReplicated | anyClient | anyTime,
 	},
-	{name: "dead-lettered", start: onward, rules: flagged, arguments: object{
-		"x-message-ttl": 500, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead-lettered.out",
-		"x-dead-letter-strategy": "at-least-once", "x-overflow": "reject-publish",
-	}},
-	{name: "transactions", start: transacting},
-	{name: "limited-transactions", start: transactingToLimits},
-	{name: "tenant", start: besideTenant, rules: ordered},
-	{name: "definitions", start: defining, rules: ordered},
+	{
+		name: "dead-lettered", start: onward, rules: flagged, arguments: object{
+			"x-message-ttl": 500, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead-lettered.out",
+			"x-dead-letter-strategy": "at-least-once", "x-overflow": "reject-publish",
+		},
+		onward: true, fifo: true, varies: anyUse | anyLimit,
+	},
+	{name: "transactions", start: transacting, onward: true, converts: true, fifo: true, varies: anyType | anyUse},
+	{name: "limited-transactions", start: transactingToLimits, moves: true, varies: anyReplicated | anyRoute},
+	{name: "tenant", start: besideTenant, rules: ordered, forks: true},
+	{name: "definitions", start: defining, rules: ordered, fifo: true, varies: anything},
 
 	// Streams.
-	{name: "stream", kind: "stream", arguments: smallSegments, start: streamReaders, holds: []string{"stream messages"}},
-	{name: "stream-group", kind: "stream", arguments: smallSegments, start: streamGroup, holds: []string{"stored offsets"}},
-	{name: "stream-protocol", kind: "stream", start: namedProducer, rules: ordered, ownFormat: true, holds: []string{"producer sequences"}},
-	{name: forcedStream, kind: "stream", start: rereading, unread: true},
-	{name: "stream-retention", kind: "stream", start: (*traffic).publish, bodySize: 2000, unread: true, arguments: object{
-		"x-stream-max-segment-size-bytes": 16 << 10, "x-max-length-bytes": 32 << 10,
+	{
+		name: "stream", kind: "stream", arguments: smallSegments, start: streamReaders, holds: []string{"stream messages"},
+		fifo: true, varies: anyRoute | anyClient,
+	},
+	{name: "stream-group", kind: "stream", arguments: smallSegments, start: streamGroup, holds: []string{"stored offsets"}, varies: anyRoute},
+	{
+		name: "stream-protocol", kind: "stream", arguments: smallSegments, start: namedProducer, rules: ordered, ownFormat: true, holds: []string{"producer sequences"},
+		fifo: true,
+	},
+	{
+		name: "stream-filtered", kind: "stream", arguments: smallSegments, headers: numbered("x-stream-filter-value", 2), start: filtering,
+		varies: anyUse,
+	},
+	{name: forcedStream, kind: "stream", start: forcedReaders, clustered: true},
+	{name: "stream-retention", kind: "stream", start: retaining, bodySize: retainedBody, arguments: object{
+		"x-stream-max-segment-size-bytes": retainedSegment, "x-max-length-bytes": retainedBytes,
 	}},
 
 	// Links.
-	{name: "shovel", start: shovelFromQueue},
-	{name: "shovel-exchange", exchange: "amq.direct", start: shovelFromExchange, ownFormat: true},
-	{name: "shovel-stream", kind: "stream", start: shovelFromStream, holds: []string{"positions in remote streams"}},
-	{name: "federation", exchange: "upstream", start: federating, ownFormat: true},
+	{name: "shovel", start: shovelFromQueue, onward: true, converts: true, fifo: true, varies: anything},
+	{name: "shovel-amqp10", start: shovelOverAMQP10, onward: true, fifo: true, varies: anything},
+	{name: "federated-queue", start: federatingQueue, onward: true, converts: true, varies: anyReplicated | anyRoute | anyLimit},
+	{
+		name: "shovel-exchange", exchange: "amq.direct", start: shovelFromExchange, ownFormat: true,
+		moves: true, fifo: true, varies: anyReplicated | anyTime,
+	},
+	{
+		name: "shovel-stream", kind: "stream", start: shovelFromStream, holds: []string{"positions in remote streams"},
+		onward: true, converts: true, varies: anyUse | anyLimit,
+	},
+	{name: "federation", exchange: "upstream", start: federating, ownFormat: true, moves: true, fifo: true, varies: anyReplicated | anyTime},
 
 	// Other protocols.
-	{name: "amqp10", start: amqp10Queue, ownFormat: true, holds: []string{"original bytes of AMQP 1.0 messages"}},
-	{name: "jms", start: jmsSubscription, ownFormat: true, holds: []string{"durable subscriptions"}},
-	{name: "mqtt", start: mqttSessions, ownFormat: true, holds: []string{"session states"}},
+	{
+		name: "amqp10", start: consumers(1), speaks: []protocol{overAMQP10}, rules: ordered, holds: []string{"original bytes of AMQP 1.0 messages"},
+		fifo: true, varies: anything &^ anyClient,
+	},
+	{
+		name: "jms", start: jmsSubscription, ownFormat: true, holds: []string{"durable subscriptions"},
+		fifo: true, elsewhere: true, varies: anyTime,
+	},
+	{
+		name: "mqtt", start: mqttSessions(mqttQoS2, 1), rules: ordered, ownFormat: true, holds: []string{"session states"},
+		elsewhere: true, varies: anyTime,
+	},
+	{name: "mqtt-qos1", start: mqttSessions(mqttQoS1, 1), rules: ordered, ownFormat: true, fifo: true, elsewhere: true, varies: anyTime},
+	{name: "mqtt-shared", start: mqttSessions(mqttQoS1, 2), rules: flagged, ownFormat: true, elsewhere: true, varies: anyTime},
 	{name: "retained", start: mqttRetained, ownFormat: true, holds: []string{"retained messages"}},
 	{name: "wills", start: mqttWills, holds: []string{"delayed wills"}},
-	{name: "stomp", start: stompQueue, rules: flagged},
-	{name: "http", start: overHTTP, rules: flagged},
+	{name: "stomp", start: consumers(1), speaks: []protocol{overSTOMP}, rules: ordered, fifo: true, varies: anything &^ anyClient},
+	{name: "http", start: overHTTP, rules: flagged, fifo: true, varies: anyReplicated | anyClient | anyTime},
 }
 
-var smallSegments = object{"x-stream-max-segment-size-bytes": 16 << 10}
+// smallSegments has limits too, which are never reached.
+var smallSegments = object{"x-stream-max-segment-size-bytes": 16 << 10, "x-max-age": "1h", "x-max-length-bytes": 1 << 30}
 
 // numbered returns a header with the message's number modulo n.
 func numbered(header string, n int) func(*message) amqp.Table {

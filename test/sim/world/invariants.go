@@ -15,7 +15,8 @@ import (
 // invariant is a condition that must hold at the latest within some time after its phase has begun.
 //
 // Each delivery is checked as it happens (traffic.deliver): it is of a message that was sent, unchanged, not early,
-// in order, and flagged if it is a repeat. So is each step of replication (package audit).
+// in order, and flagged if it is a repeat. So is each confirm and removal (custody.go), and each step of replication
+// (package audit).
 type invariant struct {
 	name   string
 	when   phase
@@ -46,6 +47,7 @@ var invariants = []invariant{
 
 	{"every node serves", afterRepair, 2 * time.Minute, allReady},
 	{"every replica catches up", afterRepair, 2 * time.Minute, allInSync},
+	{"replicas have the same contents", afterRepair, 0, contentsAgree},
 	{"all nodes have the same definitions", afterRepair, 2 * time.Minute, definitionsAgree},
 	{"every flow confirms again", afterRepair, 2 * time.Minute, eachFlow((*traffic).confirmsAgain)},
 	{"every publish is answered", afterRepair, 2 * time.Minute, eachFlow((*traffic).allAnswered)},
@@ -143,7 +145,7 @@ func majorityConfirms(w *World) error {
 			continue
 		}
 		rest := slices.DeleteFunc(w.members(v, p.Target), func(n *node) bool { return n == victim || w.blamed(n) })
-		if t.ownFormat || len(rest) < int(p.Min) || t.lastConfirmed > w.roundBegan+5*time.Second {
+		if t.ownFormat || t.refuses && !t.moves || len(rest) < int(p.Min) || t.lastConfirmed > w.roundBegan+5*time.Second {
 			continue
 		}
 		if !slices.ContainsFunc(healthy, t.probe) {
@@ -185,7 +187,7 @@ func slowDiskLeftOut(w *World) error {
 			continue
 		}
 		t := w.trafficNamed(r.name)
-		if t != nil && t.rules == ordered && r.placement.Target.Len() > int(r.placement.Min) && !r.wasOut[victim.index] {
+		if t != nil && t.rules == ordered && !t.elsewhere && !t.refuses && r.placement.Target.Len() > int(r.placement.Min) && !r.wasOut[victim.index] {
 			return fmt.Errorf("%s: %s", r.name, w.describe(w.definitions(), &r.placement))
 		}
 	}
@@ -228,6 +230,9 @@ func allReady(w *World) error {
 		if n.broker.OwnAlarms() != 0 {
 			return fmt.Errorf("%v has an alarm", n)
 		}
+		if w.plan.alone() {
+			return nil
+		}
 		for _, other := range w.nodes {
 			if m, known := n.broker.Definitions().Node(other.broker.ID()); !known || !m.Alive {
 				return fmt.Errorf("%v takes %v for down", n, other)
@@ -244,7 +249,8 @@ func allInSync(w *World) error {
 	for _, n := range w.nodes {
 		v := n.broker.Definitions()
 		for q := range v.AllQueues("/") {
-			if p, _ := v.Placement(q.ID); p.Leader == 0 || p.InSync != p.Target {
+			p, placed := v.Placement(q.ID)
+			if placed && (p.Leader == 0 || p.InSync != p.Target) {
 				return fmt.Errorf("%s on %v: %s", q.Name, n, w.describe(v, p))
 			}
 		}
@@ -269,7 +275,10 @@ func definitionsAgree(w *World) error {
 func replicasAgree(w *World) (err error) {
 	v := w.definitions()
 	for q := range v.AllQueues("/") {
-		p, _ := v.Placement(q.ID)
+		p, placed := v.Placement(q.ID)
+		if !placed {
+			continue
+		}
 		nodes := w.members(v, p.InSync)
 		first, firstEnd := w.seams.Replica(nodes[0].broker, q.ID)
 		for _, n := range nodes[1:] {

@@ -3,6 +3,7 @@ package world
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"strconv"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"amqpd/broker"
 	"amqpd/cluster/meta"
 	"amqpd/server"
+	"amqpd/store"
 	"amqpd/test/sim/network"
 )
 
@@ -41,6 +43,9 @@ type node struct {
 	host   *network.Host
 	volume *Volume
 
+	payloads map[store.Pos]payload // the messages that its store has got since the disk was replaced
+	entries  map[uint64][]*entry   // by queue: those that its process has logged, and not settled
+
 	process  int            // 0 while it is down
 	server   *server.Server // nil unless it is ready
 	broker   *broker.Broker // likewise
@@ -52,7 +57,7 @@ type node struct {
 }
 
 func newNode(w *World, index int) *node {
-	return &node{w: w, index: index, host: w.network.Add(), volume: newVolume(w.plan.diskSize)}
+	return &node{w: w, index: index, host: w.network.Add(), volume: newVolume(w.plan.diskSize), payloads: map[store.Pos]payload{}}
 }
 
 func (n *node) String() string          { return fmt.Sprint("n", n.index+1) }
@@ -75,6 +80,9 @@ func (n *node) settings() map[string]string {
 		"default-queue-type": "quorum", "password-hashing": "rabbit_password_hashing_sha256", "log-format": "text",
 		"rabbitmq-generation": n.w.plan.generation,
 	}
+	if n.w.plan.alone() {
+		maps.DeleteFunc(s, func(key, _ string) bool { return strings.HasPrefix(key, "cluster-") })
+	}
 	if n.w.plan.zones {
 		s["node-tags"] = fmt.Sprintf(`{"zone":"z%d"}`, n.index%3)
 	}
@@ -90,6 +98,7 @@ func (n *node) start() {
 	process := len(w.processes)
 	w.processes = append(w.processes, n)
 	n.process, n.started, n.host.Off = process, w.now(), false
+	n.entries = map[uint64][]*entry{}
 	w.seams.SetSkew(process, int64(n.skew))
 	if w.round.strikes(n, setsClock) {
 		w.clockError = clockTolerance
@@ -130,6 +139,8 @@ func (n *node) kill() {
 	n.w.observeReplicas()
 	n.w.seams.Freeze(n.process, true)
 	n.process, n.server, n.broker = 0, nil, nil
+	n.w.lastExit = n.w.now()
+	n.w.seams.Unsynced(n.volume.files, n.synced) // the next process may find them
 	n.volume.mount(n.volume.files.Kill())
 	n.host.CloseAll()
 }
@@ -139,7 +150,8 @@ func (n *node) cutPower() {
 	n.booted = n.w.now()
 	n.skew = 0 // a clock that moves forward during a reboot looks like downtime
 	n.kill()
-	n.volume.mount(n.volume.files.Crash(rand.IntN))
+	keepNothing := func(int) int { return 0 }
+	n.volume.mount(n.volume.files.Crash(anyOf(rand.IntN, rand.IntN, keepNothing)))
 }
 
 // stop is SIGTERM, followed by a kill if the process does not exit.

@@ -35,6 +35,7 @@ func (o *Options) Register(flags *flag.FlagSet) {
 type Plan struct {
 	MaxLag, BatchBytes int
 	RaftEntries        int64
+	Tight              bool // the stores keep little in memory
 
 	nodes                 int
 	zones                 bool
@@ -47,9 +48,9 @@ type Plan struct {
 
 // round is a set of overlapping faults. It begins with a healthy cluster, and ends when that has recovered.
 type round struct {
-	theme *theme
-	steps []*step
-	ended time.Duration // 0 until it has
+	theme        *theme
+	steps        []*step
+	began, ended time.Duration // 0 until it has
 }
 
 // has reports whether the round has a fault with one of the traits.
@@ -106,9 +107,14 @@ var themes = []theme{
 	{name: "disaster", weight: 1, draws: []draw{{stopsAll, 1, 1}, {losesDisk, 1, 1}}},
 }
 
+// aloneTheme is that of all rounds of a single node.
+var aloneTheme = theme{name: "burst", draws: []draw{{local, 1, 4}}}
+
 const (
-	roundsPerSeed = 10
-	maxNodes      = 5
+	aloneEvery               = 5     // one of so many seeds has a single node
+	clusterFlows, aloneFlows = 5, 28 // beside the first of the table, which every seed has
+	roundsPerSeed            = 10
+	maxNodes                 = 5
 )
 
 func oneOf[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
@@ -128,13 +134,10 @@ func NewPlan(o Options) (*Plan, error) {
 		nodes: oneOf(r, 3, 3, maxNodes), zones: r.IntN(4) == 0, segmentSize: oneOf(r, 64<<10, 256<<10), bodySize: oneOf(r, 40, 40, 600),
 	}
 	p.generation = [...]string{"4.3", "3", "3", "3"}[o.Seed%4]
-	var err error
-	p.flows, err = choose(r, flows, 5, o.flows)
+	p.Tight = r.IntN(3) > 0
+	named, err := choose(r, flows, 0, o.flows)
 	if err != nil {
 		return nil, err
-	}
-	for _, f := range p.flows {
-		p.diskSize = max(p.diskSize, f.diskSize)
 	}
 	kinds, err := choose(r, faults, 4+r.IntN(16), o.faults)
 	if err != nil {
@@ -144,12 +147,31 @@ func NewPlan(o Options) (*Plan, error) {
 	for i := range themes {
 		weighted = append(weighted, slices.Repeat([]*theme{&themes[i]}, themes[i].weight)...)
 	}
+	needsCluster := slices.ContainsFunc(named, func(f *flow) bool { return f.clustered }) ||
+		o.faults != "" && slices.ContainsFunc(kinds, func(f *fault) bool { return f.traits&local == 0 })
+	if o.Seed%aloneEvery == 0 && !needsCluster {
+		p.nodes, weighted = 1, []*theme{&aloneTheme}
+	}
+	if p.alone() && o.faults == "" {
+		crashes, _ := choose(r, faults, 0, "kill,stop,power,power-at-step")
+		kinds = append(kinds, crashes...)
+	}
+	if named == nil {
+		named = deal(o.Seed, p.alone())
+	}
+	for _, f := range named {
+		p.flows = append(p.flows, f.vary(o.Seed, p.alone()))
+		p.diskSize = max(p.diskSize, f.diskSize)
+	}
 	count := 0
 	for range roundsPerSeed {
 		next := &round{theme: oneOf(r, weighted...)}
 		for _, f := range next.theme.compose(r, kinds, o.faults != "") {
 			count++
 			s := &step{count, f, r.IntN(p.nodes), randomSpan(r) / 6, randomSpan(r), rand.New(rand.NewPCG(o.Seed, uint64(count)))}
+			if p.alone() { // nothing happens while it is down
+				s.span /= 4
+			}
 			if o.steps == "" || slices.Contains(strings.Split(o.steps, ","), strconv.Itoa(count)) {
 				next.steps = append(next.steps, s)
 			}
@@ -159,6 +181,26 @@ func NewPlan(o Options) (*Plan, error) {
 		}
 	}
 	return p, nil
+}
+
+// alone reports whether the run has a single node, which is no cluster.
+func (p *Plan) alone() bool { return p.nodes == 1 }
+
+// deal returns the flows of a seed. Consecutive seeds take them from one shuffled deck, so a short search has them all.
+func deal(seed uint64, alone bool) []*flow {
+	turn, size := seed-seed/aloneEvery, uint64(clusterFlows)
+	if alone {
+		turn, size = seed/aloneEvery, aloneFlows
+	}
+	var deck []*flow
+	for i := 1; i < len(flows); i++ {
+		if !alone || !flows[i].clustered {
+			deck = append(deck, &flows[i])
+		}
+	}
+	hands := (uint64(len(deck)) + size - 1) / size
+	rand.New(rand.NewPCG(turn/hands, size)).Shuffle(len(deck), func(i, j int) { deck[i], deck[j] = deck[j], deck[i] })
+	return append([]*flow{&flows[0]}, slices.Repeat(deck, 2)[turn%hands*size:][:size]...)
 }
 
 // compose selects the faults of a round among kinds. If none fits a draw, any fault may, unless only is set.

@@ -2,17 +2,21 @@ package world
 
 import (
 	"amqpd/broker"
+	"amqpd/disk"
 	"amqpd/server"
+	"amqpd/store"
 )
 
 // Seams are the functions that only exist with the overlay, where they are documented. They are passed in so that
 // this package compiles without it.
 type Seams struct {
-	Process func() int
-	Enter   func(process int)
-	Freeze  func(process int, frozen bool)
-	SetSkew func(process int, nanoseconds int64)
-	Broker  func(*server.Server) *broker.Broker
-	CutOff  func(*broker.Broker) bool
-	Replica func(b *broker.Broker, queue uint64) (live map[uint64]uint64, end uint64)
+	Process  func() int
+	Enter    func(process int)
+	Freeze   func(process int, frozen bool)
+	SetSkew  func(process int, nanoseconds int64)
+	Broker   func(*server.Server) *broker.Broker
+	CutOff   func(*broker.Broker) bool
+	Replica  func(b *broker.Broker, queue uint64) (live map[uint64]uint64, end uint64)
+	Entries  func(b *broker.Broker, queue uint64) []store.Entry
+	Unsynced func(files *disk.MemoryFS, each func(data []byte))
 }

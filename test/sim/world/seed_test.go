@@ -17,6 +17,7 @@ import (
 	"amqpd/mirror"
 	"amqpd/mirror/link"
 	"amqpd/server"
+	"amqpd/store"
 )
 
 var options Options
@@ -35,6 +36,7 @@ func TestSeed(t *testing.T) {
 	mirror.SimSetMaxLag(plan.MaxLag)
 	link.SimBatchBytes = plan.BatchBytes
 	cluster.SimKeptEntries = plan.RaftEntries
+	store.SimTight = plan.Tight
 	cryptotest.SetGlobalRandom(t, options.Seed)
 	runtime.GC() // starts the collector's goroutines outside the bubble
 	synctest.Test(t, func(*testing.T) {
@@ -42,12 +44,14 @@ func TestSeed(t *testing.T) {
 		w := New(plan, options, Seams{
 			Process: runtime.SimProcess, Enter: runtime.SimEnter, Freeze: runtime.SimFreeze, SetSkew: runtime.SimSetSkew,
 			Broker: (*server.Server).SimBroker, CutOff: (*broker.Broker).SimCutOff, Replica: (*broker.Broker).SimReplica,
+			Entries: (*broker.Broker).SimEntries, Unsynced: (*disk.MemoryFS).SimUnsynced,
 		})
 		net.Simulated = func() net.SimHost { return w.Host() }
 		disk.Simulated = func() disk.SimVolume { return w.Volume() }
 		steady.SimBoot = w.Boot
 		mirror.SimAuditor = w.auditor
 		mirror.SimDetour, mirror.SimPause = w.Detour, w.Pause
+		store.SimWatcher, disk.SimSynced = w, w.Synced
 		w.Run()
 	})
 }

@@ -19,13 +19,13 @@ func TestFlows_CoverAllHoldings(t *testing.T) {
 
 func TestPlans_UseEveryFlowAndFault(t *testing.T) {
 	used := map[any]bool{}
-	for seed := range uint64(200) {
-		p, err := NewPlan(Options{Seed: seed})
+	for seed := range uint64(50) {
+		p, err := NewPlan(Options{Seed: seed + 1})
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, f := range p.flows {
-			used[f] = true
+			used[f.name] = true
 		}
 		for _, r := range p.rounds {
 			for _, s := range r.steps {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"iter"
 	"math/rand/v2"
-	"net"
 	"slices"
 	"strconv"
 	"sync"
@@ -26,6 +25,11 @@ type traffic struct {
 	ledger   *ledger.Ledger
 	messages []*message
 
+	opened        time.Duration   // when its consumers began
+	interruptions []time.Duration // when one of them ended
+	once          bool            // no fault can put a message into its last queue twice
+	rereading     bool            // its stream is being read once more
+
 	hurried       chan struct{}       // closed to end the pauses of the publishers
 	burst         int                 // messages to send without a pause
 	lastConfirmed time.Duration       // when the newest confirmed message was sent
@@ -36,6 +40,7 @@ type traffic struct {
 // message is what the clients know about one.
 type message struct {
 	ledger.Message
+	traffic         *traffic
 	size            int
 	sent, confirmed time.Duration // confirmed is 0 until it is
 	delivered       time.Duration // when a consumer last worked on it
@@ -45,6 +50,15 @@ type message struct {
 	withdrawn       bool          // it was rolled back or purged, and that was confirmed
 	mayBeLost       bool          // the manual does not promise that it arrives
 	damaged         bool          // on one node
+	seen            bool          // a consumer has got it
+	committed       bool          // a consumer has accepted it in a transaction
+	resent          bool          // its publisher has sent it again, and the broker need not notice
+	failures        int           // how often consumers have requeued it in a way that counts
+	bare            []byte        // what must arrive unchanged, if it was published over AMQP 1.0
+	transaction     []*message    // all that were published in the same
+
+	synced  disks    // those that have ever had it
+	entries []*entry // all that it has had, on any node
 }
 
 func (m *message) String() string {
@@ -55,7 +69,8 @@ func (m *message) String() string {
 func (m *message) label() []byte { return fmt.Appendf(nil, "<<%s#%d>>", m.Queue, m.Number) }
 
 func (m *message) body() []byte {
-	return append(m.label(), bytes.Repeat([]byte{'a' + byte(m.Number%26)}, m.size)...)
+	const letters = "abcdefghijklmnopqrstuvw" // a prime number of them, so that a misplaced block shows
+	return append(m.label(), bytes.Repeat([]byte(letters), m.size/len(letters)+2)[m.Number%len(letters):][:m.size]...)
 }
 
 func (w *World) startTraffic() {
@@ -67,6 +82,12 @@ func (w *World) startTraffic() {
 		}
 		if !f.temporary {
 			w.declare(f.name, f.kind, f.arguments)
+		}
+		if f.route != nil {
+			w.connect(f)
+		}
+		if f.onward {
+			w.declareOut(f)
 		}
 	}
 	w.verify(afterRepair) // a new queue confirms with fewer replicas until it has all
@@ -94,14 +115,16 @@ func (w *World) queueArguments(kind string, arguments object) object {
 	if kind == "quorum" && w.plan.generation != "3" { // the default limit would drop a message whose consumers often fail
 		all["x-delivery-limit"] = -1
 	}
-	for name, value := range arguments {
-		all[name] = value
-	}
-	return all
+	return with(all, arguments)
 }
 
-func (w *World) bind(exchange, key, queue string) {
-	w.must(w.anyNode().request("POST", "bindings/%2F/e/"+exchange+"/q/"+queue, object{"routing_key": key}, nil))
+// declareOut declares the second queue of a flow.
+func (w *World) declareOut(f *flow) {
+	var arguments object
+	if f.refuses {
+		arguments = refusing
+	}
+	w.declare(f.name+".out", "quorum", arguments)
 }
 
 func (w *World) trafficNamed(name string) *traffic {
@@ -113,41 +136,13 @@ func (w *World) trafficNamed(name string) *traffic {
 	return nil
 }
 
-// visit runs work on a connection to the node. A timeout other than 0 closes the connection.
-func (n *node) visit(port int, timeout time.Duration, work func(net.Conn) error) error {
-	c, err := net.DialTimeout("tcp", n.address(port), 2*time.Second)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	if timeout > 0 {
-		defer time.AfterFunc(timeout, func() { c.Close() }).Stop()
-	}
-	return work(c)
-}
-
-// client runs work on a random node, and again whenever it returns. It has no timeout, so a client that the broker
-// leaves hanging stays so, and an invariant notices.
-func (w *World) client(name string, port int, work func(net.Conn) error) {
-	go func() {
-		for {
-			n := w.anyNode()
-			_ = n.visit(port, 0, func(c net.Conn) error {
-				w.logf("  %s connects to %v from %v", name, n, c.LocalAddr())
-				w.logf("  %s ends: %v", name, work(c))
-				return nil
-			})
-			time.Sleep(200*time.Millisecond + rand.N(600*time.Millisecond))
-		}
-	}()
-}
-
 // newMessage records a message that is about to be sent. The messages of one publisher must arrive in order.
 func (t *traffic) newMessage(publisher string) *message {
 	m := &message{
 		Message: ledger.Message{Queue: t.name, Publisher: publisher, Number: len(t.messages)},
-		size:    cmp.Or(t.bodySize, t.w.plan.bodySize), sent: t.w.now(), waiting: true, mayBeLost: t.unread,
+		size:    cmp.Or(t.bodySize, t.w.plan.bodySize), sent: t.w.now(), waiting: true, traffic: t,
 	}
+	m.size += m.Number % 5
 	if t.large && m.Number%32 == 31 {
 		m.size = largeBody
 	}
@@ -229,65 +224,52 @@ func (t *traffic) oneByOne(send func(*message) (confirmed bool, err error)) erro
 func (t *traffic) answer(m *message, confirmed bool) {
 	t.tracef(m, "is confirmed: %t", confirmed)
 	m.waiting = false
-	if confirmed {
-		m.confirmed = t.w.now()
+	switch {
+	case confirmed:
+		t.confirm(m)
 		t.lastConfirmed = max(t.lastConfirmed, m.sent)
-		t.w.report.Confirmed++
+	case t.refuses && t.w.calmSince(m.sent): // only a full queue explains that
+		m.withdrawn = true
+		if m.seen {
+			t.w.violate("a withdrawn message stays so", "%v is refused after its delivery", m)
+		}
+	}
+}
+
+func (t *traffic) confirm(m *message) {
+	t.checkSynced(m)
+	m.confirmed = t.w.now()
+	t.w.report.Confirmed++
+}
+
+// labelled yields the messages whose labels are in data.
+func (w *World) labelled(data []byte) iter.Seq[*message] {
+	const longest = 40 // bytes of a label
+	return func(yield func(*message) bool) {
+		for part := range bytes.SplitSeq(data, []byte("<<")) {
+			label, _, closed := bytes.Cut(part[:min(len(part), longest)], []byte(">>"))
+			name, digits, _ := bytes.Cut(bytes.TrimPrefix(label, []byte("<")), []byte("#"))
+			t := w.trafficNamed(string(name))
+			if t == nil || !closed {
+				continue
+			}
+			number, err := strconv.ParseUint(string(digits), 10, 31)
+			if err == nil && int(number) < len(t.messages) && !yield(t.messages[number]) {
+				return
+			}
+		}
 	}
 }
 
 // identify returns the message whose body is in data.
 func (w *World) identify(data []byte) *message {
-	label, _, _ := bytes.Cut(data[bytes.LastIndex(data, []byte("<<"))+1:], []byte(">>"))
-	name, digits, _ := bytes.Cut(bytes.TrimPrefix(label, []byte("<")), []byte("#"))
-	t := w.trafficNamed(string(name))
-	number, err := strconv.Atoi(string(digits))
-	if t == nil || err != nil || number >= len(t.messages) || !bytes.Contains(data, t.messages[number].body()) {
-		w.violate("messages arrive as they were sent", "%.100q", data)
+	for m := range w.labelled(data) {
+		if bytes.Contains(data, m.body()) {
+			return m
+		}
 	}
-	return t.messages[number]
-}
-
-// deliver checks a delivery, and returns its message when the consumer has worked on it.
-func (t *traffic) deliver(data []byte, redelivered bool) *message {
-	w := t.w
-	m := w.identify(data)
-	t.tracef(m, "is delivered, flagged: %t", redelivered)
-	switch {
-	case m.Queue != t.name:
-		w.violate("messages arrive as they were sent", "%v arrives in %s", m, t.name)
-	case m.withdrawn && w.remembers(m.sent):
-		w.violate("a withdrawn message stays so", "%v", m)
-	case t.seamless && w.round.has(handsOver) && m.sent > w.roundBegan && t.ledger.Arrived(m.Message):
-		w.violate("a handover repeats no delivery", "%v", m)
-	case m.arrived && t.kind != "stream" && !w.mayRepeat(m):
-		w.violate("a message returns only near a fault", "%v was last delivered at %.3f s", m, m.delivered.Seconds())
-	case w.early(m, t.delay):
-		w.violate("no message is early", "%v", m)
-	}
-	if w.remembers(m.sent) {
-		t.ledger.Delivered(m.Message, redelivered)
-	}
-	if !w.ending && rand.N(4) == 0 {
-		time.Sleep(rand.N(100 * time.Millisecond))
-	}
-	for w.stalls > 0 {
-		time.Sleep(pollInterval)
-	}
-	m.delivered = w.now()
-	return m
-}
-
-// early reports whether less than delay has passed since m was sent.
-func (w *World) early(m *message, delay time.Duration) bool {
-	return w.now() < m.sent+delay-w.clockError-time.Millisecond // the broker counts whole milliseconds
-}
-
-// mayRepeat reports whether a message that a consumer has processed may come again. A fault can undo a recent
-// acknowledgement, and the repeat may arrive in the next round. A lost disk can undo any.
-func (w *World) mayRepeat(m *message) bool {
-	const recent = 15 * time.Second
-	return m.delivered > w.previousBegan-recent || w.cameAfter(losesDisk, m.sent)
+	w.violate("messages arrive as they were sent", "%.100q", data)
+	return nil
 }
 
 func (t *traffic) tracef(m *message, format string, args ...any) {
@@ -314,7 +296,7 @@ func (t *traffic) allAnswered() error {
 
 func (t *traffic) allArrived() error {
 	w := t.w
-	if t.backlog && !w.ending {
+	if t.late && !w.ending {
 		return nil
 	}
 	var missing []*message

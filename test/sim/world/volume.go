@@ -23,7 +23,8 @@ type Volume struct {
 	stutter   time.Duration // likewise
 	hung      bool          // no write or sync returns
 	failsSync bool
-	readError error // of most reads and opens
+	watch     func(disk.Op) // called before each change, unless it is nil
+	readError error         // of most reads and opens
 }
 
 func newVolume(size int64) *Volume {
@@ -45,6 +46,9 @@ func (v *Volume) resize(size int64) {
 }
 
 func (v *Volume) before(op disk.Op) error {
+	if v.watch != nil && op.Kind.Changes() {
+		v.watch(op)
+	}
 	for v.hung && op.Kind.Changes() {
 		time.Sleep(100 * time.Millisecond)
 	}

@@ -38,6 +38,9 @@ type World struct {
 	lastView  *meta.View
 	detours   detours
 
+	definition *definition   // the one that durably waits for, or nil
+	lastExit   time.Duration // of any node
+
 	round         *round
 	roundBegan    time.Duration
 	previousBegan time.Duration // when the round before it began
@@ -74,7 +77,7 @@ func (w *World) Host() *network.Host {
 }
 
 // Volume returns the disk of the calling process.
-func (w *World) Volume() *Volume { return w.processes[w.seams.Process()].volume }
+func (w *World) Volume() *Volume { return w.caller().volume }
 
 // Boot identifies the boot of the calling process's machine, and returns the time since.
 func (w *World) Boot() (id string, uptime time.Duration) {
@@ -84,8 +87,11 @@ func (w *World) Boot() (id string, uptime time.Duration) {
 
 // Run plays the plan, prints the report and exits.
 func (w *World) Run() {
-	w.logf("%d nodes of generation %s, zones %t, max lag %d, batches of %d, flows %v",
-		w.plan.nodes, w.plan.generation, w.plan.zones, w.plan.MaxLag, w.plan.BatchBytes, w.plan.flows)
+	w.logf("%d nodes of generation %s, zones %t, max lag %d, batches of %d, tight stores %t",
+		w.plan.nodes, w.plan.generation, w.plan.zones, w.plan.MaxLag, w.plan.BatchBytes, w.plan.Tight)
+	for _, f := range w.plan.flows {
+		w.logf("  %s", f.describe())
+	}
 	go collectGarbage()
 	for _, n := range w.nodes {
 		n.start()
@@ -95,6 +101,9 @@ func (w *World) Run() {
 	w.verify(afterRepair)
 	go w.watch()
 	for i, r := range w.plan.rounds {
+		if i == 0 || w.plan.alone() && i%3 == 0 { // the checks are strictest while nothing fails
+			w.keepBusy(3 * aftermath)
+		}
 		if i == 0 || i+1 < len(w.plan.rounds) && w.plan.rounds[i+1].has(losesDisk) {
 			w.takeSnapshots()
 		}
@@ -123,6 +132,7 @@ func (w *World) play(r *round) {
 	w.logf("ROUND %s", r.theme.name)
 	w.previousBegan = w.roundBegan
 	w.round, w.roundBegan, w.verified = r, w.now(), make(chan struct{})
+	r.began = w.now()
 	w.mayFork = r.has(rewinds) && len(r.steps) > 1
 	w.auditor.BeginRound(r.loss())
 	w.recordBacklogs()

@@ -6,6 +6,7 @@ import (
 
 	"amqpd/mirror"
 	"amqpd/queue"
+	"amqpd/store"
 )
 
 func (b *Broker) simPlaced(id uint64) { mirror.SimAuditor.Placed(b.state.View(), b.node.ID(), id) }
@@ -53,11 +54,27 @@ func (b *Broker) SimReplica(id uint64) (live map[uint64]uint64, end uint64) {
 	if l := r.log.Load(); l != nil {
 		return nil, l.End()
 	}
-	if q := r.here(); q != nil {
-		return maps.Collect(q.core.Live(0)), 0
-	}
-	if f := b.mirrors.followers[id]; f != nil && f.copy != nil {
-		return maps.Collect(f.copy.Core.Live(0)), 0
+	if core := b.simCore(r); core != nil {
+		return maps.Collect(core.Live(0)), 0
 	}
 	return nil, 0
+}
+
+// SimEntries returns the entries of this node's replica of a queue, likewise.
+func (b *Broker) SimEntries(id uint64) (entries []store.Entry) {
+	live, _ := b.SimReplica(id)
+	for word, set := range live {
+		entries = b.simCore(b.queueByID(id)).AppendEntries(entries, word, set)
+	}
+	return entries
+}
+
+func (b *Broker) simCore(r *queueRef) *queue.Queue {
+	if q := r.here(); q != nil {
+		return q.core
+	}
+	if f := b.mirrors.followers[r.id]; f != nil && f.copy != nil {
+		return f.copy.Core
+	}
+	return nil
 }

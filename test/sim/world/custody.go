@@ -1,0 +1,205 @@
+package world
+
+import (
+	"bytes"
+	"fmt"
+	"hash/crc32"
+	"math/bits"
+	"slices"
+
+	"amqpd/store"
+)
+
+// This file follows messages onto the disks and through the stores. A confirm or a removal that comes too early costs a
+// message only if the power fails in that millisecond, so each is checked when it happens.
+
+// disks is a set of nodes, with a bit for each index.
+type disks uint8
+
+func (d *disks) add(n *node) { *d |= 1 << n.index }
+func (d *disks) count() int  { return bits.OnesCount8(uint8(*d)) }
+
+// payload is a message as a store has it.
+type payload struct {
+	message  *message // nil if it is of no flow
+	checksum uint32
+}
+
+// replicaID names a queue's replica in one process.
+type replicaID struct {
+	store  *store.Store
+	number uint64
+}
+
+// entry is the place of a message in a replica.
+type entry struct {
+	payload
+	replica replicaID
+	node    *node
+	process int
+	seq     uint64
+	end     store.LSN // of its record
+	expires bool
+	settled bool
+}
+
+// sameStage reports whether two entries are in the same queue. A step to another queue changes the payload, except for
+// that out of a delayed exchange, where the due time is an expiry.
+func (e *entry) sameStage(other *entry) bool {
+	return e.checksum == other.checksum && e.expires == other.expires
+}
+
+// mayBeDurable is true after the end of the process, whose successor syncs what it finds.
+func (e *entry) mayBeDurable() bool {
+	return e.node.process != e.process || e.end <= e.replica.store.Durable()
+}
+
+// caller returns the node of the calling process.
+func (w *World) caller() *node { return w.processes[w.seams.Process()] }
+
+// Synced is called with each write that becomes durable.
+func (w *World) Synced(data []byte) { w.caller().synced(data) }
+
+func (n *node) synced(data []byte) {
+	for m := range n.w.labelled(data) {
+		m.synced.add(n)
+	}
+	if d := n.w.definition; d != nil && bytes.Contains(data, d.text) {
+		d.synced.add(n)
+	}
+}
+
+// Stored is called when a store has a new message.
+func (w *World) Stored(p store.Pos, data []byte) {
+	found := payload{checksum: crc32.ChecksumIEEE(data)}
+	for m := range w.labelled(data) {
+		found.message = m
+	}
+	w.caller().payloads[p] = found
+}
+
+// Enqueued is called when a store has logged an entry.
+func (w *World) Enqueued(s *store.Store, queue uint64, logged *store.Entry, end store.LSN) {
+	n := w.caller()
+	p := n.payloads[logged.Pos]
+	if p.message == nil || p.message.traffic.kind == "stream" {
+		return
+	}
+	e := &entry{payload: p, replica: replicaID{s, queue}, node: n, process: n.process, seq: logged.Seq, end: end, expires: logged.Expiry != 0}
+	p.message.entries = append(p.message.entries, e)
+	n.entries[queue] = append(n.entries[queue], e)
+}
+
+// Settled is called when a store has logged the removal of entries. Package audit checks what mirrors remove.
+func (w *World) Settled(queue uint64, r store.Range, byMirror bool) {
+	n := w.caller()
+	n.entries[queue] = slices.DeleteFunc(n.entries[queue], func(e *entry) bool {
+		e.settled = r.From <= e.seq && e.seq <= r.To
+		if e.settled && !byMirror {
+			e.message.traffic.checkRemoval(e)
+		}
+		return e.settled
+	})
+}
+
+// checkRemoval checks that a leader removes a confirmed message only when it is processed, or safe in its next queue.
+func (t *traffic) checkRemoval(removed *entry) {
+	w, m := t.w, removed.message
+	if m.confirmed == 0 || m.arrived || m.mayBeLost || t.temporary || t.forks || w.cameAfter(losesDisk, m.sent) {
+		return
+	}
+	var safe disks
+	first := slices.IndexFunc(m.entries, removed.sameStage)
+	for _, e := range m.entries[first:] {
+		switch {
+		case e.replica == removed.replica && !e.settled: // it was requeued under another number
+			return
+		case e.sameStage(removed):
+		case e.mayBeDurable(), e.process == removed.process && t.leastDisks() == 1: // a crash keeps a prefix of the log
+			safe.add(e.node)
+		}
+	}
+	if safe.count() < t.leastDisks() && (t.mayRemove == nil || !t.mayRemove(m)) {
+		w.violate("a queue keeps a message until it is safe", "%v removes %v, which %d disks have in a later queue", removed.node, m, safe.count())
+	}
+}
+
+// leastDisks returns the number of disks that must have a confirmed message.
+func (t *traffic) leastDisks() int {
+	if t.w.plan.alone() || t.oneDisk || t.unmirrored || t.name == forcedStream {
+		return 1
+	}
+	return 2
+}
+
+// checkSynced is called when the broker has said or implied that m is safe.
+func (t *traffic) checkSynced(m *message) {
+	want := t.leastDisks()
+	mayHaveLeft := m.arrived && t.kind != "stream" || t.mayRemove != nil // before the mirrors got it
+	switch {
+	case t.temporary, t.transient, m.mayBeLost:
+		return
+	case mayHaveLeft && !t.w.plan.alone() && !t.w.calmSince(m.sent): // and its leader may have failed since
+		return
+	case mayHaveLeft:
+		want = 1
+	}
+	if m.synced.count() < want {
+		t.w.violate("a confirmed message is on disk", "%d of %d nodes have synced %v", m.synced.count(), want, m)
+	}
+}
+
+// definition is a change of the definitions that a client waits for.
+type definition struct {
+	text   []byte
+	synced disks
+}
+
+// durably makes a change that contains a new text, and checks that it is on disk when it is answered. A node that stops
+// hands over its vote, so one disk may be a majority.
+func (w *World) durably(text string, change func() error) error {
+	began, want := w.now(), 1
+	w.definition = &definition{text: []byte(text)}
+	err := change()
+	if w.calmSince(began) {
+		want = min(len(w.nodes), 2)
+	}
+	if err == nil && w.definition.synced.count() < want {
+		w.violate("a confirmed definition is on disk", "%d of %d nodes have synced %s", w.definition.synced.count(), want, text)
+	}
+	w.definition = nil
+	return err
+}
+
+// contentsAgree checks that a sequence number stands for the same message, with the same attributes, in all replicas.
+func contentsAgree(w *World) error {
+	type held struct {
+		store.Entry
+		payload
+	}
+	v := w.definitions()
+	for p := range v.Placements() {
+		all := map[uint64]held{}
+		for _, n := range w.members(v, p.InSync) {
+			if n.broker == nil {
+				continue
+			}
+			for _, e := range w.seams.Entries(n.broker, p.Queue) {
+				stored, known := n.payloads[e.Pos]
+				if !known && !e.Note() {
+					continue
+				}
+				e.Pos, e.Flags, e.Deliveries = 0, 0, 0                             // a requeue changes the last two only in the leader
+				if m := stored.message; m != nil && !w.early(m, m.traffic.delay) { // so does the end of a wait
+					e.Due = 0
+				}
+				other, found := all[e.Seq]
+				all[e.Seq] = held{e, stored}
+				if found && other != all[e.Seq] {
+					return fmt.Errorf("%v has %v as %+v, and another node as %+v", n, stored.message, all[e.Seq], other)
+				}
+			}
+		}
+	}
+	return nil
+}
