@@ -245,12 +245,16 @@ func TestTable_Expiry(t *testing.T) {
 		d, r := newDevice(t, b, "/", "one"), onTopic("a", "1")
 		r.Expires = time.Now()
 		d.must(func(x protocol.Table) error { return x.Retain(r) })
-		d.retain("b", "2")
+		r = onTopic("b", "2")
+		r.Expires = time.Now().Add(11 * time.Minute)
+		d.must(func(x protocol.Table) error { return x.Retain(r) })
+		d.retain("c", "3")
 		d.setState("state", time.Now())
-		d.sees("", "b=2")
+		d.sees("", "b=2 c=3")
 		d.hasState("")
 		elapse(10 * time.Minute)
-		if n := tableSize(b); n != 1 {
+		awaitDropped(t, b, "retained_expired", 2)
+		if n := tableSize(b); n != 2 {
 			t.Errorf("%d entries are left", n)
 		}
 	})

@@ -113,3 +113,19 @@ func TestDropped_UnloggedByADeposedLeader(t *testing.T) {
 		t.Errorf("%d messages stay, and it has counted %v", q.core.Ready(), dropped(nodes[0]))
 	}
 }
+
+func TestDropped_DuplicatesOnlyWhileTheirKeyIsKnown(t *testing.T) {
+	t.Parallel()
+	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
+		k.guest().durable(1, "q", fields("x-message-deduplication", true, "x-cache-ttl", 60_000))
+		for _, want := range []bool{true, false, true} {
+			k.publish(1, "", "q", withHeaders("x-deduplication-header", "key"), "m")
+			_, got := k.get(1, "q", true)
+			if got != want {
+				t.Fatalf("the queue takes it: %t", got)
+			}
+			elapse(40 * time.Second)
+		}
+		awaitDropped(t, b, "duplicate", 1)
+	})
+}

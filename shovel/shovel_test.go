@@ -99,3 +99,15 @@ func TestStart_UncheckedShovelWaits(t *testing.T) {
 		t.Errorf("%d parameters are stored; want a shovel and its mark", n)
 	}
 }
+
+// An error keeps the message in the source. Only an exchange may route it nowhere.
+func TestReturned_IsAnErrorForAQueue(t *testing.T) {
+	r := run{config: config{definition: new(definition)}, log: slog.New(slog.DiscardHandler)}
+	if r.returned("x", "k") != nil {
+		t.Error("an exchange without a binding stops the shovel")
+	}
+	r.dest.queue = new("q")
+	if r.returned("", "q") == nil {
+		t.Error("the message for a deleted queue is dropped")
+	}
+}

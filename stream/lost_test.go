@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -46,5 +47,28 @@ func TestDamageCostsTheMessagesOfOneChunk(t *testing.T) {
 		damage(fsys, 0, blank(4, -10, 1))
 		expectOffsets(t, l, 0, 9, 3, 4, 5)
 		expectLost(t, n, 3)
+	})
+}
+
+// Damage may have taken a replica's definition, so its files stay.
+func TestAnUndefinedReplicaIsSetAsideAfterDamage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fsys := disk.NewMemoryFS()
+		n := start(t, fsys, Options{checkpoint: &memoryCheckpoint{}})
+		n.fill(n.single(1), 3, 10)
+		drain()
+		_ = n.set.Load().Close()
+		s, err := Open(n.set.Load().o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		s.recovery.damaged = true
+		s.RecoveryDone()
+		drain()
+		files := segmentFiles(fsys)
+		if len(files) != 1 || !strings.Contains(files[0], "/1.aside/") {
+			t.Errorf("the files are %v", files)
+		}
 	})
 }

@@ -37,6 +37,8 @@ long.replication-sim = $(RUN) 2h -run Simulation ./mirror -sim.seeds=$(or $(SEED
 long.sim-search = go run ./test/sim -seeds $(FIRST_SEED)-$$(($(FIRST_SEED) + $(or $(SEEDS),400) - 1))
 # Removes each rule of the replication protocol in turn; one of SEEDS seeds of those clusters must fail every time.
 long.sim-mutants = go run ./test/sim -mutants . -seeds 1-$(or $(SEEDS),40)
+# Lets each row of docs/internals/removals.md remove too much; the test that its mutant names must fail.
+long.removal-mutants = go run ./test/sim -finders . -workers 8
 # Removes each rule of the replication protocol in turn; replication-sim must fail every time.
 long.mutants = AMQPD_LONG=1 $(RUN) 4h -run Mutants ./mirror
 # Leaders fail FAULTS times; clients of healthy nodes must not stall for STALL_MS. Needs root, strace, tc, nft.

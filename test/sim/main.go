@@ -8,7 +8,6 @@ package main
 
 import (
 	"cmp"
-	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -34,6 +33,7 @@ var (
 	twice   = flag.Bool("twice", false, "run each seed twice, and fail if the runs differ")
 	events  = flag.Bool("events", false, "count each kind of fault and log message, to show what the seeds reach")
 	mutants = flag.String("mutants", "", "remove each rule whose name matches this pattern; one of the seeds must fail")
+	finders = flag.String("finders", "", "like -mutants, but run the ordinary test that each mutant names instead of seeds")
 	without = flag.String("without", "", "remove this one rule, to replay or shrink the failure of a mutant")
 	workers = flag.Int("workers", runtime.GOMAXPROCS(0), "seeds that run at a time")
 )
@@ -50,16 +50,23 @@ func main() {
 }
 
 func simulate() error {
+	goroot, module, err := enterModule()
+	if err != nil {
+		return err
+	}
+	if *finders != "" {
+		return runFinders(module)
+	}
 	runs, err := parseSeeds(*seeds)
 	if err != nil {
 		return err
 	}
-	rules, err := build()
+	rules, err := build(goroot, module)
 	if err != nil {
 		return err
 	}
-	if *without != "" && !slices.Contains(rules, *without) {
-		return fmt.Errorf("-without: %q is not among %v", *without, rules)
+	if *without != "" && !slices.ContainsFunc(rules, func(m overlay.Mutant) bool { return m.Name == *without }) {
+		return fmt.Errorf("-without: there is no mutant %q", *without)
 	}
 	if *mutants != "" {
 		return detectMutants(rules, runs)
@@ -82,37 +89,46 @@ func parseSeeds(list string) (runs []run, err error) {
 	return runs, nil
 }
 
-// build compiles the simulator. With -mutants or -without, it returns the names of all mutants.
-func build() (rules []string, err error) {
+// enterModule changes to the module's directory, and returns that of Go too.
+func enterModule() (goroot, module string, err error) {
 	env, err := exec.Command("go", "env", "GOROOT", "GOMOD").Output()
 	if err != nil {
-		return nil, err
+		return "", "", err
 	}
 	goroot, gomod, _ := strings.Cut(strings.TrimSpace(string(env)), "\n")
-	if err := os.Chdir(filepath.Dir(gomod)); err != nil {
-		return nil, err
-	}
-	o, err := overlay.New(goroot, filepath.Dir(gomod))
+	module = filepath.Dir(gomod)
+	return goroot, module, os.Chdir(module)
+}
+
+// build compiles the simulator. With -mutants or -without, it returns all mutants.
+func build(goroot, module string) (rules []overlay.Mutant, err error) {
+	o, err := overlay.New(goroot, module)
 	if err == nil && *mutants+*without != "" {
 		rules, err = o.AddMutants()
 	}
 	if err != nil {
 		return nil, err
 	}
+	return rules, compile(o, []string{"CGO_ENABLED=0"}, "-tags=sim", "-o", binary, "./test/sim/world")
+}
+
+// compile runs go test -c with an overlay, and with env added to the environment.
+func compile(o *overlay.Overlay, env []string, args ...string) error {
 	dir, err := os.MkdirTemp("", "amqpd-overlay")
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer os.RemoveAll(dir)
 	list, err := o.Write(dir)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	cmd := exec.Command("go", "test", "-c", "-vet=off", "-tags=sim", "-overlay", list, "-o", binary, "./test/sim/world")
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOGC=400")
+	cmd := exec.Command("go", append([]string{"test", "-c", "-vet=off", "-overlay", list}, args...)...)
+	cmd.Env = slices.Concat(os.Environ(), env, []string{"GOGC=400"})
 	cmd.Stderr = os.Stderr
-	if cmd.Run() != nil {
-		return nil, errors.New("the simulator does not compile")
+	err = cmd.Run()
+	if err != nil {
+		return fmt.Errorf("compile: %w", err)
 	}
-	return rules, nil
+	return nil
 }

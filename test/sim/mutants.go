@@ -7,11 +7,24 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"amqpd/test/sim/overlay"
 )
 
 // subjects narrows a mutant's runs to the flows and the kinds of faults of the first row that matches its name, because
 // most seeds never use a given feature. The seed still chooses the faults, with their nodes and times.
 var subjects = []struct{ rules, flows, faults string }{
+	{"^removes-(expired-queue|auto-deleted|rejected)", "expiring,auto-deleted", "isolate,links,one-way,kill"},
+	{"^removes-(letter|cycle|retired|exclusive)", "jobs,jobs-to-one-node,dead-lettered", "freeze,kill,isolate"},
+	{"^removes-(missed|barrier|unroutable)", "tidied,rebound", "isolate,freeze,links"},
+	{"^removes-(reply|node-|suspended|unlogged)", "replies,transient,unmirrored,remirrored", ""},
+	{"^removes-ttl", "unexpired,jobs", "backlog,kill"},
+	{"^removes-length", "capped,overflowing", "backlog,kill"},
+	{"^removes-(duplicate|rolled-back)", "deduplicated,prepared", failovers},
+	{"^removes-(shovel|orphan|upstream|finished|link)", "shovel,shovel-exchange,federation", ""},
+	{"^removes-(tap|retained|shared|session|member|subscription)", "mqtt,mqtt-shared,retained,jms", ""},
+	{"^removes-stream", "stream-retention", ""},
+	{"^removes-(delayed|record)", "delayed-exchange", ""},
 	{"^ends-epoch", "expiring,auto-deleted", "isolate,links"},
 	{"^ends-", "tidied,expiring,auto-deleted", "isolate,freeze,links"},
 	{"^used-", "expiring,auto-deleted", "links,one-way,lead,abdications,kill"},
@@ -77,22 +90,24 @@ func (r run) mutated(rule string) run {
 }
 
 // detectMutants executes the runs without each rule in turn, until one fails that passes with the rule.
-func detectMutants(rules []string, runs []run) error {
-	pattern, err := regexp.Compile(*mutants)
+func detectMutants(rules []overlay.Mutant, runs []run) error {
+	rules, err := matching(rules, *mutants)
 	if err != nil {
 		return err
 	}
-	rules = slices.DeleteFunc(rules, func(rule string) bool { return !pattern.MatchString(rule) })
-	if len(rules) == 0 {
-		return fmt.Errorf("-mutants: no rule matches %q", *mutants)
+	finder := map[string]string{}
+	for _, m := range rules {
+		finder[m.Name] = m.Test
 	}
 	missed := 0
-	for o := range inParallel(rules, func(rule string) outcome { return detect(rule, runs) }) {
+	for o := range inParallel(rules, func(m overlay.Mutant) outcome { return detect(m.Name, runs) }) {
 		verdict := fmt.Sprintf("seed %d: %s\n    %s", o.seed, o.Invariant, o.command())
 		switch {
 		case o.Invariant != "":
 		case masked[o.mutant] != "":
 			verdict = "masked: " + masked[o.mutant]
+		case finder[o.mutant] != "":
+			verdict = "left to " + finder[o.mutant]
 		default:
 			verdict = "not detected"
 			missed++
@@ -103,6 +118,19 @@ func detectMutants(rules []string, runs []run) error {
 		return fmt.Errorf("%d of %d mutants were not detected", missed, len(rules))
 	}
 	return nil
+}
+
+// matching returns the mutants whose names match a pattern.
+func matching(rules []overlay.Mutant, pattern string) ([]overlay.Mutant, error) {
+	names, err := regexp.Compile(pattern)
+	if err != nil {
+		return nil, err
+	}
+	rules = slices.DeleteFunc(rules, func(m overlay.Mutant) bool { return !names.MatchString(m.Name) })
+	if len(rules) == 0 {
+		return nil, fmt.Errorf("no mutant matches %q", pattern)
+	}
+	return rules, nil
 }
 
 // detect returns the first run that fails only without the rule, with the CPU time of all mutated runs up to it.

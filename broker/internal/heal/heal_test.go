@@ -9,6 +9,7 @@ import (
 	"amqpd/broker/internal/parttest"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
+	"amqpd/policy"
 )
 
 // recorder is a host without queues.
@@ -37,6 +38,28 @@ func TestHealer_ReplacesOnlyAFencedNodeThatStaysDown(t *testing.T) {
 			New(c.Members[0].Node, &host).Check([]cluster.Member{row.member})
 			if !slices.Equal(host.applied, row.want) {
 				t.Errorf("%+v: applied %v, want %v", row.member, host.applied, row.want)
+			}
+		}
+	})
+}
+
+// promoting is a host whose queues have the given ha-promote-on-failure.
+type promoting struct {
+	Host
+	when string
+}
+
+func (p promoting) Settings(uint64) (policy.Settings, bool) {
+	return policy.Settings{HAPromoteOnFailure: p.when}, true
+}
+
+func TestHealer_PromotesAnUnsyncedReplicaOnlyByPolicy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node := parttest.NewCluster(t, 2).Members[0].Node
+		for when, want := range map[string]bool{"": false, "when-synced": false, "always": true} {
+			got := New(node, promoting{when: when}).mayPromoteUnsynced(node.View(), &meta.Placement{InSync: meta.Nodes(2)})
+			if got != want {
+				t.Errorf("with %q it promotes: %t", when, got)
 			}
 		}
 	})

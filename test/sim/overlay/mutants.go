@@ -9,39 +9,81 @@ import (
 	"strings"
 )
 
-// AddMutants compiles in the mutants of mirror/testdata/mutants.txt, each of which removes a rule of the replication
-// protocol, and returns their names. Those that edit a test instead of the product are left out, unless
-// testdata/mutants.txt has a counterpart. That file also has the mutants that remove too many messages.
+// MutantVariable names the environment variable that selects a mutant in the binaries of ForFinders.
+const MutantVariable = "AMQPD_MUTANT"
+
+// removals is the file with a mutant for each row of docs/internals/removals.md.
+const removals = "amqpd/test/sim/overlay/testdata/removals.txt"
+
+// Mutant is a set of edits that removes one rule from the product.
+type Mutant struct {
+	Name string
+	// Package and Test name its finder, an ordinary test that must fail with it. Both may be empty.
+	Package, Test string
+
+	edits []string // three lines for each: the file, "- old" and "+ new"
+}
+
+// selector is how a binary learns the name of its mutant: an expression that uses one package, as "mutantsource".
+type selector struct{ pkg, expression string }
+
+// AddMutants compiles all mutants into the simulator, and returns them. Each of mirror/testdata/mutants.txt removes a
+// rule of the replication protocol. Those that edit a test instead of the product are left out, unless
+// testdata/mutants.txt has a counterpart.
 //
 // One binary serves for all of them: a function begins with a mutated copy of its body, which runs if
 // runtime.SimMutant names the mutant.
-func (o *Overlay) AddMutants() (names []string, err error) {
-	list, err := os.ReadFile(o.path("amqpd/mirror/testdata/mutants.txt"))
-	if err != nil {
-		return nil, err
-	}
-	counterparts, err := os.ReadFile(o.path("amqpd/test/sim/overlay/testdata/mutants.txt"))
-	if err != nil {
-		return nil, err
+func (o *Overlay) AddMutants() ([]Mutant, error) {
+	return o.addMutants(selector{"runtime", "mutantsource.SimMutant"},
+		"amqpd/mirror/testdata/mutants.txt", "amqpd/test/sim/overlay/testdata/mutants.txt", removals)
+}
+
+// ForFinders returns an overlay for ordinary tests, which has only the mutants with a finder.
+func ForFinders(module string) (*Overlay, []Mutant, error) {
+	o := &Overlay{module: module, files: map[string][]byte{}}
+	list, err := o.addMutants(selector{"os", `mutantsource.Getenv("` + MutantVariable + `")`}, removals)
+	return o, list, err
+}
+
+func (o *Overlay) addMutants(by selector, files ...string) (list []Mutant, err error) {
+	for _, name := range files {
+		text, err := os.ReadFile(o.path(name))
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, parseMutants(string(text))...)
 	}
 	intact := &Overlay{files: maps.Clone(o.files)}
-	for block := range strings.SplitSeq(string(list)+"\n"+string(counterparts), "\n\n") {
+	for _, m := range list {
+		for e := range slices.Chunk(m.edits, 3) {
+			err = o.mutate(intact, by, m.Name, o.path("amqpd/"+e[0]), e[1][1:], e[2][1:])
+			if err != nil {
+				return nil, fmt.Errorf("mutant %s: %w", m.Name, err)
+			}
+		}
+	}
+	return list, nil
+}
+
+func parseMutants(text string) (list []Mutant) {
+	for block := range strings.SplitSeq(text, "\n\n") {
 		lines := strings.Split(strings.TrimSpace(block), "\n")
 		if len(lines) < 4 || lines[0][0] == '#' || strings.Contains(block, "_test.go\n") {
 			continue
 		}
-		name, _, _ := strings.Cut(lines[0], ":")
-		for e := range slices.Chunk(lines[1:], 3) {
-			if err := o.mutate(intact, name, o.path("amqpd/"+e[0]), e[1][1:], e[2][1:]); err != nil {
-				return nil, fmt.Errorf("mutant %s: %w", name, err)
-			}
+		m := Mutant{edits: lines[1:]}
+		m.Name, _, _ = strings.Cut(lines[0], ":")
+		finder, has := strings.CutPrefix(lines[1], "= ")
+		if has {
+			m.Package, m.Test, _ = strings.Cut(finder, " ")
+			m.edits = lines[2:]
 		}
-		names = append(names, name)
+		list = append(list, m)
 	}
-	return names, nil
+	return list
 }
 
-func (o *Overlay) mutate(intact *Overlay, name, path, from, to string) error {
+func (o *Overlay) mutate(intact *Overlay, by selector, name, path, from, to string) error {
 	from = strings.TrimPrefix(from, " ")
 	original, err := intact.read(path)
 	if err != nil {
@@ -65,12 +107,12 @@ func (o *Overlay) mutate(intact *Overlay, name, path, from, to string) error {
 	if err != nil {
 		return err
 	}
-	const importRuntime = `; import simruntime "runtime"`
-	if !bytes.Contains(text, []byte(importRuntime)) {
+	imports := fmt.Appendf(nil, "; import mutantsource %q", by.pkg)
+	if !bytes.Contains(text, imports) {
 		clause := bytes.Index(text, []byte("package "))
 		end := clause + bytes.IndexByte(text[clause:], '\n')
-		text = slices.Concat(text[:end], []byte(importRuntime), text[end:])
+		text = slices.Concat(text[:end], imports, text[end:])
 	}
-	o.files[path] = bytes.Replace(text, head, fmt.Appendf(nil, "%s if simruntime.SimMutant == %q {%s};", head, name, call), 1)
+	o.files[path] = bytes.Replace(text, head, fmt.Appendf(nil, "%s if %s == %q {%s};", head, by.expression, name, call), 1)
 	return nil
 }
