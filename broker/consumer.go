@@ -337,7 +337,9 @@ func (q *localQueue) leave(t *batch, part *leaving) (last bool) {
 		q.b.autoDeletes.await(q)
 	}
 	t.perform(q)
-	return q.autoDelete && q.core.Consumers() == 0 && slices.ContainsFunc(part.consumers, func(k *consumer) bool { return !k.Browses })
+	last = q.autoDelete && q.core.Consumers() == 0 && slices.ContainsFunc(part.consumers, func(k *consumer) bool { return !k.Browses })
+	q.stepWhile(0, (*queue.Queue).Requeuing)
+	return last
 }
 
 // heldAtStop collects the deliveries that clients held when the node began to stop.

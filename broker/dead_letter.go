@@ -144,7 +144,7 @@ func (t *batch) gatherDeadLetters(q *localQueue, fx *queue.Effects) (gone []stor
 	} else {
 		first := len(t.deadLetters)
 		for _, d := range fx.DeadLetter {
-			t.deadLetters = append(t.deadLetters, deadLetter{Dead: d, q: q, from: q.deadLetterTo, redelivered: q.mayRepeat(&d)})
+			t.deadLetters = append(t.deadLetters, deadLetter{Dead: d, q: q, from: q.letterTarget(), redelivered: q.mayRepeat(&d)})
 		}
 		q.numberLetters(t.deadLetters[first:])
 		t.admitDeadLetters(q, first)
@@ -156,10 +156,43 @@ func (t *batch) gatherDeadLetters(q *localQueue, fx *queue.Effects) (gone []stor
 // admitDeadLetters counts the batch's dead letters from first on, which are q's, as on their way. During a backup its
 // gate takes them over. REQUIRES q.mu.
 func (t *batch) admitDeadLetters(q *localQueue, first int) {
-	q.underway += len(t.deadLetters) - first
+	q.countUnderway(len(t.deadLetters)-first, bodyBytes(t.deadLetters[first:]))
 	q.vhost.countLeaving(t.deadLetters[first:], 1)
 	if !t.b.moves.Admit(q, t.deadLetters[first:]) {
 		t.deadLetters = slices.Delete(t.deadLetters, first, len(t.deadLetters))
+	}
+}
+
+// countUnderway adds n dead letters of the given total size to those whose first attempt has not ended. Both may be
+// negative. REQUIRES mu.
+func (q *localQueue) countUnderway(n int, size int64) {
+	q.underway += n
+	if !q.gone {
+		q.core.CountUnderway(n, size)
+	}
+}
+
+// bodyBytes returns the total body size of letters.
+func bodyBytes(letters []deadLetter) (size int64) {
+	for i := range letters {
+		size += int64(letters[i].Size)
+	}
+	return size
+}
+
+// letterTarget returns the settings for the queue's next dead letters. A queue without a dead-letter exchange has only
+// those that it owed when it lost that, and they still go there. REQUIRES mu.
+func (q *localQueue) letterTarget() deadLetterTarget {
+	if !q.deadLetterTo.on && q.formerTarget != nil {
+		return *q.formerTarget
+	}
+	return q.deadLetterTo
+}
+
+// sendOwedSoon arms the timer if owed dead letters may follow those that have just been concluded. REQUIRES mu.
+func (q *localQueue) sendOwedSoon() {
+	if !q.gone && q.core.MaySendOwed() {
+		q.arm(q.b.clock())
 	}
 }
 
@@ -254,7 +287,7 @@ func byQueue(letters []deadLetter) iter.Seq[[]deadLetter] {
 func (q *localQueue) conclude(t *batch, letters []deadLetter) {
 	var gone []store.Range
 	var last uint64
-	left := letters[:0]
+	left, size := letters[:0], bodyBytes(letters)
 	for i := range letters {
 		last = max(last, letters[i].number)
 		if d := &letters[i]; d.done() {
@@ -270,7 +303,8 @@ func (q *localQueue) conclude(t *batch, letters []deadLetter) {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.underway -= len(letters)
+	q.countUnderway(-len(letters), -size)
+	q.sendOwedSoon()
 	if last != 0 {
 		q.b.postponed.add(t.now, q.order.end(last))
 	}

@@ -9,7 +9,8 @@ import (
 )
 
 // letterOrder makes the dead letters from a queue's head leave in order, although any goroutine that touches the queue
-// may expire or push out some. Each gets a number, and one batch at a time publishes the next ones. A batch whose turn
+// may expire or push out some, or continue a requeue that exceeds the delivery limit.
+// Each gets a number, and one batch at a time publishes the next ones. A batch whose turn
 // has not come leaves its letters in early, from where the timer goroutine gets them.
 //
 // Rejected and refused messages have no number: their connection orders them, and its commit or confirm waits for them.
@@ -29,8 +30,7 @@ const crowdedPause = time.Second
 func (q *localQueue) numberLetters(letters []deadLetter) {
 	for i := range letters {
 		d := &letters[i]
-		fromHead := d.Seq != 0 && (d.Reason == queue.Expired || d.Reason == queue.MaxLen)
-		if !fromHead || q.delays != nil {
+		if d.Seq == 0 || d.Reason == queue.Rejected || q.delays != nil {
 			continue
 		}
 		if q.order == nil {

@@ -352,6 +352,7 @@ func (x *retryList) conclude(t *batch, window []deadLetter) (more bool) {
 	if len(gone) > 0 {
 		x.q.forget(t, gone)
 	}
+	x.q.sendOwedSoon()
 	x.sweep.Advance(left, len(x.list))
 	if news {
 		x.sweep.Abort()

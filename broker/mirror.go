@@ -70,7 +70,8 @@ func (m *mirrors) init(b *Broker) {
 	m.inSync, m.moves = map[uint64]meta.InSyncChange{}, map[uint64]meta.LeadMove{}
 	// The store never accepts a number twice, so start from the clock.
 	m.numbers.Store(firstNumber | uint64(time.Now().UnixMilli())<<20)
-	m.in = mirror.Copies{Number: func() uint64 { return m.numbers.Add(1) }, New: m.newCore, NewStream: m.newStream}
+	m.in = mirror.Copies{Number: func() uint64 { return m.numbers.Add(1) }, New: m.newCore, NewStream: m.newStream, Sweep: m.sweep}
+	m.in.Release = func(rest *queue.Remains) { releaseRemains(m.b, rest) }
 }
 
 // newCore returns an empty state machine for a replica.
@@ -90,6 +91,7 @@ func (r *queueRef) newCore(number uint64) *queue.Queue {
 	}
 	core := queue.New(number, r.durable, s)
 	core.DeferLimits()
+	core.LimitSteps()
 	if r.delays != nil {
 		core.DelayAll()
 	}

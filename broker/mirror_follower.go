@@ -62,6 +62,14 @@ func (m *mirrors) Copy(id uint64, f func(*mirror.Copy)) bool {
 	return true
 }
 
+// sweep implements mirror.Copies.Sweep.
+func (m *mirrors) sweep(id uint64) {
+	emptyInSteps(m.b, func() (more bool) {
+		m.Copy(id, func(c *mirror.Copy) { more = c.Sweep(&m.in) })
+		return more
+	})
+}
+
 // Deleted implements link.Follows. It checks the placement again, which may call for a new replica.
 func (m *mirrors) Deleted(id uint64) {
 	m.requests.Add(func(t *batch) {

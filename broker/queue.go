@@ -150,6 +150,8 @@ type localQueue struct {
 	repair       *repair               // guarded by mu: damaged messages being fetched from replicas, or nil
 	cold         *coldRead             // guarded by mu: nil unless messages are being read from the disk
 	coldLetters  atomic.Int32          // dead letters that are with workers.coldLetters
+	rejecting    int32                 // guarded by mu: calls of settleInSteps that have yet to reject some
+	formerTarget *deadLetterTarget     // guarded by mu: see letterTarget
 	order        *letterOrder          // guarded by mu: nil until a dead letter leaves its head
 	underway     int                   // guarded by mu: dead letters whose first attempt has not ended
 	behind       []*consumer           // guarded by mu: consumers to wake once their chosen deliveries are written
@@ -223,6 +225,9 @@ func newLocalQueue(r *queueRef, core *queue.Queue) *localQueue {
 
 // keep records the settings that the broker acts on. core must have them already. REQUIRES mu.
 func (q *localQueue) keep(s *policy.Settings, policies appliedPolicies) {
+	if q.deadLetterTo.on && !s.DeadLetter {
+		q.formerTarget = new(q.deadLetterTo)
+	}
 	q.appliedPolicies, q.deadLetterTo, q.headers = policies, newDeadLetterTarget(*s), handling.NewRules(s)
 	q.countsDeliveries.Store(q.core.ShowsCount())
 	q.core.SetPaused(q.def.Load().Paused())
@@ -383,8 +388,15 @@ func (q *localQueue) settle(t *batch, parts []settled, how queue.Settlement) {
 	for i := range parts {
 		t.holders = append(t.holders, queue.Held{Consumer: parts[i].src.consumer.core(), Ranges: parts[i].ranges})
 	}
+	if !how.Requeues() && exceedsStep(t.holders) {
+		held := t.holders
+		t.holders = nil
+		q.settleInSteps(t, held, how)
+		return
+	}
 	q.lockFor(toPublish)
 	q.settleLocked(t, t.holders, how)
+	q.stepWhile(0, (*queue.Queue).Requeuing)
 	q.mu.Unlock()
 	t.holders = emptied(t.holders)
 }
@@ -522,12 +534,14 @@ func (q *localQueue) purge(t *batch) int {
 func (q *localQueue) purgeNow(t *batch) (n int, changed bool) {
 	q.lockFor(toTouch)
 	defer q.mu.Unlock()
+	q.finishSteps(toTouch) // what has overflowed is dead-lettered, and what was requeued is purged
 	if q.closed() {
 		return 0, false
 	}
 	n = q.core.Purge(t.now, &t.fx) + q.purgeRepairs(t)
-	changed = n > 0 || len(t.fx.Settled) > 0 // it may have had only keys to forget
+	changed = n > 0 || len(t.fx.Settled) > 0 || q.core.Purging() // it may have had only keys to forget
 	t.perform(q)
+	q.stepWhile(toTouch, (*queue.Queue).Purging)
 	return n, changed
 }
 
@@ -540,7 +554,7 @@ func (q *localQueue) remove(t *batch) (ready int, consumers []*consumer) {
 		return 0, nil
 	}
 	q.noteDeleted(q.core.Ready() + q.core.Waiting() + q.core.Unacked())
-	ready = q.core.Delete(t.now, &t.fx)
+	ready, rest := q.core.Detach(&t.fx)
 	for _, c := range t.fx.Cancelled {
 		consumers = append(consumers, c.Owner.(*consumer))
 	}
@@ -550,6 +564,7 @@ func (q *localQueue) remove(t *batch) (ready int, consumers []*consumer) {
 	} else if q.durable || q.leader != nil {
 		q.b.store.DropQueue(q.core.ID())
 	}
+	releaseRemains(q.b, rest)
 	q.endLeader(t)
 	q.endLetters(t)
 	q.dropRepairs()
@@ -580,6 +595,7 @@ func (q *localQueue) configure(t *batch) {
 				q.setSync(t)
 			}
 			t.perform(q)
+			q.finishSteps(0)
 		}
 		q.mu.Unlock()
 	}
@@ -641,6 +657,9 @@ func (q *localQueue) arm(now int64) {
 	if q.led != nil {
 		at = q.led.log.Deadline()
 	}
+	if q.core.MaySendOwed() {
+		at = now
+	}
 	if at == 0 || q.dying {
 		return
 	}
@@ -649,27 +668,4 @@ func (q *localQueue) arm(now int64) {
 	}
 	q.armed = at
 	q.b.timers.Set(&q.timer, at)
-}
-
-// tick is the timer function. It expires messages, or the queue itself.
-func (q *localQueue) tick(t *batch) {
-	q.mu.Lock()
-	q.armed = 0
-	if !q.gone && (q.coldLetters.Load() > coldLettersMax || q.order.crowded()) {
-		q.arm(t.now + flightPause)
-	} else if !q.gone {
-		if q.core.Tick(t.now, &t.fx); q.led != nil {
-			q.led.log.Tick(t.log, t.now)
-			t.appended = append(t.appended, q.led.log)
-		}
-		t.perform(q)
-		if q.retirement != inService {
-			q.drainRetired(t)
-		}
-	}
-	q.mu.Unlock()
-	if len(t.deadLetters) > 0 {
-		q.b.throttleMoves()
-	}
-	t.publishDeadLetters()
 }

@@ -149,12 +149,19 @@ func (q *localQueue) whileCold(t *batch, try func() bool) {
 	}
 }
 
-// getHead is Queue.Get, but waits for the disk like whileCold.
+// getHead is Queue.Get, but waits for the disk like whileCold, and for unfinished steps.
 func (q *localQueue) getHead(t *batch, noAck bool) (d queue.Delivery, ok bool) {
-	q.whileCold(t, func() bool {
-		d, ok = q.core.Get(t.now, noAck, &t.fx)
-		return ok
-	})
+	for !q.gone {
+		q.whileCold(t, func() bool {
+			d, ok = q.core.Get(t.now, noAck, &t.fx)
+			return ok || q.core.Unfinished()
+		})
+		if ok || q.gone || !q.core.Unfinished() {
+			break
+		}
+		t.perform(q)
+		q.finishSteps(toTouch)
+	}
 	return d, ok
 }
 

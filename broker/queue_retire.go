@@ -37,7 +37,9 @@ const retiredPause = 1000
 const retiredStep = 4096
 
 // hasLetters reports whether dead letters have left the queue and not arrived yet. REQUIRES mu.
-func (q *localQueue) hasLetters() bool { return len(q.waiting) > 0 || q.underway > 0 }
+func (q *localQueue) hasLetters() bool {
+	return len(q.waiting) > 0 || q.underway > 0 || q.rejecting > 0 && q.deadLetterTo.on || !q.gone && q.core.Owes()
+}
 
 // owes reports whether deleting the queue, for the given cause, would lose a message that belongs in another. REQUIRES mu.
 func (q *localQueue) owes(now int64, why fate.Cause) bool {

@@ -81,6 +81,7 @@ func (q *localQueue) lockToRead(t *batch) {
 	if q.lockFor(toTouch); q.prepared {
 		q.awaitSafe(t)
 	}
+	q.finishSteps(toTouch)
 }
 
 // awaitSafe waits until the messages that are held back now are safe, though for replicas only briefly. It

@@ -80,6 +80,7 @@ func (v *vhost) applyPolicies(t *batch) {
 			return
 		}
 		r.applyPolicies(t)
+		t.flush() // or the batch would gather a step of every queue
 	}
 }
 

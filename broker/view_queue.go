@@ -301,6 +301,8 @@ func (q *localQueue) countsLocked(c *QueueCounts) {
 		Keys: s.Keys, Duplicates: s.Duplicates, DecisionsRefused: s.DecisionsRefused,
 	}
 	c.Letters, c.LettersBytes = q.core.Parked()
+	owed, owedBytes := q.core.Owed()
+	c.Letters, c.LettersBytes = c.Letters+owed, c.LettersBytes+owedBytes
 	c.Stats[Publish], c.Stats[Ack] = s.Published, s.Acked
 	c.Stats[Deliver], c.Stats[DeliverNoAck] = s.Delivered, s.DeliveredNoAck
 	c.Stats[Get], c.Stats[GetNoAck], c.Stats[GetEmpty] = s.Got, s.GotNoAck, s.GotNothing

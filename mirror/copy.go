@@ -47,6 +47,7 @@ type Copy struct {
 	epoch    uint32
 	join     uint32 // ID of the current Want
 	rebuild  *rebuild
+	unswept  []store.Range // settled in the log, but still in Core; see copy_sweep.go
 }
 
 // scratch is Take's working memory. It is pooled because a node may have many replicas, few of which
@@ -79,6 +80,11 @@ type Copies struct {
 	NewStream func(id, number uint64, head []byte) (StreamLog, error)
 	// Requeued, unless nil, is told of a part that has added requeued messages to core, before it drops any entry.
 	Requeued func(p *Part, core *queue.Queue)
+	// Sweep, unless nil, must arrange later calls of Copy.Sweep for the replica of queue id, until that returns false.
+	// Without it, Take removes any number of entries at once.
+	Sweep func(id uint64)
+	// Release, unless nil, takes over the references that one step has left of a deleted replica.
+	Release func(*queue.Remains)
 
 	joins atomic.Uint32 // number of Wants sent so far
 }
@@ -87,6 +93,7 @@ type Copies struct {
 // an earlier Want are refused from then on.
 func (c *Copy) Follow(p *meta.Placement, in *Copies) *Want {
 	c.abortRebuild(in)
+	c.sweepAll(in)
 	c.epoch, c.join, c.levelled = p.Epoch, in.joins.Add(1), false
 	w := &Want{Queue: c.Queue, Epoch: p.Epoch, Version: p.Version, Join: c.join, End: c.Core.NextSeq()}
 	if s := c.Stream; s != nil {
@@ -102,7 +109,10 @@ func (c *Copy) Follow(p *meta.Placement, in *Copies) *Want {
 }
 
 // Lead stops following, because this node has become the leader.
-func (c *Copy) Lead(in *Copies) { c.Unfollow(in) }
+func (c *Copy) Lead(in *Copies) {
+	c.Unfollow(in)
+	c.sweepAll(in)
+}
 
 // Unfollow makes the replica refuse all parts until the next Follow, as if its connection had ended.
 func (c *Copy) Unfollow(in *Copies) {
@@ -123,7 +133,12 @@ func (c *Copy) abortRebuild(in *Copies) {
 func drop(number uint64, core *queue.Queue, in *Copies) {
 	in.Log.DropQueue(number)
 	var fx queue.Effects
-	core.Delete(0, &fx)
+	if in.Release == nil {
+		core.Delete(0, &fx)
+	} else {
+		_, rest := core.Detach(&fx)
+		in.Release(rest)
+	}
 	in.Log.ReleaseAll(fx.Release)
 }
 
@@ -225,13 +240,11 @@ func ascend(next uint64, entries []store.Entry) error {
 // settle applies the settlements of a Level part. During a rebuild, it then replaces the old replica
 // with the new one.
 func (c *Copy) settle(core *queue.Queue, number uint64, p *Part, fx *queue.Effects, in *Copies) {
+	if p.Anew {
+		c.unswept = nil // they are deleted with the old replica
+	}
 	if !p.Gone.Empty() {
-		fx.Reset()
-		core.Drop(slices.Collect(p.Gone.Ranges()), fx)
-		if len(fx.Settled) > 0 {
-			in.Log.Settle(number, fx.Settled)
-			in.Log.ReleaseAll(fx.Release)
-		}
+		c.dropGone(core, number, slices.Collect(p.Gone.Ranges()), fx, in)
 	}
 	if !p.Anew {
 		return
@@ -253,5 +266,5 @@ func (c *Copy) Delete(in *Copies) {
 	} else {
 		drop(c.Number, c.Core, in)
 	}
-	c.Number, c.join = 0, 0
+	c.Number, c.join, c.unswept = 0, 0, nil
 }

@@ -79,3 +79,48 @@ func TestUnsentOnBothSides(t *testing.T) {
 		t.Errorf("it has %d messages", n)
 	}
 }
+
+// A large settlement leaves memory in steps, but is complete before the replica is listed or promoted.
+func TestLargeSettlementIsSweptInSteps(t *testing.T) {
+	const n = 3*sweepEntries + 10
+	at := &meta.Placement{Queue: 1, Epoch: 1, Version: 1}
+	for name, finish := range map[string]func(*Copy, *Copies){
+		"lead":   (*Copy).Lead,
+		"follow": func(c *Copy, in *Copies) { c.Follow(at, in) },
+	} {
+		c, in, disk := newTestCopy()
+		log, asked := &settleLog{Log: disk}, 0
+		in.Log, in.Sweep = log, func(uint64) { asked++ }
+		c.Follow(at, in)
+		for seq := range uint64(n) {
+			c.Core.Restore([]store.Entry{{Seq: seq + 1, Pos: 1}}, 0)
+		}
+		p := Part{Queue: 1, Epoch: 1, Join: c.join, Level: true}
+		p.Gone.Add(store.Range{From: 2, To: n + 100})
+		_, err := c.Take(&p, nil, in)
+		if err != nil || asked != 1 || log.settled != n-1 || log.released != sweepEntries {
+			t.Fatalf("%s: asked for %d sweeps, %+v, %v", name, asked, log, err)
+		}
+		if !c.Sweep(in) || log.released != 2*sweepEntries {
+			t.Fatalf("%s: %+v after one sweep", name, log)
+		}
+		finish(c, in)
+		if c.Core.Ready() != 1 || log.released != n-1 || c.Sweep(in) {
+			t.Errorf("%s: %d are ready, %+v", name, c.Core.Ready(), log)
+		}
+	}
+}
+
+// settleLog counts settled numbers and released references.
+type settleLog struct {
+	Log
+	settled, released int
+}
+
+func (l *settleLog) ReleaseAll(ps []store.Pos) { l.released += len(ps) }
+
+func (l *settleLog) Settle(_ uint64, rs []store.Range) {
+	for _, r := range rs {
+		l.settled += int(r.To - r.From + 1)
+	}
+}

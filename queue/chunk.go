@@ -27,6 +27,7 @@ type chunk struct {
 	num    uint64 // its first sequence number >> slotBits
 	ready  uint64 // bitmap of entries waiting for a consumer
 	live   uint64 // bitmap of slots in use
+	purged uint64 // bitmap of live entries that only wait to be settled; see Queue.Purge
 	slots  *slots
 	packed packed // compressed form of slots; see cold.go
 }
@@ -38,7 +39,15 @@ func (c *chunk) hole() bool { return c.slots == nil && c.packed == nil }
 func (c *chunk) seq(slot uint64) uint64 { return c.num<<slotBits | slot }
 
 // unacked returns the bitmap of the slots that are unacknowledged or inactive (details.go).
-func (c *chunk) unacked() uint64 { return c.live &^ c.ready }
+func (c *chunk) unacked() uint64 { return c.live &^ (c.ready | c.purged) }
+
+// bytes returns the total body size of the entries in set. REQUIRES: c was touched.
+func (c *chunk) bytes(set uint64) (size int64) {
+	for ; set != 0; set &= set - 1 {
+		size += int64(c.slots[lowest(set)&slotMask].size)
+	}
+	return size
+}
 
 // free releases the storage of c, which becomes a hole. REQUIRES: live is 0.
 func (c *chunk) free() {
@@ -68,6 +77,14 @@ func within(num, from, to uint64) uint64 {
 
 // lowest returns the lowest slot in a non-empty bitmap.
 func lowest(set uint64) uint64 { return uint64(bits.TrailingZeros64(set)) }
+
+// lowestOf returns the lowest n slots of a bitmap.
+func lowestOf(set uint64, n int) uint64 {
+	for bits.OnesCount64(set) > max(n, 0) {
+		set &^= 1 << highest(set)
+	}
+	return set
+}
 
 // highest returns the highest slot in a non-empty bitmap.
 func highest(set uint64) uint64 { return uint64(63 - bits.LeadingZeros64(set)) }

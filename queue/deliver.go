@@ -21,13 +21,16 @@ func (q *Queue) Wake(now int64, c *Consumer, fx *Effects) {
 }
 
 // dispatch delivers until no message is ready or no consumer has room. Every operation that may change
-// either condition ends by calling it. After expiring maxExpireBatch messages it stops and leaves the
+// either condition ends by calling it. After expiring stepEntries messages it stops and leaves the
 // rest to Tick.
 func (q *Queue) dispatch(now int64, fx *Effects) { q.dispatchAsOf(now, now, fx) }
 
 // dispatchAsOf is dispatch for which only the messages count as expired that were at the time asOf.
 func (q *Queue) dispatchAsOf(now, asOf int64, fx *Effects) {
 	q.enter(now, fx)
+	if q.headUnknown() {
+		return
+	}
 	if q.hasStickyGroups() {
 		q.feedStarved()
 	}
@@ -35,7 +38,7 @@ func (q *Queue) dispatchAsOf(now, asOf int64, fx *Effects) {
 		q.dispatchViews(now, asOf, fx)
 		return
 	}
-	left := maxExpireBatch
+	left := stepEntries
 	for q.ring.ready > 0 && q.rotation.front() != nil && left > 0 {
 		level := q.headLevel()
 		if q.deadlines {
@@ -47,6 +50,9 @@ func (q *Queue) dispatchAsOf(now, asOf int64, fx *Effects) {
 		}
 		in, slot := q.ring.head(level)
 		e := &in.slots[slot&slotMask]
+		if q.unfinished && e.expired(asOf) {
+			return
+		}
 		if q.stopped(level) || !fx.keepsInMemory(e) && q.lacks(e, forDelivery, now) {
 			return
 		}
@@ -63,6 +69,7 @@ func (q *Queue) dispatchAsOf(now, asOf int64, fx *Effects) {
 		q.takeHead(d, level, in, slot, c.NoAck, fx)
 		q.delivered(c)
 	}
+	q.unfinished = q.unfinished || q.stepped && left == 0
 }
 
 // delivered counts a delivery to c and advances the rotation.
@@ -196,7 +203,8 @@ func (q *Queue) PassThrough(now int64, size uint32) *Consumer {
 // Get takes one message for basic.get (amqp-behaviour §5.3) and reports whether there was one. It
 // counts as use of the queue and ignores prefetch limits. With noAck the message either has Stays set
 // or is listed in fx.Release, to be released after the reply is written. Otherwise it is settled later
-// with a nil Consumer. Ready gives the message-count for the reply. After false, AwaitsHead says whether to try again.
+// with a nil Consumer. Ready gives the message-count for the reply. After false, AwaitsHead and Unfinished say
+// whether to try again.
 //
 // The broker decides which queues refuse basic.get (streams, and quorum queues with a single active
 // consumer).
@@ -209,6 +217,12 @@ func (q *Queue) Get(now int64, noAck bool, fx *Effects) (Delivery, bool) {
 		q.runTimers(fx)
 	}
 	for q.expireHeads(now, fx) { // expire everything due, so that get-empty is accurate
+	}
+	if q.Purging() && q.ring.ready == 0 && q.Ready() > 0 { // they may be behind purged messages of their groups
+		q.unfinished = true
+	}
+	if q.unfinished {
+		return Delivery{}, false
 	}
 	if q.ring.ready == 0 || q.Paused() || q.stopped(q.headLevel()) {
 		q.counts.GotNothing++

@@ -40,6 +40,26 @@ func (q *Queue) forgetOrder() {
 	}
 }
 
+// inDeliveryOrder is sortByDelivery for unacknowledged entries that are too many to unpack. It reuses sets.
+func (q *Queue) inDeliveryOrder(sets []slotSet) []slotSet {
+	unlisted := map[uint64]uint64{} // by chunk number
+	for _, s := range sets {
+		unlisted[s.num] |= s.set
+	}
+	var listed []slotSet
+	q.ring.eachUnacked(q.ring.levels.delivered, func(c *chunk, set uint64) {
+		set &= unlisted[c.num]
+		if set != 0 {
+			unlisted[c.num] &^= set
+			listed = append(listed, slotSet{c.num, set})
+		}
+	})
+	for i := range sets {
+		sets[i].set &= unlisted[sets[i].num]
+	}
+	return append(slices.DeleteFunc(sets, func(s slotSet) bool { return s.set == 0 }), listed...)
+}
+
 // sortByDelivery sorts entries, which are listed as inOrder needs them, by their latest delivery. Those that an earlier
 // leader has delivered go first, in the queue's order.
 func (q *Queue) sortByDelivery(list []numbered) {

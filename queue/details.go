@@ -222,8 +222,10 @@ func (r *ring) oldest(m mark) uint64 {
 	}
 }
 
-// messages returns the bitmap of the entries of c that are not notes.
-func (r *ring) messages(c *chunk) uint64 { return c.live &^ r.detailsAt(c.num).marks[markNote] }
+// messages returns the bitmap of the entries of c that are neither notes nor purged.
+func (r *ring) messages(c *chunk) uint64 {
+	return c.live &^ c.purged &^ r.detailsAt(c.num).marks[markNote]
+}
 
 // firstMessages returns the index in dir before which there are only notes. Millions of remembered keys may
 // precede the first message.

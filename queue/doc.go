@@ -60,6 +60,11 @@
 // it in Publish or Restore and returns it exactly once, through Effects.Release or an element of
 // Effects.DeadLetter.
 //
+// # Steps
+//
+// After LimitSteps, work on a backlog is done in steps with a budget of entries and bytes, although it seems to take
+// effect at one moment (step.go). A new loop over entries must spend from that budget, and leave the rest to Tick.
+//
 // # Cost
 //
 // Publishing, delivering and settling take constant time and allocate nothing per message, apart from

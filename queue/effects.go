@@ -112,6 +112,7 @@ type Effects struct {
 	// the message of each entry before it takes that, because a delivery cannot be undone.
 	Reader *store.Reader
 
+	used   stepUse
 	moving []numbered // scratch space for Queue.requeueMoved; empty between operations
 }
 
@@ -147,6 +148,7 @@ func (f *Effects) Reset() {
 	clear(f.Cancelled)
 	f.Cancelled = emptied(f.Cancelled)
 	f.Delivered, f.Moved, f.Delete = 0, false, false
+	f.used = stepUse{}
 	if f.Steps != nil {
 		f.ResetSteps()
 	}

@@ -19,7 +19,7 @@ type entryFlags uint8
 const (
 	flagRedelivered entryFlags = 1 << iota // it may have been delivered before
 	flagLogged                             // it was listed in Persist, so its removal goes in Settled
-	flagUnsent                             // it is being requeued without having been sent; set only during an operation
+	flagUnsent                             // it is being requeued without having been sent; set only until it is ready
 
 	// These are logged with the same values, and only on entries with details.
 	flagPrepared    // the message needed a decision when it arrived

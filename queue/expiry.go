@@ -33,23 +33,20 @@ func (q *Queue) overdue(now int64, m *Message) bool {
 	return m.Waited > 0 && (q.rules.ttl >= 0 || m.TTL >= 0) && q.deadlineOf(now, m) < now
 }
 
-// maxExpireBatch is the maximum number of messages that expire in one step. Millions may be due at the
-// same time, for example after a restart, and dead-lettered messages take memory until they are
-// republished. If more are due, Deadline is in the past and the next Tick continues.
-const maxExpireBatch = 4096
-
-// expireHeads removes expired messages from the head of each level and reports whether it removed any.
+// expireHeads removes up to stepEntries expired messages from the heads of the levels, and reports whether it removed
+// any. If more are due, Deadline is in the past and the next Tick continues.
 func (q *Queue) expireHeads(now int64, fx *Effects) bool {
 	if !q.deadlines || q.ring.ready == 0 || q.suspended {
 		return false
 	}
-	left := maxExpireBatch
+	left := stepEntries
 	for level := q.ring.top(); level >= 0; level = q.ring.under(level) {
 		left -= q.expireHead(level, now, left, fx)
 	}
-	if left == maxExpireBatch {
+	if left == stepEntries {
 		return false
 	}
+	q.unfinished = q.unfinished || q.stepped && left == 0
 	q.trim(fx)
 	return true
 }
@@ -60,7 +57,7 @@ func (q *Queue) expireHead(level int, now int64, limit int, fx *Effects) (n int)
 	for n < limit && q.ring.ready > 0 && (q.ring.levels == nil || q.ring.levels.has(level)) {
 		c, slot := q.ring.head(level)
 		e := &c.slots[slot]
-		if !e.expired(now) || (q.rules.deadLetter || q.readsForConsumer()) && q.lacks(e, forExpiry, now) {
+		if !e.expired(now) || (q.readsToExpire(fx) || q.readsForConsumer()) && q.lacks(e, forExpiry, now) || !q.spend(fx) {
 			break
 		}
 		q.dropHead(level, Expired, fx)
@@ -73,9 +70,9 @@ func (q *Queue) expireHead(level int, now int64, limit int, fx *Effects) (n int)
 // the queue.
 func (q *Queue) Touch(now int64) { q.idleSince = now }
 
-// Tick ends the waits that are due, forgets old keys, removes expired messages from the heads, and sets
-// fx.Delete if the queue has been unused for
-// longer than x-expires. It must be called at Deadline and may be called at any time. It sets
+// Tick ends the waits that are due, forgets old keys, removes expired messages from the heads, continues
+// the work of earlier steps, and sets fx.Delete if the queue has been unused for longer than
+// x-expires. It must be called at Deadline and may be called at any time. It sets
 // fx.Delete on every call until the queue is used or deleted.
 func (q *Queue) Tick(now int64, fx *Effects) {
 	if q.deleted {
@@ -87,8 +84,14 @@ func (q *Queue) Tick(now int64, fx *Effects) {
 		q.endDisconnected(now, fx)
 	}
 	q.stall.tickDue = false
-	q.expireHeads(now, fx)
-	q.dispatch(now, fx) // an earlier dispatch may have stopped at maxExpireBatch
+	q.resumeWork(now, fx)
+	q.dispatch(now, fx) // an earlier dispatch may have stopped at stepEntries
+	if q.stepped && !q.limitsLater {
+		q.EnforceLimits(now, fx)
+	}
+	if q.Purging() {
+		q.purgeSome(fx)
+	}
 	if q.MayExpire() && q.idleSince == 0 {
 		q.idleSince = now
 	}
@@ -102,12 +105,12 @@ func (q *Queue) Unused(now int64) bool {
 }
 
 // HasDue reports whether a message is due to be dead-lettered, or a timer that may cause that. Either remains after a
-// Tick if there were more than maxExpireBatch, or the message has yet to be read.
+// Tick if there were more than stepEntries, or the message has yet to be read.
 func (q *Queue) HasDue(now int64) bool {
 	if !q.rules.deadLetter {
 		return false
 	}
-	if q.timerDue(now) {
+	if q.unfinished || q.timerDue(now) {
 		return true
 	}
 	if !q.deadlines || q.ring.ready == 0 {
@@ -130,6 +133,9 @@ func (q *Queue) MayExpire() bool {
 // Deadline returns the time of the next required Tick in Unix ms, or 0 if none is needed. Any
 // operation may change the result, and the call is cheap.
 func (q *Queue) Deadline() int64 {
+	if q.unfinished || q.Purging() {
+		return 1
+	}
 	due := int64(0)
 	if q.MayExpire() {
 		due = max(q.idleSince, 1)

@@ -26,16 +26,23 @@ func (q *Queue) findKey(key store.Key, fx *Effects) uint64 {
 	}
 	seq := q.tables.keys.find(key, &q.ring)
 	if seq != 0 && q.outdated(q.tables.now, seq) {
-		q.forgetKey(seq, fx)
+		if q.isPurged(seq) {
+			q.removePurged(q.ring.chunkOf(seq), 1<<(seq&slotMask), fx)
+		} else {
+			q.forgetKey(seq, fx)
+		}
 		q.trim(fx)
 		return 0
 	}
 	return seq
 }
 
-// outdated reports whether entry seq is a remembered key whose time is up. One without a time was only meant to
+// outdated reports whether entry seq is purged, or a remembered key whose time is up. One without a time was only meant to
 // last while the number of keys is limited.
 func (q *Queue) outdated(now int64, seq uint64) bool {
+	if q.isPurged(seq) {
+		return true
+	}
 	if !q.ring.marked(seq, markRemembered) {
 		return false
 	}
@@ -141,9 +148,9 @@ func (q *Queue) forgetKey(seq uint64, fx *Effects) {
 	q.dropNote(seq, fx)
 }
 
-// forgetOldKeys forgets up to maxExpireBatch keys that are outdated or too many.
+// forgetOldKeys forgets up to stepEntries keys that are outdated or too many.
 func (q *Queue) forgetOldKeys(fx *Effects) {
-	for n := 0; n < maxExpireBatch && q.ring.count(markRemembered) > 0 && !q.suspended; n++ {
+	for n := 0; n < stepEntries && q.ring.count(markRemembered) > 0 && !q.suspended; n++ {
 		seq := q.ring.oldest(markRemembered)
 		if !q.tooManyKeys() && !q.outdated(q.tables.now, seq) {
 			break

@@ -66,6 +66,7 @@ func (q *Queue) Cancel(now int64, c *Consumer, fx *Effects) {
 // the delivery limit, because the messages are not at fault.
 func (q *Queue) Halt(l Leaving, fx *Effects) {
 	if !q.deleted {
+		q.stepped = false // no Tick follows
 		q.requeueHeld(0, l, true, fx)
 	}
 }
@@ -134,10 +135,7 @@ func (q *Queue) requeueHeld(now int64, l Leaving, spare bool, fx *Effects) {
 			}
 		}
 	})
-	if l.Uncounted || free {
-		q.uncount(l.Held)
-	}
-	q.requeue(l.Held, returned{level: returnedLevel, failed: !l.Returned, spare: spare, free: free}, fx)
+	q.requeue(l.Held, returned{level: returnedLevel, failed: !l.Returned, spare: spare, free: free, uncounted: l.Uncounted || free}, fx)
 	q.trim(fx)
 }
 

@@ -10,8 +10,7 @@ func (q *Queue) refuses(size uint32) bool {
 	if !q.rules.rejects {
 		return q.Waiting() > 0 && q.fullOfWaiting(size)
 	}
-	count, bytes := q.length()
-	count, bytes = count+int64(q.parked), bytes+q.parkedBytes
+	count, bytes := q.lengthWithParked()
 	if !q.kind.softLimit {
 		count, bytes = count+1, bytes+int64(size)
 	}
@@ -26,16 +25,27 @@ func (q *Queue) length() (count, bytes int64) {
 	return int64(q.Ready() + q.Waiting()), q.readyBytes + q.tables.waitingBytes
 }
 
+// lengthWithParked adds to length the parked dead letters, and those that are owed behind them.
+func (q *Queue) lengthWithParked() (count, bytes int64) {
+	count, bytes = q.length()
+	a := q.left()
+	if a.parked == 0 {
+		return count, bytes
+	}
+	return count + int64(a.parked+a.owed), bytes + a.parkedBytes + a.owedBytes
+}
+
 // Park counts n dead-lettered messages, with a total of size bytes, against the limits of a
 // reject-publish queue while they wait for a target queue to accept them. Negative arguments undo
 // this.
 func (q *Queue) Park(n int, size int64) {
-	q.parked += n
-	q.parkedBytes += size
+	a := q.postpone()
+	a.parked += n
+	a.parkedBytes += size
 }
 
 // Parked returns the number and the total body size of the messages counted by Park.
-func (q *Queue) Parked() (n int, size int64) { return q.parked, q.parkedBytes }
+func (q *Queue) Parked() (n int, size int64) { return q.left().parked, q.left().parkedBytes }
 
 // exceeds reports whether count or bytes is above the queue's limit.
 func (q *Queue) exceeds(count, bytes int64) bool {
@@ -81,12 +91,15 @@ const maxSpared = 1 << 16
 // dropOverflow drops messages from the head until a drop-head queue is within its limits, and reports
 // whether it dropped any. The head is the next message to be delivered, so the highest priority is
 // dropped first. Nothing is dropped while a consumer is waiting for the ceiling to advance, or for the head
-// to become safe or to be read.
+// to become safe or to be read, unless an earlier step has begun to.
 func (q *Queue) dropOverflow(fx *Effects) bool {
+	begun := q.shedding
+	q.shedding = false
 	if !q.rules.limited || q.rules.rejects || q.suspended || !q.exceeds(q.length()) {
 		return false
 	}
-	if q.ring.ready > 0 && q.stopped(q.headLevel()) && q.rotation.front() != nil || q.readsForConsumer() {
+	awaited := q.ring.ready > 0 && q.stopped(q.headLevel()) && q.rotation.front() != nil || q.readsForConsumer()
+	if !begun && (awaited || q.Requeuing()) {
 		q.limitsDue = true
 		return false
 	}
@@ -96,9 +109,14 @@ func (q *Queue) dropOverflow(fx *Effects) bool {
 		sparedBytes, q.limitsDue = spared*(q.readyBytes/int64(q.Ready())+1), true
 	}
 	for count, bytes := q.length(); q.Ready() > 0 && q.exceeds(count-spared, bytes-sparedBytes); count, bytes = q.length() {
+		if !q.spend(fx) {
+			q.shedding = true
+			break
+		}
 		if q.ring.count(markBlocked) > 0 && q.ring.oldest(markBlocked) < q.Head() {
 			q.discardInactive(q.ring.oldest(markBlocked), MaxLen, fx)
 			q.followDepartures(fx)
+			q.repay(fx)
 			continue
 		}
 		level := q.headLevel()
@@ -120,6 +138,7 @@ func (q *Queue) dropHead(level int, why Reason, fx *Effects) {
 	if q.tables != nil { // the next message of its group may be the new head
 		q.followDepartures(fx)
 	}
+	q.repay(fx)
 }
 
 // discard removes unacknowledged entries from the queue. They are dead-lettered if why is a
@@ -132,12 +151,27 @@ func (q *Queue) discard(c *chunk, set uint64, why Reason, fx *Effects) {
 		q.trace(c, set, Step{What: why.String(), Discard: true}, fx)
 	}
 	q.ring.touch(c)
-	if q.tables != nil {
-		q.depart(c, set, why, dead && q.keepsDeadLetters)
+	if why == Expired || why == MaxLen {
+		fx.used.dropped += bits.OnesCount64(set)
 	}
-	if dead && q.keepsDeadLetters {
+	switch {
+	case dead && why != Rejected && q.mustOwe(fx):
+		q.owe(c, set, why)
+	case dead && q.keepsDeadLetters:
+		if q.tables != nil {
+			q.depart(c, set, why, true)
+		}
 		q.keepDeadLetters(c, set, why, fx)
-		return
+	default:
+		q.removeEntries(c, set, why, dead, fx)
+	}
+}
+
+// removeEntries settles unacknowledged entries, and lists them as dead letters or releases them. The caller must call
+// trim. REQUIRES: c was touched.
+func (q *Queue) removeEntries(c *chunk, set uint64, why Reason, dead bool, fx *Effects) {
+	if q.tables != nil {
+		q.depart(c, set, why, false)
 	}
 	for left := set; left != 0; left &= left - 1 {
 		slot := lowest(left)
@@ -152,6 +186,7 @@ func (q *Queue) discard(c *chunk, set uint64, why Reason, fx *Effects) {
 			fx.Release = append(fx.Release, e.pos)
 			continue
 		}
+		fx.used.letterBytes += int64(e.size)
 		fx.DeadLetter = append(fx.DeadLetter, Dead{
 			Pos: e.pos, Seq: c.seq(slot), Expiry: e.expiry, Size: e.size,
 			Count: e.deliveries, Reason: why, Persistent: e.logged(), Seen: q.mayBeSeen(e, c.seq(slot)),

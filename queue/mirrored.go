@@ -139,11 +139,12 @@ func (q *Queue) Follow(fx *Effects) {
 	q.exclusive, q.active, q.limitsDue, q.suspended = nil, nil, false, false
 	q.turn, q.source, q.stall, q.asking = 0, nil, stall{}, nil
 	q.forgetOrder()
+	q.dropArrears()
 	if q.tables != nil {
 		q.dropTables(fx)
 	}
 	q.unackedBytes += q.deadLetterBytes
-	q.deadLetters, q.deadLetterBytes, q.parked, q.parkedBytes = 0, 0, 0, 0
+	q.deadLetters, q.deadLetterBytes = 0, 0
 	q.requeueInPlace([]store.Range{{From: 0, To: q.ring.next}}, false)
 	q.forgetReleases()
 }
@@ -210,6 +211,7 @@ func (q *Queue) keepDeadLetters(c *chunk, set uint64, why Reason, fx *Effects) {
 	for ; set != 0; set &= set - 1 {
 		e := &c.slots[lowest(set)&slotMask]
 		q.deadLetters++
+		fx.used.letterBytes += int64(e.size)
 		q.deadLetterBytes += int64(e.size)
 		q.unackedBytes -= int64(e.size)
 		q.Depart(c.seq(lowest(set)))

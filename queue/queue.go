@@ -42,16 +42,20 @@ type Queue struct {
 	source  Source   // or nil
 	stall   stall
 
+	// The work that earlier steps have left; see step.go.
+	unfinished bool     // see Unfinished
+	shedding   bool     // dropOverflow has run out of budget
+	arrears    *arrears // nil until it is needed
+
 	readyBytes   int64 // total body size of ready messages
 	unackedBytes int64 // total body size of unacknowledged messages, excluding dead-lettered ones
-	parked       int   // see Park
-	parkedBytes  int64
-	loggedCount  int // entries listed in Persist and not yet in Settled
+	loggedCount  int   // entries listed in Persist and not yet in Settled
 	loggedBytes  int64
 	horizon      uint64 // last value of Effects.Delivered
 	handed       uint64 // one past the last delivered entry that is unlogged or was logged as delivered
 	reached      uint64 // one past the last delivered entry; see undoDeliveries
 	passed       uint64 // ring.next at the last delivery of a message that never became an entry
+	stepped      bool   // see LimitSteps
 	limitsLater  bool   // see DeferLimits
 	limitsDue    bool   // the limits may be exceeded, so EnforceLimits must check
 	deadlines    bool   // some entry has had a deadline since the ring was last empty
@@ -260,6 +264,7 @@ func (q *Queue) Offer(now int64, m *Message, fx *Effects) Outcome {
 		return Accepted
 	}
 	q.enter(now, fx)
+	fx.used.offered++
 	if q.delaysAll {
 		return q.offerDelayed(now, m, fx)
 	}

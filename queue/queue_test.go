@@ -299,7 +299,7 @@ func TestExpiryInParts(t *testing.T) {
 	s.DeadLetter = true
 	fill := func() (*Queue, *Effects) {
 		q, fx := New(1, true, s), &Effects{}
-		for range 3*maxExpireBatch + 1 {
+		for range 3*stepEntries + 1 {
 			q.Publish(1, Message{TTL: 10, Persistent: true}, fx)
 		}
 		q.Publish(1, Message{TTL: -1, Pos: 7}, fx)
@@ -312,7 +312,7 @@ func TestExpiryInParts(t *testing.T) {
 		t.Fatal(err)
 	}
 	for turns := 0; len(fx.Deliver) == 0; turns++ {
-		if n := len(fx.DeadLetter); n == 0 || n > 2*maxExpireBatch || turns > 3 {
+		if n := len(fx.DeadLetter); n == 0 || n > 2*stepEntries || turns > 3 {
 			t.Fatalf("%d messages expired in round %d", n, turns)
 		}
 		if due := q.Deadline(); due == 0 || due > now {

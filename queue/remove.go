@@ -1,77 +1,11 @@
 package queue
 
-// Purge removes the ready and waiting messages and returns how many there were. Consumers keep their
-// deliveries, and nothing is dead-lettered (amqp-behaviour §4.7). Only the keys of those deliveries stay known.
-func (q *Queue) Purge(now int64, fx *Effects) int {
-	q.enter(now, fx)
-	n := q.Ready() + q.Waiting()
-	if n == 0 && q.tables == nil {
-		return 0
-	}
-	q.counts.Purged += uint64(n)
-	q.unackedBytes += q.readyBytes
-	q.readyBytes, q.turn = 0, 0
-	q.ring.clearOrder()
-	if q.tables != nil {
-		q.purgeDetailed(fx)
-		q.trim(fx)
-		return n
-	}
-	for i := q.ring.first; i < len(q.ring.dir); i++ {
-		c := &q.ring.dir[i]
-		if set := c.ready; set != 0 {
-			c.ready = 0
-			q.purgeSet(c, set, fx)
-		}
-	}
-	q.trim(fx)
-	return n
-}
+import "math/bits"
 
-// purgeSet removes the entries in set for Purge.
-func (q *Queue) purgeSet(c *chunk, set uint64, fx *Effects) {
-	if fx.Trace {
-		q.trace(c, set, Step{What: "purged"}, fx)
-	}
-	q.discard(c, set, settled, fx)
-}
-
-// purgeDetailed is Purge for a queue with tables. It starts with the newest messages, so that no group gets a new
-// head. The caller must call trim.
-func (q *Queue) purgeDetailed(fx *Effects) {
-	t := q.tables
-	q.unackedBytes += t.waitingBytes
-	t.waitingBytes = 0
-	t.sticky.forgetParked()
-	for i := len(q.ring.dir) - 1; i >= q.ring.first; i-- {
-		c := &q.ring.dir[i]
-		if c.live == 0 {
-			continue
-		}
-		q.ring.touch(c)
-		d := q.ring.detailsAt(c.num)
-		set, remembered := c.ready|d.marks[markWaiting]|d.marks[markBlocked], d.marks[markRemembered]
-		q.ring.unmarkAll(d, set, markWaiting)
-		q.ring.unmarkAll(d, set, markBlocked)
-		if c.ready = 0; set != 0 {
-			q.purgeSet(c, set, fx)
-		}
-		for k := range t.left {
-			t.left[k].forget = true
-		}
-		q.followDepartures(fx)
-		for ; remembered != 0; remembered &= remembered - 1 {
-			q.forgetKey(c.seq(lowest(remembered)), fx)
-		}
-	}
-	t.times.Clear()
-	t.suspect.Clear()
-}
-
-// RejectReady discards up to maxExpireBatch messages from the head, as rejected unless they have expired.
+// RejectReady discards up to stepEntries messages from the head, as rejected unless they have expired.
 func (q *Queue) RejectReady(now int64, fx *Effects) {
 	q.enter(now, fx)
-	for n := 0; n < maxExpireBatch && q.ring.ready > 0; n++ {
+	for n := 0; n < stepEntries && q.ring.ready > 0; n++ {
 		level, why := q.headLevel(), Rejected
 		c, slot := q.ring.head(level)
 		if c.slots[slot].expired(now) {
@@ -94,33 +28,55 @@ func (q *Queue) CancelAll(now int64) []*Consumer {
 // ready and waiting messages and dead-letters nothing (amqp-behaviour §4.7). It leaves fx.Settled alone, because
 // the broker deletes the whole queue from the store. Later operations on the queue do nothing.
 func (q *Queue) Delete(now int64, fx *Effects) int {
+	n, rest := q.Detach(fx)
+	for !rest.Empty() {
+		rest.Release(fx)
+	}
+	return n
+}
+
+// Detach is Delete, but releases only one step's messages. It returns the others.
+func (q *Queue) Detach(fx *Effects) (int, *Remains) {
 	if q.deleted {
-		return 0
+		return 0, new(Remains)
 	}
 	n := q.Ready() + q.Waiting()
-	var spare slots
-	for i := q.ring.first; i < len(q.ring.dir); i++ {
-		c := &q.ring.dir[i]
-		if c.live == 0 {
-			c.free()
-			continue
-		}
-		entries := c.view(&spare)
-		for left := q.ring.messages(c); left != 0; left &= left - 1 {
-			fx.Release = append(fx.Release, entries[lowest(left)&slotMask].pos)
-			if fx.Trace {
-				fx.step(Step{Pos: fx.Release[len(fx.Release)-1], What: "deleted"})
-			}
-		}
-		c.live, c.ready = 0, 0
-		c.free()
-	}
 	q.cancelAll(fx)
+	rest := &Remains{q.ring}
 	*q = Queue{
 		id: q.id, durable: q.durable, deleted: true, kind: q.kind, singleActive: q.singleActive, rules: q.rules,
 		ring: ring{next: q.ring.next}, counts: q.counts,
 	}
-	return n
+	rest.Release(fx)
+	return n, rest
+}
+
+// Remains holds the references of a deleted queue. It shares nothing with the queue, and so needs no lock.
+type Remains struct{ ring ring }
+
+// Empty reports whether all are released.
+func (m *Remains) Empty() bool { return m.ring.first == len(m.ring.dir) }
+
+// Release lists one step's references in fx.Release.
+func (m *Remains) Release(fx *Effects) {
+	var spare slots
+	for n := 0; n < stepEntries && !m.Empty(); m.ring.first++ {
+		c := &m.ring.dir[m.ring.first]
+		if c.hole() {
+			continue
+		}
+		entries := c.view(&spare)
+		for left := c.live &^ m.ring.detailsAt(c.num).marks[markNote]; left != 0; left &= left - 1 {
+			pos := entries[lowest(left)&slotMask].pos
+			fx.Release = append(fx.Release, pos)
+			if fx.Trace {
+				fx.step(Step{Pos: pos, What: "deleted"})
+			}
+		}
+		n += bits.OnesCount64(c.live)
+		c.live = 0
+		c.free()
+	}
 }
 
 // Deleted reports whether Delete has been called.

@@ -137,6 +137,7 @@ func (r *ring) back(c *chunk, set uint64) {
 // touched.
 func (r *ring) remove(c *chunk, set uint64) {
 	c.live &^= set
+	c.purged &^= set
 	r.live -= bits.OnesCount64(set)
 	if r.details != nil {
 		r.dropDetails(c, set)

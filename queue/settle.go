@@ -25,10 +25,11 @@ func (s Settlement) Requeues() bool { return s != Ack && s != Discard }
 
 // returned says how messages come back to the queue.
 type returned struct {
-	level  uint8 // where they go, if they move
-	failed bool  // see policy.Retry.Wait
-	spare  bool  // they are not at fault, so they neither wait nor exceed the delivery limit
-	free   bool  // they were delivered, but uncount has kept that from counting
+	level     uint8 // where they go, if they move
+	failed    bool  // see policy.Retry.Wait
+	spare     bool  // they are not at fault, so they neither wait nor exceed the delivery limit
+	free      bool  // the return counts among their free ones; see notes.go
+	uncounted bool  // they were delivered, but that does not count
 }
 
 // Held lists deliveries to one consumer. Consumer is nil for deliveries made by Get.
@@ -100,8 +101,7 @@ func (q *Queue) settleAs(rs []store.Range, how Settlement, fx *Effects) (n int) 
 		}
 		return q.requeue(rs, returned{level: level, failed: how == Fail}, fx)
 	case Release, Decline:
-		q.uncount(rs)
-		return q.requeue(rs, returned{level: returnedLevel, free: true, spare: how == Release}, fx)
+		return q.requeue(rs, returned{level: returnedLevel, free: true, uncounted: true, spare: how == Release}, fx)
 	case Discard:
 		return q.settle(rs, Rejected, fx)
 	}
@@ -135,42 +135,6 @@ func (q *Queue) settle(rs []store.Range, why Reason, fx *Effects) int {
 		if q.discard(c, set, why, fx); q.tables != nil {
 			q.ring.coolIfWaiting(c)
 		}
-	})
-}
-
-// requeue makes unacknowledged entries ready again and returns their number. The caller must call trim.
-func (q *Queue) requeue(rs []store.Range, how returned, fx *Effects) (n int) {
-	var carried map[uint64]uint16
-	if q.tables != nil {
-		n, rs, carried = q.requeueDetailed(rs, how, fx)
-	}
-	if q.kind.moves {
-		first := len(fx.Renumbered)
-		n += q.requeueMoved(rs, how.level, how.spare, fx)
-		for _, moved := range fx.Renumbered[first:] {
-			q.carryReturns(moved.New, carried[moved.Old], fx)
-		}
-	} else {
-		n += q.requeueInPlace(rs, true)
-	}
-	q.counts.Requeued += uint64(n)
-	return n
-}
-
-// requeueInPlace makes unacknowledged entries ready at their original positions. If delivered is set,
-// it also marks them as redelivered.
-func (q *Queue) requeueInPlace(rs []store.Range, delivered bool) int {
-	return q.ring.eachUnacked(rs, func(c *chunk, set uint64) {
-		q.ring.touch(c)
-		for left := set; left != 0; left &= left - 1 {
-			e := &c.slots[lowest(left)&slotMask]
-			if delivered {
-				e.markRequeued()
-			}
-			q.unackedBytes -= int64(e.size)
-			q.readyBytes += int64(e.size)
-		}
-		q.ring.back(c, set)
 	})
 }
 

@@ -46,7 +46,7 @@ func (q *Queue) Snapshot() *Snapshot {
 // detailsOf returns the details of c, and the bitmap of its messages.
 func (s *Snapshot) detailsOf(c *chunk) (d *details, messages uint64) {
 	d = cmp.Or(s.details[c.num], &noDetails)
-	return d, c.live &^ d.marks[markNote]
+	return d, c.live &^ c.purged &^ d.marks[markNote]
 }
 
 // Positions yields the positions of all entries, a few at a time, in a slice that it reuses.
@@ -88,7 +88,7 @@ func (s *Snapshot) Remembered() iter.Seq[store.Entry] {
 				continue
 			}
 			entries := c.view(&spare)
-			for left := d.marks[markRemembered]; left != 0; left &= left - 1 {
+			for left := d.marks[markRemembered] &^ c.purged; left != 0; left &= left - 1 {
 				var r store.Entry
 				entries[lowest(left)&slotMask].record(&r, c.seq(lowest(left)))
 				if d.describe(&r); !yield(r) {

@@ -98,7 +98,9 @@ func (q *Queue) Durable() bool { return q.durable }
 func (q *Queue) Ready() int { return q.ring.ready + q.ring.count(markBlocked) }
 
 // Unacked returns the number of unacknowledged messages.
-func (q *Queue) Unacked() int { return q.ring.live - q.ring.ready - q.ring.inactive() - q.deadLetters }
+func (q *Queue) Unacked() int {
+	return q.ring.live - q.ring.ready - q.ring.inactive() - q.deadLetters - q.left().purged - q.left().owed
+}
 
 // Letters returns the number of dead-lettered messages that are still entries; see KeepLetters.
 func (q *Queue) Letters() int { return q.deadLetters }

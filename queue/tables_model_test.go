@@ -32,6 +32,19 @@ func TestTables_KeepTheirRules(t *testing.T) {
 	}
 }
 
+// TestTables_KeepTheirRulesInSteps is the same with so small a budget that most work is interrupted.
+func TestTables_KeepTheirRulesInSteps(t *testing.T) {
+	setBudget(t, 2, 100)
+	for seed := range uint64(*tableSeeds / 3) {
+		w := newWorld(seed)
+		w.stepped = true
+		err := w.run()
+		if err != nil {
+			t.Fatalf("seed %d, %+v: %v\nlast steps: %q", seed, w.s, err, w.steps[max(len(w.steps)-25, 0):])
+		}
+	}
+}
+
 // world is a queue with its log and its clients. A message is identified by its position.
 type world struct {
 	rnd   *rand.Rand
@@ -42,6 +55,7 @@ type world struct {
 	steps []string
 
 	replicated bool
+	stepped    bool
 	log        []logged
 	safe       int      // records of log that survive a crash
 	confirms   []func() // to call once all of log is safe
@@ -157,6 +171,9 @@ func (w *world) start() {
 		next = w.q.NextSeq()
 	}
 	w.q, w.refs = New(1, true, w.s), map[store.Pos]int{}
+	if w.stepped {
+		w.q.LimitSteps()
+	}
 	entries := w.live()
 	for _, e := range entries {
 		if !e.Note() {
@@ -190,6 +207,11 @@ func (w *world) crash() {
 func (w *world) handOver() {
 	w.note("hand over")
 	held := w.held
+	if w.q.Requeuing() || w.q.Owes() { // the waits of those returns have not begun
+		for _, m := range w.messages {
+			m.notBefore = m.Due
+		}
+	}
 	w.q.Follow(&w.fx)
 	w.letters = nil
 	w.perform()
@@ -223,6 +245,7 @@ func (w *world) tick() {
 	if at := w.q.Deadline(); at != 0 && at <= w.now {
 		w.q.Tick(w.now, &w.fx)
 	}
+	w.q.SendOwed(&w.fx)
 }
 
 // someKey returns a new key or a recent one.
@@ -379,14 +402,24 @@ func (w *world) transfer() {
 
 func (w *world) purge() {
 	w.note("purge")
-	want := w.q.Ready() + w.q.Waiting()
-	if n := w.q.Purge(w.now, &w.fx); n != want || w.q.Ready()+w.q.Waiting() > 0 || w.q.Stats().Keys > len(w.held) {
-		fail("purged %d of %d, leaving %+v", n, want, w.q.Stats())
+	for w.q.Unfinished() {
+		w.q.Tick(w.now, &w.fx)
+		w.perform()
 	}
-	for _, pos := range w.fx.Release {
-		w.messages[pos-1].hasLeft = true
+	want, n := w.q.Ready()+w.q.Waiting(), w.q.Purge(w.now, &w.fx)
+	for {
+		if n != want || w.q.Ready()+w.q.Waiting() > 0 || !w.q.Purging() && w.q.Stats().Keys > len(w.held) {
+			fail("purged %d of %d, leaving %+v", n, want, w.q.Stats())
+		}
+		for _, pos := range w.fx.Release {
+			w.messages[pos-1].hasLeft = true
+		}
+		w.perform()
+		if !w.q.Purging() {
+			break
+		}
+		w.q.Tick(w.now, &w.fx)
 	}
-	w.perform()
 	w.sync()
 	for _, id := range w.ids {
 		id.until = 0
@@ -444,6 +477,10 @@ func (w *world) perform() {
 		if m := w.messages[e.Pos-1]; m.Role != Prepare {
 			fail("asked about message %d", m.Pos)
 		}
+	}
+	err := w.q.VerifyStep(fx)
+	if err != nil {
+		fail("%v", err)
 	}
 	fx.Reset()
 	if err := w.q.Verify(); err != nil {

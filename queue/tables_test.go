@@ -230,11 +230,11 @@ func TestWaiting_TTLOfZeroGetsOneChance(t *testing.T) {
 func TestWaiting_StaleTimersAreDropped(t *testing.T) {
 	r := newRig(t, nil)
 	r.offer(Message{Pos: 1, Due: 5000}, Accepted)
-	for n := range uint64(3 * maxExpireBatch) {
+	for n := range uint64(3 * stepEntries) {
 		r.Offer(r.now, &Message{Pos: 2, TTL: -1, Key: keyOf(n + 1), Role: Cancellable, Due: 1e12}, &r.fx)
 		r.Offer(r.now, &Message{Key: keyOf(n + 1), Role: Rollback}, &r.fx)
 	}
-	if n := r.tables.times.Len() + r.tables.suspect.Len(); n > 2*maxExpireBatch {
+	if n := r.tables.times.Len() + r.tables.suspect.Len(); n > 2*stepEntries {
 		t.Errorf("%d timers for one message", n)
 	}
 	r.pass(4000)
@@ -243,7 +243,7 @@ func TestWaiting_StaleTimersAreDropped(t *testing.T) {
 
 // No single operation examines all timers, and those that are not examined yet still fire.
 func TestWaiting_StaleTimersAreDroppedInSteps(t *testing.T) {
-	const stale = 2 * maxExpireBatch
+	stale := uint64(2 * stepEntries)
 	r := newRig(t, nil)
 	for n := range uint64(stale) {
 		r.Offer(r.now, &Message{Pos: 1, TTL: -1, Key: keyOf(n + 1), Role: Cancellable, Due: 2000}, &r.fx)
@@ -253,7 +253,7 @@ func TestWaiting_StaleTimersAreDroppedInSteps(t *testing.T) {
 		r.Offer(r.now, &Message{Key: keyOf(n + 1), Role: Rollback}, &r.fx)
 	}
 	r.offer(Message{Pos: 3, Due: 4000}, Accepted)
-	if n := r.tables.times.Len() + r.tables.suspect.Len(); n != stale+2-staleStep {
+	if n := r.tables.times.Len() + r.tables.suspect.Len(); n != int(stale)+2-staleStep {
 		t.Errorf("%d timers are left", n)
 	}
 	r.pass(2000)
@@ -365,7 +365,7 @@ func TestWaiting_OverdueTimerIsNotStale(t *testing.T) {
 	r := newRig(t, nil, store.Entry{Seq: 1, Pos: 1, Key: keyOf(1), Due: 5, Flags: uint8(Cancellable.flags())})
 	r.SetDurable(r.now, r.NextSeq(), &r.fx)
 	r.Suspend()
-	for n := range uint64(2 * maxExpireBatch) {
+	for n := range uint64(2 * stepEntries) {
 		r.Publish(r.now, Message{Pos: 2, TTL: -1, Key: keyOf(2 + n), Role: Prepare}, &r.fx)
 		r.Publish(r.now, Message{Key: keyOf(2 + n), Role: Rollback}, &r.fx)
 	}

@@ -44,6 +44,7 @@ func (q *Queue) Resume(now int64, fx *Effects) {
 		q.activate(consumers[0])
 	}
 	q.preempt()
+	q.ResumeOverflow()
 	q.serveAgain(now, fx)
 }
 

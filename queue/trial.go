@@ -25,8 +25,7 @@ func (q *Queue) Try(now int64) Trial {
 	t := Trial{q: q, now: now}
 	switch {
 	case q.rules.rejects:
-		t.count, t.bytes = q.length()
-		t.count, t.bytes = t.count+int64(q.parked), t.bytes+q.parkedBytes
+		t.count, t.bytes = q.lengthWithParked()
 	case q.tables != nil: // ready messages would be dropped to make room
 		t.count, t.bytes = int64(q.Waiting()), q.tables.waitingBytes
 	}

@@ -11,11 +11,71 @@ import (
 func (q *Queue) Verify() error {
 	for _, check := range []func() error{
 		q.ring.verifyDirectory, q.verifyOrder, q.verifyAccounts, q.verifyConsumers, q.rotation.verify, q.verifyRest,
-		q.verifyTables,
+		q.verifyTables, q.verifyArrears,
 	} {
 		if err := check(); err != nil {
 			return fmt.Errorf("queue %d: %w", q.id, err)
 		}
+	}
+	return nil
+}
+
+// VerifyStep checks that the step whose effects are in fx has kept to the budget of LimitSteps.
+func (q *Queue) VerifyStep(fx *Effects) error {
+	if !q.stepped || q.delaysAll { // the caller of ExpireEarly sets its own limit
+		return nil
+	}
+	if fx.used.dropped > stepEntries+fx.used.timers+2*fx.used.offered || fx.used.timers > stepEntries {
+		return fmt.Errorf("queue %d: a step has used %+v", q.id, fx.used)
+	}
+	letters, size, beyond := 0, 0, 0
+	for _, d := range fx.DeadLetter {
+		if d.Reason == Rejected || d.Seq == 0 {
+			continue
+		}
+		if letters >= stepEntries || size >= stepBytes {
+			beyond++
+		}
+		letters++
+		size += int(d.Size)
+	}
+	if beyond > fx.used.offered {
+		return fmt.Errorf("queue %d: a step with %d publishes has %d dead letters of %d bytes", q.id, fx.used.offered, letters, size)
+	}
+	return nil
+}
+
+// verifyArrears checks that all unfinished work is counted, and will be continued.
+func (q *Queue) verifyArrears() error {
+	a, purged, owed := q.left(), 0, 0
+	free := map[uint64]uint64{} // by chunk: the unacknowledged entries that no list has named yet
+	for _, c := range q.ring.dir[q.ring.first:] {
+		if c.purged != 0 && (!a.purging || c.num < a.purgeFrom || c.purged&(c.ready|^c.live) != 0) {
+			return fmt.Errorf("chunk %d: purged %x, ready %x, live %x, purging %t from %d", c.num, c.purged, c.ready, c.live, a.purging, a.purgeFrom)
+		}
+		inactive := q.ring.detailsAt(c.num).inactive()
+		purged += bits.OnesCount64(c.purged &^ inactive)
+		free[c.num] = c.unacked() &^ inactive
+	}
+	var listed []slotSet
+	for _, l := range a.letters {
+		owed += bits.OnesCount64(l.set)
+		listed = append(listed, l.slotSet)
+	}
+	for _, r := range a.returns {
+		listed = append(listed, r.sets...)
+	}
+	for _, s := range listed {
+		if s.set&^free[s.num] != 0 {
+			return fmt.Errorf("chunk %d: %x is owed or returning, but only %x can be", s.num, s.set, free[s.num])
+		}
+		free[s.num] &^= s.set
+	}
+	switch {
+	case purged != a.purged || owed != a.owed:
+		return fmt.Errorf("counted %d purged and %d owed, kept %d and %d", purged, owed, a.purged, a.owed)
+	case !q.unfinished && (q.shedding || q.Requeuing()):
+		return fmt.Errorf("no Tick continues an overflow or a requeue")
 	}
 	return nil
 }
@@ -149,7 +209,7 @@ func (q *Queue) verifyAccounts() error {
 			continue
 		}
 		entries := c.view(&spare)
-		for left := q.ring.messages(c); left != 0; left &= left - 1 {
+		for left := c.live &^ q.ring.detailsAt(c.num).marks[markNote]; left != 0; left &= left - 1 {
 			slot := lowest(left)
 			e := &entries[slot]
 			switch {
@@ -170,6 +230,7 @@ func (q *Queue) verifyAccounts() error {
 			deadlines = deadlines || e.expiry != 0
 		}
 	}
+	unacked -= q.left().purgedBytes + q.left().owedBytes
 	switch {
 	case ready != q.readyBytes || unacked != q.unackedBytes+q.deadLetterBytes:
 		return fmt.Errorf("bytes: counted %d ready %d unacked, kept %d %d",
@@ -265,7 +326,7 @@ func (l *consumerList) count(ok func(*Consumer) bool) int {
 
 // verifyRest checks the conditions that hold after every operation.
 func (q *Queue) verifyRest() error {
-	resumes := q.Stalled() || q.stall.tickDue && q.Deadline() != 0
+	resumes := q.unfinished || q.Stalled() || q.stall.tickDue && q.Deadline() != 0
 	switch {
 	case q.ring.ready > 0 && !resumes && q.rotation.front() != nil && q.ceiling == NoCeiling && q.tables == nil:
 		return fmt.Errorf("%d are ready and consumer %q waits", q.ring.ready, q.rotation.front().Tag)

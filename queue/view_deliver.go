@@ -16,7 +16,7 @@ const browseStep = 4 << 20
 // steps aside for the others.
 func (q *Queue) dispatchViews(now, asOf int64, fx *Effects) {
 	vs := q.ring.views
-	awaited, left := vs.awaited, maxExpireBatch
+	awaited, left := vs.awaited, stepEntries
 	vs.awaited = 0
 	for q.wakeViews(); left > 0 && !q.suspended; q.wakeViews() {
 		c := q.rotation.front()
@@ -37,7 +37,7 @@ func (q *Queue) dispatchViews(now, asOf int64, fx *Effects) {
 			}
 		} else if seq != 0 && q.mayDeliver(now, c, seq, fx) {
 			if c.Browses {
-				left -= min(int(q.ring.at(seq).size/(browseStep/maxExpireBatch)), left)
+				left -= min(int(q.ring.at(seq).size)/(browseStep/stepEntries), left)
 			} else if q.hasStickyGroups() && q.serveHolder(seq, fx) {
 				left--
 				continue
@@ -168,13 +168,13 @@ func (q *Queue) Awaited() uint64 {
 	return q.ring.views.awaited
 }
 
-// skipExpired gets the expired message seq out of c's way, unless it must be read first.
+// skipExpired gets the expired message seq out of c's way, unless it must be read first or the step is over.
 func (q *Queue) skipExpired(now int64, c *Consumer, seq uint64, fx *Effects) bool {
 	switch {
+	case !c.Browses && q.readsToExpire(fx) && q.lacksFor(now, c, seq), !q.spend(fx):
+		return false
 	case c.Browses:
 		q.pass(c.view, seq)
-	case q.rules.deadLetter && q.lacksFor(now, c, seq):
-		return false
 	default:
 		size, in := int64(q.ring.at(seq).size), q.ring.chunkOf(seq)
 		q.ring.takeAny(in, seq&slotMask)

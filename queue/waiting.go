@@ -41,7 +41,7 @@ const staleStep = 16
 // dropStaleTimers removes some timers of messages that no longer wait, once those are the majority.
 func (q *Queue) dropStaleTimers() {
 	t := q.tables
-	if t.suspect.Len() == 0 && t.times.Len() > 3*q.ring.count(markWaiting)+maxExpireBatch {
+	if t.suspect.Len() == 0 && t.times.Len() > 3*q.ring.count(markWaiting)+stepEntries {
 		t.suspect, t.times = t.times, schedule.Schedule{}
 	}
 	var some [staleStep]schedule.Entry
@@ -62,12 +62,15 @@ func (t *tables) soonest() *schedule.Schedule {
 	return &t.times
 }
 
-// runTimers handles up to maxExpireBatch timers that are due. It delivers after each, so that a consumer that
+// runTimers handles up to stepEntries timers that are due. It delivers after each, so that a consumer that
 // keeps up gets the messages in the order of their times.
 func (q *Queue) runTimers(fx *Effects) {
 	t := q.tables
 	var one [1]schedule.Entry
-	for range maxExpireBatch {
+	for range stepEntries {
+		if q.stepped && (fx.used.timers >= stepEntries || q.delaysAll && fx.used.letterBytes >= int64(stepBytes)) {
+			break
+		}
 		if q.suspended || len(t.soonest().Due(one[:0], t.now, 1)) == 0 {
 			break
 		}
@@ -75,6 +78,7 @@ func (q *Queue) runTimers(fx *Effects) {
 			t.times.Add(one[0])
 			break
 		}
+		fx.used.timers++
 		if one[0].Pos == timerCheck {
 			q.check(one[0].Seq, fx)
 		} else {

@@ -124,13 +124,15 @@ var edits = []edit{
 	replace("amqpd/mirror/link/large.go", "pieceBytes = 512 << 10", "pieceBytes = 16 << 10"),
 	replace("amqpd/mirror/link/packing.go", "size >= LargeMessage", "size >= LargeMessage+SimBatchBytes"),
 	replace("amqpd/server/internal/alarm/*.go", "/ fillRate *", "/ (fillRate >> 7) *"),
-	replace("amqpd/queue/expiry.go", "maxExpireBatch = 4096", "maxExpireBatch = 16"),
 	replace("amqpd/stream/index.go", "indexStep = 64 << 10", "indexStep = 2 << 10"),
 	replace("amqpd/stream/direct.go", "busyRecord = 512", "busyRecord = 64"),
 	begin("amqpd/stream/mover.go", "limits.fitted", "if store.SimTight { l.simTighten() }"),
 	begin("amqpd/store/*.go", "Options.withDefaults", "if SimTight { o.TailMemory = 1 }"),
 	begin("amqpd/store/*.go", "Store.SetLimits", "transientMemory, s.memory.mangle = chunkSize, SimTight"),
 	begin("amqpd/store/*.go", "segment.worthSorting", "if SimTight && g.scatter.wasted > 0 && !g.sorted && g.liveFraction() > sparse/4 { return true }"),
+	replace("amqpd/queue/step.go", "stepEntries = 4096", "stepEntries = 4"),
+	replace("amqpd/queue/step.go", "= 4 << 20", "= 4 << 10"),
+	after("amqpd/broker/batch*.go", "q.core.EnforceLimits(t.now, fx)", "; if err := q.core.VerifyStep(fx); err != nil { panic(err) }"),
 }
 
 // onDisk passes a method of disk.SystemFS to the disk of the calling process.

@@ -1,0 +1,131 @@
+package queue
+
+// A step is what a queue does between two calls of Effects.Reset, and so under one hold of its lock. After LimitSteps
+// it has a budget, and the queue keeps the work that does not fit:
+//
+//	work           meanwhile                                        continued by
+//	expiry         no expired message is delivered                  Tick
+//	overflow       nothing is delivered                             Tick
+//	requeue        nothing is delivered or pushed out               Tick (requeue.go)
+//	purge          the messages are neither counted nor delivered   Tick (purge.go)
+//	dead letters   likewise                                         SendOwed (owed.go)
+//
+// Tick works on the index alone, so deliveries never wait for the targets of dead letters. Unfinished work is not
+// logged: its entries stay unsettled, so a restart or the next leader finds them ready.
+
+// The budget. Tests and the simulator lower it.
+var (
+	stepEntries = 4096    // that one step expires, pushes out, requeues or purges; also limits its timers
+	stepBytes   = 4 << 20 // of the bodies of a queue's dead letters that are under way
+)
+
+// StepEntries returns the number of entries in the budget of a step, for callers that divide work themselves.
+func StepEntries() int { return stepEntries }
+
+// stepUse is what a step has used of its budget.
+type stepUse struct {
+	entries     int
+	timers      int
+	letterBytes int64 // total body size of Effects.DeadLetter
+	offered     int   // publishes; each adds an entry to the budget, so that publishers cannot outrun the queue
+	repaid      int   // see Queue.repay
+	dropped     int   // messages that have expired, overflowed or been purged; only for VerifyStep
+}
+
+// arrears is the work that earlier steps have left. Its entries are live, but not ready.
+type arrears struct {
+	returns []pendingReturn // oldest first
+
+	purging     bool
+	purgeFrom   uint64 // no chunk with a lower number has a purged entry
+	purged      int    // messages, without notes
+	purgedBytes int64
+
+	letters   []owedLetters // in the order in which they left the queue
+	owed      int
+	owedBytes int64
+
+	underway      int // see CountUnderway
+	underwayBytes int64
+	parked        int // see Park
+	parkedBytes   int64
+}
+
+// noArrears stands for the arrears of a queue that never had any. It is never changed.
+var noArrears arrears
+
+// left returns the arrears for reading.
+func (q *Queue) left() *arrears {
+	if q.arrears == nil {
+		return &noArrears
+	}
+	return q.arrears
+}
+
+// postpone returns the arrears for writing.
+func (q *Queue) postpone() *arrears {
+	if q.arrears == nil {
+		q.arrears = new(arrears)
+	}
+	return q.arrears
+}
+
+// LimitSteps gives each step a budget. Without it, every operation but expiry completes at once. The caller must then
+// report dead letters to CountUnderway, and call SendOwed whenever MaySendOwed.
+func (q *Queue) LimitSteps() { q.stepped = true }
+
+// Unfinished reports whether expiry, overflow or a requeue awaits another Tick. Until then the counts are provisional,
+// and Get finds nothing.
+func (q *Queue) Unfinished() bool { return q.unfinished }
+
+// spend takes one entry from the budget. If none is left, it returns false and asks for a Tick.
+func (q *Queue) spend(fx *Effects) bool {
+	if q.stepped && fx.used.room() <= 0 {
+		q.unfinished = true
+		return false
+	}
+	fx.used.entries++
+	return true
+}
+
+// room returns the number of entries that are left in the budget.
+func (u *stepUse) room() int { return stepEntries + u.offered - u.entries }
+
+// headUnknown reports whether unfinished work may still remove the head, or put a message before it.
+func (q *Queue) headUnknown() bool { return q.unfinished && (q.shedding || q.Requeuing()) }
+
+// resumeWork continues a requeue, expiry and overflow, in the order in which a single step would do them.
+func (q *Queue) resumeWork(now int64, fx *Effects) {
+	q.unfinished = false
+	if q.Requeuing() {
+		q.requeueSome(fx)
+		q.trim(fx)
+	}
+	q.expireHeads(now, fx)
+	if q.shedding && q.dropOverflow(fx) {
+		q.expireHeads(now, fx)
+	}
+}
+
+// ResumeOverflow is for a restored queue, in which the dead letters that it owed are ready again. If it exceeds its
+// length limits by more than a step, the next Ticks dead-letter the excess before anything is delivered. A smaller one
+// may be what consumers held, and stays for them. REQUIRES: Begin.
+func (q *Queue) ResumeOverflow() {
+	count, bytes := q.length()
+	if q.stepped && q.rules.deadLetter && !q.rules.rejects && q.exceeds(count-int64(stepEntries), bytes-int64(stepBytes)) {
+		q.unfinished, q.shedding = true, true
+	}
+}
+
+// dropArrears gives up all unfinished work, whose messages then count as unacknowledged.
+func (q *Queue) dropArrears() {
+	a := q.left()
+	for i := q.ring.first; a.purging && i < len(q.ring.dir); i++ {
+		q.ring.dir[i].purged = 0
+	}
+	if q.ring.details != nil {
+		q.ring.details.messagesFrom = 0
+	}
+	q.unackedBytes += a.purgedBytes + a.owedBytes
+	q.arrears, q.unfinished, q.shedding = nil, false, false
+}
