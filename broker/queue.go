@@ -657,7 +657,9 @@ func (q *localQueue) arm(now int64) {
 	if q.led != nil {
 		at = q.led.log.Deadline()
 	}
-	if q.core.MaySendOwed() {
+	if q.core.Unfinished() || q.core.Purging() {
+		at = now + stepPause.Milliseconds()
+	} else if q.core.MaySendOwed() {
 		at = now
 	}
 	if at == 0 || q.dying {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"runtime"
 	"slices"
+	"time"
 
 	"amqpd/broker/internal/seqrange"
 	"amqpd/queue"
@@ -12,6 +13,26 @@ import (
 
 // A queue works on a backlog in steps (queue/step.go), and is unlocked between them. Its timer takes the steps that are
 // left. So does a client that needs the result, which then does not depend on the timer goroutine.
+
+// A series of steps sleeps for stepPause after every stepsPerPause. Yielding alone is not enough, because the scheduler
+// prefers a goroutine that has yielded to those whose sockets are ready.
+const (
+	stepPause     = time.Millisecond
+	stepsPerPause = 4
+)
+
+// stepPace counts the steps of a series.
+type stepPace int
+
+// yield lets others run between two steps. No queue may be locked.
+func (p *stepPace) yield() {
+	*p++
+	if *p%stepsPerPause == 0 {
+		time.Sleep(stepPause)
+	} else {
+		runtime.Gosched()
+	}
+}
 
 // tick is the timer function. It expires messages or the queue itself, and continues the work of earlier steps.
 func (q *localQueue) tick(t *batch) {
@@ -50,9 +71,10 @@ func (q *localQueue) tick(t *batch) {
 // no other queue. REQUIRES mu, and that all effects are performed. It releases mu meanwhile and takes it again for u,
 // so the queue may be gone afterwards.
 func (q *localQueue) stepWhile(u use, more func(*queue.Queue) bool) {
+	var pace stepPace
 	for !q.gone && more(q.core) {
 		q.mu.Unlock()
-		runtime.Gosched() // a goroutine that waits for mu goes first
+		pace.yield()
 		q.step()
 		q.lockFor(u)
 	}
@@ -86,6 +108,7 @@ func exceedsStep(held []queue.Held) bool {
 // settleInSteps acknowledges or rejects many deliveries, and publishes the dead letters of each step before the next.
 // No queue may be locked.
 func (q *localQueue) settleInSteps(t *batch, held []queue.Held, how queue.Settlement) {
+	var pace stepPace
 	steps := splitHeld(held)
 	for i, some := range steps {
 		q.lockFor(toPublish)
@@ -98,7 +121,7 @@ func (q *localQueue) settleInSteps(t *batch, held []queue.Held, how queue.Settle
 			q.b.throttleMoves()
 		}
 		t.flush()
-		runtime.Gosched()
+		pace.yield()
 		t.tick()
 	}
 }
@@ -143,12 +166,15 @@ func splitHeld(held []queue.Held) (steps [][]queue.Held) {
 
 // emptyInSteps calls step in the background until it returns false or the node stops. Several callers take turns.
 func emptyInSteps(b *Broker, step func() (more bool)) {
-	b.workers.emptying.Add(func(*batch) {
+	var pace stepPace
+	var turn func(*batch)
+	turn = func(*batch) {
 		if step() {
-			runtime.Gosched()
-			emptyInSteps(b, step)
+			pace.yield()
+			b.workers.emptying.Add(turn)
 		}
-	})
+	}
+	b.workers.emptying.Add(turn)
 }
 
 // releaseRemains releases the messages of a queue or replica that the store has dropped.

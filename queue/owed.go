@@ -32,15 +32,23 @@ func (q *Queue) Owed() (n int, size int64) { return q.left().owed, q.left().owed
 // Owes reports whether dead letters are owed, or may result from unfinished work.
 func (q *Queue) Owes() bool { return q.left().owed > 0 || q.rules.deadLetter && q.unfinished }
 
-// MaySendOwed reports whether SendOwed would list a dead letter.
-func (q *Queue) MaySendOwed() bool { return q.left().owed > 0 && !q.congested(0, 0) }
+// MaySendOwed reports whether SendOwed would list dead letters. It waits until half of the room is free, because each
+// group costs a read and maybe a sync.
+func (q *Queue) MaySendOwed() bool {
+	return q.left().owed > 0 && !q.congested(stepEntries/4, int64(stepBytes/2))
+}
 
 // SendOwed lists the oldest owed dead letters in fx, as many as may be under way. It does so even if the queue has lost
 // its dead-letter exchange since they left.
 func (q *Queue) SendOwed(fx *Effects) {
-	for q.left().owed > 0 && !q.congested(len(fx.DeadLetter), fx.used.letterBytes) {
+	if !q.MaySendOwed() {
+		return
+	}
+	a, before := q.arrears, q.arrears.owed
+	for a.owed > 0 && !q.congested(len(fx.DeadLetter), fx.used.letterBytes) {
 		q.sendOldest(fx)
 	}
+	a.prepaid = min(a.prepaid+(before-a.owed)/2, a.owed, stepEntries)
 	q.trim(fx)
 }
 
@@ -79,13 +87,18 @@ func (q *Queue) owe(c *chunk, set uint64, why Reason) {
 	a.letters = append(a.letters, owedLetters{slotSet{c.num, set}, why})
 }
 
-// repay lists an owed dead letter for a publish that has caused one, which slows publishers to the speed of the
-// targets. As ever, they do not read an expired message from the disk. The caller must call trim.
+// repay lists an owed dead letter for a publish that has caused one, unless SendOwed is twice as fast as the publishers.
+// That slows them to the speed of the targets. They never get an expired message that needs the disk. The caller must
+// call trim.
 func (q *Queue) repay(fx *Effects) {
 	if q.left().owed == 0 || fx.used.repaid >= fx.used.offered || q.parkedFull() {
 		return
 	}
 	fx.used.repaid++
+	if q.arrears.prepaid > 0 {
+		q.arrears.prepaid--
+		return
+	}
 	first := &q.arrears.letters[0]
 	if first.why == MaxLen || q.source == nil || q.source.Has(q.ring.at(first.num<<slotBits|lowest(first.set)).pos) {
 		q.sendOldest(fx)

@@ -44,6 +44,7 @@ type arrears struct {
 	letters   []owedLetters // in the order in which they left the queue
 	owed      int
 	owedBytes int64
+	prepaid   int // publishes that need not repay, because SendOwed is ahead of them
 
 	underway      int // see CountUnderway
 	underwayBytes int64
