@@ -554,6 +554,7 @@ func (q *localQueue) remove(t *batch) (ready int, consumers []*consumer) {
 		return 0, nil
 	}
 	q.noteDeleted(q.core.Ready() + q.core.Waiting() + q.core.Unacked())
+	q.endOwed(t)
 	ready, rest := q.core.Detach(&t.fx)
 	for _, c := range t.fx.Cancelled {
 		consumers = append(consumers, c.Owner.(*consumer))
@@ -595,7 +596,6 @@ func (q *localQueue) configure(t *batch) {
 				q.setSync(t)
 			}
 			t.perform(q)
-			q.finishSteps(0)
 		}
 		q.mu.Unlock()
 	}

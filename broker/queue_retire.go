@@ -77,7 +77,7 @@ func (q *localQueue) oldestEntry() store.Entry {
 
 // mayOweBefore returns meta.QueueEnd.OwedBefore. REQUIRES mu.
 func (q *localQueue) mayOweBefore(why fate.Cause) uint64 {
-	before := max(1, q.lettersBefore, q.owedBefore(why))
+	before := max(1, q.lettersBefore, q.core.OwedBefore(), q.owedBefore(why))
 	if q.core.Unacked() > 0 { // they may yet be rejected
 		before = max(before, min(q.core.Delivered(), q.core.NextSeq()))
 	}
@@ -151,6 +151,7 @@ func (q *localQueue) drainRetired(t *batch) {
 		t.fx.Delete = true
 	case q.owedBefore(q.endReason) == 0:
 		q.noteDeleted(q.core.Purge(t.now, &t.fx))
+	case q.core.Owes(): // they go first, and dropUnowed would visit them all
 	case q.dropUnowed(t):
 		q.armed = t.now
 		q.b.timers.Set(&q.timer, t.now)
@@ -212,6 +213,16 @@ func (q *localQueue) takesRestored(m *batchMessage) bool { return m.restored && 
 func (q *localQueue) lettersOutliveIt() bool {
 	unasked := q.endReason == fate.NodeExpired || (q.endReason != 0 && q.retirement == inService)
 	return unasked && !q.moved && q.delays == nil && !q.deadLetterTo.atLeastOnce
+}
+
+// endOwed deals with the dead letters that are still in the index of a queue that is deleted. They leave it if the queue
+// could not be retired for them. REQUIRES mu.
+func (q *localQueue) endOwed(t *batch) {
+	if q.lettersOutliveIt() || !q.deadLetterTo.atLeastOnce && !q.b.node.Allows(peer.FeatureQueueEnds) {
+		q.core.SendAllOwed(&t.fx)
+	}
+	owed, _ := q.core.Owed()
+	q.noteDeleted(owed)
 }
 
 // endLetters deals with the waiting dead letters of a queue that is deleted. REQUIRES mu.

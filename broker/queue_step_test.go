@@ -2,11 +2,13 @@ package broker
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/fate"
 	"amqpd/cluster/meta"
 	"amqpd/policy"
 	"amqpd/queue"
@@ -42,7 +44,7 @@ func takeNumbered(k *client, name string, n int, noAck bool) {
 // A limit holds at once although no dead letter can move, and they all arrive whatever happens to their queue.
 func TestSteps_OwedLettersArrive(t *testing.T) {
 	t.Parallel()
-	for _, then := range []string{"purge", "delete", "no exchange", "restart"} {
+	for _, then := range []string{"purge", "delete", "no exchange", "restart", "delete and restart", "end unasked"} {
 		t.Run(then, func(t *testing.T) {
 			timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 				n := fillSource(k, nil)
@@ -65,12 +67,17 @@ func TestSteps_OwedLettersArrive(t *testing.T) {
 				switch then {
 				case "purge":
 					call[amqp.QueuePurgeOk](k, 1, &amqp.QueuePurge{Queue: "source"})
-				case "delete":
+				case "end unasked":
+					q.mu.Lock()
+					q.endReason = fate.NodeExpired
+					q.mu.Unlock()
+					put(t, b, meta.DeleteQueue{Vhost: "/", Name: "source", ID: q.id})
+				case "delete", "delete and restart":
 					call[amqp.QueueDeleteOk](k, 1, &amqp.QueueDelete{Queue: "source"})
 				case "no exchange":
 					setPolicy(policy.Definition{"max-length": int64(10)})
 				}
-				if then == "restart" {
+				if strings.HasSuffix(then, "restart") {
 					k.bye()
 					stop(t, b)
 					_, k = reopen(t, b)

@@ -123,6 +123,9 @@ func (r *queueRef) applyPolicies(t *batch) {
 	r.configureLog()
 	if q := r.here(); q != nil {
 		q.configure(t)
+		q.mu.Lock()
+		q.finishSteps(0) // a new limit holds when the change is answered
+		q.mu.Unlock()
 	}
 }
 

@@ -32,6 +32,14 @@ func (q *Queue) Owed() (n int, size int64) { return q.left().owed, q.left().owed
 // Owes reports whether dead letters are owed, or may result from unfinished work.
 func (q *Queue) Owes() bool { return q.left().owed > 0 || q.rules.deadLetter && q.unfinished }
 
+// OwedBefore returns a sequence number above all entries for which Owes is true.
+func (q *Queue) OwedBefore() uint64 {
+	if q.rules.deadLetter && (q.shedding || q.Requeuing()) { // expiry needs no bound, since it repeats itself
+		return q.ring.next
+	}
+	return q.left().owedBefore
+}
+
 // MaySendOwed reports whether SendOwed would list dead letters. It waits until half of the room is free, because each
 // group costs a read and maybe a sync.
 func (q *Queue) MaySendOwed() bool {
@@ -49,6 +57,14 @@ func (q *Queue) SendOwed(fx *Effects) {
 		q.sendOldest(fx)
 	}
 	a.prepaid = min(a.prepaid+(before-a.owed)/2, a.owed, stepEntries)
+	q.trim(fx)
+}
+
+// SendAllOwed is SendOwed without a limit, for dead letters that must outlast the call of Detach that follows.
+func (q *Queue) SendAllOwed(fx *Effects) {
+	for q.left().owed > 0 {
+		q.sendOldest(fx)
+	}
 	q.trim(fx)
 }
 
@@ -76,6 +92,7 @@ func (q *Queue) owe(c *chunk, set uint64, why Reason) {
 	a, size := q.postpone(), c.bytes(set)
 	a.owed += bits.OnesCount64(set)
 	a.owedBytes += size
+	a.owedBefore = max(a.owedBefore, c.seq(highest(set))+1)
 	q.unackedBytes -= size
 	if len(a.letters) > 0 {
 		last := &a.letters[len(a.letters)-1]

@@ -41,10 +41,11 @@ type arrears struct {
 	purged      int    // messages, without notes
 	purgedBytes int64
 
-	letters   []owedLetters // in the order in which they left the queue
-	owed      int
-	owedBytes int64
-	prepaid   int // publishes that need not repay, because SendOwed is ahead of them
+	letters    []owedLetters // in the order in which they left the queue
+	owed       int
+	owedBytes  int64
+	owedBefore uint64 // no later entry has been owed
+	prepaid    int    // publishes that need not repay, because SendOwed is ahead of them
 
 	underway      int // see CountUnderway
 	underwayBytes int64
