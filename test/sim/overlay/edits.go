@@ -99,7 +99,7 @@ var edits = []edit{
 	begin("amqpd/store/*.go", "appendLog.record", "defer l.simRecorded(k, &off, &payload)"),
 	begin("amqpd/store/*.go", "appendLog.appendLocked", "defer l.simAppended(k, p)"),
 	begin("amqpd/store/*.go", "appendLog.dropChunk", "l.simComplete(0, c)"),
-	begin("amqpd/store/*.go", "Group.End", "g.s.log.simSettled()"),
+	begin("amqpd/store/*.go", "Group.End", "g.s.log.simReport()"),
 	begin("amqpd/mirror/*.go", "Copy.settle", "defer in.Log.(*store.Store).SimFollows(number)()"),
 	begin("amqpd/disk/memory.go", "memoryFile.sync", "f.simUnsynced(SimSynced)"),
 

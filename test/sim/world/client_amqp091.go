@@ -83,6 +83,9 @@ func (t *traffic) publishing(m *message) amqp.Publishing {
 	if t.headers != nil {
 		maps.Copy(p.Headers, t.headers(m))
 	}
+	if t.expiration != nil {
+		p.Expiration = t.expiration(m)
+	}
 	if t.transient {
 		p.DeliveryMode = amqp.Transient
 	}
@@ -96,6 +99,7 @@ func (t *traffic) checkProperties(m *message, d amqp.Delivery) {
 	}
 	p := t.publishing(m)
 	same := d.DeliveryMode == p.DeliveryMode && d.CorrelationId == p.CorrelationId && d.ContentType == p.ContentType && d.Priority == p.Priority
+	same = same && d.Expiration == p.Expiration
 	same = same && (t.moves || t.forks || d.Exchange == t.exchange && d.RoutingKey == t.name)
 	for name, value := range p.Headers {
 		same = same && (strings.HasPrefix(name, "x-") || d.Headers[name] == value)

@@ -21,7 +21,7 @@ type channelSubscription struct {
 func (t *traffic) consumeAMQP091(socket net.Conn, queue string) error {
 	return onChannel(func(ch *amqp.Channel) error {
 		s := &channelSubscription{t: t, ch: ch, queue: queue, transacted: rand.N(3) == 0}
-		k := worker{traffic: t, subscription: s, prefetch: anyPrefetch()}
+		k := worker{traffic: t, subscription: s, prefetch: t.anyPrefetch()}
 		err := ch.Qos(k.prefetch, 0, false)
 		if s.transacted {
 			err = errors.Join(err, ch.Tx())

@@ -223,7 +223,7 @@ func (t *traffic) receiveAMQP10(socket net.Conn, source frame.Terminus) error {
 	if err != nil {
 		return err
 	}
-	s := &linkSubscription{amqp10Conn: c, t: t, source: source, prefetch: anyPrefetch()}
+	s := &linkSubscription{amqp10Conn: c, t: t, source: source, prefetch: t.anyPrefetch()}
 	c.session.Delivered = func(_ *client.Link, id uint32, data []byte) error {
 		s.arrived = append(s.arrived, transfer{id, data})
 		return nil

@@ -122,7 +122,7 @@ type stompSubscription struct {
 }
 
 func (t *traffic) consumeSTOMP(socket net.Conn, queue string) error {
-	mode, prefetch := anyOf("client", "client-individual"), anyPrefetch()
+	mode, prefetch := anyOf("client", "client-individual"), t.anyPrefetch()
 	s := &stompSubscription{
 		stompConn: connectSTOMP(socket, "/"), t: t, cumulative: mode == "client",
 		subscribe: fmt.Sprintf("SUBSCRIBE\nid:1\nack:%s\nprefetch-count:%d\ndestination:/amq/queue/%s\n\n", mode, prefetch, queue),

@@ -173,7 +173,12 @@ type worker struct {
 	cumulative   bool // it can only accept its oldest deliveries
 }
 
-func anyPrefetch() int { return anyOf(1, 3, 20, 20) }
+func (t *traffic) anyPrefetch() int {
+	if t.refuses { // its queue must fill
+		return anyOf(1, 2)
+	}
+	return anyOf(1, 3, 20, 20)
+}
 
 func (k worker) run() error {
 	defer k.interrupt()
@@ -254,6 +259,9 @@ func (k worker) acceptAll(some []*delivery, oldest bool) error {
 	for _, d := range some {
 		k.tracef(d.message, "is accepted, in a transaction: %t: %v", committed, err)
 		d.committed = committed && err == nil
+		if d.committed {
+			k.checkCommitted(d.message)
+		}
 	}
 	return err
 }

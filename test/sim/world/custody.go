@@ -2,8 +2,10 @@ package world
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"hash/crc32"
+	"math"
 	"math/bits"
 	"slices"
 
@@ -38,9 +40,9 @@ type entry struct {
 	node    *node
 	process int
 	seq     uint64
-	end     store.LSN // of its record
+	end     store.LSN // of its record, or of the group that has it
 	expires bool
-	settled bool
+	settled store.LSN // the end of the record that removes it, or 0
 }
 
 // sameStage reports whether two entries are in the same queue. A step to another queue changes the payload, except for
@@ -49,9 +51,10 @@ func (e *entry) sameStage(other *entry) bool {
 	return e.checksum == other.checksum && e.expires == other.expires
 }
 
-// mayBeDurable is true after the end of the process, whose successor syncs what it finds.
-func (e *entry) mayBeDurable() bool {
-	return e.node.process != e.process || e.end <= e.replica.store.Durable()
+// mayBeDurable reports whether the entry's log is synced up to end. That is true after the end of the process, whose
+// successor syncs what it finds.
+func (e *entry) mayBeDurable(end store.LSN) bool {
+	return e.node.process != e.process || end <= e.replica.store.Durable()
 }
 
 // caller returns the node of the calling process.
@@ -64,8 +67,10 @@ func (n *node) synced(data []byte) {
 	for m := range n.w.labelled(data) {
 		m.synced.add(n)
 	}
-	if d := n.w.definition; d != nil && bytes.Contains(data, d.text) {
-		d.synced.add(n)
+	for _, d := range n.w.defining {
+		if bytes.Contains(data, d.text) {
+			d.synced.add(n)
+		}
 	}
 }
 
@@ -91,14 +96,17 @@ func (w *World) Enqueued(s *store.Store, queue uint64, logged *store.Entry, end 
 }
 
 // Settled is called when a store has logged the removal of entries. Package audit checks what mirrors remove.
-func (w *World) Settled(queue uint64, r store.Range, byMirror bool) {
+func (w *World) Settled(queue uint64, r store.Range, end store.LSN, byMirror bool) {
 	n := w.caller()
 	n.entries[queue] = slices.DeleteFunc(n.entries[queue], func(e *entry) bool {
-		e.settled = r.From <= e.seq && e.seq <= r.To
-		if e.settled && !byMirror {
+		if e.seq < r.From || e.seq > r.To {
+			return false
+		}
+		e.settled = end
+		if !byMirror {
 			e.message.traffic.checkRemoval(e)
 		}
-		return e.settled
+		return true
 	})
 }
 
@@ -112,15 +120,30 @@ func (t *traffic) checkRemoval(removed *entry) {
 	first := slices.IndexFunc(m.entries, removed.sameStage)
 	for _, e := range m.entries[first:] {
 		switch {
-		case e.replica == removed.replica && !e.settled: // it was requeued under another number
+		case e.replica == removed.replica && e.settled == 0: // it was requeued under another number
 			return
 		case e.sameStage(removed):
-		case e.mayBeDurable(), e.process == removed.process && t.leastDisks() == 1: // a crash keeps a prefix of the log
+		case t.atomic && e.process == removed.process && e.end != removed.settled:
+			w.violate("a commit on a single node is atomic", "a crash could leave %v in two queues", m)
+		case e.mayBeDurable(e.end), e.process == removed.process && t.leastDisks() == 1: // a crash keeps a prefix of the log
 			safe.add(e.node)
 		}
 	}
 	if safe.count() < t.leastDisks() && (t.mayRemove == nil || !t.mayRemove(m)) {
 		w.violate("a queue keeps a message until it is safe", "%v removes %v, which %d disks have in a later queue", removed.node, m, safe.count())
+	}
+}
+
+// checkCommitted is called when the transaction that accepts m is committed. Its leader must have synced the removal.
+func (t *traffic) checkCommitted(m *message) {
+	w := t.w
+	if len(m.entries) == 0 || !w.calmSince(m.sent) && (!w.plan.alone() || t.moves) {
+		return
+	}
+	newest := m.entries[len(m.entries)-1]
+	gone := func(e *entry) bool { return e.seq == newest.seq && e.mayBeDurable(cmp.Or(e.settled, math.MaxInt64)) }
+	if !slices.ContainsFunc(m.entries, gone) {
+		w.violate("a committed acknowledgement is on disk", "not that of %v", m)
 	}
 }
 
@@ -159,15 +182,16 @@ type definition struct {
 // hands over its vote, so one disk may be a majority.
 func (w *World) durably(text string, change func() error) error {
 	began, want := w.now(), 1
-	w.definition = &definition{text: []byte(text)}
+	d := &definition{text: []byte(text)}
+	w.defining = append(w.defining, d)
 	err := change()
 	if w.calmSince(began) {
 		want = min(len(w.nodes), 2)
 	}
-	if err == nil && w.definition.synced.count() < want {
-		w.violate("a confirmed definition is on disk", "%d of %d nodes have synced %s", w.definition.synced.count(), want, text)
+	if err == nil && d.synced.count() < want {
+		w.violate("a confirmed definition is on disk", "%d of %d nodes have synced %s", d.synced.count(), want, text)
 	}
-	w.definition = nil
+	w.defining = slices.DeleteFunc(w.defining, func(other *definition) bool { return other == d })
 	return err
 }
 
@@ -189,8 +213,8 @@ func contentsAgree(w *World) error {
 				if !known && !e.Note() {
 					continue
 				}
-				e.Pos, e.Flags, e.Deliveries = 0, 0, 0                             // a requeue changes the last two only in the leader
-				if m := stored.message; m != nil && !w.early(m, m.traffic.delay) { // so does the end of a wait
+				e.Pos, e.Flags, e.Deliveries = 0, 0, 0                     // a requeue changes the last two only in the leader
+				if m := stored.message; m != nil && !w.early(m, m.delay) { // so does the end of a wait
 					e.Due = 0
 				}
 				other, found := all[e.Seq]

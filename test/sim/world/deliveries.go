@@ -41,7 +41,7 @@ func (t *traffic) deliver(data []byte, redelivered bool) *message {
 		w.violate("a handover repeats no delivery", "%v", m)
 	case m.arrived && !t.rereading && !t.mayRepeat(m):
 		w.violate("a message returns only near a fault", "%v was last delivered at %.3f s", m, m.delivered.Seconds())
-	case w.early(m, t.delay):
+	case w.early(m, m.delay):
 		w.violate("no message is early", "%v", m)
 	}
 	if !m.seen {
@@ -117,9 +117,9 @@ func (t *traffic) mayRepeat(m *message) bool {
 	switch {
 	case w.cameAfter(losesDisk, m.sent):
 		return true
-	case t.late && w.plan.alone() && (t.once || !t.moves) && !t.forks && !m.resent: // nothing has failed since the consumers began
+	case t.late && w.plan.alone() && (t.atomic || !t.moves) && !t.forks && !m.resent: // nothing has failed since the consumers began
 		return false
-	case m.committed && w.plan.alone() && !t.moves:
+	case m.committed && w.plan.alone() && !t.moves && !m.resent:
 		return false
 	case !m.resent && t.undisturbed(m.sent, m.delivered+aftermath):
 		return false

@@ -1,6 +1,7 @@
 package world
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"maps"
@@ -70,4 +71,71 @@ func (n *node) define(ch *amqp.Channel, histories map[string][]porcupine.Operati
 		w.logf("  %s %s, since %.4f: %v", verb, name, time.Duration(op.Call).Seconds(), op.Output)
 	}
 	return err
+}
+
+// definitionKinds have the path, without the name, and the body of the request that creates one.
+var definitionKinds = []struct {
+	path string
+	body object
+}{
+	{"users/", object{"password": "secret", "tags": ""}},
+	{"vhosts/", object{}},
+	{"policies/%2F/", object{"pattern": "^none$", "definition": object{"max-length": 1}}},
+	{"global-parameters/", object{"value": 1}},
+	{"exchanges/%2F/", object{"type": "topic", "durable": true}},
+	{"queues/office/", object{"durable": true}},
+}
+
+// administering has an operator who creates definitions of many kinds, and deletes some. In the end each node must export
+// what was answered.
+func administering(t *traffic) {
+	type made struct {
+		name, path string
+		at         time.Duration
+	}
+	w := t.w
+	consumers(1)(t)
+	w.put("vhosts/office", object{})
+	w.put("permissions/office/guest", object{"configure": ".*", "write": ".*", "read": ".*"})
+	var existing, deleted []made
+	change := func(number int) {
+		if len(existing) > 0 && rand.N(5) < 2 {
+			i := rand.N(len(existing))
+			d := existing[i]
+			existing = slices.Delete(existing, i, i+1)
+			if w.anyNode().order("DELETE", d.path+d.name, nil) {
+				deleted = append(deleted, d)
+			}
+			return
+		}
+		kind := anyOf(definitionKinds...)
+		d := made{fmt.Sprintf("made%dend", number), kind.path, w.now()}
+		if w.durably(d.name, func() error { return w.anyNode().request("PUT", d.path+d.name, kind.body, nil) }) == nil {
+			existing = append(existing, d)
+		}
+	}
+	go func() {
+		for number := 0; !w.ending; number++ {
+			change(number)
+			select {
+			case <-time.After(rand.N(4 * time.Second)):
+			case <-t.hurried:
+			}
+		}
+	}()
+	t.check = func() error {
+		for _, n := range w.nodes {
+			export, err := n.fetch("GET", "definitions", nil)
+			if err != nil {
+				return err
+			}
+			for i, d := range slices.Concat(existing, deleted) {
+				exported := bytes.Contains(export, []byte(d.name))
+				if exported != (i < len(existing)) && w.remembers(d.at) {
+					return fmt.Errorf("%v exports %s%s: %t", n, d.path, d.name, exported)
+				}
+			}
+		}
+		return nil
+	}
 }

@@ -2,6 +2,7 @@ package world
 
 import (
 	"math/rand/v2"
+	"strconv"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -41,6 +42,25 @@ func overflowing(t *traffic) {
 		case reason == "maxlen" && t.mayBeDisplaced(m):
 		default:
 			w.violate("a dead letter has a true reason", "%v: %v", m, reason)
+		}
+		return true
+	})
+}
+
+// lifetime returns the expiration of a message: every third has a short one, and every third none.
+func lifetime(m *message) string {
+	return [...]string{strconv.FormatInt(shortTTL.Milliseconds(), 10), strconv.Itoa(hour), ""}[m.Number%3]
+}
+
+// shortLived has a backlog in which only some messages expire.
+func shortLived(t *traffic) {
+	w := t.w
+	t.mayRemove = func(m *message) bool { return m.Number%3 == 0 && !w.early(m, shortTTL) }
+	t.publish()
+	t.consume(t.name, nil, func(m *message, _ amqp.Delivery) bool {
+		// Downtime need not count, so a message is sure to be too old only if its time has passed without a fault.
+		if m.Number%3 == 0 && m.confirmed != 0 && m.confirmed+shortTTL < t.opened && w.calm(m.sent, m.confirmed+shortTTL+time.Second) {
+			w.violate("an expired message is not delivered", "%v", m)
 		}
 		return true
 	})

@@ -172,7 +172,7 @@ func (s *mqttSubscriber) take(first byte, body []byte) mqttFlight {
 		t.deliver(body, first&mqttDup != 0)
 	}
 	if s.qos == mqttQoS2 {
-		s.received[id] = m
+		s.received[id], m.committed = m, true
 		t.accept(m)
 	}
 	return mqttFlight{m, id}
@@ -254,8 +254,9 @@ func mqttWills(t *traffic) {
 	for i := range 16 {
 		m := t.newMessage("")
 		m.waiting, m.withdrawn = false, i%4 == 3
+		m.delay = time.Duration(5+4*i) * time.Second
 		wills = append(wills, m)
-		delay := "\x05\x18\x00\x00\x00" + string(byte(5+4*i)) // seconds
+		delay := "\x05\x18\x00\x00\x00" + string(byte(m.delay/time.Second))
 		login := mqttLogin{id: fmt.Sprint("device", i), flags: mqttResume | mqttWill, will: delay + prefixed(t.name) + prefixed(string(m.body()))}
 		connect := func(socket net.Conn) error { return login.connect(socket).err }
 		w.must(w.anyNode().visit(portMQTT, time.Minute, connect))

@@ -183,13 +183,16 @@ func delayedExchange(t *traffic) {
 
 func overHTTP(t *traffic) {
 	t.drain(t.name)
+	post := func(m *message) (bool, error) {
+		var result struct{ Routed bool }
+		err := t.w.anyNode().request("POST", "exchanges/%2F/amq.default/publish", object{
+			"routing_key": t.name, "properties": object{"delivery_mode": 2}, "payload": string(m.body()), "payload_encoding": "string",
+		}, &result)
+		return result.Routed, err
+	}
 	go func() {
-		for m := range t.outgoing() {
-			var result struct{ Routed bool }
-			err := t.w.anyNode().request("POST", "exchanges/%2F/amq.default/publish", object{
-				"routing_key": t.name, "properties": object{"delivery_mode": 2}, "payload": string(m.body()), "payload_encoding": "string",
-			}, &result)
-			t.answer(m, err == nil && result.Routed)
+		for {
+			t.w.logf("  publisher of %s: %v", t.name, t.oneByOne(post))
 		}
 	}()
 }
@@ -249,6 +252,18 @@ func sometimesMirrored(t *traffic) {
 		for !t.w.ending {
 			change("DELETE", nil)
 			change("PUT", t.policy)
+		}
+	}()
+}
+
+// transferring has an operator who moves the messages to the second queue.
+func transferring(t *traffic) {
+	t.w.bind("amq.direct", t.name, t.name+".out")
+	onward(t)
+	go func() {
+		for {
+			time.Sleep(rand.N(4 * time.Second))
+			go t.w.anyNode().order("POST", queuePath(t.name)+"/transfers", object{"action": "move", "destination": object{"exchange": "amq.direct"}})
 		}
 	}()
 }

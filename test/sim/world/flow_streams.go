@@ -58,7 +58,7 @@ func (r *streamReader) consume(ch *amqp.Channel) error {
 
 func (r *streamReader) subscribe(socket net.Conn) error {
 	c, start := connectStream(socket), r.next
-	c.call(streamSubscribe, streamOnlyID, r.t.name, streamAtOffset, start, uint16(anyPrefetch()))
+	c.call(streamSubscribe, streamOnlyID, r.t.name, streamAtOffset, start, uint16(r.t.anyPrefetch()))
 	for !r.t.leavesNow() {
 		fields := c.expect(streamDeliver)
 		if c.err != nil {

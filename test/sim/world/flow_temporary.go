@@ -182,3 +182,23 @@ func (t *traffic) sendJobs(ch *amqp.Channel, queue string, arguments object) err
 	}
 	return nil
 }
+
+// listening has a consumer with an exclusive queue and automatic acknowledgement. It may miss messages only near a fault.
+func listening(t *traffic) {
+	w := t.w
+	t.mayRemove = func(m *message) bool { return !w.calm(m.sent, m.confirmed+aftermath) }
+	w.client("listener of "+t.name, portAMQP, onChannel(func(ch *amqp.Channel) error {
+		q, errDeclare := ch.QueueDeclare("", false, false, true, false, amqp.Table{"x-queue-type": "classic"})
+		errBind := ch.QueueBind(q.Name, t.name, t.exchange, false, nil)
+		deliveries, errConsume := ch.Consume(q.Name, "listener", true, false, false, false, nil)
+		err := errors.Join(errDeclare, errBind, errConsume)
+		if err != nil {
+			return err
+		}
+		for d := range deliveries {
+			t.accept(t.deliver(d.Body, d.Redelivered))
+		}
+		return nil
+	}))
+	t.publishMandatory()
+}

@@ -11,9 +11,7 @@ import (
 
 // transacting has a worker that moves each message to the second queue in a transaction.
 func transacting(t *traffic) {
-	if t.w.plan.alone() && t.late { // a commit is atomic there, and no consumer sees one that a crash undoes
-		t.once = true
-	}
+	t.atomic = t.w.plan.alone()
 	onward(t)
 	t.w.client("worker of "+t.name, portAMQP, onChannel(func(ch *amqp.Channel) error { return t.move(ch, t.name, t.name+".out") }))
 }

@@ -21,17 +21,18 @@ type flow struct {
 	holds []string      // the kinds of internal/holdings that it covers
 	delay time.Duration // the least time that a message takes
 
-	exchange  string                    // to publish to, with the flow's name as the key
-	headers   func(*message) amqp.Table // nil means none
-	bodySize  int                       // 0 leaves it to the seed
-	diskSize  int64                     // of each node, in a run with this flow; 0 means no limit
-	large     bool                      // some messages have largeBody
-	backlog   bool                      // nobody consumes before the end
-	late      bool                      // likewise, but its replicas are not counted
-	transient bool                      // its messages are not persistent
-	seamless  bool                      // its consumers do not notice a handover
-	oneDisk   bool                      // a message may be confirmed when one node has it
-	ownFormat bool                      // only its own clients can publish for it
+	exchange   string                    // to publish to, with the flow's name as the key
+	headers    func(*message) amqp.Table // nil means none
+	expiration func(*message) string     // likewise
+	bodySize   int                       // 0 leaves it to the seed
+	diskSize   int64                     // of each node, in a run with this flow; 0 means no limit
+	large      bool                      // some messages have largeBody
+	backlog    bool                      // nobody consumes before the end
+	late       bool                      // likewise, but its replicas are not counted
+	transient  bool                      // its messages are not persistent
+	seamless   bool                      // its consumers do not notice a handover
+	oneDisk    bool                      // a message may be confirmed when one node has it
+	ownFormat  bool                      // only its own clients can publish for it
 
 	temporary  bool // its clients declare its queue, which may end
 	autoDelete bool // of that queue
@@ -133,6 +134,7 @@ var flows = []flow{
 		name: "rebound", exchange: "rebound.in", policy: mirrorPolicy("rebound.pair", "exactly", 2, 2), start: rebinding, ownFormat: true,
 		forks: true, varies: anyTime,
 	},
+	{name: "exclusive", exchange: "amq.direct", start: listening, ownFormat: true, temporary: true, transient: true},
 	{name: "replies", start: replying, rules: flagged, ownFormat: true, varies: anyReplicated | anyRoute},
 	{
 		name: "transient", kind: "classic", start: spilling, rules: flagged, bodySize: 8 << 10, transient: true, unmirrored: true,
@@ -140,6 +142,7 @@ var flows = []flow{
 	},
 
 	// Queues that remove messages.
+	{name: "short-lived", expiration: lifetime, start: shortLived, rules: ordered, late: true, varies: anyReplicated | anyRoute},
 	{name: "purged", start: purging, rules: flagged, late: true, fifo: true, varies: anyReplicated | anyUse},
 	{
 		name: "poisoned", start: poisoned, arguments: object{
@@ -195,7 +198,8 @@ var flows = []flow{
 	{
 		name: "grouped-delayed", arguments: object{"x-group-by": "group", "x-delayed-delivery": true}, start: consumers(2), rules: flagged,
 		headers: func(m *message) amqp.Table {
-			return amqp.Table{"group": strconv.Itoa(m.Number % 3), "x-delay": 200 * (m.Number % 4)}
+			m.delay = time.Duration(m.Number%4) * 200 * time.Millisecond
+			return amqp.Table{"group": strconv.Itoa(m.Number % 3), "x-delay": m.delay.Milliseconds()}
 		},
 		groups: 3, varies: anyReplicated | anyUse,
 	},
@@ -233,7 +237,9 @@ var flows = []flow{
 	},
 	{name: "transactions", start: transacting, onward: true, converts: true, fifo: true, varies: anyType | anyUse},
 	{name: "limited-transactions", start: transactingToLimits, moves: true, varies: anyReplicated | anyRoute},
+	{name: "transferred", start: transferring, onward: true, varies: anyType | anyUse},
 	{name: "tenant", start: besideTenant, rules: ordered, forks: true},
+	{name: "administered", start: administering, rules: ordered, fifo: true, varies: anything},
 	{name: "definitions", start: defining, rules: ordered, fifo: true, varies: anything},
 
 	// Streams.
@@ -280,9 +286,9 @@ var flows = []flow{
 	},
 	{
 		name: "mqtt", start: mqttSessions(mqttQoS2, 1), rules: ordered, ownFormat: true, holds: []string{"session states"},
-		elsewhere: true, varies: anyTime,
+		elsewhere: true, varies: anyTime | anyLimit,
 	},
-	{name: "mqtt-qos1", start: mqttSessions(mqttQoS1, 1), rules: ordered, ownFormat: true, fifo: true, elsewhere: true, varies: anyTime},
+	{name: "mqtt-qos1", start: mqttSessions(mqttQoS1, 1), rules: ordered, ownFormat: true, fifo: true, elsewhere: true, varies: anyTime | anyLimit},
 	{name: "mqtt-shared", start: mqttSessions(mqttQoS1, 2), rules: flagged, ownFormat: true, elsewhere: true, varies: anyTime},
 	{name: "retained", start: mqttRetained, ownFormat: true, holds: []string{"retained messages"}},
 	{name: "wills", start: mqttWills, holds: []string{"delayed wills"}},

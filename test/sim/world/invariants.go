@@ -30,6 +30,7 @@ const (
 	always       phase = iota
 	whileLasting       // one node has a fault that stays
 	afterRepair        // all faults of a round are repaired
+	whileBusy          // now and then between two rounds
 	atEnd              // the publishers have stopped
 )
 
@@ -52,6 +53,8 @@ var invariants = []invariant{
 	{"every flow confirms again", afterRepair, 2 * time.Minute, eachFlow((*traffic).confirmsAgain)},
 	{"every publish is answered", afterRepair, 2 * time.Minute, eachFlow((*traffic).allAnswered)},
 	{"every confirmed message arrives", afterRepair, 2 * time.Minute, eachFlow((*traffic).allArrived)},
+
+	{"a healthy cluster takes a backup", whileBusy, time.Minute, backupIsWhole},
 
 	{"the replicas end up equal and empty", atEnd, time.Minute, replicasAgree},
 	{"the mirrors end up with all receipts and commits", atEnd, time.Minute, func(w *World) error { return w.auditor.AtRest() }},

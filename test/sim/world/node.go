@@ -32,8 +32,9 @@ const (
 	// restartDelay and killTimeout are those of the node's supervisor.
 	restartDelay = 2 * time.Second
 	killTimeout  = 30 * time.Second
-	// clockTolerance is how far from the timers of the others a node may start, if its wall clock is or was wrong.
-	clockTolerance = 10 * time.Second
+	// clockTolerance is how far from the timers of the others a node may start, if its wall clock is or was wrong: the
+	// longest round trip in which it adopts their clock.
+	clockTolerance = time.Second
 )
 
 // node is a machine that runs amqpd under a supervisor.
@@ -185,11 +186,22 @@ func (n *node) Write(lines []byte) (int, error) {
 	for line := range strings.Lines(string(lines)) {
 		_, line, _ = strings.Cut(strings.TrimSpace(line), " ") // its time
 		n.w.logf("    %v %s", n, line)
+		n.checkLogged(line)
 		_, message, _ := strings.Cut(line, `msg="`)
 		message, _, _ = strings.Cut(message, `"`)
 		n.w.report.Events["log: "+message]++
 	}
 	return len(lines), nil
+}
+
+// checkLogged checks that a node finds no damage unless a disk has had a loss. A missing sync leaves some, but a second copy
+// or another replica may hide it from the clients.
+func (n *node) checkLogged(line string) {
+	for _, report := range [...]string{"msg=damage ", "a stream replica has lost messages", "a damaged record of a stream"} {
+		if strings.Contains(line, report) && !n.w.cameAfter(losesDisk, 0) && !n.volume.hasFailedReads {
+			n.w.violate("a crash damages nothing", "%v: %s", n, line)
+		}
+	}
 }
 
 // await reports whether a condition holds within the timeout.

@@ -20,29 +20,35 @@ type object = map[string]any
 
 // request calls the node's HTTP API, and decodes the answer into result unless that is nil.
 func (n *node) request(method, path string, body object, result any) error {
+	text, err := n.fetch(method, path, body)
+	if err != nil || result == nil {
+		return err
+	}
+	return json.Unmarshal(text, result)
+}
+
+// fetch is request for an answer in any format.
+func (n *node) fetch(method, path string, body object) ([]byte, error) {
 	var text []byte
 	if body != nil {
 		text, _ = json.Marshal(body) // it has only plain values
 	}
 	r, err := http.NewRequest(method, n.url()+"/api/"+path, bytes.NewReader(text))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	r.Close = true
 	r.Header.Set("Content-Type", "application/json")
 	answer, err := (&http.Client{Timeout: 40 * time.Second}).Do(r)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer answer.Body.Close()
 	text, err = io.ReadAll(answer.Body)
-	switch {
-	case answer.StatusCode >= http.StatusMultipleChoices:
-		return fmt.Errorf("%s %s: %s: %s", method, path, answer.Status, text)
-	case err != nil || result == nil:
-		return err
+	if answer.StatusCode >= http.StatusMultipleChoices {
+		return nil, fmt.Errorf("%s %s: %s: %s", method, path, answer.Status, text)
 	}
-	return json.Unmarshal(text, result)
+	return text, err
 }
 
 func (n *node) url() string { return "http://guest:guest@" + n.address(portHTTP) }

@@ -27,7 +27,7 @@ type traffic struct {
 
 	opened        time.Duration   // when its consumers began
 	interruptions []time.Duration // when one of them ended
-	once          bool            // no fault can put a message into its last queue twice
+	atomic        bool            // no fault can leave a message in two of its queues
 	rereading     bool            // its stream is being read once more
 
 	hurried       chan struct{}       // closed to end the pauses of the publishers
@@ -44,6 +44,8 @@ type message struct {
 	size            int
 	sent, confirmed time.Duration // confirmed is 0 until it is
 	delivered       time.Duration // when a consumer last worked on it
+	saved           time.Duration // when the last backup began that has it
+	delay           time.Duration // the least time that it takes
 	hasProperties   bool          // it was published with those of traffic.publishing
 	waiting         bool          // its publisher is still connected, and has no answer
 	arrived         bool          // a consumer has processed it
@@ -140,7 +142,7 @@ func (w *World) trafficNamed(name string) *traffic {
 func (t *traffic) newMessage(publisher string) *message {
 	m := &message{
 		Message: ledger.Message{Queue: t.name, Publisher: publisher, Number: len(t.messages)},
-		size:    cmp.Or(t.bodySize, t.w.plan.bodySize), sent: t.w.now(), waiting: true, traffic: t,
+		size:    cmp.Or(t.bodySize, t.w.plan.bodySize), sent: t.w.now(), waiting: true, traffic: t, delay: t.delay,
 	}
 	m.size += m.Number % 5
 	if t.large && m.Number%32 == 31 {
@@ -158,6 +160,12 @@ func (w *World) hurry(queue string) {
 	t := w.trafficNamed(queue)
 	if t != nil && rand.N(3) == 0 {
 		t.wake()
+	}
+}
+
+func (w *World) hurryAll() {
+	for _, t := range w.traffic {
+		w.hurry(t.name)
 	}
 }
 
@@ -197,6 +205,9 @@ func (t *traffic) outgoing() iter.Seq[*message] {
 			t.pause()
 			if t.w.ending {
 				continue
+			}
+			if len(t.speaks) > 1 && rand.N(40) == 0 && !slices.ContainsFunc(own, func(m *message) bool { return m.waiting }) {
+				break // for another protocol
 			}
 			own = append(own, t.newMessage(publisher))
 			if !yield(own[len(own)-1]) {

@@ -49,10 +49,16 @@ func (f flow) vary(seed uint64, alone bool) *flow {
 	if may(anyClient, 2) || alone && f.varies&anyClient != 0 {
 		f.speaks = allProtocols
 	}
-	f.refuses = may(anyLimit, 3) && !f.late
+	f.refuses = may(anyLimit, 2) && !f.late
+	if f.refuses && f.speaks == nil && f.varies&anyClient != 0 { // only these have a small prefetch
+		f.speaks = allProtocols
+	}
 	switch {
 	case f.refuses && f.moves: // see declareOut
 		f.fifo = false
+	case f.refuses && f.elsewhere: // an MQTT publisher repeats a refused message behind later ones
+		f.policy = object{"pattern": "^mqtt-subscription-" + f.name + "0", "definition": object{"max-length": 3, "overflow": "reject-publish"}}
+		f.fifo, f.rules = false, flagged
 	case f.refuses:
 		f.arguments = with(f.arguments, refusing)
 	case may(anyLimit, 2) && !f.moves:

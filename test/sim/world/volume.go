@@ -25,6 +25,8 @@ type Volume struct {
 	failsSync bool
 	watch     func(disk.Op) // called before each change, unless it is nil
 	readError error         // of most reads and opens
+
+	hasFailedReads bool // a block that fails for long counts as damaged
 }
 
 func newVolume(size int64) *Volume {
@@ -60,6 +62,7 @@ func (v *Volume) before(op disk.Op) error {
 		}
 	case disk.OpRead, disk.OpOpen:
 		if v.readError != nil && rand.N(4) > 0 {
+			v.hasFailedReads = true
 			return v.readError
 		}
 	}

@@ -38,8 +38,8 @@ type World struct {
 	lastView  *meta.View
 	detours   detours
 
-	definition *definition   // the one that durably waits for, or nil
-	lastExit   time.Duration // of any node
+	defining []*definition // those that durably waits for
+	lastExit time.Duration // of any node
 
 	round         *round
 	roundBegan    time.Duration
@@ -111,6 +111,10 @@ func (w *World) Run() {
 		if len(w.salvaged) > 0 { // clients have offsets and sessions that the cluster has forgotten
 			break
 		}
+		if i%5 == 2 {
+			w.hurryAll()
+			w.verify(whileBusy)
+		}
 	}
 	w.logf("ROUND end")
 	w.ending = true
@@ -140,6 +144,10 @@ func (w *World) play(r *round) {
 	for _, s := range r.steps {
 		time.Sleep(s.delay)
 		w.hurry(w.traffic[rand.N(len(w.traffic))].name)
+		if w.plan.alone() { // it has time for more messages, and a whole exchange of packets takes several syncs
+			w.hurryAll()
+			time.Sleep(rand.N(10 * time.Millisecond))
+		}
 		time.Sleep(rand.N(3 * time.Millisecond))
 		w.report.Steps = append(w.report.Steps, s.number)
 		w.report.Events["fault: "+s.fault.name]++

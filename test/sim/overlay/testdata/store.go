@@ -1,6 +1,7 @@
 package store
 
 import (
+	"slices"
 	"unsafe"
 
 	"amqpd/internal/varint"
@@ -10,7 +11,7 @@ import (
 var SimWatcher interface {
 	Stored(p Pos, message []byte)
 	Enqueued(s *Store, queue uint64, e *Entry, end LSN)
-	Settled(queue uint64, r Range, byMirror bool)
+	Settled(queue uint64, r Range, end LSN, byMirror bool)
 }
 
 // SimTight makes a few kilobytes leave the memory and be worth sorting, and overwrites freed memory.
@@ -18,9 +19,9 @@ var SimTight bool
 
 // simLog has what SimWatcher has not been told yet.
 type simLog struct {
-	messages []simMessage    // they are complete once they have an entry, or are synced
-	settled  [][]byte        // the records of an open group
-	follows  map[uint64]bool // the queues whose mirrors are settling entries
+	messages          []simMessage    // they are complete once they have an entry, or are synced
+	enqueued, settled [][]byte        // the records of an open group
+	follows           map[uint64]bool // the queues whose mirrors are settling entries
 }
 
 type simMessage struct {
@@ -55,27 +56,31 @@ func (l *appendLog) simComplete(p Pos, c *chunk) {
 func (l *appendLog) simAppended(k kind, p []byte) {
 	switch k {
 	case kindEnqueue:
+		l.sim.enqueued = append(l.sim.enqueued, slices.Clone(p))
+	case kindSettle:
+		l.sim.settled = append(l.sim.settled, slices.Clone(p))
+	}
+	if l.group == 0 {
+		l.simReport()
+	}
+}
+
+// simReport reports a record, or those of a group with their common end.
+func (l *appendLog) simReport() {
+	for _, p := range l.sim.enqueued {
 		d := varint.NewReader(p)
 		queue, n := d.Uvarint(), d.Uvarint()
 		_ = readEntries(d, int(n), func(e *Entry) {
 			l.simComplete(e.Pos, nil)
 			SimWatcher.Enqueued(l.simStore(), queue, e, l.endLocked())
 		})
-	case kindSettle:
-		l.sim.settled = append(l.sim.settled, append([]byte(nil), p...))
-		if l.group == 0 {
-			l.simSettled()
-		}
 	}
-}
-
-func (l *appendLog) simSettled() {
 	for _, p := range l.sim.settled {
 		d := varint.NewReader(p)
 		queue := d.Uvarint()
-		_ = eachSettled(d.Rest(), func(r Range) { SimWatcher.Settled(queue, r, l.sim.follows[queue]) })
+		_ = eachSettled(d.Rest(), func(r Range) { SimWatcher.Settled(queue, r, l.endLocked(), l.sim.follows[queue]) })
 	}
-	l.sim.settled = nil
+	l.sim.enqueued, l.sim.settled = nil, nil
 }
 
 // SimFollows marks the settlements of a queue as a mirror's, until done is called.
