@@ -184,8 +184,12 @@ func (s *session) awaitUnparked() bool {
 		return true
 	}
 	s.awaitsRoom = true
-	defer func() { s.awaitsRoom = false }()
-	return c.links.(protocol.RoomWaiter).AwaitRoom("no room for its messages", c.unparked)
+	unparked := c.links.(protocol.RoomWaiter).AwaitRoom("no room for its messages", c.unparked)
+	for _, work := range s.afterRoom {
+		s.later(work)
+	}
+	s.awaitsRoom, s.afterRoom = false, nil
+	return unparked
 }
 
 // awaitPresettled makes a detach or an end wait for the pre-settled messages of its session that are parked. The client

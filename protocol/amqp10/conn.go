@@ -137,13 +137,16 @@ func (c *conn) Decode(b []byte) (p protocol.Progress, err error) {
 		p.Used += size
 	}
 	if err == nil {
-		err = cmp.Or(c.handle(c.settleGathered()), c.runTasks())
+		err = c.endFrames()
 	}
 	c.releaseScratch()
 	p.Pause = max(c.coalescing.pause(), c.flood.pause())
 	p.Held, p.Expected = c.partial+c.inTx+c.parkedBytes, c.partial
 	return p, err
 }
+
+// endFrames does the work that was put off while frames were handled, and clears busy.
+func (c *conn) endFrames() error { return cmp.Or(c.handle(c.settleGathered()), c.runTasks()) }
 
 // next handles the header or frame at the front of b if it is complete, and returns its size.
 func (c *conn) next(b []byte) (size int, err error) {

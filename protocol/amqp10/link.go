@@ -213,7 +213,11 @@ func (l *link) fail(err error) error {
 
 // failLater is fail for any goroutine.
 func (l *link) failLater(e *frame.Error) {
-	l.s.c.later(func() error {
+	later := l.s.c.later
+	if e.Condition == frame.Deleted { // nothing more is delivered, so the link can stay for a while
+		later = l.s.later
+	}
+	later(func() error {
 		l.s.c.scheduler.Join(l.s.channel + 1)
 		if l.detached {
 			return nil

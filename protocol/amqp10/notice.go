@@ -24,7 +24,7 @@ func (l *outLink) appendNotice(b []byte, event protocol.ConsumerEvent) []byte {
 			b = (&frame.Disposition{First: uint32(d.id), Last: uint32(d.id), State: frame.Released}).Append(b, s.channel)
 		}
 	}
-	s.c.later(func() error {
+	s.later(func() error {
 		s.timedOut = append(s.timedOut, l)
 		return s.restartTimedOut()
 	})
@@ -45,7 +45,6 @@ func (l *outLink) appendActivity(b []byte) []byte {
 
 // restartTimedOut gives new consumers to the links that have settled all since their timeout.
 func (s *session) restartTimedOut() error {
-	s.c.scheduler.Join(s.channel + 1)
 	links := s.timedOut
 	s.timedOut = nil
 	for _, l := range links {

@@ -17,10 +17,11 @@ type session struct {
 	channel    uint16
 	ch         protocol.LinkChannel
 	handleMax  uint32
-	numbers    uint64     // for consumer tags
-	openTxs    int        // transactions that it has declared
-	timedOut   []*outLink // see notice.go
-	awaitsRoom bool       // its task is in awaitUnparked
+	numbers    uint64         // for consumer tags
+	openTxs    int            // transactions that it has declared
+	timedOut   []*outLink     // see notice.go
+	awaitsRoom bool           // its task is in awaitUnparked
+	afterRoom  []func() error // what later has put off meanwhile
 
 	// The reader writes these under conn.mu.
 	ended     bool

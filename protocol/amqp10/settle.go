@@ -173,7 +173,7 @@ func (s *session) disposition(f *frame.Frame) error {
 		return err
 	}
 	if len(s.timedOut) > 0 {
-		s.c.later(s.restartTimedOut)
+		s.later(s.restartTimedOut)
 	}
 	s.c.coalescing.settled += 1 + int(min(d.Last-d.First, trickleSize))
 	tx, state, err := s.c.transactionOf(d.State)

@@ -16,6 +16,19 @@ func (c *conn) start(channel uint16, work func() error) error {
 	return c.scheduler.Start(channel+1, func() error { return c.handle(work()) })
 }
 
+// later is conn.later for work that must not run in the middle of the session's task. Joining a task would end its wait for
+// room, and so drop its parked messages. The work waits for that too.
+func (s *session) later(work func() error) {
+	s.c.later(func() error {
+		if s.awaitsRoom {
+			s.afterRoom = append(s.afterRoom, work)
+			return nil
+		}
+		s.c.scheduler.Join(s.channel + 1)
+		return work()
+	})
+}
+
 // handleFrame handles a frame that need not be held. f is parsed from encoded.
 func (c *conn) handleFrame(f *frame.Frame, encoded []byte) error {
 	if f.Kind != frame.KindDisposition && c.settling.s != nil {
@@ -46,7 +59,15 @@ func (c *conn) handleFrame(f *frame.Frame, encoded []byte) error {
 func (c *conn) HandleHeld(encoded []byte) error {
 	var f frame.Frame
 	_, _ = f.Parse(encoded, c.frameMax) // it was parsed before
-	return c.handleFrame(&f, encoded)
+	if c.busy {
+		return c.handleFrame(&f, encoded)
+	}
+	c.busy = true // the reader waits in hold
+	err := c.handleFrame(&f, encoded)
+	if err != nil {
+		return err
+	}
+	return c.endFrames()
 }
 
 // Passes implements [protocol.Replayer]. Alarms and quotas close windows, and rarely block the reader.
@@ -59,7 +80,16 @@ func (c *conn) hold(f frame.Frame, encoded []byte) (held bool, err error) {
 	switch {
 	case f.Kind == frame.KindClose:
 		return false, c.drain()
-	case s.Waits(channel) && c.isForOtherSession(&f):
+	case !s.Waits(channel):
+		return s.Hold(channel, encoded)
+	}
+	// The reader may wait here for a task that lacks room, so settlements and pollQuota must not wait for the reader.
+	defer func() { c.busy = true }()
+	err = c.endFrames()
+	if err != nil {
+		return false, err
+	}
+	if c.isForOtherSession(&f) {
 		return false, s.RunUntil(func() bool { return !s.Waits(channel) })
 	}
 	return s.Hold(channel, encoded)

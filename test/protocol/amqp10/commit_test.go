@@ -185,14 +185,6 @@ func TestDischargesThatFreeSpacePassAQuota(t *testing.T) {
 func TestWaitForAQuotaHoldsOneSession(t *testing.T) {
 	t.Parallel()
 	n := amqpd.Start(t, flags...)
-	overfill := func(l *link, state types.Encoded) {
-		filler := l.attach(to(newName()))
-		for range 10 {
-			filler.transfer(frame.Transfer{Settled: true}, text(strings.Repeat("x", 1000)))
-		}
-		l.transfer(frame.Transfer{Settled: true, State: state}, text("parked"))
-	}
-
 	c := dial(t, n)
 	l, control := c.attach(to("committed")), c.controller()
 	id := control.declare()
@@ -211,5 +203,49 @@ func TestWaitForAQuotaHoldsOneSession(t *testing.T) {
 		control.declare()
 	})
 	c.expect(frame.KindDetach)
+	c.receiver("detached").drains("parked")
+}
+
+// overfill exceeds the quota of HoldsBurst, and sends a pre-settled message that is parked.
+func overfill(l *link, state types.Encoded) {
+	filler := l.attach(to(newName()))
+	for range 10 {
+		filler.transfer(frame.Transfer{Settled: true}, text(strings.Repeat("x", 1000)))
+	}
+	l.transfer(frame.Transfer{Settled: true, State: state}, text("parked"))
+}
+
+// The reader stops when too many frames are held behind a detach that waits for room. It must still notice the room.
+func TestWaitForAQuotaEndsBehindHeldFrames(t *testing.T) {
+	t.Parallel()
+	n := amqpd.Start(t, flags...)
+	c := dial(t, n)
+	l, bulk := c.attach(to("detached")), c.attach(to("bulk"))
+	n.HoldsBurst(func() {
+		overfill(l, nil)
+		c.write((&frame.Detach{Handle: l.handle, Closed: true}).Append(nil, 0))
+		for range 1 << 10 { // just over 1 MiB
+			bulk.transfer(frame.Transfer{Settled: true}, text(strings.Repeat("x", 1000)))
+		}
+	})
+	c.expect(frame.KindDetach)
+	c.receiver("detached").drains("parked")
+}
+
+func TestWaitForAQuotaOutlastsTheQueueOfAnotherLink(t *testing.T) {
+	t.Parallel()
+	n := amqpd.Start(t, flags...)
+	n.Ask("PUT", "/api/queues/%2F/deleted", `{"durable":true}`)
+	c := dial(t, n)
+	c.sender("deleted")
+	l, control := c.attach(to("detached")), c.controller()
+	n.HoldsBurst(func() {
+		overfill(l, nil)
+		c.write((&frame.Detach{Handle: l.handle, Closed: true}).Append(nil, 0))
+		control.declare()
+		n.Ask("DELETE", "/api/queues/%2F/deleted", "")
+	})
+	c.expect(frame.KindDetach)
+	c.ends(frame.KindDetach, frame.Deleted)
 	c.receiver("detached").drains("parked")
 }
