@@ -52,6 +52,7 @@ func (t *batch) admit() {
 	room, fits := t.claimRoom(t.need)
 	t.room = room
 	if !fits {
+		t.keepWill()
 		t.refuse()
 	}
 }

@@ -4,9 +4,11 @@ import (
 	"context"
 	"log/slog"
 	"math"
+	"slices"
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/fate"
 	"amqpd/broker/internal/retained"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
@@ -126,6 +128,27 @@ func (h retainedHost) Publish(wills []*retained.Will) {
 			}
 		}
 	})
+}
+
+// keepWill leaves the will of a connection that is ending to the table, for the local queues, which have no room for it. The
+// connection must not wait, because its deliveries may be what fills the disk. Any other batch is left as it is.
+func (t *batch) keepWill() {
+	c := t.owner
+	if c == nil || !c.life.codecEnding {
+		return
+	}
+	owed := make([][]uint64, len(t.msgs))
+	for q, i := range t.localTargets {
+		owed[i] = append(owed[i], q.id)
+	}
+	for i, queues := range owed {
+		m := &t.msgs[i]
+		name, key, _ := amqp.SplitEnvelope(m.env)
+		r := &protocol.Retained{Exchange: string(name), Key: string(key), Header: slices.Clone(m.header), Body: slices.Clone(m.body)}
+		if queues != nil && !t.b.table.KeepWill(&retained.Will{Retained: r, Vhost: c.vhost.identity(), Owed: queues}) {
+			t.b.stats.drops.Add(fate.NoRoom, len(queues))
+		}
+	}
 }
 
 // addWill adds a will to the batch. It is dropped if its exchange or virtual host is gone.

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"amqpd/amqp"
 	"amqpd/broker/internal/retained"
 	"amqpd/disk"
 	"amqpd/protocol"
@@ -108,6 +109,30 @@ func TestTable_WillWithoutRoomIsOwed(t *testing.T) {
 	if len(w.Owed) != 1 {
 		t.Errorf("the will is owed to %v", w.Owed)
 	}
+}
+
+// The connection ends at once, and its will follows when there is room.
+func TestTable_WillOfAConnectionWaitsForRoom(t *testing.T) {
+	t.Parallel()
+	b := openWithLittleRoom(t)
+	k := watching(t, b, "wills", "will")
+	k.consume(1, "wills", true)
+	d := connectIDClient(t, b, "d", func(d *idClient) {
+		d.will = func() {
+			p := amqp.Publish{Exchange: []byte("amq.topic"), RoutingKey: []byte("will")}
+			p.Envelope, _ = amqp.AppendEnvelope(nil, "amq.topic", "will")
+			_ = d.ch.Publish(&p, amqp.AppendHeaderPayload(nil, 4, persistent), []byte("gone"))
+		}
+	})
+	taken := b.store.Hold(1 << 30)
+	_ = d.nc.Close()
+	eventually(t, "the connection has ended", func() bool { return len(b.connections()) == 1 })
+	taken.Release()
+	got := k.deliver(1).body
+	if got != "gone" {
+		t.Errorf("the will is %q", got)
+	}
+	k.bye()
 }
 
 // retainMany retains count messages of 100 bytes on the given number of topics, and commits them.

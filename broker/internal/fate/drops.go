@@ -22,7 +22,7 @@ const (
 	NodeDown        // its queue's node was down
 	DeletePending   // it was forwarded while its queue's delete was undecided
 	SlowSubscriber  // a subscriber without a queue was too far behind
-	NoRoom          // an event, a trace, or a replayed or rerouted message found no memory, disk space or quota
+	NoRoom          // an event, a trace, a will, or a replayed or rerouted message found no memory, disk space or quota
 	Damaged         // it could not be read
 	Unlogged        // a deposed leader had it only in memory
 	Retention       // its stream exceeded a limit

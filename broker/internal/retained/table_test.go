@@ -167,3 +167,26 @@ func TestTableCatchUp_IsBounded(t *testing.T) {
 		})
 	}
 }
+
+func TestWill_KeptOnesAreRetriedInOrderAndBounded(t *testing.T) {
+	withTables(t, func(t *testing.T, nodes []*fakeTable) {
+		h := nodes[0]
+		keep := func(body []byte) bool {
+			return h.x.KeepWill(&Will{Retained: &protocol.Retained{Body: body}, Owed: []uint64{1, 2}})
+		}
+		h.owed = []uint64{2}
+		if !keep([]byte("a")) || keep(make([]byte, maxKept)) || !keep([]byte("b")) {
+			t.Fatal("exactly the small wills should be kept")
+		}
+		for _, want := range []string{"a[1 2]", "a[2]", "b[1 2]"} {
+			got := <-h.published
+			if got != want {
+				t.Errorf("published %s, want %s", got, want)
+			}
+		}
+		synctest.Wait()
+		if h.x.wills.keptBytes != 0 {
+			t.Errorf("%d bytes are still counted", h.x.wills.keptBytes)
+		}
+	})
+}

@@ -57,6 +57,9 @@ type wills struct {
 	mu      sync.Mutex
 	watches map[lww.Key]*willWatch // guarded by mu
 	ready   []*willWatch           // guarded by mu: for the worker to look at
+
+	kept      []*Will // guarded by mu: see KeepWill; oldest first
+	keptBytes int     // guarded by mu
 }
 
 // willWatch is this node's state of one client ID's will.
