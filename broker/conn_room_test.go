@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/retained"
 	"amqpd/cluster/meta"
 	"amqpd/disk"
 )
@@ -102,5 +103,22 @@ func waitingCommit(t *testing.T, begin shortage, end func(*conn, *client)) {
 		synctest.Wait()
 		wantReady(t, b, "q", oneIf(end != nil))
 		wantReady(t, b, "out", oneIf(end == nil))
+	})
+}
+
+// A client that returns with a clean start publishes its delayed will, in a call that nothing could interrupt.
+func TestRoom_WillDoesNotWaitForAFullDisk(t *testing.T) {
+	t.Parallel()
+	fs := disk.NewMemoryFS()
+	fs.Limit(roomyDisk)
+	timed(t, Options{SegmentSize: 1 << 20, FS: fs}, func(t *testing.T, b *Broker, k *client) {
+		k.guest()
+		defer shortages["full disk"](t, b, fs)()
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			retainedHost{b: b}.Publish([]*retained.Will{{Retained: onTopic("will", "gone"), Vhost: b.vhost("/").identity()}})
+		}()
+		receive(t, done)
 	})
 }

@@ -114,7 +114,7 @@ func (h retainedHost) Publish(wills []*retained.Will) {
 			of = append(of, w)
 		}
 	}
-	t.b.store.Throttle()
+	t.b.store.AwaitDisk() // not for space: the caller may be a client that returns
 	if !t.b.store.Extend(&t.room, t.need) {
 		for q, i := range t.localTargets {
 			of[i].Owed = append(of[i].Owed, q.id)

@@ -141,6 +141,7 @@ func (s *wills) run(timer.NoBatch) {
 	s.ready = nil
 	s.mu.Unlock()
 	for some := range slices.Chunk(ready, willsPerBatch) {
+		s.x.store.Throttle()
 		stale := s.x.node.MustCatchUp() || s.x.entries.InDoubt()
 		now := steady.Now().UnixMilli()
 		var turns []willTurn

@@ -49,6 +49,7 @@ func (s *wills) publishKept(timer.NoBatch) {
 		w := s.kept[0]
 		before := w.memory()
 		s.mu.Unlock()
+		s.x.store.Throttle()
 		s.x.host.Publish([]*Will{w})
 		s.mu.Lock()
 		s.keptBytes -= before
