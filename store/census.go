@@ -118,17 +118,27 @@ func (k *compactor) takeCensus(chosen []*segment) (census, error) {
 func (k *compactor) countEntries(c census, r *run, late map[placement]survivor) error {
 	var id uint32
 	var v *survivors
+	type counted struct {
+		in *survivors
+		survivor
+	}
+	var found []counted
 	return k.s.eachBlock(r, func(b runBlock, payload []byte) error {
-		return k.s.eachLive(b, payload, func(e *Entry) {
+		found = found[:0]
+		err := k.s.eachLive(b, payload, func(e *Entry) {
 			if e.Pos.segment() != id {
 				id = e.Pos.segment()
 				v = c[id]
 			}
 			if v != nil && v.g.has(e.Pos.offset()) { // the entry of a missing message has no reference
-				v.add(survivorOf(b.queue, e))
+				found = append(found, counted{v, survivorOf(b.queue, e)})
 				delete(late, placement{b.queue, e.Pos})
 			}
 		})
+		for _, m := range found { // not under the index's lock, which every commit needs: add may sort a whole segment's list
+			m.in.add(m.survivor)
+		}
+		return err
 	})
 }
 
