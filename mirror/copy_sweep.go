@@ -12,12 +12,14 @@ import (
 // Follow and Lead complete those first, so no other node or client learns of an entry that is settled.
 
 // sweepEntries is the number of entries that a replica removes in one step.
-const sweepEntries = 8192
+const sweepEntries = 2048
 
 // dropGone settles the entries in gone. core is c.Core, or is about to replace it.
 func (c *Copy) dropGone(core *queue.Queue, number uint64, gone []store.Range, fx *queue.Effects, in *Copies) {
 	var later []store.Range
-	if in.Sweep != nil {
+	if len(c.unswept) > 0 { // a step for every part would hold up the link for as long as a purge lasts
+		gone, later = nil, gone
+	} else if in.Sweep != nil {
 		gone, later = cutRanges(gone, sweepEntries)
 	}
 	end := core.NextSeq() // the log would take a settled number beyond it as used

@@ -96,13 +96,19 @@ func TestLargeSettlementIsSweptInSteps(t *testing.T) {
 			c.Core.Restore([]store.Entry{{Seq: seq + 1, Pos: 1}}, 0)
 		}
 		p := Part{Queue: 1, Epoch: 1, Join: c.join, Level: true}
-		p.Gone.Add(store.Range{From: 2, To: n + 100})
+		p.Gone.Add(store.Range{From: 3, To: n + 100})
 		_, err := c.Take(&p, nil, in)
-		if err != nil || asked != 1 || log.settled != n-1 || log.released != sweepEntries {
+		if err != nil || asked != 1 || log.settled != n-2 || log.released != sweepEntries {
 			t.Fatalf("%s: asked for %d sweeps, %+v, %v", name, asked, log, err)
 		}
 		if !c.Sweep(in) || log.released != 2*sweepEntries {
 			t.Fatalf("%s: %+v after one sweep", name, log)
+		}
+		p.Gone = Numbers{}
+		p.Gone.Add(store.Range{From: 2, To: 2})
+		_, err = c.Take(&p, nil, in)
+		if err != nil || asked != 1 || log.settled != n-1 || log.released != 2*sweepEntries {
+			t.Fatalf("%s: the next part has asked for %d sweeps, %+v, %v", name, asked, log, err)
 		}
 		finish(c, in)
 		if c.Core.Ready() != 1 || log.released != n-1 || c.Sweep(in) {

@@ -74,6 +74,9 @@ func slim[S ~[]E, E any](s S) S {
 
 // find returns the index of chunk num in buf, or the index at which to insert it.
 func (f *fifo) find(num uint64) (at int, found bool) {
+	if !f.empty() && f.buf[f.head].num == num { // a replica drops mostly from the front
+		return f.head, true
+	}
 	at, found = slices.BinarySearchFunc(f.buf[f.head:], num, func(p slotSet, num uint64) int {
 		switch {
 		case p.num < num:
