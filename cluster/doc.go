@@ -154,6 +154,7 @@
 //     TestQuorum_EarlierResponsesProveNothing).
 //   - It installs a snapshot that is older than its state (TestTransport_OldSnapshotIsNotInstalled).
 //   - It commits entries that no request has matched (TestLibrary_CommitsOnlyWhatARequestMatches).
+//   - A leader that a heartbeat deposes may append under the new term (TestLibrary_DeposedLeaderAppendsNothingInTheNewTerm).
 //   - It undoes a change of members before the replacement is stored (TestRaftErrors_RevertedMembersAreCommitted).
 //   - It panics if a term cannot be stored, so the node ends first (TestRaftLog_FailedSyncEndsTheNode).
 //

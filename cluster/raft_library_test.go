@@ -115,6 +115,23 @@ func TestLibrary_CommitsOnlyWhatARequestMatches(t *testing.T) {
 	})
 }
 
+// Such an entry would pass for the one that the new leader has at its index, and the two logs would differ for good.
+func TestLibrary_DeposedLeaderAppendsNothingInTheNewTerm(t *testing.T) {
+	gray(t, 3, func(t *testing.T, _ *grayCluster, nodes []*testNode) {
+		r := nodes[0].consensus()
+		term, last := r.CurrentTerm()+1, r.LastIndex()
+		response := answerOf(t, nodes[1], nodes[0], raft.AppendEntriesRequest{Term: term})
+		if !response.Success {
+			t.Fatalf("the heartbeat is refused: %+v", response)
+		}
+		err := r.Apply((&bundle{node: nodes[0].config.ID}).appendHead(nil), 0).Error()
+		var entry raft.Log
+		if nodes[0].raftLog.GetLog(last+1, &entry) == nil && entry.Term == term {
+			t.Errorf("entry %d has the term of another leader: %v", entry.Index, err)
+		}
+	})
+}
+
 func TestLibrary_ListedTestsExist(t *testing.T) {
 	files, err := os.ReadDir(".")
 	if err != nil {

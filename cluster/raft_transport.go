@@ -36,6 +36,8 @@ type raftTransport struct {
 	// isPast reports whether this node has committed the last entry of a snapshot. Raft would install that anyway, and
 	// take the machine back in time.
 	isPast func(*raft.InstallSnapshotRequest) bool
+	// knowsTerm reports whether this node has reached a term.
+	knowsTerm func(term uint64) bool
 
 	branch   *branch
 	admitted chan raft.RPC // the requests that branch has let pass
@@ -180,10 +182,21 @@ func (n *Node) isPastSnapshot(s *raft.InstallSnapshotRequest) bool {
 // Consumer implements raft.Transport.
 func (t *raftTransport) Consumer() <-chan raft.RPC { return t.admitted }
 
-// SetHeartbeatHandler implements raft.Transport. Heartbeats bypass Consumer.
+// knowsTerm implements raftTransport.knowsTerm.
+func (n *Node) knowsTerm(term uint64) bool {
+	r := n.consensus()
+	return r != nil && term <= r.CurrentTerm()
+}
+
+// SetHeartbeatHandler implements raft.Transport. Heartbeats bypass Consumer, unless they begin a term. The library would
+// change the term beside its main loop, which would then append one more entry as the leader, under the new term.
 func (t *raftTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
-		if t.branch.admit(rpc) {
+		heartbeat, is := rpc.Command.(*raft.AppendEntriesRequest)
+		switch {
+		case !is || !t.knowsTerm(heartbeat.Term):
+			t.pass(rpc)
+		case t.branch.admit(rpc):
 			handle(rpc)
 		}
 	})

@@ -44,7 +44,7 @@ func (n *Node) open() error {
 	n.streams.self, n.streams.allow, n.streams.met, n.streams.encrypt = n.introduction, n.allow, n.met, n.config.Encrypt
 	n.streams.handleCommands(n.config.Commands)
 	n.transport = newRaftTransport(n.config.ID, n.streams, n.dial, n.full, n.libraryLogger())
-	n.transport.replicates, n.transport.isPast = n.replicatesTo, n.isPastSnapshot
+	n.transport.replicates, n.transport.isPast, n.transport.knowsTerm = n.replicatesTo, n.isPastSnapshot, n.knowsTerm
 	n.transport.guard(&n.branch)
 	n.commits = &commitNotifier{id: n.config.ID, transport: n.transport, toNotify: make(chan raft.ServerID), sending: map[raft.ServerID]bool{}}
 	n.fsm.outcome = func(serial uint64, o outcome) {
