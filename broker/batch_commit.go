@@ -64,9 +64,14 @@ func (t *batch) lockAll(inputs []txGroup) (queues []*localQueue) {
 	queues = slices.Compact(queues)
 	for i, q := range queues {
 		q.mu.Lock()
-		if s := q.barrier; s != nil && s.forbids&t.use != 0 && t.b.node.Context().Err() == nil {
+		await := q.publishBarrier(t)
+		if await != nil {
 			t.unlockAll(queues[:i+1])
-			t.wait(func() { s.wait(t.b) })
+			t.wait(func() {
+				if !await() {
+					t.refuse()
+				}
+			})
 			return t.lockAll(inputs)
 		}
 	}

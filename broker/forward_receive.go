@@ -283,7 +283,9 @@ func (in *receiver) flush() {
 	}
 	t.receiver = in // only for these messages; resulting dead letters are local publishes
 	if in.grouped {
-		if !in.commit() {
+		t.tick()
+		_, _, refusal := t.commit(nil)
+		if refusal != nil {
 			t.refuseAll()
 		}
 		t.forward(true)
@@ -305,20 +307,6 @@ func (in *receiver) flush() {
 	if !t.misrouted {
 		in.out.Add(a)
 	}
-}
-
-// commit publishes a group, and reports whether its queues have taken it.
-func (in *receiver) commit() bool {
-	t := in.t
-	for _, chain := range t.touched {
-		if !chain.q.lockToPublish(t) {
-			return false
-		}
-		chain.q.mu.Unlock()
-	}
-	t.tick()
-	_, _, refusal := t.commit(nil)
-	return refusal == nil
 }
 
 // awaitReplicas makes the ack for the messages just published to q wait for its replicas. REQUIRES

@@ -44,17 +44,6 @@ var (
 	errOwes     = errors.New("queue owes dead letters") // and cannot be retired
 )
 
-// use is a set of queue operations that a barrier can block.
-type use uint8
-
-const (
-	toPublish   use = 1 << iota // publish or requeue
-	toSubscribe                 // add a consumer
-	toTouch                     // basic.get or declare, which restart x-expires
-	toForward                   // a forwarded publish, or one that a previous leader did not acknowledge
-	toReattach                  // accept the claim of a previous leader's consumer
-)
-
 // forbids returns the uses that could break the condition.
 func (c condition) forbids() (u use) {
 	if c.ifEmpty {
@@ -67,13 +56,6 @@ func (c condition) forbids() (u use) {
 		u |= toTouch
 	}
 	return u
-}
-
-// barrier blocks some uses of a queue while a conditional delete or a change of leader is pending.
-type barrier struct {
-	forbids use
-	decided chan struct{} // closed when the barrier is lifted
-	since   time.Time
 }
 
 // check returns why the condition does not hold, or nil. REQUIRES mu.
@@ -89,60 +71,6 @@ func (q *localQueue) check(c condition, now int64) error {
 		return errInUse
 	}
 	return nil
-}
-
-// lockFor locks the queue once no barrier blocks u. It stops waiting when the broker stops, because a
-// cluster without a majority may never decide. The caller must hold no other lock.
-func (q *localQueue) lockFor(u use) {
-	q.mu.Lock()
-	for q.barrier != nil && q.barrier.forbids&u != 0 && q.b.node.Context().Err() == nil {
-		seal := q.barrier
-		q.mu.Unlock()
-		seal.wait(q.b)
-		q.mu.Lock()
-	}
-}
-
-// forwardBarrierWait is the age up to which the barrier of a delete makes forwarded messages wait.
-const forwardBarrierWait = 400 * time.Millisecond
-
-// lockToPublish is lockFor(t.use). One goroutine publishes the forwarded messages for all queues, so for those it
-// returns false, without the lock, if a delete stays undecided.
-func (q *localQueue) lockToPublish(t *batch) bool {
-	q.mu.Lock()
-	for q.barrier != nil && q.barrier.forbids&t.use != 0 && q.b.node.Context().Err() == nil {
-		seal := q.barrier
-		var late <-chan time.Time
-		if q.deleting&t.use == toForward {
-			late = time.After(forwardBarrierWait - time.Since(seal.since))
-		}
-		q.mu.Unlock()
-		select {
-		case <-seal.decided:
-		case <-q.b.node.Context().Done():
-		case <-late:
-			return false
-		}
-		q.mu.Lock()
-	}
-	return true
-}
-
-// refuseChain nacks the chain of messages that starts at link first, in such a way that the source of a dead letter retries.
-func (t *batch) refuseChain(first int32) {
-	for i := first; i >= 0; i = t.links[i].next {
-		m := &t.msgs[t.links[i].msg]
-		m.routed, m.refused, m.nodeDown = true, true, true
-		t.b.stats.drops.Add(fate.DeletePending, oneIf(!m.verbatim))
-	}
-}
-
-// wait blocks until the barrier is lifted or the broker stops.
-func (s *barrier) wait(b *Broker) {
-	select {
-	case <-s.decided:
-	case <-b.node.Context().Done():
-	}
 }
 
 // beginDelete checks the condition of a delete and puts up its barrier. It returns the queue's part of the command.
@@ -286,36 +214,6 @@ func (d *deletion) liftBarriers(todo followUp) (stay []*localQueue) {
 func (q *localQueue) cancelDelete() {
 	q.deleting = 0
 	q.updateBarrier()
-}
-
-// updateBarrier sets the barrier from the queue's state. It blocks the uses that a pending delete
-// forbids, publishes while older ones are still being forwarded, new consumers until the old ones have
-// reattached, and everything during a handover. REQUIRES mu.
-func (q *localQueue) updateBarrier() {
-	forbids := q.deleting
-	q.keptEmpty.Store(forbids&toPublish != 0)
-	if q.awaitsForwarded {
-		forbids |= toPublish
-	}
-	if !q.gone && q.core.Suspended() {
-		forbids |= toSubscribe | toTouch
-	}
-	if q.leader != nil && q.leader.Closed() {
-		forbids = ^use(0)
-	}
-	switch {
-	case q.gone:
-		forbids = 0
-	case q.barrier == nil && forbids == 0, q.barrier != nil && q.barrier.forbids == forbids:
-		return
-	}
-	if q.barrier != nil {
-		close(q.barrier.decided)
-		q.barrier = nil
-	}
-	if forbids != 0 {
-		q.barrier = &barrier{forbids: forbids, decided: make(chan struct{}), since: time.Now()}
-	}
 }
 
 // deleteQueue deletes q, and never a newer queue of the same name, if the condition holds. Once the
