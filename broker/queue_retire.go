@@ -60,8 +60,7 @@ func (q *localQueue) owedBefore(why fate.Cause) uint64 {
 	case q.retirement == retiredHere:
 		why = q.endReason
 	}
-	delaysJobs := why == fate.QueueExpired && q.oldestEntry().Expiry != 0 // they must not leave early
-	if why == 0 || delaysJobs || !q.b.node.Allows(peer.FeatureQueueEnds) {
+	if why == 0 || !q.b.node.Allows(peer.FeatureQueueEnds) {
 		return 0
 	}
 	return delivered
@@ -75,8 +74,18 @@ func (q *localQueue) oldestEntry() store.Entry {
 	return store.Entry{}
 }
 
+// awaitsExpiry reports whether a retired queue leaves its oldest message to its TTL. Without a recorded bound, that may be a
+// delayed job instead of a rejected message, and must not leave early. REQUIRES mu.
+func (q *localQueue) awaitsExpiry() bool {
+	return q.def.Load().OwedBefore() == 0 && q.oldestEntry().Expiry != 0
+}
+
 // mayOweBefore returns meta.QueueEnd.OwedBefore. REQUIRES mu.
 func (q *localQueue) mayOweBefore(why fate.Cause) uint64 {
+	oldest := q.oldestEntry()
+	if why == fate.QueueExpired && oldest.Expiry != 0 && oldest.Seq < q.owedBefore(why) {
+		return 0 // see awaitsExpiry
+	}
 	before := max(1, q.lettersBefore, q.core.OwedBefore(), q.owedBefore(why))
 	if q.core.Unacked() > 0 { // they may yet be rejected
 		before = max(before, min(q.core.Delivered(), q.core.NextSeq()))
@@ -155,7 +164,7 @@ func (q *localQueue) drainRetired(t *batch) {
 	case q.dropUnowed(t):
 		q.armed = t.now
 		q.b.timers.Set(&q.timer, t.now)
-	case q.underway == 0:
+	case q.underway == 0 && !q.awaitsExpiry():
 		q.core.RejectReady(t.now, &t.fx)
 	}
 	t.perform(q)

@@ -149,6 +149,29 @@ func TestEnd_AfterAFailover(t *testing.T) {
 	o.lettersArrive()
 }
 
+// After a restart, a rejected message with a TTL looks like a delayed job. It must neither end with its queue nor leave early.
+func TestEnd_ByExpiryAfterARestart(t *testing.T) {
+	t.Parallel()
+	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
+		k.guest().durable(1, "source", append(fields("x-queue-type", "quorum", "x-expires", 5000, "x-message-ttl", 600_000,
+			"x-dead-letter-strategy", "at-least-once", "x-overflow", "reject-publish"), lettersToWork...))
+		die(k, 0, 3)
+		for range 2 { // the second finds it retired
+			k.bye()
+			stop(t, b)
+			b, k = reopen(t, b)
+			k.durable(1, "work", nil)
+			elapse(time.Minute)
+			wantReady(t, b, "work", 0)
+		}
+		elapse(10 * time.Minute)
+		k.wantGets("work", "0", "1", "2")
+		if retiredName(b) != "" {
+			t.Error("the retired queue stays")
+		}
+	})
+}
+
 // A node stops between the retirement of a queue and the drop of the messages that it does not owe.
 func TestRetire_RestartSendsOnlyWhatIsOwed(t *testing.T) {
 	t.Parallel()

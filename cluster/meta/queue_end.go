@@ -64,7 +64,7 @@ func (q *Queue) DeclaredName() string {
 func (q *Queue) Retired() bool { return q.DeclaredName() != q.Name }
 
 // OwedBefore returns a sequence number above those of a retired queue's dead letters. It is 0 if the queue was retired
-// without its leader.
+// without its leader, or by one that could not tell.
 func (q *Queue) OwedBefore() uint64 {
 	value, _ := q.Arguments.Get(owedArgument)
 	seq, _ := value.Int()
