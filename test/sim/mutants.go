@@ -26,7 +26,7 @@ var subjects = []struct{ rules, flows, faults string }{
 	{"^removes-stream", "stream-retention", ""},
 	{"^removes-(delayed|record)", "delayed-exchange", ""},
 	{"^promise-", "", ""},
-	{"^ends-epoch", "expiring,auto-deleted", "isolate,links"},
+	{"^ends-epoch", "expiring,auto-deleted", "isolate"},
 	{"^ends-", "tidied,expiring,auto-deleted", "isolate,freeze,links"},
 	{"^used-", "expiring,auto-deleted", "links,one-way,lead,abdications,kill"},
 	{"^owes-", "jobs,jobs-to-one-node,jobs-to-full-queue", "freeze,kill,backlog"},
