@@ -253,6 +253,7 @@ type merger struct {
 	block entryWriter // encodes the current block
 	count int         // entries in the current block
 	n     int         // total entries
+	live  []Entry     // of the block that is being copied
 	notes noteSample
 }
 
@@ -292,24 +293,32 @@ func (m *merger) copyQueue(sources []*blockReader, i int, queue uint64) error {
 }
 
 func (m *merger) copyBlock(s *blockReader) error {
-	m.index.mu.Lock()
-	defer m.index.mu.Unlock()
-	live := m.index.filter(s.queue)
-	if live.gone {
-		return nil
-	}
-	d := varint.NewReader(s.payload)
-	return readEntries(d, int(s.count), func(e *Entry) {
-		if !live.live(e.Seq) {
-			return
-		}
+	err := m.readLive(s)
+	for i := range m.live {
 		if m.w.size() >= blockTarget {
 			m.endBlock(s.queue)
 		}
-		m.w.p = m.block.append(m.w.p, e)
-		m.notes.see(s.queue, e)
+		m.w.p = m.block.append(m.w.p, &m.live[i])
+		m.notes.see(s.queue, &m.live[i])
 		m.count++
 		m.n++
+	}
+	return err
+}
+
+// readLive fills m.live. Every commit needs the index's lock, so no file is written under it.
+func (m *merger) readLive(s *blockReader) error {
+	m.live = m.live[:0]
+	m.index.mu.Lock()
+	defer m.index.mu.Unlock()
+	filter := m.index.filter(s.queue)
+	if filter.gone {
+		return nil
+	}
+	return readEntries(varint.NewReader(s.payload), int(s.count), func(e *Entry) {
+		if filter.live(e.Seq) {
+			m.live = append(m.live, *e)
+		}
 	})
 }
 
