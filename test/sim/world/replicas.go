@@ -200,6 +200,11 @@ func (w *World) canDoWithout(leaving *node) error {
 			continue
 		}
 		all, _ := w.seams.Replica(leaving.broker, q.ID)
+		for _, leader := range w.members(v, meta.Nodes(r.placement.Leader)) {
+			if leader.broker != nil { // a follower may still have what consumers have settled
+				all, _ = w.seams.Replica(leader.broker, q.ID)
+			}
+		}
 		others := 0
 		for _, n := range w.members(v, r.placement.Target) {
 			if n == leaving || n.broker == nil {
