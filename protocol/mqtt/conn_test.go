@@ -55,6 +55,19 @@ func TestQoS2_OrderOfDurability(t *testing.T) {
 	b.step(packet(typePubcomp, id), "")
 }
 
+// The client has released the second ID on another node, which this one has not heard from.
+func TestQoS2_OutdatedStateHidesNoNewMessage(t *testing.T) {
+	publish := func(id, payload string) []byte { return packet(typePublish|4, text("t"), id, payload) }
+	before, b := newFakeBroker(t, testServer()), newFakeBroker(t, testServer())
+	before.step(connectPersistent4, "", typeConnack)
+	before.step(slices.Concat(publish("\x00\x01", "a"), publish("\x00\x02", "b")), "queues table", typePubrec, typePubrec)
+	b.state = before.state
+	b.step(connectPersistent4, "", typeConnack)
+	b.step(publish("\x00\x01", "a"), "", typePubrec)
+	b.step(publish("\x00\x02", "new"), "queues table", typePubrec)
+	b.step(publish("\x00\x02", "new"), "", typePubrec)
+}
+
 func TestQoS2_FailedCommitIsNotAcknowledged(t *testing.T) {
 	b := newFakeBroker(t, testServer())
 	b.step(connectPersistent4, "", typeConnack)

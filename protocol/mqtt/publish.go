@@ -46,7 +46,7 @@ func (c *conn) publish(first byte, r *reader) error {
 	if err := m.check(); err != nil {
 		return err
 	}
-	if m.qos == 2 && c.session.hasReceived(id) {
+	if m.qos == 2 && c.session.isRepeat(id, &m) {
 		c.replies = c.appendAck(c.replies, typePubrec, id, success)
 		return nil
 	}
@@ -136,7 +136,7 @@ func (c *conn) route(m *incoming, id uint16) error {
 	case m.qos == 1 && err != nil && refusalOf(err) != nil: // after any other error it may still be confirmed
 		c.forgetConfirm()
 	case m.qos == 2 && err == nil:
-		c.session.arrive(id)
+		c.session.arrive(id, receipt{checksum: m.checksum()})
 		c.replies = c.appendAck(c.replies, typePubrec, id, success)
 	}
 	return err
@@ -209,7 +209,7 @@ func (c *conn) release(r *reader) error {
 	if err := r.end(); err != nil {
 		return err
 	}
-	if c.session.received[id] == arriving { // the client has not waited for the PUBREC
+	if c.session.hasReceived(id) && !c.session.received[id].committed { // the client has not waited for the PUBREC
 		if err := c.commit(); err != nil {
 			return err
 		}

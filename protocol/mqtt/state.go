@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"encoding/binary"
+	"hash/crc32"
 	"time"
 
 	"amqpd/protocol"
@@ -13,33 +14,50 @@ import (
 //	count u16, each: packet ID u16                                 publishes that wait for a PUBREL
 //	count u16, each: packet ID u16, message number u64             deliveries that wait for a PUBCOMP
 //	to the end, each: name (length u16, bytes), options u8, identifier u32     shared subscriptions
+//
+// Items of the last list with an empty name, which 0.5.0 skips, have the checksums of the first list as their identifiers.
 const stateFormat = 1
 
 // stateRefresh is how often a connection stores its state at least. The state outlasts the session's expiry
 // interval by twice that, so it ends even if the node crashes.
 const stateRefresh = 30 * time.Minute
 
-// receipt is the stage of a client's publish with QoS 2.
-type receipt uint8
+// receipt is a client's publish with QoS 2 that waits for its PUBREL.
+type receipt struct {
+	committed bool   // it is in its queues, and no longer in the open transaction
+	restored  bool   // it is from the stored state
+	checksum  uint32 // of its topic and payload, or 0 if that is unknown
+}
 
-const (
-	arriving  receipt = iota + 1 // in the open transaction
-	committed                    // in its queues
-)
+func (m *incoming) checksum() uint32 {
+	return crc32.Update(crc32.ChecksumIEEE(m.topic), crc32.IEEETable, m.payload)
+}
 
-func (s *session) hasReceived(id uint16) bool { return s.received[id] != 0 }
+func (s *session) hasReceived(id uint16) bool {
+	_, has := s.received[id]
+	return has
+}
 
-func (s *session) arrive(id uint16) {
+// isRepeat reports whether a publish has arrived before. The stored state may have missed a PUBREL during a partition, so
+// one of its packet IDs may belong to a new message by now.
+func (s *session) isRepeat(id uint16, m *incoming) bool {
+	r, has := s.received[id]
+	return has && (!r.restored || r.checksum == 0 || r.checksum == m.checksum())
+}
+
+func (s *session) arrive(id uint16, r receipt) {
 	if s.received == nil {
 		s.received = map[uint16]receipt{}
 	}
-	s.received[id], s.arriving, s.inTx = arriving, append(s.arriving, id), true
+	s.received[id], s.arriving, s.inTx = r, append(s.arriving, id), true
 }
 
 // committed notes that the transaction is committed.
 func (s *session) committed() {
 	for _, id := range s.arriving {
-		s.received[id], s.changed = committed, s.persistent
+		r := s.received[id]
+		r.committed = true
+		s.received[id], s.changed = r, s.persistent
 	}
 	s.arriving, s.inTx = nil, false
 }
@@ -97,9 +115,11 @@ func (c *conn) appendState(b []byte) []byte {
 		}
 	}
 	b = binary.BigEndian.AppendUint16(b, uint16(len(s.received)-len(s.arriving)))
-	for id, stage := range s.received {
-		if stage == committed {
+	var checksums []byte
+	for id, r := range s.received {
+		if r.committed {
 			b = binary.BigEndian.AppendUint16(b, id)
+			checksums = binary.BigEndian.AppendUint32(append(checksums, 0, 0, 0), r.checksum)
 		}
 	}
 	c.mu.Lock()
@@ -116,15 +136,16 @@ func (c *conn) appendState(b []byte) []byte {
 	for _, sub := range c.subs.shared {
 		b = binary.BigEndian.AppendUint32(append(appendBinary(b, sub.name), sub.options), sub.id)
 	}
-	return b
+	return append(b, checksums...)
 }
 
 // storedState is the decoded form.
 type storedState struct {
-	queues   [3]bool
-	received []uint16
-	released map[uint16]uint64 // message numbers by packet ID
-	shared   []*subscription
+	queues    [3]bool
+	received  []uint16
+	checksums []uint32          // of received, or empty
+	released  map[uint16]uint64 // message numbers by packet ID
+	shared    []*subscription
 }
 
 // readState decodes a stored state. found is false if there is none.
@@ -147,6 +168,9 @@ func (s *Server) readState(b []byte) (state storedState, found bool) {
 	}
 	for len(r.b) > 0 {
 		name, options, id := r.text(), r.byte(), r.uint32()
+		if len(name) == 0 {
+			state.checksums = append(state.checksums, id)
+		}
 		if sub, _ := s.parseFilter(name); sub != nil && sub.queue != "" {
 			sub.options, sub.id = options, id
 			state.shared = append(state.shared, sub)
@@ -160,8 +184,12 @@ func (s *Server) readState(b []byte) (state storedState, found bool) {
 
 // restore continues the QoS 2 exchanges of an earlier connection.
 func (c *conn) restore(state storedState) {
-	for _, id := range state.received {
-		c.session.arrive(id)
+	for i, id := range state.received {
+		r := receipt{restored: true}
+		if i < len(state.checksums) {
+			r.checksum = state.checksums[i]
+		}
+		c.session.arrive(id, r)
 	}
 	c.session.committed()
 	c.session.changed = false

@@ -53,11 +53,7 @@ func (p *mqttPublisher) run(socket net.Conn) error {
 	}
 	return p.t.inBatches(func(batch []*message) error {
 		for i, m := range batch {
-			f := &mqttFlight{m, packetID(m.Number)}
-			if p.t.w.plan.alone() { // a node of a cluster may be cut off from the news that an ID is free again
-				f.id = packetID(i)
-			}
-			p.flights = append(p.flights, f)
+			p.flights = append(p.flights, &mqttFlight{m, packetID(i)})
 		}
 		return p.complete(c, 0)
 	})
