@@ -214,7 +214,9 @@ func (w *World) readRecovered(q *meta.Queue) {
 	w.report.Events["recovered queues"]++
 	w.client("reader of "+q.Name, portAMQP, onChannel(func(ch *amqp.Channel) error {
 		return receive(ch, q.Name, arguments, func(d amqp.Delivery) error {
-			w.identify(d.Body).arrived = true
+			if string(d.Body) != tenantFiller {
+				w.identify(d.Body).arrived = true
+			}
 			return d.Ack(false)
 		})
 	}))

@@ -20,6 +20,9 @@ const (
 	tenantExcess = tenantQuota/4 + 20*tenantBody
 )
 
+// tenantFiller is the body of the messages that only press against the quota.
+var tenantFiller = strings.Repeat("x", tenantBody)
+
 // tenant is a virtual host that stores as much as it can, in every way.
 type tenant struct {
 	w        *World
@@ -31,7 +34,7 @@ type tenant struct {
 // besideTenant is an ordinary flow in the default virtual host, which must not notice the tenant.
 func besideTenant(t *traffic) {
 	w := t.w
-	x := &tenant{w: w, body: strings.Repeat("x", tenantBody)}
+	x := &tenant{w: w, body: tenantFiller}
 	x.declare()
 	x.startAMQP()
 	x.startOthers()
