@@ -115,7 +115,8 @@ func (q *Queue) reportActivity(c *Consumer, send func(*Consumer, Report)) {
 
 // hasMoreFor reports whether a message may be delivered to c without another publish or settlement.
 func (q *Queue) hasMoreFor(c *Consumer) bool {
-	return c.group != nil && !q.Paused() && (q.nextFor(c) != 0 || c.view != nil && !c.view.complete())
+	pending := q.Requeuing() || q.Purging() && q.ring.count(markBlocked) > 0 // a later step may make one ready
+	return c.group != nil && !q.Paused() && (pending || q.nextFor(c) != 0 || c.view != nil && !c.view.complete())
 }
 
 func (q *Queue) availableTo(c *Consumer) (n int) {

@@ -176,7 +176,7 @@ func (q *Queue) handOver(now int64, c *Consumer, m *Message, fx *Effects) {
 // the message, so the broker may write it straight from the read buffer. If PassThrough returns nil,
 // the caller must use Publish. It is not for messages with a due time, a group or a key.
 func (q *Queue) PassThrough(now int64, size uint32) *Consumer {
-	if q.ring.ready != 0 || q.ring.views != nil || q.rules.limited && q.refuses(size) {
+	if q.ring.ready != 0 || q.ring.views != nil || q.headUnknown() || q.rules.limited && q.refuses(size) {
 		return nil
 	}
 	for {

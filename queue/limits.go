@@ -90,15 +90,15 @@ const maxSpared = 1 << 16
 
 // dropOverflow drops messages from the head until a drop-head queue is within its limits, and reports
 // whether it dropped any. The head is the next message to be delivered, so the highest priority is
-// dropped first. Nothing is dropped while a consumer is waiting for the ceiling to advance, or for the head
-// to become safe or to be read, unless an earlier step has begun to.
+// dropped first. Nothing is dropped while a consumer is waiting for the ceiling to advance, for expiry to finish, or
+// for the head to become safe or to be read, unless an earlier step has begun to.
 func (q *Queue) dropOverflow(fx *Effects) bool {
 	begun := q.shedding
 	q.shedding = false
 	if !q.rules.limited || q.rules.rejects || q.suspended || !q.exceeds(q.length()) {
 		return false
 	}
-	awaited := q.ring.ready > 0 && q.stopped(q.headLevel()) && q.rotation.front() != nil || q.readsForConsumer()
+	awaited := q.ring.ready > 0 && (q.unfinished || q.stopped(q.headLevel())) && q.rotation.front() != nil || q.readsForConsumer()
 	if !begun && (awaited || q.Requeuing()) {
 		q.limitsDue = true
 		return false

@@ -296,7 +296,7 @@ func (q *Queue) Offer(now int64, m *Message, fx *Effects) Outcome {
 // The ceiling does not apply, since no follower has the message yet. But one may have the original of a
 // resent message from an earlier leader, and must first learn to flag it.
 func (q *Queue) mayHandOver(now int64, m *Message) bool {
-	return (!m.Redelivered || q.ceiling >= q.firstLed) && !q.overdue(now, m)
+	return (!m.Redelivered || q.ceiling >= q.firstLed) && !q.overdue(now, m) && !q.headUnknown()
 }
 
 // enqueue stores a message that no consumer can take now. A message that is dropped or expires

@@ -20,7 +20,7 @@ func (q *Queue) Requeuing() bool { return len(q.left().returns) > 0 }
 // must call trim.
 func (q *Queue) requeue(rs []store.Range, how returned, fx *Effects) int {
 	n := q.ring.eachUnacked(rs, func(*chunk, uint64) {})
-	if !q.stepped || n == 0 || n <= stepEntries && !q.Requeuing() {
+	if !q.stepped || n == 0 || n <= stepEntries && !q.Requeuing() && !q.shedding {
 		return q.requeueNow(rs, how, fx)
 	}
 	var sets []slotSet
@@ -34,10 +34,11 @@ func (q *Queue) requeue(rs []store.Range, how returned, fx *Effects) int {
 	return n
 }
 
-// requeueSome continues the unfinished requeues with the rest of the budget. The caller must call trim.
+// requeueSome continues the unfinished requeues with the rest of the budget. They wait for an unfinished overflow, which
+// would push out their messages before a consumer could take them. The caller must call trim.
 func (q *Queue) requeueSome(fx *Effects) {
 	a := q.arrears
-	for q.Requeuing() && fx.used.room() > 0 {
+	for q.Requeuing() && !q.shedding && fx.used.room() > 0 {
 		first := &a.returns[0]
 		q.requeueNow(first.take(&fx.used), first.how, fx)
 		if len(first.sets) == 0 {

@@ -5,7 +5,7 @@ package queue
 //
 //	work           meanwhile                                        continued by
 //	expiry         no expired message is delivered                  Tick
-//	overflow       nothing is delivered                             Tick
+//	overflow       nothing is delivered or requeued                 Tick
 //	requeue        nothing is delivered or pushed out               Tick (requeue.go)
 //	purge          the messages are neither counted nor delivered   Tick (purge.go)
 //	dead letters   likewise                                         SendOwed (owed.go)

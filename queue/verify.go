@@ -326,7 +326,8 @@ func (l *consumerList) count(ok func(*Consumer) bool) int {
 
 // verifyRest checks the conditions that hold after every operation.
 func (q *Queue) verifyRest() error {
-	resumes := q.unfinished || q.Stalled() || q.stall.tickDue && q.Deadline() != 0
+	tickDue := q.stall.tickDue || q.ring.views != nil && q.ring.views.dispatchDue
+	resumes := q.unfinished || q.Stalled() || tickDue && q.Deadline() != 0
 	switch {
 	case q.ring.ready > 0 && !resumes && q.rotation.front() != nil && q.ceiling == NoCeiling && q.tables == nil:
 		return fmt.Errorf("%d are ready and consumer %q waits", q.ring.ready, q.rotation.front().Tag)

@@ -197,7 +197,7 @@ func (r *viewRun) step() {
 }
 
 func TestViews_Random(t *testing.T) {
-	for seed := range uint64(120) {
+	for seed := range uint64(180) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := newViewRun(t, seed, []policy.Kind{policy.Classic, policy.Quorum}[seed%2], func(s *policy.Settings) {
 				s.DeadLetter = seed%7 < 3
@@ -209,6 +209,10 @@ func TestViews_Random(t *testing.T) {
 				}
 			})
 			r.ordered = !r.q.twoPriorities && !r.q.rules.grouped
+			if seed >= 120 {
+				setBudget(t, 4, 1000)
+				r.q.LimitSteps()
+			}
 			if seed%5 == 0 {
 				r.q.SetCeiling(r.now, 1, &r.fx)
 			}
