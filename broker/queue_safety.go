@@ -81,7 +81,10 @@ func (q *localQueue) lockToRead(t *batch) {
 	if q.lockFor(toTouch); q.prepared {
 		q.awaitSafe(t)
 	}
-	q.finishSteps(toTouch)
+	if !q.gone && q.core.Unfinished() {
+		q.core.Touch(t.now) // or x-expires could end the queue while its client waits
+		q.finishSteps(toTouch)
+	}
 }
 
 // awaitSafe waits until the messages that are held back now are safe, though for replicas only briefly. It
