@@ -20,7 +20,8 @@ func TestBatchKeepsLittleMemory(t *testing.T) {
 		w.add(&batchMessage{env: []byte{0, 1, 'q'}, header: plainHeader(0), ttl: -1}, []*queueRef{q.queueRef})
 	}
 	w.end()
-	if got := q.purge(w); got != n {
+	got, _ := q.purge(w)
+	if got != n {
 		t.Fatalf("%d messages were purged, want %d", got, n)
 	}
 	w.end()
@@ -97,7 +98,8 @@ func TestMessageOfSeveralQueuesOutlivesTheFirst(t *testing.T) {
 	w.tick()
 	first.publish(w, w.touched[0].first)
 	other := r.b.acquire()
-	if n := first.purge(other); n != 1 {
+	n, _ := first.purge(other)
+	if n != 1 {
 		t.Fatalf("purged %d", n)
 	}
 	r.b.release(other)

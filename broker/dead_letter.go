@@ -144,7 +144,8 @@ func (t *batch) gatherDeadLetters(q *localQueue, fx *queue.Effects) (gone []stor
 	} else {
 		first := len(t.deadLetters)
 		for _, d := range fx.DeadLetter {
-			t.deadLetters = append(t.deadLetters, deadLetter{Dead: d, q: q, from: q.letterTarget(), redelivered: q.mayRepeat(&d)})
+			from := cmp.Or(q.takeFormerTarget(&d), &q.deadLetterTo)
+			t.deadLetters = append(t.deadLetters, deadLetter{Dead: d, q: q, from: *from, redelivered: q.mayRepeat(&d)})
 		}
 		q.numberLetters(t.deadLetters[first:])
 		t.admitDeadLetters(q, first)
@@ -180,13 +181,37 @@ func bodyBytes(letters []deadLetter) (size int64) {
 	return size
 }
 
-// letterTarget returns the settings for the queue's next dead letters. A queue without a dead-letter exchange has only
-// those that it owed when it lost that, and they still go there. REQUIRES mu.
-func (q *localQueue) letterTarget() deadLetterTarget {
-	if !q.deadLetterTo.on && q.formerTarget != nil {
-		return *q.formerTarget
+// formerTarget holds the settings under which some owed dead letters left their queue, before it was configured again.
+type formerTarget struct {
+	deadLetterTarget
+	letters int           // that are still owed
+	next    *formerTarget // of those that left later, or nil
+}
+
+// keepOwedTarget records the current settings for the owed dead letters that have none yet. REQUIRES mu.
+func (q *localQueue) keepOwedTarget() {
+	owed, _ := q.core.Owed()
+	link := &q.formerTarget
+	for ; *link != nil; link = &(*link).next {
+		owed -= (*link).letters
 	}
-	return q.deadLetterTo
+	if owed > 0 {
+		*link = &formerTarget{deadLetterTarget: q.deadLetterTo, letters: owed}
+	}
+}
+
+// takeFormerTarget returns the settings that keepOwedTarget has recorded for d, or nil. Call it once for each dead letter,
+// in order: only rejected and refused ones overtake those that are owed. REQUIRES mu.
+func (q *localQueue) takeFormerTarget(d *queue.Dead) *deadLetterTarget {
+	f := q.formerTarget
+	if f == nil || d.Seq == 0 || d.Reason == queue.Rejected {
+		return nil
+	}
+	f.letters--
+	if f.letters == 0 {
+		q.formerTarget = f.next
+	}
+	return &f.deadLetterTarget
 }
 
 // sendOwedSoon arms the timer if owed dead letters may follow those that have just been concluded. REQUIRES mu.

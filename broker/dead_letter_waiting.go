@@ -53,7 +53,7 @@ func (q *localQueue) routes() letterRoutes {
 // waitingLetter is a message in a retryList.
 type waitingLetter struct {
 	queue.Dead
-	from        *deadLetterTarget // the settings that it was routed with; nil if it is not routed yet
+	from        *deadLetterTarget // the settings that it was routed or owed with; nil for the current ones
 	reached     []uint64          // queues that already have it
 	redelivered bool              // other queues may have it too
 	flights     []retry.Flight    // queues whose acks are late
@@ -74,7 +74,7 @@ const (
 func (x *retryList) add(t *batch, letters []queue.Dead) {
 	size := int64(0)
 	for i := range letters {
-		x.list = append(x.list, waitingLetter{Dead: letters[i], redelivered: x.q.mayRepeat(&letters[i])})
+		x.list = append(x.list, waitingLetter{Dead: letters[i], from: x.q.takeFormerTarget(&letters[i]), redelivered: x.q.mayRepeat(&letters[i])})
 		size += int64(letters[i].Size)
 	}
 	x.q.park(len(letters), size)

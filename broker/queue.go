@@ -151,7 +151,7 @@ type localQueue struct {
 	cold         *coldRead             // guarded by mu: nil unless messages are being read from the disk
 	coldLetters  atomic.Int32          // dead letters that are with workers.coldLetters
 	rejecting    int32                 // guarded by mu: calls of settleInSteps that have yet to reject some
-	formerTarget *deadLetterTarget     // guarded by mu: see letterTarget
+	formerTarget *formerTarget         // guarded by mu: the oldest, or nil
 	order        *letterOrder          // guarded by mu: nil until a dead letter leaves its head
 	underway     int                   // guarded by mu: dead letters whose first attempt has not ended
 	behind       []*consumer           // guarded by mu: consumers to wake once their chosen deliveries are written
@@ -225,9 +225,6 @@ func newLocalQueue(r *queueRef, core *queue.Queue) *localQueue {
 
 // keep records the settings that the broker acts on. core must have them already. REQUIRES mu.
 func (q *localQueue) keep(s *policy.Settings, policies appliedPolicies) {
-	if q.deadLetterTo.on && !s.DeadLetter {
-		q.formerTarget = new(q.deadLetterTo)
-	}
 	q.appliedPolicies, q.deadLetterTo, q.headers = policies, newDeadLetterTarget(*s), handling.NewRules(s)
 	q.countsDeliveries.Store(q.core.ShowsCount())
 	q.core.SetPaused(q.def.Load().Paused())
@@ -521,30 +518,6 @@ func (q *localQueue) endWithheld(t *batch, gone, back, marked []store.Range) {
 	t.perform(q)
 }
 
-// purge drops the ready and waiting messages and returns their number once the removal is durable on
-// this node.
-func (q *localQueue) purge(t *batch) int {
-	n, changed := q.purgeNow(t)
-	if changed && q.durable {
-		q.b.awaitDurable(q.b.store.End())
-	}
-	return n
-}
-
-func (q *localQueue) purgeNow(t *batch) (n int, changed bool) {
-	q.lockFor(toTouch)
-	defer q.mu.Unlock()
-	q.finishSteps(toTouch) // what has overflowed is dead-lettered, and what was requeued is purged
-	if q.closed() {
-		return 0, false
-	}
-	n = q.core.Purge(t.now, &t.fx) + q.purgeRepairs(t)
-	changed = n > 0 || len(t.fx.Settled) > 0 || q.core.Purging() // it may have had only keys to forget
-	t.perform(q)
-	q.stepWhile(toTouch, (*queue.Queue).Purging)
-	return n, changed
-}
-
 // remove drops the queue's messages and stops it. It returns the number of ready messages and the
 // consumers that the caller must cancel.
 func (q *localQueue) remove(t *batch) (ready int, consumers []*consumer) {
@@ -586,6 +559,7 @@ func (q *localQueue) configure(t *batch) {
 		q.mu.Lock()
 		again = !q.gone && (d != q.def.Load() || f != q.policies.Load() || delivery != q.b.hasDelivery())
 		if !q.gone && !again {
+			q.keepOwedTarget()
 			q.core.Configure(t.now, s, &t.fx)
 			wasPaused := q.core.Paused()
 			q.keep(&s, policies)

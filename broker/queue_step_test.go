@@ -44,7 +44,7 @@ func takeNumbered(k *client, name string, n int, noAck bool) {
 // A limit holds at once although no dead letter can move, and they all arrive whatever happens to their queue.
 func TestSteps_OwedLettersArrive(t *testing.T) {
 	t.Parallel()
-	for _, then := range []string{"purge", "delete", "no exchange", "restart", "delete and restart", "end unasked"} {
+	for _, then := range []string{"purge", "delete", "no exchange", "other exchange", "restart", "delete and restart", "end unasked"} {
 		t.Run(then, func(t *testing.T) {
 			timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 				n := fillSource(k, nil)
@@ -74,6 +74,9 @@ func TestSteps_OwedLettersArrive(t *testing.T) {
 					put(t, b, meta.DeleteQueue{Vhost: "/", Name: "source", ID: q.id})
 				case "delete", "delete and restart":
 					call[amqp.QueueDeleteOk](k, 1, &amqp.QueueDelete{Queue: "source"})
+				case "other exchange": // only the five that leave now go there
+					setPolicy(policy.Definition{"max-length": int64(5), "dead-letter-exchange": "missing"})
+					setPolicy(policy.Definition{"dead-letter-exchange": "", "dead-letter-routing-key": "source"})
 				case "no exchange":
 					setPolicy(policy.Definition{"max-length": int64(10)})
 				}

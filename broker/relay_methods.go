@@ -109,8 +109,8 @@ func (ch *channel) purge(q *queueRef) (n int, err error) {
 	}
 	if here := ch.find(q); here != nil {
 		var everywhere bool
-		ch.c.waitApart(func(t *batch) { n, everywhere = here.purge(t), here.awaitChanges(t) })
-		if here.deposed() {
+		ch.c.waitApart(func(t *batch) { n, everywhere = here.purge(t) })
+		if !everywhere && here.deposed() {
 			left, err := ch.purge(q)
 			return max(n, left), err
 		}

@@ -144,6 +144,10 @@ func (l *Leader) moveAway(now int64, fx *Effects) {
 // decided. First all waiters are answered and the new leader receives the settlements, so that settled
 // messages are not redelivered. If that takes too long, the move is abandoned.
 func (l *Leader) Move(now int64, to uint8, fx *Effects) {
+	if l.pins > 0 {
+		l.heir = to
+		return
+	}
 	l.moving, l.since, l.asked, l.candidate = to, now, 0, 0
 	l.goal = Place{Changes: l.changes}
 	if f := l.follower(to); f != nil && f.sent.Changes < l.changes {
@@ -151,6 +155,19 @@ func (l *Leader) Move(now int64, to uint8, fx *Effects) {
 	}
 	fx.Urgent |= meta.Nodes(to) // it may have the settlements from a lazy part
 	l.askMove(now, fx)
+}
+
+// Pin postpones any Move until Unpin, for an operation of several steps that the next leader could not continue. The
+// queue stays open meanwhile.
+func (l *Leader) Pin() { l.pins++ }
+
+// Unpin undoes one call of Pin. The last begins the postponed move, if its node is still in sync.
+func (l *Leader) Unpin(now int64, fx *Effects) {
+	to := l.heir
+	l.pins, l.heir = l.pins-1, 0
+	if to != 0 && !l.Closed() && l.placement.InSync.Has(to) {
+		l.Move(now, to, fx)
+	}
 }
 
 func (l *Leader) askMove(now int64, fx *Effects) {

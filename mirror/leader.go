@@ -58,6 +58,8 @@ type Leader struct {
 	moving   uint8        // the proposed leader; 0 if none
 	asked    int64        // when the proposal was last sent; 0 if not yet
 	stay     int64        // no automatic leadership transfer before this time
+	pins     int32        // open calls of Pin
+	heir     uint8        // the node of a Move that waits for them; 0 if none
 
 	// The candidate is proposed for the in-sync set once it reaches goal. It is already awaited.
 	candidate uint8 // 0 if none

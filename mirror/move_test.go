@@ -34,6 +34,20 @@ func TestMove_AddsBeforeItRemoves(t *testing.T) {
 	}
 }
 
+func TestMove_WaitsForTheLastPin(t *testing.T) {
+	b := newLeaderFixture(policy.Classic, meta.Nodes(1, 2), 3)
+	b.follow(t, 0)
+	b.Pin()
+	b.Pin()
+	b.Move(1, 2, &b.fx)
+	for _, moves := range []bool{false, true} {
+		b.Unpin(2, &b.fx)
+		if b.Closed() != moves {
+			t.Fatalf("Closed is %t, want %t", b.Closed(), moves)
+		}
+	}
+}
+
 func TestOutdatedMirror_DropsFirstUnlessAwaited(t *testing.T) {
 	for inSync, dropsFirst := range map[meta.NodeSet]bool{meta.Nodes(1): true, meta.Nodes(1, 2): false} {
 		b := newLeaderFixture(policy.Classic, inSync, 10)
