@@ -245,11 +245,11 @@ func TestWaiting_StaleTimersAreDropped(t *testing.T) {
 func TestWaiting_StaleTimersAreDroppedInSteps(t *testing.T) {
 	stale := uint64(2 * stepEntries)
 	r := newRig(t, nil)
-	for n := range uint64(stale) {
+	for n := range stale {
 		r.Offer(r.now, &Message{Pos: 1, TTL: -1, Key: keyOf(n + 1), Role: Cancellable, Due: 2000}, &r.fx)
 	}
 	r.offer(Message{Pos: 2, Due: 3000}, Accepted)
-	for n := range uint64(stale) {
+	for n := range stale {
 		r.Offer(r.now, &Message{Key: keyOf(n + 1), Role: Rollback}, &r.fx)
 	}
 	r.offer(Message{Pos: 3, Due: 4000}, Accepted)
