@@ -108,6 +108,7 @@ gate-skips:
 # Downloads, with retries. The client suites fetch their own dependencies.
 fetch-modules:
 	@GOFLAGS="-pgo=off $$USER_GOFLAGS" test/tools/retry go list -test -deps ./... >/dev/null
+	@test/tools/retry go mod graph >/dev/null
 fetch: fetch-modules
 	GOGC=400 test/tools/retry go run $(GOLANGCI) version
 	test/tools/retry test/compat/goapi/check fetch

@@ -88,6 +88,8 @@ func TestGuest_InAnotherModule(t *testing.T) {
 	})
 	// In a workspace, unlike with a replace directive, amqpd's packages come from the build cache also with -trimpath.
 	cmd.Env = append(cmd.Environ(), "GOPROXY=off", "GOWORK="+filepath.Join(cmd.Dir, "go.work"))
+	// A workspace reads the go.mod of every dependency, also of those that only other systems compile. go mod graph fetches them.
+	noError(t, exec.CommandContext(t.Context(), "go", "mod", "graph").Run())
 	workspace := exec.CommandContext(t.Context(), "go", "work", "init", ".", root)
 	workspace.Dir, workspace.Env = cmd.Dir, cmd.Env
 	noError(t, workspace.Run())
