@@ -143,6 +143,26 @@ func TestCluster_TransfersOfOtherNodes(t *testing.T) {
 	})
 }
 
+// A new transfer is found although the last answer of its node is too old to list it, and the next is late.
+func TestCluster_TransferOfASlowNode(t *testing.T) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
+		home, other := apis[1], apis[0]
+		home.want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true}`)
+		home.want(201, "", "PUT", "/api/queues/%2F/to", `{"durable":true}`)
+		for _, delay := range []time.Duration{0, time.Second} {
+			other.want(404, "", "GET", "/api/transfers/unknown", "")
+			var x struct{ ID string }
+			started := home.want(201, "", "POST", "/api/queues/%2F/q/transfers", `{"action":"move","destination":{"queue":"to"}}`)
+			w.Must(json.Unmarshal(started.Body.Bytes(), &x))
+			if delay > 0 {
+				w.Network.Cut(memcluster.Host(1), memcluster.Host(0))
+				time.AfterFunc(delay, w.Network.Mend)
+			}
+			other.want(200, "", "GET", "/api/transfers/"+x.ID, "")
+		}
+	})
+}
+
 // Proxying a request to another node does not widen the user's permissions.
 func TestCluster_PermissionsAreTheUsersOwn(t *testing.T) {
 	inCluster(t, 2, func(_ *memcluster.Cluster, apis []*fixture) {

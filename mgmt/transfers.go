@@ -3,6 +3,7 @@ package mgmt
 import (
 	"encoding/json"
 	"net/http"
+	"time"
 
 	"amqpd/broker"
 	"amqpd/mgmt/internal/shape"
@@ -197,14 +198,35 @@ func getTransfers(c *call) error {
 	return items(c, transferShape, rows)
 }
 
-// transfer returns the transfer named in the path.
+// A request for a transfer that is not listed looks again after each transferPause while a node is silent, up to transferTimeout.
+const (
+	transferPause   = 50 * time.Millisecond
+	transferTimeout = 10 * time.Second
+)
+
+// transfer returns the transfer named in the path. Only its node knows it, and the caller may have just started it, so 404
+// needs a new answer from every node.
 func (c *call) transfer() (*nodes.Transfer, error) {
-	for _, t := range c.all(0).Transfers() {
-		if t.ID == c.path("id") && c.seesVhost(t.Vhost) {
-			return &t, nil
+	deadline := time.Now().Add(transferTimeout)
+	for fresh := false; ; fresh = true {
+		all := c.all(0)
+		silent := all.Silent()
+		for _, t := range all.Transfers() {
+			if t.ID == c.path("id") && c.seesVhost(t.Vhost) {
+				return &t, nil
+			}
 		}
+		switch {
+		case len(silent) == 0 && fresh:
+			return nil, notFound()
+		case len(silent) == 0:
+		case time.Now().After(deadline) || c.r.Context().Err() != nil:
+			return nil, errNodeDown(silent[0])
+		default:
+			time.Sleep(transferPause)
+		}
+		all.Stale()
 	}
-	return nil, notFound()
 }
 
 // getTransfer handles GET /api/transfers/{id}.
