@@ -47,7 +47,7 @@ type Copy struct {
 	epoch    uint32
 	join     uint32 // ID of the current Want
 	rebuild  *rebuild
-	unswept  []store.Range // settled in the log, but still in Core; see copy_sweep.go
+	unswept  *unswept // nil if Core agrees with the log; see copy_sweep.go
 }
 
 // scratch is Take's working memory. It is pooled because a node may have many replicas, few of which

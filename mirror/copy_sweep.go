@@ -14,10 +14,13 @@ import (
 // sweepEntries is the number of entries that a replica removes in one step.
 const sweepEntries = 2048
 
+// unswept lists the entries that are settled in the log, but still in Core. Copy refers to it, and so stays comparable.
+type unswept struct{ ranges []store.Range }
+
 // dropGone settles the entries in gone. core is c.Core, or is about to replace it.
 func (c *Copy) dropGone(core *queue.Queue, number uint64, gone []store.Range, fx *queue.Effects, in *Copies) {
 	var later []store.Range
-	if len(c.unswept) > 0 { // a step for every part would hold up the link for as long as a purge lasts
+	if c.unswept != nil { // a step for every part would hold up the link for as long as a purge lasts
 		gone, later = nil, gone
 	} else if in.Sweep != nil {
 		gone, later = cutRanges(gone, sweepEntries)
@@ -34,30 +37,37 @@ func (c *Copy) dropGone(core *queue.Queue, number uint64, gone []store.Range, fx
 		in.Log.Settle(number, fx.Settled)
 		in.Log.ReleaseAll(fx.Release)
 	}
-	if len(c.unswept) == 0 && len(later) > 0 {
+	if len(later) == 0 {
+		return
+	}
+	if c.unswept == nil {
+		c.unswept = new(unswept)
 		in.Sweep(c.Queue)
 	}
-	c.unswept = append(c.unswept, later...)
+	c.unswept.ranges = append(c.unswept.ranges, later...)
 }
 
 // Sweep removes some entries from Core that the log has settled, and reports whether more are left.
 func (c *Copy) Sweep(in *Copies) (more bool) {
-	if len(c.unswept) == 0 {
+	if c.unswept == nil {
 		return false
 	}
 	with := scratches.Get().(*scratch)
 	defer scratches.Put(with)
 	with.fx.Reset()
 	var some []store.Range
-	some, c.unswept = cutRanges(c.unswept, sweepEntries)
+	some, c.unswept.ranges = cutRanges(c.unswept.ranges, sweepEntries)
+	if len(c.unswept.ranges) == 0 {
+		c.unswept = nil
+	}
 	c.Core.Drop(some, &with.fx)
 	in.Log.ReleaseAll(with.fx.Release)
-	return len(c.unswept) > 0
+	return c.unswept != nil
 }
 
 // sweepAll makes Core agree with the log.
 func (c *Copy) sweepAll(in *Copies) {
-	for len(c.unswept) > 0 {
+	for c.unswept != nil {
 		c.Sweep(in)
 	}
 }
