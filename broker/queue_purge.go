@@ -11,7 +11,7 @@ func (q *localQueue) purge(t *batch) (n int, everywhere bool) {
 	q.lockFor(toTouch)
 	q.finishSteps(toTouch) // what has overflowed is dead-lettered, and what was requeued is purged
 	pinned := q.leader
-	if pinned != nil { // the next leader would deliver the unsettled rest, and could not tell it from newer messages
+	if pinned != nil { // a handover would make both nodes release the rest at once, while they hold their definitions
 		pinned.Pin()
 	}
 	n, changed := q.purgeLocked(t)

@@ -57,3 +57,24 @@ func TestSteps_QueueDoesNotExpireUnderAWaitingClient(t *testing.T) {
 		}
 	})
 }
+
+func TestSteps_RestartInAPurgeBringsNothingBack(t *testing.T) {
+	t.Parallel()
+	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
+		fillSource(k, nil)
+		k.bye()
+		q, w := b.queue("/", "source"), b.acquire()
+		q.mu.Lock()
+		q.armed = 1 // so that no further step is scheduled
+		q.core.Purge(w.now, &w.fx)
+		w.perform(q)
+		q.mu.Unlock()
+		b.release(w)
+		stop(t, b)
+		_, k = reopen(t, b)
+		n := sourceDepth(k)
+		if n != 0 {
+			t.Errorf("%d purged messages are back", n)
+		}
+	})
+}

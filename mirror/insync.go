@@ -157,7 +157,7 @@ func (l *Leader) Move(now int64, to uint8, fx *Effects) {
 	l.askMove(now, fx)
 }
 
-// Pin postpones any Move until Unpin, for an operation of several steps that the next leader could not continue. The
+// Pin postpones any Move until Unpin, for an operation of several steps that a handover would have to finish at once. The
 // queue stays open meanwhile.
 func (l *Leader) Pin() { l.pins++ }
 

@@ -133,16 +133,17 @@ func (q *Queue) Departed() uint64 { return q.departed }
 
 // Follow turns the leader into a follower. Consumers are cancelled as by Delete. Their unacknowledged
 // messages and any pending dead-lettered messages become ready at their original positions. They are
-// not marked as redelivered, since a follower does not deliver.
+// not marked as redelivered, since a follower does not deliver. Purged entries are released.
 func (q *Queue) Follow(fx *Effects) {
 	q.cancelAll(fx)
 	q.exclusive, q.active, q.limitsDue, q.suspended = nil, nil, false, false
 	q.turn, q.source, q.stall, q.asking = 0, nil, stall{}, nil
 	q.forgetOrder()
-	q.dropArrears()
 	if q.tables != nil {
 		q.dropTables(fx)
 	}
+	q.finishPurge(fx) // several times faster without the tables
+	q.dropArrears()
 	q.unackedBytes += q.deadLetterBytes
 	q.deadLetters, q.deadLetterBytes = 0, 0
 	q.requeueInPlace([]store.Range{{From: 0, To: q.ring.next}}, false)
@@ -241,12 +242,14 @@ func (q *Queue) EndLetters(rs []store.Range, fx *Effects) {
 
 // Live yields each non-empty block of 64 sequence numbers, starting with the block that contains from.
 // It yields the block number (the first sequence number divided by 64) and the bitmap of its entries,
-// and unpacks nothing. The queue must not change during the iteration.
+// without the purged ones, and unpacks nothing. The queue must not change during the iteration.
 func (q *Queue) Live(from uint64) iter.Seq2[uint64, uint64] {
 	return func(yield func(num, set uint64) bool) {
 		r := &q.ring
 		for i := r.seek(from >> slotBits); i < len(r.dir); i++ {
-			if c := &r.dir[i]; c.live != 0 && !yield(c.num, c.live) {
+			c := &r.dir[i]
+			set := c.live &^ c.purged
+			if set != 0 && !yield(c.num, set) {
 				return
 			}
 		}
@@ -266,7 +269,7 @@ func (q *Queue) Since(from uint64) int {
 // LiveAt returns the bitmap that Live yields for block num, or 0 if the block is empty.
 func (q *Queue) LiveAt(num uint64) uint64 {
 	if i := q.ring.seek(num); i < len(q.ring.dir) && q.ring.dir[i].num == num {
-		return q.ring.dir[i].live
+		return q.ring.dir[i].live &^ q.ring.dir[i].purged
 	}
 	return 0
 }

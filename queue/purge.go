@@ -5,7 +5,8 @@ import "math/bits"
 // Purge removes the ready and waiting messages and returns how many there were. Consumers keep their
 // deliveries, and nothing is dead-lettered (amqp-behaviour §4.7). Only the keys of those deliveries stay known.
 //
-// After LimitSteps it still takes effect at once, but the entries are settled only while Purging.
+// After LimitSteps it still lists all of them in fx.Settled, so that no crash leaves a part. Only their memory and
+// references are released in steps, while Purging. Those steps list them again, which changes nothing.
 func (q *Queue) Purge(now int64, fx *Effects) int {
 	q.enter(now, fx)
 	n := q.Ready() + q.Waiting()
@@ -28,10 +29,13 @@ func (q *Queue) Purge(now int64, fx *Effects) int {
 		t.suspect.Clear()
 	}
 	q.purgeSome(fx)
+	if q.Purging() && (q.logsNotes() || q.loggedCount > 0) {
+		q.settlePurged(fx)
+	}
 	return n
 }
 
-// Purging reports whether Tick has yet to settle entries that Purge has removed.
+// Purging reports whether Tick has yet to release entries that Purge has removed.
 func (q *Queue) Purging() bool { return q.left().purging }
 
 // markPurged marks the ready, blocked and waiting messages and the remembered keys. It unpacks nothing.
@@ -43,6 +47,35 @@ func (r *ring) markPurged() {
 		c.purged |= c.ready | d.marks[markRemembered] | r.unmarkAll(d, c.live, markWaiting) | r.unmarkAll(d, c.live, markBlocked)
 		c.ready = 0
 		r.unmarkAll(d, c.live, markUndecided)
+	}
+}
+
+// settlePurged lists the purged entries in fx.Settled. It unpacks nothing, and so includes those that are not logged. It
+// never spans a gap, where the store may have a dead letter that is on its way.
+func (q *Queue) settlePurged(fx *Effects) {
+	for i := q.ring.seek(q.arrears.purgeFrom); i < len(q.ring.dir); i++ {
+		c := &q.ring.dir[i]
+		d := q.ring.detailsAt(c.num)
+		for set := c.purged & d.keyNote.has; set != 0; set &= set - 1 { // without its message, a commit would be a remembered key
+			note := d.keyNote.get(c.seq(lowest(set)))
+			if q.ring.marked(note, markNote) {
+				q.ring.chunkOf(note).purged |= 1 << (note & slotMask)
+			}
+		}
+		for set := c.purged; set != 0; {
+			run := set &^ (set + set&-set) // the lowest run of ones
+			fx.settle(c.seq(lowest(run)))
+			fx.Settled[len(fx.Settled)-1].To = c.seq(highest(run))
+			set &^= run
+		}
+	}
+}
+
+// finishPurge releases all purged entries, whatever the budget.
+func (q *Queue) finishPurge(fx *Effects) {
+	for q.Purging() {
+		fx.used.entries = 0
+		q.purgeSome(fx)
 	}
 }
 

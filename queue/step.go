@@ -10,8 +10,8 @@ package queue
 //	purge          the messages are neither counted nor delivered   Tick (purge.go)
 //	dead letters   likewise                                         SendOwed (owed.go)
 //
-// Tick works on the index alone, so deliveries never wait for the targets of dead letters. Unfinished work is not
-// logged: its entries stay unsettled, so a restart or the next leader finds them ready.
+// Tick works on the index alone, so deliveries never wait for the targets of dead letters. A purge is settled at
+// once. Other unfinished work is not logged: its entries stay unsettled, so a restart or the next leader finds them ready.
 
 // The budget. Tests and the simulator lower it.
 var (
@@ -119,15 +119,12 @@ func (q *Queue) ResumeOverflow() {
 	}
 }
 
-// dropArrears gives up all unfinished work, whose messages then count as unacknowledged.
+// dropArrears gives up all unfinished work, whose messages then count as unacknowledged. REQUIRES: not Purging.
 func (q *Queue) dropArrears() {
 	a := q.left()
-	for i := q.ring.first; a.purging && i < len(q.ring.dir); i++ {
-		q.ring.dir[i].purged = 0
-	}
 	if q.ring.details != nil {
 		q.ring.details.messagesFrom = 0
 	}
-	q.unackedBytes += a.purgedBytes + a.owedBytes
+	q.unackedBytes += a.owedBytes
 	q.arrears, q.unfinished, q.shedding = nil, false, false
 }

@@ -107,3 +107,45 @@ func TestSteps_DrainWaitsForMessagesThatAStepReleases(t *testing.T) {
 		}
 	}
 }
+
+// What the store and the replicas keep after the first step of a purge is what they keep after the last.
+func TestSteps_PurgeIsSettledAtOnce(t *testing.T) {
+	purgeOfPrepared(t, (*stepper).finish)
+	purgeOfPrepared(t, func(r *stepper) {
+		r.Follow(&r.fx)
+		r.stepped = false // Follow has no budget
+		r.perform()
+		if r.Ready() != 2 || r.ring.live != 2 {
+			t.Errorf("the deposed leader has %d entries, of which %d are ready", r.ring.live, r.Ready())
+		}
+	})
+}
+
+// purgeOfPrepared checks the first step of a purge, and that finish releases the rest.
+func purgeOfPrepared(t *testing.T, finish func(*stepper)) {
+	r, _ := holding(t, policy.NewSettings(policy.Classic), 2)
+	r.LogAll(true)
+	for i := range byte(100) {
+		key := store.Key{1, i}
+		r.publish(Message{Pos: store.Pos(i) + 3, TTL: -1, Key: key, Role: Prepare})
+		if i%2 == 0 {
+			r.Publish(r.now, Message{Key: key, Role: Commit}, &r.fx)
+			r.perform()
+		}
+	}
+	all := []store.Range{{From: 1, To: r.NextSeq()}}
+	stored := r.LiveIn(all)
+	r.Purge(r.now, &r.fx)
+	for _, gone := range r.fx.Settled {
+		stored = slices.DeleteFunc(stored, func(seq uint64) bool { return gone.From <= seq && seq <= gone.To })
+	}
+	r.perform()
+	held := []uint64{1, 2}
+	if !r.Purging() || !slices.Equal(stored, held) || !slices.Equal(r.LiveIn(all), held) {
+		t.Fatalf("purging %t: the store keeps %v, and a new replica would get %v", r.Purging(), stored, r.LiveIn(all))
+	}
+	finish(r)
+	if len(r.released) != 100 {
+		t.Fatalf("%d messages are released", len(r.released))
+	}
+}

@@ -207,7 +207,7 @@ func TestSteps_UnfinishedWorkKeepsItsEntries(t *testing.T) {
 			r.Delete(r.now, &r.fx)
 		}
 		r.perform()
-		if r.Ready()+len(r.released) != 100 || follows != (r.Ready() == 100) {
+		if r.Ready()+len(r.released) != 100 || follows != (r.Ready() == 98) {
 			t.Fatalf("follows %t: %d are ready and %d released", follows, r.Ready(), len(r.released))
 		}
 	}
