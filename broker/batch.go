@@ -574,6 +574,9 @@ func (t *batch) perform(q *localQueue) {
 	if q.core.AwaitsDurable() {
 		q.watchSync()
 	}
+	if q.core.Owes() {
+		q.watchMark()
+	}
 	q.usage.Note(t.now, q.core.Ready() > 0 && q.core.Consumers() > 0)
 	q.touchLocked()
 }

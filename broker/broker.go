@@ -142,6 +142,7 @@ type workers struct {
 	abandoned   timer.Worker[*batch] // deletes auto-delete queues whose consumers have disappeared
 	consumed    timer.Worker[*batch] // tells other nodes which auto-delete queues have had a consumer
 	policies    timer.Worker[*batch] // applies policies that other nodes changed
+	marks       timer.Worker[*batch] // records in the definitions where backlogs of dead letters go
 }
 
 // Open recovers the data directory and returns a broker that is ready to serve clients.
@@ -178,7 +179,7 @@ func Open(o Options) (*Broker, error) {
 	b.tenants = tenant.New(b.node, tenantHost{b})
 	b.definitions.agreement = localAgreement{b}
 	w := &b.workers
-	for _, w := range []*timer.Worker[*batch]{&w.coldLetters, &w.deletions, &w.emptying, &w.policies, &w.detached, &w.consumed, &w.undecided, &w.abandoned, &b.syncWatch.worker} {
+	for _, w := range []*timer.Worker[*batch]{&w.coldLetters, &w.deletions, &w.emptying, &w.policies, &w.detached, &w.consumed, &w.undecided, &w.abandoned, &w.marks, &b.syncWatch.worker} {
 		w.Init(batchPool{b})
 	}
 	b.peers.forwarders.b = b
@@ -348,6 +349,7 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.workers.detached.Stop()
 	b.workers.consumed.Stop()
 	b.workers.abandoned.Stop()
+	b.workers.marks.Stop()
 	b.syncWatch.worker.Stop()
 	b.scans.Stop()
 	b.coldReads.stop()

@@ -249,7 +249,7 @@ func (c *conn) mayDeadLetter(id amqp.MethodID, args amqp.Table, queue string) er
 	if ae := policy.CheckDeadLetterExchange(args); ae != nil {
 		return refuse.Argument(id, ae, resource("queue", c.vhost.name, queue))
 	}
-	for _, argument := range [...]string{"x-dead-letter-exchange", "x-prepare-check-exchange"} {
+	for _, argument := range [...]string{"x-dead-letter-exchange", "x-prepare-check-exchange", meta.OwedExchangeArgument} {
 		v, ok := args.Get(argument)
 		if !ok {
 			continue

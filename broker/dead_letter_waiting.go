@@ -272,7 +272,7 @@ func (x *retryList) inFlight() bool {
 }
 
 // window returns the next messages to retry, each with an extra reference. Unrouted and at-least-once ones use the
-// queue's current dead-letter settings.
+// queue's latest dead-letter settings.
 func (x *retryList) window() []deadLetter {
 	x.q.mu.Lock()
 	defer x.q.mu.Unlock()
@@ -298,7 +298,7 @@ func (x *retryList) letters(some []waitingLetter) []deadLetter {
 	for i := range window {
 		l := &some[i]
 		x.q.b.store.Retain(l.Pos, 1)
-		window[i] = deadLetter{Dead: l.Dead, q: x.q, from: x.q.deadLetterTo, reached: slices.Clone(l.reached), redelivered: l.redelivered, to: x.to, flights: l.flights}
+		window[i] = deadLetter{Dead: l.Dead, q: x.q, from: x.q.latestTarget(), reached: slices.Clone(l.reached), redelivered: l.redelivered, to: x.to, flights: l.flights}
 		window[i].shared = l.lists.Several()
 		window[i].checksRoute = l.from == nil || l.from.atLeastOnce
 		if !window[i].checksRoute {

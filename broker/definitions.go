@@ -280,6 +280,7 @@ func (b *Broker) add(added *meta.Objects, by map[match.Object]meta.Found, owner 
 				b.stats.churn.queuesCreated.Add(1)
 				q.mu.Lock()
 				q.touchLocked() // otherwise other nodes show it as idle since this node started
+				q.watchMark()   // imported definitions may have one
 				q.mu.Unlock()
 			}
 			if f.By == nil {

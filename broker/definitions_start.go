@@ -164,6 +164,7 @@ func (q *localQueue) resume(t *batch) {
 		t.perform(q)
 	}
 	q.arm(t.now)
+	q.watchMark()
 }
 
 // restore loads the queue's stored messages. The caller arms its timer once all queues exist.

@@ -112,6 +112,7 @@ func (b *Broker) becomeLeader(t *batch, r *queueRef) {
 	}
 	delete(b.mirrors.incomplete, core.ID()) // the other replicas follow this one now
 	core.ResetCounts()                      // those of an earlier term would look like a burst of traffic
+	r.pastMark.Store(false)
 	f := r.policies.Load()
 	q := newLocalQueue(r, core)
 	q.receipts = receipts
@@ -121,11 +122,12 @@ func (b *Broker) becomeLeader(t *batch, r *queueRef) {
 	if q.led == nil { // a stream's readers do not attach to its leader
 		q.beginTakeover()
 	}
-	s, policies := b.settingsOf(r.def.Load(), f)
+	s, policies := r.settingsWith(r.def.Load(), f)
 	core.Touch(t.now)
 	core.Configure(t.now, s, &t.fx)
 	q.keep(&s, policies)
 	t.perform(q)
+	q.watchMark()
 	q.mu.Unlock()
 	r.local.Store(q)
 	if r.policies.Load() != f { // applyPolicies ran before the queue was published in r.local

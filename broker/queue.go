@@ -55,6 +55,7 @@ type queueRef struct {
 	replicated  atomic.Bool                 // it has or is getting replicas, so all its messages go to disk
 	hadReplicas atomic.Bool                 // replicated has been true since this node started
 	consumed    atomic.Bool                 // it has had a consumer; see queue_autodelete.go
+	pastMark    atomic.Bool                 // its leader on this node has inherited nothing that a mark is for; see dead_letter_mark.go
 	lastTerm    atomic.Pointer[mirror.Term] // this node's last term as its leader, or nil
 	place       atomic.Pointer[place]       // nil on a single node
 	forwarder   atomic.Pointer[forwarder]   // forwarder that holds unacknowledged publishes to it, or nil; see forward_reroute.go
@@ -152,6 +153,7 @@ type localQueue struct {
 	coldLetters  atomic.Int32          // dead letters that are with workers.coldLetters
 	rejecting    int32                 // guarded by mu: calls of settleInSteps that have yet to reject some
 	formerTarget *formerTarget         // guarded by mu: the oldest, or nil
+	lastTarget   *deadLetterTarget     // guarded by mu: see latestTarget
 	order        *letterOrder          // guarded by mu: nil until a dead letter leaves its head
 	underway     int                   // guarded by mu: dead letters whose first attempt has not ended
 	behind       []*consumer           // guarded by mu: consumers to wake once their chosen deliveries are written
@@ -165,6 +167,7 @@ type localQueue struct {
 	moved           bool     // guarded by mu: gone because another node leads it now; core belongs to a replica
 	awaitsForwarded bool     // guarded by mu: older publishes are still in a forwarder
 	syncWatched     bool     // guarded by mu: it is listed in Broker.syncWatch
+	markWatched     bool     // guarded by mu: a call of updateMark will follow
 	dying           bool     // guarded by mu: expired and scheduled for deletion
 
 	retirement    retirement // guarded by mu
@@ -225,6 +228,11 @@ func newLocalQueue(r *queueRef, core *queue.Queue) *localQueue {
 
 // keep records the settings that the broker acts on. core must have them already. REQUIRES mu.
 func (q *localQueue) keep(s *policy.Settings, policies appliedPolicies) {
+	if q.deadLetterTo.atLeastOnce {
+		q.lastTarget = nil
+	} else if q.deadLetterTo.on && !s.DeadLetter {
+		q.lastTarget = new(q.deadLetterTo)
+	}
 	q.appliedPolicies, q.deadLetterTo, q.headers = policies, newDeadLetterTarget(*s), handling.NewRules(s)
 	q.countsDeliveries.Store(q.core.ShowsCount())
 	q.core.SetPaused(q.def.Load().Paused())
@@ -555,7 +563,7 @@ func (q *localQueue) remove(t *batch) (ready int, consumers []*consumer) {
 func (q *localQueue) configure(t *batch) {
 	for again := true; again; {
 		d, f, delivery := q.def.Load(), q.policies.Load(), q.b.hasDelivery()
-		s, policies := q.b.settingsOf(d, f)
+		s, policies := q.settingsWith(d, f)
 		q.mu.Lock()
 		again = !q.gone && (d != q.def.Load() || f != q.policies.Load() || delivery != q.b.hasDelivery())
 		if !q.gone && !again {
@@ -570,6 +578,7 @@ func (q *localQueue) configure(t *batch) {
 				q.setSync(t)
 			}
 			t.perform(q)
+			q.watchMark()
 		}
 		q.mu.Unlock()
 	}
@@ -583,6 +592,7 @@ func (q *localQueue) park(n int, size int64) {
 	}
 	if !q.gone {
 		q.core.Park(n, size)
+		q.watchMark()
 		q.touchLocked()
 	}
 }

@@ -44,7 +44,9 @@ func takeNumbered(k *client, name string, n int, noAck bool) {
 // A limit holds at once although no dead letter can move, and they all arrive whatever happens to their queue.
 func TestSteps_OwedLettersArrive(t *testing.T) {
 	t.Parallel()
-	for _, then := range []string{"purge", "delete", "no exchange", "other exchange", "restart", "delete and restart", "end unasked"} {
+	for _, then := range []string{
+		"purge", "delete", "no exchange", "other exchange", "restart", "delete and restart", "no exchange and restart", "end unasked",
+	} {
 		t.Run(then, func(t *testing.T) {
 			timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 				n := fillSource(k, nil)
@@ -77,7 +79,8 @@ func TestSteps_OwedLettersArrive(t *testing.T) {
 				case "other exchange": // only the five that leave now go there
 					setPolicy(policy.Definition{"max-length": int64(5), "dead-letter-exchange": "missing"})
 					setPolicy(policy.Definition{"dead-letter-exchange": "", "dead-letter-routing-key": "source"})
-				case "no exchange":
+				case "no exchange", "no exchange and restart":
+					synctest.Wait()
 					setPolicy(policy.Definition{"max-length": int64(10)})
 				}
 				if strings.HasSuffix(then, "restart") {
@@ -89,6 +92,9 @@ func TestSteps_OwedLettersArrive(t *testing.T) {
 				}
 				time.Sleep(time.Minute)
 				synctest.Wait()
+				if then == "no exchange and restart" && sourceDepth(k) != 10 {
+					t.Errorf("%d messages are ready", sourceDepth(k))
+				}
 				takeNumbered(k, "work", n-10, true)
 			})
 		})

@@ -24,7 +24,7 @@ func (p *appliedPolicies) show(v *QueueView) {
 
 // settings resolves the queue's arguments, its last matched policies and the node's defaults.
 func (r *queueRef) settings() (policy.Settings, appliedPolicies) {
-	return r.vhost.b.settingsOf(r.def.Load(), r.policies.Load())
+	return r.settingsWith(r.def.Load(), r.policies.Load())
 }
 
 func (b *Broker) settingsOf(d *meta.Queue, f *match.Result) (policy.Settings, appliedPolicies) {

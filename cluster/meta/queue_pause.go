@@ -13,13 +13,17 @@ func (q *Queue) Paused() bool {
 	return paused
 }
 
-// DeclaredArguments returns the arguments without the mark of a pause. Tools that compare them with their own would
-// otherwise recreate the queue.
+// DeclaredArguments returns the arguments without the marks of Paused and OwedTo. Tools that compare them with their own
+// would otherwise recreate the queue.
 func (q *Queue) DeclaredArguments() amqp.Table {
-	if !q.Paused() {
-		return q.Arguments
+	args := q.Arguments
+	if q.Paused() {
+		args = args.Without(pausedArgument)
 	}
-	return q.Arguments.Without(pausedArgument)
+	if q.OwedTo().Set {
+		args = args.Without(OwedExchangeArgument).Without(owedKeyArgument)
+	}
+	return args
 }
 
 // Pause returns the command that pauses or resumes q.

@@ -1,0 +1,115 @@
+package broker
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"amqpd/amqp"
+	"amqpd/cluster/meta"
+	"amqpd/policy"
+	"amqpd/queue"
+)
+
+// holdLetters makes the queue owe all its further dead letters. A negative sign undoes that.
+func holdLetters(q *localQueue, sign int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.core.CountUnderway(sign*queue.StepEntries(), 0)
+	q.sendOwedSoon()
+}
+
+// policyOf returns the command for a policy of one queue, which dead-letters to "work" if toWork is set.
+func policyOf(name string, toWork bool, d policy.Definition) meta.PutPolicy {
+	if toWork {
+		d["dead-letter-exchange"], d["dead-letter-routing-key"] = "", "work"
+	}
+	return meta.PutPolicy{Policy: meta.Policy{Vhost: "/", Name: "own", Pattern: "^" + name + "$", ApplyTo: "queues", Priority: 9, Definition: d}}
+}
+
+// After a restart the removed exchange gets what the queue has inherited, and then nothing more.
+func TestMark_LastsAsLongAsInheritedMessages(t *testing.T) {
+	t.Parallel()
+	for _, restarts := range []bool{true, false} {
+		timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
+			publish := func(from, to int) {
+				for i := from; i < to; i++ {
+					k.publish(1, "", "source", persistent, fmt.Sprint(i))
+				}
+				sourceDepth(k)
+				time.Sleep(time.Minute)
+			}
+			k.guest().durable(1, "source", nil)
+			k.durable(1, "work", nil)
+			publish(0, 10)
+			holdLetters(b.queue("/", "source"), 1)
+			put(t, b, policyOf("source", true, policy.Definition{"max-length": int64(2)}))
+			synctest.Wait()
+			put(t, b, policyOf("source", false, policy.Definition{"max-length": int64(2)}))
+			want := 8
+			if restarts {
+				k.bye()
+				stop(t, b)
+				b, k = reopen(t, b)
+				want = 10
+			} else {
+				holdLetters(b.queue("/", "source"), -1)
+			}
+			time.Sleep(time.Minute)
+			publish(10, 12)
+			publish(12, 20)
+			takeNumbered(k, "work", want, true)
+			args := b.queue("/", "source").def.Load().Arguments
+			_, marked := args.Get(meta.OwedExchangeArgument)
+			if marked {
+				t.Errorf("restarts %t: the queue still has the arguments %v", restarts, args)
+			}
+		})
+	}
+}
+
+func TestMark_KeepsExpiredMessagesThroughARestart(t *testing.T) {
+	t.Parallel()
+	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
+		put(t, b, policyOf("source", true, policy.Definition{"message-ttl": int64(1000)}))
+		n := fillSource(k, nil)
+		holdLetters(b.queue("/", "source"), 1)
+		time.Sleep(2 * time.Second)
+		put(t, b, policyOf("source", false, policy.Definition{"message-ttl": int64(1000)}))
+		k.bye()
+		stop(t, b)
+		_, k = reopen(t, b)
+		time.Sleep(time.Minute)
+		takeNumbered(k, "work", n, true)
+	})
+}
+
+func TestMark_ReachesTheNextLeader(t *testing.T) {
+	t.Parallel()
+	nodes := filledQueue(t, 100, nil)
+	b, k := nodes[0], dial(t, nodes[2]).guest()
+	k.durable(1, "work", nil)
+	holdLetters(b.queue("/", "q"), 1)
+	put(t, b, policyOf("q", true, policy.Definition{"ha-mode": "all", "max-length": int64(10)}))
+	eventually(t, "the queue is marked", func() bool { return b.queue("/", "q").def.Load().OwedTo().Set })
+	put(t, b, policyOf("q", false, policy.Definition{"ha-mode": "all", "max-length": int64(10)}))
+	handOver(t, b, nodes[1], "q")
+	eventually(t, "the dead letters arrive", func() bool {
+		return call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: "work", Passive: true}).MessageCount == 90
+	})
+	takeNumbered(k, "work", 90, true)
+}
+
+// A client that sets the mark itself would publish to its exchange.
+func TestMark_NeedsPermissionForItsExchange(t *testing.T) {
+	t.Parallel()
+	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
+		put(t, b, meta.PutPermission{Permission: meta.Permission{User: "guest", Vhost: "/", Configure: ".*", Write: "^q$", Read: ".*"}})
+		k.guest().send(1, &amqp.QueueDeclare{Queue: "q", Durable: true, Arguments: fields(meta.OwedExchangeArgument, "amq.fanout")})
+		refusal := want[amqp.ChannelClose](k, 1)
+		if refusal.ReplyCode != 403 {
+			t.Errorf("the declare fails with %+v", refusal)
+		}
+	})
+}
