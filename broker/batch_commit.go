@@ -7,6 +7,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker/internal/handling"
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/seqrange"
 	"amqpd/queue"
 	"amqpd/store"
 )
@@ -36,12 +37,38 @@ func (t *batch) commit(inputs []txGroup) (lsn store.LSN, settled bool, refusal e
 	spreads := func(q *localQueue) bool { return q.moved || q.replicated.Load() }
 	settled = len(t.touched) == 0 || !t.anyRefused() && !slices.ContainsFunc(queues, spreads)
 	if settled {
-		for _, g := range inputs {
-			g.src.queue.settleLocked(t, []queue.Held{{Consumer: g.src.consumer.core(), Ranges: g.ranges}}, g.how)
-		}
+		t.settleInputs(inputs)
 	}
 	t.log, t.checked = t.b.store, false
 	return group.End(), settled, nil
+}
+
+// settleInputs settles the local inputs of a commit. If more than a step of them become dead letters, it leaves those to
+// commit.rejectInSteps. The group loses nothing by that, because a dead letter is settled only once its targets have it.
+// REQUIRES lockAll.
+func (t *batch) settleInputs(inputs []txGroup) {
+	letters := 0
+	for _, g := range inputs {
+		if g.deadLetters() {
+			letters += seqrange.Count(g.ranges)
+		}
+	}
+	for i := range inputs {
+		g := &inputs[i]
+		g.later = letters > queue.StepEntries() && g.deadLetters()
+		if g.later {
+			g.src.queue.rejecting++
+		} else {
+			g.src.queue.settleLocked(t, []queue.Held{g.held()}, g.how)
+		}
+	}
+}
+
+// deadLetters reports whether the deliveries of a local queue become dead letters. REQUIRES the queue's mu.
+func (g *txGroup) deadLetters() bool { return g.how == queue.Discard && g.src.queue.deadLetterTo.on }
+
+func (g *txGroup) held() queue.Held {
+	return queue.Held{Consumer: g.src.consumer.core(), Ranges: g.ranges}
 }
 
 // lockAll admits the batch, and locks its local queues and those of inputs in the order of their IDs. It holds nothing while

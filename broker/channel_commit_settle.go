@@ -7,6 +7,7 @@ import (
 	"amqpd/broker/internal/peer"
 	"amqpd/mirror"
 	"amqpd/protocol"
+	"amqpd/queue"
 )
 
 // finishSettling settles the inputs that are not from local queues, and waits until all settlements are safe. Unless the
@@ -18,6 +19,9 @@ func (x *commit) finishSettling(accepted bool) error {
 	}
 	if len(t.deadLetters) > 0 {
 		t.wait(t.publishDeadLetters)
+	}
+	if slices.ContainsFunc(x.local, func(g txGroup) bool { return g.later }) {
+		t.wait(x.rejectInSteps)
 	}
 	if slices.ContainsFunc(x.local, func(g txGroup) bool { return g.src.ref.replicated.Load() }) {
 		safe = x.awaitReplicas()
@@ -41,6 +45,28 @@ func (x *commit) finishSettling(accepted bool) error {
 		return protocol.ErrInDoubt
 	}
 	return nil
+}
+
+// rejectInSteps rejects the inputs that batch.settleInputs has left, queue by queue.
+func (x *commit) rejectInSteps() {
+	var queues []*localQueue
+	held := map[*localQueue][]queue.Held{}
+	for _, g := range x.local {
+		if !g.later {
+			continue
+		}
+		q := g.src.queue
+		if held[q] == nil {
+			queues = append(queues, q)
+		}
+		held[q] = append(held[q], g.held())
+	}
+	for _, q := range queues {
+		q.settleInSteps(x.t, held[q], queue.Discard)
+		q.mu.Lock()
+		q.rejecting -= int32(len(held[q]))
+		q.mu.Unlock()
+	}
 }
 
 // timedOut reports whether another node may have taken back an input since awaitLeaders. Its notice precedes its reply to

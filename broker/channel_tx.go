@@ -179,6 +179,7 @@ type txGroup struct {
 	src    *source
 	how    queue.Settlement
 	ranges []store.Range
+	later  bool // batch.settleInputs has left it to commit.rejectInSteps
 }
 
 // delivery returns the delivery that s settles. REQUIRES out.Mu.

@@ -151,7 +151,7 @@ type localQueue struct {
 	repair       *repair               // guarded by mu: damaged messages being fetched from replicas, or nil
 	cold         *coldRead             // guarded by mu: nil unless messages are being read from the disk
 	coldLetters  atomic.Int32          // dead letters that are with workers.coldLetters
-	rejecting    int32                 // guarded by mu: calls of settleInSteps that have yet to reject some
+	rejecting    int32                 // guarded by mu: calls of settleInSteps, running or about to, that have yet to reject some
 	formerTarget *formerTarget         // guarded by mu: the oldest, or nil
 	lastTarget   *deadLetterTarget     // guarded by mu: see latestTarget
 	order        *letterOrder          // guarded by mu: nil until a dead letter leaves its head

@@ -78,3 +78,34 @@ func TestSteps_RestartInAPurgeBringsNothingBack(t *testing.T) {
 		}
 	})
 }
+
+// The rejects of a commit do not all become dead letters in its group, which holds the lock of the node's log.
+func TestSteps_CommitRejectsInSteps(t *testing.T) {
+	t.Parallel()
+	b := open(t, Options{})
+	k := pipe(t, b)
+	n := fillSource(k, lettersToWork)
+	takeNumbered(k, "source", n, false)
+	call[amqp.TxSelectOk](k, 1, &amqp.TxSelect{})
+	k.send(1, &amqp.BasicAck{DeliveryTag: uint64(n)})
+	k.send(1, &amqp.BasicNack{DeliveryTag: uint64(n - 1), Multiple: true})
+	q, target := b.queue("/", "source"), b.queue("/", "work")
+	target.mu.Lock() // holds up the first dead letter
+	k.send(1, &amqp.TxCommit{})
+	rejected := 0
+	eventually(t, "some are rejected", func() bool {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		rejected = n - 1 - q.core.Unacked()
+		return rejected > 0
+	})
+	target.mu.Unlock()
+	if rejected > queue.StepEntries() {
+		t.Errorf("%d messages were rejected at once", rejected)
+	}
+	want[amqp.TxCommitOk](k, 1)
+	takeNumbered(k, "work", n-1, true)
+	if q.outlastsDelete() {
+		t.Error("the queue still counts dead letters")
+	}
+}
