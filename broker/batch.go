@@ -70,7 +70,7 @@ type batch struct {
 	// Publishes that involve other nodes.
 	remote     []remoteLink    // messages for remote queues, in publish order
 	forwarded  int             // number of those already handed to forwarders
-	congested  <-chan struct{} // closed when a forwarder that was full has room again, or nil
+	congested  <-chan struct{} // closed when a forwarder that was full or blocked takes more, or nil
 	rerouter   *forwarder      // set for messages that it reroutes, which do not wait behind a hold
 	receiver   *receiver       // set for forwarded messages, which are never forwarded again
 	uploads    []*upload       // large messages that other nodes already have

@@ -94,11 +94,7 @@ func (t *batch) lockAll(inputs []txGroup) (queues []*localQueue) {
 		await := q.publishBarrier(t)
 		if await != nil {
 			t.unlockAll(queues[:i+1])
-			t.wait(func() {
-				if !await() {
-					t.refuse()
-				}
-			})
+			t.wait(await)
 			return t.lockAll(inputs)
 		}
 	}

@@ -333,7 +333,7 @@ func (c *conn) endBatch() {
 	c.out.Flush()
 }
 
-// awaitForwarder blocks a publisher while a forwarder's buffer is full. The client gets
+// awaitForwarder blocks a publisher while a forwarder's buffer is full, or its queue is blocked. The client gets
 // connection.blocked if that lasts longer than ordinary back-pressure. An operator can still close the
 // connection.
 func (c *conn) awaitForwarder() error {

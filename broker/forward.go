@@ -92,6 +92,8 @@ type forwarder struct {
 	now            int64                // guarded by mu: Broker.uptime during take
 	ids            []uint64             // scratch space for add
 	work           sync.WaitGroup
+
+	blocked map[uint64]chan struct{} // guarded by mu: by queue ID; closed when its publishers may continue
 }
 
 // forwardBuffer holds a sequence of complete messages.
@@ -266,6 +268,10 @@ func (f *forwarder) take(t *batch, grouped bool) (last uint64) {
 			l.by = nil
 			if !l.isReply() {
 				f.extendHold(l.q)
+			}
+			decided := f.blocked[l.id()]
+			if decided != nil {
+				t.congested = decided
 			}
 			mustWait = mustWait || f.bytes >= forwardLimit() && !f.overflows(l)
 		}

@@ -244,6 +244,8 @@ func (f *forwarder) handleAck(kind uint16, number uint64, list []byte) error {
 		}
 	case forwardwire.AckPostponed:
 		f.postpone(number, list)
+	case forwardwire.AckBlocked:
+		return f.block(number, list)
 	case forwardwire.AckReplicated, forwardwire.AckUnknown:
 		f.lateAck(number, kind == forwardwire.AckReplicated)
 	default:

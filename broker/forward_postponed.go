@@ -25,6 +25,7 @@ type ticket struct {
 	messages []byte              // as in the buffer, in order
 	queues   map[uint64]struct{} // IDs of the messages' queues
 	dropped  bool                // there was no room for the messages
+	blocks   uint64              // ID of the queue whose publishers wait for the ticket, or 0
 }
 
 // postpone makes the waiters of some messages also wait for a ticket. ranges holds pairs of first and
@@ -101,6 +102,7 @@ func (f *forwarder) lateAck(number uint64, taken bool) {
 		return
 	}
 	delete(f.postponed, number)
+	f.unblock(k)
 	f.postponedBytes -= len(k.messages)
 	f.releaseHolds()
 	f.mu.Unlock()
@@ -133,6 +135,9 @@ func (f *forwarder) resendPostponed() {
 	tickets := slices.Collect(maps.Values(f.postponed))
 	f.postponed, f.postponedBytes = nil, 0
 	f.restore(tickets)
+	for _, k := range tickets {
+		f.unblock(k)
+	}
 	f.mu.Unlock()
 	for _, k := range tickets {
 		k.end(!k.dropped) // restore has given the others new waiters

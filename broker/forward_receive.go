@@ -19,6 +19,7 @@ import (
 	"amqpd/cluster"
 	"amqpd/internal/block"
 	"amqpd/message"
+	"amqpd/store"
 )
 
 // errForwarded closes a connection that carries a malformed message.
@@ -71,7 +72,7 @@ type receiver struct {
 	catchUpDone  bool         // and it succeeded
 	lateAcks     bool         // the sender set forwardwire.LateAcks
 
-	waits []forwardack.QueueWait // replicas that the batch's messages wait for
+	waits []forwardack.QueueWait // replicas and deletes that the batch's messages wait for
 }
 
 // read receives messages until the connection ends.
@@ -318,11 +319,17 @@ func (in *receiver) awaitReplicas(q *localQueue, first int32) {
 	if !q.leader.AwaitPublished(t.now, &replicaWait{acks: w.Replicas}) {
 		return
 	}
-	for i := first; i >= 0; i = t.links[i].next {
-		w.Numbers = seqrange.Append(w.Numbers, in.numbers[t.links[i].msg])
-	}
+	w.Numbers = in.numbersOf(first)
 	in.waits = append(in.waits, w)
 	q.armLeader(t.now)
+}
+
+// numbersOf returns the numbers of the chain of messages that starts at link first.
+func (in *receiver) numbersOf(first int32) (numbers []store.Range) {
+	for i := first; i >= 0; i = in.t.links[i].next {
+		numbers = seqrange.Append(numbers, in.numbers[in.t.links[i].msg])
+	}
+	return numbers
 }
 
 // pendingAck returns the ack for the batch, after its queues have taken it.

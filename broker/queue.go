@@ -257,10 +257,7 @@ func (q *localQueue) begin() {
 
 // publish enqueues the chain of messages that starts at link first.
 func (q *localQueue) publish(t *batch, first int32) {
-	if !q.lockToPublish(t) {
-		t.refuseChain(first)
-		return
-	}
+	q.lockToPublish(t)
 	q.publishLocked(t, first)
 	q.mu.Unlock()
 }
@@ -287,6 +284,9 @@ func (q *localQueue) publishLocked(t *batch, first int32) {
 	t.perform(q)
 	if q.leader != nil {
 		t.awaitReplicas(q, first)
+	}
+	if t.receiver != nil && q.deleting&toForward != 0 {
+		t.receiver.awaitDelete(q, first)
 	}
 }
 

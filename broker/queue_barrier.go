@@ -3,7 +3,7 @@ package broker
 import (
 	"time"
 
-	"amqpd/broker/internal/fate"
+	"amqpd/broker/internal/confirm"
 )
 
 // use is a set of queue operations that a barrier can block.
@@ -22,6 +22,7 @@ type barrier struct {
 	forbids use
 	decided chan struct{} // closed when the barrier is lifted
 	since   time.Time
+	passed  *confirm.Acks // guarded by the queue's mu: holds back the acks of the messages that have passed it, or nil
 }
 
 // lockFor locks the queue once no barrier blocks u. It stops waiting when the broker stops, because a
@@ -36,52 +37,41 @@ func (q *localQueue) lockFor(u use) {
 	}
 }
 
-// forwardBarrierWait is the age up to which the barrier of a delete makes forwarded messages wait.
-const forwardBarrierWait = 400 * time.Millisecond
-
-// lockToPublish is lockFor(t.use). It returns false, without the lock, if the wait of publishBarrier does.
-func (q *localQueue) lockToPublish(t *batch) bool {
+// lockToPublish is lockFor(t.use), with the exception of publishBarrier.
+func (q *localQueue) lockToPublish(t *batch) {
 	for {
 		q.mu.Lock()
 		await := q.publishBarrier(t)
 		if await == nil {
-			return true
+			return
 		}
 		q.mu.Unlock()
-		if !await() {
-			return false
-		}
+		await()
 	}
 }
 
-// publishBarrier returns nil if the batch may publish, and otherwise a wait for the barrier. One goroutine publishes the
-// forwarded messages for all queues, so for those the wait returns false if a delete stays undecided. REQUIRES mu.
-func (q *localQueue) publishBarrier(t *batch) (await func() bool) {
+// publishBarrier returns nil if the batch may publish, and otherwise a wait for the barrier. Forwarded messages pass the barrier
+// of a delete that stays undecided (forward_undecided.go). REQUIRES mu.
+func (q *localQueue) publishBarrier(t *batch) (await func()) {
 	seal := q.barrier
 	if seal == nil || seal.forbids&t.use == 0 || q.b.node.Context().Err() != nil {
 		return nil
 	}
 	var late <-chan time.Time
-	if q.deleting&t.use == toForward {
-		late = time.After(forwardBarrierWait - time.Since(seal.since))
+	handsOver := seal.forbids == ^use(0)
+	if t.receiver != nil && !handsOver {
+		left := forwardBarrierWait - time.Since(seal.since)
+		if left <= 0 {
+			return nil
+		}
+		late = time.After(left)
 	}
-	return func() bool {
+	return func() {
 		select {
 		case <-seal.decided:
 		case <-q.b.node.Context().Done():
 		case <-late:
-			return false
 		}
-		return true
-	}
-}
-
-// refuseChain nacks the chain of messages that starts at link first, in such a way that the source of a dead letter retries.
-func (t *batch) refuseChain(first int32) {
-	for i := first; i >= 0; i = t.links[i].next {
-		m := &t.msgs[t.links[i].msg]
-		m.routed, m.refused, m.nodeDown = true, true, true
-		t.b.stats.drops.Add(fate.DeletePending, oneIf(!m.verbatim))
 	}
 }
 
@@ -116,6 +106,7 @@ func (q *localQueue) updateBarrier() {
 	}
 	if q.barrier != nil {
 		close(q.barrier.decided)
+		q.barrier.endPassed(!q.closed() && q.deleting == 0)
 		q.barrier = nil
 	}
 	if forbids != 0 {

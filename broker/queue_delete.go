@@ -224,6 +224,10 @@ func (b *Broker) deleteQueue(q *localQueue, t *batch, c condition, answer func(r
 	if err != nil {
 		return err
 	}
+	if c.ifEmpty && answer != nil {
+		b.finish(t, todo, func(int) { answer(0) }) // messages that have passed the barrier come after the delete
+		return nil
+	}
 	b.finish(t, todo, answer)
 	return nil
 }

@@ -197,35 +197,3 @@ func mustNotExpire(t *testing.T, b *Broker) {
 		t.Errorf("got %v", err)
 	}
 }
-
-// One goroutine receives all that a node forwards, so it must not wait for a delete to be decided.
-func TestConditionalDelete_DoesNotHoldUpForwards(t *testing.T) {
-	t.Parallel()
-	nodes := new(testCluster).settle(t, 2)
-	declareOn(t, nodes[1], "work")
-	declareOn(t, nodes[1], "other")
-	d := deletion{condition: condition{ifEmpty: true}}
-	err := d.add(nodes[1].queue("/", "work"), nodes[1].clock())
-	if err != nil {
-		t.Fatal(err)
-	}
-	k := dial(t, nodes[0]).guest()
-	k.durable(1, "source", lettersToWork)
-	die(k, 0, 1)
-	k.channel(2)
-	call[amqp.TxSelectOk](k, 2, &amqp.TxSelect{})
-	k.publish(2, "", "work", persistent, "rolled back")
-	k.publish(2, "", "other", persistent, "rolled back")
-	call[amqp.ChannelClose](k, 2, &amqp.TxCommit{})
-	k.confirms(1)
-	k.publish(1, "", "work", persistent, "refused")
-	want[amqp.BasicNack](k, 1)
-	k.publish(1, "", "other", persistent, "m")
-	want[amqp.BasicAck](k, 1)
-	k.wantGets("other", "m")
-	d.liftBarriers(followUp{})
-	eventually(t, "nothing waits", func() bool { return nodes[0].DeadLettersWaiting() == 0 })
-	k.wantGets("work", "0")
-	awaitDropped(t, nodes[1], "delete_pending", 1)
-	k.bye()
-}

@@ -20,7 +20,6 @@ const (
 	MissedQueue     // its queue or requester ended while it was on its way
 	Resent          // another node sent it twice
 	NodeDown        // its queue's node was down
-	DeletePending   // it was forwarded while its queue's delete was undecided
 	SlowSubscriber  // a subscriber without a queue was too far behind
 	NoRoom          // an event, a trace, a will, or a replayed or rerouted message found no memory, disk space or quota
 	Damaged         // it could not be read
@@ -47,7 +46,6 @@ var causeNames = [...]string{
 	MissedQueue:         "missed_queue",
 	Resent:              "resent",
 	NodeDown:            "node_down",
-	DeletePending:       "delete_pending",
 	SlowSubscriber:      "slow_subscriber",
 	NoRoom:              "no_room",
 	Damaged:             "damaged",

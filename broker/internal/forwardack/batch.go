@@ -55,7 +55,7 @@ func (a *Batch) isHeldUp() bool {
 	return waiting < a.Size
 }
 
-// QueueWait is the part of a batch that waits for the replicas of one queue.
+// QueueWait is the part of a batch that waits for the replicas of one queue, or for the decision on its delete.
 type QueueWait struct {
 	Queue    uint64
 	Numbers  []store.Range
@@ -63,11 +63,14 @@ type QueueWait struct {
 	Stamped  bool          // the next leader recognises the messages if it has them
 	Deposed  func() bool   // reports whether this node has lost the queue
 
+	Undecided bool // it waits for a delete: Replicas has no Waiter and fails unless the queue stays, and Deposed is nil
+	Blocks    bool // the sender gets forwardwire.AckBlocked
+
 	ticket uint64 // set once it is postponed
 }
 
 // needsResend reports whether the wait has failed because this node lost the queue. The connection is
 // closed then, and the sender resends the messages to the next leader instead of nacking them.
 func (w *QueueWait) needsResend() bool {
-	return w.Stamped && w.Replicas.Unknown.Load() && w.Deposed()
+	return w.Stamped && w.Replicas.Unknown.Load() && (w.Undecided || w.Deposed())
 }

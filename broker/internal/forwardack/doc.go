@@ -4,6 +4,6 @@
 // reader of the last replica's report (writer.go). The Writer's own goroutine takes over for nacks and for batches that
 // are late (slow.go).
 //
-// A queue with too few replicas may confirm nothing for a long time and must not hold up other queues, so the ack for its
+// A queue with too few replicas, or whose delete is undecided, may confirm nothing for a long time and must not hold up other queues, so the ack for its
 // messages is postponed under a ticket and follows later.
 package forwardack

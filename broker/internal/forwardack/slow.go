@@ -77,6 +77,9 @@ func (s *Writer) await(list []Batch) bool {
 		switch {
 		case a.LateAcks && !s.inTime(list, w):
 			w.ticket = s.postpone(w.Numbers)
+			if w.Blocks {
+				s.append(forwardwire.AckBlocked, w.ticket, []uint64{w.Queue})
+			}
 			s.postponed[w.Queue], s.slow[w.Queue] = append(s.postponed[w.Queue], w), true
 		case s.awaitAcks(&confirm.List{Acks: w.Replicas}):
 		case w.needsResend():
@@ -99,9 +102,9 @@ func (s *Writer) await(list []Batch) bool {
 }
 
 // inTime waits for the replicas of one queue in the batch list[0], until its ack should be postponed. It
-// reports whether they have replied. It does not wait if they were late last time.
+// reports whether they have replied. It does not wait if they were late last time, nor for a delete.
 func (s *Writer) inTime(list []Batch, w QueueWait) bool {
-	if s.slow[w.Queue] || w.Replicas.Complete() {
+	if s.slow[w.Queue] || w.Undecided || w.Replicas.Complete() {
 		return w.Replicas.Complete()
 	}
 	waited := time.Since(list[0].added)
@@ -142,7 +145,7 @@ func (s *Writer) postpone(numbers []store.Range) (ticket uint64) {
 }
 
 // ackTickets sends the result of each ticket whose wait is over. A leader completes waits in order,
-// and each has a timeout. It returns false if the connection must end.
+// and each for replicas has a timeout. It returns false if the connection must end.
 func (s *Writer) ackTickets() bool {
 	for queue, waits := range s.postponed {
 		for ; len(waits) > 0 && waits[0].Replicas.Complete(); waits = waits[1:] {

@@ -14,9 +14,10 @@ import (
 const (
 	AckUpTo       = iota << 13 // all messages up to the number are done; those in the list are nacked
 	AckPostponed               // the number is a ticket; the list has pairs of first and last message that wait for it
-	AckReplicated              // all replicas have the ticket's messages
+	AckReplicated              // the ticket's messages are safe
 	AckUnknown                 // the outcome of the ticket's messages is unknown, so they are nacked
 	AckMissed                  // the list has a message once for each of its queues that is gone; it ascends, and precedes their AckUpTo
+	AckBlocked                 // the list has a queue, whose publishers should wait until the ticket ends
 
 	AckCountMask = 1<<13 - 1
 )

@@ -50,6 +50,7 @@ const (
 	FeatureClock          // a starting node asks the others for their steady time
 	FeatureHandoverState  // a takeover gets the settlements of closed channels, and a claim has a browser's position
 	FeatureMissedQueues   // forwardwire.AckMissed
+	FeatureBlockedQueues  // forwardwire.AckBlocked
 )
 
 // SharedSessions is the name of FeatureSharedSessions.
@@ -91,6 +92,7 @@ var featureNames = [...]string{
 	FeatureClock:          "clock",
 	FeatureHandoverState:  "handover-state",
 	FeatureMissedQueues:   "missed-queues",
+	FeatureBlockedQueues:  "blocked-queues",
 }
 
 // Enabled reports whether every member of the cluster has f.
