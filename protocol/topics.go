@@ -151,6 +151,13 @@ type Table interface {
 	Commit() error
 }
 
+// StateChecker is an optional extra of a Table that other nodes write to as well.
+type StateChecker interface {
+	// StateIsCurrent reports whether it is certain that no node has a newer session state than the one that this
+	// connection has last read or stored. It asks all nodes, in one round trip.
+	StateIsCurrent() bool
+}
+
 // RetainedSeeker is an optional extra of a Table, with which a search passes over ranges of topics.
 type RetainedSeeker interface {
 	// SeekRetained is like NextRetained. It may call skip with a topic that was not accepted, and then passes

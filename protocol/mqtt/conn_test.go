@@ -68,6 +68,26 @@ func TestQoS2_OutdatedStateHidesNoNewMessage(t *testing.T) {
 	b.step(publish("\x00\x02", "new"), "", typePubrec)
 }
 
+// The client may have released the ID on a node that does not answer, and used it again for the same content.
+func TestQoS2_StateInDoubtHidesNoMessage(t *testing.T) {
+	publish := packet(typePublish|4, text("t"), "\x00\x01", "a")
+	repeat := packet(typePublish|8|4, text("t"), "\x00\x01", "a")
+	for _, when := range []string{"read", "stored again"} {
+		before, b := newFakeBroker(t, testServer()), newFakeBroker(t, testServer())
+		before.step(connectPersistent4, "", typeConnack)
+		before.step(publish, "queues table", typePubrec)
+		before.outdated, b.outdated = when != "read", when == "read"
+		err := before.codec.leaveSession()
+		if err != nil {
+			t.Fatal(err)
+		}
+		b.state = before.state
+		b.step(connectPersistent4, "", typeConnack)
+		b.step(repeat, "queues table", typePubrec)
+		b.step(repeat, "", typePubrec)
+	}
+}
+
 func TestQoS2_FailedCommitIsNotAcknowledged(t *testing.T) {
 	b := newFakeBroker(t, testServer())
 	b.step(connectPersistent4, "", typeConnack)

@@ -28,6 +28,7 @@ type fakeBroker struct {
 	channels []*fakeChannel
 	listens  bool
 	state    []byte
+	outdated bool // another node may have a newer state
 	retained []protocol.Retained
 	// commitErr is the result of tx.commit.
 	commitErr error
@@ -212,6 +213,7 @@ type fakeTable struct{ *fakeBroker }
 
 func (fakeTable) DelayWill(*protocol.Retained, time.Duration) error { return nil }
 func (fakeTable) EndWill(bool) error                                { return nil }
+func (t fakeTable) StateIsCurrent() bool                            { return !t.outdated }
 func (t fakeTable) State() []byte                                   { return t.state }
 
 func (t fakeTable) SetState(state []byte, _ time.Time) error {

@@ -249,6 +249,7 @@ func (c *conn) consume(channel uint16, m *amqp.BasicConsume) error {
 func (c *conn) leaveSession() error {
 	s := &c.session
 	if s.expiry > 0 {
+		c.forgetIfOutdated() // this write replaces those of a newer connection behind a partition
 		if err := c.saveState(); err != nil {
 			return err
 		}

@@ -3,6 +3,7 @@ package mqtt
 import (
 	"encoding/binary"
 	"hash/crc32"
+	"maps"
 	"time"
 
 	"amqpd/protocol"
@@ -38,11 +39,24 @@ func (s *session) hasReceived(id uint16) bool {
 	return has
 }
 
-// isRepeat reports whether a publish has arrived before. The stored state may have missed a PUBREL during a partition, so
-// one of its packet IDs may belong to a new message by now.
+// isRepeat reports whether a publish has arrived before. The stored state may have missed a PUBREL on a node that was
+// removed since, so one of its packet IDs may belong to a new message by now.
 func (s *session) isRepeat(id uint16, m *incoming) bool {
 	r, has := s.received[id]
 	return has && (!r.restored || r.checksum == 0 || r.checksum == m.checksum())
+}
+
+// forgetIfOutdated frees the client's packet IDs if it may have released them on another node. A new message can have the
+// same ID and content, and a duplicate is better than its loss. Call it where the client may have been elsewhere.
+func (c *conn) forgetIfOutdated() {
+	s := &c.session
+	if len(s.received) == 0 {
+		return
+	}
+	table, shared := c.broker.Table().(protocol.StateChecker)
+	if shared && !table.StateIsCurrent() {
+		maps.DeleteFunc(s.received, func(_ uint16, r receipt) bool { return r.committed })
+	}
 }
 
 func (s *session) arrive(id uint16, r receipt) {
@@ -100,6 +114,7 @@ func (c *conn) saveState() error {
 
 func (c *conn) refreshState() {
 	if s := &c.session; !s.ended {
+		c.forgetIfOutdated()
 		s.changed = true
 		s.refresh.Reset(stateRefresh)
 		c.work()
@@ -193,6 +208,7 @@ func (c *conn) restore(state storedState) {
 	}
 	c.session.committed()
 	c.session.changed = false
+	c.forgetIfOutdated()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	w := &c.window

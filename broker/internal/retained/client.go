@@ -37,6 +37,7 @@ type connTable struct {
 	retained, session, will string // scopes
 	written                 uint64 // sequence number of the last write; 0 once that is committed
 	stateUnread             bool   // the client left before State could be read, so its session must stay as it is
+	stateStamp              int64  // of the session state when the connection last read or stored it
 }
 
 // Connect returns the table as a client of a virtual host uses it.
@@ -193,6 +194,7 @@ func (k *connTable) State() (state []byte) {
 	if err != nil {
 		return nil
 	}
+	k.stateStamp = x.entries.Stamp(k.own(k.session))
 	k.stateUnread = !k.retry(func() error {
 		it, _, err := x.entries.Get(k.own(k.session), steady.Now().UnixNano())
 		state = it.Value
@@ -221,7 +223,13 @@ func (k *connTable) SetState(state []byte, expires time.Time) error {
 	}
 	seq, _ := x.entries.Put(&lww.Write{Key: k.own(k.session), Value: state, Expires: nanoseconds(expires)}, steady.Now().UnixNano())
 	k.wrote(seq)
+	k.stateStamp = x.entries.Stamp(k.own(k.session))
 	return nil
+}
+
+// StateIsCurrent implements protocol.StateChecker.
+func (k *connTable) StateIsCurrent() bool {
+	return k.x.node.Single() || k.x.pullAll() && k.x.entries.Stamp(k.own(k.session)) == k.stateStamp
 }
 
 func (k *connTable) DelayWill(w *protocol.Retained, delay time.Duration) error {

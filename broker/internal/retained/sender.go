@@ -178,9 +178,25 @@ func (x *Table) send(ctx context.Context, l *sender, out *lww.Link) error {
 }
 
 // pull waits for the writes that other nodes have made and are still sending.
-func (x *Table) pull() {
-	ticket := x.entries.Pull()
+func (x *Table) pull() (ticket uint64) {
+	ticket = x.entries.Pull()
 	_ = x.awaitLinks(func(l *sender) bool { return l.pulled >= ticket || !x.served[l.node] }) // it fails only if the node stops
+	return ticket
+}
+
+// pullAll is pull, and reports whether this node has the writes of all members now. One that counts as down may still serve clients.
+func (x *Table) pullAll() bool {
+	ticket, inDoubt := x.pull(), x.entries.InDoubt()
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for n := range x.node.View().Nodes() {
+		l := x.links[n.ID]
+		answered := l != nil && l.pulled >= ticket && x.compared[n.ID]
+		if !answered && n.ID != x.node.ID() && !n.Witness {
+			return false
+		}
+	}
+	return !inDoubt
 }
 
 // awaitLinks waits until each link is done or lagging. done is called with mu held.
@@ -264,7 +280,7 @@ func (x *Table) serveLink(from cluster.Peer, conn net.Conn) {
 			return
 		}
 		if request.Covered != (lww.Mark{}) {
-			x.catchUp.end(from.ID)
+			x.noteCompared(from.ID)
 		} else if size > 0 {
 			x.catchUp.progress(from.ID)
 		}
@@ -286,8 +302,17 @@ func (x *Table) noteServed(node string, served bool) {
 		return
 	}
 	delete(x.served, node)
+	delete(x.compared, node)
 	x.catchUp.end(node)
 	x.announce()
+}
+
+// noteCompared records that a node has completed a round.
+func (x *Table) noteCompared(node string) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.compared[node] = true
+	x.catchUp.end(node)
 }
 
 // noteHandled records that a node's request is stored, and its answer to pull.

@@ -47,12 +47,13 @@ type Table struct {
 	work    sync.WaitGroup
 	catchUp tableCatchUp
 
-	mu      sync.Mutex
-	stopped bool               // guarded by mu
-	links   map[string]*sender // guarded by mu: to the live members, by ID
-	served  map[string]bool    // guarded by mu: the nodes whose links are connected to this one
-	shared  map[string]uint64  // guarded by mu: by node ID, the last lww.Table.Seq at which it had all entries
-	changed chan struct{}      // guarded by mu: closed when a link's state changes; nil if no one waits
+	mu       sync.Mutex
+	stopped  bool               // guarded by mu
+	links    map[string]*sender // guarded by mu: to the live members, by ID
+	served   map[string]bool    // guarded by mu: the nodes whose links are connected to this one
+	compared map[string]bool    // guarded by mu: those of them that have completed a round on that connection
+	shared   map[string]uint64  // guarded by mu: by node ID, the last lww.Table.Seq at which it had all entries
+	changed  chan struct{}      // guarded by mu: closed when a link's state changes; nil if no one waits
 }
 
 // Kind is the kind of an entry. The values are stored.
@@ -118,6 +119,7 @@ const (
 func Open(node *peer.Node, host Host, s *store.Store, alone bool) (x *Table, failed error) {
 	log := &tableLog{host: host, store: s}
 	x = &Table{node: node, host: host, store: s, links: map[string]*sender{}, served: map[string]bool{}, shared: map[string]uint64{}}
+	x.compared = map[string]bool{}
 	x.wills.init(x)
 	x.entries = lww.New(lww.Options{Log: log, Process: rand.Uint32(), Alone: alone, Changed: x.wills.changed})
 	if !slices.Contains(x.store.Found(), tableQueue) {

@@ -77,6 +77,30 @@ func withTables(t *testing.T, test func(t *testing.T, nodes []*fakeTable)) {
 	})
 }
 
+func TestState_IsCurrentOnlyIfAllNodesSaySo(t *testing.T) {
+	withTables(t, func(t *testing.T, nodes []*fakeTable) {
+		h := nodes[0]
+		check := func(when string, want bool) {
+			t.Helper()
+			if h.Table.(protocol.StateChecker).StateIsCurrent() != want {
+				t.Errorf("%s: want %v", when, want)
+			}
+		}
+		nodes[2].CutOff()
+		h.commit(t, h.SetState([]byte("1"), time.Time{}))
+		check("in a partition", false)
+		nodes[2].Reconnect()
+		time.Sleep(time.Minute)
+		check("after the partition", true)
+		nodes[1].commit(t, nodes[1].SetState([]byte("2"), time.Time{}))
+		check("after another node's write", false)
+		h.State()
+		check("after reading that", true)
+		nodes[2].Member.Stop()
+		check("once a node is gone", false)
+	})
+}
+
 func TestTombstone_StaysUntilAllMembersHaveIt(t *testing.T) {
 	withTables(t, func(t *testing.T, nodes []*fakeTable) {
 		const long = 3 * repairTicks * tableTick
