@@ -147,16 +147,45 @@ func (l *exchangeLink) retire(ctx context.Context, s *session, queue string, for
 	return cmp.Or(err, errAgain)
 }
 
-// deleteIfEmpty deletes an outdated queue, or leaves it to the next session. RabbitMQ answers if-empty for a quorum
-// queue by closing the connection, so the next session deletes it without.
+// deleteIfEmpty deletes an outdated queue, or leaves it to the next session. RabbitMQ refuses if-empty for a quorum
+// queue, and a delete without it could take a late message along, so that queue is left to an operator.
 func (l *exchangeLink) deleteIfEmpty(ctx context.Context, up *link.Conn, queue string) error {
-	err := l.deleteQueue(ctx, up, queue, !l.noIfEmpty)
+	err := l.deleteQueue(ctx, up, queue, true)
 	refusal, refused := errors.AsType[*amqp.Error](err)
-	l.noIfEmpty = refused && refusal.Code == amqp.CodeNotImplemented
-	if l.noIfEmpty || refusedFor(err, "not empty") {
-		return nil
+	switch {
+	case refused && refusal.Code == amqp.CodeNotImplemented:
+		l.left = append(l.left, queue)
+		l.log.Warn("the upstream refuses if-empty for an outdated queue of a federation link: it is empty and unbound, and can be deleted by hand",
+			"queue", queue)
+	case !refusedFor(err, "not empty"):
+		return err
 	}
-	return err
+	return nil
+}
+
+// chooseSource returns the queue for a session to consume: the first outdated one that is not left, or else the collector.
+func (l *exchangeLink) chooseSource(former []string, replaced string) string {
+	outdated := append(slices.Clone(former), replaced)
+	l.left = slices.DeleteFunc(l.left, func(queue string) bool { return !slices.Contains(outdated, queue) })
+	for _, queue := range outdated {
+		if queue != "" && !slices.Contains(l.left, queue) {
+			return queue
+		}
+	}
+	return l.collector
+}
+
+// checkLeft ends the session if a queue that was left has a late message, or is gone, which frees its name.
+func (l *exchangeLink) checkLeft(ctx context.Context, up *link.Conn) error {
+	for i, queue := range l.left {
+		var q amqp.QueueDeclareOk
+		err := up.Call(ctx, &amqp.QueueDeclare{Queue: queue, Passive: true}, &q)
+		if err != nil || q.MessageCount > 0 {
+			l.left = slices.Delete(l.left, i, i+1)
+			return cmp.Or(err, errAgain)
+		}
+	}
+	return nil
 }
 
 // deleteQueue deletes a queue upstream, and warns if it had messages.

@@ -1,7 +1,6 @@
 package federation
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,7 +25,7 @@ type exchangeLink struct {
 	backlog     string   // the name of the link's queue upstream, in that session
 	collector   string   // the queue that gets new messages in that session: the backlog, or its interim queue
 	plain       bool     // the next session declares a fanout, because the upstream has no x-federation-upstream
-	noIfEmpty   bool     // the upstream does not support if-empty for the outdated queue
+	left        []string // outdated queues that were empty, and stay because the upstream cannot delete them safely
 }
 
 func (l *exchangeLink) run(ctx context.Context) {
@@ -87,10 +86,7 @@ func (l *exchangeLink) session(ctx context.Context, s *session) error {
 			return err
 		}
 	}
-	source := cmp.Or(replaced, l.backlog)
-	if len(former) > 0 {
-		source = former[0]
-	}
+	source := l.chooseSource(former, replaced)
 	return l.pumpWhile(ctx, s, link.Options{Edit: l.editor(s.up), MayPublish: l.owner.Leased}, func(ctx context.Context) error {
 		if err := s.pump.Consume(ctx, source, l.consumerTag, nil); err != nil {
 			return err
@@ -128,6 +124,9 @@ func (l *exchangeLink) maintain(ctx context.Context, bound *bindings, changed <-
 			err = bound.update(ctx)
 		case <-check:
 			err = bound.renew(ctx)
+			if err == nil {
+				err = l.checkLeft(ctx, bound.s.up)
+			}
 		case <-quiet:
 			err = l.retire(ctx, bound.s, source, forwarded)
 			forwarded = l.counters.Forwarded.Load()
