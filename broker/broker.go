@@ -331,6 +331,7 @@ func (b *Broker) Stop(ctx context.Context) error {
 	inTime := context.AfterFunc(ctx, b.abandon)
 	defer time.AfterFunc(lastQuestions, b.life.endAsking).Stop()
 	b.life.readers.Wait()
+	b.table.FlushWills()
 	b.runner.Wait()
 	b.streams.reading.Drain()
 	b.peers.forwarders.drain()

@@ -115,7 +115,11 @@ func (h retainedHost) Publish(wills []*retained.Will) {
 		}
 	}
 	t.b.store.AwaitDisk() // not for space: the caller may be a client that returns
-	if !t.b.store.Extend(&t.room, t.need) {
+	extend := t.b.store.Extend
+	if t.b.life.held.halting.Load() {
+		extend = t.b.store.ExtendAtStop
+	}
+	if !extend(&t.room, t.need) {
 		for q, i := range t.localTargets {
 			of[i].Owed = append(of[i].Owed, q.id)
 		}

@@ -135,6 +135,41 @@ func TestTable_WillOfAConnectionWaitsForRoom(t *testing.T) {
 	k.bye()
 }
 
+// The disk has room only for settlements. One will waits already, and the stop itself causes the other.
+func TestTable_StopWritesTheWillsThatWaitForRoom(t *testing.T) {
+	t.Parallel()
+	fs := disk.NewMemoryFS()
+	fs.Limit(littleRoom)
+	o := Options{DataDir: "/data", FS: fs, SegmentSize: 256 << 10}
+	b := open(t, o)
+	k := dial(t, b).guest()
+	k.durable(1, "wills", nil)
+	call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: "wills", Exchange: "amq.topic", RoutingKey: "will"})
+	k.bye()
+	withWill := func(d *idClient) {
+		d.will = func() {
+			p := amqp.Publish{Exchange: []byte("amq.topic"), RoutingKey: []byte("will")}
+			p.Envelope, _ = amqp.AppendEnvelope(nil, "amq.topic", "will")
+			_ = d.ch.Publish(&p, amqp.AppendHeaderPayload(nil, 4, persistent), []byte("gone"))
+		}
+	}
+	first := connectIDClient(t, b, "first", withWill)
+	connectIDClient(t, b, "second", withWill)
+	for {
+		c, fits := b.store.Claim(1)
+		c.Release()
+		if !fits {
+			break
+		}
+		b.store.Hold(1 << 10)
+	}
+	_ = first.nc.Close()
+	eventually(t, "the connection has ended", func() bool { return len(b.connections()) == 1 })
+	wantReady(t, b, "wills", 0)
+	stop(t, b)
+	wantReady(t, open(t, o), "wills", 2)
+}
+
 // retainMany retains count messages of 100 bytes on the given number of topics, and commits them.
 func (d *device) retainMany(count, topics int) {
 	r := onTopic("", strings.Repeat("x", 100))

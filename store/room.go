@@ -39,6 +39,10 @@ func (s *Store) Claim(n int) (Claim, bool) { return s.claimIfRoom(n, n) }
 // Extend adds room for more messages to c, and reports whether they fit. It never waits for space.
 func (s *Store) Extend(c *Claim, more Need) bool { return s.extend(c, more, 0) }
 
+// ExtendAtStop is Extend for messages that a stop would lose. They may take half of the room that is kept for settlements,
+// of which few follow.
+func (s *Store) ExtendAtStop(c *Claim, more Need) bool { return s.extend(c, more, -s.o.SegmentSize/16) }
+
 // TryRoom is AwaitDisk, followed by a claim that leaves a segment for the work that frees space. It fails on a Full disk.
 // No lock may be held.
 func (s *Store) TryRoom(need Need) (c Claim, fits bool) {

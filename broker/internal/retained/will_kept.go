@@ -1,6 +1,8 @@
 package retained
 
 import (
+	"log/slog"
+
 	"amqpd/broker/internal/timer"
 	"amqpd/internal/budget"
 	"amqpd/internal/steady"
@@ -60,5 +62,39 @@ func (s *wills) publishKept(timer.NoBatch) {
 		}
 		s.kept[0] = nil
 		s.kept = s.kept[1:]
+	}
+}
+
+// FlushWills makes a last attempt to publish the kept wills, because the node stops. Its connections have ended.
+func (x *Table) FlushWills() {
+	s := &x.wills
+	s.mu.Lock()
+	none := len(s.kept) == 0
+	s.mu.Unlock()
+	if none {
+		return
+	}
+	done := make(chan struct{})
+	s.worker.Add(func(timer.NoBatch) { // so that publishKept does not run meanwhile
+		defer close(done)
+		s.flushKept()
+	})
+	<-done
+}
+
+func (s *wills) flushKept() {
+	s.mu.Lock()
+	kept := s.kept
+	s.kept, s.keptBytes = nil, 0
+	s.mu.Unlock()
+	lost := 0
+	for _, w := range kept {
+		s.x.host.Publish([]*Will{w})
+		if w.Owed != nil {
+			lost++
+		}
+	}
+	if lost > 0 {
+		s.x.node.Log().Warn("wills are lost, because the node stops and their queues cannot store them", slog.Int("wills", lost))
 	}
 }
