@@ -35,7 +35,10 @@ type mirrors struct {
 	known   map[uint64]uint64 // guarded by Broker.definitions: store number by queue ID, where the two differ; 0 means that a new one is needed
 	// incomplete has the store numbers of the streams that have lost records. Guarded by Broker.definitions.
 	incomplete map[uint64]bool
-	forked     bool // forkedKey exists; used only during the start
+	// emptied has, by store number, the next sequence number of each empty replica that the start did not load.
+	// Guarded by Broker.definitions.
+	emptied map[uint64]uint64
+	forked  bool // forkedKey exists; used only during the start
 
 	// timers runs the leaders' deadlines. It is separate from Broker.timers, whose functions may wait
 	// for replicas.
@@ -66,6 +69,7 @@ func (m *mirrors) init(b *Broker) {
 	m.repairs.Init(batchPool{b})
 	m.timers.Init(batchPool{b})
 	m.known, m.incomplete = map[uint64]uint64{}, map[uint64]bool{}
+	m.emptied = map[uint64]uint64{}
 	m.followers, m.leaders = map[uint64]*follower{}, map[string]*leaderNode{}
 	m.inSync, m.moves = map[uint64]meta.InSyncChange{}, map[uint64]meta.LeadMove{}
 	// The store never accepts a number twice, so start from the clock.
@@ -110,6 +114,8 @@ func (m *mirrors) loadNumber(key string, value []byte) error {
 		return fmt.Errorf("%w: %s", meta.ErrDecode, key)
 	}
 	m.known[id] = number
+	// The store does not know the number of a replica that has had no entry yet, and the clock may have been set back.
+	m.numbers.Store(max(m.numbers.Load(), number))
 	return nil
 }
 

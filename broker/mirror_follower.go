@@ -275,6 +275,9 @@ func (m *mirrors) recoverReplica(r *queueRef, p *recoveryProgress) {
 	c.Horizon = r.restoreCore(c.Core, p)
 	if !m.hasReplica(at) && c.Core.Since(0) == 0 && (c.Stream == nil || c.Stream.End() == 1) {
 		r.log.Store(nil)
+		if c.Core.NextSeq() > 1 {
+			m.emptied[c.Number] = c.Core.NextSeq()
+		}
 		return
 	}
 	m.add(c)

@@ -95,7 +95,9 @@ func (b *Broker) becomeFollower(r *queueRef, p *meta.Placement) {
 		if !b.mirrors.hasReplica(p) {
 			return
 		}
-		c = b.mirrors.add(b.mirrors.newCopy(r, b.mirrors.number(r.id)))
+		replica := b.mirrors.newCopy(r, b.mirrors.number(r.id))
+		replica.Core.SkipTo(b.mirrors.emptied[replica.Number]) // the store accepts no lower number, so that needs a rebuild
+		c = b.mirrors.add(replica)
 	}
 	b.mirrors.follow(c, p)
 }

@@ -7,6 +7,8 @@ import (
 	"amqpd/amqp"
 	"amqpd/cluster/meta"
 	"amqpd/mirror"
+	"amqpd/policy"
+	"amqpd/store"
 )
 
 // The leader's log has no trace of a transient message, but a mirror that was away still has it under its number.
@@ -37,6 +39,69 @@ func TestNumbers_NotReusedAfterAPolicyWasRemoved(t *testing.T) {
 	handOver(t, one, two, "q")
 	got := drainBodies(dial(t, two).guest(), "q")
 	if !slices.Equal(got, []string{"new"}) {
+		t.Errorf("the mirror has %q", got)
+	}
+}
+
+// A replica's store number that was assigned while the clock was ahead stays taken, although nothing is stored under it.
+func TestNumbers_UnusedStoreNumberIsNotAssignedAgain(t *testing.T) {
+	t.Parallel()
+	const queueID, later = 99, uint64(firstNumber | 1<<62)
+	w, dir := new(testCluster), t.TempDir()
+	b := w.open(t, "one", dir)
+	b.store.WriteDefinitions([]store.Change{mirror.NumberOf(queueID, later)})
+	stop(t, b)
+	got := w.open(t, "one", dir).mirrors.in.Number()
+	if got <= later {
+		t.Errorf("the next replica gets number %#x, and another has %#x", got, later)
+	}
+}
+
+// A node that starts outside the placement does not load an empty replica, but its store remembers how far that reached.
+func TestNumbers_EmptiedReplicaIsRebuiltForOlderEntries(t *testing.T) {
+	t.Parallel()
+	w, dir := new(testCluster), t.TempDir()
+	one, two := w.open(t, "one", t.TempDir()), w.open(t, "two", dir)
+	k := dial(t, one).guest()
+	k.durable(1, "q", nil)
+	k.confirms(1)
+	k.publish(1, "", "q", persistent, "old")
+	answers(t, k, 1)
+	put(t, one, meta.PutPolicy{Policy: meta.Policy{
+		Vhost: "/", Name: "ha", ApplyTo: "queues", Definition: policy.Definition{"ha-mode": "all", "ha-sync-mode": "manual"},
+	}})
+	eventually(t, "the mirror follows", func() bool {
+		v, _ := one.Queue("/", "q")
+		return len(v.Copies) == 1
+	})
+	id := one.vhost("/").queue("q").id
+	mirrorHas := func(messages int) {
+		t.Helper()
+		eventually(t, "the mirror is current", func() (current bool) {
+			two.mirrors.Copy(id, func(c *mirror.Copy) { current = c.Core.Ready() == messages })
+			return current
+		})
+	}
+	k.publish(1, "", "q", persistent, "new")
+	answers(t, k, 1)
+	mirrorHas(1)
+	k.get(1, "q", false)
+	k.get(1, "q", true)
+	k.bye()
+	mirrorHas(0)
+	stop(t, two)
+	put(t, one, meta.DeletePolicy{Vhost: "/", Name: "ha"})
+	eventually(t, "the queue has no mirror", func() bool {
+		p, _ := one.state.View().Placement(id)
+		return p.Target.Len() == 1
+	})
+
+	two = w.open(t, "two", dir)
+	mirrorAll(t, one)
+	inSync(t, one, "q", 2)
+	handOver(t, one, two, "q")
+	got := drainBodies(dial(t, two).guest(), "q")
+	if !slices.Equal(got, []string{"old"}) {
 		t.Errorf("the mirror has %q", got)
 	}
 }
