@@ -54,3 +54,19 @@ func TestLost_QueuesNameTheirNode(t *testing.T) {
 		}
 	})
 }
+
+// An exclusive queue that was promoted on another node would have no connection to end with.
+func TestLost_ExclusiveQueueIsNotPromoted(t *testing.T) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
+		a := apis[0]
+		_, err := w.Dial(2).QueueDeclare("own", false, false, true, false, nil)
+		w.Must(err)
+		w.CutOff(2)
+		w.Eventually("its node is down", func() bool {
+			n, _ := a.broker.Definitions().NodeNamed("amqpd@3")
+			return !n.Alive
+		})
+		a.want(400, `{"error":"bad_request","reason":"queue 'own' in vhost '/' is exclusive, and ends with its connection"}`,
+			"POST", "/api/queues/%2F/own/actions", `{"action":"force_lead","node":"amqpd@1"}`)
+	})
+}

@@ -140,6 +140,9 @@ var queueActions = []queueAction{
 		return c.s.broker.MoveLead(c.actor(), q, node)
 	}},
 	{"force_lead", true, func(c *call, q *meta.Queue, node string) error {
+		if q.Exclusive { // on another node it would have no owner, and never end
+			return badRequest("queue '%s' in vhost '%s' is exclusive, and ends with its connection", q.Name, q.Vhost)
+		}
 		if n, exists := c.view().NodeNamed(node); !exists || !n.Alive {
 			return badRequest("node '%s' is not running", node)
 		}

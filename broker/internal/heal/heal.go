@@ -50,6 +50,7 @@ func Serve(node *peer.Node, host Host) {
 // Check makes the repairs that are due. The Raft leader calls it periodically.
 func (h *Healer) Check(members []cluster.Member) {
 	h.replaceNodes(members)
+	h.expireLost()
 	for _, c := range h.node.View().ForgetLost() {
 		h.host.Apply(c)
 	}
@@ -72,6 +73,17 @@ func (h *Healer) replaceNodes(members []cluster.Member) {
 		}
 		h.node.Log().Info("node is still down: placing replacement replicas on other nodes", slog.String("node", n.Name))
 		h.host.Apply(meta.ReplaceNode{ID: m.ID})
+	}
+}
+
+// expireLost ends the exclusive and non-durable queues of each node whose name a new one has taken. The Raft leader
+// expires only its members, and a node can be replaced before that happens.
+func (h *Healer) expireLost() {
+	view := h.node.View()
+	for n := range view.Nodes() {
+		if n.Name == "" && h.node.Enabled(peer.FeatureQuickFailover) && view.HoldsTransient(n.ID, n.Process) {
+			h.host.Apply(meta.ExpireNode{ID: n.ID, Process: n.Process})
+		}
 	}
 }
 

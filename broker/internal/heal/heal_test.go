@@ -43,6 +43,27 @@ func TestHealer_ReplacesOnlyAFencedNodeThatStaysDown(t *testing.T) {
 	})
 }
 
+func TestHealer_ExpiresANodeThatHasLostItsName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := parttest.NewCluster(t, 3)
+		check := func(when string, want ...meta.Command) {
+			t.Helper()
+			var host recorder
+			New(c.Members[0].Node, &host).Check(nil)
+			if !slices.Equal(host.applied, want) {
+				t.Fatalf("%s: applied %v, want %v", when, host.applied, want)
+			}
+			c.Apply(t, want...)
+		}
+		c.Apply(t, meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: "q", Kind: "classic", Exclusive: true, Home: "2"}})
+		c.Apply(t, meta.SuspendNode{ID: "2", Process: 1})
+		check("while it may return")
+		c.Apply(t, meta.RegisterNode{ID: "new", Name: "node2", Process: 1})
+		check("once it is replaced", meta.ExpireNode{ID: "2", Process: 1})
+		check("once its queue is gone", meta.ForgetNode{ID: "2"})
+	})
+}
+
 // promoting is a host whose queues have the given ha-promote-on-failure.
 type promoting struct {
 	Host
