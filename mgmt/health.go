@@ -243,6 +243,7 @@ func (c *call) checkQueues(reason string, critical func(*meta.Queue, nodes.Copie
 	if len(slices.Collect(c.view().Nodes())) < 2 {
 		return c.healthy(m("reason", str("single node cluster")))
 	}
+	c.s.nodes.Stale() // CurrentElsewhere goes only by recent answers
 	c.s.nodes.Look(0)
 	var found []value
 	for q := range c.view().QueuesByID() {

@@ -17,6 +17,8 @@ const (
 	share        = 20
 	pause        = 50 * time.Millisecond
 	longestPause = 5 * time.Second
+	// reportLife is how long a leader's report that a replica keeps pace is believed.
+	reportLife = time.Second
 )
 
 // peer is this node's state for another node.
@@ -33,6 +35,7 @@ type peer struct {
 	asked    Want              // of the last question; guarded by mu
 	over     chan struct{}     // closed when the pending question ends; nil if there is none; guarded by mu
 	since    time.Time         // when the pending question was asked; guarded by mu
+	answered time.Time         // when the last question that got an answer was asked; guarded by mu
 	late     bool              // a Look has timed out waiting for the answer; guarded by mu
 	conn     net.Conn          // guarded by mu; nil if not connected
 	closed   bool              // guarded by mu
@@ -77,6 +80,13 @@ func (o *peer) outdate() {
 	o.due = time.Unix(0, 0)
 }
 
+// isRecent reports whether the snapshot is at most reportLife old.
+func (o *peer) isRecent() bool {
+	o.mu.RLock()
+	defer o.mu.RUnlock()
+	return time.Since(o.answered) <= reportLife
+}
+
 // question sends q and applies the answer.
 func (o *peer) question(q question) {
 	began := time.Now()
@@ -88,6 +98,7 @@ func (o *peer) question(q question) {
 	if err == nil {
 		o.apply(&got, q.Want)
 		o.late = false
+		o.answered = began
 	}
 	if o.due.IsZero() {
 		o.due = time.Now().Add(min(max(share*took, pause), longestPause))

@@ -104,7 +104,8 @@ func Syncing(v *broker.QueueView) (messages int, does bool) {
 const currentLag = 50
 
 // CurrentElsewhere counts a queue's replicas on other running nodes that are in sync or nearly so. A distant replica
-// may keep pace without being in sync for as long as nearer ones make a majority.
+// may keep pace without being in sync for as long as nearer ones make a majority. That counts only if the leader
+// has just said so: Look keeps the last answer of a slow node, which may be from before the replica fell behind.
 func (a *All) CurrentElsewhere(d *meta.Queue, copies Copies) int {
 	return len(copies.Names(func(c *Copy) bool {
 		if !c.Alive || c.Node == a.own.NodeName() {
@@ -112,6 +113,10 @@ func (a *All) CurrentElsewhere(d *meta.Queue, copies Copies) int {
 		}
 		if c.InSync {
 			return true
+		}
+		leader := a.homeOf(d)
+		if leader != nil && !leader.isRecent() {
+			return false
 		}
 		v, _ := a.Queue(d)
 		return keepsPace(&v, c.Node)
