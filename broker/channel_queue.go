@@ -415,12 +415,13 @@ func (c *conn) setArguments(q *queueRef, set amqp.Table, remove []string) error 
 // changedArguments returns the command for the arguments that differ from q's.
 func changedArguments(by *conn, q *queueRef, set amqp.Table, remove []string) (meta.SetQueueArguments, error) {
 	const id = amqp.MethodQueueDeclare
-	c, fixed := defs.ChangeArguments(q.def.Load(), q.kind, set, remove)
+	d := q.def.Load()
+	c, fixed := defs.ChangeArguments(d, q.kind, set, remove)
 	if fixed != nil {
 		return c, amqp.PreconditionFailed(id, "invalid arg '%s' for %s: it cannot be changed", fixed[0], q.resource())
 	}
 	checked := c
-	checked.Had, _ = policy.Usable(q.kind, c.Had) // a stored value that is ignored does not block a change
+	checked.Had, _ = policy.Usable(q.kind, d.DeclaredArguments()) // a mark, or a stored value that is ignored, does not block a change
 	args := checked.Changed()
 	if err := by.mayDeadLetter(id, args, q.name); err != nil {
 		return c, err

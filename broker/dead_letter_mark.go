@@ -42,15 +42,19 @@ func (q *localQueue) latestTarget() deadLetterTarget {
 
 // watchMark starts updateMark if the queue has a mark or may need one. REQUIRES mu, and that its messages are restored.
 func (q *localQueue) watchMark() {
-	if q.markWatched || q.gone || q.delays != nil || !q.durable && !q.replicated.Load() {
+	if q.markWatched || q.gone || q.delays != nil {
 		return
 	}
 	owed, _ := q.core.Owed()
 	parked, _ := q.core.Parked()
-	if owed+parked > 0 && !q.deadLetterTo.atLeastOnce || q.def.Load().OwedTo().Set {
+	if owed+parked > 0 && !q.deadLetterTo.atLeastOnce && q.outlivesLeader() || q.def.Load().OwedTo().Set {
 		q.markWatched = q.b.workers.marks.Add(q.updateMark)
 	}
 }
+
+// outlivesLeader reports whether a later leader or process may inherit the queue's messages. Another queue has a mark only
+// if its arguments were copied.
+func (q *localQueue) outlivesLeader() bool { return q.durable || q.replicated.Load() }
 
 // updateMark sets, changes or removes the mark, and repeats itself for as long as there is one.
 func (q *localQueue) updateMark(t *batch) {
@@ -62,6 +66,7 @@ func (q *localQueue) updateMark(t *batch) {
 	}
 	d := q.def.Load()
 	has := d.OwedTo()
+	q.noteRestore()
 	inherits := has.Set && !q.pastMark.Load() && q.mayInheritLetters()
 	inherited := !q.pastMark.Swap(!inherits) && has.Set
 	want := q.wantedMark(inherits)
@@ -83,17 +88,26 @@ func (q *localQueue) updateMark(t *batch) {
 	}
 }
 
+// noteRestore counts the messages that a restore may have added since the last call as inherited. REQUIRES mu.
+func (q *localQueue) noteRestore() {
+	restoring := q.b.state.View().Restoring()
+	if restoring || q.sawRestore {
+		q.restoredBefore = q.core.NextSeq()
+	}
+	q.sawRestore = restoring
+}
+
 // mayInheritLetters reports whether dead letters of an earlier leader or process may be, or become, messages of the
 // queue. REQUIRES mu.
 func (q *localQueue) mayInheritLetters() bool {
 	oldest := q.oldestEntry().Seq
-	return oldest != 0 && oldest < q.inheritedBefore || q.retirement != inService || q.b.state.View().Restoring()
+	return oldest != 0 && oldest < max(q.inheritedBefore, q.restoredBefore) || q.retirement != inService || q.sawRestore
 }
 
 // wantedMark returns the mark that the queue should have. REQUIRES mu.
 func (q *localQueue) wantedMark(inherits bool) meta.OwedTo {
 	target := q.latestTarget()
-	if !target.on || target.atLeastOnce || !inherits && !q.hasLetters() {
+	if !target.on || target.atLeastOnce || !q.outlivesLeader() || !inherits && !q.hasLetters() {
 		return meta.OwedTo{}
 	}
 	to := meta.OwedTo{Set: true, Exchange: target.exchange}

@@ -113,3 +113,82 @@ func TestMark_NeedsPermissionForItsExchange(t *testing.T) {
 		}
 	})
 }
+
+// Whoever may configure a queue needs no permission for the exchange of its policy, whether or not it is marked.
+func TestMark_DoesNotBlockAChangeOfArguments(t *testing.T) {
+	t.Parallel()
+	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
+		k.guest().durable(1, "source", nil)
+		k.publish(1, "", "source", persistent, "0")
+		sourceDepth(k)
+		holdLetters(b.queue("/", "source"), 1)
+		put(t, b, policyOf("source", true, policy.Definition{"max-length": int64(0)}))
+		synctest.Wait()
+		put(t, b, meta.PutPermission{Permission: meta.Permission{User: "guest", Vhost: "/", Configure: ".*", Write: "^source$", Read: ".*"}})
+		err := operator(t, b).SetQueueArguments("source", fields("x-message-ttl", 1000), nil)
+		marked := b.queue("/", "source").def.Load().OwedTo().Set
+		if err != nil || !marked {
+			t.Errorf("marked %t: %v", marked, err)
+		}
+	})
+}
+
+// An import or a federation link may copy a mark to a queue that would never get one itself.
+func TestMark_LeavesATransientQueue(t *testing.T) {
+	t.Parallel()
+	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
+		k.guest().durable(1, "work", nil)
+		put(t, b, markedSource(b, false))
+		time.Sleep(time.Minute)
+		put(t, b, policyOf("source", false, policy.Definition{"max-length": int64(0)}))
+		k.publish(1, "", "source", persistent, "0")
+		sourceDepth(k)
+		takeNumbered(k, "work", 0, true)
+	})
+}
+
+// markedSource returns the command with which an import creates a queue that is marked for "work".
+func markedSource(b *Broker, durable bool) meta.PutQueue {
+	q := meta.Queue{Vhost: "/", Name: "source", Kind: "classic", Durable: durable, Home: b.store.Node()}
+	q.Arguments = q.SetOwedTo(meta.OwedTo{Set: true, HasKey: true, Key: "work"}).Changed()
+	return meta.PutQueue{Queue: q}
+}
+
+// The messages of a backup are inherited too, although their numbers are new. Their limit may outlast the restore.
+func TestMark_LastsAsLongAsRestoredMessages(t *testing.T) {
+	t.Parallel()
+	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
+		k.guest().durable(1, "work", nil)
+		put(t, b, meta.RecordRestoring(true))
+		put(t, b, markedSource(b, true))
+		synctest.Wait()
+		for i := range 10 {
+			k.publish(1, "", "source", persistent, fmt.Sprint(i))
+		}
+		sourceDepth(k)
+		put(t, b, meta.RecordRestoring(false))
+		time.Sleep(time.Minute)
+		put(t, b, policyOf("source", false, policy.Definition{"max-length": int64(0)}))
+		time.Sleep(time.Minute)
+		k.publish(1, "", "source", persistent, "later")
+		sourceDepth(k)
+		takeNumbered(k, "work", 10, true)
+	})
+}
+
+// A node that ends a queue without its leader must retire it for the mark, even if it has led the queue itself.
+func TestMark_CountsOnAFormerLeader(t *testing.T) {
+	t.Parallel()
+	nodes := filledQueue(t, 100, nil)
+	b := nodes[0]
+	holdLetters(b.queue("/", "q"), 1)
+	put(t, b, policyOf("q", true, policy.Definition{"ha-mode": "all", "max-length": int64(10)}))
+	eventually(t, "the queue is marked", func() bool { return b.queue("/", "q").def.Load().OwedTo().Set })
+	put(t, b, policyOf("q", false, policy.Definition{"ha-mode": "all"}))
+	handOver(t, b, nodes[1], "q")
+	r := b.vhost("/").queue("q")
+	eventually(t, "the leader is deposed", func() bool { return r.here() == nil })
+	if !r.mayOwe() {
+		t.Errorf("the former leader would delete the queue with the arguments %v", r.def.Load().Arguments)
+	}
+}

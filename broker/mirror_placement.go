@@ -114,7 +114,6 @@ func (b *Broker) becomeLeader(t *batch, r *queueRef) {
 	}
 	delete(b.mirrors.incomplete, core.ID()) // the other replicas follow this one now
 	core.ResetCounts()                      // those of an earlier term would look like a burst of traffic
-	r.pastMark.Store(false)
 	f := r.policies.Load()
 	q := newLocalQueue(r, core)
 	q.receipts = receipts
@@ -194,6 +193,7 @@ func (q *localQueue) depose(t *batch) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.gone, q.moved = true, true
+	q.pastMark.Store(false) // the next leader may inherit dead letters
 	q.local.Store(nil)
 	horizon := q.core.Delivered()
 	if q.leader != nil {

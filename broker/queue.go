@@ -168,6 +168,7 @@ type localQueue struct {
 	awaitsForwarded bool     // guarded by mu: older publishes are still in a forwarder
 	syncWatched     bool     // guarded by mu: it is listed in Broker.syncWatch
 	markWatched     bool     // guarded by mu: a call of updateMark will follow
+	sawRestore      bool     // guarded by mu: a restore was unfinished at the last call of updateMark
 	dying           bool     // guarded by mu: expired and scheduled for deletion
 
 	retirement    retirement // guarded by mu
@@ -181,6 +182,7 @@ type localQueue struct {
 	handoverTo      uint8               // guarded by mu: see postponeHandover
 	deliveredBefore uint64              // earlier entries may have been delivered by a previous leader
 	inheritedBefore uint64              // earlier entries come from a previous leader or an earlier run
+	restoredBefore  uint64              // guarded by mu: earlier entries may come from a backup; see noteRestore
 	resentBefore    uint64              // guarded by mu: no later entry has arrived as a possible duplicate
 	leaderArmed     int64               // guarded by mu: when leaderTimer is due in unix ms, or 0
 	leaderTimer     timer.Timer[*batch] // next deadline of leader
