@@ -42,7 +42,7 @@ func (l *queueLink) session(ctx context.Context, s *session) error {
 		return errQueueDeleted
 	}
 	if err := ensure(ctx, s.up, &amqp.QueueDeclare{Queue: l.remote, Passive: true},
-		&amqp.QueueDeclare{Queue: l.remote, Durable: q.Durable, AutoDelete: q.AutoDelete, Arguments: q.Arguments}); err != nil {
+		&amqp.QueueDeclare{Queue: l.remote, Durable: q.Durable, AutoDelete: q.AutoDelete, Arguments: q.DeclaredArguments()}); err != nil {
 		return err
 	}
 	v := &valve{l: l, s: s, held: make(chan struct{}, 1)}

@@ -164,3 +164,17 @@ func TestQueue_GivesBackWhatNoConsumerWants(t *testing.T) {
 	}
 	must.Await(t, func() (bool, any) { q := inspect(t, far, "q"); return q.Consumers == 0 && q.Messages == 100, q })
 }
+
+// The link declares a missing upstream queue with the local one's arguments, but not with its state.
+func TestQueue_UpstreamDoesNotInheritAPause(t *testing.T) {
+	t.Parallel()
+	up, down := start(t, "up"), start(t, "down")
+	local := down.subscribe("q", "k", nil)
+	down.Ask("PUT", "/api/queues/%2F/q/pause", "")
+	down.upstream("u", up.uri(), "")
+	down.federate("^q$")
+	down.running(1)
+	down.Ask("PUT", "/api/queues/%2F/q/resume", "")
+	publish(t, up.Channel(), "", "q", "")
+	receive(t, consume(t, local, 1))
+}
