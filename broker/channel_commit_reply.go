@@ -9,9 +9,6 @@ func (x *commit) leaveReply() bool {
 	if tx.ofCodec || unfinished || c.b.store.Durable() >= lsn {
 		return false
 	}
-	if len(c.channels) == 1 && len(tx.messages) > 0 && !x.t.dirty.Empty() {
-		return false // its deliveries would delay its sync, and nothing shares their write; see batch.awaitDurable
-	}
 	left := c.tasks.Leave((*commitReply)(tx.ch))
 	if left {
 		c.out.Mu.Lock()

@@ -27,7 +27,6 @@ func (t *batch) waitForRoom(reason string, wait func(wanted func() bool)) bool {
 	c.noteBlocked(true)
 	c.notifyBlocked(reason)
 	c.tasks.Launch()
-	c.tasks.Flush()
 	for b := t; b != nil; b = b.outer {
 		b.flushDirty()
 	}

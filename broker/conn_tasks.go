@@ -152,17 +152,26 @@ func (c *conn) waitApart(work func(t *batch)) {
 	})
 }
 
-// awaitDurable is Broker.awaitDurable for a client's method. Writing its deliveries would delay the sync, so they usually
-// wait too.
+// awaitDurable is Broker.awaitDurable for a client's method.
 func (t *batch) awaitDurable(lsn store.LSN) {
-	if t.b.store.Durable() >= lsn || t.owner == nil || !t.owner.tasks.InTask() {
-		t.b.awaitDurable(lsn)
-		return
+	if t.b.store.Durable() < lsn {
+		t.expect(&syncRequest{store: t.b.store, lsn: lsn})
 	}
-	t.leaveTask()
-	t.owner.tasks.SuspendUntil(func(end func()) { t.b.store.Notify(lsn, end) }, func() { t.flushDirty() })
-	t.reenterTask()
 }
+
+// syncRequest is a wait for this node's disk. It implements task.Request.
+type syncRequest struct {
+	store  *store.Store
+	lsn    store.LSN
+	synced task.Signal
+}
+
+func (r *syncRequest) Send() *task.Signal {
+	r.store.Notify(r.lsn, r.synced.Fire)
+	return &r.synced
+}
+
+func (r *syncRequest) Await() { r.store.Wait(r.lsn) }
 
 // waitFor waits until done is closed, and returns false if the timeout comes first.
 func (t *batch) waitFor(done <-chan struct{}, timeout time.Duration) (closed bool) {

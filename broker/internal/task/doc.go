@@ -1,8 +1,8 @@
 // Package task lets the channels of one connection wait independently, although one reader serves them all.
 //
 // A task is a method of a channel that runs as a coroutine of the reader. Where it would block, it calls Suspend: a
-// goroutine does the waiting, the reader goes on, and the channel's later frames are held. SuspendUntil needs no goroutine,
-// and Expect only for a long wait. A task that would wait only to send its reply can Leave that to another goroutine.
+// goroutine does the waiting, the reader goes on, and the channel's later frames are held. Expect needs a goroutine
+// only for a long wait. A task that would wait only to send its reply can Leave that to another goroutine.
 //
 //	reader     Start ─┐        ┌─ other channels ─ posted ─┐       ┌─ Replay
 //	task              └─ work ─┤                     ▲     └─ rest ┘

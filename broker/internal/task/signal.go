@@ -9,7 +9,7 @@ import (
 // signalTimeout is the longest that Expect relies on a Signal alone, and so the most by which a wait notices a failure late.
 const signalTimeout = 50 * time.Millisecond
 
-// Request is a request to another node that is usually answered soon.
+// Request is a request to the disk or another node that is usually answered soon.
 type Request interface {
 	// Send starts the request and returns the Signal of its answer. It must not block.
 	Send() *Signal

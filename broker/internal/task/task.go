@@ -45,7 +45,6 @@ type Scheduler struct {
 	tails      map[uint16]Tail  // of channels without a line
 	ready      []uint16         // channels with held frames whose tasks have ended
 	unlaunched []*task          // suspended tasks whose waits have not begun
-	unflushed  *wait            // the launched wait whose flush has not run, or nil
 	held       int              // bytes
 	due        bool             // a task that had waited has ended since the last Replay
 	err        error            // of the first such task that failed
@@ -93,16 +92,15 @@ func keepStack() {
 	}
 }
 
-// wait is one call of Suspend, SuspendUntil or Expect. It is never reused, because ended may still list it.
+// wait is one call of Suspend or Expect. It is never reused, because ended may still list it.
 type wait struct {
 	task          *task
-	block, cancel func()           // of Suspend
-	begin         func(end func()) // of SuspendUntil
-	flush         func()           // of SuspendUntil and Expect
-	request       Request          // of Expect, like the next two
-	claimed       atomic.Bool      // by its Signal or by a goroutine, whichever ends it
-	late          bool             // that was the goroutine
-	over          sync.WaitGroup   // done when the wait has ended
+	block, cancel func()         // of Suspend
+	request       Request        // of Expect, like the next three
+	flush         func()         // writes the task's output
+	claimed       atomic.Bool    // by its Signal or by a goroutine, whichever ends it
+	late          bool           // that was the goroutine
+	over          sync.WaitGroup // done when the wait has ended
 }
 
 func (t *task) newWait() *wait {
@@ -152,9 +150,6 @@ func (s *Scheduler) resume(w *wait) {
 	if t.wait != w {
 		return
 	}
-	if s.unflushed == w {
-		s.unflushed = nil
-	}
 	s.step(t)
 	if t.wait == nil {
 		s.due, s.err = true, cmp.Or(s.err, t.err)
@@ -179,29 +174,6 @@ func (s *Scheduler) Suspend(block, cancel func()) {
 	block()
 }
 
-// SuspendUntil is Suspend for an event that calls back, which saves a goroutine switch. The reader calls begin, which
-// must not block, and any goroutine then calls end once. flush writes the task's output. It runs only if another such wait
-// begins meanwhile, or the reader calls Flush.
-func (s *Scheduler) SuspendUntil(begin func(end func()), flush func()) {
-	w := s.current.newWait()
-	if !s.closed {
-		w.begin, w.flush = begin, flush
-		s.current.yield(w)
-		return
-	}
-	begin(w.over.Done)
-	w.over.Wait()
-}
-
-// Flush writes the output that SuspendUntil has left. A reader calls it before it blocks without resuming tasks.
-func (s *Scheduler) Flush() {
-	w := s.unflushed
-	s.unflushed = nil
-	if w != nil {
-		w.flush()
-	}
-}
-
 // Launch begins the waits of the tasks that were suspended since the last call. They share a sync or a write. The reader
 // calls it before it blocks for long.
 func (s *Scheduler) Launch() {
@@ -209,13 +181,6 @@ func (s *Scheduler) Launch() {
 		w, others := t.wait, len(s.lines) > 1
 		if w.request != nil {
 			s.send(w)
-			s.Flush()
-			continue
-		}
-		if w.begin != nil {
-			w.begin(func() { s.end(w, false) })
-			s.Flush()
-			s.unflushed = w
 			continue
 		}
 		s.Pool.run(func() {

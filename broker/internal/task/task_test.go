@@ -126,30 +126,6 @@ func TestTaskEndsAfterTheJoinedOneHasClosed(t *testing.T) {
 	}
 }
 
-func TestSuspendUntil(t *testing.T) {
-	for name, begin := range map[string]func(end func()){
-		"at once": func(end func()) { end() },
-		"later":   func(end func()) { go end() },
-	} {
-		t.Run(name, func(t *testing.T) {
-			r := newReader()
-			work := func() error {
-				r.SuspendUntil(begin, func() { t.Error("a lone task was flushed") })
-				r.log = append(r.log, "called")
-				return nil
-			}
-			_ = r.Start(1, work)
-			r.read(t, 1, "a")
-			r.read(t, 2, "other")
-			r.endsWith(t, "other called a")
-			_ = r.Start(1, work)
-			r.Close()
-			_ = r.Start(1, work)
-			r.endsWith(t, "other called a called called")
-		})
-	}
-}
-
 // request is a Request made of functions.
 type request struct {
 	signal      *Signal
