@@ -12,6 +12,22 @@ import (
 	"amqpd/store"
 )
 
+func TestCommitGroup_BlocksOthersOnlyFromItsFirstRecord(t *testing.T) {
+	t.Parallel()
+	s := open(t, Options{}).store
+	group := &commitGroup{store: s}
+	group.Update(1, nil, nil)
+	if group.group != nil {
+		t.Fatal("the group has begun without a record")
+	}
+	before := s.End()
+	pos := group.PutDurable(nil, nil, []byte("body"))
+	if group.group == nil || group.end() <= before {
+		t.Error("the record is not in the group")
+	}
+	s.ReleaseAll([]store.Pos{pos})
+}
+
 // A commit of several segments leaves little ahead of another publisher, and a power cut at any sync leaves all of it or nothing.
 func TestLargeCommit_TakesTurnsAndStaysAtomic(t *testing.T) {
 	t.Parallel()

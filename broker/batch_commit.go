@@ -29,7 +29,7 @@ func (t *batch) commit(inputs []txGroup) (lsn store.LSN, settled bool, refusal e
 	if err := t.check(inputs); err != nil || len(queues) == 0 {
 		return 0, err == nil, err
 	}
-	group := t.b.store.Begin()
+	group := &commitGroup{store: t.b.store}
 	t.log, t.checked = group, true
 	for _, chain := range t.touched {
 		chain.q.publishLocked(t, chain.first)
@@ -40,7 +40,7 @@ func (t *batch) commit(inputs []txGroup) (lsn store.LSN, settled bool, refusal e
 		t.settleInputs(inputs)
 	}
 	t.log, t.checked = t.b.store, false
-	return group.End(), settled, nil
+	return group.end(), settled, nil
 }
 
 // settleInputs settles the local inputs of a commit. If more than a step of them become dead letters, it leaves those to
