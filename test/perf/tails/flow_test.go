@@ -27,8 +27,14 @@ const flowAddress = "TAILS_FLOW_TO"
 // interval is the time between two messages of the flow.
 const interval = time.Millisecond
 
-// startFlow starts publishing to amq.fanout and consuming the queue "steady". stop returns the sorted delays.
-func startFlow(t *testing.T, address string) (stop func() []time.Duration) {
+// outcome is what the flow has seen.
+type outcome struct {
+	Delays []time.Duration
+	Nacks  int
+}
+
+// startFlow starts publishing to amq.fanout and consuming the queue "steady". stop returns the delays sorted.
+func startFlow(t *testing.T, address string) (stop func() outcome) {
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
 	cmd.Env, cmd.Stderr, cmd.SysProcAttr = append(os.Environ(), flowAddress+"="+address), os.Stderr, system.Child()
 	in, err := cmd.StdinPipe()
@@ -39,16 +45,16 @@ func startFlow(t *testing.T, address string) (stop func() []time.Duration) {
 	out := bufio.NewReader(pipe)
 	_, err = out.ReadString('\n')
 	must.OK(t, err)
-	return func() (delays []time.Duration) {
+	return func() (seen outcome) {
 		must.OK(t, in.Close())
-		must.OK(t, json.NewDecoder(out).Decode(&delays))
+		must.OK(t, json.NewDecoder(out).Decode(&seen))
 		must.OK(t, cmd.Wait())
-		slices.Sort(delays)
-		return delays
+		slices.Sort(seen.Delays)
+		return seen
 	}
 }
 
-// runFlow publishes until its input ends. A delay runs from when a message was due until it is both confirmed and
+// runFlow publishes until its input ends. A delay runs from when a message was due until it is both answered and
 // delivered, so a stall counts against every message that it has held back.
 func runFlow(address string) error {
 	debug.SetGCPercent(-1)
@@ -66,22 +72,25 @@ func runFlow(address string) error {
 		return err
 	}
 	began := time.Now()
-	var delays []time.Duration
+	var seen outcome
 	for confirm := range publishSteadily(publisher, began) {
-		if confirm == nil || !confirm.Wait() {
-			return errors.New("a message of the steady flow is not confirmed")
+		if confirm == nil {
+			return errors.New("a publish of the steady flow has failed")
+		}
+		if !confirm.Wait() {
+			seen.Nacks++
 		}
 		d := <-deliveries
-		delays = append(delays, time.Since(began)-time.Duration(len(delays))*interval)
+		seen.Delays = append(seen.Delays, time.Since(began)-time.Duration(len(seen.Delays))*interval)
 		err = d.Ack(false)
 		if err != nil {
 			return err
 		}
-		if len(delays) == 1 {
+		if len(seen.Delays) == 1 {
 			fmt.Println("running")
 		}
 	}
-	return json.NewEncoder(os.Stdout).Encode(delays)
+	return json.NewEncoder(os.Stdout).Encode(seen)
 }
 
 // publishSteadily sends nil for a publish that fails.

@@ -38,7 +38,12 @@ type trial struct {
 
 func TestTails(t *testing.T) {
 	for _, d := range disturbances {
-		t.Run(d.name+"/amqpd", func(t *testing.T) { startAmqpd(t, d.nodes).measure(d.prepare) })
+		t.Run(d.name+"/amqpd", func(t *testing.T) {
+			nacks := startAmqpd(t, d.nodes).measure(d.prepare)
+			if nacks > 0 {
+				t.Errorf("%d messages of the steady flow were nacked", nacks)
+			}
+		})
 		if d.nodes == 1 && os.Getenv("TAILS_RABBITMQ") != "" {
 			t.Run(d.name+"/RabbitMQ", func(t *testing.T) { startRabbitMQ(t).measure(d.prepare) })
 		}
@@ -77,7 +82,8 @@ func startRabbitMQ(t *testing.T) *trial {
 	return x
 }
 
-func (x *trial) measure(prepare func(*trial) func()) {
+// measure logs the figures of one disturbance, and returns how many messages of the flow were nacked.
+func (x *trial) measure(prepare func(*trial) func()) (nacks int) {
 	n := x.nodes[0]
 	x.ch = n.Channel()
 	x.declare("steady", amqp.Table{})
@@ -89,14 +95,16 @@ func (x *trial) measure(prepare func(*trial) func()) {
 	disturb()
 	took := time.Since(began)
 	time.Sleep(time.Duration(min(x.scaled(2000), 2000)) * time.Millisecond) // for the work that follows the reply
-	delays := stop()
-	percentile := func(p int) float64 { return delays[(len(delays)-1)*p/100].Seconds() * 1000 }
-	x.Logf("p50 %.1f ms, p99 %.0f ms, max %.0f ms; peak %d MB; took %.1f s", percentile(50), percentile(99), percentile(100), n.Peak()/1e6, took.Seconds())
+	seen := stop()
+	percentile := func(p int) float64 { return seen.Delays[(len(seen.Delays)-1)*p/100].Seconds() * 1000 }
+	x.Logf("p50 %.1f ms, p99 %.0f ms, max %.0f ms; %d nacks; peak %d MB; took %.1f s",
+		percentile(50), percentile(99), percentile(100), seen.Nacks, n.Peak()/1e6, took.Seconds())
 	for _, n := range x.nodes {
 		if strings.Contains(n.Log(), "a node of the cluster is down") {
 			x.Error("a node was declared down")
 		}
 	}
+	return seen.Nacks
 }
 
 func (x *trial) scaled(n int) int { return n * int(node.Setting(x, "TAILS_PERCENT", 1)) / 100 }
