@@ -16,8 +16,8 @@ import (
 //
 // At-least-once dead letters get no mark, because removing their exchange is meant to discard them.
 
-// markPause is the time between two checks of a mark, in milliseconds. It limits the changes of definitions that a queue
-// causes whose backlog comes and goes.
+// markPause is the time between two checks of a mark, in milliseconds. A mark is set at once and removed only by a check,
+// which limits the changes of definitions that a queue causes whose backlog comes and goes.
 const markPause = 5000
 
 // settingsWith is Broker.settingsOf, with the marked exchange if that applies.
@@ -70,8 +70,7 @@ func (q *localQueue) updateMark(t *batch) {
 	inherits := has.Set && !q.pastMark.Load() && q.mayInheritLetters()
 	inherited := !q.pastMark.Swap(!inherits) && has.Set
 	want := q.wantedMark(inherits)
-	again := has.Set || want.Set
-	q.markWatched = again
+	q.markWatched = has.Set || want.Set
 	q.mu.Unlock()
 	if inherited && !inherits {
 		q.configure(t)
@@ -83,8 +82,14 @@ func (q *localQueue) updateMark(t *batch) {
 		_, _ = b.definitions.agreement.propose(proposal{who: nodeActor, command: d.SetOwedTo(want), internal: true}) // the next check repeats it
 	}
 	b.postponed.take(t)
-	if again {
+	switch {
+	case want.Set || has.Set && q.def.Load().OwedTo().Set:
 		b.timers.Set(new(timer.New(func(*batch) { b.workers.marks.Add(q.updateMark) })), b.clock()+markPause)
+	case has.Set: // it is removed, and the next backlog may have begun meanwhile
+		q.mu.Lock()
+		q.markWatched = false
+		q.watchMark()
+		q.mu.Unlock()
 	}
 }
 

@@ -69,6 +69,28 @@ func TestMark_LastsAsLongAsInheritedMessages(t *testing.T) {
 	}
 }
 
+func TestMark_FollowsItsRemovalAtOnce(t *testing.T) {
+	t.Parallel()
+	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
+		put(t, b, policyOf("source", true, policy.Definition{"message-ttl": int64(1)}))
+		k.guest().durable(1, "source", nil)
+		k.durable(1, "work", nil)
+		q := b.queue("/", "source")
+		for round := range 2 {
+			holdLetters(q, 1)
+			k.publish(1, "", "source", persistent, "m")
+			time.Sleep(time.Second)
+			if !q.def.Load().OwedTo().Set {
+				t.Fatalf("backlog %d has no mark", round+1)
+			}
+			holdLetters(q, -1)
+			for q.def.Load().OwedTo().Set {
+				time.Sleep(100 * time.Millisecond)
+			}
+		}
+	})
+}
+
 func TestMark_KeepsExpiredMessagesThroughARestart(t *testing.T) {
 	t.Parallel()
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
