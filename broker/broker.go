@@ -332,6 +332,7 @@ func (b *Broker) Stop(ctx context.Context) error {
 	defer time.AfterFunc(lastQuestions, b.life.endAsking).Stop()
 	b.life.readers.Wait()
 	b.table.FlushWills()
+	b.table.Depart()
 	b.runner.Wait()
 	b.streams.reading.Drain()
 	b.peers.forwarders.drain()

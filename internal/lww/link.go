@@ -15,6 +15,7 @@ type Request struct {
 	Members uint64   // hash of the members that the sender knows
 	Pull    Mark     // asks the peer to say when it has sent all its writes so far
 	Pulled  Mark     // says so for the peer's Pull
+	Last    bool     // the sender has called Depart; with Records, the peer has all its writes
 }
 
 // Mark is a point in the history of one process's table. The zero value is none.
@@ -86,12 +87,25 @@ func (t *Table) Pull() (ticket uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.pulls++
+	t.wakeLinks()
+	return t.pulls
+}
+
+// Depart promises that no client writes to this table any more. Each link says so once it has sent everything; see Request.Last.
+func (t *Table) Depart() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.departed = true
+	t.wakeLinks()
+}
+
+// wakeLinks REQUIRES mu.
+func (t *Table) wakeLinks() {
 	for _, p := range t.peers {
 		if p.link != nil {
 			p.link.wake()
 		}
 	}
-	return t.pulls
 }
 
 // Pulled returns the latest ticket of Pull that a handled request answers, or 0.
@@ -120,6 +134,9 @@ type Link struct {
 	lacking  []Key   // what that round has yet to send
 	told     [3]Mark // Echo, Pull and Pulled of the last request
 	compares bool    // the last request began a round
+
+	departs  bool // the table had departed when the writes in sending were taken
+	toldLast bool // Request.Last of the previous request
 }
 
 // Link returns a new link to a member, in place of any earlier one. wake is called under the table's lock
@@ -177,11 +194,13 @@ func (l *Link) Next() (r *Request, err error) {
 	if len(l.sending) == 0 {
 		r.Pulled = l.asked
 	}
+	r.Last = l.departs && len(l.sending) == 0 && r.Sums == nil && len(l.lacking) == 0
 	marks := [...]Mark{r.Echo, r.Pull, r.Pulled}
-	if r.Records == nil && r.Sums == nil && r.Covered == (Mark{}) && marks == l.told && l.acked == l.upTo {
+	if r.Records == nil && r.Sums == nil && r.Covered == (Mark{}) && marks == l.told && r.Last == l.toldLast && l.acked == l.upTo {
 		return nil, nil
 	}
 	l.told, l.compares = marks, r.Sums != nil
+	l.toldLast = r.Last
 	return r, nil
 }
 
@@ -195,6 +214,9 @@ func (l *Link) begin() (r *Request, written map[Key]struct{}) {
 		if r.Echo = p.covered; len(l.sending) == 0 {
 			l.asked = p.pull
 		}
+	}
+	if len(l.sending) == 0 {
+		l.departs = t.departed
 	}
 	if len(l.sending) == 0 && l.written != nil {
 		written, l.written, l.upTo = l.written, nil, t.seq

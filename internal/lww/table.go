@@ -52,14 +52,15 @@ type Table struct {
 	probe   entry            // scratch for lookups
 	head    []byte           // scratch for records
 
-	peers   map[string]*peer // the other members, by ID
-	members uint64           // hash of the IDs of all members; 0 until SetMembers
-	pulls   uint64           // number of calls of Pull
-	stable  uint64           // tombstones up to this sequence number are stable
-	aging   [linger]uint64   // stable at the latest sweeps, oldest first
-	swept   uint64           // no tombstone is left up to this sequence number
-	buried  uint64           // sequence number of the latest tombstone
-	doubt   doubt
+	peers    map[string]*peer // the other members, by ID
+	members  uint64           // hash of the IDs of all members; 0 until SetMembers
+	pulls    uint64           // number of calls of Pull
+	departed bool             // see Depart
+	stable   uint64           // tombstones up to this sequence number are stable
+	aging    [linger]uint64   // stable at the latest sweeps, oldest first
+	swept    uint64           // no tombstone is left up to this sequence number
+	buried   uint64           // sequence number of the latest tombstone
+	doubt    doubt
 }
 
 // scope holds the entries that share a Key.Scope. It exists while it has any.

@@ -44,6 +44,7 @@ type sender struct {
 	pulled  uint64 // guarded by Table.mu: the last ticket of lww.Table.Pull that it has answered
 	lagging bool   // guarded by Table.mu: commits do not wait for the node
 	covered bool   // guarded by Table.mu: a round has ended on the current connection
+	told    bool   // guarded by Table.mu: the node has answered a request with lww.Request.Last
 }
 
 func (l *sender) signal() {
@@ -169,6 +170,7 @@ func (x *Table) send(ctx context.Context, l *sender, out *lww.Link) error {
 		x.mu.Lock()
 		l.covered = l.covered || request.Covered != (lww.Mark{})
 		l.acked = max(l.acked, acked)
+		l.told = l.told || request.Last
 		// A commit may have to wait for two requests.
 		l.lagging = l.lagging && (out.Behind() || time.Since(began) > maxLag/4)
 		x.noteShared()
@@ -184,7 +186,8 @@ func (x *Table) pull() (ticket uint64) {
 	return ticket
 }
 
-// pullAll is pull, and reports whether this node has the writes of all members now. One that counts as down may still serve clients.
+// pullAll is pull, and reports whether this node has the writes of all members now. One that counts as down may still serve
+// clients, unless it has departed.
 func (x *Table) pullAll() bool {
 	ticket, inDoubt := x.pull(), x.entries.InDoubt()
 	x.mu.Lock()
@@ -192,11 +195,20 @@ func (x *Table) pullAll() bool {
 	for n := range x.node.View().Nodes() {
 		l := x.links[n.ID]
 		answered := l != nil && l.pulled >= ticket && x.compared[n.ID]
-		if !answered && n.ID != x.node.ID() && !n.Witness {
+		process, departed := x.departed[n.ID]
+		settled := answered || (departed && process == n.Process)
+		if !settled && n.ID != x.node.ID() && !n.Witness {
 			return false
 		}
 	}
 	return !inDoubt
+}
+
+// Depart tells the other nodes that they have all writes of this one, so that they trust their session states while it is
+// down. The node stops, and its connections have ended.
+func (x *Table) Depart() {
+	x.entries.Depart()
+	_ = x.awaitLinks(func(l *sender) bool { return l.told }) // a node that is not told stays in doubt
 }
 
 // awaitLinks waits until each link is done or lagging. done is called with mu held.
@@ -284,6 +296,9 @@ func (x *Table) serveLink(from cluster.Peer, conn net.Conn) {
 		} else if size > 0 {
 			x.catchUp.progress(from.ID)
 		}
+		if request.Last {
+			x.noteDeparted(from)
+		}
 		x.noteHandled(from.ID, x.entries.Pulled(&request))
 		if replies.Encode(reply) != nil {
 			return
@@ -313,6 +328,13 @@ func (x *Table) noteCompared(node string) {
 	defer x.mu.Unlock()
 	x.compared[node] = true
 	x.catchUp.end(node)
+}
+
+// noteDeparted records that a process has called Depart.
+func (x *Table) noteDeparted(from cluster.Peer) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.departed[from.ID] = from.Process
 }
 
 // noteHandled records that a node's request is stored, and its answer to pull.

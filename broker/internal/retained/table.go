@@ -52,6 +52,7 @@ type Table struct {
 	links    map[string]*sender // guarded by mu: to the live members, by ID
 	served   map[string]bool    // guarded by mu: the nodes whose links are connected to this one
 	compared map[string]bool    // guarded by mu: those of them that have completed a round on that connection
+	departed map[string]uint64  // guarded by mu: by node ID, the last process that has called Depart
 	shared   map[string]uint64  // guarded by mu: by node ID, the last lww.Table.Seq at which it had all entries
 	changed  chan struct{}      // guarded by mu: closed when a link's state changes; nil if no one waits
 }
@@ -120,6 +121,7 @@ func Open(node *peer.Node, host Host, s *store.Store, alone bool) (x *Table, fai
 	log := &tableLog{host: host, store: s}
 	x = &Table{node: node, host: host, store: s, links: map[string]*sender{}, served: map[string]bool{}, shared: map[string]uint64{}}
 	x.compared = map[string]bool{}
+	x.departed = map[string]uint64{}
 	x.wills.init(x)
 	x.entries = lww.New(lww.Options{Log: log, Process: rand.Uint32(), Alone: alone, Changed: x.wills.changed})
 	if !slices.Contains(x.store.Found(), tableQueue) {
