@@ -308,8 +308,10 @@ func postNodeAction(c *call) error {
 	case move && action != "drain":
 		return badRequest("move_queues needs the action drain")
 	}
-	if command.Leaving && cluster.Lacking(c.s.broker.Cluster().Members(), meta.FeatureStandIns) == nil {
-		return c.done(c.apply(meta.LeaveNode{ID: n.ID}))
+	if command.Leaving {
+		members := c.s.broker.Cluster().Members()
+		enabled := func(feature string) bool { return cluster.Lacking(members, feature) == nil }
+		return c.done(c.apply(meta.Leave(n.ID, enabled)))
 	}
 	command.ID = n.ID
 	if err = c.apply(command); err == nil && move {

@@ -84,6 +84,7 @@ var commands = [...]Command{
 	57: RegisterOutdated{},
 	58: LeaveNode{},
 	59: EndQueues{},
+	60: LeaveKeepingMin{},
 }
 
 var commandKinds = func() map[reflect.Type]byte {

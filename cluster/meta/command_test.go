@@ -65,6 +65,7 @@ var samples = []Command{
 	ReplaceNode{"i"},
 	DrainNode{"i", true, true},
 	LeaveNode{"i"},
+	LeaveKeepingMin{"i"},
 	ForgetNode{"i", true},
 	SetInSync{[]InSyncChange{{Queue: 300, Epoch: 301, Version: 302, InSync: Nodes(1, 9), Added: 303}}},
 	MoveLead{[]LeadMove{{Queue: 300, Epoch: 301, Version: 302, To: 2}}},

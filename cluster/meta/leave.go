@@ -1,12 +1,19 @@
 package meta
 
-import "slices"
+import (
+	"slices"
+
+	"amqpd/policy"
+)
 
 // A leaving node's replicas move to other nodes. Where too few of those stay, the node stands in: it keeps its replica
 // in Target until it is removed. However many nodes are told to leave, only a removal lowers a queue's number of replicas.
 
-// FeatureStandIns is the feature that all members must have before LeaveNode is proposed.
-const FeatureStandIns = "stand-ins"
+// The features that all members must have before LeaveNode and LeaveKeepingMin are proposed.
+const (
+	FeatureStandIns    = "stand-ins"
+	FeatureKeptMinimum = "kept-minimum"
+)
 
 // LeaveNode sets a node's Draining, Leaving and StandsIn flags. A DrainNode without Leaving undoes it. It fails with
 // ErrNotFound for an unknown node.
@@ -19,12 +26,49 @@ func (c LeaveNode) code(k *coder) Command {
 
 func (c LeaveNode) drain() DrainNode      { return DrainNode{ID: c.ID, Draining: true, Leaving: true} }
 func (c LeaveNode) describe() Description { return c.drain().describe() }
-func (c LeaveNode) apply(t *txn) error    { return c.drain().set(t, true) }
+func (c LeaveNode) apply(t *txn) error    { return c.drain().set(t, true, false) }
+
+// LeaveKeepingMin is a LeaveNode that also sets KeepsMin: the node lowers no Min that ha-min-in-sync has set.
+type LeaveKeepingMin struct{ ID string }
+
+func (c LeaveKeepingMin) code(k *coder) Command {
+	k.str(&c.ID)
+	return c
+}
+
+func (c LeaveKeepingMin) describe() Description { return LeaveNode(c).describe() }
+func (c LeaveKeepingMin) apply(t *txn) error    { return LeaveNode(c).drain().set(t, true, true) }
+
+// Leave returns the best command for a node to leave, given the features that all members have.
+func Leave(id string, enabled func(feature string) bool) Command {
+	switch {
+	case enabled(FeatureKeptMinimum):
+		return LeaveKeepingMin{id}
+	case enabled(FeatureStandIns):
+		return LeaveNode{id}
+	}
+	return LeaveNode{id}.drain()
+}
 
 // UsesStandIns reports whether any node is leaving by LeaveNode.
 func (v *View) UsesStandIns() bool {
 	_, found := v.findNode(func(n *Node) bool { return n.StandsIn })
 	return found
+}
+
+// UsesKeptMinimum reports whether any node is leaving by LeaveKeepingMin.
+func (v *View) UsesKeptMinimum() bool {
+	_, found := v.findNode(func(n *Node) bool { return n.KeepsMin })
+	return found
+}
+
+// sparesOne reports whether a queue with the given stand-ins must confirm with one replica missing, as it does between
+// the stop of one of them and its removal. A minimum that the user has set comes first.
+func (t *txn) sparesOne(want replicaSpec, standIns NodeSet) bool {
+	if want.minInSync != policy.MinInSyncDefault {
+		standIns &^= t.nodes(func(n *Node) bool { return n.KeepsMin })
+	}
+	return standIns != 0
 }
 
 // standIns returns the leaving nodes that make up for the replicas which target lacks.
@@ -73,6 +117,8 @@ func (v *View) Departure(n *Node) (d Departure) {
 			waitFor("the clients of its exclusive queues to disconnect")
 		case p.Target&staying == 0:
 			waitFor("a node that can take its queues")
+		case standsIn && n.KeepsMin && (p.Target&staying).Len() < min(int(p.Wish.MinInSync), p.Target.Len()):
+			waitFor("a node that can take its replicas, or a lower ha-min-in-sync")
 		case p.Leader == 0:
 			waitFor("queues that are down")
 		case missing != 0:

@@ -13,6 +13,11 @@ func TestLeave_OnlyRemovalsLowerTheReplicas(t *testing.T) {
 		where, waits string // the queue's placement, and what node b waits for
 	}
 	leave := func(name string) Command { return LeaveNode{name + "-id"} }
+	keep := func(name string) Command { return LeaveKeepingMin{name + "-id"} }
+	const tooFew = "a node that can take its replicas, or a lower ha-min-in-sync"
+	pair := func(least any) policy.Definition {
+		return policy.Definition{"ha-mode": "nodes", "ha-params": []any{"a", "b"}, "ha-min-in-sync": least}
+	}
 	forget := func(name string) Command { return ForgetNode{ID: name + "-id"} }
 	for name, story := range map[string]struct {
 		nodes, options string
@@ -49,7 +54,23 @@ func TestLeave_OnlyRemovalsLowerTheReplicas(t *testing.T) {
 			{leave("c"), "1 a ab ab 1", ""},
 			{leave("b"), "1 a ab ab 1", ""},
 		}},
-		"a queue without replicas moves": {"ab", "at=b", nil, []step{{leave("b"), "1 b b a 1", "the replicas on a to catch up"}}},
+		"a minimum that is set holds until the removal": {"abc", "", pair(int64(2)), []step{
+			{keep("b"), "1 a ab ab 2", tooFew},
+			{register("b", 2), "1 a ab ab 2", tooFew},
+			{fence("b", 2), "1 a ab ab 2", tooFew},
+			{forget("b"), "1 a a a 1", ""},
+		}},
+		"a lower minimum lets the node go": {"abc", "", pair(int64(2)), []step{
+			{keep("b"), "1 a ab ab 2", tooFew},
+			{mirror("^q", pair(int64(1))), "1 a ab ab 1", ""},
+		}},
+		"a majority that is set holds too": {"abc", "", pair("majority"), []step{{keep("b"), "1 a ab ab 2", ""}}},
+		"the older command lowers a minimum": {"abc", "", pair(int64(2)), []step{
+			{leave("b"), "1 a ab ab 1", ""},
+			{keep("b"), "1 a ab ab 2", tooFew},
+		}},
+		"a default minimum spares the stand-in": {"ab", "quorum", nil, []step{{keep("b"), "1 a ab ab 1", ""}}},
+		"a queue without replicas moves":        {"ab", "at=b", nil, []step{{leave("b"), "1 b b a 1", "the replicas on a to catch up"}}},
 		"an exclusive queue stays": {"ab", "exclusive at=b", nil, []step{
 			{leave("b"), "1 b b b 1", "the clients of its exclusive queues to disconnect"},
 		}},

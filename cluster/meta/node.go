@@ -26,6 +26,7 @@ type Node struct {
 	Zone string // see SetZone; "" if it has none
 
 	StandsIn bool // it is Leaving, but keeps the replicas that no other node can take; see LeaveNode
+	KeepsMin bool // it StandsIn by LeaveKeepingMin
 }
 
 func (n *Node) code(c *coder) {
@@ -41,6 +42,9 @@ func (n *Node) code(c *coder) {
 	}
 	if n.StandsIn || c.reading && len(c.buf) > 0 { // nor do those without LeaveNode know this one
 		c.boolean(&n.StandsIn)
+	}
+	if n.KeepsMin || c.reading && len(c.buf) > 0 {
+		c.boolean(&n.KeepsMin)
 	}
 }
 
@@ -172,7 +176,8 @@ func (c RegisterNode) register(t *txn, outdated bool) error {
 	}
 	n := Node{ID: c.ID, Name: c.Name, Process: c.Process, Witness: c.Witness, Alive: true}
 	if known {
-		n.Number, n.Leaving, n.StandsIn, n.Zone = old.Number, old.Leaving, old.StandsIn, old.Zone
+		n.Number, n.Zone = old.Number, old.Zone
+		n.Leaving, n.StandsIn, n.KeepsMin = old.Leaving, old.StandsIn, old.KeepsMin
 		n.Draining = old.Draining && old.Process == c.Process
 	} else {
 		free := t.next.freeNumber()
@@ -317,9 +322,9 @@ func (c ReplaceNode) apply(t *txn) error {
 	return nil
 }
 
-func (c DrainNode) apply(t *txn) error { return c.set(t, false) }
+func (c DrainNode) apply(t *txn) error { return c.set(t, false, false) }
 
-func (c DrainNode) set(t *txn, standsIn bool) error {
+func (c DrainNode) set(t *txn, standsIn, keepsMin bool) error {
 	old, ok := t.next.Node(c.ID)
 	if !ok {
 		return noNode(c.ID)
@@ -327,11 +332,12 @@ func (c DrainNode) set(t *txn, standsIn bool) error {
 	n := *old
 	n.Draining, n.Leaving = c.Draining, c.Leaving
 	n.StandsIn = standsIn || old.StandsIn && c.Leaving
+	n.KeepsMin = keepsMin || old.KeepsMin && c.Leaving
 	if n == *old {
 		return nil
 	}
 	t.putNode(&n)
-	if n.Leaving != old.Leaving || n.StandsIn != old.StandsIn {
+	if n.Leaving != old.Leaving || n.StandsIn != old.StandsIn || n.KeepsMin != old.KeepsMin {
 		t.aimAll()
 	}
 	return nil

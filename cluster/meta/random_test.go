@@ -216,6 +216,7 @@ var placers = map[int]func(t *rapid.T) Command{
 	59: func(t *rapid.T) Command {
 		return EndQueues{Ends: []QueueEnd{{Queue: rapid.Uint64Range(1, 9).Draw(t, "id"), Epoch: rapid.Uint32Range(1, 2).Draw(t, "epoch")}}}
 	},
+	60: func(t *rapid.T) Command { return LeaveKeepingMin{anyNode.Draw(t, "node")} },
 	57: func(t *rapid.T) Command {
 		id := anyNode.Draw(t, "node")
 		return RegisterOutdated{RegisterNode{ID: id, Name: id, Process: anyProcess.Draw(t, "process"), Witness: id == "n5", Lost: true}}
@@ -278,7 +279,7 @@ var (
 		14, 11, 9, 14, 14, 15, 12, 10, 11, 9, 14, 14, 15, 12, 14, 14, 11, 9, 14, 14, 14, 14,
 		16, 5, 7, 18, 22, 24, 20, 3, 1, 13, 6, 8, 17, 19, 21, 23, 25, 39, 39, 40, 4, 2, 48,
 	}
-	allRows = append(slices.Clone(batchable), 26, 37, 38, 28, 28, 28, 28, 28, 29, 29, 30, 31, 32, 33, 34, 35, 36, 41, 42, 43, 43, 44, 45, 45, 46, 46, 47, 49, 50, 51, 52, 52, 53, 54, 55, 56, 56, 57, 58, 59)
+	allRows = append(slices.Clone(batchable), 26, 37, 38, 28, 28, 28, 28, 28, 29, 29, 30, 31, 32, 33, 34, 35, 36, 41, 42, 43, 43, 44, 45, 45, 46, 46, 47, 49, 50, 51, 52, 52, 53, 54, 55, 56, 56, 57, 58, 59, 60)
 )
 
 // populated builds the initial state for the random commands.
@@ -368,7 +369,7 @@ func TestRandomCommands(t *testing.T) {
 // TestRandomPlacements checks the placements under node commands alone, with new queues of every kind in between.
 // Among all commands, states such as "every staying node is down" are too rare to be reached in each run.
 func TestRandomPlacements(t *testing.T) {
-	rows := []int{28, 28, 29, 29, 29, 58, 58, 45, 30, 31, 32, 33, 34, 35, 36, 41, 42, 44, 46, 47, 49, 50, 56, 57}
+	rows := []int{28, 28, 29, 29, 29, 58, 60, 58, 45, 30, 31, 32, 33, 34, 35, 36, 41, 42, 44, 46, 47, 49, 50, 56, 57}
 	policies := []policy.Definition{
 		{"ha-mode": "all"},
 		{"ha-mode": "exactly", "ha-params": int64(2)},

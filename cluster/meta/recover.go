@@ -118,7 +118,10 @@ func (v *View) Recovery(vhost, home string, commands ...Command) Batch {
 	}
 	if n, known := v.Node(home); known && (n.Draining || n.Leaving) {
 		before = append(before, DrainNode{ID: home})
-		if n.StandsIn {
+		switch {
+		case n.KeepsMin:
+			after = append(after, LeaveKeepingMin{ID: home})
+		case n.StandsIn:
 			after = append(after, LeaveNode{ID: home})
 		}
 		after = append(after, DrainNode{ID: home, Draining: n.Draining, Leaving: n.Leaving})

@@ -108,7 +108,7 @@ func (t *txn) aim(p *Placement, want replicaSpec) {
 	}
 	p.Target = target | standIns
 	p.MinWanted = want.minFor(p.Target.Len())
-	if standIns != 0 { // confirms must go on between the stop of one and its removal
+	if t.sparesOne(want, standIns) {
 		p.MinWanted = min(p.MinWanted, uint8(p.Target.Len()-1))
 	}
 	p.updateMin()

@@ -42,6 +42,9 @@ func RequiredFeatures(view *meta.View) (features []string) {
 	if view.UsesStandIns() {
 		features = append(features, peer.FeatureStandIns.String())
 	}
+	if view.UsesKeptMinimum() {
+		features = append(features, peer.FeatureKeptMinimum.String())
+	}
 	if view.UsesQueueEnds() {
 		features = append(features, peer.FeatureQueueEnds.String())
 	}

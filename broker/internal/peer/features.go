@@ -51,6 +51,7 @@ const (
 	FeatureHandoverState  // a takeover gets the settlements of closed channels, and a claim has a browser's position
 	FeatureMissedQueues   // forwardwire.AckMissed
 	FeatureBlockedQueues  // forwardwire.AckBlocked
+	FeatureKeptMinimum    // meta.LeaveKeepingMin
 )
 
 // SharedSessions is the name of FeatureSharedSessions.
@@ -93,6 +94,7 @@ var featureNames = [...]string{
 	FeatureHandoverState:  "handover-state",
 	FeatureMissedQueues:   "missed-queues",
 	FeatureBlockedQueues:  "blocked-queues",
+	FeatureKeptMinimum:    meta.FeatureKeptMinimum,
 }
 
 // Enabled reports whether every member of the cluster has f.

@@ -149,7 +149,7 @@ func (t *traffic) checkCommitted(m *message) {
 
 // leastDisks returns the number of disks that must have a confirmed message.
 func (t *traffic) leastDisks() int {
-	if t.w.plan.alone() || t.oneDisk || t.unmirrored || t.name == forcedStream || t.thinned == t.w.round {
+	if t.w.plan.alone() || t.oneDisk || t.unmirrored || t.name == forcedStream {
 		return 1
 	}
 	return 2

@@ -110,26 +110,11 @@ func (w *World) observePlacements(v *meta.View) {
 		for _, n := range w.members(v, p.InSync) {
 			r.inSync[n] = true
 		}
-		t := w.trafficNamed(q.Name)
-		if t != nil && p.Target.Len() == 2 && hasStandIn(v, p) {
-			t.thinned = w.round
-		}
 		// The others may leave the set before the cluster knows of the loss. No message may be missing then.
 		if r.lost != nil && p.Min == 1 && len(r.inSync) == 0 {
 			w.chooseHeir(r, r.lost)
 		}
 	}
-}
-
-// hasStandIn reports whether a leaving node keeps a replica that no other node can take. The queue then confirms with
-// one replica missing.
-func hasStandIn(v *meta.View, p *meta.Placement) bool {
-	for n := range v.Nodes() {
-		if n.StandsIn && p.Target.Has(n.Number) {
-			return true
-		}
-	}
-	return false
 }
 
 // lacking counts the entries of want that a replica does not have.

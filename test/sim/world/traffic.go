@@ -28,7 +28,6 @@ type traffic struct {
 	opened        time.Duration   // when its consumers began
 	interruptions []time.Duration // when one of them ended
 	atomic        bool            // no fault can leave a message in two of its queues
-	thinned       *round          // the last in which one of its two replicas was on a leaving node
 	rereading     bool            // its stream is being read once more
 
 	hurried       chan struct{}       // closed to end the pauses of the publishers
