@@ -116,11 +116,21 @@ func syncManually(i incident) {
 func rebalance(i incident) { i.node.order("POST", "rebalance/queues", nil) }
 
 func changePolicy(i incident) {
-	nodes := i.shuffled()
-	i.node.order("PUT", "policies/%2F/moving", oneOf(i.random,
-		mirrorPolicy("moving", "all", nil, 2),
-		mirrorPolicy("moving", "exactly", 2+i.random.IntN(2), 2),
-		mirrorPolicy("moving", "nodes", []string{nodes[0].name(), nodes[1].name()}, 2)))
+	nodes, count := i.shuffled(), 2+i.random.IntN(2)
+	type choice struct {
+		policy   object
+		replicas int
+	}
+	c := oneOf(i.random,
+		choice{mirrorPolicy("moving", "all", nil, 2), len(nodes)},
+		choice{mirrorPolicy("moving", "exactly", count, 2), count},
+		choice{mirrorPolicy("moving", "nodes", []string{nodes[0].name(), nodes[1].name()}, 2), 2})
+	for _, r := range i.w.replicas { // the next policy may replace this one before a poll has seen its placements
+		if strings.HasPrefix(r.name, "moving") {
+			r.wanted = min(r.wanted, c.replicas)
+		}
+	}
+	i.node.order("PUT", "policies/%2F/moving", c.policy)
 }
 
 // retire drains a node or tells it to leave, and revives it later.
