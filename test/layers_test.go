@@ -86,6 +86,7 @@ var layers = []layer{
 	{"amqp", -1, nil},
 	{"internal/bench", 4, []string{"github.com/rabbitmq/amqp091-go", "github.com/HdrHistogram/hdrhistogram-go"}},
 	{"internal/holdings", 1, nil},
+	{"internal/importplan", 3, nil},
 	{"internal/spent", 2, nil},
 	{"internal/mux", 1, nil},
 	{"internal/link", 4, nil},

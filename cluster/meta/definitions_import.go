@@ -10,6 +10,9 @@ import (
 	"amqpd/policy"
 )
 
+// ImportRecordPrefix begins the names of the global parameters in which migrate and restore note what they have imported.
+const ImportRecordPrefix = "internal_imported_"
+
 // ImportOptions configures ImportWith.
 type ImportOptions struct {
 	// PerVhost imports everything into Vhost, ignoring the items' own vhost fields. Users, permissions

@@ -206,7 +206,8 @@ func IsOwnRecord(name string) bool {
 	case restartParameter, splitFenceParameter, birthsParameter, restoringParameter, delayQueuesParameter, queueEndsParameter:
 		return true
 	}
-	return strings.HasPrefix(name, delayedPrefix) || strings.HasPrefix(name, lostPrefix) || strings.HasPrefix(name, departedPrefix) || isProgress(name)
+	return strings.HasPrefix(name, delayedPrefix) || strings.HasPrefix(name, lostPrefix) || strings.HasPrefix(name, departedPrefix) ||
+		strings.HasPrefix(name, ImportRecordPrefix) || isProgress(name)
 }
 
 // GlobalParameter looks up a global parameter.

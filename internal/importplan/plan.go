@@ -1,0 +1,196 @@
+package importplan
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"amqpd/cluster/meta"
+	"amqpd/policy"
+)
+
+// Target is the broker that gets the import.
+type Target struct {
+	Definitions Definitions
+	Queues      []Queue
+	Nodes       []string
+	Generation  int    // as in policy.Matcher
+	Last        Record // nil before the first import
+}
+
+// Options varies an import.
+type Options struct {
+	Overwrite   bool // also undo what was changed or deleted on the target
+	OnlyAdd     bool // change no object that the target has, unless Overwrite is set
+	ServerNamed bool // the target takes queues with reserved names
+
+	// Arriving has the number of messages that will be loaded into each queue regardless of its limits. Such a queue is
+	// declared even if it was deleted, and so are the exchanges and virtual hosts in Needed.
+	Arriving map[Name]int64
+	Needed   []Name // a virtual host has no Name.Name
+	Purges   bool   // the queues in Arriving are emptied first
+}
+
+// action is what an import does with an object.
+type action int
+
+const (
+	none action = iota
+	add
+	update
+	differs     // a queue or exchange exists with other properties
+	keepChanged // the target's version stays
+	keepDeleted
+	leaveOut // the object is no definition, or cannot be declared
+)
+
+type step struct {
+	object
+	action action
+}
+
+// Plan is what an import will do.
+type Plan struct {
+	Definitions Definitions // what to import: the incoming definitions without those that the target keeps
+	Record      Record      // what to store on the target after that
+	Discards    []Discard
+
+	// Policies and OperatorPolicies are the target's after the import.
+	Policies, OperatorPolicies []policy.Policy
+
+	steps   []step
+	changes []queueChange
+	deleted map[Name]bool // queues that stay deleted
+}
+
+// StaysDeleted reports whether an incoming queue is left out because it was deleted on the target.
+func (p *Plan) StaysDeleted(queue Name) bool { return p.deleted[queue] }
+
+// planner has the state of one call of Make.
+type planner struct {
+	Options
+	target  *Target
+	own     *rules            // the incoming policies alone
+	present map[string]object // on the target, by id
+	added   map[string]bool   // by id
+	left    map[string]bool   // the ids with the action leaveOut
+	needed  map[string]bool   // by id
+	ownPast bool              // the definitions were exported from the target itself
+}
+
+// Make returns the plan for importing definitions. It changes none of its arguments.
+func Make(target *Target, incoming Definitions, o Options) *Plan {
+	x := newPlanner(target, incoming, o)
+	p := &Plan{Definitions: maps.Clone(incoming), Record: Record{}, deleted: map[Name]bool{}}
+	maps.Copy(p.Record, target.Last)
+	lists := map[string][]any{}
+	for _, o := range objects(incoming) {
+		a := x.decide(o)
+		x.added[o.id()] = a == add
+		x.left[o.id()] = a == leaveOut
+		p.steps = append(p.steps, step{o, a})
+		if a == keepDeleted && o.name == queues {
+			p.deleted[nameOf(o.item)] = true
+		}
+		if a < keepChanged {
+			lists[o.name] = append(lists[o.name], o.item)
+			p.Record[o.key()] = o.digest()
+		}
+	}
+	for _, s := range sections {
+		if len(itemsOf(incoming, s.name)) > 0 {
+			p.Definitions[s.name] = append([]any{}, lists[s.name]...)
+		}
+	}
+	after := newRules(target, target.Definitions, p.Definitions)
+	p.Policies, p.OperatorPolicies = after.lists[0], after.lists[1]
+	x.resolveQueues(p, after)
+	return p
+}
+
+func newPlanner(target *Target, incoming Definitions, o Options) *planner {
+	x := &planner{
+		Options: o, target: target, own: newRules(target, incoming),
+		present: map[string]object{}, added: map[string]bool{}, left: map[string]bool{}, needed: map[string]bool{},
+	}
+	for _, o := range objects(target.Definitions) {
+		x.present[o.id()] = o
+	}
+	for queue, messages := range o.Arriving {
+		if messages > 0 {
+			x.needed[idOf(queues, queue.Vhost, queue.Name)] = true
+			x.needed[idOf(vhosts, queue.Vhost)] = true
+		}
+	}
+	for _, n := range o.Needed {
+		x.needed[idOf(exchanges, n.Vhost, n.Name)] = true
+		x.needed[idOf(vhosts, n.Vhost)] = true
+	}
+	id := clusterID(incoming)
+	x.ownPast = id != "" && id == clusterID(target.Definitions)
+	return x
+}
+
+func clusterID(d Definitions) string {
+	for _, it := range itemsOf(d, globalParameters) {
+		if it["name"] == meta.InternalClusterID {
+			return text(it["value"])
+		}
+	}
+	return ""
+}
+
+func (x *planner) decide(o object) action {
+	name := text(o.item["name"])
+	switch {
+	case o.name == globalParameters && strings.HasPrefix(name, meta.ImportRecordPrefix),
+		o.name == exchanges && isReserved(name),
+		o.name == queues && isReserved(name) && !x.ServerNamed,
+		slices.ContainsFunc(o.needs(), func(id string) bool { return x.left[id] }):
+		return leaveOut
+	}
+	now, exists := x.present[o.id()]
+	if !exists {
+		return x.decideMissing(o)
+	}
+	last, imported := x.target.Last[o.key()]
+	switch {
+	case now.digest() == o.digest():
+		return none
+	case o.name == queues || o.name == exchanges:
+		return differs
+	case !x.Overwrite && (x.OnlyAdd || imported && now.digest() != last):
+		return keepChanged
+	}
+	return update
+}
+
+// decideMissing decides about an object that the target lacks.
+func (x *planner) decideMissing(o object) action {
+	returns := false // it went with something that is added again
+	for _, id := range o.needs() {
+		_, exists := x.present[id]
+		if !exists && !x.added[id] {
+			return keepDeleted
+		}
+		returns = returns || x.added[id]
+	}
+	_, imported := x.target.Last[o.key()]
+	// A backup of the target proves that the login once existed there.
+	revoked := x.OnlyAdd && x.ownPast && (o.name == users || o.name == permissions)
+	if (imported || revoked) && !x.Overwrite && !returns && !x.needed[o.id()] && !x.endsByItself(o) {
+		return keepDeleted
+	}
+	return add
+}
+
+// endsByItself reports whether a queue or an exchange can be missing although nobody has deleted it.
+func (x *planner) endsByItself(o object) bool {
+	if o.name != queues && o.name != exchanges {
+		return false
+	}
+	if o.item["durable"] == false || o.item["auto_delete"] == true {
+		return true
+	}
+	return o.name == queues && x.own.resolve(queueOf(o.item)).Expires >= 0
+}

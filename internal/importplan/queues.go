@@ -1,0 +1,181 @@
+package importplan
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+
+	"amqpd/policy"
+)
+
+// Unknown stands for a number of messages or bytes that a broker does not report, as while the queue is down. It
+// exceeds every limit.
+const Unknown = math.MaxInt64 / 2
+
+// Queue is a queue that a broker has.
+type Queue struct {
+	Name
+	Type            string
+	Arguments       map[string]any
+	Exclusive       bool
+	Messages, Bytes int64
+}
+
+func (q Queue) kind() policy.Kind {
+	kind, _ := policy.ParseKind(cmp.Or(q.Type, "classic"))
+	return kind
+}
+
+func queueOf(it item) Queue {
+	return Queue{Name: nameOf(it), Type: typeOf(it), Arguments: table(it["arguments"])}
+}
+
+// Discard is a way in which an import would cost a queue messages or replicas.
+type Discard struct {
+	Name
+	Why string
+}
+
+// String returns a line for the operator.
+func (d Discard) String() string {
+	return fmt.Sprintf("queue '%s' in vhost '%s': %s", d.Name.Name, d.Vhost, d.Why)
+}
+
+// queueChange has the effective settings of a queue that is added, or whose settings change.
+type queueChange struct {
+	Name
+	before, after map[string]string // before is nil for a new queue
+}
+
+// resolveQueues fills in the changes and discards of a plan.
+func (x *planner) resolveQueues(p *Plan, after *rules) {
+	before := newRules(x.target, x.target.Definitions)
+	for _, q := range x.target.Queues {
+		was, is := before.resolve(q), after.resolve(q)
+		if !maps.Equal(was.shown(), is.shown()) {
+			p.changes = append(p.changes, queueChange{q.Name, was.shown(), is.shown()})
+		}
+		arriving, loaded := x.Arriving[q.Name]
+		if loaded && x.Purges {
+			q.Messages, q.Bytes = 0, 0
+		}
+		why := lostMessages(&was, &is, q.Messages, q.Bytes)
+		if is.replicas < was.replicas {
+			why = append(why, fmt.Sprintf("its replicas would go from %d to %d", was.replicas, is.replicas))
+		}
+		if q.Messages > 0 && arriving > 0 && dropsHead(&is) && is.MaxLength >= 0 && q.Messages+arriving > is.MaxLength {
+			why = append(why, fmt.Sprintf("the new messages would push out others, because max-length is %d", is.MaxLength))
+		}
+		p.discard(q.Name, why)
+	}
+	for _, s := range p.steps {
+		if s.name != queues || s.action >= keepChanged {
+			continue
+		}
+		q := queueOf(s.item)
+		own := x.own.resolve(q)
+		if s.action != add {
+			q = queueOf(x.present[s.id()].item)
+		}
+		is := after.resolve(q)
+		if s.action == add {
+			p.changes = append(p.changes, queueChange{q.Name, nil, is.shown()})
+		}
+		p.discard(q.Name, lostMessages(&own, &is, x.Arriving[q.Name], Unknown))
+	}
+	slices.SortStableFunc(p.Discards, func(a, b Discard) int { return a.compare(b.Name) })
+	p.Discards = slices.Compact(p.Discards)
+	slices.SortFunc(p.changes, func(a, b queueChange) int { return a.compare(b.Name) })
+}
+
+func (n Name) compare(other Name) int {
+	return cmp.Or(cmp.Compare(n.Vhost, other.Vhost), cmp.Compare(n.Name, other.Name))
+}
+
+func (p *Plan) discard(queue Name, reasons []string) {
+	for _, why := range reasons {
+		p.Discards = append(p.Discards, Discard{queue, why})
+	}
+}
+
+// dropsHead reports whether a queue removes its oldest messages when it exceeds a limit on its length.
+func dropsHead(e *effective) bool { return e.Kind != policy.Stream && e.Overflow == policy.DropHead }
+
+// lower reports whether a limit is new or has become lower. A negative one is no limit.
+func lower(was, is int64) bool { return is >= 0 && (was < 0 || is < was) }
+
+// lostMessages says why messages that were safe with one set of settings may not be with another. Their ages and
+// delivery counts are not known, so any lower limit on those counts.
+func lostMessages(was, is *effective, messages, bytes int64) (why []string) {
+	if messages == 0 {
+		return nil
+	}
+	limit := func(applies bool, key string, value int64) {
+		if applies {
+			why = append(why, fmt.Sprintf("%s would be %d, with %s", key, value, amount(messages)))
+		}
+	}
+	exceeds := func(was, is int64, used int64, dropped bool) bool {
+		return is >= 0 && used > is && (lower(was, is) || !dropped)
+	}
+	limit(dropsHead(is) && exceeds(was.MaxLength, is.MaxLength, messages, dropsHead(was)), "max-length", is.MaxLength)
+	limit(dropsHead(is) && exceeds(was.MaxBytes, is.MaxBytes, bytes, dropsHead(was)), "max-length-bytes", is.MaxBytes)
+	limit(is.Kind == policy.Stream && lower(was.MaxBytes, is.MaxBytes), "max-length-bytes", is.MaxBytes)
+	limit(lower(was.MaxAge, is.MaxAge), "max-age in ms", is.MaxAge)
+	limit(lower(was.MessageTTL, is.MessageTTL), "message-ttl", is.MessageTTL)
+	limit(lower(was.Expires, is.Expires), "expires", is.Expires)
+	limit(lower(was.DeliveryLimit, is.DeliveryLimit), "delivery-limit", is.DeliveryLimit)
+	switch {
+	case was.DeadLetter && !is.DeadLetter:
+		why = append(why, "it would lose its dead-letter exchange, with "+amount(messages))
+	case was.AtLeastOnce() && !is.AtLeastOnce():
+		why = append(why, "it would no longer dead-letter at least once, with "+amount(messages))
+	}
+	return why
+}
+
+func amount(messages int64) string {
+	if messages >= Unknown {
+		return "an unknown number of messages"
+	}
+	return counted(messages, "message")
+}
+
+// shown returns the settings that are set, by their keys in a policy.
+func (e *effective) shown() map[string]string {
+	set := map[string]string{}
+	for key, value := range e.keys {
+		set[key] = fmt.Sprint(value)
+	}
+	// An argument can override these keys.
+	for key, value := range map[string]int64{
+		"message-ttl": e.MessageTTL, "expires": e.Expires, "max-length": e.MaxLength, "max-length-bytes": e.MaxBytes, "delivery-limit": e.DeliveryLimit,
+	} {
+		delete(set, key)
+		if value >= 0 {
+			set[key] = strconv.FormatInt(value, 10)
+		}
+	}
+	for _, s := range []struct {
+		key, value string
+		isSet      bool
+	}{
+		{"overflow", e.Overflow.String(), e.Overflow != policy.DropHead},
+		{"dead-letter-exchange", "'" + e.DeadLetterExchange + "'", e.DeadLetter},
+		{"dead-letter-routing-key", "'" + e.DeadLetterKey + "'", e.HasDeadLetterKey},
+		{"dead-letter-strategy", e.DeadLetterStrategy, e.AtLeastOnce()},
+		{"max-age", strconv.FormatInt(e.MaxAge/1000, 10) + "s", e.MaxAge >= 0},
+		{"policy", "'" + e.policies[0] + "'", e.policies[0] != ""},
+		{"operator policy", "'" + e.policies[1] + "'", e.policies[1] != ""},
+		{"replicas", strconv.Itoa(e.replicas), e.replicas > 1},
+	} {
+		delete(set, s.key)
+		if s.isSet {
+			set[s.key] = s.value
+		}
+	}
+	return set
+}
