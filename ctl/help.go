@@ -72,7 +72,7 @@ because each attempt counts towards the limit. --ignore-delivery-limit moves it 
 Shovels and upstreams that connect to another broker would run on both, so they are copied only
 with --links. Use it just before you stop RabbitMQ.
 
-`
+` + importDetails
 
 // helpWidth is the column at which descriptions wrap.
 const helpWidth = 100

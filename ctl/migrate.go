@@ -18,6 +18,7 @@ import (
 	"syscall"
 
 	"amqpd/internal/generation"
+	"amqpd/internal/importplan"
 	"amqpd/migrate"
 )
 
@@ -33,6 +34,8 @@ type migration struct {
 	*call
 	source      *node
 	from, to    *inventory
+	imported    *importplan.Plan // of the definitions without the links
+	targetNodes int
 	mover       migrate.Mover
 	streamNotes []string // warnings about the streams
 	staying     []string // what stays on the source besides the queues in left, with the reasons
@@ -76,10 +79,14 @@ func migrateNode(c *call) error {
 		return err
 	}
 	if c.flag("dry-run") {
-		return m.dryRun(ctx)
+		return m.dryRun(ctx, definitions, links)
 	}
 	c.banner("Copying the definitions of %s ...", source.Node)
-	if err := m.importDefinitions(ctx, definitions); err != nil {
+	m.imported, err = m.planDefinitions(ctx, definitions)
+	if err == nil {
+		err = m.importDefinitions(ctx, m.imported)
+	}
+	if err != nil {
 		return err
 	}
 	defer m.cleanUp(context.WithoutCancel(ctx))
@@ -232,6 +239,9 @@ func (m *migration) moveQueues(ctx context.Context) error {
 		fmt.Fprintln(m.Err, "Warning:", note)
 	}
 	m.warnOfGeneration()
+	if ctx.Err() == nil {
+		m.verifyMove(ctx, m.source, m.node, m.targetNodes)
+	}
 	for _, key := range slices.SortedFunc(maps.Keys(m.duplicated), queueKey.compare) {
 		fmt.Fprintf(m.Err, "Warning: %s: %d messages may have arrived twice, because an earlier run was interrupted\n", key, m.duplicated[key])
 	}
@@ -308,13 +318,19 @@ func (m *migration) moveAll(ctx context.Context, jobs []job) {
 }
 
 // dryRun implements --dry-run. It prints the plan and changes neither node.
-func (m *migration) dryRun(ctx context.Context) (err error) {
+func (m *migration) dryRun(ctx context.Context, definitions object, links []any) (err error) {
+	m.banner("Dry run: would copy the definitions of %s, with %d queues.", m.source.Node, len(m.from.queues))
+	others, _ := definitions["parameters"].([]any)
+	definitions["parameters"] = append(others, links...)
+	m.imported, err = m.planDefinitions(ctx, definitions)
+	if err != nil {
+		return err
+	}
 	if m.to, err = readInventory(ctx, m.node); err != nil {
 		return err
 	}
-	m.to.merge(m.from)
+	m.to.merge(m.from, m.imported)
 	m.warnOfGeneration()
-	m.banner("Dry run: would copy the definitions of %s, with %d queues.", m.source.Node, len(m.from.queues))
 	total := 0
 	for _, key := range m.streams() {
 		m.banner("stream '%s' in vhost '%s': up to %d messages, which the source keeps", key.name, key.vhost, m.from.queues[key].Ready)

@@ -3,8 +3,11 @@ package ctl
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
+
+	"amqpd/internal/importplan"
 )
 
 // exportDefinitions returns the source's definitions, minus migrate's own queues and those of unknown
@@ -52,14 +55,50 @@ func (m *migration) exportDefinitions(ctx context.Context) (object, error) {
 	if !hasGuest && m.get(path("users", "guest"), nil) == nil {
 		fmt.Fprintln(m.Err, "Warning: this node has the user 'guest', and the source does not; 'amqpd ctl delete_user guest' removes it")
 	}
-	return definitions, nil
+	return definitions, m.describeVhosts(ctx, definitions)
 }
 
-// importDefinitions imports definitions into the target.
-func (m *migration) importDefinitions(ctx context.Context, definitions object) error {
-	err := m.node.do(ctx, http.MethodPost, "/api/definitions", definitions, nil)
+// describeVhosts adds the descriptions and tags of the virtual hosts, which RabbitMQ 3.10 does not export.
+func (m *migration) describeVhosts(ctx context.Context, definitions object) error {
+	var listed []object
+	err := m.source.do(ctx, http.MethodGet, "/api/vhosts?columns=name,description,tags,default_queue_type", nil, &listed)
+	details := map[any]object{}
+	for _, v := range listed {
+		maps.DeleteFunc(v, func(_ string, value any) bool { return value == nil || value == "undefined" })
+		details[v["name"]] = v
+	}
+	items, _ := definitions["vhosts"].([]any)
+	for _, item := range items {
+		fields, valid := item.(map[string]any)
+		if valid {
+			maps.Copy(fields, details[fields["name"]])
+		}
+	}
+	return err
+}
+
+// planDefinitions adapts the source's definitions to the target, and prints the plan for them.
+func (m *migration) planDefinitions(ctx context.Context, definitions object) (*importplan.Plan, error) {
+	target, err := readTarget(ctx, m.node)
+	if err != nil {
+		return nil, err
+	}
+	m.targetNodes = len(target.Nodes)
+	err = m.adaptPolicies(ctx, m.source, definitions, target, true)
+	if err != nil {
+		return nil, err
+	}
+	return m.planImport(target, definitions, importplan.Options{})
+}
+
+// importDefinitions carries out a plan on the target.
+func (m *migration) importDefinitions(ctx context.Context, p *importplan.Plan) error {
+	err := m.node.do(ctx, http.MethodPost, "/api/definitions", p.Definitions, nil)
 	if hasStatus(err, http.StatusBadRequest) {
 		return fail(exitData, "this node refuses the definitions: %s\nWith the setting definitions-lenient it skips unsupported definitions.", err)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return writeRecord(ctx, m.node, p)
 }

@@ -5,12 +5,14 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
 	"time"
 
 	"amqpd/internal/generation"
+	"amqpd/internal/importplan"
 	"amqpd/migrate"
 	"amqpd/policy"
 )
@@ -19,6 +21,8 @@ import (
 type queueKey struct{ vhost, name string }
 
 func (k queueKey) String() string { return fmt.Sprintf("queue '%s' in vhost '%s'", k.name, k.vhost) }
+
+func (k queueKey) planned() importplan.Name { return importplan.Name{Vhost: k.vhost, Name: k.name} }
 
 func (k queueKey) compare(other queueKey) int {
 	return cmp.Or(cmp.Compare(k.vhost, other.vhost), cmp.Compare(k.name, other.name))
@@ -31,6 +35,8 @@ func isCheckpoint(name string) bool { return strings.HasPrefix(name, migrate.Mar
 // and missing for a new queue.
 type listedQueue struct {
 	Name, Vhost, Type, State string
+	Policy                   string // "" until RabbitMQ has statistics
+	OperatorPolicy           string `json:"operator_policy"`
 	Exclusive                bool
 	AutoDelete               bool `json:"auto_delete"`
 	Arguments                map[string]any
@@ -63,7 +69,7 @@ type inventory struct {
 
 // readInventory fetches a node's inventory.
 func readInventory(ctx context.Context, n *node) (*inventory, error) {
-	const columns = "name,vhost,type,state,exclusive,auto_delete,arguments,consumers,messages_ready,messages_unacknowledged,message_bytes_ready"
+	const columns = "name,vhost,type,state,policy,operator_policy,exclusive,auto_delete,arguments,consumers,messages_ready,messages_unacknowledged,message_bytes_ready"
 	var overview struct {
 		Version string `json:"rabbitmq_version"`
 	}
@@ -89,39 +95,28 @@ const statisticsAge = 10 * time.Second
 
 // settledInventory is readInventory for the source. If the statistics show messages held without a
 // consumer, it waits for newer ones, because an interrupted run looks the same for a few seconds.
-func settledInventory(ctx context.Context, n *node) (*inventory, error) {
-	for deadline := time.Now().Add(statisticsAge); ; {
-		v, err := readInventory(ctx, n)
+func settledInventory(ctx context.Context, n *node) (v *inventory, err error) {
+	err = poll(ctx, statisticsAge, func() (bool, error) {
+		v, err = readInventory(ctx, n)
 		if err != nil {
-			return nil, err
+			return false, err
 		}
-		held := false
-		for _, q := range v.queues {
-			held = held || q.heldWithoutConsumer()
-		}
-		if !held || time.Now().After(deadline) {
-			return v, nil
-		}
-		select {
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		case <-time.After(time.Second):
-		}
-	}
+		return !slices.ContainsFunc(slices.Collect(maps.Values(v.queues)), (*listedQueue).heldWithoutConsumer), nil
+	})
+	return v, err
 }
 
-// merge updates v as if the definitions of other had been imported.
-func (v *inventory) merge(other *inventory) {
+// merge updates v as if the definitions of other had been imported by a plan.
+func (v *inventory) merge(other *inventory, p *importplan.Plan) {
 	for key, q := range other.queues {
-		if v.queues[key] == nil && !isCheckpoint(key.name) {
+		if v.queues[key] == nil && !isCheckpoint(key.name) && !p.StaysDeleted(key.planned()) {
 			v.queues[key] = &listedQueue{Name: q.Name, Vhost: q.Vhost, Type: q.Type, Arguments: q.Arguments}
 		}
 	}
-	for i, imported := range other.policies {
-		v.policies[i] = append(slices.DeleteFunc(v.policies[i], func(p policy.Policy) bool {
-			return slices.ContainsFunc(imported, func(o policy.Policy) bool { return o.Vhost == p.Vhost && o.Name == p.Name })
-		}), imported...)
+	for _, q := range v.queues {
+		q.Policy, q.OperatorPolicy = "", ""
 	}
+	v.policies = [...][]policy.Policy{p.Policies, p.OperatorPolicies}
 	clear(v.matchers)
 }
 
@@ -148,8 +143,14 @@ func (v *inventory) values(q *listedQueue, key string) (values []any) {
 		values = append(values, value)
 	}
 	kind, _ := q.kind()
-	for _, m := range v.matchers[q.Vhost] {
-		if p := m.Match(q.Name, kind.Target()); p != nil && p.Definition[key] != nil {
+	for i, reported := range []string{q.Policy, q.OperatorPolicy} {
+		m := v.matchers[q.Vhost][i]
+		p := m.Match(q.Name, kind.Target())
+		winner := m.Named(reported)
+		if p != nil && winner != nil && winner.Priority == p.Priority { // RabbitMQ has its own way to break a tie
+			p = winner
+		}
+		if p != nil && p.Definition[key] != nil {
 			values = append(values, p.Definition[key])
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"amqpd/internal/importplan"
 	"amqpd/internal/link"
 )
 
@@ -40,5 +41,13 @@ func (m *migration) setLinks(ctx context.Context, parameters []any) error {
 		return nil
 	}
 	m.banner("Copying the shovels and upstreams ...")
-	return m.importDefinitions(ctx, object{"parameters": parameters})
+	target, err := readTarget(ctx, m.node)
+	if err != nil {
+		return err
+	}
+	p, err := m.planImport(target, object{"parameters": parameters}, importplan.Options{})
+	if err != nil {
+		return err
+	}
+	return m.importDefinitions(ctx, p)
 }

@@ -11,6 +11,8 @@ import (
 	"amqpd/migrate"
 )
 
+var errStaysDeleted = errors.New("it was deleted on the target since the last import; --overwrite declares it again")
+
 // job is a queue with messages to move or a checkpoint to clear.
 type job struct {
 	migrate.Queue
@@ -87,6 +89,8 @@ func (m *migration) planQueue(key queueKey, state migrate.State) (*job, error) {
 		return nil, nil
 	case strings.HasPrefix(key.name, "amq."):
 		return nil, errors.New("the source has chosen its name, which cannot be declared on another broker")
+	case to == nil && m.imported.StaysDeleted(key.planned()):
+		return nil, errStaysDeleted
 	case to == nil:
 		return nil, errors.New("the target has no such queue")
 	case limit != nil && *limit < defaultDeliveryLimit && !m.mover.Persist && state.Ready > 0:

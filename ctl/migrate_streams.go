@@ -52,10 +52,14 @@ func (t *streamTracking) read(ctx context.Context, n *node, key queueKey) error 
 	return err
 }
 
-// streams returns the source's streams.
+// streams returns the source's streams to copy, and records why it skips others.
 func (m *migration) streams() (keys []queueKey) {
 	for key, q := range m.from.queues {
-		if q.Type == "stream" {
+		switch {
+		case q.Type != "stream":
+		case m.imported.StaysDeleted(key.planned()):
+			m.leave(key, errStaysDeleted)
+		default:
 			keys = append(keys, key)
 		}
 	}

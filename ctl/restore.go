@@ -18,6 +18,7 @@ import (
 
 	"amqpd/internal/archive"
 	"amqpd/internal/holdings"
+	"amqpd/internal/importplan"
 	"amqpd/internal/link"
 )
 
@@ -54,13 +55,14 @@ No shovel or federation link runs during a restore. Those of the archive that co
 broker stay paused afterwards, because the original node may still run them.
 "amqpd ctl resume_links" starts them, and so does --links.
 
-`
+` + importDetails
 
 // restoration is one run of amqpd restore.
 type restoration struct {
 	*call
 	file     *os.File
 	manifest archive.Manifest
+	plan     *importplan.Plan
 	bar      *progress
 	existing map[archive.Source]int64 // the sources that the target had, with their messages there
 	blocked  sync.Once                // reports an alarm
@@ -109,6 +111,9 @@ func restoreNode(c *call) error {
 	}
 	if err := x.restore(checked.Definitions); err != nil {
 		return err
+	}
+	if c.flag("dry-run") {
+		return c.say("Dry run: would restore %s.", counted(archived(checked), "message"))
 	}
 	c.banner("Restored %s in %s.", counted(x.bar.done, "message"), time.Since(began).Round(10*time.Millisecond))
 	return nil
@@ -167,11 +172,11 @@ func (x *restoration) restore(definitions []byte) error {
 	} else if err != nil {
 		return err
 	}
-	d, err := splitDefinitions(definitions, x.node.base.User.Username())
-	if err != nil {
-		return fail(exitData, "the archive's definitions are invalid: %v", err)
-	}
 	if err := x.findExisting(); err != nil { // so that a refusal interrupts no link
+		return err
+	}
+	d, err := x.planDefinitions(definitions)
+	if err != nil || x.flag("dry-run") {
 		return err
 	}
 	pause, err := x.pauseLinks()
@@ -199,7 +204,9 @@ func (x *restoration) restore(definitions []byte) error {
 	if err != nil {
 		return fmt.Errorf("%w\nThe restore is incomplete. %s\nShovels and federation links stay paused until then, or until 'amqpd ctl resume_links'", err, x.advice())
 	}
-	err = x.importDefinitions(x.ctx, d.late)
+	d.late["global_parameters"] = x.plan.Record.Parameters() // in the same request, which may change the caller's password
+	late, _ := json.Marshal(d.late)                          // what was decoded can be encoded
+	err = x.importDefinitions(x.ctx, late)
 	for name := range x.gone.Range {
 		err = errors.Join(err, fmt.Errorf("%s expired or was deleted during the restore, and its messages with it", name))
 	}
@@ -222,7 +229,7 @@ type stagedDefinitions struct {
 	links []linkParameter // after the messages
 	// late comes last. It has the caller's own user, which the archive may give another password, and the limits of
 	// virtual hosts, which may have been set below the number of queues.
-	late []byte
+	late map[string][]any
 }
 
 func splitDefinitions(definitions []byte, user string) (d stagedDefinitions, err error) {
@@ -230,7 +237,7 @@ func splitDefinitions(definitions []byte, user string) (d stagedDefinitions, err
 	if err := json.Unmarshal(definitions, &sections); err != nil {
 		return d, err
 	}
-	late := map[string][]json.RawMessage{}
+	d.late = map[string][]any{}
 	for _, section := range []string{"users", "parameters"} {
 		var items []json.RawMessage
 		if err := json.Unmarshal(sections[section], &items); err != nil {
@@ -241,7 +248,7 @@ func splitDefinitions(definitions []byte, user string) (d stagedDefinitions, err
 			_ = json.Unmarshal(item, &p) // the node names what is invalid
 			switch {
 			case section == "users" && p.Name == user, p.Component == "vhost-limits":
-				late[section] = append(late[section], item)
+				d.late[section] = append(d.late[section], item)
 			case slices.Contains(link.Components, p.Component):
 				d.links = append(d.links, p)
 			default:
@@ -252,7 +259,6 @@ func splitDefinitions(definitions []byte, user string) (d stagedDefinitions, err
 		sections[section], _ = json.Marshal(items) // what was decoded can be encoded
 	}
 	d.early, _ = json.Marshal(sections)
-	d.late, _ = json.Marshal(late)
 	return d, nil
 }
 
@@ -314,7 +320,10 @@ func (x *restoration) load(from io.Reader, pass int) error {
 			}
 			break
 		}
-		if h := holdings.HolderOf(r.Manifest.Sources[block.Source]); h != nil && h.Pass == pass {
+		s := r.Manifest.Sources[block.Source]
+		h := holdings.HolderOf(s)
+		deleted := s.Messages == 0 && x.plan.StaysDeleted(importplan.Name{Vhost: s.Vhost, Name: s.Name}) // it has only keys or offsets
+		if h != nil && h.Pass == pass && !deleted {
 			block.Data = bytes.Clone(block.Data)
 			lanes[block.Source%restorers] <- block
 		}

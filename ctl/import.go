@@ -1,0 +1,127 @@
+package ctl
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"net/http"
+	"strings"
+
+	"amqpd/internal/generation"
+	"amqpd/internal/importplan"
+)
+
+// This file has the plan that migrate and restore print and follow. Its target may be a RabbitMQ.
+
+// planLines is how many lines each part of a plan has, except in a dry run.
+const planLines = 20
+
+const importDetails = `The plan for the definitions is printed first, and --dry-run stops there. What was changed or deleted
+on the target since the last import stays so, unless --overwrite is given. If the import would cost a
+queue messages or replicas, nothing changes without --discard.
+
+`
+
+// readTarget fetches what a plan needs to know about the broker that gets an import.
+func readTarget(ctx context.Context, n *node) (*importplan.Target, error) {
+	var overview struct {
+		Version string `json:"rabbitmq_version"`
+	}
+	var nodes []struct{ Name string }
+	var queues []struct {
+		Vhost, Name, Type string
+		Arguments         any
+		Exclusive         bool
+		Messages          *int64
+		Bytes             *int64 `json:"message_bytes"`
+	}
+	t := &importplan.Target{}
+	for route, answer := range map[string]any{
+		"definitions": &t.Definitions, "overview?columns=rabbitmq_version": &overview, "nodes?columns=name": &nodes,
+		"queues?columns=vhost,name,type,arguments,exclusive,messages,message_bytes": &queues,
+	} {
+		err := n.do(ctx, http.MethodGet, "/api/"+route, nil, answer)
+		if err != nil {
+			return nil, err
+		}
+	}
+	t.Generation = generation.OfVersion(overview.Version).Number
+	for _, node := range nodes {
+		t.Nodes = append(t.Nodes, node.Name)
+	}
+	for _, q := range queues {
+		arguments, _ := q.Arguments.(map[string]any)
+		t.Queues = append(t.Queues, importplan.Queue{
+			Name: importplan.Name{Vhost: q.Vhost, Name: q.Name}, Type: q.Type, Arguments: arguments, Exclusive: q.Exclusive,
+			Messages: orUnknown(q.Messages), Bytes: orUnknown(q.Bytes),
+		})
+	}
+	var err error
+	t.Last, err = readRecord(ctx, n)
+	return t, err
+}
+
+func orUnknown(count *int64) int64 {
+	if count == nil {
+		return importplan.Unknown
+	}
+	return *count
+}
+
+// readRecord fetches the record of the last import.
+func readRecord(ctx context.Context, n *node) (importplan.Record, error) {
+	record := importplan.Record{}
+	for part := 0; ; part++ {
+		var parameter struct{ Value string }
+		name := importplan.RecordName(part)
+		err := n.do(ctx, http.MethodGet, path("global-parameters", name), nil, &parameter)
+		if hasStatus(err, http.StatusNotFound) {
+			return record, nil
+		}
+		if err == nil {
+			err = record.Add(parameter.Value)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("cannot read the record of the last import, the global parameter %s: %w", name, err)
+		}
+	}
+}
+
+// writeRecord stores the record of an import. Call it only after the import, or a crash between the two would make the
+// missing objects count as deleted.
+func writeRecord(ctx context.Context, n *node, p *importplan.Plan) error {
+	return n.do(ctx, http.MethodPost, "/api/definitions", object{"global_parameters": append([]any{}, p.Record.Parameters()...)}, nil)
+}
+
+// planImport prints the plan for an import. It fails if the plan discards anything that the flags do not allow.
+func (c *call) planImport(target *importplan.Target, definitions object, o importplan.Options) (*importplan.Plan, error) {
+	o.Overwrite = c.flag("overwrite")
+	p := importplan.Make(target, definitions, o)
+	limit := planLines
+	if c.flag("dry-run") {
+		limit = math.MaxInt
+	}
+	r := p.Report(limit)
+	if r.Adds != "" {
+		c.banner("  add     %s", r.Adds)
+	}
+	for _, part := range []struct {
+		verb  string
+		lines []string
+	}{{"update", r.Updates}, {"keep", r.Keeps}, {"set", r.Queues}} {
+		for _, line := range part.lines {
+			c.banner("  %-7s %s", part.verb, line)
+		}
+	}
+	if len(r.Keeps) > 0 && !o.Overwrite {
+		c.banner("--overwrite replaces what the target keeps, except for the properties of queues and exchanges.")
+	}
+	if len(r.Discards) > 0 && !c.flag("discard") {
+		return nil, fail(exitData, "the import would discard messages or replicas:\n%s\nNothing was changed. "+
+			"Change the policies or consume the messages, or accept this with --discard.", strings.Join(r.Discards, "\n"))
+	}
+	for _, line := range r.Discards {
+		fmt.Fprintln(c.Err, "Warning:", line)
+	}
+	return p, nil
+}

@@ -1,0 +1,207 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"amqpd/internal/importplan"
+	"amqpd/policy"
+)
+
+// This file makes sure that policies have the same effect on the target of a migration as on its source. Either may be a RabbitMQ.
+
+const (
+	// placementTimeout is how long a target may take to report the policies and replicas of new queues.
+	placementTimeout = 10 * time.Second
+	// namedDifferences is how many queues one warning names.
+	namedDifferences = 20
+)
+
+// placed is a queue or exchange, with the policies and replicas that its broker reports.
+type placed struct {
+	Vhost, Name, Type string
+	Policy            string
+	OperatorPolicy    string `json:"operator_policy"`
+	Exclusive         bool
+	Members           any // a list of nodes, or something else while RabbitMQ has no statistics
+	Mirrors           any `json:"slave_nodes"`
+	Messages          *int64
+	exchange          bool
+}
+
+// reported reports whether the fields are filled in. RabbitMQ has those of a queue only in its statistics.
+func (p *placed) reported() bool { return p.exchange || p.Messages != nil }
+
+func (p *placed) replicas() int {
+	members, _ := p.Members.([]any)
+	mirrors, _ := p.Mirrors.([]any)
+	return max(len(members), 1+len(mirrors))
+}
+
+func readPlaced(ctx context.Context, n *node) ([]placed, error) {
+	var queues, exchanges []placed
+	err := n.do(ctx, http.MethodGet, "/api/queues?columns=vhost,name,type,policy,operator_policy,exclusive,members,slave_nodes,messages", nil, &queues)
+	if err != nil {
+		return nil, err
+	}
+	err = n.do(ctx, http.MethodGet, "/api/exchanges?columns=vhost,name,policy", nil, &exchanges)
+	for i := range exchanges {
+		exchanges[i].exchange = true
+	}
+	queues = slices.DeleteFunc(queues, func(q placed) bool { return q.Exclusive || isCheckpoint(q.Name) })
+	return append(queues, exchanges...), err
+}
+
+// poll calls try once a second until it is done or fails, or for as long as the timeout.
+func poll(ctx context.Context, timeout time.Duration, try func() (done bool, err error)) error {
+	for deadline := time.Now().Add(timeout); ; {
+		done, err := try()
+		if done || err != nil || time.Now().After(deadline) {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(time.Second):
+		}
+	}
+}
+
+// adaptPolicies changes the source's definitions where a policy would have another effect on the target, and says so.
+func (c *call) adaptPolicies(ctx context.Context, source *node, definitions object, target *importplan.Target, toAmqpd bool) error {
+	var matched []importplan.Matched
+	err := poll(ctx, statisticsAge, func() (bool, error) {
+		all, err := readPlaced(ctx, source)
+		matched = nil
+		for _, p := range all {
+			kind, _ := policy.ParseKind(cmp.Or(p.Type, "classic"))
+			m := importplan.Matched{Name: importplan.Name{Vhost: p.Vhost, Name: p.Name}, Target: kind.Target(), Policy: p.Policy, OperatorPolicy: p.OperatorPolicy}
+			if p.exchange {
+				m.Target = policy.TargetExchange
+			}
+			if p.Name != "" { // no policy applies to the default exchange
+				matched = append(matched, m)
+			}
+		}
+		return importplan.WinnersKnown(definitions, matched, target), err
+	})
+	if err != nil {
+		return fmt.Errorf("the source: %w", err)
+	}
+	for _, note := range slices.Concat(importplan.KeepWinners(definitions, matched, target, toAmqpd), importplan.Unpin(definitions, target)) {
+		c.banner("  adapt   %s", note)
+	}
+	return nil
+}
+
+// verifyMove warns of the queues and exchanges that have another policy or fewer replicas on the target than on the source.
+func (c *call) verifyMove(ctx context.Context, source, target *node, nodes int) {
+	var found differences
+	err := poll(ctx, placementTimeout, func() (bool, error) {
+		from, err := readPlaced(ctx, source)
+		if err != nil {
+			return false, fmt.Errorf("the source: %w", err)
+		}
+		to, err := readPlaced(ctx, target)
+		found = compare(from, to, nodes)
+		return !found.mayPass, err
+	})
+	if err != nil {
+		fmt.Fprintln(c.Err, "Warning: the policies and replicas are not verified:", err)
+		return
+	}
+	for _, line := range found.lines() {
+		fmt.Fprintln(c.Err, "Warning:", line)
+	}
+	if len(found.names) == 0 {
+		c.banner("Every queue on the target has the policy and the replicas that it has on the source.")
+	}
+}
+
+// difference is what some queues or exchanges of a virtual host have in common.
+type difference struct {
+	vhost, what string
+	exchange    bool
+}
+
+type differences struct {
+	names   map[difference][]string
+	mayPass bool // some may be due to statistics that lag, or to replicas that are being added
+}
+
+func compare(source, target []placed, nodes int) differences {
+	type key struct {
+		queueKey
+		exchange bool
+	}
+	there := map[key]*placed{}
+	for i, p := range target {
+		there[key{queueKey{p.Vhost, p.Name}, p.exchange}] = &target[i]
+	}
+	d := differences{names: map[difference][]string{}}
+	for _, from := range source {
+		to := there[key{queueKey{from.Vhost, from.Name}, from.exchange}]
+		if to == nil { // the plan or the move has said why
+			continue
+		}
+		note := func(mayPass bool, format string, args ...any) {
+			same := difference{from.Vhost, fmt.Sprintf(format, args...), from.exchange}
+			d.names[same] = append(d.names[same], from.Name)
+			d.mayPass = d.mayPass || mayPass
+		}
+		if !from.reported() || !to.reported() {
+			note(true, "the policy and replicas are not verified, because a broker reports none; run the command again")
+			continue
+		}
+		if from.Policy != to.Policy {
+			note(false, "%s", otherPolicy("policy", from.Policy, to.Policy))
+		}
+		if from.OperatorPolicy != to.OperatorPolicy {
+			note(false, "%s", otherPolicy("operator policy", from.OperatorPolicy, to.OperatorPolicy))
+		}
+		if to.replicas() < from.replicas() {
+			note(to.replicas() < nodes, "%s on the target, and %d on the source; %s",
+				counted(int64(to.replicas()), "replica"), from.replicas(), replicaAdvice(to, from.replicas(), nodes))
+		}
+	}
+	return d
+}
+
+func otherPolicy(kind, was, is string) string {
+	switch {
+	case was == "":
+		return fmt.Sprintf("the %s is '%s' on the target, and none on the source; to undo that, change its pattern there", kind, is)
+	case is == "":
+		return fmt.Sprintf("the %s is '%s' on the source, and none on the target; compare its pattern, keys and apply-to there", kind, was)
+	}
+	return fmt.Sprintf("the %s is '%s' on the source, and '%s' on the target; to undo that, give '%[2]s' the higher priority there", kind, was, is)
+}
+
+func replicaAdvice(q *placed, wanted, nodes int) string {
+	switch {
+	case nodes < wanted:
+		return "the target has only " + counted(int64(nodes), "node")
+	case q.Type == "quorum":
+		return "add the others with rabbitmq-queues add_member"
+	case q.Type == "stream":
+		return "add the others with rabbitmq-streams add_replica"
+	}
+	return "check that the target's nodes run, and the ha-mode of the policy there"
+}
+
+func (d differences) lines() (lines []string) {
+	for same, names := range d.names {
+		slices.Sort(names)
+		noun := "queue"
+		if same.exchange {
+			noun = "exchange"
+		}
+		lines = append(lines, importplan.List(noun, same.vhost, names, namedDifferences)+": "+same.what)
+	}
+	slices.Sort(lines)
+	return lines
+}

@@ -1,0 +1,43 @@
+package ctl
+
+import (
+	"bytes"
+	"encoding/json"
+
+	"amqpd/internal/importplan"
+)
+
+// planDefinitions prints the plan for the archive's definitions, and returns those to import.
+func (x *restoration) planDefinitions(archived []byte) (d stagedDefinitions, err error) {
+	var definitions object
+	decoder := json.NewDecoder(bytes.NewReader(archived))
+	decoder.UseNumber()
+	err = decoder.Decode(&definitions)
+	if err != nil {
+		return d, fail(exitData, "the archive's definitions are invalid: %v", err)
+	}
+	target, err := readTarget(x.ctx, x.node)
+	if err != nil {
+		return d, err
+	}
+	o := importplan.Options{OnlyAdd: x.flag("append"), Purges: x.flag("replace"), ServerNamed: true, Arriving: map[importplan.Name]int64{}}
+	for _, s := range x.manifest.Sources {
+		name := importplan.Name{Vhost: s.Vhost, Name: s.Name}
+		switch {
+		case !s.Exchange && !s.InTable():
+			o.Arriving[name] += s.Messages
+		case s.Messages > 0:
+			o.Needed = append(o.Needed, name)
+		}
+	}
+	x.plan, err = x.planImport(target, definitions, o)
+	if err != nil {
+		return d, err
+	}
+	planned, _ := json.Marshal(x.plan.Definitions) // what was decoded can be encoded
+	d, err = splitDefinitions(planned, x.node.base.User.Username())
+	if err != nil {
+		return d, fail(exitData, "the archive's definitions are invalid: %v", err)
+	}
+	return d, nil
+}
