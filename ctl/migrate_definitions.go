@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"amqpd/internal/importplan"
+	"amqpd/migrate"
 )
 
 // exportDefinitions returns the source's definitions, minus migrate's own queues and those of unknown
@@ -88,7 +89,22 @@ func (m *migration) planDefinitions(ctx context.Context, definitions object) (*i
 	if err != nil {
 		return nil, err
 	}
-	return m.planImport(target, definitions, importplan.Options{})
+	return m.planImport(target, definitions, importplan.Options{NeededQueues: m.interrupted(target)})
+}
+
+// interrupted returns the queues whose move an earlier run has not finished.
+func (m *migration) interrupted(target *importplan.Target) (names []importplan.Name) {
+	there := map[importplan.Name]bool{}
+	for _, q := range target.Queues {
+		there[q.Name] = true
+	}
+	for key := range m.from.queues {
+		q := migrate.Queue{Vhost: key.vhost, Name: key.name}
+		if there[importplan.Name{Vhost: key.vhost, Name: q.Checkpoint()}] {
+			names = append(names, key.planned())
+		}
+	}
+	return names
 }
 
 // importDefinitions carries out a plan on the target.

@@ -23,11 +23,16 @@ func (x *restoration) planDefinitions(archived []byte) (d stagedDefinitions, err
 	o := importplan.Options{OnlyAdd: x.flag("append"), Purges: x.flag("replace"), ServerNamed: true, Arriving: map[importplan.Name]int64{}}
 	for _, s := range x.manifest.Sources {
 		name := importplan.Name{Vhost: s.Vhost, Name: s.Name}
-		switch {
-		case !s.Exchange && !s.InTable():
+		isQueue := !s.Exchange && !s.InTable()
+		if isQueue {
 			o.Arriving[name] += s.Messages
-		case s.Messages > 0:
-			o.Needed = append(o.Needed, name)
+		}
+		switch {
+		case s.Messages == 0:
+		case isQueue:
+			o.NeededQueues = append(o.NeededQueues, name)
+		default: // a part of the table has no name, and needs only its virtual host
+			o.NeededExchanges = append(o.NeededExchanges, name)
 		}
 	}
 	x.plan, err = x.planImport(target, definitions, o)

@@ -24,11 +24,12 @@ type Options struct {
 	OnlyAdd     bool // change no object that the target has, unless Overwrite is set
 	ServerNamed bool // the target takes queues with reserved names
 
-	// Arriving has the number of messages that will be loaded into each queue regardless of its limits. Such a queue is
-	// declared even if it was deleted, and so are the exchanges and virtual hosts in Needed.
+	// Arriving has the number of messages that will be loaded into each queue regardless of its limits.
 	Arriving map[Name]int64
-	Needed   []Name // a virtual host has no Name.Name
-	Purges   bool   // the queues in Arriving are emptied first
+	Purges   bool // the queues in Arriving are emptied first
+
+	// These are declared with their virtual hosts even if they were deleted, because messages wait for them.
+	NeededQueues, NeededExchanges []Name
 }
 
 // action is what an import does with an object.
@@ -116,15 +117,11 @@ func newPlanner(target *Target, incoming Definitions, o Options) *planner {
 	for _, o := range objects(target.Definitions) {
 		x.present[o.id()] = o
 	}
-	for queue, messages := range o.Arriving {
-		if messages > 0 {
-			x.needed[idOf(queues, queue.Vhost, queue.Name)] = true
-			x.needed[idOf(vhosts, queue.Vhost)] = true
+	for section, names := range map[string][]Name{queues: o.NeededQueues, exchanges: o.NeededExchanges} {
+		for _, n := range names {
+			x.needed[idOf(section, n.Vhost, n.Name)] = true
+			x.needed[idOf(vhosts, n.Vhost)] = true
 		}
-	}
-	for _, n := range o.Needed {
-		x.needed[idOf(exchanges, n.Vhost, n.Name)] = true
-		x.needed[idOf(vhosts, n.Vhost)] = true
 	}
 	id := clusterID(incoming)
 	x.ownPast = id != "" && id == clusterID(target.Definitions)

@@ -53,7 +53,7 @@ func actions(p *Plan) string {
 func TestMake_Actions(t *testing.T) {
 	type defs = []string
 	transientQ := strings.Replace(queueQ, "'durable':true", "'durable':false", 1)
-	arriving := Options{Arriving: map[Name]int64{{"v", "q"}: 1}}
+	arriving := Options{NeededQueues: []Name{{"v", "q"}}}
 	for name, c := range map[string]struct {
 		last, target, incoming defs
 		options                Options

@@ -3,6 +3,7 @@ package must
 
 import (
 	"fmt"
+	"reflect"
 	"time"
 )
 
@@ -55,5 +56,13 @@ func Within(t T, timeout time.Duration, check func() error) time.Duration {
 			t.Fatalf("still waiting after %v: %v", timeout, err)
 		}
 		time.Sleep(min(5*time.Millisecond+waited/10, 100*time.Millisecond)) // a long wait should cost little CPU time
+	}
+}
+
+// Equal ends the test unless two values are deeply equal.
+func Equal[V any](t T, got, want V) {
+	t.Helper()
+	if !reflect.DeepEqual(got, want) {
+		t.Fatalf("got %v, want %v", got, want)
 	}
 }
