@@ -308,7 +308,7 @@ func (b *Broker) Import(who Actor, r io.Reader, o ImportOptions) error {
 	t := b.acquire()
 	defer b.release(t)
 	t.who = who
-	commands, err := b.readDefinitions(r, o)
+	commands, err := b.readDefinitions(r, o, b.log)
 	if err != nil {
 		return err
 	}
@@ -318,6 +318,16 @@ func (b *Broker) Import(who Actor, r io.Reader, o ImportOptions) error {
 		}
 	}
 	return b.importCommands(t, commands)
+}
+
+// TryImport returns the definitions as they are, and as they would be after Import. It changes nothing.
+func (b *Broker) TryImport(r io.Reader, o ImportOptions) (before, after *meta.View, err error) {
+	commands, err := b.readDefinitions(r, o, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return nil, nil, err
+	}
+	before = b.state.View()
+	return before, before.After(meta.Merge{Commands: commands}), nil
 }
 
 // importCommands applies the commands of a definitions file and waits for the store once.
@@ -352,14 +362,14 @@ func (b *Broker) merge(t *batch, commands []meta.Command) error {
 
 // readDefinitions parses a definitions file into commands, and logs the parts that have no effect in
 // amqpd.
-func (b *Broker) readDefinitions(r io.Reader, o ImportOptions) ([]meta.Command, error) {
+func (b *Broker) readDefinitions(r io.Reader, o ImportOptions, log *slog.Logger) ([]meta.Command, error) {
 	text, err := io.ReadAll(r)
 	if err != nil {
 		return nil, fmt.Errorf("read definitions: %w", err)
 	}
 	passwords := 1
 	note := func(message, object, why string) {
-		b.log.Warn(message, slog.String("object", object), slog.String("why", why))
+		log.Warn(message, slog.String("object", object), slog.String("why", why))
 	}
 	options := meta.ImportOptions{
 		PerVhost: o.PerVhost, Vhost: o.Vhost, ServerNamed: o.ServerNamed, Home: b.store.Node(),
@@ -424,7 +434,7 @@ const importedHash = "imported_definition_hash"
 func (b *Broker) importDefinitions() error {
 	awaitNodes := sync.OnceFunc(b.node.AwaitPlannedNodes)
 	err := b.definitionsFiles().Each(func(name string, f io.Reader) error {
-		commands, err := b.readDefinitions(f, ImportOptions{})
+		commands, err := b.readDefinitions(f, ImportOptions{}, b.log)
 		if err != nil {
 			return err
 		}

@@ -40,12 +40,9 @@ func importDefinitions(c *call) error {
 	if err != nil {
 		return err
 	}
-	o := broker.ImportOptions{ServerNamed: c.query("server_named") == "true"}
-	if c.has("vhost") {
-		o.PerVhost, o.Vhost = true, c.path("vhost")
-		if _, exists := c.view().Vhost(o.Vhost); !exists {
-			return noVhost()
-		}
+	o, err := c.importOptions()
+	if err != nil {
+		return err
 	}
 	if err := c.s.broker.Import(c.actor(), bytes.NewReader(file), o); err != nil {
 		return importError(err)
@@ -58,6 +55,19 @@ func importDefinitions(c *call) error {
 		return nil
 	}
 	return c.noContent()
+}
+
+func (c *call) importOptions() (broker.ImportOptions, error) {
+	o := broker.ImportOptions{ServerNamed: c.query("server_named") == "true"}
+	if !c.has("vhost") {
+		return o, nil
+	}
+	o.PerVhost, o.Vhost = true, c.path("vhost")
+	_, exists := c.view().Vhost(o.Vhost)
+	if !exists {
+		return o, noVhost()
+	}
+	return o, nil
 }
 
 // definitionsFile returns the definitions of a request: the body itself, or the file field of a form.

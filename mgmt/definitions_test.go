@@ -106,6 +106,29 @@ func TestDefinitions_ThereAndBack(t *testing.T) {
 	b.want(200, `[{"vhost":"v","value":{"max-queues":9}}]`, "GET", "/api/vhost-limits", "")
 }
 
+func TestImportPlan(t *testing.T) {
+	n := newNode(t)
+	n.want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true,"arguments":{"x-message-ttl":60000}}`)
+	for range 2 {
+		n.want(200, "", "POST", "/api/exchanges/%2F/amq.default/publish", `{"routing_key":"q","payload":"m","payload_encoding":"string","properties":{}}`)
+	}
+	before := n.ask("GET", "/api/definitions", "").Body.String()
+	const file = `{"users":[{"name":"guest","password":"new","tags":"administrator"}], // by hand
+		"policies":[{"vhost":"/","name":"cap","pattern":"q","definition":{"max-length":1,"message-ttl":90000}}]}`
+	for path, updates := range map[string]string{"/api/import-plan": `"user 'guest'"`, "/api/import-plan/%2F": ""} {
+		got := n.want(200, "", "POST", path, file).Body.String()
+		want := `{"adds":"1 policy","updates":[` + updates + `],"queues":["queue 'q' in vhost '/': max-length none -> 1, policy none -> 'cap'"],` +
+			`"discards":["queue 'q' in vhost '/': max-length would be 1, with 2 messages"]}`
+		if !sameJSON(got, want) {
+			t.Errorf("%s: %s", path, got)
+		}
+	}
+	n.want(400, "", "POST", "/api/import-plan", `{"queues":5}`)
+	if n.ask("GET", "/api/definitions", "").Body.String() != before {
+		t.Error("a plan has changed the definitions")
+	}
+}
+
 // A file with an error is not applied at all.
 func TestDefinitions_Refused(t *testing.T) {
 	n := newNode(t)

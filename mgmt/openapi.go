@@ -160,6 +160,8 @@ var routeQueries = map[string][]input{
 		{name: "topic", kind: "array", doc: "Up to 16 paths of GET routes below /api to subscribe to, with their queries"},
 		{name: "objects", kind: "string", doc: "Comma-separated kinds of objects whose creation and deletion is reported, or all"},
 	},
+	"POST /api/import-plan":                                         {{name: "limit", kind: "integer", doc: "Lines in each list; default 100"}},
+	"POST /api/import-plan/{vhost}":                                 {{name: "limit", kind: "integer", doc: "Lines in each list; default 100"}},
 	"GET /api/definitions":                                          {{name: "download", kind: "string", doc: "The file name under which a browser saves the export"}},
 	"GET /api/definitions/{vhost}":                                  {{name: "download", kind: "string", doc: "The file name under which a browser saves the export"}},
 	"GET /api/health/checks/certificate-expiration/{within}/{unit}": nodeInputs,

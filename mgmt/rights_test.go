@@ -81,6 +81,8 @@ var rights = []struct{ who, method, path, body string }{
 	{admins, "DELETE", "/parameters/operator_policy/%2F/cap", ""},
 	{admins, "POST", "/definitions", `{"parameters":[{"vhost":"/","component":"vhost-limits","name":"limits","value":{"max-queues":-1}}]}`},
 	{admins, "POST", "/definitions/%2F", `{"parameters":[{"vhost":"/","component":"vhost-limits","name":"limits","value":{"max-queues":-1}}]}`},
+	{admins, "POST", "/import-plan", "{}"},
+	{admins, "POST", "/import-plan/%2F", "{}"},
 	{admins, "POST", "/all-configuration", `{"parameters":[{"vhost":"/","component":"vhost-limits","name":"limits","value":{"max-queues":-1}}]}`},
 
 	// What belongs to the user guest.

@@ -153,6 +153,8 @@ var routes = []route{
 	{"POST", "/api/definitions", administrator, uploadIn | largeIn | queryLogin, importDefinitions, "Import a definitions file; nothing is removed"},
 	{"GET", "/api/definitions/{vhost}", administrator, queryLogin, exportDefinitions, "Export the definitions of a virtual host"},
 	{"POST", "/api/definitions/{vhost}", administrator, uploadIn | largeIn | queryLogin, importDefinitions, "Import a definitions file into a virtual host"},
+	{"POST", "/api/import-plan", administrator, uploadIn | largeIn, planImport, "What an import of a definitions file would do; not in RabbitMQ"},
+	{"POST", "/api/import-plan/{vhost}", administrator, uploadIn | largeIn, planImport, "What an import into a virtual host would do; not in RabbitMQ"},
 	{"GET", "/api/all-configuration", administrator, queryLogin, exportDefinitions, "The old name of /api/definitions"},
 	{"POST", "/api/all-configuration", administrator, uploadIn | largeIn | queryLogin, importDefinitions, "The old name of /api/definitions"},
 

@@ -245,6 +245,30 @@ func TestDefinitions(t *testing.T) {
 	}
 }
 
+func TestDefinitions_PlanNamesWhatIsDiscarded(t *testing.T) {
+	n := start(t)
+	n.must(http.MethodPut, "/queues/%2F/orders", map[string]any{"durable": true})
+	for range 2 {
+		n.must(http.MethodPost, "/exchanges/%2F/amq.default/publish",
+			map[string]any{"routing_key": "orders", "payload": "m", "payload_encoding": "string", "properties": map[string]any{}})
+	}
+	file := filepath.Join(t.TempDir(), "limit.json")
+	err := os.WriteFile(file, []byte(`{"policies": [{"vhost": "/", "name": "cap", "pattern": "", "definition": {"max-length": 1}}]}`), 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := n.asGuest()
+	p.visit("definitions")
+	p.upload("File", file)
+	p.says("1 policy")
+	p.press("Upload broker definitions")
+	p.says("Adds 1 policy")
+	p.says("queue 'orders' in vhost '/': max-length would be 1, with 2 messages")
+	p.fill("Type “discard” to confirm", "discard")
+	p.press("Upload broker definitions")
+	p.says("Definitions imported")
+}
+
 // Objects that are stored but have no effect are marked in their list.
 func TestWithoutEffect(t *testing.T) {
 	n := start(t)

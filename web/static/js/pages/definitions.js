@@ -22,7 +22,7 @@ export function Definitions() {
     <//>`;
 }
 
-const where = (vhost) => (vhost === '' ? '/definitions' : `/definitions/${encodeURIComponent(vhost)}`);
+const where = (vhost, route = '/definitions') => (vhost === '' ? route : `${route}/${encodeURIComponent(vhost)}`);
 
 // nameOf suggests a file name with today's date.
 function nameOf(overview) {
@@ -56,6 +56,14 @@ const parts = [
   ['parameters', 'parameter'], ['queues', 'queue'], ['exchanges', 'exchange'], ['bindings', 'binding'],
 ];
 
+const planLines = 10;
+
+// detailsOf lists what the node's plan says that an import would do.
+function detailsOf(plan) {
+  const lines = [...plan.adds ? [`Adds ${plan.adds}`] : [], ...plan.updates.map((u) => `Replaces ${u}`), ...plan.queues.map((q) => `Settings of ${q.replaceAll(' -> ', ' → ')}`)];
+  return lines.length > 0 ? lines : ['Nothing changes'];
+}
+
 function Upload({ options }) {
   const [f, on] = useForm({ vhost: '' });
   const [file, setFile] = useState(null);
@@ -73,10 +81,12 @@ function Upload({ options }) {
   };
   const found = file ? parts.filter(([k]) => file.holds[k]?.length).map(([k, one, many]) => plural(file.holds[k].length, one, many)) : [];
   const holds = file?.fault ? 'The node reports an error if it cannot parse the file' : `It contains ${found.join(', ') || 'no known objects'}`;
-  const send = () => confirm({
+  const review = (plan) => confirm({
     title: `Import “${file.name}”?`, action: 'Upload broker definitions',
-    text: `${holds}. Missing objects are added, and nothing is removed.`,
-    lost: file.holds.users?.length ? ['existing users with the same name get the file’s password and tags'] : [],
+    text: `${holds}. No object is removed.`,
+    details: detailsOf(plan),
+    lost: [...plan.discards, ...plan.updates.some((u) => u.startsWith('user ')) ? ['existing users get the file’s password and tags'] : []],
+    word: plan.discards.length > 0 ? 'discard' : undefined,
     run: () => post(where(f.vhost), file.content), said: 'Definitions imported',
     next: () => {
       setFile(null);
@@ -84,6 +94,7 @@ function Upload({ options }) {
       refresh();
     },
   });
+  const send = async () => review(await post(`${where(f.vhost, '/import-plan')}?limit=${planLines}`, file.content));
   return html`
     <${Card} title="Import" lead="A file from amqpd or RabbitMQ. Nothing is removed.">
       <${Form} send=${send} button="Upload broker definitions" label="Import definitions" disabled=${!file}>

@@ -110,7 +110,7 @@ export function Dialog({ title, wide, class: className, done, children }) {
     </dialog>`;
 }
 
-function Confirm({ title, text, lost, action, word, run, done }) {
+function Confirm({ title, text, details, lost, action, word, run, done }) {
   const [typed, setTyped] = useState('');
   const [error, setError] = useState(null);
   const [busy, setBusy] = useState(false);
@@ -130,6 +130,7 @@ function Confirm({ title, text, lost, action, word, run, done }) {
     <${Dialog} title=${title} done=${done}>
       <form class="stack" onSubmit=${submit}>
         ${text && html`<p>${text}</p>`}
+        ${details && html`<ul aria-label="What will change">${details.map((d) => html`<li>${d}</li>`)}</ul>`}
         ${lost?.length > 0 && html`
           <div class="note warn">
             <${Icon} name="warn" />
@@ -149,7 +150,7 @@ function Confirm({ title, text, lost, action, word, run, done }) {
 
 /**
  * Asks for confirmation of a destructive action, lists what will be lost, and runs the action.
- * @param {{title: string, text?: string, lost?: string[], action: string, word?: string, run: () => Promise<*>, said?: string, next?: () => void}} props
+ * @param {{title: string, text?: string, details?: string[], lost?: string[], action: string, word?: string, run: () => Promise<*>, said?: string, next?: () => void}} props
  * word must be typed to confirm; said is the success toast; next runs afterwards
  * @returns {Promise<boolean>} whether it was done
  */
