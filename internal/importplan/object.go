@@ -57,13 +57,16 @@ var sections = []section{
 type object struct {
 	*section
 	item item
+	id   string // unique among all objects
 }
 
 // objects returns the objects of d in the order of sections.
 func objects(d Definitions) (all []object) {
 	for i := range sections {
 		for _, it := range itemsOf(d, sections[i].name) {
-			all = append(all, object{&sections[i], it})
+			o := object{section: &sections[i], item: it}
+			o.id = o.identify()
+			all = append(all, o)
 		}
 	}
 	return all
@@ -104,7 +107,7 @@ func nameOf(it item) Name { return Name{text(it["vhost"]), text(it["name"])} }
 // idOf returns the identity of an object with the given values in its section's identifying fields.
 func idOf(section string, values ...any) string { return section + string(encode(values)) }
 
-func (o object) id() string {
+func (o object) identify() string {
 	values := make([]any, len(o.identity))
 	for i, field := range o.identity {
 		values[i] = text(o.item[field])

@@ -87,8 +87,8 @@ func Make(target *Target, incoming Definitions, o Options) *Plan {
 	lists := map[string][]any{}
 	for _, o := range objects(incoming) {
 		a := x.decide(o)
-		x.added[o.id()] = a == add
-		x.left[o.id()] = a == leaveOut
+		x.added[o.id] = a == add
+		x.left[o.id] = a == leaveOut
 		p.steps = append(p.steps, step{o, a})
 		if a == keepDeleted && o.name == queues {
 			p.deleted[nameOf(o.item)] = true
@@ -115,7 +115,7 @@ func newPlanner(target *Target, incoming Definitions, o Options) *planner {
 		present: map[string]object{}, added: map[string]bool{}, left: map[string]bool{}, needed: map[string]bool{},
 	}
 	for _, o := range objects(target.Definitions) {
-		x.present[o.id()] = o
+		x.present[o.id] = o
 	}
 	for section, names := range map[string][]Name{queues: o.NeededQueues, exchanges: o.NeededExchanges} {
 		for _, n := range names {
@@ -138,17 +138,17 @@ func clusterID(d Definitions) string {
 }
 
 func (x *planner) decide(o object) action {
-	name := text(o.item["name"])
+	name, needs := text(o.item["name"]), o.needs()
 	switch {
 	case o.name == globalParameters && strings.HasPrefix(name, meta.ImportRecordPrefix),
 		o.name == exchanges && isReserved(name),
 		o.name == queues && isReserved(name) && !x.ServerNamed,
-		slices.ContainsFunc(o.needs(), func(id string) bool { return x.left[id] }):
+		slices.ContainsFunc(needs, func(id string) bool { return x.left[id] }):
 		return leaveOut
 	}
-	now, exists := x.present[o.id()]
+	now, exists := x.present[o.id]
 	if !exists {
-		return x.decideMissing(o)
+		return x.decideMissing(o, needs)
 	}
 	last, imported := x.target.Last[o.key()]
 	switch {
@@ -163,9 +163,9 @@ func (x *planner) decide(o object) action {
 }
 
 // decideMissing decides about an object that the target lacks.
-func (x *planner) decideMissing(o object) action {
+func (x *planner) decideMissing(o object, needs []string) action {
 	returns := false // it went with something that is added again
-	for _, id := range o.needs() {
+	for _, id := range needs {
 		_, exists := x.present[id]
 		if !exists && !x.added[id] {
 			return keepDeleted
@@ -175,7 +175,7 @@ func (x *planner) decideMissing(o object) action {
 	_, imported := x.target.Last[o.key()]
 	// A backup of the target proves that the login once existed there.
 	revoked := x.OnlyAdd && x.ownPast && (o.name == users || o.name == permissions)
-	if (imported || revoked) && !x.Overwrite && !returns && !x.needed[o.id()] && !x.endsByItself(o) {
+	if (imported || revoked) && !x.Overwrite && !returns && !x.needed[o.id] && !x.endsByItself(o) {
 		return keepDeleted
 	}
 	return add

@@ -99,7 +99,7 @@ func TestMake_Actions(t *testing.T) {
 				t.Errorf("the plan is %q, want %q", actions(p), c.want)
 			}
 			for _, s := range p.steps {
-				imported := slices.ContainsFunc(objects(p.Definitions), func(o object) bool { return o.id() == s.id() })
+				imported := slices.ContainsFunc(objects(p.Definitions), func(o object) bool { return o.id == s.id })
 				if imported != (s.action < keepChanged) {
 					t.Errorf("%s has the action %d, and is imported: %t", s, s.action, imported)
 				}

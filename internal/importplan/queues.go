@@ -78,7 +78,7 @@ func (x *planner) resolveQueues(p *Plan, after *rules) {
 		q := queueOf(s.item)
 		own := x.own.resolve(q)
 		if s.action != add {
-			q = queueOf(x.present[s.id()].item)
+			q = queueOf(x.present[s.id].item)
 		}
 		is := after.resolve(q)
 		if s.action == add {

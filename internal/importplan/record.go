@@ -30,7 +30,7 @@ func hash(data []byte) uint64 {
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-func (o object) key() uint64    { return hash([]byte(o.id())) }
+func (o object) key() uint64    { return hash([]byte(o.id)) }
 func (o object) digest() uint32 { return uint32(hash(encode(o.content(o.item)))) }
 
 // Add adds the entries in the value of one parameter.
