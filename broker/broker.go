@@ -163,6 +163,7 @@ func Open(o Options) (*Broker, error) {
 	}
 	b.node = peer.New(peer.Options{
 		Name: o.NodeName, Log: o.Log, State: b.state, Witness: o.Witness, PauseMinority: o.PauseMinority, NetTickTime: o.NetTickTime,
+		HoldEnded: func() { b.workers.policies.Add(b.reconfigureQueues) }, // so that backlogs of dead letters get their marks
 	})
 	b.life.asking, b.life.endAsking = context.WithCancel(b.node.Context())
 	b.options.Store(&o)
@@ -229,6 +230,7 @@ func Open(o Options) (*Broker, error) {
 		}
 		return nil, errors.Join(err, stopErr)
 	}
+	upgradeStart{b}.report()
 	b.life.background.Go(func() { b.timebase.Run(b.life.done) })
 	b.life.background.Go(b.watchAges)
 	b.life.background.Go(b.watchConsumers)

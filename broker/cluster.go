@@ -167,7 +167,7 @@ func (b *Broker) clusterConfig(joined <-chan struct{}) cluster.Config {
 	around, mark := memberWatch{b: b}, b.store.Began()
 	return cluster.Config{
 		ID: b.node.ID(), Name: b.initial.NodeName, Version: b.Version(), Dir: b.consensusDir(), Log: b.log, Fatal: b.initial.Fatal,
-		Features: peer.FeaturesIn(b.Generation()), Failover: b.failover(),
+		Features: peer.FeaturesIn(b.Generation()), MoreFeatures: upgradeStart{b}.features, Failover: b.failover(),
 		Required: func() []string { return heal.RequiredFeatures(b.state.View()) },
 		Departed: func(id string) bool { return b.state.View().Departed(id) },
 		Register: func(process uint64) []byte {
@@ -212,6 +212,7 @@ func (b *Broker) startMember(a *raftAgreement) error {
 	if err := b.awaitRegistered(); err != nil {
 		return err
 	}
+	upgradeStart{b}.member()
 	b.timebase.Join()
 	if err := b.table.ReadRecord(b.peers.outdated); err != nil {
 		return err

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"amqpd/broker/internal/match"
+	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/timer"
 	"amqpd/cluster/meta"
 	"amqpd/policy"
@@ -14,7 +15,8 @@ import (
 // cannot tell them from the other messages that it inherits. Until all of those have left, it uses the marked exchange if
 // the queue has no other.
 //
-// At-least-once dead letters get no mark, because removing their exchange is meant to discard them.
+// At-least-once dead letters get no mark, because removing their exchange is meant to discard them. Nor does a queue get
+// one while an upgrade is held, because the previous release would show it as a declared argument and never remove it.
 
 // markPause is the time between two checks of a mark, in milliseconds. A mark is set at once and removed only by a check,
 // which limits the changes of definitions that a queue causes whose backlog comes and goes.
@@ -47,7 +49,8 @@ func (q *localQueue) watchMark() {
 	}
 	owed, _ := q.core.Owed()
 	parked, _ := q.core.Parked()
-	if owed+parked > 0 && !q.deadLetterTo.atLeastOnce && q.outlivesLeader() || q.def.Load().OwedTo().Set {
+	needed := owed+parked > 0 && !q.deadLetterTo.atLeastOnce && q.outlivesLeader()
+	if needed && !q.b.node.Holds(peer.FeatureOwedMarks) || q.def.Load().OwedTo().Set {
 		q.markWatched = q.b.workers.marks.Add(q.updateMark)
 	}
 }

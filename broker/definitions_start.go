@@ -43,6 +43,7 @@ func (b *Broker) recover() error {
 	if err := b.loadLocalDefinitions(b.state); err != nil {
 		return err
 	}
+	upgradeStart{b}.alone()
 	b.adopt()
 	b.startAll()
 	b.mirrors.jumpAfterLosses()

@@ -38,6 +38,8 @@ type Config struct {
 	Version string
 	// Features names the caller's features, for Member.Features. A name has no comma.
 	Features []string
+	// MoreFeatures, if set, returns further features for each registration. It gets the members as they are before that.
+	MoreFeatures func([]Member) []string
 	// Dir is the directory for the Raft log and snapshots. It is created if necessary.
 	Dir string
 

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -71,9 +72,13 @@ func (n *Node) keepRegistered() {
 }
 
 func (n *Node) register() error {
+	features := n.config.Features
+	if n.config.MoreFeatures != nil {
+		features = slices.Concat(features, n.config.MoreFeatures(n.Members()))
+	}
 	about, err := json.Marshal(registration{
 		Name: n.config.Name, Address: n.gossipAddress(), Witness: n.config.Witness,
-		Version: withFeatures(n.config.Version, withZone(n.config.Features, n.config.Zone)),
+		Version: withFeatures(n.config.Version, withZone(features, n.config.Zone)),
 	})
 	if err != nil {
 		return err

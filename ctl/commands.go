@@ -152,6 +152,7 @@ var groups = []struct {
 		{in: upgrade, use: "await_online_quorum_plus_one", minArgs: 0, maxArgs: 0, run: awaitQuorum, doc: "Wait until every quorum queue keeps its majority without this node"},
 		{in: upgrade, use: "await_online_synchronized_mirror", minArgs: 0, maxArgs: 0, run: awaitMirrors, doc: "Wait until no mirrored queue has its only in-sync replica on this node"},
 		{in: upgrade, use: "drain [--move-queues]", minArgs: 0, maxArgs: 0, run: drain, doc: "Move queue leaders to other nodes before stopping this one, and list the queues that will be down; --move-queues also moves the queues without replicas"},
+		{in: control | upgrade, use: "finalize_upgrade", minArgs: 0, maxArgs: 0, run: finalizeUpgrade, doc: "End the hold of hold-upgrade on all nodes: turn the new protections on, and give up the way back"},
 		{in: upgrade, use: "post_upgrade", minArgs: 0, maxArgs: 0, run: postUpgrade, doc: "Rebalance the queues over the nodes"},
 		{in: upgrade, use: "revive", minArgs: 0, maxArgs: 0, run: revive, doc: "Undo drain"},
 	}},

@@ -222,7 +222,7 @@ func status(c *call) error {
 		watermark = setting.Value
 	}
 	if c.structured() {
-		return c.object(object{
+		return c.object(c.withUpgradeKey(object{
 			"active_plugins": n.Plugins, "alarms": append([]string{}, alarmsOf(n)...), "config_files": []string{}, "data_directory": n.DataDir,
 			"disk_free": n.DiskFree, "disk_free_limit": n.DiskFreeLimit, "erlang_version": o.Full,
 			"file_descriptors":     object{"total_limit": n.FilesTotal, "total_used": n.FilesUsed, "sockets_limit": n.SocketsTotal, "sockets_used": n.SocketsUsed},
@@ -232,9 +232,9 @@ func status(c *call) error {
 			"totals": object{"virtual_host_count": len(vhosts), "connection_count": len(clients), "queue_count": o.Totals.Queues},
 			"uptime": n.Uptime / 1000, "vm_memory_calculation_strategy": "rss", "vm_memory_high_watermark_limit": n.MemoryLimit,
 			"vm_memory_high_watermark_setting": watermark,
-		})
+		}))
 	}
-	c.sections([]section{
+	c.sections(c.withUpgradeSection([]section{
 		{"Runtime", []string{
 			"OS PID: " + n.PID, "OS: Linux", fmt.Sprintf("Uptime (seconds): %d", n.Uptime/1000), fmt.Sprintf("Is under maintenance?: %t", n.Drained),
 			"RabbitMQ version: " + o.Release, "RabbitMQ release series support status: supported", "Node name: " + n.Name, "Erlang configuration: " + o.Full,
@@ -251,7 +251,7 @@ func status(c *call) error {
 		{"Totals", []string{fmt.Sprintf("Connection count: %d", len(clients)), fmt.Sprintf("Queue count: %d", o.Totals.Queues),
 			fmt.Sprintf("Virtual host count: %d", len(vhosts))}},
 		{"Listeners", stringsOf(o.endpoints(n.Name))},
-	})
+	}))
 	return nil
 }
 
@@ -333,7 +333,7 @@ func clusterStatus(c *call) error {
 		if c.formatter == "erlang" { // scripts look for the nodes here
 			all["nodes"] = object{"disc": atoms(names)}
 		}
-		return c.object(all)
+		return c.object(c.withUpgradeKey(all))
 	}
 	var maintained []string
 	for _, name := range up {
@@ -348,10 +348,10 @@ func clusterStatus(c *call) error {
 	for i, f := range flags {
 		states[i] = fmt.Sprintf("Flag: %s, state: %s", f["name"], f["state"])
 	}
-	c.sections([]section{
+	c.sections(c.withUpgradeSection([]section{
 		{"Basics", []string{"Cluster name: " + o.Cluster}}, {"Disk Nodes", names}, {"Running Nodes", up}, {"Versions", versions},
 		{"Maintenance status", maintained}, {"Alarms", alarmsOf(nodes...)}, {"Network Partitions", cut}, {"Listeners", lines}, {"Feature flags", states},
-	})
+	}))
 	return nil
 }
 

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"amqpd/broker"
-	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/internal/plugins"
 	"amqpd/mgmt/internal/history"
@@ -309,9 +308,7 @@ func postNodeAction(c *call) error {
 		return badRequest("move_queues needs the action drain")
 	}
 	if command.Leaving {
-		members := c.s.broker.Cluster().Members()
-		enabled := func(feature string) bool { return cluster.Lacking(members, feature) == nil }
-		return c.done(c.apply(meta.Leave(n.ID, enabled)))
+		return c.done(c.apply(meta.Leave(n.ID, c.s.broker.UsesFeature)))
 	}
 	command.ID = n.ID
 	if err = c.apply(command); err == nil && move {

@@ -100,6 +100,7 @@ var rights = []struct{ who, method, path, body string }{
 	{admins, "DELETE", "/auth/cache/none", ""},
 	{admins, "PUT", "/feature-flags/none/enable", ""},
 	{admins, "POST", "/rebalance/queues", ""},
+	{admins, "POST", "/upgrade/finalize", ""},
 	{admins, "PUT", "/cluster-name", ""},
 	{admins, "PUT", "/settings/none", ""},
 	{admins, "PUT", "/vhosts/none", ""},

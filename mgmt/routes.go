@@ -47,6 +47,8 @@ var routes = []route{
 	{"GET", "/api/rebalance/queues/preview", monitor, live, getRebalancePreview, "What a rebalance of all queues would move; not in RabbitMQ"},
 	{"GET", "/api/cluster", monitor, live, getCluster, "Each node's role and state, and the queues that depend on it; not in RabbitMQ"},
 	{"GET", "/api/cluster/timeline", monitor, 0, onQueriedNode(getTimeline), "The latest failovers, as this node or node=NAME saw them; not in RabbitMQ"},
+	{"GET", "/api/upgrade", monitor, 0, getUpgrade, "Whether the upgrade is held, and the protections that wait; not in RabbitMQ"},
+	{"POST", "/api/upgrade/finalize", administrator, anyOut, finalizeUpgrade, "End the hold of an upgrade, after which no node can go back; not in RabbitMQ"},
 	{"GET", "/api/cluster-name", anyLogin, live, clusterName, "The cluster's name"},
 	{"PUT", "/api/cluster-name", administrator, 0, putClusterName, "Rename the cluster: {\"name\":\"...\"}"},
 

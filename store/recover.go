@@ -46,7 +46,7 @@ func tryOpen(o Options) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	lock, node, err := prepareDir(o.FS, o.Dir, false)
+	lock, own, err := prepareDir(o.FS, o.Dir, false)
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +54,7 @@ func tryOpen(o Options) (*Store, error) {
 		return nil, fmt.Errorf("opening data directory %s: %w", o.Dir, errors.Join(err, lock.Close()))
 	}
 	s := newParts(o)
-	s.lock, s.node = lock, node
+	s.lock, s.node, s.past = lock, own.node, own.past
 	if err := errors.Join(removeSpill(o.FS, o.Dir), s.recover()); err != nil {
 		if noSpace(err) {
 			err = fmt.Errorf("%w: free some space there and start again", err)

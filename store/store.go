@@ -42,6 +42,7 @@ type Store struct {
 	identifying sync.Mutex // held while FORMAT is rewritten
 
 	node      string // the directory's identity
+	past      string // guarded by identifying: see Finalized
 	unclean   bool   // set by recovery if the last stop was not a Close
 	began     LSN    // end of the log as found by recovery
 	lock      io.Closer

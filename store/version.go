@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"amqpd/disk"
+	"amqpd/internal/rollback"
 )
 
 // formats lists every version of the data directory, oldest first. A directory's FORMAT file names its
@@ -94,6 +95,7 @@ const (
 	formatName = "FORMAT"
 	formatText = "amqpd data directory, format %d\n"
 	nodeText   = "node %s\n"
+	pastText   = "past %s\n"
 	lockName   = "LOCK"
 	logDirName = "log"
 )
@@ -104,28 +106,30 @@ type identity struct {
 	// node is generated with the directory and does not change when the node is renamed. Format 1 has
 	// none.
 	node string
+	// past is the last release that the directory is not kept fit for, or ""; see Store.Finalize.
+	past string
 }
 
 // prepareDir creates and locks the data directory, and checks or writes its format. Errors are
 // complete sentences for the user. Damage found during an upgrade is an error unless repairing is set.
-func prepareDir(fsys disk.FS, dir string, repairing bool) (lock io.Closer, node string, err error) {
+func prepareDir(fsys disk.FS, dir string, repairing bool) (lock io.Closer, own identity, err error) {
 	if err := fsys.MkdirAll(dir); err != nil {
-		return nil, "", notWritable(dir, err)
+		return nil, own, notWritable(dir, err)
 	}
 	if lock, err = lockDir(fsys, dir); err != nil {
-		return nil, "", err
+		return nil, own, err
 	}
 	if err = finishClear(fsys, dir); err == nil {
 		err = fsys.MkdirAll(filepath.Join(dir, logDirName))
 	}
 	if err != nil {
-		return nil, "", errors.Join(notWritable(dir, err), lock.Close())
+		return nil, own, errors.Join(notWritable(dir, err), lock.Close())
 	}
-	own, err := checkFormat(fsys, dir, repairing)
+	own, err = checkFormat(fsys, dir, repairing)
 	if err != nil {
-		return nil, "", errors.Join(err, lock.Close())
+		return nil, own, errors.Join(err, lock.Close())
 	}
-	return lock, own.node, nil
+	return lock, own, nil
 }
 
 func lockDir(fsys disk.FS, dir string) (io.Closer, error) {
@@ -151,7 +155,7 @@ func notWritable(dir string, err error) error {
 func checkFormat(fsys disk.FS, dir string, repairing bool) (identity, error) {
 	own, err := readFormat(fsys, dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		own = identity{format: plainFormat, node: rand.Text()}
+		own = identity{format: plainFormat, node: rand.Text(), past: rollback.Release}
 		return own, writeFormat(fsys, dir, own)
 	}
 	if err != nil {
@@ -220,11 +224,17 @@ func readFormat(fsys disk.FS, dir string) (own identity, err error) {
 		return own, fmt.Errorf("%s does not say which format the directory has: is %s a data directory of amqpd?", path, dir)
 	}
 	_, _ = fmt.Sscanf(strings.TrimSpace(second), strings.TrimSpace(nodeText), &own.node)
+	_, third, _ := strings.Cut(second, "\n")
+	_, _ = fmt.Sscanf(strings.TrimSpace(third), strings.TrimSpace(pastText), &own.past)
 	return own, nil
 }
 
 func writeFormat(fsys disk.FS, dir string, own identity) error {
-	err := writeWhole(fsys, dir, formatName, fmt.Appendf(nil, formatText+nodeText, own.format, own.node))
+	text := fmt.Appendf(nil, formatText+nodeText, own.format, own.node)
+	if own.past != "" {
+		text = fmt.Appendf(text, pastText, own.past)
+	}
+	err := writeWhole(fsys, dir, formatName, text)
 	if err != nil {
 		return notWritable(dir, err)
 	}

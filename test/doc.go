@@ -3,6 +3,7 @@
 //
 //	layers_test.go   which package may import which
 //	tidy_test.go     sizes, comments, leftover markers
+//	rollback_test.go what the last release would misread
 //	docs_test.go     links and cited sections
 //
 // README.md describes the subdirectories.

@@ -203,7 +203,7 @@ func (v *View) GlobalParameters() iter.Seq[*GlobalParameter] {
 // IsOwnRecord reports whether the cluster keeps state of its own in the global parameter with a name.
 func IsOwnRecord(name string) bool {
 	switch name {
-	case restartParameter, splitFenceParameter, birthsParameter, restoringParameter, delayQueuesParameter, queueEndsParameter:
+	case restartParameter, splitFenceParameter, birthsParameter, restoringParameter, delayQueuesParameter, queueEndsParameter, finalizedParameter:
 		return true
 	}
 	return strings.HasPrefix(name, delayedPrefix) || strings.HasPrefix(name, lostPrefix) || strings.HasPrefix(name, departedPrefix) ||

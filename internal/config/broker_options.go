@@ -31,6 +31,7 @@ func (c *Config) BrokerOptions() broker.Options {
 	return broker.Options{
 		NodeName:         c.NodeName,
 		Generation:       c.Generation,
+		HoldUpgrade:      c.holdUpgrade,
 		DataDir:          c.DataDir,
 		Sync:             c.sync,
 		SegmentSize:      int(c.segmentSize),

@@ -26,6 +26,7 @@ type Config struct {
 	Definitions   string         // a definitions file, a directory of them, a URL, or ""
 	skipUnchanged bool           // import them only when they have changed
 	lenient       bool           // skip unsupported definitions
+	holdUpgrade   bool           // keep the way back to the previous release open
 	first         broker.Default // what the first start creates
 	ResetUser     bool           // every start restores the user of first
 	sync          store.SyncMode // when a confirm may be sent
@@ -176,6 +177,8 @@ var listenRows = []setting{
 		doc:     "the RabbitMQ whose defaults apply and whose version is announced: 3 for 3.13.7, 4 for 4.2.5, 4.3 for 4.3.5; set the same on all nodes of a cluster",
 		set:     into(func(c *Config) *int { return &c.Generation }, parse.OneOf(generations())),
 	},
+	switchRow("hold-upgrade", "", func(c *Config) *bool { return &c.holdUpgrade },
+		"after an upgrade, use only the previous release's features and formats until finalize_upgrade, so that nodes can go back; set it as a variable, which that release ignores"),
 	{
 		key: "amqp-listen", kind: "addresses", def: ":5672",
 		changes: atStart,

@@ -12,6 +12,8 @@ var clusterMetrics = []metric{
 	{ours, "cluster_nodes_unheard", gauge, "nodes", "", "Running nodes that this node cannot reach, which indicates a network partition", scalar(func(s *scrape) float64 { return float64(len(s.node.Unheard)) })},
 	{rabbit, "unreachable_cluster_peers_count", gauge, "nodes", "", "Other members that are down, or that this node cannot reach", standing(unreachablePeers)},
 	{ours, "cluster_nodes_other_generation", gauge, "nodes", "", "Nodes whose setting rabbitmq-generation differs from this node's", scalar(func(s *scrape) float64 { return float64(len(s.broker.OtherGeneration())) })},
+	{ours, "upgrade_held", gauge, "", "", "1 while hold-upgrade keeps the way back to the previous release open", scalar(func(s *scrape) float64 { return truth(s.broker.Upgrade().Held) })},
+	{ours, "upgrade_feature_held", gauge, "", "", "1 for each feature whose protection waits for finalize_upgrade, by feature", several(heldFeatures)},
 	{ours, "cluster_leader_known", gauge, "", "", "1 while the node knows the cluster's leader; without a leader nothing can be declared", standing(func(g *nodes.Group) float64 { return truth(g.Status.Leader != "") })},
 	{ours, "cluster_leader", gauge, "", "", "1 while this node is the cluster's leader", own(func(n *nodes.Standing) float64 { return truth(n.Leader) })},
 	{ours, "cluster_needed", gauge, "", "", "1 while losing this node would cost the cluster its majority", own(func(n *nodes.Standing) float64 { return truth(n.Needed) })},
@@ -108,5 +110,11 @@ func queueReplicas(s *scrape, out *page) {
 	if n := s.self(); n != nil {
 		out.add(labelled("state", "in_sync"), float64(n.InSync))
 		out.add(labelled("state", "behind"), float64(n.Behind))
+	}
+}
+
+func heldFeatures(s *scrape, out *page) {
+	for _, p := range s.broker.Upgrade().Waiting {
+		out.add(labelled("feature", p.Feature), 1)
 	}
 }

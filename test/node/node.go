@@ -41,6 +41,7 @@ type Node struct {
 	binary *Binary
 	data   string
 	flags  []string
+	env    []string  // further variables, as NAME=value
 	listen []string  // flags that set the listen addresses
 	enter  []string  // command prefix; see Host.Enter
 	rabbit *exec.Cmd // the command to copy at each start if the node is a RabbitMQ, or nil
@@ -109,6 +110,7 @@ func (n *Node) Launch() {
 	}
 	n.cmd.Env = append(os.Environ(), "AMQPD_HTTP_LISTEN=127.0.0.1:0", "AMQPD_METRICS_LISTEN=127.0.0.1:0",
 		"AMQPD_HANDSHAKE_TIMEOUT="+Patience.String()) // matches Dial's timeout
+	n.cmd.Env = append(n.cmd.Env, n.env...)
 	n.cmd.Stderr = n.log
 	n.cmd.SysProcAttr = system.Child()
 	out, err := n.cmd.StdoutPipe()
@@ -173,6 +175,9 @@ func (n *Node) AwaitLog(text string) {
 
 // SetFlags replaces the node's flags, starting with the next Restart.
 func (n *Node) SetFlags(flags ...string) { n.flags = flags }
+
+// SetEnv replaces the node's further variables, each as NAME=value, starting with the next Restart.
+func (n *Node) SetEnv(variables ...string) { n.env = variables }
 
 // SetBinary replaces the node's binary, starting with the next Restart.
 func (n *Node) SetBinary(b *Binary) { n.binary = b }

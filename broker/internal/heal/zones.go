@@ -6,6 +6,7 @@ import (
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
+	"amqpd/internal/rollback"
 )
 
 // Membership is what RecordZones needs to know about a cluster.
@@ -47,6 +48,9 @@ func RequiredFeatures(view *meta.View) (features []string) {
 	}
 	if view.UsesQueueEnds() {
 		features = append(features, peer.FeatureQueueEnds.String())
+	}
+	if view.Finalized(rollback.Release) {
+		features = append(features, peer.HeldNames()...)
 	}
 	return features
 }

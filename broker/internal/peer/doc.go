@@ -5,5 +5,6 @@
 // connection with a format of its own. Other nodes reach it with Ask or Node.Dial. The names of
 // services and features, and the field names of requests and replies, are the wire format.
 //
-// A single node always has a lease and allows every feature. It must not dial or offer a service.
+// A single node always has a lease, and allows every feature unless it holds an upgrade (hold.go). It must not dial or
+// offer a service.
 package peer

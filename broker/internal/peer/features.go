@@ -52,6 +52,7 @@ const (
 	FeatureMissedQueues   // forwardwire.AckMissed
 	FeatureBlockedQueues  // forwardwire.AckBlocked
 	FeatureKeptMinimum    // meta.LeaveKeepingMin
+	FeatureOwedMarks      // meta.OwedTo; every release can store it, so only a hold keeps it off
 )
 
 // SharedSessions is the name of FeatureSharedSessions.
@@ -95,13 +96,14 @@ var featureNames = [...]string{
 	FeatureMissedQueues:   "missed-queues",
 	FeatureBlockedQueues:  "blocked-queues",
 	FeatureKeptMinimum:    meta.FeatureKeptMinimum,
+	FeatureOwedMarks:      "owed-marks",
 }
 
-// Enabled reports whether every member of the cluster has f.
+// Enabled reports whether every member of the cluster has f, and no hold keeps it off.
 func (n *Node) Enabled(f Feature) bool { return n.features.Load()&(1<<f) != 0 }
 
-// ReadFeatures updates the result of Enabled from the cluster's members. It returns the features that were
-// switched on or off since the last call.
+// ReadFeatures updates the result of Enabled from the cluster's members. It returns the features that all
+// members have come to have, or no longer have, since the last call.
 func (n *Node) ReadFeatures() (switched []Feature) {
 	n.readingFeatures.Lock()
 	defer n.readingFeatures.Unlock()
@@ -120,7 +122,9 @@ func (n *Node) ReadFeatures() (switched []Feature) {
 		}
 	}
 	const read = 1 << 63 // tells the first call from later ones
-	before := n.features.Swap(on | read)
+	before := n.lastRead
+	n.lastRead = on | read
+	n.setAvailable(on, members)
 	for f := range Feature(len(featureNames)) {
 		if before != 0 && (before^on)&(1<<f) != 0 {
 			switched = append(switched, f)
@@ -131,7 +135,7 @@ func (n *Node) ReadFeatures() (switched []Feature) {
 	case len(off) > 0:
 		n.Log().Info("some cluster features are off until all nodes are upgraded",
 			slog.String("features", strings.Join(off, ",")), slog.String("nodes", strings.Join(lacking, ",")))
-	case before != 0:
+	case before != 0 && !n.UpgradeHeld():
 		n.Log().Info("all nodes are upgraded: all cluster features are on")
 	}
 	return switched
@@ -142,8 +146,8 @@ func (f Feature) String() string { return featureNames[f] }
 // AllFeatures returns the names of this build's features.
 func AllFeatures() []string { return slices.Clone(featureNames[:]) }
 
-// Allows reports whether this node may use f, because it is a single node or every member has it.
-func (n *Node) Allows(f Feature) bool { return n.cluster == nil || n.Enabled(f) }
+// Allows reports whether this node may use f, because it is a single node or every member has it, and no hold keeps it off.
+func (n *Node) Allows(f Feature) bool { return (n.cluster == nil && !n.Holds(f)) || n.Enabled(f) }
 
 // Lacking returns the names of the members without f.
 func (n *Node) Lacking(f Feature) []string {

@@ -34,6 +34,7 @@ type Options struct {
 	Witness       bool          // it votes, but holds no messages
 	PauseMinority bool          // it serves no one while it is cut off
 	NetTickTime   time.Duration // how long a member that is down may count as silent
+	HoldEnded     func()        // if set, is called when an upgrade is no longer held; it must not block
 }
 
 // Node is this node among the others. Apart from SetID and Join, its methods are safe for concurrent use.
@@ -47,8 +48,10 @@ type Node struct {
 
 	features        atomic.Uint64 // one bit for each feature that is on
 	readingFeatures sync.Mutex    // orders the calls of ReadFeatures
+	lastRead        uint64        // guarded by readingFeatures: what ReadFeatures last found
 	otherGeneration string        // guarded by readingFeatures: the nodes that LogGenerations last logged
 
+	hold      hold
 	isolation isolation
 	silence   silence
 	outages   outage.Tracker

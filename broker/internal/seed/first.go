@@ -8,6 +8,7 @@ import (
 	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/event"
 	"amqpd/cluster/meta"
+	"amqpd/internal/rollback"
 )
 
 // IsNew reports whether there are no virtual hosts and no users.
@@ -35,6 +36,9 @@ func Differs(own *meta.View, c meta.Command, password string) (bool, error) {
 		if p.Name == meta.ClusterName || p.Name == meta.InternalClusterID {
 			same = append(same, meta.PutGlobalParameter{Parameter: *p})
 		}
+	}
+	if own.Finalized(rollback.Release) {
+		same = append(same, meta.FinalizeUpgrade(rollback.Release))
 	}
 	for v := range own.Vhosts() {
 		if _, has := own.Exchange(v.Name, event.Exchange); has {

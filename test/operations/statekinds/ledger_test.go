@@ -37,13 +37,16 @@ func declareRoute(c *client) {
 }
 
 // startLedger publishes through c's node until stop is called.
-func startLedger(c *client) *ledger {
+func startLedger(c *client) *ledger { return startLedgerAt(c, 0) }
+
+// startLedgerAt is startLedger with the first number.
+func startLedgerAt(c *client, first int) *ledger {
 	ch, quit := connect(c.t, c.Node).ch, make(chan struct{})
 	var publisher sync.WaitGroup
 	l := &ledger{c: c, confirmed: map[string]bool{}, stop: sync.OnceFunc(func() { close(quit); publisher.Wait() })}
 	c.t.Cleanup(l.stop)
 	publisher.Go(func() {
-		for i, pace := 0, time.Tick(2*time.Millisecond); ; i++ {
+		for i, pace := first, time.Tick(2*time.Millisecond); ; i++ {
 			select {
 			case <-quit:
 				return

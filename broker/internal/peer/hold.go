@@ -1,0 +1,166 @@
+package peer
+
+import (
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"amqpd/cluster"
+	"amqpd/cluster/meta"
+	"amqpd/internal/rollback"
+)
+
+// A held upgrade keeps the features off that rollback.Release lacks, so that every node can go back to it.
+//
+// The hold is stored nowhere. A member announces it among its features, so it is as durable as those, and takes effect in
+// the same Raft entry as the member's upgrade. Only its end is a record, which the previous release never has to read.
+
+// Protection is what a held feature would do for the user.
+type Protection struct {
+	Feature Feature
+	Does    string // one sentence, for operators
+}
+
+// Held lists the features that a hold keeps off. TestRollback_EveryFormatIsDecided in package test names the new ones that
+// need no hold.
+var Held = []Protection{
+	{FeatureQueueEnds, "A queue that ends keeps the dead letters that it owes, and a replaced leader cannot delete a queue that is in use."},
+	{FeatureHandoverState, "A change of leader repeats no acknowledged messages of closed channels, and browsers keep their position."},
+	{FeatureMissedQueues, "A mandatory message is returned, and a commit fails, if its queue on another node has just been deleted."},
+	{FeatureBlockedQueues, "An undecided delete with if-empty does not hold up what other nodes send to other queues."},
+	{FeatureKeptMinimum, "A leaving node does not lower ha-min-in-sync."},
+	{FeatureOwedMarks, "Waiting dead letters survive a restart or failover after their dead-letter exchange is removed from the queue."},
+}
+
+// isFinal reports whether there is no way back: the operator has finalized, or the Raft log has a held feature's command.
+func isFinal(view *meta.View) bool {
+	return view.Finalized(rollback.Release) || view.UsesQueueEnds() || view.UsesKeptMinimum()
+}
+
+// heldBits has the bit of each feature in Held.
+var heldBits = func() (bits uint64) {
+	for _, p := range Held {
+		bits |= 1 << p.Feature
+	}
+	return bits
+}()
+
+// holdFeature is listed among the features of a member that holds the upgrade.
+const holdFeature = "holds-" + rollback.Release
+
+// hold is the state from which Node.features is computed.
+type hold struct {
+	mu        sync.Mutex // taken under the definitions' lock, so the cluster is not called under it
+	available uint64     // guarded by mu: the features that all members have
+	wanted    bool       // guarded by mu: a member, or this single node, asks for the hold
+	active    atomic.Bool
+}
+
+// UpgradeHeld reports whether the features in Held are off because of a hold.
+func (n *Node) UpgradeHeld() bool { return n.hold.active.Load() }
+
+// Holds reports whether f is off because of a hold.
+func (n *Node) Holds(f Feature) bool { return heldBits&(1<<f) != 0 && n.UpgradeHeld() }
+
+// Holders returns the names of the members that ask for the hold, whether they are up or down.
+func Holders(members []cluster.Member) (names []string) {
+	for _, m := range members {
+		if slices.Contains(m.Features, holdFeature) {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
+// NotUpgraded returns the names of the members that lack a feature in Held.
+func NotUpgraded(members []cluster.Member) (names []string) {
+	for _, p := range Held {
+		names = append(names, cluster.Lacking(members, p.Feature.String())...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// HoldFeatures returns the further features of a member that is set to hold the upgrade, and is about to register. There are
+// none if the new features are on already. A cluster that is just forming has the past of the directory that it comes from,
+// which is finalized if it is new.
+func (n *Node) HoldFeatures(members []cluster.Member, finalized bool) []string {
+	forming := !slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Name != "" })
+	stillOff := Holders(members) != nil || NotUpgraded(members) != nil || (forming && !finalized)
+	if !stillOff || isFinal(n.View()) {
+		return nil
+	}
+	return []string{holdFeature}
+}
+
+// WantHold begins the hold, unless the upgrade is final. A node calls it before its queues start; ReadFeatures takes over
+// in a cluster.
+func (n *Node) WantHold() {
+	n.hold.mu.Lock()
+	defer n.hold.mu.Unlock()
+	n.hold.wanted = true
+	n.applyHold()
+}
+
+// FollowHold ends the hold if a change of definitions has finalized the upgrade.
+func (n *Node) FollowHold() {
+	n.hold.mu.Lock()
+	defer n.hold.mu.Unlock()
+	if n.hold.wanted {
+		n.applyHold()
+	}
+}
+
+// setAvailable turns on the given features, except for those that the members hold.
+func (n *Node) setAvailable(features uint64, members []cluster.Member) {
+	n.hold.mu.Lock()
+	defer n.hold.mu.Unlock()
+	n.hold.available = features
+	n.hold.wanted = Holders(members) != nil
+	n.applyHold()
+}
+
+// applyHold updates the results of Enabled and UpgradeHeld. REQUIRES hold.mu.
+func (n *Node) applyHold() {
+	held := n.hold.wanted && !isFinal(n.View())
+	on := n.hold.available
+	if held {
+		on &^= heldBits
+	}
+	n.features.Store(on)
+	was := n.hold.active.Swap(held)
+	switch {
+	case held && !was:
+		n.logHold()
+	case was && !held:
+		n.Log().Info("the upgrade is no longer held")
+		if n.options.HoldEnded != nil {
+			n.options.HoldEnded()
+		}
+	}
+}
+
+func (n *Node) logHold() {
+	n.Log().Warn("the upgrade is held: nodes can go back, and some protections wait for amqpd ctl finalize_upgrade",
+		slog.String("back_to", rollback.Release), slog.String("features", strings.Join(HeldNames(), ",")))
+	for _, p := range Held {
+		n.Log().Info("a protection waits", slog.String("feature", p.Feature.String()), slog.String("protection", p.Does))
+	}
+}
+
+// HeldNames returns the names of the features in Held.
+func HeldNames() (names []string) {
+	for _, p := range Held {
+		names = append(names, p.Feature.String())
+	}
+	return names
+}
+
+// Usable is Enabled for a feature's name. It asks the cluster itself, and so does not lag behind a change of members.
+func (n *Node) Usable(feature string) bool {
+	members := n.cluster.Members()
+	held := Holders(members) != nil && !isFinal(n.View()) && slices.Contains(HeldNames(), feature)
+	return !held && cluster.Lacking(members, feature) == nil
+}

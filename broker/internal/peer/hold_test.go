@@ -1,0 +1,99 @@
+package peer_test
+
+import (
+	"log/slog"
+	"net"
+	"slices"
+	"testing"
+
+	"amqpd/broker/internal/peer"
+	"amqpd/cluster"
+	"amqpd/cluster/meta"
+	"amqpd/internal/rollback"
+)
+
+const holds = "holds-" + rollback.Release
+
+// fixedMembers is a cluster that only lists its members.
+type fixedMembers struct {
+	peer.Cluster
+	list []cluster.Member
+}
+
+func (c *fixedMembers) Members() []cluster.Member { return c.list }
+
+func (*fixedMembers) Handle(string, func(cluster.Peer, net.Conn)) {}
+
+func member(name string, features ...string) cluster.Member {
+	return cluster.Member{Name: name, Features: append(peer.AllFeatures(), features...)}
+}
+
+func nodeWith(t *testing.T, commands ...meta.Command) (*peer.Node, *meta.State) {
+	state := meta.New()
+	apply(t, state, commands...)
+	return peer.New(peer.Options{Log: slog.New(slog.DiscardHandler), State: state}), state
+}
+
+func apply(t *testing.T, state *meta.State, commands ...meta.Command) {
+	for _, c := range commands {
+		_, err := state.Apply(c)
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestHold_IsAnnouncedOnlyWhileTheFeaturesAreOff(t *testing.T) {
+	old := cluster.Member{Name: "old"}
+	register := meta.RegisterNode{ID: "a", Name: "a", Process: 1}
+	for _, c := range []struct {
+		name      string
+		members   []cluster.Member
+		applied   []meta.Command
+		finalized bool
+		want      bool
+	}{
+		{name: "a member is not upgraded", members: []cluster.Member{member("a"), old}, finalized: true, want: true},
+		{name: "a member holds", members: []cluster.Member{member("a"), member("b", holds)}, finalized: true, want: true},
+		{name: "all are upgraded", members: []cluster.Member{member("a"), {ID: "unregistered"}}},
+		{name: "a member held an earlier upgrade", members: []cluster.Member{member("a", "holds-0.1.0")}},
+		{name: "a new cluster", members: []cluster.Member{{ID: "unregistered"}}, finalized: true},
+		{name: "a cluster from a held node", members: []cluster.Member{{ID: "unregistered"}}, want: true},
+		{name: "finalized", members: []cluster.Member{member("a", holds)}, applied: []meta.Command{meta.FinalizeUpgrade(rollback.Release)}},
+		{name: "an earlier upgrade was finalized", members: []cluster.Member{old}, applied: []meta.Command{meta.FinalizeUpgrade("0.1.0")}, want: true},
+		{name: "the log has a new command", members: []cluster.Member{old}, applied: []meta.Command{register, meta.EndQueues{}}},
+	} {
+		n, _ := nodeWith(t, c.applied...)
+		got := slices.Contains(n.HoldFeatures(c.members, c.finalized), holds)
+		if got != c.want {
+			t.Errorf("%s: announced %t", c.name, got)
+		}
+	}
+}
+
+func TestHold_KeepsOnlyNewFeaturesOffUntilItIsFinalized(t *testing.T) {
+	for _, single := range []bool{true, false} {
+		n, state := nodeWith(t)
+		if single {
+			n.WantHold()
+		} else {
+			n.Join(&fixedMembers{list: []cluster.Member{member("a"), member("b", holds)}})
+			n.ReadFeatures()
+		}
+		check := func(want bool) {
+			t.Helper()
+			for _, p := range peer.Held {
+				if n.Allows(p.Feature) != want || (!single && n.Usable(p.Feature.String()) != want) {
+					t.Errorf("single %t: %v is not %t", single, p.Feature, want)
+				}
+			}
+			if !n.Allows(peer.FeatureUnhurriedAcks) || n.UpgradeHeld() == want {
+				t.Errorf("single %t: held %t, older features %t", single, n.UpgradeHeld(), n.Allows(peer.FeatureUnhurriedAcks))
+			}
+		}
+		check(false)
+		apply(t, state, meta.FinalizeUpgrade(rollback.Release))
+		n.FollowHold()
+		check(true)
+	}
+}

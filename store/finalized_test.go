@@ -1,0 +1,35 @@
+package store
+
+import "testing"
+
+// Only a record that names the last release counts, and a change of the format keeps it.
+func TestFinalized_IsKeptForOneRelease(t *testing.T) {
+	o := testOptions(t, t.TempDir())
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	s := open(t, o)
+	if !s.Finalized() {
+		t.Error("a new directory is not finalized")
+	}
+	fsys := s.o.FS
+	for _, past := range []string{"", "0.1.0"} {
+		closeStore(t, s)
+		must(writeFormat(fsys, o.Dir, identity{format: plainFormat, node: "n", past: past}))
+		s = open(t, o)
+		if s.Finalized() {
+			t.Errorf("a directory past %q is finalized", past)
+		}
+		must(s.Finalize())
+		must(s.UseStreams())
+		closeStore(t, s)
+		s = open(t, o)
+		if !s.Finalized() || s.Node() != "n" {
+			t.Errorf("after Finalize: finalized %t, node %q", s.Finalized(), s.Node())
+		}
+	}
+	closeStore(t, s)
+}

@@ -1,0 +1,97 @@
+package test
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// formatList is a list in the source whose items are stored, or sent between nodes.
+type formatList struct {
+	what     string
+	files    string // a regular expression for the paths of Go files, without tests
+	item     string // a regular expression whose group is the name of an item
+	released int    // how many of the items the release has that package rollback names
+}
+
+var formatLists = []formatList{
+	{"features", `^broker/internal/peer/features\.go$`, `(?m)^\t(Feature\w+):`, 30},
+	{"Raft commands", `^cluster/meta/command\.go$`, `(?m)^\t\d+: +(\w+)\{\},`, 58},
+	{"optional fields of definitions", `^cluster/meta/`, `if (.+) \|\| \w+\.reading && len\(\w+\.buf\) > 0`, 5},
+	{"records and marks in the definitions", `^cluster/meta/`, `"((?:internal_|x-amqpd-)[\w-]+)"`, 14},
+	{"formats of the data directory", `^store/version\.go$`, `\{what: "([^"]+)"`, 6},
+	{"kinds of store records", `^store/format\.go$`, `(?m)^\t(kind[A-Z]\w+)\s+(?:kind|//)`, 9},
+	{"files of the data directory", `^store/`, `\w+(?:Name|Dir) += "([^"]+)"`, 11},
+	{"services between nodes", `^(broker|cluster|mgmt|mirror)/`, `\b[sS]ervice\w* += "([^"]+)"`, 43},
+	{"acks of forwarded messages", `^broker/internal/forwardwire/ack\.go$`, `(?m)^\t(Ack\w+) +(?:= iota|//)`, 4},
+	{"encodings in their first version", `^(cluster|broker|protocol|stream|mirror|internal/archive|internal/lww)/`, `\b(\w+(?:Version|Format)) += 1\b`, 6},
+}
+
+// decision says why an item that the release lacks does not keep a node from going back.
+type decision struct {
+	heldBy   string // a feature in peer.Held, without which the item is not used
+	harmless string // or else why it needs no hold
+}
+
+var sinceRelease = map[string]decision{
+	"FeatureQueueEnds":         {heldBy: "FeatureQueueEnds"},
+	"EndQueues":                {heldBy: "FeatureQueueEnds"},
+	"internal_queue_ends":      {heldBy: "FeatureQueueEnds"},
+	"x-amqpd-retired-from":     {heldBy: "FeatureQueueEnds"},
+	"x-amqpd-owed-before":      {heldBy: "FeatureQueueEnds"},
+	"FeatureHandoverState":     {heldBy: "FeatureHandoverState"},
+	"FeatureMissedQueues":      {heldBy: "FeatureMissedQueues"},
+	"AckMissed":                {heldBy: "FeatureMissedQueues"},
+	"FeatureBlockedQueues":     {heldBy: "FeatureBlockedQueues"},
+	"AckBlocked":               {heldBy: "FeatureBlockedQueues"},
+	"FeatureKeptMinimum":       {heldBy: "FeatureKeptMinimum"},
+	"LeaveKeepingMin":          {heldBy: "FeatureKeptMinimum"},
+	"n.KeepsMin":               {heldBy: "FeatureKeptMinimum"},
+	"FeatureOwedMarks":         {heldBy: "FeatureOwedMarks"},
+	"x-amqpd-owed-exchange":    {heldBy: "FeatureOwedMarks"},
+	"x-amqpd-owed-routing-key": {heldBy: "FeatureOwedMarks"},
+	"FeatureClock":             {harmless: "it is a question that only upgraded nodes are asked"},
+	"clock":                    {harmless: "it is the service of FeatureClock"},
+	"CLOCK":                    {harmless: "the release ignores the file"},
+	"internal_finalized_past":  {harmless: "it is written when the hold ends"},
+	"internal_imported_":       {harmless: "the release keeps it as an ordinary global parameter"},
+}
+
+// Whoever adds a feature or a format must hold it during a held upgrade, or say why the last release does not mind it.
+func TestRollback_EveryFormatIsDecided(t *testing.T) {
+	var all []string
+	for _, list := range formatLists {
+		items := list.items(t)
+		all = append(all, items...)
+		undecided := slices.DeleteFunc(items, func(name string) bool { return sinceRelease[name] != decision{} })
+		if len(undecided) != list.released {
+			t.Errorf("the release has %d %s, but %d are not in sinceRelease: %q", list.released, list.what, len(undecided), undecided)
+		}
+	}
+	holds, err := os.ReadFile(filepath.Join(root, "broker/internal/peer/hold.go"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, d := range sinceRelease {
+		if !slices.Contains(all, name) {
+			t.Errorf("%s is in sinceRelease, but not in the source", name)
+		}
+		if d.heldBy != "" && !strings.Contains(string(holds), "\t{"+d.heldBy+`, "`) {
+			t.Errorf("%s needs %s, which is not in peer.Held", name, d.heldBy)
+		}
+	}
+}
+
+// items returns the names of the list's items in the source.
+func (l formatList) items(t *testing.T) (names []string) {
+	files, item := regexp.MustCompile(l.files), regexp.MustCompile(l.item)
+	eachSource(t, func(s *source) bool { return !s.test && files.MatchString(s.path) }, func(s *source) {
+		for _, match := range item.FindAllSubmatch(s.text, -1) {
+			names = append(names, string(match[1]))
+		}
+	})
+	return names
+}
