@@ -2,6 +2,8 @@ package ctl
 
 import (
 	"bufio"
+	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"html"
@@ -18,10 +20,12 @@ func exportDefinitions(c *call) error {
 		return fail(exitData, "definitions are exported as json")
 	}
 	file := c.args[0]
+	var exported bytes.Buffer
 	if file == "-" {
-		if err := c.get("/api/definitions", c.Out); err != nil {
+		if err := c.get("/api/definitions", io.MultiWriter(c.Out, &exported)); err != nil {
 			return err
 		}
+		c.warnOfHashes(&exported)
 		return c.say("")
 	}
 	if info, err := os.Stat(filepath.Dir(file)); err != nil || !info.IsDir() {
@@ -32,14 +36,40 @@ func exportDefinitions(c *call) error {
 	if err != nil {
 		return fail(exitData, "%s", err)
 	}
-	err = errors.Join(c.get("/api/definitions", f), f.Chmod(0o600), f.Close())
+	err = errors.Join(c.get("/api/definitions", io.MultiWriter(f, &exported)), f.Chmod(0o600), f.Close())
 	if err == nil {
 		err = os.Rename(f.Name(), file)
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(f.Name()))
 	}
+	c.warnOfHashes(&exported)
 	return nil
+}
+
+// pbkdf2Length is the length of a PBKDF2 hash in base64. It is stored under the name of SHA-256, and differs only by its
+// length (broker/auth/password.go).
+const pbkdf2Length = 72
+
+// onlyAmqpdChecks reports whether a user in definitions has a password hash that RabbitMQ cannot check.
+func onlyAmqpdChecks(user map[string]any) bool {
+	return user["hashing_algorithm"] == "rabbit_password_hashing_sha256" && len(text(user["password_hash"])) == pbkdf2Length
+}
+
+// warnOfHashes names the users that an import of exported definitions would lock out of a RabbitMQ.
+func (c *call) warnOfHashes(exported io.Reader) {
+	var definitions struct{ Users []map[string]any }
+	_ = json.NewDecoder(exported).Decode(&definitions) // the export itself has succeeded
+	var names []string
+	for _, user := range definitions.Users {
+		if onlyAmqpdChecks(user) {
+			names = append(names, text(user["name"]))
+		}
+	}
+	if len(names) > 0 {
+		fmt.Fprintf(c.Err, "Warning: RabbitMQ cannot check the PBKDF2 password hashes of '%s'. Importing these definitions there "+
+			"locks those users out; amqpd migrate --to keeps the passwords that they have there\n", strings.Join(names, "', '"))
+	}
 }
 
 // importDefinitions implements rabbitmqctl import_definitions.

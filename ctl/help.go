@@ -54,8 +54,8 @@ func (m *command) help(tool string) string {
 }
 
 // migrateSteps is the procedure in the help of amqpd migrate.
-const migrateSteps = `Run it on the machine of the target node, as a RabbitMQ administrator with configure and read
-permission on the virtual hosts:
+const migrateSteps = `Run it on amqpd's machine. To move in with --from, name a RabbitMQ administrator with configure
+and read permission on the virtual hosts:
 
  1. Start amqpd.
  2. Run the command with --dry-run to see what would be moved.
@@ -70,7 +70,11 @@ A queue with a delivery limit is skipped if the limit is below 20, or after five
 because each attempt counts towards the limit. --ignore-delivery-limit moves it anyway.
 
 Shovels and upstreams that connect to another broker would run on both, so they are copied only
-with --links. Use it just before you stop RabbitMQ.
+with --links. Use it just before you stop the source.
+
+--to goes back to RabbitMQ in the same steps, and its dry run lists what RabbitMQ cannot take.
+Messages arrive at least once, with their routing key but not their exchange. Those of streams stay.
+A user whose password was set in amqpd keeps the one that it has on RabbitMQ, or else gets none.
 
 ` + importDetails
 

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 
 	"amqpd/internal/generation"
 	"amqpd/internal/importplan"
@@ -29,75 +30,141 @@ const movers = 4
 // checkpoint queues.
 const mover = "amqpd-migrate"
 
-// migration is one run of amqpd migrate. The call's node is the target.
+// cleanUpTimeout keeps a broker that has stopped answering from holding up the exit.
+const cleanUpTimeout = time.Minute
+
+// migration is one run of amqpd migrate. The call's node is the target, or with --to the source.
 type migration struct {
 	*call
-	source      *node
-	from, to    *inventory
-	imported    *importplan.Plan // of the definitions without the links
-	targetNodes int
-	mover       migrate.Mover
-	streamNotes []string // warnings about the streams
-	staying     []string // what stays on the source besides the queues in left, with the reasons
+	back           bool // --to was given
+	source, target *node
+	from, to       *inventory
+	imported       *importplan.Plan // of the definitions without the links
+	targetNodes    int
+	mover          migrate.Mover
+	streamNotes    []string // warnings about the streams
+	staying        []string // what stays on the source besides the queues in left, with the reasons
 
 	mu         sync.Mutex
 	left       map[queueKey]error // guarded by mu; queues left on the source, with the reason
 	duplicated map[queueKey]int   // guarded by mu; messages that may be duplicated on the target
 }
 
-// migrateNode implements amqpd migrate. It copies the definitions of a RabbitMQ node and then moves
-// its messages.
+// migrateNode implements amqpd migrate. It copies the definitions of one broker to the other, and then moves its messages.
 func migrateNode(c *call) error {
-	from, api := c.text("from"), c.text("from-http")
-	if hostOf(from, "amqp") == "" || hostOf(api, "http") == "" {
-		return c.misused("--from and --from-http name the RabbitMQ node, amqp://user:password@host:5672 and http://user:password@host:15672")
-	}
-	if _, _, err := net.SplitHostPort(c.text("from-stream")); err != nil && c.text("from-stream") != "" && c.text("from-stream") != "none" {
-		return c.misused("--from-stream is host:port, or none")
+	m := &migration{call: c, back: c.text("to")+c.text("to-http") != "", left: map[queueKey]error{}, duplicated: map[queueKey]int{}}
+	api, err := m.checkFlags()
+	if err != nil {
+		return err
 	}
 	ctx, stop := signal.NotifyContext(c.ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal kills the process
-	source, err := remote(ctx, api)
+	other, err := remote(ctx, api)
 	if err != nil {
 		return fail(exitUnavailable, "%s does not answer: %s", hostOf(api, "http"), err)
 	}
-	defer source.close()
-	m := &migration{
-		call: c, source: source, left: map[queueKey]error{}, duplicated: map[queueKey]int{},
-		mover: migrate.Mover{Source: from, Persist: c.flag("ignore-delivery-limit")},
+	defer other.close()
+	m.source, m.target = other, c.node
+	m.mover = migrate.Mover{Source: c.text("from"), Persist: c.flag("ignore-delivery-limit"), ToRabbitMQ: m.back}
+	if m.back {
+		m.source, m.target = c.node, other
+		err = m.checkTarget(ctx)
+		if err != nil {
+			return err
+		}
 	}
-	if m.from, err = settledInventory(ctx, source); err != nil {
+	err = m.run(ctx)
+	if errors.Is(err, context.Canceled) {
+		return fail(exitTimeout, "stopped; run the same command to resume")
+	}
+	return err
+}
+
+// checkFlags returns the URL of the other broker's management API.
+func (m *migration) checkFlags() (api string, err error) {
+	side, streams := "from", m.text("from-stream")
+	if m.back {
+		side = "to"
+	}
+	api = m.text(side + "-http")
+	_, _, malformed := net.SplitHostPort(streams)
+	switch {
+	case m.back && m.text("from")+m.text("from-http")+streams != "":
+		return "", m.misused("--to and --to-http move messages to RabbitMQ, and cannot be combined with --from, --from-http or --from-stream")
+	case hostOf(m.text(side), "amqp") == "" || hostOf(api, "http") == "":
+		return "", m.misused(fmt.Sprintf("--%s and --%[1]s-http name the RabbitMQ node, amqp://user:password@host:5672 and http://user:password@host:15672", side))
+	case malformed != nil && streams != "" && streams != "none":
+		return "", m.misused("--from-stream is host:port, or none")
+	}
+	return api, nil
+}
+
+func (m *migration) run(ctx context.Context) (err error) {
+	m.from, err = settledInventory(ctx, m.source)
+	if err != nil {
 		return fmt.Errorf("the source: %w", err)
 	}
 	definitions, err := m.exportDefinitions(ctx)
 	if err != nil {
 		return fmt.Errorf("the source: %w", err)
 	}
+	if m.back {
+		err = m.reduceDefinitions(ctx, definitions)
+		if err != nil {
+			return fmt.Errorf("the target: %w", err)
+		}
+	}
 	links := m.takeLinks(definitions)
-	if err := m.targetAlarm(ctx); err != nil {
+	err = m.targetAlarm(ctx)
+	if err != nil {
 		return err
 	}
-	if c.flag("dry-run") {
+	if m.flag("dry-run") {
 		return m.dryRun(ctx, definitions, links)
 	}
-	c.banner("Copying the definitions of %s ...", source.Node)
+	m.banner("Copying the definitions of %s ...", m.source.Node)
 	m.imported, err = m.planDefinitions(ctx, definitions)
-	if err == nil {
-		err = m.importDefinitions(ctx, m.imported)
-	}
 	if err != nil {
 		return err
 	}
 	defer m.cleanUp(context.WithoutCancel(ctx))
-	if err := m.addMover(ctx); err != nil {
+	err = m.importAndConnect(ctx)
+	if err != nil {
 		return err
 	}
 	// A shovel on the source keeps its own queue from being moved, so the links are set even if messages are left.
-	if err = m.moveQueues(ctx); ctx.Err() != nil {
+	err = m.moveQueues(ctx)
+	if ctx.Err() != nil {
 		return err
 	}
 	return cmp.Or(m.setLinks(ctx, links), err)
+}
+
+// importAndConnect imports the planned definitions, and gives the mover its logins.
+func (m *migration) importAndConnect(ctx context.Context) error {
+	if m.back {
+		err := m.connectBack(ctx)
+		if err != nil {
+			return err
+		}
+		err = m.importDefinitions(ctx, m.imported)
+		if err != nil {
+			return err
+		}
+		return m.awaitStatistics(ctx)
+	}
+	err := m.importDefinitions(ctx, m.imported)
+	if err != nil {
+		return err
+	}
+	address, err := m.ownAddress()
+	if err != nil {
+		return err
+	}
+	login, err := m.addMover(ctx)
+	m.mover.Target = "amqp://" + login.String() + "@" + address
+	return err
 }
 
 // hostOf returns a URL's host, the only part that is safe to print. It returns "" unless the URL has
@@ -117,7 +184,7 @@ func (m *migration) targetAlarm(ctx context.Context) error {
 		Memory bool `json:"mem_alarm"`
 		Disk   bool `json:"disk_free_alarm"`
 	}
-	if err := m.node.do(ctx, http.MethodGet, "/api/nodes?columns=name,mem_alarm,disk_free_alarm", nil, &nodes); err != nil {
+	if err := m.target.do(ctx, http.MethodGet, "/api/nodes?columns=name,mem_alarm,disk_free_alarm", nil, &nodes); err != nil {
 		return err
 	}
 	for _, n := range nodes {
@@ -131,53 +198,73 @@ func (m *migration) targetAlarm(ctx context.Context) error {
 	return nil
 }
 
-// addMover creates the user that can publish every message unchanged, and configures the mover to log
-// in as it.
-func (m *migration) addMover(ctx context.Context) error {
+// ownAddress returns where the call's node listens for AMQP.
+func (m *migration) ownAddress() (string, error) {
 	list, err := m.nodeEndpoints()
 	if err != nil {
-		return err
+		return "", err
 	}
 	i := slices.IndexFunc(list, func(e endpoint) bool { return e.Protocol == "amqp" })
 	if i < 0 {
-		return fail(exitUnavailable, "this node accepts only TLS clients; give it an amqp-listen on loopback during the migration")
+		return "", fail(exitUnavailable, "this node accepts only TLS clients; give it an amqp-listen on loopback during the migration")
 	}
+	return m.addressOf(list[i]), nil
+}
+
+// addMover creates the user on the target that can publish every message unchanged.
+func (m *migration) addMover(ctx context.Context) (*url.Userinfo, error) {
 	password := rand.Text()
-	m.mover.Target = "amqp://" + mover + ":" + password + "@" + m.addressOf(list[i])
-	var nodes []struct{}
-	if err := errors.Join(m.put(path("users", mover), object{"password": password, "tags": "impersonator"}), m.get("/api/nodes?columns=name", &nodes)); err != nil {
-		return err
+	err := m.target.do(ctx, http.MethodPut, path("users", mover), object{"password": password, "tags": "impersonator"}, nil)
+	if err != nil {
+		return nil, err
 	}
-	m.mover.Clustered = len(nodes) > 1
-	var here, there struct {
-		Hash string `json:"password_hash"`
+	m.mover.Clustered = m.targetNodes > 1
+	hashOn := func(n *node) string {
+		var user struct {
+			Hash string `json:"password_hash"`
+		}
+		_ = n.do(ctx, http.MethodGet, path("users", mover), nil, &user) // the source need not have the user
+		return user.Hash
 	}
-	if m.source.do(ctx, http.MethodGet, path("users", mover), nil, &there) == nil && m.get(path("users", mover), &here) == nil && here.Hash != "" && here == there {
-		return fail(exitUsage, "the source is this node, or one of its cluster")
+	hash := hashOn(m.source)
+	switch {
+	case hash == "" || hash != hashOn(m.target):
+		return url.UserPassword(mover, password), nil
+	case m.back:
+		return nil, fail(exitUsage, "the target is this node, or one of its cluster")
 	}
-	return nil
+	return nil, fail(exitUsage, "the source is this node, or one of its cluster")
 }
 
 // admit returns the mover access to a virtual host on the target, and shields the checkpoint queues from
 // other policies. Only the policy and the operator policy with the highest priority apply to a queue,
 // so two harmless ones displace the rest.
-func (m *migration) admit(vhost string) error {
+func (m *migration) admit(ctx context.Context, vhost string) error {
 	shield := object{
 		"pattern": "^" + strings.ReplaceAll(migrate.MarkPrefix, ".", `\.`), "apply-to": "queues",
 		"priority": m.to.topPriority(vhost) + 1, "definition": object{"max-length": 1},
 	}
+	wide := maps.Clone(shield)
+	if m.back { // an alternate exchange or federation must not apply to the mover's exchanges
+		wide["apply-to"] = "all"
+	}
 	return errors.Join(
-		m.put(path("permissions", vhost, mover), permission{Configure: ".*", Write: ".*", Read: ".*"}),
-		m.put(path("policies", vhost, mover), shield),
-		m.put(path("operator-policies", vhost, mover), shield),
+		m.target.do(ctx, http.MethodPut, path("permissions", vhost, mover), permission{Configure: ".*", Write: ".*", Read: ".*"}, nil),
+		m.target.do(ctx, http.MethodPut, path("policies", vhost, mover), wide, nil),
+		m.target.do(ctx, http.MethodPut, path("operator-policies", vhost, mover), shield, nil),
 	)
 }
 
 // cleanUp deletes the mover's user, and its policies in virtual hosts without checkpoints. The next
 // run removes anything that is left.
 func (m *migration) cleanUp(ctx context.Context) {
-	_ = m.node.do(ctx, http.MethodDelete, path("users", mover), nil, nil)
-	now, err := readInventory(ctx, m.node)
+	ctx, cancel := context.WithTimeout(ctx, cleanUpTimeout)
+	defer cancel()
+	if m.back {
+		_ = m.source.do(ctx, http.MethodDelete, path("users", mover), nil, nil)
+	}
+	_ = m.target.do(ctx, http.MethodDelete, path("users", mover), nil, nil)
+	now, err := readInventory(ctx, m.target)
 	if err != nil {
 		return
 	}
@@ -190,7 +277,7 @@ func (m *migration) cleanUp(ctx context.Context) {
 	for i, kind := range policyKinds {
 		for _, p := range now.policies[i] {
 			if p.Name == mover && !unfinished[p.Vhost] {
-				_ = m.node.do(ctx, http.MethodDelete, path(kind, p.Vhost, mover), nil, nil)
+				_ = m.target.do(ctx, http.MethodDelete, path(kind, p.Vhost, mover), nil, nil)
 			}
 		}
 	}
@@ -232,7 +319,8 @@ func (m *migration) moveQueues(ctx context.Context) error {
 		m.moveAll(ctx, jobs)
 	}
 	moved := bar.End()
-	if err := m.copyState(ctx); err != nil {
+	err = m.copyState(ctx)
+	if err != nil {
 		m.staying = append(m.staying, "the keys, retained messages, wills and sessions were not all copied: "+err.Error())
 	}
 	for _, note := range m.streamNotes {
@@ -240,7 +328,7 @@ func (m *migration) moveQueues(ctx context.Context) error {
 	}
 	m.warnOfGeneration()
 	if ctx.Err() == nil {
-		m.verifyMove(ctx, m.source, m.node, m.targetNodes)
+		m.verifyMove(ctx)
 	}
 	for _, key := range slices.SortedFunc(maps.Keys(m.duplicated), queueKey.compare) {
 		fmt.Fprintf(m.Err, "Warning: %s: %d messages may have arrived twice, because an earlier run was interrupted\n", key, m.duplicated[key])
@@ -272,19 +360,23 @@ func (m *migration) warnOfGeneration() {
 	case generation.FreeReturns.In(to.Number):
 		effect = "do not count a basic.nack, and may redeliver a message for ever"
 	}
+	if m.back {
+		fmt.Fprintf(m.Err, "Warning: this node has rabbitmq-generation=%s, and the target is RabbitMQ %s, whose quorum queues %s\n", from.Name, to.Name, effect)
+		return
+	}
 	fmt.Fprintf(m.Err, "Warning: the source is RabbitMQ %s; set rabbitmq-generation=%[1]s on the target, or its quorum queues %s\n", from.Name, effect)
 }
 
 // prepare plans a pass and gives the mover access to the virtual hosts that it needs.
 func (m *migration) prepare(ctx context.Context) (jobs []job, err error) {
-	if m.to, err = readInventory(ctx, m.node); err != nil {
+	if m.to, err = readInventory(ctx, m.target); err != nil {
 		return nil, err
 	}
 	jobs = m.plan(ctx)
 	admitted := map[string]bool{}
 	for _, j := range jobs {
 		if !admitted[j.Vhost] {
-			if err := m.admit(j.Vhost); err != nil {
+			if err := m.admit(ctx, j.Vhost); err != nil {
 				return nil, err
 			}
 			admitted[j.Vhost] = true
@@ -326,7 +418,7 @@ func (m *migration) dryRun(ctx context.Context, definitions object, links []any)
 	if err != nil {
 		return err
 	}
-	if m.to, err = readInventory(ctx, m.node); err != nil {
+	if m.to, err = readInventory(ctx, m.target); err != nil {
 		return err
 	}
 	m.to.merge(m.from, m.imported)
@@ -341,7 +433,11 @@ func (m *migration) dryRun(ctx context.Context, definitions object, links []any)
 		if j.MaxLength != nil {
 			n = min(n, max(0, *j.MaxLength-m.to.queues[key].Ready))
 		}
-		if n < j.ready || j.FreeBytes != nil && m.from.queues[key].Bytes > *j.FreeBytes {
+		bytes := m.from.queues[key].Bytes
+		if m.back { // planQueue leaves that to the mover
+			bytes += m.to.queues[key].Bytes
+		}
+		if n < j.ready || j.FreeBytes != nil && bytes > *j.FreeBytes {
 			m.leave(key, errors.New("not all of its messages fit into the length limit of the queue on the target"))
 		}
 		m.banner("%s: %d messages", key, n)

@@ -11,28 +11,44 @@ import (
 	"amqpd/migrate"
 )
 
-// exportDefinitions returns the source's definitions, minus migrate's own queues and those of unknown
+// sectionItems returns the items of a section of definitions.
+func sectionItems(definitions object, section string) (items []map[string]any) {
+	list, _ := definitions[section].([]any)
+	for _, item := range list {
+		fields, valid := item.(map[string]any)
+		if valid {
+			items = append(items, fields)
+		}
+	}
+	return items
+}
+
+// editSection removes the items of a section for which keep returns false. keep may modify an item.
+func editSection(definitions object, section string, keep func(item map[string]any) bool) {
+	items, valid := definitions[section].([]any)
+	if valid {
+		definitions[section] = slices.DeleteFunc(items, func(item any) bool {
+			fields, ok := item.(map[string]any)
+			return ok && !keep(fields)
+		})
+	}
+}
+
+// itemKey returns the virtual host of an item, with the name in one of its fields.
+func itemKey(item map[string]any, field string) queueKey {
+	return queueKey{fmt.Sprint(item["vhost"]), fmt.Sprint(item[field])}
+}
+
+// exportDefinitions returns the source's definitions, minus migrate's own objects and queues of unknown
 // types, with their bindings.
 func (m *migration) exportDefinitions(ctx context.Context) (object, error) {
 	var definitions object
 	if err := m.source.do(ctx, http.MethodGet, "/api/definitions", nil, &definitions); err != nil {
 		return nil, err
 	}
-	// edit removes the items of a section for which keep returns false. keep may modify an item.
-	edit := func(section string, keep func(item map[string]any) bool) {
-		if items, ok := definitions[section].([]any); ok {
-			definitions[section] = slices.DeleteFunc(items, func(item any) bool {
-				fields, ok := item.(map[string]any)
-				return ok && !keep(fields)
-			})
-		}
-	}
-	keyOf := func(item map[string]any, field string) queueKey {
-		return queueKey{fmt.Sprint(item["vhost"]), fmt.Sprint(item[field])}
-	}
 	kept := map[queueKey]bool{}
-	edit("queues", func(item map[string]any) bool {
-		key := keyOf(item, "name")
+	editSection(definitions, "queues", func(item map[string]any) bool {
+		key := itemKey(item, "name")
 		if q := m.from.queues[key]; q != nil {
 			kind, known := q.kind()
 			if !known {
@@ -45,24 +61,28 @@ func (m *migration) exportDefinitions(ctx context.Context) (object, error) {
 		kept[key] = !isCheckpoint(key.name)
 		return kept[key]
 	})
-	edit("bindings", func(item map[string]any) bool {
-		return item["destination_type"] != "queue" || kept[keyOf(item, "destination")]
+	editSection(definitions, "bindings", func(item map[string]any) bool {
+		return !isCheckpoint(text(item["source"])) && (item["destination_type"] != "queue" || kept[itemKey(item, "destination")])
 	})
+	editSection(definitions, "exchanges", func(item map[string]any) bool { return !isCheckpoint(text(item["name"])) })
+	for section, field := range map[string]string{"users": "name", "permissions": "user", "policies": "name", "parameters": "name"} {
+		editSection(definitions, section, func(item map[string]any) bool { return item[field] != mover })
+	}
 	hasGuest := false
-	edit("users", func(item map[string]any) bool {
+	editSection(definitions, "users", func(item map[string]any) bool {
 		hasGuest = hasGuest || item["name"] == "guest"
 		return true
 	})
-	if !hasGuest && m.get(path("users", "guest"), nil) == nil {
+	if !m.back && !hasGuest && m.get(path("users", "guest"), nil) == nil {
 		fmt.Fprintln(m.Err, "Warning: this node has the user 'guest', and the source does not; 'amqpd ctl delete_user guest' removes it")
 	}
-	return definitions, m.describeVhosts(ctx, definitions)
+	return definitions, describeVhosts(ctx, m.source, definitions)
 }
 
 // describeVhosts adds the descriptions and tags of the virtual hosts, which RabbitMQ 3.10 does not export.
-func (m *migration) describeVhosts(ctx context.Context, definitions object) error {
+func describeVhosts(ctx context.Context, n *node, definitions object) error {
 	var listed []object
-	err := m.source.do(ctx, http.MethodGet, "/api/vhosts?columns=name,description,tags,default_queue_type", nil, &listed)
+	err := n.do(ctx, http.MethodGet, "/api/vhosts?columns=name,description,tags,default_queue_type", nil, &listed)
 	details := map[any]object{}
 	for _, v := range listed {
 		maps.DeleteFunc(v, func(_ string, value any) bool { return value == nil || value == "undefined" })
@@ -80,12 +100,16 @@ func (m *migration) describeVhosts(ctx context.Context, definitions object) erro
 
 // planDefinitions adapts the source's definitions to the target, and prints the plan for them.
 func (m *migration) planDefinitions(ctx context.Context, definitions object) (*importplan.Plan, error) {
-	target, err := readTarget(ctx, m.node)
+	target, err := readTarget(ctx, m.target)
 	if err != nil {
 		return nil, err
 	}
 	m.targetNodes = len(target.Nodes)
-	err = m.adaptPolicies(ctx, m.source, definitions, target, true)
+	err = m.adaptPolicies(ctx, m.source, definitions, target, !m.back)
+	if err == nil && m.back {
+		winnersFirst(definitions)
+		err = describeVhosts(ctx, m.target, target.Definitions)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -109,12 +133,15 @@ func (m *migration) interrupted(target *importplan.Target) (names []importplan.N
 
 // importDefinitions carries out a plan on the target.
 func (m *migration) importDefinitions(ctx context.Context, p *importplan.Plan) error {
-	err := m.node.do(ctx, http.MethodPost, "/api/definitions", p.Definitions, nil)
+	if m.back {
+		return m.importSingly(ctx, p)
+	}
+	err := m.target.do(ctx, http.MethodPost, "/api/definitions", p.Definitions, nil)
 	if hasStatus(err, http.StatusBadRequest) {
 		return fail(exitData, "this node refuses the definitions: %s\nWith the setting definitions-lenient it skips unsupported definitions.", err)
 	}
 	if err != nil {
 		return err
 	}
-	return writeRecord(ctx, m.node, p)
+	return writeRecord(ctx, m.target, p)
 }

@@ -37,13 +37,14 @@ type listedQueue struct {
 	Name, Vhost, Type, State string
 	Policy                   string // "" until RabbitMQ has statistics
 	OperatorPolicy           string `json:"operator_policy"`
-	Exclusive                bool
+	Exclusive, Durable       bool
 	AutoDelete               bool `json:"auto_delete"`
 	Arguments                map[string]any
 	Consumers                int
 	Ready                    int `json:"messages_ready"`
 	Unacknowledged           int `json:"messages_unacknowledged"`
 	Bytes                    int `json:"message_bytes_ready"`
+	DeadLetters              int `json:"messages_dlx"` // those that wait for their destination
 }
 
 // kind returns the queue's type, and false if amqpd does not support it. RabbitMQ before 3.8 reports
@@ -69,7 +70,8 @@ type inventory struct {
 
 // readInventory fetches a node's inventory.
 func readInventory(ctx context.Context, n *node) (*inventory, error) {
-	const columns = "name,vhost,type,state,policy,operator_policy,exclusive,auto_delete,arguments,consumers,messages_ready,messages_unacknowledged,message_bytes_ready"
+	const columns = "name,vhost,type,state,policy,operator_policy,exclusive,durable,auto_delete,arguments,consumers," +
+		"messages_ready,messages_unacknowledged,message_bytes_ready,messages_dlx"
 	var overview struct {
 		Version string `json:"rabbitmq_version"`
 	}
@@ -110,7 +112,7 @@ func settledInventory(ctx context.Context, n *node) (v *inventory, err error) {
 func (v *inventory) merge(other *inventory, p *importplan.Plan) {
 	for key, q := range other.queues {
 		if v.queues[key] == nil && !isCheckpoint(key.name) && !p.StaysDeleted(key.planned()) {
-			v.queues[key] = &listedQueue{Name: q.Name, Vhost: q.Vhost, Type: q.Type, Arguments: q.Arguments}
+			v.queues[key] = &listedQueue{Name: q.Name, Vhost: q.Vhost, Type: q.Type, Durable: q.Durable, Arguments: q.Arguments}
 		}
 	}
 	for _, q := range v.queues {
@@ -118,6 +120,15 @@ func (v *inventory) merge(other *inventory, p *importplan.Plan) {
 	}
 	v.policies = [...][]policy.Policy{p.Policies, p.OperatorPolicies}
 	clear(v.matchers)
+}
+
+// vhosts returns the virtual hosts that have queues.
+func (v *inventory) vhosts() map[string]bool {
+	set := map[string]bool{}
+	for key := range v.queues {
+		set[key.vhost] = true
+	}
+	return set
 }
 
 // topPriority returns the highest priority among a virtual host's policies, excluding migrate's own.
@@ -173,6 +184,7 @@ const defaultDeliveryLimit = 20
 // deliveryLimit returns how often a message may be requeued, or nil if there is no limit.
 func (v *inventory) deliveryLimit(q *listedQueue) *int {
 	switch {
+	case q.Type == "classic" && len(v.values(q, "delayed-retry-min")) > 0: // only amqpd has these
 	case q.Type != "quorum":
 		return nil
 	case generation.DefaultDeliveryLimit.In(v.generation.Number) && len(v.values(q, "delivery-limit")) == 0:

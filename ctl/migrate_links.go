@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 
 	"amqpd/internal/importplan"
 	"amqpd/internal/link"
@@ -41,7 +42,7 @@ func (m *migration) setLinks(ctx context.Context, parameters []any) error {
 		return nil
 	}
 	m.banner("Copying the shovels and upstreams ...")
-	target, err := readTarget(ctx, m.node)
+	target, err := readTarget(ctx, m.target)
 	if err != nil {
 		return err
 	}
@@ -49,5 +50,10 @@ func (m *migration) setLinks(ctx context.Context, parameters []any) error {
 	if err != nil {
 		return err
 	}
-	return m.importDefinitions(ctx, p)
+	named := len(m.staying)
+	err = m.importDefinitions(ctx, p)
+	if err == nil && len(m.staying) > named {
+		return fail(exitUnavailable, "%s", strings.Join(m.staying[named:], "\n"))
+	}
+	return err
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"amqpd/internal/generation"
 	"amqpd/migrate"
 )
 
@@ -34,7 +35,7 @@ func (m *migration) plan(ctx context.Context) (jobs []job) {
 		names[key.vhost] = append(names[key.vhost], key.name)
 	}
 	for vhost, list := range names {
-		states, err := m.mover.Survey(ctx, vhost, list)
+		states, err := m.survey(ctx, vhost, list)
 		for i, name := range list {
 			key, state := queueKey{vhost, name}, migrate.State{Err: err}
 			if err == nil {
@@ -93,6 +94,8 @@ func (m *migration) planQueue(key queueKey, state migrate.State) (*job, error) {
 		return nil, errStaysDeleted
 	case to == nil:
 		return nil, errors.New("the target has no such queue")
+	case m.back && unfit(from, to) != nil:
+		return nil, unfit(from, to)
 	case limit != nil && *limit < defaultDeliveryLimit && !m.mover.Persist && state.Ready > 0:
 		return nil, fmt.Errorf("its delivery limit is %d: if this command failed or were killed, the source would drop a message "+
 			"that is on its last delivery; --ignore-delivery-limit accepts that risk, for one message at a time", *limit)
@@ -107,8 +110,10 @@ func (m *migration) planQueue(key queueKey, state migrate.State) (*job, error) {
 	if j.MaxLength != nil && to.Type == "quorum" && len(overflow) > 0 && overflow[len(overflow)-1] == "reject-publish" {
 		*j.MaxLength++ // such a queue rejects only once it is over its limit (amqp-behaviour §4.5)
 	}
-	if j.FreeBytes != nil {
+	if j.FreeBytes != nil && !m.back { // RabbitMQ's statistics lag, so there the mover asks storedBytes
 		*j.FreeBytes -= to.Bytes
 	}
+	j.Expiring = m.to.limit(to, "message-ttl") != nil
+	j.CountsProperties = m.back && to.Type == "quorum" && m.to.generation.Number >= generation.V4
 	return j, nil
 }

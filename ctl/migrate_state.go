@@ -39,6 +39,9 @@ func (m *migration) countStaying(ctx context.Context) error {
 			m.banner("Queues are read over AMQP 0-9-1, without the %s; %s", k.Name, k.Advice)
 		}
 	}
+	if m.back {
+		m.banner("Messages keep their routing key but not their exchange, whose name goes into the header x-amqpd-exchange.")
+	}
 	if slices.Contains(slices.Collect(maps.Values(source.exchanges)), "x-recent-history") {
 		m.warnOfUnread(holdings.History)
 	}
@@ -57,6 +60,9 @@ func (m *migration) warnOfUnread(holders ...*holdings.Holder) {
 // copyState copies the kinds that are holdings.Exported. It comes after the messages, whose keys the source
 // remembers once they have left.
 func (m *migration) copyState(ctx context.Context) error {
+	if m.back {
+		return m.nameStaying(ctx)
+	}
 	body, err := m.exportState(ctx)
 	if body == nil {
 		return err

@@ -56,7 +56,7 @@ func (t *streamTracking) read(ctx context.Context, n *node, key queueKey) error 
 func (m *migration) streams() (keys []queueKey) {
 	for key, q := range m.from.queues {
 		switch {
-		case q.Type != "stream":
+		case q.Type != "stream", m.back: // nameStaying names those that cannot go back
 		case m.imported.StaysDeleted(key.planned()):
 			m.leave(key, errStaysDeleted)
 		default:

@@ -99,26 +99,26 @@ func (c *call) adaptPolicies(ctx context.Context, source *node, definitions obje
 }
 
 // verifyMove warns of the queues and exchanges that have another policy or fewer replicas on the target than on the source.
-func (c *call) verifyMove(ctx context.Context, source, target *node, nodes int) {
+func (m *migration) verifyMove(ctx context.Context) {
 	var found differences
 	err := poll(ctx, placementTimeout, func() (bool, error) {
-		from, err := readPlaced(ctx, source)
+		from, err := readPlaced(ctx, m.source)
 		if err != nil {
 			return false, fmt.Errorf("the source: %w", err)
 		}
-		to, err := readPlaced(ctx, target)
-		found = compare(from, to, nodes)
-		return !found.mayPass, err
+		to, err := readPlaced(ctx, m.target)
+		found = compare(from, to, m.targetNodes)
+		return !found.mayPass && (!m.back || !found.policies), err
 	})
 	if err != nil {
-		fmt.Fprintln(c.Err, "Warning: the policies and replicas are not verified:", err)
+		fmt.Fprintln(m.Err, "Warning: the policies and replicas are not verified:", err)
 		return
 	}
 	for _, line := range found.lines() {
-		fmt.Fprintln(c.Err, "Warning:", line)
+		fmt.Fprintln(m.Err, "Warning:", line)
 	}
 	if len(found.names) == 0 {
-		c.banner("Every queue on the target has the policy and the replicas that it has on the source.")
+		m.banner("Every queue on the target has the policy and the replicas that it has on the source.")
 	}
 }
 
@@ -129,8 +129,9 @@ type difference struct {
 }
 
 type differences struct {
-	names   map[difference][]string
-	mayPass bool // some may be due to statistics that lag, or to replicas that are being added
+	names    map[difference][]string
+	mayPass  bool // some may be due to statistics that lag, or to replicas that are being added
+	policies bool // some are in policies, which RabbitMQ reports late after a change
 }
 
 func compare(source, target []placed, nodes int) differences {
@@ -157,6 +158,7 @@ func compare(source, target []placed, nodes int) differences {
 			note(true, "the policy and replicas are not verified, because a broker reports none; run the command again")
 			continue
 		}
+		d.policies = d.policies || from.Policy != to.Policy || from.OperatorPolicy != to.OperatorPolicy
 		if from.Policy != to.Policy {
 			note(false, "%s", otherPolicy("policy", from.Policy, to.Policy))
 		}

@@ -27,5 +27,9 @@
 // An exclusive queue on each node is the lock of a move (link.go). It keeps two runs apart, and makes a run wait
 // until both nodes have noticed the end of an earlier one.
 //
+// The way back, with Mover.ToRabbitMQ, takes the same steps (rabbitmq.go). RabbitMQ's commits are not atomic across queues, so
+// a checkpoint there proves nothing: it only counts attempts and possible duplicates. A batch is acknowledged only by the run that
+// has seen its commit succeed.
+//
 // A stream is only read, so it needs none of this (stream.go). The caller stores its chunks on the target.
 package migrate

@@ -57,6 +57,23 @@ func dial(ctx context.Context, role, url, vhost string) (*link, error) {
 	return l, nil
 }
 
+// ErrLogin means that a broker refuses a user name or password.
+var ErrLogin = errors.New("the user name or password is refused")
+
+// CheckLogin logs in to a target. The user needs no access to any virtual host.
+func CheckLogin(ctx context.Context, url string) error {
+	l, err := dial(ctx, "target", url, "/")
+	switch {
+	case err == nil:
+		l.close()
+	case errors.Is(err, amqp.ErrCredentials):
+		return ErrLogin
+	case errors.Is(err, amqp.ErrVhost):
+		return nil
+	}
+	return err
+}
+
 // reopen replaces the channel, which a broker closes when it refuses a command.
 func (l *link) reopen() error {
 	ch, err := l.conn.Channel()

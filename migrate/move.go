@@ -45,7 +45,7 @@ type move struct {
 	held, attempts   int  // see checkpoint
 	size             int  // of the next batch
 	fresh            bool // the last message taken was not a redelivery, so none of those behind it is
-	bytes            int  // of the bodies published
+	bytes            int  // published, as the target counts them
 }
 
 // run moves batches until the queue is empty or there is a reason to stop.
@@ -60,7 +60,7 @@ func (v *move) run(ctx context.Context) error {
 		case err != nil:
 			return err
 		case v.state.Consumers > 0:
-			return v.stop(errConsumers)
+			return v.stop(ErrConsumers)
 		case v.state.Messages == 0:
 			return v.finish()
 		case ctx.Err() != nil:
@@ -74,7 +74,7 @@ func (v *move) run(ctx context.Context) error {
 		if n == 0 {
 			return v.stop(errFull)
 		}
-		taken, err := v.step(n, onTarget.Messages)
+		taken, err := v.step(ctx, n, onTarget)
 		if err != nil {
 			return err
 		}
@@ -100,6 +100,10 @@ func (v *move) resume(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	err = v.measureRoom(ctx, onTarget.Messages)
+	if err != nil {
+		return err
+	}
 	headers, err := v.target.open()
 	if err != nil {
 		return err
@@ -120,6 +124,10 @@ func (v *move) resume(ctx context.Context) error {
 		}
 	}
 	v.copied, v.doubtful = last.resume(v.state.Messages, onTarget.Messages)
+	if v.ToRabbitMQ {
+		v.doubtful.add(v.copied.list()...)
+		v.copied, v.legacy = multiset{}, nil
+	}
 	v.attempts, v.size = last.attempts, firstBatch
 	if len(last.batch) > 0 && v.state.Messages != last.sourceLength {
 		v.attempts = 0 // that batch has left the source
@@ -188,7 +196,8 @@ func (v *move) take(n int) ([]amqp.Delivery, error) {
 }
 
 // step moves one batch of up to n messages, and returns how many have left the source.
-func (v *move) step(n, targetLength int) (int, error) {
+func (v *move) step(ctx context.Context, n int, onTarget amqp.Queue) (int, error) {
+	targetLength := onTarget.Messages
 	taken, err := v.take(n)
 	if err != nil {
 		return 0, err
@@ -211,7 +220,7 @@ func (v *move) step(n, targetLength int) (int, error) {
 			if d.Redelivered && v.doubtful.remove(f) {
 				doubled++
 			}
-			publish, v.bytes = append(publish, d), v.bytes+len(d.Body)
+			publish, v.bytes = append(publish, d), v.bytes+v.queue.weight(d)
 		}
 		next.batch, bytes = append(next.batch, f), bytes+len(d.Body)
 	}
@@ -223,10 +232,8 @@ func (v *move) step(n, targetLength int) (int, error) {
 	if v.Clustered || v.queue.MaxLength != nil || v.queue.FreeBytes != nil {
 		next.targetLength = targetLength + len(publish)
 	}
-	if err := v.target.commit(publish, next); err != nil {
-		if hasCode(err, amqp.PreconditionFailed) || errors.Is(err, errDeleted) {
-			err = errors.Join(err, v.target.retract(before))
-		}
+	err = v.commit(ctx, publish, onTarget, before, next)
+	if err != nil {
 		return 0, err
 	}
 	if doubled > 0 && v.Doubled != nil {
@@ -246,10 +253,22 @@ func (v *move) step(n, targetLength int) (int, error) {
 	return len(batch), nil
 }
 
+// commit stores a batch on the target with the checkpoint next. If the target refuses it, the checkpoint is before again.
+func (v *move) commit(ctx context.Context, batch []*amqp.Delivery, onTarget amqp.Queue, before, next checkpoint) error {
+	err := v.target.commit(batch, next)
+	switch {
+	case hasCode(err, amqp.PreconditionFailed) || errors.Is(err, errDeleted):
+		return errors.Join(err, v.target.retract(before))
+	case err == nil && v.ToRabbitMQ:
+		return v.checkArrival(context.WithoutCancel(ctx), onTarget, batch) // a signal lets the batch finish
+	}
+	return err
+}
+
 // fits reports whether the target's queue can take d without overflowing.
 func (v *move) fits(d *amqp.Delivery, targetLength int) bool {
 	q := &v.queue
-	return (q.MaxLength == nil || targetLength < *q.MaxLength) && (q.FreeBytes == nil || v.bytes+len(d.Body) <= *q.FreeBytes)
+	return (q.MaxLength == nil || targetLength < *q.MaxLength) && (q.FreeBytes == nil || v.bytes+q.weight(d) <= *q.FreeBytes)
 }
 
 // stop ends a move between two batches and returns reason. It leaves a checkpoint only if the next run
@@ -266,6 +285,12 @@ func (v *move) stop(reason error) error {
 
 // finish deletes the checkpoint, and then the mark that an earlier release may have left on the source.
 func (v *move) finish() error {
+	if v.ToRabbitMQ {
+		err := v.target.ExchangeDelete(v.queue.Checkpoint(), false, false)
+		if err != nil {
+			return v.target.explain(err)
+		}
+	}
 	for _, l := range []*link{v.target.link, v.source.link} {
 		if _, err := l.QueueDelete(v.queue.Checkpoint(), false, false, false); err != nil {
 			return l.explain(err)

@@ -39,6 +39,10 @@ type Queue struct {
 	// MaxLength is the length limit of the target's queue, and FreeBytes is how many more body bytes
 	// it accepts. Each is nil if there is no limit.
 	MaxLength, FreeBytes *int
+	// CountsProperties is true if the target's queue counts more than the bodies towards FreeBytes.
+	CountsProperties bool
+	// Expiring is true if the target's queue has a message TTL.
+	Expiring bool
 }
 
 // Checkpoint returns the name of the queue that holds q's progress on the target. It exists while a
@@ -59,6 +63,11 @@ type Mover struct {
 	Clustered bool
 	// Persist continues with a queue that has a delivery limit, however many attempts have failed.
 	Persist bool
+	// ToRabbitMQ is true if the target is a RabbitMQ. Messages then arrive at least once, and without their exchange.
+	ToRabbitMQ bool
+	// StoredBytes, if not nil, returns the bytes in a queue of the target that has length messages. They are subtracted
+	// from Queue.FreeBytes.
+	StoredBytes func(ctx context.Context, q Queue, length int) (int, error)
 }
 
 // State is a queue's state on the source.
@@ -88,7 +97,7 @@ func (m *Mover) Survey(ctx context.Context, vhost string, names []string) ([]Sta
 		}
 		switch {
 		case q.Consumers > 0:
-			states[i] = State{q.Messages, errConsumers}
+			states[i] = State{q.Messages, ErrConsumers}
 		case !hasCode(err, amqp.NotFound):
 			states[i] = State{q.Messages, err}
 		}
@@ -122,7 +131,7 @@ func (m *Mover) Move(ctx context.Context, q Queue) error {
 	}
 	defer from.close()
 
-	v := &move{Mover: m, queue: q, source: &source{link: from, queue: q}, target: &target{link: to, queue: q}, watchdog: watchdog}
+	v := &move{Mover: m, queue: q, source: &source{link: from, queue: q}, target: &target{link: to, queue: q, rabbitMQ: m.ToRabbitMQ}, watchdog: watchdog}
 	if err := v.run(ctx); err != nil {
 		return cmp.Or(context.Cause(sockets), err)
 	}

@@ -117,6 +117,6 @@ func (s *source) acknowledge(batch []amqp.Delivery, all bool) (amqp.Queue, error
 	}
 }
 
-// errConsumers refuses a queue with consumers: they would break the order, and the messages they hold
+// ErrConsumers refuses a queue with consumers: they would break the order, and the messages they hold
 // would stay behind.
-var errConsumers = errors.New("it has consumers on the source; stop them first")
+var ErrConsumers = errors.New("it has consumers on the source; stop them first")

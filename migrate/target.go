@@ -20,6 +20,7 @@ const (
 type target struct {
 	*link
 	queue    Queue
+	rabbitMQ bool // see Mover.ToRabbitMQ
 	returned chan amqp.Return
 }
 
@@ -35,6 +36,12 @@ func (t *target) open() (amqp.Table, error) {
 		maps.Copy(arguments, classic)
 		if _, err := t.QueueDeclare(name, true, false, false, false, arguments); err != nil {
 			return nil, t.explain(err)
+		}
+	}
+	if t.rabbitMQ { // after the checkpoint's queue, by which the next run finds what is left to delete
+		err = t.bindExchange()
+		if err != nil {
+			return nil, err
 		}
 	}
 	headers, err := t.peek(name)
@@ -63,7 +70,8 @@ func (l *link) peek(name string) (amqp.Table, error) {
 func (t *target) commit(messages []*amqp.Delivery, c checkpoint) error {
 	var err error
 	for i := 0; i < len(messages) && err == nil; i++ {
-		err = t.Publish("", t.queue.Name, true, false, republished(messages[i]))
+		exchange, key, content := t.route(messages[i])
+		err = t.Publish(exchange, key, true, false, content)
 	}
 	if err == nil {
 		err = t.Publish("", t.queue.Checkpoint(), true, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Headers: c.headers()})
@@ -112,6 +120,11 @@ func republished(d *amqp.Delivery) amqp.Publishing {
 	headers := amqp.Table{}
 	maps.Copy(headers, d.Headers)
 	headers[headerMoved] = []any{d.Exchange, d.RoutingKey, d.Headers != nil}
+	return publishing(d, headers)
+}
+
+// publishing returns a delivery's content with other headers.
+func publishing(d *amqp.Delivery, headers amqp.Table) amqp.Publishing {
 	return amqp.Publishing{
 		Headers: headers, ContentType: d.ContentType, ContentEncoding: d.ContentEncoding, DeliveryMode: d.DeliveryMode,
 		Priority: d.Priority, CorrelationId: d.CorrelationId, ReplyTo: d.ReplyTo, Expiration: d.Expiration,

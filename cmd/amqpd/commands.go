@@ -97,7 +97,7 @@ func ctlCommands() (list []*cobra.Command) {
 		{"ctl", "amqpd ctl", "Run any command of rabbitmqctl and RabbitMQ's other tools on a running node"},
 		{"backup", "amqpd", "Write the definitions and messages of a running node or cluster to one archive"},
 		{"restore", "amqpd", "Check an archive of amqpd backup, and load it into a running node or cluster"},
-		{"migrate", "amqpd", "Copy the definitions and move the messages of a RabbitMQ node to amqpd"},
+		{"migrate", "amqpd", "Copy the definitions and move the messages from RabbitMQ to amqpd, or back"},
 		{"trace", "amqpd", "Follow messages from publish to acknowledgement or discard"},
 		{"rabbitmqctl", "rabbitmqctl", ""}, {"rabbitmq-diagnostics", "rabbitmq-diagnostics", ""}, {"rabbitmq-plugins", "rabbitmq-plugins", ""},
 		{"rabbitmq-queues", "rabbitmq-queues", ""}, {"rabbitmq-streams", "rabbitmq-streams", ""}, {"rabbitmq-upgrade", "rabbitmq-upgrade", ""},

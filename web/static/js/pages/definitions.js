@@ -33,6 +33,7 @@ function nameOf(overview) {
 function Download({ options }) {
   const { overview } = useScope();
   const [f, on] = useForm({ name: '', vhost: '' });
+  const [lockedOut, setLockedOut] = useState([]);
   const suggestion = nameOf(overview);
   const send = async () => {
     const text = await request('GET', where(f.vhost), { text: true });
@@ -40,14 +41,19 @@ function Download({ options }) {
     const link = Object.assign(document.createElement('a'), { href: url, download: f.name || suggestion });
     link.click();
     setTimeout(() => URL.revokeObjectURL(url), 10000);
+    // A PBKDF2 hash is stored under the name of SHA-256, and differs by its 72 characters (broker/auth/password.go).
+    const onlyHere = (user) => user.hashing_algorithm === 'rabbit_password_hashing_sha256' && user.password_hash?.length === 72;
+    setLockedOut((JSON.parse(text).users || []).filter(onlyHere).map((user) => user.name));
     say('Definitions downloaded');
   };
   return html`
-    <${Card} title="Export" lead="The file contains password hashes: store it securely.">
+    <${Card} title="Export" lead="The file contains password hashes: store it securely. RabbitMQ cannot check those that amqpd has made with PBKDF2.">
       <${Form} send=${send} button="Download broker definitions" label="Export definitions">
         <${Field} label="File name" value=${f.name} set=${on('name')} placeholder=${suggestion} />
         <${Select} label="Virtual host" value=${f.vhost} set=${on('vhost')} options=${options} />
       <//>
+      ${lockedOut.length > 0 && html`<${Note} tone="warn">Importing this file into RabbitMQ locks out ${lockedOut.join(', ')}.
+        ${' '}Use <code>amqpd migrate --to</code>, which keeps the passwords that they have there.<//>`}
     <//>`;
 }
 

@@ -1,0 +1,95 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+)
+
+// This file has what differs when the target is a RabbitMQ.
+
+const (
+	// headerExchange holds the exchange that a message was published to, because RabbitMQ delivers it with another.
+	headerExchange = "x-amqpd-exchange"
+	// countTimeout is how long a queue's length may lag behind a commit.
+	countTimeout = 2 * time.Second
+	// annotationBytes is a generous allowance for what RabbitMQ stores with a message besides its properties.
+	annotationBytes = 256
+)
+
+var errDropped = errors.New("the queue on the target has not kept all of the last batch, which therefore stays on the source; " +
+	"check its limits and plugins there, and stop clients that use basic.get")
+
+// bindExchange declares a fanout exchange that leads only to the queue. Through it a message keeps its routing key, by
+// which it would be dead-lettered, and its CC header routes it nowhere else. The default exchange offers neither.
+func (t *target) bindExchange() error {
+	name := t.queue.Checkpoint()
+	err := t.ExchangeDeclare(name, amqp.ExchangeFanout, true, false, false, false, nil)
+	if err != nil {
+		return t.explain(err)
+	}
+	return t.explain(t.QueueBind(t.queue.Name, "", name, false, nil))
+}
+
+// route returns the exchange, routing key and content with which to publish a delivery on the target.
+func (t *target) route(d *amqp.Delivery) (exchange, key string, p amqp.Publishing) {
+	if !t.rabbitMQ {
+		return "", t.queue.Name, republished(d)
+	}
+	_, hasCC := d.Headers["CC"]
+	_, hasBCC := d.Headers["BCC"]
+	if d.Exchange == "" && d.RoutingKey == t.queue.Name && !hasCC && !hasBCC {
+		return "", t.queue.Name, publishing(d, d.Headers)
+	}
+	headers := amqp.Table{headerExchange: d.Exchange} // the header of an earlier move wins
+	maps.Copy(headers, d.Headers)
+	return t.queue.Checkpoint(), d.RoutingKey, publishing(d, headers)
+}
+
+// weight returns at least the bytes that a delivery counts towards the target's max-length-bytes.
+func (q *Queue) weight(d *amqp.Delivery) int {
+	if !q.CountsProperties {
+		return len(d.Body)
+	}
+	texts := fmt.Sprint(d.Exchange, d.RoutingKey, d.ContentType, d.ContentEncoding, d.CorrelationId, d.ReplyTo, d.Expiration,
+		d.MessageId, d.Type, d.UserId, d.AppId)
+	return len(d.Body) + len(texts) + 2*len(fmt.Sprintf("%#v", d.Headers)) + annotationBytes
+}
+
+// checkArrival fails unless the target's queue still exists and has grown by a committed batch. RabbitMQ also commits
+// messages that a queue drops. The length proves nothing while messages are consumed or can expire.
+func (v *move) checkArrival(ctx context.Context, before amqp.Queue, batch []*amqp.Delivery) error {
+	for _, d := range batch {
+		v.queue.Expiring = v.queue.Expiring || d.Expiration != ""
+	}
+	for deadline := time.Now().Add(countTimeout); ; {
+		after, err := v.target.inspect(v.queue.Name)
+		switch {
+		case err != nil:
+			return err
+		case after.Messages >= before.Messages+len(batch), v.queue.Expiring, before.Consumers+after.Consumers > 0:
+			return nil
+		case time.Now().After(deadline):
+			return errDropped
+		}
+		err = pause(ctx, pollInterval)
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// measureRoom subtracts what the target's queue holds from its limit in bytes. The caller has the lock, so no earlier
+// run adds to it any more.
+func (v *move) measureRoom(ctx context.Context, length int) error {
+	if v.queue.FreeBytes == nil || v.StoredBytes == nil || length == 0 {
+		return nil
+	}
+	stored, err := v.StoredBytes(ctx, v.queue, length)
+	v.queue.FreeBytes = new(*v.queue.FreeBytes - stored)
+	return err
+}
