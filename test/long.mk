@@ -81,6 +81,9 @@ long.differential = AMQPD_LONG=1 DIFFER_PROGRAMS=$(or $(PROGRAMS),1000) $(RUN) 4
 long.frameworks = set -e; for suite in test/compat/clients/long/*.sh; do $$suite; done
 # ROUNDS interrupted migrations of random queues and policies. test/operations/migrate/doc.go says how to use a RabbitMQ.
 long.migrations = MIGRATE_ROUNDS=$(ROUNDS) $(RUN) 4h ./test/operations/migrate
+# From the RabbitMQ cluster in MIGRATE_FROM and MIGRATE_FROM_HTTP to amqpd and back, or on to MIGRATE_TO, with KILLS kills each way.
+long.round-trip = MIGRATE_FROM=$(call required,MIGRATE_FROM,the AMQP URL of a RabbitMQ) MIGRATE_KILLS=$(or $(KILLS),10) \
+	$(RUN) 1h -run RoundTrip ./test/operations/migrate
 # 10,000 logins at once through each login backend. Needs slapd.
 long.login-burst = LOGINS_BURST=10000 $(RUN) 1h -run Burst ./test/operations/logins
 # The cases of test/operations/logins that describe RabbitMQ 4.2.5, against RABBITMQ_SERVER. Needs slapd.

@@ -166,6 +166,7 @@ type pair struct {
 	t              tester
 	source, target side
 	data           string // the target's data directory
+	flag           string // names the source on the command line: --from, or --to for the way back
 }
 
 var vhosts atomic.Int64
@@ -173,7 +174,7 @@ var vhosts atomic.Int64
 func (n nodes) pair(t tester) *pair {
 	t.Helper()
 	vhost := fmt.Sprintf("test-%d-%d", os.Getpid(), vhosts.Add(1))
-	p := &pair{t, side{t, n.from, n.api, vhost}, side{t, "amqp://guest:guest@" + n.target.Addr, "http://guest:guest@" + n.target.HTTP, vhost}, n.target.Data()}
+	p := &pair{t, side{t, n.from, n.api, vhost}, side{t, "amqp://guest:guest@" + n.target.Addr, "http://guest:guest@" + n.target.HTTP, vhost}, n.target.Data(), "--from"}
 	for _, s := range []side{p.source, p.target} {
 		s.ask("PUT", "vhosts/{}", object{}, nil)
 		s.ask("PUT", "permissions/{}/guest", object{"configure": ".*", "write": ".*", "read": ".*"}, nil)
@@ -183,7 +184,7 @@ func (n nodes) pair(t tester) *pair {
 }
 
 func (p *pair) command(from string, flags []string) *exec.Cmd {
-	return amqpd.Command(append([]string{"migrate", "--from", from, "--from-http", p.source.api, "--data-dir", p.data}, flags...)...)
+	return amqpd.Command(append([]string{"migrate", p.flag, from, p.flag + "-http", p.source.api, "--data-dir", p.data}, flags...)...)
 }
 
 // run runs the command until it exits, and returns its output and exit code.
@@ -209,6 +210,7 @@ const (
 	basicCancel = 60<<16 | 30 // a batch has been read but is not yet on the target
 	basicGet    = 60<<16 | 70 // used for auto-delete queues; treated as basicCancel
 	basicAck    = 60<<16 | 80 // a batch is on both nodes
+	txCommit    = 90<<16 | 20 // on the way back; every second one has a batch
 )
 
 // fault is an event that is triggered when the command sends Method to the source.
