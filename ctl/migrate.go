@@ -40,6 +40,7 @@ type migration struct {
 	source, target *node
 	from, to       *inventory
 	imported       *importplan.Plan // of the definitions without the links
+	targetLags     bool             // it reports a change of policies only with its next statistics
 	targetNodes    int
 	mover          migrate.Mover
 	streamNotes    []string // warnings about the streams

@@ -32,6 +32,7 @@ var pluginOf = map[string]string{
 // abilities is what a RabbitMQ says about itself.
 type abilities struct {
 	Version       string                  `json:"rabbitmq_version"`
+	Amqpd         string                  `json:"amqpd_version"` // "" for a RabbitMQ
 	ExchangeTypes []struct{ Name string } `json:"exchange_types"`
 	Listeners     []endpoint
 
@@ -77,6 +78,7 @@ func (m *migration) reduceDefinitions(ctx context.Context, definitions object) e
 	if err != nil {
 		return err
 	}
+	m.targetLags = there.Amqpd == ""
 	here, err := readAbilities(ctx, m.source)
 	if err != nil {
 		return err

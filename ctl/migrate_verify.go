@@ -108,7 +108,7 @@ func (m *migration) verifyMove(ctx context.Context) {
 		}
 		to, err := readPlaced(ctx, m.target)
 		found = compare(from, to, m.targetNodes)
-		return !found.mayPass && (!m.back || !found.policies), err
+		return !found.mayPass && (!m.targetLags || !found.policies), err
 	})
 	if err != nil {
 		fmt.Fprintln(m.Err, "Warning: the policies and replicas are not verified:", err)

@@ -210,6 +210,7 @@ func TestDefinitions(t *testing.T) {
 		content, _ = os.ReadFile(file)
 		return json.Valid(content)
 	})
+	p.says("Importing this file into RabbitMQ locks out guest")
 
 	n.must(http.MethodDelete, "/queues/%2F/kept", nil)
 	broken := filepath.Join(dir, "broken.json")

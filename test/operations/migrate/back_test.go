@@ -183,15 +183,18 @@ var backCases = map[string]func(t *testing.T, w wayBack){
 		w.expect(exitLeft, nil, "larger than")
 		w.holds(bodies, nil)
 	},
-	"a queue that is deleted during the move gets nothing, and stays deleted": func(t *testing.T, w wayBack) {
+	"the messages of a queue that is deleted on the target stay": func(t *testing.T, w wayBack) {
 		w.here.fill("q", false, nil, numbered(10))
 		out, _ := w.runWith(fault{Method: txCommit, call: func() { w.there.ask("DELETE", "queues/{}/q", nil, nil) }})
 		if !strings.Contains(out, "the queue was deleted") {
 			t.Errorf("the queue is not named:\n%s", out)
 		}
-		w.expect(exitLeft, nil, "--overwrite declares it again")
-		w.expect(0, []string{"--overwrite"})
+		w.expect(0, nil)
 		w.holds(nil, numbered(10))
+		w.there.ask("DELETE", "queues/{}/q", nil, nil)
+		w.here.fill("q", false, nil, numbered(3))
+		w.expect(exitLeft, nil, "--overwrite declares it again")
+		w.holds(numbered(3), nil)
 	},
 	"a transient queue does not get durable messages": func(_ *testing.T, w wayBack) {
 		w.here.fill("q", false, nil, numbered(3))
