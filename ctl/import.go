@@ -26,10 +26,13 @@ queue messages or replicas, nothing changes without --discard.
 func readTarget(ctx context.Context, n *node) (*importplan.Target, error) {
 	var overview struct {
 		Version string `json:"rabbitmq_version"`
+		Amqpd   string `json:"amqpd_version"`
 	}
 	var nodes []struct{ Name string }
 	var queues []struct {
 		Vhost, Name, Type string
+		Policy            string
+		OperatorPolicy    string `json:"operator_policy"`
 		Arguments         any
 		Exclusive         bool
 		Messages          *int64
@@ -37,8 +40,8 @@ func readTarget(ctx context.Context, n *node) (*importplan.Target, error) {
 	}
 	t := &importplan.Target{}
 	for route, answer := range map[string]any{
-		"definitions": &t.Definitions, "overview?columns=rabbitmq_version": &overview, "nodes?columns=name": &nodes,
-		"queues?columns=vhost,name,type,arguments,exclusive,messages,message_bytes": &queues,
+		"definitions": &t.Definitions, "overview?columns=rabbitmq_version,amqpd_version": &overview, "nodes?columns=name": &nodes,
+		"queues?columns=vhost,name,type,policy,operator_policy,arguments,exclusive,messages,message_bytes": &queues,
 	} {
 		err := n.do(ctx, http.MethodGet, "/api/"+route, nil, answer)
 		if err != nil {
@@ -51,9 +54,13 @@ func readTarget(ctx context.Context, n *node) (*importplan.Target, error) {
 	}
 	for _, q := range queues {
 		arguments, _ := q.Arguments.(map[string]any)
+		var winners [2]string
+		if overview.Amqpd == "" {
+			winners = [2]string{q.Policy, q.OperatorPolicy}
+		}
 		t.Queues = append(t.Queues, importplan.Queue{
 			Name: importplan.Name{Vhost: q.Vhost, Name: q.Name}, Type: q.Type, Arguments: arguments, Exclusive: q.Exclusive,
-			Messages: orUnknown(q.Messages), Bytes: orUnknown(q.Bytes),
+			Messages: orUnknown(q.Messages), Bytes: orUnknown(q.Bytes), Winners: winners,
 		})
 	}
 	var err error

@@ -3,6 +3,7 @@ package ctl
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -105,10 +106,26 @@ func (m *migration) reduceDefinitions(ctx context.Context, definitions object) e
 		}
 		return !lacking
 	})
+	nestMetadata(definitions)
 	m.reduceUsers(definitions, present)
 	m.reduceExchanges(definitions, there)
 	m.reduceArguments(definitions, there.generation)
 	return m.reducePolicies(ctx, definitions, present, there.generation)
+}
+
+// nestMetadata repeats the settings of each virtual host in its metadata, where RabbitMQ looks for the default queue type.
+func nestMetadata(definitions object) {
+	for _, vhost := range sectionItems(definitions, "vhosts") {
+		metadata := map[string]any{}
+		exported, _ := vhost["metadata"].(map[string]any)
+		maps.Copy(metadata, exported)
+		for _, key := range []string{"description", "tags", "default_queue_type"} {
+			if vhost[key] != nil {
+				metadata[key] = vhost[key]
+			}
+		}
+		vhost["metadata"] = metadata
+	}
 }
 
 // reduceUsers keeps the target's passwords where it could not check the source's, and leaves the users of the URLs alone.

@@ -71,13 +71,13 @@ func winnersFirst(definitions object) {
 }
 
 // characterCodes matches a text that RabbitMQ 3 has written as a list of numbers.
-var characterCodes = regexp.MustCompile(`\[\d+(, ?\d+){3,}]`)
+var characterCodes = regexp.MustCompile(`[\[{]\d+(, ?\d+){3,}[]}]`)
 
 // readable turns RabbitMQ's reason for a refusal into one line of text.
 func readable(reason string) string {
 	reason = characterCodes.ReplaceAllStringFunc(reason, func(list string) string {
 		var codes []rune
-		_ = json.Unmarshal([]byte(list), &codes) // a number that is too large ends the text
+		_ = json.Unmarshal([]byte("["+list[1:len(list)-1]+"]"), &codes) // a number that is too large ends the text
 		return string(codes)
 	})
 	return strings.Join(strings.Fields(html.UnescapeString(reason)), " ")

@@ -68,7 +68,7 @@ func CheckLogin(ctx context.Context, url string) error {
 		l.close()
 	case errors.Is(err, amqp.ErrCredentials):
 		return ErrLogin
-	case errors.Is(err, amqp.ErrVhost):
+	case errors.Is(err, amqp.ErrVhost), hasCode(err, amqp.NotAllowed):
 		return nil
 	}
 	return err

@@ -22,6 +22,8 @@ type Queue struct {
 	Arguments       map[string]any
 	Exclusive       bool
 	Messages, Bytes int64
+	// Winners has the policy and the operator policy that a RabbitMQ reports, which has its own way to break a tie.
+	Winners [2]string
 }
 
 func (q Queue) kind() policy.Kind {
@@ -54,7 +56,13 @@ type queueChange struct {
 func (x *planner) resolveQueues(p *Plan, after *rules) {
 	before := newRules(x.target, x.target.Definitions)
 	for _, q := range x.target.Queues {
-		was, is := before.resolve(q), after.resolve(q)
+		was := before.resolve(q)
+		for kind := range q.Winners {
+			if policyName(before.match(kind, q.Name, q.kind().Target())) != policyName(after.match(kind, q.Name, q.kind().Target())) {
+				q.Winners[kind] = "" // the import decides that anew
+			}
+		}
+		is := after.resolve(q)
 		if !maps.Equal(was.shown(), is.shown()) {
 			p.changes = append(p.changes, queueChange{q.Name, was.shown(), is.shown()})
 		}

@@ -2,6 +2,7 @@ package importplan
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"slices"
 
@@ -96,6 +97,20 @@ func (r *rules) match(kind int, n Name, t policy.Target) *policy.Policy {
 	return r.matchers[kind][n.Vhost].Match(n.Name, t)
 }
 
+// winner is match for a queue, whose broker may have reported how it decides a tie.
+func (r *rules) winner(kind int, q Queue) *policy.Policy {
+	top := r.match(kind, q.Name, q.kind().Target())
+	if top == nil || q.Winners[kind] == "" || q.Winners[kind] == top.Name {
+		return top
+	}
+	reported := r.matchers[kind][q.Vhost].Named(q.Winners[kind])
+	if reported == nil || reported.Priority != top.Priority {
+		return top
+	}
+	alone := (&policy.Matcher{Generation: r.target.Generation}).Renewed([]policy.Policy{*reported})
+	return cmp.Or(alone.Match(q.Name.Name, q.kind().Target()), top)
+}
+
 // effective has the settings that apply to a queue.
 type effective struct {
 	policy.Settings
@@ -107,7 +122,7 @@ type effective struct {
 func (r *rules) resolve(q Queue) (e effective) {
 	var arguments amqp.Table
 	_ = arguments.UnmarshalJSON(encode(table(q.Arguments))) // the target names invalid ones when it refuses them
-	own, operator := r.match(0, q.Name, q.kind().Target()), r.match(1, q.Name, q.kind().Target())
+	own, operator := r.winner(0, q), r.winner(1, q)
 	e.Settings, e.keys = policy.ResolveIn(r.target.Generation, q.kind(), arguments, own, operator)
 	e.policies = [2]string{policyName(own), policyName(operator)}
 	e.replicas = 1

@@ -236,6 +236,33 @@ var backCases = map[string]func(t *testing.T, w wayBack){
 		want := map[string]string{"m-classic": "mirrored", "m-quorum": "rest", "u-classic": "unique", "u-quorum": "unique", "t-classic": "rest", "t-quorum": "typed"}
 		must.Await(t, func() (bool, any) { return reflect.DeepEqual(w.there.policiesOf(), want), w.there.policiesOf() })
 	},
+	"a virtual host keeps its default queue type": func(t *testing.T, w wayBack) {
+		route := "vhosts/{}-typed"
+		w.here.ask("PUT", route, object{"default_queue_type": "quorum"}, nil)
+		defer w.here.ask("DELETE", route, nil, nil)
+		w.expect(0, nil)
+		defer w.there.ask("DELETE", route, nil, nil)
+		var vhost object
+		w.there.ask("GET", route, nil, &vhost)
+		if vhost["default_queue_type"] != "quorum" {
+			t.Errorf("the target has %v", vhost)
+		}
+	},
+	"the user of the URLs needs no permission, and is not demoted": func(t *testing.T, w wayBack) {
+		name := "boss-" + w.here.vhost
+		w.there.ask("PUT", "users/"+name, object{"password": "secret", "tags": "administrator"}, nil)
+		defer w.there.ask("DELETE", "users/"+name, nil, nil)
+		w.here.ask("PUT", "users/"+name, object{"password_hash": "", "tags": ""}, nil)
+		defer w.here.ask("DELETE", "users/"+name, nil, nil)
+		w.here.fill("q", false, nil, numbered(3))
+		login := strings.NewReplacer("guest:guest", name+":secret")
+		w.source.amqp, w.source.api = login.Replace(w.there.amqp), login.Replace(w.there.api)
+		w.expect(0, []string{"--overwrite"})
+		if !w.there.logsIn(name, "secret") {
+			t.Error("the user is locked out")
+		}
+		w.holds(nil, numbered(3))
+	},
 	"working passwords and the cluster's identity stay": func(t *testing.T, w wayBack) {
 		old, added := "old-"+w.here.vhost, "new-"+w.here.vhost
 		w.there.ask("PUT", "users/"+old, object{"password": "before", "tags": "management"}, nil)
