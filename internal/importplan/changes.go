@@ -25,9 +25,9 @@ func (p *Plan) Changes() (list []Change) {
 func Missing(changes []Change, target Definitions) []Change {
 	present := map[string]bool{}
 	for _, o := range objects(target) {
-		present[o.id()] = true
+		present[o.id] = true
 	}
-	return slices.DeleteFunc(slices.Clone(changes), func(c Change) bool { return present[c.step.id()] })
+	return slices.DeleteFunc(slices.Clone(changes), func(c Change) bool { return present[c.step.id] })
 }
 
 // Withdraw takes a change that has failed out of the plan's Record, so that the next import tries it again. last is the
