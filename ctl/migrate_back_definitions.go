@@ -52,7 +52,8 @@ func readAbilities(ctx context.Context, n *node) (*abilities, error) {
 		Applications []struct{ Name string }
 		Enabled      []string `json:"enabled_plugins"`
 	}
-	err = n.do(ctx, http.MethodGet, "/api/nodes?columns=applications,enabled_plugins", nil, &nodes)
+	// The name keeps the row of a node that is down from being empty, which RabbitMQ writes as a list.
+	err = n.do(ctx, http.MethodGet, "/api/nodes?columns=name,applications,enabled_plugins", nil, &nodes)
 	for _, node := range nodes {
 		for _, application := range node.Applications {
 			a.plugins[application.Name] = true
