@@ -64,6 +64,7 @@ type Options struct {
 	DefinitionsText  []byte   // content of Definitions, if the caller has already fetched it
 	SkipUnchanged    bool     // do not import Definitions again unless their content has changed
 	DefaultQueueType string   // for durable queues, unless the virtual host has a default; classic
+	SpreadLeaders    bool     // a new queue without a locator is led by the node that leads the fewest; by this node
 	QueueTypes       []string // queue types that clients may declare; all
 	Caps             Caps     // limits on connections, queues and so on
 	// ParameterLimits has the largest number of parameters in the cluster, by component.

@@ -139,5 +139,6 @@ func (b *Broker) compiledPolicies(vhost string) *match.Policies {
 
 // withPolicies returns c with the matching policies added to each declare in it.
 func (b *Broker) withPolicies(c meta.Command) meta.Command {
-	return match.Attach(c, b.state.View(), b.Generation(), b.compiledPolicies)
+	spread := b.options.Load().SpreadLeaders && !b.node.Single()
+	return match.Attach(c, b.state.View(), b.Generation(), spread, b.compiledPolicies)
 }

@@ -80,7 +80,6 @@ var keyRules = slices.Concat(backendRules, []keyRule{
 	{noEffect, ownCluster, `cluster_formation.* cluster_partition_handling.* cluster_keepalive_interval
 		mnesia_table_loading_retry_limit mnesia_table_loading_retry_timeout mnesia_table_loading_timeout
 		mirroring_sync_batch_size mirroring_sync_max_throughput metadata_store.* prevent_startup_if_node_was_reset`},
-	{noEffect, "set it with the policy key queue-master-locator", "queue_master_locator queue_leader_locator"},
 	{noEffect, "replicas are spread over the values of the node tag zone, so give the tag that name", "quorum_queue.member_placement_tag"},
 	{noEffect, "amqpd has a different message store; see segment-size", `queue_index_embed_msgs_below queue_index_max_journal_entries
 		msg_store_file_size_limit msg_store_credit_disc_bound raft.* quorum_queue.* classic_queue.* stream_queue.*`},

@@ -38,6 +38,10 @@ func openBroker(c *config.Config, p *process) (services, error) {
 	if o.DefinitionsText, err = fetchDefinitions(p.ending, c); err != nil {
 		return services{}, err
 	}
+	err = c.RecordDefaults()
+	if err != nil {
+		return services{}, err
+	}
 	trail := audit.New(historyfile.New(c.DataDir, historyfile.Audit, p.log))
 	o.Audit = slog.New(slog.NewMultiHandler(p.logs.auditHandler(), trail))
 	b, err := broker.Open(o)

@@ -191,6 +191,7 @@ func prepare(c *config.Config, o Options) (*process, error) {
 		p.logs.logCrashes()
 	}
 	rabbitconf.LogUnused(p.log, c.Unused)
+	c.LogKeptDefaults(p.log)
 	p.supervisor.log, p.postponed = p.log, make(chan *control.Order, 1)
 	if p.membership, err = newMembership(c, func(conn net.Conn) { p.control.TakeRemote(conn) }, p.log); err != nil {
 		p.closeLog()
@@ -207,6 +208,7 @@ func (p *process) start(c *config.Config, signals <-chan os.Signal) error {
 	budget := p.memoryBudget(c)
 	defer p.control.SetBooting(false)
 	defer p.supervisor.status("")
+	follows := p.mayFollowCluster(c)
 	opened, err := p.open(c, signals)
 	if errors.Is(err, errInterrupted) {
 		p.halted = true
@@ -227,6 +229,9 @@ func (p *process) start(c *config.Config, signals <-chan os.Signal) error {
 		return errors.Join(err, p.stop())
 	}
 	p.control.Open(p.api)
+	if follows {
+		p.followClusterCertificateName(c)
+	}
 	p.log.Info("ready", "version", p.version, "console", p.consoleURL(c), "node", c.NodeName, "data_dir", c.DataDir, "memory_limit", budget,
 		"took", time.Since(begin).Round(time.Millisecond), "status", "Server startup complete") // RabbitMQ's text, which test suites wait for
 	p.announce()

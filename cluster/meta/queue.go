@@ -18,7 +18,7 @@ type Queue struct {
 	Exclusive   bool
 	Owner       string // connection ID for an exclusive queue; otherwise ""
 	Kind        string // "classic", "quorum", "stream"
-	Home        string // ID of the node on which the queue was declared
+	Home        string // ID of the node on which the queue was declared; "" if that is not to be preferred as its leader
 	Arguments   amqp.Table
 
 	// DelaysFor is the exchange of a delay queue (delay.go), and "" for all other queues. PutQueue ignores it.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -35,15 +36,6 @@ func byName(args []string) []string {
 		args = forErlang(args)
 	}
 	return append([]string{name}, args...)
-}
-
-// rabbitDefaults holds RabbitMQ's defaults, where they differ from amqpd's in a way that matters.
-var rabbitDefaults = map[string]string{
-	config.FileFlag: "/etc/rabbitmq",
-	"data-dir":      "/var/lib/rabbitmq/amqpd",
-	"node-name":     "rabbit@<hostname>",
-
-	"ssl-cert-login-from": "distinguished_name",
 }
 
 // rabbitmqServerCommand runs a node as a drop-in replacement for RabbitMQ.
@@ -89,9 +81,11 @@ func writePID(node string) error {
 	return disk.WriteFile(path, []byte(strconv.Itoa(os.Getpid())+"\n"), 0o640)
 }
 
-// useRabbitDefaults gives a command's flags RabbitMQ's defaults.
+// useRabbitDefaults gives a command's flags RabbitMQ's defaults. They then apply to any data directory and settings file.
 func useRabbitDefaults(cmd *cobra.Command) {
-	for key, value := range rabbitDefaults {
+	defaults := maps.Clone(config.RabbitDefaults)
+	defaults[config.FileFlag] = "/etc/rabbitmq"
+	for key, value := range defaults {
 		flag := cmd.Flags().Lookup(key)
 		flag.DefValue = value
 		_ = flag.Value.Set(value) // it only stores the text

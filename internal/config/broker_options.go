@@ -54,6 +54,7 @@ func (c *Config) BrokerOptions() broker.Options {
 		Lenient:          c.lenient,
 		Default:          first,
 		DefaultQueueType: c.defaultQueueType,
+		SpreadLeaders:    c.spreadLeaders,
 		QueueTypes:       c.queueTypes,
 		Interceptors:     c.interceptors,
 		EventVhost:       c.events.activeVhost(),

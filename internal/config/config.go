@@ -32,7 +32,7 @@ func Load(in Input, keys ...string) (*Config, error) {
 	}
 	c := &Config{
 		texts: map[string]string{}, sources: map[string]string{}, setHere: map[string]bool{},
-		again: func() (*Config, error) { return Load(in, keys...) }, usualListen: in.Listen,
+		again: func() (*Config, error) { return Load(in, keys...) }, usualListen: in.Listen, unrecorded: from.unrecorded,
 	}
 	for _, s := range rowsOf(keys) {
 		text, place, err := from.find(s)
@@ -100,7 +100,9 @@ func (c *Config) Print(w io.Writer) error {
 func (c *Config) Source(key string) string { return c.sources[key] }
 
 // IsDefault reports whether no source sets a key.
-func (c *Config) IsDefault(key string) bool { return c.sources[key] == byDefault }
+func (c *Config) IsDefault(key string) bool {
+	return slices.Contains([]string{byDefault, byRabbitMQ, byKept, byFallback, byUnreadable}, c.sources[key])
+}
 
 // Reread reads the sources of c again.
 func (c *Config) Reread() (*Config, error) { return c.again() }

@@ -71,6 +71,7 @@ type Config struct {
 	vhostPolicies    []broker.VhostPolicy
 	queueTypes       []string // the types that may be declared
 	defaultQueueType string   // "" means classic
+	spreadLeaders    bool     // of new queues without a locator
 	Generation       int      // see package generation
 	TargetSize       uint16   // members that the startup probe waits for
 
@@ -109,6 +110,7 @@ type Config struct {
 	AuditLog    string // path; "" means the main log
 	PprofListen string // host:port; "" means off
 	usualListen string // see Input.Listen
+	unrecorded  bool   // see RecordDefaults
 
 	texts   map[string]string      // the unparsed values, by key
 	sources map[string]string      // where each value came from, by key
@@ -160,14 +162,14 @@ var listenRows = []setting{
 	{
 		key: "data-dir", kind: "path", def: "./amqpd-data",
 		changes: atStart,
-		doc:     "directory for all of the node's data; created if missing; only one node may use it at a time",
+		doc:     "directory for all of the node's data; created if missing; only one node may use it at a time; with RabbitMQ's files a new node uses /var/lib/rabbitmq/amqpd",
 		rabbit:  rabbitKeys{keys: "RABBITMQ_MNESIA_DIR RABBITMQ_MNESIA_BASE", text: rabbitconf.Each(rabbitconf.OwnSubdir)},
 		set:     into(func(c *Config) *string { return &c.DataDir }, parse.NonEmpty),
 	},
 	{
 		key: "node-name", kind: "name", def: "amqpd@<hostname>",
 		changes: atStart,
-		doc:     "the node's name; <hostname> is replaced by the machine's host name",
+		doc:     "the node's name; <hostname> is replaced by the machine's host name; with RabbitMQ's files a new node is rabbit@<hostname>",
 		rabbit:  rabbitKeys{keys: "nodename", text: rabbitconf.Each(rabbitconf.FullName)},
 		set:     into(func(c *Config) *string { return &c.NodeName }, parse.NodeName),
 	},
@@ -278,7 +280,7 @@ var loginRows = []setting{
 	{
 		key: "ssl-cert-login-from", kind: strings.Join(auth.CertificateNames, "|"), def: auth.CertificateNames[0],
 		changes: connections,
-		doc:     "which name in a client certificate is the user name for EXTERNAL; RabbitMQ's default is distinguished_name",
+		doc:     "which name in a client certificate is the user name for EXTERNAL; with RabbitMQ's files a new node uses distinguished_name",
 		rabbit:  rabbitKeys{keys: "ssl_cert_login_from"},
 		set:     into(func(c *Config) *string { return &c.certificateName.From }, parse.OneOf(parse.Words(auth.CertificateNames))),
 	},
@@ -480,6 +482,13 @@ var nodeRows = []setting{
 		set:     into(func(c *Config) *string { return &c.defaultQueueType }, parse.OneOf([]parse.Choice[string]{parse.Means("classic", ""), parse.Means("quorum", "quorum")})),
 	},
 	{
+		key: "queue-leader-locator", kind: "client-local|balanced", def: "client-local",
+		changes: immediately,
+		doc:     "leader of a new queue or stream whose arguments and policies have no locator: the node that gets the declare, or the one that leads the fewest queues; min-masters, least-leaders and random mean balanced",
+		rabbit:  rabbitKeys{keys: "queue_leader_locator queue_master_locator"},
+		set:     into(func(c *Config) *bool { return &c.spreadLeaders }, parse.OneOf(locators)),
+	},
+	{
 		key: "sync", kind: "always|interval|os", def: "always",
 		changes: atStart,
 		doc:     "when a publish is confirmed: always waits for fdatasync; interval confirms after the write and syncs every 10 ms; os confirms after the write and leaves syncing to the system",
@@ -635,6 +644,12 @@ func into[T any](field func(*Config) *T, parser func(string) (T, error)) func(*C
 
 var logLevels = []parse.Choice[slog.Level]{
 	parse.Means("debug", slog.LevelDebug), parse.Means("info", slog.LevelInfo), parse.Means("warn", slog.LevelWarn), parse.Means("error", slog.LevelError),
+}
+
+// locators says whether a locator spreads leaders.
+var locators = []parse.Choice[bool]{
+	parse.Means("client-local", false), parse.Means("balanced", true),
+	parse.Means("min-masters", true), parse.Means("least-leaders", true), parse.Means("random", true),
 }
 
 var syncModes = []parse.Choice[store.SyncMode]{

@@ -90,9 +90,9 @@ func (yamlAsTyped) Decode(text []byte, values map[string]any) error {
 		return err
 	}
 	for key, node := range nodes {
-		asJSON := node.Kind == yaml.MappingNode && slices.ContainsFunc(settings, func(s setting) bool { return s.key == strings.ToLower(key) && s.kind == "JSON" })
+		asJSON := isStructured(&node) && slices.ContainsFunc(settings, func(s setting) bool { return s.key == strings.ToLower(key) && s.kind == "JSON" })
 		if asJSON {
-			keepDigits(&node)
+			keepDigits(&node, slices.Contains(keysOf(tagRows), strings.ToLower(key)))
 		}
 		keepText(&node, key)
 		var value any
@@ -102,7 +102,7 @@ func (yamlAsTyped) Decode(text []byte, values map[string]any) error {
 		if asJSON {
 			object, err := json.Marshal(value)
 			if err != nil {
-				return fmt.Errorf("%s is not a JSON object: %w", key, err)
+				return fmt.Errorf("%s cannot be written as JSON: %w", key, err)
 			}
 			value = string(object)
 		}
@@ -111,16 +111,32 @@ func (yamlAsTyped) Decode(text []byte, values map[string]any) error {
 	return nil
 }
 
-// keepDigits marks the scalars below node as strings, unless JSON would write them as they were typed.
-func keepDigits(node *yaml.Node) {
+// isStructured reports whether node is a mapping or a list of mappings.
+func isStructured(node *yaml.Node) bool {
+	if node.Kind == yaml.AliasNode {
+		node = node.Alias
+	}
+	return node.Kind == yaml.MappingNode || node.Kind == yaml.SequenceNode && slices.ContainsFunc(node.Content, func(item *yaml.Node) bool {
+		return item.Kind == yaml.MappingNode || item.Alias != nil && item.Alias.Kind == yaml.MappingNode
+	})
+}
+
+// textFields are the fields of JSON settings that are strings even if they look like numbers.
+var textFields = []string{"name", "password", "pattern", "queue-pattern"}
+
+// keepDigits marks the scalars below node as strings, unless JSON would write them as they were typed. With allText
+// it marks those too.
+func keepDigits(node *yaml.Node, allText bool) {
 	var value any
 	if node.Kind == yaml.ScalarNode && node.ShortTag() != "!!merge" && node.Decode(&value) == nil {
-		if text, _ := json.Marshal(value); string(text) != node.Value {
+		text, _ := json.Marshal(value)
+		if allText || string(text) != node.Value {
 			node.Tag = "!!str"
 		}
 	}
-	for _, item := range node.Content {
-		keepDigits(item)
+	for i, item := range node.Content {
+		isTextField := node.Kind == yaml.MappingNode && i%2 == 1 && item.Kind == yaml.ScalarNode && slices.Contains(textFields, node.Content[i-1].Value)
+		keepDigits(item, allText || isTextField)
 	}
 }
 

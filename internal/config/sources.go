@@ -34,6 +34,10 @@ type sources struct {
 	file string       // path of the settings file, or ""
 	own  *viper.Viper // the contents of that file
 	list pluginList
+
+	rabbitFiles bool                    // RabbitMQ's files are read
+	implied     map[string]impliedValue // see implyDefaults
+	unrecorded  bool                    // the data directory is new, and gets RabbitMQ's defaults
 }
 
 // openSources reads all sources. --config may name a settings file, a RabbitMQ configuration file, or
@@ -67,7 +71,11 @@ func openSources(in Input) (*sources, error) {
 		s.file, path = path, ""
 	}
 	s.Conf, err = s.Env.Read(path, usual, asked)
-	return s, err
+	if err != nil {
+		return nil, err
+	}
+	s.rabbitFiles = path != ""
+	return s, s.implyDefaults()
 }
 
 // value returns the value of a RabbitMQ key, or "" if it is not set.
@@ -94,6 +102,10 @@ func (s *sources) find(row setting) (text, place string, err error) {
 	}
 	if text, listed := s.list.values[row.key]; listed {
 		return text, s.list.path, nil
+	}
+	implied, isImplied := s.implied[row.key]
+	if isImplied {
+		return implied.text, implied.place, nil
 	}
 	if text, replaced := s.Defaults[row.key]; replaced {
 		return text, byDefault, nil

@@ -10,14 +10,14 @@ import (
 // tagRows are the labels by which tools tell clusters and nodes apart.
 var tagRows = []setting{
 	{
-		key: "cluster-tags", kind: "text",
+		key: "cluster-tags", kind: "JSON",
 		changes: atStart,
 		doc:     "labels of the cluster for GET /api/overview, in JSON: `{\"region\":\"eu\"}`; stored at each start as the global parameter cluster_tags; empty keeps the current ones",
 		rabbit:  rabbitKeys{keys: "cluster_tags.$tag", text: rabbitconf.TagsOf},
 		set:     into(func(c *Config) *map[string]string { return &c.ClusterTags }, tags),
 	},
 	{
-		key: "node-tags", kind: "text",
+		key: "node-tags", kind: "JSON",
 		changes: atStart,
 		doc:     "labels of this node for GET /api/overview, in JSON: `{\"zone\":\"a\"}`; a cluster spreads replicas and voters over the values of the tag zone",
 		rabbit:  rabbitKeys{keys: "node_tags.$tag", text: rabbitconf.TagsOf},

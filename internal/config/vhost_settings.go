@@ -11,7 +11,7 @@ import (
 // vhostRows are the settings that say what a new virtual host gets. Each is a list of rules in JSON.
 var vhostRows = []setting{
 	{
-		key: "default-vhost-limits", kind: "text",
+		key: "default-vhost-limits", kind: "JSON",
 		changes: immediately,
 		doc:     "limits for new virtual hosts, taken from the first rule whose pattern matches the name, in JSON: `[{\"pattern\":\"^test\",\"max-connections\":10,\"max-queues\":100}]`",
 		rabbit: rabbitKeys{
@@ -22,7 +22,7 @@ var vhostRows = []setting{
 		set: into(func(c *Config) *[]broker.VhostLimits { return &c.vhostLimits }, parse.VhostLimits),
 	},
 	{
-		key: "default-vhost-users", kind: "text", secret: true,
+		key: "default-vhost-users", kind: "JSON", secret: true,
 		changes: immediately,
 		doc: "users who get permissions in each new virtual host that matches their pattern, and are created if they do not exist, in JSON: " +
 			"`[{\"pattern\": \"^test\", \"name\": \"ci\", \"password\": \"s3cret\", \"tags\": [\"management\"], \"configure\": \"^ci\"}]`; " +
@@ -31,7 +31,7 @@ var vhostRows = []setting{
 		set:    into(func(c *Config) *[]broker.VhostUser { return &c.vhostUsers }, parse.VhostUsers),
 	},
 	{
-		key: "default-vhost-policies", kind: "text",
+		key: "default-vhost-policies", kind: "JSON",
 		changes: immediately,
 		doc: "operator policies for each new virtual host that matches their pattern, in JSON: " +
 			"`[{\"pattern\": \"^test\", \"name\": \"short\", \"queue-pattern\": \".*\", \"apply-to\": \"queues\", \"definition\": {\"max-length\": 1000}}]`",

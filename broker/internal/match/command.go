@@ -10,8 +10,9 @@ import (
 
 // Attach returns c with the matching policies added to each declare in it. compiled returns the policies that a
 // virtual host has compiled already, or nil.
-func Attach(c meta.Command, view *meta.View, generation int, compiled func(vhost string) *Policies) meta.Command {
-	i := finder{generation: generation, compiled: compiled, view: view}
+// With spread, a new queue that has no locator is placed as if it had the locator balanced.
+func Attach(c meta.Command, view *meta.View, generation int, spread bool, compiled func(vhost string) *Policies) meta.Command {
+	i := finder{generation: generation, spread: spread, compiled: compiled, view: view}
 	switch c := c.(type) {
 	case meta.Batch:
 		return meta.Batch{Commands: i.all(c.Commands)}
@@ -24,6 +25,7 @@ func Attach(c meta.Command, view *meta.View, generation int, compiled func(vhost
 // finder matches policies for a sequence of commands, which may change the policies themselves.
 type finder struct {
 	generation int
+	spread     bool
 	compiled   func(vhost string) *Policies
 	view       *meta.View           // includes the policy changes of earlier commands
 	policies   map[string]*Policies // cache by virtual host
@@ -46,6 +48,9 @@ func (i *finder) one(c meta.Command) meta.Command {
 	switch c := c.(type) {
 	case meta.PutQueue:
 		c.Found = i.find(c.Queue.Vhost, c.Queue.DeclaredName(), defs.KindOf(c.Queue.Arguments).Target())
+		if i.spread && takesDefaultLocator(&c.Queue, i.policies[c.Queue.Vhost].Named(c.Found)) {
+			c.Queue.Home = "" // every release gives a queue without a home to the node that leads the fewest
+		}
 		return c
 	case meta.SyncQueue:
 		if q, ok := i.view.Queue(c.Vhost, c.Name); ok {

@@ -32,3 +32,9 @@ func CheckLocators(c meta.Command, node *peer.Node, generation int, compiled fun
 	}
 	return nil
 }
+
+// takesDefaultLocator reports whether the node's setting decides where a new queue is led. f has its policies.
+func takesDefaultLocator(q *meta.Queue, f *Result) bool {
+	s, _ := policy.Resolve(defs.KindOf(q.Arguments), q.Arguments, f.Ordinary, f.Operator)
+	return !q.Exclusive && s.LeaderLocator == "" && s.MasterLocator == ""
+}

@@ -16,7 +16,7 @@ func TestAttach_SeesThePoliciesOfEarlierCommands(t *testing.T) {
 		declare("a.late"),
 		declare("b"),
 	}}
-	found := In(Attach(batch, meta.New().View(), 0, func(string) *Policies { return nil }))
+	found := In(Attach(batch, meta.New().View(), 0, false, func(string) *Policies { return nil }))
 	for name, want := range map[string]string{"a.early": "", "a.late": "p", "b": ""} {
 		if got, listed := found[Object{Vhost: "/", Name: name}]; !listed || got.Ordinary != want {
 			t.Errorf("%s: got %+v, want the policy %q", name, got, want)

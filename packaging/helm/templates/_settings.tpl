@@ -63,7 +63,7 @@ definitions-skip-unchanged: true
 {{- $all := dict }}
 {{- range list (include "amqpd.derivedSettings" . | fromYaml) .Values.settings }}
 {{- range $key, $value := . }}
-{{- if kindIs "slice" $value }}{{ $value = join "," $value }}{{ end }}
+{{- if kindIs "slice" $value }}{{ if not (kindIs "map" (first $value)) }}{{ $value = join "," $value }}{{ end }}{{ end }}
 {{- $_ := set $all $key (kindIs "string" $value | ternary $value (toJson $value)) }}
 {{- end }}
 {{- end }}

@@ -38,6 +38,7 @@ func TestChart_Values(t *testing.T) {
 		{values: "tls.only=true", has: "tls.existingSecret", refused: true},
 		{values: "settings.http-listen=127.0.0.1:15672", has: "check_running", lacks: "http,"},
 		{values: "settings.amqp-listen={localhost:1,:5673}", has: "{name: amqp, port: 5673}"},
+		{values: "settings.default-vhost-limits[0].pattern=$(POD_NAME)", has: `value: "[{\"pattern\":\"$(POD_NAME)\"}]"`},
 		{values: "settings.tls-key-password=swordfish", lacks: "swordfish"},
 		{values: "serviceMonitor.enabled=true", has: `"path":"/metrics/detailed"`},
 		{values: "persistence.enabled=false", has: "{name: data, emptyDir: {}}", lacks: "volumeClaimTemplates"},
