@@ -89,6 +89,9 @@ func (c *call) run() error {
 	case c.command.maxArgs != anyNumber && n > c.command.maxArgs:
 		return c.misused("too many arguments.")
 	}
+	if c.isScheduledBackup() { // it connects anew for each backup
+		return c.runScheduledBackup()
+	}
 	if c.command.needs != noNode {
 		if err := c.reach(); err != nil {
 			return err

@@ -242,3 +242,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} lags behind the Raft log"
           description: "Definitions that were changed on other nodes reach this node late."
+      # A timer or CronJob is taken to run daily. Where no scheduled backup was ever made, the metrics are absent.
+      - alert: AmqpdBackupOld
+        expr: >-
+          time() - max by (broker_cluster) (amqpd_backup_last_success_timestamp_seconds)
+          > (2 * max by (broker_cluster) (amqpd_backup_interval_seconds) + 1800
+          or 0 * max by (broker_cluster) (amqpd_backup_last_success_timestamp_seconds) + 26 * 3600)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last good backup is too old"
+          description: "Read the log of amqpd backup, and check the space on its volume."

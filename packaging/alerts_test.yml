@@ -81,12 +81,14 @@ tests:
       - {series: 'amqpd_cluster_committed_index{instance="well"}', values: 5000x720}
       - {series: 'amqpd_cluster_applied_index{instance="ill"}', values: 3000x720}
       - {series: 'amqpd_cluster_applied_index{instance="well"}', values: 5000x720}
+      - {series: 'amqpd_backup_last_success_timestamp_seconds{instance="ill"}', values: 1x720}
+      - {series: 'amqpd_backup_interval_seconds{instance="ill"}', values: 300x720}
     promql_expr_test:
       - expr: count(ALERTS{alertstate="firing", instance="well"})
         eval_time: 12h
       - expr: count(count by (alertname) (ALERTS{alertstate="firing"}))
         eval_time: 12h
-        exp_samples: [{value: 32}]
+        exp_samples: [{value: 33}]
   # With both scrape jobs, an alert comes once and names its queue.
   - interval: 1m
     input_series:
@@ -100,3 +102,20 @@ tests:
             exp_annotations:
               summary: The queue orders (/) on n has been paused for an hour
               description: Resume it, if that was forgotten. The audit trail says who paused it.
+  # A backup is late after two intervals, or after a day if it has no interval. Without backups nothing is late.
+  - interval: 1m
+    input_series:
+      - {series: 'amqpd_backup_last_success_timestamp_seconds{broker_cluster="loop"}', values: 1x1700}
+      - {series: 'amqpd_backup_interval_seconds{broker_cluster="loop"}', values: 300x1700}
+      - {series: 'amqpd_backup_last_success_timestamp_seconds{broker_cluster="timer"}', values: 1x1700}
+      - {series: 'amqpd_backup_last_success_timestamp_seconds{broker_cluster="fresh"}', values: 1+60x1700}
+      - {series: 'up{job="amqpd",broker_cluster="never"}', values: 1x1700}
+    promql_expr_test:
+      - expr: count by (broker_cluster) (ALERTS{alertname="AmqpdBackupOld", alertstate="firing"})
+        eval_time: 30m
+      - expr: count by (broker_cluster) (ALERTS{alertname="AmqpdBackupOld", alertstate="firing"})
+        eval_time: 25h
+        exp_samples: [{labels: '{broker_cluster="loop"}', value: 1}]
+      - expr: count by (broker_cluster) (ALERTS{alertname="AmqpdBackupOld", alertstate="firing"})
+        eval_time: 27h
+        exp_samples: [{labels: '{broker_cluster="loop"}', value: 1}, {labels: '{broker_cluster="timer"}', value: 1}]

@@ -205,6 +205,8 @@ func IsOwnRecord(name string) bool {
 	switch name {
 	case restartParameter, splitFenceParameter, birthsParameter, restoringParameter, delayQueuesParameter, queueEndsParameter, finalizedParameter:
 		return true
+	case LastBackupParameter:
+		return true
 	}
 	return strings.HasPrefix(name, delayedPrefix) || strings.HasPrefix(name, lostPrefix) || strings.HasPrefix(name, departedPrefix) ||
 		strings.HasPrefix(name, ImportRecordPrefix) || isProgress(name)

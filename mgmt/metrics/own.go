@@ -44,6 +44,8 @@ var ownMetrics = []metric{
 	{ours, "read_cache_misses_total", counter, "messages", "", "Messages that missed the read cache and were read from disk", scalar(func(s *scrape) float64 { return float64(s.store.CacheMisses) })},
 	{ours, "logging_lines_dropped_total", counter, "lines", "", "Log lines dropped because they could not be written fast enough, by log: log or audit", several(linesDropped)},
 	{ours, "certificate_expiry_timestamp_seconds", gauge, "Unix time", "", "When a TLS certificate in use expires, by file and use: amqp, http, metrics or cluster for the first of a chain, and the same with -ca for the last of the CAs", several(certificateExpiry)},
+	{ours, "backup_last_success_timestamp_seconds", gauge, "Unix time", "", "When the cluster's last complete and verified backup with --keep began; absent before the first", several(lastBackupTime)},
+	{ours, "backup_interval_seconds", gauge, "seconds", "", "The value of --every of that backup; absent without it", several(backupInterval)},
 	{ours, "recovery_segments", gauge, "files", "", "Segments replayed at startup", scalar(func(s *scrape) float64 { return float64(s.store.ReplayedSegments) })},
 	{ours, "recovery_records", gauge, "records", "", "Records replayed at startup", scalar(func(s *scrape) float64 { return float64(s.store.ReplayedRecords) })},
 	{ours, "recovery_seconds", gauge, "seconds", "", "Time taken to open the data directory at startup", scalar(func(s *scrape) float64 { return s.store.Recovery.Seconds() })},

@@ -80,6 +80,16 @@ serviceMonitor:
   # name SERVICE.NAMESPACE.svc in the certificate.
   endpoint: {}
 
+# A CronJob that adds a verified archive to a volume, and then removes all but the newest.
+backup:
+  enabled: false
+  existingClaim: "" # a PersistentVolumeClaim with room for keep + 1 archives; it outlasts the release
+  schedule: "0 3 * * *"
+  keep: 7
+  deadlineSeconds: 21600 # ends a job that takes longer
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+
 # How long each of the three steps before a pod stops may take. Two wait for other replicas to be in sync.
 stopStepSeconds: 60
 

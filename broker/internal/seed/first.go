@@ -40,6 +40,10 @@ func Differs(own *meta.View, c meta.Command, password string) (bool, error) {
 	if own.Finalized(rollback.Release) {
 		same = append(same, meta.FinalizeUpgrade(rollback.Release))
 	}
+	lastBackup, backedUp := own.GlobalParameter(meta.LastBackupParameter)
+	if backedUp { // a timer may back up a node that was never used
+		same = append(same, meta.PutGlobalParameter{Parameter: *lastBackup})
+	}
 	for v := range own.Vhosts() {
 		if _, has := own.Exchange(v.Name, event.Exchange); has {
 			if _, usual := first.View().Vhost(v.Name); !usual {

@@ -8,6 +8,11 @@
 {app.kubernetes.io/name: amqpd, app.kubernetes.io/instance: {{ quote .Release.Name }}}
 {{- end }}
 
+{{/* The pods of backups have another name, so that the services do not select them. */}}
+{{- define "amqpd.backupLabels" -}}
+{app.kubernetes.io/name: amqpd-backup, app.kubernetes.io/instance: {{ quote .Release.Name }}}
+{{- end }}
+
 {{- define "amqpd.secret" -}}
 {{ .Values.auth.existingSecret | default (include "amqpd.name" .) }}
 {{- end }}

@@ -15,6 +15,13 @@ spec:
     - from:
         - podSelector:
             matchLabels: {{ include "amqpd.labels" . }}
+    {{- if (.Values.backup | default dict).enabled }}
+    - from:
+        - podSelector:
+            matchLabels: {{ include "amqpd.backupLabels" . }}
+      ports:
+        - port: {{ (include "amqpd.ports" . | fromJson).cluster | default 25672 | int }}
+    {{- end }}
     {{- range $peers, $ports := dict "clients" $clients "metrics" $metrics }}
     {{- if $ports }}{{/* a rule without ports would open all */}}
     - from: {{ get $policy $peers | default list | toJson }}

@@ -27,6 +27,7 @@ func render(flags ...string) (string, error) {
 func TestChart_Values(t *testing.T) {
 	needHelm(t)
 	const onlyTLS = "tls.only=true,tls.existingSecret=c,"
+	const backup = "backup.enabled=true,backup.existingClaim=b,"
 	for _, c := range []struct {
 		values, has, lacks string // lacks is a list of words
 		refused            bool
@@ -42,6 +43,13 @@ func TestChart_Values(t *testing.T) {
 		{values: "settings.tls-key-password=swordfish", lacks: "swordfish"},
 		{values: "serviceMonitor.enabled=true", has: `"path":"/metrics/detailed"`},
 		{values: "persistence.enabled=false", has: "{name: data, emptyDir: {}}", lacks: "volumeClaimTemplates"},
+		{values: "replicas=3", lacks: "CronJob amqpd-backup"},
+		{values: backup + "backup.keep=3", has: "--keep 3 /backups"},
+		{values: backup + "replicas=2", has: "rabbit@mq-amqpd-1.mq-amqpd-nodes", lacks: "rabbit@mq-amqpd-2"},
+		{values: backup + "networkPolicy.enabled=true", has: "matchLabels: {app.kubernetes.io/name: amqpd-backup"},
+		{values: backup + "backup.keep=0", has: "keep", refused: true},
+		{values: backup + "settings.cluster-secret=s", has: "cluster-secret", refused: true},
+		{values: "backup.enabled=true", has: "backup.existingClaim", refused: true},
 		{values: "replicas=0,priorityClassName=high", has: `priorityClassName: "high"`},
 	} {
 		out, err := render("--set", c.values)
