@@ -58,6 +58,7 @@ var sinceRelease = map[string]decision{
 	"CLOCK":                    {harmless: "the release ignores the file"},
 	"internal_finalized_past":  {harmless: "it is written when the hold ends"},
 	"internal_imported_":       {harmless: "the release keeps it as an ordinary global parameter"},
+	"internal_last_backup":     {harmless: "the release keeps it as an ordinary global parameter"},
 }
 
 // Whoever adds a feature or a format must hold it during a held upgrade, or say why the last release does not mind it.
