@@ -35,7 +35,7 @@ const (
 type keptBackup struct {
 	name    string
 	number  int64  // orders the archives, because clocks jump
-	cluster string // a digest of the cluster's ID
+	cluster string // meta.LastBackup.Series
 	kind    backupKind
 }
 

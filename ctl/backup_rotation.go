@@ -3,7 +3,7 @@ package ctl
 import (
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -33,7 +33,11 @@ func (c *call) rotateBackups(s backupSchedule, silence *time.Timer) (written boo
 	defer dir.lock.Close()
 	part := filepath.Join(dir.path, backupPartName+"."+rand.Text())
 	defer os.Remove(part)
-	cluster, err := c.downloadWhole(part, silence)
+	err = c.downloadWhole(part, silence)
+	if err != nil {
+		return false, err
+	}
+	series, err := c.backupSeries()
 	if err != nil {
 		return false, err
 	}
@@ -42,7 +46,7 @@ func (c *call) rotateBackups(s backupSchedule, silence *time.Timer) (written boo
 	if err != nil {
 		return false, fmt.Errorf("the archive cannot be read back from %s: %w", dir.path, err)
 	}
-	added, err := dir.add(part, r.Manifest.Created, cluster, kindOfBackup(r))
+	added, err := dir.add(part, r.Manifest.Created, series, kindOfBackup(r))
 	if err != nil {
 		return false, err
 	}
@@ -52,25 +56,35 @@ func (c *call) rotateBackups(s backupSchedule, silence *time.Timer) (written boo
 		fmt.Fprintln(c.Err, "Warning: an incomplete archive replaces no other, and does not count as the last good backup")
 		return true, c.checkComplete(r)
 	}
-	return true, errors.Join(c.prune(dir, s.keep), c.reportBackup(r, s.every))
+	return true, errors.Join(c.prune(dir, s.keep), c.reportBackup(r, series, s.every))
 }
 
-// downloadWhole writes the node's archive to a file, and starts again if a node fails meanwhile. It returns a digest
-// of the cluster's ID.
-func (c *call) downloadWhole(name string, silence *time.Timer) (cluster string, err error) {
-	var id struct{ Value any }
-	err = c.get(path("global-parameters", meta.InternalClusterID), &id)
-	if err != nil {
-		return "", fmt.Errorf("cannot read the cluster's ID: %w", err)
-	}
-	digest := sha256.Sum256(fmt.Append(nil, id.Value))
+// downloadWhole writes the node's archive to a file, and starts again if a node fails meanwhile.
+func (c *call) downloadWhole(name string, silence *time.Timer) error {
 	for attempt := 1; ; attempt++ {
-		err = c.downloadToFile(name, silence)
+		err := c.downloadToFile(name, silence)
 		if !errors.Is(err, archive.ErrIncomplete) || attempt == backupAttempts || c.ctx.Err() != nil {
-			return fmt.Sprintf("%x", digest[:4]), err
+			return err
 		}
 		fmt.Fprintf(c.Err, "Warning: %v; starting again\n", err)
 	}
+}
+
+// backupSeries returns the series of the cluster's last backup, or a new one. Call it after the download, so that the archive of
+// a cluster that has just been rebuilt cannot join the series of the lost one.
+func (c *call) backupSeries() (string, error) {
+	var last struct{ Value meta.LastBackup }
+	err := c.get(path("global-parameters", meta.LastBackupParameter), &last)
+	if err != nil && !hasStatus(err, http.StatusNotFound) {
+		return "", fmt.Errorf("cannot read the record of the last backup: %w", err)
+	}
+	var id [4]byte
+	known, _ := hex.DecodeString(last.Value.Series) // it becomes part of a file's name
+	if len(known) == len(id) {
+		return hex.EncodeToString(known), nil
+	}
+	_, _ = rand.Read(id[:]) // it never fails
+	return hex.EncodeToString(id[:]), nil
 }
 
 func (c *call) downloadToFile(name string, silence *time.Timer) error {
@@ -154,10 +168,10 @@ func (c *call) prune(dir *backupDirectory, keep int) (failed error) {
 }
 
 // reportBackup stores the time of a verified backup in the cluster, for the metrics.
-func (c *call) reportBackup(r *archive.Reader, every time.Duration) error {
+func (c *call) reportBackup(r *archive.Reader, series string, every time.Duration) error {
 	ctx, cancel := context.WithTimeout(c.ctx, backupReportTimeout)
 	defer cancel()
-	last := meta.LastBackup{Began: r.Manifest.Created.Unix(), Interval: int64(every / time.Second)}
+	last := meta.LastBackup{Began: r.Manifest.Created.Unix(), Interval: int64(every / time.Second), Series: series}
 	err := c.node.do(ctx, http.MethodPut, path("global-parameters", meta.LastBackupParameter), map[string]any{"value": last}, nil)
 	if err != nil {
 		return fmt.Errorf("the archive is good, but the cluster has not recorded its time: %w", withoutURL(err))

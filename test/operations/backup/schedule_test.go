@@ -81,6 +81,7 @@ func TestKeepRemovesOnlyItsOwnOldArchives(t *testing.T) {
 	n.Ask(http.MethodDelete, "/api/queues/%2F/q", "")
 	run(t, n, 0, args("backup", "--keep", "1", dir), ".empty.tar.zst", "keeping 2 archives")
 	other := amqpd.Start(t)
+	other.Ask(http.MethodPost, "/api/definitions", string(n.Ask(http.MethodGet, "/api/definitions", ""))) // with the cluster's ID
 	fill(t, other, "q", nil, 1, 10)
 	run(t, other, 0, args("backup", "--keep", "1", dir), "keeping 2 archives")
 	expectIntact(t, dir, append(good, files(t, dir, "amqpd-00000[45]-*")...))
