@@ -162,6 +162,8 @@ func TestMake_DiscardsOfArrivingMessages(t *testing.T) {
 		{"'max-length':5", "'max-length':5", 0, false, ""}, // unacknowledged messages may exceed the limit
 		{"'max-length':15", "'max-length':15", 6, false, "push out"},
 		{"'max-length':15", "'max-length':15", 6, true, ""},
+		{"'max-length-bytes':99", "'max-length-bytes':99", 6, false, "may push out"},
+		{"'max-length-bytes':99", "'max-length-bytes':99", 0, false, ""},
 		{"'message-ttl':5", "'max-length':50", 0, false, "message-ttl would be 5"},
 	} {
 		q := Name{"v", "q"}
@@ -170,6 +172,34 @@ func TestMake_DiscardsOfArrivingMessages(t *testing.T) {
 		got := Make(target, parse(t, vhostV, queueQ, policyP(c.archived)), o).Report(9).Discards
 		if len(got) != min(1, len(c.want)) || !strings.Contains(strings.Join(got, ""), c.want) {
 			t.Errorf("%+v: %q", c, got)
+		}
+	}
+}
+
+func TestMake_DiscardsByRoutesThatStayDeleted(t *testing.T) {
+	const dlx = `'exchanges':[{'vhost':'v','name':'x','type':'fanout','durable':true}]`
+	q, bound := Name{"v", "q"}, strings.NewReplacer("amq.direct", "x", "'q'", "'dead'").Replace(boundQ)
+	both := strings.Replace(queueQ, "[", "[{'vhost':'v','name':'dead','durable':true},", 1)
+	loadsQ := Options{Arriving: map[Name]int64{q: 1}, NeededQueues: []Name{q}}
+	for _, c := range []struct {
+		definition string
+		options    Options
+		want       string
+	}{
+		{"'dead-letter-exchange':'x'", loadsQ, "queue 'q' in vhost 'v': a destination"},
+		{"'dead-letter-exchange':'','dead-letter-routing-key':'dead'", loadsQ, "queue 'q' in vhost 'v': a destination"},
+		{"'max-length':9", loadsQ, ""},
+		{"'max-length':9", Options{NeededExchanges: []Name{{"v", "x"}}}, "exchange 'x' in vhost 'v': a binding"},
+	} {
+		incoming := parse(t, vhostV, both, dlx, bound, policyP(c.definition))
+		target := &Target{Definitions: parse(t, vhostV, policyP(c.definition)), Last: Make(&Target{}, incoming, Options{}).Record}
+		got := Make(target, incoming, c.options).Report(9).Discards
+		if len(got) != min(1, len(c.want)) || !strings.Contains(strings.Join(got, ""), c.want) {
+			t.Errorf("%s: %q", c.definition, got)
+		}
+		c.options.Overwrite = true
+		if len(Make(target, incoming, c.options).Discards) > 0 {
+			t.Errorf("%s: something is discarded in spite of Overwrite", c.definition)
 		}
 	}
 }

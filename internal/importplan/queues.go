@@ -35,15 +35,16 @@ func queueOf(it item) Queue {
 	return Queue{Name: nameOf(it), Type: typeOf(it), Arguments: table(it["arguments"])}
 }
 
-// Discard is a way in which an import would cost a queue messages or replicas.
+// Discard is a way in which an import would cost a queue or a delayed exchange messages or replicas.
 type Discard struct {
 	Name
-	Why string
+	Why  string
+	noun string // "queue" or "exchange"
 }
 
 // String returns a line for the operator.
 func (d Discard) String() string {
-	return fmt.Sprintf("queue '%s' in vhost '%s': %s", d.Name.Name, d.Vhost, d.Why)
+	return fmt.Sprintf("%s '%s' in vhost '%s': %s", d.noun, d.Name.Name, d.Vhost, d.Why)
 }
 
 // queueChange has the effective settings of a queue that is added, or whose settings change.
@@ -74,10 +75,20 @@ func (x *planner) resolveQueues(p *Plan, after *rules) {
 		if is.replicas < was.replicas {
 			why = append(why, fmt.Sprintf("its replicas would go from %d to %d", was.replicas, is.replicas))
 		}
-		if q.Messages > 0 && arriving > 0 && dropsHead(&is) && is.MaxLength >= 0 && q.Messages+arriving > is.MaxLength {
+		switch {
+		case q.Messages == 0 || arriving == 0 || !dropsHead(&is):
+		case is.MaxLength >= 0 && q.Messages+arriving > is.MaxLength:
 			why = append(why, fmt.Sprintf("the new messages would push out others, because max-length is %d", is.MaxLength))
+		case is.MaxBytes >= 0: // their size is not known
+			why = append(why, fmt.Sprintf("the new messages may push out others, because max-length-bytes is %d", is.MaxBytes))
 		}
 		p.discard(q.Name, why)
+	}
+	cut := p.cutRoutes()
+	for _, exchange := range x.NeededExchanges {
+		if cut[exchange] {
+			p.Discards = append(p.Discards, Discard{exchange, "a binding for its delayed messages " + staysDeleted, "exchange"})
+		}
 	}
 	for _, s := range p.steps {
 		if s.name != queues || s.action >= keepChanged {
@@ -93,10 +104,31 @@ func (x *planner) resolveQueues(p *Plan, after *rules) {
 			p.changes = append(p.changes, queueChange{q.Name, nil, is.shown()})
 		}
 		p.discard(q.Name, lostMessages(&own, &is, x.Arriving[q.Name], Unknown))
+		direct := is.DeadLetterExchange == "" && p.deleted[Name{q.Vhost, is.DeadLetterKey}]
+		if x.Arriving[q.Name] > 0 && is.DeadLetter && (direct || cut[Name{q.Vhost, is.DeadLetterExchange}]) {
+			p.discard(q.Name, []string{"a destination of its dead letters " + staysDeleted})
+		}
 	}
 	slices.SortStableFunc(p.Discards, func(a, b Discard) int { return a.compare(b.Name) })
 	p.Discards = slices.Compact(p.Discards)
 	slices.SortFunc(p.changes, func(a, b queueChange) int { return a.compare(b.Name) })
+}
+
+const staysDeleted = "stays deleted; --overwrite declares it again"
+
+// cutRoutes returns the exchanges that stay deleted, or of which a binding does.
+func (p *Plan) cutRoutes() map[Name]bool {
+	cut := map[Name]bool{}
+	for _, s := range p.steps {
+		switch {
+		case s.action != keepDeleted:
+		case s.name == exchanges:
+			cut[nameOf(s.item)] = true
+		case s.name == bindings:
+			cut[Name{text(s.item["vhost"]), text(s.item["source"])}] = true
+		}
+	}
+	return cut
 }
 
 func (n Name) compare(other Name) int {
@@ -105,7 +137,7 @@ func (n Name) compare(other Name) int {
 
 func (p *Plan) discard(queue Name, reasons []string) {
 	for _, why := range reasons {
-		p.Discards = append(p.Discards, Discard{queue, why})
+		p.Discards = append(p.Discards, Discard{queue, why, "queue"})
 	}
 }
 
