@@ -10,25 +10,20 @@ import (
 	"strings"
 	"time"
 
-	"amqpd/broker"
 	"amqpd/ctl"
 	"amqpd/internal/config"
 )
 
-// peerSettingTimeout limits how long a new member waits for the others' settings.
+// peerSettingTimeout limits how long a member waits for the others' settings.
 const peerSettingTimeout = 5 * time.Second
 
-// mayFollowCluster reports whether this start can join a cluster whose users have other names than RabbitMQ's
-// default would give them. It must be called before the broker is opened.
+// mayFollowCluster reports whether the cluster's users can have other names than RabbitMQ's default would give them.
+// Every start asks, because the one that joined may have got no answer.
 func (p *process) mayFollowCluster(c *config.Config) bool {
-	if p.membership == nil || !c.HasRabbitDefault(config.CertificateNameKey) {
-		return false
-	}
-	member, err := broker.IsMember(c.DataDir)
-	return err == nil && !member
+	return p.membership != nil && c.HasRabbitDefault(config.CertificateNameKey)
 }
 
-// followClusterCertificateName makes a new member take the common name of a certificate as its user, if the other
+// followClusterCertificateName makes a member take the common name of a certificate as its user, if the other
 // members do. The users are shared, so it would otherwise refuse clients that all others accept.
 func (p *process) followClusterCertificateName(c *config.Config) {
 	for user := range p.node.Definitions().Users() {
@@ -40,7 +35,7 @@ func (p *process) followClusterCertificateName(c *config.Config) {
 	defer cancel()
 	values, err := settingOfPeers(ctx, c, config.CertificateNameKey)
 	if len(values) == 0 && err != nil {
-		p.log.Info("could not compare a setting with the other nodes", "setting", config.CertificateNameKey, "error", err)
+		p.log.Warn("could not compare a setting with the other nodes", "setting", config.CertificateNameKey, "error", err)
 	}
 	if len(values) != 1 || !values["common_name"] {
 		return
