@@ -1,5 +1,5 @@
 /** The start page: warnings, totals, rates, nodes, churn and ports. */
-import { html } from '../core/dom.js';
+import { html, cx } from '../core/dom.js';
 import { query } from '../core/api.js';
 import { may } from '../core/session.js';
 import { usePoll } from '../core/poll.js';
@@ -17,7 +17,8 @@ import { useScope } from '../ui/shell.js';
 import { Unroutable } from '../ui/alarms.js';
 import { useFindings } from '../ui/findings.js';
 import { UsageNotes, InDelayedExchanges } from '../ui/usage.js';
-import { HealthLink } from './health-link.js';
+import { Icon } from '../ui/icons.js';
+import { kinds } from '../domain/problems.js';
 
 /** The page. */
 export function Overview() {
@@ -167,4 +168,15 @@ function Ports({ overview: o }) {
         <//>
       </div>
     <//>`;
+}
+
+// HealthLink leads to the Health page, if there are problems. It is in the page header, so it does not shift the layout.
+function HealthLink() {
+  const serious = (useFindings().queues.found || []).filter((f) => f.problem.tone !== 'info');
+  if (serious.length === 0) return null;
+  const worst = serious[0];
+  const others = serious.filter((f) => f.problem.id === worst.problem.id).length - 1;
+  return html`
+    <a class=${cx('btn alarm', worst.problem.tone)} href="#/health" title=${`Most urgent: ${worst.queue.name}. ${worst.problem.title}.`}>
+      <${Icon} name="warn" /><span>${kinds[worst.problem.id][0]}: <span class="clip">${worst.queue.name}</span>${others > 0 && ` and ${count(others)} more`}</span></a>`;
 }

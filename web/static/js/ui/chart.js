@@ -126,7 +126,7 @@ export function Chart({ id, title, series, format, empty = 'Nothing to draw yet'
     </figure>`;
 }
 
-const heights = { usual: 190, big: 420 }; // --plot in tokens.css
+const heights = { usual: 190, big: 420 }; // --plot in base.css
 const value = (s) => (s.now !== undefined ? s.now : s.rates ? s.details?.rate : s.details?.samples?.[0]?.sample);
 
 const paint = (series, i) => `--chart-${series.colour || (i % 8) + 1}`;

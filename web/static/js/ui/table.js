@@ -2,7 +2,7 @@
 import { html, cx, useState, useLayoutEffect, useRef, useMedia } from '../core/dom.js';
 import { Icon } from './icons.js';
 
-const rowHeight = 44; // --row in tokens.css
+const rowHeight = 44; // --row in base.css
 const drawAll = 60; // tables up to this size are rendered in full
 const stackAll = 500; // the same for stacked rows, whose heights differ; longer tables do not stack
 const margin = 12; // rows rendered beyond the visible ones
