@@ -16,9 +16,9 @@ import (
 // planLines is how many lines each part of a plan has, except in a dry run.
 const planLines = 20
 
-const importDetails = `The plan for the definitions is printed first, and --dry-run stops there. What was changed or deleted
-on the target since the last import stays so, unless --overwrite is given. If the import would cost a
-queue messages or replicas, nothing changes without --discard.
+const importDetails = `The plan for the definitions is printed first, and --dry-run stops there. What was changed or
+deleted on the target since the last import stays so, unless --overwrite is given. If the import
+would cost a queue messages or replicas, nothing changes without --discard.
 
 `
 

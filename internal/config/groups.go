@@ -5,14 +5,14 @@ import "strings"
 // Groups are the headings of --help and of the manual. A flag belongs to the group with the longest
 // prefix of its name, or to the first group if no prefix matches.
 var Groups = []struct{ Title, prefixes string }{
-	{"General", "config data-dir node-name node-tags rabbitmq-generation"},
+	{"General", "config data-dir node-name node-tags rabbitmq-generation hold-upgrade"},
 	{"AMQP", "amqp proxy-protocol channel-max frame-max heartbeat handshake-timeout consumer- max-message-size message- local-random- event-exchange"},
 	{"AMQP 1.0", "amqp10- web-amqp-"},
 	{"Stream protocol", "stream-"},
 	{"MQTT", "mqtt- web-mqtt-"},
 	{"STOMP", "stomp- web-stomp-"},
 	{"Links", "static-shovels shovel- link- parameter-"},
-	{"Queues and storage", "default-queue-type queue-types relaxed-quorum- sync segment-size"},
+	{"Queues and storage", "default-queue-type queue- relaxed-quorum- sync segment-size"},
 	{"Limits", "memory- disk-free-limit max-"},
 	{"New virtual hosts", "default-vhost-"},
 	{"Cluster", "cluster-"},
