@@ -25,7 +25,9 @@ func exportDefinitions(c *call) error {
 		if err := c.get("/api/definitions", io.MultiWriter(c.Out, &exported)); err != nil {
 			return err
 		}
-		c.warnOfHashes(&exported)
+		if !outputsMerged() { // a warning would end up in the JSON
+			c.warnOfHashes(&exported)
+		}
 		return c.say("")
 	}
 	if info, err := os.Stat(filepath.Dir(file)); err != nil || !info.IsDir() {
@@ -45,6 +47,13 @@ func exportDefinitions(c *call) error {
 	}
 	c.warnOfHashes(&exported)
 	return nil
+}
+
+// outputsMerged reports whether standard output and standard error are the same file, as after 2>&1 or docker exec -t.
+func outputsMerged() bool {
+	out, outErr := os.Stdout.Stat()
+	diagnostics, err := os.Stderr.Stat()
+	return outErr == nil && err == nil && os.SameFile(out, diagnostics)
 }
 
 // pbkdf2Length is the length of a PBKDF2 hash in base64. It is stored under the name of SHA-256, and differs only by its
