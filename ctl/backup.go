@@ -33,9 +33,9 @@ messages out, and names their queues.
 If messages are damaged on disk, the archive has the rest and the exit code is 65. It then gets the
 suffix .incomplete instead of replacing an earlier file. With --partial it counts as complete.
 
-With --keep, <file> is a directory. The command adds an archive, reads it back from the disk, and only
-then removes all but the newest <count>. An incomplete archive replaces none. --every repeats that at
-an interval such as 5m, through any failure, until a signal ends it.
+With --keep, <file> is a directory. The command adds an archive, reads it back from the disk, and
+only then removes all but the newest <count>. An incomplete archive replaces none. --every repeats
+that at an interval such as 5m, through any failure, until a signal ends it.
 
 `
 
