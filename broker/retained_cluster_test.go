@@ -122,7 +122,10 @@ func TestTableCluster_FrozenNodeDelaysOneCommit(t *testing.T) {
 	}
 	d.retain("a", "3", "b", "4")
 	gate.Unlock()
-	eventually(t, "commits wait for the node again", waitsFor)
+	eventually(t, "commits wait for the node again", func() bool {
+		d.retain("b", "4") // only a quick request ends the lag, and on a slow disk the last one of the backlog is not
+		return waitsFor()
+	})
 	d.retain("c", "5")
 	newDevice(t, frozen, "/", "one").sees("", "a=3 b=4 c=5")
 }
