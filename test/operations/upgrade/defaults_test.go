@@ -42,7 +42,7 @@ func TestNewNodeKeepsRabbitDefaults(t *testing.T) {
 	expectSetting(t, n, "node-name", "rabbit@<hostname>")
 }
 
-func TestLastReleaseNodeKeepsItsDefaults(t *testing.T) {
+func TestReleaseNodeKeepsItsDefaults(t *testing.T) {
 	t.Parallel()
 	conf := rabbitConf(t, "")
 	n := mixed.Release(t, mixed.Last).Start(t, conf)
@@ -93,13 +93,13 @@ func TestNewMemberFollowsItsCluster(t *testing.T) {
 	joinAs(t, "distinguished_name", amqpd, rabbitConf(t, ""))
 }
 
-func TestNewMemberFollowsLastRelease(t *testing.T) {
+func TestReleaseIsFollowedByNewMember(t *testing.T) {
 	t.Parallel()
 	joinAs(t, "common_name", mixed.Release(t, mixed.Last), rabbitConf(t, ""))
 }
 
 // Both versions must compute the same leaders from a declare that has the default locator.
-func TestMixedVersionsAgreeOnDefaultLocator(t *testing.T) {
+func TestReleaseAgreesOnDefaultLocator(t *testing.T) {
 	t.Parallel()
 	c := amqpd.NewCluster(t, node.Loopback(2), rabbitConf(t, "queue_master_locator = min-masters"), "--cluster-expect", "2")
 	current, old := c.Add(t.TempDir()), c.Add(t.TempDir())
