@@ -131,6 +131,8 @@ func (b *Broker) becomeLeader(t *batch, r *queueRef) {
 	q.watchMark()
 	q.mu.Unlock()
 	r.local.Store(q)
+	// A forwarder that has released its hold meanwhile could not tell the queue.
+	r.holdChanged()
 	if r.policies.Load() != f { // applyPolicies ran before the queue was published in r.local
 		q.configure(t)
 	}
