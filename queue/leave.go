@@ -15,8 +15,8 @@ type Leaving struct {
 	// earlier and those made by Get.
 	Held []store.Range
 	// Unsent lists, in ascending order, the deliveries in Held that never reached the client. They do
-	// not count as deliveries, and are marked as redelivered only if a later message has been
-	// delivered.
+	// not count as deliveries, and are marked as redelivered only if they were before, or if a later
+	// message has been delivered.
 	Unsent []store.Range
 	// NodeStops means that the consumers leave because their node shuts down. Leave then ignores the
 	// delivery limit, as Halt does.

@@ -89,6 +89,8 @@ func (p *pair) failover(t *rapid.T) {
 	p.upTo = max(p.upTo, old.Delivered())
 	p.failoverTo(p.follower, p.upTo)
 	p.follower = old
+	p.m.reached, p.followerReached = p.followerReached, p.m.reached
+	p.m.passed, p.followerPassed = p.followerPassed, p.m.passed
 	var has, had []uint64
 	deliveries := map[uint64]uint16{} // a classic queue counts only this replica's deliveries
 	for e := range p.q.Entries() {

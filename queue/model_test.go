@@ -420,6 +420,7 @@ func (m *model) requeue(now int64, taken []*modelMessage, unsent []store.Pos, fr
 	}
 	for _, x := range m.byDelivery(back) {
 		if m.quorum() {
+			x.redelivered = x.redelivered || x.seq < m.seen
 			x.age, x.level, x.seq = m.age, 0, m.next
 			m.age++
 			m.next++

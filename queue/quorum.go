@@ -193,6 +193,9 @@ func (q *Queue) detach(c *chunk, set uint64, spare bool, exhausted []numbered, f
 			continue
 		}
 		e.flags &^= flagInstant // it leaves its details behind
+		if q.mayBeSeen(e, c.seq(slot)) {
+			e.flags |= flagRedelivered // q.seen does not cover its new number
+		}
 		fx.moving = append(fx.moving, numbered{*e, c.seq(slot)})
 		q.unackedBytes -= int64(e.size)
 		if e.logged() {

@@ -24,7 +24,7 @@ func againstModel(t *rapid.T) {
 	s := settings().Draw(t, "settings")
 	b := newBroker(s, rapid.Bool().Draw(t, "durable"))
 	b.q.Touch(b.now)
-	p := &pair{broker: b, m: &model{s: s, durable: b.q.Durable(), idle: b.now, ceiling: NoCeiling}}
+	p := &pair{broker: b, m: &model{s: s, durable: b.q.Durable(), idle: b.now, next: b.q.NextSeq(), ceiling: NoCeiling}}
 	if rapid.Bool().Draw(t, "mirrored") {
 		p.mirror()
 	} else if rapid.Bool().Draw(t, "keeps letters") {
@@ -93,6 +93,8 @@ type pair struct {
 
 	follower *Queue // nil if the queue is not replicated
 	epoch    uint64
+
+	followerReached, followerPassed uint64 // model.reached and model.passed from the follower's last term
 }
 
 // some draws an element of from. If from is empty, ok is false and the operation does nothing. It does

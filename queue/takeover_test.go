@@ -82,3 +82,28 @@ func TestTaken_LeavesOutRenumberedEntries(t *testing.T) {
 		t.Errorf("after the delivery of %d, Taken is %d", again.Seq, q.Taken())
 	}
 }
+
+// Only its number says that an earlier leader may have delivered a message, and a quorum queue gives it another.
+func TestUnsent_KeepsTheMarkOfAnEarlierLeader(t *testing.T) {
+	both := []store.Range{{From: 1, To: 2}}
+	unsent := Leaving{Held: both, Unsent: both}
+	for name, giveBack := range map[string]func(*Queue, *Effects){
+		"leave": func(q *Queue, fx *Effects) { q.Leave(1, unsent, fx) },
+		"halt":  func(q *Queue, fx *Effects) { q.Halt(unsent, fx) },
+	} {
+		q := takenOver(2, policy.NewSettings(policy.Quorum))
+		var fx Effects
+		q.Lead(100, 2)
+		q.Resume(1, &fx)
+		q.Get(1, false, &fx)
+		q.Get(1, false, &fx)
+		giveBack(q, &fx)
+		for i, want := range []bool{true, false} {
+			d, _ := q.Get(1, false, &fx)
+			logged := fx.Persist[i].Flags&store.FlagRedelivered != 0
+			if d.Redelivered != want || logged != want || d.Count != 0 {
+				t.Errorf("%s: got %+v, logged as redelivered: %t, want %t", name, d, logged, want)
+			}
+		}
+	}
+}
