@@ -406,7 +406,8 @@ func (c *conn) setArguments(q *queueRef, set amqp.Table, remove []string) error 
 		if err != nil || len(change.Set)+len(change.Remove) == 0 {
 			return err
 		}
-		if err = c.b.change(c.batch, change); !errors.Is(err, meta.ErrChanged) {
+		err = c.b.change(c.batch, q.withMissingMark(change))
+		if !errors.Is(err, meta.ErrChanged) {
 			return err
 		}
 	}

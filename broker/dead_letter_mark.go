@@ -57,7 +57,7 @@ func (q *localQueue) watchMark() {
 
 // outlivesLeader reports whether a later leader or process may inherit the queue's messages. Another queue has a mark only
 // if its arguments were copied.
-func (q *localQueue) outlivesLeader() bool { return q.durable || q.replicated.Load() }
+func (r *queueRef) outlivesLeader() bool { return r.durable || r.replicated.Load() }
 
 // updateMark sets, changes or removes the mark, and repeats itself for as long as there is one.
 func (q *localQueue) updateMark(t *batch) {
@@ -114,8 +114,15 @@ func (q *localQueue) mayInheritLetters() bool {
 
 // wantedMark returns the mark that the queue should have. REQUIRES mu.
 func (q *localQueue) wantedMark(inherits bool) meta.OwedTo {
-	target := q.latestTarget()
-	if !target.on || target.atLeastOnce || !q.outlivesLeader() || !inherits && !q.hasLetters() {
+	if !q.outlivesLeader() || !inherits && !q.hasLetters() {
+		return meta.OwedTo{}
+	}
+	return q.latestTarget().mark()
+}
+
+// mark returns the mark for dead letters with this target, if they get one.
+func (target deadLetterTarget) mark() meta.OwedTo {
+	if !target.on || target.atLeastOnce {
 		return meta.OwedTo{}
 	}
 	to := meta.OwedTo{Set: true, Exchange: target.exchange}

@@ -123,6 +123,65 @@ func TestMark_ReachesTheNextLeader(t *testing.T) {
 	takeNumbered(k, "work", 90, true)
 }
 
+// The leader fails before its mark is committed, and the exchange is removed before it is back.
+func TestMark_IsSetForALeaderThatIsDown(t *testing.T) {
+	t.Parallel()
+	w := new(testCluster)
+	nodes := w.settle(t, 3)
+	k := dial(t, nodes[0]).guest()
+	k.durable(1, "source", nil)
+	k.durable(1, "work", nil)
+	for i := range 10 {
+		k.publish(1, "", "source", persistent, fmt.Sprint(i))
+	}
+	sourceDepth(k)
+	k.bye()
+	q := nodes[0].queue("/", "source")
+	q.mu.Lock()
+	q.markWatched = true // as if its mark were under way
+	q.mu.Unlock()
+	holdLetters(q, 1)
+	put(t, nodes[0], policyOf("source", true, policy.Definition{"max-length": int64(2)}))
+	stop(t, nodes[0])
+	put(t, nodes[1], policyOf("source", false, policy.Definition{"max-length": int64(2)}))
+	k = dial(t, w.open(t, nodes[0].NodeName(), nodes[0].initial.DataDir)).guest()
+	k.publish(1, "", "source", persistent, "10") // which applies the limit again
+	eventually(t, "the dead letters arrive", func() bool {
+		return call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: "work", Passive: true}).MessageCount == 9
+	})
+	takeNumbered(k, "work", 9, true)
+}
+
+func TestMark_ReplacesTheArgumentsOfALeaderThatIsDown(t *testing.T) {
+	t.Parallel()
+	nodes := new(testCluster).settle(t, 3)
+	k := dial(t, nodes[0]).guest()
+	k.durable(1, "source", fields("x-dead-letter-exchange", "amq.fanout"))
+	k.bye()
+	stop(t, nodes[0])
+	err := operator(t, nodes[1]).SetQueueArguments("source", nil, []string{"x-dead-letter-exchange"})
+	d, _ := nodes[1].state.View().Queue("/", "source")
+	if err != nil || d.OwedTo().Exchange != "amq.fanout" || len(d.DeclaredArguments()) > 0 {
+		t.Errorf("the arguments are %v: %v", d.Arguments, err)
+	}
+}
+
+func TestMark_IsLeftToALeaderThatAnswers(t *testing.T) {
+	t.Parallel()
+	nodes := new(testCluster).settle(t, 2)
+	b := nodes[1]
+	dial(t, nodes[0]).guest().durable(1, "source", nil)
+	put(t, b, policyOf("source", true, policy.Definition{}))
+	after := b.state.View().After(meta.DeletePolicy{Vhost: "/", Name: "own"})
+	for _, answers := range []bool{true, false} {
+		probe := leaderProbe{node: b.node, serving: map[string]bool{nodes[0].node.ID(): answers}}
+		marks := b.vhost("/").missingMarks(after, probe)
+		if answers != (len(marks) == 0) {
+			t.Errorf("the leader answers: %t; the marks are %v", answers, marks)
+		}
+	}
+}
+
 // A client that sets the mark itself would publish to its exchange.
 func TestMark_NeedsPermissionForItsExchange(t *testing.T) {
 	t.Parallel()

@@ -204,6 +204,10 @@ func (b *Broker) propose(t *batch, c meta.Command, owner *conn) (followUp, error
 	if err := match.CheckLocators(c, b.node, b.Generation(), b.compiledPolicies); err != nil {
 		return followUp{}, err
 	}
+	err = markUnled(b, c)
+	if err != nil {
+		return followUp{}, err
+	}
 	return b.definitions.agreement.propose(proposal{who: t.who, command: c, owner: owner})
 }
 
