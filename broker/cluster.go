@@ -214,6 +214,10 @@ func (b *Broker) startMember(a *raftAgreement) error {
 	}
 	upgradeStart{b}.member()
 	b.timebase.Join()
+	err := recordLostWrites(b)
+	if err != nil {
+		return err
+	}
 	if err := b.table.ReadRecord(b.peers.outdated); err != nil {
 		return err
 	}
@@ -408,6 +412,12 @@ func (b *Broker) Forget(ctx context.Context, who Actor, name string, withQueues 
 			}
 			return &meta.Error{Err: meta.ErrInUse, Kind: "node", Name: name, Why: fmt.Sprintf(
 				"node '%s' %s that no other node has: start it and wait until %s", name, what, until)}
+		}
+		if !n.Alive && !n.Witness {
+			err := b.table.RecordLoss(ctx, id) // first, because only members are asked for newer session states
+			if err != nil {
+				return err
+			}
 		}
 		if err := b.ApplyFor(who, meta.ForgetNode{ID: id, Queues: withQueues}); err != nil {
 			return err

@@ -32,6 +32,18 @@ func (b *Broker) recordPredecessor() error {
 	return err
 }
 
+// recordLostWrites tells the table of sessions if this node starts without data that it, or its predecessor, has had.
+func recordLostWrites(b *Broker) error {
+	old := b.peers.predecessor.Load()
+	switch {
+	case old != nil:
+		return b.table.RecordLoss(b.node.Context(), old.ID)
+	case b.peers.mayHaveLostData:
+		return b.table.RecordLoss(b.node.Context(), b.node.ID())
+	}
+	return nil
+}
+
 // isLost reports whether the last node with a queue's messages is gone for good.
 func (b *Broker) isLost(q *queueRef) bool {
 	_, lost := b.state.View().LostWith(q.id)

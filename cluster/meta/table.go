@@ -32,6 +32,23 @@ func (v *View) TableOf(node string) (r TableRecord) {
 	return r
 }
 
+// tableLossParameter names the global parameter with the result of TableLostAt. No node has that ID.
+const tableLossParameter = tablePrefix + "lost-writes"
+
+// RecordTableLoss returns the command that sets the result of TableLostAt.
+func RecordTableLoss(at int64) Command {
+	return PutGlobalParameter{Parameter: GlobalParameter{Name: tableLossParameter, Value: mustJSON(at)}}
+}
+
+// TableLostAt returns when the table may last have lost writes that only one node had, in Unix nanoseconds, or 0.
+func (v *View) TableLostAt() (at int64) {
+	p, exists := v.globals.get(tableLossParameter)
+	if exists {
+		_ = json.Unmarshal(p.Value, &at) // RecordTableLoss has encoded it
+	}
+	return at
+}
+
 // HoldsTableAlone reports whether a node has entries of the table that no member which stays is known to have.
 func (v *View) HoldsTableAlone(node string) bool {
 	r := v.TableOf(node)

@@ -39,8 +39,8 @@ func (s *session) hasReceived(id uint16) bool {
 	return has
 }
 
-// isRepeat reports whether a publish has arrived before. The stored state may have missed a PUBREL on a node that was
-// removed since, so one of its packet IDs may belong to a new message by now.
+// isRepeat reports whether a publish has arrived before. The stored state may have missed a PUBREL without anyone knowing,
+// as on a single node that was restored from a snapshot, so one of its packet IDs may belong to a new message by now.
 func (s *session) isRepeat(id uint16, m *incoming) bool {
 	r, has := s.received[id]
 	return has && (!r.restored || r.checksum == 0 || r.checksum == m.checksum())

@@ -229,7 +229,11 @@ func (k *connTable) SetState(state []byte, expires time.Time) error {
 
 // StateIsCurrent implements protocol.StateChecker.
 func (k *connTable) StateIsCurrent() bool {
-	return k.x.node.Single() || k.x.pullAll() && k.x.entries.Stamp(k.own(k.session)) == k.stateStamp
+	x := k.x
+	if x.node.Single() {
+		return true
+	}
+	return x.pullAll() && x.entries.Stamp(k.own(k.session)) == k.stateStamp && k.stateStamp >= x.node.View().TableLostAt()
 }
 
 func (k *connTable) DelayWill(w *protocol.Retained, delay time.Duration) error {

@@ -158,3 +158,17 @@ func (x *Table) RecordRemoval(ctx context.Context, node string) error {
 	}
 	return x.host.Record(ctx, peer.CommitTimeout, meta.RecordTable(node, meta.TableRecord{Outdated: steady.Now().UnixNano(), Removed: true}))
 }
+
+// RecordLoss notes that a node's replica is gone or set back. It may have had the only record of a later session state, so
+// none from before counts as current, unless that node has passed on all its writes as it stopped.
+func (x *Table) RecordLoss(ctx context.Context, node string) error {
+	view := x.node.View()
+	inUse := false
+	for n := range view.Nodes() {
+		inUse = inUse || view.TableOf(n.ID).Filled
+	}
+	if !inUse || view.TableOf(node).Stopped && !view.HoldsTableAlone(node) {
+		return nil
+	}
+	return x.host.Record(ctx, peer.CommitTimeout, meta.RecordTableLoss(steady.Now().UnixNano()))
+}

@@ -52,3 +52,26 @@ func TestRecord_PlannedStopLeavesNoOnlyReplica(t *testing.T) {
 		}
 	})
 }
+
+// The lost node may have been the only one to see the client release a packet ID.
+func TestRecord_LossPutsEarlierStatesInDoubt(t *testing.T) {
+	withTables(t, func(t *testing.T, nodes []*fakeTable) {
+		h, lost := nodes[0], nodes[2]
+		current := h.Table.(protocol.StateChecker).StateIsCurrent
+		h.commit(t, h.SetState([]byte("1"), time.Time{}))
+		time.Sleep(5 * tableTick)
+		lost.CutOff()
+		n, _ := h.Node.View().Node(lost.Node.ID())
+		h.commit(t, h.Apply(meta.FenceNode{ID: n.ID, Process: n.Process}))
+		h.commit(t, h.x.RecordLoss(t.Context(), n.ID))
+		h.commit(t, h.Apply(meta.ForgetNode{ID: n.ID, Queues: true}))
+		time.Sleep(time.Minute)
+		if string(h.State()) != "1" || current() {
+			t.Errorf("the state %q counts as current", h.State())
+		}
+		h.commit(t, h.SetState([]byte("3"), time.Time{}))
+		if !current() {
+			t.Error("a later state is in doubt")
+		}
+	})
+}
