@@ -2,6 +2,7 @@ package broker
 
 import (
 	"slices"
+	"sync"
 	"testing"
 
 	"amqpd/amqp"
@@ -231,4 +232,34 @@ func TestPlacement_ReceiverPassesNothingOnToANewLeader(t *testing.T) {
 	if !received.misrouted {
 		t.Error("the message was passed on")
 	}
+}
+
+// The forwarder to the old leader releases the queue after the new leader has seen the hold, but before the queue is local.
+func TestPlacement_HoldEndsDuringThePromotion(t *testing.T) {
+	t.Parallel()
+	nodes := filledQueue(t, 0, nil)
+	b := nodes[1]
+	r := b.vhost("/").queue("q")
+	f := b.peers.forwarders.to(nodes[0].node.ID())
+	b.takeovers.mu.Lock() // stops the promotion after startLeader
+	proceed := sync.OnceFunc(b.takeovers.mu.Unlock)
+	defer proceed()
+	eventually(t, "the promotion has begun", func() bool {
+		_ = nodes[0].MoveLead(Actor{}, r.def.Load(), b.NodeName())
+		return b.mirrors.hasLed.Load()
+	})
+	f.mu.Lock()
+	held := r.forwarder.Load() == f
+	f.moving = false // as in a forwarder that the hold itself has created
+	f.releaseHold(r)
+	f.mu.Unlock()
+	if !held || r.forwarder.Load() != nil || r.here() != nil {
+		t.Fatal("no hold has ended during the promotion")
+	}
+	proceed()
+	leaderOf(t, nodes[1:2])
+	k := dial(t, b).guest()
+	k.confirms(1)
+	k.publish(1, "", "q", persistent, "m")
+	answers(t, k, 1)
 }
