@@ -29,7 +29,7 @@ func (t *batch) commit(inputs []txGroup) (lsn store.LSN, settled bool, refusal e
 	if err := t.check(inputs); err != nil || len(queues) == 0 {
 		return 0, err == nil, err
 	}
-	group := &commitGroup{store: t.b.store}
+	group := &commitGroup{store: t.b.store, defers: t.settlesMany(inputs)}
 	t.log, t.checked = group, true
 	for _, chain := range t.touched {
 		chain.q.publishLocked(t, chain.first)
@@ -41,6 +41,18 @@ func (t *batch) commit(inputs []txGroup) (lsn store.LSN, settled bool, refusal e
 	}
 	t.log, t.checked = t.b.store, false
 	return group.end(), settled, nil
+}
+
+// deferredOutputs is the most outputs per input whose records a commit keeps in memory. A wide fan-out would need gigabytes.
+const deferredOutputs = 4
+
+// settlesMany reports whether the inputs of a commit are too many to be settled under the store's lock.
+func (t *batch) settlesMany(inputs []txGroup) bool {
+	n := 0
+	for i := range inputs {
+		n += seqrange.Count(inputs[i].ranges)
+	}
+	return n > queue.StepEntries() && len(t.links) <= n*deferredOutputs
 }
 
 // settleInputs settles the local inputs of a commit. If more than a step of them become dead letters, it leaves those to
@@ -59,8 +71,21 @@ func (t *batch) settleInputs(inputs []txGroup) {
 		if g.later {
 			g.src.queue.rejecting++
 		} else {
-			g.src.queue.settleLocked(t, []queue.Held{g.held()}, g.how)
+			g.settleLocked(t)
 		}
+	}
+}
+
+// settleLocked settles the deliveries of a local queue. It removes many in pieces, because the lists of their effects would
+// take longer to grow than to perform. REQUIRES the queue's mu.
+func (g *txGroup) settleLocked(t *batch) {
+	held := []queue.Held{g.held()}
+	if g.how.Requeues() || !exceedsStep(held) {
+		g.src.queue.settleLocked(t, held, g.how)
+		return
+	}
+	for _, some := range splitHeld(held) {
+		g.src.queue.settleLocked(t, some, g.how)
 	}
 }
 
