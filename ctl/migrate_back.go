@@ -107,7 +107,7 @@ func unfit(from, to *listedQueue) error {
 }
 
 // nameStaying records the messages that cannot go back, besides those of countStaying.
-func (m *migration) nameStaying(ctx context.Context) error {
+func (m *migration) nameStaying(ctx context.Context, exported []archive.Source) error {
 	now, err := readInventory(ctx, m.source)
 	if err != nil {
 		return err
@@ -122,19 +122,7 @@ func (m *migration) nameStaying(ctx context.Context) error {
 			m.leave(key, fmt.Errorf("it is a stream, whose %d messages are not copied to RabbitMQ; let its consumers finish here", q.Ready))
 		}
 	}
-	body, err := m.source.open(ctx, "/api/backup/state")
-	if err != nil {
-		return err
-	}
-	defer body.Close()
-	r, err := archive.NewReader(body)
-	if err != nil {
-		return err
-	}
-	for _, what := range r.Manifest.Missing {
-		m.staying = append(m.staying, "the source cannot read "+what)
-	}
-	for _, s := range r.Manifest.Sources {
+	for _, s := range exported {
 		if !s.InTable() || s.Messages == 0 {
 			continue
 		}

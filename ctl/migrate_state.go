@@ -16,6 +16,9 @@ import (
 
 // This file deals with the kinds of state that neither a consumer nor a stream's reader gets.
 
+// stateRoute gives an archive of that state.
+const stateRoute = "/api/backup/state"
+
 // countStaying records the messages that no client can take from the source, and warns of what it cannot count.
 func (m *migration) countStaying(ctx context.Context) error {
 	source, err := takeCensus(ctx, m.source)
@@ -58,11 +61,8 @@ func (m *migration) warnOfUnread(holders ...*holdings.Holder) {
 }
 
 // copyState copies the kinds that are holdings.Exported. It comes after the messages, whose keys the source
-// remembers once they have left.
+// remembers once they have left. RabbitMQ cannot take them, so --to only names them.
 func (m *migration) copyState(ctx context.Context) error {
-	if m.back {
-		return m.nameStaying(ctx)
-	}
 	body, err := m.exportState(ctx)
 	if body == nil {
 		return err
@@ -74,6 +74,9 @@ func (m *migration) copyState(ctx context.Context) error {
 	}
 	for _, what := range r.Manifest.Missing {
 		m.staying = append(m.staying, "the source cannot read "+what)
+	}
+	if m.back {
+		return m.nameStaying(ctx, r.Manifest.Sources)
 	}
 	for _, s := range r.Manifest.Sources {
 		if s.InTable() {
@@ -110,6 +113,9 @@ func (m *migration) copyState(ctx context.Context) error {
 // exportState returns an archive with the source's exported kinds, or nil if it has none to give. It warns of
 // those that the source may have besides.
 func (m *migration) exportState(ctx context.Context) (body io.ReadCloser, err error) {
+	if m.back {
+		return m.source.open(ctx, stateRoute)
+	}
 	var overview struct {
 		Amqpd     string `json:"amqpd_version"`
 		Listeners []endpoint
@@ -118,7 +124,7 @@ func (m *migration) exportState(ctx context.Context) (body io.ReadCloser, err er
 		return nil, err
 	}
 	if overview.Amqpd != "" {
-		if body, err = m.source.open(ctx, "/api/backup/state"); !hasStatus(err, http.StatusNotFound) {
+		if body, err = m.source.open(ctx, stateRoute); !hasStatus(err, http.StatusNotFound) {
 			return body, err
 		}
 		// The whole backup of an earlier release has the keys and the retained messages.
