@@ -93,6 +93,23 @@ func TestNewMemberFollowsItsCluster(t *testing.T) {
 	joinAs(t, "distinguished_name", amqpd, rabbitConf(t, ""))
 }
 
+// A member that had no reason to follow when it joined, or got no answer then, must not refuse the others' clients for good.
+func TestMemberFollowsItsClusterAtALaterStart(t *testing.T) {
+	t.Parallel()
+	const user = "/api/users/CN=client"
+	c := amqpd.NewCluster(t, node.Loopback(2))
+	old := c.Add(t.TempDir(), "--cluster-expect", "1")
+	old.Restart()
+	old.Ask(http.MethodPut, user, `{"password_hash":"","tags":""}`)
+	added := c.Add(t.TempDir(), rabbitConf(t, ""), "--cluster-expect", "never")
+	added.Restart()
+	expectSetting(t, added, certificateName, "distinguished_name")
+	added.Ask(http.MethodDelete, user, "")
+	added.Stop()
+	added.Restart()
+	expectSetting(t, added, certificateName, "common_name")
+}
+
 func TestReleaseIsFollowedByNewMember(t *testing.T) {
 	t.Parallel()
 	joinAs(t, "common_name", mixed.Release(t, mixed.Last), rabbitConf(t, ""))
