@@ -73,7 +73,8 @@ Shovels and upstreams that connect to another broker would run on both, so they 
 with --links. Use it just before you stop the source.
 
 --to goes back to RabbitMQ in the same steps, and its dry run lists what RabbitMQ cannot take.
-Messages arrive at least once, with their routing key but not their exchange. Those of streams stay.
+Messages arrive at least once, with their routing key but not their exchange.
+Streams are copied with new offsets and times; --append allows that behind other messages.
 A user whose password was set in amqpd keeps the one that it has on RabbitMQ, or else gets none.
 
 ` + importDetails

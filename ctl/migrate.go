@@ -95,6 +95,8 @@ func (m *migration) checkFlags() (api string, err error) {
 		return "", m.misused("--to and --to-http move messages to RabbitMQ, and cannot be combined with --from, --from-http or --from-stream")
 	case hostOf(m.text(side), "amqp") == "" || hostOf(api, "http") == "":
 		return "", m.misused(fmt.Sprintf("--%s and --%[1]s-http name the RabbitMQ node, amqp://user:password@host:5672 and http://user:password@host:15672", side))
+	case !m.back && m.flag("append"):
+		return "", m.misused("--append needs --to")
 	case malformed != nil && streams != "" && streams != "none":
 		return "", m.misused("--from-stream is host:port, or none")
 	}
@@ -295,7 +297,10 @@ func (m *migration) moveQueues(ctx context.Context) error {
 		defer m.mu.Unlock()
 		m.duplicated[queueKey{q.Vhost, q.Name}] += n
 	}
-	m.copyStreams(ctx, bar)
+	err = m.copyStreams(ctx, bar)
+	if err != nil && ctx.Err() == nil {
+		return err
+	}
 	expiring := map[queueKey]int{} // milliseconds
 	for pass := 0; pass < 2 && ctx.Err() == nil; pass++ {
 		if pass == 1 { // before the last pass, which then gets any message that has become due since the first
@@ -425,8 +430,8 @@ func (m *migration) dryRun(ctx context.Context, definitions object, links []any)
 	m.to.merge(m.from, m.imported)
 	m.warnOfGeneration()
 	total := 0
-	for _, key := range m.streams() {
-		m.banner("stream '%s' in vhost '%s': up to %d messages, which the source keeps", key.name, key.vhost, m.from.queues[key].Ready)
+	for _, key := range m.streams(ctx) {
+		m.banner("%s: up to %d messages, which the source keeps", key.asStream(), m.from.queues[key].Ready)
 		total += m.from.queues[key].Ready
 	}
 	for _, j := range m.plan(ctx) {

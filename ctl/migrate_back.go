@@ -118,8 +118,6 @@ func (m *migration) nameStaying(ctx context.Context, exported []archive.Source) 
 			m.leave(key, errors.New("it is retired, and still has messages to dead-letter; run this command again when it is gone"))
 		case q.DeadLetters > 0:
 			m.staying = append(m.staying, fmt.Sprintf("%s: %d dead letters wait for their destination; make it take them", key, q.DeadLetters))
-		case q.Type == "stream" && q.Ready > 0:
-			m.leave(key, fmt.Errorf("it is a stream, whose %d messages are not copied to RabbitMQ; let its consumers finish here", q.Ready))
 		}
 	}
 	for _, s := range exported {

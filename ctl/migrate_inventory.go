@@ -22,6 +22,10 @@ type queueKey struct{ vhost, name string }
 
 func (k queueKey) String() string { return fmt.Sprintf("queue '%s' in vhost '%s'", k.name, k.vhost) }
 
+func (k queueKey) asStream() string {
+	return fmt.Sprintf("stream '%s' in vhost '%s'", k.name, k.vhost)
+}
+
 func (k queueKey) planned() importplan.Name { return importplan.Name{Vhost: k.vhost, Name: k.name} }
 
 func (k queueKey) compare(other queueKey) int {

@@ -101,7 +101,8 @@ func (m *migration) planQueue(key queueKey, state migrate.State) (*job, error) {
 			"that is on its last delivery; --ignore-delivery-limit accepts that risk, for one message at a time", *limit)
 	}
 	for _, key := range []string{"message-ttl", "expires"} {
-		if was, is := m.from.limit(from, key), m.to.limit(to, key); is != nil && (was == nil || *is < *was) {
+		is := m.to.limit(to, key)
+		if isLower(is, m.from.limit(from, key)) {
 			return nil, fmt.Errorf("the target would drop its messages sooner than the source: %s is %d ms there", key, *is)
 		}
 	}

@@ -53,10 +53,10 @@ func (t *streamTracking) read(ctx context.Context, n *node, key queueKey) error 
 }
 
 // streams returns the source's streams to copy, and records why it skips others.
-func (m *migration) streams() (keys []queueKey) {
+func (m *migration) streams(ctx context.Context) (keys []queueKey) {
 	for key, q := range m.from.queues {
 		switch {
-		case q.Type != "stream", m.back: // nameStaying names those that cannot go back
+		case q.Type != "stream":
 		case m.imported.StaysDeleted(key.planned()):
 			m.leave(key, errStaysDeleted)
 		default:
@@ -64,12 +64,16 @@ func (m *migration) streams() (keys []queueKey) {
 		}
 	}
 	slices.SortFunc(keys, queueKey.compare)
+	if m.back {
+		return m.checkStreamsBack(ctx, keys)
+	}
 	return keys
 }
 
 // streamAddress returns the source's listener for the stream protocol, or "" to use AMQP 0-9-1.
 func (m *migration) streamAddress(ctx context.Context) (string, error) {
-	if address := m.text("from-stream"); address == "none" {
+	address := m.text("from-stream")
+	if address == "none" || m.back {
 		return "", nil
 	} else if address != "" {
 		return address, nil
@@ -103,14 +107,24 @@ func (m *migration) streamAddress(ctx context.Context) (string, error) {
 
 // copyStreams copies all streams. It runs before the queues are moved, because their dead letters may
 // go to a stream on the target.
-func (m *migration) copyStreams(ctx context.Context, bar *migrate.Bar) {
-	keys := m.streams()
+func (m *migration) copyStreams(ctx context.Context, bar *migrate.Bar) (err error) {
+	m.to, err = readInventory(ctx, m.target)
+	if err != nil {
+		return err
+	}
+	keys := m.streams(ctx)
 	if len(keys) == 0 {
-		return
+		return nil
 	}
 	m.banner("Copying %s, which the source keeps ...", counted(int64(len(keys)), "stream"))
-	for _, key := range keys {
+	for i, key := range keys {
 		bar.Total += m.from.queues[key].Ready
+		if m.back && (i == 0 || key.vhost != keys[i-1].vhost) {
+			err = m.admit(ctx, key.vhost)
+			if err != nil {
+				return err
+			}
+		}
 	}
 	address, unreachable := m.streamAddress(ctx)
 	var notes sync.Map
@@ -122,7 +136,9 @@ func (m *migration) copyStreams(ctx context.Context, bar *migrate.Bar) {
 			defer func() { <-slots }()
 			c := &streamCopy{migration: m, key: key, bar: bar}
 			err := cmp.Or(ctx.Err(), unreachable, unreadable(m.from.queues[key]), m.targetAlarm(ctx))
-			if err == nil {
+			if err == nil && m.back {
+				err = m.copyStreamBack(ctx, key)
+			} else if err == nil {
 				err = c.run(ctx, address)
 			}
 			if err != nil {
@@ -135,9 +151,11 @@ func (m *migration) copyStreams(ctx context.Context, bar *migrate.Bar) {
 	for _, key := range keys {
 		list, _ := notes.Load(key)
 		for _, note := range list.([]string) {
-			m.streamNotes = append(m.streamNotes, fmt.Sprintf("stream '%s' in vhost '%s': %s", key.name, key.vhost, note))
+			m.streamNotes = append(m.streamNotes, key.asStream()+": "+note)
 		}
 	}
+	bar.Settle()
+	return nil
 }
 
 // streamCopy is one run on one stream.

@@ -31,5 +31,6 @@
 // a checkpoint there proves nothing: it only counts attempts and possible duplicates. A batch is acknowledged only by the run that
 // has seen its commit succeed.
 //
-// A stream is only read, so it needs none of this (stream.go). The caller stores its chunks on the target.
+// A stream is only read, so it needs none of this (stream.go). The caller stores its chunks on the target. On the way back its
+// messages are published with their offsets, and the end of the target's stream shows where to resume (stream_back.go).
 package migrate

@@ -41,6 +41,14 @@ func (b *Bar) Add(n int) {
 	}
 }
 
+// Settle lowers the total to what has been moved, because the rest of it has turned out to need no move.
+func (b *Bar) Settle() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.Total = b.done
+	b.tenth = 0
+}
+
 // draw draws the bar. The caller holds mu.
 func (b *Bar) draw() {
 	b.shown = time.Now()

@@ -110,6 +110,20 @@ var errStalled = fmt.Errorf("a node has not answered for %v", stepTimeout)
 // Move moves the messages of a queue, and returns nil when it is empty. It is safe to call again after
 // any failure. When ctx ends it finishes the current batch, so that nothing is requeued.
 func (m *Mover) Move(ctx context.Context, q Queue) error {
+	return m.withTarget(ctx, q, func(sockets context.Context, to *target, watchdog *time.Timer) error {
+		from, err := dial(sockets, "source", m.Source, q.Vhost)
+		if err != nil {
+			return err
+		}
+		defer from.close()
+		v := &move{Mover: m, queue: q, source: &source{link: from, queue: q}, target: to, watchdog: watchdog}
+		return v.run(ctx)
+	})
+}
+
+// withTarget connects to the target and calls work. The context sockets ends some time after ctx, after a lasting alarm
+// on the target, or when work does not reset the watchdog in time.
+func (m *Mover) withTarget(ctx context.Context, q Queue, work func(sockets context.Context, to *target, watchdog *time.Timer) error) error {
 	sockets, abort := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer abort(nil)
 	watchdog := time.AfterFunc(stepTimeout, func() { abort(errStalled) })
@@ -125,14 +139,8 @@ func (m *Mover) Move(ctx context.Context, q Queue) error {
 	defer to.close()
 	blocked := to.conn.NotifyBlocked(make(chan amqp.Blocking, 1))
 	watcher.Go(func() { watchAlarms(blocked, abort) })
-	from, err := dial(sockets, "source", m.Source, q.Vhost)
+	err = work(sockets, &target{link: to, queue: q, rabbitMQ: m.ToRabbitMQ}, watchdog)
 	if err != nil {
-		return err
-	}
-	defer from.close()
-
-	v := &move{Mover: m, queue: q, source: &source{link: from, queue: q}, target: &target{link: to, queue: q, rabbitMQ: m.ToRabbitMQ}, watchdog: watchdog}
-	if err := v.run(ctx); err != nil {
 		return cmp.Or(context.Cause(sockets), err)
 	}
 	return nil

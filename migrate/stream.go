@@ -96,5 +96,5 @@ func (m *Mover) subscribe(ctx context.Context, s Stream, offset int64) (feed, er
 	if s.Address != "" {
 		return subscribeChunks(ctx, m.Source, s, offset)
 	}
-	return consumeStream(ctx, m.Source, s, offset)
+	return consumeStream(ctx, "source", m.Source, s, offset, batchMessages)
 }

@@ -24,19 +24,21 @@ const (
 type consumerFeed struct {
 	*link
 	deliveries <-chan amqp.Delivery
+	prefetch   int
 	held       *amqp.Delivery // begins the next chunk
 }
 
-func consumeStream(ctx context.Context, url string, s Stream, offset int64) (feed, error) {
-	l, err := dial(ctx, "source", url, s.Vhost)
+func consumeStream(ctx context.Context, role, url string, s Stream, offset int64, prefetch int) (*consumerFeed, error) {
+	l, err := dial(ctx, role, url, s.Vhost)
 	if err != nil {
 		return nil, err
 	}
-	f, start := &consumerFeed{link: l}, amqp.Table{headerOffset: offset}
+	f, start := &consumerFeed{link: l, prefetch: prefetch}, amqp.Table{headerOffset: offset}
 	if offset == lastChunk {
 		start[headerOffset] = "last"
 	}
-	if err = l.Qos(batchMessages, 0, false); err == nil {
+	err = l.Qos(prefetch, 0, false)
+	if err == nil {
 		f.deliveries, err = l.Consume(s.Name, "amqpd migrate", false, false, false, false, start)
 	}
 	if err != nil {
@@ -47,16 +49,28 @@ func consumeStream(ctx context.Context, url string, s Stream, offset int64) (fee
 }
 
 func (f *consumerFeed) next(timeout time.Duration) (*stream.Chunk, error) {
-	c := &stream.Chunk{Time: time.Now().UnixMilli()}
+	first, batch, err := f.nextBatch(timeout, chunkBytes)
+	if len(batch) == 0 {
+		return nil, err
+	}
+	c := &stream.Chunk{First: first, Time: time.Now().UnixMilli()}
+	for _, d := range batch {
+		c.Entries = append(c.Entries, entryOf(d))
+	}
+	return c, nil
+}
+
+// nextBatch returns deliveries with consecutive offsets, or none if none arrives within the timeout. The batch ends
+// when its bodies reach maxBytes.
+func (f *consumerFeed) nextBatch(timeout time.Duration, maxBytes int) (first uint64, batch []*amqp.Delivery, err error) {
 	idle := time.NewTimer(timeout)
 	defer idle.Stop()
-	var tag uint64
-	for size := 0; size < chunkBytes && len(c.Entries) < batchMessages/2; {
+	for size := 0; size < maxBytes && 2*len(batch) < f.prefetch; {
 		if f.held == nil {
 			select {
 			case d, open := <-f.deliveries:
 				if !open {
-					return nil, f.explain(amqp.ErrClosed)
+					return 0, nil, f.explain(amqp.ErrClosed)
 				}
 				f.held = &d
 			case <-idle.C:
@@ -67,29 +81,31 @@ func (f *consumerFeed) next(timeout time.Duration) (*stream.Chunk, error) {
 		}
 		offset, valid := f.held.Headers[headerOffset].(int64)
 		if !valid {
-			return nil, f.explain(errors.New("a delivery has no offset"))
+			return 0, nil, f.explain(errors.New("a delivery has no offset"))
 		}
-		if len(c.Entries) == 0 {
-			c.First = uint64(offset)
-		} else if uint64(offset) != c.First+uint64(len(c.Entries)) {
+		if len(batch) == 0 {
+			first = uint64(offset)
+		} else if uint64(offset) != first+uint64(len(batch)) {
 			break
 		}
-		c.Entries, tag = append(c.Entries, entryOf(f.held)), f.held.DeliveryTag
-		size, f.held = size+len(c.Entries[len(c.Entries)-1].Data), nil
+		delete(f.held.Headers, headerOffset)
+		batch = append(batch, f.held)
+		size += len(f.held.Body)
+		f.held = nil
 		idle.Reset(pollInterval)
 	}
-	if len(c.Entries) == 0 {
-		return nil, nil
+	if len(batch) == 0 {
+		return 0, nil, nil
 	}
-	if err := f.Ack(tag, true); err != nil { // it removes nothing from a stream
-		return nil, f.explain(err)
+	err = f.Ack(batch[len(batch)-1].DeliveryTag, true) // it removes nothing from a stream
+	if err != nil {
+		return 0, nil, f.explain(err)
 	}
-	return c, nil
+	return first, batch, nil
 }
 
 // entryOf encodes a delivery as the target would encode its publish.
 func entryOf(d *amqp.Delivery) stream.Entry {
-	delete(d.Headers, headerOffset)
 	p := wire.PropertyList{
 		Headers: tableOf(d.Headers), ContentType: d.ContentType, ContentEncoding: d.ContentEncoding, DeliveryMode: d.DeliveryMode,
 		Priority: d.Priority, CorrelationID: d.CorrelationId, ReplyTo: d.ReplyTo, Expiration: d.Expiration,

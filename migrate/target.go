@@ -68,17 +68,32 @@ func (l *link) peek(name string) (amqp.Table, error) {
 
 // commit publishes messages and a checkpoint in one transaction.
 func (t *target) commit(messages []*amqp.Delivery, c checkpoint) error {
-	var err error
-	for i := 0; i < len(messages) && err == nil; i++ {
-		exchange, key, content := t.route(messages[i])
-		err = t.Publish(exchange, key, true, false, content)
+	err := t.publish(messages)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		err = t.Publish("", t.queue.Checkpoint(), true, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Headers: c.headers()})
+	err = t.Publish("", t.queue.Checkpoint(), true, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Headers: c.headers()})
+	if err != nil {
+		return t.explain(err)
 	}
-	if err == nil {
-		err = t.TxCommit()
+	return t.endTransaction()
+}
+
+// publish adds messages to the transaction.
+func (t *target) publish(messages []*amqp.Delivery) error {
+	for _, d := range messages {
+		exchange, key, content := t.route(d)
+		err := t.Publish(exchange, key, true, false, content)
+		if err != nil {
+			return t.explain(err)
+		}
 	}
+	return nil
+}
+
+// endTransaction commits what has been published.
+func (t *target) endTransaction() error {
+	err := t.TxCommit()
 	if err != nil {
 		return t.explain(err)
 	}

@@ -48,6 +48,14 @@ func (w wayBack) holds(here, there []string) {
 	}
 }
 
+// awaitCleanUp fails if the command's temporary objects stay on either broker.
+func (w wayBack) awaitCleanUp() {
+	w.t.Helper()
+	must.Eventually(w.t, "the command has left something behind", func() bool {
+		return len(w.here.leftovers())+len(w.there.leftovers()) == 0 && !strings.Contains(fmt.Sprint(w.there.definitions()), "amqpd.migrate")
+	})
+}
+
 func (s side) publish(exchange, key string, p amqp.Publishing) {
 	s.t.Helper()
 	ch, done := s.connect()
@@ -129,9 +137,7 @@ var backCases = map[string]func(t *testing.T, w wayBack){
 		if !reflect.DeepEqual(got, sent) || d.RoutingKey != "key" || w.there.length("other") > 0 {
 			t.Errorf("got %+v with the key %q, and %d in the other queue; want %+v", got, d.RoutingKey, w.there.length("other"), sent)
 		}
-		must.Eventually(t, "the command has left something behind", func() bool {
-			return len(w.here.leftovers())+len(w.there.leftovers()) == 0 && !strings.Contains(fmt.Sprint(w.there.definitions()), "amqpd.migrate")
-		})
+		w.awaitCleanUp()
 	},
 	"a batch that is on both brokers arrives twice, with a warning": func(_ *testing.T, w wayBack) {
 		w.here.fill("q", false, nil, numbered(10))
@@ -207,12 +213,14 @@ var backCases = map[string]func(t *testing.T, w wayBack){
 		w.here.publish("", "q", amqp.Publishing{Headers: amqp.Table{"x-delay": 3_600_000}})
 		w.here.fill("s", false, amqp.Table{"x-queue-type": "stream"}, numbered(5))
 		w.node.Retain(w.here.vhost, map[string]string{"a/b": "retained"})
+		w.here.ask("PUT", "stream/{}/s/offsets/g", object{"offset": 3}, nil)
 		listed := []string{
+			"the stored offset 2 of 'g' is not copied",
 			"RabbitMQ ignores the argument x-delayed-delivery", "the argument x-delivery-limit is left out",
-			"delayed messages cannot be moved, and it has 1", "it is a stream, whose 5 messages", "1 cannot go to RabbitMQ",
+			"delayed messages cannot be moved, and it has 1", "streams get new offsets", "1 cannot go to RabbitMQ",
 		}
 		here, there := w.here.definitions(), w.there.definitions()
-		w.expect(exitLeft, []string{"--dry-run"}, append(listed, "3 messages would be moved")...)
+		w.expect(exitLeft, []string{"--dry-run"}, append(listed, "8 messages would be moved")...)
 		if !reflect.DeepEqual(here, w.here.definitions()) || !reflect.DeepEqual(there, w.there.definitions()) {
 			t.Error("the dry run has changed definitions")
 		}

@@ -20,7 +20,11 @@ import (
 // tripQueues has the arguments of the queues of a round trip.
 var tripQueues = map[string]amqp.Table{
 	"all": nil, "pinned": nil, "tie-1": nil, "tie-2": nil, "tie-3": nil, "plain": nil, "all-quorum": quorumType,
+	tripStream: streamType,
 }
+
+// tripStream is the stream among them, which keeps its messages on every broker.
+const tripStream = "stream"
 
 // trip is a virtual host on its way through several brokers.
 type trip struct {
@@ -37,6 +41,7 @@ func setPolicies(s side, nodeNames []string) {
 		s.ask("PUT", "policies/{}/"+name, object{"pattern": pattern, "apply-to": "queues", "priority": priority, "definition": definition}, nil)
 	}
 	set("rest", ".*", 0, object{"max-length": 1_000_000})
+	set("retention", "^"+tripStream, 1, object{"max-age": "7D"})
 	set("all", "^all", 1, object{"ha-mode": "all", "ha-sync-mode": "automatic"})
 	set("pinned", "^pinned", 1, object{"ha-mode": "nodes", "ha-params": nodeNames[:min(2, len(nodeNames))]})
 	for i, pair := range [][2]string{{"ha", "ttl"}, {"mirror", "limits"}, {"a", "b"}} {
@@ -101,13 +106,34 @@ func (r *trip) move(p *pair, from, to side) {
 		r.t.Fatalf("exit code %d", code)
 	}
 	for name := range tripQueues {
-		if from.length(name) > 0 {
+		if name != tripStream && from.length(name) > 0 {
 			r.t.Errorf("%s still has messages on the source", name)
 		}
 	}
 	must.Await(r.t, func() (bool, any) {
 		return maps.Equal(to.policiesOf(), r.policies), fmt.Sprint(to.policiesOf(), " instead of ", r.policies)
 	})
+}
+
+// read returns the bodies in a queue. Those of the stream must first appear in the order in which they were published.
+func (r *trip) read(s side, name string) []string {
+	if name != tripStream {
+		return s.drain(name)
+	}
+	bodies := s.wholeStream(name)
+	seen := map[string]bool{}
+	for _, body := range bodies {
+		want := fmt.Sprint("before/", len(seen))
+		if len(seen) >= r.each {
+			want = fmt.Sprint("between/", len(seen)-r.each)
+		}
+		if !seen[body] && body != want {
+			r.t.Fatalf("the stream has %s instead of %s", body, want)
+		}
+		seen[body] = true
+	}
+	r.t.Logf("the stream has %d messages, and %d duplicates", len(seen), len(bodies)-len(seen))
+	return bodies
 }
 
 // mirrors returns the number of mirrors of each classic queue that has any.
@@ -126,7 +152,7 @@ func (s side) mirrors() map[string]int {
 	return counts
 }
 
-// Mirrored queues move to amqpd and back, and the command is killed on both ways. No confirmed message is lost, and
+// Mirrored queues and a stream move to amqpd and back, and the command is killed on both ways. No confirmed message is lost, and
 // each queue keeps its policy.
 func TestRoundTrip(t *testing.T) {
 	origin := nodes{from: os.Getenv("MIGRATE_FROM"), api: os.Getenv("MIGRATE_FROM_HTTP")}
@@ -144,7 +170,7 @@ func TestRoundTrip(t *testing.T) {
 	p := origin.pair(t)
 	r := &trip{
 		t: t, book: ledger.New(t.Errorf, 0), kills: int(node.Setting(t, "MIGRATE_KILLS", 2)),
-		each: int(node.Setting(t, "MIGRATE_MESSAGES", 4200)) / len(tripQueues),
+		each: int(node.Setting(t, "MIGRATE_MESSAGES", 4800)) / len(tripQueues),
 	}
 	setPolicies(p.source, nodeNames)
 	r.publish(p.source, "before")
@@ -169,7 +195,7 @@ func TestRoundTrip(t *testing.T) {
 	r.move(p, p.target, p.source)
 	must.Await(t, func() (bool, any) { return elsewhere || maps.Equal(p.source.mirrors(), mirrors), p.source.mirrors() })
 	for name := range tripQueues {
-		for _, body := range p.source.drain(name) {
+		for _, body := range r.read(p.source, name) {
 			r.book.Settled(ledger.Parse(name, body))
 		}
 	}

@@ -36,7 +36,7 @@ func (s side) readStream(name string, n int, arguments amqp.Table) (list []amqp.
 // TestStreams copies a stream over both protocols, in several runs. A RabbitMQ in MIGRATE_FROM needs
 // the plugin rabbitmq_stream.
 func TestStreams(t *testing.T) {
-	streamType, first := amqp.Table{"x-queue-type": "stream"}, amqp.Table{"x-stream-offset": "first"}
+	first := amqp.Table{"x-stream-offset": "first"}
 	n := startNodes(t)
 	for protocol, flags := range map[string][]string{"stream": nil, "amqp": {"--from-stream", "none"}} {
 		t.Run(protocol, func(t *testing.T) {

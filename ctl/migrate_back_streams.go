@@ -1,0 +1,127 @@
+package ctl
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+
+	"amqpd/migrate"
+	"amqpd/policy"
+)
+
+// This file has what differs for the streams of migrate --to.
+
+// checkStreamsBack returns the streams that RabbitMQ can keep. It records why it skips others, and names what is not copied.
+func (m *migration) checkStreamsBack(ctx context.Context, all []queueKey) (keys []queueKey) {
+	for _, key := range all {
+		err := m.unfitForStream(key)
+		if err == nil {
+			err = m.nameTracking(ctx, key)
+		}
+		if err != nil {
+			m.leave(key, err)
+			continue
+		}
+		keys = append(keys, key)
+	}
+	if len(keys) > 0 {
+		m.cannotTake("the messages of streams get new offsets, and the time of the copy, which restarts max-age; " +
+			"the header x-amqpd-offset has the old offset")
+		m.cannotTake("streams are copied over AMQP 0-9-1, without the original bytes and filter values of the stream protocol and AMQP 1.0; " +
+			"RabbitMQ's streams drop most headers that are arrays or tables")
+	}
+	return keys
+}
+
+// unfitForStream returns why the target would not keep the messages of a stream.
+func (m *migration) unfitForStream(key queueKey) error {
+	from, to := m.from.queues[key], m.to.queues[key]
+	switch {
+	case to == nil:
+		return errors.New("the target has no such stream")
+	case to.Type != "stream":
+		return errors.New("it is not a stream on the target; delete it there, and pass --overwrite")
+	case isLower(m.to.limit(to, "max-length-bytes"), m.from.limit(from, "max-length-bytes")):
+		return errors.New("the target would drop its messages sooner than the source: max-length-bytes is lower there")
+	case isLower(m.to.maxAge(to), m.from.maxAge(from)):
+		return errors.New("the target would drop its messages sooner than the source: max-age is lower there")
+	}
+	return nil
+}
+
+// isLower compares two limits, of which nil is none.
+func isLower(limit, other *int) bool { return limit != nil && (other == nil || *limit < *other) }
+
+// maxAge returns a stream's lowest max-age in seconds, or nil if it has none.
+func (v *inventory) maxAge(q *listedQueue) (lowest *int) {
+	for _, value := range v.values(q, "max-age") {
+		ms, valid := policy.ParseAge(text(value))
+		age := new(int(ms / 1000))
+		if valid && isLower(age, lowest) {
+			lowest = age
+		}
+	}
+	return lowest
+}
+
+// nameTracking warns of a stream's stored offsets and producer sequences, which AMQP 0-9-1 cannot set.
+func (m *migration) nameTracking(ctx context.Context, key queueKey) error {
+	var tracking streamTracking
+	err := tracking.read(ctx, m.source, key)
+	if err != nil {
+		return fmt.Errorf("the source: %w", err)
+	}
+	for _, name := range slices.Sorted(maps.Keys(tracking.Offsets)) {
+		m.cannotTake("%s: the stored offset %d of '%s' is not copied", key.asStream(), tracking.Offsets[name], name)
+	}
+	delete(tracking.Writers, copiedFrom)
+	delete(tracking.Writers, copiedTo)
+	if len(tracking.Writers) > 0 {
+		m.cannotTake("%s: the sequences of %s are not copied, so the target does not recognise what they send again",
+			key.asStream(), counted(int64(len(tracking.Writers)), "producer"))
+	}
+	return nil
+}
+
+// copyStreamBack copies one stream to RabbitMQ.
+func (m *migration) copyStreamBack(ctx context.Context, key queueKey) error {
+	var tracking streamTracking
+	err := tracking.read(ctx, m.source, key)
+	if err != nil {
+		return fmt.Errorf("the source: %w", err)
+	}
+	if tracking.NextOffset == 0 {
+		return nil
+	}
+	var state struct { // read after the next offset, so that no message before that is newer
+		LastTime int64 `json:"last_timestamp"`
+	}
+	err = m.source.do(ctx, http.MethodGet, path("queues", key.vhost, key.name)+"?columns=last_timestamp", nil, &state)
+	if err != nil {
+		return fmt.Errorf("the source: %w", err)
+	}
+	return m.mover.CopyStream(ctx, migrate.OwnStream{
+		Vhost: key.vhost, Name: key.name, End: tracking.NextOffset, LastTime: state.LastTime, Append: m.flag("append"),
+		OriginEnd: tracking.Writers[copiedFrom], ImportedEnd: tracking.Writers[copiedTo],
+		Find: func(ctx context.Context, offset uint64) (*migrate.Position, error) {
+			return m.findInStream(ctx, key, offset)
+		},
+	})
+}
+
+// findInStream implements migrate.OwnStream.Find.
+func (m *migration) findInStream(ctx context.Context, key queueKey, offset uint64) (*migrate.Position, error) {
+	var page struct{ Messages []migrate.Position }
+	route := fmt.Sprint(path("stream", key.vhost, key.name, "messages"), "?limit=1&truncate=1&offset=", offset)
+	err := m.source.do(ctx, http.MethodGet, route, nil, &page)
+	if err != nil {
+		return nil, fmt.Errorf("the source: %w", err)
+	}
+	if len(page.Messages) == 0 {
+		return nil, nil
+	}
+	return &page.Messages[0], nil
+}
