@@ -31,7 +31,7 @@ func (m *migration) checkStreamsBack(ctx context.Context, all []queueKey) (keys 
 		m.cannotTake("the messages of streams get new offsets, and the time of the copy, which restarts max-age; " +
 			"the header x-amqpd-offset has the old offset")
 		m.cannotTake("streams are copied over AMQP 0-9-1, without the original bytes and filter values of the stream protocol and AMQP 1.0; " +
-			"RabbitMQ's streams drop most headers that are arrays or tables")
+			"RabbitMQ's streams drop most headers that are arrays or tables, and get decimals as strings")
 	}
 	return keys
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/big"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -15,6 +16,8 @@ import (
 const (
 	// headerExchange holds the exchange that a message was published to, because RabbitMQ delivers it with another.
 	headerExchange = "x-amqpd-exchange"
+	// headerType holds a type with which a stream of RabbitMQ would not take the message.
+	headerType = "x-amqpd-type"
 	// countTimeout is how long a queue's length may lag behind a commit.
 	countTimeout = 2 * time.Second
 	// annotationBytes is a generous allowance for what RabbitMQ stores with a message besides its properties.
@@ -48,6 +51,35 @@ func (t *target) route(d *amqp.Delivery) (exchange, key string, p amqp.Publishin
 	headers := amqp.Table{headerExchange: d.Exchange} // the header of an earlier move wins
 	maps.Copy(headers, d.Headers)
 	return t.queue.Checkpoint(), d.RoutingKey, publishing(d, headers)
+}
+
+// makeStorable changes what makes RabbitMQ close the connection when it converts a message for a stream.
+func makeStorable(d *amqp.Delivery) {
+	withoutDecimals(d.Headers)
+	// RabbitMQ 4 parses a body of this type, which must begin with a data, sequence or value section.
+	head := string(d.Body[:min(3, len(d.Body))])
+	if d.Type == "amqp-1.0" && head != "\x00\x53\x75" && head != "\x00\x53\x76" && head != "\x00\x53\x77" {
+		d.Headers[headerType] = d.Type
+		d.Type = ""
+	}
+}
+
+// withoutDecimals returns a header's value with its decimals as strings. It changes tables and arrays in place.
+func withoutDecimals(value any) any {
+	switch v := value.(type) {
+	case amqp.Decimal:
+		divisor := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(v.Scale)), nil)
+		return new(big.Rat).SetFrac(big.NewInt(int64(v.Value)), divisor).FloatString(int(v.Scale))
+	case amqp.Table:
+		for key := range v {
+			v[key] = withoutDecimals(v[key])
+		}
+	case []any:
+		for i := range v {
+			v[i] = withoutDecimals(v[i])
+		}
+	}
+	return value
 }
 
 // weight returns at least the bytes that a delivery counts towards the target's max-length-bytes.

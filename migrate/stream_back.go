@@ -149,6 +149,7 @@ func (c *streamReturn) copyFrom(ctx context.Context, from uint64) error {
 // publish commits messages that have consecutive offsets on the source.
 func (c *streamReturn) publish(first uint64, batch []*amqp.Delivery) error {
 	for i, d := range batch {
+		makeStorable(d)
 		d.Headers[headerSourceOffset] = int64(first) + int64(i)
 		delete(d.Headers, headerBatch) // of an earlier round trip
 	}

@@ -72,6 +72,20 @@ var backStreamCases = map[string]func(t *testing.T, w wayBack){
 		}
 		w.awaitCleanUp()
 	},
+	"values that RabbitMQ cannot store do not stop the copy": func(t *testing.T, w wayBack) {
+		price := amqp.Decimal{Scale: 2, Value: -150}
+		w.here.fill("s", false, streamType, nil)
+		w.here.publish("", "s", amqp.Publishing{Headers: amqp.Table{
+			"price": price, "x-prices": []any{price}, "int8": int8(-1), "uint8": uint8(1), "int16": int16(-1), "uint16": uint16(1),
+			"uint32": uint32(1), "float": float32(1.5), "time": time.Unix(1_700_000_000, 0), "invalid": "\xff",
+		}})
+		w.here.publish("", "s", amqp.Publishing{Type: "amqp-1.0", Body: []byte("raw")})
+		w.expect(0, nil)
+		d := w.there.readStream("s", 2, amqp.Table{"x-stream-offset": "first"})
+		if d[0].Headers["price"] != "-1.50" || d[1].Headers["x-amqpd-type"] != "amqp-1.0" || string(d[1].Body) != "raw" {
+			t.Errorf("got %+v", d)
+		}
+	},
 	"a killed copy resumes, and a later one takes what is new": func(t *testing.T, w wayBack) {
 		w.here.fill("s", false, streamType, numbered(1200))
 		w.inject(fault{Method: txCommit, Skip: 2, Do: "kill"})
