@@ -77,8 +77,7 @@ func (m *migration) nameTracking(ctx context.Context, key queueKey) error {
 	for _, name := range slices.Sorted(maps.Keys(tracking.Offsets)) {
 		m.cannotTake("%s: the stored offset %d of '%s' is not copied", key.asStream(), tracking.Offsets[name], name)
 	}
-	delete(tracking.Writers, copiedFrom)
-	delete(tracking.Writers, copiedTo)
+	maps.DeleteFunc(tracking.Writers, func(name string, _ uint64) bool { return isProgress(name) })
 	if len(tracking.Writers) > 0 {
 		m.cannotTake("%s: the sequences of %s are not copied, so the target does not recognise what they send again",
 			key.asStream(), counted(int64(len(tracking.Writers)), "producer"))

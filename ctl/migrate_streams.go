@@ -23,11 +23,22 @@ import (
 const (
 	copiedFrom = "amqpd.migrate.source"
 	copiedTo   = "amqpd.migrate.target"
+	// copiedTime is a third: the source's time of the last copied message, or 0 if that is unknown. It tells the
+	// source's stream from a later one of the same name.
+	copiedTime = "amqpd.migrate.time"
 	// copyBlock is the size, in bytes, at which the chunks are sent.
 	copyBlock = 1 << 20
 )
 
 var errOtherMessages = errors.New("the stream on the target has received other messages, so those of the source would be out of order")
+
+var errReplaced = errors.New("the source does not deliver the messages that it had or counts; if its stream was declared again, " +
+	"delete the one on the target and pass --overwrite")
+
+// isProgress reports whether a producer sequence is one of migrate's own.
+func isProgress(name string) bool {
+	return name == copiedFrom || name == copiedTo || name == copiedTime
+}
 
 // streamTracking is the answer of /api/stream/VHOST/QUEUE/tracking. RabbitMQ gives no next offset.
 type streamTracking struct {
@@ -168,12 +179,14 @@ type streamCopy struct {
 	source, target streamTracking
 	from, to       uint64 // the next offset to copy, on the source and on the target
 	resumed        bool
+	timed          bool // the chunks have the source's times
 
 	// The stored offsets of the source are translated by counting the messages behind them.
 	names    []string          // those that the run has not passed yet, by offset
 	before   map[string]uint64 // for the others, the messages of this run up to the offset
 	read     uint64            // messages of this run, including those that an earlier one has copied
 	earliest uint64            // offset of the first of them
+	reached  uint64            // offset after the last of them
 
 	block    []byte
 	messages int // in block
@@ -190,7 +203,8 @@ func (c *streamCopy) run(ctx context.Context, address string) error {
 	c.from, c.resumed = c.target.Writers[copiedFrom]
 	c.to, c.before = c.target.Writers[copiedTo], map[string]uint64{}
 	c.names = slices.SortedFunc(maps.Keys(c.source.Offsets), func(a, b string) int { return cmp.Compare(c.source.Offsets[a], c.source.Offsets[b]) })
-	start := c.from
+	c.timed = address != ""
+	start := max(c.from, 1) - 1 // the last copied message shows whether this is still the same stream
 	if len(c.names) > 0 {
 		start = min(start, uint64(max(c.source.Offsets[c.names[0]], 0)))
 	}
@@ -198,6 +212,9 @@ func (c *streamCopy) run(ctx context.Context, address string) error {
 	err := c.mover.ReadStream(ctx, s, start, func(chunk *stream.Chunk) error { return c.add(ctx, chunk) })
 	if err != nil && !errors.Is(err, migrate.ErrGrowing) {
 		return err
+	}
+	if c.read == 0 && c.migration.from.queues[c.key].Ready > 0 || c.read > 0 && c.reached < c.from {
+		return errReplaced
 	}
 	c.addTracking()
 	if c.from != c.to && c.read > 0 {
@@ -210,6 +227,15 @@ func (c *streamCopy) run(ctx context.Context, address string) error {
 // add copies the entries of a chunk that the target does not have yet.
 func (c *streamCopy) add(ctx context.Context, chunk *stream.Chunk) error {
 	next := migrate.NextOffset(chunk)
+	var stored uint64
+	if c.timed {
+		stored = uint64(chunk.Time)
+	}
+	last := c.target.Writers[copiedTime]
+	if chunk.First < c.from && c.from <= next && last > 0 && stored > last {
+		return errReplaced
+	}
+	c.reached = next
 	if c.read == 0 {
 		c.earliest = chunk.First
 	}
@@ -231,7 +257,7 @@ func (c *streamCopy) add(ctx context.Context, chunk *stream.Chunk) error {
 	}
 	messages := next - chunk.First
 	chunk.First, c.from, c.to = c.to, next, c.to+messages
-	chunk.Sequences = map[string]uint64{copiedFrom: c.from, copiedTo: c.to}
+	chunk.Sequences = map[string]uint64{copiedFrom: c.from, copiedTo: c.to, copiedTime: stored}
 	c.block = archive.Item{Kind: archive.Chunk, Value: messages, Data: chunk.Record()}.Append(c.block)
 	if c.messages += int(messages); len(c.block) < copyBlock {
 		return nil
@@ -242,7 +268,8 @@ func (c *streamCopy) add(ctx context.Context, chunk *stream.Chunk) error {
 // addTracking adds the source's sequences and stored offsets, where they are ahead of the target's.
 func (c *streamCopy) addTracking() {
 	for name, sequence := range c.source.Writers {
-		if have, known := c.target.Writers[name]; name != copiedFrom && name != copiedTo && (!known || sequence > have) {
+		have, known := c.target.Writers[name]
+		if !isProgress(name) && (!known || sequence > have) {
 			c.block = archive.Item{Kind: archive.Sequence, Value: sequence, Data: []byte(name)}.Append(c.block)
 		}
 	}

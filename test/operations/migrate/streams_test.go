@@ -93,3 +93,26 @@ func TestStreams(t *testing.T) {
 		})
 	}
 }
+
+// The progress of a copy does not apply to a later stream of the same name, whether that is shorter or longer.
+func TestStreams_DeclaredAgain(t *testing.T) {
+	p := startNodes(t).pair(t)
+	p.source.fill("s", false, streamType, numbered(4))
+	p.expect(0, nil)
+	p.source.fill("s", false, streamType, numbered(1))
+	p.expect(0, []string{"--from-stream", "none"}, "Moved 1 messages") // without the time, which must not look like a new stream
+	p.source.fill("s", false, streamType, numbered(1))
+	p.expect(0, nil, "Moved 1 messages")
+	p.source.ask("DELETE", "queues/{}/s", nil, nil)
+	for range 2 {
+		p.source.fill("s", false, streamType, numbered(4))
+		must.Eventually(t, "the source does not count its messages", func() bool {
+			var q struct{ Messages int }
+			p.source.ask("GET", "queues/{}/s", nil, &q)
+			return q.Messages > 0
+		})
+		p.expect(exitLeft, nil, "was declared again")
+	}
+	p.target.ask("DELETE", "queues/{}/s", nil, nil)
+	p.expect(0, []string{"--overwrite"}, "Moved 8 messages")
+}
