@@ -13,6 +13,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -60,6 +61,7 @@ type chunkFeed struct {
 	socket  net.Conn
 	in      *bufio.Reader
 	unwatch func() bool
+	stream  string // its name
 	decoder amqp10.Decoder
 }
 
@@ -82,7 +84,7 @@ func subscribeChunks(ctx context.Context, url string, s Stream, offset int64) (f
 	if err != nil {
 		return nil, fmt.Errorf("the source's stream protocol: %w; give its address with --from-stream", err)
 	}
-	f := &chunkFeed{socket: socket, in: bufio.NewReaderSize(socket, 64<<10)}
+	f := &chunkFeed{socket: socket, stream: s.Name, in: bufio.NewReaderSize(socket, 64<<10)}
 	f.unwatch = context.AfterFunc(ctx, func() { _ = socket.Close() })
 
 	login := "\x00" + uri.Username + "\x00" + uri.Password
@@ -208,6 +210,7 @@ func (f *chunkFeed) parse(b []byte) (*stream.Chunk, error) {
 	}
 	for i := range c.Entries {
 		f.findFilterValue(&c.Entries[i])
+		f.restoreProperties(&c.Entries[i])
 		c.AnyFilter = c.AnyFilter || b[44] > 0 && !c.Entries[i].Filtered
 	}
 	return c, nil
@@ -226,6 +229,47 @@ func (f *chunkFeed) findFilterValue(e *stream.Entry) {
 		value, is := v.Str()
 		e.Filter, e.Filtered = bytes.Clone(value), is
 	}
+}
+
+// restoreProperties gives consumers of AMQP 0-9-1 the properties that RabbitMQ 3.10 stores under names of its own, and
+// that they would otherwise get as headers. The entry's bytes stay the same.
+func (f *chunkFeed) restoreProperties(e *stream.Entry) {
+	if e.Messages != 1 || !bytes.Contains(e.Data, []byte("x-basic-")) {
+		return
+	}
+	for encoded := range f.decoder.Messages(e.Data) {
+		envelope, header, body := f.decoder.Convert(encoded, f.stream)
+		h, _ := wire.ParseHeader(header) // Convert returns a valid one
+		parsed, _ := wire.ParseProperties(h.Flags, h.Props)
+		p, _ := parsed.List()
+		before := len(p.Headers)
+		p.Headers = slices.DeleteFunc(p.Headers, func(field wire.Field) bool { return setProperty(&p, field) })
+		if len(p.Headers) < before && p.Check() == nil && bytes.HasSuffix(e.Data, body) {
+			e.Envelope = bytes.Clone(envelope)
+			e.Header = wire.AppendHeaderPayload(nil, uint64(len(body)), &p)
+		}
+	}
+}
+
+// setProperty sets the property that a header stands for, and reports whether it stands for one.
+func setProperty(p *wire.PropertyList, field wire.Field) bool {
+	text, isText := field.Value.Str()
+	number, isNumber := field.Value.Int()
+	switch {
+	case field.Key == "x-basic-delivery-mode" && isNumber:
+		p.DeliveryMode = byte(number)
+	case field.Key == "x-basic-priority" && isNumber:
+		p.Priority = byte(number)
+	case field.Key == "x-basic-expiration" && isText:
+		p.Expiration = text
+	case field.Key == "x-basic-type" && isText:
+		p.Type = text
+	case field.Key == "x-basic-app-id" && isText:
+		p.AppID = text
+	default:
+		return false
+	}
+	return true
 }
 
 func (f *chunkFeed) close() {

@@ -49,6 +49,7 @@ func TestStreams(t *testing.T) {
 			confirm, err := ch.PublishWithDeferredConfirm("amq.fanout", "key", false, false, amqp.Publishing{
 				Headers:   amqp.Table{"x-stream-filter-value": "red", "n": int32(7), "x-list": []any{"a", true}},
 				MessageId: "id", ContentType: "text/plain", Timestamp: time.Unix(1_700_000_000, 0), DeliveryMode: 2, Body: []byte("rich"),
+				Type: "kind", AppId: "app", Expiration: "60000", Priority: 3,
 			})
 			must.OK(t, err)
 			if !confirm.Wait() {
