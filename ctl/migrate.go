@@ -310,7 +310,7 @@ func (m *migration) moveQueues(ctx context.Context) error {
 		}
 		jobs, err := m.prepare(ctx)
 		if err != nil && ctx.Err() == nil {
-			return err
+			return fail(exitUnavailable, "%d messages were moved, but not all:\n%sthe target: %s\nRun the command again to resume.", bar.End(), m.reasons(), err)
 		}
 		for _, j := range jobs {
 			bar.Total += j.ready

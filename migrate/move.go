@@ -104,7 +104,8 @@ func (v *move) resume(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	headers, err := v.target.open()
+	countsAttempts := v.queue.DeliveryLimit && !v.Persist
+	headers, err := v.target.open(v.ToRabbitMQ && !countsAttempts)
 	if err != nil {
 		return err
 	}
@@ -287,7 +288,7 @@ func (v *move) stop(reason error) error {
 func (v *move) finish() error {
 	if v.ToRabbitMQ {
 		err := v.target.ExchangeDelete(v.queue.Checkpoint(), false, false)
-		if err != nil {
+		if err != nil || v.target.stranded {
 			return v.target.explain(err)
 		}
 	}

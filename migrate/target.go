@@ -22,10 +22,13 @@ type target struct {
 	queue    Queue
 	rabbitMQ bool // see Mover.ToRabbitMQ
 	returned chan amqp.Return
+	// stranded is true if the checkpoint's queue is on a node that is down, and the move goes on without it.
+	stranded bool
 }
 
 // open declares the queue that holds the checkpoint, and returns the headers of the message in it, if any.
-func (t *target) open() (amqp.Table, error) {
+// If the checkpoint is optional, its node may be down.
+func (t *target) open(optional bool) (amqp.Table, error) {
 	name := t.queue.Checkpoint()
 	exists, err := t.exists(name)
 	if err != nil {
@@ -34,7 +37,12 @@ func (t *target) open() (amqp.Table, error) {
 	if !exists {
 		arguments := amqp.Table{"x-max-length": 1} // each checkpoint replaces the previous one
 		maps.Copy(arguments, classic)
-		if _, err := t.QueueDeclare(name, true, false, false, false, arguments); err != nil {
+		_, err = t.QueueDeclare(name, true, false, false, false, arguments)
+		t.stranded = optional && hasCode(err, amqp.NotFound)
+		if t.stranded {
+			err = t.reopen()
+		}
+		if err != nil {
 			return nil, t.explain(err)
 		}
 	}
@@ -43,6 +51,9 @@ func (t *target) open() (amqp.Table, error) {
 		if err != nil {
 			return nil, err
 		}
+	}
+	if t.stranded {
+		return nil, t.explain(t.begin())
 	}
 	headers, err := t.peek(name)
 	if err != nil {
@@ -71,6 +82,9 @@ func (t *target) commit(messages []*amqp.Delivery, c checkpoint) error {
 	err := t.publish(messages)
 	if err != nil {
 		return err
+	}
+	if t.stranded {
+		return t.endTransaction()
 	}
 	err = t.Publish("", t.queue.Checkpoint(), true, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Headers: c.headers()})
 	if err != nil {

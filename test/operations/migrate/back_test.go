@@ -324,6 +324,21 @@ func TestWayBack_DroppedMessagesStay(t *testing.T) {
 	w.holds(numbered(2), numbered(1))
 }
 
+// The checkpoint's queue has no replica, and must not keep a move from resuming on another node.
+func TestWayBack_NodeOfTheCheckpointIsDown(t *testing.T) {
+	cluster := amqpd.StartCluster(t, 3, "--sync", "os").Nodes
+	survivor, dying := cluster[0], cluster[2]
+	w := startWayBack(t, "amqp://guest:guest@"+survivor.Addr, "http://guest:guest@"+survivor.HTTP).wayBack(t)
+	w.there.fill("q", false, nil, nil)
+	w.here.fill("q", false, nil, numbered(10))
+	w.source.amqp = "amqp://guest:guest@" + dying.Addr
+	w.inject(fault{Method: txCommit, Do: "kill"})
+	dying.Stop()
+	w.source.amqp = w.there.amqp
+	w.expect(0, nil, "Moved 10 messages")
+	w.holds(nil, numbered(10))
+}
+
 func TestWayBack_WrongArguments(t *testing.T) {
 	n := amqpd.Start(t, "--sync", "os")
 	url, api := "amqp://guest:guest@"+n.Addr, "http://guest:guest@"+n.HTTP
