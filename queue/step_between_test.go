@@ -149,3 +149,23 @@ func purgeOfPrepared(t *testing.T, finish func(*stepper)) {
 		t.Fatalf("%d messages are released", len(r.released))
 	}
 }
+
+func TestSteps_CommitsThatExpireBeforeTheyAreSafe(t *testing.T) {
+	setBudget(t, 2, 100)
+	r := newRig(t, nil)
+	r.LimitSteps()
+	for i := uint64(1); i <= 5; i++ {
+		r.Offer(r.now, &Message{Pos: store.Pos(i), TTL: 10, Key: keyOf(i), Role: Prepare}, &r.fx)
+		r.Offer(r.now, &Message{TTL: -1, Key: keyOf(i), Role: Commit}, &r.fx)
+	}
+	r.now += 20
+	r.fx.Reset()
+	r.SetDurable(r.now, r.NextSeq(), &r.fx)
+	for _, want := range []int{3, 1, 0} {
+		if r.Waiting() != want || r.Ready() != 0 || want > 0 && r.Deadline() > r.now {
+			t.Fatalf("%d wait, want %d; %d are ready, and the deadline is %d", r.Waiting(), want, r.Ready(), r.Deadline())
+		}
+		r.fx.Reset()
+		r.Tick(r.now, &r.fx)
+	}
+}

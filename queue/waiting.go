@@ -116,13 +116,24 @@ func (q *Queue) proceed(seq uint64, fx *Effects) {
 	}
 }
 
-// proceedWhenDue is proceed for a message that may have no timer, because it was due before the clock went back.
+// proceedWhenDue is proceed for a message that may have no timer, because it was due before the clock went back. An expiry
+// that does not fit into the step is left to a timer too.
 func (q *Queue) proceedWhenDue(seq uint64, fx *Effects) {
-	if due := q.ring.detailsOf(seq).due.get(seq); due > q.tables.now {
-		q.tables.times.Add(schedule.Entry{Due: due, Seq: seq, Pos: timerDue})
+	t, due := q.tables, q.ring.detailsOf(seq).due.get(seq)
+	if due > t.now || q.expiredWaiting(seq) && !q.spend(fx) {
+		t.times.Add(schedule.Entry{Due: max(due, t.now), Seq: seq, Pos: timerDue})
 		return
 	}
 	q.proceed(seq, fx)
+}
+
+// expiredWaiting reports whether message seq waits, and proceed would find it expired.
+func (q *Queue) expiredWaiting(seq uint64) bool {
+	if !q.ring.marked(seq, markWaiting) {
+		return false
+	}
+	e := q.ring.at(seq)
+	return e.expired(q.tables.now) && e.flags&flagInstant == 0
 }
 
 // instantGrace is how long, in ms, a message with a TTL of 0 may wait for the ceiling if a consumer is free.
