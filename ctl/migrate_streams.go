@@ -26,6 +26,8 @@ const (
 	// copiedTime is a third: the source's time of the last copied message, or 0 if that is unknown. It tells the
 	// source's stream from a later one of the same name.
 	copiedTime = "amqpd.migrate.time"
+	// copiedSum is a fourth, for AMQP 0-9-1, which tells no times: the migrate.Checksum of that message.
+	copiedSum = "amqpd.migrate.sum"
 	// copyBlock is the size, in bytes, at which the chunks are sent.
 	copyBlock = 1 << 20
 )
@@ -37,14 +39,15 @@ var errReplaced = errors.New("the source does not deliver the messages that it h
 
 // isProgress reports whether a producer sequence is one of migrate's own.
 func isProgress(name string) bool {
-	return name == copiedFrom || name == copiedTo || name == copiedTime
+	return name == copiedFrom || name == copiedTo || name == copiedTime || name == copiedSum
 }
 
-// streamTracking is the answer of /api/stream/VHOST/QUEUE/tracking. RabbitMQ gives no next offset.
+// streamTracking is the answer of /api/stream/VHOST/QUEUE/tracking. RabbitMQ gives no first or next offset.
 type streamTracking struct {
-	Writers    map[string]uint64
-	Offsets    map[string]int64
-	NextOffset uint64 `json:"next_offset"`
+	Writers     map[string]uint64
+	Offsets     map[string]int64
+	FirstOffset uint64 `json:"first_offset"`
+	NextOffset  uint64 `json:"next_offset"`
 	// Groups, which only amqpd gives, also has the offset -1 of a group that is before the first message.
 	Groups []struct {
 		Name   string
@@ -180,6 +183,9 @@ type streamCopy struct {
 	from, to       uint64 // the next offset to copy, on the source and on the target
 	resumed        bool
 	timed          bool // the chunks have the source's times
+	checked        bool // the copy can continue at from without skipping a message
+	stream         migrate.Stream
+	sums           migrate.Summer
 
 	// The stored offsets of the source are translated by counting the messages behind them.
 	names    []string          // those that the run has not passed yet, by offset
@@ -208,13 +214,17 @@ func (c *streamCopy) run(ctx context.Context, address string) error {
 	if len(c.names) > 0 {
 		start = min(start, uint64(max(c.source.Offsets[c.names[0]], 0)))
 	}
-	s := migrate.Stream{Vhost: c.key.vhost, Name: c.key.name, Address: address}
-	err := c.mover.ReadStream(ctx, s, start, func(chunk *stream.Chunk) error { return c.add(ctx, chunk) })
+	c.stream = migrate.Stream{Vhost: c.key.vhost, Name: c.key.name, Address: address}
+	err := c.mover.ReadStream(ctx, c.stream, start, func(chunk *stream.Chunk) error { return c.add(ctx, chunk) })
 	if err != nil && !errors.Is(err, migrate.ErrGrowing) {
 		return err
 	}
 	if c.read == 0 && c.migration.from.queues[c.key].Ready > 0 || c.read > 0 && c.reached < c.from {
 		return errReplaced
+	}
+	skipped := c.checkDropped(ctx)
+	if skipped != nil {
+		return skipped
 	}
 	c.addTracking()
 	if c.from != c.to && c.read > 0 {
@@ -224,6 +234,37 @@ func (c *streamCopy) run(ctx context.Context, address string) error {
 	return cmp.Or(c.send(ctx), err)
 }
 
+// checkSame returns errReplaced if a chunk shows that the source's stream is not the one that an earlier run has copied.
+func (c *streamCopy) checkSame(ctx context.Context, chunk *stream.Chunk) error {
+	switch {
+	case c.checked || migrate.NextOffset(chunk) < c.from:
+		return nil
+	case chunk.First >= c.from:
+		return c.checkDropped(ctx)
+	}
+	last := c.target.Writers[copiedTime]
+	newer := c.timed && last > 0 && uint64(chunk.Time) > last
+	sum := c.sums.Before(chunk, c.from, !c.timed)
+	if newer || sum.Differs(migrate.Checksum(c.target.Writers[copiedSum])) {
+		return errReplaced
+	}
+	c.checked = true
+	return nil
+}
+
+// checkDropped is for a source that has not delivered the last copied message. Retention explains that only if the older
+// ones are gone too.
+func (c *streamCopy) checkDropped(ctx context.Context) error {
+	if c.resumed && !c.checked {
+		older, err := c.mover.BeginsBefore(ctx, c.stream, c.from, c.reached > 0)
+		if err != nil || older {
+			return cmp.Or(err, errReplaced)
+		}
+	}
+	c.checked = true
+	return nil
+}
+
 // add copies the entries of a chunk that the target does not have yet.
 func (c *streamCopy) add(ctx context.Context, chunk *stream.Chunk) error {
 	next := migrate.NextOffset(chunk)
@@ -231,11 +272,11 @@ func (c *streamCopy) add(ctx context.Context, chunk *stream.Chunk) error {
 	if c.timed {
 		stored = uint64(chunk.Time)
 	}
-	last := c.target.Writers[copiedTime]
-	if chunk.First < c.from && c.from <= next && last > 0 && stored > last {
-		return errReplaced
-	}
 	c.reached = next
+	err := c.checkSame(ctx, chunk)
+	if err != nil {
+		return err
+	}
 	if c.read == 0 {
 		c.earliest = chunk.First
 	}
@@ -252,12 +293,14 @@ func (c *streamCopy) add(ctx context.Context, chunk *stream.Chunk) error {
 	if c.to == 0 { // what retention has removed on the source shifts no offset
 		c.to = chunk.First
 	}
-	if c.target.NextOffset > c.to || c.resumed && c.target.NextOffset != c.target.Writers[copiedTo] {
+	used := c.resumed || c.target.FirstOffset < c.target.NextOffset
+	if c.target.NextOffset > c.to || used && c.target.NextOffset != c.target.Writers[copiedTo] {
 		return errOtherMessages
 	}
 	messages := next - chunk.First
+	sum := c.sums.Before(chunk, next, !c.timed)
 	chunk.First, c.from, c.to = c.to, next, c.to+messages
-	chunk.Sequences = map[string]uint64{copiedFrom: c.from, copiedTo: c.to, copiedTime: stored}
+	chunk.Sequences = map[string]uint64{copiedFrom: c.from, copiedTo: c.to, copiedTime: stored, copiedSum: uint64(sum)}
 	c.block = archive.Item{Kind: archive.Chunk, Value: messages, Data: chunk.Record()}.Append(c.block)
 	if c.messages += int(messages); len(c.block) < copyBlock {
 		return nil

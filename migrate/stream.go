@@ -74,6 +74,24 @@ func (m *Mover) ReadStream(ctx context.Context, s Stream, from uint64, each func
 	return nil
 }
 
+// BeginsBefore reports whether a stream on the source delivers a message below an offset. Silence means that the stream is
+// empty, unless it is known to have messages.
+func (m *Mover) BeginsBefore(ctx context.Context, s Stream, offset uint64, hasMessages bool) (bool, error) {
+	f, err := m.subscribe(ctx, s, 0)
+	if err != nil {
+		return false, err
+	}
+	defer f.close()
+	c, err := f.next(idleTimeout)
+	if c == nil && err == nil && hasMessages {
+		c, err = f.next(stepTimeout)
+		if c == nil {
+			return false, cmp.Or(err, errStalled)
+		}
+	}
+	return c != nil && c.First < offset, err
+}
+
 // streamEnd returns the offset after a stream's last message, or 0. RabbitMQ's statistics cannot tell it:
 // they lag, and they count offsets that hold no message.
 func (m *Mover) streamEnd(ctx context.Context, s Stream) (end uint64, err error) {
