@@ -84,6 +84,53 @@ func TestAll_QueuesOfOthers(t *testing.T) {
 	})
 }
 
+// The plan of an import would take a queue that looks empty for one that has nothing to lose.
+func TestAll_QueueOfNewLeader(t *testing.T) {
+	inCluster(t, 3, func(w *testCluster) {
+		w.Mirror()
+		for _, messages := range []int{5, 0} {
+			name := fmt.Sprint("q", messages)
+			w.queue(1, name, messages)
+			w.Pass(longestPause)
+			w.shown(0, name)
+			d, _ := w.Brokers[0].Definitions().Queue("/", name)
+			w.Must(w.Brokers[1].MoveLead(broker.Actor{User: "guest", Via: "http"}, d, memcluster.Name(2)))
+			w.Eventually("the queue has moved", func() bool { return w.all[0].NodeOf(d) == memcluster.Name(2) })
+			v, known := w.all[0].Queue(d)
+			if known && v.Ready != messages {
+				t.Errorf("before its new leader has answered, %s has %d messages", name, v.Ready)
+			}
+			w.Eventually("the new leader has answered", func() bool {
+				v, known = w.shown(0, name)
+				return known && v.Ready == messages
+			})
+		}
+	})
+}
+
+// An idle queue has statistics again after all nodes have restarted.
+func TestAll_EmptyQueueAfterRestart(t *testing.T) {
+	inCluster(t, 3, func(w *testCluster) {
+		w.Mirror()
+		w.queue(1, "q", 0)
+		w.Pass(longestPause)
+		for i := range w.all {
+			w.all[i].Stop()
+			w.Stop(i)
+			w.Open(i)
+			w.all[i] = New(w.Brokers[i])
+			w.AtEnd(w.all[i].Stop)
+			w.Pass(longestPause)
+		}
+		for i := range w.all {
+			w.Eventually("the queue has statistics", func() bool {
+				_, known := w.shown(i, "q")
+				return known
+			})
+		}
+	})
+}
+
 // VisitQueues reports only those queues of other nodes that have changed.
 func TestAll_VisitQueues(t *testing.T) {
 	inCluster(t, 2, func(w *testCluster) {

@@ -24,7 +24,11 @@ func (a *All) Queue(d *meta.Queue) (v broker.QueueView, known bool) {
 	if o.snapshot == nil {
 		return v, false
 	}
-	if q := o.snapshot.queues[d.ID]; q != nil {
+	q := o.snapshot.queues[d.ID]
+	if awaitsReport(a.own.Definitions(), d.ID, q) {
+		return v, false
+	}
+	if q != nil {
 		v.QueueCounts, v.QueueState = q.QueueCounts, q.QueueState
 		if q.outdated(a.own.Definitions()) {
 			v.Stats = broker.Counters{}
@@ -33,6 +37,13 @@ func (a *All) Queue(d *meta.Queue) (v broker.QueueView, known bool) {
 		v.LastActive = o.snapshot.Node.Started // it has had no activity
 	}
 	return v, true
+}
+
+// awaitsReport reports whether a replicated queue has a new leader, which has not said yet what it has inherited. last is
+// what that node last reported, or nil.
+func awaitsReport(view *meta.View, id uint64, last *queueState) bool {
+	p, placed := view.Placement(id)
+	return placed && p.Epoch > 1 && (p.InSync|p.Target).Len() > 1 && (last == nil || last.outdated(view))
 }
 
 // outdated reports whether the queue has had a new leader since. Each leader counts from zero, so the counts of an
