@@ -52,7 +52,7 @@ type step struct {
 
 // Plan is what an import will do.
 type Plan struct {
-	Definitions Definitions // what to import: the incoming definitions without those that the target keeps
+	Definitions Definitions // what to import: the incoming definitions without those that the target keeps or has
 	Record      Record      // what to store on the target after that
 	Discards    []Discard
 
@@ -70,13 +70,14 @@ func (p *Plan) StaysDeleted(queue Name) bool { return p.deleted[queue] }
 // planner has the state of one call of Make.
 type planner struct {
 	Options
-	target  *Target
-	own     *rules            // the incoming policies alone
-	present map[string]object // on the target, by id
-	added   map[string]bool   // by id
-	left    map[string]bool   // the ids with the action leaveOut
-	needed  map[string]bool   // by id
-	ownPast bool              // the definitions were exported from the target itself
+	target   *Target
+	own      *rules            // the incoming policies alone
+	present  map[string]object // on the target, by id
+	added    map[string]bool   // by id
+	left     map[string]bool   // the ids with the action leaveOut
+	needed   map[string]bool   // by id
+	fleeting map[string]bool   // the ids of existing objects for which mayGo is true
+	ownPast  bool              // the definitions were exported from the target itself
 }
 
 // Make returns the plan for importing definitions. It changes none of its arguments.
@@ -93,8 +94,11 @@ func Make(target *Target, incoming Definitions, o Options) *Plan {
 		if a == keepDeleted && o.name == queues {
 			p.deleted[nameOf(o.item)] = true
 		}
-		if a < keepChanged {
+		x.fleeting[o.id] = (a == none || a == differs) && x.mayGo(o)
+		if a < keepChanged && (a != none || x.repeats(o)) {
 			lists[o.name] = append(lists[o.name], o.item)
+		}
+		if a < keepChanged {
 			p.Record[o.key()] = o.digest()
 		}
 	}
@@ -113,6 +117,7 @@ func newPlanner(target *Target, incoming Definitions, o Options) *planner {
 	x := &planner{
 		Options: o, target: target, own: newRules(target, incoming),
 		present: map[string]object{}, added: map[string]bool{}, left: map[string]bool{}, needed: map[string]bool{},
+		fleeting: map[string]bool{},
 	}
 	for _, o := range objects(target.Definitions) {
 		x.present[o.id] = o
@@ -179,6 +184,25 @@ func (x *planner) decideMissing(o object, needs []string) action {
 		return keepDeleted
 	}
 	return add
+}
+
+// repeats reports whether an object is imported although the target has the same. Most are not, because the target may
+// have been read from a node that was behind, or be changed before the import, which would then undo that change.
+func (x *planner) repeats(o object) bool {
+	switch {
+	case x.Overwrite, x.fleeting[o.id]:
+		return true
+	case o.name == parameters: // a restore decides for each link whether it stays paused
+		return o.item["component"] != operatorPolicy
+	case o.name == bindings:
+		return slices.ContainsFunc(o.needs(), func(id string) bool { return x.fleeting[id] })
+	}
+	return o.name == vhosts // their digest takes a missing default queue type for classic
+}
+
+// mayGo reports whether a queue or an exchange must be declared again if it goes between the plan and the import.
+func (x *planner) mayGo(o object) bool {
+	return (o.name == queues || o.name == exchanges) && (x.Purges || x.needed[o.id] || x.endsByItself(o))
 }
 
 // endsByItself reports whether a queue or an exchange can be missing although nobody has deleted it.

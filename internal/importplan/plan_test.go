@@ -100,7 +100,8 @@ func TestMake_Actions(t *testing.T) {
 			}
 			for _, s := range p.steps {
 				imported := slices.ContainsFunc(objects(p.Definitions), func(o object) bool { return o.id == s.id })
-				if imported != (s.action < keepChanged) {
+				repeated := s.name == vhosts || s.name == queues && c.options.NeededQueues != nil
+				if imported != (s.action < keepChanged && (s.action != none || repeated)) {
 					t.Errorf("%s has the action %d, and is imported: %t", s, s.action, imported)
 				}
 			}
@@ -110,6 +111,34 @@ func TestMake_Actions(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// An object that is imported again would undo a change that the plan has not seen.
+func TestMake_LeavesOutWhatTheTargetHas(t *testing.T) {
+	for name, c := range map[string]struct {
+		policy  string
+		options Options
+		want    string
+	}{
+		"unchanged":   {"'max-length':1", Options{}, "vhosts"},
+		"expiring":    {"'expires':5", Options{}, "vhosts queues bindings"},
+		"needed":      {"'max-length':1", Options{NeededQueues: []Name{{"v", "q"}}}, "vhosts queues bindings"},
+		"replaced":    {"'max-length':1", Options{Purges: true}, "vhosts queues bindings"},
+		"overwritten": {"'max-length':1", Options{Overwrite: true}, "users vhosts permissions policies queues bindings"},
+	} {
+		all := parse(t, userU("1"), vhostV, mayUseV, policyP(c.policy), queueQ, boundQ)
+		p := Make(&Target{Definitions: all}, all, c.options)
+		var imported []string
+		for _, o := range objects(p.Definitions) {
+			imported = append(imported, o.name)
+		}
+		if strings.Join(imported, " ") != c.want {
+			t.Errorf("%s: the plan imports %v, want %s", name, imported, c.want)
+		}
+		if len(p.Record) != len(objects(all)) {
+			t.Errorf("%s: the record has %d of %d objects", name, len(p.Record), len(objects(all)))
+		}
 	}
 }
 
