@@ -26,6 +26,7 @@ var subjects = []struct{ rules, flows, faults string }{
 	{"^removes-stream", "stream-retention", ""},
 	{"^removes-(delayed|record)", "delayed-exchange", ""},
 	{"^promise-", "", ""},
+	{"^import-", "imported", "isolate,kill,freeze"},
 	{"^ends-epoch", "expiring,auto-deleted", "isolate"},
 	{"^ends-", "tidied,expiring,auto-deleted", "isolate,freeze,links"},
 	{"^used-", "expiring,auto-deleted", "links,one-way,lead,abdications,kill"},

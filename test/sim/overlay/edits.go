@@ -4,7 +4,7 @@ package overlay
 var extended = []string{
 	"runtime", "internal/runtime/maps", "net", "time",
 	"amqpd/broker", "amqpd/cluster", "amqpd/disk", "amqpd/mirror", "amqpd/mirror/link", "amqpd/queue", "amqpd/server", "amqpd/stream",
-	"amqpd/internal/steady", "amqpd/store",
+	"amqpd/internal/steady", "amqpd/store", "amqpd/ctl",
 }
 
 var edits = []edit{
@@ -65,6 +65,7 @@ var edits = []edit{
 	begin("amqpd/disk/system*.go", "SystemFS.KeepsPlace", "return true"),
 	begin("amqpd/disk/system*.go", "SystemFS.Settle", "return nil"),
 	begin("amqpd/stream/*.go", "saver.init", "s.o.checkpoint = newSimCheckpoint(s.files.dir)"),
+	after("amqpd/store/version.go", "node: rand.Text(), past: rollback.Release}", `; if SimUpgraded { own.past = "" }`),
 
 	// Package audit sees each step of replication.
 	begin("amqpd/broker/mirror*.go", "Broker.relocate", "b.simPlaced(r.id)"),

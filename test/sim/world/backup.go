@@ -30,7 +30,7 @@ func backupIsWhole(w *World) error {
 	}
 	for _, t := range w.traffic {
 		i := slices.IndexFunc(t.messages, func(m *message) bool {
-			owed := (!m.arrived || t.kind == "stream") && !m.mayBeLost && !t.temporary && !t.transient && !w.cameAfter(rewinds, m.sent)
+			owed := (!m.arrived || t.kind == "stream") && !m.mayBeLost && !t.temporary && !m.transient && !w.cameAfter(rewinds, m.sent)
 			return owed && m.confirmed != 0 && m.confirmed < began && m.saved != began && (t.mayRemove == nil || !t.mayRemove(m))
 		})
 		if i >= 0 {

@@ -86,7 +86,7 @@ func (t *traffic) publishing(m *message) amqp.Publishing {
 	if t.expiration != nil {
 		p.Expiration = t.expiration(m)
 	}
-	if t.transient {
+	if m.transient {
 		p.DeliveryMode = amqp.Transient
 	}
 	return p

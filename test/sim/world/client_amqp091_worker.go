@@ -11,11 +11,12 @@ import (
 
 // channelSubscription is a subscription of AMQP 0-9-1.
 type channelSubscription struct {
-	t          *traffic
-	ch         *amqp.Channel
-	queue      string
-	transacted bool
-	deliveries <-chan amqp.Delivery // nil if it uses basic.get
+	t           *traffic
+	ch          *amqp.Channel
+	queue       string
+	transacted  bool
+	uncommitted bool                 // a requeue waits to share its commit with acknowledgements
+	deliveries  <-chan amqp.Delivery // nil if it uses basic.get
 }
 
 func (t *traffic) consumeAMQP091(socket net.Conn, queue string) error {
@@ -44,6 +45,12 @@ func (s *channelSubscription) subscribe() (err error) {
 }
 
 func (s *channelSubscription) next(timeout time.Duration) (*delivery, error) {
+	if s.uncommitted {
+		err := s.commit()
+		if err != nil {
+			return nil, err
+		}
+	}
 	for s.deliveries == nil {
 		d, found, err := s.ch.Get(s.queue, false)
 		if found {
@@ -80,6 +87,7 @@ func (s *channelSubscription) commit() error {
 	if !s.transacted {
 		return nil
 	}
+	s.uncommitted = false
 	return s.ch.TxCommit()
 }
 
@@ -101,14 +109,15 @@ func (s *channelSubscription) requeue(some []*delivery, failed bool) (err error)
 	last := some[len(some)-1].tag
 	if s.transacted {
 		err = errors.Join(s.ch.Ack(last, true), s.ch.TxRollback())
+		s.uncommitted = true
 	}
 	if !failed {
-		return errors.Join(err, s.ch.Nack(last, true, true), s.commit())
+		return errors.Join(err, s.ch.Nack(last, true, true))
 	}
 	for _, d := range some {
 		err = errors.Join(err, s.ch.Reject(d.tag, true))
 	}
-	return errors.Join(err, s.commit())
+	return err
 }
 
 func (s *channelSubscription) restart() error {

@@ -28,8 +28,9 @@ const (
 	mqttClean  = 0xc2
 	mqttWill   = 0x0c
 
-	mqttFailure  = 0x80 // the lowest reason code that is one
-	noProperties = "\x00"
+	mqttFailure        = 0x80 // the lowest reason code that is one
+	mqttReceiveMaximum = 0x21 // a property
+	noProperties       = "\x00"
 )
 
 func packetID(n int) string { return string(binary.BigEndian.AppendUint16(nil, uint16(n+1))) }
@@ -38,6 +39,7 @@ func packetID(n int) string { return string(binary.BigEndian.AppendUint16(nil, u
 type mqttLogin struct {
 	user, id, will string // the user is guest by default
 	flags          byte
+	window         byte // the Receive Maximum in version 5, or 0
 	old            bool // version 3.1.1 instead of 5
 }
 
@@ -50,11 +52,16 @@ type mqttConn struct {
 }
 
 func (l mqttLogin) connect(socket net.Conn) *mqttConn {
-	const noKeepAlive, sessionOfAnHour = "\x00\x00", "\x05\x11\x00\x00\x0e\x10"
+	const noKeepAlive, sessionOfAnHour = "\x00\x00", "\x11\x00\x00\x0e\x10"
 	c := &mqttConn{bufferedConn: buffered(socket)}
 	head := string([]byte{4, l.flags}) + noKeepAlive
 	if !l.old {
-		c.properties, head = noProperties, string([]byte{5, l.flags})+noKeepAlive+sessionOfAnHour
+		list := sessionOfAnHour
+		if l.window != 0 {
+			list += string([]byte{mqttReceiveMaximum, 0, l.window})
+		}
+		c.properties = noProperties
+		head = string([]byte{5, l.flags}) + noKeepAlive + string([]byte{byte(len(list))}) + list
 	}
 	c.send(mqttConnect, prefixed("MQTT")+head+prefixed(l.id)+l.will+prefixed(cmp.Or(l.user, "guest"))+prefixed("guest"))
 	_, body := c.next()

@@ -160,7 +160,7 @@ func (t *traffic) checkSynced(m *message) {
 	want := t.leastDisks()
 	mayHaveLeft := m.arrived && t.kind != "stream" || t.mayRemove != nil // before the mirrors got it
 	switch {
-	case t.temporary, t.transient, m.mayBeLost:
+	case t.temporary, m.transient, m.mayBeLost:
 		return
 	case mayHaveLeft && !t.w.plan.alone() && !t.w.calmSince(m.sent): // and its leader may have failed since
 		return

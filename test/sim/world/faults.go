@@ -34,6 +34,7 @@ const (
 	setsClock                    // a node's wall clock is wrong
 	forces                       // the operator gives up messages of forcedStream
 	local                        // it can happen to a single node
+	leaves                       // a node gives up its replicas
 )
 
 var faults = []fault{
@@ -84,9 +85,9 @@ var faults = []fault{
 	{"rebalance", planned, rebalance},
 	{"policy", planned, changePolicy},
 	{"drain", planned, retire("drain")},
-	{"leave", planned, retire("leave")},
+	{"leave", planned | leaves, retire("leave")},
 	{"rolling-restart", procedure, rollingRestart},
-	{"replace-node", procedure, replaceNode},
+	{"replace-node", procedure | leaves, replaceNode},
 	{"force-lead", procedure | forces, forceLead},
 }
 

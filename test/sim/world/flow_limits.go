@@ -3,6 +3,7 @@ package world
 import (
 	"math/rand/v2"
 	"strconv"
+	"sync"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -144,9 +145,30 @@ func spilling(t *traffic) {
 	w := t.w
 	t.mayRemove = func(m *message) bool { return m.sent <= w.lastExit }
 	consumers(1)(t)
-	go func() {
-		for ; !w.ending; time.Sleep(rand.N(time.Minute)) {
-			t.burst += 80
-		}
-	}()
+	t.surge(80, time.Minute)
+}
+
+// mixingModes has a publisher whose persistent and transient messages share batches. Only the former must arrive.
+func mixingModes(t *traffic) {
+	t.drain(t.name)
+	t.surge(6, 6*time.Second)
+	t.w.client("publisher of "+t.name, portAMQP, confirming(func(ch *amqp.Channel) error {
+		return t.inBatches(func(batch []*message) error {
+			var answers sync.WaitGroup
+			defer answers.Wait()
+			for _, m := range batch {
+				m.transient = rand.N(2) == 0
+				m.mayBeLost = m.transient
+				confirm, err := ch.PublishWithDeferredConfirm(t.exchange, t.name, false, false, t.publishing(m))
+				if err != nil {
+					return err
+				}
+				answers.Go(func() { t.answer(m, confirm.Wait()) })
+			}
+			if t.leavesNow() { // for another node
+				return errLeaves
+			}
+			return nil
+		})
+	}))
 }

@@ -22,6 +22,9 @@ func mqttSessions(qos byte, subscribers int) func(*traffic) {
 			go s.keepRunning()
 		}
 		t.w.settle()
+		if t.refuses { // the queue fills only while its subscriber is away or behind
+			t.surge(40, 30*time.Second)
+		}
 		p := &mqttPublisher{t: t, qos: qos}
 		t.w.client("publisher of "+t.name, portMQTT, p.run)
 	}
@@ -122,7 +125,11 @@ func (s *mqttSubscriber) run(socket net.Conn) error {
 	if s.qos == mqttQoS1 { // with QoS 2, a lost connection excuses no repeat
 		defer t.interrupt()
 	}
-	c := mqttLogin{id: s.id, flags: mqttResume, old: rand.N(2) == 0}.connect(socket)
+	login := mqttLogin{id: s.id, flags: mqttResume, old: rand.N(2) == 0}
+	if !login.old {
+		login.window = anyOf[byte](0, 1, 3)
+	}
+	c := login.connect(socket)
 	if c.err == nil && s.subscribed && !c.resumed && !t.w.cameAfter(losesDisk, 0) {
 		t.w.violate("a persistent session stays", "that of %s is gone", s.id)
 	}
@@ -152,6 +159,9 @@ func (s *mqttSubscriber) run(socket net.Conn) error {
 			c.send(mqttComplete, string(body[:2]))
 		case first&0xf0 == mqttPublish:
 			held = append(held, s.take(first, body))
+		}
+		if login.window != 0 && len(held) > int(login.window) {
+			t.w.violate("a consumer gets no more than it asks for", "%d messages of %s instead of %d", len(held), t.name, login.window)
 		}
 	}
 }

@@ -91,6 +91,56 @@ func polling(t *traffic) {
 	}))
 }
 
+// sifting has a backlog that grows ever sparser, so that stores compact it again and again.
+func sifting(t *traffic) {
+	consumers(1)(t)
+	t.surge(80, time.Minute)
+	go func() {
+		for !t.w.ending {
+			t.w.session("sifter of "+t.name, portAMQP, onChannel(t.sift))
+			time.Sleep(rand.N(20 * time.Second))
+		}
+	}()
+}
+
+// sift takes the whole backlog, accepts and requeues parts of it in one transaction, and leaves with the rest.
+func (t *traffic) sift(ch *amqp.Channel) error {
+	defer t.interrupt()
+	s := &channelSubscription{t: t, ch: ch, queue: t.name, transacted: true}
+	err := inTurn(ch.Tx, s.subscribe)
+	if err != nil {
+		return err
+	}
+	var chosen []*delivery
+	for {
+		d, err := s.next(100 * time.Millisecond)
+		if err != nil {
+			return err
+		}
+		if d == nil {
+			break
+		}
+		switch {
+		case rand.N(1+d.Number%8) == 0: // some stay much longer than their neighbours
+			chosen = append(chosen, d)
+			err = ch.Ack(d.tag, false)
+		case rand.N(8) == 0:
+			err = ch.Nack(d.tag, false, true)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for _, d := range chosen {
+		d.mayBeLost = true
+	}
+	err = s.commit()
+	for _, d := range chosen {
+		d.withdrawn = err == nil && t.w.plan.alone()
+	}
+	return err
+}
+
 func selecting(t *traffic) {
 	t.publish()
 	for half := range 2 {

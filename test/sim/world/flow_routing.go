@@ -43,6 +43,9 @@ func (b *branches) take(queue int, d amqp.Delivery) error {
 	if owed&(1<<queue) == 0 && t.w.remembers(m.sent) {
 		t.w.violate("a message follows the bindings", "%v arrives in %s", m, b.queues[queue])
 	}
+	if d.Expiration != "" { // only dead letters have had one
+		t.w.violate("a dead letter does not expire again", "%v has the expiration %s", m, d.Expiration)
+	}
 	b.delivered[m.Number] |= 1 << queue
 	m.arrived = m.arrived || b.delivered[m.Number]&owed == owed
 	return d.Ack(false)
@@ -54,6 +57,23 @@ func fanningOut(t *traffic) {
 		t.w.bind(t.exchange, "", queue)
 	}
 	t.publish()
+}
+
+// expiresWithJob returns jobDelay as an expiration.
+func expiresWithJob(*message) string { return fmt.Sprint(jobDelay.Milliseconds()) }
+
+// forkingLetters dead-letters each message at least once, under its own key, to all branches. One of them is often full.
+func forkingLetters(t *traffic) {
+	w, source, exchange := t.w, t.name+".source", t.name+".dead"
+	w.put("exchanges/%2F/"+exchange, object{"type": "direct", "durable": true})
+	w.put("policies/%2F/"+t.name, object{"pattern": "^" + t.name + "$", "definition": object{"max-length": 3, "overflow": "reject-publish"}})
+	w.declare(source, "quorum", object{"x-dead-letter-exchange": exchange, "x-dead-letter-strategy": "at-least-once", "x-overflow": "reject-publish"})
+	w.bind(t.exchange, t.name, source)
+	for _, queue := range t.branch(func(*message) int { return 0b111 }).queues {
+		w.bind(exchange, t.name, queue)
+	}
+	t.publish()
+	t.surge(40, 2*time.Minute)
 }
 
 // rebinder is a publisher that changes the bindings of its key between messages.

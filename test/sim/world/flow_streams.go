@@ -206,13 +206,15 @@ func namedProducer(t *traffic) {
 	w := t.w
 	t.readTwice()
 	t.storeOffsets()
+	checkIdle := t.idleProducer()
 	var last []streamEntry
 	w.client("producer of "+t.name, portStream, func(socket net.Conn) error {
 		c := connectStream(socket)
+		checkIdle(c)
 		c.call(streamDeclarePublisher, streamOnlyID, name, t.name)
 		sequence := int(c.call(streamQuerySequence, name, t.name))
 		forgotten := func(m *message) bool { return m.confirmed != 0 && w.remembers(m.sent) }
-		if c.err == nil && (sequence > len(t.messages) || slices.ContainsFunc(t.messages[sequence:], forgotten)) {
+		if c.err == nil && (sequence > len(t.messages) || slices.ContainsFunc(t.messages[max(sequence, 1):], forgotten)) {
 			w.violate("a stream knows its producer's sequence", "it is %d after %d messages", sequence, len(t.messages))
 		}
 		err := t.produce(c, last)
@@ -227,6 +229,29 @@ func namedProducer(t *traffic) {
 			return t.produce(c, last)
 		})
 	})
+}
+
+// idleProducer publishes the stream's first message, and no other. Its sequence must outlast the segment of that message.
+func (t *traffic) idleProducer() (check func(*streamConn)) {
+	const name = "idle"
+	w, m := t.w, t.newMessage(name)
+	publish := func(socket net.Conn) error {
+		c := connectStream(socket)
+		c.call(streamDeclarePublisher, streamOnlyID, name, t.name)
+		c.publish([]streamEntry{{m}})
+		c.expect(streamConfirm)
+		return c.err
+	}
+	if !w.await(time.Minute, func() bool { return w.anyNode().visit(portStream, time.Minute, publish) == nil }) {
+		w.violate("a healthy cluster works", "%v is not confirmed", m)
+	}
+	t.answer(m, true)
+	return func(c *streamConn) {
+		sequence := c.call(streamQuerySequence, name, t.name)
+		if c.err == nil && sequence != 1 && w.remembers(m.sent) {
+			w.violate("a stream knows its producer's sequence", "that of the idle one is %d", sequence)
+		}
+	}
 }
 
 // produce publishes entries, and waits for their confirms.

@@ -26,7 +26,7 @@ type flow struct {
 	expiration func(*message) string     // likewise
 	bodySize   int                       // 0 leaves it to the seed
 	diskSize   int64                     // of each node, in a run with this flow; 0 means no limit
-	large      bool                      // some messages have largeBody
+	large      int                       // the size of some bodies, or 0
 	backlog    bool                      // nobody consumes before the end
 	late       bool                      // likewise, but its replicas are not counted
 	transient  bool                      // its messages are not persistent
@@ -62,7 +62,8 @@ const (
 
 	hour = 3_600_000 // milliseconds; longer than a run
 
-	largeBody = 64 << 10 // bytes; the overlay makes nodes send that in pieces
+	largeBody = 64 << 10  // bytes; the overlay makes nodes send that in pieces
+	hugeBody  = 300 << 10 // bytes; more than a chunk of the store, or a segment
 )
 
 var flows = []flow{
@@ -92,7 +93,7 @@ var flows = []flow{
 		fifo: true, varies: anyReplicated | anyRoute | anyClient,
 	},
 	{name: "paused", start: paused, rules: ordered, fifo: true, varies: anyReplicated | anyRoute},
-	{name: "large", start: consumers(1), rules: ordered, large: true, fifo: true, varies: anyReplicated | anyRoute | anyClient},
+	{name: "large", start: consumers(1), rules: ordered, large: largeBody, fifo: true, varies: anyReplicated | anyRoute | anyClient},
 	{
 		name: "polled", kind: "classic", policy: mirrorPolicy("polled", "exactly", 2, 1), start: polling, oneDisk: true,
 		fifo: true, varies: anyRoute,
@@ -115,6 +116,7 @@ var flows = []flow{
 		name: "unexpired", arguments: object{"x-expires": hour, "x-message-ttl": hour}, start: consumers(1), rules: ordered, backlog: true,
 		fifo: true, varies: anyReplicated | anyUse,
 	},
+	{name: "sifted", start: sifting, rules: flagged, late: true, bodySize: 1500, varies: anyType | anyRoute},
 	{
 		name: "bulk", arguments: object{"x-quorum-initial-group-size": 3}, start: bulk, bodySize: bulkBody, diskSize: bulkDisk, late: true, ownFormat: true,
 		clustered: true,
@@ -137,9 +139,10 @@ var flows = []flow{
 	{name: "exclusive", exchange: "amq.direct", start: listening, ownFormat: true, temporary: true, transient: true},
 	{name: "replies", start: replying, rules: flagged, ownFormat: true, varies: anyReplicated | anyRoute},
 	{
-		name: "transient", kind: "classic", start: spilling, rules: flagged, bodySize: 8 << 10, transient: true, unmirrored: true,
+		name: "transient", kind: "classic", start: spilling, rules: flagged, bodySize: 8 << 10, large: hugeBody, transient: true, unmirrored: true,
 		fifo: true, varies: anyRoute,
 	},
+	{name: "partly-transient", kind: "classic", start: mixingModes, rules: flagged, unmirrored: true, fifo: true, varies: anyRoute | anyTime},
 
 	// Queues that remove messages.
 	{name: "short-lived", expiration: lifetime, start: shortLived, rules: ordered, late: true, varies: anyReplicated | anyRoute},
@@ -235,12 +238,17 @@ var flows = []flow{
 		},
 		onward: true, fifo: true, varies: anyUse | anyLimit,
 	},
+	{
+		name: "forked-letters", exchange: "amq.direct", policy: mirrorPolicy("forked-letters.pair", "exactly", 2, 2), start: forkingLetters,
+		expiration: expiresWithJob, delay: jobDelay, ownFormat: true, forks: true, moves: true,
+	},
 	{name: "transactions", start: transacting, onward: true, converts: true, fifo: true, varies: anyType | anyUse},
 	{name: "limited-transactions", start: transactingToLimits, moves: true, varies: anyReplicated | anyRoute},
 	{name: "transferred", start: transferring, onward: true, varies: anyType | anyUse},
 	{name: "tenant", start: besideTenant, rules: ordered, forks: true},
 	{name: "administered", start: administering, rules: ordered, fifo: true, varies: anything},
 	{name: "definitions", start: defining, rules: ordered, fifo: true, varies: anything},
+	{name: "imported", start: importing, rules: ordered, late: true, fifo: true, varies: anyRoute | anyClient},
 
 	// Streams.
 	{
@@ -250,7 +258,7 @@ var flows = []flow{
 	{name: "stream-group", kind: "stream", arguments: smallSegments, start: streamGroup, holds: []string{"stored offsets"}, varies: anyRoute},
 	{
 		name: "stream-protocol", kind: "stream", arguments: smallSegments, start: namedProducer, rules: ordered, ownFormat: true, holds: []string{"producer sequences"},
-		fifo: true,
+		fifo: true, bodySize: 300,
 	},
 	{
 		name: "stream-filtered", kind: "stream", arguments: smallSegments, headers: numbered("x-stream-filter-value", 2), start: filtering,

@@ -50,6 +50,7 @@ var invariants = []invariant{
 	{"every replica catches up", afterRepair, 2 * time.Minute, allInSync},
 	{"replicas have the same contents", afterRepair, 0, contentsAgree},
 	{"all nodes have the same definitions", afterRepair, 2 * time.Minute, definitionsAgree},
+	{"an upgrade is held until it is finalized", afterRepair, 2 * time.Minute, holdFollowsOperator},
 	{"every flow confirms again", afterRepair, 2 * time.Minute, eachFlow((*traffic).confirmsAgain)},
 	{"every publish is answered", afterRepair, 2 * time.Minute, eachFlow((*traffic).allAnswered)},
 	{"every confirmed message arrives", afterRepair, 2 * time.Minute, eachFlow((*traffic).allArrived)},

@@ -79,7 +79,7 @@ func (n *node) settings() map[string]string {
 		"amqp-listen": n.address(portAMQP), "http-listen": n.address(portHTTP), "mqtt-listen": n.address(portMQTT),
 		"stomp-listen": n.address(portSTOMP), "stream-listen": n.address(portStream), "prometheus": "false",
 		"default-queue-type": "quorum", "password-hashing": "rabbit_password_hashing_sha256", "log-format": "text",
-		"rabbitmq-generation": n.w.plan.generation,
+		"rabbitmq-generation": n.w.plan.generation, "hold-upgrade": strconv.FormatBool(n.w.plan.Held),
 	}
 	if n.w.plan.alone() {
 		maps.DeleteFunc(s, func(key, _ string) bool { return strings.HasPrefix(key, "cluster-") })

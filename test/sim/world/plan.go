@@ -36,6 +36,7 @@ type Plan struct {
 	MaxLag, BatchBytes int
 	RaftEntries        int64
 	Tight              bool // the stores keep little in memory
+	Held               bool // the nodes begin with a held upgrade
 
 	nodes                 int
 	zones                 bool
@@ -163,6 +164,7 @@ func NewPlan(o Options) (*Plan, error) {
 		p.flows = append(p.flows, f.vary(o.Seed, p.alone()))
 		p.diskSize = max(p.diskSize, f.diskSize)
 	}
+	p.Held = o.Seed%heldEvery == 0 && !slices.ContainsFunc(p.flows, (*flow).needsFinalUpgrade)
 	count := 0
 	for range roundsPerSeed {
 		next := &round{theme: oneOf(r, weighted...)}

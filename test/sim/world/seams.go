@@ -19,4 +19,5 @@ type Seams struct {
 	Replica  func(b *broker.Broker, queue uint64) (live map[uint64]uint64, end uint64)
 	Entries  func(b *broker.Broker, queue uint64) []store.Entry
 	Unsynced func(files *disk.MemoryFS, each func(data []byte))
+	Import   func(url string, definitions []byte) (refused bool, err error)
 }

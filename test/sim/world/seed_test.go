@@ -12,10 +12,12 @@ import (
 
 	"amqpd/broker"
 	"amqpd/cluster"
+	"amqpd/ctl"
 	"amqpd/disk"
 	"amqpd/internal/steady"
 	"amqpd/mirror"
 	"amqpd/mirror/link"
+	"amqpd/queue"
 	"amqpd/server"
 	"amqpd/store"
 )
@@ -37,6 +39,8 @@ func TestSeed(t *testing.T) {
 	link.SimBatchBytes = plan.BatchBytes
 	cluster.SimKeptEntries = plan.RaftEntries
 	store.SimTight = plan.Tight
+	store.SimUpgraded = plan.Held
+	queue.SimTighten()
 	cryptotest.SetGlobalRandom(t, options.Seed)
 	runtime.GC() // starts the collector's goroutines outside the bubble
 	synctest.Test(t, func(*testing.T) {
@@ -44,7 +48,7 @@ func TestSeed(t *testing.T) {
 		w := New(plan, options, Seams{
 			Process: runtime.SimProcess, Enter: runtime.SimEnter, Freeze: runtime.SimFreeze, SetSkew: runtime.SimSetSkew,
 			Broker: (*server.Server).SimBroker, CutOff: (*broker.Broker).SimCutOff, Replica: (*broker.Broker).SimReplica,
-			Entries: (*broker.Broker).SimEntries, Unsynced: (*disk.MemoryFS).SimUnsynced,
+			Entries: (*broker.Broker).SimEntries, Unsynced: (*disk.MemoryFS).SimUnsynced, Import: ctl.SimImport,
 		})
 		net.Simulated = func() net.SimHost { return w.Host() }
 		disk.Simulated = func() disk.SimVolume { return w.Volume() }

@@ -47,6 +47,7 @@ type message struct {
 	saved           time.Duration // when the last backup began that has it
 	delay           time.Duration // the least time that it takes
 	hasProperties   bool          // it was published with those of traffic.publishing
+	transient       bool          // it is not persistent
 	waiting         bool          // its publisher is still connected, and has no answer
 	arrived         bool          // a consumer has processed it
 	withdrawn       bool          // it was rolled back or purged, and that was confirmed
@@ -142,11 +143,11 @@ func (w *World) trafficNamed(name string) *traffic {
 func (t *traffic) newMessage(publisher string) *message {
 	m := &message{
 		Message: ledger.Message{Queue: t.name, Publisher: publisher, Number: len(t.messages)},
-		size:    cmp.Or(t.bodySize, t.w.plan.bodySize), sent: t.w.now(), waiting: true, traffic: t, delay: t.delay,
+		size:    cmp.Or(t.bodySize, t.w.plan.bodySize), sent: t.w.now(), waiting: true, traffic: t, delay: t.delay, transient: t.transient,
 	}
 	m.size += m.Number % 5
-	if t.large && m.Number%32 == 31 {
-		m.size = largeBody
+	if t.large != 0 && m.Number%32 == 31 {
+		m.size = t.large
 	}
 	t.messages = append(t.messages, m)
 	t.ledger.Sent(m.Message)
@@ -180,6 +181,16 @@ func (w *World) keepBusy(span time.Duration) {
 	for end := w.now() + span; w.now() < end; time.Sleep(rand.N(400 * time.Millisecond)) {
 		w.hurry(w.traffic[rand.N(len(w.traffic))].name)
 	}
+}
+
+// surge makes the publishers send many messages now, and again after random times of up to longest.
+func (t *traffic) surge(messages int, longest time.Duration) {
+	go func() {
+		for !t.w.ending {
+			t.burst = max(t.burst, messages)
+			time.Sleep(rand.N(longest))
+		}
+	}()
 }
 
 // pause waits until the next message is due.

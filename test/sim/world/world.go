@@ -37,6 +37,7 @@ type World struct {
 	auditor   *audit.Auditor
 	lastView  *meta.View
 	detours   detours
+	upgrade   upgrade
 
 	defining []*definition // those that durably waits for
 	lastExit time.Duration // of any node
@@ -87,8 +88,8 @@ func (w *World) Boot() (id string, uptime time.Duration) {
 
 // Run plays the plan, prints the report and exits.
 func (w *World) Run() {
-	w.logf("%d nodes of generation %s, zones %t, max lag %d, batches of %d, tight stores %t",
-		w.plan.nodes, w.plan.generation, w.plan.zones, w.plan.MaxLag, w.plan.BatchBytes, w.plan.Tight)
+	w.logf("%d nodes of generation %s, zones %t, max lag %d, batches of %d, tight stores %t, held upgrade %t",
+		w.plan.nodes, w.plan.generation, w.plan.zones, w.plan.MaxLag, w.plan.BatchBytes, w.plan.Tight, w.plan.Held)
 	for _, f := range w.plan.flows {
 		w.logf("  %s", f.describe())
 	}
@@ -107,6 +108,7 @@ func (w *World) Run() {
 		if i == 0 || i+1 < len(w.plan.rounds) && w.plan.rounds[i+1].has(losesDisk) {
 			w.takeSnapshots()
 		}
+		w.considerFinalizing(i)
 		w.play(r)
 		if len(w.salvaged) > 0 { // clients have offsets and sessions that the cluster has forgotten
 			break

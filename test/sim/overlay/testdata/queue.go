@@ -4,3 +4,6 @@ package queue
 func (q *Queue) SimHeld(seq uint64) bool {
 	return !q.hasLeft(seq) && !q.ring.isReady(seq) && q.ring.detailsOf(seq).inactive()>>(seq&slotMask)&1 == 0
 }
+
+// SimTighten makes a backlog of a hundred messages worth packing.
+func SimTighten() { near.tail, near.head, near.warm = 1, 0, 1 }

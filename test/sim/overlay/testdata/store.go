@@ -17,6 +17,9 @@ var SimWatcher interface {
 // SimTight makes a few kilobytes leave the memory and be worth sorting, and overwrites freed memory.
 var SimTight bool
 
+// SimUpgraded makes a new directory count as one of the previous release, so that its upgrade can be held.
+var SimUpgraded bool
+
 // simLog has what SimWatcher has not been told yet.
 type simLog struct {
 	messages          []simMessage    // they are complete once they have an entry, or are synced
