@@ -34,14 +34,14 @@ func readTarget(ctx context.Context, n *node) (*importplan.Target, error) {
 		Policy            string
 		OperatorPolicy    string `json:"operator_policy"`
 		Arguments         any
-		Exclusive         bool
+		Exclusive, Stale  bool
 		Messages          *int64
 		Bytes             *int64 `json:"message_bytes"`
 	}
 	t := &importplan.Target{}
 	for route, answer := range map[string]any{
 		"definitions": &t.Definitions, "overview?columns=rabbitmq_version,amqpd_version": &overview, "nodes?columns=name": &nodes,
-		"queues?columns=vhost,name,type,policy,operator_policy,arguments,exclusive,messages,message_bytes": &queues,
+		"queues?columns=vhost,name,type,policy,operator_policy,arguments,exclusive,messages,message_bytes,stale": &queues,
 	} {
 		err := n.do(ctx, http.MethodGet, "/api/"+route, nil, answer)
 		if err != nil {
@@ -57,6 +57,9 @@ func readTarget(ctx context.Context, n *node) (*importplan.Target, error) {
 		var winners [2]string
 		if overview.Amqpd == "" {
 			winners = [2]string{q.Policy, q.OperatorPolicy}
+		}
+		if q.Stale {
+			q.Messages, q.Bytes = nil, nil
 		}
 		t.Queues = append(t.Queues, importplan.Queue{
 			Name: importplan.Name{Vhost: q.Vhost, Name: q.Name}, Type: q.Type, Arguments: arguments, Exclusive: q.Exclusive,

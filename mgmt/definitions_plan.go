@@ -56,7 +56,7 @@ func (c *call) importTarget(view *meta.View) (t *importplan.Target, err error) {
 				Messages: importplan.Unknown, Bytes: importplan.Unknown,
 			}
 			state, known := shared.all.Queue(def)
-			if known {
+			if known && !shared.all.IsStale(def) {
 				q.Messages, q.Bytes = int64(state.Messages()), state.Bytes()
 			}
 			err = decodeNumbers(def.Arguments.AppendJSON(nil), &q.Arguments)

@@ -246,6 +246,7 @@ var queueShape = slices.Concat(queueDefinition, omitIfQueueUnknown(queueLengthFi
 	{"delivery_limit", quorum((*queueRow).deliveryLimit)},
 }, omitIfQueueUnknown(shape.Of[*queueRow]{
 	{"message_stats", func(q *queueRow) value { return q.messageStats() }},
+	{"stale", func(q *queueRow) value { return onlyTrue(q.shared.all.IsStale(q.def)) }},
 	{"consumers", func(q *queueRow) value { return integer(q.now().Consumers) }},
 	{"publishers", replicated(func(q *queueRow) value { return integer(q.shared.publisherCount(q.def.ID)) })},
 	{"consumer_capacity", (*queueRow).capacity},

@@ -272,6 +272,25 @@ func TestAll_Silent(t *testing.T) {
 	})
 }
 
+// The plan of an import must not take a queue for empty by an old report.
+func TestAll_QueueOfASilentNodeIsStale(t *testing.T) {
+	inCluster(t, 3, func(w *testCluster) {
+		w.queue(2, "q", 5)
+		w.shown(0, "q")
+		all := w.all[0]
+		d, _ := all.Definitions().Queue("/", "q")
+		if all.IsStale(d) {
+			t.Error("the state is stale although its node answers")
+		}
+		w.CutOff(2)
+		all.Stale()
+		all.Look(0)
+		if !all.IsStale(d) {
+			t.Error("the state is not stale although its node is silent")
+		}
+	})
+}
+
 // Half of the nodes are not a majority, and an unreplicated queue needs none.
 func TestCopies_Minority(t *testing.T) {
 	up, down := Copy{Alive: true}, Copy{}

@@ -37,6 +37,7 @@ type peer struct {
 	since    time.Time         // when the pending question was asked; guarded by mu
 	answered time.Time         // when the last question that got an answer was asked; guarded by mu
 	late     bool              // a Look has timed out waiting for the answer; guarded by mu
+	failed   bool              // the last question got no answer; guarded by mu
 	conn     net.Conn          // guarded by mu; nil if not connected
 	closed   bool              // guarded by mu
 
@@ -95,6 +96,7 @@ func (o *peer) question(q question) {
 	took := time.Since(began)
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	o.failed = err != nil
 	if err == nil {
 		o.apply(&got, q.Want)
 		o.late = false

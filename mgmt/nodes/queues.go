@@ -39,6 +39,17 @@ func (a *All) Queue(d *meta.Queue) (v broker.QueueView, known bool) {
 	return v, true
 }
 
+// IsStale reports whether a queue's node has not answered the last Look, so that Queue returns an older state.
+func (a *All) IsStale(d *meta.Queue) bool {
+	o := a.homeOf(d)
+	if o == nil {
+		return false
+	}
+	o.mu.RLock()
+	defer o.mu.RUnlock()
+	return o.late || o.failed
+}
+
 // awaitsReport reports whether a replicated queue has a new leader, which has not said yet what it has inherited. last is
 // what that node last reported, or nil.
 func awaitsReport(view *meta.View, id uint64, last *queueState) bool {
