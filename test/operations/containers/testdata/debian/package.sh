@@ -51,16 +51,18 @@ does() {
 }
 retire() { chroot "$root" sh -c "systemctl disable $1; systemctl stop $1"; }
 
+stops=$'stop amqpd-backup\nstop amqpd'
+
 machine plain
 does 'start amqpd' enabled -i /run/amqpd.deb
 does 'restart amqpd' enabled -i /run/amqpd.deb
-does 'stop amqpd' disabled -r amqpd
+does "$stops" disabled -r amqpd
 does 'restart amqpd' enabled -i /run/amqpd.deb
 retire amqpd
 does '' disabled -i /run/amqpd.deb
 does '' disabled -i /run/amqpd.deb
 : >"$root/var/lib/amqpd/FORMAT"
-does 'stop amqpd' disabled -P amqpd
+does "$stops" disabled -P amqpd
 [ -e "$root/var/lib/amqpd/FORMAT" ] || fail "purging deletes the data"
 does 'start amqpd' enabled -i /run/amqpd.deb
 
@@ -85,7 +87,7 @@ does '' disabled -i /run/amqpd.deb
 does '' disabled -i /run/amqpd.deb
 is 'install ok installed' chroot "$root" dpkg-query -W -f '${Status}' rabbitmq-server
 is rabbitmq chroot "$root" stat -c %U /var/lib/amqpd
-does 'stop amqpd' disabled -P amqpd
+does "$stops" disabled -P amqpd
 [ -e "$root/usr/bin/rabbitmqadmin" ] || fail "RabbitMQ does not get its rabbitmqadmin back"
 retire rabbitmq-server
 does 'start amqpd' enabled -i /run/amqpd.deb
