@@ -129,13 +129,14 @@ func (p *purger) purge(ch *amqp.Channel) error {
 	return nil
 }
 
-// purging has a backlog that a client purges now and then.
+// purging has a backlog that a client purges now and then. It waits out a fault for the answer, because a purge that
+// it had abandoned could still be on its way between two nodes when the round ends.
 func purging(t *traffic) {
 	w, p := t.w, t.newPurger()
 	consumers(1)(t)
 	go func() {
 		for time.Sleep(3 * time.Second); !w.ending; time.Sleep(rand.N(40 * time.Second)) {
-			w.logf("  purger of %s: %v", t.name, w.anyNode().visit(portAMQP, time.Second, onChannel(p.purge)))
+			w.logf("  purger of %s: %v", t.name, w.anyNode().visit(portAMQP, time.Minute, onChannel(p.purge)))
 		}
 	}()
 }
