@@ -238,12 +238,18 @@ func streams(t *testing.T, n *node.Node) {
 func TestManySubscriptions(t *testing.T) {
 	t.Parallel()
 	const count = 10_000
+	const burst = 128 << 10 // bytes of SUBSCRIBE frames that share one timeout
 	n := start(t, "--sync", "os")
 	c := connect(t, n)
 	var subscribe, send, end strings.Builder
 	for i := range count {
 		id, destination := fmt.Sprint("id:", i), fmt.Sprint("destination:/topic/many.", i)
 		subscribe.WriteString(encode("SUBSCRIBE", id, destination, "ack:"+[]string{"auto", "client"}[i%2]))
+		if subscribe.Len() > burst {
+			c.write(subscribe.String())
+			c.idle()
+			subscribe.Reset()
+		}
 		send.WriteString(encode("SEND", destination, fmt.Sprint("=", i)))
 		if i < count/10 {
 			end.WriteString(encode("UNSUBSCRIBE", id))
