@@ -113,6 +113,10 @@ func run(t *testing.T, setup, programs string) string {
 	defer cancel()
 	c := exec.CommandContext(ctx, "unshare", namespaces("bash", script, dir, programs, or(s.Hostname, "container"), health(s))...)
 	c.Env = append(environment(t, &s.Environment), "PATH="+os.Getenv("PATH"), "MOUNTS="+mounts(dir, s.Volumes))
+	if programs == rabbitMQBin {
+		// Erlang's busy waiting keeps yielding the core, so on a loaded machine RabbitMQ would need minutes to start.
+		c.Env = append(c.Env, "ERL_FLAGS=+sbwt none +sbwtdcpu none +sbwtdio none")
+	}
 	var out, stderr bytes.Buffer
 	c.Stdout, c.Stderr = &out, &stderr
 	if err := c.Run(); err != nil {
