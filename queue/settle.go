@@ -102,19 +102,24 @@ func (q *Queue) settleAs(rs []store.Range, how Settlement, isRelease bool, fx *E
 	}
 	switch how {
 	case Requeue, Fail:
-		level := uint8(normalLevel)
-		if q.rules.deliveryLimit >= 0 || q.rules.returnsGoFirst {
-			level = returnedLevel
-		}
-		return q.requeue(rs, returned{level: level, failed: how == Fail}, fx)
+		return q.requeue(rs, returned{level: q.returnLevel(true), failed: how == Fail}, fx)
 	case Release, Decline:
-		return q.requeue(rs, returned{level: returnedLevel, free: true, uncounted: true, spare: how == Release, release: isRelease}, fx)
+		return q.requeue(rs, returned{level: q.returnLevel(isRelease), free: true, uncounted: true, spare: how == Release, release: isRelease}, fx)
 	case Discard:
 		return q.settle(rs, Rejected, fx)
 	}
 	n = q.settle(rs, settled, fx)
 	q.counts.Acked += uint64(n)
 	return n
+}
+
+// returnLevel returns where a returned message goes. If the return counts but no delivery limit ends the repetition,
+// that is the tail, so that a message that always fails does not block the others.
+func (q *Queue) returnLevel(counts bool) uint8 {
+	if counts && q.rules.deliveryLimit < 0 && !q.rules.returnsGoFirst {
+		return normalLevel
+	}
+	return returnedLevel
 }
 
 // Lose drops deliveries to c (nil for Get) whose bytes are permanently lost. They count neither as

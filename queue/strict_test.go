@@ -121,6 +121,23 @@ func TestReleases_CountTowardsTheLimitOnlyInGeneration4(t *testing.T) {
 	}
 }
 
+func TestReleases_GoToTheTailWithoutALimitOnlyInGeneration4(t *testing.T) {
+	for generation, want := range map[int]store.Pos{3: 1, 4: 2, 43: 1} {
+		r := newRig(t, func(s *policy.Settings) {
+			quorumIn(generation)(s)
+			s.DeliveryLimit = -1
+		})
+		r.offer(Message{Pos: 1}, Accepted)
+		r.offer(Message{Pos: 2}, Accepted)
+		r.returns(Release)
+		r.returns(Decline)
+		d, _ := r.Get(r.now, false, &r.fx)
+		if d.Pos != want || r.Ready() != 1 {
+			t.Errorf("generation %d: message %d is first, and %d follow", generation, d.Pos, r.Ready())
+		}
+	}
+}
+
 type switchGate struct{ closed bool }
 
 func (g *switchGate) Take() bool { return !g.closed }
