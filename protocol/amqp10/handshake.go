@@ -147,6 +147,10 @@ func (c *conn) enter(o *frame.Open, timeout time.Duration, sole bool) error {
 		Protocol: "AMQP 1-0", Properties: properties, ChannelMax: c.channelMax + 1, FrameMax: c.sendFrameMax,
 		CancelNotify: true, Encoded: true, ContainerID: o.Container, Sessions: c.views,
 	})
+	if !c.jms && codeOf(err) == amqp.CodeNotAllowed && errorOf(err).Condition == frame.Unauthorized {
+		// RabbitMQ only closes the socket, so its Java client tries again. It takes unauthorized-access as final.
+		return restate(frame.NotAllowed, err)
+	}
 	if err != nil {
 		return err
 	}

@@ -318,7 +318,9 @@ func vhostRefusals(s setup) {
 	beginOpen(s.T, s.front, "", frame.Open{Hostname: "vhost:no limit here"}).ends(frame.KindClose, frame.NotAllowed)
 	s.front.Ask("PUT", "/api/vhosts/"+vhost, "{}")
 	s.front.Ask("DELETE", "/api/permissions/"+vhost+"/guest", "")
-	beginOpen(s.T, s.front, "", o).ends(frame.KindClose, frame.Unauthorized)
+	beginOpen(s.T, s.front, "", o).ends(frame.KindClose, frame.NotAllowed)
+	jms := frame.Open{Hostname: o.Hostname, Desired: types.Symbols{"sole-connection-for-container"}}
+	beginOpen(s.T, s.front, "", jms).ends(frame.KindClose, frame.Unauthorized)
 	s.front.Ask("PUT", "/api/permissions/"+vhost+"/guest", `{"configure":".*","write":".*","read":".*"}`)
 	s.front.Ask("PUT", "/api/vhost-limits/"+vhost+"/max-queues", `{"value":0}`)
 	s.front.Ask("PUT", "/api/vhost-limits/"+vhost+"/max-connections", `{"value":1}`)
