@@ -140,7 +140,7 @@ func (s *streamSession) Partitions(super string) ([]string, error) {
 	if !exists {
 		return nil, s.c.noExchange(0, super)
 	}
-	return names, s.c.limitReplies() // a short request has a long reply
+	return s.c.vhost.onlyStreams(names), s.c.limitReplies() // a short request has a long reply
 }
 
 func (s *streamSession) Route(super, key string) ([]string, error) {
@@ -149,7 +149,7 @@ func (s *streamSession) Route(super, key string) ([]string, error) {
 	if s.c.vhost.router.Route(super, &exchange.Message{Key: []byte(key)}, &routed) != nil {
 		return nil, s.c.noExchange(0, super)
 	}
-	return routed.Queues, nil
+	return s.c.vhost.onlyStreams(routed.Queues), nil
 }
 
 // secure reports whether the client uses TLS, and so needs the addresses for that.

@@ -147,6 +147,16 @@ func (v *vhost) partitions(super string) (refs []*queueRef, is bool) {
 	return refs, true
 }
 
+// onlyStreams returns the names that are those of streams. A client of the stream protocol cannot use any other queue.
+func (v *vhost) onlyStreams(names []string) (streams []string) {
+	for _, r := range v.named(nil, names) {
+		if r.stream != nil {
+			streams = append(streams, r.name)
+		}
+	}
+	return streams
+}
+
 // consumeSuper starts a member of a group on every partition of a super stream. is reports whether m asks for
 // that: it names a group, and a super stream but no queue.
 func (ch *channel) consumeSuper(m *amqp.BasicConsume, name string) (is bool, err error) {
