@@ -5,13 +5,18 @@ import (
 	"net/http"
 	"regexp"
 	"strings"
+
+	"amqpd/internal/plugins"
 )
 
 // expressions maps the Erlang expressions that scripts commonly evaluate, with white space removed, to
 // their implementations.
 var expressions = map[string]func(*call) error{
 	"node()":              func(c *call) error { return c.say("%s", c.node.Node) },
+	"nodes()":             otherNodes,
 	"rabbit:is_running()": func(c *call) error { return c.say("%t", c.node.Running) },
+
+	"rabbit_deprecated_features:is_permitted(amqp_address_v1)": permitsAddressV1,
 
 	// The startup probe of the Kubernetes operator from 2.19 to 2.21.
 	"rabbit_nodes:reached_target_cluster_size()": reachedTargetSize,
@@ -19,6 +24,34 @@ var expressions = map[string]func(*call) error{
 	// The health check from Docker's library for RabbitMQ.
 	"{true,rabbit_app_booted_and_running}={rabbit:is_booted(node()),rabbit_app_booted_and_running}," +
 		"{[],no_alarms}={rabbit:alarms(),no_alarms},[]/=rabbit_networking:active_listeners(),rabbitmq_node_is_healthy": healthyNode,
+}
+
+// otherNodes prints the other running nodes of the cluster. A stopped broker is connected to none.
+func otherNodes(c *call) error {
+	if !c.node.Running {
+		return c.say("[]")
+	}
+	nodes, err := c.nodes()
+	if err != nil {
+		return err
+	}
+	var names []string
+	for _, n := range nodes {
+		if n.Running && n.Name != c.node.Node {
+			names = append(names, n.Name)
+		}
+	}
+	return c.say("%s", erlang(atoms(names)))
+}
+
+// permitsAddressV1 prints whether AMQP 1.0 clients may use the addresses of RabbitMQ 3.
+func permitsAddressV1(c *call) error {
+	var setting struct{ Value string }
+	err := c.get(c.settings("amqp10-address-v1"), &setting)
+	if err != nil {
+		return err
+	}
+	return c.say("%t", plugins.IsOn(setting.Value))
 }
 
 // healthyNode fails if the broker is not running or any node has an alarm.
@@ -69,6 +102,29 @@ func evalPasswordCheck(c *call, user, password string) error {
 	return c.say(`{refused,<<"%s">>,"user '~ts' - invalid credentials",[<<"%[1]s">>]}`, user)
 }
 
+// streamKill is the expression by which tests of stream applications provoke a recovery.
+var streamKill = regexp.MustCompile(`^rabbit_stream:kill_connection\(\s*"((?:[^"\\]|\\.)*)"\s*\)$`)
+
+// evalStreamKill closes the node's stream connections that their clients have given a name.
+func evalStreamKill(c *call, name string) error {
+	var all []object
+	err := c.get(path("stream", "connections"), &all)
+	if err != nil {
+		return err
+	}
+	var named []connection
+	for _, o := range all {
+		if o.at("client_properties.connection_name") == name && o.at("node") == c.node.Node {
+			named = append(named, connection{Name: text(o.at("name"))})
+		}
+	}
+	err = c.closeAll(named, "closed by rabbitmqctl eval", 0)
+	if err != nil {
+		return err
+	}
+	return c.say("ok")
+}
+
 // eval implements rabbitmqctl eval, which in RabbitMQ runs Erlang code on the node.
 func eval(c *call) error {
 	if len(c.args) == 0 {
@@ -84,6 +140,10 @@ func eval(c *call) error {
 	}
 	if terms := passwordCheck.FindStringSubmatch(text); terms != nil {
 		return evalPasswordCheck(c, terms[1], terms[2])
+	}
+	terms := streamKill.FindStringSubmatch(text)
+	if terms != nil {
+		return evalStreamKill(c, termEscapes.Replace(terms[1]))
 	}
 	return fail(exitUnavailable, "amqpd runs no Erlang, so it cannot evaluate %q; rabbitmqctl help lists what it can do", text)
 }
