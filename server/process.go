@@ -167,6 +167,8 @@ func (p *process) run(c *config.Config) error {
 // prepare does the startup steps that can fail without touching the data directory.
 func prepare(c *config.Config, o Options) (*process, error) {
 	p := &process{broken: make(chan error, 1), streams: &stream.Server{FrameMax: c.Stream.FrameMax, Heartbeat: c.Stream.Heartbeat}}
+	anonymous := c.AMQP10()
+	p.streams.AnonymousUser, p.streams.AnonymousPassword = anonymous.User, anonymous.Password
 	p.owner, p.fs, p.opener, p.version = o.Process, o.fs, o.open, broker.Version
 	p.begin, p.announced, p.breaker = time.Now(), make(chan struct{}), newBreaker()
 	p.ending, p.end = context.WithCancel(p.breaker.tripped)

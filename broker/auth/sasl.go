@@ -56,7 +56,7 @@ var Mechanisms = []Mechanism{
 	},
 }
 
-// Anonymous is the mechanism without credentials. Only AMQP 1.0 has it.
+// Anonymous is the mechanism without credentials. Only AMQP 1.0 and the stream protocol have it.
 const Anonymous = "ANONYMOUS"
 
 // MechanismNames returns the mechanisms to offer in connection.start. certificate says whether the

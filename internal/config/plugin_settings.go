@@ -54,7 +54,7 @@ var anonymousRows = []setting{
 	{
 		key: "anonymous-login-user", kind: "name", def: "guest",
 		changes: atStart,
-		doc:     "user of AMQP 1.0, STOMP and MQTT clients that name none; loopback-users applies to it; none refuses such clients",
+		doc:     "user of AMQP 1.0, stream, STOMP and MQTT clients that name none; loopback-users applies to it; none refuses such clients",
 		rabbit:  rabbitKeys{keys: "anonymous_login_user"},
 		set: into(func(c *Config) *string { return &c.anonymous.user }, func(text string) (string, error) {
 			if text == "none" {

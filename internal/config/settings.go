@@ -274,7 +274,7 @@ var loginRows = []setting{
 	{
 		key: "auth-mechanisms", kind: "list", def: strings.Join(append(auth.MechanismNames(true), auth.Anonymous), ","),
 		changes: connections,
-		doc:     "comma-separated SASL mechanisms for AMQP and stream clients; only AMQP 1.0 has ANONYMOUS; EXTERNAL alone requires certificates for AMQP, while the management API still takes passwords",
+		doc:     "comma-separated SASL mechanisms for AMQP and stream clients; AMQP 0-9-1 lacks ANONYMOUS; EXTERNAL alone requires certificates for AMQP, while the management API still takes passwords",
 		rabbit:  rabbitKeys{keys: rabbitconf.MechanismKeys, text: rabbitconf.MechanismsOf},
 		set:     into(func(c *Config) *[]string { return &c.mechanisms }, parse.Mechanisms),
 	},

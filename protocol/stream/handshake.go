@@ -32,9 +32,29 @@ func (c *conn) peerProperties(r *request) error {
 
 func (c *conn) saslHandshake(r *request) error {
 	if !r.short {
-		c.send(c.response(codeOK).strings(c.broker.Server().Mechanisms))
+		c.send(c.response(codeOK).strings(c.mechanisms()))
 	}
 	return nil
+}
+
+// anonymous is the SASL mechanism without credentials.
+const anonymous = "ANONYMOUS"
+
+// mechanisms returns the SASL mechanisms that the client may use.
+func (c *conn) mechanisms() []string {
+	names := c.broker.Server().Mechanisms
+	broker, is := c.broker.(protocol.LinkConn)
+	if is && c.server.AnonymousUser != "" && broker.Offers(anonymous) {
+		return append(names, anonymous)
+	}
+	return names
+}
+
+func (c *conn) login(mechanism string, response []byte) error {
+	if mechanism == anonymous && slices.Contains(c.mechanisms(), anonymous) {
+		return c.broker.(protocol.LinkConn).LoginAnonymous(c.server.AnonymousUser, c.server.AnonymousPassword)
+	}
+	return c.broker.Login(mechanism, response)
 }
 
 // saslAuthenticate logs the client in or, on an open connection, renews its secret. A failure ends the
@@ -46,10 +66,11 @@ func (c *conn) saslAuthenticate(r *request) error {
 	case r.short:
 		return nil
 	case c.state == greeting:
-		err = c.broker.Login(mechanism, response)
+		err = c.login(mechanism, response)
 	case mechanism != c.mechanism:
 		err = codeOtherMechanism
 		c.count(err)
+	case mechanism == anonymous: // it has no secret to renew
 	default:
 		err = c.streams.Renew(mechanism, response)
 	}
@@ -90,7 +111,7 @@ func (c *conn) loginFailure(mechanism string, err error) code {
 		return codeOtherMechanism
 	case errors.Is(err, protocol.ErrOtherUser):
 		return codeOtherUser
-	case !slices.Contains(c.broker.Server().Mechanisms, mechanism):
+	case !slices.Contains(c.mechanisms(), mechanism):
 		return codeMechanism
 	}
 	return codeSasl

@@ -18,6 +18,9 @@ type Server struct {
 	FrameMax  uint32 // proposed to clients, in bytes; 0 means no limit
 	Heartbeat uint16 // proposed to clients, in seconds; 0 means none
 
+	// The login of clients that use the mechanism ANONYMOUS. Without a user it is not offered.
+	AnonymousUser, AnonymousPassword string
+
 	errors [len(errorNames)]atomic.Uint64
 }
 
