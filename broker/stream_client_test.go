@@ -22,6 +22,18 @@ func TestStream_GroupMemberOnAWitness(t *testing.T) {
 
 func TestStream_ChunksOfAFrame(t *testing.T) {
 	t.Parallel()
+	checkChunksOfAFrame(t, false, "[128 256 132] [117 7 7 1] [508 515]")
+}
+
+// 0.5.0 does not split a chunk for the clients that would skip a sub-batch in it.
+func TestStream_AHeldUpgradeStoresEachSubBatchAlone(t *testing.T) {
+	t.Parallel()
+	checkChunksOfAFrame(t, true, "[128 256 117 7 7 1] [] []")
+}
+
+// checkChunksOfAFrame stores a frame with two sub-batches. want has the sizes of its chunks, those of the pieces into
+// which they split, and the first offsets of the pieces for a reader that starts in the second sub-batch.
+func checkChunksOfAFrame(t *testing.T, held bool, want string) {
 	var list []byte
 	for i := range 504 {
 		if list = append(list, make([]byte, 8)...); i == 501 || i == 502 {
@@ -32,6 +44,9 @@ func TestStream_ChunksOfAFrame(t *testing.T) {
 	b := open(t, Options{})
 	dial(t, b).guest().stream("s")
 	q := b.queue("/", "s")
+	if held {
+		b.node.WantHold()
+	}
 	batch := b.acquire()
 	defer b.release(batch)
 	q.mu.Lock()
@@ -52,8 +67,9 @@ func TestStream_ChunksOfAFrame(t *testing.T) {
 			late = append(late, piece.First())
 		}
 	}
-	if got := fmt.Sprint(sizes, pieces, late); got != "[128 256 132] [117 7 7 1] [508 515]" {
-		t.Errorf("chunks of %s messages", got)
+	got := fmt.Sprint(sizes, pieces, late)
+	if got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }
 
