@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/internal/refusal"
 	"amqpd/protocol"
 )
 
@@ -166,7 +167,7 @@ func (c *conn) open(vhost string, g *greeting) error {
 		}
 	}
 	err := c.broker.Open(vhost, client)
-	if r := denialOf(err); hasCode(err, amqp.CodeNotAllowed) && r.why != quotaExceeded {
+	if r := denialOf(err); hasCode(err, amqp.CodeNotAllowed) && !refusal.IsTemporary(err) {
 		if r.why = notAuthorized; strings.HasSuffix(r.text, "not found") {
 			r.why = badCredentials // as in RabbitMQ, where the virtual host is part of the user name
 		}

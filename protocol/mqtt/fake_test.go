@@ -32,6 +32,8 @@ type fakeBroker struct {
 	retained []protocol.Retained
 	// commitErr is the result of tx.commit.
 	commitErr error
+	// openErr is the result of Open, and createErr that of the next Create.
+	openErr, createErr error
 	// wait, if set, ends Publish and Settle, which may wait for the client after they have taken effect.
 	wait func() error
 }
@@ -87,16 +89,16 @@ func (m *fakeMemory) Put(b []byte)     { m.spare = b }
 func (*fakeBroker) Settings() protocol.Settings {
 	return protocol.Settings{MaxMessageSize: 1 << 20, Memory: &fakeMemory{}}
 }
-func (*fakeBroker) Server() protocol.Server            { return protocol.Server{} }
-func (*fakeBroker) Log() *slog.Logger                  { return slog.New(slog.DiscardHandler) }
-func (*fakeBroker) Login(string, []byte) error         { return nil }
-func (*fakeBroker) KeepAlive(_, _ time.Duration)       {}
-func (*fakeBroker) Open(string, protocol.Client) error { return nil }
-func (*fakeBroker) Admit() error                       { return nil }
-func (*fakeBroker) Flush()                             {}
-func (b *fakeBroker) PostWhenDrained(f func())         { b.Post(f) }
-func (b *fakeBroker) Sessions() protocol.Sessions      { return fakeSessions{b} }
-func (b *fakeBroker) Table() protocol.Table            { return fakeTable{b} }
+func (*fakeBroker) Server() protocol.Server              { return protocol.Server{} }
+func (*fakeBroker) Log() *slog.Logger                    { return slog.New(slog.DiscardHandler) }
+func (*fakeBroker) Login(string, []byte) error           { return nil }
+func (*fakeBroker) KeepAlive(_, _ time.Duration)         {}
+func (b *fakeBroker) Open(string, protocol.Client) error { return b.openErr }
+func (*fakeBroker) Admit() error                         { return nil }
+func (*fakeBroker) Flush()                               {}
+func (b *fakeBroker) PostWhenDrained(f func())           { b.Post(f) }
+func (b *fakeBroker) Sessions() protocol.Sessions        { return fakeSessions{b} }
+func (b *fakeBroker) Table() protocol.Table              { return fakeTable{b} }
 
 func (b *fakeBroker) Send(channel uint16, m protocol.Method) {
 	b.out = b.codec.AppendMethod(b.out, channel, m)
@@ -194,15 +196,20 @@ func (ch *fakeChannel) Free() {
 
 type fakeSessions struct{ *fakeBroker }
 
-func (fakeSessions) Superseded() bool                                  { return false }
-func (fakeSessions) Authorize(_, _, _ string) error                    { return nil }
-func (fakeSessions) Create(*amqp.QueueDeclare, protocol.Binding) error { return nil }
-func (fakeSessions) Claim() error                                      { return nil }
-func (fakeSessions) SetExpires(string, time.Duration) error            { return nil }
-func (fakeSessions) Discard(string) error                              { return nil }
-func (fakeSessions) Unlisten(_, _ string)                              {}
+func (fakeSessions) Superseded() bool                       { return false }
+func (fakeSessions) Authorize(_, _, _ string) error         { return nil }
+func (fakeSessions) Claim() error                           { return nil }
+func (fakeSessions) SetExpires(string, time.Duration) error { return nil }
+func (fakeSessions) Discard(string) error                   { return nil }
+func (fakeSessions) Unlisten(_, _ string)                   {}
 
 func (fakeSessions) Queue(string) (protocol.QueueInfo, bool) { return protocol.QueueInfo{}, false }
+
+func (s fakeSessions) Create(*amqp.QueueDeclare, protocol.Binding) error {
+	err := s.createErr
+	s.createErr = nil
+	return err
+}
 
 func (s fakeSessions) Listen(_, _, _ string) error {
 	s.listens = true

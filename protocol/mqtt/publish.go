@@ -144,7 +144,7 @@ func (c *conn) route(m *incoming, id uint16) error {
 
 // refusePublish reports a publish that the broker has refused, if the connection can go on. Otherwise it returns err.
 func (c *conn) refusePublish(m *incoming, id uint16, err error) error {
-	if !hasCode(err, amqp.CodeResourceError) && (!hasCode(err, amqp.CodeAccessRefused) || !c.server.KeepUnauthorized) {
+	if !hasCode(err, amqp.CodeResourceError) && (!isForbidden(err) || !c.server.KeepUnauthorized) {
 		return err
 	}
 	r := denialOf(err)

@@ -27,6 +27,7 @@ const (
 	badCredentials        reason = 0x86
 	notAuthorized         reason = 0x87
 	serverUnavailable     reason = 0x88
+	serverBusy            reason = 0x89
 	serverShuttingDown    reason = 0x8B
 	badAuthMethod         reason = 0x8C
 	keepAliveTimeout      reason = 0x8D
@@ -76,10 +77,12 @@ func denialOf(err error) *denial {
 		r.why = sessionTakenOver
 	case errors.Is(e, protocol.ErrSilent):
 		r.why = keepAliveTimeout
-	case errors.Is(e, protocol.ErrExpired):
+	case refusal.Of(e).Reason == refusal.Expired:
 		r.why = maximumConnectTime
-	case e.Code == amqp.CodeAccessRefused:
+	case isForbidden(e):
 		r.why = notAuthorized
+	case e.Code == amqp.CodeAccessRefused:
+		r.why = serverBusy
 	case e.Code == amqp.CodeConnectionForced && strings.HasSuffix(e.Text, "'shutdown'"):
 		r.why = serverShuttingDown
 	case e.Code == amqp.CodeConnectionForced:
@@ -116,10 +119,15 @@ func hasCode(err error, code uint16) bool {
 	return ok && e.Code == code
 }
 
+// isForbidden reports whether err refuses access for good, unlike an expired token or a login backend that is down.
+func isForbidden(err error) bool {
+	return hasCode(err, amqp.CodeAccessRefused) && !refusal.IsTemporary(err)
+}
+
 // connackCode returns the code with which a CONNACK reports why. ok is false if that version has none.
 func connackCode(version byte, why reason) (code byte, ok bool) {
 	if why == serverShuttingDown || why == sessionTakenOver || why == administrativeAction || why == keepAliveTimeout ||
-		why == implementationError {
+		why == implementationError || why == serverBusy || why == maximumConnectTime {
 		why = serverUnavailable
 	}
 	if version == version5 {

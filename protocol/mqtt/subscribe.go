@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"amqpd/amqp"
 	"amqpd/protocol"
 )
 
@@ -146,6 +145,8 @@ func (p *subscribing) refuse(err error) (code byte, _ error) {
 		return 0, err
 	case c.session.broken || why.why == notAuthorized && !c.server.KeepUnauthorized:
 		p.fatal = why
+	case why.why == serverBusy || why.why == maximumConnectTime: // clients subscribe again only after a reconnect
+		p.fatal = why
 	case c.session.warned != why.why: // a client at a limit may go on asking
 		c.session.warned = why.why
 		c.broker.Log().Warn("MQTT subscription refused", slog.String("client_id", c.id), slog.String("error", why.text))
@@ -190,7 +191,7 @@ func (p *subscribing) add(q request) (granted byte, err error) {
 		return s.qos(), c.join(s, old)
 	}
 	err = p.bind(s, old)
-	if s.qos() == 2 && hasCode(err, amqp.CodeAccessRefused) && !c.session.broken {
+	if s.qos() == 2 && isForbidden(err) && !c.session.broken {
 		// Permissions that were written for RabbitMQ may name only the queues of QoS 0 and 1.
 		lower := *s
 		lower.options--
