@@ -196,8 +196,8 @@ func TestBesideRabbitMQ(t *testing.T) {
 		t.Fatal(err)
 	}
 	replace(t, page, `(<!-- make bench -->\n)(\|.*\n)+`, table.String())
-	replace(t, readme, `(passes\s+\*\*)[0-9,]+`, bench.Count(rows[0].Results[0].Delivered))
-	replace(t, readme, `(generator,\s+and\s+\*\*)[0-9,]+`, bench.Count(rows[len(singleLoads())-1].Results[0].Delivered)) // libraryLoad
+	replace(t, readme, `(passes\s+\*\*)[0-9,]+`, bench.Count(rows[len(singleLoads())-1].Results[0].Delivered)) // libraryLoad
+	replace(t, readme, `(client,\s+and\s+\*\*)[0-9,]+`, bench.Count(rows[0].Results[0].Delivered))
 }
 
 // replace replaces what follows the first group of pattern in a file.
