@@ -76,6 +76,8 @@ func reasonOf(e *amqp.Error) Reason {
 		return Limit
 	case e.Code == amqp.CodeInternalError && e.Text != "": // the cluster has not committed a change
 		return Unavailable
+	case e.Code == amqp.CodeAccessRefused && strings.HasPrefix(e.Text, "access to topic "):
+		return topicReason(e.Text)
 	}
 	wording := quotedName.ReplaceAllString(amqp.Cut(e.Text, 4*maxText), " ")
 	code := codes[e.Code]
@@ -88,6 +90,17 @@ func reasonOf(e *amqp.Error) Reason {
 		return Absent
 	}
 	return cmp.Or(code.otherwise, ProtocolError)
+}
+
+// topicReason reads only the end of the text that refuses a topic, because a topic may have any length and any words.
+func topicReason(text string) Reason {
+	switch {
+	case strings.HasSuffix(text, "': the login backend did not answer"):
+		return LoginBackend
+	case strings.HasSuffix(text, "': the token has expired"):
+		return Expired
+	}
+	return Permission
 }
 
 type phrase struct {

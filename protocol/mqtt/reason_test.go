@@ -2,6 +2,8 @@ package mqtt
 
 import (
 	"bytes"
+	"encoding/binary"
+	"strings"
 	"testing"
 
 	"amqpd/amqp"
@@ -18,6 +20,7 @@ var (
 // temporaryErrors has the broker's errors after which a client should return.
 var temporaryErrors = []*amqp.Error{
 	errBackendDown, errTokenExpired, protocol.ErrExpired, protocol.ErrSilent, amqp.InternalError(),
+	amqp.AccessRefused(0, "access to topic '%s' refused for user 'u': the login backend did not answer", strings.Repeat("t", 1200)),
 	amqp.NotAllowed(0, "access to vhost '/' refused for user 'u': the login backend did not answer"),
 	amqp.NotAllowed(0, "connection limit (1) is reached").Because(amqp.CauseLimit),
 	amqp.AccessRefused(0, "queue 'q' in vhost '/' in exclusive use"),
@@ -42,7 +45,8 @@ func TestTemporaryRefusal_OfAConnect(t *testing.T) {
 			b := newFakeBroker(t, testServer())
 			b.openErr = e
 			b.read(connect)
-			if len(b.out) < 4 || b.out[3] != want[i] {
+			_, lengthBytes := binary.Uvarint(b.out[1:])
+			if b.out[2+lengthBytes] != want[i] {
 				t.Errorf("%v gets %.4x, want the code %#x", e, b.out, want[i])
 			}
 		}
@@ -80,5 +84,12 @@ func TestTemporaryRefusal_OfASubscriptionDisconnects(t *testing.T) {
 		if !bytes.Equal(got, []byte{byte(unspecifiedError), byte(want)}) {
 			t.Errorf("%v gets the codes %x", e, got)
 		}
+	}
+}
+
+func TestTemporaryRefusal_DoesNotDependOnTheTopic(t *testing.T) {
+	e := amqp.AccessRefused(0, "access to topic '%s' refused for user 'u'", "a' backend did not")
+	if !isForbidden(e) {
+		t.Errorf("%v counts as temporary", e)
 	}
 }
