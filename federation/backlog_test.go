@@ -15,6 +15,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker"
+	"amqpd/broker/auth"
 	"amqpd/cluster/meta"
 	"amqpd/policy"
 	"amqpd/store"
@@ -74,8 +75,10 @@ type selfFederated struct {
 	address net.Addr
 }
 
-func federateSelf(t *testing.T, late *lateMessage) *selfFederated {
-	b, err := broker.Open(broker.Options{NodeName: "amqpd@test", DataDir: t.TempDir(), Sync: store.SyncOS, PasswordHashing: meta.HashSHA256})
+func federateSelf(t *testing.T, late *lateMessage, backends ...auth.Step) *selfFederated {
+	b, err := broker.Open(broker.Options{
+		NodeName: "amqpd@test", DataDir: t.TempDir(), Sync: store.SyncOS, PasswordHashing: meta.HashSHA256, Backends: backends,
+	})
 	f := &selfFederated{Broker: b, t: t}
 	f.must(err)
 	t.Cleanup(func() { f.must(b.Stop(context.WithoutCancel(t.Context()))) })

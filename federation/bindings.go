@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/internal/refusal"
 )
 
 // argBoundFrom is the binding argument that lists the brokers that a binding has come through, the latest
@@ -95,7 +96,8 @@ func (b *bindings) bindAtOnce(ctx context.Context, wanted map[bindingKey]*bindin
 			group.before = append(group.before, m)
 		}
 		err := b.l.call(ctx, b.s.up, group)
-		if refusal := (*amqp.Error)(nil); errors.As(err, &refusal) && !refusal.Hard {
+		var e *amqp.Error
+		if errors.As(err, &e) && !e.Hard {
 			continue
 		} else if err != nil {
 			return err
@@ -157,9 +159,10 @@ func (b *bindings) bind(ctx context.Context, k *binding) (made bool, err error) 
 		err = errors.New("it is too large")
 	} else {
 		err = b.l.call(ctx, b.s.up, b.method(k))
-		var refusal *amqp.Error
-		invalid := errors.As(err, &refusal) && refusal.Code == amqp.CodePreconditionFailed
-		if !invalid && !refusedFor(err, "access to topic") || b.s.up.Err() != nil {
+		var e *amqp.Error
+		invalid := errors.As(err, &e) && e.Code == amqp.CodePreconditionFailed
+		forbidden := refusedFor(err, "access to topic") && !refusal.IsTemporary(err)
+		if !invalid && !forbidden || b.s.up.Err() != nil {
 			return err == nil, err
 		}
 	}
