@@ -147,6 +147,11 @@ func (v *vhost) partitions(super string) (refs []*queueRef, is bool) {
 	return refs, true
 }
 
+func (v *vhost) isStream(name string) bool {
+	r := v.queue(name)
+	return r != nil && r.stream != nil
+}
+
 // onlyStreams returns the names that are those of streams. A client of the stream protocol cannot use any other queue.
 func (v *vhost) onlyStreams(names []string) (streams []string) {
 	for _, r := range v.named(nil, names) {

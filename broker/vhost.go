@@ -45,6 +45,7 @@ func newVhost(b *Broker, name string) *vhost {
 	v.histories = history.Set{Vhost: name, Router: v.router, Store: b.store, Node: b.node, Host: historyHost{b}, Failures: &b.peers.noHistoryFrom}
 	v.router.UseQueues(v.queueNamed)
 	v.router.UseLocality(func(queue string) bool { return v.local(queue) != nil })
+	v.router.UseStreams(v.isStream)
 	v.router.UseTaps(&b.taps.Taps, name)
 	v.compilePolicies()
 	v.applyTracing()

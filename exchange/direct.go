@@ -3,9 +3,9 @@ package exchange
 // direct routes to the bindings whose key equals the routing key.
 type direct struct{ keys map[string]*targets }
 
-func newDirect(x Exchange, _ env) matcher {
+func newDirect(x Exchange, e env) matcher {
 	if x.IsSuperStream() {
-		return newSuperStream()
+		return newSuperStream(e)
 	}
 	return &direct{keys: map[string]*targets{}}
 }

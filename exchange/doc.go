@@ -13,7 +13,7 @@
 //   - sender-selected keys: the CC and BCC headers, additional routing keys that
 //     the publisher chose.
 //   - super stream: a direct exchange with the argument x-super-stream. It hashes the
-//     header x-stream-partition-key to one of its bound queues, the partitions.
+//     header x-stream-partition-key to one of its bound streams, the partitions.
 //   - tap: a subscriber to a topic exchange that has no queue; see [Taps].
 //   - hold: a message that an x-delayed-message exchange keeps for a while
 //     instead of routing it.

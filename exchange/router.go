@@ -71,6 +71,10 @@ func (r *Router) UseQueues(lookup func(key []byte) (name string, ok bool)) { r.l
 // local. Call UseLocality before the first Put.
 func (r *Router) UseLocality(local func(queue string) bool) { r.env.local = local }
 
+// UseStreams sets the function by which a super stream finds out whether a queue is a stream, when that
+// is bound. It must not call the router. Call UseStreams before the first Put.
+func (r *Router) UseStreams(isStream func(queue string) bool) { r.env.isStream = isStream }
+
 // Generation returns a number that changes whenever a route may have changed. To cache a result, read
 // the generation before Route; the result is valid while the generation stays the same.
 func (r *Router) Generation() uint64 { return r.generation.Load() }

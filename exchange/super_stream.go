@@ -20,7 +20,7 @@ const (
 	partitionSeed = 104729
 )
 
-// IsSuperStream reports whether x is the exchange of a super stream, whose bound queues are its
+// IsSuperStream reports whether x is the exchange of a super stream, whose bound streams are its
 // partitions.
 func (x Exchange) IsSuperStream() bool {
 	v, _ := x.Arguments.Get(argSuperStream)
@@ -32,28 +32,40 @@ func (x Exchange) IsSuperStream() bool {
 type superStream struct {
 	direct
 	partitions
+	streams  partitions              // the bindings to streams
+	isStream func(queue string) bool // may be nil
 }
 
-func newSuperStream() *superStream {
-	return &superStream{direct: direct{keys: map[string]*targets{}}}
+func newSuperStream(e env) *superStream {
+	return &superStream{direct: direct{keys: map[string]*targets{}}, isStream: e.isStream}
 }
 
 func (s *superStream) add(b *bound) {
 	s.direct.add(b)
 	s.partitions.add(b)
+	if s.isStream != nil && s.isStream(b.dest.name) {
+		s.streams.add(b)
+	}
 }
 
 func (s *superStream) remove(b *bound) {
 	s.direct.remove(b)
 	s.partitions.remove(b)
+	s.streams.remove(b)
 }
 
 func (s *superStream) match(m *Message, keys [][]byte, res *Result) {
 	v, keyed := amqp.Lookup(m.Headers, headerPartitionKey)
 	if !keyed || v.Kind == amqp.KindVoid {
 		s.direct.match(m, keys, res)
-	} else if n := uint32(len(s.list)); n > 0 {
-		res.add(s.list[hashPartitionKey(v)%n].dest)
+		return
+	}
+	list := s.streams.list
+	if len(list) == 0 { // other queues take the keys only if no stream is bound
+		list = s.list
+	}
+	if len(list) > 0 {
+		res.add(list[hashPartitionKey(v)%uint32(len(list))].dest)
 	}
 }
 

@@ -118,6 +118,8 @@ type env struct {
 	pick func(n uint64) uint64
 	// local reports whether this node leads a queue. It is called concurrently.
 	local func(queue string) bool
+	// isStream reports whether a queue is a stream. It may be nil.
+	isStream func(queue string) bool
 }
 
 // matcher indexes the bindings of one exchange in the way that its type needs. add and remove have
