@@ -26,13 +26,15 @@ type bindings struct {
 	l      *exchangeLink
 	s      *session
 	letter string
-	made   map[bindingKey]*binding // nil for one that the upstream refused
+	made   map[bindingKey]*binding // including those that the upstream refused
 }
 
 // binding is a binding upstream. Local bindings that differ only in their destination share one.
 type binding struct {
 	key       string
 	arguments amqp.Table
+	exists    bool // the upstream has accepted it once
+	refused   bool // the last time, which was reported
 }
 
 type bindingKey struct{ key, arguments string }
@@ -48,16 +50,18 @@ func (b *bindings) update(ctx context.Context) error {
 		}
 	}
 	for key, k := range wanted {
-		if had, known := b.made[key]; known {
+		had, known := b.made[key]
+		if known {
 			wanted[key] = had
-		} else if made, err := b.bind(ctx, k); err != nil {
+			continue
+		}
+		err := b.bind(ctx, k)
+		if err != nil {
 			return err
-		} else if !made {
-			wanted[key] = nil
 		}
 	}
 	for key, k := range b.made {
-		if _, stays := wanted[key]; stays || k == nil {
+		if wanted[key] != nil || !k.exists {
 			continue
 		}
 		unbind := &amqp.ExchangeUnbind{Destination: b.l.exchangeName(b.letter), Source: b.l.remote, RoutingKey: k.key, Arguments: k.arguments}
@@ -103,6 +107,7 @@ func (b *bindings) bindAtOnce(ctx context.Context, wanted map[bindingKey]*bindin
 			return err
 		}
 		for _, key := range keys {
+			wanted[key].exists = true
 			b.made[key] = wanted[key]
 		}
 	}
@@ -132,17 +137,15 @@ func (k *binding) tooLarge() bool {
 }
 
 // renew makes some bindings again, chosen at random. That fails if either exchange is gone, and repairs what
-// was lost when the upstream exchange was deleted and declared again.
+// was lost when the upstream exchange was deleted and declared again. Refused ones take their turn too.
 func (b *bindings) renew(ctx context.Context) error {
 	if b.s.pump.Blocked() != "" { // the pump may have stopped reading, and then no answer arrives
 		return nil
 	}
 	left := renewals
 	for _, k := range b.made {
-		if k == nil {
-			continue
-		}
-		if _, err := b.bind(ctx, k); err != nil {
+		err := b.bind(ctx, k)
+		if err != nil {
 			return err
 		}
 		if left--; left == 0 {
@@ -154,20 +157,32 @@ func (b *bindings) renew(ctx context.Context) error {
 
 // bind makes a binding upstream. One that is invalid there, or whose topic the link may not read, is only
 // reported, or any client could stop the link for all others.
-func (b *bindings) bind(ctx context.Context, k *binding) (made bool, err error) {
+func (b *bindings) bind(ctx context.Context, k *binding) error {
 	if k.tooLarge() {
-		err = errors.New("it is too large")
-	} else {
-		err = b.l.call(ctx, b.s.up, b.method(k))
-		var e *amqp.Error
-		invalid := errors.As(err, &e) && e.Code == amqp.CodePreconditionFailed
-		forbidden := refusedFor(err, "access to topic") && !refusal.IsTemporary(err)
-		if !invalid && !forbidden || b.s.up.Err() != nil {
-			return err == nil, err
-		}
+		b.report(k, errors.New("it is too large"))
+		return nil
 	}
-	b.l.warn(fmt.Errorf("the binding with key '%s' is not federated: %w", amqp.Cut(k.key, amqp.MaxShortString), err))
-	return false, nil
+	err := b.l.call(ctx, b.s.up, b.method(k))
+	if err == nil {
+		k.exists, k.refused = true, false
+		return nil
+	}
+	var e *amqp.Error
+	invalid := errors.As(err, &e) && e.Code == amqp.CodePreconditionFailed
+	forbidden := refusedFor(err, "access to topic") && !refusal.IsTemporary(err)
+	if !invalid && !forbidden || b.s.up.Err() != nil {
+		return err
+	}
+	b.report(k, err)
+	return nil
+}
+
+// report warns of a refused binding, but not at each renewal.
+func (b *bindings) report(k *binding, why error) {
+	if !k.refused {
+		b.l.warn(fmt.Errorf("the binding with key '%s' is not federated: %w", amqp.Cut(k.key, amqp.MaxShortString), why))
+	}
+	k.refused = true
 }
 
 // wanted returns the bindings that the upstream should have.
@@ -183,7 +198,7 @@ func (b *bindings) wanted() map[bindingKey]*binding {
 			{Key: "hops", Value: amqp.Short(int16(hops))},
 		})
 		arguments := local.Without(argBoundFrom).With(argBoundFrom, amqp.ArrayOf(slices.Insert(path, 0, here)...))
-		wanted[bindingKey{key, arguments.Canonical()}] = &binding{key, arguments}
+		wanted[bindingKey{key, arguments.Canonical()}] = &binding{key: key, arguments: arguments}
 	}
 	for local := range l.b.Definitions().BindingsFrom(l.owner.Vhost, l.local) {
 		add(local.Key, local.Arguments)
