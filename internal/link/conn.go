@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -161,10 +162,13 @@ func (c *Conn) Call(ctx context.Context, m, reply amqp.Method) error {
 	return c.call(ctx, callChannel, m, reply)
 }
 
-// IsNotFound reports whether a broker has answered with 404.
+// unavailable matches the texts of a 404 by which amqpd and RabbitMQ mean a queue that exists, but cannot be reached.
+var unavailable = regexp.MustCompile(`^(home node |the queue's node |the queue has left |failed to perform )|(by supervisor|failed to restart)$`)
+
+// IsNotFound reports whether a broker has answered that something does not exist.
 func IsNotFound(err error) bool {
 	var refusal *amqp.Error
-	return errors.As(err, &refusal) && refusal.Code == amqp.CodeNotFound
+	return errors.As(err, &refusal) && refusal.Code == amqp.CodeNotFound && !unavailable.MatchString(refusal.Text)
 }
 
 func (c *Conn) call(ctx context.Context, number uint16, m, reply amqp.Method) error {
