@@ -155,8 +155,10 @@ unit-in-cluster: tested ## the broker's tests and test/protocol/amqp091 in a clu
 behaviour-4: tested ## test/protocol/amqp091 with the defaults of RabbitMQ 4
 	@AMQPD_RABBITMQ_GENERATION=4 $(call pass,generation4) -count=1 ./test/protocol/amqp091
 
+# Mirrors at full speed take all cores. Beside them, RabbitMQ would not start within the minute that a container gets.
 system: tested ## containers, the commands in the docs, and mirrors at full speed; many skip without root
-	@$(call pass,system) -count=1 ./test/cluster/replication $(call matching,$(SYSTEM))
+	@$(call pass,system) -count=1 ./test/cluster/replication
+	@$(call pass,system) -count=1 $(call matching,$(SYSTEM))
 
 # It has no real deadlines, so it takes only the time that the client suites leave.
 sim-seeds: ## whole clusters under random faults, on simulated time
