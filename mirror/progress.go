@@ -34,12 +34,13 @@ func messagesFrom(log StreamLog, position uint64) int {
 	return int(float64(log.Stats().Messages) * float64(end-position) / float64(end-first))
 }
 
-// Partial reports whether a mirror lacks older messages, which following the leader does not bring it.
+// Partial reports whether a mirror lacks older messages, which following the leader does not bring it, or is still
+// being sent its backlog. Progress does not count what is on the way then.
 func (l *Leader) Partial(node uint8) bool {
 	for i := range l.followers {
 		f := &l.followers[i]
 		if f.node == node {
-			return l.stream == nil && (f.rebuilding || l.heldBack(f) || f.gap.end != 0)
+			return l.stream == nil && (f.rebuilding || l.heldBack(f) || f.gap.end != 0 || !f.counts())
 		}
 	}
 	return true

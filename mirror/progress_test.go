@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"amqpd/cluster/meta"
+	"amqpd/policy"
 	"amqpd/stream"
 )
 
@@ -22,5 +23,24 @@ func TestProgress_OfAStream(t *testing.T) {
 	l.Synced(0, 2, 1, Place{Next: 26}, new(Effects))
 	if got, want := l.Progress()[0], (Progress{Node: 2, Behind: 750, Syncing: true}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+// The checks before a rolling restart must not rely on a mirror whose backlog is still on a slow link.
+func TestProgress_OfABacklogOnItsWay(t *testing.T) {
+	b := newLeaderFixture(policy.Quorum, meta.Nodes(1), 200)
+	b.follow(t, 1)
+	var p Part
+	var sent Place
+	for b.Behind(2) {
+		sent, _ = b.Part(2, 30, 1<<20, &p)
+		behind := b.Progress()[0].Behind
+		if behind < 200 && !b.Partial(2) {
+			t.Errorf("a mirror that has acknowledged nothing lacks only %d messages", behind)
+		}
+	}
+	b.Synced(0, 2, 1, sent, &b.fx)
+	if b.Partial(2) || b.Progress()[0].Behind != 0 {
+		t.Errorf("a mirror that has everything is partial, or behind: %+v", b.Progress())
 	}
 }
