@@ -102,7 +102,18 @@ var edits = []edit{
 	begin("amqpd/store/*.go", "appendLog.dropChunk", "l.simComplete(0, c)"),
 	begin("amqpd/store/*.go", "Group.End", "g.s.log.simReport()"),
 	begin("amqpd/mirror/*.go", "Copy.settle", "defer in.Log.(*store.Store).SimFollows(number)()"),
-	begin("amqpd/disk/memory.go", "memoryFile.sync", "f.simUnsynced(SimSynced)"),
+	after("amqpd/disk/memory.go", "type MemoryFS struct {", "simNew []*simNewFile"),
+	after("amqpd/disk/memory.go", "m.files[name] = f", "; m.simNamed(name, f)"),
+	after("amqpd/disk/memory.go", "m.files[to] = f", "; m.simNamed(to, f)"),
+	begin("amqpd/disk/memory.go", "MemoryFS.SyncDir", "m.simSyncsDir(dir)"),
+	replace("amqpd/disk/memory.go", "\tf.reload()", "m.simSyncs(f); f.reload()"),
+	replace("amqpd/disk/memory.go", "h.f.reload()", "h.m.simSyncs(h.f); h.f.reload()"),
+
+	// A sync covers only what was written before it began.
+	after("amqpd/disk/memory.go", "type memoryWrite struct {", "simNumber int"),
+	replace("amqpd/disk/memory.go", "h.f.unsynced = append(h.f.unsynced, memoryWrite{", "simWrites++; h.f.unsynced = append(h.f.unsynced, memoryWrite{simWrites, "),
+	begin("amqpd/disk/faulty.go", "faultyFile.Sync", "endSync := simBeginSync(f.File)"),
+	replace("amqpd/disk/faulty.go", "return f.File.Sync()", "return endSync()"),
 
 	// During the fault of its name, a detour makes common what is allowed at any time but rare.
 	pause("amqpd/mirror/link/*.go", "Sender.addRecords"), pause("amqpd/mirror/link/*.go", "Sender.fill"),
@@ -119,6 +130,7 @@ var edits = []edit{
 
 	// Limits shrink, so that kilobytes reach the code for gigabytes.
 	begin("amqpd/cluster/*.go", "raftLog.kept", "return SimKeptEntries << 10, 1 << 10"),
+	replace("amqpd/cluster/raft.go", "logInterval = 30 * time.Second", "logInterval = 2 * time.Second"),
 	replace("amqpd/cluster/*.go", "fileSize: raftFileSize", "fileSize: 64 << 10"),
 	replace("amqpd/mirror/link/packing.go", "batchBytes", "SimBatchBytes"),
 	replace("amqpd/mirror/link/large.go", "LargeMessage = 4 << 20", "LargeMessage = block.Large"), // the least that the broker allows for
@@ -131,6 +143,8 @@ var edits = []edit{
 	begin("amqpd/store/*.go", "Options.withDefaults", "if SimTight { o.TailMemory = 1 }"),
 	begin("amqpd/store/*.go", "Store.SetLimits", "transientMemory, s.memory.mangle = chunkSize, SimTight"),
 	begin("amqpd/store/*.go", "segment.worthSorting", "if SimTight && g.scatter.wasted > 0 && !g.sorted && g.liveFraction() > sparse/4 { return true }"),
+	replace("amqpd/store/log.go", ">= sealSize", ">= simShrunk(sealSize, 128)"),
+	replace("amqpd/store/commit_helpers.go", "< writeAheadSize", "< simShrunk(writeAheadSize, 256)"),
 	replace("amqpd/queue/step.go", "stepEntries = 4096", "stepEntries = 4"),
 	replace("amqpd/queue/step.go", "= 4 << 20", "= 4 << 10"),
 	after("amqpd/broker/batch*.go", "q.core.EnforceLimits(t.now, fx)", "; if err := q.core.VerifyStep(fx); err != nil { panic(err) }"),

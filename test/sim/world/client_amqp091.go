@@ -92,6 +92,11 @@ func (t *traffic) publishing(m *message) amqp.Publishing {
 	return p
 }
 
+// filler returns a message that belongs to no flow.
+func filler(headers amqp.Table) amqp.Publishing {
+	return amqp.Publishing{DeliveryMode: amqp.Persistent, Headers: headers}
+}
+
 // checkProperties compares a delivery with what was published. Headers that begin with x- are the broker's to change.
 func (t *traffic) checkProperties(m *message, d amqp.Delivery) {
 	if !m.hasProperties {
@@ -214,7 +219,7 @@ func (w *World) readRecovered(q *meta.Queue) {
 	w.report.Events["recovered queues"]++
 	w.client("reader of "+q.Name, portAMQP, onChannel(func(ch *amqp.Channel) error {
 		return receive(ch, q.Name, arguments, func(d amqp.Delivery) error {
-			if string(d.Body) != tenantFiller {
+			if len(d.Body) > 0 && string(d.Body) != tenantFiller {
 				w.identify(d.Body).arrived = true
 			}
 			return d.Ack(false)

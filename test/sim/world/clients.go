@@ -177,6 +177,9 @@ func (t *traffic) anyPrefetch() int {
 	if t.refuses { // its queue must fill
 		return anyOf(1, 2)
 	}
+	if t.lingers {
+		return anyOf(lingerPrefetch, 20)
+	}
 	return anyOf(1, 3, 20, 20)
 }
 
@@ -191,10 +194,33 @@ func (k worker) run() error {
 		if err == nil {
 			err = k.settle(held)
 		}
+		if err == nil && k.lingers && k.prefetch == lingerPrefetch && !k.cumulative && rand.N(4) == 0 {
+			err = k.linger()
+		}
 		if err != nil {
 			return err
 		}
 	}
+}
+
+// lingerPrefetch leaves room for just one message beside that which a worker holds.
+const lingerPrefetch = 2
+
+// linger holds one message until three more have passed it.
+func (k worker) linger() error {
+	held, err := k.subscription.next(0)
+	for passed := 0; err == nil && passed < 3 && !k.w.ending; {
+		var d *delivery
+		d, err = k.subscription.next(time.Second)
+		if d != nil {
+			passed++
+			err = k.acceptAll([]*delivery{d}, false)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return k.acceptAll([]*delivery{held}, true)
 }
 
 func (k worker) gather() (held []*delivery, err error) {

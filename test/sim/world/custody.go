@@ -117,6 +117,7 @@ func (t *traffic) checkRemoval(removed *entry) {
 		return
 	}
 	var safe disks
+	oneLog := w.plan.alone() || t.leastDisks() == 1 && !t.toOneNode // a crash keeps a prefix of it
 	first := slices.IndexFunc(m.entries, removed.sameStage)
 	for _, e := range m.entries[first:] {
 		switch {
@@ -125,7 +126,7 @@ func (t *traffic) checkRemoval(removed *entry) {
 		case e.sameStage(removed):
 		case t.atomic && e.process == removed.process && e.end != removed.settled:
 			w.violate("a commit on a single node is atomic", "a crash could leave %v in two queues", m)
-		case e.mayBeDurable(e.end), e.process == removed.process && t.leastDisks() == 1: // a crash keeps a prefix of the log
+		case e.mayBeDurable(e.end), e.process == removed.process && oneLog:
 			safe.add(e.node)
 		}
 	}
@@ -224,8 +225,9 @@ func contentsAgree(w *World) error {
 				if !known && !e.Note() {
 					continue
 				}
-				e.Pos, e.Flags, e.Deliveries = 0, 0, 0                     // a requeue changes the last two only in the leader
-				if m := stored.message; m != nil && !w.early(m, m.delay) { // so does the end of a wait
+				m, isFiller := stored.message, e.Size == 0 && !e.Note()
+				e.Pos, e.Flags, e.Deliveries = 0, 0, 0            // a requeue changes the last two only in the leader
+				if isFiller || m != nil && !w.early(m, m.delay) { // so do a retry, which mirrors have as a note, and the end of a wait
 					e.Due = 0
 				}
 				other, found := all[e.Seq]
@@ -233,6 +235,26 @@ func contentsAgree(w *World) error {
 				if found && other != all[e.Seq] {
 					return fmt.Errorf("%v has %v as %+v, and another node as %+v", n, stored.message, all[e.Seq], other)
 				}
+			}
+		}
+	}
+	return nil
+}
+
+// namesAgree checks that the replicas of a stream that end at the same record have the same producer sequences and
+// stored offsets. Clients see only those of the leader.
+func namesAgree(w *World) error {
+	v := w.definitions()
+	for p := range v.Placements() {
+		byEnd := map[string]string{}
+		for _, n := range w.members(v, p.InSync) {
+			if n.broker == nil {
+				continue
+			}
+			end, names := w.seams.Names(n.broker, p.Queue)
+			byEnd[end] = cmp.Or(byEnd[end], names)
+			if byEnd[end] != names {
+				return fmt.Errorf("at %s, %v has %s, and another node %s", end, n, names, byEnd[end])
 			}
 		}
 	}

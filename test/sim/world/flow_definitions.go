@@ -28,6 +28,7 @@ var exchangeModel = porcupine.Model{
 // defining has two clients that declare, delete and look for the same exchanges. The results must be linearizable.
 func defining(t *traffic) {
 	consumers(1)(t)
+	t.rewire()
 	w := t.w
 	histories := map[string][]porcupine.Operation{}
 	for range 2 {
@@ -95,6 +96,7 @@ func administering(t *traffic) {
 	}
 	w := t.w
 	consumers(1)(t)
+	t.rewire()
 	w.put("vhosts/office", object{})
 	w.put("permissions/office/guest", object{"configure": ".*", "write": ".*", "read": ".*"})
 	var existing, deleted []made

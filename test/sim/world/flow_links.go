@@ -2,6 +2,8 @@ package world
 
 import (
 	"errors"
+	"fmt"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 )
@@ -22,6 +24,22 @@ func (t *traffic) shovel(value object) {
 func shovelFromQueue(t *traffic) {
 	onward(t)
 	t.shovel(object{"src-uri": "amqp://", "src-queue": t.name, "dest-queue": t.name + ".out"})
+}
+
+// shovelToTwoQueues sends every second message to a queue that is often full, so later ones are confirmed before it.
+func shovelToTwoQueues(t *traffic) {
+	w, exchange := t.w, t.name+".halves"
+	w.put("exchanges/%2F/"+exchange, object{"type": "headers", "durable": true})
+	for half, arguments := range []object{refusing, nil} {
+		queue := fmt.Sprint(t.name, ".out", half)
+		w.declare(queue, "quorum", arguments)
+		w.addBinding(exchange, queue, binding{"", object{"half": fmt.Sprint(half)}})
+		t.consume(queue, nil, nil)
+	}
+	w.settle()
+	t.shovel(object{"src-uri": "amqp://", "src-queue": t.name, "dest-exchange": exchange})
+	t.publish()
+	t.surge(80, 2*time.Minute)
 }
 
 func shovelOverAMQP10(t *traffic) {

@@ -15,10 +15,44 @@ import (
 func consumers(n int) func(*traffic) {
 	return func(t *traffic) {
 		t.publish()
-		for range n {
-			t.drain(t.name)
+		go func() {
+			t.awaitOpening()
+			if t.late && t.fifo && t.kind == "classic" && t.mayRemove == nil {
+				t.w.must(t.w.anyNode().visit(portAMQP, time.Minute, onChannel(t.shuffleBack)))
+			}
+			for range n {
+				t.drain(t.name)
+			}
+		}()
+	}
+}
+
+// shuffleBack twice takes the head of a classic queue's backlog, and requeues it in a random order. Each message must
+// return to its place.
+func (t *traffic) shuffleBack(ch *amqp.Channel) error {
+	var heads [2][]*message
+	for i := range heads {
+		var held []amqp.Delivery
+		for range 8 {
+			d, found, err := ch.Get(t.name, false)
+			if err != nil {
+				return err
+			}
+			if found {
+				held, heads[i] = append(held, d), append(heads[i], t.w.identify(d.Body))
+			}
+		}
+		for _, at := range rand.Perm(len(held)) {
+			err := held[at].Reject(true)
+			if err != nil {
+				return err
+			}
 		}
 	}
+	if !slices.Equal(heads[0], heads[1]) {
+		t.w.violate("no message overtakes another", "%v return as %v", heads[0], heads[1])
+	}
+	return ch.Close()
 }
 
 // onward is for messages that get from the flow's queue to a second one, NAME.out.

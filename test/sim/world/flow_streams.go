@@ -2,6 +2,7 @@ package world
 
 import (
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"net"
 	"slices"
@@ -82,6 +83,7 @@ func (r *streamReader) subscribe(socket net.Conn) error {
 func (t *traffic) readTwice() {
 	seen := map[int64]*message{}
 	t.readStream(seen)
+	t.scatterOffsets()
 	t.check = func() error {
 		if len(t.w.salvaged) > 0 { // some are in a recovered stream, and the operator has read both
 			return nil
@@ -310,4 +312,20 @@ func (t *traffic) storeOffsets() {
 			c.send(streamStoreOffset, name, t.name, next)
 		}
 	})
+}
+
+// scatterOffsets stores offsets under many names, for namesAgree. It has several clients, so that a deposed leader gets some.
+func (t *traffic) scatterOffsets() {
+	for range t.w.nodes {
+		t.w.client("bookmarks of "+t.name, portStream, func(socket net.Conn) error {
+			c := connectStream(socket)
+			for c.err == nil {
+				time.Sleep(rand.N(time.Second))
+				if !t.w.ending {
+					c.send(streamStoreOffset, fmt.Sprint("reader", rand.N(1000)), t.name, uint64(len(t.messages)))
+				}
+			}
+			return c.err
+		})
+	}
 }

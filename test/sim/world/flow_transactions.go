@@ -13,7 +13,13 @@ import (
 func transacting(t *traffic) {
 	t.atomic = t.w.plan.alone()
 	onward(t)
-	t.w.client("worker of "+t.name, portAMQP, onChannel(func(ch *amqp.Channel) error { return t.move(ch, t.name, t.name+".out") }))
+	work := onChannel(func(ch *amqp.Channel) error { return t.move(ch, t.name, t.name+".out") })
+	go func() {
+		if t.toOneNode { // it begins where both queues are local
+			t.w.logf("  worker of %s: %v", t.name, t.w.leaderOf(t.name).visit(portAMQP, 0, work))
+		}
+		t.w.client("worker of "+t.name, portAMQP, work)
+	}()
 }
 
 // transactingToLimits moves each message through two short queues, which refuse many commits. All workers are channels of

@@ -37,6 +37,7 @@ type flow struct {
 	temporary  bool // its clients declare its queue, which may end
 	autoDelete bool // of that queue
 	unmirrored bool // one of its queues has no mirror, at least at times
+	toOneNode  bool // that is its last queue, and the first has mirrors
 	clustered  bool // it makes no sense on a single node
 
 	fifo      bool // it has one consumer, and only a higher priority overtakes
@@ -51,6 +52,7 @@ type flow struct {
 	speaks  []protocol // of its clients; nil means AMQP 0-9-1, with one way to publish and to acknowledge
 	route   *route     // from its exchange to its queue, or nil
 	refuses bool       // its last queue is often full
+	lingers bool       // its consumer sometimes holds one message until it has got several more
 	choice  int        // a random number for start
 }
 
@@ -180,7 +182,7 @@ var flows = []flow{
 	{name: "jobs", start: delayingJobs("classic", nil), delay: jobDelay, unmirrored: true, ownFormat: true, moves: true, varies: anyTime},
 	{
 		name: "jobs-to-one-node", kind: "classic", policy: mirrorPolicy("jobs-to-one-node.delay", "all", nil, 2), start: delayingJobs("classic", nil),
-		delay: jobDelay, unmirrored: true, ownFormat: true,
+		delay: jobDelay, unmirrored: true, toOneNode: true, ownFormat: true,
 		moves: true, varies: anyTime,
 	},
 	{
@@ -191,8 +193,8 @@ var flows = []flow{
 
 	// Features of delivery.
 	{
-		name: "retried", arguments: object{"x-delayed-retry-type": "all", "x-delayed-retry-min": retryDelay.Milliseconds(), "x-delayed-retry-max": 500}, start: rejecting, rules: flagged,
-		varies: anyReplicated | anyRoute,
+		name: "retried", arguments: object{"x-delayed-retry-type": "all", "x-delayed-retry-min": retryDelay.Milliseconds(), "x-delayed-retry-max": 500},
+		start: besideWaiting(true, rejecting), rules: flagged, varies: anyReplicated | anyRoute,
 	},
 	{
 		name: "grouped", arguments: object{"x-group-by": "group"}, headers: numbered("group", 7), start: rejecting, rules: flagged,
@@ -223,7 +225,7 @@ var flows = []flow{
 	},
 	{
 		name: "delayed", arguments: object{"x-delayed-delivery": true}, headers: delayHeader, delay: time.Second,
-		start: consumers(1), rules: flagged, holds: []string{"delayed messages"},
+		start: besideWaiting(false, consumers(1)), rules: flagged, holds: []string{"delayed messages"},
 		varies: anyReplicated | anyUse,
 	},
 	{
@@ -271,6 +273,7 @@ var flows = []flow{
 
 	// Links.
 	{name: "shovel", start: shovelFromQueue, onward: true, converts: true, fifo: true, varies: anything},
+	{name: "shovel-sorted", headers: numbered("half", 2), start: shovelToTwoQueues, moves: true, varies: anyReplicated | anyRoute},
 	{name: "shovel-amqp10", start: shovelOverAMQP10, onward: true, fifo: true, varies: anything},
 	{name: "federated-queue", start: federatingQueue, onward: true, converts: true, varies: anyReplicated | anyRoute | anyLimit},
 	{

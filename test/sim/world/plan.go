@@ -131,7 +131,7 @@ func randomSpan(r *rand.Rand) time.Duration {
 func NewPlan(o Options) (*Plan, error) {
 	r := rand.New(rand.NewPCG(o.Seed, 0))
 	p := &Plan{
-		MaxLag: oneOf(r, 8, 64, 4096), BatchBytes: oneOf(r, 128, 1<<10, 16<<10, 1<<20), RaftEntries: oneOf[int64](r, 32, 4096),
+		MaxLag: oneOf(r, 8, 64, 4096), BatchBytes: oneOf(r, 128, 1<<10, 16<<10, 1<<20), RaftEntries: oneOf[int64](r, 8, 8, 32, 4096),
 		nodes: oneOf(r, 3, 3, maxNodes), zones: r.IntN(4) == 0, segmentSize: oneOf(r, 64<<10, 256<<10), bodySize: oneOf(r, 40, 40, 600),
 	}
 	p.generation = [...]string{"4.3", "3", "3", "3"}[o.Seed%4]

@@ -18,6 +18,7 @@ type Seams struct {
 	CutOff   func(*broker.Broker) bool
 	Replica  func(b *broker.Broker, queue uint64) (live map[uint64]uint64, end uint64)
 	Entries  func(b *broker.Broker, queue uint64) []store.Entry
+	Names    func(b *broker.Broker, stream uint64) (end, names string)
 	Unsynced func(files *disk.MemoryFS, each func(data []byte))
 	Import   func(url string, definitions []byte) (refused bool, err error)
 }

@@ -48,7 +48,8 @@ func TestSeed(t *testing.T) {
 		w := New(plan, options, Seams{
 			Process: runtime.SimProcess, Enter: runtime.SimEnter, Freeze: runtime.SimFreeze, SetSkew: runtime.SimSetSkew,
 			Broker: (*server.Server).SimBroker, CutOff: (*broker.Broker).SimCutOff, Replica: (*broker.Broker).SimReplica,
-			Entries: (*broker.Broker).SimEntries, Unsynced: (*disk.MemoryFS).SimUnsynced, Import: ctl.SimImport,
+			Entries: (*broker.Broker).SimEntries, Names: (*broker.Broker).SimNames,
+			Unsynced: (*disk.MemoryFS).SimUnsynced, Import: ctl.SimImport,
 		})
 		net.Simulated = func() net.SimHost { return w.Host() }
 		disk.Simulated = func() disk.SimVolume { return w.Volume() }

@@ -34,6 +34,7 @@ type traffic struct {
 	burst         int                 // messages to send without a pause
 	lastConfirmed time.Duration       // when the newest confirmed message was sent
 	check         func() error        // the flow's own check at the end, or nil
+	afterRound    func() error        // likewise after each round
 	mayRemove     func(*message) bool // whether what the clients did allows the broker to remove a message; nil means never
 }
 
@@ -127,7 +128,13 @@ func (w *World) declareOut(f *flow) {
 	if f.refuses {
 		arguments = refusing
 	}
-	w.declare(f.name+".out", "quorum", arguments)
+	if !f.toOneNode {
+		w.declare(f.name+".out", "quorum", arguments)
+		return
+	}
+	// Beside the first queue, the two share a log, whose order says nothing about the mirrors of the first.
+	home := cmp.Or(w.leaderOf(f.name), w.anyNode())
+	w.must(home.request("PUT", queuePath(f.name+".out"), object{"durable": true, "arguments": w.queueArguments("classic", arguments)}, nil))
 }
 
 func (w *World) trafficNamed(name string) *traffic {
@@ -346,6 +353,13 @@ func (t *traffic) audit() error {
 		return nil
 	}
 	return t.check()
+}
+
+func (t *traffic) auditRound() error {
+	if t.afterRound == nil {
+		return nil
+	}
+	return t.afterRound()
 }
 
 // settle gives a subscriber or a link the time to declare its queue, before the first publish.

@@ -64,12 +64,20 @@ func (f flow) vary(seed uint64, alone bool) *flow {
 	case may(anyLimit, 2) && !f.moves:
 		f.arguments = with(f.arguments, object{"x-max-length": 100_000, "x-max-length-bytes": 1 << 30, "x-message-ttl": hour})
 	}
+	f.lingers = may(anyLimit, 2) && f.fifo && !f.moves && !f.elsewhere && !f.refuses && !f.late
+	if f.lingers && f.speaks == nil {
+		f.speaks = allProtocols
+	}
+	if may(anyType, 2) && f.onward && !f.unmirrored && !alone {
+		f.toOneNode, f.unmirrored = true, true
+	}
 	return &f
 }
 
 // describe returns what vary has chosen.
 func (f flow) describe() string {
 	text := fmt.Sprintf("%s: %s %v, unmirrored %t, late %t, refuses %t", f.name, cmp.Or(f.kind, "quorum"), f.arguments, f.unmirrored, f.late, f.refuses)
+	text += fmt.Sprintf(", lingers %t, to one node %t", f.lingers, f.toOneNode)
 	if f.route != nil {
 		text += fmt.Sprint(", route ", f.route.kind, " ", f.route.via)
 	}

@@ -69,6 +69,15 @@ func (b *Broker) SimEntries(id uint64) (entries []store.Entry) {
 	return entries
 }
 
+// SimNames is that of this node's replica of a stream. It returns nothing for another queue.
+func (b *Broker) SimNames(id uint64) (end, names string) {
+	r := b.queueByID(id)
+	if r == nil || r.log.Load() == nil {
+		return "", ""
+	}
+	return r.log.Load().SimNames()
+}
+
 func (b *Broker) simCore(r *queueRef) *queue.Queue {
 	if q := r.here(); q != nil {
 		return q.core

@@ -17,6 +17,13 @@ var SimWatcher interface {
 // SimTight makes a few kilobytes leave the memory and be worth sorting, and overwrites freed memory.
 var SimTight bool
 
+func simShrunk(usual, tight LSN) LSN {
+	if SimTight {
+		return tight
+	}
+	return usual
+}
+
 // SimUpgraded makes a new directory count as one of the previous release, so that its upgrade can be held.
 var SimUpgraded bool
 

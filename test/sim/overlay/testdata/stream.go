@@ -3,6 +3,7 @@ package stream
 import (
 	"encoding/hex"
 	"encoding/json"
+	"fmt"
 	"io"
 	"maps"
 	"path/filepath"
@@ -16,6 +17,11 @@ import (
 // SimState does without the lock, which a frozen goroutine may hold.
 func (l *Log) SimState() (commit, end uint64, epochs []Epoch) {
 	return l.commit.position, l.end.position, l.epochs
+}
+
+// SimNames describes the end of the log, and the producer sequences and stored offsets there, likewise.
+func (l *Log) SimNames() (end, names string) {
+	return fmt.Sprint(l.end.position, " in epoch ", l.lastEpoch), fmt.Sprint(l.tracking[sequences].values(), l.tracking[storedOffsets].values())
 }
 
 // simTighten makes a few kilobytes move to the segments, and count as a busy stream.
