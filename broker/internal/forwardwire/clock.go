@@ -18,6 +18,8 @@ const (
 	LeastWait = 100
 	// driftDivisor bounds the drift of two clocks, as a fraction of the time that passes.
 	driftDivisor = 1000
+	// roundingError is how much too long a wait can seem, in milliseconds: one for the clock of each node.
+	roundingError = 2
 )
 
 // WaitedFor converts a wait in milliseconds to the part that counts against a TTL.
@@ -25,7 +27,7 @@ func WaitedFor(ms int64) uint32 {
 	if ms < LeastWait {
 		return 0
 	}
-	return uint32(min(ms, math.MaxUint32))
+	return uint32(min(ms-roundingError, math.MaxUint32))
 }
 
 // PublishTime returns the last element of the list of a message with Timed.
