@@ -176,12 +176,28 @@ func (t *traffic) checkSynced(m *message) {
 		return
 	case mayHaveLeft && !t.w.plan.alone() && !t.w.calmSince(m.sent): // and its leader may have failed since
 		return
-	case mayHaveLeft:
+	case mayHaveLeft, t.delaysOnTwoNodes():
 		want = 1
 	}
 	if m.synced.count() < want {
 		t.w.violate("a confirmed message is on disk", "%d of %d nodes have synced %v", m.synced.count(), want, m)
 	}
+}
+
+// delaysOnTwoNodes reports whether the flow has a delayed exchange in a cluster from which the third node was removed.
+// Like any classic queue with two replicas, that needs only one of them, and no policy can ask for more.
+func (t *traffic) delaysOnTwoNodes() bool {
+	if !t.w.round.has(leaves) {
+		return false
+	}
+	v := t.w.definitions()
+	for q := range v.AllQueues("/") {
+		if q.DelaysFor != "" && q.DelaysFor == t.exchange {
+			p, _ := v.Placement(q.ID)
+			return p.Target.Len() == 2 && len(t.w.nodes) == 3
+		}
+	}
+	return false
 }
 
 // definition is a change of the definitions that a client waits for.
