@@ -184,17 +184,17 @@ func (t *traffic) checkSynced(m *message) {
 	}
 }
 
-// delaysOnTwoNodes reports whether the flow has a delayed exchange in a cluster from which the third node was removed.
-// Like any classic queue with two replicas, that needs only one of them, and no policy can ask for more.
+// delaysOnTwoNodes reports whether the flow has a delayed exchange while one of three nodes is being replaced.
+// Like any classic queue with two replicas, that needs only one of them, and the minimum rises only with the in-sync set.
 func (t *traffic) delaysOnTwoNodes() bool {
-	if !t.w.round.has(leaves) {
+	if len(t.w.nodes) != 3 || !t.w.round.has(leaves) || !t.w.round.has(procedure) {
 		return false
 	}
 	v := t.w.definitions()
 	for q := range v.AllQueues("/") {
 		if q.DelaysFor != "" && q.DelaysFor == t.exchange {
 			p, _ := v.Placement(q.ID)
-			return p.Target.Len() == 2 && len(t.w.nodes) == 3
+			return p.Min == 1
 		}
 	}
 	return false
