@@ -25,6 +25,7 @@ var subjects = []struct{ rules, flows, faults string }{
 	{"^removes-(tap|retained|shared|session|member|subscription)", "mqtt,mqtt-shared,retained,jms", ""},
 	{"^removes-stream", "stream-retention", ""},
 	{"^removes-(delayed|record)", "delayed-exchange", ""},
+	{"^promise-cut-sequences", "stream", "isolate,abdications"},
 	{"^promise-", "", ""},
 	{"^import-", "imported", "isolate,kill,freeze"},
 	{"^ends-epoch", "expiring,auto-deleted", "isolate"},
