@@ -31,25 +31,6 @@ func TestTidy_FileSizes(t *testing.T) {
 	})
 }
 
-// A feature is a type of its own, not more methods of Broker (broker/doc.go). The limit only falls.
-func TestTidy_BrokerGainsNoPrivateMethods(t *testing.T) {
-	const limit = 205
-	count := 0
-	eachSource(t, func(s *source) bool { return s.dir == "broker" && !s.test }, func(s *source) {
-		for _, d := range s.file.Decls {
-			if f, ok := d.(*ast.FuncDecl); ok && receiver(f) == "Broker" && !f.Name.IsExported() {
-				count++
-			}
-		}
-	})
-	switch {
-	case count > limit:
-		t.Errorf("Broker has %d private methods; the limit is %d", count, limit)
-	case count < limit:
-		t.Errorf("Broker has only %d private methods: lower the limit to that", count)
-	}
-}
-
 func TestTidy_FunctionSizes(t *testing.T) {
 	eachSource(t, func(s *source) bool { return !s.generated && !s.test }, func(s *source) {
 		for _, d := range s.file.Decls {

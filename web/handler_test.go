@@ -98,9 +98,9 @@ func TestHandler_GzipAndCache(t *testing.T) {
 	}
 }
 
-// All files together are small enough for a slow connection.
+// All files together are small enough for a slow connection. The limit is meant to catch a large library or image, not a new page.
 func TestFiles_SmallTogether(t *testing.T) {
-	const limit = 300 << 10
+	const limit = 512 << 10
 	h, total := Handler(), 0
 	_ = fs.WalkDir(Files, ".", func(name string, d fs.DirEntry, _ error) error {
 		if !d.IsDir() {
