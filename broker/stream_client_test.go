@@ -5,6 +5,7 @@ import (
 	"net"
 	"testing"
 
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/message"
 	"amqpd/stream"
@@ -26,14 +27,14 @@ func TestStream_ChunksOfAFrame(t *testing.T) {
 }
 
 // 0.5.0 does not split a chunk for the clients that would skip a sub-batch in it.
-func TestStream_AHeldUpgradeStoresEachSubBatchAlone(t *testing.T) {
+func TestStream_EachSubBatchIsAloneBesideAnOlderNode(t *testing.T) {
 	t.Parallel()
 	checkChunksOfAFrame(t, true, "[128 256 117 7 7 1] [] []")
 }
 
 // checkChunksOfAFrame stores a frame with two sub-batches. want has the sizes of its chunks, those of the pieces into
 // which they split, and the first offsets of the pieces for a reader that starts in the second sub-batch.
-func checkChunksOfAFrame(t *testing.T, held bool, want string) {
+func checkChunksOfAFrame(t *testing.T, older bool, want string) {
 	var list []byte
 	for i := range 504 {
 		if list = append(list, make([]byte, 8)...); i == 501 || i == 502 {
@@ -41,12 +42,15 @@ func checkChunksOfAFrame(t *testing.T, held bool, want string) {
 		}
 		list = append(list, 0, 0, 0, 0)
 	}
-	b := open(t, Options{})
+	var b *Broker
+	if older {
+		b = new(testCluster).settle(t, 1)[0]
+		b.hideFeatures(peer.FeatureSharedChunks.String())
+	} else {
+		b = open(t, Options{})
+	}
 	dial(t, b).guest().stream("s")
 	q := b.queue("/", "s")
-	if held {
-		b.node.WantHold()
-	}
 	batch := b.acquire()
 	defer b.release(batch)
 	q.mu.Lock()

@@ -34,8 +34,9 @@ func (c *call) withUpgradeSection(parts []section) []section {
 	lines := []string{
 		"Held: nodes can go back to " + u.Previous,
 		"Held by: " + strings.Join(u.HeldBy, ", "),
-		"These protections wait for finalize_upgrade:",
-		"",
+	}
+	if len(u.Waiting) > 0 {
+		lines = append(lines, "These protections wait for finalize_upgrade:", "")
 	}
 	for _, w := range u.Waiting {
 		lines = append(lines, " * "+w.Feature+": "+w.Protection)

@@ -162,15 +162,14 @@ func (s *Server) askToForget(ctx context.Context) (status int, reason string, er
 	return answer.StatusCode, told.Reason, nil
 }
 
-// notUpgraded names the members that run the previous release.
-func (s *Server) notUpgraded() (names []string) {
+// membersOfRelease names the members that run a version.
+func (s *Server) membersOfRelease(version string) (names []string) {
 	group := s.broker.Cluster()
 	if group == nil {
 		return nil
 	}
-	previous := s.broker.Upgrade().Previous
 	for _, member := range group.Members() {
-		if member.Version == previous {
+		if member.Version == version {
 			names = append(names, member.Name)
 		}
 	}

@@ -119,7 +119,7 @@ func (a *announcer) Store(changes map[string]*webhook.Record) bool {
 	if !a.hasMajority() || b.Alarms()&broker.AlarmDisk != 0 {
 		return false
 	}
-	exposed := b.Upgrade().Held || len(a.s.notUpgraded()) > 0 // the previous release lists the records to every policymaker
+	exposed := len(a.s.membersOfRelease("0.5.0")) > 0 // that release lists the records to every policymaker
 	var batch meta.Batch
 	for id, record := range changes {
 		name := meta.AnnouncedPrefix + id

@@ -6,15 +6,14 @@ import (
 
 	"amqpd/broker"
 	"amqpd/cluster/meta"
-	"amqpd/internal/rollback"
 	"amqpd/mgmt/internal/webhook"
 	"amqpd/test/node/memcluster"
 )
 
-func TestPreviousRelease_GetsNoNamesAndNoStrictDelete(t *testing.T) {
+func TestRelease050_GetsNoNamesAndNoStrictDelete(t *testing.T) {
 	lastIsOld := func(i int, o *broker.Options) {
 		if i == 2 {
-			o.Version = rollback.Release
+			o.Version = "0.5.0"
 		}
 	}
 	memcluster.RunWith(t, 3, lastIsOld, func(w *memcluster.Cluster) {

@@ -18,15 +18,15 @@ type formatList struct {
 }
 
 var formatLists = []formatList{
-	{"features", `^broker/internal/peer/features\.go$`, `(?m)^\t(Feature\w+):`, 30},
-	{"Raft commands", `^cluster/meta/command\.go$`, `(?m)^\t\d+: +(\w+)\{\},`, 58},
-	{"optional fields of definitions", `^cluster/meta/`, `if (.+) \|\| \w+\.reading && len\(\w+\.buf\) > 0`, 5},
-	{"records and marks in the definitions", `^cluster/meta/`, `"((?:internal_|x-amqpd-)[\w-]+)"`, 14},
+	{"features", `^broker/internal/peer/features\.go$`, `(?m)^\t(Feature\w+):`, 38},
+	{"Raft commands", `^cluster/meta/command\.go$`, `(?m)^\t\d+: +(\w+)\{\},`, 60},
+	{"optional fields of definitions", `^cluster/meta/`, `if (.+) \|\| \w+\.reading && len\(\w+\.buf\) > 0`, 6},
+	{"records and marks in the definitions", `^cluster/meta/`, `"((?:internal_|x-amqpd-)[\w-]+)"`, 24},
 	{"formats of the data directory", `^store/version\.go$`, `\{what: "([^"]+)"`, 6},
 	{"kinds of store records", `^store/format\.go$`, `(?m)^\t(kind[A-Z]\w+)\s+(?:kind|//)`, 9},
-	{"files of the data directory", `^store/`, `\w+(?:Name|Dir) += "([^"]+)"`, 11},
-	{"services between nodes", `^(broker|cluster|mgmt|mirror)/`, `\b[sS]ervice\w* += "([^"]+)"`, 43},
-	{"acks of forwarded messages", `^broker/internal/forwardwire/ack\.go$`, `(?m)^\t(Ack\w+) +(?:= iota|//)`, 4},
+	{"files of the data directory", `^store/`, `\w+(?:Name|Dir) += "([^"]+)"`, 12},
+	{"services between nodes", `^(broker|cluster|mgmt|mirror)/`, `\b[sS]ervice\w* += "([^"]+)"`, 44},
+	{"acks of forwarded messages", `^broker/internal/forwardwire/ack\.go$`, `(?m)^\t(Ack\w+) +(?:= iota|//)`, 6},
 	{"encodings in their first version", `^(cluster|broker|protocol|stream|mirror|internal/archive|internal/lww)/`, `\b(\w+(?:Version|Format)) += 1\b`, 6},
 }
 
@@ -37,31 +37,7 @@ type decision struct {
 }
 
 var sinceRelease = map[string]decision{
-	"FeatureQueueEnds":         {heldBy: "FeatureQueueEnds"},
-	"EndQueues":                {heldBy: "FeatureQueueEnds"},
-	"internal_queue_ends":      {heldBy: "FeatureQueueEnds"},
-	"x-amqpd-retired-from":     {heldBy: "FeatureQueueEnds"},
-	"x-amqpd-owed-before":      {heldBy: "FeatureQueueEnds"},
-	"FeatureHandoverState":     {heldBy: "FeatureHandoverState"},
-	"FeatureMissedQueues":      {heldBy: "FeatureMissedQueues"},
-	"AckMissed":                {heldBy: "FeatureMissedQueues"},
-	"FeatureBlockedQueues":     {heldBy: "FeatureBlockedQueues"},
-	"AckBlocked":               {heldBy: "FeatureBlockedQueues"},
-	"FeatureKeptMinimum":       {heldBy: "FeatureKeptMinimum"},
-	"LeaveKeepingMin":          {heldBy: "FeatureKeptMinimum"},
-	"n.KeepsMin":               {heldBy: "FeatureKeptMinimum"},
-	"FeatureSharedChunks":      {heldBy: "FeatureSharedChunks"},
-	"FeatureOwedMarks":         {heldBy: "FeatureOwedMarks"},
-	"x-amqpd-owed-exchange":    {heldBy: "FeatureOwedMarks"},
-	"x-amqpd-owed-routing-key": {heldBy: "FeatureOwedMarks"},
-	"FeatureClock":             {harmless: "it is a question that only upgraded nodes are asked"},
-	"clock":                    {harmless: "it is the service of FeatureClock"},
-	"CLOCK":                    {harmless: "the release ignores the file"},
-	"internal_finalized_past":  {harmless: "it is written when the hold ends"},
-	"internal_imported_":       {harmless: "the release keeps it as an ordinary global parameter"},
-	"internal_last_backup":     {harmless: "the release keeps it as an ordinary global parameter"},
-	"internal_muted_":          {harmless: "the release keeps it as an ordinary global parameter"},
-	"internal_announced_":      {harmless: "the release keeps it as an ordinary global parameter"},
+	"FeatureAfter060": {harmless: "it is only announced"},
 }
 
 // Whoever adds a feature or a format must hold it during a held upgrade, or say why the last release does not mind it.

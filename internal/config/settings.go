@@ -181,7 +181,7 @@ var listenRows = []setting{
 		set:     into(func(c *Config) *int { return &c.Generation }, parse.OneOf(generations())),
 	},
 	switchRow("hold-upgrade", "", func(c *Config) *bool { return &c.holdUpgrade },
-		"after an upgrade, use only the previous release's features and formats until finalize_upgrade, so that nodes can go back; set it as a variable, which that release ignores"),
+		"after an upgrade, use only the previous release's features and formats until finalize_upgrade, so that nodes can go back"),
 	{
 		key: "amqp-listen", kind: "addresses", def: ":5672",
 		changes: atStart,

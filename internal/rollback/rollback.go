@@ -5,4 +5,4 @@
 package rollback
 
 // Release is the release before this version.
-const Release = "0.5.0"
+const Release = "0.6.0"

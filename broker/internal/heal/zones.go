@@ -46,10 +46,11 @@ func RequiredFeatures(view *meta.View) (features []string) {
 	if view.UsesKeptMinimum() {
 		features = append(features, peer.FeatureKeptMinimum.String())
 	}
-	if view.UsesQueueEnds() {
+	if view.UsesQueueEnds() || view.Finalized("0.5.0") {
 		features = append(features, peer.FeatureQueueEnds.String())
 	}
 	if view.Finalized(rollback.Release) {
+		features = append(features, peer.ThisVersion.String())
 		features = append(features, peer.HeldNames()...)
 	}
 	return features

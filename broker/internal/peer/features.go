@@ -54,6 +54,7 @@ const (
 	FeatureKeptMinimum    // meta.LeaveKeepingMin
 	FeatureOwedMarks      // meta.OwedTo; every release can store it, so only a hold keeps it off
 	FeatureSharedChunks   // protocol.Subscribe.SplitBatches, without which each sub-batch is stored as a chunk
+	FeatureAfter060       // says only that the node is newer than 0.6.0
 )
 
 // SharedSessions is the name of FeatureSharedSessions.
@@ -99,6 +100,7 @@ var featureNames = [...]string{
 	FeatureKeptMinimum:    meta.FeatureKeptMinimum,
 	FeatureOwedMarks:      "owed-marks",
 	FeatureSharedChunks:   "shared-chunks",
+	FeatureAfter060:       "after-0.6.0",
 }
 
 // Enabled reports whether every member of the cluster has f, and no hold keeps it off.

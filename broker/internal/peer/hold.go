@@ -25,19 +25,14 @@ type Protection struct {
 
 // Held lists the features that a hold keeps off. TestRollback_EveryFormatIsDecided in package test names the new ones that
 // need no hold.
-var Held = []Protection{
-	{FeatureQueueEnds, "A queue that ends keeps the dead letters that it owes, and a replaced leader cannot delete a queue that is in use."},
-	{FeatureHandoverState, "A change of leader repeats no acknowledged messages of closed channels, and browsers keep their position."},
-	{FeatureMissedQueues, "A mandatory message is returned, and a commit fails, if its queue on another node has just been deleted."},
-	{FeatureBlockedQueues, "An undecided delete with if-empty does not hold up what other nodes send to other queues."},
-	{FeatureKeptMinimum, "A leaving node does not lower ha-min-in-sync."},
-	{FeatureOwedMarks, "Waiting dead letters survive a restart or failover after their dead-letter exchange is removed from the queue."},
-	{FeatureSharedChunks, "The sub-batches of a stream share chunks, so that each does not cost its consumers a credit."},
-}
+var Held = []Protection{}
+
+// ThisVersion is the feature that tells an upgraded member from one of rollback.Release, even if Held is empty.
+const ThisVersion = FeatureAfter060
 
 // isFinal reports whether there is no way back: the operator has finalized, or the Raft log has a held feature's command.
 func isFinal(view *meta.View) bool {
-	return view.Finalized(rollback.Release) || view.UsesQueueEnds() || view.UsesKeptMinimum()
+	return view.Finalized(rollback.Release)
 }
 
 // heldBits has the bit of each feature in Held.
@@ -75,8 +70,9 @@ func Holders(members []cluster.Member) (names []string) {
 	return names
 }
 
-// NotUpgraded returns the names of the members that lack a feature in Held.
-func NotUpgraded(members []cluster.Member) (names []string) {
+// NotUpgraded returns the names of the members that lack ThisVersion or a feature in Held.
+func NotUpgraded(members []cluster.Member) []string {
+	names := cluster.Lacking(members, ThisVersion.String())
 	for _, p := range Held {
 		names = append(names, cluster.Lacking(members, p.Feature.String())...)
 	}
@@ -144,7 +140,7 @@ func (n *Node) applyHold() {
 }
 
 func (n *Node) logHold() {
-	n.Log().Warn("the upgrade is held: nodes can go back, and some protections wait for amqpd ctl finalize_upgrade",
+	n.Log().Warn("the upgrade is held: nodes can go back until amqpd ctl finalize_upgrade",
 		slog.String("back_to", rollback.Release), slog.String("features", strings.Join(HeldNames(), ",")))
 	for _, p := range Held {
 		n.Log().Info("a protection waits", slog.String("feature", p.Feature.String()), slog.String("protection", p.Does))

@@ -43,6 +43,13 @@ func apply(t *testing.T, state *meta.State, commands ...meta.Command) {
 	}
 }
 
+// With its predecessor's value, a version would count the members of the last release as upgraded.
+func TestThisVersion_IsNewSinceTheRelease(t *testing.T) {
+	if peer.ThisVersion.String() != "after-"+rollback.Release {
+		t.Errorf("ThisVersion is %v: see Making a release in CONTRIBUTING.md", peer.ThisVersion)
+	}
+}
+
 func TestHold_IsAnnouncedOnlyWhileTheFeaturesAreOff(t *testing.T) {
 	old := cluster.Member{Name: "old"}
 	register := meta.RegisterNode{ID: "a", Name: "a", Process: 1}
@@ -61,7 +68,7 @@ func TestHold_IsAnnouncedOnlyWhileTheFeaturesAreOff(t *testing.T) {
 		{name: "a cluster from a held node", members: []cluster.Member{{ID: "unregistered"}}, want: true},
 		{name: "finalized", members: []cluster.Member{member("a", holds)}, applied: []meta.Command{meta.FinalizeUpgrade(rollback.Release)}},
 		{name: "an earlier upgrade was finalized", members: []cluster.Member{old}, applied: []meta.Command{meta.FinalizeUpgrade("0.1.0")}, want: true},
-		{name: "the log has a new command", members: []cluster.Member{old}, applied: []meta.Command{register, meta.EndQueues{}}},
+		{name: "the log has a command of the release", members: []cluster.Member{old}, applied: []meta.Command{register, meta.EndQueues{}}, want: true},
 	} {
 		n, _ := nodeWith(t, c.applied...)
 		got := slices.Contains(n.HoldFeatures(c.members, c.finalized), holds)

@@ -1,20 +1,22 @@
 package statekinds
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"strings"
 	"testing"
 
 	"amqpd/test/internal/mixed"
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
 const (
-	isHeld     = `"held":true`
-	isNotHeld  = `"held":false`
-	tooLate    = "hold-upgrade has nothing to hold"
-	protection = "kept-minimum: A leaving node does not lower ha-min-in-sync."
+	isHeld    = `"held":true`
+	isNotHeld = `"held":false`
+	tooLate   = "hold-upgrade has nothing to hold"
+	wayBack   = "Held: nodes can go back to " + mixed.Last
 )
 
 func (c *client) prints(text string, arguments ...string) {
@@ -25,6 +27,20 @@ func (c *client) prints(text string, arguments ...string) {
 
 func (c *client) metrics() string {
 	return string(node.Ask(c.t, c.Metrics, http.MethodGet, "/metrics", ""))
+}
+
+// namesWhatWaits checks that the log, the status commands and the metrics name each protection that the API lists.
+func (c *client) namesWhatWaits() {
+	var upgrade struct {
+		Waiting []struct{ Feature, Protection string }
+	}
+	must.OK(c.t, json.Unmarshal(c.Ask(http.MethodGet, "/api/upgrade", ""), &upgrade))
+	for _, w := range upgrade.Waiting {
+		c.AwaitLog(w.Protection)
+		c.prints(w.Feature+": "+w.Protection, "status")
+		c.prints(w.Feature+": "+w.Protection, "cluster_status")
+		c.equal("the metric of "+w.Feature, strings.Contains(c.metrics(), `amqpd_upgrade_feature_held{feature="`+w.Feature+`"} 1`), true)
+	}
 }
 
 func (c *client) refusesToFinalize(reason string) {
@@ -44,20 +60,18 @@ func (c *client) retiresOwing() {
 func TestFinalize_SingleNode(t *testing.T) {
 	t.Parallel()
 	n := mixed.Release(t, mixed.Last).Start(t)
-	connect(t, n).prints("Running Nodes", "cluster_status") // although that node lacks the route
+	connect(t, n).prints("Running Nodes", "cluster_status")
 	restartAs(n, amqpd, holdUpgrade)
 	n.Kill()
 	n.Restart()
 	n.AwaitLog("the upgrade is held")
-	n.AwaitLog("A leaving node does not lower")
 	c := connect(t, n)
-	c.prints(protection, "status")
-	c.prints(protection, "cluster_status")
+	c.prints(wayBack, "status")
+	c.prints(wayBack, "cluster_status")
 	c.prints(`"held":true`, "cluster_status", "--formatter=json")
 	c.equal("the metric of the hold", strings.Contains(c.metrics(), "\namqpd_upgrade_held 1\n"), true)
-	c.equal("the metric of a feature", strings.Contains(c.metrics(), `amqpd_upgrade_feature_held{feature="queue-ends"} 1`), true)
+	c.namesWhatWaits()
 	c.oweLetter()
-	c.keepsOwing()
 
 	c.prints("The upgrade is final", "finalize_upgrade")
 	c.prints("The upgrade is final", "finalize_upgrade")
@@ -86,7 +100,6 @@ func TestFinalize_Cluster(t *testing.T) {
 	c.shows("cluster", `"running":false`)
 	c.refusesToFinalize("start or remove amqpd@n2")
 	c.oweLetter()
-	c.keepsOwing()
 	holder.Restart()
 
 	c.prints("The upgrade is final", "finalize_upgrade")

@@ -14,7 +14,6 @@ import (
 	"amqpd/test/node"
 )
 
-// holdUpgrade is the setting in the form that the last release ignores.
 const holdUpgrade = "AMQPD_HOLD_UPGRADE=true"
 
 // startNodes starts a single node, or a cluster of the given size.
@@ -81,18 +80,18 @@ func goBack(t *testing.T, nodes []*node.Node, released *node.Binary, fillFirst b
 	c := connect(t, first)
 	c.endQueues()
 	c.oweLetter()
-	c.keepsOwing()
+	c.expireOwing()
+	c.shows("queues?columns=name", "amq.retired.")
 	if len(nodes) > 1 {
 		last := nodes[len(nodes)-1]
 		c.leaveAndStay(connect(t, last).name())
-		c.whileLetterWaitsFor(last, func() { c.exportLacks("x-amqpd-") })
+		c.whileLetterWaitsFor(last, func() { c.shows("definitions", "x-amqpd-owed-exchange") })
 	}
-	c.exportLacks("x-amqpd-", "amq.retired.")
 	archive := c.backup()
 
 	roll(t, nodes, released, owed)
 	c = connect(t, first)
-	c.exportLacks("x-amqpd-", "amq.retired.", "internal_queue_ends", "internal_finalized")
+	c.exportLacks("internal_finalized")
 	c.check(saved)
 	c.declare("owed", nil)
 	c.equal("the owed dead letter", string(c.hold("owed").Body), "letter")
@@ -104,7 +103,7 @@ func goBack(t *testing.T, nodes []*node.Node, released *node.Binary, fillFirst b
 	samples["ready messages"].check(restored)
 }
 
-// endQueues lets queues and a delayed exchange end in the ways that have a new Raft command.
+// endQueues lets queues and a delayed exchange end in the ways that have a Raft command of their own.
 func (c *client) endQueues() {
 	conn, err := c.Dial()
 	must.OK(c.t, err)
@@ -140,15 +139,6 @@ func (c *client) expireOwing() {
 	c.Ask(http.MethodPut, "/api/policies/%2F/expire", `{"pattern":"^owing$","definition":{"expires":50}}`)
 }
 
-// keepsOwing checks that the expiry of that queue waits, and then calls it off.
-func (c *client) keepsOwing() {
-	c.expireOwing()
-	c.declare("later.expiry", amqp.Table{"x-expires": 1500})
-	c.awaitNoName("later.expiry")
-	c.Ask(http.MethodGet, "/api/queues/%2F/owing", "")
-	c.Ask(http.MethodDelete, "/api/policies/%2F/expire", "")
-}
-
 // awaitNoName waits until no queue or exchange has a name that contains text.
 func (c *client) awaitNoName(text string) {
 	must.Await(c.t, func() (bool, any) {
@@ -178,7 +168,6 @@ func (c *client) whileLetterWaitsFor(target *node.Node, f func()) {
 func (c *client) exportLacks(texts ...string) {
 	c.t.Helper()
 	definitions := string(c.Ask(http.MethodGet, "/api/definitions", ""))
-	definitions = strings.ReplaceAll(definitions, `"x-amqpd-replicated"`, "") // the last release has this argument
 	for _, text := range texts {
 		c.equal(text+" in "+definitions, strings.Contains(definitions, text), false)
 	}

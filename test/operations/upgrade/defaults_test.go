@@ -42,13 +42,11 @@ func TestNewNodeKeepsRabbitDefaults(t *testing.T) {
 	expectSetting(t, n, "node-name", "rabbit@<hostname>")
 }
 
+// 0.5.0 is the last release without RabbitMQ's defaults.
 func TestReleaseNodeKeepsItsDefaults(t *testing.T) {
 	t.Parallel()
 	conf := rabbitConf(t, "")
-	n := mixed.Release(t, mixed.Last).Start(t, conf)
-	n.Stop()
-	n.SetBinary(amqpd)
-	n.Restart()
+	n := amqpd.StartAt(t, unpack(t, "testdata/format-6-0.5.0-stopped.tar.gz"), conf)
 	expectSetting(t, n, certificateName, "common_name")
 	expectSetting(t, n, "node-name", "amqpd@<hostname>")
 	n.AwaitLog("setting=" + certificateName)
@@ -112,7 +110,8 @@ func TestMemberFollowsItsClusterAtALaterStart(t *testing.T) {
 
 func TestReleaseIsFollowedByNewMember(t *testing.T) {
 	t.Parallel()
-	joinAs(t, "common_name", mixed.Release(t, mixed.Last), rabbitConf(t, ""))
+	joinAs(t, "common_name", mixed.Release(t, mixed.Last))
+	t.Run("0.5.0", func(t *testing.T) { joinAs(t, "common_name", mixed.Release(t, "0.5.0"), rabbitConf(t, "")) })
 }
 
 // Both versions must compute the same leaders from a declare that has the default locator.
