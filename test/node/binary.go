@@ -6,34 +6,44 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"sync"
 	"testing"
 	"time"
 
 	"amqpd/test/internal/must"
 )
 
+const mainPackage = "amqpd/cmd/amqpd"
+
 // Binary is an amqpd that was built for the tests of one package.
 type Binary struct {
-	dir  string
-	path string
+	dir     string
+	path    string
+	sources []string // the files and directories whose change outdates a test result
+	noted   sync.Once
 }
 
 // Build builds amqpd from this source tree into a temporary directory. If AMQPD_BINARY is set, Build
 // uses that binary instead: make builds it once for all packages.
 func Build() (*Binary, error) {
 	if path := os.Getenv("AMQPD_BINARY"); path != "" {
-		_, err := os.Stat(path) // makes go test's cache depend on the binary
-		return &Binary{path: path}, err
+		_, err := os.Stat(path)
+		return &Binary{path: path, sources: []string{path}}, err
 	}
 	dir, err := os.MkdirTemp("", "amqpd-test")
 	if err != nil {
 		return nil, err
 	}
 	b := &Binary{dir: dir, path: filepath.Join(dir, "amqpd")}
-	build := exec.Command("go", "build", "-o", b.path, "amqpd/cmd/amqpd")
+	build := exec.Command("go", "build", "-o", b.path, mainPackage)
 	if out, err := build.CombinedOutput(); err != nil {
 		b.Remove()
 		return nil, fmt.Errorf("building amqpd: %w\n%s", err, out)
+	}
+	b.sources, err = listSources()
+	if err != nil {
+		b.Remove()
+		return nil, fmt.Errorf("listing the sources of amqpd: %w", err)
 	}
 	return b, nil
 }
@@ -57,7 +67,10 @@ func (b *Binary) Run(t testing.TB, arguments ...string) (out string, code int) {
 }
 
 // Command returns a command that runs amqpd with arguments.
-func (b *Binary) Command(arguments ...string) *exec.Cmd { return exec.Command(b.path, arguments...) }
+func (b *Binary) Command(arguments ...string) *exec.Cmd {
+	b.noted.Do(b.noteSources)
+	return exec.Command(b.path, arguments...)
+}
 
 // Remove deletes the temporary directory.
 func (b *Binary) Remove() { os.RemoveAll(b.dir) }
