@@ -35,6 +35,7 @@ var (
 	mutants = flag.String("mutants", "", "remove each rule whose name matches this pattern; one of the seeds must fail")
 	finders = flag.String("finders", "", "like -mutants, but run the ordinary test that each mutant names instead of seeds")
 	without = flag.String("without", "", "remove this one rule, to replay or shrink the failure of a mutant")
+	builds  = flag.Bool("build", false, "only compile the simulator and its mutants")
 	workers = flag.Int("workers", runtime.GOMAXPROCS(0), "seeds that run at a time")
 )
 
@@ -62,7 +63,7 @@ func simulate() error {
 		return err
 	}
 	rules, err := build(goroot, module)
-	if err != nil {
+	if err != nil || *builds {
 		return err
 	}
 	if *without != "" && !slices.ContainsFunc(rules, func(m overlay.Mutant) bool { return m.Name == *without }) {
@@ -100,12 +101,13 @@ func enterModule() (goroot, module string, err error) {
 	return goroot, module, os.Chdir(module)
 }
 
-// build compiles the simulator. With -mutants or -without, it returns all mutants.
+// build compiles the simulator with all mutants, and returns those.
 func build(goroot, module string) (rules []overlay.Mutant, err error) {
 	o, err := overlay.New(goroot, module)
-	if err == nil && *mutants+*without != "" {
-		rules, err = o.AddMutants()
+	if err != nil {
+		return nil, err
 	}
+	rules, err = o.AddMutants()
 	if err != nil {
 		return nil, err
 	}

@@ -2,6 +2,7 @@ package overlay
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -21,6 +22,7 @@ type Mutant struct {
 	// Package and Test name its finder, an ordinary test that must fail with it. Both may be empty.
 	Package, Test string
 
+	place string   // the file and line that define it
 	edits []string // three lines for each: the file, "- old" and "+ new"
 }
 
@@ -51,27 +53,31 @@ func (o *Overlay) addMutants(by selector, files ...string) (list []Mutant, err e
 		if err != nil {
 			return nil, err
 		}
-		list = append(list, parseMutants(string(text))...)
+		list = append(list, parseMutants(strings.TrimPrefix(name, "amqpd/"), string(text))...)
 	}
 	intact := &Overlay{files: maps.Clone(o.files)}
+	var outdated []error
 	for _, m := range list {
 		for e := range slices.Chunk(m.edits, 3) {
 			err = o.mutate(intact, by, m.Name, o.path("amqpd/"+e[0]), e[1][1:], e[2][1:])
 			if err != nil {
-				return nil, fmt.Errorf("mutant %s: %w", m.Name, err)
+				outdated = append(outdated, fmt.Errorf("%s: mutant %s: %w", m.place, m.Name, err))
 			}
 		}
 	}
-	return list, nil
+	return list, errors.Join(outdated...)
 }
 
-func parseMutants(text string) (list []Mutant) {
+func parseMutants(file, text string) (list []Mutant) {
+	line := 1
 	for block := range strings.SplitSeq(text, "\n\n") {
+		place := fmt.Sprint(file, ":", line)
+		line += strings.Count(block, "\n") + 2
 		lines := strings.Split(strings.TrimSpace(block), "\n")
 		if len(lines) < 4 || lines[0][0] == '#' || strings.Contains(block, "_test.go\n") {
 			continue
 		}
-		m := Mutant{edits: lines[1:]}
+		m := Mutant{place: place, edits: lines[1:]}
 		m.Name, _, _ = strings.Cut(lines[0], ":")
 		finder, has := strings.CutPrefix(lines[1], "= ")
 		if has {
@@ -113,6 +119,7 @@ func (o *Overlay) mutate(intact *Overlay, by selector, name, path, from, to stri
 		end := clause + bytes.IndexByte(text[clause:], '\n')
 		text = slices.Concat(text[:end], imports, text[end:])
 	}
-	o.files[path] = bytes.Replace(text, head, fmt.Appendf(nil, "%s if %s == %q {%s};", head, by.expression, name, call), 1)
+	line := 1 + bytes.Count(original[:f.Body.Lbrace], []byte("\n")) // restored after the copy, so that stack traces fit the original
+	o.files[path] = bytes.Replace(text, head, fmt.Appendf(nil, "%s if %s == %q {%s};/*line :%d:1*/", head, by.expression, name, call, line), 1)
 	return nil
 }

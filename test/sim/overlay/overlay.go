@@ -13,6 +13,9 @@ import (
 	"strings"
 )
 
+// GoRelease is the release of Go whose runtime and library the edits quote.
+const GoRelease = "1.26"
+
 // Overlay is a set of edited source files.
 type Overlay struct {
 	goroot, module string
@@ -77,6 +80,9 @@ func (o *Overlay) apply(e edit) error {
 			o.files[path] = changed
 			found = true
 		}
+	}
+	if !found && !strings.HasPrefix(e.files, "amqpd/") {
+		return fmt.Errorf("the simulator needs Go %s: in this release, %s has no %q", GoRelease, e.files, e.place)
 	}
 	if !found {
 		return fmt.Errorf("%s has no %q any more: update test/sim/overlay/edits.go", e.files, e.place)

@@ -24,7 +24,7 @@ func TestEditsAndMutantsApply(t *testing.T) {
 	}
 	names, err := o.AddMutants()
 	if err != nil || len(names) == 0 {
-		t.Errorf("%d mutants: %v", len(names), err)
+		t.Errorf("of %d mutants, these do not apply:\n%v", len(names), err)
 	}
 }
 
