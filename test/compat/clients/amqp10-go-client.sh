@@ -46,6 +46,9 @@ done
 # The tests' shared secret becomes that key.
 sed -i -E "s,^(const Base64Key = ).*,\1\"$(base64 -w0 "$key")\",; s,HS256,RS256,
 	s,decodedKey(. _ := base64.*),pem\1; decodedKey\, _ := jwt.ParseRSAPrivateKeyFromPEM(pem)," oauth2_test.go
+# A token of one second expires at the next full second, so the three tests that have one begin just after a full second.
+sed -i -E '/It\("OAuth2 Connection should (disconnect after|be alive after|use the new token)/a\
+time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(1010 * time.Millisecond)))' oauth2_test.go
 
 ginkgo_build "$work/client" .
 ginkgo_run "$work/client" -test.run TestPkg "$@"

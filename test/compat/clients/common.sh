@@ -9,6 +9,7 @@
 set -u
 suites=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 top=$(cd "$suites/../../.." && pwd)
+PATH=$top/bin/nodejs/bin:$PATH # where test/tools/check-machine installs Node.js
 work=$(mktemp -d)
 passed=0 failed=0 skipped=0
 nodes=()

@@ -17,6 +17,8 @@ fi
 # Three hosts that the tests must fail to reach become a closed port, so that no name is looked up.
 sed -i -E 's/@(wrong|noendpoint|host2):5552/@127.0.0.1:1/; s/Equal\("host2"\)/Equal("127.0.0.1")/; /ConnectionParameters\[1\]\.Port/s/5552/1/' pkg/stream/environment_test.go
 grep -rlwE '5552|15672' --include='*.go' pkg | xargs sed -i -E "s/\b5552\b/$STREAM_PORT/g; s/\b15672\b/$HTTP_PORT/g"
+# One test allows 20 s for two random sleeps of the client, each of up to 11 s.
+sed -i '/It("Delete the stream should close the producer"/,/WithTimeout/s/(20 \* time/(25 * time/' pkg/ha/ha_publisher_test.go
 
 packages=(stream ha integration_test)
 for package in "${packages[@]}"; do
