@@ -133,7 +133,8 @@ long.request-costs = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run RequestCo
 # The shares of 64 producers and of 64 consumers, and the latency of a paced client beside a flood.
 long.fairness = BENCH_MS=5000 $(RUN) 1h -run Fairness ./test/perf/bench
 # The worst delay of a steady flow beside a purge, a new limit, a large commit or a TLS storm, and beside the RabbitMQ in RABBIT4.
-long.tails = TAILS_PERCENT=$(or $(PERCENT),100) TAILS_RABBITMQ=1 $(RUN) 2h ./test/perf/tails
+# It fails above a delay of MAX_MS, or a peak of MAX_MB.
+long.tails = TAILS_PERCENT=$(or $(PERCENT),100) TAILS_MAX_MS=$(or $(MAX_MS),1000) TAILS_MAX_MB=$(or $(MAX_MB),2000) TAILS_RABBITMQ=1 $(RUN) 2h ./test/perf/tails
 # The stream protocol. STREAM_OTHER=host:5552 STREAM_OTHER_PID=n measures RabbitMQ beside it.
 long.stream-rates = STREAM_COUNT=5000000 $(RUN) 1h -run Rates ./test/protocol/streams
 # The CPU time per message over AMQP 1.0, beside the RabbitMQ that RABBITMQ_SERVER starts.
@@ -149,6 +150,8 @@ long.federation-rates = FEDERATION_RATES=1 FEDERATION_RABBITMQ=$(RABBITMQ) $(RUN
 
 # Builds the image with buildah, and runs the container scenarios on it. Needs root, buildah and debootstrap.
 long.image = AMQPD_LONG=1 test/operations/containers/buildah.sh
+# The recorded outcomes of the container scenarios are those of RabbitMQ. Needs Debian's rabbitmq-server.
+long.containers-rabbitmq = CONTAINERS_RABBITMQ=1 $(RUN) 1h -run 'TestContainers//RabbitMQ' ./test/operations/containers
 # Lints, installs and upgrades the chart, and runs its pods. Needs root, helm, kube-apiserver, kube-scheduler and etcd.
 long.helm = AMQPD_LONG=1 $(RUN) 30m -run Chart ./test/operations/containers
 

@@ -44,12 +44,17 @@ func TestContainers(t *testing.T) {
 	if err != nil || len(files) < 10 {
 		t.Fatalf("%d setups: %v", len(files), err)
 	}
+	withRabbitMQ := *update || os.Getenv("CONTAINERS_RABBITMQ") != ""
+	_, err = os.Stat(rabbitMQBin)
+	if withRabbitMQ && err != nil {
+		t.Fatalf("needs Debian's rabbitmq-server: %v", err)
+	}
 	ours := install(t)
 	for _, file := range files {
 		setup := filepath.Dir(file)
 		outcome := filepath.Join(setup, "outcome.txt")
 		t.Run(filepath.Base(setup), func(t *testing.T) {
-			if _, err := os.Stat(rabbitMQBin); err == nil {
+			if withRabbitMQ {
 				t.Run("RabbitMQ", func(t *testing.T) {
 					got := run(t, setup, rabbitMQBin)
 					if *update {

@@ -8,7 +8,7 @@
 //
 // Docker is not used. A container is a process with its own network, host name and directories
 // (container.sh). It sees the compose file's mounts, and has amqpd under the names of RabbitMQ's
-// programs. If RabbitMQ is installed, each setup also runs against it and must print the same; -update
+// programs. With CONTAINERS_RABBITMQ=1, each setup also runs against RabbitMQ and must print the same; -update
 // records that output.
 //
 // The scenarios in testdata/image and testdata/debian need the image or the package, not just the

@@ -3,5 +3,7 @@
 // the figures, beside RabbitMQ.
 //
 //	TAILS_PERCENT   the size of the disturbances; default 1
+//	TAILS_MAX_MS    if set, the longest delay that amqpd may cause
+//	TAILS_MAX_MB    if set, the highest peak of memory that amqpd may have
 //	TAILS_RABBITMQ  if set, those for one node also run on the RabbitMQ in RABBIT4
 package tails

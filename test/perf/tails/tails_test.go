@@ -39,14 +39,24 @@ type trial struct {
 func TestTails(t *testing.T) {
 	for _, d := range disturbances {
 		t.Run(d.name+"/amqpd", func(t *testing.T) {
-			nacks := startAmqpd(t, d.nodes).measure(d.prepare)
-			if nacks > 0 {
-				t.Errorf("%d messages of the steady flow were nacked", nacks)
+			got := startAmqpd(t, d.nodes).measure(d.prepare)
+			if got.nacks > 0 {
+				t.Errorf("%d messages of the steady flow were nacked", got.nacks)
 			}
+			checkLimit(t, "TAILS_MAX_MS", got.worstMS)
+			checkLimit(t, "TAILS_MAX_MB", got.peakMB)
 		})
 		if d.nodes == 1 && os.Getenv("TAILS_RABBITMQ") != "" {
 			t.Run(d.name+"/RabbitMQ", func(t *testing.T) { startRabbitMQ(t).measure(d.prepare) })
 		}
+	}
+}
+
+// checkLimit fails if a figure is above the limit in a variable. Only the long run sets one, because it has the machine to itself.
+func checkLimit(t *testing.T, variable string, got int64) {
+	limit := int64(node.Setting(t, variable, 0))
+	if limit > 0 && got > limit {
+		t.Errorf("%d is above %s=%d", got, variable, limit)
 	}
 }
 
@@ -82,8 +92,14 @@ func startRabbitMQ(t *testing.T) *trial {
 	return x
 }
 
-// measure logs the figures of one disturbance, and returns how many messages of the flow were nacked.
-func (x *trial) measure(prepare func(*trial) func()) (nacks int) {
+// figures are what one disturbance has cost the steady flow and the first node.
+type figures struct {
+	nacks           int
+	worstMS, peakMB int64
+}
+
+// measure logs and returns the figures of one disturbance.
+func (x *trial) measure(prepare func(*trial) func()) figures {
 	n := x.nodes[0]
 	x.ch = n.Channel()
 	x.declare("steady", amqp.Table{})
@@ -104,7 +120,7 @@ func (x *trial) measure(prepare func(*trial) func()) (nacks int) {
 			x.Error("a node was declared down")
 		}
 	}
-	return seen.Nacks
+	return figures{nacks: seen.Nacks, worstMS: int64(percentile(100)), peakMB: n.Peak() / 1e6}
 }
 
 func (x *trial) scaled(n int) int { return n * int(node.Setting(x, "TAILS_PERCENT", 1)) / 100 }
