@@ -20,7 +20,7 @@ export GOFLAGS := -trimpath -pgo=off -ldflags=-w -gcflags=all=-dwarf=false $(for
 build package: export GOFLAGS := $(USER_GOFLAGS)
 
 .PHONY: run cluster build package profile docs help test test-rest test-all suites unit lint api clients system long
-.PHONY: ci sim-seeds sim-mutant race-nodes vet-macos linters prerequisites skips gate-skips last-release older-release gate-processes gate-clients
+.PHONY: ci machine sim-build sim-seeds sim-mutant race-nodes vet-macos linters prerequisites skips gate-skips last-release older-release gate-processes gate-clients
 .PHONY: simulate fetch fetch-modules tested releases unit-race unit-in-cluster behaviour-4
 
 run: tested ## one node on this machine, until Ctrl-C
@@ -60,34 +60,36 @@ test: fetch-modules tested ## the quick tests, which need only Go; PKG=./store O
 	@$(call pass,quick) -p 6 $(or $(PKG),./amqp ./store ./cluster ./broker ./mgmt ./server $(call matching,$(QUICK)) $(call except,^amqpd/test/))
 
 # These packages spend most of their time waiting, so they start first and overlap with the others.
-WAITING = ./test/cluster/membership ./test/perf/scale ./test/storage/disk ./test/cluster/replication ./test/protocol/badclients ./test/storage/backlog ./test/storage/pressure ./test/protocol/mqtt
+WAITING = ./test/cluster/membership ./test/perf/scale ./test/storage/disk ./test/cluster/replication ./test/protocol/badclients ./test/storage/backlog ./test/storage/pressure ./test/protocol/mqtt \
+	./test/operations/alerts ./test/operations/incidents
 # Without a rate, the publishers of test/cluster/replication take all cores for as long as its faults last. `make system` has none.
 test-rest: fetch-modules tested releases ## the other tests that need only Go: clusters, faults, mixed versions
 	@MIRROR_RATE=$(or $(MIRROR_RATE),200) $(call pass,rest) -p 6 $(WAITING) $$(go list ./test/... | grep -vE '^amqpd/test$$|$(QUICK)|$(SYSTEM)')
-	@$(call pass,rest) -count=1 -run 'TestRelease[A-Z]' ./test/operations/upgrade
+	@$(call pass,rest) -count=1 ./test/operations/upgrade
 
 # The gate's part of test-rest. It leaves out test/perf, and the suites that race-nodes runs.
 gate-processes: fetch-modules tested last-release
 	@MIRROR_RATE=200 $(call pass,rest) -p 6 $$(go list $(WAITING) ./test/... | grep -vE '^amqpd/test$$|/perf/|$(QUICK)|$(SYSTEM)|$(RACE_NODES)')
-	@$(call pass,rest) -count=1 -run 'TestRelease[A-Z]' ./test/operations/upgrade
+	@$(call pass,rest) -count=1 ./test/operations/upgrade
 
 # The release before the last, in the tests of the last.
 older-release: tested releases
-	@AMQPD_RELEASED=$(AMQPD_RELEASES)/0.5.0 $(call pass,older) -count=1 -p 3 -run 'MixedVersions|RollingUpgrade|LastRelease|ReleaseOpens' \
-		$(sort $(dir $(wildcard ./test/*/*/mixed_test.go))) ./test/compat/differential ./test/operations/upgrade
+	@AMQPD_RELEASED=$(AMQPD_RELEASES)/0.5.0 $(call pass,older) -count=1 -p 3 -run 'MixedVersions|RollingUpgrade|LastRelease' \
+		$(sort $(dir $(wildcard ./test/*/*/mixed_test.go))) ./test/compat/differential
+	@AMQPD_RELEASED=$(AMQPD_RELEASES)/0.5.0 $(call pass,older) -count=1 ./test/operations/upgrade
 
 # $(stages) A B+C makes A, and then B beside C. It goes on after a failure, and ends with a table.
 stages = go run ./test/tools/runner stages
 SECOND_PASSES = unit-race+system race-nodes+unit-in-cluster+behaviour-4
-SUITES = prerequisites lint api test-rest older-release $(SECOND_PASSES) clients+sim-seeds sim-mutant
+SUITES = prerequisites lint+api+sim-build test-rest+sim-seeds older-release+sim-mutant $(SECOND_PASSES) clients
 
 ci test-all: export TEST_RECORD = $(CURDIR)/bin/tests.tsv
 ci test-all: export TEST_TIMES = $(CURDIR)/bin/times.tsv
-ci: ## the gate for every commit; as root on Debian it installs what it needs
+ci: machine ## the gate for every commit; as root on Debian it installs what it needs
 	@mkdir -p bin && rm -f "$$TEST_RECORD" "$$TEST_TIMES"
-	@$(stages) test prerequisites linters+api gate-processes unit-race race-nodes+unit-in-cluster+behaviour-4 gate-clients+sim-seeds gate-skips
+	@$(stages) test prerequisites linters+api+sim-build gate-processes+sim-seeds unit-race race-nodes+unit-in-cluster+behaviour-4 gate-clients gate-skips
 
-test-all: ## everything: before a release, and every night
+test-all: machine ## everything: before a release, and every night
 	@mkdir -p bin && rm -f "$$TEST_RECORD" "$$TEST_TIMES"
 	@$(stages) test $(SUITES) skips
 
@@ -96,6 +98,9 @@ suites: ## all checks but `make test`
 
 unit: ## all Go tests, without installing anything
 	@$(stages) test test-rest older-release $(SECOND_PASSES)
+
+machine:
+	@test/tools/check-machine
 
 prerequisites: fetch
 	test/compat/clients/system-packages
@@ -155,19 +160,23 @@ unit-in-cluster: tested ## the broker's tests and test/protocol/amqp091 in a clu
 behaviour-4: tested ## test/protocol/amqp091 with the defaults of RabbitMQ 4
 	@AMQPD_RABBITMQ_GENERATION=4 $(call pass,generation4) -count=1 ./test/protocol/amqp091
 
-# Mirrors at full speed take all cores. Beside them, RabbitMQ would not start within the minute that a container gets.
+# Mirrors at full speed take all cores, so they run before the containers.
 system: tested ## containers, the commands in the docs, and mirrors at full speed; many skip without root
 	@$(call pass,system) -count=1 ./test/cluster/replication
 	@$(call pass,system) -count=1 $(call matching,$(SYSTEM))
 
-# It has no real deadlines, so it takes only the time that the client suites leave.
+# An edit or a mutant can apply and yet not compile.
+sim-build:
+	go run ./test/sim -build
+
+# It has no real deadlines, so it takes only the time that the suites beside it leave.
 sim-seeds: ## whole clusters under random faults, on simulated time
 	nice -n 19 go run ./test/sim -seeds 1-4 -twice
 	nice -n 19 go run ./test/sim -seeds 5-50
 	nice -n 19 go run ./test/sim -seeds 1-30 -flows pair,backlog,stream -faults shutdown,old-disk
 simulate: sim-seeds # its older name
 
-# Compiles all mutants, and detects one. The long run sim-mutants detects them all.
+# Detects one mutant. The long run sim-mutants detects them all.
 sim-mutant:
 	go run ./test/sim -mutants '^own-sync$$' -seeds 1-40
 
