@@ -37,7 +37,7 @@ func TestMakeCluster(t *testing.T) {
 
 // TestReleasedClusterOpensIntact starts all nodes on their recorded directories, with new ports.
 func TestReleasedClusterOpensIntact(t *testing.T) {
-	for _, release := range []string{"format-2-cluster", "format-4-cluster", "format-6-cluster", "format-6-0.5.0-cluster"} {
+	for _, release := range []string{"format-2-cluster", "format-4-cluster", "format-6-cluster", "format-6-0.5.0-cluster", "format-6-0.6.0-cluster"} {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			clusterOpensIntact(t, "testdata/"+release)
@@ -45,7 +45,7 @@ func TestReleasedClusterOpensIntact(t *testing.T) {
 	}
 }
 
-func clusterOpensIntact(t *testing.T, release string) {
+func openCluster(t *testing.T, release string) *node.Cluster {
 	c := amqpd.NewCluster(t, node.Loopback(members), "--segment-size", "1MiB")
 	for i := range members {
 		c.Add(unpack(t, fmt.Sprint(release, "-", i+1, ".tar.gz"))).Launch()
@@ -53,6 +53,11 @@ func clusterOpensIntact(t *testing.T, release string) {
 	for _, n := range c.Nodes {
 		n.AwaitReady()
 	}
+	return c
+}
+
+func clusterOpensIntact(t *testing.T, release string) {
+	c := openCluster(t, release)
 	for _, n := range c.Nodes {
 		sameDefinitions(t, n, release)
 	}

@@ -10,6 +10,7 @@
 // The data of format 3 also has a stream, and that of format 4 a waiting message, a remembered key and a retained
 // message as well. Format 6 adds sorted segments, a busy stream, messages of AMQP 1.0 and subscriptions of JMS.
 // A further directory has a stream with expired segments, and formats 4 and 6 have a backup archive.
+// A cluster and an archive of 0.6.0 have dead letters that wait, also in retired queues and behind a removed exchange.
 //
 // With UPGRADE_FROM=path/to/amqpd, the tests named TestMake… regenerate testdata/format-N* with
 // that binary.

@@ -28,7 +28,8 @@ func TestMain(m *testing.M) { os.Exit(node.Main(m, &amqpd)) }
 // format 2, c54e943 formats 3 and 4, and a999755 format 6, which includes the layouts of format 5. A later release
 // with the same format has its version in the name.
 var releases = []string{
-	"testdata/format-1", "testdata/format-2", "testdata/format-3", "testdata/format-4", "testdata/format-6", "testdata/format-6-0.5.0",
+	"testdata/format-1", "testdata/format-2", "testdata/format-3", "testdata/format-4", "testdata/format-6",
+	"testdata/format-6-0.5.0", "testdata/format-6-0.6.0",
 }
 
 // smallSegments holds flags that make even a little data span several segments.
