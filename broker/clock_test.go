@@ -2,6 +2,7 @@ package broker
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"amqpd/amqp"
@@ -70,5 +71,37 @@ func TestClock_AStartTimeSkipsNoMessage(t *testing.T) {
 			s.restore(t, b)
 			expectMessage(t, b)
 		}
+	})
+}
+
+func TestClock_AStartTimeHoldsAfterTheTimersAreCorrected(t *testing.T) {
+	b := open(t, Options{})
+	dial(t, b).guest().stream("s")
+	recently := amqp.Timestamp(uint64(time.Now().Unix()))
+	func() {
+		steady.Process{}.Step(-5 * time.Hour)
+		defer steady.Process{}.Step(5 * time.Hour)
+		dial(t, b).guest().appendTo("s", "a")
+	}()
+	restored := open(t, Options{})
+	backUp(t, b).restore(t, restored)
+	for _, b := range []*Broker{b, restored} {
+		dial(t, b).guest().readStream("s", 1, argOffset, recently).receives("0:a")
+		dial(t, b).guest().readStream("s", 1, argOffset, "1h").receives("0:a")
+	}
+}
+
+func TestClock_AStreamAgesByElapsedTime(t *testing.T) {
+	withWrongTimers(t, func(t *testing.T) {
+		timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
+			k.guest().stream("s", "x-max-age", "10m").appendTo("s", "a")
+			for want := range uint64(2) {
+				time.Sleep(9 * time.Minute)
+				synctest.Wait()
+				if got := b.streams.set.Load().ExpiredMessages(); got != want {
+					t.Fatalf("%d messages have expired, want %d", got, want)
+				}
+			}
+		})
 	})
 }

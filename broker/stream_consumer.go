@@ -117,7 +117,7 @@ func (ch *channel) consumeStreams(m *amqp.BasicConsume, refs []*queueRef, super,
 // a partition that is new to it from the start. The first partition's offset, which is stored last, tells that.
 func (k *streamConsumer) newParts(refs []*queueRef) (_ []*streamPart, err error) {
 	c := k.ch.c
-	start := consume.Start(k.arguments, c.b.clock()+max(steady.Offset(), 0)) // streamread.Resolve subtracts it again
+	start := consume.Start(k.arguments, steady.Stamp(c.b.clock()))
 	if k.super != "" {
 		a, err := c.query(refs[0].stream, streamQuery{Kind: queryOffset, Name: k.group})
 		if err != nil {

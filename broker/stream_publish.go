@@ -8,6 +8,7 @@ import (
 	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/streamread"
 	"amqpd/internal/amqp10"
+	"amqpd/internal/steady"
 	"amqpd/message"
 	"amqpd/mirror"
 	"amqpd/stream"
@@ -213,6 +214,7 @@ func (q *localQueue) write(t *batch, f func(w *stream.Writer)) {
 	}
 	w := &t.streamScratch().writer
 	w.Begin(q.led.log, t.log, t.now)
+	w.SetStamp(steady.Stamp(t.now))
 	f(w)
 	w.End()
 	t.appended = append(t.appended, q.led.log)

@@ -5,6 +5,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/cluster/meta"
+	"amqpd/internal/steady"
 	"amqpd/message"
 	"amqpd/policy"
 	"amqpd/queue"
@@ -251,7 +252,7 @@ func (q *localQueue) view(v *QueueView) {
 	v.NextDelayed, v.LastDelayed = q.core.DelayedBetween()
 	if q.led != nil {
 		v.Stream, v.ReadError = q.streamState(), q.led.log.ReadError()
-		v.Oldest.Message = v.Stream.FirstTime
+		v.Oldest.Message = steady.OfStamp(v.Stream.FirstTime)
 	}
 	if _, err := q.diskFailure(); err != nil {
 		v.ReadError = err.Error()

@@ -64,7 +64,7 @@ func (w *Writer) AddChunk(r Record, tracking bool) {
 		d.updates = r.updates()
 	}
 	w.l.copiedUntil.Store(w.now + copyPause)
-	w.put(&d, min(r.Time(), w.now))
+	w.put(&d, min(r.Time(), w.stamp))
 }
 
 // SkipTo makes offset that of the next message, unless that is higher already. It begins a segment.

@@ -139,12 +139,17 @@ type segment struct {
 	offset    uint64 // of its first message; the offsets of a segment have no jump
 	ordinal   uint64 // number of messages before it, counted from an arbitrary origin
 	firstTime int64  // of its first chunk, or 0
-	bytes     int64  // size of its records
-	start     int64  // size of its head, or 0 until its file is synced
-	end       point  // of what is synced in its file
-	directEnd int64  // no direct record reaches beyond this place
-	outgrown  bool   // it has grown under a higher size limit; see split.go
-	single    bool   // splitting it would leave nothing to remove
+
+	// A chunk's time may be far ahead of the clock of retention. These two, which are not stored, let it age nevertheless.
+	aheadAt int64     // when this leader first appended such a chunk, or 0
+	seenAt  time.Time // when retention first saw the segment, by the monotonic clock; earlier segments were complete then
+
+	bytes     int64 // size of its records
+	start     int64 // size of its head, or 0 until its file is synced
+	end       point // of what is synced in its file
+	directEnd int64 // no direct record reaches beyond this place
+	outgrown  bool  // it has grown under a higher size limit; see split.go
+	single    bool  // splitting it would leave nothing to remove
 
 	// These fields belong to the mover.
 	trimmed      bool   // the file has nothing from a failed attempt or an earlier process that the disk may lack

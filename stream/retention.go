@@ -1,6 +1,10 @@
 package stream
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+	"time"
+)
 
 // Retention limits a stream. A negative field is not set.
 type Retention struct {
@@ -71,8 +75,19 @@ func (l *Log) Deadline() int64 {
 	return 0
 }
 
+// noteChunkAhead records that the newest chunk has a later time than now.
+func (l *Log) noteChunkAhead(now int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	g := l.last()
+	g.aheadAt = cmp.Or(g.aheadAt, now)
+}
+
 func (l *Log) deadline() int64 {
 	first := l.last().firstTime
+	if at := l.last().aheadAt; at != 0 {
+		first = min(first, at)
+	}
 	switch {
 	case first == 0 || l.deleted.Load():
 		return 0
@@ -133,6 +148,9 @@ func (l *Log) expired(now int64, ready func(next *segment) bool) (n int, keep *r
 	for p := l.commit.position; p < l.end.position; p++ {
 		committed -= int64(l.item(p).size)
 	}
+	for i := len(l.segments) - 1; i > 0 && l.segments[i].seenAt.IsZero(); i-- {
+		l.segments[i].seenAt = time.Now()
+	}
 	for ; n+1 < len(l.segments) && ready(l.segments[n+1]); n++ {
 		g := l.segments[n]
 		newest := g.end.time
@@ -140,7 +158,7 @@ func (l *Log) expired(now int64, ready func(next *segment) bool) (n int, keep *r
 			newest = l.item(end - 1).time
 		}
 		committed -= g.bytes
-		if r.MaxAge >= 0 && now-newest > r.MaxAge {
+		if r.MaxAge >= 0 && max(now-newest, l.segments[n+1].seenFor()) > r.MaxAge {
 			continue
 		}
 		after, left := l.segments[n+1].ordinal, r.MaxBytes-committed
@@ -157,6 +175,14 @@ func (l *Log) expired(now int64, ready func(next *segment) bool) (n int, keep *r
 		}
 	}
 	return n, nil
+}
+
+// seenFor returns the milliseconds since seenAt. The caller holds Log.mu.
+func (g *segment) seenFor() int64 {
+	if g.seenAt.IsZero() { // a split has put it between older segments
+		g.seenAt = time.Now()
+	}
+	return time.Since(g.seenAt).Milliseconds()
 }
 
 // ExpiredMessages returns the number of messages that retention has removed from this node's replicas since Open.

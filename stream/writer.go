@@ -19,7 +19,8 @@ type Writer struct {
 	l     *Log
 	to    Appender
 	now   int64
-	limit int // bytes in a chunk
+	stamp int64 // the time of new chunks
+	limit int   // bytes in a chunk
 
 	// The record that is being built.
 	entries    int
@@ -38,11 +39,14 @@ type Writer struct {
 
 // Begin starts a batch of appends to l. now is the time in Unix milliseconds.
 func (w *Writer) Begin(l *Log, to Appender, now int64) {
-	w.l, w.to, w.now = l, to, now
+	w.l, w.to, w.now, w.stamp = l, to, now, now
 	l.mu.Lock()
 	w.limit = int(min(max(l.retention.segmentBytes(), smallChunk), chunkBytes))
 	l.mu.Unlock()
 }
+
+// SetStamp gives the batch's chunks a later time than that of Begin, which remains the clock of Deadline.
+func (w *Writer) SetStamp(stamp int64) { w.stamp = stamp }
 
 // Add appends a copy of an entry.
 func (w *Writer) Add(e *Entry) {
@@ -138,7 +142,7 @@ func (w *Writer) flushOpen() {
 // flush appends the record and begins the next.
 func (w *Writer) flush() {
 	d := w.draft()
-	w.put(&d, w.now)
+	w.put(&d, w.stamp)
 	w.entries, w.messages, w.flags, w.marked = 0, 0, 0, false
 	w.data, w.hashes, w.updates = w.data[:0], w.hashes[:0], w.updates[:0]
 	w.notes.reset()
@@ -164,7 +168,7 @@ func (w *Writer) draft() draft {
 func (w *Writer) put(d *draft, now int64) {
 	l := w.l
 	l.mu.Lock()
-	epoch, jumps, due := l.epoch, l.jumps, l.segmentDue(now)
+	epoch, jumps, due := l.epoch, l.jumps, l.segmentDue(min(now, w.now))
 	l.mu.Unlock()
 	if d.kind == kindChunk && jumps > l.end.jumps {
 		l.beginSegment(w.to, epoch, l.end.offset+uint64(jumps-l.end.jumps)*jumpSize, jumps)
@@ -177,4 +181,7 @@ func (w *Writer) put(d *draft, now int64) {
 	}
 	w.front = d.appendFront(w.front[:0])
 	l.append(w.to, w.front, w.front, d.data, d.notes)
+	if d.kind == kindChunk && d.time > w.now {
+		l.noteChunkAhead(w.now)
+	}
 }

@@ -26,7 +26,7 @@ func (Process) Claim() bool { return !claimed.Swap(true) }
 // Read reads the clocks.
 func (Process) Read() Reading {
 	id, uptime := boot()
-	s, now := load(), time.Now()
+	s, now := read()
 	return Reading{Steady: s.after(now.Sub(s.start)), Wall: now.UnixNano(), Boot: id, Uptime: uptime}
 }
 
@@ -34,6 +34,8 @@ func (Process) Read() Reading {
 func (Process) Step(by time.Duration) {
 	for done := false; !done; {
 		s := load()
-		done = current.CompareAndSwap(s, &segment{start: s.start, base: s.base + int64(by), slew: s.slew})
+		next := *s
+		next.base += int64(by)
+		done = current.CompareAndSwap(s, &next)
 	}
 }

@@ -87,7 +87,7 @@ func (s *server) sendStream(r *stepReport) (err error) {
 		if first < from.end {
 			next = chunk.Next()
 			left -= int64(next - first)
-			add(archive.Item{Kind: archive.Chunk, Value: next - first, Data: chunk.Postponed(steady.Offset())})
+			add(archive.Item{Kind: archive.Chunk, Value: next - first, Data: chunk.Postponed(steady.StampLag(chunk.Time()))})
 		}
 	}
 	for i, values := range []map[string]uint64{from.sequences, from.offsets} {

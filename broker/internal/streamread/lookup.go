@@ -19,13 +19,13 @@ func Resolve(l *stream.Log, start protocol.Start, end uint64) (uint64, error) {
 	case protocol.StartOffset:
 		return start.At, nil
 	case protocol.StartTime:
-		// The time is that of a wall clock or of a chunk. The earlier of the two readings skips no message.
-		return l.OffsetAt(int64(min(start.At, math.MaxInt64)) - max(steady.Offset(), 0))
+		at := int64(min(start.At, math.MaxInt64))
+		return l.OffsetAt(at - steady.StampLag(at))
 	}
 	return end, nil
 }
 
-// AgeAt returns the age and the time of the message at an offset, or -1 and 0 if it is too late to read it or that fails.
+// AgeAt returns the age and the steady time of the message at an offset, or -1 and 0 if it is too late to read it or that fails.
 func AgeAt(l *stream.Log, offset uint64, until time.Time) (time.Duration, int64) {
 	now := time.Now()
 	if now.After(until) {
@@ -37,5 +37,6 @@ func AgeAt(l *stream.Log, offset uint64, until time.Time) (time.Duration, int64)
 	if chunk == nil {
 		return -1, 0
 	}
-	return max(steady.Now().Sub(time.UnixMilli(chunk.Time())), 0), chunk.Time()
+	at := steady.OfStamp(chunk.Time())
+	return max(steady.Now().Sub(time.UnixMilli(at)), 0), at
 }

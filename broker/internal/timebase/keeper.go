@@ -13,8 +13,8 @@ import (
 const (
 	// checkInterval is the time after which a step of the wall clock is on the disk.
 	checkInterval = time.Second
-	// refreshInterval is the largest age of the record while the clocks differ. A start may then have nothing better
-	// than the recorded time.
+	// refreshInterval is the largest age of the record. A start with a wrong wall clock has nothing better than the
+	// recorded time, so a crash can delay timers by this much beyond the downtime.
 	refreshInterval = time.Minute
 )
 
@@ -80,7 +80,7 @@ func (k *Keeper) step(by time.Duration, source string) {
 		"clock_of", source, "wall_clock_ahead", k.clock.Read().Skew().Round(time.Second))
 }
 
-// Run keeps the record current until done is closed. While the clocks agree, it writes only at the end.
+// Run keeps the record current until done is closed.
 func (k *Keeper) Run(done <-chan struct{}) {
 	for {
 		select {
@@ -99,7 +99,7 @@ func (k *Keeper) outdated() bool {
 	now := k.clock.Read()
 	stepped := (now.Skew() - k.last.Skew()).Abs() > steady.Tolerance
 	old := time.Duration(now.Steady-k.last.Steady) >= refreshInterval
-	return stepped || (old && now.Skew().Abs() > steady.Tolerance)
+	return stepped || old
 }
 
 // save writes the record. A failure does not stop the node, which must be able to run on a full disk.

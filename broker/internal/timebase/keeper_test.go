@@ -146,6 +146,22 @@ func TestRun_RetriesAndRefreshes(t *testing.T) {
 	})
 }
 
+func TestOpen_AfterACrashKeepsTheUptime(t *testing.T) {
+	for _, boot := range []string{"same", "next"} {
+		synctest.Test(t, func(t *testing.T) {
+			node := parttest.NewCluster(t, 1).Members[0].Node
+			m := &machine{boot: "same"}
+			kill := m.run(m.start(t, node))
+			time.Sleep(wrong - checkInterval)
+			next := &machine{wall: -wrong, boot: boot, content: kill()}
+			next.start(t, node)
+			if next.steady > 0 || next.steady < -refreshInterval {
+				t.Errorf("in the %s boot the clock is off by %v", boot, next.steady)
+			}
+		})
+	}
+}
+
 func TestRecord_SurvivesAnyBit(t *testing.T) {
 	want := record{steady.Reading{Steady: 1, Wall: 2, Boot: "a", Uptime: 3}, true}
 	content := want.encode()

@@ -33,6 +33,7 @@ var edits = []edit{
 	replace("amqpd/internal/steady/wall.go", "var offset atomic.Int64", "var offset perProcess[atomic.Int64]"),
 	after("amqpd/internal/steady/wall.go", "offset.", "own()."),
 	begin("amqpd/internal/steady/*.go", "boot", "return SimBoot()"),
+	begin("amqpd/internal/steady/*.go", "suspended", "return 0"),
 
 	// All randomness comes from the seed, and no order depends on an address.
 	replace("runtime/rand.go", "globalRand.state.Init(*seed)", "globalRand.state.Init([32]byte{})"),
