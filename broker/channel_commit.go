@@ -38,6 +38,9 @@ type commit struct {
 func (c *conn) commit(parts ...*transaction) error {
 	x := commit{c: c, t: c.batch, parts: parts}
 	err := x.run()
+	if err != nil && !c.tasks.InTask() && !c.connected() { // the reader may have given up a wait for room
+		c.dropPublish()
+	}
 	for _, tx := range parts {
 		if err != nil && err != protocol.ErrInDoubt {
 			clear(tx.ch.producers) // their next messages must not wait for these

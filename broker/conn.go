@@ -83,6 +83,7 @@ type connLife struct {
 	inputEnded atomic.Bool // a read has failed
 	until      time.Time   // when a closing connection hangs up; zero before that
 	closeOnce  sync.Once
+	dropped    bool // see dropPublish
 	// codecEnded is set when protocol.Ender is called, and codecEnding until it returns.
 	codecEnded, codecEnding bool
 	gone                    chan struct{} // closed with the socket

@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"amqpd/amqp"
 	"amqpd/broker/internal/alarm"
 	"amqpd/internal/socket"
 	"amqpd/protocol"
@@ -17,7 +18,7 @@ import (
 const roomPoll = 100 * time.Millisecond
 
 // waitForRoom is the one way for a client's batch to wait for room. wait must return soon after wanted returns false, which
-// happens when the client disconnects or closes, or an operator closes it. The result is false then.
+// happens when the client disconnects, an operator closes it, or its own close waits for this task. The result is false then.
 //
 // In a task, such as a commit, only its channel waits, because the acknowledgements of the others may make the room. Otherwise
 // the batch borrows the connection's input, and so the reader waits. No lock, turn or claim on the disk may be held.
@@ -33,10 +34,11 @@ func (t *batch) waitForRoom(reason string, wait func(wanted func() bool)) bool {
 	c.awaitLog()
 	c.out.Flush()
 
+	inTask := c.tasks.InTask()
 	var givenUp atomic.Bool
 	giveUp := func() { givenUp.Store(true) }
 	wanted := func() bool {
-		if !c.connected() || c.tasks.Draining() || c.b.node.Context().Err() != nil {
+		if !c.connected() || (inTask && c.tasks.Draining()) || c.b.node.Context().Err() != nil {
 			giveUp()
 		}
 		return !givenUp.Load()
@@ -96,7 +98,45 @@ func (t *batch) claimRoom(need store.Need) (room store.Claim, fits bool) {
 			return wanted()
 		})
 	})
+	if !fits {
+		c.dropPublish()
+	}
 	return room, fits
+}
+
+const droppedReason = "a message was dropped, because the connection ended while there was no room for it"
+
+// dropPublish closes a connection whose reader has given up a publish. Later frames may have been read already, and must have
+// no effect: an acknowledgement would remove the input whose output is lost. So each request asks afterDrop, after its flush.
+func (c *conn) dropPublish() {
+	if !c.life.dropped {
+		c.life.dropped = true
+		forceClose([]*conn{c}, droppedReason)
+	}
+}
+
+// afterDrop returns the error for a request that follows dropPublish, and otherwise nil. What the codec does at its end,
+// such as publishing a will, is no request.
+func (c *conn) afterDrop() error {
+	if c.life.dropped && !c.life.codecEnding {
+		return errDropped()
+	}
+	return nil
+}
+
+func errDropped() error { return amqp.ConnectionForced(droppedReason) }
+
+// awaitRoomBeforeClose keeps a close from dropping the publishes of the same read, for as long as the client waits for the reply.
+// It does not publish them, because the connection's own consumers could still get them.
+func (c *conn) awaitRoomBeforeClose() {
+	if c.batch == nil {
+		return
+	}
+	var room store.Claim
+	if !c.b.store.Extend(&room, c.batch.need) {
+		room, _ = c.batch.claimRoom(c.batch.need)
+	}
+	room.Release()
 }
 
 // claimRoomInTask claims only once the task has been resumed. The reader, which does that, might otherwise wait for the claim.

@@ -147,7 +147,9 @@ func (ch *channel) Resume() {
 
 func (ch *channel) Modify(tag uint64, how protocol.Settlement, annotations amqp.Table) error {
 	if len(annotations) > 0 && how != protocol.Ack {
-		ch.beginMethod(true)
+		if err := ch.beginSettlement(true); err != nil {
+			return err
+		}
 		ch.annotate(tag, annotations)
 	}
 	return ch.Settle(amqp.MethodBasicReject, tag, false, how)

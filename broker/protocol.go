@@ -116,6 +116,9 @@ func (c *conn) Channel(number uint16) (protocol.Channel, error) {
 func (c *conn) HasQueue(name []byte) bool { return c.vhost.queue(string(name)) != nil }
 
 func (c *conn) Admit() error {
+	if err := c.afterDrop(); err != nil {
+		return err
+	}
 	if err := c.awaitQuotas(c.holdForQuota); err != nil || c.state == closing {
 		return err
 	}
@@ -142,6 +145,7 @@ func (c *conn) Close(last protocol.Method, linger time.Duration) {
 	if c.life.codecEnding { // a posted function has run during End, and the close is already under way
 		return
 	}
+	c.awaitRoomBeforeClose()
 	c.retire()
 	before := c.state
 	c.tasks.Close()
@@ -168,6 +172,9 @@ func (c *conn) Abort(last []byte) {
 }
 
 func (ch *channel) Publish(p *amqp.Publish, header, body []byte) error {
+	if err := ch.c.afterDrop(); err != nil {
+		return err
+	}
 	if err := ch.publish(p, header, body); err != nil {
 		return ch.c.clientError(err)
 	}
@@ -186,7 +193,9 @@ func (ch *channel) Settle(id amqp.MethodID, tag uint64, multiple bool, how proto
 	// In a cluster, dead-lettering waits for a disk or another node. Consecutive settlements share
 	// that wait.
 	deferDeadLetters := ch.c.b.cluster != nil
-	ch.beginMethod(deferDeadLetters)
+	if err := ch.beginSettlement(deferDeadLetters); err != nil {
+		return err
+	}
 	return ch.endMethod(deferDeadLetters, ch.settle(id, tag, multiple, queueSettlements[how]))
 }
 
@@ -196,7 +205,9 @@ func (ch *channel) Do(m amqp.Method) error {
 	if !ok {
 		return amqp.CommandInvalid(id, "unimplemented method")
 	}
-	ch.beginMethod(false)
+	if err := ch.beginRequest(); err != nil {
+		return err
+	}
 	if id.Class() >= amqp.ClassBasic { // the methods of exchanges and queues wait in answer
 		ch.c.batch.awaitDurable(ch.definedAt)
 	}
@@ -224,6 +235,21 @@ func (ch *channel) beginMethod(deferDeadLetters bool) {
 		t.flush()
 	}
 	t.tick()
+}
+
+// beginRequest is beginMethod for a request that must not follow a dropped publish.
+func (ch *channel) beginRequest() error {
+	ch.beginMethod(false)
+	return ch.c.afterDrop()
+}
+
+// beginSettlement is beginRequest for a settlement. It also refuses those that a codec has kept until its end.
+func (ch *channel) beginSettlement(deferDeadLetters bool) error {
+	ch.beginMethod(deferDeadLetters)
+	if ch.c.life.dropped {
+		return errDropped()
+	}
+	return nil
 }
 
 // endMethod finishes the work that a method left in the batch. err is the method's result.

@@ -187,7 +187,9 @@ func (ch *channel) PublishUnconfirmed(p *amqp.Publish, header, body []byte) erro
 
 func (ch *channel) SettleRanges(tags []protocol.TagRange, how protocol.Settlement) error {
 	deferDeadLetters := ch.c.b.cluster != nil // see Settle
-	ch.beginMethod(deferDeadLetters)
+	if err := ch.beginSettlement(deferDeadLetters); err != nil {
+		return err
+	}
 	ch.c.out.Mu.Lock()
 	for _, r := range tags {
 		from, to := ch.unacked.between(r.First, r.Last)
@@ -205,7 +207,9 @@ func (ch *channel) DeclareTemporary(arguments amqp.Table) (string, error) {
 	if e := ch.c.authorize(amqp.MethodQueueDeclare, configure, "queue", name); e != nil {
 		return "", e
 	}
-	ch.beginMethod(false)
+	if err := ch.beginRequest(); err != nil {
+		return "", err
+	}
 	err := ch.newQueue(&amqp.QueueDeclare{Exclusive: true, Arguments: arguments}, name)
 	return name, ch.endMethod(false, refuse.Definitions(amqp.MethodQueueDeclare, err))
 }

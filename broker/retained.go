@@ -56,6 +56,9 @@ func (k retainedClient) AwaitRoom(n int) (store.Claim, bool) {
 }
 
 func (k retainedClient) Authorize(r *protocol.Retained) error {
+	if err := k.c.afterDrop(); err != nil {
+		return err
+	}
 	x, err := k.c.writable(r.Exchange)
 	if err != nil {
 		return err

@@ -152,6 +152,9 @@ func (n *namedClient) changeQueue(id amqp.MethodID, name string, change func(*qu
 		return e
 	}
 	c.batch.flush()
+	if err := c.afterDrop(); err != nil {
+		return err
+	}
 	c.batch.tick()
 	err := change(c.findQueue(name))
 	if c.batch.flush(); err != nil {

@@ -94,6 +94,9 @@ func (s *subscriptionChanges) Commit() error {
 		return err
 	}
 	c.batch.flush()
+	if err := c.afterDrop(); err != nil {
+		return err
+	}
 	if c.b.awaitCatchUp(context.Background()) != nil {
 		return pausedError()
 	}

@@ -48,7 +48,9 @@ func (s *streamSession) end() {
 
 // run runs a request as Channel.Do runs a method, and converts its error.
 func (s *streamSession) run(f func() error) error {
-	s.control.beginMethod(false)
+	if err := s.control.beginRequest(); err != nil {
+		return err
+	}
 	err := s.c.awaitCatchUp()
 	if err == nil {
 		err = f()
@@ -209,6 +211,10 @@ func (s *streamSession) StoreOffset(stream, name string, offset uint64) error {
 	}
 	if name == "" || len(name) > streamread.MaxName {
 		return amqp.PreconditionFailed(0, "the name of a stored offset must have 1 to %d bytes", streamread.MaxName)
+	}
+	s.c.batch.flush() // like an acknowledgement, the offset must not pass earlier publishes
+	if err := s.c.afterDrop(); err != nil {
+		return err
 	}
 	r.reading.StoreOffset(name, offset)
 	return nil

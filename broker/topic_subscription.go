@@ -34,7 +34,9 @@ func (ch *channel) SubscribeTopic(s *protocol.TopicSubscription, m *amqp.BasicCo
 	ch.admitted = true
 	defer func() { ch.admitted = false }()
 	for attempt, raced := 0, true; raced && attempt < subscribeAttempts && !ch.closing && c.state == running; attempt++ {
-		ch.beginMethod(false)
+		if err := ch.beginRequest(); err != nil {
+			return err
+		}
 		err = topicSubscriber{ch, s}.define(m.Exclusive)
 		raced = errors.Is(err, meta.ErrExists) || errors.Is(err, meta.ErrNotFound)
 		err = ch.endMethod(false, refuse.Definitions(id, err))

@@ -28,6 +28,7 @@ type parked struct {
 	link    *inLink
 	current incoming
 	payload []byte
+	inputs  []inputs // see inputs.go
 }
 
 // announce describes a message to the size quota, if there is one. On a link that leaves the target open, it assumes
@@ -128,7 +129,11 @@ func (c *conn) pollQuota() {
 }
 
 func (c *conn) park(l *inLink, payload []byte) {
-	c.parked, c.parkedBytes = append(c.parked, parked{l, l.current, slices.Clone(payload)}), c.parkedBytes+len(payload)
+	m := parked{link: l, current: l.current, payload: slices.Clone(payload)}
+	c.parked, c.parkedBytes = append(c.parked, m), c.parkedBytes+len(payload)
+	if m.unanswered() {
+		c.markInputs()
+	}
 }
 
 // unpark publishes the parked messages for as long as admit succeeds, and then opens the windows.
@@ -151,6 +156,9 @@ func (c *conn) unpark(admit func() error) error {
 		m := c.parked[0]
 		c.parked[0], c.parked, c.parkedBytes = parked{}, c.parked[1:], c.parkedBytes-len(m.payload)
 		if err := m.process(); err != nil && err != errEnded {
+			return err
+		}
+		if err := m.settleInputs(); err != nil {
 			return err
 		}
 	}
@@ -189,6 +197,10 @@ func (s *session) awaitUnparked() bool {
 		s.later(work)
 	}
 	s.awaitsRoom, s.afterRoom = false, nil
+	for _, in := range s.dueInputs {
+		_ = in.settle() // the reader notices a closed connection itself
+	}
+	s.dueInputs = nil
 	return unparked
 }
 

@@ -22,6 +22,8 @@ type session struct {
 	timedOut   []*outLink     // see notice.go
 	awaitsRoom bool           // its task is in awaitUnparked
 	afterRoom  []func() error // what later has put off meanwhile
+	dueInputs  []inputs       // what settleInputs has put off meanwhile
+	inputsEnd  int64          // deliveries with lower IDs may be the inputs of a parked message
 
 	// The reader writes these under conn.mu.
 	ended     bool

@@ -209,6 +209,9 @@ func (s *session) gather(first, last uint32, d decision) error {
 	if len(d.annotations) > 0 {
 		return s.modify(s.take(nil, first, last), d)
 	}
+	if d.how == protocol.Ack && len(c.parked) > 0 {
+		s.holdInputs(first, last)
+	}
 	g.s, g.how, g.tags = s, d.how, s.take(g.tags, first, last)
 	return nil
 }

@@ -209,7 +209,7 @@ func (c *conn) makeDurable() error {
 			return err
 		}
 	}
-	if err := c.settle(); err != nil {
+	if err := c.settleOn(txChannel); err != nil {
 		return err
 	}
 	if s.inTx {
@@ -217,6 +217,10 @@ func (c *conn) makeDurable() error {
 			return err
 		}
 		s.committed()
+	}
+	// After the commit, whose messages may be the results of these deliveries.
+	if err := c.settleOn(confirmChannel); err != nil {
+		return err
 	}
 	if s.changed || c.in.retained {
 		if err := c.storeState(); err != nil {

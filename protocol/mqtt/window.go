@@ -158,30 +158,36 @@ func (c *conn) acknowledge(first byte, r *reader) error {
 
 // settle acknowledges the settled deliveries to the broker.
 func (c *conn) settle() error {
-	for i := range c.window.settled {
-		channel := uint16(confirmChannel + i)
-		c.mu.Lock()
-		tags, below := c.window.settled[i], uint64(0)
-		if len(tags) == 0 {
-			c.mu.Unlock()
-			continue
-		}
-		c.window.settled[i] = nil
-		const worthwhile = 16 // flights to look at for each tag
-		if len(tags) > 1 && len(c.window.flights) <= worthwhile*len(tags) {
-			below = c.window.lowestTag(channel)
-		}
-		c.mu.Unlock()
-		c.session.inTx = c.session.inTx || channel == txChannel
-		if err := c.settleTags(c.channels[channel], tags, below); err != nil {
-			return err
-		}
-		c.mu.Lock()
-		if c.window.settled[i] == nil && cap(tags) <= keptBytes/4 {
-			c.window.settled[i] = tags[:0]
-		}
-		c.mu.Unlock()
+	if err := c.settleOn(confirmChannel); err != nil {
+		return err
 	}
+	return c.settleOn(txChannel)
+}
+
+// settleOn is settle for one channel.
+func (c *conn) settleOn(channel uint16) error {
+	i := channel - confirmChannel
+	c.mu.Lock()
+	tags, below := c.window.settled[i], uint64(0)
+	if len(tags) == 0 {
+		c.mu.Unlock()
+		return nil
+	}
+	c.window.settled[i] = nil
+	const worthwhile = 16 // flights to look at for each tag
+	if len(tags) > 1 && len(c.window.flights) <= worthwhile*len(tags) {
+		below = c.window.lowestTag(channel)
+	}
+	c.mu.Unlock()
+	c.session.inTx = c.session.inTx || channel == txChannel
+	if err := c.settleTags(c.channels[channel], tags, below); err != nil {
+		return err
+	}
+	c.mu.Lock()
+	if c.window.settled[i] == nil && cap(tags) <= keptBytes/4 {
+		c.window.settled[i] = tags[:0]
+	}
+	c.mu.Unlock()
 	return nil
 }
 

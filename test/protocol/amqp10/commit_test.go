@@ -249,3 +249,44 @@ func TestWaitForAQuotaOutlastsTheQueueOfAnotherLink(t *testing.T) {
 	c.ends(frame.KindDetach, frame.Deleted)
 	c.receiver("detached").drains("parked")
 }
+
+// A detach that waits for a parked message also completes the settlement that waits for it.
+func TestAcceptedInputFollowsItsParkedOutput(t *testing.T) {
+	t.Parallel()
+	n := amqpd.Start(t, flags...)
+	c := dial(t, n)
+	c.attach(to("in")).put("input", "later")
+	l, source := c.attach(to("out")), c.receiver("in")
+	input := source.get()
+	n.HoldsBurst(func() {
+		overfill(l, nil)
+		c.settle(input, frame.Accepted)
+		c.settle(source.get(), frame.Accepted)
+		c.write((&frame.Detach{Handle: l.handle, Closed: true}).Append(nil, 0))
+		c.write(frame.Append(nil, 0, frame.KindEnd))
+	})
+	c.expect(frame.KindDetach)
+	c.expect(frame.KindEnd)
+	dial(t, n).receiver("in").drains()
+	dial(t, n).receiver("out").drains("parked")
+}
+
+func TestLostOutputReturnsOnlyEarlierDeliveries(t *testing.T) {
+	t.Parallel()
+	n := amqpd.Start(t, flags...)
+	c := dial(t, n)
+	c.attach(to("in")).put("input", "later")
+	l, source := c.attach(to("out")), c.receiver("in")
+	input := source.get()
+	n.HoldsBurst(func() {
+		overfill(l, nil)
+		c.settle(input, frame.Accepted)
+		c.settle(source.get(), frame.Accepted)
+		source.drains()
+		must.OK(t, c.conn.Close())
+		again := dial(t, n).receiver("in")
+		same(t, again.get().body, "input")
+		again.drains()
+		overfill(dial(t, n).attach(to("out")), nil) // HoldsBurst expects a blocked connection
+	})
+}
