@@ -179,3 +179,6 @@ func (t *batch) addRestored(from *archive.Message, queues []*queueRef, again boo
 	}
 	t.add(&m, queues)
 }
+
+// takesRestored reports whether a closed queue takes m, as one of its dead letters from a backup. REQUIRES mu.
+func (q *localQueue) takesRestored(m *batchMessage) bool { return m.restored && q.awaitsRestore() }

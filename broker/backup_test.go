@@ -245,8 +245,8 @@ func TestBackup_HasRefusedDeadLetters(t *testing.T) {
 	m.want("to", "0")
 }
 
-// The dead letters of a deleted queue have no source in the archive, so the backup waits until they arrive.
-func TestBackup_RetriesForDeadLettersOfADeletedQueue(t *testing.T) {
+// The dead letters of a deleted queue are in a backup both before and after they arrive.
+func TestBackup_HasDeadLettersOfADeletedQueue(t *testing.T) {
 	t.Parallel()
 	m := newMoving(t, Options{}, deadLettersTo("to", amqp.Field{Key: "x-max-length", Value: amqp.Long(0)}), nil)
 	if err := m.moves.Close(t.Context()); err != nil {
@@ -254,10 +254,8 @@ func TestBackup_RetriesForDeadLettersOfADeletedQueue(t *testing.T) {
 	}
 	m.fill(3, nil)
 	call[amqp.QueueDeleteOk](m.k, 1, &amqp.QueueDelete{Queue: "from"})
-	retrying, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
-	defer cancel()
-	if err := m.Backup(retrying, io.Discard, false); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("got %v; want retries until the timeout", err)
+	if n := len(backUp(t, m.Broker).bodies()); n != 3 {
+		t.Errorf("the backup has %d messages of the retired queue, want 3", n)
 	}
 	batch := m.acquire()
 	m.resumeMoves(batch)

@@ -214,9 +214,6 @@ func (q *localQueue) awaitsRestore() bool {
 	return !q.gone && q.def.Load().OwedBefore() == meta.AllOwed && q.b.state.View().Restoring()
 }
 
-// takesRestored reports whether a closed queue takes m, as one of its dead letters from a backup. REQUIRES mu.
-func (q *localQueue) takesRestored(m *batchMessage) bool { return m.restored && q.awaitsRestore() }
-
 // lettersOutliveIt reports whether the dead letters of a queue that is gone keep waiting for their targets, in memory. That
 // is so if the cluster has deleted it without this node, or they have left it while its end was being committed. REQUIRES mu.
 func (q *localQueue) lettersOutliveIt() bool {

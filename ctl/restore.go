@@ -49,6 +49,9 @@ A stream keeps its offsets, times, stored offsets and producer sequences. --repl
 declares it again, with its bindings. If it has ever had a message, --append gives the messages new
 offsets and restores nothing else.
 
+A retired queue (amq.retired.*) delivers its dead letters after the restore. If the node still has
+it, --replace deletes that one first, and --append keeps both.
+
 A retained message replaces the one that its topic has. Other topics keep theirs.
 
 No shovel or federation link runs during a restore. Those of the archive that connect to another
@@ -67,6 +70,8 @@ type restoration struct {
 	existing map[archive.Source]int64 // the sources that the target had, with their messages there
 	blocked  sync.Once                // reports an alarm
 	gone     sync.Map                 // the names of the sources that the node does not have
+
+	retiredCopies []queueKey // the archive's retired queues that the target has too, by their names there
 }
 
 // restoreNode implements amqpd restore.
@@ -170,9 +175,6 @@ func (x *restoration) restore(definitions []byte) error {
 	if err := x.node.do(x.ctx, http.MethodHead, "/api/backup", nil, nil); hasStatus(err, http.StatusNotFound) {
 		return fmt.Errorf("%s cannot restore backups: it needs a later version of amqpd", x.node.Node)
 	} else if err != nil {
-		return err
-	}
-	if err := x.findExisting(); err != nil { // so that a refusal interrupts no link
 		return err
 	}
 	d, err := x.planDefinitions(definitions)
@@ -305,7 +307,7 @@ func (x *restoration) load(from io.Reader, pass int) error {
 		senders.Go(func() {
 			begun := map[int]bool{}
 			for block := range lanes[i] {
-				if err := x.send(ctx, &r.Manifest.Sources[block.Source], block, !begun[block.Source]); err != nil {
+				if err := x.send(ctx, &x.manifest.Sources[block.Source], block, !begun[block.Source]); err != nil {
 					fail(err)
 				}
 				begun[block.Source] = true
@@ -320,9 +322,10 @@ func (x *restoration) load(from io.Reader, pass int) error {
 			}
 			break
 		}
-		s := r.Manifest.Sources[block.Source]
+		s := x.manifest.Sources[block.Source]
 		h := holdings.HolderOf(s)
-		deleted := s.Messages == 0 && x.plan.StaysDeleted(importplan.Name{Vhost: s.Vhost, Name: s.Name}) // it has only keys or offsets
+		ended := isRetiredSource(s) || x.plan.StaysDeleted(importplan.Name{Vhost: s.Vhost, Name: s.Name})
+		deleted := ended && s.Messages == 0 // it has only keys or offsets
 		if h != nil && h.Pass == pass && !deleted {
 			block.Data = bytes.Clone(block.Data)
 			lanes[block.Source%restorers] <- block

@@ -40,7 +40,7 @@ func (x *restoration) findExisting() error {
 			return fail(exitData, "the archive has %s, but the node has %s. Nothing was changed.", s, other)
 		case !exists && target.exchanges[key] != "" && s.Messages > 0:
 			return fail(exitData, "%s exists, but is not of type x-delayed-message. Nothing was changed.", s)
-		case !exists:
+		case !exists, isRetiredSource(s):
 			continue
 		}
 		n, has := counts.messages(), "has"
@@ -51,6 +51,9 @@ func (x *restoration) findExisting() error {
 		if n > 0 && s.Messages > 0 {
 			conflicts = append(conflicts, fmt.Sprintf("%s already %s %s", s, has, counted(n, "message")))
 		}
+	}
+	for _, key := range x.retiredCopies {
+		conflicts = append(conflicts, fmt.Sprintf("%s still has dead letters that are in the archive", key))
 	}
 	if len(conflicts) == 0 || x.flag("replace") || x.flag("append") {
 		return nil
@@ -63,6 +66,9 @@ func (x *restoration) findExisting() error {
 
 // empty drops all state of the existing sources. One without messages may still have keys, offsets or sequences.
 func (x *restoration) empty(definitions []byte) error {
+	if err := x.replaceRetired(definitions); err != nil {
+		return err
+	}
 	sources := slices.Collect(maps.Keys(x.existing))
 	if !slices.ContainsFunc(sources, func(s archive.Source) bool { return holdings.HolderOf(s).Emptied == holdings.Recreated }) {
 		return x.drop(sources)

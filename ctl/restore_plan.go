@@ -20,6 +20,11 @@ func (x *restoration) planDefinitions(archived []byte) (d stagedDefinitions, err
 	if err != nil {
 		return d, err
 	}
+	x.planRetired(definitions, target)
+	err = x.findExisting() // before the pause, so that a refusal interrupts no link
+	if err != nil {
+		return d, err
+	}
 	o := importplan.Options{OnlyAdd: x.flag("append"), Purges: x.flag("replace"), ServerNamed: true, Arriving: map[importplan.Name]int64{}}
 	for _, s := range x.manifest.Sources {
 		name := importplan.Name{Vhost: s.Vhost, Name: s.Name}

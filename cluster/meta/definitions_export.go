@@ -31,6 +31,9 @@ type ExportOptions struct {
 
 	// Typed gives each queue its type, so that an import does not apply the importing node's default.
 	Typed bool
+	// Retired includes the retired queues, which are of use only together with their messages. They are
+	// exported as durable, because an import skips other queues with reserved names.
+	Retired bool
 }
 
 // Export writes all definitions in RabbitMQ 3.10's format (management-api §13.1). It omits all amq.*
@@ -47,7 +50,7 @@ func ExportWith(v *View, w io.Writer, o ExportOptions) error {
 		o.Product, o.ProductVersion = "RabbitMQ", o.RabbitMQVersion
 	}
 	x := newExporter(w)
-	x.typed = o.Typed
+	x.typed, x.retired = o.Typed, o.Retired
 	if o.PerVhost {
 		if _, ok := v.vhosts.get(o.Vhost); !ok {
 			return noVhost(o.Vhost)
@@ -63,11 +66,12 @@ func ExportWith(v *View, w io.Writer, o ExportOptions) error {
 // exporter streams one JSON object, with one list item per line. Its memory use does not depend on the
 // size of the state.
 type exporter struct {
-	out   *bufio.Writer
-	json  *json.Encoder
-	comma bool // the object already has a field
-	typed bool // ExportOptions.Typed
-	err   error
+	out     *bufio.Writer
+	json    *json.Encoder
+	comma   bool // the object already has a field
+	typed   bool // ExportOptions.Typed
+	retired bool // ExportOptions.Retired
+	err     error
 }
 
 func newExporter(w io.Writer) *exporter {
@@ -174,7 +178,16 @@ func (x *exporter) objects(v *View, vhosts iter.Seq[string], named bool) {
 		}
 	}))
 	section(x, sectionQueues, flat(vhosts, func(vhost string) iter.Seq[any] {
-		return each(v.Queues(vhost), func(q *Queue) any { return exportQueue(v, q, named, x.typed) })
+		return each(v.Queues(vhost), func(q *Queue) any {
+			included := !q.Exclusive
+			if q.Retired() {
+				included = x.retired
+			}
+			if !included {
+				return nil
+			}
+			return exportQueue(v, q, named, x.typed)
+		})
 	}))
 	section(x, sectionExchanges, flat(vhosts, func(vhost string) iter.Seq[any] {
 		return each(v.Exchanges(vhost), func(e *Exchange) any { return exportExchange(e, named) })
@@ -305,9 +318,6 @@ func vhostField(vhost string, named bool) *string {
 }
 
 func exportQueue(v *View, q *Queue, named, typed bool) any {
-	if q.Exclusive {
-		return nil
-	}
 	// A queue that predates its virtual host's default type is marked as classic. Otherwise an import
 	// would give it the default type.
 	kind := ""
@@ -323,7 +333,7 @@ func exportQueue(v *View, q *Queue, named, typed bool) any {
 		Durable    bool         `json:"durable"`
 		AutoDelete bool         `json:"auto_delete"`
 		Arguments  lenientTable `json:"arguments"`
-	}{q.Name, vhostField(q.Vhost, named), kind, q.Durable, q.AutoDelete, lenientTable(q.Arguments)}
+	}{q.Name, vhostField(q.Vhost, named), kind, q.Durable || q.Retired(), q.AutoDelete, lenientTable(q.Arguments)}
 }
 
 func exportExchange(e *Exchange, named bool) any {

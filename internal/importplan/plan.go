@@ -213,5 +213,5 @@ func (x *planner) endsByItself(o object) bool {
 	if o.item["durable"] == false || o.item["auto_delete"] == true {
 		return true
 	}
-	return o.name == queues && x.own.resolve(queueOf(o.item)).Expires >= 0
+	return o.name == queues && x.own.resolve(QueueOf(o.item)).Expires >= 0
 }

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 
+	"amqpd/amqp"
+	"amqpd/cluster/meta"
 	"amqpd/policy"
 )
 
@@ -31,7 +33,21 @@ func (q Queue) kind() policy.Kind {
 	return kind
 }
 
-func queueOf(it item) Queue {
+func (q Queue) argumentTable() (arguments amqp.Table) {
+	_ = arguments.UnmarshalJSON(encode(table(q.Arguments))) // the target names invalid ones when it refuses them
+	return arguments
+}
+
+// DeclaredName is like meta.Queue.DeclaredName.
+func (q Queue) DeclaredName() string {
+	if !isReserved(q.Name.Name) {
+		return q.Name.Name
+	}
+	return (&meta.Queue{Name: q.Name.Name, Arguments: q.argumentTable()}).DeclaredName()
+}
+
+// QueueOf returns the queue that an element of the section "queues" defines.
+func QueueOf(it item) Queue {
 	return Queue{Name: nameOf(it), Type: typeOf(it), Arguments: table(it["arguments"])}
 }
 
@@ -94,10 +110,10 @@ func (x *planner) resolveQueues(p *Plan, after *rules) {
 		if s.name != queues || s.action >= keepChanged {
 			continue
 		}
-		q := queueOf(s.item)
+		q := QueueOf(s.item)
 		own := x.own.resolve(q)
 		if s.action != add {
-			q = queueOf(x.present[s.id].item)
+			q = QueueOf(x.present[s.id].item)
 		}
 		is := after.resolve(q)
 		if s.action == add {

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"slices"
 
-	"amqpd/amqp"
 	"amqpd/policy"
 )
 
@@ -120,10 +119,14 @@ type effective struct {
 }
 
 func (r *rules) resolve(q Queue) (e effective) {
-	var arguments amqp.Table
-	_ = arguments.UnmarshalJSON(encode(table(q.Arguments))) // the target names invalid ones when it refuses them
+	declared := q.DeclaredName()
+	retired := declared != q.Name.Name
+	q.Name.Name = declared
 	own, operator := r.winner(0, q), r.winner(1, q)
-	e.Settings, e.keys = policy.ResolveIn(r.target.Generation, q.kind(), arguments, own, operator)
+	e.Settings, e.keys = policy.ResolveIn(r.target.Generation, q.kind(), q.argumentTable(), own, operator)
+	if retired { // it has only dead letters, which no limit removes
+		e.MessageTTL, e.Expires, e.MaxLength, e.MaxBytes, e.DeliveryLimit = -1, -1, -1, -1, -1
+	}
 	e.policies = [2]string{policyName(own), policyName(operator)}
 	e.replicas = 1
 	if !q.Exclusive {

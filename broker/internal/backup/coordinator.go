@@ -32,8 +32,12 @@ const (
 )
 
 // Includes reports whether a backup includes the queue. It leaves out those that belong to one client:
-// exclusive ones, and server-named ones that are not meant to last.
+// exclusive ones, and server-named ones that are not meant to last. The dead letters of a retired queue belong to
+// other queues, whatever kind of queue it was.
 func Includes(q *meta.Queue) bool {
+	if q.Retired() {
+		return true
+	}
 	return !q.Exclusive && (q.Durable && !q.AutoDelete || !strings.HasPrefix(q.Name, "amq."))
 }
 
@@ -97,7 +101,7 @@ func (k *attempt) prepare() (retry bool, err error) {
 	k.view = k.node.View()
 	for _, n := range k.nodes {
 		for _, p := range n.parts {
-			if q, exists := k.view.QueueByID(p.ID); p.Departing && (!exists || q.Retired()) {
+			if p.endedBetween(before, k.view) {
 				return true, errors.New("a queue was deleted while its dead letters were on their way")
 			}
 		}
@@ -129,6 +133,18 @@ func (k *attempt) prepare() (retry bool, err error) {
 		named += fmt.Sprintf(" and %d more", more)
 	}
 	return retry, fmt.Errorf("%w: %s", errMissing, named)
+}
+
+// endedBetween reports whether the part is unusable because its queue has ended between two views. The dead letters
+// of a deleted queue would be in no snapshot. The snapshot of a queue that has been retired may still have ordinary
+// messages, which a restore would dead-letter.
+func (p Part) endedBetween(before, after *meta.View) bool {
+	is, exists := after.QueueByID(p.ID)
+	if !exists {
+		return p.Departing
+	}
+	was, existed := before.QueueByID(p.ID)
+	return is.Retired() && (!existed || !was.Retired())
 }
 
 var errMissing = errors.New("messages on a node that is down cannot be read")
@@ -189,7 +205,7 @@ func (k *attempt) listSources() (uncovered []*meta.Queue) {
 // write writes the archive, with the nodes' blocks in the order in which they arrive.
 func (k *attempt) write(to io.Writer) error {
 	var definitions bytes.Buffer
-	if err := meta.ExportWith(k.view, &definitions, meta.ExportOptions{RabbitMQVersion: k.host.RabbitMQVersion(), Typed: true}); err != nil {
+	if err := meta.ExportWith(k.view, &definitions, meta.ExportOptions{RabbitMQVersion: k.host.RabbitMQVersion(), Typed: true, Retired: true}); err != nil {
 		return err
 	}
 	w, err := archive.NewWriter(to, k.manifest, definitions.Bytes())
