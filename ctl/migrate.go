@@ -43,8 +43,9 @@ type migration struct {
 	targetLags     bool             // it reports a change of policies only with its next statistics
 	targetNodes    int
 	mover          migrate.Mover
-	streamNotes    []string // warnings about the streams
-	staying        []string // what stays on the source besides the queues in left, with the reasons
+	streamNotes    []string   // warnings about the streams
+	staying        []string   // what stays on the source besides the queues in left, with the reasons
+	deadLettering  []queueKey // the queues whose dead letters are named in staying
 
 	mu         sync.Mutex
 	left       map[queueKey]error // guarded by mu; queues left on the source, with the reason
@@ -325,6 +326,10 @@ func (m *migration) moveQueues(ctx context.Context) error {
 		m.moveAll(ctx, jobs)
 	}
 	moved := bar.End()
+	err = m.countDeadLetters(ctx)
+	if err != nil {
+		m.staying = append(m.staying, "the dead letters that wait were not counted: "+err.Error())
+	}
 	err = m.copyState(ctx)
 	if err != nil {
 		m.staying = append(m.staying, "the keys, retained messages, wills and sessions were not all copied: "+err.Error())

@@ -8,9 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 
-	"amqpd/cluster/meta"
 	"amqpd/internal/archive"
 	"amqpd/internal/holdings"
 	"amqpd/migrate"
@@ -107,19 +105,7 @@ func unfit(from, to *listedQueue) error {
 }
 
 // nameStaying records the messages that cannot go back, besides those of countStaying.
-func (m *migration) nameStaying(ctx context.Context, exported []archive.Source) error {
-	now, err := readInventory(ctx, m.source)
-	if err != nil {
-		return err
-	}
-	for key, q := range now.queues {
-		switch {
-		case strings.HasPrefix(key.name, meta.RetiredPrefix):
-			m.leave(key, errors.New("it is retired, and still has messages to dead-letter; run this command again when it is gone"))
-		case q.DeadLetters > 0:
-			m.staying = append(m.staying, fmt.Sprintf("%s: %d dead letters wait for their destination; make it take them", key, q.DeadLetters))
-		}
-	}
+func (m *migration) nameStaying(exported []archive.Source) {
 	for _, s := range exported {
 		if !s.InTable() || s.Messages == 0 {
 			continue
@@ -132,7 +118,6 @@ func (m *migration) nameStaying(ctx context.Context, exported []archive.Source) 
 			m.staying = append(m.staying, line)
 		}
 	}
-	return nil
 }
 
 // checkTarget fails unless --to and --to-http lead to a broker that lets their users in.

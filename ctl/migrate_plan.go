@@ -25,7 +25,7 @@ type job struct {
 func (m *migration) plan(ctx context.Context) (jobs []job) {
 	names := map[string][]string{} // by virtual host
 	for key, q := range m.from.queues {
-		if isCheckpoint(key.name) || q.Type == "stream" || m.left[key] != nil {
+		if isCheckpoint(key.name) || isRetired(key.name) || q.Type == "stream" || m.left[key] != nil {
 			continue
 		}
 		if err := unreadable(q); err != nil {

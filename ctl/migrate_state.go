@@ -36,6 +36,9 @@ func (m *migration) countStaying(ctx context.Context) error {
 			}
 		}
 	}
+	if err := m.countDeadLetters(ctx); err != nil {
+		return err
+	}
 	slices.Sort(m.staying)
 	for _, k := range holdings.Kinds {
 		if k.Migration == holdings.Converted { // no source tells whether it has any
@@ -47,6 +50,25 @@ func (m *migration) countStaying(ctx context.Context) error {
 	}
 	if slices.Contains(slices.Collect(maps.Values(source.exchanges)), "x-recent-history") {
 		m.warnOfUnread(holdings.History)
+	}
+	return nil
+}
+
+// countDeadLetters records the queues of the source whose dead letters have not arrived, each queue once. It runs before
+// the last pass, because they may arrive in a queue that the pass has emptied, and again at the end for newer ones.
+func (m *migration) countDeadLetters(ctx context.Context) error {
+	now, err := readInventory(ctx, m.source)
+	if err != nil {
+		return fmt.Errorf("the source: %w", err)
+	}
+	for key, q := range now.queues {
+		switch {
+		case isRetired(key.name):
+			m.leave(key, errors.New("it is retired, and still has messages to dead-letter; run this command again when it is gone"))
+		case q.DeadLetters > 0 && !slices.Contains(m.deadLettering, key):
+			m.deadLettering = append(m.deadLettering, key)
+			m.staying = append(m.staying, fmt.Sprintf("%s: %d dead letters wait for their destination; make it take them", key, q.DeadLetters))
+		}
 	}
 	return nil
 }
@@ -76,7 +98,8 @@ func (m *migration) copyState(ctx context.Context) error {
 		m.staying = append(m.staying, "the source cannot read "+what)
 	}
 	if m.back {
-		return m.nameStaying(ctx, r.Manifest.Sources)
+		m.nameStaying(r.Manifest.Sources)
+		return nil
 	}
 	for _, s := range r.Manifest.Sources {
 		if s.InTable() {
@@ -101,7 +124,7 @@ func (m *migration) copyState(ctx context.Context) error {
 		}
 		s := r.Manifest.Sources[block.Source]
 		data := exportedPart(s, block.Data)
-		if len(data) == 0 || !s.InTable() && m.to.queues[queueKey{s.Vhost, s.Name}] == nil {
+		if len(data) == 0 || isRetiredSource(s) || (!s.InTable() && m.to.queues[queueKey{s.Vhost, s.Name}] == nil) {
 			continue
 		}
 		if err := m.postBlock(ctx, restoreRoute(s)+"?keep_newer=true", data, func(alarm error) error { return alarm }); err != nil {

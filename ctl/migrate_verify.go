@@ -52,7 +52,7 @@ func readPlaced(ctx context.Context, n *node) ([]placed, error) {
 	for i := range exchanges {
 		exchanges[i].exchange = true
 	}
-	queues = slices.DeleteFunc(queues, func(q placed) bool { return q.Exclusive || isCheckpoint(q.Name) })
+	queues = slices.DeleteFunc(queues, func(q placed) bool { return q.Exclusive || isCheckpoint(q.Name) || isRetired(q.Name) })
 	return append(queues, exchanges...), err
 }
 
