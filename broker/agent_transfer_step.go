@@ -602,5 +602,5 @@ func (x *transfer) redrive(ch *channel, m *batchMessage) ([]*queueRef, error) {
 	if m.env, err = amqp.AppendEnvelope(nil, first.Exchange, first.Key); err != nil {
 		return nil, err
 	}
-	return ch.c.batch.into(m, ch.c.vhost.queue(first.Queue)), nil
+	return ch.c.batch.into(m, ch.c.vhost.declaredQueue(first.Queue)), nil
 }

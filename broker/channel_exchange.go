@@ -244,6 +244,9 @@ func (c *conn) checkBind(id amqp.MethodID, b *meta.Binding) error {
 	}
 	exclusive := false
 	if q := c.vhost.queue(b.Destination); q != nil && b.DestinationType == "queue" {
+		if q.name != b.Destination { // it is retired
+			return c.noQueue(id, b.Destination)
+		}
 		if q.lockedFor(c) {
 			return locked(id, q)
 		}

@@ -325,6 +325,9 @@ func (ch *channel) queueDelete(m *amqp.QueueDelete) error {
 
 // deleteRetired discards a retired queue with its dead letters. That needs no leader.
 func (ch *channel) deleteRetired(d *meta.Queue, m *amqp.QueueDelete) error {
+	if e := ch.c.authorize(amqp.MethodQueueDelete, configure, "queue", d.Name); e != nil { // d may be newer than the caller's check
+		return e
+	}
 	if m.IfEmpty || m.IfUnused {
 		return amqp.PreconditionFailed(amqp.MethodQueueDelete, "%s has dead letters to deliver", resource("queue", d.Vhost, d.Name))
 	}

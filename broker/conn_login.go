@@ -152,9 +152,13 @@ func (c *conn) authorize(id amqp.MethodID, access auth.Access, kind, name string
 }
 
 // authorizeName checks the user's permission for a name. Results are cached until permissions change.
+// A retired queue keeps the permissions of its declared name.
 func (c *conn) authorizeName(id amqp.MethodID, access auth.Access, kind, name string) *amqp.Error {
 	if c.login.operator {
 		return nil
+	}
+	if kind == "queue" {
+		name = c.vhost.declaredName(name)
 	}
 	if c.login.user.Outside.Decides() {
 		return c.askBackend(id, auth.Question{Kind: auth.Kind(kind), Access: access, Name: name})

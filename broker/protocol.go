@@ -113,7 +113,7 @@ func (c *conn) Channel(number uint16) (protocol.Channel, error) {
 	return ch, nil
 }
 
-func (c *conn) HasQueue(name []byte) bool { return c.vhost.queue(string(name)) != nil }
+func (c *conn) HasQueue(name []byte) bool { return c.vhost.declaredQueue(string(name)) != nil }
 
 func (c *conn) Admit() error {
 	if err := c.afterDrop(); err != nil {

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -88,6 +89,17 @@ func (v *vhost) declaredQueue(name string) *queueRef {
 		return r
 	}
 	return nil
+}
+
+// declaredName returns the former name of the retired queue with the given name, and any other name unchanged.
+func (v *vhost) declaredName(name string) string {
+	if !strings.HasPrefix(name, meta.RetiredPrefix) {
+		return name
+	}
+	if d, exists := v.b.state.View().Queue(v.name, name); exists {
+		return d.DeclaredName()
+	}
+	return name
 }
 
 // local returns the queue with the given name if this node leads it, or nil.

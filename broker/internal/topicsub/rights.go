@@ -36,7 +36,7 @@ func TopicOf(name string, arguments amqp.Table) Topic {
 // Guard returns the topic that a user must be able to read for an access to the queue or exchange with the given name. An
 // owner who has lost that right can still replace or delete its subscription.
 func Guard(view *meta.View, vhost, name, user string, access auth.Access) Topic {
-	if !strings.HasPrefix(name, prefix) {
+	if !strings.HasPrefix(name, prefix) && !strings.HasPrefix(name, meta.RetiredPrefix) {
 		return Topic{}
 	}
 	q, exists := view.Queue(vhost, name)
@@ -47,5 +47,5 @@ func Guard(view *meta.View, vhost, name, user string, access auth.Access) Topic 
 	if access != auth.Read && owner == amqp.LongStr(user) {
 		return Topic{}
 	}
-	return TopicOf(name, q.Arguments)
+	return TopicOf(q.DeclaredName(), q.Arguments)
 }

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"amqpd/amqp"
+	"amqpd/broker/auth"
+	"amqpd/cluster/meta"
 	"amqpd/protocol"
 )
 
@@ -18,5 +20,23 @@ func TestTopicOf_ReadsEveryFormOfAddress(t *testing.T) {
 		if TopicOf("other", arguments) != (Topic{}) {
 			t.Errorf("an ordinary queue has the topic %q", address)
 		}
+	}
+}
+
+func TestGuard_CoversARetiredSubscription(t *testing.T) {
+	state := meta.New()
+	apply := func(c meta.Command) meta.Result {
+		result, err := state.Apply(c)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return result
+	}
+	apply(meta.PutVhost{Vhost: meta.Vhost{Name: "/"}})
+	arguments := amqp.Table{{Key: protocol.TopicArgument, Value: amqp.LongStr("pay")}}
+	id := apply(meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: "jms.durable.s", Arguments: arguments}}).QueueID
+	retired := apply(meta.EndQueues{Ends: []meta.QueueEnd{{Queue: id, Retire: true}}}).Added.Queues[0]
+	if got := Guard(state.View(), "/", retired.Name, "stranger", auth.Configure); got.Key != "pay" {
+		t.Errorf("its topic is %+v", got)
 	}
 }
