@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"amqpd/cluster"
@@ -31,14 +32,33 @@ func TestTableCluster_CommitReachesAllNodes(t *testing.T) {
 }
 
 // A subscriber on another node never gets an older value than one that was routed before it subscribed.
+// A read waits at most a second for another node, so the test needs a clock that a slow disk does not advance.
 func TestTableCluster_ReadSeesUncommittedWrites(t *testing.T) {
 	t.Parallel()
-	nodes := new(testCluster).settle(t, 2)
-	publisher, subscriber := newDevice(t, nodes[0], "/", "one"), newDevice(t, nodes[1], "/", "two")
-	for i := range 200 {
-		publisher.must(func(x protocol.Table) error { return x.Retain(onTopic("a", strconv.Itoa(i))) })
-		subscriber.sees("", "a="+strconv.Itoa(i))
-	}
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { <-time.After(time.Minute) }) // the timers of gossip outlive the nodes
+		network := cluster.NewMemoryNetwork()
+		network.Delay = time.Millisecond
+		start := func(host string, expect int) *Broker {
+			join := func(config cluster.Config) (Cluster, error) {
+				config.Listen, config.Network, config.Secret, config.Expect = host+":25672", network.Host(host), "secret", expect
+				config.Join = []string{"10.0.0.1:25672"}
+				return cluster.Start(config)
+			}
+			b, err := Open(Options{NodeName: host, DataDir: t.TempDir(), PasswordHashing: meta.HashSHA256, LoopbackUsers: []string{}, Join: join})
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { halt(t, b) })
+			return b
+		}
+		first, second := start("10.0.0.1", 1), start("10.0.0.2", 2)
+		publisher, subscriber := newDevice(t, first, "/", "one"), newDevice(t, second, "/", "two")
+		for i := range 200 {
+			publisher.must(func(x protocol.Table) error { return x.Retain(onTopic("a", strconv.Itoa(i))) })
+			subscriber.sees("", "a="+strconv.Itoa(i))
+		}
+	})
 }
 
 // The entries outlive a rolling restart in which every node comes back with an empty disk.
