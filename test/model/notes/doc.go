@@ -10,5 +10,5 @@
 //   - A message whose rollback was confirmed is never delivered, before or after.
 //   - Of the messages with one key, only one is delivered.
 //
-// groups.go has the model of groups.
+// groups.go has the model of groups, and letters.go the model of dead letters.
 package notes

@@ -73,3 +73,12 @@ func TestGroups(t *testing.T) {
 		}
 	}
 }
+
+func TestLetters(t *testing.T) {
+	for _, off := range []without{"", letterLogged, targetFirst, noteLast, commitNote, commitSettled, retireNote} {
+		r := explore.Search(firstLetter(), off.nextLetter, (*letter).violation)
+		if (r.Violation == "") != (off == "") {
+			t.Errorf("without %q: violation %q in %d states: %s", off, r.Violation, r.States, strings.Join(r.Trace, ", "))
+		}
+	}
+}
