@@ -323,6 +323,9 @@ func (a *Agent) GetMessages(name string, count, maxBody int, how Settlement) (li
 		if err != nil {
 			return err
 		}
+		if err := ch.c.awaitLetters(q); err != nil {
+			return err
+		}
 		t := ch.c.batch
 		var taken []store.Range
 		size := 0
@@ -349,7 +352,9 @@ func (a *Agent) GetMessages(name string, count, maxBody int, how Settlement) (li
 		} else {
 			q.settle(t, []settled{{src: &source{queue: q}, ranges: taken}}, settlements[how])
 		}
-		t.publishDeadLetters()
+		if how == SettleDiscard || len(list) == 0 {
+			return ch.c.awaitLetters(q)
+		}
 		return nil
 	})
 	return list, err

@@ -25,7 +25,7 @@ func (x *transfer) run() {
 	x.notify("created")
 	for x.await() {
 		x.step()
-		x.agent.b.moves.Leave(1)
+		x.agent.b.moves.Leave()
 	}
 	x.bytes, x.picks, x.stayed = nil, nil, nil
 	v, refused := x.snapshot(), ""
@@ -317,7 +317,6 @@ func (x *transfer) publish(ch *channel, picks []pick) (logged bool) {
 			}
 		}
 	})
-	t.publishDeadLetters()
 	return logged
 }
 

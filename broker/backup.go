@@ -39,16 +39,4 @@ func (h backupHost) Snapshots() []backup.Snapshot { return h.snapshots() }
 
 func (h backupHost) StopMoves(ctx context.Context) error { return h.moves.Close(ctx) }
 
-func (h backupHost) ResumeMoves() {
-	t := h.acquire()
-	defer h.release(t)
-	h.resumeMoves(t)
-}
-
-// resumeMoves opens the gate for moves, and publishes with t the dead letters that it has put aside.
-func (b *Broker) resumeMoves(t *batch) {
-	b.moves.Open(&t.deadLetters, func() {
-		t.tick()
-		t.end()
-	})
-}
+func (h backupHost) ResumeMoves() { h.moves.Open() }

@@ -87,7 +87,7 @@ func TestBackup_KeepsDueTimesKeysAndStates(t *testing.T) {
 	})
 }
 
-// A full queue dead-letters a prepared message instead of taking it, so there is no entry that says so.
+// A full queue dead-letters a prepared message instead of taking it, so its entry has no key.
 func TestBackup_RefusedLetterStaysUndecided(t *testing.T) {
 	t.Parallel()
 	b := open(t, Options{})
@@ -99,11 +99,9 @@ func TestBackup_RefusedLetterStaysUndecided(t *testing.T) {
 		t.Fatal(err)
 	}
 	k.publish(1, "", "q", withHeaders("x-prepare", "a"), "refused")
-	eventually(t, "the dead letter is put aside", func() bool { return len(b.moves.Sources()) > 0 })
+	eventually(t, "the dead letter waits", func() bool { return lettersOf(b, "q") > 0 })
 	s := backUp(t, b)
-	batch := b.acquire()
-	b.resumeMoves(batch)
-	b.release(batch)
+	b.moves.Open()
 	list, err := archive.Parse(nil, s.blocks[0].Data)
 	if err != nil || len(list) != 1 || list[0].State != archive.Prepared || list[0].Key == (store.Key{}) {
 		t.Errorf("the archive has %+v, %v", list, err)

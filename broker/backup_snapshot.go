@@ -7,9 +7,7 @@ import (
 
 	"amqpd/broker/internal/backup"
 	"amqpd/broker/internal/handling"
-	"amqpd/broker/internal/retry"
 	"amqpd/message"
-	"amqpd/queue"
 	"amqpd/store"
 )
 
@@ -31,16 +29,10 @@ func (b *Broker) snapshots() (list []backup.Snapshot) {
 			}
 		}
 	}
-	for _, q := range b.moves.Sources() {
-		if d := q.def.Load(); q.delays == nil && (backup.Includes(d) || d.Retired()) {
-			list = append(list, backup.Snapshot{Part: backup.Part{ID: q.id, Departing: true}, Entries: slices.Values([]store.Entry{})})
-		}
-	}
 	return list
 }
 
-// appendSnapshot adds the queue's messages to list, unless it is gone. As after a restart, dead letters
-// that have not reached their targets count as messages of the queue.
+// appendSnapshot adds the queue's messages to list, unless it is gone. Dead letters count as messages of the queue.
 func (q *localQueue) appendSnapshot(list []backup.Snapshot) []backup.Snapshot {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -50,63 +42,21 @@ func (q *localQueue) appendSnapshot(list []backup.Snapshot) []backup.Snapshot {
 	if q.led != nil {
 		return append(list, q.streamSnapshot())
 	}
-	letters, doubtful := q.departedEntries()
-	queued, details := q.core.Snapshot(), q.headers != nil || q.core.Waiting() > 0
-	n := len(letters)
-	for i := range letters {
-		q.b.store.Retain(letters[i].Pos, 1)
+	if q.hasLetters() {
+		list = append(list, backup.Snapshot{Part: backup.Part{ID: q.id, Departing: true}, Entries: slices.Values([]store.Entry{})})
 	}
+	queued, details := q.core.Snapshot(), q.headers != nil || q.core.Waiting() > 0
+	n := 0
 	for positions := range queued.Positions() {
 		q.b.store.RetainAll(positions)
 		n += len(positions)
 	}
 	return append(list, backup.Snapshot{
 		Part:     backup.Part{ID: q.id, Messages: int64(n), Leads: true, Details: details && n > 0 || q.core.Stats().Keys > 0},
-		Archived: handling.Archiver{Taken: q.b.clock(), Doubtful: doubtful}.Archived, Keys: queued.Remembered(),
-		Entries: func(yield func(store.Entry) bool) {
-			for _, e := range letters {
-				if !yield(e) {
-					return
-				}
-			}
-			queued.All()(yield)
-		},
-		Read: func(r *store.Reader, e *store.Entry) ([]byte, error) { return q.read(r, e.Seq, e.Pos) },
+		Archived: handling.Archiver{Taken: q.b.clock()}.Archived, Keys: queued.Remembered(),
+		Entries: queued.All(),
+		Read:    func(r *store.Reader, e *store.Entry) ([]byte, error) { return q.read(r, e.Seq, e.Pos) },
 	})
-}
-
-// departedEntries returns the waiting dead letters that are not entries of the queue. That includes those
-// that it refused: they may have come from another queue, which has dropped them. REQUIRES mu.
-func (q *localQueue) departedEntries() (list []store.Entry, doubtful map[store.Pos]bool) {
-	if q.prepared {
-		doubtful = map[store.Pos]bool{}
-	}
-	add := func(d *queue.Dead) {
-		if d.Stays {
-			return
-		}
-		list = append(list, store.Entry{Seq: d.Seq, Pos: d.Pos, Expiry: d.Expiry, Deliveries: d.Count, Flags: store.FlagRedelivered})
-		if q.prepared && (d.Reason == queue.Expired || d.Reason == queue.MaxLen) {
-			doubtful[d.Pos] = true
-		}
-	}
-	added := map[*retry.Lists]bool{} // the messages that are on several lists
-	for _, x := range q.waiting {
-		for i := range x.list {
-			l := &x.list[i]
-			if !added[l.lists] {
-				add(&l.Dead)
-			}
-			if l.lists != nil && !l.Stays {
-				added[l.lists] = true
-			}
-		}
-	}
-	aside := q.b.moves.LettersOf(q)
-	for i := range aside {
-		add(&aside[i].Dead)
-	}
-	return list, doubtful
 }
 
 // appendDelayed is appendSnapshot for a delay queue. A message that is already routed and waits for some of its
@@ -118,7 +68,7 @@ func (q *localQueue) appendDelayed(list []backup.Snapshot) []backup.Snapshot {
 		return list
 	}
 	routed := map[uint64]bool{} // by sequence number
-	for to, x := range q.waiting {
+	for to, x := range q.letters.retries {
 		if to == 0 || to == q.delays.queue().id {
 			continue
 		}

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -13,10 +12,8 @@ import (
 	"time"
 
 	"amqpd/amqp"
-	"amqpd/broker/internal/seqrange"
 	"amqpd/internal/archive"
 	"amqpd/message"
-	"amqpd/queue"
 )
 
 // saved is the content of an archive.
@@ -198,7 +195,7 @@ func TestBackup_HasMessagesOfATransfer(t *testing.T) {
 
 // Dead letters of the time in which the gate is closed count as messages of their source, and then arrive
 // in order.
-func TestBackup_PutsDeadLettersAside(t *testing.T) {
+func TestBackup_PausesDeadLetters(t *testing.T) {
 	t.Parallel()
 	m := newMoving(t, Options{}, deadLettersTo("to", amqp.Field{Key: "x-max-length", Value: amqp.Long(2)}), nil)
 	if err := m.moves.Close(t.Context()); err != nil {
@@ -209,39 +206,28 @@ func TestBackup_PutsDeadLettersAside(t *testing.T) {
 	if n := len(backUp(t, m.Broker).bodies()); n != 5 {
 		t.Errorf("the backup has %d messages, want 5", n)
 	}
-	batch := m.acquire()
-	m.resumeMoves(batch)
-	m.release(batch)
+	m.moves.Open()
+	m.queue("/", "from").awaitRouted(func() bool { return true })
 	m.want("to", "0 1 2")
 	m.want("from", "3 4")
 }
 
-// A dead letter is on its way when the gate closes. Its target is full and dead-letters it again, so that it
-// is an entry of no queue.
+// The target of a dead letter is full, and dead-letters it again without accepting it.
 func TestBackup_HasRefusedDeadLetters(t *testing.T) {
 	t.Parallel()
 	m := newMoving(t, Options{}, deadLettersTo("full"), nil)
 	m.k.durable(1, "full", deadLettersTo("to",
 		amqp.Field{Key: "x-max-length", Value: amqp.Long(0)}, amqp.Field{Key: "x-overflow", Value: amqp.LongStr("reject-publish-dlx")}))
 	m.fill(1, nil)
-	from, batch := m.queue("/", "from").here(), m.acquire()
-	defer m.release(batch)
-	rejected := settled{src: new(source)}
-	from.get(batch, false, func(d queue.Delivery, _ int) bool {
-		rejected.ranges = seqrange.Append(nil, d.Seq)
-		return true
-	})
-	from.settle(batch, []settled{rejected}, queue.Discard)
-	ended, end := context.WithCancel(t.Context())
-	end()
-	if m.moves.Close(ended) == nil {
-		t.Fatal("no dead letter is on its way")
-	}
-	batch.end()
+	resume := holdLetters(m.queue("/", "full"))
+	m.k.get(1, "from", false)
+	m.k.send(1, &amqp.BasicNack{Multiple: true})
+	eventually(t, "it has left its first queue", func() bool { return lettersOf(m.Broker, "full") == 1 && lettersOf(m.Broker, "from") == 0 })
 	if n := backUp(t, m.Broker).bodies()["0"]; n != 1 {
 		t.Errorf("the backup has the message %d times", n)
 	}
-	m.resumeMoves(batch)
+	resume()
+	m.queue("/", "full").awaitRouted(func() bool { return true })
 	m.want("to", "0")
 }
 
@@ -257,9 +243,7 @@ func TestBackup_HasDeadLettersOfADeletedQueue(t *testing.T) {
 	if n := len(backUp(t, m.Broker).bodies()); n != 3 {
 		t.Errorf("the backup has %d messages of the retired queue, want 3", n)
 	}
-	batch := m.acquire()
-	m.resumeMoves(batch)
-	m.release(batch)
+	m.moves.Open()
 	if n := len(backUp(t, m.Broker).bodies()); n != 3 {
 		t.Errorf("the backup has %d messages, want 3", n)
 	}

@@ -44,7 +44,6 @@ type batch struct {
 
 	outer *batch // of a task that runs: the batch that its connection had before
 
-	readsDisk    bool // see withDisk
 	checked      bool // its queues have agreed to take all its messages; see commit
 	bodiesStored bool // by storeBodies, until reset
 
@@ -85,7 +84,8 @@ type batch struct {
 	locked   *wire.Output // the output that this batch has locked, or nil
 
 	// Work for when no queue is locked: see publishDeadLetters, finish and flushDirty.
-	deadLetters []deadLetter
+	duties      []letterDuty
+	dutyLetters int // their sum
 	marks       []deliveredMark
 	released    []store.Pos
 	acked       []*confirm.Acks    // waits that the replicas have satisfied
@@ -574,9 +574,6 @@ func (t *batch) perform(q *localQueue) {
 	if q.core.AwaitsDurable() {
 		q.watchSync()
 	}
-	if q.core.Owes() {
-		q.watchMark()
-	}
 	q.usage.Note(t.now, q.core.Ready() > 0 && q.core.Consumers() > 0)
 	q.touchLocked()
 }
@@ -600,19 +597,16 @@ func (t *batch) enact(q *localQueue) {
 	if len(fx.Ask) > 0 {
 		t.gatherQuestions(q, fx.Ask)
 	}
-	gone := fx.Settled
-	if len(fx.DeadLetter) > 0 {
-		// A dead letter is settled here only after its target queues have stored it, so a crash in
-		// between duplicates it.
-		gone = t.gatherDeadLetters(q, fx)
+	if fx.Died.All > 0 {
+		t.noteDeaths(q)
 	}
-	t.log.Update(q.core.ID(), fx.Persist, gone)
+	t.log.Update(q.core.ID(), fx.Persist, fx.Settled)
 	if fx.Delivered > 0 {
 		t.marks = append(t.marks, deliveredMark{queue: q.core.ID(), upTo: fx.Delivered})
 	}
 	t.released = append(t.released, fx.Release...)
-	if fx.Delete && !q.dying {
-		q.dying = true
+	if fx.Delete && !q.deleteScheduled {
+		q.deleteScheduled = true
 		t.idle = append(t.idle, q)
 	}
 }

@@ -37,7 +37,9 @@ func (t *batch) commit(inputs []txGroup) (lsn store.LSN, settled bool, refusal e
 	spreads := func(q *localQueue) bool { return q.moved || q.replicated.Load() }
 	settled = len(t.touched) == 0 || !t.anyRefused() && !slices.ContainsFunc(queues, spreads)
 	if settled {
-		t.settleInputs(inputs)
+		for i := range inputs {
+			inputs[i].settleLocked(t)
+		}
 	}
 	t.log, t.checked = t.b.store, false
 	return group.end(), settled, nil
@@ -55,31 +57,11 @@ func (t *batch) settlesMany(inputs []txGroup) bool {
 	return n > queue.StepEntries() && len(t.links) <= n*deferredOutputs
 }
 
-// settleInputs settles the local inputs of a commit. If more than a step of them become dead letters, it leaves those to
-// commit.rejectInSteps. The group loses nothing by that, because a dead letter is settled only once its targets have it.
-// REQUIRES lockAll.
-func (t *batch) settleInputs(inputs []txGroup) {
-	letters := 0
-	for _, g := range inputs {
-		if g.deadLetters() {
-			letters += seqrange.Count(g.ranges)
-		}
-	}
-	for i := range inputs {
-		g := &inputs[i]
-		g.later = letters > queue.StepEntries() && g.deadLetters()
-		if g.later {
-			g.src.queue.rejecting++
-		} else {
-			g.settleLocked(t)
-		}
-	}
-}
-
 // settleLocked settles the deliveries of a local queue. It removes many in pieces, because the lists of their effects would
 // take longer to grow than to perform. REQUIRES the queue's mu.
 func (g *txGroup) settleLocked(t *batch) {
 	held := []queue.Held{g.held()}
+	g.deadLetters = g.how == queue.Discard && g.src.queue.letters.target.on
 	if g.how.Requeues() || !exceedsStep(held) {
 		g.src.queue.settleLocked(t, held, g.how)
 		return
@@ -88,9 +70,6 @@ func (g *txGroup) settleLocked(t *batch) {
 		g.src.queue.settleLocked(t, some, g.how)
 	}
 }
-
-// deadLetters reports whether the deliveries of a local queue become dead letters. REQUIRES the queue's mu.
-func (g *txGroup) deadLetters() bool { return g.how == queue.Discard && g.src.queue.deadLetterTo.on }
 
 func (g *txGroup) held() queue.Held {
 	return queue.Held{Consumer: g.src.consumer.core(), Ranges: g.ranges}

@@ -81,12 +81,11 @@ type Broker struct {
 
 	// Sources of internal publishes.
 	firstDelayed chan struct{} // capacity 1; see wakeDelayWatcher
-	postponed    postponed
 	tracing      tracing
 	traces       trace.Set
 	events       reports
 	transfers    transfers
-	moves        backup.Gate[*localQueue, deadLetter]
+	moves        backup.Gate
 
 	runner *job.Runner
 
@@ -134,15 +133,16 @@ type registry struct {
 // workers holds the broker's background workers. They are separate so that slow work of one kind
 // does not delay the others.
 type workers struct {
-	coldLetters timer.Worker[*batch] // publishes dead letters that need the disk
-	deletions   timer.Worker[*batch] // deletes expired and orphaned queues
-	emptying    timer.Worker[*batch] // finishes changes that other nodes proposed
-	detached    timer.Worker[*batch] // requeues what clients held of queues that their nodes found elsewhere
-	undecided   timer.Worker[*batch] // repeats conditional deletes whose outcome is unknown
-	abandoned   timer.Worker[*batch] // deletes auto-delete queues whose consumers have disappeared
-	consumed    timer.Worker[*batch] // tells other nodes which auto-delete queues have had a consumer
-	policies    timer.Worker[*batch] // applies policies that other nodes changed
-	marks       timer.Worker[*batch] // records in the definitions where backlogs of dead letters go
+	letters   timer.Pool[*batch]   // sends dead letters
+	samples   timer.Worker[*batch] // reads messages to estimate the size of their headers
+	deletions timer.Worker[*batch] // deletes expired and orphaned queues
+	emptying  timer.Worker[*batch] // finishes changes that other nodes proposed
+	detached  timer.Worker[*batch] // requeues what clients held of queues that their nodes found elsewhere
+	undecided timer.Worker[*batch] // repeats conditional deletes whose outcome is unknown
+	abandoned timer.Worker[*batch] // deletes auto-delete queues whose consumers have disappeared
+	consumed  timer.Worker[*batch] // tells other nodes which auto-delete queues have had a consumer
+	policies  timer.Worker[*batch] // applies policies that other nodes changed
+	marks     timer.Worker[*batch] // removes the marks of release 0.6.0; see markRemover
 }
 
 // Open recovers the data directory and returns a broker that is ready to serve clients.
@@ -163,14 +163,12 @@ func Open(o Options) (*Broker, error) {
 	}
 	b.node = peer.New(peer.Options{
 		Name: o.NodeName, Log: o.Log, State: b.state, Witness: o.Witness, PauseMinority: o.PauseMinority, NetTickTime: o.NetTickTime,
-		HoldEnded: func() { b.workers.policies.Add(b.reconfigureQueues) }, // so that backlogs of dead letters get their marks
 	})
 	b.life.asking, b.life.endAsking = context.WithCancel(b.node.Context())
 	b.options.Store(&o)
 	b.batches.New = func() any { return newBatch(b) }
 	b.timers.Init(batchPool{b})
 	b.firstDelayed = make(chan struct{}, 1)
-	b.postponed.init(b)
 	b.tracing.init(b, traceExchange)
 	b.traces.Init(b.node, traceHost{b})
 	b.events.init(b, event.Exchange)
@@ -180,7 +178,7 @@ func Open(o Options) (*Broker, error) {
 	b.tenants = tenant.New(b.node, tenantHost{b})
 	b.definitions.agreement = localAgreement{b}
 	w := &b.workers
-	for _, w := range []*timer.Worker[*batch]{&w.coldLetters, &w.deletions, &w.emptying, &w.policies, &w.detached, &w.consumed, &w.undecided, &w.abandoned, &w.marks, &b.syncWatch.worker} {
+	for _, w := range []*timer.Worker[*batch]{&w.samples, &w.deletions, &w.emptying, &w.policies, &w.detached, &w.consumed, &w.undecided, &w.abandoned, &w.marks, &b.syncWatch.worker} {
 		w.Init(batchPool{b})
 	}
 	b.peers.forwarders.b = b
@@ -243,6 +241,7 @@ func Open(o Options) (*Broker, error) {
 	}
 	b.table.Start()
 	b.life.background.Go(func() { reaper.Run(b.node, expiryHost{b}, remoteTimeout) })
+	b.workers.letters.Start(batchPool{b}, letterWorkers)
 	b.timers.Start()
 	return b, nil
 }
@@ -336,6 +335,7 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.table.FlushWills()
 	b.table.Depart()
 	b.runner.Wait()
+	b.sendLastLetters(ctx)
 	b.streams.reading.Drain()
 	b.peers.forwarders.drain()
 	b.mirrors.drain()
@@ -358,7 +358,8 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.scans.Stop()
 	b.coldReads.stop()
 	b.timers.Stop()
-	b.workers.coldLetters.Stop()
+	b.workers.letters.Stop()
+	b.workers.samples.Stop()
 	b.workers.deletions.Stop()
 	b.workers.undecided.Stop()
 	b.workers.emptying.Stop()

@@ -7,7 +7,6 @@ import (
 	"amqpd/broker/internal/peer"
 	"amqpd/mirror"
 	"amqpd/protocol"
-	"amqpd/queue"
 )
 
 // finishSettling settles the inputs that are not from local queues, and waits until all settlements are safe. Unless the
@@ -17,11 +16,11 @@ func (x *commit) finishSettling(accepted bool) error {
 	for _, tx := range x.parts {
 		tx.release()
 	}
-	if len(t.deadLetters) > 0 {
+	if len(t.duties) > 0 {
 		t.wait(t.publishDeadLetters)
 	}
-	if slices.ContainsFunc(x.local, func(g txGroup) bool { return g.later }) {
-		t.wait(x.rejectInSteps)
+	if !x.awaitRejections() {
+		return protocol.ErrInDoubt
 	}
 	if slices.ContainsFunc(x.local, func(g txGroup) bool { return g.src.ref.replicated.Load() }) {
 		safe = x.awaitReplicas()
@@ -47,26 +46,22 @@ func (x *commit) finishSettling(accepted bool) error {
 	return nil
 }
 
-// rejectInSteps rejects the inputs that batch.settleInputs has left, queue by queue.
-func (x *commit) rejectInSteps() {
-	var queues []*localQueue
-	held := map[*localQueue][]queue.Held{}
+// awaitRejections waits until the local inputs that have become dead letters are routed, and the replicas have the notes of
+// those that are not settled. It must precede awaitReplicas, because a note that is settled meanwhile is never sent. It returns
+// false like awaitReplicas.
+func (x *commit) awaitRejections() bool {
+	var awaited []*localQueue
 	for _, g := range x.local {
-		if !g.later {
+		q := g.src.queue
+		if !g.deadLetters || slices.Contains(awaited, q) {
 			continue
 		}
-		q := g.src.queue
-		if held[q] == nil {
-			queues = append(queues, q)
+		awaited = append(awaited, q)
+		if x.c.awaitLetters(q) != nil || !x.awaitFollowers(q, (*mirror.Leader).AwaitPublished) {
+			return false
 		}
-		held[q] = append(held[q], g.held())
 	}
-	for _, q := range queues {
-		q.settleInSteps(x.t, held[q], queue.Discard)
-		q.mu.Lock()
-		q.rejecting -= int32(len(held[q]))
-		q.mu.Unlock()
-	}
+	return true
 }
 
 // timedOut reports whether another node may have taken back an input since awaitLeaders. Its notice precedes its reply to
@@ -84,17 +79,22 @@ func (x *commit) awaitReplicas() bool {
 		if i > 0 && g.src.queue == x.local[i-1].src.queue {
 			continue
 		}
-		w := g.src.queue.beginWait(x.t, (*mirror.Leader).AwaitChanges)
-		if w == nil {
-			continue
-		}
-		r := &ackRequest{c: x.c, lsn: x.lsn, acks: w.acks, settles: true}
-		x.t.expect(r)
-		if !r.safe && !g.src.queue.deposed() {
+		if !x.awaitFollowers(g.src.queue, (*mirror.Leader).AwaitChanges) {
 			return false
 		}
 	}
 	return true
+}
+
+// awaitFollowers reports whether the wait that begin starts has succeeded, or the queue has moved.
+func (x *commit) awaitFollowers(q *localQueue, begin func(*mirror.Leader, int64, mirror.Waiter) bool) bool {
+	w := q.beginWait(x.t, begin)
+	if w == nil {
+		return true
+	}
+	r := &ackRequest{c: x.c, lsn: x.lsn, acks: w.acks, settles: true}
+	x.t.expect(r)
+	return r.safe || q.deposed()
 }
 
 // settleRemote commits the inputs of one relay channel. It reports whether they are safe, or left to settleMoved.

@@ -204,6 +204,9 @@ func (ch *channel) basicCancel(m *amqp.BasicCancel) error {
 	}
 	if last {
 		ch.c.waitApart(func(t *batch) { t.b.deleteUnused(t, k.queue) })
+		if err := ch.c.awaitLetters(k.queue); err != nil { // cancel-ok says that the queue has ended
+			return err
+		}
 	}
 	if !m.NoWait {
 		ch.send(&amqp.BasicCancelOk{ConsumerTag: m.ConsumerTag})
@@ -226,9 +229,15 @@ func (ch *channel) basicGet(m *amqp.BasicGet) error {
 	if q == nil {
 		return ch.getRemote(r, m.NoAck)
 	}
+	if err := ch.c.awaitLetters(q); err != nil {
+		return err
+	}
 	t := ch.c.batch
 	if q.get(t, m.NoAck, func(d queue.Delivery, remaining int) bool { return ch.getOk(t, q, d, m.NoAck, remaining) }) {
 		return nil
+	}
+	if err := ch.c.awaitLetters(q); err != nil { // the last messages may have expired during the first wait
+		return err
 	}
 	if q.deposed() {
 		return ch.basicGet(m)

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/footprint"
+	"amqpd/broker/internal/peer"
 	"amqpd/broker/internal/refuse"
 	"amqpd/broker/internal/topicsub"
 	"amqpd/cluster/meta"
@@ -50,7 +52,7 @@ func (c *conn) findQueue(name string) *queueRef {
 func (ch *channel) queue(id amqp.MethodID, name string) (*queueRef, error) {
 	q := ch.c.findQueue(name)
 	if q == nil {
-		return nil, ch.c.noQueue(id, name)
+		return nil, ch.c.endedQueue(id, name)
 	}
 	if q.lockedFor(ch.c) {
 		return nil, locked(id, q)
@@ -95,6 +97,11 @@ func (ch *channel) queueDeclare(m *amqp.QueueDeclare) error {
 		return e
 	}
 	c.b.stats.churn.queuesDeclared.Add(1)
+	if !m.NoWait {
+		if err := c.awaitRetiredAs(name); err != nil {
+			return err
+		}
+	}
 	return ch.declareNamed(m, name)
 }
 
@@ -150,7 +157,7 @@ func (ch *channel) declarePassive(m *amqp.QueueDeclare, name string) error {
 	q := ch.c.findQueue(name)
 	switch {
 	case q == nil:
-		return ch.c.noQueue(id, name)
+		return ch.c.endedQueue(id, name)
 	case q.lockedFor(ch.c) && ch.c.protocol != protocol.AMQP10: // whose management describes any queue
 		return locked(id, q)
 	}
@@ -158,7 +165,15 @@ func (ch *channel) declarePassive(m *amqp.QueueDeclare, name string) error {
 	if alive, err := ch.declared(q, m.NoWait); alive {
 		return err
 	}
-	return ch.c.noQueue(id, name)
+	return ch.c.endedQueue(id, name)
+}
+
+// endedQueue is noQueue for a name that a retired queue may have had.
+func (c *conn) endedQueue(id amqp.MethodID, name string) error {
+	if err := c.awaitRetiredAs(name); err != nil {
+		return err
+	}
+	return c.noQueue(id, name)
 }
 
 // declared sends declare-ok and makes q the channel's last declared queue. alive is false, and nothing
@@ -167,6 +182,17 @@ func (ch *channel) declared(q *queueRef, noWait bool) (alive bool, err error) {
 	ready, consumers, alive, err := ch.counters(q)
 	if !alive || err != nil {
 		return alive, err
+	}
+	if here := q.here(); here != nil && !noWait && here.mustAwaitLetters(ch.c.batch.now) {
+		if err := ch.c.awaitLetters(here); err != nil {
+			return true, err
+		}
+		// x-expires counts from the answer. A lower count may be due to dead letters that the wait has not covered.
+		after, _, alive, err := ch.counters(q)
+		if !alive || err != nil {
+			return alive, err
+		}
+		ready = max(ready, after)
 	}
 	ch.lastQueue = q.name
 	return true, ch.answer(noWait, &amqp.QueueDeclareOk{
@@ -309,7 +335,7 @@ func (ch *channel) queueDelete(m *amqp.QueueDelete) error {
 	}
 	if q == nil {
 		c.awaitPeers()
-		return ch.answer(m.NoWait, &amqp.QueueDeleteOk{})
+		return ch.deletedAlready(name, m)
 	}
 	if q.lockedFor(c) {
 		return locked(id, q)
@@ -321,6 +347,14 @@ func (ch *channel) queueDelete(m *amqp.QueueDelete) error {
 		return ch.deleteHere(here, m)
 	}
 	return ch.deleteRemote(q, m)
+}
+
+// deletedAlready answers the delete of a queue that does not exist, or is retired.
+func (ch *channel) deletedAlready(name string, m *amqp.QueueDelete) error {
+	if err := ch.c.awaitRetiredAs(name); err != nil {
+		return err
+	}
+	return ch.answer(m.NoWait, &amqp.QueueDeleteOk{})
 }
 
 // deleteRetired discards a retired queue with its dead letters. That needs no leader.
@@ -350,15 +384,30 @@ func (ch *channel) deleteHere(q *localQueue, m *amqp.QueueDelete) error {
 	case errors.Is(err, meta.ErrNotFound) && q.deposed():
 		return ch.queueDelete(m)
 	case errors.Is(err, meta.ErrNotFound):
-		return ch.answer(m.NoWait, &amqp.QueueDeleteOk{})
+		return ch.deletedAlready(q.name, m)
 	}
 	return err
 }
 
-// deleteIf is Broker.deleteQueue with the errors that a client gets for a condition that does not hold.
+// deleteIf is Broker.deleteQueue for a client. It calls deleted, which may be nil, once the queue's dead letters are routed.
 func (ch *channel) deleteIf(q *localQueue, c condition, deleted func(ready int)) (err error) {
+	if c.ifEmpty || !q.b.node.Allows(peer.FeatureQueueEnds) { // the outcome depends on whether the dead letters leave
+		if err := ch.c.awaitLetters(q); err != nil {
+			return err
+		}
+	}
 	ch.c.waitApart(func(t *batch) {
-		err = t.b.deleteQueue(q, t, c, deleted)
+		var unrouted error
+		q.mu.Lock()
+		q.listDue(0, t.now)
+		q.mu.Unlock()
+		err = t.b.deleteQueue(q, t, c, func(ready int) {
+			unrouted = ch.c.awaitRetired(t, q)
+			if unrouted == nil && deleted != nil {
+				deleted(ready)
+			}
+		})
+		err = cmp.Or(err, unrouted)
 	})
 	switch {
 	case errors.Is(err, errNotEmpty):
@@ -404,7 +453,11 @@ func (a *Agent) SetQueueArguments(name string, set amqp.Table, remove []string) 
 		if err != nil {
 			return err
 		}
-		return ch.c.setArguments(q, set, remove)
+		err = ch.c.setArguments(q, set, remove)
+		if here := q.here(); err == nil && here != nil {
+			return ch.c.awaitLetters(here)
+		}
+		return err
 	})
 }
 
@@ -417,7 +470,7 @@ func (c *conn) setArguments(q *queueRef, set amqp.Table, remove []string) error 
 		if err != nil || len(change.Set)+len(change.Remove) == 0 {
 			return err
 		}
-		err = c.b.change(c.batch, q.withMissingMark(change))
+		err = c.b.change(c.batch, change)
 		if !errors.Is(err, meta.ErrChanged) {
 			return err
 		}

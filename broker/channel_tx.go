@@ -176,10 +176,10 @@ func (tx *transaction) addMessages(t *batch) {
 
 // txGroup is a run of deliveries with the same source and the same settlement.
 type txGroup struct {
-	src    *source
-	how    queue.Settlement
-	ranges []store.Range
-	later  bool // batch.settleInputs has left it to commit.rejectInSteps
+	src         *source
+	how         queue.Settlement
+	ranges      []store.Range
+	deadLetters bool // settleLocked has made dead letters of them
 }
 
 // delivery returns the delivery that s settles. REQUIRES out.Mu.

@@ -263,7 +263,7 @@ func (b *Broker) serveNodes() {
 	b.node.HandleShared(serviceRelay, b.serveRelay)
 	heal.Serve(b.node, healHost{b})
 	peer.Answer(b.node, serviceMoveLeaders, moveLeadersTimeout, b.moveLeaders)
-	peer.Answer(b.node, serviceCounts, countsTimeout, func(r countsRequest) queueCounts { return r.answer(b) })
+	peer.Answer(b.node, serviceCounts, lettersAskTimeout, func(r countsRequest) queueCounts { return r.answer(b) })
 	b.channels.Serve(b.openLocally)
 	peer.Answer(b.node, serviceMessage, repairTimeout, b.mirrors.message)
 	peer.Answer(b.node, serviceTakeover, takeoverTimeout, b.answerTakeover)

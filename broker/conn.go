@@ -468,8 +468,7 @@ func (c *conn) endCodec() {
 }
 
 // resume wakes the connection's consumers when its output has room again. It runs in whichever
-// goroutine wrote to the socket, which may be the store's committer. So it must not publish, and
-// postpones any dead letters to a timer.
+// goroutine wrote to the socket, which may be the store's committer. So it must not publish.
 func (c *conn) resume() {
 	c.out.Mu.Lock()
 	consumers := append([]*consumer(nil), c.lists.consumers...)
@@ -481,7 +480,6 @@ func (c *conn) resume() {
 	for _, k := range consumers {
 		k.queue.wake(t, k)
 	}
-	c.b.postponed.take(t)
 	c.b.release(t)
 }
 

@@ -69,7 +69,8 @@ func (ch *channel) acceptClaim(q *localQueue, c *relaywire.Claim) (src *source, 
 	}
 	if r.Accepted && c.Durable {
 		q.b.awaitDurable(q.b.store.End())
-		r.Unsettled = !q.awaitChanges(t) || r.Unsettled || r.Void
+		noted := len(c.Discarded) == 0 || q.awaitFollowers(t, (*mirror.Leader).AwaitPublished) // see commit.awaitRejections
+		r.Unsettled = !noted || !q.awaitChanges(t) || r.Unsettled || r.Void
 		if q.deposed() && !r.Subscribed && len(c.Held) == 0 {
 			r.Accepted = false // nothing is attached, so the next leader can be asked
 		}

@@ -1,35 +1,55 @@
 package broker
 
 import (
-	"cmp"
-	"errors"
-	"iter"
-	"log/slog"
-	"slices"
-	"sync"
-	"time"
+	"sync/atomic"
 
-	"amqpd/amqp"
-	"amqpd/broker/internal/fate"
 	"amqpd/broker/internal/handling"
-	"amqpd/broker/internal/retry"
-	"amqpd/broker/internal/seqrange"
-	"amqpd/broker/internal/timer"
-	"amqpd/broker/xdeath"
-	"amqpd/disk"
-	"amqpd/exchange"
-	"amqpd/message"
 	"amqpd/policy"
 	"amqpd/queue"
 	"amqpd/store"
 )
 
-// Dead letters are collected under their source queue's lock and published without any lock. They
-// remain entries of the source queue in the store until their target queues have stored them, so a
-// crash may duplicate a message but cannot lose it. A message that is dead-lettered again on the way
-// is published in the next round, and Deaths.Cycle breaks cycles. A message that cannot reach its
-// targets yet is retried (dead_letter_waiting.go). Any goroutine that performs queue effects must call
-// publishDeadLetters before its batch ends.
+// A message that expires, is pushed out, is refused or is rejected becomes a dead letter. It stays an entry of its source
+// queue, on all replicas, until its target queues have stored or refused it. So a crash may duplicate it, but cannot lose it.
+//
+//	state     where                          next                                     after a restart or failover
+//	ready     the queue, or a consumer       owed, in steps that read no message      ready
+//	owed      a list in queue/letters.go     sending, a window at a time, in order    owed, by its note in the log
+//	sending   the batch of the sender        settled, or parked                       owed
+//	parked    a retryList                    settled, after another attempt           owed
+//
+// Any goroutine that operates on the queue may make messages owed. Only the queue's one sender takes them further
+// (dead_letter_sender.go). It routes each with the bindings of that moment (dead_letter_publish.go), and parks what a target
+// cannot take yet (dead_letter_retry.go). A request whose answer says that messages have left the queue waits for the sender
+// (dead_letter_wait.go). A queue that ends first is retired until its last dead letter is settled (queue_end.go).
+//
+// A note needs no sync of its own. If a failure loses a note, the deadline or limit applies again, and a rejected message is
+// delivered again. A commit and a retirement wait until the notes are safe.
+//
+// The exchange is not logged. A dead letter goes to the exchange that its queue had when it became owed under this leader.
+// If the queue had none, the dead letter stays owed until the queue gets one.
+
+// letterState is what the leader of a queue knows of its dead letters, beyond their entries. The queue's mu guards all fields
+// but the atomic ones.
+type letterState struct {
+	target    deadLetterTarget      // the queue's current settings
+	former    *formerTarget         // the settings of the oldest owed ones, or nil if those use target
+	retries   map[uint64]*retryList // the parked ones, by the ID of their target queue
+	unnotedTo uint64                // entries below it may have become dead letters without a note
+
+	sender    *batch // the batch that is sending, or nil
+	scheduled bool   // the queue is waiting for a worker of letterWorkers
+	debt      int    // dead letters that clients have left to the workers; see keepPace
+
+	waiters  int32         // requests in awaitRouted, which count as users of the queue
+	stalled  uint8         // seconds that requests have waited since a dead letter was last routed
+	progress chan struct{} // closed after the sender's next step; nil if nobody waits
+	storedAt store.LSN     // the local targets' copies of persistent dead letters are before this position
+
+	counts     [queue.Reasons]uint64 // of those that had an exchange, by reason
+	unroutable atomic.Uint64         // those for which the exchange had no queue
+	metQuota   atomic.Bool           // one has been parked because of max-stored-bytes
+}
 
 // deadLetterTarget holds a queue's dead-letter settings.
 type deadLetterTarget struct {
@@ -51,625 +71,69 @@ func newDeadLetterTarget(s policy.Settings) deadLetterTarget {
 	}
 }
 
-// deadLetter is a message on its way from its source queue to the dead-letter exchange. It holds a
-// store reference.
-type deadLetter struct {
-	queue.Dead
-	q       *localQueue
-	from    deadLetterTarget
-	payload []byte // the stored message, if its queue had read it; else nil
-	number  uint64 // its place in the letterOrder, or 0
-
-	result      attemptResult
-	got         int             // number of queues that accepted it in this attempt
-	wanted      []uint64        // at least once only: queues that it was offered to in this attempt
-	reached     []uint64        // at least once only: queues that already have it
-	redelivered bool            // a target queue may already have it
-	to          uint64          // ID of its only target queue, or 0 if it must be routed
-	checksRoute bool            // it waits for that queue only while its route leads there
-	shared      bool            // other queues than that still wait for it too
-	missing     []missingTarget // targets to retry later
-	flights     []retry.Flight  // targets whose acks are late
-}
-
-// missingTarget is a queue that has not received a dead letter yet.
-type missingTarget struct {
-	queue       uint64
-	redelivered bool // the queue may have it after all
-}
-
-// attemptResult is the result of one attempt to publish a dead letter.
-type attemptResult uint8
-
-const (
-	offered  attemptResult = iota // published; the target queues decide whether it is done
-	lost                          // there is nothing to publish, now or later
-	stuck                         // must be routed again later
-	unbound                       // its route no longer leads to the queue that it has waited for
-	unrouted                      // must wait until the node's bindings are current or the disk is readable; so must all later ones
-)
-
-// accepted records that a target queue took the message.
-func (d *deadLetter) accepted(queue uint64) {
-	d.got++
-	if d.from.atLeastOnce {
-		d.reached = append(d.reached, queue)
-	}
-}
-
-// missed records that a target queue's node did not answer. again means that the queue may have got the
-// message in this attempt. One that an earlier leader may have sent keeps its flag too.
-func (d *deadLetter) missed(queue uint64, again bool) {
-	d.missing = append(d.missing, missingTarget{queue, again || d.redelivered})
-	d.reached = slices.DeleteFunc(d.reached, func(q uint64) bool { return q == queue })
-}
-
-// noteDrop counts that d does not reach a target. An at-least-once letter waits instead.
-func (d *deadLetter) noteDrop(why fate.Cause) {
-	if !d.from.atLeastOnce {
-		d.q.b.stats.drops.Add(why, 1)
-	}
-}
-
-// noteRefusals makes d wait for the queues in wanted that have not accepted it.
-func (d *deadLetter) noteRefusals() {
-	for _, id := range d.wanted {
-		if !slices.Contains(d.reached, id) && !slices.ContainsFunc(d.missing, func(m missingTarget) bool { return m.queue == id }) {
-			d.missed(id, false)
-		}
-	}
-}
-
-// done reports whether the source queue may drop the message. With at-least-once, it must have at
-// least one target and all targets must have accepted it. Otherwise it is enough that every target was
-// offered it.
-func (d *deadLetter) done() bool {
-	return d.result == lost || d.result == offered && len(d.missing) == 0 && (!d.from.atLeastOnce || len(d.reached) > 0)
-}
-
-// gatherDeadLetters moves the dead letters in fx to the batch. They stay in the store until they are
-// published, so the result is fx.Settled without them. REQUIRES q.mu.
-func (t *batch) gatherDeadLetters(q *localQueue, fx *queue.Effects) (gone []store.Range) {
-	if q.delays == nil {
-		t.b.stats.kinds.noteDeadLetters(q, fx.DeadLetter)
-	}
-	for i := range fx.DeadLetter {
-		if d := &fx.DeadLetter[i]; d.Stays {
-			t.b.store.Retain(d.Pos, 1)
-		}
-		q.lettersBefore = max(q.lettersBefore, fx.DeadLetter[i].Seq+1)
-	}
-	if x := q.waiting[0]; x != nil && (x.unrouted || q.deadLetterTo.atLeastOnce && x.sweep.Precedes(q.routes(), len(x.list))) {
-		x.add(t, fx.DeadLetter) // queue up behind earlier ones, to keep the order
-	} else {
-		first := len(t.deadLetters)
-		for _, d := range fx.DeadLetter {
-			from := cmp.Or(q.takeFormerTarget(&d), &q.deadLetterTo)
-			t.deadLetters = append(t.deadLetters, deadLetter{Dead: d, q: q, from: *from, redelivered: q.mayRepeat(&d)})
-		}
-		q.numberLetters(t.deadLetters[first:])
-		t.admitDeadLetters(q, first)
-		q.takePayloads(t, t.deadLetters[first:])
-	}
-	return seqrange.Without(fx.Settled, fx.PersistentDead())
-}
-
-// admitDeadLetters counts the batch's dead letters from first on, which are q's, as on their way. During a backup its
-// gate takes them over. REQUIRES q.mu.
-func (t *batch) admitDeadLetters(q *localQueue, first int) {
-	q.countUnderway(len(t.deadLetters)-first, bodyBytes(t.deadLetters[first:]))
-	q.vhost.countLeaving(t.deadLetters[first:], 1)
-	if !t.b.moves.Admit(q, t.deadLetters[first:]) {
-		t.deadLetters = slices.Delete(t.deadLetters, first, len(t.deadLetters))
-	}
-}
-
-// countUnderway adds n dead letters of the given total size to those whose first attempt has not ended. Both may be
-// negative. REQUIRES mu.
-func (q *localQueue) countUnderway(n int, size int64) {
-	q.underway += n
-	if !q.gone {
-		q.core.CountUnderway(n, size)
-	}
-}
-
-// bodyBytes returns the total body size of letters.
-func bodyBytes(letters []deadLetter) (size int64) {
-	for i := range letters {
-		size += int64(letters[i].Size)
-	}
-	return size
-}
-
-// formerTarget holds the settings under which some owed dead letters left their queue, before it was configured again.
+// formerTarget holds the settings under which some dead letters became owed, before their queue was configured again.
 type formerTarget struct {
 	deadLetterTarget
 	letters int           // that are still owed
-	next    *formerTarget // of those that left later, or nil
+	next    *formerTarget // of those that became owed later, or nil
 }
 
-// keepOwedTarget records the current settings for the owed dead letters that have none yet. REQUIRES mu.
-func (q *localQueue) keepOwedTarget() {
+// keepTarget records the current settings for the owed dead letters that have none yet. REQUIRES mu.
+func (q *localQueue) keepTarget() {
 	owed, _ := q.core.Owed()
-	link := &q.formerTarget
+	link := &q.letters.former
 	for ; *link != nil; link = &(*link).next {
 		owed -= (*link).letters
 	}
-	if owed > 0 {
-		*link = &formerTarget{deadLetterTarget: q.deadLetterTo, letters: owed}
+	if owed > 0 && q.letters.target.on {
+		*link = &formerTarget{deadLetterTarget: q.letters.target, letters: owed}
 	}
 }
 
-// takeFormerTarget returns the settings that keepOwedTarget has recorded for d, or nil. Call it once for each dead letter,
-// in order: only rejected and refused ones overtake those that are owed. REQUIRES mu.
-func (q *localQueue) takeFormerTarget(d *queue.Dead) *deadLetterTarget {
-	f := q.formerTarget
-	if f == nil || d.Seq == 0 || d.Reason == queue.Rejected {
-		return nil
+// nextTarget returns the settings of the oldest owed dead letter.
+func (s *letterState) nextTarget() deadLetterTarget {
+	if s.former != nil {
+		return s.former.deadLetterTarget
 	}
-	f.letters--
-	if f.letters == 0 {
-		q.formerTarget = f.next
-	}
-	return &f.deadLetterTarget
+	return s.target
 }
 
-// sendOwedSoon arms the timer if owed dead letters may follow those that have just been concluded. REQUIRES mu.
-func (q *localQueue) sendOwedSoon() {
-	if !q.gone && q.core.MaySendOwed() {
-		q.arm(q.b.clock())
-	}
-}
-
-// sentBefore reports whether a previous leader or an earlier run of this node may have already sent
-// the entry to other queues. seen means that a consumer or another queue may have had it. REQUIRES mu.
-func (q *localQueue) sentBefore(seq uint64, seen bool) bool {
-	return seen && seq < q.inheritedBefore && (q.b.cluster != nil || q.deadLetterTo.atLeastOnce || q.b.store.Unclean())
-}
-
-// mayRepeat reports whether the targets of a dead letter may get it more than once. REQUIRES mu.
-func (q *localQueue) mayRepeat(d *queue.Dead) bool {
+// noteDeaths counts and logs the messages that have become owed in this step, and finds them a sender. REQUIRES q.mu.
+func (t *batch) noteDeaths(q *localQueue) {
 	if q.delays == nil {
-		return q.sentBefore(d.Seq, d.Seen) || (d.Seen && d.Seq < q.resentBefore)
+		t.b.stats.kinds.noteDeadLetters(q, &t.fx.Died)
 	}
-	// An earlier run of a single node cannot have released a message that was not due yet.
-	return d.Seen && (q.b.cluster != nil || d.Seq >= q.inheritedBefore || d.Expiry <= q.delays.started)
-}
-
-// publishDeadLetters publishes the batch's dead letters, and any that those cause in turn. No queue
-// may be locked.
-func (t *batch) publishDeadLetters() {
-	var relief <-chan struct{}
-	for len(t.deadLetters) > 0 {
-		letters, crowded := t.takeTurns(t.handOverCold(t.deadLetters))
-		relief = cmp.Or(relief, crowded)
-		t.deadLetters = nil
-		for rest := letters; len(rest) > 0; {
-			rest = rest[t.publishStep(rest):]
-			if len(rest) > 0 {
-				t.finish()
-				t.b.throttleMoves()
-			}
-		}
-		t.b.moves.Leave(len(letters))
+	// On a full disk, notes could use up the room for the settlements that free space. Only a commit promises them.
+	hasRoom := t.checked || !t.b.store.Full()
+	if hasRoom && t.b.hasDelivery() {
+		q.core.NoteLetters(t.now, &t.fx)
+	} else {
+		q.letters.unnotedTo = q.core.OwedBefore()
 	}
-	t.awaitRelief(relief)
-}
-
-// throttleMoves slows the broker's own publishing to the speed of the disk. It does not wait for space, because
-// timers and moves are what frees some.
-func (b *Broker) throttleMoves() { b.store.Pace() }
-
-// moveStep limits the body bytes of the dead letters that are published before their originals are dropped, and
-// so the extra disk space that moving a backlog takes.
-func (b *Broker) moveStep() int {
-	if b.store.Full() {
-		return 64 << 10
-	}
-	return 1 << 20
-}
-
-// publishStep publishes and concludes the first moveStep bytes of letters, and returns their number.
-func (t *batch) publishStep(letters []deadLetter) (n int) {
-	for left := t.b.moveStep(); n < len(letters) && left > 0; n++ {
-		left -= int(letters[n].Size)
-	}
-	for some := range byQueue(letters[:n]) {
-		if some[0].q.hasUnrouted() {
-			some[0].result = unrouted
-		}
-	}
-	t.offer(letters[:n])
-	for letters[0].result == unrouted && n < len(letters) { // the rest must not overtake them
-		letters[n].result = unrouted
-		n++
-	}
-	for some := range byQueue(letters[:n]) {
-		some[0].q.vhost.countLeaving(some, -1)
-		some[0].q.conclude(t, some)
-	}
-	return n
-}
-
-// byQueue splits letters into runs with the same source queue.
-func byQueue(letters []deadLetter) iter.Seq[[]deadLetter] {
-	return func(yield func([]deadLetter) bool) {
-		for len(letters) > 0 {
-			n := 1
-			for n < len(letters) && letters[n].q == letters[0].q {
-				n++
-			}
-			if !yield(letters[:n]) {
-				return
-			}
-			letters = letters[n:]
-		}
+	if !t.takeDuty(q) {
+		q.wakeSender()
 	}
 }
 
-// conclude removes the finished dead letters from the queue and keeps the others for a retry, unless
-// the queue was deleted.
-func (q *localQueue) conclude(t *batch, letters []deadLetter) {
-	var gone []store.Range
-	var last uint64
-	left, size := letters[:0], bodyBytes(letters)
-	for i := range letters {
-		last = max(last, letters[i].number)
-		if d := &letters[i]; d.done() {
-			gone = t.finishDeadLetter(d, gone)
-		} else {
-			left = append(left, *d)
-		}
+// hasLetters reports whether the queue has dead letters in any state, or unfinished work that may cause some. REQUIRES mu.
+func (q *localQueue) hasLetters() bool { return !q.gone && (q.core.Letters() > 0 || q.core.Owes()) }
+
+// lettersWithoutExchange returns the number of dead letters that wait for the queue to get an exchange. REQUIRES mu.
+func (q *localQueue) lettersWithoutExchange() int {
+	if q.letters.nextTarget().on {
+		return 0
 	}
-	if len(left) > 0 && !q.retryLater(t, left) {
-		for i := range left {
-			gone = t.finishDeadLetter(&left[i], gone)
-		}
-	}
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.countUnderway(-len(letters), -size)
-	q.sendOwedSoon()
-	if last != 0 {
-		q.b.postponed.add(t.now, q.order.end(last))
-	}
-	if len(gone) > 0 {
-		q.forget(t, gone)
-	}
+	owed, _ := q.core.Owed()
+	return owed
 }
 
-// forget removes finished dead letters from the store or, if they are still entries, from the queue
-// and its replicas. REQUIRES mu.
-func (q *localQueue) forget(t *batch, gone []store.Range) {
-	gone = seqrange.Merge(gone)
-	switch {
-	case q.gone: // deleted with the queue, or now the next leader's job
-	case q.b.cluster != nil, q.core.Letters() > 0:
-		q.core.EndLetters(gone, &t.fx)
-		t.perform(q)
-	default:
-		t.log.Settle(q.core.ID(), gone)
-	}
-}
-
-// finishDeadLetter releases d's reference and, if d is still stored, appends its sequence number to
-// gone.
-func (t *batch) finishDeadLetter(d *deadLetter, gone []store.Range) []store.Range {
-	if d.from.atLeastOnce && d.result == offered && d.done() {
-		t.b.stats.deadLettersConfirmed.Add(1)
-	}
-	t.released = append(t.released, d.Pos)
-	if d.Persistent || d.Stays {
-		gone = append(gone, store.Range{From: d.Seq, To: d.Seq})
-	}
-	return gone
-}
-
-// offer publishes dead letters and records the result in each.
-func (t *batch) offer(letters []deadLetter) {
-	if t.b.node.MustCatchUp() {
-		for i := range letters {
-			letters[i].result = unrouted
-		}
-		return
-	}
-	replicated := false
-	for some := range byQueue(letters) {
-		replicated = replicated || some[0].q.replicated.Load()
-		last := slices.MaxFunc(some, func(a, b deadLetter) int { return cmp.Compare(a.Seq, b.Seq) }).Seq
-		if !some[0].q.announceDeparture(t, last) {
-			for i := range some {
-				some[i].redelivered = true
-			}
-		}
-	}
-	t.diskFull, t.overQuota = false, emptied(t.overQuota)
-	t.reader.Expect(store.Messages(letters, (*deadLetter).toRead))
-	defer t.reader.Done()
-	var waiting []*localQueue // their later letters must not overtake one that is unrouted
-	for i := range letters {
-		d := &letters[i]
-		if d.result == unrouted || slices.Contains(waiting, d.q) {
-			d.result = unrouted
-		} else {
-			t.addDeadLetter(d)
-		}
-		if d.result == unrouted && !slices.Contains(waiting, d.q) {
-			waiting = append(waiting, d.q)
-		}
-		if t.full() {
-			t.publishGathered(nil)
-		}
-	}
-	t.publishGathered(nil)
-	for i := range letters {
-		letters[i].noteRefusals()
-	}
-	t.noRoute = retry.MissingRoute{}
-	if replicated { // the replicas drop them next, and their disks may be faster than this one
-		t.b.awaitDurable(t.b.store.End())
-	}
-}
-
-// addDeadLetter routes one dead letter and adds it to the batch (amqp-behaviour §5.8).
-func (t *batch) addDeadLetter(d *deadLetter) {
-	d.wanted, d.got, d.missing = nil, 0, nil
-	if !d.land() {
-		return
-	}
-	if d.result = lost; !d.from.on {
-		t.b.stats.drops.Add(fate.NoExchange, 1)
-		return
-	}
-	payload, err := d.payload, error(nil)
-	if payload == nil {
-		payload, err = d.q.read(t.reader, d.Seq, d.Pos)
-	}
-	if err != nil {
-		if !d.q.unreadable(&queue.Delivery{Seq: d.Seq, Pos: d.Pos}, false, err) {
-			d.result = stuck
-		}
-		if errors.Is(err, disk.ErrUnreadable) {
-			d.result = unrouted
-		}
-		return
-	}
-	if d.q.delays != nil {
-		d.result = offered
-		t.addDelayed(d, payload)
-		return
-	}
-	m, deaths, err := d.message(payload, time.Now().UnixMilli())
-	if err != nil { // the properties were valid at publish, so this is damage that the checksum missed
-		t.b.stats.drops.Add(fate.Damaged, 1)
-		t.b.log.Error("dropping a dead-lettered message whose properties cannot be read", slog.String("vhost", d.q.vhost.name),
-			slog.String("queue", d.q.name), slog.Uint64("seq", d.Seq), slog.Any("error", err))
-		return
-	}
-	d.result = offered
-	if d.to != 0 && !d.checksRoute {
-		t.addRetry(m)
-		return
-	}
-	generation := d.q.vhost.router.Generation()
-	queues, err := t.routeInternal(d.q.vhost, d.from.exchange, &m)
-	if d.to != 0 {
-		queues, m.taps = slices.DeleteFunc(queues, func(q *queueRef) bool { return q.id != d.to }), nil
-	}
-	if d.to != 0 && len(queues) == 0 {
-		d.result = unbound
-		return
-	}
-	if d.from.atLeastOnce && t.noRoute.HoldsBack(d.q.id, generation, d.q.vhost.router.Generation(), len(queues) > 0) {
-		d.result = stuck
-		return
-	}
-	if err != nil {
-		d.noteDrop(fate.NoExchange)
-		return // no such exchange: dropped, or retried with at-least-once (amqp-behaviour §5.8)
-	}
-	t.noteIfUnroutable(d.from.exchange, &m, queues)
-	t.addRouted(m, slices.DeleteFunc(queues, func(q *queueRef) bool {
-		if q.prepared && !d.Undecided && handling.IsRolledBack(m.header) { // on its way back from a dead-letter queue
-			q.warnOfRollback()
-			return true
-		}
-		cycle := deaths.Cycle(q.name, d.Reason.String())
-		if cycle {
-			d.noteDrop(fate.Cycle)
-		}
-		if cycle && t.fx.Trace {
-			q.traceCycle(&m)
-		}
-		return cycle
-	}))
-}
-
-// addRetry adds the message of a dead letter that has only one target queue left.
-func (t *batch) addRetry(m batchMessage) {
-	d := m.deadLetter
-	m.prepareInternal()
-	q := t.b.queueByID(d.to)
-	if q == nil {
-		d.noteDrop(fate.MissedQueue)
-	} else if !t.exceedsQuota(q, &m, !d.shared) && !t.unavailable(q, &m) {
-		t.addInternal(m, []*queueRef{q})
-	}
-}
-
-// addRouted adds the message of a dead letter for those of its queues that lack it and can take it now.
-func (t *batch) addRouted(m batchMessage, queues []*queueRef) {
-	d := m.deadLetter
-	queues = slices.DeleteFunc(queues, func(q *queueRef) bool { return slices.Contains(d.reached, q.id) })
-	left := len(queues)
-	queues = slices.DeleteFunc(queues, func(q *queueRef) bool {
-		left--
-		last := left == 0 && len(d.missing) == 0 && !d.shared
-		return d.waitsBehind(q.id) || t.exceedsQuota(q, &m, last) || t.unavailable(q, &m)
+// listDue makes all messages owed that are due at the time now. REQUIRES mu, which it releases between steps and takes
+// again for u, so the queue may be gone afterwards.
+func (q *localQueue) listDue(u use, now int64) {
+	first := true
+	q.stepWhile(u, func(core *queue.Queue) bool {
+		waitsForDisk := core.Stalled() && !core.Unfinished() && !first // what is left is being read for a consumer or a timer
+		first = false
+		return !core.Suspended() && !waitsForDisk && core.HasDue(now)
 	})
-	for i := 0; d.from.atLeastOnce && i < len(queues); i++ {
-		d.wanted = append(d.wanted, queues[i].id)
-	}
-	if slices.Contains(d.reached, tapsReached) {
-		m.taps = nil
-	}
-	if len(queues) > 0 || m.taps != nil {
-		t.addInternal(m, queues)
-	}
-}
-
-// message builds the message for the dead-letter exchange from the stored one, and returns its x-death
-// history.
-func (d *deadLetter) message(payload []byte, now int64) (m batchMessage, deaths xdeath.History, err error) {
-	env, header, body, _ := message.SplitWithBCC(payload)
-	name, key, err := amqp.SplitEnvelope(env)
-	if err != nil {
-		return m, nil, err
-	}
-	died := xdeath.Death{Reason: d.Reason.String(), Queue: d.q.name, Exchange: string(name), Key: string(key), At: now / 1000}
-	m = batchMessage{
-		body: slices.Clone(body), ttl: -1, deadLetter: d, redelivered: d.redelivered,
-		verbatim: true, keptBySender: d.from.atLeastOnce, waitsBriefly: true,
-	}
-	if m.header, deaths, err = died.Edit(d.from.headers.SpendDead(header, &d.Dead), d.from.hasKey); err != nil {
-		return m, nil, err
-	}
-	target := died.Key
-	if d.from.hasKey {
-		target = d.from.key
-	}
-	m.env, err = amqp.AppendEnvelope(nil, d.from.exchange, target)
-	return m, deaths, err
-}
-
-// waitsBehind reports whether older dead letters of the same source are waiting for a target queue. If
-// so, d waits for it too.
-func (d *deadLetter) waitsBehind(queue uint64) bool {
-	if d.to != 0 || d.q.delays == nil && d.q.b.stats.deadLettersWaiting.Load() == 0 {
-		return false
-	}
-	d.q.mu.Lock()
-	wait := d.q.waiting[queue] != nil
-	d.q.mu.Unlock()
-	if wait {
-		d.missed(queue, false)
-	}
-	return wait
-}
-
-// exceedsQuota reports whether m, a dead letter, has to wait for room in its virtual host before it goes to q. The last
-// of its targets takes over the room that it has in its source, so it waits only to keep the order.
-func (t *batch) exceedsQuota(q *queueRef, m *batchMessage, last bool) bool {
-	d := m.deadLetter
-	if !slices.Contains(t.overQuota, d.q) {
-		if last || d.q.ending.Load() || q.vhost.space().Spread(1, m.storedSize()) {
-			return false
-		}
-		t.overQuota = append(t.overQuota, d.q)
-		d.q.metQuota.Store(true)
-	}
-	d.missed(q.id, m.redelivered)
-	return true
-}
-
-// unavailable reports whether a target queue cannot take m, a dead letter: it has too few replicas in sync to
-// confirm, awaits the outcome of a delete, or would write m to a disk that is full. The dead letter then waits for it.
-// Publishing would block a client or all timers, or use up the space that is kept for acknowledgements. Otherwise m has
-// its room.
-func (t *batch) unavailable(q *queueRef, m *batchMessage) bool {
-	here, noSpace := q.here(), false
-	blocked := here != nil && here.keptEmpty.Load()
-	if here != nil && !blocked {
-		size := m.claimFor(q)
-		noSpace = size > 0 && (t.diskFull || !t.b.store.Extend(&t.room, store.Need{Bytes: size + entrySize, Largest: size}))
-		t.diskFull = t.diskFull || noSpace
-		m.claimed = m.claimed && !noSpace && t.b.cluster == nil // see addInternal
-	}
-	if !blocked && !noSpace && !q.minority() {
-		return false
-	}
-	m.deadLetter.missed(q.id, m.redelivered)
-	return true
-}
-
-// routeInternal routes a message that the broker itself publishes, after prepareInternal. The result
-// is valid until the batch routes again.
-func (t *batch) routeInternal(v *vhost, name string, m *batchMessage) ([]*queueRef, error) {
-	return t.routeBy(v, name, m, true)
-}
-
-// routeBy is like routeInternal, but uses the CC and BCC headers only if senderKeys is set.
-func (t *batch) routeBy(v *vhost, name string, m *batchMessage, senderKeys bool) ([]*queueRef, error) {
-	p, cc, bcc, refusal := m.prepareInternal()
-	if refusal != nil || !senderKeys {
-		cc, bcc = exchange.Keys{}, exchange.Keys{}
-	}
-	_, key, err := amqp.SplitEnvelope(m.env)
-	if err != nil {
-		return nil, err
-	}
-	t.routing = exchange.Message{
-		Key: key, Headers: p.Headers, CC: cc, BCC: bcc, MessageID: p.MessageID, CorrelationID: p.CorrelationID,
-		Timestamp: p.Timestamp, HasTimestamp: p.Has(amqp.FlagTimestamp),
-	}
-	return v.route(t, name, m, nil)
-}
-
-// prepareInternal reads the traits and the CC and BCC keys of a message that the broker itself
-// publishes, and hides its BCC header.
-func (m *batchMessage) prepareInternal() (p amqp.Properties, cc, bcc exchange.Keys, refusal *amqp.Error) {
-	p = m.takeTraits()
-	if cc, bcc, refusal = exchange.SenderKeys(p.Headers); bcc.Present() {
-		m.hideBCC()
-	}
-	return p, cc, bcc, refusal
-}
-
-// postponed takes over dead letters from goroutines that must not publish, and publishes them from the
-// timer goroutine. These are the store's committer, which everyone waits for, and any goroutine that
-// resumes consumers while it writes to a socket.
-type postponed struct {
-	b     *Broker
-	timer timer.Timer[*batch]
-
-	mu          sync.Mutex
-	deadLetters []deadLetter // guarded by mu
-	scheduled   bool         // guarded by mu: timer is set
-}
-
-func (f *postponed) init(b *Broker) {
-	f.b = b
-	f.timer = timer.New(f.publish)
-}
-
-// take moves the dead letters out of t. No lock may be held.
-func (f *postponed) take(t *batch) {
-	f.add(t.now, t.deadLetters)
-	clear(t.deadLetters)
-	t.deadLetters = t.deadLetters[:0]
-}
-
-// add copies letters for the timer goroutine.
-func (f *postponed) add(now int64, letters []deadLetter) {
-	if len(letters) == 0 {
-		return
-	}
-	f.mu.Lock()
-	f.deadLetters = append(f.deadLetters, letters...)
-	arranged := f.scheduled
-	f.scheduled = true
-	f.mu.Unlock()
-	if !arranged {
-		f.b.timers.Set(&f.timer, now)
-	}
-}
-
-// publish is the timer function. It publishes the collected dead letters.
-func (f *postponed) publish(t *batch) {
-	f.mu.Lock()
-	t.deadLetters = append(t.deadLetters, f.deadLetters...)
-	f.deadLetters, f.scheduled = nil, false
-	f.mu.Unlock()
-	t.b.throttleMoves()
-	t.publishDeadLetters()
 }

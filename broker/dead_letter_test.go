@@ -38,10 +38,11 @@ func TestDeadLetters_HoldBackNothingElse(t *testing.T) {
 	k := dial(t, b).guest()
 	k.durable(1, "dead", nil)
 	k.durable(1, "q", amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("")}, {Key: "x-dead-letter-routing-key", Value: amqp.LongStr("dead")}})
+	resume := holdLetters(b.queue("/", "q"))
 	// The TTL is long enough for the second message to arrive first, even on a busy machine.
 	k.publish(1, "", "q", &amqp.PropertyList{DeliveryMode: 2, Expiration: "500"}, "dies")
 	k.publish(1, "", "q", persistent, "is taken")
-	call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: "q", Passive: true})
+	call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: "dead", Passive: true})
 	q, dead := b.queue("/", "q"), b.queue("/", "dead")
 	eventually(t, "the first message expires", func() bool {
 		q.mu.Lock()
@@ -50,7 +51,7 @@ func TestDeadLetters_HoldBackNothingElse(t *testing.T) {
 	})
 
 	next, _ := q.extent()
-	dies, taken := store.Range{From: next - 2, To: next - 2}, store.Range{From: next - 1, To: next - 1}
+	taken := store.Range{From: next - 1, To: next - 1}
 	spy := &settleSpy{Store: b.store}
 	w := b.acquire()
 	w.log = spy
@@ -60,10 +61,8 @@ func TestDeadLetters_HoldBackNothingElse(t *testing.T) {
 	if got := fmt.Sprint(spy.settled); got != fmt.Sprint([]store.Range{taken}) {
 		t.Errorf("before they are published %s is settled, want %v", got, taken)
 	}
-	w.publishDeadLetters()
-	if got := fmt.Sprint(spy.settled); got != fmt.Sprint([]store.Range{taken, dies}) {
-		t.Errorf("after they are published %s is settled, want %v and %v", got, taken, dies)
-	}
+	resume()
+	eventually(t, "the dead letter is settled", func() bool { return lettersOf(b, "q") == 0 })
 	if ready, _ := dead.counters(); ready != 1 {
 		t.Errorf("%d dead letters, want one", ready)
 	}

@@ -75,9 +75,13 @@ func (b *Broker) changeFor(t *batch, c meta.Command, owner *conn) error {
 func (b *Broker) finish(t *batch, todo followUp, answer func(ready int)) {
 	ready, consumers := b.dropRemoved(t, todo)
 	b.applyLatePolicies(t, &todo.late)
+	var overflowing []*localQueue
 	for _, v := range todo.policiesOf {
-		v.applyPolicies(t)
+		overflowing = append(overflowing, v.applyPolicies(t)...)
 		v.placeQueues()
+	}
+	for _, q := range overflowing {
+		q.awaitRouted(func() bool { return !b.life.held.halting.Load() })
 	}
 	b.replayAll(t, todo.bound)
 	for _, d := range todo.unbound {
@@ -204,10 +208,6 @@ func (b *Broker) propose(t *batch, c meta.Command, owner *conn) (followUp, error
 	if err := match.CheckLocators(c, b.node, b.Generation(), b.compiledPolicies); err != nil {
 		return followUp{}, err
 	}
-	err = markUnled(b, c)
-	if err != nil {
-		return followUp{}, err
-	}
 	return b.definitions.agreement.propose(proposal{who: t.who, command: c, owner: owner})
 }
 
@@ -249,7 +249,6 @@ func (b *Broker) follow(owner *conn, command meta.Command, result *meta.Result, 
 			v.applyTracing()
 		}
 	}
-	b.postponed.take(t)
 	b.release(t)
 	if defs.ChangesAccess(result) {
 		b.access.epoch.Add(1)
@@ -408,6 +407,10 @@ func (v *vhost) removeQueue(d *meta.Queue, todo *followUp) {
 		}
 		if q.exclusive != nil {
 			delete(q.exclusive.exclusive.queues, q)
+		}
+		if q.retireInMemory() {
+			todo.retired = append(todo.retired, q)
+			return
 		}
 		q.markDeleted()
 		todo.queues = append(todo.queues, q)

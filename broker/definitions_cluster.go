@@ -124,7 +124,6 @@ func (a *raftAgreement) finishInBackground(todo followUp) {
 	for _, v := range todo.policiesOf { // may be slow, so it has its own worker
 		a.b.workers.policies.Add(func(t *batch) {
 			v.applyPolicies(t)
-			t.publishDeadLetters()
 		})
 	}
 	for _, d := range todo.unbound {
@@ -134,7 +133,6 @@ func (a *raftAgreement) finishInBackground(todo followUp) {
 	if len(todo.queues)+len(todo.retired)+len(todo.replicas)+len(todo.late.Queues)+len(todo.late.Exchanges) > 0 {
 		a.b.workers.emptying.Add(func(t *batch) {
 			a.b.finish(t, todo, nil)
-			t.publishDeadLetters()
 		})
 	}
 }

@@ -165,6 +165,7 @@ func (q *localQueue) resume(t *batch) {
 		t.perform(q)
 	}
 	q.arm(t.now)
+	q.wakeSender()
 	q.watchMark()
 }
 
@@ -357,7 +358,6 @@ func (b *Broker) merge(t *batch, commands []meta.Command) error {
 	}
 	todo.lsn = 0 // importCommands waits once for all
 	b.finish(t, todo, nil)
-	t.publishDeadLetters()
 	return nil
 }
 

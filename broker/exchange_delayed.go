@@ -188,7 +188,8 @@ func (q *localQueue) delayed() (messages, memory int) {
 	if q.gone {
 		return 0, 0
 	}
-	return q.core.Waiting() + q.core.Letters(), q.core.Footprint()
+	due, _ := q.core.AllLetters()
+	return q.core.Waiting() + due, q.core.Footprint()
 }
 
 // count adds up the results of delayed for the delay queues that this node leads.

@@ -111,11 +111,12 @@ func (b *Broker) handOverDelayed() {
 	for _, d := range b.delayedExchanges() {
 		for !b.life.held.halting.Load() && b.alarms.Active() == 0 && d.own.expireEarly(t) {
 			t.end()
+			d.own.awaitRouted(func() bool { return !b.life.held.halting.Load() })
 		}
 	}
 }
 
-// expireEarly adds the next messages to hand over to the batch's dead letters, and reports whether it did.
+// expireEarly makes dead letters of the next messages to hand over, and reports whether it did.
 func (q *localQueue) expireEarly(t *batch) bool {
 	to := q.delays.shared.Load()
 	if to == nil || !to.home().led || to.minority() {
@@ -123,13 +124,14 @@ func (q *localQueue) expireEarly(t *batch) bool {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.gone || q.waiting[0] != nil || q.waiting[to.id] != nil {
+	if q.gone || q.letters.retries[0] != nil || q.letters.retries[to.id] != nil {
 		return false
 	}
 	t.tick()
 	q.core.ExpireEarly(t.now, batchMessages, &t.fx)
+	expired := t.fx.Died.All > 0
 	t.perform(q)
-	return len(t.deadLetters) > 0
+	return expired
 }
 
 // handOver sends m, which leaves the node's own delay queue, to the shared one if it is not due yet or was

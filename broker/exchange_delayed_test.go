@@ -624,7 +624,7 @@ func TestCluster_DeadLetterAfterARestart(t *testing.T) {
 func (q *localQueue) lacks() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return len(q.waiting)
+	return len(q.letters.retries)
 }
 
 // Dead letters that a node held while it was cut off are published before those from after it caught

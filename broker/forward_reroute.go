@@ -415,7 +415,6 @@ func (f *forwarder) publishAgain(left []rerouted) {
 	t.reportOutcomes()
 	t.reset()
 	t.use = toPublish
-	f.b.postponed.take(t) // a dead letter may be for a queue that waits for this forwarder
 	f.b.release(t)
 	f.work.Go(func() {
 		f.b.awaitDurable(lsn)

@@ -15,7 +15,6 @@ import (
 	"amqpd/broker/internal/confirm"
 	"amqpd/broker/internal/forwardack"
 	"amqpd/broker/internal/forwardwire"
-	"amqpd/broker/internal/timer"
 	"amqpd/cluster"
 )
 
@@ -261,7 +260,7 @@ func (d *delayedExchange) now() {
 func (q *localQueue) hurry() (pause int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for _, x := range q.waiting {
+	for _, x := range q.letters.retries {
 		q.b.timers.Set(&x.timer, 0)
 		pause = max(pause, x.pause)
 	}
@@ -394,16 +393,20 @@ func TestCluster_ReplyToANodeThatFreezes(t *testing.T) {
 // retryIn retries the waiting dead letters as if ms milliseconds had passed. That includes the lists for single targets,
 // to which a letter moves if another node answers late: their timers are then as far ahead.
 func (q *localQueue) retryIn(ms int64) {
-	q.b.timers.Set(new(timer.New(func(t *batch) {
-		q.mu.Lock()
-		lists := slices.Collect(maps.Values(q.waiting))
-		q.mu.Unlock()
-		for _, x := range lists {
-			t.now += ms
-			x.tick(t)
-			t.tick()
-		}
-	})), 0)
+	t := q.b.acquire()
+	defer q.b.release(t)
+	defer q.endSending(t)
+	var lists []*retryList
+	q.mu.Lock()
+	if q.letters.sender == nil && !q.letters.scheduled {
+		q.letters.sender = t
+		lists = slices.Collect(maps.Values(q.letters.retries))
+	}
+	q.mu.Unlock()
+	t.now += ms
+	for _, x := range lists {
+		x.retry(t)
+	}
 }
 
 // refusedOf lists the nacked messages of a batch.

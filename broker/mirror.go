@@ -96,13 +96,9 @@ func (r *queueRef) newCore(number uint64) *queue.Queue {
 	core := queue.New(number, r.durable, s)
 	core.DeferLimits()
 	core.LimitSteps()
+	core.KeepLetters()
 	if r.delays != nil {
 		core.DelayAll()
-	}
-	// A queue in a cluster may get replicas at any time. A prepared message needs its commit until it is dead-lettered,
-	// and a delayed one counts until it has reached its queues.
-	if r.vhost.b.cluster != nil || r.prepared || r.delays != nil {
-		core.KeepLetters()
 	}
 	return core
 }

@@ -109,8 +109,7 @@ func (t *batch) enactLeader(q *localQueue) {
 	q.updateBarrier()
 }
 
-// withLeader calls f with q's leader and carries out the effects. Resulting dead letters are postponed
-// to another goroutine, because replication may be waiting for this one.
+// withLeader calls f with q's leader and carries out the effects.
 func (q *localQueue) withLeader(f func(now int64, l *mirror.Leader, fx *mirror.Effects)) (led bool) {
 	t := q.b.acquire()
 	defer q.b.release(t)
@@ -126,7 +125,6 @@ func (q *localQueue) withLeader(f func(now int64, l *mirror.Leader, fx *mirror.E
 		t.perform(q)
 	}
 	q.mu.Unlock()
-	q.b.postponed.take(t)
 	return led
 }
 
@@ -217,7 +215,7 @@ func (q *localQueue) awaitBriefly(t *batch, await func(*mirror.Leader, int64, mi
 // that a later leader flags them if it sends them again. If it returns false, the replicas may not
 // know, and the caller must flag the messages now.
 func (q *localQueue) announceDeparture(t *batch, last uint64) (known bool) {
-	if last == 0 || !q.replicated.Load() { // 0 is a rejected publish, which no replica has
+	if !q.replicated.Load() {
 		return true
 	}
 	q.mu.Lock()

@@ -129,6 +129,7 @@ func (b *Broker) becomeLeader(t *batch, r *queueRef) {
 	core.Configure(t.now, s, &t.fx)
 	q.keep(&s, policies)
 	t.perform(q)
+	q.wakeSender()
 	q.watchMark()
 	q.mu.Unlock()
 	r.local.Store(q)
@@ -196,7 +197,6 @@ func (q *localQueue) depose(t *batch) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.gone, q.moved = true, true
-	q.pastMark.Store(false) // the next leader may inherit dead letters
 	q.local.Store(nil)
 	horizon := q.core.Delivered()
 	if q.leader != nil {

@@ -231,7 +231,7 @@ func (ch *channel) Free() { ch.c.dropChannel(ch) }
 func (ch *channel) beginMethod(deferDeadLetters bool) {
 	ch.c.tasks.Join(ch.id)
 	t := ch.c.batch
-	if len(t.msgs) > 0 || len(t.deadLetters) > 0 && !deferDeadLetters {
+	if len(t.msgs) > 0 || (len(t.duties) > 0 && !deferDeadLetters) {
 		t.flush()
 	}
 	t.tick()
@@ -256,7 +256,7 @@ func (ch *channel) beginSettlement(deferDeadLetters bool) error {
 func (ch *channel) endMethod(deferDeadLetters bool, err error) error {
 	t := ch.c.batch
 	ch.updateView()
-	if !deferDeadLetters || len(t.deadLetters) >= batchMessages {
+	if !deferDeadLetters || t.dutyLetters >= batchMessages {
 		t.publishDeadLetters()
 	}
 	t.finish()

@@ -55,7 +55,6 @@ type queueRef struct {
 	replicated  atomic.Bool                 // it has or is getting replicas, so all its messages go to disk
 	hadReplicas atomic.Bool                 // replicated has been true since this node started
 	consumed    atomic.Bool                 // it has had a consumer; see queue_autodelete.go
-	pastMark    atomic.Bool                 // its leader on this node has inherited nothing that a mark is for; see dead_letter_mark.go
 	lastTerm    atomic.Pointer[mirror.Term] // this node's last term as its leader, or nil
 	place       atomic.Pointer[place]       // nil on a single node
 	forwarder   atomic.Pointer[forwarder]   // forwarder that holds unacknowledged publishes to it, or nil; see forward_reroute.go
@@ -127,6 +126,9 @@ func (r *queueRef) persists(m *batchMessage) bool {
 	return r.durable && (m.persistent || r.kind == policy.Quorum) || r.replicated.Load()
 }
 
+// outlivesLeader reports whether a later leader or process may inherit the queue's messages.
+func (r *queueRef) outlivesLeader() bool { return r.durable || r.replicated.Load() }
+
 // countsAgainstLimit reports whether a channel-wide prefetch limit applies to the queue's consumers.
 func (r *queueRef) countsAgainstLimit() bool { return r.kind != policy.Quorum }
 
@@ -138,42 +140,26 @@ func (r *queueRef) lockedFor(c *conn) bool { return r.def.Load().Exclusive && r.
 // its methods.
 type localQueue struct {
 	*queueRef
+	queueEnd
 	b                *Broker
 	countsDeliveries atomic.Bool // deliveries carry x-delivery-count
 
 	led *ledStream // nil unless it is a stream, whose core stays empty
 
-	mu           sync.Mutex
-	core         *queue.Queue          // guarded by mu
-	deadLetterTo deadLetterTarget      // guarded by mu
-	headers      *handling.Rules       // guarded by mu: nil if the queue reads none
-	waiting      map[uint64]*retryList // guarded by mu: dead letters to retry, by target queue ID
-	repair       *repair               // guarded by mu: damaged messages being fetched from replicas, or nil
-	cold         *coldRead             // guarded by mu: nil unless messages are being read from the disk
-	coldLetters  atomic.Int32          // dead letters that are with workers.coldLetters
-	rejecting    int32                 // guarded by mu: calls of settleInSteps, running or about to, that have yet to reject some
-	formerTarget *formerTarget         // guarded by mu: the oldest, or nil
-	lastTarget   *deadLetterTarget     // guarded by mu: see latestTarget
-	order        *letterOrder          // guarded by mu: nil until a dead letter leaves its head
-	underway     int                   // guarded by mu: dead letters whose first attempt has not ended
-	behind       []*consumer           // guarded by mu: consumers to wake once their chosen deliveries are written
+	mu      sync.Mutex
+	core    *queue.Queue // guarded by mu
+	letters letterState
+	headers *handling.Rules // guarded by mu: nil if the queue reads none
+	repair  *repair         // guarded by mu: damaged messages being fetched from replicas, or nil
+	cold    *coldRead       // guarded by mu: nil unless messages are being read from the disk
+	behind  []*consumer     // guarded by mu: consumers to wake once their chosen deliveries are written
 	// publishing is set during publishLocked. A batch has a limited size, so consumers need not pause
 	// for its deliveries to be written. Guarded by mu.
 	publishing      bool
 	armed           int64    // guarded by mu: when timer is due in unix ms, or 0
 	barrier         *barrier // guarded by mu: blocks some uses, or nil; see updateBarrier
-	deleting        use      // guarded by mu: uses that a pending conditional delete blocks
-	gone            bool     // guarded by mu: deleted or moved; all operations fail
-	moved           bool     // guarded by mu: gone because another node leads it now; core belongs to a replica
 	awaitsForwarded bool     // guarded by mu: older publishes are still in a forwarder
 	syncWatched     bool     // guarded by mu: it is listed in Broker.syncWatch
-	markWatched     bool     // guarded by mu: a call of updateMark will follow
-	sawRestore      bool     // guarded by mu: a restore was unfinished at the last call of updateMark
-	dying           bool     // guarded by mu: expired and scheduled for deletion
-
-	retirement    retirement // guarded by mu
-	endReason     fate.Cause // guarded by mu: of the delete that is pending or committed
-	lettersBefore uint64     // guarded by mu: no later entry has been dead-lettered by this leader
 
 	timer timer.Timer[*batch] // next expiry of a message or of the queue
 
@@ -182,7 +168,6 @@ type localQueue struct {
 	handoverTo      uint8               // guarded by mu: see postponeHandover
 	deliveredBefore uint64              // earlier entries may have been delivered by a previous leader
 	inheritedBefore uint64              // earlier entries come from a previous leader or an earlier run
-	restoredBefore  uint64              // guarded by mu: earlier entries may come from a backup; see noteRestore
 	resentBefore    uint64              // guarded by mu: no later entry has arrived as a possible duplicate
 	leaderArmed     int64               // guarded by mu: when leaderTimer is due in unix ms, or 0
 	leaderTimer     timer.Timer[*batch] // next deadline of leader
@@ -198,17 +183,11 @@ type localQueue struct {
 	stored      atomic.Int64     // see reportStored
 	headerBytes *diskuse.Headers // guarded by mu
 	survey      queueSurvey
-	// deadLettered counts the messages that this queue dead-lettered, by reason. Guarded by mu.
-	deadLettered [queue.Reasons]uint64
-	discards     *fate.Account // guarded by mu: nil until it discards a message
-	unrouted     atomic.Uint64 // dead letters for which the exchange had no queue
-	awaited      atomic.Int32  // open calls of autoDeletes.await: a consumer may be about to reattach
-	keptEmpty    atomic.Bool   // a delete with if-empty is pending, so its barrier blocks publishes
-	metQuota     atomic.Bool   // a dead letter has had to wait for max-stored-bytes
-	ending       atomic.Bool   // it is deleted, so its dead letters cannot wait
-	getters      pace.Jobs     // guarded by mu: all clients of basic.get, as one worker
-	turnover     pace.Turnover // guarded by mu
-	head         head          // guarded by mu: cached timestamp of the first message
+	discards    *fate.Account // guarded by mu: nil until it discards a message
+	awaited     atomic.Int32  // open calls of autoDeletes.await: a consumer may be about to reattach
+	getters     pace.Jobs     // guarded by mu: all clients of basic.get, as one worker
+	turnover    pace.Turnover // guarded by mu
+	head        head          // guarded by mu: cached timestamp of the first message
 }
 
 // newLocalQueue returns the local queue for r, with the messages in core.
@@ -217,7 +196,7 @@ func newLocalQueue(r *queueRef, core *queue.Queue) *localQueue {
 	s, policies := r.settings()
 	q := &localQueue{queueRef: r, b: b, core: core, usage: pace.Usage{Active: b.clock()}}
 	if r.def.Load().Retired() {
-		q.retirement, q.endReason = retiredEarlier, fate.Retired
+		q.retired, q.endReason = true, fate.Retired
 	}
 	core.SetSource(q)
 	q.keep(&s, policies)
@@ -231,12 +210,7 @@ func newLocalQueue(r *queueRef, core *queue.Queue) *localQueue {
 
 // keep records the settings that the broker acts on. core must have them already. REQUIRES mu.
 func (q *localQueue) keep(s *policy.Settings, policies appliedPolicies) {
-	if q.deadLetterTo.atLeastOnce {
-		q.lastTarget = nil
-	} else if q.deadLetterTo.on && !s.DeadLetter {
-		q.lastTarget = new(q.deadLetterTo)
-	}
-	q.appliedPolicies, q.deadLetterTo, q.headers = policies, newDeadLetterTarget(*s), handling.NewRules(s)
+	q.appliedPolicies, q.letters.target, q.headers = policies, newDeadLetterTarget(*s), handling.NewRules(s)
 	q.countsDeliveries.Store(q.core.ShowsCount())
 	q.core.SetPaused(q.def.Load().Paused())
 }
@@ -482,7 +456,12 @@ func (q *localQueue) get(t *batch, noAck bool, found func(d queue.Delivery, rema
 		if !ok {
 			break
 		}
-		if done = found(d, q.core.Ready()); done && d.Stays {
+		remaining := q.core.Ready()
+		if remaining == 0 && q.lettersMove() { // messages have expired since the client's wait, and 0 would say that they are routed
+			remaining = q.unroutedLetters()
+		}
+		done = found(d, remaining)
+		if done && d.Stays {
 			q.core.Remove([]store.Range{{From: d.Seq, To: d.Seq}}, &t.fx)
 		}
 	}
@@ -543,8 +522,8 @@ func (q *localQueue) remove(t *batch) (ready int, consumers []*consumer) {
 	if q.core.Deleted() {
 		return 0, nil
 	}
-	q.noteDeleted(q.core.Ready() + q.core.Waiting() + q.core.Unacked())
-	q.endOwed(t)
+	letters, _ := q.core.AllLetters()
+	q.noteDeleted(q.core.Ready() + q.core.Waiting() + q.core.Unacked() + letters)
 	ready, rest := q.core.Detach(&t.fx)
 	for _, c := range t.fx.Cancelled {
 		consumers = append(consumers, c.Owner.(*consumer))
@@ -557,7 +536,7 @@ func (q *localQueue) remove(t *batch) (ready int, consumers []*consumer) {
 	}
 	releaseRemains(q.b, rest)
 	q.endLeader(t)
-	q.endLetters(t)
+	q.dropDeadLetters(t)
 	q.dropRepairs()
 	q.dropCold()
 	q.reportLocked()
@@ -568,16 +547,19 @@ func (q *localQueue) remove(t *batch) (ready int, consumers []*consumer) {
 	return ready, consumers
 }
 
-// configure applies changed policies or arguments to the queue.
-func (q *localQueue) configure(t *batch) {
+// configure applies changed policies or arguments to the queue, after the old ones have applied to all that is due. It reports
+// whether a length limit has made dead letters.
+func (q *localQueue) configure(t *batch) (overflows bool) {
 	for again := true; again; {
 		d, f, delivery := q.def.Load(), q.policies.Load(), q.b.hasDelivery()
 		s, policies := q.settingsWith(d, f)
 		q.mu.Lock()
+		q.listDue(0, t.now)
 		again = !q.gone && (d != q.def.Load() || f != q.policies.Load() || delivery != q.b.hasDelivery())
 		if !q.gone && !again {
-			q.keepOwedTarget()
+			q.keepTarget()
 			q.core.Configure(t.now, s, &t.fx)
+			overflows = t.fx.Died.ByReason[queue.MaxLen] > 0
 			wasPaused := q.core.Paused()
 			q.keep(&s, policies)
 			if wasPaused {
@@ -587,23 +569,11 @@ func (q *localQueue) configure(t *batch) {
 				q.setSync(t)
 			}
 			t.perform(q)
-			q.watchMark()
+			q.wakeSender() // dead letters may have been waiting for an exchange
 		}
 		q.mu.Unlock()
 	}
-}
-
-// park adds n messages of the given total size to the count of waiting dead letters. Both may be
-// negative. REQUIRES mu.
-func (q *localQueue) park(n int, size int64) {
-	if q.delays == nil {
-		q.b.stats.deadLettersWaiting.Add(int64(n))
-	}
-	if !q.gone {
-		q.core.Park(n, size)
-		q.watchMark()
-		q.touchLocked()
-	}
+	return overflows
 }
 
 // extent returns the next sequence number and the current number of messages that do not wait.
@@ -639,7 +609,7 @@ func (q *localQueue) declared(t *batch) (ready, consumers int, alive bool) {
 	if q.led != nil {
 		return int(min(q.led.messages(), math.MaxUint32)), 0, true
 	}
-	return q.core.Ready(), q.core.Consumers(), true
+	return q.core.Ready() + q.stuckLetters(), q.core.Consumers(), true
 }
 
 // arm sets the timer for the state machine's next deadline, unless it is already set earlier; a timer
@@ -652,10 +622,8 @@ func (q *localQueue) arm(now int64) {
 	}
 	if q.core.Unfinished() || q.core.Purging() {
 		at = now + stepPause.Milliseconds()
-	} else if q.core.MaySendOwed() {
-		at = now
 	}
-	if at == 0 || q.dying {
+	if at == 0 || q.deleteScheduled {
 		return
 	}
 	if at = max(at, now); q.armed != 0 && q.armed <= at {

@@ -104,7 +104,6 @@ func (q *localQueue) loaded() {
 	}
 	t := q.b.acquire()
 	defer q.b.release(t)
-	defer q.b.postponed.take(t)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch c := q.cold; {
@@ -211,7 +210,6 @@ func (q *localQueue) ReadEntry(r *store.Reader, e queue.ScanEntry) ([]byte, erro
 func (q *localQueue) Scanned(s *queue.Scan) {
 	t := q.b.acquire()
 	defer q.b.release(t)
-	defer q.b.postponed.take(t)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if !q.gone {

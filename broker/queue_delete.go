@@ -14,7 +14,7 @@ import (
 	"amqpd/broker/internal/timer"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
-	"amqpd/queue"
+	"amqpd/mirror"
 )
 
 // A conditional delete first checks its condition and puts up a barrier, so that any operation that
@@ -61,14 +61,18 @@ func (c condition) forbids() (u use) {
 
 // check returns why the condition does not hold, or nil. REQUIRES mu.
 func (q *localQueue) check(c condition, now int64) error {
-	overQuota := len(q.waiting) > 0 && q.metQuota.Load() // dead letters that would be in their targets, but for a quota
+	overQuota := len(q.letters.retries) > 0 && q.letters.metQuota.Load() // dead letters that would be in their targets, but for a quota
 	switch {
-	case q.retirement != inService:
+	case q.retired:
 	case c.ifEmpty && (overQuota || q.core.Ready()+q.core.Waiting() > 0):
+		return errNotEmpty
+	case c.ifEmpty && q.unroutedLetters() > 0 && !q.lettersMove():
 		return errNotEmpty
 	case c.ifUnheld && (q.core.Unacked() > 0 || q.hasLetters()):
 		return errNotEmpty
 	case (c.ifUnused || c.idle) && (q.core.Consumers() > 0 || q.awaited.Load() > 0), c.idle && !q.core.Unused(now):
+		return errInUse
+	case c.idle && q.letters.waiters > 0:
 		return errInUse
 	case c.idle && q.b.life.held.halting.Load(): // the stop has disconnected its consumers, which wait for the next leader
 		return errInUse
@@ -84,24 +88,23 @@ func (q *localQueue) beginDelete(c condition, now int64) (end meta.QueueEnd, err
 		q.lockFor(^use(0)) // one conditional delete at a time
 	}
 	defer q.mu.Unlock()
-	if q.gone || (q.retirement != inService && !c.idle) {
+	if q.gone || (q.retired && !c.idle) {
 		return end, &meta.Error{Err: meta.ErrNotFound, Kind: "queue", Vhost: q.vhost.name, Name: q.name}
 	}
 	if err := q.check(c, now); err != nil {
 		return end, err
 	}
-	endsWithNode := !q.durable && !q.replicated.Load() && q.b.life.held.halting.Load()
-	end = meta.QueueEnd{Queue: q.id, Epoch: q.ownEpoch(), Retire: q.owes(now, c.reason) && !endsWithNode}
-	if end.Retire && (q.retirement != inService || q.delays != nil || !q.b.node.Allows(peer.FeatureQueueEnds)) {
+	end = meta.QueueEnd{Queue: q.id, Epoch: q.ownEpoch(), Retire: q.owes(now, c.reason)}
+	if end.Retire && (q.retired || q.delays != nil || !q.b.node.Allows(peer.FeatureQueueEnds)) {
 		return end, errOwes
 	}
 	if end.Retire {
-		end.OwedBefore = q.mayOweBefore(c.reason)
+		end.OwedBefore = q.boundFor(c.reason)
 	}
 	if c.bindingsOf != nil {
 		end.Bindings = c.bindingsOf.BindingsSum(q.id)
 	}
-	if q.retirement == inService {
+	if !q.retired {
 		q.endReason = c.reason
 	}
 	q.deleting |= c.forbids()
@@ -109,19 +112,26 @@ func (q *localQueue) beginDelete(c condition, now int64) (end meta.QueueEnd, err
 	return end, nil
 }
 
-// outlastsDelete reports whether a client's unconditional delete must retire the queue. To the client its dead letters have
-// left it, except for at-least-once ones, which count as its messages.
-func (q *localQueue) outlastsDelete() bool {
+// outlastsDelete reports whether a client's unconditional delete must retire the queue.
+func (q *localQueue) outlastsDelete(now int64) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.hasLetters() && !q.deadLetterTo.atLeastOnce && q.b.node.Allows(peer.FeatureQueueEnds)
+	return !q.gone && q.owes(now, 0) && !q.discardsLetters(now) && q.b.node.Allows(peer.FeatureQueueEnds)
 }
 
-// hasDeadLettered reports whether a message has left the queue as a dead letter under this leader.
-func (q *localQueue) hasDeadLettered() bool {
+// discardsLetters reports whether the queue has only dead letters that an unconditional delete discards. Those are at-least-once
+// ones that have found no target, or that their targets do not take: to a client they are messages of the queue. REQUIRES mu.
+func (q *localQueue) discardsLetters(now int64) bool {
+	return !q.gone && q.letters.target.atLeastOnce && !q.letters.metQuota.Load() && q.unroutedLetters() == 0 && !q.core.HasDue(now)
+}
+
+// awaitStored waits until this node's disk has the queue's dead letters that went to local queues. Otherwise a crash could keep
+// the delete, which is in the Raft log, and lose them.
+func (q *localQueue) awaitStored() {
 	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.deadLettered != [queue.Reasons]uint64{}
+	storedAt := q.letters.storedAt
+	q.mu.Unlock()
+	q.b.awaitDurable(storedAt)
 }
 
 // ownEpoch returns the epoch in which this node serves the queue, or 0, which no placement has. The definitions name the
@@ -155,9 +165,7 @@ func (d *deletion) add(q *localQueue, now int64) error {
 
 // commit proposes the deletion, and returns the queues that are not known to be deleted by it.
 func (d *deletion) commit(t *batch) (todo followUp, stay []*localQueue, err error) {
-	if t.b.cluster != nil && slices.ContainsFunc(d.queues, (*localQueue).hasDeadLettered) {
-		t.b.awaitDurable(t.b.store.End()) // the Raft log must not lose the source before this disk has the targets' entries
-	}
+	d.awaitNotes(t)
 	d.command.Reason = d.condition.reason.String()
 	if d.condition.parametersOf != nil {
 		d.command.Parameters = d.condition.parametersOf.ParametersSum()
@@ -168,6 +176,32 @@ func (d *deletion) commit(t *batch) (todo followUp, stay []*localQueue, err erro
 		return todo, slices.Clone(d.queues), err
 	}
 	return todo, d.liftBarriers(todo), err
+}
+
+// awaitNotes waits until any later leader of the queues would know their dead letters, because a retired queue purges all other
+// messages. If replicas are down, the command gets a bound for those instead (dead_letter_unnoted.go).
+func (d *deletion) awaitNotes(t *batch) {
+	if t.b.cluster == nil { // the command follows the notes in one log
+		return
+	}
+	t.tick()
+	written := t.b.store.End()
+	waits := make([]*replicaWait, len(d.queues))
+	for i, q := range d.queues {
+		if d.command.Ends[i].Retire {
+			waits[i] = q.beginWait(t, (*mirror.Leader).AwaitPublished)
+		}
+	}
+	for i, q := range d.queues {
+		end := &d.command.Ends[i]
+		q.awaitStored()
+		if end.Retire {
+			t.b.awaitDurable(written)
+		}
+		if waits[i] != nil && !q.mayLackNotes() && !t.b.awaitAcks(waits[i].acks, q.minority) {
+			end.OwedBefore = q.lettersBefore()
+		}
+	}
 }
 
 func (d *deletion) propose(t *batch) (followUp, error) {
@@ -238,7 +272,8 @@ func (b *Broker) deleteQueue(q *localQueue, t *batch, c condition, answer func(r
 // proposeDelete removes q from the definitions if the condition holds. The caller must drop its
 // messages.
 func (b *Broker) proposeDelete(q *localQueue, t *batch, c condition) (followUp, error) {
-	if c.forbids() == 0 && !q.outlastsDelete() {
+	if c.forbids() == 0 && !q.outlastsDelete(t.now) {
+		q.awaitStored()
 		return b.propose(t, meta.DeleteQueue{Vhost: q.vhost.name, Name: q.name, ID: q.id}, nil)
 	}
 	for { // once for each epoch
@@ -319,6 +354,9 @@ func (r *queueRef) endCommand(why fate.Cause) meta.Command {
 		return meta.DeleteQueue{Vhost: r.vhost.name, Name: r.name, ID: r.id}
 	}
 	end := meta.QueueEnd{Queue: r.id, Retire: r.mayOwe()}
+	if end.Retire && !r.mayLackNotes() {
+		end.OwedBefore = noUnnoted
+	}
 	p, placed := b.state.View().Placement(r.id)
 	if placed {
 		end.Epoch = p.Epoch
@@ -352,7 +390,7 @@ func (t *batch) noteEnds(command meta.Command, removed []*meta.Queue) {
 		}
 		q := r.here()
 		q.mu.Lock()
-		if q.retirement == inService || why == fate.NodeExpired {
+		if !q.retired || why == fate.NodeExpired {
 			q.endReason = why
 		}
 		q.mu.Unlock()
@@ -408,7 +446,7 @@ const deleteRetry = 1000
 func (q *localQueue) revive(now int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.dying = false
+	q.deleteScheduled = false
 	if at := q.deadline(now); at != 0 && !q.gone {
 		q.armed = max(at, now+deleteRetry)
 		q.b.timers.Set(&q.timer, q.armed)

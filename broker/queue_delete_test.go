@@ -98,8 +98,8 @@ func TestDeletionThatFails_LeavesTheQueueAlive(t *testing.T) {
 		h.verdict <- errRefused
 	}()
 	b.deleteExpired(w)
-	if q.gone || q.dying || q.armed != w.now+deleteRetry {
-		t.Errorf("gone %t, dying %t, next look at %d, want %d", q.gone, q.dying, q.armed, w.now+deleteRetry)
+	if q.gone || q.deleteScheduled || q.armed != w.now+deleteRetry {
+		t.Errorf("gone %t, dying %t, next look at %d, want %d", q.gone, q.deleteScheduled, q.armed, w.now+deleteRetry)
 	}
 	w.put(q, -1)
 	b.release(w)
@@ -129,8 +129,8 @@ func TestExpiredQueue_IsLookedAtAgain(t *testing.T) {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.dying || q.armed == 0 {
-		t.Errorf("dying %t, armed %d: it will never expire", q.dying, q.armed)
+	if q.deleteScheduled || q.armed == 0 {
+		t.Errorf("dying %t, armed %d: it will never expire", q.deleteScheduled, q.armed)
 	}
 }
 

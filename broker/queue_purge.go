@@ -9,6 +9,7 @@ import (
 // everywhere means that the in-sync replicas have it too, so that it holds under any later leader.
 func (q *localQueue) purge(t *batch) (n int, everywhere bool) {
 	q.lockFor(toTouch)
+	q.listDue(toTouch, t.now)
 	q.finishSteps(toTouch) // what has overflowed is dead-lettered, and what was requeued is purged
 	pinned := q.leader
 	if pinned != nil { // a handover would make both nodes release the rest at once, while they hold their definitions

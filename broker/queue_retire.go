@@ -1,96 +1,21 @@
 package broker
 
 import (
-	"cmp"
 	"log/slog"
-	"math/bits"
-	"slices"
 
 	"amqpd/broker/internal/fate"
-	"amqpd/broker/internal/peer"
-	"amqpd/broker/internal/seqrange"
 	"amqpd/cluster/meta"
-	"amqpd/store"
 )
 
-// A queue that ends while it owes dead letters is retired instead of deleted (meta.QueueEnd). For clients it is gone,
-// and its name is free. It keeps its ID, replicas and policies, drops the messages that it does not owe, and deletes
-// itself after the last dead letter. An operator finds it under its reserved name, and can delete it.
-//
-// queueRef.name stays the declared name, which x-death and policies need, and queueRef.removed is set.
-
-// retirement says whether a localQueue is retired, and what its ready messages are then.
-type retirement uint8
-
-const (
-	inService retirement = iota
-	// retiredHere means that this leader was serving it when it was retired.
-	retiredHere
-	// retiredEarlier means that an earlier leader or process was. Its dead letters are ready messages again; see owedBefore.
-	retiredEarlier
-)
+// A retired queue (queue_end.go) keeps its ID, replicas and policies. queueRef.name stays the declared name, which x-death and
+// policies need, and queueRef.removed is set.
 
 // retiredPause is the time between two checks of a retired queue, in milliseconds.
 const retiredPause = 1000
 
-// retiredStep is the number of messages that dropUnowed drops with one lock.
-const retiredStep = 4096
-
-// hasLetters reports whether dead letters have left the queue and not arrived yet. REQUIRES mu.
-func (q *localQueue) hasLetters() bool {
-	return len(q.waiting) > 0 || q.underway > 0 || q.rejecting > 0 && q.deadLetterTo.on || !q.gone && q.core.Owes()
-}
-
 // owes reports whether deleting the queue, for the given cause, would lose a message that belongs in another. REQUIRES mu.
 func (q *localQueue) owes(now int64, why fate.Cause) bool {
-	inherited := q.core.Ready() > 0 && q.oldestEntry().Seq < q.owedBefore(why)
-	return inherited || q.hasLetters() || q.core.HasDue(now)
-}
-
-// owedBefore returns the sequence number below which ready messages may be dead letters of an earlier leader or process.
-// No disk records a rejection before its dead letter has arrived, so all that a consumer may have had are in doubt,
-// unless the retirement has recorded a bound. REQUIRES mu.
-func (q *localQueue) owedBefore(why fate.Cause) uint64 {
-	delivered := min(q.deliveredBefore, q.inheritedBefore)
-	switch {
-	case !q.deadLetterTo.on:
-		return 0
-	case q.retirement == retiredEarlier:
-		return cmp.Or(q.def.Load().OwedBefore(), delivered)
-	case q.retirement == retiredHere:
-		why = q.endReason
-	}
-	if why == 0 || !q.b.node.Allows(peer.FeatureQueueEnds) {
-		return 0
-	}
-	return delivered
-}
-
-// oldestEntry returns the message with the lowest sequence number, or the zero value. REQUIRES mu.
-func (q *localQueue) oldestEntry() store.Entry {
-	for e := range q.core.Entries() {
-		return e
-	}
-	return store.Entry{}
-}
-
-// awaitsExpiry reports whether a retired queue leaves its oldest message to its TTL. Without a recorded bound, that may be a
-// delayed job instead of a rejected message, and must not leave early. REQUIRES mu.
-func (q *localQueue) awaitsExpiry() bool {
-	return q.def.Load().OwedBefore() == 0 && q.oldestEntry().Expiry != 0
-}
-
-// mayOweBefore returns meta.QueueEnd.OwedBefore. REQUIRES mu.
-func (q *localQueue) mayOweBefore(why fate.Cause) uint64 {
-	oldest := q.oldestEntry()
-	if why == fate.QueueExpired && oldest.Expiry != 0 && oldest.Seq < q.owedBefore(why) {
-		return 0 // see awaitsExpiry
-	}
-	before := max(1, q.lettersBefore, q.core.OwedBefore(), q.owedBefore(why))
-	if q.core.Unacked() > 0 { // they may yet be rejected
-		before = max(before, min(q.core.Delivered(), q.core.NextSeq()))
-	}
-	return before
+	return q.hasLetters() || q.core.HasDue(now) || q.core.HasReadyBefore(q.unnotedBefore(why))
 }
 
 // mayOwe reports whether a node must retire the queue, if it ends it without asking the leader.
@@ -98,9 +23,6 @@ func (r *queueRef) mayOwe() bool {
 	s, _ := r.settings()
 	return s.DeadLetter && !r.vhost.b.isLost(r)
 }
-
-// closed reports whether the queue takes no more messages or consumers. REQUIRES mu.
-func (q *localQueue) closed() bool { return q.gone || q.retirement != inService }
 
 // retireQueue lists a queue under its retired definition, and leaves its messages and consumers to todo. REQUIRES
 // definitions.
@@ -124,13 +46,27 @@ func (v *vhost) retireQueue(d *meta.Queue, todo *followUp) {
 		delete(q.exclusive.exclusive.queues, q)
 	}
 	q.mu.Lock()
-	q.retirement = retiredHere
+	q.retired = true
 	if q.deleting == 0 { // an unconditional delete lets its dead letters pass the quota
-		q.ending.Store(true)
+		q.ignoresQuota.Store(true)
 	}
 	q.cancelDelete()
 	q.mu.Unlock()
 	todo.retired = append(todo.retired, q)
+}
+
+// retireInMemory retires a non-durable queue with dead letters that the cluster has deleted because it took this node for
+// down. It returns false for any other queue. REQUIRES definitions.
+func (q *localQueue) retireInMemory() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.endReason != fate.NodeExpired || q.leader != nil || q.delays != nil || !q.hasLetters() {
+		return false
+	}
+	q.retired, q.undefined = true, true
+	q.ignoresQuota.Store(true)
+	q.cancelDelete()
+	return true
 }
 
 // retire is remove for a queue that has just been retired.
@@ -147,7 +83,7 @@ func (q *localQueue) retire(t *batch) (ready int, consumers []*consumer) {
 	for _, c := range q.core.CancelAll(t.now) {
 		consumers = append(consumers, c.Owner.(*consumer))
 	}
-	q.dying = false
+	q.deleteScheduled = false
 	q.drainRetired(t)
 	return ready, consumers
 }
@@ -156,57 +92,34 @@ func (q *localQueue) retire(t *batch) (ready int, consumers []*consumer) {
 func (q *localQueue) drainRetired(t *batch) {
 	switch {
 	case q.core.Suspended(), q.core.HasDue(t.now), q.awaitsRestore():
+	case q.undefined && !q.owes(t.now, q.endReason):
+		q.b.workers.emptying.Add(func(t *batch) { q.remove(t) })
 	case !q.owes(t.now, q.endReason):
 		t.fx.Delete = true
-	case q.owedBefore(q.endReason) == 0:
+	case q.listUnnoted(t):
+	default:
 		q.noteDeleted(q.core.Purge(t.now, &t.fx))
-	case q.core.Owes(): // they go first, and dropUnowed would visit them all
-	case q.dropUnowed(t):
-		q.armed = t.now
-		q.b.timers.Set(&q.timer, t.now)
-	case q.underway == 0 && !q.awaitsExpiry():
-		q.core.RejectReady(t.now, &t.fx)
 	}
 	t.perform(q)
 }
 
-// dropUnowed drops a batch of the ready messages that are neither owed nor due, and reports whether it found any.
-// REQUIRES mu.
-func (q *localQueue) dropUnowed(t *batch) bool {
-	for from := q.owedBefore(q.endReason); ; {
-		seqs := q.entriesFrom(from)
-		if len(seqs) == 0 {
-			return false
-		}
-		from = slices.Max(seqs) + 1
-		seqs = q.core.Withhold(t.now, seqs)
-		if len(seqs) == 0 {
-			continue
-		}
-		var gone []store.Range
-		for _, seq := range seqs {
-			gone = seqrange.Append(gone, seq)
-		}
-		q.core.Remove(gone, &t.fx)
-		q.noteDeleted(len(seqs))
-		return true
+// awaitRetired waits until the dead letters of a queue that the client has just deleted are routed. If they have all left, or
+// the delete discards the rest, the retired queue ends before the answer, and so frees its place under max-queues.
+func (c *conn) awaitRetired(t *batch, q *localQueue) error {
+	if err := c.blockOnLetters(q.queueRef); err != nil {
+		return err
 	}
-}
-
-// entriesFrom returns the sequence numbers of about retiredStep entries, beginning at from. REQUIRES mu.
-func (q *localQueue) entriesFrom(from uint64) (seqs []uint64) {
-	for block, set := range q.core.Live(from) {
-		for ; set != 0; set &= set - 1 {
-			seq := 64*block + uint64(bits.TrailingZeros64(set))
-			if seq >= from {
-				seqs = append(seqs, seq)
-			}
-		}
-		if len(seqs) >= retiredStep {
-			break
-		}
+	t.tick()
+	q.mu.Lock()
+	d := q.def.Load()
+	unconditional := q.ignoresQuota.Load()
+	ends := !q.gone && (!q.owes(t.now, 0) || (unconditional && q.discardsLetters(t.now)))
+	q.mu.Unlock()
+	if ends {
+		q.awaitStored()
+		_ = t.b.change(t, meta.DeleteQueue{Vhost: d.Vhost, Name: d.Name, ID: d.ID}) // after an error it stays retired, and ends by itself
 	}
-	return seqs
+	return nil
 }
 
 // awaitsRestore reports whether the queue is a retired one that a restore is filling. REQUIRES mu.
@@ -214,36 +127,10 @@ func (q *localQueue) awaitsRestore() bool {
 	return !q.gone && q.def.Load().OwedBefore() == meta.AllOwed && q.b.state.View().Restoring()
 }
 
-// lettersOutliveIt reports whether the dead letters of a queue that is gone keep waiting for their targets, in memory. That
-// is so if the cluster has deleted it without this node, or they have left it while its end was being committed. REQUIRES mu.
-func (q *localQueue) lettersOutliveIt() bool {
-	unasked := q.endReason == fate.NodeExpired || (q.endReason != 0 && q.retirement == inService)
-	return unasked && !q.moved && q.delays == nil && !q.deadLetterTo.atLeastOnce
-}
-
-// endOwed deals with the dead letters that are still in the index of a queue that is deleted. They leave it if the queue
-// could not be retired for them. REQUIRES mu.
-func (q *localQueue) endOwed(t *batch) {
-	if q.lettersOutliveIt() || !q.deadLetterTo.atLeastOnce && !q.b.node.Allows(peer.FeatureQueueEnds) {
-		q.core.SendAllOwed(&t.fx)
-	}
-	owed, _ := q.core.Owed()
-	q.noteDeleted(owed)
-}
-
-// endLetters deals with the waiting dead letters of a queue that is deleted. REQUIRES mu.
-func (q *localQueue) endLetters(t *batch) {
-	q.ending.Store(true)
-	if !q.lettersOutliveIt() {
-		q.releaseFromQuota(t)
-		q.noteDeleted(q.dropDeadLetters(t))
-	}
-}
-
 // deadline returns when the queue needs its next tick, or 0. REQUIRES mu.
 func (q *localQueue) deadline(now int64) int64 {
 	at := q.core.Deadline()
-	if q.retirement != inService && (at == 0 || at > now+retiredPause) {
+	if q.retired && (at == 0 || at > now+retiredPause) {
 		return now + retiredPause
 	}
 	return at

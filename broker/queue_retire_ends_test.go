@@ -10,6 +10,7 @@ import (
 	"amqpd/cluster/meta"
 	"amqpd/policy"
 	"amqpd/protocol"
+	"amqpd/queue"
 )
 
 // owing is a cluster whose first node has the queue "source". That has three dead letters for "work" on the third node,
@@ -140,7 +141,7 @@ func TestEnd_WithASilentNode(t *testing.T) {
 	o.lettersArrive()
 }
 
-// The next leader of an auto-delete queue does not know which messages were rejected.
+// The next leader of an auto-delete queue knows from their notes which messages were rejected.
 func TestEnd_AfterAFailover(t *testing.T) {
 	t.Parallel()
 	o := newOwing(t, amqp.QueueDeclare{Durable: true, AutoDelete: true}, true)
@@ -149,22 +150,23 @@ func TestEnd_AfterAFailover(t *testing.T) {
 	o.lettersArrive()
 }
 
-// After a restart, a rejected message with a TTL looks like a delayed job. It must neither end with its queue nor leave early.
+// A queue that expires after a restart sends the messages that were rejected, and none that was only delivered.
 func TestEnd_ByExpiryAfterARestart(t *testing.T) {
 	t.Parallel()
 	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
 		k.guest().durable(1, "source", append(fields("x-queue-type", "quorum", "x-expires", 5000, "x-message-ttl", 600_000,
 			"x-dead-letter-strategy", "at-least-once", "x-overflow", "reject-publish"), lettersToWork...))
+		k.publish(1, "", "source", persistent, "held")
+		k.get(1, "source", false)
 		die(k, 0, 3)
 		for range 2 { // the second finds it retired
 			k.bye()
 			stop(t, b)
 			b, k = reopen(t, b)
-			k.durable(1, "work", nil)
 			elapse(time.Minute)
-			wantReady(t, b, "work", 0)
 		}
-		elapse(10 * time.Minute)
+		k.durable(1, "work", nil)
+		elapse(time.Minute)
 		k.wantGets("work", "0", "1", "2")
 		if retiredName(b) != "" {
 			t.Error("the retired queue stays")
@@ -177,7 +179,7 @@ func TestRetire_RestartSendsOnlyWhatIsOwed(t *testing.T) {
 	t.Parallel()
 	o := newOwing(t, amqp.QueueDeclare{Durable: true}, false)
 	k := dial(t, o.leader).guest()
-	for i := range retiredStep + 100 {
+	for i := range queue.StepEntries() + 100 {
 		k.publish(1, "", "source", persistent, fmt.Sprint("not owed ", i))
 	}
 	k.bye()
@@ -191,7 +193,7 @@ func TestRetire_RestartSendsOnlyWhatIsOwed(t *testing.T) {
 	stop(t, o.leader)
 	b := o.open(t, o.leader.initial.NodeName, o.leader.initial.DataDir)
 	o.lettersArrive()
-	awaitDropped(t, b, "retired", retiredStep+100)
+	awaitDropped(t, b, "retired", uint64(queue.StepEntries()+100))
 }
 
 func TestRetire_ThroughDrainAndRemoval(t *testing.T) {

@@ -53,7 +53,6 @@ func (s *syncWatch) round(t *batch) {
 		q.synced(t, next[i])
 		q.mu.Unlock()
 	}
-	t.b.postponed.take(t) // dead letters may wait for other nodes
 }
 
 // beginSync returns the sequence number below which the queue's entries are in the store's log. Later ones
@@ -81,8 +80,9 @@ func (q *localQueue) lockToRead(t *batch) {
 	if q.lockFor(toTouch); q.prepared {
 		q.awaitSafe(t)
 	}
-	if !q.gone && q.core.Unfinished() {
+	if !q.gone && (q.core.Unfinished() || q.core.HasDue(t.now)) {
 		q.core.Touch(t.now) // or x-expires could end the queue while its client waits
+		q.listDue(toTouch, t.now)
 		q.finishSteps(toTouch)
 	}
 }

@@ -455,11 +455,7 @@ func TestPrepared_StuckDeadLetterOutlastsItsID(t *testing.T) {
 			if !lateRollback {
 				wantNacked(t, k.burst("q", interval(0, 1), keyed("x-rollback")), interval(0, 1))
 			}
-			d, ok := k.get(1, "q", false)
-			if !ok {
-				t.Fatal("the committed message is not ready")
-			}
-			k.send(1, &amqp.BasicReject{DeliveryTag: d.DeliveryTag})
+			k.wantGets("q")
 			k.durable(1, "dead", nil)
 			time.Sleep(time.Hour)
 			k.wantGets("dead", "0")

@@ -38,29 +38,22 @@ func (p *stepPace) yield() {
 func (q *localQueue) tick(t *batch) {
 	q.mu.Lock()
 	q.armed = 0
-	behind := !q.gone && (q.core.Unfinished() || q.core.Purging() || q.core.Owes())
+	behind := !q.gone && (q.core.Unfinished() || q.core.Purging())
 	if behind {
 		t.tick() // so that the timers that have become due meanwhile run before the next step
 	}
-	if !q.gone && q.delays != nil && q.coldLetters.Load() > coldLettersMax { // other queues owe their dead letters instead
-		q.arm(t.now + flightPause)
-	} else if !q.gone {
+	if !q.gone {
 		q.core.Tick(t.now, &t.fx)
-		q.core.SendOwed(&t.fx)
 		if q.led != nil {
 			q.led.log.Tick(t.log, t.now)
 			t.appended = append(t.appended, q.led.log)
 		}
 		t.perform(q)
-		if q.retirement != inService {
+		if q.retired {
 			q.drainRetired(t)
 		}
 	}
 	q.mu.Unlock()
-	if len(t.deadLetters) > 0 {
-		q.b.throttleMoves()
-	}
-	t.publishDeadLetters()
 	if behind {
 		t.end()
 		runtime.Gosched()
@@ -84,7 +77,6 @@ func (q *localQueue) stepWhile(u use, more func(*queue.Queue) bool) {
 func (q *localQueue) step() {
 	t := q.b.acquire()
 	defer q.b.release(t)
-	defer q.b.postponed.take(t)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if !q.gone {
@@ -105,24 +97,22 @@ func exceedsStep(held []queue.Held) bool {
 	return n > queue.StepEntries()
 }
 
-// settleInSteps acknowledges or rejects many deliveries, and publishes the dead letters of each step before the next.
-// No queue may be locked.
+// settleInSteps acknowledges or rejects many deliveries. It keeps the lock while they become dead letters, which needs only
+// the index, so that no other request finds a part of them rejected. No queue may be locked.
 func (q *localQueue) settleInSteps(t *batch, held []queue.Held, how queue.Settlement) {
 	var pace stepPace
-	steps := splitHeld(held)
-	for i, some := range steps {
-		q.lockFor(toPublish)
-		if how == queue.Discard {
-			q.rejecting += int32(oneIf(i == 0) - oneIf(i == len(steps)-1))
-		}
+	q.lockFor(toPublish)
+	defer q.mu.Unlock()
+	for _, some := range splitHeld(held) {
 		q.settleLocked(t, some, how)
-		q.mu.Unlock()
-		if len(t.deadLetters) > 0 {
-			q.b.throttleMoves()
+		if how == queue.Discard && q.letters.target.on {
+			continue
 		}
+		q.mu.Unlock()
 		t.flush()
 		pace.yield()
 		t.tick()
+		q.lockFor(toPublish)
 	}
 }
 

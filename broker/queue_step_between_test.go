@@ -79,7 +79,7 @@ func TestSteps_RestartInAPurgeBringsNothingBack(t *testing.T) {
 	})
 }
 
-// The rejects of a commit do not all become dead letters in its group, which holds the lock of the node's log.
+// The rejects of a commit become dead letters together, and are sent a window at a time.
 func TestSteps_CommitRejectsInSteps(t *testing.T) {
 	t.Parallel()
 	b := open(t, Options{})
@@ -92,20 +92,20 @@ func TestSteps_CommitRejectsInSteps(t *testing.T) {
 	q, target := b.queue("/", "source"), b.queue("/", "work")
 	target.mu.Lock() // holds up the first dead letter
 	k.send(1, &amqp.TxCommit{})
-	rejected := 0
-	eventually(t, "some are rejected", func() bool {
+	sending, held := 0, 0
+	eventually(t, "some are being sent", func() bool {
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		rejected = n - 1 - q.core.Unacked()
-		return rejected > 0
+		sending, held = q.core.Letters(), q.core.Unacked()
+		return sending > 0
 	})
 	target.mu.Unlock()
-	if rejected > queue.StepEntries() {
-		t.Errorf("%d messages were rejected at once", rejected)
+	if sending > queue.StepEntries() || held > 0 {
+		t.Errorf("%d messages are being sent, and %d are not rejected", sending, held)
 	}
 	want[amqp.TxCommitOk](k, 1)
 	takeNumbered(k, "work", n-1, true)
-	if q.outlastsDelete() {
+	if q.outlastsDelete(b.clock()) {
 		t.Error("the queue still counts dead letters")
 	}
 }

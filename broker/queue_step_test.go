@@ -54,13 +54,7 @@ func TestSteps_OwedLettersArrive(t *testing.T) {
 					put(t, b, meta.PutPolicy{Policy: meta.Policy{Vhost: "/", Name: "p", Pattern: "^source$", ApplyTo: "queues", Definition: d}})
 				}
 				q := b.queue("/", "source")
-				congest := func(letters int) {
-					q.mu.Lock()
-					defer q.mu.Unlock()
-					q.core.CountUnderway(letters, 0)
-					q.sendOwedSoon()
-				}
-				congest(n)
+				resume := holdLetters(q)
 				setPolicy(policy.Definition{"max-length": int64(10), "dead-letter-exchange": "", "dead-letter-routing-key": "work"})
 				v, _ := b.Queue("/", "source")
 				if v.Ready != 10 || v.Unacked != 0 || v.Letters != n-10 {
@@ -86,14 +80,19 @@ func TestSteps_OwedLettersArrive(t *testing.T) {
 				if strings.HasSuffix(then, "restart") {
 					k.bye()
 					stop(t, b)
-					_, k = reopen(t, b)
+					b, k = reopen(t, b)
 				} else {
-					congest(-n)
+					resume()
 				}
 				time.Sleep(time.Minute)
 				synctest.Wait()
-				if then == "no exchange and restart" && sourceDepth(k) != 10 {
-					t.Errorf("%d messages are ready", sourceDepth(k))
+				if then == "no exchange and restart" {
+					v, _ = b.Queue("/", "source")
+					if sourceDepth(k) != 10 || v.LettersWithoutExchange != n-10 {
+						t.Errorf("%d messages are ready, and %d dead letters wait for an exchange", v.Ready, v.LettersWithoutExchange)
+					}
+					put(t, b, policyOf("source", true, policy.Definition{}))
+					sourceDepth(k)
 				}
 				takeNumbered(k, "work", n-10, true)
 			})

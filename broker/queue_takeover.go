@@ -142,7 +142,6 @@ func (b *Broker) awaitClients(node string, pending map[uint64]*takeover) {
 				w.q.endTakeover(t)
 			}
 		}
-		b.postponed.take(t)
 		t.end()
 	}
 }
@@ -202,6 +201,7 @@ func (q *localQueue) endTakeover(t *batch) {
 	}
 	q.core.Resume(t.now, &t.fx)
 	t.perform(q)
+	q.wakeSender()
 	q.updateBarrier()
 	abandoned := q.autoDelete && q.consumed.Load() && q.core.Consumers() == 0
 	if abandoned || q.core.MayExpire() { // a takeover does not wait for a node that is silent or unreachable

@@ -18,11 +18,14 @@ type countsRequest struct {
 	Queue uint64
 	From  peer.Process
 	After uint64 // the forwarded message that must arrive first, or 0
+
+	Letters bool `json:",omitempty"` // it asks only for Routing
 }
 
 type queueCounts struct {
 	Ready, Consumers int
 	Known            bool
+	Routing          bool `json:",omitempty"` // see Broker.stillRouting
 }
 
 // askCounts asks the node of a remote queue. A client with relays does not, because it would overtake its own settlements.
@@ -31,13 +34,16 @@ func (c *conn) askCounts(q *queueRef) (n queueCounts) {
 	if !node.Enabled(peer.FeatureQueueCounts) || !at.led || at.node == node.ID() || c.origin.relayed || len(c.remote.relays) > 0 {
 		return n
 	}
-	request := countsRequest{q.id, node.Self(), c.unackedForward(at.node)}
+	request := countsRequest{Queue: q.id, From: node.Self(), After: c.unackedForward(at.node)}
 	c.batch.wait(func() { n, _ = peer.AskOften[queueCounts](node, at.node, serviceCounts, countsTimeout, request) })
 	return n
 }
 
 // answer is the other node's side of askCounts.
 func (r countsRequest) answer(b *Broker) (n queueCounts) {
+	if r.Letters {
+		return queueCounts{Routing: b.stillRouting(r.Queue)}
+	}
 	b.peers.arrivals.Await(cluster.Peer{ID: r.From.Node, Process: r.From.Process}, r.After, b.node.Context().Done())
 	ref := b.queueByID(r.Queue)
 	if _, current := b.node.Lease(); !current || ref == nil {
@@ -47,6 +53,7 @@ func (r countsRequest) answer(b *Broker) (n queueCounts) {
 	defer b.release(t)
 	if q := ref.here(); q != nil && q.awaitTakeover(t) {
 		n.Ready, n.Consumers, n.Known = q.declared(t)
+		n.Known = n.Known && !q.mustAwaitLetters(t.now)
 	}
 	return n
 }

@@ -118,7 +118,7 @@ func (ch *channel) purge(q *queueRef) (n int, err error) {
 		if !everywhere {
 			return n, amqp.PreconditionFailed(amqp.MethodQueuePurge, "%s is purged on too few of its nodes", q.resource())
 		}
-		return n, nil
+		return n, ch.c.awaitLetters(here)
 	}
 	args, err := ch.askRemote(amqp.MethodQueuePurge, q, &amqp.QueuePurge{Queue: q.name})
 	var ok amqp.QueuePurgeOk

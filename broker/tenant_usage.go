@@ -16,7 +16,7 @@ func (h tenantHost) StoredBytes() map[string]int64 {
 	h.b.updateQueueTotals()
 	stored := map[string]int64{}
 	for _, v := range h.b.allVhosts() {
-		if n := v.diskUse(nil).Bytes() + v.stored.leaving.Load(); n > 0 {
+		if n := v.diskUse(nil).Bytes(); n > 0 {
 			stored[v.name] = n
 		}
 	}
@@ -64,7 +64,7 @@ func (q *localQueue) countInherited() bool {
 		return true
 	}
 	if !s.counting.Swap(true) {
-		q.b.withDisk(q.sampleHeaders)
+		q.b.workers.samples.Add(q.sampleHeaders)
 	}
 	return false
 }
@@ -100,13 +100,4 @@ func (q *localQueue) sampleHeaders(t *batch) {
 		q.headerBytes = diskuse.HeadersLike(sizes, c.Messages())
 		q.touchLocked()
 	}
-}
-
-// countLeaving adds dead letters to those on their way, which no queue counts, or with a sign of -1 removes them.
-func (v *vhost) countLeaving(letters []deadLetter, sign int64) {
-	var bytes int64
-	for i := range letters {
-		bytes += int64(letters[i].Size) + storedOverhead
-	}
-	v.stored.leaving.Add(sign * bytes)
 }

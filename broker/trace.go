@@ -152,7 +152,7 @@ func (t *batch) traceSteps(q *localQueue) {
 	}
 	t.unlock()
 	traces.Skip(vhost, q.name, t.fx.StepsSkipped)
-	deadLetters := len(t.fx.DeadLetter) > 0 && q.hasDeadLetterExchange()
+	deadLetters := t.fx.Died.All > 0 && q.hasDeadLetterExchange()
 	for _, s := range t.fx.Steps {
 		e := q.traceEvent(s.What)
 		if s.Discard {

@@ -62,12 +62,13 @@ func (b *Broker) PolicyPatterns(vhost string) int { return b.compiledPolicies(vh
 func (b *Broker) WhySkipped(p *policy.Policy) string { return b.compiledPolicies(p.Vhost).Skipped(p) }
 
 // applyPolicies matches and applies the policies of all exchanges and queues. A concurrent caller
-// waits, and repeats the work only if the policies changed again.
-func (v *vhost) applyPolicies(t *batch) {
+// waits, and repeats the work only if the policies changed again. It returns the local queues in which a length limit has
+// made dead letters.
+func (v *vhost) applyPolicies(t *batch) (overflowing []*localQueue) {
 	v.applying.Lock()
 	defer v.applying.Unlock()
 	if !v.policiesChanged.Swap(false) {
-		return
+		return nil
 	}
 	for x := range v.b.state.View().Exchanges(v.name) {
 		v.applyPolicy(x)
@@ -77,11 +78,14 @@ func (v *vhost) applyPolicies(t *batch) {
 	v.mu.RUnlock()
 	for _, r := range queues {
 		if v.b.ended() {
-			return
+			break
 		}
-		r.applyPolicies(t)
+		if q := r.applyPolicies(t); q != nil {
+			overflowing = append(overflowing, q)
+		}
 		t.flush() // or the batch would gather a step of every queue
 	}
+	return overflowing
 }
 
 // applyLatePolicies matches the policies of objects that started without any, because the policies
@@ -110,8 +114,8 @@ func (v *vhost) applyPolicy(x *meta.Exchange) {
 	}
 }
 
-// applyPolicies matches and applies the policies of a queue.
-func (r *queueRef) applyPolicies(t *batch) {
+// applyPolicies matches and applies the policies of a queue. It returns the queue if a length limit has made dead letters here.
+func (r *queueRef) applyPolicies(t *batch) (overflowing *localQueue) {
 	for {
 		f := r.policies.Load() // load this first, so that a match against newer policies is kept
 		ps := r.vhost.policies.Load()
@@ -122,11 +126,14 @@ func (r *queueRef) applyPolicies(t *batch) {
 	r.cacheSettings()
 	r.configureLog()
 	if q := r.here(); q != nil {
-		q.configure(t)
+		if q.configure(t) {
+			overflowing = q
+		}
 		q.mu.Lock()
 		q.finishSteps(0) // a new limit holds when the change is answered
 		q.mu.Unlock()
 	}
+	return overflowing
 }
 
 // compiledPolicies returns the policies of a virtual host, or nil.

@@ -15,7 +15,6 @@ const storedOverhead = 32
 // storedTotals holds the sums of localQueue.stored in a virtual host.
 type storedTotals struct {
 	queues, streams atomic.Int64
-	leaving         atomic.Int64 // see countLeaving
 }
 
 // storedBytes returns what a queue with the counts c adds to the stored bytes of its virtual host. REQUIRES mu.

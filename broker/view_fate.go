@@ -101,8 +101,8 @@ func (q *localQueue) useDiscards() *fate.Account {
 
 // hasDeadLetterExchange reports whether the queue's dead letters reach an exchange, or wait for it. REQUIRES mu.
 func (q *localQueue) hasDeadLetterExchange() bool {
-	_, there := q.vhost.router.Exchange(q.deadLetterTo.exchange)
-	return there || q.deadLetterTo.atLeastOnce
+	_, there := q.vhost.router.Exchange(q.letters.target.exchange)
+	return there || q.letters.target.atLeastOnce
 }
 
 // updateDiscards brings q.discards and the node's sum up to the queue's current counts. REQUIRES mu.
@@ -112,10 +112,10 @@ func (q *localQueue) updateDiscards(c *QueueCounts) {
 		return
 	}
 	sent := DiscardCounts{
-		fate.Expired: q.deadLettered[queue.Expired], fate.MaxLen: q.deadLettered[queue.MaxLen],
-		fate.Rejected: q.deadLettered[queue.Rejected], fate.DeliveryLimit: q.deadLettered[queue.DeliveryLimit],
+		fate.Expired: q.letters.counts[queue.Expired], fate.MaxLen: q.letters.counts[queue.MaxLen],
+		fate.Rejected: q.letters.counts[queue.Rejected], fate.DeliveryLimit: q.letters.counts[queue.DeliveryLimit],
 	}
-	q.b.stats.discards.Update(q.useDiscards(), q.b.clock(), all, sent, c.traffic(q.unrouted.Load()), c.Consumers > 0)
+	q.b.stats.discards.Update(q.useDiscards(), q.b.clock(), all, sent, c.traffic(q.letters.unroutable.Load()), c.Consumers > 0)
 }
 
 // asClient identifies the connection. Any goroutine may call it, except for an agent's connection.
@@ -170,7 +170,7 @@ func (t *batch) noteIfUnroutable(exchange string, m *batchMessage, queues []*que
 		return
 	}
 	q := m.deadLetter.q
-	q.unrouted.Add(1)
+	q.letters.unroutable.Add(1)
 	t.b.stats.drops.Add(fate.NoRoute, 1)
 	e := q.traceEvent("unroutable")
 	e.Reason, e.Client = "dropped", fate.Client{Protocol: "internal", DeadLetteredBy: e.Queue}

@@ -32,7 +32,7 @@ type QueueCounts struct {
 	Persistent               int   // ready or unacknowledged messages on disk
 	PersistentBytes          int64
 	Consumers                int
-	Letters                  int   // dead letters that wait for a target queue
+	Letters                  int   // dead letters that have not reached their target queues
 	LettersBytes             int64 // total body size of those
 
 	Delayed          int    `json:",omitempty"` // messages that wait for their time or for a retry
@@ -111,6 +111,9 @@ type QueueState struct {
 	Groups int `json:",omitempty"` // message groups that have messages
 	// UndecidedAge is the age of the oldest prepared message that has no decision yet, or 0 if there is none.
 	UndecidedAge time.Duration `json:",omitempty"`
+
+	// LettersWithoutExchange counts the dead letters that wait until the queue gets a dead-letter exchange again.
+	LettersWithoutExchange int `json:",omitempty"`
 
 	ReadError string `json:",omitempty"` // why the queue waits for the disk, if reads fail
 
@@ -248,6 +251,7 @@ func (q *localQueue) view(v *QueueView) {
 	v.Memory = int64(q.core.Footprint()) + queueFootprint
 	v.NextSeq, v.HeadSeq = q.core.NextSeq(), q.core.Head()
 	v.ReadyHigh, v.ReadyReturned = q.core.Preferred()
+	v.LettersWithoutExchange = q.lettersWithoutExchange()
 	v.ByPriority = q.core.ByPriority()
 	v.NextDelayed, v.LastDelayed = q.core.DelayedBetween()
 	if q.led != nil {
@@ -316,9 +320,7 @@ func (q *localQueue) countsLocked(c *QueueCounts) {
 		Backlog: s.Ready, Unattended: s.Ready * oneIf(s.Consumers == 0), Paused: oneIf(q.core.Paused()),
 		Keys: s.Keys, Duplicates: s.Duplicates, DecisionsRefused: s.DecisionsRefused,
 	}
-	c.Letters, c.LettersBytes = q.core.Parked()
-	owed, owedBytes := q.core.Owed()
-	c.Letters, c.LettersBytes = c.Letters+owed, c.LettersBytes+owedBytes
+	c.Letters, c.LettersBytes = q.core.AllLetters()
 	c.Stats[Publish], c.Stats[Ack] = s.Published, s.Acked
 	c.Stats[Deliver], c.Stats[DeliverNoAck] = s.Delivered, s.DeliveredNoAck
 	c.Stats[Get], c.Stats[GetNoAck], c.Stats[GetEmpty] = s.Got, s.GotNoAck, s.GotNothing

@@ -328,20 +328,23 @@ func kindSlot(kind policy.Kind, deadLetters string) int {
 
 // noteDeadLetters counts messages that a queue sends to its dead-letter exchange. If that exchange is
 // missing, reportLocked counts them as dropped. REQUIRES q.mu.
-func (l *kindLedger) noteDeadLetters(q *localQueue, letters []queue.Dead) {
+func (l *kindLedger) noteDeadLetters(q *localQueue, letters *queue.Deaths) {
 	fate := DeadLettersAtLeastOnce
-	if !q.deadLetterTo.atLeastOnce {
+	if !q.letters.target.atLeastOnce {
 		fate = DeadLettersAtMostOnce
 	}
 	sent := uint64(oneIf(q.hasDeadLetterExchange()))
 	var died QueueCounts
-	for i := range letters {
-		*died.deaths(letters[i].Reason) += sent
-		q.deadLettered[letters[i].Reason] += sent
-		if letters[i].Seq == 0 && letters[i].Reason == queue.MaxLen {
-			d := q.useDiscards()
-			d.RefusedDead, d.RefusedSent = d.RefusedDead+1, d.RefusedSent+sent
+	for why, n := range letters.ByReason {
+		if n > 0 {
+			*died.deaths(queue.Reason(why)) += sent * uint64(n)
+			q.letters.counts[why] += sent * uint64(n)
 		}
+	}
+	if refused := uint64(letters.Refused); refused > 0 {
+		d := q.useDiscards()
+		d.RefusedDead += refused
+		d.RefusedSent += sent * refused
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -410,7 +413,7 @@ func (q *localQueue) reportLocked() {
 	if q.moved { // the new leader counts its contents
 		now = now.cumulative()
 	}
-	for why, n := range q.deadLettered { // kinds.noteDeadLetters has already counted these
+	for why, n := range q.letters.counts { // kinds.noteDeadLetters has already counted these
 		*now.deaths(queue.Reason(why)) -= n
 	}
 	q.reportStored(q.storedBytes(&now))

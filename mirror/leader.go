@@ -295,7 +295,8 @@ func (l *Leader) Refused(now int64, node uint8, join uint32, fx *Effects) {
 
 // Performed must be called after the effects of an operation on the queue have been logged.
 func (l *Leader) Performed(now int64, done *queue.Effects, fx *Effects) {
-	if len(done.Settled) > 0 {
+	// New dead letters count as a change. Its notice follows their notes, so a handover and a stop wait for those.
+	if len(done.Settled) > 0 || done.Died.All > 0 {
 		l.changes++
 		for i := range l.followers {
 			f := &l.followers[i]

@@ -32,9 +32,11 @@ func (q *Queue) Begin(now int64, fx *Effects) {
 		}
 	})
 	q.ring.reorder(emptied)
-	if t.built = true; t.keys.n > q.ring.count(markRemembered) {
+	t.built = true
+	if t.keys.n > q.ring.count(markRemembered) {
 		t.safety.inherited = q.ring.next
 	}
+	q.readLetterNotes(fx)
 	q.trim(fx)
 }
 
@@ -50,7 +52,7 @@ func (q *Queue) eachDetailed(f func(c *chunk, d *details)) {
 // readNotes indexes the keys of a chunk, and applies its notes to their messages.
 func (q *Queue) readNotes(c *chunk, d *details, fx *Effects) {
 	q.tables.keys.preload(d.key.values)
-	for set := d.key.has | d.about.has; set != 0; set &= set - 1 {
+	for set := (d.key.has | d.about.has) &^ d.letterNotes(); set != 0; set &= set - 1 {
 		seq := c.seq(lowest(set))
 		if key := d.key.get(seq); key != noKey {
 			q.readKey(seq, key, fx)

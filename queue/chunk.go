@@ -28,6 +28,7 @@ type chunk struct {
 	ready  uint64 // bitmap of entries waiting for a consumer
 	live   uint64 // bitmap of slots in use
 	purged uint64 // bitmap of live entries that only wait to be settled; see Queue.Purge
+	dead   uint64 // bitmap of live entries that are dead letters; see letters.go
 	slots  *slots
 	packed packed // compressed form of slots; see cold.go
 }
@@ -39,7 +40,7 @@ func (c *chunk) hole() bool { return c.slots == nil && c.packed == nil }
 func (c *chunk) seq(slot uint64) uint64 { return c.num<<slotBits | slot }
 
 // unacked returns the bitmap of the slots that are unacknowledged or inactive (details.go).
-func (c *chunk) unacked() uint64 { return c.live &^ (c.ready | c.purged) }
+func (c *chunk) unacked() uint64 { return c.live &^ (c.ready | c.purged | c.dead) }
 
 // bytes returns the total body size of the entries in set. REQUIRES: c was touched.
 func (c *chunk) bytes(set uint64) (size int64) {
@@ -47,6 +48,16 @@ func (c *chunk) bytes(set uint64) (size int64) {
 		size += int64(c.slots[lowest(set)&slotMask].size)
 	}
 	return size
+}
+
+// anyLogged reports whether an entry in set is logged. REQUIRES: c was touched.
+func (c *chunk) anyLogged(set uint64) bool {
+	for ; set != 0; set &= set - 1 {
+		if c.slots[lowest(set)&slotMask].logged() {
+			return true
+		}
+	}
+	return false
 }
 
 // free releases the storage of c, which becomes a hole. REQUIRES: live is 0.

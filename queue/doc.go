@@ -65,6 +65,8 @@
 // After LimitSteps, work on a backlog is done in steps with a budget of entries and bytes, although it seems to take
 // effect at one moment (step.go). A new loop over entries must spend from that budget, and leave the rest to Tick.
 //
+// A dead letter then stays an entry until its targets have it, and a note records what it is (letters.go).
+//
 // # Cost
 //
 // Publishing, delivering and settling take constant time and allocate nothing per message, apart from

@@ -60,6 +60,18 @@ type Dead struct {
 	Undecided  bool // it was prepared or cancellable and not committed, so it counts as rolled back
 }
 
+// Deaths counts new dead letters.
+type Deaths struct {
+	All      int
+	ByReason [Reasons]int
+	Refused  int // those of ByReason[MaxLen] that the queue never accepted
+}
+
+func (d *Deaths) add(why Reason, n int) {
+	d.All += n
+	d.ByReason[why] += n
+}
+
 // Effects collects the work that queue operations ask the broker to do. Operations append to it; the
 // broker performs the work and calls Reset to reuse it. Several operations on one queue may share an
 // Effects before it is performed.
@@ -76,6 +88,8 @@ type Effects struct {
 	// DeadLetter lists messages for the dead-letter exchange, in the order in which they left the
 	// queue.
 	DeadLetter []Dead
+	// Died counts the messages that have become owed dead letters; see LimitSteps.
+	Died Deaths
 	// Settled lists the sequence numbers of logged entries that were removed. Adjacent numbers are
 	// merged into ranges.
 	Settled []store.Range
@@ -127,6 +141,9 @@ func (f *Effects) PersistentDead() (seqs []uint64) {
 	return seqs
 }
 
+// Offered returns the number of publishes since the last Reset.
+func (f *Effects) Offered() int { return f.used.offered }
+
 // keepsInMemory reports whether the message of e is in memory, and stays there for its delivery.
 func (f *Effects) keepsInMemory(e *entry) bool { return f.Reader != nil && f.Reader.Keep(e.pos) }
 
@@ -148,7 +165,7 @@ func (f *Effects) Reset() {
 	clear(f.Cancelled)
 	f.Cancelled = emptied(f.Cancelled)
 	f.Delivered, f.Moved, f.Delete = 0, false, false
-	f.used = stepUse{}
+	f.used, f.Died = stepUse{}, Deaths{}
 	if f.Steps != nil {
 		f.ResetSteps()
 	}
@@ -182,7 +199,7 @@ func grow[T any](list *[]T) *T {
 // Empty reports whether there is nothing to perform.
 func (f *Effects) Empty() bool {
 	return len(f.Deliver)|len(f.Release)|len(f.Persist)|len(f.Settled)|
-		len(f.DeadLetter)|len(f.Cancelled)|len(f.Ask) == 0 &&
+		len(f.DeadLetter)|len(f.Cancelled)|len(f.Ask)|f.Died.All == 0 &&
 		f.Delivered == 0 && !f.Delete
 }
 

@@ -57,7 +57,7 @@ func (q *Queue) expireHead(level int, now int64, limit int, fx *Effects) (n int)
 	for n < limit && q.ring.ready > 0 && (q.ring.levels == nil || q.ring.levels.has(level)) {
 		c, slot := q.ring.head(level)
 		e := &c.slots[slot]
-		if !e.expired(now) || (q.readsToExpire(fx) || q.readsForConsumer()) && q.lacks(e, forExpiry, now) || !q.spend(fx) {
+		if !e.expired(now) || (q.readsForConsumer() && !q.source.Has(e.pos)) || !q.spend(fx) {
 			break
 		}
 		q.dropHead(level, Expired, fx)
@@ -105,7 +105,7 @@ func (q *Queue) Unused(now int64) bool {
 }
 
 // HasDue reports whether a message is due to be dead-lettered, or a timer that may cause that. Either remains after a
-// Tick if there were more than stepEntries, or the message has yet to be read.
+// Tick if there were more than stepEntries, or the queue is Stalled.
 func (q *Queue) HasDue(now int64) bool {
 	if !q.rules.deadLetter {
 		return false

@@ -55,12 +55,16 @@ func (q *Queue) exceeds(count, bytes int64) bool {
 
 // refuse rejects a published message. With reject-publish-dlx and a dead-letter exchange it also
 // dead-letters the message, unless the sender keeps it.
-func (q *Queue) refuse(m *Message, fx *Effects) Outcome {
+func (q *Queue) refuse(now int64, m *Message, fx *Effects) Outcome {
 	q.counts.Refused++
 	if !q.rules.rejectsToDLX || m.Elsewhere {
 		return Refused
 	}
 	q.counts.Dead[MaxLen]++
+	if q.stepped {
+		q.oweRefused(now, m, fx)
+		return RefusedDead
+	}
 	fx.DeadLetter = append(fx.DeadLetter, Dead{Pos: m.Pos, Size: m.Size, Reason: MaxLen, Undecided: m.Role.flags()&flagPrepared != 0})
 	return RefusedDead
 }
@@ -116,7 +120,6 @@ func (q *Queue) dropOverflow(fx *Effects) bool {
 		if q.ring.count(markBlocked) > 0 && q.ring.oldest(markBlocked) < q.Head() {
 			q.discardInactive(q.ring.oldest(markBlocked), MaxLen, fx)
 			q.followDepartures(fx)
-			q.repay(fx)
 			continue
 		}
 		level := q.headLevel()
@@ -138,7 +141,6 @@ func (q *Queue) dropHead(level int, why Reason, fx *Effects) {
 	if q.tables != nil { // the next message of its group may be the new head
 		q.followDepartures(fx)
 	}
-	q.repay(fx)
 }
 
 // discard removes unacknowledged entries from the queue. They are dead-lettered if why is a
@@ -155,8 +157,9 @@ func (q *Queue) discard(c *chunk, set uint64, why Reason, fx *Effects) {
 		fx.used.dropped += bits.OnesCount64(set)
 	}
 	switch {
-	case dead && why != Rejected && q.mustOwe(fx):
-		q.owe(c, set, why)
+	case dead && q.stepped:
+		q.owe(c, set, why, 0)
+		fx.Died.add(why, bits.OnesCount64(set))
 	case dead && q.keepsDeadLetters:
 		if q.tables != nil {
 			q.depart(c, set, why, true)

@@ -133,7 +133,7 @@ func (q *Queue) Departed() uint64 { return q.departed }
 
 // Follow turns the leader into a follower. Consumers are cancelled as by Delete. Their unacknowledged
 // messages and any pending dead-lettered messages become ready at their original positions. They are
-// not marked as redelivered, since a follower does not deliver. Purged entries are released.
+// not marked as redelivered, since a follower does not deliver. Letter notes stay for the next Begin. Purged entries are released.
 func (q *Queue) Follow(fx *Effects) {
 	q.cancelAll(fx)
 	q.exclusive, q.active, q.limitsDue, q.suspended = nil, nil, false, false
@@ -146,6 +146,9 @@ func (q *Queue) Follow(fx *Effects) {
 	q.dropArrears()
 	q.unackedBytes += q.deadLetterBytes
 	q.deadLetters, q.deadLetterBytes = 0, 0
+	for i := range q.ring.dir {
+		q.ring.dir[i].dead = 0
+	}
 	q.requeueInPlace([]store.Range{{From: 0, To: q.ring.next}}, false)
 	q.forgetReleases()
 }
@@ -204,40 +207,6 @@ func (q *Queue) dropReady(rs []store.Range, fx *Effects) {
 		}
 	}
 	q.ring.reorder(emptied)
-}
-
-// keepDeadLetters dead-letters unacknowledged entries of c but leaves them in the queue until
-// EndLetters.
-func (q *Queue) keepDeadLetters(c *chunk, set uint64, why Reason, fx *Effects) {
-	for ; set != 0; set &= set - 1 {
-		e := &c.slots[lowest(set)&slotMask]
-		q.deadLetters++
-		fx.used.letterBytes += int64(e.size)
-		q.deadLetterBytes += int64(e.size)
-		q.unackedBytes -= int64(e.size)
-		q.Depart(c.seq(lowest(set)))
-		fx.DeadLetter = append(fx.DeadLetter, Dead{
-			Pos: e.pos, Seq: c.seq(lowest(set)), Expiry: e.expiry, Size: e.size,
-			Count: e.deliveries, Reason: why, Persistent: e.logged(), Stays: true,
-			Seen: q.mayBeSeen(e, c.seq(lowest(set))), Undecided: q.undecided(c.seq(lowest(set)), e),
-		})
-	}
-}
-
-// EndLetters removes dead-lettered messages that were kept in the queue. The ranges may also cover
-// numbers that are no longer in the queue, but no other entries.
-func (q *Queue) EndLetters(rs []store.Range, fx *Effects) {
-	q.ring.eachUnacked(rs, func(c *chunk, set uint64) {
-		q.ring.touch(c)
-		for left := set; left != 0; left &= left - 1 {
-			size := int64(c.slots[lowest(left)&slotMask].size)
-			q.deadLetters--
-			q.deadLetterBytes -= size
-			q.unackedBytes += size
-		}
-		q.discard(c, set, settled, fx)
-	})
-	q.trim(fx)
 }
 
 // Live yields each non-empty block of 64 sequence numbers, starting with the block that contains from.

@@ -9,6 +9,7 @@ import "amqpd/store"
 //	note     details                       settled
 //	return   About, Deliveries, Due        with its message, or after the next return note
 //	key      Key, its outcome, Expiry      when the key is forgotten, or after the next note on that key
+//	letter   About, Group, the reason      with the last of its messages (letter_notes.go)
 //
 // The Expiry of a return note is no time, but the message's freeReturns: those that did not count as
 // deliveries. Releases and generations that know only one count ignore it, so they never drop a message for those.
@@ -25,9 +26,13 @@ func isNote(r *store.Entry) bool { return r.Note() && (r.About != 0 || r.Key != 
 func (q *Queue) logsNotes() bool { return q.durable || q.logAll }
 
 // addNote appends a note with the fields of r, and returns its sequence number.
-func (q *Queue) addNote(r store.Entry, fx *Effects) uint64 {
+func (q *Queue) addNote(r store.Entry, fx *Effects) uint64 { return q.appendNote(r, q.logsNotes(), fx) }
+
+// appendNote is addNote for a caller that decides whether the note is logged.
+func (q *Queue) appendNote(r store.Entry, logged bool, fx *Effects) uint64 {
 	r.Seq = q.ring.next
-	if e := q.pushNote(&r); q.logsNotes() {
+	e := q.pushNote(&r)
+	if logged {
 		fx.Persist = append(fx.Persist, r)
 	} else {
 		e.flags &^= flagLogged

@@ -243,7 +243,7 @@ const (
 	// caller still owns the reference.
 	Refused
 	// RefusedDead is like Refused, but the message is also dead-lettered. The last element of
-	// Effects.DeadLetter owns the reference.
+	// Effects.DeadLetter owns the reference or, after LimitSteps, an owed entry does.
 	RefusedDead
 	// Absorbed means that the message is a duplicate, or a decision that holds. It is to be confirmed once the
 	// queue's newest entry is safe. The caller still owns the reference, if there is one: a decision needs no
@@ -276,7 +276,7 @@ func (q *Queue) Offer(now int64, m *Message, fx *Effects) Outcome {
 		q.expireHeads(now, fx)
 	}
 	if q.rules.limited && !m.Restored && !m.Admitted && q.refuses(m.Size) {
-		return q.refuse(m, fx)
+		return q.refuse(now, m, fx)
 	}
 	q.counts.Published++
 	if q.ring.views != nil {

@@ -2,21 +2,6 @@ package queue
 
 import "math/bits"
 
-// RejectReady discards up to stepEntries messages from the head, as rejected unless they have expired.
-func (q *Queue) RejectReady(now int64, fx *Effects) {
-	q.enter(now, fx)
-	for n := 0; n < stepEntries && q.ring.ready > 0; n++ {
-		level, why := q.headLevel(), Rejected
-		c, slot := q.ring.head(level)
-		if c.slots[slot].expired(now) {
-			why = Expired
-		}
-		q.dropHead(level, why, fx)
-		q.endTurn(level)
-	}
-	q.trim(fx)
-}
-
 // CancelAll is Cancel for all consumers and browsers, which it returns.
 func (q *Queue) CancelAll(now int64) []*Consumer {
 	all := q.subscribers()

@@ -296,3 +296,27 @@ func (r *ring) jump(next uint64) {
 	}
 	r.next = next
 }
+
+// queuedAt returns the bitmap of the messages of chunk num that are ready, waiting or blocked.
+func (r *ring) queuedAt(num uint64) uint64 {
+	i := r.seek(num)
+	if i == len(r.dir) || r.dir[i].num != num {
+		return 0
+	}
+	d := r.detailsAt(num)
+	return r.dir[i].ready | d.marks[markWaiting] | d.marks[markBlocked]
+}
+
+// nextReady returns the lowest number of a ready entry that is at least from and below end, or 0.
+func (r *ring) nextReady(from, end uint64) uint64 {
+	for i := r.seek(from >> slotBits); r.ready > 0 && i < len(r.dir) && r.dir[i].seq(0) < end; i++ {
+		c := &r.dir[i]
+		if set := c.ready & within(c.num, from, end-1); set != 0 {
+			return c.seq(lowest(set))
+		}
+	}
+	return 0
+}
+
+// isDead reports whether the live entry seq is a dead letter.
+func (r *ring) isDead(seq uint64) bool { return r.chunkOf(seq).dead>>(seq&slotMask)&1 != 0 }

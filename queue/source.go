@@ -9,7 +9,7 @@ import (
 
 // Source tells a queue which messages the broker can read without waiting for the disk.
 //
-// A queue does not deliver any other, expire it into a dead-letter exchange, or run a timer that needs its bytes. It
+// A queue does not deliver any other, or run a timer that needs its bytes. It
 // stalls instead. The broker then reads the Upcoming messages without the queue's lock, and calls Loaded. All other
 // operations go on meanwhile.
 type Source interface {
@@ -19,7 +19,6 @@ type Source interface {
 // stall says what a queue waits for its Source to have.
 type stall struct {
 	cause   stallCause
-	level   uint8  // whose head it is, unless the cause is a timer
 	reading bool   // the broker has begun to read it
 	tickDue bool   // for Verify: the stall is over, and Loaded has left the deliveries to a Tick
 	since   uint16 // the low bits of the time
@@ -30,7 +29,6 @@ type stallCause uint8
 const (
 	running stallCause = iota
 	forTimer
-	forExpiry
 	forDelivery
 	forView // a delivery that need not be the head
 )
@@ -56,7 +54,7 @@ func (q *Queue) lacks(e *entry, cause stallCause, now int64) bool {
 		return false
 	}
 	if !q.Stalled() {
-		q.stall = stall{cause: cause, level: e.level, since: uint16(now)}
+		q.stall = stall{cause: cause, since: uint16(now)}
 	}
 	return true
 }
@@ -112,7 +110,7 @@ func (q *Queue) Upcoming(now int64, most int) store.Upcoming {
 			return
 		}
 		each := func(e *numbered) bool { return yield(e.pos, e.size) }
-		if q.strict && q.stall.cause != forExpiry {
+		if q.strict {
 			for _, level := range strictOrder {
 				if q.ring.levels.has(level) && !q.ring.walk(level, each) {
 					break
@@ -120,14 +118,11 @@ func (q *Queue) Upcoming(now int64, most int) store.Upcoming {
 			}
 			return
 		}
-		if q.kind.moves && q.ring.levels.has(highLevel) && q.stall.cause != forExpiry {
+		if q.kind.moves && q.ring.levels.has(highLevel) {
 			q.inOrder(q.firstOfLevels(most), q.turn, each)
 			return
 		}
 		level := q.ring.top()
-		if q.stall.cause == forExpiry && q.ring.levels != nil {
-			level = q.ring.under(int(q.stall.level) + 1)
-		}
 		for level >= 0 && q.ring.walk(level, each) {
 			level = q.ring.under(level)
 		}
@@ -169,8 +164,7 @@ func (q *Queue) neededBy(timer schedule.Entry) *entry {
 		return nil
 	}
 	e := q.ring.at(timer.Seq)
-	if timer.Pos == timerCheck && q.rules.asks || timer.Pos == timerDue && q.rotation.front() != nil ||
-		q.rules.deadLetter && e.expired(q.tables.now) {
+	if (timer.Pos == timerCheck && q.rules.asks) || (timer.Pos == timerDue && q.rotation.front() != nil) {
 		return e
 	}
 	return nil

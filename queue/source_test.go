@@ -33,7 +33,6 @@ func TestSource_KeepsTheOrder(t *testing.T) {
 			s.Kind, s.TwoPriorities, m.Priority = policy.Quorum, true, uint8(n%10)
 		},
 		"delayed": func(_ *policy.Settings, m *Message, n int) { m.Due = int64(2 + n) },
-		"expired": func(s *policy.Settings, m *Message, n int) { s.DeadLetter, m.TTL = true, int64(1+n) },
 	} {
 		run := func(source *fewMessages) (order []store.Pos, reads int) {
 			s, _ := policy.Resolve(policy.Classic, nil, nil, nil)
@@ -56,9 +55,6 @@ func TestSource_KeepsTheOrder(t *testing.T) {
 				}
 				before := len(order)
 				for _, d := range fx.Deliver {
-					order = append(order, d.Pos)
-				}
-				for _, d := range fx.DeadLetter {
 					order = append(order, d.Pos)
 				}
 				if source != nil && !slices.Equal(order[before:], source.has) {

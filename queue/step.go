@@ -8,10 +8,10 @@ package queue
 //	overflow       nothing is delivered or requeued                 Tick
 //	requeue        nothing is delivered or pushed out               Tick (requeue.go)
 //	purge          the messages are neither counted nor delivered   Tick (purge.go)
-//	dead letters   likewise                                         SendOwed (owed.go)
+//	dead letters   likewise                                         SendOwed (letters.go)
 //
 // Tick works on the index alone, so deliveries never wait for the targets of dead letters. A purge is settled at
-// once. Other unfinished work is not logged: its entries stay unsettled, so a restart or the next leader finds them ready.
+// once, and dead letters get notes. Other unfinished work is not logged, so a restart or the next leader finds its entries ready.
 
 // The budget. Tests and the simulator lower it.
 var (
@@ -28,7 +28,6 @@ type stepUse struct {
 	timers      int
 	letterBytes int64 // total body size of Effects.DeadLetter
 	offered     int   // publishes; each adds an entry to the budget, so that publishers cannot outrun the queue
-	repaid      int   // see Queue.repay
 	dropped     int   // messages that have expired, overflowed or been purged; only for VerifyStep
 }
 
@@ -45,7 +44,8 @@ type arrears struct {
 	owed       int
 	owedBytes  int64
 	owedBefore uint64 // no later entry has been owed
-	prepaid    int    // publishes that need not repay, because SendOwed is ahead of them
+	everOwed   int64
+	sentNotes  map[uint64][]uint64 // by chunk: the letter notes that have left the list, and still have dead letters
 
 	underway      int // see CountUnderway
 	underwayBytes int64
@@ -73,7 +73,7 @@ func (q *Queue) postpone() *arrears {
 }
 
 // LimitSteps gives each step a budget. Without it, every operation but expiry completes at once. The caller must then
-// report dead letters to CountUnderway, and call SendOwed whenever MaySendOwed.
+// call SendOwed whenever MaySendOwed, because no other operation lists dead letters in Effects.
 func (q *Queue) LimitSteps() { q.stepped = true }
 
 // Unfinished reports whether expiry, overflow or a requeue awaits another Tick. Until then the counts are provisional,
@@ -109,12 +109,10 @@ func (q *Queue) resumeWork(now int64, fx *Effects) {
 	}
 }
 
-// ResumeOverflow is for a restored queue, in which the dead letters that it owed are ready again. If it exceeds its
-// length limits by more than a step, the next Ticks dead-letter the excess before anything is delivered. A smaller one
-// may be what consumers held, and stays for them. REQUIRES: Begin.
+// ResumeOverflow is for a restored queue with a dead-letter exchange. If the queue exceeds its length limits, the next Ticks
+// dead-letter the excess before anything is delivered, because a failure may have interrupted that. REQUIRES: Begin.
 func (q *Queue) ResumeOverflow() {
-	count, bytes := q.length()
-	if q.stepped && q.rules.deadLetter && !q.rules.rejects && q.exceeds(count-int64(stepEntries), bytes-int64(stepBytes)) {
+	if q.stepped && q.rules.deadLetter && !q.rules.rejects && q.exceeds(q.length()) {
 		q.unfinished, q.shedding = true, true
 	}
 }

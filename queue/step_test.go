@@ -186,12 +186,16 @@ func TestSteps_DeliveriesDoNotWaitForDeadLetters(t *testing.T) {
 	}
 }
 
-func TestSteps_PublishersCannotAddToWhatIsOwed(t *testing.T) {
-	r := overflowing(t, func(q *Queue) { q.CountUnderway(stepEntries, 0) })
-	r.publish(Message{Pos: 101, TTL: -1})
-	owed, _ := r.Owed()
-	if owed != 98 || !slices.Equal(r.dead, []store.Pos{1}) {
-		t.Fatalf("%d are owed after dead-lettering %v", owed, r.dead)
+func TestSteps_ExpiryReadsNoMessage(t *testing.T) {
+	s := policy.NewSettings(policy.Classic)
+	s.DeadLetter = true
+	r := newStepper(t, s, true)
+	r.publish(Message{Pos: 1, TTL: 10})
+	r.publish(Message{Pos: 2, TTL: 10, Due: r.now + 5})
+	r.SetSource(new(fewMessages))
+	r.Tick(r.now+100, &r.fx)
+	if owed, _ := r.Owed(); owed != 2 || r.Stalled() {
+		t.Errorf("%d are owed, and stalled is %t", owed, r.Stalled())
 	}
 }
 

@@ -173,6 +173,7 @@ func (w *world) start() {
 	w.q, w.refs = New(1, true, w.s), map[store.Pos]int{}
 	if w.stepped {
 		w.q.LimitSteps()
+		w.q.KeepLetters()
 	}
 	entries := w.live()
 	for _, e := range entries {
@@ -191,6 +192,14 @@ func (w *world) lead() {
 		w.q.LogAll(true)
 	}
 	w.q.Configure(w.now, w.s, &w.fx)
+	for _, note := range w.live() {
+		for set := note.Group; note.Note() && set != 0; set &= set - 1 {
+			seq := note.About&^slotMask | lowest(set)
+			if w.q.ring.isLive(seq) && !w.q.ring.isDead(seq) {
+				fail("entry %d has the letter note %d, and is no dead letter", seq, note.Seq)
+			}
+		}
+	}
 }
 
 // crash loses some of the unsafe records. Those that survive are not safe yet: they may be on one replica only.
@@ -451,6 +460,7 @@ func (w *world) perform() {
 	for _, d := range fx.Deliver {
 		w.deliver(d)
 	}
+	w.q.NoteLetters(w.now, fx)
 	for _, e := range fx.Persist {
 		w.log = append(w.log, logged{Entry: e})
 	}

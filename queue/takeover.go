@@ -78,9 +78,9 @@ func (q *Queue) Claim(c *Consumer, seqs []uint64) (taken []uint64) {
 func (q *Queue) Taken() uint64 { return max(q.taken, q.departed) }
 
 // SettleAgain settles the ready entries in ranges. It returns false if another of them is still in the
-// queue, because a consumer has got it meanwhile.
+// queue, because a consumer has got it meanwhile. A dead letter counts as settled.
 func (q *Queue) SettleAgain(now int64, ranges []store.Range, how Settlement, fx *Effects) (all bool) {
-	live := q.LiveIn(ranges)
+	live := slices.DeleteFunc(q.LiveIn(ranges), q.ring.isDead)
 	n := len(live)
 	taken := q.Claim(nil, live)
 	if len(taken) > 0 {

@@ -11,7 +11,7 @@ import (
 func (q *Queue) Verify() error {
 	for _, check := range []func() error{
 		q.ring.verifyDirectory, q.verifyOrder, q.verifyAccounts, q.verifyConsumers, q.rotation.verify, q.verifyRest,
-		q.verifyTables, q.verifyArrears,
+		q.verifyTables, q.verifyArrears, q.verifyLetters,
 	} {
 		if err := check(); err != nil {
 			return fmt.Errorf("queue %d: %w", q.id, err)
@@ -28,26 +28,19 @@ func (q *Queue) VerifyStep(fx *Effects) error {
 	if fx.used.dropped > stepEntries+fx.used.timers+2*fx.used.offered || fx.used.timers > stepEntries {
 		return fmt.Errorf("queue %d: a step has used %+v", q.id, fx.used)
 	}
-	letters, size, beyond := 0, 0, 0
-	for _, d := range fx.DeadLetter {
-		if d.Reason == Rejected || d.Seq == 0 {
-			continue
+	size := 0
+	for i, d := range fx.DeadLetter {
+		if i >= stepEntries || size >= stepBytes {
+			return fmt.Errorf("queue %d: a step goes on after %d dead letters of %d bytes", q.id, i, size)
 		}
-		if letters >= stepEntries || size >= stepBytes {
-			beyond++
-		}
-		letters++
 		size += int(d.Size)
-	}
-	if beyond > fx.used.offered {
-		return fmt.Errorf("queue %d: a step with %d publishes has %d dead letters of %d bytes", q.id, fx.used.offered, letters, size)
 	}
 	return nil
 }
 
 // verifyArrears checks that all unfinished work is counted, and will be continued.
 func (q *Queue) verifyArrears() error {
-	a, purged, owed := q.left(), 0, 0
+	a, purged := q.left(), 0
 	free := map[uint64]uint64{} // by chunk: the unacknowledged entries that no list has named yet
 	for _, c := range q.ring.dir[q.ring.first:] {
 		if c.purged != 0 && (!a.purging || c.num < a.purgeFrom || c.purged&(c.ready|^c.live) != 0) {
@@ -58,24 +51,44 @@ func (q *Queue) verifyArrears() error {
 		free[c.num] = c.unacked() &^ inactive
 	}
 	var listed []slotSet
-	for _, l := range a.letters {
-		owed += bits.OnesCount64(l.set)
-		listed = append(listed, l.slotSet)
-	}
 	for _, r := range a.returns {
 		listed = append(listed, r.sets...)
 	}
 	for _, s := range listed {
 		if s.set&^free[s.num] != 0 {
-			return fmt.Errorf("chunk %d: %x is owed or returning, but only %x can be", s.num, s.set, free[s.num])
+			return fmt.Errorf("chunk %d: %x is returning, but only %x can be", s.num, s.set, free[s.num])
 		}
 		free[s.num] &^= s.set
 	}
 	switch {
-	case purged != a.purged || owed != a.owed:
-		return fmt.Errorf("counted %d purged and %d owed, kept %d and %d", purged, owed, a.purged, a.owed)
+	case purged != a.purged:
+		return fmt.Errorf("counted %d purged, kept %d", purged, a.purged)
 	case !q.unfinished && (q.shedding || q.Requeuing()):
 		return fmt.Errorf("no Tick continues an overflow or a requeue")
+	}
+	return nil
+}
+
+// verifyLetters checks that each dead letter is either owed or sent, and in no other state.
+func (q *Queue) verifyLetters() error {
+	dead, owed := 0, 0
+	unlisted := map[uint64]uint64{} // by chunk
+	for _, c := range q.ring.dir[q.ring.first:] {
+		if c.dead&(^c.live|c.ready|c.purged|q.ring.detailsAt(c.num).inactive()) != 0 {
+			return fmt.Errorf("chunk %d: dead %x, live %x, ready %x, purged %x", c.num, c.dead, c.live, c.ready, c.purged)
+		}
+		dead += bits.OnesCount64(c.dead)
+		unlisted[c.num] = c.dead
+	}
+	for _, l := range q.left().letters {
+		if l.set&^unlisted[l.num] != 0 || (l.note != 0 && !q.ring.marked(l.note, markNote)) {
+			return fmt.Errorf("chunk %d: %x is owed with note %d, and %x can be", l.num, l.set, l.note, unlisted[l.num])
+		}
+		unlisted[l.num] &^= l.set
+		owed += bits.OnesCount64(l.set)
+	}
+	if owed != q.left().owed || dead != owed+q.deadLetters {
+		return fmt.Errorf("counted %d dead letters and %d owed, kept %d sent and %d owed", dead, owed, q.deadLetters, q.left().owed)
 	}
 	return nil
 }
@@ -377,6 +390,10 @@ func (q *Queue) verifyEntry(seq uint64, d *details) error {
 		return fmt.Errorf("seq %d: blocked is %t", seq, blocked)
 	case blocked && q.hasLeft(q.tables.groups.of[d.group.get(seq)].head):
 		return fmt.Errorf("seq %d is behind a head that has left", seq)
+	case d.letterNotes()>>(seq&slotMask)&1 != 0:
+		if set := d.group.get(seq) & q.LiveAt(about>>slotBits); set == 0 || set&^q.ring.chunkOf(about).dead != 0 {
+			return fmt.Errorf("letter note %d has the entries %x, which must be dead letters", seq, set)
+		}
 	case about != 0 && key == noKey && q.ring.detailsOf(about).returnNote.get(about) != seq:
 		return fmt.Errorf("note %d is not the return note of %d", seq, about)
 	case q.ring.marked(seq, markRemembered) && q.tables.keys.find(key, &q.ring) != seq:

@@ -31,7 +31,7 @@ func (q *Queue) dispatchViews(now, asOf int64, fx *Effects) {
 			continue
 		}
 		if seq != 0 && q.ring.at(seq).expired(asOf) {
-			if q.skipExpired(now, c, seq, fx) {
+			if q.skipExpired(c, seq, fx) {
 				left--
 				continue
 			}
@@ -168,10 +168,10 @@ func (q *Queue) Awaited() uint64 {
 	return q.ring.views.awaited
 }
 
-// skipExpired gets the expired message seq out of c's way, unless it must be read first or the step is over.
-func (q *Queue) skipExpired(now int64, c *Consumer, seq uint64, fx *Effects) bool {
+// skipExpired gets the expired message seq out of c's way, unless the step is over.
+func (q *Queue) skipExpired(c *Consumer, seq uint64, fx *Effects) bool {
 	switch {
-	case !c.Browses && q.readsToExpire(fx) && q.lacksFor(now, c, seq), !q.spend(fx):
+	case !q.spend(fx):
 		return false
 	case c.Browses:
 		q.pass(c.view, seq)

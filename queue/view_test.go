@@ -119,11 +119,7 @@ func (r *viewRun) work() bool {
 			delete(r.cold, p)
 			break
 		}
-		expiring := r.q.stall.cause == forExpiry
 		r.q.Loaded(r.now, &r.fx)
-		if expiring {
-			r.q.Tick(r.now, &r.fx)
-		}
 	case r.q.Awaited() != 0 || r.q.Held():
 		r.q.SetCeiling(r.now, max(r.q.Awaited(), r.q.Head()+1), &r.fx)
 	case due != 0 && due <= r.now:

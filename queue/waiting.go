@@ -68,7 +68,7 @@ func (q *Queue) runTimers(fx *Effects) {
 	t := q.tables
 	var one [1]schedule.Entry
 	for range stepEntries {
-		if q.stepped && (fx.used.timers >= stepEntries || q.delaysAll && fx.used.letterBytes >= int64(stepBytes)) {
+		if q.stepped && fx.used.timers >= stepEntries {
 			break
 		}
 		if q.suspended || len(t.soonest().Due(one[:0], t.now, 1)) == 0 {

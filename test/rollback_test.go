@@ -37,7 +37,8 @@ type decision struct {
 }
 
 var sinceRelease = map[string]decision{
-	"FeatureAfter060": {harmless: "it is only announced"},
+	"FeatureAfter060":    {harmless: "it is only announced"},
+	"FeatureLetterNotes": {heldBy: "FeatureLetterNotes"},
 }
 
 // Whoever adds a feature or a format must hold it during a held upgrade, or say why the last release does not mind it.

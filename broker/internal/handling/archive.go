@@ -12,8 +12,6 @@ import (
 // Archiver converts the entries of a snapshot for a backup.
 type Archiver struct {
 	Taken int64 // when, in Unix ms
-	// Doubtful has the dead letters that are no longer entries, and may have left the queue undecided.
-	Doubtful map[store.Pos]bool
 }
 
 // ArchivedRoles maps the states of a backup's messages to their roles.
@@ -26,7 +24,7 @@ var ArchivedRoles = []queue.Role{
 func (s Archiver) Archived(e *store.Entry, payload []byte) archive.Message {
 	m := archive.Message{Payload: payload, Time: e.Expiry, Deliveries: e.Deliveries, Redelivered: e.Flags&store.FlagRedelivered != 0}
 	h := Message{Key: e.Key, Role: queue.RoleOf(e)}
-	if s.Doubtful[e.Pos] {
+	if h.Role == queue.Prepare && h.Key == (store.Key{}) { // the dead letter of a refused publish has its ID only in its headers
 		env, header, _, _ := message.SplitWithBCC(payload)
 		if (&Rules{prepared: true}).Read(&h, env, header, false, 0); h.Role != queue.Prepare {
 			h = Message{}

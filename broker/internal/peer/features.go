@@ -52,9 +52,10 @@ const (
 	FeatureMissedQueues   // forwardwire.AckMissed
 	FeatureBlockedQueues  // forwardwire.AckBlocked
 	FeatureKeptMinimum    // meta.LeaveKeepingMin
-	FeatureOwedMarks      // meta.OwedTo; every release can store it, so only a hold keeps it off
+	FeatureOwedMarks      // meta.OwedTo, which only 0.6.0 writes
 	FeatureSharedChunks   // protocol.Subscribe.SplitBatches, without which each sub-batch is stored as a chunk
 	FeatureAfter060       // says only that the node is newer than 0.6.0
+	FeatureLetterNotes    // a leader reads the notes of dead letters, so a retired queue needs no bound
 )
 
 // SharedSessions is the name of FeatureSharedSessions.
@@ -101,6 +102,7 @@ var featureNames = [...]string{
 	FeatureOwedMarks:      "owed-marks",
 	FeatureSharedChunks:   "shared-chunks",
 	FeatureAfter060:       "after-0.6.0",
+	FeatureLetterNotes:    "letter-notes",
 }
 
 // Enabled reports whether every member of the cluster has f, and no hold keeps it off.

@@ -25,7 +25,9 @@ type Protection struct {
 
 // Held lists the features that a hold keeps off. TestRollback_EveryFormatIsDecided in package test names the new ones that
 // need no hold.
-var Held = []Protection{}
+var Held = []Protection{
+	{FeatureLetterNotes, "After a restart or failover, a queue that ends dead-letters only the messages that were rejected or due."},
+}
 
 // ThisVersion is the feature that tells an upgraded member from one of rollback.Release, even if Held is empty.
 const ThisVersion = FeatureAfter060
@@ -133,9 +135,6 @@ func (n *Node) applyHold() {
 		n.logHold()
 	case was && !held:
 		n.Log().Info("the upgrade is no longer held")
-		if n.options.HoldEnded != nil {
-			n.options.HoldEnded()
-		}
 	}
 }
 

@@ -34,7 +34,6 @@ type Options struct {
 	Witness       bool          // it votes, but holds no messages
 	PauseMinority bool          // it serves no one while it is cut off
 	NetTickTime   time.Duration // how long a member that is down may count as silent
-	HoldEnded     func()        // if set, is called when an upgrade is no longer held; it must not block
 }
 
 // Node is this node among the others. Apart from SetID and Join, its methods are safe for concurrent use.

@@ -53,6 +53,7 @@ var (
 	kindMinority       = kind("queue_minority", "queue", 99, "Queues that cannot confirm", "minority")
 	kindUnreadable     = kind("unreadable", "queue", 98, "Queues that wait for an unreadable disk", "unreadable")
 	kindMissingDLX     = kind("missing_dlx", "queue", 81, "Missing dead-letter exchanges", "DLX missing")
+	kindLetters        = kind("letters_without_dlx", "queue", 81, "Dead letters without an exchange", "dead letters wait")
 	kindFull           = kind("queue_full", "queue", 80, "Full queues", "full")
 	kindLosing         = kind("losing", "queue", 79, "Queues that lose messages", "losing")
 	kindRedelivery     = kind("redelivery", "queue", 78, "Redelivery loops", "looping")

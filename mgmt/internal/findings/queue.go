@@ -64,7 +64,7 @@ var (
 	streamRules = []queueRule{queueDown, minority, unreadable, paused, replicasBehind, replicasDown, streamLag}
 	queueRules  = []queueRule{
 		queueDown, minority, unreadable, paused, replicasBehind, replicasDown,
-		missingDLX, losing, full, expiring, expiryBlocked,
+		missingDLX, lettersWithoutDLX, losing, full, expiring, expiryBlocked,
 		noConsumers, growing, oldMessages, undecided,
 		redelivery, unlimitedPrefetch, ignoredPrefetch, stuck, slowConsumer,
 	}

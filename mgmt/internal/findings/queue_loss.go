@@ -66,6 +66,15 @@ func missingDLX(q *Queue) *Finding {
 			". Declare the exchange and bind a queue to it, or correct the name.")
 }
 
+func lettersWithoutDLX(q *Queue) *Finding {
+	if q.LettersWithoutExchange == 0 {
+		return nil
+	}
+	return kindLetters.found(Warning, "Dead letters wait, because the queue no longer has a dead-letter exchange",
+		"They are kept, and consumers skip them. To send them on, give the queue a dead-letter exchange by a policy or an argument. "+
+			"To discard them, name an exchange that does not exist.")
+}
+
 func losing(q *Queue) *Finding {
 	loss, reason := q.loss()
 	if loss == "" || q.lacksExchangeFor(reason) {

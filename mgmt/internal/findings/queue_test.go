@@ -162,6 +162,7 @@ var queueCases = map[string]struct {
 	"full by bytes": {queueWith(served, argument("x-max-length-bytes", amqp.Long(1010<<10))), "^critical queue_full: .*raise max-length-bytes"},
 	"losing":        {queueWith(expired), "^critical losing: 50 % of recent messages expired.*not dead-lettered"},
 	"no DLX":        {queueWith(deadLetters, func(q *Queue) { q.MissingDLX = true }), "^warning missing_dlx: .*“dlx”"},
+	"removed DLX":   {queueWith(func(q *Queue) { q.LettersWithoutExchange = 3 }), "^warning letters_without_dlx: .*send them on"},
 	"lost, no DLX":  {queueWith(expired, deadLetters, func(q *Queue) { q.MissingDLX = true }), "^critical missing_dlx: .*expired, and are lost"},
 
 	"down":           {queueWith(condition("down")), "^critical queue_down: .*Its node a"},

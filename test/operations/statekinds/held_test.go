@@ -85,7 +85,7 @@ func goBack(t *testing.T, nodes []*node.Node, released *node.Binary, fillFirst b
 	if len(nodes) > 1 {
 		last := nodes[len(nodes)-1]
 		c.leaveAndStay(connect(t, last).name())
-		c.whileLetterWaitsFor(last, func() { c.shows("definitions", "x-amqpd-owed-exchange") })
+		c.whileLetterWaitsFor(last, func() { c.exportLacks("x-amqpd-owed-exchange") })
 	}
 	archive := c.backup()
 
@@ -153,7 +153,7 @@ func (c *client) leaveAndStay(name string) {
 	c.Ask(http.MethodPost, "/api/nodes/"+name+"/actions", `{"action":"revive"}`)
 }
 
-// whileLetterWaitsFor calls f while a dead letter waits for a stopped node, which earns its queue a mark for some seconds.
+// whileLetterWaitsFor calls f while a dead letter waits for a stopped node.
 func (c *client) whileLetterWaitsFor(target *node.Node, f func()) {
 	connect(c.t, target).declare("far", nil)
 	c.declare("near", amqp.Table{"x-message-ttl": 1, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "far"})

@@ -171,6 +171,7 @@ func (a *Auditor) Delivers(m *mirror.Leader, d *queue.Delivery, fx *queue.Effect
 		}
 	}
 	t.checkInSync()
+	t.checkNoLetterNote(e.Seq)
 	if e.Seq >= t.first && e.Flags&store.FlagRedelivered != 0 {
 		t.checkRepeat(e)
 	}
@@ -187,6 +188,15 @@ func (t *term) checkRepeat(e store.Entry) {
 	for r := range t.mirrors(t.placement.InSync) {
 		if horizon := t.leader.SimHas(r.node).Horizon; horizon < t.first {
 			t.failf("a resend waits until its original would be flagged", "%#x is delivered, and %v has the horizon %#x", e.Seq, r, horizon)
+		}
+	}
+}
+
+// checkNoLetterNote checks that no note says that a delivered message is a dead letter.
+func (t *term) checkNoLetterNote(seq uint64) {
+	for note := range entries(t.core, everything) {
+		if note.Note() && note.About/64 == seq/64 && note.Group>>(seq%64)&1 != 0 {
+			t.failf("a dead letter is not delivered", "%#x has the note %#x", seq, note.Seq)
 		}
 	}
 }

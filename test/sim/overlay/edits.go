@@ -73,7 +73,7 @@ var edits = []edit{
 	begin("amqpd/broker/mirror*.go", "localQueue.startLeader", "q.b.simPlaced(q.id)"),
 	begin("amqpd/broker/mirror*.go", "mirrors.follow", "m.b.simPlaced(p.Queue)"),
 	begin("amqpd/broker/batch*.go", "batch.deliver", "t.simDelivers(q, d)"),
-	replace("amqpd/broker/queue.go", "if done = found(d,", "t.simDelivers(q, &d); if done = found(d,"),
+	replace("amqpd/broker/queue.go", "done = found(d,", "t.simDelivers(q, &d); done = found(d,"),
 	begin("amqpd/broker/mirror*.go", "mirrors.recoverReplica", "m.b.simRecovers(r.id)"),
 	begin("amqpd/broker/mirror*.go", "mirrors.drop", "mirror.SimAuditor.QueueDeleted(id)"),
 	begin("amqpd/mirror/link/*.go", "Sender.Run", "defer mirror.SimAuditor.Serves(s.node, s.process)()"),

@@ -179,6 +179,8 @@ var flows = []flow{
 		temporary: true, autoDelete: true,
 	},
 	{name: "tidied", kind: "classic", policy: mirrorPolicy("tidied", "all", nil, 2), start: tidying, rules: flagged, temporary: true},
+	{name: "letters-unbound", kind: "classic", start: unbinding, delay: jobDelay, unmirrored: true, ownFormat: true, moves: true},
+	{name: "letters-rejected", kind: "classic", start: committingRejects, unmirrored: true, ownFormat: true, moves: true},
 	{name: "jobs", start: delayingJobs("classic", nil), delay: jobDelay, unmirrored: true, ownFormat: true, moves: true, varies: anyTime},
 	{
 		name: "jobs-to-one-node", kind: "classic", policy: mirrorPolicy("jobs-to-one-node.delay", "all", nil, 2), start: delayingJobs("classic", nil),

@@ -144,8 +144,8 @@ func TestAtLeastOnceLetters_AreDelayedOnce(t *testing.T) {
 	})
 }
 
-// Waiting dead letters count toward their source queue's limit, are deleted with it, and are back in
-// it after a restart.
+// Waiting dead letters count toward their source queue's limit, are deleted with it, and still wait
+// after a restart.
 func TestAtLeastOnceLetters_BelongToTheirQueue(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -168,12 +168,9 @@ func TestAtLeastOnceLetters_BelongToTheirQueue(t *testing.T) {
 
 	b = open(t, Options{DataDir: dir})
 	k = dial(t, b).guest()
-	for i := range 3 {
-		if d, ok := k.get(1, "source", false); !ok || d.body != fmt.Sprint(i) {
-			t.Errorf("got %q, %t, want %d", d.body, ok, i)
-		} else {
-			k.send(1, &amqp.BasicReject{DeliveryTag: d.DeliveryTag})
-		}
+	k.wantGets("source", "more")
+	if n := b.DeadLettersWaiting(); n != 3 {
+		t.Errorf("%d letters wait, want 3", n)
 	}
 	call[amqp.QueueDeleteOk](k, 1, &amqp.QueueDelete{Queue: "source"})
 	eventually(t, "nothing is held", func() bool { return b.store.Stats().References == 0 && b.DeadLettersWaiting() == 0 })
@@ -202,8 +199,8 @@ func TestAtLeastOnceLetters_ThatNeverLivedSurvive(t *testing.T) {
 }
 
 // A goroutine that resumes consumers after a socket write, such as the committer, leaves dead letters
-// to the timers.
-func TestResume_LeavesDeadLettersToTheTimers(t *testing.T) {
+// to a worker.
+func TestResume_LeavesDeadLettersToAWorker(t *testing.T) {
 	t.Parallel()
 	b := open(t, Options{})
 	k := dial(t, b).guest()
@@ -215,23 +212,17 @@ func TestResume_LeavesDeadLettersToTheTimers(t *testing.T) {
 	k.deliver(1)
 	b.timers.Stop()
 	k.publish(1, "", "q", &amqp.PropertyList{DeliveryMode: 2, Expiration: "1"}, "m")
-	call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: "q", Passive: true})
+	call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: "dead", Passive: true})
 	q, dead := b.queue("/", "q"), b.queue("/", "dead")
 	c := b.theOnly(t)
+	dead.mu.Lock() // would block resume, if that published
 	eventually(t, "the message is found expired", func() bool {
 		c.resume()
 		ready, _ := q.counters()
 		return ready == 0
 	})
-	if ready, _ := dead.counters(); ready != 0 {
-		t.Fatal("it was published in the goroutine of whoever wrote")
-	}
-	w := b.acquire()
-	b.postponed.publish(w)
-	b.release(w)
-	if ready, _ := dead.counters(); ready != 1 {
-		t.Errorf("%d messages in the dead-letter queue, want one", ready)
-	}
+	dead.mu.Unlock()
+	k.awaitGet(1, "dead")
 }
 
 // A binding that is made in the middle of a retry does not let the later dead letters overtake.
@@ -244,7 +235,7 @@ func TestDeadLetters_NewBindingKeepsTheirOrder(t *testing.T) {
 		k.publish(1, "", "source", persistent, "first")
 		k.publish(1, "", "source", persistent, "second")
 		elapse(10 * time.Millisecond)
-		list, retry := b.queue("/", "source").waiting[0], b.acquire()
+		list, retry := b.queue("/", "source").letters.retries[0], b.acquire()
 		window := list.window()
 		retry.addDeadLetter(&window[0])
 		call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: "dead", Exchange: "amq.fanout"})

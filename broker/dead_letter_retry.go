@@ -2,10 +2,8 @@ package broker
 
 import (
 	"log/slog"
-	"maps"
 	"slices"
 
-	"amqpd/broker/internal/backup"
 	"amqpd/broker/internal/retry"
 	"amqpd/broker/internal/timer"
 	"amqpd/queue"
@@ -16,7 +14,7 @@ import (
 //
 // A source queue has one list for each target queue whose node is down or out of disk space, or that has refused an
 // at-least-once letter. Newer dead letters for that target queue up behind, while other targets get theirs
-// immediately. One more list holds messages that must be routed again, with the bindings and dead-letter exchange at
+// immediately. One more list holds messages that must be routed again, with the bindings at
 // the time of the retry. A message goes there if the disk could not read it, if the node's bindings may be stale, or
 // if it is dead-lettered at least once and has no route (amqp-behaviour §5.8).
 //
@@ -24,7 +22,7 @@ import (
 // the next leader finds them. They count toward that queue's limits.
 //
 // A list exists only while it is not empty. All fields except timer are guarded by the queue's mu, and
-// only the timer function removes messages.
+// only the queue's sender removes messages.
 type retryList struct {
 	q        *localQueue
 	to       uint64 // ID of the target queue, or 0 for messages that must be routed
@@ -32,7 +30,8 @@ type retryList struct {
 	list     []waitingLetter // oldest first; each holds a store reference
 	pause    int64           // ms until the next attempt
 	unrouted bool            // some wait for current bindings, the disk or a sweep, so all newer ones must wait too
-	ticking  bool            // the timer function has begun, and will set the timer
+	due      bool            // the timer has fired, and retry will set it again
+	onlyLate bool            // the target has failed no attempt; its acks were only late
 	sweep    retry.Sweep[letterRoutes]
 }
 
@@ -44,10 +43,10 @@ type letterRoutes struct {
 
 // routes REQUIRES mu.
 func (q *localQueue) routes() letterRoutes {
-	if q.deadLetterTo.exchange == "" {
-		return letterRoutes{q.vhost.declared.Load() + 1, q.deadLetterTo}
+	if q.letters.target.exchange == "" {
+		return letterRoutes{q.vhost.declared.Load() + 1, q.letters.target}
 	}
-	return letterRoutes{q.vhost.router.Generation() + 1, q.deadLetterTo}
+	return letterRoutes{q.vhost.router.Generation() + 1, q.letters.target}
 }
 
 // waitingLetter is a message in a retryList.
@@ -64,65 +63,56 @@ const (
 	// retryWindow is the number of messages that are retried together if they are likely to fail. Otherwise it is
 	// batchMessages.
 	retryWindow = 32
-	// retryTurns limits the windows that one run of the timer tries.
+	// retryTurns limits the windows that one call of retry tries.
 	retryTurns = 16
 	// retryPause is the pause after a failed attempt, in milliseconds.
 	retryPause = retry.First
 )
 
-// add appends dead letters to the list. REQUIRES q.mu.
-func (x *retryList) add(t *batch, letters []queue.Dead) {
-	size := int64(0)
-	for i := range letters {
-		x.list = append(x.list, waitingLetter{Dead: letters[i], from: x.q.takeFormerTarget(&letters[i]), redelivered: x.q.mayRepeat(&letters[i])})
-		size += int64(letters[i].Size)
-	}
-	x.q.park(len(letters), size)
-	x.unrouted = true
-	x.expedite(t)
-}
-
 // expedite brings the next attempt forward for a letter that has not had one. REQUIRES q.mu.
 func (x *retryList) expedite(t *batch) {
 	x.sweep.Untried()
-	if x.pause > retry.Soon && !x.ticking {
+	if x.pause > retry.Soon && !x.due {
 		t.b.timers.Set(&x.timer, t.now+retry.Soon)
 	}
 	x.pause = min(x.pause, retry.Soon)
 }
 
-// hasUnrouted reports whether the queue has dead letters that all newer ones must wait for.
-func (q *localQueue) hasUnrouted() bool {
+// mustQueueUp reports whether new dead letters must join the list of those without a route, to keep their order.
+func (q *localQueue) mustQueueUp() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	x := q.waiting[0]
-	return x != nil && x.unrouted
+	x := q.letters.retries[0]
+	return x != nil && (x.unrouted || (q.letters.target.atLeastOnce && x.sweep.Precedes(q.routes(), len(x.list))))
 }
 
-// retryLater puts unfinished dead letters on the queue's retry lists. It returns false if the queue
-// was deleted. No queue may be locked.
-func (q *localQueue) retryLater(t *batch, letters []deadLetter) bool {
-	q.mu.Lock()
-	if q.gone && !q.lettersOutliveIt() {
-		if !q.moved {
-			q.noteDeleted(len(letters))
-		}
-		q.mu.Unlock()
-		return false
+// isAwaited reports whether requests wait for the list: its dead letters would be dropped without a route, some
+// have had no attempt, or their target is only slow. REQUIRES q.mu.
+func (x *retryList) isAwaited() bool {
+	return x.onlyLate || x.unrouted || (x.to == 0 && x.list[0].from != nil)
+}
+
+// retryLater puts unfinished dead letters on the queue's retry lists. REQUIRES mu.
+func (q *localQueue) retryLater(t *batch, letters []deadLetter) {
+	if len(letters) > 0 && len(q.letters.retries) == 0 && len(letters[0].flights) == 0 && !q.b.node.Isolated() {
+		q.b.log.Warn("dead letters wait for a retry: they are unroutable, or a target queue does not accept them",
+			slog.String("vhost", q.vhost.name), slog.String("queue", q.name), slog.String("exchange", letters[0].from.exchange))
 	}
-	first := len(q.waiting) == 0 && len(letters[0].flights) == 0
 	for i := range letters {
 		d := &letters[i]
 		q.noteSent(t, d)
 		q.park(1, int64(d.Size))
 		q.addWaiting(t, d)
 	}
-	q.mu.Unlock()
-	if first && !q.b.node.Isolated() {
-		q.b.log.Warn("dead letters wait for a retry: they are unroutable, or a target queue does not accept them",
-			slog.String("vhost", q.vhost.name), slog.String("queue", q.name), slog.String("exchange", letters[0].from.exchange))
+}
+
+// park adds n messages of the given total size to the counts of parked dead letters. Both may be negative. REQUIRES mu.
+func (q *localQueue) park(n int, size int64) {
+	if q.delays == nil {
+		q.b.stats.deadLettersWaiting.Add(int64(n))
 	}
-	return true
+	q.core.Park(n, size)
+	q.touchLocked()
 }
 
 // noteSent records in the store that a waiting dead letter may have reached some targets. If it is
@@ -139,7 +129,11 @@ func (q *localQueue) addWaiting(t *batch, d *deadLetter) {
 	if len(d.missing) == 0 {
 		x := q.waitingFor(t, 0, d)
 		x.unrouted = x.unrouted || d.result == unrouted || d.result == unbound
-		x.list = append(x.list, waitingLetter{Dead: d.Dead, reached: d.reached, redelivered: d.redelivered})
+		l := waitingLetter{Dead: d.Dead, reached: d.reached, redelivered: d.redelivered}
+		if !d.from.atLeastOnce {
+			l.from = x.share(d.from)
+		}
+		x.list = append(x.list, l)
 		if d.result != offered && d.from.atLeastOnce {
 			x.expedite(t)
 		}
@@ -151,12 +145,7 @@ func (q *localQueue) addWaiting(t *batch, d *deadLetter) {
 	}
 	for _, lack := range d.missing {
 		x := q.waitingFor(t, lack.queue, d)
-		if k := len(x.list); k > 0 && *x.list[k-1].from == d.from {
-			l.from = x.list[k-1].from
-		} else if l.from == nil || *l.from != d.from {
-			l.from = new(deadLetterTarget)
-			*l.from = d.from
-		}
+		l.from = x.share(d.from)
 		l.redelivered = lack.redelivered
 		l.flights = slices.DeleteFunc(slices.Clone(d.flights), func(f retry.Flight) bool { return f.Queue != lack.queue })
 		x.list = append(x.list, l)
@@ -166,99 +155,94 @@ func (q *localQueue) addWaiting(t *batch, d *deadLetter) {
 	}
 }
 
+// share returns a pointer to target, which is that of the list's last message if they are equal. REQUIRES q.mu.
+func (x *retryList) share(target deadLetterTarget) *deadLetterTarget {
+	if n := len(x.list); n > 0 && x.list[n-1].from != nil && *x.list[n-1].from == target {
+		return x.list[n-1].from
+	}
+	return new(target)
+}
+
 // waitingFor returns the retry list for the target queue to, or for unrouted messages if to is 0, and
 // creates it for d if needed. REQUIRES mu.
 func (q *localQueue) waitingFor(t *batch, to uint64, d *deadLetter) *retryList {
-	x := q.waiting[to]
+	x := q.letters.retries[to]
 	if x == nil {
 		x = &retryList{q: q, to: to, pause: retryPause}
 		if len(d.flights) > 0 {
 			x.pause = flightPause
+			x.onlyLate = slices.ContainsFunc(d.flights, func(f retry.Flight) bool { return f.Queue == to })
 		}
 		x.timer = timer.New(x.tick)
-		if q.waiting == nil {
-			q.waiting = map[uint64]*retryList{}
+		if q.letters.retries == nil {
+			q.letters.retries = map[uint64]*retryList{}
 		}
-		q.waiting[to] = x
+		q.letters.retries[to] = x
 		q.b.timers.Set(&x.timer, t.now+x.pause)
 	}
 	return x
 }
 
-// releaseFromQuota gives the waiting dead letters of a queue that is being deleted a last attempt, which passes the quota.
-// Without one they would be in their targets by now. A concurrent retry may have sent some, so they are flagged. REQUIRES mu.
-func (q *localQueue) releaseFromQuota(t *batch) {
-	if !q.metQuota.Load() {
-		return
-	}
-	first := len(t.deadLetters)
-	for _, to := range slices.Backward(slices.Sorted(maps.Keys(q.waiting))) { // the unrouted ones are the newest
-		for _, d := range q.waiting[to].letters(q.waiting[to].list) {
-			d.redelivered = true
-			t.deadLetters = append(t.deadLetters, d)
-		}
-	}
-	t.admitDeadLetters(q, first)
-}
-
-// dropDeadLetters releases the waiting dead letters of a deleted queue, and returns their number. REQUIRES mu.
-func (q *localQueue) dropDeadLetters(t *batch) (n int) {
-	for _, x := range q.waiting {
+// dropDeadLetters releases the retry lists of a queue that is deleted or has moved, and ends the waits for them. REQUIRES mu.
+func (q *localQueue) dropDeadLetters(t *batch) {
+	for _, x := range q.letters.retries {
 		for i := range x.list {
 			if !x.list[i].lists.Leave(&x.list[i].reached) {
 				continue
 			}
 			t.released = append(t.released, x.list[i].Pos)
-			n++
 			if q.delays == nil {
 				q.b.stats.deadLettersWaiting.Add(-1)
 			}
 		}
 		q.b.timers.Cancel(&x.timer)
 	}
-	q.waiting = nil
-	return n
+	q.letters.retries = nil
+	q.letters.wakeWaiters()
 }
 
-// tick retries windows of messages for as long as some succeed, or a sweep lasts.
+// tick is the timer function. It leaves the retry to the queue's sender.
 func (x *retryList) tick(t *batch) {
 	x.q.mu.Lock()
-	x.ticking = true
-	t.b.timers.Cancel(&x.timer) // expedite may have set it since it fired
-	x.q.mu.Unlock()
+	defer x.q.mu.Unlock()
 	if t.b.node.MustCatchUp() {
 		t.b.timers.Set(&x.timer, t.now+retryPause)
 		return
 	}
-	if !t.b.moves.Enter() {
-		t.b.timers.Set(&x.timer, t.now+backup.GateRetry)
-		return
+	x.due = true
+	t.b.timers.Cancel(&x.timer) // expedite may have set it since it fired
+	x.q.wakeSender()
+}
+
+// dueRetries returns the lists whose timers have fired. REQUIRES mu.
+func (q *localQueue) dueRetries() (due []*retryList) {
+	for _, x := range q.letters.retries {
+		if x.due && !q.gone {
+			due = append(due, x)
+		}
 	}
-	defer t.b.moves.Leave(1)
+	return due
+}
+
+// retry tries windows of messages for as long as some succeed, or a sweep lasts. t must be the queue's sender.
+func (x *retryList) retry(t *batch) {
 	more := true
 	for turn := 0; turn < retryTurns && more && !x.inFlight(); turn++ {
 		t.b.throttleMoves()
 		window := x.window()
-		if t.mustNotRead(window) {
-			for i := range window {
-				t.released = append(t.released, window[i].Pos)
-			}
-			t.b.withDisk(x.tick) // the timer is not set meanwhile
-			return
-		}
 		t.offer(window)
 		more = x.conclude(t, window)
-		t.publishDeadLetters()
+		t.finish()
 	}
 	x.q.mu.Lock()
 	defer x.q.mu.Unlock()
-	x.ticking = false
+	x.due = false
 	switch {
-	case x.q.waiting[x.to] != x:
+	case x.q.letters.retries[x.to] != x:
 	case len(x.list[0].flights) > 0:
 		t.b.timers.Set(&x.timer, t.now+flightPause)
 	case more:
-		t.b.timers.Set(&x.timer, t.now) // let other timers run, then continue
+		x.due = true // in the next turn
 	default:
 		t.b.timers.Set(&x.timer, t.now+x.pause)
 	}
@@ -271,19 +255,19 @@ func (x *retryList) inFlight() bool {
 	return len(x.list) > 0 && retry.InFlight(x.list[0].flights)
 }
 
-// window returns the next messages to retry, each with an extra reference. Unrouted and at-least-once ones use the
-// queue's latest dead-letter settings.
+// window returns the next messages to retry, each with an extra reference. At-least-once ones use the
+// queue's current dead-letter settings.
 func (x *retryList) window() []deadLetter {
 	x.q.mu.Lock()
 	defer x.q.mu.Unlock()
-	if x.q.waiting[x.to] != x {
+	if x.q.letters.retries[x.to] != x {
 		return nil
 	}
 	if x.to == 0 {
 		x.sweep.Begin(x.q.routes(), len(x.list))
 	}
 	n, most, rest := 0, retryWindow, x.list[x.sweep.Next:]
-	if x.sweep.Active() || x.to != 0 && !x.q.deadLetterTo.atLeastOnce {
+	if x.sweep.Active() || x.to != 0 && !x.q.letters.target.atLeastOnce {
 		most = batchMessages
 	}
 	for left := x.q.b.moveStep(); n < min(len(rest), most) && left > 0; n++ {
@@ -298,7 +282,7 @@ func (x *retryList) letters(some []waitingLetter) []deadLetter {
 	for i := range window {
 		l := &some[i]
 		x.q.b.store.Retain(l.Pos, 1)
-		window[i] = deadLetter{Dead: l.Dead, q: x.q, from: x.q.latestTarget(), reached: slices.Clone(l.reached), redelivered: l.redelivered, to: x.to, flights: l.flights}
+		window[i] = deadLetter{Dead: l.Dead, q: x.q, from: x.q.letters.target, reached: slices.Clone(l.reached), redelivered: l.redelivered, to: x.to, flights: l.flights}
 		window[i].shared = l.lists.Several()
 		window[i].checksRoute = l.from == nil || l.from.atLeastOnce
 		if !window[i].checksRoute {
@@ -316,9 +300,11 @@ func (x *retryList) conclude(t *batch, window []deadLetter) (more bool) {
 	}
 	x.q.mu.Lock()
 	defer x.q.mu.Unlock()
-	if x.q.waiting[x.to] != x {
+	if x.q.letters.retries[x.to] != x {
 		return false // the queue and its dead letters were deleted in the meantime
 	}
+	defer x.q.noteProgress(x.q.routedLetters())
+	x.q.noteStored(window)
 	var gone []store.Range
 	from, left, news := x.sweep.Next, 0, false
 	for i := range window {
@@ -340,6 +326,7 @@ func (x *retryList) conclude(t *batch, window []deadLetter) (more bool) {
 		default:
 			l.reached, l.redelivered = d.reached, d.redelivered || len(d.missing) > 0 && d.missing[0].redelivered
 			l.flights = d.flights
+			x.onlyLate = x.onlyLate && len(d.flights) > 0
 			x.list[from+left] = l
 			left++
 			news = news || d.result == unrouted
@@ -349,10 +336,6 @@ func (x *retryList) conclude(t *batch, window []deadLetter) (more bool) {
 	copy(x.list[taken:], x.list[:from+left]) // close the gap before the untried messages
 	clear(x.list[:taken])
 	x.list = x.list[taken:]
-	if len(gone) > 0 {
-		x.q.forget(t, gone)
-	}
-	x.q.sendOwedSoon()
 	x.sweep.Advance(left, len(x.list))
 	if news {
 		x.sweep.Abort()
@@ -362,8 +345,9 @@ func (x *retryList) conclude(t *batch, window []deadLetter) (more bool) {
 		x.pause = retry.Pause(x.pause, taken > 0, t.diskFull || len(t.overQuota) > 0 || x.q.delays != nil)
 	}
 	if len(x.list) == 0 {
-		delete(x.q.waiting, x.to)
+		delete(x.q.letters.retries, x.to)
 	}
+	x.q.forget(t, gone)
 	return taken > 0 || x.sweep.Active()
 }
 
