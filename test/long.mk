@@ -76,7 +76,9 @@ long.federation-faults = FEDERATION_FAULTS=$(or $(FAULTS),200) $(RUN) 4h -run Le
 long.federation-rabbitmq = FEDERATION_RABBITMQ=$(call required,RABBITMQ,the AMQP and HTTP address of a RabbitMQ whose data may be deleted) \
 	$(RUN) 1h -run RabbitMQ ./test/cluster/federation
 # PROGRAMS random programs on amqpd and on the RabbitMQ in RABBIT4 must give the same results.
-long.differential = AMQPD_LONG=1 DIFFER_PROGRAMS=$(or $(PROGRAMS),1000) $(RUN) 4h -run RabbitMQ ./test/compat/differential
+long.differential = AMQPD_LONG=1 DIFFER_PROGRAMS=$(or $(PROGRAMS),1000) $(RUN) 4h -run RabbitMQ -skip Backlogs ./test/compat/differential
+# PROGRAMS programs that remove the route of many dead letters as soon as an answer allows it, on amqpd and on that RabbitMQ.
+long.differential-backlogs = AMQPD_LONG=1 DIFFER_PROGRAMS=$(or $(PROGRAMS),300) $(RUN) 1h -run Backlogs ./test/compat/differential
 # Spring Cloud Stream, RabbitMQ's Java clients, aio-pika and a generated HTTP client; then Spring and Celery through ten crashes and a rolling restart.
 long.frameworks = set -e; for suite in test/compat/clients/long/*.sh; do $$suite; done
 # ROUNDS interrupted migrations of random queues and policies. test/operations/migrate/doc.go says how to use a RabbitMQ.

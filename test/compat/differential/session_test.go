@@ -71,9 +71,13 @@ type view map[string]string
 
 func openSession(p *program, nodes []*node.Node, vhost string) *session {
 	s := &session{program: p, nodes: nodes, vhost: vhost, ready: map[string]uint32{}, seen: view{}, delivered: map[[2]any]bool{}}
-	nodes[0].Ask("PUT", "/api/vhosts/"+vhost, "{}")
-	nodes[0].Ask("PUT", "/api/permissions/"+vhost+"/guest", `{"configure":".*","write":".*","read":".*"}`)
+	addVhost(nodes[0], vhost)
 	return s
+}
+
+func addVhost(n *node.Node, vhost string) {
+	n.Ask("PUT", "/api/vhosts/"+vhost, "{}")
+	n.Ask("PUT", "/api/permissions/"+vhost+"/guest", `{"configure":".*","write":".*","read":".*"}`)
 }
 
 func (s *session) close() { s.nodes[0].Request("DELETE", "/api/vhosts/"+s.vhost, "") }
