@@ -38,7 +38,7 @@ func (s *tasks) Idle() {
 }
 
 func (s *tasks) MayWait(id amqp.MethodID) bool {
-	return id != amqp.MethodBasicGet || s.c.b.cluster != nil || s.c.b.workers.letters.Busy()
+	return id != amqp.MethodBasicGet || s.c.b.cluster != nil || s.c.b.workers.letters.Busy() || s.c.b.moves.Busy()
 }
 
 func (s *tasks) Start(channel uint16, work func() error) error {

@@ -32,6 +32,7 @@ type retryList struct {
 	unrouted bool            // some wait for current bindings, the disk or a sweep, so all newer ones must wait too
 	due      bool            // the timer has fired, and retry will set it again
 	onlyLate bool            // the target has failed no attempt; its acks were only late
+	movedAt  int64           // when the list was created, or a message last left it
 	sweep    retry.Sweep[letterRoutes]
 }
 
@@ -168,7 +169,7 @@ func (x *retryList) share(target deadLetterTarget) *deadLetterTarget {
 func (q *localQueue) waitingFor(t *batch, to uint64, d *deadLetter) *retryList {
 	x := q.letters.retries[to]
 	if x == nil {
-		x = &retryList{q: q, to: to, pause: retryPause}
+		x = &retryList{q: q, to: to, pause: retryPause, movedAt: t.now}
 		if len(d.flights) > 0 {
 			x.pause = flightPause
 			x.onlyLate = slices.ContainsFunc(d.flights, func(f retry.Flight) bool { return f.Queue == to })
@@ -237,6 +238,11 @@ func (x *retryList) retry(t *batch) {
 	x.q.mu.Lock()
 	defer x.q.mu.Unlock()
 	x.due = false
+	if x.onlyLate && t.now-x.movedAt > stuckAfter*1000 { // the target counts as down, even if other targets take theirs
+		x.onlyLate = false
+		x.q.letters.stalled = 0
+		x.q.letters.wakeWaiters()
+	}
 	switch {
 	case x.q.letters.retries[x.to] != x:
 	case len(x.list[0].flights) > 0:
@@ -333,6 +339,9 @@ func (x *retryList) conclude(t *batch, window []deadLetter) (more bool) {
 		}
 	}
 	taken := len(window) - left
+	if taken > 0 {
+		x.movedAt = t.now
+	}
 	copy(x.list[taken:], x.list[:from+left]) // close the gap before the untried messages
 	clear(x.list[:taken])
 	x.list = x.list[taken:]

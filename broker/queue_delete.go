@@ -447,7 +447,10 @@ func (q *localQueue) revive(now int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.deleteScheduled = false
-	if at := q.deadline(now); at != 0 && !q.gone {
+	if q.gone {
+		return
+	}
+	if at := q.deadline(now); at != 0 {
 		q.armed = max(at, now+deleteRetry)
 		q.b.timers.Set(&q.timer, q.armed)
 	}

@@ -57,6 +57,8 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, prefix string) {
 	control, now := http.NewResponseController(w), time.Now()
 	_ = control.SetReadDeadline(now.Add(bodyTimeout))
 	_ = control.SetWriteDeadline(now.Add(bodyTimeout + writeTimeout))
+	// A reply without a body is written after the return, and the request may have waited long for dead letters.
+	defer func() { _ = control.SetWriteDeadline(time.Now().Add(writeTimeout)) }()
 	to, moved := redirects[path]
 	if path == "" && prefix != "" {
 		to, moved = "/", true

@@ -132,7 +132,7 @@ func (r *ring) setDetails(e *store.Entry) {
 
 // dropDetails removes the details of the slots in set, whose entries have just been removed from c.
 func (r *ring) dropDetails(c *chunk, set uint64) {
-	t, d := r.details, r.detailsAt(c.num)
+	d := r.detailsAt(c.num)
 	if d == &noDetails {
 		return
 	}
@@ -144,12 +144,28 @@ func (r *ring) dropDetails(c *chunk, set uint64) {
 	d.about.clear(set)
 	d.key.clear(set)
 	d.clearLeaderColumns(set)
-	if c.live != 0 {
-		return
+	if c.live == 0 {
+		r.details.free(d)
 	}
-	delete(t.of, c.num)
+}
+
+// freeUnusedDetails frees the details of chunk num if no entry has any. Otherwise each letter note would leave some behind among
+// the messages at the tail. The caller must hold no pointer to them.
+func (r *ring) freeUnusedDetails(num uint64) {
+	d := r.detailsAt(num)
+	logged := d.due.has | d.group.has | d.about.has | d.key.has
+	derived := d.returnNote.has | d.keyNote.has | d.arrived.has | d.freeReturns.has | d.retryAt.has
+	if d != &noDetails && logged|derived == 0 && d.marks == [marks]uint64{} {
+		r.details.free(d)
+	}
+}
+
+// free removes d, which must be empty.
+func (t *detailTable) free(d *details) {
+	delete(t.of, d.num)
 	detailPool.Put(d)
-	if t.last = nil; len(t.of) == 0 && t.most > slimCap {
+	t.last = nil
+	if len(t.of) == 0 && t.most > slimCap {
 		t.of, t.most = nil, 0
 	}
 }

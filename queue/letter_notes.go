@@ -46,6 +46,7 @@ func (q *Queue) dropLetterNotes(c *chunk, fx *Effects) {
 		unused := q.ring.detailsOf(note).group.get(note)&c.dead == 0
 		if unused {
 			q.dropNote(note, fx)
+			q.ring.freeUnusedDetails(note >> slotBits)
 		}
 		return unused
 	})

@@ -189,6 +189,7 @@ func (q *Queue) dropReady(rs []store.Range, fx *Effects) {
 			}
 			if notes := q.ring.detailsAt(c.num).marks[markNote] & within(c.num, s.From, s.To); notes != 0 {
 				q.dropNotes(c, notes, fx)
+				q.ring.freeUnusedDetails(c.num)
 			}
 			set := c.ready & within(c.num, s.From, s.To)
 			if set == 0 {

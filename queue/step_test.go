@@ -186,6 +186,24 @@ func TestSteps_DeliveriesDoNotWaitForDeadLetters(t *testing.T) {
 	}
 }
 
+func TestLetterNotes_LeaveNothingBehind(t *testing.T) {
+	s := policy.NewSettings(policy.Classic)
+	s.DeadLetter, s.MaxLength = true, 200
+	r := newStepper(t, s, true)
+	r.KeepLetters()
+	for i := range 500 {
+		r.publish(Message{Pos: store.Pos(i + 1), TTL: -1})
+		r.NoteLetters(r.now, &r.fx)
+		r.SendOwed(&r.fx)
+		for _, d := range r.fx.DeadLetter {
+			r.EndLetters(appendSeq(nil, d.Seq), &r.fx)
+		}
+	}
+	if r.ring.live != 200 || len(r.ring.details.of) != 0 || r.arrears.sentNotes != nil {
+		t.Errorf("%d entries, %d chunks with details, and the notes %v", r.ring.live, len(r.ring.details.of), r.arrears.sentNotes)
+	}
+}
+
 func TestSteps_ExpiryReadsNoMessage(t *testing.T) {
 	s := policy.NewSettings(policy.Classic)
 	s.DeadLetter = true

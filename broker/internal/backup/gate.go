@@ -42,6 +42,13 @@ func (g *Gate) IsOpen() bool {
 	return g.holds == 0
 }
 
+// Busy reports whether a move is in progress.
+func (g *Gate) Busy() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.moving > 0
+}
+
 // Leave ends a move.
 func (g *Gate) Leave() {
 	g.mu.Lock()
