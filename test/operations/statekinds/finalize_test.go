@@ -115,7 +115,7 @@ func TestFinalize_Cluster(t *testing.T) {
 	late.AwaitLog("upgrade that node")
 	late.Kill()
 	c.retiresOwing()
-	c.whileLetterWaitsFor(last, func() { c.shows("definitions", "x-amqpd-owed-exchange") })
+	c.whileLetterWaitsFor(last, func() { c.exportLacks("x-amqpd-owed-exchange") })
 }
 
 // A node with an empty directory joins the hold, so it lasts while the nodes are replaced. Without the setting it ends.
