@@ -184,11 +184,11 @@ func (d *deletion) awaitNotes(t *batch) {
 	if t.b.cluster == nil { // the command follows the notes in one log
 		return
 	}
-	t.tick()
 	written := t.b.store.End()
 	waits := make([]*replicaWait, len(d.queues))
 	for i, q := range d.queues {
 		if d.command.Ends[i].Retire {
+			t.tick() // or the replicas would seem slow by the time that the delete has taken so far
 			waits[i] = q.beginWait(t, (*mirror.Leader).AwaitPublished)
 		}
 	}
