@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
+	"sync"
 	"testing"
 
 	"amqpd/disk"
@@ -255,17 +255,22 @@ func TestDamage_IsKnownAfterACrash(t *testing.T) {
 			}
 		}
 	}
-	var opening atomic.Bool
-	opening.Store(true)
+	// The store's goroutines write too, and one of them may still be checking when Open returns.
+	var mu sync.Mutex
+	opening := true
 	o := crashOptions(t, &disk.FaultyFS{FS: image, Before: func(op disk.Op) error {
-		if op.Kind.Changes() && opening.Load() {
+		mu.Lock()
+		defer mu.Unlock()
+		if op.Kind.Changes() && opening {
 			check(fmt.Sprintf("before %+v", op))
 		}
 		return nil
 	}}, SyncAlways)
 	o.OnDamage = told
 	open(t, o)
-	opening.Store(false)
+	mu.Lock()
+	opening = false
+	mu.Unlock()
 	check("when it is open")
 	if late == 0 {
 		t.Error("the damage was always found again, so OnDamage was not tested")
