@@ -181,7 +181,7 @@ func (b *Broker) clusterConfig(joined <-chan struct{}) cluster.Config {
 			}
 			return e.Encode()
 		},
-		Found: uint64(mark), Forked: b.mirrors.noteFork,
+		Found: uint64(mark), Forked: b.mirrors.noteFork, Forced: b.state.ForceBoot,
 		Durable: func() uint64 {
 			// On a full disk, keep the remaining Raft log space for commands that free space. Nothing
 			// is published meanwhile.

@@ -84,14 +84,20 @@ func (m *mirrors) raiseEpochs(used map[uint64]uint64) error {
 		for _, id := range ids {
 			p, _ := view.Placement(id)
 			home, led, _ := view.HomeOf(id)
-			if led && home.ID == m.b.node.ID() && uint64(p.Epoch) <= used[id] && p.Epoch < meta.MaxEpoch {
-				moves = append(moves, meta.LeadMove{Queue: id, Epoch: p.Epoch, Version: p.Version, To: p.Leader})
+			if !led || home.ID != m.b.node.ID() {
+				continue
+			}
+			move := meta.LeadMove{Queue: id, Epoch: p.Epoch, Version: p.Version, To: p.Leader}
+			for uint64(move.Epoch) <= used[id] && move.Epoch < meta.MaxEpoch && len(moves) < peer.CommandsPerProposal {
+				moves = append(moves, move)
+				move.Epoch++
+				move.Version++
 			}
 		}
 		if len(moves) == 0 {
 			return nil
 		}
-		err := m.b.Apply(meta.MoveLead{Moves: moves[:min(len(moves), peer.CommandsPerProposal)]})
+		err := m.b.Apply(meta.MoveLead{Moves: moves})
 		if err != nil {
 			return err
 		}

@@ -103,6 +103,9 @@ type Config struct {
 	// Forked, if set, is called by the Start that follows ErrForked. The caller's data may depend on changes that the
 	// cluster has lost, and it must record that durably before it returns.
 	Forked func()
+	// Forced, if set, is called during a force boot, after the machine has applied the whole log. What it changes in the
+	// machine becomes part of the snapshot that all members continue from.
+	Forced func()
 	// Fence returns the entry that tells the machines that a process is down. It is called on the
 	// leader, and by Close.
 	Fence func(id string, process uint64) []byte

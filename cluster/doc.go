@@ -164,6 +164,6 @@
 // certificates, and holds several secrets during a rotation. Clocks must run at similar rates but need
 // not show the same time. A majority of the voters' disks must not be lost at once. If that happens,
 // ForceBoot lets one member continue, with a term and index so far ahead that all others install its
-// snapshot. In a two-node cluster only one node votes, and the other cannot continue without it; a
+// snapshot (era.go). In a two-node cluster only one node votes, and the other cannot continue without it; a
 // witness solves that.
 package cluster

@@ -17,7 +17,7 @@ import (
 
 const (
 	// forceBootLead is added to the term and index of a force-booted node. If the other members
-	// return, they adopt its state, whatever they have committed in the meantime.
+	// return, they adopt its state, whatever they have committed in the meantime. See era.go.
 	forceBootLead = 1 << 32
 	// forceBootTimeout is how long a node looks for a leader before it force-boots.
 	forceBootTimeout = 3 * silenceLimit
@@ -110,7 +110,11 @@ func (n *Node) forceBoot() error {
 		}
 		configuration.Servers = append(configuration.Servers, server)
 	}
-	index := last.Index + forceBootLead
+	n.fsm.endEra(&last)
+	if n.config.Forced != nil {
+		n.config.Forced()
+	}
+	index := eraOf(term)*forceBootLead + last.Index%forceBootLead // the node may have heard of an era without joining it
 	n.fsm.advance(index)
 	n.branch.advance(n.fsm.progress(index, term)) // a new era, because other nodes may have committed other entries
 	if err := n.writeSnapshot(index, term, configuration); err != nil {

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"errors"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -22,8 +23,8 @@ func (n *testNode) killForced(t *testing.T) {
 	n.kill()
 }
 
-// A force-booted member keeps its state and commits alone. The others follow it when they return, even
-// though they were a majority of the old voters and committed entries without it.
+// A force-booted member keeps its state and commits alone. The others were a majority of the old voters and committed
+// entries without it. They stop when they meet it, and follow it once their callers have set data aside.
 func TestForceBoot(t *testing.T) {
 	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
 		a.killForced(t)
@@ -35,16 +36,82 @@ func TestForceBoot(t *testing.T) {
 		a.propose(t, "alone")
 
 		w.cut("a")
-		b, c = w.start("b", nil), w.start("c", nil)
+		b, c = w.start("b", mayFork), w.start("c", mayFork)
 		w.ready(b, c)
 		b.propose(t, "against a")
 		w.network.Mend()
+		b, c = w.restartForked(b), w.restartForked(c)
 		w.until("all are back", func() bool { return w.member(a, "b").Present && w.member(a, "c").Present && a.Status().Voters == 3 })
 		c.propose(t, "after")
 		lines := slices.DeleteFunc(w.same(a, b, c), func(line string) bool { return strings.Contains(line, ": ") })
 		if !slices.Equal(lines[1:], []string{"before", "alone", "after"}) {
 			t.Errorf("all have %q", lines)
 		}
+	})
+}
+
+// mayFork lets a node end with ErrForked.
+func mayFork(c *Config) {
+	fatal := c.Fatal
+	c.Fatal = func(err error) {
+		if !errors.Is(err, ErrForked) {
+			fatal(err)
+		}
+	}
+}
+
+// restartForked waits until n has left its branch, and starts it again.
+func (w *testCluster) restartForked(n *testNode) *testNode {
+	w.t.Helper()
+	w.until("the node has forked", func() bool { return n.raftLog.has(keyForked) })
+	n.kill()
+	told := false
+	n = w.start(n.config.Name, func(c *Config) { c.Forked = func() { told = true } })
+	if !told {
+		w.t.Errorf("%s has not set its data aside", n.config.Name)
+	}
+	w.ready(n)
+	return n
+}
+
+// A node that knows no more than the force-booted one has nothing to set aside, also after a second force boot.
+func TestForceBoot_OlderNodeJustFollows(t *testing.T) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
+		c.kill()
+		a.propose(t, "without c")
+		b.kill()
+		for range 2 {
+			a.killForced(t)
+			a = w.start("a", nil)
+			w.ready(a)
+		}
+		c = w.start("c", nil)
+		w.ready(c)
+		if lines := ownLines(w.same(a, c)); !slices.Contains(lines, "without c") {
+			t.Errorf("both have %q", lines)
+		}
+	})
+}
+
+// Two nodes are force-booted, each without the other. The one that is forced again prevails.
+func TestForceBoot_OfTwoNodes(t *testing.T) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
+		a.killForced(t)
+		b.killForced(t)
+		c.kill()
+		b = w.start("b", nil)
+		w.ready(b)
+		b.propose(t, "of b")
+		b.kill()
+		a = w.start("a", nil)
+		w.ready(a)
+		for range 20 {
+			a.propose(t, "of a")
+		}
+		a.killForced(t)
+		a = w.start("a", nil)
+		w.ready(a)
+		w.same(a, w.restartForked(w.start("b", mayFork)))
 	})
 }
 
@@ -235,8 +302,7 @@ func TestForceBoot_DamagedMember(t *testing.T) {
 		a = w.start("a", nil)
 		w.ready(a)
 		a.propose(t, "alone")
-		b, c = w.start("b", nil), w.start("c", nil)
-		w.ready(b, c)
+		b, c = w.restartForked(w.start("b", nil)), w.restartForked(w.start("c", nil))
 		w.until("three vote", func() bool { return a.Status().Voters == 3 })
 		if lines := ownLines(w.same(a, b, c)); !slices.Equal(lines, []string{"before", "alone"}) {
 			t.Errorf("all have %q", lines)

@@ -23,7 +23,7 @@ import (
 
 // ErrForked means that the cluster has gone on without changes that this node knows to be committed. The node must be
 // started again.
-var ErrForked = errors.New("the cluster has lost changes that this node knows of, as after another node was restored from a backup: " +
+var ErrForked = errors.New("the cluster has lost changes that this node knows of, as after force_boot, or after another node was restored from a backup: " +
 	"start this node again, and it sets its messages aside and rejoins")
 
 var errOtherBranch = errors.New("the request is from another branch of the cluster's history")
@@ -31,7 +31,7 @@ var errOtherBranch = errors.New("the request is from another branch of the clust
 // progress is a vector clock of the applied entries. Along one history no member's count falls as the index grows.
 type progress struct {
 	index   uint64
-	era     uint64               // the number of force boots, which give up changes on purpose
+	era     uint64               // the number of force boots; era.go compares different eras
 	members map[uint32]itemCount // by the checksum of the ID
 }
 
@@ -42,7 +42,7 @@ type itemCount struct{ process, serial uint64 }
 func (f *fsm) progress(index, term uint64) []byte {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	b := binary.AppendUvarint(binary.AppendUvarint([]byte{progressTag}, index), term/forceBootLead)
+	b := binary.AppendUvarint(binary.AppendUvarint([]byte{progressTag}, index), eraOf(term))
 	for id, s := range f.members {
 		if s.Process != 0 {
 			b = binary.LittleEndian.AppendUint32(b, crc32.ChecksumIEEE([]byte(id)))

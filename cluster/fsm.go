@@ -26,6 +26,8 @@ type fsm struct {
 	log     *slog.Logger
 	// outcome is called with the result of each item that this process proposed.
 	outcome func(serial uint64, o outcome)
+	// checkSnapshot, unless nil, may refuse a snapshot before it replaces anything.
+	checkSnapshot func(*snapshotHeader) error
 	// restored is called after a snapshot has replaced the machine's state.
 	restored func()
 	// committed is called after each entry is applied.
@@ -39,6 +41,7 @@ type fsm struct {
 
 	mu      sync.RWMutex
 	members map[string]*memberState
+	eraEnds []eraEnd // one for each force boot
 	applied uint64
 	changes uint64 // index of the last entry that may have changed the machine
 
@@ -271,6 +274,7 @@ const snapshotVersion = 1
 type snapshotHeader struct {
 	Applied uint64
 	Members map[string]*memberState
+	EraEnds []eraEnd `json:",omitempty"`
 }
 
 func (p *snapshotHeader) write(w io.Writer, machine func(io.Writer) error) error {
@@ -292,7 +296,7 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	}
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	p := &snapshotHeader{Applied: f.applied, Members: map[string]*memberState{}}
+	p := &snapshotHeader{Applied: f.applied, Members: map[string]*memberState{}, EraEnds: f.eraEnds}
 	for id, s := range f.members {
 		s := *s
 		s.Done.Beyond = slices.Clone(s.Done.Beyond)
@@ -341,6 +345,11 @@ func (f *fsm) restore(snapshot io.Reader) error {
 	if err := json.Unmarshal(text, p); err != nil {
 		return err
 	}
+	if f.checkSnapshot != nil {
+		if err := f.checkSnapshot(p); err != nil {
+			return err
+		}
+	}
 	if err := f.machine.Restore(r); err != nil {
 		return err
 	}
@@ -348,7 +357,7 @@ func (f *fsm) restore(snapshot io.Reader) error {
 		s.fenced, s.noticed = time.Now(), time.Now()
 	}
 	f.mu.Lock()
-	f.members, f.changes = p.Members, p.Applied
+	f.members, f.eraEnds, f.changes = p.Members, p.EraEnds, p.Applied
 	f.mu.Unlock()
 	f.advance(p.Applied)
 	f.restored()

@@ -175,7 +175,7 @@ func (n *Node) Status() Status {
 	s.Traffic, s.With = n.streams.traffic.now()
 	if r := n.consensus(); r != nil {
 		s.Term, s.Last, s.Committed = r.CurrentTerm(), r.LastIndex(), r.CommitIndex()
-		s.Forced = s.Term / forceBootLead
+		s.Forced = eraOf(s.Term)
 	}
 	if list, err := n.snapshots.List(); err == nil && len(list) > 0 {
 		s.Snapshot = list[0].Index

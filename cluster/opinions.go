@@ -82,7 +82,7 @@ func (n *Node) ownOpinion() opinion {
 	r := n.consensus()
 	o := opinion{id: n.config.ID, Eligible: !n.draining.Load() && !n.closing.Load() && !n.full()}
 	o.Campaign, o.Term, o.Last = r.State() == raft.Candidate, r.CurrentTerm(), r.LastIndex()
-	if o.Last/forceBootLead < o.Term/forceBootLead { // it has yet to adopt the state of a force-booted node
+	if eraOf(o.Last) < eraOf(o.Term) { // it has yet to adopt the state of a force-booted node
 		o.Eligible = false
 	}
 	_, o.Sync = n.raftLog.syncs.bounds()

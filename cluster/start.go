@@ -54,6 +54,7 @@ func (n *Node) open() error {
 		n.proposals.outcome(serial, o)
 	}
 	n.fsm.restored = func() { n.proposals.restored(n.fsm.done) }
+	n.fsm.checkSnapshot = n.checkEra
 	n.fsm.changed = n.changes.notify
 	n.fsm.fatal = n.fatal
 	n.fsm.configured = n.announceConfiguration

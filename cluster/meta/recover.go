@@ -129,8 +129,11 @@ func (v *View) Recovery(vhost, home string, commands ...Command) Batch {
 	return Batch{Commands: slices.Concat(before, commands, after)}
 }
 
+// RecoveredPrefix begins the name of each recovered queue.
+const RecoveredPrefix = "amqpd.recovered."
+
 // RecoveredName returns the name that RecoverQueues gives the queue with an ID.
-func RecoveredName(id uint64) string { return fmt.Sprintf("amqpd.recovered.%d", id) }
+func RecoveredName(id uint64) string { return fmt.Sprint(RecoveredPrefix, id) }
 
 // Recovered reports whether q was created by RecoverQueues or RecoverStream.
 func Recovered(q *Queue) bool { return strings.HasPrefix(q.Name, RecoveredName(q.ID)) }

@@ -52,6 +52,7 @@ var (
 	kindQueueDown      = kind("queue_down", "queue", 100, "Unavailable queues", "down")
 	kindMinority       = kind("queue_minority", "queue", 99, "Queues that cannot confirm", "minority")
 	kindUnreadable     = kind("unreadable", "queue", 98, "Queues that wait for an unreadable disk", "unreadable")
+	kindRecovered      = kind("recovered", "queue", 82, "Messages that were set aside", "set aside")
 	kindMissingDLX     = kind("missing_dlx", "queue", 81, "Missing dead-letter exchanges", "DLX missing")
 	kindLetters        = kind("letters_without_dlx", "queue", 81, "Dead letters without an exchange", "dead letters wait")
 	kindFull           = kind("queue_full", "queue", 80, "Full queues", "full")

@@ -61,10 +61,10 @@ type queueRule func(*Queue) *Finding
 
 // A stream is meant to keep its messages, so the rules about backlogs do not apply to it.
 var (
-	streamRules = []queueRule{queueDown, minority, unreadable, paused, replicasBehind, replicasDown, streamLag}
+	streamRules = []queueRule{queueDown, minority, unreadable, paused, replicasBehind, replicasDown, recovered, streamLag}
 	queueRules  = []queueRule{
 		queueDown, minority, unreadable, paused, replicasBehind, replicasDown,
-		missingDLX, lettersWithoutDLX, losing, full, expiring, expiryBlocked,
+		recovered, missingDLX, lettersWithoutDLX, losing, full, expiring, expiryBlocked,
 		noConsumers, growing, oldMessages, undecided,
 		redelivery, unlimitedPrefetch, ignoredPrefetch, stuck, slowConsumer,
 	}

@@ -46,7 +46,7 @@ func expiryBlocked(q *Queue) *Finding {
 }
 
 func noConsumers(q *Queue) *Finding {
-	if q.Ready == 0 || q.isServed() || q.isStuck() || q.isLooping() || q.isHoarded() || q.delays() {
+	if q.Ready == 0 || q.isServed() || q.isStuck() || q.isLooping() || q.isHoarded() || q.delays() || q.isRecovered() {
 		return nil
 	}
 	f := kindNoConsumers.found(Warning, plural(q.Ready, "message")+" and no consumers", "")

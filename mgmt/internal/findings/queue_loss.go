@@ -75,6 +75,18 @@ func lettersWithoutDLX(q *Queue) *Finding {
 			"To discard them, name an exchange that does not exist.")
 }
 
+// isRecovered reports whether a node has made the queue for messages that it has set aside.
+func (q *Queue) isRecovered() bool { return strings.HasPrefix(q.Name, meta.RecoveredPrefix) }
+
+func recovered(q *Queue) *Finding {
+	if !q.isRecovered() || q.Messages() == 0 {
+		return nil
+	}
+	return kindRecovered.found(Warning, "Messages were set aside after force_boot, or after a node was restored from an old copy",
+		"Their own queue may lack some of them. The log of the node that set them aside names that queue. "+
+			"Move the messages back, which can repeat some, and then delete this queue.")
+}
+
 func losing(q *Queue) *Finding {
 	loss, reason := q.loss()
 	if loss == "" || q.lacksExchangeFor(reason) {

@@ -163,6 +163,7 @@ var queueCases = map[string]struct {
 	"losing":        {queueWith(expired), "^critical losing: 50 % of recent messages expired.*not dead-lettered"},
 	"no DLX":        {queueWith(deadLetters, func(q *Queue) { q.MissingDLX = true }), "^warning missing_dlx: .*“dlx”"},
 	"removed DLX":   {queueWith(func(q *Queue) { q.LettersWithoutExchange = 3 }), "^warning letters_without_dlx: .*send them on"},
+	"set aside":     {queueWith(func(q *Queue) { q.Name, q.Ready = "amqpd.recovered.7", 3 }), "^warning recovered: .*Move the messages back"},
 	"lost, no DLX":  {queueWith(expired, deadLetters, func(q *Queue) { q.MissingDLX = true }), "^critical missing_dlx: .*expired, and are lost"},
 
 	"down":           {queueWith(condition("down")), "^critical queue_down: .*Its node a"},

@@ -241,7 +241,7 @@ func TestForceBoot_BesideARunningNode(t *testing.T) {
 	run(t, forced, step{"force_boot", "", 0})
 	forced.Restart()
 	signal(t, running, syscall.SIGCONT)
-	if code := running.Wait(); code != 1 || !strings.Contains(running.Log(), "queue 'unknown' in vhost '/'") {
+	if code := running.Wait(); code != 1 || !strings.Contains(running.Log(), "start this node again") {
 		t.Fatalf("the node's exit code is %d, and it has the queues %v", code, messages(t, forced))
 	}
 	running.Restart()
@@ -250,4 +250,45 @@ func TestForceBoot_BesideARunningNode(t *testing.T) {
 		t.Fatalf("the queues are %q", names)
 	}
 	expect(t, running, names[0], "1", "2")
+}
+
+// A replica returns after a force boot, with messages that were confirmed without the force-booted node. Those are set aside,
+// and the queue keeps the newer ones when that replica takes over.
+func TestForceBoot_ReturningReplicaDiffers(t *testing.T) {
+	t.Parallel()
+	c := amqpd.StartCluster(t, 3)
+	forced, returning, lost := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	awaitVotes(t, c.Nodes)
+	shows := func(path, text string) {
+		t.Helper()
+		must.Await(t, func() (bool, any) {
+			_, body := returning.Request("GET", path, "")
+			return strings.Contains(string(body), text), string(body)
+		})
+	}
+	accepts := func(method, path, body string) {
+		t.Helper()
+		must.Await(t, func() (bool, any) {
+			status, text := forced.Request(method, path, body)
+			return status < 300, string(text)
+		})
+	}
+	accepts("PUT", "/api/policies/%2F/ha", `{"pattern":"^q$","definition":{"ha-mode":"all","ha-sync-mode":"automatic"}}`)
+	queue(t, forced, "q")
+	shows("/api/queues/%2F/q?columns=synchronised_slave_nodes", `","`)
+	forced.Kill()
+	publish(t, returning, "q", "between")
+	returning.Kill()
+	lost.Kill()
+	run(t, forced, step{"force_boot", "", 0})
+	forced.Restart()
+	accepts("DELETE", "/api/nodes/"+returning.Name, "")
+	accepts("DELETE", "/api/nodes/"+lost.Name, "")
+	publish(t, forced, "q", "after")
+	returning.Restart()
+	accepts("POST", "/api/queues/%2F/q/actions", `{"action":"move_lead","node":"`+returning.Name+`"}`)
+	shows("/api/queues/%2F/q?columns=node", returning.Name)
+	shows("/api/health/findings", `"kind":"recovered"`)
+	expect(t, returning, "q", "after")
+	expect(t, returning, queueNames(t, returning)[0], "between")
 }

@@ -1,0 +1,63 @@
+package cluster
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/hashicorp/raft"
+)
+
+// Each force boot begins an era, whose terms and indexes are above those of all earlier eras. A node of an earlier era
+// therefore gets a snapshot, which says where the force-booted node's log had ended:
+//
+//	era 0    ─────────┬───── a node that got this far has forked (fork.go)
+//	era 1             └─────────►
+//
+// A node whose log is no newer would have voted for the force-booted node. Nothing that it knows is lost, so it just follows.
+
+// eraOf returns the era of a term or an index.
+func eraOf(n uint64) uint64 { return n / forceBootLead }
+
+// eraEnd is the last entry that a force boot has kept.
+type eraEnd struct {
+	Index, Term uint64
+	Progress    []byte // encoded
+}
+
+// covers reports whether the force boot has kept all that a node has applied, and its log up to last.
+func (e eraEnd) covers(applied progress, last *raft.Log) bool {
+	newer := last.Term > e.Term || (last.Term == e.Term && last.Index > e.Index)
+	return !newer && applied.index <= e.Index && !applied.contradicts(decodeProgress(e.Progress))
+}
+
+// checkEra returns ErrForked if a snapshot is of a later era that lacks changes which this node has. Releases up to 0.6.0
+// do not record the ends of eras, so their snapshots count as lacking some.
+func (n *Node) checkEra(snapshot *snapshotHeader) error {
+	var last raft.Log
+	index, err := n.raftLog.LastIndex()
+	if err == nil {
+		err = n.raftLog.GetLog(index, &last)
+	}
+	if err != nil && !errors.Is(err, raft.ErrLogNotFound) {
+		return err
+	}
+	applied := decodeProgress(n.branch.encoded())
+	own := max(applied.index, last.Index)
+	if own == 0 || eraOf(own) >= eraOf(snapshot.Applied) {
+		return nil
+	}
+	kept := func(e eraEnd) bool { return eraOf(e.Index) == eraOf(own) && e.covers(applied, &last) }
+	if slices.ContainsFunc(snapshot.EraEnds, kept) {
+		return nil
+	}
+	n.branch.abandon()
+	return ErrForked
+}
+
+// endEra records that a force boot continues from the entry last, which has just been applied.
+func (f *fsm) endEra(last *raft.Log) {
+	end := eraEnd{Index: last.Index, Term: last.Term, Progress: f.progress(last.Index, last.Term)}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.eraEnds = append(f.eraEnds, end)
+}
