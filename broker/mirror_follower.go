@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"log/slog"
 	"net"
 	"slices"
 	"sync"
@@ -142,8 +143,17 @@ func (c *follower) join(r *link.Receiver, node uint8) {
 	r.Follow(c.copy, c.at)
 }
 
-// fullPause is the pause before a replica that had no disk space follows again.
-const fullPause = 2 * time.Second
+// refusalPause is the pause before a replica follows again that had no disk space, or could not apply a part.
+const refusalPause = 2 * time.Second
+
+// logRefusal logs why a replica could not apply a part.
+func (m *mirrors) logRefusal(id uint64, err error) {
+	const text = "a replica does not match its leader, and cannot get in sync"
+	d, exists := m.b.state.View().QueueByID(id)
+	if exists && m.b.node.MayWarn(id, text) {
+		m.b.log.Error(text, slog.String("vhost", d.Vhost), slog.String("queue", d.Name), slog.Any("error", err))
+	}
+}
 
 // followAgain renews a replica's subscription on a link, unless it has moved on to another link or epoch.
 func (m *mirrors) followAgain(id uint64, r *link.Receiver) {
@@ -204,7 +214,12 @@ func (l *leaderNode) serve(conn net.Conn) error {
 	r := link.NewReceiver(conn, m.b.store, &m.in, m)
 	r.OnLarge(m.storesLarge)
 	r.Throttle(m.b.streams.set.Load().Throttle)
-	r.OnFull(func(id uint64) { time.AfterFunc(fullPause, func() { m.followAgain(id, r) }) })
+	followLater := func(id uint64) { time.AfterFunc(refusalPause, func() { m.followAgain(id, r) }) }
+	r.OnFull(followLater)
+	r.OnError(func(id uint64, err error) {
+		m.logRefusal(id, err)
+		followLater(id)
+	})
 	if !m.admit(r) {
 		return conn.Close()
 	}

@@ -145,7 +145,7 @@ func drop(number uint64, core *queue.Queue, in *Copies) {
 // Holds reports whether p answers the replica's current Want.
 func (c *Copy) Holds(p *Part) bool { return p.Join == c.join && p.Epoch == c.epoch && c.join != 0 }
 
-// ErrOrder means that a leader sent entries out of order. The caller must close the connection.
+// ErrOrder means that a leader sent entries out of order. The caller must close the connection, or call Unfollow.
 var ErrOrder = errors.New("the replica received entries out of order")
 
 // Take logs a part and applies it to the replica. bodies holds the positions of the batch's messages,

@@ -34,7 +34,8 @@ type Receiver struct {
 	follows  Follows
 	onLarge  func(size int)
 	throttle func()
-	onFull   func(queue uint64) // nil: wait for space
+	onFull   func(queue uint64)            // nil: wait for space
+	onError  func(queue uint64, err error) // nil: close the connection
 
 	mu      sync.Mutex
 	out     []byte        // Wants, and the rest of an acknowledgement; guarded by mu
@@ -74,6 +75,9 @@ func (r *Receiver) Throttle(f func()) { r.throttle = f }
 // would free some may be behind them. Their replicas stop following. f is called for each, under its lock, and must
 // arrange a later Follow. Call OnFull before Run.
 func (r *Receiver) OnFull(f func(queue uint64)) { r.onFull = f }
+
+// OnError makes a replica that cannot apply a part stop following, while the others go on. f is called as for OnFull.
+func (r *Receiver) OnError(f func(queue uint64, err error)) { r.onError = f }
 
 // Close closes the connection, which makes Run return.
 func (r *Receiver) Close() error { return r.conn.Close() }
@@ -273,6 +277,11 @@ func (r *Receiver) take(b *mirror.Batch, bodies []store.Pos, noRoom map[int]bool
 				taken, err = c.TakeRecords(p, b.Bodies, r.copies)
 			} else {
 				taken, err = c.Take(p, bodies, r.copies)
+			}
+			if err != nil && r.onError != nil {
+				c.Unfollow(r.copies)
+				r.onError(p.Queue, err)
+				err = nil
 			}
 		})
 		if err != nil {
