@@ -329,7 +329,8 @@ func (c *conn) close(r *denial) {
 	var wait time.Duration
 	if r != nil {
 		c.count(r)
-		if r.why == sessionTakenOver || r.why == serverShuttingDown || r.why == administrativeAction {
+		c.session.sentAway = r.why == serverShuttingDown || r.why == administrativeAction
+		if r.why == sessionTakenOver || c.session.sentAway {
 			c.broker.Log().Info("closing MQTT connection", slog.String("client_id", c.id), slog.String("reason", r.text))
 		} else {
 			c.broker.Log().Warn("closing MQTT connection", slog.String("client_id", c.id), slog.String("error", r.text))

@@ -55,6 +55,18 @@ func TestQoS2_OrderOfDurability(t *testing.T) {
 	b.step(packet(typePubcomp, id), "")
 }
 
+// A node that pauses refuses its clients, so their sessions must not expire meanwhile.
+func TestState_OutlastsAnOutage(t *testing.T) {
+	s := testServer()
+	s.MaxSessionExpiry = 1
+	b := newFakeBroker(t, s)
+	b.step(connectPersistent4, "", typeConnack)
+	b.codec.Close(amqp.ConnectionForced("pause_minority"))
+	if left := b.stateExpires.Sub(protocol.Now()); left < stateRefresh {
+		t.Errorf("the state expires in %s", left)
+	}
+}
+
 // The client has released the second ID on another node, which this one has not heard from.
 func TestQoS2_OutdatedStateHidesNoNewMessage(t *testing.T) {
 	publish := func(id, payload string) []byte { return packet(typePublish|4, text("t"), id, payload) }

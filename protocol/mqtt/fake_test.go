@@ -18,18 +18,19 @@ import (
 type fakeBroker struct {
 	protocol.Conn // the methods that the codec must not call
 
-	t        testing.TB
-	codec    *conn
-	out      []byte
-	postMu   sync.Mutex // timers post too
-	posted   []func()
-	durable  []string
-	closed   bool
-	channels []*fakeChannel
-	listens  bool
-	state    []byte
-	outdated bool // another node may have a newer state
-	retained []protocol.Retained
+	t            testing.TB
+	codec        *conn
+	out          []byte
+	postMu       sync.Mutex // timers post too
+	posted       []func()
+	durable      []string
+	closed       bool
+	channels     []*fakeChannel
+	listens      bool
+	state        []byte
+	stateExpires time.Time
+	outdated     bool // another node may have a newer state
+	retained     []protocol.Retained
 	// commitErr is the result of tx.commit.
 	commitErr error
 	// openErr is the result of Open, and createErr that of the next Create.
@@ -223,7 +224,8 @@ func (fakeTable) EndWill(bool) error                                { return nil
 func (t fakeTable) StateIsCurrent() bool                            { return !t.outdated }
 func (t fakeTable) State() []byte                                   { return t.state }
 
-func (t fakeTable) SetState(state []byte, _ time.Time) error {
+func (t fakeTable) SetState(state []byte, expires time.Time) error {
+	t.stateExpires = expires
 	if _, ok := t.codec.server.readState(state); !ok && state != nil {
 		t.t.Fatalf("unreadable state %q", state)
 	}

@@ -30,6 +30,7 @@ type session struct {
 	broken      bool // an error has left the subscriptions in doubt, so the connection must end
 	uncommitted bool // a commit has failed, so its replies must never be sent
 	ended       bool
+	sentAway    bool   // the broker has ended the connection, and may refuse the client for a while
 	limited     bool   // the consumers of confirmChannel share one prefetch limit
 	warned      reason // of the last refused subscription that was logged
 	refresh     *time.Timer

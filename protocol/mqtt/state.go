@@ -20,7 +20,7 @@ import (
 const stateFormat = 1
 
 // stateRefresh is how often a connection stores its state at least. The state outlasts the session's expiry
-// interval by twice that, so it ends even if the node crashes.
+// interval by twice that, so it ends even if the node crashes. A client that was sent away gets that time too.
 const stateRefresh = 30 * time.Minute
 
 // receipt is a client's publish with QoS 2 that waits for its PUBREL.
@@ -101,11 +101,11 @@ func (c *conn) saveState() error {
 	s := &c.session
 	s.changed, s.releasing = false, false
 	var expires time.Time
-	if d := lifetime(s.expiry); d > 0 && s.ended {
+	if d := lifetime(s.expiry); d > 0 && s.ended && !s.sentAway {
 		expires = protocol.Now().Add(d)
 	} else if d > 0 {
 		expires = protocol.Now().Add(d + 2*stateRefresh)
-		if s.refresh == nil {
+		if s.refresh == nil && !s.ended {
 			s.refresh = time.AfterFunc(stateRefresh, func() { c.broker.Post(c.refreshState) })
 		}
 	}
