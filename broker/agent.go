@@ -77,7 +77,7 @@ func (a *Agent) withChannel(f func(ch *channel) error) error {
 	t.who = a.who
 	c := &conn{
 		b: a.b, name: "management of " + a.user.Name, protocol: a.who.Via, codec: discardCodec{}, state: running,
-		login: login{user: a.user, operator: a.who.Operator}, vhost: a.vhost, batch: t, agent: new(agentPublish),
+		login: login{user: a.user, operator: a.who.Operator}, vhost: a.vhost, who: a.who, batch: t, agent: new(agentPublish),
 	}
 	c.out.Close()
 	c.life.gone = make(chan struct{})
@@ -324,6 +324,9 @@ func (a *Agent) GetMessages(name string, count, maxBody int, how Settlement) (li
 			return err
 		}
 		if err := ch.c.awaitLetters(q); err != nil {
+			return err
+		}
+		if err := a.who.caller.check(); err != nil {
 			return err
 		}
 		t := ch.c.batch

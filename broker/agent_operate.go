@@ -97,6 +97,9 @@ func (a *Agent) act(name string, action MessageAction, positions []uint64, numbe
 		if !mayDecide && (act == queue.CommitMessage || act == queue.RollBackMessage) {
 			return amqp.AccessRefused(id, "a decision needs write access to an exchange of %s", r.resource())
 		}
+		if err := a.who.caller.check(); err != nil {
+			return err
+		}
 		done = q.act(t, act, positions, numbering(q), mayDecide)
 		if len(done) > 0 {
 			a.b.Audit(AuditEvent{

@@ -21,6 +21,8 @@ type Actor struct {
 	// Operator marks a local administrator. User is then a system user name, and permissions are not
 	// checked.
 	Operator bool
+
+	caller *Caller // see For
 }
 
 // nodeActor is the actor of automatic actions, such as expiring a queue or loading definitions at

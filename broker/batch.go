@@ -71,6 +71,7 @@ type batch struct {
 	forwarded  int             // number of those already handed to forwarders
 	congested  <-chan struct{} // closed when a forwarder that was full or blocked takes more, or nil
 	rerouter   *forwarder      // set for messages that it reroutes, which do not wait behind a hold
+	rerouted   []rerouted      // those messages, in the order of msgs
 	receiver   *receiver       // set for forwarded messages, which are never forwarded again
 	uploads    []*upload       // large messages that other nodes already have
 	origin     uint64          // the process that stamped the messages

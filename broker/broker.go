@@ -138,7 +138,7 @@ type workers struct {
 	deletions timer.Worker[*batch] // deletes expired and orphaned queues
 	emptying  timer.Worker[*batch] // finishes changes that other nodes proposed
 	detached  timer.Worker[*batch] // requeues what clients held of queues that their nodes found elsewhere
-	undecided timer.Worker[*batch] // repeats conditional deletes whose outcome is unknown
+	undecided timer.Worker[*batch] // revokes deletes whose outcome is unknown
 	abandoned timer.Worker[*batch] // deletes auto-delete queues whose consumers have disappeared
 	consumed  timer.Worker[*batch] // tells other nodes which auto-delete queues have had a consumer
 	policies  timer.Worker[*batch] // applies policies that other nodes changed
@@ -230,6 +230,7 @@ func Open(o Options) (*Broker, error) {
 	}
 	upgradeStart{b}.report()
 	b.life.background.Go(func() { b.timebase.Run(b.life.done) })
+	b.life.background.Go(b.node.WatchDisruptions)
 	b.life.background.Go(b.watchAges)
 	b.life.background.Go(b.watchConsumers)
 	b.life.background.Go(b.watchSpace)

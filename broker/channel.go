@@ -53,6 +53,7 @@ type channel struct {
 	streamConsumers []*streamConsumer          // those, and cancelled ones that still hold messages of a group
 	readStreams     bool                       // it has had a consumer of a stream
 	producers       map[producerKey]*producerChain
+	producerLife    *producerLife    // nil without a named producer
 	publisher       *streamPublisher // set if it belongs to a publisher of the stream protocol
 
 	unacked  unacked  // guarded by out.Mu
@@ -131,7 +132,7 @@ func init() {
 
 		amqp.MethodQueueDeclare: withCurrentDefinitions(outlastingAbsentNodes(on((*channel).queueDeclare))),
 		amqp.MethodQueueBind:    withCurrentDefinitions(on((*channel).queueBind)),
-		amqp.MethodQueuePurge:   retryOnNodeLoss(on((*channel).queuePurge)),
+		amqp.MethodQueuePurge:   withCurrentDefinitions(retryOnNodeLoss(on((*channel).queuePurge))),
 		amqp.MethodQueueDelete:  withCurrentDefinitions(retryOnNodeLoss(on((*channel).queueDelete))),
 		amqp.MethodQueueUnbind:  withCurrentDefinitions(on((*channel).queueUnbind)),
 

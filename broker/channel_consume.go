@@ -89,7 +89,11 @@ func (ch *channel) consumeNamed(m *amqp.BasicConsume, name string) error {
 	if q.kind == policy.Quorum && ch.limit.Load() > 0 && !m.NoAck && !ch.c.origin.relayed && ch.c.named == nil {
 		return amqp.NotImplemented(id, "%s does not support global qos", q.resource())
 	}
-	for here := ch.find(q); here != nil; here = ch.find(q) {
+	here := ch.find(q)
+	if err := ch.c.checkAutoAck(m.NoAck); err != nil {
+		return err
+	}
+	for ; here != nil; here = ch.find(q) {
 		ch.shareLimit(true)
 		if err := ch.subscribe(here, m, ch.prefetch); err == nil || !here.deposed() {
 			return err
@@ -172,6 +176,7 @@ func (ch *channel) subscribe(q *localQueue, m *amqp.BasicConsume, prefetch uint1
 	}
 	err := q.subscribe(ch.c.batch, k, ready)
 	if err == nil {
+		q.markConsumed(m) // a declare may have renewed the queue meanwhile
 		return nil
 	}
 	ch.unlist(k)
@@ -226,6 +231,9 @@ func (ch *channel) basicGet(m *amqp.BasicGet) error {
 	}
 	ch.c.targets.Use(r.id, false, ch.c.queueExists)
 	q := ch.find(r)
+	if err := ch.c.checkAutoAck(m.NoAck); err != nil {
+		return err
+	}
 	if q == nil {
 		return ch.getRemote(r, m.NoAck)
 	}

@@ -115,7 +115,7 @@ func (ch *channel) declareNamed(m *amqp.QueueDeclare, name string) error {
 				return err
 			}
 			c.awaitPeersFor(q.name)
-			if alive, err := ch.declared(q, m.NoWait); alive {
+			if alive, err := ch.declared(q, m); alive {
 				return err
 			}
 			continue
@@ -128,7 +128,7 @@ func (ch *channel) declareNamed(m *amqp.QueueDeclare, name string) error {
 			return err
 		}
 		if q := c.vhost.queue(name); q != nil {
-			if alive, err := ch.declared(q, m.NoWait); alive {
+			if alive, err := ch.declared(q, m); alive {
 				return err
 			}
 		}
@@ -162,7 +162,7 @@ func (ch *channel) declarePassive(m *amqp.QueueDeclare, name string) error {
 		return locked(id, q)
 	}
 	ch.c.awaitPeersFor(q.name)
-	if alive, err := ch.declared(q, m.NoWait); alive {
+	if alive, err := ch.declared(q, m); alive {
 		return err
 	}
 	return ch.c.endedQueue(id, name)
@@ -178,24 +178,25 @@ func (c *conn) endedQueue(id amqp.MethodID, name string) error {
 
 // declared sends declare-ok and makes q the channel's last declared queue. alive is false, and nothing
 // is sent, if q was deleted.
-func (ch *channel) declared(q *queueRef, noWait bool) (alive bool, err error) {
-	ready, consumers, alive, err := ch.counters(q)
+func (ch *channel) declared(q *queueRef, m *amqp.QueueDeclare) (alive bool, err error) {
+	renew := !m.Passive || (ch.c.origin.relayed && m.AutoDelete) // see counters
+	ready, consumers, alive, err := ch.counters(q, renew)
 	if !alive || err != nil {
 		return alive, err
 	}
-	if here := q.here(); here != nil && !noWait && here.mustAwaitLetters(ch.c.batch.now) {
+	if here := q.here(); here != nil && !m.NoWait && here.mustAwaitLetters(ch.c.batch.now) {
 		if err := ch.c.awaitLetters(here); err != nil {
 			return true, err
 		}
 		// x-expires counts from the answer. A lower count may be due to dead letters that the wait has not covered.
-		after, _, alive, err := ch.counters(q)
+		after, _, alive, err := ch.counters(q, renew)
 		if !alive || err != nil {
 			return alive, err
 		}
 		ready = max(ready, after)
 	}
 	ch.lastQueue = q.name
-	return true, ch.answer(noWait, &amqp.QueueDeclareOk{
+	return true, ch.answer(m.NoWait, &amqp.QueueDeclareOk{
 		Queue: q.name, MessageCount: ready, ConsumerCount: consumers,
 	})
 }
@@ -381,7 +382,7 @@ func (ch *channel) deleteHere(q *localQueue, m *amqp.QueueDelete) error {
 	}
 	err := ch.deleteIf(q, condition{ifEmpty: m.IfEmpty, ifUnused: m.IfUnused}, deleted)
 	switch {
-	case errors.Is(err, meta.ErrNotFound) && q.deposed():
+	case errors.Is(err, meta.ErrNotFound) && q.deposed(): // it has had no effect
 		return ch.queueDelete(m)
 	case errors.Is(err, meta.ErrNotFound):
 		return ch.deletedAlready(q.name, m)

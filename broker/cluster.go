@@ -57,7 +57,8 @@ type peers struct {
 
 	predecessor atomic.Pointer[meta.Node] // the node whose name this one took; see cluster_lost.go
 
-	moves atomic.Uint64 // how often a queue has changed its node
+	moves    atomic.Uint64             // how often a queue has changed its node
+	fencedAt atomic.Pointer[time.Time] // when this process last applied its own fence, or nil
 
 	forwarders forwarders
 	arrivals   peer.Arrivals
@@ -271,9 +272,11 @@ func (b *Broker) serveNodes() {
 	peer.Answer(b.node, serviceQueueClients, queueClientsTimeout, b.QueueClients)
 	b.traces.Serve()
 	peer.Answer(b.node, serviceConsumed, consumedTimeout, b.noteConsumed)
+	peer.Answer(b.node, serviceRenewed, consumedTimeout, b.noteRenewed)
 	peer.Answer(b.node, serviceDelayed, delayedCountTimeout, b.countDelayed)
 	b.streams.reading.Serve()
 	peer.Answer(b.node, serviceQuery, 2*queryAttempt, b.answerQuery)
+	peer.Answer(b.node, serviceEndProducer, endProducerTimeout, b.endProducer)
 	peer.Answer(b.node, serviceStreamReplica, streamReplicaTimeout, b.ownReplica)
 	peer.Answer(b.node, serviceAges, time.Second, b.stats.ages.Answer)
 	b.runner.Serve()

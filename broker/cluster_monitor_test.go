@@ -100,7 +100,7 @@ func stallReplicas(leader *Broker) (resume func()) {
 // too.
 var bothReplicas = amqp.Table{{Key: "x-ha-min-in-sync", Value: amqp.Long(2)}}
 
-// A purge or commit that the replicas never received is completed by the next leader.
+// A commit that the replicas never received is completed by the next leader. A purge is not.
 func TestFailover_SettlementsThatNoReplicaHas(t *testing.T) {
 	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
@@ -124,9 +124,9 @@ func TestFailover_SettlementsThatNoReplicaHas(t *testing.T) {
 	if _, err := nodes[1].cluster.Propose(t.Context(), old.config.Fence(nodes[0].node.ID(), old.process)); err != nil {
 		t.Fatal(err)
 	}
-	want[amqp.QueuePurgeOk](k, 1)
-	if _, n := nodes[1].queue("/", "purged").extent(); n != 0 {
-		t.Errorf("%d messages are there behind purge-ok", n)
+	k.wantUnknownOutcome()
+	if _, n := nodes[1].queue("/", "purged").extent(); n != 1 {
+		t.Errorf("%d messages are there after the failed purge", n)
 	}
 	want[amqp.TxCommitOk](tx, 1)
 	if _, n := nodes[1].queue("/", "acked").extent(); n != 0 {

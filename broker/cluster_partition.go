@@ -36,6 +36,7 @@ func (c *conn) awaitCatchUp() error {
 	if held, current := c.b.node.Lease(); current || !held && !c.b.node.WaitsInIsolation() {
 		return nil
 	}
+	c.who.caller.update()
 	c.noteBlocked(false)
 	var paused error
 	err := c.holdDuring(func(ctx context.Context) { paused = c.b.awaitCatchUp(ctx) })
@@ -55,6 +56,7 @@ func (c *conn) awaitDefinitions() error {
 
 // catchUp is Node.CatchUp for a client's method.
 func (c *conn) catchUp() (err error) {
+	c.who.caller.update()
 	c.batch.wait(func() { err = c.b.node.CatchUp() })
 	return err
 }

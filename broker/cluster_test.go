@@ -49,6 +49,8 @@ type testNode struct {
 	config      cluster.Config
 	process     uint64
 	noMajority  atomic.Bool                   // its proposals fail
+	timesOut    atomic.Bool                   // likewise, with an unknown outcome
+	holds       atomic.Bool                   // its proposals wait until they are withdrawn
 	behind      atomic.Bool                   // it applies entries only when it asks for them
 	lost        atomic.Bool                   // it has no lease until it catches up
 	slow        atomic.Bool                   // it has a lease, but the others do not wait for it
@@ -186,7 +188,18 @@ func (n *testNode) Members() (list []cluster.Member) {
 	return list
 }
 
-func (n *testNode) Propose(_ context.Context, entry []byte) (any, error) {
+func (n *testNode) Propose(ctx context.Context, entry []byte) (any, error) {
+	if n.timesOut.Load() {
+		return nil, cluster.ErrUnknown
+	}
+	if n.holds.Load() {
+		n.asking.Add(1)
+		<-ctx.Done()
+		if errors.Is(ctx.Err(), context.Canceled) {
+			n.asking.Add(-1)
+		}
+		return nil, cluster.ErrNoLeader
+	}
 	w := n.cluster
 	w.turn.Lock()
 	defer w.turn.Unlock()

@@ -51,6 +51,7 @@ type conn struct {
 	caps    capabilities
 	vhost   *vhost
 	who     Actor                   // for the audit log
+	caller  Caller                  // of who, except in an agent
 	session atomic.Pointer[session] // nil until the connection is open
 
 	in      wire.ClientInput
@@ -169,6 +170,7 @@ func newConn(b *Broker, nc net.Conn, p protocol.Protocol) *conn {
 	}
 	c.out.InitClient(nc, &b.outputBudget, c.resume, c.unwritable)
 	c.in.Init(nc, claimOwner{c})
+	c.caller.b, c.caller.present = b, c.awaitsAnswers
 	c.login.anyMechanism = p.OwnLogins
 	c.codec = p.NewCodec(c)
 	return c
@@ -176,7 +178,8 @@ func newConn(b *Broker, nc net.Conn, p protocol.Protocol) *conn {
 
 // run ends the handshake: from now on the connection works in v on behalf of who.
 func (c *conn) run(v *vhost, who Actor) {
-	c.vhost, c.routes.v, c.who = v, v, who
+	c.vhost, c.routes.v, c.who = v, v, who.For(&c.caller)
+	c.caller.begin(time.Now()) // a slow login makes no request late
 	c.channels = make(map[uint16]*channel)
 	c.takeBatch()
 	c.b.access.lobby.Leave(c.login.user.Name, c.life.deadline)
@@ -251,11 +254,18 @@ func (c *conn) readOnce() bool {
 		c.traffic.reads.Add(1)
 		began := time.Since(c.since) // cheaper than time.Now
 		c.beat.Heard(began)
+		if !c.tasks.Working() {
+			c.caller.begin(c.since.Add(began))
+		}
 		if perr := c.process(input); perr != nil {
 			c.drop(perr)
 			return false
 		}
-		c.in.TakeTurns(time.Since(c.since) - began)
+		took := time.Since(c.since) - began
+		if took >= lateAfter {
+			c.who.caller.update()
+		}
+		c.in.TakeTurns(took)
 	}
 	if err != nil && !c.interrupted(err) {
 		c.life.inputEnded.Store(true)
@@ -441,6 +451,7 @@ func (c *conn) release() {
 		return
 	}
 	c.retire()
+	c.caller.end()
 	c.endCodec()
 	c.streams.end()
 	relays := c.remote.relays
@@ -536,6 +547,7 @@ func (c *conn) runPosted() {
 func (c *conn) hold(ready <-chan struct{}) error {
 	c.flow.blocked.Store(true)
 	defer c.flow.blocked.Store(false)
+	defer c.who.caller.update()
 	for c.state != closing {
 		c.tasks.PostPassing()
 		select {

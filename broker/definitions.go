@@ -129,7 +129,8 @@ type agreement interface {
 type proposal struct {
 	who     Actor
 	command meta.Command
-	owner   *conn // the connection that declares an exclusive queue, otherwise nil
+	owner   *conn   // the connection that declares an exclusive queue, otherwise nil
+	caller  *Caller // if it gives up, the proposal is not sent again
 	// internal means that no client is told of the result, so it need not wait for the other nodes.
 	internal bool
 }
@@ -172,6 +173,13 @@ func (b *Broker) decide(c meta.Command) (meta.Result, store.LSN, error) {
 // propose checks a command against the node's limits, adds matching policies and commits it. owner is
 // the connection that declares an exclusive queue, or nil.
 func (b *Broker) propose(t *batch, c meta.Command, owner *conn) (followUp, error) {
+	var caller *Caller
+	if mayRemove(c) {
+		caller = t.who.caller
+	}
+	if err := caller.check(); err != nil {
+		return followUp{}, err
+	}
 	for _, c := range defs.Flatten(c, nil) {
 		if err := b.checkProtection(c); err != nil {
 			return followUp{}, err
@@ -208,7 +216,7 @@ func (b *Broker) propose(t *batch, c meta.Command, owner *conn) (followUp, error
 	if err := match.CheckLocators(c, b.node, b.Generation(), b.compiledPolicies); err != nil {
 		return followUp{}, err
 	}
-	return b.definitions.agreement.propose(proposal{who: t.who, command: c, owner: owner})
+	return b.definitions.agreement.propose(proposal{who: t.who, command: c, owner: owner, caller: caller})
 }
 
 // follow updates routers, queues and connections after a change of definitions. owner is the

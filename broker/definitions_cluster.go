@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"time"
 
 	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/peer"
@@ -47,6 +48,10 @@ func (a *raftAgreement) propose(p proposal) (followUp, error) {
 	e := defs.Entry{Process: a.process, Serial: a.serial, Command: p.command}
 	a.waiting[e.Serial] = w
 	a.mu.Unlock()
+	if p.caller != nil {
+		watch := time.AfterFunc(callerPoll, func() { a.watchCaller(ctx, w) })
+		defer watch.Stop()
+	}
 	_, err := a.b.cluster.Propose(ctx, e.Encode())
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -55,6 +60,42 @@ func (a *raftAgreement) propose(p proposal) (followUp, error) {
 		return w.todo, w.err
 	}
 	return followUp{}, err
+}
+
+// watchCaller withdraws a proposal when its caller gives up, until ctx ends.
+func (a *raftAgreement) watchCaller(ctx context.Context, w *pendingProposal) {
+	for {
+		a.mu.Lock()
+		w.withdrawIfAbandoned()
+		a.mu.Unlock()
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(callerPoll):
+		}
+	}
+}
+
+// withdrawIfAbandoned ends the wait if the caller has given up. REQUIRES raftAgreement.mu.
+func (w *pendingProposal) withdrawIfAbandoned() {
+	if !w.decided && w.caller.check() != nil {
+		w.endWait()
+	}
+}
+
+// noteFence acts on a change that has marked this node as down. The node registers again next, and would then resend the
+// proposals that wait. REQUIRES definitions.
+func (a *raftAgreement) noteFence(before *meta.View) {
+	self := a.b.node.ID()
+	if !peer.IsUp(before, self) || peer.IsUp(a.b.state.View(), self) {
+		return
+	}
+	a.b.peers.fencedAt.Store(new(time.Now()))
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, w := range a.waiting {
+		w.withdrawIfAbandoned()
+	}
 }
 
 // Apply implements cluster.Machine. Its result is the error with which the command was refused, or nil.
@@ -73,6 +114,7 @@ func (a *raftAgreement) Apply(index uint64, data []byte) any {
 	b.notePredecessor(e.Command, before)
 	var todo followUp
 	if err == nil && a.started {
+		a.noteFence(before)
 		b.logMoves(e.Command, before, &result)
 		todo = b.follow(a.owner(&e), e.Command, &result, 0)
 	}
@@ -164,6 +206,7 @@ func (a *raftAgreement) Restore(r io.Reader) error {
 	if err != nil || !a.started {
 		return err
 	}
+	a.noteFence(old)
 	result := meta.Diff(old, now)
 	a.finishInBackground(b.follow(nil, nil, &result, 0))
 	return nil

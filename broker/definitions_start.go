@@ -338,6 +338,7 @@ func (b *Broker) importCommands(t *batch, commands []meta.Command) error {
 		if err := b.merge(t, some); err != nil {
 			return err
 		}
+		t.who.caller = nil // an import that has begun is finished
 	}
 	b.awaitDurable(b.store.End())
 	return nil

@@ -64,7 +64,18 @@ func TestDeletionUnderWay(t *testing.T) {
 				return errQueueGone
 			}
 			return err
-		}, func(a *Agent) error { _, err := a.DeclareQueue(amqp.QueueDeclare{Queue: "q"}); return err }},
+		}, func(a *Agent) error {
+			_, err := a.DeclareQueue(amqp.QueueDeclare{Queue: "q", Passive: true})
+			return err
+		}},
+		{"declare", true, false, func(a *Agent) error {
+			old := a.b.queue("/", "q")
+			_, err := a.DeclareQueue(amqp.QueueDeclare{Queue: "q"})
+			if err == nil && (old == nil || old.isGone()) { // it has made a new queue
+				return errQueueGone
+			}
+			return err
+		}, func(a *Agent) error { _, err := a.Publish(message); return err }},
 		{"if-unused", true, false, func(a *Agent) error {
 			return a.withChannel(func(ch *channel) error {
 				q, err := ch.queue(amqp.MethodBasicConsume, "q")

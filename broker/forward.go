@@ -410,7 +410,7 @@ func (f *forwarder) chunkFor(size int) *forwardBuffer {
 // REQUIRES mu.
 func (f *forwarder) await(t *batch, msg int32, a *confirm.Acks, grouped bool) {
 	m := &t.msgs[msg]
-	w := ackRange{from: f.last, to: f.last, acks: a}
+	w := ackRange{from: f.last, to: f.last, acks: a, producer: t.producerLifeOf(msg)}
 	if m.isReturnable() && !grouped {
 		w.returns = returnPath{to: m.ch, spare: t.misses.spare, first: f.last - uint64(msg)}
 	}
@@ -435,7 +435,7 @@ func (f *forwarder) await(t *batch, msg int32, a *confirm.Acks, grouped bool) {
 func (f *forwarder) waitFor(one ackRange) {
 	if k := len(f.waiting) - 1; k >= 0 {
 		w := &f.waiting[k]
-		alike := w.acks == one.acks && w.ch == one.ch && w.retried == one.retried && w.returns == one.returns
+		alike := w.acks == one.acks && w.ch == one.ch && w.retried == one.retried && w.returns == one.returns && w.producer == one.producer
 		if alike && w.to+1 == one.from && w.tag+(one.from-w.from) == one.tag {
 			w.to = one.to
 			return

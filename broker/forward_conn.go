@@ -37,6 +37,7 @@ func (f *forwarder) run() {
 		f.conn, f.downSince, f.overflowed = conn, time.Time{}, false
 		f.raw, f.nextClock, f.torn = socket.Raw(conn), 0, false
 		f.skipRerouted()
+		f.breakEndedChains()
 		f.rewind()
 		f.mu.Unlock()
 		lost := make(chan error, 1)

@@ -283,6 +283,7 @@ func (f *forwarder) reroute() {
 // the caller must end one count on each of over. REQUIRES mu, with no write in progress.
 func (f *forwarder) extractMoved() (left []rerouted, over []*confirm.Acks) {
 	f.inlineUploads()
+	f.breakEndedChains()
 	chunks, waiting := f.chunks, f.waiting
 	f.chunks, f.waiting, f.bytes, f.chunk, f.offset = nil, nil, 0, 0, 0
 	var open *byte // flags of the last kept message, while its group is incomplete
@@ -386,6 +387,7 @@ func (f *forwarder) split(one []byte, number uint64, who *ackRange) (l rerouted,
 func (f *forwarder) publishAgain(left []rerouted) {
 	t := f.b.acquire()
 	t.use, t.origin, t.rerouter = toForward, f.b.origin(), f
+	t.rerouted = left
 	for i := range left {
 		t.addStamped(&left[i].batchMessage, left[i].queues, left[i].stamps)
 	}
@@ -396,7 +398,7 @@ func (f *forwarder) publishAgain(left []rerouted) {
 		t.refuse()
 	}
 	t.publishToQueues()
-	t.rerouter = nil
+	t.rerouter, t.rerouted = nil, nil
 	refused, remote := make([]bool, len(left)), make([]*confirm.List, len(left))
 	retry, logged := make([]bool, len(left)), false
 	for i := range t.msgs {

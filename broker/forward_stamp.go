@@ -42,7 +42,7 @@ func (f *forwarder) appendStamps(list []uint64, t *batch, links []remoteLink) []
 		switch l := &links[i]; {
 		case l.by != f:
 		case l.stamp != 0 && t.receiver == nil:
-			list = append(list, l.stamp)
+			list = append(list, t.producerLifeOf(l.msg).stamp(l.stamp))
 		default:
 			list = append(list, l.q.nextStamp())
 		}

@@ -278,7 +278,7 @@ func (c freezable) Write(b []byte) (int, error) {
 }
 
 // Consumers fail over when their queue's leader freezes, although its connections stay open. Pending
-// requests get their reply from the next leader.
+// requests get their reply from the next leader, except those that must not run twice.
 func TestMirrored_LeaderFreezes(t *testing.T) {
 	t.Parallel()
 	w := new(testCluster)
@@ -303,12 +303,16 @@ func TestMirrored_LeaderFreezes(t *testing.T) {
 	away.consume(1, "q", false)
 	away.deliver(1)
 	inSync(t, nodes[0], "q", len(nodes))
+	unknown := func(k *client) string {
+		k.wantUnknownOutcome()
+		return "unknown"
+	}
 	asks := []struct {
 		method protocol.Method
 		answer func(k *client) string
 	}{
 		{&amqp.BasicGet{Queue: "q0"}, func(k *client) string { return fmt.Sprint(want[amqp.BasicGetOk](k, 1).MessageCount) }},
-		{&amqp.QueuePurge{Queue: "q1"}, func(k *client) string { return fmt.Sprint(want[amqp.QueuePurgeOk](k, 1).MessageCount) }},
+		{&amqp.QueuePurge{Queue: "q1"}, unknown},
 		{&amqp.QueueDeclare{Queue: "q2", Passive: true}, func(k *client) string { return fmt.Sprint(want[amqp.QueueDeclareOk](k, 1).MessageCount) }},
 		{&amqp.QueueDelete{Queue: "q3"}, func(k *client) string { return fmt.Sprint(want[amqp.QueueDeleteOk](k, 1).MessageCount) }},
 		{&amqp.BasicConsume{Queue: "q4", ConsumerTag: "c"}, func(k *client) string { return want[amqp.BasicConsumeOk](k, 1).ConsumerTag }},
@@ -342,7 +346,7 @@ func TestMirrored_LeaderFreezes(t *testing.T) {
 	if d := away.deliver(1); d.body != "1" {
 		t.Errorf("got %q", d.body)
 	}
-	for i, right := range []string{"0", "0", "1", "0", "c", "1"} { // the purged and deleted messages are already gone
+	for i, right := range []string{"0", "unknown", "1", "0", "c", "1"} { // the deleted messages are already gone
 		if got := asks[i].answer(clients[i]); got != right {
 			t.Errorf("%T: %s, want %s", asks[i].method, got, right)
 		}

@@ -55,6 +55,7 @@ type queueRef struct {
 	replicated  atomic.Bool                 // it has or is getting replicas, so all its messages go to disk
 	hadReplicas atomic.Bool                 // replicated has been true since this node started
 	consumed    atomic.Bool                 // it has had a consumer; see queue_autodelete.go
+	renewed     atomic.Bool                 // a declare has cleared consumed, which a node that was away may have missed
 	lastTerm    atomic.Pointer[mirror.Term] // this node's last term as its leader, or nil
 	place       atomic.Pointer[place]       // nil on a single node
 	forwarder   atomic.Pointer[forwarder]   // forwarder that holds unacknowledged publishes to it, or nil; see forward_reroute.go

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -10,16 +9,23 @@ import (
 	"amqpd/broker/internal/consume"
 	"amqpd/broker/internal/fate"
 	"amqpd/broker/internal/peer"
+	"amqpd/cluster"
 )
 
 // An auto-delete queue is deleted when its last consumer leaves. In a cluster, a consumer can also
 // disappear with its node or with the connection to it. The queue is then abandoned, and is deleted
 // only once it is certain that the consumer will not reattach. Until then any queue counts as in use, also for
 // x-expires and if-unused.
+//
+// A declare in that time would create a new queue on a single node. Here it renews the queue, which then waits for its next
+// consumer as a new one does.
 
 // serviceConsumed tells a node which auto-delete queues have had a consumer. A new leader could not
 // otherwise tell an abandoned queue from one that still waits for its first consumer.
 const serviceConsumed = "consumed"
+
+// serviceRenewed undoes serviceConsumed.
+const serviceRenewed = "renewed"
 
 const (
 	// consumedTimeout limits a request to serviceConsumed.
@@ -29,6 +35,9 @@ const (
 	// abandonedPause is how long the consumers of an abandoned queue have to reattach.
 	abandonedPause = time.Second
 )
+
+// autoDeleted is the condition of an auto-delete.
+var autoDeleted = condition{ifUnused: true, consumed: true, reason: fate.AutoDeleted}
 
 // autoDeletes holds the auto-delete queues that wait for background work.
 type autoDeletes struct {
@@ -41,13 +50,13 @@ type autoDeletes struct {
 // deleteUnused deletes auto-delete queues that lost their last consumer, unless they have a new one.
 func (b *Broker) deleteUnused(t *batch, queues ...*localQueue) {
 	queues = slices.DeleteFunc(queues, func(q *localQueue) bool {
-		elsewhere := q.replicated.Load() && (b.node.Isolated() || b.life.held.halting.Load()) // the next leader may have consumers
-		if elsewhere {
+		later := b.node.Isolated() || (q.replicated.Load() && b.life.held.halting.Load()) // the next leader may have consumers
+		if later {
 			b.autoDeletes.await(q)
 		}
-		return elsewhere
+		return later
 	})
-	b.deleteAll(queues, t, condition{ifUnused: true, reason: fate.AutoDeleted})
+	b.deleteAll(queues, t, autoDeleted)
 }
 
 // await makes q count as in use until no consumer can be waiting to reattach to it. It is then deleted, if it is an
@@ -88,13 +97,14 @@ func (b *Broker) checkAbandoned(t *batch) {
 	b.node.Sleep(abandonedPause)
 	var unused []*localQueue
 	for _, q := range s.unwanted(b, queues) {
+		q.restartIdleTime(b.clock())
 		q.awaited.Add(-1)
 		if q.autoDelete && q.consumed.Load() {
 			unused = append(unused, q)
 		}
 	}
 	t.tick()
-	b.deleteAll(unused, t, condition{ifUnused: true, reason: fate.AutoDeleted})
+	b.deleteAll(unused, t, autoDeleted)
 }
 
 // unwanted returns the queues to which no client of another node has yet to reattach, and leaves the others to the next
@@ -142,11 +152,35 @@ func (q *localQueue) markConsumed(by *amqp.BasicConsume) (sent <-chan struct{}) 
 	return q.shareConsumed()
 }
 
-// shareConsumed tells the other nodes that q has had a consumer, if that is so and one of them may
+// renew makes sure that no delete that is pending now removes the queue after its declare-ok. It waits for a delete that is
+// proposed, and cancels an auto-delete that is not.
+func (q *localQueue) renew(t *batch) error {
+	q.mu.Lock()
+	for q.barrier != nil && q.barrier.forbids&toDeclare != 0 {
+		decided := q.barrier.decided
+		q.mu.Unlock()
+		if !t.waitFor(decided, peer.CommitTimeout) {
+			return cluster.ErrNoLeader
+		}
+		q.mu.Lock()
+	}
+	cancelled := q.autoDelete && !q.closed() && q.core.Consumers() == 0 && q.consumed.Swap(false)
+	q.mu.Unlock()
+	if !cancelled {
+		return nil
+	}
+	q.renewed.Store(true)
+	if sent := q.shareConsumed(); sent != nil {
+		t.waitFor(sent, consumedTimeout)
+	}
+	return nil
+}
+
+// shareConsumed tells the other nodes whether q has had a consumer, if it ever had one and one of them may
 // become its leader. The result is closed when that is done, and is nil if there is nothing to tell.
 func (q *localQueue) shareConsumed() (sent <-chan struct{}) {
 	b := q.b
-	if !q.autoDelete || !q.consumed.Load() || !q.replicated.Load() || !b.node.Enabled(peer.FeatureReattach) {
+	if !q.autoDelete || !(q.consumed.Load() || q.renewed.Load()) || !q.replicated.Load() || !b.node.Enabled(peer.FeatureReattach) {
 		return nil
 	}
 	s := &b.autoDeletes
@@ -165,14 +199,26 @@ func (q *localQueue) shareConsumed() (sent <-chan struct{}) {
 func (b *Broker) sendConsumed(*batch) {
 	s := &b.autoDeletes
 	s.mu.Lock()
-	ids := slices.Collect(maps.Keys(s.consumed))
+	ids := s.consumed
 	s.consumed = nil
 	defer close(s.sent)
 	s.mu.Unlock()
+	byService := map[string][]uint64{}
+	for id := range ids {
+		switch q := b.queueByID(id); {
+		case q == nil:
+		case q.consumed.Load():
+			byService[serviceConsumed] = append(byService[serviceConsumed], id)
+		default:
+			byService[serviceRenewed] = append(byService[serviceRenewed], id)
+		}
+	}
 	var sending sync.WaitGroup
 	for n := range b.state.View().Nodes() {
-		if n.Alive && n.ID != b.node.ID() {
-			sending.Go(func() { _, _ = peer.Ask[bool](b.node, n.ID, serviceConsumed, consumedTimeout, ids) })
+		for service, ids := range byService {
+			if n.Alive && n.ID != b.node.ID() {
+				sending.Go(func() { _, _ = peer.Ask[bool](b.node, n.ID, service, consumedTimeout, ids) })
+			}
 		}
 	}
 	sending.Wait()
@@ -183,6 +229,17 @@ func (b *Broker) noteConsumed(ids []uint64) bool {
 	for _, id := range ids {
 		if q := b.queueByID(id); q != nil {
 			q.consumed.Store(true)
+		}
+	}
+	return true
+}
+
+// noteRenewed serves serviceRenewed.
+func (b *Broker) noteRenewed(ids []uint64) bool {
+	for _, id := range ids {
+		if q := b.queueByID(id); q != nil {
+			q.renewed.Store(true)
+			q.consumed.Store(false)
 		}
 	}
 	return true

@@ -15,6 +15,7 @@ const (
 	toTouch                     // basic.get or declare, which restart x-expires
 	toForward                   // a forwarded publish, or one that a previous leader did not acknowledge
 	toReattach                  // accept the claim of a previous leader's consumer
+	toDeclare                   // a declare that is not passive, which promises that no earlier delete removes the queue
 )
 
 // barrier blocks some uses of a queue while a conditional delete or a change of leader is pending.
@@ -89,6 +90,9 @@ func (s *barrier) wait(b *Broker) {
 func (q *localQueue) updateBarrier() {
 	forbids := q.deleting
 	q.keptEmpty.Store(forbids&toPublish != 0)
+	if q.deleting != 0 || q.undecided > 0 {
+		forbids |= toDeclare
+	}
 	if q.awaitsForwarded {
 		forbids |= toPublish
 	}

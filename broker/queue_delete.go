@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"amqpd/broker/internal/defs"
@@ -23,13 +22,14 @@ import (
 // queue is unchanged.
 //
 // The barrier binds only this leader, so the command names its epoch and does nothing in another (meta.EndQueues).
-// A proposal that has timed out may still commit, so its barrier stays until the outcome is known.
+// A proposal that has timed out may still commit, so its barrier stays until a new epoch makes it void.
 
 // condition is the precondition of a delete. The zero value always holds.
 type condition struct {
 	ifEmpty  bool // no message is ready or waiting
 	ifUnheld bool // nor is one unacknowledged, or a waiting dead letter; only with ifEmpty
 	ifUnused bool // it has no consumer
+	consumed bool // it has had a consumer, and no declare has renewed it since
 	idle     bool // it has been unused for its x-expires, or is retired
 
 	// The delete is void if the queue's bindings, or any parameters, differ from those in these views. Both may be nil.
@@ -72,7 +72,7 @@ func (q *localQueue) check(c condition, now int64) error {
 		return errNotEmpty
 	case (c.ifUnused || c.idle) && (q.core.Consumers() > 0 || q.awaited.Load() > 0), c.idle && !q.core.Unused(now):
 		return errInUse
-	case c.idle && q.letters.waiters > 0:
+	case c.idle && q.letters.waiters > 0, c.consumed && !q.consumed.Load():
 		return errInUse
 	case c.idle && q.b.life.held.halting.Load(): // the stop has disconnected its consumers, which wait for the next leader
 		return errInUse
@@ -171,8 +171,8 @@ func (d *deletion) commit(t *batch) (todo followUp, stay []*localQueue, err erro
 		d.command.Parameters = d.condition.parametersOf.ParametersSum()
 	}
 	todo, err = d.propose(t)
-	if errors.Is(err, cluster.ErrUnknown) && d.condition.forbids() != 0 {
-		t.b.workers.undecided.Add(d.repeat)
+	if errors.Is(err, cluster.ErrUnknown) {
+		d.leaveUndecided(t.b)
 		return todo, slices.Clone(d.queues), err
 	}
 	return todo, d.liftBarriers(todo), err
@@ -212,21 +212,42 @@ func (d *deletion) propose(t *batch) (followUp, error) {
 	return t.b.propose(t, command, nil)
 }
 
-// repeat proposes the deletion until it commits. Each queue is then deleted or in a later epoch, so an earlier
-// attempt that is still on its way does nothing. Other workers may be waiting at the barriers, so it has its own.
-func (d *deletion) repeat(t *batch) {
-	for b := t.b; b.node.Context().Err() == nil; b.node.Sleep(repeatPause) {
-		todo, err := d.propose(t)
-		if err == nil {
-			d.liftBarriers(todo)
-			b.workers.emptying.Add(func(t *batch) { b.finish(t, todo, nil) })
-			return
-		}
+// leaveUndecided keeps the barriers of a deletion that may still commit, and makes declares wait for it even if it has no
+// condition. Other workers may be waiting at the barriers, so revoke has its own.
+func (d *deletion) leaveUndecided(b *Broker) {
+	d.countUndecided(1)
+	b.workers.undecided.Add(d.revoke)
+}
+
+func (d *deletion) countUndecided(by int32) {
+	for _, q := range d.queues {
+		q.mu.Lock()
+		q.undecided += by
+		q.updateBarrier()
+		q.mu.Unlock()
 	}
 }
 
-// repeatPause is the pause between two attempts of deletion.repeat.
-const repeatPause = 100 * time.Millisecond
+// revoke starts a new epoch for each queue. Once that is committed, the deletion has been applied or never will be.
+func (d *deletion) revoke(t *batch) {
+	b, epochs := t.b, map[uint64]uint64{}
+	for _, end := range d.command.Ends {
+		epochs[end.Queue] = uint64(end.Epoch)
+	}
+	for ; b.node.Context().Err() == nil; b.node.Sleep(revokePause) {
+		if b.mirrors.raiseEpochs(epochs) != nil {
+			continue
+		}
+		b.definitions.Lock() // a queue leaves the definitions a moment before it is marked as deleted
+		d.liftBarriers(followUp{})
+		d.countUndecided(-1)
+		b.definitions.Unlock()
+		return
+	}
+}
+
+// revokePause is the pause between two attempts of deletion.revoke.
+const revokePause = 100 * time.Millisecond
 
 // liftBarriers cancels the delete of the queues that todo does not remove, and returns them.
 func (d *deletion) liftBarriers(todo followUp) (stay []*localQueue) {
@@ -274,7 +295,13 @@ func (b *Broker) deleteQueue(q *localQueue, t *batch, c condition, answer func(r
 func (b *Broker) proposeDelete(q *localQueue, t *batch, c condition) (followUp, error) {
 	if c.forbids() == 0 && !q.outlastsDelete(t.now) {
 		q.awaitStored()
-		return b.propose(t, meta.DeleteQueue{Vhost: q.vhost.name, Name: q.name, ID: q.id}, nil)
+		todo, err := b.propose(t, meta.DeleteQueue{Vhost: q.vhost.name, Name: q.name, ID: q.id}, nil)
+		if errors.Is(err, cluster.ErrUnknown) {
+			d := deletion{queues: []*localQueue{q}}
+			d.command.Ends = []meta.QueueEnd{{Queue: q.id, Epoch: q.ownEpoch()}}
+			d.leaveUndecided(b)
+		}
+		return todo, err
 	}
 	for { // once for each epoch
 		d := deletion{condition: c}
@@ -319,6 +346,9 @@ func (b *Broker) proposeDeleteAll(queues []*localQueue, t *batch, c condition) (
 	todo, stay, _ := d.commit(t)
 	return todo, unmet, append(again, stay...)
 }
+
+// deleteRetry is the pause before a failed delete is retried, in milliseconds.
+const deleteRetry = 1000
 
 // deleteAll deletes the queues for which the condition holds. It retries in the background for as long
 // as the cluster cannot commit.
@@ -394,65 +424,6 @@ func (t *batch) noteEnds(command meta.Command, removed []*meta.Queue) {
 			q.endReason = why
 		}
 		q.mu.Unlock()
-	}
-}
-
-// expired collects the queues whose x-expires has passed, until they are deleted.
-type expired struct {
-	mu   sync.Mutex
-	list []*localQueue // guarded by mu
-}
-
-// add schedules queues for deletion, together with any others that expire before it runs.
-func (e *expired) add(b *Broker, queues []*localQueue) {
-	if len(queues) == 0 {
-		return
-	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if len(e.list) == 0 {
-		b.workers.deletions.Add(b.deleteExpired)
-	}
-	e.list = append(e.list, queues...)
-}
-
-// deleteExpired deletes the expired queues that are still unused. It does not wait for the store: no
-// client asked for this, and a queue that a crash brings back expires again.
-func (b *Broker) deleteExpired(t *batch) {
-	b.expired.mu.Lock()
-	queues := b.expired.list
-	b.expired.list = nil
-	b.expired.mu.Unlock()
-	if b.node.Isolated() { // nothing can commit, and the barriers would hold up this node's clients
-		for _, q := range queues {
-			q.revive(t.now)
-		}
-		return
-	}
-	for some := range slices.Chunk(queues, peer.CommandsPerProposal) {
-		todo, unmet, again := b.proposeDeleteAll(some, t, condition{idle: true, reason: fate.QueueExpired})
-		for _, q := range append(unmet, again...) {
-			q.revive(t.now)
-		}
-		todo.lsn = 0
-		b.finish(t, todo, nil)
-	}
-}
-
-// deleteRetry is the pause before a failed delete is retried, in milliseconds.
-const deleteRetry = 1000
-
-// revive lets a queue that was not deleted after all expire again later.
-func (q *localQueue) revive(now int64) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.deleteScheduled = false
-	if q.gone {
-		return
-	}
-	if at := q.deadline(now); at != 0 {
-		q.armed = max(at, now+deleteRetry)
-		q.b.timers.Set(&q.timer, q.armed)
 	}
 }
 

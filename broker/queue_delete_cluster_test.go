@@ -2,7 +2,6 @@ package broker
 
 import (
 	"errors"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -45,38 +44,37 @@ func TestConditionalDelete_OfADeposedLeader(t *testing.T) {
 	}
 }
 
-// timingOut is an agreement whose deletes have an unknown outcome until over is set.
-type timingOut struct {
-	agreement
-	over atomic.Bool
-}
-
-func (a *timingOut) propose(p proposal) (followUp, error) {
-	if _, ends := p.command.(meta.EndQueues); ends && !a.over.Load() {
-		return followUp{}, cluster.ErrUnknown
-	}
-	return a.agreement.propose(p)
-}
-
-// A delete with if-empty that has timed out may still commit, so the queue takes no message until that is known.
-func TestConditionalDelete_ThatCommitsLate(t *testing.T) {
+// A delete that has timed out may still commit, so declares wait until that is known, and with if-empty publishes too. It is not
+// repeated.
+func TestDelete_ThatMayCommitLate(t *testing.T) {
 	t.Parallel()
-	b := open(t, Options{})
-	q := b.classic(t, "q", nil)
-	late := &timingOut{agreement: b.definitions.agreement}
-	b.definitions.agreement = late
-	w := b.acquire()
-	defer b.release(w)
-	if err := b.deleteQueue(q, w, condition{ifEmpty: true}, nil); !errors.Is(err, cluster.ErrUnknown) {
-		t.Fatal(err)
+	for c, blocked := range map[condition]use{{}: toDeclare, {ifEmpty: true}: toDeclare | toPublish | toForward} {
+		b := new(testCluster).settle(t, 1)[0]
+		q := b.classic(t, "q", nil)
+		forbidden := func() (u use) {
+			q.mu.Lock()
+			defer q.mu.Unlock()
+			if q.barrier != nil {
+				u = q.barrier.forbids
+			}
+			return u
+		}
+		first := meta.EndQueues{Ends: []meta.QueueEnd{{Queue: q.id, Epoch: q.ownEpoch()}}}
+		n := b.cluster.(*testNode)
+		n.timesOut.Store(true)
+		w := b.acquire()
+		err := b.deleteQueue(q, w, c, nil)
+		b.release(w)
+		if !errors.Is(err, cluster.ErrUnknown) || forbidden() != blocked {
+			t.Errorf("%+v: the barrier blocks %b after %v", c, forbidden(), err)
+		}
+		n.timesOut.Store(false)
+		eventually(t, "the delete is decided", func() bool { return forbidden() == 0 })
+		put(t, b, first)
+		if q.isGone() {
+			t.Errorf("%+v: the queue is deleted", c)
+		}
 	}
-	q.mu.Lock()
-	if q.barrier == nil || q.barrier.forbids&toPublish == 0 {
-		t.Error("the queue accepts messages")
-	}
-	q.mu.Unlock()
-	late.over.Store(true)
-	eventually(t, "the delete is decided", q.isGone)
 }
 
 // A queue that has lost a consumer is in use while the leader cannot ask a node that is up.
@@ -196,4 +194,56 @@ func mustNotExpire(t *testing.T, b *Broker) {
 	if !errors.Is(err, errInUse) {
 		t.Errorf("got %v", err)
 	}
+}
+
+// The time without a majority does not count towards x-expires.
+func TestExpiry_StartsAgainAfterADisruption(t *testing.T) {
+	t.Parallel()
+	w := new(testCluster)
+	timed(t, Options{Join: w.join}, func(t *testing.T, b *Broker, k *client) {
+		k.guest().durable(1, "q", fields("x-expires", 20_000))
+		q := b.queue("/", "q")
+		w.silence(b)
+		time.Sleep(30 * time.Second)
+		w.reach(b, true)
+		time.Sleep(19 * time.Second)
+		if q.isGone() {
+			t.Error("the queue has not had its full time")
+		}
+		time.Sleep(5 * time.Second)
+		if !q.isGone() {
+			t.Error("the queue does not expire")
+		}
+	})
+}
+
+// A declare cancels a pending auto-delete, through any node and for any later leader. A passive one does not.
+func TestAutoDelete_IsCancelledByADeclare(t *testing.T) {
+	t.Parallel()
+	nodes := new(testCluster).settle(t, 2)
+	mirrorAll(t, nodes[0])
+	declare := &amqp.QueueDeclare{Queue: "q", Durable: true, AutoDelete: true}
+	home, asking, relayed := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest(), dial(t, nodes[1]).guest()
+	call[amqp.QueueDeclareOk](home, 1, declare)
+	inSync(t, nodes[0], "q", 2)
+	relayed.get(1, "q", false)
+	q, replica := nodes[0].queue("/", "q"), nodes[1].vhost("/").queue("q")
+	w := nodes[0].acquire()
+	defer nodes[0].release(w)
+	for i, k := range []*client{home, asking, relayed} {
+		<-q.markConsumed(&amqp.BasicConsume{})
+		call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: "q", Passive: true, AutoDelete: true})
+		if !q.consumed.Load() {
+			t.Errorf("client %d: a passive declare keeps the queue", i)
+		}
+		call[amqp.QueueDeclareOk](k, 1, declare)
+		nodes[0].deleteUnused(w, q)
+		if q.isGone() {
+			t.Fatalf("client %d: the queue is deleted", i)
+		}
+		eventually(t, "the replica knows", func() bool { return !replica.consumed.Load() })
+	}
+	home.consume(1, "q", false)
+	home.bye()
+	eventually(t, "the queue ends with its next consumer", q.isGone)
 }

@@ -27,6 +27,7 @@ type queueEnd struct {
 	deleteScheduled bool        // it is listed in Broker.expired, so its timer rests
 	deleting        use         // the uses that a proposed conditional delete blocks
 	keptEmpty       atomic.Bool // deleting blocks publishes
+	undecided       int32       // proposed deletes whose outcome is unknown
 	endReason       fate.Cause  // of the delete that is proposed or committed; 0 if a client has asked
 
 	retired      bool

@@ -2,10 +2,12 @@ package broker
 
 import (
 	"encoding/binary"
+	"errors"
 	"iter"
 	"log/slog"
 	"maps"
 	"slices"
+	"time"
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
@@ -57,6 +59,7 @@ type remoteConsumer struct {
 type relayCall struct {
 	r        *relay
 	echo     bool          // pass the reply on to the client
+	once     bool          // see callOnce
 	reply    relayReply    // guarded by out.Mu; errRelayLost until it has come
 	done     chan struct{} // guarded by out.Mu: closed by the reply; nil unless Await has had to block
 	answered task.Signal
@@ -73,14 +76,27 @@ func (a *relayCall) Await() {
 	if a.collect() {
 		return
 	}
-	select {
-	case <-a.done:
-	case <-a.r.gone: // the reply may have come just before
-	case <-a.r.c.life.gone:
-		a.result.err = protocol.ErrHangUp
+	var poll <-chan time.Time
+	if a.once {
+		poll = time.Tick(callerPoll)
+	}
+	for {
+		select {
+		case <-a.done:
+		case <-a.r.gone: // the reply may have come just before
+		case <-a.r.c.life.gone:
+			a.result.err = protocol.ErrHangUp
+			return
+		case <-poll:
+			a.result.err = a.r.c.who.caller.check()
+			if a.result.err == nil {
+				continue
+			}
+			return // the relay ends with the connection, which tells the other node
+		}
+		a.collect()
 		return
 	}
-	a.collect()
 }
 
 // collect sets result, and reports whether the reply has come. If not, done can be waited for.
@@ -232,7 +248,20 @@ func (rc *relayChannel) transact() error {
 // call sends a method and waits for the reply. With echo the client also gets the reply, in order with
 // its deliveries.
 func (rc *relayChannel) call(m protocol.Method, echo bool) (relayReply, error) {
-	asked := &relayCall{r: rc.r, echo: echo, reply: relayReply{err: errRelayLost}}
+	return rc.ask(m, &relayCall{echo: echo})
+}
+
+// callOnce is call for a method that must not run twice, nor after its client has given up. The error is errNoReply if the
+// method may have run, and errRelayLost only if it has not.
+func (rc *relayChannel) callOnce(m protocol.Method, echo bool) (relayReply, error) {
+	if err := rc.ch.c.who.caller.check(); err != nil {
+		return relayReply{}, err
+	}
+	return rc.ask(m, &relayCall{echo: echo, once: true})
+}
+
+func (rc *relayChannel) ask(m protocol.Method, asked *relayCall) (relayReply, error) {
+	asked.r, asked.reply.err = rc.r, errRelayLost
 	o := &rc.ch.c.out
 	o.Mu.Lock()
 	rc.pending = asked
@@ -246,6 +275,8 @@ func (rc *relayChannel) call(m protocol.Method, echo bool) (relayReply, error) {
 	rc.ch.c.batch.expect(asked)
 	a := asked.result
 	switch {
+	case asked.once && a.err == errRelayLost:
+		return a, errNoReply
 	case a.id != relaywire.NoticeNotLeader:
 		return a, a.err
 	case rc.r.lost():
@@ -272,7 +303,10 @@ func (rc *relayChannel) findLeader() error {
 // errRelayLost is the error of a call whose node went down before it replied.
 var errRelayLost = amqp.NotFound(0, "the queue's node went down")
 
-// retryOnNodeLoss wraps a handler so that it runs again if the queue's node goes down during the call.
+// errNoReply takes the place of errRelayLost for a method that is not repeated.
+var errNoReply = errors.New("the queue's node went down before it replied")
+
+// retryOnNodeLoss wraps a handler so that it runs again after errRelayLost.
 // By then another node leads the queue, or the handler fails because none does.
 func retryOnNodeLoss(h handler) handler {
 	return func(ch *channel, m amqp.Method) error {

@@ -19,6 +19,7 @@ type countsRequest struct {
 	From  peer.Process
 	After uint64 // the forwarded message that must arrive first, or 0
 
+	Renew   bool `json:",omitempty"` // see localQueue.renew
 	Letters bool `json:",omitempty"` // it asks only for Routing
 }
 
@@ -29,12 +30,12 @@ type queueCounts struct {
 }
 
 // askCounts asks the node of a remote queue. A client with relays does not, because it would overtake its own settlements.
-func (c *conn) askCounts(q *queueRef) (n queueCounts) {
+func (c *conn) askCounts(q *queueRef, renew bool) (n queueCounts) {
 	node, at := c.b.node, q.home()
 	if !node.Enabled(peer.FeatureQueueCounts) || !at.led || at.node == node.ID() || c.origin.relayed || len(c.remote.relays) > 0 {
 		return n
 	}
-	request := countsRequest{Queue: q.id, From: node.Self(), After: c.unackedForward(at.node)}
+	request := countsRequest{Queue: q.id, From: node.Self(), After: c.unackedForward(at.node), Renew: renew}
 	c.batch.wait(func() { n, _ = peer.AskOften[queueCounts](node, at.node, serviceCounts, countsTimeout, request) })
 	return n
 }
@@ -51,7 +52,7 @@ func (r countsRequest) answer(b *Broker) (n queueCounts) {
 	}
 	t := b.acquire()
 	defer b.release(t)
-	if q := ref.here(); q != nil && q.awaitTakeover(t) {
+	if q := ref.here(); q != nil && q.awaitTakeover(t) && (!r.Renew || q.renew(t) == nil) {
 		n.Ready, n.Consumers, n.Known = q.declared(t)
 		n.Known = n.Known && !q.mustAwaitLetters(t.now)
 	}

@@ -107,23 +107,23 @@ func (ch *channel) purge(q *queueRef) (n int, err error) {
 	if err := q.notForStreams(amqp.MethodQueuePurge, "queue.purge"); err != nil {
 		return 0, err
 	}
-	if here := ch.find(q); here != nil {
-		var everywhere bool
-		ch.c.waitApart(func(t *batch) { n, everywhere = here.purge(t) })
-		if !everywhere && here.deposed() {
-			left, err := ch.purge(q)
-			return max(n, left), err
+	for here := ch.find(q); here != nil; here = ch.find(q) {
+		n, err = ch.purgeHere(here)
+		if err != errNotLeader {
+			return n, err
 		}
-		ch.c.b.auditPurge(ch.c.batch.who, q, n)
-		if !everywhere {
-			return n, amqp.PreconditionFailed(amqp.MethodQueuePurge, "%s is purged on too few of its nodes", q.resource())
-		}
-		return n, ch.c.awaitLetters(here)
 	}
-	args, err := ch.askRemote(amqp.MethodQueuePurge, q, &amqp.QueuePurge{Queue: q.name})
+	rc, err := ch.relayTo(amqp.MethodQueuePurge, q)
+	if err != nil {
+		return 0, err
+	}
+	reply, err := rc.callOnce(&amqp.QueuePurge{Queue: q.name}, false)
+	if err == errNoReply {
+		return 0, q.errOutcomeUnknown(amqp.MethodQueuePurge)
+	}
 	var ok amqp.QueuePurgeOk
 	if err == nil {
-		err = ok.Parse(args)
+		err = ok.Parse(reply.args)
 	}
 	return int(ok.MessageCount), err
 }
@@ -142,26 +142,39 @@ func (ch *channel) deleteRemote(q *queueRef, m *amqp.QueueDelete) error {
 		return err
 	}
 	// Consumers on this channel get their basic.cancel after delete-ok.
-	_, err = rc.call(&amqp.QueueDelete{Queue: q.name, IfUnused: m.IfUnused, IfEmpty: m.IfEmpty}, !m.NoWait)
-	return err
+	_, err = rc.callOnce(&amqp.QueueDelete{Queue: q.name, IfUnused: m.IfUnused, IfEmpty: m.IfEmpty}, !m.NoWait)
+	switch {
+	case err != errNoReply:
+		return err
+	case ch.c.catchUp() == nil && q.removed.Load():
+		ch.c.awaitPeers()
+		return ch.deletedAlready(q.name, m)
+	}
+	return q.errOutcomeUnknown(amqp.MethodQueueDelete)
 }
 
 // counters returns the counts for declare-ok of a local or remote queue, and restarts its x-expires
-// countdown. alive is false if the queue was deleted.
-func (ch *channel) counters(q *queueRef) (ready, consumers uint32, alive bool, err error) {
-	if n := ch.c.askCounts(q); n.Known {
+// countdown. alive is false if the queue was deleted. With renew it calls localQueue.renew first. A relay asks for that with the
+// flag auto-delete, which has no meaning in a passive declare.
+func (ch *channel) counters(q *queueRef, renew bool) (ready, consumers uint32, alive bool, err error) {
+	if n := ch.c.askCounts(q, renew); n.Known {
 		return uint32(n.Ready), uint32(n.Consumers), true, nil
 	}
 	if here := ch.find(q); here != nil {
+		if renew {
+			if err := here.renew(ch.c.batch); err != nil {
+				return 0, 0, true, err
+			}
+		}
 		ready, consumers, alive := here.declared(ch.c.batch)
 		if !alive && here.deposed() {
-			return ch.counters(q)
+			return ch.counters(q, renew)
 		}
 		return uint32(ready), uint32(consumers), alive, nil
 	}
-	args, err := ch.askRemote(amqp.MethodQueueDeclare, q, &amqp.QueueDeclare{Queue: q.name, Passive: true})
+	args, err := ch.askRemote(amqp.MethodQueueDeclare, q, &amqp.QueueDeclare{Queue: q.name, Passive: true, AutoDelete: renew})
 	if err == errRelayLost {
-		return ch.counters(q)
+		return ch.counters(q, renew)
 	}
 	if e, refused := err.(*amqp.Error); refused && e.Code == amqp.CodeNotFound && ch.c.b.deleted(q) {
 		return 0, 0, false, nil

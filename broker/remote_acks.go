@@ -26,6 +26,7 @@ type ackRange struct {
 	acks     *confirm.Acks
 	retried  bool // internal messages, which their source keeps and retries after a nack
 	returns  returnPath
+	producer *producerLife // nil unless they come from a channel with a named producer
 }
 
 // refuse records that the other node nacked the message with the given number.

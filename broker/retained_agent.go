@@ -130,6 +130,9 @@ func (a *Agent) DeleteRetained(topic string) error {
 		if _, err := c.findRetained(write, all, topic); err != nil {
 			return err
 		}
+		if err := a.who.caller.check(); err != nil {
+			return err
+		}
 		all.Delete(topic)
 		a.b.Audit(AuditEvent{Actor: a.who, Action: "retained.delete", Vhost: a.vhost.name, Object: topic})
 		return all.Commit()
@@ -140,6 +143,9 @@ func (a *Agent) DeleteRetained(topic string) error {
 // user may not delete.
 func (a *Agent) PurgeRetained(prefix string) (deleted, refused int, err error) {
 	err = a.withRetained(func(c *conn, all *retained.Messages) error {
+		if err := a.who.caller.check(); err != nil {
+			return err
+		}
 		for r, found := all.Next(prefix, ""); found; r, found = all.Next(prefix, r.Topic) {
 			if c.authorizeRetained(write, &r) != nil {
 				refused++

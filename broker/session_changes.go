@@ -97,6 +97,7 @@ func (s *subscriptionChanges) Commit() error {
 	if err := c.afterDrop(); err != nil {
 		return err
 	}
+	c.who.caller.update()
 	if c.b.awaitCatchUp(context.Background()) != nil {
 		return pausedError()
 	}

@@ -116,7 +116,8 @@ func (ch *channel) producerStamps(headers []byte, queues []*queueRef, inTx bool)
 		case q.stream == nil:
 			s.stamps = append(s.stamps, 0)
 		case ch.confirms.Selected || inTx:
-			s.stamps = append(s.stamps, ch.chain(q, name).next(sequence))
+			stamp := ch.chain(q, name).next(sequence)
+			s.stamps = append(s.stamps, ch.producerLife.stamp(stamp))
 		default: // the publisher would never learn that its messages are refused
 			s.stamps = append(s.stamps, unchained)
 		}
@@ -132,6 +133,7 @@ func (ch *channel) chain(q *queueRef, name []byte) *producerChain {
 	}
 	if ch.producers == nil {
 		ch.producers = map[producerKey]*producerChain{}
+		ch.producerLife = newProducerLife(ch.c)
 		ch.afterNack(func() {
 			ch.closeWith(amqp.PreconditionFailed(amqp.MethodBasicPublish,
 				"a message of a named producer was nacked; repeat the unconfirmed messages in order on a new channel"))

@@ -80,6 +80,11 @@ func (c *conn) query(r *streamRef, q streamQuery) (a streamAnswer, err error) {
 	ctx, cancel := context.WithTimeout(b.node.Context(), queryTimeout)
 	defer cancel()
 	for ; ctx.Err() == nil && !c.life.ending.Load(); b.node.Sleep(queryPause) {
+		if q.Kind == queryReset {
+			if err := c.who.caller.check(); err != nil {
+				return a, err
+			}
+		}
 		leader, deleted := r.reading.FlushOffsets()
 		q.Queue, q.From, q.After = r.id, b.node.Self(), c.remote.lastForwarded[leader]
 		switch {
@@ -116,6 +121,9 @@ func (b *Broker) answerQuery(request streamQuery) (a streamAnswer) {
 		return a
 	}
 	q := r.here()
+	if request.Kind == querySequence {
+		b.awaitPredecessors(ctx, request.Queue, request.Name)
+	}
 	var end uint64
 	if !q.commit(ctx, func(*stream.Writer) {
 		if end = q.led.log.Stats().EndOffset; request.Kind == querySequence {

@@ -315,6 +315,7 @@ func (s *streamSession) newPublisher(id uint8, stream, name string) (*streamPubl
 	p.envelope, _ = amqp.AppendEnvelope(nil, name, "")
 	p.ch.publisher, p.ch.confirms.Selected, p.ch.confirms.Counted = p, true, p.count
 	if name != "" {
+		p.ch.producerLife = newProducerLife(c)
 		p.ch.afterNack(p.unavailable)
 	}
 	r.mu.Lock()
@@ -352,7 +353,7 @@ func (p *streamPublisher) Publish(entries []byte, filtered bool) error {
 		highest, messages = max(highest, e.Number), messages+uint32(e.Messages)
 	}
 	if p.name != "" {
-		p.stamps[0] = p.chain.next(highest)
+		p.stamps[0] = ch.producerLife.stamp(p.chain.next(highest))
 	}
 	if ch.c.metering.meter != nil {
 		ch.c.chargeQuotas(int(messages), len(entries))

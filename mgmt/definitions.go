@@ -44,7 +44,7 @@ func importDefinitions(c *call) error {
 	if err != nil {
 		return err
 	}
-	if err := c.s.broker.Import(c.actor(), bytes.NewReader(file), o); err != nil {
+	if err := c.s.broker.Import(c.requester(), bytes.NewReader(file), o); err != nil {
 		return importError(err)
 	}
 	c.audited("definitions.import", o.Vhost, "", fmt.Sprintf("octets=%d", len(file)))

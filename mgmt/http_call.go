@@ -20,6 +20,7 @@ type call struct {
 	r       *http.Request
 	control *http.ResponseController
 	route   route
+	caller  *broker.Caller // nil for a request that changes nothing
 
 	names, values []string // the path variables
 	parsedQuery   url.Values
@@ -94,7 +95,7 @@ func (c *call) vhost() (*meta.Vhost, error) {
 // apply changes the definitions on behalf of the caller. When it returns, the change is durable and in
 // effect, and view reflects it.
 func (c *call) apply(command meta.Command) error {
-	err := c.s.broker.ApplyFor(c.actor(), command)
+	err := c.s.broker.ApplyFor(c.requester(), command)
 	c.definitions = nil
 	return err
 }
@@ -116,7 +117,7 @@ func (c *call) agent() (*broker.Agent, error) {
 	if err := c.requireVhost(); err != nil {
 		return nil, err
 	}
-	a, err := c.s.broker.AsUser(c.actor(), c.user, c.peer(), c.path("vhost"))
+	a, err := c.s.broker.AsUser(c.requester(), c.user, c.peer(), c.path("vhost"))
 	if gone := (*amqp.Error)(nil); errors.As(err, &gone) && gone.Code == amqp.CodeNotFound {
 		return nil, noVhost()
 	}

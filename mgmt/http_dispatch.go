@@ -78,6 +78,9 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, prefix string) {
 		return
 	}
 	c := &call{s: s, w: w, r: r, control: control}
+	if c.isWrite() {
+		c.caller = s.broker.NewCaller(presence(r.Context()))
+	}
 	defer func() {
 		s.bodies.release(&c.taken)
 		fault := recover()

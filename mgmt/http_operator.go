@@ -38,6 +38,9 @@ func (c *call) becomeOperator(o *operator) {
 	c.tags = auth.ParseTags(c.user.Tags)
 }
 
+// requester is actor for a change that must not begin after the caller has given up.
+func (c *call) requester() broker.Actor { return c.actor().For(c.caller) }
+
 // actor returns the caller as it appears in the audit log.
 func (c *call) actor() broker.Actor {
 	if o := c.operator(); o != nil {

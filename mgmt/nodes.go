@@ -320,7 +320,7 @@ func postNodeAction(c *call) error {
 // deleteNode handles DELETE /api/nodes/{node}, which removes the node from the cluster.
 func deleteNode(c *call) error {
 	c.catchUp() // the node may have recorded delayed messages as it stopped
-	err := c.s.broker.Forget(c.r.Context(), c.actor(), c.path("node"), c.query("queues") == "true")
+	err := c.s.broker.Forget(c.r.Context(), c.requester(), c.path("node"), c.query("queues") == "true")
 	if refused := (*meta.Error)(nil); errors.As(err, &refused) && errors.Is(refused, meta.ErrInUse) {
 		if refused.Why != "" {
 			return badRequest("%s; queues=true discards them", refused.Why)

@@ -184,7 +184,7 @@ func (c *call) applyParameter(command meta.Command) error {
 			return invalid(`user "` + c.user.Name + `" may not connect to vhost "` + vhost + `"`)
 		}
 	}
-	return c.s.broker.PutCheckedParameter(c.actor(), put.Parameter)
+	return c.s.broker.PutCheckedParameter(c.requester(), put.Parameter)
 }
 
 // commands validates a value and returns the commands that set it.

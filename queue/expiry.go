@@ -70,6 +70,9 @@ func (q *Queue) expireHead(level int, now int64, limit int, fx *Effects) (n int)
 // the queue.
 func (q *Queue) Touch(now int64) { q.idleSince = now }
 
+// IdleSince returns the time from which x-expires counts.
+func (q *Queue) IdleSince() int64 { return q.idleSince }
+
 // Tick ends the waits that are due, forgets old keys, removes expired messages from the heads, continues
 // the work of earlier steps, and sets fx.Delete if the queue has been unused for longer than
 // x-expires. It must be called at Deadline and may be called at any time. It sets

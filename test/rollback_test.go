@@ -37,6 +37,8 @@ type decision struct {
 }
 
 var sinceRelease = map[string]decision{
+	"renewed":            {harmless: "a node without the service refuses the request, and nothing is stored"},
+	"end-producer":       {harmless: "it is used only with FeatureAfter060, and nothing is stored"},
 	"FeatureAfter060":    {harmless: "it is only announced"},
 	"FeatureLetterNotes": {heldBy: "FeatureLetterNotes"},
 }

@@ -55,6 +55,13 @@ func SplitStamps(flags byte, list []byte) (ids, stamps []byte) {
 	return list[:len(list)/2], list[len(list)/2:]
 }
 
+// Stamps returns the stamps in one of the Messages.
+func Stamps(message []byte) []byte {
+	n := int(binary.BigEndian.Uint16(message[FlagsAt+1:]))
+	_, stamps := SplitStamps(message[FlagsAt], message[4+Head:][:8*n])
+	return stamps
+}
+
 // AppendStamp appends the stamp at the given offset of stamps, unless the message has none.
 func AppendStamp(list []uint64, stamps []byte, at int) []uint64 {
 	if stamps == nil {

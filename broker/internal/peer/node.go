@@ -50,14 +50,15 @@ type Node struct {
 	lastRead        uint64        // guarded by readingFeatures: what ReadFeatures last found
 	otherGeneration string        // guarded by readingFeatures: the nodes that LogGenerations last logged
 
-	hold      hold
-	isolation isolation
-	silence   silence
-	outages   outage.Tracker
-	incoming  incoming
-	shared    mux.Pool[sharedKey]
-	idle      idleLines
-	warnings  warnings
+	hold       hold
+	isolation  isolation
+	silence    silence
+	disruption disruption
+	outages    outage.Tracker
+	incoming   incoming
+	shared     mux.Pool[sharedKey]
+	idle       idleLines
+	warnings   warnings
 }
 
 // New returns a single node without an ID.

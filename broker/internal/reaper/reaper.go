@@ -49,6 +49,7 @@ type reaper struct {
 	node          *peer.Node
 	host          Host
 	promotionWait time.Duration
+	disrupted     time.Time // peer.Node.LastDisruption in the last round
 
 	shared  map[uint64]*sharedWatch // by queue ID; nil before the first round
 	members map[*meta.Binding]*membership
@@ -83,7 +84,9 @@ func Run(node *peer.Node, host Host, promotionWait time.Duration) {
 		if len(r.shared) == 0 && !r.anyNodeDown() && len(r.down) == 0 {
 			continue
 		}
-		if !r.node.Single() && (r.node.AnyNodeSilent() || !r.node.Enabled(peer.FeatureHoldings)) { // a client may be connected unseen
+		before := r.disrupted
+		r.disrupted = r.node.LastDisruption()
+		if r.disrupted.After(before) || !r.node.Allows(peer.FeatureHoldings) { // a client may be connected unseen, or unable to connect
 			r.restartClocks()
 			continue
 		}

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"amqpd/broker"
+	"amqpd/cluster/meta"
 	"amqpd/policy"
 )
 
