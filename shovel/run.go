@@ -98,7 +98,7 @@ func (r *run) moveAll(ctx context.Context) bool {
 			return true
 		case ctx.Err() != nil:
 			return false
-		case err == nil: // the suspects have passed, or the position is checked
+		case err == nil: // the suspects have passed, or the position has changed
 			continue
 		}
 		if !r.pauseAfter(ctx, err) {
@@ -212,13 +212,9 @@ func (r *run) connect(ctx context.Context) error {
 	if r.remaining() == 0 {
 		return nil
 	}
-	if r.bookmark.needsProbe(length) {
-		err = r.probe(ctx, src, dest, queue.Queue)
-	} else {
-		err = r.move(ctx, src, dest, queue.Queue, length)
-	}
+	err = r.move(ctx, src, dest, queue.Queue, length)
 	switch {
-	case err == nil, r.bookmark.refused(err):
+	case err == nil, errors.Is(err, errRewound), r.bookmark.refused(err):
 		return nil
 	case errors.Is(err, r.destConn.Err()):
 		return fmt.Errorf("destination: %w", err)
@@ -243,7 +239,9 @@ func (r *run) move(ctx context.Context, src, dest *link.Conn, queue string, leng
 		o.Redial = r.redial
 	}
 	arguments, bookmarked := r.subscription(src.URI(), queue)
+	var check *positionCheck
 	if bookmarked {
+		check = r.checkPosition(&o)
 		r.bookmark.follow(&o)
 		r.bookmark.update(func(p *position) { p.Since = cmp.Or(p.Since, steady.Earliest(steady.Now().UnixMilli())/1000) })
 	}
@@ -254,6 +252,11 @@ func (r *run) move(ctx context.Context, src, dest *link.Conn, queue string, leng
 	}
 	if err := pump.Consume(ctx, queue, r.consumer, arguments); err != nil {
 		return err
+	}
+	if check != nil {
+		if err := check.await(ctx, src, queue, length); err != nil {
+			return err
+		}
 	}
 	r.setPump(pump)
 	defer r.setPump(nil)

@@ -1,16 +1,15 @@
 package shovel
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"amqpd/amqp"
@@ -28,8 +27,6 @@ const (
 	argGroup  = "x-stream-group"
 	// savePause is the time between two saves of a position, and so how much a crash repeats.
 	savePause = time.Second
-	// probeTimeout is the silence after which a stream's last chunk counts as complete.
-	probeTimeout = 3 * time.Second
 )
 
 // position is where a shovel goes on in its source. AMQP does not tell whether that is a stream.
@@ -38,6 +35,10 @@ type position struct {
 	Since   int64  `json:"since,omitempty"` // Unix time of the first subscription
 	Next    int64  `json:"next"`            // the first offset that is not acknowledged, or -1 before the first delivery
 	Queue   bool   `json:"queue,omitempty"` // the source has turned out to be no stream
+	// Seen is the last message that is acknowledged or, until there is one, the first that was delivered.
+	Seen seenMessage `json:"seen,omitzero"`
+	// Stream is the ID of the first local stream in which the shovel has had its group.
+	Stream uint64 `json:"stream,omitempty"`
 	// Deleted counts the earlier shovels of this name that have left a group behind, which this one must not join.
 	Deleted int `json:"deleted,omitempty"`
 }
@@ -68,7 +69,6 @@ func (d *definition) startsAtEnd() bool {
 type bookmark struct {
 	save    func(position) error // nil if the position lasts only for this run
 	saving  sync.Mutex           // orders the saves; comes before mu
-	probed  bool                 // the previous connection has checked the position
 	grouped bool                 // the shovel has used its group instead
 
 	mu     sync.Mutex
@@ -155,20 +155,23 @@ func (k *bookmark) flush(last bool) (err error) {
 
 // follow makes a pump advance the position. The first delivery without an offset ends that.
 func (k *bookmark) follow(o *link.Options) {
-	var offsets []int64 // guarded by mu: of the deliveries that are not acknowledged
-	var done uint64     // guarded by mu: the number of those that are
+	var open []seenMessage // guarded by mu: the deliveries that are not acknowledged
+	var done uint64        // guarded by mu: the number of those that are
 	edit, isStream := o.Edit, true
 	o.Edit = func(m *link.Message) {
 		if isStream {
 			var offset int64
 			offset, isStream = m.StreamOffset()
+			delivered := seenMessage{offset, m.Checksum()}
 			k.update(func(p *position) {
 				p.Queue = !isStream
 				if p.Queue {
-					p.Next, offsets = -1, nil
-				} else {
-					offsets = append(offsets, offset)
-					p.Next = offsets[0]
+					p.Next, p.Seen, open = -1, seenMessage{}, nil
+					return
+				}
+				open = append(open, delivered)
+				if p.Next <= 0 {
+					p.Next, p.Seen = open[0].Offset, open[0]
 				}
 			})
 		}
@@ -176,8 +179,9 @@ func (k *bookmark) follow(o *link.Options) {
 	}
 	o.Acknowledged = func(first uint64) {
 		k.update(func(p *position) {
-			if n := first - done; n > 0 && n <= uint64(len(offsets)) {
-				p.Next, offsets, done = offsets[n-1]+1, offsets[n:], first
+			if n := first - done; n > 0 && n <= uint64(len(open)) {
+				p.Next, p.Seen = open[n-1].Offset+1, open[n-1]
+				open, done = open[n:], first
 			}
 		})
 	}
@@ -190,74 +194,44 @@ func (r *run) subscription(src link.URI, queue string) (arguments amqp.Table, bo
 		return r.consumerArgs, false
 	}
 	if src.Local() && r.src.address == "" {
-		if q, exists := r.b.Definitions().Queue(src.Vhost, queue); !exists || q.Kind != policy.Stream.String() {
+		q, exists := r.b.Definitions().Queue(src.Vhost, queue)
+		if !exists || q.Kind != policy.Stream.String() {
 			return r.consumerArgs, false
 		}
 		if r.endless() {
-			id := sha256.Sum256(fmt.Appendf(nil, "%q%q%s %d", r.l.Vhost, r.l.Name, r.reading(), r.bookmark.position().Deleted))
-			r.bookmark.grouped = true
-			return r.consumerArgs.With(argGroup, amqp.LongStr(fmt.Sprintf("shovel-%s-%x", amqp.Cut(r.l.Name, 200), id[:4]))), false
+			return r.groupArguments(q.ID), false
 		}
 	}
 	switch at := r.bookmark.position(); {
 	case at.Next >= 0:
-		return r.consumerArgs.With(argOffset, amqp.Long(at.Next)), true
+		return r.consumerArgs.With(argOffset, amqp.Long(at.expected().Offset)), true
 	case at.Since != 0 && !at.Queue && r.startsAtEnd():
 		return r.consumerArgs.With(argOffset, amqp.Timestamp(uint64(at.Since))), true
 	}
 	return r.consumerArgs, true
 }
 
+// groupArguments returns the arguments for a local stream. A group's offset is deleted with its stream, so in a later
+// stream of the same name the group begins with the first message.
+func (r *run) groupArguments(stream uint64) amqp.Table {
+	r.bookmark.grouped = true
+	r.bookmark.update(func(p *position) { p.Stream = cmp.Or(p.Stream, stream) })
+	at := r.bookmark.position()
+	id := sha256.Sum256(fmt.Appendf(nil, "%q%q%s %d", r.l.Vhost, r.l.Name, r.reading(), at.Deleted))
+	arguments := r.consumerArgs.With(argGroup, amqp.LongStr(fmt.Sprintf("shovel-%s-%x", amqp.Cut(r.l.Name, 200), id[:4])))
+	if at.Stream != stream {
+		return arguments.With(argOffset, amqp.LongStr("first"))
+	}
+	return arguments
+}
+
 // refused reports whether a source has refused an offset of the bookmark, and notes that it is no stream.
 func (k *bookmark) refused(err error) (refused bool) {
 	if strings.Contains(err.Error(), argOffset) {
-		k.update(func(p *position) { refused, p.Queue, p.Next = !p.Queue, true, -1 })
+		k.update(func(p *position) {
+			refused = !p.Queue
+			p.Queue, p.Next, p.Seen = true, -1, seenMessage{}
+		})
 	}
 	return refused
-}
-
-// needsProbe reports whether a stream with so many messages may end before the position. It does if it was deleted
-// and declared again, and the shovel would then skip all messages up to its old offset.
-func (k *bookmark) needsProbe(length int64) bool {
-	probed := k.probed
-	k.probed = false
-	return !probed && length < k.position().Next
-}
-
-// probe reads the end of the stream, and rewinds the position if that lies beyond. It uses up both connections.
-func (r *run) probe(ctx context.Context, src, dest *link.Conn, queue string) error {
-	var end atomic.Int64
-	delivered := make(chan struct{}, 1)
-	pump, err := link.NewPump(ctx, src, dest, link.Options{Prefetch: math.MaxUint16, Edit: func(m *link.Message) {
-		offset, _ := m.StreamOffset()
-		end.Store(offset + 1)
-		select {
-		case delivered <- struct{}{}:
-		default:
-		}
-	}})
-	if err != nil {
-		return err
-	}
-	if err := pump.Consume(ctx, queue, "", amqp.Table{{Key: argOffset, Value: amqp.LongStr("last")}}); err != nil {
-		return err
-	}
-	for end.Load() < r.bookmark.position().Next {
-		select {
-		case <-delivered:
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(probeTimeout):
-			// The answer comes behind any delivery that is on its way, so a slow network is not taken for the end.
-			if err := src.RoundTrip(ctx, queue); err != nil {
-				return err
-			}
-			if len(delivered) == 0 {
-				r.log.Warn("shovel reads its stream from the start, because that ends before its position", slog.Int64("offset", r.bookmark.position().Next))
-				r.bookmark.update(func(p *position) { p.Next = 0 })
-			}
-		}
-	}
-	r.bookmark.probed = true
-	return nil
 }

@@ -61,6 +61,9 @@ func (m *Message) Property(field int) Value { return m.properties[field] }
 // Annotation returns a message annotation.
 func (m *Message) Annotation(key string) Value { return m.annotations.Get(key) }
 
+// Content returns the encoded sections from the properties to the end.
+func (m *Message) Content() []byte { return m.whole }
+
 // HasValidCC reports whether the annotation x-cc is absent, or has only strings.
 func (m *Message) HasValidCC() bool {
 	cc := m.Annotation(keyCC)

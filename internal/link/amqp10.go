@@ -241,7 +241,8 @@ func (w *wire10) appendAcks(b []byte, tags []uint64, _ bool) []byte {
 		}
 		b, tags = client.AppendAccepted(b, first, first+uint32(n-1)), tags[n:]
 	}
-	return w.link.AppendGrant(b, min(w.granted, w.most))
+	skipped := w.pump.Load().skipped.Load() // it does not count towards the limit
+	return w.link.AppendGrant(b, min(w.granted-skipped, w.most)+skipped)
 }
 
 func (w *wire10) appendMessage(b []byte, p *Pump) []byte { return p.message.appendEncoded(b) }

@@ -3,6 +3,7 @@ package link
 import (
 	"encoding/binary"
 	"errors"
+	"hash/crc32"
 
 	"amqpd/amqp"
 	"amqpd/internal/amqp10"
@@ -139,6 +140,24 @@ func (m *Message) StreamOffset() (offset int64, has bool) {
 	v, _ := parsed.Annotation(key).Field()
 	return v.Int()
 }
+
+// Checksum covers the properties and the body as the source has sent them, and is never 0. Shovels store it, so a
+// change would make them copy their streams again.
+func (m *Message) Checksum() uint32 {
+	if m.encoded == nil {
+		sum := crc32.Update(0, castagnoli, m.envelope)
+		sum = crc32.Update(sum, castagnoli, m.payload)
+		return max(crc32.Update(sum, castagnoli, m.body), 1)
+	}
+	content := m.encoded
+	var parsed amqp10.Message
+	if parsed.Parse(m.encoded) == nil {
+		content = parsed.Content() // the header and the annotations may differ between deliveries
+	}
+	return max(crc32.Checksum(content, castagnoli), 1)
+}
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // appendEncoded appends m in the encoding of AMQP 1.0.
 func (m *Message) appendEncoded(b []byte) []byte {

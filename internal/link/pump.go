@@ -32,6 +32,9 @@ type Options struct {
 	Prefetch uint16 // 0 means no limit
 	// Limit, unless 0, is the number of messages after which Run returns nil. It needs a mode with acknowledgements.
 	Limit uint64
+	// First sees the first delivery before Edit does. With skip, that delivery is acknowledged, but neither published nor
+	// counted. An error ends the source's connection.
+	First func(*Message) (skip bool, err error)
 	// Edit changes a message before it is published. Calls do not overlap.
 	Edit func(*Message)
 	// MayPublish is asked before each batch. While it says no, the pump holds its messages.
@@ -98,6 +101,8 @@ type Pump struct {
 	reading  *batch // what the current read has brought
 	accepted uint64
 	gatherer gatherer
+
+	skipped atomic.Uint64 // 1 after Options.First has skipped a delivery
 
 	acking sync.Mutex // keeps acknowledgements in order; comes before mu
 	acks   []byte     // guarded by acking
@@ -338,6 +343,15 @@ func (p *Pump) publish(b *batch) error {
 func (p *Pump) forward(tag uint64) error {
 	m := &p.message
 	defer m.release()
+	if tag == 1 && p.o.First != nil {
+		skip, err := p.o.First(m)
+		if err != nil {
+			return err
+		}
+		if skip {
+			return p.skipFirst()
+		}
+	}
 	if p.o.Limit > 0 && p.accepted == p.o.Limit {
 		return nil
 	}
@@ -353,6 +367,14 @@ func (p *Pump) forward(tag uint64) error {
 	p.accepted++
 	p.reading.add(tag, p.dst.Load().wire.appendMessage(p.reading.frames, p))
 	return nil
+}
+
+// skipFirst acknowledges the first delivery, so that it uses up no prefetch.
+func (p *Pump) skipFirst() error {
+	p.acking.Lock()
+	defer p.acking.Unlock()
+	p.skipped.Store(1)
+	return p.src.write(p.src.wire.appendAcks(nil, []uint64{1}, true))
 }
 
 // confirmed handles a destination's answer to the publishes from first to last.
@@ -424,7 +446,7 @@ func (p *Pump) acknowledge() {
 	p.acks = p.appendAcks(p.acks[:0], int(n), p.src.wire.appendAcks)
 	first := p.queued
 	if len(p.open) > 0 {
-		first = p.open[0] - 1 // delivery tags count from 1
+		first = p.open[0] - 1 - p.skipped.Load() // delivery tags count from 1
 	}
 	p.mu.Unlock()
 	if n > 0 && p.o.Acknowledged != nil {

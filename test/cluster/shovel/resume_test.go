@@ -73,6 +73,8 @@ func remoteSource(t *testing.T, far site) {
 		far.send("", "stream.in", 0, 3)
 	})
 	s.expect("stream.out", 0, 3)
+	whileStopped(func() { far.replaceStream("stream.in", 10, 20) })
+	s.expect("stream.out", 10, 20)
 
 	// A message that is on its last delivery outlasts any number of refusals.
 	far.queue("limit.in", amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 1})
