@@ -16,6 +16,7 @@ import (
 	"amqpd/broker/auth"
 	"amqpd/broker/internal/backup"
 	"amqpd/broker/internal/clientid"
+	"amqpd/broker/internal/compare"
 	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/diskuse"
 	"amqpd/broker/internal/event"
@@ -89,9 +90,10 @@ type Broker struct {
 
 	runner *job.Runner
 
-	streams streams
-	backups *backup.Service
-	table   *retained.Table
+	streams     streams
+	backups     *backup.Service
+	comparisons *compare.Service
+	table       *retained.Table
 
 	clients *clientid.Registry
 	taps    taps
@@ -213,6 +215,7 @@ func Open(o Options) (*Broker, error) {
 	}
 	b.scans = scan.NewSet(b.store, b.clock)
 	b.backups = backup.New(b.node, backupHost{b}, b.store, b.table)
+	b.comparisons = compare.New(b.node, compareHost{b}, b.store)
 	b.logSetAside()
 	b.openAges(stopped)
 	start := b.recover
@@ -349,6 +352,7 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.transfers.stop()
 	b.timeouts.Stop()
 	b.life.background.Wait()
+	b.comparisons.Stop()
 	b.table.Stop()
 	b.takeovers.stop()
 	b.workers.detached.Stop()

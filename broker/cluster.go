@@ -257,6 +257,7 @@ func (b *Broker) serveNodes() {
 	b.node.Handle(serviceForward, b.serveForward)
 	b.node.Handle(serviceUpload, b.serveUpload)
 	b.backups.Serve()
+	b.comparisons.Serve()
 	b.table.Serve()
 	b.clients.Serve()
 	b.tenants.Serve()

@@ -209,6 +209,7 @@ var groups = []struct {
 		{in: diagnostics | queues, use: "check_if_new_quorum_queue_replicas_have_finished_initial_sync", timed: true, minArgs: 0, maxArgs: 0, run: checkReplicasSynced, doc: "Fail if a quorum queue's replica on this node is not in sync"},
 		{in: diagnostics | queues, use: "check_if_node_is_mirror_sync_critical", timed: true, minArgs: 0, maxArgs: 0, run: checkMirrors, doc: "Fail if this node has a queue's only in-sync replica"},
 		{in: diagnostics | queues, use: "check_if_node_is_quorum_critical", timed: true, minArgs: 0, maxArgs: 0, run: checkQuorum, doc: "Fail if a quorum queue would lose its majority without this node"},
+		{in: diagnostics | queues | streams, use: "check_replica_contents [--vhost <vhost>] [--across-all-vhosts] [<queue>]", timed: true, minArgs: 0, maxArgs: 1, run: checkReplicaContents, doc: "Fail if a replica's messages differ from its leader's, or cannot be compared"},
 		{in: diagnostics | queues, use: "check_zone_loss", timed: true, minArgs: 0, maxArgs: 0, run: checkZones, doc: "Fail if the loss of one zone would stop the cluster or a replicated queue"},
 		{in: diagnostics, use: "check_local_alarms", timed: true, minArgs: 0, maxArgs: 0, run: checkLocalAlarms, doc: "Fail if the node has an alarm"},
 		{in: diagnostics, use: "check_port_connectivity", more: "[--address|-a <address>]", timed: true, minArgs: 0, maxArgs: 0, run: checkPorts, doc: "Connect to every port that the node listens on"},

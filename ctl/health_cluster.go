@@ -77,6 +77,33 @@ func checkReplicasSynced(c *call) error {
 	return c.say("Node %s reported no queues with promotable replicas", c.node.Node)
 }
 
+// checkReplicaContents implements check_replica_contents.
+func checkReplicaContents(c *call) error {
+	where, scope, missing := "vhost "+c.vhost, []string{c.vhost}, noVhost(c.vhost)
+	switch everywhere := c.flag("across-all-vhosts"); {
+	case everywhere && len(c.args) > 0:
+		return c.misused("a queue cannot be combined with --across-all-vhosts.")
+	case everywhere:
+		where, scope, missing = "all vhosts", nil, errors.New("the node runs an earlier release, which cannot compare replicas")
+	case len(c.args) > 0:
+		where, scope, missing = "queue "+c.args[0]+" in "+where, append(scope, c.args[0]), errNoQueue
+	}
+	c.banner("Comparing the replicas of %s ...", where)
+	var answer struct{ Equal, Messages uint64 }
+	err := c.get(path(append([]string{"health", "checks", "replica-contents"}, scope...)...), &answer)
+	switch {
+	case hasStatus(err, http.StatusServiceUnavailable):
+		return unhealthy("%s", err)
+	case hasStatus(err, http.StatusNotFound):
+		return missing
+	case err != nil:
+		return err
+	case answer.Equal == 0:
+		return c.say("There are no replicas to compare")
+	}
+	return c.say("All replicas of %s equal their leaders (replicas: %d, messages: %d)", where, answer.Equal, answer.Messages)
+}
+
 // listDeprecatedFeatures implements rabbitmqctl list_deprecated_features.
 func listDeprecatedFeatures(c *call) error {
 	l := listing{

@@ -23,6 +23,7 @@ var (
 const bindingsPath = "/api/bindings/{vhost}/e/{source}/{type}/{destination}"
 
 var resourceSchemas = []resourceSchema{
+	replicaReportSchema,
 	{
 		name: "Queue",
 		settable: []input{
@@ -129,9 +130,10 @@ var resourceSchemas = []resourceSchema{
 func namedSchemas() (all object) {
 	for i := range resourceSchemas {
 		r := &resourceSchemas[i]
-		all = append(all,
-			m(r.name, of(objectSchema(slices.Concat(r.shown, r.settable), true))),
-			m(r.name+"Request", of(objectSchema(slices.Concat(r.settable, r.written), true))))
+		all = append(all, m(r.name, of(objectSchema(slices.Concat(r.shown, r.settable), true))))
+		if r.set != nil {
+			all = append(all, m(r.name+"Request", of(objectSchema(slices.Concat(r.settable, r.written), true))))
+		}
 	}
 	return all
 }

@@ -117,7 +117,7 @@ func TestOpenAPI_ResourcesAreAsDescribed(t *testing.T) {
 		for _, in := range r.settable {
 			sent[in.name] = examples[in.name]
 		}
-		method, path, _ := strings.Cut(names.Replace(r.set[0]), " ")
+		method, path, _ := strings.Cut(names.Replace(slices.Concat(r.set, r.get)[0]), " ") // a report cannot be set
 		answer := n.ask(method, path, jsonOf(sent).JSON())
 		var got map[string]any
 		err := json.Unmarshal(n.ask("GET", strings.TrimPrefix(names.Replace(r.get[0]), "GET "), "").Body.Bytes(), &got)

@@ -65,6 +65,9 @@ func (c *Copy) Sweep(in *Copies) (more bool) {
 	return c.unswept != nil
 }
 
+// Sweeping reports whether Core still has entries that the log has settled.
+func (c *Copy) Sweeping() bool { return c.unswept != nil }
+
 // sweepAll makes Core agree with the log.
 func (c *Copy) sweepAll(in *Copies) {
 	for c.unswept != nil {

@@ -45,3 +45,13 @@ func (l *Leader) Partial(node uint8) bool {
 	}
 	return true
 }
+
+// Current returns the place of a mirror that has all entries and settlements so far, and the epoch in which that holds.
+func (l *Leader) Current() (at Place, epoch uint32) {
+	return Place{Next: l.log.NextSeq(), Changes: l.changes}, l.placement.Epoch
+}
+
+// InSyncAt reports whether a mirror is in the in-sync set, and has acknowledged a place.
+func (l *Leader) InSyncAt(node uint8, at Place) bool {
+	return l.placement.InSync.Has(node) && l.has(node).covers(at)
+}

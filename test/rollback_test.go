@@ -41,6 +41,7 @@ var sinceRelease = map[string]decision{
 	"end-producer":       {harmless: "it is used only with FeatureAfter060, and nothing is stored"},
 	"FeatureAfter060":    {harmless: "it is only announced"},
 	"FeatureLetterNotes": {heldBy: "FeatureLetterNotes"},
+	"compare":            {harmless: "it stores nothing, and only nodes with peer.ThisVersion are asked"},
 }
 
 // Whoever adds a feature or a format must hold it during a held upgrade, or say why the last release does not mind it.
