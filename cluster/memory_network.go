@@ -223,14 +223,14 @@ func (m *MemoryNetwork) carry(to, from net.Conn, l link) {
 	gone := make(chan struct{}) // closed when to accepts no more data
 	go func() {
 		defer close(way)
+		buf := make([]byte, 32<<10)
 		for {
-			buf := make([]byte, 32<<10)
 			n, err := from.Read(buf)
 			if err != nil {
 				return
 			}
 			select {
-			case way <- segment{buf[:n], time.Now().Add(m.Delay)}:
+			case way <- segment{slices.Clone(buf[:n]), time.Now().Add(m.Delay)}:
 			case <-gone:
 				return
 			}
