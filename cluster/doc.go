@@ -156,6 +156,9 @@
 //   - It commits entries that no request has matched (TestLibrary_CommitsOnlyWhatARequestMatches).
 //   - A leader that a heartbeat deposes may append under the new term (TestLibrary_DeposedLeaderAppendsNothingInTheNewTerm).
 //   - It undoes a change of members before the replacement is stored (TestRaftErrors_RevertedMembersAreCommitted).
+//   - A leader that demotes itself can leave no node electable (TestHandOver_LeaderNeverDemotesItself).
+//   - A second transfer of leadership to a stuck voter blocks all proposals (TestHandOver_StuckVotersBlockNoProposal,
+//     TestHandOver_IsRepeatedAfterAFailure).
 //   - It panics if a term cannot be stored, so the node ends first (TestRaftLog_FailedSyncEndsTheNode).
 //
 // # Assumptions and limits

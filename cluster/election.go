@@ -127,9 +127,14 @@ func candidate(all []opinion, term uint64) string {
 }
 
 // campaign starts an election in which the voters do not wait for their leader to time out.
-func (n *Node) campaign() {
-	id := n.config.ID
-	n.transport.TimeoutNow(raft.ServerID(id), raft.ServerAddress(id), &raft.TimeoutNowRequest{RPCHeader: raftHeader(id)}, &raft.TimeoutNowResponse{})
+func (n *Node) campaign() { n.startElectionOn(n.config.ID) }
+
+// startElectionOn makes a voter campaign.
+func (n *Node) startElectionOn(id string) {
+	request := &raft.TimeoutNowRequest{RPCHeader: raftHeader(n.config.ID)}
+	_ = pastDeadConnections(func() error { // callers watch who leads
+		return n.transport.TimeoutNow(raft.ServerID(id), raft.ServerAddress(id), request, &raft.TimeoutNowResponse{})
+	})
 }
 
 // keepFastLeader hands leadership over if this node's disk or link is much slower than another voter's,
@@ -151,7 +156,7 @@ func (n *Node) keepFastLeader(ctx context.Context, l *leadership) {
 			continue
 		}
 		n.log.Warn("this node is slow: handing Raft leadership to another", "node", n.name(to), "sync", sync, "round_trip", trip)
-		if l.raft.LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(to)).Error() == nil {
+		if n.handOver(to) == nil {
 			n.handedOver = time.Now()
 		}
 	}

@@ -126,7 +126,7 @@ func (l *leadership) run(ctx context.Context) {
 			l.wait.Go(func() {
 				defer l.changing.Store(false)
 				if l.node.full() {
-					l.raft.LeadershipTransfer().Error() // to a node with disk space; fails harmlessly if there is no other voter
+					_ = l.node.handOver(l.node.otherVoters("")...) // to a node with disk space; fails harmlessly if there is no other voter
 				}
 				l.changeVoters()
 			})

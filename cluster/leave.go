@@ -5,8 +5,6 @@ import (
 	"errors"
 	"slices"
 	"time"
-
-	"github.com/hashicorp/raft"
 )
 
 // This file handles a node leaving the cluster, temporarily or permanently.
@@ -31,9 +29,7 @@ func (n *Node) drainWhile(ctx context.Context, needed func() bool) error {
 	defer cancel()
 	n.draining.Store(true)
 	for needed() {
-		if r := n.consensus(); r != nil && r.State() == raft.Leader {
-			r.LeadershipTransfer().Error() // repeated until another voter can take over
-		}
+		_ = n.handOver(n.otherVoters("")...) // repeated until another voter can take over
 		select {
 		case <-time.After(retryPause):
 		case <-ctx.Done():
@@ -151,9 +147,7 @@ func (n *Node) retire() {
 	n.proposals.propose(ctx, item{
 		kind: itemFence, target: n.config.ID, targetProcess: n.process, payload: n.config.Fence(n.config.ID, n.process),
 	})
-	if r := n.consensus(); r.State() == raft.Leader {
-		r.LeadershipTransfer().Error() // fails harmlessly if there is no other voter
-	}
+	_ = n.handOver(n.otherVoters("")...) // fails harmlessly on a follower, or if there is no other voter
 }
 
 // close stops all of the node's activity. Raft is shut down last, because it never completes the

@@ -58,7 +58,7 @@ func (l *leadership) join(peer Peer, q question) error {
 		if other.About.Name != q.Name || id == peer.ID {
 			continue
 		}
-		if other.Present {
+		if other.Present || id == l.id { // a leader never removes itself; see changeVoters
 			return fmt.Errorf("there is a node %s already, at %s: give each node a unique node-name", q.Name, other.About.Address)
 		}
 		old = id
@@ -68,6 +68,8 @@ func (l *leadership) join(peer Peer, q question) error {
 	switch {
 	case !member && l.node.config.Departed != nil && l.node.config.Departed(peer.ID):
 		return fmt.Errorf("%s has left the cluster: to add it again, start it with an empty data directory", q.Name)
+	case peer.ID == l.id && q.Empty:
+		return fmt.Errorf("the leader %w", errCopy)
 	case member && q.Empty: // the node has lost its votes and its log
 		if err := l.raft.DemoteVoter(id, 0, raftTimeout).Error(); err != nil {
 			return err

@@ -29,8 +29,9 @@ type raftTransport struct {
 	heartbeats *raft.NetworkTransport
 	// mute reports whether the Raft log is out of space. A node with a full disk cannot act as leader,
 	// and must not keep winning elections against one that can.
-	mute   func() bool
-	quorum *quorum
+	mute      func() bool
+	quorum    *quorum
+	handovers *handovers
 	// replicates reports whether this node leads in a term, and the other is still a member.
 	replicates func(id raft.ServerID, term uint64) bool
 	// isPast reports whether this node has committed the last entry of a snapshot. Raft would install that anyway, and
@@ -82,6 +83,9 @@ func (t *raftTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, ar
 		err := t.appendOnce(t.NetworkTransport, id, args, resp)
 		if err == nil && isStoreFailure(args, resp) {
 			err, longest = errNotStored, storeRetry
+		}
+		if err == nil && resp.Success {
+			t.handovers.noteStored(string(id), args)
 		}
 		if err == nil || len(args.Entries) == 0 {
 			return err
@@ -239,6 +243,7 @@ func newRaftTransport(id string, streams *streams, dial func(ctx context.Context
 		heartbeats:       newRaftPool(&raftLayer{Listener: NewListener(), id: id, dial: dial}, logger),
 		mute:             mute,
 		quorum:           newQuorum(),
+		handovers:        newHandovers(),
 	}
 	t.closed, t.close = context.WithCancel(context.Background())
 	return t

@@ -39,31 +39,50 @@ type possibleVoter struct {
 // changeOfVoters returns the next member to promote or demote, or "" for none. A voter that is gone
 // keeps its vote until another member can replace it, because fewer voters would mean fewer disks.
 func changeOfVoters(all []possibleVoter) (promote, demote string) {
-	could, voters := 0, 0
+	voters := 0
 	for _, c := range all {
-		if c.voter || c.ready {
-			could++
-		}
 		if c.voter {
 			voters++
 		}
 	}
-	wanted := votersOf(could)
-	chosen := chooseVoters(all, wanted)
-	if fewer := chooseVoters(all, min(wanted, 3)); !survivesZoneLoss(chosen) && survivesZoneLoss(fewer) {
-		chosen, wanted = fewer, len(fewer) // zones of three, one and one members, for example
-	}
+	chosen := wantedVoters(all)
 	for _, c := range chosen {
 		if !c.voter && c.ready {
 			return c.id, ""
 		}
 	}
 	for _, c := range all {
-		if c.voter && voters > wanted && !slices.Contains(chosen, c) {
+		if c.voter && voters > len(chosen) && !slices.Contains(chosen, c) {
 			return "", c.id
 		}
 	}
 	return "", ""
+}
+
+// wantedVoters returns the members that should vote.
+func wantedVoters(all []possibleVoter) []possibleVoter {
+	could := 0
+	for _, c := range all {
+		if c.voter || c.ready {
+			could++
+		}
+	}
+	wanted := votersOf(could)
+	chosen := chooseVoters(all, wanted)
+	if fewer := chooseVoters(all, min(wanted, 3)); !survivesZoneLoss(chosen) && survivesZoneLoss(fewer) {
+		return fewer // zones of three, one and one members, for example
+	}
+	return chosen
+}
+
+// lastingVoters returns the IDs of the voters that will keep their vote.
+func lastingVoters(all []possibleVoter) (ids []string) {
+	for _, c := range wantedVoters(all) {
+		if c.voter {
+			ids = append(ids, c.id)
+		}
+	}
+	return ids
 }
 
 // chooseVoters returns the n members that should vote.
@@ -157,12 +176,17 @@ func (l *leadership) lastHeartbeat(id string) (heartbeat, time.Duration) {
 
 // changeVoters makes one promotion or demotion towards the desired set of voters.
 func (l *leadership) changeVoters() {
-	promote, demote := changeOfVoters(l.possibleVoters())
+	all := l.possibleVoters()
+	promote, demote := changeOfVoters(all)
 	var err error
 	switch {
 	case promote != "":
 		l.log.Info("promoting a member to voter", "node", l.fsm.name(promote))
 		err = l.raft.AddVoter(raft.ServerID(promote), raft.ServerAddress(promote), 0, raftTimeout).Error()
+	case demote == l.id:
+		// The next leader demotes this node. If only this node stored its own demotion, it would never stand for
+		// election again, and would refuse its vote to the others, whose logs are shorter.
+		err = l.node.handOver(lastingVoters(all)...)
 	case demote != "":
 		l.log.Info("demoting a member to non-voter", "node", l.fsm.name(demote))
 		err = l.raft.DemoteVoter(raft.ServerID(demote), 0, raftTimeout).Error()
