@@ -161,6 +161,15 @@
 //     TestHandOver_IsRepeatedAfterAFailure).
 //   - It panics if a term cannot be stored, so the node ends first (TestRaftLog_FailedSyncEndsTheNode).
 //
+// # What is assumed of memberlist
+//
+// It calls most delegates under its lock, so they never call it back or wait. It panics for metadata above its limit
+// and for a Leave after Shutdown, so updateMeta checks the size and a pool is closed once. These faults are worked around:
+//
+//   - It ignores a node's new address while probes of the old one succeed (TestGossip_FollowsANodeThatCrashedAndMoved).
+//   - It panics for a genuine packet with another version of encryption (TestGossip_DropsAPacketWithADamagedVersion).
+//   - UpdateNode loses against a concurrent refutation, so gossip.run checks the result.
+//
 // # Assumptions and limits
 //
 // The secret grants full access and should be long and random. A Keyring can also require

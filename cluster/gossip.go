@@ -127,10 +127,7 @@ func (g *gossip) updateMeta(change func(*nodeMeta)) error {
 		return err
 	}
 	g.self = next
-	select {
-	case g.update <- struct{}{}:
-	default:
-	}
+	signal(g.update)
 	return nil
 }
 
@@ -141,6 +138,9 @@ func (g *gossip) run(rekeyed <-chan struct{}) {
 		case <-g.update:
 			for _, p := range g.poolsNow() {
 				p.hurry(func() { p.list.UpdateNode(time.Second) }) // a missed update arrives with the next state exchange
+				if !p.announces(g.NodeMeta(0)) {                   // memberlist drops an update if it refutes a suspicion at that moment
+					signal(g.update)
+				}
 			}
 		case <-rekeyed:
 			rekeyed = g.port.streams.keyring.changed.next()
@@ -248,6 +248,22 @@ func (g *gossip) NotifyConflict(existing, other *memberlist.Node) {
 		g.log.Error("two nodes have the same ID: one of them runs on a copy of the other's data directory, which loses data; stop it and give it an empty one",
 			"id", other.Name, "one", existing.Address(), "other", other.Address())
 	}
+}
+
+// hasMoved implements gossipPort.hasMoved. memberlist ignores a node's new address and metadata until its old address
+// has stopped answering. So probes of the old address must not be redirected to the new one.
+func (g *gossip) hasMoved(id, address string) bool {
+	g.mu.Lock()
+	_, conflicts := g.conflicts[id]
+	g.mu.Unlock()
+	return conflicts && g.contacts.of(id).claimed != address
+}
+
+// endConflict forgets the conflict of a node whose address memberlist has given up.
+func (g *gossip) endConflict(id string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	delete(g.conflicts, id)
 }
 
 // NotifyPingComplete implements memberlist.PingDelegate.

@@ -23,6 +23,7 @@ type pool struct {
 	// nodes holds copies of the members by ID, made under memberlist's lock. The result of
 	// Memberlist.Members is not safe to read concurrently.
 	nodes map[string]gossipPeer
+	own   string // this node's metadata as memberlist has it
 }
 
 func (g *gossip) newPool(k *keys) (*pool, error) {
@@ -88,17 +89,26 @@ func (p *pool) pingSome() {
 	}
 }
 
+// announces reports whether memberlist has the given metadata for this node.
+func (p *pool) announces(meta []byte) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.own == string(meta)
+}
+
 // NotifyJoin implements memberlist.EventDelegate.
 func (p *pool) NotifyJoin(n *memberlist.Node) { p.NotifyUpdate(n) }
 
 // NotifyUpdate implements memberlist.EventDelegate.
 func (p *pool) NotifyUpdate(n *memberlist.Node) {
 	h := gossipPeer{id: n.Name, address: n.Address()}
-	if n.Name != p.g.id && json.Unmarshal(n.Meta, &h.nodeMeta) == nil {
-		p.mu.Lock()
+	p.mu.Lock()
+	if n.Name == p.g.id {
+		p.own = string(n.Meta)
+	} else if json.Unmarshal(n.Meta, &h.nodeMeta) == nil {
 		p.nodes[n.Name] = h
-		p.mu.Unlock()
 	}
+	p.mu.Unlock()
 	p.g.changed()
 }
 
@@ -107,5 +117,6 @@ func (p *pool) NotifyLeave(n *memberlist.Node) {
 	p.mu.Lock()
 	delete(p.nodes, n.Name)
 	p.mu.Unlock()
+	p.g.endConflict(n.Name)
 	p.g.changed()
 }

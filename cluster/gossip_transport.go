@@ -16,6 +16,10 @@ import (
 // serviceGossip is the service for memberlist's TCP traffic.
 const serviceGossip = "gossip"
 
+// gossipEncryption follows the label of a packet, and is the version of memberlist's encryption that all releases use.
+// The byte is not authenticated, and memberlist can panic if it is changed to 0 in a genuine packet.
+const gossipEncryption = 1
+
 // gossipPort multiplexes the node's port among the pools. It drops packets that do not start with a
 // pool's label.
 type gossipPort struct {
@@ -25,6 +29,8 @@ type gossipPort struct {
 	advertised func() string
 	// route returns the address to use for node id, which advertises claimed.
 	route func(id, claimed string) string
+	// hasMoved reports whether node id has restarted at another address than the one that memberlist has for it.
+	hasMoved func(id, address string) bool
 	// dial connects to node r.to, or to address if r.to is empty.
 	dial func(ctx context.Context, address string, r request) (net.Conn, error)
 
@@ -74,6 +80,7 @@ func (p *gossipPort) transport(label string) (*gossipTransport, error) {
 	if err != nil {
 		return nil, err
 	}
+	prefix = append(prefix, gossipEncryption)
 	t := &gossipTransport{port: p, label: label, prefix: prefix, packets: make(chan *memberlist.Packet), conns: NewListener()}
 	p.streams.handle(serviceGossip+label, t.conns.Serve)
 	p.mu.Lock()
@@ -92,7 +99,7 @@ func (p *gossipPort) close() error {
 type gossipTransport struct {
 	port    *gossipPort
 	label   string
-	prefix  []byte // the label header that memberlist puts on each packet
+	prefix  []byte // what memberlist puts before each packet: the label header and gossipEncryption
 	packets chan *memberlist.Packet
 	conns   *Listener
 }
@@ -115,6 +122,9 @@ func (t *gossipTransport) WriteTo(b []byte, address string) (time.Time, error) {
 
 // WriteToAddress implements memberlist.NodeAwareTransport.
 func (t *gossipTransport) WriteToAddress(b []byte, to memberlist.Address) (time.Time, error) {
+	if t.port.hasMoved(to.Name, to.Addr) {
+		return t.WriteTo(b, to.Addr)
+	}
 	return t.WriteTo(b, t.port.route(to.Name, to.Addr))
 }
 
@@ -124,11 +134,16 @@ func (t *gossipTransport) DialTimeout(address string, timeout time.Duration) (ne
 }
 
 // DialAddressTimeout implements memberlist.NodeAwareTransport. memberlist encrypts its own traffic, so
-// TLS is needed only to verify certificates.
+// TLS is used only where the operator asks for it.
 func (t *gossipTransport) DialAddressTimeout(to memberlist.Address, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	return t.port.dial(ctx, to.Addr, request{service: serviceGossip, to: to.Name, label: t.label, plain: !t.port.streams.keyring.verifies()})
+	streams := t.port.streams
+	r := request{service: serviceGossip, to: to.Name, label: t.label, plain: !streams.encrypt && !streams.keyring.verifies()}
+	if t.port.hasMoved(to.Name, to.Addr) {
+		r.to = ""
+	}
+	return t.port.dial(ctx, to.Addr, r)
 }
 
 // PacketCh implements memberlist.Transport.

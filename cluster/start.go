@@ -135,6 +135,7 @@ func (n *Node) listen() error {
 	n.bound = n.listeners[0].Addr().String() // a name may resolve to more addresses than the one bound
 	port := &gossipPort{streams: n.streams, socket: udp, advertised: n.gossipAddress, route: n.route, dial: n.dialGossip}
 	n.gossip = newGossip(n.config.ID, self, port, &n.contacts, n.log, n.changes.notify)
+	port.hasMoved = n.gossip.hasMoved
 	if err := n.gossip.start(); err != nil {
 		return err
 	}
