@@ -3,6 +3,7 @@ package broker
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"sync"
@@ -10,6 +11,7 @@ import (
 
 	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/peer"
+	"amqpd/cluster"
 	"amqpd/cluster/meta"
 )
 
@@ -102,8 +104,7 @@ func (a *raftAgreement) noteFence(before *meta.View) {
 func (a *raftAgreement) Apply(index uint64, data []byte) any {
 	e, err := defs.DecodeEntry(data)
 	if err != nil {
-		// Skipping the entry would make this node's state diverge from the others'.
-		panic(fmt.Sprintf("the cluster committed a command that this release cannot decode: %v", err))
+		return fmt.Errorf("%w: %w", err, cluster.ErrLaterRelease)
 	}
 	b := a.b
 	b.definitions.Lock()
@@ -204,7 +205,7 @@ func (a *raftAgreement) Restore(r io.Reader) error {
 	b.definitions.declared.NoteSnapshot()
 	old, now, err := b.state.Replace(defs.ReadSnapshot(r))
 	if err != nil || !a.started {
-		return err
+		return explainUndecodable(err)
 	}
 	a.noteFence(old)
 	result := meta.Diff(old, now)
@@ -217,10 +218,18 @@ func (a *raftAgreement) Restore(r io.Reader) error {
 func (a *raftAgreement) checkSnapshot(snapshot []byte) error {
 	_, now, err := meta.New().Replace(defs.ReadSnapshot(bytes.NewReader(snapshot)))
 	if err != nil {
-		return err
+		return explainUndecodable(err)
 	}
 	if err = a.b.checkDefined(now); err != nil && a.b.initial.Fatal != nil {
 		a.b.initial.Fatal(err)
+	}
+	return err
+}
+
+// explainUndecodable adds the cause and the remedy to an error about a record that passed its checksum but cannot be decoded.
+func explainUndecodable(err error) error {
+	if errors.Is(err, meta.ErrDecode) {
+		return fmt.Errorf("%w: %w", err, cluster.ErrLaterRelease)
 	}
 	return err
 }

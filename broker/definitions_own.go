@@ -96,7 +96,7 @@ func (b *Broker) loadLocalDefinitions(into *meta.State) error {
 		return into.Load(key, value)
 	}
 	if err := b.store.Definitions(load); err != nil {
-		return fmt.Errorf("read definitions in %s: %w", b.initial.DataDir, err)
+		return fmt.Errorf("read definitions in %s: %w", b.initial.DataDir, explainUndecodable(err))
 	}
 	if err := into.Loaded(); err != nil {
 		return fmt.Errorf("definitions in %s are not consistent: %w", b.initial.DataDir, err)

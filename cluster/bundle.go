@@ -91,7 +91,7 @@ func readBundle(data []byte) (*bundle, error) {
 	r := varint.NewReader(data)
 	name := func() string { return string(r.Bytes(uint64(r.Uint8()))) }
 	if version := r.Uint8(); version != bundleVersion {
-		return nil, fmt.Errorf("%w: version %d", errBundle, version)
+		return nil, fmt.Errorf("version %d: %w", version, ErrLaterRelease)
 	}
 	b := &bundle{node: name(), process: r.Uint64(), floor: r.Uvarint()}
 	for r.Len() > 0 {
@@ -103,7 +103,7 @@ func readBundle(data []byte) (*bundle, error) {
 			i.about = r.Prefixed()
 		case itemEntry:
 		default:
-			return nil, fmt.Errorf("%w: kind %d", errBundle, i.kind)
+			return nil, fmt.Errorf("item of kind %d: %w", i.kind, ErrLaterRelease)
 		}
 		i.payload = r.Prefixed()
 		b.items = append(b.items, i)

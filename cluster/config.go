@@ -10,7 +10,8 @@ import (
 	"amqpd/disk"
 )
 
-// Machine is the replicated state machine. Its methods are called from a single goroutine.
+// Machine is the replicated state machine. Its methods are called from a single goroutine. If Apply or Restore returns
+// an error that wraps ErrLaterRelease, the node applies nothing more and ends.
 type Machine interface {
 	// Apply applies an entry to the state. Every node gets the same entries in the same order, so
 	// Apply must be deterministic, and it must not block. Indexes increase, but entries that were

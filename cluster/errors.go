@@ -1,6 +1,10 @@
 package cluster
 
-import "errors"
+import (
+	"errors"
+
+	"amqpd/internal/rollback"
+)
 
 // Errors from Registered, Propose, Barrier and Dial wrap one of these.
 var (
@@ -19,6 +23,8 @@ var (
 	ErrLate = errors.New("and the wait has timed out")
 	// ErrClosed means that the node has been closed.
 	ErrClosed = errors.New("the node is closed")
+	// ErrLaterRelease means that the Raft log or a snapshot has something that only a later release can decode.
+	ErrLaterRelease = rollback.ErrLaterRelease
 )
 
 // MaxEntry is the maximum size of an entry in bytes.

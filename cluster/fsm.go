@@ -2,10 +2,12 @@ package cluster
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"maps"
@@ -37,7 +39,9 @@ type fsm struct {
 	changed    func()
 	fatal      func(error)
 
-	stopped bool // set after an undecodable entry; needs no lock, as Raft serializes calls
+	// These need no lock, as Raft serializes calls.
+	stopped     bool  // no further entry is applied
+	undecodable error // the reason, if it is an entry or snapshot that cannot be decoded
 
 	mu      sync.RWMutex
 	members map[string]*memberState
@@ -94,8 +98,7 @@ func (f *fsm) Apply(log *raft.Log) any {
 	}
 	b, err := readBundle(log.Data)
 	if err != nil {
-		f.stopped = true // later entries may depend on this one
-		f.fatal(err)
+		f.stop(fmt.Errorf("entry %d of the Raft log: %w", log.Index, err))
 		return nil
 	}
 	for i := range b.items {
@@ -105,6 +108,10 @@ func (f *fsm) Apply(log *raft.Log) any {
 		if err == nil {
 			result = f.machine.Apply(log.Index, item.payload)
 		}
+		if refusal, _ := result.(error); errors.Is(refusal, ErrLaterRelease) {
+			f.stop(fmt.Errorf("entry %d of the Raft log: %w", log.Index, refusal))
+			return nil
+		}
 		if b.node == f.self && b.process == f.process && item.serial > 0 {
 			f.outcome(item.serial, outcome{result, log.Index, err})
 		}
@@ -112,6 +119,13 @@ func (f *fsm) Apply(log *raft.Log) any {
 	f.advance(log.Index)
 	f.committed(log.Index, log.Term)
 	return nil
+}
+
+// stop ends the node at something that it cannot decode. Skipping that would make its state differ from the others'.
+func (f *fsm) stop(err error) {
+	f.stopped = true
+	f.undecodable = err
+	f.fatal(err)
 }
 
 // admit returns an error if an item must not be applied. Otherwise it records the item's effect on the
@@ -163,6 +177,9 @@ func (f *fsm) admit(b *bundle, i *item, index uint64, at time.Time) error {
 
 // StoreConfiguration implements raft.ConfigurationStore. It updates the set of members.
 func (f *fsm) StoreConfiguration(index uint64, configuration raft.Configuration) {
+	if f.undecodable != nil { // the applied index must not pass that entry
+		return
+	}
 	f.mu.Lock()
 	var is []string
 	for _, server := range configuration.Servers {
@@ -292,7 +309,7 @@ func (p *snapshotHeader) write(w io.Writer, machine func(io.Writer) error) error
 // Snapshot implements raft.FSM.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if f.stopped {
-		return nil, errBundle
+		return nil, cmp.Or(f.undecodable, ErrForked)
 	}
 	f.mu.RLock()
 	defer f.mu.RUnlock()
@@ -321,7 +338,14 @@ func (s *fsmSnapshot) Release() {}
 
 // Restore implements raft.FSM. It logs failures, because Raft retries without telling operators.
 func (f *fsm) Restore(snapshot io.ReadCloser) error {
+	if f.undecodable != nil { // Raft would fall back to an older snapshot
+		return f.undecodable
+	}
 	err := f.restore(snapshot)
+	if errors.Is(err, ErrLaterRelease) {
+		f.stop(fmt.Errorf("a Raft snapshot: %w", err))
+		return f.undecodable
+	}
 	if err != nil {
 		f.log.Error("cannot restore a Raft snapshot", "err", err)
 	}
@@ -335,7 +359,7 @@ func (f *fsm) restore(snapshot io.Reader) error {
 		return err
 	}
 	if head[0] != snapshotVersion {
-		return errBundle
+		return fmt.Errorf("version %d: %w", head[0], ErrLaterRelease)
 	}
 	text := make([]byte, binary.LittleEndian.Uint32(head[1:]))
 	if _, err := io.ReadFull(r, text); err != nil {

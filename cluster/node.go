@@ -129,16 +129,15 @@ func (n *Node) consensus() *raft.Raft {
 func (n *Node) Registered(ctx context.Context) error {
 	select {
 	case <-n.gate:
-		return nil
 	case <-n.ended:
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		return n.failure
 	case <-n.ctx.Done():
 		return ErrClosed
 	case <-ctx.Done():
 		return fmt.Errorf("this node %s, %w", n.formation.waits(), ErrLate)
 	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.failure
 }
 
 // Waits describes what the node is waiting for until Registered returns, for example "waits for other

@@ -41,6 +41,9 @@ func (n *Node) startRaft() error {
 		return err
 	}
 	r, err := raft.NewRaft(config, storeFSM{n.fsm, store}, store, n.raftLog, n.snapshots, n.transport)
+	if err != nil && n.fsm.undecodable != nil {
+		return n.fsm.undecodable
+	}
 	if err != nil {
 		return fmt.Errorf("%w; to resync this node from the other members, move %s away", err, n.config.Dir)
 	}

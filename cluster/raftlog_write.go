@@ -266,7 +266,7 @@ func (l *raftLog) applyRecord(kind recordKind, body []byte, at place) error {
 		}
 		l.stable[key] = slices.Clone(value)
 	default:
-		return fmt.Errorf("%w, or was written by a newer version", errDamaged)
+		return fmt.Errorf("record of kind %d: %w", kind, ErrLaterRelease)
 	}
 	return nil
 }

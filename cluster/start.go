@@ -56,7 +56,7 @@ func (n *Node) open() error {
 	n.fsm.restored = func() { n.proposals.restored(n.fsm.done) }
 	n.fsm.checkSnapshot = n.checkEra
 	n.fsm.changed = n.changes.notify
-	n.fsm.fatal = n.fatal
+	n.fsm.fatal = n.end
 	n.fsm.configured = n.announceConfiguration
 	n.fsm.committed = func(index, term uint64) {
 		n.fsm.stopped = !n.branch.advance(n.fsm.progress(index, term))
@@ -243,11 +243,19 @@ func (n *Node) run() {
 	n.running.Go(n.endDeadConnections)
 }
 
+// end fails the start of a node, or is fatal if the node is already a member.
+func (n *Node) end(err error) {
+	n.fail(err)
+	if n.isMember() {
+		n.fatal(err)
+	}
+}
+
 // fail records that the node cannot become a member, and unblocks Registered.
 func (n *Node) fail(err error) {
 	if n.ctx.Err() != nil {
 		err = ErrClosed
-	} else {
+	} else if !n.isMember() {
 		n.log.Error("this node cannot become a member of a cluster", "err", err)
 	}
 	n.mu.Lock()

@@ -1,12 +1,16 @@
 package store
 
 import (
+	"bytes"
+	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"amqpd/disk"
+	"amqpd/internal/rollback"
 )
 
 // TestOpenRefuses covers user mistakes and the error messages that explain how to fix them.
@@ -124,5 +128,35 @@ func TestUncleanUntilRecoveryDone(t *testing.T) {
 	}
 	if s = open(t, o); s.Unclean() {
 		t.Error("a clean stop was reported as a crash")
+	}
+}
+
+// A later release raises the directory's format before it writes a new kind of record. Even if FORMAT does not say so,
+// the record is neither a torn write nor damage.
+func TestOpenRefusesARecordOfALaterRelease(t *testing.T) {
+	fsys, o := disk.NewMemoryFS(), testOptions(t, "/data")
+	o.FS = fsys
+	s := open(t, o)
+	payload := []byte("of a later release")
+	s.Enqueue(1, []Entry{{Seq: 1, Pos: s.PutDurable(payload, nil, nil)}})
+	s.Wait(s.End())
+	fsys = fsys.Crash(func(int) int { return 0 })
+	o.FS = fsys
+	segment := s.files.path(segmentName(1))
+	fsys.Edit(segment, func(b []byte) []byte {
+		at := bytes.Index(b, payload) - recordHeaderSize
+		putRecordHeader(b[at:], kindCount, 1, len(payload))
+		sealRecord(b[at:at+recordHeaderSize+len(payload)], uint32(at))
+		return b
+	})
+	written := bytes.Clone(fsys.Content(segment))
+	if _, err := Open(o); !errors.Is(err, rollback.ErrLaterRelease) {
+		t.Errorf("open: %v", err)
+	}
+	if err := repairDir(o, io.Discard); !errors.Is(err, rollback.ErrLaterRelease) {
+		t.Errorf("repair: %v", err)
+	}
+	if !bytes.Equal(fsys.Content(segment), written) {
+		t.Error("the segment has changed")
 	}
 }

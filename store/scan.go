@@ -2,11 +2,14 @@ package store
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 
 	"amqpd/disk"
+	"amqpd/internal/rollback"
 )
 
 // scanBuffer is a scanner's usual read size.
@@ -86,6 +89,12 @@ func (s *scanner) next() (record, error) {
 		return record{}, err
 	}
 	k, more, n, err := parseRecordHeader(s.buf, s.segment, int(s.end-s.off)-recordHeaderSize)
+	if k >= kindCount && s.hasValidSum(n) { // like a failed read, this is no damage that could be skipped
+		s.err = fmt.Errorf("%w log segment %d: record of %v: %w", errReading, s.segment, k, rollback.ErrLaterRelease)
+	}
+	if s.err != nil {
+		return record{}, s.err
+	}
 	if err != nil {
 		if len(s.buf) == 0 || errors.Is(err, errShort) {
 			err = errEnd
@@ -106,6 +115,15 @@ func (s *scanner) next() (record, error) {
 	}
 	s.off += uint32(r.size())
 	return r, nil
+}
+
+// hasValidSum reports whether the record at off, whose payload has n bytes, matches its checksum.
+func (s *scanner) hasValidSum(n int) bool {
+	size := recordHeaderSize + n
+	if size > int(s.end-s.off) || s.need(size) != nil || len(s.buf) < size {
+		return false
+	}
+	return binary.LittleEndian.Uint32(s.buf) == crc32.Update(s.off, castagnoli, s.buf[4:size])
 }
 
 // resync advances off to the next intact record, or to end if there is none.

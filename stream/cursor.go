@@ -86,10 +86,13 @@ func (c *cursor) frontAt(place int64) (Record, error) {
 // front returns the front of the next record, or errDamaged.
 func (c *cursor) front() (Record, error) {
 	r, err := c.frontAt(c.place)
-	if err == nil && r.Position() != c.position {
+	if err != nil {
+		return nil, err
+	}
+	if r.Position() != c.position {
 		return nil, errDamaged
 	}
-	return r, err
+	return r, r.checkKind()
 }
 
 // whole returns the record of size bytes at a place, whose front is known to be intact, or errDamaged.

@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"math"
 
+	"amqpd/internal/rollback"
 	"amqpd/internal/varint"
 )
 
@@ -76,6 +77,9 @@ func ParseRecord(b []byte) (Record, error) {
 	if !r.intact() {
 		return nil, fmt.Errorf("%w: a record has the wrong size or checksum", errDamaged)
 	}
+	if err := r.checkKind(); err != nil {
+		return nil, err
+	}
 	if !r.wellFormed() {
 		return nil, fmt.Errorf("%w: record %d is malformed", errDamaged, r.Position())
 	}
@@ -119,7 +123,7 @@ func (r Record) notes() []byte    { return r[r.dataEnd():] }
 
 // plausible reports whether r starts with what could be a prefix. No checksum has been compared yet.
 func (r Record) plausible() bool {
-	return len(r) >= prefixSize && r[atMagic] == recordMagic && r.kind() < kindCount && r.frontSize() <= r.size()
+	return len(r) >= prefixSize && r[atMagic] == recordMagic && r.frontSize() <= r.size()
 }
 
 // frontIntact reports whether r starts with an undamaged front.
@@ -135,6 +139,14 @@ func (r Record) restIntact() bool {
 }
 
 func (r Record) intact() bool { return r.frontIntact() && r.restIntact() }
+
+// checkKind returns an error if a record with an intact front is of a kind that this release does not know.
+func (r Record) checkKind() error {
+	if r.kind() >= kindCount {
+		return fmt.Errorf("stream record %d of kind %d: %w", r.Position(), r.kind(), rollback.ErrLaterRelease)
+	}
+	return nil
+}
 
 // wellFormed reports whether the parts of an intact record agree with each other.
 func (r Record) wellFormed() bool {

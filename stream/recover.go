@@ -147,7 +147,10 @@ func (r *recovery) read(e store.Entry) (Record, error) {
 	if store.Lost(err) || err == nil && !Record(b).frontIntact() {
 		return nil, nil
 	}
-	return b, err
+	if err != nil {
+		return nil, err
+	}
+	return b, Record(b).checkKind()
 }
 
 // fronts describes the records of those entries that the store has not lost.
