@@ -274,6 +274,7 @@ func (b *Broker) add(added *meta.Objects, by map[match.Object]meta.Found, owner 
 		b.registry.mu.Unlock()
 	}
 	b.addDelayed(added)
+	b.placeDelayQueues(added.Queues, todo)
 	for _, x := range added.Exchanges {
 		if v := b.vhost(x.Vhost); v != nil {
 			f := v.policies.Load().Named(by[match.Object{Vhost: x.Vhost, Name: x.Name, Exchange: true}])

@@ -55,6 +55,23 @@ func (u *clusterMonitor) addDelayQueues() {
 	}
 }
 
+// placeDelayQueues makes finish apply ha-min-in-sync to the delay queues among new queues, before their declare is
+// answered. The state machine places them without policies, as all releases do. REQUIRES definitions.
+func (b *Broker) placeDelayQueues(added []*meta.Queue, todo *followUp) {
+	setsMinimum := func(p meta.Policy) bool { return p.Definition["ha-min-in-sync"] != nil }
+	for _, d := range added {
+		if d.DelaysFor == "" {
+			continue
+		}
+		v, view := b.vhost(d.Vhost), b.state.View()
+		policies := slices.Concat(view.Policies(d.Vhost), view.OperatorPolicies(d.Vhost))
+		if v != nil && slices.ContainsFunc(policies, setsMinimum) {
+			v.placementsDue.Store(true)
+			todo.policiesOf = append(todo.policiesOf, v)
+		}
+	}
+}
+
 // watchDelayed hands over the messages of this node's own delay queues, and keeps the cluster's record of them
 // current, until the broker stops.
 func (b *Broker) watchDelayed() {

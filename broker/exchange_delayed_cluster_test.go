@@ -11,6 +11,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
+	"amqpd/policy"
 	"amqpd/store"
 )
 
@@ -60,6 +61,36 @@ func TestCluster_DelayedMessagesAreHandedOver(t *testing.T) {
 		eventually(t, "the replicas are dropped", func() bool { return b.store.Stats().References == 0 })
 	}
 	k.bye()
+}
+
+func TestCluster_PolicyRaisesTheDisksOfADelayedExchange(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		nodes         int
+		least         any
+		with, without uint8
+	}{{2, int64(2), 2, 1}, {2, "majority", 2, 1}, {3, int64(1), 2, 2}} {
+		b := new(testCluster).settle(t, c.nodes)[0]
+		expect := func(when string, want uint8) {
+			p, _ := b.state.View().Placement(b.vhost("/").delayedExchange("later").queue().id)
+			if p.Min != want || p.Target.Len() != c.nodes {
+				t.Errorf("%+v, %s: %+v", c, when, p)
+			}
+		}
+		demand := meta.PutPolicy{Policy: meta.Policy{
+			Vhost: "/", Name: "disks", Pattern: "^later$", ApplyTo: "exchanges",
+			Definition: policy.Definition{"ha-mode": "exactly", "ha-params": int64(1), "ha-min-in-sync": c.least},
+		}}
+		put(t, b, demand)
+		k := dial(t, b).guest()
+		declareDelayed(k)
+		expect("declared under the policy", c.with)
+		put(t, b, meta.DeletePolicy{Vhost: "/", Name: "disks"})
+		expect("without the policy", c.without)
+		put(t, b, demand)
+		expect("with a later policy", c.with)
+		k.bye()
+	}
 }
 
 // A retry that an earlier release stored for one queue reaches that queue and no other.

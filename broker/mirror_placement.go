@@ -306,6 +306,10 @@ func (v *vhost) placeQueues() {
 	for v.placementsDue.Swap(false) {
 		ps := v.policies.Load()
 		commands := v.b.state.View().Aims(v.name, peer.CommandsPerProposal, func(q *meta.Queue) (ordinary, operator *policy.Policy) {
+			if q.DelaysFor != "" {
+				f := v.exchangePolicies.Find(ps, q.DelaysFor)
+				return f.Ordinary, f.Operator
+			}
 			f := &match.Result{}
 			if r := v.queue(q.Name); r != nil {
 				f = r.policies.Load()

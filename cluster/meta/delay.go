@@ -10,7 +10,8 @@ import (
 
 // A delay queue holds the messages of a delayed exchange in a cluster. It has an ID and a placement like any
 // queue, so it fails over and moves like one. But it is not among its virtual host's queues: it cannot be
-// named, bound, listed or exported, and no policy or limit applies to it. It lives as long as its exchange.
+// named, bound, listed or exported, and no limit applies to it. Of its exchange's policy, only ha-min-in-sync
+// does; see View.Aims. It lives as long as its exchange.
 
 const (
 	// delayQueuePrefix, followed by the exchange's name, is the name of a delay queue in logs and reports.

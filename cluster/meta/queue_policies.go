@@ -82,7 +82,7 @@ func (c AimQueues) apply(t *txn) error {
 
 // Aims returns the commands that bring the placements in a virtual host in line with its policies, or
 // none if they already are. Each command covers up to most queues. find returns a queue's policies,
-// which must come from this view; it may be slow.
+// which must come from this view; it may be slow. The policies of a delay queue are those of its exchange.
 func (v *View) Aims(vhost string, most int, find func(*Queue) (ordinary, operator *Policy)) (commands []AimQueues) {
 	if v.cluster == nil {
 		return nil
@@ -90,9 +90,12 @@ func (v *View) Aims(vhost string, most int, find func(*Queue) (ordinary, operato
 	type names struct{ ordinary, operator string }
 	var at map[names]int // index into the last command's Aims
 	count := most
-	for q := range v.Queues(vhost) {
+	for q := range v.AllQueues(vhost) {
 		p, _ := v.Placement(q.ID)
 		ordinary, operator := find(q)
+		if q.DelaysFor != "" && q.settings(ordinary, operator).HAMinInSync == 1 {
+			ordinary, operator = nil, nil // a broad policy that is meant for queues must not weaken delayed exchanges
+		}
 		if p.follows(q, ordinary, operator) {
 			continue
 		}
