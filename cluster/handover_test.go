@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -44,6 +45,20 @@ func TestHandOver_NextLeaderDemotesTheFormer(t *testing.T) {
 		_, other := drainingPair(w)
 		w.until("only the other votes", func() bool { return slices.Equal(other.voters(), []string{other.config.ID}) })
 		other.propose(t, "after")
+	})
+}
+
+func TestHandOver_TwoVotersStopTogether(t *testing.T) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
+		leader, other := drainingPair(w)
+		term := leader.Status().Term
+		var closing sync.WaitGroup
+		closing.Go(func() { leader.Close() })
+		closing.Go(func() { other.Close() })
+		closing.Wait()
+		if elections := leader.Status().Term - term; elections > 5 {
+			t.Errorf("%d elections", elections)
+		}
 	})
 }
 

@@ -29,7 +29,7 @@ func (n *Node) drainWhile(ctx context.Context, needed func() bool) error {
 	defer cancel()
 	n.draining.Store(true)
 	for needed() {
-		_ = n.handOver(n.otherVoters("")...) // repeated until another voter can take over
+		_ = n.handOver(n.drainSuccessors()...) // repeated until another voter can take over
 		select {
 		case <-time.After(retryPause):
 		case <-ctx.Done():
@@ -37,6 +37,22 @@ func (n *Node) drainWhile(ctx context.Context, needed func() bool) error {
 		}
 	}
 	return nil
+}
+
+// drainSuccessors returns the voters to which a draining leader may hand over. Of two voters, the other must be known
+// to stay. If both drained, they would hand leadership back and forth, and neither would lead long enough to change the voters.
+func (n *Node) drainSuccessors() []string {
+	l, others := n.leadershipNow(), n.otherVoters("")
+	if l == nil {
+		return nil
+	}
+	if len(others) == 1 {
+		last, _ := l.lastHeartbeat(others[0])
+		if last.Seq == 0 || last.Draining {
+			return nil
+		}
+	}
+	return others
 }
 
 // needed reports whether stopping this node now would cause an avoidable pause for the others.
