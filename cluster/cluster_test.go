@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -164,13 +165,28 @@ func (w *testCluster) start(name string, change func(*Config)) *testNode {
 		w.adjust(&n.config)
 	}
 	var err error
-	if n.Node, err = Start(n.config); err != nil {
+	if n.Node, err = Start(w.withCheapKeyExchange(n.config)); err != nil {
 		w.t.Fatal(err)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.nodes[name] = n
 	return n
+}
+
+// withCheapKeyExchange makes a node use P-256, which is written in assembly. Under the race detector the default key
+// exchange takes much of a test's time. Tests that bring their own keyring keep the default.
+func (w *testCluster) withCheapKeyExchange(c Config) Config {
+	if c.Keyring != nil {
+		return c
+	}
+	keyring, err := NewKeyring(Credentials{Secrets: []string{c.Secret}})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	keyring.all()[0].tls.CurvePreferences = []tls.CurveID{tls.CurveP256}
+	c.Keyring = keyring
+	return c
 }
 
 func (w *testCluster) node(name string) *testNode {
