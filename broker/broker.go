@@ -232,13 +232,7 @@ func Open(o Options) (*Broker, error) {
 		return nil, errors.Join(err, stopErr)
 	}
 	upgradeStart{b}.report()
-	b.life.background.Go(func() { b.timebase.Run(b.life.done) })
-	b.life.background.Go(b.node.WatchDisruptions)
-	b.life.background.Go(b.watchAges)
-	b.life.background.Go(b.watchConsumers)
-	b.life.background.Go(b.watchSpace)
-	b.life.background.Go(b.watchSpill)
-	b.life.background.Go(b.tenants.Run)
+	b.startWatchers()
 	b.declareEventExchange() // first, because the definitions may bind to it
 	if err := b.loadDefinitions(); err != nil {
 		return nil, errors.Join(err, b.Stop(context.Background()))
@@ -248,6 +242,17 @@ func Open(o Options) (*Broker, error) {
 	b.workers.letters.Start(batchPool{b}, letterWorkers)
 	b.timers.Start()
 	return b, nil
+}
+
+// startWatchers starts the periodic work that needs no definitions to be imported. Stop waits for it.
+func (b *Broker) startWatchers() {
+	b.life.background.Go(func() { b.timebase.Run(b.life.done) })
+	b.life.background.Go(b.node.WatchDisruptions)
+	b.life.background.Go(b.watchAges)
+	b.life.background.Go(b.watchConsumers)
+	b.life.background.Go(b.watchSpace)
+	b.life.background.Go(b.watchSpill)
+	b.life.background.Go(b.tenants.Run)
 }
 
 // Tune changes options while the broker runs. ChannelMax, FrameMax, Heartbeat and HandshakeTimeout
