@@ -14,6 +14,19 @@ import (
 //	era 1             └─────────►
 //
 // A node whose log is no newer would have voted for the force-booted node. Nothing that it knows is lost, so it just follows.
+//
+// Nodes of an earlier era may also elect a leader of their own, even in a term that they have learned from the later era. Its
+// requests are refused, which tells it that it has forked. Its followers then ask to rejoin.
+
+// errEarlierEra refuses a Raft request. Raft's transport carries only the text, so that must never change.
+var errEarlierEra = errors.New("the request is from before a force boot")
+
+// noteRefusal acts on the error of a leader's request.
+func (b *branch) noteRefusal(err error) {
+	if err != nil && err.Error() == errEarlierEra.Error() {
+		b.abandon()
+	}
+}
 
 // eraOf returns the era of a term or an index.
 func eraOf(n uint64) uint64 { return n / forceBootLead }

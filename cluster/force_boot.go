@@ -122,6 +122,7 @@ func (n *Node) forceBoot() error {
 	}
 	err = n.raftLog.append(true, func(b []byte) ([]byte, error) {
 		b = appendSet(b, keyTerm, binary.LittleEndian.AppendUint64(nil, term))
+		b = appendSet(b, keyProgress, n.branch.encoded())
 		return appendSet(b, keyCluster, []byte(cluster)), nil // from here on, the node starts as a normal member
 	})
 	if err != nil {

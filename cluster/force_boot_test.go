@@ -93,6 +93,31 @@ func TestForceBoot_OlderNodeJustFollows(t *testing.T) {
 	})
 }
 
+// Nodes that were removed after a force boot are a majority of the old voters, and return together.
+func TestForceBoot_RemovedMajorityReturns(t *testing.T) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
+		a.killForced(t)
+		b.propose(t, "without a")
+		b.kill()
+		c.kill()
+		a = w.start("a", nil)
+		w.ready(a)
+		for _, lost := range []*testNode{b, c} {
+			w.until("a node is removed", func() bool { return a.Forget(t.Context(), lost.config.ID) == nil })
+		}
+		a.propose(t, "alone")
+		b, c = w.start("b", mayFork), w.start("c", mayFork)
+		w.until("one has forked", func() bool { return b.raftLog.has(keyForked) || c.raftLog.has(keyForked) })
+		if !b.raftLog.has(keyForked) {
+			b, c = c, b
+		}
+		b, c = w.restartForked(b), w.restartForked(c)
+		if lines := ownLines(w.same(a, b, c)); !slices.Equal(lines, []string{"before", "alone"}) {
+			t.Errorf("all have %q", lines)
+		}
+	})
+}
+
 // Two nodes are force-booted, each without the other. The one that is forced again prevails.
 func TestForceBoot_OfTwoNodes(t *testing.T) {
 	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {

@@ -73,7 +73,7 @@ func decodeProgress(b []byte) progress {
 
 // contradicts reports whether p and other cannot be of one history.
 func (p progress) contradicts(other progress) bool {
-	return p.era == other.era && (p.lostIn(other) || other.lostIn(p))
+	return p.era == other.era && eraOf(p.index) == eraOf(other.index) && (p.lostIn(other) || other.lostIn(p))
 }
 
 // lostIn reports whether later has got at least as far as p, and yet lacks a proposal that p has.
@@ -147,6 +147,10 @@ func (b *branch) admit(rpc raft.RPC) bool {
 		sender = decodeProgress(request.Leader)
 	}
 	own := decodeProgress(b.encoded())
+	if sender.index != 0 && eraOf(sender.index) < eraOf(own.index) {
+		rpc.Respond(nil, errEarlierEra)
+		return false
+	}
 	forked := own.contradicts(sender)
 	if forked && fromLeader && (sender.newest() >= own.newest() || b.otherLeaderLasts()) {
 		b.abandon()

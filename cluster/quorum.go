@@ -39,6 +39,7 @@ func (t *raftTransport) appendOnce(pool *raft.NetworkTransport, id raft.ServerID
 	request := *args
 	request.Leader = t.branch.encoded() //nolint:staticcheck // see progressTag
 	err := pool.AppendEntries(id, raft.ServerAddress(id), &request, resp)
+	t.branch.noteRefusal(err)
 	if err == nil && resp.Term == sent.term {
 		q.accept(id, sent)
 	}
