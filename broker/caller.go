@@ -22,9 +22,9 @@ import (
 // answer. docs/internals/clusters.md lists the requests.
 
 const (
-	// lateAfter is the wait after which a request is late. On a node without a lease every request is late, because the process
-	// may have been frozen before it read the request.
-	lateAfter = 250 * time.Millisecond
+	// lateAfter is the wait after which a request is late. It allows for distant nodes and slow disks. On a node without a lease
+	// every request is late, because the process may have been frozen before it read the request.
+	lateAfter = time.Second
 	// callerPoll is the time between two checks of a waiting request.
 	callerPoll = 20 * time.Millisecond
 )
@@ -36,7 +36,7 @@ var errFencedMeanwhile = fmt.Errorf("the node was cut off while the request wait
 type Caller struct {
 	b       *Broker
 	present func() bool  // the client is connected
-	since   atomic.Int64 // arrival of its oldest unanswered request, as a duration since Broker.started
+	since   atomic.Int64 // since when its oldest unanswered request has waited, as a duration since Broker.started
 	gone    atomic.Bool  // it has disconnected while a request was late
 	ended   atomic.Bool  // see end
 }
@@ -89,6 +89,14 @@ func (k *Caller) check() error {
 	return nil
 }
 
+// noteAnswered records that a request has ended. If it was not late, the time that it took does not count for those behind it.
+func (c *conn) noteAnswered() {
+	k, now := c.who.caller, time.Now()
+	if k != nil && c.tasks.Alone() && now.Sub(k.began()) < lateAfter {
+		k.begin(now)
+	}
+}
+
 // checkAutoAck is Caller.check for a get or a consumer, which removes messages only if it needs no acknowledgements.
 func (c *conn) checkAutoAck(noAck bool) error {
 	if !noAck {
@@ -111,12 +119,23 @@ func (b *Broker) fencedSince(t time.Time) bool {
 // mayRemove reports whether a command removes or replaces anything.
 func mayRemove(c meta.Command) bool {
 	return slices.ContainsFunc(defs.Flatten(c, nil), func(c meta.Command) bool {
-		switch c.(type) {
+		switch c := c.(type) {
 		case meta.PutQueue, meta.PutExchange, meta.Bind, meta.BindLongKey:
 			return false
+		case meta.SetQueueArguments:
+			return !extendsExpiry(c)
 		}
 		return true
 	})
+}
+
+// extendsExpiry reports whether a command only gives a queue more time. An MQTT client asks for that as it disconnects.
+func extendsExpiry(c meta.SetQueueArguments) bool {
+	had, _ := c.Had.Get("x-expires")
+	gets, _ := c.Changed().Get("x-expires")
+	before, expired := had.Int()
+	after, expires := gets.Int()
+	return len(c.Set)+len(c.Remove) == 1 && expired && (!expires || after > before)
 }
 
 // errOutcomeUnknown is the error of a purge or a delete that may have taken effect. It is not repeated, because that could remove

@@ -92,6 +92,34 @@ func TestCaller_Check(t *testing.T) {
 	})
 }
 
+// A client sends many requests, and does not wait. None is late because of the time that the others take.
+func TestCaller_PipelinedRequestsAreNotLate(t *testing.T) {
+	t.Parallel()
+	timed(t, Options{}, func(t *testing.T, b *Broker, _ *client) {
+		c := &conn{who: Actor{}.For(b.NewCaller(func() bool { return false }))}
+		for i := range 5 {
+			time.Sleep(lateAfter / 2)
+			if err := c.who.caller.check(); err != nil {
+				t.Fatalf("request %d: %v", i, err)
+			}
+			c.noteAnswered()
+		}
+		time.Sleep(lateAfter)
+		c.noteAnswered()
+		if c.who.caller.check() == nil {
+			t.Error("a request behind a late one runs")
+		}
+	})
+}
+
+func TestMayRemove_Expiry(t *testing.T) {
+	for ms, removes := range map[int]bool{1: true, 3: false} {
+		if mayRemove(meta.SetQueueArguments{Had: fields("x-expires", 2), Set: fields("x-expires", ms)}) != removes {
+			t.Errorf("a change from 2 to %d ms removes: %t", ms, !removes)
+		}
+	}
+}
+
 func TestLateRequest_ProposalIsWithdrawn(t *testing.T) {
 	t.Parallel()
 	b := new(testCluster).settle(t, 1)[0]

@@ -176,6 +176,7 @@ func (ch *channel) subscribe(q *localQueue, m *amqp.BasicConsume, prefetch uint1
 	}
 	err := q.subscribe(ch.c.batch, k, ready)
 	if err == nil {
+		q.declaredAt.Store(0)
 		q.markConsumed(m) // a declare may have renewed the queue meanwhile
 		return nil
 	}

@@ -335,7 +335,7 @@ func (q *localQueue) leave(t *batch, part *leaving) (last bool) {
 	l.Held, l.Unsent = seqrange.Merge(l.Held), seqrange.Merge(l.Unsent)
 	q.core.Leave(t.now, l, &t.fx)
 	if part.disconnected && len(part.consumers) > 0 {
-		q.b.autoDeletes.await(q)
+		q.loseConsumers(t.now)
 	}
 	t.perform(q)
 	last = q.autoDelete && q.core.Consumers() == 0 && slices.ContainsFunc(part.consumers, func(k *consumer) bool { return !k.Browses })

@@ -44,9 +44,7 @@ func (ch *channel) acceptClaim(q *localQueue, c *relaywire.Claim) (src *source, 
 	var k *consumer
 	var m amqp.BasicConsume
 	if m.Parse(c.Consume) == nil && ch.c.authorize(amqp.MethodBasicConsume, read, "queue", q.name) == nil {
-		if !q.renewed.Load() { // this consumer may be older than that declare, and its client long gone
-			q.markConsumed(&m)
-		}
+		q.markReattached(&m)
 		k = ch.newConsumer(q, &m, c.Prefetch)
 		k.Since, k.WasActive, k.Credit, src = c.Since, c.Active, cmp.Or(c.Credit, k.Credit), &k.source
 		if k.Browses {

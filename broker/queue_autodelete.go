@@ -9,6 +9,7 @@ import (
 	"amqpd/broker/internal/consume"
 	"amqpd/broker/internal/fate"
 	"amqpd/broker/internal/peer"
+	"amqpd/broker/internal/timer"
 	"amqpd/cluster"
 )
 
@@ -34,6 +35,8 @@ const (
 	consumedWait = 100 * time.Millisecond
 	// abandonedPause is how long the consumers of an abandoned queue have to reattach.
 	abandonedPause = time.Second
+	// lossNoticedAfter is how long a consumer may still count although its node or its client has gone.
+	lossNoticedAfter = 5 * time.Second
 )
 
 // autoDeleted is the condition of an auto-delete.
@@ -152,6 +155,38 @@ func (q *localQueue) markConsumed(by *amqp.BasicConsume) (sent <-chan struct{}) 
 	return q.shareConsumed()
 }
 
+// markReattached is markConsumed for a consumer that reattaches. It may be older than a declare that has renewed the queue, and
+// its client may be long gone. So it then counts only if it stays.
+func (q *localQueue) markReattached(by *amqp.BasicConsume) {
+	if !q.renewed.Load() {
+		q.markConsumed(by)
+		return
+	}
+	q.b.timers.Set(new(timer.New(func(*batch) {
+		if _, consumers := q.counters(); consumers > 0 {
+			q.markConsumed(by)
+		}
+	})), q.b.clock()+lossNoticedAfter.Milliseconds())
+}
+
+// loseConsumers acts on consumers that have disappeared with their node. A recent declare may have come after that. REQUIRES mu.
+func (q *localQueue) loseConsumers(now int64) {
+	q.b.autoDeletes.await(q)
+	if now-q.declaredAt.Load() < lossNoticedAfter.Milliseconds() {
+		q.cancelAutoDelete()
+	}
+}
+
+// cancelAutoDelete makes a queue that has lost its consumers wait for the next. It returns the result of shareConsumed, or nil.
+// REQUIRES mu.
+func (q *localQueue) cancelAutoDelete() (sent <-chan struct{}) {
+	if !q.autoDelete || q.closed() || q.core.Consumers() > 0 || !q.consumed.Swap(false) {
+		return nil
+	}
+	q.renewed.Store(true)
+	return q.shareConsumed()
+}
+
 // renew makes sure that no delete that is pending now removes the queue after its declare-ok. It waits for a delete that is
 // proposed, and cancels an auto-delete that is not.
 func (q *localQueue) renew(t *batch) error {
@@ -164,13 +199,10 @@ func (q *localQueue) renew(t *batch) error {
 		}
 		q.mu.Lock()
 	}
-	cancelled := q.autoDelete && !q.closed() && q.core.Consumers() == 0 && q.consumed.Swap(false)
+	q.declaredAt.Store(t.now)
+	sent := q.cancelAutoDelete()
 	q.mu.Unlock()
-	if !cancelled {
-		return nil
-	}
-	q.renewed.Store(true)
-	if sent := q.shareConsumed(); sent != nil {
+	if sent != nil {
 		t.waitFor(sent, consumedTimeout)
 	}
 	return nil

@@ -247,3 +247,18 @@ func TestAutoDelete_IsCancelledByADeclare(t *testing.T) {
 	home.bye()
 	eventually(t, "the queue ends with its next consumer", q.isGone)
 }
+
+// A declare counts even if the queue's leader has not noticed yet that the consumer's node is gone.
+func TestAutoDelete_IsCancelledBeforeTheLossIsNoticed(t *testing.T) {
+	t.Parallel()
+	nodes := new(testCluster).settle(t, 2)
+	declare := &amqp.QueueDeclare{Queue: "q", Durable: true, AutoDelete: true}
+	home := dial(t, nodes[0]).guest()
+	call[amqp.QueueDeclareOk](home, 1, declare)
+	dial(t, nodes[1]).guest().consume(1, "q", false)
+	call[amqp.QueueDeclareOk](home, 1, declare)
+	nodes[0].cluster.(*testNode).cut()
+	q := nodes[0].queue("/", "q")
+	eventually(t, "the queue is renewed", q.renewed.Load)
+	eventually(t, "a consumer that is back counts again", q.consumed.Load)
+}

@@ -24,11 +24,12 @@ import (
 
 // queueEnd is how far a localQueue is on that way. The queue's mu guards all fields but the atomic ones.
 type queueEnd struct {
-	deleteScheduled bool        // it is listed in Broker.expired, so its timer rests
-	deleting        use         // the uses that a proposed conditional delete blocks
-	keptEmpty       atomic.Bool // deleting blocks publishes
-	undecided       int32       // proposed deletes whose outcome is unknown
-	endReason       fate.Cause  // of the delete that is proposed or committed; 0 if a client has asked
+	deleteScheduled bool         // it is listed in Broker.expired, so its timer rests
+	deleting        use          // the uses that a proposed conditional delete blocks
+	keptEmpty       atomic.Bool  // deleting blocks publishes
+	undecided       int32        // proposed deletes whose outcome is unknown
+	declaredAt      atomic.Int64 // of the last declare since the last new consumer, or 0
+	endReason       fate.Cause   // of the delete that is proposed or committed; 0 if a client has asked
 
 	retired      bool
 	undefined    bool        // it is retired only in memory; see retireInMemory

@@ -157,6 +157,7 @@ func (n *namedClient) changeQueue(id amqp.MethodID, name string, change func(*qu
 	}
 	c.batch.tick()
 	err := change(c.findQueue(name))
+	c.noteAnswered()
 	if c.batch.flush(); err != nil {
 		return c.clientError(refuse.Definitions(id, err))
 	}

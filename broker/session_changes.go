@@ -103,6 +103,7 @@ func (s *subscriptionChanges) Commit() error {
 	}
 	c.batch.tick()
 	err := c.b.changeBindings(c.batch, s.commands)
+	c.noteAnswered()
 	c.batch.flush()
 	if err != nil {
 		return c.clientError(refuse.Definitions(amqp.MethodQueueBind, err))

@@ -96,8 +96,8 @@ func (t *batch) producerLifeOf(msg int32) *producerLife {
 // serviceEndProducer ends a node's disconnected producers of one name, before their successor gets its last number.
 const serviceEndProducer = "end-producer"
 
-// endProducerTimeout limits the wait for another node. A silent one is fenced by then, which ends its producers too.
-const endProducerTimeout = 3500 * time.Millisecond
+// endProducerTimeout limits the wait for another node. A silent one has lost its lease by then, which ends its disconnected producers too.
+const endProducerTimeout = 2500 * time.Millisecond
 
 type endProducerRequest struct {
 	Stream uint64
@@ -130,7 +130,11 @@ func (b *Broker) awaitPredecessors(ctx context.Context, stream uint64, name stri
 			}
 		})
 	}
-	asking.Wait()
+	go func() {
+		asking.Wait()
+		cancel()
+	}()
+	<-ctx.Done()
 }
 
 // endProducer serves serviceEndProducer.

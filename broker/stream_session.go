@@ -55,6 +55,7 @@ func (s *streamSession) run(f func() error) error {
 	if err == nil {
 		err = f()
 	}
+	s.c.noteAnswered()
 	switch {
 	case errors.Is(err, errQueueGone):
 		err = amqp.NotFound(0, "the stream was deleted")
