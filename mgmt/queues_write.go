@@ -166,8 +166,17 @@ var queueActions = []queueAction{
 		if q.Exclusive { // on another node it would have no owner, and never end
 			return badRequest("queue '%s' in vhost '%s' is exclusive, and ends with its connection", q.Name, q.Vhost)
 		}
-		if n, exists := c.view().NodeNamed(node); !exists || !n.Alive {
+		n, exists := c.view().NodeNamed(node)
+		if !exists || !n.Alive {
 			return badRequest("node '%s' is not running", node)
+		}
+		// A queue that works would lose its other replicas, and confirm with one disk until they are back.
+		p, placed := c.view().Placement(q.ID)
+		if placed && p.Leader != 0 && p.InSync.Has(n.Number) && !c.view().Minority(q.ID) {
+			if p.Leader == n.Number {
+				return nil
+			}
+			return badRequest("queue '%s' in vhost '%s' has a leader and enough replicas: use the action 'lead'", q.Name, q.Vhost)
 		}
 		err := c.apply(meta.ForceLead{Vhost: q.Vhost, Name: q.Name, ID: q.ID, To: node})
 		if errors.Is(err, meta.ErrInUse) {

@@ -81,6 +81,12 @@ func TestCopies_LeadMoves(t *testing.T) {
 		c.want(400, "", "POST", actions, `{"action":"lead"}`)
 		c.want(404, "", "POST", actions, `{"action":"lead","node":"x"}`)
 		c.want(400, `{"error":"bad_request","reason":"node 'x' is not running"}`, "POST", actions, `{"action":"force_lead","node":"x"}`)
+		c.want(400, `{"error":"bad_request","reason":"queue 'm' in vhost '/' has a leader and enough replicas: use the action 'lead'"}`,
+			"POST", actions, `{"action":"force_lead","node":"amqpd@2"}`)
+		c.want(204, "", "POST", actions, `{"action":"force_lead","node":"amqpd@1"}`)
+		if q := c.queue("m"); len(q.Synced) != 2 {
+			t.Errorf("after force_lead for its leader: %+v", q)
+		}
 		c.want(204, "", "POST", actions, `{"action":"lead","node":"amqpd@2"}`)
 		for _, n := range apis {
 			w.Eventually("another node leads", func() bool { q := n.queue("m"); return q.Node == "amqpd@2" && q.Messages == 3 })
