@@ -34,7 +34,7 @@ type outcome struct {
 // command returns the command that replays the run.
 func (r run) command() string {
 	text := fmt.Sprint("go run ./test/sim -log -seeds ", r.seed)
-	for _, option := range [][2]string{{"-steps", r.steps}, {"-flows", r.flows}, {"-faults", r.faults}, {"-without", r.mutant}} {
+	for _, option := range [][2]string{{"-steps", r.steps}, {"-flows", r.flows}, {"-faults", r.faults}, {"-nodes", *nodes}, {"-without", r.mutant}} {
 		if option[1] != "" {
 			text += " " + option[0] + " " + option[1]
 		}
@@ -45,7 +45,7 @@ func (r run) command() string {
 // execute starts a process for the run, because the goroutines of a killed node never end.
 func (r run) execute() outcome {
 	cmd := exec.Command("sh", "-c", withCPULimit, binary, "-test.run=^TestSeed$", "-seed", strconv.Itoa(r.seed), "-steps", r.steps, "-flows", r.flows,
-		"-faults", r.faults, "-mutant", r.mutant, "-follow", *follow, fmt.Sprint("-log=", *log), fmt.Sprint("-stacks=", *stacks))
+		"-faults", r.faults, "-nodes", *nodes, "-mutant", r.mutant, "-follow", *follow, fmt.Sprint("-log=", *log), fmt.Sprint("-stacks=", *stacks))
 	cmd.Env = []string{"GOMAXPROCS=1", "GOGC=off", "TZ=UTC", "GODEBUG=tlsmlkem=0,gcshrinkstackoff=1,madvdontneed=0"} // the last two only save time
 	var stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = io.Discard, &stderr

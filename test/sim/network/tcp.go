@@ -33,6 +33,7 @@ type conn struct {
 
 	input    []segment
 	unread   int           // bytes in input
+	lastRead time.Duration // when Read last returned bytes
 	reader   chan struct{} // held during Read
 	readable *time.Timer   // wakes the reader
 
@@ -99,6 +100,7 @@ func (c *conn) take(p []byte, now time.Duration) (n int) {
 		}
 	}
 	c.unread -= n
+	c.lastRead = now
 	return n
 }
 
@@ -162,6 +164,30 @@ func (c *conn) abort(err error) {
 func (c *conn) Close() error {
 	c.end(net.ErrClosed)
 	return nil
+}
+
+// PeerClosed is what socket.PeerClosed returns for a simulated connection.
+func (c *conn) PeerClosed() bool {
+	if c.err != nil {
+		return c.err != net.ErrClosed
+	}
+	return c.endHasArrived()
+}
+
+// endHasArrived reports whether the host knows that the peer has ended the connection, even if input is unread.
+func (c *conn) endHasArrived() bool {
+	now := c.host.network.now()
+	return c.peer.err != nil && c.peer.host.Reaches(c.host) && !slices.ContainsFunc(c.input, func(s segment) bool { return s.arrival > now })
+}
+
+// Reset ends a connection, and loses what its peer has not read.
+func Reset(c net.Conn) { c.(*conn).abort(net.ErrClosed) }
+
+// Abandoned reports whether the server can know that a client has ended its connection, and has last read from it
+// over some time ago.
+func Abandoned(client net.Conn, ago time.Duration) bool {
+	server := client.(*conn).peer
+	return server.endHasArrived() && server.lastRead+ago < server.host.network.now()
 }
 
 func (c *conn) LocalAddr() net.Addr {

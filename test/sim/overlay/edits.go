@@ -60,6 +60,8 @@ var edits = []edit{
 	begin("net/dial.go", "Dialer.DialContext", "return simDial(ctx, d, address)"),
 	begin("net/dial.go", "ListenConfig.Listen", "return Simulated().Listen(address)"),
 	begin("net/dial.go", "ListenConfig.ListenPacket", "return Simulated().ListenPacket(address)"),
+	begin("amqpd/internal/socket/socket_linux.go", "PeerClosed", peerClosed),
+	replace("amqpd/internal/socket/socket_other.go", "PeerClosed(net.Conn) bool {", "PeerClosed(conn net.Conn) bool { "+peerClosed+";"),
 	onDisk("MkdirAll", "dir"), onDisk("Create", "name"), onDisk("Open", "name"), onDisk("Rename", "from, to"),
 	onDisk("Remove", "name"), onDisk("Reload", "name"), onDisk("List", "dir"), onDisk("SyncDir", "dir"),
 	onDisk("Lock", "name, content"), onDisk("Size", "name"), onDisk("Free", "dir"),
@@ -110,6 +112,13 @@ var edits = []edit{
 	replace("amqpd/disk/memory.go", "\tf.reload()", "m.simSyncs(f); f.reload()"),
 	replace("amqpd/disk/memory.go", "h.f.reload()", "h.m.simSyncs(h.f); h.f.reload()"),
 
+	// The world follows each request that removes something. A relay tells the leader the address of its client.
+	replace("amqpd/broker/relay_serve.go", "{Key: introName,", `{Key: "client", Value: amqp.LongStr(c.who.Peer)}, {Key: introName,`),
+	replace("amqpd/broker/relay_serve.go", "Peer: text(introPeerHost)", `Peer: text("client")`),
+	replace("amqpd/broker/relay_channel.go", "rc.ch.c.batch.expect(asked)", "rc.simRelays(m); rc.ch.c.batch.expect(asked)"),
+	begin("amqpd/broker/queue*.go", "localQueue.purgeLocked", "if !q.gone { SimRequests.Purges(t.who.Peer, q.name) }"),
+	replace("amqpd/broker/definitions.go", "return b.definitions.agreement.propose(", "t.simProposes(c); return b.definitions.agreement.propose("),
+
 	// A sync covers only what was written before it began.
 	after("amqpd/disk/memory.go", "type memoryWrite struct {", "simNumber int"),
 	replace("amqpd/disk/memory.go", "h.f.unsynced = append(h.f.unsynced, memoryWrite{", "simWrites++; h.f.unsynced = append(h.f.unsynced, memoryWrite{simWrites, "),
@@ -150,6 +159,8 @@ var edits = []edit{
 	replace("amqpd/queue/step.go", "= 4 << 20", "= 4 << 10"),
 	after("amqpd/broker/batch*.go", "q.core.EnforceLimits(t.now, fx)", "; if err := q.core.VerifyStep(fx); err != nil { panic(err) }"),
 }
+
+const peerClosed = "if c, is := Plain(conn).(interface{ PeerClosed() bool }); is { return c.PeerClosed() }"
 
 // onDisk passes a method of disk.SystemFS to the disk of the calling process.
 func onDisk(method, arguments string) edit {

@@ -220,7 +220,8 @@ func (w *World) readRecovered(q *meta.Queue) {
 	w.client("reader of "+q.Name, portAMQP, onChannel(func(ch *amqp.Channel) error {
 		return receive(ch, q.Name, arguments, func(d amqp.Delivery) error {
 			if len(d.Body) > 0 && string(d.Body) != tenantFiller {
-				w.identify(d.Body).arrived = true
+				m := w.identify(d.Body)
+				m.arrived = m.arrived || !meta.Recovered(q) || !w.confirmedInForcedEra(m)
 			}
 			return d.Ack(false)
 		})

@@ -115,13 +115,17 @@ func (c *amqp10Conn) awaitAnswers() (err error) {
 
 // coordinate sends a declare or a discharge.
 func (c *amqp10Conn) coordinate(request amqp10.Encoded, want frame.Kind) error {
+	return c.sendAndWait(c.coordinator, native.Section(amqp10.SectionValue, request), want)
+}
+
+func (c *amqp10Conn) sendAndWait(l *client.Link, data []byte, want frame.Kind) error {
 	var got frame.Kind
-	err := c.send(c.coordinator, native.Section(amqp10.SectionValue, request), func(outcome frame.Kind) { got = outcome })
+	err := c.send(l, data, func(outcome frame.Kind) { got = outcome })
 	if err == nil {
 		err = c.awaitAnswers()
 	}
 	if err == nil && got != want {
-		return fmt.Errorf("the coordinator answers %#x", got)
+		return fmt.Errorf("the broker answers %#x", got)
 	}
 	return err
 }
@@ -310,9 +314,42 @@ func (s *linkSubscription) restart() error {
 	return s.attach()
 }
 
+// deleteByAMQP10 returns an errand with a management request.
+func deleteByAMQP10(path string) errand {
+	return errand{portAMQP, func(socket net.Conn) error {
+		c, err := openAMQP10(socket, "")
+		if err != nil {
+			return err
+		}
+		var links [2]*client.Link
+		for i, kind := range []frame.Kind{frame.KindTarget, frame.KindSource} {
+			links[i], err = c.session.Attach("link", frame.Terminus{Kind: kind, Address: "/management"}, true)
+			if err != nil {
+				return err
+			}
+		}
+		var reply amqp10.Message
+		status := func() []byte { return reply.Property(amqp10.FieldSubject).Data }
+		c.session.Delivered = func(_ *client.Link, _ uint32, data []byte) error { return reply.Parse(data) }
+		request := slices.Concat(native.Section(amqp10.SectionProperties, amqp10.List{"id", nil, path, "DELETE", "$me"}), native.Section(amqp10.SectionValue, nil))
+		err = errors.Join(c.write(links[1].AppendGrant(nil, 1)), links[0].Send(request), c.session.Flush())
+		for err == nil && len(status()) == 0 {
+			err = c.read()
+		}
+		if err == nil && status()[0] != '2' {
+			return fmt.Errorf("%s: %s", status(), reply.Value.Data)
+		}
+		return err
+	}}
+}
+
+func durableTopic(name string) frame.Terminus {
+	return frame.Terminus{Kind: frame.KindSource, Address: name, Capabilities: []string{"topic"}, Durable: 1, Expiry: "never"}
+}
+
 // jmsSubscription has a durable subscription to a topic.
 func jmsSubscription(t *traffic) {
-	source := frame.Terminus{Kind: frame.KindSource, Address: t.name, Capabilities: []string{"topic"}, Durable: 1, Expiry: "never"}
+	source := durableTopic(t.name)
 	t.w.client("receiver of "+t.name, portAMQP, func(socket net.Conn) error { return t.receiveAMQP10(socket, source) })
 	t.w.settle()
 	t.w.client("sender of "+t.name, portAMQP, func(socket net.Conn) error { return t.sendAMQP10(socket, "/topic/"+t.name) })

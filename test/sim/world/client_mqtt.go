@@ -6,23 +6,25 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"time"
 )
 
 // The first bytes of MQTT's packets, and the flags of CONNECT.
 const (
-	mqttConnect   = 0x10
-	mqttPublish   = 0x30
-	mqttAck       = 0x40
-	mqttReceived  = 0x50
-	mqttRelease   = 0x62
-	mqttComplete  = 0x70
-	mqttSubscribe = 0x82
-	mqttGranted   = 0x90
-	mqttClose     = 0xe0
-	mqttRetain    = 0x01
-	mqttQoS1      = 0x02
-	mqttQoS2      = 0x04
-	mqttDup       = 0x08
+	mqttConnect     = 0x10
+	mqttPublish     = 0x30
+	mqttAck         = 0x40
+	mqttReceived    = 0x50
+	mqttRelease     = 0x62
+	mqttComplete    = 0x70
+	mqttSubscribe   = 0x82
+	mqttGranted     = 0x90
+	mqttUnsubscribe = 0xa2
+	mqttClose       = 0xe0
+	mqttRetain      = 0x01
+	mqttQoS1        = 0x02
+	mqttQoS2        = 0x04
+	mqttDup         = 0x08
 
 	mqttResume = 0xc0
 	mqttClean  = 0xc2
@@ -39,8 +41,9 @@ func packetID(n int) string { return string(binary.BigEndian.AppendUint16(nil, u
 type mqttLogin struct {
 	user, id, will string // the user is guest by default
 	flags          byte
-	window         byte // the Receive Maximum in version 5, or 0
-	old            bool // version 3.1.1 instead of 5
+	window         byte          // the Receive Maximum in version 5, or 0
+	expiry         time.Duration // of the session in version 5; an hour by default
+	old            bool          // version 3.1.1 instead of 5
 }
 
 // mqttConn is a client of MQTT. It does nothing after its first error.
@@ -52,11 +55,11 @@ type mqttConn struct {
 }
 
 func (l mqttLogin) connect(socket net.Conn) *mqttConn {
-	const noKeepAlive, sessionOfAnHour = "\x00\x00", "\x11\x00\x00\x0e\x10"
+	const noKeepAlive, expiryProperty = "\x00\x00", "\x11"
 	c := &mqttConn{bufferedConn: buffered(socket)}
 	head := string([]byte{4, l.flags}) + noKeepAlive
 	if !l.old {
-		list := sessionOfAnHour
+		list := expiryProperty + string(bigEndian.AppendUint32(nil, uint32(cmp.Or(l.expiry, time.Hour).Seconds())))
 		if l.window != 0 {
 			list += string([]byte{mqttReceiveMaximum, 0, l.window})
 		}

@@ -1,6 +1,7 @@
 package world
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -114,7 +115,10 @@ func (c *streamConn) call(command uint16, fields ...any) uint64 {
 type streamEntry []*message
 
 // id returns the publishing ID.
-func (e streamEntry) id() uint64 { return uint64(e[len(e)-1].Number + 1) }
+func (e streamEntry) id() uint64 {
+	last := e[len(e)-1]
+	return cmp.Or(last.publishingID, uint64(last.Number+1))
+}
 
 func (c *streamConn) publish(entries []streamEntry) {
 	var list []byte

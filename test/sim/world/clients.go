@@ -37,6 +37,7 @@ func (n *node) visit(port int, timeout time.Duration, work func(net.Conn) error)
 		return err
 	}
 	defer c.Close()
+	delete(n.w.attempts, c.LocalAddr().String()) // ports are used again
 	if timeout > 0 {
 		defer time.AfterFunc(timeout, func() { c.Close() }).Stop()
 	}

@@ -164,6 +164,9 @@ func (t *traffic) leastDisks() int {
 	if t.w.plan.alone() || t.oneDisk || t.unmirrored || t.name == forcedStream {
 		return 1
 	}
+	if t.w.round.has(forcesBoot) || (len(t.w.nodes) == 2 && t.w.round.has(leaves)) { // the operator may leave one member
+		return 1
+	}
 	return 2
 }
 
@@ -213,8 +216,8 @@ func (w *World) durably(text string, change func() error) error {
 	d := &definition{text: []byte(text)}
 	w.defining = append(w.defining, d)
 	err := change()
-	if w.calmSince(began) {
-		want = min(len(w.nodes), 2)
+	if w.calmSince(began) && len(w.nodes) > 2 { // of two nodes, only one votes
+		want = 2
 	}
 	if err == nil && d.synced.count() < want {
 		w.violate("a confirmed definition is on disk", "%d of %d nodes have synced %s", d.synced.count(), want, text)

@@ -29,6 +29,19 @@ func (t *traffic) undisturbed(from, to time.Duration) bool {
 
 // deliver checks a delivery, and returns its message when the consumer has worked on it.
 func (t *traffic) deliver(data []byte, redelivered bool) *message {
+	w, m := t.w, t.inspect(data, redelivered)
+	if !w.ending && rand.N(4) == 0 {
+		time.Sleep(rand.N(100 * time.Millisecond))
+	}
+	for w.stalls > 0 {
+		time.Sleep(pollInterval)
+	}
+	m.delivered = w.now()
+	return m
+}
+
+// inspect is deliver for a consumer that takes no time.
+func (t *traffic) inspect(data []byte, redelivered bool) *message {
 	w := t.w
 	m := w.identify(data)
 	t.tracef(m, "is delivered, flagged: %t", redelivered)
@@ -51,13 +64,6 @@ func (t *traffic) deliver(data []byte, redelivered bool) *message {
 	if w.remembers(m.sent) && !t.rereading {
 		t.ledger.Delivered(m.Message, redelivered || m.resent)
 	}
-	if !w.ending && rand.N(4) == 0 {
-		time.Sleep(rand.N(100 * time.Millisecond))
-	}
-	for w.stalls > 0 {
-		time.Sleep(pollInterval)
-	}
-	m.delivered = w.now()
 	return m
 }
 

@@ -1,6 +1,7 @@
 package world
 
 import (
+	"sync"
 	"syscall"
 	"time"
 
@@ -20,21 +21,25 @@ func (f fault) String() string { return f.name }
 type traits uint
 
 const (
-	passing   traits = 1 << iota // it may overlap with any other
-	lasting                      // the other nodes must work while it stays
-	harmless                     // it slows the cluster down at most
-	planned                      // an operator's command
-	procedure                    // a sequence of commands from the manual, for a healthy cluster
-	losesDisk                    // a node loses data that it had synced
-	rewinds                      // and does not know it
-	stopsAll                     // every node goes down
-	failsIO                      // a node may exit because of it
-	handsOver                    // leaders move once, in a healthy cluster
-	cutsSome                     // a node still reaches some of the others
-	setsClock                    // a node's wall clock is wrong
-	forces                       // the operator gives up messages of forcedStream
-	local                        // it can happen to a single node
-	leaves                       // a node gives up its replicas
+	passing    traits = 1 << iota // it may overlap with any other
+	lasting                       // the other nodes must work while it stays
+	harmless                      // it slows the cluster down at most
+	planned                       // an operator's command
+	procedure                     // a sequence of commands from the manual, for a healthy cluster
+	losesDisk                     // a node loses data that it had synced
+	rewinds                       // and does not know it
+	stopsAll                      // every node goes down
+	failsIO                       // a node may exit because of it
+	handsOver                     // leaders move once, in a healthy cluster
+	cutsSome                      // a node still reaches some of the others
+	setsClock                     // a node's wall clock is wrong
+	forces                        // the operator gives up messages of forcedStream
+	local                         // it can happen to a single node
+	leaves                        // a node gives up its replicas
+	needsThree                    // the manual does not promise that two nodes bear it
+	stopsMost                     // no majority is left, for longer than queues and sessions may be unused
+	mistaken                      // the operator takes a node for dead, in a cluster without other faults
+	forcesBoot                    // the cluster begins a new history, so only the last round can have it
 )
 
 var faults = []fault{
@@ -45,6 +50,7 @@ var faults = []fault{
 	{"freeze", local | passing | lasting, freeze},
 	{"blackout", passing | stopsAll, allDown((*node).cutPower, 0)},
 	{"shutdown", stopsAll, allDown((*node).stop, 2*time.Second)},
+	{"outage", stopsMost, outage},
 	{"successors", passing, failSuccessors},
 	{"crash-loop", local | passing, crashLoop},
 	{"clock", passing | lasting | setsClock, stepClock},
@@ -66,8 +72,8 @@ var faults = []fault{
 	{"failed-reads", local | passing | failsIO, failReads},
 	{"full", local | passing | failsIO, fillDisk},
 	{"damage", losesDisk, damageMessages},
-	{"lost-disk", losesDisk, func(i incident) { i.replaceDisk(disk.NewMemoryFS()) }},
-	{"old-disk", losesDisk | rewinds, func(i incident) { i.replaceDisk(i.node.volume.snapshot.Kill()) }},
+	{"lost-disk", losesDisk | needsThree, func(i incident) { i.replaceDisk(disk.NewMemoryFS()) }},
+	{"old-disk", losesDisk | rewinds | needsThree, func(i incident) { i.replaceDisk(i.node.volume.snapshot.Kill()) }},
 
 	{"pauses", passing, detour{oneIn: 6, pause: 400 * time.Millisecond}.inject},     // of single goroutines
 	{"late-proposals", passing, detour{oneIn: 2, pause: 8 * time.Second}.inject},    // from leaders to the controller
@@ -88,7 +94,12 @@ var faults = []fault{
 	{"leave", planned | leaves, retire("leave")},
 	{"rolling-restart", procedure, rollingRestart},
 	{"replace-node", procedure | leaves, replaceNode},
-	{"force-lead", procedure | forces, forceLead},
+	{"force-lead", procedure | forces | needsThree, forceLead},
+
+	{"wrong-node", mistaken, mistakeNode},
+	{"needless-boot", mistaken, forceNeedlessly},
+	{"early-removal", procedure | leaves, removeTooEarly},
+	{"force-boot", forcesBoot | losesDisk | rewinds, loseMajority},
 }
 
 // incident is a fault that is being injected.
@@ -159,6 +170,17 @@ func allDown(end func(*node), pause time.Duration) func(incident) {
 			time.Sleep(randomSpan(i.random) / 2)
 		}
 	}
+}
+
+// outage leaves one node running without a majority. The others are killed, frozen, or cut off from each other.
+func outage(i incident) {
+	i.span += sessionExpiry + 2*time.Second
+	strike := oneOf(i.random, down((*node).kill), down((*node).cutPower), freeze, func(i incident) { i.cut(i.others(), true) })
+	var struck sync.WaitGroup
+	for _, n := range i.others() {
+		struck.Go(func() { strike(incident{i.w, i.step, n}) })
+	}
+	struck.Wait()
 }
 
 // failSuccessors takes a queue from three leaders in a row, each soon after it has taken over.

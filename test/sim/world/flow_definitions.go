@@ -39,7 +39,7 @@ func defining(t *traffic) {
 	t.check = func() error {
 		for _, name := range slices.Sorted(maps.Keys(histories)) {
 			history := slices.DeleteFunc(slices.Clone(histories[name]), func(op porcupine.Operation) bool { return op.Input == "look" && op.Output == nil })
-			if len(w.salvaged) == 0 && !porcupine.CheckOperations(exchangeModel, history) {
+			if !w.forked() && !porcupine.CheckOperations(exchangeModel, history) {
 				return fmt.Errorf("the history of the exchange %s is not linearizable", name)
 			}
 		}
@@ -65,8 +65,7 @@ func (n *node) define(ch *amqp.Channel, histories map[string][]porcupine.Operati
 	}
 	refusal, _ := errors.AsType[*amqp.Error](err)
 	answered := err == nil || refusal != nil && refusal.Code == amqp.NotFound
-	mayBeStale := n.broker != nil && w.seams.CutOff(n.broker) // cluster-partition-handling is "ignore"
-	if answered && !mayBeStale {
+	if answered && !n.mayBeStale() {
 		op.Output, op.Return = err == nil, int64(w.now())
 		histories[name][at] = op
 		w.logf("  %s %s, since %.4f: %v", verb, name, time.Duration(op.Call).Seconds(), op.Output)

@@ -96,51 +96,6 @@ func poisoned(t *traffic) {
 	})
 }
 
-// purger accounts for the purges of a queue that has no consumer.
-type purger struct {
-	t       *traffic
-	running bool
-	ended   time.Duration // when the last one did
-	inDoubt *round        // the last in which one got no answer, and so may have happened later
-}
-
-func (t *traffic) newPurger() *purger {
-	p := &purger{t: t}
-	t.mayRemove = func(m *message) bool {
-		return p.running || m.sent <= p.ended || p.inDoubt != nil && (p.inDoubt.ended == 0 || m.sent <= p.inDoubt.ended)
-	}
-	return p
-}
-
-// purge must remove what was confirmed before it, for good, and may remove nothing that is sent after it.
-func (p *purger) purge(ch *amqp.Channel) error {
-	w := p.t.w
-	began := w.now()
-	p.running = true
-	_, err := ch.QueuePurge(p.t.name, false)
-	p.running, p.ended = false, w.now()
-	if err != nil {
-		p.inDoubt = w.round
-		return err
-	}
-	for _, m := range p.t.messages {
-		m.withdrawn = m.withdrawn || m.confirmed != 0 && m.confirmed < began
-	}
-	return nil
-}
-
-// purging has a backlog that a client purges now and then. It waits out a fault for the answer, because a purge that
-// it had abandoned could still be on its way between two nodes when the round ends.
-func purging(t *traffic) {
-	w, p := t.w, t.newPurger()
-	consumers(1)(t)
-	go func() {
-		for time.Sleep(3 * time.Second); !w.ending; time.Sleep(rand.N(40 * time.Second)) {
-			w.logf("  purger of %s: %v", t.name, w.anyNode().visit(portAMQP, time.Minute, onChannel(p.purge)))
-		}
-	}()
-}
-
 // spilling sends bursts of transient messages, which may be lost only with a process.
 func spilling(t *traffic) {
 	w := t.w

@@ -265,13 +265,15 @@ func delayedExchange(t *traffic) {
 	consumers(1)(t)
 }
 
+func (t *traffic) httpMessage(m *message) object {
+	return object{"routing_key": t.name, "properties": object{"delivery_mode": 2}, "payload": string(m.body()), "payload_encoding": "string"}
+}
+
 func overHTTP(t *traffic) {
 	t.drain(t.name)
 	post := func(m *message) (bool, error) {
 		var result struct{ Routed bool }
-		err := t.w.anyNode().request("POST", "exchanges/%2F/amq.default/publish", object{
-			"routing_key": t.name, "properties": object{"delivery_mode": 2}, "payload": string(m.body()), "payload_encoding": "string",
-		}, &result)
+		err := t.w.anyNode().request("POST", "exchanges/%2F/amq.default/publish", t.httpMessage(m), &result)
 		return result.Routed, err
 	}
 	go func() {
@@ -290,7 +292,8 @@ const (
 
 // bulk replaces its whole backlog in each round in which one node is down for long.
 func bulk(t *traffic) {
-	w, stored, purger := t.w, 0, t.newPurger()
+	w, stored := t.w, 0
+	t.mayRemove = t.mayBePurged
 	t.drain(t.name)
 	var replacedIn *round
 	w.client("publisher of "+t.name, portAMQP, confirming(func(ch *amqp.Channel) error {
@@ -300,10 +303,12 @@ func bulk(t *traffic) {
 				select {}
 			}
 			if down && w.round.theme.lasts && replacedIn != w.round {
-				err := purger.purge(ch)
+				began := w.now()
+				err := t.purge(ch)
 				if err != nil {
 					return err
 				}
+				t.purgedBefore(began)
 				stored, replacedIn = 0, w.round
 				time.Sleep(2 * time.Second) // until the space is free
 				continue

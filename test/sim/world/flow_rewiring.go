@@ -64,11 +64,11 @@ func (t *traffic) rewire() {
 }
 
 func (r *rewirer) change(x *wiring) {
-	w, n := r.w, cmp.Or(r.node, r.w.anyNode())
+	n := cmp.Or(r.node, r.w.anyNode())
 	r.node = nil
 	_ = n.visit(portAMQP, 3*time.Second, onChannel(func(ch *amqp.Channel) error { // the node may be down
 		err := r.changeOn(ch, x)
-		if err != nil || n.broker == nil || w.seams.CutOff(n.broker) {
+		if err != nil || n.mayBeStale() {
 			x.name = ""
 		} else {
 			r.node = n

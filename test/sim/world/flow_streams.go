@@ -36,7 +36,7 @@ func (t *traffic) readStream(seen map[int64]*message) {
 func (r *streamReader) take(offset int64, data []byte, redelivered bool) *message {
 	w := r.t.w
 	m, before := r.t.deliver(data, redelivered), r.seen[offset]
-	if before != nil && before != m && w.remembers(before.sent) {
+	if before != nil && before != m && (w.remembers(before.sent) || w.confirmedInForcedEra(before) || w.confirmedInForcedEra(m)) {
 		w.violate("an offset keeps its message", "%d was %v, and is %v", offset, before, m)
 	}
 	if offset < r.next {
@@ -85,11 +85,9 @@ func (t *traffic) readTwice() {
 	t.readStream(seen)
 	t.scatterOffsets()
 	t.check = func() error {
-		if len(t.w.salvaged) > 0 { // some are in a recovered stream, and the operator has read both
-			return nil
-		}
 		for _, m := range t.messages {
-			m.arrived = false
+			// After a fork some are in a recovered stream, which the operator has read.
+			m.arrived = m.arrived && t.w.forked() && !t.w.confirmedInForcedEra(m)
 		}
 		t.rereading = true
 		t.readStream(seen)

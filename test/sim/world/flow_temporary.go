@@ -20,7 +20,7 @@ const (
 	netTicktime = time.Minute     // the silence after which the cluster gives up a node's consumers
 )
 
-// awaitSafeDisks waits while a disk may get lost. A new queue confirms before it has all its replicas.
+// awaitSafeDisks waits while a disk may get lost. It is for the clients of queues that may have no mirror.
 func (w *World) awaitSafeDisks() {
 	for w.round.has(losesDisk) && w.repaired <= w.roundBegan {
 		time.Sleep(pollInterval)
@@ -29,7 +29,6 @@ func (w *World) awaitSafeDisks() {
 
 // declareOwn declares the queue of a temporary flow.
 func (t *traffic) declareOwn(ch *amqp.Channel) error {
-	t.w.awaitSafeDisks()
 	_, err := ch.QueueDeclare(t.name, true, t.autoDelete, false, false, t.w.queueArguments(t.kind, t.arguments))
 	return err
 }
@@ -127,7 +126,6 @@ func tidying(t *traffic) {
 	t.publishMandatory()
 	go func() {
 		for {
-			w.awaitSafeDisks()
 			for _, work := range []func(*amqp.Channel) error{empty, remove} {
 				n := w.anyNode()
 				w.logf("  tidier of %s at %v: %v", t.name, n, n.visit(portAMQP, 5*time.Second, onChannel(work)))
@@ -147,12 +145,13 @@ func delayingJobs(kind string, more object) func(*traffic) {
 			"x-dead-letter-exchange": "", "x-dead-letter-routing-key": t.name,
 		})
 		t.consume(t.name, nil, nil)
-		t.w.client("publisher of "+t.name, portAMQP, confirming(func(ch *amqp.Channel) (err error) {
+		t.w.client("publisher of "+t.name, portAMQP, t.w.onChannelOfNode(func(n *node, ch *amqp.Channel) error {
+			err := ch.Confirm(false)
 			for err == nil {
 				time.Sleep(rand.N(2 * shortExpiry))
 				t.w.awaitSafeDisks()
 				if !t.w.ending {
-					err = t.sendJobs(ch, fmt.Sprint(t.name, ".delay", rand.N(2)), arguments)
+					err = t.sendJobs(n, ch, fmt.Sprint(t.name, ".delay", rand.N(2)), arguments)
 				}
 			}
 			return err
@@ -161,12 +160,15 @@ func delayingJobs(kind string, more object) func(*traffic) {
 }
 
 // sendJobs declares a delay queue, and publishes a job or a burst. The queue owes those that are due before it can expire.
-func (t *traffic) sendJobs(ch *amqp.Channel, queue string, arguments object) error {
+// The time for which its own node holds a job back during an outage does not count.
+func (t *traffic) sendJobs(n *node, ch *amqp.Channel, queue string, arguments object) error {
 	const burst = 24 // more than the overlay lets expire in one step
 	expires := t.w.now() + shortExpiry
 	if _, err := ch.QueueDeclare(queue, true, false, false, false, arguments); err != nil {
 		return err
 	}
+	time.Sleep(anyOf(0, rand.N(jobDelay/2)))
+	reachesLeader := t.w.round.strikes(n, stopsMost) && t.w.leaderOf(queue) == n
 	for range []int{1, 1, 2, burst}[rand.N(4)] {
 		m := t.newMessage("")
 		confirm, err := ch.PublishWithDeferredConfirm("", queue, false, false, t.publishing(m))
@@ -176,7 +178,11 @@ func (t *traffic) sendJobs(ch *amqp.Channel, queue string, arguments object) err
 		}
 		go func() {
 			confirmed := confirm.Wait()
-			m.mayBeLost = m.mayBeLost || t.w.now()+jobDelay+t.w.clockError >= expires
+			arrived := t.w.now()
+			if reachesLeader {
+				arrived = m.sent + jobDelay/10
+			}
+			m.mayBeLost = m.mayBeLost || arrived+jobDelay+t.w.clockError >= expires
 			t.answer(m, confirmed)
 		}()
 	}

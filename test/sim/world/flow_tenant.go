@@ -170,10 +170,6 @@ func (x *tenant) startOthers() {
 // startOrders sends messages of the flow through two queues of the tenant. A quota may delay them, but costs none.
 func (x *tenant) startOrders(t *traffic) {
 	w := x.w
-	// The operator reads only the recovered queues of the default virtual host.
-	t.mayRemove = func(m *message) bool {
-		return strings.HasPrefix(m.Publisher, tenantVhost) && w.cameAfter(rewinds, m.sent)
-	}
 	w.settle()
 	w.client("tenant's orders", portAMQP, inVhost(tenantVhost, func(ch *amqp.Channel) error {
 		err := ch.Confirm(false)

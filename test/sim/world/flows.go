@@ -32,6 +32,7 @@ type flow struct {
 	transient  bool                      // its messages are not persistent
 	seamless   bool                      // its consumers do not notice a handover
 	oneDisk    bool                      // a message may be confirmed when one node has it
+	byDefault  bool                      // the broker chooses the replicas of a queue, which in a cluster of two means oneDisk
 	ownFormat  bool                      // only its own clients can publish for it
 
 	temporary  bool // its clients declare its queue, which may end
@@ -193,6 +194,15 @@ var flows = []flow{
 		moves: true,
 	},
 
+	// Clients that give up and try another node.
+	{name: "resent", exchange: "amq.topic", start: resending, rules: flagged, varies: anyReplicated},
+	{name: "renewed", start: renewing(renewedQueue, renewedBinding, renewedPolicy), rules: ordered, fifo: true},
+	{name: "resubscribed", start: renewing(renewedMQTT, renewedSTOMP, renewedJMS), rules: ordered, fifo: true},
+	{name: "stream-succeeded", kind: "stream", arguments: smallSegments, start: succeeding, ownFormat: true},
+	{name: "wanted", arguments: object{"x-expires": wantedExpiry.Milliseconds()}, start: wanting, rules: flagged, temporary: true, varies: anyReplicated},
+	{name: "resumed", policy: mirrorPolicy("mqtt-subscription-resumed", "all", nil, 2), start: resuming, rules: ordered, fifo: true},
+	{name: "redeclared", kind: "classic", policy: mirrorPolicy("redeclared", "all", nil, 2), start: redeclaring, rules: flagged, temporary: true},
+
 	// Features of delivery.
 	{
 		name: "retried", arguments: object{"x-delayed-retry-type": "all", "x-delayed-retry-min": retryDelay.Milliseconds(), "x-delayed-retry-max": 500},
@@ -233,7 +243,7 @@ var flows = []flow{
 	{
 		name: "delayed-exchange", exchange: "later", headers: delayHeader, delay: time.Second, start: delayedExchange, rules: flagged,
 		holds: []string{"messages of delayed exchanges"},
-		moves: true, varies: anyReplicated | anyClient | anyTime,
+		moves: true, byDefault: true, varies: anyReplicated | anyClient | anyTime,
 	},
 	{
 		name: "dead-lettered", start: onward, rules: flagged, arguments: object{
@@ -295,7 +305,7 @@ var flows = []flow{
 	},
 	{
 		name: "jms", start: jmsSubscription, ownFormat: true, holds: []string{"durable subscriptions"},
-		fifo: true, elsewhere: true, varies: anyTime,
+		fifo: true, byDefault: true, elsewhere: true, varies: anyTime,
 	},
 	{
 		name: "mqtt", start: mqttSessions(mqttQoS2, 1), rules: ordered, ownFormat: true, holds: []string{"session states"},

@@ -83,7 +83,7 @@ func replicasStay(w *World) error {
 		if w.round.has(losesDisk) {
 			wanted--
 		}
-		if !w.ending && len(w.salvaged) == 0 && r.backlog != nil && len(complete) < wanted {
+		if !w.ending && !w.forked() && r.backlog != nil && len(complete) < wanted {
 			return fmt.Errorf("only %v have the backlog of %s, instead of %d nodes", complete, r.name, wanted)
 		}
 	}
@@ -109,7 +109,7 @@ func noDiskAlarm(w *World) error {
 }
 
 func rejoinsAtOnce(w *World) error {
-	if len(w.round.steps) != 1 || w.round.has(stopsAll|losesDisk|failsIO|procedure) {
+	if len(w.round.steps) != 1 || w.round.has(stopsAll|losesDisk|failsIO|procedure|stopsMost|mistaken) {
 		return nil
 	}
 	// After a short absence the others may still be electing a leader.
@@ -125,6 +125,12 @@ func rejoinsAtOnce(w *World) error {
 func (w *World) victim() (*node, []*node) {
 	index := w.round.steps[0].target
 	return w.nodes[index], slices.Concat(w.nodes[:index], w.nodes[index+1:])
+}
+
+// keepsMajority reports whether the cluster can decide during the round's lasting fault. Of two nodes, only one votes.
+func (w *World) keepsMajority() bool {
+	victim, _ := w.victim()
+	return len(w.nodes) > 2 || w.round.has(harmless|setsClock) || (victim.broker != nil && !w.seams.Votes(victim.broker))
 }
 
 // blamed reports whether n is at the other end of a cut link, and the cluster has taken that end for the faulty one.
@@ -164,6 +170,9 @@ func majorityConfirms(w *World) error {
 func loginsAreQuick(w *World) error {
 	_, healthy := w.victim()
 	for _, n := range healthy {
+		if w.plan.pausesMinority && w.blamed(n) {
+			continue
+		}
 		if err := n.visit(portAMQP, 800*time.Millisecond, loginAMQP10); err != nil {
 			return fmt.Errorf("AMQP 1.0 on %v: %w", n, err)
 		}
@@ -203,6 +212,9 @@ func slowDiskLeftOut(w *World) error {
 // moveEnds moves an idle queue to two working nodes, one of which may be far away.
 func moveEnds(w *World) error {
 	victim, healthy := w.victim()
+	if len(healthy) < 2 {
+		return nil
+	}
 	if w.round.has(cutsSome) { // a leader cannot fill a replica that it does not reach
 		return nil
 	}
@@ -235,6 +247,9 @@ func allReady(w *World) error {
 	for _, n := range w.nodes {
 		if n.broker.OwnAlarms() != 0 {
 			return fmt.Errorf("%v has an alarm", n)
+		}
+		if n.broker.Paused() {
+			return fmt.Errorf("%v is paused", n)
 		}
 		if w.plan.alone() {
 			return nil

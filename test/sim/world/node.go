@@ -67,6 +67,9 @@ func (n *node) address(port int) string { return fmt.Sprint(n.host.IP, ":", port
 
 func (w *World) anyNode() *node { return w.nodes[rand.N(len(w.nodes))] }
 
+// mayBeStale reports whether the node may have answered from old definitions, because it has stopped waiting for a majority.
+func (n *node) mayBeStale() bool { return n.broker == nil || n.w.seams.CutOff(n.broker) }
+
 func (n *node) settings() map[string]string {
 	var members []string
 	for _, m := range n.w.nodes {
@@ -80,6 +83,9 @@ func (n *node) settings() map[string]string {
 		"stomp-listen": n.address(portSTOMP), "stream-listen": n.address(portStream), "prometheus": "false",
 		"default-queue-type": "quorum", "password-hashing": "rabbit_password_hashing_sha256", "log-format": "text",
 		"rabbitmq-generation": n.w.plan.generation, "hold-upgrade": strconv.FormatBool(n.w.plan.Held),
+	}
+	if n.w.plan.pausesMinority {
+		s["cluster-partition-handling"] = "pause_minority"
 	}
 	if n.w.plan.alone() {
 		maps.DeleteFunc(s, func(key, _ string) bool { return strings.HasPrefix(key, "cluster-") })

@@ -27,24 +27,32 @@ func (n *node) request(method, path string, body object, result any) error {
 	return json.Unmarshal(text, result)
 }
 
-// fetch is request for an answer in any format.
-func (n *node) fetch(method, path string, body object) ([]byte, error) {
+func newRequest(method, server, path string, body object) (*http.Request, error) {
 	var text []byte
 	if body != nil {
 		text, _ = json.Marshal(body) // it has only plain values
 	}
-	r, err := http.NewRequest(method, n.url()+"/api/"+path, bytes.NewReader(text))
+	r, err := http.NewRequest(method, server+"/api/"+path, bytes.NewReader(text))
 	if err != nil {
 		return nil, err
 	}
 	r.Close = true
 	r.Header.Set("Content-Type", "application/json")
+	return r, nil
+}
+
+// fetch is request for an answer in any format.
+func (n *node) fetch(method, path string, body object) ([]byte, error) {
+	r, err := newRequest(method, n.url(), path, body)
+	if err != nil {
+		return nil, err
+	}
 	answer, err := (&http.Client{Timeout: 40 * time.Second}).Do(r)
 	if err != nil {
 		return nil, err
 	}
 	defer answer.Body.Close()
-	text, err = io.ReadAll(answer.Body)
+	text, err := io.ReadAll(answer.Body)
 	if answer.StatusCode >= http.StatusMultipleChoices {
 		return nil, fmt.Errorf("%s %s: %s: %s", method, path, answer.Status, text)
 	}
@@ -133,11 +141,18 @@ func changePolicy(i incident) {
 	i.node.order("PUT", "policies/%2F/moving", c.policy)
 }
 
-// retire drains a node or tells it to leave, and revives it later.
+// retire drains a node or tells it to leave, perhaps twice, and revives it later.
 func retire(action string) func(incident) {
 	return func(i incident) {
 		path := "nodes/" + i.node.name() + "/actions"
-		i.node.order("POST", path, object{"action": action})
+		body := object{"action": action}
+		if action == "drain" {
+			body["move_queues"] = i.random.IntN(2) == 0
+		}
+		i.node.order("POST", path, body)
+		if i.random.IntN(2) == 0 {
+			i.others()[0].order("POST", path, body)
+		}
 		i.hold()
 		i.w.insist("POST", path, object{"action": "revive"})
 	}
@@ -174,6 +189,7 @@ func replaceNode(i incident) {
 	}
 	release := n.keepDown((*node).stop)
 	w.insist("DELETE", path, nil)
+	i.others()[0].order("DELETE", path, nil) // to be sure
 	n.volume.mount(disk.NewMemoryFS())
 	n.volume.snapshot = disk.NewMemoryFS()
 	release()
@@ -214,7 +230,7 @@ func (w *World) salvage() {
 			w.violate("only a restored disk leads to a recovered queue", "%s", q.Name)
 		}
 		// The offsets that readers had no longer hold either, so streams are read again.
-		if (meta.Recovered(q) || q.Kind == "stream" && len(w.salvaged) > 0) && !w.salvaged[q.Name] {
+		if (meta.Recovered(q) || (q.Kind == "stream" && len(w.salvaged) > 0)) && !w.salvaged[q.Name] {
 			w.salvaged[q.Name] = true
 			w.readRecovered(q)
 		}

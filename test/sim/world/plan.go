@@ -14,9 +14,9 @@ import (
 
 // Options are the flags that the command in test/sim passes on.
 type Options struct {
-	Seed                         uint64
-	steps, flows, faults, follow string
-	log, stacks                  bool
+	Seed                                uint64
+	steps, flows, faults, nodes, follow string
+	log, stacks                         bool
 }
 
 // Register defines the flags.
@@ -25,6 +25,7 @@ func (o *Options) Register(flags *flag.FlagSet) {
 	flags.StringVar(&o.steps, "steps", "", "")
 	flags.StringVar(&o.flows, "flows", "", "")
 	flags.StringVar(&o.faults, "faults", "", "")
+	flags.StringVar(&o.nodes, "nodes", "", "")
 	flags.StringVar(&o.follow, "follow", "", "")
 	flags.BoolVar(&o.log, "log", false, "")
 	flags.BoolVar(&o.stacks, "stacks", false, "")
@@ -39,7 +40,7 @@ type Plan struct {
 	Held               bool // the nodes begin with a held upgrade
 
 	nodes                 int
-	zones                 bool
+	zones, pausesMinority bool
 	generation            string
 	segmentSize, bodySize int
 	diskSize              int64 // 0 means no limit
@@ -106,7 +107,12 @@ var themes = []theme{
 	{name: "handover", weight: 1, draws: []draw{{handsOver, 1, 1}}},
 	{name: "disk loss", weight: 2, draws: []draw{{passing | planned, 0, 4}, {losesDisk, 1, 1}}},
 	{name: "disaster", weight: 1, draws: []draw{{stopsAll, 1, 1}, {losesDisk, 1, 1}}},
+	{name: "outage", weight: 1, draws: []draw{{stopsMost, 1, 1}}},
+	{name: "mistake", weight: 1, draws: []draw{{mistaken, 1, 1}}},
 }
+
+// recoveryTheme is that of the last round of some clusters.
+var recoveryTheme = theme{name: "recovery", draws: []draw{{forcesBoot, 1, 1}}}
 
 // aloneTheme is that of all rounds of a single node.
 var aloneTheme = theme{name: "burst", draws: []draw{{local, 1, 4}}}
@@ -132,10 +138,11 @@ func NewPlan(o Options) (*Plan, error) {
 	r := rand.New(rand.NewPCG(o.Seed, 0))
 	p := &Plan{
 		MaxLag: oneOf(r, 8, 64, 4096), BatchBytes: oneOf(r, 128, 1<<10, 16<<10, 1<<20), RaftEntries: oneOf[int64](r, 8, 8, 32, 4096),
-		nodes: oneOf(r, 3, 3, maxNodes), zones: r.IntN(4) == 0, segmentSize: oneOf(r, 64<<10, 256<<10), bodySize: oneOf(r, 40, 40, 600),
+		nodes: oneOf(r, 2, 3, 3, maxNodes), zones: r.IntN(4) == 0, segmentSize: oneOf(r, 64<<10, 256<<10), bodySize: oneOf(r, 40, 40, 600),
 	}
 	p.generation = [...]string{"4.3", "3", "3", "3"}[o.Seed%4]
 	p.Tight = r.IntN(3) > 0
+	p.pausesMinority = r.IntN(3) == 0
 	named, err := choose(r, flows, 0, o.flows)
 	if err != nil {
 		return nil, err
@@ -148,10 +155,11 @@ func NewPlan(o Options) (*Plan, error) {
 	for i := range themes {
 		weighted = append(weighted, slices.Repeat([]*theme{&themes[i]}, themes[i].weight)...)
 	}
-	needsCluster := slices.ContainsFunc(named, func(f *flow) bool { return f.clustered }) ||
-		o.faults != "" && slices.ContainsFunc(kinds, func(f *fault) bool { return f.traits&local == 0 })
-	if o.Seed%aloneEvery == 0 && !needsCluster {
-		p.nodes, weighted = 1, []*theme{&aloneTheme}
+	if err := p.chooseNodes(o, named, kinds); err != nil {
+		return nil, err
+	}
+	if p.alone() {
+		weighted = []*theme{&aloneTheme}
 	}
 	if p.alone() && o.faults == "" {
 		crashes, _ := choose(r, faults, 0, "kill,stop,power,power-at-step")
@@ -161,14 +169,18 @@ func NewPlan(o Options) (*Plan, error) {
 		named = deal(o.Seed, p.alone())
 	}
 	for _, f := range named {
-		p.flows = append(p.flows, f.vary(o.Seed, p.alone()))
+		p.flows = append(p.flows, f.vary(o.Seed, p.nodes))
 		p.diskSize = max(p.diskSize, f.diskSize)
 	}
 	p.Held = o.Seed%heldEvery == 0 && !slices.ContainsFunc(p.flows, (*flow).needsFinalUpgrade)
 	count := 0
-	for range roundsPerSeed {
+	recovers := !p.alone() && anyHas(kinds, forcesBoot)
+	for i := range roundsPerSeed {
 		next := &round{theme: oneOf(r, weighted...)}
-		for _, f := range next.theme.compose(r, kinds, o.faults != "") {
+		if recovers && i == roundsPerSeed-1 {
+			next.theme = &recoveryTheme
+		}
+		for _, f := range next.theme.compose(r, kinds, o.faults != "", p.nodes) {
 			count++
 			s := &step{count, f, r.IntN(p.nodes), randomSpan(r) / 6, randomSpan(r), rand.New(rand.NewPCG(o.Seed, uint64(count)))}
 			if p.alone() { // nothing happens while it is down
@@ -183,6 +195,30 @@ func NewPlan(o Options) (*Plan, error) {
 		}
 	}
 	return p, nil
+}
+
+// chooseNodes corrects the number of nodes for the seed, the flags, and the flows and faults that those name.
+func (p *Plan) chooseNodes(o Options, named []*flow, kinds []*fault) error {
+	if o.faults == "" {
+		kinds = nil
+	}
+	needsCluster := slices.ContainsFunc(named, func(f *flow) bool { return f.clustered }) ||
+		slices.ContainsFunc(kinds, func(f *fault) bool { return f.traits&local == 0 })
+	switch {
+	case slices.Contains([]string{"2", "3", "5"}, o.nodes), o.nodes == "1" && !needsCluster:
+		p.nodes, _ = strconv.Atoi(o.nodes)
+	case o.nodes != "":
+		return fmt.Errorf("these flows and faults cannot run with -nodes %s", o.nodes)
+	case o.Seed%aloneEvery == 0 && !needsCluster:
+		p.nodes = 1
+	case anyHas(kinds, needsThree):
+		p.nodes = max(p.nodes, 3)
+	}
+	return nil
+}
+
+func anyHas(kinds []*fault, t traits) bool {
+	return slices.ContainsFunc(kinds, func(f *fault) bool { return f.traits&t != 0 })
 }
 
 // alone reports whether the run has a single node, which is no cluster.
@@ -206,12 +242,12 @@ func deal(seed uint64, alone bool) []*flow {
 }
 
 // compose selects the faults of a round among kinds. If none fits a draw, any fault may, unless only is set.
-func (t *theme) compose(r *rand.Rand, kinds []*fault, only bool) (list []*fault) {
+func (t *theme) compose(r *rand.Rand, kinds []*fault, only bool, nodes int) (list []*fault) {
 	for _, d := range t.draws {
 		var preferred, all []*fault
 		for i := range faults {
 			f := &faults[i]
-			if f.traits&d.trait == 0 {
+			if f.traits&d.trait == 0 || (f.traits&needsThree != 0 && nodes < 3) || (f.traits&forcesBoot != 0 && t != &recoveryTheme) {
 				continue
 			}
 			all = append(all, f)

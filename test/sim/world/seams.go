@@ -16,6 +16,7 @@ type Seams struct {
 	SetSkew  func(process int, nanoseconds int64)
 	Broker   func(*server.Server) *broker.Broker
 	CutOff   func(*broker.Broker) bool
+	Votes    func(*broker.Broker) bool
 	Replica  func(b *broker.Broker, queue uint64) (live map[uint64]uint64, end uint64)
 	Entries  func(b *broker.Broker, queue uint64) []store.Entry
 	Names    func(b *broker.Broker, stream uint64) (end, names string)

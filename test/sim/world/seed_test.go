@@ -48,7 +48,7 @@ func TestSeed(t *testing.T) {
 		w := New(plan, options, Seams{
 			Process: runtime.SimProcess, Enter: runtime.SimEnter, Freeze: runtime.SimFreeze, SetSkew: runtime.SimSetSkew,
 			Broker: (*server.Server).SimBroker, CutOff: (*broker.Broker).SimCutOff, Replica: (*broker.Broker).SimReplica,
-			Entries: (*broker.Broker).SimEntries, Names: (*broker.Broker).SimNames,
+			Entries: (*broker.Broker).SimEntries, Names: (*broker.Broker).SimNames, Votes: (*broker.Broker).SimVotes,
 			Unsynced: (*disk.MemoryFS).SimUnsynced, Import: ctl.SimImport,
 		})
 		net.Simulated = func() net.SimHost { return w.Host() }
@@ -57,6 +57,7 @@ func TestSeed(t *testing.T) {
 		mirror.SimAuditor = w.auditor
 		mirror.SimDetour, mirror.SimPause = w.Detour, w.Pause
 		store.SimWatcher, disk.SimSynced = w, w.Synced
+		broker.SimRequests = w
 		w.Run()
 	})
 }

@@ -24,6 +24,7 @@ func TestPlans_UseEveryFlowAndFault(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		used[p.nodes] = true
 		for _, f := range p.flows {
 			used[f.name] = true
 		}
@@ -33,7 +34,8 @@ func TestPlans_UseEveryFlowAndFault(t *testing.T) {
 			}
 		}
 	}
-	if want := len(flows) + len(faults); len(used) != want {
-		t.Errorf("the plans use %d of %d flows and faults", len(used), want)
+	const sizes = 4 // one, two, three and five nodes
+	if want := len(flows) + len(faults) + sizes; len(used) != want {
+		t.Errorf("the plans use %d of %d flows, faults and sizes", len(used), want)
 	}
 }

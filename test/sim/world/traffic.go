@@ -27,6 +27,7 @@ type traffic struct {
 
 	opened        time.Duration   // when its consumers began
 	interruptions []time.Duration // when one of them ended
+	purged        time.Duration   // when a leader last purged its queue
 	atomic        bool            // no fault can leave a message in two of its queues
 	rereading     bool            // its stream is being read once more
 
@@ -58,6 +59,7 @@ type message struct {
 	committed       bool          // a consumer has accepted it in a transaction
 	resent          bool          // its publisher has sent it again, and the broker need not notice
 	failures        int           // how often consumers have requeued it in a way that counts
+	publishingID    uint64        // in the stream protocol; 0 means one above its number
 	bare            []byte        // what must arrive unchanged, if it was published over AMQP 1.0
 	transaction     []*message    // all that were published in the same
 
@@ -338,7 +340,7 @@ func (t *traffic) allArrived() error {
 			m.mayBeLost = true
 			continue
 		}
-		m.arrived = t.kind == "stream" && w.cameAfter(rewinds, m.sent) &&
+		m.arrived = t.kind == "stream" && w.cameAfter(rewinds, m.sent) && !w.confirmedInForcedEra(m) &&
 			slices.ContainsFunc(setAside(), func(file []byte) bool { return bytes.Contains(file, m.label()) })
 		missing = append(missing, m)
 	}

@@ -16,7 +16,7 @@ type upgrade struct{ asked, final time.Duration }
 
 // needsFinalUpgrade reports whether the flow has queues that end, whose protections wait during a hold.
 func (f flow) needsFinalUpgrade() bool {
-	return f.temporary || strings.HasPrefix(f.name, "jobs") || f.name == "letters-rejected"
+	return f.temporary || strings.HasPrefix(f.name, "jobs") || f.name == "letters-rejected" || f.name == "resumed"
 }
 
 // considerFinalizing is called before each round. The operator finalizes during the faults of the middle one, or before

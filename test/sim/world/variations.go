@@ -26,7 +26,9 @@ const (
 )
 
 // vary returns the flow as the seed has it. That does not depend on the run's other flows.
-func (f flow) vary(seed uint64, alone bool) *flow {
+func (f flow) vary(seed uint64, nodes int) *flow {
+	alone := nodes == 1
+	f.oneDisk = f.oneDisk || (f.byDefault && nodes == 2)
 	r := rand.New(rand.NewPCG(seed, uint64(crc32.ChecksumIEEE([]byte(f.name)))))
 	may := func(what freedoms, oneIn int) bool { return r.IntN(oneIn) == 0 && f.varies&what != 0 }
 	f.choice = r.IntN(1 << 30)

@@ -38,6 +38,8 @@ type World struct {
 	lastView  *meta.View
 	detours   detours
 	upgrade   upgrade
+	forced    forcedEra
+	attempts  map[string]*attempt // by the address of the client
 
 	defining []*definition // those that durably waits for
 	lastExit time.Duration // of any node
@@ -48,7 +50,7 @@ type World struct {
 	repaired      time.Duration // when the round's last fault ended
 	verified      chan struct{} // closed when a lasting fault may end
 	stalls        int           // faults that stop the consumers
-	mayFork       bool          // this round restores a disk during other faults
+	mayFork       bool          // this round restores a disk during other faults, or forces a node to boot
 	rewoundAt     time.Duration // when the last such round ended
 	clockError    time.Duration // how much the timers of two nodes may differ
 	ending        bool          // publishers stop, and backlogs are consumed
@@ -60,6 +62,7 @@ func New(p *Plan, o Options, s Seams) *World {
 		plan: p, options: o, seams: s, began: time.Now(), report: report.Report{Nodes: p.nodes, Events: map[string]int{}},
 		processes: []*node{nil}, replicas: map[uint64]*replicaRecord{}, salvaged: map[string]bool{}, round: &round{theme: &theme{}},
 	}
+	w.attempts = map[string]*attempt{}
 	w.detours = detours{open: map[string][]detour{}, taken: map[string]time.Duration{}}
 	w.auditor = audit.New(s.Process, w.violate, w.hurry)
 	w.network, w.clients = network.New()
@@ -88,8 +91,8 @@ func (w *World) Boot() (id string, uptime time.Duration) {
 
 // Run plays the plan, prints the report and exits.
 func (w *World) Run() {
-	w.logf("%d nodes of generation %s, zones %t, max lag %d, batches of %d, tight stores %t, held upgrade %t",
-		w.plan.nodes, w.plan.generation, w.plan.zones, w.plan.MaxLag, w.plan.BatchBytes, w.plan.Tight, w.plan.Held)
+	w.logf("%d nodes of generation %s, zones %t, max lag %d, batches of %d, tight stores %t, held upgrade %t, pause_minority %t",
+		w.plan.nodes, w.plan.generation, w.plan.zones, w.plan.MaxLag, w.plan.BatchBytes, w.plan.Tight, w.plan.Held, w.plan.pausesMinority)
 	for _, f := range w.plan.flows {
 		w.logf("  %s", f.describe())
 	}
@@ -110,7 +113,7 @@ func (w *World) Run() {
 		}
 		w.considerFinalizing(i)
 		w.play(r)
-		if len(w.salvaged) > 0 { // clients have offsets and sessions that the cluster has forgotten
+		if w.forked() { // clients have offsets and sessions that the cluster has forgotten
 			break
 		}
 		if i%5 == 2 {
@@ -139,9 +142,10 @@ func (w *World) play(r *round) {
 	w.previousBegan = w.roundBegan
 	w.round, w.roundBegan, w.verified = r, w.now(), make(chan struct{})
 	r.began = w.now()
-	w.mayFork = r.has(rewinds) && len(r.steps) > 1
+	w.mayFork = r.has(forcesBoot) || (r.has(rewinds) && len(r.steps) > 1)
 	w.auditor.BeginRound(r.loss())
 	w.recordBacklogs()
+	mustWork := r.theme.lasts && w.keepsMajority()
 	var injected sync.WaitGroup
 	for _, s := range r.steps {
 		time.Sleep(s.delay)
@@ -163,6 +167,8 @@ func (w *World) play(r *round) {
 	}
 	if r.theme.lasts {
 		time.Sleep(5*time.Second + r.steps[0].span) // until the fault shows
+	}
+	if mustWork {
 		w.verify(whileLasting)
 	}
 	close(w.verified)
@@ -198,10 +204,12 @@ func (w *World) watch() {
 }
 
 // verify waits for each invariant of a phase, and ends the run if one does not hold in time.
-func (w *World) verify(when phase) {
+func (w *World) verify(when phase) { w.verifyThose(func(i invariant) bool { return i.when == when }) }
+
+func (w *World) verifyThose(applies func(invariant) bool) {
 	began := w.now()
 	for _, i := range invariants {
-		if i.when != when {
+		if !applies(i) {
 			continue
 		}
 		for err := i.check(w); err != nil; err = i.check(w) {

@@ -4,7 +4,12 @@ import (
 	"maps"
 	"slices"
 
+	"amqpd/amqp"
+	"amqpd/broker/internal/defs"
+	"amqpd/cluster"
+	"amqpd/cluster/meta"
 	"amqpd/mirror"
+	"amqpd/protocol"
 	"amqpd/queue"
 	"amqpd/store"
 )
@@ -86,4 +91,46 @@ func (b *Broker) simCore(r *queueRef) *queue.Queue {
 		return f.copy.Core
 	}
 	return nil
+}
+
+// SimVotes reports whether the node has a vote.
+func (b *Broker) SimVotes() bool {
+	return slices.ContainsFunc(b.cluster.Members(), func(m cluster.Member) bool { return m.Self && m.Voter })
+}
+
+// SimRequests is told about the requests that remove something, with the address of their client.
+var SimRequests interface {
+	Relays(client string)
+	Removes(client, what string, id uint64)
+	Purges(client, queue string)
+}
+
+func (rc *relayChannel) simRelays(m protocol.Method) {
+	switch m.(type) {
+	case *amqp.QueuePurge, *amqp.QueueDelete:
+		SimRequests.Relays(rc.ch.c.who.Peer)
+	}
+}
+
+func (t *batch) simDeletes(id uint64) {
+	if q, exists := t.b.state.View().QueueByID(id); exists && !q.AutoDelete && !q.Exclusive {
+		SimRequests.Removes(t.who.Peer, "the queue "+q.Name, id)
+	}
+}
+
+func (t *batch) simProposes(command meta.Command) {
+	for _, c := range defs.Flatten(command, nil) {
+		switch c := c.(type) {
+		case meta.DeleteQueue:
+			t.simDeletes(c.ID)
+		case meta.EndQueues:
+			for _, end := range c.Ends {
+				t.simDeletes(end.Queue)
+			}
+		case meta.Unbind:
+			SimRequests.Removes(t.who.Peer, "a binding", 0)
+		case meta.PutPolicy, meta.DeletePolicy:
+			SimRequests.Removes(t.who.Peer, "a policy", 0)
+		}
+	}
 }
