@@ -320,16 +320,45 @@ func succeeding(t *traffic) {
 			return c.err
 		}
 		w.logf("  the producer of %s continues after %d, with message %d", t.name, sequence, len(t.messages))
-		return t.inBatches(func(batch []*message) error {
-			var entries []streamEntry
-			for _, m := range batch {
-				sequence++
-				m.publishingID, m.mayBeLost = sequence, sequence <= contested
-				entries = append(entries, streamEntry{m})
-			}
-			return t.produce(c, entries)
-		})
+		return t.producePipelined(c, sequence, contested)
 	}}
-	t.surge(20, 10*time.Second)
 	go w.persist("the producer of "+t.name, produce)
+}
+
+// producePipelined publishes from the ID after sequence on, without waiting for confirms. When those first stall, it sends a
+// burst, so that it is far ahead of its successor. Messages up to the ID contested may be dropped.
+func (t *traffic) producePipelined(c *streamConn, sequence, contested uint64) error {
+	unconfirmed, stalled := map[uint64]*message{}, false
+	go func() {
+		for m := range t.outgoing() {
+			if last := unconfirmed[sequence]; last != nil && !stalled && m.sent > last.sent+100*time.Millisecond {
+				t.burst, stalled = 40, true
+			}
+			sequence++
+			m.publishingID, m.mayBeLost = sequence, sequence <= contested
+			unconfirmed[sequence] = m
+			c.publish([]streamEntry{{m}})
+			if c.err != nil {
+				t.burst = 0
+				return
+			}
+		}
+	}()
+	for {
+		fields := c.expect(streamConfirm)
+		if c.err != nil {
+			for _, m := range unconfirmed {
+				m.waiting = false
+			}
+			return c.err
+		}
+		for id := range slices.Chunk(fields[5:], 8) {
+			m := unconfirmed[bigEndian.Uint64(id)]
+			if m == nil {
+				t.w.violate("an answer is to a request", "%s gets a confirm for %x", t.name, id)
+			}
+			delete(unconfirmed, m.publishingID)
+			t.answer(m, true)
+		}
+	}
 }
