@@ -141,7 +141,11 @@ func (a *Auditor) Placed(v *meta.View, node string, id uint64) {
 	if p.Leader != 0 && !p.InSync.Has(p.Leader) {
 		q.failf("the leader is in sync", "node %d leads", p.Leader)
 	}
-	if !a.damaged && definition.Durable && p.InSync.Len() < min(int(p.Min), before.InSync.Len()) {
+	var members meta.NodeSet // a removed node leaves the set, and Min then holds back the confirms
+	for n := range v.Nodes() {
+		members |= meta.Nodes(n.Number)
+	}
+	if !a.damaged && definition.Durable && p.InSync.Len() < min(int(p.Min), (before.InSync&members).Len()) {
 		q.failf("the in-sync set keeps its minimum", "it has %d of %d nodes", p.InSync.Len(), p.Min)
 	}
 	if p.Leader != before.Leader && p.Leader != 0 {

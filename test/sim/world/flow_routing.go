@@ -188,7 +188,7 @@ func replying(t *traffic) {
 	}
 	t.check = func() error {
 		for _, m := range t.messages {
-			if m.arrived && !replied[m.Number] && w.calm(m.sent, m.delivered+time.Second) {
+			if m.arrived && !replied[m.Number] && w.calm(m.sent, max(m.sent, m.delivered)+time.Second) { // one that was set aside has no delivery
 				return fmt.Errorf("%v has no reply", m)
 			}
 		}
