@@ -117,7 +117,8 @@ func (t *traffic) checkRemoval(removed *entry) {
 		return
 	}
 	var safe disks
-	oneLog := w.plan.alone() || t.leastDisks() == 1 && !t.toOneNode // a crash keeps a prefix of it
+	lastMember := len(w.nodes) == 2 && w.round.has(leaves)
+	oneLog := w.plan.alone() || lastMember || (t.leastDisks() == 1 && !t.toOneNode) // a crash keeps a prefix of it
 	first := slices.IndexFunc(m.entries, removed.sameStage)
 	for _, e := range m.entries[first:] {
 		switch {
