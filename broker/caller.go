@@ -97,6 +97,13 @@ func (c *conn) noteAnswered() {
 	}
 }
 
+// preparesRemoval reports whether a codec may send m as the first step of a request that deletes a subscription. The time that
+// it takes counts for that request.
+func preparesRemoval(m amqp.Method) bool {
+	declare, is := m.(*amqp.QueueDeclare)
+	return (is && declare.Passive) || m.ID() == amqp.MethodBasicCancel
+}
+
 // checkAutoAck is Caller.check for a get or a consumer, which removes messages only if it needs no acknowledgements.
 func (c *conn) checkAutoAck(noAck bool) error {
 	if !noAck {

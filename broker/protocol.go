@@ -212,7 +212,9 @@ func (ch *channel) Do(m amqp.Method) error {
 		ch.c.batch.awaitDurable(ch.definedAt)
 	}
 	err := handle(ch, m)
-	ch.c.noteAnswered()
+	if !preparesRemoval(m) {
+		ch.c.noteAnswered()
+	}
 	if err == errNotLeader {
 		ch.send(relaywire.Notice{ID: relaywire.NoticeNotLeader})
 		err = nil
