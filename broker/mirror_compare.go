@@ -50,11 +50,7 @@ func (h compareHost) Log(id uint64) *stream.Log {
 
 // withQueue calls f under the lock of a queue, if this node leads that.
 func (h compareHost) withQueue(id uint64, f func(*localQueue)) {
-	r := h.b.queueByID(id)
-	if r == nil {
-		return
-	}
-	if q := r.here(); q != nil {
+	if q := h.b.ledQueue(id); q != nil {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		if !q.gone {

@@ -16,8 +16,8 @@ const (
 	wantedExpiry = 10 * time.Second
 	// sessionExpiry gives one client the time to pass two nodes that do not answer, twice.
 	sessionExpiry = 20 * time.Second
-	// shortPatience is how long these clients wait for an answer.
-	shortPatience = 3 * time.Second
+	// shortTimeout is how long these clients wait for an answer.
+	shortTimeout = 3 * time.Second
 )
 
 // wanting has a queue with x-expires, and a worker for each node, so the queue is in use whenever any node serves it.
@@ -30,14 +30,14 @@ func wanting(t *traffic) {
 		t.accept(t.deliver(d.Body, d.Redelivered))
 		return d.Ack(false)
 	}
-	work, patience := func(ch *amqp.Channel) error { return receive(ch, t.name, nil, take) }, time.Hour
+	work, timeout := func(ch *amqp.Channel) error { return receive(ch, t.name, nil, take) }, time.Hour
 	if t.choice%2 == 0 {
-		work, patience = t.getAll, shortPatience
+		work, timeout = t.getAll, shortTimeout
 	}
 	for _, n := range w.nodes {
 		go func() {
 			for {
-				if noSuchQueue(n.try("a worker of "+t.name, patience, byAMQP091(work)).err) {
+				if noSuchQueue(n.try("a worker of "+t.name, timeout, byAMQP091(work)).err) {
 					w.violate("an outage is not idle time", "%s has expired", t.name)
 				}
 				time.Sleep(time.Second + rand.N(2*time.Second))
@@ -83,7 +83,7 @@ func resuming(t *traffic) {
 	}}
 	go func() {
 		for n := w.anyNode(); ; n = n.next() {
-			n.try("the device of "+t.name, shortPatience, resume)
+			n.try("the device of "+t.name, shortTimeout, resume)
 			time.Sleep(rand.N(time.Second))
 		}
 	}()
@@ -145,7 +145,7 @@ func (t *traffic) declareAndPublish(n *node, ch *amqp.Channel, noneOnItsWay bool
 // fetchOwed empties the queue until all confirmed messages have arrived.
 func (t *traffic) fetchOwed() {
 	for n := t.w.anyNode(); ; n = n.next() {
-		a := n.try("the fetcher of "+t.name, anyPatience(), byAMQP091(t.getAll))
+		a := n.try("the fetcher of "+t.name, anyTimeout(), byAMQP091(t.getAll))
 		i := slices.IndexFunc(t.messages, func(m *message) bool { return m.confirmed != 0 && !m.arrived && !m.mayBeLost })
 		if i < 0 {
 			return

@@ -43,17 +43,17 @@ func (a *attempt) String() string {
 	return fmt.Sprintf("the request of %s from %v to %v", a.name, a.socket.LocalAddr(), a.node)
 }
 
-// anyPatience is between 20 ms and 20 s, evenly on a logarithmic scale.
-func anyPatience() time.Duration { return 20 * time.Millisecond << rand.N(11) }
+// anyTimeout is between 20 ms and 20 s, evenly on a logarithmic scale.
+func anyTimeout() time.Duration { return 20 * time.Millisecond << rand.N(11) }
 
-// try runs an errand. When its patience ends, the client closes or resets the connection.
-func (n *node) try(name string, patience time.Duration, e errand) *attempt {
+// try runs an errand. After the timeout, the client closes or resets the connection.
+func (n *node) try(name string, timeout time.Duration, e errand) *attempt {
 	w := n.w
 	a, began := &attempt{name: name, node: n, removals: map[string]uint64{}}, w.now()
 	a.err = n.visit(e.port, 0, func(socket net.Conn) error {
 		a.socket = socket
 		w.attempts[socket.LocalAddr().String()] = a
-		giveUp := time.AfterFunc(patience, func() {
+		giveUp := time.AfterFunc(timeout, func() {
 			w.report.Events["clients that give up"]++
 			if rand.N(3) == 0 {
 				network.Reset(socket)
@@ -75,7 +75,7 @@ func (n *node) next() *node { return n.w.nodes[(n.index+1)%len(n.w.nodes)] }
 // persist tries any of the errands on one node after another, and returns all attempts. The last has succeeded.
 func (w *World) persist(name string, errands ...errand) (attempts []*attempt) {
 	for n := w.anyNode(); ; n = n.next() {
-		a := n.try(name, anyPatience(), anyOf(errands...))
+		a := n.try(name, anyTimeout(), anyOf(errands...))
 		attempts = append(attempts, a)
 		if a.err == nil {
 			return attempts
