@@ -268,6 +268,7 @@ func (b *Broker) serveNodes() {
 	peer.Answer(b.node, serviceCounts, lettersAskTimeout, func(r countsRequest) queueCounts { return r.answer(b) })
 	b.channels.Serve(b.openLocally)
 	peer.Answer(b.node, serviceMessage, repairTimeout, b.mirrors.message)
+	peer.Answer(b.node, serviceSurplus, repairTimeout, b.mirrors.surplus)
 	peer.Answer(b.node, serviceTakeover, takeoverTimeout, b.answerTakeover)
 	peer.Answer(b.node, serviceUnroutable, unroutableTimeout, b.localUnroutable)
 	peer.Answer(b.node, serviceQueueClients, queueClientsTimeout, b.QueueClients)

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -152,6 +153,9 @@ func (r *queueRef) fetch(seq uint64, err error) ([]byte, error) {
 			return message, nil
 		}
 	}
+	if store.Lost(err) {
+		err = cmp.Or(r.adoptSurplus(seq), err)
+	}
 	return nil, err
 }
 
@@ -208,26 +212,33 @@ func (m *mirrors) message(w messageRequest) (message []byte) {
 			return l.IntactRecord(w.Seq, repairAwaited)
 		}
 	}
-	var entry []store.Entry
+	var pos store.Pos
 	m.core(w.Queue, func(core *queue.Queue) {
-		if set := core.LiveAt(w.Seq/64) & (1 << (w.Seq % 64)); set != 0 {
-			entry = withoutNotes(core.AppendEntries(entry, w.Seq/64, set))
-		}
-		if len(entry) > 0 {
-			m.b.store.Retain(entry[0].Pos, 1)
+		if e, live := entryAt(core, w.Seq); live && !e.Note() {
+			pos = e.Pos
+			m.b.store.Retain(pos, 1)
 		}
 	})
-	if len(entry) == 0 {
+	if pos == 0 {
 		return nil
 	}
-	defer m.b.store.Release(entry[0].Pos)
+	defer m.b.store.Release(pos)
 	r := m.b.store.NewReader()
 	defer r.Done()
 	_ = disk.RetryWhile(repairAwaited, func() (err error) {
-		message, err = r.Read(entry[0].Pos)
+		message, err = r.Read(pos)
 		return err
 	})
 	return slices.Clone(message)
+}
+
+// entryAt returns entry seq of a queue, if it has one.
+func entryAt(core *queue.Queue, seq uint64) (e store.Entry, live bool) {
+	set := core.LiveAt(seq/64) & (1 << (seq % 64))
+	if set == 0 {
+		return e, false
+	}
+	return core.AppendEntries(nil, seq/64, set)[0], true
 }
 
 // repairAwaited lets retries outlast repairTimeout, so that the other node does not take a failing disk for a lost message.

@@ -15,6 +15,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
+	"amqpd/cluster/meta"
 	"amqpd/mirror"
 	"amqpd/queue"
 	"amqpd/store"
@@ -455,6 +456,55 @@ func TestRepair_AfterARequeue(t *testing.T) {
 		t.Errorf("got %v", bodies)
 	}
 	a.ends()
+}
+
+// All nodes stop while a consumer holds the messages, so only the leader's disk has their new numbers. One of the messages is then
+// damaged on the node that leads next, which is the old leader or its mirror.
+func TestRepair_UnderAnotherNumberAfterARestart(t *testing.T) {
+	t.Parallel()
+	for name, next := range map[string]int{"the leader has the new number": 0, "the leader has the old number": 1} {
+		t.Run(name, func(t *testing.T) {
+			w := new(testCluster)
+			nodes := w.settle(t, 2)
+			k := dial(t, nodes[0]).guest()
+			k.durable(1, "q", amqp.Table{{Key: "x-queue-type", Value: amqp.LongStr("quorum")}})
+			k.confirms(1)
+			missing := map[string]bool{"healthy": true, "damaged": true, "short": true}
+			for word := range missing {
+				k.publish(1, "", "q", persistent, strings.Repeat(word+" ", 20))
+			}
+			answers(t, k, 3)
+			inSync(t, nodes[0], "q", len(nodes))
+			k.consume(1, "q", false)
+			for range missing {
+				k.deliver(1)
+			}
+			stop(t, nodes[1])
+			k.bye()
+			stop(t, nodes[0])
+			damage(t, nodes[next].initial.DataDir, "damaged damaged")
+			other := nodes[1-next]
+			leader := w.open(t, nodes[next].NodeName(), nodes[next].initial.DataDir)
+			put(t, leader, meta.FenceNode{ID: other.node.ID(), Process: other.cluster.(*testNode).process})
+			other = w.open(t, other.NodeName(), other.initial.DataDir)
+			if leader.queue("/", "q") == nil {
+				t.Fatal("the node with the damage does not lead")
+			}
+
+			k = dial(t, leader).guest()
+			eventually(t, "all messages have arrived, and no node holds any", func() bool {
+				if d, ok := k.get(1, "q", false); ok {
+					word := strings.Fields(d.body)[0]
+					if !d.Redelivered || word == "short" && !missing[word] {
+						t.Errorf("%q came again: %t, flagged: %t", word, !missing[word], d.Redelivered)
+					}
+					delete(missing, word)
+					k.send(1, &amqp.BasicAck{DeliveryTag: d.DeliveryTag})
+				}
+				return len(missing) == 0 && leader.store.Stats().References+other.store.Stats().References == 0
+			})
+		})
+	}
 }
 
 // A repair waits for a node that is down if only that node may have the message.

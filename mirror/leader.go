@@ -42,6 +42,7 @@ type Leader struct {
 	// The entries from requeuedFrom up to next only replace messages that were requeued; see isUrgent.
 	requeuedFrom, next uint64
 	predecessors       predecessors
+	adopted            Numbers // see surplus.go
 
 	// changes counts settlements and horizon updates. Change 1 represents everything before this
 	// epoch: a mirror that has acknowledged it holds no entry that the leader lacked when the epoch

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sort"
 
+	"amqpd/internal/varint"
 	"amqpd/store"
 )
 
@@ -200,6 +201,18 @@ func (d *decoder) numbers() (s Numbers) {
 		s.runs = append(s.runs, r)
 	}
 	return s
+}
+
+// MarshalBinary encodes the set for a request to another node.
+func (s *Numbers) MarshalBinary() ([]byte, error) { return s.append(nil), nil }
+
+// UnmarshalBinary decodes the output of MarshalBinary.
+func (s *Numbers) UnmarshalBinary(p []byte) error {
+	d := decoder{varint.NewReader(p)}
+	if *s = d.numbers(); d.Failed() {
+		return ErrDecode
+	}
+	return nil
 }
 
 // maxNumber is greater than every sequence number, matching the store's limit.

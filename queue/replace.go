@@ -34,3 +34,22 @@ func (q *Queue) Replace(now int64, seq uint64, pos store.Pos, header []byte, fx 
 	q.trim(fx)
 	return renumbered
 }
+
+// Readmit appends a flagged message with the size, priority, expiry and delivery count that it has on another replica, and
+// takes over the reference r.Pos. Like a requeued message, it is never refused.
+func (q *Queue) Readmit(now int64, r *store.Entry, header []byte, fx *Effects) {
+	q.enter(now, fx)
+	seq, level := q.ring.next, q.restoredLevel(r.Priority)
+	e := q.ring.push(level, true)
+	e.restore(r)
+	e.flags = flagRedelivered
+	q.readyBytes += int64(e.size)
+	q.deadlines = q.deadlines || e.expiry != 0
+	q.counts.Published++
+	q.log(e, seq, 0, fx)
+	if vs := q.ring.views; vs != nil {
+		vs.test(header, now)
+		vs.added(q, seq, level)
+	}
+	q.serveAgain(now, fx)
+}

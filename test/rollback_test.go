@@ -43,6 +43,7 @@ var sinceRelease = map[string]decision{
 	"FeatureLetterNotes": {heldBy: "FeatureLetterNotes"},
 	"FeatureForgetNames": {heldBy: "FeatureForgetNames"},
 	"internal_bypassed_": {harmless: "the release stores the parameter and ignores it"},
+	"surplus":            {harmless: "it adds only plain entries, and only nodes with peer.ThisVersion are asked"},
 	"compare":            {harmless: "it stores nothing, and only nodes with peer.ThisVersion are asked"},
 
 	"internal_announced_attended_": {harmless: "the release hides the parameter as a record of the webhook, and skips its value"},

@@ -266,13 +266,8 @@ func (s *Sender) addPart(k *mirror.Packer, r *store.Reader, queue uint64, most, 
 	}
 	if some {
 		entries = len(part.Entries)
-		if unsent := s.fill(k, part, r); len(unsent) > 0 {
-			at, part.Receipts = mirror.Place{}, nil // also if this node no longer leads the queue
-			s.leads.Leader(queue, func(now int64, l *mirror.Leader, _ *mirror.Effects) {
-				for _, seq := range unsent {
-					l.Unsent(now, s.node, part, seq)
-				}
-			})
+		if unsent := s.fill(k, part, r); len(part.Entries) < entries && !s.reportMissing(part, unsent) {
+			at = mirror.Place{}
 		}
 		s.packPart(k, part, at)
 	}
@@ -283,6 +278,21 @@ func (s *Sender) addPart(k *mirror.Packer, r *store.Reader, queue uint64, most, 
 		s.dropWindow(queue)
 	}
 	return next, entries
+}
+
+// reportMissing tells the leader that fill has left messages out of a part, and reports whether the part's acknowledgement counts.
+func (s *Sender) reportMissing(part *mirror.Part, unsent []uint64) (counts bool) {
+	leads := s.leads.Leader(part.Queue, func(now int64, l *mirror.Leader, fx *mirror.Effects) {
+		counts = l.Omitted(s.node, part, fx) && len(unsent) == 0
+		for _, seq := range unsent {
+			l.Unsent(now, s.node, part, seq)
+		}
+	})
+	if !leads {
+		part.Receipts = nil
+		part.Withhold()
+	}
+	return counts
 }
 
 // packPart adds a complete part to the batch. Its acknowledgement will put the mirror at the given place.
