@@ -76,7 +76,6 @@ const (
 
 // masked has the mutants that no run can detect, with the reasons.
 var masked = map[string]string{
-	"receipts-unsent": "the only caller of Leader.Unsent has just cleared the receipts; receipts-unsent-both removes that too",
 	"stream-diverged": "after force_lead, the broker sets the old replica aside before it follows; the long run mutants detects this",
 }
 
