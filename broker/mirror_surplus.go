@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"time"
 
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
@@ -16,138 +17,152 @@ import (
 
 // A damaged message that no replica has under its number may be on a mirror under another number; see mirror/surplus.go.
 //
-//	queueRef.fetch ─► adoptSurplus ═══► mirrors.surplus, mirrors.message
+//	queueRef.fetch ─► adoptSurplus ═══► mirrors.surplus
 //	                    └► Leader.Adopt
 
-// serviceSurplus answers a surplusRequest with about surplusPage entries, in order. Only nodes with peer.ThisVersion are asked.
+// serviceSurplus answers a mirror.Search with a surplusPage. Only nodes with peer.ThisVersion are asked.
 const serviceSurplus = "surplus"
 
-const surplusPage = 256
+const (
+	// A page ends after this many entries of the surplus, of any size, or after these bytes or this time of reading.
+	surplusPageEntries = 4096
+	surplusPageBytes   = 1 << 20
+	surplusPageTime    = 500 * time.Millisecond
+	// adoptionTurn is how long the reader of a damaged message waits for adoptions. It may be the sender of all queues to a node.
+	adoptionTurn = time.Second
+)
+
+// surplusPage has the intact messages that a search has found below Next.
+type surplusPage struct {
+	Entries  []store.Entry
+	Messages [][]byte
+	Next     uint64
+}
 
 var (
 	errNoRoomToAdopt = errors.New("the disk has no room for its messages")
 	errLeaderChanges = errors.New("the queue's leader is changing")
+	errStillAdopting = errors.New("its messages are still being copied")
 )
-
-// surplusRequest asks for the entries of a replica from From to below End that are not in Has, and whose bodies have Size bytes.
-type surplusRequest struct {
-	Queue, From, End uint64
-	Has              mirror.Numbers
-	Size             uint32
-}
 
 // keepsItsNumber reports whether e is a note, or a message that a requeue leaves in place.
 func keepsItsNumber(e *store.Entry) bool { return e.Note() || e.Group != 0 || e.Key != store.Key{} }
 
-// adoptSurplus adopts the messages of the mirrors that may be the damaged message seq, if this node leads the queue. After an
-// error, the damaged message must not be given up.
+// adoptSurplus adopts the messages of the mirrors that may be the damaged message seq, if this node leads the queue. What takes
+// longer than adoptionTurn continues in the background. After an error, the damaged message must not be given up.
 func (r *queueRef) adoptSurplus(seq uint64) error {
 	q := r.here()
 	if q == nil || r.stream != nil {
 		return nil
 	}
-	request, nodes := q.surplusRequest(seq)
-	for number := range nodes.All() {
-		n, there := q.b.state.View().NodeNumbered(number)
-		if !there || slices.Contains(q.b.node.Lacking(peer.ThisVersion), n.Name) {
+	b, began := q.b, time.Now()
+	var skip meta.NodeSet
+	for {
+		number, search := q.nextSearch(seq, skip)
+		if number == 0 {
+			return nil
+		}
+		n, there := b.state.View().NodeNumbered(number)
+		if !there || slices.Contains(b.node.Lacking(peer.ThisVersion), n.Name) {
+			skip |= meta.Nodes(number)
 			continue
 		}
-		adopted, err := q.adoptFrom(n, seq, request)
-		if adopted > 0 {
-			q.b.log.Warn("a replica may have a damaged message under another number: the queue takes back each message of that size "+
-				"that only the replica has, so some may be delivered twice", slog.String("vhost", r.vhost.name),
-				slog.String("queue", r.name), slog.Uint64("seq", seq), slog.String("node", n.Name), slog.Int("messages", adopted))
+		if time.Since(began) >= adoptionTurn {
+			b.mirrors.repairs.Add(func(*batch) { _ = r.adoptSurplus(seq) }) // the next read of the message meets an error again
+			return fmt.Errorf("%w: %s: %w", errRepairUnavailable, n.Name, errStillAdopting)
+		}
+		page, err := peer.Ask[surplusPage](b.node, n.ID, serviceSurplus, repairTimeout, &search)
+		if err == nil {
+			err = q.adopt(seq, n, &search, &page)
 		}
 		if err != nil {
 			return fmt.Errorf("%w: %s: %w", errRepairUnavailable, n.Name, err)
 		}
 	}
-	return nil
 }
 
-// surplusRequest returns what to ask for the damaged message seq, and which nodes.
-func (q *localQueue) surplusRequest(seq uint64) (request surplusRequest, nodes meta.NodeSet) {
+// nextSearch is Leader.NextSearch for the damaged message seq.
+func (q *localQueue) nextSearch(seq uint64, skip meta.NodeSet) (node uint8, search mirror.Search) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.leader == nil || q.leader.WithSurplus() == 0 {
-		return request, 0
+	if q.leader == nil {
+		return 0, search
 	}
 	e, live := entryAt(q.core, seq)
 	if !live || keepsItsNumber(&e) {
-		return request, 0
+		return 0, search
 	}
-	return surplusRequest{Queue: q.id, End: q.core.NextSeq(), Has: q.leader.Has(), Size: e.Size}, q.leader.WithSurplus()
+	return q.leader.NextSearch(e.Size, skip)
 }
 
-// adoptFrom adopts the messages that node n has for a request, and returns their number.
-func (q *localQueue) adoptFrom(n *meta.Node, damaged uint64, request surplusRequest) (adopted int, err error) {
-	for {
-		page, err := peer.Ask[[]store.Entry](q.b.node, n.ID, serviceSurplus, repairTimeout, &request)
-		if err != nil || len(page) == 0 {
-			return adopted, err
-		}
-		for _, e := range page {
-			stored, err := q.b.askMessage(n, messageRequest{q.id, e.Seq})
-			if err != nil {
-				return adopted, err
-			}
-			added, err := q.adopt(damaged, e, stored)
-			if err != nil {
-				return adopted, err
-			}
-			if added {
-				adopted++
-			}
-		}
-		request.From = page[len(page)-1].Seq + 1
+// adopt appends the messages of a page to the queue, unless the damaged message has left it meanwhile, as by a purge.
+func (q *localQueue) adopt(damaged uint64, from *meta.Node, search *mirror.Search, page *surplusPage) error {
+	bytes := 0
+	for _, stored := range page.Messages {
+		bytes += len(stored)
 	}
-}
-
-// adopt appends a mirror's entry with its message, which is empty if the mirror cannot read it either.
-func (q *localQueue) adopt(damaged uint64, e store.Entry, stored []byte) (added bool, err error) {
-	if len(stored) == 0 {
-		return false, nil
-	}
-	room, fits := q.b.store.Claim(len(stored))
+	room, fits := q.b.store.Claim(bytes)
 	defer room.Release()
-	if !fits {
-		return false, errNoRoomToAdopt
+	if !fits && bytes > 0 {
+		return errNoRoomToAdopt
 	}
-	_, header, _ := message.Split(stored)
 	t := q.b.acquire()
 	defer q.b.release(t)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.leader == nil || q.leader.Closed() {
-		return false, errLeaderChanges
+		return errLeaderChanges
 	}
-	if _, live := entryAt(q.core, damaged); !live || q.leader.Adopted(e.Seq) { // a purge or another reader came first
-		return false, nil
+	if _, live := entryAt(q.core, damaged); !live {
+		return nil
 	}
-	e.Pos = q.b.store.PutCopy(stored)
-	q.leader.Adopt(t.now, &e, header, &t.fx)
-	t.perform(q)
-	return true, nil
+	adopted := 0
+	for i, stored := range page.Messages {
+		if e := &page.Entries[i]; q.leader.MayAdopt(e) {
+			_, header, _ := message.Split(stored)
+			e.Pos = q.b.store.PutCopy(stored)
+			q.leader.Adopt(t.now, e, header, &t.fx)
+			t.perform(q)
+			adopted++
+		}
+	}
+	q.leader.Searched(from.Number, search, page.Next)
+	if adopted > 0 {
+		q.b.log.Warn("a replica may have a damaged message under another number: the queue takes back the messages of that size "+
+			"that only the replica has, so some may be delivered twice", slog.String("vhost", q.vhost.name),
+			slog.String("queue", q.name), slog.Uint64("seq", damaged), slog.String("node", from.Name), slog.Int("messages", adopted))
+	}
+	return nil
 }
 
-// surplus answers a surplusRequest.
-func (m *mirrors) surplus(request surplusRequest) (page []store.Entry) {
-	m.core(request.Queue, func(core *queue.Queue) {
-		var entries []store.Entry
-		for word, set := range core.Live(request.From) {
-			if set &^= request.Has.Word(word); set == 0 {
-				continue
-			}
-			entries = core.AppendEntries(entries[:0], word, set)
-			for _, e := range entries {
-				if e.Seq >= request.From && e.Seq < request.End && e.Size == request.Size && !keepsItsNumber(&e) {
-					page = append(page, e)
-				}
-			}
-			if len(page) >= surplusPage {
+// surplus answers a search of a queue's leader.
+func (m *mirrors) surplus(search mirror.Search) (page surplusPage) {
+	var entries []store.Entry
+	page.Next = search.End
+	m.core(search.Queue, func(core *queue.Queue) {
+		for word, set := range core.Live(search.From) {
+			if len(entries) >= surplusPageEntries {
+				page.Next = min(word*64, search.End)
 				return
+			}
+			if set &^= search.Has.Word(word); set != 0 {
+				entries = core.AppendEntries(entries, word, set)
 			}
 		}
 	})
+	began, bytes := time.Now(), 0
+	for _, e := range entries {
+		if e.Seq < search.From || e.Seq >= search.End || e.Size != search.Size || keepsItsNumber(&e) {
+			continue
+		}
+		if stored := m.message(messageRequest{search.Queue, e.Seq}); len(stored) > 0 {
+			page.Entries, page.Messages = append(page.Entries, e), append(page.Messages, stored)
+			bytes += len(stored)
+		}
+		if bytes >= surplusPageBytes || time.Since(began) >= surplusPageTime {
+			page.Next = e.Seq + 1
+			break
+		}
+	}
 	return page
 }

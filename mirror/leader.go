@@ -42,7 +42,7 @@ type Leader struct {
 	// The entries from requeuedFrom up to next only replace messages that were requeued; see isUrgent.
 	requeuedFrom, next uint64
 	predecessors       predecessors
-	adopted            Numbers // see surplus.go
+	surplus            surplus
 
 	// changes counts settlements and horizon updates. Change 1 represents everything before this
 	// epoch: a mirror that has acknowledged it holds no entry that the leader lacked when the epoch
@@ -171,6 +171,7 @@ func (l *Leader) begin(p *meta.Placement) {
 	// A node can create a second Leader in the same epoch, so never move the sequence numbers back.
 	l.core.Lead(max(FirstNumber(p.Epoch), l.core.NextSeq()), l.Seen())
 	l.core.LogAll(true)
+	l.surplus.end, l.surplus.searched = l.core.NextSeq(), nil
 }
 
 // FirstNumber returns the first sequence number of an epoch.

@@ -11,6 +11,25 @@ import (
 // drops when it has caught up. Before the leader gives up a damaged message, it adopts each message of the surplus that may be
 // the same. The others among them come twice, as they would if that mirror had become the leader.
 
+// surplus is what a leader knows of its mirrors' surplus.
+type surplus struct {
+	end      uint64                // the first number of this epoch; predecessors has the later ones
+	adopted  Numbers               // the mirrors' numbers of the adopted messages
+	searched map[sizeOnNode]uint64 // up to which number each search has come in this epoch
+}
+
+type sizeOnNode struct {
+	node uint8
+	size uint32
+}
+
+// Search asks a mirror for its entries from From to below End that are not in Has, and whose bodies have Size bytes.
+type Search struct {
+	Queue, From, End uint64
+	Has              Numbers
+	Size             uint32
+}
+
 // WithSurplus returns the mirrors whose surplus may have a message of this leader under an unknown number. A mirror that is
 // not in sync is never among them, because its surplus may have been purged.
 func (l *Leader) WithSurplus() meta.NodeSet {
@@ -20,24 +39,44 @@ func (l *Leader) WithSurplus() meta.NodeSet {
 	return l.placement.InSync &^ l.caughtUp &^ meta.Nodes(l.self)
 }
 
-// Has returns the numbers of the queue's entries, and of the mirrors' entries that it has adopted.
-func (l *Leader) Has() (has Numbers) {
-	for word, set := range l.core.Live(0) {
-		has.AddWord(word, set)
+// NextSearch returns the rest of the search for the messages of a size, and the mirror to ask, which is 0 if none is left.
+// Each mirror is searched once for each size, however many messages are damaged.
+func (l *Leader) NextSearch(size uint32, skip meta.NodeSet) (node uint8, s Search) {
+	for node := range (l.WithSurplus() &^ skip).All() {
+		s = Search{Queue: l.placement.Queue, From: l.surplus.searched[sizeOnNode{node, size}], End: l.surplus.end, Size: size}
+		if s.From >= s.End {
+			continue
+		}
+		for word, set := range l.core.Live(s.From) {
+			s.Has.AddWord(word, set)
+		}
+		s.Has.AddAll(&l.surplus.adopted)
+		return node, s
 	}
-	has.AddAll(&l.adopted)
-	return has
+	return 0, Search{}
 }
 
-// Adopted reports whether Adopt was called for entry seq of any mirror.
-func (l *Leader) Adopted(seq uint64) bool {
-	return l.adopted.Word(seq>>wordBits)>>(seq&wordMask)&1 != 0
+// Searched records that the leader has adopted what s found on a mirror below next.
+func (l *Leader) Searched(node uint8, s *Search, next uint64) {
+	if s.End != l.surplus.end {
+		return // the epoch has changed
+	}
+	if l.surplus.searched == nil {
+		l.surplus.searched = map[sizeOnNode]uint64{}
+	}
+	key := sizeOnNode{node, s.Size}
+	l.surplus.searched[key] = max(l.surplus.searched[key], next)
+}
+
+// MayAdopt reports whether a mirror's entry has not been adopted yet, and would push no other message out of the queue.
+func (l *Leader) MayAdopt(e *store.Entry) bool {
+	return l.surplus.adopted.Word(e.Seq>>wordBits)>>(e.Seq&wordMask)&1 == 0 && !l.core.PushesOut(e.Size)
 }
 
 // Adopt appends a mirror's entry to the queue under a new number, as queue.Queue.Readmit does. No mirror is told to drop the old
 // number before it has the new one.
 func (l *Leader) Adopt(now int64, e *store.Entry, header []byte, done *queue.Effects) {
-	l.adopted.Add(store.Range{From: e.Seq, To: e.Seq})
+	l.surplus.adopted.Add(store.Range{From: e.Seq, To: e.Seq})
 	l.core.Readmit(now, e, header, done)
 	for i := range l.followers {
 		if f := &l.followers[i]; f.due.mark != 0 {

@@ -52,9 +52,52 @@ func TestAdopt_ComesBeforeTheSettlement(t *testing.T) {
 			if drops := p.Level && (p.Anew || p.Gone.Len() == 1); !drops || !sent {
 				t.Errorf("the mirror drops its entry: %t, and has the adopted one: %t", drops, sent)
 			}
-			if has := l.Has(); l.WithSurplus() != 0 || !l.Adopted(old) || has.Len() != 4 {
-				t.Errorf("in the end, %v have a surplus, and the leader has %d numbers", l.WithSurplus(), has.Len())
+			if l.WithSurplus() != 0 {
+				t.Errorf("in the end, %v have a surplus", l.WithSurplus())
 			}
 		})
+	}
+}
+
+// Each in-sync mirror is searched once for each size and epoch, and only among the numbers of earlier epochs.
+func TestNextSearch_Ends(t *testing.T) {
+	core, inSync := queue.New(1, true, policy.NewSettings(policy.Quorum)), meta.Nodes(1, 2, 3)
+	p := meta.Placement{Epoch: 2, Leader: 1, InSync: inSync, Target: meta.Nodes(1, 2, 3, 4), Min: 2}
+	l := Lead(core, 1, &p, 0)
+	asked := func(size uint32) (nodes []uint8) {
+		for node, s := l.NextSearch(size, 0); node != 0; node, s = l.NextSearch(size, 0) {
+			if nodes = append(nodes, node); s.End != FirstNumber(p.Epoch) {
+				t.Fatalf("the search ends at %d in epoch %d", s.End, p.Epoch)
+			}
+			core.Publish(0, queue.Message{Pos: 1, TTL: -1, Size: size}, new(queue.Effects))
+			l.Searched(node, &s, min(s.From+s.End/2+1, s.End))
+		}
+		return nodes
+	}
+	twoPages := []uint8{2, 2, 3, 3}
+	if first, again, other := asked(1), asked(1), asked(2); !slices.Equal(first, twoPages) || again != nil || !slices.Equal(other, twoPages) {
+		t.Errorf("asked %v, then %v, and for another size %v", first, again, other)
+	}
+	p.Epoch++
+	l.Placed(0, &p, &Effects{})
+	if got := asked(1); !slices.Equal(got, twoPages) {
+		t.Errorf("asked %v in the next epoch", got)
+	}
+}
+
+// A duplicate must not cost another message its place.
+func TestMayAdopt_OnceAndWithinTheLimit(t *testing.T) {
+	settings := policy.NewSettings(policy.Quorum)
+	settings.MaxLength = 2
+	l := Lead(queue.New(1, true, settings), 1, &meta.Placement{Epoch: 2, Leader: 1, InSync: meta.Nodes(1, 2), Min: 2}, 0)
+	var adopted []uint64
+	for _, seq := range []uint64{7, 7, 8, 9} {
+		if e := (store.Entry{Seq: seq, Pos: 1, Size: 1}); l.MayAdopt(&e) {
+			l.Adopt(0, &e, nil, new(queue.Effects))
+			adopted = append(adopted, seq)
+		}
+	}
+	if !slices.Equal(adopted, []uint64{7, 8}) {
+		t.Errorf("adopted %v", adopted)
 	}
 }

@@ -17,6 +17,12 @@ func (q *Queue) refuses(size uint32) bool {
 	return q.exceeds(count, bytes)
 }
 
+// PushesOut reports whether one more message would make a drop-head queue drop another.
+func (q *Queue) PushesOut(size uint32) bool {
+	count, bytes := q.length()
+	return q.rules.limited && !q.rules.rejects && q.exceeds(count+1, bytes+int64(size))
+}
+
 // length returns the number and the total body size of the ready and waiting messages.
 func (q *Queue) length() (count, bytes int64) {
 	if q.tables == nil {
