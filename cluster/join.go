@@ -191,6 +191,8 @@ func (n *Node) serveMeet(peer Peer, conn net.Conn) {
 			r.Refused = n.formation.yield(peer.ID, a)
 		case "withdraw":
 			n.formation.withdraw(peer.ID, a)
+		case "join", "remove": // the others may still take a node that has lost its log for their leader
+			r.Refused = notLeading
 		}
 	} else {
 		n.mu.Lock()

@@ -1,0 +1,36 @@
+package cluster
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+// restartWithoutLog damages the Raft log of a killed node, and starts it again.
+func (w *testCluster) restartWithoutLog(n *testNode) *testNode {
+	w.t.Helper()
+	n.fs.Edit(raftFileName(testDir, 1), func(data []byte) []byte { data[100] ^= 1; return data })
+	return w.start(n.config.Name, nil)
+}
+
+// The followers still name a leader that has lost its log, so it asks itself to be admitted. It must wait for a real
+// leader, which takes its vote away.
+func TestRejoin_FormerLeaderDoesNotAdmitItself(t *testing.T) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
+		leader := w.leader(a, b, c)
+		rest := others(leader, a, b, c)
+		w.network.Cut(hostOf(rest[0].config.Name), hostOf(rest[1].config.Name))
+		w.network.Cut(hostOf(rest[1].config.Name), hostOf(rest[0].config.Name))
+		leader.kill()
+		empty := w.restartWithoutLog(leader)
+		pass(10 * time.Second)
+		if empty.clusterID() != "" {
+			t.Fatal("it has joined a cluster that has no leader")
+		}
+		w.network.Mend()
+		w.ready(empty)
+		if lines := w.same(empty, rest[0], rest[1]); !slices.Contains(lines, "before") {
+			t.Errorf("%q", lines)
+		}
+	})
+}
