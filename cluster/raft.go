@@ -195,9 +195,14 @@ func (n *Node) shorten() error {
 	if n.raftLog.cost(last, least) <= max(kept, size) {
 		return nil
 	}
+	return n.takeSnapshot(last)
+}
+
+// takeSnapshot takes the snapshot that follows the one at index last.
+func (n *Node) takeSnapshot(last uint64) error {
 	r := n.consensus()
 	config := r.ReloadableConfig()
-	config.TrailingLogs = n.raftLog.newest(kept, least)
+	config.TrailingLogs = n.raftLog.newest(n.raftLog.kept())
 	if err := r.ReloadConfig(config); err != nil {
 		return err
 	}

@@ -37,6 +37,8 @@ type raftTransport struct {
 	// isPast reports whether this node has committed the last entry of a snapshot. Raft would install that anyway, and
 	// take the machine back in time.
 	isPast func(*raft.InstallSnapshotRequest) bool
+	// vetSnapshot returns an error if a snapshot must not be sent to a node.
+	vetSnapshot func(raft.ServerID, *raft.InstallSnapshotRequest) error
 	// knowsTerm reports whether this node has reached a term.
 	knowsTerm func(term uint64) bool
 
@@ -127,6 +129,9 @@ func (n *Node) replicatesTo(id raft.ServerID, term uint64) bool {
 
 // InstallSnapshot implements raft.Transport.
 func (t *raftTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	if err := t.vetSnapshot(id, args); err != nil {
+		return err
+	}
 	request := *args
 	request.Leader = t.branch.encoded()
 	return t.NetworkTransport.InstallSnapshot(id, target, &request, resp, data)

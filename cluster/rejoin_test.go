@@ -34,3 +34,29 @@ func TestRejoin_FormerLeaderDoesNotAdmitItself(t *testing.T) {
 		}
 	})
 }
+
+// The first snapshot of a cluster has its founder as the only voter. A founder that catches up must not get that vote back.
+func TestRejoin_FounderIsCutOffAfterTheSnapshot(t *testing.T) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
+		if first := a.recorder.lines()[0]; first != "first by a" {
+			t.Fatal(first)
+		}
+		a.kill()
+		w.leader(b, c)
+		a = w.restartWithoutLog(a)
+		for began := time.Now(); a.fsm.index() == 0; pass(w.network.Delay / 2) {
+			if time.Since(began) > 10*time.Second {
+				t.Fatal("it gets no snapshot")
+			}
+		}
+		w.cut("a")
+		pass(10 * time.Second)
+		if a.leadershipNow() != nil {
+			t.Fatalf("it leads a cluster of its own, with %q", a.recorder.lines())
+		}
+		w.network.Mend()
+		w.ready(a)
+		w.until("three vote", func() bool { return b.Status().Voters == 3 })
+		w.same(a, b, c)
+	})
+}
