@@ -29,6 +29,7 @@ type follower struct {
 	at    *meta.Placement // guarded by mu: the placement that it follows
 	via   *link.Receiver  // guarded by mu: the link that it follows on, or nil
 	epoch uint32          // guarded by mu: the epoch that it joined on that link
+	asked *meta.Placement // guarded by mu: the placement of its latest Want, or nil
 
 	arrivals age.Handle // guarded by mu
 }
@@ -72,14 +73,31 @@ func (m *mirrors) sweep(id uint64) {
 }
 
 // Deleted implements link.Follows. It checks the placement again, which may call for a new replica.
+//
+// If the leader has turned down that very placement, a newer one is on its way. Until then, each new replica would be
+// deleted too.
 func (m *mirrors) Deleted(id uint64) {
 	m.requests.Add(func(t *batch) {
 		m.b.definitions.Lock()
 		defer m.b.definitions.Unlock()
-		if r := m.b.queueByID(id); r != nil {
+		if m.turnedDown(id) {
+			m.clear(id)
+		} else if r := m.b.queueByID(id); r != nil {
 			m.b.relocate(t, r)
 		}
 	})
+}
+
+// turnedDown reports whether a replica was deleted in answer to a Want for this node's current placement.
+func (m *mirrors) turnedDown(id uint64) bool {
+	c := m.followerOf(id)
+	p, placed := m.b.state.View().Placement(id)
+	if c == nil || !placed {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.copy == nil && c.asked != nil && *c.asked == *p
 }
 
 // clear forgets a replica that was deleted. A new replica needs a new store number, because the store
@@ -143,7 +161,7 @@ func (c *follower) join(r *link.Receiver, node uint8) {
 	if r == nil || c.copy == nil || c.at == nil || c.at.Leader != node || c.via == r && c.epoch == c.at.Epoch {
 		return
 	}
-	c.via, c.epoch = r, c.at.Epoch
+	c.via, c.epoch, c.asked = r, c.at.Epoch, c.at
 	r.Follow(c.copy, c.at)
 }
 
@@ -168,6 +186,7 @@ func (m *mirrors) followAgain(id uint64, r *link.Receiver) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.copy != nil && c.via == r && c.epoch == c.at.Epoch {
+		c.asked = c.at
 		r.Follow(c.copy, c.at)
 	}
 }

@@ -282,3 +282,55 @@ func TestPlacement_HoldEndsDuringThePromotion(t *testing.T) {
 	k.publish(1, "", "q", persistent, "m")
 	answers(t, k, 1)
 }
+
+// A node that has not learned of its removal would ask for a replica, and be told to delete it, once in each round trip.
+func TestMirrored_DeletedReplicaWaitsForANewerPlacement(t *testing.T) {
+	t.Parallel()
+	w := new(testCluster)
+	nodes := w.settle(t, 2)
+	one, two := nodes[0], nodes[1]
+	k := dial(t, one).guest()
+	k.durable(1, "q", nil)
+	k.publish(1, "", "q", persistent, "m")
+	k.bye()
+	mirrorAll(t, one)
+	inSync(t, two, "q", 2)
+	id := two.vhost("/").queue("q").id
+
+	w.leave(two)
+	put(t, one, meta.DeletePolicy{Vhost: "/", Name: "ha"})
+	eventually(t, "the node does without a replica", func() bool {
+		two.definitions.Lock()
+		defer two.definitions.Unlock()
+		return two.mirrors.followerOf(id) == nil
+	})
+
+	mirrorAll(t, one)
+	w.catchUp(t, two, one)
+	inSync(t, one, "q", 2)
+	handOver(t, one, two, "q")
+	if got := drainBodies(dial(t, two).guest(), "q"); !slices.Equal(got, []string{"m"}) {
+		t.Errorf("the new replica has %q", got)
+	}
+}
+
+// The order to delete a replica may arrive after the placement that assigns the next one.
+func TestMirrored_DeletedReplicaIsReplacedForANewerPlacement(t *testing.T) {
+	t.Parallel()
+	nodes := new(testCluster).settle(t, 2)
+	one, two := nodes[0], nodes[1]
+	k := dial(t, one).guest()
+	k.durable(1, "q", nil)
+	k.publish(1, "", "q", persistent, "m")
+	k.bye()
+	mirrorAll(t, one)
+	inSync(t, two, "q", 2) // a later version than the one that it has joined with
+	id := two.vhost("/").queue("q").id
+
+	two.mirrors.Copy(id, func(c *mirror.Copy) { c.Delete(&two.mirrors.in) })
+	two.mirrors.Deleted(id)
+	eventually(t, "the message is there again", func() (there bool) {
+		two.mirrors.Copy(id, func(c *mirror.Copy) { there = c.Core.Ready() == 1 })
+		return there
+	})
+}
