@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"amqpd/test/internal/must"
 	"amqpd/test/internal/system"
 	"amqpd/test/node"
 )
@@ -68,6 +69,11 @@ func (s *scenario) restore(i, _ int) {
 	for _, q := range s.load.queues { // make the restored node the leader, the worst case
 		s.ask(http.MethodPost, "/api/queues/%2F/"+q+"/actions", `{"action":"lead","node":"`+s.Nodes[i].Name()+`"}`)
 		s.load.progress(q)
+	}
+	// The nodes fail together, node i not after another. If two of them took over from the first, that one and the restored
+	// node could continue without the third, which sets its messages aside; see TestRestored_MajorityWithAStaleNode.
+	for k := range s.Nodes {
+		must.OK(s.t, syscall.Kill(s.Nodes[(i+k)%len(s.Nodes)].Pid(), syscall.SIGSTOP))
 	}
 	for _, n := range s.Nodes {
 		n.Kill()
