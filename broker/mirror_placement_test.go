@@ -283,19 +283,26 @@ func TestPlacement_HoldEndsDuringThePromotion(t *testing.T) {
 	answers(t, k, 1)
 }
 
-// A node that has not learned of its removal would ask for a replica, and be told to delete it, once in each round trip.
-func TestMirrored_DeletedReplicaWaitsForANewerPlacement(t *testing.T) {
-	t.Parallel()
-	w := new(testCluster)
+// mirrorOneMessage starts two nodes. The first leads queue q with one message, and the second has its replica. That is in sync,
+// so its placement is later than the one that it has joined with.
+func (w *testCluster) mirrorOneMessage(t *testing.T) (one, two *Broker, id uint64) {
+	t.Helper()
 	nodes := w.settle(t, 2)
-	one, two := nodes[0], nodes[1]
+	one, two = nodes[0], nodes[1]
 	k := dial(t, one).guest()
 	k.durable(1, "q", nil)
 	k.publish(1, "", "q", persistent, "m")
 	k.bye()
 	mirrorAll(t, one)
 	inSync(t, two, "q", 2)
-	id := two.vhost("/").queue("q").id
+	return one, two, two.vhost("/").queue("q").id
+}
+
+// A node that has not learned of its removal would ask for a replica, and be told to delete it, once in each round trip.
+func TestMirrored_DeletedReplicaWaitsForANewerPlacement(t *testing.T) {
+	t.Parallel()
+	w := new(testCluster)
+	one, two, id := w.mirrorOneMessage(t)
 
 	w.leave(two)
 	put(t, one, meta.DeletePolicy{Vhost: "/", Name: "ha"})
@@ -317,15 +324,7 @@ func TestMirrored_DeletedReplicaWaitsForANewerPlacement(t *testing.T) {
 // The order to delete a replica may arrive after the placement that assigns the next one.
 func TestMirrored_DeletedReplicaIsReplacedForANewerPlacement(t *testing.T) {
 	t.Parallel()
-	nodes := new(testCluster).settle(t, 2)
-	one, two := nodes[0], nodes[1]
-	k := dial(t, one).guest()
-	k.durable(1, "q", nil)
-	k.publish(1, "", "q", persistent, "m")
-	k.bye()
-	mirrorAll(t, one)
-	inSync(t, two, "q", 2) // a later version than the one that it has joined with
-	id := two.vhost("/").queue("q").id
+	_, two, id := new(testCluster).mirrorOneMessage(t)
 
 	two.mirrors.Copy(id, func(c *mirror.Copy) { c.Delete(&two.mirrors.in) })
 	two.mirrors.Deleted(id)
