@@ -139,6 +139,9 @@ func TestTombstones_DoNotPileUpForAnAbsentMember(t *testing.T) {
 		retain(away, "written", "1")
 		retain(h, "deleted", "")
 		time.Sleep(2 * repairTicks * tableTick)
+		// The sleep ends on a tick that begins a round. A round among the deletions would make them age in two parts,
+		// and a node keeps the second part if it is within lww's spareTombstones.
+		synctest.Wait()
 		for i := range 5000 {
 			retain(h, fmt.Sprint(i), "1")
 			retain(h, fmt.Sprint(i), "")
