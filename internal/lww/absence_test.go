@@ -115,6 +115,40 @@ func TestAbsence_KeepsOnlyWhatTheMemberNeeds(t *testing.T) {
 	}
 }
 
+// A round divides a burst of deletions. The part after it is within spareTombstones, so it outlasts the part before it, and
+// still deletes what the absent member has written.
+func TestAbsence_KeepsTheSpareRestOfABurst(t *testing.T) {
+	j := newJobs(t, 1, 3)
+	a, away := j.nodes[0], j.nodes[2]
+	present := j.nodes[:2]
+	wait := func() {
+		for range 2 * linger {
+			for _, n := range present {
+				n.table.Repair() // idle nodes begin no round, and the agreement needs one
+			}
+			j.pass(present)
+		}
+	}
+	j.remove(a, j.create(a)) // nodes look for absent members only while a tombstone waits
+	wait()
+	before := j.tombstones(a)
+	for range spareTombstones + 1 {
+		j.remove(a, j.create(a))
+	}
+	a.table.Repair()
+	j.pass(present)
+	for range spareTombstones {
+		name := j.create(away)
+		put(a.table, name, "y", int64(j.step))
+		j.remove(a, name)
+	}
+	wait()
+	if got := j.tombstones(a) - before; got != spareTombstones {
+		t.Errorf("the burst has left %d tombstones, want %d", got, spareTombstones)
+	}
+	j.healJobs()
+}
+
 // healJobs ends all partitions. The nodes must arrive at the live keys, without tombstones.
 func (j *jobs) healJobs() {
 	j.t.Helper()
