@@ -126,7 +126,7 @@
 //
 // The other members detect a disk that is intact but stale, such as one restored from a backup
 // (restored.go). The node then registers as having lost data. If it forms a majority before anybody can tell,
-// the members that know better notice when they return (fork.go).
+// the members that know better notice when they return (fork.go), or suspect it (fork_doubt.go).
 //
 // # What is assumed of hashicorp/raft
 //

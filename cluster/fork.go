@@ -32,8 +32,10 @@ var errOtherBranch = errors.New("the request is from another branch of the clust
 type progress struct {
 	index   uint64
 	era     uint64               // the number of force boots; era.go compares different eras
-	members map[uint32]itemCount // by the checksum of the ID
+	members map[uint32]itemCount // by memberKey
 }
+
+func memberKey(id string) uint32 { return crc32.ChecksumIEEE([]byte(id)) }
 
 // itemCount is a member's latest process, and the serial up to which its proposals are applied.
 type itemCount struct{ process, serial uint64 }
@@ -45,7 +47,7 @@ func (f *fsm) progress(index, term uint64) []byte {
 	b := binary.AppendUvarint(binary.AppendUvarint([]byte{progressTag}, index), eraOf(term))
 	for id, s := range f.members {
 		if s.Process != 0 {
-			b = binary.LittleEndian.AppendUint32(b, crc32.ChecksumIEEE([]byte(id)))
+			b = binary.LittleEndian.AppendUint32(b, memberKey(id))
 			b = binary.AppendUvarint(binary.AppendUvarint(b, s.Process), s.Done.UpTo)
 		}
 	}

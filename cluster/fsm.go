@@ -30,6 +30,8 @@ type fsm struct {
 	outcome func(serial uint64, o outcome)
 	// checkSnapshot, unless nil, may refuse a snapshot before it replaces anything.
 	checkSnapshot func(*snapshotHeader) error
+	// checkMembers may refuse a registration or a snapshot before the machine gets it. No further entry is applied then.
+	checkMembers func(map[string]*memberState) error
 	// restored is called after a snapshot has replaced the machine's state.
 	restored func()
 	// committed is called after each entry is applied.
@@ -58,6 +60,8 @@ type registration struct {
 	Version string // includes the features; see release
 	Address string // address of the gossip port
 	Witness bool   `json:",omitempty"`
+	// Restored is the node's latest process that has found its disk restored, or 0.
+	Restored uint64 `json:",omitempty"`
 }
 
 // memberState is the replicated state of a member. Goroutines other than Raft's receive copies.
@@ -88,7 +92,9 @@ var errNotRegistered = errors.New("this process is not registered")
 var errTwice = errors.New("applied before")
 
 func newFSM(machine Machine, self string, process uint64, log *slog.Logger) *fsm {
-	return &fsm{machine: machine, self: self, process: process, log: log, members: map[string]*memberState{}}
+	f := &fsm{machine: machine, self: self, process: process, log: log, members: map[string]*memberState{}}
+	f.checkMembers = func(map[string]*memberState) error { return nil }
+	return f
 }
 
 // Apply implements raft.FSM.
@@ -104,6 +110,10 @@ func (f *fsm) Apply(log *raft.Log) any {
 	for i := range b.items {
 		item := &b.items[i]
 		err := f.admit(b, item, log.Index, log.AppendedAt)
+		if err == nil && item.kind == itemRegister && f.checkMembers(f.members) != nil {
+			f.stopped = true
+			return nil
+		}
 		var result any
 		if err == nil {
 			result = f.machine.Apply(log.Index, item.payload)
@@ -373,6 +383,10 @@ func (f *fsm) restore(snapshot io.Reader) error {
 		if err := f.checkSnapshot(p); err != nil {
 			return err
 		}
+	}
+	if err := f.checkMembers(p.Members); err != nil {
+		f.stopped = true
+		return err
 	}
 	if err := f.machine.Restore(r); err != nil {
 		return err

@@ -56,6 +56,7 @@ type Node struct {
 	// answeredBy ends with the leadership of the last leader that has renewed this process's lease.
 	answeredBy atomic.Pointer[context.Context]
 	changes    notifier // notified when the members or the leader change
+	doubted    notifier // notified by noteDoubt
 
 	mu        sync.Mutex
 	cluster   string            // cluster ID; "" until there is one
@@ -78,6 +79,7 @@ const (
 	keyFound     = "Found"     // Config.Found of starts that have not registered; see restored.go
 	keyAddresses = "Addresses" // JSON
 	keyProgress  = "Progress"  // see fork.go
+	keyDoubt     = "Doubt"     // see fork_doubt.go
 	keyForked    = "Forked"    // the log is of an abandoned branch
 	keyDamaged   = "Damaged"   // an earlier log was damaged, so the node must not bootstrap a cluster
 )

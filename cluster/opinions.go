@@ -48,6 +48,7 @@ type opinion struct {
 	Eligible bool          // it is able and willing to lead
 	Sync     time.Duration // the slowest of its latest writes to the Raft log
 	Trip     time.Duration // its round trip to a majority of the voters, if asked for
+	Found    *uint64       // its keyFound; nil from releases up to 0.6.0
 }
 
 // serveOpinion replies to one inquiry.
@@ -68,6 +69,9 @@ func (n *Node) serveOpinion(_ Peer, conn net.Conn) {
 	}
 	o := n.ownOpinion()
 	o.Reached, o.Refused = reached, refused
+	if found, err := n.raftLog.GetUint64([]byte(keyFound)); err == nil {
+		o.Found = &found
+	}
 	if q.Silence {
 		o.Refused = n.leaderIsLate()
 	}

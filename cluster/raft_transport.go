@@ -39,6 +39,8 @@ type raftTransport struct {
 	isPast func(*raft.InstallSnapshotRequest) bool
 	// vetSnapshot returns an error if a snapshot must not be sent to a node.
 	vetSnapshot func(raft.ServerID, *raft.InstallSnapshotRequest) error
+	// vetRequest returns an error if Raft must not handle a request that it has received.
+	vetRequest func(request any) error
 	// knowsTerm reports whether this node has reached a term.
 	knowsTerm func(term uint64) bool
 
@@ -159,6 +161,10 @@ func (t *raftTransport) pass(rpc raft.RPC) {
 	snapshot, is := rpc.Command.(*raft.InstallSnapshotRequest)
 	if is && t.isPast(snapshot) {
 		go skipSnapshot(rpc, snapshot.Term)
+		return
+	}
+	if err := t.vetRequest(rpc.Command); err != nil {
+		rpc.Respond(nil, err)
 		return
 	}
 	entries, is := rpc.Command.(*raft.AppendEntriesRequest)

@@ -32,12 +32,16 @@ func (n *Node) noteFound() (record []byte) {
 }
 
 // checkFound calls Config.Restored if the disk is behind the node's committed mark. The node must have caught up.
-func (n *Node) checkFound() {
-	if self, _ := n.fsm.memberState(n.config.ID); self.Mark > n.found {
-		n.log.Warn("this node's data directory is older than the cluster expects, as after a restore from backup: its replicas count " +
-			"again once they have caught up, and unreplicated queues have lost their newer messages")
-		n.config.Restored()
+// It returns registration.Restored.
+func (n *Node) checkFound() (restored uint64) {
+	self, _ := n.fsm.memberState(n.config.ID)
+	if self.Mark <= n.found {
+		return self.About.Restored
 	}
+	n.log.Warn("this node's data directory is older than the cluster expects, as after a restore from backup: its replicas count " +
+		"again once they have caught up, and unreplicated queues have lost their newer messages")
+	n.config.Restored()
+	return n.process
 }
 
 // ErrRenumbered is an error of Registered. The node has served nothing, and must be started again.

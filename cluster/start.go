@@ -45,7 +45,7 @@ func (n *Node) open() error {
 	n.streams.handleCommands(n.config.Commands)
 	n.transport = newRaftTransport(n.config.ID, n.streams, n.dial, n.full, n.libraryLogger())
 	n.transport.replicates, n.transport.isPast, n.transport.knowsTerm = n.replicatesTo, n.isPastSnapshot, n.knowsTerm
-	n.transport.vetSnapshot = n.vetSnapshot
+	n.transport.vetSnapshot, n.transport.vetRequest = n.vetSnapshot, n.vetRequest
 	n.transport.guard(&n.branch)
 	n.commits = &commitNotifier{id: n.config.ID, transport: n.transport, toNotify: make(chan raft.ServerID), sending: map[raft.ServerID]bool{}}
 	n.fsm.outcome = func(serial uint64, o outcome) {
@@ -55,7 +55,7 @@ func (n *Node) open() error {
 		n.proposals.outcome(serial, o)
 	}
 	n.fsm.restored = func() { n.proposals.restored(n.fsm.done) }
-	n.fsm.checkSnapshot = n.checkEra
+	n.fsm.checkSnapshot, n.fsm.checkMembers = n.checkEra, n.checkMembers
 	n.fsm.changed = n.changes.notify
 	n.fsm.fatal = n.end
 	n.fsm.configured = n.announceConfiguration

@@ -60,9 +60,6 @@ func TestRestored_MajorityWithAStaleNode(t *testing.T) {
 	stale.Kill()
 	current.AwaitLog("queues failed over to other nodes")
 	publish(t, current, "q", "since")
-	for _, name := range []string{"a", "b", "c"} { // without later entries, the node may not notice the fork (replication §13)
-		queue(t, current, name)
-	}
 	restored.Kill()
 	current.Kill()
 

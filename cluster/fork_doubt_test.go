@@ -1,0 +1,240 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"testing"
+
+	"github.com/hashicorp/raft"
+
+	"amqpd/disk"
+)
+
+// outage is a cluster in which stale has failed, and the two others have just fenced it.
+type outage struct {
+	*testCluster
+	stale, current, restored *testNode
+	backup                   *disk.MemoryFS // of restored, from before its last mark
+}
+
+const positionOfBackup = 1
+
+// afterAFence runs f once for each role that the Raft leader can have.
+func afterAFence(t *testing.T, f func(t *testing.T, o *outage)) {
+	for leads, role := range []string{"stale", "current", "restored"} {
+		t.Run(role+" leads", func(t *testing.T) {
+			inMemory(t, func(t *testing.T, w *testCluster) {
+				o := beforeAFence(w, leads)
+				o.fenceStale(o.current)
+				f(t, o)
+			})
+		})
+	}
+}
+
+// beforeAFence starts a cluster. leads is the position of the Raft leader among stale, current and restored.
+func beforeAFence(w *testCluster, leads int) *outage {
+	durable := map[string]*ownData{"a": {}, "b": {}, "c": {}}
+	w.adjust = func(c *Config) {
+		mayFork(c)
+		c.Durable, c.Restored = durable[c.Name].durable.Load, func() {}
+	}
+	a, b, c := w.three()
+	shortLogs(a, b, c)
+	leader := w.leader(a, b, c)
+	nodes := slices.Insert(others(leader, a, b, c), leads, leader)
+	o := &outage{testCluster: w, stale: nodes[0], current: nodes[1], restored: nodes[2]}
+	o.backup = o.restored.fs.Kill()
+	durable[o.restored.config.Name].durable.Store(positionOfBackup + 1)
+	pass(2 * markInterval)
+	return o
+}
+
+// fenceStale kills stale, and then restored as soon as the given node has applied the fence.
+func (o *outage) fenceStale(on *testNode) {
+	o.stale.kill()
+	o.until("the fence", func() bool { return !o.member(on, o.stale.config.Name).Present })
+	o.restored.kill()
+}
+
+// startOthers starts stale, and restored from its backup.
+func (o *outage) startOthers() {
+	o.restored.fs = o.backup
+	o.stale = o.start(o.stale.config.Name, nil)
+	o.restored = o.start(o.restored.config.Name, func(c *Config) { c.Found = positionOfBackup })
+}
+
+// outrunLog makes the others forget the entries that current lacks.
+func (o *outage) outrunLog() {
+	shortLogs(o.stale, o.restored)
+	for range 2 {
+		takeSnapshots(o.t, o.stale, o.restored)
+	}
+	last, _ := o.current.raftLog.LastIndex()
+	for _, n := range []*testNode{o.stale, o.restored} {
+		if first, _ := n.raftLog.FirstIndex(); first <= last+1 {
+			o.t.Fatalf("the log begins with entry %d, and the missing node needs %d", first, last+1)
+		}
+	}
+}
+
+// expectFork checks that current, which is running, leaves its branch and rejoins.
+func (o *outage) expectFork() {
+	o.t.Helper()
+	o.current = o.restartForked(o.current)
+	o.same(o.stale, o.current, o.restored)
+}
+
+// startCurrent starts current, and checks that it does not register.
+func (o *outage) startCurrent() {
+	o.t.Helper()
+	o.current = o.start(o.current.config.Name, nil)
+	if err := o.current.Registered(o.t.Context()); !errors.Is(err, ErrForked) {
+		o.t.Fatalf("the node that knows of the fence starts with %v", err)
+	}
+}
+
+func TestDoubt_NodeCrashesRightAfterALostChange(t *testing.T) {
+	for _, snapshot := range []bool{false, true} {
+		t.Run(fmt.Sprint("snapshot ", snapshot), func(t *testing.T) {
+			afterAFence(t, func(_ *testing.T, o *outage) {
+				o.current.kill()
+				o.startOthers()
+				o.ready(o.stale, o.restored)
+				if snapshot {
+					o.outrunLog()
+				}
+				o.startCurrent()
+				o.expectFork()
+			})
+		})
+	}
+}
+
+func TestDoubt_NodeIsCutOffRightAfterALostChange(t *testing.T) {
+	for _, snapshot := range []bool{false, true} {
+		t.Run(fmt.Sprint("snapshot ", snapshot), func(t *testing.T) {
+			afterAFence(t, func(_ *testing.T, o *outage) {
+				o.cut(o.current.config.Name)
+				o.startOthers()
+				o.ready(o.stale, o.restored)
+				if snapshot {
+					o.outrunLog()
+				}
+				o.network.Mend()
+				o.expectFork()
+			})
+		})
+	}
+}
+
+// The node may have stored messages as a mirror, which their leader has confirmed after the change.
+func TestDoubt_RunningNodeHasNotLearnedOfTheCommit(t *testing.T) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
+		o := beforeAFence(w, 2)
+		o.restored.commits.mu.Lock()
+		o.restored.commits.sending[raft.ServerID(o.current.config.ID)] = true
+		o.restored.commits.mu.Unlock()
+		o.fenceStale(o.restored)
+		if !w.member(o.current, o.stale.config.Name).Present {
+			t.Fatal("the node has applied the fence")
+		}
+		w.cut(o.current.config.Name)
+		o.startOthers()
+		w.ready(o.stale, o.restored)
+		w.network.Mend()
+		w.until("the node has forked", func() bool { return o.current.raftLog.has(keyForked) })
+		lines := slices.DeleteFunc(o.current.recorder.lines(), func(line string) bool { return line != "here: "+o.restored.config.Name })
+		if len(lines) != 1 {
+			t.Errorf("the machine has got the restored node's registration: %q", lines)
+		}
+		o.expectFork()
+	})
+}
+
+// Both branches may have a leader in the same term. Raft would take their entries for the same.
+func TestDoubt_OtherEntryOfTheSameTerm(t *testing.T) {
+	n := &Node{config: Config{FS: disk.NewMemoryFS(), Dir: "consensus"}, log: slog.New(slog.DiscardHandler)}
+	if err := n.openFiles(); err != nil {
+		t.Fatal(err)
+	}
+	defer n.raftLog.Close()
+	n.branch.onAbandon = func() {}
+	own := &raft.Log{Index: 1, Term: 3, Data: []byte("own")}
+	if err := n.raftLog.StoreLog(own); err != nil {
+		t.Fatal(err)
+	}
+	if err := n.vetEntries([]*raft.Log{own, {Index: 2, Term: 3}}); err != nil {
+		t.Errorf("a repeated entry: %v", err)
+	}
+	err := n.vetEntries([]*raft.Log{{Index: 1, Term: 3, Data: []byte("other")}})
+	if !errors.Is(err, errOtherBranch) || !n.branch.abandoned.Load() {
+		t.Errorf("another entry: %v", err)
+	}
+}
+
+func TestDoubt_OutlastsRestartsOfTheRestoredNode(t *testing.T) {
+	afterAFence(t, func(_ *testing.T, o *outage) {
+		o.current.kill()
+		o.startOthers()
+		o.ready(o.stale, o.restored)
+		o.restored.kill()
+		o.restored = o.start(o.restored.config.Name, func(c *Config) { c.Found = positionOfBackup + 1 })
+		o.ready(o.restored)
+		o.outrunLog()
+		o.startCurrent()
+	})
+}
+
+func TestDoubt_RestoredNodeHasVotedButNotRegistered(t *testing.T) {
+	afterAFence(t, func(_ *testing.T, o *outage) {
+		o.current.kill()
+		registers := make(chan struct{})
+		defer close(registers)
+		adjust := o.adjust
+		o.adjust = func(c *Config) {
+			adjust(c)
+			c.Restored = func() { <-registers }
+		}
+		o.startOthers()
+		o.ready(o.stale)
+		o.startCurrent()
+	})
+}
+
+// A node that is part of the new majority loses nothing, and neither does one that returns later.
+func TestDoubt_NoneIfTheChangeSurvives(t *testing.T) {
+	afterAFence(t, func(t *testing.T, o *outage) {
+		o.current.kill()
+		o.restored.fs = o.backup
+		o.restored = o.start(o.restored.config.Name, func(c *Config) { c.Found = positionOfBackup })
+		o.current = o.start(o.current.config.Name, nil)
+		o.ready(o.current, o.restored)
+		o.current.propose(t, "after")
+		o.stale = o.start(o.stale.config.Name, nil)
+		o.ready(o.stale)
+		o.same(o.stale, o.current, o.restored)
+	})
+}
+
+// A restore that the node has seen does not count when it needs a snapshot later.
+func TestDoubt_NoneAfterAnEarlierRestore(t *testing.T) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
+		b, data := w.restart(w.grow(b, 100), 99)
+		w.ready(b)
+		if !data.restored.Load() {
+			t.Fatal("the restored disk was not detected")
+		}
+		a.propose(t, "after")
+		c.kill()
+		o := &outage{testCluster: w, stale: a, current: c, restored: b}
+		o.outrunLog()
+		c = w.start("c", nil)
+		w.ready(c)
+		if doubt := c.doubt(); len(doubt) > 0 {
+			t.Errorf("the doubt stays: %v", decodeProgress(doubt))
+		}
+	})
+}
