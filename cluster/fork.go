@@ -47,11 +47,16 @@ func (f *fsm) progress(index, term uint64) []byte {
 	b := binary.AppendUvarint(binary.AppendUvarint([]byte{progressTag}, index), eraOf(term))
 	for id, s := range f.members {
 		if s.Process != 0 {
-			b = binary.LittleEndian.AppendUint32(b, memberKey(id))
-			b = binary.AppendUvarint(binary.AppendUvarint(b, s.Process), s.Done.UpTo)
+			b = appendCount(b, memberKey(id), itemCount{s.Process, s.Done.UpTo})
 		}
 	}
 	return b
+}
+
+// appendCount adds a member to an encoded progress.
+func appendCount(b []byte, key uint32, count itemCount) []byte {
+	b = binary.LittleEndian.AppendUint32(b, key)
+	return binary.AppendUvarint(binary.AppendUvarint(b, count.process), count.serial)
 }
 
 // progressTag begins an encoded progress. That travels in a field which Raft no longer reads, and in which earlier
@@ -107,6 +112,7 @@ type branch struct {
 	onAbandon func() // called once
 
 	mu                        sync.Mutex
+	lowestHeard               uint64    // guarded by mu; the lowest applied index in a request to this process, or 0
 	refusedSince, refusedLast time.Time // guarded by mu; the latest series of requests from another branch's leader
 }
 
@@ -148,6 +154,7 @@ func (b *branch) admit(rpc raft.RPC) bool {
 	case *raft.InstallSnapshotRequest:
 		sender = decodeProgress(request.Leader)
 	}
+	b.hear(sender.index)
 	own := decodeProgress(b.encoded())
 	if sender.index != 0 && eraOf(sender.index) < eraOf(own.index) {
 		rpc.Respond(nil, errEarlierEra)
@@ -164,6 +171,22 @@ func (b *branch) admit(rpc raft.RPC) bool {
 	return true
 }
 
+// hear records the applied index of a request's sender, which is 0 if unknown.
+func (b *branch) hear(index uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if index != 0 && (b.lowestHeard == 0 || index < b.lowestHeard) {
+		b.lowestHeard = index
+	}
+}
+
+// committedWithout returns an index up to which the entries were committed before this process answered any request.
+func (b *branch) committedWithout() uint64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.lowestHeard
+}
+
 // otherLeaderLasts records a request from the leader of another branch, and reports whether those have come for
 // longer than a leader without a majority lasts. That decides if a wrong clock has numbered the processes.
 func (b *branch) otherLeaderLasts() bool {
@@ -177,9 +200,10 @@ func (b *branch) otherLeaderLasts() bool {
 	return now.Sub(b.refusedSince) > 3*silenceLimit
 }
 
-// leaveBranch ends this process's membership, so that the next start can set the branch aside.
-func (n *Node) leaveBranch() {
-	if err := n.raftLog.remember(keyForked, []byte{1}); err != nil {
+// leaveBranch ends this process's membership, so that the next start can set the branch aside. key is keyForked or
+// keySuspected.
+func (n *Node) leaveBranch(key string) {
+	if err := n.raftLog.remember(key, []byte{1}); err != nil {
 		n.fatal(errors.Join(ErrForked, err))
 		return
 	}

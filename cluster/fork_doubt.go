@@ -1,95 +1,59 @@
 package cluster
 
 import (
-	"bytes"
+	"encoding/binary"
 	"maps"
-	"math"
 	"slices"
 
-	"github.com/hashicorp/raft"
+	"amqpd/internal/varint"
 )
 
-// The progress (fork.go) proves a fork only once the node has applied a proposal of its own on the lost branch, and has
-// stored that fact with a later entry. Marks bring that about within two seconds. Until then only the log shows what the
-// node may have acted on:
+// A node does not know whether its last entries were committed. If a leader replaces them, which is usual after a crash,
+// they were not, unless the cluster has passed them with the help of a member whose Raft log was restored.
 //
-//   - If a leader replaces an entry that the node knows to be committed, or by another of the same term, the node has forked.
-//   - If it replaces any other entry, or the whole log by a snapshot, the node is in doubt. That is usual after a crash,
-//     and means nothing unless another member has been restored meanwhile. Then the node leaves its branch too. If that
-//     was not needed, it has only set duplicates aside.
+// A node that then suspects a fork starts again, and its caller sets its data aside. Its Raft log is a valid copy of the
+// cluster's by then, so it keeps that and its vote.
 
-// vetRequest compares a leader's request with the log before Raft changes that, and returns an error to refuse it.
-func (n *Node) vetRequest(request any) error {
-	term, _ := n.raftLog.GetUint64([]byte(keyTerm))
-	switch r := request.(type) {
-	case *raft.InstallSnapshotRequest:
-		if r.Term >= term {
-			return n.noteDoubt()
-		}
-	case *raft.AppendEntriesRequest:
-		if r.Term >= term {
-			return n.vetEntries(r.Entries)
-		}
-	}
-	return nil
+// doubt is stored under keyDoubt until resolveDoubt ends it.
+type doubt struct {
+	index  uint64   // the entry that may have been committed; 0 if there is no doubt
+	before progress // of the node, when the doubt began
 }
 
-// vetEntries looks for the first of a leader's entries that differs from this node's.
-func (n *Node) vetEntries(entries []*raft.Log) error {
-	known := n.branch.encoded() // before the log is read, because an entry that Raft is replacing is applied next
-	for _, entry := range entries {
-		var own raft.Log
-		if n.raftLog.GetLog(entry.Index, &own) != nil {
-			continue
-		}
-		if own.Term == entry.Term && bytes.Equal(own.Data, entry.Data) {
-			continue
-		}
-		if own.Term != entry.Term && entry.Index > decodeProgress(known).index {
-			return n.noteDoubt()
-		}
-		n.branch.abandon()
-		return errOtherBranch
-	}
-	return nil
+func (n *Node) doubt() doubt {
+	b, _ := n.raftLog.Get([]byte(keyDoubt))
+	r := varint.NewReader(b)
+	index := r.Uvarint()
+	return doubt{index, decodeProgress(r.Rest())}
 }
 
-// noteDoubt stores the progress before Raft replaces entries that may have been committed. The doubt lasts until resolveDoubt.
-func (n *Node) noteDoubt() error {
+// noteDoubt is called before Raft replaces the entry at index. A witness has no data to set aside.
+func (n *Node) noteDoubt(index uint64) error {
 	known := n.branch.encoded()
-	if len(known) == 0 || len(n.doubt()) > 0 {
+	if len(known) == 0 || n.config.Witness || n.doubt().index != 0 {
 		return nil
 	}
 	defer n.doubted.notify()
-	return n.raftLog.remember(keyDoubt, known)
+	return n.raftLog.remember(keyDoubt, append(binary.AppendUvarint(nil, index), known...))
 }
 
-// doubt returns what noteDoubt has stored, or nothing.
-func (n *Node) doubt() []byte {
-	before, _ := n.raftLog.Get([]byte(keyDoubt))
-	return before
-}
-
-// leaveIfInDoubt is called for a member that has been restored. It returns ErrForked if that was another member, and its
-// process is newer than the doubt. self is this node's state at that point of the cluster's history, or nil.
-func (n *Node) leaveIfInDoubt(self *memberState, id string, process uint64) error {
-	before := decodeProgress(n.doubt())
-	if before.index == 0 || id == n.config.ID || process <= before.members[memberKey(id)].process {
+// checkRestoration returns ErrForked if a member's restoration may have cost the entry that is in doubt.
+func (n *Node) checkRestoration(id string, r restoration) error {
+	d := n.doubt()
+	if id == n.config.ID || d.index <= r.After || r.Process <= d.before.members[memberKey(id)].process {
 		return nil
 	}
-	found, _ := n.raftLog.GetUint64([]byte(keyFound))
-	if self != nil && self.Mark > found { // the cluster's history reaches beyond this node's own disk
-		return nil
+	if n.branch.abandoned.CompareAndSwap(false, true) {
+		n.log.Warn("another node has been restored, and the cluster may have lost the last changes that this node had", "restored", n.fsm.name(id))
+		n.leaveBranch(keySuspected)
 	}
-	n.log.Warn("another node has been restored, and the cluster may have lost the last changes that this node had", "restored", n.fsm.name(id))
-	n.branch.abandon()
 	return ErrForked
 }
 
 // checkMembers returns ErrForked if the machine must not go on with a registration or snapshot that gives these members.
 func (n *Node) checkMembers(members map[string]*memberState) error {
 	for id, s := range members {
-		if err := n.leaveIfInDoubt(members[n.config.ID], id, s.About.Restored); err != nil {
+		if err := n.checkRestoration(id, s.About.Restored); err != nil {
 			return err
 		}
 	}
@@ -98,24 +62,20 @@ func (n *Node) checkMembers(members map[string]*memberState) error {
 
 // resolveDoubt ends the doubt, or returns ErrForked. It asks the members, because a restored one votes before it registers.
 func (n *Node) resolveDoubt() error {
-	if len(n.doubt()) == 0 {
+	if n.doubt().index == 0 {
 		return nil
 	}
 	if err := n.Barrier(n.ctx); err != nil {
 		return err
 	}
 	others := n.fsm.memberStates()
-	self := others[n.config.ID]
 	delete(others, n.config.ID)
-	for _, o := range n.opinions(n.ctx, slices.Collect(maps.Keys(others)), inquiry{}, 0) {
-		if o.Found == nil || *o.Found >= others[o.id].Mark {
-			continue
-		}
-		if err := n.leaveIfInDoubt(&self, o.id, math.MaxUint64); err != nil {
+	for _, o := range n.opinions(n.ctx, slices.Collect(maps.Keys(others)), inquiry{Restored: true}, 0) {
+		if err := n.checkRestoration(o.id, o.Restored); err != nil {
 			return err
 		}
 	}
-	if err := n.Barrier(n.ctx); err != nil { // applies the registrations of those that no longer report what they found
+	if err := n.ctx.Err(); err != nil { // the answers are missing
 		return err
 	}
 	return n.raftLog.remember(keyDoubt, nil)
@@ -134,4 +94,20 @@ func (n *Node) keepResolvingDoubt() {
 		case <-n.ctx.Done():
 		}
 	}
+}
+
+// setDataAside follows a start that has suspected a fork. The caller comes first, so that a crash in between repeats both steps.
+func (n *Node) setDataAside() error {
+	if n.config.Forked != nil {
+		n.config.Forked()
+	}
+	return n.raftLog.append(true, func(b []byte) ([]byte, error) {
+		return appendSet(appendSet(b, keyDoubt, nil), keySuspected, nil), nil
+	})
+}
+
+// suspectsFork reports whether setDataAside is due.
+func (n *Node) suspectsFork() bool {
+	b, _ := n.raftLog.Get([]byte(keySuspected))
+	return len(b) > 0
 }

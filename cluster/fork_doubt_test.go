@@ -1,11 +1,12 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -64,6 +65,28 @@ func (o *outage) startOthers() {
 	o.restored.fs = o.backup
 	o.stale = o.start(o.stale.config.Name, nil)
 	o.restored = o.start(o.restored.config.Name, func(c *Config) { c.Found = positionOfBackup })
+}
+
+// startOthersUnregistered is startOthers, but restored does not register. The function kills it.
+func (o *outage) startOthersUnregistered() (kill func()) {
+	adjust, killed := o.adjust, make(chan struct{})
+	o.adjust = func(c *Config) {
+		adjust(c)
+		if c.Name == o.restored.config.Name {
+			c.Register = func(uint64) []byte {
+				<-killed
+				return nil
+			}
+		}
+	}
+	o.startOthers()
+	o.adjust = adjust
+	o.ready(o.stale)
+	return func() {
+		o.restored.cancel()
+		close(killed)
+		o.restored.kill()
+	}
 }
 
 // outrunLog makes the others forget the entries that current lacks.
@@ -145,7 +168,7 @@ func TestDoubt_RunningNodeHasNotLearnedOfTheCommit(t *testing.T) {
 		o.startOthers()
 		w.ready(o.stale, o.restored)
 		w.network.Mend()
-		w.until("the node has forked", func() bool { return o.current.raftLog.has(keyForked) })
+		w.until("the node has forked", func() bool { return o.current.suspectsFork() })
 		lines := slices.DeleteFunc(o.current.recorder.lines(), func(line string) bool { return line != "here: "+o.restored.config.Name })
 		if len(lines) != 1 {
 			t.Errorf("the machine has got the restored node's registration: %q", lines)
@@ -154,25 +177,46 @@ func TestDoubt_RunningNodeHasNotLearnedOfTheCommit(t *testing.T) {
 	})
 }
 
-// Both branches may have a leader in the same term. Raft would take their entries for the same.
-func TestDoubt_OtherEntryOfTheSameTerm(t *testing.T) {
-	n := &Node{config: Config{FS: disk.NewMemoryFS(), Dir: "consensus"}, log: slog.New(slog.DiscardHandler)}
-	if err := n.openFiles(); err != nil {
-		t.Fatal(err)
-	}
-	defer n.raftLog.Close()
-	n.branch.onAbandon = func() {}
-	own := &raft.Log{Index: 1, Term: 3, Data: []byte("own")}
-	if err := n.raftLog.StoreLog(own); err != nil {
-		t.Fatal(err)
-	}
-	if err := n.vetEntries([]*raft.Log{own, {Index: 2, Term: 3}}); err != nil {
-		t.Errorf("a repeated entry: %v", err)
-	}
-	err := n.vetEntries([]*raft.Log{{Index: 1, Term: 3, Data: []byte("other")}})
-	if !errors.Is(err, errOtherBranch) || !n.branch.abandoned.Load() {
-		t.Errorf("another entry: %v", err)
-	}
+// Both branches have a leader in the same term. A later leader sends only what follows, and Raft would append that.
+func TestDoubt_OtherEntriesOfTheSameTerm(t *testing.T) {
+	afterAFence(t, func(_ *testing.T, o *outage) {
+		o.current.kill()
+		o.startOthers()
+		o.ready(o.stale, o.restored)
+		pass(5 * time.Second)
+		o.stale.kill()
+		o.stale = o.start(o.stale.config.Name, nil)
+		o.ready(o.stale)
+		o.startCurrent()
+		o.expectFork()
+	})
+}
+
+func TestDoubt_OutlastsAStartThatHasNotRegistered(t *testing.T) {
+	afterAFence(t, func(_ *testing.T, o *outage) {
+		o.current.kill()
+		o.startOthersUnregistered()()
+		o.restored = o.start(o.restored.config.Name, func(c *Config) { c.Found = positionOfBackup })
+		o.ready(o.restored)
+		o.startCurrent()
+	})
+}
+
+// A node that only suspects a fork is needed for the majority.
+func TestDoubt_KeepsTheVote(t *testing.T) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
+		o := beforeAFence(w, 1)
+		o.fenceStale(o.current)
+		o.current.kill()
+		o.startOthers()
+		w.ready(o.stale, o.restored)
+		o.stale.kill()
+		o.startCurrent()
+		o.current = w.restartForked(o.current)
+		o.current.propose(t, "after")
+		o.current.kill()
+		w.ready(w.start(o.current.config.Name, func(c *Config) { c.Forked = func() { t.Error("the data is set aside twice") } }))
+	})
 }
 
 func TestDoubt_OutlastsRestartsOfTheRestoredNode(t *testing.T) {
@@ -191,16 +235,53 @@ func TestDoubt_OutlastsRestartsOfTheRestoredNode(t *testing.T) {
 func TestDoubt_RestoredNodeHasVotedButNotRegistered(t *testing.T) {
 	afterAFence(t, func(_ *testing.T, o *outage) {
 		o.current.kill()
-		registers := make(chan struct{})
-		defer close(registers)
-		adjust := o.adjust
-		o.adjust = func(c *Config) {
-			adjust(c)
-			c.Restored = func() { <-registers }
-		}
-		o.startOthers()
-		o.ready(o.stale)
+		defer o.startOthersUnregistered()()
 		o.startCurrent()
+	})
+}
+
+// leaveUncommitted kills the leader n, with an entry that no other node has.
+func (o *outage) leaveUncommitted(n *testNode) {
+	o.cut(n.config.Name)
+	ctx, cancel := context.WithTimeout(o.t.Context(), 300*time.Millisecond)
+	defer cancel()
+	if _, err := n.Propose(ctx, []byte("never committed")); !errors.Is(err, ErrUnknown) {
+		o.t.Fatal(err)
+	}
+	n.kill()
+	o.network.Mend()
+}
+
+func TestDoubt_NoneIfTheClusterWentOnBeforeTheRestore(t *testing.T) {
+	for _, snapshot := range []bool{false, true} {
+		inMemory(t, func(t *testing.T, w *testCluster) {
+			o := beforeAFence(w, 1)
+			o.leaveUncommitted(o.current)
+			w.until("the fence", func() bool { return !w.member(o.stale, o.current.config.Name).Present })
+			o.stale.propose(t, "without it")
+			o.restored.kill()
+			o.restored.fs = o.backup
+			o.restored = w.start(o.restored.config.Name, func(c *Config) { c.Found = positionOfBackup })
+			w.ready(o.restored)
+			if snapshot {
+				o.outrunLog()
+			}
+			w.ready(w.start(o.current.config.Name, nil))
+		})
+	}
+}
+
+// A power cut can cost the end of the caller's files, but nothing of the Raft log.
+func TestDoubt_NoneIfTheRaftLogIsIntact(t *testing.T) {
+	inMemory(t, func(_ *testing.T, w *testCluster) {
+		o := beforeAFence(w, 1)
+		o.leaveUncommitted(o.current)
+		o.stale.kill()
+		o.restored.kill()
+		o.backup = o.restored.fs
+		o.startOthers()
+		w.ready(o.stale, o.restored)
+		w.ready(w.start(o.current.config.Name, nil))
 	})
 }
 
@@ -233,8 +314,8 @@ func TestDoubt_NoneAfterAnEarlierRestore(t *testing.T) {
 		o.outrunLog()
 		c = w.start("c", nil)
 		w.ready(c)
-		if doubt := c.doubt(); len(doubt) > 0 {
-			t.Errorf("the doubt stays: %v", decodeProgress(doubt))
+		if doubt := c.doubt(); doubt.index != 0 {
+			t.Errorf("the doubt stays: %v", doubt)
 		}
 	})
 }

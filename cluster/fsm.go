@@ -49,6 +49,7 @@ type fsm struct {
 	members map[string]*memberState
 	eraEnds []eraEnd // one for each force boot
 	applied uint64
+	marked  uint64 // index of the entry or snapshot that has brought this node's latest mark
 	changes uint64 // index of the last entry that may have changed the machine
 
 	moved notifier // notified when applied advances
@@ -56,12 +57,11 @@ type fsm struct {
 
 // registration is the information that a process publishes about its node.
 type registration struct {
-	Name    string
-	Version string // includes the features; see release
-	Address string // address of the gossip port
-	Witness bool   `json:",omitempty"`
-	// Restored is the node's latest process that has found its disk restored, or 0.
-	Restored uint64 `json:",omitempty"`
+	Name     string
+	Version  string      // includes the features; see release
+	Address  string      // address of the gossip port
+	Witness  bool        `json:",omitempty"`
+	Restored restoration `json:",omitzero"` // the node's latest
 }
 
 // memberState is the replicated state of a member. Goroutines other than Raft's receive copies.
@@ -159,6 +159,9 @@ func (f *fsm) admit(b *bundle, i *item, index uint64, at time.Time) error {
 	}
 	if mark, is := i.mark(); is {
 		from.Mark = mark
+		if b.node == f.self {
+			f.marked = index
+		}
 		return errTwice // marks are not passed to the machine
 	}
 	switch i.kind {
@@ -225,6 +228,13 @@ func (f *fsm) lastChange() uint64 {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.changes
+}
+
+// lastMark returns the index at which this node's latest mark was applied.
+func (f *fsm) lastMark() uint64 {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	return f.marked
 }
 
 // appliedState returns the applied index, and whether this process is registered as of that index.
@@ -395,7 +405,8 @@ func (f *fsm) restore(snapshot io.Reader) error {
 		s.fenced, s.noticed = time.Now(), time.Now()
 	}
 	f.mu.Lock()
-	f.members, f.eraEnds, f.changes = p.Members, p.EraEnds, p.Applied
+	f.members, f.eraEnds = p.Members, p.EraEnds
+	f.changes, f.marked = p.Applied, p.Applied
 	f.mu.Unlock()
 	f.advance(p.Applied)
 	f.restored()

@@ -39,6 +39,9 @@ type Node struct {
 	formation *formation
 	branch    branch
 
+	foundLog uint64      // index of the last Raft entry at the start; 0 if an earlier start has not registered
+	restored restoration // see checkFound
+
 	handedOver time.Time // when keepFastLeader last gave leadership away
 
 	serving  atomic.Bool
@@ -46,7 +49,8 @@ type Node struct {
 	excused  atomic.Bool // the leader is told not to wait for this process; set only while behind is
 	draining atomic.Bool
 	closing  atomic.Bool
-	failing  atomic.Bool // Fatal was called
+	failing  atomic.Bool   // Fatal was called
+	checked  chan struct{} // closed once restored is set
 	gate     chan struct{}
 	ended    chan struct{} // closed if the node cannot become a member; see failure
 
@@ -80,6 +84,7 @@ const (
 	keyAddresses = "Addresses" // JSON
 	keyProgress  = "Progress"  // see fork.go
 	keyDoubt     = "Doubt"     // see fork_doubt.go
+	keySuspected = "Suspected" // likewise
 	keyForked    = "Forked"    // the log is of an abandoned branch
 	keyDamaged   = "Damaged"   // an earlier log was damaged, so the node must not bootstrap a cluster
 )

@@ -29,10 +29,11 @@ const (
 
 // inquiry is a request to serviceOpinion.
 type inquiry struct {
-	Suspect string `json:",omitempty"` // ID of a node to probe
-	Measure bool   `json:",omitempty"` // asks for opinion.Trip
-	Silence bool   `json:",omitempty"` // asks whether the Raft leader is silent or late, in opinion.Refused
-	Ping    bool   `json:",omitempty"` // asks only for an immediate reply
+	Suspect  string `json:",omitempty"` // ID of a node to probe
+	Measure  bool   `json:",omitempty"` // asks for opinion.Trip
+	Silence  bool   `json:",omitempty"` // asks whether the Raft leader is silent or late, in opinion.Refused
+	Ping     bool   `json:",omitempty"` // asks only for an immediate reply
+	Restored bool   `json:",omitempty"` // asks for opinion.Restored
 }
 
 // opinion is the reply to an inquiry.
@@ -48,7 +49,7 @@ type opinion struct {
 	Eligible bool          // it is able and willing to lead
 	Sync     time.Duration // the slowest of its latest writes to the Raft log
 	Trip     time.Duration // its round trip to a majority of the voters, if asked for
-	Found    *uint64       // its keyFound; nil from releases up to 0.6.0
+	Restored restoration   `json:",omitzero"` // its latest, if asked for
 }
 
 // serveOpinion replies to one inquiry.
@@ -69,8 +70,8 @@ func (n *Node) serveOpinion(_ Peer, conn net.Conn) {
 	}
 	o := n.ownOpinion()
 	o.Reached, o.Refused = reached, refused
-	if found, err := n.raftLog.GetUint64([]byte(keyFound)); err == nil {
-		o.Found = &found
+	if q.Restored {
+		o.Restored = n.awaitRestored()
 	}
 	if q.Silence {
 		o.Refused = n.leaderIsLate()

@@ -37,7 +37,7 @@ func (t *raftTransport) appendOnce(pool *raft.NetworkTransport, id raft.ServerID
 	sent := acceptance{args.Term, q.round}
 	q.mu.Unlock()
 	request := *args
-	request.Leader = t.branch.encoded() //nolint:staticcheck // see progressTag
+	request.Leader = t.stampedProgress(args) //nolint:staticcheck // see progressTag
 	err := pool.AppendEntries(id, raft.ServerAddress(id), &request, resp)
 	t.branch.noteRefusal(err)
 	if err == nil && resp.Term == sent.term {

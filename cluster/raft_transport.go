@@ -41,6 +41,8 @@ type raftTransport struct {
 	vetSnapshot func(raft.ServerID, *raft.InstallSnapshotRequest) error
 	// vetRequest returns an error if Raft must not handle a request that it has received.
 	vetRequest func(request any) error
+	// stampedProgress returns the progress that goes with a request.
+	stampedProgress func(*raft.AppendEntriesRequest) []byte
 	// knowsTerm reports whether this node has reached a term.
 	knowsTerm func(term uint64) bool
 

@@ -19,16 +19,16 @@ func (n *Node) keepRegistered() {
 	if n.Barrier(n.ctx) != nil {
 		return
 	}
-	err := n.resolveDoubt()
+	err := n.checkNumber()
 	if err == nil {
-		err = n.checkNumber()
+		n.checkFound()
+		err = n.resolveDoubt()
 	}
 	if err != nil {
 		n.fail(err)
 		return
 	}
 	n.running.Go(n.keepResolvingDoubt)
-	restored := n.checkFound()
 	opened, refused := false, false
 	registered := time.Now()
 	for n.ctx.Err() == nil && !n.closing.Load() {
@@ -61,7 +61,7 @@ func (n *Node) keepRegistered() {
 			continue
 		}
 		n.proposals.setRegistered(false)
-		err := n.register(restored)
+		err := n.register()
 		refused = errors.Is(err, errRefused) || refused && err != nil
 		switch {
 		case refused:
@@ -75,13 +75,13 @@ func (n *Node) keepRegistered() {
 	}
 }
 
-func (n *Node) register(restored uint64) error {
+func (n *Node) register() error {
 	features := n.config.Features
 	if n.config.MoreFeatures != nil {
 		features = slices.Concat(features, n.config.MoreFeatures(n.Members()))
 	}
 	about, err := json.Marshal(registration{
-		Name: n.config.Name, Address: n.gossipAddress(), Witness: n.config.Witness, Restored: restored,
+		Name: n.config.Name, Address: n.gossipAddress(), Witness: n.config.Witness, Restored: n.restored,
 		Version: withFeatures(n.config.Version, withZone(features, n.config.Zone)),
 	})
 	if err != nil {

@@ -25,23 +25,51 @@ const foundChecked = math.MaxUint64
 // reaches no other member also writes to the disk, and must not hide an earlier loss.
 func (n *Node) noteFound() (record []byte) {
 	n.found = n.config.Found
-	if before, err := n.raftLog.GetUint64([]byte(keyFound)); err == nil {
+	before, err := n.raftLog.GetUint64([]byte(keyFound))
+	if err == nil {
 		n.found = min(n.found, before)
+	}
+	if before == foundChecked {
+		n.foundLog, _ = n.raftLog.LastIndex()
 	}
 	return binary.LittleEndian.AppendUint64(nil, n.found)
 }
 
-// checkFound calls Config.Restored if the disk is behind the node's committed mark. The node must have caught up.
-// It returns registration.Restored.
-func (n *Node) checkFound() (restored uint64) {
+// restoration says that a node has started with an old Raft log, and so may have helped to lose committed entries.
+type restoration struct {
+	Process uint64 // the one that found it; 0 for none
+	After   uint64 // the entries up to this index were committed without its help
+}
+
+// checkFound calls Config.Restored if the disk is behind the node's committed mark, and sets n.restored. The node must
+// have caught up.
+func (n *Node) checkFound() {
+	defer close(n.checked)
 	self, _ := n.fsm.memberState(n.config.ID)
+	n.restored = self.About.Restored
 	if self.Mark <= n.found {
-		return self.About.Restored
+		return
 	}
 	n.log.Warn("this node's data directory is older than the cluster expects, as after a restore from backup: its replicas count " +
 		"again once they have caught up, and unreplicated queues have lost their newer messages")
 	n.config.Restored()
-	return n.process
+	switch {
+	case n.foundLog == 0: // an earlier start may have voted and caught up
+		n.restored = restoration{Process: n.process}
+	case n.foundLog < n.fsm.lastMark(): // or else only the caller's files have lost data
+		n.restored = restoration{Process: n.process, After: n.branch.committedWithout()}
+	}
+}
+
+// awaitRestored returns n.restored, or none if the node does not catch up within opinionTimeout.
+func (n *Node) awaitRestored() restoration {
+	select {
+	case <-n.checked:
+		return n.restored
+	case <-time.After(opinionTimeout):
+	case <-n.ctx.Done():
+	}
+	return restoration{}
 }
 
 // ErrRenumbered is an error of Registered. The node has served nothing, and must be started again.
