@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
@@ -108,6 +109,7 @@ func (p progress) newest() (process uint64) {
 // branch is the furthest progress that a node has had, in this process or an earlier one.
 type branch struct {
 	known     atomic.Pointer[[]byte] // encoded
+	refused   atomic.Uint64          // the newest process of a branch that conflict has refused, or 0
 	abandoned atomic.Bool
 	onAbandon func() // called once
 
@@ -160,7 +162,7 @@ func (b *branch) admit(rpc raft.RPC) bool {
 		rpc.Respond(nil, errEarlierEra)
 		return false
 	}
-	forked := own.contradicts(sender)
+	forked := own.contradicts(sender) || sender.newest() != 0 && sender.newest() <= b.refused.Load()
 	if forked && fromLeader && (sender.newest() >= own.newest() || b.otherLeaderLasts()) {
 		b.abandon()
 	}
@@ -198,6 +200,18 @@ func (b *branch) otherLeaderLasts() bool {
 	}
 	b.refusedLast = now
 	return now.Sub(b.refusedSince) > 3*silenceLimit
+}
+
+// storeProgress stores the progress at once, because queues are about to confirm messages without a fenced node. If that
+// fails, the next entry stores it.
+func (n *Node) storeProgress() {
+	if n.consensus() == nil { // a force boot applies entries that are not committed yet
+		return
+	}
+	known := n.branch.encoded()
+	if stored, _ := n.raftLog.Get([]byte(keyProgress)); !bytes.Equal(stored, known) {
+		_ = n.raftLog.append(false, func(b []byte) ([]byte, error) { return appendSet(b, keyProgress, known), nil })
+	}
 }
 
 // leaveBranch ends this process's membership, so that the next start can set the branch aside. key is keyForked or

@@ -51,7 +51,10 @@ func (n *Node) checkRestoration(id string, r restoration) error {
 }
 
 // checkMembers returns ErrForked if the machine must not go on with a registration or snapshot that gives these members.
-func (n *Node) checkMembers(members map[string]*memberState) error {
+func (n *Node) checkMembers(index uint64, members map[string]*memberState) error {
+	if index <= n.doubt().before.index { // a start applies old entries again, also those of members that have been removed
+		return nil
+	}
 	for id, s := range members {
 		if err := n.checkRestoration(id, s.About.Restored); err != nil {
 			return err

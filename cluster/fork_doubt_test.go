@@ -13,7 +13,7 @@ import (
 	"amqpd/disk"
 )
 
-// outage is a cluster in which stale has failed, and the two others have just fenced it.
+// outage is a cluster in which stale has failed, and the two others have just committed a change.
 type outage struct {
 	*testCluster
 	stale, current, restored *testNode
@@ -22,21 +22,22 @@ type outage struct {
 
 const positionOfBackup = 1
 
-// afterAFence runs f once for each role that the Raft leader can have.
-func afterAFence(t *testing.T, f func(t *testing.T, o *outage)) {
+// afterAChange runs f once for each role that the Raft leader can have.
+func afterAChange(t *testing.T, f func(t *testing.T, o *outage)) {
 	for leads, role := range []string{"stale", "current", "restored"} {
 		t.Run(role+" leads", func(t *testing.T) {
 			inMemory(t, func(t *testing.T, w *testCluster) {
-				o := beforeAFence(w, leads)
-				o.fenceStale(o.current)
+				o := beforeAChange(w, leads)
+				o.stale.kill()
+				o.changeAndKillRestored(o.current)
 				f(t, o)
 			})
 		})
 	}
 }
 
-// beforeAFence starts a cluster. leads is the position of the Raft leader among stale, current and restored.
-func beforeAFence(w *testCluster, leads int) *outage {
+// beforeAChange starts a cluster. leads is the position of the Raft leader among stale, current and restored.
+func beforeAChange(w *testCluster, leads int) *outage {
 	durable := map[string]*ownData{"a": {}, "b": {}, "c": {}}
 	w.adjust = func(c *Config) {
 		mayFork(c)
@@ -53,10 +54,10 @@ func beforeAFence(w *testCluster, leads int) *outage {
 	return o
 }
 
-// fenceStale kills stale, and then restored as soon as the given node has applied the fence.
-func (o *outage) fenceStale(on *testNode) {
-	o.stale.kill()
-	o.until("the fence", func() bool { return !o.member(on, o.stale.config.Name).Present })
+// changeAndKillRestored kills restored as soon as the given node has applied a change of restored.
+func (o *outage) changeAndKillRestored(on *testNode) {
+	o.restored.propose(o.t, "lost")
+	o.until("the change", func() bool { return slices.Contains(on.recorder.lines(), "lost") })
 	o.restored.kill()
 }
 
@@ -115,14 +116,14 @@ func (o *outage) startCurrent() {
 	o.t.Helper()
 	o.current = o.start(o.current.config.Name, nil)
 	if err := o.current.Registered(o.t.Context()); !errors.Is(err, ErrForked) {
-		o.t.Fatalf("the node that knows of the fence starts with %v", err)
+		o.t.Fatalf("the node that knows of the change starts with %v", err)
 	}
 }
 
 func TestDoubt_NodeCrashesRightAfterALostChange(t *testing.T) {
 	for _, snapshot := range []bool{false, true} {
 		t.Run(fmt.Sprint("snapshot ", snapshot), func(t *testing.T) {
-			afterAFence(t, func(_ *testing.T, o *outage) {
+			afterAChange(t, func(_ *testing.T, o *outage) {
 				o.current.kill()
 				o.startOthers()
 				o.ready(o.stale, o.restored)
@@ -139,7 +140,7 @@ func TestDoubt_NodeCrashesRightAfterALostChange(t *testing.T) {
 func TestDoubt_NodeIsCutOffRightAfterALostChange(t *testing.T) {
 	for _, snapshot := range []bool{false, true} {
 		t.Run(fmt.Sprint("snapshot ", snapshot), func(t *testing.T) {
-			afterAFence(t, func(_ *testing.T, o *outage) {
+			afterAChange(t, func(_ *testing.T, o *outage) {
 				o.cut(o.current.config.Name)
 				o.startOthers()
 				o.ready(o.stale, o.restored)
@@ -156,13 +157,14 @@ func TestDoubt_NodeIsCutOffRightAfterALostChange(t *testing.T) {
 // The node may have stored messages as a mirror, which their leader has confirmed after the change.
 func TestDoubt_RunningNodeHasNotLearnedOfTheCommit(t *testing.T) {
 	inMemory(t, func(t *testing.T, w *testCluster) {
-		o := beforeAFence(w, 2)
+		o := beforeAChange(w, 2)
 		o.restored.commits.mu.Lock()
 		o.restored.commits.sending[raft.ServerID(o.current.config.ID)] = true
 		o.restored.commits.mu.Unlock()
-		o.fenceStale(o.restored)
-		if !w.member(o.current, o.stale.config.Name).Present {
-			t.Fatal("the node has applied the fence")
+		o.stale.kill()
+		o.changeAndKillRestored(o.restored)
+		if slices.Contains(o.current.recorder.lines(), "lost") {
+			t.Fatal("the node has applied the change")
 		}
 		w.cut(o.current.config.Name)
 		o.startOthers()
@@ -179,7 +181,7 @@ func TestDoubt_RunningNodeHasNotLearnedOfTheCommit(t *testing.T) {
 
 // Both branches have a leader in the same term. A later leader sends only what follows, and Raft would append that.
 func TestDoubt_OtherEntriesOfTheSameTerm(t *testing.T) {
-	afterAFence(t, func(_ *testing.T, o *outage) {
+	afterAChange(t, func(_ *testing.T, o *outage) {
 		o.current.kill()
 		o.startOthers()
 		o.ready(o.stale, o.restored)
@@ -193,7 +195,7 @@ func TestDoubt_OtherEntriesOfTheSameTerm(t *testing.T) {
 }
 
 func TestDoubt_OutlastsAStartThatHasNotRegistered(t *testing.T) {
-	afterAFence(t, func(_ *testing.T, o *outage) {
+	afterAChange(t, func(_ *testing.T, o *outage) {
 		o.current.kill()
 		o.startOthersUnregistered()()
 		o.restored = o.start(o.restored.config.Name, func(c *Config) { c.Found = positionOfBackup })
@@ -202,11 +204,74 @@ func TestDoubt_OutlastsAStartThatHasNotRegistered(t *testing.T) {
 	})
 }
 
+// A copy of a witness or an idle node may pass for current.
+func TestDoubt_LostFenceNeedsNoSignOfARestore(t *testing.T) {
+	inMemory(t, func(_ *testing.T, w *testCluster) {
+		o := beforeAChange(w, 2)
+		o.backup = o.restored.fs.Kill()
+		o.stale.kill()
+		w.until("the fence", func() bool { return !w.member(o.current, o.stale.config.Name).Present })
+		o.restored.kill()
+		o.current.kill()
+		o.restored.fs = o.backup
+		o.stale = w.start(o.stale.config.Name, nil)
+		o.restored = w.start(o.restored.config.Name, func(c *Config) { c.Found = positionOfBackup + 1 })
+		w.ready(o.stale, o.restored)
+		o.startCurrent()
+	})
+}
+
+// The returning node wins an election with its higher term. The two others must keep their branch.
+func TestDoubt_LostBranchHasTheHigherTerm(t *testing.T) {
+	for range 4 {
+		inMemory(t, func(t *testing.T, w *testCluster) {
+			o := beforeAChange(w, 0)
+			o.stale.kill()
+			if err := w.leader(o.current, o.restored).consensus().LeadershipTransfer().Error(); err != nil {
+				t.Fatal(err)
+			}
+			o.changeAndKillRestored(o.current)
+			o.current.kill()
+			o.startOthers()
+			w.ready(o.stale, o.restored)
+			for i := range 5 {
+				o.stale.propose(t, "kept %d", i)
+			}
+			o.startCurrent()
+			o.expectFork()
+		})
+	}
+}
+
+// The start applies the registration of the removed node again.
+func TestDoubt_NoneAfterARestoredNodeWasRemoved(t *testing.T) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
+		o := beforeAChange(w, 1)
+		o.restored.kill()
+		o.restored.fs = o.backup
+		o.restored = w.start(o.restored.config.Name, func(c *Config) { c.Found = positionOfBackup })
+		w.ready(o.restored)
+		w.adjust = nil
+		d := w.start("d", expect(3))
+		w.ready(d)
+		o.restored.kill()
+		w.until("the removal", func() bool { return o.current.Forget(t.Context(), o.restored.config.ID) == nil })
+		pass(time.Minute)
+		leader := w.leader(o.stale, o.current, d)
+		leader.propose(t, "one")
+		leader.propose(t, "two")
+		o.leaveUncommitted(leader)
+		others(leader, o.stale, o.current, d)[0].propose(t, "without it")
+		w.ready(w.start(leader.config.Name, nil))
+	})
+}
+
 // A node that only suspects a fork is needed for the majority.
 func TestDoubt_KeepsTheVote(t *testing.T) {
 	inMemory(t, func(t *testing.T, w *testCluster) {
-		o := beforeAFence(w, 1)
-		o.fenceStale(o.current)
+		o := beforeAChange(w, 1)
+		o.stale.kill()
+		o.changeAndKillRestored(o.current)
 		o.current.kill()
 		o.startOthers()
 		w.ready(o.stale, o.restored)
@@ -220,7 +285,7 @@ func TestDoubt_KeepsTheVote(t *testing.T) {
 }
 
 func TestDoubt_OutlastsRestartsOfTheRestoredNode(t *testing.T) {
-	afterAFence(t, func(_ *testing.T, o *outage) {
+	afterAChange(t, func(_ *testing.T, o *outage) {
 		o.current.kill()
 		o.startOthers()
 		o.ready(o.stale, o.restored)
@@ -233,7 +298,7 @@ func TestDoubt_OutlastsRestartsOfTheRestoredNode(t *testing.T) {
 }
 
 func TestDoubt_RestoredNodeHasVotedButNotRegistered(t *testing.T) {
-	afterAFence(t, func(_ *testing.T, o *outage) {
+	afterAChange(t, func(_ *testing.T, o *outage) {
 		o.current.kill()
 		defer o.startOthersUnregistered()()
 		o.startCurrent()
@@ -255,7 +320,7 @@ func (o *outage) leaveUncommitted(n *testNode) {
 func TestDoubt_NoneIfTheClusterWentOnBeforeTheRestore(t *testing.T) {
 	for _, snapshot := range []bool{false, true} {
 		inMemory(t, func(t *testing.T, w *testCluster) {
-			o := beforeAFence(w, 1)
+			o := beforeAChange(w, 1)
 			o.leaveUncommitted(o.current)
 			w.until("the fence", func() bool { return !w.member(o.stale, o.current.config.Name).Present })
 			o.stale.propose(t, "without it")
@@ -274,9 +339,12 @@ func TestDoubt_NoneIfTheClusterWentOnBeforeTheRestore(t *testing.T) {
 // A power cut can cost the end of the caller's files, but nothing of the Raft log.
 func TestDoubt_NoneIfTheRaftLogIsIntact(t *testing.T) {
 	inMemory(t, func(_ *testing.T, w *testCluster) {
-		o := beforeAFence(w, 1)
+		o := beforeAChange(w, 1)
 		o.leaveUncommitted(o.current)
 		o.stale.kill()
+		o.restored.kill()
+		o.restored = w.start(o.restored.config.Name, func(c *Config) { c.Found = positionOfBackup })
+		pass(5 * time.Second) // without a majority
 		o.restored.kill()
 		o.backup = o.restored.fs
 		o.startOthers()
@@ -287,7 +355,7 @@ func TestDoubt_NoneIfTheRaftLogIsIntact(t *testing.T) {
 
 // A node that is part of the new majority loses nothing, and neither does one that returns later.
 func TestDoubt_NoneIfTheChangeSurvives(t *testing.T) {
-	afterAFence(t, func(t *testing.T, o *outage) {
+	afterAChange(t, func(t *testing.T, o *outage) {
 		o.current.kill()
 		o.restored.fs = o.backup
 		o.restored = o.start(o.restored.config.Name, func(c *Config) { c.Found = positionOfBackup })

@@ -7,8 +7,8 @@ import (
 )
 
 // The progress (fork.go) proves a fork only once the node has applied a proposal of its own on the lost branch, and has
-// stored that fact with a later entry. Marks bring that about within two seconds. Until then only the log shows what the
-// node may have acted on:
+// stored that fact, which it does with a later entry or after a fence. Marks bring that about within two seconds. Until then
+// only the log shows what the node may have acted on:
 //
 //   - If a leader has another entry in place of a committed one, or another of the same term, the node has forked.
 //   - If it replaces any other entry, or the whole log by a snapshot, the node is in doubt (fork_doubt.go).
@@ -36,8 +36,7 @@ func (n *Node) vetEntries(r *raft.AppendEntriesRequest) error {
 	var own raft.Log
 	if stamp := previousStamp(r); stamp != 0 && n.raftLog.GetLog(r.PrevLogEntry, &own) == nil {
 		if own.Term == r.PrevLogTerm && stampOf(&own) != stamp {
-			n.branch.abandon()
-			return errOtherBranch
+			return n.branch.conflict(r)
 		}
 	}
 	for _, entry := range r.Entries {
@@ -47,10 +46,21 @@ func (n *Node) vetEntries(r *raft.AppendEntriesRequest) error {
 		if own.Term != entry.Term && entry.Index > decodeProgress(known).index {
 			return n.noteDoubt(entry.Index)
 		}
-		n.branch.abandon()
-		return errOtherBranch
+		return n.branch.conflict(r)
 	}
 	return nil
+}
+
+// conflict refuses a leader whose entries are of another branch. As in admit, the branch with the newest process goes on.
+// The other has won an election with its higher term, so its heartbeats and candidates are refused from now on.
+func (b *branch) conflict(r *raft.AppendEntriesRequest) error {
+	sender := decodeProgress(r.Leader).newest() //nolint:staticcheck // see progressTag
+	if sender == 0 || sender >= decodeProgress(b.encoded()).newest() {
+		b.abandon()
+		return errOtherBranch
+	}
+	b.refused.Store(sender)
+	return errOtherBranch
 }
 
 // stampOf returns the time at which its leader has appended an entry, or 0. That tells apart two leaders of one term.

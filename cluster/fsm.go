@@ -31,12 +31,14 @@ type fsm struct {
 	// checkSnapshot, unless nil, may refuse a snapshot before it replaces anything.
 	checkSnapshot func(*snapshotHeader) error
 	// checkMembers may refuse a registration or a snapshot before the machine gets it. No further entry is applied then.
-	checkMembers func(map[string]*memberState) error
+	checkMembers func(index uint64, members map[string]*memberState) error
 	// restored is called after a snapshot has replaced the machine's state.
 	restored func()
 	// committed is called after each entry is applied.
 	committed func(index, term uint64)
-	// configured is called instead after an entry that changes the members or voters.
+	// fenced is called after committed if the entry has fenced a process.
+	fenced func()
+	// configured is called instead of committed after an entry that changes the members or voters.
 	configured func(index uint64)
 	changed    func()
 	fatal      func(error)
@@ -93,7 +95,8 @@ var errTwice = errors.New("applied before")
 
 func newFSM(machine Machine, self string, process uint64, log *slog.Logger) *fsm {
 	f := &fsm{machine: machine, self: self, process: process, log: log, members: map[string]*memberState{}}
-	f.checkMembers = func(map[string]*memberState) error { return nil }
+	f.checkMembers = func(uint64, map[string]*memberState) error { return nil }
+	f.fenced = func() {}
 	return f
 }
 
@@ -107,16 +110,18 @@ func (f *fsm) Apply(log *raft.Log) any {
 		f.stop(fmt.Errorf("entry %d of the Raft log: %w", log.Index, err))
 		return nil
 	}
+	fenced := false
 	for i := range b.items {
 		item := &b.items[i]
 		err := f.admit(b, item, log.Index, log.AppendedAt)
-		if err == nil && item.kind == itemRegister && f.checkMembers(f.members) != nil {
+		if err == nil && item.kind == itemRegister && f.checkMembers(log.Index, f.members) != nil {
 			f.stopped = true
 			return nil
 		}
 		var result any
 		if err == nil {
 			result = f.machine.Apply(log.Index, item.payload)
+			fenced = fenced || item.kind == itemFence
 		}
 		if refusal, _ := result.(error); errors.Is(refusal, ErrLaterRelease) {
 			f.stop(fmt.Errorf("entry %d of the Raft log: %w", log.Index, refusal))
@@ -128,6 +133,9 @@ func (f *fsm) Apply(log *raft.Log) any {
 	}
 	f.advance(log.Index)
 	f.committed(log.Index, log.Term)
+	if fenced {
+		f.fenced()
+	}
 	return nil
 }
 
@@ -394,7 +402,7 @@ func (f *fsm) restore(snapshot io.Reader) error {
 			return err
 		}
 	}
-	if err := f.checkMembers(p.Members); err != nil {
+	if err := f.checkMembers(p.Applied, p.Members); err != nil {
 		f.stopped = true
 		return err
 	}

@@ -39,8 +39,9 @@ type Node struct {
 	formation *formation
 	branch    branch
 
-	foundLog uint64      // index of the last Raft entry at the start; 0 if an earlier start has not registered
-	restored restoration // see checkFound
+	foundLog      uint64      // the value of keyFoundLog
+	startedBefore bool        // the previous start has not registered
+	restored      restoration // see checkFound
 
 	handedOver time.Time // when keepFastLeader last gave leadership away
 
@@ -81,6 +82,7 @@ const (
 	keyCluster   = "Cluster"
 	keyProcess   = "Process"
 	keyFound     = "Found"     // Config.Found of starts that have not registered; see restored.go
+	keyFoundLog  = "FoundLog"  // index of the last entry at the first of those starts
 	keyAddresses = "Addresses" // JSON
 	keyProgress  = "Progress"  // see fork.go
 	keyDoubt     = "Doubt"     // see fork_doubt.go

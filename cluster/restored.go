@@ -21,18 +21,19 @@ const markInterval = time.Second
 // foundChecked is the value of keyFound once a process has registered.
 const foundChecked = math.MaxUint64
 
-// noteFound keeps the lowest durable position seen at startup until a process registers. A start that
-// reaches no other member also writes to the disk, and must not hide an earlier loss.
-func (n *Node) noteFound() (record []byte) {
+// noteFound keeps the lowest durable position and the first end of the Raft log seen at startup until a process registers. A
+// start that reaches no other member also writes to the disk, and must not hide an earlier loss. It appends both to a batch.
+func (n *Node) noteFound(b []byte) []byte {
 	n.found = n.config.Found
+	n.foundLog, _ = n.raftLog.LastIndex()
 	before, err := n.raftLog.GetUint64([]byte(keyFound))
-	if err == nil {
+	n.startedBefore = err == nil && before != foundChecked
+	if n.startedBefore {
 		n.found = min(n.found, before)
+		n.foundLog, _ = n.raftLog.GetUint64([]byte(keyFoundLog))
 	}
-	if before == foundChecked {
-		n.foundLog, _ = n.raftLog.LastIndex()
-	}
-	return binary.LittleEndian.AppendUint64(nil, n.found)
+	b = appendSet(b, keyFound, binary.LittleEndian.AppendUint64(nil, n.found))
+	return appendSet(b, keyFoundLog, binary.LittleEndian.AppendUint64(nil, n.foundLog))
 }
 
 // restoration says that a node has started with an old Raft log, and so may have helped to lose committed entries.
@@ -53,11 +54,12 @@ func (n *Node) checkFound() {
 	n.log.Warn("this node's data directory is older than the cluster expects, as after a restore from backup: its replicas count " +
 		"again once they have caught up, and unreplicated queues have lost their newer messages")
 	n.config.Restored()
-	switch {
-	case n.foundLog == 0: // an earlier start may have voted and caught up
-		n.restored = restoration{Process: n.process}
-	case n.foundLog < n.fsm.lastMark(): // or else only the caller's files have lost data
-		n.restored = restoration{Process: n.process, After: n.branch.committedWithout()}
+	if n.foundLog >= n.fsm.lastMark() { // only the caller's files have lost data
+		return
+	}
+	n.restored = restoration{Process: n.process}
+	if !n.startedBefore { // or else that start may have voted
+		n.restored.After = n.branch.committedWithout()
 	}
 }
 

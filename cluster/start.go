@@ -60,6 +60,7 @@ func (n *Node) open() error {
 	n.fsm.checkSnapshot, n.fsm.checkMembers = n.checkEra, n.checkMembers
 	n.fsm.changed = n.changes.notify
 	n.fsm.fatal = n.end
+	n.fsm.fenced = n.storeProgress
 	n.fsm.configured = n.announceConfiguration
 	n.fsm.committed = func(index, term uint64) {
 		n.fsm.stopped = !n.branch.advance(n.fsm.progress(index, term))
@@ -106,10 +107,9 @@ func (n *Node) openFiles() error {
 	n.loadAddresses()
 	last, _ := n.raftLog.GetUint64([]byte(keyProcess))
 	n.process = max(last+1, uint64(time.Now().UnixMilli()))
-	found := n.noteFound()
 	return n.raftLog.append(true, func(b []byte) ([]byte, error) {
 		b = appendSet(b, keyProcess, binary.LittleEndian.AppendUint64(nil, n.process))
-		return appendSet(b, keyFound, found), nil
+		return n.noteFound(b), nil
 	})
 }
 
