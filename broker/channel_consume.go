@@ -170,14 +170,14 @@ func (ch *channel) subscribe(q *localQueue, m *amqp.BasicConsume, prefetch uint1
 	}
 	k := ch.newConsumer(q, m, prefetch)
 	ready := func() {
+		q.declaredAt.Store(0) // before consume-ok, because a declare that follows it must count
+		q.markConsumed(m)     // a declare may have renewed the queue meanwhile
 		if !m.NoWait {
 			ch.send(&amqp.BasicConsumeOk{ConsumerTag: k.Tag})
 		}
 	}
 	err := q.subscribe(ch.c.batch, k, ready)
 	if err == nil {
-		q.declaredAt.Store(0)
-		q.markConsumed(m) // a declare may have renewed the queue meanwhile
 		return nil
 	}
 	ch.unlist(k)

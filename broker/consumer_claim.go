@@ -44,7 +44,6 @@ func (ch *channel) acceptClaim(q *localQueue, c *relaywire.Claim) (src *source, 
 	var k *consumer
 	var m amqp.BasicConsume
 	if m.Parse(c.Consume) == nil && ch.c.authorize(amqp.MethodBasicConsume, read, "queue", q.name) == nil {
-		q.markReattached(&m)
 		k = ch.newConsumer(q, &m, c.Prefetch)
 		k.Since, k.WasActive, k.Credit, src = c.Since, c.Active, cmp.Or(c.Credit, k.Credit), &k.source
 		if k.Browses {
@@ -61,6 +60,12 @@ func (ch *channel) acceptClaim(q *localQueue, c *relaywire.Claim) (src *source, 
 		}
 		losesPosition := r.Void && len(c.Browsed) > 0
 		r.Subscribed = k != nil && !losesPosition && !q.closed() && q.subscribeLocked(t, k) == nil
+		if r.Subscribed {
+			q.reattached++
+		}
+		if k != nil {
+			q.markReattached(&m)
+		}
 		t.perform(q)
 	}
 	q.mu.Unlock()

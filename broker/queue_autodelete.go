@@ -156,12 +156,17 @@ func (q *localQueue) markConsumed(by *amqp.BasicConsume) (sent <-chan struct{}) 
 }
 
 // markReattached is markConsumed for a consumer that reattaches. It may be older than a declare that has renewed the queue, and
-// its client may be long gone. So it then counts only if it stays.
+// its client may be long gone. So it then counts only if it stays. REQUIRES mu.
 func (q *localQueue) markReattached(by *amqp.BasicConsume) {
 	if !q.renewed.Load() {
 		q.markConsumed(by)
 		return
 	}
+	q.markConsumedIfItStays(by)
+}
+
+// markConsumedIfItStays calls markConsumed if q still has a consumer when the loss of a client would have been noticed.
+func (q *localQueue) markConsumedIfItStays(by *amqp.BasicConsume) {
 	q.b.timers.Set(new(timer.New(func(*batch) {
 		if _, consumers := q.counters(); consumers > 0 {
 			q.markConsumed(by)
@@ -172,15 +177,20 @@ func (q *localQueue) markReattached(by *amqp.BasicConsume) {
 // loseConsumers acts on consumers that have disappeared with their node. A recent declare may have come after that. REQUIRES mu.
 func (q *localQueue) loseConsumers(now int64) {
 	q.b.autoDeletes.await(q)
-	if now-q.declaredAt.Load() < lossNoticedAfter.Milliseconds() {
-		q.cancelAutoDelete()
+	if now-q.declaredAt.Load() >= lossNoticedAfter.Milliseconds() {
+		return
+	}
+	consumed := q.consumed.Load()
+	q.cancelAutoDelete()
+	if consumed && !q.consumed.Load() && q.core.Consumers() > 0 { // they have reattached before their loss was noticed
+		q.markConsumedIfItStays(&amqp.BasicConsume{})
 	}
 }
 
 // cancelAutoDelete makes a queue that has lost its consumers wait for the next. It returns the result of shareConsumed, or nil.
-// REQUIRES mu.
+// Consumers that have reattached since the declare do not prevent that (see markReattached). REQUIRES mu.
 func (q *localQueue) cancelAutoDelete() (sent <-chan struct{}) {
-	if !q.autoDelete || q.closed() || q.core.Consumers() > 0 {
+	if !q.autoDelete || q.closed() || q.core.Consumers() > int(q.reattached) {
 		return nil
 	}
 	// A leader that has restarted or taken over may not know of a consumer that other nodes remember.
@@ -204,6 +214,7 @@ func (q *localQueue) renew(t *batch) error {
 		}
 		q.mu.Lock()
 	}
+	q.reattached = 0
 	sent := q.cancelAutoDelete()
 	q.declaredAt.Store(t.now)
 	q.mu.Unlock()

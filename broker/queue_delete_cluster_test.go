@@ -2,6 +2,7 @@ package broker
 
 import (
 	"errors"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -261,6 +262,40 @@ func TestAutoDelete_IsCancelledBeforeTheLossIsNoticed(t *testing.T) {
 	q := nodes[0].queue("/", "q")
 	eventually(t, "the queue is renewed", q.renewed.Load)
 	eventually(t, "a consumer that is back counts again", q.consumed.Load)
+}
+
+// It also counts if the consumer reattaches before the leader notices the loss, because its client may be gone all the same.
+func TestAutoDelete_IsCancelledIfTheReattachOvertakesTheLoss(t *testing.T) {
+	t.Parallel()
+	nodes := new(testCluster).settle(t, 2)
+	declare := &amqp.QueueDeclare{Queue: "q", Durable: true, AutoDelete: true}
+	home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
+	call[amqp.QueueDeclareOk](home, 1, declare)
+	k.consume(1, "q", false)
+	held, resume := make(chan struct{}), make(chan struct{})
+	notice := sync.OnceFunc(func() { close(resume) })
+	defer notice()
+	for _, c := range nodes[0].connections() {
+		if c.session.Load() != nil && c.origin.relayed {
+			go c.post(func() {
+				close(held)
+				<-resume
+			})
+		}
+	}
+	<-held
+	call[amqp.QueueDeclareOk](home, 1, declare)
+	nodes[0].cluster.(*testNode).cut()
+	q := nodes[0].queue("/", "q")
+	eventually(t, "the consumer has reattached", func() bool { _, n := q.counters(); return n == 2 })
+	notice()
+	eventually(t, "the loss is noticed", func() bool { _, n := q.counters(); return n == 1 })
+	if !q.renewed.Load() {
+		t.Fatal("the queue is not renewed")
+	}
+	eventually(t, "a consumer that stays counts again", q.consumed.Load)
+	k.bye()
+	eventually(t, "the queue ends with that consumer", q.isGone)
 }
 
 // A declare also counts if only another node remembers the queue's last consumer.

@@ -29,6 +29,7 @@ type queueEnd struct {
 	keptEmpty       atomic.Bool  // deleting blocks publishes
 	undecided       int32        // proposed deletes whose outcome is unknown
 	declaredAt      atomic.Int64 // of the last declare since the last new consumer, or 0
+	reattached      int32        // guarded by mu: how many consumers have reattached since the last declare
 	endReason       fate.Cause   // of the delete that is proposed or committed; 0 if a client has asked
 
 	retired      bool
