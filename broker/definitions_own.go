@@ -108,10 +108,10 @@ func (b *Broker) loadLocalDefinitions(into *meta.State) error {
 // records of replicas stay as long as their queues exist.
 func (b *Broker) dropLocalDefinitions() error {
 	var changes []store.Change
-	view := b.state.View()
 	err := b.store.Definitions(func(key string, value []byte) error {
 		if id, _, ok := mirror.ParseNumber(key, value); ok {
-			if _, there := view.QueueByID(id); there {
+			// An earlier view would lack a queue that has just got a bypassed replica, and with that its number.
+			if _, there := b.state.View().QueueByID(id); there {
 				return nil
 			}
 		}

@@ -1,11 +1,16 @@
 package broker
 
 import (
+	"fmt"
+	"sync"
+	"sync/atomic"
 	"testing"
 
 	"amqpd/amqp"
 	"amqpd/cluster/meta"
+	"amqpd/mirror"
 	"amqpd/policy"
+	"amqpd/store"
 )
 
 // forcePromote promotes b for a queue whose node old is fenced, as an operator does.
@@ -229,4 +234,40 @@ func TestBypassedQueue_PreparedMessagesSurviveABackup(t *testing.T) {
 	}
 	k.wantGets(recovered, "undecided")
 	k.bye()
+}
+
+// A starting node sets replicas aside while it drops its local definitions. A recovered queue that loses its number loses its messages.
+func TestBypassedQueue_KeepsANumberThatIsStoredDuringTheStart(t *testing.T) {
+	t.Parallel()
+	b := new(testCluster).settle(t, 1)[0]
+	k := dial(t, b).guest()
+	var done atomic.Bool
+	var dropping sync.WaitGroup
+	dropping.Go(func() {
+		for !done.Load() {
+			b.store.WriteDefinitions([]store.Change{markDataLoss}) // the call then waits for the disk
+			if err := b.dropLocalDefinitions(); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+	const queues = 1000
+	for i := range queues {
+		k.durable(1, fmt.Sprint(i), nil)
+		id := b.state.View().LastID()
+		b.mirrors.lockAndRenumber(map[uint64]uint64{id: id})
+		b.awaitDurable(b.store.End())
+	}
+	done.Store(true)
+	dropping.Wait()
+	numbers := 0
+	err := b.store.Definitions(func(key string, value []byte) error {
+		if _, _, is := mirror.ParseNumber(key, value); is {
+			numbers++
+		}
+		return nil
+	})
+	if err != nil || numbers != queues {
+		t.Errorf("%d of %d queues have their number: %v", numbers, queues, err)
+	}
 }
