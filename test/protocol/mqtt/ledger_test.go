@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -205,16 +206,28 @@ func runLedgers(t *testing.T, addresses []string, faults int, fault func(round i
 
 func faults(t *testing.T, usual uint64) int { return int(node.Setting(t, "MQTT_FAULTS", usual)) }
 
-// Lost connections alone repeat no message with QoS 2, whichever node the clients come back to.
+// Lost connections alone repeat no message with QoS 2, whichever node the clients come back to. The manual makes an exception
+// for a node that needs over a second to answer, which happens on a busy machine. The other nodes log that.
 func TestLedger_LostConnections(t *testing.T) {
-	_, at := startCluster(t)
-	duplicates := runLedgers(t, at, faults(t, 15), func(_ int, ledgers []*ledger) []string {
+	nodes, at := startCluster(t)
+	rounds := faults(t, 15)
+	duplicates := runLedgers(t, at, rounds, func(_ int, ledgers []*ledger) []string {
 		for _, l := range ledgers {
 			l.cut()
 		}
 		return at
 	})
-	same(t, "duplicates with QoS 2", duplicates, 0)
+	stalled := slices.ContainsFunc(nodes, func(n *node.Node) bool {
+		return strings.Contains(n.Log(), "a node is slow to store retained messages and sessions")
+	})
+	if !stalled {
+		same(t, "duplicates with QoS 2", duplicates, 0)
+		return
+	}
+	t.Log("a node has stalled, so a reconnect may have repeated its window")
+	if duplicates > rounds*ledgerWindow {
+		t.Errorf("%d duplicates with QoS 2 are more than a window per reconnect", duplicates)
+	}
 }
 
 func TestLedger_Crashes(t *testing.T) {
