@@ -63,8 +63,13 @@ func (o *outage) changeAndKillRestored(on *testNode) {
 
 // startOthers starts stale, and restored from its backup.
 func (o *outage) startOthers() {
-	o.restored.fs = o.backup
 	o.stale = o.start(o.stale.config.Name, nil)
+	o.startFromBackup()
+}
+
+// startFromBackup starts restored, which is down, from its backup.
+func (o *outage) startFromBackup() {
+	o.restored.fs = o.backup
 	o.restored = o.start(o.restored.config.Name, func(c *Config) { c.Found = positionOfBackup })
 }
 
@@ -197,7 +202,8 @@ func TestDoubt_OtherEntriesOfTheSameTerm(t *testing.T) {
 func TestDoubt_OutlastsAStartThatHasNotRegistered(t *testing.T) {
 	afterAChange(t, func(_ *testing.T, o *outage) {
 		o.current.kill()
-		o.startOthersUnregistered()()
+		killRestored := o.startOthersUnregistered()
+		killRestored()
 		o.restored = o.start(o.restored.config.Name, func(c *Config) { c.Found = positionOfBackup })
 		o.ready(o.restored)
 		o.startCurrent()
@@ -248,8 +254,7 @@ func TestDoubt_NoneAfterARestoredNodeWasRemoved(t *testing.T) {
 	inMemory(t, func(t *testing.T, w *testCluster) {
 		o := beforeAChange(w, 1)
 		o.restored.kill()
-		o.restored.fs = o.backup
-		o.restored = w.start(o.restored.config.Name, func(c *Config) { c.Found = positionOfBackup })
+		o.startFromBackup()
 		w.ready(o.restored)
 		w.adjust = nil
 		d := w.start("d", expect(3))
@@ -325,8 +330,7 @@ func TestDoubt_NoneIfTheClusterWentOnBeforeTheRestore(t *testing.T) {
 			w.until("the fence", func() bool { return !w.member(o.stale, o.current.config.Name).Present })
 			o.stale.propose(t, "without it")
 			o.restored.kill()
-			o.restored.fs = o.backup
-			o.restored = w.start(o.restored.config.Name, func(c *Config) { c.Found = positionOfBackup })
+			o.startFromBackup()
 			w.ready(o.restored)
 			if snapshot {
 				o.outrunLog()
@@ -357,8 +361,7 @@ func TestDoubt_NoneIfTheRaftLogIsIntact(t *testing.T) {
 func TestDoubt_NoneIfTheChangeSurvives(t *testing.T) {
 	afterAChange(t, func(t *testing.T, o *outage) {
 		o.current.kill()
-		o.restored.fs = o.backup
-		o.restored = o.start(o.restored.config.Name, func(c *Config) { c.Found = positionOfBackup })
+		o.startFromBackup()
 		o.current = o.start(o.current.config.Name, nil)
 		o.ready(o.current, o.restored)
 		o.current.propose(t, "after")
