@@ -125,8 +125,9 @@
 // log reaches back to it.
 //
 // The other members detect a disk that is intact but stale, such as one restored from a backup
-// (restored.go). The node then registers as having lost data. If it forms a majority before anybody can tell,
-// the members that know better notice when they return (fork.go), or suspect it (fork_doubt.go).
+// (restored.go). The node then registers as having lost data, and until then votes only if all voters have answered
+// (restored_votes.go). If it forms a majority before anybody can tell, the members that know better notice when
+// they return (fork.go).
 //
 // # What is assumed of hashicorp/raft
 //

@@ -63,7 +63,7 @@ func mayFork(c *Config) {
 // restartForked waits until n has left its branch, and starts it again.
 func (w *testCluster) restartForked(n *testNode) *testNode {
 	w.t.Helper()
-	w.until("the node has forked", func() bool { return n.raftLog.has(keyForked) || n.suspectsFork() })
+	w.until("the node has forked", func() bool { return n.raftLog.has(keyForked) })
 	n.kill()
 	told := false
 	n = w.start(n.config.Name, func(c *Config) { c.Forked = func() { told = true } })

@@ -60,6 +60,14 @@ func appendCount(b []byte, key uint32, count itemCount) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(b, count.process), count.serial)
 }
 
+// Keys under which a request's progress carries a number that is no member's count. The number is in the serial, and the
+// process is 0, so earlier releases ignore it.
+const (
+	stampKey     = iota // see stampedProgress
+	markKey             // see markedProgress
+	markIndexKey        // likewise
+)
+
 // progressTag begins an encoded progress. That travels in a field which Raft no longer reads, and in which earlier
 // releases send their ID as text.
 const progressTag = 0
@@ -114,7 +122,6 @@ type branch struct {
 	onAbandon func() // called once
 
 	mu                        sync.Mutex
-	lowestHeard               uint64    // guarded by mu; the lowest applied index in a request to this process, or 0
 	refusedSince, refusedLast time.Time // guarded by mu; the latest series of requests from another branch's leader
 }
 
@@ -156,7 +163,6 @@ func (b *branch) admit(rpc raft.RPC) bool {
 	case *raft.InstallSnapshotRequest:
 		sender = decodeProgress(request.Leader)
 	}
-	b.hear(sender.index)
 	own := decodeProgress(b.encoded())
 	if sender.index != 0 && eraOf(sender.index) < eraOf(own.index) {
 		rpc.Respond(nil, errEarlierEra)
@@ -171,22 +177,6 @@ func (b *branch) admit(rpc raft.RPC) bool {
 		return false
 	}
 	return true
-}
-
-// hear records the applied index of a request's sender, which is 0 if unknown.
-func (b *branch) hear(index uint64) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if index != 0 && (b.lowestHeard == 0 || index < b.lowestHeard) {
-		b.lowestHeard = index
-	}
-}
-
-// committedWithout returns an index up to which the entries were committed before this process answered any request.
-func (b *branch) committedWithout() uint64 {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.lowestHeard
 }
 
 // otherLeaderLasts records a request from the leader of another branch, and reports whether those have come for
@@ -214,10 +204,9 @@ func (n *Node) storeProgress() {
 	}
 }
 
-// leaveBranch ends this process's membership, so that the next start can set the branch aside. key is keyForked or
-// keySuspected.
-func (n *Node) leaveBranch(key string) {
-	if err := n.raftLog.remember(key, []byte{1}); err != nil {
+// leaveBranch ends this process's membership, so that the next start can set the branch aside.
+func (n *Node) leaveBranch() {
+	if err := n.raftLog.remember(keyForked, []byte{1}); err != nil {
 		n.fatal(errors.Join(ErrForked, err))
 		return
 	}

@@ -8,30 +8,13 @@ import (
 
 // The progress (fork.go) proves a fork only once the node has applied a proposal of its own on the lost branch, and has
 // stored that fact, which it does with a later entry or after a fence. Marks bring that about within two seconds. Until then
-// only the log shows what the node may have acted on:
-//
-//   - If a leader has another entry in place of a committed one, or another of the same term, the node has forked.
-//   - If it replaces any other entry, or the whole log by a snapshot, the node is in doubt (fork_doubt.go).
+// only the log shows it: a leader has another entry in place of a committed one, or another of the same term.
 
-// vetRequest compares a leader's request with the log before Raft changes that, and returns an error to refuse it.
-func (n *Node) vetRequest(request any) error {
-	term, _ := n.raftLog.GetUint64([]byte(keyTerm))
-	switch r := request.(type) {
-	case *raft.InstallSnapshotRequest:
-		if r.Term >= term {
-			last, _ := n.raftLog.LastIndex()
-			return n.noteDoubt(last)
-		}
-	case *raft.AppendEntriesRequest:
-		if r.Term >= term {
-			return n.vetEntries(r)
-		}
-	}
-	return nil
-}
-
-// vetEntries looks for the first of a leader's entries that differs from this node's.
+// vetEntries returns an error if a leader's entries prove a fork. It is called before Raft changes the log.
 func (n *Node) vetEntries(r *raft.AppendEntriesRequest) error {
+	if term, _ := n.raftLog.GetUint64([]byte(keyTerm)); r.Term < term { // Raft tells a deposed leader
+		return nil
+	}
 	known := n.branch.encoded() // before the log is read, because an entry that Raft is replacing is applied next
 	var own raft.Log
 	if stamp := previousStamp(r); stamp != 0 && n.raftLog.GetLog(r.PrevLogEntry, &own) == nil {
@@ -44,7 +27,7 @@ func (n *Node) vetEntries(r *raft.AppendEntriesRequest) error {
 			continue
 		}
 		if own.Term != entry.Term && entry.Index > decodeProgress(known).index {
-			return n.noteDoubt(entry.Index)
+			return nil
 		}
 		return n.branch.conflict(r)
 	}
@@ -70,10 +53,6 @@ func stampOf(entry *raft.Log) uint64 {
 	}
 	return uint64(entry.AppendedAt.UnixNano())
 }
-
-// stampKey is the memberKey under which a request's progress has the stamp of its previous entry. No member has the empty
-// ID, so earlier releases ignore it.
-const stampKey = 0
 
 // stampedProgress returns the encoded progress for a request of this leader.
 func (n *Node) stampedProgress(r *raft.AppendEntriesRequest) []byte {

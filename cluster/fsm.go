@@ -30,8 +30,6 @@ type fsm struct {
 	outcome func(serial uint64, o outcome)
 	// checkSnapshot, unless nil, may refuse a snapshot before it replaces anything.
 	checkSnapshot func(*snapshotHeader) error
-	// checkMembers may refuse a registration or a snapshot before the machine gets it. No further entry is applied then.
-	checkMembers func(index uint64, members map[string]*memberState) error
 	// restored is called after a snapshot has replaced the machine's state.
 	restored func()
 	// committed is called after each entry is applied.
@@ -51,7 +49,6 @@ type fsm struct {
 	members map[string]*memberState
 	eraEnds []eraEnd // one for each force boot
 	applied uint64
-	marked  uint64 // index of the entry or snapshot that has brought this node's latest mark
 	changes uint64 // index of the last entry that may have changed the machine
 
 	moved notifier // notified when applied advances
@@ -59,11 +56,10 @@ type fsm struct {
 
 // registration is the information that a process publishes about its node.
 type registration struct {
-	Name     string
-	Version  string      // includes the features; see release
-	Address  string      // address of the gossip port
-	Witness  bool        `json:",omitempty"`
-	Restored restoration `json:",omitzero"` // the node's latest
+	Name    string
+	Version string // includes the features; see release
+	Address string // address of the gossip port
+	Witness bool   `json:",omitempty"`
 }
 
 // memberState is the replicated state of a member. Goroutines other than Raft's receive copies.
@@ -73,6 +69,7 @@ type memberState struct {
 	Present bool         // that process has not been fenced
 	Since   time.Time
 	Mark    uint64 `json:",omitempty"` // the node's durable position; see restored.go
+	Marked  uint64 `json:",omitempty"` // index of the entry that has set Mark
 	Done    serials
 
 	// fenced is when this node learned that another had fenced the process. It is not replicated.
@@ -83,7 +80,9 @@ type memberState struct {
 
 // copy returns a copy of the state without Done.
 func (s *memberState) copy() memberState {
-	return memberState{About: s.About, Process: s.Process, Present: s.Present, Since: s.Since, Mark: s.Mark, fenced: s.fenced, noticed: s.noticed}
+	state := *s
+	state.Done = serials{}
+	return state
 }
 
 // errNotRegistered is the outcome of an item from a process that is not currently registered. The item
@@ -94,10 +93,7 @@ var errNotRegistered = errors.New("this process is not registered")
 var errTwice = errors.New("applied before")
 
 func newFSM(machine Machine, self string, process uint64, log *slog.Logger) *fsm {
-	f := &fsm{machine: machine, self: self, process: process, log: log, members: map[string]*memberState{}}
-	f.checkMembers = func(uint64, map[string]*memberState) error { return nil }
-	f.fenced = func() {}
-	return f
+	return &fsm{machine: machine, self: self, process: process, log: log, members: map[string]*memberState{}, fenced: func() {}}
 }
 
 // Apply implements raft.FSM.
@@ -114,10 +110,6 @@ func (f *fsm) Apply(log *raft.Log) any {
 	for i := range b.items {
 		item := &b.items[i]
 		err := f.admit(b, item, log.Index, log.AppendedAt)
-		if err == nil && item.kind == itemRegister && f.checkMembers(log.Index, f.members) != nil {
-			f.stopped = true
-			return nil
-		}
 		var result any
 		if err == nil {
 			result = f.machine.Apply(log.Index, item.payload)
@@ -156,7 +148,7 @@ func (f *fsm) admit(b *bundle, i *item, index uint64, at time.Time) error {
 		return errNotRegistered
 	}
 	if i.kind == itemRegister && b.process > from.Process {
-		*from = memberState{Process: b.process, Mark: from.Mark}
+		*from = memberState{Process: b.process, Mark: from.Mark, Marked: from.Marked}
 	}
 	if b.process != from.Process || i.kind != itemRegister && !from.Present {
 		return errNotRegistered
@@ -166,10 +158,7 @@ func (f *fsm) admit(b *bundle, i *item, index uint64, at time.Time) error {
 		return errTwice
 	}
 	if mark, is := i.mark(); is {
-		from.Mark = mark
-		if b.node == f.self {
-			f.marked = index
-		}
+		from.Mark, from.Marked = mark, index
 		return errTwice // marks are not passed to the machine
 	}
 	switch i.kind {
@@ -236,13 +225,6 @@ func (f *fsm) lastChange() uint64 {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.changes
-}
-
-// lastMark returns the index at which this node's latest mark was applied.
-func (f *fsm) lastMark() uint64 {
-	f.mu.RLock()
-	defer f.mu.RUnlock()
-	return f.marked
 }
 
 // appliedState returns the applied index, and whether this process is registered as of that index.
@@ -402,19 +384,17 @@ func (f *fsm) restore(snapshot io.Reader) error {
 			return err
 		}
 	}
-	if err := f.checkMembers(p.Applied, p.Members); err != nil {
-		f.stopped = true
-		return err
-	}
 	if err := f.machine.Restore(r); err != nil {
 		return err
 	}
 	for _, s := range p.Members {
 		s.fenced, s.noticed = time.Now(), time.Now()
+		if s.Mark != 0 && s.Marked == 0 { // releases up to 0.6.0 do not record it
+			s.Marked = p.Applied
+		}
 	}
 	f.mu.Lock()
-	f.members, f.eraEnds = p.Members, p.EraEnds
-	f.changes, f.marked = p.Applied, p.Applied
+	f.members, f.eraEnds, f.changes = p.Members, p.EraEnds, p.Applied
 	f.mu.Unlock()
 	f.advance(p.Applied)
 	f.restored()

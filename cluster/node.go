@@ -23,6 +23,9 @@ type Node struct {
 	found   uint64 // lowest Config.Found of this start and of earlier starts that never registered
 	joined  bool   // this process has joined the cluster, and no earlier one
 
+	foundLog   uint64 // the value of keyFoundLog
+	foundReset bool   // advanceMark has stored foundChecked
+
 	raftLog   *raftLog
 	snapshots *snapshots
 	listeners []net.Listener
@@ -38,10 +41,7 @@ type Node struct {
 	session   *session
 	formation *formation
 	branch    branch
-
-	foundLog      uint64      // the value of keyFoundLog
-	startedBefore bool        // the previous start has not registered
-	restored      restoration // see checkFound
+	survey    survey
 
 	handedOver time.Time // when keepFastLeader last gave leadership away
 
@@ -50,8 +50,7 @@ type Node struct {
 	excused  atomic.Bool // the leader is told not to wait for this process; set only while behind is
 	draining atomic.Bool
 	closing  atomic.Bool
-	failing  atomic.Bool   // Fatal was called
-	checked  chan struct{} // closed once restored is set
+	failing  atomic.Bool // Fatal was called
 	gate     chan struct{}
 	ended    chan struct{} // closed if the node cannot become a member; see failure
 
@@ -61,7 +60,6 @@ type Node struct {
 	// answeredBy ends with the leadership of the last leader that has renewed this process's lease.
 	answeredBy atomic.Pointer[context.Context]
 	changes    notifier // notified when the members or the leader change
-	doubted    notifier // notified by noteDoubt
 
 	mu        sync.Mutex
 	cluster   string            // cluster ID; "" until there is one
@@ -85,8 +83,6 @@ const (
 	keyFoundLog  = "FoundLog"  // index of the last entry at the first of those starts
 	keyAddresses = "Addresses" // JSON
 	keyProgress  = "Progress"  // see fork.go
-	keyDoubt     = "Doubt"     // see fork_doubt.go
-	keySuspected = "Suspected" // likewise
 	keyForked    = "Forked"    // the log is of an abandoned branch
 	keyDamaged   = "Damaged"   // an earlier log was damaged, so the node must not bootstrap a cluster
 )

@@ -29,11 +29,11 @@ const (
 
 // inquiry is a request to serviceOpinion.
 type inquiry struct {
-	Suspect  string `json:",omitempty"` // ID of a node to probe
-	Measure  bool   `json:",omitempty"` // asks for opinion.Trip
-	Silence  bool   `json:",omitempty"` // asks whether the Raft leader is silent or late, in opinion.Refused
-	Ping     bool   `json:",omitempty"` // asks only for an immediate reply
-	Restored bool   `json:",omitempty"` // asks for opinion.Restored
+	Suspect string `json:",omitempty"` // ID of a node to probe
+	Measure bool   `json:",omitempty"` // asks for opinion.Trip
+	Silence bool   `json:",omitempty"` // asks whether the Raft leader is silent or late, in opinion.Refused
+	Ping    bool   `json:",omitempty"` // asks only for an immediate reply
+	LogEnd  bool   `json:",omitempty"` // asks for opinion.LastTerm
 }
 
 // opinion is the reply to an inquiry.
@@ -45,11 +45,11 @@ type opinion struct {
 	Reached  bool          // the suspect answers
 	Term     uint64        // the member's Raft term
 	Last     uint64        // index of the last entry in its Raft log
+	LastTerm uint64        `json:",omitempty"` // term of that entry, if asked for; releases up to 0.6.0 omit it
 	Campaign bool          // it is a candidate in an election
 	Eligible bool          // it is able and willing to lead
 	Sync     time.Duration // the slowest of its latest writes to the Raft log
 	Trip     time.Duration // its round trip to a majority of the voters, if asked for
-	Restored restoration   `json:",omitzero"` // its latest, if asked for
 }
 
 // serveOpinion replies to one inquiry.
@@ -70,8 +70,8 @@ func (n *Node) serveOpinion(_ Peer, conn net.Conn) {
 	}
 	o := n.ownOpinion()
 	o.Reached, o.Refused = reached, refused
-	if q.Restored {
-		o.Restored = n.awaitRestored()
+	if q.LogEnd {
+		o.LastTerm = n.termAt(o.Last)
 	}
 	if q.Silence {
 		o.Refused = n.leaderIsLate()

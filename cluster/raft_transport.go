@@ -43,6 +43,10 @@ type raftTransport struct {
 	vetRequest func(request any) error
 	// stampedProgress returns the progress that goes with a request.
 	stampedProgress func(*raft.AppendEntriesRequest) []byte
+	// markedProgress returns the progress that goes with a request for a node's vote.
+	markedProgress func(raft.ServerID) []byte
+	// vetCandidate returns an error if this node must not help to elect a node with that log, itself included.
+	vetCandidate func(logEnd) error
 	// knowsTerm reports whether this node has reached a term.
 	knowsTerm func(term uint64) bool
 
@@ -59,13 +63,21 @@ func raftHeader(id string) raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: []byte(id)}
 }
 
-// RequestVote implements raft.Transport.
-func (t *raftTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+// mayStand returns an error if this node, whose log ends at end, must not ask for votes.
+func (t *raftTransport) mayStand(end logEnd) error {
 	if t.mute() {
 		return errMute
 	}
+	return t.vetCandidate(end)
+}
+
+// RequestVote implements raft.Transport.
+func (t *raftTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	if err := t.mayStand(logEnd{args.LastLogTerm, args.LastLogIndex}); err != nil {
+		return err
+	}
 	request := *args
-	request.Candidate = t.branch.encoded() //nolint:staticcheck // see progressTag
+	request.Candidate = t.markedProgress(id) //nolint:staticcheck // see progressTag
 	return pastDeadConnections(func() error { return t.heartbeats.RequestVote(id, target, &request, resp) })
 }
 
@@ -196,6 +208,20 @@ func (n *Node) isPastSnapshot(s *raft.InstallSnapshotRequest) bool {
 	return s.LastLogIndex <= max(r.CommitIndex(), n.fsm.index()) && store.contains(s.LastLogIndex, s.LastLogTerm)
 }
 
+// vetRequest implements raftTransport.vetRequest.
+func (n *Node) vetRequest(request any) error {
+	switch r := request.(type) {
+	case *raft.AppendEntriesRequest:
+		return n.vetEntries(r)
+	case *raft.RequestPreVoteRequest:
+		return n.vetCandidate(logEnd{r.LastLogTerm, r.LastLogIndex})
+	case *raft.RequestVoteRequest:
+		n.noteMark(sentMark(r))
+		return n.vetCandidate(logEnd{r.LastLogTerm, r.LastLogIndex})
+	}
+	return nil
+}
+
 // Consumer implements raft.Transport.
 func (t *raftTransport) Consumer() <-chan raft.RPC { return t.admitted }
 
@@ -227,8 +253,8 @@ func (t *raftTransport) Close() error {
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *raftTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	if t.mute() {
-		return errMute
+	if err := t.mayStand(logEnd{args.LastLogTerm, args.LastLogIndex}); err != nil {
+		return err
 	}
 	return pastDeadConnections(func() error { return t.heartbeats.RequestPreVote(id, target, args, resp) })
 }

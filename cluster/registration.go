@@ -20,15 +20,11 @@ func (n *Node) keepRegistered() {
 		return
 	}
 	err := n.checkNumber()
-	if err == nil {
-		n.checkFound()
-		err = n.resolveDoubt()
-	}
 	if err != nil {
 		n.fail(err)
 		return
 	}
-	n.running.Go(n.keepResolvingDoubt)
+	n.checkFound()
 	opened, refused := false, false
 	registered := time.Now()
 	for n.ctx.Err() == nil && !n.closing.Load() {
@@ -81,7 +77,7 @@ func (n *Node) register() error {
 		features = slices.Concat(features, n.config.MoreFeatures(n.Members()))
 	}
 	about, err := json.Marshal(registration{
-		Name: n.config.Name, Address: n.gossipAddress(), Witness: n.config.Witness, Restored: n.restored,
+		Name: n.config.Name, Address: n.gossipAddress(), Witness: n.config.Witness,
 		Version: withFeatures(n.config.Version, withZone(features, n.config.Zone)),
 	})
 	if err != nil {

@@ -26,9 +26,7 @@ const foundChecked = math.MaxUint64
 func (n *Node) noteFound(b []byte) []byte {
 	n.found = n.config.Found
 	n.foundLog, _ = n.raftLog.LastIndex()
-	before, err := n.raftLog.GetUint64([]byte(keyFound))
-	n.startedBefore = err == nil && before != foundChecked
-	if n.startedBefore {
+	if before, err := n.raftLog.GetUint64([]byte(keyFound)); err == nil && before != foundChecked {
 		n.found = min(n.found, before)
 		n.foundLog, _ = n.raftLog.GetUint64([]byte(keyFoundLog))
 	}
@@ -36,42 +34,14 @@ func (n *Node) noteFound(b []byte) []byte {
 	return appendSet(b, keyFoundLog, binary.LittleEndian.AppendUint64(nil, n.foundLog))
 }
 
-// restoration says that a node has started with an old Raft log, and so may have helped to lose committed entries.
-type restoration struct {
-	Process uint64 // the one that found it; 0 for none
-	After   uint64 // the entries up to this index were committed without its help
-}
-
-// checkFound calls Config.Restored if the disk is behind the node's committed mark, and sets n.restored. The node must
-// have caught up.
+// checkFound calls Config.Restored if the disk is behind the node's committed mark. The node must have caught up.
 func (n *Node) checkFound() {
-	defer close(n.checked)
-	self, _ := n.fsm.memberState(n.config.ID)
-	n.restored = self.About.Restored
-	if self.Mark <= n.found {
-		return
+	n.survey.caughtUp.Store(true)
+	if self, _ := n.fsm.memberState(n.config.ID); self.Mark > n.found {
+		n.log.Warn("this node's data directory is older than the cluster expects, as after a restore from backup: its replicas count " +
+			"again once they have caught up, and unreplicated queues have lost their newer messages")
+		n.config.Restored()
 	}
-	n.log.Warn("this node's data directory is older than the cluster expects, as after a restore from backup: its replicas count " +
-		"again once they have caught up, and unreplicated queues have lost their newer messages")
-	n.config.Restored()
-	if n.foundLog >= n.fsm.lastMark() { // only the caller's files have lost data
-		return
-	}
-	n.restored = restoration{Process: n.process}
-	if !n.startedBefore { // or else that start may have voted
-		n.restored.After = n.branch.committedWithout()
-	}
-}
-
-// awaitRestored returns n.restored, or none if the node does not catch up within opinionTimeout.
-func (n *Node) awaitRestored() restoration {
-	select {
-	case <-n.checked:
-		return n.restored
-	case <-time.After(opinionTimeout):
-	case <-n.ctx.Done():
-	}
-	return restoration{}
 }
 
 // ErrRenumbered is an error of Registered. The node has served nothing, and must be started again.
@@ -94,10 +64,10 @@ func (n *Node) checkNumber() error {
 // advanceMark commits the node's current durable position. An idle node proposes nothing, and neither
 // does a node with a full disk.
 func (n *Node) advanceMark() {
-	if n.found != foundChecked && n.raftLog.remember(keyFound, binary.LittleEndian.AppendUint64(nil, foundChecked)) != nil {
+	if !n.foundReset && n.raftLog.remember(keyFound, binary.LittleEndian.AppendUint64(nil, foundChecked)) != nil {
 		return
 	}
-	n.found = foundChecked
+	n.foundReset = true
 	if members, mark := n.fsm.memberStates(), n.config.Durable(); len(members) > 1 && members[n.config.ID].Mark != mark {
 		n.proposals.propose(n.ctx, markItem(mark))
 	}

@@ -19,7 +19,6 @@ func Start(config Config) (*Node, error) {
 		return nil, err
 	}
 	n := &Node{config: config, log: config.Log, gate: make(chan struct{}), ended: make(chan struct{})}
-	n.checked = make(chan struct{})
 	n.clock = newClock(config.uptime)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.names = &names{ctx: n.ctx, lookup: config.Network.Lookup, hosts: map[string]*hostName{}}
@@ -47,7 +46,8 @@ func (n *Node) open() error {
 	n.transport = newRaftTransport(n.config.ID, n.streams, n.dial, n.full, n.libraryLogger())
 	n.transport.replicates, n.transport.isPast, n.transport.knowsTerm = n.replicatesTo, n.isPastSnapshot, n.knowsTerm
 	n.transport.vetSnapshot, n.transport.vetRequest = n.vetSnapshot, n.vetRequest
-	n.transport.stampedProgress = n.stampedProgress
+	n.transport.stampedProgress, n.transport.markedProgress = n.stampedProgress, n.markedProgress
+	n.transport.vetCandidate = n.vetCandidate
 	n.transport.guard(&n.branch)
 	n.commits = &commitNotifier{id: n.config.ID, transport: n.transport, toNotify: make(chan raft.ServerID), sending: map[raft.ServerID]bool{}}
 	n.fsm.outcome = func(serial uint64, o outcome) {
@@ -57,7 +57,7 @@ func (n *Node) open() error {
 		n.proposals.outcome(serial, o)
 	}
 	n.fsm.restored = func() { n.proposals.restored(n.fsm.done) }
-	n.fsm.checkSnapshot, n.fsm.checkMembers = n.checkEra, n.checkMembers
+	n.fsm.checkSnapshot = n.checkEra
 	n.fsm.changed = n.changes.notify
 	n.fsm.fatal = n.end
 	n.fsm.fenced = n.storeProgress
@@ -91,15 +91,12 @@ func (n *Node) openFiles() error {
 	if err == nil && n.raftLog.has(keyForked) {
 		err = n.setBranchAside()
 	}
-	if err == nil && n.suspectsFork() {
-		err = n.setDataAside()
-	}
 	if err != nil {
 		return err
 	}
 	known, _ := n.raftLog.Get([]byte(keyProgress))
 	n.branch.known.Store(&known)
-	n.branch.onAbandon = func() { n.leaveBranch(keyForked) }
+	n.branch.onAbandon = n.leaveBranch
 	n.raftLog.progress = n.branch.encoded
 	if cluster, err := n.raftLog.Get([]byte(keyCluster)); err == nil {
 		n.cluster = string(cluster)
@@ -243,6 +240,7 @@ func (n *Node) run() {
 	n.running.Go(n.keepSession)
 	n.running.Go(n.keepPace)
 	n.running.Go(n.keepRegistered)
+	n.running.Go(n.surveyVoters)
 	n.running.Go(n.keepMembership)
 	n.running.Go(n.keepLogShort)
 	n.running.Go(n.watch)

@@ -40,25 +40,66 @@ func TestRestored_LeaderFromABackup(t *testing.T) {
 	a.AwaitLog("this node's data directory is older than the cluster expects")
 }
 
-// A node that failed first and one that is restored from a backup form a majority, which lacks a confirmed message. The
+// mirroredOnThree starts a cluster whose nodes all have queue q in sync.
+func mirroredOnThree(t *testing.T) (a, b, c *node.Node) {
+	nodes := amqpd.StartCluster(t, 3).Nodes
+	awaitVotes(t, nodes)
+	nodes[0].Ask("PUT", "/api/policies/%2F/ha", `{"pattern":"^q$","definition":{"ha-mode":"all"}}`)
+	queue(t, nodes[0], "q")
+	awaitReplicas(t, nodes[1], len(nodes))
+	return nodes[0], nodes[1], nodes[2]
+}
+
+// awaitReplicas waits until queue q has so many replicas in sync.
+func awaitReplicas(t *testing.T, n *node.Node, count int) {
+	must.Await(t, func() (bool, any) {
+		q := string(n.Ask("GET", "/api/queues/%2F/q?columns=node,synchronised_slave_nodes", ""))
+		return strings.Count(q, "amqpd@") == count, "the queue is " + q
+	})
+}
+
+// backUp copies a node's data between a stop and a start.
+func backUp(t *testing.T, n *node.Node) (dir string) {
+	n.Stop()
+	dir = t.TempDir()
+	node.CopyData(t, n.Data(), dir)
+	n.Restart()
+	return dir
+}
+
+// A node that failed first and one that is restored from an earlier backup would form a majority that lacks a confirmed
+// message. They wait for the third node.
+func TestRestored_WaitsWithAStaleNode(t *testing.T) {
+	t.Parallel()
+	stale, current, restored := mirroredOnThree(t)
+	backup := backUp(t, restored)
+	awaitReplicas(t, current, 3)
+	queue(t, restored, "barrier") // the stale node now has the restored one's later position
+	stale.Kill()
+	current.AwaitLog("queues failed over to other nodes")
+	publish(t, current, "q", "since")
+	restored.Kill()
+	current.Kill()
+
+	node.CopyData(t, backup, restored.Data())
+	stale.Launch()
+	restored.Launch()
+	restored.AwaitLog("votes only once all other voters have answered")
+	current.Restart()
+	stale.AwaitReady()
+	restored.AwaitReady()
+	expect(t, stale, "q", "since")
+}
+
+// The backup is later than the first node's failure, so those two nodes form a majority that lacks a confirmed message. The
 // third node must keep that message.
 func TestRestored_MajorityWithAStaleNode(t *testing.T) {
 	t.Parallel()
-	nodes := amqpd.StartCluster(t, 3).Nodes
-	stale, current, restored := nodes[0], nodes[1], nodes[2]
-	awaitVotes(t, nodes)
-	stale.Ask("PUT", "/api/policies/%2F/ha", `{"pattern":"^q$","definition":{"ha-mode":"all"}}`)
-	queue(t, stale, "q")
-	restored.Stop()
-	backup := t.TempDir()
-	node.CopyData(t, restored.Data(), backup)
-	restored.Restart()
-	must.Await(t, func() (bool, any) {
-		q := string(current.Ask("GET", "/api/queues/%2F/q?columns=node,synchronised_slave_nodes", ""))
-		return strings.Count(q, "amqpd@") == len(nodes), "the queue is " + q
-	})
+	stale, current, restored := mirroredOnThree(t)
 	stale.Kill()
 	current.AwaitLog("queues failed over to other nodes")
+	backup := backUp(t, restored)
+	awaitReplicas(t, current, 2)
 	publish(t, current, "q", "since")
 	restored.Kill()
 	current.Kill()
