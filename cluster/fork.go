@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
@@ -66,6 +65,7 @@ const (
 	stampKey     = iota // see stampedProgress
 	markKey             // see markedProgress
 	markIndexKey        // likewise
+	processKey          // likewise
 )
 
 // progressTag begins an encoded progress. That travels in a field which Raft no longer reads, and in which earlier
@@ -190,18 +190,6 @@ func (b *branch) otherLeaderLasts() bool {
 	}
 	b.refusedLast = now
 	return now.Sub(b.refusedSince) > 3*silenceLimit
-}
-
-// storeProgress stores the progress at once, because queues are about to confirm messages without a fenced node. If that
-// fails, the next entry stores it.
-func (n *Node) storeProgress() {
-	if n.consensus() == nil { // a force boot applies entries that are not committed yet
-		return
-	}
-	known := n.branch.encoded()
-	if stored, _ := n.raftLog.Get([]byte(keyProgress)); !bytes.Equal(stored, known) {
-		_ = n.raftLog.append(false, func(b []byte) ([]byte, error) { return appendSet(b, keyProgress, known), nil })
-	}
 }
 
 // leaveBranch ends this process's membership, so that the next start can set the branch aside.

@@ -2,13 +2,39 @@ package cluster
 
 import (
 	"slices"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
 
-// The progress (fork.go) proves a fork only once the node has applied a proposal of its own on the lost branch, and has
-// stored that fact, which it does with a later entry or after a fence. Marks bring that about within two seconds. Until then
-// only the log shows it: a leader has another entry in place of a committed one, or another of the same term.
+// The progress (fork.go) proves a fork only once the node has applied a proposal of its own on the lost branch. Marks bring
+// that about, but only while there is a majority. Until then only the log shows the fork: a leader's entries or snapshot have
+// another entry in place of one that the node has applied, or another of the same term.
+
+const (
+	// progressDelay is how long the progress after a change waits for the next entry, which stores it without a sync of its own.
+	progressDelay = 10 * time.Millisecond
+	// keptTerms is how many elections a node may miss, and still compare its log with a snapshot.
+	keptTerms = 1000
+)
+
+// keepProgress stores the progress after each change, because queues may then confirm messages that depend on it. If that
+// fails, the next entry stores it.
+func (n *Node) keepProgress() {
+	for {
+		progressed := n.progressed.next()
+		changed := min(n.fsm.lastChange(), decodeProgress(n.branch.encoded()).index)
+		n.pause(progressDelay)
+		if stored, _ := n.raftLog.Get([]byte(keyProgress)); decodeProgress(stored).index < changed {
+			_ = n.raftLog.append(false, func(b []byte) ([]byte, error) { return appendSet(b, keyProgress, n.branch.encoded()), nil })
+		}
+		select {
+		case <-progressed:
+		case <-n.ctx.Done():
+			return
+		}
+	}
+}
 
 // vetEntries returns an error if a leader's entries prove a fork. It is called before Raft changes the log.
 func (n *Node) vetEntries(r *raft.AppendEntriesRequest) error {
@@ -67,4 +93,38 @@ func (n *Node) stampedProgress(r *raft.AppendEntriesRequest) []byte {
 // previousStamp returns the stamp that stampedProgress has added, or 0.
 func previousStamp(r *raft.AppendEntriesRequest) uint64 {
 	return decodeProgress(r.Leader).members[stampKey].serial //nolint:staticcheck // see progressTag
+}
+
+// termStart is the first entry of a term that the machine has applied.
+type termStart struct{ Index, Term, Stamp uint64 }
+
+// noteTerm is called for each applied entry.
+func (f *fsm) noteTerm(entry *raft.Log) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.terms) == 0 || f.terms[len(f.terms)-1].Term != entry.Term {
+		f.terms = append(f.terms[max(0, len(f.terms)-keptTerms+1):], termStart{entry.Index, entry.Term, stampOf(entry)})
+	}
+}
+
+// checkTerms returns ErrForked if a snapshot is of a history without the last entry that this node has applied. Releases up
+// to 0.6.0 record no terms, so their snapshots prove nothing.
+func (n *Node) checkTerms(snapshot *snapshotHeader) error {
+	applied := decodeProgress(n.branch.encoded()).index
+	var last, first raft.Log
+	if applied > snapshot.Applied || eraOf(applied) != eraOf(snapshot.Applied) || n.raftLog.GetLog(applied, &last) != nil {
+		return nil
+	}
+	for _, start := range slices.Backward(snapshot.Terms) {
+		if start.Index > applied {
+			continue
+		}
+		otherLeader := n.raftLog.GetLog(start.Index, &first) == nil && stampOf(&first) != start.Stamp
+		if start.Term == last.Term && !otherLeader {
+			return nil
+		}
+		n.branch.abandon()
+		return ErrForked
+	}
+	return nil
 }

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 )
@@ -24,6 +25,49 @@ func (o *outage) startCurrent() {
 	}
 }
 
+// outrunLog makes the others forget the entries that current lacks.
+func (o *outage) outrunLog() {
+	shortLogs(o.stale, o.restored)
+	for range 2 {
+		takeSnapshots(o.t, o.stale, o.restored)
+	}
+	last, _ := o.current.raftLog.LastIndex()
+	for _, n := range []*testNode{o.stale, o.restored} {
+		if first, _ := n.raftLog.FirstIndex(); first <= last+1 {
+			o.t.Fatalf("the log begins with entry %d, and the missing node needs %d", first, last+1)
+		}
+	}
+}
+
+// No entry follows the change, and the node has proposed nothing since.
+func TestFork_NodeCrashesAfterALostChange(t *testing.T) {
+	for _, snapshot := range []bool{false, true} {
+		t.Run(fmt.Sprint("snapshot ", snapshot), func(t *testing.T) {
+			afterAChange(t, func(_ *testing.T, o *outage) {
+				pass(2 * progressDelay)
+				o.current.kill()
+				o.startOthers(currentPosition)
+				o.ready(o.stale, o.restored)
+				if snapshot {
+					o.outrunLog()
+				}
+				o.startCurrent()
+				o.expectFork()
+			})
+		})
+	}
+}
+
+// The node's last entry was never committed, so a snapshot without it is no sign of a fork.
+func TestFork_NoneIfASnapshotReplacesAnUncommittedEntry(t *testing.T) {
+	inMemory(t, func(_ *testing.T, w *testCluster) {
+		o := beforeAChange(w, 1)
+		o.leaveUncommitted(o.current)
+		o.outrunLog()
+		w.ready(w.start(o.current.config.Name, nil))
+	})
+}
+
 func TestFork_NodeIsCutOffRightAfterALostChange(t *testing.T) {
 	afterAChange(t, func(_ *testing.T, o *outage) {
 		o.cut(o.current.config.Name)
@@ -37,7 +81,7 @@ func TestFork_NodeIsCutOffRightAfterALostChange(t *testing.T) {
 // Both branches have a leader in the same term. A later leader sends only what follows, and Raft would append that.
 func TestFork_OtherEntriesOfTheSameTerm(t *testing.T) {
 	afterAChange(t, func(_ *testing.T, o *outage) {
-		o.current.storeProgress()
+		pass(2 * progressDelay)
 		o.current.kill()
 		o.startOthers(currentPosition)
 		o.ready(o.stale, o.restored)
@@ -57,6 +101,7 @@ func TestFork_NodeCrashesRightAfterALostFence(t *testing.T) {
 		o.stale.kill()
 		w.until("the fence", func() bool { return !w.member(o.current, o.stale.config.Name).Present })
 		o.restored.kill()
+		pass(2 * progressDelay)
 		o.current.kill()
 		o.startOthers(currentPosition)
 		w.ready(o.stale, o.restored)
@@ -74,7 +119,7 @@ func TestFork_LostBranchHasTheHigherTerm(t *testing.T) {
 				t.Fatal(err)
 			}
 			o.changeAndKillRestored(o.current)
-			o.current.storeProgress()
+			pass(2 * progressDelay)
 			o.current.kill()
 			o.startOthers(currentPosition)
 			w.ready(o.stale, o.restored)

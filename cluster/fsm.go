@@ -34,9 +34,7 @@ type fsm struct {
 	restored func()
 	// committed is called after each entry is applied.
 	committed func(index, term uint64)
-	// fenced is called after committed if the entry has fenced a process.
-	fenced func()
-	// configured is called instead of committed after an entry that changes the members or voters.
+	// configured is called instead after an entry that changes the members or voters.
 	configured func(index uint64)
 	changed    func()
 	fatal      func(error)
@@ -47,7 +45,8 @@ type fsm struct {
 
 	mu      sync.RWMutex
 	members map[string]*memberState
-	eraEnds []eraEnd // one for each force boot
+	eraEnds []eraEnd    // one for each force boot
+	terms   []termStart // the latest, without a gap
 	applied uint64
 	changes uint64 // index of the last entry that may have changed the machine
 
@@ -93,7 +92,7 @@ var errNotRegistered = errors.New("this process is not registered")
 var errTwice = errors.New("applied before")
 
 func newFSM(machine Machine, self string, process uint64, log *slog.Logger) *fsm {
-	return &fsm{machine: machine, self: self, process: process, log: log, members: map[string]*memberState{}, fenced: func() {}}
+	return &fsm{machine: machine, self: self, process: process, log: log, members: map[string]*memberState{}}
 }
 
 // Apply implements raft.FSM.
@@ -106,14 +105,12 @@ func (f *fsm) Apply(log *raft.Log) any {
 		f.stop(fmt.Errorf("entry %d of the Raft log: %w", log.Index, err))
 		return nil
 	}
-	fenced := false
 	for i := range b.items {
 		item := &b.items[i]
 		err := f.admit(b, item, log.Index, log.AppendedAt)
 		var result any
 		if err == nil {
 			result = f.machine.Apply(log.Index, item.payload)
-			fenced = fenced || item.kind == itemFence
 		}
 		if refusal, _ := result.(error); errors.Is(refusal, ErrLaterRelease) {
 			f.stop(fmt.Errorf("entry %d of the Raft log: %w", log.Index, refusal))
@@ -123,11 +120,9 @@ func (f *fsm) Apply(log *raft.Log) any {
 			f.outcome(item.serial, outcome{result, log.Index, err})
 		}
 	}
+	f.noteTerm(log)
 	f.advance(log.Index)
 	f.committed(log.Index, log.Term)
-	if fenced {
-		f.fenced()
-	}
 	return nil
 }
 
@@ -301,7 +296,8 @@ const snapshotVersion = 1
 type snapshotHeader struct {
 	Applied uint64
 	Members map[string]*memberState
-	EraEnds []eraEnd `json:",omitempty"`
+	EraEnds []eraEnd    `json:",omitempty"`
+	Terms   []termStart `json:",omitempty"`
 }
 
 func (p *snapshotHeader) write(w io.Writer, machine func(io.Writer) error) error {
@@ -323,7 +319,7 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	}
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	p := &snapshotHeader{Applied: f.applied, Members: map[string]*memberState{}, EraEnds: f.eraEnds}
+	p := &snapshotHeader{Applied: f.applied, Members: map[string]*memberState{}, EraEnds: f.eraEnds, Terms: slices.Clone(f.terms)}
 	for id, s := range f.members {
 		s := *s
 		s.Done.Beyond = slices.Clone(s.Done.Beyond)
@@ -394,7 +390,7 @@ func (f *fsm) restore(snapshot io.Reader) error {
 		}
 	}
 	f.mu.Lock()
-	f.members, f.eraEnds, f.changes = p.Members, p.EraEnds, p.Applied
+	f.members, f.eraEnds, f.terms, f.changes = p.Members, p.EraEnds, p.Terms, p.Applied
 	f.mu.Unlock()
 	f.advance(p.Applied)
 	f.restored()

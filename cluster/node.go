@@ -20,11 +20,10 @@ type Node struct {
 	log     *slog.Logger
 	clock   *clock
 	process uint64
-	found   uint64 // lowest Config.Found of this start and of earlier starts that never registered
-	joined  bool   // this process has joined the cluster, and no earlier one
+	joined  bool // this process has joined the cluster, and no earlier one
 
-	foundLog   uint64 // the value of keyFoundLog
-	foundReset bool   // advanceMark has stored foundChecked
+	found      foundDisk
+	foundReset bool // see resetFound
 
 	raftLog   *raftLog
 	snapshots *snapshots
@@ -60,6 +59,7 @@ type Node struct {
 	// answeredBy ends with the leadership of the last leader that has renewed this process's lease.
 	answeredBy atomic.Pointer[context.Context]
 	changes    notifier // notified when the members or the leader change
+	progressed notifier // notified when an entry has changed the machine, and branch has its progress
 
 	mu        sync.Mutex
 	cluster   string            // cluster ID; "" until there is one
@@ -79,8 +79,8 @@ type Node struct {
 const (
 	keyCluster   = "Cluster"
 	keyProcess   = "Process"
-	keyFound     = "Found"     // Config.Found of starts that have not registered; see restored.go
-	keyFoundLog  = "FoundLog"  // index of the last entry at the first of those starts
+	keyFound     = "Found"     // foundDisk.position, or foundChecked; see restored.go
+	keyFoundLog  = "FoundLog"  // the rest of the foundDisk
 	keyAddresses = "Addresses" // JSON
 	keyProgress  = "Progress"  // see fork.go
 	keyForked    = "Forked"    // the log is of an abandoned branch

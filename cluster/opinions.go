@@ -33,7 +33,7 @@ type inquiry struct {
 	Measure bool   `json:",omitempty"` // asks for opinion.Trip
 	Silence bool   `json:",omitempty"` // asks whether the Raft leader is silent or late, in opinion.Refused
 	Ping    bool   `json:",omitempty"` // asks only for an immediate reply
-	LogEnd  bool   `json:",omitempty"` // asks for opinion.LastTerm
+	LogEnd  bool   `json:",omitempty"` // asks for opinion.LastTerm and Voters
 }
 
 // opinion is the reply to an inquiry.
@@ -46,6 +46,7 @@ type opinion struct {
 	Term     uint64        // the member's Raft term
 	Last     uint64        // index of the last entry in its Raft log
 	LastTerm uint64        `json:",omitempty"` // term of that entry, if asked for; releases up to 0.6.0 omit it
+	Voters   []string      `json:",omitempty"` // according to that log; likewise
 	Campaign bool          // it is a candidate in an election
 	Eligible bool          // it is able and willing to lead
 	Sync     time.Duration // the slowest of its latest writes to the Raft log
@@ -71,7 +72,7 @@ func (n *Node) serveOpinion(_ Peer, conn net.Conn) {
 	o := n.ownOpinion()
 	o.Reached, o.Refused = reached, refused
 	if q.LogEnd {
-		o.LastTerm = n.termAt(o.Last)
+		o = n.withLogEnd(o)
 	}
 	if q.Silence {
 		o.Refused = n.leaderIsLate()

@@ -216,7 +216,7 @@ func (n *Node) vetRequest(request any) error {
 	case *raft.RequestPreVoteRequest:
 		return n.vetCandidate(logEnd{r.LastLogTerm, r.LastLogIndex})
 	case *raft.RequestVoteRequest:
-		n.noteMark(sentMark(r))
+		n.noteReport(sentReport(r))
 		return n.vetCandidate(logEnd{r.LastLogTerm, r.LastLogIndex})
 	}
 	return nil

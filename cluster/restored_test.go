@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"amqpd/disk"
 )
 
 // ownData simulates the data that a node's caller keeps on disk.
@@ -18,6 +20,12 @@ type ownData struct {
 // restart kills a node and restarts it with found as its durable position.
 func (w *testCluster) restart(n *testNode, found uint64) (*testNode, *ownData) {
 	n.kill()
+	return w.restore(n, n.fs, found)
+}
+
+// restore starts a node that is down from these files, with found as its durable position.
+func (w *testCluster) restore(n *testNode, files *disk.MemoryFS, found uint64) (*testNode, *ownData) {
+	n.fs = files
 	d := &ownData{}
 	d.durable.Store(found)
 	return w.start(n.config.Name, func(c *Config) {
@@ -63,6 +71,50 @@ func TestRestored_AfterIsolatedStarts(t *testing.T) {
 		w.network.Mend()
 		if w.ready(c); !data.restored.Load() {
 			t.Error("the restored disk was not detected")
+		}
+	})
+}
+
+// The first restore lowers the mark, so the later copy has a higher position.
+func TestRestored_FirstFromAnEarlierCopy(t *testing.T) {
+	situation(t, func(t *testing.T, w *testCluster, _, _, c *testNode) {
+		earlier := c.fs.Kill()
+		c = w.grow(c, 100)
+		later := c.fs.Kill()
+		c.kill()
+		c, _ = w.restore(c, earlier, 1)
+		w.ready(c)
+		c.kill()
+		c, data := w.restore(c, later, 100)
+		if w.ready(c); !data.restored.Load() {
+			t.Error("the restored disk was not detected")
+		}
+	})
+}
+
+// The cluster has the process, and the node has stored nothing after its registration.
+func TestRestored_NotAfterACrashDuringTheRegistration(t *testing.T) {
+	situation(t, func(t *testing.T, w *testCluster, a, _, c *testNode) {
+		c.kill()
+		atRegistration := make(chan *disk.MemoryFS, 1)
+		started := make(chan struct{})
+		c = w.start("c", func(config *Config) {
+			register := config.Register
+			config.Register = func(process uint64) []byte {
+				<-started
+				if len(atRegistration) == 0 {
+					atRegistration <- c.fs.Kill()
+				}
+				return register(process)
+			}
+		})
+		close(started)
+		w.ready(c)
+		w.same(a, c)
+		c.kill()
+		c, data := w.restore(c, <-atRegistration, 0)
+		if w.ready(c); data.restored.Load() {
+			t.Error("the disk counts as restored")
 		}
 	})
 }

@@ -106,11 +106,10 @@ func TestRestoredVote_CountsOnceAllHaveAnswered(t *testing.T) {
 		for _, n := range []*testNode{a, b, c} {
 			n.kill()
 		}
-		b.fs, c.fs = backupOfB, backupOfC
 		a = w.start("a", nil)
-		b = w.start("b", func(c *Config) { c.Restored = func() {} })
+		b, _ = w.restore(b, backupOfB, 0)
 		w.expectNoLeader(a, b)
-		c = w.start("c", func(c *Config) { c.Restored = func() {} })
+		c, _ = w.restore(c, backupOfC, 0)
 		w.expectChange(a, b, c)
 	})
 }
@@ -187,10 +186,47 @@ func TestRestoredVote_FiveVoters(t *testing.T) {
 		for _, n := range []*testNode{nodes[0], nodes[1], restored} {
 			n.kill()
 		}
-		restored.fs = backup
-		restored = w.start("c", func(c *Config) { c.Restored = func() {} })
+		restored, _ = w.restore(restored, backup, 0)
 		d, e := w.start("d", nil), w.start("e", nil)
 		w.expectNoLeader(restored, d, e)
 		w.expectChange(w.start("a", nil), restored, d, e)
+	})
+}
+
+// The node that knows better has joined since the copy was taken.
+func TestRestoredVote_WaitsForALaterVoter(t *testing.T) {
+	inMemory(t, func(t *testing.T, w *testCluster) {
+		a, b, c := w.three()
+		backup := c.fs.Kill()
+		d, e := w.start("d", expect(3)), w.start("e", expect(3))
+		w.ready(d, e)
+		w.until("five voters", func() bool { return len(a.voters()) == 5 && len(b.voters()) == 5 })
+		c = w.grow(c, 100)
+		a.kill()
+		b.kill()
+		d.propose(t, "lost")
+		for _, n := range []*testNode{c, d, e} {
+			n.kill()
+		}
+		a, b = w.start("a", nil), w.start("b", nil)
+		c, _ = w.restore(c, backup, 0)
+		w.expectNoLeader(a, b, c)
+		w.expectChange(a, b, c, w.start("d", nil))
+	})
+}
+
+// The position looks current, but the node has been restarted since the copy.
+func TestRestoredVote_WaitsIfTheCopyMissesAProcess(t *testing.T) {
+	inMemory(t, func(_ *testing.T, w *testCluster) {
+		o := beforeAChange(w, 1)
+		o.restored, _ = w.restart(o.restored, currentPosition)
+		w.ready(o.restored)
+		w.same(o.stale, o.restored)
+		o.stale.kill()
+		o.changeAndKillRestored(o.current)
+		o.current.kill()
+		o.startOthers(currentPosition)
+		w.expectNoLeader(o.stale, o.restored)
+		o.returnCurrent()
 	})
 }

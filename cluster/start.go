@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -57,13 +58,15 @@ func (n *Node) open() error {
 		n.proposals.outcome(serial, o)
 	}
 	n.fsm.restored = func() { n.proposals.restored(n.fsm.done) }
-	n.fsm.checkSnapshot = n.checkEra
+	n.fsm.checkSnapshot = func(s *snapshotHeader) error { return cmp.Or(n.checkEra(s), n.checkTerms(s)) }
 	n.fsm.changed = n.changes.notify
 	n.fsm.fatal = n.end
-	n.fsm.fenced = n.storeProgress
 	n.fsm.configured = n.announceConfiguration
 	n.fsm.committed = func(index, term uint64) {
 		n.fsm.stopped = !n.branch.advance(n.fsm.progress(index, term))
+		if n.fsm.lastChange() == index {
+			n.progressed.notify()
+		}
 		if r := n.consensus(); r != nil {
 			n.commits.announce(r, index, term)
 		}
@@ -106,7 +109,7 @@ func (n *Node) openFiles() error {
 	n.process = max(last+1, uint64(time.Now().UnixMilli()))
 	return n.raftLog.append(true, func(b []byte) ([]byte, error) {
 		b = appendSet(b, keyProcess, binary.LittleEndian.AppendUint64(nil, n.process))
-		return n.noteFound(b), nil
+		return n.noteFound(b, last), nil
 	})
 }
 
@@ -241,6 +244,7 @@ func (n *Node) run() {
 	n.running.Go(n.keepPace)
 	n.running.Go(n.keepRegistered)
 	n.running.Go(n.surveyVoters)
+	n.running.Go(n.keepProgress)
 	n.running.Go(n.keepMembership)
 	n.running.Go(n.keepLogShort)
 	n.running.Go(n.watch)
