@@ -95,36 +95,44 @@ func previousStamp(r *raft.AppendEntriesRequest) uint64 {
 	return decodeProgress(r.Leader).members[stampKey].serial //nolint:staticcheck // see progressTag
 }
 
-// termStart is the first entry of a term that the machine has applied.
-type termStart struct{ Index, Term, Stamp uint64 }
+// termSpan is the entries of one term that the machine has applied. Raft's own entries never reach the machine, so there are
+// gaps between spans.
+type termSpan struct {
+	Term        uint64
+	First, Last uint64 // indexes
+	Stamp       uint64 // of the first entry
+}
 
 // noteTerm is called for each applied entry.
 func (f *fsm) noteTerm(entry *raft.Log) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if len(f.terms) == 0 || f.terms[len(f.terms)-1].Term != entry.Term {
-		f.terms = append(f.terms[max(0, len(f.terms)-keptTerms+1):], termStart{entry.Index, entry.Term, stampOf(entry)})
+		kept := f.terms[max(0, len(f.terms)-keptTerms+1):]
+		f.terms = append(kept, termSpan{Term: entry.Term, First: entry.Index, Stamp: stampOf(entry)})
 	}
+	f.terms[len(f.terms)-1].Last = entry.Index
 }
 
 // checkTerms returns ErrForked if a snapshot is of a history without the last entry that this node has applied. Releases up
 // to 0.6.0 record no terms, so their snapshots prove nothing.
 func (n *Node) checkTerms(snapshot *snapshotHeader) error {
 	applied := decodeProgress(n.branch.encoded()).index
-	var last, first raft.Log
-	if applied > snapshot.Applied || eraOf(applied) != eraOf(snapshot.Applied) || n.raftLog.GetLog(applied, &last) != nil {
+	covered := len(snapshot.Terms) > 0 && snapshot.Terms[0].First <= applied && applied <= snapshot.Applied
+	var last raft.Log
+	if !covered || eraOf(applied) != eraOf(snapshot.Applied) || n.raftLog.GetLog(applied, &last) != nil {
 		return nil
 	}
-	for _, start := range slices.Backward(snapshot.Terms) {
-		if start.Index > applied {
-			continue
+	hasLast := func(s termSpan) bool {
+		if s.Term != last.Term || applied < s.First || applied > s.Last {
+			return false
 		}
-		otherLeader := n.raftLog.GetLog(start.Index, &first) == nil && stampOf(&first) != start.Stamp
-		if start.Term == last.Term && !otherLeader {
-			return nil
-		}
-		n.branch.abandon()
-		return ErrForked
+		var first raft.Log
+		return n.raftLog.GetLog(s.First, &first) != nil || stampOf(&first) == s.Stamp
 	}
-	return nil
+	if slices.ContainsFunc(snapshot.Terms, hasLast) {
+		return nil
+	}
+	n.branch.abandon()
+	return ErrForked
 }

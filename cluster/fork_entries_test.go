@@ -37,6 +37,10 @@ func (o *outage) outrunLog() {
 			o.t.Fatalf("the log begins with entry %d, and the missing node needs %d", first, last+1)
 		}
 	}
+	o.stale.kill() // the leader repeats a request that it has made from those entries
+	o.restored, _ = o.restart(o.restored, currentPosition)
+	o.stale = o.start(o.stale.config.Name, nil)
+	o.ready(o.stale, o.restored)
 }
 
 // No entry follows the change, and the node has proposed nothing since.

@@ -45,8 +45,8 @@ type fsm struct {
 
 	mu      sync.RWMutex
 	members map[string]*memberState
-	eraEnds []eraEnd    // one for each force boot
-	terms   []termStart // the latest, without a gap
+	eraEnds []eraEnd   // one for each force boot
+	terms   []termSpan // the latest, none left out
 	applied uint64
 	changes uint64 // index of the last entry that may have changed the machine
 
@@ -296,8 +296,8 @@ const snapshotVersion = 1
 type snapshotHeader struct {
 	Applied uint64
 	Members map[string]*memberState
-	EraEnds []eraEnd    `json:",omitempty"`
-	Terms   []termStart `json:",omitempty"`
+	EraEnds []eraEnd   `json:",omitempty"`
+	Terms   []termSpan `json:",omitempty"`
 }
 
 func (p *snapshotHeader) write(w io.Writer, machine func(io.Writer) error) error {
