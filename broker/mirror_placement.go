@@ -257,7 +257,11 @@ func (q *localQueue) endLeader(t *batch) {
 		return
 	}
 	for _, w := range q.leader.Abandon() {
-		t.acked = append(t.acked, w.(*replicaWait).acks)
+		w := w.(*replicaWait)
+		if q.bySnapshot { // that leader may have found the queue empty or unused, without these messages
+			w.refuse()
+		}
+		t.acked = append(t.acked, w.acks)
 	}
 	q.leader = nil
 	q.b.mirrors.timers.Cancel(&q.leaderTimer)

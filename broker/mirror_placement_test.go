@@ -298,6 +298,28 @@ func (w *testCluster) mirrorOneMessage(t *testing.T) (one, two *Broker, id uint6
 	return one, two, two.vhost("/").queue("q").id
 }
 
+// The snapshot hides the failover. The next leader has never had the message, so it could have deleted the queue with if-empty.
+func TestMirrored_LeaderLearnsOfADeleteFromASnapshot(t *testing.T) {
+	t.Parallel()
+	w := new(testCluster)
+	one, two, id := w.mirrorOneMessage(t)
+	k := dial(t, one).guest()
+	k.confirms(1)
+	w.suspend(t, one, two)
+	w.reach(one, false)
+	k.write(publishing(1, "", "q", true, persistent, "unreplicated"))
+	q := one.queue("/", "q")
+	eventually(t, "the old leader has the message", func() bool {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		return q.core.Ready() == 2
+	})
+
+	put(t, two, meta.DeleteQueue{Vhost: "/", Name: "q", ID: id})
+	w.catchUp(t, one, two)
+	want[amqp.BasicNack](k, 1)
+}
+
 // A node that has not learned of its removal would ask for a replica, and be told to delete it, once in each round trip.
 func TestMirrored_DeletedReplicaWaitsForANewerPlacement(t *testing.T) {
 	t.Parallel()

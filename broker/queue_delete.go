@@ -411,7 +411,7 @@ func (t *batch) noteEnds(command meta.Command, removed []*meta.Queue) {
 	}
 	for _, d := range removed {
 		v := t.b.vhost(d.Vhost)
-		if why == 0 || v == nil || (why == fate.NodeExpired && d.Durable) {
+		if why == 0 || v == nil {
 			continue
 		}
 		r := v.queueOf(d)
@@ -420,7 +420,12 @@ func (t *batch) noteEnds(command meta.Command, removed []*meta.Queue) {
 		}
 		q := r.here()
 		q.mu.Lock()
-		if !q.retired || why == fate.NodeExpired {
+		q.bySnapshot = command == nil
+		isReason := !q.retired
+		if why == fate.NodeExpired {
+			isReason = !d.Durable
+		}
+		if isReason {
 			q.endReason = why
 		}
 		q.mu.Unlock()

@@ -36,8 +36,9 @@ type queueEnd struct {
 	undefined    bool        // it is retired only in memory; see retireInMemory
 	ignoresQuota atomic.Bool // an unconditional delete has retired it, so its dead letters pass max-stored-bytes
 
-	gone  bool // all operations fail
-	moved bool // it is gone because another node leads it now; core belongs to a replica
+	gone       bool // all operations fail
+	bySnapshot bool // a snapshot has removed it, so another node may have led and deleted it
+	moved      bool // it is gone because another node leads it now; core belongs to a replica
 }
 
 // closed reports whether the queue takes no more messages or consumers.
