@@ -455,9 +455,10 @@ func (f *forwarder) releasePublishers() {
 
 // forwarders holds the node's forwarders.
 type forwarders struct {
-	b  *Broker
-	mu sync.Mutex
-	m  map[string]*forwarder // guarded by mu: by node ID, or detourKey
+	b      *Broker
+	mu     sync.Mutex
+	m      map[string]*forwarder // guarded by mu: by node ID, or detourKey
+	moving bool                  // guarded by mu: forwarder.moving for a new one
 }
 
 // detourKey lists a second forwarder to this node; see successorFor.
@@ -471,7 +472,7 @@ func (s *forwarders) listed(key, node string) *forwarder {
 	defer s.mu.Unlock()
 	f := s.m[key]
 	if f == nil {
-		f = &forwarder{b: s.b, node: node}
+		f = &forwarder{b: s.b, node: node, moving: s.moving}
 		f.more.L = &f.mu
 		if s.m == nil {
 			s.m = map[string]*forwarder{}

@@ -163,6 +163,7 @@ func (f *forwarder) latest() uint64 {
 // move tells all forwarders that placements are about to change. They do not reroute until moved is
 // called.
 func (s *forwarders) move() {
+	s.setMoving(true)
 	for _, f := range s.all() {
 		f.mu.Lock()
 		f.moving = true
@@ -172,6 +173,7 @@ func (s *forwarders) move() {
 
 // moved tells all forwarders that the placements have changed.
 func (s *forwarders) moved() {
+	s.setMoving(false)
 	for _, f := range s.all() {
 		f.mu.Lock()
 		f.moving, f.mayReroute = false, true
@@ -179,6 +181,14 @@ func (s *forwarders) moved() {
 		f.releaseHolds()
 		f.mu.Unlock()
 	}
+}
+
+// setMoving covers the forwarders that are created during a change. One of those would otherwise see the old place for one
+// message and the new place for the next.
+func (s *forwarders) setMoving(moving bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.moving = moving
 }
 
 // disconnectDown closes the connections to nodes that the cluster considers down, because no ack will

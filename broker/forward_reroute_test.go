@@ -95,6 +95,24 @@ func TestForwarder_HoldsBeforeTheFirstMessage(t *testing.T) {
 	}
 }
 
+// The forwarder is created while the placements change. If it let the queue go, newer messages could overtake its own.
+func TestForwarder_IsCreatedDuringAMove(t *testing.T) {
+	t.Parallel()
+	nodes := new(testCluster).settle(t, 2)
+	k := dial(t, nodes[1]).guest()
+	k.durable(1, "q", nil)
+	k.bye()
+	s, r := &forwarders{b: nodes[0]}, nodes[0].vhost("/").queue("q")
+	r.place.Store(&place{node: "the one that led it", led: true})
+	s.move()
+	s.hold(r)
+	f := r.forwarder.Load()
+	f.releaseHolds()
+	if r.forwarder.Load() != f {
+		t.Error("the queue was let go of before its place had changed")
+	}
+}
+
 // A queue may move to the publisher's node after a message was routed, for example during its upload.
 // Newer messages wait for that one.
 func TestForwarder_HoldsAQueueThatHasMovedHere(t *testing.T) {
