@@ -12,14 +12,21 @@ import (
 	"amqpd/disk"
 )
 
-// While placements change, a held queue still shows its old node. The forwarder must not take that as
-// the queue's return, or its messages would be left with a dead node.
-func TestForwarder_HoldsWhilePlacesChange(t *testing.T) {
-	t.Parallel()
+// queueOnTheSecondNode starts two nodes, of which the second leads queue q.
+func queueOnTheSecondNode(t *testing.T) []*Broker {
+	t.Helper()
 	nodes := new(testCluster).settle(t, 2)
 	k := dial(t, nodes[1]).guest()
 	k.durable(1, "q", nil)
 	k.bye()
+	return nodes
+}
+
+// While placements change, a held queue still shows its old node. The forwarder must not take that as
+// the queue's return, or its messages would be left with a dead node.
+func TestForwarder_HoldsWhilePlacesChange(t *testing.T) {
+	t.Parallel()
+	nodes := queueOnTheSecondNode(t)
 	s := &forwarders{m: map[string]*forwarder{}}
 	f, r := &forwarder{b: nodes[0], node: nodes[1].node.ID()}, nodes[0].vhost("/").queue("q")
 	s.m[f.node] = f
@@ -41,10 +48,7 @@ func TestForwarder_HoldsWhilePlacesChange(t *testing.T) {
 // placement changes meanwhile.
 func TestForwarder_LetsGoOfWhatIsNotThere(t *testing.T) {
 	t.Parallel()
-	nodes := new(testCluster).settle(t, 2)
-	k := dial(t, nodes[1]).guest()
-	k.durable(1, "q", nil)
-	k.bye()
+	nodes := queueOnTheSecondNode(t)
 	r := nodes[0].vhost("/").queue("q")
 	tests := []struct {
 		name        string
@@ -83,10 +87,7 @@ func TestForwarder_LetsGoOfWhatIsNotThere(t *testing.T) {
 // If a queue moves while the first message to its node is in flight, newer messages wait for that one.
 func TestForwarder_HoldsBeforeTheFirstMessage(t *testing.T) {
 	t.Parallel()
-	nodes := new(testCluster).settle(t, 2)
-	k := dial(t, nodes[1]).guest()
-	k.durable(1, "q", nil)
-	k.bye()
+	nodes := queueOnTheSecondNode(t)
 	r := nodes[0].vhost("/").queue("q")
 	r.place.Store(&place{node: "the one that led it", led: true})
 	nodes[0].peers.forwarders.hold(r)
@@ -98,10 +99,7 @@ func TestForwarder_HoldsBeforeTheFirstMessage(t *testing.T) {
 // The forwarder is created while the placements change. If it let the queue go, newer messages could overtake its own.
 func TestForwarder_IsCreatedDuringAMove(t *testing.T) {
 	t.Parallel()
-	nodes := new(testCluster).settle(t, 2)
-	k := dial(t, nodes[1]).guest()
-	k.durable(1, "q", nil)
-	k.bye()
+	nodes := queueOnTheSecondNode(t)
 	s, r := &forwarders{b: nodes[0]}, nodes[0].vhost("/").queue("q")
 	r.place.Store(&place{node: "the one that led it", led: true})
 	s.move()

@@ -23,7 +23,7 @@ const (
 func (n *Node) keepProgress() {
 	for {
 		progressed := n.progressed.next()
-		changed := min(n.fsm.lastChange(), decodeProgress(n.branch.encoded()).index)
+		changed := min(n.fsm.lastChange(), decodeProgress(n.branch.encoded()).index) // the machine has an entry before branch does
 		n.pause(progressDelay)
 		if stored, _ := n.raftLog.Get([]byte(keyProgress)); decodeProgress(stored).index < changed {
 			_ = n.raftLog.append(false, func(b []byte) ([]byte, error) { return appendSet(b, keyProgress, n.branch.encoded()), nil })

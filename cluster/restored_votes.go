@@ -15,16 +15,16 @@ import (
 // A restored node has forgotten entries that it helped to commit. With its vote, a candidate that lacks them too could become
 // the leader, and the history would fork (fork.go).
 //
-// So a candidate sends each voter that voter's latest process and mark (restored.go). A voter that finds itself restored asks all other
-// voters where their logs end. Until it has caught up, it supports only a candidate whose log reaches as far, and none while
-// an answer is missing. If a voter is gone for good, and the others have no majority, the way out is ForceBoot.
+// So a candidate sends each voter that voter's latest process and mark (restored.go). A voter that finds itself restored asks
+// all other voters where their logs end. Until it has caught up, it supports only a candidate whose log reaches as far, and
+// none while an answer is missing. If a voter is lost, and the others have no majority, the operator must use ForceBoot.
 
 var errRestored = errors.New("this node was restored, and a voter may have entries that the candidate lacks")
 
 // survey is what a starting process knows about the votes that it may give.
 type survey struct {
 	restored atomic.Bool            // a report has shown that the Raft log is an old copy
-	furthest atomic.Pointer[logEnd] // of the other voters' logs; nil until all have answered
+	furthest atomic.Pointer[logEnd] // of the voters' logs; nil until all have answered
 	caughtUp atomic.Bool            // the log has every committed entry
 }
 
@@ -122,16 +122,15 @@ func (n *Node) vetCandidate(end logEnd) error {
 // surveyVoters sets n.survey.furthest, if the node turns out to be restored before it has caught up. The voters may have
 // changed since the copy, so it also asks those that the answers name.
 func (n *Node) surveyVoters() {
-	answers := map[string]opinion{}
-	var logged time.Time
-	for sleep(n.ctx, discoveryPause) && !n.survey.caughtUp.Load() {
-		if !n.survey.restored.Load() {
-			continue
+	stillBehind := func() bool { return sleep(n.ctx, discoveryPause) && !n.survey.caughtUp.Load() }
+	for !n.survey.restored.Load() {
+		if !stillBehind() {
+			return
 		}
-		if len(answers) == 0 {
-			answers[n.config.ID] = n.withLogEnd(n.ownOpinion())
-			logged = time.Now().Add(silenceLimit - logRepeatInterval) // an election usually follows at once
-		}
+	}
+	answers := map[string]opinion{n.config.ID: n.withLogEnd(n.ownOpinion())}
+	warnAt := time.Now().Add(silenceLimit) // an election usually follows at once
+	for behind := true; behind; behind = stillBehind() {
 		for _, o := range n.opinions(n.ctx, missingVoters(answers), inquiry{LogEnd: true}, 0) {
 			answers[o.id] = o
 		}
@@ -142,8 +141,8 @@ func (n *Node) surveyVoters() {
 		if len(missing) == 0 {
 			n.survey.furthest.Store(new(furthest.logEnd()))
 		}
-		if time.Since(logged) >= logRepeatInterval {
-			logged = time.Now()
+		if time.Now().After(warnAt) {
+			warnAt = time.Now().Add(logRepeatInterval)
 			n.log.Warn("this node has an old data directory, as after a restore, so it votes only once all other voters have answered, and only for the newest: "+
 				"start the missing nodes; if none is missing, or one was lost, wiped or replaced, run 'rabbitmqctl force_boot' on the node with the newest data and restart it",
 				"missing", n.describe(missing), "newest_that_answered", n.describe([]string{furthest.id}))

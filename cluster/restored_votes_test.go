@@ -30,6 +30,14 @@ func (w *testCluster) expectChange(nodes ...*testNode) {
 	}
 }
 
+// waitWithoutCurrent kills current, starts the others as startOthers does, and checks that they elect no leader.
+func (o *outage) waitWithoutCurrent(found uint64) {
+	o.t.Helper()
+	o.current.kill()
+	o.startOthers(found)
+	o.expectNoLeader(o.stale, o.restored)
+}
+
 // returnCurrent starts current, and checks that all nodes get the change.
 func (o *outage) returnCurrent() {
 	o.t.Helper()
@@ -48,9 +56,7 @@ func TestRestoredVote_WaitsForTheNodeThatKnowsBetter(t *testing.T) {
 					}
 					o.stale.kill()
 					o.changeAndKillRestored(o.current)
-					o.current.kill()
-					o.startOthers(oldPosition)
-					w.expectNoLeader(o.stale, o.restored)
+					o.waitWithoutCurrent(oldPosition)
 					o.returnCurrent()
 				})
 			})
@@ -71,9 +77,7 @@ func TestRestoredVote_WaitsForANodeThatIsCutOff(t *testing.T) {
 // A start that has waited has written to the disk, and must not make the copy look current.
 func TestRestoredVote_WaitsAfterAnotherStart(t *testing.T) {
 	afterAChange(t, func(_ *testing.T, o *outage) {
-		o.current.kill()
-		o.startOthers(oldPosition)
-		o.expectNoLeader(o.stale, o.restored)
+		o.waitWithoutCurrent(oldPosition)
 		o.restored, _ = o.restart(o.restored, currentPosition)
 		o.expectNoLeader(o.stale, o.restored)
 		o.returnCurrent()
@@ -83,9 +87,7 @@ func TestRestoredVote_WaitsAfterAnotherStart(t *testing.T) {
 // The node that knows better answers, and then fails. The stale one must still not win.
 func TestRestoredVote_GoesOnlyToTheFurthestLog(t *testing.T) {
 	afterAChange(t, func(_ *testing.T, o *outage) {
-		o.current.kill()
-		o.startOthers(oldPosition)
-		o.expectNoLeader(o.stale, o.restored)
+		o.waitWithoutCurrent(oldPosition)
 		o.stale.kill()
 		o.current = o.start(o.current.config.Name, nil)
 		o.until("all have answered", func() bool { return o.restored.survey.furthest.Load() != nil })
@@ -116,9 +118,7 @@ func TestRestoredVote_CountsOnceAllHaveAnswered(t *testing.T) {
 
 func TestRestoredVote_ForceBootEndsTheWait(t *testing.T) {
 	afterAChange(t, func(t *testing.T, o *outage) {
-		o.current.kill()
-		o.startOthers(oldPosition)
-		o.expectNoLeader(o.stale, o.restored)
+		o.waitWithoutCurrent(oldPosition)
 		o.stale.kill()
 		if err := ForceBoot(o.stale.fs, o.stale.config.Dir); err != nil {
 			t.Fatal(err)
@@ -224,9 +224,7 @@ func TestRestoredVote_WaitsIfTheCopyMissesAProcess(t *testing.T) {
 		w.same(o.stale, o.restored)
 		o.stale.kill()
 		o.changeAndKillRestored(o.current)
-		o.current.kill()
-		o.startOthers(currentPosition)
-		w.expectNoLeader(o.stale, o.restored)
+		o.waitWithoutCurrent(currentPosition)
 		o.returnCurrent()
 	})
 }
