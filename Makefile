@@ -74,9 +74,9 @@ gate-processes: fetch-modules tested last-release
 
 # The release before the last, in the tests of the last.
 older-release: tested releases
-	@AMQPD_RELEASED=$(AMQPD_RELEASES)/0.5.0 $(call pass,older) -count=1 -p 3 -run 'MixedVersions|RollingUpgrade|LastRelease' \
+	@AMQPD_RELEASED=$(AMQPD_RELEASES)/0.6.0 $(call pass,older) -count=1 -p 3 -run 'MixedVersions|RollingUpgrade|LastRelease' \
 		$(sort $(dir $(wildcard ./test/*/*/mixed_test.go))) ./test/compat/differential
-	@AMQPD_RELEASED=$(AMQPD_RELEASES)/0.5.0 $(call pass,older) -count=1 ./test/operations/upgrade
+	@AMQPD_RELEASED=$(AMQPD_RELEASES)/0.6.0 $(call pass,older) -count=1 ./test/operations/upgrade
 
 # $(stages) A B+C makes A, and then B beside C. It goes on after a failure, and ends with a table.
 stages = go run ./test/tools/runner stages

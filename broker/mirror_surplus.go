@@ -20,7 +20,7 @@ import (
 //	queueRef.fetch ─► adoptSurplus ═══► mirrors.surplus
 //	                    └► Leader.Adopt
 
-// serviceSurplus answers a mirror.Search with a surplusPage. Only nodes with peer.ThisVersion are asked.
+// serviceSurplus answers a mirror.Search with a surplusPage. Only nodes with peer.FeatureAfter060 are asked.
 const serviceSurplus = "surplus"
 
 const (
@@ -63,7 +63,7 @@ func (r *queueRef) adoptSurplus(seq uint64) error {
 			return nil
 		}
 		n, there := b.state.View().NodeNumbered(number)
-		if !there || slices.Contains(b.node.Lacking(peer.ThisVersion), n.Name) {
+		if !there || slices.Contains(b.node.Lacking(peer.FeatureAfter060), n.Name) {
 			skip |= meta.Nodes(number)
 			continue
 		}

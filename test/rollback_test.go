@@ -18,14 +18,14 @@ type formatList struct {
 }
 
 var formatLists = []formatList{
-	{"features", `^broker/internal/peer/features\.go$`, `(?m)^\t(Feature\w+):`, 38},
+	{"features", `^broker/internal/peer/features\.go$`, `(?m)^\t(Feature\w+):`, 41},
 	{"Raft commands", `^cluster/meta/command\.go$`, `(?m)^\t\d+: +(\w+)\{\},`, 60},
 	{"optional fields of definitions", `^cluster/meta/`, `if (.+) \|\| \w+\.reading && len\(\w+\.buf\) > 0`, 6},
-	{"records and marks in the definitions", `^cluster/meta/`, `"((?:internal_|x-amqpd-)[\w-]+)"`, 24},
+	{"records and marks in the definitions", `^cluster/meta/`, `"((?:internal_|x-amqpd-)[\w-]+)"`, 26},
 	{"formats of the data directory", `^store/version\.go$`, `\{what: "([^"]+)"`, 6},
 	{"kinds of store records", `^store/format\.go$`, `(?m)^\t(kind[A-Z]\w+)\s+(?:kind|//)`, 9},
 	{"files of the data directory", `^store/`, `\w+(?:Name|Dir) += "([^"]+)"`, 12},
-	{"services between nodes", `^(broker|cluster|mgmt|mirror)/`, `\b[sS]ervice\w* += "([^"]+)"`, 44},
+	{"services between nodes", `^(broker|cluster|mgmt|mirror)/`, `\b[sS]ervice\w* += "([^"]+)"`, 48},
 	{"acks of forwarded messages", `^broker/internal/forwardwire/ack\.go$`, `(?m)^\t(Ack\w+) +(?:= iota|//)`, 6},
 	{"encodings in their first version", `^(cluster|broker|protocol|stream|mirror|internal/archive|internal/lww)/`, `\b(\w+(?:Version|Format)) += 1\b`, 6},
 }
@@ -37,16 +37,7 @@ type decision struct {
 }
 
 var sinceRelease = map[string]decision{
-	"renewed":            {harmless: "a node without the service refuses the request, and nothing is stored"},
-	"end-producer":       {harmless: "it is used only with FeatureAfter060, and nothing is stored"},
-	"FeatureAfter060":    {harmless: "it is only announced"},
-	"FeatureLetterNotes": {heldBy: "FeatureLetterNotes"},
-	"FeatureForgetNames": {heldBy: "FeatureForgetNames"},
-	"internal_bypassed_": {harmless: "the release stores the parameter and ignores it"},
-	"surplus":            {harmless: "it adds only plain entries, and only nodes with peer.ThisVersion are asked"},
-	"compare":            {harmless: "it stores nothing, and only nodes with peer.ThisVersion are asked"},
-
-	"internal_announced_attended_": {harmless: "the release hides the parameter as a record of the webhook, and skips its value"},
+	"FeatureAfter070": {harmless: "it is only announced"},
 }
 
 // Whoever adds a feature or a format must hold it during a held upgrade, or say why the last release does not mind it.

@@ -7,7 +7,7 @@ package rollback
 import "errors"
 
 // Release is the release before this version.
-const Release = "0.6.0"
+const Release = "0.7.0"
 
 // ErrLaterRelease is wrapped by errors about data that has a valid checksum, but that this version cannot decode. Such
 // data is not damaged, so it must not be skipped, repaired or set aside.

@@ -15,7 +15,7 @@ import (
 	"amqpd/stream"
 )
 
-// serviceCompare answers a request with a page. Only nodes with peer.ThisVersion are asked.
+// serviceCompare answers a request with a page. Only nodes with peer.FeatureAfter060 are asked.
 const serviceCompare = "compare"
 
 const (
@@ -109,7 +109,7 @@ func (s *Service) checkNode(n *meta.Node) error {
 	switch {
 	case !peer.IsUp(s.node.View(), n.ID):
 		return fmt.Errorf("%s is down", n.Name)
-	case !s.node.Enabled(peer.ThisVersion) && slices.Contains(s.node.Lacking(peer.ThisVersion), n.Name):
+	case !s.node.Enabled(peer.FeatureAfter060) && slices.Contains(s.node.Lacking(peer.FeatureAfter060), n.Name):
 		return fmt.Errorf("%s runs an earlier release", n.Name)
 	}
 	return nil

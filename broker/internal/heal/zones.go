@@ -49,6 +49,9 @@ func RequiredFeatures(view *meta.View) (features []string) {
 	if view.UsesQueueEnds() || view.Finalized("0.5.0") {
 		features = append(features, peer.FeatureQueueEnds.String())
 	}
+	if view.Finalized("0.6.0") {
+		features = append(features, peer.FeatureAfter060.String(), peer.FeatureLetterNotes.String(), peer.FeatureForgetNames.String())
+	}
 	if view.Finalized(rollback.Release) {
 		features = append(features, peer.ThisVersion.String())
 		features = append(features, peer.HeldNames()...)

@@ -57,6 +57,7 @@ const (
 	FeatureAfter060       // says only that the node is newer than 0.6.0
 	FeatureLetterNotes    // a leader reads the notes of dead letters, so a retired queue needs no bound
 	FeatureForgetNames    // records of a stream that remove producers and stored offsets
+	FeatureAfter070       // says only that the node is newer than 0.7.0
 )
 
 // SharedSessions is the name of FeatureSharedSessions.
@@ -105,6 +106,7 @@ var featureNames = [...]string{
 	FeatureAfter060:       "after-0.6.0",
 	FeatureLetterNotes:    "letter-notes",
 	FeatureForgetNames:    "forget-names",
+	FeatureAfter070:       "after-0.7.0",
 }
 
 // Enabled reports whether every member of the cluster has f, and no hold keeps it off.

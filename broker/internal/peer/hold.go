@@ -25,13 +25,11 @@ type Protection struct {
 
 // Held lists the features that a hold keeps off. TestRollback_EveryFormatIsDecided in package test names the new ones that
 // need no hold.
-var Held = []Protection{
-	{FeatureLetterNotes, "After a restart or failover, a queue that ends dead-letters only the messages that were rejected or due."},
-	{FeatureForgetNames, "Streams forget expired offsets and producer names to make room for new ones, and operators can delete them."},
-}
+var Held = []Protection{}
 
 // ThisVersion is the feature that tells an upgraded member from one of rollback.Release, even if Held is empty.
-const ThisVersion = FeatureAfter060
+// Its value changes with each release, so code that needs a service of a certain release names that release's feature instead.
+const ThisVersion = FeatureAfter070
 
 // isFinal reports whether there is no way back: the operator has finalized, or the Raft log has a held feature's command.
 func isFinal(view *meta.View) bool {

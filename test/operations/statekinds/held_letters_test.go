@@ -10,8 +10,8 @@ import (
 	"amqpd/test/internal/must"
 )
 
-// The last release knows no letter notes. It gets them as a mirror, as the next leader and from its own disk, and must lose
-// no message that they name. The next upgrade finds the notes again.
+// The last release gets this version's notes of dead letters as a mirror, as the next leader and from its own disk. Each
+// message that the notes name must still be dead-lettered, also after the next upgrade.
 func TestHeldUpgrade_GoesBackInABacklogOfDeadLetters(t *testing.T) {
 	t.Parallel()
 	const backlog = 5000 // more than a step
@@ -38,9 +38,7 @@ func TestHeldUpgrade_GoesBackInABacklogOfDeadLetters(t *testing.T) {
 				})
 				c.equal("the queue of the undecided message", found["undecided"], "dead")
 				c.equal("the queue of the live message", found["live"], "source")
-				if returns && size == 1 {
-					c.equal("the queue of the rejected message", found["rejected"], "dead")
-				}
+				c.equal("the queue of the rejected message", found["rejected"], "dead")
 			})
 		}
 	}
