@@ -17,6 +17,7 @@ import { reset } from '../ui/reset.js';
 import { useScope } from '../ui/shell.js';
 import { FindingNote, Unchecked, isBanner, pageOf } from '../ui/finding-notes.js';
 import { useFindings } from '../ui/findings.js';
+import { ClientURLs } from '../ui/client-urls.js';
 import { InDelayedExchanges } from '../ui/usage.js';
 
 /** The page. */
@@ -27,12 +28,25 @@ export function Overview() {
     <${Page} title="Overview" actions=${html`<${RangePick} range=${range} />`}>
       <${Loaded} poll=${poll}>${(o) => html`
         <${Warnings} />
+        ${o.listeners && isUnused(o) && html`<${FirstClient} />`}
         <${Totals} overview=${o} />
         <div class="grid two"><${QueuedChart} id="overview" object=${withoutStreams(o.queue_totals)} /><${RatesChart} id="overview" stats=${o.message_stats} /></div>
         ${may.monitor() && html`<${Nodes} />`}
         <${Churn} rates=${o.churn_rates} />
         ${o.listeners && html`<${Ports} overview=${o} />`}
       `}<//>
+    <//>`;
+}
+
+const isUnused = ({ object_totals: totals }) => totals?.connections === 0 && totals.queues === 0;
+
+// FirstClient says what to do next while the figures below it are all zero.
+function FirstClient() {
+  const { vhost, vhosts } = useScope();
+  return vhosts.length > 0 && html`
+    <${Card} title="Connect a client" lead="No client is connected, and there are no queues yet.">
+      <${ClientURLs} vhost=${vhost || vhosts[0]} />
+      ${may.administer() && html`<p>Give each application its own user. <a class="underlined" href="#/users">Add a user</a>, and the console shows its complete URL.</p>`}
     <//>`;
 }
 

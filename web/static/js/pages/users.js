@@ -1,15 +1,18 @@
 /** The user list, and the form to add one. */
-import { html, useMemo } from '../core/dom.js';
+import { html, useEffect, useMemo, useRef, useState } from '../core/dom.js';
 import { at, put } from '../core/api.js';
 import { usePoll, refresh } from '../core/poll.js';
 import { group } from '../core/group.js';
 import { href } from '../core/router.js';
 import { limitsOf, tagList } from '../domain/users.js';
-import { Page, Card, Badge, Empty, Note } from '../ui/parts.js';
+import { Page, Card, Badge, Empty } from '../ui/parts.js';
 import { LocalList } from '../ui/list.js';
-import { Form, Field, useForm } from '../ui/forms.js';
+import { Form, Field, Select, Tick, useForm } from '../ui/forms.js';
+import { ClientURLs } from '../ui/client-urls.js';
+import { useScope } from '../ui/shell.js';
 import { UserFields, userBody } from '../ui/user-fields.js';
 import { say } from '../ui/dialog.js';
+import { GuestNote } from './users-guest.js';
 
 const Tags = ({ user: u }) => html`
   <span class="badges">${tagList(u.tags).map((t) => html`<${Badge} tone=${t === 'administrator' ? 'accent' : ''}>${t}<//>`)}</span>`;
@@ -34,36 +37,64 @@ export function Users() {
   const permissions = usePoll('/permissions');
   const vhosts = useMemo(() => group(permissions.data, (p) => p.user, (p) => p.vhost), [permissions.data]);
   const rows = useMemo(() => poll.data?.map((u) => ({ ...u, vhosts: vhosts.get(u.name) || [] })), [poll.data, vhosts]);
-  const guest = poll.data?.some((u) => u.name === 'guest');
   return html`
     <${Page} title="Users" lead="Who may log in. Each user’s page lists their permissions.">
-      ${guest && html`
-        <${Note} title="The user “guest” still exists">
-          It can log in only from the machine that the broker runs on. Delete it once you have your own administrator.
-        <//>`}
+      ${poll.data?.some((u) => u.name === 'guest') && html`<${GuestNote} />`}
       <${LocalList} id="users" noun="users" rows=${rows} poll=${poll} columns=${columns} keyOf=${(u) => u.name} textOf=${(u) => u.name}
         empty=${html`<${Empty} icon="user" title="No users" />`} />
       <${AddUser} known=${poll.data || []} />
     <//>`;
 }
 
+const blank = { name: '', login: 'password', password: '', again: '', tags: '', vhost: '' };
+const fullAccess = { configure: '.*', write: '.*', read: '.*' };
+
 function AddUser({ known }) {
-  const blank = { name: '', login: 'password', password: '', again: '', tags: '' };
+  const { vhosts } = useScope();
   const [f, on, set] = useForm(blank);
+  const [added, setAdded] = useState(null);
   const exists = known.some((u) => u.name === f.name);
   const send = async () => {
-    await put(at('users', f.name), userBody(f));
+    const grants = !exists && f.vhost !== '';
+    // One request creates the user and its permissions, so a failure leaves neither.
+    await put(at('users', f.name), { ...userBody(f), permissions: grants ? { [f.vhost]: fullAccess } : undefined });
     if (exists) say(`User “${f.name}” updated`);
-    else say(`User “${f.name}” created`, 'Give it permissions in a virtual host on its page.');
+    else say(`User “${f.name}” created`, grants ? '' : 'Give it permissions in a virtual host on its page.');
+    setAdded(grants ? f : null);
     set(blank);
     refresh();
   };
+  const hint = f.vhost
+    ? 'The user may declare, delete, publish and consume there. You can narrow that on the user’s page.'
+    : 'A client can connect only to a virtual host that its user has access to.';
   return html`
     <${Card} title="Add a user">
       <${Form} send=${send} button=${exists ? 'Replace user' : 'Add user'} danger=${exists} label="Add a user">
         <${Field} label="Username" value=${f.name} set=${on('name')} required autocomplete="off"
           fault=${exists ? 'This user exists: its password and tags would be replaced' : ''} />
         <${UserFields} values=${f} on=${on} />
+        ${!exists && html`
+          <${Select} label="Access to virtual host" value=${f.vhost} set=${on('vhost')} options=${[['', 'None yet'], ...vhosts]} hint=${hint} />`}
       <//>
-    <//>`;
+    <//>
+    ${added && html`<${Added} key=${added.name} user=${added} />`}`;
+}
+
+// Added shows how a client connects as the new user. The broker keeps only a hash of the password, so this is the one
+// moment at which the console can put the password into the URL.
+function Added({ user }) {
+  const [reveal, setReveal] = useState(false);
+  const card = useRef(null);
+  useEffect(() => {
+    card.current.scrollIntoView({ block: 'center' });
+  }, []);
+  return html`
+    <div ref=${card}>
+      <${Card} title=${`Connect as “${user.name}”`}>
+        ${user.login === 'password' ? html`
+          <${ClientURLs} user=${user.name} password=${reveal ? user.password : undefined} vhost=${user.vhost} />
+          <${Tick} label="Show the password in the URL" value=${reveal} set=${setReveal} />`
+    : html`<p>This user has access to “${user.vhost}”, but no password. Its clients need another way to log in, such as a certificate.</p>`}
+      <//>
+    </div>`;
 }
