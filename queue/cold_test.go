@@ -2,13 +2,13 @@ package queue
 
 import (
 	"flag"
-	"math/rand/v2"
 	"os"
 	"testing"
 	"unsafe"
 
 	"pgregory.net/rapid"
 
+	"amqpd/internal/testseed"
 	"amqpd/policy"
 	"amqpd/store"
 )
@@ -106,6 +106,7 @@ func TestBacklogTakesLittle(t *testing.T) {
 	priorities.MaxPriority = 9
 	ttl := classic()
 	ttl.MessageTTL = 3_600_000
+	random := testseed.New()
 	for _, c := range []struct {
 		name   string
 		s      policy.Settings
@@ -115,18 +116,18 @@ func TestBacklogTakesLittle(t *testing.T) {
 	}{
 		{"one size", classic(), func(int) uint32 { return 1024 }, 1, 2},
 		{"one size, time to live", ttl, func(int) uint32 { return 1024 }, 1, 2},
-		{"all sizes", classic(), func(int) uint32 { return 100 + rand.Uint32N(4000) }, 1, 4.5},
-		{"all sizes, ten priorities", priorities, func(int) uint32 { return 100 + rand.Uint32N(4000) }, 1, 10},
-		{"among other queues", classic(), func(int) uint32 { return 100 + rand.Uint32N(4000) }, 50, 7.5},
+		{"all sizes", classic(), func(int) uint32 { return 100 + random.Uint32N(4000) }, 1, 4.5},
+		{"all sizes, ten priorities", priorities, func(int) uint32 { return 100 + random.Uint32N(4000) }, 1, 10},
+		{"among other queues", classic(), func(int) uint32 { return 100 + random.Uint32N(4000) }, 50, 7.5},
 	} {
 		q, fx, pos := New(1, true, c.s), &Effects{}, store.Pos(1<<32)
 		for i := range n {
-			m := Message{Pos: pos, TTL: -1, Size: c.size(i), Persistent: true, Priority: uint8(rand.UintN(10))}
+			m := Message{Pos: pos, TTL: -1, Size: c.size(i), Persistent: true, Priority: uint8(random.UintN(10))}
 			q.Publish(int64(1_800_000_000_000+i/1000), m, fx)
 			fx.Reset()
 			pos += store.Pos(m.Size) + 72 // headers
 			if c.queues > 1 {
-				pos += store.Pos(rand.UintN(2*uint(c.queues)) * 2000)
+				pos += store.Pos(random.UintN(2*uint(c.queues)) * 2000)
 			}
 			if i%200 == 199 {
 				pos += 600 // records between two batches

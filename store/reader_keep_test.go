@@ -2,10 +2,10 @@ package store
 
 import (
 	"bytes"
-	"math/rand/v2"
 	"testing"
 
 	"amqpd/disk"
+	"amqpd/internal/testseed"
 )
 
 func TestReader_KeptMessagesNeedNoDisk(t *testing.T) {
@@ -25,7 +25,7 @@ func TestReader_KeptMessagesNeedNoDisk(t *testing.T) {
 	defer s.ReleaseAll(places)
 	s.Wait(s.End())
 	s.ReleaseMemory()
-	for _, i := range rand.Perm(len(places)) {
+	for _, i := range testseed.New().Perm(len(places)) {
 		got, err := r.Read(places[i])
 		if err != nil || !bytes.Equal(got, body(i)) || s.stats.diskReads.Load() > 0 {
 			t.Fatalf("message %d after %d reads of the disk: %v", i, s.stats.diskReads.Load(), err)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -16,6 +15,7 @@ import (
 	"time"
 
 	"amqpd/disk"
+	"amqpd/internal/testseed"
 	"amqpd/store"
 )
 
@@ -192,6 +192,7 @@ func expectSurvivors(t *testing.T, fsys *disk.MemoryFS, saved checkpoint, confir
 }
 
 func TestDirect_CrashAtEveryOperation(t *testing.T) {
+	random := testseed.New()
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		var checks []func()
@@ -201,7 +202,7 @@ func TestDirect_CrashAtEveryOperation(t *testing.T) {
 			mu.Lock()
 			defer mu.Unlock()
 			if count, then := confirmed.Load(), saved.clone(); count > 0 && op.Kind.Changes() {
-				for _, image := range []*disk.MemoryFS{memory.Kill(), memory.Crash(rand.IntN), memory.Crash(func(int) int { return 0 })} {
+				for _, image := range []*disk.MemoryFS{memory.Kill(), memory.Crash(random.IntN), memory.Crash(func(int) int { return 0 })} {
 					checks = append(checks, func() { expectSurvivors(t, image, then.clone(), count) })
 				}
 			}
@@ -218,6 +219,7 @@ func TestDirect_CrashAtEveryOperation(t *testing.T) {
 }
 
 func TestDirect_ErrorAtEveryOperation(t *testing.T) {
+	random := testseed.New()
 	for _, fault := range []error{syscall.ENOSPC, syscall.EIO} {
 		for at, reached := int64(1), true; reached; at += int64(stride(1)) {
 			synctest.Test(t, func(t *testing.T) {
@@ -234,7 +236,7 @@ func TestDirect_ErrorAtEveryOperation(t *testing.T) {
 				if reached = operations.Load() >= at; (n.failure() != nil) != (reached && !isShortage(fault)) {
 					t.Fatalf("%v at operation %d: the store's failure is %v", fault, at, n.failure())
 				}
-				expectSurvivors(t, memory.Crash(rand.IntN), nil, confirmed.Load())
+				expectSurvivors(t, memory.Crash(random.IntN), nil, confirmed.Load())
 			})
 		}
 	}

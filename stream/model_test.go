@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"amqpd/disk"
+	"amqpd/internal/testseed"
 )
 
 var seeds = flag.Int("seeds", 12, "number of random histories in TestRandomOperations")
@@ -26,7 +27,10 @@ func TestRandomOperations(t *testing.T) {
 	for seed := 0; seed < *seeds; seed += stride(1) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				h := &history{t: t, rand: rand.New(rand.NewPCG(uint64(seed), 0)), memory: disk.NewMemoryFS(), saved: &memoryCheckpoint{}}
+				h := &history{
+					t: t, rand: rand.New(rand.NewPCG(uint64(seed), 0)), tears: testseed.New(),
+					memory: disk.NewMemoryFS(), saved: &memoryCheckpoint{},
+				}
 				h.streams = []*model{{number: 1}, {number: 2}}
 				h.open()
 				for range 400 {
@@ -42,6 +46,7 @@ func TestRandomOperations(t *testing.T) {
 type history struct {
 	t       *testing.T
 	rand    *rand.Rand
+	tears   *rand.Rand // for the power cuts that other goroutines meet, so that those do not disturb rand
 	memory  *disk.MemoryFS
 	saved   *memoryCheckpoint
 	n       *node
@@ -81,7 +86,7 @@ func (h *history) before(op disk.Op) error {
 		return nil
 	}
 	if h.fault == nil {
-		h.crashed, h.crashAt = h.memory.Crash(rand.IntN), h.saved.clone()
+		h.crashed, h.crashAt = h.memory.Crash(h.tears.IntN), h.saved.clone()
 	}
 	return h.fault
 }

@@ -2,7 +2,6 @@ package stream
 
 import (
 	"io/fs"
-	"math/rand/v2"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"amqpd/disk"
+	"amqpd/internal/testseed"
 )
 
 // limit sets a size limit as a leader does.
@@ -90,6 +90,7 @@ func TestALimitKeepsTheNewestMessages(t *testing.T) {
 }
 
 func TestSplit_CrashAtEveryOperation(t *testing.T) {
+	random := testseed.New()
 	synctest.Test(t, func(t *testing.T) {
 		drive, saved := disk.NewMemoryFS(), &memoryCheckpoint{}
 		var mu sync.Mutex
@@ -98,7 +99,7 @@ func TestSplit_CrashAtEveryOperation(t *testing.T) {
 			mu.Lock()
 			defer mu.Unlock()
 			if images != nil && op.Kind.Changes() && op.Kind != disk.OpWrite && strings.Contains(op.Name, "streams") {
-				images[drive.Crash(rand.IntN)] = saved.clone()
+				images[drive.Crash(random.IntN)] = saved.clone()
 			}
 			return nil
 		}}, Options{checkpoint: saved})

@@ -121,6 +121,7 @@ var layers = []layer{
 	{"internal/outage", -1, nil},
 	{"internal/limit", -1, nil},
 	{"internal/race", -1, nil},
+	{"internal/testseed", -1, nil},
 }
 
 // testModules are additional modules that any test may import.
@@ -309,6 +310,9 @@ func TestLayers_ProtocolsDoNotImportTheEngine(t *testing.T) {
 		allowed := []string{"amqp", "protocol"}
 		if s.dir != "test/internal/exampleprotocol" {
 			allowed = append(allowed, "message", "internal/refusal", "protocol/internal/gather", s.dir)
+		}
+		if s.test {
+			allowed = append(allowed, "internal/testseed")
 		}
 		if s.dir == "protocol/amqp10" {
 			allowed = append(allowed, "internal/amqp10", "internal/amqp10/frame", "internal/selector", "internal/budget")

@@ -137,6 +137,21 @@ func TestTidy_UnitTestsDoNotSleep(t *testing.T) {
 	})
 }
 
+// A test that draws from the global generator cannot be repeated, and finds rare faults in the gate, where they fail
+// unrelated commits. The simulator seeds that generator itself, and test/node must choose different ports in each process.
+func TestTidy_RandomTestsHaveSeeds(t *testing.T) {
+	seeded := func(s *source) bool { return s.test && !strings.HasPrefix(s.dir, "test/sim") && s.dir != "test/node" }
+	global := regexp.MustCompile(`(?m)^[^/\n]*[^.\w]rand\.(N|Int\w*|Uint\w*|Float\d+|Perm|Shuffle)\b`)
+	eachSource(t, seeded, func(s *source) {
+		if !bytes.Contains(s.text, []byte(`"math/rand`)) {
+			return
+		}
+		for _, line := range global.FindAll(s.text, -1) {
+			t.Errorf("%s uses the global generator; take one from package testseed: %s", s.path, bytes.TrimSpace(line))
+		}
+	})
+}
+
 // wellKnown lists methods that need no comment because a standard library interface documents them.
 var wellKnown = []string{
 	"Error", "Unwrap", "Is", "String", "Len", "Less", "Swap", "Push", "Pop", "MarshalJSON", "UnmarshalJSON", "MarshalText", "UnmarshalText",

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,6 +13,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"amqpd/internal/testseed"
 )
 
 // gapLine is the tests' line for dropped lines.
@@ -74,11 +75,12 @@ func TestLineWriter_FullPipe(t *testing.T) {
 func TestLineWriter_LosesNothingUncounted(t *testing.T) {
 	lines, r := piped(t)
 	const writers, each = 8, 5000
+	random := testseed.New()
 	var writing sync.WaitGroup
 	for w := range writers {
 		writing.Go(func() {
 			for i := range each {
-				fmt.Fprintf(lines, "%d %d %s\n", w, i, strings.Repeat("x", rand.IntN(400)))
+				fmt.Fprintf(lines, "%d %d %s\n", w, i, strings.Repeat("x", random.IntN(400)))
 			}
 		})
 	}

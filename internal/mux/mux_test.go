@@ -15,6 +15,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"amqpd/internal/testseed"
 )
 
 // pair is a Pool and the server that it dials.
@@ -71,8 +73,9 @@ func echo(conn net.Conn) { _, _ = io.Copy(conn, conn) }
 func echoes(t *testing.T, conn net.Conn, size int) {
 	t.Helper()
 	sent, got := make([]byte, size), make([]byte, size)
+	random := testseed.New()
 	for i := range sent {
-		sent[i] = byte(rand.Uint32())
+		sent[i] = byte(random.Uint32())
 	}
 	go func() { _, _ = conn.Write(sent) }()
 	if _, err := io.ReadFull(conn, got); err != nil || !bytes.Equal(got, sent) {

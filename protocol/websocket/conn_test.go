@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/internal/testseed"
 	"amqpd/protocol"
 )
 
@@ -110,11 +110,14 @@ func upgraded() *fake {
 	return f
 }
 
+// masks draws the masking keys of frames.
+var masks = testseed.New()
+
 // frame returns a client's frame.
 func frame(first byte, payload string) []byte {
 	b := appendHeader(nil, 0, len(payload))
 	b[0], b[1] = first, b[1]|maskedBit
-	mask := binary.LittleEndian.AppendUint32(nil, rand.Uint32())
+	mask := binary.LittleEndian.AppendUint32(nil, masks.Uint32())
 	b = append(b, mask...)
 	for i := range len(payload) {
 		b = append(b, payload[i]^mask[i%4])
@@ -149,26 +152,27 @@ func TestUpgrade_Refusals(t *testing.T) {
 }
 
 func TestDecode_AnyFragmentsInAnyReads(t *testing.T) {
+	random := testseed.New()
 	for round := range 200 {
 		var want []string
 		for range 20 {
-			want = append(want, strings.Repeat("abcdefg", 12000)[:rand.N(1+[]int{10, 300, 80000}[rand.N(1+round%3)])])
+			want = append(want, strings.Repeat("abcdefg", 12000)[:random.IntN(1+[]int{10, 300, 80000}[random.IntN(1+round%3)])])
 		}
 		var wire []byte
 		pings, op := 0, byte(opText)
 		for rest := strings.Join(want, "\n") + "\n"; rest != ""; {
-			n, final := min(len(rest), rand.N([]int{5, 200, 100000}[rand.N(3)])), byte(rand.N(2))*finalBit
+			n, final := min(len(rest), random.IntN([]int{5, 200, 100000}[random.IntN(3)])), byte(random.IntN(2))*finalBit
 			wire, rest, op = append(wire, frame(final|op, rest[:n])...), rest[n:], opContinuation
 			if final != 0 {
-				op = opText + byte(rand.N(2))
+				op = opText + byte(random.IntN(2))
 			}
-			if rand.N(4) == 0 {
+			if random.IntN(4) == 0 {
 				wire, pings = append(wire, frame(finalBit|opPing, "hi")...), pings+1
 			}
 		}
 		f := upgraded()
 		for len(wire) > 0 {
-			n := min(len(wire), 1+rand.N([]int{3, 50, 50000}[rand.N(3)]))
+			n := min(len(wire), 1+random.IntN([]int{3, 50, 50000}[random.IntN(3)]))
 			_ = f.feed(wire[:n])
 			wire = wire[n:]
 		}

@@ -11,6 +11,7 @@ import (
 	"amqpd/broker/internal/parttest"
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
+	"amqpd/internal/testseed"
 )
 
 // limited is three nodes, on which the user "u" has a limit.
@@ -27,13 +28,14 @@ func channelLimit(n int64) meta.Command {
 
 func withLimit(t *testing.T, limit int64, test func(*testing.T, *limited)) {
 	synctest.Test(t, func(t *testing.T) {
+		random := testseed.New()
 		w := &limited{Cluster: parttest.NewCluster(t, 3)}
 		w.Apply(t, meta.PutUser{User: meta.User{Name: "u"}}, channelLimit(limit))
 		for i, m := range w.Members {
 			c := NewChannels(m.Node)
 			c.Serve(func(Client) Counts {
 				w.requests.Add(1)
-				time.Sleep(rand.N(time.Millisecond))
+				time.Sleep(time.Duration(random.IntN(1000)) * time.Microsecond)
 				if i == 2 {
 					time.Sleep(w.delay)
 				}

@@ -2,9 +2,9 @@ package seqrange
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"testing"
 
+	"amqpd/internal/testseed"
 	"amqpd/store"
 )
 
@@ -31,7 +31,7 @@ func TestWithout(t *testing.T) {
 func TestSet(t *testing.T) {
 	t.Parallel()
 	var s Set
-	order := rand.Perm(1000)
+	order := testseed.New().Perm(1000)
 	for _, i := range order {
 		s.Add(store.Range{From: uint64(2*i + 2), To: uint64(2*i + 3)})
 	}

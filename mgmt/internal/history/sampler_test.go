@@ -3,12 +3,12 @@ package history
 import (
 	"log/slog"
 	"math"
-	"math/rand/v2"
 	"runtime"
 	"slices"
 	"testing"
 
 	"amqpd/broker"
+	"amqpd/internal/testseed"
 )
 
 // This test limits the heap used by one queue's history, overhead included.
@@ -67,15 +67,18 @@ func TestSampler_MemoryOfAQueue(t *testing.T) {
 	}
 }
 
+// traffic draws the numbers of busyQueue.
+var traffic = testseed.New()
+
 // busyQueue simulates five seconds of traffic. It changes every metric that a publisher with confirms
 // and a consumer with acknowledgements would.
 func busyQueue(q *broker.QueueSample) {
-	n := uint64(rand.Int64N(20_000))
+	n := uint64(traffic.Int64N(20_000))
 	q.Stats[broker.Publish] += n
 	q.Stats[broker.Deliver] += n
 	q.Stats[broker.Ack] += n
 	q.Stats[broker.Redeliver] += n / 100
-	q.Ready, q.Unacked = rand.IntN(1000), rand.IntN(100)
+	q.Ready, q.Unacked = traffic.IntN(1000), traffic.IntN(100)
 }
 
 // heap returns the live heap after a garbage collection, in bytes.

@@ -8,6 +8,8 @@ import (
 	"unsafe"
 
 	"pgregory.net/rapid"
+
+	"amqpd/internal/testseed"
 )
 
 // Within its retention, a track returns the same values as a plain list of samples.
@@ -62,10 +64,11 @@ func TestTrack_ValueBeforeItBegan(t *testing.T) {
 // A constantly changing metric and an idle one stay within their memory limits.
 func TestSeries_Cost(t *testing.T) {
 	var idle, busy series
+	random := testseed.New()
 	n := int64(0)
 	for now := int64(0); now <= 7200; now += Interval {
 		idle.put(retainBasic, now, 1, 0)
-		n += rand.Int64N(20000)
+		n += random.Int64N(20000)
 		busy.put(retainBasic, now, 1, n)
 	}
 	if len(idle.entries) != 0 {

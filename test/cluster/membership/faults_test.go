@@ -13,6 +13,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/internal/testseed"
 	"amqpd/test/internal/faults"
 	"amqpd/test/internal/ledger"
 	"amqpd/test/internal/must"
@@ -83,10 +84,10 @@ var allFaults = []fault{
 // with the same definitions, and the changes of definitions must be linearizable.
 func TestFaults(t *testing.T) {
 	t.Parallel()
-	seed := node.Setting(t, "FAULTS_SEED", uint64(time.Now().UnixNano()))
+	seed := testseed.Value()
 	span := time.Duration(node.Setting(t, "FAULTS_SECONDS", 0)) * time.Second
 	handling := partitionModes[seed%uint64(len(partitionModes))]
-	t.Logf("FAULTS_SEED=%d: partition handling %s", seed, handling.name)
+	t.Logf("TEST_SEED=%d: partition handling %s", seed, handling.name)
 	rounds := map[string]int{}
 	s := newScenario(t, amqpd, faults.OnNetwork[*node.Node](t, 3), seed, "--cluster-partition-handling", handling.name)
 	for round, began := 0, time.Now(); !t.Failed() && (round < len(allFaults) || time.Since(began) < span); round++ {

@@ -3,7 +3,6 @@ package replication
 import (
 	"bytes"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"os"
 	"os/exec"
@@ -108,7 +107,7 @@ func corruptStore(t testing.TB, data string) {
 		waiting += len(places)
 		if used := len(bytes.TrimRight(text, "\x00")); used > 0 {
 			for range 4 {
-				places = append(places, rand.IntN(used))
+				places = append(places, chance.IntN(used))
 			}
 		}
 		for _, at := range places {

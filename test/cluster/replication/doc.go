@@ -9,7 +9,7 @@
 //	MIRROR_MESSAGES  minimum number of confirmed messages
 //	MIRROR_ORDERS    minimum number of acknowledged messages from the publishers that repeat
 //	MIRROR_RATE      messages per second of each publisher; 0 is as fast as it can
-//	MIRROR_SEED      seed for the choice of failures
+//	TEST_SEED        seed for the choice of failures
 //	MIRROR_ONLY      inject only the failures of these names, separated by "|"
 //	MIRROR_STALL_MS  fail if a client that uses only healthy nodes stalls for this long
 //	MIRROR_POLICY    definition of the queues' policy

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"amqpd/internal/testseed"
 	"amqpd/test/internal/faults"
 	"amqpd/test/internal/ledger"
 	"amqpd/test/internal/must"
@@ -55,10 +56,10 @@ type scenario struct {
 // must be equal. With MIRROR_STALL_MS, no client that uses only healthy nodes may stall for that long.
 // Streams are under load too, and so are queues with keys, groups and decisions; see streamLoad and shop.
 func TestFaults(t *testing.T) {
-	seed := node.Setting(t, "MIRROR_SEED", uint64(time.Now().UnixNano()))
+	seed := testseed.Value()
 	rounds := int(node.Setting(t, "MIRROR_FAULTS", defaultFaults))
 	messages := int(node.Setting(t, "MIRROR_MESSAGES", 0))
-	t.Logf("MIRROR_SEED=%d MIRROR_FAULTS=%d MIRROR_MESSAGES=%d", seed, rounds, messages)
+	t.Logf("TEST_SEED=%d MIRROR_FAULTS=%d MIRROR_MESSAGES=%d", seed, rounds, messages)
 	random := rand.New(rand.NewPCG(seed, 0))
 	s := newScenario(t)
 	s.load.start(t.Context())

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"strconv"
@@ -67,7 +66,7 @@ func (s *scenario) pauses(i, _ int) {
 			time.Sleep(300 * time.Millisecond)
 		}
 		s.Freeze(i)
-		time.Sleep(600*time.Millisecond + rand.N(time.Second))
+		time.Sleep(time.Duration(600+chance.IntN(1000)) * time.Millisecond)
 		s.Heal()
 	}
 }

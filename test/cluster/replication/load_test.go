@@ -3,15 +3,18 @@ package replication
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"testing"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/internal/testseed"
 	"amqpd/test/internal/ledger"
 )
+
+// chance draws the decisions of clients and of single faults, from any goroutine.
+var chance = testseed.New()
 
 // load is a set of clients. Publishers return to their node when it fails, and consumers move to another.
 type load struct {
@@ -74,7 +77,7 @@ func connect(address string) (*amqp.Connection, error) {
 // dial connects to a random node, retrying until the context ends.
 func (l *load) dial(until context.Context) *amqp.Connection {
 	for until.Err() == nil {
-		at, _ := l.nodes[rand.IntN(len(l.nodes))].Addresses()
+		at, _ := l.nodes[chance.IntN(len(l.nodes))].Addresses()
 		if c, err := connect(at); err == nil {
 			return c
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"net/http"
 	"slices"
 	"strings"
@@ -185,13 +184,13 @@ func (p *shop) next(c *customer) (m amqp.Publishing, pause time.Duration, some b
 func (p *shop) begin(c *customer) {
 	o := order{}
 	switch c.header, c.attempts = "x-deduplication-header", 0; {
-	case c.queue == prepared && rand.IntN(8) == 0:
-		c.header, o.due = "x-cancellable", time.Now().UnixMilli()+rand.Int64N(500)
+	case c.queue == prepared && chance.IntN(8) == 0:
+		c.header, o.due = "x-cancellable", time.Now().UnixMilli()+chance.Int64N(500)
 	case c.queue == prepared:
 		c.header, o.undecided = "x-prepare", true
 	}
-	if o.due == 0 && rand.IntN(8) == 0 {
-		o.due = time.Now().UnixMilli() + rand.Int64N(200)
+	if o.due == 0 && chance.IntN(8) == 0 {
+		o.due = time.Now().UnixMilli() + chance.Int64N(200)
 	}
 	c.orders = append(c.orders, o)
 	p.open[c.queue]++
@@ -204,7 +203,7 @@ func (p *shop) confirmed(c *customer) {
 	o, was := &c.orders[len(c.orders)-1], c.header
 	p.counts[was]++
 	switch c.header, c.attempts = "", 0; {
-	case was == "x-prepare" && rand.IntN(4) > 0:
+	case was == "x-prepare" && chance.IntN(4) > 0:
 		c.header = "x-commit"
 	case was == "x-prepare" || was == "x-cancellable":
 		c.header = "x-rollback"
@@ -218,7 +217,7 @@ func (p *shop) confirmed(c *customer) {
 
 // process checks a delivery, and acknowledges or returns it.
 func (p *shop) process(_ *amqp.Channel, d amqp.Delivery) error {
-	if rand.IntN(50) == 0 {
+	if chance.IntN(50) == 0 {
 		p.check(&d, false)
 		return d.Nack(false, true)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"amqpd/internal/testseed"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
@@ -38,7 +39,7 @@ func withBudgets(t *testing.T) func(entries int) *node.Binary {
 
 func backlogPrograms(t *testing.T, shape backlogShape, count uint64) (programs []*backlogProgram) {
 	for i := range count {
-		programs = append(programs, newBacklogProgram(node.Setting(t, "DIFFER_SEED", 1)+i, shape))
+		programs = append(programs, newBacklogProgram(testseed.Value()+i, shape))
 	}
 	return programs
 }
@@ -126,7 +127,7 @@ func (p *backlogProgram) advance(t *testing.T, c *backlogClient) bool {
 			return true
 		}
 		if have := c.play(s); have != s.want {
-			t.Errorf("DIFFER_SEED=%d DIFFER_PROGRAMS=1 expects:\n%sbut the last answer is %.300s", p.seed, p.listing(c.played), have)
+			t.Errorf("TEST_SEED=%d DIFFER_PROGRAMS=1 expects:\n%sbut the last answer is %.300s", p.seed, p.listing(c.played), have)
 			break
 		}
 	}

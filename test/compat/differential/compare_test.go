@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"amqpd/internal/testseed"
 	"amqpd/test/node"
 )
 
@@ -204,7 +205,7 @@ func compare(t *testing.T, reference, tested []*node.Node, known []*knownDiffere
 	c := &comparison{t: t, brokers: [2][]*node.Node{reference, tested}}
 	var programs []*program
 	for i := range node.Setting(t, "DIFFER_PROGRAMS", count) {
-		programs = append(programs, newProgram(node.Setting(t, "DIFFER_SEED", 1)+i, known))
+		programs = append(programs, newProgram(testseed.Value()+i, known))
 	}
 	shrinkFor := time.Duration(node.Setting(t, "DIFFER_SHRINK_SECONDS", 30)) * time.Second
 	failed, raced := 0, 0
@@ -213,7 +214,7 @@ func compare(t *testing.T, reference, tested []*node.Node, known []*knownDiffere
 		failed, raced = failed+len(differing), raced+races
 		for _, r := range differing {
 			r = c.shrink(r, shrinkFor)
-			t.Errorf("DIFFER_SEED=%d DIFFER_PROGRAMS=1 differs:\n%s%s", r.seed, r.with(r.steps[:r.played]), r.difference)
+			t.Errorf("TEST_SEED=%d DIFFER_PROGRAMS=1 differs:\n%s%s", r.seed, r.with(r.steps[:r.played]), r.difference)
 		}
 	}
 	t.Logf("%d programs, of which %d differ and %d had a race", len(programs), failed, raced)

@@ -6,7 +6,7 @@
 //	session_test.go     the clients of one program on one broker, and what they have seen
 //	compare_test.go     playing in step, restarts, and shrinking
 //
-// DIFFER_SEED is the first seed, and DIFFER_PROGRAMS their number. A difference is printed as a short program.
+// TEST_SEED is the first seed, and DIFFER_PROGRAMS their number. A difference is printed as a short program.
 // One that a replay does not show again is a race that AMQP leaves open: it is logged, and the test fails if there are many.
 //
 // Backlog programs (backlog_*test.go) do not let the broker rest between steps. They turn a backlog into dead letters, and

@@ -13,6 +13,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/internal/testseed"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
@@ -85,7 +86,7 @@ func killAndRepeat(t *testing.T, nodes ...*node.Node) {
 	}
 	took := restore() // this also leaves a record of the import, as a migration does
 
-	first, killed := node.Setting(t, "RESTORE_SEED", 1), 0
+	first, killed := testseed.Value(), 0
 	for i := range node.Setting(t, "RESTORE_SEEDS", 3) {
 		t.Log("seed", first+i)
 		random := rand.New(rand.NewPCG(first+i, 0))

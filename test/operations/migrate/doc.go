@@ -7,7 +7,7 @@
 //
 // The tests of the way back take their RabbitMQ from MIGRATE_TO and MIGRATE_TO_HTTP in the same way. It needs
 // max_message_size = 1048576. TestRoundTrip goes from MIGRATE_FROM to as many amqpd nodes as that has, and on to
-// MIGRATE_TO or else back, with MIGRATE_KILLS kills each way. MIGRATE_SEED chooses its random queues.
+// MIGRATE_TO or else back, with MIGRATE_KILLS kills each way. TEST_SEED chooses its random queues.
 //
 // MIGRATE_ROUNDS is the number of cases in the property test. MIGRATE_QUEUES and MIGRATE_MESSAGES set
 // the size of the long run.

@@ -11,8 +11,8 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/internal/testseed"
 	"amqpd/test/internal/must"
-	"amqpd/test/node"
 )
 
 // A queue with a limit in bytes has room for one backlog and the slow publisher's messages, but not for two backlogs. So
@@ -35,7 +35,7 @@ type topology struct {
 }
 
 func declareTopology(t *testing.T, s side) *topology {
-	seed := node.Setting(t, "MIGRATE_SEED", 1)
+	seed := testseed.Value()
 	random := rand.New(rand.NewPCG(seed, 0))
 	pick := func(choices ...string) string { return choices[random.IntN(len(choices))] }
 	o := &topology{t: t, missing: map[string]bool{}}

@@ -3,7 +3,6 @@ package migrate
 import (
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"os"
 	"slices"
 	"strings"
@@ -12,10 +11,14 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/internal/testseed"
 	"amqpd/test/internal/ledger"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
+
+// killDelays draws how long a migration runs before it is killed.
+var killDelays = testseed.New()
 
 // tripQueues has the arguments of the queues of a round trip.
 var tripQueues = map[string]amqp.Table{
@@ -106,7 +109,7 @@ func (r *trip) move(p *pair, from, to side) {
 				waiting = arrived() == before
 			}
 		}
-		time.Sleep(rand.N(time.Second >> min(3*kill, 4)))
+		time.Sleep(time.Duration(killDelays.IntN(1000)) * time.Millisecond >> min(3*kill, 4))
 		_ = c.Process.Kill()
 		<-exited
 		r.t.Logf("%s: %v, with %d messages on the target", p.flag, c.ProcessState, arrived())

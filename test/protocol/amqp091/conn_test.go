@@ -6,14 +6,18 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"os"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"amqpd/internal/testseed"
 )
+
+// nodeChoice draws the node to which a client connects.
+var nodeChoice = testseed.New()
 
 // timeout is the longest wait for any expected event.
 const timeout = 20 * time.Second
@@ -62,7 +66,7 @@ func dial(t testing.TB, addr string) *conn {
 	t.Helper()
 	dialedAt := time.Now()
 	nodes := strings.Split(addr, ",")
-	nc, err := net.DialTimeout("tcp", nodes[rand.IntN(len(nodes))], timeout)
+	nc, err := net.DialTimeout("tcp", nodes[nodeChoice.IntN(len(nodes))], timeout)
 	if err != nil {
 		t.Fatalf("dial: %v", err)
 	}

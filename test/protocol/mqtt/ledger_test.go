@@ -3,7 +3,6 @@ package mqtt
 import (
 	"encoding/binary"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,9 +11,13 @@ import (
 	"testing"
 	"time"
 
+	"amqpd/internal/testseed"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
+
+// nodeChoice draws the node to which a client connects.
+var nodeChoice = testseed.New()
 
 // ledger follows numbered messages from a publisher to a subscriber. Both keep their sessions as the
 // standard says, and reconnect to any address.
@@ -43,7 +46,7 @@ func (l *ledger) hello(role int) hello {
 func (l *ledger) run(role int, converse func(*wire) error) {
 	for ; ; time.Sleep(10 * time.Millisecond) {
 		all := *l.addresses.Load()
-		w, present, err := greet(all[rand.IntN(len(all))], l.hello(role))
+		w, present, err := greet(all[nodeChoice.IntN(len(all))], l.hello(role))
 		l.mu.Lock()
 		done := l.done
 		l.conns[role] = w

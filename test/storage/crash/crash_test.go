@@ -7,10 +7,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/internal/testseed"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
@@ -65,9 +65,9 @@ func (w *harness) queues() []string {
 }
 
 func TestCrash_Ledger(t *testing.T) {
-	seed := node.Setting(t, "CRASH_SEED", uint64(time.Now().UnixNano()))
+	seed := testseed.Value()
 	rounds := int(node.Setting(t, "CRASH_ROUNDS", defaultRounds))
-	t.Logf("CRASH_SEED=%d CRASH_ROUNDS=%d", seed, rounds)
+	t.Logf("TEST_SEED=%d CRASH_ROUNDS=%d", seed, rounds)
 	w := &harness{t: t, node: amqpd.Start(t, "--log-level", "info", "--segment-size", segmentSize), random: rand.New(rand.NewPCG(seed, 0)), ledger: newLedger(t)}
 	w.declare()
 	for i := 1; i <= rounds && !t.Failed(); i++ {

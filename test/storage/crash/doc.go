@@ -24,6 +24,6 @@
 // No other messages may appear, and every body must be intact. Each restart picks a random sync mode,
 // because a process crash must lose nothing in any mode.
 //
-// A run prints its seed. CRASH_SEED repeats its random decisions, but not the timing of the processes.
+// A run prints its seed. TEST_SEED repeats its random decisions, but not the timing of the processes.
 // CRASH_ROUNDS sets the number of crashes.
 package crash

@@ -31,6 +31,6 @@
 //
 // Streams have a load and an audit of their own, in streams_test.go.
 //
-// POWERCUT_SEED repeats a run's random decisions, but not the timing of its goroutines.
+// TEST_SEED repeats a run's random decisions, but not the timing of its goroutines.
 // POWERCUT_ROUNDS sets the number of disks to test.
 package powercut

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"amqpd/disk"
+	"amqpd/internal/testseed"
 	"amqpd/store"
 	nodes "amqpd/test/node"
 )
@@ -42,10 +43,10 @@ const runsPerDisk = 2
 
 // TestPowerCut runs the test described in the package comment.
 func TestPowerCut(t *testing.T) {
-	first := nodes.Setting(t, "POWERCUT_SEED", uint64(time.Now().UnixNano()))
+	first := testseed.Value()
 	rounds := nodes.Setting(t, "POWERCUT_ROUNDS", 1)
 	for seed := first; seed < first+rounds; seed++ {
-		t.Run(fmt.Sprint("POWERCUT_SEED=", seed), func(t *testing.T) {
+		t.Run(fmt.Sprint("TEST_SEED=", seed), func(t *testing.T) {
 			w := newHarness(t, seed)
 			w.runAll(runsPerDisk)
 			t.Logf("%d images audited, %d messages published", w.audited.Load(), len(w.ledger.byID))

@@ -12,6 +12,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"amqpd/disk"
+	"amqpd/internal/testseed"
 	"amqpd/store"
 	"amqpd/test/internal/must"
 	nodes "amqpd/test/node"
@@ -48,9 +49,9 @@ type sighting struct {
 // TestPowerCut_Streams checks that no confirmed message is lost, no offset that was delivered gets
 // another message, and a named producer that repeats its unconfirmed messages makes no duplicate.
 func TestPowerCut_Streams(t *testing.T) {
-	first := nodes.Setting(t, "POWERCUT_SEED", uint64(time.Now().UnixNano()))
+	first := testseed.Value()
 	for seed := first; seed < first+nodes.Setting(t, "POWERCUT_ROUNDS", 1); seed++ {
-		t.Run(fmt.Sprint("POWERCUT_SEED=", seed), func(t *testing.T) {
+		t.Run(fmt.Sprint("TEST_SEED=", seed), func(t *testing.T) {
 			cutStreams(t, seed, 3, 0, nil)
 			cutStreams(t, seed, 1, 300_000, nil)
 		})
