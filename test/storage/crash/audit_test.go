@@ -17,13 +17,27 @@ type audit struct {
 	found       map[string]map[*entry]bool // by queue
 	clean       bool                       // the node was stopped gracefully, not killed
 	ackedBefore map[*entry]bool            // acknowledged before this audit
+	copies      map[placedEntry]int        // how often this audit has found each message
+}
+
+// placedEntry is a message in a queue.
+type placedEntry struct {
+	*entry
+	in string
+}
+
+func (w *harness) newAudit(clean bool) *audit {
+	return &audit{
+		harness: w, clean: clean,
+		found: map[string]map[*entry]bool{}, ackedBefore: map[*entry]bool{}, copies: map[placedEntry]int{},
+	}
 }
 
 // audit drains every queue and compares the messages with the ledger. It either acknowledges or
 // requeues all of them.
 func (w *harness) audit(clean bool) {
 	w.t.Helper()
-	a := &audit{harness: w, found: map[string]map[*entry]bool{}, clean: clean, ackedBefore: map[*entry]bool{}}
+	a := w.newAudit(clean)
 	for _, e := range w.ledger.byID {
 		a.ackedBefore[e] = e.acked
 	}
@@ -39,6 +53,28 @@ func (w *harness) audit(clean bool) {
 	a.transactions()
 	for _, e := range w.ledger.byID {
 		a.carryOver(e, take)
+	}
+	a.leaveCopies(take)
+}
+
+// countCopy counts one delivery of a message, and reports whether the queue may hold that many copies. Only a crash may
+// add a duplicate. A duplicate that an earlier crash has added is an ordinary message, though, and so it is still in its
+// queue after a clean stop, unless the previous audit has taken it.
+func (a *audit) countCopy(e *entry, queue string) (allowed bool) {
+	at := placedEntry{e, queue}
+	a.copies[at]++
+	if a.copies[at] == 1 {
+		return true
+	}
+	a.ledger.doubled++
+	return mayDuplicate(queue) && (!a.clean || a.copies[at] <= a.leftCopies[at])
+}
+
+// leaveCopies tells the next audit how many copies of each message have stayed in the queues.
+func (a *audit) leaveCopies(taken bool) {
+	a.leftCopies = a.copies
+	if taken {
+		a.leftCopies = nil
 	}
 }
 
@@ -130,11 +166,8 @@ func (a *audit) drain(queue string, take bool) {
 		if e == nil {
 			continue
 		}
-		switch {
-		case found[e] && (a.clean || !mayDuplicate(queue)):
+		if !a.countCopy(e, queue) {
 			a.t.Errorf("twice: %v in %s", e, queue)
-		case found[e]:
-			a.ledger.doubled++
 		}
 		found[e] = true
 		if !d.Redelivered || queue != voted { // a quorum queue may reorder requeued messages

@@ -57,6 +57,8 @@ type harness struct {
 	node   *node.Node
 	random *rand.Rand
 	ledger *ledger
+
+	leftCopies map[placedEntry]int // the copies of each message that the previous audit has left in the queues
 }
 
 // queues lists the queues that always exist.

@@ -19,7 +19,8 @@
 //	declared, deleted    the change survives; messages of a deleted queue never
 //	                     appear in a new queue of the same name
 //	expired, delayed     in its source or its destination, over any number of hops;
-//	                     a crash in between may leave it in both, never in neither
+//	                     a crash in between may leave it in both, never in neither.
+//	                     A clean stop adds no duplicate
 //
 // No other messages may appear, and every body must be intact. Each restart picks a random sync mode,
 // because a process crash must lose nothing in any mode.

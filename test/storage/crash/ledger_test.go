@@ -45,7 +45,7 @@ type ledger struct {
 	t          testing.TB
 	byID       map[string]*entry
 	publishers map[string][]*entry // in publish order
-	doubled    int                 // number of messages that a crash duplicated
+	doubled    int                 // number of duplicates that the audits have found
 }
 
 func newLedger(t testing.TB) *ledger {
