@@ -8,7 +8,7 @@ WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
-RUN CGO_ENABLED=0 go build -trimpath -o /amqpd ./cmd/amqpd && packaging/install /amqpd /programs
+RUN CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o /amqpd ./cmd/amqpd && packaging/install /amqpd /programs
 
 # Both variants include CA certificates for loading definitions over HTTPS, Python for rabbitmqadmin, and the
 # programs that probes, hooks and entry points written for RabbitMQ's and Bitnami's images call. The user has

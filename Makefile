@@ -29,8 +29,9 @@ run: tested ## one node on this machine, until Ctrl-C
 cluster: tested ## three nodes on this machine, until Ctrl-C
 	@packaging/local-cluster ./amqpd amqpd-cluster
 
+# -s -w leave out the data for debuggers. Stack traces and profiles take functions and lines from Go's own tables, which stay.
 build: ## the binary ./amqpd, as it is shipped
-	GOGC=400 go build -trimpath -o amqpd ./cmd/amqpd
+	GOGC=400 go build -trimpath -ldflags '-s -w' -o amqpd ./cmd/amqpd
 
 package: ## a release in dist: Debian packages, archives and checksums
 	packaging/package $(VERSION) dist

@@ -27,9 +27,7 @@ func rootCommand() *cobra.Command {
 	root.Short = "A message broker for RabbitMQ's clients"
 	root.Long = "amqpd is a message broker for RabbitMQ's clients: AMQP 0-9-1 and 1.0, MQTT, STOMP and streams."
 	root.Example = examples
-	root.Version = versionLine()
-	root.SetVersionTemplate("{{.Version}}\n")
-	root.Flags().Bool("version", false, "print the version")
+	addVersionFlag(root)
 	root.SetHelpFunc(printHelp)
 	root.SetHelpCommand(helpCommand())
 	root.SilenceErrors = true
