@@ -29,14 +29,66 @@ type broker struct {
 	err    error
 
 	letters []Dead // dead-lettered messages that are still entries
+	mode    mode
 }
 
-func newBroker(s policy.Settings, durable bool) *broker {
-	return &broker{
-		q: New(7, durable, s), settings: s, now: 1000,
+// mode is the way in which a caller drives a queue.
+type mode int
+
+const (
+	// plainMode is that of a new queue: each operation completes at once, and lists its dead letters.
+	plainMode mode = iota
+	// brokerMode is the one that package broker uses: DeferLimits, LimitSteps and KeepLetters.
+	brokerMode
+)
+
+func newBroker(s policy.Settings, durable bool, m mode) *broker {
+	b := &broker{
+		settings: s, now: 1000, mode: m,
 		names: map[store.Pos]string{}, refs: map[store.Pos]int{},
 		log: map[uint64]store.Entry{}, out: map[*Consumer][]store.Pos{}, seqs: map[store.Pos]uint64{},
 	}
+	b.q = b.newQueue(durable)
+	return b
+}
+
+// newQueue returns an empty queue in the mode of b.
+func (b *broker) newQueue(durable bool) *Queue {
+	q := New(7, durable, b.settings)
+	if b.mode == brokerMode {
+		q.DeferLimits()
+		q.LimitSteps()
+		q.KeepLetters()
+	}
+	return q
+}
+
+// completeOperation adds the effects of the calls that must follow each operation.
+func (b *broker) completeOperation() {
+	b.written()
+	if b.mode == plainMode || b.q.Deleted() {
+		return
+	}
+	b.q.EnforceLimits(b.now, &b.fx)
+	for b.endStep(); b.q.Unfinished() || b.q.Purging(); b.endStep() {
+		b.q.Tick(b.now, &b.fx)
+		b.written()
+		b.q.EnforceLimits(b.now, &b.fx)
+	}
+	b.q.NoteLetters(b.now, &b.fx)
+	for b.q.MaySendOwed() {
+		var window Effects
+		b.q.SendOwed(&window)
+		b.fx.DeadLetter = append(b.fx.DeadLetter, window.DeadLetter...)
+	}
+}
+
+// endStep checks the budget of a step, and gives the next step a new budget.
+func (b *broker) endStep() {
+	if err := b.q.VerifyStep(&b.fx); err != nil {
+		b.fail("%w", err)
+	}
+	b.fx.used = stepUse{}
 }
 
 func (b *broker) fail(format string, args ...any) {
@@ -116,10 +168,17 @@ func (b *broker) leaving(cs []*Consumer, unsent []store.Pos) (l Leaving) {
 	return l
 }
 
+// halt calls Halt. That ends the budget of steps because a node then stops, but the tests go on with the same queue.
+func (b *broker) halt(l Leaving) {
+	b.q.Halt(l, &b.fx)
+	if b.mode == brokerMode {
+		b.q.LimitSteps()
+	}
+}
+
 // perform carries out the pending effects in the order that Effects requires and returns a
-// line-by-line description.
+// line-by-line description. REQUIRES: completeOperation.
 func (b *broker) perform() []string {
-	b.written()
 	var lines []string
 	say := func(what string, items []string) {
 		if len(items) > 0 {
@@ -174,7 +233,7 @@ func (b *broker) performPersist() (items []string) {
 		if e.Seq <= b.logged {
 			b.fail("seq %d is logged after %d", e.Seq, b.logged)
 		}
-		if b.refs[e.Pos] == 0 {
+		if !e.Note() && b.refs[e.Pos] == 0 {
 			b.fail("%s is logged after its release", b.names[e.Pos])
 		}
 		b.logged = e.Seq
@@ -185,8 +244,11 @@ func (b *broker) performPersist() (items []string) {
 }
 
 // entryText formats an entry as name@seq, followed by its level, delivery count and deadline if they
-// are not 0, and by ! if it may have been delivered.
+// are not 0, and by ! if it may have been delivered. The note that makes messages dead letters is note@seq.
 func (b *broker) entryText(e store.Entry) string {
+	if e.Note() {
+		return fmt.Sprintf("note@%d", e.Seq)
+	}
 	s := fmt.Sprintf("%s@%d", b.names[e.Pos], e.Seq)
 	if e.Priority > 0 {
 		s += fmt.Sprintf("/p%d", e.Priority)
@@ -275,12 +337,22 @@ func (b *broker) verify() {
 	if n != len(b.refs) {
 		b.fail("%d references for %d entries", len(b.refs), n)
 	}
-	if st := b.q.Stats(); !b.q.Deleted() && (logged != len(b.log) || logged != st.Persistent) {
-		b.fail("%d entries are logged, the log has %d, the queue counts %d", logged, len(b.log), st.Persistent)
+	inLog := len(b.log) - b.loggedNotes()
+	if st := b.q.Stats(); !b.q.Deleted() && (logged != inLog || logged != st.Persistent) {
+		b.fail("%d entries are logged, the log has %d, the queue counts %d", logged, inLog, st.Persistent)
 	}
 	if st := b.q.Stats(); st.Unacked+st.Ready+b.q.Letters() != n {
 		b.fail("%d entries, %d ready, %d unacknowledged", n, st.Ready, st.Unacked)
 	}
+}
+
+func (b *broker) loggedNotes() (n int) {
+	for _, e := range b.log {
+		if e.Note() {
+			n++
+		}
+	}
+	return n
 }
 
 // restart rebuilds the queue from the log.
@@ -288,14 +360,20 @@ func (b *broker) restart() {
 	entries, next := b.recovered()
 	b.refs, b.out, b.letters = map[store.Pos]int{}, map[*Consumer][]store.Pos{}, nil
 	for _, e := range entries {
-		b.refs[e.Pos] = 1
+		if !e.Note() {
+			b.refs[e.Pos] = 1
+		}
 	}
-	b.q = New(7, b.q.Durable(), b.settings)
+	b.q = b.newQueue(b.q.Durable())
 	for some := range slices.Chunk(entries, 7) {
 		b.q.Restore(some, 0)
 	}
 	b.q.Restore(nil, next)
 	b.q.Touch(b.now)
+	if b.mode == brokerMode {
+		b.q.Begin(b.now, &b.fx)
+		b.q.ResumeOverflow()
+	}
 }
 
 // recovered returns the entries that the store would recover after a crash.

@@ -13,7 +13,7 @@ import (
 // queue logs. Leader and follower sometimes swap roles.
 
 func (p *pair) mirror() {
-	p.follower = New(7, p.q.Durable(), p.settings)
+	p.follower = p.newQueue(p.q.Durable())
 	p.m.logAll, p.m.keepsLetters = true, true
 	p.failoverTo(p.q, 0)
 }
@@ -102,7 +102,9 @@ func (p *pair) failover(t *rapid.T) {
 			t.Fatalf("%x and %x are there from %d on", set, old.LiveAt(num), num<<slotBits)
 		}
 		for _, e := range old.AppendEntries(nil, num, set) {
-			had = append(had, e.Seq)
+			if !e.Note() {
+				had = append(had, e.Seq)
+			}
 		}
 	}
 	if !slices.Equal(has, had) {
@@ -122,7 +124,6 @@ func (p *pair) failover(t *rapid.T) {
 	p.out, p.letters = map[*Consumer][]store.Pos{}, nil
 	p.restarted(t, entries)
 	p.m.ceiling = p.q.Ceiling()
-	p.m.begin()
 	p.q.Touch(p.now)
 	p.q.Configure(p.now, p.settings, &p.fx)
 	p.m.expire(p.now)

@@ -28,6 +28,7 @@ type model struct {
 	// State of a replicated queue; see mirrored_test.go. The test driver maintains next.
 	logAll              bool
 	keepsLetters        bool
+	notesLetters        bool // a dead letter stays a dead letter through a restart or failover
 	next, ceiling, seen uint64
 	firstLed            uint64          // the first sequence number of the current leader
 	letters             []*modelMessage // dead-lettered messages that are still entries
@@ -50,6 +51,7 @@ type modelMessage struct {
 	delivery          int   // the value of holds at its latest delivery
 	redelivered       bool
 	with              *modelConsumer
+	why               string // the reason for which it is a dead letter
 }
 
 type modelConsumer struct {
@@ -112,12 +114,18 @@ func (m *model) pop() *modelMessage {
 // finish removes a message for good.
 func (m *model) finish(msg *modelMessage, why string) {
 	if why != "" && m.s.DeadLetter {
-		m.dead = append(m.dead, fmt.Sprintf("%d:%s", msg.Pos, why))
-		if m.keepsLetters {
-			m.letters = append(m.letters, msg)
-		}
+		m.deadLetter(msg, why)
 	} else {
 		m.released = append(m.released, msg.Pos)
+	}
+}
+
+// deadLetter sends a message to the dead-letter exchange.
+func (m *model) deadLetter(msg *modelMessage, why string) {
+	m.dead = append(m.dead, fmt.Sprintf("%d:%s", msg.Pos, why))
+	if m.keepsLetters {
+		msg.why = why
+		m.letters = append(m.letters, msg)
 	}
 }
 
@@ -150,13 +158,18 @@ func (m *model) over(length int, bytes int64) bool {
 // held reports whether the ceiling blocks the next message.
 func (m *model) held() bool { return len(m.ready) > 0 && m.ready[0].seq >= m.ceiling }
 
+// dropsHead reports whether the length limits push out old messages, instead of refusing new ones.
+func (m *model) dropsHead() bool {
+	return m.s.Overflow == policy.DropHead || (m.s.Overflow == policy.RejectPublishDLX && m.quorum())
+}
+
 func (m *model) dropHead() bool {
 	dropped := false
 	if m.held() && len(m.line) > 0 && m.over(len(m.ready), m.bytes()) {
 		m.limitsDue = true // postponed until the ceiling advances
 		return false
 	}
-	if m.s.Overflow == policy.DropHead || m.s.Overflow == policy.RejectPublishDLX && m.quorum() {
+	if m.dropsHead() {
 		for len(m.ready) > 0 && m.over(len(m.ready), m.bytes()) {
 			m.finish(m.pop(), "maxlen")
 			dropped = true
@@ -167,7 +180,7 @@ func (m *model) dropHead() bool {
 
 func (m *model) refuses(size uint32) bool {
 	switch {
-	case m.s.Overflow == policy.DropHead || m.s.Overflow == policy.RejectPublishDLX && m.quorum():
+	case m.dropsHead():
 		return false
 	case m.quorum():
 		return m.over(len(m.ready), m.bytes())
@@ -273,6 +286,9 @@ func (m *model) publish(now int64, msg Message) Outcome {
 	if m.refuses(msg.Size) {
 		if m.s.Overflow == policy.RejectPublishDLX && m.s.DeadLetter && !msg.Elsewhere {
 			m.dead = append(m.dead, fmt.Sprintf("%d:maxlen", msg.Pos))
+			if m.notesLetters { // it becomes an entry, like any other dead letter
+				m.letters = append(m.letters, &modelMessage{Message: msg, why: "maxlen"})
+			}
 			return RefusedDead
 		}
 		return Refused

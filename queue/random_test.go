@@ -15,19 +15,30 @@ import (
 
 // TestAgainstModel runs random operations on a queue and on the model, and compares their effects and
 // contents after each one.
-func TestAgainstModel(t *testing.T) { rapid.Check(t, againstModel) }
+func TestAgainstModel(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) { againstModel(t, plainMode) })
+}
 
-// FuzzAgainstModel is TestAgainstModel with coverage-guided operations.
-func FuzzAgainstModel(f *testing.F) { f.Fuzz(rapid.MakeFuzz(againstModel)) }
+func TestAgainstModel_InTheBrokersMode(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) { againstModel(t, brokerMode) })
+}
 
-func againstModel(t *rapid.T) {
+// FuzzAgainstModel is TestAgainstModel with coverage-guided operations, in either mode.
+func FuzzAgainstModel(f *testing.F) {
+	f.Fuzz(rapid.MakeFuzz(func(t *rapid.T) {
+		againstModel(t, rapid.SampledFrom([]mode{plainMode, brokerMode}).Draw(t, "mode"))
+	}))
+}
+
+func againstModel(t *rapid.T, m mode) {
 	s := settings().Draw(t, "settings")
-	b := newBroker(s, rapid.Bool().Draw(t, "durable"))
+	b := newBroker(s, rapid.Bool().Draw(t, "durable"), m)
 	b.q.Touch(b.now)
 	p := &pair{broker: b, m: &model{s: s, durable: b.q.Durable(), idle: b.now, next: b.q.NextSeq(), ceiling: NoCeiling}}
+	p.m.notesLetters = m == brokerMode
 	if rapid.Bool().Draw(t, "mirrored") {
 		p.mirror()
-	} else if rapid.Bool().Draw(t, "keeps letters") {
+	} else if m == brokerMode || rapid.Bool().Draw(t, "keeps letters") {
 		p.q.KeepLetters()
 		p.m.keepsLetters = true
 	}
@@ -334,7 +345,9 @@ func (p *pair) leave(t *rapid.T) {
 	if halt {
 		p.q.Leave(p.now, Leaving{Consumers: l.Consumers}, &p.fx)
 		p.m.serve(p.now)
-		p.q.Halt(l, &p.fx)
+		p.effects(t)
+		p.m.begin()
+		p.halt(l)
 		p.m.requeue(p.now, held, unsent, true, true)
 	} else {
 		p.q.Leave(p.now, l, &p.fx)
@@ -499,11 +512,20 @@ func (p *pair) restart(t *rapid.T) {
 	} else if p.m.keepsLetters {
 		p.q.KeepLetters()
 	}
+	if p.mode == brokerMode && p.m.s.DeadLetter && p.m.dropsHead() && p.m.over(len(p.m.ready), p.m.bytes()) {
+		p.q.Tick(p.now, &p.fx) // ResumeOverflow has asked for it
+		p.m.expire(p.now)
+		p.m.dropHead()
+		p.m.expire(p.now)
+	}
+	p.effects(t)
 }
 
 // restarted resets the model to the recovered entries.
 func (p *pair) restarted(t *rapid.T, entries []store.Entry) {
-	held := slices.Concat(p.m.ready, p.m.unacked, p.m.letters)
+	entries = slices.DeleteFunc(entries, func(e store.Entry) bool { return e.Note() })
+	held, letters := slices.Concat(p.m.ready, p.m.unacked, p.m.letters), p.m.letters
+	p.m.begin()
 	p.m.ready, p.m.unacked, p.m.letters, p.m.line, p.m.all, p.old = nil, nil, nil, nil, nil, nil
 	p.m.idle, p.m.limitsDue, p.m.yields, p.m.taken = p.now, false, false, 0
 	for _, e := range entries {
@@ -512,6 +534,7 @@ func (p *pair) restarted(t *rapid.T, entries []store.Entry) {
 			t.Fatalf("%d is in the log and not in the queue", e.Pos)
 		}
 		switch x := held[i]; {
+		case p.m.notesLetters && slices.Contains(letters, x): // it stays a dead letter; see below
 		case (x.with != nil || x.redelivered) && e.Flags&store.FlagRedelivered == 0 && x.seq >= p.m.seen:
 			t.Fatalf("%d was delivered and the log does not say so", e.Pos)
 		default:
@@ -525,6 +548,9 @@ func (p *pair) restarted(t *rapid.T, entries []store.Entry) {
 		if logged != (x.Persistent && p.m.durable || p.m.logAll) {
 			t.Fatalf("%d is logged: %t", x.Pos, logged)
 		}
+		if logged && p.m.notesLetters && slices.Contains(letters, x) {
+			p.m.deadLetter(x, x.why)
+		}
 	}
 	p.m.sort()
 }
@@ -532,7 +558,10 @@ func (p *pair) restarted(t *rapid.T, entries []store.Entry) {
 // effects compares the effects of the queue and the model, and performs them.
 func (p *pair) effects(t *rapid.T) {
 	var delivered, dead []string
-	p.written()
+	p.completeOperation()
+	if p.mode == brokerMode { // the broker checks postponed limits after every operation
+		p.m.enforce(p.now)
+	}
 	for _, d := range p.fx.Deliver {
 		delivered = append(delivered,
 			fmt.Sprintf("%s<-%d redelivered=%t count=%d", d.Consumer.Tag, d.Pos, d.Redelivered, d.Count))
@@ -576,6 +605,8 @@ func (p *pair) compare(t *rapid.T) {
 		t.Fatalf("ready %v\nwant %v", ready, want)
 	case st.Ready != len(want) || st.Unacked != len(p.m.unacked) || st.ReadyBytes != p.m.bytes():
 		t.Fatalf("%+v\nwant %d ready of %d bytes, %d unacked", st, len(want), p.m.bytes(), len(p.m.unacked))
+	case p.q.Letters() != len(p.m.letters) || p.loggedNotes() > len(p.m.letters):
+		t.Fatalf("%d dead letters with %d notes, want %d", p.q.Letters(), p.loggedNotes(), len(p.m.letters))
 	case p.q.Deadline() != p.m.due():
 		t.Fatalf("deadline %d, want %d", p.q.Deadline(), p.m.due())
 	}

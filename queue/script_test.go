@@ -28,6 +28,9 @@ var rewrite = flag.Bool("rewrite", false, "write what the scripts in testdata co
 //	release a       references released
 //	= a b | c d     ready in delivery order | unacknowledged by age, then due=
 //
+// Each block runs on a plain queue, and on one in the mode that the broker uses. If the results differ, those of the
+// broker's mode follow under a second line of dashes. There a dead letter gets a note, and stays until it has arrived.
+//
 // Empty lines and lines that start with # are left unchanged. See scriptOps for the operations.
 func TestScripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
@@ -40,7 +43,7 @@ func TestScripts(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got := new(script).run(t, string(raw))
+			got := runScript(t, string(raw))
 			switch {
 			case got == string(raw):
 			case *rewrite:
@@ -54,14 +57,16 @@ func TestScripts(t *testing.T) {
 	}
 }
 
-// script is the state of one file.
+// script is the state of one file in one mode.
 type script struct {
 	*broker
+	mode mode
 	tags map[string]*Consumer
 }
 
-// run executes a script and returns its text with the actual results in place of the expected ones.
-func (s *script) run(t *testing.T, text string) string {
+// runScript executes a script and returns its text with the actual results in place of the expected ones.
+func runScript(t *testing.T, text string) string {
+	plain, likeBroker := &script{mode: plainMode}, &script{mode: brokerMode}
 	var out strings.Builder
 	var block []string
 	inResult := false
@@ -71,7 +76,11 @@ func (s *script) run(t *testing.T, text string) string {
 			continue
 		case line == "----":
 			inResult = true
-			fmt.Fprintf(&out, "----\n%s", s.block(t, n, block))
+			result := plain.block(t, n, block)
+			fmt.Fprintf(&out, "----\n%s", result)
+			if other := likeBroker.block(t, n, block); other != result {
+				fmt.Fprintf(&out, "---- in the broker's mode\n%s", other)
+			}
 			block = nil
 			continue
 		case line == "" || line[0] == '#':
@@ -96,7 +105,8 @@ func (s *script) block(t *testing.T, line int, ops []string) string {
 			t.Fatalf("block before line %d: unknown operation %q", line+1, op)
 		}
 		output := do(s, options{t: t, line: line}.parse(args[1:]))
-		for _, l := range append(output, s.perform()...) {
+		s.completeOperation()
+		for _, l := range slices.Concat(output, s.perform(), s.lettersArrive()) {
 			fmt.Fprintln(&out, l)
 		}
 		if s.err != nil {
@@ -105,6 +115,18 @@ func (s *script) block(t *testing.T, line int, ops []string) string {
 	}
 	fmt.Fprintln(&out, s.state())
 	return out.String()
+}
+
+// lettersArrive ends the dead letters at once. Only a script of a mirrored queue does that itself, with endletters.
+func (s *script) lettersArrive() []string {
+	if s.q.logAll || len(s.letters) == 0 {
+		return nil
+	}
+	for _, d := range s.letters {
+		s.q.EndLetters([]store.Range{{From: d.Seq, To: d.Seq}}, &s.fx)
+	}
+	s.letters = nil
+	return s.perform()
 }
 
 // state returns the last line of a result.
@@ -235,7 +257,7 @@ func opNew(s *script, o options) []string {
 	settings.MaxPriority = uint8(o.num("priority", 0))
 	settings.SingleActiveConsumer = o.has("sac")
 	settings.TwoPriorities, settings.ActivePreempts = o.has("generation4"), o.has("generation4")
-	*s = script{broker: newBroker(settings, !o.has("transient")), tags: map[string]*Consumer{}}
+	*s = script{broker: newBroker(settings, !o.has("transient"), s.mode), mode: s.mode, tags: map[string]*Consumer{}}
 	s.q.Touch(s.now)
 	return nil
 }
@@ -363,7 +385,8 @@ func opLeave(s *script, o options) []string {
 func opHalt(s *script, o options) []string {
 	l := s.leaving(o)
 	s.q.Leave(s.now, Leaving{Consumers: l.Consumers}, &s.fx)
-	s.q.Halt(l, &s.fx)
+	s.completeOperation()
+	s.halt(l)
 	return nil
 }
 
