@@ -97,7 +97,7 @@ func (n *simNode) boot() {
 	n.in = Copies{
 		Log:    n.disk,
 		Number: func() uint64 { n.numbers++; return 1<<63 + n.numbers },
-		New:    func(id, number uint64) *queue.Queue { return queue.New(number, true, n.s.settings(id)) },
+		New:    n.s.newCore,
 	}
 	n.s.propose(meta.RegisterNode{ID: n.name, Name: n.name, Process: n.process, Lost: n.wiped})
 	if !gated && n.number != 0 {
@@ -267,7 +267,8 @@ func (n *simNode) placed(p *meta.Placement) {
 			r.core.Follow(&r.fx)
 			r.copy = &Copy{Queue: r.id, Number: r.number, Core: r.core, Horizon: horizon, Receipts: r.leader.receipts}
 			r.fx.Reset()
-			r.leader, r.core, r.consumer, r.out = nil, nil, nil, nil
+			r.leader, r.core, r.consumer = nil, nil, nil
+			r.out, r.letters = nil, nil
 		}
 		if c := n.s.connTo(p.Leader, n); c != nil && r.copy.epoch != p.Epoch {
 			n.want(c, r, p)
@@ -350,6 +351,9 @@ func (r *replica) perform(told *Effects) {
 			r.core.Remove([]store.Range{{From: d.Seq, To: d.Seq}}, fx)
 		}
 	}
+	if r.n.s.likeBroker {
+		r.endStep()
+	}
 	if len(fx.Persist) > 0 {
 		disk.Enqueue(r.number, fx.Persist)
 	}
@@ -367,6 +371,7 @@ func (r *replica) perform(told *Effects) {
 		}
 	}
 	for _, d := range fx.DeadLetter {
+		r.n.s.verifyDeadLetter(r, d)
 		r.letters = append(r.letters, store.Range{From: d.Seq, To: d.Seq})
 	}
 	disk.ReleaseAll(fx.Release)

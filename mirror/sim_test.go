@@ -43,7 +43,8 @@ type sim struct {
 	quiet bool            // a temporary period without faults and with fewer publishes
 	moved bool            // state that verify checks has changed
 
-	detailed bool // see sim_keys_test.go
+	detailed   bool // see sim_keys_test.go
+	likeBroker bool // see sim_letters_test.go
 
 	ids      []uint64 // queue IDs
 	messages []*simMessage
@@ -61,7 +62,8 @@ type simMessage struct {
 	queue     uint64
 	stamp     uint64 // 0 if the sender's release has none
 	confirmed bool
-	settled   bool // a consumer has acknowledged the message
+	settled   bool    // a consumer has acknowledged the message
+	rejecter  *Leader // the last leader at which a consumer has rejected the message, or nil
 	delivered int
 	loose     bool   // delivered without a lease, after a false refusal, or after the horizon timed out
 	fresh     int    // deliveries without the redelivered flag
@@ -84,10 +86,10 @@ type openTicket struct {
 	l *Leader
 }
 
-func newSim(seed uint64, tell func(string, ...any)) *sim {
+func newSim(seed uint64, likeBroker bool, tell func(string, ...any)) *sim {
 	s := &sim{
 		rnd: rand.New(rand.NewPCG(seed, 1)), harms: 4 << (seed % 5), now: 1_000_000, tell: tell, state: meta.New(), apart: map[[2]int]bool{},
-		named: map[[2]uint64]int{}, ended: map[[2]uint64]bool{}, seen: map[string]int{},
+		named: map[[2]uint64]int{}, ended: map[[2]uint64]bool{}, seen: map[string]int{}, likeBroker: likeBroker,
 	}
 	if s.kinds = s.rnd.Uint64() | 7<<3; seed%3 == 0 { // crashed nodes always restart
 		s.kinds = ^uint64(0)
@@ -351,6 +353,11 @@ func (s *sim) consume() {
 		s.reattach(r)
 		return
 	}
+	if r.core.MaySendOwed() && s.rnd.IntN(4) == 0 { // only in the broker's mode
+		r.core.SendOwed(&r.fx)
+		s.each(r)
+		return
+	}
 	if r.consumer == nil && s.rnd.IntN(3) > 0 {
 		s.get(r)
 		return
@@ -375,8 +382,11 @@ func (s *sim) consume() {
 	case len(r.out) == 0:
 		return
 	case action < 5:
-		some := s.some(r)
-		r.core.Settle(s.now, r.consumer, ranges(some), []queue.Settlement{queue.Requeue, queue.Discard}[action%2], &r.fx)
+		some, how := s.some(r), []queue.Settlement{queue.Requeue, queue.Discard}[action%2]
+		if how == queue.Discard {
+			s.rejected(r, some)
+		}
+		r.core.Settle(s.now, r.consumer, ranges(some), how, &r.fx)
 	case action < 7: // in a transaction
 		some := ranges(s.some(r))
 		s.settled(r, some)
@@ -814,8 +824,13 @@ func (s *sim) heal() {
 	}
 	s.verify()
 	for _, id := range s.ids {
-		if p, _ := s.state.View().Placement(id); s.detailed {
-			s.drain(s.leading(p.Leader, id))
+		p, _ := s.state.View().Placement(id)
+		r := s.leading(p.Leader, id)
+		if s.likeBroker {
+			s.drainLetters(r)
+		}
+		if s.detailed {
+			s.drain(r)
 		}
 	}
 }
@@ -864,7 +879,7 @@ func (s *sim) unsettled() string {
 }
 
 // play runs one seed and returns the violation, or "" if there is none.
-func play(seed uint64, steps int, tell func(string, ...any)) (s *sim, wrong string) {
+func play(seed uint64, likeBroker bool, steps int, tell func(string, ...any)) (s *sim, wrong string) {
 	defer func() {
 		switch f := recover().(type) {
 		case nil:
@@ -874,28 +889,33 @@ func play(seed uint64, steps int, tell func(string, ...any)) (s *sim, wrong stri
 			wrong = fmt.Sprintf("panic: %v\n%s", f, debug.Stack())
 		}
 	}()
-	s = newSim(seed, tell)
+	s = newSim(seed, likeBroker, tell)
 	s.run(steps)
 	return s, ""
 }
 
 // With manual sync, a message was unreadable once on its way to a mirror that the in-sync set could not do without.
 func TestSimulation_GapOfAMirrorInSync(t *testing.T) {
-	if _, wrong := play(3418, *simSteps, func(string, ...any) {}); wrong != "" {
+	if _, wrong := play(3418, false, *simSteps, func(string, ...any) {}); wrong != "" {
 		t.Fatal(wrong)
 	}
 }
 
-func TestSimulation(t *testing.T) {
+func TestSimulation(t *testing.T) { simulate(t, false) }
+
+func TestSimulation_InTheBrokersMode(t *testing.T) { simulate(t, true) }
+
+// simulate plays the seeds that the flags select, and checks that those have reached every kind of event.
+func simulate(t *testing.T, likeBroker bool) {
 	if *simSeed != 0 {
-		_, wrong := play(*simSeed, *simSteps, func(format string, args ...any) { fmt.Fprintf(os.Stdout, format+"\n", args...) })
+		_, wrong := play(*simSeed, likeBroker, *simSteps, func(format string, args ...any) { fmt.Fprintf(os.Stdout, format+"\n", args...) })
 		t.Fatalf("seed %d: %s", *simSeed, wrong)
 	}
 	seen := map[string]int{}
 	for seed := *simFrom; seed < *simFrom+*simSeeds; seed++ {
-		s, wrong := play(seed, *simSteps, func(string, ...any) {})
+		s, wrong := play(seed, likeBroker, *simSteps, func(string, ...any) {})
 		if wrong != "" {
-			t.Fatalf("seed %d: %s\nplay it again: go test ./mirror -run Simulation -sim.seed=%d", seed, wrong, seed)
+			t.Fatalf("seed %d: %s\nplay it again: go test ./mirror -run '^%s$' -sim.seed=%d", seed, wrong, t.Name(), seed)
 		}
 		for what, n := range s.seen {
 			seen[what] += n
@@ -906,6 +926,9 @@ func TestSimulation(t *testing.T) {
 		if seen[what] == 0 {
 			t.Errorf("no run had a %q event", what)
 		}
+	}
+	if likeBroker && seen["inherited letters"] == 0 {
+		t.Error("no leader has sent a dead letter that was rejected at an earlier leader")
 	}
 	t.Log(seen)
 }
