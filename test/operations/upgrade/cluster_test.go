@@ -37,7 +37,9 @@ func TestMakeCluster(t *testing.T) {
 
 // TestReleasedClusterOpensIntact starts all nodes on their recorded directories, with new ports.
 func TestReleasedClusterOpensIntact(t *testing.T) {
-	for _, release := range []string{"format-2-cluster", "format-4-cluster", "format-6-cluster", "format-6-0.5.0-cluster", "format-6-0.6.0-cluster"} {
+	for _, release := range []string{
+		"format-2-cluster", "format-4-cluster", "format-6-cluster", "format-6-0.5.0-cluster", "format-6-0.6.0-cluster", "format-6-0.7.0-cluster",
+	} {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			clusterOpensIntact(t, "testdata/"+release)

@@ -10,7 +10,8 @@
 // The data of format 3 also has a stream, and that of format 4 a waiting message, a remembered key and a retained
 // message as well. Format 6 adds sorted segments, a busy stream, messages of AMQP 1.0 and subscriptions of JMS.
 // A further directory has a stream with expired segments, and formats 4 and 6 have a backup archive.
-// A cluster and an archive of 0.6.0 have dead letters that wait, also in retired queues and behind a removed exchange.
+// For each release from 0.6.0 on, a cluster and an archive have dead letters that wait, also in retired queues and behind
+// a removed exchange. From 0.7.0 on those include rejected messages, and a further directory has a merged index.
 //
 // With UPGRADE_FROM=path/to/amqpd, the tests named TestMake… regenerate testdata/format-N* with
 // that binary.

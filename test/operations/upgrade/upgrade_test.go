@@ -29,7 +29,7 @@ func TestMain(m *testing.M) { os.Exit(node.Main(m, &amqpd)) }
 // with the same format has its version in the name.
 var releases = []string{
 	"testdata/format-1", "testdata/format-2", "testdata/format-3", "testdata/format-4", "testdata/format-6",
-	"testdata/format-6-0.5.0", "testdata/format-6-0.6.0",
+	"testdata/format-6-0.5.0", "testdata/format-6-0.6.0", "testdata/format-6-0.7.0",
 }
 
 // smallSegments holds flags that make even a little data span several segments.
