@@ -467,6 +467,6 @@ func (l history) mustBePrefix(t testing.TB, got ledgerState, durable LSN) {
 		}
 		l.ops[n].apply(state)
 	}
-	t.Errorf("recovered is not the state after any of operations %d to %d:\n%s\nlast state:\n%s",
+	t.Errorf("something is lost or invented: recovered is not the state after any of operations %d to %d:\n%s\nlast state:\n%s",
 		least, len(l.ops), text, state)
 }

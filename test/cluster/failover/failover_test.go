@@ -7,6 +7,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/test/internal/ledger"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
@@ -44,11 +45,13 @@ func TestMirroredQueueSurvivesItsNode(t *testing.T) {
 	publish(survivor)
 
 	ch := survivor.Channel()
-	for want := range published {
-		d, _, err := ch.Get("orders", true)
-		must.OK(t, err)
-		if string(d.Body) != strconv.Itoa(want) {
-			t.Fatalf("got message %q, want %d", d.Body, want)
+	ledger.Audit(t, func() {
+		for want := range published {
+			d, _, err := ch.Get("orders", true)
+			must.OK(t, err)
+			if string(d.Body) != strconv.Itoa(want) {
+				t.Fatalf("got message %q, want %d", d.Body, want)
+			}
 		}
-	}
+	})
 }

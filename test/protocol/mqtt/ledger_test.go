@@ -160,7 +160,7 @@ func (l *ledger) cut() {
 // finish waits for all acknowledged messages, and returns the number of duplicates.
 func (l *ledger) finish() (duplicates int) {
 	l.stop.Store(true)
-	must.Eventually(l.t, fmt.Sprint("every acknowledged message with QoS ", l.qos), func() bool {
+	must.Eventually(l.t, fmt.Sprintf("no acknowledged message with QoS %d is missing", l.qos), func() bool {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		return l.sent && len(l.arrivals) == l.acknowledged

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"amqpd/test/internal/ledger"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
@@ -41,9 +42,11 @@ func TestReceiptsSurviveAKill(t *testing.T) {
 	n.Restart()
 	c = connect(t, n)
 	c.call("SUBSCRIBE", subscription...)
-	for i := range max(confirmed, 2000) {
-		c.expect("MESSAGE", fmt.Sprint("=", i))
-	}
+	ledger.Audit(t, func() {
+		for i := range max(confirmed, 2000) {
+			c.expect("MESSAGE", fmt.Sprint("=", i))
+		}
+	})
 }
 
 func TestCluster(t *testing.T) {
@@ -145,11 +148,13 @@ func failover(t *testing.T, nodes []*node.Node) {
 		c.expect("ERROR", "message:not_found")
 		c.expectEnd()
 	}
-	for seen := map[string]bool{}; len(seen) <= count; {
-		m := reader.expect("MESSAGE")
-		seen[m.body] = true
-		reader.send("ACK", "id:"+m.headers["ack"])
-	}
+	ledger.Audit(t, func() {
+		for seen := map[string]bool{}; len(seen) <= count; {
+			m := reader.expect("MESSAGE")
+			seen[m.body] = true
+			reader.send("ACK", "id:"+m.headers["ack"])
+		}
+	})
 }
 
 // A COMMIT that fails neither publishes nor acknowledges, on the node of the queues or another.

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"testing"
 
+	"amqpd/test/internal/ledger"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
@@ -69,9 +70,11 @@ func throughAFailover(t *testing.T, nodes []*node.Node) {
 		}
 	}
 	end := len(publishers) * round
-	for _, r := range append(readers, member) {
-		r.read(0, end)
-	}
+	ledger.Audit(t, func() {
+		for _, r := range append(readers, member) {
+			r.read(0, end)
+		}
+	})
 
 	member.send(storeOffset, "g", "s", uint64(round-1))
 	_ = member.conn.Close()
