@@ -20,7 +20,8 @@ export GOFLAGS := -trimpath -pgo=off -ldflags=-w -gcflags=all=-dwarf=false $(for
 build package: export GOFLAGS := $(USER_GOFLAGS)
 
 .PHONY: run cluster build package profile docs help test test-rest test-all suites unit lint api clients system long
-.PHONY: ci machine sim-build sim-seeds sim-mutant race-nodes vet-macos linters prerequisites skips gate-skips last-release older-release gate-processes gate-clients
+.PHONY: ci machine sim-build sim-seeds sim-drawn sim-mutant race-nodes vet-macos linters prerequisites skips last-release older-release
+.PHONY: source-checks console-types gate-race gate-processes gate-rolling gate-seeds gate-clients gate-skips
 .PHONY: simulate fetch fetch-modules tested releases unit-race unit-in-cluster behaviour-4
 
 run: tested ## one node on this machine, until Ctrl-C
@@ -53,52 +54,86 @@ except = $$(go list ./... | grep -vE '$1')
 # The folders of test/ that belong to `make test`, and those that need programs other than Go.
 QUICK = ^amqpd/test/(protocol/amqp091|storage/(crash|powercut)|cluster/failover|operations/upgrade|sim/overlay)$$
 SYSTEM = ^amqpd/test/operations/(containers|docs)$$
-# $(call pass,NAME) is go test with progress and a summary. Vet is part of lint.
-pass = go run ./test/tools/runner test $1 -vet=off -timeout $(TEST_TIMEOUT) $(if $(ONLY),-run '$(ONLY)')
+
+# TEST_SEED gives the random tests their seeds (internal/testseed). The fixed seed replays known cases, so that a result
+# depends only on the code. The targets that run everything search for new cases with a drawn seed.
+FIXED_SEED = 1
+DRAWN_SEED := $(shell od -An -N4 -tu4 /dev/urandom | awk '{ print 1000 + $$1 % 1000000000 }')
+ci: export TEST_SEED = $(FIXED_SEED)
+test-all suites unit sim-drawn: export TEST_SEED := $(or $(TEST_SEED),$(DRAWN_SEED))
+
+# $(call pass,NAME,PACKAGES,TESTS) is go test with progress and a summary; TESTS is an optional pattern. PKG and ONLY replace
+# the two, and a failure prints the command that repeats it with those. Vet is part of lint.
+pass = TEST_SEED=$(or $(TEST_SEED),$(FIXED_SEED)) go run ./test/tools/runner test $@ $1 $(or $(PKG),$2) -vet=off -timeout $(TEST_TIMEOUT) \
+	$(if $(value ONLY),-count=1 -run '$(value ONLY)',$(if $3,-run '$3'))
 
 test: fetch-modules tested ## the quick tests, which need only Go; PKG=./store ONLY=TestName selects some
 	@echo "Compiling and running the tests. The first time, this takes about five minutes on two cores."
-	@$(call pass,quick) -p 6 $(or $(PKG),./amqp ./store ./cluster ./broker ./mgmt ./server $(call matching,$(QUICK)) $(call except,^amqpd/test/))
+	@$(call pass,quick,./amqp ./store ./cluster ./broker ./mgmt ./server $(call matching,$(QUICK)) $(call except,^amqpd/test/)) -p 6
 
 # These packages spend most of their time waiting, so they start first and overlap with the others.
 WAITING = ./test/cluster/membership ./test/perf/scale ./test/storage/disk ./test/cluster/replication ./test/protocol/badclients ./test/storage/backlog ./test/storage/pressure ./test/protocol/mqtt \
 	./test/operations/alerts ./test/operations/incidents
 # Without a rate, the publishers of test/cluster/replication take all cores for as long as its faults last. `make system` has none.
 test-rest: fetch-modules tested releases ## the other tests that need only Go: clusters, faults, mixed versions
-	@MIRROR_RATE=$(or $(MIRROR_RATE),200) $(call pass,rest) -p 6 $(WAITING) $$(go list ./test/... | grep -vE '^amqpd/test$$|$(QUICK)|$(SYSTEM)')
-	@$(call pass,rest) -count=1 ./test/operations/upgrade
-
-# The gate's part of test-rest. It leaves out test/perf, and the suites that race-nodes runs.
-gate-processes: fetch-modules tested last-release
-	@MIRROR_RATE=200 $(call pass,rest) -p 6 $$(go list $(WAITING) ./test/... | grep -vE '^amqpd/test$$|/perf/|$(QUICK)|$(SYSTEM)|$(RACE_NODES)')
-	@$(call pass,rest) -count=1 ./test/operations/upgrade
+	@MIRROR_RATE=$(or $(MIRROR_RATE),200) $(call pass,rest,$(WAITING) $(REST)) -p 6
+	@$(call pass,rest,./test/operations/upgrade) -count=1
+REST = $$(go list ./test/... | grep -vE '^amqpd/test$$|$(QUICK)|$(SYSTEM)')
 
 # The release before the last, in the tests of the last.
+MIXED = $(sort $(dir $(wildcard ./test/*/*/mixed_test.go)))
+older-release: export AMQPD_RELEASED = $(AMQPD_RELEASES)/0.6.0
 older-release: tested releases
-	@AMQPD_RELEASED=$(AMQPD_RELEASES)/0.6.0 $(call pass,older) -count=1 -p 3 -run 'MixedVersions|RollingUpgrade|LastRelease' \
-		$(sort $(dir $(wildcard ./test/*/*/mixed_test.go))) ./test/compat/differential
-	@AMQPD_RELEASED=$(AMQPD_RELEASES)/0.6.0 $(call pass,older) -count=1 ./test/operations/upgrade
+	@$(call pass,older,$(MIXED) ./test/compat/differential,MixedVersions|RollingUpgrade|LastRelease) -count=1 -p 3
+	@$(call pass,older,./test/operations/upgrade) -count=1
 
 # $(stages) A B+C makes A, and then B beside C. It goes on after a failure, and ends with a table.
 stages = go run ./test/tools/runner stages
+# $(search) is the same, but it names the seed before and after the stages.
+search = echo "TEST_SEED=$$TEST_SEED"; trap 'echo "This run had TEST_SEED=$$TEST_SEED."' EXIT; $(stages)
 SECOND_PASSES = unit-race+system race-nodes+unit-in-cluster+behaviour-4
-SUITES = prerequisites lint+api+sim-build test-rest+sim-seeds older-release+sim-mutant $(SECOND_PASSES) clients
+SUITES = prerequisites lint+api+sim-build test-rest+sim-seeds older-release+sim-mutant+sim-drawn $(SECOND_PASSES) clients
 
 ci test-all: export TEST_RECORD = $(CURDIR)/bin/tests.tsv
 ci test-all: export TEST_TIMES = $(CURDIR)/bin/times.tsv
-ci: machine ## the gate for every commit; as root on Debian it installs what it needs
+test-all: machine ## everything, with a new seed: before a release, and every night
 	@mkdir -p bin && rm -f "$$TEST_RECORD" "$$TEST_TIMES"
-	@$(stages) test prerequisites linters+api+sim-build gate-processes+sim-seeds unit-race race-nodes+unit-in-cluster+behaviour-4 gate-clients gate-skips
-
-test-all: machine ## everything: before a release, and every night
-	@mkdir -p bin && rm -f "$$TEST_RECORD" "$$TEST_TIMES"
-	@$(stages) test $(SUITES) skips
+	@$(search) test $(SUITES) skips
 
 suites: ## all checks but `make test`
-	@$(stages) $(SUITES)
+	@$(search) $(SUITES)
 
 unit: ## all Go tests, without installing anything
-	@$(stages) test test-rest older-release $(SECOND_PASSES)
+	@$(search) test test-rest older-release $(SECOND_PASSES)
+
+# The gate lists what it runs, so that it does not grow by itself. Each of its stages is a part of a stage of test-all.
+# The checks before "then" take two minutes, and end the run if they fail. A failed test runs once more, alone.
+GATE = prerequisites linters+api+source-checks+console-types+sim-build then \
+	test gate-race+gate-processes gate-rolling+behaviour-4+gate-seeds gate-clients gate-skips
+ci: machine ## the gate for every commit; as root on Debian it installs what it needs
+	@mkdir -p bin && rm -f "$$TEST_RECORD" "$$TEST_TIMES"
+	@go run ./test/tools/runner gate $(GATE)
+
+source-checks:
+	@$(call pass,source,./test)
+console-types:
+	@$(call clients,console-types.sh)
+
+# A stage of the gate has at most one pass, as its last command, because a second run replaces the result of the whole stage.
+gate-race: tested
+	@GORACE="$(RACE_OPTIONS)" $(call pass,race,./broker/... ./mirror/link ./mgmt/...) -race -p 2 -parallel 6
+
+# The protocols with their ledgers, the held upgrade with its way back, and the last release on our data.
+GATE_PROCESSES = ./test/protocol/mqtt ./test/operations/statekinds ./test/protocol/amqp10 ./test/protocol/stomp ./test/protocol/streams \
+	./test/operations/upgrade ./test/tools/runner
+gate-processes: tested last-release
+	@$(call pass,rest,$(GATE_PROCESSES)) -count=1 -p 3
+gate-rolling: tested last-release
+	@$(call pass,rest,./test/cluster/membership,^Test(RollingUpgrade|MixedVersions)) -count=1
+
+gate-seeds:
+	nice -n 19 go run ./test/sim -seeds 1-2 -twice
+	nice -n 19 go run ./test/sim -seeds 3-12
 
 machine:
 	@test/tools/check-machine
@@ -139,8 +174,8 @@ RACING = $(call except,$(SERIAL)) ./test/storage/powercut
 RACE_OPTIONS = atexit_sleep_ms=0 clear_shadow_mmap_threshold=1073741824
 PLAIN = $$(go list ./... | grep -E '$(SERIAL)' | grep -v powercut) ./store
 unit-race: tested ## all concurrent packages under the race detector, which needs a C compiler
-	@GORACE="$(RACE_OPTIONS)" $(call pass,race) -race -p 3 -parallel 6 $(RACING)
-	@$(call pass,race) -race -run Beside ./cluster/meta
+	@GORACE="$(RACE_OPTIONS)" $(call pass,race,$(RACING)) -race -p 3 -parallel 6
+	@$(call pass,race,./cluster/meta,Beside) -race
 
 # Sessions, shovels and federation are tested mainly through processes. A node writes its races to a file, because a test
 # may kill it, or expect it to fail. Under the detector, the default password hash would take seconds.
@@ -150,21 +185,21 @@ race-nodes: last-release ## the suites of protocols and links, on nodes that are
 	@rm -rf bin/races && mkdir -p bin/races
 	GOGC=400 go build -race -o bin/amqpd-race ./cmd/amqpd
 	@AMQPD_BINARY=$(CURDIR)/bin/amqpd-race GORACE="$(RACE_OPTIONS) log_path=$(CURDIR)/bin/races/node" \
-		$(call pass,race-nodes) -count=1 -p 3 $(call matching,$(RACE_NODES)); code=$$?; ! grep -rh '' bin/races && exit $$code
+		$(call pass,race-nodes,$(call matching,$(RACE_NODES))) -count=1 -p 3; code=$$?; ! grep -rh '' bin/races && exit $$code
 
 # The broker's tests again, each on the only node of a cluster, and test/protocol/amqp091 again with the
 # clients on one node and the queues on another.
 unit-in-cluster: tested ## the broker's tests and test/protocol/amqp091 in a cluster
-	@BROKER_IN_CLUSTER=1 $(call pass,cluster) -parallel 6 ./broker
-	@AMQPD_BINARY=$(CURDIR)/test/tools/remote-queues $(call pass,cluster) -count=1 ./test/protocol/amqp091
+	@BROKER_IN_CLUSTER=1 $(call pass,cluster,./broker) -parallel 6
+	@AMQPD_BINARY=$(CURDIR)/test/tools/remote-queues $(call pass,cluster,./test/protocol/amqp091) -count=1
 
 behaviour-4: tested ## test/protocol/amqp091 with the defaults of RabbitMQ 4
-	@AMQPD_RABBITMQ_GENERATION=4 $(call pass,generation4) -count=1 ./test/protocol/amqp091
+	@AMQPD_RABBITMQ_GENERATION=4 $(call pass,generation4,./test/protocol/amqp091) -count=1
 
 # Mirrors at full speed take all cores, so they run before the containers.
 system: tested ## containers, the commands in the docs, and mirrors at full speed; many skip without root
-	@$(call pass,system) -count=1 ./test/cluster/replication
-	@$(call pass,system) -count=1 $(call matching,$(SYSTEM))
+	@$(call pass,system,./test/cluster/replication) -count=1
+	@$(call pass,system,$(call matching,$(SYSTEM))) -count=1
 
 # An edit or a mutant can apply and yet not compile.
 sim-build:
@@ -177,6 +212,10 @@ sim-seeds: ## whole clusters under random faults, on simulated time
 	nice -n 19 go run ./test/sim -seeds 1-30 -flows pair,backlog,stream -faults shutdown,old-disk
 simulate: sim-seeds # its older name
 
+# The seeds above are the known cases. These are new in each run.
+sim-drawn:
+	nice -n 19 go run ./test/sim -seeds $$TEST_SEED-$$((TEST_SEED + 19))
+
 # Detects one mutant. The long run sim-mutants detects them all.
 sim-mutant:
 	go run ./test/sim -mutants '^own-sync$$' -seeds 1-40
@@ -184,23 +223,26 @@ sim-mutant:
 # The binary that `make run` and the tests start.
 tested:
 	@packaging/compile amqpd
-test test-rest older-release gate-processes gate-clients unit-race behaviour-4 system slow clients mixed-versions: export AMQPD_BINARY = $(CURDIR)/amqpd
+test test-rest older-release gate-race gate-processes gate-rolling gate-clients unit-race behaviour-4 system slow clients mixed-versions: export AMQPD_BINARY = $(CURDIR)/amqpd
 
 export AMQPD_RELEASES ?= $(CURDIR)/bin/releases
 releases:
 	@test/tools/build-releases "$$AMQPD_RELEASES"
-gate-processes race-nodes last-release: export AMQPD_RELEASES = $(CURDIR)/bin/last-release
+gate-processes gate-rolling race-nodes last-release: export AMQPD_RELEASES = $(CURDIR)/bin/last-release
 last-release:
 	@test/tools/build-releases "$$AMQPD_RELEASES" last
 
+# $(call clients,SUITES) runs those suites of real clients, or else all. SUITE=paho.sh selects one.
+clients = TEST_SEED=$(or $(TEST_SEED),$(FIXED_SEED)) TEST_TARGET=$@ test/compat/clients/all $(or $(SUITE),$1)
 clients: build ## real clients and the browser, against the binary as it is shipped
-	test/compat/clients/all
+	@$(call clients)
 
-# A client for each protocol, Spring, and the console's types and main flows. None of their tests is ever retried.
-GATE_CLIENTS = console spring paho stomp-ruby amqplib azure-go-amqp stream-js-client console-types
+# A client for each protocol, Spring, and the console's main flows. None of these suites retries a test by itself.
+GATE_CLIENTS = console spring paho stomp-ruby amqplib azure-go-amqp stream-js-client
 GATE_CONSOLE = Login|QueueLife|MirroringPolicy|MirroredQueue|ClusterPage|UserLife|Definitions|Redrive|HostileNames|Operator_SeesProblems
+gate-clients: export CONSOLE_ONLY = ^Test($(GATE_CONSOLE))$$
 gate-clients: tested
-	CONSOLE_ONLY='^Test($(GATE_CONSOLE))$$' test/compat/clients/all $(GATE_CLIENTS:=.sh)
+	@$(call clients,$(GATE_CLIENTS:=.sh))
 
 long: ## list the long runs and measurements; NAME=crash starts one
 	@$(if $(NAME),$(MAKE) --no-print-directory $(or $(filter $(NAME),$(LONG) $(ALIASES)),$(error no long run is named $(NAME); `make long` lists them)),$(LIST_LONG))

@@ -55,7 +55,7 @@ long.zones = AMQPD_LONG=1 $(RUN) 1h -p 1 -run Zones ./cluster/meta ./test/cluste
 long.cluster-at-once = FORM_NODES=$(or $(NODES),25) go test -count=1 -v -run Forming_AtOnce ./test/cluster/membership
 # Only the tests of `make test-rest` in which a cluster has nodes of this build and of a release.
 long.mixed-versions = $(RUN) 1h -run 'MixedVersions|RollingUpgrade|^TestUpgrade_|EarlierRelease' \
-	$(sort $(dir $(wildcard ./test/*/*/mixed_test.go))) ./test/cluster/federation ./test/operations/logins
+	$(MIXED) ./test/cluster/federation ./test/operations/logins
 # Three nodes under a mixed load with churn for SOAK_SECONDS: no message is lost, and nothing grows.
 long.soak = SOAK_SECONDS=$(or $(SOAK_SECONDS),1800) $(RUN) 0 ./test/perf/soak
 # test/protocol/amqp091 on queues that have a replica on another node.

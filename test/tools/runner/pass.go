@@ -20,25 +20,27 @@ const maxSilence = 20 * time.Second
 type event struct {
 	Action, Package, Test, Output string
 	Elapsed                       float64 // seconds
+	ImportPath, FailedBuild       string  // what the compiler's output is about; what has failed to compile for Package
 }
 
 // pass follows one run of go test.
 type pass struct {
 	name     string
+	command  string // repeats the whole pass
 	out      io.Writer
 	began    time.Time
 	silence  *time.Timer
 	running  map[string]map[string][]string // output lines by package and unfinished test; "" is the package itself
 	results  []result
 	times    []timing
-	failures []string
-	causes   map[string]string // by failed test
+	failures []failure
+	builds   map[string][]string // the compiler's output by import path
 }
 
-func newPass(name string, out io.Writer) *pass {
+func newPass(name, command string, out io.Writer) *pass {
 	return &pass{
-		name: name, out: out, began: time.Now(), silence: time.NewTimer(maxSilence),
-		running: map[string]map[string][]string{}, causes: map[string]string{},
+		name: name, command: command, out: out, began: time.Now(), silence: time.NewTimer(maxSilence),
+		running: map[string]map[string][]string{}, builds: map[string][]string{},
 	}
 }
 
@@ -86,6 +88,9 @@ func (p *pass) handle(line []byte) {
 	}
 	if e.Package == "" { // such as a compiler error
 		fmt.Fprint(p.out, e.Output)
+		if e.ImportPath != "" {
+			p.builds[e.ImportPath] = append(p.builds[e.ImportPath], e.Output)
+		}
 		return
 	}
 	e.Package = strings.TrimPrefix(e.Package, "amqpd/")
@@ -112,9 +117,8 @@ func (p *pass) endTest(e event) {
 	r := result{pass: p.name, outcome: e.Action, test: e.Package + "." + e.Test}
 	switch {
 	case e.Action == failed:
-		p.failures = append(p.failures, r.test)
-		p.causes[r.test] = lastMessages(output)
-		fmt.Fprint(p.out, strings.Join(output, ""))
+		top, _, _ := strings.Cut(e.Test, "/")
+		p.fail(e.Package+"."+top, fmt.Sprintf("%s PKG=./%s ONLY='^%s$'", p.command, e.Package, top), output)
 	case e.Action == skipped && len(output) > 1: // the last line is "--- SKIP"
 		r.reason = strings.TrimSpace(output[len(output)-2])
 	}
@@ -122,14 +126,20 @@ func (p *pass) endTest(e event) {
 	p.times = append(p.times, timing{kind: "test", pass: p.name, name: r.test, wall: e.Elapsed})
 }
 
-// message matches the first line of a test's message, unless that only introduces a text such as a node's log.
-var message = regexp.MustCompile(`^ +\w+\.go:\d+: .*[^:\n]\n`)
-
-// lastMessages returns the lines of a test's output that most likely say why it failed.
-func lastMessages(output []string) string {
-	lines := slices.DeleteFunc(slices.Clone(output), func(line string) bool { return !message.MatchString(line) })
-	return strings.Join(lines[max(len(lines)-3, 0):], "")
+// fail prints the output of a failure, and keeps it for the summary. A test and its subtests are one failure.
+func (p *pass) fail(name, command string, output []string) {
+	text := strings.Join(output, "")
+	fmt.Fprint(p.out, text)
+	i := slices.IndexFunc(p.failures, func(f failure) bool { return f.name == name })
+	if i < 0 {
+		i = len(p.failures)
+		p.failures = append(p.failures, failure{name: name, command: command})
+	}
+	p.failures[i].output += text
 }
+
+// isCrash matches a line with which a test binary reports a data race, or ends before all its tests have run.
+var isCrash = regexp.MustCompile(`^(panic: |fatal error: |WARNING: DATA RACE|signal: |exit status ([2-9]|\d\d))`).MatchString
 
 func (p *pass) endPackage(e event) {
 	unfinished := p.running[e.Package]
@@ -138,28 +148,28 @@ func (p *pass) endPackage(e event) {
 	case passed:
 		p.progress("ok   %s (%.1f s)", e.Package, e.Elapsed)
 	case failed:
-		// A panic or a timeout is the output of a test that never ends.
+		// A panic in another goroutine, or a timeout, is the output of a test that never ends.
+		output := slices.Clone(p.builds[e.FailedBuild])
 		for _, test := range slices.Sorted(maps.Keys(unfinished)) {
-			fmt.Fprint(p.out, strings.Join(unfinished[test], ""))
+			output = append(output, unfinished[test]...)
 		}
-		if !slices.ContainsFunc(p.failures, func(test string) bool { return strings.HasPrefix(test, e.Package+".") }) {
-			p.failures = append(p.failures, e.Package)
+		hasFailedTest := slices.ContainsFunc(p.failures, func(f failure) bool { return strings.HasPrefix(f.name, e.Package+".") })
+		if !hasFailedTest || slices.ContainsFunc(output, isCrash) {
+			p.fail(e.Package, fmt.Sprintf("%s PKG=./%s", p.command, e.Package), output)
 		}
 		p.progress("FAIL %s (%.1f s)", e.Package, e.Elapsed)
 	}
 }
 
-// summarize prints the failures and the totals. It returns an error if the pass has found no test.
+// summarize prints the totals, and then the failures. It returns an error if the pass has found nothing to run.
 func (p *pass) summarize() error {
 	count := map[string]int{}
 	for _, r := range p.results {
 		count[r.outcome]++
 	}
-	for _, test := range p.failures {
-		fmt.Fprintf(p.out, "FAILED %s\n%s", test, p.causes[test])
-	}
 	fmt.Fprintf(p.out, "%s: %d passed, %d failed, %d skipped\n", p.name, count[passed], len(p.failures), count[skipped])
-	if len(p.results) == 0 {
+	printFailures(p.out, "FAILED", p.failures)
+	if len(p.results)+len(p.failures) == 0 {
 		return errors.New("no test was run")
 	}
 	return nil

@@ -16,18 +16,19 @@ const (
 	passed  = "pass"
 	failed  = "fail"
 	skipped = "skip"
+	retried = "retry" // ours, for a test that has needed another attempt
 )
 
 // result is a line of the record, where tabs separate the fields.
 type result struct{ pass, outcome, test, reason string }
 
-// appendRecord adds results to the file at path, if there is one.
-func appendRecord(path string, results []result) error {
+// appendRecord adds results to the record, if there is one.
+func appendRecord(results []result) error {
 	var text []byte
 	for _, r := range results {
 		text = fmt.Appendf(text, "%s\t%s\t%s\t%s\n", r.pass, r.outcome, r.test, r.reason)
 	}
-	return appendFile(path, text)
+	return appendFile(os.Getenv(recordVariable), text)
 }
 
 // appendFile does nothing without a path. It writes once, because passes run side by side.

@@ -2,40 +2,76 @@ package main
 
 import (
 	"io"
-	"os"
 	"strings"
 	"testing"
 )
 
-func TestPass_ShowsOnlyFailures(t *testing.T) {
+// follow returns the pass and its output after the given events of go test.
+func follow(t *testing.T, events string) (*pass, string) {
+	t.Helper()
 	var out strings.Builder
-	p := newPass("quick", &out)
-	p.follow(strings.NewReader(`{"Action":"build-output","Output":"syntax error\n"}
-{"Action":"output","Package":"amqpd/a","Test":"Good","Output":"chatter\n"}
-{"Action":"pass","Package":"amqpd/a","Test":"Good"}
-{"Action":"output","Package":"amqpd/a","Test":"Bad","Output":"    a_test.go:7: got 1\n"}
-{"Action":"output","Package":"amqpd/a","Test":"Bad","Output":"    node.go:9: the log:\n"}
-{"Action":"fail","Package":"amqpd/a","Test":"Bad"}
-{"Action":"fail","Package":"amqpd/a"}
-{"Action":"output","Package":"amqpd/b","Test":"Hangs","Output":"panic: test timed out\n"}
-{"Action":"fail","Package":"amqpd/b"}
-`))
+	p := newPass("quick", "make test TEST_SEED=7", &out)
+	p.follow(strings.NewReader(events))
 	if err := p.summarize(); err != nil {
 		t.Fatal(err)
 	}
-	const summary = "FAILED a.Bad\n    a_test.go:7: got 1\nFAILED b\nquick: 1 passed, 2 failed, 0 skipped"
-	for _, want := range []string{"syntax error", "the log:", "test timed out", summary} {
-		if !strings.Contains(out.String(), want) {
-			t.Errorf("%q is missing in:\n%s", want, &out)
-		}
+	return p, out.String()
+}
+
+func TestPass_ShowsOnlyFailures(t *testing.T) {
+	_, out := follow(t, `{"Action":"build-output","ImportPath":"amqpd/c","Output":"syntax error\n"}
+{"Action":"output","Package":"amqpd/a","Test":"Good","Output":"chatter\n"}
+{"Action":"pass","Package":"amqpd/a","Test":"Good"}
+{"Action":"output","Package":"amqpd/a","Test":"Bad/case","Output":"    a_test.go:7: got 1\n"}
+{"Action":"fail","Package":"amqpd/a","Test":"Bad/case"}
+{"Action":"output","Package":"amqpd/a","Test":"Bad","Output":"    node.go:9: the log:\n"}
+{"Action":"fail","Package":"amqpd/a","Test":"Bad"}
+{"Action":"output","Package":"amqpd/a","Output":"FAIL\tamqpd/a\t1s\n"}
+{"Action":"fail","Package":"amqpd/a"}
+{"Action":"output","Package":"amqpd/b","Test":"Hangs","Output":"panic: test timed out\n"}
+{"Action":"fail","Package":"amqpd/b"}
+{"Action":"fail","Package":"amqpd/c","FailedBuild":"amqpd/c"}
+`)
+	const end = `quick: 1 passed, 3 failed, 0 skipped
+
+FAILED a.Bad
+    a_test.go:7: got 1
+    node.go:9: the log:
+To repeat it: make test TEST_SEED=7 PKG=./a ONLY='^Bad$'
+
+FAILED b
+panic: test timed out
+To repeat it: make test TEST_SEED=7 PKG=./b
+
+FAILED c
+syntax error
+To repeat it: make test TEST_SEED=7 PKG=./c
+`
+	if !strings.HasSuffix(out, end) || strings.Contains(out, "chatter") {
+		t.Errorf("the output is:\n%s", out)
 	}
-	if strings.Contains(out.String(), "chatter") {
-		t.Error("the output of a passing test is shown")
+}
+
+// A second run of the failed test would otherwise hide the panic, and the tests that have never run.
+func TestPass_ReportsACrashBesideAFailedTest(t *testing.T) {
+	p, out := follow(t, `{"Action":"fail","Package":"amqpd/a","Test":"Slow"}
+{"Action":"output","Package":"amqpd/a","Test":"Other","Output":"panic: nil map\n"}
+{"Action":"fail","Package":"amqpd/a"}
+`)
+	if len(p.failures) != 2 || whyNoSecondRun(p.failures) == "" {
+		t.Errorf("the output is:\n%s", out)
+	}
+}
+
+func TestExcerpt_KeepsTheMessageBeforeALongLog(t *testing.T) {
+	f := failure{output: "    a_test.go:7: got 1\n    node.go:9: the log:\n" + strings.Repeat("        a line\n", 1000)}
+	if got := f.excerpt(); !strings.HasPrefix(got, "    a_test.go:7: got 1\n") || strings.Count(got, "\n") > linesPerFailure {
+		t.Errorf("the excerpt is:\n%s", got)
 	}
 }
 
 func TestPass_WithoutTestsFails(t *testing.T) {
-	if newPass("quick", io.Discard).summarize() == nil {
+	if newPass("quick", "make test", io.Discard).summarize() == nil {
 		t.Error("no error")
 	}
 }
@@ -55,18 +91,5 @@ func TestCheckSkips(t *testing.T) {
 		if err := checkSkips(io.Discard, c.record, c.list); (err == nil) != c.ok {
 			t.Errorf("%s: %v", name, err)
 		}
-	}
-}
-
-func TestStages_GoOnAndReportEveryFailure(t *testing.T) {
-	times := t.TempDir() + "/times"
-	t.Setenv(timesVariable, times)
-	err := runStages(io.Discard, []string{"1", "0+2", "3"}, func(s *timing) error { return s.measure("sh", "-c", "exit "+s.name) })
-	if err == nil || err.Error() != "FAILED stages: 1, 2, 3" {
-		t.Errorf("the error is %v", err)
-	}
-	text, err := os.ReadFile(times)
-	if err != nil || strings.Count(string(text), "stage\t") != 4 {
-		t.Errorf("recorded %q: %v", text, err)
 	}
 }
