@@ -292,6 +292,7 @@ func (ch *channel) getOk(t *batch, q *localQueue, d queue.Delivery, noAck bool, 
 		tag = ch.unacked.tag()
 	} else {
 		ch.counts[Get]++
+		q.useGetters().Hold(ch.c.identity(), !q.getters.Holds())
 		q.getters.Take(t.now)
 		src := ch.getSource(q)
 		if src.counted {

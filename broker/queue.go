@@ -393,6 +393,7 @@ func (q *localQueue) settleLocked(t *batch, held []queue.Held, how queue.Settlem
 		return
 	}
 	q.countFinished(t.now, held)
+	q.noteSettlement(t, held, how)
 	if how.Requeues() && len(held) > 0 {
 		q.noteReturn(t, held[0].Ranges, false)
 	}
@@ -466,6 +467,7 @@ func (q *localQueue) get(t *batch, noAck bool, found func(d queue.Delivery, rema
 			q.core.Remove([]store.Range{{From: d.Seq, To: d.Seq}}, &t.fx)
 		}
 	}
+	q.notePoll(t)
 	t.perform(q)
 	return done
 }

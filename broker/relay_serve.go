@@ -113,10 +113,11 @@ func (c *conn) adoptClient(t amqp.Table) bool {
 	c.caps = capabilities{cancelNotify: true, link: link == amqp.Bool(true)}
 	c.codec = amqp091.NewRelay(c, uint32(number(introFrameMax)), relayed{c})
 	c.run(v, Actor{User: c.login.user.Name, Peer: text(introPeerHost), Via: c.protocol, Operator: c.login.operator})
-	c.session.Store(&session{
+	s := &session{
 		in: v, id: ConnectionID{Name: c.name, PeerHost: text(introPeerHost), PeerPort: int(number(introPeerPort))},
 		vhost: v.name, user: c.login.user.Name, provided: text(introProvided),
-	})
+	}
+	c.session.Store(s.identified())
 	return true
 }
 

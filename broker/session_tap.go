@@ -77,6 +77,9 @@ func (b *Broker) addTap(p *tap, k exchange.TapKey) {
 func (b *Broker) removeTap(p *tap, k exchange.TapKey) {
 	b.taps.Remove(&p.Tap, k)
 	b.taps.memory.Add(-footprint.OfKey(k.Key, nil))
+	if v := b.vhost(k.Vhost); v != nil {
+		v.exchanges.NoteSubscriberLeft(k.Exchange, b.clock())
+	}
 }
 
 // tapRoute says which taps a message is matched against. It is immutable.

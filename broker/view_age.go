@@ -188,17 +188,29 @@ func (q *localQueue) viewAges(v *QueueState, now int64) {
 		review.Compare(&c.jobs, &c.finished)
 		gotten -= k.Unacked()
 	}
+	holders := &Holders{Gotten: gotten}
+	worstSince, worstIsSlow := int64(0), false
 	for k := range q.core.EachConsumer {
-		if c := k.Owner.(*consumer); k.Unacked() > 0 {
-			since := c.ch.heldSince(&c.source, now)
-			v.Oldest.Unacked = age.Earlier(v.Oldest.Unacked, since)
-			review.Judge(&c.jobs, &c.finished, since)
-			v.WithoutHeartbeats += oneIf(c.ch.c.lacksHeartbeats())
+		if k.Unacked() == 0 {
+			continue
 		}
+		c := k.Owner.(*consumer)
+		since := c.ch.heldSince(&c.source, now)
+		v.Oldest.Unacked = age.Earlier(v.Oldest.Unacked, since)
+		v.WithoutHeartbeats += oneIf(c.ch.c.lacksHeartbeats())
+		slow := review.Judge(&c.jobs, &c.finished, since)
+		if holders.Consumers == 0 || (slow && !worstIsSlow) || (slow == worstIsSlow && since < worstSince) {
+			holders.Worst, worstSince, worstIsSlow = c.ch.c.identity(), since, slow
+		}
+		holders.Consumers++
 	}
 	if gotten > 0 {
 		review.JudgeGetters(&q.getters)
 	}
+	if gotten > 0 && q.getters.Holds() { // otherwise they are those of a cancelled consumer, or from before a failover
+		holders.Getter = q.useGetters().Holder
+	}
+	holders.SilentSince, v.Holders = review.SilentSince, holders
 	v.SlowConsumers, v.StuckAt, v.ForgottenAt = review.Slow, review.StuckAt, review.ForgottenAt
 }
 

@@ -74,6 +74,7 @@ type TLSView struct {
 // session holds the attributes of an open connection that never change, so views can read them without
 // a lock.
 type session struct {
+	identity    ClientIdentity
 	in          *vhost
 	id          ConnectionID
 	host        string
@@ -99,7 +100,7 @@ func (c *conn) opened(client protocol.Client) {
 	if v, ok := client.Properties.Get("connection_name"); ok {
 		s.provided, _ = v.Str()
 	}
-	c.session.Store(s)
+	c.session.Store(s.identified())
 	c.b.stats.open.Add(s.vhost, c.name, c)
 	c.targets.ListIn(&c.b.stats.byQueue, c)
 	c.b.stats.churn.connectionsCreated.Add(1)

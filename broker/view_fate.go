@@ -185,17 +185,19 @@ func (t *batch) noteIfUnroutable(exchange string, m *batchMessage, queues []*que
 	}
 }
 
-// noteFormerRoutes records the removed bindings, except those of subscribers that are meant to come and go. REQUIRES
-// definitions, and that the removed queues are still listed.
+// noteFormerRoutes records the removed bindings. Of subscribers that are meant to come and go, it records only the time.
+// REQUIRES definitions, and that the removed queues are still listed.
 func (b *Broker) noteFormerRoutes(removed *meta.Objects) {
 	for _, d := range removed.Bindings {
 		v := b.vhost(d.Vhost)
-		if v == nil || queuename.IsPrivate(d.Destination) {
+		if v == nil {
 			continue
 		}
 		q := v.queue(d.Destination)
 		temporary := q != nil && (q.def.Load().Exclusive || (q.autoDelete && !q.durable))
-		if !temporary || d.DestinationType == "exchange" {
+		if queuename.IsPrivate(d.Destination) || (temporary && d.DestinationType != "exchange") {
+			v.exchanges.NoteSubscriberLeft(d.Source, b.clock())
+		} else {
 			v.formerRoutes.Note(b.clock(), toBinding(d))
 		}
 	}
@@ -227,8 +229,13 @@ func (b *Broker) localUnroutable(query unroutableQuery) (list []Unroutable) {
 		}
 		first := len(list)
 		for _, x := range v.exchanges.All() {
-			if len(query.Exchanges) == 0 || slices.Contains(query.Exchanges, x.Name) {
-				list = x.Unroutable.AppendTo(list, name, x.Name)
+			if len(query.Exchanges) > 0 && !slices.Contains(query.Exchanges, x.Name) {
+				continue
+			}
+			before := len(list)
+			list = x.Unroutable.AppendTo(list, name, x.Name)
+			for i := before; i < len(list); i++ {
+				list[i].SubscriberLeft = x.SubscriberLeft.Load()
 			}
 		}
 		v.formerRoutes.Explain(b.clock(), v.router, list[first:])

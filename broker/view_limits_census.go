@@ -1,16 +1,13 @@
 package broker
 
 import (
-	"cmp"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"amqpd/amqp"
 	"amqpd/broker/internal/pace"
 	"amqpd/cluster/meta"
 	"amqpd/internal/limit"
-	"amqpd/policy"
 )
 
 // A census is reused for censusRest for each object that it has visited, which is about a thousand times what the visit took.
@@ -19,16 +16,21 @@ const (
 	maxCensusRest = time.Minute
 )
 
+// fewChannels is the number of idle channels from which the census follows a connection, to find a leak.
+const fewChannels = 10
+
 // limitCache is what LimitUse keeps between calls.
 type limitCache struct {
-	ofHost   atomic.Pointer[func() []limit.Use]
-	mostIdle atomic.Pointer[[]pace.Idle]
+	ofHost           atomic.Pointer[func() []limit.Use]
+	mostIdle         atomic.Pointer[[]pace.Idle]
+	mostIdleChannels atomic.Pointer[[]pace.Idle]
 
-	mu      sync.Mutex // guards the rest
-	staleAt time.Time
-	uses    []limit.Use
-	largest map[limit.Key]limit.Holder
-	idle    pace.IdleCensus
+	mu           sync.Mutex // guards the rest
+	staleAt      time.Time
+	uses         []limit.Use
+	largest      map[limit.Key]limit.Holder
+	idle         pace.IdleCensus
+	idleChannels pace.IdleCensus
 }
 
 // complete adds the results of a census to uses.
@@ -57,22 +59,26 @@ func (lc *limitCache) renew(cs *census) {
 	cs.idle.Follow(lc.idle, cs.now)
 	lc.idle = cs.idle
 	lc.mostIdle.Store(new(cs.idle.Largest()))
+	cs.idleChannels.Follow(lc.idleChannels, cs.now)
+	lc.idleChannels = cs.idleChannels
+	lc.mostIdleChannels.Store(new(cs.idleChannels.Largest()))
 	lc.staleAt = time.Now().Add(min(time.Duration(cs.visited)*censusRest, maxCensusRest))
 }
 
 // census finds what takes a visit to every connection and definition: the fullest and the idle connections, who fills
 // the limits that are near, and the use of the memory quotas.
 type census struct {
-	b       *Broker
-	tallies map[limit.Key]limit.Tally
-	fullest []limit.Use
-	visited int
-	idle    pace.IdleCensus
-	now     int64 // Unix ms
+	b            *Broker
+	tallies      map[limit.Key]limit.Tally
+	fullest      []limit.Use
+	visited      int
+	idle         pace.IdleCensus
+	idleChannels pace.IdleCensus
+	now          int64 // Unix ms
 }
 
 func newCensus(b *Broker, uses []limit.Use) *census {
-	cs := &census{b: b, tallies: map[limit.Key]limit.Tally{}, idle: pace.IdleCensus{}, now: b.clock()}
+	cs := &census{b: b, tallies: map[limit.Key]limit.Tally{}, idle: pace.IdleCensus{}, idleChannels: pace.IdleCensus{}, now: b.clock()}
 	nodes := int64(max(len(b.node.Members()), 1))
 	for _, u := range uses {
 		if u.Summed { // if the sum is near, this holds on at least one node
@@ -89,17 +95,26 @@ func (cs *census) visit(c *conn) {
 	s := c.session.Load()
 	var consumers int
 	var v ChannelView
-	var activeAt int64
+	var activeAt, lastIdled int64
+	var idleChannels int
 	c.out.Mu.Lock()
 	channels := c.lists.openChannels()
 	for _, ch := range c.lists.channels[:channels] {
 		ch.viewState.fill(&v)
 		consumers = max(consumers, v.Consumers)
 		activeAt = max(activeAt, ch.activeAt)
+		if v.Consumers == 0 && cs.now-ch.activeAt >= pace.IdleAfter {
+			idleChannels++
+			lastIdled = max(lastIdled, ch.activeAt)
+		}
 	}
 	c.out.Mu.Unlock()
 	cs.visited += 1 + channels
 
+	if idleChannels >= fewChannels && !c.origin.relayed {
+		who := s.identity
+		cs.idleChannels.Add(pace.Origin{Vhost: s.vhost, User: who.User, Host: who.Host, Connection: s.id.Name, Name: who.Name}, idleChannels, lastIdled)
+	}
 	// A device may be silent for long, and what a client of the stream protocol does shows in no channel.
 	if consumers == 0 && s.client.ID == "" && c.protocol != "stream" && !c.origin.relayed && s.mechanism != localMechanism {
 		cs.countIfIdle(s, c.since, activeAt)
@@ -134,7 +149,7 @@ func (cs *census) visit(c *conn) {
 func (cs *census) countIfIdle(s *session, since time.Time, activeAt int64) {
 	opened := cs.b.clock() - time.Since(since).Milliseconds()
 	if cs.now-max(opened, activeAt) >= pace.IdleAfter {
-		cs.idle.Add(pace.Origin{Vhost: s.vhost, User: s.user, Host: s.id.PeerHost}, opened)
+		cs.idle.Add(pace.Origin{Vhost: s.vhost, User: s.user, Host: s.id.PeerHost}, 1, opened)
 	}
 }
 
@@ -168,8 +183,8 @@ func (cs *census) compare(s *session, name, unit string, used int, most int64) {
 
 // holder describes the connection as the holder of n of something.
 func (s *session) holder(n int) limit.Holder {
-	name := amqp.Cut(cmp.Or(s.provided, s.client.ID, s.client.ContainerID), policy.MaxName)
-	return limit.Holder{User: s.user, Count: int64(n), Host: s.id.PeerHost, FromHost: int64(n), Name: name}
+	who := s.identity
+	return limit.Holder{User: who.User, Count: int64(n), Host: who.Host, FromHost: int64(n), Name: who.Name}
 }
 
 func (cs *census) quotas() (uses []limit.Use) {

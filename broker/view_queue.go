@@ -132,6 +132,13 @@ type QueueState struct {
 	IgnoredPrefetch        int             `json:"-"` // no-ack consumers that have asked for a prefetch limit
 	WithoutHeartbeats      int             `json:"-"` // consumers on the leader's node that hold messages and have heartbeats off
 
+	// These name the clients behind the fields above. A leader of 0.7.0 sends none of them.
+	LastConsumer ClientIdentity `json:"-"` // the one that left at ConsumerLeft
+	LastRejecter ClientIdentity `json:"-"` // the last that has rejected a message without requeueing it
+	Rejections   []RejectionRun `json:"-"`
+	Holders      *Holders       `json:"-"` // nil unless messages are unacknowledged
+	Polling      *Polling       `json:"-"` // nil unless a client has used basic.get
+
 	// In a queue without consumers, the first message expires at HeadExpiry, and one behind it earlier, at
 	// BlockedExpiry. Both are in unix ms, or 0.
 	HeadExpiry, BlockedExpiry int64 `json:"-"`
@@ -214,6 +221,12 @@ func (b *Broker) Outline(d *meta.Queue) (v QueueView, ok bool) {
 	return v, true
 }
 
+// HadReplicas reports whether a queue has had more than one replica at any time since this node started.
+func (b *Broker) HadReplicas(id uint64) bool {
+	r := b.queueByID(id)
+	return r != nil && r.hadReplicas.Load()
+}
+
 // outline fills in what every node knows of a queue, except its policies.
 func (r *queueRef) outline(v *QueueView) {
 	d := r.def.Load()
@@ -263,7 +276,7 @@ func (q *localQueue) view(v *QueueView) {
 	}
 	now := q.b.clock()
 	q.viewAges(&v.QueueState, now)
-	q.viewTurnover(&v.QueueState)
+	q.viewTurnover(&v.QueueState, now)
 	q.viewExpiries(&v.QueueState)
 	v.IgnoredPrefetch = q.ignoredPrefetch()
 	s := q.core.Stats()

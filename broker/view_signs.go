@@ -19,9 +19,11 @@ const SlowSyncWindow = 5 * time.Minute
 
 // Signs is a node's evidence of faults that give a client no error, and show in no queue. It must not be modified.
 type Signs struct {
-	Deleted   []DeletedQueue // within the last hour
-	Idle      []IdleConnections
-	SlowSyncs uint64 // of the message store within SlowSyncWindow, which took longer than the last of SyncBounds
+	Deleted []DeletedQueue // within the last hour
+	Idle    []IdleConnections
+	// IdleChannels has an element for each of the connections that have the most idle channels. It counts channels.
+	IdleChannels []IdleConnections
+	SlowSyncs    uint64 // of the message store within SlowSyncWindow, which took longer than the last of SyncBounds
 }
 
 // Signs returns this node's signs. The connections are as of the last call of LimitUse.
@@ -32,6 +34,10 @@ func (b *Broker) Signs() Signs {
 	idle := b.stats.limits.mostIdle.Load()
 	if idle != nil {
 		s.Idle = *idle
+	}
+	channels := b.stats.limits.mostIdleChannels.Load()
+	if channels != nil {
+		s.IdleChannels = *channels
 	}
 	return s
 }

@@ -1,7 +1,13 @@
 package broker
 
 import (
+	"cmp"
+
+	"amqpd/amqp"
 	"amqpd/broker/internal/pace"
+	"amqpd/broker/internal/seqrange"
+	"amqpd/policy"
+	"amqpd/queue"
 	"amqpd/store"
 )
 
@@ -11,11 +17,43 @@ type RedeliveryLoop = pace.Loop
 // Hoarding describes consumers without a prefetch limit that keep leaving with many messages.
 type Hoarding = pace.Hoarding
 
+// ClientIdentity is what an operator recognises a client by.
+type ClientIdentity = pace.Identity
+
+// RejectionRun describes a period in which one client has rejected nearly all of its messages.
+type RejectionRun = pace.RejectionRun
+
+// Polling describes the clients that empty a queue with basic.get.
+type Polling = pace.Polling
+
+// Holders describes the clients that hold a queue's unacknowledged messages.
+type Holders = pace.Holders
+
+// identified returns s with its identity filled in from its other fields.
+func (s *session) identified() *session {
+	s.identity = pace.Identity{User: s.user, Name: amqp.Cut(cmp.Or(s.provided, s.client.ID, s.client.ContainerID), policy.MaxName), Host: s.id.PeerHost}
+	return s
+}
+
+// identity describes the connection's client. Any goroutine may call it, except for an agent's connection.
+func (c *conn) identity() pace.Identity {
+	s := c.session.Load()
+	if s == nil {
+		return pace.Identity{User: c.login.user.Name}
+	}
+	return s.identity
+}
+
+// pacedClient is identity with what tells the connection from the client's others.
+func (c *conn) pacedClient() pace.Client {
+	return pace.Client{Identity: c.identity(), Connection: c.name, Opened: c.since}
+}
+
 // noteLeaving records the consumers that leave, and what they hold unless a node is the cause. REQUIRES mu.
 func (q *localQueue) noteLeaving(t *batch, part *leaving) {
 	for _, k := range part.consumers {
 		if !k.Browses {
-			q.turnover.Left, q.turnover.LastUser = t.now, k.ch.c.asClient().User
+			q.turnover.Left, q.turnover.LastConsumer = t.now, k.ch.c.identity()
 		}
 	}
 	if part.nodeStops || part.disconnected || part.returned {
@@ -23,7 +61,7 @@ func (q *localQueue) noteLeaving(t *batch, part *leaving) {
 	}
 	for _, k := range part.consumers {
 		if k.Prefetch == 0 && k.Credit == nil && k.ch.limit.Load() == 0 && !k.ch.allowance.metered.Load() && !part.link {
-			q.turnover.LeaveUnlimited(t.now, k.Unacked(), k.ch.c.since)
+			q.turnover.LeaveUnlimited(t.now, k.Unacked(), k.ch.c.pacedClient())
 		}
 	}
 	q.noteReturn(t, part.held, true)
@@ -36,16 +74,63 @@ func (q *localQueue) noteReturn(t *batch, deliveries []store.Range, closed bool)
 	if c == nil || c.caps.link || len(deliveries) == 0 {
 		return
 	}
-	by := pace.Client{User: c.asClient().User, Connection: c.name, Opened: c.since}
-	q.turnover.Return(t.now, deliveries[0].From, by, closed, q.hasEntry)
+	q.turnover.Return(t.now, deliveries[0].From, c.pacedClient(), closed, q.hasEntry)
+}
+
+// noteSettlement follows the clients that reject messages. While none does, an acknowledgement costs one comparison.
+// REQUIRES mu.
+func (q *localQueue) noteSettlement(t *batch, held []queue.Held, how queue.Settlement) {
+	if (how == queue.Ack && !q.turnover.Rejections.HasRuns()) || how == queue.Release {
+		return
+	}
+	c := t.owner
+	if c == nil || c.caps.link || c.session.Load() == nil { // a shovel or an operator, and not an application
+		return
+	}
+	n := 0
+	for _, h := range held {
+		n += seqrange.Count(h.Ranges)
+	}
+	by := c.pacedClient()
+	if how == queue.Ack {
+		q.turnover.Rejections.Ack(t.now, &by, n)
+		return
+	}
+	if q.turnover.Rejections == nil {
+		q.turnover.Rejections = new(pace.Rejections)
+	}
+	q.turnover.Rejections.Reject(t.now, &by, n, how.Requeues())
+}
+
+// useGetters returns what is known of the clients of basic.get, which it creates if necessary. REQUIRES mu.
+func (q *localQueue) useGetters() *pace.Getters {
+	if q.turnover.Getters == nil {
+		q.turnover.Getters = new(pace.Getters)
+	}
+	return q.turnover.Getters
+}
+
+// notePoll records a basic.get that has left no ready message, unless an operator has sent it through the HTTP API.
+// REQUIRES mu.
+func (q *localQueue) notePoll(t *batch) {
+	if q.core.Ready() == 0 && t.owner != nil && t.owner.session.Load() != nil {
+		q.useGetters().Empty(t.now, t.owner.identity())
+	}
 }
 
 // hasEntry reports whether the queue has the message with a sequence number. REQUIRES mu.
 func (q *localQueue) hasEntry(seq uint64) bool { return q.core.HasBetween(seq, seq) }
 
-// viewTurnover fills in what consumers have returned, and when they left. REQUIRES mu.
-func (q *localQueue) viewTurnover(v *QueueState) {
-	v.TookOver, v.ConsumerLeft, v.LastConsumerUser = q.turnover.TookOver, q.turnover.Left, q.turnover.LastUser
+// viewTurnover fills in what consumers have returned and rejected, and when they left. REQUIRES mu.
+func (q *localQueue) viewTurnover(v *QueueState, now int64) {
+	v.TookOver, v.ConsumerLeft = q.turnover.TookOver, q.turnover.Left
+	v.LastConsumer, v.LastConsumerUser = q.turnover.LastConsumer, q.turnover.LastConsumer.User
+	if r := q.turnover.Rejections; r != nil {
+		v.Rejections, v.LastRejecter = r.Runs(now), r.LastDiscarder
+	}
+	if g := q.turnover.Getters; g != nil {
+		v.Polling = new(g.Polling)
+	}
 	v.Loop, v.Hoarding = q.turnover.Loop(q.hasEntry), q.turnover.Hoarding
 	if v.Loop == nil {
 		return

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"amqpd/internal/limit"
+	"amqpd/internal/steady"
 	"amqpd/mgmt/internal/findings"
 )
 
@@ -40,6 +41,7 @@ type checkResult struct {
 
 func newFindingsMonitor(s *Server) *findingsMonitor {
 	mo := &findingsMonitor{s: s, sampled: make(chan struct{}, 1), checking: make(chan struct{}, 1)}
+	mo.sources.routing = findings.NewRoutingWatch(steady.Now().UnixMilli())
 	mo.last.Store(&checkResult{Report: findings.Report{Partial: true}})
 	return mo
 }

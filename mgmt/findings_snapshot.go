@@ -49,6 +49,7 @@ type findingSources struct {
 	disk       slowSource[broker.DiskUse]
 	links      slowSource[[]broker.LinkStatus]
 	unroutable slowSource[[]broker.Unroutable]
+	routing    *findings.RoutingWatch
 }
 
 // refresh asks all nodes, and reports whether those that run have answered.
@@ -73,8 +74,9 @@ func (fs *findingSources) snapshot(s *Server) *findings.Snapshot {
 		Now: circumstances.Now, Date: s.clock(), Definitions: view,
 		Nodes: s.nodes.Nodes(), Members: members, Zones: nodes.Zones(view, members), TargetSize: s.targetSize, OtherGeneration: s.broker.OtherGeneration(),
 		Refusals: s.nodes.Refusals(), Disk: fs.disk.value, Limits: s.limitUse(), Unroutable: fs.unroutable.value, PublishRates: map[string]float64{},
-		ExchangePolicy: s.broker.ExchangePolicy,
+		ExchangePolicy: s.broker.ExchangePolicy, Routing: fs.routing,
 	}
+	fs.routing.Observe(snapshot.Now, s.nodes.VisitExchanges)
 	for _, l := range fs.links.value {
 		snapshot.Links = append(snapshot.Links, findings.Link{LinkStatus: l, Blocked: whyBlocked(l)})
 	}
@@ -107,6 +109,7 @@ func (s *Server) circumstances() *findings.Circumstances {
 	return &findings.Circumstances{
 		Now: steady.Now().UnixMilli(), Generation: s.broker.Generation(), Disturbed: s.broker.Alarms() != 0 || len(s.nodes.Silent()) > 0,
 		Refusals: s.nodes.Refusals, Idle: s.nodes.IdleConnections(), Attended: s.attendance.has,
+		MirroringPolicy: s.mirroring.policyFor, WasMirrored: s.mirroring.wasMirrored,
 	}
 }
 

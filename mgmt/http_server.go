@@ -94,6 +94,7 @@ type Server struct {
 	hub          *hub
 	findings     *findingsMonitor
 	attendance   *attendance
+	mirroring    *mirroring
 	announcer    *announcer
 	trail        *audit.Trail
 
@@ -131,7 +132,7 @@ func New(o Options) *Server {
 	s.hub = newHub(s, rand.Text()[:8])
 	s.sampler = history.NewSampler(s.nodes, s.clock, s.log)
 	s.findings = newFindingsMonitor(s)
-	s.attendance = newAttendance(s)
+	s.attendance, s.mirroring = newAttendance(s), newMirroring(s)
 	s.announcer = startAnnouncer(s, o.Webhook)
 	if o.History != nil {
 		s.archive = s.sampler.Restore(o.History, o.Broker.ID())
@@ -160,6 +161,7 @@ func New(o Options) *Server {
 func (s *Server) startSampling() {
 	s.sampling.Do(func() {
 		s.attendance.watch()
+		s.mirroring.watch()
 		s.running.Go(func() { s.sampler.Run(s.stopping, s.sampled) })
 		s.running.Go(s.findings.run)
 	})
@@ -169,6 +171,7 @@ func (s *Server) startSampling() {
 func (s *Server) sampled() {
 	s.hub.sample()
 	s.attendance.wake()
+	s.mirroring.wake()
 	s.findings.wake()
 }
 
@@ -196,6 +199,7 @@ func (s *Server) Stop(ctx context.Context) {
 	close(s.stopping)
 	s.announcer.stop()
 	s.attendance.stop()
+	s.mirroring.stop()
 	s.unwatch()
 	s.archive.Stop()
 	_ = s.proxied.Close()

@@ -14,6 +14,7 @@ type Exchange struct {
 
 	Returned, Dropped atomic.Uint64 // unroutable messages
 	Unroutable        Keys
+	SubscriberLeft    atomic.Int64 // as in Unroutable
 }
 
 // Exchanges holds the counters of a virtual host's exchanges. The zero value is ready, and it is safe for concurrent use.
@@ -43,6 +44,13 @@ func (e *Exchanges) Of(name string) *Exchange {
 		e.byName[name] = &Exchange{Name: name}
 	}
 	return e.byName[name]
+}
+
+// NoteSubscriberLeft records that an exchange has lost a subscriber that is meant to come and go.
+func (e *Exchanges) NoteSubscriberLeft(name string, now int64) {
+	if x := e.Find(name); x != nil {
+		x.SubscriberLeft.Store(now)
+	}
 }
 
 // Forget drops the counter of a deleted exchange.

@@ -29,6 +29,9 @@ type Unroutable struct {
 	First, Last     int64  // unix ms; a node of 0.6.0 sends no First
 	Returned        bool   // the last one was mandatory
 	FormerQueue     string // where a binding that was removed would have routed the key, or ""
+	// SubscriberLeft is when the exchange last lost a subscriber that is meant to come and go, such as an exclusive queue.
+	// It is in unix ms, or 0.
+	SubscriberLeft int64
 }
 
 // keptKeys limits a Keys.

@@ -15,9 +15,13 @@ const (
 )
 
 // Origin is what the connections of one application have in common.
-type Origin struct{ Vhost, User, Host string }
+type Origin struct {
+	Vhost, User, Host string
+	// In a census of channels, these are the name of their connection, and the name that its client has given it.
+	Connection, Name string
+}
 
-// Idle describes the idle connections of one origin. Nodes exchange it, so its fields keep their names.
+// Idle describes the idle connections of one origin, or the idle channels of one connection. Nodes exchange it, so its fields keep their names.
 type Idle struct {
 	Origin
 	Count  int
@@ -28,12 +32,12 @@ type Idle struct {
 	Base, Peak, Rises int
 }
 
-// IdleCensus is one count of a node's idle connections.
+// IdleCensus is one count of a node's idle connections, or of its idle channels.
 type IdleCensus map[Origin]Idle
 
-// Add counts a connection.
-func (c IdleCensus) Add(o Origin, opened int64) {
-	c[o] = Idle{Origin: o, Count: c[o].Count + 1, Newest: max(c[o].Newest, opened)}
+// Add counts n connections or channels, of which the newest was opened at the given time.
+func (c IdleCensus) Add(o Origin, n int, opened int64) {
+	c[o] = Idle{Origin: o, Count: c[o].Count + n, Newest: max(c[o].Newest, opened)}
 }
 
 // Follow continues the trends of the previous census. A trend ends when a tenth of the connections are used or closed.

@@ -17,7 +17,7 @@ func TestIdleCensus_OnlyALeakKeepsRising(t *testing.T) {
 			next := IdleCensus{}
 			count, newest := c.state(round)
 			for range count {
-				next.Add(Origin{}, newest*riseGap)
+				next.Add(Origin{}, 1, newest*riseGap)
 			}
 			next.Follow(last, round*riseGap)
 			last = next

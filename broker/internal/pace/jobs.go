@@ -42,8 +42,23 @@ func (j *Jobs) Finish(now int64, n uint32) {
 // Abandon notes that n deliveries have gone back to the queue with their channel.
 func (j *Jobs) Abandon(n int) { j.held -= min(uint32(max(n, 0)), j.held) }
 
+// Holds reports whether the worker has deliveries that it has not settled.
+func (j *Jobs) Holds() bool { return j.held > 0 }
+
 // usual returns the longest time that a job has taken lately, or 0 if none has ended.
 func (j *Jobs) usual() int64 { return j.longest / fading }
+
+// Holders describes the clients that hold a queue's unacknowledged messages. Nodes exchange it, so its fields keep their
+// names.
+type Holders struct {
+	Consumers int // that hold messages
+	// Worst is the consumer that has held a message for longest, among the slow ones if there are any.
+	Worst  Identity
+	Gotten int      // messages that were taken with basic.get
+	Getter Identity // the client that holds those, unless several may
+	// SilentSince is the time since which none of these clients has settled a message, or 0 if that is not known.
+	SilentSince int64
+}
 
 // Review judges the workers of one queue: call Compare for all, and then Judge for those that hold deliveries. Its
 // results are times, which stay right while nothing happens, or 0.
@@ -53,6 +68,7 @@ type Review struct {
 	Slow        int   // workers that are overdue, or far slower than the fastest
 	StuckAt     int64 // from when all that hold deliveries are overdue, and the others idle
 	ForgottenAt int64 // from when a worker has held one delivery for longer than all its jobs should take
+	SilentSince int64 // since when none of those that hold deliveries has settled one
 
 	fastest float64 // messages per second
 	usual   int64   // of the slowest worker, for those that have finished nothing
@@ -72,16 +88,19 @@ func (r *Review) Compare(j *Jobs, m *Meter) {
 	}
 }
 
-// Judge rates a consumer whose oldest delivery is from heldSince.
-func (r *Review) Judge(j *Jobs, m *Meter, heldSince int64) {
+// Judge rates a consumer whose oldest delivery is from heldSince, and reports whether it counts as Slow.
+func (r *Review) Judge(j *Jobs, m *Meter, heldSince int64) (slow bool) {
 	usual := cmp.Or(j.usual(), r.usual)
 	due := max(j.since, heldSince) + allowance(usual)
 	r.StuckAt = max(r.StuckAt, r.active, due)
-	if r.Now >= due || m.Slow(r.Now, r.Now-heldSince, r.fastest) {
+	r.SilentSince = max(r.SilentSince, j.since, heldSince)
+	slow = r.Now >= due || m.Slow(r.Now, r.Now-heldSince, r.fastest)
+	if slow {
 		r.Slow++
 	}
 	forgotten := heldSince + max(overdueFactor*usual*int64(max(j.peak, j.held)), minHold)
 	r.ForgottenAt = min(cmp.Or(r.ForgottenAt, forgotten), forgotten)
+	return slow
 }
 
 // JudgeGetters is like Judge for the clients of basic.get, who count as one worker.
@@ -90,6 +109,7 @@ func (r *Review) JudgeGetters(j *Jobs) {
 		due := j.since + allowance(j.usual())
 		r.StuckAt = max(r.StuckAt, r.active, due)
 		r.ForgottenAt = min(cmp.Or(r.ForgottenAt, due), due)
+		r.SilentSince = max(r.SilentSince, j.since)
 	}
 }
 

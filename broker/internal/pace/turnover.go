@@ -13,27 +13,23 @@ const (
 	minHoard   = 100     // deliveries
 )
 
-// Client identifies a connection that returns messages.
-type Client struct {
-	User, Connection string
-	Opened           time.Time
-}
-
 // Loop describes a message that clients keep returning.
 type Loop struct {
 	Returns     int
 	First, Last int64
-	Gap         int64  // between the last two returns
-	User        string // of the last client
-	Closed      bool   // that client closed its channel or connection, and did not requeue the message
-	Size        uint32 // of the message's body
+	Gap         int64    // between the last two returns
+	User        string   // of the last client
+	By          Identity // that client; a node of 0.7.0 sends only User
+	Closed      bool     // that client closed its channel or connection, and did not requeue the message
+	Size        uint32   // of the message's body
 }
 
 // Hoarding describes successive consumers without a prefetch limit that have each left with many messages.
 type Hoarding struct {
 	Times       int
 	First, Last int64
-	Held        int // by the last one
+	Held        int      // by the last one
+	By          Identity // the last one
 }
 
 type watched struct {
@@ -45,10 +41,13 @@ type watched struct {
 // Turnover records how the consumers of one queue leave, and what they return. It starts anew with each leader. The
 // zero value is ready for use.
 type Turnover struct {
-	TookOver int64     // when this leader replaced another, or 0
-	Left     int64     // when a consumer last left, or 0
-	LastUser string    // of that consumer
-	Hoarding *Hoarding // nil, or a value that does not change
+	TookOver     int64     // when this leader replaced another, or 0
+	Left         int64     // when a consumer last left, or 0
+	LastConsumer Identity  // that consumer
+	Hoarding     *Hoarding // nil, or a value that does not change
+
+	Rejections *Rejections // nil until a client rejects a message
+	Getters    *Getters    // nil until a client uses basic.get
 
 	watched []watched
 }
@@ -69,21 +68,21 @@ func (t *Turnover) Return(now int64, seq uint64, by Client, closed bool, exists 
 		return
 	}
 	w := &t.watched[i]
-	if by.Connection == w.connection || time.Since(by.Opened).Milliseconds() <= now-w.Last {
-		w.Loop = Loop{Returns: w.Returns + 1, First: w.First, Last: now, Gap: now - w.Last, User: by.User, Closed: closed}
+	if by.follows(w.connection, w.Last, now) {
+		w.Loop = Loop{Returns: w.Returns + 1, First: w.First, Last: now, Gap: now - w.Last, User: by.User, By: by.Identity, Closed: closed}
 		w.connection = by.Connection
 	}
 }
 
 // LeaveUnlimited notes that a consumer without a prefetch limit has left with deliveries. As in Return, it counts only if
 // its connection was opened after the previous one had left.
-func (t *Turnover) LeaveUnlimited(now int64, held int, opened time.Time) {
+func (t *Turnover) LeaveUnlimited(now int64, held int, by Client) {
 	switch h := t.Hoarding; {
 	case held < minHoard:
 	case h == nil || now-h.Last > watchFor:
-		t.Hoarding = &Hoarding{Times: 1, First: now, Last: now, Held: held}
-	case time.Since(opened).Milliseconds() <= now-h.Last:
-		t.Hoarding = &Hoarding{Times: h.Times + 1, First: h.First, Last: now, Held: held}
+		t.Hoarding = &Hoarding{Times: 1, First: now, Last: now, Held: held, By: by.Identity}
+	case time.Since(by.Opened).Milliseconds() <= now-h.Last:
+		t.Hoarding = &Hoarding{Times: h.Times + 1, First: h.First, Last: now, Held: held, By: by.Identity}
 	}
 }
 

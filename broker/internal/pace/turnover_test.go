@@ -46,10 +46,10 @@ func TestTurnover_FindsALoopAmongOtherReturns(t *testing.T) {
 	for i := range uint64(1000) {
 		turnover.Return(int64(i), 100+i, Client{}, false, onlyPoison)
 		if i%100 == 99 {
-			turnover.Return(int64(i), poison, Client{User: "billing"}, false, onlyPoison)
+			turnover.Return(int64(i), poison, Client{Identity: Identity{User: "billing"}}, false, onlyPoison)
 		}
 	}
-	want := Loop{Returns: 10, First: 99, Last: 999, Gap: 100, User: "billing"}
+	want := Loop{Returns: 10, First: 99, Last: 999, Gap: 100, User: "billing", By: Identity{User: "billing"}}
 	if got := turnover.Loop(onlyPoison); got == nil || *got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
@@ -74,8 +74,8 @@ func TestTurnover_ADeploymentIsOneHoarding(t *testing.T) {
 		start := time.Now()
 		for range 5 {
 			time.Sleep(time.Second)
-			deployed.LeaveUnlimited(time.Now().UnixMilli(), 500, start)
-			crashing.LeaveUnlimited(time.Now().UnixMilli(), 500, time.Now())
+			deployed.LeaveUnlimited(time.Now().UnixMilli(), 500, Client{Opened: start})
+			crashing.LeaveUnlimited(time.Now().UnixMilli(), 500, Client{Opened: time.Now()})
 		}
 		if deployed.Hoarding.Times != 1 || crashing.Hoarding.Times != 5 {
 			t.Errorf("got %+v and %+v", deployed.Hoarding, crashing.Hoarding)

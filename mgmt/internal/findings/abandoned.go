@@ -30,7 +30,8 @@ func ofAbandoned(all []Finding) (list []Finding) {
 		list = append(list, Finding{
 			Key: key, Severity: Warning,
 			Summary: plural(len(members), "queue") + " with generated names have " + plural(messages, "message") + " and no consumers",
-			Advice:  "Each takes memory. If an application declares them and never deletes them, make them exclusive, or set expires in a policy.",
+			Advice: "Each takes memory. If an application declares them and never deletes them, make them exclusive, " +
+				"or declare them with the argument x-expires.",
 		})
 	}
 	return list

@@ -34,6 +34,7 @@ type Snapshot struct {
 	Queues       iter.Seq[*Queue] // each is valid until the next
 
 	ExchangePolicy func(vhost, exchange string) string // the policy's name, or ""
+	Routing        *RoutingWatch
 }
 
 // Check returns all findings, the most urgent first.

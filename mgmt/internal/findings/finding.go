@@ -81,7 +81,9 @@ type Finding struct {
 	atRest         bool   // it does not get worse
 	mayBeAbandoned bool   // its queue has no consumers, and nothing will delete it
 	troubledQueue  string // the queue whose backlog or loss it explains or follows from, or ""
-	publicAdvice   string // of an alarm, without the names in Advice
+	publicAdvice   string // Advice without the names that not every viewer may see
+	publicSummary  string // likewise, if culprit is set
+	culprit        string // the user of the client that Summary or Advice names, or ""
 }
 
 // Problem returns an ID that the finding shares with its causes and effects on the same queue, or else its own ID. A muted

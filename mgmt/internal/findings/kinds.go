@@ -11,10 +11,11 @@ func kind(code, subject string, rank int, heading, label string) *Kind {
 
 // The kinds that are about clients and limits.
 var (
-	kindExpiry   = kind("expiry", "limit", 91, "Certificates that expire", "expires")
-	kindLimit    = kind("limit", "limit", 90, "Limits that are nearly or fully used", "at a limit")
-	kindRefusals = kind("refusals", "client", 85, "Clients that are refused", "refused")
-	kindLeak     = kind("connection_leak", "client", 55, "Idle connections that pile up", "leak")
+	kindExpiry      = kind("expiry", "limit", 91, "Certificates that expire", "expires")
+	kindLimit       = kind("limit", "limit", 90, "Limits that are nearly or fully used", "at a limit")
+	kindRefusals    = kind("refusals", "client", 85, "Clients that are refused", "refused")
+	kindChannelLeak = kind("channel_leak", "client", 56, "Idle channels that pile up", "leak")
+	kindLeak        = kind("connection_leak", "client", 55, "Idle connections that pile up", "leak")
 )
 
 // The kinds that are about the cluster and its nodes.
@@ -59,7 +60,9 @@ var (
 	kindFull           = kind("queue_full", "queue", 80, "Full queues", "full")
 	kindLosing         = kind("losing", "queue", 79, "Queues that lose messages", "losing")
 	kindRedelivery     = kind("redelivery", "queue", 78, "Redelivery loops", "looping")
+	kindRejecting      = kind("rejecting", "queue", 77, "Consumers that reject everything", "rejected")
 	kindPaused         = kind("paused", "queue", 76, "Paused queues", "paused")
+	kindUnmirrored     = kind("not_mirrored", "queue", 75, "Queues that their mirroring policy does not govern", "not mirrored")
 	kindReplicasDown   = kind("replicas_down", "queue", 75, "Replicas down", "replica down")
 	kindReplicasBehind = kind("replicas_behind", "queue", 70, "Replicas not in sync", "not in sync")
 	kindDeleted        = kind("queue_deleted", "queue", 69, "Queues that were deleted with messages", "deleted")

@@ -19,6 +19,10 @@ type Circumstances struct {
 	Idle      []broker.IdleConnections
 	// Attended reports whether a queue has had a consumer, also under an earlier leader.
 	Attended func(queueID uint64) bool
+	// MirroringPolicy returns the policy that would give a classic queue replicas if it applied to the queue, or nil.
+	MirroringPolicy func(vhost, queue string) *policy.Policy
+	// WasMirrored reports whether a queue has had more than one replica.
+	WasMirrored func(queueID uint64) bool
 
 	refusals refusalIndex // nil until it is needed
 }
@@ -66,17 +70,18 @@ type queueRule func(*Queue) *Finding
 var (
 	streamRules = []queueRule{queueDown, minority, unreadable, paused, replicasBehind, replicasDown, recovered, streamLag}
 	queueRules  = []queueRule{
-		queueDown, minority, unreadable, paused, replicasBehind, replicasDown,
+		queueDown, minority, unreadable, paused, replicasBehind, replicasDown, notMirrored,
 		recovered, missingDLX, lettersWithoutDLX, losing, full, expiring, expiryBlocked,
 		noConsumers, growing, oldMessages, undecided,
-		redelivery, unlimitedPrefetch, ignoredPrefetch, stuck, slowConsumer,
+		redelivery, rejecting, unlimitedPrefetch, ignoredPrefetch, stuck, slowConsumer,
 	}
 )
 
 // backlogKinds are the causes and the effects of messages that are not consumed. On one queue they are one problem.
 var backlogKinds = map[*Kind]bool{
 	kindPaused: true, kindNoConsumers: true, kindStuck: true, kindHeld: true, kindSlow: true, kindRedelivery: true, kindUnlimited: true,
-	kindGrowing: true, kindOld: true, kindNearlyFull: true, kindFull: true, kindLosing: true,
+	kindRejecting: true,
+	kindGrowing:   true, kindOld: true, kindNearlyFull: true, kindFull: true, kindLosing: true,
 }
 
 // Findings returns what is wrong with the queue, the most urgent first.
@@ -119,4 +124,4 @@ const settleTime = 30 * time.Second
 func (q *Queue) isRecent(at int64) bool { return at != 0 && q.since(at) < settleTime }
 
 // isServed reports whether somebody takes messages. basic.get needs no consumer.
-func (q *Queue) isServed() bool { return q.Consumers > 0 || q.Delivered > 0 }
+func (q *Queue) isServed() bool { return q.Consumers > 0 || q.Delivered > 0 || q.isPolled() }

@@ -47,25 +47,52 @@ func noConsumers(q *Queue) *Finding {
 	}
 	f.Related = append(f.Related, q.refusalsBeside(q.LastConsumerUser)...)
 	f.mayBeAbandoned = !q.mayBeUnused() && !q.isRecent(q.TookOver)
-	f.Severity, f.Advice = q.withoutConsumers()
+	severity, advice := q.withoutConsumers()
+	f.Severity, f.Advice = severity, advice
+	if severity != Info && q.expectsConsumers() {
+		q.adviseRestart(f)
+	}
 	if f.Severity != Info {
 		f.Clients = either(q.Unacked > 0, "holders", "publishers")
 	}
 	return f
 }
 
-// withoutConsumers judges a queue whose messages nobody takes.
+// adviseRestart begins the advice with the client that has stopped taking the queue's messages, as far as that is known.
+func (q *Queue) adviseRestart(f *Finding) {
+	summary, rest := f.Summary, f.Advice
+	switch polled := q.Polling; {
+	case polled != nil && polled.Emptied > q.ConsumerLeft:
+		f.naming("job", polled.By, func(job string) (string, string) {
+			return summary, "Check that " + job + " runs and keeps up. It last emptied the queue with basic.get " + duration(q.since(polled.Emptied)) + " ago. " + rest
+		})
+	case q.ConsumerLeft != 0:
+		f.naming("consumer", orUser(q.LastConsumer, q.LastConsumerUser), func(consumer string) (string, string) {
+			return summary, "Start " + consumer + ". It left " + duration(q.since(q.ConsumerLeft)) + " ago. " + rest
+		})
+	case q.hadConsumer():
+		f.Advice = "Start the queue’s consumers. It has had some, and all have left. " + rest
+	default:
+		f.Advice = "Start a consumer. " + rest
+	}
+}
+
+// ifIntended says how to end a warning about a backlog that is meant to wait.
+func (q *Queue) ifIntended() string {
+	return "If the messages are meant to wait, mute this finding, or set health to relaxed. " + q.whereToSetKeys()
+}
+
+// withoutConsumers judges a queue whose messages nobody takes. If it expects consumers, adviseRestart completes the advice.
 func (q *Queue) withoutConsumers() (_ Severity, advice string) {
-	const ifIntended = " If that is intended, set health to relaxed in a policy."
 	switch expected := q.expectsConsumers(); {
 	case expected && q.isRecent(q.TookOver):
 		return Info, "The queue has just changed its leader, so its consumers may still be reconnecting."
 	case q.settings().Health != "":
 		return q.ifExpected(Warning), "They wait until a client consumes them. The queue’s policy sets health to " + q.settings().Health + "."
 	case expected:
-		return Warning, "The queue has had consumers, and all have left." + ifIntended
+		return Warning, q.ifIntended()
 	case q.pilesUp():
-		return Warning, "The queue keeps growing and has no limit or TTL, so it will fill the disk. Start a consumer, or set a limit." + ifIntended
+		return Warning, "The queue keeps growing and has no limit or TTL, so it will fill the disk. Start a consumer, or limit its length. " + q.ifIntended()
 	case q.isSession():
 		return Info, "They wait for an MQTT client that is offline."
 	case q.hadConsumer():
@@ -78,7 +105,7 @@ func growing(q *Queue) *Finding {
 	// Messages that come back, fall due or are inherited lengthen the queue too, but not for long.
 	growth := min(q.Growth, q.Published-q.Delivered)
 	midJob := q.Acked == 0 && growth <= float64(q.Unacked) // the end of long jobs may make up for it
-	if growth <= minGrowth || q.Ready <= minBacklog || !q.isServed() || midJob || q.backlogHasOtherCause() {
+	if growth <= minGrowth || q.Ready <= minBacklog || !q.isServed() || q.isPolled() || midJob || q.backlogHasOtherCause() {
 		return nil
 	}
 	rates := "Consumers take " + rate(q.Delivered) + " of " + rate(q.Published) + ". "
@@ -130,7 +157,7 @@ func undecided(q *Queue) *Finding {
 	}
 	advice := either(q.settings().HasCheckExchange,
 		"Nobody answers the queue’s questions. Check the application that consumes from the check exchange.",
-		"The queue has no check exchange, so it asks nobody. Set one, or publish the decision.")
+		"The queue has no check exchange, so it asks nobody. Publish the decision, or set a check exchange. "+q.whereToSetKeys())
 	return kindUndecided.found(Warning, "A prepared message has had no decision for "+duration(q.UndecidedAge),
 		advice+" The Messages page shows its ID, and can decide it.").showing("publishers")
 }

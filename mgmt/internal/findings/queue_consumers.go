@@ -1,8 +1,11 @@
 package findings
 
 import (
+	"cmp"
 	"fmt"
 	"time"
+
+	"amqpd/broker"
 )
 
 const (
@@ -37,16 +40,13 @@ func redelivery(q *Queue) *Finding {
 	}
 	l := q.Loop
 	summary := "Redelivery loop: one message was returned at least " + plural(l.Returns, "time") + " in " + duration(elapsed(l.First, l.Last))
-	f := kindRedelivery.found(Critical, summary, either(l.Closed,
-		"Its consumer’s channel or connection ends before the message is acknowledged. ", "A consumer requeues it. ")).showing("consumers")
-	f.Advice += "Check that client’s log, and look for the redelivered message on the Messages page. "
-	if q.Kind == "quorum" && q.DeliveryLimit >= 0 || q.settings().DeliveryLimit >= 0 || q.settings().Retry.On {
-		f.Severity = Warning
-		f.Advice += "The queue’s retries or delivery limit apply."
-	} else {
-		f.Advice += "Retries would make it wait, and a delivery limit would remove it."
-	}
-	f.Related = append(f.Related, Fact{Text: "The last client that returned it had the user " + quoted(l.User) + ".", User: l.User})
+	bounded := (q.Kind == "quorum" && q.DeliveryLimit >= 0) || q.settings().DeliveryLimit >= 0 || q.settings().Retry.On
+	f := kindRedelivery.found(either(bounded, Warning, Critical), "", "").showing("consumers")
+	f.naming("consumer", orUser(l.By, l.User), func(consumer string) (string, string) {
+		cause := either(l.Closed, "Its consumer’s channel or connection ends before the message is acknowledged.", "A consumer requeues it.")
+		return summary, cause + " Check the log of " + consumer + ", which returned it last, and look for the redelivered message on the Messages page. " +
+			either(bounded, "The queue’s retries or delivery limit apply.", q.loopRemedy())
+	})
 	if l.Closed {
 		f.Related = append(f.Related, q.refusalsBeside(l.User)...)
 	}
@@ -84,8 +84,10 @@ func unlimitedPrefetch(q *Queue) *Finding {
 	h := q.Hoarding
 	summary := fmt.Sprintf("Consumers without a prefetch limit left %d times in %s, the last with %s",
 		h.Times, duration(elapsed(h.First, h.Last)), plural(h.Held, "unacknowledged message"))
-	f := kindUnlimited.found(either(q.isHoarded(), Warning, Info), summary,
-		"Each gets far more than it finishes, which can exhaust its memory. Set a prefetch limit, and check its log.").showing("consumers")
+	f := kindUnlimited.found(either(q.isHoarded(), Warning, Info), "", "").showing("consumers")
+	f.naming("consumer", h.By, func(consumer string) (string, string) {
+		return summary, "Set a prefetch limit in " + consumer + ", and check its log. It gets far more than it finishes, which can exhaust its memory."
+	})
 	f.Related = q.refusalsBeside(q.LastConsumerUser)
 	return f
 }
@@ -113,32 +115,54 @@ func stuck(q *Queue) *Finding {
 }
 
 func stuckHolders(q *Queue) *Finding {
-	switch {
-	case !q.isStuck() || q.Stale:
+	if !q.isStuck() || q.Stale {
 		return nil
-	case q.Disturbed:
-		return kindStuck.found(Warning, plural(q.Unacked, "message")+" unacknowledged, and no progress",
-			"A node has an alarm or does not answer. That can hold up acknowledgements, so look at it first.")
-	case q.Consumers > 0 && q.Ready == 0 && q.Unacked >= hoard*q.Consumers:
-		return kindHeld.found(Warning, "Consumers hold "+plural(q.Unacked, "message")+" and acknowledge none",
-			"Check them: a consumer that never acknowledges keeps receiving messages. A prefetch limit caps how many it holds.").showing("holders")
 	}
-	return kindStuck.found(Warning, plural(q.Unacked, "message")+" unacknowledged, and no progress",
-		"The clients that hold them have settled none for much longer than a job should take. "+
-			"Check them; closing their connection requeues the messages.").showing("holders")
+	noProgress := plural(q.Unacked, "message") + " unacknowledged, and no progress"
+	if q.Disturbed {
+		return kindStuck.found(Warning, noProgress, "A node has an alarm or does not answer. That can hold up acknowledgements, so look at it first.")
+	}
+	kind, advice := kindStuck, "Closing a client’s connection requeues its messages."
+	if q.Consumers > 0 && q.Ready == 0 && q.Unacked >= hoard*q.Consumers {
+		kind, advice = kindHeld, "A consumer that never acknowledges keeps receiving messages. A prefetch limit caps how many it holds."
+	}
+	h := q.Holders
+	if h == nil || h.SilentSince == 0 { // as from a leader of 0.7.0
+		return kind.found(Warning, noProgress, "The clients that hold them are overdue, so check their logs. "+advice).showing("holders")
+	}
+	role, client, others := "consumer", h.Worst, h.Consumers-1+min(h.Gotten, 1)
+	if h.Consumers == 0 {
+		role, client, others = "client", h.Getter, 0
+	}
+	silence := " acknowledged nothing for " + duration(q.since(h.SilentSince))
+	holding := plural(q.Unacked, "message") + either(h.Consumers == 0, " from basic.get", "") +
+		either(q.Ready == 0, "", ", and "+count(q.Ready)+either(q.Ready == 1, " waits", " wait"))
+	return kind.found(Warning, "", "").showing("holders").naming(role, client, func(who string) (string, string) {
+		if others > 0 {
+			return sentence(who) + " and " + plural(others, "other") + " have" + silence + ". They hold " + holding, "Check their logs. " + advice
+		}
+		return sentence(who) + " has" + silence + ". It holds " + holding, "Check its log. " + advice
+	})
 }
 
 func slowConsumer(q *Queue) *Finding {
-	if q.SlowConsumers == 0 && q.since(q.ForgottenAt) == 0 || q.isStuck() || q.Stale || q.Disturbed || q.isRecent(q.TookOver) {
+	if (q.SlowConsumers == 0 && q.since(q.ForgottenAt) == 0) || q.isStuck() || q.Stale || q.Disturbed || q.isRecent(q.TookOver) {
 		return nil
 	}
 	const advice = "No other consumer gets the messages that it holds. Closing its connection requeues them, and a lower prefetch leaves it fewer."
+	f, h := kindSlow.found(Warning, "", ""), cmp.Or(q.Holders, &broker.Holders{})
 	switch held := q.since(q.Oldest.Unacked); {
 	case q.SlowConsumers > 0:
 		summary := fmt.Sprintf("%d of %s hung or far slower than the fastest", q.SlowConsumers, plural(q.Consumers, "consumer"))
-		return kindSlow.found(Warning, summary, advice).showing("slowest")
+		return f.showing("slowest").naming("consumer", h.Worst, func(consumer string) (string, string) {
+			return summary, "Check " + consumer + either(q.SlowConsumers > 1, " first. ", ". ") + advice
+		})
 	case held >= longHold:
-		return kindSlow.found(Warning, "A consumer has held a message for "+duration(held), advice).showing("slowest")
+		return f.showing("slowest").naming("consumer", h.Worst, func(consumer string) (string, string) {
+			return sentence(consumer) + " has held a message for " + duration(held), advice
+		})
 	}
-	return kindSlow.found(Warning, "A client does not settle what it took with basic.get", advice).showing("getters")
+	return f.showing("getters").naming("client", h.Getter, func(client string) (string, string) {
+		return sentence(client) + " does not settle what it took with basic.get", advice
+	})
 }

@@ -2,6 +2,7 @@ package findings
 
 import (
 	"strings"
+	"time"
 
 	"amqpd/broker"
 	"amqpd/internal/queuename"
@@ -14,6 +15,14 @@ const (
 	minPolls = 10
 	// lateReplies is the most messages that a caller is taken to leave behind in a queue that nothing deletes.
 	lateReplies = 10
+
+	// A job that empties its queue with basic.get has stopped when it has missed missedPolls of its runs. It gets at least
+	// firstPause while its interval is still being learnt, and shortestPause after that.
+	missedPolls   = 3
+	firstPause    = time.Minute
+	shortestPause = 10 * time.Second
+	// youngBacklog is the age below which messages may just be waiting for the first run of such a job.
+	youngBacklog = 25 * time.Second
 )
 
 // ShowsConsumer reports whether the counts of a queue prove that it has or had a consumer.
@@ -24,6 +33,17 @@ func ShowsConsumer(c *broker.QueueCounts) bool {
 
 func (q *Queue) hadConsumer() bool {
 	return ShowsConsumer(&q.QueueCounts) || q.ConsumerLeft != 0 || q.Attended(q.ID)
+}
+
+// isPolled reports whether a client keeps emptying the queue with basic.get. Between two of its runs the queue has
+// messages and no consumer, and nothing is wrong with that.
+func (q *Queue) isPolled() bool {
+	p := q.Polling
+	if p == nil || p.Emptied == 0 {
+		return false
+	}
+	least := either(q.Stats[broker.GetEmpty] < minPolls, firstPause, shortestPause)
+	return q.since(p.Emptied) < max(least, missedPolls*time.Duration(p.Interval)*time.Millisecond)
 }
 
 func (q *Queue) isRelaxed() bool { return q.settings().Health == policy.HealthRelaxed }
@@ -63,7 +83,8 @@ func GrowsInBatches(c *broker.QueueCounts, rise func(step int64) int64) bool {
 func (q *Queue) pilesUp() bool {
 	s := q.settings()
 	bounded := s.MaxLength > 0 || s.MaxBytes > 0 || s.MessageTTL > 0 || q.HeadExpiry != 0 || q.mayBeUnused()
-	return (q.KeepsGrowing || q.GrowsInBatches) && q.Ready > minBacklog && !bounded
+	young := q.Oldest.Message != 0 && q.since(q.Oldest.Message) < youngBacklog
+	return (q.KeepsGrowing || q.GrowsInBatches) && q.Ready > minBacklog && !bounded && !young
 }
 
 // ifExpected returns the severity if the queue expects consumers, and otherwise Info.

@@ -74,7 +74,7 @@ func lettersWithoutDLX(q *Queue) *Finding {
 	}
 	return kindLetters.found(Warning, "Dead letters wait, because the queue no longer has a dead-letter exchange",
 		"They are kept, and consumers skip them. To send them on, give the queue a dead-letter exchange by a policy or an argument. "+
-			"To discard them, name an exchange that does not exist.")
+			"To discard them, name an exchange that does not exist. "+q.whereToSetKeys())
 }
 
 // isRecovered reports whether a node has made the queue for messages that it has set aside.
@@ -104,6 +104,9 @@ func losing(q *Queue) *Finding {
 		f.Advice += " They were dead-lettered."
 	default:
 		f.Advice += " They were not dead-lettered."
+	}
+	if reason == "rejected" || reason == "delivery_limit" {
+		q.nameRejecter(f, reason)
 	}
 	switch reason {
 	case "expired", "maxlen":

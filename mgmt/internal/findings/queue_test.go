@@ -11,6 +11,7 @@ import (
 	"amqpd/broker"
 	"amqpd/internal/refusal"
 	"amqpd/mgmt/nodes"
+	"amqpd/policy"
 )
 
 const noon = 1_800_000_000_000
@@ -41,6 +42,7 @@ func queueWith(changes ...change) *Queue {
 	q := &Queue{QueueView: &broker.QueueView{Kind: "classic", Node: "a"}, Circumstances: &Circumstances{Now: noon, Generation: 3}, Condition: "running"}
 	q.Refusals = func() []refusal.Row { return nil }
 	q.Attended = func(uint64) bool { return false }
+	q.MirroringPolicy = func(_, _ string) *policy.Policy { return nil }
 	q.Vhost, q.Name, q.Durable = "/", "orders", true
 	for _, c := range changes {
 		c(q)

@@ -16,6 +16,11 @@ const (
 	// A fleet that starts or reconnects through a load balancer looks the same at first, but not for lastingRises.
 	lastingRises = 30
 
+	// The channels of one connection belong to one process, so no fleet explains their growth. leakRises of them are a
+	// warning, until they have not risen for channelLeakQuiet.
+	channelLeakRises = 3
+	channelLeakQuiet = 5 * time.Minute
+
 	deletionWarning = 15 * time.Minute
 	reconnectTime   = 2 * time.Minute
 )
@@ -30,6 +35,11 @@ func ofSigns(all []nodes.Node, now int64) (list []Finding) {
 		for _, idle := range n.Signs.Idle {
 			if idle.Count-idle.Base >= leakGrowth && idle.Rises >= leakRises && elapsed(idle.RoseAt, now) < leakQuiet {
 				list = append(list, leak(&idle, n.Name, now))
+			}
+		}
+		for _, idle := range n.Signs.IdleChannels {
+			if idle.Count-idle.Base >= leakGrowth && idle.Rises >= channelLeakRises && elapsed(idle.RoseAt, now) < leakQuiet {
+				list = append(list, channelLeak(&idle, n.Name, now))
 			}
 		}
 	}
@@ -56,6 +66,18 @@ func leak(idle *broker.IdleConnections, node string, now int64) Finding {
 			count(idle.Count) + " on " + node + ", up from " + count(idle.Base) + " in " + duration(elapsed(idle.From, now)),
 		Advice: "They neither consume nor publish. Unless a growing fleet shares that address, " +
 			"check that the application closes its connections, or reuses one.",
+	}
+}
+
+func channelLeak(idle *broker.IdleConnections, node string, now int64) Finding {
+	lasting := idle.Rises >= leakRises && idle.Count >= 2*idle.Base && elapsed(idle.RoseAt, now) < channelLeakQuiet
+	client := describeClient("client", broker.ClientIdentity{User: idle.User, Name: idle.Name, Host: idle.Host})
+	return Finding{
+		Key: Key{Kind: kindChannelLeak, Vhost: idle.Vhost, User: idle.User, Node: node, detail: idle.Connection}, Severity: either(lasting, Warning, Info),
+		Summary: sentence(client) + " keeps opening channels and leaves them idle: " +
+			count(idle.Count) + " on one connection, up from " + count(idle.Base) + " in " + duration(elapsed(idle.From, now)),
+		Advice:  "Check that the application closes its channels, or reuses one. Each takes memory, and at channel-max the client can open no more.",
+		Related: []Fact{{Text: "The connection is " + idle.Connection + ", on " + node + ".", User: idle.User}},
 	}
 }
 

@@ -38,17 +38,19 @@ func unroutable(s *Snapshot, key Key, rows []*broker.Unroutable) Finding {
 	f := Finding{Key: key, Summary: "Some messages were unroutable, the last " + duration(elapsed(rows[0].Last, s.Now)) + " ago"}
 	f.Advice = either(rows[0].Exchange == "",
 		"No queue has the name in their routing key. Correct the key, or declare the queue.",
-		"No binding matches them. Correct the routing key, or add a binding or an alternate exchange.")
+		"No binding matches them. Correct the routing key, or add a binding.")
 	var health string
 	if p, found := s.Definitions.Policy(key.Vhost, s.ExchangePolicy(key.Vhost, rows[0].Exchange)); found {
 		health, _ = p.Definition[policy.HealthKey].(string)
 	}
+	stop := s.Routing.stopOf(key.Vhost, rows[0].Exchange)
 	lost := slices.DeleteFunc(slices.Clone(rows), func(u *broker.Unroutable) bool {
-		return elapsed(u.Last, s.Now) >= unroutableWarning || !expectsRoute(u, health)
+		return elapsed(u.Last, s.Now) >= unroutableWarning || !expectsRoute(u, health, stop)
 	})
 	if len(lost) > 1 || (len(lost) == 1 && lost[0].Count > 1) {
 		rows = lost
 		f.Severity, f.troubledQueue = Warning, lost[0].Client.DeadLetteredBy
+		blamePublisher(&f, lost, stop, s.Now)
 	}
 	if rows[0].FormerQueue != "" {
 		f.Related = []Fact{{Text: "A matching binding to " + quoted(rows[0].FormerQueue) + " was removed."}}
@@ -59,13 +61,27 @@ func unroutable(s *Snapshot, key Key, rows []*broker.Unroutable) Finding {
 	return f
 }
 
+// blamePublisher names the client behind the latest of the lost messages, and says if the exchange routes none at all.
+func blamePublisher(f *Finding, lost []*broker.Unroutable, stop *routingStop, now int64) {
+	if stop != nil {
+		f.Summary = "The exchange has routed nothing for " + duration(elapsed(stop.routedAt, now)) + ". " +
+			"All " + plural(stop.unroutable, "message") + " since then were unroutable"
+	}
+	from, summary, advice := lost[0].Client, f.Summary, f.Advice
+	if from.User != "" {
+		f.naming("publisher", broker.ClientIdentity{User: from.User, Name: from.ProvidedName}, func(publisher string) (string, string) {
+			return summary, "Check " + publisher + ", which sent the latest. " + advice
+		})
+	}
+}
+
 // expectsRoute reports whether messages were meant to reach a queue. Events that never had a subscriber were not. health
-// is that key of the exchange's policy.
-func expectsRoute(u *broker.Unroutable, health string) bool {
+// is that key of the exchange's policy, and stop is nil unless the exchange has stopped routing.
+func expectsRoute(u *broker.Unroutable, health string, stop *routingStop) bool {
 	switch {
 	case health != "":
 		return health != policy.HealthRelaxed
-	case u.FormerQueue != "", u.Client.DeadLetteredBy != "":
+	case u.FormerQueue != "", u.Client.DeadLetteredBy != "", stop.explains(u):
 		return true
 	}
 	namesQueue := u.Exchange == "" && !queuename.IsPrivate(string(u.Key))

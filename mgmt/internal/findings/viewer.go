@@ -40,6 +40,9 @@ func (v *Viewer) Redact(f *Finding) *Finding {
 	shown := *f
 	shown.Consequence = !v.Counts(f)
 	shown.Related = slices.DeleteFunc(slices.Clone(f.Related), func(fact Fact) bool { return fact.User != "" && fact.User != v.User })
+	if f.culprit != "" && f.culprit != v.User {
+		shown.Summary, shown.Advice = f.publicSummary, f.publicAdvice
+	}
 	if f.isAlarm() {
 		shown.Advice, shown.Related = f.publicAdvice, nil
 	}

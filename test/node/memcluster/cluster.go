@@ -177,17 +177,23 @@ func (w *Cluster) CutOff(i int) {
 // Dial connects a client to node i and opens a channel.
 func (w *Cluster) Dial(i int) *amqp.Channel {
 	w.T.Helper()
+	ch, err := w.Connect(i, nil).Channel()
+	w.Must(err)
+	return ch
+}
+
+// Connect connects a client to node i. properties may be nil.
+func (w *Cluster) Connect(i int, properties amqp.Table) *amqp.Connection {
+	w.T.Helper()
 	address := Host(i) + ":5672"
 	if l, err := w.Network.Host(Host(i)).Listen(address); err == nil { // only on the first Dial
 		go func() { _ = w.Brokers[i].Serve(l) }()
 	}
-	c, err := amqp.DialConfig("amqp://guest:guest@"+address, amqp.Config{Dial: func(_, address string) (net.Conn, error) {
+	c, err := amqp.DialConfig("amqp://guest:guest@"+address, amqp.Config{Properties: properties, Dial: func(_, address string) (net.Conn, error) {
 		return w.Network.Host("10.0.1.1").Dial(w.T.Context(), address)
 	}})
 	w.Must(err)
-	ch, err := c.Channel()
-	w.Must(err)
-	return ch
+	return c
 }
 
 // Eventually polls ok until it returns true, and fails the test on timeout.

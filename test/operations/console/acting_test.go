@@ -47,7 +47,7 @@ func TestHealth_DeadNodeAndBrokenShovel(t *testing.T) {
 	p.says("No problems found")
 	nodes[2].Kill()
 	p.says("failed over to")
-	p.until("one finding", `/1\s+urgent\s+0\s+warnings/i.test(document.querySelector('.tiles').innerText) && !document.body.innerText.includes('No problems')`)
+	p.until("one finding", `/1\s+critical\s+0\s+warnings/i.test(document.querySelector('.tiles').innerText) && !document.body.innerText.includes('No problems')`)
 	nodes[0].must(http.MethodPut, "/parameters/shovel/%2F/to-archive", map[string]any{"value": map[string]any{
 		"src-uri": "amqp://", "src-queue": "q0", "dest-uri": "amqp://guest:wrong@" + nodes[0].Addr, "dest-queue": "archive",
 	}})

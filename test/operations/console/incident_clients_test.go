@@ -171,7 +171,8 @@ func TestIncident_HeldFromBasicGet(t *testing.T) {
 	p := n.asGuest()
 	p.visit("health")
 	p.press("exports")
-	p.says("5 messages unacknowledged, and no progress")
+	p.says("The client “poller” (user “guest”) has acknowledged nothing")
+	p.says("It holds 5 messages from basic.get, and 3 wait")
 	p.says("Held by poller (5)")
 	p.fits("getter-queue", "")
 }

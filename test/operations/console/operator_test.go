@@ -30,9 +30,9 @@ func TestOperator_SeesProblems(t *testing.T) {
 	}
 	p.visit("health")
 	p.says("Some messages were unroutable")
-	p.says("Consumers hold 150 messages and acknowledge none")
+	p.says("“hoarder” (user “guest”) has acknowledged nothing for")
 	p.visit("queues", "/", "held")
-	p.says("Consumers hold 150 messages and acknowledge none")
+	p.says("It holds 150 messages")
 }
 
 // A stuck queue stands out in the list, and its page names the connections behind it.

@@ -138,7 +138,7 @@ const keys = [
   },
   {
     key: 'health', label: 'Health', group: 'Consumers',
-    say: (v) => (v === 'strict' ? 'messages that nobody consumes are always a warning' : 'a backlog and dropped messages are only notices'),
+    say: (v) => (v === 'strict' ? 'messages that nobody consumes are always a warning' : 'a backlog and dropped messages are only info'),
   },
   {
     arg: 'x-delayed-delivery', key: 'delayed-delivery', label: 'Delayed delivery', badge: 'Delay', group: 'Waiting',

@@ -25,7 +25,7 @@ export function Health() {
   const groups = group(active.filter((f) => !isBanner(f)), (f) => `${f.kind} ${f.severity === 'info'}`, (f) => f);
   const muted = (data?.findings || []).filter((f) => f.muted_until);
   return html`
-    <${Page} title="Health" lead="What the broker has found wrong, most urgent first.">
+    <${Page} title="Health" lead="What the broker has found wrong, the worst first.">
       <${Unchecked} />
       ${!error && (data ? html`<${Summary} report=${data} quiet=${active.length === 0} />` : html`<${Loading} what="Checking the broker" />`)}
       ${[...groups].map(([key, list]) => html`
@@ -39,8 +39,8 @@ export function Health() {
     <//>`;
 }
 
-// The notices of a kind are a group of their own, so that 200 parked queues do not look like 200 warnings.
-const headingOf = (f) => (f.severity === 'info' ? `Notice: ${f.heading}` : f.heading);
+// The info findings of a kind are a group of their own, so that 200 parked queues do not look like 200 warnings.
+const headingOf = (f) => (f.severity === 'info' ? `Info: ${f.heading}` : f.heading);
 
 function totalOf(f, report) {
   const notices = report.notices?.[f.kind] || 0;
@@ -53,9 +53,9 @@ function Summary({ report, quiet }) {
   return html`
     <div class="tiles">
       <${Tile} value=${report.queues} label="queues checked" />
-      <${Tile} value=${critical} label="urgent" tone=${critical ? 'bad' : ''} />
+      <${Tile} value=${critical} label="critical" tone=${critical ? 'bad' : ''} />
       <${Tile} value=${warning} label="warnings" tone=${warning ? 'warn' : ''} />
-      <${Tile} value=${info} label="notices" />
+      <${Tile} value=${info} label="info" />
     </div>
     ${report.partial && html`<${Note} tone="warn" title="This list may be incomplete">A node has not answered.<//>`}
     ${quiet && !report.partial && html`

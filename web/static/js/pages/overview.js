@@ -163,7 +163,7 @@ function Ports({ overview: o }) {
 
 const mostKinds = 3;
 
-// MostUrgent shows the first finding of the worst kinds. Of the notices it shows only those about usage, which explain the totals.
+// MostUrgent shows the first finding of the worst kinds. Of the info findings it shows only those about usage, which explain the totals.
 function MostUrgent() {
   const { active, report } = useFindings();
   const notable = active.filter((f) => !isBanner(f) && (f.severity !== 'info' || pageOf(f) === 'usage'));

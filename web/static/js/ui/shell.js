@@ -103,13 +103,13 @@ export function Shell({ children }) {
     <//><//>`;
 }
 
-// Trouble is the number of urgent problems and warnings. It is not part of its link's or button's name.
+// Trouble is the number of critical findings and warnings. It is not part of its link's or button's name.
 function Trouble() {
   const { data, error } = useFindings().report;
   if (error) return html`<span class="trouble" aria-hidden="true" title="The broker’s health is unknown">?</span>`;
   const { critical: bad = 0, warning: warn = 0 } = data?.counts || {};
   return bad + warn > 0 && html`
-    <span class=${cx('trouble', bad ? 'bad' : 'warn')} aria-hidden="true" title=${`${bad} urgent, ${plural(warn, 'warning')}`}>${bad + warn > 99 ? '99+' : bad + warn}</span>`;
+    <span class=${cx('trouble', bad ? 'bad' : 'warn')} aria-hidden="true" title=${`${bad} critical, ${plural(warn, 'warning')}`}>${bad + warn > 99 ? '99+' : bad + warn}</span>`;
 }
 
 function Nav({ open, at, place }) {
