@@ -79,10 +79,10 @@ func TestQueueClients_AGetterThatHangs(t *testing.T) {
 }
 
 // A node learns of another's connection only when somebody looks.
-func TestRates_ADiscoveredConnectionHasNoSpike(t *testing.T) {
+func TestRates_OfADiscoveredConnectionAreRightOrAbsent(t *testing.T) {
 	inCluster(t, 2, func(w *memcluster.Cluster, apis []*fixture) {
 		apis[0].startSampling()
-		ch, highest := w.Dial(1), 0.0
+		ch := w.Dial(1)
 		for second := range 80 {
 			w.Must(ch.Publish("", "none", false, false, wire.Publishing{Body: make([]byte, 1000)}))
 			w.Pass(time.Second)
@@ -90,13 +90,22 @@ func TestRates_ADiscoveredConnectionHasNoSpike(t *testing.T) {
 				continue
 			}
 			var list []struct {
-				Received struct{ Rate float64 } `json:"recv_oct_details"`
+				Received *struct{ Rate float64 } `json:"recv_oct_details"`
 			}
 			w.Must(json.Unmarshal(apis[0].ask("GET", "/api/connections", "").Body.Bytes(), &list))
-			highest = max(highest, list[0].Received.Rate)
-		}
-		if highest < 500 || highest > 2000 {
-			w.T.Errorf("1,000 bytes a second showed as up to %v", highest)
+			var channels []struct {
+				Stats struct {
+					Publish *struct{ Rate float64 } `json:"publish_details"`
+				} `json:"message_stats"`
+			}
+			w.Must(json.Unmarshal(apis[0].ask("GET", "/api/channels", "").Body.Bytes(), &channels))
+			bytes, messages := list[0].Received, channels[0].Stats.Publish
+			if bytes == nil && messages == nil && second < 75 { // no rate is known yet
+				continue
+			}
+			if bytes == nil || messages == nil || bytes.Rate < 500 || bytes.Rate > 2000 || messages.Rate < 0.5 || messages.Rate > 2 {
+				w.T.Errorf("after %d s, one message of 1,000 bytes a second shows as %v bytes and %v messages", second, bytes, messages)
+			}
 		}
 	})
 }

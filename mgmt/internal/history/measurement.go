@@ -13,6 +13,7 @@ type Measurement struct {
 	metric  Metric
 	value   int64
 	Rate    float64
+	noRate  bool // Rate is 0 because it is not known yet
 	samples *samples
 }
 
@@ -75,8 +76,11 @@ func (m *Measurement) Number() shape.Value {
 	return shape.Int(m.value)
 }
 
-// Details returns the KEY_details object.
+// Details returns the KEY_details object. It is missing while the rate is unknown, as RabbitMQ's is for a new connection.
 func (m *Measurement) Details() shape.Value {
+	if m.noRate {
+		return shape.Missing
+	}
 	if m.samples == nil {
 		return shape.Wrap(rate(m.Rate))
 	}

@@ -87,10 +87,18 @@ func (s *Sampler) Channel(name, node string, w Windows) Reader {
 }
 
 // client returns a reader for a connection or channel. One of another node may be old although it has no samples yet;
-// see sampleClients.
+// see sampleAllClients. Its rates are unknown until they can be computed from the first sample or a later one.
 func (s *Sampler) client(b *seriesMap[string], name, node string, w Windows) Reader {
-	r := readerOf(s, b, name, retainBasic, w.on(s.all, node))
-	r.noRates = r.series == nil && node != s.all.OwnName()
+	r := Reader{sampler: s, keep: retainBasic, Windows: w.on(s.all, node), noRates: node != s.all.OwnName()}
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	r.gaps = s.objectGaps
+	if sampled := (*b)[name]; sampled != nil {
+		r.series, r.noRates = &sampled.series, rateBase(r.Now) < sampled.discovered*1000
+		if sampled.discovered != 0 {
+			r.gaps = gaps{{To: sampled.discovered}}
+		}
+	}
 	return r
 }
 
@@ -125,7 +133,7 @@ func (r *Reader) Measure(f Metric, value int64, w *Window) Measurement {
 func (r *Reader) measure(f Metric, value int64, w *Window) Measurement {
 	m := r.series.measure(r.keep, f, value, w, r.Now)
 	if r.noRates {
-		m.Rate = 0
+		m.Rate, m.noRate = 0, true
 	}
 	if m.samples != nil {
 		m.samples.gaps = r.gaps

@@ -65,9 +65,11 @@ type Reading struct {
 // objectSeries is an object's series with its bookkeeping.
 type objectSeries struct {
 	series
-	at       int64          // Unix time of the last update
-	record   *record        // nil if the series is not saved
-	exchange *meta.Exchange // identifies an exchange, which has no ID
+	at int64 // Unix time of the last update
+	// discovered is the Unix time of the first sample of another node's client that is older than that sample, or 0.
+	discovered int64
+	record     *record        // nil if the series is not saved
+	exchange   *meta.Exchange // identifies an exchange, which has no ID
 }
 
 // seriesMap holds the series of all objects of one kind.
@@ -234,7 +236,7 @@ func (s *Sampler) sampleAllClients(now int64) {
 		s.readings = connectionReadings(s.readings[:0], v)
 		if v.Node != own && s.connections[v.Name] == nil && v.ConnectedAt.Unix() < now-Interval {
 			discovered[v.Name] = true
-			update(s, &s.connections, s.basic, v.Name, baseline, s.readings)
+			s.discover(&s.connections, v.Name, now, s.readings)
 		}
 		updateByName(s, &s.connections, s.basic, v.Name, now, s.readings)
 	}
@@ -242,11 +244,19 @@ func (s *Sampler) sampleAllClients(now int64) {
 	for v := range s.all.EachChannel {
 		readings := counterReadings(s.readings[:0], &v.Stats)
 		if discovered[v.Conn.Name] {
-			update(s, &s.channels, s.basic, v.Name, baseline, readings)
+			s.discover(&s.channels, v.Name, now, readings)
 		}
 		updateByName(s, &s.channels, s.basic, v.Name, now, readings)
 	}
 	dropUnseen(s, &s.channels, now)
+}
+
+// discover begins the series of a client whose counters have grown over an unknown time.
+func (s *Sampler) discover(b *seriesMap[string], name string, now int64, readings []Reading) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	b.update(s.basic, name, baseline, readings)
+	(*b)[name].discovered = now
 }
 
 // sampleExchanges keeps an exchange's history for as long as its definition stays the same object.
