@@ -11,8 +11,8 @@ import { useVhosts, useNodes, useKeyTable } from '../ui/choices.js';
 
 const kinds = [
   ['classic', 'Classic', 'For most workloads. Mirrored if a policy says so.'],
-  ['quorum', 'Quorum', 'Durable, replicated to several nodes, counts deliveries.'],
-  ['stream', 'Stream', 'A replicated log. Consumers replay it from any offset.'],
+  ['quorum', 'Quorum', 'Durable, replicated in a cluster, counts deliveries.'],
+  ['stream', 'Stream', 'A log, replicated in a cluster. Consumers replay it from any offset.'],
 ];
 const durabilities = [['true', 'Durable: survives a restart'], ['false', 'Transient']];
 const deletions = [['false', 'No'], ['true', 'Yes: with its last consumer']];

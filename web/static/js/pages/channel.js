@@ -25,7 +25,8 @@ export function ChannelPage({ name }) {
       <${Loaded} poll=${poll}>${(ch) => html`
         ${ch.state === 'flow' && html`
           <${Note} tone="warn" title="This channel is throttled">
-            It publishes faster than the broker can store, so the broker reads from it more slowly. This is normal flow control and ends automatically.
+            It publishes faster than the disk, a replica or a consumer takes its messages, so the broker reads from it more slowly.
+            ${' '}This flow control ends when they catch up.
           <//>`}
         <div class="grid two">
           <${RatesChart} id="channel" stats=${ch.message_stats} />

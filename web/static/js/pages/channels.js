@@ -6,6 +6,7 @@ import { count, rate, rateOf } from '../core/format.js';
 import { Page, State, Empty, Badge } from '../ui/parts.js';
 import { ServerList } from '../ui/list.js';
 import { useScope } from '../ui/shell.js';
+import { onlyOwn } from './connections.js';
 
 const countColumn = (id, label, on, extra) => ({ id, label, on, num: true, sort: id, cell: (c) => count(c[id]), ...extra });
 const speed = (key, label, on) => ({
@@ -55,7 +56,7 @@ const none = html`
 export function Channels() {
   const { vhost, several, clustered } = useScope();
   return html`
-    <${Page} title="Channels" lead="Clients publish and consume on channels within their connections.">
+    <${Page} title="Channels" lead=${`Clients publish and consume on channels within their connections.${onlyOwn()}`}>
       <${ServerList} id="channels" noun="channels" path=${vhost ? at('vhosts', vhost, 'channels') : '/channels'}
         columns=${channelColumns(several, clustered)} keyOf=${(c) => c.name} empty=${none} stacks />
     <//>`;

@@ -5,7 +5,7 @@ import { del } from '../core/deletion.js';
 import { may } from '../core/session.js';
 import { usePoll } from '../core/poll.js';
 import { go, href } from '../core/router.js';
-import { bytes, count, time, plural } from '../core/format.js';
+import { bytes, time, plural } from '../core/format.js';
 import { Page, Card, Fold, Facts, Loaded, State, Empty } from '../ui/parts.js';
 import { SmallTable } from '../ui/table.js';
 import { useRange, RangePick } from '../ui/chart.js';
@@ -54,8 +54,8 @@ const details = (c) => [
   ['TLS', c.ssl ? 'yes' : 'no'],
   ['Login', c.auth_mechanism],
   ['Heartbeat', c.timeout ? `every ${c.timeout} s` : 'off'],
-  ['Frame limit', bytes(c.frame_max)],
-  ['Channel limit', `${count(c.channel_max)} channels`],
+  ['Frame limit', c.frame_max === 0 ? 'none' : c.frame_max && bytes(c.frame_max)],
+  ['Channel limit', c.channel_max === 0 ? 'none' : c.channel_max && plural(c.channel_max, 'channel')],
   ['Received', `${bytes(c.recv_oct)} in ${plural(c.recv_cnt, 'packet')}`],
   ['Sent', `${bytes(c.send_oct)} in ${plural(c.send_cnt, 'packet')}`],
   ['Waiting to be sent', c.send_pend ? bytes(c.send_pend) : ''],
@@ -76,7 +76,7 @@ const usual = channelColumns(false).filter((c) => c.fixed || (c.on && c.on !== '
 function Channels({ connection: { name } }) {
   const poll = usePoll(at('connections', name, 'channels'));
   const none = html`
-    <${Empty} icon="channels" title="No open channels">The client is connected but has not opened a channel.<//>`;
+    <${Empty} icon="channels" title="No open channels">The client is connected, but has no channel open.<//>`;
   return html`
     <${Fold} id="connection.channels" title="Channels" count=${poll.data?.length} flush>
       <${Loaded} poll=${poll}>${(rows) => html`<${SmallTable} label="Channels" columns=${usual} rows=${rows} stacks keyOf=${(x) => x.name} empty=${none} />`}<//>

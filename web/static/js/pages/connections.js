@@ -1,6 +1,7 @@
 /** All connections. */
 import { html } from '../core/dom.js';
 import { at } from '../core/api.js';
+import { may } from '../core/session.js';
 import { connectionHref } from '../core/router.js';
 import { bytes, byteRate, count, time } from '../core/format.js';
 import { Page, State, Empty, Badge } from '../ui/parts.js';
@@ -37,22 +38,26 @@ const columns = (several, clustered) => [
   { id: 'recv_total', label: 'Received', num: true, group: 'Network', sort: 'recv_oct', cell: (c) => bytes(c.recv_oct) },
   { id: 'send_total', label: 'Sent', num: true, group: 'Network', sort: 'send_oct', cell: (c) => bytes(c.send_oct) },
   { id: 'node', label: 'Node', on: clustered && 'wide', group: 'Details', sort: 'node', cell: (c) => c.node },
-  { id: 'channel_max', label: 'Channel limit', num: true, group: 'Details', sort: 'channel_max', cell: (c) => count(c.channel_max) },
-  { id: 'frame_max', label: 'Frame limit', num: true, group: 'Details', sort: 'frame_max', cell: (c) => bytes(c.frame_max) },
+  { id: 'channel_max', label: 'Channel limit', num: true, group: 'Details', sort: 'channel_max', cell: (c) => (c.channel_max === 0 ? 'none' : count(c.channel_max)) },
+  { id: 'frame_max', label: 'Frame limit', num: true, group: 'Details', sort: 'frame_max', cell: (c) => (c.frame_max === 0 ? 'none' : bytes(c.frame_max)) },
   { id: 'auth', label: 'Login', group: 'Details', sort: 'auth_mechanism', cell: (c) => c.auth_mechanism },
   { id: 'timeout', label: 'Heartbeat', num: true, group: 'Details', sort: 'timeout', cell: (c) => (c.timeout ? `${c.timeout} s` : 'off') },
   { id: 'connected', label: 'Connected', group: 'Details', sort: 'connected_at', cell: (c) => time(c.connected_at) },
 ];
 
-const none = html`<${Empty} icon="connections" title="No connections">
-  Clients connect with AMQP 0-9-1, usually on port 5672: <code>amqp://user:password@host:5672/</code>. A connection that
-  ${' '}closes immediately appears in the node’s log, with the reason.<//>`;
+/** Follows the lead of a list of clients, which is complete only for a user who may monitor. */
+export const onlyOwn = () => (may.monitor() ? '' : ' Without the tag “monitoring” you see only those of your own user.');
+
+const none = html`
+  <${Empty} icon="connections" title="No connections">
+    If a client cannot connect, <a class="underlined" href="#/health">Health</a> shows the errors that it was sent.
+  <//>`;
 
 /** The page. */
 export function Connections() {
   const { vhost, several, clustered } = useScope();
   return html`
-    <${Page} title="Connections" lead="Clients that are currently connected.">
+    <${Page} title="Connections" lead=${`Clients that are currently connected.${onlyOwn()}`}>
       <${ServerList} id="connections" noun="connections" path=${vhost ? at('vhosts', vhost, 'connections') : '/connections'}
         columns=${columns(several, clustered)} keyOf=${(c) => c.name} empty=${none} stacks />
     <//>`;

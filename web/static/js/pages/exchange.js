@@ -6,7 +6,7 @@ import { may } from '../core/session.js';
 import { usePoll } from '../core/poll.js';
 import { go, href } from '../core/router.js';
 import { exchangeLabel, plural } from '../core/format.js';
-import { Page, Card, Facts, Fold, Loaded, Note, Badge, Loading } from '../ui/parts.js';
+import { Page, Card, Facts, Fold, Loaded, Note, Badge, Empty, Loading } from '../ui/parts.js';
 import { Icon } from '../ui/icons.js';
 import { useRange, RangePick } from '../ui/chart.js';
 import { RatesChart } from '../ui/rates.js';
@@ -31,7 +31,7 @@ export function ExchangePage({ vhost, name }) {
   const remove = () => confirm({
     title: `Delete the exchange “${title}”?`, action: 'Delete exchange',
     lost: [
-      `the exchange in the virtual host “${vhost}”`, plural((from.data?.length || 0) + (to.data?.length || 0), 'binding'),
+      `the exchange in the virtual host “${vhost}”`, from.data && to.data ? plural(from.data.length + to.data.length, 'binding') : 'all its bindings',
       ...(x?.messages_delayed ? [plural(x.messages_delayed, 'delayed message')] : []),
       'publishers that use it get an error and their channel is closed',
     ],
@@ -85,6 +85,18 @@ function Details({ exchange: x }) {
     <//>`;
 }
 
+// NoBindings says where the messages of an exchange without bindings go. An argument wins over the policy.
+function NoBindings({ exchange: x }) {
+  const policies = usePoll(x.policy ? at('policies', x.vhost) : null).data; // only a policymaker may ask for a single one
+  const policy = policies?.find((p) => p.name === x.policy);
+  const alternate = x.arguments?.['alternate-exchange'] ?? policy?.definition['alternate-exchange'];
+  const known = alternate !== undefined || !x.policy || policy;
+  const fate = alternate === undefined
+    ? 'Until a queue is bound, messages published here reach no queue. They are dropped, or returned if they are mandatory.'
+    : `Messages published here go to the alternate exchange “${exchangeLabel(alternate)}”, if that exists.`;
+  return html`<${Empty} icon="exchanges" title="No bindings yet">${known && fate}<//>`;
+}
+
 function BindingsOf({ exchange: x, from, to }) {
   if (!from.data && !from.error) return html`<${Loading} what="Loading the bindings" />`;
   return html`
@@ -92,7 +104,7 @@ function BindingsOf({ exchange: x, from, to }) {
       <${Fold} id="exchange.to" title="Bindings to this exchange" count=${to.data.length} flush><${Bindings} rows=${to.data} show="from" /><//>`}
     <${Fold} id="exchange.from" title="Bindings" count=${from.data?.length} flush side=${html`
       <a class="btn quiet small" href=${href(['topology'], { vhost: x.vhost, exchange: x.name })}><${Icon} name="topology" />Show topology</a>`}>
-      <${Bindings} rows=${from.data || []} show="to" />
+      <${Loaded} poll=${from}>${(rows) => html`<${Bindings} rows=${rows} show="to" empty=${html`<${NoBindings} exchange=${x} />`} />`}<//>
     <//>
     ${may.operate() && html`
       <${Fold} id="exchange.bind" title="Add binding from this exchange" open=${false}>

@@ -21,7 +21,8 @@ const few = 5; // findings listed per kind at first
 /** The page. */
 export function Health() {
   const { report: { data, error }, active, cluster } = useFindings();
-  const unroutable = usePoll('/unroutable').data;
+  const { vhost } = useScope();
+  const unroutable = usePoll('/unroutable').data?.filter((u) => !vhost || u.vhost === vhost);
   const groups = group(active.filter((f) => !isBanner(f)), (f) => `${f.kind} ${f.severity === 'info'}`, (f) => f);
   const muted = (data?.findings || []).filter((f) => f.muted_until);
   return html`

@@ -75,8 +75,9 @@ function Totals({ overview: o }) {
         <${Kpi} label="published" value=${rate(s.publish_details?.rate ?? 0)} details=${s.publish_details} rates colour=${5} />
         <${Kpi} label="delivered" value=${rate(s.deliver_get_details?.rate ?? 0)} details=${s.deliver_get_details} rates colour=${3} />
       </div>
-      <div class="counts">${objects.map(([one, to]) => html`
+      <div class="counts">${objects.filter(([one]) => t[`${one}s`] !== undefined).map(([one, to]) => html`
         <${to ? 'a' : 'div'} key=${one} href=${to}><b>${count(t[`${one}s`])}</b> ${t[`${one}s`] === 1 ? one : `${one}s`}<//>`)}</div>
+      ${!may.monitor() && html`<p class="muted small">These figures cover only your own connections, and the virtual hosts that you may use.</p>`}
       <${Uncounted} />
       <${InDelayedExchanges} />
     </div>`;
@@ -84,7 +85,8 @@ function Totals({ overview: o }) {
 
 // Uncounted warns that the totals lack the queues of a node that is down.
 function Uncounted() {
-  const down = useFindings().cluster.data?.queues_down;
+  const { cluster, report } = useFindings();
+  const down = cluster.data?.queues_down ?? report.data?.kinds.queue_down;
   return down > 0 && html`<p class="muted small">These totals lack the messages of ${plural(down, 'unavailable queue')}.</p>`;
 }
 
@@ -166,12 +168,14 @@ const mostKinds = 3;
 // MostUrgent shows the first finding of the worst kinds. Of the info findings it shows only those about usage, which explain the totals.
 function MostUrgent() {
   const { active, report } = useFindings();
+  const { several } = useScope();
   const notable = active.filter((f) => !isBanner(f) && (f.severity !== 'info' || pageOf(f) === 'usage'));
   const firsts = [...group(notable, (f) => f.kind, (f) => f).values()].map(([first]) => first);
   const title = (f) => {
     const notices = f.severity === 'info' ? 0 : report.data.notices?.[f.kind] ?? 0;
     const others = report.data.kinds[f.kind] - notices - 1;
-    return html`<a href="#/health">${f.heading}${f.name && `: ${f.name}`}${others > 0 && (f.name ? ` and ${count(others)} more` : `: ${count(others + 1)}`)}</a>`;
+    const where = f.name && f.vhost && (several || f.vhost !== '/') && ` in ${f.vhost}`;
+    return html`<a href="#/health">${f.heading}${f.name && `: ${f.name}`}${where}${others > 0 && (f.name ? ` and ${count(others)} more` : `: ${count(others + 1)}`)}</a>`;
   };
   return firsts.length > 0 && html`
     <div class="stack tight urgent">

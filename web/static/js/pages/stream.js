@@ -23,7 +23,7 @@ export const behind = (seconds) => (seconds >= 1 ? duration(seconds * 1000) : `$
 export const StreamNumbers = ({ queue: q }) => html`
   <${Kpi} label=${q.last_known ? 'messages kept, last known' : 'messages kept'} value=${count((q.last_known || q).messages)}
     details=${(q.last_known || q).messages_details} colour=${1} />
-  <${Tile} label="on disk" value=${bytes(q.message_bytes)} more=${q.state !== 'down' && plural(q.segments ?? 0, 'segment')} />`;
+  <${Tile} label="on disk" value=${bytes(q.message_bytes)} more=${q.state !== 'down' && q.segments !== undefined && plural(q.segments, 'segment')} />`;
 
 /** What a stream holds. @param {{queue: object}} props */
 export const Extent = ({ queue: q }) => html`
@@ -39,7 +39,7 @@ function retention(q) {
   const setting = (key) => q.effective_policy_definition?.[key] ?? q.arguments?.[`x-${key}`];
   const size = setting('max-length-bytes');
   const limits = [setting('max-age'), size !== undefined && bytes(size)].filter(Boolean);
-  return limits.length > 0 ? `up to ${limits.join(' and ')}` : 'none: the stream grows until the disk is full';
+  return limits.length > 0 ? `up to ${limits.join(' and ')}` : 'none: the stream grows until it reaches a quota or the disk alarm';
 }
 
 const curvesShown = 8;

@@ -21,7 +21,7 @@ const returns = [
 const all = ['all', 'All messages in the queue'];
 const promise = {
   copy: 'Nothing leaves the queue.',
-  move: 'Each message leaves the queue only after its destination has it on disk: a crash may duplicate a message but loses none.',
+  move: 'Each message leaves the queue only after its destination has confirmed it: a crash may duplicate a message, but loses no persistent one in a durable queue.',
 };
 const begins = { redrive: 'Start redrive', move: 'Start move', copy: 'Start copy' };
 

@@ -62,8 +62,8 @@ const nodeColumns = [
 export function Usage() {
   const poll = useDiskUse();
   const vhosts = usePoll('/vhosts?columns=name,message_stats.publish_details.rate').data || [];
-  const rates = new Map(vhosts.map((v) => [v.name, rateOf(v.message_stats, 'publish')]));
-  const rows = (use) => use.vhosts.map((v) => ({ ...v, rate: rates.get(v.name) ?? 0 })).filter((v, i) => i < mostVhosts || v.rate > 0 || v.blocked);
+  const rates = new Map(vhosts.map((v) => [v.name, rateOf(v.message_stats, 'publish') ?? 0]));
+  const rows = (use) => use.vhosts.map((v) => ({ ...v, rate: rates.get(v.name) })).filter((v, i) => i < mostVhosts || v.rate > 0 || v.blocked);
   return html`
     <${Page} title="Usage" lead="Who fills the disks and who publishes. A quota holds back only its own virtual host.">
       <${FindingNotes} about=${(f) => pageOf(f) === 'usage'} />

@@ -23,7 +23,7 @@ export function UserPage({ name }) {
   const remove = () => confirm({
     title: `Delete the user “${name}”?`, action: 'Delete user',
     lost: [
-      `the user and its permissions in ${plural(permissions.data?.length ?? 0, 'virtual host')}`,
+      `the user and its permissions${permissions.data ? ` in ${plural(permissions.data.length, 'virtual host')}` : ''}`,
       'clients that log in as this user can no longer connect',
       ...(name === session()?.name ? ['this is you: your session ends'] : []),
     ],
@@ -34,7 +34,7 @@ export function UserPage({ name }) {
       actions=${html`<button type="button" class="btn danger" onClick=${remove}><${Icon} name="trash" />Delete user</button>`}>
       <${Loaded} poll=${poll}>${(user) => html`
         ${permissions.data?.length === 0 && html`
-          <${Note} tone="warn" title="This user has no permissions">It can log in, but cannot use any virtual host. Set a permission below.<//>`}
+          <${Note} tone="warn" title="This user has no permissions">Its clients cannot connect to any virtual host. Set a permission below.<//>`}
         <${Card} title="Details"><${Facts} items=${details(user)} /><//>
         <${Permissions} of="user" name=${name} />
         <${Update} user=${user} />

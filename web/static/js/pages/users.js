@@ -17,16 +17,19 @@ import { GuestNote } from './users-guest.js';
 const Tags = ({ user: u }) => html`
   <span class="badges">${tagList(u.tags).map((t) => html`<${Badge} tone=${t === 'administrator' ? 'accent' : ''}>${t}<//>`)}</span>`;
 
-const Access = ({ user: u }) => (u.vhosts.length > 0
-  ? html`<span class="clip">${u.vhosts.join(', ')}</span>`
-  : html`<${Badge} tone="warn" title="No permissions in any virtual host">No access<//>`);
+function Access({ user: { vhosts } }) {
+  if (!vhosts) return '–';
+  return vhosts.length > 0
+    ? html`<span class="clip">${vhosts.join(', ')}</span>`
+    : html`<${Badge} tone="warn" title="No permissions in any virtual host">No access<//>`;
+}
 
 const no = html`<span class="muted">no</span>`;
 
 const columns = [
   { id: 'name', label: 'Name', fixed: true, by: (u) => u.name, cell: (u) => html`<a class="strong clip" href=${href(['users', u.name])}>${u.name}</a>` },
   { id: 'tags', label: 'Tags', on: true, by: (u) => tagList(u.tags).join(), cell: (u) => html`<${Tags} user=${u} />` },
-  { id: 'vhosts', label: 'Can access virtual hosts', on: true, by: (u) => u.vhosts.length, cell: (u) => html`<${Access} user=${u} />` },
+  { id: 'vhosts', label: 'Can access virtual hosts', on: true, by: (u) => u.vhosts?.length, cell: (u) => html`<${Access} user=${u} />` },
   { id: 'password', label: 'Has password', on: true, by: (u) => !!u.password_hash, cell: (u) => (u.password_hash ? 'yes' : no) },
   { id: 'limits', label: 'Limits', on: true, cell: limitsOf },
 ];
@@ -36,9 +39,9 @@ export function Users() {
   const poll = usePoll('/users');
   const permissions = usePoll('/permissions');
   const vhosts = useMemo(() => group(permissions.data, (p) => p.user, (p) => p.vhost), [permissions.data]);
-  const rows = useMemo(() => poll.data?.map((u) => ({ ...u, vhosts: vhosts.get(u.name) || [] })), [poll.data, vhosts]);
+  const rows = useMemo(() => poll.data?.map((u) => ({ ...u, vhosts: permissions.data && (vhosts.get(u.name) || []) })), [poll.data, vhosts]);
   return html`
-    <${Page} title="Users" lead="Who may log in. Each user’s page lists their permissions.">
+    <${Page} title="Users" lead="The users that the broker itself keeps. Each user’s page lists their permissions.">
       ${poll.data?.some((u) => u.name === 'guest') && html`<${GuestNote} />`}
       <${LocalList} id="users" noun="users" rows=${rows} poll=${poll} columns=${columns} keyOf=${(u) => u.name} textOf=${(u) => u.name}
         empty=${html`<${Empty} icon="user" title="No users" />`} />

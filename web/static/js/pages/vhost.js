@@ -10,6 +10,7 @@ import { Page, Card, Facts, Loaded, State, Badge } from '../ui/parts.js';
 import { Icon } from '../ui/icons.js';
 import { useRange, RangePick } from '../ui/chart.js';
 import { QueuedChart, RatesChart, DataChart } from '../ui/rates.js';
+import { useFindings } from '../ui/findings.js';
 import { Permissions } from '../ui/permissions.js';
 import { confirm, attempt } from '../ui/dialog.js';
 
@@ -30,7 +31,7 @@ const details = (v) => [
   ['Stored', html`<a href="#/usage">${bytes(v.stored_bytes)}</a>`],
   ['Deletion protection', protection(v)],
   ['Tracing', v.tracing ? 'on: copies of all messages go to amq.rabbitmq.trace' : 'off'],
-  ['Default queue type', v.default_queue_type === 'undefined' ? 'classic' : v.default_queue_type],
+  ['Default queue type', v.default_queue_type],
   ...Object.entries(v.cluster_state || {}).map(([node, state]) => [`State on ${node}`, stateOn(v.name, node, state)]),
 ];
 
@@ -39,12 +40,14 @@ export function VhostPage({ name }) {
   const range = useRange('vhost');
   const path = at('vhosts', name);
   const poll = usePoll(path + query(range.params('lengths', 'msg_rates', 'data_rates')));
-  const queues = usePoll(at('queues', name) + '?page=1&page_size=1&columns=name', { once: true });
+  const queues = usePoll(at('queues', name) + '?page=1&page_size=1&columns=name');
+  const someDown = useFindings().cluster.data?.queues_down > 0;
   const v = poll.data;
   const remove = () => confirm({
     title: `Delete the virtual host “${name}”?`, action: 'Delete virtual host', word: name,
     lost: [
-      plural(queues.data?.total_count ?? 0, 'queue'), plural(v?.messages ?? 0, 'message'),
+      queues.data ? plural(queues.data.total_count, 'queue') : 'all its queues',
+      v ? plural(v.messages ?? 0, 'message') + (someDown ? ', and those in queues that are unavailable now' : '') : 'all its messages',
       'all its exchanges, bindings, policies, limits and permissions', 'clients in it are disconnected',
     ],
     run: () => del(path, { parts: [at('queues', name)] }), said: `Virtual host “${name}” deleted`, next: () => go(href(['vhosts'])),

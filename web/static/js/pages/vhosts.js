@@ -1,6 +1,7 @@
 /** The virtual host list, and the form to add one. */
 import { html, useMemo } from '../core/dom.js';
-import { at, put } from '../core/api.js';
+import { at, get, put } from '../core/api.js';
+import { session } from '../core/session.js';
 import { usePoll, refresh } from '../core/poll.js';
 import { group } from '../core/group.js';
 import { href } from '../core/router.js';
@@ -15,15 +16,19 @@ import { say } from '../ui/dialog.js';
 const vhostState = (v) => Object.values(v.cluster_state || {}).find((s) => s !== 'running') || 'running';
 
 const number = (id, label, valueOf, format, on) => ({ id, label, on: on ?? true, num: true, by: (v) => valueOf(v) ?? 0, cell: (v) => format(valueOf(v) ?? 0) });
-const noUsers = html`<${Badge} tone="warn">No users<//>`;
+
+function usersOf({ users }) {
+  if (!users) return '–';
+  return users.length > 0 ? html`<span class="clip narrow" title=${users.join(', ')}>${users.join(', ')}</span>` : html`<${Badge} tone="warn">No users<//>`;
+}
 
 const columns = [
   { id: 'name', label: 'Name', fixed: true, by: (v) => v.name, cell: (v) => html`<a class="strong clip name wrapped" href=${href(['vhosts', v.name])}>${v.name}</a>` },
-  { id: 'users', label: 'Users', on: true, cell: (v) => (v.users.length ? html`<span class="clip narrow" title=${v.users.join(', ')}>${v.users.join(', ')}</span>` : noUsers) },
+  { id: 'users', label: 'Users', on: true, cell: usersOf },
   { id: 'state', label: 'State', on: true, by: vhostState, cell: (v) => html`<${State} state=${vhostState(v)} />` },
   { id: 'description', label: 'Description', on: true, by: (v) => v.description, cell: (v) => html`<span class="clip wrapped">${v.description}</span>` },
   { id: 'tags', label: 'Tags', on: false, cell: (v) => tagList(v.tags).map((t) => html`<${Badge}>${t}<//> `) },
-  { id: 'type', label: 'Default queue type', cell: (v) => (v.default_queue_type === 'undefined' ? '' : v.default_queue_type) },
+  { id: 'type', label: 'Default queue type', cell: (v) => v.default_queue_type },
   number('ready', 'Ready', (v) => v.messages_ready, count), number('unacked', 'Unacked', (v) => v.messages_unacknowledged, count),
   number('total', 'Total', (v) => v.messages, count, 'huge'), number('stored', 'Stored', (v) => v.stored_bytes, bytes),
   number('recv', 'From client', (v) => v.recv_oct_details?.rate, byteRate, 'huge'), number('send', 'To client', (v) => v.send_oct_details?.rate, byteRate, 'huge'),
@@ -36,32 +41,36 @@ export function Vhosts() {
   const poll = usePoll('/vhosts');
   const permissions = usePoll('/permissions');
   const users = useMemo(() => group(permissions.data, (p) => p.vhost, (p) => p.user), [permissions.data]);
-  const rows = useMemo(() => poll.data?.map((v) => ({ ...v, users: users.get(v.name) || [] })), [poll.data, users]);
+  const rows = useMemo(() => poll.data?.map((v) => ({ ...v, users: permissions.data && (users.get(v.name) || []) })), [poll.data, users]);
   return html`
     <${Page} title="Virtual hosts" lead="Isolated namespaces in one broker, each with its own queues and exchanges.">
       <${LocalList} id="vhosts" noun="virtual hosts" rows=${rows} poll=${poll} columns=${columns} keyOf=${(v) => v.name} textOf=${(v) => v.name}
         empty=${html`<${Empty} title="No virtual hosts" />`} stacks />
-      <${AddVhost} />
+      <${AddVhost} known=${poll.data || []} />
     <//>`;
 }
 
 const types = [['', 'Node default'], ['classic', 'Classic'], ['quorum', 'Quorum'], ['stream', 'Stream']];
 
-function AddVhost() {
+function AddVhost({ known }) {
   const blank = { name: '', description: '', tags: '', type: '' };
   const [f, on, set] = useForm(blank);
+  const exists = known.some((v) => v.name === f.name);
   const send = async () => {
     const body = { description: f.description, tags: f.tags };
     if (f.type) Object.assign(body, { defaultqueuetype: f.type, default_queue_type: f.type });
     await put(at('vhosts', f.name), body);
-    say(`Virtual host “${f.name}” created`, 'You have all permissions in it.');
+    // The node grants nothing to a user whose permissions come from LDAP or a token.
+    const granted = !exists && (await get(at('vhosts', f.name, 'permissions')).catch(() => [])).some((p) => p.user === session()?.name);
+    say(`Virtual host “${f.name}” ${exists ? 'updated' : 'created'}`, granted ? 'You have all permissions in it.' : '');
     set(blank);
     refresh();
   };
   return html`
     <${Card} title="Add a virtual host">
-      <${Form} send=${send} button="Add virtual host" label="Add a virtual host">
-        <${Field} label="Name" value=${f.name} set=${on('name')} required />
+      <${Form} send=${send} button=${exists ? 'Update virtual host' : 'Add virtual host'} label="Add a virtual host">
+        <${Field} label="Name" value=${f.name} set=${on('name')} required
+          fault=${exists ? 'This virtual host exists: its description and tags would be replaced' : ''} />
         <${Field} label="Description" value=${f.description} set=${on('description')} />
         <${Field} label="Tags" value=${f.tags} set=${on('tags')} hint="Separated by commas" />
         <${Select} label="Default queue type" value=${f.type} set=${on('type')} options=${types} hint="For queues declared without a type" />

@@ -44,16 +44,12 @@ const columns = (show) => [
   may.operate() && { id: 'act', label: '', act: true, cell: (b) => b.source !== '' && html`<${Unbind} binding=${b} />` },
 ].filter(Boolean);
 
-const empties = {
-  from: html`<${Empty} icon="exchanges" title="No bindings">It gets only messages that are addressed to it by name.<//>`,
-  to: html`<${Empty} icon="exchanges" title="No bindings yet">
-    Messages published here are dropped, or returned if they are mandatory, until a queue is bound.<//>`,
-};
+const unbound = html`<${Empty} icon="exchanges" title="No bindings">It gets only messages that are addressed to it by name.<//>`;
 
-/** @param {{rows: object[], show: 'from'|'to'}} props */
-export const Bindings = ({ rows, show }) => html`
+/** @param {{rows: object[], show: 'from'|'to', empty?: *}} props */
+export const Bindings = ({ rows, show, empty = unbound }) => html`
   <${SmallTable} label=${show === 'from' ? 'Bindings to this' : 'Bindings from this'} columns=${columns(show)} rows=${rows}
-    keyOf=${(b) => JSON.stringify([b.source, b.destination_type, b.destination, b.properties_key])} empty=${empties[show]} stacks />`;
+    keyOf=${(b) => JSON.stringify([b.source, b.destination_type, b.destination, b.properties_key])} empty=${empty} stacks />`;
 
 /** Binds this queue to an exchange. @param {{vhost: string, queue: string}} props */
 export function BindQueue({ vhost, queue }) {

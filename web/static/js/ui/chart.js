@@ -135,7 +135,7 @@ export function Chart({ id, title, series, format, empty = 'Nothing to draw yet'
       ${(broken || marked.length > 0) && html`
         <p class="chart-notes">
           ${marked.length > 0 && html`<span class="leader-change">${changesText(marked)}</span>`}
-          ${broken && html`<span>Gaps: no data around a restart or failover</span>`}
+          ${broken && html`<span>Gaps: no data around a restart or failover, or before sampling began</span>`}
         </p>`}
     </figure>`;
 }

@@ -43,7 +43,7 @@ const columns = (of, names) => [
 ];
 
 const emptyHints = {
-  queue: 'Messages wait in this queue until a client subscribes to it with basic.consume.',
+  queue: 'No client has subscribed to this queue. Clients that poll with basic.get are not consumers.',
   channel: 'This channel has no consumers.',
 };
 

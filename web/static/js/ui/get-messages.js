@@ -14,8 +14,8 @@ const modes = [
   ['reject_requeue_false', 'Reject and remove (dead-letters if configured)'],
 ];
 const gone = (mode) => mode === 'ack_requeue_false' || mode === 'reject_requeue_false';
-const leaves = 'The messages are removed permanently.';
-const stays = 'The messages stay and are marked redelivered. “Browse messages” does not mark them.';
+const leaves = 'The messages are removed from the queue. Rejected ones go to its dead-letter exchange, if it has one.';
+const stays = 'The messages go back to the queue marked as redelivered, which can count towards a delivery limit. “Browse messages” changes nothing.';
 
 /** @param {{vhost: string, queue: string}} props */
 export function GetMessages({ vhost, queue }) {
@@ -32,8 +32,8 @@ export function GetMessages({ vhost, queue }) {
       <${Field} label="Messages" type="number" min="1" value=${f.count} set=${on('count')} required />
     <//>
     <div aria-live="polite" class="stack">
-      ${got && got.length === 0 && html`<${Note} title="Queue is empty">There was no message to get.<//>`}
-      ${got?.length > 0 && html`<p class="muted">${count(got[got.length - 1].message_count)} messages remained in the queue.</p>`}
+      ${got && got.length === 0 && html`<${Note} title="No message was ready">Messages that are unacknowledged or delayed cannot be taken.<//>`}
+      ${got?.length > 0 && html`<p class="muted">${count(got[got.length - 1].message_count)} ready messages remained in the queue.</p>`}
       ${got?.map((m, i) => html`<${Message} key=${i} message=${m} number=${`${i + 1} of ${got.length}`} />`)}
     </div>`;
 }

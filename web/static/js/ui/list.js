@@ -9,7 +9,7 @@ import { usePoll } from '../core/poll.js';
 import { usePref } from '../core/prefs.js';
 import { patchQuery, useRoute } from '../core/router.js';
 import { count, plural } from '../core/format.js';
-import { Table, sortRows } from './table.js';
+import { Pager, Table, sortRows } from './table.js';
 import { Icon } from './icons.js';
 import { Tick } from './forms.js';
 import { ErrorNote, Empty, Loading } from './parts.js';
@@ -89,6 +89,8 @@ function pageOf(rows, order, columns, textOf) {
   return { items, total_count: rows.length, filtered_count: kept.length, page_count: pages, page };
 }
 
+const turnTo = (page) => patchQuery({ page: page > 1 ? page : '' });
+
 const singular = (noun) => noun.replace(/ies$/, 'y').replace(/s$/, '');
 
 // Amount shows the total count, and how many rows match the filter.
@@ -114,7 +116,7 @@ function Frame({ id, noun, columns, keyOf, empty, tools, stacks, order, poll, da
         ${typeof tools === 'function' ? tools(data?.items || []) : tools}
         <div class="side">
           ${data && html`<${Amount} data=${data} noun=${noun} filter=${order.filter} />`}
-          ${data && data.page_count > 1 && html`<${Pager} page=${data.page || order.page} pages=${data.page_count} />`}
+          ${data && data.page_count > 1 && html`<${Pager} page=${data.page || order.page} pages=${data.page_count} turn=${turnTo} />`}
           <label class="tick hide-s"><span class="sr">Rows per page</span>
             <select value=${order.size} onChange=${(e) => order.setSize(Number(e.target.value))} title="Rows per page">
               ${sizes.map((n) => html`<option key=${n} value=${n} selected=${n === order.size}>${n}</option>`)}
@@ -161,17 +163,6 @@ function Filter({ order }) {
     <label class="tick">
       <input type="checkbox" checked=${order.regex} onChange=${(e) => patchQuery({ regex: e.target.checked ? '1' : '', page: '' })} /> regex
     </label>`;
-}
-
-function Pager({ page, pages }) {
-  const to = (n) => patchQuery({ page: n > 1 ? Math.min(n, pages) : '' });
-  return html`
-    <nav class="pager" aria-label="Pages">
-      <button type="button" class="btn quiet small" disabled=${page <= 1} onClick=${() => to(page - 1)} aria-label="Previous page">‹</button>
-      <label><span class="sr">Page</span>
-        <input type="number" min="1" max=${pages} value=${page} onChange=${(e) => to(Number(e.target.value) || 1)} /></label> of ${count(pages)}
-      <button type="button" class="btn quiet small" disabled=${page >= pages} onClick=${() => to(page + 1)} aria-label="Next page">›</button>
-    </nav>`;
 }
 
 function Chooser({ columns, visible, choose }) {

@@ -41,7 +41,7 @@ export function Permissions({ of, name }) {
   const topic = usePoll(at(of === 'user' ? 'users' : 'vhosts', name, 'topic-permissions'));
   const none = html`
     <${Empty} icon="user" title="No permissions">
-      ${of === 'user' ? 'This user cannot use any virtual host.' : 'No user can use this virtual host.'} Set a permission below.
+      ${of === 'user' ? 'This user cannot use any virtual host.' : 'None of the broker’s own users can use this virtual host.'} Set a permission below.
     <//>`;
   return html`
     <${Fold} id=${`${of}.permissions`} title="Permissions" count=${poll.data?.length}>

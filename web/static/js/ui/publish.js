@@ -11,10 +11,10 @@ const texts = names.map((name) => ({ name, label: name.replaceAll('_', ' '), typ
 const numbers = ['priority', 'timestamp'].map((name) => ({ name, label: name, type: 'number', doc: '' }));
 
 const Result = ({ routed }) => (routed
-  ? html`<${Note} tone="ok" title="Message published">At least one queue has it.<//>`
+  ? html`<${Note} tone="ok" title="Message published">The exchange has found a destination for it.<//>`
   : html`
     <${Note} tone="warn" title="Message published, but not routed">
-      No binding matches this routing key, so no queue has it. The Topology page shows where a key is routed.
+      The exchange has found no queue for it, so it was dropped. The Topology page shows where a key is routed.
     <//>`);
 
 /**

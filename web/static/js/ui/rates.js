@@ -22,6 +22,7 @@ const lengths = [
   ['messages_in_streams', 'Kept in streams', 5, true], ['messages', 'Total', 6],
 ];
 
+const noRateYet = 'Measuring the rates …';
 const whileDown = 'No data: the queue’s node is down';
 
 // moves reports whether a counter changed in the selected range.
@@ -49,12 +50,13 @@ export function RatesChart({ stats, id, queue }) {
     .filter(([k, , , always]) => s[k] !== undefined && (always || moves(s[`${k}_details`])))
     .map(([k, label, colour]) => speed(s, k, label, colour))
     .map((curve) => (queue?.last_known ? { ...curve, now: null } : curve));
-  const empty = queue?.state === 'down' ? whileDown : 'No message traffic yet';
+  const measuring = messageRates.some(([k]) => s[k] > 0 && !s[`${k}_details`]);
+  const empty = queue?.state === 'down' ? whileDown : measuring ? noRateYet : 'No message traffic yet';
   return html`<${Chart} id=${`${id}.rates`} title="Message rates" series=${series} format=${rate} changes=${queue?.leader_changes} empty=${empty} />`;
 }
 
 /** @param {{object: object, id: string}} props */
 export function DataChart({ object, id }) {
   const series = [speed(object, 'recv_oct', 'From client'), speed(object, 'send_oct', 'To client')];
-  return html`<${Chart} id=${`${id}.data`} title="Data rates" series=${series} format=${byteRate} />`;
+  return html`<${Chart} id=${`${id}.data`} title="Data rates" series=${series} format=${byteRate} empty=${object.recv_oct > 0 ? noRateYet : undefined} />`;
 }

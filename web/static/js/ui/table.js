@@ -1,10 +1,12 @@
 /** A table with sortable headers. A long table renders only its visible rows. */
 import { html, cx, useState, useLayoutEffect, useRef, useMedia } from '../core/dom.js';
+import { count } from '../core/format.js';
 import { Icon } from './icons.js';
 
 const rowHeight = 44; // --row in base.css
 const drawAll = 60; // tables up to this size are rendered in full
 const stackAll = 500; // the same for stacked rows, whose heights differ; longer tables do not stack
+const pageSize = 50; // rows of a SmallTable that has more than drawAll
 const margin = 12; // rows rendered beyond the visible ones
 
 // useWindow returns the range [from, to) of rows to render, which is all unless there are many.
@@ -119,17 +121,53 @@ export function sortRows(rows, column, reverse) {
   return reverse ? sorted.reverse() : sorted;
 }
 
+/** @param {{page: number, pages: number, turn: (page: number) => void, label?: string}} props the first page is 1 */
+export function Pager({ page, pages, turn, label = 'Pages' }) {
+  const to = (n) => turn(Math.max(1, Math.min(n, pages)));
+  return html`
+    <nav class="pager" aria-label=${label}>
+      <button type="button" class="btn quiet small" disabled=${page <= 1} onClick=${() => to(page - 1)} aria-label="Previous page">‹</button>
+      <label><span class="sr">Page</span>
+        <input type="number" min="1" max=${pages} value=${page} onChange=${(e) => to(Number(e.target.value) || 1)} /></label> of ${count(pages)}
+      <button type="button" class="btn quiet small" disabled=${page >= pages} onClick=${() => to(page + 1)} aria-label="Next page">›</button>
+    </nav>`;
+}
+
+// matching returns the rows that have a text in their key, or in a column that can be sorted.
+function matching(rows, filter, columns, keyOf) {
+  const wanted = filter.toLowerCase();
+  const has = (value) => typeof value === 'string' && value.toLowerCase().includes(wanted);
+  return filter ? rows.filter((row) => has(keyOf(row)) || columns.some((c) => has(c.by?.(row)))) : rows;
+}
+
 /**
- * A sortable table of fully loaded rows, for a section of a page.
+ * A sortable table of fully loaded rows, for a section of a page. A long one gets pages and a filter, so that the sections
+ * below it stay within reach.
  * @param {{label: string, columns: Column[], rows: *[], keyOf: (row: *) => string, empty?: *, stacks?: boolean}} props
  */
 export function SmallTable({ label, columns, rows, keyOf, empty, stacks }) {
   const [order, setOrder] = useState({ sort: '', reverse: false });
+  const [{ filter, page: wanted }, setView] = useState({ filter: '', page: 1 });
   if (rows.length === 0 && empty) return empty;
   const column = columns.find((c) => c.id === order.sort);
   const onSort = (c) => setOrder((old) => ({ sort: c.id, reverse: old.sort === c.id ? !old.reverse : false }));
   const named = columns.map((c) => ({ ...c, sort: c.by ? c.id : undefined }));
+  const long = rows.length > drawAll || filter !== '';
+  const kept = sortRows(matching(rows, filter, columns, keyOf), column, order.reverse);
+  const pages = Math.ceil(kept.length / pageSize);
+  const page = Math.max(1, Math.min(wanted, pages));
+  const start = long ? (page - 1) * pageSize : 0;
   return html`
-    <${Table} label=${label} columns=${named} rows=${sortRows(rows, column, order.reverse)} keyOf=${keyOf}
-      sort=${order.sort} reverse=${order.reverse} onSort=${onSort} stacks=${stacks} />`;
+    ${long && html`
+      <div class="tools">
+        <div class="filter"><${Icon} name="search" />
+          <input type="search" aria-label=${`Filter: ${label}`} placeholder="Filter" value=${filter} autocomplete="off" spellcheck="false"
+            onInput=${(e) => setView({ filter: e.target.value, page: 1 })} /></div>
+        <div class="side">
+          <span class="count" role="status">${filter ? `${count(kept.length)} of ${count(rows.length)}` : `${count(rows.length)} in all`}</span>
+          ${pages > 1 && html`<${Pager} label=${`Pages: ${label}`} page=${page} pages=${pages} turn=${(n) => setView({ filter, page: n })} />`}
+        </div>
+      </div>`}
+    <${Table} label=${label} columns=${named} rows=${long ? kept.slice(start, start + pageSize) : kept} keyOf=${keyOf}
+      sort=${order.sort} reverse=${order.reverse} onSort=${onSort} stacks=${stacks} start=${start} total=${long ? kept.length : undefined} />`;
 }
