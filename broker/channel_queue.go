@@ -449,6 +449,17 @@ func (q *queueRef) checkDeleteFlags(id amqp.MethodID, m *amqp.QueueDelete) *amqp
 // return. The errors are 404, 403 and 405 as for a declare, and 406 for an immutable argument or an
 // invalid value.
 func (a *Agent) SetQueueArguments(name string, set amqp.Table, remove []string) error {
+	return a.withConfigurable(name, func(c *conn, q *queueRef) error {
+		err := c.setArguments(q, set, remove)
+		if here := q.here(); err == nil && here != nil {
+			return c.awaitLetters(here)
+		}
+		return err
+	})
+}
+
+// withConfigurable calls f with a queue, if the agent's user may configure it.
+func (a *Agent) withConfigurable(name string, f func(*conn, *queueRef) error) error {
 	return a.withChannel(func(ch *channel) error {
 		const id = amqp.MethodQueueDeclare
 		if e := ch.c.authorize(id, configure, "queue", name); e != nil {
@@ -458,11 +469,7 @@ func (a *Agent) SetQueueArguments(name string, set amqp.Table, remove []string) 
 		if err != nil {
 			return err
 		}
-		err = ch.c.setArguments(q, set, remove)
-		if here := q.here(); err == nil && here != nil {
-			return ch.c.awaitLetters(here)
-		}
-		return err
+		return f(ch.c, q)
 	})
 }
 

@@ -203,21 +203,28 @@ func (b *Broker) propose(t *batch, c meta.Command, owner *conn) (followUp, error
 			}
 		}
 	}
-	if err := b.checkDelivery(t.who, c); err != nil {
-		return followUp{}, err
-	}
-	if err := b.checkParameterLimits(t.who, c); err != nil {
-		return followUp{}, err
-	}
-	c, err := b.withVhostDefaults(b.state.View(), c)
+	c, err := b.complete(t.who, c)
 	if err != nil {
 		return followUp{}, err
 	}
-	c = b.withPolicies(c)
-	if err := match.CheckLocators(c, b.node, b.Generation(), b.compiledPolicies); err != nil {
-		return followUp{}, err
-	}
 	return b.definitions.agreement.propose(proposal{who: t.who, command: c, owner: owner, caller: caller})
+}
+
+// complete makes the last checks of a command, and adds the defaults of new virtual hosts and the matching policies. It has no
+// side effects, so a Trial uses it too.
+func (b *Broker) complete(who Actor, c meta.Command) (meta.Command, error) {
+	if err := b.checkDelivery(who, c); err != nil {
+		return nil, err
+	}
+	if err := b.checkParameterLimits(who, c); err != nil {
+		return nil, err
+	}
+	c, err := b.withVhostDefaults(b.state.View(), c)
+	if err != nil {
+		return nil, err
+	}
+	c = b.withPolicies(c)
+	return c, match.CheckLocators(c, b.node, b.Generation(), b.compiledPolicies)
 }
 
 // follow updates routers, queues and connections after a change of definitions. owner is the

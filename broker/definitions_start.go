@@ -313,12 +313,18 @@ func (b *Broker) Import(who Actor, r io.Reader, o ImportOptions) error {
 	if err != nil {
 		return err
 	}
-	if !b.node.Allows(peer.FeatureAMQP10) {
-		if err := defs.CheckNoExchange(commands, exchange.JMSTopic); err != nil {
-			return err
-		}
+	if err := b.checkExchangeTypes(commands); err != nil {
+		return err
 	}
 	return b.importCommands(t, commands)
+}
+
+// checkExchangeTypes refuses imported exchanges of a type that some node lacks.
+func (b *Broker) checkExchangeTypes(commands []meta.Command) error {
+	if b.node.Allows(peer.FeatureAMQP10) {
+		return nil
+	}
+	return defs.CheckNoExchange(commands, exchange.JMSTopic)
 }
 
 // TryImport returns the definitions as they are, and as they would be after Import. It changes nothing.

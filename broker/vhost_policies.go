@@ -66,6 +66,31 @@ func (b *Broker) PolicyPatterns(vhost string) int { return b.compiledPolicies(vh
 // WhySkipped says why a policy was not applied to names that it may match, or returns "".
 func (b *Broker) WhySkipped(p *policy.Policy) string { return b.compiledPolicies(p.Vhost).Skipped(p) }
 
+// QueuePolicies returns the names of the policy and the operator policy that apply to a queue, or "" for none. It takes no
+// queue's lock.
+func (b *Broker) QueuePolicies(d *meta.Queue) (ordinary, operator string) {
+	r := b.queueByID(d.ID)
+	if r == nil {
+		return "", ""
+	}
+	f := r.policies.Load()
+	return match.PolicyName(f.Ordinary), match.PolicyName(f.Operator)
+}
+
+// IgnoredPolicy returns the policy that would apply to a queue if the queue's type supported all its keys. It returns nil if
+// that policy does apply, or if there is none.
+func (b *Broker) IgnoredPolicy(d *meta.Queue) *policy.Policy {
+	ps, kind := b.compiledPolicies(d.Vhost), defs.KindOf(d.Arguments)
+	if ps == nil {
+		return nil
+	}
+	p := ps.Ordinary.Covering(d.DeclaredName(), kind.Target())
+	if p == nil || p.PassedOverIn(b.Generation(), kind) == nil {
+		return nil
+	}
+	return p
+}
+
 // applyPolicies matches and applies the policies of all exchanges and queues. A concurrent caller
 // waits, and repeats the work only if the policies changed again. It returns the local queues in which a length limit has
 // made dead letters.

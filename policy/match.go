@@ -181,6 +181,21 @@ func (m *Matcher) Match(name string, target Target) *Policy {
 	return firstMatch(m.candidates, name, target)
 }
 
+// Covering is like Match, but considers only patterns and apply-to. So it also finds a policy that the queue's type ignores.
+func (m *Matcher) Covering(name string, target Target) *Policy {
+	has := bytesOf(name)
+	for i := range m.candidates {
+		c := &m.candidates[i]
+		if c.needs&^has == 0 && applyTargets[c.policy.ApplyTo].has(target) && c.pattern.MatchString(name) {
+			return &c.policy
+		}
+	}
+	return nil
+}
+
+// Outranks reports whether p applies rather than other, where both match.
+func (p *Policy) Outranks(other *Policy) bool { return byPrecedence(*p, *other) < 0 }
+
 // Rematch returns the same as Match. before must be the result of Match in the Matcher from which m was Renewed.
 // Of the policies that outrank it, only the changed ones are tried.
 func (m *Matcher) Rematch(name string, target Target, before *Policy) *Policy {

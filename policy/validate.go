@@ -34,8 +34,14 @@ const applyToDefault = ""
 // ValidatePolicy returns an *InvalidError if p is not a valid policy or, with operator set, a valid
 // operator policy.
 func ValidatePolicy(p Policy, operator bool) error {
-	var faults []string
-	faults = appendFault(faults, definitionFault(p.Definition, allowedKeys{operator: operator}))
+	return p.scopeError(appendFault(nil, definitionFault(p.Definition, allowedKeys{operator: operator})))
+}
+
+// ValidateScope is ValidatePolicy for only the pattern and apply-to.
+func ValidateScope(p *Policy) error { return p.scopeError(nil) }
+
+// scopeError adds the errors of the pattern and apply-to to faults. It returns nil if there are none at all.
+func (p *Policy) scopeError(faults []string) error {
 	if _, known := applyTargets[p.ApplyTo]; !known {
 		faults = append(faults, applyToFault(p.ApplyTo))
 	}

@@ -92,7 +92,7 @@ func (x *planner) resolveQueues(p *Plan, after *rules) {
 			why = append(why, fmt.Sprintf("its replicas would go from %d to %d", was.replicas, is.replicas))
 		}
 		switch {
-		case q.Messages == 0 || arriving == 0 || !dropsHead(&is):
+		case q.Messages == 0 || arriving == 0 || !dropsHead(&is.Settings):
 		case is.MaxLength >= 0 && q.Messages+arriving > is.MaxLength:
 			why = append(why, fmt.Sprintf("the new messages would push out others, because max-length is %d", is.MaxLength))
 		case is.MaxBytes >= 0: // their size is not known
@@ -157,38 +157,19 @@ func (p *Plan) discard(queue Name, reasons []string) {
 	}
 }
 
-// dropsHead reports whether a queue removes its oldest messages when it exceeds a limit on its length.
-func dropsHead(e *effective) bool { return e.Kind != policy.Stream && e.Overflow == policy.DropHead }
-
-// lower reports whether a limit is new or has become lower. A negative one is no limit.
-func lower(was, is int64) bool { return is >= 0 && (was < 0 || is < was) }
-
-// lostMessages says why messages that were safe with one set of settings may not be with another. Their ages and
-// delivery counts are not known, so any lower limit on those counts.
+// lostMessages puts the Risks of a change of settings into words.
 func lostMessages(was, is *effective, messages, bytes int64) (why []string) {
-	if messages == 0 {
-		return nil
-	}
-	limit := func(applies bool, key string, value int64) {
-		if applies {
-			why = append(why, fmt.Sprintf("%s would be %d, with %s", key, value, amount(messages)))
+	for _, r := range Risks(&was.Settings, &is.Settings, Contents{messages, messages, bytes}) {
+		reason := fmt.Sprintf("%s would be %d", r.Key, r.Limit)
+		switch r.Key {
+		case "max-age":
+			reason = fmt.Sprintf("max-age in ms would be %d", r.Limit)
+		case "dead-letter-exchange":
+			reason = "it would lose its dead-letter exchange"
+		case "dead-letter-strategy":
+			reason = "it would no longer dead-letter at least once"
 		}
-	}
-	exceeds := func(was, is int64, used int64, dropped bool) bool {
-		return is >= 0 && used > is && (lower(was, is) || !dropped)
-	}
-	limit(dropsHead(is) && exceeds(was.MaxLength, is.MaxLength, messages, dropsHead(was)), "max-length", is.MaxLength)
-	limit(dropsHead(is) && exceeds(was.MaxBytes, is.MaxBytes, bytes, dropsHead(was)), "max-length-bytes", is.MaxBytes)
-	limit(is.Kind == policy.Stream && lower(was.MaxBytes, is.MaxBytes), "max-length-bytes", is.MaxBytes)
-	limit(lower(was.MaxAge, is.MaxAge), "max-age in ms", is.MaxAge)
-	limit(lower(was.MessageTTL, is.MessageTTL), "message-ttl", is.MessageTTL)
-	limit(lower(was.Expires, is.Expires), "expires", is.Expires)
-	limit(lower(was.DeliveryLimit, is.DeliveryLimit), "delivery-limit", is.DeliveryLimit)
-	switch {
-	case was.DeadLetter && !is.DeadLetter:
-		why = append(why, "it would lose its dead-letter exchange, with "+amount(messages))
-	case was.AtLeastOnce() && !is.AtLeastOnce():
-		why = append(why, "it would no longer dead-letter at least once, with "+amount(messages))
+		why = append(why, reason+", with "+amount(messages))
 	}
 	return why
 }
