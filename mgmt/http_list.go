@@ -51,6 +51,11 @@ func (c *call) clientsNeeded() int {
 
 // pagedPrefix is paged for a list that lacks omitted rows. Those must lie beyond the page.
 func pagedPrefix[T any](c *call, s shape.Of[T], rows []T, omitted int, names ...func(T) string) error {
+	return pagedOf(c, s, rows, len(rows)+omitted, omitted, names...)
+}
+
+// pagedOf is pagedPrefix for rows that the caller has already filtered. total is their number before that.
+func pagedOf[T any](c *call, s shape.Of[T], rows []T, total, omitted int, names ...func(T) string) error {
 	if !c.queries().Has("page") {
 		return items(c, s, rows)
 	}
@@ -58,7 +63,6 @@ func pagedPrefix[T any](c *call, s shape.Of[T], rows []T, omitted int, names ...
 	if err != nil {
 		return err
 	}
-	total := len(rows) + omitted
 	if p.match != nil {
 		matches := func(t T) bool {
 			return slices.ContainsFunc(names, func(name func(T) string) bool { return p.match(name(t)) })

@@ -298,7 +298,7 @@ func (c *call) restricted() error {
 	switch {
 	case c.isOperator || c.route.method == http.MethodGet:
 		return nil
-	case r.NoOperatorPolicyChanges && (strings.HasPrefix(c.route.path, "/api/operator-policies/") || c.hasComponent(meta.ComponentOperatorPolicy)):
+	case r.NoOperatorPolicyChanges && (strings.Contains(c.route.path, "/operator-policies/") || c.hasComponent(meta.ComponentOperatorPolicy)):
 		why = "Broker settings disallow editing of operator policies."
 	case r.NoReplicaChanges && strings.Contains(c.route.path, "/replicas/"):
 		why = "Broker settings disallow quorum queue replica operations."

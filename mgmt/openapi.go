@@ -172,8 +172,16 @@ var routeQueries = map[string][]input{
 		{name: "vhost_pattern", kind: "string", doc: "A regular expression that the virtual host must match. Not in RabbitMQ"},
 		{name: "queue_pattern", kind: "string", doc: "A regular expression that the queue's name must match. Not in RabbitMQ"},
 	},
-	"GET /api/rebalance/queues/preview": {previewLimit},
-	"GET /api/nodes/{node}/preview":     previewInputs,
+	"GET /api/queues":                    queueFilterInputs(),
+	"GET /api/queues/detailed":           queueFilterInputs(),
+	"GET /api/queues/{vhost}":            queueFilterInputs(),
+	"GET /api/policies":                  reachInputs,
+	"GET /api/policies/{vhost}":          reachInputs,
+	"GET /api/operator-policies":         reachInputs,
+	"GET /api/operator-policies/{vhost}": reachInputs,
+	"GET /api/preview/pattern/{vhost}":   patternInputs,
+	"GET /api/rebalance/queues/preview":  {previewLimit},
+	"GET /api/nodes/{node}/preview":      previewInputs,
 	"GET /api/events": {
 		{name: "topic", kind: "array", doc: "Up to 16 paths of GET routes below /api to subscribe to, with their queries"},
 		{name: "objects", kind: "string", doc: "Comma-separated kinds of objects whose creation and deletion is reported, or all"},
@@ -195,6 +203,9 @@ var routeQueries = map[string][]input{
 // §5.1.
 func queryInputs(r route) []input {
 	all := routeQueries[r.method+" "+r.path]
+	if isChangePreview(r.method + " " + r.path) {
+		all = changePreviewInputs
+	}
 	if r.media&(live|listOut|pagedOut) != 0 {
 		all = slices.Concat(all, columnInputs)
 	}

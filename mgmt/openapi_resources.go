@@ -127,7 +127,8 @@ var resourceSchemas = []resourceSchema{
 }
 
 // namedSchemas returns the schemas that operations refer to.
-func namedSchemas() (all object) {
+func namedSchemas() object {
+	all := obj(m(changePreviewSchema.name, of(objectSchema(changePreviewSchema.shown, true))))
 	for i := range resourceSchemas {
 		r := &resourceSchemas[i]
 		all = append(all, m(r.name, of(objectSchema(slices.Concat(r.shown, r.settable), true))))
@@ -145,6 +146,10 @@ func schemasOf(route string) (request, response object) {
 		return objectSchema(members, false), nil
 	}
 	named := func(name string) object { return obj(m("$ref", str("#/components/schemas/"+name))) }
+	if isChangePreview(route) {
+		request, _ = schemasOf(previewedRoutes[route])
+		return request, named(changePreviewSchema.name)
+	}
 	for i := range resourceSchemas {
 		switch r := &resourceSchemas[i]; {
 		case slices.Contains(r.set, route):

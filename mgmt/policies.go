@@ -114,6 +114,9 @@ func (s policyKind) list(c *call) error {
 	slices.SortStableFunc(rows, func(a, b policy.Policy) int {
 		return cmp.Or(cmp.Compare(a.Priority, b.Priority), cmp.Compare(a.Vhost, b.Vhost), cmp.Compare(a.Name, b.Name))
 	})
+	if c.query("reach") == "true" {
+		return items(c, slices.Concat(c.policyShape(), s.reachFields(c)), rows)
+	}
 	return items(c, c.policyShape(), rows)
 }
 
@@ -128,36 +131,42 @@ func (s policyKind) get(c *call) error {
 
 // put creates or replaces a policy. The policy is in effect when the response is sent.
 func (s policyKind) put(c *call) error {
-	b, err := c.body()
+	command, err := s.putCommand(c)
 	if err != nil {
 		return err
+	}
+	_, exists := s.one(c.view(), c.path("vhost"), c.path("name"))
+	if err := c.apply(command); err != nil {
+		return err
+	}
+	return c.created(!exists)
+}
+
+// putCommand validates the policy in the request, and returns the command that sets it.
+func (s policyKind) putCommand(c *call) (meta.Command, error) {
+	b, err := c.body()
+	if err != nil {
+		return nil, err
 	}
 	vhost, name := c.path("vhost"), c.path("name")
 	if _, exists := c.view().Vhost(vhost); !exists {
-		return noVhost()
+		return nil, noVhost()
 	}
 	if err := b.require("pattern", "definition"); err != nil {
-		return err
+		return nil, err
 	}
 	raw, err := b.decoded()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	p, err := policy.DecodePolicy(vhost, name, raw, s.operator)
 	if err != nil {
 		if s.operator { // these errors are not HTML-escaped (management-api §14.2)
 			err = unescaped(err)
 		}
-		return err
+		return nil, err
 	}
-	if err := c.checkPatternCost(vhost, p.Pattern); err != nil {
-		return err
-	}
-	_, exists := s.one(c.view(), vhost, name)
-	if err := c.apply(meta.PutPolicy{Policy: p, Operator: s.operator}); err != nil {
-		return err
-	}
-	return c.created(!exists)
+	return meta.PutPolicy{Policy: p, Operator: s.operator}, c.checkPatternCost(vhost, p.Pattern)
 }
 
 // withoutEffect explains why stored patterns match nothing. It returns missing if they are valid.
@@ -190,8 +199,10 @@ func (c *call) checkPatternCost(vhost, pattern string) error {
 }
 
 // delete deletes a policy.
-func (s policyKind) delete(c *call) error {
-	return c.done(c.apply(meta.DeletePolicy{Vhost: c.path("vhost"), Name: c.path("name"), Operator: s.operator}))
+func (s policyKind) delete(c *call) error { return c.done(c.apply(s.deleteCommand(c))) }
+
+func (s policyKind) deleteCommand(c *call) meta.Command {
+	return meta.DeletePolicy{Vhost: c.path("vhost"), Name: c.path("name"), Operator: s.operator}
 }
 
 // policyKeyShape describes a queue argument or policy key for the console's forms. It is an amqpd

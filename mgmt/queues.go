@@ -39,6 +39,7 @@ type queueContext struct {
 	publishers map[uint64]int       // see publisherCount
 	clients    func() *queueClients // nil in a list
 	findings   func(*queueRow) value
+	ignored    func(*meta.Queue) value // see call.ignoredPolicy
 	generation int
 	lastKnown  bool // the request asks for that field
 }
@@ -47,7 +48,7 @@ func (c *call) queueContext(w history.Windows, want nodes.Want) *queueContext {
 	all := c.all(want)
 	return &queueContext{
 		all: all, sampler: c.s.sampler, windows: w, heads: all.Heads(), findings: c.queueFindings(), generation: c.s.broker.Generation(),
-		lastKnown: c.query("last_known") == "true",
+		lastKnown: c.query("last_known") == "true", ignored: c.ignoredPolicy,
 	}
 }
 
@@ -330,6 +331,7 @@ var singleQueueShape = append(queueShape[:len(queueShape):len(queueShape)], shap
 	{"connections", func(q *queueRow) value { return q.shared.clients().open }},
 	{"closed_publishers", func(q *queueRow) value { return q.shared.clients().closed }},
 	{"hidden_clients", func(q *queueRow) value { return unlessZero(q.shared.clients().hidden) }},
+	{"ignored_policy", func(q *queueRow) value { return q.shared.ignored(q.def) }},
 	{"leader_changes", (*queueRow).leaderChanges},
 	{"deliveries", func(*queueRow) value { return list() }},
 	{"incoming", func(*queueRow) value { return list() }},
@@ -525,7 +527,11 @@ func getQueues(c *call) error {
 			rows = append(rows, &all[len(all)-1])
 		}
 	}
-	return paged(c, c.queueShapeOf(queueShape), rows, func(q *queueRow) string { return q.def.Name })
+	total := len(rows)
+	if rows, err = c.filterQueues(rows); err != nil {
+		return err
+	}
+	return pagedOf(c, c.queueShapeOf(queueShape), rows, total, 0, func(q *queueRow) string { return q.def.Name })
 }
 
 // getUserQueues handles GET /api/users/{user}/queues. Only an exclusive queue has an owner here.

@@ -50,15 +50,23 @@ func patchArguments(c *call) error {
 	if err != nil {
 		return err
 	}
-	b, err := c.bodyWith("arguments")
+	set, remove, err := c.argumentChanges()
 	if err != nil {
 		return err
 	}
+	return c.done(a.SetQueueArguments(q.Name, set, remove))
+}
+
+// argumentChanges returns the arguments that the request's body sets, and the names of those that it removes.
+func (c *call) argumentChanges() (set amqp.Table, remove []string, err error) {
+	b, err := c.bodyWith("arguments")
+	if err != nil {
+		return nil, nil, err
+	}
 	var wanted body
 	if json.Unmarshal(b["arguments"], &wanted) != nil {
-		return badRequest("arguments must be an object")
+		return nil, nil, badRequest("arguments must be an object")
 	}
-	var remove []string
 	for name := range wanted {
 		if !wanted.has(name) {
 			remove = append(remove, name)
@@ -67,16 +75,10 @@ func patchArguments(c *call) error {
 	}
 	text, err := json.Marshal(wanted)
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
-	set, err := body{"arguments": text}.table("arguments")
-	if err != nil {
-		return err
-	}
-	if err := a.SetQueueArguments(q.Name, set, remove); err != nil {
-		return err
-	}
-	return c.noContent()
+	set, err = body{"arguments": text}.table("arguments")
+	return set, remove, err
 }
 
 // queue returns the queue named in the path, or a 404 error.

@@ -165,6 +165,17 @@ var routes = []route{
 	{"GET", "/api/all-configuration", administrator, queryLogin, exportDefinitions, "The old name of /api/definitions"},
 	{"POST", "/api/all-configuration", administrator, uploadIn | largeIn | queryLogin, importDefinitions, "The old name of /api/definitions"},
 
+	// Previews of changes (preview_changes.go).
+	{"POST", "/api/preview/policies/{vhost}/{name}", policies, 0, userPolicies.previewPut, "What setting this policy would do to each queue; not in RabbitMQ"},
+	{"POST", "/api/preview/policies/{vhost}/{name}/deletion", policies, 0, userPolicies.previewDelete, "What deleting the policy would do; not in RabbitMQ"},
+	{"POST", "/api/preview/operator-policies/{vhost}/{name}", administrator, jsonIn, operatorPolicies.previewPut, "What setting this operator policy would do; not in RabbitMQ"},
+	{"POST", "/api/preview/operator-policies/{vhost}/{name}/deletion", administrator, 0, operatorPolicies.previewDelete, "What deleting the operator policy would do; not in RabbitMQ"},
+	{"POST", "/api/preview/queues/{vhost}/{queue}/arguments", vhostLogin, 0, previewArguments, "What changing the queue's arguments would do; not in RabbitMQ"},
+	{"POST", "/api/preview/definitions", administrator, uploadIn | largeIn, previewImport, "What an import of a definitions file would do to each queue; not in RabbitMQ"},
+	{"POST", "/api/preview/definitions/{vhost}", administrator, uploadIn | largeIn, previewImport, "The same for an import into a virtual host; not in RabbitMQ"},
+	{"GET", "/api/preview/pattern/{vhost}", policies, 0, getPatternMatches, "How many queues and exchanges a policy's pattern would match; not in RabbitMQ"},
+	{"GET", "/api/preview/queues/{vhost}/{queue}/mirroring", policies, 0, getMirroringProposal, "A policy that would give one queue three replicas and keep its other settings; not in RabbitMQ"},
+
 	// Backups (backup.go).
 	{"GET", "/api/backup", administrator, anyOut, getBackup, "A tar file with all definitions and messages; ?partial=true leaves out nodes that are down; not in RabbitMQ"},
 	{"POST", "/api/restore/queues/{vhost}/{queue}", administrator, blockIn | anyOut, onQueueLeader(restoreMessages), "Add a block of a backup to a queue; used by amqpd restore; not in RabbitMQ"},

@@ -44,6 +44,7 @@ var layers = []layer{
 	{"mgmt/nodes", 6, nil},
 	{"mgmt/internal/history", 7, nil},
 	{"mgmt/internal/findings", 7, nil},
+	{"mgmt/internal/preview", 7, nil},
 	{"mgmt/internal/shape", 1, nil},
 	{"mgmt/internal/patch", 1, nil},
 	{"mgmt/internal/patch/patchtest", 0, nil},

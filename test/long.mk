@@ -62,6 +62,8 @@ long.soak = SOAK_SECONDS=$(or $(SOAK_SECONDS),1800) $(RUN) 0 ./test/perf/soak
 long.behaviour-mirrored = MIRRORED=1 AMQPD_BINARY=$(CURDIR)/test/tools/remote-queues go test -count=1 ./test/protocol/amqp091
 # The client suites with the clients on one node of a cluster and the queues on another.
 long.suites-elsewhere = AMQPD_BINARY=$(CURDIR)/test/tools/remote-queues test/compat/clients/all
+# The preview of a change must equal what happens next, over ten times ROUNDS random changes on one node and on three.
+long.previews = PREVIEW_ROUNDS=$(ROUNDS)0 $(RUN) 1h -run EqualsWhatHappens ./mgmt
 
 ## Protocols and links
 
@@ -111,7 +113,7 @@ long.delayed = AMQPD_LONG=1 $(RUN) 30m -run 'ByTheMillion|ExpireAtOnce|ExpireOne
 long.waiting = go test -run '^$$' -bench Memory -benchtime 1x ./queue && \
 	WAITING_COUNT=$(MESSAGES) $(RUN) 1h -run 'Waiting_(Delayed|Remembered)' ./test/storage/backlog && \
 	WAITING_COUNT=1000000 RATES_PAIRS=9 $(RUN) 1h -run Waiting_Rates ./test/storage/backlog
-# The management API, metrics and the sampler with 50,000 queues and 2,000 connections.
+# The management API, previews, metrics and the sampler with 50,000 queues and 2,000 connections.
 long.scale = SCALE_QUEUES=50000 $(RUN) 30m ./test/perf/scale
 # Memory and CPU time of CONNECTIONS connections with a consumer each, idle for IDLE seconds.
 long.connections = CONNECTIONS=$(or $(CONNECTIONS),100000) CONNECTIONS_IDLE_SECONDS=$(or $(IDLE),300) $(RUN) 1h -run Connection ./test/perf/bench

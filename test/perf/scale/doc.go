@@ -1,5 +1,5 @@
 // Package scale measures the cost of the management API on a large node: listing 10,000 queues,
-// listing 20,000 queues with 2,000 busy connections, and sampling 50,000 queues.
+// listing 20,000 queues with 2,000 busy connections, sampling 50,000 queues, and previews of policies for them.
 //
 //	definitions ──import──> amqpd <──publish, consume── connections
 //	                          │

@@ -1,0 +1,65 @@
+package preview
+
+import (
+	"slices"
+
+	"amqpd/broker"
+	"amqpd/internal/importplan"
+	"amqpd/policy"
+)
+
+// loss is one way in which a change costs a queue replicas or messages. Queues with the same loss share a warning.
+type loss struct {
+	effect   Effect // DropsMessages, LosesReplicas or MayDropMessages
+	from, to int    // replicas
+	importplan.Risk
+	deadLettered bool // the messages go to the queue's dead-letter exchange
+	unknown      bool // the queue's leader has not said what it holds
+}
+
+var unknownContents = importplan.Contents{Messages: importplan.Unknown, Length: importplan.Unknown, Bytes: importplan.Unknown}
+
+// findLosses adds the losses of a queue to o.
+func (p *Preview) findLosses(o *object, before, after *broker.QueueOutcome) {
+	add := func(l loss) {
+		o.effects.addIf(true, l.effect)
+		o.losses = append(o.losses, l)
+	}
+	if after.Replicas < before.Replicas {
+		add(loss{effect: LosesReplicas, from: before.Replicas, to: after.Replicas})
+	}
+	was, is := &before.Settings, &after.Settings
+	risks := risksOf(was, is, unknownContents)
+	if len(risks) == 0 || p.change.Counts == nil { // so most previews never look at a queue's contents
+		return
+	}
+	counts, known := p.change.Counts(before.Queue)
+	contents := importplan.Contents{
+		Messages: int64(counts.Messages()), Length: int64(counts.Ready + counts.Delayed + counts.Prepared), Bytes: counts.ReadyBytes + counts.WaitingBytes,
+	}
+	if known {
+		risks = risksOf(was, is, contents)
+	}
+	for _, r := range risks {
+		l := loss{effect: MayDropMessages, Risk: r, unknown: !known}
+		limitsLength := r.Key == "max-length" || r.Key == "max-length-bytes"
+		switch {
+		case !known || !limitsLength:
+		case is.Kind == policy.Stream: // retention removes only whole segments
+			if contents.Bytes <= r.Limit {
+				continue
+			}
+		case counts.Ready > 0: // a message that waits for its time is dropped only once it is ready
+			l.effect, l.deadLettered = DropsMessages, is.DeadLetter
+			if r.Key == "max-length" {
+				o.dropped = min(int64(counts.Ready), contents.Length-r.Limit)
+			}
+		}
+		add(l)
+	}
+}
+
+// risksOf leaves out the message TTL, because a new TTL applies only to messages that arrive afterwards.
+func risksOf(was, is *policy.Settings, c importplan.Contents) []importplan.Risk {
+	return slices.DeleteFunc(importplan.Risks(was, is, c), func(r importplan.Risk) bool { return r.Key == "message-ttl" })
+}

@@ -1,0 +1,231 @@
+package preview
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"amqpd/policy"
+)
+
+const (
+	maxNames     = 5  // objects that a sentence names
+	maxSentences = 20 // warnings, and notes
+)
+
+// group is the objects that share one sentence.
+type group struct {
+	names             []string // the first maxNames
+	queues, exchanges int
+	dropped           int64
+}
+
+func (g *group) add(o *object) {
+	if len(g.names) < maxNames {
+		g.names = append(g.names, o.name())
+	}
+	if o.queue != nil {
+		g.queues++
+	} else {
+		g.exchanges++
+	}
+	g.dropped += o.dropped
+}
+
+func (g *group) size() int { return g.queues + g.exchanges }
+
+// String names the objects, as in "a, b and c", or "a, b, c, d, e and 12 more".
+func (g *group) String() string {
+	if rest := g.size() - len(g.names); rest > 0 {
+		return listed(append(slices.Clone(g.names), count(rest)+" more"))
+	}
+	return listed(g.names)
+}
+
+// grouping collects objects by a key, and remembers the order in which the keys first appear.
+type grouping[K comparable] struct {
+	keys   []K
+	groups map[K]*group
+}
+
+func (g *grouping[K]) add(key K, o *object) {
+	if g.groups == nil {
+		g.groups = map[K]*group{}
+	}
+	if g.groups[key] == nil {
+		g.keys = append(g.keys, key)
+		g.groups[key] = &group{}
+	}
+	g.groups[key].add(o)
+}
+
+// Warnings returns a sentence for each way in which the change costs replicas or messages, the worst first. A client should
+// ask before it makes a change that has any.
+func (p *Preview) Warnings() []string {
+	type key struct {
+		loss
+		vhost string
+	}
+	var all grouping[key]
+	for i := range p.objects {
+		o := &p.objects[i]
+		for _, l := range o.losses {
+			all.add(key{l, o.queue.Vhost}, o)
+		}
+	}
+	slices.SortStableFunc(all.keys, func(a, b key) int { return int(a.effect) - int(b.effect) })
+	warnings := []string{}
+	for _, k := range all.keys[:min(len(all.keys), maxSentences)] {
+		warnings = append(warnings, p.within(k.vhost)+k.sentence(all.groups[k]))
+	}
+	if rest := len(all.keys) - maxSentences; rest > 0 {
+		warnings = append(warnings, fmt.Sprintf("There %s not shown here.", either(rest == 1, "is 1 more warning that is", "are "+count(rest)+" more warnings that are")))
+	}
+	return warnings
+}
+
+// within begins a sentence with its virtual host, if the change can affect several.
+func (p *Preview) within(vhost string) string {
+	return either(len(p.change.Vhosts) > 1, "In the virtual host "+quoted(vhost)+", ", "")
+}
+
+// sentence describes a loss of the queues in g.
+func (l *loss) sentence(g *group) string {
+	one := g.size() == 1
+	its, it := either(one, "its", "their"), either(one, "it", "they")
+	switch l.effect {
+	case LosesReplicas:
+		text := fmt.Sprintf("%s will lose %d of %s %d replicas", g, l.from-l.to, its, l.from)
+		return text + either(l.to == 1, ", and will no longer survive the loss of a node.", ".")
+	case DropsMessages:
+		what := its + " oldest messages"
+		if l.Key == "max-length" {
+			what = plural(g.dropped, "message") + either(one, "", " in all")
+		}
+		return fmt.Sprintf("%s will %s %s at once, because %s will be %s.", g, either(l.deadLettered, "dead-letter", "drop"), what, l.Key, count(l.Limit))
+	}
+	var text string
+	switch l.Key {
+	case "expires":
+		text = fmt.Sprintf("will be deleted with %s messages once %s unused for %v", its, either(one, "it is", "they are"), millis(l.Limit))
+	case "delivery-limit":
+		text = fmt.Sprintf("will give up on messages that are requeued more than %s", plural(l.Limit, "time"))
+	case "dead-letter-exchange":
+		text = fmt.Sprintf("will lose %s dead-letter exchange, so %s will drop messages that are rejected or expire", its, it)
+	case "dead-letter-strategy":
+		text = "will no longer dead-letter at least once, so dead letters can be lost"
+	case "max-age":
+		text = fmt.Sprintf("may drop messages that are older than %v", millis(l.Limit))
+	default:
+		text = fmt.Sprintf("may drop %s oldest messages, because %s will be %s", its, l.Key, count(l.Limit))
+	}
+	return fmt.Sprintf("%s %s.%s", g, text, either(l.unknown, " What "+either(one, "the queue holds", "the queues hold")+" is not known now.", ""))
+}
+
+// Note explains why a policy does not apply to some objects that it matches.
+type Note struct {
+	Reason    string   `json:"reason"`
+	Policy    string   `json:"policy"`
+	Winner    string   `json:"winner,omitempty"`     // the policy that outranks it
+	QueueType string   `json:"queue_type,omitempty"` // the type that ignores it
+	Keys      []string `json:"keys,omitempty"`       // the keys that this type does not support
+	Count     int      `json:"count"`
+	Text      string   `json:"text"`
+}
+
+// Notes explains the effect NotGoverned, with one note for all objects that have the same reason.
+func (p *Preview) Notes() []Note {
+	all, notes := p.obstacles(), []Note{}
+	for _, k := range all.keys[:min(len(all.keys), maxSentences)] {
+		notes = append(notes, p.note(k, all.groups[k]))
+	}
+	return notes
+}
+
+func (p *Preview) obstacles() (all grouping[obstacle]) {
+	for i := range p.objects {
+		if o := &p.objects[i]; o.effects.has(NotGoverned) {
+			all.add(o.obstacle, o)
+		}
+	}
+	return all
+}
+
+func (p *Preview) note(o obstacle, g *group) Note {
+	n := Note{Reason: o.reason, Policy: o.policy.Name, Winner: nameOf(o.winner), Count: g.size()}
+	n.Text = fmt.Sprintf("%s%s will not apply to %s. ", p.within(o.policy.Vhost), quoted(n.Policy), g)
+	switch o.reason {
+	case UnsupportedKeys:
+		n.QueueType, n.Keys = o.kind.String(), o.policy.PassedOverIn(p.change.Generation, o.kind)
+		n.Text += WhyIgnored(o.policy, o.kind, p.change.Generation)
+	case PatternLimit:
+		n.Text += "The policy patterns of the virtual host exceed their total size limit."
+	default:
+		n.Text += WhyOutranked(o.policy, o.winner)
+	}
+	return n
+}
+
+// WhyOutranked explains why winner applies rather than p, where both match.
+func WhyOutranked(p, winner *policy.Policy) string {
+	if winner.Priority == p.Priority {
+		return fmt.Sprintf("Only one policy applies, and %s has the same priority, %d. In a tie, the name that sorts last wins.", quoted(winner.Name), p.Priority)
+	}
+	return fmt.Sprintf("Only one policy applies, and %s has the higher priority %d.", quoted(winner.Name), winner.Priority)
+}
+
+// WhyIgnored explains why queues of a type ignore a whole policy, and what to do about it.
+func WhyIgnored(p *policy.Policy, kind policy.Kind, generation int) string {
+	keys := p.PassedOverIn(generation, kind)
+	noun := either(kind == policy.Stream, "stream", kind.String()+" queue")
+	if key, needed := missingCompanion(p, kind, generation); needed != "" {
+		return fmt.Sprintf("Classic queues need %s with %s, or they ignore the whole policy.", needed, key)
+	}
+	text := fmt.Sprintf("A %s does not support %s, so it ignores the whole policy.", noun, strings.Join(keys, ", "))
+	if slices.ContainsFunc(keys, policy.IsMirroring) {
+		return text + fmt.Sprintf(" It is replicated without mirroring keys, so give %ss a policy of their own for any other settings.", noun)
+	}
+	return text + fmt.Sprintf(" For %ss, the policy must be without %s.", noun, either(len(keys) == 1, "that key", "those keys"))
+}
+
+func millis(ms int64) string {
+	const day = 24 * 60 * 60 * 1000
+	if ms >= day && (ms%day == 0 || ms > 1000*day) { // a time.Duration has no days, and can overflow
+		return plural(ms/day, "day")
+	}
+	text := (time.Duration(ms) * time.Millisecond).String()
+	return strings.Replace(strings.Replace(text, "m0s", "m", 1), "h0m", "h", 1)
+}
+
+// count writes n with commas between the thousands.
+func count[N int | int64](n N) string {
+	digits := strconv.FormatInt(int64(n), 10)
+	for i := len(digits) - 3; i > 0 && digits[i-1] != '-'; i -= 3 {
+		digits = digits[:i] + "," + digits[i:]
+	}
+	return digits
+}
+
+func plural[N int | int64](n N, noun string) string {
+	return count(n) + " " + noun + either(n == 1, "", "s")
+}
+
+func quoted(name string) string { return "“" + name + "”" }
+
+// listed joins words as in "a, b and c".
+func listed(words []string) string {
+	last := len(words) - 1
+	if last < 1 {
+		return strings.Join(words, "")
+	}
+	return strings.Join(words[:last], ", ") + " and " + words[last]
+}
+
+func either(condition bool, yes, no string) string {
+	if condition {
+		return yes
+	}
+	return no
+}
