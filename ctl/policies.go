@@ -82,22 +82,31 @@ func (p *policies) set(c *call, what string) error {
 	if err != nil {
 		return err
 	}
-	err = c.set(path(p.kind, c.vhost, name), object{
-		"pattern": pattern, "definition": value, "priority": priority, "apply-to": cmp.Or(c.text("apply-to"), "all"),
-	})
+	body := object{"pattern": pattern, "definition": value, "priority": priority, "apply-to": cmp.Or(c.text("apply-to"), "all")}
+	preview := c.preview(path("preview", p.kind, c.vhost, name), body)
+	if err := c.set(path(p.kind, c.vhost, name), body); err != nil {
+		return err
+	}
+	c.warnOf(&preview, value)
 	var stored struct {
 		WithoutEffect string `json:"without_effect"`
 	}
-	if err == nil && c.get(path(p.kind, c.vhost, name), &stored) == nil && stored.WithoutEffect != "" {
+	if c.get(path(p.kind, c.vhost, name), &stored) == nil && stored.WithoutEffect != "" {
 		fmt.Fprintf(c.Err, "Warning: %s\n", stored.WithoutEffect)
 	}
-	return err
+	return nil
 }
 
 // clear deletes a policy.
 func (p *policies) clear(c *call) error {
-	c.banner(`Clearing %s "%s" on vhost "%s" ...`, p.what, c.args[0], c.vhost)
-	return c.unset(path(p.kind, c.vhost, c.args[0]))
+	name := c.args[0]
+	c.banner(`Clearing %s "%s" on vhost "%s" ...`, p.what, name, c.vhost)
+	preview := c.preview(path("preview", p.kind, c.vhost, name, "deletion"), nil)
+	if err := c.unset(path(p.kind, c.vhost, name)); err != nil {
+		return err
+	}
+	c.warnOf(&preview, nil)
+	return nil
 }
 
 // print lists policies.

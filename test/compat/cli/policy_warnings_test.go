@@ -1,0 +1,38 @@
+package cli
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"amqpd/ctl"
+)
+
+// A policy command that costs replicas or messages says so on standard error, and still succeeds with its usual output.
+func TestPolicyWarnings(t *testing.T) {
+	n := binary.StartCluster(t, 2, "--sync", "os").Nodes[0]
+	n.Ask("PUT", "/api/queues/%2F/orders", `{"durable":true}`)
+	n.Ask("POST", "/api/exchanges/%2F/amq.default/publish", `{"properties":{},"routing_key":"orders","payload":"m","payload_encoding":"string"}`)
+	for _, c := range []struct{ line, warning, policy string }{
+		{`set_policy mirror ^orders {"ha-mode":"all"}`, "", "mirror"},
+		{`set_policy ttl ^orders {"message-ttl":60000}`, `Warning: orders will lose 1 of its 2 replicas.*\nHint: .*\{"ha-mode":"all","message-ttl":60000\}\n`, "ttl"},
+		{`set_policy ha ^orders {"ha-mode":"all"}`, `Warning: “ha” will not apply to orders.*\nHint: .*--priority 1 .*\n`, "ttl"},
+		{`set_policy ha ^orders {"max-length":9} --priority=-1`, "", "ttl"},
+		{`set_policy ha ^orders {"ha-mode":"all"} --priority=-1`, `Warning: “ha” will not apply to orders.*higher priority 0\.\nHint: .*\n`, "ttl"},
+		{`clear_policy ha`, "", "ttl"},
+		{`clear_policy ttl`, "", "mirror"},
+		{`set_operator_policy cap ^orders {"max-length":0}`, `Warning: orders will drop 1 message at once, because max-length will be 0\.\n`, "mirror"},
+		{`clear_policy mirror`, `Warning: orders will lose 1 of its 2 replicas.*\n`, ""},
+	} {
+		var out, warned strings.Builder
+		code := ctl.Run("amqpd ctl", append([]string{"--data-dir", n.Data(), "-q"}, strings.Fields(c.line)...), ctl.IO{In: strings.NewReader(""), Out: &out, Err: &warned})
+		if code != 0 || out.Len() > 0 || !regexp.MustCompile("^"+c.warning+"$").MatchString(warned.String()) {
+			t.Errorf("%s: code %d, with the output %q and the warning %q", c.line, code, &out, &warned)
+		}
+		shown := `"` + c.policy + `"`
+		if c.policy == "" {
+			shown = "null"
+		}
+		n.Shows("/api/queues/%2F/orders", `"policy":`+shown)
+	}
+}
