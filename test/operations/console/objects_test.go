@@ -96,6 +96,8 @@ func TestChangeArguments(t *testing.T) {
 	p.says("The broker rejected the request")
 	p.fill("Value 1", "2")
 	p.press("Save arguments")
+	p.asks("orders will drop 3 messages at once, because max-length will be 2.")
+	p.press("Save anyway")
 	p.says("Arguments of “orders” changed")
 	var q struct{ Arguments map[string]int }
 	if n.api(http.MethodGet, at("queues", "/", "orders"), nil, &q); !maps.Equal(q.Arguments, map[string]int{"x-max-length": 2, "x-max-priority": 3}) {

@@ -38,6 +38,7 @@ func TestPolicyForm_ByKeyboard(t *testing.T) {
 	p.hasFocus("Save policy")
 	n.Shows("/api/policies/%2F/mirror", `"definition":\{"ha-mode":"all"\}`)
 
+	p.expect("/api/preview/policies/") // the broker refuses the preview of the unknown key
 	p.fill("Name", "small")
 	p.fill("Pattern", "^mail")
 	p.fill("Add a setting", "no-such-key")

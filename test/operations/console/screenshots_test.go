@@ -114,7 +114,7 @@ func TestScreenshots_Tutorial(t *testing.T) {
 	p.fill("Apply to", "Queues")
 	p.press("all nodes")
 	p.says("1 object will change")
-	p.picture("tutorial-policy", 390, 810)
+	p.picture("tutorial-policy", 390, 840)
 	p.press("Save policy")
 	p.says("Policy “mirror” saved")
 	p.visit("queues", "/", "orders")

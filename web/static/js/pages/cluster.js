@@ -3,6 +3,7 @@ import { html, cx, useEffect } from '../core/dom.js';
 import { put } from '../core/api.js';
 import { may } from '../core/session.js';
 import { usePoll, refresh } from '../core/poll.js';
+import { href } from '../core/router.js';
 import { bytes, count, elapsed, time } from '../core/format.js';
 import { Page, Card, Facts, Fold, Loaded, Note, State, Badge, Tile } from '../ui/parts.js';
 import { Form, Field, useForm } from '../ui/forms.js';
@@ -44,9 +45,9 @@ function Members({ cluster: c, nodes }) {
       <${Note} title="This node is not in a cluster">Start it with cluster-listen and cluster-secret to make it the first node of a cluster. It keeps all its data.<//>`}
     <div class="tiles">
       <${Tile} value=${`${count(here)} of ${count(c.nodes.length)}`} label="nodes up" tone=${here < c.nodes.length ? 'bad' : ''} />
-      <${Tile} value=${c.queues} label="queues" />
-      <${Tile} value=${c.queues_down} label="queues unavailable" tone=${c.queues_down ? 'bad' : ''} />
-      <${Tile} value=${alone} label="queues without a synced replica" />
+      <${Tile} value=${c.queues} label="queues" href=${queuesWith({})} />
+      <${Tile} value=${c.queues_down} label="queues unavailable" tone=${c.queues_down ? 'bad' : ''} href=${queuesWith({ state: 'unavailable' })} />
+      <${Tile} value=${alone} label="queues without a synced replica" href=${queuesWith({ replicas: 'unprotected' })} />
     </div>
     ${groups.map((g) => html`
       <${Card} key=${g.title} title=${g.title} lead=${g.lead} flush>
@@ -55,14 +56,25 @@ function Members({ cluster: c, nodes }) {
     ${c.clustered && html`<${Raft} cluster=${c} />`}`;
 }
 
+// queuesWith links to the queues behind a count. The counts cover all virtual hosts, whichever the top bar has.
+const queuesWith = (filters) => href(['queues'], { everywhere: 1, ...filters });
+
+const Counted = ({ n, what, filters }) => (n > 0
+  ? html`<a class="counted" href=${queuesWith(filters)} aria-label=${`${count(n)} ${what}`} title=${`Queues ${what}`}>${count(n)}</a>`
+  : count(n));
+
 const columns = [
   { id: 'name', label: 'Name', by: (n) => n.name, cell: (n) => html`<${NodeName} name=${n.name} version=${n.version} />` },
   { id: 'state', label: 'State', by: (n) => n.running, cell: (n) => html`<${Standing} node=${n} />` },
   { id: 'part', label: 'Role', cell: (n) => html`<${Parts} node=${n} />` },
-  { id: 'leads', label: 'Leaders', num: true, by: (n) => n.queues_led, cell: (n) => count(n.queues_led) },
+  {
+    id: 'leads', label: 'Leaders', num: true, by: (n) => n.queues_led,
+    cell: (n) => html`<${Counted} n=${n.queues_led} what=${`led by ${n.name}`} filters=${{ leader: n.name }} />`,
+  },
   {
     id: 'copies', label: 'Replicas', num: true, by: (n) => n.copies_in_sync,
-    cell: (n) => html`<span title="In sync">${count(n.copies_in_sync)}</span>${n.copies_behind > 0 && html`<span class="sub">${count(n.copies_behind)} behind</span>`}`,
+    cell: (n) => html`<${Counted} n=${n.copies_in_sync} what=${`in sync on ${n.name}`} filters=${{ in_sync_on: n.name }} />
+      ${n.copies_behind > 0 && html`<span class="sub">${count(n.copies_behind)} behind</span>`}`,
   },
   { id: 'loss', label: 'Impact if lost', by: (n) => n.queues_alone, cell: (n) => html`<span class=${cx('impact', !n.impact && 'muted')}>${n.impact || 'none'}</span>` },
   { id: 'mem', label: 'Memory', cell: (n) => n.running && n.uses.mem_used !== undefined && html`<${Memory} node=${n.uses} />` },

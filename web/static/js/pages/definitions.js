@@ -5,7 +5,8 @@ import { refresh } from '../core/poll.js';
 import { plural } from '../core/format.js';
 import { Page, Card, Note } from '../ui/parts.js';
 import { Form, Field, Select, useForm } from '../ui/forms.js';
-import { confirm, say } from '../ui/dialog.js';
+import { say } from '../ui/dialog.js';
+import { previewOf, confirmChange } from '../ui/change-preview.js';
 import { useVhosts } from '../ui/choices.js';
 import { useScope } from '../ui/shell.js';
 
@@ -64,9 +65,9 @@ const parts = [
 
 const planLines = 10;
 
-// detailsOf lists what the node's plan says that an import would do.
+// detailsOf lists the objects that an import adds and replaces. Its effects on queues are in the preview.
 function detailsOf(plan) {
-  const lines = [...plan.adds ? [`Adds ${plan.adds}`] : [], ...plan.updates.map((u) => `Replaces ${u}`), ...plan.queues.map((q) => `Settings of ${q.replaceAll(' -> ', ' → ')}`)];
+  const lines = [...plan.adds ? [`Adds ${plan.adds}`] : [], ...plan.updates.map((u) => `Replaces ${u}`)];
   return lines.length > 0 ? lines : ['Nothing changes'];
 }
 
@@ -87,20 +88,24 @@ function Upload({ options }) {
   };
   const found = file ? parts.filter(([k]) => file.holds[k]?.length).map(([k, one, many]) => plural(file.holds[k].length, one, many)) : [];
   const holds = file?.fault ? 'The node reports an error if it cannot parse the file' : `It contains ${found.join(', ') || 'no known objects'}`;
-  const review = (plan) => confirm({
+  const review = (change, preview, plan) => confirmChange(change, preview, {
     title: `Import “${file.name}”?`, action: 'Upload broker definitions',
     text: `${holds}. No object is removed.`,
     details: detailsOf(plan),
-    lost: [...plan.discards, ...plan.updates.some((u) => u.startsWith('user ')) ? ['existing users get the file’s password and tags'] : []],
-    word: plan.discards.length > 0 ? 'discard' : undefined,
-    run: () => post(where(f.vhost), file.content), said: 'Definitions imported',
+    lost: plan.updates.some((u) => u.startsWith('user ')) ? ['existing users get the file’s password and tags'] : [],
+    word: preview.warnings.length > 0 ? 'discard' : undefined,
+    run: () => post(change.path, change.body), said: 'Definitions imported',
     next: () => {
       setFile(null);
       input.current.value = '';
       refresh();
     },
   });
-  const send = async () => review(await post(`${where(f.vhost, '/import-plan')}?limit=${planLines}`, file.content));
+  const send = async () => {
+    const change = { path: where(f.vhost), body: file.content };
+    const preview = await previewOf(change); // not both at once: the node limits the memory for large requests
+    await review(change, preview, await post(`${where(f.vhost, '/import-plan')}?limit=${planLines}`, file.content));
+  };
   return html`
     <${Card} title="Import" lead="A file from amqpd or RabbitMQ. Nothing is removed.">
       <${Form} send=${send} button="Upload broker definitions" label="Import definitions" disabled=${!file}>

@@ -1,16 +1,14 @@
 /** The policy form: pattern, mirroring options, other keys, and a preview of the changes. */
 import { html, useState } from '../core/dom.js';
-import { at, put } from '../core/api.js';
-import { refresh } from '../core/poll.js';
 import { href, go } from '../core/router.js';
 import { policyKeys } from '../domain/keys.js';
-import { mirroringText, compile, ignoredBy } from '../domain/policies.js';
+import { mirroringText } from '../domain/mirroring.js';
 import { Form, Field, Select, Radios, Tick, useForm } from '../ui/forms.js';
 import { ArgumentsEditor, toObject, toRows } from '../ui/arguments.js';
 import { Note } from '../ui/parts.js';
-import { say } from '../ui/dialog.js';
 import { useNodes, useKeyTable } from '../ui/choices.js';
 import { PolicyPreview } from './policy-preview.js';
+import { savePolicy } from './policy-actions.js';
 
 const modes = [
   ['none', 'none', 'Not replicated'],
@@ -31,7 +29,7 @@ function fields(policy, vhost, vhosts, operator) {
     applyTo: policy?.['apply-to'] || (operator ? 'queues' : 'all'),
     priority: String(policy?.priority ?? 0),
     mode: d['ha-mode'] || 'none',
-    copies: d['ha-mode'] === 'exactly' ? String(d['ha-params']) : '2',
+    copies: d['ha-mode'] === 'exactly' ? String(d['ha-params']) : '3',
     nodes: d['ha-mode'] === 'nodes' ? [].concat(d['ha-params']) : [],
   };
 }
@@ -48,8 +46,9 @@ function definition(f, rows) {
   return d;
 }
 
-// tryDefinition is for the preview, and tolerates half-typed values.
+// tryDefinition is for the preview, and returns null while the form is half filled in.
 function tryDefinition(f, rows) {
+  if ((f.mode === 'nodes' && f.nodes.length === 0) || (f.mode === 'exactly' && f.copies === '')) return null;
   try {
     return definition(f, rows);
   } catch {
@@ -71,10 +70,10 @@ export function PolicyForm({ policy, operator, all, vhosts, vhost }) {
   if (replaces) fault = 'A policy with this name exists and will be replaced';
   else if (policy && f.name !== policy.name) fault = 'A different name creates a second policy';
   const offers = policyKeys(table, operator).filter((k) => !/^ha-(mode|params)$/.test(k.name) && (f.mode !== 'none' || k.group !== 'Mirroring'));
-  const tried = tryDefinition(f, rows);
-  const draft = {
-    passed_over_by: ignoredBy(tried, table), vhost: f.vhost, name: f.name || 'this policy', pattern: f.pattern, 'apply-to': f.applyTo,
-    priority: Number(f.priority) || 0, definition: tried,
+  const draftWith = (d) => ({ vhost: f.vhost, name: f.name, pattern: f.pattern, 'apply-to': f.applyTo, priority: Number(f.priority) || 0, definition: d });
+  const adopt = (fixed) => {
+    set(fields(fixed, vhost, vhosts, operator));
+    setRows(toRows(withoutMirroring(fixed.definition)));
   };
   const send = async () => {
     const d = definition(f, rows);
@@ -82,9 +81,7 @@ export function PolicyForm({ policy, operator, all, vhosts, vhost }) {
       const advice = operator ? 'Add at least one key.' : 'Choose a mirroring mode or add at least one key.';
       throw Object.assign(new Error('The policy does nothing yet'), { advice, reason: '' });
     }
-    await put(at(path, f.vhost, f.name), { pattern: f.pattern, definition: d, priority: Number(f.priority) || 0, 'apply-to': f.applyTo });
-    say(`Policy “${f.name}” saved and in effect`);
-    refresh();
+    if (!await savePolicy(path, draftWith(d), adopt)) return;
     if (!policy) {
       set(fields(null, f.vhost, vhosts, operator));
       setRows([]);
@@ -99,14 +96,14 @@ export function PolicyForm({ policy, operator, all, vhosts, vhost }) {
         <${Select} label="Virtual host" value=${f.vhost} set=${on('vhost')} options=${vhosts} />
         <${Field} label="Name" value=${f.name} set=${on('name')} required fault=${fault} />
         <${Field} label="Pattern" value=${f.pattern} set=${on('pattern')} required placeholder="^orders\\."
-          hint="A regular expression. ^ matches the start of a name."
-          fault=${f.pattern && !compile(f.pattern) ? 'This does not look like a regular expression' : ''} />
+          hint="A regular expression. ^ matches the start of a name." />
         <${Select} label="Apply to" value=${f.applyTo} set=${on('applyTo')} options=${operator ? targets.filter(([v]) => v.endsWith('queues')) : targets} />
-        <${Field} label="Priority" type="number" value=${f.priority} set=${on('priority')} hint="Only the matching policy with the highest priority applies." />
+        <${Field} label="Priority" type="number" value=${f.priority} set=${on('priority')}
+          hint="Only the matching policy with the highest priority applies. In a tie, the name that sorts last wins." />
         ${!operator && html`<${Mirroring} f=${f} on=${on} />`}
         <${ArgumentsEditor} label=${operator ? 'Definition' : 'Other settings'} rows=${rows} set=${setRows} offers=${offers} />
       <//>
-      <${PolicyPreview} draft=${draft} old=${policy} all=${all} />
+      <${PolicyPreview} path=${path} draft=${draftWith(tryDefinition(f, rows))} all=${all} adopt=${adopt} />
     </div>`;
 }
 

@@ -7,6 +7,7 @@ import { Form } from '../ui/forms.js';
 import { ArgumentsEditor, toObject, toRows } from '../ui/arguments.js';
 import { Dialog, say } from '../ui/dialog.js';
 import { Loading, Note } from '../ui/parts.js';
+import { previewOf, confirmChange } from '../ui/change-preview.js';
 import { useKeyTable } from '../ui/choices.js';
 
 /** @param {{queue: object, done: Function}} props */
@@ -26,7 +27,15 @@ function Editor({ queue: q, offers, done }) {
   const send = async () => {
     const after = toObject(rows);
     const changed = Object.keys({ ...before, ...after }).filter((name) => before[name] !== after[name]);
-    await request('PATCH', at('queues', q.vhost, q.name, 'arguments'), { body: { arguments: Object.fromEntries(changed.map((name) => [name, after[name] ?? null])) } });
+    const change = { path: at('queues', q.vhost, q.name, 'arguments'), body: { arguments: Object.fromEntries(changed.map((name) => [name, after[name] ?? null])) } };
+    const run = () => request('PATCH', change.path, { body: change.body });
+    const preview = await previewOf(change);
+    if (preview.warnings.length === 0) {
+      await run();
+    } else {
+      const answer = await confirmChange(change, preview, { title: `Save the arguments of “${q.name}”?`, action: 'Save anyway', run });
+      if (!answer.done) return;
+    }
     done(true);
     say(`Arguments of “${q.name}” changed`);
     refresh();
@@ -36,7 +45,7 @@ function Editor({ queue: q, offers, done }) {
       <${ArgumentsEditor} label="Arguments" rows=${rows} set=${setRows} offers=${offers} />
       ${fixed.length > 0 && html`<p class="wide muted small">These cannot be changed: ${fixed.join(', ')}.</p>`}
       <div class="wide"><${Note} tone="warn" title="The change takes effect immediately">
-        A lower limit can drop messages, and a client that declares the queue with the old arguments gets an error.
+        A client that declares the queue with the old arguments gets an error. If the change would drop messages, you are asked first.
       <//></div>
     <//>`;
 }

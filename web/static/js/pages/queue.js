@@ -21,10 +21,10 @@ import { unmuted } from '../ui/findings.js';
 import { FindingNote } from '../ui/finding-notes.js';
 import { age } from '../domain/ages.js';
 import { retryWaits } from '../domain/retries.js';
-import { winner, ignoredKeys, ignoredText } from '../domain/policies.js';
 import { QueueActions } from './queue-actions.js';
 import { Culprits, Getters, Publishers, publishersOf } from './queue-clients.js';
 import { Replicas } from './queue-replicas.js';
+import { NotMirrored } from './queue-mirror.js';
 import { Discards } from './queue-discards.js';
 import { StreamNumbers, Extent, Groups } from './stream.js';
 
@@ -45,6 +45,7 @@ export function QueuePage({ vhost, name }) {
         ${unmuted(queue.findings).map((f) => html`<${FindingNote} key=${f.id} finding=${f}><${Culprits} queue=${queue} finding=${f} /><//>`)}
         <${Outage} queue=${queue} />
         <${IgnoredPolicy} queue=${queue} />
+        <${NotMirrored} queue=${queue} />
         <${Discards} queue=${queue} />
         ${isStream && html`<${Groups} queue=${queue} />`}
         <div class="grid two"><${QueuedChart} id="queue" object=${queue} /><${RatesChart} id="queue" stats=${queue.message_stats} queue=${queue} /></div>
@@ -104,14 +105,8 @@ function Outage({ queue: q }) {
 }
 
 // IgnoredPolicy names the policy that would apply if the queue's type supported all its keys.
-function IgnoredPolicy({ queue: q }) {
-  const policies = usePoll(at('policies', q.vhost)).data || [];
-  const object = { kind: 'queue', type: q.type, name: q.name };
-  const policy = winner(policies, object, true);
-  const keys = policy && ignoredKeys(policy, object);
-  return keys && html`
-    <${Note} tone="warn" title=${`The policy “${policy.name}” does not apply to this queue`}>${ignoredText(q.type, keys)}<//>`;
-}
+const IgnoredPolicy = ({ queue: { ignored_policy: policy } }) => policy && html`
+  <${Note} tone="warn" title=${`The policy “${policy.name}” does not apply to this queue`}>${policy.text}<//>`;
 
 const Actions = ({ queue, vhost, name, range }) => html`
   <${RangePick} range=${range} />

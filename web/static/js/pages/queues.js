@@ -17,6 +17,7 @@ import { QueueState } from '../ui/queue-state.js';
 import { InDelayedExchanges } from '../ui/usage.js';
 import { AddQueue } from './add-queue.js';
 import { BulkDialog } from './queues-bulk.js';
+import { QueueFilters, filterNames } from './queues-filters.js';
 
 // quiet dims a zero so that other numbers stand out.
 const quiet = (n, format) => (n ? format(n) : html`<span class="zero">${format(n)}</span>`);
@@ -75,14 +76,14 @@ function Selected({ selection: { queues, set }, several }) {
     </div>`;
 }
 
-// Name includes the queue's problem on a phone, which has no room for the State column.
+// Name includes the queue's state on a phone, which has no room for the State column.
 const Name = ({ queue: q, selection }) => html`
   <div class="selectable">
     ${may.operate() && html`
       <input type="checkbox" aria-label=${`Select ${q.name}`} checked=${selection.has(q)} onChange=${(e) => selection.set([q], e.target.checked)} />`}
     <div>
       <a class="strong clip name wrapped" title=${q.name} href=${queueHref(q.vhost, q.name)}>${q.name}</a>
-      <span class="sub only-s"><${QueueState} queue=${q} quiet /></span>
+      <span class="sub only-s"><${QueueState} queue=${q} /></span>
     </div>
   </div>`;
 
@@ -108,9 +109,11 @@ const columns = (several, clustered, selection) => [
   speed('publish', 'Incoming', 'wide'), speed('deliver_get', 'Deliver / get', 'wide'), speed('redeliver', 'Redelivered', false), speed('ack', 'Ack', 'wide'),
 ];
 
-/** The page. */
-export function Queues() {
-  const { vhost, several, clustered } = useScope();
+/** The page. A link can choose another virtual host than the top bar has, or all of them. @param {{query: Record<string,string>}} props */
+export function Queues({ query }) {
+  const { vhost: chosen, several, clustered } = useScope();
+  const vhost = query.vhost || (query.everywhere ? '' : chosen);
+  const filters = Object.fromEntries(filterNames.map((name) => [name, query[name]]));
   const add = () => ask(AddQueue, { vhost });
   const selection = useSelection();
   const selectPage = (rows) => may.operate() && rows.length > 0 && html`
@@ -127,7 +130,8 @@ export function Queues() {
       actions=${may.operate() && html`<button type="button" class="btn primary" onClick=${add}><${Icon} name="plus" />Add a queue</button>`}>
       <${Selected} selection=${selection} several=${several} />
       <${ServerList} id="queues" noun="queues" path=${vhost ? at('queues', vhost) : '/queues'} columns=${columns(several, clustered, selection)}
-        keyOf=${keyOf} empty=${none} tools=${selectPage} params=${{ last_known: true }} />
+        keyOf=${keyOf} empty=${none} tools=${selectPage} params=${{ last_known: true }} filters=${filters}
+        below=${html`<${QueueFilters} query=${query} vhost=${vhost} chosen=${several ? chosen : vhost} />`} />
       <${InDelayedExchanges} />
     <//>`;
 }

@@ -110,7 +110,7 @@ export function Dialog({ title, wide, class: className, done, children }) {
     </dialog>`;
 }
 
-function Confirm({ title, text, details, lost, action, word, run, done }) {
+function Confirm({ title, text, details, lost, more, action, word, run, done }) {
   const [typed, setTyped] = useState('');
   const [error, setError] = useState(null);
   const [busy, setBusy] = useState(false);
@@ -136,6 +136,7 @@ function Confirm({ title, text, details, lost, action, word, run, done }) {
             <${Icon} name="warn" />
             <div class="grow"><p class="strong">What will be lost</p><ul>${lost.map((l) => html`<li>${l}</li>`)}</ul></div>
           </div>`}
+        ${more?.(done)}
         ${word && html`
           <div class="field">
             <label for=${id}>Type “${word}” to confirm</label>
@@ -150,8 +151,9 @@ function Confirm({ title, text, details, lost, action, word, run, done }) {
 
 /**
  * Asks for confirmation of a destructive action, lists what will be lost, and runs the action.
- * @param {{title: string, text?: string, details?: string[], lost?: string[], action: string, word?: string, run: () => Promise<*>, said?: string, next?: () => void}} props
- * word must be typed to confirm; said is the success toast; next runs afterwards
+ * @param {{title: string, text?: string, details?: string[], lost?: string[], more?: (close: Function) => *, action: string, word?: string,
+ *   run: () => Promise<*>, said?: string, next?: () => void}} props
+ * more returns further content; word must be typed to confirm; said is the success toast; next runs afterwards
  * @returns {Promise<boolean>} whether it was done
  */
 export async function confirm({ said, next, ...question }) {

@@ -38,15 +38,16 @@ function useOrder(id, first) {
 /**
  * A list that the API pages.
  * @param {{id: string, noun: string, path: string, columns: import('./table.js').Column[], keyOf: Function, empty: *, tools?: *,
- *   params?: object, first?: string, stacks?: boolean}} props
- * noun is the plural shown to the user; first is the default numeric sort column; tools may be a function of the rows on the page
+ *   params?: object, filters?: Record<string,string>, below?: *, first?: string, stacks?: boolean}} props
+ * noun is the plural shown to the user; first is the default numeric sort column; tools may be a function of the rows on the page;
+ * filters are further parameters of the URL that narrow the list, and below has their controls
  */
 export function ServerList(props) {
-  const { id, path, params, first } = props;
+  const { id, path, params, filters, first } = props;
   const order = useOrder(id, first);
   const poll = usePoll(path + query({
     page: order.page, page_size: order.size, name: order.filter, use_regex: order.regex, pagination: true,
-    sort: order.sort, sort_reverse: order.sort ? order.reverse : undefined, ...params,
+    sort: order.sort, sort_reverse: order.sort ? order.reverse : undefined, ...params, ...filters,
   }));
   const beyond = poll.error && /page.*out of range/i.test(poll.error.reason || '');
   useEffect(() => { if (beyond) patchQuery({ page: '' }); }, [beyond]);
@@ -103,19 +104,21 @@ function Amount({ data, noun, filter }) {
 // The windows in which a column with that value of on is shown. The first is as in the style sheets.
 const widths = { wide: 'not (max-width: 46rem)', widest: '(min-width: 87.5rem)', huge: '(min-width: 112rem)' };
 
-function Frame({ id, noun, columns, keyOf, empty, tools, stacks, order, poll, data }) {
+function Frame({ id, noun, columns, keyOf, empty, tools, filters = {}, below, stacks, order, poll, data }) {
   const [chosen, choose] = usePref(`columns.${id}`, null);
   const fits = { true: true, wide: useMedia(widths.wide), widest: useMedia(widths.widest), huge: useMedia(widths.huge) };
   fits.spare = !fits.wide || fits.huge;
   const visible = columns.filter((c) => c.fixed || (chosen ? chosen.includes(c.id) : fits[c.on]));
   const nothing = data && data.total_count === 0;
+  const narrowed = Object.values(filters).some(Boolean);
+  const clear = () => patchQuery(Object.fromEntries(['filter', 'page', ...Object.keys(filters)].map((name) => [name, ''])));
   return html`
     <section class="card" aria-label=${noun}>
       <div class="tools">
         <${Filter} order=${order} />
         ${typeof tools === 'function' ? tools(data?.items || []) : tools}
         <div class="side">
-          ${data && html`<${Amount} data=${data} noun=${noun} filter=${order.filter} />`}
+          ${data && html`<${Amount} data=${data} noun=${noun} filter=${order.filter || narrowed} />`}
           ${data && data.page_count > 1 && html`<${Pager} page=${data.page || order.page} pages=${data.page_count} turn=${turnTo} />`}
           <label class="tick hide-s"><span class="sr">Rows per page</span>
             <select value=${order.size} onChange=${(e) => order.setSize(Number(e.target.value))} title="Rows per page">
@@ -124,13 +127,14 @@ function Frame({ id, noun, columns, keyOf, empty, tools, stacks, order, poll, da
           <${Chooser} columns=${columns} visible=${visible} choose=${choose} />
         </div>
       </div>
+      ${!nothing && below}
       ${poll.error && poll.error.status !== 0 && html`<div class="body"><span></span><${ErrorNote} error=${poll.error} retry=${poll.again} /></div>`}
       ${!data && !poll.error && html`<${Loading} />`}
       ${nothing && empty}
       ${data && !nothing && data.items.length === 0 && html`
         <${Empty} icon="search" title="Nothing matches the filter">
-          No ${noun} with “${order.filter}” in the name.${' '}
-          <button type="button" class="btn small" onClick=${() => patchQuery({ filter: '', page: '' })}>Clear the filter</button>
+          ${narrowed ? `No ${noun} pass these filters.` : `No ${noun} with “${order.filter}” in the name.`}${' '}
+          <button type="button" class="btn small" onClick=${clear}>Clear the filter</button>
         <//>`}
       ${data && data.items.length > 0 && html`
         <${Table} label=${noun} columns=${visible} rows=${data.items} keyOf=${keyOf} sort=${order.sort} reverse=${order.reverse} onSort=${order.onSort}

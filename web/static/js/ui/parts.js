@@ -112,11 +112,14 @@ export const Facts = ({ items, rows }) => html`
   <dl class=${cx('facts', rows && 'rows')}>${items.filter(([, v]) => !absent.includes(v)).map(([k, v]) => html`
     <div key=${k}><dt>${k}<${Help} about=${k} /></dt><dd>${v}</dd></div>`)}</dl>`;
 
-/** @param {{value: number|string, label: string, tone?: string, more?: string, words?: boolean}} props words: the value is a name, which may be long */
-export const Tile = ({ value, label, tone, more, words }) => html`
-  <div class=${cx('tile', tone, words && 'words')}>
+/**
+ * @param {{value: number|string, label: string, tone?: string, more?: string, words?: boolean, href?: string}} props
+ * words: the value is a name, which may be long; href: the list of what is counted
+ */
+export const Tile = ({ value, label, tone, more, words, href: to }) => html`
+  <${to ? 'a' : 'div'} class=${cx('tile', tone, words && 'words')} href=${to}>
     ${more && html`<small>${more}</small>`}<b title=${words && value}>${typeof value === 'string' ? value : count(value)}</b><span>${label}</span>
-  </div>`;
+  <//>`;
 
 /** How much of a limit is used. @param {{value: number, max: number, label: string, tone?: string}} props */
 export function Meter({ value, max, label, tone }) {

@@ -3,10 +3,10 @@ import { html } from '../core/dom.js';
 import { State } from './parts.js';
 import { toneOf, unmuted } from './findings.js';
 
-/** @param {{queue: object, quiet?: boolean}} props quiet renders nothing for a healthy queue */
-export function QueueState({ queue, quiet }) {
+/** @param {{queue: object}} props */
+export function QueueState({ queue }) {
   const worst = unmuted(queue.findings).find((f) => f.severity !== 'info');
-  if (!worst) return !quiet && html`<${State} object=${queue} />`;
+  if (!worst) return html`<${State} object=${queue} />`;
   const word = worst.kind === 'replicas_behind' && queue.state === 'syncing' ? 'syncing' : worst.label;
   return html`<span class=${`state ${toneOf(worst)}`} title=${`${worst.summary}. ${worst.advice}`}><i aria-hidden="true"></i>${word}</span>`;
 }

@@ -1,0 +1,43 @@
+/** Mirror this queue: the button, and the dialog with the policy that the broker proposes. */
+import { html } from '../core/dom.js';
+import { at, get } from '../core/api.js';
+import { may } from '../core/session.js';
+import { mirroringText } from '../domain/mirroring.js';
+import { Facts, Note } from '../ui/parts.js';
+import { Form } from '../ui/forms.js';
+import { Dialog, ask, attempt } from '../ui/dialog.js';
+import { useNodes } from '../ui/choices.js';
+import { useScope } from '../ui/shell.js';
+import { Objects } from '../ui/change-preview.js';
+import { savePolicy, settingOf } from './policy-actions.js';
+
+/** Says that a classic queue has no replicas, and offers to add them. @param {{queue: object}} props */
+export function NotMirrored({ queue: q }) {
+  const { clustered } = useScope();
+  const waitsForNodes = !clustered && q.effective_policy_definition?.['ha-mode'];
+  if (q.type !== 'classic' || q.exclusive || q.copies || waitsForNodes || !may.makePolicies()) return null;
+  const begin = () => attempt(async () => {
+    const proposal = await get(at('preview', 'queues', q.vhost, q.name, 'mirroring'));
+    await ask(MirrorDialog, { queue: q, proposal });
+  });
+  const button = html`<button type="button" class="btn" onClick=${begin}>Mirror this queue</button>`;
+  return html`
+    <${Note} title="This queue has no replica on another node" action=${button}>
+      While ${q.node} is down, the queue is ${q.durable ? 'unavailable' : 'gone'}.${!clustered && ' Replicas need a cluster of several nodes.'}
+    <//>`;
+}
+
+function MirrorDialog({ queue: q, proposal: { action, text, policy }, done }) {
+  const nodes = useNodes();
+  const send = async () => { if (await savePolicy('policies', policy)) done(true); };
+  return html`
+    <${Dialog} title=${`Mirror “${q.name}”`} done=${done}>
+      <${Form} send=${send} button=${action === 'change' ? 'Change policy' : 'Create policy'} cols=${false}
+        extra=${html`<button type="button" class="btn" onClick=${() => done(false)}>Cancel</button>`}>
+        <p>${text}</p>
+        <${Facts} items=${[['Name', policy.name], ['Pattern', html`<code class="break">${policy.pattern}</code>`], ['Priority', String(policy.priority)]]} />
+        <p>${mirroringText('exactly', policy.definition['ha-params'], [], nodes)}</p>
+        <${Objects} change=${settingOf('policies', policy)} />
+      <//>
+    <//>`;
+}
