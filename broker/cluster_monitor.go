@@ -103,6 +103,8 @@ func (h healHost) Apply(c meta.Command) { h.b.maintain(c) }
 
 func (h healHost) ReplicaEnds(queues []uint64) map[uint64]uint64 { return h.b.mirrors.ends(queues) }
 
+func (h healHost) ReplicaContents(queue uint64) heal.Contents { return h.b.mirrors.contents(queue) }
+
 func (h healHost) Settings(queue uint64) (s policy.Settings, known bool) {
 	r := h.b.queueByID(queue)
 	if r != nil {
@@ -162,7 +164,7 @@ func (b *Broker) moveLeader(id uint64, to uint8) {
 }
 
 // MoveLead hands the leadership of a local queue to another node, which must be up and in sync. Use
-// meta.ForceLead for an unsynced node. The error is an *amqp.Error.
+// ForceLead for an unsynced node. The error is an *amqp.Error.
 func (b *Broker) MoveLead(who Actor, queue *meta.Queue, node string) error {
 	view := b.state.View()
 	p, placed := view.Placement(queue.ID)

@@ -136,6 +136,7 @@ var groups = []struct {
 		{in: control, use: "commit_messages [--vhost <vhost>] <queue> <position> [<position> ...]", minArgs: 2, maxArgs: anyNumber, run: actOnMessages("Committing", "commit", "undecided message"), doc: "Commit prepared messages"},
 		{in: control, use: "rollback_messages [--vhost <vhost>] <queue> <position> [<position> ...]", minArgs: 2, maxArgs: anyNumber, run: actOnMessages("Rolling back", "rollback", "undecided message"), doc: "Roll back prepared messages"},
 		{in: control, use: "deliver_messages [--vhost <vhost>] <queue> <position> [<position> ...]", minArgs: 2, maxArgs: anyNumber, run: actOnMessages("Ending the delay of", "deliver", "delayed message"), doc: "Make delayed messages due now"},
+		{in: control, use: "force_lead [--vhost <vhost>] <queue> [<node>]", timed: true, minArgs: 1, maxArgs: 2, run: forceLead, details: forceLeadDetails, doc: "Compare the replicas of a queue that is down; with a node, force-promote its replica"},
 		{in: control, use: "sync_queue [--vhost <vhost>] <queue>", minArgs: 1, maxArgs: 1, run: syncQueue, doc: "Synchronise a queue's replicas"},
 	}},
 	{"Replicas", []command{

@@ -324,7 +324,8 @@ func queueLengthFields() shape.Of[*queueRow] {
 }
 
 // singleQueueShape adds the fields that appear only when a single queue is requested.
-var singleQueueShape = append(queueShape[:len(queueShape):len(queueShape)], shape.Of[*queueRow]{
+var singleQueueShape = append(queueShape.Without("copies"), shape.Of[*queueRow]{
+	{"copies", (*queueRow).comparedReplicas},
 	{"consumer_details", func(q *queueRow) value {
 		return consumerDetails(q.shared.all.QueueConsumers(q.def.Vhost, q.def.Name))
 	}},
@@ -380,25 +381,6 @@ func (q *queueRow) mirrors(which func(*nodes.Copy) bool) value {
 func mirrored(v *broker.QueueView) bool {
 	_, asked := v.EffectivePolicy["ha-mode"]
 	return asked && !v.Exclusive
-}
-
-// replicaDetails lists each replica and its lag, for a queue with more than one. It is an amqpd
-// extension.
-func (q *queueRow) replicaDetails() value {
-	copies := q.replicas()
-	if len(copies) < 2 {
-		return missing
-	}
-	shown := make([]value, len(copies))
-	for i, c := range copies {
-		behind, syncing := missing, missing
-		if p, known := nodes.Progress(&q.now().QueueView, c.Node); known {
-			behind, syncing = integer(p.Behind), boolean(p.Syncing)
-		}
-		shown[i] = of(obj(m("node", str(c.Node)), m("leader", boolean(c.Leads)), m("running", boolean(c.Alive)),
-			m("in_sync", boolean(c.InSync)), m("wanted", boolean(c.Wanted)), m("lost", onlyTrue(c.Lost)), m("messages_behind", behind), m("syncing", syncing)))
-	}
-	return list(shown...)
 }
 
 // idleSince returns missing while the queue is active.

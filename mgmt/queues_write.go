@@ -165,24 +165,9 @@ var queueActions = []queueAction{
 		return c.s.broker.MoveLead(c.actor(), q, node)
 	}},
 	{"force_lead", true, func(c *call, q *meta.Queue, node string) error {
-		if q.Exclusive { // on another node it would have no owner, and never end
-			return badRequest("queue '%s' in vhost '%s' is exclusive, and ends with its connection", q.Name, q.Vhost)
-		}
-		n, exists := c.view().NodeNamed(node)
-		if !exists || !n.Alive {
-			return badRequest("node '%s' is not running", node)
-		}
-		// A queue that works would lose its other replicas, and confirm with one disk until they are back.
-		p, placed := c.view().Placement(q.ID)
-		if placed && p.Leader != 0 && p.InSync.Has(n.Number) && !c.view().Minority(q.ID) {
-			if p.Leader == n.Number {
-				return nil
-			}
-			return badRequest("queue '%s' in vhost '%s' has a leader and enough replicas: use the action 'lead'", q.Name, q.Vhost)
-		}
-		err := c.apply(c.view().ForcePromotion(q, n))
-		if errors.Is(err, meta.ErrInUse) {
-			return badRequest("another running node has all messages of queue '%s' in vhost '%s': make that node the leader", q.Name, q.Vhost)
+		err := c.s.broker.ForceLead(c.requester(), q, node)
+		if errors.Is(err, broker.ErrNotCompared) {
+			return unavailable(err.Error())
 		}
 		return err
 	}},

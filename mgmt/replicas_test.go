@@ -199,7 +199,7 @@ func TestNodeActions(t *testing.T) {
 
 		a.want(201, "", "PUT", "/api/queues/%2F/alone", `{"durable":true,"node":"amqpd@3"}`)
 		a.want(201, "", "PUT", "/api/queues/%2F/lost", `{"durable":true,"node":"amqpd@3"}`)
-		a.want(400, `{"error":"bad_request","reason":"another running node has all messages of queue 'lost' in vhost '/': make that node the leader"}`,
+		a.want(400, `{"error":"bad_request","reason":"another running node has all messages of queue 'lost' in vhost '/': make that node, 'amqpd@3', the leader"}`,
 			"POST", "/api/queues/%2F/lost/actions", `{"action":"force_lead","node":"amqpd@1"}`)
 
 		const drained = "/api/nodes/amqpd@1/actions"

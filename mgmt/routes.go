@@ -252,7 +252,7 @@ var routes = []route{
 	{"POST", "/api/queues/{vhost}/{queue}/get", vhostLogin, 0, onQueueNode(postGet), "Get messages from a queue"},
 	{"GET", "/api/queues/{vhost}/{queue}/browse", vhostLogin, 0, onQueueNode(getBrowse), "Browse messages without consuming them: limit, cursor, order, state and filter conditions; not in RabbitMQ"},
 	{"POST", "/api/queues/{vhost}/{queue}/transfers", vhostLogin, jsonIn, onQueueNode(postTransfer), "Move, copy or redrive messages: {\"action\":\"move\",\"destination\":{\"queue\":\"q\"}}; not in RabbitMQ"},
-	{"POST", "/api/queues/{vhost}/{queue}/actions", administrator, 0, postQueueAction, "Move a queue's leader: {\"action\":\"lead\",\"node\":\"...\"}; force_lead promotes an unsynced replica and loses the messages it lacks; sync and cancel_sync are as in RabbitMQ"},
+	{"POST", "/api/queues/{vhost}/{queue}/actions", administrator, 0, postQueueAction, "Move a queue's leader: {\"action\":\"lead\",\"node\":\"...\"}; force_lead promotes an unsynced replica and loses the messages it lacks, unless another running replica has more; sync and cancel_sync are as in RabbitMQ"},
 
 	// Replicas of quorum queues (replicas.go).
 	{"GET", "/api/queues/quorum/{vhost}/{queue}/status", vhostLogin, listOut, getReplicas, "The replicas of a quorum queue"},

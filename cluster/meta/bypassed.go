@@ -42,6 +42,22 @@ func (v *View) ForcePromotion(q *Queue, to *Node) Command {
 	return Batch{Commands: commands}
 }
 
+// AlsoBypassing adds to a result of ForcePromotion the marks of running nodes, whose replicas may have messages that the
+// promoted replica has never received.
+func AlsoBypassing(promotion Command, q *Queue, running []*Node) Command {
+	if len(running) == 0 {
+		return promotion
+	}
+	batch, isBatch := promotion.(Batch)
+	if !isBatch {
+		batch.Commands = []Command{promotion}
+	}
+	for _, n := range running {
+		batch.Commands = append(batch.Commands, markBypassed(q.ID, n.ID))
+	}
+	return batch
+}
+
 // BypassRemoved returns the marks for a node's replicas of the queues without a leader, because ForcePromotion cannot mark
 // a node that has been removed. Call it before the ForgetNode, and propose the marks after it, when they are no longer void.
 func (v *View) BypassRemoved(n *Node) (marks []Command) {

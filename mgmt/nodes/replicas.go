@@ -19,6 +19,8 @@ type Copy struct {
 	Alive  bool // the node is up
 	Wanted bool // policies and arguments ask for it; otherwise it will be removed
 	Lost   bool // a new node has taken the name, so the replica is gone for good
+	// Outdated means that it was the last replica in sync, but its node has returned with an older copy of its disk.
+	Outdated bool
 }
 
 // Copies returns the replicas of a queue.
@@ -32,12 +34,18 @@ func (a *All) Copies(d *meta.Queue) Copies {
 	leader, _, _ := view.HomeOf(d.ID)
 	for number := range (p.Target | p.InSync).All() {
 		if n, found := view.NodeNumbered(number); found {
-			list = append(list, Copy{view.NameOf(n), n == leader, p.InSync.Has(number), n.Alive, p.Target.Has(number), n.Name == ""})
+			list = append(list, Copy{
+				Node: view.NameOf(n), Leads: n == leader, InSync: p.InSync.Has(number), Alive: n.Alive, Wanted: p.Target.Has(number),
+				Lost: n.Name == "", Outdated: p.Outdated && p.InSync.Has(number),
+			})
 		}
 	}
 	slices.SortStableFunc(list, func(a, b Copy) int { return cmp.Compare(a.Node, b.Node) })
 	return list
 }
+
+// Promotion compares the running replicas of a queue; see [broker.Broker.Promotion].
+func (a *All) Promotion(d *meta.Queue) *broker.Promotion { return a.own.Promotion(d) }
 
 // Names returns the nodes of the replicas that satisfy f.
 func (c Copies) Names(f func(*Copy) bool) []string {

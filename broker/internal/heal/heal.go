@@ -30,6 +30,8 @@ type Host interface {
 	Settings(queue uint64) (policy.Settings, bool)
 	// ReplicaEnds returns, by queue ID, the next sequence number of each local replica.
 	ReplicaEnds(queues []uint64) map[uint64]uint64
+	// ReplicaContents describes the local replica of a queue that this node does not lead.
+	ReplicaContents(queue uint64) Contents
 }
 
 // Healer is used by one goroutine.
@@ -43,9 +45,10 @@ type Healer struct {
 // New returns a healer that has seen no queue wait yet.
 func New(node *peer.Node, host Host) *Healer { return &Healer{node: node, host: host} }
 
-// Serve answers the questions of the Raft leader's healer.
+// Serve answers the questions of the Raft leader's healer, and those of Compare.
 func Serve(node *peer.Node, host Host) {
 	peer.Answer(node, ServiceReplicaEnds, replicaEndsTimeout, host.ReplicaEnds)
+	peer.Answer(node, serviceContents, replicaEndsTimeout, host.ReplicaContents)
 }
 
 // Check makes the repairs that are due. The Raft leader calls it periodically.

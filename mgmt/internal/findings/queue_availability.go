@@ -16,13 +16,19 @@ func queueDown(q *Queue) *Finding {
 	f := kindQueueDown.found(Critical, "The queue is down", "")
 	lost := q.Replicas.Names(func(c *nodes.Copy) bool { return c.Lost })
 	inSync := q.Replicas.Names(func(c *nodes.Copy) bool { return c.InSync })
+	restored := q.Replicas.Names(func(c *nodes.Copy) bool { return c.Outdated })
 	switch {
 	case len(q.Replicas) > 1 && len(lost) > 0:
 		f.Advice = "Its only in-sync replica was lost with " + lost[0] + ", which has been replaced. " +
-			"An administrator can force-promote another replica, which brings the queue back with its bindings but without the lost messages."
+			"The other replicas may still have some or all of its messages. The queue’s page and “amqpd ctl force_lead” show what each holds. " +
+			"An administrator can force-promote the best one, which brings the queue back with its bindings."
+	case len(q.Replicas) > 1 && len(restored) > 0:
+		f.Advice = "Its only in-sync replica, on " + restored[0] + ", was restored from an older copy, so another replica may have more. " +
+			"Start the nodes that are down. If the queue stays down, an administrator can force-promote the best running replica, " +
+			"on the queue’s page or with “amqpd ctl force_lead”."
 	case len(q.Replicas) > 1 && len(inSync) > 0:
 		f.Advice = "No client can use it until " + strings.Join(inSync, " or ") + " is back, because no other replica has all messages. " +
-			"If that is not possible, an administrator can force-promote another replica."
+			"If that is not possible, an administrator can force-promote the best running replica, on the queue’s page or with “amqpd ctl force_lead”."
 	default:
 		f.Advice = "No client can use it. Its node " + q.Node + " is stopped or unreachable. The queue recovers when the node is back."
 	}

@@ -222,6 +222,17 @@ func forceLead(i incident) {
 	i.hold()
 }
 
+// promoteCarelessly tries to force-promote any node, until the broker accepts one. The audit then shows whether the broker
+// has refused the nodes that lack messages of the heir.
+func (w *World) promoteCarelessly(queue string) {
+	promoted := func() bool {
+		return w.anyNode().order("POST", queuePath(queue)+"/actions", object{"action": "force_lead", "node": w.anyNode().name()})
+	}
+	if !w.await(5*time.Minute, promoted) {
+		w.violate("an operator's order succeeds in the end", "force_lead for %s", queue)
+	}
+}
+
 // salvage is what docs/run/recovery.md tells an operator after the loss of a disk: to read the recovered queues, and
 // to promote the best replica of a queue whose only in-sync replica is gone.
 func (w *World) salvage() {
@@ -242,7 +253,7 @@ func (w *World) salvage() {
 			continue
 		}
 		if r.placement.Leader == 0 {
-			go w.insist("POST", queuePath(q.Name)+"/actions", object{"action": "force_lead", "node": r.heir.name()})
+			go w.promoteCarelessly(q.Name)
 		}
 		r.heir = nil
 	}

@@ -16,7 +16,7 @@ type replicaRecord struct {
 	inSync     map[*node]bool          // by that placement
 	lastInSync map[*node]time.Duration // when each node was last seen in sync
 	wasOut     [maxNodes]bool          // by index: the node has been out of sync in this round
-	heir       *node                   // the replica to promote, after the only one in sync was lost
+	heir       *node                   // the replica that was in sync last, after the only one in sync was lost
 	lost       *node                   // a node that has lost its disk in this round, while others were in sync too
 
 	// For a queue without consumers:

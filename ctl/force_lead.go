@@ -1,0 +1,86 @@
+package ctl
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+)
+
+const forceLeadDetails = `Use this command for a queue or stream that is down because the nodes that have all its messages are gone for good.
+Without a node, it lists what each running replica holds, names the best one, and changes nothing.
+With a node, it makes that node the leader. The queue continues without the messages that this replica lacks.
+The broker refuses a node that is behind another running replica.`
+
+// candidate is an item of a queue's copies.
+type candidate struct {
+	Node          string
+	Running, Lost bool
+	InSync        bool `json:"in_sync"`
+	Messages      *int64
+	Candidate     string   // the broker's verdict, if the queue waits for a promotion
+	SetsAside     []string `json:"sets_aside"`
+}
+
+// forceLead implements amqpd ctl force_lead.
+func forceLead(c *call) error {
+	var q struct {
+		State  string
+		Copies []candidate
+	}
+	err := c.get(path("queues", c.vhost, c.args[0])+"?columns=state,copies", &q)
+	switch {
+	case hasStatus(err, http.StatusNotFound):
+		return fail(exitUnavailable, "there is no queue %q in the virtual host %s", c.args[0], c.vhost)
+	case err != nil:
+		return err
+	case len(c.args) == 1:
+		return c.listCandidates(q.State, q.Copies)
+	}
+	c.banner("Force-promoting node %s to leader of queue '%s' in vhost '%s' ...", c.args[1], c.args[0], c.vhost)
+	return c.post(path("queues", c.vhost, c.args[0], "actions"), object{"action": "force_lead", "node": c.args[1]})
+}
+
+// listCandidates prints the replicas of a queue, and the broker's proposal.
+func (c *call) listCandidates(state string, replicas []candidate) error {
+	c.banner("Comparing the replicas of queue '%s' in vhost '%s' ...", c.args[0], c.vhost)
+	r := rows{columns: []string{"node", "state", "messages", "candidate"}}
+	proposal := fmt.Sprintf("No replica is proposed. The queue's state is %q.", state)
+	if replicas == nil {
+		proposal = fmt.Sprintf("The queue has no other replica, so another node would continue without any messages. Its state is %q.", state)
+	}
+	for _, one := range replicas {
+		var messages any = ""
+		if one.Messages != nil {
+			messages = *one.Messages
+		}
+		r.list = append(r.list, []any{one.Node, one.state(), messages, one.Candidate})
+		switch one.Candidate {
+		case "no_answer":
+			proposal = "No replica is proposed, because " + one.Node + " did not answer. Try again when that node answers or is down."
+		case "best":
+			proposal = "The best replica is on " + one.Node + ". Nothing has been changed. To promote that replica, repeat this command with the node's name."
+			if one.SetsAside != nil {
+				proposal += "\nIt may lack older messages, so the replicas on " + strings.Join(one.SetsAside, ", ") + " will be kept as recovered queues."
+			}
+		}
+	}
+	if err := c.print(r); err != nil {
+		return err
+	}
+	c.banner("%s", proposal)
+	return nil
+}
+
+func (c *candidate) state() string {
+	switch {
+	case c.Lost:
+		return "lost"
+	case !c.Running:
+		return "down"
+	case c.InSync && c.Candidate != "":
+		return "restored from an older copy"
+	case c.InSync:
+		return "in sync"
+	}
+	return "not in sync"
+}
