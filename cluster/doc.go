@@ -81,6 +81,9 @@
 // or if their leases run short although they reach each other quickly, so that the next leader renews the
 // leases before they expire. A single voter cannot depose the leader.
 //
+// Without a leader nobody is fenced. Each node then asks the other members for their state, so that it can tell
+// operators what the cluster waits for (no_majority.go). No decision depends on those answers.
+//
 // # Changes are visible on every node
 //
 // A client that has seen a change may go to another node next, or cause another client to. Propose

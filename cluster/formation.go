@@ -109,6 +109,8 @@ type formation struct {
 
 	expected atomic.Int64 // latest result of expect
 
+	outage atomic.Pointer[Outage] // see Node.Outage; run sets it until the node has a cluster, and then keepOutage
+
 	// candidate is the node that this one expects to bootstrap, and the only one that it queries until
 	// surveyAt. Only run uses them.
 	candidate *reply
@@ -186,6 +188,7 @@ func (f *formation) giveUp() {
 
 // run returns the ID of the cluster that this node has joined, or "" if it has bootstrapped one.
 func (f *formation) run(ctx context.Context) (cluster string, err error) {
+	defer f.outage.Store(nil)
 	began := time.Now()
 	for {
 		cluster, err := f.round(ctx, time.Since(began))
@@ -230,6 +233,11 @@ func (f *formation) round(ctx context.Context, waited time.Duration) (cluster st
 	if len(better) > 0 {
 		f.follow(slices.MinFunc(better, bootstrapOrder), len(missing)+len(answered), time.Since(began))
 	}
+	if f.joinOnly {
+		f.outage.Store(outageOfDamagedNode)
+	} else {
+		f.outage.Store(nil)
+	}
 	switch {
 	case f.joinOnly:
 		f.logWaiting("waits for a member of its cluster, because its Raft log was damaged; if no other member is left, run 'rabbitmqctl force_boot' and restart this node to continue with the readable part of the log")
@@ -258,6 +266,11 @@ func (f *formation) round(ctx context.Context, waited time.Duration) (cluster st
 func (f *formation) enter(ctx context.Context, member *reply) (cluster string, err error) {
 	if f.hasUserData {
 		return "", fmt.Errorf("%w (%s is in a cluster)", ErrGrown, member.Name)
+	}
+	if member.Leader == "" {
+		f.outage.Store(outageOfNewNode(member.Name))
+	} else {
+		f.outage.Store(nil)
 	}
 	if err := f.join(ctx, member, true); err != nil {
 		f.logWaiting("waits to be admitted to the cluster", "by", member.Name, "because", err)

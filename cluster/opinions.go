@@ -33,7 +33,7 @@ type inquiry struct {
 	Measure bool   `json:",omitempty"` // asks for opinion.Trip
 	Silence bool   `json:",omitempty"` // asks whether the Raft leader is silent or late, in opinion.Refused
 	Ping    bool   `json:",omitempty"` // asks only for an immediate reply
-	LogEnd  bool   `json:",omitempty"` // asks for opinion.LastTerm and Voters
+	LogEnd  bool   `json:",omitempty"` // asks for opinion.LastTerm, Voters, State and Leader
 }
 
 // opinion is the reply to an inquiry.
@@ -47,6 +47,8 @@ type opinion struct {
 	Last     uint64        // index of the last entry in its Raft log
 	LastTerm uint64        `json:",omitempty"` // term of that entry, if asked for; releases up to 0.6.0 omit it
 	Voters   []string      `json:",omitempty"` // according to that log; likewise
+	State    NodeState     `json:",omitempty"` // comes with LastTerm; releases up to 0.7.0 omit it
+	Leader   string        `json:",omitempty"` // name of the leader that the member follows; likewise
 	Campaign bool          // it is a candidate in an election
 	Eligible bool          // it is able and willing to lead
 	Sync     time.Duration // the slowest of its latest writes to the Raft log

@@ -186,5 +186,9 @@ func (n *Node) withLogEnd(o opinion) opinion {
 	var last raft.Log
 	_ = store.GetLog(o.Last, &last) // the log may be empty, or a leader may be replacing its end
 	o.LastTerm, o.Voters = last.Term, n.voters()
+	o.State = n.ownState()
+	if leader, _ := n.leaderNow(); leader != "" {
+		o.Leader = n.name(leader)
+	}
 	return o
 }

@@ -248,6 +248,7 @@ func (n *Node) run() {
 	n.running.Go(n.keepMembership)
 	n.running.Go(n.keepLogShort)
 	n.running.Go(n.watch)
+	n.running.Go(n.keepOutage)
 	n.running.Go(n.endDeadConnections)
 }
 

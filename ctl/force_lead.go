@@ -15,6 +15,7 @@ The broker refuses a node that is behind another running replica.`
 type candidate struct {
 	Node          string
 	Running, Lost bool
+	Silent        bool
 	InSync        bool `json:"in_sync"`
 	Messages      *int64
 	Candidate     string   // the broker's verdict, if the queue waits for a promotion
@@ -75,6 +76,8 @@ func (c *candidate) state() string {
 	switch {
 	case c.Lost:
 		return "lost"
+	case c.Silent:
+		return "does not answer"
 	case !c.Running:
 		return "down"
 	case c.InSync && c.Candidate != "":

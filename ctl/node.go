@@ -44,6 +44,8 @@ type Identity struct {
 	PinnedPlugins string `json:"pinned_plugins,omitempty"`
 	// RabbitMQVersion is the version that the node announces. An earlier release does not report it.
 	RabbitMQVersion string `json:"rabbitmq_version,omitempty"`
+	// WaitsFor says what a node without a majority is waiting for, and what to do. An earlier release does not report it.
+	WaitsFor string `json:"waits_for,omitempty"`
 }
 
 // Paths of the control server. IdentityPath returns the node's Identity, and orders are posted below
@@ -157,8 +159,10 @@ func (n *node) selectTarget(ctx context.Context, wanted string) error {
 	for _, o := range others {
 		switch {
 		case means(o.Name) && o.Running:
-			n.Identity, n.viaPeer = Identity{Node: o.Name, Running: true, RabbitMQVersion: o.Release}, true
+			n.Identity, n.viaPeer = Identity{Node: o.Name, Running: true, RabbitMQVersion: o.Release, WaitsFor: n.WaitsFor}, true
 			return nil
+		case means(o.Name) && n.WaitsFor != "":
+			return fmt.Errorf("%s is not running or cannot be reached, as %s says. %s", o.Name, n.Node, n.WaitsFor)
 		case means(o.Name):
 			return fmt.Errorf("%s is not running, as %s says", o.Name, n.Node)
 		}
@@ -169,6 +173,9 @@ func (n *node) selectTarget(ctx context.Context, wanted string) error {
 // ready fails if the broker is not in the state that the command requires.
 func (c *call) ready() error {
 	switch {
+	case c.command.needs == running && c.node.Booting && c.node.WaitsFor != "": // start_app would not help
+		return &failure{exitUsage, "Error: this command requires the 'rabbit' app to be running on the target node. Node " +
+			c.node.Node + " has been started, and waits for its cluster."}
 	case c.command.needs == running && !c.node.Running:
 		return c.needsApp("running", "Start", "start_app")
 	case c.command.needs == stopped && c.node.Running:
@@ -233,7 +240,7 @@ func remote(ctx context.Context, text string) (*node, error) {
 		return nil, fail(exitUsage, "--url must be of the form http://user:password@host:15672")
 	}
 	n := &node{base: base, Identity: Identity{Running: true}}
-	return n, n.do(ctx, http.MethodGet, "/api/overview?columns=node,rabbitmq_version", nil, &n.Identity)
+	return n, n.do(ctx, http.MethodGet, "/api/overview?columns=node,rabbitmq_version,waits_for", nil, &n.Identity)
 }
 
 // close closes the connection.

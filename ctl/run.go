@@ -51,6 +51,8 @@ type call struct {
 	node    *node
 
 	nodeIsDown bool // nothing listens in any place where the node was sought
+
+	warnedOfOutage bool // see warnOfOutage
 }
 
 // Run executes one command line of a tool and returns its exit code.
@@ -71,6 +73,9 @@ func Run(tool string, args []string, std IO) int {
 	}
 	if f.text != "" {
 		fmt.Fprintln(to, f.text)
+	}
+	if f.text != "" && f.code != 0 {
+		c.explainOutage()
 	}
 	return f.code
 }
@@ -109,6 +114,7 @@ func (c *call) run() error {
 			return err
 		}
 		defer c.node.close()
+		c.warnOfOutage()
 	}
 	if c.seconds > 0 {
 		ctx, cancel := context.WithTimeout(c.ctx, c.timeout(0))

@@ -48,6 +48,10 @@ func putClusterName(c *call) error {
 var standingShape = shape.Of[*nodes.Standing]{
 	{"name", func(n *nodes.Standing) value { return str(n.Name) }},
 	{"running", func(n *nodes.Standing) value { return boolean(n.Present) }},
+	{"silent", func(n *nodes.Standing) value { return onlyTrue(n.State == cluster.NodeSilent) }},
+	{"waiting", func(n *nodes.Standing) value {
+		return onlyTrue(!n.Present && n.State != cluster.NodeSilent && n.State != cluster.NodeUnknown)
+	}},
 	{"since", func(n *nodes.Standing) value { return unixMillis(n.Since) }},
 	{"self", func(n *nodes.Standing) value { return boolean(n.Self) }},
 	{"leader", func(n *nodes.Standing) value { return boolean(n.Leader) }},
@@ -57,7 +61,7 @@ var standingShape = shape.Of[*nodes.Standing]{
 	{"zone", func(n *nodes.Standing) value { return shape.StringOrMissing(n.Zone) }},
 	{"draining", func(n *nodes.Standing) value { return boolean(n.Draining) }},
 	{"leaving", func(n *nodes.Standing) value { return boolean(n.Leaving) }},
-	{"heard", func(n *nodes.Standing) value { return boolean(n.Self || n.Heard) }},
+	{"heard", func(n *nodes.Standing) value { return boolean(n.Self || (n.Heard && n.State != cluster.NodeSilent)) }},
 	{"round_trip", func(n *nodes.Standing) value { return integer(n.RoundTrip.Microseconds()) }},
 	{"address", func(n *nodes.Standing) value { return shape.StringOrMissing(n.Address) }},
 	{"version", func(n *nodes.Standing) value { return shape.StringOrMissing(n.Version) }},
@@ -98,8 +102,20 @@ func getCluster(c *call) error {
 		m("term", integer(status.Term)), m("last_index", integer(status.Last)), m("committed_index", integer(status.Committed)),
 		m("applied_index", integer(status.Applied)), m("snapshot_index", integer(status.Snapshot)), m("log_size", integer(status.LogSize)),
 		m("queues", integer(all.Queues)), m("queues_down", integer(all.Down)), m("nodes", list(shown...)),
-		m("zones", c.zoneSummaries(all.Nodes)),
+		m("zones", c.zoneSummaries(all.Nodes)), m("queues_unconfirmed", integer(all.Stalled)), m("waits_for", c.waitsFor()),
 	))
+}
+
+// waitsFor says what a cluster without a majority is waiting for, or is missing. Only monitoring users see the nodes' names.
+func (c *call) waitsFor() value {
+	outage := c.s.nodes.Outage()
+	switch {
+	case outage == nil:
+		return missing
+	case c.isMonitor():
+		return str(outage.String())
+	}
+	return str(outage.Summary + ". " + findings.PublicOutageAdvice)
 }
 
 // errNoPeerOnline is RabbitMQ's error for a node that cannot leave its cluster.

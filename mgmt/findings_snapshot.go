@@ -64,17 +64,18 @@ func (fs *findingSources) refresh(s *Server) (complete bool) {
 	links := fs.links.await(ctx)
 	unroutable := fs.unroutable.await(ctx)
 	disk := fs.disk.await(ctx)
-	return links && unroutable && disk && len(s.nodes.Silent()) == 0
+	return links && unroutable && disk && len(s.nodes.Silent()) == 0 && s.nodes.Outage() == nil
 }
 
 // snapshot collects what the rules need, without waiting.
 func (fs *findingSources) snapshot(s *Server) *findings.Snapshot {
-	view, members, circumstances := s.broker.Definitions(), nodes.Standings(s.broker).Nodes, s.circumstances()
+	view, group, circumstances := s.broker.Definitions(), nodes.Standings(s.broker), s.circumstances()
+	members := group.Nodes
 	snapshot := &findings.Snapshot{
 		Now: circumstances.Now, Date: s.clock(), Definitions: view,
 		Nodes: s.nodes.Nodes(), Members: members, Zones: nodes.Zones(view, members), TargetSize: s.targetSize, OtherGeneration: s.broker.OtherGeneration(),
 		Refusals: s.nodes.Refusals(), Disk: fs.disk.value, Limits: s.limitUse(), Unroutable: fs.unroutable.value, PublishRates: map[string]float64{},
-		ExchangePolicy: s.broker.ExchangePolicy, Routing: fs.routing,
+		ExchangePolicy: s.broker.ExchangePolicy, Routing: fs.routing, Outage: group.Outage, Paused: s.broker.Paused(),
 	}
 	fs.routing.Observe(snapshot.Now, s.nodes.VisitExchanges)
 	for _, l := range fs.links.value {
@@ -106,9 +107,10 @@ func (fs *findingSources) snapshot(s *Server) *findings.Snapshot {
 
 // circumstances returns what the snapshots of all queues share.
 func (s *Server) circumstances() *findings.Circumstances {
+	noMajority := s.nodes.Outage() != nil
 	return &findings.Circumstances{
-		Now: steady.Now().UnixMilli(), Generation: s.broker.Generation(), Disturbed: s.broker.Alarms() != 0 || len(s.nodes.Silent()) > 0,
-		Refusals: s.nodes.Refusals, Idle: s.nodes.IdleConnections(), Attended: s.attendance.has,
+		Now: steady.Now().UnixMilli(), Generation: s.broker.Generation(), Disturbed: s.broker.Alarms() != 0 || len(s.nodes.Silent()) > 0 || noMajority,
+		Refusals: s.nodes.Refusals, Idle: s.nodes.IdleConnections(), Attended: s.attendance.has, NoMajority: noMajority,
 		MirroringPolicy: s.mirroring.policyFor, WasMirrored: s.mirroring.wasMirrored,
 	}
 }

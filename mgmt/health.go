@@ -282,7 +282,7 @@ func getLeaderHealth(c *call) error {
 	for _, v := range vhosts {
 		for q := range c.view().Queues(v.Name) {
 			p, placed := c.view().Placement(q.ID)
-			if placed && q.Kind == "quorum" && (p.Leader == 0 || c.view().Minority(q.ID)) && pattern.MatchString(q.Name) {
+			if placed && q.Kind == "quorum" && (p.Leader == 0 || c.s.nodes.Minority(q) || c.s.nodes.IsCutOff(q)) && pattern.MatchString(q.Name) {
 				found = append(found, failedQueue(q))
 			}
 		}

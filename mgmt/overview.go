@@ -36,6 +36,7 @@ var overviewAlways = shape.Of[*overview]{
 	{"product_name", func(*overview) value { return str("RabbitMQ") }},
 	{"rabbitmq_version", (*overview).rabbitMQVersion},
 	{"cluster_name", func(o *overview) value { return str(o.c.s.broker.ClusterName()) }},
+	{"waits_for", func(o *overview) value { return o.c.waitsFor() }},
 	{"cluster_tags", (*overview).clusterTags},
 	{"node_tags", (*overview).nodeTags},
 	{"erlang_version", func(*overview) value { return str(erlangVersion) }},

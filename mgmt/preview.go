@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"amqpd/broker"
+	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/internal/apitext"
 	"amqpd/mgmt/internal/shape"
@@ -44,6 +45,8 @@ func getNodePreview(c *call) error {
 		}
 	case action != "remove":
 		return badRequest("action must be drain, revive, leave or remove")
+	case n.Alive && c.s.nodes.Outage().Absent(n.ID): // only a majority can declare the node down
+		return cluster.ErrNoLeader
 	case n.Alive:
 		return badRequest("node '%s' "+apitext.NodeRunning, n.Name)
 	}

@@ -23,11 +23,12 @@ func (q *queueRow) replicaList(promotion *broker.Promotion) value {
 	shown := make([]value, len(copies))
 	for i, c := range copies {
 		behind, syncing := missing, missing
-		if p, known := nodes.Progress(&q.now().QueueView, c.Node); known {
+		if p, known := nodes.Progress(&q.now().QueueView, c.Node); known && !c.Silent {
 			behind, syncing = integer(p.Behind), boolean(p.Syncing)
 		}
 		fields := obj(m("node", str(c.Node)), m("leader", boolean(c.Leads)), m("running", boolean(c.Alive)),
-			m("in_sync", boolean(c.InSync)), m("wanted", boolean(c.Wanted)), m("lost", onlyTrue(c.Lost)), m("messages_behind", behind), m("syncing", syncing))
+			m("in_sync", boolean(c.InSync)), m("wanted", boolean(c.Wanted)), m("lost", onlyTrue(c.Lost)), m("silent", onlyTrue(c.Silent)),
+			m("messages_behind", behind), m("syncing", syncing))
 		if promotion != nil && c.Alive {
 			fields = append(fields, candidateFields(promotion, c.Node)...)
 		}

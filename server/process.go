@@ -203,7 +203,7 @@ func prepare(c *config.Config, o Options) (*process, error) {
 		p.closeLog()
 		return nil, exitcode.AsUsage(err)
 	}
-	p.control = control.Start(identity, p.settings, p.log)
+	p.control = control.Start(identity, p.membership.waitsFor, p.settings, p.log)
 	p.breaker.connect(commandSockets, p.control.Abort)
 	return p, nil
 }

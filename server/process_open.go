@@ -33,6 +33,8 @@ func (p *process) open(c *config.Config, signals <-chan os.Signal) (services, er
 	p.control.SetBooting(true)
 	status := time.NewTicker(statusEvery)
 	defer status.Stop()
+	var page waitingPage
+	defer page.close()
 	var waiting *joining
 	var orders <-chan *control.Order
 	for {
@@ -49,6 +51,7 @@ func (p *process) open(c *config.Config, signals <-chan os.Signal) (services, er
 		case <-status.C:
 			if waiting != nil {
 				p.supervisor.status("This node " + waiting.Waits())
+				page.openIfDue(p, c, waiting)
 			}
 		case o := <-orders:
 			if p.handleOrderWhileWaiting(o, waiting) {

@@ -125,13 +125,15 @@ func (a *All) interests() (want Want) {
 
 // livePeers returns the other nodes that are up, and drops the snapshots of those that are down.
 func (a *All) livePeers() (list []*peer) {
+	outage := a.Outage()
 	for n := range a.own.Definitions().Nodes() {
 		if n.ID == a.own.ID() {
 			continue
 		}
-		switch o := a.peer(n.ID, n.Alive); {
+		up := isUp(n, outage)
+		switch o := a.peer(n.ID, up); {
 		case o == nil:
-		case n.Alive:
+		case up:
 			list = append(list, o)
 		default:
 			o.leave()

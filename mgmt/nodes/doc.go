@@ -18,6 +18,10 @@
 // Snapshots are kept in memory: 450 bytes for each queue that was ever used, and about 2 kB for
 // each connection with a channel and a consumer.
 //
+// # Without a majority
+//
+// No node can be declared down then, so a node counts as down if it does not answer (outage.go).
+//
 // # Counters
 //
 // A node's counters start at 0 when it restarts. Totals keep the last values that this node saw,

@@ -33,8 +33,10 @@ func (a *All) Definitions() *meta.View { return a.own.Definitions() }
 // Own describes this node.
 func (a *All) Own() Node {
 	b := a.own
+	view := b.Node()
+	view.Unheard = a.withSilent(view.Unheard)
 	return Node{
-		ID: b.ID(), Running: true, Known: true, At: time.Now(), NodeView: b.Node(), Store: b.Store(), Churn: b.Churn(), Listeners: b.Listeners(),
+		ID: b.ID(), Running: true, Known: true, At: time.Now(), NodeView: view, Store: b.Store(), Churn: b.Churn(), Listeners: b.Listeners(),
 		Webhook: a.ownWebhook(), Signs: b.Signs(),
 	}
 }
@@ -44,14 +46,15 @@ func (a *All) Own() Node {
 func (a *All) Nodes() []Node {
 	own := a.Own()
 	list, gone := []Node{own}, own.Unheard
-	if c := a.own.Cluster(); c == nil || c.Leased() {
+	outage := a.Outage()
+	if c := a.own.Cluster(); c == nil || c.Leased() || outage != nil { // the outage has fresher answers than gossip
 		gone = nil
 	}
 	for n := range a.own.Definitions().Nodes() {
 		if n.ID == a.own.ID() || n.Name == "" {
 			continue
 		}
-		v := Node{ID: n.ID, Running: n.Alive && !slices.Contains(gone, n.Name), NodeView: broker.NodeView{Name: n.Name}}
+		v := Node{ID: n.ID, Running: isUp(n, outage) && !slices.Contains(gone, n.Name), NodeView: broker.NodeView{Name: n.Name}}
 		if o := a.peer(n.ID, false); o != nil && v.Running {
 			o.fill(&v)
 		}

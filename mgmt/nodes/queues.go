@@ -12,11 +12,17 @@ import (
 // down or has not answered yet, known is false and the counts are zero.
 func (a *All) Queue(d *meta.Queue) (v broker.QueueView, known bool) {
 	if v, here := a.own.Queue(d.Vhost, d.Name); here && v.ID == d.ID {
+		if a.IsCutOff(d) {
+			v.State = "down"
+		}
 		return v, true
 	}
 	v, ok := a.own.Outline(d)
 	if !ok {
 		return broker.QueueView{State: "running", Kind: d.Kind, Node: a.own.NodeOf(d)}, true // it has just been deleted
+	}
+	if a.IsCutOff(d) {
+		v.State = "down"
 	}
 	o := a.homeOf(d)
 	if o == nil || v.State == "down" {

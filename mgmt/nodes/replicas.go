@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"amqpd/broker"
+	"amqpd/cluster"
 	"amqpd/cluster/meta"
 )
 
@@ -21,6 +22,8 @@ type Copy struct {
 	Lost   bool // a new node has taken the name, so the replica is gone for good
 	// Outdated means that it was the last replica in sync, but its node has returned with an older copy of its disk.
 	Outdated bool
+	// Silent means that the node does not answer, and that no majority can tell whether it is down.
+	Silent bool
 }
 
 // Copies returns the replicas of a queue.
@@ -31,12 +34,13 @@ func (a *All) Copies(d *meta.Queue) Copies {
 		return Copies{{Node: a.own.NodeName(), Leads: true, InSync: true, Alive: true, Wanted: true}}
 	}
 	var list Copies
+	outage := a.Outage()
 	leader, _, _ := view.HomeOf(d.ID)
 	for number := range (p.Target | p.InSync).All() {
 		if n, found := view.NodeNumbered(number); found {
 			list = append(list, Copy{
-				Node: view.NameOf(n), Leads: n == leader, InSync: p.InSync.Has(number), Alive: n.Alive, Wanted: p.Target.Has(number),
-				Lost: n.Name == "", Outdated: p.Outdated && p.InSync.Has(number),
+				Node: view.NameOf(n), Leads: n == leader, InSync: p.InSync.Has(number), Alive: isUp(n, outage), Wanted: p.Target.Has(number),
+				Lost: n.Name == "", Outdated: p.Outdated && p.InSync.Has(number), Silent: outage != nil && outage.States[n.ID] == cluster.NodeSilent,
 			})
 		}
 	}
@@ -85,7 +89,9 @@ func (c Copies) Minority() bool { return len(c) > 1 && len(c.Names(Online)) <= l
 
 // Minority reports whether too few of a replicated queue's replicas are in sync and up to confirm a
 // message.
-func (a *All) Minority(d *meta.Queue) bool { return a.own.Definitions().Minority(d.ID) }
+func (a *All) Minority(d *meta.Queue) bool {
+	return cannotConfirm(a.own.Definitions(), d.ID, a.Outage())
+}
 
 // Progress returns how far the replica on node has caught up, if that is known.
 func Progress(v *broker.QueueView, node string) (p broker.CopyProgress, known bool) {

@@ -1,6 +1,9 @@
 package nodes
 
 import (
+	"slices"
+	"time"
+
 	"amqpd/broker"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
@@ -16,6 +19,11 @@ type Standing struct {
 	HoldsDelayed      bool     // delayed exchanges hold messages on it, which no other node has
 	HeldAlone         []string // see broker.HeldAlone
 	WaitsFor          []string // if it is leaving, why InSync is not 0 yet
+
+	// Stalled counts, for a node that is down, the queues that have a replica on it and a leader, but cannot confirm.
+	Stalled int
+	// State is the node's answer during an outage. Present is then false for a node that is silent or starting.
+	State cluster.NodeState
 }
 
 // Group is the state of the cluster as this node sees it.
@@ -24,6 +32,9 @@ type Group struct {
 	Status cluster.Status
 	Queues int // in the whole cluster
 	Down   int // queues that are waiting for a node
+
+	Stalled int             // queues that have a leader, but cannot confirm until a node is back
+	Outage  *cluster.Outage // nil unless this node has found that there is no leader
 }
 
 // Standings returns the state of the cluster without asking other nodes. A standalone node is shown as
@@ -39,7 +50,7 @@ func Standings(b *broker.Broker) Group {
 			Share: meta.Share{Leads: all, InSync: all, Alone: all}, Needed: true, Standalone: true, HoldsDelayed: b.Delayed() > 0,
 		}}}
 	}
-	g := Group{Status: group.Status(), Queues: all, Down: all}
+	g := Group{Status: group.Status(), Queues: all, Down: all, Outage: outageOf(b)}
 	shares := view.Shares()
 	voters, present := 0, 0
 	for _, m := range group.Members() {
@@ -52,18 +63,65 @@ func Standings(b *broker.Broker) Group {
 			d := view.Departure(n)
 			s.InSync, s.WaitsFor = d.Needed, d.WaitsFor // operators wait for 0 before they stop the node
 		}
-		if m.Voter {
+		if g.Outage != nil {
+			s.observe(g.Outage)
+		}
+		if s.Voter {
 			voters++
-			if m.Present {
+			if s.Present {
 				present++
 			}
 		}
-		g.Down -= s.Leads
+		if g.Outage == nil || (s.Present && !b.Paused()) {
+			g.Down -= s.Leads
+		}
 		g.Nodes = append(g.Nodes, s)
 	}
 	for i := range g.Nodes {
 		s := &g.Nodes[i]
 		s.Needed = s.Voter && s.Present && present-1 <= voters/2
 	}
+	g.countAffected(view)
 	return g
+}
+
+// observe replaces what the definitions say about a node with what this node has found out since it lost the majority.
+func (s *Standing) observe(outage *cluster.Outage) {
+	s.State = outage.States[s.ID]
+	if s.Present && outage.Absent(s.ID) {
+		s.Present, s.Since = false, time.Time{}
+	}
+}
+
+// countAffected sets Stalled, and corrects Alone during an outage. It visits the queues only if a node is down.
+func (g *Group) countAffected(view *meta.View) {
+	if !slices.ContainsFunc(g.Nodes, func(s Standing) bool { return !s.Present }) {
+		return
+	}
+	up := upNodes(view, g.Outage)
+	var stalled, alone [meta.MaxNodes + 1]int
+	for p := range view.Placements() {
+		if up.Has(p.Leader) && p.InSync&^up != 0 && cannotConfirm(view, p.Queue, g.Outage) {
+			g.Stalled++
+			for number := range (p.InSync &^ up).All() {
+				stalled[number]++
+			}
+		}
+		for number := range p.InSync.All() {
+			if number == p.Leader || p.Leader == 0 { // without a majority, no queue can leave its leader
+				alone[number]++
+			}
+		}
+	}
+	for i := range g.Nodes {
+		s := &g.Nodes[i]
+		n, known := view.Node(s.ID)
+		if !known {
+			continue
+		}
+		s.Stalled = stalled[n.Number]
+		if g.Outage != nil {
+			s.Alone = alone[n.Number]
+		}
+	}
 }

@@ -87,12 +87,12 @@ func (a *All) addUp(sum *counts, of func(*peer) *tally) {
 		others = append(others, o)
 	}
 	a.mu.Unlock()
-	view := a.own.Definitions()
+	view, outage := a.own.Definitions(), a.Outage()
 	for _, o := range others {
 		n, found := view.Node(o.node)
 		o.mu.RLock()
 		if t := of(o); t != nil {
-			t.addTo(sum, found && n.Alive)
+			t.addTo(sum, found && isUp(n, outage))
 		}
 		o.mu.RUnlock()
 	}

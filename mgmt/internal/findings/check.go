@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"amqpd/broker"
+	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/internal/limit"
 	"amqpd/internal/refusal"
@@ -24,6 +25,9 @@ type Snapshot struct {
 	Zones           []nodes.Zone
 	TargetSize      int      // how many members there should be at least
 	OtherGeneration []string // the nodes whose rabbitmq-generation differs from this node's
+
+	Outage *cluster.Outage // nil unless this node has found that there is no leader
+	Paused bool            // this node refuses clients because of that
 
 	Disk         broker.DiskUse
 	PublishRates map[string]float64 // by virtual host

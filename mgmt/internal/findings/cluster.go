@@ -16,24 +16,25 @@ func ofCluster(s *Snapshot) (list []Finding) {
 		list = append(list, *f)
 	}
 	var versions []string
-	led, allUp := false, true
+	led := s.Outage == nil && slices.ContainsFunc(s.Members, func(n nodes.Standing) bool { return n.Leader })
+	allUp := true
 	for i := range s.Members {
 		n := &s.Members[i]
-		led = led || n.Leader
 		allUp = allUp && n.Present
 		if n.Version != "" && !slices.Contains(versions, n.Version) {
 			versions = append(versions, n.Version)
 		}
 		switch {
+		case !n.Present && !led:
+			add(n.Name, nodeAbsent(n))
 		case !n.Present:
-			add(n.Name, nodeDown(n))
+			add(n.Name, nodeDown(s, n))
 		case n.Draining || n.Leaving:
 			add(n.Name, kindDraining.found(Info, n.Name+either(n.Leaving, " is being removed", " is draining"), drainingAdvice(n)))
 		}
 	}
 	if !led && len(s.Members) > 1 {
-		add("", kindNoMajority.found(Critical, "The cluster has lost its majority",
-			"Queues on running nodes keep working. Nothing can be declared, deleted or failed over until enough nodes are back."))
+		add("", noMajority(s.Outage, s.Paused))
 	}
 	if len(s.Members) < s.TargetSize {
 		add("", kindSize.found(Warning, fmt.Sprintf("The cluster has %d of %d members", len(s.Members), s.TargetSize), "Check the logs of the nodes that should join."))
@@ -51,9 +52,25 @@ func ofCluster(s *Snapshot) (list []Finding) {
 	return list
 }
 
-func nodeDown(n *nodes.Standing) *Finding {
-	impact := either(n.Alone > 0, NodeImpact(n)+", because no other node has an in-sync replica.", "No queue is unavailable.")
-	return kindNodeDown.found(Critical, n.Name+" is down", impact+" Replicated queues run without it. Start it, or check the log and the network.")
+// nodeDown describes a node that the majority has declared down.
+func nodeDown(s *Snapshot, n *nodes.Standing) *Finding {
+	var effects []string
+	if n.Alone > 0 {
+		effects = append(effects, waitingFor(n.Alone)+", because no other node has an in-sync replica.")
+	}
+	if n.Stalled > 0 {
+		effects = append(effects, plural(n.Stalled, "queue")+" cannot confirm messages, because too few replicas are in sync.")
+	}
+	othersMatter := slices.ContainsFunc(s.Members, func(m nodes.Standing) bool { return !m.Present && m.Alone+m.Stalled > 0 })
+	if effects == nil && !othersMatter && s.Definitions.Waiting() == 0 {
+		effects = append(effects, "No queue is unavailable. Replicated queues run without it.")
+	}
+	return kindNodeDown.found(Critical, n.Name+" is down", strings.Join(append(effects, "Start it, or check the log and the network."), " "))
+}
+
+// waitingFor says that n queues wait for a node, or returns "" for none.
+func waitingFor(n int) string {
+	return either(n == 0, "", plural(n, "queue")+either(n == 1, " waits", " wait")+" for it")
 }
 
 // drainingAdvice says what is left to do for a node that is draining or being removed.
@@ -88,7 +105,7 @@ func ofZones(zones []nodes.Zone) (list []Finding) {
 func NodeImpact(n *nodes.Standing) string {
 	switch {
 	case !n.Present:
-		return either(n.Alone > 0, plural(n.Alone, "queue")+either(n.Alone == 1, " waits", " wait")+" for it", "")
+		return clauses(waitingFor(n.Alone), either(n.Stalled > 0, plural(n.Stalled, "queue")+" cannot confirm", ""))
 	case n.Standalone:
 		return "everything stops"
 	}

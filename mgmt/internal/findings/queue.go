@@ -15,8 +15,10 @@ type Circumstances struct {
 	Generation int
 	// Disturbed is set if a node may hold up the acknowledgements of clients, because it has an alarm or does not answer.
 	Disturbed bool
-	Refusals  func() []refusal.Row
-	Idle      []broker.IdleConnections
+	// NoMajority is set if this node has found that the cluster has no leader.
+	NoMajority bool
+	Refusals   func() []refusal.Row
+	Idle       []broker.IdleConnections
 	// Attended reports whether a queue has had a consumer, also under an earlier leader.
 	Attended func(queueID uint64) bool
 	// MirroringPolicy returns the policy that would give a classic queue replicas if it applied to the queue, or nil.

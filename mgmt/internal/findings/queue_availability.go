@@ -9,9 +9,18 @@ import (
 
 func isDown(c *nodes.Copy) bool { return !c.Alive }
 
+// lacksLeader reports whether no running node leads the queue. The API shows a quorum queue or stream in that situation as
+// "minority", as RabbitMQ does.
+func (q *Queue) lacksLeader() bool {
+	return q.Condition == "down" || (q.Condition == "minority" && q.State == "down")
+}
+
 func queueDown(q *Queue) *Finding {
-	if q.Condition != "down" {
+	if !q.lacksLeader() {
 		return nil
+	}
+	if q.NoMajority {
+		return queueInOutage(q, kindQueueDown, "The queue is down")
 	}
 	f := kindQueueDown.found(Critical, "The queue is down", "")
 	lost := q.Replicas.Names(func(c *nodes.Copy) bool { return c.Lost })
@@ -37,13 +46,16 @@ func queueDown(q *Queue) *Finding {
 }
 
 func minority(q *Queue) *Finding {
-	if q.Condition != "minority" {
+	if q.Condition != "minority" || q.lacksLeader() {
 		return nil
 	}
 	ready := q.Replicas.Names(func(c *nodes.Copy) bool { return c.Alive && c.InSync })
 	down := q.Replicas.Names(isDown)
-	f := kindMinority.found(Critical,
-		fmt.Sprintf("Publishes are not confirmed: %d of %s in sync", len(ready), plural(len(q.Replicas), "replica")),
+	summary := fmt.Sprintf("Publishes are not confirmed: %d of %s in sync", len(ready), plural(len(q.Replicas), "replica"))
+	if q.NoMajority {
+		return queueInOutage(q, kindMinority, summary)
+	}
+	f := kindMinority.found(Critical, summary,
 		"Publishers wait until more replicas are in sync. "+either(len(down) > 0, "Start "+listed(down)+".", "They catch up automatically."))
 	f.lacksNode = len(down) > 0
 	return f
@@ -51,8 +63,11 @@ func minority(q *Queue) *Finding {
 
 func replicasBehind(q *Queue) *Finding {
 	behind := q.Replicas.Names(func(c *nodes.Copy) bool { return c.Alive && !c.InSync })
-	if len(behind) == 0 || q.Condition == "down" {
+	if len(behind) == 0 || q.lacksLeader() { // without a leader, no replica catches up
 		return nil
+	}
+	if q.NoMajority {
+		return kindReplicasBehind.found(Warning, "Not in sync: "+listed(behind), "No replica can get in sync until the cluster has a majority.")
 	}
 	return kindReplicasBehind.found(Warning, "Not in sync: "+listed(behind), either(q.settings().HASyncMode == "manual",
 		"They cannot take over until they have all messages. Synchronise the queue, or wait until the older messages are consumed.",

@@ -43,7 +43,7 @@ func (v *Viewer) Redact(f *Finding) *Finding {
 	if f.culprit != "" && f.culprit != v.User {
 		shown.Summary, shown.Advice = f.publicSummary, f.publicAdvice
 	}
-	if f.isAlarm() {
+	if f.isAlarm() || f.IsLostMajority() {
 		shown.Advice, shown.Related = f.publicAdvice, nil
 	}
 	return &shown

@@ -22,6 +22,7 @@ import (
 type Server struct {
 	log      *slog.Logger
 	identity ctl.Identity // the fields that never change
+	waitsFor func(booting bool) string
 	server   *http.Server
 	remote   *cluster.Listener // connections from other machines
 	listens  bool              // opening the socket has been attempted
@@ -49,9 +50,9 @@ const controlTimeout = 10 * time.Second
 // remoteOperator is the audit log's user name for commands authenticated by the cluster secret.
 const remoteOperator = "cluster-secret"
 
-// Start starts the server. Connections arrive through listen and TakeRemote.
-func Start(identity ctl.Identity, settings mgmt.Settings, log *slog.Logger) *Server {
-	c := &Server{identity: identity, log: log, remote: cluster.NewListener(), orders: make(chan *Order)}
+// Start starts the server. Connections arrive through listen and TakeRemote. waitsFor returns ctl.Identity.WaitsFor.
+func Start(identity ctl.Identity, waitsFor func(booting bool) string, settings mgmt.Settings, log *slog.Logger) *Server {
+	c := &Server{identity: identity, waitsFor: waitsFor, log: log, remote: cluster.NewListener(), orders: make(chan *Order)}
 	mux := http.NewServeMux()
 	for _, what := range ctl.Orders {
 		mux.HandleFunc("POST "+ctl.OrderPath+what, func(w http.ResponseWriter, r *http.Request) { c.order(w, r, what) })
@@ -133,6 +134,7 @@ func (c *Server) identify(w http.ResponseWriter, _ *http.Request) {
 	c.mu.Lock()
 	identity.Running, identity.Booting = c.api != nil, c.booting && c.api == nil
 	c.mu.Unlock()
+	identity.WaitsFor = c.waitsFor(identity.Booting)
 	_ = json.NewEncoder(w).Encode(identity)
 }
 

@@ -16,7 +16,7 @@ import (
 // start returns a server, and a function that sends a request to its socket.
 func start(t *testing.T) (*Server, func(method, path string) (status int, body string)) {
 	dir := t.TempDir()
-	c := Start(ctl.Identity{Node: "n"}, nil, slog.New(slog.DiscardHandler))
+	c := Start(ctl.Identity{Node: "n"}, func(bool) string { return "" }, nil, slog.New(slog.DiscardHandler))
 	t.Cleanup(c.Close)
 	c.Listen(dir)
 	client := http.Client{Transport: &http.Transport{

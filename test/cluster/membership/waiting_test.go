@@ -136,3 +136,47 @@ func TestJoin_ThenStop(t *testing.T) {
 		t.Errorf("the cluster has %v", all)
 	}
 }
+
+// Without a majority the commands say what the cluster waits for, on a node that runs and on one that waits. Their exit codes
+// and the output for scripts do not change.
+func TestWaiting_CommandsExplainTheOutage(t *testing.T) {
+	t.Parallel()
+	c := amqpd.StartCluster(t, 3)
+	n := c.Nodes[0]
+	c.Nodes[1].Kill()
+	c.Nodes[2].Kill()
+	const cause = "no answer from amqpd@n2 and amqpd@n3"
+	awaitCause := func(wantCode int, arguments ...string) {
+		t.Helper()
+		must.Await(t, func() (bool, any) {
+			out, code := amqpd.Run(t, append([]string{"rabbitmq-diagnostics", "--data-dir", n.Data()}, arguments...)...)
+			return code == wantCode && strings.Count(out, cause) == 1 && strings.Contains(out, "force_boot"), out
+		})
+	}
+	awaitCause(2, "health")
+	awaitCause(0, "cluster_status")
+	awaitCause(0, "list_queues", "--url", "http://guest:guest@"+n.HTTP)
+	stdout, err := amqpd.Command("ctl", "--data-dir", n.Data(), "cluster_status").Output()
+	if err != nil || strings.Contains(string(stdout), cause) {
+		t.Errorf("standard output has the warning, or the command fails with %v: %s", err, stdout)
+	}
+	if out, _ := diagnose(t, n, "list_vhosts"); out != "name\n/\n" {
+		t.Errorf("the quiet output is %q", out)
+	}
+
+	n.Kill()
+	n.Launch()
+	awaitCause(64, "health")
+	awaitCause(64, "-q", "status")
+	awaitCause(69, "check_running")
+	awaitCause(0, "is_booting")
+	must.Await(t, func() (bool, any) {
+		out, code := amqpd.Run(t, "ctl", "--url", "http://guest:guest@"+n.HTTP, "health")
+		return code == 69 && strings.Contains(out, "This node waits for its cluster"), out
+	})
+	c.Nodes[1].Restart()
+	n.AwaitReady() // the management API has taken over the port
+	if out, code := amqpd.Run(t, "ctl", "--url", "http://guest:guest@"+n.HTTP, "cluster_status"); code != 0 || strings.Contains(out, "Warning") {
+		t.Errorf("with a majority: %d, %s", code, out)
+	}
+}

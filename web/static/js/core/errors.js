@@ -37,6 +37,10 @@ const rows = [
   [405, /./, 'This version of the broker does not support that', ''],
   [500, /./, 'The node failed to handle the request', 'See its log for the cause.'],
   [502, /./, 'The node is not responding', 'A proxy in front of it reports that it is down. This page retries automatically.'],
+  [503, /^This node waits for its cluster/, 'This node has restarted, and waits for its cluster',
+    'Start the other nodes; “amqpd ctl health” on this node’s machine names them. This page retries automatically.'],
+  [503, /no majority of the cluster/, 'The cluster has no majority', 'Nothing can be changed until enough nodes are back. See the Health page.'],
+  [503, /replicas cannot be compared/, 'A running node did not say what its replica holds', 'Nothing has been changed.'],
   [503, /./, 'The node cannot do this now', 'The usual cause is an alarm or a stopped virtual host. See the Health page.'],
 ];
 

@@ -5,13 +5,14 @@ import { may } from '../core/session.js';
 import { usePoll, refresh } from '../core/poll.js';
 import { href } from '../core/router.js';
 import { bytes, count, elapsed, time } from '../core/format.js';
-import { Page, Card, Facts, Fold, Loaded, Note, State, Badge, Tile } from '../ui/parts.js';
+import { Page, Card, Facts, Fold, Loaded, Note, Badge, Tile } from '../ui/parts.js';
 import { Form, Field, useForm } from '../ui/forms.js';
 import { SmallTable } from '../ui/table.js';
 import { Memory, Disk, NodeName } from '../ui/used.js';
 import { say } from '../ui/dialog.js';
 import { FindingNotes, pageOf } from '../ui/finding-notes.js';
 import { useFindings } from '../ui/findings.js';
+import { NodeState } from '../ui/node-state.js';
 import { Timeline } from '../ui/timeline.js';
 import { zoneTitle } from '../domain/zones.js';
 import { NodeActions, RebalanceButton } from './node-actions.js';
@@ -47,6 +48,8 @@ function Members({ cluster: c, nodes }) {
       <${Tile} value=${`${count(here)} of ${count(c.nodes.length)}`} label="nodes up" tone=${here < c.nodes.length ? 'bad' : ''} />
       <${Tile} value=${c.queues} label="queues" href=${queuesWith({})} />
       <${Tile} value=${c.queues_down} label="queues unavailable" tone=${c.queues_down ? 'bad' : ''} href=${queuesWith({ state: 'unavailable' })} />
+      ${c.queues_unconfirmed > 0 && html`
+        <${Tile} value=${c.queues_unconfirmed} label="queues that cannot confirm" tone="bad" href=${queuesWith({ state: 'minority' })} />`}
       <${Tile} value=${alone} label="queues without a synced replica" href=${queuesWith({ replicas: 'unprotected' })} />
     </div>
     ${groups.map((g) => html`
@@ -84,8 +87,8 @@ const actions = { id: 'act', label: '', act: true, cell: (n) => html`<${NodeActi
 
 // Standing shows a node's state and its duration.
 const Standing = ({ node: n }) => html`
-  <span title=${`Since ${time(n.since)}`}><${State} state=${n.running ? 'running' : 'down'} />
-    ${n.since && html`<span class="sub">for ${elapsed(n.since)}</span>`}</span>`;
+  <span title=${n.since && `Since ${time(n.since)}`}><${NodeState} node=${n} />
+    ${n.since && !n.waiting && html`<span class="sub">for ${elapsed(n.since)}</span>`}</span>`;
 
 const parts = [
   ['leader', 'leader', 'The Raft leader, which orders changes to definitions'], ['voter', 'voter', 'Counts towards the majority'],

@@ -8,6 +8,7 @@ import { Loaded, Note } from '../ui/parts.js';
 import { Form, Field, Tick } from '../ui/forms.js';
 import { Dialog, ask, say } from '../ui/dialog.js';
 import { Menu } from '../ui/menu.js';
+import { useNoMajority } from '../ui/findings.js';
 import { Preview } from './node-preview.js';
 
 const pace = { pace: 2000 };
@@ -98,10 +99,11 @@ const Rebalance = ({ done }) => html`
     harmless="No queue is interrupted" path="/rebalance/queues/preview" run=${() => post('/rebalance/queues')} />`;
 
 /** The button that rebalances all queues. */
-export const RebalanceButton = () => html`<button type="button" class="btn" onClick=${() => ask(Rebalance)}>Rebalance</button>`;
+export const RebalanceButton = () => !useNoMajority() && html`<button type="button" class="btn" onClick=${() => ask(Rebalance)}>Rebalance</button>`;
 
 /** The actions that a node's state allows. @param {{node: object, small?: boolean}} props node from GET /cluster */
 export function NodeActions({ node: n, small }) {
+  if (useNoMajority()) return null; // every action changes the cluster's definitions
   const open = (dialog) => () => ask(dialog, { node: n.name });
   const items = [
     n.running && !n.leaving && { label: 'Drain', hint: 'Prepare a restart', run: open(Drain) },

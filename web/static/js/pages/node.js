@@ -4,13 +4,14 @@ import { at, query } from '../core/api.js';
 import { may } from '../core/session.js';
 import { usePoll } from '../core/poll.js';
 import { bytes, byteRate, count, duration, rate } from '../core/format.js';
-import { Page, Card, Facts, Fold, Loaded, State, Note } from '../ui/parts.js';
+import { Page, Card, Facts, Fold, Loaded, Note } from '../ui/parts.js';
 import { SmallTable } from '../ui/table.js';
 import { Chart, useRange, RangePick } from '../ui/chart.js';
 import { Churn } from '../ui/churn.js';
 import { reset } from '../ui/reset.js';
 import { useFindings } from '../ui/findings.js';
 import { FindingNotes } from '../ui/finding-notes.js';
+import { NodeState, useAbsence } from '../ui/node-state.js';
 import { NodeActions } from './node-actions.js';
 
 const milliseconds = (ms) => `${ms < 10 ? ms.toFixed(2) : Math.round(ms)} ms`;
@@ -42,9 +43,9 @@ export function NodePage({ name }) {
   const poll = usePoll(at('nodes', name) + query(range.params('node_stats')));
   const n = poll.data;
   return html`
-    <${Page} title=${name} crumbs=${[['Cluster', '#/cluster']]} tags=${n && html`<${Tags} node=${n} />`} actions=${html`<${Actions} node=${n} range=${range} />`}>
+    <${Page} title=${name} crumbs=${[['Cluster', '#/cluster']]} tags=${n && html`<${NodeState} node=${n} />`} actions=${html`<${Actions} node=${n} range=${range} />`}>
       <${FindingNotes} about=${(f) => f.node === name && f.subject !== 'queue'} />
-      <${Loaded} poll=${poll}>${(node) => (node.running === false ? down : html`
+      <${Loaded} poll=${poll}>${(node) => (node.running === false ? html`<${Absent} name=${name} />` : html`
         <${Card} title="Details"><${Facts} items=${details(node)} /><//>
         <div class="grid three">${used.filter(([, key]) => node[key] !== undefined).map((row) => html`<${Used} key=${row[1]} node=${node} row=${row} />`)}</div>
         <${Charts} id="storage" title="Storage" node=${node} charts=${storage} open />
@@ -57,9 +58,16 @@ export function NodePage({ name }) {
     <//>`;
 }
 
-const down = html`<${Note} tone="bad" title="This node is down">Start it to bring its queues back.<//>`;
+const absences = {
+  down: ['This node is down', 'Start it to bring its queues back.'],
+  silent: ['This node does not answer', 'It has stopped, or the network is cut. Without a majority, the cluster cannot tell which.'],
+  waiting: ['This node waits for a majority', 'It runs, and rejoins when the cluster has a majority.'],
+};
 
-const Tags = ({ node: n }) => html`<${State} state=${n.running === false ? 'down' : n.being_drained ? 'draining' : 'running'} />`;
+function Absent({ name }) {
+  const [title, text] = absences[useAbsence(name)];
+  return html`<${Note} tone="bad" title=${title}>${text}<//>`;
+}
 
 function Actions({ node: n, range }) {
   const cluster = useFindings().cluster.data;

@@ -6,8 +6,9 @@ import { usePoll } from '../core/poll.js';
 import { href } from '../core/router.js';
 import { group } from '../core/group.js';
 import { count, duration, plural, rate, short } from '../core/format.js';
-import { Page, Card, Fold, Note, Loaded, Badge, State } from '../ui/parts.js';
+import { Page, Card, Fold, Note, Loaded, Badge } from '../ui/parts.js';
 import { Used, Memory, Disk, NodeName } from '../ui/used.js';
+import { NodeState } from '../ui/node-state.js';
 import { Kpi } from '../ui/kpi.js';
 import { SmallTable } from '../ui/table.js';
 import { RangePick, useRange } from '../ui/chart.js';
@@ -107,7 +108,7 @@ const runs = (node) => node.running !== false;
 
 const nodeColumns = [
   { id: 'name', label: 'Name', by: (n) => n.name, cell: (n) => html`<${NodeName} name=${n.name} version=${n.amqpd_version} />` },
-  { id: 'state', label: 'State', cell: (n) => html`<${State} state=${!runs(n) ? 'down' : n.being_drained ? 'draining' : 'running'} />` },
+  { id: 'state', label: 'State', cell: (n) => html`<${NodeState} node=${n} />` },
   { id: 'mem', label: 'Memory', cell: (n) => runs(n) && html`<${Memory} node=${n} />` },
   { id: 'disk', label: 'Disk', cell: (n) => runs(n) && html`<${Disk} node=${n} />` },
   { id: 'fd', label: 'File descriptors', cell: (n) => runs(n) && html`<${Used} label="File descriptors used" used=${n.fd_used} limit=${n.fd_total} />` },

@@ -8,6 +8,7 @@ import { plural } from '../core/format.js';
 import { Badge, Card } from '../ui/parts.js';
 import { SmallTable } from '../ui/table.js';
 import { attempt, confirm } from '../ui/dialog.js';
+import { useNoMajority } from '../ui/findings.js';
 
 /**
  * @typedef {object} Replica a replica, from GET /queues
@@ -15,6 +16,7 @@ import { attempt, confirm } from '../ui/dialog.js';
  * @property {boolean} leader @property {boolean} running @property {boolean} in_sync it has every confirmed message
  * @property {boolean} wanted a policy requires it
  * @property {boolean} lost its node has been replaced by a new one with the same name
+ * @property {boolean} [silent] its node does not answer, and no majority can tell whether it is down
  * @property {number} [messages_behind] approximately how many messages it lacks
  * @property {boolean} [syncing] it is far behind and being synchronised
  * @property {'best'|'equal'|'behind'|'no_answer'|'not_compared'} [candidate] the broker's verdict, while the queue waits for a force promotion
@@ -25,11 +27,11 @@ import { attempt, confirm } from '../ui/dialog.js';
 // standing returns a replica's tone and label. Without a leader, a replica cannot catch up.
 function standing(q, c) {
   if (c.lost) return ['bad', 'lost with the replaced node'];
-  if (!c.running) return ['bad', 'down'];
+  if (!c.running) return ['bad', c.silent ? 'does not answer' : 'down'];
   if (c.candidate) return ['warn', c.in_sync ? 'restored from an older copy' : 'not in sync'];
   if (c.leader) return ['accent', 'leader'];
   if (c.in_sync) return ['ok', 'in sync'];
-  if (q.state === 'down') return ['warn', 'not in sync'];
+  if (!q.copies.some((o) => o.leader && o.running)) return ['warn', 'not in sync'];
   return ['warn', c.messages_behind ? `${plural(c.messages_behind, 'message')} behind` : 'catching up'];
 }
 
@@ -79,6 +81,7 @@ const force = (q, chosen) => confirm({
 
 // PromoteButton is the button that promotes a replica: safely if it is in sync, or by force if the broker would accept that.
 function PromoteButton({ queue: q, replica: c }) {
+  if (useNoMajority()) return null;
   if (c.candidate) {
     return ['best', 'equal'].includes(c.candidate) && html`
       <button type="button" class=${cx('btn small danger', c.candidate === 'best' && 'fill')} onClick=${() => force(q, c)}
@@ -90,10 +93,10 @@ function PromoteButton({ queue: q, replica: c }) {
 
 // Holds shows what a candidate for a force promotion holds, and how it compares with the others.
 const Holds = ({ queue: q, replica: c }) => c.candidate && html`
-  <span class="badges">${c.messages !== undefined && html`<span class="strong">${holds(c)}</span>`}
-    <${Badge} tone=${c.candidate === 'best' ? 'ok' : undefined}>${verdict(q, c)}<//></span>`;
+  ${c.messages !== undefined && html`<span class="strong">${holds(c)}</span>`}<span class="sub">${verdict(q, c)}</span>`;
 
-const hasCandidates = (q) => q.copies.some((c) => c.candidate);
+/** Whether a queue waits for a force promotion. @param {{copies?: Replica[]}} q */
+export const hasCandidates = (q) => Boolean(q.copies?.some((c) => c.candidate));
 
 // proposal names the replica that the broker proposes for a force promotion.
 function proposal(q) {
@@ -103,6 +106,7 @@ function proposal(q) {
 
 // SyncButton is the button that starts or cancels synchronisation.
 function SyncButton({ queue: q }) {
+  if (useNoMajority()) return null;
   const order = (action, said) => attempt(() => act(q, { action }), said).then(refresh);
   if (q.copies.some((c) => c.syncing)) {
     const cancel = () => order('cancel_sync', 'Synchronisation cancelled');

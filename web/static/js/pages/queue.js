@@ -23,7 +23,7 @@ import { age } from '../domain/ages.js';
 import { retryWaits } from '../domain/retries.js';
 import { QueueActions } from './queue-actions.js';
 import { Culprits, Getters, Publishers, publishersOf } from './queue-clients.js';
-import { Replicas } from './queue-replicas.js';
+import { Replicas, hasCandidates } from './queue-replicas.js';
 import { NotMirrored } from './queue-mirror.js';
 import { Discards } from './queue-discards.js';
 import { StreamNumbers, Extent, Groups } from './stream.js';
@@ -43,6 +43,7 @@ export function QueuePage({ vhost, name }) {
       <${Loaded} poll=${poll}>${(queue) => html`
         <${Numbers} queue=${queue} />
         ${unmuted(queue.findings).map((f) => html`<${FindingNote} key=${f.id} finding=${f}><${Culprits} queue=${queue} finding=${f} /><//>`)}
+        ${hasCandidates(queue) && html`<${Replicas} queue=${queue} />`}
         <${Outage} queue=${queue} />
         <${IgnoredPolicy} queue=${queue} />
         <${NotMirrored} queue=${queue} />
@@ -56,7 +57,7 @@ export function QueuePage({ vhost, name }) {
         <${Fold} id="queue.publishers" title="Publishers" count=${queue.hidden_clients ? undefined : publishersOf(queue).length} flush>
           <${Publishers} queue=${queue} />
         <//>
-        <${Replicas} queue=${queue} />
+        ${!hasCandidates(queue) && html`<${Replicas} queue=${queue} />`}
         <div class="grid two"><${Details} queue=${queue} /><${isStream ? Extent : Amounts} queue=${queue} /></div>
         <${Fold} id="queue.bindings" title="Bindings" count=${bindings.data?.length} flush>
           <${Loaded} poll=${bindings}>${(rows) => html`<${Bindings} rows=${rows} show="from" />`}<//>
@@ -72,11 +73,11 @@ export function QueuePage({ vhost, name }) {
 
 // Numbers shows what an operator asks first: how much waits, who takes it, and where the queue is.
 function Numbers({ queue: q }) {
-  const down = q.state === 'down';
+  const down = q.state === 'down' || q.copies?.some((c) => c.leader && (!c.running || c.candidate));
   const isStream = q.type === 'stream';
   const lengths = q.last_known || q;
   const [ready, unacked] = q.last_known ? ['ready, last known', 'unacked, last known'] : ['ready', 'unacknowledged'];
-  const synced = q.copies?.filter((c) => c.running && c.in_sync).length;
+  const synced = q.copies?.filter((c) => c.running && c.in_sync && !c.candidate).length;
   return html`
     <div class="kpis">
       ${isStream ? html`<${StreamNumbers} queue=${q} />` : html`
@@ -88,7 +89,7 @@ function Numbers({ queue: q }) {
       <${Tile} label="consumers" value=${q.consumers} tone=${unmuted(q.findings).some((f) => f.kind === 'no_consumers' && f.severity !== 'info') && 'warn'}
         more=${q.hidden_clients ? plural(q.hidden_clients, 'hidden client') : plural(publishersOf(q).length, 'publisher')} />
       <${Tile} label="leader" value=${down ? 'none' : q.node} tone=${down && 'bad'} words
-        more=${q.copies ? `${synced} of ${plural(q.copies.length, 'replica')} in sync` : 'not replicated'} />
+        more=${q.copies ? `${synced} of ${plural(q.copies.filter((c) => !c.lost).length, 'replica')} in sync` : 'not replicated'} />
     </div>`;
 }
 

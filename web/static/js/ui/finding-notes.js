@@ -46,9 +46,14 @@ const notes = (findings) => findings.map((f) => html`<${FindingNote} key=${f.id}
 /** The most urgent findings that pass a test, without the banners. @param {{about: (finding: object) => boolean}} props */
 export const FindingNotes = ({ about }) => notes(useFindings().active.filter((f) => !isBanner(f) && about(f)).slice(0, mostNotes));
 
-/** The findings that stop clients everywhere. */
+/**
+ * The findings that stop clients everywhere. They are hidden while the node does not answer, because they may have ended.
+ * The banner of a lost majority names the missing nodes, so those get banners of their own only on the Health page.
+ */
 export function Banners() {
-  const findings = useFindings().active.filter(isBanner);
+  const { active, report } = useFindings();
+  const brief = useRoute().key !== 'health' && active.some((f) => f.kind === 'no_majority');
+  const findings = report.error ? [] : active.filter((f) => isBanner(f) && !(brief && f.kind === 'node_down'));
   return findings.length > 0 && html`<div class="alarms">${notes(findings)}</div>`;
 }
 

@@ -21,6 +21,9 @@ export const FindingsContext = createContext(null);
 /** @returns {Findings} */
 export const useFindings = () => useContext(FindingsContext);
 
+/** Whether the node has found that its cluster has no majority, so that nothing can be changed. Only a monitoring user is told. */
+export const useNoMajority = () => Boolean(useFindings().cluster.data?.waits_for);
+
 /** @param {object[]} [findings] */
 export const unmuted = (findings = []) => findings.filter((f) => !f.muted_until);
 
@@ -34,7 +37,9 @@ export function useFindingsOf(vhost, whole) {
   // Nodes and alarms have live updates, so their findings need not wait for the next poll.
   const c = cluster.data;
   useChange(c && [c.leader, c.queues_down, c.nodes.map((n) => [n.running, n.draining, n.leaving])].join(), report.again);
-  useChange(usePoll('/overview?columns=alarms').data?.alarms?.length, report.again);
+  const overview = usePoll('/overview?columns=alarms,waits_for').data;
+  useChange(overview?.alarms?.length, report.again);
+  useChange(overview && (overview.waits_for ?? ''), report.again);
   return { report, active: unmuted(report.data?.findings), cluster };
 }
 

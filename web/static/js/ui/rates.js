@@ -25,6 +25,9 @@ const lengths = [
 const noRateYet = 'Measuring the rates …';
 const whileDown = 'No data: the queue’s node is down';
 
+// A quorum queue or stream without a leader has the state minority, and no counts.
+const lacksLeader = (q) => q?.state === 'down' || (q?.state === 'minority' && q.messages === undefined);
+
 // moves reports whether a counter changed in the selected range.
 const moves = (d) => d?.rate > 0 || d?.samples?.some((x) => x.sample !== d.samples[0].sample);
 
@@ -39,7 +42,7 @@ export function QueuedChart({ object, id }) {
   const t = object || {};
   const series = lengths.filter(([k, , , optional]) => !optional || t[`${k}_details`])
     .map(([k, label, colour]) => ({ label, colour, details: (t.last_known || t)[`${k}_details`], now: t.last_known ? null : t[k] }));
-  const empty = t.state === 'down' ? whileDown : 'No queue has been used yet';
+  const empty = lacksLeader(t) ? whileDown : 'No queue has been used yet';
   return html`<${Chart} id=${`${id}.queued`} title="Queued messages" series=${series} format=${short} changes=${t.leader_changes} empty=${empty} />`;
 }
 
@@ -51,7 +54,7 @@ export function RatesChart({ stats, id, queue }) {
     .map(([k, label, colour]) => speed(s, k, label, colour))
     .map((curve) => (queue?.last_known ? { ...curve, now: null } : curve));
   const measuring = messageRates.some(([k]) => s[k] > 0 && !s[`${k}_details`]);
-  const empty = queue?.state === 'down' ? whileDown : measuring ? noRateYet : 'No message traffic yet';
+  const empty = lacksLeader(queue) ? whileDown : measuring ? noRateYet : 'No message traffic yet';
   return html`<${Chart} id=${`${id}.rates`} title="Message rates" series=${series} format=${rate} changes=${queue?.leader_changes} empty=${empty} />`;
 }
 

@@ -194,8 +194,8 @@ function Pulse({ pace }) {
 }
 
 function Lost() {
-  const { error } = usePulse();
-  return error && html`<p class="lost" role="alert">${error.message}. ${error.advice}</p>`;
+  const { error, at } = usePulse();
+  return error && html`<p class="lost" role="alert">${error.message}. ${error.advice}${at > 0 && ` What you see is from ${clock(at)}.`}</p>`;
 }
 
 const places = {
