@@ -26,7 +26,7 @@ func (h *Healer) compareOutdated() {
 	if time.Since(h.warned) > time.Minute {
 		h.warned = time.Now()
 		h.node.Log().Warn("queues are down until all nodes are up, because their last in-sync replica was restored from an older copy; "+
-			"force_lead promotes a replica without that comparison", slog.Int("queues", len(queues)))
+			"force_lead promotes the best running replica without waiting", slog.Int("queues", len(queues)))
 	}
 	ends, complete := h.allReplicaEnds(view, queues)
 	if !complete {
