@@ -81,7 +81,7 @@ func queueFilterInputs() (all []input) {
 
 func (c *call) hasLeader(q *queueRow) bool {
 	_, led, placed := c.view().HomeOf(q.def.ID)
-	return led || !placed
+	return (led || !placed) && !c.s.nodes.IsCutOff(q.def)
 }
 
 // hasReplicas implements the filter replicas. Its value unprotected selects the queues that GET /api/cluster counts in the

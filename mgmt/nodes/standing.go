@@ -108,7 +108,8 @@ func (g *Group) countAffected(view *meta.View) {
 			}
 		}
 		for number := range p.InSync.All() {
-			if number == p.Leader || p.Leader == 0 { // without a majority, no queue can leave its leader
+			isAwaited := !up.Has(number) && (number == p.Leader || p.Leader == 0) // without a majority, no queue leaves its leader
+			if isAwaited || p.InSync&up == meta.Nodes(number) {
 				alone[number]++
 			}
 		}

@@ -49,7 +49,7 @@ function Members({ cluster: c, nodes }) {
       <${Tile} value=${c.queues} label="queues" href=${queuesWith({})} />
       <${Tile} value=${c.queues_down} label="queues unavailable" tone=${c.queues_down ? 'bad' : ''} href=${queuesWith({ state: 'unavailable' })} />
       ${c.queues_unconfirmed > 0 && html`
-        <${Tile} value=${c.queues_unconfirmed} label="queues that cannot confirm" tone="bad" href=${queuesWith({ state: 'minority' })} />`}
+        <${Tile} value=${c.queues_unconfirmed} label="queues that cannot confirm" tone="bad" />`}
       <${Tile} value=${alone} label="queues without a synced replica" href=${queuesWith({ replicas: 'unprotected' })} />
     </div>
     ${groups.map((g) => html`
