@@ -10,7 +10,8 @@ import (
 // lostMajority is the usual Outage.Summary.
 const lostMajority = "The cluster has lost its majority"
 
-// describeOutage says why the members of a roll call have no leader, and what ends the wait.
+// describeOutage says why the members of a roll call have no leader, and what ends the wait. It returns nil for a
+// node that is joining and has not received the list of voters yet, because that node knows nothing about the cluster.
 func describeOutage(members []sighting) *Outage {
 	o := &Outage{Summary: lostMajority, States: map[string]NodeState{}}
 	var voters int
@@ -27,6 +28,9 @@ func describeOutage(members []sighting) *Outage {
 		if m.state == NodeRestored {
 			restored = append(restored, m.name)
 		}
+	}
+	if voters == 0 {
+		return nil
 	}
 	answering, needed := voters-len(silent), voters/2+1
 	follower := slices.IndexFunc(members, func(m sighting) bool { return m.leader != "" })

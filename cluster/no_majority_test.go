@@ -61,6 +61,14 @@ func TestOutage_OfAReplacementPointsToAMember(t *testing.T) {
 	})
 }
 
+func TestDescribeOutage_OfANodeThatKnowsNoVoters(t *testing.T) {
+	for _, members := range [][]sighting{nil, {{id: "a", name: "a", state: NodeStarting}}} {
+		if o := describeOutage(members); o != nil {
+			t.Errorf("%v: %s", members, o)
+		}
+	}
+}
+
 func TestDescribeOutage(t *testing.T) {
 	for want, others := range map[string][2]sighting{
 		"b reports that c leads the cluster":        {{state: NodeServing, leader: "c"}, {state: NodeSilent}},
