@@ -40,7 +40,7 @@ var sinceRelease = map[string]decision{
 	"FeatureAfter070":              {harmless: "it is only announced"},
 	"internal_announced_mirrored_": {harmless: "the release neither lists nor exports a parameter with this prefix, and skips one whose value is an array"},
 
-	"replica-contents": {harmless: "it stores nothing, and only nodes with peer.ThisVersion are asked"},
+	"replica-contents": {harmless: "it stores nothing, and only nodes with peer.FeatureAfter070 are asked"},
 }
 
 // Whoever adds a feature or a format must hold it during a held upgrade, or say why the last release does not mind it.

@@ -10,7 +10,7 @@ import (
 	"amqpd/cluster/meta"
 )
 
-// serviceContents answers a queue's ID with the Contents of the node's replica. Only nodes with peer.ThisVersion are asked.
+// serviceContents answers a queue's ID with the Contents of the node's replica. Only nodes with peer.FeatureAfter070 are asked.
 const serviceContents = "replica-contents"
 
 // Compare asks all running nodes at once what they hold of a queue, and waits at most timeout for them. It returns nil if
@@ -32,7 +32,7 @@ func Compare(node *peer.Node, host Host, view *meta.View, q *meta.Queue, timeout
 		}
 	}
 	slices.SortFunc(p.Candidates, func(a, b Candidate) int { return cmp.Compare(a.Node.Name, b.Node.Name) })
-	earlierRelease := node.Lacking(peer.ThisVersion)
+	earlierRelease := node.Lacking(peer.FeatureAfter070)
 	var asking sync.WaitGroup
 	for i := range p.Candidates {
 		c := &p.Candidates[i]

@@ -57,7 +57,7 @@ const (
 	FeatureAfter060       // says only that the node is newer than 0.6.0
 	FeatureLetterNotes    // a leader reads the notes of dead letters, so a retired queue needs no bound
 	FeatureForgetNames    // records of a stream that remove producers and stored offsets
-	FeatureAfter070       // says only that the node is newer than 0.7.0
+	FeatureAfter070       // the node is newer than 0.7.0, and so says what its replicas hold
 )
 
 // SharedSessions is the name of FeatureSharedSessions.
