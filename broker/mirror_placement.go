@@ -305,8 +305,8 @@ func (v *vhost) placeQueues() {
 	if v.b.cluster == nil {
 		return
 	}
-	v.applying.Lock()
-	defer v.applying.Unlock()
+	v.applying <- struct{}{}
+	defer func() { <-v.applying }()
 	for v.placementsDue.Swap(false) {
 		ps := v.policies.Load()
 		commands := v.b.state.View().Aims(v.name, peer.CommandsPerProposal, func(q *meta.Queue) (ordinary, operator *policy.Policy) {

@@ -25,9 +25,11 @@ type vhost struct {
 	policies atomic.Pointer[match.Policies]
 
 	exchangePolicies match.Exchanges
-	applying         sync.Mutex  // held during applyPolicies, which may be slow
-	policiesChanged  atomic.Bool // since applyPolicies last began
-	placementsDue    atomic.Bool // placements may lag behind the policies; see placeQueues
+	// applying is a lock for applyPolicies and placeQueues, which may be slow. Its holder waits for other nodes, so it is a
+	// channel: the fake clock of testing/synctest would stand still while a second goroutine waited for a sync.Mutex.
+	applying        chan struct{}
+	policiesChanged atomic.Bool // since applyPolicies last began
+	placementsDue   atomic.Bool // placements may lag behind the policies; see placeQueues
 
 	mu      sync.RWMutex
 	queues  map[string]*queueRef        // guarded by mu
@@ -43,7 +45,7 @@ type vhost struct {
 }
 
 func newVhost(b *Broker, name string) *vhost {
-	v := &vhost{b: b, name: name, router: exchange.NewRouter(), queues: make(map[string]*queueRef)}
+	v := &vhost{b: b, name: name, router: exchange.NewRouter(), queues: make(map[string]*queueRef), applying: make(chan struct{}, 1)}
 	v.histories = history.Set{Vhost: name, Router: v.router, Store: b.store, Node: b.node, Host: historyHost{b}, Failures: &b.peers.noHistoryFrom}
 	v.router.UseQueues(v.queueNamed)
 	v.router.UseLocality(func(queue string) bool { return v.local(queue) != nil })

@@ -95,8 +95,8 @@ func (b *Broker) IgnoredPolicy(d *meta.Queue) *policy.Policy {
 // waits, and repeats the work only if the policies changed again. It returns the local queues in which a length limit has
 // made dead letters.
 func (v *vhost) applyPolicies(t *batch) (overflowing []*localQueue) {
-	v.applying.Lock()
-	defer v.applying.Unlock()
+	v.applying <- struct{}{}
+	defer func() { <-v.applying }()
 	if !v.policiesChanged.Swap(false) {
 		return nil
 	}
