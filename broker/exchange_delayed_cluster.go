@@ -155,7 +155,8 @@ func (q *localQueue) expireEarly(t *batch) bool {
 // already on its way there. It returns false if m is to be released instead.
 func (t *batch) handOver(d *deadLetter, m *batchMessage) bool {
 	to := d.q.delays.shared.Load()
-	early := d.to == 0 && d.Expiry > t.now
+	// The batch may have read the clock before the timer found the message due, so only a new reading proves it early.
+	early := d.to == 0 && d.Expiry > t.now && d.Expiry > t.b.clock()
 	switch {
 	case to == nil && early:
 		d.result = stuck

@@ -81,6 +81,35 @@ func TestDelaysAreKept(t *testing.T) {
 	})
 }
 
+// On a busy machine, a sender can lose the CPU after it has read the clock, and then find messages that have come due
+// since. Those must not count as early, or they would wait for a retry and be overtaken by later ones.
+func TestDelayedMessageLeavesWithASenderThatHasWaited(t *testing.T) {
+	t.Parallel()
+	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
+		k.guest()
+		later(k)
+		k.consume(1, "q", true)
+		k.publish(1, "later", "", delay(100), "due")
+		synctest.Wait()
+		q, sender := b.vhost("/").delayedExchange("later").own, b.acquire()
+		q.mu.Lock()
+		q.letters.sender = sender
+		q.mu.Unlock()
+		time.Sleep(200 * time.Millisecond)
+
+		since := time.Now()
+		q.mu.Lock()
+		window := q.appendWindow(sender, nil, 1, nil)
+		q.mu.Unlock()
+		sender.publishWindow(window)
+		q.endSending(sender)
+		b.release(sender)
+		if d := k.deliver(1); len(window) != 1 || d.body != "due" || time.Since(since) > 0 {
+			t.Errorf("of a window of %d, %q came after %v", len(window), d.body, time.Since(since))
+		}
+	})
+}
+
 // x-delay is delivered negated, as a 32-bit integer if it fits, whatever its original type.
 func TestDelayIsNegated(t *testing.T) {
 	t.Parallel()
