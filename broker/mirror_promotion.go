@@ -67,10 +67,10 @@ func (b *Broker) ForceLead(who Actor, q *meta.Queue, node string) error {
 			return fmt.Errorf("%w: node '%s' did not answer, and may have more of %s; try again when that node answers or is down",
 				ErrNotCompared, silent.Node.Name, what)
 		}
-		chosen, best := promotion.Candidate(node), promotion.Best()
-		if promotion.IsBehind(chosen) {
+		chosen := promotion.Candidate(node)
+		if better := promotion.Superior(chosen); better != nil {
 			return refuse("the replica of %s on %s is behind the replica on %s, which has received more: promote '%s' instead",
-				what, describeCandidate(chosen), describeCandidate(best), best.Node.Name)
+				what, describeCandidate(chosen), describeCandidate(better), better.Node.Name)
 		}
 		command = promotion.Command(chosen)
 		if chosen.Counted {
@@ -100,14 +100,15 @@ func (m *mirrors) contents(id uint64) (held heal.Contents) {
 	m.Copy(id, func(c *mirror.Copy) {
 		if c.Stream != nil {
 			s := c.Stream.Stats()
-			held = heal.Contents{End: s.EndOffset + 1, Messages: s.Messages + s.Pending, Incomplete: c.Incomplete}
-			if epochs := c.Stream.Epochs(); len(epochs) > 0 {
-				held.Epoch = epochs[len(epochs)-1].Epoch
+			log := &heal.LogContents{FirstOffset: s.FirstOffset, LastPosition: c.Stream.End() - 1, Epochs: c.Stream.Epochs(), Incomplete: c.Incomplete}
+			held = heal.Contents{End: s.EndOffset + 1, Messages: s.Messages + s.Pending, Log: log}
+			if len(log.Epochs) > 0 {
+				held.Epoch = log.Epochs[len(log.Epochs)-1].Epoch
 			}
 			return
 		}
 		s := c.Core.Stats()
-		held = heal.Contents{End: c.Core.NextSeq(), Messages: uint64(s.Ready + s.Unacked + s.Delayed + s.Prepared)}
+		held = heal.Contents{End: c.Core.NextSeq(), Messages: uint64(s.Ready + s.Unacked + s.Delayed + s.Prepared + c.Core.Letters())}
 		var numbers mirror.Numbers
 		for word, set := range c.Core.Live(0) {
 			numbers.AddWord(word, set)

@@ -9,7 +9,8 @@ import (
 const forceLeadDetails = `Use this command for a queue or stream that is down because the nodes that have all its messages are gone for good.
 Without a node, it lists what each running replica holds, names the best one, and changes nothing.
 With a node, it makes that node the leader. The queue continues without the messages that this replica lacks.
-The broker refuses a node that is behind another running replica.`
+The broker refuses a node that is behind another running replica. If the queue is durable, a running replica
+that holds messages which the promoted one lacks is kept as a recovered queue.`
 
 // candidate is an item of a queue's copies.
 type candidate struct {
@@ -49,6 +50,7 @@ func (c *call) listCandidates(state string, replicas []candidate) error {
 	if replicas == nil {
 		proposal = fmt.Sprintf("The queue has no other replica, so another node would continue without any messages. Its state is %q.", state)
 	}
+	var differing []string
 	for _, one := range replicas {
 		var messages any = ""
 		if one.Messages != nil {
@@ -56,14 +58,20 @@ func (c *call) listCandidates(state string, replicas []candidate) error {
 		}
 		r.list = append(r.list, []any{one.Node, one.state(), messages, one.Candidate})
 		switch one.Candidate {
+		case "differs":
+			differing = append(differing, one.Node)
 		case "no_answer":
 			proposal = "No replica is proposed, because " + one.Node + " did not answer. Try again when that node answers or is down."
 		case "best":
 			proposal = "The best replica is on " + one.Node + ". Nothing has been changed. To promote that replica, repeat this command with the node's name."
 			if one.SetsAside != nil {
-				proposal += "\nIt may lack older messages, so the replicas on " + strings.Join(one.SetsAside, ", ") + " will be kept as recovered queues."
+				proposal += "\nThe replicas on " + strings.Join(one.SetsAside, ", ") + " may hold messages that it lacks, so they will be kept as recovered queues."
 			}
 		}
+	}
+	if differing != nil {
+		proposal += "\nThe replicas on " + strings.Join(differing, ", ") + " may hold messages that the best one lacks, and can be promoted instead. " +
+			"The queue is not durable, so only the messages of the promoted replica are kept."
 	}
 	if err := c.print(r); err != nil {
 		return err

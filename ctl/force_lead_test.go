@@ -13,7 +13,8 @@ func TestForceLead_ShowsTheAnswersOfTheBroker(t *testing.T) {
 	answers := map[string]string{
 		"/api/overview": `{"node":"a@h"}`,
 		"/api/queues///q": `{"state":"down","copies":[{"node":"a@h","lost":true,"in_sync":true},
-			{"node":"a@h","running":true,"messages":0,"candidate":"behind"},{"node":"b@h","running":true,"messages":100,"candidate":"best"}]}`,
+			{"node":"a@h","running":true,"messages":0,"candidate":"behind"},{"node":"b@h","running":true,"messages":100,"candidate":"best"},
+			{"node":"c@h","running":true,"messages":7,"candidate":"differs"}]}`,
 	}
 	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPost {

@@ -73,6 +73,8 @@ func candidateFields(promotion *broker.Promotion, node string) (fields object) {
 		verdict = "best"
 	case promotion.IsBehind(c):
 		verdict = "behind"
+	case promotion.Differs(c):
+		verdict = "differs"
 	}
 	fields = append(fields, m("candidate", str(verdict)))
 	var setAside []string

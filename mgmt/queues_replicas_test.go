@@ -127,7 +127,7 @@ func TestForceLead_ComparesTheNewestMessages(t *testing.T) {
 		a.want(204, "", "DELETE", "/api/queues/%2F/m/contents", "")
 		a.publishToM(1)
 		apis = loseFirstDisk(w)
-		if got := apis[0].candidates(); got != "amqpd@1 0 behind, amqpd@2 1 best, amqpd@3 3 behind" {
+		if got := apis[0].candidates(); got != "amqpd@1 0 behind, amqpd@2 1 best amqpd@3, amqpd@3 3 behind" {
 			t.Errorf("the candidates are %s", got)
 		}
 
@@ -150,26 +150,34 @@ func TestForceLead_ComparesTheNewestMessages(t *testing.T) {
 	})
 }
 
-// With ha-sync-mode: manual, the replica with the newest messages can lack older ones that another replica has.
+// With ha-sync-mode: manual, the replica with the newest messages can lack older ones that another replica has. The gap remains
+// when the policy changes afterwards.
 func TestForceLead_KeepsWhatAGapLacks(t *testing.T) {
-	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
-		a := apis[0]
-		const policy = `{"pattern":"^m","definition":{"ha-mode":"nodes","ha-params":[%s],"ha-sync-mode":"manual","ha-min-in-sync":1}}`
-		a.want(201, "", "PUT", "/api/policies/%2F/ha", fmt.Sprintf(policy, `"amqpd@1","amqpd@3"`))
-		a.want(201, "", "PUT", "/api/queues/%2F/m", `{"durable":true,"node":"amqpd@1"}`)
-		a.awaitInSync(w, 2)
-		a.publishToM(3)
-		w.Stop(2)
-		a.want(204, "", "PUT", "/api/policies/%2F/ha", fmt.Sprintf(policy, `"amqpd@1","amqpd@2","amqpd@3"`))
-		w.Pass(5 * time.Second)
-		a.publishToM(2)
-		apis = loseFirstDisk(w)
-		if got := apis[0].candidates(); got != "amqpd@1 0 behind, amqpd@2 2 best amqpd@3, amqpd@3 3 behind" {
-			t.Errorf("the candidates are %s", got)
-		}
-		apis[0].want(204, "", "POST", queueActionsOfM, forceLeadOn("amqpd@2"))
-		w.Eventually("a recovered queue has the older messages", func() bool {
-			return strings.TrimSpace(apis[0].ask("GET", "/api/queues?columns=messages", "").Body.String()) == `[{"messages":3},{"messages":2}]`
+	for name, laterPolicy := range map[string]string{"the same policy": "", "a policy with automatic sync": haAll} {
+		t.Run(name, func(t *testing.T) {
+			inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
+				a := apis[0]
+				const policy = `{"pattern":"^m","definition":{"ha-mode":"nodes","ha-params":[%s],"ha-sync-mode":"manual","ha-min-in-sync":1}}`
+				a.want(201, "", "PUT", "/api/policies/%2F/ha", fmt.Sprintf(policy, `"amqpd@1","amqpd@3"`))
+				a.want(201, "", "PUT", "/api/queues/%2F/m", `{"durable":true,"node":"amqpd@1"}`)
+				a.awaitInSync(w, 2)
+				a.publishToM(3)
+				w.Stop(2)
+				a.want(204, "", "PUT", "/api/policies/%2F/ha", fmt.Sprintf(policy, `"amqpd@1","amqpd@2","amqpd@3"`))
+				w.Pass(5 * time.Second)
+				a.publishToM(2)
+				apis = loseFirstDisk(w)
+				if laterPolicy != "" {
+					apis[0].want(204, "", "PUT", "/api/policies/%2F/ha", laterPolicy)
+				}
+				if got := apis[0].candidates(); got != "amqpd@1 0 behind, amqpd@2 2 best amqpd@3, amqpd@3 3 behind" {
+					t.Errorf("the candidates are %s", got)
+				}
+				apis[0].want(204, "", "POST", queueActionsOfM, forceLeadOn("amqpd@2"))
+				w.Eventually("a recovered queue has the older messages", func() bool {
+					return strings.TrimSpace(apis[0].ask("GET", "/api/queues?columns=messages", "").Body.String()) == `[{"messages":3},{"messages":2}]`
+				})
+			})
 		})
-	})
+	}
 }

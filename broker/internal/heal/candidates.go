@@ -20,8 +20,7 @@ func Compare(node *peer.Node, host Host, view *meta.View, q *meta.Queue, timeout
 	if !placed {
 		return nil
 	}
-	settings, _ := host.Settings(q.ID)
-	p := &Promotion{view: view, queue: q, placement: placement, manualSync: settings.HASyncMode == "manual"}
+	p := &Promotion{view: view, queue: q, placement: placement}
 	for n := range view.Nodes() {
 		switch {
 		case !n.Alive || n.Witness:

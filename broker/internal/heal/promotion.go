@@ -6,6 +6,7 @@ import (
 
 	"amqpd/cluster/meta"
 	"amqpd/store"
+	"amqpd/stream"
 )
 
 // When an operator force-promotes a replica, the other running replicas follow it, and delete the messages that it
@@ -20,8 +21,26 @@ type Contents struct {
 	Messages uint64
 	// Ranges has the sequence numbers of a queue's entries in ascending order. It is nil if there are more than MaxRanges.
 	Ranges []store.Range
-	// Incomplete means that a stream's replica has lost records before its end.
-	Incomplete bool
+	// Log is nil unless the replica is that of a stream.
+	Log *LogContents
+}
+
+// LogContents says which records a stream's replica holds.
+type LogContents struct {
+	FirstOffset  uint64 // of the oldest message
+	LastPosition uint64 // of the newest record
+	Epochs       []stream.Epoch
+	Incomplete   bool // the replica has lost records before its end
+}
+
+// epochAt returns the epoch of the record at a position. Beyond the end, it returns the epoch of the last record.
+func (l *LogContents) epochAt(position uint64) (epoch uint64) {
+	for _, e := range l.Epochs {
+		if e.First <= position {
+			epoch = e.Epoch
+		}
+	}
+	return epoch
 }
 
 // MaxRanges limits Contents.Ranges.
@@ -29,6 +48,11 @@ const MaxRanges = 1024
 
 // covers reports whether c is known to have every entry of other.
 func (c *Contents) covers(other *Contents) bool {
+	if c.Log != nil && other.Log != nil {
+		// An epoch has one leader, so two logs that have the same epoch at a position agree on all records up to there.
+		sameHistory := c.Log.epochAt(other.Log.LastPosition) == other.Epoch
+		return sameHistory && !c.Log.Incomplete && c.Log.FirstOffset <= other.Log.FirstOffset && other.End <= c.End
+	}
 	rest := c.Ranges
 	for _, wanted := range other.Ranges {
 		for len(rest) > 0 && rest[0].To < wanted.To {
@@ -52,14 +76,19 @@ type Candidate struct {
 // HasReplica reports whether the node is known to have received any message of the queue.
 func (c *Candidate) HasReplica() bool { return c.End > 1 }
 
+// mayLack reports whether other may hold a message that c does not.
+func (c *Candidate) mayLack(other *Candidate) bool {
+	mayHaveMessages := other.Messages > 0 || (!other.Counted && other.HasReplica())
+	return other != c && mayHaveMessages && !c.covers(&other.Contents)
+}
+
 // Promotion is the comparison of the running replicas of a queue that has no running replica in sync.
 type Promotion struct {
 	Candidates []Candidate // every running node except the witnesses, sorted by name
 
-	view       *meta.View
-	queue      *meta.Queue
-	placement  *meta.Placement
-	manualSync bool // the queue has ha-sync-mode: manual
+	view      *meta.View
+	queue     *meta.Queue
+	placement *meta.Placement
 }
 
 // Candidate returns the candidate with the given node name, or nil.
@@ -97,10 +126,26 @@ func (p *Promotion) Best() (best *Candidate) {
 	return best
 }
 
-// IsBehind reports whether another candidate is better than c.
-func (p *Promotion) IsBehind(c *Candidate) bool {
+// Superior returns the candidate that must be promoted instead of c, or nil if c may be promoted.
+func (p *Promotion) Superior(c *Candidate) *Candidate {
 	best := p.Best()
-	return best != nil && p.compare(c, best) < 0
+	switch {
+	case best == nil || p.compare(c, best) >= 0:
+		return nil
+	case p.Differs(c):
+		return p.find(func(other *Candidate) bool { return p.compare(c, other) < 0 && !other.mayLack(c) })
+	}
+	return best
+}
+
+// IsBehind reports whether another candidate must be promoted instead of c.
+func (p *Promotion) IsBehind(c *Candidate) bool { return p.Superior(c) != nil }
+
+// Differs reports whether promoting the best candidate may delete messages of c. That happens only in a queue that is not
+// durable, because its replicas cannot be set aside. The operator then has to choose which messages to keep.
+func (p *Promotion) Differs(c *Candidate) bool {
+	best := p.Best()
+	return !p.queue.Durable && best != nil && best.mayLack(c)
 }
 
 // compare orders two replicas by their newest message. The number of messages decides only a tie, because an older replica
@@ -113,17 +158,15 @@ func (p *Promotion) compare(a, b *Candidate) int {
 	return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), byEnd, cmp.Compare(a.Messages, b.Messages))
 }
 
-// SetAside returns the running nodes that keep their replica as a recovered queue if c is promoted. That is necessary
-// if c may have a gap: it has the newest messages, but has never received some older ones.
+// SetAside returns the running nodes that keep their replica as a recovered queue if c is promoted, because they may hold
+// messages that c lacks. Those messages may have been consumed, or c may never have received them. The queue's settings
+// cannot tell which, because they may have changed since c was filled.
 func (p *Promotion) SetAside(c *Candidate) (nodes []*meta.Node) {
-	mayHaveGap := p.manualSync || p.placement.StayBehind.Has(c.Node.Number) || c.Incomplete
-	if !mayHaveGap || !p.queue.Durable {
+	if !p.queue.Durable {
 		return nil
 	}
 	for i := range p.Candidates {
-		other := &p.Candidates[i]
-		mayHaveMessages := other.Messages > 0 || (!other.Counted && other.HasReplica())
-		if other != c && mayHaveMessages && !c.covers(&other.Contents) {
+		if other := &p.Candidates[i]; c.mayLack(other) {
 			nodes = append(nodes, other.Node)
 		}
 	}

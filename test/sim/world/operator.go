@@ -225,8 +225,18 @@ func forceLead(i incident) {
 // promoteCarelessly tries to force-promote any node, until the broker accepts one. The audit then shows whether the broker
 // has refused the nodes that lack messages of the heir.
 func (w *World) promoteCarelessly(queue string) {
+	w.promoted = true
 	promoted := func() bool {
-		return w.anyNode().order("POST", queuePath(queue)+"/actions", object{"action": "force_lead", "node": w.anyNode().name()})
+		asked, chosen := w.anyNode(), w.anyNode()
+		err := asked.request("POST", queuePath(queue)+"/actions", object{"action": "force_lead", "node": chosen.name()}, nil)
+		w.logf("  operator at %v: force_lead %s %v: %v", asked, queue, chosen, err)
+		switch {
+		case err == nil:
+			w.report.Events["careless promotions accepted"]++
+		case strings.Contains(err.Error(), "is behind the replica"):
+			w.report.Events["careless promotions refused as behind"]++
+		}
+		return err == nil
 	}
 	if !w.await(5*time.Minute, promoted) {
 		w.violate("an operator's order succeeds in the end", "force_lead for %s", queue)
@@ -237,11 +247,11 @@ func (w *World) promoteCarelessly(queue string) {
 // to promote the best replica of a queue whose only in-sync replica is gone.
 func (w *World) salvage() {
 	for q := range w.definitions().Queues("/") {
-		if meta.Recovered(q) && !w.cameAfter(rewinds, 0) {
+		if meta.Recovered(q) && !w.cameAfter(rewinds, 0) && !w.promoted {
 			if q.Kind == "stream" && w.cameAfter(forces, 0) {
 				continue
 			}
-			w.violate("only a restored disk leads to a recovered queue", "%s", q.Name)
+			w.violate("only a restored disk or a promotion leads to a recovered queue", "%s", q.Name)
 		}
 		// The offsets that readers had no longer hold either, so streams are read again.
 		if (meta.Recovered(q) || (q.Kind == "stream" && len(w.salvaged) > 0)) && !w.salvaged[q.Name] {

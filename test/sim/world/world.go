@@ -34,6 +34,7 @@ type World struct {
 	traffic   []*traffic
 	replicas  map[uint64]*replicaRecord // by queue
 	salvaged  map[string]bool           // the recovered queues that the operator is reading
+	promoted  bool                      // the operator has begun to force-promote a replica after the loss of a disk
 	auditor   *audit.Auditor
 	lastView  *meta.View
 	detours   detours

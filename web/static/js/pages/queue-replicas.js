@@ -19,7 +19,7 @@ import { useNoMajority } from '../ui/findings.js';
  * @property {boolean} [silent] its node does not answer, and no majority can tell whether it is down
  * @property {number} [messages_behind] approximately how many messages it lacks
  * @property {boolean} [syncing] it is far behind and being synchronised
- * @property {'best'|'equal'|'behind'|'no_answer'|'not_compared'} [candidate] the broker's verdict, while the queue waits for a force promotion
+ * @property {'best'|'equal'|'differs'|'behind'|'no_answer'|'not_compared'} [candidate] the broker's verdict, while the queue waits for a force promotion
  * @property {number} [messages] how many messages such a candidate holds
  * @property {string[]} [sets_aside] the running nodes that keep their replica as a recovered queue if this one is promoted
  */
@@ -56,7 +56,7 @@ const holds = (c) => (c.messages === undefined ? 'an unknown number of messages'
 function verdict(q, c) {
   const best = q.copies.find((o) => o.candidate === 'best')?.node;
   return {
-    best: 'the best replica', equal: `as good as ${best}`, behind: `behind ${best}`,
+    best: 'the best replica', equal: `as good as ${best}`, differs: `different from ${best}`, behind: `behind ${best}`,
     no_answer: 'did not answer', not_compared: 'not compared, because a node did not answer',
   }[c.candidate];
 }
@@ -66,7 +66,7 @@ function outcome(q, chosen, c) {
   if (c === chosen) return `${c.node} becomes the leader, with ${holds(c)}.`;
   const fate = chosen.sets_aside?.includes(c.node)
     ? `${chosen.node} may lack some of them, so they are kept in a recovered queue`
-    : `Its replica will follow ${chosen.node}`;
+    : `Its replica will follow ${chosen.node}${q.durable ? '' : `, and drop the messages that ${chosen.node} lacks`}`;
   return `${c.node} holds ${holds(c)}, and is ${verdict(q, c)}. ${fate}.`;
 }
 
@@ -83,7 +83,7 @@ const force = (q, chosen) => confirm({
 function PromoteButton({ queue: q, replica: c }) {
   if (useNoMajority()) return null;
   if (c.candidate) {
-    return ['best', 'equal'].includes(c.candidate) && html`
+    return ['best', 'equal', 'differs'].includes(c.candidate) && html`
       <button type="button" class=${cx('btn small danger', c.candidate === 'best' && 'fill')} onClick=${() => force(q, c)}
         aria-label=${`Force promote: ${c.node}`}>Force promote</button>`;
   }
