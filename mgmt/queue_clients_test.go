@@ -78,7 +78,45 @@ func TestQueueClients_AGetterThatHangs(t *testing.T) {
 	})
 }
 
-// A node learns of another's connection only when somebody looks.
+// A node learns of another's connection only when somebody looks, so the connection's own node sends the rates.
+func TestRates_OfAnotherNodesClientAreInTheFirstAnswer(t *testing.T) {
+	inCluster(t, 2, func(w *memcluster.Cluster, apis []*fixture) {
+		for _, n := range apis {
+			n.startSampling()
+		}
+		ch := w.Dial(1)
+		firstAnswer := func(busy bool) (bytes, messages float64) {
+			for range 70 {
+				if busy {
+					w.Must(ch.Publish("", "none", false, false, wire.Publishing{Body: make([]byte, 1000)}))
+				}
+				w.Pass(time.Second)
+			}
+			var connections []struct {
+				Received *struct{ Rate float64 } `json:"recv_oct_details"`
+			}
+			var channels []struct {
+				Stats struct {
+					Publish *struct{ Rate float64 } `json:"publish_details"`
+				} `json:"message_stats"`
+			}
+			apis[0].decode(&connections, "GET", "/api/connections", "")
+			apis[0].decode(&channels, "GET", "/api/channels", "")
+			if connections[0].Received == nil || channels[0].Stats.Publish == nil {
+				w.T.Fatalf("a rate is missing: %+v, %+v", connections, channels)
+			}
+			return connections[0].Received.Rate, channels[0].Stats.Publish.Rate
+		}
+		if bytes, messages := firstAnswer(true); bytes < 500 || bytes > 2000 || messages < 0.5 || messages > 2 {
+			w.T.Errorf("one message of 1,000 bytes a second shows as %v bytes and %v messages", bytes, messages)
+		}
+		if bytes, messages := firstAnswer(false); bytes > 10 || messages != 0 { // heartbeats are a few bytes
+			w.T.Errorf("an idle client shows %v bytes and %v messages a second", bytes, messages)
+		}
+	})
+}
+
+// The second node does not sample here, so like a node of 0.7.0 it sends no rates.
 func TestRates_OfADiscoveredConnectionAreRightOrAbsent(t *testing.T) {
 	inCluster(t, 2, func(w *memcluster.Cluster, apis []*fixture) {
 		apis[0].startSampling()

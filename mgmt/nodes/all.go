@@ -38,6 +38,7 @@ const service = "figures"
 type All struct {
 	own     *broker.Broker
 	webhook atomic.Value // this node's Webhook
+	meter   atomic.Value // this node's Meter, once it takes samples
 
 	wanted [len(wants)]atomic.Int64 // when each Want was last requested, in Unix ms
 	round  atomic.Uint64            // counts calls of VisitQueues; queue states from peers are stamped with it

@@ -33,6 +33,7 @@ type answer struct {
 	Signs     broker.Signs
 	Listeners []broker.Listener
 	Transfers exactly[[]broker.TransferView]
+	Rates     ClientRates // only if Clients was wanted
 
 	// These hold only what has changed.
 	Queues           []queueState // deletions are not listed; the definitions show them
@@ -85,6 +86,7 @@ func (e *exactly[T]) GobDecode(b []byte) error { return json.Unmarshal(b, &e.val
 // responder answers one peer, and remembers what it has sent.
 type responder struct {
 	b        *broker.Broker
+	meter    Meter // may be nil
 	seed     maphash.Seed
 	answered bool
 	want     Want
@@ -112,6 +114,7 @@ func (a *All) respond(_ cluster.Peer, conn net.Conn) {
 		if in.Decode(&q) != nil {
 			return
 		}
+		t.meter, _ = a.meter.Load().(Meter)
 		got := t.answer(q.Want)
 		got.Webhook = a.ownWebhook()
 		_ = conn.SetWriteDeadline(time.Now().Add(answerTimeout))
@@ -194,13 +197,20 @@ func (t *responder) clients(a *answer, want Want) {
 		t.connections, t.channels, t.consumers = changeTracker{}, changeTracker{}, changeTracker{}
 		return
 	}
+	a.Rates = ClientRates{Known: t.meter != nil, Connections: map[string]Rates{}, Channels: map[string]Rates{}}
 	t.b.EachConnection(func(v *broker.ConnectionView) bool {
+		if t.meter != nil {
+			addRates(a.Rates.Connections, v.Name, t.meter.ConnectionRates(v))
+		}
 		if t.connections.changed(v.Name, v) {
 			a.Connections = append(a.Connections, *v)
 		}
 		return true
 	})
 	t.b.EachChannel(func(v *broker.ChannelView) bool {
+		if t.meter != nil {
+			addRates(a.Rates.Channels, v.Name, t.meter.ChannelRates(v))
+		}
 		if t.channels.changed(v.Name, v) {
 			a.Channels = append(a.Channels, *v)
 		}

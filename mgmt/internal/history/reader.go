@@ -6,6 +6,7 @@ import (
 
 	"amqpd/broker"
 	"amqpd/mgmt/internal/shape"
+	"amqpd/mgmt/nodes"
 )
 
 // Reader reads one object's history over the windows that a request asks for.
@@ -15,6 +16,9 @@ type Reader struct {
 	keep    retention
 	gaps    gaps
 	noRates bool // the counters have grown over an unknown time
+	// If ratesSent is true, the object is a client of another node, and sent has the rates that the other node has measured.
+	ratesSent bool
+	sent      nodes.Rates
 	Windows
 }
 
@@ -78,16 +82,21 @@ func (s *Sampler) Queue(id uint64, node string, w Windows) Reader {
 
 // Connection returns a reader for a connection to the given node.
 func (s *Sampler) Connection(name, node string, w Windows) Reader {
-	return s.client(&s.connections, name, node, w)
+	r, rates := s.client(&s.connections, name, node, w), s.all.ClientRatesOf(node)
+	r.ratesSent, r.sent = rates.Known, rates.Connections[name]
+	return r
 }
 
 // Channel returns a reader for a channel on the given node.
 func (s *Sampler) Channel(name, node string, w Windows) Reader {
-	return s.client(&s.channels, name, node, w)
+	r, rates := s.client(&s.channels, name, node, w), s.all.ClientRatesOf(node)
+	r.ratesSent, r.sent = rates.Known, rates.Channels[name]
+	return r
 }
 
 // client returns a reader for a connection or channel. One of another node may be old although it has no samples yet;
-// see sampleAllClients. Its rates are unknown until they can be computed from the first sample or a later one.
+// see sampleAllClients. Unless its node sends them, its rates are unknown until they can be computed from the first sample
+// or a later one.
 func (s *Sampler) client(b *seriesMap[string], name, node string, w Windows) Reader {
 	r := Reader{sampler: s, keep: retainBasic, Windows: w.on(s.all, node), noRates: node != s.all.OwnName()}
 	s.mu.RLock()
@@ -132,7 +141,10 @@ func (r *Reader) Measure(f Metric, value int64, w *Window) Measurement {
 // measure is Measure for a caller that holds the sampler's lock.
 func (r *Reader) measure(f Metric, value int64, w *Window) Measurement {
 	m := r.series.measure(r.keep, f, value, w, r.Now)
-	if r.noRates {
+	switch {
+	case r.ratesSent:
+		m.Rate = r.sent[metricTable[f].key]
+	case r.noRates:
 		m.Rate, m.noRate = 0, true
 	}
 	if m.samples != nil {

@@ -120,6 +120,7 @@ func NewSampler(all *nodes.All, clock func() int64, log *slog.Logger) *Sampler {
 
 // Run takes samples until stop is closed, and calls taken after each.
 func (s *Sampler) Run(stop <-chan struct{}, taken func()) {
+	s.all.SetMeter(s)
 	timer := time.NewTimer(s.untilNext())
 	defer timer.Stop()
 	for {
