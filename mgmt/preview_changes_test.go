@@ -161,6 +161,28 @@ func TestPreview_LossOfMessages(t *testing.T) {
 }
 
 // A queue whose node is down may hold any number of messages.
+// These changes drop nothing at once, but they drop later messages that were safe before.
+func TestPreview_LossOfASafetyNet(t *testing.T) {
+	n := newNode(t)
+	n.declareAll(`"x-queue-type":"quorum"`, "jobs")
+	n.want(201, "", "PUT", "/api/exchanges/%2F/events", `{"type":"topic"}`)
+	n.want(201, "", "PUT", "/api/exchanges/%2F/events.own", `{"type":"topic","arguments":{"alternate-exchange":"rest"}}`)
+	const events, jobs = `{"pattern":"^events","priority":1,"definition":{%s}}`, `{"pattern":"^jobs","definition":{"overflow":"reject-publish"%s}}`
+	n.want(201, "", "PUT", "/api/policies/%2F/ae", fmt.Sprintf(events, `"alternate-exchange":"rest"`))
+	n.want(201, "", "PUT", "/api/policies/%2F/dlx", fmt.Sprintf(jobs, `,"dead-letter-exchange":"dlx","dead-letter-strategy":"at-least-once"`))
+
+	const unrouted = "The exchange events will lose its alternate exchange, so it will drop messages that match no binding."
+	p := n.wantSaid("/policies/%2F/ae/deletion", "", unrouted)
+	if p.Exchanges["may_drop_messages"] != 1 || !slices.Equal(p.Items[0].Warnings, p.Warnings) {
+		t.Errorf("the totals are %v, and the items %+v", p.Exchanges, p.Items)
+	}
+	n.wantSaid("/policies/%2F/later", fmt.Sprintf(events, `"federation-upstream-set":"all"`), unrouted)
+	n.wantSaid("/policies/%2F/ae", fmt.Sprintf(events, `"alternate-exchange":"other"`))
+
+	n.wantSaid("/policies/%2F/dlx/deletion", "", "jobs will lose its dead-letter exchange, so it will drop messages that are rejected or expire.")
+	n.wantSaid("/policies/%2F/dlx", fmt.Sprintf(jobs, `,"dead-letter-exchange":"dlx"`), "jobs will no longer dead-letter at least once, so dead letters can be lost.")
+}
+
 func TestPreview_QueueThatIsDown(t *testing.T) {
 	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		apis[0].want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true,"node":"amqpd@3"}`)

@@ -35,9 +35,19 @@ func Risks(was, is *policy.Settings, c Contents) (risks []Risk) {
 	add(lower(was.MessageTTL, is.MessageTTL), "message-ttl", is.MessageTTL)
 	add(lower(was.Expires, is.Expires), "expires", is.Expires)
 	add(lower(was.DeliveryLimit, is.DeliveryLimit), "delivery-limit", is.DeliveryLimit)
-	add(was.DeadLetter && !is.DeadLetter, "dead-letter-exchange", 0)
-	add(was.AtLeastOnce() && is.DeadLetter && !is.AtLeastOnce(), "dead-letter-strategy", 0)
-	return risks
+	return append(risks, DeadLetterRisks(was, is)...)
+}
+
+// DeadLetterRisks returns those Risks that take away a queue's dead-lettering, or weaken it. They also cost the messages
+// that arrive later, so they do not depend on what the queue holds.
+func DeadLetterRisks(was, is *policy.Settings) []Risk {
+	switch {
+	case was.DeadLetter && !is.DeadLetter:
+		return []Risk{{Key: "dead-letter-exchange"}}
+	case was.AtLeastOnce() && is.DeadLetter && !is.AtLeastOnce():
+		return []Risk{{Key: "dead-letter-strategy"}}
+	}
+	return nil
 }
 
 // dropsHead reports whether a queue removes its oldest messages when it exceeds a limit on its length.

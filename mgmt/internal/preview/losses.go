@@ -8,7 +8,7 @@ import (
 	"amqpd/policy"
 )
 
-// loss is one way in which a change costs a queue replicas or messages. Queues with the same loss share a warning.
+// loss is one way in which a change costs replicas or messages. Objects with the same loss share a warning.
 type loss struct {
 	effect   Effect // DropsMessages, LosesReplicas or MayDropMessages
 	from, to int    // replicas
@@ -19,14 +19,15 @@ type loss struct {
 
 var unknownContents = importplan.Contents{Messages: importplan.Unknown, Length: importplan.Unknown, Bytes: importplan.Unknown}
 
+func (o *object) addLoss(l loss) {
+	o.effects.addIf(true, l.effect)
+	o.losses = append(o.losses, l)
+}
+
 // findLosses adds the losses of a queue to o.
 func (p *Preview) findLosses(o *object, before, after *broker.QueueOutcome) {
-	add := func(l loss) {
-		o.effects.addIf(true, l.effect)
-		o.losses = append(o.losses, l)
-	}
 	if after.Replicas < before.Replicas {
-		add(loss{effect: LosesReplicas, from: before.Replicas, to: after.Replicas})
+		o.addLoss(loss{effect: LosesReplicas, from: before.Replicas, to: after.Replicas})
 	}
 	was, is := &before.Settings, &after.Settings
 	risks := risksOf(was, is, unknownContents)
@@ -55,11 +56,15 @@ func (p *Preview) findLosses(o *object, before, after *broker.QueueOutcome) {
 				o.dropped = min(int64(counts.Ready), contents.Length-r.Limit)
 			}
 		}
-		add(l)
+		o.addLoss(l)
 	}
 }
 
 // risksOf leaves out the message TTL, because a new TTL applies only to messages that arrive afterwards.
+// An empty queue still has the risks of dead-lettering, because they cost the messages that arrive afterwards.
 func risksOf(was, is *policy.Settings, c importplan.Contents) []importplan.Risk {
+	if c.Messages == 0 {
+		return importplan.DeadLetterRisks(was, is)
+	}
 	return slices.DeleteFunc(importplan.Risks(was, is, c), func(r importplan.Risk) bool { return r.Key == "message-ttl" })
 }

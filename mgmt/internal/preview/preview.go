@@ -7,6 +7,7 @@ import (
 
 	"amqpd/broker"
 	"amqpd/cluster/meta"
+	"amqpd/internal/importplan"
 	"amqpd/policy"
 )
 
@@ -17,7 +18,7 @@ type Effect uint8
 const (
 	DropsMessages   Effect = iota // a length limit removes messages at once
 	LosesReplicas                 // it has fewer replicas afterwards
-	MayDropMessages               // a setting can remove messages that the queue has now
+	MayDropMessages               // a setting can remove messages that the queue has now, or later ones that were safe
 	NotGoverned                   // a policy that is being set matches it, but does not apply
 	LeavesPolicy                  // the policy that is being set or deleted applied to it, and no longer does
 	GainsReplicas                 // it has more replicas afterwards
@@ -92,6 +93,13 @@ func (o *object) name() string {
 		return o.queue.Name
 	}
 	return o.exchange.Name
+}
+
+func (o *object) vhost() string {
+	if o.queue != nil {
+		return o.queue.Vhost
+	}
+	return o.exchange.Vhost
 }
 
 // Of compares every queue and exchange before and after a change.
@@ -179,6 +187,9 @@ func (p *Preview) compareExchange(x *meta.Exchange, s *subjects) *object {
 	same := nameOf(before) == nameOf(after) && reflect.DeepEqual(policy.InForceOnExchange(x.Arguments, before), policy.InForceOnExchange(x.Arguments, after))
 	o.effects.addIf(!same, Changes)
 	o.effects.addIf(s.isLeft(0, before, after), LeavesPolicy)
+	if policy.ResolveExchange(x.Arguments, before).HasAlternate && !policy.ResolveExchange(x.Arguments, after).HasAlternate {
+		o.addLoss(loss{effect: MayDropMessages, Risk: importplan.Risk{Key: "alternate-exchange"}})
+	}
 	return o
 }
 

@@ -72,7 +72,7 @@ func (p *Preview) Warnings() []string {
 	for i := range p.objects {
 		o := &p.objects[i]
 		for _, l := range o.losses {
-			all.add(key{l, o.queue.Vhost}, o)
+			all.add(key{l, o.vhost()}, o)
 		}
 	}
 	slices.SortStableFunc(all.keys, func(a, b key) int { return int(a.effect) - int(b.effect) })
@@ -91,7 +91,7 @@ func (p *Preview) within(vhost string) string {
 	return either(len(p.change.Vhosts) > 1, "In the virtual host "+quoted(vhost)+", ", "")
 }
 
-// sentence describes a loss of the queues in g.
+// sentence describes a loss of the objects in g.
 func (l *loss) sentence(g *group) string {
 	one := g.size() == 1
 	its, it := either(one, "its", "their"), either(one, "it", "they")
@@ -114,6 +114,8 @@ func (l *loss) sentence(g *group) string {
 		text = fmt.Sprintf("will give up on messages that are requeued more than %s", plural(l.Limit, "time"))
 	case "dead-letter-exchange":
 		text = fmt.Sprintf("will lose %s dead-letter exchange, so %s will drop messages that are rejected or expire", its, it)
+	case "alternate-exchange":
+		return fmt.Sprintf("The %s %s will lose %s alternate exchange, so %s will drop messages that match no binding.", either(one, "exchange", "exchanges"), g, its, it)
 	case "dead-letter-strategy":
 		text = "will no longer dead-letter at least once, so dead letters can be lost"
 	case "max-age":
