@@ -309,7 +309,7 @@ func (b *Broker) Import(who Actor, r io.Reader, o ImportOptions) error {
 	t := b.acquire()
 	defer b.release(t)
 	t.who = who
-	commands, err := b.readDefinitions(r, o, b.log)
+	commands, err := b.readDefinitions(r, o, b.log, nil)
 	if err != nil {
 		return err
 	}
@@ -329,7 +329,7 @@ func (b *Broker) checkExchangeTypes(commands []meta.Command) error {
 
 // TryImport returns the definitions as they are, and as they would be after Import. It changes nothing.
 func (b *Broker) TryImport(r io.Reader, o ImportOptions) (before, after *meta.View, err error) {
-	commands, err := b.readDefinitions(r, o, slog.New(slog.DiscardHandler))
+	commands, err := b.readDefinitions(r, o, slog.New(slog.DiscardHandler), nil)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -369,7 +369,7 @@ func (b *Broker) merge(t *batch, commands []meta.Command) error {
 
 // readDefinitions parses a definitions file into commands, and logs the parts that have no effect in
 // amqpd.
-func (b *Broker) readDefinitions(r io.Reader, o ImportOptions, log *slog.Logger) ([]meta.Command, error) {
+func (b *Broker) readDefinitions(r io.Reader, o ImportOptions, log *slog.Logger, skipped func(meta.Command)) ([]meta.Command, error) {
 	text, err := io.ReadAll(r)
 	if err != nil {
 		return nil, fmt.Errorf("read definitions: %w", err)
@@ -382,6 +382,7 @@ func (b *Broker) readDefinitions(r io.Reader, o ImportOptions, log *slog.Logger)
 		PerVhost: o.PerVhost, Vhost: o.Vhost, ServerNamed: o.ServerNamed, Home: b.store.Node(),
 		ExchangeType: b.KnownExchangeType, QueueType: b.allowsQueueType, DefaultQueueType: b.options.Load().DefaultQueueType,
 		WithoutEffect: func(object, what string) { note("definitions: kept, without effect here", object, what) },
+		Skipped:       skipped,
 		Passwords:     func(n int) { passwords = n },
 		HashPassword: func(algorithm, password string) (string, string, error) {
 			if err := b.checkPassword(password); err != nil {
@@ -441,7 +442,7 @@ const importedHash = "imported_definition_hash"
 func (b *Broker) importDefinitions() error {
 	awaitNodes := sync.OnceFunc(b.node.AwaitPlannedNodes)
 	err := b.definitionsFiles().Each(func(name string, f io.Reader) error {
-		commands, err := b.readDefinitions(f, ImportOptions{}, b.log)
+		commands, err := b.readDefinitions(f, ImportOptions{}, b.log, nil)
 		if err != nil {
 			return err
 		}

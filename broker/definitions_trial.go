@@ -16,7 +16,8 @@ import (
 // safe for concurrent use.
 type Trial struct {
 	Before, After *meta.View
-	Generation    int // as in Broker.Generation
+	Generation    int            // as in Broker.Generation
+	Skipped       []meta.Command // what an import leaves out, such as the PutQueue of a queue that exists
 
 	b             *Broker
 	before, after meta.Forecast
@@ -57,14 +58,20 @@ func (b *Broker) Try(who Actor, c meta.Command) (*Trial, error) {
 
 // TryDefinitions is Import on a scratch copy.
 func (b *Broker) TryDefinitions(who Actor, r io.Reader, o ImportOptions) (*Trial, error) {
-	commands, err := b.readDefinitions(r, o, slog.New(slog.DiscardHandler))
+	var skipped []meta.Command
+	commands, err := b.readDefinitions(r, o, slog.New(slog.DiscardHandler), func(c meta.Command) { skipped = append(skipped, c) })
 	if err != nil {
 		return nil, err
 	}
 	if err := b.checkExchangeTypes(commands); err != nil {
 		return nil, err
 	}
-	return b.Try(who, meta.Merge{Commands: commands})
+	t, err := b.Try(who, meta.Merge{Commands: commands})
+	if err != nil {
+		return nil, err
+	}
+	t.Skipped = skipped
+	return t, nil
 }
 
 // TryQueueArguments is SetQueueArguments on a scratch copy. It needs the same permissions.

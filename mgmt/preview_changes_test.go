@@ -183,6 +183,33 @@ func TestPreview_LossOfASafetyNet(t *testing.T) {
 	n.wantSaid("/policies/%2F/dlx", fmt.Sprintf(jobs, `,"dead-letter-exchange":"dlx"`), "jobs will no longer dead-letter at least once, so dead letters can be lost.")
 }
 
+func TestPreview_ImportLeavesExistingObjectsUnchanged(t *testing.T) {
+	n := newNode(t)
+	n.declareAll("", "invoices", "plain")
+	n.declareAll(`"x-max-length":5`, "limited", "same")
+	n.declareAll(`"x-queue-type":"quorum"`, "safe")
+	n.want(201, "", "PUT", "/api/exchanges/%2F/events", `{"type":"topic","durable":true}`)
+	const file = `{"queues":[
+		{"name":"invoices","durable":true,"arguments":{"x-queue-type":"quorum"}},
+		{"name":"plain","durable":true,"arguments":{"x-queue-type":"classic"}},
+		{"name":"limited","durable":false,"arguments":{"x-max-length":6,"x-expires":1000}},
+		{"name":"same","durable":true,"arguments":{"x-max-length":5}},
+		{"name":"new","durable":true,"arguments":{"x-queue-type":"quorum"}}],
+		"exchanges":[{"name":"events","type":"fanout","durable":true}]}`
+	n.wantSaid("/definitions/%2F", file,
+		"exists: The exchange events already exists, so the import leaves it unchanged. Its type stays topic, although the file has fanout.",
+		"exists: The queue invoices already exists, so the import leaves it unchanged. Its type stays classic, although the file has quorum.",
+		"exists: The queue limited already exists, so the import leaves it unchanged. The file differs in durable, x-expires and x-max-length.")
+
+	n.want(201, "", "PUT", "/api/vhosts/other", "")
+	n.wantSaid("/definitions", `{"queues":[{"vhost":"/","name":"invoices","durable":true,"type":"quorum","arguments":{"x-queue-type":"quorum"}}]}`,
+		"exists: In the virtual host “/”, the queue invoices already exists, so the import leaves it unchanged. Its type stays classic, although the file has quorum.")
+
+	// The broker's own export differs in nothing, whatever type new queues get.
+	n.want(204, "", "PUT", "/api/vhosts/%2F", `{"default_queue_type":"quorum"}`)
+	n.wantSaid("/definitions", n.ask("GET", "/api/definitions", "").Body.String())
+}
+
 func TestPreview_QueueThatIsDown(t *testing.T) {
 	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		apis[0].want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true,"node":"amqpd@3"}`)

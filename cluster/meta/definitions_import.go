@@ -47,6 +47,10 @@ type ImportOptions struct {
 	// invalid item fails the entire import.
 	LeaveOut func(*ImportError)
 
+	// Skipped, if not nil, is called with each command that is left out as in RabbitMQ, such as the
+	// PutQueue of a queue that exists.
+	Skipped func(Command)
+
 	// HashPassword hashes a clear-text password with the given algorithm, or with its default if
 	// algorithm is "", and returns the algorithm used. If HashPassword is nil, a clear-text password
 	// is an error.
@@ -189,6 +193,9 @@ func (im *importer) try(c Command) error {
 	im.trial.result = Result{}
 	err := c.apply(im.trial)
 	if err != nil && importSkips(c, err) {
+		if im.options.Skipped != nil {
+			im.options.Skipped(c)
+		}
 		return nil
 	}
 	if err == nil {

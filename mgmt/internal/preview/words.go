@@ -78,7 +78,7 @@ func (p *Preview) Warnings() []string {
 	slices.SortStableFunc(all.keys, func(a, b key) int { return int(a.effect) - int(b.effect) })
 	warnings := []string{}
 	for _, k := range all.keys[:min(len(all.keys), maxSentences)] {
-		warnings = append(warnings, p.within(k.vhost)+k.sentence(all.groups[k]))
+		warnings = append(warnings, p.placed(k.vhost, k.sentence(all.groups[k])))
 	}
 	if rest := len(all.keys) - maxSentences; rest > 0 {
 		warnings = append(warnings, fmt.Sprintf("There %s not shown here.", either(rest == 1, "is 1 more warning that is", "are "+count(rest)+" more warnings that are")))
@@ -89,6 +89,14 @@ func (p *Preview) Warnings() []string {
 // within begins a sentence with its virtual host, if the change can affect several.
 func (p *Preview) within(vhost string) string {
 	return either(len(p.change.Vhosts) > 1, "In the virtual host "+quoted(vhost)+", ", "")
+}
+
+// placed is within for a sentence that may begin with the article "The".
+func (p *Preview) placed(vhost, sentence string) string {
+	if rest, hasArticle := strings.CutPrefix(sentence, "The "); hasArticle && p.within(vhost) != "" {
+		sentence = "the " + rest
+	}
+	return p.within(vhost) + sentence
 }
 
 // sentence describes a loss of the objects in g.
@@ -126,10 +134,10 @@ func (l *loss) sentence(g *group) string {
 	return fmt.Sprintf("%s %s.%s", g, text, either(l.unknown, " What "+either(one, "the queue holds", "the queues hold")+" is not known now.", ""))
 }
 
-// Note explains why a policy does not apply to some objects that it matches.
+// Note explains why a policy does not apply to some objects that it matches, or why an import leaves some objects unchanged.
 type Note struct {
 	Reason    string   `json:"reason"`
-	Policy    string   `json:"policy"`
+	Policy    string   `json:"policy,omitempty"`
 	Winner    string   `json:"winner,omitempty"`     // the policy that outranks it
 	QueueType string   `json:"queue_type,omitempty"` // the type that ignores it
 	Keys      []string `json:"keys,omitempty"`       // the keys that this type does not support
@@ -137,9 +145,9 @@ type Note struct {
 	Text      string   `json:"text"`
 }
 
-// Notes explains the effect NotGoverned, with one note for all objects that have the same reason.
+// Notes names what an import leaves unchanged, and explains the effect NotGoverned. There is one note for all objects that have the same reason.
 func (p *Preview) Notes() []Note {
-	all, notes := p.obstacles(), []Note{}
+	all, notes := p.obstacles(), append([]Note{}, p.existingNotes()...)
 	for _, k := range all.keys[:min(len(all.keys), maxSentences)] {
 		notes = append(notes, p.note(k, all.groups[k]))
 	}

@@ -270,6 +270,22 @@ func TestDefinitions_PlanNamesWhatIsDiscarded(t *testing.T) {
 	p.says("Definitions imported")
 }
 
+func TestDefinitions_NamesWhatStaysUnchanged(t *testing.T) {
+	n := start(t)
+	n.must(http.MethodPut, "/queues/%2F/invoices", map[string]any{"durable": true})
+	file := filepath.Join(t.TempDir(), "quorum.json")
+	must.OK(t, os.WriteFile(file, []byte(`{"queues": [{"vhost": "/", "name": "invoices", "arguments": {"x-queue-type": "quorum"}}]}`), 0o600))
+	p := n.asGuest()
+	p.visit("definitions")
+	p.upload("File", file)
+	p.says("1 queue")
+	p.press("Upload broker definitions")
+	p.says("The queue invoices already exists, so the import leaves it unchanged. Its type stays classic, although the file has quorum.")
+	p.fits("import-unchanged", "")
+	p.press("Upload broker definitions")
+	p.says("Definitions imported, except for queues or exchanges that exist with other properties")
+}
+
 // Objects that are stored but have no effect are marked in their list.
 func TestWithoutEffect(t *testing.T) {
 	n := start(t)

@@ -94,7 +94,8 @@ function Upload({ options }) {
     details: detailsOf(plan),
     lost: plan.updates.some((u) => u.startsWith('user ')) ? ['existing users get the file’s password and tags'] : [],
     word: preview.warnings.length > 0 ? 'discard' : undefined,
-    run: () => post(change.path, change.body), said: 'Definitions imported',
+    run: () => post(change.path, change.body),
+    said: preview.notes.some((n) => n.reason === 'exists') ? 'Definitions imported, except for queues or exchanges that exist with other properties' : 'Definitions imported',
     next: () => {
       setFile(null);
       input.current.value = '';

@@ -41,13 +41,14 @@ function noteTitle(n) {
       const noun = n.queue_type === 'stream' ? 'stream' : `${n.queue_type} queue`;
       return `${count(n.count)} ${one ? `${noun} ignores` : `${noun}s ignore`} it`;
     }
+    case 'exists': return 'Left unchanged, although the file differs';
     case 'tie': return `Loses a tie with “${n.winner}”`;
     case 'lower_priority': return `Shadowed by “${n.winner}”`;
     default: return 'The policy has no effect';
   }
 }
 
-/** Says why a policy will not apply to objects that it matches. @param {{notes: object[]}} props */
+/** Says why a policy will not apply, or what an import leaves unchanged. @param {{notes: object[]}} props */
 export const Notes = ({ notes }) => notes.map((n) => html`<${Note} key=${n.text} tone="warn" title=${noteTitle(n)}>${n.text}<//>`);
 
 /** The broker's ways out, each with its button. @param {{fixes: object[], choose: (fix: object) => void, disabled?: boolean}} props */
