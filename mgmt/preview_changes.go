@@ -17,8 +17,8 @@ import (
 )
 
 // The routes below /api/preview say what a change would do, and change nothing. Each takes the body of the change itself,
-// needs the same rights and fails in the same way. They have paths of their own because a node of an earlier release would
-// ignore a query parameter, and make the change.
+// needs the same rights and refuses an invalid body in the same way. They have paths of their own because a node of an earlier
+// release would ignore a query parameter, and make the change.
 
 var (
 	changePreviewInputs = []input{
