@@ -11,7 +11,7 @@ const (
 
 var healthRow = Row{
 	Key: HealthKey, On: OnPolicy,
-	Doc:     "With relaxed, Health shows a backlog and dropped messages as notices. With strict, it warns even if there has never been a consumer. It also applies to an exchange's unroutable messages.",
+	Doc:     "With relaxed, Health shows a backlog and dropped messages with the severity info. With strict, it warns even if there has never been a consumer. It also applies to an exchange's unroutable messages.",
 	Arg:     Check{Form: FormNone},
 	Policy:  word("invalid", HealthRelaxed, HealthStrict),
 	Invalid: `health must be "relaxed" or "strict", got {v}`, Group: GroupPlain, Operator: PolicyWins,
