@@ -95,15 +95,13 @@ func (c *call) queueFindings() func(*queueRow) value {
 	}
 	viewer, last, circumstances := c.viewer(), c.s.findings.last.Load(), sync.OnceValue(c.s.circumstances)
 	mutes := sync.OnceValue(c.s.mutes) // the last report may lack a finding of the row
+	reported := func(k findings.Key) *findings.Finding { return last.byKey[k] }
 	var snapshot findings.Queue
 	return func(q *queueRow) value {
 		snapshot = q.snapshot(circumstances())
 		var shown []value
 		for _, f := range snapshot.Findings() {
-			f.Since, f.MutedUntil = q.shared.windows.Now, mutes()[f.ID()]
-			if known := last.byKey[f.Key]; known != nil {
-				f.Since = known.Since
-			}
+			f.Since, f.MutedUntil = snapshot.Since(&f, reported), mutes()[f.ID()]
 			shown = append(shown, jsonOf(viewer.Redact(&f).Public()))
 		}
 		if shown == nil {

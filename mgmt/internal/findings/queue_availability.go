@@ -1,6 +1,7 @@
 package findings
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -14,6 +15,9 @@ func isDown(c *nodes.Copy) bool { return !c.Alive }
 func (q *Queue) lacksLeader() bool {
 	return q.Condition == "down" || (q.Condition == "minority" && q.State == "down")
 }
+
+// forceLeadEmpty is the way back for a queue without replicas whose node does not return.
+const forceLeadEmpty = "bring the queue back empty, with its bindings, by “amqpd ctl force_lead QUEUE NODE”"
 
 func queueDown(q *Queue) *Finding {
 	if !q.lacksLeader() {
@@ -38,8 +42,15 @@ func queueDown(q *Queue) *Finding {
 	case len(q.Replicas) > 1 && len(inSync) > 0:
 		f.Advice = "No client can use it until " + strings.Join(inSync, " or ") + " is back, because no other replica has all messages. " +
 			"If that is not possible, an administrator can force-promote the best running replica, on the queue’s page or with “amqpd ctl force_lead”."
+	case len(lost) > 0:
+		f.Advice = "Its only replica was lost with " + lost[0] + ", which has been replaced. Delete the queue, or " + forceLeadEmpty + "."
+	case q.Exclusive || !q.Durable:
+		f.Advice = "No client can use it. Its node " + q.Node + " is stopped or unreachable. The queue is " + either(q.Exclusive, "exclusive", "not durable") +
+			", so it is deleted if the node has stopped, or stays silent for cluster-net-ticktime."
 	default:
-		f.Advice = "No client can use it. Its node " + q.Node + " is stopped or unreachable. The queue recovers when the node is back."
+		f.Advice = "No client can use it. Its node " + q.Node + " is stopped or unreachable, and no other node has its messages. " +
+			"The queue recovers when the node is back. If the node is gone for good, an administrator can " + forceLeadEmpty + ", " +
+			"or remove the node from the cluster, which deletes the queue. “amqpd help run/recovery” explains both."
 	}
 	f.lacksNode = len(lost) == 0
 	return f
@@ -80,6 +91,23 @@ func replicasDown(q *Queue) *Finding {
 		return nil
 	}
 	return kindReplicasDown.found(Warning, "Replicas down: "+listed(down), "The queue keeps working with fewer replicas. Start the nodes that are down.")
+}
+
+// Since returns when this node first saw one of the queue's findings, or 0 if it cannot tell. reported looks up a finding of
+// the last report. A report leaves out what a node's failure explains, so such a finding dates from that failure.
+func (q *Queue) Since(f *Finding, reported func(Key) *Finding) (since int64) {
+	if known := reported(f.Key); known != nil {
+		return known.Since
+	}
+	if f.Kind != kindReplicasDown && !f.lacksNode {
+		return 0
+	}
+	for _, node := range q.Replicas.Names(isDown) {
+		if down := reported(Key{Kind: kindNodeDown, Node: node}); down != nil {
+			since = min(cmp.Or(since, down.Since), down.Since)
+		}
+	}
+	return since
 }
 
 func unreadable(q *Queue) *Finding {

@@ -45,6 +45,9 @@ func noConsumers(q *Queue) *Finding {
 		f.Related = append(f.Related, Fact{Text: left, User: q.LastConsumerUser})
 		f.Related = append(f.Related, q.reconnection()...)
 	}
+	if q.HeadExpiry == 0 && q.settings().MessageTTL > 0 {
+		f.Related = append(f.Related, Fact{Text: "The first message does not expire: the queue’s TTL applies only to messages that arrived after it was set."})
+	}
 	f.Related = append(f.Related, q.refusalsBeside(q.LastConsumerUser)...)
 	f.mayBeAbandoned = !q.mayBeUnused() && !q.isRecent(q.TookOver)
 	severity, advice := q.withoutConsumers()

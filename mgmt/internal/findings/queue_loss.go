@@ -85,7 +85,7 @@ func recovered(q *Queue) *Finding {
 		return nil
 	}
 	return kindRecovered.found(Warning, "Messages were set aside after force_boot or force_lead, or after a node was restored from an old copy",
-		"Their own queue may lack some of them. The log of the node that set them aside names that queue. "+
+		"Their own queue may lack some of them. The log of the node that set them aside names that queue, unless its definition was lost. "+
 			"Move the messages back, which can repeat some, and then delete this queue.")
 }
 
@@ -140,7 +140,7 @@ func full(q *Queue) *Finding {
 	}
 	advice := "Consume them, or raise " + key + "."
 	displaces := q.settings().Overflow == policy.DropHead && q.Ready > 0
-	intended := displaces && !q.expectsConsumers() // a limit that refuses publishers is never only a notice
+	intended := displaces && !q.expectsConsumers() // a limit that refuses publishers is never only info
 	if byLength < 1 && byBytes < fullBytes {
 		return kindNearlyFull.found(either(intended, Info, Warning), "The queue is nearly full: "+use, advice)
 	}
@@ -148,14 +148,17 @@ func full(q *Queue) *Finding {
 	return kindFull.found(either(intended, Info, Critical), "The queue is full: "+use, effect+advice).showing("publishers")
 }
 
+// expiring goes by the expiry of the first message, because a message keeps the TTL that the queue had when it arrived.
 func expiring(q *Queue) *Finding {
-	if q.Ready == 0 || q.isServed() || q.settings().MessageTTL <= 0 {
+	if q.Ready == 0 || q.isServed() || q.HeadExpiry == 0 || q.settings().MessageTTL <= 0 {
 		return nil
 	}
 	_, reason := q.loss()
 	if q.MissingDLX || reason == "unroutable" { // these have their own findings
 		return nil
 	}
-	return kindExpiring.found(Info, "Messages expire "+duration(time.Duration(q.settings().MessageTTL)*time.Millisecond)+" after they arrived",
-		either(q.settings().DeadLetter, "They are then dead-lettered.", "They are then lost, because no dead letter exchange is set."))
+	when := either(q.HeadExpiry > q.Now, "expires in "+duration(elapsed(q.Now, q.HeadExpiry)), "is due to expire")
+	return kindExpiring.found(Info, "The first message "+when,
+		"The TTL for new messages is "+duration(time.Duration(q.settings().MessageTTL)*time.Millisecond)+". "+
+			either(q.settings().DeadLetter, "Expired messages are dead-lettered.", "Expired messages are lost, because no dead letter exchange is set."))
 }

@@ -99,7 +99,10 @@ func twoReplicas(second nodes.Copy) change {
 	return func(q *Queue) { q.Replicas = nodes.Copies{{Node: "a", Alive: true, InSync: true}, second} }
 }
 
-var deadLetters = argument("x-dead-letter-exchange", amqp.LongStr("dlx"))
+var (
+	deadLetters = argument("x-dead-letter-exchange", amqp.LongStr("dlx"))
+	shortTTL    = argument("x-message-ttl", amqp.Long(20_000))
+)
 
 var queueCases = map[string]struct {
 	queue *Queue
@@ -168,7 +171,19 @@ var queueCases = map[string]struct {
 	"set aside":     {queueWith(func(q *Queue) { q.Name, q.Ready = "amqpd.recovered.7", 3 }), "^warning recovered: .*Move the messages back"},
 	"lost, no DLX":  {queueWith(expired, deadLetters, func(q *Queue) { q.MissingDLX = true }), "^critical missing_dlx: .*expired, and are lost"},
 
-	"down":           {queueWith(condition("down")), "^critical queue_down: .*Its node a"},
+	"older than the TTL": {queueWith(waiting, shortTTL), "^info no_consumers: .*The first message does not expire"},
+	"an earlier TTL": {
+		queueWith(waiting, shortTTL, deadLetters, func(q *Queue) { q.HeadExpiry = noon + 600_000 }),
+		"^info expiring: The first message expires in 10 min. The TTL for new messages is 20 s",
+	},
+
+	"down and transient": {queueWith(condition("down"), func(q *Queue) { q.Durable = false }), "^critical queue_down: .*not durable, so it is deleted"},
+	"down and replaced": {
+		queueWith(condition("down"), func(q *Queue) { q.Replicas = nodes.Copies{{Node: "a", InSync: true, Lost: true}} }),
+		"^critical queue_down: .*lost with a, .*Delete the queue",
+	},
+
+	"down":           {queueWith(condition("down")), "^critical queue_down: .*Its node a.*gone for good.*force_lead.*remove the node"},
 	"minority":       {queueWith(overloaded, condition("minority"), twoReplicas(nodes.Copy{})), "^critical queue_minority: .*1 of 2 replicas.*Start b"},
 	"replica down":   {queueWith(twoReplicas(nodes.Copy{})), "^warning replicas_down: .*b"},
 	"replica behind": {queueWith(twoReplicas(nodes.Copy{Alive: true})), "^warning replicas_behind: .*b"},
@@ -179,6 +194,19 @@ func TestQueue_HasOneCause(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			wantFindings(t, c.queue.Findings(), either(c.want == "", nil, []string{c.want})...)
 		})
+	}
+}
+
+func TestQueue_FindingsDateFromTheirCause(t *testing.T) {
+	reported := func(k Key) *Finding {
+		return either(k == Key{Kind: kindNodeDown, Node: "b"}, &Finding{Since: earlier(time.Hour)}, nil)
+	}
+	q := queueWith(twoReplicas(nodes.Copy{}), condition("paused"))
+	if got := q.Since(replicasDown(q), reported); got != earlier(time.Hour) {
+		t.Errorf("the replica is down since %d, and its node since %d", got, earlier(time.Hour))
+	}
+	if got := q.Since(paused(q), reported); got != 0 {
+		t.Errorf("a finding that no report has dates from %d", got)
 	}
 }
 
