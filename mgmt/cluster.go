@@ -87,6 +87,7 @@ func unixMillis(t time.Time) value {
 // getCluster handles GET /api/cluster without contacting other nodes.
 func getCluster(c *call) error {
 	all := nodes.Standings(c.s.broker)
+	all.Forecast(c.view())
 	leader, shown := null, make([]value, 0, len(all.Nodes))
 	for i := range all.Nodes {
 		n := &all.Nodes[i]
@@ -103,6 +104,7 @@ func getCluster(c *call) error {
 		m("applied_index", integer(status.Applied)), m("snapshot_index", integer(status.Snapshot)), m("log_size", integer(status.LogSize)),
 		m("queues", integer(all.Queues)), m("queues_down", integer(all.Down)), m("nodes", list(shown...)),
 		m("zones", c.zoneSummaries(all.Nodes)), m("queues_unconfirmed", integer(all.Stalled)), m("waits_for", c.waitsFor()),
+		m("queues_unprotected", integer(all.Unprotected)),
 	))
 }
 

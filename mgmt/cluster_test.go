@@ -270,7 +270,7 @@ func TestCluster_NodeAway(t *testing.T) {
 			status             int
 			text, method, path string
 		}{
-			{200, `{"name":"q","vhost":"/","type":"classic","durable":true,"auto_delete":false,"exclusive":false,"arguments":{},"node":"amqpd@3","findings":` + findings + `,"state":"down","policy":null,"operator_policy":null,"effective_policy_definition":{},"consumer_details":[],"connections":[],"deliveries":[],"incoming":[]}`, "GET", "/api/queues/%2F/q"},
+			{200, `{"name":"q","vhost":"/","type":"classic","durable":true,"auto_delete":false,"exclusive":false,"arguments":{},"node":"amqpd@3","findings":` + findings + `,"unavailable":"node_down","state":"down","policy":null,"operator_policy":null,"effective_policy_definition":{},"consumer_details":[],"connections":[],"deliveries":[],"incoming":[]}`, "GET", "/api/queues/%2F/q"},
 			{200, `[{"name":"q","state":"down"}]`, "GET", "/api/queues?columns=name,state,messages"},
 			{404, down, "POST", "/api/queues/%2F/q/get"},
 			{404, down, "DELETE", "/api/queues/%2F/q/contents"},

@@ -45,6 +45,8 @@ func TestOutage_ShowsNoStaleState(t *testing.T) {
 		a.awaitInSync(w, 2)
 		w.Eventually("the third node is down", func() bool { _, nodes := a.standings(); return strings.Contains(nodes, "amqpd@3 away") })
 		a.says("/api/health/findings", "", "No queue is unavailable", "!no_majority")
+		a.want(200, `{"nodes":[{"impact":"3 queues stop, 1 queue cannot confirm, and the majority is lost"},`+
+			`{"impact":"2 queues stop, 2 queues cannot confirm, and the majority is lost"},{"impact":""}]}`, "GET", "/api/cluster?columns=nodes.impact", "")
 		w.CutOff(1)
 		w.Eventually("the outage is found", func() bool { return a.nodes.Outage() != nil })
 
@@ -56,7 +58,8 @@ func TestOutage_ShowsNoStaleState(t *testing.T) {
 		a.want(200, `[{"name":"here","messages":0,"state":"running"},{"name":"m","messages":0,"state":"minority"},{"name":"quorum","state":"minority"},`+
 			`{"name":"stream","messages":0,"state":"minority"},{"name":"there","state":"down"}]`, "GET", "/api/queues?columns=name,state,messages", "")
 		a.want(200, `[{"name":"quorum"},{"name":"there"}]`, "GET", "/api/queues?columns=name&state=unavailable", "")
-		a.want(200, `[{"name":"here"},{"name":"m"},{"name":"quorum"},{"name":"stream"}]`, "GET", "/api/queues?columns=name&replicas=unprotected", "")
+		a.want(200, `[{"name":"here"},{"name":"m"},{"name":"quorum"},{"name":"stream"},{"name":"there"}]`, "GET", "/api/queues?columns=name&replicas=unprotected", "")
+		a.says("/api/cluster", "", `"queues_unprotected":5`, "!the majority is lost")
 		a.want(200, `{"online":["amqpd@1"]}`, "GET", "/api/queues/%2F/quorum?columns=online", "")
 		a.says("/api/queues/%2F/m?columns=copies,synchronised_slave_nodes", "", `"silent":true`, `"synchronised_slave_nodes":[]`, "!candidate")
 		a.want(200, `[{"running":true},{"running":false},{"running":false}]`, "GET", "/api/nodes?columns=running", "")
@@ -84,6 +87,26 @@ func TestOutage_OfOneQueueIsNotDenied(t *testing.T) {
 		w.Stop(1)
 		w.Eventually("the queue cannot confirm", func() bool { return a.queue("m").State == "minority" })
 		a.says("/api/health/findings", "", "1 queue cannot confirm messages", "!No queue is unavailable")
+	})
+}
+
+// The console and the findings offer these ways out for a queue whose only node is down.
+func TestOutage_OfAQueueWithoutReplicas(t *testing.T) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
+		a := apis[0]
+		a.want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true,"node":"amqpd@3"}`)
+		a.says("/api/queues/%2F/q", "", `!"unavailable"`)
+		w.Stop(2)
+		w.Eventually("the queue is down", func() bool { return a.queue("q").State == "down" })
+		a.says("/api/queues/%2F/q", "", `"unavailable":"node_down"`, "force_lead")
+		for _, path := range []string{"/api/queues/%2F/q", "/api/queues/%2F/q/contents"} {
+			if got := a.want(404, "", "DELETE", path, "").Body.String(); !strings.Contains(got, "home node 'amqpd@3'") {
+				t.Errorf("%s: %s", path, got)
+			}
+		}
+		a.want(204, "", "POST", "/api/queues/%2F/q/actions", forceLeadOn("amqpd@1"))
+		w.Eventually("the queue is back", func() bool { return a.queue("q").State == "running" })
+		a.want(204, "", "DELETE", "/api/queues/%2F/q", "")
 	})
 }
 

@@ -9,7 +9,7 @@ import (
 	"amqpd/policy"
 )
 
-var reachInputs = []input{{name: "reach", kind: "boolean", doc: "Add governed_queues, governed_exchanges and shadowed_by to each policy. Not in RabbitMQ"}}
+var reachInputs = []input{{name: "reach", kind: "boolean", doc: "Add governed_queues, governed_exchanges, ignored_by_queues and shadowed_by to each policy. Not in RabbitMQ"}}
 
 // policyTarget is a queue or an exchange, as a policy sees it.
 type policyTarget struct {
@@ -37,6 +37,7 @@ type policyReach struct {
 	targets           []policyTarget
 	winners           []string       // the policy of each target, or ""
 	queues, exchanges map[string]int // by policy
+	ignoring          map[string]int // see ignoredBy; nil until it is needed
 }
 
 func (s policyKind) reachIn(c *call, vhost string) *policyReach {
@@ -72,8 +73,33 @@ func (s policyKind) reachFields(c *call) shape.Of[policy.Policy] {
 	return shape.Of[policy.Policy]{
 		{"governed_queues", func(p policy.Policy) value { return integer(in(p.Vhost).queues[p.Name]) }},
 		{"governed_exchanges", func(p policy.Policy) value { return integer(in(p.Vhost).exchanges[p.Name]) }},
+		{"ignored_by_queues", func(p policy.Policy) value { return s.ignoredBy(c, &p, in(p.Vhost), end) }},
 		{"shadowed_by", func(p policy.Policy) value { return s.shadowedBy(c, &p, in(p.Vhost), end) }},
 	}
+}
+
+// ignoredBy counts the queues that p would govern if their type supported all its keys. Patterns can be slow, so the count
+// is missing if it is not complete at end.
+func (s policyKind) ignoredBy(c *call, p *policy.Policy, r *policyReach, end time.Time) value {
+	if s.operator {
+		return missing
+	}
+	if r.ignoring == nil {
+		ignoring := map[string]int{}
+		for _, t := range r.targets {
+			if time.Now().After(end) {
+				return missing
+			}
+			if t.queue == nil {
+				continue
+			}
+			if ignored := c.s.broker.IgnoredPolicy(t.queue); ignored != nil {
+				ignoring[ignored.Name]++
+			}
+		}
+		r.ignoring = ignoring
+	}
+	return integer(r.ignoring[p.Name])
 }
 
 // shadowedBy names a policy that outranks p on an object that p matches, if p governs nothing at all. Patterns can be slow, so

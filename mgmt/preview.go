@@ -50,11 +50,12 @@ func getNodePreview(c *call) error {
 	case n.Alive:
 		return badRequest("node '%s' "+apitext.NodeRunning, n.Name)
 	}
-	p := nodes.Predict(c.view(), o)
 	all := nodes.Standings(c.s.broker).Nodes
 	needed := slices.ContainsFunc(all, func(s nodes.Standing) bool { return s.ID == n.ID && s.Needed })
 	spare := slices.ContainsFunc(all, func(s nodes.Standing) bool { return s.Present && !s.Voter }) // it gets the vote
-	return c.preview(&p, m("loses_majority", boolean(o.Stops != nil && needed && !spare)),
+	o.LosesMajority = o.Stops != nil && needed && !spare
+	p := nodes.Predict(c.view(), o)
+	return c.preview(&p, m("loses_majority", boolean(o.LosesMajority)),
 		m("holds_delayed_messages", boolean(c.view().HoldsDelayed(n.ID))), m("holds_alone", strs(broker.HeldAlone(c.view(), n.ID))))
 }
 

@@ -304,6 +304,7 @@ func TestPolicies_Reach(t *testing.T) {
 	const columns = "columns=name,governed_queues,governed_exchanges,shadowed_by.name"
 	n.want(200, `[{"name":"mirror","governed_queues":0,"governed_exchanges":0,"shadowed_by":{"name":"ttl"}},{"name":"ttl","governed_queues":2,"governed_exchanges":1}]`,
 		"GET", "/api/policies?reach=true&"+columns, "")
+	n.want(200, `[{"ignored_by_queues":1},{"ignored_by_queues":0}]`, "GET", "/api/policies?reach=true&columns=ignored_by_queues", "")
 	n.want(200, `[{"name":"cap","governed_queues":1,"governed_exchanges":0}]`, "GET", "/api/operator-policies/%2F?reach=true&"+columns, "")
 	n.want(200, `[{"name":"mirror"},{"name":"ttl"}]`, "GET", "/api/policies?"+columns, "")
 	n.want(200, `{"ignored_policy":{"name":"mirror"}}`, "GET", "/api/queues/%2F/orders?columns=ignored_policy.name", "")
@@ -345,7 +346,7 @@ func TestQueues_Filters(t *testing.T) {
 		})
 		w.Stop(2)
 		check(map[string]string{
-			"replicas=unprotected": "alone pair", "replicas=degraded": "pair quorum", "state=unavailable": "far", "state=down": "far",
+			"replicas=unprotected": "alone far pair", "replicas=degraded": "pair quorum", "state=unavailable": "far", "state=down": "far",
 			"state=running": "pair quorum", "leader=amqpd@3": "",
 		})
 		n.want(200, `{"queues_down":1,"nodes":[{"queues_alone":2},{"queues_alone":0},{"queues_alone":1}]}`, "GET", "/api/cluster?columns=queues_down,nodes.queues_alone", "")

@@ -93,6 +93,27 @@ func TestPreview_Drain(t *testing.T) {
 	})
 }
 
+// The preview of a stop that costs the majority gives the worst case. During a clean stop, the leader of a queue only
+// sometimes drops the replica while the majority lasts, so this test cuts the node off.
+func TestPreview_DrainOfTheLastMajority(t *testing.T) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
+		a := apis[0]
+		a.want(201, "", "PUT", "/api/policies/%2F/pair", `{"pattern":"^m","definition":{"ha-mode":"nodes","ha-params":["amqpd@1","amqpd@3"]}}`)
+		a.want(201, "", "PUT", "/api/queues/%2F/m", `{"durable":true,"node":"amqpd@3"}`)
+		a.awaitInSync(w, 2)
+		w.Stop(1)
+		w.Eventually("the second node is down", func() bool { _, nodes := a.standings(); return strings.Contains(nodes, "amqpd@2 away") })
+		a.wantEffects("action=drain", "m unconfirmed")
+		a.want(204, "", "POST", "/api/nodes/amqpd@3/actions", `{"action":"drain"}`)
+		w.Eventually("the leader moves", func() bool { return a.queue("m").Node == "amqpd@1" })
+		w.CutOff(2)
+		w.Eventually("the outage is found", func() bool { return a.nodes.Outage() != nil })
+		if q := a.queue("m"); q.State != "minority" {
+			t.Errorf("the queue is %s", q.State)
+		}
+	})
+}
+
 // No queue is moved to a node that is draining too.
 func TestPreview_AllNodesDrain(t *testing.T) {
 	inCluster(t, 3, func(_ *memcluster.Cluster, apis []*fixture) {

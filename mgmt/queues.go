@@ -244,6 +244,7 @@ var queueShape = slices.Concat(queueDefinition, omitIfQueueUnknown(queueLengthFi
 	{"findings", func(q *queueRow) value { return q.shared.findings(q) }},
 	{"copies", (*queueRow).replicaDetails},
 	{"last_known", (*queueRow).lastKnown},
+	{"unavailable", (*queueRow).unavailable},
 	{"state", func(q *queueRow) value { return str(q.stateOr("running")) }},
 	{"sync_messages", classic(func(q *queueRow) value {
 		if n, does := nodes.Syncing(&q.now().QueueView); does {

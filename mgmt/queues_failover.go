@@ -39,3 +39,21 @@ func (q *queueRow) leaderChanges() value {
 	}
 	return list(changes...)
 }
+
+// hasLeader reports whether this node's clients can reach a leader of the queue.
+func (q *queueRow) hasLeader() bool {
+	_, led, placed := q.shared.all.Definitions().HomeOf(q.def.ID)
+	return (led || !placed) && !q.shared.all.IsCutOff(q.def)
+}
+
+// unavailable says why the queue has no leader, or is missing. The difference matters to a delete: the broker refuses it
+// while the node with the messages may still return.
+func (q *queueRow) unavailable() value {
+	if q.hasLeader() {
+		return missing
+	}
+	if _, lost := q.shared.all.Definitions().LostWith(q.def.ID); lost {
+		return str("node_replaced")
+	}
+	return str("node_down")
+}

@@ -43,13 +43,13 @@ var queueFilters = []queueFilter{
 	{
 		input{
 			name: "replicas", kind: "string", choices: []string{"unprotected", "one", "several", "degraded"},
-			doc: "Only queues with just one running replica in sync, with one replica, with several, or with one that is down or behind. Not in RabbitMQ",
+			doc: "Only queues with at most one running replica in sync, with one replica, with several, or with one that is down or behind. Not in RabbitMQ",
 		},
 		func(_ *call, q *queueRow, wanted string) bool { return hasReplicas(q.replicas(), wanted) },
 	},
 	{
 		input{name: "leader", kind: "string", doc: "Only the queues that this node leads. Not in RabbitMQ"},
-		func(c *call, q *queueRow, wanted string) bool { return c.hasLeader(q) && q.node() == wanted },
+		func(_ *call, q *queueRow, wanted string) bool { return q.hasLeader() && q.node() == wanted },
 	},
 	{
 		input{name: "in_sync_on", kind: "string", doc: "Only queues with a replica in sync on this node. Not in RabbitMQ"},
@@ -62,9 +62,9 @@ var queueFilters = []queueFilter{
 			name: "state", kind: "string", choices: []string{"running", "unavailable", "down", "minority", "paused", "syncing"},
 			doc: "Only queues in this state. unavailable means without a leader, whether the state is down or minority. Not in RabbitMQ",
 		},
-		func(c *call, q *queueRow, wanted string) bool {
+		func(_ *call, q *queueRow, wanted string) bool {
 			if wanted == "unavailable" {
-				return !c.hasLeader(q)
+				return !q.hasLeader()
 			}
 			return q.stateOr("running") == wanted
 		},
@@ -79,18 +79,13 @@ func queueFilterInputs() (all []input) {
 	return all
 }
 
-func (c *call) hasLeader(q *queueRow) bool {
-	_, led, placed := c.view().HomeOf(q.def.ID)
-	return (led || !placed) && !c.s.nodes.IsCutOff(q.def)
-}
-
-// hasReplicas implements the filter replicas. Its value unprotected selects the queues that GET /api/cluster counts in the
-// queues_alone of the running nodes.
+// hasReplicas implements the filter replicas. Its value unprotected selects the queues that GET /api/cluster counts in
+// queues_unprotected.
 func hasReplicas(all nodes.Copies, wanted string) bool {
 	ready := len(all.Names(func(r *nodes.Copy) bool { return r.InSync && r.Alive }))
 	switch wanted {
 	case "unprotected":
-		return ready == 1
+		return ready <= 1
 	case "one":
 		return len(all) == 1
 	case "several":

@@ -52,13 +52,17 @@ type Operation struct {
 	Command meta.Command
 	Stops   *meta.Node // a node that is stopped once the replicas and leaders have moved, or nil
 	Spreads bool       // the nodes then balance their leaders
+
+	// LosesMajority says that the cluster has no majority after the stop. The stopped node may then stay in the in-sync set
+	// of its queues, whose leaders wait for it.
+	LosesMajority bool
 }
 
 // Predict applies an operation to a scratch copy of the definitions and compares the placements. It
 // assumes that every move completes.
 func Predict(before *meta.View, o Operation) Preview {
 	after := before.After(o.Command)
-	f := forecast{before: before, after: after}
+	f := forecast{before: before, after: after, losesMajority: o.LosesMajority}
 	for n := range after.Nodes() {
 		switch {
 		case o.Stops != nil && n.ID == o.Stops.ID:
@@ -122,6 +126,7 @@ type forecast struct {
 	standIns      meta.NodeSet     // the nodes whose replicas the preview of their leave has already counted as gone
 	movable       map[uint64]bool  // see movableQueues
 	leaders       map[uint64]uint8 // planned handovers, by queue ID
+	losesMajority bool             // see Operation
 }
 
 // outcome returns the effect on a queue, and its leader and the nodes of its replicas afterwards.
@@ -147,7 +152,7 @@ func (f *forecast) outcome(q *meta.Queue, old *meta.Placement) (c Change, leader
 		c.Effect, c.Reason = Deleted, f.reason(q, old)
 	case hit && ready == 0:
 		c.Effect, c.Reason = Unavailable, f.reason(q, old)
-	case hit && ready.Len() < int(p.Min):
+	case hit && ready.Len() < int(p.Min), hit && f.losesMajority && p.Target&f.stops != 0:
 		c.Effect = Unconfirmed
 	case (p.Target &^ f.standIns).Len() < (old.Target &^ f.standIns).Len():
 		c.Effect = FewerReplicas

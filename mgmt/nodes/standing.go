@@ -24,6 +24,8 @@ type Standing struct {
 	Stalled int
 	// State is the node's answer during an outage. Present is then false for a node that is silent or starting.
 	State cluster.NodeState
+	// IfLost is set by Group.Forecast.
+	IfLost Loss
 }
 
 // Group is the state of the cluster as this node sees it.
@@ -35,6 +37,9 @@ type Group struct {
 
 	Stalled int             // queues that have a leader, but cannot confirm until a node is back
 	Outage  *cluster.Outage // nil unless this node has found that there is no leader
+
+	// Unprotected counts the queues with at most one running replica in sync. It is set by Forecast.
+	Unprotected int
 }
 
 // Standings returns the state of the cluster without asking other nodes. A standalone node is shown as

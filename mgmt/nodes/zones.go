@@ -11,7 +11,7 @@ type Zone struct {
 	Name          string // "" for the nodes without a zone
 	Nodes         []string
 	LosesMajority bool     // too few voters would be left for any failover
-	Stopped       []uint64 // replicated queues that would have too few in-sync replicas to confirm
+	Stopped       []uint64 // replicated queues that would have no leader, or could not confirm
 	Unreplicated  int      // queues whose only replica is in the zone
 }
 
@@ -61,7 +61,8 @@ func lossOf(zone string, view *meta.View, members []Standing) Zone {
 	z.LosesMajority = votersLeft <= voters/2
 	for p := range view.Placements() {
 		switch {
-		case p.InSync&lost == 0 || (p.InSync&left).Len() >= int(p.Min):
+		case p.InSync&lost == 0:
+		case !z.LosesMajority && (p.InSync&left).Len() >= int(p.Min): // only a majority can promote or drop a replica
 		case p.Target.Len() > 1:
 			z.Stopped = append(z.Stopped, p.Queue)
 		default:

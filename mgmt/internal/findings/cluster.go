@@ -77,7 +77,8 @@ func waitingFor(n int) string {
 func drainingAdvice(n *nodes.Standing) string {
 	switch {
 	case !n.Leaving:
-		return "It gets no new queues until it is restarted or revived." + either(n.Alone > 0, " If it stops now, "+stopping(n.Alone, "queue")+".", "")
+		return "It gets no new queues until it is restarted or revived." + either(n.Alone > 0, " If it stops now, "+stopping(n.Alone, "queue")+".", "") +
+			either(n.Needed, " The majority depends on its vote, and without a majority no queue with a replica in sync there can confirm.", "")
 	case n.InSync > 0:
 		return "It still has " + plural(n.InSync, "replica") + ". Wait for " + cmp.Or(strings.Join(n.WaitsFor, ", and for "), "the move") + "."
 	case n.HoldsDelayed:
@@ -102,15 +103,19 @@ func ofZones(zones []nodes.Zone) (list []Finding) {
 }
 
 // NodeImpact says what the loss of a node would do, or does if it is down. It returns "" if that is nothing.
+// The caller must have run nodes.Group.Forecast.
 func NodeImpact(n *nodes.Standing) string {
 	switch {
 	case !n.Present:
-		return clauses(waitingFor(n.Alone), either(n.Stalled > 0, plural(n.Stalled, "queue")+" cannot confirm", ""))
+		return clauses(waitingFor(n.Alone), unconfirmed(n.Stalled))
 	case n.Standalone:
 		return "everything stops"
 	}
-	return clauses(stopping(n.Alone, "queue"), either(n.Needed, "the majority is lost", ""))
+	return clauses(stopping(n.IfLost.Stopped, "queue"), unconfirmed(n.IfLost.Unconfirmed), either(n.IfLost.LosesMajority, "the majority is lost", ""))
 }
+
+// unconfirmed says that n queues cannot confirm, or returns "" for none.
+func unconfirmed(n int) string { return either(n == 0, "", plural(n, "queue")+" cannot confirm") }
 
 // ZoneImpact says what the loss of a zone would do.
 func ZoneImpact(z *nodes.Zone) string {
@@ -125,5 +130,9 @@ func stopping(n int, noun string) string {
 
 // clauses joins those that are not empty.
 func clauses(all ...string) string {
-	return strings.Join(slices.DeleteFunc(all, func(c string) bool { return c == "" }), ", and ")
+	all = slices.DeleteFunc(all, func(c string) bool { return c == "" })
+	if last := len(all) - 1; last > 0 {
+		all[last] = "and " + all[last]
+	}
+	return strings.Join(all, ", ")
 }
