@@ -118,9 +118,8 @@ func TestBulk_KeepsWhatIsNoLongerEmpty(t *testing.T) {
 	nodes[1].Kill()
 	p.says("amqpd@n2 is down")
 	p.press("Delete")
-	p.says("Discards an unknown number of messages")
-	p.until("a word to be needed", "document.querySelector('dialog .send button').disabled")
-	p.fill("Type “delete” to confirm", "delete")
+	p.says("it cannot be deleted while its node is down")
+	p.lacks("Discards an unknown number of messages")
 	p.fits("bulk-unknown", "")
 }
 

@@ -154,6 +154,7 @@ func TestForcePromote(t *testing.T) {
 	p.says("No client can use it until amqpd@n3 is back")
 	p.says("not in sync")
 	p.press("Force promote: amqpd@n2")
+	p.until("the dialog to speak of the queue's length", "/Last known length|length is not known/.test(document.querySelector('dialog')?.innerText)")
 	p.fill("Type “orders” to confirm", "orders")
 	p.press("Force promote")
 	p.until("it to be in use again", "!document.querySelector('main').innerText.includes('No client can use it')")

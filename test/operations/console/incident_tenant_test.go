@@ -84,7 +84,7 @@ func TestIncident_SeenByADeveloper(t *testing.T) {
 	p.lacks("secret")
 	p.lacks("checkout")
 	p.press("orders")
-	p.says("1 client of another user is hidden")
+	p.says("you see such clients only in the list of consumers")
 	p.lacks("0 publishers")
 	p.fits("developer-queue", "")
 }

@@ -77,6 +77,7 @@ func TestJourney(t *testing.T) {
 	p.press("Keep mirroring")
 	p.says("It applies to 1 queue.")
 	p.says("“ttl” wins")
+	p.lacks("not for quorum queues")
 	p.fits("journey-8-policies", "policies")
 	nodes[0].Shows("/api/queues/%2F/"+queue, `"effective_policy_definition":\{"ha-mode":"exactly","ha-params":3,"message-ttl":86400000\}`)
 	publish(messages/2, messages)

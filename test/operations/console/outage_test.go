@@ -137,3 +137,47 @@ func TestWithoutAMajority(t *testing.T) {
 	nodes[0].AwaitReady()
 	p.until("the console to return", "document.querySelector('#app') !== null")
 }
+
+// The page of a queue whose only node is down claims nothing about its contents, and says what can be done.
+func TestQueueWithoutItsNode(t *testing.T) {
+	nodes := cluster(t, 3)
+	nodes[0].declare("mail", "amqpd@n3", map[string]any{})
+	nodes[0].declare("orders", "amqpd@n1", map[string]any{"x-queue-type": "quorum"})
+	nodes[0].awaitInSync("orders", 3)
+	nodes[2].put("mail", 3, "%d")
+	p := nodes[0].asGuest()
+	p.visit("queues", "/", "mail")
+	p.until("the messages to be counted", "document.querySelector('.kpis b')?.textContent === '3'")
+	nodes[2].Kill()
+	p.says("If the node is gone for good")
+	p.says("The publishers are unknown")
+	p.says("The consumers are unknown")
+	p.fits("down-queue", "")
+	for action, refusal := range map[string]string{"Delete queue": "cannot be deleted now", "Purge messages": "cannot be purged now"} {
+		p.press("More actions")
+		p.press(action)
+		p.says(refusal)
+		p.asks("Last known length: 3 messages")
+		p.fits("down-queue-"+strings.Fields(action)[0], "")
+		p.press("Close")
+	}
+	p.press("Mirror this queue")
+	p.says("The new replicas stay empty")
+	p.press("Cancel")
+	p.visit("queues")
+	p.says("+1 of 2")
+	p.visit("nodes", "amqpd@n3")
+	p.says("start an empty node with the same name")
+	p.visit("cluster")
+	p.says("1 queue stops, and the majority is lost")          // amqpd@n1 leads orders
+	p.says("1 queue cannot confirm, and the majority is lost") // amqpd@n2
+	p.press("1 Queues without a synced replica")
+	p.says("1 of 2 queues")
+
+	p.visit("queues", "/", "mail")
+	nodes[1].Kill()
+	p.says("gets no answer from amqpd@n2 and amqpd@n3")
+	p.reload()
+	p.says("This queue has no replica on another node")
+	p.lacks("Replicas need a cluster")
+}

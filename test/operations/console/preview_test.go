@@ -111,3 +111,20 @@ func TestQueues_Filters(t *testing.T) {
 	p.follow(address("queues"))
 	p.until("each state to be in sight", "[...document.querySelectorAll('main tbody .state')].filter(e => e.offsetParent).length === 3")
 }
+
+func TestPolicyForm_KeepsTheOrderOfItsRows(t *testing.T) {
+	n := cluster(t, 3)[0]
+	n.must(http.MethodPut, "/policies/%2F/mirror", map[string]any{"pattern": "^q", "definition": map[string]any{"ha-mode": "all"}})
+	n.queue("q")
+	p := n.asGuest()
+	p.visit("policies")
+	p.fill("Name", "ttl")
+	p.fill("Pattern", "^q")
+	p.addSetting("Message TTL")
+	p.fill("Value 1", "60000")
+	p.addSetting("Queue expiry")
+	p.fill("Value 2", "90000")
+	p.press("Keep mirroring")
+	p.says("Every matching queue gets a replica on every node")
+	p.until("the TTL to stay first", `document.querySelector('[aria-label="Value 1"]').value === '60000'`)
+}

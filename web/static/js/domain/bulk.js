@@ -1,5 +1,6 @@
 /** What an action on many queues does to each of them. */
 import { plural } from '../core/format.js';
+import { waitsForNode } from './availability.js';
 
 /**
  * @typedef {object} Step
@@ -13,12 +14,12 @@ const purged = ['ready', 'delayed', 'prepared'];
 const deleted = ['ready', 'unacknowledged', 'delayed', 'prepared', 'dlx'];
 
 /** The queue columns that the plans need. */
-export const planColumns = ['name', 'vhost', 'type', 'state', 'consumers', 'messages', ...deleted.map((s) => `messages_${s}`)].join();
+export const planColumns = ['name', 'vhost', 'type', 'state', 'unavailable', 'consumers', 'messages', ...deleted.map((s) => `messages_${s}`)].join();
 
 const amount = (q, state) => q[`messages_${state}`] ?? 0;
 const sum = (q, states) => states.reduce((n, state) => n + amount(q, state), 0);
 const listed = (q, states) => states.filter((s) => amount(q, s) > 0).map((s) => plural(amount(q, s), `${words[s] ?? s} message`)).join(', ');
-const isUnknown = (q) => q.messages === undefined || q.state === 'down';
+const isUnknown = (q) => q.messages === undefined || Boolean(q.unavailable);
 
 /** @returns {Step} */
 function purge(q) {
@@ -32,6 +33,7 @@ function purge(q) {
 
 /** @returns {Step} */
 function remove(q) {
+  if (waitsForNode(q)) return { effect: 'Left alone: it cannot be deleted while its node is down. “Delete queue” on its page lists the alternatives.' };
   if (isUnknown(q)) return { effect: 'Discards an unknown number of messages: it is unavailable.', request: ['DELETE', ''], loses: Infinity };
   const cancels = q.consumers > 0 ? ` Cancels ${plural(q.consumers, 'consumer')}.` : '';
   if (q.type === 'stream') { // no delete of a stream is conditional

@@ -49,7 +49,7 @@ const keys = [
   { arg: 'x-max-in-memory-bytes', key: 'max-in-memory-bytes', label: 'Max bytes in memory', say: () => 'a memory limit has no effect: backlogs are kept on disk' },
   {
     arg: 'x-message-ttl', key: 'message-ttl', type: 'ms', label: 'Message TTL', badge: 'TTL', group: 'Lifetime',
-    say: (v) => `messages expire ${span(v)} after they arrived`,
+    say: (v) => `new messages expire ${span(v)} after they arrive`,
   },
   {
     arg: 'x-expires', key: 'expires', type: 'ms', label: 'Queue expiry', badge: 'Exp', group: 'Lifetime',

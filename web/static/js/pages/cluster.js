@@ -36,7 +36,6 @@ function Members({ cluster: c, nodes }) {
   const rows = c.nodes.map((n) => ({ ...n, uses: uses.get(n.name) || {} }));
   const shown = may.administer() && c.clustered ? [...columns, actions] : columns;
   const here = c.nodes.filter((n) => n.running).length;
-  const alone = c.nodes.reduce((sum, n) => sum + (n.running ? n.queues_alone : 0), 0);
   const groups = c.zones?.length
     ? c.zones.map((z) => ({ title: zoneTitle(z), lead: `If lost: ${z.impact}.`, rows: rows.filter((n) => z.nodes.includes(n.name)) }))
     : [{ title: 'Nodes', rows }];
@@ -50,7 +49,7 @@ function Members({ cluster: c, nodes }) {
       <${Tile} value=${c.queues_down} label="queues unavailable" tone=${c.queues_down ? 'bad' : ''} href=${queuesWith({ state: 'unavailable' })} />
       ${c.queues_unconfirmed > 0 && html`
         <${Tile} value=${c.queues_unconfirmed} label="queues that cannot confirm" tone="bad" />`}
-      <${Tile} value=${alone} label="queues without a synced replica" href=${queuesWith({ replicas: 'unprotected' })} />
+      <${Tile} value=${c.queues_unprotected} label="queues without a synced replica" href=${queuesWith({ replicas: 'unprotected' })} />
     </div>
     ${groups.map((g) => html`
       <${Card} key=${g.title} title=${g.title} lead=${g.lead} flush>

@@ -41,7 +41,8 @@ const act = (node, action, more) => post(at('nodes', node, 'actions'), { action,
 const Stopping = ({ preview: p }) => html`
   ${p.loses_majority && html`
     <${Note} tone="bad" title="The cluster loses its majority when this node stops">
-      Nothing can then be declared, deleted or failed over. Start the nodes that are down first.
+      Nothing can then be declared, deleted or failed over. The list below is the worst case, in which no queue manages to drop this node’s replica in time.${' '}
+      Start the nodes that are down first.
     <//>`}
   ${holdsRetained(p) && html`
     <${Note} tone="warn" title="The node holds retained messages or MQTT sessions">No other node has them all yet.<//>`}

@@ -10,7 +10,7 @@ const named = 12; // queues named per effect
 const effects = [
   ['deleted', 'bad', 'queue is deleted with its messages', 'queues are deleted with their messages'],
   ['unavailable', 'bad', 'queue is down until the node is back', 'queues are down until the node is back'],
-  ['unconfirmed', 'bad', 'queue confirms no publishes: too few replicas are left', 'queues confirm no publishes: too few replicas are left'],
+  ['unconfirmed', 'bad', 'queue confirms no publishes without this node', 'queues confirm no publishes without this node'],
   ['fewer_replicas', 'warn', 'queue has one replica fewer', 'queues have one replica fewer'],
   ['moves', 'ok', 'queue is copied to another node and stays available', 'queues are copied to other nodes and stay available'],
   ['new_leader', 'ok', 'queue gets a new leader and stays available', 'queues get a new leader and stay available'],

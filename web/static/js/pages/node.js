@@ -9,7 +9,7 @@ import { SmallTable } from '../ui/table.js';
 import { Chart, useRange, RangePick } from '../ui/chart.js';
 import { Churn } from '../ui/churn.js';
 import { reset } from '../ui/reset.js';
-import { useFindings } from '../ui/findings.js';
+import { useFindings, useNoMajority } from '../ui/findings.js';
 import { FindingNotes } from '../ui/finding-notes.js';
 import { NodeState, useAbsence } from '../ui/node-state.js';
 import { NodeActions } from './node-actions.js';
@@ -59,14 +59,18 @@ export function NodePage({ name }) {
 }
 
 const absences = {
-  down: ['This node is down', 'Start it to bring its queues back.'],
+  down: ['This node is down', 'Queues with a replica in sync on a running node have failed over. Its other durable queues are down until you start it. '
+    + 'If it is gone for good, start an empty node with the same name, or remove it from the cluster. The page of each queue that is down says how to bring that queue back, '
+    + 'and “amqpd help run/recovery” has the steps.'],
   silent: ['This node does not answer', 'It has stopped, or the network is cut. Without a majority, the cluster cannot tell which.'],
   waiting: ['This node waits for a majority', 'It runs, and rejoins when the cluster has a majority.'],
 };
 
 function Absent({ name }) {
-  const [title, text] = absences[useAbsence(name)];
-  return html`<${Note} tone="bad" title=${title}>${text}<//>`;
+  const absence = useAbsence(name);
+  const [title, text] = absences[absence];
+  const noMajority = useNoMajority() && absence === 'down';
+  return html`<${Note} tone="bad" title=${title}>${noMajority ? 'It can rejoin only when the cluster has a majority.' : text}<//>`;
 }
 
 function Actions({ node: n, range }) {

@@ -39,7 +39,7 @@ const Delete = ({ sort, policy: p }) => html`
   <button type="button" class="btn danger small" aria-label=${`Delete ${p.name}`} onClick=${() => deletePolicy(sort, p)}>Delete</button>`;
 
 const columns = (sort, several, allowed) => [
-  { id: 'name', label: 'Policy', fixed: true, by: (p) => p.name, cell: (p) => html`${link(sort, p)} <${Marks} policy=${p} />` },
+  { id: 'name', label: 'Policy', fixed: true, by: (p) => p.name, cell: (p) => html`${link(sort, p)} <${Marks} sort=${sort} policy=${p} />` },
   { id: 'vhost', label: 'Virtual host', on: several, by: (p) => p.vhost, cell: (p) => p.vhost },
   { id: 'pattern', label: 'Matches', on: true, by: (p) => p.pattern, cell: (p) => html`<code class="clip wrapped">${p.pattern}</code>` },
   { id: 'apply', label: 'Applies to', on: true, by: (p) => p['apply-to'], cell: (p) => p['apply-to'].replaceAll('_', ' ') },
@@ -53,9 +53,11 @@ const columns = (sort, several, allowed) => [
   allowed && { id: 'act', label: '', fixed: true, act: true, cell: (p) => html`<${Delete} sort=${sort} policy=${p} />` },
 ].filter(Boolean);
 
-const Marks = ({ policy: p }) => html`
+// Marks warns that a queue type ignores a policy only if such a queue exists. The broker does not count that for operator policies.
+const Marks = ({ sort, policy: p }) => html`
   <span class="badges marks">
-    ${p.shadowed_by && html`<${Badge} tone="warn" title=${p.shadowed_by.text}>shadowed<//>`}<${NoEffect} object=${p} /><${Passed} policy=${p} />
+    ${p.shadowed_by && html`<${Badge} tone="warn" title=${p.shadowed_by.text}>shadowed<//>`}<${NoEffect} object=${p} />
+    ${(sort === sorts.operator || p.ignored_by_queues > 0) && html`<${Passed} policy=${p} />`}
   </span>`;
 
 const Passed = ({ policy }) => Object.entries(policy.passed_over_by || {}).map(([kind, keys]) => html`
@@ -72,7 +74,7 @@ function Governed({ sort, policy: p }) {
 }
 
 const keyOf = (p) => JSON.stringify([p.vhost, p.name]);
-const reachQuery = '?reach=true&columns=vhost,name,governed_queues,governed_exchanges,shadowed_by';
+const reachQuery = '?reach=true&columns=vhost,name,governed_queues,governed_exchanges,ignored_by_queues,shadowed_by';
 
 // useReach adds to each policy what it governs. For that the broker visits every queue, so it is asked less often than for the list.
 function useReach(path, policies) {

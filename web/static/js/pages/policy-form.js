@@ -36,6 +36,12 @@ function fields(policy, vhost, vhosts, operator) {
 
 const withoutMirroring = (keys = {}) => Object.fromEntries(Object.entries(keys).filter(([k]) => k !== 'ha-mode' && k !== 'ha-params'));
 
+// inOrderOf sorts the rows of a definition from the broker as the user had typed them. New keys come last.
+function inOrderOf(typed, rows) {
+  const names = [...typed, ...rows].map((row) => row.name.trim());
+  return rows.toSorted((a, b) => names.indexOf(a.name) - names.indexOf(b.name));
+}
+
 // definition converts the form to the API's policy definition.
 function definition(f, rows) {
   const d = toObject(rows);
@@ -73,7 +79,7 @@ export function PolicyForm({ policy, operator, all, vhosts, vhost }) {
   const draftWith = (d) => ({ vhost: f.vhost, name: f.name, pattern: f.pattern, 'apply-to': f.applyTo, priority: Number(f.priority) || 0, definition: d });
   const adopt = (fixed) => {
     set(fields(fixed, vhost, vhosts, operator));
-    setRows(toRows(withoutMirroring(fixed.definition)));
+    setRows((typed) => inOrderOf(typed, toRows(withoutMirroring(fixed.definition))));
   };
   const send = async () => {
     const d = definition(f, rows);

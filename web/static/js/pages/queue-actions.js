@@ -6,8 +6,9 @@ import { refresh } from '../core/poll.js';
 import { go, href } from '../core/router.js';
 import { plural } from '../core/format.js';
 import { setPref } from '../core/prefs.js';
+import { isUnreported, lastLength, waitsForNode, waysToDelete } from '../domain/availability.js';
 import { Menu } from '../ui/menu.js';
-import { ask, attempt, confirm } from '../ui/dialog.js';
+import { Dialog, ask, attempt, confirm } from '../ui/dialog.js';
 import { ChangeArguments } from './queue-arguments.js';
 
 const where = (q) => at('queues', q.vhost, q.name);
@@ -17,21 +18,43 @@ async function pause(q, paused) {
   refresh();
 }
 
+// Refusal takes the place of a confirmation if the broker would refuse the action.
+const Refusal = ({ title, text, ways = [], done }) => html`
+  <${Dialog} title=${title} done=${done}>
+    <div class="stack">
+      <p>${text}</p>
+      ${ways.length > 0 && html`<ul aria-label="What you can do">${ways.map((way) => html`<li>${way}</li>`)}</ul>`}
+      <footer><button type="button" class="btn" onClick=${() => done(false)}>Close</button></footer>
+    </div>
+  <//>`;
+
+const unknownLoss = (q) => `an unknown number of messages. ${lastLength(q)}`;
+
 function purge(q) {
+  if (q.unavailable) {
+    return ask(Refusal, { title: `The queue “${q.name}” cannot be purged now`, text: `Only its leader can purge it, and no leader can be reached. ${lastLength(q)}.` });
+  }
   return confirm({
     title: `Purge the queue “${q.name}”?`, action: 'Purge messages',
     text: 'Unacknowledged messages are kept. Purged messages are not dead-lettered.',
-    lost: ['ready', 'delayed', 'prepared'].filter((state) => state === 'ready' || q[`messages_${state}`] > 0)
+    lost: isUnreported(q) ? [unknownLoss(q)] : ['ready', 'delayed', 'prepared'].filter((state) => state === 'ready' || q[`messages_${state}`] > 0)
       .map((state) => plural(q[`messages_${state}`] ?? 0, `${state} message`)),
     run: () => del(`${where(q)}/contents`), said: `Queue “${q.name}” purged`, next: refresh,
   });
 }
 
 function remove(q) {
-  const lost = [`the queue “${q.name}” in the virtual host “${q.vhost}”`, plural(q.messages ?? 0, 'message'), 'its bindings'];
+  if (waitsForNode(q)) {
+    return ask(Refusal, {
+      title: `The queue “${q.name}” cannot be deleted now`, ways: waysToDelete(q),
+      text: `The broker does not delete a queue while the node with its messages is down or cannot be reached. ${lastLength(q)}.`,
+    });
+  }
+  const messages = isUnreported(q) ? unknownLoss(q) : plural(q.messages ?? 0, 'message');
+  const lost = [`the queue “${q.name}” in the virtual host “${q.vhost}”`, messages, 'its bindings'];
   if (q.consumers > 0) lost.push(`${plural(q.consumers, 'consumer')} will be cancelled`);
   return confirm({
-    title: `Delete the queue “${q.name}”?`, action: 'Delete queue', lost, word: q.messages > 1000 ? q.name : undefined,
+    title: `Delete the queue “${q.name}”?`, action: 'Delete queue', lost, word: isUnreported(q) || q.messages > 1000 ? q.name : undefined,
     run: () => del(where(q), { parts: [at('stream', q.vhost, q.name)] }), said: `Queue “${q.name}” deleted`, next: () => go(href(['queues'])),
   });
 }

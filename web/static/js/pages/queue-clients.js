@@ -3,6 +3,7 @@ import { html } from '../core/dom.js';
 import { connectionHref } from '../core/router.js';
 import { clock, count, plural, rate, rateOf } from '../core/format.js';
 import { slowestFirst } from '../domain/ages.js';
+import { isUnreported } from '../domain/availability.js';
 import { Empty, State } from '../ui/parts.js';
 import { SmallTable } from '../ui/table.js';
 
@@ -22,7 +23,8 @@ const holdersOf = (q) => (q.connections || []).filter((c) => c.messages_unacknow
 const gettersOf = (q) => holdersOf(q).filter((c) => c.consumers === 0);
 const held = (c) => count(c.messages_unacknowledged);
 const sent = (clients) => clients.reduce((sum, c) => sum + c.publish_rate, 0);
-const hidden = (q) => q.hidden_clients > 0 && `${plural(q.hidden_clients, 'client of another user is', 'clients of other users are')} hidden without the tag “monitoring”.`;
+const hidden = (q) => q.hidden_clients > 0 && `${plural(q.hidden_clients, 'client of another user uses', 'clients of other users use')} this queue. `
+  + 'Without the tag “monitoring”, you see such clients only in the list of consumers.';
 
 const listed = (words, clients, figure) => clients.length > 0 && html`
   ${words} ${clients.slice(0, most).map((c, i) => html`${i > 0 && ', '}${link(c)}${figure && ` (${figure(c)})`}`)}
@@ -70,10 +72,15 @@ const columns = [
 
 const noPublishers = html`<${Empty} icon="connections" title="No publishers">No open or recently closed connection has published to this queue.<//>`;
 
+/** Takes the place of an empty list of clients while the queue's leader does not report. @param {{what: string}} props */
+export const UnknownClients = ({ what }) => html`
+  <${Empty} icon="connections" title=${`The ${what} are unknown`}>The queue’s leader cannot be reached.<//>`;
+
 /** @param {{queue: object}} props */
 export function Publishers({ queue }) {
   const rows = publishersOf(queue);
+  const none = isUnreported(queue) ? html`<${UnknownClients} what="publishers" />` : noPublishers;
   return html`
     ${rows.length > 0 && html`<${SmallTable} label="Publishers" columns=${columns} rows=${rows} keyOf=${(c) => c.name || `${c.user} ${c.peer_host}`} stacks />`}
-    ${hidden(queue) ? html`<p class="pad muted">${hidden(queue)}</p>` : rows.length === 0 && noPublishers}`;
+    ${hidden(queue) ? html`<p class="pad muted">${hidden(queue)}</p>` : rows.length === 0 && none}`;
 }

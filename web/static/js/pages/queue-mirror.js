@@ -7,6 +7,7 @@ import { Facts, Note } from '../ui/parts.js';
 import { Form } from '../ui/forms.js';
 import { Dialog, ask, attempt } from '../ui/dialog.js';
 import { useNodes } from '../ui/choices.js';
+import { useFindings, useNoMajority } from '../ui/findings.js';
 import { useScope } from '../ui/shell.js';
 import { Objects } from '../ui/change-preview.js';
 import { savePolicy, settingOf } from './policy-actions.js';
@@ -14,16 +15,18 @@ import { savePolicy, settingOf } from './policy-actions.js';
 /** Says that a classic queue has no replicas, and offers to add them. @param {{queue: object}} props */
 export function NotMirrored({ queue: q }) {
   const { clustered } = useScope();
+  const onlyNode = useFindings().cluster.data?.nodes.length === 1; // unlike clustered, this counts the nodes that are down
+  const noMajority = useNoMajority();
   const waitsForNodes = !clustered && q.effective_policy_definition?.['ha-mode'];
   if (q.type !== 'classic' || q.exclusive || q.copies || waitsForNodes || !may.makePolicies()) return null;
   const begin = () => attempt(async () => {
     const proposal = await get(at('preview', 'queues', q.vhost, q.name, 'mirroring'));
     await ask(MirrorDialog, { queue: q, proposal });
   });
-  const button = html`<button type="button" class="btn" onClick=${begin}>Mirror this queue</button>`;
+  const button = !noMajority && html`<button type="button" class="btn" onClick=${begin}>Mirror this queue</button>`;
   return html`
     <${Note} title="This queue has no replica on another node" action=${button}>
-      While ${q.node} is down, the queue is ${q.durable ? 'unavailable' : 'gone'}.${!clustered && ' Replicas need a cluster of several nodes.'}
+      While ${q.node} is down, the queue is ${q.durable ? 'unavailable' : 'gone'}.${onlyNode && ' Replicas need a cluster of several nodes.'}
     <//>`;
 }
 
@@ -35,6 +38,10 @@ function MirrorDialog({ queue: q, proposal: { action, text, policy }, done }) {
       <${Form} send=${send} button=${action === 'change' ? 'Change policy' : 'Create policy'} cols=${false}
         extra=${html`<button type="button" class="btn" onClick=${() => done(false)}>Cancel</button>`}>
         <p>${text}</p>
+        ${q.unavailable && html`
+          <${Note} tone="warn" title="This does not bring the queue back">
+            Only ${q.node} had its messages. The new replicas stay empty, and the queue stays down, unless that node returns or an administrator force-promotes an empty replica.
+          <//>`}
         <${Facts} items=${[['Name', policy.name], ['Pattern', html`<code class="break">${policy.pattern}</code>`], ['Priority', String(policy.priority)]]} />
         <p>${mirroringText('exactly', policy.definition['ha-params'], [], nodes)}</p>
         <${Objects} change=${settingOf('policies', policy)} />

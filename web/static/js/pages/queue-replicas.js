@@ -5,6 +5,7 @@ import { may } from '../core/session.js';
 import { refresh } from '../core/poll.js';
 import { href } from '../core/router.js';
 import { plural } from '../core/format.js';
+import { lastLength } from '../domain/availability.js';
 import { Badge, Card } from '../ui/parts.js';
 import { SmallTable } from '../ui/table.js';
 import { attempt, confirm } from '../ui/dialog.js';
@@ -72,8 +73,8 @@ function outcome(q, chosen, c) {
 
 const force = (q, chosen) => confirm({
   title: `Force-promote ${chosen.node} to leader of “${q.name}”?`, action: 'Force promote', word: q.name,
-  text: 'Do this only if the nodes that have all messages will not come back. The queue goes on without the messages that this replica lacks. '
-    + 'If such a node does return, it puts its messages into a separate queue.',
+  text: `${lastLength(q)}. Do this only if the nodes that have all messages will not come back. `
+    + 'The queue goes on without the messages that this replica lacks. If such a node does return, it puts its messages into a separate queue.',
   details: [chosen, ...q.copies.filter((c) => c.candidate && c !== chosen)].map((c) => outcome(q, chosen, c)),
   lost: [`the messages of “${q.name}” that ${chosen.node} does not have`],
   run: () => act(q, { action: 'force_lead', node: chosen.node }), said: `${chosen.node} is now the leader of “${q.name}”`, next: refresh,

@@ -20,9 +20,10 @@ import { GetMessages } from '../ui/get-messages.js';
 import { unmuted } from '../ui/findings.js';
 import { FindingNote } from '../ui/finding-notes.js';
 import { age } from '../domain/ages.js';
+import { isUnreported, lastLength } from '../domain/availability.js';
 import { retryWaits } from '../domain/retries.js';
 import { QueueActions } from './queue-actions.js';
-import { Culprits, Getters, Publishers, publishersOf } from './queue-clients.js';
+import { Culprits, Getters, Publishers, UnknownClients, publishersOf } from './queue-clients.js';
 import { Replicas, hasCandidates } from './queue-replicas.js';
 import { NotMirrored } from './queue-mirror.js';
 import { Discards } from './queue-discards.js';
@@ -50,11 +51,13 @@ export function QueuePage({ vhost, name }) {
         <${Discards} queue=${queue} />
         ${isStream && html`<${Groups} queue=${queue} />`}
         <div class="grid two"><${QueuedChart} id="queue" object=${queue} /><${RatesChart} id="queue" stats=${queue.message_stats} queue=${queue} /></div>
-        <${Fold} id="queue.consumers" title="Consumers" count=${queue.consumer_details?.length ?? queue.consumers} flush>
-          <${Consumers} rows=${queue.consumer_details || []} of="queue" connections=${queue.connections} />
+        <${Fold} id="queue.consumers" title="Consumers" count=${isUnreported(queue) ? undefined : queue.consumer_details?.length ?? queue.consumers} flush>
+          ${isUnreported(queue) && !queue.consumer_details?.length
+    ? html`<${UnknownClients} what="consumers" />`
+    : html`<${Consumers} rows=${queue.consumer_details || []} of="queue" connections=${queue.connections} />`}
           <${Getters} queue=${queue} />
         <//>
-        <${Fold} id="queue.publishers" title="Publishers" count=${queue.hidden_clients ? undefined : publishersOf(queue).length} flush>
+        <${Fold} id="queue.publishers" title="Publishers" count=${queue.hidden_clients || isUnreported(queue) ? undefined : publishersOf(queue).length} flush>
           <${Publishers} queue=${queue} />
         <//>
         ${!hasCandidates(queue) && html`<${Replicas} queue=${queue} />`}
@@ -71,9 +74,15 @@ export function QueuePage({ vhost, name }) {
     <//>`;
 }
 
+// otherClients is the line below the number of consumers. It counts the publishers only if all of them are known.
+function otherClients(q) {
+  if (isUnreported(q)) return 'publishers unknown';
+  return q.hidden_clients ? plural(q.hidden_clients, 'client of another user', 'clients of other users') : plural(publishersOf(q).length, 'publisher');
+}
+
 // Numbers shows what an operator asks first: how much waits, who takes it, and where the queue is.
 function Numbers({ queue: q }) {
-  const down = q.state === 'down' || q.copies?.some((c) => c.leader && (!c.running || c.candidate));
+  const down = Boolean(q.unavailable) || q.copies?.some((c) => c.leader && (!c.running || c.candidate));
   const isStream = q.type === 'stream';
   const lengths = q.last_known || q;
   const [ready, unacked] = q.last_known ? ['ready, last known', 'unacked, last known'] : ['ready', 'unacknowledged'];
@@ -87,7 +96,7 @@ function Numbers({ queue: q }) {
       ${q.messages_prepared_details && html`<${Kpi} label="prepared" value=${count(q.messages_prepared)} details=${q.messages_prepared_details} colour=${4} />`}
       ${!isStream && html`<${Tile} label="oldest message" value=${q.messages_ready + q.messages_unacknowledged > 0 ? age(q.oldest_message_age_seconds) : '–'} />`}
       <${Tile} label="consumers" value=${q.consumers} tone=${unmuted(q.findings).some((f) => f.kind === 'no_consumers' && f.severity !== 'info') && 'warn'}
-        more=${q.hidden_clients ? plural(q.hidden_clients, 'hidden client') : plural(publishersOf(q).length, 'publisher')} />
+        more=${otherClients(q)} />
       <${Tile} label="leader" value=${down ? 'none' : q.node} tone=${down && 'bad'} words
         more=${q.copies ? `${synced} of ${plural(q.copies.filter((c) => !c.lost).length, 'replica')} in sync` : 'not replicated'} />
     </div>`;
@@ -95,11 +104,9 @@ function Numbers({ queue: q }) {
 
 // Outage says what a queue last held and what its publishers get, while it is down or its leader does not answer.
 function Outage({ queue: q }) {
-  const last = q.last_known;
-  if (!last && q.state !== 'down') return null;
-  const title = last ? `Last known length: ${plural(last.messages, 'message')}, at ${time(last.timestamp)}` : 'Its length is not known to this node';
+  if (!isUnreported(q)) return null;
   return html`
-    <${Note} title=${title}>
+    <${Note} title=${lastLength(q)}>
       While the queue’s leader cannot be reached, publishes to the queue wait for up to 30 s and are then nacked, or at once if too many wait.${' '}
       A publisher that does not use confirms loses those messages without notice.
     <//>`;

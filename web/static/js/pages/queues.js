@@ -37,13 +37,13 @@ const speed = (key, label, on) => ({
   cell: (q) => quiet(rateOf(q.message_stats, key), rate),
 });
 
-// Replicas shows the number of replicas besides the leader, and whether all are in sync.
+// Replicas shows the number of replicas besides the leader, as “+1 of 2” if some are down or behind.
 function Replicas({ queue: q }) {
   if (!q.copies) return null;
   const others = q.copies.filter((c) => !c.leader);
   const behind = others.filter((c) => !c.running || !c.in_sync).map((c) => c.node);
   const words = behind.length ? `Not in sync: ${behind.join(', ')}` : `Replicas on ${others.map((c) => c.node).join(', ')}`;
-  return html`<${Badge} tone=${behind.length ? 'warn' : 'ok'} title=${words}>+${others.length}<//>`;
+  return html`<${Badge} tone=${behind.length ? 'warn' : 'ok'} title=${words}>+${behind.length > 0 && `${others.length - behind.length} of `}${others.length}<//>`;
 }
 
 const keyOf = (q) => JSON.stringify([q.vhost, q.name]);

@@ -20,7 +20,7 @@ const Place = createContext(null);
  * @property {string[]} vhosts names of the virtual hosts
  * @property {boolean} several whether there is more than one
  * @property {string} vhost the chosen one, '' is all
- * @property {boolean} clustered whether there is more than one node
+ * @property {boolean} clustered whether more than one node is running
  * @property {{vhost: string, node: string, state: string}[]} down virtual hosts that are not running on a node
  * @property {object} overview names and versions
  */

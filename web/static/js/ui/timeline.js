@@ -6,12 +6,17 @@ import { Fold, State } from './parts.js';
 import { SmallTable } from './table.js';
 import { useFindings } from './findings.js';
 
+// The cluster records only the changes of leaders. It has no record of an absence that it did not, or could not, declare.
+const withoutDetail = (e) => (e.event === 'restarted'
+  ? 'no failover: the node was back quickly, or there was no majority to declare it down; any queues that it led were unavailable meanwhile'
+  : 'no leader changed');
+
 /** @type {import('./table.js').Column[]} */
 const columns = [
   { id: 'time', label: 'Time', cell: (e) => time(e.timestamp) },
   { id: 'node', label: 'Node', cell: (e) => html`<span class="strong clip">${e.node}</span>` },
   { id: 'event', label: 'Event', cell: (e) => html`<${State} state=${e.event} />` },
-  { id: 'detail', label: 'Queues', cell: (e) => (e.detail || 'none affected').split('; ').map((part) => html`<div>${part}</div>`) },
+  { id: 'detail', label: 'Queues', cell: (e) => (e.detail || withoutDetail(e)).split('; ').map((part) => html`<div>${part}</div>`) },
 ];
 
 /** The timeline, once there is an event. Reading it searches the audit trail, so it is fetched only when the nodes change. */
