@@ -22,7 +22,7 @@ func TestPolicyForm_LosesATie(t *testing.T) {
 	p.fill("Name", "ha-all")
 	p.fill("Pattern", "^orders")
 	p.press("exactly N nodes")
-	p.says("Every matching queue gets 3 replicas")
+	p.says("that the policy governs gets 3 replicas")
 	p.says("Loses a tie with “ttl”")
 	p.lacks("will change")
 	p.fits("policy-tie", "")
@@ -125,6 +125,6 @@ func TestPolicyForm_KeepsTheOrderOfItsRows(t *testing.T) {
 	p.addSetting("Queue expiry")
 	p.fill("Value 2", "90000")
 	p.press("Keep mirroring")
-	p.says("Every matching queue gets a replica on every node")
+	p.says("that the policy governs gets a replica on every node")
 	p.until("the TTL to stay first", `document.querySelector('[aria-label="Value 1"]').value === '60000'`)
 }

@@ -7,10 +7,10 @@
 export function mirroringText(mode, copies, chosen, nodes) {
   switch (mode) {
     case 'all':
-      return `Every matching queue gets a replica on every node, including nodes that join later. ${onEach(nodes.length)}`;
+      return `Each classic queue that the policy governs gets a replica on every node, including nodes that join later. ${onEach(nodes.length)}`;
     case 'exactly':
-      if (copies === 1) return 'Every matching queue stays on one node and is not replicated.';
-      return `Every matching queue gets ${copies} replicas, including its leader. ${enough(copies, nodes.length)}`;
+      if (copies === 1) return 'Each classic queue that the policy governs stays on one node and is not replicated.';
+      return `Each classic queue that the policy governs gets ${copies} replicas, including its leader. ${enough(copies, nodes.length)}`;
     case 'nodes': {
       if (chosen.length === 0) return 'Choose at least one node.';
       const later = nodes.length > 0 && chosen.some((c) => !nodes.includes(c)) ? 'Nodes that are not in the cluster yet get their replica when they join. ' : '';

@@ -86,7 +86,7 @@ function Remove({ node, done }) {
   };
   return html`
     <${Operation} title=${`Remove ${node} from the cluster`} button="Remove node" danger said=${`${node} removed`} done=${done}
-      text="The cluster stops waiting for this node. If it is started again, it joins as a new node."
+      text="The cluster stops waiting for this node. If it is started again, it rejoins, unless it was told to leave and no data is lost by this removal."
       harmless="No message is lost" path=${previewOf(node, 'remove')} word=${(p) => losesData(p) && node} run=${run}>
       ${(p) => html`
         ${p.holds_delayed_messages && html`<${Note} tone="bad" title="Its delayed messages are lost">No other node has them.<//>`}

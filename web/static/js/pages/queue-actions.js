@@ -23,7 +23,7 @@ const Refusal = ({ title, text, ways = [], done }) => html`
   <${Dialog} title=${title} done=${done}>
     <div class="stack">
       <p>${text}</p>
-      ${ways.length > 0 && html`<ul aria-label="What you can do">${ways.map((way) => html`<li>${way}</li>`)}</ul>`}
+      ${ways.map((way) => html`<p>${way}</p>`)}
       <footer><button type="button" class="btn" onClick=${() => done(false)}>Close</button></footer>
     </div>
   <//>`;
