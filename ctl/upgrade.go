@@ -61,6 +61,8 @@ type drainPreview struct {
 	Counts    map[string]int
 	Queues    []struct{ Vhost, Name, Effect, Reason string }
 	HeldAlone []string `json:"holds_alone"`
+
+	LosesMajority bool `json:"loses_majority"`
 }
 
 // previewDrain fetches the preview, with at most limit queues for each effect.
@@ -118,7 +120,11 @@ func (c *call) printStopping(p *drainPreview) error {
 	r, movable := rows{columns: []string{"vhost", "name", "effect", "reason"}}, false
 	for _, q := range p.Queues {
 		if effect, interrupts := stopEffects[q.Effect]; interrupts {
-			r.list = append(r.list, []any{q.Vhost, q.Name, effect, stopReasons[q.Reason]})
+			reason := stopReasons[q.Reason]
+			if q.Reason == "" && p.LosesMajority {
+				reason = "the cluster loses its majority"
+			}
+			r.list = append(r.list, []any{q.Vhost, q.Name, effect, reason})
 			movable = movable || q.Reason == "no_replicas"
 		}
 	}
