@@ -239,7 +239,7 @@ clients: build ## real clients and the browser, against the binary as it is ship
 
 # A client for each protocol, Spring, and the console's main flows. None of these suites retries a test by itself.
 GATE_CLIENTS = console spring paho stomp-ruby amqplib azure-go-amqp stream-js-client
-GATE_CONSOLE = Login|QueueLife|MirroringPolicy|MirroredQueue|ClusterPage|UserLife|Definitions|Redrive|HostileNames|Operator_SeesProblems
+GATE_CONSOLE = Journey|Login|QueueLife|MirroringPolicy|MirroredQueue|ClusterPage|UserLife|Definitions|Redrive|HostileNames|Operator_SeesProblems
 gate-clients: export CONSOLE_ONLY = ^Test($(GATE_CONSOLE))$$
 gate-clients: tested
 	@$(call clients,$(GATE_CLIENTS:=.sh))
