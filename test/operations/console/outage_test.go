@@ -179,5 +179,4 @@ func TestQueueWithoutItsNode(t *testing.T) {
 	p.says("gets no answer from amqpd@n2 and amqpd@n3")
 	p.reload()
 	p.says("This queue has no replica on another node")
-	p.lacks("Replicas need a cluster")
 }

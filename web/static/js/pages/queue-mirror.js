@@ -12,12 +12,13 @@ import { useScope } from '../ui/shell.js';
 import { Objects } from '../ui/change-preview.js';
 import { savePolicy, settingOf } from './policy-actions.js';
 
-/** Says that a classic queue has no replicas, and offers to add them. @param {{queue: object}} props */
+/** Says that a classic queue has no replicas, and offers to add them if there are nodes for them. @param {{queue: object}} props */
 export function NotMirrored({ queue: q }) {
   const { clustered } = useScope();
-  const onlyNode = useFindings().cluster.data?.nodes.length === 1; // unlike clustered, this counts the nodes that are down
+  const members = useFindings().cluster.data?.nodes.length ?? 0; // unlike clustered, this counts the nodes that are down
   const noMajority = useNoMajority();
   const waitsForNodes = !clustered && q.effective_policy_definition?.['ha-mode'];
+  if (!clustered && members < 2) return null;
   if (q.type !== 'classic' || q.exclusive || q.copies || waitsForNodes || !may.makePolicies()) return null;
   const begin = () => attempt(async () => {
     const proposal = await get(at('preview', 'queues', q.vhost, q.name, 'mirroring'));
@@ -26,7 +27,7 @@ export function NotMirrored({ queue: q }) {
   const button = !noMajority && html`<button type="button" class="btn" onClick=${begin}>Mirror this queue</button>`;
   return html`
     <${Note} title="This queue has no replica on another node" action=${button}>
-      While ${q.node} is down, the queue is ${q.durable ? 'unavailable' : 'gone'}.${onlyNode && ' Replicas need a cluster of several nodes.'}
+      While ${q.node} is down, the queue is ${q.durable ? 'unavailable' : 'gone'}.
     <//>`;
 }
 
