@@ -37,7 +37,7 @@ build: ## the binary ./amqpd, as it is shipped
 package: ## a release in dist: Debian packages, archives and checksums
 	packaging/package $(VERSION) dist
 
-# Run it after changing the hot path, and before a release.
+# Run it only before a release, because a new profile makes `make build` compile everything again.
 profile: build ## renew the CPU profile by which the compiler optimizes the binary
 	packaging/profile ./amqpd
 

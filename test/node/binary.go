@@ -35,7 +35,8 @@ func Build() (*Binary, error) {
 		return nil, err
 	}
 	b := &Binary{dir: dir, path: filepath.Join(dir, "amqpd")}
-	build := exec.Command("go", "build", "-o", b.path, mainPackage)
+	// With the compiler's profile, every package would be compiled once more, because the tests are compiled without it.
+	build := exec.Command("go", "build", "-pgo=off", "-o", b.path, mainPackage)
 	if out, err := build.CombinedOutput(); err != nil {
 		b.Remove()
 		return nil, fmt.Errorf("building amqpd: %w\n%s", err, out)
