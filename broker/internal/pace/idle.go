@@ -21,7 +21,8 @@ type Origin struct {
 	Connection, Name string
 }
 
-// Idle describes the idle connections of one origin, or the idle channels of one connection. Nodes exchange it, so its fields keep their names.
+// Idle describes the idle connections of one origin, or the idle channels of one connection. Nodes exchange this
+// type, so its fields must not be renamed.
 type Idle struct {
 	Origin
 	Count  int

@@ -16,8 +16,8 @@ const (
 	// lateReplies is the most messages that a caller is taken to leave behind in a queue that nothing deletes.
 	lateReplies = 10
 
-	// A job that empties its queue with basic.get has stopped when it has missed missedPolls of its runs. It gets at least
-	// firstPause while its interval is still being learnt, and shortestPause after that.
+	// A job that empties its queue with basic.get counts as stopped after missedPolls missed runs. The job may always pause
+	// for firstPause while its interval is still being learnt, and for shortestPause after that.
 	missedPolls   = 3
 	firstPause    = time.Minute
 	shortestPause = 10 * time.Second

@@ -75,8 +75,8 @@ func (q *Queue) classicTakes(keys ...string) bool {
 	return len(probe.PassedOverIn(q.Generation, policy.Classic)) == 0
 }
 
-// loopRemedy says which settings bound a redelivery loop. Even for a quorum queue it names only policy keys that classic
-// queues take too, because those may share the policy, and would lose their replicas if they had to ignore it.
+// loopRemedy says which settings bound a redelivery loop. Even for a quorum queue the advice names only policy keys that
+// classic queues accept too. A classic queue may share the policy, and would lose its replicas by ignoring that policy.
 func (q *Queue) loopRemedy() string {
 	switch {
 	case q.classicTakes(retryKey, deliveryLimitKey):

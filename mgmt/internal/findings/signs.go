@@ -16,8 +16,8 @@ const (
 	// A fleet that starts or reconnects through a load balancer looks the same at first, but not for lastingRises.
 	lastingRises = 30
 
-	// The channels of one connection belong to one process, so no fleet explains their growth. leakRises of them are a
-	// warning, until they have not risen for channelLeakQuiet.
+	// The channels of one connection belong to one process, so a growing fleet cannot explain more channels. The
+	// finding becomes a warning after leakRises rises, and stays a warning until the count has not risen for channelLeakQuiet.
 	channelLeakRises = 3
 	channelLeakQuiet = 5 * time.Minute
 

@@ -94,9 +94,9 @@ func (s *Sampler) Channel(name, node string, w Windows) Reader {
 	return r
 }
 
-// client returns a reader for a connection or channel. One of another node may be old although it has no samples yet;
-// see sampleAllClients. Unless its node sends them, its rates are unknown until they can be computed from the first sample
-// or a later one.
+// client returns a reader for a connection or channel. A client of another node may be old although this node has no
+// samples of that client yet; see sampleAllClients. Unless the client's node sends the rates, the rates are unknown until
+// there are enough samples.
 func (s *Sampler) client(b *seriesMap[string], name, node string, w Windows) Reader {
 	r := Reader{sampler: s, keep: retainBasic, Windows: w.on(s.all, node), noRates: node != s.all.OwnName()}
 	s.mu.RLock()
