@@ -107,7 +107,7 @@ func (c *call) endOnSignal() (stop func()) {
 
 // download compresses the node's archive into w, and verifies it on the way.
 func (c *call) download(w io.Writer) (*archive.Reader, error) {
-	body, err := c.node.open(c.ctx, fmt.Sprint("/api/backup?partial=", c.flag("partial")))
+	body, err := c.node.Open(c.ctx, fmt.Sprint("/api/backup?partial=", c.flag("partial")))
 	switch {
 	case hasStatus(err, http.StatusNotFound):
 		return nil, fmt.Errorf("%s cannot make backups: it needs a later version of amqpd", c.node.Node)
@@ -132,23 +132,6 @@ func (c *call) download(w io.Writer) (*archive.Reader, error) {
 	return r, err
 }
 
-// open returns the body of a GET, which may take any time to arrive.
-func (n *node) open(ctx context.Context, path string) (io.ReadCloser, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, n.base.String()+path, nil)
-	if err != nil {
-		return nil, err
-	}
-	got, err := n.client.Do(request)
-	if err != nil {
-		return nil, withoutURL(err)
-	}
-	if got.StatusCode != http.StatusOK {
-		defer got.Body.Close()
-		return nil, readAPIError(got)
-	}
-	return got.Body, nil
-}
-
 // firstError remembers the first error of a writer.
 type firstError struct {
 	w   io.Writer
@@ -169,7 +152,7 @@ func (c *call) readArchive(label string, from io.Reader) (*archive.Reader, error
 		return nil, err
 	}
 	bar := c.newProgress(label, r.Manifest.Messages())
-	defer bar.end()
+	defer bar.End()
 	for c.ctx.Err() == nil {
 		block, err := r.Next()
 		if errors.Is(err, io.EOF) {
@@ -178,7 +161,7 @@ func (c *call) readArchive(label string, from io.Reader) (*archive.Reader, error
 		if err != nil {
 			return nil, err
 		}
-		bar.add(block.Messages, len(block.Data))
+		bar.Add(block.Messages, len(block.Data))
 	}
 	return nil, context.Cause(c.ctx)
 }

@@ -49,7 +49,7 @@ func (c *call) closeAll(list []connection, reason string, pause time.Duration) e
 		if i > 0 {
 			time.Sleep(pause)
 		}
-		err := c.node.send(c.ctx, http.MethodDelete, path("connections", one.Name), http.Header{"X-Reason": {reason}}, nil, nil)
+		err := c.node.Send(c.ctx, http.MethodDelete, path("connections", one.Name), http.Header{"X-Reason": {reason}}, nil, nil)
 		if err != nil && !hasStatus(err, http.StatusNotFound) {
 			return err
 		}

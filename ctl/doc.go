@@ -16,7 +16,7 @@
 //	Run ─► parse (options.go) ─► command.run ─► node.go ─► the node's management API,
 //	                                 │                      over the socket in its data
 //	                                 │                      directory, the cluster port
-//	                                 ▼                      (cookie.go), or --url
+//	                                 ▼                      or --url (internal/nodeclient)
 //	                             rows, text ─► format.go ─► standard output
 //
 // Commands only translate between RabbitMQ's interface and the management API; no broker logic lives

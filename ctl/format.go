@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"amqpd/internal/terminal"
 )
 
 // rows is the output of a list command.
@@ -119,30 +121,6 @@ func term(v any) string {
 	return "[" + strings.Join(parts, ",") + "]"
 }
 
-// inspect formats an error reason like RabbitMQ's tools, which are written in Elixir: the JSON
-// ["not_boolean",[121,101,115]] becomes {:not_boolean, 'yes'}. A plain string is unchanged.
-func inspect(reason any) string {
-	list, isList := reason.([]any)
-	if !isList {
-		return fmt.Sprint(reason)
-	}
-	letters := make([]rune, 0, len(list))
-	parts := make([]string, len(list))
-	for i, item := range list {
-		if n, isNumber := item.(float64); isNumber && n >= ' ' {
-			letters = append(letters, rune(n))
-		}
-		if name, isText := item.(string); isText {
-			item = ":" + name
-		}
-		parts[i] = inspect(item)
-	}
-	if len(letters) == len(list) {
-		return "'" + string(letters) + "'"
-	}
-	return "{" + strings.Join(parts, ", ") + "}"
-}
-
 // printJSON prints an array with one object per line.
 func printJSON(c *call, r rows) {
 	fmt.Fprintln(c.Out, "[")
@@ -251,8 +229,8 @@ func printQuoted(w io.Writer, cells []string) {
 const (
 	lines     = "\x1b(0"
 	letters   = "\x1b(B"
-	bold      = "\x1b[1m"
-	noBold    = "\x1b[0m"
+	bold      = terminal.Bold
+	noBold    = terminal.NoBold
 	separator = lines + "x" + letters
 )
 
@@ -271,7 +249,7 @@ func printPretty(c *call, r rows) {
 			widths[i] = max(widths[i], utf8.RuneCountInString(cell))
 		}
 	}
-	out := unguarded(c.Out)
+	out := terminal.Unguarded(c.Out)
 	rule := func(left, middle, right string) {
 		parts := make([]string, len(widths))
 		for i, w := range widths {

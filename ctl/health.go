@@ -227,10 +227,10 @@ func (c *call) addressOf(e endpoint) string {
 	host := strings.Trim(cmp.Or(c.text("address"), e.Interface), "[]")
 	if ip := net.ParseIP(host); ip != nil && ip.IsUnspecified() {
 		switch _, machine, _ := strings.Cut(c.node.Node, "@"); {
-		case c.node.viaPeer || c.node.viaCookie:
+		case c.node.ViaPeer || c.node.ViaCookie:
 			host = machine
-		case c.node.dir == "":
-			host = c.node.base.Hostname()
+		case c.node.Dir == "":
+			host = c.node.Base.Hostname()
 		default:
 			host = "127.0.0.1"
 		}
@@ -299,9 +299,9 @@ func checkMirrors(c *call) error {
 func (c *call) checkCritical(check, what, such, loss string) error {
 	c.banner("Checking if node %s is critical for %s ...", c.node.Node, what)
 	alone, err := c.checkSafeToStop(check)
-	if r := (*apiError)(nil); errors.As(err, &r) && r.queues != nil {
+	if r := (*apiError)(nil); errors.As(err, &r) && r.Queues != nil {
 		var lines []string
-		for _, queue := range r.queues {
+		for _, queue := range r.Queues {
 			lines = append(lines, fmt.Sprintf("%s would lose %s if node %s is stopped", queue, loss, c.node.Node))
 		}
 		return unhealthy("%s", strings.Join(lines, "\n"))

@@ -40,8 +40,8 @@ func checkLeaders(c *call) error {
 	c.banner("Checking leader replicas of quorum queues matching '%s' in %s ...", c.args[0], where)
 	err := c.check(nil, slices.Concat([]string{"quorum-queues-without-elected-leaders"}, scope, []string{"pattern", cmp.Or(c.args[0], ".*")})...)
 	switch r := (*apiError)(nil); {
-	case errors.As(err, &r) && r.queues != nil:
-		return unhealthy("These quorum queues have no leader that can confirm messages:\n%s", strings.Join(r.queues, "\n"))
+	case errors.As(err, &r) && r.Queues != nil:
+		return unhealthy("These quorum queues have no leader that can confirm messages:\n%s", strings.Join(r.Queues, "\n"))
 	case hasStatus(err, http.StatusNotFound):
 		return noVhost(c.vhost)
 	case err != nil:

@@ -20,6 +20,7 @@ import (
 
 	"amqpd/internal/generation"
 	"amqpd/internal/importplan"
+	"amqpd/internal/terminal"
 	"amqpd/migrate"
 )
 
@@ -300,7 +301,7 @@ func (m *migration) cleanUp(ctx context.Context) {
 // dead-letter messages into a queue that the first pass has emptied.
 func (m *migration) moveQueues(ctx context.Context) error {
 	info, err := os.Stderr.Stat()
-	bar := &migrate.Bar{Out: unguarded(m.Err), Terminal: err == nil && info.Mode()&os.ModeCharDevice != 0}
+	bar := &migrate.Bar{Out: terminal.Unguarded(m.Err), Terminal: err == nil && info.Mode()&os.ModeCharDevice != 0}
 	m.mover.Moved = bar.Add
 	m.mover.Doubled = func(q migrate.Queue, n int) {
 		m.mu.Lock()

@@ -30,9 +30,9 @@ func (m *migration) importSingly(ctx context.Context, p *importplan.Plan) error 
 		switch {
 		case err == nil:
 			sent = append(sent, change)
-		case errors.As(err, &refusal) && refusal.status != http.StatusUnauthorized:
+		case errors.As(err, &refusal) && refusal.Status != http.StatusUnauthorized:
 			p.Withdraw(change, last)
-			m.staying = append(m.staying, fmt.Sprintf("%s: the target refuses it: %s", change.Name, readable(refusal.reason)))
+			m.staying = append(m.staying, fmt.Sprintf("%s: the target refuses it: %s", change.Name, readable(refusal.Reason)))
 		default:
 			return fmt.Errorf("the target: %w", err)
 		}

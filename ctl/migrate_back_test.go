@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"amqpd/internal/importplan"
+	"amqpd/internal/nodeclient"
 )
 
 // towards returns a migration to a mock, and what it prints.
@@ -20,7 +21,7 @@ func towards(t *testing.T, mock http.HandlerFunc) (*migration, *strings.Builder)
 	t.Cleanup(server.Close)
 	base, _ := url.Parse(server.URL)
 	out := &strings.Builder{}
-	return &migration{call: &call{IO: IO{Out: out, Err: out}}, back: true, target: &node{base: base}, comparison: comparison{from: newInventory()}}, out
+	return &migration{call: &call{IO: IO{Out: out, Err: out}}, back: true, target: &node{&nodeclient.Client{Base: base}}, comparison: comparison{from: newInventory()}}, out
 }
 
 func decoded(t *testing.T, text string) (o object) {

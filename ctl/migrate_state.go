@@ -137,7 +137,7 @@ func (m *migration) copyState(ctx context.Context) error {
 // those that the source may have besides.
 func (m *migration) exportState(ctx context.Context) (body io.ReadCloser, err error) {
 	if m.back {
-		return m.source.open(ctx, stateRoute)
+		return m.source.Open(ctx, stateRoute)
 	}
 	var overview struct {
 		Amqpd     string `json:"amqpd_version"`
@@ -147,11 +147,11 @@ func (m *migration) exportState(ctx context.Context) (body io.ReadCloser, err er
 		return nil, err
 	}
 	if overview.Amqpd != "" {
-		if body, err = m.source.open(ctx, stateRoute); !hasStatus(err, http.StatusNotFound) {
+		if body, err = m.source.Open(ctx, stateRoute); !hasStatus(err, http.StatusNotFound) {
 			return body, err
 		}
 		// The whole backup of an earlier release has the keys and the retained messages.
-		if body, err = m.source.open(ctx, "/api/backup?partial=true"); err != nil && !hasStatus(err, http.StatusNotFound) {
+		if body, err = m.source.Open(ctx, "/api/backup?partial=true"); err != nil && !hasStatus(err, http.StatusNotFound) {
 			return nil, err
 		}
 	}

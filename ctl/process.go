@@ -26,15 +26,15 @@ func (c *call) order(what string) error { return c.orderAbout(what, "") }
 // orderAbout is like order, for an order that names another node.
 func (c *call) orderAbout(what, node string) error {
 	const only = "%s works only on the machine of %s, or with its cookie; not with --url"
-	if c.node.viaPeer && c.node.dir != "" {
-		direct, err := c.byCookie(c.ctx, c.node.Node)
+	if c.node.ViaPeer && c.node.Dir != "" {
+		direct, err := c.sought().ByCookie(c.ctx, c.node.Node)
 		if err != nil {
 			return fail(exitUnavailable, only+"\n%v", c.command.name(), c.node.Node, err)
 		}
-		defer direct.close()
-		c.node = direct
+		defer direct.Close()
+		c.node.Client = direct
 	}
-	if c.node.dir == "" && !c.node.viaCookie {
+	if c.node.Dir == "" && !c.node.ViaCookie {
 		return fail(exitUnavailable, only, c.command.name(), c.node.Node)
 	}
 	return c.post(OrderPath+what+"?node="+url.QueryEscape(node), nil)
@@ -139,15 +139,15 @@ func forceReset(c *call) error {
 
 // forceBoot implements rabbitmqctl force_boot. The node's process need not be running.
 func forceBoot(c *call) error {
-	dirs := c.dirs()
+	dirs := c.sought().Dirs()
 	if c.reach() == nil {
 		if c.node.Running {
 			return c.needsApp("stopped", "Stop", "stop_app")
 		}
-		if c.node.viaCookie {
+		if c.node.ViaCookie {
 			return fail(exitUnavailable, "force_boot works only on the machine of %s", c.node.Node)
 		}
-		dirs = []string{c.node.dir}
+		dirs = []string{c.node.Dir}
 	}
 	for _, dir := range dirs {
 		if err := broker.ForceBoot(dir); !errors.Is(err, fs.ErrNotExist) {

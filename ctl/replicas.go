@@ -261,10 +261,10 @@ func (c *call) changeReplicas(add bool, chosen func(*replicated) bool) error {
 		err := c.changeReplica(add, q.Vhost, q.Name, c.args[0])
 		switch reason := (*apiError)(nil); {
 		case errors.As(err, &reason):
-			size, result = len(q.Members), "error: "+reason.reason
-			if reason.reason == "last_node" && kind == "stream" {
+			size, result = len(q.Members), "error: "+reason.Reason
+			if reason.Reason == "last_node" && kind == "stream" {
 				result = "error: the last replica cannot be removed"
-			} else if reason.reason == "last_node" {
+			} else if reason.Reason == "last_node" {
 				result = "error: the last node cannot be removed"
 			}
 		case err != nil:

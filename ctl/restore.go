@@ -123,7 +123,7 @@ func restoreNode(c *call) error {
 	if c.flag("dry-run") {
 		return c.say("Dry run: would restore %s.", counted(archived(checked), "message"))
 	}
-	c.banner("Restored %s in %s.", counted(x.bar.done, "message"), time.Since(began).Round(10*time.Millisecond))
+	c.banner("Restored %s in %s.", counted(x.bar.Done(), "message"), time.Since(began).Round(10*time.Millisecond))
 	return nil
 }
 
@@ -287,7 +287,7 @@ func (x *restoration) postDefinitions(ctx context.Context, route string, definit
 // loadAll reads the archive once for each pass that has anything to load.
 func (x *restoration) loadAll() error {
 	x.bar = x.newProgress("Restoring", x.manifest.Messages())
-	defer x.bar.end()
+	defer x.bar.End()
 	for pass := range holdings.Passes {
 		mayHaveBlocks := func(s archive.Source) bool {
 			h := holdings.HolderOf(s)
@@ -355,11 +355,11 @@ func (x *restoration) send(ctx context.Context, to *archive.Source, block archiv
 	appends := to.Stream && x.existing[*to] > 0 && !x.flag("replace")
 	target := fmt.Sprintf("%s?first=%t&stream=%t&append=%t", restoreRoute(*to), first, to.Stream, appends)
 	switch err := x.postBlock(ctx, target, block.Data, func(alarm error) error {
-		x.blocked.Do(func() { x.bar.note("Waiting: %v", alarm) })
+		x.blocked.Do(func() { x.bar.Note("Waiting: %v", alarm) })
 		return nil
 	}); {
 	case err == nil:
-		x.bar.add(block.Messages, len(block.Data))
+		x.bar.Add(block.Messages, len(block.Data))
 	case hasStatus(err, http.StatusNotFound):
 		x.gone.Store(to.String(), nil)
 	case ctx.Err() != nil:
@@ -385,7 +385,7 @@ func (c *call) postBlock(ctx context.Context, target string, block []byte, onAla
 				return err
 			}
 			deadline = time.Now().Add(restoreTimeout)
-		case errors.As(err, &refused) && refused.status != http.StatusServiceUnavailable, time.Now().After(deadline):
+		case errors.As(err, &refused) && refused.Status != http.StatusServiceUnavailable, time.Now().After(deadline):
 			return withoutURL(err)
 		default:
 			again = true

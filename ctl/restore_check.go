@@ -140,7 +140,7 @@ func (x *restoration) exclusiveObstacles() (obstacles []string) {
 // permissionObstacles names what the user of --url may not empty, once the archive's permissions are in effect. Those of a
 // user from an outside backend are not known.
 func (x *restoration) permissionObstacles(target *importplan.Target) (obstacles []string) {
-	user := x.node.base.User.Username()
+	user := x.node.Base.User.Username()
 	if !x.flag("replace") || !slices.ContainsFunc(sectionItems(target.Definitions, "users"), func(u map[string]any) bool { return u["name"] == user }) {
 		return nil
 	}

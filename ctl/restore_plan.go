@@ -56,7 +56,7 @@ func (x *restoration) planDefinitions(archived []byte) (d stagedDefinitions, err
 		return d, err
 	}
 	planned, _ := json.Marshal(x.plan.Definitions) // what was decoded can be encoded
-	d, err = splitDefinitions(planned, x.node.base.User.Username())
+	d, err = splitDefinitions(planned, x.node.Base.User.Username())
 	if err != nil {
 		return d, fail(exitData, "the archive's definitions are invalid: %v", err)
 	}

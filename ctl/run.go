@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
+
+	"amqpd/internal/terminal"
 )
 
 // IO holds a command's standard streams.
@@ -57,7 +59,7 @@ type call struct {
 
 // Run executes one command line of a tool and returns its exit code.
 func Run(tool string, args []string, std IO) int {
-	std.Out, std.Err = guarded(std.Out), guarded(std.Err)
+	std.Out, std.Err = terminal.Guarded(std.Out), terminal.Guarded(std.Err)
 	c := &call{ctx: context.Background(), IO: std, tool: tool, given: args}
 	err := c.run()
 	if err == nil {

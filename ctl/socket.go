@@ -7,61 +7,12 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"runtime"
-	"strconv"
+
+	"amqpd/internal/nodeclient"
 )
 
-// socketName is the file name of the control socket in the data directory.
-const socketName = "ctl.sock"
-
-// longestPath is the maximum length of a Unix socket's path in bytes: 107 on Linux, 103 elsewhere.
-const longestPath = 103
-
-// withSocketPath calls use with a path to the socket in dir that is short enough. If the real path is
-// too long, it goes through an open descriptor of the directory on Linux, and a symbolic link elsewhere.
-func withSocketPath(dir string, use func(path string) error) error {
-	path := filepath.Join(dir, socketName)
-	if len(path) <= longestPath {
-		return use(path)
-	}
-	if runtime.GOOS != "linux" {
-		return withSymlink(dir, use)
-	}
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	return use("/proc/self/fd/" + strconv.Itoa(int(d.Fd())) + "/" + socketName)
-}
-
-// withSymlink calls use with a path that leads through a link to dir, in a temporary directory that only this user can change.
-func withSymlink(dir string, use func(path string) error) error {
-	dir, err := filepath.Abs(dir)
-	if err != nil {
-		return err
-	}
-	private, err := os.MkdirTemp("/tmp", "amqpd") // TMPDIR may be too long itself
-	if err != nil {
-		return err
-	}
-	defer os.Remove(private)
-	link := filepath.Join(private, "data")
-	if err := os.Symlink(dir, link); err != nil {
-		return err
-	}
-	defer os.Remove(link)
-	return use(filepath.Join(link, socketName))
-}
-
 // Dial connects to the node whose data directory is dir.
-func Dial(dir string) (conn net.Conn, err error) {
-	err = withSocketPath(dir, func(path string) error {
-		conn, err = net.Dial("unix", path)
-		return err
-	})
-	return conn, err
-}
+func Dial(dir string) (net.Conn, error) { return nodeclient.Dial(dir) }
 
 // Peer identifies the process at the other end of the socket, and its user.
 type Peer struct {
@@ -86,12 +37,12 @@ type listener struct {
 // Listen opens the socket in dir. The caller must own the directory exclusively, so an existing socket
 // is stale and is replaced.
 func Listen(dir string) (net.Listener, error) {
-	path := filepath.Join(dir, socketName)
+	path := filepath.Join(dir, nodeclient.SocketName)
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	var l *net.UnixListener
-	err := withSocketPath(dir, func(short string) (err error) {
+	err := nodeclient.WithSocketPath(dir, func(short string) (err error) {
 		l, err = net.ListenUnix("unix", &net.UnixAddr{Name: short, Net: "unix"})
 		return err
 	})

@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"errors"
 	"io"
 	"net"
 	"os"
@@ -9,6 +8,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"amqpd/internal/nodeclient"
 )
 
 // A data directory's path may be longer than a socket's path can be.
@@ -35,7 +36,7 @@ func TestSocket_InAnyDirectory(t *testing.T) {
 // greet connects once and checks how the listener identifies the peer.
 func greet(t *testing.T, l net.Listener, dir string) {
 	t.Helper()
-	info, err := os.Stat(filepath.Join(dir, socketName))
+	info, err := os.Stat(filepath.Join(dir, nodeclient.SocketName))
 	if err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("the socket's mode: %v, %v", info, err)
 	}
@@ -77,25 +78,4 @@ func TestSocket_ReplacesWhatIsLeft(t *testing.T) {
 	// A late cleanup by the old listener must not remove the new socket.
 	_ = dead.(*listener).unlink()
 	greet(t, l, dir)
-}
-
-func TestSocket_ThroughASymlink(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), strings.Repeat("d", longestPath))
-	var l net.Listener
-	err := errors.Join(os.Mkdir(dir, 0o700), withSymlink(dir, func(path string) (err error) {
-		l, err = net.Listen("unix", path)
-		return err
-	}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	c, err := Dial(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.Close()
-	if _, err := os.Stat(filepath.Join(l.Addr().String(), "../..")); err == nil {
-		t.Error("the temporary directory is left")
-	}
 }

@@ -8,6 +8,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"amqpd/internal/nodeclient"
 )
 
 // nodeStatus is a node as the management API reports it.
@@ -404,7 +406,7 @@ func erlangVersionUnreached(c *call, err error) error {
 	if !c.flag("offline") {
 		return err
 	}
-	c.node = &node{}
+	c.node = &node{new(nodeclient.Client)}
 	return c.printOverview(c.erlangOf)
 }
 

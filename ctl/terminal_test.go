@@ -3,13 +3,15 @@ package ctl
 import (
 	"strings"
 	"testing"
+
+	"amqpd/internal/terminal"
 )
 
 func TestFormatters_KeepNamesAsText(t *testing.T) {
 	const hostile = "a\n7\tb\r\x1b[2J\u009b\u202e"
 	for name, format := range formatters {
 		var out strings.Builder
-		format(&call{IO: IO{Out: terminal{&out}}}, rows{columns: []string{"id", "arguments"}, list: [][]any{{hostile, table{hostile: hostile}}}})
+		format(&call{IO: IO{Out: terminal.Writer{Raw: &out}}}, rows{columns: []string{"id", "arguments"}, list: [][]any{{hostile, table{hostile: hostile}}}})
 		for _, part := range []string{"\n7", "\tb", "\r", "\x1b[2J", "\u009b", "\u202e"} {
 			if strings.Contains(out.String(), part) {
 				t.Errorf("%s prints %q", name, out.String())

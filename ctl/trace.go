@@ -33,7 +33,7 @@ func traceMessages(c *call) error {
 	}
 	stop := c.endOnSignal()
 	defer stop()
-	body, err := c.node.open(c.ctx, path("trace", c.vhost)+"?"+c.traceFilter().Encode())
+	body, err := c.node.Open(c.ctx, path("trace", c.vhost)+"?"+c.traceFilter().Encode())
 	if err != nil {
 		return err
 	}

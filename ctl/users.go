@@ -132,9 +132,9 @@ func hashPassword(c *call) error {
 // checkPassword reports whether a user can log in.
 func (c *call) checkPassword(name, password string) (valid bool, err error) {
 	err = c.node.login(c.ctx, name, password)
-	if r := (*apiError)(nil); errors.As(err, &r) && r.status < http.StatusInternalServerError {
+	if r := (*apiError)(nil); errors.As(err, &r) && r.Status < http.StatusInternalServerError {
 		// A valid user without a management tag is rejected with a different reason.
-		return r.status != http.StatusUnauthorized || r.reason == "Not management user", nil
+		return r.Status != http.StatusUnauthorized || r.Reason == "Not management user", nil
 	}
 	return err == nil, err
 }

@@ -1,4 +1,4 @@
-package ctl
+package nodeclient
 
 import (
 	"cmp"
@@ -27,38 +27,30 @@ import (
 // cookieDialTime is how long a node on another machine may take to accept a command.
 const cookieDialTime = 10 * time.Second
 
-// byCookie connects to the node with a name such as rabbit@host.
-func (c *call) byCookie(ctx context.Context, name string) (*node, error) {
+// ByCookie connects to the node with a name such as rabbit@host.
+func (t Target) ByCookie(ctx context.Context, name string) (*Client, error) {
 	_, host, _ := strings.Cut(name, "@")
 	address := net.JoinHostPort(host, cmp.Or(os.Getenv("RABBITMQ_DIST_PORT"), "25672"))
-	keyring, err := c.keyring()
+	keyring, err := t.keyring()
 	if err != nil {
-		return nil, errors.New(address + " cannot be contacted: " + err.Error()) // not wrapped, because reach ignores fs.ErrNotExist
+		return nil, errors.New(address + " cannot be contacted: " + err.Error()) // not wrapped, because Find ignores fs.ErrNotExist
 	}
-	n := &node{viaCookie: true, base: &url.URL{Scheme: "http", Host: "node"}}
-	n.client.Transport = &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, c.timeout(cookieDialTime))
+	n := &Client{ViaCookie: true, Base: &url.URL{Scheme: "http", Host: "node"}}
+	n.http.Transport = &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, cmp.Or(t.DialTimeout, cookieDialTime))
 		defer cancel()
 		return keyring.DialCommands(ctx, address)
 	}}
-	if err := n.do(ctx, http.MethodGet, IdentityPath, nil, &n.Identity); err != nil {
-		return nil, fmt.Errorf("no answer at %s: %w", address, cause(withoutURL(err)))
+	if err := n.Do(ctx, http.MethodGet, IdentityPath, nil, &n.Identity); err != nil {
+		return nil, fmt.Errorf("no answer at %s: %w", address, cause(WithoutURL(err)))
 	}
 	n.PID, n.PluginsFile = 0, "" // meaningless on this machine
 	// The host may be any alias of the machine, but must lead to the requested node.
 	if !sameNode(name, n.Node) {
-		n.close()
+		n.Close()
 		return nil, fmt.Errorf("the node at %s is %s", address, n.Node)
 	}
 	return n, nil
-}
-
-// withoutURL strips the placeholder URL from a net/http error.
-func withoutURL(err error) error {
-	if request := (*url.Error)(nil); errors.As(err, &request) {
-		return request.Err
-	}
-	return err
 }
 
 // sameNode reports whether two node names are equal, except perhaps for the host's domain.
@@ -67,12 +59,12 @@ func sameNode(a, b string) bool {
 }
 
 // keyring returns the secret and certificate given by the flags and the environment.
-func (c *call) keyring() (*cluster.Keyring, error) {
+func (t Target) keyring() (*cluster.Keyring, error) {
 	erlang, err := rabbitmq.Arguments(os.Getenv("RABBITMQ_CTL_ERL_ARGS"), "RABBITMQ_CTL_ERL_ARGS")
 	if err != nil {
 		return nil, fmt.Errorf("RABBITMQ_CTL_ERL_ARGS: %w", err)
 	}
-	secret, err := c.secret(erlang)
+	secret, err := t.secret(erlang)
 	if err != nil {
 		return nil, err
 	}
@@ -84,11 +76,11 @@ func (c *call) keyring() (*cluster.Keyring, error) {
 }
 
 // secret returns the cluster secret from the first source that has one.
-func (c *call) secret(erlang rabbitmq.Conf) (string, error) {
+func (t Target) secret(erlang rabbitmq.Conf) (string, error) {
 	own := os.Getenv("AMQPD_CLUSTER_SECRET")
 	path, inFile := strings.CutPrefix(own, "@")
-	if c.cookie != "" || !inFile {
-		given := cmp.Or(c.cookie, own, os.Getenv("RABBITMQ_ERLANG_COOKIE"))
+	if t.Cookie != "" || !inFile {
+		given := cmp.Or(t.Cookie, own, os.Getenv("RABBITMQ_ERLANG_COOKIE"))
 		for _, e := range erlang.Find([]string{"distributed_cookie"}) {
 			given = cmp.Or(given, e.Value)
 		}

@@ -1,0 +1,121 @@
+package nodeclient
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+)
+
+// IdentityPath is where a node's control server returns its Identity.
+const IdentityPath = "/control/"
+
+// Client calls one node's management API.
+type Client struct {
+	Identity
+	Base      *url.URL // with the user and password, if the node was named by a URL
+	Dir       string   // the data directory, if the client uses the socket
+	ViaPeer   bool     // the target is another node of the cluster than the node that answers
+	ViaCookie bool     // connected through the cluster port, with the secret
+
+	http http.Client
+}
+
+// Identity is what a node reports on its socket, whether or not its broker is running.
+type Identity struct {
+	Node    string `json:"node"`
+	Running bool   `json:"running"`
+	Booting bool   `json:"booting,omitempty"` // the broker is starting, and may be waiting for its cluster
+	PID     int    `json:"pid"`               // 0 for a remote or embedded node
+	// PluginsFile is the path of the node's enabled_plugins file, or "" if it reads none.
+	PluginsFile string `json:"plugins_file,omitempty"`
+	// PinnedPlugins names, with spaces between them, the plugins for which settings override that file.
+	PinnedPlugins string `json:"pinned_plugins,omitempty"`
+	// RabbitMQVersion is the version that the node announces. An earlier release does not report it.
+	RabbitMQVersion string `json:"rabbitmq_version,omitempty"`
+	// WaitsFor says what a node without a majority is waiting for, and what to do. An earlier release does not report it.
+	WaitsFor string `json:"waits_for,omitempty"`
+}
+
+// Close closes the connection.
+func (n *Client) Close() { n.http.CloseIdleConnections() }
+
+// Path builds a management API path, escaping each part as one segment.
+func Path(parts ...string) string {
+	var b strings.Builder
+	b.WriteString("/api")
+	for _, p := range parts {
+		segment := url.PathEscape(p)
+		if p == "." || p == ".." { // a server would resolve these, and act on another object
+			segment = strings.Repeat("%2E", len(p))
+		}
+		b.WriteString("/" + segment)
+	}
+	return b.String()
+}
+
+// Do sends a request. body is encoded as JSON unless it is an io.Reader. The response is copied to answer
+// if that is an io.Writer, and otherwise decoded into answer, unless that is nil.
+func (n *Client) Do(ctx context.Context, method, path string, body, answer any) error {
+	return n.Send(ctx, method, path, http.Header{}, body, answer)
+}
+
+// Send is like Do, with request headers.
+func (n *Client) Send(ctx context.Context, method, path string, header http.Header, body, answer any) error {
+	var sent io.Reader
+	switch b := body.(type) {
+	case nil:
+	case io.Reader:
+		sent = b
+	default:
+		text, err := json.Marshal(b)
+		if err != nil {
+			return err
+		}
+		sent = bytes.NewReader(text)
+	}
+	r, err := http.NewRequestWithContext(ctx, method, n.Base.String()+path, sent)
+	if err != nil {
+		return err
+	}
+	r.Header = header
+	r.Header.Set("Content-Type", "application/json")
+	got, err := n.http.Do(r)
+	if err != nil {
+		return err
+	}
+	defer got.Body.Close()
+	if got.StatusCode >= 300 {
+		return readError(got)
+	}
+	switch to := answer.(type) {
+	case nil:
+		return nil
+	case io.Writer:
+		_, err = io.Copy(to, got.Body)
+		return err
+	}
+	d := json.NewDecoder(got.Body)
+	d.UseNumber()
+	return d.Decode(answer)
+}
+
+// Open returns the body of a GET, which may take any time to arrive.
+func (n *Client) Open(ctx context.Context, path string) (io.ReadCloser, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, n.Base.String()+path, nil)
+	if err != nil {
+		return nil, err
+	}
+	got, err := n.http.Do(request)
+	if err != nil {
+		return nil, WithoutURL(err)
+	}
+	if got.StatusCode != http.StatusOK {
+		defer got.Body.Close()
+		return nil, readError(got)
+	}
+	return got.Body, nil
+}

@@ -1,0 +1,9 @@
+// Package nodeclient finds a running node and calls its management API. The commands of package ctl and
+// of internal/cli share it, so that they take the same flags and variables to mean the same node.
+//
+// A node is reached in one of three ways, which all carry the same HTTP requests:
+//
+//	socket.go   the socket in the node's data directory, for root and the node's user
+//	cookie.go   the cluster port, with the cluster's secret
+//	find.go     a URL of the management API, as the user in that URL
+package nodeclient

@@ -1,0 +1,153 @@
+package nodeclient
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// defaultDirs lists the data directories that are tried if none is given.
+var defaultDirs = []string{"/var/lib/rabbitmq/amqpd", "/var/lib/rabbitmq", "/var/lib/amqpd", "/data", "/bitnami/rabbitmq/mnesia/amqpd", "./data", "./amqpd-data"}
+
+// ErrBadURL means that a URL is not that of a management API.
+var ErrBadURL = errors.New("--url must be of the form http://user:password@host:15672")
+
+// Target is what the command line says about the node. The environment supplies what is empty here.
+type Target struct {
+	Node        string // "" means whichever node is found
+	DataDir     string
+	URL         string
+	Cookie      string        // the cluster's secret
+	DialTimeout time.Duration // for the cluster port; 0 means the default
+}
+
+// Unreachable is the error of Find.
+type Unreachable struct {
+	Cause error
+	Down  bool // nothing listens in any place where the node was sought
+}
+
+// Error says what was tried.
+func (u *Unreachable) Error() string { return u.Cause.Error() }
+
+// Unwrap returns the cause.
+func (u *Unreachable) Unwrap() error { return u.Cause }
+
+// Find connects to the node that the target and the environment name, or else to the local node.
+// The node's broker need not be running.
+func (t Target) Find(ctx context.Context) (*Client, error) {
+	var failed error
+	down := true
+	for _, where := range t.places() {
+		n, err := where(ctx)
+		if err == nil {
+			err = n.selectTarget(ctx, t.Node)
+		}
+		if err == nil {
+			return n, nil
+		}
+		if !errors.Is(err, fs.ErrNotExist) {
+			failed = errors.Join(failed, err)
+			down = down && errors.Is(err, syscall.ECONNREFUSED)
+		}
+	}
+	if failed == nil {
+		failed = errors.New("no node runs here; looked for its data directory in " + strings.Join(t.Dirs(), " or "))
+	}
+	return nil, &Unreachable{Cause: failed, Down: down}
+}
+
+// place is one way to reach a node.
+type place func(context.Context) (*Client, error)
+
+// places returns the ways to reach a node, in the order in which they are tried.
+func (t Target) places() []place {
+	if address := cmp.Or(t.URL, os.Getenv("AMQPD_URL")); address != "" {
+		return []place{func(ctx context.Context) (*Client, error) { return Remote(ctx, address) }}
+	}
+	dirs := t.Dirs()
+	var list []place
+	for _, dir := range dirs {
+		list = append(list, func(ctx context.Context) (*Client, error) { return local(ctx, dir, len(dirs) == 1) })
+	}
+	if name := cmp.Or(t.Node, os.Getenv("RABBITMQ_NODENAME")); strings.Contains(name, "@") {
+		list = append(list, func(ctx context.Context) (*Client, error) { return t.ByCookie(ctx, name) })
+	}
+	return list
+}
+
+// Dirs returns the candidate data directories.
+func (t Target) Dirs() []string {
+	if dir := cmp.Or(t.DataDir, os.Getenv("AMQPD_DATA_DIR")); dir != "" {
+		return []string{dir}
+	}
+	// A pod's probes and hooks inherit the variables that set the node's data directory.
+	if dir := cmp.Or(os.Getenv("RABBITMQ_MNESIA_DIR"), os.Getenv("RABBITMQ_MNESIA_BASE")); dir != "" {
+		return append([]string{filepath.Join(dir, "amqpd")}, defaultDirs...)
+	}
+	return defaultDirs
+}
+
+// selectTarget resolves a node name to this node or to another member of its cluster, which then
+// becomes the target of requests. A name without a host matches any host.
+func (n *Client) selectTarget(ctx context.Context, wanted string) error {
+	means := func(name string) bool {
+		short, _, _ := strings.Cut(name, "@")
+		return wanted == "" || wanted == name || wanted == short
+	}
+	if means(n.Node) || n.ViaCookie {
+		return nil
+	}
+	var others []struct {
+		Name    string
+		Running bool
+		Release string `json:"rabbitmq_version"`
+	}
+	if n.Running {
+		_ = n.Do(ctx, http.MethodGet, "/api/nodes?columns=name,running,rabbitmq_version", nil, &others) // on failure no other nodes are known
+	}
+	for _, o := range others {
+		switch {
+		case means(o.Name) && o.Running:
+			n.Identity, n.ViaPeer = Identity{Node: o.Name, Running: true, RabbitMQVersion: o.Release, WaitsFor: n.WaitsFor}, true
+			return nil
+		case means(o.Name) && n.WaitsFor != "":
+			return fmt.Errorf("%s is not running or cannot be reached, as %s says. %s", o.Name, n.Node, n.WaitsFor)
+		case means(o.Name):
+			return fmt.Errorf("%s is not running, as %s says", o.Name, n.Node)
+		}
+	}
+	return errors.New("the node here is " + n.Node)
+}
+
+// local connects to the node whose data directory is dir. Unless the user named that directory, a
+// missing socket is returned as a plain fs.ErrNotExist.
+func local(ctx context.Context, dir string, named bool) (*Client, error) {
+	n := &Client{Dir: dir, Base: &url.URL{Scheme: "http", Host: "node"}}
+	n.http.Transport = &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) { return Dial(dir) }}
+	err := n.Do(ctx, http.MethodGet, IdentityPath, nil, &n.Identity)
+	if err != nil && (named || !errors.Is(err, fs.ErrNotExist)) {
+		err = fmt.Errorf("no answer at %s: %w", filepath.Join(dir, SocketName), cause(err))
+	}
+	return n, err
+}
+
+// Remote connects to a management API by URL, as the user in the URL.
+func Remote(ctx context.Context, text string) (*Client, error) {
+	base, err := url.Parse(strings.TrimSuffix(text, "/"))
+	if err != nil || base.Host == "" || (base.Scheme != "http" && base.Scheme != "https") {
+		return nil, ErrBadURL
+	}
+	n := &Client{Base: base, Identity: Identity{Running: true}}
+	return n, n.Do(ctx, http.MethodGet, "/api/overview?columns=node,rabbitmq_version,waits_for", nil, &n.Identity)
+}

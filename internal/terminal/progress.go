@@ -1,0 +1,94 @@
+package terminal
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"sync"
+	"time"
+)
+
+const (
+	// barInterval is the time between two updates of a bar on a terminal, and lineInterval that between
+	// two lines elsewhere.
+	barInterval  = 100 * time.Millisecond
+	lineInterval = 5 * time.Second
+	barWidth     = 24
+)
+
+// Progress shows how many messages of a known total are done. It is safe for concurrent use.
+type Progress struct {
+	to       io.Writer
+	terminal bool
+	label    string
+	total    int64
+	began    time.Time
+
+	mu          sync.Mutex
+	done, bytes int64     // guarded by mu
+	shown       time.Time // guarded by mu
+}
+
+// NewProgress starts a progress bar. If the writer is no terminal, it gets a line every few seconds instead.
+func NewProgress(to io.Writer, label string, total int64) *Progress {
+	return &Progress{to: Unguarded(to), terminal: Is(to), label: Printable(label), total: total, began: time.Now(), shown: time.Now()}
+}
+
+// Add counts messages that are done, and their size in bytes.
+func (p *Progress) Add(messages, bytes int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.done, p.bytes = p.done+int64(messages), p.bytes+int64(bytes)
+	if since := time.Since(p.shown); since >= lineInterval || (p.terminal && since >= barInterval) {
+		p.show()
+	}
+}
+
+// Done returns the number of messages that are done.
+func (p *Progress) Done() int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.done
+}
+
+// Note prints a line above the bar.
+func (p *Progress) Note(format string, args ...any) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.terminal {
+		fmt.Fprint(p.to, clearLine)
+	}
+	fmt.Fprintf(Guarded(p.to), format+"\n", args...)
+}
+
+// End shows the final state.
+func (p *Progress) End() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.show(); p.terminal {
+		fmt.Fprintln(p.to)
+	}
+}
+
+const clearLine = "\r\x1b[K"
+
+// show draws the bar. REQUIRES mu.
+func (p *Progress) show() {
+	p.shown = time.Now()
+	share := 1.0
+	if p.done < p.total {
+		share = float64(p.done) / float64(p.total)
+	}
+	filled := int(share * barWidth)
+	line := fmt.Sprintf("%s [%s%s] %3d%% %s, %s", p.label, strings.Repeat("#", filled), strings.Repeat("-", barWidth-filled),
+		int(100*share), Counted(p.done, "message"), Megabytes(p.bytes))
+	if share > 0 && share < 1 {
+		left := time.Duration(float64(time.Since(p.began)) * (1 - share) / share)
+		line += fmt.Sprintf(", %s left", left.Round(time.Second))
+	}
+	if p.terminal {
+		fmt.Fprint(p.to, clearLine+line)
+	} else {
+		fmt.Fprintln(p.to, line)
+	}
+}
