@@ -26,7 +26,8 @@ type layer struct {
 
 // layers mirrors the table in docs/internals/packages.md. A package that is not listed fails the test.
 var layers = []layer{
-	{"cmd/amqpd", 13, []string{"github.com/spf13/", "github.com/mattn/go-isatty"}},
+	{"cmd/amqpd", 14, []string{"github.com/spf13/", "github.com/mattn/go-isatty"}},
+	{"internal/cli", 13, []string{"github.com/spf13/", "github.com/rabbitmq/amqp091-go"}}, // above server, because its tests start nodes
 	{"server", 12, nil},
 	{"internal/config", 11, []string{"github.com/spf13/", "go.yaml.in/yaml/v3"}},
 	{"internal/config/login", 10, nil},
@@ -38,7 +39,9 @@ var layers = []layer{
 	{"internal/exitcode", 8, nil},
 	{"internal/historyfile", 2, nil},
 	{"internal/logfile", 0, nil},
-	{"ctl", 7, []string{"github.com/spf13/pflag", "github.com/klauspost/compress/zstd", "github.com/mattn/go-isatty"}},
+	{"ctl", 7, []string{"github.com/spf13/pflag", "github.com/klauspost/compress/zstd"}},
+	{"internal/nodeclient", 2, nil},
+	{"internal/terminal", 0, []string{"github.com/mattn/go-isatty", "golang.org/x/text/width"}},
 	{"mgmt", 8, nil},
 	{"mgmt/metrics", 7, []string{"github.com/prometheus/", "github.com/klauspost/compress/gzip"}},
 	{"mgmt/nodes", 6, nil},

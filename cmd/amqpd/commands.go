@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"amqpd/ctl"
+	"amqpd/internal/cli"
 	"amqpd/internal/config"
 	"amqpd/internal/config/parse"
 	"amqpd/internal/exitcode"
@@ -36,6 +37,7 @@ func rootCommand() *cobra.Command {
 	root.SetFlagErrorFunc(flagError)
 	root.AddCommand(serveCommand(), rabbitmqServerCommand(), benchCommand(), checkCommand(), damagedCommand(), configCommand(), versionCommand())
 	root.AddCommand(ctlCommands()...)
+	root.AddCommand(cli.Commands()...)
 	return root
 }
 

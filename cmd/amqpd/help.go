@@ -3,12 +3,12 @@ package main
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"amqpd/internal/cli"
 	"amqpd/internal/config"
 )
 
@@ -16,25 +16,50 @@ import (
 const helpWidth = 100
 
 // examples open the help of the root command.
-const examples = `  amqpd                                  run a node: AMQP on :5672, the console on :15672
-  amqpd --config /etc/amqpd/amqpd.yaml   run a node with a settings file
-  amqpd ctl list_queues                  run a rabbitmqctl command on the running node`
+const examples = `  amqpd                        run a node: AMQP on :5672, the console on :15672
+  amqpd queue declare orders   create a queue on the running node
+  amqpd ctl list_users         run a command of rabbitmqctl`
 
 // commonSettings stands for all flags in the help of the root command.
-const commonSettings = `Common settings ("amqpd help serve" lists all, with their defaults):
-  --config path             a YAML or TOML file with settings, or a rabbitmq.conf
-  --data-dir path           where the node keeps its data
-  --amqp-listen addresses   where AMQP clients connect
-  --http-listen addresses   where the console and the HTTP API are served
-  --definitions path        users, queues and policies to import
-  --memory-limit size       the memory use at which publishers are blocked
-  --log-file path           the log, in place of standard error
-  --cluster-listen address  where other nodes connect
-  --cluster-join list       the addresses of other nodes
-  --cluster-secret text     the secret that the nodes share`
+const commonSettings = `Common settings of a node ("amqpd help serve" explains all):
+  --config  --data-dir  --amqp-listen  --http-listen  --memory-limit  --log-file  --cluster-join`
 
-// printHelp prints a command's examples, description, subcommands and flags. The root's help fits on a screen.
+// commandGroups orders the commands in the help of the root command.
+var commandGroups = []struct{ title, names string }{
+	{"Queues and messages", "status queue exchange policy publish consume trace"},
+	{"Operations", "node ctl backup restore migrate check damaged bench"},
+	{"Setup", "serve config rabbitmq-server completion help version"},
+}
+
+// printRootHelp prints the help of amqpd itself, which fits on a screen.
+func printRootHelp(root *cobra.Command) {
+	var b strings.Builder
+	fmt.Fprintf(&b, "Examples:\n%s\n\n%s\n", root.Example, root.Long)
+	for _, group := range commandGroups {
+		fmt.Fprintf(&b, "\n%s:\n", group.title)
+		for name := range strings.FieldsSeq(group.names) {
+			if sub, _, _ := root.Find([]string{name}); sub != root {
+				b.WriteString(commandLine(sub))
+			}
+		}
+	}
+	fmt.Fprintf(root.OutOrStdout(), "%s\n%s\n%s\n%s\n", &b, commonSettings, toolsHelp, manualHelp)
+}
+
+// commandLine returns a command's line in a list of commands.
+func commandLine(cmd *cobra.Command) string {
+	if cmd.Hidden {
+		return ""
+	}
+	return fmt.Sprintf("  %-17s%s\n", cmd.Name(), cmd.Short)
+}
+
+// printHelp prints a command's examples, description, subcommands and flags.
 func printHelp(cmd *cobra.Command, _ []string) {
+	if !cmd.HasParent() {
+		printRootHelp(cmd)
+		return
+	}
 	var b strings.Builder
 	if cmd.Example != "" {
 		fmt.Fprintf(&b, "Examples:\n%s\n\n", cmd.Example)
@@ -44,12 +69,12 @@ func printHelp(cmd *cobra.Command, _ []string) {
 		fmt.Fprintf(&b, "  %s\n", cmd.UseLine())
 	} else {
 		fmt.Fprintf(&b, "  %s [command] [flags]\n\nCommands:\n", cmd.CommandPath())
-		for _, sub := range slices.DeleteFunc(slices.Clone(cmd.Commands()), func(c *cobra.Command) bool { return c.Hidden }) {
-			fmt.Fprintf(&b, "  %-17s%s\n", sub.Name(), sub.Short)
+		for _, sub := range cmd.Commands() {
+			b.WriteString(commandLine(sub))
 		}
 	}
-	if !cmd.HasParent() {
-		fmt.Fprintf(cmd.OutOrStdout(), "%s\n%s\n\n%s\n%s\n", &b, commonSettings, toolsHelp, manualHelp)
+	if cli.Owns(cmd) {
+		fmt.Fprint(cmd.OutOrStdout(), b.String()+cli.FlagHelp(cmd, helpWidth))
 		return
 	}
 	groups := make([]string, len(config.Groups))

@@ -17,9 +17,12 @@ func TestHelp_EverySettingHasAGroup(t *testing.T) {
 }
 
 func TestHelp_FitsTheWidth(t *testing.T) {
-	commands := []string{"", "rabbitmq-server config"}
+	commands := []string{""}
 	for _, c := range rootCommand().Commands() {
 		commands = append(commands, c.Name())
+		for _, verb := range c.Commands() {
+			commands = append(commands, c.Name()+" "+verb.Name())
+		}
 	}
 	for _, command := range commands {
 		var out strings.Builder
@@ -39,6 +42,11 @@ func TestHelp_RootIsShort(t *testing.T) {
 	run([]string{"--help"}, &out, io.Discard)
 	if lines := strings.Count(out.String(), "\n"); lines > 40 {
 		t.Errorf("%d lines:\n%s", lines, &out)
+	}
+	for _, c := range rootCommand().Commands() {
+		if !strings.Contains(out.String(), commandLine(c)) {
+			t.Errorf("%s is missing in commandGroups", c.Name())
+		}
 	}
 	for word := range strings.FieldsSeq(commonSettings) {
 		if name, is := strings.CutPrefix(word, "--"); is && serveCommand().Flags().Lookup(name) == nil {

@@ -50,3 +50,6 @@ type usageError struct{ error }
 
 // Unwrap returns the cause.
 func (m usageError) Unwrap() error { return m.error }
+
+// IsUsage reports whether AsUsage has marked an error.
+func IsUsage(err error) bool { return errors.As(err, &usageError{}) }

@@ -1,0 +1,138 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"amqpd/internal/nodeclient"
+	"amqpd/internal/terminal"
+)
+
+const (
+	// connectTimeout is how long a node may take to answer the first request.
+	connectTimeout = 15 * time.Second
+	// requestTimeout ends the wait for a node that has frozen. The broker's own timeouts are shorter.
+	requestTimeout = 2 * time.Minute
+)
+
+// call is one run of a command.
+type call struct {
+	cmd *cobra.Command
+	ctx context.Context
+
+	// The common flags.
+	target nodeclient.Target
+	vhost  string
+	json   bool
+
+	in     io.Reader
+	out    io.Writer // for results. On a terminal, out and errOut escape control characters
+	errOut io.Writer // for everything else
+
+	node *nodeclient.Client // nil until connect has succeeded
+}
+
+// run runs an action. It fails if the action's results could not be written, as on a full disk.
+func (c *call) run(do action, args []string) error {
+	c.ctx = c.cmd.Context()
+	c.in = c.cmd.InOrStdin()
+	c.errOut = terminal.Guarded(c.cmd.ErrOrStderr())
+	c.out = terminal.Guarded(c.cmd.OutOrStdout())
+	results := &checkedWriter{to: c.out}
+	if !terminal.Is(c.out) {
+		c.out = results
+	}
+	err := do(c, args)
+	if c.node != nil {
+		c.node.Close()
+	}
+	if err == nil && results.err != nil {
+		err = fmt.Errorf("the output is incomplete: %w", results.err)
+	}
+	return c.finalError(err)
+}
+
+// checkedWriter remembers that a write has failed.
+type checkedWriter struct {
+	to  io.Writer
+	err error
+}
+
+// Write implements io.Writer.
+func (w *checkedWriter) Write(b []byte) (int, error) {
+	n, err := w.to.Write(b)
+	if err != nil {
+		w.err = err
+	}
+	return n, err
+}
+
+// connect finds the node, and fails unless its broker is running.
+func (c *call) connect() error {
+	ctx, cancel := context.WithTimeout(c.ctx, connectTimeout)
+	defer cancel()
+	node, err := c.target.Find(ctx)
+	if err != nil {
+		return explainUnreachable(err)
+	}
+	c.node = node
+	switch {
+	case node.Booting:
+		return fmt.Errorf("the node %s is still starting", node.Node)
+	case !node.Running:
+		return fmt.Errorf("the broker of the node %s is stopped; start it with: amqpd ctl start_app", node.Node)
+	}
+	return nil
+}
+
+// path builds a path of the HTTP API, and escapes each part as one segment.
+func path(parts ...string) string { return nodeclient.Path(parts...) }
+
+// do sends a request with body as JSON, and decodes the response into answer. Both may be nil.
+func (c *call) do(method, path string, body, answer any) error {
+	ctx, cancel := context.WithTimeout(c.ctx, requestTimeout)
+	defer cancel()
+	err := c.node.Do(ctx, method, path, body, answer)
+	if refusal := (*nodeclient.Error)(nil); err == nil || errors.As(err, &refusal) {
+		return err
+	}
+	return fmt.Errorf("the node %s did not answer: %w", c.node.Node, nodeclient.WithoutURL(err))
+}
+
+// get sends a GET request.
+func (c *call) get(path string, answer any) error { return c.do(http.MethodGet, path, nil, answer) }
+
+// printJSON prints a result as indented JSON.
+func (c *call) printJSON(result any) error {
+	var text bytes.Buffer
+	encoder := json.NewEncoder(&text)
+	encoder.SetEscapeHTML(false)
+	encoder.SetIndent("", "  ")
+	if err := encoder.Encode(result); err != nil {
+		return err
+	}
+	_, err := c.out.Write(text.Bytes())
+	return err
+}
+
+// printResponse prints the response to a GET request, for --json.
+func (c *call) printResponse(path string) error {
+	var response json.RawMessage
+	if err := c.get(path, &response); err != nil {
+		return err
+	}
+	return c.printJSON(response)
+}
+
+// say prints one line that is no result on standard error. The arguments may be names that a client chose.
+func (c *call) say(format string, args ...any) {
+	fmt.Fprintln(c.errOut, terminal.Printable(fmt.Sprintf(format, args...)))
+}

@@ -1,0 +1,120 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"amqpd/ctl"
+)
+
+// Commands returns the commands of this package, in the order of the help.
+func Commands() []*cobra.Command {
+	return []*cobra.Command{
+		queueCommand(),
+	}
+}
+
+// annotation marks the commands of this package, and the flags that all of them take.
+const annotation = "cli"
+
+// Owns reports whether a command is from this package.
+func Owns(cmd *cobra.Command) bool { return cmd.Annotations[annotation] != "" }
+
+// group makes cmd a noun, such as queue, with the given verbs.
+func group(cmd *cobra.Command, verbs ...*cobra.Command) *cobra.Command {
+	cmd.Annotations = map[string]string{annotation: "group"}
+	cmd.AddCommand(verbs...)
+	cmd.Args = cobra.ArbitraryArgs
+	cmd.FParseErrWhitelist.UnknownFlags = true // the flags belong to the mistyped verb
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return cmd.Help()
+		}
+		var names []string
+		for _, verb := range verbs {
+			names = append(names, verb.Name())
+		}
+		hint := "the commands are " + strings.Join(names, ", ")
+		if near, found := ctl.Similar(args[0], names); found && !isDestructive(near) {
+			hint = "did you mean " + near + "?"
+		}
+		return usageError("%s has no command %q; %s", cmd.CommandPath(), args[0], hint)
+	}
+	return cmd
+}
+
+// isDestructive reports whether a verb must not be suggested for a mistyped word.
+func isDestructive(verb string) bool { return verb == "delete" || verb == "purge" || verb == "remove" }
+
+// action is what a command does with its positional arguments.
+type action func(c *call, args []string) error
+
+// newCommand gives cmd the common flags, and makes it run an action. Unless cmd.Args is set, the words of cmd.Use
+// say which arguments it takes: NAME is required, [NAME] is optional, and NAME... may be repeated.
+func newCommand(cmd *cobra.Command, run action) *cobra.Command {
+	c := &call{cmd: cmd}
+	common := pflag.NewFlagSet("", pflag.ContinueOnError)
+	common.StringVarP(&c.vhost, "vhost", "p", "/", "the virtual host, by `name`")
+	common.BoolVar(&c.json, "json", false, "print JSON, with the fields of the HTTP API")
+	common.StringVarP(&c.target.Node, "node", "n", "", "the node to ask, by `name`")
+	common.StringVar(&c.target.DataDir, "data-dir", "", "the data `directory` of a node on this machine (or AMQPD_DATA_DIR)")
+	common.StringVar(&c.target.URL, "url", "", "the `URL` of a node, as in http://user:password@host:15672 (or AMQPD_URL)")
+	common.VisitAll(func(f *pflag.Flag) {
+		f.Annotations = map[string][]string{annotation: nil}
+	})
+	cmd.Flags().AddFlagSet(common)
+	cmd.Flags().SortFlags = false
+	cmd.Annotations = map[string]string{annotation: "command"}
+	if cmd.Args == nil {
+		cmd.Args = checkArguments
+	}
+	cmd.SetFlagErrorFunc(flagError)
+	cmd.RunE = func(_ *cobra.Command, args []string) error { return c.run(run, args) }
+	return cmd
+}
+
+// connected returns an action that connects to the node first.
+func connected(run action) action {
+	return func(c *call, args []string) error {
+		if err := c.connect(); err != nil {
+			return err
+		}
+		return run(c, args)
+	}
+}
+
+// checkArguments compares the number of arguments with the words of the command's usage.
+func checkArguments(cmd *cobra.Command, args []string) error {
+	words := strings.Fields(cmd.Use)[1:]
+	usage := cmd.Parent().CommandPath() + " " + cmd.Use
+	switch {
+	case len(args) < len(words) && !strings.HasPrefix(words[len(args)], "["):
+		return usageError("%s is missing; the usage is: %s", strings.TrimSuffix(words[len(args)], "..."), usage)
+	case len(args) > len(words) && !strings.Contains(cmd.Use, "..."):
+		return usageError("%q is one argument too many; the usage is: %s", args[len(words)], usage)
+	}
+	return nil
+}
+
+// flagError turns an error of the flag parser into a sentence with a remedy.
+func flagError(cmd *cobra.Command, err error) error {
+	hint := "see " + cmd.CommandPath() + " --help"
+	unknown := (*pflag.NotExistError)(nil)
+	if !errors.As(err, &unknown) {
+		return usageError("%v; %s", err, hint)
+	}
+	name := unknown.GetSpecifiedName()
+	if unknown.GetSpecifiedShortnames() != "" {
+		return usageError("there is no flag -%s; put -- before a name that begins with a dash, or %s", name, hint)
+	}
+	var names []string
+	cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
+	if near, found := ctl.Similar(name, names); found {
+		hint = fmt.Sprintf("did you mean --%s?", near)
+	}
+	return usageError("there is no flag --%s; %s", name, hint)
+}

@@ -1,0 +1,14 @@
+// Package cli implements the commands that a person types every day, such as amqpd queue list. Scripts that were
+// written for RabbitMQ use package ctl instead.
+//
+// The commands are thin clients of the HTTP API, and hold no broker logic. Each has a file that is named after it.
+// These files are shared:
+//
+//	command.go   the list of commands, their common flags, and the checks of their arguments
+//	call.go      one run of a command: its connection, its requests and its output
+//	errors.go    errors as sentences that name the object and the remedy
+//	confirm.go   the question before a loss, with --yes and --dry-run
+//	help.go      the flags in a command's help
+//
+// Results go to standard output, and everything else to standard error.
+package cli
