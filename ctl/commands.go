@@ -243,7 +243,7 @@ var groups = []struct {
 	{"Backup and migration", []command{
 		{in: amqpd, use: "trace [--vhost <vhost>] [--exchange <name>] [--queue <name>] [--key <pattern>] [--header <name=value>] [--message-id <id>] [--count <events>]", minArgs: 0, maxArgs: 0, run: traceMessages, details: traceDetails, doc: "Follow messages from publish to acknowledgement or discard"},
 		{in: amqpd, use: "backup <file> [--partial] [--keep <count>] [--every <duration>]", minArgs: 1, maxArgs: 1, run: backupNode, details: backupDetails, doc: "Write the definitions and messages of a running node or cluster to one archive"},
-		{in: amqpd, use: "restore <file> [--check] [--replace] [--append] [--links] [--dry-run] [--overwrite] [--discard]", minArgs: 1, maxArgs: 1, run: restoreNode, details: restoreDetails, doc: "Check an archive of amqpd backup, and load it into a running node or cluster", needs: noNode},
+		{in: amqpd, use: "restore <file> [--queue <name>] [--check] [--replace] [--append] [--links] [--dry-run] [--overwrite] [--discard]", minArgs: 1, maxArgs: 1, run: restoreNode, details: restoreDetails, doc: "Check an archive of amqpd backup, and load it into a running node or cluster", needs: noNode},
 		{in: control, use: "resume_links", run: resumeLinks, doc: "Start the shovels and federation links that a restore has paused"},
 		{in: amqpd, use: "migrate (--from <amqp url> --from-http <http url> [--from-stream <host:port>] | --to <amqp url> --to-http <http url> [--append]) [--dry-run] [--ignore-delivery-limit] [--links] [--overwrite] [--discard]", minArgs: 0, maxArgs: 0, run: migrateNode, details: migrateSteps, doc: "Copy definitions and move messages from RabbitMQ, or back to it; resumes after an interruption"},
 	}},

@@ -46,6 +46,10 @@ choose:
              its definitions, as --overwrite does. If it is interrupted, run it again
   --append   add the messages behind those that are there
 
+--queue brings back only that queue or stream of --vhost, with its bindings, and may be repeated.
+All other queues, definitions and links stay as they are, also with --replace. So the node's present
+policies apply to the queue, and a binding whose exchange is gone is left out with a warning.
+
 A stream keeps its offsets, times, stored offsets and producer sequences. --replace deletes it and
 declares it again, with its bindings. If it has ever had a message, --append gives the messages new
 offsets and restores nothing else.
@@ -55,8 +59,8 @@ it, --replace deletes that one first, and --append keeps both.
 
 A retained message replaces the one that its topic has. Other topics keep theirs.
 
-No shovel or federation link runs during a restore. Those of the archive that connect to another
-broker stay paused afterwards, because the original node may still run them.
+No shovel or federation link runs during a whole restore. Those of the archive that connect to
+another broker stay paused afterwards, because the original node may still run them.
 "amqpd ctl resume_links" starts them, and so does --links.
 
 ` + importDetails
@@ -65,7 +69,9 @@ broker stay paused afterwards, because the original node may still run them.
 type restoration struct {
 	*call
 	file     *os.File
-	manifest archive.Manifest
+	wanted   []string         // the names given with --queue
+	manifest archive.Manifest // with only the sources that are restored
+	chosen   map[int]int      // the index in manifest.Sources, by a source's index in the archive
 	plan     *importplan.Plan
 	bar      *progress
 	queues   map[queueKey]targetQueue // the target's, before the restore
@@ -74,12 +80,17 @@ type restoration struct {
 	gone     sync.Map                 // the names of the sources that the node does not have
 
 	retiredCopies []queueKey // the archive's retired queues that the target has too, by their names there
+	unbound       []string   // the bindings that --queue leaves out, because their exchanges are gone
 }
 
 // restoreNode implements amqpd restore.
 func restoreNode(c *call) error {
 	if c.flag("replace") && c.flag("append") {
 		return c.misused("--replace and --append exclude each other.")
+	}
+	x := &restoration{call: c, wanted: c.wantedQueues()}
+	if !x.restoresAll() && (c.flag("overwrite") || c.flag("links")) {
+		return c.misused("--queue restores no other definitions and no links, so it excludes --overwrite and --links.")
 	}
 	stop := c.endOnSignal()
 	defer stop()
@@ -98,7 +109,7 @@ func restoreNode(c *call) error {
 		return fail(exitData, "%v", err)
 	}
 	defer file.Close()
-	x := &restoration{call: c, file: file}
+	x.file = file
 	var checked *archive.Reader
 	err = x.read(func(from io.Reader) (err error) {
 		checked, err = c.readArchive("Checking", from)
@@ -110,18 +121,28 @@ func restoreNode(c *call) error {
 	if checked.Manifest.StateOnly {
 		return fail(exitData, "%s is an export for a migration, which has no messages. Nothing was changed.", c.args[0])
 	}
-	x.manifest = checked.Manifest
+	messages := x.chooseSources(checked)
 	c.warnOfGaps(checked)
 	c.banner("The archive is intact. It has %s, of %s at %s.", contents(checked), x.manifest.Cluster, x.manifest.Created.Format(time.RFC3339))
+	definitions, err := decodeArchived(checked.Definitions)
+	if err != nil {
+		return err
+	}
+	if err := x.checkWanted(definitions); err != nil {
+		return err
+	}
+	if !x.restoresAll() {
+		c.banner("It has %s for %s.", counted(messages, "message"), importplan.List("queue", c.vhost, x.wanted, mostNamed))
+	}
 	if c.flag("check") {
 		return nil
 	}
-	if err := x.restore(checked.Definitions); err != nil {
+	if err := x.restore(definitions); err != nil {
 		return err
 	}
 	x.warnOfOmissions()
 	if c.flag("dry-run") {
-		return c.say("Dry run: would restore %s.", counted(archived(checked), "message"))
+		return c.say("Dry run: would restore %s.", counted(messages, "message"))
 	}
 	c.banner("Restored %s in %s.", counted(x.bar.Done(), "message"), time.Since(began).Round(10*time.Millisecond))
 	return nil
@@ -174,15 +195,28 @@ func (x *restoration) read(use func(io.Reader) error) error {
 }
 
 // restore loads an archive that has been checked.
-func (x *restoration) restore(definitions []byte) error {
+func (x *restoration) restore(definitions object) error {
 	if err := x.node.do(x.ctx, http.MethodHead, "/api/backup", nil, nil); hasStatus(err, http.StatusNotFound) {
 		return fmt.Errorf("%s cannot restore backups: it needs a later version of amqpd", x.node.Node)
 	} else if err != nil {
 		return err
 	}
-	d, err := x.planDefinitions(definitions)
-	if err != nil || x.flag("dry-run") {
+	err := x.planDefinitions(definitions)
+	switch {
+	case err != nil, x.flag("dry-run"):
 		return err
+	case x.restoresAll():
+		return x.restoreAll()
+	}
+	return x.restoreQueues()
+}
+
+// restoreAll carries out the plan for a whole archive.
+func (x *restoration) restoreAll() error {
+	planned, _ := json.Marshal(x.plan.Definitions) // what was decoded can be encoded
+	d, err := splitDefinitions(planned, x.node.Base.User.Username())
+	if err != nil {
+		return fail(exitData, "the archive's definitions are invalid: %v", err)
 	}
 	pause, err := x.pauseLinks()
 	if err != nil {
@@ -198,7 +232,7 @@ func (x *restoration) restore(definitions []byte) error {
 		err = x.empty(d.early)
 	}
 	if err == nil {
-		err = x.loadAll()
+		err = x.loadAll(func(int) error { return nil })
 	}
 	if err == nil && pause.supported {
 		err = x.setPositions(&x.manifest)
@@ -215,6 +249,11 @@ func (x *restoration) restore(definitions []byte) error {
 	if err != nil {
 		err = fmt.Errorf("%w\nThe messages are restored, but perhaps not your own user and the limits of virtual hosts. %s", err, x.advice())
 	}
+	return errors.Join(err, x.checkNoneGone())
+}
+
+// checkNoneGone returns an error for the sources that disappeared from the node while they were loaded.
+func (x *restoration) checkNoneGone() (err error) {
 	for name := range x.gone.Range {
 		err = errors.Join(err, fmt.Errorf("%s expired or was deleted during the restore, and its messages with it; "+
 			"to get them, remove the cause and run the restore again with --replace", name))
@@ -284,11 +323,14 @@ func (x *restoration) postDefinitions(ctx context.Context, route string, definit
 	return err
 }
 
-// loadAll reads the archive once for each pass that has anything to load.
-func (x *restoration) loadAll() error {
+// loadAll reads the archive once for each pass that has anything to load. It calls prepare before every pass.
+func (x *restoration) loadAll(prepare func(pass int) error) error {
 	x.bar = x.newProgress("Restoring", x.manifest.Messages())
 	defer x.bar.End()
 	for pass := range holdings.Passes {
+		if err := prepare(pass); err != nil {
+			return err
+		}
 		mayHaveBlocks := func(s archive.Source) bool {
 			h := holdings.HolderOf(s)
 			return h.Pass == pass && (s.Messages > 0 || s.Stream || h == holdings.Queue && x.manifest.Details)
@@ -334,7 +376,12 @@ func (x *restoration) load(from io.Reader, pass int) error {
 			}
 			break
 		}
-		s := x.manifest.Sources[block.Source]
+		index, isChosen := x.chosen[block.Source]
+		if !isChosen {
+			continue
+		}
+		block.Source = index
+		s := x.manifest.Sources[index]
 		h := holdings.HolderOf(s)
 		ended := isRetiredSource(s) || x.plan.StaysDeleted(importplan.Name{Vhost: s.Vhost, Name: s.Name})
 		deleted := ended && s.Messages == 0 // it has only keys or offsets

@@ -9,33 +9,45 @@ import (
 	"amqpd/internal/importplan"
 )
 
-// planDefinitions prints the plan for the archive's definitions, and returns those to import.
-func (x *restoration) planDefinitions(archived []byte) (d stagedDefinitions, err error) {
-	var definitions object
+// decodeArchived decodes the definitions of an archive.
+func decodeArchived(archived []byte) (definitions object, err error) {
 	decoder := json.NewDecoder(bytes.NewReader(archived))
 	decoder.UseNumber()
 	err = decoder.Decode(&definitions)
 	if err != nil {
-		return d, fail(exitData, "the archive's definitions are invalid: %v", err)
+		return nil, fail(exitData, "the archive's definitions are invalid: %v", err)
 	}
+	return definitions, nil
+}
+
+// planDefinitions sets x.plan for the archive's definitions, prints the plan, and checks that the target can follow it.
+func (x *restoration) planDefinitions(definitions object) error {
 	if x.flag("replace") || x.flag("overwrite") {
 		completeVhosts(definitions)
 	}
-	err = x.awaitQueues()
+	err := x.awaitQueues()
 	if err != nil {
-		return d, err
+		return err
 	}
 	target, err := readTarget(x.ctx, x.node)
 	if err != nil {
-		return d, err
+		return err
+	}
+	o := importplan.Options{
+		OnlyAdd: x.flag("append"), Purges: x.flag("replace"), Overwrite: x.flag("replace"), ServerNamed: true, Arriving: map[importplan.Name]int64{},
+	}
+	if !x.restoresAll() {
+		o.Origin = definitions
+		o.Overwrite = true // the operator asks for these queues, even if they were deleted after an earlier import
+		definitions, err = x.wantedDefinitions(definitions, target)
+		if err != nil {
+			return err
+		}
 	}
 	x.planRetired(definitions, target)
 	err = x.findExisting() // before the pause, so that a refusal interrupts no link
 	if err != nil {
-		return d, err
-	}
-	o := importplan.Options{
-		OnlyAdd: x.flag("append"), Purges: x.flag("replace"), Overwrite: x.flag("replace"), ServerNamed: true, Arriving: map[importplan.Name]int64{},
+		return err
 	}
 	for _, s := range x.manifest.Sources {
 		name := importplan.Name{Vhost: s.Vhost, Name: s.Name}
@@ -53,15 +65,10 @@ func (x *restoration) planDefinitions(archived []byte) (d stagedDefinitions, err
 	}
 	x.plan, err = x.planImport(target, definitions, o)
 	if err != nil {
-		return d, err
-	}
-	planned, _ := json.Marshal(x.plan.Definitions) // what was decoded can be encoded
-	d, err = splitDefinitions(planned, x.node.Base.User.Username())
-	if err != nil {
-		return d, fail(exitData, "the archive's definitions are invalid: %v", err)
+		return err
 	}
 	x.printPurges()
-	return d, x.check(target, definitions)
+	return x.check(target, definitions)
 }
 
 // completeVhosts adds the empty fields that an export leaves out, so that the import resets them. It lifts no protection
@@ -107,6 +114,8 @@ func (x *restoration) warnOfOmissions() {
 	kept, differing := x.plan.Omitted()
 	warn("these were changed or deleted on the node, and are restored only with --overwrite or --replace", kept)
 	warn("these keep the properties that they have on the node. To get the archive's, delete them and restore with --replace", differing)
+	warn("these bindings are left out, because their exchanges are gone. To get them, declare the exchanges and bind the queues", x.unbound)
+	warn("--queue restores no policies, and the node's policies give these queues other settings than they had in the archive", x.plan.Resettled)
 	var held []string
 	for _, s := range x.manifest.Sources {
 		messages := x.queues[queueKey{s.Vhost, s.Name}].unpurgeable()

@@ -31,6 +31,10 @@ type Options struct {
 
 	// These are declared with their virtual hosts even if they were deleted, because messages wait for them.
 	NeededQueues, NeededExchanges []Name
+
+	// Origin is set if the incoming definitions are only a part of an export, without its policies. It is the whole export,
+	// whose policies tell which settings the incoming queues had.
+	Origin Definitions
 }
 
 // action is what an import does with an object.
@@ -56,6 +60,7 @@ type Plan struct {
 	Definitions Definitions // what to import: the incoming definitions without those that the target keeps or has
 	Record      Record      // what to store on the target after that
 	Discards    []Discard
+	Resettled   []string // the incoming queues whose settings will differ from those in Options.Origin, with the differences
 
 	// Policies and OperatorPolicies are the target's after the import.
 	Policies, OperatorPolicies []policy.Policy
@@ -86,7 +91,7 @@ func (p *Plan) Omitted() (kept, differing []string) {
 type planner struct {
 	Options
 	target   *Target
-	own      *rules            // the incoming policies alone
+	own      *rules            // the incoming policies alone, or those of Origin
 	present  map[string]object // on the target, by id
 	added    map[string]bool   // by id
 	left     map[string]bool   // the ids with the action leaveOut
@@ -133,6 +138,9 @@ func newPlanner(target *Target, incoming Definitions, o Options) *planner {
 		Options: o, target: target, own: newRules(target, incoming),
 		present: map[string]object{}, added: map[string]bool{}, left: map[string]bool{}, needed: map[string]bool{},
 		fleeting: map[string]bool{},
+	}
+	if o.Origin != nil {
+		x.own = newRules(target, o.Origin)
 	}
 	for _, o := range objects(target.Definitions) {
 		x.present[o.id] = o

@@ -119,6 +119,10 @@ func (x *planner) resolveQueues(p *Plan, after *rules) {
 		if s.action == add {
 			p.changes = append(p.changes, queueChange{q.Name, nil, is.shown()})
 		}
+		if x.Origin != nil && !maps.Equal(own.shown(), is.shown()) {
+			change := queueChange{q.Name, own.shown(), is.shown()}
+			p.Resettled = append(p.Resettled, s.String()+": "+change.settings())
+		}
 		p.discard(q.Name, lostMessages(&own, &is, x.Arriving[q.Name], Unknown))
 		direct := is.DeadLetterExchange == "" && p.deleted[Name{q.Vhost, is.DeadLetterKey}]
 		if x.Arriving[q.Name] > 0 && is.DeadLetter && (direct || cut[Name{q.Vhost, is.DeadLetterExchange}]) {

@@ -282,6 +282,7 @@ func TestNodeIsDown(t *testing.T) {
 	}
 	run(t, asked, 0, args("backup", "--partial", file), "Warning: the archive lacks messages", "'alone'", "1,000 messages")
 	single := amqpd.Start(t)
+	run(t, single, 65, args("restore", "--queue", "alone", "--replace", file), "lacks the messages of queue 'alone'")
 	run(t, single, 0, args("restore", file), "Warning: the archive lacks messages", "Restored 1,000 messages")
 }
 
