@@ -37,8 +37,8 @@ long.ageing = AGEING_ROUNDS=$(or $(AGEING_ROUNDS),3000) AGEING_SEEDS=$(or $(SEED
 long.model = AMQPD_LONG=1 $(RUN) 4h ./test/model/...
 # The simulation of replicated queues and streams with SEEDS seeds. A failing seed is printed.
 long.replication-sim = $(RUN) 2h -run Simulation ./mirror -sim.seeds=$(or $(SEEDS),10000)
-# Whole clusters under random faults on simulated time, with SEEDS seeds from FIRST_SEED, of about 50 faults each.
-long.sim-search = go run ./test/sim -seeds $(FIRST_SEED)-$$(($(FIRST_SEED) + $(or $(SEEDS),400) - 1))
+# Whole clusters under random faults on simulated time, with SEEDS seeds from FIRST_SEED, of about 50 faults each. Half have narrow mixes.
+long.sim-search = go run ./test/sim -narrow -seeds $(FIRST_SEED)-$$(($(FIRST_SEED) + $(or $(SEEDS),400) - 1))
 # Removes each rule of the replication protocol in turn; one of SEEDS seeds of those clusters must fail every time.
 long.sim-mutants = go run ./test/sim -mutants . -seeds 1-$(or $(SEEDS),40)
 # Lets each row of docs/internals/removals.md remove too much; the test that its mutant names must fail.

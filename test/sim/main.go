@@ -27,6 +27,7 @@ var (
 	flows   = flag.String("flows", "", "run these flows instead of those that the seed selects")
 	faults  = flag.String("faults", "", "choose among these faults instead of those that the seed selects")
 	nodes   = flag.String("nodes", "", "run 1, 2, 3 or 5 nodes instead of the number that the seed selects")
+	narrow  = flag.Bool("narrow", false, "give each odd seed only two flows and three kinds of faults")
 	log     = flag.Bool("log", false, "print the faults, the clients' connections and the logs of all nodes")
 	follow  = flag.String("follow", "", "with -log, also print each step of this flow's messages")
 	stacks  = flag.Bool("stacks", false, "with -log, print all goroutines at a violation")

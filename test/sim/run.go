@@ -39,13 +39,17 @@ func (r run) command() string {
 			text += " " + option[0] + " " + option[1]
 		}
 	}
+	if *narrow {
+		text += " -narrow"
+	}
 	return text
 }
 
 // execute starts a process for the run, because the goroutines of a killed node never end.
 func (r run) execute() outcome {
 	cmd := exec.Command("sh", "-c", withCPULimit, binary, "-test.run=^TestSeed$", "-seed", strconv.Itoa(r.seed), "-steps", r.steps, "-flows", r.flows,
-		"-faults", r.faults, "-nodes", *nodes, "-mutant", r.mutant, "-follow", *follow, fmt.Sprint("-log=", *log), fmt.Sprint("-stacks=", *stacks))
+		"-faults", r.faults, "-nodes", *nodes, "-mutant", r.mutant, "-follow", *follow,
+		fmt.Sprint("-narrow=", *narrow), fmt.Sprint("-log=", *log), fmt.Sprint("-stacks=", *stacks))
 	cmd.Env = []string{"GOMAXPROCS=1", "GOGC=off", "TZ=UTC", "GODEBUG=tlsmlkem=0,gcshrinkstackoff=1,madvdontneed=0"} // the last two only save time
 	var stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = io.Discard, &stderr

@@ -1,8 +1,10 @@
 package world
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -16,7 +18,7 @@ import (
 type Options struct {
 	Seed                                uint64
 	steps, flows, faults, nodes, follow string
-	log, stacks                         bool
+	narrow, log, stacks                 bool
 }
 
 // Register defines the flags.
@@ -27,6 +29,7 @@ func (o *Options) Register(flags *flag.FlagSet) {
 	flags.StringVar(&o.faults, "faults", "", "")
 	flags.StringVar(&o.nodes, "nodes", "", "")
 	flags.StringVar(&o.follow, "follow", "", "")
+	flags.BoolVar(&o.narrow, "narrow", false, "")
 	flags.BoolVar(&o.log, "log", false, "")
 	flags.BoolVar(&o.stacks, "stacks", false, "")
 }
@@ -118,10 +121,11 @@ var recoveryTheme = theme{name: "recovery", draws: []draw{{forcesBoot, 1, 1}}}
 var aloneTheme = theme{name: "burst", draws: []draw{{local, 1, 4}}}
 
 const (
-	aloneEvery               = 5     // one of so many seeds has a single node
-	clusterFlows, aloneFlows = 5, 28 // beside the first of the table, which every seed has
-	roundsPerSeed            = 10
-	maxNodes                 = 5
+	aloneEvery                = 5     // one of so many seeds has a single node
+	clusterFlows, aloneFlows  = 5, 28 // beside the first of the table, which every seed has
+	narrowFlows, narrowFaults = 2, 3
+	roundsPerSeed             = 10
+	maxNodes                  = 5
 )
 
 func oneOf[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
@@ -135,6 +139,9 @@ func randomSpan(r *rand.Rand) time.Duration {
 // NewPlan returns the plan of a seed. Each seed uses only some of the flows and faults: a few kinds that meet again
 // and again reach rarer states than all kinds together.
 func NewPlan(o Options) (*Plan, error) {
+	if o.narrow && o.Seed%2 == 1 {
+		o = o.narrowed()
+	}
 	r := rand.New(rand.NewPCG(o.Seed, 0))
 	p := &Plan{
 		MaxLag: oneOf(r, 8, 64, 4096), BatchBytes: oneOf(r, 128, 1<<10, 16<<10, 1<<20), RaftEntries: oneOf[int64](r, 8, 8, 32, 4096),
@@ -195,6 +202,31 @@ func NewPlan(o Options) (*Plan, error) {
 		}
 	}
 	return p, nil
+}
+
+// narrowed names two flows and three kinds of faults, unless the flags have named some. So few kinds of faults, with
+// hardly any other traffic, reach interleavings that the ordinary seeds rarely do.
+func (o Options) narrowed() Options {
+	r := rand.New(rand.NewPCG(o.Seed, math.MaxUint64))
+	alone := o.nodes == "1" || (o.nodes == "" && o.Seed%aloneEvery == 0)
+	someFlows := drawNames(r, flows, narrowFlows, func(f *flow) bool { return !alone || !f.clustered })
+	fits := func(f *fault) bool { return !alone || f.traits&local != 0 }
+	// Most rounds are bursts, which need a fault of this trait.
+	someFaults := drawNames(r, faults, narrowFaults-1, func(f *fault) bool { return fits(f) && f.traits&passing != 0 })
+	someFaults = append(someFaults, drawNames(r, faults, 1, fits)...)
+	o.flows = cmp.Or(o.flows, strings.Join(someFlows, ","))
+	o.faults = cmp.Or(o.faults, strings.Join(someFaults, ","))
+	return o
+}
+
+// drawNames returns the names of n random rows among those that fit.
+func drawNames[T fmt.Stringer](r *rand.Rand, table []T, n int, fits func(*T) bool) (names []string) {
+	for _, i := range r.Perm(len(table)) {
+		if len(names) < n && fits(&table[i]) {
+			names = append(names, table[i].String())
+		}
+	}
+	return names
 }
 
 // chooseNodes corrects the number of nodes for the seed, the flags, and the flows and faults that those name.
