@@ -183,6 +183,7 @@ func (b *Broker) clusterConfig(joined <-chan struct{}) cluster.Config {
 			return e.Encode()
 		},
 		Found: uint64(mark), Forked: b.mirrors.noteFork, Forced: b.state.ForceBoot,
+		UsedEra: func() uint64 { return meta.Era(b.state.View().LastID()) },
 		Durable: func() uint64 {
 			// On a full disk, keep the remaining Raft log space for commands that free space. Nothing
 			// is published meanwhile.

@@ -107,6 +107,9 @@ type Config struct {
 	// Forced, if set, is called during a force boot, after the machine has applied the whole log. What it changes in the
 	// machine becomes part of the snapshot that all members continue from.
 	Forced func()
+	// UsedEra, if set, is called during a force boot, before Forced. Status.Forced will be higher than its result. A caller that
+	// numbers things by era needs that once its counter has grown into the numbers of the next era.
+	UsedEra func() uint64
 	// Fence returns the entry that tells the machines that a process is down. It is called on the
 	// leader, and by Close.
 	Fence func(id string, process uint64) []byte

@@ -130,7 +130,7 @@
 // The other members detect a disk that is intact but stale, such as one restored from a backup
 // (restored.go). The node then registers as having lost data, and until then votes only if all voters have answered
 // (restored_votes.go). If it forms a majority before anybody can tell, the members that know better notice when
-// they return (fork.go).
+// they return (fork.go). A copy that finds its original running does not start (copy.go).
 //
 // # What is assumed of hashicorp/raft
 //

@@ -28,8 +28,13 @@ func (b *branch) noteRefusal(err error) {
 	}
 }
 
-// eraOf returns the era of a term or an index.
-func eraOf(n uint64) uint64 { return n / forceBootLead }
+// eraOfTerm returns the era of the latest force boot that a node with this term has heard of.
+func eraOfTerm(term uint64) uint64 { return term / forceBootLead }
+
+// eraOfEntry returns the era of the history that an entry belongs to. The term says which era that is. The index cannot say it,
+// because a busy cluster passes forceBootLead entries within a year. The index only unmasks a leader of an earlier era that has
+// borrowed the later era's term, since every force boot raises the index too.
+func eraOfEntry(index, term uint64) uint64 { return min(eraOfTerm(term), index/forceBootLead) }
 
 // eraEnd is the last entry that a force boot has kept.
 type eraEnd struct {
@@ -55,11 +60,12 @@ func (n *Node) checkEra(snapshot *snapshotHeader) error {
 		return err
 	}
 	applied := decodeProgress(n.branch.encoded())
-	own := max(applied.index, last.Index)
-	if own == 0 || eraOf(own) >= eraOf(snapshot.Applied) {
+	empty := applied.index == 0 && last.Index == 0
+	own := max(applied.era, eraOfEntry(last.Index, last.Term))
+	if empty || own >= snapshot.era {
 		return nil
 	}
-	kept := func(e eraEnd) bool { return eraOf(e.Index) == eraOf(own) && e.covers(applied, &last) }
+	kept := func(e eraEnd) bool { return eraOfEntry(e.Index, e.Term) == own && e.covers(applied, &last) }
 	if slices.ContainsFunc(snapshot.EraEnds, kept) {
 		return nil
 	}

@@ -29,12 +29,17 @@ const forceBootName = "force_boot"
 // ForceBoot makes a member's next start continue without the other members, as the only voter, if it
 // finds no leader. It is for a cluster that has permanently lost most of its voters. A member with a
 // damaged Raft log continues with the readable part. dir is the member's Config.Dir; the error is
-// fs.ErrNotExist if dir does not exist.
+// fs.ErrNotExist if dir does not exist. The request lapses as soon as the member reaches a leader.
 func ForceBoot(fs disk.FS, dir string) error {
 	if _, err := fs.List(dir); err != nil {
 		return err
 	}
-	f, err := fs.Create(filepath.Join(dir, forceBootName))
+	return createMarker(fs, dir, forceBootName)
+}
+
+// createMarker durably creates an empty file.
+func createMarker(fs disk.FS, dir, name string) error {
+	f, err := fs.Create(filepath.Join(dir, name))
 	if err != nil {
 		return err
 	}
@@ -59,6 +64,18 @@ func (n *Node) obeyForceBoot() error {
 		}
 	}
 	return errors.Join(fs.Remove(path), fs.SyncDir(n.config.Dir))
+}
+
+// dropForceBoot removes a request that was made while this process waited for its cluster, which has now returned. If the request
+// stayed, a restart during some later partition would force a boot, and take the healthy majority back to this node's state.
+func (n *Node) dropForceBoot() error {
+	fs := n.config.FS
+	names, err := fs.List(n.config.Dir)
+	if err != nil || !slices.Contains(names, forceBootName) {
+		return err
+	}
+	n.log.Info("force_boot is no longer needed, because the cluster has a leader again; the request is withdrawn")
+	return errors.Join(fs.Remove(filepath.Join(n.config.Dir, forceBootName)), fs.SyncDir(n.config.Dir))
 }
 
 // findsLeader reports whether the node's cluster has a reachable leader. If the node has lost its
@@ -99,6 +116,9 @@ func (n *Node) forceBoot() error {
 		return err
 	}
 	term = max(term, last.Term) + forceBootLead
+	if n.config.UsedEra != nil {
+		term = max(term, (n.config.UsedEra()+1)*forceBootLead)
+	}
 	var configuration raft.Configuration
 	var lost []string
 	for _, id := range slices.Sorted(maps.Keys(n.fsm.memberStates())) {
@@ -114,7 +134,8 @@ func (n *Node) forceBoot() error {
 	if n.config.Forced != nil {
 		n.config.Forced()
 	}
-	index := eraOf(term)*forceBootLead + last.Index%forceBootLead // the node may have heard of an era without joining it
+	eras := eraOfTerm(term) - eraOfEntry(last.Index, last.Term) // more than one if the node has heard of an era without joining it
+	index := last.Index + eras*forceBootLead
 	n.fsm.advance(index)
 	n.branch.advance(n.fsm.progress(index, term)) // a new era, because other nodes may have committed other entries
 	if err := n.writeSnapshot(index, term, configuration); err != nil {
@@ -163,7 +184,7 @@ func (n *Node) replaySnapshot(s *snapshots, id string) (at raft.Log, err error) 
 	if err != nil {
 		return at, err
 	}
-	return raft.Log{Index: meta.Index, Term: meta.Term}, errors.Join(n.fsm.Restore(state), state.Close())
+	return raft.Log{Index: meta.Index, Term: meta.Term}, errors.Join(n.fsm.restoreSnapshot(state, meta.Term), state.Close())
 }
 
 // replayEntry applies one Raft entry to the machine.

@@ -153,6 +153,33 @@ func TestForceBoot_NotNeeded(t *testing.T) {
 	})
 }
 
+// A node gets the request while it waits for its cluster, which then returns. A restart during a later partition forces nothing.
+func TestForceBoot_EndsWithItsOutage(t *testing.T) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
+		for _, n := range []*testNode{a, b, c} {
+			n.kill()
+		}
+		a = w.start("a", nil)
+		pass(forceBootTimeout)
+		if err := ForceBoot(a.fs, testDir); err != nil {
+			t.Fatal(err)
+		}
+		b, c = w.start("b", nil), w.start("c", nil)
+		w.ready(a, b, c)
+
+		w.cut("a")
+		a.kill()
+		a = w.start("a", nil)
+		pass(2 * forceBootTimeout)
+		if a.Status().Forced != 0 {
+			t.Fatal("the node has forced a boot")
+		}
+		w.network.Mend()
+		w.ready(a)
+		w.same(a, b, c)
+	})
+}
+
 // A node can be force-booted repeatedly.
 func TestForceBoot_Again(t *testing.T) {
 	inMemory(t, func(t *testing.T, w *testCluster) {

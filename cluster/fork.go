@@ -17,9 +17,23 @@ import (
 // that knows nothing of later commits, and reuses their indexes and even their terms. The history has then forked, and
 // Raft would overwrite or mix the two branches without a word.
 //
-// So every Raft request carries its sender's progress, and is refused by a node of another branch. The branch with
-// the newest process goes on, because it has the majority. A node of the other starts again: its caller sets aside
-// what only this node may have (Config.Forked), and it rejoins with an empty Raft log.
+// Five checks defend against that. Each finds a case that the other four miss:
+//
+//	check          compares                            only this check finds
+//	branch.admit   the progress, a vector clock that   a node that has applied a proposal which the sender's history
+//	               every Raft request carries          lacks, before any entry is sent and whatever the logs still hold
+//	vetEntries     the terms of entries, and the       a fork that the progress does not prove yet, also between two
+//	               times at which they were appended   leaders that were elected in the same term
+//	checkTerms     up to 1,000 terms in a snapshot     the same fork, if the leader sends a snapshot instead of entries
+//	checkEra       the ends of force boots (era.go)    a node that knew more than the force-booted node
+//	vetCandidate   a survey of all voters              a restored node that is about to elect a leader without the lost
+//	               (restored_votes.go)                 entries; this check prevents the fork instead of finding it
+//
+// Do not add a sixth check. A copy of a disk that no other node has seen overtaken looks current, so more detection can only
+// narrow the window. docs/reference/reliability.md states that limit.
+//
+// After a fork, the branch with the newest process goes on, because that branch has the majority. A node of the other branch
+// starts again: its caller sets aside what only this node may have (Config.Forked), and the node rejoins with an empty Raft log.
 
 // ErrForked means that the cluster has gone on without changes that this node knows to be committed. The node must be
 // started again.
@@ -31,7 +45,7 @@ var errOtherBranch = errors.New("the request is from another branch of the clust
 // progress is a vector clock of the applied entries. Along one history no member's count falls as the index grows.
 type progress struct {
 	index   uint64
-	era     uint64               // the number of force boots; era.go compares different eras
+	era     uint64               // see eraOfEntry; era.go compares different eras
 	members map[uint32]itemCount // by memberKey
 }
 
@@ -44,7 +58,7 @@ type itemCount struct{ process, serial uint64 }
 func (f *fsm) progress(index, term uint64) []byte {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	b := binary.AppendUvarint(binary.AppendUvarint([]byte{progressTag}, index), eraOf(term))
+	b := binary.AppendUvarint(binary.AppendUvarint([]byte{progressTag}, index), eraOfTerm(term))
 	for id, s := range f.members {
 		if s.Process != 0 {
 			b = appendCount(b, memberKey(id), itemCount{s.Process, s.Done.UpTo})
@@ -76,7 +90,9 @@ const progressTag = 0
 func decodeProgress(b []byte) progress {
 	r := varint.NewReader(b)
 	r.FailIf(r.Uint8() != progressTag)
-	p := progress{r.Uvarint(), r.Uvarint(), map[uint32]itemCount{}}
+	p := progress{index: r.Uvarint(), members: map[uint32]itemCount{}}
+	firstTerm := r.Uvarint() * forceBootLead // of the encoded era
+	p.era = eraOfEntry(p.index, firstTerm)
 	for r.Len() > 0 {
 		id := r.Uint32()
 		p.members[id] = itemCount{r.Uvarint(), r.Uvarint()}
@@ -89,7 +105,7 @@ func decodeProgress(b []byte) progress {
 
 // contradicts reports whether p and other cannot be of one history.
 func (p progress) contradicts(other progress) bool {
-	return p.era == other.era && eraOf(p.index) == eraOf(other.index) && (p.lostIn(other) || other.lostIn(p))
+	return p.era == other.era && (p.lostIn(other) || other.lostIn(p))
 }
 
 // lostIn reports whether later has got at least as far as p, and yet lacks a proposal that p has.
@@ -164,7 +180,7 @@ func (b *branch) admit(rpc raft.RPC) bool {
 		sender = decodeProgress(request.Leader)
 	}
 	own := decodeProgress(b.encoded())
-	if sender.index != 0 && eraOf(sender.index) < eraOf(own.index) {
+	if sender.index != 0 && sender.era < own.era {
 		rpc.Respond(nil, errEarlierEra)
 		return false
 	}

@@ -117,10 +117,11 @@ func (f *fsm) noteTerm(entry *raft.Log) {
 // checkTerms returns ErrForked if a snapshot is of a history without the last entry that this node has applied. Releases up
 // to 0.6.0 record no terms, so their snapshots prove nothing.
 func (n *Node) checkTerms(snapshot *snapshotHeader) error {
-	applied := decodeProgress(n.branch.encoded()).index
+	own := decodeProgress(n.branch.encoded())
+	applied := own.index
 	covered := len(snapshot.Terms) > 0 && snapshot.Terms[0].First <= applied && applied <= snapshot.Applied
 	var last raft.Log
-	if !covered || eraOf(applied) != eraOf(snapshot.Applied) || n.raftLog.GetLog(applied, &last) != nil {
+	if !covered || own.era != snapshot.era || n.raftLog.GetLog(applied, &last) != nil {
 		return nil
 	}
 	hasLast := func(s termSpan) bool {

@@ -20,7 +20,7 @@ import (
 
 // fsm is the state machine that Raft drives, identical on every member. It wraps the caller's machine
 // and also tracks the members, each member's current process, and which of that process's proposals
-// have been applied. It implements raft.FSM and raft.ConfigurationStore.
+// have been applied. Inside a storeFSM, it implements raft.FSM and raft.ConfigurationStore.
 type fsm struct {
 	machine Machine
 	self    string
@@ -298,6 +298,25 @@ type snapshotHeader struct {
 	Members map[string]*memberState
 	EraEnds []eraEnd   `json:",omitempty"`
 	Terms   []termSpan `json:",omitempty"`
+
+	era uint64 // not stored, but derived from the snapshot's term when the snapshot is restored
+}
+
+// readSnapshotHeader reads what precedes the machine's data in a snapshot.
+func readSnapshotHeader(r io.Reader) (*snapshotHeader, error) {
+	var head [5]byte
+	if _, err := io.ReadFull(r, head[:]); err != nil {
+		return nil, err
+	}
+	if head[0] != snapshotVersion {
+		return nil, fmt.Errorf("version %d: %w", head[0], ErrLaterRelease)
+	}
+	text := make([]byte, binary.LittleEndian.Uint32(head[1:]))
+	if _, err := io.ReadFull(r, text); err != nil {
+		return nil, err
+	}
+	p := &snapshotHeader{}
+	return p, json.Unmarshal(text, p)
 }
 
 func (p *snapshotHeader) write(w io.Writer, machine func(io.Writer) error) error {
@@ -342,12 +361,13 @@ func (s *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 // Release implements raft.FSMSnapshot.
 func (s *fsmSnapshot) Release() {}
 
-// Restore implements raft.FSM. It logs failures, because Raft retries without telling operators.
-func (f *fsm) Restore(snapshot io.ReadCloser) error {
+// restoreSnapshot replaces the state with a snapshot that ends in the given term. It logs failures, because Raft retries without
+// telling operators.
+func (f *fsm) restoreSnapshot(snapshot io.Reader, term uint64) error {
 	if f.undecodable != nil { // Raft would fall back to an older snapshot
 		return f.undecodable
 	}
-	err := f.restore(snapshot)
+	err := f.restore(snapshot, term)
 	if errors.Is(err, ErrLaterRelease) {
 		f.stop(fmt.Errorf("a Raft snapshot: %w", err))
 		return f.undecodable
@@ -358,23 +378,13 @@ func (f *fsm) Restore(snapshot io.ReadCloser) error {
 	return err
 }
 
-func (f *fsm) restore(snapshot io.Reader) error {
+func (f *fsm) restore(snapshot io.Reader, term uint64) error {
 	r := bufio.NewReader(snapshot)
-	var head [5]byte
-	if _, err := io.ReadFull(r, head[:]); err != nil {
+	p, err := readSnapshotHeader(r)
+	if err != nil {
 		return err
 	}
-	if head[0] != snapshotVersion {
-		return fmt.Errorf("version %d: %w", head[0], ErrLaterRelease)
-	}
-	text := make([]byte, binary.LittleEndian.Uint32(head[1:]))
-	if _, err := io.ReadFull(r, text); err != nil {
-		return err
-	}
-	p := &snapshotHeader{}
-	if err := json.Unmarshal(text, p); err != nil {
-		return err
-	}
+	p.era = eraOfEntry(p.Applied, term)
 	if f.checkSnapshot != nil {
 		if err := f.checkSnapshot(p); err != nil {
 			return err

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"bytes"
-	"io"
 	"log/slog"
 	"math/rand/v2"
 	"slices"
@@ -105,7 +104,7 @@ func TestFSM_Snapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	other := newFSMHarness()
-	if err := other.Restore(io.NopCloser(&b)); err != nil {
+	if err := other.restoreSnapshot(&b, 1); err != nil {
 		t.Fatal(err)
 	}
 	other.apply("a", 1, 1, entryItem(2, "x"), entryItem(3, "z"), entryItem(4, "y"))

@@ -106,7 +106,7 @@ func TestLaterRelease_NothingFollowsItsSnapshot(t *testing.T) {
 	s := newFSMHarness()
 	var fatal error
 	s.fatal = func(err error) { fatal = err }
-	_ = s.Restore(io.NopCloser(bytes.NewReader([]byte{snapshotVersion + 1, 0, 0, 0, 0})))
+	_ = s.restoreSnapshot(bytes.NewReader([]byte{snapshotVersion + 1, 0, 0, 0, 0}), 1)
 	s.StoreConfiguration(9, raft.Configuration{})
 	_, err := s.Snapshot()
 	if !errors.Is(fatal, ErrLaterRelease) || err == nil || s.fsm.index() != 1 {

@@ -52,7 +52,7 @@ type Status struct {
 	Cluster   string // ID of the cluster; "" until there is one
 	Leader    string // ID of the leader; "" if none is known
 	Term      uint64 // increases with each election
-	Forced    uint64 // number of force boots in the cluster's history
+	Forced    uint64 // the era, which is 0 at first and rises with each force boot
 	Voters    int
 	Joining   int    // nodes that gossip reaches and that have never registered
 	Last      uint64 // index of the last entry in this node's Raft log
@@ -175,7 +175,7 @@ func (n *Node) Status() Status {
 	s.Traffic, s.With = n.streams.traffic.now()
 	if r := n.consensus(); r != nil {
 		s.Term, s.Last, s.Committed = r.CurrentTerm(), r.LastIndex(), r.CommitIndex()
-		s.Forced = eraOf(s.Term)
+		s.Forced = eraOfTerm(s.Term)
 	}
 	if list, err := n.snapshots.List(); err == nil && len(list) > 0 {
 		s.Snapshot = list[0].Index

@@ -3,7 +3,6 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"slices"
 	"time"
 
@@ -133,22 +132,8 @@ func (n *Node) ownState() NodeState {
 // that starts without a majority applies only its snapshot, and would otherwise know most members by their addresses alone.
 func (n *Node) unappliedNames() map[string]string {
 	names := map[string]string{}
-	last, _ := n.raftLog.LastIndex()
-	var entry raft.Log
-	for index := last; index > n.fsm.index() && n.raftLog.GetLog(index, &entry) == nil; index-- {
-		if entry.Type != raft.LogCommand {
-			continue
-		}
-		b, err := readBundle(entry.Data)
-		if err != nil || names[b.node] != "" {
-			continue
-		}
-		for _, item := range b.items {
-			var about registration
-			if item.kind == itemRegister && json.Unmarshal(item.about, &about) == nil {
-				names[b.node] = about.Name
-			}
-		}
+	for id, about := range n.loggedRegistrations(n.fsm.index()) {
+		names[id] = cmp.Or(names[id], about.Name)
 	}
 	return names
 }

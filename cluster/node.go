@@ -154,7 +154,10 @@ func (n *Node) Waits() string { return n.formation.waits() }
 // for it.
 func (n *Node) Serve(ctx context.Context) error {
 	n.serving.Store(true)
-	return n.Barrier(ctx)
+	if err := n.Barrier(ctx); err != nil {
+		return err
+	}
+	return n.dropForceBoot() // a start may be long, and the command is accepted until the node serves
 }
 
 // notifyLeader sends this process's applied index, and the index it is waiting for, to the leader.

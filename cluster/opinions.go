@@ -90,7 +90,7 @@ func (n *Node) ownOpinion() opinion {
 	r := n.consensus()
 	o := opinion{id: n.config.ID, Eligible: !n.draining.Load() && !n.closing.Load() && !n.full()}
 	o.Campaign, o.Term, o.Last = r.State() == raft.Candidate, r.CurrentTerm(), r.LastIndex()
-	if eraOf(o.Last) < eraOf(o.Term) { // it has yet to adopt the state of a force-booted node
+	if decodeProgress(n.branch.encoded()).era < eraOfTerm(o.Term) { // the node has yet to adopt the state of a force-booted node
 		o.Eligible = false
 	}
 	_, o.Sync = n.raftLog.syncs.bounds()

@@ -138,11 +138,11 @@ type storeFSM struct {
 
 // Restore implements raft.FSM. Once the machine has the snapshot, the log must follow, or the node ends.
 func (f storeFSM) Restore(state io.ReadCloser) error {
-	err := f.fsm.Restore(state)
+	snapshot := state.(raft.ReadCloserWrapper).WrappedReadCloser().(snapshotReader).meta
+	err := f.restoreSnapshot(state, snapshot.Term)
 	if err != nil {
 		return err
 	}
-	snapshot := state.(raft.ReadCloserWrapper).WrappedReadCloser().(snapshotReader).meta
 	err = f.store.continueFrom(snapshot)
 	if err != nil {
 		f.store.fatal(fmt.Errorf("the Raft log cannot continue from a snapshot: %w", err))

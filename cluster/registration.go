@@ -1,11 +1,15 @@
 package cluster
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // errRefused means that the machine has refused this process's registration. The process then serves nothing.
@@ -19,7 +23,7 @@ func (n *Node) keepRegistered() {
 	if n.Barrier(n.ctx) != nil {
 		return
 	}
-	err := n.checkNumber()
+	err := cmp.Or(n.dropForceBoot(), n.checkNumber())
 	if err != nil {
 		n.fail(err)
 		return
@@ -89,4 +93,27 @@ func (n *Node) register() error {
 		return fmt.Errorf("%w: %w", errRefused, refusal)
 	}
 	return o.err
+}
+
+// loggedRegistrations yields the registrations that follow an index in the Raft log, each with its node's ID, the latest first.
+func (n *Node) loggedRegistrations(after uint64) iter.Seq2[string, registration] {
+	return func(yield func(string, registration) bool) {
+		last, _ := n.raftLog.LastIndex()
+		var entry raft.Log
+		for index := last; index > after && n.raftLog.GetLog(index, &entry) == nil; index-- {
+			if entry.Type != raft.LogCommand {
+				continue
+			}
+			b, err := readBundle(entry.Data)
+			if err != nil {
+				continue
+			}
+			for _, item := range b.items {
+				var about registration
+				if item.kind == itemRegister && json.Unmarshal(item.about, &about) == nil && !yield(b.node, about) {
+					return
+				}
+			}
+		}
+	}
 }

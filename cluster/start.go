@@ -14,7 +14,7 @@ import (
 )
 
 // Start opens the node's ports and returns. Discovery, and then joining or bootstrapping a cluster,
-// continue in the background. Registered waits for them.
+// continue in the background. Registered waits for them. Start fails for a copy of a running node (copy.go).
 func Start(config Config) (*Node, error) {
 	if err := config.complete(); err != nil {
 		return nil, err
@@ -34,6 +34,9 @@ func Start(config Config) (*Node, error) {
 // open opens the node's files and ports.
 func (n *Node) open() error {
 	if err := n.openFiles(); err != nil {
+		return err
+	}
+	if err := n.refuseCopy(); err != nil {
 		return err
 	}
 	n.fsm = newFSM(n.config.Machine, n.config.ID, n.process, n.log)

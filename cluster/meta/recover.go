@@ -150,9 +150,9 @@ func (t *txn) skipIDs(last uint64) {
 	}
 }
 
-// Era returns the number of force boots that preceded the assignment of an ID. Queues that the other
-// nodes declared without the force-booted node's knowledge have IDs from an earlier era, so new queues
-// cannot be confused with them.
+// Era returns the era of an ID. Each force boot begins a new era. Queues that the other nodes declared without the
+// force-booted node's knowledge then have IDs from an earlier era, so new queues cannot be confused with them.
+// IDs also grow into the next era by themselves, after four billion declares, and a force boot then skips that era.
 func Era(id uint64) uint64 { return id >> 32 }
 
 // FirstOf returns the ID just below the first ID of an era.

@@ -1,6 +1,7 @@
 package world
 
 import (
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -286,14 +287,25 @@ func startWithWrongClock(i incident) {
 }
 
 func (i incident) cut(from []*node, bothWays bool) {
+	defer i.partition(from, bothWays)()
+	i.hold()
+}
+
+// partition drops the packets from the incident's node to some others, until heal is called.
+func (i incident) partition(from []*node, bothWays bool) (heal func()) {
 	i.w.logf("  %v does not reach %v", i.node, from)
+	var cuts []func()
 	for _, other := range from {
-		defer i.node.host.Cut(other.host)()
+		cuts = append(cuts, i.node.host.Cut(other.host))
 		if bothWays {
-			defer other.host.Cut(i.node.host)()
+			cuts = append(cuts, other.host.Cut(i.node.host))
 		}
 	}
-	i.hold()
+	return func() {
+		for _, end := range slices.Backward(cuts) {
+			end()
+		}
+	}
 }
 
 func thinLinks(i incident) {

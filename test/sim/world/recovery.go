@@ -34,15 +34,20 @@ func (n *node) forceBoot() {
 }
 
 func (n *node) restartForced() {
-	w := n.w
 	release := n.keepDown((*node).stop)
+	n.requestForceBoot()
+	release()
+}
+
+// requestForceBoot runs the command force_boot, which acts at the node's next start.
+func (n *node) requestForceBoot() {
+	w := n.w
 	w.logf("  operator at %v: force_boot", n)
 	w.processes = append(w.processes, n)
 	w.seams.Enter(len(w.processes) - 1) // the command runs on the node's machine
 	err := broker.ForceBoot(dataDir)
 	w.seams.Enter(0)
 	w.must(err)
-	release()
 }
 
 // loseMajority lets most nodes fail, and forces one to continue that may have failed first. Then the others return, and take
@@ -109,8 +114,31 @@ func (i incident) continueWith(n *node, removed []*node) {
 
 // forceNeedlessly runs force_boot on a node of a cluster that has its majority. That must change nothing.
 func forceNeedlessly(i incident) {
+	if len(i.w.nodes) > 2 && i.random.IntN(2) == 0 {
+		leaveRequest(i)
+		return
+	}
 	for range 1 + i.random.IntN(2) {
 		i.node.forceBoot()
+	}
+}
+
+// leaveRequest runs force_boot on a node that waits for its cluster, but the partition ends before the node is restarted. The
+// node then restarts during a second partition, and must wait again instead of forcing a boot.
+func leaveRequest(i incident) {
+	w, n := i.w, i.node
+	for partition := range 2 {
+		heal := i.partition(i.others(), true)
+		n.keepDown((*node).kill)()
+		w.keepBusy(12 * time.Second) // longer than a force boot looks for a leader
+		if partition == 0 {
+			n.requestForceBoot()
+		}
+		if n.server != nil {
+			w.violate("a request to force a boot ends with its outage", "%v serves without its cluster", n)
+		}
+		heal()
+		w.await(time.Minute, func() bool { return n.server != nil })
 	}
 }
 
