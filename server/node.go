@@ -91,6 +91,7 @@ func openBroker(c *config.Config, p *process) (services, error) {
 	return services{
 		node: opened,
 		api:  api,
+		dial: b.DialLocal,
 		metrics: metrics.New(metrics.Options{
 			Broker: b, Log: p.log, LinesDropped: p.logs.dropped, Path: c.MetricsPath, PerObject: c.MetricsPerObject, Login: c.MetricsLogin,
 			Certificates: p.certificatesInUse, Streams: p.streams, Health: api,

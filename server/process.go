@@ -88,8 +88,9 @@ type apiServer interface {
 // services is a broker with its HTTP servers.
 type services struct {
 	node    node
-	api     apiServer  // the management API
-	metrics httpServer // for Prometheus
+	api     apiServer      // the management API
+	metrics httpServer     // for Prometheus
+	dial    control.Dialer // for the commands that speak AMQP
 }
 
 // opener opens the broker of a data directory and creates its HTTP servers.
@@ -234,7 +235,7 @@ func (p *process) start(c *config.Config, signals <-chan os.Signal) error {
 	if p.ready, err = p.listen(c); err != nil {
 		return errors.Join(err, p.stop())
 	}
-	p.control.Open(p.api)
+	p.control.Open(p.api, p.dial)
 	if follows {
 		p.followClusterCertificateName(c)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"amqpd/cluster"
 	"amqpd/ctl"
+	"amqpd/internal/nodeclient"
 	"amqpd/mgmt"
 )
 
@@ -30,6 +31,7 @@ type Server struct {
 
 	mu      sync.Mutex
 	api     http.Handler   // guarded by mu; nil while the broker is stopped
+	dial    Dialer         // guarded by mu; nil while the broker is stopped
 	booting bool           // guarded by mu; the broker is starting
 	calls   sync.WaitGroup // requests in progress in api
 }
@@ -59,6 +61,7 @@ func Start(identity ctl.Identity, waitsFor func(booting bool) string, settings m
 	}
 	mux.HandleFunc("GET "+ctl.IdentityPath+"{$}", c.identify)
 	mux.HandleFunc("GET "+ctl.SettingsPath, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(settings.Settings()) })
+	mux.HandleFunc("GET "+nodeclient.TunnelPath, c.tunnel)
 	mux.HandleFunc("/", c.manage)
 	c.server = &http.Server{
 		Handler: mux, ReadHeaderTimeout: controlTimeout, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
@@ -154,16 +157,16 @@ func (c *Server) manage(w http.ResponseWriter, r *http.Request) {
 	api.ServeHTTP(w, r)
 }
 
-// Open starts forwarding requests to a broker's API.
-func (c *Server) Open(api http.Handler) {
+// Open starts forwarding requests to a broker's API, and tunnels to its dialer.
+func (c *Server) Open(api http.Handler, dial Dialer) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.api = api
+	c.api, c.dial = api, dial
 }
 
 // Release stops forwarding requests, and waits for those in progress until ctx is done.
 func (c *Server) Release(ctx context.Context) {
-	c.Open(nil)
+	c.Open(nil, nil)
 	over := make(chan struct{})
 	go func() {
 		c.calls.Wait()

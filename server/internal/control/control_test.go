@@ -51,7 +51,7 @@ func TestServer_FollowsTheBroker(t *testing.T) {
 		status           int
 	}{
 		{"booting", func() { c.SetBooting(true) }, false, true, http.StatusServiceUnavailable},
-		{"open", func() { c.Open(api) }, true, false, http.StatusNoContent},
+		{"open", func() { c.Open(api, nil) }, true, false, http.StatusNoContent},
 		{"booted", func() { c.SetBooting(false) }, true, false, http.StatusNoContent},
 		{"released", func() { c.Release(t.Context()) }, false, false, http.StatusServiceUnavailable},
 	} {
