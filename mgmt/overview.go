@@ -105,6 +105,7 @@ var overviewShape = append(overviewAlways[:len(overviewAlways):len(overviewAlway
 		}
 		return listeners(o.c.s.nodes)
 	}},
+	{"amqp_listeners", (*overview).amqpListeners},
 	{"alarms", func(o *overview) value { return alarms(o.c.s.nodes.Nodes()) }},
 	{"contexts", func(o *overview) value {
 		if !o.all {
@@ -269,6 +270,18 @@ func listeners(of *nodes.All) value {
 		all[i] = listenerShape.Bind(l)
 	}
 	return list(all...)
+}
+
+// amqpListeners lists the AMQP ports of the node that answers. Unlike the full list of listeners, every user sees these, because
+// amqpd publish and amqpd consume find the port here.
+func (o *overview) amqpListeners() value {
+	var ports []value
+	for _, l := range o.c.s.broker.Listeners() {
+		if l.Protocol == "amqp" || l.Protocol == "amqp/ssl" {
+			ports = append(ports, of(obj(m("protocol", str(l.Protocol)), m("port", integer(l.Port)))))
+		}
+	}
+	return list(ports...)
 }
 
 // listener is one listener of a node.
