@@ -14,6 +14,8 @@ import (
 // Commands returns the commands of this package, in the order of the help.
 func Commands() []*cobra.Command {
 	return []*cobra.Command{
+		publishCommand(),
+		consumeCommand(),
 		queueCommand(),
 	}
 }

@@ -1,0 +1,156 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+	"github.com/spf13/cobra"
+
+	"amqpd/internal/terminal"
+)
+
+// consumeOptions holds the flags of amqpd consume.
+type consumeOptions struct {
+	count         int64 // 0 means no limit
+	timeout, idle time.Duration
+	prefetch      uint16
+	offset        any // the value of x-stream-offset, or nil
+	consent
+}
+
+func consumeCommand() *cobra.Command {
+	o := &consumeOptions{}
+	cmd := newAMQPCommand(&cobra.Command{
+		Use:   "consume QUEUE",
+		Short: "Take messages from a queue, and print them",
+		Long: `Take messages from a queue, and print each body with a newline, until --count, --timeout, --idle or
+Ctrl-C. A message is removed from the queue only after it has been written. To look at messages
+without taking them, use amqpd queue peek. A stream keeps its messages.
+
+Use --count instead of "| head". A pipe accepts more than its reader reads, and those messages would
+be lost.`,
+		Example: `  amqpd consume orders --count 3
+  amqpd consume orders --idle 1s --json > saved.jsonl     # all messages, with their properties
+  amqpd consume events --offset first --timeout 10s       # a stream, from its start`,
+	}, "print one JSON object for each message, with its properties; amqpd publish --json reads that form", o.run)
+	flags := cmd.Flags()
+	flags.Int64VarP(&o.count, "count", "c", 0, "stop after this `number` of messages, and take no others")
+	flags.Func("timeout", "stop after this `time` in all, such as 30s", setTime(&o.timeout))
+	flags.Func("idle", "stop when no message has come for this `time`, such as 1s", setTime(&o.idle))
+	flags.Func("offset", "the `position` to start at in a stream: first, last, next (the default), an offset, an age such as 1h, "+
+		"or a time such as 2027-01-31T12:00:00Z", o.setOffset)
+	flags.Uint16Var(&o.prefetch, "prefetch", 500, "hold at most this `number` of messages in memory; lower it for very large messages")
+	flags.BoolVarP(&o.yes, "yes", "y", false, "do not ask, even if the queue deletes itself with messages afterwards")
+	return cmd
+}
+
+// setTime returns the parser of a flag for a time. A plain number means seconds.
+func setTime(to *time.Duration) func(string) error {
+	return func(text string) (err error) {
+		*to, err = parseDuration(text, time.Second)
+		if err == nil && *to == 0 {
+			err = errors.New("the time must be more than 0")
+		}
+		return err
+	}
+}
+
+// streamAge matches an age in the units of x-stream-offset, or in days with a small d.
+var streamAge = regexp.MustCompile(`^\d+[YMDdhms]$`)
+
+func (o *consumeOptions) setOffset(text string) error {
+	if offset, err := strconv.ParseInt(text, 10, 64); err == nil && offset >= 0 {
+		o.offset = offset
+		return nil
+	}
+	if moment, err := time.Parse(time.RFC3339, text); err == nil {
+		o.offset = moment
+		return nil
+	}
+	if text != "first" && text != "last" && text != "next" && !streamAge.MatchString(text) {
+		return errors.New("it must be first, last, next, an offset, an age such as 1h, or a time such as 2027-01-31T12:00:00Z")
+	}
+	o.offset = strings.ReplaceAll(text, "d", "D")
+	return nil
+}
+
+func (o *consumeOptions) run(c *call, args []string) error {
+	queue := args[0]
+	switch err := checkLength("the name of the queue", queue); {
+	case err != nil:
+		return usageError("%v", err)
+	case queue == "":
+		return usageError("the name of the queue is empty")
+	case c.cmd.Flags().Changed("count") && o.count < 1:
+		return usageError("--count must be at least 1")
+	case o.prefetch == 0:
+		return usageError("--prefetch must be at least 1")
+	}
+	s, err := c.openSession()
+	if err != nil {
+		return err
+	}
+	defer s.close()
+	if err := o.checkQueue(c, queue); err != nil {
+		return err
+	}
+	k, err := c.startConsumer(s, queue, o)
+	if err != nil {
+		return c.orMissingOnBroker(err, queues, queue)
+	}
+	failure := k.writeAll()
+	settleErr := k.settle()
+	written := terminal.Counted(k.written, "message")
+	switch {
+	case settleErr != nil:
+		return fmt.Errorf("%w (%s written, of which the last may be delivered again)", cmp.Or(failure, settleErr), written)
+	case failure != nil:
+		return fmt.Errorf("%w (%s written and acknowledged)", failure, written)
+	case k.written < o.count:
+		c.say("Consumed %s of the %s that --count asks for.", terminal.Number(k.written), terminal.Counted(o.count, "message"))
+	case terminal.Is(c.errOut) && k.written != o.count:
+		c.say("Consumed %s.", written)
+	}
+	return nil
+}
+
+// checkQueue uses the HTTP API, if there is one, to say what AMQP does not tell a consumer.
+func (o *consumeOptions) checkQueue(c *call, queue string) error {
+	var q struct {
+		Type       string
+		AutoDelete bool `json:"auto_delete"`
+		Consumers  int
+		Messages   int64
+	}
+	if c.node == nil || c.get(path("queues", c.vhost, queue)+"?columns=type,auto_delete,consumers,messages", &q) != nil {
+		return nil //nolint:nilerr // if the queue cannot be used, the consumer gets a better error
+	}
+	switch {
+	case q.Type == "stream" && o.offset == nil:
+		c.say("%q is a stream, so only new messages are printed. --offset first prints all.", queue)
+	case q.Type != "stream" && o.offset != nil:
+		return fmt.Errorf("--offset is for streams, and %q is a %s queue; to look at its messages without taking them, use amqpd queue peek", queue, q.Type)
+	case q.AutoDelete && q.Consumers == 0 && o.count > 0 && q.Messages > o.count:
+		_, err := c.confirm(o.consent, plan{
+			question: fmt.Sprintf("Consume from the queue %q?", queue),
+			losses: []string{fmt.Sprintf("The queue %q deletes itself when its last consumer ends, with the %s that --count leaves.",
+				queue, terminal.Counted(q.Messages-o.count, "message"))},
+		})
+		return err
+	}
+	return nil
+}
+
+// arguments returns the arguments of the consumer.
+func (o *consumeOptions) arguments() amqp.Table {
+	if o.offset == nil {
+		return nil
+	}
+	return amqp.Table{"x-stream-offset": o.offset}
+}

@@ -1,0 +1,70 @@
+package cli
+
+import (
+	"bytes"
+	"testing"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+)
+
+// asJSON prints a message that was parsed, as if it had been delivered.
+func asJSON(t *testing.T, m outgoing) []byte {
+	var line bytes.Buffer
+	err := writeJSON(&line, &amqp.Delivery{
+		RoutingKey: m.key, Body: m.Body, Headers: m.Headers, ContentType: m.ContentType, ContentEncoding: m.ContentEncoding,
+		DeliveryMode: m.DeliveryMode, Priority: m.Priority, CorrelationId: m.CorrelationId, ReplyTo: m.ReplyTo, Expiration: m.Expiration,
+		MessageId: m.MessageId, Timestamp: m.Timestamp, Type: m.Type, UserId: m.UserId, AppId: m.AppId,
+	})
+	if err != nil || bytes.Count(line.Bytes(), []byte("\n")) != 1 {
+		t.Fatalf("%+v is printed as %q: %v", m, &line, err)
+	}
+	return line.Bytes()
+}
+
+var invalidMessages = []string{
+	``, `5`, `[]`, `null`, `{}`, `{"body":"x"}`, `{"payload":5}`, `{"payload":"x"} x`, "{\"payload\":\"\xff\"}",
+	`{"payload":"x","payload_encoding":"hex"}`, `{"payload":"*","payload_encoding":"base64"}`, `{"payload":"","routing_key":"amqpd-base64:*"}`,
+	`{"payload":"","properties":{"priority":256}}`, `{"payload":"","properties":{"colour":1}}`,
+	`{"payload":"","properties":{"headers":{"a":{"b":1}}}}`, `{"payload":"","properties":{"headers":{"a":{"int8":1,"int16":1}}}}`,
+	`{"payload":"","properties":{"headers":{"a":[{"uint8":-1}]}}}`, `{"payload":"","properties":{"headers":{"a":9223372036854775808}}}`,
+	`{"payload":"","properties":{"headers":{"a":{"float32":1e99}}}}`, `{"payload":"","properties":{"headers":{"a":{"decimal":[1]}}}}`,
+	`{"payload":"","properties":{"headers":{"a":{"bytes":1}}}}`, `{"payload":"","properties":{"headers":{"a":{"table":[]}}}}`,
+}
+
+func TestParseJSON_RefusesWhatItWouldChange(t *testing.T) {
+	for _, text := range invalidMessages {
+		if m, err := parseJSON([]byte(text)); err == nil {
+			t.Errorf("%s is read as %+v", text, m)
+		}
+	}
+}
+
+// FuzzJSON checks that any bytes survive the JSON form, and that any accepted input is a message that can be sent and printed again.
+func FuzzJSON(f *testing.F) {
+	for _, text := range invalidMessages {
+		f.Add([]byte(text))
+	}
+	f.Add([]byte(binaryPrefix + "AA=="))
+	f.Add([]byte(`{"payload":"/w==","payload_encoding":"base64","routing_key":"k","properties":{"timestamp":0,"type":"amqpd-base64:/w==","headers":{` +
+		`"a":[1,1.5,null,true,{"float32":"NaN"},{"float64":-0},{"decimal":[314,2]},{"timestamp":5},{"bytes":"AA=="},{"table":{"b":{"uint16":1}}}]}}}`))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		short := string(data[:min(len(data), maxShortString)])
+		back, err := parseJSON(asJSON(t, outgoing{amqp.Publishing{Body: data, MessageId: short, Headers: amqp.Table{short: string(data)}}, short}))
+		if err != nil || !bytes.Equal(back.Body, data) || back.key != short || back.MessageId != short || back.Headers[short] != string(data) {
+			t.Fatalf("%q comes back as %+v: %v", data, back, err)
+		}
+
+		m, err := parseJSON(data)
+		if err != nil {
+			return
+		}
+		if err := m.Headers.Validate(); err != nil {
+			t.Fatal(err)
+		}
+		line := asJSON(t, m)
+		again, err := parseJSON(line)
+		if err != nil || !bytes.Equal(asJSON(t, again), line) {
+			t.Fatalf("%s comes back as %+v: %v", line, again, err)
+		}
+	})
+}

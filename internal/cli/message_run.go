@@ -1,0 +1,72 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"os"
+	"os/signal"
+	"strconv"
+	"syscall"
+	"time"
+
+	"amqpd/internal/terminal"
+)
+
+// This file has what publish and consume share while they run: signals, a counter and times.
+
+// signalGrace is how long a command waits after a signal for the work that it has begun.
+const signalGrace = 3 * time.Second
+
+// watchSignals returns a channel that is closed by SIGINT or SIGTERM, or when the command's context ends. A second signal
+// kills the process.
+func (c *call) watchSignals() (interrupted <-chan struct{}, release func()) {
+	ctx, release := signal.NotifyContext(c.ctx, os.Interrupt, syscall.SIGTERM)
+	context.AfterFunc(ctx, release)
+	return ctx.Done(), release
+}
+
+// counter shows the progress of work whose total is not known, on a terminal.
+type counter struct {
+	call  *call
+	label string
+	due   <-chan time.Time // says when to call show; nil if there is nothing to show
+	drawn bool
+}
+
+// newCounter returns a counter that first appears after a second.
+func (c *call) newCounter(label string, wanted bool) *counter {
+	k := &counter{call: c, label: label}
+	if wanted && terminal.Is(c.errOut) {
+		k.due = time.After(time.Second)
+	}
+	return k
+}
+
+const eraseLine = "\r\x1b[K"
+
+func (k *counter) show(messages int64) {
+	fmt.Fprintf(terminal.Unguarded(k.call.errOut), "%s%s %s ... ", eraseLine, k.label, terminal.Counted(messages, "message"))
+	k.drawn = true
+	k.due = time.After(200 * time.Millisecond)
+}
+
+// end erases the counter, so that a line can be printed in its place.
+func (k *counter) end() {
+	if k.drawn {
+		fmt.Fprint(terminal.Unguarded(k.call.errOut), eraseLine)
+		k.drawn = false
+	}
+}
+
+// parseDuration reads a time such as 1m30s, or a plain number of the given unit.
+func parseDuration(text string, unit time.Duration) (time.Duration, error) {
+	if number, err := strconv.ParseFloat(text, 64); err == nil && number >= 0 && number*float64(unit) < math.MaxInt64 {
+		return time.Duration(number * float64(unit)), nil
+	}
+	d, err := time.ParseDuration(text)
+	if err != nil || d < 0 {
+		return 0, fmt.Errorf("%q is no time such as 500ms, 30s or 2h", text)
+	}
+	return d, nil
+}
