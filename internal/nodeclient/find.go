@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -18,6 +19,9 @@ import (
 
 // defaultDirs lists the data directories that are tried if none is given.
 var defaultDirs = []string{"/var/lib/rabbitmq/amqpd", "/var/lib/rabbitmq", "/var/lib/amqpd", "/data", "/bitnami/rabbitmq/mnesia/amqpd", "./data", "./amqpd-data"}
+
+// localClusterDirs are the data directories of "make cluster", which are tried next.
+var localClusterDirs = []string{"./amqpd-cluster/node1", "./amqpd-cluster/node2", "./amqpd-cluster/node3"}
 
 // ErrBadURL means that a URL is not that of a management API.
 var ErrBadURL = errors.New("--url must be of the form http://user:password@host:15672")
@@ -54,7 +58,7 @@ func (t Target) Find(ctx context.Context) (*Client, error) {
 			err = n.selectTarget(ctx, t.Node)
 		}
 		if err == nil {
-			return n, nil
+			return t.preferAnnounced(ctx, n), nil
 		}
 		if !errors.Is(err, fs.ErrNotExist) {
 			failed = errors.Join(failed, err)
@@ -64,7 +68,34 @@ func (t Target) Find(ctx context.Context) (*Client, error) {
 	if failed == nil {
 		failed = errors.New("no node runs here; looked for its data directory in " + strings.Join(t.Dirs(), " or "))
 	}
+	if t.searches() {
+		if others := announced(""); len(others) > 0 {
+			failed = errors.Join(failed, errors.New("--node can name "+describe(others)))
+		}
+	}
 	return nil, &Unreachable{Cause: failed, Down: down}
+}
+
+// name returns the name of the node that is wanted, or "".
+func (t Target) name() string { return cmp.Or(t.Node, os.Getenv("RABBITMQ_NODENAME")) }
+
+// searches reports whether the node is to be sought on this machine, because nothing says where the node is.
+func (t Target) searches() bool {
+	return cmp.Or(t.URL, os.Getenv("AMQPD_URL"), t.DataDir, os.Getenv("AMQPD_DATA_DIR")) == ""
+}
+
+// preferAnnounced returns the wanted node itself, if the search has found another node of this machine first. Only a node's own
+// socket takes the commands that stop or start that node.
+func (t Target) preferAnnounced(ctx context.Context, found *Client) *Client {
+	if !t.searches() || t.name() == "" || (means(t.name(), found.Node) && !found.ViaPeer) {
+		return found
+	}
+	wanted, err := byName(ctx, t.name())
+	if err != nil {
+		return found
+	}
+	found.Close()
+	return wanted
 }
 
 // place is one way to reach a node.
@@ -75,12 +106,18 @@ func (t Target) places() []place {
 	if address := cmp.Or(t.URL, os.Getenv("AMQPD_URL")); address != "" {
 		return []place{func(ctx context.Context) (*Client, error) { return Remote(ctx, address) }}
 	}
-	dirs := t.Dirs()
+	dirs, name := t.Dirs(), t.name()
+	if t.searches() {
+		dirs = slices.Concat(dirs, localClusterDirs)
+	}
 	var list []place
 	for _, dir := range dirs {
 		list = append(list, func(ctx context.Context) (*Client, error) { return local(ctx, dir, len(dirs) == 1) })
 	}
-	if name := cmp.Or(t.Node, os.Getenv("RABBITMQ_NODENAME")); strings.Contains(name, "@") {
+	if t.searches() && name != "" {
+		list = append(list, func(ctx context.Context) (*Client, error) { return byName(ctx, name) })
+	}
+	if strings.Contains(name, "@") {
 		list = append(list, func(ctx context.Context) (*Client, error) { return t.ByCookie(ctx, name) })
 	}
 	return list
@@ -98,14 +135,16 @@ func (t Target) Dirs() []string {
 	return defaultDirs
 }
 
+// means reports whether a name that the user has given fits a node. A name without a host matches any host, and "" any node.
+func means(wanted, node string) bool {
+	short, _, _ := strings.Cut(node, "@")
+	return wanted == "" || wanted == node || wanted == short
+}
+
 // selectTarget resolves a node name to this node or to another member of its cluster, which then
-// becomes the target of requests. A name without a host matches any host.
+// becomes the target of requests.
 func (n *Client) selectTarget(ctx context.Context, wanted string) error {
-	means := func(name string) bool {
-		short, _, _ := strings.Cut(name, "@")
-		return wanted == "" || wanted == name || wanted == short
-	}
-	if means(n.Node) || n.ViaCookie {
+	if means(wanted, n.Node) || n.ViaCookie {
 		return nil
 	}
 	var others []struct {
@@ -118,12 +157,12 @@ func (n *Client) selectTarget(ctx context.Context, wanted string) error {
 	}
 	for _, o := range others {
 		switch {
-		case means(o.Name) && o.Running:
+		case means(wanted, o.Name) && o.Running:
 			n.Identity, n.ViaPeer = Identity{Node: o.Name, Running: true, RabbitMQVersion: o.Release, WaitsFor: n.WaitsFor}, true
 			return nil
-		case means(o.Name) && n.WaitsFor != "":
+		case means(wanted, o.Name) && n.WaitsFor != "":
 			return fmt.Errorf("%s is not running or cannot be reached, as %s says. %s", o.Name, n.Node, n.WaitsFor)
-		case means(o.Name):
+		case means(wanted, o.Name):
 			return fmt.Errorf("%s is not running, as %s says", o.Name, n.Node)
 		}
 	}

@@ -27,6 +27,7 @@ type Server struct {
 	server   *http.Server
 	remote   *cluster.Listener // connections from other machines
 	listens  bool              // opening the socket has been attempted
+	withdraw func()            // ends what nodeclient.Announce began; nil before that
 	orders   chan *Order       // passes orders to the goroutine that runs the node
 
 	mu      sync.Mutex
@@ -95,6 +96,13 @@ func (c *Server) Listen(dataDir string) {
 		return
 	}
 	go c.serve(l)
+	if c.identity.PID == 0 { // an embedded node leaves nothing outside its data directory
+		return
+	}
+	c.withdraw, err = nodeclient.Announce(c.identity.Node, dataDir)
+	if err != nil {
+		c.log.Info("command line tools will find this node only with --data-dir, and not by its name", "data_dir", dataDir, "because", err)
+	}
 }
 
 // TakeRemote serves a connection whose peer has proved the cluster secret.
@@ -180,6 +188,9 @@ func (c *Server) Release(ctx context.Context) {
 
 // Close removes the socket after pending responses have been sent.
 func (c *Server) Close() {
+	if c.withdraw != nil {
+		c.withdraw()
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	if c.server.Shutdown(ctx) != nil {
