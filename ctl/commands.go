@@ -37,7 +37,8 @@ type command struct {
 	run              func(*call) error
 	unreached        func(*call, error) error // replaces run if the node is down or in the wrong state; nil fails
 	doc              string
-	details          string // shown after doc in the command's own help
+	details          string   // shown after doc in the command's own help
+	lists            *listing // the help names its columns
 	needs            state
 	timed            bool              // the usage mentions --timeout, although all commands accept it
 	letters          map[string]string // short forms of flags that the usage does not show
@@ -89,7 +90,7 @@ var groups = []struct {
 		{in: control, use: "disable_vhost_deletion_protection <vhost>", minArgs: 1, maxArgs: 1, run: unprotectVhost, doc: "Allow a virtual host to be deleted again"},
 		{in: control, use: "enable_vhost_deletion_protection <vhost>", minArgs: 1, maxArgs: 1, run: protectVhost, doc: "Protect a virtual host from deletion"},
 		{in: both, use: "list_vhost_limits [--vhost <vhost>] [--global] [--no-table-headers]", minArgs: 0, maxArgs: 0, run: listVhostLimits, doc: "List the limits of one virtual host or all"},
-		{in: both, use: "list_vhosts [--no-table-headers] [<column> ...]", timed: true, minArgs: 0, maxArgs: anyNumber, run: listVhosts, doc: "List virtual hosts"},
+		{in: both, use: "list_vhosts [--no-table-headers] [<column> ...]", timed: true, minArgs: 0, maxArgs: anyNumber, run: listVhosts, lists: &vhostList, doc: "List virtual hosts"},
 		{in: control, use: "restart_vhost [--vhost <vhost>]", timed: true, minArgs: 0, maxArgs: 0, run: restartVhost, doc: "Does nothing: virtual hosts do not fail on their own"},
 		{in: control, use: "set_vhost_limits [--vhost <vhost>] <definition>", minArgs: 1, maxArgs: 1, run: setVhostLimits, doc: `Set a virtual host's limits: {"max-connections":100,"max-queues":50}, also max-stored-bytes and max-publish-rate`},
 		{in: control, use: "set_vhost_tags <vhost> <tag> [...]", minArgs: 1, maxArgs: anyNumber, run: setVhostTags, doc: "Replace a virtual host's tags"},
@@ -113,14 +114,14 @@ var groups = []struct {
 		{in: control, use: "set_policy [--vhost <vhost>] [--priority <priority>] [--apply-to <apply-to>] <name> <pattern> <definition>", minArgs: 3, maxArgs: 3, run: setPolicy, doc: "Set a policy for the queues and exchanges that match a regular expression"},
 	}},
 	{"Lists", []command{
-		{in: both, use: "list_bindings [--vhost <vhost>] [--no-table-headers] [<column> ...]", timed: true, minArgs: 0, maxArgs: anyNumber, run: listBindings, doc: "List the bindings of a virtual host"},
-		{in: both, use: "list_channels [--no-table-headers] [<column> ...]", minArgs: 0, maxArgs: anyNumber, run: listChannels, doc: "List open channels"},
-		{in: both, use: "list_connections [--no-table-headers] [<column> ...]", timed: true, minArgs: 0, maxArgs: anyNumber, run: listConnections, doc: "List open connections"},
-		{in: both, use: "list_consumers [--vhost <vhost>] [--no-table-headers] [<column> ...]", timed: true, minArgs: 0, maxArgs: anyNumber, run: listConsumers, doc: "List the consumers of a virtual host"},
+		{in: both, use: "list_bindings [--vhost <vhost>] [--no-table-headers] [<column> ...]", timed: true, minArgs: 0, maxArgs: anyNumber, run: listBindings, lists: &bindingList, doc: "List the bindings of a virtual host"},
+		{in: both, use: "list_channels [--no-table-headers] [<column> ...]", minArgs: 0, maxArgs: anyNumber, run: listChannels, lists: &channelList, doc: "List open channels"},
+		{in: both, use: "list_connections [--no-table-headers] [<column> ...]", timed: true, minArgs: 0, maxArgs: anyNumber, run: listConnections, lists: &connectionList, doc: "List open connections"},
+		{in: both, use: "list_consumers [--vhost <vhost>] [--no-table-headers] [<column> ...]", timed: true, minArgs: 0, maxArgs: anyNumber, run: listConsumers, lists: &consumerList, doc: "List the consumers of a virtual host"},
 		{in: both, use: "list_disk_use [--no-table-headers] [queues | vhosts | nodes]", timed: true, minArgs: 0, maxArgs: 1, run: listDiskUse, doc: "List what stores the most, in all virtual hosts"},
-		{in: both, use: "list_exchanges [--vhost <vhost>] [--no-table-headers] [<column> ...]", timed: true, minArgs: 0, maxArgs: anyNumber, run: listExchanges, doc: "List the exchanges of a virtual host"},
-		{in: both, use: "list_queues [--vhost <vhost>] [--online] [--offline] [--local] [--no-table-headers] [<column>, ...]", timed: true, minArgs: 0, maxArgs: anyNumber, run: listQueues, doc: "List the queues of a virtual host"},
-		{in: both, use: "list_unresponsive_queues [--local] [--queue-timeout <milliseconds>] [<column> ...] [--no-table-headers]", timed: true, minArgs: 0, maxArgs: anyNumber, run: listUnresponsiveQueues, doc: "List unresponsive queues; always empty"},
+		{in: both, use: "list_exchanges [--vhost <vhost>] [--no-table-headers] [<column> ...]", timed: true, minArgs: 0, maxArgs: anyNumber, run: listExchanges, lists: &exchangeList, doc: "List the exchanges of a virtual host"},
+		{in: both, use: "list_queues [--vhost <vhost>] [--online] [--offline] [--local] [--no-table-headers] [<column>, ...]", timed: true, minArgs: 0, maxArgs: anyNumber, run: listQueues, lists: &queueList, doc: "List the queues of a virtual host"},
+		{in: both, use: "list_unresponsive_queues [--local] [--queue-timeout <milliseconds>] [<column> ...] [--no-table-headers]", timed: true, minArgs: 0, maxArgs: anyNumber, run: listUnresponsiveQueues, lists: &queueList, doc: "List unresponsive queues; always empty"},
 	}},
 	{"Queues and connections", []command{
 		{in: control, use: "cancel_sync_queue [--vhost <vhost>] <queue>", minArgs: 1, maxArgs: 1, run: cancelSyncQueue, doc: "Stop synchronising a queue's replicas"},
@@ -182,8 +183,8 @@ var groups = []struct {
 		{in: control, use: "set_disk_free_limit <disk_limit> | mem_relative <fraction>", minArgs: 1, maxArgs: 2, run: setDiskFreeLimit, doc: "Change the setting disk-free-limit until the next start"},
 		{in: control, use: "set_log_level <log_level>", minArgs: 1, maxArgs: 1, run: setLogLevel, doc: "Change the setting log-level until the next start"},
 		{in: control, use: "set_vm_memory_high_watermark <fraction> | absolute <value>", minArgs: 1, maxArgs: 2, run: setMemoryLimit, doc: "Change the setting memory-limit until the next start"},
-		{in: both, use: "list_feature_flags [<column> ...]", timed: true, minArgs: 0, maxArgs: anyNumber, run: listFeatureFlags, doc: "List RabbitMQ's feature flags, which are all enabled"},
-		{in: both, use: "list_deprecated_features [--used] [<column> ...]", minArgs: 0, maxArgs: anyNumber, run: listDeprecatedFeatures, doc: "List the deprecated features of RabbitMQ that amqpd lacks"},
+		{in: both, use: "list_feature_flags [<column> ...]", timed: true, minArgs: 0, maxArgs: anyNumber, run: listFeatureFlags, lists: &featureFlags, doc: "List RabbitMQ's feature flags, which are all enabled"},
+		{in: both, use: "list_deprecated_features [--used] [<column> ...]", minArgs: 0, maxArgs: anyNumber, run: listDeprecatedFeatures, lists: &deprecatedFeatures, doc: "List the deprecated features of RabbitMQ that amqpd lacks"},
 		{in: control, use: "enable_feature_flag <all | feature_flag>", minArgs: 1, maxArgs: 1, run: enableFeatureFlag, doc: "Does nothing: all feature flags are enabled"},
 		{in: control, use: "eval <expression>", minArgs: 0, maxArgs: 1, run: eval, doc: "Evaluate one of the few expressions that scripts commonly use, such as node()", needs: either},
 	}},

@@ -227,12 +227,26 @@ func printQuoted(w io.Writer, cells []string) {
 
 // Terminal escape sequences. Between lines and letters, letters draw box characters.
 const (
-	lines     = "\x1b(0"
-	letters   = "\x1b(B"
-	bold      = terminal.Bold
-	noBold    = terminal.NoBold
-	separator = lines + "x" + letters
+	lines   = "\x1b(0"
+	letters = "\x1b(B"
+	bold    = terminal.Bold
+	noBold  = terminal.NoBold
 )
+
+// asciiBorders replaces the letters that draw box characters.
+var asciiBorders = strings.NewReplacer("q", "-", "x", "|", "l", "+", "w", "+", "k", "+", "t", "+", "n", "+", "u", "+", "m", "+", "v", "+", "j", "+")
+
+// drawsOn reports whether escape sequences may be written to w. RabbitMQ's tools write them into a pipe too, so the imitation
+// under their names does the same. Under the name amqpd, only a terminal gets them.
+func (c *call) drawsOn(w io.Writer) bool { return isTerminal(w) || !strings.HasPrefix(c.tool, "amqpd") }
+
+// styled returns a text for w, without its bold type if w must get no escape sequences.
+func (c *call) styled(w io.Writer, text string) string {
+	if c.drawsOn(w) {
+		return text
+	}
+	return strings.NewReplacer(bold, "", noBold, "").Replace(text)
+}
 
 // printPretty prints a table with borders.
 func printPretty(c *call, r rows) {
@@ -250,25 +264,29 @@ func printPretty(c *call, r rows) {
 		}
 	}
 	out := terminal.Unguarded(c.Out)
+	draw := func(border string) string { return lines + border + letters }
+	if !c.drawsOn(c.Out) {
+		draw = asciiBorders.Replace
+	}
 	rule := func(left, middle, right string) {
 		parts := make([]string, len(widths))
 		for i, w := range widths {
 			parts[i] = strings.Repeat("q", w+2)
 		}
-		fmt.Fprintln(out, lines+left+strings.Join(parts, middle)+right+letters)
+		fmt.Fprintln(out, draw(left+strings.Join(parts, middle)+right))
 	}
 	rule("l", "w", "k")
 	for i, row := range cells {
 		if i > 0 {
 			rule("t", "n", "u")
 		}
-		fmt.Fprint(out, separator)
+		fmt.Fprint(out, draw("x"))
 		for j, cell := range row {
 			pad := strings.Repeat(" ", widths[j]-utf8.RuneCountInString(cell))
 			if i == 0 {
-				cell = bold + cell + noBold
+				cell = c.styled(c.Out, bold+cell+noBold)
 			}
-			fmt.Fprint(out, " "+cell+pad+" "+separator)
+			fmt.Fprint(out, " "+cell+pad+" "+draw("x"))
 		}
 		fmt.Fprintln(out)
 	}

@@ -104,12 +104,14 @@ func checkReplicaContents(c *call) error {
 	return c.say("All replicas of %s equal their leaders (replicas: %d, messages: %d)", where, answer.Equal, answer.Messages)
 }
 
+var deprecatedFeatures = listing{
+	kind: "deprecated-features", banner: "Listing deprecated features ...", defaults: []string{"name", "deprecation_phase", "state"},
+	columns: same("name", "deprecation_phase", "state", "provided_by", "desc", "doc_url"),
+}
+
 // listDeprecatedFeatures implements rabbitmqctl list_deprecated_features.
 func listDeprecatedFeatures(c *call) error {
-	l := listing{
-		kind: "deprecated-features", banner: "Listing deprecated features ...", defaults: []string{"name", "deprecation_phase", "state"},
-		columns: same("name", "deprecation_phase", "state", "provided_by", "desc", "doc_url"),
-	}
+	l := deprecatedFeatures
 	if c.flag("used") {
 		l.kind += "/used"
 		l.banner = "Listing deprecated features in use ..."

@@ -2,12 +2,14 @@ package ctl
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 )
 
 // bits maps tool names to their bits.
 var bits = map[string]tools{"rabbitmqctl": control, "rabbitmq-diagnostics": diagnostics, "rabbitmq-plugins": pluginsTool,
-	"rabbitmq-queues": queues, "rabbitmq-streams": streams, "rabbitmq-upgrade": upgrade, "amqpd": amqpd, "amqpd ctl": all}
+	"rabbitmq-queues": queues, "rabbitmq-streams": streams, "rabbitmq-upgrade": upgrade, "amqpd": amqpd, personalTool: all}
 
 // find returns a tool's command by name, or nil.
 func find(tool, name string) *command {
@@ -22,7 +24,7 @@ func find(tool, name string) *command {
 }
 
 // IsCommand reports whether one of RabbitMQ's tools has a command of that name.
-func IsCommand(name string) bool { return find("amqpd ctl", name) != nil }
+func IsCommand(name string) bool { return find(personalTool, name) != nil }
 
 // names lists a tool's commands.
 func names(tool string) (list []string) {
@@ -52,7 +54,28 @@ func (m *command) usage(tool string) string {
 func (m *command) help(tool string) string {
 	full := *m
 	full.use = m.fullUse()
-	return "\n" + full.usage(tool) + "\n\n" + wrap(m.doc+".", 0) + "\n\n" + m.details + generalOptions
+	return "\n" + full.usage(tool) + "\n\n" + wrap(m.doc+".", 0) + "\n\n" + m.details + m.columnsHelp(tool) + m.counterpartHelp(tool) + generalOptions
+}
+
+// columnsHelp names the columns of a list command, with an example.
+func (m *command) columnsHelp(tool string) string {
+	if m.lists == nil {
+		return ""
+	}
+	names := slices.Sorted(maps.Keys(m.lists.columns))
+	text := bold + "Columns" + noBold + "\n\n" + wrap(strings.Join(names, ", "), 0) + "\n\n"
+	if strings.Contains(m.use, " --stream ") { // the example would lack the required flags
+		return text + wrap("The default is "+strings.Join(m.lists.defaults, " "), 0) + "\n\n"
+	}
+	return text + "Without columns, the command is the same as:\n\n    " + tool + " " + m.name() + " " + strings.Join(m.lists.defaults, " ") + "\n\n"
+}
+
+// counterpartHelp names the command of amqpd that does the same for a person, if there is one.
+func (m *command) counterpartHelp(tool string) string {
+	if tool != personalTool || counterparts[m.name()] == "" {
+		return ""
+	}
+	return pointTo(counterparts[m.name()]) + "\n\n"
 }
 
 // migrateSteps is the procedure in the help of amqpd migrate.
@@ -140,23 +163,28 @@ func (c *call) unknown(name string) error {
 	if why, absent := absent[name]; absent {
 		return fail(exitUnavailable, "%s: %s", name, why)
 	}
+	c.suggestion = pointTo(guessedCommand(c.given[max(0, slices.Index(c.given, name)):]...))
 	found := "\nCommand '" + name + "' not found. \n"
-	if near := Nearest(name, names(c.tool)); Edits(name, near) <= len(name)/2 {
+	switch near := Nearest(name, names(c.tool)); {
+	case Edits(name, near) > len(name)/2:
+		return &failure{exitUsage, found + "\n" + overview(c.tool)}
+	case maySuggest(near, name):
 		return &failure{exitUsage, found + "Did you mean '" + near + "'? \n"}
 	}
-	return &failure{exitUsage, found + "\n" + overview(c.tool)}
+	return &failure{exitUsage, found}
 }
 
 // printHelp implements the help command.
 func (c *call) printHelp() error {
 	if len(c.args) == 0 {
-		fmt.Fprintln(c.Out, overview(c.tool))
+		fmt.Fprintln(c.Out, c.styled(c.Out, overview(c.tool)))
 		return nil
 	}
 	m := find(c.tool, c.args[0])
 	if m == nil {
+		c.suggestion = pointTo(guessedCommand(c.args[0]))
 		return fail(exitUsage, "\nCommand '%s' not found.", c.args[0])
 	}
-	fmt.Fprintln(c.Out, m.help(c.tool))
+	fmt.Fprintln(c.Out, c.styled(c.Out, m.help(c.tool)))
 	return nil
 }

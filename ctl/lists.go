@@ -264,6 +264,8 @@ func (l *listing) print(c *call) error {
 		return err
 	}
 	if unknown != nil {
+		help := fmt.Sprintf("%s help %s lists the columns.", c.tool, c.command.name())
+		c.suggestion = "There is no column " + unknown[0] + suggesting(unknown[0], slices.Sorted(maps.Keys(l.columns)), help)
 		return c.misused("Info key(s) " + strings.Join(unknown, ",") + " are not supported")
 	}
 	if c.flag("verbose") {

@@ -56,6 +56,7 @@ func listMessages(c *call) error {
 		query.Set("cursor", page.Cursor)
 		more, limit = page.Cursor != "", limit-len(page.Messages)
 	}
+	defer c.remark("amqpd queue peek shows the bodies of the messages.")
 	return c.print(r)
 }
 

@@ -8,10 +8,10 @@ import (
 
 // pluginCommands are those of RabbitMQ's plugins for AMQP 1.0, MQTT and STOMP.
 var pluginCommands = []command{
-	{in: both, use: "list_amqp10_connections [<column> ...]", more: "[--verbose|-V]", maxArgs: anyNumber, run: amqp10ConnectionList.print, doc: "List the AMQP 1.0 connections"},
-	{in: both, use: "list_mqtt_connections [<column> ...]", more: "[--verbose|-V]", maxArgs: anyNumber, run: mqttConnectionList.print, doc: "List the MQTT connections, also over WebSocket"},
-	{in: both, use: "list_stomp_connections [<column> ...]", more: "[--verbose|-V]", maxArgs: anyNumber, run: stompConnectionList.print, doc: "List the STOMP connections, also over WebSocket"},
-	{in: both, use: "list_web_mqtt_connections [<column> ...]", more: "[--verbose|-V]", maxArgs: anyNumber, run: webMQTTConnectionList.print, doc: "List the MQTT connections over WebSocket"},
+	{in: both, use: "list_amqp10_connections [<column> ...]", more: "[--verbose|-V]", maxArgs: anyNumber, run: amqp10ConnectionList.print, lists: &amqp10ConnectionList, doc: "List the AMQP 1.0 connections"},
+	{in: both, use: "list_mqtt_connections [<column> ...]", more: "[--verbose|-V]", maxArgs: anyNumber, run: mqttConnectionList.print, lists: &mqttConnectionList, doc: "List the MQTT connections, also over WebSocket"},
+	{in: both, use: "list_stomp_connections [<column> ...]", more: "[--verbose|-V]", maxArgs: anyNumber, run: stompConnectionList.print, lists: &stompConnectionList, doc: "List the STOMP connections, also over WebSocket"},
+	{in: both, use: "list_web_mqtt_connections [<column> ...]", more: "[--verbose|-V]", maxArgs: anyNumber, run: webMQTTConnectionList.print, lists: &webMQTTConnectionList, doc: "List the MQTT connections over WebSocket"},
 }
 
 var (

@@ -140,7 +140,8 @@ func forceReset(c *call) error {
 // forceBoot implements rabbitmqctl force_boot. The node's process need not be running.
 func forceBoot(c *call) error {
 	dirs := c.sought().Dirs()
-	if c.reach() == nil {
+	unreached := c.reach()
+	if unreached == nil {
 		if c.node.Running {
 			return c.needsApp("stopped", "Stop", "stop_app")
 		}
@@ -150,11 +151,23 @@ func forceBoot(c *call) error {
 		dirs = []string{c.node.Dir}
 	}
 	for _, dir := range dirs {
+		if unreached != nil && isListening(dir) { // another node runs there, and would obey the request at some later start
+			return unreached
+		}
 		if err := broker.ForceBoot(dir); !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
 	return fail(exitUnavailable, "no node of a cluster has its data in %s", strings.Join(dirs, " or "))
+}
+
+// isListening reports whether a process listens on the socket in a data directory.
+func isListening(dir string) bool {
+	conn, err := Dial(dir)
+	if err == nil {
+		conn.Close()
+	}
+	return err == nil
 }
 
 // awaitStartup implements rabbitmqctl await_startup. It connects to the node itself, because the node

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,13 +55,15 @@ type call struct {
 
 	nodeIsDown bool // nothing listens in any place where the node was sought
 
-	warnedOfOutage bool // see warnOfOutage
+	warnedOfOutage bool   // see warnOfOutage
+	suggestion     string // a hint to print after the failure
 }
 
 // Run executes one command line of a tool and returns its exit code.
 func Run(tool string, args []string, std IO) int {
 	std.Out, std.Err = terminal.Guarded(std.Out), terminal.Guarded(std.Err)
 	c := &call{ctx: context.Background(), IO: std, tool: tool, given: args}
+	defer func() { c.node.close() }()
 	err := c.run()
 	if err == nil {
 		return 0
@@ -74,9 +77,10 @@ func Run(tool string, args []string, std IO) int {
 		to = c.Out
 	}
 	if f.text != "" {
-		fmt.Fprintln(to, f.text)
+		fmt.Fprintln(to, c.styled(to, f.text))
 	}
 	if f.text != "" && f.code != 0 {
+		c.hint(cmp.Or(c.suggestion, c.plainWords(f.text)))
 		c.explainOutage()
 	}
 	return f.code
@@ -91,7 +95,7 @@ func (c *call) run() error {
 		return c.printHelp()
 	}
 	if c.help {
-		fmt.Fprintln(c.Out, c.command.help(c.tool))
+		fmt.Fprintln(c.Out, c.styled(c.Out, c.command.help(c.tool)))
 		return nil
 	}
 	err := c.checkAbsentOptions()
@@ -115,7 +119,6 @@ func (c *call) run() error {
 		if err != nil {
 			return err
 		}
-		defer c.node.close()
 		c.warnOfOutage()
 	}
 	if c.seconds > 0 {
@@ -124,6 +127,7 @@ func (c *call) run() error {
 		c.ctx = ctx
 	}
 	err = c.command.run(c)
+	c.hintAtListCommand()
 	if errors.Is(err, context.DeadlineExceeded) {
 		return c.timedOut(c.timeout(0))
 	}

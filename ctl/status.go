@@ -123,7 +123,7 @@ func (c *call) sections(parts []section) {
 		if len(s.lines) == 0 {
 			s.lines = []string{"(none)"}
 		}
-		fmt.Fprintf(c.Out, "%s%s%s\n\n%s\n", bold, s.title, noBold, strings.Join(s.lines, "\n"))
+		fmt.Fprintf(c.Out, "%s\n\n%s\n", c.styled(c.Out, bold+s.title+noBold), strings.Join(s.lines, "\n"))
 	}
 }
 
@@ -354,6 +354,9 @@ func clusterStatus(c *call) error {
 		{"Basics", []string{"Cluster name: " + o.Cluster}}, {"Disk Nodes", names}, {"Running Nodes", up}, {"Versions", versions},
 		{"Maintenance status", maintained}, {"Alarms", alarmsOf(nodes...)}, {"Network Partitions", cut}, {"Listeners", lines}, {"Feature flags", states},
 	}))
+	if down := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(up, name) }); len(down) > 0 {
+		c.remark("Not running: %s. amqpd node list shows the state of each node.", strings.Join(down, ", "))
+	}
 	return nil
 }
 

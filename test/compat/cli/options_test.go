@@ -80,6 +80,8 @@ func TestOptions(t *testing.T) {
 	c.expect("list_vhosts protected_from_deletion", 0, "false")
 	c.expect("check_port_connectivity -a 127.0.0.1", 0, "Success")
 	c.expect("-q erlang_version --details", 0, "amqpd")
+	c.expect("-n another force_boot", 69, "the node here is") // the request must not reach this node's directory
+	c.expect("purge_queue s-ue", 69, `not_found\nThere is no queue "s-ue" in the virtual host /; did you mean "s-eu"`)
 }
 
 func TestOptions_WithoutNode(t *testing.T) {
