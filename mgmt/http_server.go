@@ -60,6 +60,10 @@ type Options struct {
 	TargetClusterSize int
 	NodeTags          map[string]string // the node's labels in the overview
 	Webhook           Webhook
+
+	// OnDeparture is called in a goroutine of its own when an administrator tells the leaving node to depart. It must
+	// stop the broker, call Server.Depart, and pass the result to report. If it is nil, such a request is refused.
+	OnDeparture func(report func(error))
 }
 
 // Server is the management API of one node. It is safe for concurrent use.
@@ -76,6 +80,7 @@ type Server struct {
 	signOn       *SignOn
 	targetSize   int // Options.TargetClusterSize
 	nodeTags     map[string]string
+	onDeparture  func(report func(error)) // Options.OnDeparture
 
 	drained atomic.Bool // a standalone node is under maintenance
 
@@ -120,6 +125,7 @@ func New(o Options) *Server {
 		settings: o.Settings, trail: o.Audit, clock: func() int64 { return time.Now().UnixMilli() },
 	}
 	s.signOn = o.SignOn
+	s.onDeparture = o.OnDeparture
 	s.restrictions, s.targetSize, s.sessions.life = o.Restrictions, o.TargetClusterSize, o.Restrictions.SessionLife
 	if o.Certificate != nil {
 		s.certificates = map[string]func() (string, time.Time){"amqp/ssl": o.Certificate, "stream/ssl": o.Certificate, "https": o.Certificate}

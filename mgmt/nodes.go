@@ -297,6 +297,12 @@ func postNodeAction(c *call) error {
 	if err != nil {
 		return err
 	}
+	if action == "depart" {
+		if err := c.resetBody(b); err != nil {
+			return err
+		}
+		return c.onNamed(n.Name, postDeparture)
+	}
 	command, known := nodeActions[action]
 	if !known {
 		return badValue("unknown", string(b["action"]))

@@ -196,7 +196,7 @@ var routes = []route{
 	{"GET", "/api/nodes", monitor, live | listOut, getNodes, "The nodes of the cluster"},
 	{"GET", "/api/nodes/{node}", monitor, live, getNode, "One node; memory=true and binary=true add memory breakdowns"},
 	{"DELETE", "/api/nodes/{node}", administrator, anyOut, deleteNode, "Permanently remove a node that is down; queues=true deletes the queues that only it has"},
-	{"POST", "/api/nodes/{node}/actions", administrator, jsonIn, postNodeAction, "Prepare a node for shutdown: {\"action\":\"drain\"}; \"move_queues\":true also moves its queues without replicas; revive undoes a drain; leave also moves all its replicas away; not in RabbitMQ"},
+	{"POST", "/api/nodes/{node}/actions", administrator, jsonIn, postNodeAction, "Prepare a node for shutdown: {\"action\":\"drain\"}; \"move_queues\":true also moves its queues without replicas; revive undoes a drain; leave also moves all its replicas away; depart then stops and removes it; not in RabbitMQ"},
 	{"GET", "/api/nodes/{node}/preview", monitor, live, getNodePreview, "What action=drain, revive, leave or remove would do to each queue; not in RabbitMQ"},
 	{"GET", "/api/nodes/{node}/memory", monitor, live, getMemory, "A node's memory breakdown, in bytes"},
 	{"GET", "/api/nodes/{node}/memory/relative", monitor, live, getMemoryShares, "A node's memory breakdown, in percent"},

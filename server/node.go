@@ -87,6 +87,7 @@ func openBroker(c *config.Config, p *process) (services, error) {
 		Settings: p.settings, Prefix: c.HTTPPrefix, Webhook: c.Webhook,
 		History: historyfile.New(c.DataDir, historyfile.Rates, p.log), Audit: trail,
 		Restrictions: c.Restrictions, SignOn: logins.SignOn, TargetClusterSize: int(c.TargetSize), NodeTags: c.NodeTags,
+		OnDeparture: p.requestDeparture,
 	})
 	return services{
 		node: opened,

@@ -14,6 +14,7 @@ import (
 	"amqpd/ctl"
 	"amqpd/internal/config"
 	"amqpd/internal/config/rabbitconf"
+	"amqpd/internal/exitcode"
 	"amqpd/server/internal/control"
 )
 
@@ -92,6 +93,37 @@ func (p *process) reset(c *config.Config, forced bool) error {
 		return err
 	}
 	return broker.Reset(c.DataDir)
+}
+
+// requestDeparture passes the API's action depart to the goroutine that runs the node.
+func (p *process) requestDeparture(report func(error)) {
+	select {
+	case p.departures <- report:
+	case <-p.ending.Done():
+		report(errors.New("the node was stopping already"))
+	}
+}
+
+// depart stops a node that has left, and has the other members remove it. The process then ends, also if they
+// refuse. The data directory stays as it is, so that a node which is still a member can be started again.
+func (p *process) depart(report func(error)) error {
+	p.log.Info("stopping to be removed from the cluster, as requested by a command")
+	if !p.halted {
+		p.yield()
+	}
+	if err := p.stop(); err != nil {
+		report(err)
+		return exitcode.AsFailure(err)
+	}
+	ctx, cancel := context.WithTimeout(p.ending, departTimeout)
+	defer cancel()
+	err := p.api.Depart(ctx)
+	if err != nil {
+		p.log.Warn("the other nodes have not confirmed the removal; if amqpd node list still shows this node, repeat amqpd node remove", "error", err)
+	}
+	report(err)
+	p.log.Info("stopped")
+	return nil
 }
 
 // joinTimeout is how long the node named by join_cluster may take to respond.

@@ -113,6 +113,7 @@ type process struct {
 	supervisor supervisor
 	announce   func()              // reports readiness, once
 	postponed  chan *control.Order // holds an order that interrupted a start and is still to be handled
+	departures chan func(error)    // requests to depart; see requestDeparture
 	halted     bool                // the broker is stopped but the process is running
 	member     string              // the cluster's ID when the broker was stopped, or ""
 	others     int                 // the number of other members of that cluster
@@ -200,6 +201,7 @@ func prepare(c *config.Config, o Options) (*process, error) {
 	rabbitconf.LogUnused(p.log, c.Unused)
 	c.LogKeptDefaults(p.log)
 	p.supervisor.log, p.postponed = p.log, make(chan *control.Order, 1)
+	p.departures = make(chan func(error))
 	if p.membership, err = newMembership(c, func(conn net.Conn) { p.control.TakeRemote(conn) }, p.log); err != nil {
 		p.closeLog()
 		return nil, exitcode.AsUsage(err)
@@ -273,6 +275,8 @@ func (p *process) untilStopped(signals <-chan os.Signal) error {
 				p.membership.standBy()
 			}
 			o.Reply(err)
+		case report := <-p.departures:
+			return p.depart(report)
 		case s := <-signals:
 			switch {
 			case s == syscall.SIGHUP && p.halted:
