@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/signal"
 	"strconv"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -35,7 +36,7 @@ func rootCommand() *cobra.Command {
 	root.SilenceUsage = true
 	root.CompletionOptions.DisableDefaultCmd = true
 	root.SetFlagErrorFunc(flagError)
-	root.AddCommand(serveCommand(), rabbitmqServerCommand(), benchCommand(), checkCommand(), damagedCommand(), configCommand(), versionCommand())
+	root.AddCommand(serveCommand(), rabbitmqServerCommand(), benchCommand(), checkCommand(), damagedCommand(), configCommand(), versionCommand(), completionCommand())
 	root.AddCommand(ctlCommands()...)
 	root.AddCommand(cli.Commands()...)
 	return root
@@ -134,6 +135,32 @@ func versionCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			fmt.Fprintln(cmd.OutOrStdout(), versionLine())
 			return nil
+		},
+	}
+}
+
+// completionCommand prints the script that makes a shell complete commands, flags and names.
+func completionCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "completion bash|zsh|fish",
+		Short: "Print the script with which a shell completes commands and names",
+		Long: "Print the script with which a shell completes commands, flags, and the names of queues, exchanges,\n" +
+			"policies and nodes. bash needs the package bash-completion, and zsh needs compinit.",
+		Example: `  source <(amqpd completion bash)        in ~/.bashrc
+  source <(amqpd completion zsh)         in ~/.zshrc
+  amqpd completion fish | source         in ~/.config/fish/config.fish`,
+		ValidArgs:             []string{"bash", "zsh", "fish"},
+		DisableFlagsInUseLine: true,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			switch strings.Join(args, " ") {
+			case "bash":
+				return cmd.Root().GenBashCompletionV2(cmd.OutOrStdout(), true)
+			case "zsh":
+				return cmd.Root().GenZshCompletion(cmd.OutOrStdout())
+			case "fish":
+				return cmd.Root().GenFishCompletion(cmd.OutOrStdout(), true)
+			}
+			return exitcode.AsUsage(errors.New("name one shell: amqpd completion bash, zsh or fish"))
 		},
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"regexp"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,6 +22,8 @@ const (
 	connectTimeout = 15 * time.Second
 	// requestTimeout ends the wait for a node that has frozen. The broker's own timeouts are shorter.
 	requestTimeout = 2 * time.Minute
+	// maxPollPause is the longest time between two questions about work that a node does.
+	maxPollPause = 400 * time.Millisecond
 )
 
 // call is one run of a command.
@@ -77,6 +80,9 @@ func (w *checkedWriter) Write(b []byte) (int, error) {
 
 // connect finds the node, and fails unless its broker is running.
 func (c *call) connect() error {
+	if c.vhost == "" {
+		return usageError("--vhost cannot be empty; the default virtual host is /")
+	}
 	ctx, cancel := context.WithTimeout(c.ctx, connectTimeout)
 	defer cancel()
 	node, err := c.target.Find(ctx)
@@ -130,6 +136,66 @@ func (c *call) printResponse(path string) error {
 		return err
 	}
 	return c.printJSON(response)
+}
+
+// fetch is like get, and also returns the response as it came, for --json.
+func (c *call) fetch(path string, answer any) (json.RawMessage, error) {
+	var response json.RawMessage
+	if err := c.get(path, &response); err != nil {
+		return nil, err
+	}
+	decoder := json.NewDecoder(bytes.NewReader(response))
+	decoder.UseNumber()
+	return response, decoder.Decode(answer)
+}
+
+// object is a JSON object.
+type object = map[string]any
+
+// report prints the result of a change: a sentence, or with --json the result itself.
+func (c *call) report(result any, format string, args ...any) error {
+	if c.json {
+		return c.printJSON(result)
+	}
+	c.println(format, args...)
+	return nil
+}
+
+// println prints one line of a result. The arguments may be names that a client chose.
+func (c *call) println(format string, args ...any) {
+	fmt.Fprintln(c.out, terminal.Printable(fmt.Sprintf(format, args...)))
+}
+
+// poll calls done until it returns true or an error. The pauses grow, so that a short wait ends soon and a long
+// wait costs the node little.
+func (c *call) poll(done func() (bool, error)) error {
+	for pause := 10 * time.Millisecond; ; pause = min(2*pause, maxPollPause) {
+		if finished, err := done(); finished || err != nil {
+			return err
+		}
+		select {
+		case <-time.After(pause):
+		case <-c.ctx.Done():
+			return c.ctx.Err()
+		}
+	}
+}
+
+// before080 matches the versions of the releases that ignore the filters of queues, and promote a replica without comparing it.
+var before080 = regexp.MustCompile(`^0\.[0-7]\.`)
+
+// requireUpgrade fails if the node runs such a release, as it may during an upgrade.
+func (c *call) requireUpgrade(what string) error {
+	var overview struct {
+		Version string `json:"amqpd_version"`
+	}
+	if err := c.get("/api/overview?columns=amqpd_version", &overview); err != nil {
+		return err
+	}
+	if before080.MatchString(overview.Version) {
+		return fmt.Errorf("%s needs amqpd 0.8.0 or later, but %s runs %s; ask an upgraded node", what, c.node.Node, overview.Version)
+	}
+	return nil
 }
 
 // say prints one line that is no result on standard error. The arguments may be names that a client chose.

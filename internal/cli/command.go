@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -14,9 +15,13 @@ import (
 // Commands returns the commands of this package, in the order of the help.
 func Commands() []*cobra.Command {
 	return []*cobra.Command{
+		statusCommand(),
 		publishCommand(),
 		consumeCommand(),
 		queueCommand(),
+		exchangeCommand(),
+		policyCommand(),
+		nodeCommand(),
 	}
 }
 
@@ -44,10 +49,16 @@ func group(cmd *cobra.Command, verbs ...*cobra.Command) *cobra.Command {
 		if near, found := ctl.Similar(args[0], names); found && !isDestructive(near) {
 			hint = "did you mean " + near + "?"
 		}
+		if usual := synonyms[args[0]]; slices.Contains(names, usual) {
+			hint = "did you mean " + usual + "?"
+		}
 		return usageError("%s has no command %q; %s", cmd.CommandPath(), args[0], hint)
 	}
 	return cmd
 }
+
+// synonyms maps the verbs of other tools to the verbs of this package.
+var synonyms = map[string]string{"create": "declare", "add": "declare", "ls": "list", "info": "show", "describe": "show", "get": "peek", "revive": "resume"}
 
 // isDestructive reports whether a verb must not be suggested for a mistyped word.
 func isDestructive(verb string) bool { return verb == "delete" || verb == "purge" || verb == "remove" }
@@ -74,14 +85,21 @@ func newCommand(cmd *cobra.Command, run action) *cobra.Command {
 	if cmd.Args == nil {
 		cmd.Args = checkArguments
 	}
+	c.addCompletion()
 	cmd.SetFlagErrorFunc(flagError)
 	cmd.RunE = func(_ *cobra.Command, args []string) error { return c.run(run, args) }
 	return cmd
 }
 
-// connected returns an action that connects to the node first.
+// connected returns an action that first refuses empty names, and connects to the node.
 func connected(run action) action {
 	return func(c *call, args []string) error {
+		for i, word := range strings.Fields(c.cmd.Use)[1:] {
+			word = strings.Trim(word, "[]")
+			if i < len(args) && args[i] == "" && (word == "NAME" || namedKinds[word] != nil) { // a path without the name would mean a whole list
+				return usageError("%s cannot be empty", word)
+			}
+		}
 		if err := c.connect(); err != nil {
 			return err
 		}

@@ -26,6 +26,7 @@ type plan struct {
 	question string   // such as `Delete the queue "orders"?`
 	effects  []string // sentences about what happens without a loss
 	losses   []string // sentences about what is lost. A plan without any needs no consent
+	hints    []string // sentences about better ways
 	preview  any      // what --dry-run --json prints
 }
 
@@ -43,6 +44,9 @@ func (c *call) confirm(k consent, p plan) (bool, error) {
 	}
 	for _, loss := range p.losses {
 		fmt.Fprintln(to, "Warning: "+terminal.Printable(loss))
+	}
+	for _, hint := range p.hints {
+		fmt.Fprintln(to, "Hint: "+terminal.Printable(hint))
 	}
 	switch {
 	case k.dryRun:

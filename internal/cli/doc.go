@@ -9,6 +9,8 @@
 //	errors.go    errors as sentences that name the object and the remedy
 //	confirm.go   the question before a loss, with --yes and --dry-run
 //	help.go      the flags in a command's help
+//	complete.go  the completion of names in a shell
+//	settings.go  arguments and policy keys, as they are typed and shown
 //
 // Results go to standard output, and everything else to standard error.
 package cli

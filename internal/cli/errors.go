@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"html"
 	"net/http"
+	"regexp"
+	"slices"
 	"strings"
 
 	"amqpd/ctl"
@@ -58,7 +61,42 @@ func (c *call) explain(err error) error {
 			return missing
 		}
 	}
-	return err
+	return errors.New(strings.Replace(err.Error(), refusal.Reason, c.reword(refusal.Reason), 1))
+}
+
+// missingTags maps the API's refusals to the tag that the user lacks.
+var missingTags = map[string]string{
+	"Not monitor user":                     "monitoring",
+	"User not authorised to access object": "policymaker",
+	"Not administrator user":               "administrator",
+}
+
+// erlangBinary matches a string as RabbitMQ writes it in the refusal of a policy.
+var erlangBinary = regexp.MustCompile(`<<(".*?")(/utf8)?>>`)
+
+// reword returns the reason of a refusal in plain words, with a remedy if there is one.
+func (c *call) reword(reason string) string {
+	user := c.node.Base.User.Username()
+	if tag, lacks := missingTags[reason]; lacks {
+		return fmt.Sprintf("the user %q needs the tag %s for this; run the command as such a user, or on the node's machine without --url", user, tag)
+	}
+	if faults, isInvalid := strings.CutPrefix(reason, "Validation failed"); isInvalid {
+		faults = erlangBinary.ReplaceAllString(html.UnescapeString(faults), "$1")
+		return "the policy is invalid: " + strings.ReplaceAll(strings.TrimSpace(faults), "\n", "; ")
+	}
+	switch {
+	case reason == "Access refused." || strings.Contains(reason, "refused for user"):
+		return strings.TrimSuffix(reason, ".") + "; an administrator can grant the permission with: amqpd ctl set_permissions"
+	case strings.Contains(reason, "is down or inaccessible"):
+		return strings.TrimPrefix(reason, "NOT_FOUND - ") + "; start that node, or see amqpd queue promote --help if it is gone for good"
+	}
+	return strings.TrimSpace(reason)
+}
+
+// refusedWith reports whether the node has refused a request with a reason that contains the given text.
+func refusedWith(err error, text string) bool {
+	refusal := (*nodeclient.Error)(nil)
+	return errors.As(err, &refusal) && strings.Contains(refusal.Reason, text)
 }
 
 // checkVhost fails if the user cannot see the virtual host. If the node does not say, checkVhost succeeds.
@@ -67,10 +105,8 @@ func (c *call) checkVhost() error {
 	if err != nil {
 		return nil //nolint:nilerr // the caller has a better error
 	}
-	for _, name := range names {
-		if name == c.vhost {
-			return nil
-		}
+	if slices.Contains(names, c.vhost) {
+		return nil
 	}
 	hint := suggest(c.vhost, names, "choose one with --vhost")
 	if user := c.node.Base.User.Username(); user != "" {
@@ -86,7 +122,11 @@ type kind struct {
 	lister     string // the command that lists such objects
 }
 
-var queues = kind{"queue", "queues", "amqpd queue list"}
+var (
+	queues           = kind{"queue", "queues", "amqpd queue list"}
+	policies         = kind{"policy", "policies", "amqpd policy list"}
+	operatorPolicies = kind{"operator policy", "operator-policies", "amqpd policy list --operator"}
+)
 
 // names returns the names in a list of the API.
 func (c *call) names(listPath string) ([]string, error) {
@@ -101,7 +141,7 @@ func (c *call) names(listPath string) ([]string, error) {
 
 // orMissing explains an error of a request about one object: a 404 becomes a sentence that suggests a similar name.
 func (c *call) orMissing(err error, k kind, name string) error {
-	if !nodeclient.HasStatus(err, http.StatusNotFound) {
+	if !nodeclient.HasStatus(err, http.StatusNotFound) || refusedWith(err, "is down or inaccessible") {
 		return err
 	}
 	return c.missing(k, name)

@@ -25,7 +25,7 @@ type testNode struct {
 func startNode(t *testing.T, settings ...string) *testNode {
 	t.Helper()
 	dir := t.TempDir()
-	all := map[string]string{"data-dir": dir}
+	all := map[string]string{"data-dir": dir, "password-hashing": "rabbit_password_hashing_sha256"} // the default hash is slow on purpose
 	for i := 0; i < len(settings); i += 2 {
 		all[settings[i]] = settings[i+1]
 	}

@@ -2,32 +2,56 @@ package cli
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
 
+// flagColumn is where the description of a flag begins.
+const flagColumn = 28
+
 // FlagHelp returns the end of a command's help: its own flags and then the common flags, wrapped at a column.
 func FlagHelp(cmd *cobra.Command, width int) string {
 	if cmd.HasSubCommands() {
 		return fmt.Sprintf("\n\"%s COMMAND --help\" has examples and flags.\n", cmd.CommandPath())
 	}
-	own := pflag.NewFlagSet("Flags", pflag.ContinueOnError)
-	common := pflag.NewFlagSet("Common flags", pflag.ContinueOnError)
+	var own, common string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if _, isCommon := f.Annotations[annotation]; isCommon {
-			common.AddFlag(f)
+			common += describeFlag(f, width)
 		} else if f.Name != "help" {
-			own.AddFlag(f)
+			own += describeFlag(f, width)
 		}
 	})
-	var text strings.Builder
-	for _, flags := range []*pflag.FlagSet{own, common} {
-		if flags.HasAvailableFlags() {
-			flags.SortFlags = false
-			fmt.Fprintf(&text, "\n%s:\n%s", flags.Name(), flags.FlagUsagesWrapped(width))
-		}
+	if own != "" {
+		own = "\nFlags:\n" + own
 	}
-	return text.String()
+	return own + "\nCommon flags:\n" + common
+}
+
+// describeFlag returns the lines of one flag. The word in back quotes in the flag's usage names its value.
+func describeFlag(f *pflag.Flag, width int) string {
+	value, usage := pflag.UnquoteUsage(f)
+	line := "      --" + f.Name
+	if f.Shorthand != "" {
+		line = "  -" + f.Shorthand + ", --" + f.Name
+	}
+	if f.NoOptDefVal == "" {
+		line += " " + strings.ToUpper(value)
+	}
+	if !slices.Contains([]string{"", "0", "0s", "false", "[]"}, f.DefValue) {
+		usage += " (default " + f.DefValue + ")"
+	}
+	var text strings.Builder
+	line = fmt.Sprintf("%-*s", flagColumn-1, line+" ")
+	for word := range strings.FieldsSeq(usage) {
+		if len(line)+1+len(word) > width {
+			text.WriteString(line + "\n")
+			line = strings.Repeat(" ", flagColumn-1)
+		}
+		line += " " + word
+	}
+	return text.String() + line + "\n"
 }

@@ -1,34 +1,139 @@
 package cli
 
 import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
 	"github.com/spf13/cobra"
 
 	"amqpd/internal/terminal"
 )
 
-func queueListCommand() *cobra.Command {
-	return newCommand(&cobra.Command{
-		Use:   "list",
-		Short: "List the queues of a virtual host",
-		Example: `  amqpd queue list
-  amqpd queue list --vhost shop --json`,
-	}, connected(listQueues))
+// queueList is amqpd queue list, with its flags.
+type queueList struct {
+	kind, sort              string
+	unreplicated, allVhosts bool
 }
 
-func listQueues(c *call, _ []string) error {
-	if c.json {
-		return c.printResponse(path("queues", c.vhost))
+var queueOrders = []string{"name", "messages", "consumers"}
+
+// queueListColumns are the fields that the table needs. All fields of 10,000 queues would be 20 MB.
+const queueListColumns = "name,vhost,type,state,unavailable,policy,copies,consumers,messages,messages_ready,messages_unacknowledged," +
+	"message_stats.publish_details.rate,message_stats.deliver_get_details.rate"
+
+func queueListCommand() *cobra.Command {
+	var l queueList
+	cmd := &cobra.Command{
+		Use:   "list [TEXT]",
+		Short: "List queues, with their messages, consumers and replicas",
+		Long: "List the queues of a virtual host, or only those whose names contain TEXT.\n" +
+			"REPLICAS includes the leader; 2/3 means that two of three are running and in sync.",
+		Example: `  amqpd queue list
+  amqpd queue list orders              those with "orders" in their names
+  amqpd queue list --sort messages     the longest first
+  amqpd queue list --unreplicated      those that would not survive the loss of a node`,
 	}
-	var list []struct {
-		Name, Type, State string
-	}
-	if err := c.get(path("queues", c.vhost)+"?columns=name,type,state", &list); err != nil {
+	cmd.Flags().BoolVar(&l.unreplicated, "unreplicated", false, "only queues with at most one running replica in sync")
+	cmd.Flags().StringVar(&l.kind, "type", "", "only queues of this `type`: classic, quorum or stream")
+	cmd.Flags().StringVar(&l.sort, "sort", "name", "the `order`: name, messages or consumers")
+	cmd.Flags().BoolVar(&l.allVhosts, "all-vhosts", false, "the queues of all virtual hosts")
+	offer(cmd, "type", queueTypes...)
+	offer(cmd, "sort", queueOrders...)
+	return newCommand(cmd, connected(l.run))
+}
+
+func (l *queueList) run(c *call, args []string) error {
+	if err := cmp.Or(checkChoice("type", l.kind, queueTypes...), checkChoice("sort", l.sort, queueOrders...)); err != nil {
 		return err
 	}
-	table := terminal.NewTable("NAME", "TYPE", "STATE")
+	list, err := l.fetch(c, strings.Join(args, ""))
+	if err != nil {
+		return err
+	}
+	slices.SortFunc(list, l.compare)
+	switch {
+	case c.json:
+		responses := make([]json.RawMessage, len(list))
+		for i, q := range list {
+			responses[i] = q.response
+		}
+		return c.printJSON(responses)
+	case len(list) > 0:
+		l.print(c, list)
+	case len(args) > 0 || l.kind != "" || l.unreplicated || l.allVhosts:
+		c.say("There are no such queues.")
+	default:
+		c.say("The virtual host %s has no queues. Create one with: amqpd queue declare NAME", c.vhost)
+	}
+	c.warnOfOutage()
+	return nil
+}
+
+// fetch returns the queues that pass the filters.
+func (l *queueList) fetch(c *call, text string) ([]*queue, error) {
+	route := path("queues", c.vhost)
+	if l.allVhosts {
+		route = path("queues")
+	}
+	query := url.Values{}
+	if !c.json {
+		query.Set("columns", queueListColumns)
+	}
+	if l.unreplicated {
+		if err := c.requireUpgrade("--unreplicated"); err != nil {
+			return nil, err
+		}
+		query.Set("replicas", "unprotected")
+	}
+	var responses []json.RawMessage
+	if err := c.get(route+"?"+query.Encode(), &responses); err != nil {
+		return nil, err
+	}
+	var list []*queue
+	for _, response := range responses {
+		q := &queue{response: response}
+		if err := json.Unmarshal(response, q); err != nil {
+			return nil, err
+		}
+		if strings.Contains(q.Name, text) && (l.kind == "" || q.Type == l.kind) {
+			list = append(list, q)
+		}
+	}
+	return list, nil
+}
+
+func (l *queueList) compare(a, b *queue) int {
+	byName := cmp.Or(cmp.Compare(a.Vhost, b.Vhost), cmp.Compare(a.Name, b.Name))
+	switch l.sort {
+	case "messages":
+		return cmp.Or(cmp.Compare(orZero(b.Messages), orZero(a.Messages)), byName)
+	case "consumers":
+		return cmp.Or(cmp.Compare(orZero(b.Consumers), orZero(a.Consumers)), byName)
+	}
+	return byName
+}
+
+func (l *queueList) print(c *call, list []*queue) {
+	first := 1 // the column of the virtual host is usually left out
+	if l.allVhosts {
+		first = 0
+	}
+	table := terminal.NewTable([]string{"VHOST", "NAME", "TYPE", "STATE", ">READY", ">UNACKED", ">CONSUMERS", ">IN", ">OUT", ">REPLICAS", "POLICY"}[first:]...)
 	for _, q := range list {
-		table.Add(q.Name, q.Type, q.State)
+		inSync, all := q.replicas()
+		replicas := fmt.Sprint(all)
+		if inSync < all {
+			replicas = fmt.Sprintf("%d/%d", inSync, all)
+		}
+		in, out := q.MessageStats.Publish.String(), q.MessageStats.Deliver.String()
+		if q.Messages == nil {
+			in, out = "?", "?"
+		}
+		table.Add([]string{q.Vhost, q.Name, q.Type, q.State, formatCount(q.Ready), formatCount(q.Unacked), formatCount(q.Consumers), in, out, replicas, q.Policy}[first:]...)
 	}
 	table.Print(c.out)
-	return nil
 }

@@ -21,10 +21,12 @@ type Progress struct {
 	to       io.Writer
 	terminal bool
 	label    string
-	total    int64
+	noun     string // what a bar of NewSteps counts; "" for messages with their bytes
 	began    time.Time
 
 	mu          sync.Mutex
+	total       int64     // guarded by mu
+	drawn       bool      // guarded by mu; the bar has been shown
 	done, bytes int64     // guarded by mu
 	shown       time.Time // guarded by mu
 }
@@ -34,11 +36,33 @@ func NewProgress(to io.Writer, label string, total int64) *Progress {
 	return &Progress{to: Unguarded(to), terminal: Is(to), label: Printable(label), total: total, began: time.Now(), shown: time.Now()}
 }
 
+// NewSteps starts a progress bar for work that a node does, and that a command follows with Set. The bar appears
+// only if the work takes a while.
+func NewSteps(to io.Writer, label, noun string) *Progress {
+	p := NewProgress(to, label, 0)
+	p.noun = noun
+	return p
+}
+
+// Set replaces the counts.
+func (p *Progress) Set(done, total int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.done = done
+	p.total = total
+	p.showIfDue()
+}
+
 // Add counts messages that are done, and their size in bytes.
 func (p *Progress) Add(messages, bytes int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.done, p.bytes = p.done+int64(messages), p.bytes+int64(bytes)
+	p.showIfDue()
+}
+
+// showIfDue limits how often the bar is drawn. REQUIRES mu.
+func (p *Progress) showIfDue() {
 	if since := time.Since(p.shown); since >= lineInterval || (p.terminal && since >= barInterval) {
 		p.show()
 	}
@@ -65,6 +89,9 @@ func (p *Progress) Note(format string, args ...any) {
 func (p *Progress) End() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.noun != "" && !p.drawn {
+		return
+	}
 	if p.show(); p.terminal {
 		fmt.Fprintln(p.to)
 	}
@@ -75,13 +102,18 @@ const clearLine = "\r\x1b[K"
 // show draws the bar. REQUIRES mu.
 func (p *Progress) show() {
 	p.shown = time.Now()
+	p.drawn = true
 	share := 1.0
 	if p.done < p.total {
 		share = float64(p.done) / float64(p.total)
 	}
 	filled := int(share * barWidth)
-	line := fmt.Sprintf("%s [%s%s] %3d%% %s, %s", p.label, strings.Repeat("#", filled), strings.Repeat("-", barWidth-filled),
-		int(100*share), Counted(p.done, "message"), Megabytes(p.bytes))
+	counts := Counted(p.done, "message") + ", " + Megabytes(p.bytes)
+	if p.noun != "" {
+		counts = Number(p.done) + " of " + Counted(p.total, p.noun)
+	}
+	line := fmt.Sprintf("%s [%s%s] %3d%% %s", p.label, strings.Repeat("#", filled), strings.Repeat("-", barWidth-filled),
+		int(100*share), counts)
 	if share > 0 && share < 1 {
 		left := time.Duration(float64(time.Since(p.began)) * (1 - share) / share)
 		line += fmt.Sprintf(", %s left", left.Round(time.Second))

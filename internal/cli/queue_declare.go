@@ -1,0 +1,78 @@
+package cli
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+
+	"github.com/spf13/cobra"
+)
+
+// declaration holds the flags that queue declare and exchange declare share.
+type declaration struct {
+	kind                  string
+	arguments             []string
+	transient, autoDelete bool
+}
+
+func queueDeclareCommand() *cobra.Command {
+	var d declaration
+	cmd := &cobra.Command{
+		Use:   "declare NAME",
+		Short: "Create a durable queue",
+		Long: "Create a durable queue. If it exists with the same type and arguments, nothing changes.\n" +
+			"\"amqpd help reference/arguments\" lists the arguments. For a queue that exists, set a policy instead.",
+		Example: `  amqpd queue declare orders
+  amqpd queue declare payments --type quorum
+  amqpd queue declare jobs --arg x-max-length=1000 --arg x-dead-letter-exchange=dead`,
+	}
+	cmd.Flags().StringVar(&d.kind, "type", "", "the `type`: classic, quorum or stream; by default that of the virtual host")
+	cmd.Flags().StringArrayVar(&d.arguments, "arg", nil, "an argument, as `key=value`; may be repeated")
+	cmd.Flags().BoolVar(&d.transient, "transient", false, "do not keep the queue through a restart")
+	cmd.Flags().BoolVar(&d.autoDelete, "auto-delete", false, "delete the queue when its last consumer has gone")
+	offer(cmd, "type", queueTypes...)
+	return newCommand(cmd, connected(d.declareQueue))
+}
+
+func (d *declaration) declareQueue(c *call, args []string) error {
+	if err := checkChoice("type", d.kind, queueTypes...); err != nil {
+		return err
+	}
+	arguments, err := c.parseArguments(d.arguments)
+	if err != nil {
+		return err
+	}
+	if other, given := arguments["x-queue-type"]; given && d.kind != "" && other != d.kind {
+		return usageError("--type and the argument x-queue-type differ; give only one of them")
+	}
+	if d.kind != "" {
+		arguments["x-queue-type"] = d.kind
+	}
+	body := object{"durable": !d.transient, "auto_delete": d.autoDelete, "arguments": arguments}
+	if c.node.ViaPeer {
+		body["node"] = c.node.Node
+	}
+	return c.declare(queues, args[0], body)
+}
+
+// declare declares a queue or an exchange, and says whether it is new.
+func (c *call) declare(k kind, name string, body object) error {
+	route := path(k.collection, c.vhost, name)
+	existed := c.get(route+"?columns=name", nil) == nil
+	err := c.do(http.MethodPut, route, body, nil)
+	if refusedWith(err, "inequivalent arg") {
+		return fmt.Errorf("the %s %q exists with other settings, which amqpd %[1]s show lists: %[3]w", k.noun, name, err)
+	}
+	if err != nil {
+		return err
+	}
+	var declared struct{ Type string }
+	var response json.RawMessage
+	if response, err = c.fetch(route, &declared); err != nil {
+		return c.orMissing(err, k, name)
+	}
+	if existed {
+		return c.report(response, "The %s %q exists already, with these settings.", k.noun, name)
+	}
+	return c.report(response, "Created the %s %q, of the type %s.", k.noun, name, declared.Type)
+}

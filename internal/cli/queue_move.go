@@ -1,0 +1,319 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"os/signal"
+	"reflect"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"amqpd/internal/nodeclient"
+	"amqpd/internal/terminal"
+)
+
+// The broker moves the messages, in a transfer. It removes a message from the source only after the destination has
+// stored it, so the command holds no message and may be killed at any time.
+
+// queueMove is amqpd queue move or amqpd queue redrive, with its flags.
+type queueMove struct {
+	consent
+	filter      messageFilter
+	count, rate int64
+	toQueue     bool
+}
+
+func (m *queueMove) command(cmd *cobra.Command, run action) *cobra.Command {
+	cmd.Flags().Int64Var(&m.count, "count", 0, "move at most this `number` of messages")
+	cmd.Flags().Int64Var(&m.rate, "rate", 0, "move at most this `number` of messages per second")
+	m.filter.addFlags(cmd)
+	return newCommand(m.addFlags(cmd), connected(run))
+}
+
+func queueMoveCommand() *cobra.Command {
+	var m queueMove
+	return m.command(&cobra.Command{
+		Use:   "move SOURCE DESTINATION",
+		Short: "Move messages from one queue to another",
+		Long: "Move the messages that are in the queue SOURCE now to the queue DESTINATION, oldest first.\n" +
+			"Ctrl-C stops the move, and the same command continues it. A crash loses no message, but may leave\nsome in both queues.",
+		Example: `  amqpd queue move orders archive
+  amqpd queue move orders archive --count 100
+  amqpd queue move orders orders.eu --header region=eu --rate 500`,
+	}, m.move)
+}
+
+func queueRedriveCommand() *cobra.Command {
+	var m queueMove
+	cmd := &cobra.Command{
+		Use:   "redrive QUEUE",
+		Short: "Send dead letters back to where they came from",
+		Long: "Publish the messages of a dead-letter queue again, with the exchange and routing key that they had\n" +
+			"at first. Every queue that is bound there gets them again, unless you give --to-queue.",
+		Example: `  amqpd queue redrive orders.dead
+  amqpd queue redrive orders.dead --to-queue --rate 100
+  amqpd queue redrive orders.dead --header x-first-death-reason=expired`,
+	}
+	cmd.Flags().BoolVar(&m.toQueue, "to-queue", false, "put each message only into the queue that dead-lettered it")
+	return m.command(cmd, m.redrive)
+}
+
+// transferRequest says what a transfer does.
+type transferRequest struct {
+	Action      string `json:"action"`
+	Destination object `json:"destination,omitempty"`
+	RedriveTo   string `json:"redrive_to,omitempty"`
+	Filter      object `json:"filter"`
+	Limit       int64  `json:"limit,omitempty"`
+}
+
+// transfer is a transfer as the API shows it.
+type transfer struct {
+	transferRequest
+	ID, Vhost, Queue, User, State, Error string
+	Total, Examined, Moved, Failed       int64
+
+	response json.RawMessage
+}
+
+func (m *queueMove) move(c *call, args []string) error {
+	if args[0] == args[1] {
+		return usageError("the source and the destination are the same queue")
+	}
+	destination, err := c.queue(args[1])
+	if err != nil {
+		return err
+	}
+	if err := destination.requireLeader(); err != nil {
+		return err
+	}
+	return m.run(c, args[0], destination, transferRequest{Action: "move", Destination: object{"queue": destination.Name}})
+}
+
+func (m *queueMove) redrive(c *call, args []string) error {
+	request := transferRequest{Action: "redrive", RedriveTo: "exchange"}
+	if m.toQueue {
+		request.RedriveTo = "queue"
+	}
+	return m.run(c, args[0], nil, request)
+}
+
+// run plans a transfer and carries it out. destination is nil for a redrive.
+func (m *queueMove) run(c *call, name string, destination *queue, request transferRequest) error {
+	if err := m.complete(c.cmd, &request); err != nil {
+		return err
+	}
+	source, err := c.queue(name)
+	if err != nil {
+		return err
+	}
+	if source.Type == "stream" {
+		return fmt.Errorf("%q is a stream, whose messages cannot be taken out; read them with amqpd consume", name)
+	}
+	if err := source.requireLeader(); err != nil {
+		return err
+	}
+	depth, err := c.depth(name)
+	if err != nil {
+		return err
+	}
+	moving := min(depth, cmp.Or(m.count, depth))
+	where := "back to where they came from"
+	p := plan{question: "Move the messages?"}
+	if destination != nil {
+		where = fmt.Sprintf("to %q", destination.Name)
+		p.losses = c.lossesOnArrival(source, destination, moving)
+	}
+	p.preview = object{"queue": name, "messages": moving, "transfer": request, "warnings": append([]string{}, p.losses...)}
+	if m.dryRun {
+		p.effects = []string{fmt.Sprintf("Up to %s would move from %q %s.", terminal.Counted(moving, "message"), name, where)}
+	}
+	if proceed, err := c.confirm(m.consent, p); !proceed {
+		return err
+	}
+	t, err := m.carryOut(c, name, request)
+	if err != nil {
+		return err
+	}
+	if err := c.report(t.response, "Moved %s from %q %s.", terminal.Counted(t.Moved, "message"), name, where); err != nil {
+		return err
+	}
+	return c.checkNoneStayed(t)
+}
+
+// complete adds the flags to a request.
+func (m *queueMove) complete(cmd *cobra.Command, request *transferRequest) error {
+	if (cmd.Flags().Changed("count") && m.count < 1) || (cmd.Flags().Changed("rate") && m.rate < 1) {
+		return usageError("--count and --rate must be at least 1")
+	}
+	conditions, err := m.filter.conditions(cmd)
+	request.Limit = m.count
+	request.Filter = object{}
+	for name, values := range conditions {
+		request.Filter[name] = values[0]
+	}
+	if headers := conditions["header"]; headers != nil {
+		request.Filter["header"] = headers
+	}
+	return err
+}
+
+// lossesOnArrival says how the settings of the destination would drop messages.
+func (c *call) lossesOnArrival(source, destination *queue, moving int64) (losses []string) {
+	if moving == 0 {
+		return nil
+	}
+	settings := c.settingsInForce(destination)
+	fate := "drop"
+	if settings["dead-letter-exchange"] != nil {
+		fate = "dead-letter"
+	}
+	if settings["overflow"] == nil || settings["overflow"] == "drop-head" { // otherwise a full queue stops the transfer
+		present, err := c.depth(destination.Name)
+		if err != nil { // the user may only write to the destination, or that is a stream
+			present = orZero(destination.Messages)
+		}
+		if limit, has := settings["max-length"].(int64); has && present+moving > limit {
+			losses = append(losses, fmt.Sprintf("The queue %q holds at most %s, so it would %s up to %s of its oldest.",
+				destination.Name, terminal.Counted(limit, "message"), fate, terminal.Number(present+moving-limit)))
+		}
+		arriving := source.Bytes
+		if all := orZero(source.Messages); all > moving {
+			arriving = source.Bytes / all * moving
+		}
+		if limit, has := settings["max-length-bytes"].(int64); has && destination.Bytes+arriving > limit {
+			losses = append(losses, fmt.Sprintf("The queue %q holds at most %s, so it would %s its oldest messages.", destination.Name, terminal.Size(limit), fate))
+		}
+	}
+	if ttl, has := settings["message-ttl"].(int64); has {
+		if before, had := c.settingsInForce(source)["message-ttl"].(int64); !had || ttl < before {
+			losses = append(losses, fmt.Sprintf("The queue %q will %s the messages that are not consumed within %s.", destination.Name, fate, formatSetting("message-ttl", ttl)))
+		}
+	}
+	return losses
+}
+
+// carryOut runs a transfer to its end. If a killed command has left the same transfer behind, that transfer is finished first.
+func (m *queueMove) carryOut(c *call, source string, request transferRequest) (*transfer, error) {
+	interrupted, release := signal.NotifyContext(c.ctx, os.Interrupt, syscall.SIGTERM)
+	defer release()
+	context.AfterFunc(interrupted, release) // a second signal kills the command
+	earlier, err := c.findTransfer(source, request)
+	if err != nil {
+		return nil, err
+	}
+	if earlier != nil {
+		c.say("The same transfer is under way already. Following it.")
+		if err := c.follow(interrupted, earlier); err != nil || request.Limit > 0 {
+			return earlier, err
+		}
+	}
+	t := new(transfer)
+	body := struct {
+		transferRequest
+		Rate int64 `json:"rate,omitempty"`
+	}{request, m.rate}
+	if err := c.do(http.MethodPost, path("queues", c.vhost, source, "transfers"), body, t); err != nil {
+		return nil, err
+	}
+	err = c.follow(interrupted, t)
+	if earlier != nil {
+		t.Moved += earlier.Moved
+		t.Total += earlier.Moved
+	}
+	return t, err
+}
+
+// findTransfer returns the unfinished transfer that does what request asks for, or nil. A paused transfer is resumed.
+func (c *call) findTransfer(source string, request transferRequest) (*transfer, error) {
+	var all []*transfer
+	if err := c.get(path("transfers"), &all); err != nil {
+		return nil, err
+	}
+	var wanted transferRequest // in the form that decoding gives
+	text, _ := json.Marshal(request)
+	if err := json.Unmarshal(text, &wanted); err != nil {
+		return nil, err
+	}
+	for _, t := range all {
+		if t.Vhost != c.vhost || t.Queue != source || !reflect.DeepEqual(t.transferRequest, wanted) {
+			continue
+		}
+		switch t.State {
+		case "running":
+			return t, nil
+		case "paused":
+			return t, c.do(http.MethodPost, path("transfers", t.ID, "resume"), nil, nil)
+		}
+	}
+	return nil, nil
+}
+
+// follow shows the progress of a transfer until it has ended, and fails unless it is done.
+func (c *call) follow(interrupted context.Context, t *transfer) error {
+	bar := terminal.NewSteps(c.errOut, "Moving", "message")
+	stopped := ""
+	err := c.poll(func() (done bool, err error) {
+		if t.response, err = c.fetch(path("transfers", t.ID), t); err != nil {
+			return false, err
+		}
+		switch {
+		case t.Limit > 0:
+			bar.Set(t.Moved, min(t.Limit, t.Total))
+		default:
+			bar.Set(min(t.Examined, t.Total), t.Total)
+		}
+		switch {
+		case t.State != "running" && t.State != "paused":
+			return true, nil
+		case stopped != "":
+			return false, nil
+		case interrupted.Err() != nil:
+			stopped = "it was interrupted"
+		case t.State == "paused" && t.Error != "": // the destination is full, and may stay so
+			stopped = t.Error
+		default:
+			return false, nil
+		}
+		if err := c.do(http.MethodPost, path("transfers", t.ID, "stop"), nil, nil); !nodeclient.HasStatus(err, http.StatusBadRequest) {
+			return false, err
+		}
+		return false, nil // the transfer has just ended by itself
+	})
+	bar.End()
+	if nodeclient.HasStatus(err, http.StatusNotFound) {
+		err = errors.New("the transfer is gone, probably because its node has stopped")
+	}
+	moved := terminal.Counted(t.Moved, "message")
+	switch {
+	case err != nil:
+		return fmt.Errorf("%w. At least %s had moved, and none is lost; repeat the command to move the rest", err, moved)
+	case t.State != "done":
+		why := cmp.Or(stopped, t.Error, "somebody stopped it")
+		return fmt.Errorf("the transfer ended after %s: %s. The others are still in %q; repeat the command to move them", moved, why, t.Queue)
+	}
+	return nil
+}
+
+// checkNoneStayed fails if a transfer that is done has left messages behind which it should have moved.
+func (c *call) checkNoneStayed(t *transfer) error {
+	if t.Failed > 0 {
+		return fmt.Errorf("%s could not be moved, and stayed in %q. The last error was: %s", terminal.Counted(t.Failed, "message"), t.Queue, t.Error)
+	}
+	skipped := min(t.Total, cmp.Or(t.Limit, t.Total)) - t.Moved
+	if skipped <= 0 || len(t.Filter) > 0 {
+		return nil
+	}
+	left, err := c.depth(t.Queue) // the skipped messages may have been consumed or have expired
+	if err != nil || left == 0 {
+		return err
+	}
+	return fmt.Errorf("%s stayed in %q, because a transfer skips those that consumers hold and those that are delayed or prepared; stop the consumers or wait, and repeat the command",
+		terminal.Counted(min(left, skipped), "message"), t.Queue)
+}
