@@ -81,7 +81,7 @@ func TestOptions(t *testing.T) {
 	c.expect("check_port_connectivity -a 127.0.0.1", 0, "Success")
 	c.expect("-q erlang_version --details", 0, "amqpd")
 	c.expect("-n another force_boot", 69, "the node here is") // the request must not reach this node's directory
-	c.expect("purge_queue s-ue", 69, `not_found\nThere is no queue "s-ue" in the virtual host /; did you mean "s-eu"`)
+	c.expect("purge_queue s-eur", 69, `not_found\nThere is no queue "s-eur" in the virtual host /; did you mean "s-eu"`)
 }
 
 func TestOptions_WithoutNode(t *testing.T) {
