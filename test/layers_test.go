@@ -27,7 +27,7 @@ type layer struct {
 // layers mirrors the table in docs/internals/packages.md. A package that is not listed fails the test.
 var layers = []layer{
 	{"cmd/amqpd", 14, []string{"github.com/spf13/", "github.com/mattn/go-isatty"}},
-	{"internal/cli", 13, []string{"github.com/spf13/", "github.com/rabbitmq/amqp091-go"}}, // above server, because its tests start nodes
+	{"internal/cli", 13, []string{"github.com/spf13/", "github.com/rabbitmq/amqp091-go", "golang.org/x/text/"}}, // above server, because its tests start nodes
 	{"server", 12, nil},
 	{"internal/config", 11, []string{"github.com/spf13/", "go.yaml.in/yaml/v3"}},
 	{"internal/config/login", 10, nil},

@@ -6,11 +6,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/transform"
 )
 
 // jsonMessage is the form that consume --json prints and publish --json reads. The fields have the names of the HTTP API.
@@ -72,13 +75,13 @@ func (t jsonText) decodeShort(what string) (string, error) {
 
 // writeJSON adds a delivery to a buffer, as one line.
 func writeJSON(to *bytes.Buffer, d *amqp.Delivery) error {
-	payload, encoding := string(d.Body), "string"
+	payload, payloadEncoding := string(d.Body), "string"
 	if !utf8.Valid(d.Body) {
-		payload, encoding = base64.StdEncoding.EncodeToString(d.Body), "base64"
+		payload, payloadEncoding = base64.StdEncoding.EncodeToString(d.Body), "base64"
 	}
 	m := jsonMessage{
 		Exchange: encodeText(d.Exchange), RoutingKey: encodeText(d.RoutingKey), Redelivered: d.Redelivered,
-		Payload: &payload, PayloadEncoding: encoding,
+		Payload: &payload, PayloadEncoding: payloadEncoding,
 		Properties: jsonProperties{
 			ContentType:     encodeText(d.ContentType),
 			ContentEncoding: encodeText(d.ContentEncoding),
@@ -102,11 +105,11 @@ func writeJSON(to *bytes.Buffer, d *amqp.Delivery) error {
 	return encoder.Encode(m)
 }
 
-// parseJSON reads one message in the form of writeJSON. Only the payload is required.
-func parseJSON(text []byte) (outgoing, error) {
+// decodeMessage reads the next message in the form of writeJSON. Only the payload is required.
+func decodeMessage(decoder *json.Decoder) (outgoing, error) {
 	m := jsonMessage{Properties: jsonProperties{DeliveryMode: amqp.Persistent}}
-	if err := decodeStrictly(text, &m); err != nil {
-		return outgoing{}, err
+	if err := decoder.Decode(&m); err != nil {
+		return outgoing{}, explainJSON(err)
 	}
 	out, err := m.Properties.decode()
 	if err != nil {
@@ -129,27 +132,28 @@ func parseJSON(text []byte) (outgoing, error) {
 	return out, err
 }
 
-// decodeStrictly decodes one JSON value. It refuses what the decoder would otherwise drop or replace: unknown fields, and invalid UTF-8.
-func decodeStrictly(text []byte, to any) error {
-	if !utf8.Valid(text) {
-		return errors.New("it is no valid UTF-8")
-	}
-	decoder := json.NewDecoder(bytes.NewReader(text))
+// newStrictDecoder returns a decoder that refuses what it would otherwise drop or replace: unknown fields, and invalid UTF-8.
+func newStrictDecoder(input io.Reader) *json.Decoder {
+	decoder := json.NewDecoder(transform.NewReader(input, encoding.UTF8Validator))
 	decoder.UseNumber()
 	decoder.DisallowUnknownFields()
-	err := decoder.Decode(to)
+	return decoder
+}
+
+// explainJSON rewords a decoder's error without the names of Go's types.
+func explainJSON(err error) error {
 	mismatch := (*json.UnmarshalTypeError)(nil)
 	switch {
+	case errors.Is(err, io.EOF):
+		return err
+	case errors.Is(err, encoding.ErrInvalidUTF8):
+		return errors.New("it is no valid UTF-8")
 	case errors.As(err, &mismatch) && mismatch.Field == "":
 		return errors.New("it is no JSON object")
 	case errors.As(err, &mismatch):
 		return fmt.Errorf("%q cannot be this %s", mismatch.Field, mismatch.Value)
-	case err != nil:
-		return errors.New(strings.TrimPrefix(err.Error(), "json: "))
-	case len(bytes.TrimSpace(text[decoder.InputOffset():])) > 0:
-		return errors.New("there is text after the JSON value")
 	}
-	return nil
+	return errors.New(strings.TrimPrefix(err.Error(), "json: "))
 }
 
 // decode returns a message with these properties.

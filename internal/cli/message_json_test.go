@@ -2,6 +2,8 @@ package cli
 
 import (
 	"bytes"
+	"errors"
+	"io"
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -19,6 +21,19 @@ func asJSON(t *testing.T, m outgoing) []byte {
 		t.Fatalf("%+v is printed as %q: %v", m, &line, err)
 	}
 	return line.Bytes()
+}
+
+// parseJSON reads an input that must have exactly one message.
+func parseJSON(text []byte) (outgoing, error) {
+	next := readJSON(bytes.NewReader(text))
+	m, err := next()
+	if err != nil {
+		return m, err
+	}
+	if _, err := next(); !errors.Is(err, io.EOF) {
+		return m, errors.New("the input goes on")
+	}
+	return m, nil
 }
 
 var invalidMessages = []string{

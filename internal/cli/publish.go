@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -172,8 +173,8 @@ func (o *publishOptions) parseHeaders() error {
 // parseHeaderValue reads a value in the JSON form of headers.
 func parseHeaderValue(text string) (any, error) {
 	var value any
-	if err := decodeStrictly([]byte(text), &value); err != nil {
-		return nil, fmt.Errorf("the value after := is no JSON: %w", err)
+	if !json.Valid([]byte(text)) || newStrictDecoder(strings.NewReader(text)).Decode(&value) != nil {
+		return nil, errors.New("the value after := is no JSON")
 	}
 	return decodeValue(value)
 }

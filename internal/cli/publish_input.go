@@ -3,7 +3,6 @@ package cli
 import (
 	"bufio"
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -114,20 +113,17 @@ func readLines(input io.Reader) messageReader {
 // readJSON returns each JSON object of the input as a message. An object may span lines.
 func readJSON(input io.Reader) messageReader {
 	limited := &io.LimitedReader{R: input}
-	values := json.NewDecoder(limited)
-	var text json.RawMessage
+	decoder := newStrictDecoder(limited)
 	number := 0
 	return func() (m outgoing, err error) {
 		number++
 		limited.N = 2 * maxBody // leaves room for base64
-		err = values.Decode(&text)
+		m, err = decodeMessage(decoder)
 		switch {
 		case limited.N == 0:
 			err = errTooLarge
 		case errors.Is(err, io.EOF):
 			return m, io.EOF
-		case err == nil:
-			m, err = parseJSON(text)
 		}
 		if err != nil {
 			return m, fmt.Errorf("cannot read message %d: %w; --json reads what amqpd consume --json prints, so leave it out to send JSON as a body", number, err)
