@@ -47,6 +47,7 @@ be lost.`,
 		"or a time such as 2027-01-31T12:00:00Z", o.setOffset)
 	flags.Uint16Var(&o.prefetch, "prefetch", 500, "hold at most this `number` of messages in memory; lower it for very large messages")
 	flags.BoolVarP(&o.yes, "yes", "y", false, "do not ask, even if the queue deletes itself with messages afterwards")
+	offer(cmd, "offset", "first", "last", "next")
 	return cmd
 }
 

@@ -1,7 +1,7 @@
 // Package cli implements the commands that a person types every day, such as amqpd queue list. Scripts that were
 // written for RabbitMQ use package ctl instead.
 //
-// The commands are thin clients of the HTTP API, and hold no broker logic. Each has a file that is named after it.
+// The commands are thin clients of the HTTP API or of AMQP, and hold no broker logic. Each has a file that is named after it.
 // These files are shared:
 //
 //	command.go   the list of commands, their common flags, and the checks of their arguments
@@ -11,6 +11,8 @@
 //	help.go      the flags in a command's help
 //	complete.go  the completion of names in a shell
 //	settings.go  arguments and policy keys, as they are typed and shown
+//	amqp*.go     the connection of publish and consume
+//	message*.go  their JSON form, their signals and their progress
 //
 // Results go to standard output, and everything else to standard error.
 package cli

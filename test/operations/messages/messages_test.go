@@ -166,3 +166,22 @@ func TestTLS(t *testing.T) {
 	start("publish", "q", "x", "--url", "https://guest:guest@"+plain.Listener("https")).expectFailure("no AMQP port with TLS")
 	must.Equal(t, ready(t, plain), 0)
 }
+
+// When consume has ended on one node, the queue's own node has its acknowledgements, and has given it no other message.
+func TestConsume_FromAnotherNode(t *testing.T) {
+	t.Parallel()
+	nodes := amqpd.StartCluster(t, 2).Nodes
+	home, other := nodes[0], nodes[1]
+	declare(home, "q")
+	publish := newCommand(t, "publish", "q", "--data-dir", home.Data())
+	publish.Stdin = strings.NewReader(strings.Repeat("x\n", 1001))
+	must.OK(t, publish.Run())
+	for range 5 {
+		must.Equal(t, succeed(t, "consume", "q", "--count", "200", "--data-dir", other.Data()), strings.Repeat("x\n", 200))
+	}
+	other.Kill() // the queue would get back whatever that node still held
+	must.Equal(t, ready(t, home), 1)
+	if last := succeed(t, "consume", "q", "--count", "1", "--json", "--data-dir", home.Data()); !strings.Contains(last, `"redelivered":false`) {
+		t.Errorf("the last message had been taken: %s", last)
+	}
+}
