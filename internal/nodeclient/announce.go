@@ -2,6 +2,7 @@ package nodeclient
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,15 +11,14 @@ import (
 	"os/user"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 )
 
 // A second node on a machine has a data directory that no command can guess. So a running node leaves a symbolic link to its
-// data directory in its user's home, under the node's name and process ID:
+// data directory in its user's home, under the node's name and a suffix that is new for each start:
 //
-//	~/.local/state/amqpd/nodes/second@host.4711 -> /srv/second/amqpd
+//	~/.local/state/amqpd/nodes/second@host.K7Q2XA -> /srv/second/amqpd
 //
 // A link only says where to look. The socket in the data directory still decides who may give commands.
 
@@ -49,7 +49,7 @@ func Announce(name, dir string) (withdraw func(), err error) {
 			_ = os.Remove(a.link)
 		}
 	}
-	link := filepath.Join(links, url.PathEscape(name)+"."+strconv.Itoa(os.Getpid()))
+	link := filepath.Join(links, url.PathEscape(name)+"."+rand.Text()[:6])
 	if err := os.Symlink(dir, link); err != nil {
 		return withdraw, err
 	}

@@ -107,8 +107,12 @@ func TestFind_NeverGuessesBetweenNamesakes(t *testing.T) {
 
 func TestFind_ALocalClusterWithoutAFlag(t *testing.T) {
 	emptyMachine(t)
-	startNode(t, "amqpd@node2", "amqpd-cluster/node2")
-	if got := found(t, Target{}); got != "amqpd@node2" {
-		t.Errorf("the command finds %s", got)
+	startNode(t, "amqpd@node2", "amqpd-cluster/node2", "amqpd@node3")
+	startNode(t, "amqpd@node3", "amqpd-cluster/node3")
+	startNode(t, "amqpd@node3", "another-cluster/node3")
+	for name, want := range map[string]string{"": "amqpd@node2", "amqpd@node3": "amqpd@node3"} {
+		if got := found(t, Target{Node: name}); got != want {
+			t.Errorf("the name %q finds %s", name, got)
+		}
 	}
 }

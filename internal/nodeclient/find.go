@@ -52,18 +52,37 @@ func (u *Unreachable) Unwrap() error { return u.Cause }
 func (t Target) Find(ctx context.Context) (*Client, error) {
 	var failed error
 	down := true
-	for _, where := range t.places() {
-		n, err := where(ctx)
-		if err == nil {
-			err = n.selectTarget(ctx, t.Node)
+	// try returns the first node in some places that can take the command. It prefers the wanted node itself to another
+	// member of its cluster, because only a node's own socket takes the commands that stop or start that node.
+	try := func(places []place) (found *Client) {
+		for _, where := range places {
+			n, err := where(ctx)
+			if err == nil {
+				err = n.selectTarget(ctx, t.Node)
+			}
+			switch {
+			case errors.Is(err, fs.ErrNotExist):
+			case err != nil:
+				failed = errors.Join(failed, err)
+				down = down && errors.Is(err, syscall.ECONNREFUSED)
+			case means(t.name(), n.Node) && !n.ViaPeer:
+				if found != nil {
+					found.Close()
+				}
+				return n
+			case found == nil:
+				found = n
+			default:
+				n.Close()
+			}
 		}
-		if err == nil {
-			return t.preferAnnounced(ctx, n), nil
-		}
-		if !errors.Is(err, fs.ErrNotExist) {
-			failed = errors.Join(failed, err)
-			down = down && errors.Is(err, syscall.ECONNREFUSED)
-		}
+		return found
+	}
+	if n := try(t.places()); n != nil {
+		return n, nil
+	}
+	if n := try(t.clusterPort()); n != nil {
+		return n, nil
 	}
 	if failed == nil {
 		failed = errors.New("no node runs here; looked for its data directory in " + strings.Join(t.Dirs(), " or "))
@@ -79,34 +98,21 @@ func (t Target) Find(ctx context.Context) (*Client, error) {
 // name returns the name of the node that is wanted, or "".
 func (t Target) name() string { return cmp.Or(t.Node, os.Getenv("RABBITMQ_NODENAME")) }
 
-// searches reports whether the node is to be sought on this machine, because nothing says where the node is.
-func (t Target) searches() bool {
-	return cmp.Or(t.URL, os.Getenv("AMQPD_URL"), t.DataDir, os.Getenv("AMQPD_DATA_DIR")) == ""
-}
+// url returns the URL of the node's management API, or "".
+func (t Target) url() string { return cmp.Or(t.URL, os.Getenv("AMQPD_URL")) }
 
-// preferAnnounced returns the wanted node itself, if the search has found another node of this machine first. Only a node's own
-// socket takes the commands that stop or start that node.
-func (t Target) preferAnnounced(ctx context.Context, found *Client) *Client {
-	if !t.searches() || t.name() == "" || (means(t.name(), found.Node) && !found.ViaPeer) {
-		return found
-	}
-	wanted, err := byName(ctx, t.name())
-	if err != nil {
-		return found
-	}
-	found.Close()
-	return wanted
-}
+// searches reports whether the node is to be sought on this machine, because nothing says where the node is.
+func (t Target) searches() bool { return cmp.Or(t.url(), t.DataDir, os.Getenv("AMQPD_DATA_DIR")) == "" }
 
 // place is one way to reach a node.
 type place func(context.Context) (*Client, error)
 
-// places returns the ways to reach a node, in the order in which they are tried.
+// places returns the URL, or else the sockets on this machine, in the order in which they are tried.
 func (t Target) places() []place {
-	if address := cmp.Or(t.URL, os.Getenv("AMQPD_URL")); address != "" {
-		return []place{func(ctx context.Context) (*Client, error) { return Remote(ctx, address) }}
+	if t.url() != "" {
+		return []place{func(ctx context.Context) (*Client, error) { return Remote(ctx, t.url()) }}
 	}
-	dirs, name := t.Dirs(), t.name()
+	dirs := t.Dirs()
 	if t.searches() {
 		dirs = slices.Concat(dirs, localClusterDirs)
 	}
@@ -114,13 +120,18 @@ func (t Target) places() []place {
 	for _, dir := range dirs {
 		list = append(list, func(ctx context.Context) (*Client, error) { return local(ctx, dir, len(dirs) == 1) })
 	}
-	if t.searches() && name != "" {
-		list = append(list, func(ctx context.Context) (*Client, error) { return byName(ctx, name) })
-	}
-	if strings.Contains(name, "@") {
-		list = append(list, func(ctx context.Context) (*Client, error) { return t.ByCookie(ctx, name) })
+	if t.searches() && t.name() != "" {
+		list = append(list, func(ctx context.Context) (*Client, error) { return byName(ctx, t.name()) })
 	}
 	return list
+}
+
+// clusterPort returns the last resort for a name with a host, or nothing.
+func (t Target) clusterPort() []place {
+	if t.url() != "" || !strings.Contains(t.name(), "@") {
+		return nil
+	}
+	return []place{func(ctx context.Context) (*Client, error) { return t.ByCookie(ctx, t.name()) }}
 }
 
 // Dirs returns the candidate data directories.
