@@ -10,6 +10,7 @@ import (
 	"amqpd/broker/internal/wire"
 	"amqpd/exchange"
 	"amqpd/internal/block"
+	"amqpd/internal/budget"
 	"amqpd/mirror"
 	"amqpd/mirror/link"
 	"amqpd/protocol"
@@ -65,6 +66,8 @@ type batch struct {
 	diskFull  bool               // a dead letter found no room, so those offered after it wait too
 	noRoute   retry.MissingRoute // among those
 	overQuota []*localQueue      // like diskFull, for the dead letters of these queues
+
+	letterBodies *budget.Claim // nil until the batch first sends dead letters; see letterClaim
 
 	// Publishes that involve other nodes.
 	remote     []remoteLink    // messages for remote queues, in publish order

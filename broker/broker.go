@@ -38,6 +38,7 @@ import (
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/internal/generation"
+	"amqpd/internal/budget"
 	"amqpd/internal/steady"
 	"amqpd/message"
 	"amqpd/store"
@@ -88,6 +89,7 @@ type Broker struct {
 	events       reports
 	transfers    transfers
 	moves        backup.Gate
+	letterBudget *budget.Pool // see newLetterBudget
 
 	runner *job.Runner
 
@@ -171,6 +173,7 @@ func Open(o Options) (*Broker, error) {
 	b.options.Store(&o)
 	b.batches.New = func() any { return newBatch(b) }
 	b.timers.Init(batchPool{b})
+	b.letterBudget = newLetterBudget()
 	b.firstDelayed = make(chan struct{}, 1)
 	b.tracing.init(b, traceExchange)
 	b.traces.Init(b.node, traceHost{b})

@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 
 	"amqpd/broker/internal/handling"
+	"amqpd/broker/internal/timer"
 	"amqpd/policy"
 	"amqpd/queue"
 	"amqpd/store"
@@ -22,6 +23,7 @@ import (
 // (dead_letter_sender.go). It routes each with the bindings of that moment (dead_letter_publish.go), and parks what a target
 // cannot take yet (dead_letter_retry.go). A request whose answer says that messages have left the queue waits for the sender
 // (dead_letter_wait.go). A queue that ends first is retired until its last dead letter is settled (queue_end.go).
+// The senders of all queues share the workers and one budget of bytes (dead_letter_share.go).
 //
 // A note needs no sync of its own. If a failure loses a note, the deadline or limit applies again, and a rejected message is
 // delivered again. A commit and a retirement wait until the notes are safe.
@@ -37,9 +39,12 @@ type letterState struct {
 	retries   map[uint64]*retryList // the parked ones, by the ID of their target queue
 	unnotedTo uint64                // entries below it may have become dead letters without a note
 
-	sender    *batch // the batch that is sending, or nil
-	scheduled bool   // the queue is waiting for a worker of letterWorkers
-	debt      int    // dead letters that clients have left to the workers; see keepPace
+	sender       *batch              // the batch that is sending, or nil
+	task         *timer.Task[*batch] // the queue's work for the workers; nil while there is nothing to send
+	scheduled    bool                // the task is waiting for a worker
+	line         uint8               // where the task waits; see letterLine
+	reconfigured bool                // a change of settings has caused dead letters since there was last nothing to send
+	debt         int                 // dead letters that clients have left to the workers; see keepPace
 
 	waiters  int32         // requests in awaitRouted, which count as users of the queue
 	stalled  uint8         // seconds that requests have waited since a dead letter was last routed

@@ -113,8 +113,10 @@ func (q *localQueue) mayRepeat(d *queue.Dead) bool {
 	return d.Seen && (q.b.cluster != nil || d.Seq >= q.inheritedBefore || d.Expiry <= q.delays.started)
 }
 
-// publishWindow makes the first attempt for dead letters whose sender is t. No queue may be locked.
+// publishWindow makes the first attempt for dead letters whose sender is t, and then releases the batch's part of the budget.
+// No queue may be locked.
 func (t *batch) publishWindow(letters []deadLetter) {
+	defer t.letterClaim().Release()
 	for len(letters) > 0 {
 		letters = letters[t.publishStep(letters):]
 		t.finish()
@@ -142,6 +144,7 @@ func (t *batch) publishStep(letters []deadLetter) (n int) {
 	for left := t.b.moveStep(); n < len(letters) && left > 0; n++ {
 		left -= int(letters[n].Size)
 	}
+	t.awaitLetterBudget(letters[:n])
 	for some := range byQueue(letters[:n]) {
 		if some[0].q.mustQueueUp() {
 			some[0].result = unrouted

@@ -231,9 +231,11 @@ func (x *retryList) retry(t *batch) {
 	for turn := 0; turn < retryTurns && more && !x.inFlight(); turn++ {
 		t.b.throttleMoves()
 		window := x.window()
+		t.awaitLetterBudget(window)
 		t.offer(window)
 		more = x.conclude(t, window)
 		t.finish()
+		t.letterClaim().Release()
 	}
 	x.q.mu.Lock()
 	defer x.q.mu.Unlock()

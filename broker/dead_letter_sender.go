@@ -15,10 +15,6 @@ import (
 // client has caused, if the queue has no other sender. That saves a switch of goroutines, and slows the client to the speed of
 // the targets. All other dead letters, and all retries, are left to a worker, because sending may wait for a disk or a node.
 
-// letterWorkers is the number of queues whose dead letters are sent in the background at the same time. Each worker holds
-// the bodies of one moveStep.
-const letterWorkers = 4
-
 // letterDuty is a number of dead letters that a client has caused in one queue, and that its batch has yet to send.
 type letterDuty struct {
 	q          *localQueue
@@ -74,18 +70,23 @@ func (t *batch) publishDeadLetters() {
 	}
 }
 
-// sendDuties sends one window, which several queues may share, and returns the duties that may have more.
+// sendDuties sends one window, which several queues may share, and returns the duties that may have more. If the
+// budget has no room for a queue's dead letters, a worker sends them, because a reader must not wait for other queues.
 func (t *batch) sendDuties(duties []letterDuty) (rest []letterDuty) {
 	var window []deadLetter
+	claimed := 0
 	for len(duties) > 0 && len(window) < queue.StepEntries()/2 {
 		duty, before := &duties[0], len(window)
 		q := duty.q
 		q.mu.Lock()
 		if !q.letters.scheduled && (q.letters.sender == nil || q.letters.sender == t) {
 			q.letters.sender = t
-			window = q.appendWindow(t, window, duty.letters, t.mayReadLetter)
+			if t.letterClaim().TryGrow(claimed + q.owedBytes()) {
+				window = q.appendWindow(t, window, duty.letters, t.mayReadLetter)
+			}
 		}
 		q.mu.Unlock()
+		claimed += bodyBytes(window[before:])
 		duty.letters -= len(window) - before
 		if duty.letters == 0 || len(window) == before {
 			duties = duties[1:]
@@ -99,6 +100,15 @@ func (t *batch) sendDuties(duties []letterDuty) (rest []letterDuty) {
 // rejected or pushed out. A connection between nodes serves many clients, and never does.
 func (t *batch) mayReadLetter(pos store.Pos, why queue.Reason) bool {
 	return (t.owner != nil && why != queue.Expired) || t.b.store.Resident(pos)
+}
+
+// owedBytes returns the total body size of the owed dead letters, or 0 if the queue is gone. REQUIRES mu.
+func (q *localQueue) owedBytes() int {
+	if q.gone {
+		return 0
+	}
+	_, size := q.core.Owed()
+	return int(min(size, math.MaxInt32))
 }
 
 // maySend reports whether the oldest owed dead letter can be sent now. REQUIRES mu.
@@ -144,12 +154,34 @@ func (q *localQueue) endSending(t *batch) {
 	q.wakeSender()
 }
 
-// wakeSender schedules a worker, if the queue has something to send and no sender. REQUIRES mu.
+// wakeSender schedules a worker, if the queue has something to send and no sender. A queue that is waiting for a worker
+// already changes its line if its situation has changed. REQUIRES mu.
 func (q *localQueue) wakeSender() {
-	s := &q.letters
-	if s.sender == nil && !s.scheduled && (q.maySend() || len(q.dueRetries()) > 0) {
-		s.scheduled = q.b.workers.letters.Add(q.sendInBackground)
+	s, workers := &q.letters, &q.b.workers.letters
+	switch {
+	case s.sender != nil || q.gone:
+	case s.scheduled:
+		if line := q.letterLine(); line != s.line {
+			s.line = line
+			workers.Move(s.task, int(line))
+		}
+	case q.maySend() || len(q.dueRetries()) > 0:
+		if s.task == nil {
+			s.task = workers.NewTask(q.sendInBackground)
+		}
+		s.line = q.letterLine()
+		s.scheduled = workers.Add(s.task, int(s.line))
+	default:
+		s.task, s.reconfigured = nil, false
 	}
+}
+
+// reschedule asks for a worker again, after a backup has postponed the queue's turn.
+func (q *localQueue) reschedule(*batch) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.letters.scheduled = false
+	q.wakeSender()
 }
 
 // sendInBackground is one turn of a worker: the retries that are due, and then one window. A backup postpones it.
@@ -158,7 +190,7 @@ func (q *localQueue) sendInBackground(t *batch) {
 	b.throttleMoves()
 	t.tick()
 	if !b.moves.Enter() {
-		b.timers.Set(new(timer.New(func(*batch) { b.workers.letters.Add(q.sendInBackground) })), t.now+backup.GateRetry)
+		b.timers.Set(new(timer.New(q.reschedule)), t.now+backup.GateRetry)
 		return
 	}
 	q.mu.Lock()

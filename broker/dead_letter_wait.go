@@ -116,27 +116,28 @@ func (q *localQueue) lettersAwaitTarget() bool {
 func (q *localQueue) awaitSender(more func() bool) {
 	s, workers := &q.letters, &q.b.workers.letters
 	var second *time.Ticker
-	routed, turns, stalled := q.routedLetters(), workers.Begun(), s.stalled
+	routed, turns, stalled := q.routedLetters(), uint64(0), s.stalled
 	for q.lettersMove() && more() {
-		if second == nil {
-			second = time.NewTicker(time.Second)
-		}
 		if s.progress == nil {
 			s.progress = make(chan struct{})
 		}
 		progress := s.progress
 		q.wakeSender() // a client with a duty may be waiting for something else
+		if second == nil {
+			second, turns = time.NewTicker(time.Second), workers.Begun(int(s.line))
+		}
 		q.mu.Unlock()
 		select {
 		case <-progress:
 			q.mu.Lock()
 		case <-second.C:
 			q.mu.Lock()
-			inLine := s.scheduled && workers.Begun() != turns && q.b.moves.IsOpen() // the workers are busy with other queues
+			begun := workers.Begun(int(s.line))
+			inLine := s.scheduled && begun != turns && q.b.moves.IsOpen() // the workers are busy with other queues
 			if q.routedLetters() <= routed && !inLine {
 				q.noteStall(stalled + 1)
 			}
-			routed, turns, stalled = q.routedLetters(), workers.Begun(), s.stalled
+			routed, turns, stalled = q.routedLetters(), begun, s.stalled
 		}
 	}
 }

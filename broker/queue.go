@@ -563,6 +563,7 @@ func (q *localQueue) configure(t *batch) (overflows bool) {
 			q.keepTarget()
 			q.core.Configure(t.now, s, &t.fx)
 			overflows = t.fx.Died.ByReason[queue.MaxLen] > 0
+			q.letters.reconfigured = q.letters.reconfigured || t.fx.Died.All > 0
 			wasPaused := q.core.Paused()
 			q.keep(&s, policies)
 			if wasPaused {

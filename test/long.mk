@@ -140,7 +140,7 @@ long.commit-rates = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run CommitRate
 long.request-costs = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run RequestCosts ./test/perf/bench
 # The shares of 64 producers and of 64 consumers, and the latency of a paced client beside a flood.
 long.fairness = BENCH_MS=5000 $(RUN) 1h -run Fairness ./test/perf/bench
-# The worst delay of a steady flow beside a purge, a new limit, a large commit or a TLS storm, and beside the RabbitMQ in RABBIT4.
+# The worst delay of a steady flow beside a purge, a new limit, a move of 200 queues, a large commit or a TLS storm, and beside the RabbitMQ in RABBIT4.
 # It fails above a delay of MAX_MS, or a peak of MAX_MB.
 long.tails = TAILS_PERCENT=$(or $(PERCENT),100) TAILS_MAX_MS=$(or $(MAX_MS),1000) TAILS_MAX_MB=$(or $(MAX_MB),2000) TAILS_RABBITMQ=1 $(RUN) 2h ./test/perf/tails
 # The stream protocol. STREAM_OTHER=host:5552 STREAM_OTHER_PID=n measures RabbitMQ beside it.

@@ -62,7 +62,7 @@ func NewPool(size func() int) *Pool { return &Pool{size: size, holders: map[*Cla
 // Contended reports whether any claim is waiting.
 func (p *Pool) Contended() bool { return p.contended.Load() }
 
-// NewClaim returns an empty claim.
+// NewClaim returns an empty claim. owner is nil if the holder depends on no client, and so is never evicted.
 func (p *Pool) NewClaim(owner Owner) *Claim { return &Claim{pool: p, owner: owner} }
 
 // Grow raises the claim to n bytes. It returns nil if that is granted at once, and otherwise a channel that is
@@ -71,11 +71,7 @@ func (c *Claim) Grow(n int) <-chan struct{} {
 	p := c.pool
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	c.wanted = max(n, c.held)
-	if p.grant(c) {
-		if c == p.exempt {
-			p.serve() // its bytes have left the pool
-		}
+	if c.growNow(n) {
 		return nil
 	}
 	c.place, c.granted = c.line().PushBack(c), make(chan struct{})
@@ -85,6 +81,24 @@ func (c *Claim) Grow(n int) <-chan struct{} {
 		time.AfterFunc(checkInterval, p.checkStalls)
 	}
 	return c.granted
+}
+
+// TryGrow raises the claim to n bytes if that needs no wait, and reports whether it has done so.
+func (c *Claim) TryGrow(n int) bool {
+	c.pool.mu.Lock()
+	defer c.pool.mu.Unlock()
+	return c.growNow(n)
+}
+
+// growNow is TryGrow for a caller that holds the pool's mutex.
+func (c *Claim) growNow(n int) bool {
+	p := c.pool
+	c.wanted = max(n, c.held)
+	granted := p.grant(c)
+	if granted && c == p.exempt {
+		p.serve() // the claim's bytes have left the pool
+	}
+	return granted
 }
 
 // Release empties the claim, and ends its wait.
@@ -167,6 +181,9 @@ func (p *Pool) checkStalls() {
 		allowed = quickChecks
 	}
 	for c := range p.holders {
+		if c.owner == nil {
+			continue
+		}
 		received, reading := c.owner.Progress()
 		if !reading || c.place != nil || received-c.received >= minProgress {
 			c.received, c.stalls = received, 0

@@ -24,11 +24,13 @@ var disturbances = []struct {
 	{"delete", 1, remove},
 	{"limit", 1, limit},
 	{"expiry", 1, expiry},
+	{"move-200", 1, moveMany},
 	{"requeue", 1, requeue},
 	{"commit", 1, commit},
 	{"tls", 1, storm(3000)},
 	{"purge-3", 3, purge},
 	{"limit-3", 3, limit},
+	{"move-200-3", 3, moveMany},
 	{"commit-3", 3, commit},
 	{"tls-3", 3, storm(10_000)},
 }

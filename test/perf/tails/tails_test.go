@@ -5,6 +5,7 @@ import (
 	"log"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -34,6 +35,15 @@ type trial struct {
 	nodes      []*node.Node
 	ch         *amqp.Channel
 	tlsAddress string
+
+	mu        sync.Mutex
+	bystander time.Duration // guarded by mu: the longest wait of a bystander, if the disturbance has any
+}
+
+func (x *trial) noteBystander(waited time.Duration) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.bystander = max(x.bystander, waited)
 }
 
 func TestTails(t *testing.T) {
@@ -92,7 +102,7 @@ func startRabbitMQ(t *testing.T) *trial {
 	return x
 }
 
-// figures are what one disturbance has cost the steady flow and the first node.
+// figures are what one disturbance has cost the steady flow, the bystanders and the first node.
 type figures struct {
 	nacks           int
 	worstMS, peakMB int64
@@ -120,7 +130,7 @@ func (x *trial) measure(prepare func(*trial) func()) figures {
 			x.Error("a node was declared down")
 		}
 	}
-	return figures{nacks: seen.Nacks, worstMS: int64(percentile(100)), peakMB: n.Peak() / 1e6}
+	return figures{nacks: seen.Nacks, worstMS: max(int64(percentile(100)), x.bystander.Milliseconds()), peakMB: n.Peak() / 1e6}
 }
 
 func (x *trial) scaled(n int) int { return n * int(node.Setting(x, "TAILS_PERCENT", 1)) / 100 }
