@@ -184,8 +184,8 @@ func (ch *channel) declared(q *queueRef, m *amqp.QueueDeclare) (alive bool, err 
 	if !alive || err != nil {
 		return alive, err
 	}
-	if here := q.here(); here != nil && !m.NoWait && here.mustAwaitLetters(ch.c.batch.now) {
-		if err := ch.c.awaitLetters(here); err != nil {
+	if here := q.here(); here != nil && !m.NoWait && !here.countIsFinal(ch.c.batch.now) {
+		if err := ch.c.awaitCount(here); err != nil {
 			return true, err
 		}
 		// x-expires counts from the answer. A lower count may be due to dead letters that the wait has not covered.
@@ -396,10 +396,14 @@ func (ch *channel) deleteHere(q *localQueue, m *amqp.QueueDelete) error {
 
 // deleteIf is Broker.deleteQueue for a client. It calls deleted, which may be nil, once the queue's dead letters are routed.
 func (ch *channel) deleteIf(q *localQueue, c condition, deleted func(ready int)) (err error) {
-	if c.ifEmpty || !q.b.node.Allows(peer.FeatureQueueEnds) { // the outcome depends on whether the dead letters leave
-		if err := ch.c.awaitLetters(q); err != nil {
-			return err
-		}
+	switch { // the outcome depends on whether the dead letters leave
+	case c.ifEmpty:
+		err = ch.c.awaitCount(q)
+	case !q.b.node.Allows(peer.FeatureQueueEnds):
+		err = ch.c.awaitLetters(q)
+	}
+	if err != nil {
+		return err
 	}
 	ch.c.waitApart(func(t *batch) {
 		var unrouted error

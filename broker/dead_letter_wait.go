@@ -15,7 +15,10 @@ import (
 
 // A client that is told that messages have left a queue may remove their exchange next. So the answer to a declare, a get, a
 // purge, a delete, a commit or a new length limit waits until the queue's earlier dead letters are routed. A dead letter is
-// routed when it is settled, or parked where the removal of a binding cannot drop it. Only the request waits.
+// routed when it is settled, or parked for a target that is down or has no room. Only the request waits.
+//
+// Only memory ties a parked dead letter to its target, and a restart routes the dead letter again with the bindings of that
+// time. So a declare counts parked dead letters as messages, and a delete with if-empty refuses them.
 
 // stuckAfter is the number of seconds without progress after which a queue's dead letters are stuck. Requests then stop
 // waiting, until another dead letter is routed. The seconds are counted, so a paused process does not look stuck.
@@ -54,13 +57,36 @@ func (q *localQueue) routedLetters() int64 {
 // stuck reports whether waiting for the sender is pointless.
 func (s *letterState) stuck() bool { return s.stalled >= stuckAfter }
 
-// stuckLetters returns the number of stuck dead letters that the removal of a binding would drop. A declare counts them as
-// messages, because it no longer waits for them. REQUIRES mu.
-func (q *localQueue) stuckLetters() int {
-	if !q.letters.stuck() || q.letters.target.atLeastOnce {
+// countedLetters returns the number of dead letters that a declare counts as messages. Those are the dead letters that the
+// declare does not wait for, although the removal of a binding could drop them. At-least-once dead letters would wait for a
+// new binding instead. REQUIRES mu.
+func (q *localQueue) countedLetters() int {
+	if q.gone || q.letters.target.atLeastOnce {
 		return 0
 	}
-	return q.unroutedLetters() - q.lettersWithoutExchange()
+	if q.letters.stuck() || q.core.TooManyParked() {
+		all, _ := q.core.AllLetters()
+		return all - q.lettersWithoutExchange()
+	}
+	n := 0
+	for _, x := range q.letters.retries {
+		if !x.isAwaited() {
+			n += len(x.list)
+		}
+	}
+	parked, _ := q.core.Parked()
+	return min(n, parked) // a dead letter can be on the lists of several targets
+}
+
+// countIsFinal reports whether the count that a declare has just read needs no second look. A sender may have parked dead
+// letters since then.
+func (q *localQueue) countIsFinal(now int64) bool {
+	if q.mustAwaitLetters(now) {
+		return false
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.countedLetters() == 0
 }
 
 // noteStall records that requests have waited in vain for so many seconds. Several requests report the same second. REQUIRES mu.
@@ -179,6 +205,21 @@ func (c *conn) awaitLetters(q *localQueue) (err error) {
 		c.batch.tick()
 	}
 	return err
+}
+
+// awaitCount is awaitLetters for a declare, or a delete with if-empty. Behind too many parked dead letters, the rest moves only
+// as fast as the targets make room. The request does not wait for that rest, because countedLetters includes the rest.
+func (c *conn) awaitCount(q *localQueue) error {
+	if q.tooManyParked() {
+		return nil
+	}
+	return c.awaitLetters(q)
+}
+
+func (q *localQueue) tooManyParked() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return !q.gone && q.core.TooManyParked()
 }
 
 // awaitRetiredAs is awaitLetters for the retired queues that had the given name. An answer that the name is free, or that it

@@ -459,6 +459,9 @@ func (q *localQueue) get(t *batch, noAck bool, found func(d queue.Delivery, rema
 			break
 		}
 		remaining := q.core.Ready()
+		if remaining == 0 {
+			remaining = q.countedLetters()
+		}
 		if remaining == 0 && q.lettersMove() { // messages have expired since the client's wait, and 0 would say that they are routed
 			remaining = q.unroutedLetters()
 		}
@@ -613,7 +616,7 @@ func (q *localQueue) declared(t *batch) (ready, consumers int, alive bool) {
 	if q.led != nil {
 		return int(min(q.led.messages(), math.MaxUint32)), 0, true
 	}
-	return q.core.Ready() + q.stuckLetters(), q.core.Consumers(), true
+	return q.core.Ready() + q.countedLetters(), q.core.Consumers(), true
 }
 
 // arm sets the timer for the state machine's next deadline, unless it is already set earlier; a timer

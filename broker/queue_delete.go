@@ -26,7 +26,7 @@ import (
 
 // condition is the precondition of a delete. The zero value always holds.
 type condition struct {
-	ifEmpty  bool // no message is ready or waiting
+	ifEmpty  bool // no message is ready or waiting, and no dead letter is parked
 	ifUnheld bool // nor is one unacknowledged, or a waiting dead letter; only with ifEmpty
 	ifUnused bool // it has no consumer
 	consumed bool // it has had a consumer, and no declare has renewed it since
@@ -61,10 +61,10 @@ func (c condition) forbids() (u use) {
 
 // check returns why the condition does not hold, or nil. REQUIRES mu.
 func (q *localQueue) check(c condition, now int64) error {
-	overQuota := len(q.letters.retries) > 0 && q.letters.metQuota.Load() // dead letters that would be in their targets, but for a quota
+	parked := len(q.letters.retries) > 0
 	switch {
 	case q.retired:
-	case c.ifEmpty && (overQuota || q.core.Ready()+q.core.Waiting() > 0):
+	case c.ifEmpty && (parked || q.core.Ready()+q.core.Waiting() > 0):
 		return errNotEmpty
 	case c.ifEmpty && q.unroutedLetters() > 0 && !q.lettersMove():
 		return errNotEmpty

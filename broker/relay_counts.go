@@ -54,7 +54,7 @@ func (r countsRequest) answer(b *Broker) (n queueCounts) {
 	defer b.release(t)
 	if q := ref.here(); q != nil && q.awaitTakeover(t) && (!r.Renew || q.renew(t) == nil) {
 		n.Ready, n.Consumers, n.Known = q.declared(t)
-		n.Known = n.Known && !q.mustAwaitLetters(t.now)
+		n.Known = n.Known && q.countIsFinal(t.now)
 	}
 	return n
 }

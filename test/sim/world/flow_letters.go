@@ -61,8 +61,8 @@ func (t *traffic) sendBurst(ch *amqp.Channel, queue string) (confirmed []*messag
 	return confirmed, err
 }
 
-// unbinding lets a burst expire into the flow's queue, and removes the binding when a declare counts no message. After a fault
-// dead letters may be stuck or wait for their target, so the client then keeps the binding, as the manual says.
+// unbinding lets a burst expire into the flow's queue, and removes the binding when a declare counts no message. That must
+// be safe after any fault, because a declare counts the dead letters that are stuck or wait for their target.
 func unbinding(t *traffic) {
 	const exchange = "amq.direct"
 	w := t.w
@@ -89,10 +89,8 @@ func unbinding(t *traffic) {
 				break
 			}
 		}
-		if w.calmSince(burst[0].sent) {
-			if err := ch.QueueUnbind(t.name, source, exchange, nil); err != nil {
-				return err
-			}
+		if err := ch.QueueUnbind(t.name, source, exchange, nil); err != nil {
+			return err
 		}
 		_, err := ch.QueueDelete(source, false, false, false)
 		return err
