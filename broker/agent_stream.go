@@ -89,7 +89,7 @@ func (a *Agent) DeleteStreamNames(name string, s NameSelection) (deleted, inUse 
 		case len(s.Name) > streamread.MaxName:
 			return amqp.PreconditionFailed(0, "a %s has at most %d bytes", match, streamread.MaxName)
 		case !a.b.node.Allows(peer.FeatureForgetNames):
-			return amqp.PreconditionFailed(0, "a stream's names can be deleted once all nodes run amqpd 0.7.0 or later").
+			return amqp.PreconditionFailed(0, "a stream's names can be deleted once all nodes run amqpd 0.7.0 or later, and no held upgrade keeps that feature off").
 				Because(amqp.CauseUnsupported)
 		}
 		answer, err := ch.c.query(r, streamQuery{Kind: queryForget, Names: s})

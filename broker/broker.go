@@ -37,8 +37,8 @@ import (
 	"amqpd/broker/internal/wire"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
-	"amqpd/internal/generation"
 	"amqpd/internal/budget"
+	"amqpd/internal/generation"
 	"amqpd/internal/steady"
 	"amqpd/message"
 	"amqpd/store"
@@ -168,6 +168,7 @@ func Open(o Options) (*Broker, error) {
 	}
 	b.node = peer.New(peer.Options{
 		Name: o.NodeName, Log: o.Log, State: b.state, Witness: o.Witness, PauseMinority: o.PauseMinority, NetTickTime: o.NetTickTime,
+		Finalize: upgradeStart{b}.finalize,
 	})
 	b.life.asking, b.life.endAsking = context.WithCancel(b.node.Context())
 	b.options.Store(&o)

@@ -134,7 +134,10 @@ func hasCode(err error, code uint16) bool {
 
 func TestTable_SurvivesARestart(t *testing.T) {
 	t.Parallel()
-	o := Options{DataDir: t.TempDir()}
+	o := Options{DataDir: t.TempDir(), HoldUpgrade: true} // otherwise the directory has the latest format from the start
+	if err := os.WriteFile(filepath.Join(o.DataDir, "FORMAT"), []byte("amqpd data directory, format 2\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	b := open(t, o)
 	d := newDevice(t, b, "/", "one")
 	long := onTopic("z/"+strings.Repeat("x", 400), "long")

@@ -38,7 +38,7 @@ func (b *Broker) Upgrade() UpgradeView {
 	if b.cluster != nil {
 		v.HeldBy = peer.Holders(b.cluster.Members())
 	}
-	for _, p := range peer.Held {
+	for _, p := range b.node.Waiting() {
 		v.Waiting = append(v.Waiting, Protection{p.Feature.String(), p.Does})
 	}
 	return v
@@ -96,17 +96,12 @@ type upgradeStart struct{ b *Broker }
 // the queues not yet started.
 func (s upgradeStart) alone() {
 	b := s.b
-	if b.initial.HoldUpgrade && !b.store.Finalized() {
-		b.node.WantHold()
-	}
-	if b.node.UpgradeHeld() {
-		return
-	}
-	err := b.store.Finalize()
-	if err != nil { // a node must be able to start on a full disk
-		b.log.Warn("the upgrade could not be recorded as final: do not set hold-upgrade before the next start has done so", slog.Any("error", err))
-	}
+	skipped := !b.store.IsPast(rollback.Earlier) && !b.state.View().Finalized(rollback.Earlier)
+	b.node.StartAlone(b.initial.HoldUpgrade && !b.store.Finalized(), skipped)
 }
+
+// finalize implements peer.Options.Finalize.
+func (s upgradeStart) finalize() error { return s.b.store.Finalize() }
 
 // features implements cluster.Config.MoreFeatures.
 func (s upgradeStart) features(members []cluster.Member) []string {

@@ -4,26 +4,31 @@ import "amqpd/internal/rollback"
 
 // Finalized reports whether the directory was created by this version, or Finalize has been called for it. Otherwise it is
 // as the previous release, or a node that holds its upgrade, has left it.
-func (s *Store) Finalized() bool {
+func (s *Store) Finalized() bool { return s.IsPast(rollback.Release) }
+
+// IsPast reports whether the given release is the last one that the directory is no longer kept fit for.
+func (s *Store) IsPast(release string) bool {
 	s.identifying.Lock()
 	defer s.identifying.Unlock()
-	return s.past == rollback.Release
+	return s.past == release
 }
 
-// Finalize durably records that the directory may contain what the previous release would misread. That release ignores the
-// record.
+// Finalize durably raises the directory to the latest format, which all earlier releases refuse. Call it before anything is
+// written that the previous release would misread. A new directory needs the call too: that directory begins with an old
+// format, because its node may join a cluster whose upgrade is held.
 func (s *Store) Finalize() error {
 	s.identifying.Lock()
 	defer s.identifying.Unlock()
-	if s.past == rollback.Release {
-		return nil
-	}
 	own, err := readFormat(s.o.FS, s.o.Dir)
 	if err != nil {
 		return err
 	}
-	own.past = rollback.Release
-	err = writeFormat(s.o.FS, s.o.Dir, own)
+	if own.format == len(formats) && own.past == rollback.Release {
+		err = s.o.FS.SyncDir(s.o.Dir) // an earlier process may have been killed before it did
+	} else {
+		own.format, own.past = len(formats), rollback.Release
+		err = writeFormat(s.o.FS, s.o.Dir, own)
+	}
 	if err == nil {
 		s.past = own.past
 	}

@@ -15,6 +15,13 @@ func TestFinalized_IsKeptForOneRelease(t *testing.T) {
 	if !s.Finalized() {
 		t.Error("a new directory is not finalized")
 	}
+	if format := formatOf(t, s); format != plainFormat {
+		t.Errorf("a new directory has format %d, so its node could not go back with a held cluster", format)
+	}
+	must(s.Finalize())
+	if format := formatOf(t, s); format != len(formats) {
+		t.Errorf("after Finalize, a new directory has format %d", format)
+	}
 	fsys := s.o.FS
 	for _, past := range []string{"", "0.1.0"} {
 		closeStore(t, s)
@@ -27,8 +34,8 @@ func TestFinalized_IsKeptForOneRelease(t *testing.T) {
 		must(s.UseStreams())
 		closeStore(t, s)
 		s = open(t, o)
-		if !s.Finalized() || s.Node() != "n" {
-			t.Errorf("after Finalize: finalized %t, node %q", s.Finalized(), s.Node())
+		if !s.Finalized() || s.Node() != "n" || formatOf(t, s) != len(formats) {
+			t.Errorf("after Finalize: finalized %t, node %q, format %d", s.Finalized(), s.Node(), formatOf(t, s))
 		}
 	}
 	closeStore(t, s)

@@ -16,7 +16,10 @@ import (
 
 // formats lists every version of the data directory, oldest first. A directory's FORMAT file names its
 // version. Opening a directory upgrades it irreversibly to plainFormat, and one that is newer than all
-// of these is rejected. upgrade converts the previous version to this one.
+// of these is rejected. upgrade converts the previous version to this one, and is nil if the files stay as they are.
+//
+// Each release ends the list with a version of its own, which Store.Finalize sets. Releases up to 0.7.0 did not, so
+// version 7 is also the first that keeps 0.6.0 from deleting the dead letters of a queue that 0.7.0 has retired.
 var formats = []struct {
 	what    string
 	upgrade func(fsys disk.FS, dir string) error
@@ -27,6 +30,7 @@ var formats = []struct {
 	{what: "some entries have details or are notes"},                                        // 4
 	{what: "busy streams' tails refer to their segments, some log files are sorted"},        // 5
 	{what: "some messages have a trailer with their original bytes of AMQP 1.0"},            // 6
+	{what: "the upgrade from 0.7.0 is final"},                                               // 7
 }
 
 const (

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"amqpd/internal/rollback"
 )
 
 // formatList is a list in the source whose items are stored, or sent between nodes.
@@ -17,12 +19,14 @@ type formatList struct {
 	released int    // how many of the items the release has that package rollback names
 }
 
+var directoryFormats = formatList{"formats of the data directory", `^store/version\.go$`, `\{what: "([^"]+)"`, 6}
+
 var formatLists = []formatList{
 	{"features", `^broker/internal/peer/features\.go$`, `(?m)^\t(Feature\w+):`, 41},
 	{"Raft commands", `^cluster/meta/command\.go$`, `(?m)^\t\d+: +(\w+)\{\},`, 60},
 	{"optional fields of definitions", `^cluster/meta/`, `if (.+) \|\| \w+\.reading && len\(\w+\.buf\) > 0`, 6},
 	{"records and marks in the definitions", `^cluster/meta/`, `"((?:internal_|x-amqpd-)[\w-]+)"`, 26},
-	{"formats of the data directory", `^store/version\.go$`, `\{what: "([^"]+)"`, 6},
+	directoryFormats,
 	{"kinds of store records", `^store/format\.go$`, `(?m)^\t(kind[A-Z]\w+)\s+(?:kind|//)`, 9},
 	{"files of the data directory", `^store/`, `\w+(?:Name|Dir) += "([^"]+)"`, 12},
 	{"services between nodes", `^(broker|cluster|mgmt|mirror)/`, `\b[sS]ervice\w* += "([^"]+)"`, 48},
@@ -39,6 +43,8 @@ type decision struct {
 var sinceRelease = map[string]decision{
 	"FeatureAfter070":              {harmless: "it is only announced"},
 	"internal_announced_mirrored_": {harmless: "the release neither lists nor exports a parameter with this prefix, and skips one whose value is an array"},
+
+	"the upgrade from 0.7.0 is final": {harmless: "no node sets the format while the upgrade is held"},
 
 	"replica-contents": {harmless: "it stores nothing, and only nodes with peer.FeatureAfter070 are asked"},
 }
@@ -65,6 +71,15 @@ func TestRollback_EveryFormatIsDecided(t *testing.T) {
 		if d.heldBy != "" && !strings.Contains(string(holds), "\t{"+d.heldBy+`, "`) {
 			t.Errorf("%s needs %s, which is not in peer.Held", name, d.heldBy)
 		}
+	}
+}
+
+// Store.Finalize sets the last format. Unless that format is new, the last release opens a directory that it may misread.
+func TestRollback_LastReleaseRefusesAFinalizedDirectory(t *testing.T) {
+	formats := directoryFormats.items(t)
+	want := "the upgrade from " + rollback.Release + " is final"
+	if len(formats) <= directoryFormats.released || formats[len(formats)-1] != want {
+		t.Errorf("the formats in store/version.go must end with a new row %q: see Making a release in CONTRIBUTING.md", want)
 	}
 }
 

@@ -9,6 +9,9 @@ import "errors"
 // Release is the release before this version.
 const Release = "0.7.0"
 
+// Earlier is the release before Release.
+const Earlier = "0.6.0"
+
 // ErrLaterRelease is wrapped by errors about data that has a valid checksum, but that this version cannot decode. Such
 // data is not damaged, so it must not be skipped, repaired or set aside.
 var ErrLaterRelease = errors.New("a later release of amqpd has written this: keep the data directory, and start the node with that release")

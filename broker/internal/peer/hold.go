@@ -16,6 +16,9 @@ import (
 //
 // The hold is stored nowhere. A member announces it among its features, so it is as durable as those, and takes effect in
 // the same Raft entry as the member's upgrade. Only its end is a record, which the previous release never has to read.
+//
+// When all members are upgraded and none holds the upgrade, each node raises the format of its data directory, and only then
+// turns the features on. So an earlier release refuses a directory that it would misread.
 
 // Protection is what a held feature would do for the user.
 type Protection struct {
@@ -27,6 +30,14 @@ type Protection struct {
 // need no hold.
 var Held = []Protection{}
 
+// heldEarlier lists the features that rollback.Release has held, because rollback.Earlier misreads their records. Both releases
+// open the same format, so only Options.Finalize keeps rollback.Earlier out. These features therefore stay off if that call
+// fails, and during the hold of a single node that may have come straight from rollback.Earlier.
+var heldEarlier = []Protection{
+	{FeatureLetterNotes, "After a restart or failover, a queue that ends dead-letters only the messages that were rejected or due."},
+	{FeatureForgetNames, "Streams forget expired offsets and producer names to make room for new ones, and operators can delete them."},
+}
+
 // ThisVersion is the feature that tells an upgraded member from one of rollback.Release, even if Held is empty.
 // Its value changes with each release, so code that needs a service of a certain release names that release's feature instead.
 const ThisVersion = FeatureAfter070
@@ -36,13 +47,13 @@ func isFinal(view *meta.View) bool {
 	return view.Finalized(rollback.Release)
 }
 
-// heldBits has the bit of each feature in Held.
-var heldBits = func() (bits uint64) {
-	for _, p := range Held {
+// bitsOf returns the bit of each protection's feature.
+func bitsOf(protections []Protection) (bits uint64) {
+	for _, p := range protections {
 		bits |= 1 << p.Feature
 	}
 	return bits
-}()
+}
 
 // holdFeature is listed among the features of a member that holds the upgrade.
 const holdFeature = "holds-" + rollback.Release
@@ -52,14 +63,23 @@ type hold struct {
 	mu        sync.Mutex // taken under the definitions' lock, so the cluster is not called under it
 	available uint64     // guarded by mu: the features that all members have
 	wanted    bool       // guarded by mu: a member, or this single node, asks for the hold
+	skipped   bool       // guarded by mu: the hold covers heldEarlier too
+	finalized bool       // guarded by mu: Options.Finalize has succeeded
+	failed    bool       // guarded by mu: Options.Finalize has failed, and has not succeeded since
 	active    atomic.Bool
+	off       atomic.Uint64 // one bit for each feature that is kept off
 }
 
 // UpgradeHeld reports whether the features in Held are off because of a hold.
 func (n *Node) UpgradeHeld() bool { return n.hold.active.Load() }
 
-// Holds reports whether f is off because of a hold.
-func (n *Node) Holds(f Feature) bool { return heldBits&(1<<f) != 0 && n.UpgradeHeld() }
+// Holds reports whether f is off because of a hold, or because the data directory's format could not be raised.
+func (n *Node) Holds(f Feature) bool { return n.hold.off.Load()&(1<<f) != 0 }
+
+// Waiting returns the protections for which Holds is true.
+func (n *Node) Waiting() []Protection {
+	return slices.DeleteFunc(slices.Concat(heldEarlier, Held), func(p Protection) bool { return !n.Holds(p.Feature) })
+}
 
 // Holders returns the names of the members that ask for the hold, whether they are up or down.
 func Holders(members []cluster.Member) (names []string) {
@@ -102,11 +122,20 @@ func (n *Node) WantHold() {
 	n.applyHold()
 }
 
-// FollowHold ends the hold if a change of definitions has finalized the upgrade.
+// StartAlone holds or finalizes the upgrade of a single node, before its queues start. skipped means that the data directory
+// has never been through a finalized upgrade to rollback.Release.
+func (n *Node) StartAlone(wanted, skipped bool) {
+	n.hold.mu.Lock()
+	defer n.hold.mu.Unlock()
+	n.hold.wanted, n.hold.skipped = wanted, skipped
+	n.applyHold()
+}
+
+// FollowHold ends the hold if a change of definitions has finalized the upgrade. It also repeats a failed Options.Finalize.
 func (n *Node) FollowHold() {
 	n.hold.mu.Lock()
 	defer n.hold.mu.Unlock()
-	if n.hold.wanted {
+	if n.hold.wanted || n.hold.failed {
 		n.applyHold()
 	}
 }
@@ -123,11 +152,19 @@ func (n *Node) setAvailable(features uint64, members []cluster.Member) {
 // applyHold updates the results of Enabled and UpgradeHeld. REQUIRES hold.mu.
 func (n *Node) applyHold() {
 	held := n.hold.wanted && !isFinal(n.View())
-	on := n.hold.available
-	if held {
-		on &^= heldBits
+	upgraded := n.cluster == nil || n.hold.available&(1<<ThisVersion) != 0
+	if upgraded && !held {
+		n.finalize()
 	}
-	n.features.Store(on)
+	var off uint64
+	if held || n.hold.failed {
+		off = bitsOf(Held)
+	}
+	if (held && n.hold.skipped) || n.hold.failed {
+		off |= bitsOf(heldEarlier)
+	}
+	n.hold.off.Store(off)
+	n.features.Store(n.hold.available &^ off)
 	was := n.hold.active.Swap(held)
 	switch {
 	case held && !was:
@@ -137,17 +174,34 @@ func (n *Node) applyHold() {
 	}
 }
 
+// finalize calls Options.Finalize, unless an earlier call has succeeded. A failure does not stop the node, because a node must
+// be able to start on a full disk. REQUIRES hold.mu.
+func (n *Node) finalize() {
+	if n.hold.finalized || n.options.Finalize == nil {
+		return
+	}
+	err := n.options.Finalize()
+	if err != nil && !n.hold.failed {
+		n.Log().Warn("the upgrade could not be recorded as final: features that earlier releases would misread stay off "+
+			"until a change of definitions or a restart has recorded it; do not set hold-upgrade meanwhile", slog.Any("error", err))
+	}
+	n.hold.finalized, n.hold.failed = err == nil, err != nil
+}
+
 func (n *Node) logHold() {
+	waiting := n.Waiting()
 	n.Log().Warn("the upgrade is held: nodes can go back until amqpd ctl finalize_upgrade",
-		slog.String("back_to", rollback.Release), slog.String("features", strings.Join(HeldNames(), ",")))
-	for _, p := range Held {
+		slog.String("back_to", rollback.Release), slog.String("features", strings.Join(namesOf(waiting), ",")))
+	for _, p := range waiting {
 		n.Log().Info("a protection waits", slog.String("feature", p.Feature.String()), slog.String("protection", p.Does))
 	}
 }
 
 // HeldNames returns the names of the features in Held.
-func HeldNames() (names []string) {
-	for _, p := range Held {
+func HeldNames() []string { return namesOf(Held) }
+
+func namesOf(protections []Protection) (names []string) {
+	for _, p := range protections {
 		names = append(names, p.Feature.String())
 	}
 	return names

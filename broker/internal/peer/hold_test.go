@@ -1,6 +1,7 @@
 package peer_test
 
 import (
+	"errors"
 	"log/slog"
 	"net"
 	"slices"
@@ -103,4 +104,38 @@ func TestHold_KeepsOnlyNewFeaturesOffUntilItIsFinalized(t *testing.T) {
 		n.FollowHold()
 		check(true)
 	}
+}
+
+func TestFinalize_ComesBeforeTheFeatures(t *testing.T) {
+	full := errors.New("the disk is full")
+	members := &fixedMembers{list: []cluster.Member{member("a"), {Name: "old"}}}
+	var n *peer.Node
+	calls, result := 0, full
+	n = peer.New(peer.Options{Log: slog.New(slog.DiscardHandler), State: meta.New(), Finalize: func() error {
+		calls++
+		if calls > 1 && n.Allows(peer.FeatureLetterNotes) {
+			t.Error("a feature is on before the format is raised")
+		}
+		return result
+	}})
+	n.Join(members)
+	check := func(when string, wantCalls int, wantOn bool) {
+		t.Helper()
+		if on := n.Allows(peer.FeatureLetterNotes); calls != wantCalls || on != wantOn {
+			t.Errorf("%s: Finalize has had %d calls, and the feature is on: %t", when, calls, on)
+		}
+	}
+	n.ReadFeatures()
+	check("a member is not upgraded", 0, false)
+	members.list[1] = member("b", holds)
+	n.ReadFeatures()
+	check("a member holds the upgrade", 0, true)
+	members.list[1] = member("b")
+	n.ReadFeatures()
+	check("the disk is full", 1, false)
+	result = nil
+	n.FollowHold()
+	check("the disk has room", 2, true)
+	n.ReadFeatures()
+	check("the format is raised", 2, true)
 }

@@ -34,6 +34,9 @@ type Options struct {
 	Witness       bool          // it votes, but holds no messages
 	PauseMinority bool          // it serves no one while it is cut off
 	NetTickTime   time.Duration // how long a member that is down may count as silent
+
+	// Finalize, unless nil, makes earlier releases refuse the data directory. It is called before this version's features turn on.
+	Finalize func() error
 }
 
 // Node is this node among the others. Apart from SetID and Join, its methods are safe for concurrent use.

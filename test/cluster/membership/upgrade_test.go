@@ -105,7 +105,7 @@ func keysWaitForAll(t *testing.T, nodes []*node.Node, upgraded int) {
 	}
 	kept, format, declare := []string{"1", "1", "1"}, "format 2", http.StatusBadRequest
 	if upgraded == len(nodes) {
-		kept, format, declare = kept[:1], "format 4", http.StatusCreated
+		kept, format, declare = kept[:1], "format 7", http.StatusCreated
 	}
 	for _, n := range nodes {
 		repeat(n)

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"testing"
 
+	"amqpd/internal/rollback"
+	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
@@ -26,6 +28,16 @@ func Release(t *testing.T, version string) *node.Binary {
 		t.Skipf("needs release %s, which `make test-rest` builds from the git history", version)
 	}
 	return node.At(path)
+}
+
+// EmptyData returns a data directory as the last release creates it. A node that starts there with hold-upgrade keeps a format
+// that the last release opens.
+func EmptyData(t *testing.T) string {
+	t.Helper()
+	data := t.TempDir()
+	text := "amqpd data directory, format 2\nnode EMPTY\npast " + rollback.Earlier + "\n"
+	must.OK(t, os.WriteFile(filepath.Join(data, "FORMAT"), []byte(text), 0o600))
+	return data
 }
 
 // BothWays runs f on two clusters of n nodes that alternate between current and a release. Each

@@ -59,9 +59,9 @@ func TestReleaseNodeKeepsItsDefaults(t *testing.T) {
 func TestReleaseOpensDirectoryWithRabbitDefaults(t *testing.T) {
 	t.Parallel()
 	release := mixed.Release(t, mixed.Last)
-	n := amqpd.Start(t, rabbitConf(t, ""))
+	n := release.Start(t, rabbitConf(t, ""), holdUpgrade)
 	n.Ask(http.MethodPut, "/api/queues/%2F/q", `{"durable":true}`)
-	for _, binary := range []*node.Binary{release, amqpd} {
+	for _, binary := range []*node.Binary{amqpd, release, amqpd} {
 		n.Stop()
 		n.SetBinary(binary)
 		n.Restart()

@@ -13,6 +13,8 @@
 // For each release from 0.6.0 on, a cluster and an archive have dead letters that wait, also in retired queues and behind
 // a removed exchange. From 0.7.0 on those include rejected messages, and a further directory has a merged index.
 //
+// The other direction is in refusal_test.go: earlier releases refuse a directory whose upgrade is final.
+//
 // With UPGRADE_FROM=path/to/amqpd, the tests named TestMake… regenerate testdata/format-N* with
 // that binary.
 // UPGRADE_FORMAT=3, 4 or 6 makes them add the state of that format. UPGRADE_SUFFIX=-0.5.0 names the files of a

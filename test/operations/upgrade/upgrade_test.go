@@ -48,12 +48,7 @@ func released(t *testing.T) *node.Binary {
 // releaseOf returns the file name prefix for test data that is recorded from a data directory.
 func releaseOf(t *testing.T, data string) string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(data, "FORMAT"))
-	must.OK(t, err)
-	var format int
-	_, err = fmt.Sscanf(string(text), "amqpd data directory, format %d", &format)
-	must.OK(t, err)
-	return fmt.Sprint("testdata/format-", format, os.Getenv("UPGRADE_SUFFIX"))
+	return fmt.Sprint("testdata/format-", formatOf(t, data), os.Getenv("UPGRADE_SUFFIX"))
 }
 
 // TestMakeNode records the data directories of a single node.
@@ -189,10 +184,10 @@ func TestReleasedDirectoriesOpenIntact(t *testing.T) {
 	}
 }
 
-// TestReleaseOpensOurDirectory goes back to the last release, which has the same format.
+// TestReleaseOpensOurDirectory goes back to the last release after a held upgrade.
 func TestReleaseOpensOurDirectory(t *testing.T) {
 	old := mixed.Release(t, mixed.Last)
-	n := amqpd.Start(t, smallSegments...)
+	n := amqpd.StartAt(t, mixed.EmptyData(t), append([]string{holdUpgrade}, smallSegments...)...)
 	define(t, n)
 	fill(t, n)
 	n.Stop()

@@ -14,6 +14,7 @@ import (
 
 	types "amqpd/internal/amqp10"
 	"amqpd/internal/amqp10/frame"
+	"amqpd/test/internal/mixed"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
@@ -401,7 +402,9 @@ func TestAlarmClosesOnlyTheWindow(t *testing.T) {
 
 func TestBytesSurviveACrashAndABackup(t *testing.T) {
 	t.Parallel()
-	n, restored, archive := amqpd.Start(t, flags...), amqpd.Start(t, flags...), filepath.Join(t.TempDir(), "backup")
+	held := append([]string{"--hold-upgrade=true"}, flags...) // otherwise a node has the latest format from its start
+	n, restored := amqpd.StartAt(t, mixed.EmptyData(t), held...), amqpd.StartAt(t, mixed.EmptyData(t), held...)
+	archive := filepath.Join(t.TempDir(), "backup")
 	hasFormat := func(data string) bool {
 		text, _ := os.ReadFile(filepath.Join(data, "FORMAT"))
 		return strings.Contains(string(text), "format 6")

@@ -68,7 +68,7 @@ var edits = []edit{
 	begin("amqpd/disk/system*.go", "SystemFS.KeepsPlace", "return true"),
 	begin("amqpd/disk/system*.go", "SystemFS.Settle", "return nil"),
 	begin("amqpd/stream/*.go", "saver.init", "s.o.checkpoint = newSimCheckpoint(s.files.dir)"),
-	after("amqpd/store/version.go", "node: rand.Text(), past: rollback.Release}", `; if SimUpgraded { own.past = "" }`),
+	after("amqpd/store/version.go", "node: rand.Text(), past: rollback.Release}", `; if SimUpgraded { own.past = rollback.Earlier }`),
 
 	// Package audit sees each step of replication.
 	begin("amqpd/broker/mirror*.go", "Broker.relocate", "b.simPlaced(r.id)"),

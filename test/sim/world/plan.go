@@ -179,7 +179,7 @@ func NewPlan(o Options) (*Plan, error) {
 		p.flows = append(p.flows, f.vary(o.Seed, p.nodes))
 		p.diskSize = max(p.diskSize, f.diskSize)
 	}
-	p.Held = o.Seed%heldEvery == 0 && !slices.ContainsFunc(p.flows, (*flow).needsFinalUpgrade)
+	p.Held = o.Seed%heldEvery == 0
 	count := 0
 	recovers := !p.alone() && anyHas(kinds, forcesBoot)
 	for i := range roundsPerSeed {

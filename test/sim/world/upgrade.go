@@ -4,20 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"strings"
 	"time"
 )
 
-// heldEvery says that one of so many seeds begins with a held upgrade, if its flows allow that.
+// heldEvery says that one of so many seeds begins with a held upgrade.
 const heldEvery = 3
 
 // upgrade has the times at which the operator first asked to finalize it, and succeeded. Each is 0 before.
 type upgrade struct{ asked, final time.Duration }
-
-// needsFinalUpgrade reports whether the flow has queues that end, whose protections wait during a hold.
-func (f flow) needsFinalUpgrade() bool {
-	return f.temporary || strings.HasPrefix(f.name, "jobs") || f.name == "letters-rejected" || f.name == "resumed"
-}
 
 // considerFinalizing is called before each round. The operator finalizes during the faults of the middle one, or before
 // the first whose checks rely on a protection that waits.
@@ -40,7 +34,8 @@ func (w *World) considerFinalizing(round int) {
 	}
 }
 
-// holdFollowsOperator checks that no fault ends a hold, or brings it back.
+// holdFollowsOperator checks that no fault ends a hold, or brings it back. The last release must open a node's directory
+// during the hold, and refuse the directory afterwards.
 func holdFollowsOperator(w *World) error {
 	u := w.upgrade
 	if u.asked != 0 && u.final == 0 {
@@ -54,6 +49,18 @@ func holdFollowsOperator(w *World) error {
 		if n.broker != nil && n.broker.Upgrade().Held != want {
 			return fmt.Errorf("%v holds it: %t", n, !want)
 		}
+		if n.broker != nil && n.hasLastReleasesFormat() != want {
+			return fmt.Errorf("the last release opens the directory of %v: %t", n, !want)
+		}
 	}
 	return nil
+}
+
+// lastReleasesFormat is the highest format of a data directory that the last release opens.
+const lastReleasesFormat = 6
+
+func (n *node) hasLastReleasesFormat() bool {
+	var format int
+	_, err := fmt.Sscanf(string(n.volume.files.Content(dataDir+"/FORMAT")), "amqpd data directory, format %d", &format)
+	return err == nil && format <= lastReleasesFormat
 }
