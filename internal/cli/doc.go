@@ -1,7 +1,7 @@
 // Package cli implements the commands that a person types every day, such as amqpd queue list. Scripts that were
 // written for RabbitMQ use package ctl instead.
 //
-// The commands are thin clients of the HTTP API or of AMQP, and hold no broker logic. Each has a file that is named after it.
+// The commands are thin clients of the HTTP API or of AMQP, and hold no broker logic. The files are named after the commands.
 // These files are shared:
 //
 //	command.go   the list of commands, their common flags, and the checks of their arguments

@@ -35,7 +35,7 @@ func (c *call) finalError(err error) error {
 
 // explainUnreachable explains why no node was found.
 func explainUnreachable(err error) error {
-	why := strings.ReplaceAll(err.Error(), "\n", "; ")
+	why := strings.ReplaceAll(nodeclient.WithoutURL(err).Error(), "\n", "; ")
 	refusal := (*nodeclient.Error)(nil)
 	switch {
 	case errors.Is(err, nodeclient.ErrBadURL):

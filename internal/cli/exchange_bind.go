@@ -104,6 +104,10 @@ func (x *exchangeBinding) bind(c *call, args []string) error {
 	if err := c.do(http.MethodPost, route, object{"routing_key": b.RoutingKey, "arguments": b.Arguments}, nil); err != nil {
 		return err
 	}
+	var source struct{ Type string }
+	if len(args) == 2 && c.get(path("exchanges", c.vhost, b.Source)+"?columns=type", &source) == nil && (source.Type == "direct" || source.Type == "topic") {
+		c.say("Warning: a binding without a KEY gets only the messages whose routing key is empty, because the exchange is of the type %s.", source.Type)
+	}
 	return c.report(b, "Bound the %s %q to the exchange %q with the key %s.", b.DestinationType, b.Destination, b.Source, b.describe())
 }
 

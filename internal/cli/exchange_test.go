@@ -21,6 +21,7 @@ func TestExchange_BindsAndUnbindsExactly(t *testing.T) {
 	n.fails("q will get no more messages", "exchange", "delete", "x")
 	n.fails(`there is no exchange "amq.topc" in the virtual host /; did you mean "amq.topic"?`, "exchange", "bind", "amq.topc", "q")
 	n.fails(`did you mean "topic"?`, "exchange", "declare", "y", "--type", "topc")
+	contains(t, n.ok("exchange", "bind", "amq.topic", "q").errOut, "only the messages whose routing key is empty")
 	run("exchange unbind x q --arg n=1 --arg region=eu")
 	contains(t, run("exchange show x"), "Bindings 1", "q queue region=us", "amq.topic #")
 	run("exchange delete x --yes")

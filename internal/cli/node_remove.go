@@ -287,7 +287,7 @@ func (r *nodeRemove) depart(c *call) (removed bool, err error) {
 	case nodeclient.HasStatus(err, http.StatusConflict) || isGone(err): // the next step sees the new state
 		return false, nil
 	case nodeclient.HasStatus(err, http.StatusBadRequest) && refusedWith(err, "unknown"):
-		r.say(fmt.Sprintf("No queue needs %s now, but a release before 0.8.0 cannot be stopped from here. Stop the node; this command waits.", r.name))
+		r.say(fmt.Sprintf("No queue needs %s now, but nodes before 0.8.0 cannot pass on or obey the order to stop. Stop the node yourself; this command waits.", r.name))
 		return false, nil
 	case nodeclient.HasStatus(err, http.StatusUnauthorized):
 		return false, err

@@ -74,7 +74,7 @@ func TestNode_DrainAndRemoveKeepTheMessages(t *testing.T) {
 	if err := third.Wait(); err != nil {
 		t.Errorf("the removed node ends with: %v", err)
 	}
-	first.eventually("removed already", "node", "remove", "amqpd@n3", "--dry-run")
+	second.eventually("removed already", "node", "remove", "amqpd@n3", "--dry-run")
 	second.ok("node", "remove", "amqpd@n1", "--yes") // through another node
 	if err := first.Wait(); err != nil {
 		t.Errorf("the removed node ends with: %v", err)

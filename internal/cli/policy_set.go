@@ -158,27 +158,41 @@ func (c *call) addMirroring(k kind, draft *policyDraft, preview *changePreview) 
 	}
 	// The broker proposes that fix only if replicas would be lost now. On a single node a mirrored queue has no other
 	// replicas yet, but must still get them when nodes join.
-	for page, current := 1, preview; draft.Definition["ha-mode"] == nil && k == policies; page++ {
-		for _, item := range current.Items {
-			if item.After.Policy != draft.Name || item.Before.Settings["ha-mode"] == nil {
-				continue
-			}
-			for key, value := range item.Before.Settings {
-				if policy.IsMirroring(key) && draft.Definition[key] == nil {
-					draft.Definition[key] = value
-				}
-			}
-			return c.previewPolicy(k, draft, 1)
+	if k != policies || draft.Definition["ha-mode"] != nil {
+		return preview, nil
+	}
+	settings, err := c.findMirroredSettings(draft, preview)
+	if err != nil || settings == nil {
+		return preview, err
+	}
+	for key, value := range settings {
+		if policy.IsMirroring(key) && draft.Definition[key] == nil {
+			draft.Definition[key] = value
 		}
-		if page >= current.PageCount {
-			break
+	}
+	return c.previewPolicy(k, draft, 1)
+}
+
+// findMirroredSettings returns the present settings of a mirrored queue that the draft would govern, or nil.
+func (c *call) findMirroredSettings(draft *policyDraft, preview *changePreview) (object, error) {
+	var all []policyDraft
+	err := c.get(path("policies", c.vhost), &all)
+	if !slices.ContainsFunc(all, func(p policyDraft) bool { return p.Definition["ha-mode"] != nil }) { // spare the node a preview for each page
+		return nil, err
+	}
+	for page := 1; ; page++ {
+		for _, item := range preview.Items {
+			if item.After.Policy == draft.Name && item.Before.Settings["ha-mode"] != nil {
+				return item.Before.Settings, nil
+			}
 		}
-		var err error
-		if current, err = c.previewPolicy(k, draft, page+1); err != nil {
+		if page >= preview.PageCount {
+			return nil, nil
+		}
+		if preview, err = c.previewPolicy(policies, draft, page+1); err != nil {
 			return nil, err
 		}
 	}
-	return preview, nil
 }
 
 // hints says how to apply the fixes that the broker proposes.

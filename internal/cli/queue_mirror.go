@@ -84,7 +84,7 @@ func (c *call) awaitReplicas(name string) error {
 		for _, r := range q.Copies {
 			if r.Running && r.Wanted && !r.InSync {
 				done = false
-				behind += r.Behind
+				behind = max(behind, r.Behind)
 			}
 		}
 		mostBehind = max(mostBehind, behind)
