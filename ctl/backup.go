@@ -19,6 +19,7 @@ import (
 
 	"amqpd/internal/apitext"
 	"amqpd/internal/archive"
+	"amqpd/internal/terminal"
 )
 
 // backupAttempts is how often a backup to a file is started if a node fails while it is read.
@@ -65,7 +66,7 @@ func backupNode(c *call) error {
 		switch {
 		case err == nil:
 			c.warnOfGaps(r)
-			c.banner("Wrote %s to %s (%s) in %s.", contents(r), written, megabytes(size), time.Since(began).Round(10*time.Millisecond))
+			c.banner("Wrote %s to %s (%s) in %s.", contents(r), written, terminal.Size(size), time.Since(began).Round(10*time.Millisecond))
 			return c.checkComplete(r)
 		case c.ctx.Err() != nil:
 			return fmt.Errorf("no backup was written: %w", context.Cause(c.ctx))

@@ -70,7 +70,7 @@ var groups = []struct {
 		{in: both, use: "list_user_limits [--user <username>] [--global]", minArgs: 0, maxArgs: 0, run: listUserLimits, doc: "List the limits of one user or all"},
 		{in: both, use: "list_users [--no-table-headers]", timed: true, minArgs: 0, maxArgs: 0, run: listUsers, doc: "List users and their tags"},
 		{in: control, use: "set_user_limits <username> <definition>", minArgs: 2, maxArgs: 2, run: setUserLimits, doc: `Set a user's limits: {"max-connections":5,"max-channels":10}, also max-publish-rate`},
-		{in: control, use: "set_user_tags <username> <tag> [...]", minArgs: 1, maxArgs: anyNumber, run: setUserTags, doc: "Replace a user's tags"},
+		{in: control, use: "set_user_tags <username> <tag> [...]", minArgs: 1, maxArgs: anyNumber, run: setUserTags, doc: "Replace a user's tags: management (the console and --url), policymaker, monitoring or administrator"},
 	}},
 	{"Permissions", []command{
 		{in: control, use: "clear_permissions [--vhost <vhost>] <username>", minArgs: 1, maxArgs: 1, run: clearPermissions, doc: "Revoke a user's access to a virtual host"},

@@ -16,8 +16,6 @@ func isTerminal(stream any) bool { return terminal.Is(stream) }
 
 func counted(n int64, noun string) string { return terminal.Counted(n, noun) }
 
-func megabytes(bytes int64) string { return terminal.Megabytes(bytes) }
-
 // newProgress starts a progress bar on standard error, unless quiet output was requested.
 func (c *call) newProgress(label string, total int64) *progress {
 	if c.quiet || c.silent {

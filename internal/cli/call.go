@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -110,7 +111,7 @@ func (c *call) do(method, path string, body, answer any) error {
 	if refusal := (*nodeclient.Error)(nil); err == nil || errors.As(err, &refusal) {
 		return err
 	}
-	return fmt.Errorf("the node %s did not answer: %w", c.node.Node, nodeclient.WithoutURL(err))
+	return fmt.Errorf("the node %s did not answer: %w", cmp.Or(c.node.Node, c.node.Base.Host), nodeclient.WithoutURL(err))
 }
 
 // get sends a GET request.

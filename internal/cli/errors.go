@@ -39,7 +39,7 @@ func explainUnreachable(err error) error {
 	refusal := (*nodeclient.Error)(nil)
 	switch {
 	case errors.Is(err, nodeclient.ErrBadURL):
-		return usageError("%v", err)
+		return usageError("%v, because this command uses the HTTP API", err)
 	case errors.As(err, &refusal) && refusal.Reason == "Not management user":
 		return errors.New("the user in the URL may not use the HTTP API; an administrator can allow that with: amqpd ctl set_user_tags USER management")
 	case errors.As(err, &refusal) && refusal.Status == http.StatusUnauthorized:
@@ -123,7 +123,7 @@ type kind struct {
 }
 
 var (
-	queues           = kind{"queue", "queues", "amqpd queue list"}
+	queues           = kind{"queue", "queues", "amqpd queue list, or create it with amqpd queue declare"}
 	policies         = kind{"policy", "policies", "amqpd policy list"}
 	operatorPolicies = kind{"operator policy", "operator-policies", "amqpd policy list --operator"}
 )

@@ -74,7 +74,7 @@ func (d *nodeDrain) run(c *call, args []string) error {
 	for _, cost := range d.costsOfStop(preview) {
 		c.say("Warning: %s", cost)
 	}
-	return c.reportMember(name, "The node %s is drained.")
+	return c.reportMember(name, "The node %s is drained, and can be stopped. Its next start, or amqpd node resume, puts it back into service.")
 }
 
 // handovers returns the number of queues that a drained node has yet to hand over. The count of the effect new_leader

@@ -126,7 +126,8 @@ func readJSON(input io.Reader) messageReader {
 			return m, io.EOF
 		}
 		if err != nil {
-			return m, fmt.Errorf("cannot read message %d: %w; --json reads what amqpd consume --json prints, so leave it out to send JSON as a body", number, err)
+			return m, fmt.Errorf("cannot read message %d: %w; --json reads only what amqpd consume --json prints. "+
+				"To send a JSON file as the body of one message, use --file without --json", number, err)
 		}
 		return m, nil
 	}

@@ -93,7 +93,7 @@ func TestPublish_SaysHowManyWereConfirmed(t *testing.T) {
 	n.fails(`there is no exchange "amq.topc"`, "publish", "--exchange", "amq.topc", "k", "x")
 	n.fails(`no queue bound for the routing key "k"`, "publish", "--exchange", "amq.topic", "k", "x")
 	n.fails("larger than configured max size", "publish", "orders", strings.Repeat("x", 1001))
-	n.fails("leave it out to send JSON as a body", "publish", "orders", "--json", `{"id":1}`)
+	n.fails("use --file without --json", "publish", "orders", "--json", `{"id":1}`)
 
 	n.inBackground(strings.NewReader(numberLines(1, 20_000)), io.Discard, "publish", "orders").
 		expectFailure(t, "refused message 4,", "(3 messages confirmed, ")

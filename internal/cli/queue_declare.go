@@ -6,6 +6,8 @@ import (
 	"net/http"
 
 	"github.com/spf13/cobra"
+
+	"amqpd/internal/nodeclient"
 )
 
 // declaration holds the flags that queue declare and exchange declare share.
@@ -15,16 +17,26 @@ type declaration struct {
 	transient, autoDelete bool
 }
 
+const usualArguments = `  x-max-length                the most messages that may wait; a full queue drops its oldest ones
+  x-overflow                  reject-publish makes a full queue refuse new messages instead
+  x-message-ttl               the milliseconds after which a message expires
+  x-dead-letter-exchange      the exchange that gets expired, rejected and dropped messages
+  x-dead-letter-routing-key   their routing key; with an empty exchange, the name of a queue
+
+"amqpd help reference/arguments" lists all arguments.`
+
 func queueDeclareCommand() *cobra.Command {
 	var d declaration
 	cmd := &cobra.Command{
 		Use:   "declare NAME",
 		Short: "Create a durable queue",
 		Long: "Create a durable queue. If it exists with the same type and arguments, nothing changes.\n" +
-			"\"amqpd help reference/arguments\" lists the arguments. For a queue that exists, set a policy instead.",
+			"For a queue that exists, set a policy instead. These are the usual arguments:\n\n" + usualArguments,
 		Example: `  amqpd queue declare orders
   amqpd queue declare payments --type quorum
-  amqpd queue declare jobs --arg x-max-length=1000 --arg x-dead-letter-exchange=dead`,
+  amqpd queue declare jobs --arg x-max-length=1000 --arg x-overflow=reject-publish
+  amqpd queue declare retry --arg x-message-ttl=5000 \
+      --arg x-dead-letter-exchange= --arg x-dead-letter-routing-key=jobs`,
 	}
 	cmd.Flags().StringVar(&d.kind, "type", "", "the `type`: classic, quorum or stream; by default that of the virtual host")
 	cmd.Flags().StringArrayVar(&d.arguments, "arg", nil, "an argument, as `key=value`; may be repeated")
@@ -52,7 +64,22 @@ func (d *declaration) declareQueue(c *call, args []string) error {
 	if c.node.ViaPeer {
 		body["node"] = c.node.Node
 	}
-	return c.declare(queues, args[0], body)
+	if err := c.declare(queues, args[0], body); err != nil {
+		return err
+	}
+	c.warnOfMissingExchange(arguments["x-dead-letter-exchange"])
+	return nil
+}
+
+// warnOfMissingExchange warns if the value of x-dead-letter-exchange names no exchange. People often name a queue there.
+func (c *call) warnOfMissingExchange(value any) {
+	name, _ := value.(string)
+	if quoted, isJSON := value.(json.RawMessage); isJSON {
+		_ = json.Unmarshal(quoted, &name) // the broker has accepted it as a string
+	}
+	if name != "" && nodeclient.HasStatus(c.get(path("exchanges", c.vhost, name)+"?columns=name", nil), http.StatusNotFound) {
+		c.say("Warning: There is no exchange %q, so the queue's dead letters will be lost. Declare that exchange, and bind a queue to it.", name)
+	}
 }
 
 // declare declares a queue or an exchange, and says whether it is new.

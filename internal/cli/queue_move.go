@@ -42,6 +42,7 @@ func queueMoveCommand() *cobra.Command {
 		Use:   "move SOURCE DESTINATION",
 		Short: "Move messages from one queue to another",
 		Long: "Move the messages that are in the queue SOURCE now to the queue DESTINATION, oldest first.\n" +
+			"Create the destination first, with amqpd queue declare.\n\n" +
 			"Ctrl-C stops the move, and the same command continues it. A crash loses no message, but may leave\nsome in both queues.",
 		Example: `  amqpd queue move orders archive
   amqpd queue move orders archive --count 100

@@ -66,7 +66,9 @@ func queuePeekCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "peek QUEUE",
 		Short: "Show the oldest messages of a queue, without taking them",
-		Long:  "Show the oldest messages of a queue or stream. They stay where they are, and are not marked as\nredelivered.",
+		Long: "Show the oldest messages of a queue or stream. They stay where they are, and are not marked as\n" +
+			"redelivered. To save messages in a form that amqpd publish reads, take them with\n" +
+			"amqpd consume --json. To copy a queue, publish that file to both queues.",
 		Example: `  amqpd queue peek orders
   amqpd queue peek orders --count 1 --full        the whole body, with properties and headers
   amqpd queue peek orders.dead --header x-first-death-reason=rejected`,
@@ -122,7 +124,7 @@ func (p *queuePeek) run(c *call, args []string) error {
 		printBeginnings(c, messages)
 	}
 	if more {
-		c.say("These are the first %s. --count shows more.", terminal.Number(int64(len(messages))))
+		c.say("The queue has more than %s. --count shows more.", terminal.Counted(int64(len(messages)), "message"))
 	}
 	return nil
 }

@@ -67,7 +67,7 @@ func showQueue(c *call, args []string) error {
 	}
 	for _, f := range q.Findings {
 		c.println("")
-		c.println("%s: %s. %s", f.severity(), f.Summary, f.Advice)
+		c.println("Finding (%s): %s. %s", f.Severity, f.Summary, f.Advice)
 	}
 	c.warnOfOutage()
 	return nil

@@ -132,6 +132,8 @@ func TestQueueDeclare_ChecksArguments(t *testing.T) {
 	contains(t, n.ok(line...).out, "exists already")
 	n.fails("exists with other settings", "queue", "declare", "q", "--type", "classic")
 	n.fails("did you mean x-max-length?", "queue", "declare", "r", "--arg", "max-length=5")
+	n.fails("choose among drop-head, reject-publish", "queue", "declare", "r", "--arg", "x-overflow=reject")
+	contains(t, n.ok("queue", "declare", "lossy", "--arg", "x-dead-letter-exchange=q").errOut, `There is no exchange "q"`)
 	n.fails("KEY=VALUE", "queue", "declare", "r", "--arg", "x-max-length")
 	n.fails(`did you mean "quorum"?`, "queue", "declare", "r", "--type", "qorum")
 	n.fails("did you mean declare?", "queue", "create", "r")
@@ -155,7 +157,7 @@ func TestQueuePeek_TakesNothing(t *testing.T) {
 		n.fill(kind, "one\r\n", long, "three")
 		contains(t, n.ok("queue", "peek", kind).out, `one\u000d\n`, "xéé", "é…", "three")
 		contains(t, n.ok("queue", "peek", kind, "--json").out, `"payload": "`+long+`"`)
-		contains(t, n.ok("queue", "peek", kind, "--count", "2").errOut, "first 2")
+		contains(t, n.ok("queue", "peek", kind, "--count", "2").errOut, "more than 2 messages")
 	}
 	n.holds("classic", "one\r\n", long, "three")
 }

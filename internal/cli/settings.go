@@ -13,7 +13,10 @@ import (
 )
 
 // settingKey is an item of GET /api/policy-keys: a policy key, the argument with the same meaning, or both.
-type settingKey struct{ Key, Argument, Type string }
+type settingKey struct {
+	Key, Argument, Type string
+	Choices             []string
+}
 
 // parsePairs parses words of the form KEY=VALUE. A value is JSON if it can be, and otherwise text, unless its key is known to take text.
 func parsePairs(pairs []string, known []settingKey) (object, error) {
@@ -52,8 +55,12 @@ func (c *call) parseArguments(pairs []string) (object, error) {
 		}
 	}
 	arguments, err := parsePairs(pairs, known)
-	for name := range arguments {
-		if slices.ContainsFunc(known, func(k settingKey) bool { return k.Argument == name }) {
+	for name, value := range arguments {
+		if i := slices.IndexFunc(known, func(k settingKey) bool { return k.Argument == name }); i >= 0 {
+			word, isWord := value.(string)
+			if choices := known[i].Choices; isWord && choices != nil && !slices.Contains(choices, word) {
+				return nil, usageError("%s cannot be %q; choose among %s", name, word, strings.Join(choices, ", "))
+			}
 			continue
 		}
 		for _, k := range known {

@@ -48,11 +48,6 @@ type finding struct {
 	MutedUntil                int64 `json:"muted_until"`
 }
 
-// severity returns the word that the console has for the finding's severity.
-func (f *finding) severity() string {
-	return cmp.Or(map[string]string{"critical": "Urgent", "warning": "Warning", "info": "Notice"}[f.Severity], f.Severity)
-}
-
 // status is all that amqpd status shows.
 type status struct {
 	overview overview
@@ -125,7 +120,8 @@ func (c *call) readStatus() (s *status, err error) {
 func (s *status) totals() *terminal.Table {
 	o := &s.overview
 	table := new(terminal.Table)
-	table.Add("Cluster", fmt.Sprintf("%s, as the node %s sees it (amqpd %s)", o.ClusterName, o.Node, o.Version))
+	table.Add("Cluster name", o.ClusterName)
+	table.Add("Reported by", fmt.Sprintf("%s, with amqpd %s", cmp.Or(o.Node, "one of its nodes"), o.Version)) // the name needs the tag monitoring
 	table.Add("Objects", terminal.Counted(o.Objects.Queues, "queue")+", "+terminal.Counted(o.Objects.Exchanges, "exchange"))
 	table.Add("Clients", terminal.Counted(o.Objects.Connections, "connection")+", "+terminal.Counted(o.Objects.Consumers, "consumer"))
 	table.Add("Messages", fmt.Sprintf("%s ready, %s unacknowledged", terminal.Number(o.Messages.Ready), terminal.Number(o.Messages.Unacked)))
@@ -166,7 +162,7 @@ func (s *status) printFindings(c *call) {
 	if total == 0 {
 		c.println("Findings: none")
 	} else {
-		c.println("Findings: %s urgent, %s, %s", terminal.Number(counts.Critical), terminal.Counted(counts.Warning, "warning"), terminal.Counted(counts.Info, "notice"))
+		c.println("Findings: %s critical, %s warning, %s info", terminal.Number(counts.Critical), terminal.Number(counts.Warning), terminal.Number(counts.Info))
 	}
 	var shown int64
 	var affected []string
@@ -177,10 +173,10 @@ func (s *status) printFindings(c *call) {
 		case f.Consequence:
 			affected = append(affected, subject)
 		case shown < shownFindings && strings.HasPrefix(f.Summary, subject):
-			c.println("  %-8s %s", f.severity(), f.Summary)
+			c.println("  %-8s %s", f.Severity, f.Summary)
 			shown++
 		case shown < shownFindings:
-			c.println("  %-8s %s: %s", f.severity(), subject, f.Summary)
+			c.println("  %-8s %s: %s", f.Severity, subject, f.Summary)
 			shown++
 		}
 	}

@@ -101,7 +101,7 @@ func (q *Queue) withoutConsumers() (_ Severity, advice string) {
 	case q.hadConsumer():
 		return Info, "They wait until a client consumes them."
 	}
-	return Info, "No consumer has been seen on this queue. If they are dead letters, inspect and redrive them on the Messages page."
+	return Info, "No consumer has been seen on this queue. If they are dead letters, inspect and redrive them on the console’s Messages page, or with amqpd queue peek and redrive."
 }
 
 func growing(q *Queue) *Finding {
