@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"regexp"
 	"strings"
+	"time"
 
 	"amqpd/internal/plugins"
 )
@@ -15,6 +16,8 @@ var expressions = map[string]func(*call) error{
 	"node()":              func(c *call) error { return c.say("%s", c.node.Node) },
 	"nodes()":             otherNodes,
 	"rabbit:is_running()": func(c *call) error { return c.say("%t", c.node.Running) },
+
+	"application:get_env(rabbit,consumer_timeout)": showConsumerTimeout,
 
 	"rabbit_deprecated_features:is_permitted(amqp_address_v1)": permitsAddressV1,
 
@@ -125,6 +128,37 @@ func evalStreamKill(c *call, name string) error {
 	return c.say("ok")
 }
 
+// consumerTimeoutChange is the expression that RabbitMQ's manual gives to users whose jobs take longer than the timeout.
+var consumerTimeoutChange = regexp.MustCompile(`^application:set_env\(\s*rabbit\s*,\s*consumer_timeout\s*,\s*(\d+|undefined|false)\s*\)$`)
+
+// setConsumerTimeout changes the setting consumer-timeout until the node's next start. The term is in milliseconds, or an atom for no limit.
+func setConsumerTimeout(c *call, term string) error {
+	timeout, err := time.ParseDuration(term + "ms")
+	if err != nil { // an atom, or a number of centuries
+		timeout = 0
+	}
+	if err := c.put(c.settings("consumer-timeout"), object{"value": timeout.String()}); err != nil {
+		return err
+	}
+	return c.say("ok")
+}
+
+// showConsumerTimeout prints the setting consumer-timeout in milliseconds.
+func showConsumerTimeout(c *call) error {
+	var setting struct{ Value string }
+	if err := c.get(c.settings("consumer-timeout"), &setting); err != nil {
+		return err
+	}
+	timeout, err := time.ParseDuration(setting.Value)
+	switch {
+	case err != nil:
+		return fail(exitUnavailable, "the setting consumer-timeout is %s", setting.Value)
+	case timeout == 0:
+		return c.say("{ok,undefined}")
+	}
+	return c.say("{ok,%d}", timeout.Milliseconds())
+}
+
 // eval implements rabbitmqctl eval, which in RabbitMQ runs Erlang code on the node.
 func eval(c *call) error {
 	if len(c.args) == 0 {
@@ -141,9 +175,15 @@ func eval(c *call) error {
 	if terms := passwordCheck.FindStringSubmatch(text); terms != nil {
 		return evalPasswordCheck(c, terms[1], terms[2])
 	}
-	terms := streamKill.FindStringSubmatch(text)
-	if terms != nil {
+	if terms := streamKill.FindStringSubmatch(text); terms != nil {
 		return evalStreamKill(c, termEscapes.Replace(terms[1]))
+	}
+	if terms := consumerTimeoutChange.FindStringSubmatch(text); terms != nil {
+		return setConsumerTimeout(c, terms[1])
+	}
+	if strings.HasPrefix(text, "application:") {
+		return fail(exitUnavailable, "amqpd runs no Erlang, so it cannot evaluate %q; rabbitmqctl environment shows the node's settings, "+
+			"and amqpd help reference/settings says how to change them", text)
 	}
 	return fail(exitUnavailable, "amqpd runs no Erlang, so it cannot evaluate %q; rabbitmqctl help lists what it can do", text)
 }

@@ -12,6 +12,7 @@ import (
 
 	"amqpd/disk"
 	"amqpd/internal/plugins"
+	"amqpd/internal/rabbitenv"
 	"amqpd/rabbitmq"
 )
 
@@ -37,7 +38,7 @@ func (c *call) pluginsFile() string {
 	if _, err := os.Stat(settings); err == nil && slices.Contains([]string{".yaml", ".yml", ".toml"}, filepath.Ext(settings)) {
 		usual = plugins.ListOf(settings)
 	}
-	return cmp.Or(os.Getenv("RABBITMQ_ENABLED_PLUGINS_FILE"), usual)
+	return cmp.Or(rabbitenv.Get("RABBITMQ_ENABLED_PLUGINS_FILE"), usual)
 }
 
 // listed reads the list of enabled plugins. If there is no file, it returns the equivalent list: the

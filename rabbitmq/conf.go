@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -87,13 +88,17 @@ func Match(pattern, key string) bool {
 	return len(parts) == len(names)
 }
 
-// Read reads one file: as Erlang terms if its name ends in .config, otherwise as rabbitmq.conf.
+// beginsLikeTerms matches a comment of Erlang, or the start of a list of applications. No rabbitmq.conf begins with either.
+var beginsLikeTerms = regexp.MustCompile(`^\s*(%|\[\s*[{%\]])`)
+
+// Read reads one file: as Erlang terms if it begins like them or its name ends in .config, otherwise as rabbitmq.conf. A variable
+// can give the advanced file any name, and RabbitMQ takes terms in its main file too.
 func Read(path string) ([]Entry, error) {
 	text, err := textfile.Lines(path)
 	if err != nil {
 		return nil, err
 	}
-	if filepath.Ext(path) == ".config" {
+	if filepath.Ext(path) == ".config" || beginsLikeTerms.Match(text) {
 		return termEntries(text, path)
 	}
 	return parseConf(text, path)

@@ -33,13 +33,18 @@ type logs struct {
 // openLogs opens the log and the audit log.
 func openLogs(c *config.Config, stderr io.Writer) (logs, error) {
 	lines := logfile.New(stderr)
+	var unopened error
 	if c.LogFile != "" {
 		from := c.Source("log-file")
 		if strings.HasPrefix(from, "log.") || strings.HasPrefix(from, "RABBITMQ_") { // RabbitMQ creates the directory
 			_ = disk.MkdirAll(filepath.Dir(c.LogFile), 0o750) // opening the file reports any problem
 		}
-		var err error
-		if lines, err = logfile.Open(c.LogFile); err != nil {
+		switch file, err := logfile.Open(c.LogFile); {
+		case err == nil:
+			lines = file
+		case c.LogFileImplied: // earlier releases ignored such a directory, and a node that has started with it must go on starting
+			unopened, c.LogFile = err, ""
+		default:
 			return logs{}, fmt.Errorf("log-file: cannot append to %s: %w", c.LogFile, parse.PlainCause(err))
 		}
 	}
@@ -47,6 +52,9 @@ func openLogs(c *config.Config, stderr io.Writer) (logs, error) {
 	l.setLevel(c.LogLevel)
 	l.log = newLogger(c, lines, l.level)
 	l.begin(c, lines, "log")
+	if unopened != nil {
+		l.log.Warn("the log directory cannot be used, so the log goes to standard error", "error", unopened)
+	}
 
 	if c.AuditLog == "" {
 		return l, nil

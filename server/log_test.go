@@ -146,3 +146,18 @@ func TestLog_OfFirstStart(t *testing.T) {
 	}
 	n.expect("ops:hidden", "GET http /api/audit", "", 200, "user.put")
 }
+
+// Only the directory was given, and it cannot be used. Earlier releases have started with that, so this one must too.
+func TestOpenLogs_UnusableDirectoryMeansStandardError(t *testing.T) {
+	c, err := config.Load(config.Input{Env: map[string]string{"RABBITMQ_LOG_BASE": "/dev/null/logs"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		var stderr bytes.Buffer
+		l := opened(t, c, &stderr)
+		if err := l.close(); err != nil || !strings.Contains(stderr.String(), "the log goes to standard error") {
+			t.Errorf("the log is %q, and closing it gives %v", stderr.String(), err)
+		}
+	})
+}

@@ -141,7 +141,7 @@ func lockDir(fsys disk.FS, dir string) (io.Closer, error) {
 	var locked *disk.LockedError
 	if errors.As(err, &locked) {
 		return nil, fmt.Errorf("data directory %s is in use by another amqpd (pid %s): "+
-			"stop it or choose another --data-dir", dir, locked.Content)
+			"stop it, or give this node another one with --data-dir, AMQPD_DATA_DIR or RABBITMQ_MNESIA_BASE", dir, locked.Content)
 	}
 	if err != nil {
 		return nil, notWritable(dir, err)

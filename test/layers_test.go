@@ -90,6 +90,7 @@ var layers = []layer{
 	{"audit", 1, nil},
 	{"internal/plugins", 2, nil},
 	{"rabbitmq", 1, nil},
+	{"internal/rabbitenv", 1, nil},
 	{"amqp", -1, nil},
 	{"internal/bench", 4, []string{"github.com/rabbitmq/amqp091-go", "github.com/HdrHistogram/hdrhistogram-go"}},
 	{"internal/holdings", 1, nil},

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -10,15 +9,14 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"amqpd/disk"
 	"amqpd/internal/config"
+	"amqpd/internal/rabbitenv"
 )
 
 // programs lists the RabbitMQ programs that this binary replaces. Each is also a subcommand.
@@ -59,32 +57,30 @@ func rabbitmqServerCommand() *cobra.Command {
 		if *detached {
 			return startDetached(cmd)
 		}
-		if c, err := config.Load(config.FromFlags(cmd.Flags())); err == nil { // otherwise serve reports the error
-			if err := writePID(c.NodeName); err != nil {
-				fmt.Fprintln(cmd.ErrOrStderr(), "amqpd: rabbitmqctl wait will not find this node:", err)
-			}
+		c, err := config.Load(config.FromFlags(cmd.Flags()))
+		if err != nil { // serve reports the error
+			return serve(cmd, args)
 		}
-		return serve(cmd, args)
-	}
-	return cmd
-}
-
-// writePID writes the PID file that scripts wait for.
-func writePID(node string) error {
-	path := os.Getenv("RABBITMQ_PID_FILE")
-	if path == "" {
-		path = filepath.Join(cmp.Or(os.Getenv("RABBITMQ_MNESIA_BASE"), "/var/lib/rabbitmq/mnesia"), node+".pid")
-	}
-	if err := disk.MkdirAll(filepath.Dir(path), 0o750); err != nil {
+		pid := pidFile{path: c.PIDFile}
+		if err := pid.write(); err != nil {
+			fmt.Fprintln(cmd.ErrOrStderr(), "amqpd: rabbitmqctl wait will not find this node:", err)
+		}
+		err = serve(cmd, args)
+		switch {
+		case err != nil:
+			pid.giveBack()
+		case !c.KeepsPIDFile:
+			pid.remove()
+		}
 		return err
 	}
-	return disk.WriteFile(path, []byte(strconv.Itoa(os.Getpid())+"\n"), 0o640)
+	return cmd
 }
 
 // useRabbitDefaults gives a command's flags RabbitMQ's defaults. They then apply to any data directory and settings file.
 func useRabbitDefaults(cmd *cobra.Command) {
 	defaults := maps.Clone(config.RabbitDefaults)
-	defaults[config.FileFlag] = "/etc/rabbitmq"
+	defaults[config.FileFlag] = rabbitenv.UsualDir
 	for key, value := range defaults {
 		flag := cmd.Flags().Lookup(key)
 		flag.DefValue = value

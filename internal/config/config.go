@@ -45,6 +45,11 @@ func Load(in Input, keys ...string) (*Config, error) {
 		c.texts[s.key], c.sources[s.key], c.setHere[s.key] = text, place, from.setHere(s.key)
 	}
 	c.PluginsFile = cmp.Or(from.list.path, from.value(rabbitconf.PluginsFileKey))
+	c.PIDFile, c.KeepsPIDFile = rabbitconf.PIDFile(from.Conf, c.NodeName)
+	if dir, implied := strings.CutSuffix(c.LogFile, rabbitconf.NodeLog); implied {
+		c.LogFile, c.LogFileImplied = dir+c.NodeName+".log", true
+		c.texts["log-file"] = c.LogFile
+	}
 	c.PinnedPlugins = c.pinnedPlugins(from.list)
 	c.Unused, err = from.unused()
 	return c, err

@@ -49,6 +49,9 @@ type Config struct {
 	anonymous        credentials // of clients that name no user
 
 	Management, Prometheus bool     // whether their listeners are open
+	PIDFile                string   // written only by rabbitmq-server
+	KeepsPIDFile           bool     // that file stays after a clean stop
+	LogFileImplied         bool     // only the directory of LogFile was given
 	PluginsFile            string   // the list of enabled plugins, which need not exist; "" if none is read
 	PinnedPlugins          []string // those for which settings override the list of a settings file
 

@@ -172,7 +172,9 @@ func (s *sources) withoutEffect(e rabbitmq.Entry) (why string, err error) {
 		return noSuchBackend, nil
 	case rabbitconf.LacksCookie(e, s.Conf):
 		return rabbitconf.NoCookie, nil
-	case taken, e.AsHere(), e.Key == rabbitconf.PluginsFileKey:
+	case rabbitconf.HiddenByConsole(e, s.Conf):
+		return rabbitconf.ConsoleOnly, nil
+	case taken, e.AsHere(), slices.Contains([]string{rabbitconf.PluginsFileKey, rabbitconf.PIDFileKey, rabbitconf.KeepPIDFileKey}, e.Key):
 		return "", nil
 	case !known && !e.Terms:
 		return "", fmt.Errorf("%s: amqpd does not know the key %s; %s", e.Place, e.Key, parse.Suggest("", e.Key, keysLike(e.Key), unknownKeyAdvice))

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"amqpd/internal/rabbitenv"
 )
 
 // emptyMachine gives the test a home and a working directory of its own, and no usual places outside them.
@@ -18,6 +20,7 @@ func emptyMachine(t *testing.T) {
 	for _, name := range []string{"AMQPD_URL", "AMQPD_DATA_DIR", "RABBITMQ_NODENAME", "RABBITMQ_MNESIA_DIR", "RABBITMQ_MNESIA_BASE"} {
 		t.Setenv(name, "")
 	}
+	t.Setenv(rabbitenv.FileVariable, filepath.Join(t.TempDir(), "none"))
 	usual, users := defaultDirs, serviceUsers
 	defaultDirs, serviceUsers = []string{"./data", "./amqpd-data"}, nil
 	t.Cleanup(func() { defaultDirs, serviceUsers = usual, users })
@@ -102,6 +105,17 @@ func TestFind_NeverGuessesBetweenNamesakes(t *testing.T) {
 	startNode(t, "other@a", "three")
 	if links := readLinks(filepath.Join(os.Getenv("HOME"), linksDir)); len(links) != 2 {
 		t.Errorf("the next start leaves the links %v", links)
+	}
+}
+
+func TestFind_ThroughTheShellFile(t *testing.T) {
+	emptyMachine(t)
+	startNode(t, "moved@host", "disk/amqpd")
+	if err := os.WriteFile(os.Getenv(rabbitenv.FileVariable), []byte("MNESIA_BASE=disk\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if got := found(t, Target{}); got != "moved@host" {
+		t.Errorf("the command finds %s", got)
 	}
 }
 

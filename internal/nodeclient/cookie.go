@@ -17,6 +17,7 @@ import (
 
 	"amqpd/cluster"
 	"amqpd/internal/pki"
+	"amqpd/internal/rabbitenv"
 	"amqpd/rabbitmq"
 	"amqpd/textfile"
 )
@@ -30,7 +31,7 @@ const cookieDialTime = 10 * time.Second
 // ByCookie connects to the node with a name such as rabbit@host.
 func (t Target) ByCookie(ctx context.Context, name string) (*Client, error) {
 	_, host, _ := strings.Cut(name, "@")
-	address := net.JoinHostPort(host, cmp.Or(os.Getenv("RABBITMQ_DIST_PORT"), "25672"))
+	address := net.JoinHostPort(host, cmp.Or(rabbitenv.Get("RABBITMQ_DIST_PORT"), "25672"))
 	keyring, err := t.keyring()
 	if err != nil {
 		return nil, errors.New(address + " cannot be contacted: " + err.Error()) // not wrapped, because Find ignores fs.ErrNotExist
@@ -60,7 +61,7 @@ func sameNode(a, b string) bool {
 
 // keyring returns the secret and certificate given by the flags and the environment.
 func (t Target) keyring() (*cluster.Keyring, error) {
-	erlang, err := rabbitmq.Arguments(os.Getenv("RABBITMQ_CTL_ERL_ARGS"), "RABBITMQ_CTL_ERL_ARGS")
+	erlang, err := rabbitmq.Arguments(rabbitenv.Get("RABBITMQ_CTL_ERL_ARGS"), "RABBITMQ_CTL_ERL_ARGS")
 	if err != nil {
 		return nil, fmt.Errorf("RABBITMQ_CTL_ERL_ARGS: %w", err)
 	}
@@ -80,7 +81,7 @@ func (t Target) secret(erlang rabbitmq.Conf) (string, error) {
 	own := os.Getenv("AMQPD_CLUSTER_SECRET")
 	path, inFile := strings.CutPrefix(own, "@")
 	if t.Cookie != "" || !inFile {
-		given := cmp.Or(t.Cookie, own, os.Getenv("RABBITMQ_ERLANG_COOKIE"))
+		given := cmp.Or(t.Cookie, own, rabbitenv.Get("RABBITMQ_ERLANG_COOKIE", "RABBITMQ_ERL_COOKIE")) // the last is Bitnami's
 		for _, e := range erlang.Find([]string{"distributed_cookie"}) {
 			given = cmp.Or(given, e.Value)
 		}

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"amqpd/internal/rabbitenv"
 )
 
 // defaultDirs lists the data directories that are tried if none is given.
@@ -88,6 +90,8 @@ func (t Target) Find(ctx context.Context) (*Client, error) {
 		failed = errors.New("no node runs here; looked for its data directory in " + strings.Join(t.Dirs(), " or "))
 	}
 	if t.searches() {
+		_, unread := rabbitenv.OfTool()
+		failed = errors.Join(failed, unread)
 		if others := announced(""); len(others) > 0 {
 			failed = errors.Join(failed, errors.New("--node can name "+describe(others)))
 		}
@@ -96,7 +100,12 @@ func (t Target) Find(ctx context.Context) (*Client, error) {
 }
 
 // name returns the name of the node that is wanted, or "".
-func (t Target) name() string { return cmp.Or(t.Node, os.Getenv("RABBITMQ_NODENAME")) }
+func (t Target) name() string {
+	if t.Node != "" || t.url() != "" {
+		return t.Node
+	}
+	return rabbitenv.Get("RABBITMQ_NODENAME", "RABBITMQ_NODE_NAME") // the second is Bitnami's
+}
 
 // url returns the URL of the node's management API, or "".
 func (t Target) url() string { return cmp.Or(t.URL, os.Getenv("AMQPD_URL")) }
@@ -139,8 +148,8 @@ func (t Target) Dirs() []string {
 	if dir := cmp.Or(t.DataDir, os.Getenv("AMQPD_DATA_DIR")); dir != "" {
 		return []string{dir}
 	}
-	// A pod's probes and hooks inherit the variables that set the node's data directory.
-	if dir := cmp.Or(os.Getenv("RABBITMQ_MNESIA_DIR"), os.Getenv("RABBITMQ_MNESIA_BASE")); dir != "" {
+	// The same variables have set the node's data directory.
+	if dir := rabbitenv.Get("RABBITMQ_MNESIA_DIR", "RABBITMQ_MNESIA_BASE"); dir != "" {
 		return append([]string{filepath.Join(dir, "amqpd")}, defaultDirs...)
 	}
 	return defaultDirs

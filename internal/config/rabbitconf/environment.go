@@ -1,9 +1,7 @@
 package rabbitconf
 
 import (
-	"os"
-	"strings"
-
+	"amqpd/internal/rabbitenv"
 	"amqpd/rabbitmq"
 )
 
@@ -11,14 +9,7 @@ import (
 type Environment map[string]string
 
 // ProcessEnvironment returns the variables of this process.
-func ProcessEnvironment() Environment {
-	env := Environment{}
-	for _, pair := range os.Environ() {
-		name, _, _ := strings.Cut(pair, "=")
-		env[name] = os.Getenv(name)
-	}
-	return env
-}
+func ProcessEnvironment() Environment { return rabbitenv.Environment() }
 
 func (env Environment) get(name string) string { return env[name] }
 
@@ -27,19 +18,10 @@ func (env Environment) lookup(name string) (string, bool) {
 	return value, set
 }
 
-// pairs returns the variables for exec.Cmd. It never returns nil, which would mean those of the process.
-func (env Environment) pairs() []string {
-	pairs := []string{}
-	for name, value := range env {
-		pairs = append(pairs, name+"="+value)
-	}
-	return pairs
-}
-
 // Read returns the keys that RabbitMQ's files, its variables and its cookie set. If path is "", no configuration
 // file is read. See rabbitFiles for the arguments.
 func (env Environment) Read(path, usual string, asked bool) (c rabbitmq.Conf, err error) {
-	variables := env.get
+	variables := rabbitenv.Lookup(env.get)
 	if path != "" {
 		if c, variables, err = env.rabbitFiles(path, usual, asked); err != nil {
 			return nil, err

@@ -6,12 +6,11 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"amqpd/internal/config/parse"
+	"amqpd/internal/rabbitenv"
 	"amqpd/rabbitmq"
 	"amqpd/textfile"
 )
@@ -21,7 +20,7 @@ import (
 // file, and in the directory usual unless that is "". Later files override earlier ones. For a
 // directory, the variables of its rabbitmq-env.conf are read too; the real environment overrides them.
 // If asked is false, path is a default directory that need not exist.
-func (env Environment) rabbitFiles(path, usual string, asked bool) (rabbitmq.Conf, func(string) string, error) {
+func (env Environment) rabbitFiles(path, usual string, asked bool) (rabbitmq.Conf, rabbitenv.Lookup, error) {
 	isDirectory := !asked || isDir(path)
 	dirs := []string{filepath.Dir(path)}
 	if isDirectory {
@@ -29,11 +28,13 @@ func (env Environment) rabbitFiles(path, usual string, asked bool) (rabbitmq.Con
 	} else if usual != "" && filepath.Clean(usual) != dirs[0] {
 		dirs = append(dirs, usual)
 	}
-	variables, err := env.get, error(nil)
-	if named := env["RABBITMQ_CONF_ENV_FILE"]; usual != "" || named != "" {
-		if variables, err = env.withShellFile(cmp.Or(named, filepath.Join(usual, "rabbitmq-env.conf"))); err != nil {
+	variables := rabbitenv.Lookup(env.get)
+	if named := env[rabbitenv.FileVariable]; usual != "" || named != "" {
+		script, err := rabbitenv.Run(cmp.Or(named, filepath.Join(usual, rabbitenv.FileName)), env)
+		if err != nil {
 			return nil, nil, err
 		}
+		variables = script.Below(env.get)
 	}
 	files, err := env.mainFile(path, isDirectory, variables)
 	if err != nil {
@@ -60,7 +61,7 @@ func (env Environment) rabbitFiles(path, usual string, asked bool) (rabbitmq.Con
 }
 
 // mainFile returns the main configuration file at path, or nothing if path is a directory without one.
-func (env Environment) mainFile(path string, isDirectory bool, variables func(string) string) ([]string, error) {
+func (env Environment) mainFile(path string, isDirectory bool, variables rabbitenv.Lookup) ([]string, error) {
 	main := []string{path}
 	if isDirectory {
 		main = existing(filepath.Join(path, "rabbitmq.conf"), filepath.Join(path, "rabbitmq.config"))
@@ -153,42 +154,4 @@ func existing(paths ...string) []string {
 		}
 	}
 	return there
-}
-
-// withShellFile runs a script that sets variables, as RabbitMQ does, and returns a lookup function.
-// The script may omit the RABBITMQ_ prefix. The real environment takes precedence.
-func (env Environment) withShellFile(path string) (func(string) string, error) {
-	if !exists(path) {
-		return env.get, nil
-	}
-	script, err := textfile.Lines(path)
-	if place := (*textfile.PlaceError)(nil); errors.As(err, &place) { // the shell accepts any encoding in a comment
-		script, err = os.ReadFile(path)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("cannot read %s: %w", path, parse.PlainCause(err))
-	}
-	shell := exec.Command("sh", "-c", `set -a; eval "$1" >&2; exec env -0`, path, string(script))
-	shell.Env = env.pairs()
-	text, err := shell.Output()
-	if err != nil {
-		if failed := (*exec.ExitError)(nil); errors.As(err, &failed) {
-			err = errors.New(strings.TrimSpace(string(failed.Stderr)))
-		}
-		return nil, fmt.Errorf("cannot read %s: %w", path, err)
-	}
-	set := map[string]string{}
-	for line := range strings.SplitSeq(string(text), "\x00") {
-		name, value, _ := strings.Cut(line, "=")
-		if value != env[name] { // skip inherited variables such as USERNAME
-			set["RABBITMQ_"+strings.TrimPrefix(name, "RABBITMQ_")] = strings.TrimRight(value, "\r")
-		}
-	}
-	return func(name string) string {
-		inFile := set["RABBITMQ_"+strings.TrimPrefix(name, "RABBITMQ_")]
-		if slices.Contains(rabbitArguments, name) { // RabbitMQ may use either, so keep both
-			return strings.TrimSpace(inFile + " " + env[name])
-		}
-		return cmp.Or(env[name], inFile)
-	}, nil
 }

@@ -210,10 +210,28 @@ func LogFormatOf(found []rabbitmq.Entry) (string, bool) {
 	}
 }
 
+// NodeLog is the name of the log in a directory that is given without a file. The settings replace it with the node's name and ".log".
+const NodeLog = "<node>.log"
+
+// ConsoleOnly explains why log.file has no effect beside log.console.
+const ConsoleOnly = "amqpd has one log, which log.console = true sends to standard error"
+
+// HiddenByConsole reports whether an entry names a log file that LogFile does not use.
+func HiddenByConsole(e rabbitmq.Entry, c rabbitmq.Conf) bool {
+	return e.Key == "log.file" && namesFile(e.Value) && ValueOf(c.Find([]string{"log.console"}), "log.console") == "true"
+}
+
+func namesFile(value string) bool {
+	return value != "" && value != "-" && !strings.EqualFold(value, "false")
+}
+
 // LogFile returns the log file, or "" for standard error, which is where containers log.
 func LogFile(found []rabbitmq.Entry) (string, bool) {
 	file := ValueOf(found, "log.file")
-	if file == "" || file == "-" || strings.EqualFold(file, "false") || ValueOf(found, "log.console") == "true" {
+	if file == "" && ValueOf(found, "log.dir") != "" {
+		file = NodeLog
+	}
+	if !namesFile(file) || ValueOf(found, "log.console") == "true" {
 		return "", true
 	}
 	if !filepath.IsAbs(file) {

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"amqpd/internal/config/parse"
+	"amqpd/internal/rabbitenv"
 	"amqpd/rabbitmq"
 	"amqpd/textfile"
 )
@@ -42,6 +42,21 @@ var rabbitNames = []struct{ variable, key string }{
 	{"RABBITMQ_LOG_BASE", "log.dir"},
 	{"RABBITMQ_MNESIA_BASE", "RABBITMQ_MNESIA_BASE"},
 	{"RABBITMQ_MNESIA_DIR", "RABBITMQ_MNESIA_DIR"},
+	{PIDFileKey, PIDFileKey},
+	{KeepPIDFileKey, KeepPIDFileKey},
+}
+
+// The keys that only rabbitmq-server uses, for its PID file.
+const (
+	PIDFileKey     = "RABBITMQ_PID_FILE"
+	KeepPIDFileKey = "RABBITMQ_KEEP_PID_FILE_ON_EXIT"
+)
+
+// PIDFile returns the path of a node's PID file, and whether the file stays after a clean stop.
+func PIDFile(c rabbitmq.Conf, node string) (path string, kept bool) {
+	value := func(key string) string { return ValueOf(c.Find([]string{key}), key) }
+	usual := filepath.Join(cmp.Or(value("RABBITMQ_MNESIA_BASE"), "/var/lib/rabbitmq/mnesia"), node+".pid")
+	return cmp.Or(value(PIDFileKey), usual), isYes(value(KeepPIDFileKey))
 }
 
 // cookieFile reads ~/.erlang.cookie if peers or a cluster port are configured and no cookie is set
@@ -58,13 +73,8 @@ func (env Environment) cookieFile(c rabbitmq.Conf) []rabbitmq.Entry {
 	return nil
 }
 
-// rabbitArguments lists the variables that hold Erlang arguments. Later ones take precedence.
-var rabbitArguments = []string{
-	"ERL_AFLAGS", "RABBITMQ_SERVER_ERL_ARGS", "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", "RABBITMQ_SERVER_START_ARGS", "ERL_FLAGS", "ERL_ZFLAGS",
-}
-
 // withVariables returns c, overridden by RabbitMQ's environment variables.
-func (env Environment) withVariables(c rabbitmq.Conf, get func(string) string) (rabbitmq.Conf, error) {
+func (env Environment) withVariables(c rabbitmq.Conf, get rabbitenv.Lookup) (rabbitmq.Conf, error) {
 	set, err := rabbitVariables(get)
 	if err != nil {
 		return nil, err
@@ -83,7 +93,7 @@ func (env Environment) withVariables(c rabbitmq.Conf, get func(string) string) (
 
 // bitnamiDefaults returns the defaults of Bitnami's image, if the variables or the volume show that the setup was
 // written for it.
-func bitnamiDefaults(get func(string) string) (c rabbitmq.Conf) {
+func bitnamiDefaults(get rabbitenv.Lookup) (c rabbitmq.Conf) {
 	const place = "the defaults of Bitnami's image"
 	if get("RABBITMQ_NODE_TYPE") != "" && get("RABBITMQ_ERL_COOKIE") != "" { // other nodes may join this one
 		c = append(c, rabbitmq.Entry{Key: PortKey, Value: ClusterPort, Place: place})
@@ -105,7 +115,7 @@ func isYes(value string) bool {
 // tlsVariables translates RABBITMQ_SSL_CERTFILE and related variables, as used by RabbitMQ's image up
 // to 3.8 and by Bitnami's. In RabbitMQ's image, clients need a certificate by default, and the
 // management API uses the same files unless it has its own.
-func tlsVariables(get func(string) string) (c rabbitmq.Conf) {
+func tlsVariables(get rabbitenv.Lookup) (c rabbitmq.Conf) {
 	bitnami := cmp.Or(get("BITNAMI_APP_NAME"), get("RABBITMQ_USERNAME"), get("RABBITMQ_PASSWORD")) != ""
 	for _, g := range []struct{ prefix, group, listener, port, verify string }{
 		{"RABBITMQ_SSL_", "ssl_options", "listeners.ssl.default", cmp.Or(get("RABBITMQ_NODE_SSL_PORT_NUMBER"), "5671"), "verify_peer"},
@@ -138,17 +148,12 @@ func tlsVariables(get func(string) string) (c rabbitmq.Conf) {
 }
 
 // rabbitVariables returns the entries that RabbitMQ's environment variables set.
-func rabbitVariables(get func(string) string) ([]rabbitmq.Entry, error) {
+func rabbitVariables(get rabbitenv.Lookup) ([]rabbitmq.Entry, error) {
 	var c rabbitmq.Conf
 	for _, n := range rabbitNames {
-		value, place := get(n.variable), n.variable
-		if file := get(place + "_FILE"); value == "" && file != "" {
-			place += "_FILE"
-			text, err := textfile.Read(file)
-			if err != nil {
-				return nil, fmt.Errorf("%s: cannot read %s: %w", place, file, parse.PlainCause(err))
-			}
-			value = strings.TrimRight(string(text), "\r\n")
+		value, place, err := get.OrFile(n.variable)
+		if err != nil {
+			return nil, err
 		}
 		if value != "" {
 			c = c.With([]rabbitmq.Entry{{Key: n.key, Value: value, Place: place}})
@@ -170,7 +175,7 @@ func rabbitVariables(get func(string) string) ([]rabbitmq.Entry, error) {
 		port := cmp.Or(get("RABBITMQ_NODE_PORT"), "5672")
 		c = c.With([]rabbitmq.Entry{{Key: "listeners.tcp.default", Value: net.JoinHostPort(ip, port), Place: "RABBITMQ_NODE_IP_ADDRESS"}})
 	}
-	for _, name := range rabbitArguments {
+	for _, name := range rabbitenv.ServerArguments {
 		entries, err := rabbitmq.Arguments(get(name), name)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)

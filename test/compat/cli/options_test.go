@@ -80,6 +80,10 @@ func TestOptions(t *testing.T) {
 	c.expect("list_vhosts protected_from_deletion", 0, "false")
 	c.expect("check_port_connectivity -a 127.0.0.1", 0, "Success")
 	c.expect("-q erlang_version --details", 0, "amqpd")
+	c.expect("eval application:set_env(rabbit,consumer_timeout,36000000).", 0, "^ok")
+	c.expect("eval application:get_env(rabbit,consumer_timeout).", 0, "{ok,36000000}")
+	c.expect("eval application:set_env(rabbit,consumer_timeout,undefined).", 0, "^ok")
+	c.expect("environment", 0, `consumer_timeout,"0s"`)
 	c.expect("-n another force_boot", 69, "the node here is") // the request must not reach this node's directory
 	c.expect("purge_queue s-eur", 69, `not_found\nThere is no queue "s-eur" in the virtual host /; did you mean "s-eu"`)
 }
