@@ -82,7 +82,11 @@ func TestLetters_ParkedOnesAreCountedThroughAnotherNode(t *testing.T) {
 	declareOn(t, b, "work")
 	resume := holdLetters(b.queue("/", "q"))
 	put(t, b, policyOf("q", true, map[string]any{"ha-mode": "all", "max-length": int64(0)}))
-	b.queue("/", "work").keptEmpty.Store(true)
+	work := b.queue("/", "work")
+	work.mu.Lock()
+	work.deleting = toPublish // setting only keptEmpty would not do, because the queue's mirrors are still joining, which resets that flag
+	work.updateBarrier()
+	work.mu.Unlock()
 	resume()
 	if n := call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: "q", Passive: true}).MessageCount; n != 100 {
 		t.Errorf("a declare counts %d of 100 dead letters", n)

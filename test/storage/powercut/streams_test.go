@@ -1,11 +1,11 @@
 package powercut
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -74,6 +74,9 @@ func cutStreams(t testing.TB, seed uint64, runs, filler int, forgets func(string
 	random := rand.New(rand.NewPCG(seed, 2))
 	h := &streamHistory{t: t, filler: filler, ledger: newLedger(), confirmed: map[string]moment{}, seen: map[streamPlace]sighting{}}
 	last := &image{disk: disk.NewMemoryFS()}
+	if filler > 0 {
+		writeOldFormat(t, last.disk)
+	}
 	for run := 0; run < runs && !t.Failed(); run++ {
 		var images []*image
 		c := &cutter{ledger: h.ledger, disk: last.disk, random: random, every: 25, onImage: func(i *image) { images = append(images, i) }}
@@ -81,17 +84,11 @@ func cutStreams(t testing.TB, seed uint64, runs, filler int, forgets func(string
 		if forgets != nil {
 			drive = &forgetfulFS{last.disk, forgets}
 		}
-		var upgrades atomic.Int32 // for a new directory, its first stream, and its first busy one
-		n := h.start(&disk.FaultyFS{FS: drive, Before: func(op disk.Op) error {
-			if op.Kind == disk.OpRename && strings.HasSuffix(op.Name, "FORMAT") {
-				upgrades.Add(1)
-			}
-			return c.before(op)
-		}})
+		n := h.start(&disk.FaultyFS{FS: drive, Before: c.before})
 		next := h.forgetAfter(last.at.from)
 		stop := h.load(n, run, next)
 		if filler > 0 {
-			must.Eventually(t, "the format for busy streams", func() bool { return upgrades.Load() >= 3 })
+			must.Eventually(t, "the format for busy streams", func() bool { return strings.Contains(string(last.disk.Content(formatFile)), "format 5") })
 		}
 		<-c.arm(8)
 		last = c.last(int(seed+uint64(run)) % len(choices))
@@ -103,8 +100,23 @@ func cutStreams(t testing.TB, seed uint64, runs, filler int, forgets func(string
 	}
 }
 
+const formatFile = "data/FORMAT"
+
+// writeOldFormat makes an empty disk look like that of an earlier release. A new directory would have the latest format at
+// once, and nothing would show when a stream becomes busy.
+func writeOldFormat(t testing.TB, drive disk.FS) {
+	f, err := drive.Create(formatFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = f.WriteAt([]byte("amqpd data directory, format 2\n"), 0)
+	if err := errors.Join(err, f.Sync(), f.Close(), drive.SyncDir("data")); err != nil {
+		t.Fatal(err)
+	}
+}
+
 func (h *streamHistory) start(drive disk.FS) *node {
-	n, err := start(h.t, drive, store.SyncAlways)
+	n, err := startHeldOrFinal(h.t, drive, store.SyncAlways, h.filler > 0)
 	if err != nil {
 		h.t.Fatal(err)
 	}
