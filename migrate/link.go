@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -22,6 +23,19 @@ const (
 // classic declares a classic queue regardless of the virtual host's default type.
 var classic = amqp.Table{"x-queue-type": "classic"}
 
+// proxyHeader is the header of the PROXY protocol for a connection that has not come through a load balancer.
+const proxyHeader = "PROXY UNKNOWN\r\n"
+
+// broker says how to connect to the source or the target.
+type broker struct {
+	role    string // "source" or "target"
+	url     string
+	proxied bool // the listener requires a PROXY header
+}
+
+func (m *Mover) sourceBroker() broker { return broker{"source", m.Source, m.SourceProxied} }
+func (m *Mover) targetBroker() broker { return broker{"target", m.Target, m.TargetProxied} }
+
 // link is a connection to the source or the target, with one channel.
 type link struct {
 	*amqp.Channel
@@ -32,18 +46,26 @@ type link struct {
 }
 
 // dial connects to a virtual host. The socket is closed when ctx ends, which fails every blocked call.
-func dial(ctx context.Context, role, url, vhost string) (*link, error) {
-	l := &link{role: role, unwatch: func() bool { return false }}
+func dial(ctx context.Context, b broker, vhost string) (*link, error) {
+	l := &link{role: b.role, unwatch: func() bool { return false }}
 	connect := func(network, address string) (net.Conn, error) {
 		socket, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, address)
 		if err != nil {
 			return nil, err
 		}
 		l.unwatch = context.AfterFunc(ctx, func() { _ = socket.Close() })
-		return socket, socket.SetDeadline(time.Now().Add(dialTimeout)) // the client clears it after the handshake
+		err = socket.SetDeadline(time.Now().Add(dialTimeout)) // the client clears it after the handshake
+		if err == nil && b.proxied {
+			_, err = socket.Write([]byte(proxyHeader))
+		}
+		if err != nil {
+			_ = socket.Close()
+			return nil, err
+		}
+		return socket, nil
 	}
 	var err error
-	l.conn, err = amqp.DialConfig(url, amqp.Config{
+	l.conn, err = amqp.DialConfig(b.url, amqp.Config{
 		Vhost: vhost, Heartbeat: heartbeat, Dial: connect,
 		Properties: amqp.Table{"product": "amqpd migrate", "connection_name": "amqpd migrate", "amqpd.moved": true},
 	})
@@ -62,7 +84,14 @@ var ErrLogin = errors.New("the user name or password is refused")
 
 // CheckLogin logs in to a target. The user needs no access to any virtual host.
 func CheckLogin(ctx context.Context, url string) error {
-	l, err := dial(ctx, "target", url, "/")
+	return checkLogin(ctx, broker{role: "target", url: url})
+}
+
+// CheckSource is CheckLogin for the source.
+func (m *Mover) CheckSource(ctx context.Context) error { return checkLogin(ctx, m.sourceBroker()) }
+
+func checkLogin(ctx context.Context, b broker) error {
+	l, err := dial(ctx, b, "/")
 	switch {
 	case err == nil:
 		l.close()
@@ -109,7 +138,20 @@ func (l *link) explain(err error) error {
 		case <-time.After(closeTimeout):
 		}
 	}
+	if isUnreadable(err) {
+		err = errUnreadableHeaders
+	}
 	return fmt.Errorf("the %s: %w", l.role, err)
+}
+
+// errUnreadableHeaders names the limits of amqp091-go, which has no setting for them.
+var errUnreadableHeaders = errors.New("a message has headers that this command cannot read: the limits are 8,192 entries in " +
+	"a table or an array, and 32 levels of nesting; move these messages with a shovel")
+
+// isUnreadable reports whether the client library has closed the connection because it could not decode a table.
+func isUnreadable(err error) bool {
+	closed := (*amqp.Error)(nil)
+	return errors.As(err, &closed) && !closed.Server && strings.Contains(closed.Reason, amqp.ErrSyntax.Reason)
 }
 
 // hasCode reports whether err is a broker's error with the given reply code.

@@ -55,6 +55,8 @@ func (q Queue) Checkpoint() string {
 // Mover moves queues between two nodes. It is safe for concurrent use.
 type Mover struct {
 	Source, Target string // AMQP URLs; their virtual host is ignored
+	// SourceProxied and TargetProxied are true if the AMQP listener in that URL requires a header of the PROXY protocol.
+	SourceProxied, TargetProxied bool
 	// Moved is called for each batch of n messages that has arrived on the target.
 	Moved func(n int)
 	// Doubled, if not nil, is called for n messages that may be duplicates from an earlier run.
@@ -83,7 +85,7 @@ func (m *Mover) Survey(ctx context.Context, vhost string, names []string) ([]Sta
 	defer cancel(nil)
 	watchdog := time.AfterFunc(stepTimeout, func() { cancel(errStalled) })
 	defer watchdog.Stop()
-	l, err := dial(ctx, "source", m.Source, vhost)
+	l, err := dial(ctx, m.sourceBroker(), vhost)
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +113,7 @@ var errStalled = fmt.Errorf("a node has not answered for %v", stepTimeout)
 // any failure. When ctx ends it finishes the current batch, so that nothing is requeued.
 func (m *Mover) Move(ctx context.Context, q Queue) error {
 	return m.withTarget(ctx, q, func(sockets context.Context, to *target, watchdog *time.Timer) error {
-		from, err := dial(sockets, "source", m.Source, q.Vhost)
+		from, err := dial(sockets, m.sourceBroker(), q.Vhost)
 		if err != nil {
 			return err
 		}
@@ -130,7 +132,7 @@ func (m *Mover) withTarget(ctx context.Context, q Queue, work func(sockets conte
 	defer watchdog.Stop()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(stopTimeout, func() { abort(ctx.Err()) }) })()
 
-	to, err := dial(sockets, "target", m.Target, q.Vhost)
+	to, err := dial(sockets, m.targetBroker(), q.Vhost)
 	if err != nil {
 		return err
 	}

@@ -74,6 +74,12 @@ func (m *Mover) ReadStream(ctx context.Context, s Stream, from uint64, each func
 	return nil
 }
 
+// IsCompressed reports whether an entry is a compressed batch, which RabbitMQ does not deliver over AMQP 0-9-1.
+func IsCompressed(e *stream.Entry) bool {
+	const batchBit, compressionBits = 0x80, 0x70
+	return len(e.Data) > 0 && e.Data[0]&batchBit != 0 && e.Data[0]&compressionBits != 0
+}
+
 // BeginsBefore reports whether a stream on the source delivers a message below an offset. Silence means that the stream is
 // empty, unless it is known to have messages.
 func (m *Mover) BeginsBefore(ctx context.Context, s Stream, offset uint64, hasMessages bool) (bool, error) {
@@ -114,5 +120,5 @@ func (m *Mover) subscribe(ctx context.Context, s Stream, offset int64) (feed, er
 	if s.Address != "" {
 		return subscribeChunks(ctx, m.Source, s, offset)
 	}
-	return consumeStream(ctx, "source", m.Source, s, offset, batchMessages)
+	return consumeStream(ctx, m.sourceBroker(), s, offset, batchMessages)
 }

@@ -28,8 +28,8 @@ type consumerFeed struct {
 	held       *amqp.Delivery // begins the next chunk
 }
 
-func consumeStream(ctx context.Context, role, url string, s Stream, offset int64, prefetch int) (*consumerFeed, error) {
-	l, err := dial(ctx, role, url, s.Vhost)
+func consumeStream(ctx context.Context, b broker, s Stream, offset int64, prefetch int) (*consumerFeed, error) {
+	l, err := dial(ctx, b, s.Vhost)
 	if err != nil {
 		return nil, err
 	}

@@ -104,13 +104,13 @@ func (c *streamReturn) run(ctx context.Context) error {
 }
 
 // consume reads the stream on one of the brokers.
-func (c *streamReturn) consume(ctx context.Context, role, url string, offset int64) (*consumerFeed, error) {
-	return consumeStream(ctx, role, url, Stream{Vhost: c.stream.Vhost, Name: c.stream.Name}, offset, c.prefetch)
+func (c *streamReturn) consume(ctx context.Context, b broker, offset int64) (*consumerFeed, error) {
+	return consumeStream(ctx, b, Stream{Vhost: c.stream.Vhost, Name: c.stream.Name}, offset, c.prefetch)
 }
 
 // copyFrom copies up to the stream's end. Only the source's answer ends it, because silence may be a slow disk.
 func (c *streamReturn) copyFrom(ctx context.Context, from uint64) error {
-	f, err := c.consume(ctx, "source", c.Source, int64(from))
+	f, err := c.consume(ctx, c.sourceBroker(), int64(from))
 	if err != nil {
 		return err
 	}
@@ -239,7 +239,7 @@ func (c *streamReturn) readTail(ctx context.Context) (*streamTail, error) {
 // scanLastChunk adds the target's last messages to tail, and returns the offset after them. RabbitMQ does not tell where
 // a stream ends, and its count of messages lags, so a pause ends the scan. One that ends early costs duplicates.
 func (c *streamReturn) scanLastChunk(ctx context.Context, count uint64, tail *streamTail) (end uint64, err error) {
-	f, err := c.consume(ctx, "target", c.Target, lastChunk)
+	f, err := c.consume(ctx, c.targetBroker(), lastChunk)
 	if err != nil {
 		return 0, err
 	}
@@ -263,7 +263,7 @@ func (c *streamReturn) scanLastChunk(ctx context.Context, count uint64, tail *st
 
 // scan adds the target's messages between two offsets to tail.
 func (c *streamReturn) scan(ctx context.Context, from, end uint64, tail *streamTail) error {
-	f, err := c.consume(ctx, "target", c.Target, int64(from))
+	f, err := c.consume(ctx, c.targetBroker(), int64(from))
 	if err != nil {
 		return err
 	}
@@ -300,7 +300,7 @@ func (c *streamReturn) sourceMessage(ctx context.Context, offset uint64) (*amqp.
 	if err != nil || at == nil || at.Offset != offset {
 		return nil, 0, err
 	}
-	f, err := c.consume(ctx, "source", c.Source, int64(offset))
+	f, err := c.consume(ctx, c.sourceBroker(), int64(offset))
 	if err != nil {
 		return nil, 0, err
 	}
