@@ -43,6 +43,8 @@ type migration struct {
 	imported       *importplan.Plan // of the definitions without the links
 	targetNodes    int
 	mover          migrate.Mover
+	policiesLocked bool            // the target refuses changes of operator policies
+	streamListener string          // the source's address for the stream protocol, or "" to read over AMQP 0-9-1
 	admitted       map[string]bool // the virtual hosts of the target that the mover may use
 	streamCopies   []*streamCopy   // sorted by their keys
 	streamNotes    []string        // warnings about the streams
@@ -110,10 +112,19 @@ func (m *migration) checkFlags() (api string, err error) {
 }
 
 func (m *migration) run(ctx context.Context) (err error) {
-	m.from, err = settledInventory(ctx, m.source)
+	err = m.checkReports(ctx)
+	if err != nil {
+		return err
+	}
+	m.from, err = settledInventory(ctx, m.source, statisticsTimeout)
 	if err != nil {
 		return fmt.Errorf("the source: %w", err)
 	}
+	err = m.checkSource(ctx)
+	if err != nil {
+		return err
+	}
+	m.policiesLocked = refusesOperatorPolicies(ctx, m.target)
 	definitions, err := m.exportDefinitions(ctx)
 	if err != nil {
 		return fmt.Errorf("the source: %w", err)
@@ -134,6 +145,10 @@ func (m *migration) run(ctx context.Context) (err error) {
 		return err
 	}
 	address, err := m.ownAddress()
+	if err != nil {
+		return err
+	}
+	err = m.noteProxyProtocol()
 	if err != nil {
 		return err
 	}
@@ -186,23 +201,57 @@ func hostOf(text, scheme string) string {
 	return u.Host
 }
 
+// checkSource fails if the source has queues, and --from does not lead to an AMQP listener that lets its user in.
+func (m *migration) checkSource(ctx context.Context) error {
+	if m.back || len(m.from.queues) == 0 {
+		return nil
+	}
+	return explainLogin(m.text("from"), m.mover.CheckSource(ctx))
+}
+
+// explainLogin turns the result of a login at the other broker into the command's failure, or nil.
+func explainLogin(amqpURL string, err error) error {
+	switch {
+	case err == nil || errors.Is(err, context.Canceled):
+		return err
+	case errors.Is(err, migrate.ErrLogin) || errors.Is(err, syscall.ECONNREFUSED):
+		return fail(exitUnavailable, "cannot log in at %s: %s", hostOf(amqpURL, "amqp"), err)
+	}
+	return fail(exitUnavailable, "cannot log in at %s: %s\nIf that broker has proxy_protocol, give the address of its load balancer.", hostOf(amqpURL, "amqp"), err)
+}
+
 // targetAlarm returns an error if an alarm keeps the target from accepting messages.
 func (m *migration) targetAlarm(ctx context.Context) error {
 	var nodes []struct {
-		Name   string
-		Memory bool `json:"mem_alarm"`
-		Disk   bool `json:"disk_free_alarm"`
+		Name    string
+		Running bool
+		Memory  *bool `json:"mem_alarm"`
+		Disk    *bool `json:"disk_free_alarm"`
 	}
-	if err := m.target.do(ctx, http.MethodGet, "/api/nodes?columns=name,mem_alarm,disk_free_alarm", nil, &nodes); err != nil {
+	if err := m.target.do(ctx, http.MethodGet, "/api/nodes?columns=name,running,mem_alarm,disk_free_alarm", nil, &nodes); err != nil {
 		return err
 	}
+	reported := len(nodes) > 0
 	for _, n := range nodes {
 		switch {
-		case n.Memory:
+		case n.Memory == nil || n.Disk == nil:
+			reported = reported && !n.Running
+		case *n.Memory:
 			return fmt.Errorf("the target accepts no messages: %s has a memory alarm", n.Name)
-		case n.Disk:
+		case *n.Disk:
 			return fmt.Errorf("the target accepts no messages: %s has a disk alarm", n.Name)
 		}
+	}
+	if reported {
+		return nil
+	}
+	// RabbitMQ has those fields only in its statistics, whereas the health check asks the nodes.
+	err := m.target.do(ctx, http.MethodGet, "/api/health/checks/alarms", nil, nil)
+	if hasStatus(err, http.StatusServiceUnavailable) {
+		return fmt.Errorf("the target accepts no messages: %w", err)
+	}
+	if err != nil {
+		return fmt.Errorf("the target does not tell whether it has an alarm: %w", err)
 	}
 	return nil
 }
@@ -218,6 +267,18 @@ func (m *migration) ownAddress() (string, error) {
 		return "", fail(exitUnavailable, "this node accepts only TLS clients; give it an amqp-listen on loopback during the migration")
 	}
 	return m.addressOf(list[i]), nil
+}
+
+// noteProxyProtocol tells the mover if the call's node requires a PROXY header. The mover connects to that node directly, so
+// no load balancer adds the header. A release that does not list the setting does not have it.
+func (m *migration) noteProxyProtocol() error {
+	settings, err := m.settingValues()
+	for _, s := range settings {
+		if s.Name == "proxy-protocol" && s.Value == "true" {
+			m.mover.SourceProxied, m.mover.TargetProxied = m.back, !m.back
+		}
+	}
+	return err
 }
 
 // addMover creates the user on the target that can publish every message unchanged.
@@ -247,7 +308,7 @@ func (m *migration) addMover(ctx context.Context) (*url.Userinfo, error) {
 
 // admit gives the mover access to a virtual host on the target, and shields the checkpoint queues from
 // other policies. Only the policy and the operator policy with the highest priority apply to a queue,
-// so two harmless ones displace the rest.
+// so two harmless ones displace the rest. If operator policies are locked, checkCheckpoint takes the place of the second.
 func (m *migration) admit(ctx context.Context, vhost string) error {
 	if m.admitted[vhost] {
 		return nil
@@ -263,8 +324,10 @@ func (m *migration) admit(ctx context.Context, vhost string) error {
 	err := errors.Join(
 		m.target.do(ctx, http.MethodPut, path("permissions", vhost, mover), permission{Configure: ".*", Write: ".*", Read: ".*"}, nil),
 		m.target.do(ctx, http.MethodPut, path("policies", vhost, mover), wide, nil),
-		m.target.do(ctx, http.MethodPut, path("operator-policies", vhost, mover), shield, nil),
 	)
+	if err == nil && !m.policiesLocked {
+		err = m.target.do(ctx, http.MethodPut, path("operator-policies", vhost, mover), shield, nil)
+	}
 	m.admitted[vhost] = err == nil
 	return err
 }

@@ -76,11 +76,7 @@ func (m *migration) nameStaying(exported []archive.Source) {
 
 // checkTarget fails unless --to and --to-http lead to a broker that lets their users in.
 func (m *migration) checkTarget(ctx context.Context) error {
-	err := migrate.CheckLogin(ctx, m.text("to"))
-	if err != nil {
-		return fail(exitUnavailable, "cannot log in at %s: %s", hostOf(m.text("to"), "amqp"), err)
-	}
-	return nil
+	return explainLogin(m.text("to"), migrate.CheckLogin(ctx, m.text("to")))
 }
 
 // urlUsers returns the names of the users in --to and --to-http.

@@ -26,10 +26,10 @@ type abilities struct {
 	Version       string                  `json:"rabbitmq_version"`
 	Amqpd         string                  `json:"amqpd_version"` // "" for a RabbitMQ
 	ExchangeTypes []struct{ Name string } `json:"exchange_types"`
-	Listeners     []endpoint
+	Listeners     []endpoint              // nil if the broker does not report them
 
 	generation int
-	plugins    map[string]bool
+	plugins    map[string]bool // empty if the broker does not report them
 }
 
 func readAbilities(ctx context.Context, n *node) (*abilities, error) {
@@ -76,7 +76,7 @@ func (m *migration) reduceDefinitions(ctx context.Context, definitions object) e
 		return err
 	}
 	for _, protocol := range []string{"mqtt", "stomp", "stream"} {
-		if here.listensFor(protocol) && !there.listensFor(protocol) {
+		if here.listensFor(protocol) && there.Listeners != nil && !there.listensFor(protocol) {
 			m.warn("the target has no listener for the clients of %s; enable its plugin rabbitmq_%[1]s", protocol)
 		}
 	}
@@ -86,6 +86,10 @@ func (m *migration) reduceDefinitions(ctx context.Context, definitions object) e
 	})
 	editSection(definitions, "parameters", func(item map[string]any) bool {
 		plugin := pluginOf[text(item["component"])]
+		if plugin != "" && len(there.plugins) == 0 { // the import names the link if the target refuses it
+			m.warn("%s '%s' in vhost '%s' needs the plugin %s, and the target does not report its plugins", item["component"], item["name"], item["vhost"], plugin)
+			return true
+		}
 		lacking := plugin != "" && !there.plugins[plugin]
 		if lacking {
 			m.warn("%s '%s' in vhost '%s' is left out, because the target lacks the plugin %s", item["component"], item["name"], item["vhost"], plugin)

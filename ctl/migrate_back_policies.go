@@ -104,7 +104,14 @@ func (m *migration) reducePolicies(ctx context.Context, definitions, present obj
 	editSection(definitions, "policies", func(item map[string]any) bool { return reduce(policyKinds[0], item, item) })
 	editSection(definitions, "parameters", func(item map[string]any) bool {
 		body, _ := item["value"].(map[string]any)
-		return item["component"] != meta.ComponentOperatorPolicy || reduce(policyKinds[1], item, body)
+		switch {
+		case item["component"] != meta.ComponentOperatorPolicy:
+			return true
+		case m.policiesLocked:
+			m.warnOfLocked(item, present)
+			return false
+		}
+		return reduce(policyKinds[1], item, body)
 	})
 	return err
 }

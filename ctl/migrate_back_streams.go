@@ -34,7 +34,7 @@ func (m *migration) checkStreamsBack(ctx context.Context, all []queueKey) (keys 
 // nameTracking warns of a stream's stored offsets and producer sequences, which AMQP 0-9-1 cannot set.
 func (m *migration) nameTracking(ctx context.Context, key queueKey) error {
 	var tracking streamTracking
-	err := tracking.read(ctx, m.source, key)
+	err := tracking.readWithEnd(ctx, m.source, key)
 	if err != nil {
 		return fmt.Errorf("the source: %w", err)
 	}
@@ -52,7 +52,7 @@ func (m *migration) nameTracking(ctx context.Context, key queueKey) error {
 // copyStreamBack copies one stream to RabbitMQ.
 func (m *migration) copyStreamBack(ctx context.Context, key queueKey) error {
 	var tracking streamTracking
-	err := tracking.read(ctx, m.source, key)
+	err := tracking.readWithEnd(ctx, m.source, key)
 	if err != nil {
 		return fmt.Errorf("the source: %w", err)
 	}

@@ -3,6 +3,7 @@ package ctl
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
@@ -52,8 +53,31 @@ type listedQueue struct {
 	DeadLetters              int  `json:"messages_dlx"` // those that wait for their destination
 	Stale                    bool // only amqpd says so
 
+	// A count that the broker has left out is 0 above. These say that such a 0 means nothing.
+	lacksHeld       bool // Unacknowledged is missing
+	lacksStatistics bool // Unacknowledged, Ready or Consumers is missing
+
 	counted  bool              // Ready is not from statistics
 	possible []policy.Settings // see possibleSettings
+}
+
+// UnmarshalJSON implements json.Unmarshaler, and notes which counts are missing.
+func (q *listedQueue) UnmarshalJSON(data []byte) error {
+	type fields listedQueue // without this method
+	var counts struct {
+		Consumers      *int
+		Ready          *int `json:"messages_ready"`
+		Unacknowledged *int `json:"messages_unacknowledged"`
+	}
+	err := cmp.Or(json.Unmarshal(data, (*fields)(q)), json.Unmarshal(data, &counts))
+	q.lacksHeld = counts.Unacknowledged == nil
+	q.lacksStatistics = q.lacksHeld || counts.Ready == nil || counts.Consumers == nil
+	return err
+}
+
+// isDown reports whether the broker says that the queue does not work.
+func (q *listedQueue) isDown() bool {
+	return slices.Contains([]string{"down", "crashed", "stopped", "minority"}, q.State)
 }
 
 func (q *listedQueue) key() queueKey { return queueKey{q.Vhost, q.Name} }
@@ -126,17 +150,26 @@ const statisticsAge = 10 * time.Second
 
 // settledInventory is readInventory for the source. If the statistics show messages held without a
 // consumer, it waits for newer ones, because an interrupted run looks the same for a few seconds. It also
-// waits for the winners of tied policies.
-func settledInventory(ctx context.Context, n *node) (v *inventory, err error) {
-	err = poll(ctx, statisticsAge, func() (bool, error) {
+// waits for the winners of tied policies. It fails if a queue still has no statistics after the timeout.
+func settledInventory(ctx context.Context, n *node, timeout time.Duration) (v *inventory, err error) {
+	var first *inventory
+	var unreported []queueKey
+	began := time.Now()
+	err = poll(ctx, timeout, func() (bool, error) {
 		v, err = readInventory(ctx, n)
 		if err != nil {
 			return false, err
 		}
-		return !slices.ContainsFunc(slices.Collect(maps.Values(v.queues)), v.isUnsettled), nil
+		first = cmp.Or(first, v)
+		unreported = v.unreported(first)
+		settled := time.Since(began) > statisticsAge || !slices.ContainsFunc(slices.Collect(maps.Values(v.queues)), v.isUnsettled)
+		return settled && len(unreported) == 0, nil
 	})
 	if err != nil {
 		return nil, err
+	}
+	if len(unreported) > 0 {
+		return nil, v.unreportedError(unreported)
 	}
 	return v, v.readRouting(ctx, n)
 }
@@ -149,7 +182,9 @@ func (v *inventory) isUnsettled(q *listedQueue) bool {
 func (v *inventory) merge(other *inventory, p *importplan.Plan) {
 	for key, q := range other.queues {
 		if v.queues[key] == nil && !isCheckpoint(key.name) && !p.StaysDeleted(key.planned()) {
-			v.queues[key] = &listedQueue{Name: q.Name, Vhost: q.Vhost, Type: q.Type, Durable: q.Durable, Arguments: q.Arguments, counted: true}
+			v.queues[key] = &listedQueue{
+				Name: q.Name, Vhost: q.Vhost, Type: q.Type, Durable: q.Durable, Arguments: q.Arguments, lacksStatistics: true, counted: true,
+			}
 		}
 	}
 	for _, q := range v.queues {
@@ -222,6 +257,23 @@ func (v *inventory) matches(p *policy.Policy, name string, target policy.Target,
 	return m.Match(name, target) != nil
 }
 
+// queueCandidates is candidates for a queue. While RabbitMQ has no statistics of the queue, no report rules out a policy
+// whose pattern amqpd cannot compile.
+func (v *inventory) queueCandidates(kind int, q *listedQueue, reported string) []*policy.Policy {
+	queueKind, _ := q.kind()
+	list := v.candidates(kind, q.key(), queueKind.Target(), reported)
+	if !v.rabbitMQ || !q.lacksStatistics || reported != "" {
+		return list
+	}
+	for i := range v.policies[kind] {
+		p := &v.policies[kind][i]
+		if p.Vhost == q.Vhost && v.matchers[p].Named(p.Name) == nil && (list[0] == nil || p.Priority >= list[0].Priority) {
+			list = append(list, p)
+		}
+	}
+	return list
+}
+
 // possibleSettings returns the settings that a queue may have, the most likely first. After the first call for a queue it is
 // safe for concurrent use.
 func (v *inventory) possibleSettings(key queueKey) []policy.Settings {
@@ -230,8 +282,8 @@ func (v *inventory) possibleSettings(key queueKey) []policy.Settings {
 		return q.possible
 	}
 	kind, _ := q.kind()
-	for _, own := range v.candidates(0, key, kind.Target(), q.Policy) {
-		for _, operator := range v.candidates(1, key, kind.Target(), q.OperatorPolicy) {
+	for _, own := range v.queueCandidates(0, q, q.Policy) {
+		for _, operator := range v.queueCandidates(1, q, q.OperatorPolicy) {
 			s, _ := policy.ResolveIn(v.generation.Number, kind, argumentTable(q.Arguments), own, operator)
 			if s.MaxLength >= fillerLength {
 				s.MaxLength = -1

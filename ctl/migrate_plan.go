@@ -106,7 +106,7 @@ func unreadable(q *listedQueue) error {
 		return fmt.Errorf("amqpd has no queues of type %s; its messages stay on the source", q.Type)
 	case q.Exclusive:
 		return errors.New("it is exclusive to a client that is connected to the source, and ends with that connection")
-	case slices.Contains([]string{"down", "crashed", "stopped", "minority", "paused"}, q.State):
+	case q.isDown() || q.State == "paused":
 		return fmt.Errorf("its state on the source is '%s'", q.State)
 	}
 	return nil
@@ -140,7 +140,7 @@ func (m *migration) planQueue(key queueKey, state migrate.State) (*job, error) {
 		return nil, fmt.Errorf("its delivery limit is %d: if this command failed or were killed, the source would drop a message "+
 			"that is on its last delivery; --ignore-delivery-limit accepts that risk, for one message at a time", limit)
 	}
-	if err := m.checkQueue(key); err != nil {
+	if err := cmp.Or(m.checkQueue(key), m.checkCheckpoint(checkpoint)); err != nil {
 		return nil, err
 	}
 	j.MaxLength, j.FreeBytes = m.to.lengthLimits(key)

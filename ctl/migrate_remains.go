@@ -24,6 +24,8 @@ func (m *migration) checkRemains(ctx context.Context) error {
 		switch {
 		case err != nil:
 			m.leave(key, err)
+		case queues[key].lacksHeld:
+			m.leave(key, errors.New("the source does not report whether a client holds some of its messages"))
 		case queues[key].Unacknowledged > 0:
 			m.leave(key, heldError(queues[key]))
 		case state.Ready > 0:
@@ -61,28 +63,28 @@ func (m *migration) listRemaining(ctx context.Context) (queues map[queueKey]*lis
 		var all []*listedQueue
 		err := m.source.do(ctx, http.MethodGet, route, nil, &all)
 		queues = map[queueKey]*listedQueue{}
-		held := 0 // a cluster may still show the mover's last batch
+		settled := true // a cluster may still show the mover's last batch, or not have a new queue's counts yet
 		for _, q := range all {
 			if m.from.rabbitMQ && q.Type == "quorum" {
-				q.Unacknowledged = 0
+				q.Unacknowledged, q.lacksHeld = 0, false
 			}
 			if q.Type == "stream" && m.from.queues[q.key()] == nil {
 				m.leave(q.key(), errors.New("it has been declared on the source meanwhile"))
 			}
 			if m.isToMove(q) {
 				queues[q.key()] = q
-				held += q.Unacknowledged
+				settled = settled && q.Unacknowledged == 0 && (!q.lacksHeld || q.isDown())
 			}
 		}
-		return held == 0, err
+		return settled, err
 	})
 	return queues, err
 }
 
-// streamEnd returns the next offset of a stream on the source. RabbitMQ gives 0, or fails if it lacks a plugin.
+// streamEnd returns the next offset of a stream on the source. It fails for a RabbitMQ.
 func (m *migration) streamEnd(ctx context.Context, key queueKey) (uint64, error) {
 	var tracking streamTracking
-	if err := tracking.read(ctx, m.source, key); err != nil {
+	if err := tracking.readWithEnd(ctx, m.source, key); err != nil {
 		return 0, fmt.Errorf("the source does not tell where the stream ends: %w", err)
 	}
 	return tracking.NextOffset, nil

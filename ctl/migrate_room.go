@@ -65,12 +65,13 @@ func (m *migration) storedBytes(ctx context.Context, q migrate.Queue, length int
 		return 0, errUnknownRoom
 	}
 	// amqpd reads the length and the bytes together, and only those of another node can be old.
+	const columns = "?columns=consumers,messages_ready,messages_unacknowledged,message_bytes_ready,stale"
 	var now listedQueue
 	current := false
 	err := poll(ctx, peerReportTimeout, func() (bool, error) {
 		now = listedQueue{}
-		err := m.target.do(ctx, http.MethodGet, path("queues", q.Vhost, q.Name)+"?columns=messages_ready,message_bytes_ready,stale", nil, &now)
-		current = m.targetNodes == 1 || (!now.Stale && now.Ready >= length)
+		err := m.target.do(ctx, http.MethodGet, path("queues", q.Vhost, q.Name)+columns, nil, &now)
+		current = !now.lacksStatistics && (m.targetNodes == 1 || (!now.Stale && now.Ready >= length))
 		return current, err
 	})
 	if err == nil && !current {
@@ -100,7 +101,7 @@ func (m *migration) targetLength(ctx context.Context, key queueKey) int {
 	case m.back:
 		q.Ready = m.askTarget(ctx, key)
 		q.counted = true
-	case q.Stale:
+	case q.Stale || q.lacksStatistics:
 		return unknownLength
 	}
 	return q.Ready
@@ -130,6 +131,9 @@ func (m *migration) recount(ctx context.Context, target *importplan.Target, defi
 // checkRoom returns how many of a job's messages fit on the target, and why the mover would leave the others.
 func (m *migration) checkRoom(ctx context.Context, j job) (fitting int, err error) {
 	key := queueKey{j.Vhost, j.Name}
+	if m.to.queues[key].isDown() {
+		return 0, fmt.Errorf("its state on the target is '%s'", m.to.queues[key].State)
+	}
 	if j.ready == 0 || (j.MaxLength == nil && j.FreeBytes == nil) {
 		return j.ready, nil
 	}

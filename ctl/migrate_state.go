@@ -19,7 +19,7 @@ import (
 // stateRoute gives an archive of that state.
 const stateRoute = "/api/backup/state"
 
-// countStaying records the messages that no client can take from the source, and warns of what it cannot count.
+// countStaying records the messages that no client can take from the source, and the places where it cannot count them.
 func (m *migration) countStaying(ctx context.Context) error {
 	source, err := takeCensus(ctx, m.source)
 	if err != nil {
@@ -32,7 +32,8 @@ func (m *migration) countStaying(ctx context.Context) error {
 			case n > 0:
 				m.staying = append(m.staying, fmt.Sprintf("%s: %s cannot be moved, and it has %d; %s", s, k.Name, n, k.Advice))
 			case !known && s.Exchange:
-				fmt.Fprintf(m.Err, "Warning: %s: messages that it delays cannot be read; %s\n", s, k.Advice)
+				m.staying = append(m.staying, fmt.Sprintf("%s: the source does not count the messages that it delays; "+
+					"when all are due, delete it there", s))
 			}
 		}
 	}
@@ -65,7 +66,11 @@ func (m *migration) countDeadLetters(ctx context.Context) error {
 		switch {
 		case isRetired(key.name):
 			m.leave(key, errors.New("it is retired, and still has messages to dead-letter; run this command again when it is gone"))
-		case q.DeadLetters > 0 && !slices.Contains(m.deadLettering, key):
+		case slices.Contains(m.deadLettering, key):
+		case q.lacksStatistics && unreadable(q) == nil && now.settings(key).AtLeastOnce():
+			m.deadLettering = append(m.deadLettering, key)
+			m.staying = append(m.staying, fmt.Sprintf("%s: the source does not report yet whether dead letters wait in it", key))
+		case q.DeadLetters > 0:
 			m.deadLettering = append(m.deadLettering, key)
 			m.staying = append(m.staying, fmt.Sprintf("%s: %d dead letters wait for their destination; make it take them", key, q.DeadLetters))
 		}

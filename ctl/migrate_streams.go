@@ -37,6 +37,12 @@ var errOtherMessages = errors.New("the stream on the target has received other m
 var errReplaced = errors.New("the source does not deliver the messages that it had or counts; if its stream was declared again, " +
 	"delete the one on the target and pass --overwrite")
 
+var errBatchesLeftOut = errors.New("an earlier run has read it over AMQP 0-9-1, which leaves out its compressed batches; to copy all of it, " +
+	"delete the stream on the target, with anything that was published there, and pass --overwrite. --from-stream none continues without those batches")
+
+var errUnexplainedGaps = errors.New("it was read over AMQP 0-9-1, and its offsets have gaps, which may be compressed batches that were left out; " +
+	"enable the plugin rabbitmq_stream on the source, or accept that with --from-stream none")
+
 // isProgress reports whether a producer sequence is one of migrate's own.
 func isProgress(name string) bool {
 	return name == copiedFrom || name == copiedTo || name == copiedTime || name == copiedSum
@@ -47,21 +53,39 @@ type streamTracking struct {
 	Writers     map[string]uint64
 	Offsets     map[string]int64
 	FirstOffset uint64 `json:"first_offset"`
-	NextOffset  uint64 `json:"next_offset"`
+	NextOffset  uint64 `json:"-"` // set by read
 	// Groups, which only amqpd gives, also has the offset -1 of a group that is before the first message.
 	Groups []struct {
 		Name   string
 		Offset *int64
 	}
+
+	hasEnd bool // the answer has NextOffset
 }
 
 // read fetches a stream's tracking from a node.
 func (t *streamTracking) read(ctx context.Context, n *node, key queueKey) error {
-	err := n.do(ctx, http.MethodGet, path("stream", key.vhost, key.name, "tracking"), nil, t)
+	answer := struct {
+		*streamTracking
+		End *uint64 `json:"next_offset"`
+	}{streamTracking: t}
+	err := n.do(ctx, http.MethodGet, path("stream", key.vhost, key.name, "tracking"), nil, &answer)
+	if answer.End != nil {
+		t.NextOffset, t.hasEnd = *answer.End, true
+	}
 	for _, g := range t.Groups {
 		if g.Offset != nil && t.Offsets != nil {
 			t.Offsets[g.Name] = *g.Offset
 		}
+	}
+	return err
+}
+
+// readWithEnd is read for a caller that needs NextOffset.
+func (t *streamTracking) readWithEnd(ctx context.Context, n *node, key queueKey) error {
+	err := t.read(ctx, n, key)
+	if err == nil && !t.hasEnd {
+		return errors.New("the stream's tracking has no next_offset")
 	}
 	return err
 }
@@ -73,6 +97,8 @@ func (m *migration) streams(ctx context.Context) (keys []queueKey) {
 		case q.Type != "stream":
 		case m.imported.StaysDeleted(key.planned()):
 			m.leave(key, errStaysDeleted)
+		case unreadable(q) != nil:
+			m.leave(key, unreadable(q))
 		case m.checkQueue(key) != nil:
 			m.leave(key, m.checkQueue(key))
 		default:
@@ -83,13 +109,62 @@ func (m *migration) streams(ctx context.Context) (keys []queueKey) {
 	if m.back {
 		return m.checkStreamsBack(ctx, keys)
 	}
-	return keys
+	if len(keys) == 0 {
+		return nil
+	}
+	var unreachable error
+	m.streamListener, unreachable = m.streamAddress(ctx)
+	return slices.DeleteFunc(keys, func(key queueKey) bool {
+		err := cmp.Or(unreachable, m.checkEarlierCopy(ctx, key))
+		if err != nil {
+			m.leave(key, err)
+		}
+		return err != nil
+	})
+}
+
+// checkEarlierCopy fails if the last run has read a stream of RabbitMQ over AMQP 0-9-1, and has passed over a compressed
+// batch. Releases before 0.8.0 did that unasked if the source had no statistics. The batch cannot be inserted afterwards.
+func (m *migration) checkEarlierCopy(ctx context.Context, key queueKey) error {
+	if !m.from.rabbitMQ || m.streamListener == "" {
+		return nil
+	}
+	var target streamTracking
+	err := target.read(ctx, m.target, key)
+	if err != nil && !hasStatus(err, http.StatusNotFound) { // a dry run has not declared the stream
+		return fmt.Errorf("the target: %w", err)
+	}
+	from, to := target.Writers[copiedFrom], target.Writers[copiedTo]
+	if from == 0 || target.Writers[copiedTime] > 0 {
+		return nil
+	}
+	s := migrate.Stream{Vhost: key.vhost, Name: key.name, Address: m.streamListener}
+	enough := errors.New("the rest has not been copied yet")
+	err = m.mover.ReadStream(ctx, s, 0, func(chunk *stream.Chunk) error {
+		offset := chunk.First
+		for i := range chunk.Entries {
+			e := &chunk.Entries[i]
+			// A batch that was left out has either shifted the offsets behind it, or lies before the start of the copy.
+			switch {
+			case offset >= from:
+				return enough
+			case migrate.IsCompressed(e) && (to+uint64(e.Messages) <= from || offset < target.FirstOffset):
+				return errBatchesLeftOut
+			}
+			offset += uint64(e.Messages)
+		}
+		return nil
+	})
+	if errors.Is(err, enough) || errors.Is(err, migrate.ErrGrowing) {
+		return nil
+	}
+	return err
 }
 
 // streamAddress returns the source's listener for the stream protocol, or "" to use AMQP 0-9-1.
 func (m *migration) streamAddress(ctx context.Context) (string, error) {
 	address := m.text("from-stream")
-	if address == "none" || m.back {
+	if address == "none" {
 		return "", nil
 	} else if address != "" {
 		return address, nil
@@ -108,6 +183,9 @@ func (m *migration) streamAddress(ctx context.Context) (string, error) {
 	wanted, other := "stream", "stream/ssl"
 	if from.Scheme == "amqps" {
 		wanted, other = other, wanted
+	}
+	if len(overview.Listeners) == 0 { // a broker that answers has at least the listener for HTTP
+		return "", errors.New("the source does not report its listeners; --from-stream names the one for the stream protocol")
 	}
 	var err error
 	for _, l := range overview.Listeners {
@@ -140,16 +218,15 @@ func (m *migration) copyStreams(ctx context.Context, bar *migrate.Bar) (err erro
 			}
 		}
 	}
-	address, unreachable := m.streamAddress(ctx)
 	m.eachStreamCopy(func(c *streamCopy) error {
-		err := cmp.Or(ctx.Err(), unreachable, unreadable(m.from.queues[c.key]), m.targetAlarm(ctx))
+		err := cmp.Or(ctx.Err(), m.targetAlarm(ctx))
 		switch {
 		case err != nil:
 			return err
 		case m.back:
 			return m.copyStreamBack(ctx, c.key)
 		}
-		return c.run(ctx, address)
+		return c.run(ctx, m.streamListener)
 	})
 	for _, c := range m.streamCopies {
 		for _, note := range c.notes {
@@ -206,13 +283,10 @@ type streamCopy struct {
 }
 
 func (c *streamCopy) run(ctx context.Context, address string) error {
-	if err := c.target.read(ctx, c.node, c.key); err != nil {
+	if err := c.target.readWithEnd(ctx, c.node, c.key); err != nil {
 		return fmt.Errorf("the target: %w", err)
 	}
-	if err := c.source.read(ctx, c.migration.source, c.key); err != nil && address != "" {
-		c.notes = append(c.notes, "its stored offsets and producer sequences were not copied, because the source's HTTP API "+
-			"does not give them; that needs a recent RabbitMQ with the plugin rabbitmq_stream_management")
-	}
+	untracked := c.readSourceTracking(ctx)
 	c.from, c.resumed = c.target.Writers[copiedFrom]
 	c.to, c.before = c.target.Writers[copiedTo], map[string]uint64{}
 	c.names = slices.SortedFunc(maps.Keys(c.source.Offsets), func(a, b string) int { return cmp.Compare(c.source.Offsets[a], c.source.Offsets[b]) })
@@ -238,7 +312,25 @@ func (c *streamCopy) run(ctx context.Context, address string) error {
 		c.notes = append(c.notes, fmt.Sprintf("its offsets have changed, because the source's have gaps: the next is %d here and %d there. "+
 			"Offsets that clients keep outside the broker are not valid here", c.to, c.from))
 	}
-	return cmp.Or(c.send(ctx), err)
+	if c.from != c.to && !c.timed && c.migration.from.rabbitMQ && c.text("from-stream") != "none" {
+		err = cmp.Or(err, errUnexplainedGaps)
+	}
+	return cmp.Or(c.send(ctx), err, untracked)
+}
+
+// readSourceTracking reads the source's stored offsets and producer sequences. A source that lacks the route only causes a
+// warning. Any other failure is returned, because the next run may get them.
+func (c *streamCopy) readSourceTracking(ctx context.Context) error {
+	err := c.source.read(ctx, c.migration.source, c.key)
+	switch {
+	case err == nil:
+	case !hasStatus(err, http.StatusNotFound) && !hasStatus(err, http.StatusMethodNotAllowed) && !hasStatus(err, http.StatusBadRequest):
+		return fmt.Errorf("its stored offsets and producer sequences were not copied: the source: %w", err)
+	case c.streamListener != "":
+		c.notes = append(c.notes, "its stored offsets and producer sequences were not copied, because the source's HTTP API "+
+			"does not give them; that needs a recent RabbitMQ with the plugin rabbitmq_stream_management")
+	}
+	return nil
 }
 
 // checkSame returns errReplaced if a chunk shows that the source's stream is not the one that an earlier run has copied.
