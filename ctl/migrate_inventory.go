@@ -157,6 +157,9 @@ func settledInventory(ctx context.Context, n *node, timeout time.Duration) (v *i
 	began := time.Now()
 	err = poll(ctx, timeout, func() (bool, error) {
 		v, err = readInventory(ctx, n)
+		if err == nil {
+			err = v.findDownQueues(ctx, n)
+		}
 		if err != nil {
 			return false, err
 		}

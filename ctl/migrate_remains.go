@@ -58,7 +58,7 @@ func (c *streamCopy) hasGrown(ctx context.Context) (bool, error) {
 // With these parameters RabbitMQ asks its classic queues instead of its statistics. The counts of a quorum queue still lag,
 // but such a queue counts a client that holds messages as a consumer, which a survey sees.
 func (m *migration) listRemaining(ctx context.Context) (queues map[queueKey]*listedQueue, err error) {
-	const route = "/api/queues?disable_stats=true&enable_queue_totals=true&columns=vhost,name,type,state,messages_unacknowledged"
+	const route = liveQueues + "vhost,name,type,state,messages_unacknowledged"
 	err = poll(ctx, peerReportTimeout, func() (bool, error) {
 		var all []*listedQueue
 		err := m.source.do(ctx, http.MethodGet, route, nil, &all)

@@ -42,7 +42,7 @@ func (m *migration) checkReports(ctx context.Context) error {
 				"A restart loses transient messages and queues; to keep those, use a shovel instead.", statisticsSettings)
 		case overview.NoStatistics && overview.QueueTotals:
 			return fail(exitUnavailable, "the target has management.enable_queue_totals and no statistics, so its definitions show no queues "+
-				"or bindings, and this command cannot verify them; nothing was changed.\nSet that to false on its nodes, or else %s.", statisticsSettings)
+				"or bindings, and this command cannot verify them; nothing was changed.\nSet that to false on its nodes, or turn the statistics on.")
 		case overview.NoStatistics:
 			m.warn("the target has its statistics turned off (%s), so its listeners, its plugins and the policies and replicas of its queues "+
 				"are not checked", statisticsSettings)
@@ -51,6 +51,29 @@ func (m *migration) checkReports(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// liveQueues begins the route with which RabbitMQ asks its queues instead of its statistics. The columns follow.
+const liveQueues = "/api/queues?disable_stats=true&enable_queue_totals=true&columns="
+
+// findDownQueues corrects the states in a RabbitMQ's inventory. The statistics of a quorum queue that has stopped still say
+// "running", or have no state at all, and over AMQP such a queue looks like a deleted one.
+func (v *inventory) findDownQueues(ctx context.Context, n *node) error {
+	doubtful := false
+	for _, q := range v.queues {
+		doubtful = doubtful || q.Type == "quorum" || q.lacksStatistics
+	}
+	if !v.rabbitMQ || !doubtful {
+		return nil
+	}
+	var live []*listedQueue
+	err := n.do(ctx, http.MethodGet, liveQueues+"vhost,name,state", nil, &live)
+	for _, q := range live {
+		if listed := v.queues[q.key()]; listed != nil && q.isDown() {
+			listed.State = q.State
+		}
+	}
+	return err
 }
 
 // unreported returns the queues that are to be read and have no statistics. It leaves out those that are newer than

@@ -8,11 +8,13 @@ import (
 )
 
 // answering returns a migration between mocks that give these answers, by route. Single quotes stand for double ones, and
-// any other route is an empty list.
+// any other route is an empty list. The answer for "live" is given to a request that bypasses the statistics.
 func answering(t *testing.T, answers map[string]string) *migration {
 	m, _ := towards(t, func(w http.ResponseWriter, r *http.Request) {
 		answer, known := answers[strings.TrimPrefix(r.URL.Path, "/api/")]
 		switch {
+		case r.URL.Query().Has("disable_stats") && answers["live"] != "":
+			answer = answers["live"]
 		case !known && (r.URL.Path == "/api/overview" || r.URL.Path == "/api/definitions"):
 			answer = "{}"
 		case !known:
@@ -39,6 +41,21 @@ func TestSettledInventory_QueueWithoutStatistics(t *testing.T) {
 		if (err != nil) != refused || (refused && !strings.Contains(err.Error(), "collect_statistics_interval")) {
 			t.Errorf("%s: %v", fields, err)
 		}
+	}
+}
+
+// The statistics of a quorum queue outlive the queue's process.
+func TestSettledInventory_OutdatedStatistics(t *testing.T) {
+	m := answering(t, map[string]string{
+		"queues": "[{'vhost':'/','name':'q','type':'quorum','state':'running','consumers':0,'messages_ready':1,'messages_unacknowledged':0}]",
+		"live":   "[{'vhost':'/','name':'q','state':'down'}]",
+	})
+	v, err := settledInventory(t.Context(), m.source, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if unreadable(v.queues[queueKey{"/", "q"}]) == nil {
+		t.Error("the queue passes for a running one")
 	}
 }
 
