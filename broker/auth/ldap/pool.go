@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"math"
 	"net"
 	"slices"
 	"sync"
@@ -55,16 +54,23 @@ type Pool struct {
 	MaxIdle     int
 	IdleTimeout time.Duration
 
+	dialTCP func(ctx context.Context, network, address string) (net.Conn, error) // nil except in tests
+
 	mu        sync.Mutex
 	idle      []*connection // guarded by mu; the last was used most recently
-	preferred int           // guarded by mu: index of the server that answered last
+	preferred int           // guarded by mu: index of the server to try first
 }
 
 // connection is one connection of a Pool.
 type connection struct {
 	*goldap.Conn
 	socket net.Conn
+	server string
 	expiry *time.Timer // runs while it is idle
+
+	// question is the Done channel of the last request's context. The requests of one login or one
+	// permission check share that context.
+	question <-chan struct{}
 
 	account Account   // of the last bind
 	boundAt time.Time // zero if that failed
@@ -96,7 +102,6 @@ func (p *Pool) Search(ctx context.Context, as Account, s Search) (found []Entry,
 				return fmt.Errorf("binding as %q: %w", as.DN, err)
 			}
 		}
-		const noAttributes = "1.1"
 		result, err := c.Search(&goldap.SearchRequest{
 			BaseDN: s.Base, Scope: s.Scope, DerefAliases: goldap.DerefAlways, Filter: s.Filter, Attributes: []string{cmp.Or(s.Attribute, noAttributes)},
 		})
@@ -113,71 +118,49 @@ func (p *Pool) Search(ctx context.Context, as Account, s Search) (found []Entry,
 	return found, err
 }
 
-// firstTry limits an attempt while there is another connection or server to try. One that is silent must not
-// outlast the client's handshake, however long the timeout is.
-const firstTry = 2 * time.Second
-
-// use runs a request on an idle connection. If there is none, or it is dead, it tries each server on a
-// new one: first briefly, and then with an equal share of the time that is left.
-func (p *Pool) use(ctx context.Context, request func(*connection) error) (failure error) {
-	c, first := p.take()
-	if c != nil {
-		if answered, err := p.attempt(ctx, 2, firstTry, c, "", request); answered {
+// use sends a request to a server that has just shown that it is alive, and then waits for the answer until ctx ends.
+// A slow request is never repeated: that would add to the load of the directory, and each repeated bind with a wrong
+// password would count towards the lockout of the account. Only a closed connection, or the answer that the server is
+// busy or unavailable, sends the request on to the next server.
+func (p *Pool) use(ctx context.Context, request func(*connection) error) error {
+	idle, first := p.take()
+	servers := slices.Concat(p.Servers[first:], p.Servers[:first])
+	for {
+		c, err := p.connect(ctx, idle, servers)
+		if err != nil {
 			return err
 		}
-	}
-	limits := []time.Duration{firstTry, math.MaxInt64}
-	if len(p.Servers) == 1 {
-		limits = limits[1:]
-	}
-	for _, most := range limits {
-		for i := range p.Servers {
-			n := (first + i) % len(p.Servers)
-			answered, err := p.attempt(ctx, len(p.Servers)-i, most, nil, p.Servers[n], request)
-			if answered {
-				p.mu.Lock()
-				defer p.mu.Unlock()
-				p.preferred = n
-				return err
-			}
-			failure = fmt.Errorf("%s: %w", p.Servers[n], err)
+		sent := time.Now()
+		err = c.within(ctx, func() error { return request(c) })
+		if !broken(err) {
+			p.prefer(slices.Index(p.Servers, c.server))
+			c.question = ctx.Done()
+			p.put(c)
+			return err
 		}
+		c.close()
+		if ctx.Err() != nil && time.Since(sent) >= headStart {
+			// The server may answer checks although its database hangs, so later requests begin with the next server.
+			p.prefer((slices.Index(p.Servers, c.server) + 1) % len(p.Servers))
+		}
+		if c != idle {
+			servers = slices.DeleteFunc(servers, func(server string) bool { return server == c.server })
+		}
+		if ctx.Err() != nil || len(servers) == 0 {
+			return fmt.Errorf("%s: %w", c.server, err)
+		}
+		idle = nil
 	}
-	return failure
 }
 
-// attempt runs a request on c, or on a new connection to server if c is nil, within one of shares parts
-// of ctx's time and within most. answered reports whether the result is the server's.
-func (p *Pool) attempt(ctx context.Context, shares int, most time.Duration, c *connection, server string, request func(*connection) error) (answered bool, err error) {
-	if deadline, has := ctx.Deadline(); has {
-		most = min(most, time.Until(deadline)/time.Duration(shares))
+// within runs an exchange with the server, and closes the socket if ctx ends first.
+func (c *connection) within(ctx context.Context, exchange func() error) error {
+	stop := context.AfterFunc(ctx, func() { _ = c.socket.Close() })
+	err := exchange()
+	if !stop() && broken(err) {
+		return ctx.Err()
 	}
-	ctx, cancel := context.WithTimeout(ctx, most)
-	defer cancel()
-	fresh := c == nil
-	if fresh {
-		if c, err = p.dial(ctx, server); err != nil {
-			return false, err
-		}
-	}
-	stop := context.AfterFunc(ctx, func() { _ = c.socket.Close() }) // ends a request that is under way
-	if fresh && p.StartTLS {
-		if err = c.StartTLS(p.tlsFor(server)); err != nil {
-			stop()
-			c.close()
-			return false, fmt.Errorf("StartTLS: %w", err)
-		}
-	}
-	err = request(c)
-	if inTime := stop(); inTime && !broken(err) {
-		p.put(c)
-		return true, err
-	}
-	c.close()
-	if err != nil && ctx.Err() != nil {
-		err = ctx.Err()
-	}
-	return err == nil, err
+	return err
 }
 
 // broken reports whether an error is that of a connection or server, and not an answer to the request.
@@ -187,33 +170,15 @@ func broken(err error) bool {
 		e.ResultCode == goldap.LDAPResultBusy || e.ResultCode == goldap.LDAPResultUnavailable)
 }
 
-func (p *Pool) dial(ctx context.Context, server string) (*connection, error) {
-	socket, err := new(net.Dialer).DialContext(ctx, "tcp", server)
-	if err != nil {
-		return nil, err
+// prefer makes later requests begin with the server at an index of Servers.
+func (p *Pool) prefer(index int) {
+	p.mu.Lock()
+	changed := p.preferred != index
+	p.preferred = index
+	p.mu.Unlock()
+	if changed {
+		p.CloseIdleConnections() // they lead to the previous server
 	}
-	stream, secure := socket, (p.TLS != nil || p.TLSFor != nil) && !p.StartTLS
-	if secure {
-		client := tls.Client(socket, p.tlsFor(server))
-		if err := client.HandshakeContext(ctx); err != nil {
-			_ = socket.Close()
-			return nil, err
-		}
-		stream = client
-	}
-	c := &connection{Conn: goldap.NewConn(stream, secure), socket: socket}
-	c.Start()
-	return c, nil
-}
-
-func (p *Pool) tlsFor(server string) *tls.Config {
-	host, _, _ := net.SplitHostPort(server)
-	if p.TLSFor != nil {
-		return p.TLSFor(host)
-	}
-	config := p.TLS.Clone()
-	config.ServerName = cmp.Or(config.ServerName, host)
-	return config
 }
 
 // take returns an idle connection or nil, and the server to try first.
