@@ -77,12 +77,9 @@ const (
 	factsShown  = 5  // of one event
 )
 
-// plain keeps the names that clients choose from adding lines, or Slack's mentions and links.
-var plain = strings.NewReplacer("<", "‹", ">", "›", "\n", " ", "\r", " ")
-
 // describe returns the message for a person in a chat.
 func (m *message) describe() string {
-	lines := []string{"amqpd cluster " + m.Cluster}
+	lines := []string{"amqpd cluster " + plain(m.Cluster)}
 	more, kinds := m.Omitted, map[string]bool{}
 	for i, e := range m.Events {
 		if i >= eventsShown && kinds[e.Kind] {
@@ -94,12 +91,12 @@ func (m *message) describe() string {
 		if e.Event == ended {
 			state = ended
 		}
-		lines = append(lines, plain.Replace("["+state+"] "+e.title()))
+		lines = append(lines, plain("["+state+"] "+e.title()))
 		for _, fact := range e.Related[:min(len(e.Related), factsShown)] {
-			lines = append(lines, "  "+plain.Replace(fact))
+			lines = append(lines, "  "+plain(fact))
 		}
 		if e.Advice != "" {
-			lines = append(lines, "  "+plain.Replace(e.Advice))
+			lines = append(lines, "  "+plain(e.Advice))
 		}
 	}
 	if more > 0 {
