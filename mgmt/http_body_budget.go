@@ -23,6 +23,9 @@ const (
 	// decodeFactor is the most memory, in bytes, that one byte of JSON takes once decoded. The worst
 	// case is small values in arrays and objects.
 	decodeFactor = 32
+	// importFactor is the same for definitions. An import decodes one item at a time, but holds copies of the
+	// file, of a section, and of an item and its fields.
+	importFactor = 8
 	// firstRead is the initial size of a body's buffer, in bytes.
 	firstRead = 4 << 10
 	// maxLogin limits the body of an unauthenticated request, in bytes.
@@ -179,11 +182,13 @@ func (c *call) read(limit int64) ([]byte, error) {
 	}
 }
 
-// bodyCost returns how many bytes of budget one byte of the body costs. Messages and definitions
-// (which only administrators send) hardly grow when decoded.
+// bodyCost returns how many bytes of budget one byte of the body costs. A message hardly grows when decoded.
 func (c *call) bodyCost() int64 {
-	if c.route.media&(messageIn|largeIn) != 0 {
+	switch {
+	case c.route.media&messageIn != 0:
 		return 1
+	case c.route.media&largeIn != 0:
+		return importFactor
 	}
 	return decodeFactor
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"runtime"
 	"strings"
 	"testing"
@@ -98,4 +99,14 @@ type at func()
 func (f at) Read([]byte) (int, error) {
 	f()
 	return 0, io.EOF
+}
+
+// An import holds several copies of its file, and the budget must count them all.
+func TestBodies_CountTheCopiesOfAnImport(t *testing.T) {
+	const size = 1 << 20
+	c := &call{s: newNode(t).Server, route: route{access: administrator, media: largeIn}}
+	c.r = httptest.NewRequest(http.MethodPost, "/api/definitions", strings.NewReader(strings.Repeat(" ", size)))
+	if _, err := c.readAll(); err != nil || c.taken.size < 5*size {
+		t.Errorf("%d bytes are reserved: %v", c.taken.size, err)
+	}
 }

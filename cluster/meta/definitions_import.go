@@ -102,6 +102,9 @@ func ImportWith(r io.Reader, current *View, o ImportOptions) ([]Command, error) 
 }
 
 func topLevel(text []byte) (file map[string]json.RawMessage, err error) {
+	if hasTooManyFields(bytes.TrimSpace(text)) {
+		return nil, fmt.Errorf("%w: it has %w", ErrNotJSON, errTooManyFields)
+	}
 	err = json.Unmarshal(text, &file)
 	switch kind := jsonKind(bytes.TrimSpace(text)); {
 	case err == nil && file != nil:
@@ -143,15 +146,20 @@ type importer struct {
 }
 
 func (im *importer) section(name string, text json.RawMessage, read func(*importer, *item) []Command) error {
-	if text == nil {
+	if text == nil || string(text) == "null" {
 		return nil
 	}
-	var items []json.RawMessage
-	if err := json.Unmarshal(text, &items); err != nil {
+	// Decoding one item at a time refuses a long list of invalid items at the first, before the list has taken memory.
+	items := json.NewDecoder(bytes.NewReader(text))
+	if first, _ := items.Token(); first != json.Delim('[') {
 		return &ImportError{Section: name, Index: -1, Err: expected("a list", text)}
 	}
-	for i, text := range items {
-		if err := im.item(&item{section: name, index: i}, text, read); err != nil {
+	for i := 0; items.More(); i++ {
+		it := &item{section: name, index: i}
+		if err := items.Decode(&it.source); err != nil {
+			return it.error("", err)
+		}
+		if err := im.item(it, read); err != nil {
 			if im.options.LeaveOut == nil {
 				return err
 			}
@@ -161,7 +169,11 @@ func (im *importer) section(name string, text json.RawMessage, read func(*import
 	return nil
 }
 
-func (im *importer) item(it *item, text json.RawMessage, read func(*importer, *item) []Command) *ImportError {
+func (im *importer) item(it *item, read func(*importer, *item) []Command) *ImportError {
+	text := it.source
+	if hasTooManyFields(text) {
+		return it.error("", errTooManyFields)
+	}
 	if err := json.Unmarshal(text, &it.fields); err != nil || it.fields == nil {
 		return it.error("", expected("an object", text))
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"amqpd/amqp"
+	"amqpd/policy"
 )
 
 // item is one object in a section of a definitions file. Each method reads one field. The first error
@@ -15,7 +16,8 @@ import (
 type item struct {
 	section string
 	index   int
-	object  string // describes the item for errors, once known
+	object  string          // describes the item for errors, once known
+	source  json.RawMessage // the whole object
 	fields  map[string]json.RawMessage
 	err     *ImportError
 }
@@ -101,7 +103,7 @@ func (it *item) booleanOr(field string, otherwise bool) bool {
 }
 
 func (it *item) table(field string) amqp.Table {
-	if !it.has(field) {
+	if !it.has(field) || !it.fits(field, it.fields[field], maxTableValues, policy.MaxArguments) {
 		return nil
 	}
 	var t amqp.Table
@@ -114,6 +116,9 @@ func (it *item) table(field string) amqp.Table {
 // objectOf reads a JSON object, keeping numbers as json.Number. It also accepts a list of pairs,
 // which RabbitMQ writes for an empty object and for some others.
 func (it *item) objectOf(field string, text json.RawMessage) map[string]any {
+	if !it.fits(field, text, maxObjectValues, policy.MaxBody) {
+		return nil
+	}
 	var object map[string]any
 	if unmarshalNumbers(text, &object) == nil {
 		return object
@@ -162,6 +167,10 @@ func (it *item) tags(field string) []string {
 		return nil
 	}
 	text := it.fields[field]
+	if len(text) > policy.MaxBody {
+		it.fail(field, largerThan(policy.MaxBody))
+		return nil
+	}
 	var tags []string
 	if json.Unmarshal(text, &tags) == nil {
 		return tags

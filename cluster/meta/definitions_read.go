@@ -94,6 +94,10 @@ func (im *importer) vhost(it *item) []Command {
 	}
 	details := []*item{it}
 	if it.has("metadata") { // 3.8 and later put the newer fields here as well
+		if hasTooManyFields(it.fields["metadata"]) {
+			it.fail("metadata", errTooManyFields)
+			return nil
+		}
 		metadata := *it
 		metadata.fields = nil
 		if text := it.fields["metadata"]; json.Unmarshal(text, &metadata.fields) != nil {
@@ -226,15 +230,7 @@ func (im *importer) globalParameter(it *item) []Command {
 func (im *importer) policy(it *item) []Command {
 	vhost, name := im.vhostOf(it), it.ownName()
 	it.object = resource("policy", vhost, name)
-	raw := make(map[string]any, len(it.fields))
-	for field, text := range it.fields {
-		var value any
-		if err := unmarshalNumbers(text, &value); err != nil {
-			it.fail(field, err)
-		}
-		raw[field] = value
-	}
-	return im.policyOf(it, "", vhost, name, raw, false)
+	return im.policyOf(it, "", vhost, name, it.objectOf("", it.source), false)
 }
 
 func (im *importer) policyOf(it *item, field, vhost, name string, raw map[string]any, operator bool) []Command {
