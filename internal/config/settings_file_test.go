@@ -28,3 +28,23 @@ func TestSettingsFile_JSONAsYAML(t *testing.T) {
 		}
 	}
 }
+
+func TestSettingsFile_OneYAMLDocument(t *testing.T) {
+	for text, wantError := range map[string]string{
+		"node-name: a\n":                        "",
+		"---\nnode-name: a\n...\n":              "",
+		"node-name: a\n---\n# nothing\n":        "",
+		"---\n---\nnode-name: a\n":              "",
+		"node-name: a\n---\nlog-level: debug\n": "line 2: a second YAML document",
+		"node-name: a\n---\n---\nunknown: 1\n":  "line 3: a second YAML document",
+	} {
+		values := map[string]any{}
+		err := yamlAsTyped{}.Decode([]byte(text), values)
+		if wantError == "" && (err != nil || values["node-name"] != "a") {
+			t.Errorf("%q gives %v, %v", text, values, err)
+		}
+		if wantError != "" && (err == nil || !strings.Contains(err.Error(), wantError)) {
+			t.Errorf("%q gives the error %v; want %s", text, err, wantError)
+		}
+	}
+}
