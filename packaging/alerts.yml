@@ -177,13 +177,6 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has dropped log lines"
           description: "Lines were logged faster than they could be written."
-      - alert: AmqpdCertificateExpires
-        expr: amqpd_certificate_expiry_timestamp_seconds - time() < 14 * 86400
-        for: 10m
-        labels: {severity: warning}
-        annotations:
-          summary: "{{ $labels.file }} on {{ $labels.instance }} expires within 14 days, or has expired"
-          description: "Renew it. The node reloads the file when it changes; if it has been renewed, the log says why it was not loaded."
       - alert: AmqpdSlowDisk
         expr: rate(rabbitmq_io_sync_time_seconds_total[5m]) / rate(rabbitmq_io_sync_ops_total[5m]) > 0.1
         for: 10m

@@ -65,8 +65,8 @@ tests:
       - {series: 'rabbitmq_io_sync_time_seconds_total{instance="well"}', values: 0+1x720}
       - {series: 'rabbitmq_io_sync_ops_total{instance="ill"}', values: 0+100x720}
       - {series: 'rabbitmq_io_sync_ops_total{instance="well"}', values: 0+100x720}
-      - {series: 'amqpd_certificate_expiry_timestamp_seconds{instance="ill",use="amqp",file="a"}', values: 864000x720}
-      - {series: 'amqpd_certificate_expiry_timestamp_seconds{instance="well",use="amqp",file="a"}', values: 2592000x720}
+      # A new certificate that lasts six days is in order. Health knows its lifetime, and reports the kind expiry in time.
+      - {series: 'amqpd_certificate_expiry_timestamp_seconds{instance="well",use="amqp",file="a"}', values: 518400x720}
       - {series: 'amqpd_cluster_nodes{instance="ill",state="away"}', values: 1x720}
       - {series: 'amqpd_cluster_leader_known{instance="ill"}', values: 0x720}
       - {series: 'amqpd_cluster_leader_known{instance="well"}', values: 1x720}
@@ -88,7 +88,7 @@ tests:
         eval_time: 12h
       - expr: count(count by (alertname) (ALERTS{alertstate="firing"}))
         eval_time: 12h
-        exp_samples: [{value: 33}]
+        exp_samples: [{value: 32}]
   # With both scrape jobs, an alert comes once and names its queue.
   - interval: 1m
     input_series:
