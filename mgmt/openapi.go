@@ -56,10 +56,10 @@ func operation(r route) object {
 		}
 		parameters = list(all...)
 	}
-	request, response := schemasOf(r.method + " " + r.path)
-	if request != nil {
-		body = of(obj(m("required", boolean(true)), m("content", jsonContent(request))))
+	if request := bodyOf(r.method + " " + r.path); request != nil {
+		body = of(request.describe(r.media))
 	}
+	response := responseSchema(r.method + " " + r.path)
 	responses := object{m("default", of(obj(m("description", str("An object with error and reason")))))}
 	for _, status := range successes[r.method] {
 		responses = append(responses, m(strconv.Itoa(status), of(obj(m("description", str(http.StatusText(status))), m("content", jsonContent(response))))))
@@ -87,10 +87,12 @@ var successes = map[string][]int{
 // input describes a query parameter or a body field for the OpenAPI document.
 type input struct {
 	name     string
-	kind     string // a JSON Schema type; "array" means an array of strings
+	kind     string // a JSON Schema type; "" allows any value, or one of the variants
 	doc      string // without a full stop
 	choices  []string
-	members  []input // the fields of an object; nil allows any
+	members  []input // the fields of an object, where nil allows any; or those of an array's items, where nil means strings
+	open     bool    // fields besides the members are allowed
+	variants []input // the forms that the value may have
 	required bool
 }
 
@@ -102,12 +104,25 @@ func (in *input) parameter() object {
 
 // schema returns the JSON Schema of the input's values.
 func (in *input) schema() object {
-	if in.members != nil {
-		return objectSchema(in.members, false)
+	switch {
+	case in.variants != nil:
+		var forms []value
+		for i := range in.variants {
+			forms = append(forms, of(in.variants[i].documented()))
+		}
+		return obj(m("anyOf", list(forms...)))
+	case in.kind == "":
+		return object{}
+	case in.kind == "object" && in.members != nil:
+		return objectSchema(in.members, in.open)
 	}
 	o := obj(m("type", str(in.kind)))
 	if in.kind == "array" {
-		o = append(o, m("items", of(obj(m("type", str("string"))))))
+		item := input{kind: "string"}
+		if in.members != nil {
+			item = input{kind: "object", members: in.members, open: in.open}
+		}
+		o = append(o, m("items", of(item.schema())))
 	}
 	if in.kind == "object" { // or some generators make a type without fields
 		o = append(o, m("additionalProperties", boolean(true)))
@@ -118,12 +133,15 @@ func (in *input) schema() object {
 	return o
 }
 
+// documented returns the input's schema with its description.
+func (in *input) documented() object { return append(in.schema(), m("description", str(in.doc))) }
+
 // objectSchema returns the schema of an object with the given members.
 func objectSchema(members []input, allowsOthers bool) object {
 	properties, needed := object{}, []string{}
 	for i := range members {
 		in := &members[i]
-		properties = append(properties, m(in.name, of(append(in.schema(), m("description", str(in.doc))))))
+		properties = append(properties, m(in.name, of(in.documented())))
 		if in.required {
 			needed = append(needed, in.name)
 		}
@@ -216,14 +234,4 @@ func queryInputs(r route) []input {
 		all = slices.Concat(all, pageInputs)
 	}
 	return all
-}
-
-// bodyInputs describes the bodies of the routes that reject unknown keys.
-var bodyInputs = map[string][]input{
-	"POST /api/queues/{vhost}/{queue}/transfers": transferInputs,
-	"POST /api/queues/{vhost}/{queue}/messages":  messageActionInputs,
-	"PUT /api/health/mutes/{id}":                 muteInputs,
-	"PATCH /api/queues/{vhost}/{queue}/arguments": {
-		{name: "arguments", kind: "object", doc: "Arguments and their new values; null removes one", required: true},
-	},
 }

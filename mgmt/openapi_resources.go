@@ -9,6 +9,7 @@ type resourceSchema struct {
 	settable []input // in requests and responses
 	written  []input // only in requests
 	shown    []input // only in responses
+	example  string  // of a request
 
 	set, get, list []string // routes
 }
@@ -25,7 +26,8 @@ const bindingsPath = "/api/bindings/{vhost}/e/{source}/{type}/{destination}"
 var resourceSchemas = []resourceSchema{
 	replicaReportSchema,
 	{
-		name: "Queue",
+		name:    "Queue",
+		example: `{"durable":true,"auto_delete":false,"arguments":{"x-queue-type":"quorum"},"node":"amqpd@n1"}`,
 		settable: []input{
 			durableField, argumentsField,
 			{name: "auto_delete", kind: "boolean", doc: "Whether it ends with its last consumer"},
@@ -46,7 +48,8 @@ var resourceSchemas = []resourceSchema{
 		list: []string{"GET /api/queues", "GET /api/queues/{vhost}"},
 	},
 	{
-		name: "Exchange",
+		name:    "Exchange",
+		example: `{"type":"topic","durable":true,"auto_delete":false,"internal":false,"arguments":{}}`,
 		settable: []input{
 			durableField, argumentsField,
 			{name: "type", kind: "string", doc: "direct, fanout, topic, headers or a further type; default direct"},
@@ -59,6 +62,7 @@ var resourceSchemas = []resourceSchema{
 	},
 	{
 		name:     "Binding",
+		example:  `{"routing_key":"orders.#","arguments":{}}`,
 		settable: []input{{name: "routing_key", kind: "string", doc: "The key or pattern that messages must match"}, argumentsField},
 		shown: []input{
 			vhostField,
@@ -74,7 +78,8 @@ var resourceSchemas = []resourceSchema{
 		},
 	},
 	{
-		name: "Policy",
+		name:    "Policy",
+		example: `{"pattern":"^orders","definition":{"max-length":100000},"priority":1,"apply-to":"queues"}`,
 		settable: []input{
 			{name: "pattern", kind: "string", doc: "A regular expression for names", required: true},
 			{name: "definition", kind: "object", doc: "Policy keys, such as ha-mode or max-length, with their values", required: true},
@@ -90,7 +95,8 @@ var resourceSchemas = []resourceSchema{
 		list:  []string{"GET /api/policies", "GET /api/policies/{vhost}", "GET /api/operator-policies", "GET /api/operator-policies/{vhost}"},
 	},
 	{
-		name: "User",
+		name:    "User",
+		example: `{"tags":["management"],"password":"change-me","limits":{"max-connections":10}}`,
 		settable: []input{
 			{name: "tags", kind: "array", doc: "Such as management, policymaker, monitoring or administrator", required: true},
 			{name: "password_hash", kind: "string", doc: "The salted hash in Base64, in place of password"},
@@ -103,7 +109,8 @@ var resourceSchemas = []resourceSchema{
 		list: []string{"GET /api/users", "GET /api/users/without-permissions"},
 	},
 	{
-		name: "Vhost",
+		name:    "Vhost",
+		example: `{"description":"The shop","tags":["production"],"tracing":false,"default_queue_type":"quorum"}`,
 		settable: []input{
 			{name: "description", kind: "string", doc: "A text for operators"},
 			{name: "tags", kind: "array", doc: "Labels"},
@@ -114,7 +121,8 @@ var resourceSchemas = []resourceSchema{
 		set:   []string{"PUT /api/vhosts/{vhost}"}, get: []string{"GET /api/vhosts/{vhost}"}, list: []string{"GET /api/vhosts"},
 	},
 	{
-		name: "Permission",
+		name:    "Permission",
+		example: `{"configure":"^orders","write":".*","read":".*"}`,
 		settable: []input{
 			{name: "configure", kind: "string", doc: "A regular expression for the names that the user may declare and delete", required: true},
 			{name: "write", kind: "string", doc: "The same for publishing", required: true},
@@ -126,39 +134,42 @@ var resourceSchemas = []resourceSchema{
 	},
 }
 
+// request returns the body of the routes that set the resource.
+func (r *resourceSchema) request() requestBody {
+	return requestBody{name: r.name + "Request", routes: r.set, members: slices.Concat(r.settable, r.written), example: r.example}
+}
+
 // namedSchemas returns the schemas that operations refer to.
 func namedSchemas() object {
 	all := obj(m(changePreviewSchema.name, of(objectSchema(changePreviewSchema.shown, true))))
 	for i := range resourceSchemas {
 		r := &resourceSchemas[i]
 		all = append(all, m(r.name, of(objectSchema(slices.Concat(r.shown, r.settable), true))))
-		if r.set != nil {
-			all = append(all, m(r.name+"Request", of(objectSchema(slices.Concat(r.settable, r.written), true))))
+	}
+	for _, b := range requestBodies {
+		if b.name != "" {
+			all = append(all, m(b.name, of(objectSchema(b.members, !b.closed))))
 		}
 	}
 	return all
 }
 
-// schemasOf returns the schemas of a route's request and response, or nil for one that is not described. That of a list
+// schemaNamed returns a reference to one of namedSchemas.
+func schemaNamed(name string) object { return obj(m("$ref", str("#/components/schemas/"+name))) }
+
+// responseSchema returns the schema of a route's response, or nil if it is not described. That of a list
 // holds without the parameters page and columns.
-func schemasOf(route string) (request, response object) {
-	if members := bodyInputs[route]; members != nil {
-		return objectSchema(members, false), nil
-	}
-	named := func(name string) object { return obj(m("$ref", str("#/components/schemas/"+name))) }
+func responseSchema(route string) object {
 	if isChangePreview(route) {
-		request, _ = schemasOf(previewedRoutes[route])
-		return request, named(changePreviewSchema.name)
+		return schemaNamed(changePreviewSchema.name)
 	}
 	for i := range resourceSchemas {
 		switch r := &resourceSchemas[i]; {
-		case slices.Contains(r.set, route):
-			return named(r.name + "Request"), nil
 		case slices.Contains(r.get, route):
-			return nil, named(r.name)
+			return schemaNamed(r.name)
 		case slices.Contains(r.list, route):
-			return nil, obj(m("type", str("array")), m("items", of(named(r.name))))
+			return obj(m("type", str("array")), m("items", of(schemaNamed(r.name))))
 		}
 	}
-	return nil, nil
+	return nil
 }

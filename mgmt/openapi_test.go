@@ -93,9 +93,11 @@ func TestOpenAPI_Schemas(t *testing.T) {
 			}
 		}
 	}
-	for route := range bodyInputs {
-		if !routes[route] {
-			t.Errorf("no route %s", route)
+	for _, b := range requestBodies {
+		for _, route := range b.routes {
+			if !routes[route] {
+				t.Errorf("no route %s", route)
+			}
 		}
 	}
 }

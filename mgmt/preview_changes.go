@@ -31,11 +31,13 @@ var (
 	}
 )
 
-// previewedRoutes has the route of the change for each preview whose request has a schema.
+// previewedRoutes has the route of the change for each preview that takes a body.
 var previewedRoutes = map[string]string{
 	"POST /api/preview/policies/{vhost}/{name}":          "PUT /api/policies/{vhost}/{name}",
 	"POST /api/preview/operator-policies/{vhost}/{name}": "PUT /api/operator-policies/{vhost}/{name}",
 	"POST /api/preview/queues/{vhost}/{queue}/arguments": "PATCH /api/queues/{vhost}/{queue}/arguments",
+	"POST /api/preview/definitions":                      "POST /api/definitions",
+	"POST /api/preview/definitions/{vhost}":              "POST /api/definitions/{vhost}",
 }
 
 var changePreviewSchema = resourceSchema{

@@ -2,6 +2,7 @@
 import base64
 import importlib
 import os
+import time
 import unittest
 
 from generated import AuthenticatedClient, models
@@ -32,3 +33,17 @@ class GeneratedClient(unittest.TestCase):
         self.assertEqual([b.destination for b in self.call("get_api_bindings_vhost", "shop")], ["events"])
         self.assertEqual(self.call("get_api_vhosts_vhost", "shop").description, "The shop")
         self.assertEqual(self.call("get_api_users_user", "ann").tags, ["management"])
+
+    def test_import_publish_and_shovel(self):
+        self.call("put_api_vhosts_vhost", "depot", body=models.VhostRequest())
+        queues = [models.DefinitionsQueuesItem(vhost="depot", name=name, durable=True) for name in ("in", "out")]
+        self.call("post_api_definitions", body=models.Definitions(queues=queues))
+        message = models.PublishRequest(routing_key="in", payload="hello", payload_encoding=models.PublishRequestPayloadEncoding.STRING,
+                                        properties=models.PublishRequestProperties(delivery_mode=2))
+        self.call("post_api_exchanges_vhost_exchange_publish", "depot", "amq.default", body=message)
+        shovel = models.ParameterRequestValueType0(src_uri="amqp:///depot", src_queue="in", dest_uri="amqp:///depot", dest_queue="out")
+        self.call("put_api_parameters_component_vhost_name", "shovel", "depot", "move", body=models.ParameterRequest(value=shovel))
+        deadline = time.monotonic() + 60
+        while self.call("get_api_queues_vhost_queue", "depot", "out").messages != 1:
+            self.assertLess(time.monotonic(), deadline, "the shovel has not moved the message")
+            time.sleep(0.1)
