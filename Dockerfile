@@ -30,14 +30,15 @@ COPY packaging/10-defaults.conf /etc/rabbitmq/conf.d/
 COPY packaging/liblog.sh /opt/bitnami/scripts/
 # The node's directories are writable by everyone, because a container may run as any user. The plugin
 # directories exist for Dockerfiles that download into them and for the init container of Bitnami's chart;
-# nothing reads them.
+# nothing reads them. The file /usr/share/amqpd/image tells amqpd's commands that they run in this image.
 RUN mkdir -p /var/lib/rabbitmq /var/log/rabbitmq /data /opt/rabbitmq/plugins /opt/bitnami/rabbitmq/plugins \
+ && install -D -m 644 /dev/null /usr/share/amqpd/image \
  && ln -s /opt/rabbitmq/plugins /plugins \
  && ln -s /usr/bin /opt/rabbitmq/sbin \
  && chown -R rabbitmq:rabbitmq /var/lib/rabbitmq /var/log/rabbitmq /data /etc/rabbitmq /opt/rabbitmq \
  && chmod 1777 /var/lib/rabbitmq /var/log/rabbitmq /data /etc/rabbitmq /etc/rabbitmq/conf.d
 ENV HOME=/var/lib/rabbitmq LANG=C.UTF-8 RABBITMQ_HOME=/opt/rabbitmq
-VOLUME /var/lib/rabbitmq /data
+VOLUME /var/lib/rabbitmq
 EXPOSE 5551 5552 5671 5672 15671 15672 15692 25672 25672/udp 25673
 HEALTHCHECK --interval=30s --timeout=10s --start-period=30s CMD ["rabbitmq-diagnostics", "-q", "ping"]
 ENTRYPOINT ["docker-entrypoint.sh"]

@@ -4,10 +4,21 @@
 set -e
 
 case "${1:-}" in
+-h | --help | --version) set -- amqpd "$@" ;;
 '' | -*) set -- rabbitmq-server "$@" ;;
-config) set -- rabbitmq-server "$@" ;;
-serve | check | ctl | migrate | version) set -- amqpd "$@" ;;
+*/*) ;;
+# A word that names no program is a command of amqpd, which also answers a misspelt one.
+*) which "$1" >/dev/null || set -- amqpd "$@" ;;
 esac
+
+# starts_node COMMAND… succeeds if the command runs the broker.
+starts_node() {
+	case "$1 ${2:-}" in
+	'rabbitmq-server config') return 1 ;;
+	'rabbitmq-server '* | 'amqpd serve' | 'amqpd rabbitmq-server' | 'amqpd ' | 'amqpd -'*) return 0 ;;
+	*) return 1 ;;
+	esac
+}
 
 # mounted DIRECTORY succeeds if a named volume or a host directory is mounted there. Anonymous volumes, whose
 # names are 64 hexadecimal digits, do not count.
@@ -55,17 +66,14 @@ if [ -z "${AMQPD_DATA_DIR:-}${RABBITMQ_MNESIA_DIR:-}${RABBITMQ_MNESIA_BASE:-}" ]
 	fi
 fi
 
-# Mounted directories may belong to any user. Take ownership of them, then drop root privileges.
-case "$1" in
-rabbitmq-server | amqpd)
-	if [ "$(id -u)" = 0 ]; then
-		for folder in /var/lib/rabbitmq /var/log/rabbitmq /data $bitnami "${RABBITMQ_MNESIA_DIR:-}" "${RABBITMQ_MNESIA_BASE:-}"; do
-			[ ! -d "$folder" ] || find "$folder" ! -user rabbitmq -exec chown -h rabbitmq:rabbitmq {} +
-		done
-		# Alpine's setpriv cannot change the user.
-		! command -v su-exec >/dev/null || exec su-exec rabbitmq "$@"
-		exec setpriv --reuid=rabbitmq --regid=rabbitmq --init-groups "$@"
-	fi
-	;;
-esac
+# Mounted directories may belong to any user. Take ownership of them for the node, then drop root privileges.
+# Other commands run as under `docker exec`, and change no owner, because a running node may share the volume.
+if starts_node "$@" && [ "$(id -u)" = 0 ]; then
+	for folder in /var/lib/rabbitmq /var/log/rabbitmq /data $bitnami "${RABBITMQ_MNESIA_DIR:-}" "${RABBITMQ_MNESIA_BASE:-}"; do
+		[ ! -d "$folder" ] || find "$folder" ! -user rabbitmq -exec chown -h rabbitmq:rabbitmq {} +
+	done
+	# Alpine's setpriv cannot change the user.
+	! command -v su-exec >/dev/null || exec su-exec rabbitmq "$@"
+	exec setpriv --reuid=rabbitmq --regid=rabbitmq --init-groups "$@"
+fi
 exec "$@"

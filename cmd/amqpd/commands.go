@@ -70,7 +70,12 @@ func serveCommand() *cobra.Command {
 		signals := make(chan os.Signal, 4)
 		signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
 		defer signal.Stop(signals)
-		in := config.FromFlags(cmd.Flags())
+		in := servedNode(cmd)
+		withdraw, err := recordStart(in)
+		defer withdraw()
+		if err != nil {
+			fmt.Fprintln(stderr, "amqpd: commands in this container will not know the node's flags:", err)
+		}
 		s, err := server.Start(context.Background(), server.Options{Settings: in.Flags, Log: stderr, Process: &server.Process{
 			Version: version, Defaults: in.Defaults, Stdout: cmd.OutOrStdout(), Signals: signals, Profiles: profiles(), Exit: exitFatally,
 		}})
