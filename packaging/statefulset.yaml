@@ -96,12 +96,19 @@ spec:
             preStop:
               exec:
                 # Wait until every replicated queue can do without this node, then hand over leadership.
+                # A node without a majority serves no client, as in a full stop, so it does not wait.
                 command:
-                  - sh
+                  - bash
                   - -c
-                  - >-
-                    rabbitmq-upgrade await_online_quorum_plus_one -t 60 &&
-                    rabbitmq-upgrade await_online_synchronized_mirror -t 60 &&
+                  - |
+                    for wait in await_online_quorum_plus_one await_online_synchronized_mirror; do
+                      end=$((SECONDS + 60))
+                      while [ $SECONDS -lt $end ]; do
+                        rabbitmq-diagnostics -q check_running || exit 0
+                        rabbitmq-upgrade -q $wait -t 2 && break
+                        sleep 1
+                      done
+                    done
                     rabbitmq-upgrade drain -t 60
           volumeMounts:
             - {name: data, mountPath: /var/lib/rabbitmq}

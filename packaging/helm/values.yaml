@@ -13,7 +13,7 @@ auth:
   username: admin
   password: "" # generated if empty
   # A Secret with the keys password and cluster-secret. Set it if you deploy the output of `helm template`,
-  # as Argo CD does, because that has new secrets each time.
+  # as Argo CD does, because that has new secrets each time. docs/run/kubernetes.md has more on Argo CD.
   existingSecret: ""
 
 # Kubernetes does not let an upgrade change these.

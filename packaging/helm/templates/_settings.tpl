@@ -12,7 +12,7 @@ default-user: {{ quote .Values.auth.username }}
 default-user-reset: {{ empty (include "amqpd.userIsDefined" .) }}
 loopback-users: none
 cluster-listen: ":25672"
-cluster-join: {{ $nodes }}:25672
+cluster-join: {{ $nodes }}:25672,{{ include "amqpd.name" . }}-join:25672
 cluster-expect: {{ max 1 .Values.replicas }}
 cluster-partition-handling: pause_minority
 {{- if $tls.only }}

@@ -1,7 +1,7 @@
 {{- $policy := .Values.networkPolicy | default dict }}
 {{- if $policy.enabled }}
-{{- $clients := include "amqpd.clientPorts" . | fromJson }}
-{{- $metrics := pick (include "amqpd.ports" . | fromJson) "metrics" "metrics-tls" }}
+{{- $clients := include "amqpd.liveClientPorts" . | fromJson }}
+{{- $metrics := include "amqpd.liveMetricsPorts" . | fromJson }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -4,14 +4,14 @@
 {{- $asksNode := eq .Values.zone.from "node" }}
 {{- $step := int .Values.stopStepSeconds }}
 {{- $settings := include "amqpd.settings" . | fromJson }}
-{{- /* A change of these restarts the pods. Only a new node reads cluster-expect, so scaling does not. */}}
-{{- $checksum := list (omit $settings "cluster-expect") .Values.definitions .Values.auth.password | toJson | sha256sum }}
+{{- $readsOwnSecret := not (or .Values.auth.existingSecret .Values.auth.password (hasKey $settings "default-pass")) }}
+{{- /* Settings and extraEnv may refer to the password as $(AMQPD_DEFAULT_PASS), which such a pod usually lacks. */}}
+{{- $password := ternary "$(RABBITMQ_DEFAULT_PASS)" "$(AMQPD_DEFAULT_PASS)" $readsOwnSecret }}
 {{- /* An upgrade with --reuse-values may lack the key. */}}
 {{- $persists := ne (toString .Values.persistence.enabled) "false" }}
-{{- $secrets := dict "settings" (printf "%s-settings" $name) }}
+{{- $secrets := dict "settings" (include "amqpd.settingsSecret" .) }}
 {{- with .Values.tls.existingSecret }}{{ $_ := set $secrets "tls" . }}{{ end }}
-{{- if .Values.definitions.content }}{{ $_ := set $secrets "definitions" (printf "%s-definitions" $name) }}{{ end }}
-{{- with .Values.definitions.existingSecret }}{{ $_ := set $secrets "definitions" . }}{{ end }}
+{{- with include "amqpd.definitionsSecret" . }}{{ $_ := set $secrets "definitions" . }}{{ end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -29,7 +29,7 @@ spec:
   template:
     metadata:
       labels: {{ merge (fromYaml $labels) (.Values.podLabels | default dict) | toJson }}
-      annotations: {{ merge (dict "checksum/settings" $checksum) .Values.podAnnotations | toJson }}
+      annotations: {{ .Values.podAnnotations | default dict | toJson }}
     spec:
       # Kubernetes would otherwise set AMQPD_PORT and similar variables.
       enableServiceLinks: false
@@ -100,17 +100,21 @@ spec:
             {{- if not (hasKey $settings "cluster-secret") }}
             - {name: AMQPD_CLUSTER_SECRET, valueFrom: {secretKeyRef: {name: {{ include "amqpd.secret" . }}, key: cluster-secret}}}
             {{- end }}
-            {{- if not (hasKey $settings "default-pass") }}
-            - {name: AMQPD_DEFAULT_PASS, valueFrom: {secretKeyRef: {name: {{ include "amqpd.secret" . }}, key: password}}}
+            {{- if $readsOwnSecret }}
+            # The second variable wins if its key exists; see secrets.yaml.
+            - {name: RABBITMQ_DEFAULT_PASS, valueFrom: {secretKeyRef: {name: {{ $name }}, key: password}}}
+            - {name: AMQPD_DEFAULT_PASS, valueFrom: {secretKeyRef: {name: {{ $name }}, key: earlier-password, optional: true}}}
+            {{- else if not (hasKey $settings "default-pass") }}
+            - {name: AMQPD_DEFAULT_PASS, valueFrom: {secretKeyRef: {name: {{ .Values.auth.existingSecret | default $secrets.settings }}, key: password}}}
             {{- end }}
             # Commands find the node by its data directory, and Kubernetes expands $(NAME) only here.
             {{- range $key, $value := $settings }}
             {{- if or (eq $key "data-dir") (regexMatch `\$\((POD|AMQPD)_\w+\)` $value) }}
-            - {name: AMQPD_{{ upper $key | replace "-" "_" }}, value: {{ quote $value }}}
+            - {name: AMQPD_{{ upper $key | replace "-" "_" }}, value: {{ replace "$(AMQPD_DEFAULT_PASS)" $password $value | quote }}}
             {{- end }}
             {{- end }}
             {{- range .Values.extraEnv }}
-            - {{ toJson . }}
+            - {{ toJson . | replace "$(AMQPD_DEFAULT_PASS)" $password }}
             {{- end }}
           ports:
             {{- range $name, $port := include "amqpd.ports" . | fromJson }}
@@ -134,14 +138,7 @@ spec:
           lifecycle:
             preStop:
               exec:
-                # The pod stops even if a wait times out, so it hands over its leaders in any case.
-                command:
-                  - sh
-                  - -c
-                  - >-
-                    rabbitmq-upgrade await_online_quorum_plus_one -t {{ $step }};
-                    rabbitmq-upgrade await_online_synchronized_mirror -t {{ $step }};
-                    rabbitmq-upgrade drain -t {{ $step }}
+                command: [bash, -c, {{ .Files.Get "pre-stop.sh" | quote }}, pre-stop, {{ quote $step }}]
           volumeMounts:
             - {name: data, mountPath: /var/lib/rabbitmq}
             - {name: tmp, mountPath: /tmp}

@@ -1,5 +1,10 @@
-{{- if eq .Values.zone.from "node" }}
 {{- $name := include "amqpd.name" . }}
+{{- $needed := eq .Values.zone.from "node" }}
+{{- /* The pods of an earlier revision need the account until they are replaced. */}}
+{{- range include "amqpd.livePods" . | fromJsonArray }}
+{{- if eq (get . "serviceAccountName") $name }}{{ $needed = true }}{{ end }}
+{{- end }}
+{{- if $needed }}
 {{- $role := printf "%s:%s" .Release.Namespace $name | quote }}
 apiVersion: v1
 kind: ServiceAccount
