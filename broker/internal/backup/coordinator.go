@@ -107,6 +107,7 @@ func (k *attempt) prepare() (retry bool, err error) {
 			}
 		}
 	}
+	replaced := false
 	for _, q := range k.listSources() {
 		if _, existed := before.QueueByID(q.ID); !existed {
 			continue // it has no message from before the backup
@@ -118,6 +119,9 @@ func (k *attempt) prepare() (retry bool, err error) {
 			what += " on " + k.view.NameOf(n)
 		}
 		missing = append(missing, what)
+		if _, lost := k.view.LostWith(q.ID); lost {
+			replaced = true
+		}
 		// It has just moved, or its replicas may be about to take over.
 		retry = retry || led || p.InSync.Len() > 1
 	}
@@ -132,6 +136,9 @@ func (k *attempt) prepare() (retry bool, err error) {
 	named := strings.Join(missing[:min(len(missing), maxNamed)], ", ")
 	if more := len(missing) - maxNamed; more > 0 {
 		named += fmt.Sprintf(" and %d more", more)
+	}
+	if replaced {
+		named += "; a node was replaced by one of the same name without its data, so promote or delete the queues that it had"
 	}
 	return retry, fmt.Errorf("%w: %s", errMissing, named)
 }
