@@ -1,7 +1,7 @@
 # A cluster of three nodes on one Docker host. In the root of the repository:
 #
 #   docker build -t amqpd .
-#   export AMQPD_CLUSTER_SECRET=$(openssl rand -base64 32)    # keep it for later starts
+#   (umask 077; set -C; echo "AMQPD_CLUSTER_SECRET=$(openssl rand -hex 32)" >packaging/.env)    # once
 #   docker compose -f packaging/compose.yaml up --wait
 #
 # The login is guest/guest, so the ports are published on loopback only.
