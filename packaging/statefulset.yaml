@@ -96,7 +96,7 @@ spec:
             preStop:
               exec:
                 # Wait until every replicated queue can do without this node, then hand over leadership.
-                # A node without a majority serves no client, as in a full stop, so it does not wait.
+                # A node without a majority serves no client, as in a full stop, so it does not wait. check_running warns of that.
                 command:
                   - bash
                   - -c
@@ -104,7 +104,8 @@ spec:
                     for wait in await_online_quorum_plus_one await_online_synchronized_mirror; do
                       end=$((SECONDS + 60))
                       while [ $SECONDS -lt $end ]; do
-                        rabbitmq-diagnostics -q check_running || exit 0
+                        state=$(rabbitmq-diagnostics check_running 2>&1) || exit 0
+                        [[ $state != *Warning:* ]] || exit 0
                         rabbitmq-upgrade -q $wait -t 2 && break
                         sleep 1
                       done

@@ -4,7 +4,9 @@ for wait in await_online_quorum_plus_one await_online_synchronized_mirror; do
 	end=$((SECONDS + $1))
 	while [ $SECONDS -lt $end ]; do
 		# A node without a majority serves no client, as in a full stop, so waiting would protect nothing.
-		rabbitmq-diagnostics -q check_running || exit 0
+		# check_running passes on such a node, but prints a warning.
+		state=$(rabbitmq-diagnostics check_running 2>&1) || exit 0
+		[[ $state != *Warning:* ]] || exit 0
 		rabbitmq-upgrade -q $wait -t 2 && break
 		sleep 1
 	done
