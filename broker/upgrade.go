@@ -120,6 +120,10 @@ func (s upgradeStart) member() {
 
 // report tells an operator who expects a way back that there is none.
 func (s upgradeStart) report() {
+	if s.b.node.UpgradeHeld() && s.b.store.Finalized() {
+		s.b.log.Warn("the cluster can go back, but this node cannot, because it has run alone before and its data directory has the new format: "+
+			"to go back, remove this node, and add it again with an empty data directory", slog.String("previous_release", rollback.Release))
+	}
 	if s.b.initial.HoldUpgrade && !s.b.node.UpgradeHeld() {
 		s.b.log.Info("hold-upgrade has nothing to hold: this version's features are already in use, and no rollback is promised",
 			slog.String("previous_release", rollback.Release))

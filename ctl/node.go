@@ -52,7 +52,7 @@ func path(parts ...string) string { return nodeclient.Path(parts...) }
 
 // sought returns what the flags say about the node.
 func (c *call) sought() nodeclient.Target {
-	return nodeclient.Target{Node: c.wanted, DataDir: c.dataDir, URL: c.url, Cookie: c.cookie, DialTimeout: c.timeout(0)}
+	return nodeclient.Target{Node: c.wanted, DataDir: c.dataDir, URL: c.url, Cookie: c.cookie, DialTimeout: c.timeout(0), Lenient: true}
 }
 
 // reach connects to the node named by the flags and the environment, or else to the local node.

@@ -62,11 +62,11 @@ func startApp(c *call) error {
 // stop implements rabbitmqctl stop. With a PID file, it waits until that process has exited.
 func stop(c *call) error {
 	c.banner("Stopping and halting node %s ...", c.node.Node)
-	if err := c.order(Stop); err != nil || len(c.args) == 0 {
-		return err
+	if len(c.args) == 0 {
+		return c.order(Stop)
 	}
-	pid, err := pidIn(c.args[0])
-	if err != nil {
+	pid, unread := pidIn(c.args[0]) // before the order, because the node removes the file when it stops
+	if err := cmp.Or(c.order(Stop), unread); err != nil {
 		return err
 	}
 	return c.wait(c.timeout(startTimeout), func() (bool, error) { return !alive(pid), nil })

@@ -20,7 +20,8 @@ type consumeOptions struct {
 	count         int64 // 0 means no limit
 	timeout, idle time.Duration
 	prefetch      uint16
-	offset        any // the value of x-stream-offset, or nil
+	offset        any  // the value of x-stream-offset, or nil
+	endsQueue     bool // the queue is known to delete itself when this consumer ends
 	consent
 }
 
@@ -137,11 +138,16 @@ func (o *consumeOptions) checkQueue(c *call, queue string) error {
 		c.say("%q is a stream, so only new messages are printed. --offset first prints all.", queue)
 	case q.Type != "stream" && o.offset != nil:
 		return fmt.Errorf("--offset is for streams, and %q is a %s queue; to look at its messages without taking them, use amqpd queue peek", queue, q.Type)
-	case q.AutoDelete && q.Consumers == 0 && o.count > 0 && q.Messages > o.count:
+	}
+	o.endsQueue = q.AutoDelete && q.Consumers == 0
+	if o.endsQueue && q.Messages > o.count {
+		left := "the " + terminal.Counted(q.Messages-o.count, "message") + " that --count leaves"
+		if o.count == 0 {
+			left = "whatever is left of its " + terminal.Counted(q.Messages, "message") + " after a timeout, a signal or a failed write"
+		}
 		_, err := c.confirm(o.consent, plan{
 			question: fmt.Sprintf("Consume from the queue %q?", queue),
-			losses: []string{fmt.Sprintf("The queue %q deletes itself when its last consumer ends, with the %s that --count leaves.",
-				queue, terminal.Counted(q.Messages-o.count, "message"))},
+			losses:   []string{fmt.Sprintf("The queue %q deletes itself when its last consumer ends, with %s.", queue, left)},
 		})
 		return err
 	}

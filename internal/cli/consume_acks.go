@@ -192,12 +192,16 @@ func (k *consumer) write(interrupted <-chan struct{}) error {
 			err = errors.New("a signal came while its reader was not reading")
 		}
 	}
+	fate := "stay in the queue"
+	if k.endsQueue {
+		fate = "are deleted with the queue, which has auto-delete"
+	}
 	if errors.Is(err, syscall.EPIPE) {
-		return errors.New("the reader of the output has ended, and what it left unread in the pipe is lost; " +
-			"the other messages stay in the queue. Use --count instead of head")
+		return fmt.Errorf("the reader of the output has ended, and what it left unread in the pipe is lost; "+
+			"the other messages %s. Use --count instead of head", fate)
 	}
 	if err != nil {
-		return fmt.Errorf("cannot write the output: %w; the messages of that write stay in the queue", err)
+		return fmt.Errorf("cannot write the output: %w; the messages of that write %s", err, fate)
 	}
 	return nil
 }

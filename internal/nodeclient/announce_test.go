@@ -2,6 +2,7 @@ package nodeclient
 
 import (
 	"encoding/json"
+	"errors"
 	"net"
 	"net/http"
 	"os"
@@ -105,6 +106,35 @@ func TestFind_NeverGuessesBetweenNamesakes(t *testing.T) {
 	startNode(t, "other@a", "three")
 	if links := readLinks(filepath.Join(os.Getenv("HOME"), linksDir)); len(links) != 2 {
 		t.Errorf("the next start leaves the links %v", links)
+	}
+}
+
+func TestFind_NoOtherNodeWhenTheNamedOneIsDown(t *testing.T) {
+	emptyMachine(t)
+	t.Setenv("RABBITMQ_NODENAME", "second")
+	kill := startNode(t, "first@host", "data")
+	if strict, lenient := found(t, Target{}), found(t, Target{Lenient: true}); !strings.Contains(strict, "the node here is") || lenient != "first@host" {
+		t.Errorf("a command finds %s, and one of RabbitMQ's tools %s", strict, lenient)
+	}
+	kill()
+	startNode(t, "amqpd@node1", "amqpd-cluster/node1")
+	if got := found(t, Target{Lenient: true}); !strings.Contains(got, "the node here is") {
+		t.Errorf("one of RabbitMQ's tools finds %s", got)
+	}
+}
+
+// stop --idempotent relies on this.
+func TestFind_ALocalNodeIsDownWithoutACookie(t *testing.T) {
+	emptyMachine(t)
+	for _, name := range []string{"AMQPD_CLUSTER_SECRET", "RABBITMQ_ERLANG_COOKIE"} {
+		t.Setenv(name, "")
+	}
+	for name, down := range map[string]bool{"rabbit@localhost": true, "rabbit@elsewhere.invalid": false} {
+		t.Setenv("RABBITMQ_NODENAME", name)
+		_, err := Target{}.Find(t.Context())
+		if failed, _ := errors.AsType[*Unreachable](err); failed == nil || failed.Down != down {
+			t.Errorf("%s gives %#v", name, err)
+		}
 	}
 }
 

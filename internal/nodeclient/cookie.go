@@ -28,11 +28,16 @@ import (
 // cookieDialTime is how long a node on another machine may take to accept a command.
 const cookieDialTime = 10 * time.Second
 
+var errNoCookie = errors.New("there is no cookie in --erlang-cookie, AMQPD_CLUSTER_SECRET, RABBITMQ_ERLANG_COOKIE or ~/.erlang.cookie")
+
 // ByCookie connects to the node with a name such as rabbit@host.
 func (t Target) ByCookie(ctx context.Context, name string) (*Client, error) {
 	_, host, _ := strings.Cut(name, "@")
 	address := net.JoinHostPort(host, cmp.Or(rabbitenv.Get("RABBITMQ_DIST_PORT"), "25672"))
 	keyring, err := t.keyring()
+	if errors.Is(err, errNoCookie) {
+		return nil, fmt.Errorf("%s cannot be contacted: %w", address, err)
+	}
 	if err != nil {
 		return nil, errors.New(address + " cannot be contacted: " + err.Error()) // not wrapped, because Find ignores fs.ErrNotExist
 	}
@@ -92,7 +97,7 @@ func (t Target) secret(erlang rabbitmq.Conf) (string, error) {
 	}
 	text, err := textfile.Read(path)
 	if !inFile && errors.Is(err, fs.ErrNotExist) {
-		return "", errors.New("there is no cookie in --erlang-cookie, AMQPD_CLUSTER_SECRET, RABBITMQ_ERLANG_COOKIE or ~/.erlang.cookie")
+		return "", errNoCookie
 	}
 	return strings.TrimSpace(string(text)), err
 }

@@ -35,6 +35,9 @@ type Target struct {
 	URL         string
 	Cookie      string        // the cluster's secret
 	DialTimeout time.Duration // for the cluster port; 0 means the default
+	// Lenient accepts the node in one of the usual places even if RABBITMQ_NODENAME names another, which is not running. Scripts
+	// rely on that in RabbitMQ's tools.
+	Lenient bool
 }
 
 // Unreachable is the error of Find.
@@ -60,13 +63,13 @@ func (t Target) Find(ctx context.Context) (*Client, error) {
 		for _, where := range places {
 			n, err := where(ctx)
 			if err == nil {
-				err = n.selectTarget(ctx, t.Node)
+				err = n.selectTarget(ctx, t.required(n))
 			}
 			switch {
 			case errors.Is(err, fs.ErrNotExist):
 			case err != nil:
 				failed = errors.Join(failed, err)
-				down = down && errors.Is(err, syscall.ECONNREFUSED)
+				down = down && t.provesAbsence(err)
 			case means(t.name(), n.Node) && !n.ViaPeer:
 				if found != nil {
 					found.Close()
@@ -105,6 +108,24 @@ func (t Target) name() string {
 		return t.Node
 	}
 	return rabbitenv.Get("RABBITMQ_NODENAME", "RABBITMQ_NODE_NAME") // the second is Bitnami's
+}
+
+// required returns the name that a node which the search has found, or a member of its cluster, must have. A name from
+// rabbitmq-env.conf is only a preference, because that file may belong to a RabbitMQ on the same machine.
+func (t Target) required(found *Client) string {
+	if t.Node != "" || !t.searches() || (t.Lenient && !slices.Contains(localClusterDirs, found.Dir)) {
+		return t.Node
+	}
+	return rabbitenv.Environment()["RABBITMQ_NODENAME"]
+}
+
+// provesAbsence reports whether the error of one place means that no node runs there. A node of this machine would have answered on
+// its socket, so it does not matter that its cluster port cannot be tried without a cookie.
+func (t Target) provesAbsence(err error) bool {
+	_, host, _ := strings.Cut(t.name(), "@")
+	own, _ := os.Hostname()
+	isLocal := t.Node == "" && (host == "localhost" || sameNode(host, own))
+	return errors.Is(err, syscall.ECONNREFUSED) || (isLocal && errors.Is(err, errNoCookie))
 }
 
 // url returns the URL of the node's management API, or "".
