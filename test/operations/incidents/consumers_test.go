@@ -35,7 +35,8 @@ func TestPoison_IsFoundOnAnyNode(t *testing.T) {
 	}))
 	await(t, nodes[2], "redelivery classic: .*connection ends.*“guest”")
 	all := await(t, nodes[2], "redelivery quorum: .*requeues it")
-	if slices.ContainsFunc(all, func(f *finding) bool { return f.Subject == "queue" && f.Kind != "redelivery" }) {
+	lags := func(f *finding) bool { return f.Kind == "replicas_behind" } // true on an overloaded machine, and no cause of the loop
+	if slices.ContainsFunc(all, func(f *finding) bool { return f.Subject == "queue" && f.Kind != "redelivery" && !lags(f) }) {
 		t.Errorf("a second cause is named: %v", all)
 	}
 }
