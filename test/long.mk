@@ -156,11 +156,14 @@ long.federation-rates = FEDERATION_RATES=1 FEDERATION_RABBITMQ=$(RABBITMQ) $(RUN
 
 ## Packaging
 
-# Builds the image with buildah, and runs the container scenarios on it. Needs root, buildah and debootstrap.
-long.image = AMQPD_LONG=1 test/operations/containers/buildah.sh
+# The image, compose.yaml, the chart and the Debian package on real Docker, Compose, Kubernetes and systemd. SCENARIOS selects some.
+# Needs root, Debian 12, cgroup v1 and micromamba.
+long.engines = test/operations/engines/run amqpd $(SCENARIOS)
+# Only the scenario of engines that builds the image with its real compile step.
+long.image = test/operations/engines/run amqpd compile
 # The recorded outcomes of the container scenarios are those of RabbitMQ. Needs Debian's rabbitmq-server.
 long.containers-rabbitmq = CONTAINERS_RABBITMQ=1 $(RUN) 1h -run 'TestContainers//RabbitMQ' ./test/operations/containers
-# Lints, installs and upgrades the chart, and runs its pods. Needs root, helm, kube-apiserver, kube-scheduler and etcd.
+# Lints and renders the chart, and schedules its pods on several hosts. Needs root, helm, kube-apiserver, kube-scheduler and etcd.
 long.helm = AMQPD_LONG=1 $(RUN) 30m -run Chart ./test/operations/containers
 
 ## The code and its tests
@@ -192,7 +195,7 @@ ALIASES = sim simulation
 .PHONY: $(ALIASES)
 sim: replication-sim
 simulation: sim-search
-behaviour-mirrored suites-elsewhere slow: tested
+behaviour-mirrored suites-elsewhere slow engines image: tested
 ageing mixed-versions: tested releases
 # Speed is measured on the binary as it is shipped.
 TIMED = bench perftest request-costs fairness tails waiting connections login-burst backlog scale $(filter cloud% rates% %-rates,$(LONG))

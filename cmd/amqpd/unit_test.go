@@ -31,8 +31,8 @@ func unit(t *testing.T) map[string]string {
 }
 
 // This test applies the rules of systemd.service(5) for Restart=on-failure and
-// RestartPreventExitStatus= to the way the process exits in each situation. It stands in for systemd,
-// which a test cannot start.
+// RestartPreventExitStatus= to the way the process exits in each situation. It covers more ways to exit
+// than test/operations/engines tries under systemd itself.
 func TestUnit_RestartsOnlyWhenUseful(t *testing.T) {
 	u := unit(t)
 	if u["Restart"] != "on-failure" || u["StartLimitIntervalSec"] != "0" || !strings.Contains(u["After"]+u["Wants"], "network-online.target") {

@@ -3,7 +3,6 @@ package containers
 import (
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -81,20 +80,5 @@ func TestChart_OnlySettingsRestartPods(t *testing.T) {
 
 func TestChart_Install(t *testing.T) {
 	needHelm(t)
-	runScenario(t, "testdata/helm/install.sh", os.Getenv("PATH"), "etcd", "kube-apiserver", "kube-scheduler", "curl", "jq", "openssl", "python3")
-}
-
-func TestChart_Pods(t *testing.T) {
-	needHelm(t)
-	for name, values := range map[string]string{
-		"single": "--set=replicas=1", "cluster": "--values=testdata/helm/everything.yaml", "zoneless": "--set=replicas=3",
-	} {
-		t.Run(name, func(t *testing.T) {
-			rendered, err := render(values)
-			must.OK(t, err)
-			path := filepath.Join(t.TempDir(), "rendered.yaml")
-			must.OK(t, os.WriteFile(path, []byte(rendered), 0o600))
-			runScenario(t, "testdata/helm/pods.sh", podManifest(t, path)+"\nvariant="+name, "curl", "openssl", "setpriv", "useradd")
-		})
-	}
+	runScenario(t, "testdata/helm/install.sh", "etcd", "kube-apiserver", "kube-scheduler", "curl", "jq", "openssl", "python3")
 }

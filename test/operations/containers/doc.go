@@ -14,9 +14,9 @@
 // The scenarios in testdata/image and testdata/debian need the image or the package, not just the
 // binary. machine.sh runs them as root, on overlays of this machine's root file system. It builds the
 // image there from the Dockerfile's instructions, with this machine's packages in place of those that
-// the Dockerfile installs. The compose file and StatefulSet in packaging are parsed and run in the
-// same way. The pods of Bitnami's chart and of the cluster operator are written by hand.
+// the Dockerfile installs. The pods of Bitnami's chart and of the cluster operator are written by hand.
+// The Debian package meets a stub for systemctl, in the states that a fresh machine does not have.
 //
-// Two long runs use real tools. `make image` builds the image with buildah and runs the scenarios on
-// it. `make helm` installs the chart against kube-apiserver, and runs the pods that it renders.
+// `make helm` renders the chart with many values, and installs it against kube-apiserver and kube-scheduler.
+// test/operations/engines runs the image, the manifests, the chart and the package on the real programs.
 package containers

@@ -5,8 +5,7 @@
 #   $TREE      the repository
 #   $PROGRAMS  amqpd and its links
 #   $BUILD     the commands that build the image from the Dockerfile; they use run and copy
-#   $MANIFEST  shell code that describes a file in packaging, for the scenarios that run one
-#   $IMAGE_ROOT, $IMAGE_VARIABLES  the files and environment of an image from buildah.sh, to use instead of $BUILD
+#   $CALLER_PATH  the test's own PATH, which may have Helm and the programs of Kubernetes
 set -eu
 umask 022
 export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
@@ -50,7 +49,7 @@ imitate() {
 }
 # build prepares the image and the network of the pods.
 build() {
-	if [ -n "$IMAGE_ROOT" ]; then mapfile -t IMAGE_ENV <<<"$IMAGE_VARIABLES"; else imitate; fi
+	imitate
 	ip link add pods type bridge
 	ip addr add 10.9.0.1/24 dev pods
 	ip link set pods up
@@ -75,7 +74,7 @@ pod() {
 container() {
 	local name=$1 root=$WORK/$1 option from to
 	POD_OF[$name]=$2 USER_OF[$name]=$3
-	overlay "$name" "${IMAGE_ROOT:-$WORK/image.upper:/}"
+	overlay "$name" "$WORK/image.upper:/"
 	printf '%s\n' "PATH=$PATH" "${IMAGE_ENV[@]}" >"$root.env"
 	for option in "$WORK"/hosts:/etc/hosts "$WORK"/resolv.conf:/etc/resolv.conf "$WORK"/host.conf:/etc/host.conf "${@:4}"; do
 		case $option in

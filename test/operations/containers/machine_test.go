@@ -85,24 +85,23 @@ func TestImage_PackagesAndPorts(t *testing.T) {
 }
 
 func TestImage(t *testing.T) {
-	for _, name := range []string{"docker", "bitnami", "operator"} {
+	for _, name := range []string{"bitnami", "operator"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			runScenario(t, "testdata/image/"+name+".sh", "", "curl", "setpriv", "useradd")
+			runScenario(t, "testdata/image/"+name+".sh", "curl", "setpriv", "useradd")
 		})
 	}
 }
 
 func TestPackage(t *testing.T) {
-	runScenario(t, "testdata/debian/package.sh", "", "dpkg", "deb-systemd-helper", "useradd")
+	runScenario(t, "testdata/debian/package.sh", "dpkg", "deb-systemd-helper", "useradd")
 }
 
 // noOverlay is the exit code of machine.sh if it cannot mount an overlay file system.
 const noOverlay = 125
 
-// runScenario runs a scenario under machine.sh, and passes manifest to it as $MANIFEST. The test is
-// skipped if one of the programs is missing.
-func runScenario(t *testing.T, scenario, manifest string, programs ...string) {
+// runScenario runs a scenario under machine.sh. The test is skipped if one of the programs is missing.
+func runScenario(t *testing.T, scenario string, programs ...string) {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("needs root, to run as several users")
@@ -115,8 +114,7 @@ func runScenario(t *testing.T, scenario, manifest string, programs ...string) {
 	ctx, cancel := context.WithTimeout(t.Context(), 12*node.Patience)
 	defer cancel()
 	c := exec.CommandContext(ctx, "unshare", namespaces("bash", "machine.sh", scenario)...)
-	c.Env = []string{"PATH=" + os.Getenv("PATH"), "WORK=" + t.TempDir(), "TREE=" + tree, "PROGRAMS=" + install(t), "BUILD=" + buildScript(t), "MANIFEST=" + manifest}
-	c.Env = append(c.Env, "IMAGE_ROOT="+os.Getenv("IMAGE_ROOT"), "IMAGE_VARIABLES="+os.Getenv("IMAGE_VARIABLES"))
+	c.Env = []string{"PATH=" + os.Getenv("PATH"), "CALLER_PATH=" + os.Getenv("PATH"), "WORK=" + t.TempDir(), "TREE=" + tree, "PROGRAMS=" + install(t), "BUILD=" + buildScript(t)}
 	out, err := c.CombinedOutput()
 	if exit := (*exec.ExitError)(nil); errors.As(err, &exit) && exit.ExitCode() == noOverlay {
 		t.Skipf("no overlay file system here: %s", out)

@@ -1,6 +1,7 @@
 # Installs and upgrades the chart against a real API server, on the loopback interface of this scenario's own
-# network. There is no kubelet, so no pod runs. $MANIFEST is the PATH that has the programs.
-export PATH=$PATH:$MANIFEST HOME=$WORK
+# network. There is no kubelet, so no pod runs. This adds what a cluster of one node cannot show: the restricted
+# security standard, the ServiceMonitor, and the spread of pods over several hosts.
+export PATH=$PATH:$CALLER_PATH HOME=$WORK
 chart=$TREE/packaging/helm everything=$PWD/testdata/helm/everything.yaml server=https://127.0.0.1:6443
 cd "$WORK"
 openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=api -addext subjectAltName=IP:127.0.0.1 -keyout key -out ca.crt 2>/dev/null
@@ -43,7 +44,8 @@ helm upgrade amqpd "$chart" --set replicas=1
 is "$template" field $set .spec.template # so no pod restarts
 helm upgrade amqpd "$chart" -f "$everything" --set zone.from=node
 is 3 field $set .spec.replicas
-field api/v1/namespaces/mq/secrets/amqpd-settings '.data["amqpd.yaml"] | @base64d | fromjson' >settings.yaml
+settings=$(kube $set | jq -r '.spec.template.spec.volumes[] | select(.name == "settings").secret.secretName')
+field "api/v1/namespaces/mq/secrets/$settings" '.data["amqpd.yaml"] | @base64d | fromjson' >settings.yaml
 job_label=$(field apis/monitoring.coreos.com/v1/namespaces/mq/servicemonitors/amqpd .spec.jobLabel)
 is '"amqpd"' field api/v1/namespaces/mq/services/amqpd-nodes ".metadata.labels[$job_label]"
 is "$secrets" field $secret .data

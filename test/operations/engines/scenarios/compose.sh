@@ -1,0 +1,49 @@
+# Runs packaging/compose.yaml with Compose, with the secret in a file .env beside it.
+start_docker
+build_image amqpd
+mkdir packaging
+cp "$TREE/packaging/compose.yaml" packaging
+echo "AMQPD_CLUSTER_SECRET=$(openssl rand -hex 32)" >packaging/.env
+
+compose() {
+	docker compose -f packaging/compose.yaml "$@"
+}
+
+three_nodes_run() {
+	curl -fsS -u guest:guest localhost:15673/api/nodes | jq -e 'map(select(.running)) | length == 3'
+}
+
+up() {
+	compose up --wait --wait-timeout 180
+	eventually 90 three_nodes_run
+}
+
+crash() {
+	kill -9 "$(docker inspect -f '{{.State.Pid}}' amqpd-node1-1)"
+	eventually 60 prints '^1$' docker inspect -f '{{.RestartCount}}' amqpd-node1-1
+	eventually 90 three_nodes_run
+}
+
+# kill_all SERVICE… starts the services again in that order, in which Docker also gives out the addresses.
+kill_all() {
+	compose kill
+	for name; do
+		compose start "$name"
+	done
+	eventually 90 three_nodes_run
+}
+
+change_subnet() {
+	compose down
+	docker network create filler
+	up
+}
+
+up
+compose exec -T node1 rabbitmqctl "${MIRROR_POLICY[@]}"
+start_ledger amqp://guest:guest@127.0.0.1:567{2,3,4}/
+step "a crash, and the restart policy" crash
+step "kill all" kill_all node1 node2 node3
+step "kill all, and swap the addresses" kill_all node2 node3 node1
+step "down, and up in another subnet" change_subnet
+check_ledger amqp://guest:guest@127.0.0.1:5672/

@@ -1,0 +1,33 @@
+# Upgrades a cluster that the last release's chart and image have installed, with its data. The first attempt fails.
+release=0.7.0
+commit=9a33eb19
+mkdir release
+git -C "$TREE" -c safe.directory="$TREE" archive $commit | tar -x -C release
+start_docker
+build_image localhost/amqpd:$release "$WORK/release" "$AMQPD_RELEASES/$release"
+build_image localhost/amqpd:test
+start_kubernetes localhost/amqpd:$release localhost/amqpd:test
+
+CHART=$WORK/release/packaging/helm install_chart 3 --set "image.tag=$release,definitions.content.vhosts[0].name=/"
+prints "$release" pod 0 amqpd version
+start_cluster_ledger
+
+upgrade_to() {
+	helm upgrade amqpd "$CHART" --reuse-values --set image.tag=test --set "$1"
+}
+
+roll_back() {
+	helm rollback amqpd 1
+	eventually 180 ready 3
+}
+
+# The pods of that chart read the password from a Secret that all revisions share.
+refuses 'upgrade the chart first' upgrade_to auth.password=changed
+step "an upgrade that fails" survives 0 upgrade_to settings.hartbeat=30,definitions.content.queues=broken
+step "a second one" survives 1 upgrade_to settings.hartbeat=31
+step "a rollback" roll_back
+step "an upgrade that succeeds" upgrade 3 image.tag=test
+for n in 0 1 2; do
+	[ "$(pod $n amqpd version)" = "$("$BINARY" version)" ]
+done
+check_ledger "$(amqp_url)"
