@@ -55,7 +55,7 @@ func TestManual_CommandsRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	run := 0
-	for _, page := range append(pages, "../../../README.md") {
+	for _, page := range pages {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)
@@ -64,7 +64,7 @@ func TestManual_CommandsRun(t *testing.T) {
 			run++
 			t.Run(filepath.Base(page), func(t *testing.T) {
 				t.Parallel()
-				runPage(t, string(text))
+				runPage(t, "", string(text))
 			})
 		}
 	}
@@ -73,8 +73,32 @@ func TestManual_CommandsRun(t *testing.T) {
 	}
 }
 
-// runPage runs the commands of a page, and looks for the output that it promises, ignoring the widths of columns.
-func runPage(t *testing.T, page string) {
+// The README's example works with the node of `make run` and with the nodes of `make cluster`, which
+// the reader has started in another terminal.
+func TestManual_README(t *testing.T) {
+	node.Apart(t, namespaces, "make", "python3")
+	t.Parallel()
+	readme, err := os.ReadFile("../../../README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !block.Match(readme) || !promisedOutput.Match(readme) {
+		t.Fatal("the README has no example with an output")
+	}
+	for target, ready := range map[string]string{"run": "amqpd ready", "cluster": "cluster is ready"} {
+		t.Run(target, func(t *testing.T) {
+			t.Parallel()
+			runPage(t, `
+: >out
+make -o tested `+target+` >>out 2>&1 &
+until grep -q '`+ready+`' out; do kill -0 $!; sleep 0.2; done
+`, string(readme))
+		})
+	}
+}
+
+// runPage runs the commands of setup and then those of a page, and looks for the output that the page promises.
+func runPage(t *testing.T, setup, page string) {
 	if strings.Contains(page, "import pika") && exec.Command("/usr/bin/python3", "-c", "import pika").Run() != nil {
 		t.Skip("needs pika for /usr/bin/python3 (Debian: apt-get install python3-pika)")
 	}
@@ -85,14 +109,24 @@ func runPage(t *testing.T, page string) {
 	for _, m := range block.FindAllStringSubmatch(page, -1) {
 		commands.WriteString(m[1])
 	}
-	printed := strings.Split(runCommands(t, commands.String()), "\n")
+	printed := strings.Split(runCommands(t, setup+commands.String()), "\n")
 	for _, m := range promisedOutput.FindAllStringSubmatch(page, -1) {
 		for want := range strings.Lines(m[1] + m[2]) {
-			if !slices.ContainsFunc(printed, func(line string) bool { return slices.Equal(strings.Fields(line), strings.Fields(want)) }) {
+			if !slices.ContainsFunc(printed, func(line string) bool { return sameLine(line, want) }) {
 				t.Errorf("the commands did not print %q", want)
 			}
 		}
 	}
+}
+
+// sameLine reports whether a printed line is the promised one, ignoring the widths of columns.
+// A page ends a line with "…" to leave out the remaining columns, such as rates.
+func sameLine(printed, promised string) bool {
+	got, want := strings.Fields(printed), strings.Fields(promised)
+	if last := len(want) - 1; last > 0 && want[last] == "…" {
+		return len(got) > last && slices.Equal(got[:last], want[:last])
+	}
+	return slices.Equal(got, want)
 }
 
 // `make cluster` starts three nodes that form one cluster, stops them all when it is interrupted,
@@ -107,7 +141,8 @@ up() {
 	make -o tested cluster >>out &
 	until grep -q 'cluster is ready' out; do kill -0 $!; sleep 0.2; done
 	AMQPD_DATA_DIR=amqpd-cluster/node1 amqpd ctl await_online_nodes 3
-	$(grep -o '\./amqpd ctl .*' out) # the command that it suggests
+	suggested=$(grep -o '\./amqpd status .*' out)
+	$suggested
 }
 api() { curl -fsS -u guest:guest -H 'Content-Type: application/json' "$@"; }
 up
