@@ -5,7 +5,8 @@ import "path"
 // moved says where the text of a former page or section is now. Users have these names in their notes, and the
 // error messages of released versions print them, so an entry is never removed.
 var moved = map[string]string{
-	"run/compare-replicas": "reference/releases#compare-the-replicas",
+	"run/compare-replicas":        "reference/releases#compare-the-replicas",
+	"reference/performance-cloud": "reference/performance#on-a-cloud-volume",
 }
 
 // movedTo returns the link that replaces a former name, or "". As in Find, the name may lack its folder.
