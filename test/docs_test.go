@@ -142,13 +142,19 @@ func TestDocs_NamedFilesExist(t *testing.T) {
 // Every link between pages points to an existing file, and to an existing heading if it has an anchor.
 func TestDocs_LinksResolve(t *testing.T) { checkLinks(t, root) }
 
-// The same holds for the manual in the Debian package and the archives.
+// The same holds for the manual in the Debian package and the archives. That manual lacks the pages for
+// contributors, as the binary does, so no page for users can link to those pages.
 func TestDocs_PackagedLinksResolve(t *testing.T) {
 	dir := t.TempDir()
 	if out, err := exec.Command(filepath.Join(root, "packaging/manual"), dir).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	checkLinks(t, dir)
+	textsIn(t, dir, func(path, _ string) {
+		if strings.HasPrefix(path, "docs/") && strings.HasSuffix(path, ".md") && !forUsers.MatchString(path) {
+			t.Errorf("the package has %s, which is for contributors", path)
+		}
+	})
 }
 
 // Every page that an error message, the console, a script or a comment names exists.
@@ -207,7 +213,10 @@ func checkLinks(t *testing.T, root string) {
 	}
 }
 
-// Every page is in the manual's index or, if it is for contributors, in CONTRIBUTING.md.
+// forUsers matches the pages of the user's manual. All other pages below docs are for contributors.
+var forUsers = regexp.MustCompile(`^(README|docs/README|docs/(start|use|run|reference)/.*)\.md$`)
+
+// Every page for users is in the manual's index, and every page for contributors is in CONTRIBUTING.md.
 func TestDocs_EveryPageIsListed(t *testing.T) {
 	index, contributing := readPage(t, "docs/README.md"), readPage(t, "CONTRIBUTING.md")
 	texts(t, func(path, _ string) {
@@ -215,8 +224,11 @@ func TestDocs_EveryPageIsListed(t *testing.T) {
 		if !found || !strings.HasSuffix(page, ".md") || page == "README.md" {
 			return
 		}
-		if !strings.Contains(index, "]("+page+")") && !strings.Contains(contributing, "]("+path+")") {
-			t.Errorf("neither docs/README.md nor CONTRIBUTING.md links to %s", path)
+		if forUsers.MatchString(path) && !strings.Contains(index, "]("+page+")") {
+			t.Errorf("docs/README.md does not link to %s", path)
+		}
+		if !forUsers.MatchString(path) && !strings.Contains(contributing, "]("+path+")") {
+			t.Errorf("CONTRIBUTING.md does not link to %s", path)
 		}
 	})
 }
@@ -248,7 +260,6 @@ func TestDocs_GuidesAreShort(t *testing.T) {
 
 // Only the page on releases names commits or the behaviour of earlier releases.
 func TestDocs_DescribeThePresent(t *testing.T) {
-	forUsers := regexp.MustCompile(`^(README|docs/(start|use|run|reference)/.*)\.md$`)
 	history := regexp.MustCompile("`[0-9a-f]*[a-f][0-9a-f]{3,}[0-9]`|(earlier|older) release|nodes are upgraded")
 	texts(t, func(path, text string) {
 		if !forUsers.MatchString(path) || path == "docs/reference/releases.md" {
