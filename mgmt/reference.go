@@ -61,7 +61,8 @@ func toolPage(c *call) error {
 	return c.page("rabbitmqadmin", `<h1>rabbitmqadmin</h1><p>A command line tool for this API. It needs only Python 3: `+
 		`<a href="rabbitmqadmin" download>download it</a>, make it executable and start with</p>`+
 		`<p><code>rabbitmqadmin --help</code> and <code>rabbitmqadmin help subcommands</code>.</p>`+
-		`<h1 id="manual">The manual</h1><p>The amqpd binary contains the manual of its version. It needs no network and no running node:</p>`+
+		`<h1 id="manual">The manual</h1><p>This node serves <a href="../manual/">the manual</a> of its version. `+
+		`The binary prints it too, without a network or a running node:</p>`+
 		`<table><tr><td><code>amqpd help manual</code><td>lists the pages<tr><td><code>amqpd help troubleshooting</code><td>prints a page`+
 		`<tr><td><code>amqpd help poison message</code><td>lists the pages that have these words</table>`)
 }

@@ -12,6 +12,7 @@
 // skips objects that are being deleted (core/deletion.js).
 //
 //	browser ── GET / ─► Handler ─► static/            this package
+//	   ├────── GET /manual/… ──► the manual, as HTML  manual.go
 //	   └────── GET /api/… ─────► package mgmt         the public HTTP API only
 //
 // The browser runs the files as they are: there is no build step. The index page lists all modules of

@@ -2,6 +2,7 @@ package web
 
 import (
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"crypto/sha256"
 	"encoding/base64"
@@ -25,6 +26,7 @@ var mediaTypes = map[string]string{
 	".html":  "text/html; charset=utf-8",
 	".js":    "text/javascript; charset=utf-8",
 	".md":    "text/plain; charset=utf-8",
+	".png":   "image/png",
 	".svg":   "image/svg+xml",
 	".woff2": "font/woff2",
 }
@@ -44,7 +46,7 @@ type handler struct {
 	files map[string]*file
 }
 
-// Handler serves the console. It handles GET and HEAD of / and of each embedded file, with an ETag,
+// Handler serves the console. It handles GET and HEAD of /, of each embedded file and of the manual, with an ETag,
 // gzip if the client accepts it, and Policy. Other paths get 404.
 func Handler() http.Handler { return &handler{files: map[string]*file{}} }
 
@@ -55,11 +57,40 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusMethodNotAllowed)
 		return
 	}
-	f := h.file(r.URL.Path)
+	name := strings.TrimPrefix(path.Clean("/"+r.URL.Path), "/")
+	page, inManual := strings.CutPrefix(name+"/", manualDir+"/")
+	page = strings.TrimSuffix(page, "/")
+	var f *file
+	switch {
+	case name == manualDir && !strings.HasSuffix(r.URL.Path, "/"): // the relative links need the slash
+		redirect(w, manualDir+"/")
+		return
+	case inManual && page == "search":
+		f = newFile(".html", searchPage(r))
+	case inManual:
+		f = h.file(name, func() (string, []byte) { return manualFile(page) })
+	default:
+		f = h.file(name, func() (string, []byte) { return consoleFile(name) })
+	}
+	if f == nil && inManual && manualRedirect(page) != "" {
+		redirect(w, manualRedirect(page))
+		return
+	}
 	if f == nil {
 		http.NotFound(w, r)
 		return
 	}
+	f.send(w, r)
+}
+
+// redirect keeps a relative address as it is. http.Redirect would resolve it, without the path that a proxy has removed.
+func redirect(w http.ResponseWriter, relative string) {
+	w.Header().Set("Location", relative)
+	w.WriteHeader(http.StatusFound)
+}
+
+// send responds with the file.
+func (f *file) send(w http.ResponseWriter, r *http.Request) {
 	header := w.Header()
 	header.Set("Content-Security-Policy", Policy)
 	header.Set("X-Content-Type-Options", "nosniff")
@@ -78,27 +109,29 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(body))
 }
 
-// file returns the file for a URL path, or nil.
-func (h *handler) file(urlPath string) *file {
-	name := strings.TrimPrefix(path.Clean("/"+urlPath), "/")
-	if name == "" {
-		name = "index.html"
-	}
+// file returns the file of a name, or nil. The first request calls load, which returns nil if there is no such file.
+func (h *handler) file(name string, load func() (typedName string, content []byte)) *file {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if f := h.files[name]; f != nil {
-		return f
+	if h.files[name] == nil {
+		if typedName, content := load(); content != nil {
+			h.files[name] = newFile(typedName, content)
+		}
 	}
-	text, err := fs.ReadFile(Files, name)
+	return h.files[name]
+}
+
+// consoleFile is manualFile for Files.
+func consoleFile(name string) (typedName string, content []byte) {
+	name = cmp.Or(name, "index.html")
+	content, err := fs.ReadFile(Files, name)
 	if err != nil {
-		return nil // no such file, or a directory
+		return "", nil // no such file, or a directory
 	}
 	if name == "index.html" {
-		text = preloaded(text)
+		content = preloaded(content)
 	}
-	f := newFile(name, text)
-	h.files[name] = f
-	return f
+	return name, content
 }
 
 // newFile hashes and compresses a file.

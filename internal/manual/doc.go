@@ -1,2 +1,2 @@
-// Package manual finds pages and words in the manual that the binary contains.
+// Package manual finds pages and words in the manual that the binary contains, and renders a page for the console.
 package manual

@@ -51,3 +51,21 @@ func TestSearch_CommonQuestions(t *testing.T) {
 		}
 	}
 }
+
+// Two pages have a word equally often, but one only in an example. Words such as "how" and "the" find nothing by themselves.
+func TestSearch_PrefersProseAndIgnoresFillers(t *testing.T) {
+	section := func(text string) *indexedSection {
+		s := &indexedSection{Page: Page{Text: "## Heading\n\n" + text}, counts: map[string]float64{}}
+		s.addPassages(stemmer{})
+		return s
+	}
+	q := query{{stem: "purg", weight: 1}}
+	prose, code := q.match(section("Purging deletes messages.\n"), 3), q.match(section("Try this:\n\n```sh\nqueue purge\n```\n"), 3)
+	if prose.score <= code.score || code.Sentence != "Try this:" {
+		t.Errorf("prose has %.2f, and code %.2f with the quotation %q", prose.score, code.score, code.Sentence)
+	}
+	words, question := Search("renew certificate"), Search("How do I renew the certificates?")
+	if words[0].Name != question[0].Name || words[0].score != question[0].score || len(Search("how do I")) > 0 {
+		t.Errorf("the words find %s, and the question %s", words[0].Name, question[0].Name)
+	}
+}

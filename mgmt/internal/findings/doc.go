@@ -15,5 +15,5 @@
 // Two rules are general, so a new error or limit needs no rule: any refusal that repeats is a finding (refusals.go), and
 // so is any limit that is nearly used up (limits.go). The other files have the rules for their subject.
 //
-// To add a rule, add its kind to kinds.go and to docs/reference/findings.md.
+// To add a rule, add its kind to kinds.go, to manual.go and to docs/reference/findings.md.
 package findings

@@ -28,6 +28,7 @@ type Kind struct {
 	Subject string `json:"subject"` // what its findings are about: "queue", "node" and so on
 	Heading string `json:"heading"` // above a list of them
 	Label   string `json:"label"`   // beside the subject in a list
+	Manual  string `json:"manual"`  // the section of the manual that says what to do
 
 	rank int // orders the kinds within a severity; the higher, the more urgent
 }

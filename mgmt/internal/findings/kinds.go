@@ -4,7 +4,7 @@ package findings
 var Kinds []*Kind
 
 func kind(code, subject string, rank int, heading, label string) *Kind {
-	k := &Kind{Code: code, Subject: subject, Heading: heading, Label: label, rank: rank}
+	k := &Kind{Code: code, Subject: subject, Heading: heading, Label: label, Manual: manualSections[code], rank: rank}
 	Kinds = append(Kinds, k)
 	return k
 }

@@ -8,7 +8,8 @@ import { clock, count, exchangeLabel, plural, time } from '../core/format.js';
 import { Page, Card, Facts, Tile, Note, Loading, Empty, Badge } from '../ui/parts.js';
 import { Icon } from '../ui/icons.js';
 import { useFindings, toneOf } from '../ui/findings.js';
-import { PageLink, Related, Since, Unchecked, isBanner } from '../ui/finding-notes.js';
+import { withManualLinks } from '../ui/manual-links.js';
+import { HelpLink, PageLink, Related, Since, Unchecked, isBanner } from '../ui/finding-notes.js';
 import { MuteButton } from '../ui/mute.js';
 import { Timeline } from '../ui/timeline.js';
 import { UnroutableKeys } from '../ui/unroutable.js';
@@ -77,7 +78,7 @@ function Group({ heading, tone, findings, total = 0 }) {
       <header>
         <${Icon} name=${tone === 'bad' || tone === 'warn' ? 'warn' : 'info'} />
         <h2 class="grow">${heading} <span class="count">${count(Math.max(total, findings.length))}</span></h2>
-        ${common && html`<p class="break">${common}</p>`}
+        ${common && html`<p class="break">${withManualLinks(common)}</p>`}
       </header>
       <ul>${shown.map((f) => html`<${Finding} key=${f.id} finding=${f} advice=${!common && f.advice} />`)}</ul>
       ${hidden > 0 && html`<p class="pad"><button type="button" class="btn quiet small edge" onClick=${() => setAll(true)}>Show ${count(hidden)} more</button></p>`}
@@ -102,12 +103,12 @@ function Finding({ finding: f, advice }) {
     <li>
       <div class="grow break">
         <p>${name || `${f.summary}.`} ${several && f.vhost && html`<${Badge}>${f.vhost}<//>`}</p>
-        <p class="muted small">${name && `${f.summary}. `}${f.muted_until ? `Muted until ${time(f.muted_until)}.` : advice}<${Related} finding=${f} /></p>
+        <p class="muted small">${name && `${f.summary}. `}${f.muted_until ? `Muted until ${time(f.muted_until)}.` : withManualLinks(advice)}<${Related} finding=${f} /></p>
       </div>
       <div class="finding-side">
         <${Since} finding=${f} />
         ${f.messages > 0 && html`<a class="btn small" href=${messagesHref(f)}>Messages</a>`}
-        <${PageLink} finding=${f} /><${MuteButton} finding=${f} />
+        <${PageLink} finding=${f} /><${HelpLink} finding=${f} /><${MuteButton} finding=${f} />
       </div>
     </li>`;
 }

@@ -1,5 +1,6 @@
 /** Dialogs, confirmations and toasts. They are rendered in one container at the end of the page. */
 import { html, cx, render, useState, useLayoutEffect, useRef, useId } from '../core/dom.js';
+import { withManualLinks } from './manual-links.js';
 import { Icon } from './icons.js';
 import { ErrorNote } from './parts.js';
 
@@ -14,7 +15,7 @@ function draw() {
     ${open.map((d) => html`<${d.component} key=${d.id} ...${d.props} done=${d.done} />`)}
     <div class="toasts" role="status" aria-live="polite">${toasts.map((t) => html`
       <div key=${t.id} class=${cx('toast', t.bad && 'bad')}>
-        <div><span>${t.text}</span>${t.more && html`<small>${t.more}</small>`}</div>
+        <div><span>${t.text}</span>${t.more && html`<small>${withManualLinks(t.more)}</small>`}</div>
         <button type="button" class="btn quiet small icon" aria-label="Dismiss" onClick=${() => drop(t.id)}><${Icon} name="close" /></button>
       </div>`)}
     </div>`, host);

@@ -4,6 +4,7 @@ import { may } from '../core/session.js';
 import { href, useRoute } from '../core/router.js';
 import { clock, elapsed, time } from '../core/format.js';
 import { Note } from './parts.js';
+import { ManualLink } from './manual-links.js';
 import { MuteButton } from './mute.js';
 import { useFindings, toneOf } from './findings.js';
 
@@ -25,6 +26,10 @@ export function PageLink({ finding }) {
   return page && elsewhere && (page !== 'cluster' || may.monitor()) && html`<a class="btn small" href=${href([page])}>See the ${page}</a>`;
 }
 
+/** A link to the manual's section on a finding. @param {{finding: object}} props */
+export const HelpLink = ({ finding }) => finding.manual && html`
+  <${ManualLink} class="btn quiet small" to=${finding.manual} aria-label=${`Manual: ${finding.heading}`}>Manual<//>`;
+
 /** The other facts that the node has observed. @param {{finding: object}} props */
 export const Related = ({ finding }) => (finding.related || []).map((fact) => html`<span class="related">${fact}</span>`);
 
@@ -34,7 +39,7 @@ export const Since = ({ finding: { since } }) => since > 0 && html`
 
 /** @param {{finding: object, title?: *, children?: *}} props with a title, the summary takes the place of the advice */
 export function FindingNote({ finding: f, title, children }) {
-  const side = html`<div class="finding-side"><${Since} finding=${f} /><${PageLink} finding=${f} /><${MuteButton} finding=${f} /></div>`;
+  const side = html`<div class="finding-side"><${Since} finding=${f} /><${PageLink} finding=${f} /><${HelpLink} finding=${f} /><${MuteButton} finding=${f} /></div>`;
   return html`
     <${Note} tone=${toneOf(f)} title=${title || (f.subject === 'link' ? `${f.name}: ${f.summary}` : f.summary)} action=${side}>
       ${title ? `${f.summary}.` : f.advice}<${Related} finding=${f} />${children}

@@ -3,6 +3,7 @@ import { html, cx, useState, useEffect, useId } from '../core/dom.js';
 import { usePref } from '../core/prefs.js';
 import { count } from '../core/format.js';
 import { meaning } from '../domain/glossary.js';
+import { withManualLinks } from './manual-links.js';
 import { Icon } from './icons.js';
 
 /**
@@ -78,13 +79,13 @@ export function State({ object, state }) {
 export const Note = ({ tone = 'info', title, children, action }) => html`
   <div class=${cx('note', tone)} role=${tone === 'bad' ? 'alert' : 'note'}>
     <${Icon} name=${tone === 'bad' ? 'warn' : tone} />
-    <div class="grow">${title && html`<p class="strong">${title}</p>`}${children && html`<p>${children}</p>`}</div>${action}
+    <div class="grow">${title && html`<p class="strong">${title}</p>`}${children && html`<p>${withManualLinks(children)}</p>`}</div>${action}
   </div>`;
 
 /** An error with advice. @param {{error: import('../core/api.js').Failure, retry?: () => void}} props */
 export const ErrorNote = ({ error, retry }) => html`
   <${Note} tone="bad" title=${error.message} action=${retry && html`<button type="button" class="btn small" onClick=${retry}>Try again</button>`}>
-    ${error.advice}${error.reason && error.reason !== error.message && html` <span class="muted">The node reported: “${error.reason}”</span>`}
+    ${error.advice}${error.reason && error.reason !== error.message && html` <span class="muted">The node reported: “${withManualLinks(error.reason)}”</span>`}
   <//>`;
 
 /** A placeholder for an empty list or section. @param {{icon?: string, title: string, children?: *}} props */

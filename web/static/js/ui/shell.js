@@ -9,6 +9,7 @@ import { clock, plural } from '../core/format.js';
 import { Icon, Logo } from './icons.js';
 import { useTheme, flipTheme } from './theme.js';
 import { ask } from './dialog.js';
+import { withManualLinks } from './manual-links.js';
 import { Palette } from './palette.js';
 import { Banners } from './finding-notes.js';
 import { FindingsContext, useFindings, useFindingsOf } from './findings.js';
@@ -128,7 +129,7 @@ function Nav({ open, at, place }) {
         ${admin.filter(([, , shown]) => shown()).map((m) => item(m, true))}
       </div>
       <div class="nav-foot">
-        <a href="api/index.html">HTTP API</a><a href="cli/index.html">Command line</a><a href="cli/index.html#manual">Manual</a><span>${versionOf(place.overview)}</span>
+        <a href="api/index.html">HTTP API</a><a href="cli/index.html">Command line</a><a href="manual/">Manual</a><span>${versionOf(place.overview)}</span>
       </div>
     </nav>`;
 }
@@ -195,7 +196,7 @@ function Pulse({ pace }) {
 
 function Lost() {
   const { error, at } = usePulse();
-  return error && html`<p class="lost" role="alert">${error.message}. ${error.advice}${at > 0 && ` What you see is from ${clock(at)}.`}</p>`;
+  return error && html`<p class="lost" role="alert">${error.message}. ${withManualLinks(error.advice)}${at > 0 && ` What you see is from ${clock(at)}.`}</p>`;
 }
 
 const places = {

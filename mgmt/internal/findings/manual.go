@@ -1,0 +1,3 @@
+package findings
+
+var manualSections = map[string]string{}
