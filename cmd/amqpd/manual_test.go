@@ -26,7 +26,7 @@ func TestManual_PrintsAPage(t *testing.T) {
 			t.Errorf("amqpd help %s prints %.100q", name, got)
 		}
 	}
-	if got := help(t, "upgrade.md#go-back"); !strings.HasPrefix(got, "## Go back\n") || strings.Contains(got, "## Finalize") {
+	if got := help(t, "upgrade.md#go-back"); !strings.HasPrefix(got, "## How do I roll back") || strings.Contains(got, "## How do I finish") {
 		t.Errorf("the section is %q", got)
 	}
 }

@@ -6,6 +6,10 @@ import "path"
 // error messages of released versions print them, so an entry is never removed.
 var moved = map[string]string{
 	"run/compare-replicas":        "reference/releases#compare-the-replicas",
+	"run/slow-queues":             "run/troubleshooting#a-queue-is-growing-which-consumer-is-slow-or-stuck",
+	"run/tracing":                 "run/troubleshooting#messages-are-missing-where-did-they-go",
+	"run/upgrade#go-back":         "run/upgrade#how-do-i-roll-back-or-downgrade-to-the-previous-version",
+	"run/users#limits":            "run/quotas",
 	"reference/performance-cloud": "reference/performance#on-a-cloud-volume",
 }
 

@@ -34,7 +34,7 @@ func Pages() (pages []Page) {
 }
 
 // Find returns the pages with a name. The name may lack its folder, or be a link from another page, such as
-// "../run/upgrade.md#go-back". With an anchor, each result is only that section.
+// "../run/users.md#passwords". With an anchor, each result is only that section.
 // The former name of a page or section finds the text at its present place.
 func Find(link string) (found []Page) {
 	name, anchor, _ := strings.Cut(strings.ToLower(link), "#")
