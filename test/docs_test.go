@@ -258,15 +258,37 @@ func TestDocs_GuidesAreShort(t *testing.T) {
 	}
 }
 
-// Only the page on releases names commits or the behaviour of earlier releases.
+// Only the page on releases names commits, earlier versions or their behaviour.
 func TestDocs_DescribeThePresent(t *testing.T) {
-	history := regexp.MustCompile("`[0-9a-f]*[a-f][0-9a-f]{3,}[0-9]`|(earlier|older) release|nodes are upgraded")
+	const releases = "docs/reference/releases.md"
+	var versions []string // the newest is first
+	for _, m := range regexp.MustCompile(`(?m)^\| (\d+\.\d+\.\d+) \|`).FindAllStringSubmatch(readPage(t, releases), -1) {
+		versions = append(versions, regexp.QuoteMeta(m[1]))
+	}
+	if len(versions) < 2 {
+		t.Fatalf("%s has no table of versions", releases)
+	}
+	history := regexp.MustCompile(strings.Join([]string{
+		"`[0-9a-f]*[a-f][0-9a-f]{3,}[0-9]`",
+		`(earlier|older) release|nodes are upgraded|release 0\.\d`,
+		`(before|since|until|needs) ` + versions[0],
+		`(^|[^\d.])(` + strings.Join(versions[1:], "|") + `)\b`,
+	}, "|"))
+	// These passages have a version number, but state no rule of that version.
+	allowed := map[string]*regexp.Regexp{
+		"docs/reference/clients.md":     regexp.MustCompile(`\| [\d., ]+ \|`),      // the versions of clients
+		"docs/reference/performance.md": regexp.MustCompile(`amqpd \d+\.\d+\.\d+`), // the version that was measured
+	}
 	texts(t, func(path, text string) {
-		if !forUsers.MatchString(path) || path == "docs/reference/releases.md" {
+		if !forUsers.MatchString(path) || path == releases {
 			return
 		}
-		if found := history.FindString(strings.Join(strings.Fields(text), " ")); found != "" {
-			t.Errorf("%s says %q; that belongs in docs/reference/releases.md", path, found)
+		text = strings.Join(strings.Fields(text), " ")
+		if passage := allowed[path]; passage != nil {
+			text = passage.ReplaceAllString(text, "")
+		}
+		for _, found := range history.FindAllString(text, -1) {
+			t.Errorf("%s says %q; that belongs in %s", path, found, releases)
 		}
 	})
 }
