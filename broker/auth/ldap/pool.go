@@ -130,7 +130,7 @@ func (p *Pool) use(ctx context.Context, request func(*connection) error) error {
 		if err != nil {
 			return err
 		}
-		sent := time.Now()
+		sent, enough := time.Now(), patience(ctx, 2)
 		err = c.within(ctx, func() error { return request(c) })
 		if !broken(err) {
 			p.prefer(slices.Index(p.Servers, c.server))
@@ -139,7 +139,7 @@ func (p *Pool) use(ctx context.Context, request func(*connection) error) error {
 			return err
 		}
 		c.close()
-		if ctx.Err() != nil && time.Since(sent) >= headStart {
+		if ctx.Err() != nil && time.Since(sent) >= enough {
 			// The server may answer checks although its database hangs, so later requests begin with the next server.
 			p.prefer((slices.Index(p.Servers, c.server) + 1) % len(p.Servers))
 		}

@@ -185,6 +185,21 @@ func TestPool_LeavesAServerThatCannotWork(t *testing.T) {
 	}
 }
 
+func TestPool_LeavesAHungServerWithAShortTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fakeServers{servers: map[string]behaviour{"a": {bind: never}}}
+		p := f.pool("a", "b")
+		defer p.CloseIdleConnections()
+		for login, succeeds := range []bool{false, true, true} {
+			ctx, cancel := context.WithTimeout(t.Context(), headStart/2)
+			if err := p.Bind(ctx, ann); (err == nil) != succeeds {
+				t.Errorf("login %d: %v after %q", login, err, f.requests)
+			}
+			cancel()
+		}
+	})
+}
+
 func TestPool_ChecksOnceForEachQuestion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeServers{}
