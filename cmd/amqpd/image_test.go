@@ -78,6 +78,10 @@ func TestImage_RecordOfKilledNodeIsIgnored(t *testing.T) {
 
 func TestImage_Serve(t *testing.T) {
 	inImage(t)
+	if got := servedNode(serveCommand()).Defaults; got[config.FileFlag] != "" || strings.HasPrefix(got["data-dir"], "/") {
+		t.Errorf("in a working directory of its own, serve reads %q, and has its data in %q", got[config.FileFlag], got["data-dir"])
+	}
+	t.Chdir("/")
 	for flags, file := range map[string]string{"": "/etc/rabbitmq", "--data-dir=own": "", "--config=own.yaml": ""} {
 		cmd := serveCommand()
 		if err := cmd.ParseFlags(strings.Fields(flags)); err != nil {

@@ -42,8 +42,10 @@ func inspectedNode(cmd *cobra.Command) config.Input {
 // `rabbitmq-server`. With settings or data of its own, the node keeps amqpd's defaults, and so its name and its logins.
 func servedNode(cmd *cobra.Command) config.Input {
 	in := config.FromFlags(cmd.Flags())
+	directory, _ := os.Getwd()
 	switch {
 	case !exists(imageMarker), exists(ownDataDir):
+	case directory != "/": // the user has chosen the working directory, which may be a volume for the data
 	case namesNode(in):
 		in.Defaults["data-dir"] = config.RabbitDefaults["data-dir"] // the working directory is not in a volume
 	default:
