@@ -93,8 +93,10 @@ func (r *nodeRemove) run(c *call, args []string) error {
 	if proceed, err := c.confirm(r.consent, p); !proceed {
 		return err
 	}
-	if !r.discards { // a node that has left stays out, even if it is started again
-		if err := c.do(http.MethodPost, path("nodes", r.name, "actions"), object{"action": "leave"}, nil); err != nil && m.Running && !isGone(err) {
+	// A node that has left stays out, even if it is started again. A dead node must be able to return, because its disk
+	// may hold confirmed messages that the cluster lacks.
+	if m.Running {
+		if err := c.do(http.MethodPost, path("nodes", r.name, "actions"), object{"action": "leave"}, nil); err != nil && !isGone(err) {
 			return err
 		}
 	}

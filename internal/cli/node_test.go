@@ -106,6 +106,19 @@ func TestNode_ADeadNodeLosesItsQueuesOnlyOnRequest(t *testing.T) {
 	first.ok("queue", "show", "kept")
 }
 
+// The disk of a dead node may hold messages that the cluster lacks, so the removal must not lock the node out.
+func TestNode_ADeadNodeCanReturnAfterItsRemoval(t *testing.T) {
+	nodes := startNodes(t, 3)
+	first, third := nodes[0], nodes[2]
+	if err := third.Stop(); err != nil {
+		t.Fatal(err)
+	}
+	first.eventually("amqpd@n3 down", "node", "list")
+	first.ok("node", "remove", "amqpd@n3", "--yes")
+	startNode(t, "data-dir", third.dir, "node-name", "amqpd@n3", "cluster-listen", "127.0.0.1:0", "cluster-secret", "a secret of the test", "cluster-join", first.Addr("cluster"))
+	first.eventually("amqpd@n3 running", "node", "list")
+}
+
 // The action depart stops a node, so it must not work on a node that has not left.
 func TestNode_DepartsOnlyAfterLeaving(t *testing.T) {
 	nodes := startNodes(t, 2)
