@@ -108,7 +108,7 @@ func (c *call) readStatus() (s *status, err error) {
 		return nil, err
 	}
 	if !before080.MatchString(s.overview.Version) {
-		route := path(append([]string{"queues"}, scope...)...) + "?replicas=unprotected&page=1&page_size=5&columns=vhost,name"
+		route := path(append([]string{"queues"}, scope...)...) + "?replicas=one&page=1&page_size=5&columns=vhost,name"
 		if s.responses["unreplicated"], err = c.fetch(route, &s.unreplicated); err != nil {
 			return nil, err
 		}
