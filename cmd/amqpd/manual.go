@@ -32,6 +32,9 @@ func helpCommand() *cobra.Command {
 func runHelp(cmd *cobra.Command, args []string) error {
 	out, topic := cmd.OutOrStdout(), strings.Join(args, " ")
 	pages := manual.Find(topic)
+	if page, _, hasAnchor := strings.Cut(topic, "#"); hasAnchor && len(pages) == 0 {
+		pages = manual.Find(page) // as in a browser, a link to a heading that has been reworded opens the page
+	}
 	command, rest, _ := cmd.Root().Find(args) // the root takes any words
 	switch {
 	case topic == "-h" || topic == "--help":

@@ -21,7 +21,7 @@ func TestManual_PrintsAPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Chdir(t.TempDir())
-	for _, name := range []string{"upgrade", "Upgrade", "run/upgrade", "docs/run/upgrade.md", "../run/upgrade.md"} {
+	for _, name := range []string{"upgrade", "Upgrade", "run/upgrade", "docs/run/upgrade.md", "../run/upgrade.md", "upgrade#a-former-heading"} {
 		if got := help(t, name); got != string(page) {
 			t.Errorf("amqpd help %s prints %.100q", name, got)
 		}
