@@ -86,7 +86,7 @@ func postLogin(c *call) error {
 		return unauthorised("Access refused.")
 	}
 	if !sameHost(c.r.Header.Get("Origin"), c.r.Host) {
-		return unauthorised("The request's Origin differs from its Host. A proxy must forward the Host header: see amqpd help run/load-balancer")
+		return unauthorised("The request's Origin differs from its Host. A proxy must forward the Host header: see amqpd help run/load-balancer#the-console-behind-a-proxy")
 	}
 	text, err := c.readAll()
 	if err != nil {

@@ -50,7 +50,7 @@ func queueDown(q *Queue) *Finding {
 	default:
 		f.Advice = "No client can use it. Its node " + q.Node + " is stopped or unreachable, and no other node has its messages. " +
 			"The queue recovers when the node is back. If the node is gone for good, an administrator can " + forceLeadEmpty + ", " +
-			"or remove the node from the cluster, which deletes the queue. See “amqpd help run/recovery”."
+			"or remove the node from the cluster, which deletes the queue."
 	}
 	f.lacksNode = len(lost) == 0
 	return f

@@ -10,7 +10,7 @@ const rows = [
     'An administrator can give it the tag “management”, or a higher one, on the Users page.'],
   [401, /only log in via localhost/, 'This user can log in only from localhost',
     'Create your own user on the Users page, or connect from the broker’s machine.'],
-  [401, /Origin differs from its Host/, 'A proxy changes the Host header', 'Make the proxy forward that header. “amqpd help run/load-balancer” has an example.'],
+  [401, /Origin differs from its Host/, 'A proxy changes the Host header', 'Make the proxy forward that header. “amqpd help run/load-balancer#the-console-behind-a-proxy” has an example.'],
   [401, /Not monitor/, 'This needs the tag “monitoring”', 'An administrator can add it on the Users page.'],
   [401, /Not administrator/, 'Only an administrator may do this', 'Ask one, or have the tag “administrator” added to your user.'],
   [401, /not authorised to access virtual host/i, 'Your user has no permission in this virtual host',

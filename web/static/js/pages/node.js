@@ -61,7 +61,7 @@ export function NodePage({ name }) {
 const absences = {
   down: ['This node is down', 'Queues with a replica in sync on a running node have failed over. Its other durable queues are down until you start it. '
     + 'If it is gone for good, start an empty node with the same name, or remove it from the cluster. The page of each queue that is down says how to bring that queue back, '
-    + 'and “amqpd help run/recovery” has the steps.'],
+    + 'and “amqpd help run/recovery#how-do-i-replace-a-dead-node-or-a-lost-disk” has the steps.'],
   silent: ['This node does not answer', 'It has stopped, or the network is cut. Without a majority, the cluster cannot tell which.'],
   waiting: ['This node waits for a majority', 'It runs, and rejoins when the cluster has a majority.'],
 };
