@@ -12,7 +12,8 @@ import (
 //   - The words in the whole section, as in the ranking function BM25: a word counts more when it is repeated, up to a limit, and
 //     less in a long section.
 //   - The words in the heading and in the page's title, because these say what the section is about.
-//   - The words in the section's best sentence or table row, and more if they stand in the query's order. That finds a pasted error.
+//   - The words in the section's best sentence, table row or heading, and more if they stand in the query's order. That finds a
+//     pasted error.
 
 const (
 	// mostMatches limits the pages that have only some words of a query, or have them in another order.
@@ -101,7 +102,7 @@ func (t *term) fit(stem string) float64 {
 // match scores a section.
 func (q query) match(s *indexedSection, meanLength float64) Match {
 	m := Match{Page: s.Page, PageTitle: s.whole.Title()}
-	var bestPassage, bestQuote float64
+	bestPassage, bestQuote := q.inPassage(s.heading), 0.0
 	for _, p := range s.passages {
 		score := p.weight * q.inPassage(p.stems)
 		bestPassage = max(bestPassage, score)

@@ -1,6 +1,7 @@
 package manual
 
 import (
+	"slices"
 	"strings"
 	"testing"
 )
@@ -49,6 +50,30 @@ func TestSearch_CommonQuestions(t *testing.T) {
 		if !strings.Contains(strings.Join(names, " "), want) {
 			t.Errorf("%q finds %s, want %s", words, names, want)
 		}
+	}
+}
+
+// A term finds the same sections whether it is typed as one word or as two.
+func TestSearch_Compounds(t *testing.T) {
+	for two, one := range map[string]string{"guest cannot log in": "guest cannot login", "back up": "backup", "virtual hosts": "vhost"} {
+		got, want := Search(two), Search(one)
+		if len(want) == 0 || !slices.Equal(got, want) {
+			t.Errorf("%q and %q find different sections", two, one)
+		}
+	}
+}
+
+// A section with the word only in its heading comes before a section that mentions the word twice.
+func TestSearch_PrefersHeading(t *testing.T) {
+	q := query{{stem: "purg", weight: 1}}
+	score := func(heading, body string) float64 {
+		s := &indexedSection{Page: Page{Text: "## " + heading + "\n\n" + body}, heading: stemmer{}.stems(heading), counts: map[string]float64{}}
+		s.addPassages(stemmer{})
+		return q.match(s, s.length).score
+	}
+	about, mentions := score("Purge", "This deletes messages.\n"), score("Console", "You can purge there. A purge asks first.\n")
+	if about <= mentions {
+		t.Errorf("the heading has %.2f, and the mentions have %.2f", about, mentions)
 	}
 }
 
