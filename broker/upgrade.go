@@ -120,7 +120,7 @@ func (s upgradeStart) member() {
 
 // report tells an operator who expects a way back that there is none.
 func (s upgradeStart) report() {
-	if s.b.node.UpgradeHeld() && s.b.store.Finalized() {
+	if s.b.node.UpgradeHeld() && s.b.store.HasLatestFormat() {
 		s.b.log.Warn("the cluster can go back, but this node cannot, because it has run alone before and its data directory has the new format: "+
 			"to go back, remove this node, and add it again with an empty data directory", slog.String("previous_release", rollback.Release))
 	}

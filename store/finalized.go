@@ -6,6 +6,14 @@ import "amqpd/internal/rollback"
 // as the previous release, or a node that holds its upgrade, has left it.
 func (s *Store) Finalized() bool { return s.IsPast(rollback.Release) }
 
+// HasLatestFormat reports whether all earlier releases refuse the directory. For a new directory, that is so only after Finalize.
+func (s *Store) HasLatestFormat() bool {
+	s.identifying.Lock()
+	defer s.identifying.Unlock()
+	own, err := readFormat(s.o.FS, s.o.Dir)
+	return err == nil && own.format == len(formats)
+}
+
 // IsPast reports whether the given release is the last one that the directory is no longer kept fit for.
 func (s *Store) IsPast(release string) bool {
 	s.identifying.Lock()

@@ -15,7 +15,7 @@ func TestFinalized_IsKeptForOneRelease(t *testing.T) {
 	if !s.Finalized() {
 		t.Error("a new directory is not finalized")
 	}
-	if format := formatOf(t, s); format != plainFormat {
+	if format := formatOf(t, s); format != plainFormat || s.HasLatestFormat() {
 		t.Errorf("a new directory has format %d, so its node could not go back with a held cluster", format)
 	}
 	must(s.Finalize())
@@ -34,7 +34,7 @@ func TestFinalized_IsKeptForOneRelease(t *testing.T) {
 		must(s.UseStreams())
 		closeStore(t, s)
 		s = open(t, o)
-		if !s.Finalized() || s.Node() != "n" || formatOf(t, s) != len(formats) {
+		if !s.Finalized() || !s.HasLatestFormat() || s.Node() != "n" || formatOf(t, s) != len(formats) {
 			t.Errorf("after Finalize: finalized %t, node %q, format %d", s.Finalized(), s.Node(), formatOf(t, s))
 		}
 	}
