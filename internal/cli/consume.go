@@ -140,9 +140,9 @@ func (o *consumeOptions) checkQueue(c *call, queue string) error {
 		return fmt.Errorf("--offset is for streams, and %q is a %s queue; to look at its messages without taking them, use amqpd queue peek", queue, q.Type)
 	}
 	o.endsQueue = q.AutoDelete && q.Consumers == 0
-	if o.endsQueue && q.Messages > o.count {
+	if o.endsQueue && q.Messages > 0 {
 		left := "the " + terminal.Counted(q.Messages-o.count, "message") + " that --count leaves"
-		if o.count == 0 {
+		if o.count == 0 || o.count >= q.Messages {
 			left = "whatever is left of its " + terminal.Counted(q.Messages, "message") + " after a timeout, a signal or a failed write"
 		}
 		_, err := c.confirm(o.consent, plan{

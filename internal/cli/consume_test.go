@@ -110,6 +110,7 @@ func TestConsume_AsksBeforeAQueueDeletesItselfWithMessages(t *testing.T) {
 	n.run("1\n2\n3\n", "publish", "q")
 	contains(t, n.fails("add --yes", "consume", "q", "--count", "1").errOut, "with the 2 messages that --count leaves")
 	contains(t, n.fails("add --yes", "consume", "q", "--timeout", "1").errOut, "whatever is left of its 3 messages")
+	contains(t, n.fails("add --yes", "consume", "q", "--count", "3").errOut, "whatever is left of its 3 messages")
 	contains(t, n.ok("consume", "q", "--count", "1", "--yes").out, "1")
 }
 
