@@ -39,6 +39,7 @@ type queue struct {
 	Unacked      *int64 `json:"messages_unacknowledged"`
 	Delayed      int64  `json:"messages_delayed"`
 	Prepared     int64  `json:"messages_prepared"`
+	DeadLetters  int64  `json:"messages_dlx"`
 	Bytes        int64  `json:"message_bytes"`
 	OldestAge    int64  `json:"oldest_message_age_seconds"`
 	Consumers    *int64

@@ -142,6 +142,9 @@ func (q *queue) describeMessages() string {
 	if q.Prepared > 0 {
 		text += ", " + terminal.Number(q.Prepared) + " prepared"
 	}
+	if q.DeadLetters > 0 {
+		text += ", " + terminal.Number(q.DeadLetters) + " waiting to be dead-lettered"
+	}
 	if *q.Messages > 0 {
 		text += fmt.Sprintf("; %s; the oldest arrived %s ago", terminal.Size(q.Bytes), formatSeconds(q.OldestAge))
 	}

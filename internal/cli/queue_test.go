@@ -232,3 +232,13 @@ func TestCompletion_OffersNames(t *testing.T) {
 		}
 	}
 }
+
+// Such a dead letter is neither ready nor unacknowledged, so the queue would look empty.
+func TestQueue_ShowsDeadLettersThatWait(t *testing.T) {
+	n := startNode(t)
+	n.queueWith("q", object{
+		"x-queue-type": "quorum", "x-dead-letter-strategy": "at-least-once", "x-overflow": "reject-publish",
+		"x-message-ttl": 1, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "missing",
+	}, "x\n")
+	n.eventually("1 waiting to be dead-lettered", "queue", "show", "q")
+}
