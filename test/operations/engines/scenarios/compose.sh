@@ -47,3 +47,12 @@ step "kill all" kill_all node1 node2 node3
 step "kill all, and swap the addresses" kill_all node2 node3 node1
 step "down, and up in another subnet" change_subnet
 check_ledger amqp://guest:guest@127.0.0.1:5672/
+compose down
+
+# Earlier images kept the data in an anonymous volume at /data. Compose hands that volume on only if the image declares it.
+echo 'services: {single: {image: amqpd, hostname: single, environment: {AMQPD_DATA_DIR: /data}}}' >packaging/compose.yaml
+compose up --wait --wait-timeout 180
+compose exec -T single amqpd queue declare kept
+compose up --wait --wait-timeout 180 --force-recreate
+prints kept compose exec -T single amqpd queue list
+say "a recreated container keeps the anonymous volume at /data"

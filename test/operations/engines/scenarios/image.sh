@@ -56,6 +56,5 @@ say "a derived image can write plugins and settings as the user rabbitmq"
 
 start_node "${ports[@]}" --memory 256m --user 1234 --read-only --health-interval 2s -v only:/var/lib/rabbitmq amqpd
 prints "\"mem_limit\":$((256 * 1024 * 1024 * 6 / 10))," web guest:guest nodes
-prints '^1$' docker inspect -f '{{len .Mounts}}' mq # so no anonymous volume is left behind
 eventually 90 prints '^healthy$' docker inspect -f '{{.State.Health.Status}}' mq
 say "any user, a read-only root, the memory limit and the health check work"
