@@ -16,9 +16,9 @@ import (
 // outlast the client's handshake, however long the timeout is.
 const headStart = 2 * time.Second
 
-// patience returns how long a server may stay silent before another is preferred. That is the head start, unless the
+// silenceTimeout returns how long a server may stay silent before another is preferred. That is the head start, unless the
 // timeout is so short that the time left must be shared between a number of attempts.
-func patience(ctx context.Context, attempts int) time.Duration {
+func silenceTimeout(ctx context.Context, attempts int) time.Duration {
 	if deadline, has := ctx.Deadline(); has {
 		return min(headStart, time.Until(deadline)/time.Duration(attempts))
 	}
@@ -64,7 +64,7 @@ func firstToAnswer(ctx context.Context, attempts []attempt) (*connection, error)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	wait := patience(ctx, len(attempts))
+	wait := silenceTimeout(ctx, len(attempts))
 	opened, failed := make(chan *connection), make(chan error, len(attempts))
 	for started, failures := 0, 0; ; {
 		var startNext <-chan time.Time

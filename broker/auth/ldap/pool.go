@@ -130,7 +130,7 @@ func (p *Pool) use(ctx context.Context, request func(*connection) error) error {
 		if err != nil {
 			return err
 		}
-		sent, enough := time.Now(), patience(ctx, 2)
+		sent, enough := time.Now(), silenceTimeout(ctx, 2)
 		err = c.within(ctx, func() error { return request(c) })
 		if !broken(err) {
 			p.prefer(slices.Index(p.Servers, c.server))
