@@ -93,6 +93,18 @@ func TestPreview_Drain(t *testing.T) {
 	})
 }
 
+// A drain moves only the leaders of the drained node, however uneven the other nodes are.
+func TestPreview_DrainDoesNotRebalanceOtherNodes(t *testing.T) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
+		a := apis[0]
+		for name, node := range map[string]string{"a": "amqpd@1", "b": "amqpd@1", "c": "amqpd@1", "d": "amqpd@1", "e": "amqpd@3"} {
+			a.want(201, "", "PUT", "/api/queues/%2F/"+name, `{"durable":true,"node":"`+node+`","arguments":{"x-queue-type":"quorum"}}`)
+		}
+		w.Eventually("a rebalance has leaders to move", func() bool { return a.preview("/api/rebalance/queues/preview").Counts["new_leader"] >= 2 })
+		a.wantEffects("action=drain", "e new_leader")
+	})
+}
+
 // The preview of a stop that costs the majority gives the worst case. During a clean stop, the leader of a queue only
 // sometimes drops the replica while the majority lasts, so this test cuts the node off.
 func TestPreview_DrainOfTheLastMajority(t *testing.T) {

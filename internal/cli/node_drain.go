@@ -78,7 +78,7 @@ func (d *nodeDrain) run(c *call, args []string) error {
 }
 
 // handovers returns the number of queues that a drained node has yet to hand over. The count of the effect new_leader
-// is not that number, because it includes the leaders that a rebalance would move among the other nodes.
+// is not that number, because a preview counts each queue only under its worst effect.
 func (p *nodePreview) handovers(m *member) int64 {
 	staying := p.Counts["unavailable"] + p.Counts["deleted"]
 	return max(m.Leads-staying, p.Counts["moves"])

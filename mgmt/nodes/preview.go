@@ -51,7 +51,7 @@ type Preview struct {
 type Operation struct {
 	Command meta.Command
 	Stops   *meta.Node // a node that is stopped once the replicas and leaders have moved, or nil
-	Spreads bool       // the nodes then balance their leaders
+	Spreads bool       // the node that stops then hands over its leaders; without such a node, all nodes balance their leaders
 
 	// LosesMajority says that the cluster has no majority after the stop. The stopped node may then stay in the in-sync set
 	// of its queues, whose leaders wait for it.
@@ -142,7 +142,10 @@ func (f *forecast) outcome(q *meta.Queue, old *meta.Placement) (c Change, leader
 	if moves {
 		ready = p.Target & f.up
 	}
-	leader = cmp.Or(f.leaders[q.ID], p.Leader)
+	leader = p.Leader
+	if f.stops == 0 || f.stops.Has(leader) { // a drain leaves the leaders on the other nodes where they are
+		leader = cmp.Or(f.leaders[q.ID], leader)
+	}
 	if !ready.Has(leader) {
 		leader = first(ready)
 	}
