@@ -73,7 +73,7 @@ type replica struct {
 func (r *replica) state() string {
 	switch {
 	case r.Lost:
-		return "lost"
+		return "lost when the node was replaced"
 	case r.Silent:
 		return "does not answer"
 	case !r.Running:

@@ -106,7 +106,8 @@ func (q *queue) promotionPlan(target string) (plan, error) {
 		}
 		p.effects = append(p.effects, line)
 	}
-	i := slices.IndexFunc(q.Copies, func(r replica) bool { return r.Node == target })
+	// A node that has replaced another is listed twice under one name: with the lost replica, and with its own.
+	i := slices.IndexFunc(q.Copies, func(r replica) bool { return r.Node == target && !r.Lost })
 	if i < 0 {
 		p.losses = []string{fmt.Sprintf("%s has no replica of %q, so the queue continues empty, and all its messages are lost.", target, q.Name)}
 		return p, nil

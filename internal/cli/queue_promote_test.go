@@ -1,0 +1,27 @@
+package cli
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+// After a node was replaced, its name stands for the replica that was lost and for the replica of the new node.
+func TestPromote_TellsALostReplicaFromItsReplacement(t *testing.T) {
+	lost := replica{Node: "amqpd@n2", Lost: true, InSync: true}
+	best := replica{Node: "amqpd@n1", Running: true, Candidate: "best"}
+
+	q := &queue{Name: "orders", Copies: []replica{best, lost}}
+	p, err := q.promotionPlan("amqpd@n2")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !slices.Contains(p.effects, "amqpd@n2: lost when the node was replaced") || !strings.Contains(p.losses[0], "the queue continues empty") {
+		t.Errorf("the plan for a node whose replica was lost: %q, %q", p.effects, p.losses)
+	}
+
+	q.Copies = append(q.Copies, replica{Node: "amqpd@n2", Running: true, Candidate: "behind"})
+	if _, err := q.promotionPlan("amqpd@n2"); err == nil || !strings.Contains(err.Error(), "is behind the replica on amqpd@n1") {
+		t.Errorf("promoting the new node's empty replica gives: %v", err)
+	}
+}
