@@ -78,7 +78,7 @@ func (c *call) warnOfMissingExchange(value any) {
 		_ = json.Unmarshal(quoted, &name) // the broker has accepted it as a string
 	}
 	if name != "" && nodeclient.HasStatus(c.get(path("exchanges", c.vhost, name)+"?columns=name", nil), http.StatusNotFound) {
-		c.say("Warning: There is no exchange %q, so the queue's dead letters will be lost. Declare that exchange, and bind a queue to it.", name)
+		c.say("Warning: There is no exchange %q, so the queue's dead letters will reach no queue and can be lost. Declare that exchange, and bind a queue to it.", name)
 	}
 }
 
