@@ -98,7 +98,7 @@ func TestOutage_OfAQueueWithoutReplicas(t *testing.T) {
 		a.says("/api/queues/%2F/q", "", `!"unavailable"`)
 		w.Stop(2)
 		w.Eventually("the queue is down", func() bool { return a.queue("q").State == "down" })
-		a.says("/api/queues/%2F/q", "", `"unavailable":"node_down"`, "force_lead")
+		a.says("/api/queues/%2F/q", "", `"unavailable":"node_down"`, "amqpd queue promote")
 		for _, path := range []string{"/api/queues/%2F/q", "/api/queues/%2F/q/contents"} {
 			if got := a.want(404, "", "DELETE", path, "").Body.String(); !strings.Contains(got, "home node 'amqpd@3'") {
 				t.Errorf("%s: %s", path, got)

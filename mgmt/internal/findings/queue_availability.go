@@ -17,7 +17,7 @@ func (q *Queue) lacksLeader() bool {
 }
 
 // forceLeadEmpty is the way back for a queue without replicas whose node does not return.
-const forceLeadEmpty = "bring the queue back empty, with its bindings, by “amqpd ctl force_lead QUEUE NODE”"
+const forceLeadEmpty = "bring the queue back empty, with its bindings, by “amqpd queue promote QUEUE NODE”"
 
 func queueDown(q *Queue) *Finding {
 	if !q.lacksLeader() {
@@ -33,15 +33,15 @@ func queueDown(q *Queue) *Finding {
 	switch {
 	case len(q.Replicas) > 1 && len(lost) > 0:
 		f.Advice = "Its only in-sync replica was lost with " + lost[0] + ", which has been replaced. " +
-			"The other replicas may still have some or all of its messages. The queue’s page and “amqpd ctl force_lead” show what each holds. " +
+			"The other replicas may still have some or all of its messages. The queue’s page and “amqpd queue promote QUEUE --dry-run” show what each holds. " +
 			"An administrator can force-promote the best one, which brings the queue back with its bindings."
 	case len(q.Replicas) > 1 && len(restored) > 0:
 		f.Advice = "Its only in-sync replica, on " + restored[0] + ", was restored from an older copy, so another replica may have more. " +
 			"Start the nodes that are down. If the queue stays down, an administrator can force-promote the best running replica, " +
-			"on the queue’s page or with “amqpd ctl force_lead”."
+			"on the queue’s page or with “amqpd queue promote”."
 	case len(q.Replicas) > 1 && len(inSync) > 0:
 		f.Advice = "No client can use it until " + strings.Join(inSync, " or ") + " is back, because no other replica has all messages. " +
-			"If that is not possible, an administrator can force-promote the best running replica, on the queue’s page or with “amqpd ctl force_lead”."
+			"If that is not possible, an administrator can force-promote the best running replica, on the queue’s page or with “amqpd queue promote”."
 	case len(lost) > 0:
 		f.Advice = "Its only replica was lost with " + lost[0] + ", which has been replaced. Delete the queue, or " + forceLeadEmpty + "."
 	case q.Exclusive || !q.Durable:

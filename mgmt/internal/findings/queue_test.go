@@ -183,7 +183,7 @@ var queueCases = map[string]struct {
 		"^critical queue_down: .*lost with a, .*Delete the queue",
 	},
 
-	"down":           {queueWith(condition("down")), "^critical queue_down: .*Its node a.*gone for good.*force_lead.*remove the node"},
+	"down":           {queueWith(condition("down")), "^critical queue_down: .*Its node a.*gone for good.*amqpd queue promote.*remove the node"},
 	"minority":       {queueWith(overloaded, condition("minority"), twoReplicas(nodes.Copy{})), "^critical queue_minority: .*1 of 2 replicas.*Start b"},
 	"replica down":   {queueWith(twoReplicas(nodes.Copy{})), "^warning replicas_down: .*b"},
 	"replica behind": {queueWith(twoReplicas(nodes.Copy{Alive: true})), "^warning replicas_behind: .*b"},

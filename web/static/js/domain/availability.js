@@ -19,7 +19,7 @@ export function waysToDelete(q) {
     'Start the nodes that are down, and then delete the queue.',
     q.copies
       ? 'If they are gone for good, an administrator can force-promote a running replica. The queue can then be deleted.'
-      : `If ${q.node} is gone for good, an administrator can bring the queue back empty with “amqpd ctl force_lead QUEUE NODE”. It can then be deleted.`,
+      : `If ${q.node} is gone for good, an administrator can bring the queue back empty with “amqpd queue promote QUEUE NODE”. It can then be deleted.`,
     'An administrator can also remove a node that is gone, on the Cluster page. That deletes every queue whose only complete replica was there.',
   ];
 }
