@@ -1,15 +1,12 @@
 # Upgrades a cluster that the last release's chart and image have installed, with its data. The first attempt fails.
-release=0.7.0
-commit=9a33eb19
-mkdir release
-git -C "$TREE" -c safe.directory="$TREE" archive $commit | tar -x -C release
+unpack_release
 start_docker
-build_image localhost/amqpd:$release "$WORK/release" "$AMQPD_RELEASES/$release"
+build_image localhost/amqpd:$RELEASE "$WORK/release" "$AMQPD_RELEASES/$RELEASE"
 build_image localhost/amqpd:test
-start_kubernetes localhost/amqpd:$release localhost/amqpd:test
+start_kubernetes localhost/amqpd:$RELEASE localhost/amqpd:test
 
-CHART=$WORK/release/packaging/helm install_chart 3 --set "image.tag=$release,definitions.content.vhosts[0].name=/"
-prints "$release" pod 0 amqpd version
+CHART=$WORK/release/packaging/helm install_chart 3 --set "image.tag=$RELEASE,definitions.content.vhosts[0].name=/"
+prints "$RELEASE" pod 0 amqpd version
 start_cluster_ledger
 
 upgrade_to() {
