@@ -160,7 +160,6 @@ func TestPreview_LossOfMessages(t *testing.T) {
 		"log may drop its oldest messages, because max-length-bytes will be 1.", "log may drop messages that are older than 2 days.")
 }
 
-// A queue whose node is down may hold any number of messages.
 // These changes drop nothing at once, but they drop later messages that were safe before.
 func TestPreview_LossOfASafetyNet(t *testing.T) {
 	n := newNode(t)
@@ -181,6 +180,11 @@ func TestPreview_LossOfASafetyNet(t *testing.T) {
 
 	n.wantSaid("/policies/%2F/dlx/deletion", "", "jobs will lose its dead-letter exchange, so it will drop messages that are rejected or expire.")
 	n.wantSaid("/policies/%2F/dlx", fmt.Sprintf(jobs, `,"dead-letter-exchange":"dlx"`), "jobs will no longer dead-letter at least once, so dead letters can be lost.")
+
+	n.declareAll(`"x-max-length":1,"x-overflow":"reject-publish"`, "full")
+	n.publish("full", "confirmed", "true")
+	n.wantSaid("/queues/%2F/full/arguments", `{"arguments":{"x-overflow":null}}`, "full will drop its oldest messages when full, instead of refusing new ones.")
+	n.wantSaid("/queues/%2F/full/arguments", `{"arguments":{"x-overflow":null,"x-max-length":null}}`)
 }
 
 func TestPreview_ImportLeavesExistingObjectsUnchanged(t *testing.T) {
@@ -210,6 +214,7 @@ func TestPreview_ImportLeavesExistingObjectsUnchanged(t *testing.T) {
 	n.wantSaid("/definitions", n.ask("GET", "/api/definitions", "").Body.String())
 }
 
+// A queue whose node is down may hold any number of messages.
 func TestPreview_QueueThatIsDown(t *testing.T) {
 	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
 		apis[0].want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true,"node":"amqpd@3"}`)

@@ -30,6 +30,9 @@ func (p *Preview) findLosses(o *object, before, after *broker.QueueOutcome) {
 		o.addLoss(loss{effect: LosesReplicas, from: before.Replicas, to: after.Replicas})
 	}
 	was, is := &before.Settings, &after.Settings
+	if refusesWhenFull(was) && dropsWhenFull(is) {
+		o.addLoss(loss{effect: MayDropMessages, Risk: importplan.Risk{Key: "overflow"}, deadLettered: is.DeadLetter})
+	}
 	risks := risksOf(was, is, unknownContents)
 	if len(risks) == 0 || p.change.Counts == nil { // so most previews never look at a queue's contents
 		return
@@ -58,6 +61,18 @@ func (p *Preview) findLosses(o *object, before, after *broker.QueueOutcome) {
 		}
 		o.addLoss(l)
 	}
+}
+
+func hasLengthLimit(s *policy.Settings) bool {
+	return s.Kind != policy.Stream && (s.MaxLength >= 0 || s.MaxBytes >= 0)
+}
+
+func refusesWhenFull(s *policy.Settings) bool {
+	return hasLengthLimit(s) && s.Overflow != policy.DropHead
+}
+
+func dropsWhenFull(s *policy.Settings) bool {
+	return hasLengthLimit(s) && s.Overflow == policy.DropHead
 }
 
 // risksOf leaves out the message TTL, because a new TTL applies only to messages that arrive afterwards.

@@ -126,6 +126,8 @@ func (l *loss) sentence(g *group) string {
 		return fmt.Sprintf("The %s %s will lose %s alternate exchange, so %s will drop messages that match no binding.", either(one, "exchange", "exchanges"), g, its, it)
 	case "dead-letter-strategy":
 		text = "will no longer dead-letter at least once, so dead letters can be lost"
+	case "overflow":
+		text = fmt.Sprintf("will %s %s oldest messages when full, instead of refusing new ones", either(l.deadLettered, "dead-letter", "drop"), its)
 	case "max-age":
 		text = fmt.Sprintf("may drop messages that are older than %v", millis(l.Limit))
 	default:
