@@ -160,3 +160,15 @@ func TestHealth_ShowsOnlyWhatTheNodeSays(t *testing.T) {
 	p.says("Hot racks: 300")
 	answer("hang", "The findings on this page are from")
 }
+
+// The banners of alarms and dead nodes come from the findings, so no page may drop the banners without a word.
+func TestHealth_EveryPageSaysWhenItIsUnknown(t *testing.T) {
+	var report atomic.Value
+	report.Store("")
+	p := start(t).answering("/api/health/findings", &report).open()
+	p.expect("status of 500")
+	p.login("guest", "guest")
+	p.is("Overview")
+	p.visit("queues")
+	p.says("health is unknown")
+}

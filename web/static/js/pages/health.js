@@ -9,7 +9,7 @@ import { Page, Card, Facts, Tile, Note, Loading, Empty, Badge } from '../ui/part
 import { Icon } from '../ui/icons.js';
 import { useFindings, toneOf } from '../ui/findings.js';
 import { withManualLinks } from '../ui/manual-links.js';
-import { HelpLink, PageLink, Related, Since, Unchecked, isBanner } from '../ui/finding-notes.js';
+import { HelpLink, PageLink, Related, Since, isBanner } from '../ui/finding-notes.js';
 import { MuteButton } from '../ui/mute.js';
 import { Timeline } from '../ui/timeline.js';
 import { UnroutableKeys } from '../ui/unroutable.js';
@@ -28,7 +28,6 @@ export function Health() {
   const muted = (data?.findings || []).filter((f) => f.muted_until);
   return html`
     <${Page} title="Health" lead="What the broker has found wrong, the worst first.">
-      <${Unchecked} />
       ${!error && (data ? html`<${Summary} report=${data} quiet=${active.length === 0} />` : html`<${Loading} what="Checking the broker" />`)}
       ${[...groups].map(([key, list]) => html`
         <${Group} key=${key} heading=${headingOf(list[0])} tone=${toneOf(list[0])} findings=${list} total=${totalOf(list[0], data)} />`)}

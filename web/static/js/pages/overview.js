@@ -16,7 +16,7 @@ import { Churn } from '../ui/churn.js';
 import { QueuedChart, RatesChart } from '../ui/rates.js';
 import { reset } from '../ui/reset.js';
 import { useScope } from '../ui/shell.js';
-import { FindingNote, Unchecked, isBanner, pageOf } from '../ui/finding-notes.js';
+import { FindingNote, isBanner, pageOf } from '../ui/finding-notes.js';
 import { useFindings } from '../ui/findings.js';
 import { ClientURLs } from '../ui/client-urls.js';
 import { InDelayedExchanges } from '../ui/usage.js';
@@ -94,7 +94,6 @@ function Uncounted() {
 function Warnings() {
   const { down } = useScope();
   return html`
-    <${Unchecked} />
     <${MostUrgent} />
     ${down.map(({ vhost, node, state }) => html`
       <${Note} key=${`${vhost} ${node}`} tone="bad" title=${`The virtual host “${vhost}” is not running on ${node}: it is ${state}`}>

@@ -52,20 +52,21 @@ const notes = (findings) => findings.map((f) => html`<${FindingNote} key=${f.id}
 export const FindingNotes = ({ about }) => notes(useFindings().active.filter((f) => !isBanner(f) && about(f)).slice(0, mostNotes));
 
 /**
- * The findings that stop clients everywhere. They are hidden while the node does not answer, because they may have ended.
+ * The findings that stop clients everywhere. While the findings cannot be fetched they may have ended, so a note takes their place.
  * The banner of a lost majority names the missing nodes, so those get banners of their own only on the Health page.
  */
 export function Banners() {
   const { active, report } = useFindings();
   const brief = useRoute().key !== 'health' && active.some((f) => f.kind === 'no_majority');
-  const findings = report.error ? [] : active.filter((f) => isBanner(f) && !(brief && f.kind === 'node_down'));
+  if (report.error) return html`<div class="alarms"><${Unchecked} /></div>`;
+  const findings = active.filter((f) => isBanner(f) && !(brief && f.kind === 'node_down'));
   return findings.length > 0 && html`<div class="alarms">${notes(findings)}</div>`;
 }
 
 /** Says that the findings could not be fetched, so that their absence is not taken for health. */
-export function Unchecked() {
+function Unchecked() {
   const { error, again, data } = useFindings().report;
-  return error && html`
+  return html`
     <${Note} tone="bad" title="The broker’s health is unknown" action=${html`<button type="button" class="btn small" onClick=${again}>Try again</button>`}>
       ${error.message}. ${data?.findings.length > 0 && `The findings on this page are from ${time(data.checked_at)}.`}
     <//>`;
