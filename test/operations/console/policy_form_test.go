@@ -56,3 +56,20 @@ func TestPolicyForm_ByKeyboard(t *testing.T) {
 	p.hasFocus("Save policy")
 	n.Shows("/api/policies/%2F/small", `"definition":\{"max-length-bytes":4096\}`)
 }
+
+// The dialog opens only when the preview has arrived, so the second click of a double click still reaches the button.
+func TestPolicies_DoubleClickOnDeleteAsksOnce(t *testing.T) {
+	n := start(t)
+	n.must("PUT", "/policies/%2F/ttl", map[string]any{"pattern": "", "definition": map[string]any{"message-ttl": 1000}})
+	p := n.asGuest()
+	p.visit("policies")
+	const button = `document.querySelector('button[aria-label="Delete ttl"]')`
+	p.until("the policy is listed", "Boolean("+button+")")
+	p.eval(button+".click(), "+button+".click(), true", new(bool))
+	p.says("Delete the policy “ttl”?")
+	p.press("Delete policy")
+	p.closesDialog()
+	if times := p.asked("/api/preview/policies/%2F/ttl/deletion?page_size=5"); times != 1 {
+		t.Errorf("the console asked for the preview %d times", times)
+	}
+}

@@ -7,6 +7,7 @@ import { href } from '../core/router.js';
 import { plural } from '../core/format.js';
 import { sentence } from '../domain/keys.js';
 import { Page, Card, Empty, Badge, Loading, Note } from '../ui/parts.js';
+import { useOneAtATime } from '../ui/dialog.js';
 import { LocalList } from '../ui/list.js';
 import { useScope } from '../ui/shell.js';
 import { NoEffect } from '../ui/features.js';
@@ -35,8 +36,11 @@ export const Policies = ({ query, vhost, edit }) => html`<${List} kind="user" qu
 export const OperatorPolicies = ({ query }) => html`<${List} kind="operator" query=${query} />`;
 
 const link = (sort, p) => html`<a class="strong" href=${href([sort.path], { vhost: p.vhost, edit: p.name })}>${p.name}</a>`;
-const Delete = ({ sort, policy: p }) => html`
-  <button type="button" class="btn danger small" aria-label=${`Delete ${p.name}`} onClick=${() => deletePolicy(sort, p)}>Delete</button>`;
+
+function Delete({ sort, policy: p }) {
+  const begin = useOneAtATime(() => deletePolicy(sort, p));
+  return html`<button type="button" class="btn danger small" aria-label=${`Delete ${p.name}`} onClick=${begin}>Delete</button>`;
+}
 
 const columns = (sort, several, allowed) => [
   { id: 'name', label: 'Policy', fixed: true, by: (p) => p.name, cell: (p) => html`${link(sort, p)} <${Marks} sort=${sort} policy=${p} />` },

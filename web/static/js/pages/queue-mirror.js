@@ -5,7 +5,7 @@ import { may } from '../core/session.js';
 import { mirroringText } from '../domain/mirroring.js';
 import { Facts, Note } from '../ui/parts.js';
 import { Form } from '../ui/forms.js';
-import { Dialog, ask, attempt } from '../ui/dialog.js';
+import { Dialog, ask, attempt, useOneAtATime } from '../ui/dialog.js';
 import { useNodes } from '../ui/choices.js';
 import { useFindings, useNoMajority } from '../ui/findings.js';
 import { useScope } from '../ui/shell.js';
@@ -17,13 +17,13 @@ export function NotMirrored({ queue: q }) {
   const { clustered } = useScope();
   const members = useFindings().cluster.data?.nodes.length ?? 0; // unlike clustered, this counts the nodes that are down
   const noMajority = useNoMajority();
+  const begin = useOneAtATime(() => attempt(async () => {
+    const proposal = await get(at('preview', 'queues', q.vhost, q.name, 'mirroring'));
+    await ask(MirrorDialog, { queue: q, proposal });
+  }));
   const waitsForNodes = !clustered && q.effective_policy_definition?.['ha-mode'];
   if (!clustered && members < 2) return null;
   if (q.type !== 'classic' || q.exclusive || q.copies || waitsForNodes || !may.makePolicies()) return null;
-  const begin = () => attempt(async () => {
-    const proposal = await get(at('preview', 'queues', q.vhost, q.name, 'mirroring'));
-    await ask(MirrorDialog, { queue: q, proposal });
-  });
   const button = !noMajority && html`<button type="button" class="btn" onClick=${begin}>Mirror this queue</button>`;
   return html`
     <${Note} title="This queue has no replica on another node" action=${button}>

@@ -60,6 +60,24 @@ export async function attempt(action, done) {
 }
 
 /**
+ * Returns a click handler that ignores further clicks until its action has ended. An action that asks the broker before it
+ * opens its dialog needs this, or a double click would open two dialogs. A disabled button would lose the focus.
+ * @param {() => Promise<*>} action
+ */
+export function useOneAtATime(action) {
+  const running = useRef(false);
+  return async () => {
+    if (running.current) return;
+    running.current = true;
+    try {
+      await action();
+    } finally {
+      running.current = false;
+    }
+  };
+}
+
+/**
  * Shows a dialog and resolves with its result.
  * @param {Function} component gets its props and done(result)
  * @param {object} [props]
