@@ -146,7 +146,10 @@ func (q *queue) describeMessages() string {
 		text += ", " + terminal.Number(q.DeadLetters) + " waiting to be dead-lettered"
 	}
 	if *q.Messages > 0 {
-		text += fmt.Sprintf("; %s; the oldest arrived %s ago", terminal.Size(q.Bytes), formatSeconds(q.OldestAge))
+		text += "; " + terminal.Size(q.Bytes)
+	}
+	if orZero(q.Ready)+orZero(q.Unacked) > 0 { // the broker knows the age of no other messages
+		text += "; the oldest arrived " + formatSeconds(q.OldestAge) + " ago"
 	}
 	if q.Stale {
 		text += " (from an earlier report of the leader)"

@@ -241,4 +241,7 @@ func TestQueue_ShowsDeadLettersThatWait(t *testing.T) {
 		"x-message-ttl": 1, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "missing",
 	}, "x\n")
 	n.eventually("1 waiting to be dead-lettered", "queue", "show", "q")
+	if out := n.ok("queue", "show", "q").out; strings.Contains(out, "the oldest arrived") {
+		t.Errorf("the age of a waiting dead letter is not known, but shown:\n%s", out)
+	}
 }
