@@ -36,9 +36,18 @@ func damagedCommand() *cobra.Command {
 		if _, err := os.Stat(filepath.Join(c.DataDir, "FORMAT")); err != nil {
 			return fmt.Errorf("data-dir: %s is not a data directory of amqpd: %w", c.DataDir, parse.PlainCause(err))
 		}
-		return listDamaged(c.DataDir, cmd.OutOrStdout(), func(file string) bool {
-			return *remove && (*raft || !strings.HasSuffix(file, cluster.DamagedSuffix))
+		keptRaftLogs := false
+		err = listDamaged(c.DataDir, cmd.OutOrStdout(), func(file string) bool {
+			if *remove && !*raft && strings.HasSuffix(file, cluster.DamagedSuffix) {
+				keptRaftLogs = true
+				return false
+			}
+			return *remove
 		})
+		if keptRaftLogs {
+			fmt.Fprintln(cmd.ErrOrStderr(), "The old Raft logs stay, because force_boot may need them. If the node is back in its cluster, add --raft to delete them too.")
+		}
+		return err
 	}
 	return cmd
 }

@@ -17,7 +17,7 @@ func TestRun_Damaged(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, step := range [][2]string{{"", "3 files of 30"}, {"--delete", "1 files of 10"}, {"", "1 files of 10"}, {"--delete --raft", "0 files"}} {
+	for _, step := range [][2]string{{"", "3 files of 30"}, {"--delete", "add --raft"}, {"--delete", "1 files of 10"}, {"", "1 files of 10"}, {"--delete --raft", "0 files"}} {
 		out, err := amqpd(t, append([]string{"damaged", "--data-dir", dir}, strings.Fields(step[0])...)...).CombinedOutput()
 		if err != nil || !strings.Contains(string(out), step[1]) {
 			t.Errorf("%q: %v\n%s", step[0], err, out)

@@ -82,7 +82,8 @@ func damagedData(_ *Snapshot, n *nodes.Node) *Finding {
 	}
 	return kindDamaged.found(either(n.DiskAlarm, Critical, Warning),
 		n.Name+" has set aside "+size(n.SetAside.Octets)+" of damaged data"+either(n.DiskAlarm, ", which count toward its disk alarm", ""),
-		"Messages may be missing; the node’s log says which. On that node, “amqpd damaged” lists the files. They stay until you run “amqpd damaged --delete”.")
+		"If the files held messages, those may be missing; the node’s log says which. "+
+			"On that node, “amqpd damaged” lists the files. They stay until you run “amqpd damaged --delete”.")
 }
 
 func unreachable(s *Snapshot, n *nodes.Node) *Finding {
