@@ -10,6 +10,8 @@ start_machine_ledger
 
 upgrade_stopped_node() {
 	on sh -c 'echo AMQPD_HOLD_UPGRADE=true >>/etc/default/amqpd'
+	on dpkg-deb -x "/root/packages/amqpd_$version.deb" /root/new
+	on /root/new/usr/bin/amqpd config --config /etc/amqpd/amqpd.yaml
 	on systemctl stop amqpd
 	on cp -a /var/lib/amqpd /var/backups/amqpd-before-upgrade
 	install_package "$version"
