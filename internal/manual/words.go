@@ -98,6 +98,7 @@ var synonyms = []string{
 	"move transfer migrate",
 	"reject nack",
 	"acknowledge acknowledgement ack",
+	"unacknowledged unacked",
 	"forgot forgotten reset",
 	"admin administrator",
 	"setting configuration config",
