@@ -109,6 +109,9 @@ func (q *queue) promotionPlan(target string) (plan, error) {
 	// A node that has replaced another is listed twice under one name: with the lost replica, and with its own.
 	i := slices.IndexFunc(q.Copies, func(r replica) bool { return r.Node == target && !r.Lost })
 	if i < 0 {
+		if best := q.bestReplica(); best != "" && slices.ContainsFunc(q.Copies, func(r replica) bool { return orZero(r.Messages) > 0 }) {
+			return p, fmt.Errorf("%s has no replica of %q, and running nodes still have messages; promote %s", target, q.Name, best)
+		}
 		p.losses = []string{fmt.Sprintf("%s has no replica of %q, so the queue continues empty, and all its messages are lost.", target, q.Name)}
 		return p, nil
 	}

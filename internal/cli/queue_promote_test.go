@@ -20,6 +20,11 @@ func TestPromote_TellsALostReplicaFromItsReplacement(t *testing.T) {
 		t.Errorf("the plan for a node whose replica was lost: %q, %q", p.effects, p.losses)
 	}
 
+	q.Copies[0].Messages = new(int64(7))
+	if _, err := q.promotionPlan("amqpd@n2"); err == nil || !strings.Contains(err.Error(), "promote amqpd@n1") {
+		t.Errorf("promoting a node without a replica, beside a replica with messages, gives: %v", err)
+	}
+
 	q.Copies = append(q.Copies, replica{Node: "amqpd@n2", Running: true, Candidate: "behind"})
 	if _, err := q.promotionPlan("amqpd@n2"); err == nil || !strings.Contains(err.Error(), "is behind the replica on amqpd@n1") {
 		t.Errorf("promoting the new node's empty replica gives: %v", err)
