@@ -36,6 +36,8 @@ const rows = [
   [400, /Check queue limits/, 'A queue rejected the message', 'It is full and set to reject. Its page shows the limit.'],
   [400, /Pagination parameters/, 'The filter is not a valid regular expression', 'Turn “regex” off to search for literal text.'],
   [400, /./, 'The broker rejected the request', ''],
+  [405, /Broker settings disallow/, 'The node’s settings forbid this', ''],
+  [405, /^Protected$/, 'This is protected from deletion', ''],
   [405, /./, 'This version of the broker does not support that',
     'During a rolling upgrade, a load balancer may have chosen a node that still runs the old version. Open the console of an upgraded node directly.'],
   [500, /./, 'The node failed to handle the request', 'See its log for the cause.'],
