@@ -41,7 +41,8 @@ func joinCompounds(words []string) (joined []string) {
 var fillers = strings.Fields(`a about am an and any are as at be been being but by can could did do does doing for from get gets getting got had has have
 	how i if in into is it its just make me much must my need now of on or our s should so some t that the their them then there these they
 	this to use using want was way we were what when where which why will with would you your amqpd broker
-	best find give happen happens know like out possible put someone something still support supported supports sure whether work works`)
+	best find give happen happens know like out possible put someone something still support supported supports sure whether work works
+	actually also anybody anyone even ever go goes going immediately instead let lets nobody really than very went within`)
 
 // stemmer reduces words to their stems, so that "expiring" finds "expires". It remembers its results, because the manual repeats
 // a few thousand words.
