@@ -38,8 +38,13 @@ func TestLetters_ParkedOnesAreCounted(t *testing.T) {
 					k.durable(1, target, nil)
 					call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: target, Exchange: "amq.fanout"})
 				}
+				// A second queue keeps the messages on the disk. Otherwise each dead letter that leaves could make room for the next.
+				k.durable(1, "kept", nil)
+				for _, name := range []string{"source", "kept"} {
+					call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: name, Exchange: "amq.direct", RoutingKey: "both"})
+				}
 				for range n {
-					k.publish(1, "", "source", persistent, string(make([]byte, 200<<10)))
+					k.publish(1, "amq.direct", "both", persistent, string(make([]byte, 200<<10)))
 				}
 				sourceDepth(k)
 				end := begin(t, b, fs)
