@@ -153,8 +153,8 @@ func (a *Agent) Transfer(ask TransferRequest) (view TransferView, err error) {
 		x.rate.at = x.view.Started
 		x.at.end, x.view.Total = x.q.extent()
 		if !x.table.begin(x) {
-			return amqp.PreconditionFailed(0, "this node already runs the maximum of %d transfers; wait for one to finish, or stop one", maxTransfers).
-				Because(amqp.CauseLimit)
+			return amqp.PreconditionFailed(0, "this node already runs the maximum of %d transfers, including paused ones; "+
+				"wait for one to finish, or resume or stop one", maxTransfers).Because(amqp.CauseLimit)
 		}
 		view = x.snapshot()
 		return nil

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -352,7 +353,26 @@ func transferring(t *traffic) {
 	go func() {
 		for {
 			time.Sleep(rand.N(4 * time.Second))
-			go t.w.anyNode().order("POST", queuePath(t.name)+"/transfers", object{"action": "move", "destination": object{"exchange": "amq.direct"}})
+			go t.w.anyNode().startTransfer(t.name)
 		}
 	}()
+}
+
+// startTransfer moves a queue's messages to amq.direct. A transfer pauses when its destination is down, and keeps its place among
+// the few that a node allows. If no place is left, the operator does what the refusal says, and resumes the paused transfers.
+func (n *node) startTransfer(queue string) {
+	err := n.request("POST", queuePath(queue)+"/transfers", object{"action": "move", "destination": object{"exchange": "amq.direct"}}, nil)
+	n.w.logf("  operator at %v: starts a transfer from %s: %v", n, queue, err)
+	if err == nil || !strings.Contains(err.Error(), "including paused ones") {
+		return
+	}
+	var transfers []struct{ ID, State string }
+	if n.request("GET", "transfers", nil, &transfers) != nil {
+		return // the next refusal leads here again
+	}
+	for _, t := range transfers {
+		if t.State == "paused" {
+			n.order("POST", "transfers/"+t.ID+"/resume", nil)
+		}
+	}
 }
