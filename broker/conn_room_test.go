@@ -18,6 +18,7 @@ const roomyDisk = 256 << 20
 
 var shortages = map[string]shortage{
 	"full disk": func(t *testing.T, b *Broker, fs *disk.MemoryFS) func() {
+		synctest.Wait() // until the store has written what it has accepted
 		fs.Limit(fs.Used())
 		filler := pipe(t, b).guest()
 		filler.durable(1, "filler", nil)
@@ -25,6 +26,7 @@ var shortages = map[string]shortage{
 			filler.publish(1, "", "filler", persistent, string(make([]byte, 50<<10)))
 			time.Sleep(time.Second)
 			b.store.CheckSpace()
+			synctest.Wait() // for the result of the check, because a publish to a full disk would never be read
 		}
 		return func() { fs.Limit(roomyDisk) }
 	},
