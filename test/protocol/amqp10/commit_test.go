@@ -114,13 +114,19 @@ func TestCommitAcrossNodes(t *testing.T) {
 		c.sender(on(node).queue(rejectsBeyondOne)).sendIn(id, "1", "2")
 		return discharge(id, false)
 	}
+	// A receiver that stayed would be detached when the node of far is killed below, at a moment that the test cannot know.
+	farHolds := func(want ...string) {
+		receiver := c.receiver(far)
+		receiver.drains(want...)
+		receiver.detach(true)
+	}
 	coordinator.rejected(frame.RolledBack, overflow(0))
-	c.receiver(far).drains()
+	farHolds()
 
 	// One node has taken its part, so the client must not hear of a rollback.
 	coordinator.transfer(frame.Transfer{}, overflow(2))
 	c.ends(frame.KindDetach, frame.InternalError)
-	c.receiver(far).drains("copy")
+	farHolds("copy")
 	source.drains("order")
 
 	// A commit that waits for a node does not hold up that of another session.
