@@ -91,7 +91,7 @@ func TestDelayedMessageLeavesWithASenderThatHasWaited(t *testing.T) {
 		k.consume(1, "q", true)
 		k.publish(1, "later", "", delay(100), "due")
 		synctest.Wait()
-		q, sender := b.vhost("/").delayedExchange("later").own, b.acquire()
+		q, sender := b.vhost("/").delayedExchange("later").queue().here(), b.acquire()
 		q.mu.Lock()
 		q.letters.sender = sender
 		q.mu.Unlock()

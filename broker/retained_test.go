@@ -161,8 +161,13 @@ func TestTable_SurvivesARestart(t *testing.T) {
 	}
 	d.setState("", time.Time{})
 	d.hasState("")
-	if format, _ := os.ReadFile(filepath.Join(o.DataDir, "FORMAT")); !strings.Contains(string(format), "format 4") {
-		t.Errorf("an earlier release would open the directory and drop the table: %s", format)
+	text, _ := os.ReadFile(filepath.Join(o.DataDir, "FORMAT"))
+	var format int
+	if _, err := fmt.Sscanf(string(text), "amqpd data directory, format %d", &format); err != nil || format < 4 {
+		t.Errorf("an earlier release would open the directory and drop the table: %s", text)
+	}
+	if format > 4 && !inTestCluster() { // a new cluster is never held, and so has the latest format
+		t.Errorf("the table has raised the format further than it needs: %s", text)
 	}
 }
 
