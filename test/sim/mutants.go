@@ -43,7 +43,8 @@ var subjects = []struct{ rules, flows, faults string }{
 	{"^(safe|queue)-inherited", "deduplicated", "abdications,short-parts,flood"},
 	{"^(safe|queue)-", "deduplicated,prepared", failovers},
 	{"^commit-", "transactions", ""},
-	{"slow-(leaves|leader)", "quorum,mirrored", "slow-disk"},
+	{"slow-leaves", "quorum,mirrored", "slow-disk"},
+	{"slow-leader", "quorum,mirrored,unexpired,backlog", "slow-disk"}, // enough queues that the slow node usually leads one
 	{"slow-relative", "quorum,mirrored", "far"},
 	{"^slow-|probation|needed|least|busy", "large,mirrored", "stutter"},
 	{"to-drop", "pair,polled", "leave,crash-loop,late-proposals"},
@@ -56,7 +57,7 @@ var subjects = []struct{ rules, flows, faults string }{
 	{"fenced|connection", "requeued,pair", "repeats,pauses,short-parts,reset"},
 	{"version", "moving,moving-backlog", "late-proposals,policy,stutter"},
 	{"process|gate", queues, "late-proposals,crash-loop"},
-	{"crash", "polled,delayed", "blackout,stutter"},
+	{"crash", "polled,delayed,pair,backlog,requeued", "blackout,stutter"},
 	{"has-horizon", "polled", "power,kill,blackout,successors"},
 	{"own-sync", "backlog,pair,unexpired", "blackout,stutter"},
 	{"log-order", "requeued,backlog,pair", "slow-disk,blackout,flood"},
