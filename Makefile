@@ -82,7 +82,7 @@ REST = $$(go list ./test/... | grep -vE '^amqpd/test$$|$(QUICK)|$(SYSTEM)')
 
 # The release before the last, in the tests of the last.
 MIXED = $(sort $(dir $(wildcard ./test/*/*/mixed_test.go)))
-older-release: export AMQPD_RELEASED = $(AMQPD_RELEASES)/0.6.0
+older-release: export AMQPD_RELEASED = $(AMQPD_RELEASES)/$(shell test/tools/releases | awk 'NR == 2 {print $$1}')
 older-release: tested releases
 	@$(call pass,older,$(MIXED) ./test/compat/differential,MixedVersions|RollingUpgrade|LastRelease) -count=1 -p 3
 	@$(call pass,older,./test/operations/upgrade) -count=1

@@ -96,7 +96,8 @@ type upgradeStart struct{ b *Broker }
 // the queues not yet started.
 func (s upgradeStart) alone() {
 	b := s.b
-	skipped := !b.store.IsPast(rollback.Earlier) && !b.state.View().Finalized(rollback.Earlier)
+	fitFor060 := b.store.IsPast("") || b.store.IsPast("0.5.0") // releases before 0.6.0 do not record a past release
+	skipped := fitFor060 && !b.state.View().Finalized("0.6.0")
 	b.node.StartAlone(b.initial.HoldUpgrade && !b.store.Finalized(), skipped)
 }
 

@@ -31,6 +31,7 @@ var formats = []struct {
 	{what: "busy streams' tails refer to their segments, some log files are sorted"},        // 5
 	{what: "some messages have a trailer with their original bytes of AMQP 1.0"},            // 6
 	{what: "the upgrade from 0.7.0 is final"},                                               // 7
+	{what: "the upgrade from 0.8.0 is final"},                                               // 8
 }
 
 const (

@@ -2,6 +2,7 @@ package test
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -19,17 +20,17 @@ type formatList struct {
 	released int    // how many of the items the release has that package rollback names
 }
 
-var directoryFormats = formatList{"formats of the data directory", `^store/version\.go$`, `\{what: "([^"]+)"`, 6}
+var directoryFormats = formatList{"formats of the data directory", `^store/version\.go$`, `\{what: "([^"]+)"`, rollback.Format}
 
 var formatLists = []formatList{
-	{"features", `^broker/internal/peer/features\.go$`, `(?m)^\t(Feature\w+):`, 41},
+	{"features", `^broker/internal/peer/features\.go$`, `(?m)^\t(Feature\w+):`, 42},
 	{"Raft commands", `^cluster/meta/command\.go$`, `(?m)^\t\d+: +(\w+)\{\},`, 60},
 	{"optional fields of definitions", `^cluster/meta/`, `if (.+) \|\| \w+\.reading && len\(\w+\.buf\) > 0`, 6},
-	{"records and marks in the definitions", `^cluster/meta/`, `"((?:internal_|x-amqpd-)[\w-]+)"`, 26},
+	{"records and marks in the definitions", `^cluster/meta/`, `"((?:internal_|x-amqpd-)[\w-]+)"`, 27},
 	directoryFormats,
 	{"kinds of store records", `^store/format\.go$`, `(?m)^\t(kind[A-Z]\w+)\s+(?:kind|//)`, 9},
 	{"files of the data directory", `^store/`, `\w+(?:Name|Dir) += "([^"]+)"`, 12},
-	{"services between nodes", `^(broker|cluster|mgmt|mirror)/`, `\b[sS]ervice\w* += "([^"]+)"`, 48},
+	{"services between nodes", `^(broker|cluster|mgmt|mirror)/`, `\b[sS]ervice\w* += "([^"]+)"`, 49},
 	{"acks of forwarded messages", `^broker/internal/forwardwire/ack\.go$`, `(?m)^\t(Ack\w+) +(?:= iota|//)`, 6},
 	{"encodings in their first version", `^(cluster|broker|protocol|stream|mirror|internal/archive|internal/lww)/`, `\b(\w+(?:Version|Format)) += 1\b`, 6},
 }
@@ -41,12 +42,9 @@ type decision struct {
 }
 
 var sinceRelease = map[string]decision{
-	"FeatureAfter070":              {harmless: "it is only announced"},
-	"internal_announced_mirrored_": {harmless: "the release neither lists nor exports a parameter with this prefix, and skips one whose value is an array"},
+	"FeatureAfter080": {harmless: "it is only announced"},
 
-	"the upgrade from 0.7.0 is final": {harmless: "no node sets the format while the upgrade is held"},
-
-	"replica-contents": {harmless: "it stores nothing, and only nodes with peer.FeatureAfter070 are asked"},
+	"the upgrade from 0.8.0 is final": {harmless: "no node sets the format while the upgrade is held"},
 }
 
 // Whoever adds a feature or a format must hold it during a held upgrade, or say why the last release does not mind it.
@@ -80,6 +78,18 @@ func TestRollback_LastReleaseRefusesAFinalizedDirectory(t *testing.T) {
 	want := "the upgrade from " + rollback.Release + " is final"
 	if len(formats) <= directoryFormats.released || formats[len(formats)-1] != want {
 		t.Errorf("the formats in store/version.go must end with a new row %q: see Making a release in CONTRIBUTING.md", want)
+	}
+}
+
+// The scripts take the releases from a table in the manual, and the node has them as constants.
+func TestRollback_AgreesWithTheListOfReleases(t *testing.T) {
+	list, err := exec.Command(filepath.Join(root, "test/tools/releases")).Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	words := strings.Fields(string(list))
+	if len(words) < 4 || words[0] != rollback.Release || words[2] != rollback.Earlier {
+		t.Errorf("package rollback names %s and %s, but docs/reference/releases.md lists:\n%s", rollback.Release, rollback.Earlier, list)
 	}
 }
 

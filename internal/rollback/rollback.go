@@ -7,10 +7,13 @@ package rollback
 import "errors"
 
 // Release is the release before this version.
-const Release = "0.7.0"
+const Release = "0.8.0"
 
 // Earlier is the release before Release.
-const Earlier = "0.6.0"
+const Earlier = "0.7.0"
+
+// Format is the highest format of a data directory that Release opens.
+const Format = 7
 
 // ErrLaterRelease is wrapped by errors about data that has a valid checksum, but that this version cannot decode. Such
 // data is not damaged, so it must not be skipped, repaired or set aside.

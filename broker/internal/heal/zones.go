@@ -52,6 +52,9 @@ func RequiredFeatures(view *meta.View) (features []string) {
 	if view.Finalized("0.6.0") {
 		features = append(features, peer.FeatureAfter060.String(), peer.FeatureLetterNotes.String(), peer.FeatureForgetNames.String())
 	}
+	if view.Finalized("0.7.0") {
+		features = append(features, peer.FeatureAfter070.String())
+	}
 	if view.Finalized(rollback.Release) {
 		features = append(features, peer.ThisVersion.String())
 		features = append(features, peer.HeldNames()...)

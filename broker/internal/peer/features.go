@@ -58,6 +58,7 @@ const (
 	FeatureLetterNotes    // a leader reads the notes of dead letters, so a retired queue needs no bound
 	FeatureForgetNames    // records of a stream that remove producers and stored offsets
 	FeatureAfter070       // the node is newer than 0.7.0, and so says what its replicas hold
+	FeatureAfter080       // says only that the node is newer than 0.8.0
 )
 
 // SharedSessions is the name of FeatureSharedSessions.
@@ -107,6 +108,7 @@ var featureNames = [...]string{
 	FeatureLetterNotes:    "letter-notes",
 	FeatureForgetNames:    "forget-names",
 	FeatureAfter070:       "after-0.7.0",
+	FeatureAfter080:       "after-0.8.0",
 }
 
 // Enabled reports whether every member of the cluster has f, and no hold keeps it off.

@@ -30,9 +30,9 @@ type Protection struct {
 // need no hold.
 var Held = []Protection{}
 
-// heldEarlier lists the features that rollback.Release has held, because rollback.Earlier misreads their records. Both releases
-// open the same format, so only Options.Finalize keeps rollback.Earlier out. These features therefore stay off if that call
-// fails, and during the hold of a single node that may have come straight from rollback.Earlier.
+// heldEarlier lists the features whose records release 0.6.0 misreads. That release opens the same format as 0.7.0, so only
+// Options.Finalize keeps it out. These features therefore stay off if that call fails, and during the hold of a single node
+// that may have come straight from 0.6.0. Each later release has a format of its own, so this list does not grow.
 var heldEarlier = []Protection{
 	{FeatureLetterNotes, "After a restart or failover, a queue that ends dead-letters only the messages that were rejected or due."},
 	{FeatureForgetNames, "Streams forget expired offsets and producer names to make room for new ones, and operators can delete them."},
@@ -40,7 +40,7 @@ var heldEarlier = []Protection{
 
 // ThisVersion is the feature that tells an upgraded member from one of rollback.Release, even if Held is empty.
 // Its value changes with each release, so code that needs a service of a certain release names that release's feature instead.
-const ThisVersion = FeatureAfter070
+const ThisVersion = FeatureAfter080
 
 // isFinal reports whether there is no way back: the operator has finalized, or the Raft log has a held feature's command.
 func isFinal(view *meta.View) bool {
@@ -123,7 +123,7 @@ func (n *Node) WantHold() {
 }
 
 // StartAlone holds or finalizes the upgrade of a single node, before its queues start. skipped means that the data directory
-// has never been through a finalized upgrade to rollback.Release.
+// has never been through a finalized upgrade to 0.7.0 or later.
 func (n *Node) StartAlone(wanted, skipped bool) {
 	n.hold.mu.Lock()
 	defer n.hold.mu.Unlock()

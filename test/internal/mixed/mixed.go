@@ -14,7 +14,7 @@ import (
 )
 
 // Last is the version of the last release.
-const Last = "0.7.0"
+const Last = rollback.Release
 
 // Release returns the binary of a version from the directory AMQPD_RELEASES, which test/tools/build-releases fills.
 // AMQPD_RELEASED names another binary for the last release. Without a binary, the test is skipped.

@@ -1,6 +1,5 @@
 # The last release, from which scenarios upgrade.
-RELEASE=0.7.0
-RELEASE_COMMIT=9a33eb19
+read -r RELEASE RELEASE_COMMIT < <("$TREE/test/tools/releases")
 
 # unpack_release puts the source of the last release into $WORK/release.
 unpack_release() {

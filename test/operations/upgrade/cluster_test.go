@@ -37,12 +37,10 @@ func TestMakeCluster(t *testing.T) {
 
 // TestReleasedClusterOpensIntact starts all nodes on their recorded directories, with new ports.
 func TestReleasedClusterOpensIntact(t *testing.T) {
-	for _, release := range []string{
-		"format-2-cluster", "format-4-cluster", "format-6-cluster", "format-6-0.5.0-cluster", "format-6-0.6.0-cluster", "format-6-0.7.0-cluster",
-	} {
+	for _, release := range recordings(t, "-cluster-1.tar.gz") {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
-			clusterOpensIntact(t, "testdata/"+release)
+			clusterOpensIntact(t, "testdata/"+release+"-cluster")
 		})
 	}
 }

@@ -3,7 +3,6 @@ package upgrade
 import (
 	"bytes"
 	"fmt"
-	"os"
 	"path/filepath"
 	"testing"
 
@@ -33,15 +32,19 @@ var letterSources = map[string][]letterSource{
 		{name: "retired", queueType: "classic", retired: true},
 		{name: "retired-safely", queueType: "quorum", atLeastOnce: true, retired: true},
 	},
-	"testdata/format-6-0.7.0-letters": {
-		{name: "waiting", queueType: "classic"},
-		{name: "waiting-safely", queueType: "quorum", atLeastOnce: true},
-		{name: "retired", queueType: "classic", retired: true},
-		{name: "retired-safely", queueType: "quorum", atLeastOnce: true, retired: true},
-		{name: "rejected", queueType: "classic", rejected: true},
-		{name: "rejected-safely", queueType: "quorum", atLeastOnce: true, rejected: true},
-		{name: "rejected-retired", queueType: "classic", rejected: true, retired: true},
-	},
+	"testdata/format-6-0.7.0-letters": notedSources,
+	"testdata/format-7-0.8.0-letters": notedSources,
+}
+
+// notedSources has the queues of the releases that write notes.
+var notedSources = []letterSource{
+	{name: "waiting", queueType: "classic"},
+	{name: "waiting-safely", queueType: "quorum", atLeastOnce: true},
+	{name: "retired", queueType: "classic", retired: true},
+	{name: "retired-safely", queueType: "quorum", atLeastOnce: true, retired: true},
+	{name: "rejected", queueType: "classic", rejected: true},
+	{name: "rejected-safely", queueType: "quorum", atLeastOnce: true, rejected: true},
+	{name: "rejected-retired", queueType: "classic", rejected: true, retired: true},
 }
 
 func (s letterSource) declareTarget(n *node.Node) {
@@ -92,7 +95,7 @@ func (s letterSource) fill(t *testing.T, n *node.Node) {
 func TestMakeDeadLetters(t *testing.T) {
 	old := released(t)
 	nodes := old.StartCluster(t, members, "--segment-size", "1MiB").Nodes
-	lettersData := "testdata/format-6" + os.Getenv("UPGRADE_SUFFIX") + "-letters"
+	lettersData := releaseOf(t, nodes[0].Data()) + "-letters"
 	sources := letterSources[lettersData]
 	if sources == nil {
 		t.Fatalf("letterSources has no queues for %s", lettersData)

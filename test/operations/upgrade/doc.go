@@ -17,6 +17,6 @@
 //
 // With UPGRADE_FROM=path/to/amqpd, the tests named TestMake… regenerate testdata/format-N* with
 // that binary.
-// UPGRADE_FORMAT=3, 4 or 6 makes them add the state of that format. UPGRADE_SUFFIX=-0.5.0 names the files of a
-// release that has kept its predecessor's format.
+// UPGRADE_FORMAT=3, 4 or 6 makes them add the state of that format. UPGRADE_SUFFIX=-0.5.0 adds a version to the
+// file names. test/tools/record-release does all that for the last release.
 package upgrade

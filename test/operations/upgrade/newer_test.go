@@ -82,7 +82,7 @@ func TestMakeBackup(t *testing.T) {
 }
 
 func TestReleasedBackupRestores(t *testing.T) {
-	for _, release := range []string{"format-4", "format-6", "format-6-0.5.0", "format-6-0.6.0", "format-6-0.7.0"} {
+	for _, release := range recordings(t, "-backup.tar.zst") {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			backupRestores(t, "testdata/"+release+"-backup.tar.zst")

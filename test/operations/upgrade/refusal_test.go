@@ -10,17 +10,16 @@ import (
 	"strings"
 	"testing"
 
+	"amqpd/internal/rollback"
 	"amqpd/test/internal/mixed"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
-const (
-	holdUpgrade = "--hold-upgrade=true"
-	lastData    = "testdata/format-6-" + mixed.Last
-	// lastFormat is the highest format that the last release opens.
-	lastFormat = 6
-)
+const holdUpgrade = "--hold-upgrade=true"
+
+// lastData is the file name prefix of the last release's recordings.
+var lastData = fmt.Sprint("testdata/format-", rollback.Format, "-", mixed.Last)
 
 func formatOf(t *testing.T, data string) (format int) {
 	t.Helper()
@@ -45,10 +44,10 @@ func TestFormatIsRaisedWhenTheUpgradeIsFinal(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := amqpd.StartAt(t, unpack(t, lastData+"-killed.tar.gz"), holdUpgrade)
-			must.Equal(t, formatOf(t, n.Data()), lastFormat)
+			must.Equal(t, formatOf(t, n.Data()), rollback.Format)
 			finalize(n)
 			n.Kill()
-			must.Equal(t, formatOf(t, n.Data()), lastFormat+1)
+			must.Equal(t, formatOf(t, n.Data()), rollback.Format+1)
 			n.Restart()
 			sameMessages(t, n)
 		})
@@ -66,20 +65,20 @@ func TestFormatOfMembersIsRaisedWhenTheUpgradeIsFinal(t *testing.T) {
 	}
 	for _, n := range nodes {
 		n.Shows("/api/upgrade", `"held":true`)
-		must.Equal(t, formatOf(t, n.Data()) <= lastFormat, true)
+		must.Equal(t, formatOf(t, n.Data()) <= rollback.Format, true)
 	}
 	nodes[0].Shows("/api/cluster", `(?s)"running":true.*"running":true`)
 	nodes[0].Ask(http.MethodPost, "/api/upgrade/finalize", "")
 	for _, n := range nodes {
 		n.Shows("/api/upgrade", `"held":false`)
-		must.Equal(t, formatOf(t, n.Data()), lastFormat+1)
+		must.Equal(t, formatOf(t, n.Data()), rollback.Format+1)
 	}
 }
 
-// A node that has skipped the last release may be taken back to the release that it came from, whose format is the same.
+// A node that comes straight from 0.6.0 may be taken back to that release, because a hold leaves the format as it is.
 func TestHoldAfterASkippedReleaseWritesNothingThatItMisreads(t *testing.T) {
 	t.Parallel()
-	for data, waits := range map[string]bool{"testdata/format-6-0.6.0": true, lastData: false} {
+	for data, waits := range map[string]bool{"testdata/format-6-0.6.0": true, "testdata/format-6-0.7.0": false, lastData: false} {
 		n := amqpd.StartAt(t, unpack(t, data+"-stopped.tar.gz"), holdUpgrade)
 		must.Equal(t, strings.Contains(string(n.Ask(http.MethodGet, "/api/upgrade", "")), "letter-notes"), waits)
 	}
@@ -90,7 +89,7 @@ func TestEarlierReleasesRefuseOurDirectory(t *testing.T) {
 	n := amqpd.StartAt(t, unpack(t, lastData+"-stopped.tar.gz"))
 	n.Kill()
 	before := filesOf(t, n.Data())
-	for _, version := range []string{"0.5.0", "0.6.0", mixed.Last} {
+	for _, version := range []string{"0.5.0", "0.6.0", rollback.Earlier, mixed.Last} {
 		t.Run(version, func(t *testing.T) {
 			n.SetBinary(mixed.Release(t, version))
 			n.Launch()

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -24,12 +25,22 @@ var amqpd *node.Binary
 
 func TestMain(m *testing.M) { os.Exit(node.Main(m, &amqpd)) }
 
-// releases lists the file name prefix of each release's test data: fe6f806 wrote format 1, 063e5a5
-// format 2, c54e943 formats 3 and 4, and a999755 format 6, which includes the layouts of format 5. A later release
-// with the same format has its version in the name.
-var releases = []string{
-	"testdata/format-1", "testdata/format-2", "testdata/format-3", "testdata/format-4", "testdata/format-6",
-	"testdata/format-6-0.5.0", "testdata/format-6-0.6.0", "testdata/format-6-0.7.0",
+// recordings returns the name of each release that has a file with this ending in testdata. 0.1.0 wrote format-1, 0.2.0
+// format-2, 0.3.0 format-3 and format-4, and 0.4.0 format-6, which includes the layouts of format 5. Later releases have
+// their version in the name. The recordings of dead letters are left out, because they have their own tests.
+func recordings(t *testing.T, ending string) (names []string) {
+	t.Helper()
+	files, err := filepath.Glob("testdata/format-*" + ending)
+	must.OK(t, err)
+	for _, file := range files {
+		if !strings.Contains(file, "-letters") {
+			names = append(names, strings.TrimSuffix(filepath.Base(file), ending))
+		}
+	}
+	if !slices.Contains(names, filepath.Base(lastData)) {
+		t.Fatalf("%s%s is missing: record it with test/tools/record-release", lastData, ending)
+	}
+	return names
 }
 
 // smallSegments holds flags that make even a little data span several segments.
@@ -163,9 +174,10 @@ func message(i int) amqp.Publishing {
 
 // TestReleasedDirectoriesOpenIntact opens each recorded directory, under a different node name.
 func TestReleasedDirectoriesOpenIntact(t *testing.T) {
-	for _, release := range releases {
+	for _, name := range recordings(t, "-killed.tar.gz") {
+		release := "testdata/" + name
 		for _, how := range []string{"killed", "stopped"} {
-			t.Run(filepath.Base(release)+"-"+how, func(t *testing.T) {
+			t.Run(name+"-"+how, func(t *testing.T) {
 				n := amqpd.StartAt(t, unpack(t, release+"-"+how+".tar.gz"), "--node-name", "amqpd@after")
 				sameDefinitions(t, n, release)
 				everyQueueIsLocal(t, n, "amqpd@after")

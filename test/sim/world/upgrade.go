@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"time"
+
+	"amqpd/internal/rollback"
 )
 
 // heldEvery says that one of so many seeds begins with a held upgrade.
@@ -56,11 +58,8 @@ func holdFollowsOperator(w *World) error {
 	return nil
 }
 
-// lastReleasesFormat is the highest format of a data directory that the last release opens.
-const lastReleasesFormat = 6
-
 func (n *node) hasLastReleasesFormat() bool {
 	var format int
 	_, err := fmt.Sscanf(string(n.volume.files.Content(dataDir+"/FORMAT")), "amqpd data directory, format %d", &format)
-	return err == nil && format <= lastReleasesFormat
+	return err == nil && format <= rollback.Format
 }
