@@ -36,16 +36,24 @@ func group(cmd *cobra.Command, verbs ...*cobra.Command) *cobra.Command {
 	cmd.Annotations = map[string]string{annotation: "group"}
 	cmd.AddCommand(verbs...)
 	cmd.Args = cobra.ArbitraryArgs
-	cmd.FParseErrWhitelist.UnknownFlags = true // the flags belong to the mistyped verb
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(args) == 0 {
+	var names []string
+	for _, verb := range verbs {
+		names = append(names, verb.Name())
+		learnSwitches(cmd, verb)
+	}
+	// The group itself runs only if the verb is missing or mistyped. It parses the flags itself, because Cobra would not
+	// say whether it has skipped any.
+	cmd.DisableFlagParsing = true
+	cmd.RunE = func(cmd *cobra.Command, typed []string) error {
+		if len(typed) == 0 || slices.Contains(typed, "--help") || slices.Contains(typed, "-h") {
 			return cmd.Help()
 		}
-		var names []string
-		for _, verb := range verbs {
-			names = append(names, verb.Name())
-		}
 		hint := "the commands are " + strings.Join(names, ", ")
+		cmd.Flags().ParseErrorsAllowlist.UnknownFlags = true
+		if cmd.Flags().Parse(typed) != nil || cmd.Flags().NArg() == 0 {
+			return usageError("%s needs a command before its flags; %s", cmd.CommandPath(), hint)
+		}
+		args := cmd.Flags().Args()
 		if near, found := ctl.Similar(args[0], names); found && !isDestructive(near) {
 			hint = "did you mean " + near + "?"
 		}
@@ -55,6 +63,23 @@ func group(cmd *cobra.Command, verbs ...*cobra.Command) *cobra.Command {
 		return usageError("%s has no command %q; %s", cmd.CommandPath(), args[0], hint)
 	}
 	return cmd
+}
+
+// learnSwitches tells a group which flags of a verb take no value. While Cobra looks for the verb, it takes the word behind any
+// other flag for that flag's value, and so would miss the verb in "queue --json list".
+func learnSwitches(group, verb *cobra.Command) {
+	known := group.Flags()
+	verb.Flags().VisitAll(func(f *pflag.Flag) {
+		if f.NoOptDefVal == "" || known.Lookup(f.Name) != nil {
+			return
+		}
+		short := f.Shorthand
+		if known.ShorthandLookup(short) != nil {
+			short = ""
+		}
+		known.BoolP(f.Name, short, false, "")
+		known.Lookup(f.Name).Hidden = true
+	})
 }
 
 // synonyms maps the verbs of other tools to the verbs of this package.

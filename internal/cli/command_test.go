@@ -16,6 +16,10 @@ func TestCommands_FindTheNodeAndExplainMistakes(t *testing.T) {
 	}
 	local.fails(`there is no virtual host "shpo"; did you mean "shop"?`, "queue", "list", "--vhost", "shpo")
 	user.fails(`there is no virtual host "shop" that the user "management" may use`, "queue", "list", "--vhost", "shop")
+	contains(t, local.ok("queue", "--json", "list").out, `"name": "orders"`)
+	local.fails(`there is no queue "purge"`, "queue", "-y", "delete", "purge")
+	local.fails("needs a command before its flags", "queue", "--jsno", "list")
+	local.fails("needs a command before its flags", "queue", "--json")
 	local.fails("did you mean list?", "queue", "lsit")
 	local.fails("did you mean --json?", "queue", "list", "--jsno")
 	local.fails("put -- before a name", "queue", "list", "-x")
