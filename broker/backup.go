@@ -17,7 +17,12 @@ var ErrUnavailable = peer.ErrUnavailable
 // node that is down, it fails with ErrUnavailable before it writes anything; with partial it lists them
 // in the archive instead.
 func (b *Broker) Backup(ctx context.Context, w io.Writer, partial bool) error {
-	return b.backups.Write(ctx, w, partial, false)
+	return b.backups.Write(ctx, w, backup.Options{Partial: partial})
+}
+
+// BackupVhost is like Backup for one virtual host. The archive has no users and no global parameters.
+func (b *Broker) BackupVhost(ctx context.Context, w io.Writer, vhost string, partial bool) error {
+	return b.backups.Write(ctx, w, backup.Options{Vhost: vhost, Partial: partial})
 }
 
 // ExportState writes an archive for a migration. It has the state that no client can read: remembered keys, retained
@@ -26,7 +31,7 @@ func (b *Broker) ExportState(ctx context.Context, w io.Writer) error {
 	if !b.node.Allows(peer.FeatureHoldings) {
 		return errors.ErrUnsupported
 	}
-	return b.backups.Write(ctx, w, true, true)
+	return b.backups.Write(ctx, w, backup.Options{Partial: true, StateOnly: true})
 }
 
 // CheckBackups returns an ErrUnavailable while a node is of a release that has no backups.

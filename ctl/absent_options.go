@@ -12,7 +12,7 @@ type effect string
 const (
 	refusedOption  effect = "refused"
 	warnedOption   effect = "a warning"
-	needlessOption effect = "accepted" // the result is the same with and without it
+	needlessOption effect = "accepted" // the command does what the option asks for anyway
 )
 
 // absentOption is an option of RabbitMQ's tools that no command's function reads.
@@ -29,24 +29,25 @@ var absentOptions = []absentOption{
 	{"", "--mnesia-dir <path>", refusedOption, "name the node's data directory with --data-dir"},
 	{"", "--printer <printer> --file <path>", refusedOption, "results go to standard output; redirect it"},
 	{"", "--script-name <tool>", refusedOption, "amqpd ctl takes the commands of all tools"},
-	{"", "--plugins-dir <path> --rabbitmq-home <path>", needlessOption, "plugins are built in and have no files"},
-	{"", "--print-stacktrace", needlessOption, "errors have no stack trace"},
+	{"", "--plugins-dir <path> --rabbitmq-home <path>", warnedOption, "plugins are built in and have no files"},
+	{"", "--print-stacktrace", warnedOption, "errors have no stack trace"},
 	{"delete_queue", "--force", needlessOption, "no plugin protects a queue from deletion"},
 	{"enable_feature_flag", "--opt-in|-o --experimental|-e", needlessOption, "all feature flags are stable and enabled"},
 	{"help", "--list-commands", needlessOption, "help without a command lists them"},
 	{"import_definitions", "--skip-if-unchanged", warnedOption, "the definitions are imported even if the file is unchanged"},
 	{"is_enabled", "--offline", needlessOption, "the list of plugins answers if no node runs"},
-	{"join_cluster", "--disc --ram", needlessOption, "every node keeps the definitions on disk"},
-	{"list", "--verbose|-v", needlessOption, "built-in plugins have no further details"},
+	{"join_cluster", "--disc", needlessOption, "every node keeps the definitions on disk"},
+	{"join_cluster", "--ram", warnedOption, "every node keeps the definitions on disk"},
+	{"list", "--verbose|-v", warnedOption, "built-in plugins have no further details"},
 	{"list_stream_tracking", "--stream <stream>", refusedOption, "give the stream as the argument"},
-	{"list_unresponsive_queues", "--local --queue-timeout <milliseconds>", needlessOption, "queues are not processes that could hang"},
+	{"list_unresponsive_queues", "--local --queue-timeout <milliseconds>", warnedOption, "queues are not processes that could hang"},
 	{"log_location", "--all|-a", needlessOption, "a node has one log"},
 }
 
 // absentOptions returns those that apply to a command.
 func (m *command) absentOptions() []absentOption {
 	return slices.DeleteFunc(slices.Clone(absentOptions), func(o absentOption) bool {
-		return m.in == amqpd || o.command != "" && o.command != m.name()
+		return o.command != "" && o.command != m.name()
 	})
 }
 

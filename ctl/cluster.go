@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"amqpd/internal/controlsocket"
 )
 
 // awaitOnlineNodes implements rabbitmqctl await_online_nodes.
@@ -52,7 +54,7 @@ func changeNodeType(c *call) error {
 // joinCluster implements rabbitmqctl join_cluster.
 func joinCluster(c *call) error {
 	c.banner("Clustering node %s with %s", c.node.Node, c.args[0])
-	return c.orderAbout(JoinCluster, c.args[0])
+	return c.orderAbout(controlsocket.JoinCluster, c.args[0])
 }
 
 // featureFlag is a feature flag of RabbitMQ.

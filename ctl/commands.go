@@ -12,7 +12,6 @@ const (
 	queues                         // rabbitmq-queues
 	streams                        // rabbitmq-streams
 	upgrade                        // rabbitmq-upgrade
-	amqpd                          // amqpd itself
 	both         = control | diagnostics
 	all          = both | pluginsTool | queues | streams | upgrade
 	streamPlugin = both | streams // the tools to which RabbitMQ's stream plugin adds its commands
@@ -121,15 +120,15 @@ var groups = []struct {
 		{in: both, use: "list_disk_use [--no-table-headers] [queues | vhosts | nodes]", timed: true, minArgs: 0, maxArgs: 1, run: listDiskUse, doc: "List what stores the most, in all virtual hosts"},
 		{in: both, use: "list_exchanges [--vhost <vhost>] [--no-table-headers] [<column> ...]", timed: true, minArgs: 0, maxArgs: anyNumber, run: listExchanges, lists: &exchangeList, doc: "List the exchanges of a virtual host"},
 		{in: both, use: "list_queues [--vhost <vhost>] [--online] [--offline] [--local] [--no-table-headers] [<column>, ...]", timed: true, minArgs: 0, maxArgs: anyNumber, run: listQueues, lists: &queueList, doc: "List the queues of a virtual host"},
-		{in: both, use: "list_unresponsive_queues [--local] [--queue-timeout <milliseconds>] [<column> ...] [--no-table-headers]", timed: true, minArgs: 0, maxArgs: anyNumber, run: listUnresponsiveQueues, lists: &queueList, doc: "List unresponsive queues; always empty"},
+		{in: both, use: "list_unresponsive_queues [--local] [--queue-timeout <milliseconds>] [<column> ...] [--no-table-headers]", more: "[--vhost <vhost>]", timed: true, minArgs: 0, maxArgs: anyNumber, run: listUnresponsiveQueues, lists: &queueList, doc: "List unresponsive queues; always empty"},
 	}},
 	{"Queues and connections", []command{
 		{in: control, use: "cancel_sync_queue [--vhost <vhost>] <queue>", minArgs: 1, maxArgs: 1, run: cancelSyncQueue, doc: "Stop synchronising a queue's replicas"},
 		{in: control, use: "close_all_connections [--vhost <vhost> --limit <limit>] [-n <node> --global] [--per-connection-delay <delay>] <explanation>", minArgs: 1, maxArgs: 1, run: closeAllConnections, doc: "Close the connections of a virtual host, or all"},
 		{in: control, use: "close_all_user_connections <username> <explanation>", minArgs: 2, maxArgs: 2, run: closeAllUserConnections, doc: "Close the connections of a user"},
 		{in: control, use: "close_connection <connection pid> <explanation>", minArgs: 2, maxArgs: 2, run: closeConnection, doc: "Close a connection, by its pid from list_connections"},
-		{in: control, use: "delete_queue <queue_name> [--if-empty|-e] [--if-unused|-u]", timed: true, minArgs: 1, maxArgs: 1, run: deleteQueue, doc: "Delete a queue with its messages"},
-		{in: control, use: "purge_queue <queue>", timed: true, minArgs: 1, maxArgs: 1, run: purgeQueue, doc: "Delete a queue's ready messages"},
+		{in: control, use: "delete_queue <queue_name> [--if-empty|-e] [--if-unused|-u]", more: "[--vhost <vhost>]", timed: true, minArgs: 1, maxArgs: 1, run: deleteQueue, doc: "Delete a queue with its messages"},
+		{in: control, use: "purge_queue <queue>", more: "[--vhost <vhost>]", timed: true, minArgs: 1, maxArgs: 1, run: purgeQueue, doc: "Delete a queue's ready messages"},
 		{in: control, use: "pause_queue [--vhost <vhost>] <queue>", minArgs: 1, maxArgs: 1, run: pauseQueue("Pausing", "pause"), doc: "Stop a queue's deliveries; publishing goes on"},
 		{in: control, use: "resume_queue [--vhost <vhost>] <queue>", minArgs: 1, maxArgs: 1, run: pauseQueue("Resuming", "resume"), doc: "Resume a paused queue"},
 		{in: control, use: "list_messages [--vhost <vhost>] <queue> [--state <state>] [--limit <limit>] [--message-id <id>]", minArgs: 1, maxArgs: 1, run: listMessages, doc: "List a queue's first 100 messages with their positions; the state is ready, unacknowledged, delayed or prepared"},
@@ -161,8 +160,8 @@ var groups = []struct {
 		{in: upgrade, use: "revive", minArgs: 0, maxArgs: 0, run: revive, doc: "Undo drain"},
 	}},
 	{"Definitions", []command{
-		{in: control, use: `export_definitions <file_path | "-"> [--format <json | erlang>]`, timed: true, minArgs: 1, maxArgs: 1, run: exportDefinitions, doc: "Export all definitions to a file, or to standard output for -"},
-		{in: control, use: `import_definitions <file_path | "-"> [--format <json | erlang>] [--skip-if-unchanged]`, timed: true, minArgs: 0, maxArgs: 1, run: importDefinitions, doc: "Import a definitions file, or standard input for - or no file"},
+		{in: control, use: `export_definitions <file_path | "-"> [--format <json | erlang>]`, more: "[--vhost <vhost>]", timed: true, minArgs: 1, maxArgs: 1, run: exportDefinitions, doc: "Export all definitions, or those of one virtual host, to a file, or to standard output for -"},
+		{in: control, use: `import_definitions <file_path | "-"> [--format <json | erlang>] [--skip-if-unchanged]`, more: "[--vhost <vhost>]", timed: true, minArgs: 0, maxArgs: 1, run: importDefinitions, doc: "Import a definitions file, or standard input for - or no file; --vhost limits the import to one virtual host"},
 	}},
 	{"Node", []command{
 		{in: control, use: "await_startup", minArgs: 0, maxArgs: 0, run: awaitStartup, doc: "Wait until the node serves clients", needs: noNode},
@@ -241,12 +240,8 @@ var groups = []struct {
 		{in: pluginsTool, use: "list [pattern] [--verbose] [--minimal] [--enabled] [--implicitly-enabled]", minArgs: 0, maxArgs: 1, run: listPlugins, doc: "List RabbitMQ's plugins, and which are built in", needs: noNode, letters: map[string]string{"verbose": "v", "minimal": "m", "enabled": "E", "implicitly-enabled": "e"}},
 		{in: pluginsTool, use: "set <plugin1> [ <plugin2>] [--offline] [--online]", minArgs: 0, maxArgs: anyNumber, run: setPlugins, doc: "Replace the list of enabled plugins", needs: noNode},
 	}},
-	{"Backup and migration", []command{
-		{in: amqpd, use: "trace [--vhost <vhost>] [--exchange <name>] [--queue <name>] [--key <pattern>] [--header <name=value>] [--message-id <id>] [--count <events>]", minArgs: 0, maxArgs: 0, run: traceMessages, details: traceDetails, doc: "Follow messages from publish to acknowledgement or discard"},
-		{in: amqpd, use: "backup <file> [--partial] [--keep <count>] [--every <duration>]", minArgs: 1, maxArgs: 1, run: backupNode, details: backupDetails, doc: "Write the definitions and messages of a running node or cluster to one archive"},
-		{in: amqpd, use: "restore <file> [--queue <name>] [--check] [--replace] [--append] [--links] [--dry-run] [--overwrite] [--discard]", minArgs: 1, maxArgs: 1, run: restoreNode, details: restoreDetails, doc: "Check an archive of amqpd backup, and load it into a running node or cluster", needs: noNode},
+	{"After a restore", []command{
 		{in: control, use: "resume_links", run: resumeLinks, doc: "Start the shovels and federation links that a restore has paused"},
-		{in: amqpd, use: "migrate (--from <amqp url> --from-http <http url> [--from-stream <host:port>] | --to <amqp url> --to-http <http url> [--append]) [--dry-run] [--ignore-delivery-limit] [--links] [--overwrite] [--discard]", minArgs: 0, maxArgs: 0, run: migrateNode, details: migrateSteps, doc: "Copy definitions and move messages from RabbitMQ, or back to it; resumes after an interruption"},
 	}},
 	{"Help", []command{
 		{in: all, use: "help (<command> | [--list-commands])", minArgs: 0, maxArgs: 1, doc: "Show help for one command, or list all", needs: noNode},

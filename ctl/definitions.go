@@ -12,6 +12,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"amqpd/internal/importer"
 )
 
 // exportDefinitions implements rabbitmqctl export_definitions. The file is written atomically.
@@ -19,10 +21,16 @@ func exportDefinitions(c *call) error {
 	if format := c.text("format"); format != "" && format != "json" {
 		return fail(exitData, "definitions are exported as json")
 	}
-	file := c.args[0]
+	file, route := c.args[0], "/api/definitions"
+	if c.own.Changed("vhost") {
+		if err := c.checkDefinitionsVhost(); err != nil {
+			return err
+		}
+		route = path("definitions", c.vhost)
+	}
 	var exported bytes.Buffer
 	if file == "-" {
-		if err := c.get("/api/definitions", io.MultiWriter(c.Out, &exported)); err != nil {
+		if err := c.get(route, io.MultiWriter(c.Out, &exported)); err != nil {
 			return err
 		}
 		if !outputsMerged() { // a warning would end up in the JSON
@@ -38,7 +46,7 @@ func exportDefinitions(c *call) error {
 	if err != nil {
 		return fail(exitData, "%s", err)
 	}
-	err = errors.Join(c.get("/api/definitions", io.MultiWriter(f, &exported)), f.Chmod(0o600), f.Close())
+	err = errors.Join(c.get(route, io.MultiWriter(f, &exported)), f.Chmod(0o600), f.Close())
 	if err == nil {
 		err = os.Rename(f.Name(), file)
 	}
@@ -56,22 +64,13 @@ func outputsMerged() bool {
 	return outErr == nil && err == nil && os.SameFile(out, diagnostics)
 }
 
-// pbkdf2Length is the length of a PBKDF2 hash in base64. It is stored under the name of SHA-256, and differs only by its
-// length (broker/auth/password.go).
-const pbkdf2Length = 72
-
-// onlyAmqpdChecks reports whether a user in definitions has a password hash that RabbitMQ cannot check.
-func onlyAmqpdChecks(user map[string]any) bool {
-	return user["hashing_algorithm"] == "rabbit_password_hashing_sha256" && len(text(user["password_hash"])) == pbkdf2Length
-}
-
 // warnOfHashes names the users that an import of exported definitions would lock out of a RabbitMQ.
 func (c *call) warnOfHashes(exported io.Reader) {
 	var definitions struct{ Users []map[string]any }
 	_ = json.NewDecoder(exported).Decode(&definitions) // the export itself has succeeded
 	var names []string
 	for _, user := range definitions.Users {
-		if onlyAmqpdChecks(user) {
+		if importer.OnlyAmqpdChecks(user) {
 			names = append(names, text(user["name"]))
 		}
 	}
@@ -103,7 +102,11 @@ func importDefinitions(c *call) error {
 	if errors.Is(err, io.EOF) { // usually the result of a failed export
 		return fail(exitData, "the definitions are zero-sized")
 	}
-	err = c.post("/api/definitions", body)
+	route, scoped, err := c.scopeImport(body)
+	if err != nil {
+		return err
+	}
+	err = c.post(route, scoped)
 	var vhost string
 	if _, missing := fmt.Sscanf(fmt.Sprint(err), "{:no_such_vhost, :%s", &vhost); missing == nil {
 		return noVhost(strings.TrimSuffix(vhost, "}"))

@@ -221,21 +221,9 @@ func checkPorts(c *call) error {
 	return c.say("Successfully connected to ports %s on node %s.", joined(list, portOf), c.node.Node)
 }
 
-// addressOf returns the address at which this machine reaches a listener. For a listener on all
-// interfaces, that is the node's host, the URL's host or else localhost.
+// addressOf returns the address at which this machine reaches a listener, unless --address gives another host.
 func (c *call) addressOf(e endpoint) string {
-	host := strings.Trim(cmp.Or(c.text("address"), e.Interface), "[]")
-	if ip := net.ParseIP(host); ip != nil && ip.IsUnspecified() {
-		switch _, machine, _ := strings.Cut(c.node.Node, "@"); {
-		case c.node.ViaPeer || c.node.ViaCookie:
-			host = machine
-		case c.node.Dir == "":
-			host = c.node.Base.Hostname()
-		default:
-			host = "127.0.0.1"
-		}
-	}
-	return net.JoinHostPort(host, strconv.Itoa(e.Port))
+	return c.node.AddressOf(cmp.Or(c.text("address"), e.Interface), e.Port)
 }
 
 // checkVhosts implements rabbitmq-diagnostics check_virtual_hosts.

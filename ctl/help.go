@@ -5,11 +5,13 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"amqpd/internal/spelling"
 )
 
 // bits maps tool names to their bits.
 var bits = map[string]tools{"rabbitmqctl": control, "rabbitmq-diagnostics": diagnostics, "rabbitmq-plugins": pluginsTool,
-	"rabbitmq-queues": queues, "rabbitmq-streams": streams, "rabbitmq-upgrade": upgrade, "amqpd": amqpd, personalTool: all}
+	"rabbitmq-queues": queues, "rabbitmq-streams": streams, "rabbitmq-upgrade": upgrade, personalTool: all}
 
 // find returns a tool's command by name, or nil.
 func find(tool, name string) *command {
@@ -41,9 +43,6 @@ func names(tool string) (list []string) {
 // usage returns a command's usage text, in RabbitMQ's format.
 func (m *command) usage(tool string) string {
 	text := tool + " [--node <node>] [--longnames] [--quiet] " + m.use
-	if tool == "amqpd" {
-		text = tool + " " + wrap(m.use, len(tool)+1)
-	}
 	if m.timed {
 		text += " [--timeout <timeout>]"
 	}
@@ -54,8 +53,18 @@ func (m *command) usage(tool string) string {
 func (m *command) help(tool string) string {
 	full := *m
 	full.use = m.fullUse()
-	return "\n" + full.usage(tool) + "\n\n" + wrap(m.doc+".", 0) + "\n\n" + m.details + m.columnsHelp(tool) + m.counterpartHelp(tool) + generalOptions
+	return "\n" + full.usage(tool) + "\n\n" + wrap(m.doc+".", 0) + "\n\n" + m.details + m.columnsHelp(tool) + m.counterpartHelp(tool) + m.generalOptions()
 }
+
+// generalOptions describes the general options that the command obeys.
+func (m *command) generalOptions() string {
+	if m.obeysVhost() {
+		return generalOptions
+	}
+	return strings.Replace(generalOptions, vhostOption, "", 1)
+}
+
+const vhostOption = " -p, --vhost <vhost>      the virtual host (default /)\n"
 
 // columnsHelp names the columns of a list command, with an example.
 func (m *command) columnsHelp(tool string) string {
@@ -78,32 +87,6 @@ func (m *command) counterpartHelp(tool string) string {
 	return pointTo(counterparts[m.name()]) + "\n\n"
 }
 
-// migrateSteps is the procedure in the help of amqpd migrate.
-const migrateSteps = `Run it on amqpd's machine. To move in with --from, name a RabbitMQ administrator with configure
-and read permission on the virtual hosts:
-
- 1. Start amqpd.
- 2. Run the command with --dry-run to see what would be moved.
- 3. Stop the publishers and consumers of RabbitMQ.
- 4. Run the command. If it is interrupted, run it again.
- 5. Point the clients at amqpd.
-
-Streams are copied, and stay on RabbitMQ too. If it has a listener for the stream protocol they are
-read there; --from-stream gives another address, or with "none" uses AMQP 0-9-1.
-
-A queue with a delivery limit is skipped if the limit is below 20, or after five failed attempts,
-because each attempt counts towards the limit. --ignore-delivery-limit moves it anyway.
-
-Shovels and upstreams that connect to another broker would run on both, so they are copied only
-with --links. Use it just before you stop the source.
-
---to goes back to RabbitMQ in the same steps, and its dry run lists what RabbitMQ cannot take.
-Messages arrive at least once, with their routing key but not their exchange.
-Streams are copied with new offsets and times; --append allows that behind other messages.
-A user whose password was set in amqpd keeps the one that it has on RabbitMQ, or else gets none.
-
-` + importDetails
-
 // helpWidth is the column at which descriptions wrap.
 const helpWidth = 100
 
@@ -124,8 +107,7 @@ func wrap(text string, indent int) string {
 const generalOptions = bold + "General options" + noBold + `
 
  -n, --node <node>        the node to act on, in a cluster
- -p, --vhost <vhost>      the virtual host (default /)
- -q, --quiet              print only the result
+` + vhostOption + ` -q, --quiet              print only the result
  -s, --silent             print only the result, without table headers
      --no-table-headers   omit table headers
      --formatter <form>   json, csv, table, pretty_table, erlang or string
@@ -165,8 +147,8 @@ func (c *call) unknown(name string) error {
 	}
 	c.suggestion = pointTo(guessedCommand(c.given[max(0, slices.Index(c.given, name)):]...))
 	found := "\nCommand '" + name + "' not found. \n"
-	switch near := Nearest(name, names(c.tool)); {
-	case Edits(name, near) > len(name)/2:
+	switch near := spelling.Nearest(name, names(c.tool)); {
+	case spelling.Edits(name, near) > len(name)/2:
 		return &failure{exitUsage, found + "\n" + overview(c.tool)}
 	case maySuggest(near, name):
 		return &failure{exitUsage, found + "Did you mean '" + near + "'? \n"}

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"amqpd/internal/nodeclient"
+	"amqpd/internal/spelling"
 	"amqpd/policy"
 )
 
@@ -21,7 +23,7 @@ const personalTool = "amqpd ctl"
 // hint prints a sentence for a person on standard error, unless the sentence is empty.
 func (c *call) hint(sentence string) {
 	if c.tool == personalTool && sentence != "" {
-		fmt.Fprintln(c.Err, printable(sentence))
+		fmt.Fprintln(c.Err, printable(nodeclient.HidePasswords(sentence)))
 	}
 }
 
@@ -158,7 +160,7 @@ func firstKey(pairs string) string {
 
 // suggesting ends a sentence about an unknown word with a similar candidate, or else goes on with another sentence.
 func suggesting(word string, candidates []string, otherwise string) string {
-	if near, found := Similar(word, candidates); found {
+	if near, found := spelling.Similar(word, candidates); found {
 		return fmt.Sprintf("; did you mean %q?", near)
 	}
 	return ". " + otherwise

@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,43 +8,17 @@ import (
 	"time"
 
 	"amqpd/internal/nodeclient"
+	"amqpd/internal/operation"
 )
 
 // node is a client of one node's management API.
 type node struct{ *nodeclient.Client }
-
-// Identity is what a node reports on its socket, whether or not its broker is running.
-type Identity nodeclient.Identity
-
-// Paths of the control server. IdentityPath returns the node's Identity, and orders are posted below
-// OrderPath. SettingsPath lists the settings, even while the broker is stopped.
-const (
-	SettingsPath = "/control/settings"
-	IdentityPath = nodeclient.IdentityPath
-	OrderPath    = "/control/order/"
-)
-
-// The orders that a node's process accepts on its socket.
-const (
-	Stop        = "stop"
-	StopApp     = "stop_app"
-	StartApp    = "start_app"
-	Reset       = "reset"
-	ForceReset  = "force_reset"
-	JoinCluster = "join_cluster"
-)
-
-// Orders lists all orders.
-var Orders = []string{Stop, StopApp, StartApp, Reset, ForceReset, JoinCluster}
 
 // apiError is an error response from the node.
 type apiError = nodeclient.Error
 
 // hasStatus reports whether err is an API error with the given status.
 func hasStatus(err error, status int) bool { return nodeclient.HasStatus(err, status) }
-
-// withoutURL strips the placeholder URL from a net/http error.
-func withoutURL(err error) error { return nodeclient.WithoutURL(err) }
 
 // path builds a management API path, escaping each part as one segment.
 func path(parts ...string) string { return nodeclient.Path(parts...) }
@@ -90,24 +63,7 @@ func (c *call) needsApp(state, do, with string) error {
 
 // unreachable returns the failure for a node that cannot be reached.
 func (c *call) unreachable(why error) error {
-	name := cmp.Or(c.wanted, "amqpd")
-	return &failure{exitUnavailable, fmt.Sprintf(`Error: unable to perform an operation on node '%s'. Please see diagnostics information and suggestions below.
-
-%v
-
-Most common reasons for this are:
-
- * The node is not running, or not ready yet: see its log
- * Its data directory is another one: name it with --data-dir or AMQPD_DATA_DIR
- * It runs on another machine or in another container: name it with -n rabbit@host and give this command its cookie,
-   or name its management API with --url http://user:password@host:15672
- * This user may not reach it: only root and the user that runs the node may`, name, why)}
-}
-
-// remote connects to a management API by URL, as the user in the URL.
-func remote(ctx context.Context, text string) (*node, error) {
-	client, err := nodeclient.Remote(ctx, text)
-	return &node{client}, asUsageFailure(err)
+	return &failure{exitUnavailable, operation.UnreachableText(c.wanted, why)}
 }
 
 // asUsageFailure gives the error for a malformed URL the form of a usage failure. Other errors are unchanged.

@@ -12,29 +12,6 @@ import (
 	"amqpd/rabbitmq"
 )
 
-// unsupportedPlugins maps the RabbitMQ plugins that amqpd lacks to the consequence.
-var unsupportedPlugins = map[string]string{
-	"rabbitmq_management_visualiser": "the console has pages for exchanges and queues",
-	"rabbitmq_peer_discovery_aws":    "use --cluster-join with a DNS name that resolves to all nodes",
-	"rabbitmq_peer_discovery_common": "use --cluster-join with a DNS name that resolves to all nodes",
-	"rabbitmq_peer_discovery_consul": "use --cluster-join with a DNS name that resolves to all nodes",
-	"rabbitmq_peer_discovery_etcd":   "use --cluster-join with a DNS name that resolves to all nodes",
-	"rabbitmq_peer_discovery_k8s":    "pods find each other by the name of their headless service",
-	"rabbitmq_top":                   "the console shows memory use",
-	"rabbitmq_tracing":               "rabbitmqctl trace_on sends copies to amq.rabbitmq.trace",
-	"rabbitmq_trust_store":           "use tls-ca to name the trusted CAs",
-	"rabbitmq_web_mqtt_examples":     "its example pages are not served, but MQTT over WebSocket is",
-	"rabbitmq_web_stomp_examples":    "its example pages are not served, but STOMP over WebSocket is",
-}
-
-// Lacks reports whether amqpd lacks a plugin and, if so, describes the consequence.
-func Lacks(plugin string) (means string, lacks bool) {
-	if slices.Contains(rabbitmq.BuiltIn, plugin) {
-		return "", false
-	}
-	return cmp.Or(unsupportedPlugins[plugin], "amqpd loads no plugins"), true
-}
-
 // nodeName returns the name of the target node, or a default if none is reachable.
 func (c *call) nodeName() string {
 	if c.node == nil && c.reach() != nil {
@@ -61,7 +38,7 @@ func listPlugins(c *call) error {
 	}
 	on := plugins.Enabled(explicit)
 	configured := configuredPlugins(path, explicit)
-	found := slices.AppendSeq(slices.Clone(rabbitmq.BuiltIn), maps.Keys(unsupportedPlugins))
+	found := slices.AppendSeq(slices.Clone(rabbitmq.BuiltIn), maps.Keys(plugins.Unsupported))
 	if c.flag("implicitly-enabled") {
 		found = slices.Concat(configured, explicit)
 	} else if c.flag("enabled") {
@@ -115,7 +92,7 @@ func listPlugins(c *call) error {
 func (c *call) checkPlugins() error {
 	var unknown []string
 	for _, name := range c.args {
-		why, known := unsupportedPlugins[name]
+		why, known := plugins.Unsupported[name]
 		switch {
 		case known:
 			fmt.Fprintf(c.Err, "%s is not part of amqpd: %s\n", name, why)

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"amqpd/broker"
+	"amqpd/internal/controlsocket"
+	"amqpd/internal/nodeclient"
 	"amqpd/rabbitmq"
 )
 
@@ -37,7 +39,7 @@ func (c *call) orderAbout(what, node string) error {
 	if c.node.Dir == "" && !c.node.ViaCookie {
 		return fail(exitUnavailable, only, c.command.name(), c.node.Node)
 	}
-	return c.post(OrderPath+what+"?node="+url.QueryEscape(node), nil)
+	return c.post(controlsocket.OrderPath+what+"?node="+url.QueryEscape(node), nil)
 }
 
 // ping implements rabbitmqctl ping.
@@ -50,23 +52,23 @@ func ping(c *call) error {
 // stopApp implements rabbitmqctl stop_app.
 func stopApp(c *call) error {
 	c.banner("Stopping rabbit application on node %s ...", c.node.Node)
-	return c.order(StopApp)
+	return c.order(controlsocket.StopApp)
 }
 
 // startApp implements rabbitmqctl start_app.
 func startApp(c *call) error {
 	c.banner("Starting node %s ...", c.node.Node)
-	return c.order(StartApp)
+	return c.order(controlsocket.StartApp)
 }
 
 // stop implements rabbitmqctl stop. With a PID file, it waits until that process has exited.
 func stop(c *call) error {
 	c.banner("Stopping and halting node %s ...", c.node.Node)
 	if len(c.args) == 0 {
-		return c.order(Stop)
+		return c.order(controlsocket.Stop)
 	}
 	pid, unread := pidIn(c.args[0]) // before the order, because the node removes the file when it stops
-	if err := cmp.Or(c.order(Stop), unread); err != nil {
+	if err := cmp.Or(c.order(controlsocket.Stop), unread); err != nil {
 		return err
 	}
 	return c.wait(c.timeout(startTimeout), func() (bool, error) { return !alive(pid), nil })
@@ -84,7 +86,7 @@ func stopUnreached(c *call, err error) error {
 func shutdown(c *call) error {
 	pid := c.node.PID
 	c.banner("Shutting down RabbitMQ node %s running at PID %d", c.node.Node, pid)
-	if err := c.order(Stop); err != nil {
+	if err := c.order(controlsocket.Stop); err != nil {
 		return err
 	}
 	if pid == 0 { // the response is sent after the stop
@@ -128,17 +130,20 @@ func alive(pid int) bool {
 // reset implements rabbitmqctl reset.
 func reset(c *call) error {
 	c.banner("Resetting node %s ...", c.node.Node)
-	return c.order(Reset)
+	return c.order(controlsocket.Reset)
 }
 
 // forceReset implements rabbitmqctl force_reset.
 func forceReset(c *call) error {
 	c.banner("Forcefully resetting node %s ...", c.node.Node)
-	return c.order(ForceReset)
+	return c.order(controlsocket.ForceReset)
 }
 
 // forceBoot implements rabbitmqctl force_boot. The node's process need not be running.
 func forceBoot(c *call) error {
+	if c.url != "" && c.dataDir == "" { // a stopped node has no HTTP API, and the usual directories may belong to another node
+		return fail(exitUsage, "force_boot works only on the node's machine, so it cannot obey --url; name the node with --data-dir")
+	}
 	dirs := c.sought().Dirs()
 	unreached := c.reach()
 	if unreached == nil {
@@ -163,7 +168,7 @@ func forceBoot(c *call) error {
 
 // isListening reports whether a process listens on the socket in a data directory.
 func isListening(dir string) bool {
-	conn, err := Dial(dir)
+	conn, err := nodeclient.Dial(dir)
 	if err == nil {
 		conn.Close()
 	}

@@ -6,8 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
+	"amqpd/internal/cli"
+	"amqpd/internal/nodeclient"
 	"amqpd/internal/terminal"
 )
 
@@ -61,6 +64,9 @@ type call struct {
 
 // Run executes one command line of a tool and returns its exit code.
 func Run(tool string, args []string, std IO) int {
+	if tool == "amqpd" { // earlier releases ran backup, restore, migrate and trace through this function
+		return cli.RunOperation(args, std.In, std.Out, std.Err)
+	}
 	std.Out, std.Err = terminal.Guarded(std.Out), terminal.Guarded(std.Err)
 	c := &call{ctx: context.Background(), IO: std, tool: tool, given: args}
 	defer func() { c.node.close() }()
@@ -77,7 +83,7 @@ func Run(tool string, args []string, std IO) int {
 		to = c.Out
 	}
 	if f.text != "" {
-		fmt.Fprintln(to, c.styled(to, f.text))
+		fmt.Fprintln(to, c.styled(to, nodeclient.HidePasswords(f.text)))
 	}
 	if f.text != "" && f.code != 0 {
 		c.hint(cmp.Or(c.suggestion, c.plainWords(f.text)))
@@ -92,13 +98,13 @@ func (c *call) run() error {
 		return err
 	}
 	if c.command.run == nil { // help has no function, since it refers to the table that contains it
-		return c.printHelp()
+		return cmp.Or(c.checkGeneralOptions(), c.printHelp())
 	}
 	if c.help {
 		fmt.Fprintln(c.Out, c.styled(c.Out, c.command.help(c.tool)))
 		return nil
 	}
-	err := c.checkAbsentOptions()
+	err := cmp.Or(c.checkAbsentOptions(), c.checkGeneralOptions())
 	if err != nil {
 		return err
 	}
@@ -107,9 +113,6 @@ func (c *call) run() error {
 		return c.misused("not enough arguments.")
 	case c.command.maxArgs != anyNumber && n > c.command.maxArgs:
 		return c.misused("too many arguments.")
-	}
-	if c.isScheduledBackup() { // it connects anew for each backup
-		return c.runScheduledBackup()
 	}
 	if c.command.needs != noNode || c.flag("online") { // with it, rabbitmq-plugins insists on a node
 		err = c.reach()
@@ -128,6 +131,9 @@ func (c *call) run() error {
 	}
 	err = c.command.run(c)
 	c.hintAtListCommand()
+	if err == nil {
+		c.namePlace()
+	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		return c.timedOut(c.timeout(0))
 	}
@@ -148,7 +154,28 @@ func (c *call) badArgument(why string) error {
 
 // howTo returns the given arguments and the command's usage.
 func (c *call) howTo() string {
-	return "\nArguments given:\n\t" + strings.Join(c.given, " ") + "\n\n" + c.command.usage(c.tool)
+	return "\nArguments given:\n\t" + strings.Join(c.withoutSecrets(), " ") + "\n\n" + c.command.usage(c.tool)
+}
+
+// withoutSecrets returns the command line for an error, which may end up in the log of a job. The cookie is hidden, and so
+// are all arguments after the first of a command that takes a password.
+func (c *call) withoutSecrets() []string {
+	secrets := []string{c.cookie}
+	switch {
+	case strings.Contains(c.command.use, "<cleartext_password>"):
+		secrets = append(secrets, c.args...)
+	case strings.Contains(c.command.use, "<password>") && len(c.args) > 0:
+		secrets = append(secrets, c.args[1:]...)
+	}
+	words := slices.Clone(c.given)
+	for i, word := range words {
+		if word != "" && slices.Contains(secrets, word) {
+			words[i] = "xxxxx"
+		} else if strings.HasPrefix(word, "--erlang-cookie=") {
+			words[i] = "--erlang-cookie=xxxxx"
+		}
+	}
+	return words
 }
 
 // banner announces what the command will do, unless quiet or machine-readable output was requested.

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"amqpd/internal/controlsocket"
 	"amqpd/memory"
 )
 
@@ -30,7 +31,7 @@ func (c *call) setting(name, value, banner string) error {
 
 // settingValues lists the node's settings, whether or not its broker is running.
 func (c *call) settingValues() (list []struct{ Name, Value string }, err error) {
-	from := SettingsPath
+	from := controlsocket.SettingsPath
 	if c.node.Running {
 		from = c.settings() + "&columns=name,value"
 	}

@@ -64,3 +64,9 @@ func (c *call) deleteShovelAt(path string) error {
 	}
 	return err
 }
+
+// resumeLinks implements rabbitmqctl resume_links.
+func resumeLinks(c *call) error {
+	c.banner("Starting the shovels and federation links that a restore has paused ...")
+	return c.post("/api/restore/resume-links", object{})
+}

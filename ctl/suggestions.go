@@ -3,6 +3,8 @@ package ctl
 import (
 	"slices"
 	"strings"
+
+	"amqpd/internal/spelling"
 )
 
 // This file says which command a person may have meant, or may prefer.
@@ -16,7 +18,7 @@ var destructiveVerbs = []string{
 // verb is a slip for the command's own verb: declare_queue is close to delete_queue, but means the opposite.
 func maySuggest(command, typed string) bool {
 	verb, typedVerb := verbOf(command), verbOf(typed)
-	return !slices.Contains(destructiveVerbs, verb) || (Edits(verb, typedVerb) <= len(verb)/3 && !slices.Contains(otherVerbs, typedVerb))
+	return !slices.Contains(destructiveVerbs, verb) || (spelling.Edits(verb, typedVerb) <= len(verb)/3 && !slices.Contains(otherVerbs, typedVerb))
 }
 
 // otherVerbs are words of their own, although they look like slips for destructive verbs.

@@ -15,7 +15,14 @@ import (
 // getBackup handles GET /api/backup. An error after the first byte is reported inside the archive.
 func getBackup(c *call) error {
 	w := &archiveWriter{c: c}
-	return w.send(func() error { return c.s.broker.Backup(c.r.Context(), w, c.query("partial") == "true") })
+	vhost, partial := c.query("vhost"), c.query("partial") == "true"
+	if !c.r.URL.Query().Has("vhost") {
+		return w.send(func() error { return c.s.broker.Backup(c.r.Context(), w, partial) })
+	}
+	if _, exists := c.view().Vhost(vhost); !exists {
+		return badRequest("there is no vhost '%s'", vhost)
+	}
+	return w.send(func() error { return c.s.broker.BackupVhost(c.r.Context(), w, vhost, partial) })
 }
 
 // getState handles GET /api/backup/state. Until all nodes are upgraded it answers as the earlier release does.
@@ -39,7 +46,7 @@ func (w *archiveWriter) send(write func() error) error {
 	began := time.Now()
 	err := write()
 	event := broker.AuditEvent{
-		Actor: c.actor(), Action: "backup", Detail: fmt.Sprintf("bytes=%d took=%s", w.written, time.Since(began).Round(time.Millisecond)),
+		Actor: c.actor(), Action: "backup", Vhost: c.query("vhost"), Detail: fmt.Sprintf("bytes=%d took=%s", w.written, time.Since(began).Round(time.Millisecond)),
 	}
 	if err != nil {
 		event.Refused = err.Error()

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"amqpd/ctl"
 	"amqpd/internal/config"
+	"amqpd/internal/nodeclient"
 )
 
 // peerSettingTimeout limits how long a member waits for the others' settings.
@@ -55,7 +55,7 @@ func (p *process) followClusterCertificateName(c *config.Config) {
 // not answer. It asks through this node's socket, as a command does, which works with every release.
 func settingOfPeers(ctx context.Context, c *config.Config, key string) (values map[string]bool, err error) {
 	client := &http.Client{Transport: &http.Transport{
-		DialContext: func(context.Context, string, string) (net.Conn, error) { return ctl.Dial(c.DataDir) },
+		DialContext: func(context.Context, string, string) (net.Conn, error) { return nodeclient.Dial(c.DataDir) },
 	}}
 	defer client.CloseIdleConnections()
 	var nodes []struct {

@@ -11,9 +11,9 @@ import (
 
 	"amqpd/broker"
 	"amqpd/cluster"
-	"amqpd/ctl"
 	"amqpd/internal/config"
 	"amqpd/internal/config/rabbitconf"
+	"amqpd/internal/controlsocket"
 	"amqpd/internal/exitcode"
 	"amqpd/server/internal/control"
 )
@@ -33,17 +33,17 @@ const (
 func (p *process) handleOrder(o *control.Order, signals <-chan os.Signal) error {
 	c, what := p.settings.InEffect(), o.What
 	switch {
-	case what == ctl.JoinCluster:
+	case what == controlsocket.JoinCluster:
 		return p.join(c, o.Node)
-	case what == ctl.StopApp && !p.halted:
+	case what == controlsocket.StopApp && !p.halted:
 		p.log.Info("stopping the broker as requested by a command")
 		p.member, p.others = p.node.Membership()
 		p.yield()
 		return p.stop()
-	case what == ctl.StartApp && p.halted:
+	case what == controlsocket.StartApp && p.halted:
 		return p.startAgain(c, signals)
-	case what == ctl.Reset, what == ctl.ForceReset:
-		return p.reset(c, what == ctl.ForceReset)
+	case what == controlsocket.Reset, what == controlsocket.ForceReset:
+		return p.reset(c, what == controlsocket.ForceReset)
 	}
 	return nil // already in the requested state
 }

@@ -18,12 +18,13 @@ import (
 
 	"amqpd/broker"
 	"amqpd/cluster/meta"
-	"amqpd/ctl"
 	"amqpd/disk"
 	"amqpd/internal/config"
 	"amqpd/internal/config/rabbitconf"
+	"amqpd/internal/controlsocket"
 	"amqpd/internal/exitcode"
 	"amqpd/internal/logfile"
+	"amqpd/internal/nodeclient"
 	"amqpd/internal/refusal"
 	"amqpd/internal/steady"
 	"amqpd/internal/tick"
@@ -187,7 +188,7 @@ func prepare(c *config.Config, o Options) (*process, error) {
 		return nil, exitcode.AsUsage(err)
 	}
 	p.logs, p.log, p.settings = l, l.log, config.NewRunning(c, l.log, p.apply)
-	identity := ctl.Identity{
+	identity := nodeclient.Identity{
 		Node: c.NodeName, RabbitMQVersion: rabbitmq.VersionOf(c.Generation),
 		PluginsFile: c.PluginsFile, PinnedPlugins: strings.Join(c.PinnedPlugins, " "),
 	}
@@ -260,7 +261,7 @@ func (p *process) untilStopped(signals <-chan os.Signal) error {
 		}
 		select {
 		case o := <-orders:
-			if o.What == ctl.Stop {
+			if o.What == controlsocket.Stop {
 				p.log.Info("stopping as requested by a command")
 				err := p.stopUnless(signals)
 				o.Reply(err) // scripts start the next process after this reply

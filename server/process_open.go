@@ -6,8 +6,8 @@ import (
 	"syscall"
 	"time"
 
-	"amqpd/ctl"
 	"amqpd/internal/config"
+	"amqpd/internal/controlsocket"
 	"amqpd/server/internal/control"
 )
 
@@ -72,14 +72,14 @@ func (p *process) open(c *config.Config, signals <-chan os.Signal) (services, er
 // the broker interrupts the wait and is postponed, because the wait may just have succeeded.
 func (p *process) handleOrderWhileWaiting(o *control.Order, waiting *joining) (postponed bool) {
 	switch o.What {
-	case ctl.Stop, ctl.StopApp:
+	case controlsocket.Stop, controlsocket.StopApp:
 		if id := waiting.Status().Cluster; id != "" { // the Raft log may not be applied yet, but a waiting node has peers
 			p.member, p.others = id, max(1, len(waiting.Members())-1)
 		}
 		p.postponed <- o
 		waiting.interrupt()
 		return true
-	case ctl.StartApp: // as in RabbitMQ
+	case controlsocket.StartApp: // as in RabbitMQ
 		o.Reply(nil)
 	default:
 		o.Reply(errRuns)

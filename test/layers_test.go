@@ -26,7 +26,8 @@ type layer struct {
 
 // layers mirrors the table in docs/internals/packages.md. A package that is not listed fails the test.
 var layers = []layer{
-	{"cmd/amqpd", 14, []string{"github.com/spf13/", "github.com/mattn/go-isatty"}},
+	{"cmd/amqpd", 15, []string{"github.com/spf13/", "github.com/mattn/go-isatty"}},
+	{"ctl", 14, []string{"github.com/spf13/pflag"}},
 	{"internal/cli", 13, []string{"github.com/spf13/", "github.com/rabbitmq/amqp091-go", "golang.org/x/text/"}}, // above server, because its tests start nodes
 	{"server", 12, nil},
 	{"internal/config", 11, []string{"github.com/spf13/", "go.yaml.in/yaml/v3"}},
@@ -39,7 +40,13 @@ var layers = []layer{
 	{"internal/exitcode", 8, nil},
 	{"internal/historyfile", 2, nil},
 	{"internal/logfile", 0, nil},
-	{"ctl", 7, []string{"github.com/spf13/pflag", "github.com/klauspost/compress/zstd"}},
+	{"internal/migration", 7, nil},
+	{"internal/restore", 7, []string{"github.com/klauspost/compress/zstd"}},
+	{"internal/importer", 6, nil},
+	{"internal/backup", 6, []string{"github.com/klauspost/compress/zstd"}},
+	{"internal/operation", 3, nil},
+	{"internal/controlsocket", 3, nil},
+	{"internal/spelling", -1, nil},
 	{"internal/nodeclient", 2, nil},
 	{"internal/terminal", 0, []string{"github.com/mattn/go-isatty", "golang.org/x/text/width"}},
 	{"mgmt", 8, nil},
@@ -221,7 +228,9 @@ func TestLayers_ArrowsPointDown(t *testing.T) {
 			checkImport(t, from, imported, nil)
 		}
 		for _, imported := range slices.Concat(p.TestImports, p.XTestImports) {
-			if imported != module+from.pkg {
+			// The server's tests operate their nodes with rabbitmqctl, although the server itself must not import that package.
+			isOperator := from.pkg == "server" && imported == module+"ctl"
+			if imported != module+from.pkg && !isOperator {
 				checkImport(t, from, imported, testModules)
 			}
 		}

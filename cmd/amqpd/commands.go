@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"strconv"
 	"strings"
 	"syscall"
 
@@ -98,25 +97,18 @@ func exitFatally(err error) {
 }
 
 // ctlCommands returns the commands implemented by package ctl, which parses its own flags: RabbitMQ's
-// tools, which can also be run through a symlink, and amqpd's own.
+// tools, which can also be run through a symlink, and amqpd ctl, which has the commands of all of them.
 func ctlCommands() (list []*cobra.Command) {
 	for _, one := range []struct{ use, tool, short string }{
 		{"ctl", "amqpd ctl", "Run any command of rabbitmqctl and RabbitMQ's other tools on a running node"},
-		{"backup", "amqpd", "Write the definitions and messages of a running node or cluster to one archive"},
-		{"restore", "amqpd", "Check an archive of amqpd backup, and load it into a running node or cluster"},
-		{"migrate", "amqpd", "Copy the definitions and move the messages from RabbitMQ to amqpd, or back"},
-		{"trace", "amqpd", "Follow messages from publish to acknowledgement or discard"},
 		{"rabbitmqctl", "rabbitmqctl", ""}, {"rabbitmq-diagnostics", "rabbitmq-diagnostics", ""}, {"rabbitmq-plugins", "rabbitmq-plugins", ""},
 		{"rabbitmq-queues", "rabbitmq-queues", ""}, {"rabbitmq-streams", "rabbitmq-streams", ""}, {"rabbitmq-upgrade", "rabbitmq-upgrade", ""},
 	} {
 		list = append(list, &cobra.Command{
 			Use: one.use, Short: one.short, Hidden: one.short == "", DisableFlagParsing: true,
 			RunE: func(cmd *cobra.Command, args []string) error {
-				if one.tool == "amqpd" {
-					args = append([]string{one.use}, args...)
-				}
 				if code := ctl.Run(one.tool, args, ctl.IO{In: cmd.InOrStdin(), Out: cmd.OutOrStdout(), Err: cmd.ErrOrStderr()}); code != 0 {
-					return exit(code)
+					return exitcode.Printed(code)
 				}
 				return nil
 			},
@@ -124,12 +116,6 @@ func ctlCommands() (list []*cobra.Command) {
 	}
 	return list
 }
-
-// exit is the exit code of a command that has already printed its error.
-type exit int
-
-// Error implements error. The text is never shown.
-func (e exit) Error() string { return "exit code " + strconv.Itoa(int(e)) }
 
 // versionCommand prints the version.
 func versionCommand() *cobra.Command {

@@ -34,6 +34,8 @@ type Manifest struct {
 	Created time.Time `json:"created"`
 	Cluster string    `json:"cluster"`
 	Sources []Source  `json:"sources"`
+	// Vhost is set if the archive has only that virtual host, without users and global parameters.
+	Vhost string `json:"vhost,omitempty"`
 	// Details means that messages may have a due time or a key, and that there may be remembered keys.
 	Details bool `json:"details,omitempty"`
 	// Missing names what the backup lacks because a node was down.
@@ -43,6 +45,9 @@ type Manifest struct {
 	// StateOnly marks an export for a migration. It has no messages of queues, streams or exchanges, and is no backup.
 	StateOnly bool `json:"state_only,omitempty"`
 }
+
+// Covers reports whether the archive has a virtual host, if that exists.
+func (m *Manifest) Covers(vhost string) bool { return m.Vhost == "" || m.Vhost == vhost }
 
 // Messages returns the number of messages in all sources.
 func (m *Manifest) Messages() (n int64) {

@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"regexp"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -41,7 +42,8 @@ type call struct {
 	out    io.Writer // for results. On a terminal, out and errOut escape control characters
 	errOut io.Writer // for everything else
 
-	node *nodeclient.Client // nil until connect has succeeded
+	node  *nodeclient.Client // nil until connect has succeeded
+	where string             // the result of place, once confirm has shown a plan
 }
 
 // run runs an action. It fails if the action's results could not be written, as on a full disk.
@@ -54,7 +56,10 @@ func (c *call) run(do action, args []string) error {
 	if !terminal.Is(c.out) {
 		c.out = results
 	}
-	err := do(c, args)
+	err := c.checkCommonFlags()
+	if err == nil {
+		err = do(c, args)
+	}
 	if c.node != nil {
 		c.node.Close()
 	}
@@ -63,6 +68,26 @@ func (c *call) run(do action, args []string) error {
 	}
 	return c.finalError(err)
 }
+
+// checkCommonFlags names the common flags that the command cannot obey.
+func (c *call) checkCommonFlags() error {
+	for _, warning := range c.target.IdleFlags() {
+		c.say("%s", warning)
+	}
+	switch {
+	case !c.cmd.Flags().Changed("vhost"):
+	case c.cmd.Flags().Changed("all-vhosts"):
+		c.say("--vhost has no effect: --all-vhosts chooses all virtual hosts")
+	case !c.isForWholeCluster():
+	case isDestructive(c.cmd.Name()):
+		return usageError("%s acts on all virtual hosts, so it cannot obey --vhost", c.cmd.CommandPath())
+	default:
+		c.say("--vhost has no effect: %s concerns all virtual hosts", c.cmd.CommandPath())
+	}
+	return nil
+}
+
+func (c *call) isForWholeCluster() bool { return c.cmd.Flags().Lookup("vhost").Hidden }
 
 // checkedWriter remembers that a write has failed.
 type checkedWriter struct {
@@ -153,13 +178,18 @@ func (c *call) fetch(path string, answer any) (json.RawMessage, error) {
 // object is a JSON object.
 type object = map[string]any
 
-// report prints the result of a change: a sentence, or with --json the result itself.
+// report prints the result of a change: a sentence, or with --json the result itself. The result of a change that could
+// have lost something also says where the change was made.
 func (c *call) report(result any, format string, args ...any) error {
-	if c.json {
-		return c.printJSON(result)
+	sentence := strings.TrimSpace(fmt.Sprintf(format, args...) + " " + c.where)
+	if !c.json {
+		c.println("%s", sentence)
+		return nil
 	}
-	c.println(format, args...)
-	return nil
+	if c.where != "" {
+		c.say("%s", sentence)
+	}
+	return c.printJSON(result)
 }
 
 // println prints one line of a result. The arguments may be names that a client chose.

@@ -6,10 +6,11 @@ import (
 	"slices"
 	"strings"
 
+	"amqpd/internal/nodeclient"
+	"amqpd/internal/spelling"
+
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-
-	"amqpd/ctl"
 )
 
 // Commands returns the commands of this package, in the order of the help.
@@ -21,7 +22,11 @@ func Commands() []*cobra.Command {
 		queueCommand(),
 		exchangeCommand(),
 		policyCommand(),
-		nodeCommand(),
+		forWholeCluster(nodeCommand()),
+		traceCommand(),
+		backupCommand(),
+		restoreCommand(),
+		migrateCommand(),
 	}
 }
 
@@ -54,7 +59,7 @@ func group(cmd *cobra.Command, verbs ...*cobra.Command) *cobra.Command {
 			return usageError("%s needs a command before its flags; %s", cmd.CommandPath(), hint)
 		}
 		args := cmd.Flags().Args()
-		if near, found := ctl.Similar(args[0], names); found && !isDestructive(near) {
+		if near, found := spelling.Similar(args[0], names); found && !isDestructive(near) {
 			hint = "did you mean " + near + "?"
 		}
 		if usual := synonyms[args[0]]; slices.Contains(names, usual) {
@@ -98,13 +103,8 @@ func newCommand(cmd *cobra.Command, run action) *cobra.Command {
 	common := pflag.NewFlagSet("", pflag.ContinueOnError)
 	common.StringVarP(&c.vhost, "vhost", "p", "/", "the virtual host, by `name`")
 	common.BoolVar(&c.json, "json", false, "print JSON, with the fields of the HTTP API")
-	common.StringVarP(&c.target.Node, "node", "n", "", "the node to ask, by `name`")
-	common.StringVar(&c.target.DataDir, "data-dir", "", "the data `directory` of a node on this machine (or AMQPD_DATA_DIR)")
-	common.StringVar(&c.target.URL, "url", "", "the `URL` of a node, as in http://user:password@host:15672 (or AMQPD_URL)")
-	common.VisitAll(func(f *pflag.Flag) {
-		f.Annotations = map[string][]string{annotation: nil}
-	})
-	cmd.Flags().AddFlagSet(common)
+	addTargetFlags(common, &c.target)
+	addCommonFlags(cmd, common)
 	cmd.Flags().SortFlags = false
 	cmd.Annotations = map[string]string{annotation: "command"}
 	if cmd.Args == nil {
@@ -113,6 +113,33 @@ func newCommand(cmd *cobra.Command, run action) *cobra.Command {
 	c.addCompletion()
 	cmd.SetFlagErrorFunc(flagError)
 	cmd.RunE = func(_ *cobra.Command, args []string) error { return c.run(run, args) }
+	return cmd
+}
+
+// addTargetFlags adds the flags that say where the node is.
+func addTargetFlags(flags *pflag.FlagSet, target *nodeclient.Target) {
+	flags.StringVarP(&target.Node, "node", "n", "", "the node to ask, by `name`")
+	flags.StringVar(&target.DataDir, "data-dir", "", "the data `directory` of a node on this machine (or AMQPD_DATA_DIR)")
+	flags.StringVar(&target.URL, "url", "", "the `URL` of a node, as in http://user:password@host:15672 (or AMQPD_URL)")
+}
+
+// addCommonFlags adds flags that the help lists apart from the command's own.
+func addCommonFlags(cmd *cobra.Command, common *pflag.FlagSet) {
+	common.VisitAll(func(f *pflag.Flag) {
+		f.Annotations = map[string][]string{annotation: nil}
+	})
+	cmd.Flags().AddFlagSet(common)
+}
+
+// forWholeCluster marks a command that concerns all virtual hosts, with its verbs. The help leaves --vhost out. Earlier releases accepted
+// the flag, so the command warns of it, or refuses it if the flag could be taken for a limit on what is lost.
+func forWholeCluster(cmd *cobra.Command) *cobra.Command {
+	for _, verb := range cmd.Commands() {
+		forWholeCluster(verb)
+	}
+	if flag := cmd.Flags().Lookup("vhost"); flag != nil {
+		flag.Hidden = true
+	}
 	return cmd
 }
 
@@ -158,7 +185,7 @@ func flagError(cmd *cobra.Command, err error) error {
 	}
 	var names []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
-	if near, found := ctl.Similar(name, names); found {
+	if near, found := spelling.Similar(name, names); found {
 		hint = fmt.Sprintf("did you mean --%s?", near)
 	}
 	return usageError("there is no flag --%s; %s", name, hint)

@@ -2,8 +2,10 @@ package cli
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -32,6 +34,7 @@ type plan struct {
 
 // confirm shows a plan, and reports whether to carry it out. After a dry run the answer is false without an error.
 func (c *call) confirm(k consent, p plan) (bool, error) {
+	c.where = c.place()
 	if k.dryRun && c.json {
 		return false, c.printJSON(p.preview)
 	}
@@ -50,18 +53,48 @@ func (c *call) confirm(k consent, p plan) (bool, error) {
 	}
 	switch {
 	case k.dryRun:
-		c.say("This was a dry run, so nothing has changed.")
+		c.say("This was a dry run, so nothing has changed. %s", c.where)
 		return false, nil
 	case k.yes || len(p.losses) == 0:
 		return true, nil
 	case !terminal.Is(c.in) || !terminal.Is(c.errOut):
-		return false, errors.New("nothing was changed, because there is no terminal to ask on; add --yes to accept the warnings above")
+		return false, fmt.Errorf("nothing was changed, because there is no terminal to ask on; add --yes to accept the warnings above %s", c.where)
 	}
-	fmt.Fprint(c.errOut, terminal.Printable(p.question)+" [y/N] ")
-	answer, err := bufio.NewReader(c.in).ReadString('\n')
-	answer = strings.ToLower(strings.TrimSpace(answer))
-	if err != nil || (answer != "y" && answer != "yes") {
-		return false, errors.New("nothing was changed")
+	err := ask(c.ctx, c.in, c.errOut, p.question+" "+c.where)
+	return err == nil, err
+}
+
+// place names the cluster and the virtual host on which the command acts.
+func (c *call) place() string {
+	scope := "virtual host " + c.vhost
+	if c.isForWholeCluster() {
+		scope = "all virtual hosts"
 	}
-	return true, nil
+	ctx, cancel := context.WithTimeout(c.ctx, connectTimeout)
+	defer cancel()
+	return place(c.node.ClusterName(ctx), scope)
+}
+
+// place returns the end of each question and of each result of a command that can lose messages. A stale variable or a
+// forgotten flag can aim a command elsewhere than its user believes, and these words are the last chance to notice that.
+func place(cluster, scope string) string { return "(cluster " + cluster + ", " + scope + ")" }
+
+// ask asks a question on a terminal, and returns an error unless the answer is yes.
+func ask(ctx context.Context, keyboard io.Reader, screen io.Writer, question string) error {
+	fmt.Fprint(screen, terminal.Printable(question)+" [y/N] ")
+	agreed := make(chan bool, 1)
+	go func() { // a read from a terminal cannot be interrupted, and the process ends soon after ctx
+		answer, err := bufio.NewReader(keyboard).ReadString('\n')
+		answer = strings.ToLower(strings.TrimSpace(answer))
+		agreed <- err == nil && (answer == "y" || answer == "yes")
+	}()
+	select {
+	case yes := <-agreed:
+		if yes {
+			return nil
+		}
+	case <-ctx.Done():
+		fmt.Fprintln(screen)
+	}
+	return errors.New("nothing was changed")
 }

@@ -5,6 +5,7 @@
 // These files are shared:
 //
 //	command.go   the list of commands, their common flags, and the checks of their arguments
+//	operation.go the same for backup, restore, migrate and trace, whose work is in packages of their own
 //	call.go      one run of a command: its connection, its requests and its output
 //	errors.go    errors as sentences that name the object and the remedy
 //	confirm.go   the question before a loss, with --yes and --dry-run

@@ -10,15 +10,15 @@ import (
 	"slices"
 	"strings"
 
-	"amqpd/ctl"
 	"amqpd/internal/exitcode"
 	"amqpd/internal/nodeclient"
+	"amqpd/internal/spelling"
 	"amqpd/internal/terminal"
 )
 
 // usageError returns the error for a command line that cannot work as it is typed.
 func usageError(format string, args ...any) error {
-	return exitcode.AsUsage(errors.New(terminal.Printable(fmt.Sprintf(format, args...))))
+	return exitcode.AsUsage(errors.New(terminal.Printable(nodeclient.HidePasswords(fmt.Sprintf(format, args...)))))
 }
 
 // finalError turns an action's error into one printable line with an exit code.
@@ -30,7 +30,7 @@ func (c *call) finalError(err error) error {
 	if c.node != nil && c.node.WaitsFor != "" { // the lack of a majority has probably caused the failure
 		text = strings.TrimSuffix(text, ".") + ". " + c.node.WaitsFor
 	}
-	return exitcode.AsFailure(errors.New(terminal.Printable(text)))
+	return exitcode.AsFailure(errors.New(terminal.Printable(nodeclient.HidePasswords(text))))
 }
 
 // explainUnreachable explains why no node was found.
@@ -158,7 +158,7 @@ func (c *call) missing(k kind, name string) error {
 
 // suggest ends the message about an unknown word: with a similar candidate if there is one, or else with otherwise.
 func suggest(word string, candidates []string, otherwise string) string {
-	if near, found := ctl.Similar(word, candidates); found && near != word {
+	if near, found := spelling.Similar(word, candidates); found && near != word {
 		return fmt.Sprintf("did you mean %q?", near)
 	}
 	return otherwise

@@ -1,6 +1,7 @@
 package cli_test
 
 import (
+	"errors"
 	"net/http"
 	"strings"
 	"testing"
@@ -79,6 +80,9 @@ func (n *testNode) run(input string, args ...string) result {
 	root.SetErr(&errOut)
 	root.SetArgs(append(append([]string{}, n.flags...), args...))
 	if err := root.ExecuteContext(n.t.Context()); err != nil {
+		if code := exitcode.Printed(0); errors.As(err, &code) {
+			return result{int(code), out.String(), errOut.String()}
+		}
 		return result{exitcode.Of(err), out.String(), errOut.String() + err.Error()}
 	}
 	return result{0, out.String(), errOut.String()}

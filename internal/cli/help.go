@@ -19,9 +19,12 @@ func FlagHelp(cmd *cobra.Command, width int) string {
 	}
 	var own, common string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if _, isCommon := f.Annotations[annotation]; isCommon {
+		_, isCommon := f.Annotations[annotation]
+		switch {
+		case f.Hidden, f.Name == "help":
+		case isCommon:
 			common += describeFlag(f, width)
-		} else if f.Name != "help" {
+		default:
 			own += describeFlag(f, width)
 		}
 	})

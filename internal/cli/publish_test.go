@@ -232,7 +232,9 @@ func TestMessages_DoNotGuessTheAMQPPort(t *testing.T) {
 		`{"cluster_name":"` + overview.Cluster + `",` + listeners + `}`: "Published 1 message",
 	} {
 		api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, answer) }))
-		contains(t, n.run("", "publish", "q", "x", "--url", "http://guest:guest@"+api.Listener.Addr().String()).errOut, want)
+		mocked := *n
+		mocked.flags = []string{"--url", "http://guest:guest@" + api.Listener.Addr().String()}
+		contains(t, mocked.run("", "publish", "q", "x").errOut, want)
 		api.Close()
 	}
 	n.expectBodies("q", "x")

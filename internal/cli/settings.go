@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"amqpd/ctl"
+	"amqpd/internal/spelling"
 	"amqpd/internal/terminal"
 )
 
@@ -64,7 +64,7 @@ func (c *call) parseArguments(pairs []string) (object, error) {
 			continue
 		}
 		for _, k := range known {
-			if k.Argument != "" && ctl.Edits(name, k.Argument) <= 2 {
+			if k.Argument != "" && spelling.Edits(name, k.Argument) <= 2 {
 				return nil, usageError("there is no argument %s; did you mean %s?", name, k.Argument)
 			}
 		}

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync"
 
-	"amqpd/ctl"
+	"amqpd/internal/spelling"
 	"amqpd/rabbitmq"
 )
 
@@ -40,7 +40,7 @@ func misspelledRestriction(key string) (meant string, found bool) {
 	isGroup := slices.ContainsFunc(restrictingKeys(), func(p string) bool { return strings.HasPrefix(p, parts[0]+".") })
 	for _, pattern := range restrictingKeys() {
 		for i, name := range strings.Split(pattern, ".") {
-			if i >= len(parts) || i == 0 && isGroup || name == parts[i] || name[0] == '$' || ctl.Edits(name, parts[i]) > min(len(name)/4, 2) {
+			if i >= len(parts) || i == 0 && isGroup || name == parts[i] || name[0] == '$' || spelling.Edits(name, parts[i]) > min(len(name)/4, 2) {
 				continue
 			}
 			meant = strings.Join(slices.Replace(slices.Clone(parts), i, i+1, name), ".")

@@ -10,10 +10,11 @@ import (
 
 	"github.com/spf13/viper"
 
-	"amqpd/ctl"
 	"amqpd/internal/config/login"
 	"amqpd/internal/config/parse"
 	"amqpd/internal/config/rabbitconf"
+	"amqpd/internal/plugins"
+	"amqpd/internal/spelling"
 	"amqpd/rabbitmq"
 )
 
@@ -158,7 +159,7 @@ func (s *sources) withoutEffect(e rabbitmq.Entry) (why string, err error) {
 		return "", nil // pods find each other without these plugins
 	}
 	if isPlugin {
-		why, _ = ctl.Lacks(plugin)
+		why, _ = plugins.Lacks(plugin)
 		return why, nil
 	}
 	if why, is := e.NotHere(); is {
@@ -211,7 +212,7 @@ func keysLike(mistyped string) []string {
 			}
 		}
 		key := strings.Join(names, ".")
-		if !strings.ContainsAny(key, "*$") && ctl.Edits(key, mistyped) <= maxTypos {
+		if !strings.ContainsAny(key, "*$") && spelling.Edits(key, mistyped) <= maxTypos {
 			keys = append(keys, key)
 		}
 	}

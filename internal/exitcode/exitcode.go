@@ -3,6 +3,7 @@ package exitcode
 import (
 	"errors"
 	"io/fs"
+	"strconv"
 	"syscall"
 
 	"amqpd/broker"
@@ -53,3 +54,9 @@ func (m usageError) Unwrap() error { return m.error }
 
 // IsUsage reports whether AsUsage has marked an error.
 func IsUsage(err error) bool { return errors.As(err, &usageError{}) }
+
+// Printed is the error of a command that has already printed what went wrong. Its value is the exit code.
+type Printed int
+
+// Error implements error. The text is never shown.
+func (p Printed) Error() string { return "exit code " + strconv.Itoa(int(p)) }

@@ -2,11 +2,14 @@ package nodeclient
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"io"
+	"net"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 )
 
@@ -118,4 +121,33 @@ func (n *Client) Open(ctx context.Context, path string) (io.ReadCloser, error) {
 		return nil, readError(got)
 	}
 	return got.Body, nil
+}
+
+// AddressOf returns the address at which this machine reaches a listener of the node. For a listener on all interfaces,
+// that is the node's host, the URL's host or else localhost.
+func (n *Client) AddressOf(host string, port int) string {
+	host = strings.Trim(host, "[]")
+	if ip := net.ParseIP(host); ip != nil && ip.IsUnspecified() {
+		switch {
+		case n.ViaPeer || n.ViaCookie:
+			_, host, _ = strings.Cut(n.Node, "@")
+		case n.Dir == "":
+			host = n.Base.Hostname()
+		default:
+			host = "127.0.0.1"
+		}
+	}
+	return net.JoinHostPort(host, strconv.Itoa(port))
+}
+
+// ClusterName returns the name of the node's cluster, with the address if a URL has named the node. Commands show the name
+// before and after a change, so that a person notices a command that is aimed at the wrong cluster.
+func (n *Client) ClusterName(ctx context.Context) string {
+	var cluster struct{ Name string }
+	_ = n.Do(ctx, http.MethodGet, "/api/cluster-name", nil, &cluster) // the node's name will do
+	name := cmp.Or(cluster.Name, n.Node)
+	if n.Dir == "" && !n.ViaCookie {
+		name += " at " + n.Base.Host
+	}
+	return name
 }

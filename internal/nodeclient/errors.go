@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"regexp"
 	"strings"
 )
 
@@ -95,3 +96,10 @@ func cause(err error) error {
 	}
 	return err
 }
+
+// passwordInURL matches a URL up to the end of its password. The match runs to the last @ of the word, because people
+// type passwords without escaping them.
+var passwordInURL = regexp.MustCompile(`([a-zA-Z][a-zA-Z0-9+.-]*://[^\s:/@]*:)[^\s]*@`)
+
+// HidePasswords replaces the passwords of the URLs in a text. An error that repeats a command line ends up in the logs of jobs.
+func HidePasswords(text string) string { return passwordInURL.ReplaceAllString(text, "${1}xxxxx@") }

@@ -28,7 +28,11 @@ var localClusterDirs = []string{"./amqpd-cluster/node1", "./amqpd-cluster/node2"
 // ErrBadURL means that a URL is not that of a management API.
 var ErrBadURL = errors.New("--url must be of the form http://user:password@host:15672")
 
-// Target is what the command line says about the node. The environment supplies what is empty here.
+// errOtherNode means that a node has answered, but that no member of its cluster has the wanted name.
+var errOtherNode = errors.New("the node here is")
+
+// Target is what the command line says about the node. The environment supplies what the command line leaves open, and a
+// flag wins over every variable: with DataDir or URL, no variable can lead to another node.
 type Target struct {
 	Node        string // "" means whichever node is found
 	DataDir     string
@@ -38,6 +42,19 @@ type Target struct {
 	// Lenient accepts the node in one of the usual places even if RABBITMQ_NODENAME names another, which is not running. Scripts
 	// rely on that in RabbitMQ's tools.
 	Lenient bool
+
+	withoutVariables bool // AMQPD_URL and AMQPD_DATA_DIR lead to a cluster that lacks the node of the command line
+}
+
+// IdleFlags returns a warning for each flag that has no effect beside the others.
+func (t Target) IdleFlags() (warnings []string) {
+	if t.URL != "" && t.DataDir != "" {
+		warnings = append(warnings, "--data-dir has no effect: --url names the node")
+	}
+	if t.URL != "" && t.Cookie != "" {
+		warnings = append(warnings, "--erlang-cookie has no effect: the user in --url logs in")
+	}
+	return warnings
 }
 
 // Unreachable is the error of Find.
@@ -55,6 +72,39 @@ func (u *Unreachable) Unwrap() error { return u.Cause }
 // Find connects to the node that the target and the environment name, or else to the local node.
 // The node's broker need not be running.
 func (t Target) Find(ctx context.Context) (*Client, error) {
+	n, err := t.find(ctx)
+	switch {
+	case err == nil && t.URL != "" && t.DataDir != "":
+		if conflict := t.checkSameCluster(ctx, n); conflict != nil {
+			n.Close()
+			return nil, &Unreachable{Cause: conflict}
+		}
+	case errors.Is(err, errOtherNode) && t.URL == "" && t.DataDir == "" && !t.searches():
+		t.withoutVariables = true
+		if elsewhere, failed := t.find(ctx); failed == nil {
+			return elsewhere, nil
+		}
+	}
+	return n, err
+}
+
+// checkSameCluster fails if a node runs in the data directory that is not in the cluster of the URL. Nobody can tell which
+// of the two clusters the person means.
+func (t Target) checkSameCluster(ctx context.Context, byURL *Client) error {
+	here, err := local(ctx, t.DataDir, true)
+	defer here.Close()
+	if err != nil {
+		return nil //nolint:nilerr // only the URL leads to a node
+	}
+	probe := &Client{Identity: byURL.Identity, Base: byURL.Base}
+	if errors.Is(probe.selectTarget(ctx, here.Node), errOtherNode) {
+		return fmt.Errorf("--url leads to %s, and --data-dir to %s; give only one of these flags", byURL.Node, here.Node)
+	}
+	return nil
+}
+
+// find tries the places in their order.
+func (t Target) find(ctx context.Context) (*Client, error) {
 	var failed error
 	down := true
 	// try returns the first node in some places that can take the command. It prefers the wanted node itself to another
@@ -104,7 +154,7 @@ func (t Target) Find(ctx context.Context) (*Client, error) {
 
 // name returns the name of the node that is wanted, or "".
 func (t Target) name() string {
-	if t.Node != "" || t.url() != "" {
+	if t.Node != "" || t.DataDir != "" || t.url() != "" {
 		return t.Node
 	}
 	return rabbitenv.Get("RABBITMQ_NODENAME", "RABBITMQ_NODE_NAME") // the second is Bitnami's
@@ -129,10 +179,21 @@ func (t Target) provesAbsence(err error) bool {
 }
 
 // url returns the URL of the node's management API, or "".
-func (t Target) url() string { return cmp.Or(t.URL, os.Getenv("AMQPD_URL")) }
+func (t Target) url() string { return cmp.Or(t.URL, t.variable("AMQPD_URL")) }
+
+// dataDir returns the node's data directory, or "".
+func (t Target) dataDir() string { return cmp.Or(t.DataDir, t.variable("AMQPD_DATA_DIR")) }
+
+// variable returns the value of a variable that says where the node is, or "" if a flag overrules the variable.
+func (t Target) variable(name string) string {
+	if t.URL != "" || t.DataDir != "" || t.withoutVariables {
+		return ""
+	}
+	return os.Getenv(name)
+}
 
 // searches reports whether the node is to be sought on this machine, because nothing says where the node is.
-func (t Target) searches() bool { return cmp.Or(t.url(), t.DataDir, os.Getenv("AMQPD_DATA_DIR")) == "" }
+func (t Target) searches() bool { return t.url() == "" && t.dataDir() == "" }
 
 // place is one way to reach a node.
 type place func(context.Context) (*Client, error)
@@ -166,7 +227,7 @@ func (t Target) clusterPort() []place {
 
 // Dirs returns the candidate data directories.
 func (t Target) Dirs() []string {
-	if dir := cmp.Or(t.DataDir, os.Getenv("AMQPD_DATA_DIR")); dir != "" {
+	if dir := t.dataDir(); dir != "" {
 		return []string{dir}
 	}
 	// The same variables have set the node's data directory.
@@ -207,7 +268,7 @@ func (n *Client) selectTarget(ctx context.Context, wanted string) error {
 			return fmt.Errorf("%s is not running, as %s says", o.Name, n.Node)
 		}
 	}
-	return errors.New("the node here is " + n.Node)
+	return fmt.Errorf("%w %s", errOtherNode, n.Node)
 }
 
 // local connects to the node whose data directory is dir. Unless the user named that directory, a

@@ -58,7 +58,7 @@ type attempt struct {
 	view       *meta.View // taken after the snapshots
 	manifest   archive.Manifest
 	tableParts []retained.Part
-	stateOnly  bool // see Service.Write
+	Options
 }
 
 // member is the coordinator's connection to one node.
@@ -92,8 +92,8 @@ func (k *attempt) prepare() (retry bool, err error) {
 			missing = append(missing, "the retained messages on "+before.NameOf(n))
 		}
 	}
-	k.manifest = archive.Manifest{Created: time.Now().UTC(), Cluster: k.host.ClusterName(), StateOnly: k.stateOnly, Positions: before.LinkPositions()}
-	send := func(n *member) error { return n.order(!k.stateOnly) }
+	k.manifest = archive.Manifest{Created: time.Now().UTC(), Cluster: k.host.ClusterName(), Vhost: k.Vhost, StateOnly: k.StateOnly, Positions: before.LinkPositions()}
+	send := func(n *member) error { return n.order(!k.StateOnly) }
 	for _, step := range []func(*member) error{k.connect, (*member).step, (*member).step, send} {
 		if err := k.each(step); err != nil {
 			return true, err
@@ -163,6 +163,9 @@ func (k *attempt) listSources() (uncovered []*meta.Queue) {
 	index := map[uint64]int{}
 	var queues []*meta.Queue
 	for v := range k.view.Vhosts() {
+		if !k.manifest.Covers(v.Name) {
+			continue
+		}
 		for q := range k.view.Queues(v.Name) {
 			if Includes(q) {
 				index[q.ID], queues = len(k.manifest.Sources), append(queues, q)
@@ -196,7 +199,7 @@ func (k *attempt) listSources() (uncovered []*meta.Queue) {
 			}
 			covered[p.ID] = covered[p.ID] || p.Leads
 			n.sources = append(n.sources, source)
-			if !k.stateOnly {
+			if !k.StateOnly {
 				k.manifest.Sources[source].Messages += p.Messages
 			}
 			k.manifest.Details = k.manifest.Details || p.Details
@@ -210,13 +213,29 @@ func (k *attempt) listSources() (uncovered []*meta.Queue) {
 	return uncovered
 }
 
+// definitions returns the definitions of the archive. For the archive of one virtual host, it also reduces the manifest's
+// positions to those of that virtual host.
+func (k *attempt) definitions() ([]byte, error) {
+	var all bytes.Buffer
+	err := meta.ExportWith(k.view, &all, meta.ExportOptions{RabbitMQVersion: k.host.RabbitMQVersion(), Typed: true, Retired: true})
+	if err != nil || k.Vhost == "" {
+		return all.Bytes(), err
+	}
+	part, err := archive.PartOfVhost(all.Bytes(), k.Vhost)
+	if err != nil {
+		return nil, err
+	}
+	k.manifest.Positions = part.Positions(k.manifest.Positions)
+	return part.Definitions, nil
+}
+
 // write writes the archive, with the nodes' blocks in the order in which they arrive.
 func (k *attempt) write(to io.Writer) error {
-	var definitions bytes.Buffer
-	if err := meta.ExportWith(k.view, &definitions, meta.ExportOptions{RabbitMQVersion: k.host.RabbitMQVersion(), Typed: true, Retired: true}); err != nil {
+	definitions, err := k.definitions()
+	if err != nil {
 		return err
 	}
-	w, err := archive.NewWriter(to, k.manifest, definitions.Bytes())
+	w, err := archive.NewWriter(to, k.manifest, definitions)
 	if err != nil {
 		return err
 	}

@@ -49,19 +49,25 @@ func New(node *peer.Node, host Host, s *store.Store, table Table) *Service {
 // Serve offers the service to the other nodes.
 func (b *Service) Serve() { b.node.Handle(serviceBackup, b.serveBackup) }
 
-// Write writes an archive of the whole cluster. If messages are on a node that is down, it fails with
-// peer.ErrUnavailable before it writes anything; with partial it lists them in the archive instead. stateOnly leaves
-// out the messages of queues and streams.
-func (b *Service) Write(ctx context.Context, w io.Writer, partial, stateOnly bool) error {
+// Options says what an archive has.
+type Options struct {
+	Vhost     string // only this virtual host; "" means the whole cluster
+	Partial   bool   // list the messages on nodes that are down as missing, instead of failing
+	StateOnly bool   // leave out the messages of queues and streams
+}
+
+// Write writes an archive. If messages are on a node that is down, it fails with peer.ErrUnavailable before it writes
+// anything, unless the archive may be partial.
+func (b *Service) Write(ctx context.Context, w io.Writer, o Options) error {
 	if err := b.Check(); err != nil {
 		return err
 	}
 	for deadline := time.Now().Add(failoverWait); ; {
-		k := &attempt{Service: b, stateOnly: stateOnly}
+		k := &attempt{Service: b, Options: o}
 		k.ctx, k.close = context.WithCancel(ctx)
 		retry, err := k.prepare()
 		retry = retry && time.Now().Before(deadline)
-		if err == nil || partial && !retry && errors.Is(err, errMissing) {
+		if err == nil || (o.Partial && !retry && errors.Is(err, errMissing)) {
 			err := k.write(w)
 			k.close()
 			return err

@@ -91,7 +91,7 @@ func withService(t *testing.T, test func(t *testing.T, c *parttest.Cluster, s *S
 // take takes a backup, and returns the number of messages in it and what it lacks.
 func take(t *testing.T, s *Service, partial bool) (messages int, missing []string) {
 	var file bytes.Buffer
-	if err := s.Write(t.Context(), &file, partial, false); err != nil {
+	if err := s.Write(t.Context(), &file, Options{Partial: partial}); err != nil {
 		t.Fatal(err)
 	}
 	r, err := archive.NewReader(&file)
@@ -119,7 +119,7 @@ func TestWrite_NodeIsDown(t *testing.T) {
 	withService(t, func(t *testing.T, c *parttest.Cluster, s *Service) {
 		c.Apply(t, meta.FenceNode{ID: "1", Process: 1})
 		var file bytes.Buffer
-		if err := s.Write(t.Context(), &file, false, false); !errors.Is(err, peer.ErrUnavailable) || file.Len() > 0 {
+		if err := s.Write(t.Context(), &file, Options{}); !errors.Is(err, peer.ErrUnavailable) || file.Len() > 0 {
 			t.Errorf("got %v after %d bytes", err, file.Len())
 		}
 		if n, missing := take(t, s, true); n != queued || len(missing) != 1 || !strings.Contains(missing[0], "node1") {
@@ -132,7 +132,7 @@ func TestWrite_ReaderHasGone(t *testing.T) {
 	withService(t, func(t *testing.T, _ *parttest.Cluster, s *Service) {
 		r, w := io.Pipe()
 		_ = r.Close()
-		if err := s.Write(t.Context(), w, false, false); !errors.Is(err, io.ErrClosedPipe) {
+		if err := s.Write(t.Context(), w, Options{}); !errors.Is(err, io.ErrClosedPipe) {
 			t.Errorf("got %v", err)
 		}
 	})

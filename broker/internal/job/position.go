@@ -2,14 +2,13 @@ package job
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"slices"
 
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
+	"amqpd/internal/archive"
 )
 
 // A link may keep a little JSON in the definitions that says how far it has come, for its next run on any node.
@@ -20,8 +19,7 @@ func (l *LinkRun) positionName() string {
 	if l.key.static {
 		node = l.runner.node.ID()
 	}
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q", []string{l.key.Vhost, l.key.Kind, l.key.Name, node}))
-	return fmt.Sprintf("%x", sum[:16])
+	return archive.PositionName(l.key.Vhost, l.key.Kind, l.key.Name, node)
 }
 
 // Position returns what the link has last passed to SavePosition, or nil.

@@ -65,6 +65,9 @@ func (x *Table) List(view *meta.View, manifest *archive.Manifest) (parts []Part)
 	}
 	x.awaitCurrent()
 	for v := range view.Vhosts() {
+		if !manifest.Covers(v.Name) {
+			continue
+		}
 		for kind, h := range tableHolders {
 			if h == nil || !h.Saved && !manifest.StateOnly {
 				continue

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"io/fs"
 
-	"amqpd/ctl"
+	"amqpd/internal/spelling"
 )
 
 // PlainCause strips the operation and path from a file error, because the surrounding message already
@@ -19,7 +19,7 @@ func PlainCause(err error) error {
 // Suggest ends the message about an unknown word: with a similar candidate after prefix if there is
 // one, or else with otherwise.
 func Suggest(prefix, word string, candidates []string, otherwise string) string {
-	if near, found := ctl.Similar(word, candidates); found {
+	if near, found := spelling.Similar(word, candidates); found {
 		return "did you mean " + prefix + near + "?"
 	}
 	return otherwise

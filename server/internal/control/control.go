@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"amqpd/cluster"
-	"amqpd/ctl"
+	"amqpd/internal/controlsocket"
 	"amqpd/internal/nodeclient"
 	"amqpd/mgmt"
 )
@@ -22,7 +22,7 @@ import (
 // serves the management API without a password, plus a few requests about the process itself.
 type Server struct {
 	log      *slog.Logger
-	identity ctl.Identity // the fields that never change
+	identity nodeclient.Identity // the fields that never change
 	waitsFor func(booting bool) string
 	server   *http.Server
 	remote   *cluster.Listener // connections from other machines
@@ -39,7 +39,7 @@ type Server struct {
 
 // Order is a command's request to the process, such as stop_app. It gets exactly one reply.
 type Order struct {
-	What string // one of ctl.Orders
+	What string // one of controlsocket.Orders
 	Node string // the other node, for orders that name one
 	done chan error
 }
@@ -53,21 +53,21 @@ const controlTimeout = 10 * time.Second
 // remoteOperator is the audit log's user name for commands authenticated by the cluster secret.
 const remoteOperator = "cluster-secret"
 
-// Start starts the server. Connections arrive through listen and TakeRemote. waitsFor returns ctl.Identity.WaitsFor.
-func Start(identity ctl.Identity, waitsFor func(booting bool) string, settings mgmt.Settings, log *slog.Logger) *Server {
+// Start starts the server. Connections arrive through listen and TakeRemote. waitsFor returns nodeclient.Identity.WaitsFor.
+func Start(identity nodeclient.Identity, waitsFor func(booting bool) string, settings mgmt.Settings, log *slog.Logger) *Server {
 	c := &Server{identity: identity, waitsFor: waitsFor, log: log, remote: cluster.NewListener(), orders: make(chan *Order)}
 	mux := http.NewServeMux()
-	for _, what := range ctl.Orders {
-		mux.HandleFunc("POST "+ctl.OrderPath+what, func(w http.ResponseWriter, r *http.Request) { c.order(w, r, what) })
+	for _, what := range controlsocket.Orders {
+		mux.HandleFunc("POST "+controlsocket.OrderPath+what, func(w http.ResponseWriter, r *http.Request) { c.order(w, r, what) })
 	}
-	mux.HandleFunc("GET "+ctl.IdentityPath+"{$}", c.identify)
-	mux.HandleFunc("GET "+ctl.SettingsPath, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(settings.Settings()) })
+	mux.HandleFunc("GET "+nodeclient.IdentityPath+"{$}", c.identify)
+	mux.HandleFunc("GET "+controlsocket.SettingsPath, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(settings.Settings()) })
 	mux.HandleFunc("GET "+nodeclient.TunnelPath, c.tunnel)
 	mux.HandleFunc("/", c.manage)
 	c.server = &http.Server{
 		Handler: mux, ReadHeaderTimeout: controlTimeout, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
-			if local, is := conn.(*ctl.Conn); is {
+			if local, is := conn.(*controlsocket.Conn); is {
 				return mgmt.ForOperator(ctx, local.Peer.User, local.Peer.String())
 			}
 			return mgmt.ForOperator(ctx, remoteOperator, conn.RemoteAddr().String())
@@ -90,7 +90,7 @@ func (c *Server) Listen(dataDir string) {
 		return
 	}
 	c.listens = true
-	l, err := ctl.Listen(dataDir)
+	l, err := controlsocket.Listen(dataDir)
 	if err != nil {
 		c.log.Warn("cannot create the control socket in the data directory; command line tools need --url and a password", "data_dir", dataDir, "error", err)
 		return

@@ -10,18 +10,19 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/ctl"
+	"amqpd/internal/controlsocket"
+	"amqpd/internal/nodeclient"
 )
 
 // start returns a server, and a function that sends a request to its socket.
 func start(t *testing.T) (*Server, func(method, path string) (status int, body string)) {
 	dir := t.TempDir()
-	c := Start(ctl.Identity{Node: "n"}, func(bool) string { return "" }, nil, slog.New(slog.DiscardHandler))
+	c := Start(nodeclient.Identity{Node: "n"}, func(bool) string { return "" }, nil, slog.New(slog.DiscardHandler))
 	t.Cleanup(c.Close)
 	c.Listen(dir)
 	client := http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true,
-		DialContext:       func(context.Context, string, string) (net.Conn, error) { return ctl.Dial(dir) },
+		DialContext:       func(context.Context, string, string) (net.Conn, error) { return nodeclient.Dial(dir) },
 	}}
 	return c, func(method, path string) (int, string) {
 		request, err := http.NewRequestWithContext(t.Context(), method, "http://node"+path, nil)
@@ -56,7 +57,7 @@ func TestServer_FollowsTheBroker(t *testing.T) {
 		{"released", func() { c.Release(t.Context()) }, false, false, http.StatusServiceUnavailable},
 	} {
 		step.do()
-		_, identity := send(http.MethodGet, ctl.IdentityPath)
+		_, identity := send(http.MethodGet, nodeclient.IdentityPath)
 		if strings.Contains(identity, `"running":true`) != step.running || strings.Contains(identity, `"booting":true`) != step.booting {
 			t.Errorf("%s: the identity is %s", step.name, identity)
 		}
@@ -68,7 +69,7 @@ func TestServer_FollowsTheBroker(t *testing.T) {
 
 func TestServer_PassesOrdersOn(t *testing.T) {
 	c, send := start(t)
-	for _, what := range ctl.Orders {
+	for _, what := range controlsocket.Orders {
 		for _, row := range []struct {
 			reply  error
 			status int
@@ -84,7 +85,7 @@ func TestServer_PassesOrdersOn(t *testing.T) {
 				}
 				o.Reply(row.reply)
 			}()
-			if status, body := send(http.MethodPost, ctl.OrderPath+what+"?node=other"); status != row.status || body != row.body {
+			if status, body := send(http.MethodPost, controlsocket.OrderPath+what+"?node=other"); status != row.status || body != row.body {
 				t.Errorf("%s: got %d %q, want %d %q", what, status, body, row.status, row.body)
 			}
 		}

@@ -4,7 +4,7 @@ package overlay
 var extended = []string{
 	"runtime", "internal/runtime/maps", "net", "time",
 	"amqpd/broker", "amqpd/cluster", "amqpd/disk", "amqpd/mirror", "amqpd/mirror/link", "amqpd/queue", "amqpd/server", "amqpd/stream",
-	"amqpd/internal/steady", "amqpd/store", "amqpd/ctl",
+	"amqpd/internal/steady", "amqpd/store", "amqpd/internal/migration",
 }
 
 var edits = []edit{

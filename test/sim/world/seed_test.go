@@ -12,7 +12,6 @@ import (
 
 	"amqpd/broker"
 	"amqpd/cluster"
-	"amqpd/ctl"
 	"amqpd/disk"
 	"amqpd/internal/steady"
 	"amqpd/mirror"
@@ -49,7 +48,7 @@ func TestSeed(t *testing.T) {
 			Process: runtime.SimProcess, Enter: runtime.SimEnter, Freeze: runtime.SimFreeze, SetSkew: runtime.SimSetSkew,
 			Broker: (*server.Server).SimBroker, CutOff: (*broker.Broker).SimCutOff, Replica: (*broker.Broker).SimReplica,
 			Entries: (*broker.Broker).SimEntries, Names: (*broker.Broker).SimNames, Votes: (*broker.Broker).SimVotes,
-			Unsynced: (*disk.MemoryFS).SimUnsynced, Import: ctl.SimImport,
+			Unsynced: (*disk.MemoryFS).SimUnsynced, Import: migration.SimImport,
 		})
 		net.Simulated = func() net.SimHost { return w.Host() }
 		disk.Simulated = func() disk.SimVolume { return w.Volume() }

@@ -1,0 +1,76 @@
+package cli
+
+import (
+	"github.com/spf13/cobra"
+
+	"amqpd/internal/migration"
+	"amqpd/internal/operation"
+)
+
+const migrateHelp = `Copy the definitions and move the messages from RabbitMQ to amqpd, or back. The command moves all
+virtual hosts, and resumes after an interruption.
+
+Run it on amqpd's machine. To move in with --from, name a RabbitMQ administrator with configure
+and read permission on the virtual hosts:
+
+ 1. Start amqpd.
+ 2. Run the command with --dry-run to see what would be moved.
+ 3. Stop the publishers and consumers of RabbitMQ.
+ 4. Run the command. If it is interrupted, run it again.
+ 5. Point the clients at amqpd.
+
+Streams are copied, and stay on RabbitMQ too. If it has a listener for the stream protocol they are
+read there; --from-stream gives another address, or with "none" uses AMQP 0-9-1.
+
+A queue with a delivery limit is skipped if the limit is below 20, or after five failed attempts,
+because each attempt counts towards the limit. --ignore-delivery-limit moves it anyway.
+
+Shovels and upstreams that connect to another broker would run on both, so they are copied only
+with --links. Use it just before you stop the source.
+
+--to goes back to RabbitMQ in the same steps, and its dry run lists what RabbitMQ cannot take.
+Messages arrive at least once, with their routing key but not their exchange.
+Streams are copied with new offsets and times; --append allows that behind other messages.
+A user whose password was set in amqpd keeps the one that it has on RabbitMQ, or else gets none.
+
+` + importHelp
+
+func migrateCommand() *cobra.Command {
+	var o migration.Options
+	cmd := &cobra.Command{
+		Use:   "migrate",
+		Short: "Copy the definitions and move the messages from RabbitMQ to amqpd, or back",
+		Long:  migrateHelp,
+		Example: `  amqpd migrate --from amqp://admin:secret@old:5672 --from-http http://admin:secret@old:15672 \
+    --dry-run
+  amqpd migrate --to amqp://admin:secret@old:5672 --to-http http://admin:secret@old:15672`,
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&o.From, "from", "", "the `URL` of the source's AMQP listener")
+	flags.StringVar(&o.FromHTTP, "from-http", "", "the `URL` of the source's management API")
+	flags.StringVar(&o.FromStream, "from-stream", "", "the source's `address` for the stream protocol, or none")
+	flags.StringVar(&o.To, "to", "", "on the way back, the `URL` of the target's AMQP listener")
+	flags.StringVar(&o.ToHTTP, "to-http", "", "on the way back, the `URL` of the target's management API")
+	flags.BoolVar(&o.Append, "append", false, "with --to, copy a stream behind the messages that the target has")
+	flags.BoolVar(&o.IgnoreDeliveryLimit, "ignore-delivery-limit", false, "move a queue even if that may use up its delivery limit")
+	flags.BoolVar(&o.Links, "links", false, "also copy the links to other brokers")
+	addImportFlags(flags, &o.Choices)
+	return newOperation(cmd, "", func(c *operationCall, _ []string) error {
+		if c.vhost != "" {
+			return operation.Misused("migrate moves all virtual hosts of the source, so it cannot obey --vhost. Nothing was changed.")
+		}
+		if err := c.connect(); err != nil {
+			return err
+		}
+		defer c.startTimeout()()
+		c.Banner("This node belongs to the cluster %s. All virtual hosts are moved.", c.Node.ClusterName(c.Ctx))
+		messages, err := migration.Migrate(&c.Run, o)
+		switch {
+		case err != nil:
+			return err
+		case o.DryRun:
+			return c.result("Would move %d messages.", messages)
+		}
+		return c.result("Moved %d messages.", messages)
+	})
+}

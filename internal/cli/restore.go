@@ -1,0 +1,165 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"amqpd/internal/importer"
+	"amqpd/internal/operation"
+	"amqpd/internal/restore"
+	"amqpd/internal/terminal"
+)
+
+const importHelp = `The plan for the definitions is printed first, and --dry-run stops there. What was changed or
+deleted on the target since the last import stays so, unless --overwrite is given. If the import
+would cost a queue messages or replicas, nothing changes without --discard.`
+
+const restoreHelp = `Check an archive of amqpd backup, and load it into a running node or cluster.
+
+The whole archive is checked first; if it is truncated or damaged, nothing changes. --check does
+only that, and needs no node. "-" reads standard input.
+
+The definitions are added to those of the node, or of its cluster, which may have any size. Then the
+messages are loaded. If a queue that gets messages already has some, nothing changes unless you
+choose:
+
+  --replace  purge the archive's queues first, with their deduplication keys, and bring back all of
+             its definitions, as --overwrite does. If it is interrupted, run it again
+  --append   add the messages behind those that are there
+
+On a terminal, --replace shows what it will purge, and asks. In a script it does not ask.
+
+--vhost brings back only that virtual host. Other virtual hosts, users and global parameters stay as
+they are, also with --replace.
+
+--queue brings back only that queue or stream of --vhost, with its bindings, and may be repeated.
+All other queues, definitions and links stay as they are, also with --replace. So the node's present
+policies apply to the queue, and a binding whose exchange is gone is left out with a warning.
+
+A stream keeps its offsets, times, stored offsets and producer sequences. --replace deletes it and
+declares it again, with its bindings. If it has ever had a message, --append gives the messages new
+offsets and restores nothing else.
+
+A retired queue (amq.retired.*) delivers its dead letters after the restore. If the node still has
+it, --replace deletes that one first, and --append keeps both.
+
+A retained message replaces the one that its topic has. Other topics keep theirs.
+
+Unless --queue is given, no shovel or federation link runs during a restore. Those of the archive
+that connect to another broker stay paused afterwards, because the original node may still run them.
+"amqpd ctl resume_links" starts them, and so does --links.
+
+` + importHelp
+
+// restoreFlags holds the flags of amqpd restore.
+type restoreFlags struct {
+	restore.Options
+	yes bool
+}
+
+func restoreCommand() *cobra.Command {
+	var o restoreFlags
+	cmd := &cobra.Command{
+		Use:   "restore FILE",
+		Short: "Check an archive of amqpd backup, and load it into a running node or cluster",
+		Long:  restoreHelp,
+		Example: `  amqpd restore backup.tar.zst --check                    # only verify the file
+  amqpd restore backup.tar.zst --replace --dry-run        # show what going back would purge
+  amqpd restore backup.tar.zst --queue orders --append    # bring back the messages of one queue
+  amqpd restore backup.tar.zst --vhost shop --replace     # take one virtual host back`,
+	}
+	flags := cmd.Flags()
+	flags.StringArrayVar(&o.Queues, "queue", nil, "restore only the queue with this `name`; may be repeated")
+	flags.BoolVar(&o.Check, "check", false, "only verify the archive")
+	flags.BoolVar(&o.Replace, "replace", false, "purge the archive's queues first")
+	flags.BoolVar(&o.Append, "append", false, "add the messages behind those that are there")
+	flags.BoolVar(&o.Links, "links", false, "also start the links to other brokers")
+	addImportFlags(flags, &o.Choices)
+	flags.BoolVarP(&o.yes, "yes", "y", false, "do not ask before --replace purges")
+	return newOperation(cmd, "restore only the virtual host with this `name`, or find --queue there", o.run)
+}
+
+// addImportFlags adds the flags of a command that imports definitions.
+func addImportFlags(flags *pflag.FlagSet, c *importer.Choices) {
+	flags.BoolVar(&c.DryRun, "dry-run", false, "print what would happen, and change nothing")
+	flags.BoolVar(&c.Overwrite, "overwrite", false, "also undo what was changed or deleted since the last import")
+	flags.BoolVar(&c.Discard, "discard", false, "go on even if the definitions cost a queue messages or replicas")
+}
+
+func (o *restoreFlags) run(c *operationCall, args []string) error {
+	o.Path, o.Vhost = args[0], c.vhost
+	slices.Sort(o.Queues)
+	o.Queues = slices.Compact(o.Queues)
+	switch {
+	case o.Replace && o.Append:
+		return operation.Misused("--replace and --append exclude each other.")
+	case len(o.Queues) > 0 && (o.Overwrite || o.Links):
+		return operation.Misused("--queue restores no other definitions and no links, so it excludes --overwrite and --links.")
+	}
+	defer c.EndOnSignal()()
+	defer c.startTimeout()()
+	if o.Check {
+		c.warnOfIdleFlags("--check changes nothing", "replace", "append", "links", "overwrite", "discard", "yes")
+		_, err := restore.Restore(&c.Run, o.Options)
+		return err
+	}
+	if err := c.connect(); err != nil { // before the archive is verified, which may take minutes
+		return err
+	}
+	where := place(c.Node.ClusterName(c.Ctx), o.scope())
+	if !o.yes {
+		o.Agree = func(purges []string) error { return o.askBeforePurges(c, purges, where) }
+	}
+	began := time.Now()
+	messages, err := restore.Restore(&c.Run, o.Options)
+	if err != nil {
+		return err
+	}
+	if o.DryRun {
+		return c.result("Dry run: would restore %s. %s", terminal.Counted(messages, "message"), where)
+	}
+	c.Banner("Restored %s in %s. %s", terminal.Counted(messages, "message"), time.Since(began).Round(10*time.Millisecond), where)
+	return nil
+}
+
+// scope names the virtual hosts that the restore changes.
+func (o *restoreFlags) scope() string {
+	if o.Vhost == "" && len(o.Queues) == 0 {
+		return "all virtual hosts of the archive"
+	}
+	return "virtual host " + cmp.Or(o.Vhost, "/")
+}
+
+// askBeforePurges asks a person at a terminal. Earlier releases never asked, so a script goes on without an answer.
+func (o *restoreFlags) askBeforePurges(c *operationCall, purges []string, where string) error {
+	if !terminal.Is(c.Err) {
+		return nil
+	}
+	keyboard := c.In
+	if o.Path == "-" { // standard input has brought the archive
+		tty, err := os.Open("/dev/tty")
+		if err == nil {
+			defer tty.Close()
+			keyboard = tty
+		}
+	}
+	if !terminal.Is(keyboard) {
+		return nil
+	}
+	if c.NoBanners || !terminal.Is(c.Out) { // the person has not seen the plan
+		for _, purge := range purges {
+			fmt.Fprintln(c.Err, "  purge  ", terminal.Printable(purge))
+		}
+	}
+	question := "Purge these messages, and all that arrive until then?"
+	if len(purges) == 0 {
+		question = "The archive's queues are empty now. Purge the messages that arrive until the restore begins?"
+	}
+	return ask(c.Ctx, keyboard, c.Err, question+" "+where)
+}

@@ -1,0 +1,98 @@
+package cli_test
+
+import (
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// twoTeams starts a node with the virtual hosts a and b, each with a user and a queue that has the message "old".
+func twoTeams(t *testing.T) *testNode {
+	n := startNode(t)
+	for _, team := range []string{"a", "b"} {
+		n.api(http.MethodPut, "/api/vhosts/"+team, object{}, nil)
+		n.api(http.MethodPut, "/api/users/"+team, object{"password": "secret", "tags": ""}, nil)
+		n.api(http.MethodPut, "/api/permissions/"+team+"/"+team, object{"configure": ".*", "write": ".*", "read": ".*"}, nil)
+		n.ok("queue", "declare", "q", "-p", team)
+		n.ok("policy", "set", "cap", "q", "max-length=10", "-p", team)
+		n.ok("publish", "q", "old", "-p", team)
+	}
+	return n
+}
+
+func (n *testNode) wantBodies(vhost, want string) {
+	n.t.Helper()
+	var messages []struct{ Payload string }
+	n.api(http.MethodPost, "/api/queues/"+vhost+"/q/get", object{"count": 10, "ackmode": "ack_requeue_true", "encoding": "auto"}, &messages)
+	var got []string
+	for _, m := range messages {
+		got = append(got, m.Payload)
+	}
+	if strings.Join(got, " ") != want {
+		n.t.Errorf("the queue in the virtual host %s has %q, want %q", vhost, got, want)
+	}
+}
+
+func TestRestore_OfOneVhostChangesNoOther(t *testing.T) {
+	n := twoTeams(t)
+	archive := filepath.Join(t.TempDir(), "backup")
+	n.ok("backup", archive)
+	for _, team := range []string{"a", "b"} {
+		n.ok("publish", "q", "new", "-p", team)
+		n.ok("policy", "set", "cap", "q", "max-length=20", "-p", team)
+	}
+	n.api(http.MethodDelete, "/api/users/b", nil, nil)
+
+	n.fails("the archive has no vhost 'c'", "restore", archive, "--replace", "-p", "c")
+	n.fails("--vhost cannot be empty", "restore", archive, "--replace", "-p", "")
+	contains(t, n.ok("restore", archive, "--replace", "-p", "a").out, "purge queue 'q' in vhost 'a': 2 messages now", "virtual host a)")
+	n.wantBodies("a", "old")
+	n.wantBodies("b", "old new")
+	contains(t, n.ok("policy", "list", "-p", "a").out, "10")
+	contains(t, n.ok("policy", "list", "-p", "b").out, "20")
+	contains(t, n.ok("restore", archive, "--replace", "-p", "b").errOut, "the permissions of these users are left out")
+}
+
+func TestBackup_OfOneVhostHasNoOther(t *testing.T) {
+	n, spare := twoTeams(t), startNode(t)
+	archive := filepath.Join(t.TempDir(), "backup")
+	contains(t, n.ok("backup", archive, "-p", "a").out, "the definitions of vhost 'a' with 1 queue, and 1 message")
+	spare.ok("restore", archive)
+	spare.wantBodies("a", "old")
+	var definitions struct{ Users, Vhosts []object }
+	spare.api(http.MethodGet, "/api/definitions", nil, &definitions)
+	if len(definitions.Users) != 1 || len(definitions.Vhosts) != 2 {
+		t.Errorf("the spare node has more than guest, / and a: %v", definitions)
+	}
+}
+
+func TestScheduledBackup_OfOneVhostReplacesOnlyItsOwn(t *testing.T) {
+	n, dir := twoTeams(t), t.TempDir()
+	for _, scope := range []string{"-p a", "-p a", "", "-p b", "-p a", "-p b"} {
+		n.ok(append([]string{"backup", dir, "--keep", "1"}, strings.Fields(scope)...)...)
+	}
+	archives, _ := filepath.Glob(filepath.Join(dir, "*.zst"))
+	if len(archives) != 3 {
+		t.Errorf("want one archive of the cluster and one of each virtual host, got %q", archives)
+	}
+}
+
+func TestOperations_KeepTheirReleasedCommandLines(t *testing.T) {
+	n := startNode(t)
+	archive := filepath.Join(t.TempDir(), "backup")
+	r := n.ok("backup", "-q", "-l", "--no-partial", "-t", "60", archive)
+	if r.out != "" || r.errOut != "--longnames has no effect: node names may always contain dots\n" {
+		t.Errorf("got %q and %q", r.out, r.errOut)
+	}
+	contains(t, n.ok("restore", archive, "--dry-run", "--formatter", "json").out, `{"message":"Dry run: would restore 0 messages.`)
+	if err := os.WriteFile(archive, []byte("damaged"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for line, code := range map[string]int{"backup": 64, "backup f --keep x": 64, "restore f --nonsense": 64, "migrate -p a": 64, "restore " + archive: 65} {
+		if r := n.run("", strings.Fields(line)...); r.code != code || !strings.HasPrefix(r.errOut, "Error") {
+			t.Errorf("%s: exit code %d, want %d\n%s", line, r.code, code, r.errOut)
+		}
+	}
+}

@@ -1,0 +1,90 @@
+package migration
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+
+	"amqpd/internal/archive"
+	"amqpd/internal/holdings"
+	"amqpd/internal/nodeclient"
+	"amqpd/migrate"
+)
+
+// This file has what differs for the messages of migrate --to, whose source is the call's node and whose target is a RabbitMQ.
+
+// connectBack gives the mover a user on each broker. That on the target can publish messages with any user_id.
+func (m *migration) connectBack(ctx context.Context, address string) error {
+	login, err := m.addMover(ctx)
+	if err != nil {
+		return err
+	}
+	target, _ := url.Parse(m.To) // it has been checked
+	target.User = login
+	m.mover.Target, m.mover.Source = target.String(), "amqp://"+login.String()+"@"+address
+	password, _ := login.Password()
+	err = m.Put(nodeclient.Path("users", mover), object{"password": password, "tags": ""})
+	if err != nil {
+		return err
+	}
+	for vhost := range m.from.vhosts() {
+		err = m.Put(nodeclient.Path("permissions", vhost, mover), allPermissions)
+		if err != nil {
+			return err
+		}
+	}
+	if errors.Is(migrate.CheckLogin(ctx, m.mover.Target), migrate.ErrLogin) { // it may not use its internal users
+		m.mover.Target = m.To
+		fmt.Fprintf(m.Err, "Warning: the target does not let the user '%s' log in, so the user of --to publishes. It needs all permissions, "+
+			"and the tag impersonator for messages with another user_id\n", mover)
+	}
+	return nil
+}
+
+// survey returns the state of queues on the source. A dry run of --to has no user to ask with, but amqpd's statistics are current.
+func (m *migration) survey(ctx context.Context, vhost string, names []string) (states []migrate.State, err error) {
+	if !m.back || !m.DryRun {
+		return m.mover.Survey(ctx, vhost, names)
+	}
+	for _, name := range names {
+		q := m.from.queues[queueKey{vhost, name}]
+		state := migrate.State{Ready: q.Ready}
+		if q.Consumers > 0 {
+			state.Err = migrate.ErrConsumers
+		}
+		states = append(states, state)
+	}
+	return states, nil
+}
+
+// nameStaying records the messages that cannot go back, besides those of countStaying.
+func (m *migration) nameStaying(exported []archive.Source) {
+	for _, s := range exported {
+		if !s.InTable() || s.Messages == 0 {
+			continue
+		}
+		holder := holdings.HolderOf(s)
+		line := fmt.Sprintf("%s: %d cannot go to RabbitMQ; %s", s, s.Messages, holder.Kinds()[0].Advice)
+		if holder == holdings.Sessions { // they are no messages
+			fmt.Fprintln(m.Err, "Warning:", line)
+		} else {
+			m.staying = append(m.staying, line)
+		}
+	}
+}
+
+// checkTarget fails unless --to and --to-http lead to a broker that lets their users in.
+func (m *migration) checkTarget(ctx context.Context) error {
+	return explainLogin(m.To, migrate.CheckLogin(ctx, m.To))
+}
+
+// urlUsers returns the names of the users in --to and --to-http.
+func (m *migration) urlUsers() (names []string) {
+	for _, address := range []string{m.To, m.ToHTTP} {
+		u, _ := url.Parse(address)                              // it has been checked
+		names = append(names, cmp.Or(u.User.Username(), guest)) // the default of AMQP URLs
+	}
+	return names
+}

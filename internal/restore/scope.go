@@ -1,0 +1,97 @@
+package restore
+
+import (
+	"cmp"
+	"slices"
+
+	"amqpd/internal/archive"
+	"amqpd/internal/holdings"
+	"amqpd/internal/importer"
+	"amqpd/internal/importplan"
+	"amqpd/internal/operation"
+)
+
+// object is a JSON object.
+type object = map[string]any
+
+// queueKey names a queue or a stream.
+type queueKey struct{ vhost, name string }
+
+func (k queueKey) String() string { return holdings.Queue.Named(k.vhost, k.name).String() }
+
+func (k queueKey) asStream() string { return holdings.Stream.Named(k.vhost, k.name).String() }
+
+// restoresDefinitions reports whether all definitions of the archive or of one virtual host come back, rather than single queues.
+func (x *restoration) restoresDefinitions() bool { return len(x.Queues) == 0 }
+
+// queueVhost returns the virtual host in which Options.Queues are.
+func (x *restoration) queueVhost() string { return cmp.Or(x.Vhost, "/") }
+
+// isWanted reports whether Options.Queues names a queue.
+func (x *restoration) isWanted(vhost, queue string) bool {
+	return vhost == x.queueVhost() && slices.Contains(x.Queues, queue)
+}
+
+// isInScope reports whether the messages of a source are restored.
+func (x *restoration) isInScope(s archive.Source) bool {
+	if x.restoresDefinitions() {
+		return x.Vhost == "" || s.Vhost == x.Vhost
+	}
+	return !s.Exchange && !s.InTable() && x.isWanted(s.Vhost, s.Name)
+}
+
+// chooseSources reduces the manifest to the sources that are restored, and returns the number of their messages.
+func (x *restoration) chooseSources(checked *archive.Reader) (messages int64) {
+	x.manifest = checked.Manifest
+	x.manifest.Sources = nil
+	x.chosen = map[int]int{}
+	for i, s := range checked.Manifest.Sources {
+		if x.isInScope(s) {
+			x.chosen[i] = len(x.manifest.Sources)
+			x.manifest.Sources = append(x.manifest.Sources, s)
+			messages += s.Messages - checked.Unreadable[i] - checked.Expired[i]
+		}
+	}
+	return messages
+}
+
+// chooseDefinitions decodes the archive's definitions. For the restore of one virtual host, it reduces the definitions and
+// the positions of shovels to that virtual host.
+func (x *restoration) chooseDefinitions(archived []byte) (object, error) {
+	all, err := decodeArchived(archived)
+	if err != nil || x.Vhost == "" || !x.restoresDefinitions() {
+		return all, err
+	}
+	var vhosts []string
+	for _, v := range importer.SectionItems(all, "vhosts") {
+		vhosts = append(vhosts, importer.Text(v["name"]))
+	}
+	if !slices.Contains(vhosts, x.Vhost) {
+		return nil, operation.Fail(operation.ExitData, "the archive has no vhost '%s'. It has these:\n%s\nNothing was changed.", x.Vhost, firstLines(vhosts))
+	}
+	part, err := archive.PartOfVhost(archived, x.Vhost)
+	if err != nil {
+		return nil, err
+	}
+	x.manifest.Vhost = x.Vhost
+	x.manifest.Positions = part.Positions(x.manifest.Positions)
+	return decodeArchived(part.Definitions)
+}
+
+// leaveOutUnknownUsers removes the permissions of the users that the target lacks from the definitions of one virtual host.
+// Users belong to the whole cluster, so such a restore neither creates nor changes any.
+func (x *restoration) leaveOutUnknownUsers(definitions object, target *importplan.Target) {
+	known := map[any]bool{}
+	for _, user := range importer.SectionItems(target.Definitions, "users") {
+		known[user["name"]] = true
+	}
+	for _, section := range []string{"permissions", "topic_permissions"} {
+		importer.EditSection(definitions, section, func(permission map[string]any) bool {
+			user := importer.Text(permission["user"])
+			if !known[user] && !slices.Contains(x.unknownUsers, user) {
+				x.unknownUsers = append(x.unknownUsers, user)
+			}
+			return known[user]
+		})
+	}
+}
