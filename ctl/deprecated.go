@@ -15,10 +15,16 @@ import (
 type Identity nodeclient.Identity
 
 // Peer identifies the process at the other end of the socket, and its user.
-type Peer = controlsocket.Peer
+type Peer controlsocket.Peer
+
+// String describes a peer for logs.
+func (p Peer) String() string { return controlsocket.Peer(p).String() }
 
 // Conn is a connection from a fully privileged local user.
-type Conn = controlsocket.Conn
+type Conn struct {
+	net.Conn
+	Peer Peer
+}
 
 // Paths of the control server. IdentityPath returns the node's Identity, and orders are posted below
 // OrderPath. SettingsPath lists the settings, even while the broker is stopped.
@@ -45,7 +51,25 @@ var Orders = controlsocket.Orders
 func Dial(dir string) (net.Conn, error) { return nodeclient.Dial(dir) }
 
 // Listen opens the socket in dir. The caller must own the directory exclusively.
-func Listen(dir string) (net.Listener, error) { return controlsocket.Listen(dir) }
+func Listen(dir string) (net.Listener, error) {
+	l, err := controlsocket.Listen(dir)
+	if err != nil {
+		return nil, err
+	}
+	return listener{l}, nil
+}
+
+// listener gives its connections the type Conn.
+type listener struct{ net.Listener }
+
+// Accept implements net.Listener.
+func (l listener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if local, is := conn.(*controlsocket.Conn); is {
+		return &Conn{local.Conn, Peer(local.Peer)}, nil
+	}
+	return conn, err
+}
 
 // Lacks reports whether amqpd lacks a plugin and, if so, describes the consequence.
 func Lacks(plugin string) (means string, lacks bool) { return plugins.Lacks(plugin) }

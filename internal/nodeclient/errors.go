@@ -102,4 +102,11 @@ func cause(err error) error {
 var passwordInURL = regexp.MustCompile(`([a-zA-Z][a-zA-Z0-9+.-]*://[^\s:/@]*:)[^\s]*@`)
 
 // HidePasswords replaces the passwords of the URLs in a text. An error that repeats a command line ends up in the logs of jobs.
-func HidePasswords(text string) string { return passwordInURL.ReplaceAllString(text, "${1}xxxxx@") }
+func HidePasswords(text string) string {
+	return passwordInURL.ReplaceAllStringFunc(text, func(start string) string {
+		if strings.HasSuffix(start, "://user:password@") { // our own errors explain the form of a URL with these words
+			return start
+		}
+		return passwordInURL.ReplaceAllString(start, "${1}xxxxx@")
+	})
+}
