@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
-	"os/exec"
 	"slices"
 	"strings"
 
@@ -41,43 +39,6 @@ func (get Lookup) OrFile(name string) (value, from string, err error) {
 		return "", "", fmt.Errorf("%s_FILE: %w", name, unreadable(path, err))
 	}
 	return strings.TrimRight(string(text), "\r\n"), name + "_FILE", nil
-}
-
-// Script holds the variables that rabbitmq-env.conf sets, each with the prefix RABBITMQ_, which the script may omit.
-type Script map[string]string
-
-// Run runs the script at path in the given environment. A script that does not exist sets nothing.
-func Run(path string, env map[string]string) (Script, error) {
-	if _, err := os.Stat(path); err != nil && !errors.Is(err, fs.ErrPermission) {
-		return Script{}, nil
-	}
-	text, err := textfile.Lines(path)
-	if place := (*textfile.PlaceError)(nil); errors.As(err, &place) { // the shell accepts any encoding in a comment
-		text, err = os.ReadFile(path)
-	}
-	if err != nil {
-		return nil, unreadable(path, err)
-	}
-	shell := exec.Command("sh", "-c", `set -a; eval "$1" >&2; exec env -0`, path, string(text))
-	shell.Env = []string{} // nil would mean the environment of this process
-	for name, value := range env {
-		shell.Env = append(shell.Env, name+"="+value)
-	}
-	output, err := shell.Output()
-	if failed := (*exec.ExitError)(nil); errors.As(err, &failed) {
-		err = errors.New(strings.TrimSpace(string(failed.Stderr)))
-	}
-	if err != nil {
-		return nil, unreadable(path, err)
-	}
-	set := Script{}
-	for line := range strings.SplitSeq(string(output), "\x00") {
-		name, value, _ := strings.Cut(line, "=")
-		if value != env[name] { // skip inherited variables such as USERNAME
-			set[prefixed(name)] = strings.TrimRight(value, "\r")
-		}
-	}
-	return set, nil
 }
 
 // Below returns a lookup in which the environment takes precedence over the script.
