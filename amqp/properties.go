@@ -33,9 +33,11 @@ const (
 // property is nil, but use Has to test for presence, since a property may be present and empty.
 type Properties struct {
 	// Flags says which properties are present.
-	Flags           uint16
-	DeliveryMode    byte // as sent: 1 is transient, 2 persistent; the broker rejects other values
-	Priority        byte
+	Flags        uint16
+	DeliveryMode byte // as sent: 1 is transient, 2 persistent; the broker rejects other values
+	Priority     byte
+	// Aliased means that Headers has a value in an unusual encoding, such as the type L; see ReplaceLongAliases.
+	Aliased         bool
 	ContentType     []byte
 	ContentEncoding []byte
 	// Headers is the encoded headers table without its length prefix, for Lookup, Fields and
@@ -133,7 +135,8 @@ func (p *Properties) set(flag uint16, encoded []byte) bool {
 		p.Timestamp = binary.BigEndian.Uint64(encoded)
 	case FlagHeaders:
 		p.Headers = encoded[4:]
-		_, err := checkTable(p.Headers)
+		var err error
+		p.Aliased, err = checkTable(p.Headers)
 		return err == nil
 	default:
 		*p.text(flag) = encoded[1:]
@@ -151,7 +154,7 @@ func (p *Properties) clear(flag uint16) {
 	case FlagTimestamp:
 		p.Timestamp = 0
 	case FlagHeaders:
-		p.Headers = nil
+		p.Headers, p.Aliased = nil, false
 	default:
 		*p.text(flag) = nil
 	}

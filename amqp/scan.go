@@ -25,6 +25,8 @@ type scanner struct {
 	// rewrite makes the scan normalise values in place as RabbitMQ does when it re-encodes them: L
 	// becomes l, and every true becomes 1. Neither changes a length.
 	rewrite bool
+	// onlyLongs limits rewrite to the values that ReplaceLongAliases changes.
+	onlyLongs bool
 	// aliases is set if the scan found a value that rewrite would change.
 	aliases bool
 }
@@ -43,6 +45,13 @@ func normalize(raw []byte) {
 	if s.run() != nil {
 		panic("BUG: normalize of an unchecked table")
 	}
+}
+
+// ReplaceLongAliases changes the type L to l, in place, in a table that ParseProperties has checked. Some clients do not know L.
+// A negative value keeps its type, because many releases of the Python client behind Kombu and Celery read l as unsigned.
+func ReplaceLongAliases(table []byte) {
+	s := scanner{raw: table, top: level{end: len(table)}, rewrite: true, onlyLongs: true}
+	_ = s.run() // the scan of a malformed table only ends early
 }
 
 func (s *scanner) run() error {
@@ -95,7 +104,8 @@ func (s *scanner) value() error {
 // alias records, and optionally rewrites, the non-canonical value at offset at.
 func (s *scanner) alias(kind byte, at int) {
 	s.aliases = true
-	if !s.rewrite {
+	isPositiveLong := kind == KindLongAlias && s.raw[at] < 0x80
+	if !s.rewrite || (s.onlyLongs && !isPositiveLong) {
 		return
 	}
 	if kind == KindLongAlias {

@@ -124,7 +124,40 @@ func (b *Broker) auditPurge(who Actor, q *queueRef, n int) {
 	})
 }
 
+// operatorCommand is the command, such as amqpd consume, for which a connection acts without a login.
+type operatorCommand struct {
+	who  Actor
+	last AuditEvent // the connection's last entry, which is not repeated
+}
+
+// auditCommand records that an operator's command begins to use a queue or an exchange. It does nothing for other connections.
+func (c *conn) auditCommand(action, object, detail string) {
+	command := c.login.command
+	if command == nil {
+		return
+	}
+	event := AuditEvent{Actor: command.who, Action: action, Vhost: c.vhost.name, Object: object, Detail: detail}
+	if event != command.last {
+		command.last = event
+		c.b.Audit(event)
+	}
+}
+
+// auditPublish is auditCommand for a publish. It is called when a route is resolved, and not for each message.
+func (c *conn) auditPublish(p *amqp.Publish) {
+	switch {
+	case c.login.command == nil:
+	case len(p.Exchange) == 0:
+		c.auditCommand("message.publish", string(p.RoutingKey), "to=queue")
+	default:
+		c.auditCommand("message.publish", string(p.Exchange), "to=exchange")
+	}
+}
+
 // actor returns the connection's identity for the audit log.
 func (c *conn) actor() Actor {
+	if c.login.command != nil {
+		return c.login.command.who
+	}
 	return Actor{User: c.login.user.Name, Peer: c.nc.RemoteAddr().String(), Via: c.protocol}
 }

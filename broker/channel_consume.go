@@ -57,6 +57,7 @@ func (ch *channel) basicConsume(m *amqp.BasicConsume) error {
 	}
 	if err = ch.consumeNamed(m, name); err == nil && ch.hasConsumer(m.ConsumerTag) {
 		ch.consumerCreated(m, name)
+		ch.c.auditCommand("message.consume", name, "")
 	}
 	return err
 }
@@ -231,6 +232,7 @@ func (ch *channel) basicGet(m *amqp.BasicGet) error {
 	if err != nil {
 		return err
 	}
+	ch.c.auditCommand("message.consume", name, "")
 	ch.c.targets.Use(r.id, false, ch.c.queueExists)
 	q := ch.find(r)
 	if err := ch.c.checkAutoAck(m.NoAck); err != nil {

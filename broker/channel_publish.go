@@ -22,6 +22,7 @@ type traits struct {
 	ttl        int64  // ms, or -1
 	headers    []byte // encoded headers table; borrowed
 	replyTo    bool   // reply-to is the pseudo address of direct reply-to
+	aliased    bool   // see amqp.Properties.Aliased
 }
 
 // traitCache caches the traits of the previous message by its encoded properties. Messages with
@@ -49,9 +50,8 @@ func (ch *channel) publish(p *amqp.Publish, header, body []byte) error {
 		header = c.batch.intercept(*i, header)
 	}
 	tr, err := ch.traits(header)
-	if err == nil && tr.headers != nil && !c.caps.link && !c.caps.migrates && spent.In(tr.headers) != 0 {
-		header = message.WithoutHeader(header, spent.Header) // a client's publish is a new message
-		tr, err = ch.traits(header)
+	if err == nil && tr.headers != nil {
+		header, tr, err = ch.cleanHeaders(header, tr)
 	}
 	if err != nil {
 		return err
@@ -68,6 +68,23 @@ func (ch *channel) publish(p *amqp.Publish, header, body []byte) error {
 	c.countPublish(r, r.queues)
 	ch.addressLast(r, r.queues, nil)
 	return nil
+}
+
+// cleanHeaders returns the content header of a published message as it is stored, with its traits. Most need no change.
+func (ch *channel) cleanHeaders(header []byte, tr *traits) (_ []byte, _ *traits, err error) {
+	if caps := ch.c.caps; !caps.link && !caps.migrates && spent.In(tr.headers) != 0 {
+		header = message.WithoutHeader(header, spent.Header) // a client's publish is a new message
+		tr, err = ch.traits(header)
+	}
+	if err != nil || !tr.aliased {
+		return header, tr, err
+	}
+	header = bytes.Clone(header) // the original is only borrowed
+	tr, err = ch.traits(header)
+	if err == nil {
+		amqp.ReplaceLongAliases(tr.headers)
+	}
+	return header, tr, err
 }
 
 func (m *batchMessage) fill(ch *channel, r *route, p *amqp.Publish, header, body []byte, tr *traits) {
@@ -203,7 +220,7 @@ func (ch *channel) readTraits(t *traits, header []byte) error {
 	}
 	t.persistent, t.priority = p.DeliveryMode == 2, p.Priority
 	if p.Has(amqp.FlagHeaders) {
-		t.headers = p.Headers
+		t.headers, t.aliased = p.Headers, p.Aliased
 	}
 	return nil
 }
@@ -401,6 +418,7 @@ func (c *conn) resolve(p *amqp.Publish) (*route, error) {
 	if err := c.vhost.router.Route(name, &c.batch.routing, &c.batch.routed); err != nil {
 		return nil, c.noExchange(id, name)
 	}
+	c.auditPublish(p)
 	r.basis = c.batch.routed.Basis()
 	// The default exchange's route is cacheable too, because deleting the queue outdates it.
 	if r.plain = c.batch.routed.Cacheable || name == ""; r.plain {

@@ -155,12 +155,23 @@ type capabilities struct {
 	cancelNotify, blockedNotify bool
 	migrates                    bool // migrates messages from another broker; see channel_publish.go
 	link                        bool // see isLink
+	uncounted                   bool // see uncountedProperty
 }
 
+// uncountedProperty is the client property with which amqpd consume says that it only carries messages. Those that it holds when
+// its channel closes come no closer to their delivery limit, like those of a shovel.
+const uncountedProperty = "amqpd.uncounted"
+
 func capabilitiesOf(client protocol.Client) capabilities {
-	own, _ := client.Properties.Get(migratedProperty) // RabbitMQ's Go client cannot add to the capabilities table
-	moved, _ := own.Bool()
-	return capabilities{cancelNotify: client.CancelNotify, blockedNotify: client.BlockedNotify, migrates: moved, link: isLink(client.Properties)}
+	has := func(property string) bool { // RabbitMQ's Go client cannot add to the capabilities table
+		value, _ := client.Properties.Get(property)
+		isSet, _ := value.Bool()
+		return isSet
+	}
+	return capabilities{
+		cancelNotify: client.CancelNotify, blockedNotify: client.BlockedNotify,
+		migrates: has(migratedProperty), link: isLink(client.Properties), uncounted: has(uncountedProperty),
+	}
 }
 
 func newConn(b *Broker, nc net.Conn, p protocol.Protocol) *conn {

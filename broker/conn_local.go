@@ -31,17 +31,28 @@ func (b *Broker) DialLocal(user string) (net.Conn, error) {
 
 // DialLocalWith is DialLocal for another protocol.
 func (b *Broker) DialLocalWith(p protocol.Protocol, user string) (net.Conn, error) {
+	return b.dialLocal(p, user, nil), nil
+}
+
+// DialOperator is DialLocal with all permissions, for a command of an operator. The audit log names who for each queue that the
+// connection consumes from, and for each queue or exchange that it publishes to.
+func (b *Broker) DialOperator(who Actor) (net.Conn, error) {
+	return b.dialLocal(amqp091.Protocol(), "", &operatorCommand{who: who}), nil
+}
+
+func (b *Broker) dialLocal(p protocol.Protocol, user string, command *operatorCommand) net.Conn {
 	client, server := socket.NewPipe(fmt.Sprintf("link.%d", localConnections.Add(1)), b.initial.NodeName)
 	end := &localEnd{Pipe: client}
 	newCodec := p.NewCodec
 	p.NewCodec = func(pc protocol.Conn) protocol.Codec {
 		c := pc.(*conn)
 		c.out.DisableTimeout() // a link stops reading for as long as its destination is blocked
+		c.login.command = command
 		end.server.Store(c)
 		return newCodec(localConn{c, user})
 	}
 	b.start(server, p)
-	return end, nil
+	return end
 }
 
 // localEnd is the client's end of a connection inside the process.

@@ -34,6 +34,7 @@ type login struct {
 	mechanism string                 // SASL mechanism; "" before the login
 	name      atomic.Pointer[string] // the user's, for goroutines that log; nil before the login
 	operator  bool                   // a local administrator, whose permissions are not checked
+	command   *operatorCommand       // nil unless the connection is from Broker.DialOperator
 
 	accounts [quotaCount]quota.Account
 	reserved atomic.Int64 // bytes that its links keep; they count in quotaSubscriptions

@@ -191,7 +191,7 @@ type leaving struct {
 	held         []store.Range // unacknowledged deliveries
 	unsent       []store.Range // those among them that never reached the socket
 	nodeStops    bool          // the client is on another node, which shuts down
-	link         bool          // the client is a shovel or federation link
+	link         bool          // the client only carries messages: a shovel, a federation link or amqpd consume
 	returned     bool          // see queue.Leaving
 	disconnected bool          // likewise
 }
@@ -262,7 +262,7 @@ func (c *conn) endChannels(chs ...*channel) {
 	disconnected := c.origin.relayed && c.life.ending.Load() && !c.origin.closed // the client may still be there
 	for i := range l.list {
 		part := &l.list[i]
-		part.nodeStops, part.link, part.disconnected = c.origin.stops, c.caps.link, disconnected
+		part.nodeStops, part.link, part.disconnected = c.origin.stops, c.caps.link || c.caps.uncounted, disconnected
 		if part.queue.leave(t, part) {
 			unused = append(unused, part.queue)
 		}

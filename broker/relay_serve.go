@@ -16,18 +16,19 @@ import (
 // A relay starts with an introduction: a body frame on channel 0 with a table that describes the
 // client. These are its keys.
 const (
-	introUser     = "user"
-	introVhost    = "vhost"
-	introName     = "name"
-	introProvided = "connection_name"
-	introPeerHost = "peer_host"
-	introPeerPort = "peer_port"
-	introFrameMax = "frame_max"
-	introOperator = "operates" // the client's node alone checks permissions: of an operator, or of a user from a login backend
-	introProtocol = "protocol" // absent means "amqp"
-	introExtended = "extended" // see package relaywire
-	introCauses   = "causes"   // asks for relaywire.NoticeCause
-	introLink     = "link"     // see isLink
+	introUser      = "user"
+	introVhost     = "vhost"
+	introName      = "name"
+	introProvided  = "connection_name"
+	introPeerHost  = "peer_host"
+	introPeerPort  = "peer_port"
+	introFrameMax  = "frame_max"
+	introOperator  = "operates"  // the client's node alone checks permissions: of an operator, or of a user from a login backend
+	introProtocol  = "protocol"  // absent means "amqp"
+	introExtended  = "extended"  // see package relaywire
+	introCauses    = "causes"    // asks for relaywire.NoticeCause
+	introLink      = "link"      // see isLink
+	introUncounted = "uncounted" // see uncountedProperty; releases before 0.9.0 ignore it
 )
 
 // appendIntroduction encodes the introduction for the relay's client.
@@ -44,6 +45,7 @@ func (r *relay) appendIntroduction(b []byte) []byte {
 		{Key: introExtended, Value: amqp.Bool(r.extended)},
 		{Key: introCauses, Value: amqp.Bool(true)},
 		{Key: introLink, Value: amqp.Bool(c.caps.link)},
+		{Key: introUncounted, Value: amqp.Bool(c.caps.uncounted)},
 	}
 	if s != nil {
 		t = append(t, amqp.Field{Key: introProvided, Value: amqp.LongStr(c.asClient().ProvidedName)})
@@ -110,7 +112,8 @@ func (c *conn) adoptClient(t amqp.Table) bool {
 	c.origin.extended, _ = extended.Bool()
 	_, c.origin.takesCauses = t.Get(introCauses)
 	link, _ := t.Get(introLink)
-	c.caps = capabilities{cancelNotify: true, link: link == amqp.Bool(true)}
+	uncounted, _ := t.Get(introUncounted)
+	c.caps = capabilities{cancelNotify: true, link: link == amqp.Bool(true), uncounted: uncounted == amqp.Bool(true)}
 	c.codec = amqp091.NewRelay(c, uint32(number(introFrameMax)), relayed{c})
 	c.run(v, Actor{User: c.login.user.Name, Peer: text(introPeerHost), Via: c.protocol, Operator: c.login.operator})
 	s := &session{

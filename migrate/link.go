@@ -5,10 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strings"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/internal/amqpdial"
 )
 
 const (
@@ -65,7 +66,7 @@ func dial(ctx context.Context, b broker, vhost string) (*link, error) {
 		return socket, nil
 	}
 	var err error
-	l.conn, err = amqp.DialConfig(b.url, amqp.Config{
+	l.conn, err = amqpdial.Dial(b.url, amqp.Config{
 		Vhost: vhost, Heartbeat: heartbeat, Dial: connect,
 		Properties: amqp.Table{"product": "amqpd migrate", "connection_name": "amqpd migrate", "amqpd.moved": true},
 	})
@@ -138,20 +139,10 @@ func (l *link) explain(err error) error {
 		case <-time.After(closeTimeout):
 		}
 	}
-	if isUnreadable(err) {
-		err = errUnreadableHeaders
+	if amqpdial.IsUnreadable(err) {
+		err = amqpdial.ErrUnreadableHeaders
 	}
 	return fmt.Errorf("the %s: %w", l.role, err)
-}
-
-// errUnreadableHeaders names the limits of amqp091-go, which has no setting for them.
-var errUnreadableHeaders = errors.New("a message has headers that this command cannot read: the limits are 8,192 entries in " +
-	"a table or an array, and 32 levels of nesting; move these messages with a shovel")
-
-// isUnreadable reports whether the client library has closed the connection because it could not decode a table.
-func isUnreadable(err error) bool {
-	closed := (*amqp.Error)(nil)
-	return errors.As(err, &closed) && !closed.Server && strings.Contains(closed.Reason, amqp.ErrSyntax.Reason)
 }
 
 // hasCode reports whether err is a broker's error with the given reply code.

@@ -92,7 +92,9 @@ func openBroker(c *config.Config, p *process) (services, error) {
 	return services{
 		node: opened,
 		api:  api,
-		dial: b.DialLocal,
+		dial: func(user, peer string) (net.Conn, error) {
+			return b.DialOperator(broker.Actor{User: user, Peer: peer, Via: "socket", Operator: true})
+		},
 		metrics: metrics.New(metrics.Options{
 			Broker: b, Log: p.log, LinesDropped: p.logs.dropped, Path: c.MetricsPath, PerObject: c.MetricsPerObject, Login: c.MetricsLogin,
 			Certificates: p.certificatesInUse, Streams: p.streams, Health: api,

@@ -28,7 +28,7 @@ type layer struct {
 var layers = []layer{
 	{"cmd/amqpd", 15, []string{"github.com/spf13/", "github.com/mattn/go-isatty"}},
 	{"ctl", 14, []string{"github.com/spf13/pflag"}},
-	{"internal/cli", 13, []string{"github.com/spf13/", "github.com/rabbitmq/amqp091-go", "golang.org/x/text/"}}, // above server, because its tests start nodes
+	{"internal/cli", 13, []string{"github.com/spf13/", "github.com/rabbitmq/amqp091-go", "golang.org/x/text/", "golang.org/x/sys/unix"}}, // above server, because its tests start nodes
 	{"server", 12, nil},
 	{"internal/config", 11, []string{"github.com/spf13/", "go.yaml.in/yaml/v3"}},
 	{"internal/config/login", 10, nil},
@@ -94,6 +94,7 @@ var layers = []layer{
 	{"store", 1, []string{"golang.org/x/sync/semaphore"}},
 	{"store/internal/permuted", 0, nil},
 	{"internal/queuename", 0, nil},
+	{"internal/amqpdial", 0, []string{"github.com/rabbitmq/amqp091-go"}},
 	{"audit", 1, nil},
 	{"internal/plugins", 2, nil},
 	{"rabbitmq", 1, nil},

@@ -67,10 +67,13 @@ func Start(identity nodeclient.Identity, waitsFor func(booting bool) string, set
 	c.server = &http.Server{
 		Handler: mux, ReadHeaderTimeout: controlTimeout, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
+			var who caller
 			if local, is := conn.(*controlsocket.Conn); is {
-				return mgmt.ForOperator(ctx, local.Peer.User, local.Peer.String())
+				who = caller{local.Peer.User, local.Peer.String()}
+			} else {
+				who = caller{remoteOperator, conn.RemoteAddr().String()}
 			}
-			return mgmt.ForOperator(ctx, remoteOperator, conn.RemoteAddr().String())
+			return mgmt.ForOperator(context.WithValue(ctx, callerKey{}, who), who.user, who.peer)
 		},
 	}
 	go c.serve(c.remote)

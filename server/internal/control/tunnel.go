@@ -8,9 +8,13 @@ import (
 	"amqpd/internal/nodeclient"
 )
 
-// Dialer opens an AMQP connection inside the process, with a user's permissions or with all permissions for "".
-// It is Broker.DialLocal.
-type Dialer func(user string) (net.Conn, error)
+// Dialer opens an AMQP connection inside the process, with all permissions. The audit log names the user and the peer.
+type Dialer func(user, peer string) (net.Conn, error)
+
+// caller says who has opened a connection to the server. It is in the context of each request, under callerKey.
+type caller struct{ user, peer string }
+
+type callerKey struct{}
 
 // tunnel carries AMQP between a command and the broker. Callers of this server may already do everything, so amqpd publish
 // and amqpd consume need no user, and do not depend on the settings of any listener.
@@ -26,7 +30,8 @@ func (c *Server) tunnel(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "the broker is not running", http.StatusServiceUnavailable)
 		return
 	}
-	broker, err := dial("")
+	who, _ := r.Context().Value(callerKey{}).(caller)
+	broker, err := dial(who.user, who.peer)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return

@@ -1,6 +1,7 @@
 package amqp091_test
 
 import (
+	"bytes"
 	"fmt"
 	"math"
 	"slices"
@@ -79,6 +80,14 @@ var headerTableCases = slices.Concat(tableCases(), []specCase{
 		s := c.login(login{frameMax: 4096})
 		s.eventually("the message is there", func() bool { return s.count(q, "message-count") == 1 })
 		s.get(q, "headers", h)
+	}},
+	{name: "§11 a header of the type L is delivered as l, unless it is negative", differs: "3.10.8 keeps each L, and 4.2.5 keeps none", run: func(c *client) {
+		q := c.queue()
+		c.publish("", q, "m", "headers", table{"a", array{table{"b", longL(1 << 40)}}, "l", longL(0), "negative", longL(-1 << 40)})
+		want := table{"a", array{table{"b", int64(1 << 40)}}, "l", int64(0), "negative", longL(-1 << 40)}
+		if ev := c.get(q); !bytes.Equal(ev.header, encodeHeader(1, map[string]any{"headers": want})) {
+			c.fail("got % x", ev.header)
+		}
 	}},
 	{name: "§11 edited headers are re-encoded: L becomes l, a bool 0 or 1", run: func(c *client) {
 		q := c.queue()

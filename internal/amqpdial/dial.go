@@ -1,0 +1,83 @@
+package amqpdial
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"os"
+	"strconv"
+	"strings"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+)
+
+// Dial is amqp.DialConfig for a config that has a Dial function, and no TLSClientConfig.
+func Dial(address string, config amqp.Config) (*amqp.Connection, error) {
+	uri, err := amqp.ParseURI(address)
+	if err != nil {
+		return nil, err
+	}
+	// The frames can be read only above TLS, so this function adds TLS itself, and gives the client a plain URL.
+	var secure *tls.Config
+	if uri.Scheme == "amqps" {
+		secure, err = tlsConfig(uri)
+		if err != nil {
+			return nil, err
+		}
+		plain, _ := url.Parse(address) // ParseURI has parsed it
+		plain.Scheme, plain.Host = "amqp", net.JoinHostPort(uri.Host, strconv.Itoa(uri.Port))
+		address = plain.String()
+	}
+	dial := config.Dial
+	config.Dial = func(network, address string) (net.Conn, error) {
+		socket, err := dial(network, address)
+		if err != nil {
+			return nil, err
+		}
+		if secure == nil {
+			return newFrameReader(socket), nil
+		}
+		client := tls.Client(socket, secure)
+		if err := client.Handshake(); err != nil {
+			_ = socket.Close()
+			return nil, err
+		}
+		return newFrameReader(client), nil
+	}
+	return amqp.DialConfig(address, config)
+}
+
+// tlsConfig returns the settings that the parameters of an amqps URL ask for.
+func tlsConfig(uri amqp.URI) (*tls.Config, error) {
+	config := &tls.Config{ServerName: cmp.Or(uri.ServerName, uri.Host), MinVersion: tls.VersionTLS12}
+	if uri.CACertFile != "" {
+		authorities, err := os.ReadFile(uri.CACertFile)
+		if err != nil {
+			return nil, fmt.Errorf("cannot read the cacertfile: %w", err)
+		}
+		config.RootCAs = x509.NewCertPool()
+		config.RootCAs.AppendCertsFromPEM(authorities)
+	}
+	if uri.CertFile != "" && uri.KeyFile != "" {
+		own, err := tls.LoadX509KeyPair(uri.CertFile, uri.KeyFile)
+		if err != nil {
+			return nil, fmt.Errorf("cannot load the certfile and keyfile: %w", err)
+		}
+		config.Certificates = []tls.Certificate{own}
+	}
+	return config, nil
+}
+
+// ErrUnreadableHeaders names the limits of the client, which has no setting for them.
+var ErrUnreadableHeaders = errors.New("a message has headers that this command cannot read: the limits are 8,192 entries in " +
+	"a table or an array, and 32 levels of nesting; move these messages with a shovel")
+
+// IsUnreadable reports whether the client has closed its connection because of those limits.
+func IsUnreadable(err error) bool {
+	closed := (*amqp.Error)(nil)
+	return errors.As(err, &closed) && !closed.Server && strings.Contains(closed.Reason, amqp.ErrSyntax.Reason)
+}
