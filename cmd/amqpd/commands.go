@@ -145,7 +145,7 @@ func completionCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch strings.Join(args, " ") {
 			case "bash":
-				return cmd.Root().GenBashCompletionV2(cmd.OutOrStdout(), true)
+				return cli.WriteBashCompletion(cmd.Root(), cmd.OutOrStdout())
 			case "zsh":
 				return cmd.Root().GenZshCompletion(cmd.OutOrStdout())
 			case "fish":

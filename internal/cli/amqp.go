@@ -16,6 +16,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 	"github.com/spf13/cobra"
 
+	"amqpd/internal/amqpdial"
 	"amqpd/internal/nodeclient"
 )
 
@@ -50,7 +51,7 @@ func (s *session) close() {
 
 // newAMQPCommand is newCommand for a command that speaks AMQP, for which --url and --json have another meaning.
 func newAMQPCommand(cmd *cobra.Command, jsonUsage string, run action) *cobra.Command {
-	cmd = newCommand(cmd, run)
+	cmd = newCommand(cmd, endsWithTerminal(run))
 	cmd.Flags().Lookup("json").Usage = jsonUsage
 	cmd.Flags().Lookup("url").Usage = "the `URL` of a node, as in http://user:password@host:15672, " +
 		"or of any broker, as in amqp://user:password@host:5672 (or AMQPD_URL)"
@@ -59,7 +60,10 @@ func newAMQPCommand(cmd *cobra.Command, jsonUsage string, run action) *cobra.Com
 
 // openSession connects to the broker that the flags name.
 func (c *call) openSession() (*session, error) {
-	address := cmp.Or(c.target.URL, os.Getenv("AMQPD_URL"))
+	address := c.target.URL
+	if address == "" && c.target.DataDir == "" && c.target.Node == "" { // with those flags, connect decides what the variable means
+		address = os.Getenv("AMQPD_URL")
+	}
 	scheme, _, _ := strings.Cut(strings.ToLower(address), "://")
 	switch {
 	case c.vhost == "": // the library would take that for the virtual host /
@@ -72,9 +76,9 @@ func (c *call) openSession() (*session, error) {
 	if err := c.connect(); err != nil {
 		return nil, err
 	}
-	open := c.openThroughTunnel
-	if address != "" {
-		open = c.openBesideAPI
+	open := c.openBesideAPI
+	if c.node.Dir != "" || c.node.ViaCookie {
+		open = c.openThroughTunnel
 	}
 	s, err := open()
 	if refusal := (*amqp.Error)(nil); errors.As(err, &refusal) && refusal.Code == amqp.NotAllowed {
@@ -91,6 +95,9 @@ func (c *call) openByURL(address string) (*session, error) {
 	}
 	if !c.cmd.Flags().Changed("vhost") {
 		c.vhost = uri.Vhost
+	}
+	if c.target.Node != "" {
+		c.say("--node has no effect: the AMQP URL names the broker")
 	}
 	return c.dial(address)
 }
@@ -211,9 +218,10 @@ func (c *call) dial(address string) (*session, error) {
 func (c *call) handshake(address string, logins []amqp.Authentication, dial func(network, address string) (net.Conn, error)) (*session, error) {
 	s := &session{}
 	config := amqp.Config{
-		SASL:       logins,
-		Vhost:      c.vhost,
-		Properties: amqp.Table{"product": "amqpd", "connection_name": c.cmd.CommandPath()},
+		SASL:  logins,
+		Vhost: c.vhost,
+		// With amqpd.uncounted, amqpd does not count the messages that the command gives back against their delivery limit.
+		Properties: amqp.Table{"product": "amqpd", "connection_name": c.cmd.CommandPath(), "amqpd.uncounted": true},
 		Dial: func(network, address string) (net.Conn, error) {
 			socket, err := dial(network, address)
 			if err != nil {
@@ -224,7 +232,7 @@ func (c *call) handshake(address string, logins []amqp.Authentication, dial func
 		},
 	}
 	var err error
-	s.Connection, err = amqp.DialConfig(address, config)
+	s.Connection, err = amqpdial.Dial(address, config)
 	if err != nil {
 		return nil, inWords(err)
 	}
@@ -244,6 +252,8 @@ func (e brokerError) Error() string {
 		return "the broker says: " + reason
 	case e.cause.Server:
 		return "the broker says: " + e.cause.Reason
+	case amqpdial.IsUnreadable(e.cause):
+		return amqpdial.ErrUnreadableHeaders.Error()
 	case e.cause.Reason == io.EOF.Error(), e.cause.Reason == io.ErrUnexpectedEOF.Error(), e.cause.Reason == io.ErrClosedPipe.Error():
 		return "the connection was closed"
 	case strings.HasSuffix(e.cause.Reason, os.ErrDeadlineExceeded.Error()):

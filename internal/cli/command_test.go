@@ -1,7 +1,9 @@
 package cli_test
 
 import (
+	"io"
 	"net/http"
+	"net/http/httptest"
 	"testing"
 )
 
@@ -26,4 +28,31 @@ func TestCommands_FindTheNodeAndExplainMistakes(t *testing.T) {
 	local.fails("one argument too many", "queue", "list", "a", "b")
 	local.fails("refused the login", "queue", "list", "--url", "http://management:wrong@"+local.Addr("http"))
 	local.fails("cannot reach a node", "queue", "list", "--data-dir", t.TempDir())
+}
+
+func TestCommands_NameTheFormOfAValue(t *testing.T) {
+	n := startNode(t)
+	n.fails("x-message-ttl=90000 for 1m30s", "queue", "declare", "q", "--arg", "x-message-ttl=90s")
+	n.fails("x-max-age=7D", "queue", "declare", "q", "--type", "stream", "--arg", "x-max-age=7d")
+	n.fails("a whole number of bytes", "policy", "set", "p", "^q", "max-length-bytes=1GB")
+	n.ok("queue", "declare", "q", "--type", "stream", "--arg", "x-max-age=7D")
+}
+
+func TestCommands_SayThatTheBrokerIsRabbitMQ(t *testing.T) {
+	rabbit := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/api/overview", "/api/whoami":
+			_, _ = io.WriteString(w, `{"rabbitmq_version":"4.2.5","node":"rabbit@host","name":"guest"}`)
+		case "/api/vhosts", "/api/queues//":
+			_, _ = io.WriteString(w, `[{"name":"/"},{"name":"q"}]`)
+		case "/api/queues///q":
+			_, _ = io.WriteString(w, `{"name":"q","state":"running","messages":1}`)
+		default:
+			http.NotFound(w, r)
+		}
+	}))
+	defer rabbit.Close()
+	n := &testNode{t: t, flags: []string{"--url", "http://guest:guest@" + rabbit.Listener.Addr().String()}}
+	n.fails("is a RabbitMQ", "status")
+	n.fails("is a RabbitMQ", "queue", "peek", "q")
 }

@@ -2,6 +2,8 @@ package cli
 
 import (
 	"context"
+	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -82,6 +84,32 @@ func (c *call) complete(list completer, typed string) ([]string, cobra.ShellComp
 // scripts evaluate the line that a name has been inserted into.
 func isSafeToComplete(name string) bool {
 	return name != "" && name == terminal.Printable(name) && !strings.ContainsAny(name, "$`;&|<>(){}\\'\"!")
+}
+
+// bashQuoting ends the script for bash. Cobra's script quotes a name only if it is the sole match, but bash also inserts the
+// common beginning of several matches. Names have no parentheses or backslashes, so a match that has any is a command with its
+// description, or is already quoted.
+const bashQuoting = `
+__%[1]s_start_and_quote() {
+    __start_%[1]s "$@"
+    local i quoted
+    for i in "${!COMPREPLY[@]}"; do
+        if [[ ${COMPREPLY[i]} != *[\(\\]* ]]; then
+            printf -v quoted %%q "${COMPREPLY[i]}"
+            COMPREPLY[i]=$quoted
+        fi
+    done
+}
+eval "$(complete -p %[1]s | sed s/__start_%[1]s/__%[1]s_start_and_quote/)"
+`
+
+// WriteBashCompletion writes the script with which bash completes the commands of root.
+func WriteBashCompletion(root *cobra.Command, to io.Writer) error {
+	if err := root.GenBashCompletionV2(to, true); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintf(to, bashQuoting, root.Name())
+	return err
 }
 
 // offer makes a shell complete a flag with fixed choices.

@@ -22,6 +22,9 @@ type consumeOptions struct {
 	prefetch      uint16
 	offset        any  // the value of x-stream-offset, or nil
 	endsQueue     bool // the queue is known to delete itself when this consumer ends
+	knowsType     bool // the HTTP API has told the queue's type
+	isStream      bool
+	mayBeStream   bool // the type is not known, and the first message has an offset, as a copy from a stream has too
 	consent
 }
 
@@ -31,13 +34,15 @@ func consumeCommand() *cobra.Command {
 		Use:   "consume QUEUE",
 		Short: "Take messages from a queue, and print them",
 		Long: `Take messages from a queue, and print each body with a newline, until --count, --timeout, --idle or
-Ctrl-C. A message is removed from the queue only after it has been written. To look at messages
-without taking them, use amqpd queue peek. A stream keeps its messages.
+Ctrl-C. A message is removed from the queue only after it has been written, and in a pipe only after
+the next program has read it. To look at messages without taking them, use amqpd queue peek. A stream
+keeps its messages.
 
-Use --count instead of "| head". A pipe accepts more than its reader reads, and those messages would
-be lost.`,
+A program in a pipe reads ahead. If it fails or ends early, as head does, the messages that it has read
+and not used are lost. So use --count instead of head, and save messages to a file before you pass them
+on. To move messages to another queue, use amqpd queue move.`,
 		Example: `  amqpd consume orders --count 3
-  amqpd consume orders --idle 1s --json > saved.jsonl     # all messages, with their properties
+  amqpd consume orders --idle 1s --json > saved.jsonl     # with properties; says if any are left
   amqpd consume events --offset first --timeout 10s       # a stream, from its start`,
 	}, "print one JSON object for each message, with its properties; amqpd publish --json reads that form", o.run)
 	flags := cmd.Flags()
@@ -46,7 +51,7 @@ be lost.`,
 	flags.Func("idle", "stop when no message has come for this `time`, such as 1s", setTime(&o.idle))
 	flags.Func("offset", "the `position` to start at in a stream: first, last, next (the default), an offset, an age such as 1h, "+
 		"or a time such as 2027-01-31T12:00:00Z", o.setOffset)
-	flags.Uint16Var(&o.prefetch, "prefetch", 500, "hold at most this `number` of messages in memory; lower it for very large messages")
+	flags.Uint16Var(&o.prefetch, "prefetch", 500, "take at most this `number` of messages in advance; lower it for a stream of very large messages")
 	flags.BoolVarP(&o.yes, "yes", "y", false, "do not ask, even if the queue deletes itself with messages afterwards")
 	offer(cmd, "offset", "first", "last", "next")
 	return cmd
@@ -106,20 +111,47 @@ func (o *consumeOptions) run(c *call, args []string) error {
 	if err != nil {
 		return c.orMissingOnBroker(err, queues, queue)
 	}
-	failure := k.writeAll()
+	failure := k.consume()
 	settleErr := k.settle()
-	written := terminal.Counted(k.written, "message")
+	written := terminal.Counted(k.output.taken, "message")
 	switch {
 	case settleErr != nil:
 		return fmt.Errorf("%w (%s written, of which the last may be delivered again)", cmp.Or(failure, settleErr), written)
 	case failure != nil:
 		return fmt.Errorf("%w (%s written and acknowledged)", failure, written)
-	case k.written < o.count:
-		c.say("Consumed %s of the %s that --count asks for.", terminal.Number(k.written), terminal.Counted(o.count, "message"))
-	case terminal.Is(c.errOut) && k.written != o.count:
+	case k.hasWrittenCount():
+		return nil
+	case o.count > 0:
+		c.say("Consumed %s of the %s that --count asks for.", terminal.Number(k.output.taken), terminal.Counted(o.count, "message"))
+	case terminal.Is(c.errOut):
 		c.say("Consumed %s.", written)
 	}
+	k.reportRest()
 	return nil
+}
+
+// reportRest says what the queue still has. A timeout or a pause does not prove that the queue is empty.
+func (k *consumer) reportRest() {
+	if k.isStream {
+		if last, isOffset := k.lastOffset.(int64); isOffset {
+			k.say("To continue behind the last message, use --offset %d.", last+1)
+		}
+		return
+	}
+	left, err := k.readyMessages()
+	left = max(left, int64(len(k.inbox.ordered))) // RabbitMQ may not have requeued those yet
+	// The HTTP API also counts the messages that are delayed, or that other consumers hold. RabbitMQ's figure is seconds old.
+	var q struct{ Messages int64 }
+	if k.node != nil && k.get(path("queues", k.vhost, k.queue)+"?columns=name,messages", &q) == nil && q.Messages > left && !k.isRabbitMQ() {
+		left = q.Messages
+	}
+	switch {
+	case isMissing(err, queues): // it had auto-delete
+	case left > 0:
+		k.say("The queue %q still has %s.", k.queue, terminal.Counted(left, "message"))
+	case err != nil:
+		k.say("The queue %q may still have messages. They could not be counted: %v", k.queue, err)
+	}
 }
 
 // checkQueue uses the HTTP API, if there is one, to say what AMQP does not tell a consumer.
@@ -130,9 +162,11 @@ func (o *consumeOptions) checkQueue(c *call, queue string) error {
 		Consumers  int
 		Messages   int64
 	}
+	o.isStream = o.offset != nil
 	if c.node == nil || c.get(path("queues", c.vhost, queue)+"?columns=type,auto_delete,consumers,messages", &q) != nil {
 		return nil //nolint:nilerr // if the queue cannot be used, the consumer gets a better error
 	}
+	o.knowsType, o.isStream = true, q.Type == "stream"
 	switch {
 	case q.Type == "stream" && o.offset == nil:
 		c.say("%q is a stream, so only new messages are printed. --offset first prints all.", queue)

@@ -5,6 +5,7 @@ import (
 	"math"
 	"net/http"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -69,6 +70,113 @@ func TestConsume_KeepsWhatItCouldNotWrite(t *testing.T) {
 		})
 		n.inBackground(nil, out, "consume", "q", "--prefetch", "1").expectFailure(t, want, "(2 messages written and acknowledged)")
 		n.expectBodies("q", "3", "4")
+	}
+}
+
+func TestConsume_UsesUpNoDeliveriesOfWhatItGivesBack(t *testing.T) {
+	n := startNode(t)
+	n.queueWith("q", object{"x-queue-type": "quorum", "x-delivery-limit": 1}, "1\n2\n3\n")
+	full := writerFunc(func([]byte) (int, error) { return 0, syscall.ENOSPC })
+	for range 4 {
+		n.inBackground(nil, full, "consume", "q").expectFailure(t, "stay in the queue")
+	}
+	rest := n.takeAll("q")
+	if len(rest) != 3 || rest[1].Redelivered { // another broker would count each message that was taken
+		t.Errorf("the queue has %+v", rest)
+	}
+}
+
+func TestConsume_PrefetchesFewLargeMessages(t *testing.T) {
+	n := startNode(t)
+	n.queueWith("q", nil, strings.Repeat(strings.Repeat("x", 9<<20)+"\n", 6))
+	writes := 0
+	out := writerFunc(func(b []byte) (int, error) {
+		writes++
+		if writes > 1 {
+			return 0, syscall.ENOSPC
+		}
+		return len(b), nil
+	})
+	n.inBackground(nil, out, "consume", "q").expectFailure(t, "(1 message written")
+	if rest := n.takeAll("q"); len(rest) != 5 || rest[3].Redelivered {
+		t.Errorf("%d messages are left, or more than three were prefetched", len(rest))
+	}
+}
+
+// The next message of a group waits for the acknowledgement of the last. An auto-delete queue must outlast the new subscriptions.
+func TestConsume_CountsInAMessageGroup(t *testing.T) {
+	n := startNode(t)
+	n.api(http.MethodPut, "/api/queues/%2F/q", object{"durable": true, "arguments": object{"x-group-by": "account"}}, nil)
+	n.api(http.MethodPut, "/api/queues/%2F/brief", object{"auto_delete": true, "arguments": object{"x-group-by": "account"}}, nil)
+	for _, queue := range []string{"q", "brief"} {
+		n.run(numberLines(1, 301), "publish", queue, "--header", "account=a")
+		if r := n.ok("consume", queue, "--count", "300", "--timeout", "1m", "--yes"); r.out != numberLines(1, 300) {
+			t.Errorf("%s: %d bytes, and %s", queue, len(r.out), r.errOut)
+		}
+	}
+	if rest := n.takeAll("q"); len(rest) != 1 || rest[0].Redelivered {
+		t.Errorf("the queue has %+v", rest)
+	}
+}
+
+func TestConsume_SaysWhatIsLeft(t *testing.T) {
+	n := startNode(t)
+	n.queueWith("q", object{"x-single-active-consumer": true}, "1\n2\n3\n")
+	ch := n.amqpChannel()
+	if err := ch.Qos(1, 0, false); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := ch.Consume("q", "", false, false, false, false, nil); err != nil {
+		t.Fatal(err)
+	}
+	contains(t, n.ok("consume", "q", "--idle", "10ms").errOut, `The queue "q" still has 3 messages.`)
+	contains(t, n.ok("consume", "q", "--timeout", "10ms", "--url", "amqp://guest:guest@"+n.Addr("amqp")).errOut, "still has 2 messages")
+
+	n.queueWith("other", nil, "1\n")
+	if r := n.ok("consume", "other", "--idle", "10ms"); r.out != "1\n" || r.errOut != "" {
+		t.Errorf("an emptied queue: %+v", r)
+	}
+}
+
+func TestConsume_SaysWhichHeadersItCannotRead(t *testing.T) {
+	n := startNode(t)
+	n.queueWith("q", nil, "")
+	n.ok("publish", "q", "x", "--header", "deep:="+strings.Repeat("[", 40)+strings.Repeat("]", 40))
+	n.fails("32 levels of nesting", "consume", "q")
+}
+
+func TestMessages_FlagWinsOverTheVariable(t *testing.T) {
+	near, far := startNode(t, "node-name", "near@host"), startNode(t, "node-name", "far@host")
+	near.queueWith("q", nil, "")
+	far.queueWith("q", nil, "far\n")
+	for _, url := range []string{"amqp://guest:guest@" + far.Addr("amqp"), "http://guest:guest@" + far.Addr("http")} {
+		t.Setenv("AMQPD_URL", url)
+		near.ok("publish", "q", "near")
+		contains(t, near.ok("consume", "q", "--count", "1").out, "near")
+	}
+	far.expectBodies("q", "far")
+}
+
+func TestMessages_LeaveAnAuditRecord(t *testing.T) {
+	n := startNode(t)
+	n.queueWith("q", nil, numberLines(1, 100))
+	n.ok("consume", "q", "--count", "100")
+	n.ok("exchange", "bind", "amq.fanout", "q")
+	n.ok("publish", "--exchange", "amq.fanout", "", "x")
+	n.ok("consume", "q", "--count", "1", "--url", "amqp://guest:guest@"+n.Addr("amqp"))
+	var audit struct {
+		Records []struct{ Action, User, Via, Vhost, Object string }
+	}
+	n.api(http.MethodGet, "/api/audit", nil, &audit)
+	var got []string
+	for _, r := range audit.Records {
+		if strings.HasPrefix(r.Action, "message.") && r.User != "none" && r.User != "" {
+			got = append(got, strings.Join([]string{r.Action, r.Via, r.Vhost, r.Object}, " "))
+		}
+	}
+	slices.Sort(got)
+	if want := []string{"message.consume socket / q", "message.publish socket / amq.fanout", "message.publish socket / q"}; !slices.Equal(got, want) {
+		t.Errorf("the audit log has %q, want %q", got, want)
 	}
 }
 

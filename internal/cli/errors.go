@@ -61,7 +61,23 @@ func (c *call) explain(err error) error {
 			return missing
 		}
 	}
+	if slices.Contains([]int{http.StatusBadRequest, http.StatusNotFound, http.StatusMethodNotAllowed}, refusal.Status) && c.isRabbitMQ() {
+		return fmt.Errorf("%s is a RabbitMQ, which has refused a request (%w). %s is made for amqpd's HTTP API; "+
+			"with RabbitMQ, use rabbitmqctl or rabbitmqadmin", c.node.Base.Host, err, c.cmd.CommandPath())
+	}
 	return errors.New(strings.Replace(err.Error(), refusal.Reason, c.reword(refusal.Reason), 1))
+}
+
+// isRabbitMQ reports whether the HTTP API is RabbitMQ's, which lacks the routes and fields that amqpd has added.
+func (c *call) isRabbitMQ() bool {
+	var overview struct {
+		Own      string `json:"amqpd_version"`
+		RabbitMQ string `json:"rabbitmq_version"`
+	}
+	if c.node == nil || c.get("/api/overview?columns=amqpd_version,rabbitmq_version", &overview) != nil {
+		return false
+	}
+	return overview.Own == "" && overview.RabbitMQ != ""
 }
 
 // missingTags maps the API's refusals to the tag that the user lacks.
@@ -142,6 +158,9 @@ func (c *call) names(listPath string) ([]string, error) {
 // orMissing explains an error of a request about one object: a 404 becomes a sentence that suggests a similar name.
 func (c *call) orMissing(err error, k kind, name string) error {
 	if !nodeclient.HasStatus(err, http.StatusNotFound) || refusedWith(err, "is down or inaccessible") {
+		return err
+	}
+	if c.isRabbitMQ() && c.get(path(k.collection, c.vhost, name)+"?columns=name", nil) == nil { // only the route is missing
 		return err
 	}
 	return c.missing(k, name)

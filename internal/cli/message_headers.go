@@ -62,6 +62,26 @@ func encodeFloat(f float64, bits int) any {
 	return json.Number(text)
 }
 
+// markTables converts headers in place from the form of the HTTP API, in which every object is a table.
+func markTables(fields map[string]any) {
+	for name, value := range fields {
+		fields[name] = withTablesMarked(value)
+	}
+}
+
+func withTablesMarked(value any) any {
+	switch v := value.(type) {
+	case map[string]any:
+		markTables(v)
+		return map[string]any{"table": v}
+	case []any:
+		for i := range v {
+			v[i] = withTablesMarked(v[i])
+		}
+	}
+	return value
+}
+
 func decodeTable(fields map[string]any) (amqp.Table, error) {
 	table := make(amqp.Table, len(fields))
 	for encoded, value := range fields {

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -105,11 +106,61 @@ func writeJSON(to *bytes.Buffer, d *amqp.Delivery) error {
 	return encoder.Encode(m)
 }
 
-// decodeMessage reads the next message in the form of writeJSON. Only the payload is required.
+// savedMessage is what publish --json reads: a jsonMessage, or a message of the HTTP API, as amqpd queue peek --json prints it.
+type savedMessage struct {
+	jsonMessage
+	RawProperties json.RawMessage `json:"properties"`    // the HTTP API writes [] for none
+	PayloadBytes  *int            `json:"payload_bytes"` // only the HTTP API has it
+	Unreadable    bool            `json:"unreadable"`
+
+	// These fields of the HTTP API say where the message was, and are not part of it.
+	MessageCount  any `json:"message_count"`
+	Position      any `json:"position"`
+	State         any `json:"state"`
+	DeliveryCount any `json:"delivery_count"`
+	Priority      any `json:"priority"`
+	ExpiresAt     any `json:"expires_at"`
+	DueAt         any `json:"due_at"`
+	ArrivedAt     any `json:"arrived_at"`
+	Offset        any `json:"offset"`
+	Timestamp     any `json:"timestamp"`
+}
+
+// decodeProperties completes m.Properties.
+func (m *savedMessage) decodeProperties() error {
+	fromAPI := m.PayloadBytes != nil
+	if !fromAPI && cmp.Or(m.MessageCount != nil, m.Position != nil, m.State != nil, m.DeliveryCount != nil, m.Priority != nil,
+		m.ExpiresAt != nil, m.DueAt != nil, m.ArrivedAt != nil, m.Offset != nil, m.Timestamp != nil) {
+		return errors.New(`it has an unknown field beside "payload"; a priority or a timestamp belongs into "properties"`)
+	}
+	m.Properties.DeliveryMode = amqp.Persistent
+	if m.RawProperties == nil || (fromAPI && string(m.RawProperties) == "[]") {
+		return nil
+	}
+	decoder := json.NewDecoder(bytes.NewReader(m.RawProperties))
+	decoder.UseNumber()
+	decoder.DisallowUnknownFields()
+	err := decoder.Decode(&m.Properties)
+	if mismatch := (*json.UnmarshalTypeError)(nil); errors.As(err, &mismatch) {
+		mismatch.Field = strings.TrimSuffix("properties."+mismatch.Field, ".")
+	}
+	if err != nil {
+		return explainJSON(err)
+	}
+	if fromAPI {
+		markTables(m.Properties.Headers)
+	}
+	return nil
+}
+
+// decodeMessage reads the next savedMessage. Only the payload is required.
 func decodeMessage(decoder *json.Decoder) (outgoing, error) {
-	m := jsonMessage{Properties: jsonProperties{DeliveryMode: amqp.Persistent}}
+	var m savedMessage
 	if err := decoder.Decode(&m); err != nil {
 		return outgoing{}, explainJSON(err)
+	}
+	if err := m.decodeProperties(); err != nil {
+		return outgoing{}, err
 	}
 	out, err := m.Properties.decode()
 	if err != nil {
@@ -120,6 +171,8 @@ func decodeMessage(decoder *json.Decoder) (outgoing, error) {
 		return out, err
 	}
 	switch {
+	case m.Unreadable:
+		err = errors.New("it was damaged on the broker's disk")
 	case m.Payload == nil:
 		err = errors.New(`it has no "payload"`)
 	case m.PayloadEncoding == "base64":
@@ -128,6 +181,9 @@ func decodeMessage(decoder *json.Decoder) (outgoing, error) {
 		out.Body = []byte(*m.Payload)
 	default:
 		err = fmt.Errorf(`"payload_encoding" is %q, and must be "string" or "base64"`, m.PayloadEncoding)
+	}
+	if err == nil && m.PayloadBytes != nil && *m.PayloadBytes != len(out.Body) {
+		err = fmt.Errorf(`its body has %d bytes, but "payload_bytes" says %d, so the body may be truncated`, len(out.Body), *m.PayloadBytes)
 	}
 	return out, err
 }
@@ -151,7 +207,7 @@ func explainJSON(err error) error {
 	case errors.As(err, &mismatch) && mismatch.Field == "":
 		return errors.New("it is no JSON object")
 	case errors.As(err, &mismatch):
-		return fmt.Errorf("%q cannot be this %s", mismatch.Field, mismatch.Value)
+		return fmt.Errorf("%q cannot be this %s", strings.TrimPrefix(mismatch.Field, "jsonMessage."), mismatch.Value)
 	}
 	return errors.New(strings.TrimPrefix(err.Error(), "json: "))
 }

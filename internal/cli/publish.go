@@ -52,7 +52,8 @@ func publishCommand() *cobra.Command {
 
 The body is the argument, or a whole --file. Without either, each line of standard input is one
 message. Messages are persistent. The command succeeds only if every message has reached a queue and
-the broker has confirmed it. Otherwise it stops, and says how many messages were confirmed.`,
+the broker has confirmed it. Otherwise it stops, and says how many messages were confirmed.
+It reads ahead, so give it a file, and not a pipe, if its input is the only copy of the messages.`,
 		Example: `  amqpd publish orders Hello
   printf 'one\ntwo\n' | amqpd publish orders
   amqpd publish --exchange events order.paid --file paid.json --header source=shop
@@ -63,7 +64,7 @@ the broker has confirmed it. Otherwise it stops, and says how many messages were
 			}
 			return checkArguments(cmd, args)
 		},
-	}, "read messages with their properties, in the form that amqpd consume --json prints", o.run)
+	}, "read messages with their properties, as amqpd consume --json or amqpd queue peek --json prints them", o.run)
 	o.flags = cmd.Flags()
 	o.flags.StringVarP(&o.exchange, "exchange", "e", "", "send to the exchange with this `name`; the first argument is then the routing key")
 	o.flags.StringVarP(&o.file, "file", "f", "", "send this `file` as one message; - is all of standard input")
@@ -90,11 +91,9 @@ func (o *publishOptions) run(c *call, args []string) error {
 		return err
 	}
 	defer s.close()
-	target, name := queues, ""
-	if o.exchange != "" {
-		target, name = exchanges, o.exchange
-	} else {
-		name = args[0]
+	target, name, queue := exchanges, o.exchange, ""
+	if o.exchange == "" {
+		target, name, queue = queues, args[0], args[0]
 	}
 	if err := c.checkExists(s, target, name); err != nil {
 		return fmt.Errorf("%w (%s)", err, outcome{})
@@ -103,18 +102,28 @@ func (o *publishOptions) run(c *call, args []string) error {
 		c.say("Type the input, and end it with Ctrl-D.")
 	}
 	next := o.readerOf(input, c.json, args)
+	notes := c.newPublishNotes(queue)
 	result, err := c.publishAll(s, o.exchange, !terminal.Is(input), func() (outgoing, error) {
 		m, err := next()
+		if err != nil {
+			return m, err
+		}
 		if len(args) > 0 {
 			m.key = args[0]
 		}
+		notes.removeRouting(&m)
 		o.apply(&m.Publishing)
-		return m, err
+		notes.count(&m)
+		return m, nil
 	})
 	if err != nil {
-		return fmt.Errorf("%w (%s)", c.orMissingOnBroker(err, target, name), result)
+		if result.confirmed() > 0 {
+			notes.say(c)
+		}
+		return fmt.Errorf("%w (%s)", c.explainUnrouted(c.orMissingOnBroker(err, target, name)), result)
 	}
 	c.say("Published %s to the %s %q.", terminal.Counted(result.confirmed(), "message"), target.noun, name)
+	notes.say(c)
 	return nil
 }
 

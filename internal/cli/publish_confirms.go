@@ -76,12 +76,12 @@ func (c *call) publishAll(s *session, exchange string, showsProgress bool, next 
 		progress: c.newCounter("Published", showsProgress),
 	}
 	defer p.progress.end()
-	interrupted, release := c.watchSignals()
+	ctx, release := c.watchSignals()
 	defer release()
 	ended := make(chan struct{})
 	defer close(ended)
 	go p.send(next, ended)
-	result := p.follow(interrupted)
+	result := p.follow(ctx.Done())
 	result.sent, err = p.state()
 	return result, err
 }
@@ -188,8 +188,7 @@ func (p *publisher) countReturns(result *outcome) {
 		if p.exchange == "" {
 			p.stop(fmt.Errorf("the queue %q does not exist, so the broker returned a message", returned.RoutingKey))
 		} else {
-			p.stop(fmt.Errorf("the exchange %q has no queue bound for the routing key %q; see amqpd exchange show, and amqpd exchange bind",
-				p.exchange, returned.RoutingKey))
+			p.stop(unroutedError{p.exchange, returned.RoutingKey, returned.Headers})
 		}
 	}
 }

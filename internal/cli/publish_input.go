@@ -3,6 +3,7 @@ package cli
 import (
 	"bufio"
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +16,13 @@ import (
 // maxBody is the largest body that a broker can be set to accept, in bytes. The limit keeps an input without line breaks from
 // filling the memory.
 const maxBody = 512 << 20
+
+// maxJSON is the same limit for a message in JSON. It leaves room for base64.
+const maxJSON = maxBody * 3 / 2
+
+// pieceSize is the size of the pieces in which a long input is collected, in bytes. One growing slice would take four times
+// the memory of its content before a limit is reached.
+const pieceSize = 64 << 10
 
 var errTooLarge = errors.New("it is larger than 512 MiB, which no broker accepts")
 
@@ -50,11 +58,11 @@ func (o *publishOptions) openInput(c *call, args []string) (input io.Reader, clo
 func (o *publishOptions) readerOf(input io.Reader, isJSON bool, args []string) messageReader {
 	switch {
 	case isJSON:
-		return readJSON(input)
+		return readJSON(newTextReader(input))
 	case len(args) == 2 || o.flags.Changed("file"):
 		return readWhole(input)
 	}
-	return readLines(input)
+	return readLines(newTextReader(input))
 }
 
 // readWhole returns all of the input as one message.
@@ -65,10 +73,7 @@ func readWhole(input io.Reader) messageReader {
 			return outgoing{}, io.EOF
 		}
 		done = true
-		body, err := io.ReadAll(io.LimitReader(input, maxBody+1))
-		if len(body) > maxBody {
-			err = errTooLarge
-		}
+		body, err := readAll(input)
 		if err != nil {
 			return outgoing{}, fmt.Errorf("cannot read the input: %w", err)
 		}
@@ -76,27 +81,56 @@ func readWhole(input io.Reader) messageReader {
 	}
 }
 
+// readAll reads up to maxBody bytes.
+func readAll(input io.Reader) ([]byte, error) {
+	var pieces [][]byte
+	for size := 0; ; {
+		var piece bytes.Buffer
+		piece.Grow(pieceSize)
+		n, err := io.CopyN(&piece, input, pieceSize-bytes.MinRead) // the buffer grows when less than MinRead is free
+		pieces = append(pieces, piece.Bytes())
+		size += int(n)
+		switch {
+		case size > maxBody:
+			return nil, errTooLarge
+		case errors.Is(err, io.EOF):
+			return bytes.Join(pieces, nil), nil
+		case err != nil:
+			return nil, err
+		}
+	}
+}
+
+// readLine is like ReadSlice, but for a line of up to limit bytes.
+func readLine(lines *bufio.Reader, limit int) ([]byte, error) {
+	var pieces [][]byte
+	for {
+		piece, err := lines.ReadSlice('\n')
+		limit -= len(piece)
+		switch {
+		case limit < 0:
+			return nil, errTooLarge
+		case errors.Is(err, bufio.ErrBufferFull):
+			pieces = append(pieces, bytes.Clone(piece))
+		case pieces == nil:
+			return piece, err
+		default:
+			return bytes.Join(append(pieces, piece), nil), err
+		}
+	}
+}
+
 // readLines returns each line as a message, without its LF or CRLF. Unlike bufio.Scanner, it does not take the text before
 // a failed read for a last line.
 func readLines(input io.Reader) messageReader {
-	lines := bufio.NewReaderSize(input, 64<<10)
-	var line []byte
+	lines := bufio.NewReaderSize(input, pieceSize)
 	number, ended := 0, false
 	return func() (outgoing, error) {
 		if ended { // a terminal would wait for a second Ctrl-D
 			return outgoing{}, io.EOF
 		}
 		number++
-		line = line[:0]
-		err := bufio.ErrBufferFull
-		for errors.Is(err, bufio.ErrBufferFull) {
-			var part []byte
-			part, err = lines.ReadSlice('\n')
-			line = append(line, part...)
-			if len(line) > maxBody {
-				err = errTooLarge
-			}
-		}
+		line, err := readLine(lines, maxBody)
 		ended = errors.Is(err, io.EOF)
 		switch {
 		case err == nil:
@@ -110,25 +144,89 @@ func readLines(input io.Reader) messageReader {
 	}
 }
 
-// readJSON returns each JSON object of the input as a message. An object may span lines.
+// readJSON returns each JSON object of the input as a message. An object may span lines, and objects may stand in arrays.
 func readJSON(input io.Reader) messageReader {
-	limited := &io.LimitedReader{R: input}
-	decoder := newStrictDecoder(limited)
+	limited := &jsonLimiter{in: bufio.NewReaderSize(input, pieceSize)}
+	objects := jsonObjects{Decoder: newStrictDecoder(limited)}
 	number := 0
 	return func() (m outgoing, err error) {
 		number++
-		limited.N = 2 * maxBody // leaves room for base64
-		m, err = decodeMessage(decoder)
+		limited.used = 0
+		err = objects.seek()
+		if err == nil {
+			m, err = decodeMessage(objects.Decoder)
+		}
 		switch {
-		case limited.N == 0:
-			err = errTooLarge
-		case errors.Is(err, io.EOF):
+		case err == nil:
+			return m, nil
+		case errors.Is(err, io.EOF) && !objects.inArray:
 			return m, io.EOF
+		case errors.Is(err, io.EOF):
+			err = errors.New("the input ends within an array")
 		}
-		if err != nil {
-			return m, fmt.Errorf("cannot read message %d: %w; --json reads only what amqpd consume --json prints. "+
-				"To send a JSON file as the body of one message, use --file without --json", number, err)
-		}
-		return m, nil
+		return m, fmt.Errorf("cannot read message %d: %w; --json reads only what amqpd consume --json or amqpd queue peek --json prints. "+
+			"To send a JSON file as the body of one message, use --file without --json", number, err)
 	}
+}
+
+// jsonObjects is a decoder that steps into the arrays at the top level of its input.
+type jsonObjects struct {
+	*json.Decoder
+	inArray bool
+}
+
+// seek skips the brackets before the next value.
+func (d *jsonObjects) seek() error {
+	for {
+		more := d.More()
+		atEnd := d.inArray && !more
+		atStart := !d.inArray && more && d.nextByte() == '['
+		if !atStart && !atEnd {
+			return nil
+		}
+		if _, err := d.Token(); err != nil {
+			return explainJSON(err)
+		}
+		d.inArray = atStart
+	}
+}
+
+// nextByte returns the first byte of the value that More has found.
+func (d *jsonObjects) nextByte() byte {
+	buffered, b := d.Buffered(), []byte{' '}
+	for bytes.ContainsAny(b, " \t\r\n") {
+		if _, err := buffered.Read(b); err != nil {
+			return 0
+		}
+	}
+	return b[0]
+}
+
+// jsonLimiter refuses a message of over maxJSON bytes. The decoder doubles its buffer, so the rest of a long line is collected
+// here first. An endless line is then refused before the decoder has taken gigabytes.
+type jsonLimiter struct {
+	in   *bufio.Reader
+	used int    // bytes that were read for the current message
+	line []byte // collected, and not yet returned
+	err  error  // ends the input behind line
+}
+
+// Read implements io.Reader.
+func (r *jsonLimiter) Read(b []byte) (n int, err error) {
+	const long = 1 << 20
+	if len(r.line) == 0 && r.err == nil && r.used > long {
+		r.line, r.err = readLine(r.in, maxJSON-r.used)
+	}
+	switch {
+	case len(r.line) > 0:
+		n = copy(b, r.line)
+		r.line = r.line[n:]
+	case r.err != nil:
+		err = r.err
+	default:
+		n, r.err = r.in.Read(b)
+		err = r.err
+	}
+	r.used += n
+	return n, err
 }

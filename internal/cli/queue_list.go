@@ -1,9 +1,12 @@
 package cli
 
 import (
+	"bufio"
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/url"
 	"slices"
 	"strings"
@@ -57,11 +60,7 @@ func (l *queueList) run(c *call, args []string) error {
 	slices.SortFunc(list, l.compare)
 	switch {
 	case c.json:
-		responses := make([]json.RawMessage, len(list))
-		for i, q := range list {
-			responses[i] = q.response
-		}
-		return c.printJSON(responses)
+		return printResponses(c.out, list)
 	case len(list) > 0:
 		l.print(c, list)
 	case len(args) > 0 || l.kind != "" || l.unreplicated || l.allVhosts:
@@ -71,6 +70,25 @@ func (l *queueList) run(c *call, args []string) error {
 	}
 	c.warnOfOutage()
 	return nil
+}
+
+// printResponses prints the queues as call.printJSON would, but one by one. All at once, 50,000 queues would take several
+// hundred megabytes of buffers.
+func printResponses(to io.Writer, list []*queue) error {
+	out := bufio.NewWriter(to)
+	var item bytes.Buffer
+	before, end := "[\n  ", "[]\n"
+	for _, q := range list {
+		item.Reset()
+		item.WriteString(before)
+		if err := json.Indent(&item, q.response, "  ", "  "); err != nil {
+			return err
+		}
+		_, _ = item.WriteTo(out) // Flush returns the error
+		before, end = ",\n  ", "\n]\n"
+	}
+	_, _ = out.WriteString(end)
+	return out.Flush()
 }
 
 // fetch returns the queues that pass the filters.

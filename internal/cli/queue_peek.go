@@ -67,8 +67,8 @@ func queuePeekCommand() *cobra.Command {
 		Use:   "peek QUEUE",
 		Short: "Show the oldest messages of a queue, without taking them",
 		Long: "Show the oldest messages of a queue or stream. They stay where they are, and are not marked as\n" +
-			"redelivered. To save messages in a form that amqpd publish reads, take them with\n" +
-			"amqpd consume --json. To copy a queue, publish that file to both queues.",
+			"redelivered. amqpd publish --json reads the output of --json, but headers lose their exact\n" +
+			"types that way. amqpd consume --json takes the messages, and keeps the types.",
 		Example: `  amqpd queue peek orders
   amqpd queue peek orders --count 1 --full        the whole body, with properties and headers
   amqpd queue peek orders.dead --header x-first-death-reason=rejected`,

@@ -4,9 +4,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"amqpd/internal/spelling"
 	"amqpd/internal/terminal"
@@ -19,10 +21,14 @@ type settingKey struct {
 }
 
 // parsePairs parses words of the form KEY=VALUE. A value is JSON if it can be, and otherwise text, unless its key is known to take text.
+// KEY:=JSON means the same, because that is the form of a number in the headers of amqpd publish.
 func parsePairs(pairs []string, known []settingKey) (object, error) {
 	values := object{}
 	for _, pair := range pairs {
 		name, text, found := strings.Cut(pair, "=")
+		if json.Valid([]byte(text)) {
+			name = strings.TrimSuffix(name, ":")
+		}
 		if !found || name == "" {
 			return nil, usageError("%q is not of the form KEY=VALUE", pair)
 		}
@@ -39,10 +45,43 @@ func parsePairs(pairs []string, known []settingKey) (object, error) {
 		case form == "nodes":
 			values[name] = strings.Split(text, ",")
 		default:
+			if err := checkText(name, text, form); err != nil {
+				return nil, err
+			}
 			values[name] = text
 		}
 	}
 	return values, nil
+}
+
+// ageForm matches the value of max-age.
+var ageForm = regexp.MustCompile(`^\d+[YMDhms]$`)
+
+// checkText refuses a text for a key that takes another form. The broker would refuse it too, but in RabbitMQ's words, which do
+// not name the right form.
+func checkText(name, text, form string) error {
+	switch {
+	case form == "age" && !ageForm.MatchString(text):
+		return usageError("%s cannot be %q; give a number and one of the units Y, M, D, h, m and s, as in %s=7D", name, text, name)
+	case form == "boolean":
+		return usageError("%s cannot be %q; give true or false", name, text)
+	case form != "integer":
+		return nil
+	case strings.HasSuffix(name, "-bytes"):
+		return usageError("%s cannot be %q; give a whole number of bytes", name, text)
+	case !isMilliseconds(strings.TrimPrefix(name, "x-")):
+		return usageError("%s cannot be %q; give a whole number", name, text)
+	}
+	example, err := time.ParseDuration(text)
+	if err != nil {
+		example = 30 * time.Second
+	}
+	return usageError("%s cannot be %q; give a whole number of milliseconds, as in %s=%d for %v", name, text, name, example.Milliseconds(), example)
+}
+
+// isMilliseconds reports whether a policy key takes a time.
+func isMilliseconds(key string) bool {
+	return strings.HasSuffix(key, "-ttl") || strings.HasSuffix(key, "-timeout") || slices.Contains([]string{"expires", "delayed-retry-min", "delayed-retry-max"}, key)
 }
 
 // parseArguments parses the values of --arg for a queue or exchange. The broker stores an unknown argument without acting
@@ -102,7 +141,7 @@ func formatSetting(key string, value any) string {
 		return text
 	case strings.HasSuffix(key, "-bytes"):
 		return terminal.Size(n)
-	case strings.HasSuffix(key, "-ttl") || strings.HasSuffix(key, "-timeout") || slices.Contains([]string{"expires", "delayed-retry-min", "delayed-retry-max"}, key):
+	case isMilliseconds(key):
 		if n < 1000 {
 			return text + " ms"
 		}

@@ -79,7 +79,7 @@ func (t Target) Find(ctx context.Context) (*Client, error) {
 			n.Close()
 			return nil, &Unreachable{Cause: conflict}
 		}
-	case errors.Is(err, errOtherNode) && t.URL == "" && t.DataDir == "" && !t.searches():
+	case (errors.Is(err, errOtherNode) || (errors.Is(err, ErrBadURL) && t.Node != "")) && t.URL == "" && t.DataDir == "" && !t.searches():
 		t.withoutVariables = true
 		if elsewhere, failed := t.find(ctx); failed == nil {
 			return elsewhere, nil

@@ -122,6 +122,43 @@ func TestConsume_OutputFails(t *testing.T) {
 	must.Equal(t, ready(t, n), 2)
 }
 
+// A closed terminal sends SIGHUP, which all other commands ignore.
+func TestConsume_EndsWithItsTerminalUnlessUnderNohup(t *testing.T) {
+	t.Parallel()
+	n := amqpd.Start(t)
+	declare(n, "q")
+	for _, nohup := range []bool{false, true} {
+		c := newCommand(t, "consume", "q", "--count", "2", "--data-dir", n.Data())
+		c.Args = append([]string{"env", map[bool]string{false: "--default-signal=HUP", true: "--ignore-signal=HUP"}[nohup], c.Path}, c.Args[1:]...)
+		c.Path = "/usr/bin/env"
+		output := c.startWithOutput()
+		passOne := func() {
+			succeed(t, "publish", "q", "x", "--data-dir", n.Data())
+			_, err := io.ReadFull(output, make([]byte, len("x\n")))
+			must.OK(t, err)
+		}
+		passOne()
+		c.signal(syscall.SIGHUP)
+		if nohup {
+			passOne()
+		}
+		must.Equal(t, c.wait(), 0)
+		must.Equal(t, strings.Contains(c.errOut.String(), "1 of the 2"), !nohup)
+	}
+}
+
+func TestPublish_RefusesAnEndlessLineInOneGiB(t *testing.T) {
+	n := amqpd.Start(t)
+	declare(n, "q")
+	for _, script := range []string{`"$@" </dev/zero`, `"$@" --file /dev/zero`, `(printf '{"payload":"'; tr '\0' x </dev/zero) | "$@" --json`} {
+		c := newCommand(t, "publish", "q", "--data-dir", n.Data())
+		c.Args = append([]string{"sh", "-c", "ulimit -d 1048576; " + script, "sh", c.Path}, c.Args[1:]...)
+		c.Path = "/bin/sh"
+		must.OK(t, c.Start())
+		c.expectFailure("larger than 512 MiB")
+	}
+}
+
 // The broker does not read from a blocked publisher, so the node must find out in another way that the command is gone.
 func TestPublish_KilledWhileBlockedLeavesNoConnection(t *testing.T) {
 	t.Parallel()
@@ -165,6 +202,23 @@ func TestTLS(t *testing.T) {
 	declare(plain, "q")
 	start("publish", "q", "x", "--url", "https://guest:guest@"+plain.Listener("https")).expectFailure("no AMQP port with TLS")
 	must.Equal(t, ready(t, plain), 0)
+}
+
+func TestConsume_FromAnotherNodeUsesUpNoDeliveries(t *testing.T) {
+	t.Parallel()
+	nodes := amqpd.StartCluster(t, 2).Nodes
+	nodes[0].Ask(http.MethodPut, "/api/queues/%2F/q", `{"durable":true,"arguments":{"x-queue-type":"quorum","x-delivery-limit":1}}`)
+	succeed(t, "publish", "q", "x", "--data-dir", nodes[0].Data())
+	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
+	must.OK(t, err)
+	defer full.Close()
+	for i := range 6 {
+		c := newCommand(t, "consume", "q", "--data-dir", nodes[i%2].Data())
+		c.Stdout = full
+		must.OK(t, c.Start())
+		c.expectFailure("no space left on device")
+	}
+	must.Equal(t, ready(t, nodes[0]), 1)
 }
 
 // When consume has ended on one node, the queue's own node has its acknowledgements, and has given it no other message.

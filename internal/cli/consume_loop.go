@@ -1,0 +1,251 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/internal/terminal"
+)
+
+// A message passes three steps, and each step has a counter:
+//
+//	written   the message is in the output (consume_output.go)
+//	taken     the message has left the pipe, or the output is no pipe
+//	acked     the broker may remove the message; consume_prefetch.go can delay this for a moment
+//
+// Only this command consumes on its channel, so the delivery tags count from 1, and each counter is also a delivery tag.
+
+// stallTime is how long the command waits for another message before it sends the acknowledgements that it has held back.
+// The next message may depend on them, as it does in a message group.
+const stallTime = 50 * time.Millisecond
+
+// consumer is one run of amqpd consume.
+type consumer struct {
+	*call
+	*consumeOptions
+	session *session
+	ch      *channel
+	queue   string
+	inbox   *inbox
+	sub     *subscription
+	output  *output
+	acked   int64
+
+	largest    int       // the size of the largest body so far, in bytes
+	resizeAt   time.Time // acknowledgements are not held back for a new prefetch count before this time
+	lastOffset any       // the header x-stream-offset of the last message in the output
+	doubtedAt  int64     // output.written when --idle last passed although the queue had messages, or -1
+}
+
+// startConsumer subscribes to a queue.
+func (c *call) startConsumer(s *session, queue string, o *consumeOptions) (*consumer, error) {
+	ch, err := s.openChannel()
+	if err != nil {
+		return nil, err
+	}
+	k := &consumer{
+		call: c, consumeOptions: o, session: s, ch: ch, queue: queue, doubtedAt: -1,
+		inbox:  newInbox(2*int(o.prefetch), ch.closed), // two subscriptions can overlap
+		output: newOutput(c.out, c.cmd.OutOrStdout()),
+	}
+	return k, k.subscribe(k.firstPrefetch())
+}
+
+// consume writes messages until a limit, a signal or a failure. It then gives the reader of a pipe a moment to catch up.
+func (k *consumer) consume() error {
+	ctx, release := k.watchSignals()
+	defer release()
+	if k.timeout > 0 {
+		var cancel func()
+		ctx, cancel = context.WithTimeout(ctx, k.timeout)
+		defer cancel()
+	}
+	brokenPipes := make(chan os.Signal, 1) // without a subscriber, SIGPIPE would kill the process before its last acknowledgements
+	signal.Notify(brokenPipes, syscall.SIGPIPE)
+	defer signal.Stop(brokenPipes)
+	err := k.writeAll(ctx)
+	err = cmp.Or(err, k.output.awaitReader())
+	if failed := (outputError{}); errors.As(err, &failed) {
+		return fmt.Errorf("%w; %s", err, k.fateOfRest(failed))
+	}
+	return err
+}
+
+// fateOfRest says what becomes of the messages that the output has not taken.
+func (k *consumer) fateOfRest(failed outputError) string {
+	fate := "the messages that were not acknowledged stay in the queue"
+	if k.node == nil || k.isRabbitMQ() {
+		fate += " (in RabbitMQ, unless this was their last allowed delivery)"
+	}
+	if k.endsQueue {
+		fate = "the other messages are deleted with the queue, which has auto-delete"
+	}
+	if failed == errReaderEnded && k.output.taken > 0 {
+		fate += ", but those that the reader took and did not use are lost"
+	}
+	if failed == errReaderEnded {
+		fate += ". Use --count instead of head"
+	}
+	return fate
+}
+
+// writeAll writes and acknowledges messages until ctx ends or a limit is reached, which is no error.
+func (k *consumer) writeAll(ctx context.Context) error {
+	progress := k.newCounter("Consumed", k.output.isFile)
+	defer progress.end()
+	idle, stall := after(k.idle), (<-chan time.Time)(nil)
+	for ctx.Err() == nil && (k.count == 0 || k.output.taken < k.count) {
+		deliveries := k.inbox.ordered
+		if k.hasWrittenCount() {
+			deliveries, stall = nil, nil
+		}
+		takenBefore := k.output.taken
+		var err error
+		select {
+		case <-ctx.Done():
+		case <-k.ch.closed:
+			err = k.ch.explain(amqp.ErrClosed)
+		case <-progress.due:
+			progress.show(k.output.written)
+		case first := <-deliveries:
+			err = k.writeBatch(ctx, first)
+		case <-k.output.nextLook():
+			err = k.output.look()
+		case <-stall:
+			stall = nil
+			err = k.releaseHeld()
+		case <-idle:
+			if k.isIdle() {
+				return nil
+			}
+			idle = after(k.idle)
+		}
+		if err == nil && k.output.taken > takenBefore {
+			err = k.advance()
+			idle, stall = after(k.idle), nil
+			if k.acked < k.output.taken {
+				stall = time.After(stallTime)
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (k *consumer) hasWrittenCount() bool { return k.count > 0 && k.output.written >= k.count }
+
+// after is time.After, except that the time 0 never comes.
+func after(d time.Duration) <-chan time.Time {
+	if d == 0 {
+		return nil
+	}
+	return time.After(d)
+}
+
+// isIdle reports whether the command should end, now that no message has come for the time of --idle. The pause does not
+// count while the broker waits for acknowledgements. If the queue still has messages, the broker may only have stood still
+// for a moment, so it gets the same time once more.
+func (k *consumer) isIdle() bool {
+	if len(k.inbox.ordered) > 0 || k.acked < k.output.written {
+		return false
+	}
+	if k.isStream || k.doubtedAt == k.output.written {
+		return true
+	}
+	k.doubtedAt = k.output.written
+	ready, _ := k.readyMessages() // reportRest asks again, and reports a failure
+	return ready == 0 && len(k.inbox.ordered) == 0
+}
+
+// readyMessages asks the broker how many messages wait in the queue. A refusal closes a channel, so the request has its own.
+func (k *consumer) readyMessages() (int64, error) {
+	ch, err := k.session.openChannel()
+	if err != nil {
+		return 0, err
+	}
+	defer ch.Close()
+	q, err := ch.QueueDeclarePassive(k.queue, false, false, false, false, nil)
+	return int64(q.Messages), inWords(err)
+}
+
+// writeBatch writes a delivery, together with those that wait behind it.
+func (k *consumer) writeBatch(ctx context.Context, d *amqp.Delivery) error {
+	var failure error
+	for {
+		failure = k.format(d)
+		batched := k.output.written + k.output.batched
+		if failure != nil || len(k.inbox.ordered) == 0 || batched == k.count || k.output.batch.Len() >= batchBytes {
+			break
+		}
+		d = <-k.inbox.ordered
+	}
+	if k.ch.IsClosed() { // the broker has requeued the deliveries of the batch
+		return k.ch.explain(amqp.ErrClosed)
+	}
+	return cmp.Or(k.output.flush(ctx), failure)
+}
+
+// format adds a delivery to the output's batch.
+func (k *consumer) format(d *amqp.Delivery) error {
+	if d == nil {
+		return fmt.Errorf("the broker cancelled the consumer, because the queue %q was deleted or its node is down", k.queue)
+	}
+	offset, hasOffset := d.Headers["x-stream-offset"]
+	if k.offset != nil && !hasOffset { // the user expects the messages to stay
+		return fmt.Errorf("--offset is for streams, and %q is no stream", k.queue)
+	}
+	if d.DeliveryTag == 1 && hasOffset && !k.knowsType {
+		k.mayBeStream = true
+	}
+	batch := &k.output.batch
+	switch {
+	case k.json:
+		if err := writeJSON(batch, d); err != nil {
+			return err
+		}
+	case terminal.Is(k.out):
+		batch.WriteString(printableBody(d.Body) + "\n")
+	default:
+		batch.Write(d.Body)
+		batch.WriteByte('\n')
+	}
+	k.largest, k.lastOffset = max(k.largest, len(d.Body)), offset
+	k.output.endMessage()
+	return nil
+}
+
+// acknowledge acknowledges all messages up to a delivery tag.
+func (k *consumer) acknowledge(tag int64) error {
+	if tag <= k.acked {
+		return nil
+	}
+	k.acked = tag
+	if err := k.ch.Ack(uint64(tag), true); err != nil {
+		return k.ch.explain(err)
+	}
+	return nil
+}
+
+// settle ends the subscription, and acknowledges the rest of the taken messages. The broker handles a channel's requests in
+// order, so its answer to the close proves that it has all acknowledgements. The close requeues the other messages.
+func (k *consumer) settle() error {
+	if err := k.cancel(k.sub); err != nil {
+		return err
+	}
+	if err := k.acknowledge(k.output.taken); err != nil {
+		return err
+	}
+	err := k.ch.Close() // also returns nil if the channel has already failed
+	<-k.ch.closed
+	return cmp.Or(k.ch.reason, inWords(err))
+}
