@@ -115,7 +115,7 @@ var queueList = listing{
 		case c.flag("local"):
 			return o["node"] == c.node.Node
 		case online != offline:
-			return offline == (o["state"] == "down")
+			return offline == (o["state"] == "down" || o["state"] == "leaderless")
 		}
 		return true
 	},

@@ -330,12 +330,13 @@ func deleteNode(c *call) error {
 	err := c.s.broker.Forget(c.r.Context(), c.requester(), c.path("node"), c.query("queues") == "true")
 	if refused := (*meta.Error)(nil); errors.As(err, &refused) && errors.Is(refused, meta.ErrInUse) {
 		if refused.Why != "" {
-			return badRequest("%s; queues=true discards them", refused.Why)
+			return badRequest("%s"+apitext.NeedsQueuesTrue+" discards them", refused.Why)
 		}
 		if refused.Kind == "node" {
 			return badRequest("node '%s' "+apitext.NodeRunning, refused.Name)
 		}
-		return badRequest("no other node has all messages of queue '%s' in vhost '%s'; queues=true deletes such queues", refused.Name, refused.Vhost)
+		return badRequest("no other node has all messages of queue '%s' in vhost '%s'"+apitext.NeedsQueuesTrue+" deletes such queues, "+
+			"also their replicas on running nodes. To keep a queue, first promote it with amqpd queue promote", refused.Name, refused.Vhost)
 	}
 	c.definitions = nil
 	return c.done(err)

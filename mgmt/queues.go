@@ -350,6 +350,8 @@ func (q *queueRow) stateOr(healthy string) string {
 	switch minority := q.shared.all.Minority(q.def); {
 	case q.now().State == "down" && !(minority && q.hasMembers()):
 		return "down"
+	case q.hasMembers() && q.isLeaderless():
+		return "leaderless"
 	case minority:
 		return "minority" // the queue sends no confirms
 	case q.def.Paused():

@@ -46,6 +46,13 @@ func (q *queueRow) hasLeader() bool {
 	return (led || !placed) && !q.shared.all.IsCutOff(q.def)
 }
 
+// isLeaderless reports whether the cluster has found no replica that may lead the queue. Such a queue waits for one of its
+// nodes, or for a forced promotion. Without a majority of the cluster nothing can be promoted, so the answer is then false.
+func (q *queueRow) isLeaderless() bool {
+	_, led, placed := q.shared.all.Definitions().HomeOf(q.def.ID)
+	return placed && !led && q.shared.all.Outage() == nil
+}
+
 // unavailable says why the queue has no leader, or is missing. The difference matters to a delete: the broker refuses it
 // while the node with the messages may still return.
 func (q *queueRow) unavailable() value {

@@ -59,8 +59,8 @@ var queueFilters = []queueFilter{
 	},
 	{
 		input{
-			name: "state", kind: "string", choices: []string{"running", "unavailable", "down", "minority", "paused", "syncing"},
-			doc: "Only queues in this state. unavailable means without a leader, whether the state is down or minority. Not in RabbitMQ",
+			name: "state", kind: "string", choices: []string{"running", "unavailable", "down", "leaderless", "minority", "paused", "syncing"},
+			doc: "Only queues in this state. unavailable means without a leader, whether the state is down, leaderless or minority. Not in RabbitMQ",
 		},
 		func(_ *call, q *queueRow, wanted string) bool {
 			if wanted == "unavailable" {

@@ -366,6 +366,36 @@ func TestReplicas_Cluster(t *testing.T) {
 	})
 }
 
+// A quorum queue whose only running replica is behind needs a promotion, which the state minority would not tell.
+func TestQuorumQueue_IsLeaderlessIfItsRunningReplicaIsBehind(t *testing.T) {
+	inCluster(t, 5, func(w *memcluster.Cluster, apis []*fixture) {
+		n := apis[0]
+		n.want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true,"node":"amqpd@3","arguments":{"x-queue-type":"quorum","x-quorum-initial-group-size":1}}`)
+		for _, node := range []string{"amqpd@4", "amqpd@5"} {
+			n.want(204, "", "POST", "/api/queues/quorum/%2F/q/replicas/add", `{"node":"`+node+`"}`)
+			w.Pass(10 * time.Second)
+		}
+		w.CutOff(4)
+		w.Pass(20 * time.Second)
+		apis[2].publish("q", "m", "true")
+		w.Stop(3)
+		w.Pass(20 * time.Second)
+		n.shows("q", "state", `"minority"`)
+		w.Stop(2)
+		w.Network.Mend()
+		w.Eventually("no replica can lead", func() bool { return n.queue("q").State == "leaderless" })
+		n.want(200, `[{"name":"q"}]`, "GET", "/api/queues?columns=name&state=leaderless", "")
+		n.want(200, `[]`, "GET", "/api/queues?columns=name&state=minority", "")
+		n.says("/api/queues/%2F/q?columns=findings", "", "queue_down", "amqpd queue promote")
+		n.want(204, "", "DELETE", "/api/nodes/amqpd@3", "") // amqpd@4 has all messages too
+		if refusal := n.want(400, "", "DELETE", "/api/nodes/amqpd@4", "").Body.String(); !strings.Contains(refusal, "amqpd queue promote") {
+			w.T.Errorf("the removal of the last complete replica is refused with %s", refusal)
+		}
+		n.want(204, "", "POST", "/api/queues/%2F/q/actions", `{"action":"force_lead","node":"amqpd@5"}`)
+		w.Eventually("the queue has a leader", func() bool { return n.queue("q").State != "leaderless" })
+	})
+}
+
 // A node that stays down is replaced, and the queue moves no replica until then.
 func TestUpkeep_NodeIsReplaced(t *testing.T) {
 	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {

@@ -8,5 +8,8 @@ const (
 	NodeRunning  = "is running: stop it first"
 )
 
+// NeedsQueuesTrue follows the reason why a node cannot be removed without losing data, and begins the remedy.
+const NeedsQueuesTrue = "; queues=true"
+
 // BackupNodeDown is part of the reason why a backup would be incomplete.
 const BackupNodeDown = "messages on a node that is down cannot be read"

@@ -10,7 +10,7 @@ import (
 // nodePreview is the broker's answer to the question what an operation on a node would do to the queues.
 type nodePreview struct {
 	Counts        map[string]int64 // by effect
-	Queues        []struct{ Vhost, Name, Effect string }
+	Queues        []struct{ Vhost, Name, Effect, Reason string }
 	LosesMajority bool     `json:"loses_majority"`
 	HoldsAlone    []string `json:"holds_alone"`
 
@@ -43,4 +43,18 @@ func (p *nodePreview) sentences(pairs ...[2]string) (sentences []string) {
 		sentences = append(sentences, fmt.Sprintf("%s %s: %s.", terminal.Counted(count, "queue"), meaning, listed(names, int(count))))
 	}
 	return sentences
+}
+
+// adviceToPromote says how to keep the queues that the removal of a dead node would delete.
+func (p *nodePreview) adviceToPromote() []string {
+	if p.Counts["deleted"] == 0 {
+		return nil
+	}
+	var advice []string
+	for _, q := range p.Queues {
+		if q.Effect == "deleted" && q.Reason == "not_in_sync" {
+			advice = append(advice, fmt.Sprintf("%s has replicas on other nodes, which are behind and would be deleted too.", qualified(q.Vhost, q.Name)))
+		}
+	}
+	return append(advice, "Run \"amqpd queue promote QUEUE\" first. The queue then keeps its bindings, and the messages of its best remaining replica.")
 }

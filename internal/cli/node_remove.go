@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"amqpd/internal/apitext"
 	"amqpd/internal/nodeclient"
 	"amqpd/internal/terminal"
 )
@@ -55,12 +56,13 @@ func nodeRemoveCommand() *cobra.Command {
 		Short: "Take a node out of the cluster for good",
 		Long: "Move a node's queues to the other nodes, stop it, and remove it from the cluster. The queues stay\n" +
 			"available. If the command is interrupted, repeat it, or undo it with \"amqpd node resume\".\n" +
-			"A node that is down is removed at once, unless it has the only complete replica of a queue.",
+			"A node that is down is removed at once, unless it has the only complete replica of a queue.\n" +
+			"Keep such a queue with \"amqpd queue promote\" before you remove the node.",
 		Example: `  amqpd node remove amqpd@node4
   amqpd node remove amqpd@node4 --dry-run           only print what would happen to the queues
   amqpd node remove amqpd@node4 --delete-queues     a dead node, with the queues that only it has`,
 	}
-	cmd.Flags().BoolVar(&r.deleteQueues, "delete-queues", false, "if the node is down, delete the queues and messages that only it has")
+	cmd.Flags().BoolVar(&r.deleteQueues, "delete-queues", false, "if the node is down, delete the queues whose only complete replica it has, with their other replicas")
 	cmd.Flags().DurationVar(&r.timeout, "timeout", 0, "fail if the node is not removed within this `time`, such as 30m")
 	return newCommand(r.addFlags(cmd), connected(r.run))
 }
@@ -151,6 +153,7 @@ func (r *nodeRemove) planForDead(c *call) (plan, error) {
 	}
 	p := plan{preview: preview.response}
 	p.losses = preview.sentences([2]string{"deleted", "will be deleted with all messages"})
+	p.hints = preview.adviceToPromote()
 	if len(preview.HoldsAlone) > 0 {
 		p.losses = append(p.losses, "The "+strings.Join(preview.HoldsAlone, " or ")+" that only this node has will be lost.")
 	}
@@ -160,7 +163,15 @@ func (r *nodeRemove) planForDead(c *call) (plan, error) {
 		for _, loss := range p.losses {
 			c.say("Warning: %s", loss)
 		}
-		return p, fmt.Errorf("nothing was changed, because %s is down and has data that no other node has; start it and repeat the command, or add --delete-queues if it is gone for good", r.name)
+		for _, hint := range p.hints {
+			c.say("Hint: %s", hint)
+		}
+		remedy := "add --delete-queues"
+		if len(p.hints) > 0 {
+			remedy = "first keep its queues with amqpd queue promote, and add --delete-queues only for what you give up"
+		}
+		return p, fmt.Errorf("nothing was changed, because %s is down and has data that no other node has; "+
+			"start it and repeat the command. If it is gone for good, %s", r.name, remedy)
 	}
 	p.effects = preview.sentences([2]string{"moves", "will get a new replica on another node"})
 	p.losses = append(p.losses, preview.sentences(
@@ -306,8 +317,8 @@ func (r *nodeRemove) forget(c *call) error {
 	switch {
 	case err == nil || isGone(err):
 		return nil
-	case refusedWith(err, "queues=true"):
-		reason, _, _ := strings.Cut(err.Error(), "; queues=true")
+	case refusedWith(err, apitext.NeedsQueuesTrue):
+		reason, _, _ := strings.Cut(err.Error(), apitext.NeedsQueuesTrue)
 		return fmt.Errorf("the node %s is down, and stays a member: %s. Start the node, and repeat the command", r.name, reason)
 	case nodeclient.HasStatus(err, http.StatusUnauthorized):
 		return err

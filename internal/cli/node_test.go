@@ -97,7 +97,8 @@ func TestNode_ADeadNodeLosesItsQueuesOnlyOnRequest(t *testing.T) {
 	contains(t, first.ok("queue", "list").out, "lost classic down ? ? ? ? ? 0/1")
 	first.fails("is down", "queue", "purge", "lost", "--yes")
 	first.fails("is down", "node", "drain", "amqpd@n3")
-	contains(t, first.fails("--delete-queues", "node", "remove", "amqpd@n3", "--yes").errOut, "2 queues will be deleted with all messages: kept, lost")
+	contains(t, first.fails("--delete-queues", "node", "remove", "amqpd@n3", "--yes").errOut, "2 queues will be deleted with all messages: kept, lost",
+		"first keep its queues with amqpd queue promote")
 	first.fails("name a node", "queue", "promote", "kept", "--yes")
 	first.fails("continues empty", "queue", "promote", "kept", "amqpd@n1")
 	first.ok("queue", "promote", "kept", "amqpd@n1", "--yes")

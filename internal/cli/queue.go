@@ -134,7 +134,9 @@ func (q *queue) replicas() (inSync, all int) {
 	return inSync, len(q.Copies)
 }
 
-func (q *queue) isDown() bool { return q.State == "down" || q.Unavailable != "" }
+func (q *queue) isDown() bool {
+	return q.State == "down" || q.State == "leaderless" || q.Unavailable != ""
+}
 
 // requireLeader fails for a queue whose messages cannot be reached.
 func (q *queue) requireLeader() error {

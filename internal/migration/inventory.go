@@ -78,7 +78,7 @@ func (q *listedQueue) UnmarshalJSON(data []byte) error {
 
 // isDown reports whether the broker says that the queue does not work.
 func (q *listedQueue) isDown() bool {
-	return slices.Contains([]string{"down", "crashed", "stopped", "minority"}, q.State)
+	return slices.Contains([]string{"down", "crashed", "stopped", "leaderless", "minority"}, q.State)
 }
 
 func (q *listedQueue) key() queueKey { return queueKey{q.Vhost, q.Name} }

@@ -86,7 +86,7 @@ func (x *restoration) readQueues() (unavailable []string, stale bool, err error)
 		case !changes:
 		case q.State == "minority":
 			unavailable = append(unavailable, fmt.Sprintf("%s has too few replicas in sync", s))
-		case q.State == "down" || q.Consumers == nil:
+		case q.State == "down" || q.State == "leaderless" || q.Consumers == nil:
 			unavailable = append(unavailable, fmt.Sprintf("%s is down", s))
 		case q.Stale:
 			stale = true

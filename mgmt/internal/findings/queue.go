@@ -41,7 +41,7 @@ func (q *Queue) refusalsBeside(user string) []Fact {
 type Queue struct {
 	*broker.QueueView
 	*Circumstances
-	Condition  string // "down", "minority", "paused", or another state of the API
+	Condition  string // "down", "leaderless", "minority", "paused", or another state of the API
 	Stale      bool   // its leader has stopped reporting
 	Replicas   nodes.Copies
 	MissingDLX bool // its dead-letter exchange does not exist

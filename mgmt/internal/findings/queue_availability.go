@@ -11,9 +11,9 @@ import (
 func isDown(c *nodes.Copy) bool { return !c.Alive }
 
 // lacksLeader reports whether no running node leads the queue. The API shows a quorum queue or stream in that situation as
-// "minority", as RabbitMQ does.
+// "leaderless", or as "minority" while the cluster has no majority.
 func (q *Queue) lacksLeader() bool {
-	return q.Condition == "down" || (q.Condition == "minority" && q.State == "down")
+	return q.Condition == "down" || q.Condition == "leaderless" || (q.Condition == "minority" && q.State == "down")
 }
 
 // forceLeadEmpty is the way back for a queue without replicas whose node does not return.
@@ -87,7 +87,7 @@ func replicasBehind(q *Queue) *Finding {
 
 func replicasDown(q *Queue) *Finding {
 	down := q.Replicas.Names(isDown)
-	if len(down) == 0 || q.Condition == "down" || q.Condition == "minority" {
+	if len(down) == 0 || q.lacksLeader() || q.Condition == "minority" {
 		return nil
 	}
 	return kindReplicasDown.found(Warning, "Replicas down: "+listed(down), "The queue keeps working with fewer replicas. Start the nodes that are down.")
@@ -129,5 +129,5 @@ func paused(q *Queue) *Finding {
 
 // cannotDeliver reports whether the broker itself keeps messages from the consumers.
 func (q *Queue) cannotDeliver() bool {
-	return q.Condition == "paused" || q.Condition == "minority" || q.ReadError != ""
+	return q.Condition == "paused" || q.Condition == "minority" || q.Condition == "leaderless" || q.ReadError != ""
 }

@@ -3,6 +3,7 @@ import { html, useState, useEffect } from '../core/dom.js';
 import { at, get, query } from '../core/api.js';
 import { href, messagesHref } from '../core/router.js';
 import { bytes, count, plural } from '../core/format.js';
+import { isDown } from '../domain/queue-state.js';
 import { Page, Badge, Empty, ErrorNote } from '../ui/parts.js';
 import { ServerList } from '../ui/list.js';
 import { Transfers } from '../ui/transfers.js';
@@ -39,7 +40,7 @@ export function Messages() {
 // filledQueues returns the queues that have messages, the shortest first, so that one backlog does not hold up the rest.
 async function filledQueues(vhost, signal) {
   const all = await get(`${vhost ? at('queues', vhost) : '/queues'}?columns=name,vhost,type,state,messages`, { signal });
-  return all.filter((q) => q.type !== 'stream' && (q.messages !== 0 || q.state === 'down')).sort((a, b) => (a.messages ?? 0) - (b.messages ?? 0));
+  return all.filter((q) => q.type !== 'stream' && (q.messages !== 0 || isDown(q))).sort((a, b) => (a.messages ?? 0) - (b.messages ?? 0));
 }
 
 async function holds(q, id, signal) {

@@ -6,7 +6,8 @@ import { patchQuery } from '../core/router.js';
 
 /** @type {[name: string, label: string, options: string[][]][]} */
 const choices = [
-  ['state', 'State', [['', 'Any state'], ['running', 'Running'], ['unavailable', 'Unavailable'], ['minority', 'In a minority'], ['paused', 'Paused'], ['syncing', 'Syncing']]],
+  ['state', 'State', [['', 'Any state'], ['running', 'Running'], ['unavailable', 'Unavailable'],
+    ['leaderless', 'Leaderless'], ['minority', 'In a minority'], ['paused', 'Paused'], ['syncing', 'Syncing']]],
   ['type', 'Type', [['', 'Any type'], ['classic', 'Classic'], ['quorum', 'Quorum'], ['stream', 'Stream']]],
   ['replicas', 'Replicas', [
     ['', 'Any replicas'], ['unprotected', 'Without a synced replica'], ['one', 'Not replicated'], ['several', 'Replicated'], ['degraded', 'Replica down or behind'],

@@ -5,6 +5,7 @@ import { may } from '../core/session.js';
 import { usePoll, refresh } from '../core/poll.js';
 import { href } from '../core/router.js';
 import { bytes, count, duration, plural, short, time } from '../core/format.js';
+import { isDown } from '../domain/queue-state.js';
 import { Card, Empty, Facts, Fold, Loaded, Tile } from '../ui/parts.js';
 import { Kpi } from '../ui/kpi.js';
 import { Chart } from '../ui/chart.js';
@@ -23,7 +24,7 @@ export const behind = (seconds) => (seconds >= 1 ? duration(seconds * 1000) : `$
 export const StreamNumbers = ({ queue: q }) => html`
   <${Kpi} label=${q.last_known ? 'messages kept, last known' : 'messages kept'} value=${count((q.last_known || q).messages)}
     details=${(q.last_known || q).messages_details} colour=${1} />
-  <${Tile} label="on disk" value=${bytes(q.message_bytes)} more=${q.state !== 'down' && q.segments !== undefined && plural(q.segments, 'segment')} />`;
+  <${Tile} label="on disk" value=${bytes(q.message_bytes)} more=${!isDown(q) && q.segments !== undefined && plural(q.segments, 'segment')} />`;
 
 /** What a stream holds. @param {{queue: object}} props */
 export const Extent = ({ queue: q }) => html`
@@ -79,10 +80,10 @@ const noGroups = html`
 /** A stream's groups and named producers. @param {{queue: object}} props */
 export function Groups({ queue: q }) {
   const path = trackingPath(q.vhost, q.name);
-  const poll = usePoll(q.state === 'down' ? null : `${path}&history=true`);
+  const poll = usePoll(isDown(q) ? null : `${path}&history=true`);
   const groups = poll.data?.groups;
   const series = (key) => lagSeries(poll.data, key);
-  return q.state !== 'down' && html`
+  return !isDown(q) && html`
     <${Fold} id="stream.groups" title="Groups" count=${groups?.length} flush>
       <${Loaded} poll=${poll}>${() => html`
         <${SmallTable} label="Groups" columns=${groupColumns(q)} rows=${groups} keyOf=${(g) => g.name} stacks empty=${noGroups} />`}<//>

@@ -1,6 +1,7 @@
 /** Charts that several pages share: queued messages, message rates and data rates. */
 import { html } from '../core/dom.js';
 import { rate, short, byteRate } from '../core/format.js';
+import { isDown } from '../domain/queue-state.js';
 import { Chart } from './chart.js';
 
 // Key, label and palette colour. Rows marked always are drawn even when idle; the others only if
@@ -25,8 +26,8 @@ const lengths = [
 const noRateYet = 'Measuring the rates …';
 const whileDown = 'No data: the queue’s node is down';
 
-// A quorum queue or stream without a leader has the state minority, and no counts.
-const lacksLeader = (q) => q?.state === 'down' || (q?.state === 'minority' && q.messages === undefined);
+// While the cluster has no majority, a quorum queue or stream without a leader has the state minority, and no counts.
+const lacksLeader = (q) => isDown(q) || (q?.state === 'minority' && q.messages === undefined);
 
 // moves reports whether a counter changed in the selected range.
 const moves = (d) => d?.rate > 0 || d?.samples?.some((x) => x.sample !== d.samples[0].sample);
