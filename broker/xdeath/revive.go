@@ -2,7 +2,6 @@ package xdeath
 
 import (
 	"errors"
-	"slices"
 
 	"amqpd/amqp"
 )
@@ -13,42 +12,42 @@ var ErrNone = errors.New("its x-death header does not name a source queue")
 // Redriven is the header to which Revive moves the old x-death.
 const Redriven = "x-redriven"
 
-// Revive returns the first dead-lettering event of a message, and its content header without x-death,
+// Revive returns the event in which a queue gave a message up, and the message's content header without x-death,
 // x-first-death-* and x-last-death-*. This resets retry counts and cycle detection. The old x-death is
 // kept in the Redriven header.
-func Revive(header []byte) (first Death, revived []byte, err error) {
+func Revive(header []byte) (origin Death, revived []byte, err error) {
 	headers, _, err := parse(header)
 	if err != nil {
-		return first, nil, err
+		return origin, nil, err
 	}
 	was, _ := headers.Get("x-death")
 	ds := Read(was)
 	if len(ds) == 0 {
-		return first, nil, ErrNone
+		return origin, nil, ErrNone
 	}
-	entry := ds.first(headers)
-	first = Death{Queue: text(entry, "queue"), Exchange: text(entry, "exchange")}
+	entry := ds.givingUp()
+	origin = Death{Queue: text(entry, "queue"), Exchange: text(entry, "exchange")}
 	keys, _ := entry.Get("routing-keys")
 	list, _ := keys.Array()
-	if len(list) == 0 || first.Queue == "" {
-		return first, nil, ErrNone
+	if len(list) == 0 || origin.Queue == "" {
+		return origin, nil, ErrNone
 	}
-	first.Key, _ = list[0].Str()
+	origin.Key, _ = list[0].Str()
 	headers = headers.Without("x-death").Without("x-first-death-exchange").Without("x-first-death-queue").
 		Without("x-first-death-reason").Without("x-last-death-exchange").Without("x-last-death-queue").
 		Without("x-last-death-reason").With(Redriven, was)
 	revived, err = amqp.Edit{Headers: &headers}.Append(nil, header)
-	return first, revived, err
+	return origin, revived, err
 }
 
-// first returns the entry that x-first-death-* identifies, or else the last entry. REQUIRES: ds is not
-// empty.
-func (ds Deaths) first(headers amqp.Table) amqp.Table {
-	queue, reason := text(headers, "x-first-death-queue"), text(headers, "x-first-death-reason")
-	for _, entry := range slices.Backward(ds) {
-		if text(entry, "queue") == queue && text(entry, "reason") == reason {
+// givingUp returns the entry of the queue that last gave the message up. A delay queue passes its messages on by letting them
+// expire, both before a worker's queue and after it in a retry loop. So an expiry counts only if the message has never been
+// dead-lettered for another reason, and then the newest expiry counts. REQUIRES: ds is not empty.
+func (ds Deaths) givingUp() amqp.Table {
+	for _, entry := range ds {
+		if text(entry, "reason") != "expired" {
 			return entry
 		}
 	}
-	return ds[len(ds)-1]
+	return ds[0]
 }

@@ -272,8 +272,8 @@ func TestRevive(t *testing.T) {
 		t.Fatal("no cycle is detected")
 	}
 	first, header, err := Revive(amqp.AppendHeaderPayload(nil, 5, &list))
-	if err != nil || first.Queue != "q" || first.Exchange != "x" || first.Key != "k" {
-		t.Fatalf("the first event is %+v, %v", first, err)
+	if err != nil || first.Queue != "q" || first.Exchange != "" || first.Key != "q" {
+		t.Fatalf("the chosen event is %+v, %v", first, err)
 	}
 	again := properties(t, header)
 	kept, _ := again.Headers.Get(Redriven)
@@ -282,6 +282,28 @@ func TestRevive(t *testing.T) {
 	}
 	if _, seen = deadLetter(t, Death{Reason: expired, Queue: "other"}, again, false); seen.Cycle("q", expired) || len(seen) != 1 {
 		t.Errorf("old events still count: %v", seen)
+	}
+}
+
+func TestRevive_PassesOverDelayQueues(t *testing.T) {
+	for history, want := range map[string]string{ // the oldest event comes first
+		"work:expired":                                            "work",
+		"delay:expired work:rejected":                             "work",
+		"delay:expired work:expired":                              "work",
+		"delay:expired work:maxlen":                               "work",
+		"delay:expired work:delivery_limit parked:expired":        "work",
+		"work:rejected retry:expired work:rejected retry:expired": "work",
+		"first:rejected retry:expired second:rejected":            "second",
+	} {
+		var list amqp.PropertyList
+		for event := range strings.FieldsSeq(history) {
+			queue, reason, _ := strings.Cut(event, ":")
+			list, _ = deadLetter(t, Death{Reason: reason, Queue: queue, Exchange: "to-" + queue, Key: queue}, list, false)
+		}
+		got, _, err := Revive(amqp.AppendHeaderPayload(nil, 0, &list))
+		if err != nil || got != (Death{Queue: want, Exchange: "to-" + want, Key: want}) {
+			t.Errorf("%s: %+v, %v", history, got, err)
+		}
 	}
 }
 
