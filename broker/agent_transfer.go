@@ -31,8 +31,8 @@ type TransferRequest struct {
 	// their original exchange and routing key. ToExchange publishes them again, with RoutingKey or, if
 	// that is nil, with their own key.
 	ToQueue, ToExchange, RoutingKey *string
-	// RedriveToQueue makes TransferRedrive put a message into the queue that first dead-lettered it,
-	// instead of publishing it to its original exchange.
+	// RedriveToQueue makes TransferRedrive put a message into the queue that gave it up, instead
+	// of publishing it to the exchange through which it reached that queue.
 	RedriveToQueue bool
 	Filter         MessageFilter // State is ignored, because only ready messages are moved
 	MaxRate        int           // messages per second, or 0 for no limit
@@ -92,6 +92,7 @@ type transfer struct {
 	q       *localQueue
 	request TransferRequest
 	match   matcher
+	trial   bool // it only finds out where the messages would go; see TryTransfer
 
 	at              span              // part of the queue that remains to be scanned
 	failedInRow     int               // messages that failed since the last success
@@ -132,26 +133,10 @@ type pick struct {
 // and 406 for an invalid request or too many transfers.
 func (a *Agent) Transfer(ask TransferRequest) (view TransferView, err error) {
 	err = a.withChannel(func(ch *channel) error {
-		q, err := ch.readable(amqp.MethodBasicGet, ask.Queue)
+		x, err := a.newTransfer(ch, ask, false)
 		if err != nil {
 			return err
 		}
-		here, err := q.requireLocal(amqp.MethodBasicGet)
-		if err != nil {
-			return err
-		}
-		if err := a.checkTransfer(ch, &ask); err != nil {
-			return err
-		}
-		x := &transfer{
-			table: &a.b.transfers, agent: a, q: here, request: ask, match: ask.Filter.compile(ch.c.batch.now), wake: make(chan struct{}, 1),
-			stayed: map[uint64]uint64{},
-			view: TransferView{
-				TransferRequest: ask, Vhost: a.vhost.name, User: a.user.Name, State: TransferRunning, Started: time.Now(),
-			},
-		}
-		x.rate.at = x.view.Started
-		x.at.end, x.view.Total = x.q.extent()
 		if !x.table.begin(x) {
 			return amqp.PreconditionFailed(0, "this node already runs the maximum of %d transfers, including paused ones; "+
 				"wait for one to finish, or resume or stop one", maxTransfers).Because(amqp.CauseLimit)
@@ -160,6 +145,33 @@ func (a *Agent) Transfer(ask TransferRequest) (view TransferView, err error) {
 		return nil
 	})
 	return view, err
+}
+
+// newTransfer checks a request, and returns its transfer without starting it.
+func (a *Agent) newTransfer(ch *channel, ask TransferRequest, trial bool) (*transfer, error) {
+	q, err := ch.readable(amqp.MethodBasicGet, ask.Queue)
+	if err != nil {
+		return nil, err
+	}
+	here, err := q.requireLocal(amqp.MethodBasicGet)
+	if err != nil {
+		return nil, err
+	}
+	x := &transfer{
+		table: &a.b.transfers, agent: a, q: here, request: ask, match: ask.Filter.compile(ch.c.batch.now), trial: trial,
+		wake: make(chan struct{}, 1), stayed: map[uint64]uint64{},
+		view: TransferView{
+			TransferRequest: ask, Vhost: a.vhost.name, User: a.user.Name, State: TransferRunning, Started: time.Now(),
+		},
+	}
+	if !x.onlyCounts() {
+		if err := a.checkTransfer(ch, &ask); err != nil {
+			return nil, err
+		}
+	}
+	x.rate.at = x.view.Started
+	x.at.end, x.view.Total = x.q.extent()
+	return x, nil
 }
 
 // checkTransfer validates the parts of a request that do not depend on the messages.

@@ -160,7 +160,7 @@ func (x *transfer) recheck(ch *channel) error {
 	if q.here() != x.q {
 		return amqp.NotFound(id, "%s was deleted", x.q.resource()).Because(amqp.CauseDeleted)
 	}
-	if x.request.Action == TransferRedrive {
+	if x.request.Action == TransferRedrive || x.onlyCounts() {
 		return nil
 	}
 	return ch.mayTransfer(&x.request)
@@ -213,6 +213,9 @@ func (x *transfer) examine(t *batch, e *peeked) (p pick, chosen bool) {
 		return p, false
 	}
 	p = pick{peeked: *e, at: -1}
+	if !x.reads(e) {
+		return p, true
+	}
 	payload, err := x.q.read(t.reader, e.Seq, e.Pos)
 	switch {
 	case err != nil:
@@ -232,6 +235,12 @@ func (x *transfer) stays(p *pick) {
 	if first, known := x.stayed[p.Group]; p.Group != 0 && x.request.Action != TransferCopy && (!known || p.Seq < first) {
 		x.stayed[p.Group] = p.Seq
 	}
+}
+
+// isBehindGroup reports whether an earlier message of a pick's group stays in the source.
+func (x *transfer) isBehindGroup(p *pick) bool {
+	first, stays := x.stayed[p.Group]
+	return stays && first < p.Seq
 }
 
 // withhold takes the picks away from consumers, and drops those that a consumer got in the meantime.
@@ -288,7 +297,7 @@ func (x *transfer) publish(ch *channel, picks []pick) (logged bool) {
 	t := ch.c.batch
 	for i := range picks {
 		p := &picks[i]
-		if first, stays := x.stayed[p.Group]; stays && first < p.Seq {
+		if x.isBehindGroup(p) {
 			p.err = errBehindGroup
 		} else if p.err == nil {
 			p.err = x.route(ch, p)
@@ -371,9 +380,7 @@ func (x *transfer) end(t *batch, examined int) (moved int) {
 		default:
 			problem = p
 			failed++
-			if p.err != errBehindGroup && p.err != errRolledBack { // those say nothing about the messages to come
-				x.failedInRow++
-			}
+			x.noteFailure(p)
 		}
 	}
 	if x.request.Action != TransferCopy {
@@ -386,6 +393,13 @@ func (x *transfer) end(t *batch, examined int) (moved int) {
 		x.transition(TransferDone, TransferRunning, TransferPaused)
 	}
 	return moved
+}
+
+// noteFailure counts a message that stays towards the consecutive failures that end a transfer.
+func (x *transfer) noteFailure(p *pick) {
+	if p.err != errBehindGroup && p.err != errRolledBack { // those say nothing about the messages to come
+		x.failedInRow++
+	}
 }
 
 // notePartlyDelivered records that some target queues have a message, so that a retry sets the
@@ -472,13 +486,30 @@ func (p *rateMeter) now(now time.Time, sum int64) float64 {
 
 // route routes a pick and adds it to the batch. The error says why it has no destination.
 func (x *transfer) route(ch *channel, p *pick) error {
+	var m batchMessage
+	queues, err := x.destinations(ch, p, &m)
+	if err != nil {
+		return err
+	}
+	x.overQuota = x.overQuota || !x.takeRoom(len(queues), m.storedSize())
+	if x.overQuota {
+		return errOverQuota
+	}
+	t := ch.c.batch
+	p.at = len(t.msgs)
+	t.add(&m, queues)
+	return nil
+}
+
+// destinations sets m to the message that a pick becomes, and returns the queues that get the message.
+func (x *transfer) destinations(ch *channel, p *pick, m *batchMessage) (queues []*queueRef, err error) {
 	t, v := ch.c.batch, ch.c.vhost
 	env, header, body, secret := message.SplitWithBCC(p.payload)
 	header = x.headers.Spend(header, false)
 	if x.request.ToQueue == nil {
 		header = handling.WithSpentDelayNegated(header)
 	}
-	m := batchMessage{env: env, header: header, body: body, ttl: -1, verbatim: true, keptBySender: true, redelivered: p.resent}
+	*m = batchMessage{env: env, header: header, body: body, ttl: -1, verbatim: true, keptBySender: true, redelivered: p.resent}
 	m.header = xdeath.Republished(header, m.properties().Headers)
 	switch {
 	case secret && x.request.ToQueue != nil:
@@ -486,35 +517,27 @@ func (x *transfer) route(ch *channel, p *pick) error {
 	case secret:
 		m.header = message.WithoutHeader(m.header, "BCC")
 	}
-	var queues []*queueRef
-	var err error
 	switch {
 	case x.request.ToQueue != nil:
-		queues = t.into(&m, v.queue(*x.request.ToQueue))
+		queues = t.into(m, v.queue(*x.request.ToQueue))
 	case x.request.ToExchange != nil:
-		queues, err = x.publishTo(ch, &m)
+		queues, err = x.publishTo(ch, m)
 	default:
-		queues, err = x.redrive(ch, &m)
+		queues, err = x.redrive(ch, m)
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if x.request.Action != TransferCopy {
 		queues = slices.DeleteFunc(queues, func(q *queueRef) bool { return q == x.q.queueRef })
 	}
 	if len(queues) == 0 {
-		return errNoQueue
+		return nil, errNoQueue
 	}
 	if (x.request.Action == TransferRedrive || slices.ContainsFunc(queues, func(q *queueRef) bool { return q.prepared })) && handling.IsRolledBack(header) {
-		return errRolledBack
+		return nil, errRolledBack
 	}
-	x.overQuota = x.overQuota || !x.takeRoom(len(queues), m.storedSize())
-	if x.overQuota {
-		return errOverQuota
-	}
-	p.at = len(t.msgs)
-	t.add(&m, queues)
-	return nil
+	return queues, nil
 }
 
 // takeRoom counts what a message adds to the virtual host, or returns false if that is full.
@@ -550,11 +573,11 @@ func (x *transfer) publishTo(ch *channel, m *batchMessage) ([]*queueRef, error) 
 	if !ok {
 		return nil, errNoQueue
 	}
-	return ch.routeFrom(to, key, m, x.request.RoutingKey == nil)
+	return x.routeFrom(ch, to, key, m, x.request.RoutingKey == nil)
 }
 
 // routeFrom routes a message through an exchange whose write permission was already checked.
-func (ch *channel) routeFrom(to exchange.Exchange, key string, m *batchMessage, senderKeys bool) ([]*queueRef, error) {
+func (x *transfer) routeFrom(ch *channel, to exchange.Exchange, key string, m *batchMessage, senderKeys bool) ([]*queueRef, error) {
 	if e := ch.c.authorizeTopic(amqp.MethodBasicPublish, write, to, key); e != nil {
 		return nil, e
 	}
@@ -570,6 +593,9 @@ func (ch *channel) routeFrom(to exchange.Exchange, key string, m *batchMessage, 
 	}
 	m.env = env
 	t, v := ch.c.batch, ch.c.vhost
+	if x.trial {
+		return t.tryRoute(v, to.Name, m, senderKeys)
+	}
 	queues, err := t.routeBy(v, to.Name, m, senderKeys)
 	if err == nil {
 		t.countRouted(v.exchanges.Of(to.Name), len(queues))
@@ -577,29 +603,30 @@ func (ch *channel) routeFrom(to exchange.Exchange, key string, m *batchMessage, 
 	return queues, err
 }
 
-// redrive removes a message's dead-letter history and routes it through its original exchange. If that
-// exchange no longer exists, it targets the queue that first dead-lettered the message.
+// redrive removes a message's dead-letter history, and returns it to the queue that gave it up. Unless the request asks for that
+// queue alone, the message goes through the exchange by which it had reached the queue. That is impossible if the exchange no
+// longer exists, or is internal, as the exchange behind a delay queue often is.
 func (x *transfer) redrive(ch *channel, m *batchMessage) ([]*queueRef, error) {
-	first, revived, err := xdeath.Revive(m.header)
+	origin, revived, err := xdeath.Revive(m.header)
 	if err != nil {
 		return nil, err
 	}
 	m.header = revived
 	if !x.request.RedriveToQueue {
-		to, err := ch.c.writable(first.Exchange)
+		to, err := ch.c.writable(origin.Exchange)
 		var refused *amqp.Error
 		switch {
 		case err == nil:
-			return ch.routeFrom(to, first.Key, m, true)
-		case errors.As(err, &refused) && refused.Code != amqp.CodeNotFound:
+			return x.routeFrom(ch, to, origin.Key, m, true)
+		case errors.As(err, &refused) && refused.Code != amqp.CodeNotFound && !to.Internal:
 			return nil, err
 		}
 	}
 	if e := ch.c.authorize(amqp.MethodBasicPublish, write, "exchange", ""); e != nil {
 		return nil, e
 	}
-	if m.env, err = amqp.AppendEnvelope(nil, first.Exchange, first.Key); err != nil {
+	if m.env, err = amqp.AppendEnvelope(nil, origin.Exchange, origin.Key); err != nil {
 		return nil, err
 	}
-	return ch.c.batch.into(m, ch.c.vhost.declaredQueue(first.Queue)), nil
+	return ch.c.batch.into(m, ch.c.vhost.declaredQueue(origin.Queue)), nil
 }

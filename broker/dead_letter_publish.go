@@ -448,19 +448,27 @@ func (t *batch) routeInternal(v *vhost, name string, m *batchMessage) ([]*queueR
 
 // routeBy is like routeInternal, but uses the CC and BCC headers only if senderKeys is set.
 func (t *batch) routeBy(v *vhost, name string, m *batchMessage, senderKeys bool) ([]*queueRef, error) {
+	if err := t.prepareRouting(m, senderKeys); err != nil {
+		return nil, err
+	}
+	return v.route(t, name, m, nil)
+}
+
+// prepareRouting sets t.routing for a message that the broker itself publishes.
+func (t *batch) prepareRouting(m *batchMessage, senderKeys bool) error {
 	p, cc, bcc, refusal := m.prepareInternal()
 	if refusal != nil || !senderKeys {
 		cc, bcc = exchange.Keys{}, exchange.Keys{}
 	}
 	_, key, err := amqp.SplitEnvelope(m.env)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	t.routing = exchange.Message{
 		Key: key, Headers: p.Headers, CC: cc, BCC: bcc, MessageID: p.MessageID, CorrelationID: p.CorrelationID,
 		Timestamp: p.Timestamp, HasTimestamp: p.Has(amqp.FlagTimestamp),
 	}
-	return v.route(t, name, m, nil)
+	return nil
 }
 
 // prepareInternal reads the traits and the CC and BCC keys of a message that the broker itself

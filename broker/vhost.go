@@ -150,13 +150,18 @@ func (v *vhost) route(t *batch, name string, m *batchMessage, into *fate.Exchang
 		again = len(res.History) > 0 && exchange.WantsHistory(rm.Headers) && !v.histories.Remember(res.History, m.env, m.forQueue(), m.body, generation)
 	}
 	m.taps = t.tapRoute(v, rm, res, into)
-	t.targets = v.named(t.targets[:0], res.Queues)
-	for _, h := range res.Holds {
+	return v.routedQueues(t), nil
+}
+
+// routedQueues returns the queues of t.routed, including those in which delayed exchanges hold the message.
+func (v *vhost) routedQueues(t *batch) []*queueRef {
+	t.targets = v.named(t.targets[:0], t.routed.Queues)
+	for _, h := range t.routed.Holds {
 		if d := v.delayedExchange(h.Exchange); d != nil {
 			t.targets = append(t.targets, d.queue())
 		}
 	}
-	return t.targets, nil
+	return t.targets
 }
 
 // withDefaultType returns the arguments of a declare, with the default queue type added if the queue

@@ -25,7 +25,7 @@ type absentOption struct {
 
 var absentOptions = []absentOption{
 	{"", "--aliases-file <path>", refusedOption, "aliases are not read; use the command's own name"},
-	{"", "--dry-run", refusedOption, "only amqpd migrate and amqpd restore have a dry run"},
+	{"", "--dry-run", refusedOption, "only import_definitions, amqpd migrate and amqpd restore have a dry run"},
 	{"", "--mnesia-dir <path>", refusedOption, "name the node's data directory with --data-dir"},
 	{"", "--printer <printer> --file <path>", refusedOption, "results go to standard output; redirect it"},
 	{"", "--script-name <tool>", refusedOption, "amqpd ctl takes the commands of all tools"},
@@ -47,7 +47,10 @@ var absentOptions = []absentOption{
 // absentOptions returns those that apply to a command.
 func (m *command) absentOptions() []absentOption {
 	return slices.DeleteFunc(slices.Clone(absentOptions), func(o absentOption) bool {
-		return o.command != "" && o.command != m.name()
+		if o.command == "" {
+			return strings.Contains(m.more, "["+o.use+"]") // amqpd has added the option to this command
+		}
+		return o.command != m.name()
 	})
 }
 

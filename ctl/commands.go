@@ -161,7 +161,7 @@ var groups = []struct {
 	}},
 	{"Definitions", []command{
 		{in: control, use: `export_definitions <file_path | "-"> [--format <json | erlang>]`, more: "[--vhost <vhost>]", timed: true, minArgs: 1, maxArgs: 1, run: exportDefinitions, doc: "Export all definitions, or those of one virtual host, to a file, or to standard output for -"},
-		{in: control, use: `import_definitions <file_path | "-"> [--format <json | erlang>] [--skip-if-unchanged]`, more: "[--vhost <vhost>]", timed: true, minArgs: 0, maxArgs: 1, run: importDefinitions, doc: "Import a definitions file, or standard input for - or no file; --vhost limits the import to one virtual host"},
+		{in: control, use: `import_definitions <file_path | "-"> [--format <json | erlang>] [--skip-if-unchanged]`, more: "[--vhost <vhost>] [--dry-run]", timed: true, minArgs: 0, maxArgs: 1, run: importDefinitions, doc: "Import a definitions file, or standard input for - or no file, and warn of what that costs; --vhost limits the import to one virtual host"},
 	}},
 	{"Node", []command{
 		{in: control, use: "await_startup", minArgs: 0, maxArgs: 0, run: awaitStartup, doc: "Wait until the node serves clients", needs: noNode},

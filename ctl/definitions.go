@@ -106,7 +106,26 @@ func importDefinitions(c *call) error {
 	if err != nil {
 		return err
 	}
-	err = c.post(route, scoped)
+	file, err := io.ReadAll(scoped) // the preview and the import both need it
+	if err != nil {
+		return err
+	}
+	if c.flag("dry-run") {
+		return importError(c.tryImport(route, file))
+	}
+	preview, previewErr := c.previewWithin(importPreviewTimeout, previewRoute(route), bytes.NewReader(file))
+	if err := c.post(route, bytes.NewReader(file)); err != nil {
+		return importError(err)
+	}
+	if previewErr != nil && !lacksPreviews(previewErr) {
+		fmt.Fprintf(c.Err, "Warning: it is not known whether the import has cost messages or replicas, because its preview failed: %v\n", previewErr)
+	}
+	c.warnOf(&preview, nil)
+	return c.say("Successfully started definition import. This process is asynchronous and can take some time.")
+}
+
+// importError gives the node's refusal of an import the words and the exit code of rabbitmqctl.
+func importError(err error) error {
 	var vhost string
 	if _, missing := fmt.Sscanf(fmt.Sprint(err), "{:no_such_vhost, :%s", &vhost); missing == nil {
 		return noVhost(strings.TrimSuffix(vhost, "}"))
@@ -114,8 +133,5 @@ func importDefinitions(c *call) error {
 	if hasStatus(err, http.StatusBadRequest) {
 		return fail(exitData, "%s", html.UnescapeString(err.Error()))
 	}
-	if err != nil {
-		return err
-	}
-	return c.say("Successfully started definition import. This process is asynchronous and can take some time.")
+	return err
 }

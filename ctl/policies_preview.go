@@ -27,17 +27,22 @@ type changePreview struct {
 
 // preview asks the node what a change will do. The result is empty if the node cannot say, as one before 0.8.0 cannot. The
 // change is then made as before, and reports its own errors.
-func (c *call) preview(path string, body any) (p changePreview) {
-	timeout := previewTimeout
+func (c *call) preview(path string, body any) changePreview {
+	p, _ := c.previewWithin(previewTimeout, path, body)
+	return p
+}
+
+// previewWithin is preview with a timeout of the caller's choice. It also returns why the result is empty.
+func (c *call) previewWithin(timeout time.Duration, path string, body any) (p changePreview, err error) {
 	if deadline, limited := c.ctx.Deadline(); limited { // leave time for the change itself
 		timeout = min(timeout, time.Until(deadline)/3)
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, timeout)
 	defer cancel()
-	if c.node.do(ctx, http.MethodPost, path+"?page_size=1", body, &p) != nil {
-		return changePreview{}
+	if err := c.node.do(ctx, http.MethodPost, path+"?page_size=1", body, &p); err != nil {
+		return changePreview{}, err
 	}
-	return p
+	return p, nil
 }
 
 // warnOf prints on standard error what a change costs, where a policy does not apply, and the ways out. definition is that of the

@@ -36,6 +36,7 @@ var previewedRoutes = map[string]string{
 	"POST /api/preview/policies/{vhost}/{name}":          "PUT /api/policies/{vhost}/{name}",
 	"POST /api/preview/operator-policies/{vhost}/{name}": "PUT /api/operator-policies/{vhost}/{name}",
 	"POST /api/preview/queues/{vhost}/{queue}/arguments": "PATCH /api/queues/{vhost}/{queue}/arguments",
+	transferPreviewRoute:                                 "POST /api/queues/{vhost}/{queue}/transfers",
 	"POST /api/preview/definitions":                      "POST /api/definitions",
 	"POST /api/preview/definitions/{vhost}":              "POST /api/definitions/{vhost}",
 }
@@ -52,7 +53,9 @@ var changePreviewSchema = resourceSchema{
 }
 
 // isChangePreview reports whether a route, given as its method and path, responds through previewChange.
-func isChangePreview(route string) bool { return strings.HasPrefix(route, "POST /api/preview/") }
+func isChangePreview(route string) bool {
+	return strings.HasPrefix(route, "POST /api/preview/") && route != transferPreviewRoute
+}
 
 // previewPut handles POST /api/preview/policies/{vhost}/{name}, and the same for operator policies.
 func (s policyKind) previewPut(c *call) error {

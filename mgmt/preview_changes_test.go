@@ -135,12 +135,13 @@ func TestPreview_LossOfMirroring(t *testing.T) {
 func TestPreview_LossOfMessages(t *testing.T) {
 	n := newNode(t)
 	n.declareAll("", "a", "b", "empty")
-	n.declareAll(`"x-dead-letter-exchange":"dlx"`, "c")
+	n.declareAll(`"x-dead-letter-exchange":"amq.fanout"`, "c")
+	n.want(201, "", "POST", "/api/bindings/%2F/e/amq.fanout/q/empty", `{}`)
 	n.declareAll(`"x-overflow":"reject-publish"`, "rejects")
 	for _, queue := range []string{"a", "a", "a", "b", "b", "c", "c", "rejects", "rejects"} {
 		n.publish(queue, "12345", "true")
 	}
-	n.wantSaid("/operator-policies/%2F/cap", `{"pattern":"","definition":{"max-length":1}}`,
+	n.wantSaid("/operator-policies/%2F/cap", `{"pattern":"^(a|b|c|rejects)$","definition":{"max-length":1}}`,
 		"a and b will drop 3 messages in all at once, because max-length will be 1.", "c will dead-letter 1 message at once, because max-length will be 1.")
 	for arguments, want := range map[string][]string{
 		`{"x-max-length-bytes":9}`:        {"c will dead-letter its oldest messages at once, because max-length-bytes will be 9."},

@@ -57,6 +57,7 @@ var rights = []struct{ who, method, path, body string }{
 	{readers, "PUT", "/stream/%2F/s/offsets/g", `{"offset":"first"}`},
 	{tenants, "POST", "/queues/%2F/q/messages", `{"action":"commit","positions":[1]}`},
 	{tenants, "POST", "/queues/%2F/q/messages", `{"action":"rollback","positions":[1]}`},
+	{tenants, "POST", "/preview/queues/%2F/q/transfers", `{"action":"move","destination":{"queue":"s"}}`},
 	{tenants, "POST", "/queues/%2F/q/transfers", `{"action":"move","destination":{"queue":"s"}}`},
 	{tenants, "POST", "/bindings/%2F/e/x/q/q", `{}`},
 	{tenants, "DELETE", "/bindings/%2F/e/x/q/q/k", ""},

@@ -171,6 +171,7 @@ var routes = []route{
 	{"POST", "/api/preview/operator-policies/{vhost}/{name}", administrator, jsonIn, operatorPolicies.previewPut, "What setting this operator policy would do; not in RabbitMQ"},
 	{"POST", "/api/preview/operator-policies/{vhost}/{name}/deletion", administrator, 0, operatorPolicies.previewDelete, "What deleting the operator policy would do; not in RabbitMQ"},
 	{"POST", "/api/preview/queues/{vhost}/{queue}/arguments", vhostLogin, 0, previewArguments, "What changing the queue's arguments would do; not in RabbitMQ"},
+	{"POST", "/api/preview/queues/{vhost}/{queue}/transfers", vhostLogin, jsonIn, onQueueNode(previewTransfer), "How many messages a transfer would take, where they would go and what could drop them there; not in RabbitMQ"},
 	{"POST", "/api/preview/definitions", administrator, uploadIn | largeIn, previewImport, "What an import of a definitions file would do to each queue; not in RabbitMQ"},
 	{"POST", "/api/preview/definitions/{vhost}", administrator, uploadIn | largeIn, previewImport, "The same for an import into a virtual host; not in RabbitMQ"},
 	{"GET", "/api/preview/pattern/{vhost}", policies, 0, getPatternMatches, "How many queues and exchanges a policy's pattern would match; not in RabbitMQ"},

@@ -79,7 +79,7 @@ var (
 	transferInputs = []input{
 		{name: "action", kind: "string", doc: "What to do with the messages", choices: []string{"move", "copy", "redrive"}, required: true},
 		{name: "destination", kind: "object", doc: "The destination; not used by a redrive", members: destinationInputs},
-		{name: "redrive_to", kind: "string", doc: "Redrive to the message's original exchange, or to the queue that first dead-lettered it", choices: []string{"exchange", "queue"}},
+		{name: "redrive_to", kind: "string", doc: "Redrive to the queue that gave the message up, or to the exchange through which it had reached that queue", choices: []string{"exchange", "queue"}},
 		{name: "filter", kind: "object", doc: "Which messages to transfer; default: all", members: filterInputs},
 		{name: "rate", kind: "integer", doc: "Maximum messages per second; default: unlimited"},
 		{name: "limit", kind: "integer", doc: "Maximum number of messages; default: all"},
@@ -93,16 +93,7 @@ var (
 
 // postTransfer handles POST /api/queues/{vhost}/{queue}/transfers.
 func postTransfer(c *call) error {
-	b, err := c.body()
-	if err != nil {
-		return err
-	}
-	ask, err := b.transfer()
-	if err != nil {
-		return err
-	}
-	ask.Queue = c.path("queue")
-	a, err := c.agent()
+	a, ask, err := c.transferRequest()
 	if err != nil {
 		return err
 	}
@@ -111,6 +102,21 @@ func postTransfer(c *call) error {
 		return readError(err)
 	}
 	return c.respond(http.StatusCreated, func(e *encoder) { e.Value(transferShape.Bind(&t), nil) })
+}
+
+// transferRequest returns the transfer that the request's path and body describe, and the agent that may start it.
+func (c *call) transferRequest() (a *broker.Agent, ask broker.TransferRequest, err error) {
+	b, err := c.body()
+	if err != nil {
+		return nil, ask, err
+	}
+	ask, err = b.transfer()
+	if err != nil {
+		return nil, ask, err
+	}
+	ask.Queue = c.path("queue")
+	a, err = c.agent()
+	return a, ask, err
 }
 
 // transfer parses a transfer request.

@@ -42,7 +42,7 @@ func queueMoveCommand() *cobra.Command {
 		Use:   "move SOURCE DESTINATION",
 		Short: "Move messages from one queue to another",
 		Long: "Move the messages that are in the queue SOURCE now to the queue DESTINATION, oldest first.\n" +
-			"Create the destination first, with amqpd queue declare.\n\n" +
+			"Create the destination first, with amqpd queue declare. The command asks first if the destination\ncould drop the messages.\n\n" +
 			"Ctrl-C stops the move, and the same command continues it. A crash loses no message, but may leave\nsome in both queues.",
 		Example: `  amqpd queue move orders archive
   amqpd queue move orders archive --count 100
@@ -55,13 +55,15 @@ func queueRedriveCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "redrive QUEUE",
 		Short: "Send dead letters back to where they came from",
-		Long: "Publish the messages of a dead-letter queue again, with the exchange and routing key that they had\n" +
-			"at first. Every queue that is bound there gets them again, unless you give --to-queue.",
+		Long: "Return each message of a dead-letter queue to the queue that gave it up, passing over queues that\n" +
+			"only delayed it. The message is published to the exchange through which it had reached that queue,\n" +
+			"so every queue that is bound there gets it again, unless you give --to-queue.\n\n" +
+			"--dry-run counts the messages, and names the queues that would get them.",
 		Example: `  amqpd queue redrive orders.dead
   amqpd queue redrive orders.dead --to-queue --rate 100
   amqpd queue redrive orders.dead --header x-first-death-reason=expired`,
 	}
-	cmd.Flags().BoolVar(&m.toQueue, "to-queue", false, "put each message only into the queue that dead-lettered it")
+	cmd.Flags().BoolVar(&m.toQueue, "to-queue", false, "put each message only into the queue that gave it up")
 	return m.command(cmd, m.redrive)
 }
 
@@ -120,20 +122,13 @@ func (m *queueMove) run(c *call, name string, destination *queue, request transf
 	if err := source.requireLeader(); err != nil {
 		return err
 	}
-	depth, err := c.depth(name)
-	if err != nil {
-		return err
-	}
-	moving := min(depth, cmp.Or(m.count, depth))
 	where := "back to where they came from"
-	p := plan{question: "Move the messages?"}
 	if destination != nil {
 		where = fmt.Sprintf("to %q", destination.Name)
-		p.losses = c.lossesOnArrival(source, destination, moving)
 	}
-	p.preview = object{"queue": name, "messages": moving, "transfer": request, "warnings": append([]string{}, p.losses...)}
-	if m.dryRun {
-		p.effects = []string{fmt.Sprintf("Up to %s would move from %q %s.", terminal.Counted(moving, "message"), name, where)}
+	p, err := m.plan(c, source, destination, request)
+	if err != nil {
+		return err
 	}
 	if proceed, err := c.confirm(m.consent, p); !proceed {
 		return err
@@ -163,41 +158,6 @@ func (m *queueMove) complete(cmd *cobra.Command, request *transferRequest) error
 		request.Filter["header"] = headers
 	}
 	return err
-}
-
-// lossesOnArrival says how the settings of the destination would drop messages.
-func (c *call) lossesOnArrival(source, destination *queue, moving int64) (losses []string) {
-	if moving == 0 {
-		return nil
-	}
-	settings := c.settingsInForce(destination)
-	fate := "drop"
-	if settings["dead-letter-exchange"] != nil {
-		fate = "dead-letter"
-	}
-	if settings["overflow"] == nil || settings["overflow"] == "drop-head" { // otherwise a full queue stops the transfer
-		present, err := c.depth(destination.Name)
-		if err != nil { // the user may only write to the destination, or that is a stream
-			present = orZero(destination.Messages)
-		}
-		if limit, has := settings["max-length"].(int64); has && present+moving > limit {
-			losses = append(losses, fmt.Sprintf("The queue %q holds at most %s, so it would %s up to %s of its oldest.",
-				destination.Name, terminal.Counted(limit, "message"), fate, terminal.Number(present+moving-limit)))
-		}
-		arriving := source.Bytes
-		if all := orZero(source.Messages); all > moving {
-			arriving = source.Bytes / all * moving
-		}
-		if limit, has := settings["max-length-bytes"].(int64); has && destination.Bytes+arriving > limit {
-			losses = append(losses, fmt.Sprintf("The queue %q holds at most %s, so it would %s its oldest messages.", destination.Name, terminal.Size(limit), fate))
-		}
-	}
-	if ttl, has := settings["message-ttl"].(int64); has {
-		if before, had := c.settingsInForce(source)["message-ttl"].(int64); !had || ttl < before {
-			losses = append(losses, fmt.Sprintf("The queue %q will %s the messages that are not consumed within %s.", destination.Name, fate, formatSetting("message-ttl", ttl)))
-		}
-	}
-	return losses
 }
 
 // carryOut runs a transfer to its end. If a killed command has left the same transfer behind, that transfer is finished first.

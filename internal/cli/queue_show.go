@@ -194,15 +194,24 @@ func decodeDefinition(text json.RawMessage) policy.Definition {
 // settingsInForce returns the values that a queue runs with, by their policy keys. The API has the arguments and the
 // policies' keys, but not the result, so this uses the broker's own rules.
 func (c *call) settingsInForce(q *queue) policy.Definition {
-	g := generation.V3
-	for _, later := range []int{generation.V4, generation.V43} {
+	settings, effective := q.resolve(c.generation())
+	return policy.InForce(c.generation(), q.Arguments, effective, &settings)
+}
+
+// generation returns the generation of RabbitMQ that the node imitates.
+func (c *call) generation() int {
+	for _, later := range []int{generation.V43, generation.V4} {
 		if rabbitmq.VersionOf(later) == c.node.RabbitMQVersion {
-			g = later
+			return later
 		}
 	}
-	queueKind, _ := policy.ParseKind(q.Type)
-	settings, effective := policy.ResolveIn(g, queueKind, q.Arguments, &policy.Policy{Definition: decodeDefinition(q.Effective)}, nil)
-	return policy.InForce(g, q.Arguments, effective, &settings)
+	return generation.V3
+}
+
+// resolve returns the settings of a queue in a generation, and the keys of its policies that have an effect.
+func (q *queue) resolve(generation int) (policy.Settings, policy.Definition) {
+	kind, _ := policy.ParseKind(q.Type)
+	return policy.ResolveIn(generation, kind, q.Arguments, &policy.Policy{Definition: decodeDefinition(q.Effective)}, nil)
 }
 
 // settingSource is a place that sets keys of a queue.

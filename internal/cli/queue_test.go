@@ -212,6 +212,41 @@ func TestQueueRedrive_ReturnsDeadLetters(t *testing.T) {
 	n.holds("dead")
 }
 
+// The message passes a delay queue, reaches two subscribers, and one of those rejects it.
+func TestQueueRedrive_PassesOverADelayQueue(t *testing.T) {
+	n := startNode(t)
+	n.api(http.MethodPut, "/api/exchanges/%2F/due", object{"type": "fanout"}, nil)
+	n.queueWith("dead", nil, "")
+	n.queueWith("charge", nil, "")
+	n.queueWith("mail", object{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}, "")
+	n.queueWith("delay", object{"x-message-ttl": 1, "x-dead-letter-exchange": "due"}, "")
+	for _, name := range []string{"mail", "charge"} {
+		n.api(http.MethodPost, "/api/bindings/%2F/e/due/q/"+name, object{}, nil)
+	}
+	n.fill("delay", "a", "b")
+	n.await(func() (bool, any) {
+		n.api(http.MethodPost, "/api/queues/%2F/mail/get", object{"count": 2, "ackmode": "reject_requeue_false", "encoding": "auto"}, nil)
+		out := n.ok("queue", "redrive", "dead", "--to-queue", "--dry-run").out
+		return strings.Contains(out, `2 messages would move from "dead" to "mail".`), out
+	})
+	contains(t, n.ok("queue", "redrive", "dead", "--header", "body=a", "--dry-run").out, `1 message would move from "dead": 1 to "charge" 1 to "mail"`)
+	contains(t, n.ok("queue", "redrive", "dead", "--header", "body=z", "--dry-run").out, "0 messages would move")
+	n.ok("queue", "redrive", "dead", "--to-queue")
+	n.holds("mail", "a", "b")
+	n.holds("charge", "a", "b")
+}
+
+func TestQueueMove_AsksAboutAnExpiringDestination(t *testing.T) {
+	n := startNode(t)
+	n.ok("queue", "declare", "from")
+	n.ok("queue", "declare", "parked", "--arg", "x-expires=600000")
+	n.fill("from", "a")
+	n.fails("once it is unused for 10m", "queue", "move", "from", "parked")
+	n.holds("from", "a")
+	n.ok("queue", "move", "from", "parked", "--yes")
+	n.holds("parked", "a")
+}
+
 func TestCompletion_OffersNames(t *testing.T) {
 	n := startNode(t)
 	for _, name := range []string{"orders", "other", "o$(x)", "o\tx"} {

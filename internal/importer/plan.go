@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"net/http"
+	"slices"
 	"strings"
 
 	"amqpd/internal/generation"
@@ -144,7 +145,7 @@ func (c Choices) Plan(run *operation.Run, target *importplan.Target, definitions
 		return nil, operation.Fail(operation.ExitData, "the import would discard messages or replicas:\n%s\nNothing was changed. "+
 			"Change the policies or consume the messages, or accept this with --discard.", strings.Join(r.Discards, "\n"))
 	}
-	for _, line := range r.Discards {
+	for _, line := range slices.Concat(r.Discards, r.Cautions) {
 		fmt.Fprintln(run.Err, "Warning:", line)
 	}
 	return p, nil

@@ -13,5 +13,8 @@
 // Nothing is ever deleted, and a queue or exchange that exists is redeclared only with Options.Purges. Messages and replicas
 // can still be lost through policies, so the plan resolves the settings of every queue before and after, and lists such [Plan.Discards].
 //
+// [Risks] is the one function that judges what a change loses. Plans, the previews of the management API, migrations and
+// transfers only put its answer into words, so a new way to lose a message needs a rule there and nowhere else.
+//
 // [KeepWinners] and [Unpin] adapt the policies of a source whose effect would otherwise differ on the target.
 package importplan

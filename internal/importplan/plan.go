@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"amqpd/cluster/meta"
 	"amqpd/policy"
@@ -60,7 +61,8 @@ type Plan struct {
 	Definitions Definitions // what to import: the incoming definitions without those that the target keeps or has
 	Record      Record      // what to store on the target after that
 	Discards    []Discard
-	Resettled   []string // the incoming queues whose settings will differ from those in Options.Origin, with the differences
+	Cautions    []Discard // ways to lose messages that arrive or are rejected later. They need no consent
+	Resettled   []string  // the incoming queues whose settings will differ from those in Options.Origin, with the differences
 
 	// Policies and OperatorPolicies are the target's after the import.
 	Policies, OperatorPolicies []policy.Policy
@@ -90,14 +92,15 @@ func (p *Plan) Omitted() (kept, differing []string) {
 // planner has the state of one call of Make.
 type planner struct {
 	Options
-	target   *Target
-	own      *rules            // the incoming policies alone, or those of Origin
-	present  map[string]object // on the target, by id
-	added    map[string]bool   // by id
-	left     map[string]bool   // the ids with the action leaveOut
-	needed   map[string]bool   // by id
-	fleeting map[string]bool   // the ids of existing objects for which mayGo is true
-	ownPast  bool              // the definitions were exported from the target itself
+	target    *Target
+	own       *rules                // the incoming policies alone, or those of Origin
+	ownRoutes func() *definedRoutes // likewise
+	present   map[string]object     // on the target, by id
+	added     map[string]bool       // by id
+	left      map[string]bool       // the ids with the action leaveOut
+	needed    map[string]bool       // by id
+	fleeting  map[string]bool       // the ids of existing objects for which mayGo is true
+	ownPast   bool                  // the definitions were exported from the target itself
 }
 
 // Make returns the plan for importing definitions. It changes none of its arguments.
@@ -139,9 +142,12 @@ func newPlanner(target *Target, incoming Definitions, o Options) *planner {
 		present: map[string]object{}, added: map[string]bool{}, left: map[string]bool{}, needed: map[string]bool{},
 		fleeting: map[string]bool{},
 	}
+	origin := incoming
 	if o.Origin != nil {
-		x.own = newRules(target, o.Origin)
+		origin = o.Origin
+		x.own = newRules(target, origin)
 	}
+	x.ownRoutes = sync.OnceValue(func() *definedRoutes { return newDefinedRoutes(x.own, nil, origin) })
 	for _, o := range objects(target.Definitions) {
 		x.present[o.id] = o
 	}

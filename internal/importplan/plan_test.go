@@ -156,7 +156,7 @@ func TestMake_Discards(t *testing.T) {
 		{"classic", "'max-length':100,'overflow':'reject-publish'", "'max-length':100", 300, "max-length would be 100"},
 		{"classic", dlx, dlx + ",'max-length-bytes':2999", 300, "max-length-bytes would be 2999"},
 		{"classic", dlx, dlx + ",'max-length-bytes':3000", 300, ""},
-		{"classic", "'message-ttl':9", "'message-ttl':8", 1, "message-ttl would be 8"},
+		{"classic", "'message-ttl':9", "'message-ttl':8", 1, ""}, // a TTL applies only to messages that arrive afterwards
 		{"classic", "'message-ttl':9", "'message-ttl':8", 0, ""},
 		{"classic", "'message-ttl':8", "'message-ttl':9", 1, ""},
 		{"classic", dlx, dlx + ",'expires':8", 1, "expires would be 8"},
@@ -167,7 +167,9 @@ func TestMake_Discards(t *testing.T) {
 		{"quorum", "'delivery-limit':9", "'delivery-limit':8", 1, "delivery-limit would be 8"},
 		{"quorum", dlx + ",'dead-letter-strategy':'at-least-once','overflow':'reject-publish'", dlx, 1, "at least once"},
 		{"stream", "'max-age':'2h'", "'max-age':'1h'", 1, "max-age"},
-		{"stream", "'max-age':'2h'", "'max-age':'2h','max-length-bytes':5000", 1, "max-length-bytes"},
+		{"stream", "'max-age':'2h'", "'max-age':'2h','max-length-bytes':5", 1, "max-length-bytes"},
+		{"stream", "'max-age':'2h'", "'max-age':'2h','max-length-bytes':5000", 1, ""},
+		{"classic", "'max-length':1000", dlx + ",'max-length':0", 300, "its dead-letter exchange 'x' would not exist"},
 	} {
 		target := &Target{
 			Definitions: parse(t, vhostV, policyP(c.before)), Nodes: []string{"a", "b", "c"},

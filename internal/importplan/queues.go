@@ -33,9 +33,19 @@ func (q Queue) kind() policy.Kind {
 	return kind
 }
 
-func (q Queue) argumentTable() (arguments amqp.Table) {
-	_ = arguments.UnmarshalJSON(encode(table(q.Arguments))) // the target names invalid ones when it refuses them
+func (q Queue) argumentTable() amqp.Table { return argumentTable(q.Arguments) }
+
+func argumentTable(value any) (arguments amqp.Table) {
+	_ = arguments.UnmarshalJSON(encode(table(value))) // the target names invalid ones when it refuses them
 	return arguments
+}
+
+// contents counts every message as ready, which is the state in which a length limit removes the most.
+func (q Queue) contents() Contents {
+	if q.Messages == 0 {
+		return Contents{}
+	}
+	return Contents{Ready: q.Messages, Bytes: q.Bytes}
 }
 
 // DeclaredName is like meta.Queue.DeclaredName.
@@ -51,7 +61,7 @@ func QueueOf(it item) Queue {
 	return Queue{Name: nameOf(it), Type: typeOf(it), Arguments: table(it["arguments"])}
 }
 
-// Discard is a way in which an import would cost a queue or a delayed exchange messages or replicas.
+// Discard is a way in which an import would cost a queue or an exchange messages or replicas.
 type Discard struct {
 	Name
 	Why  string
@@ -69,37 +79,10 @@ type queueChange struct {
 	before, after map[string]string // before is nil for a new queue
 }
 
-// resolveQueues fills in the changes and discards of a plan.
+// resolveQueues fills in the changes, discards and cautions of a plan.
 func (x *planner) resolveQueues(p *Plan, after *rules) {
-	before := newRules(x.target, x.target.Definitions)
-	for _, q := range x.target.Queues {
-		was := before.resolve(q)
-		for kind := range q.Winners {
-			if policyName(before.match(kind, q.Name, q.kind().Target())) != policyName(after.match(kind, q.Name, q.kind().Target())) {
-				q.Winners[kind] = "" // the import decides that anew
-			}
-		}
-		is := after.resolve(q)
-		if !maps.Equal(was.shown(), is.shown()) {
-			p.changes = append(p.changes, queueChange{q.Name, was.shown(), is.shown()})
-		}
-		arriving, loaded := x.Arriving[q.Name]
-		if loaded && x.Purges {
-			q.Messages, q.Bytes = 0, 0
-		}
-		why := lostMessages(&was, &is, q.Messages, q.Bytes)
-		if is.replicas < was.replicas {
-			why = append(why, fmt.Sprintf("its replicas would go from %d to %d", was.replicas, is.replicas))
-		}
-		switch {
-		case q.Messages == 0 || arriving == 0 || !dropsHead(&is.Settings):
-		case is.MaxLength >= 0 && q.Messages+arriving > is.MaxLength:
-			why = append(why, fmt.Sprintf("the new messages would push out others, because max-length is %d", is.MaxLength))
-		case is.MaxBytes >= 0: // their size is not known
-			why = append(why, fmt.Sprintf("the new messages may push out others, because max-length-bytes is %d", is.MaxBytes))
-		}
-		p.discard(q.Name, why)
-	}
+	routes := newDefinedRoutes(after, x.target.Queues, x.target.Definitions, p.Definitions)
+	holds := x.judgeExisting(p, routes)
 	cut := p.cutRoutes()
 	for _, exchange := range x.NeededExchanges {
 		if cut[exchange] {
@@ -123,15 +106,68 @@ func (x *planner) resolveQueues(p *Plan, after *rules) {
 			change := queueChange{q.Name, own.shown(), is.shown()}
 			p.Resettled = append(p.Resettled, s.String()+": "+change.settings())
 		}
-		p.discard(q.Name, lostMessages(&own, &is, x.Arriving[q.Name], Unknown))
+		if x.Arriving[q.Name] == 0 {
+			continue
+		}
+		c := Transition{
+			Was: x.ownRoutes().place(q.Name, &own.Settings), Is: routes.place(q.Name, &is.Settings),
+			Holds: holds[q.Name], Arrives: &Arrival{Messages: x.Arriving[q.Name], Bytes: Unknown},
+		}
 		direct := is.DeadLetterExchange == "" && p.deleted[Name{q.Vhost, is.DeadLetterKey}]
-		if x.Arriving[q.Name] > 0 && is.DeadLetter && (direct || cut[Name{q.Vhost, is.DeadLetterExchange}]) {
-			p.discard(q.Name, []string{"a destination of its dead letters " + staysDeleted})
+		if is.DeadLetter && (direct || cut[Name{q.Vhost, is.DeadLetterExchange}]) {
+			p.Discards = append(p.Discards, Discard{q.Name, "a destination of its dead letters " + staysDeleted, "queue"})
+			c.Is.Routes = nil // that line has the cause and the remedy, so a second line about the route would only distract
+		}
+		p.judge("queue", q.Name, c)
+	}
+	for _, list := range []*[]Discard{&p.Discards, &p.Cautions} {
+		slices.SortStableFunc(*list, func(a, b Discard) int { return a.compare(b.Name) })
+		*list = slices.Compact(*list)
+	}
+	slices.SortFunc(p.changes, func(a, b queueChange) int { return a.compare(b.Name) })
+}
+
+// judgeExisting judges what the import does to the target's queues and exchanges. It returns what the queues hold when the
+// messages of Options.Arriving are loaded.
+func (x *planner) judgeExisting(p *Plan, after *definedRoutes) map[Name]Contents {
+	before := newDefinedRoutes(newRules(x.target, x.target.Definitions), x.target.Queues, x.target.Definitions)
+	holds := map[Name]Contents{}
+	for _, q := range x.target.Queues {
+		was := before.rules.resolve(q)
+		for kind := range q.Winners {
+			if policyName(before.rules.match(kind, q.Name, q.kind().Target())) != policyName(after.rules.match(kind, q.Name, q.kind().Target())) {
+				q.Winners[kind] = "" // the import decides that anew
+			}
+		}
+		is := after.rules.resolve(q)
+		if !maps.Equal(was.shown(), is.shown()) {
+			p.changes = append(p.changes, queueChange{q.Name, was.shown(), is.shown()})
+		}
+		if _, loaded := x.Arriving[q.Name]; !loaded || !x.Purges {
+			holds[q.Name] = q.contents()
+		}
+		p.judge("queue", q.Name, Transition{Was: before.place(q.Name, &was.Settings), Is: after.place(q.Name, &is.Settings), Holds: holds[q.Name]})
+		if is.replicas < was.replicas {
+			p.Discards = append(p.Discards, Discard{q.Name, fmt.Sprintf("its replicas would go from %d to %d", was.replicas, is.replicas), "queue"})
 		}
 	}
-	slices.SortStableFunc(p.Discards, func(a, b Discard) int { return a.compare(b.Name) })
-	p.Discards = slices.Compact(p.Discards)
-	slices.SortFunc(p.changes, func(a, b queueChange) int { return a.compare(b.Name) })
+	for name := range before.exchanges {
+		was, is := before.exchangeSettings(name), after.exchangeSettings(name)
+		p.judge("exchange", name, Transition{Was: before.place(name, &was), Is: after.place(name, &is)})
+	}
+	return holds
+}
+
+// judge adds the Risks of a change to the plan. A risk that needs further events before it costs a message is only a caution.
+func (p *Plan) judge(noun string, n Name, c Transition) {
+	for _, r := range Risks(c) {
+		d := Discard{n, r.reason(&c), noun}
+		if r.When == Afterwards || (r.When == IfGivenUp && r.Key == KeyDeadLetterRoute) {
+			p.Cautions = append(p.Cautions, d)
+		} else {
+			p.Discards = append(p.Discards, d)
+		}
+	}
 }
 
 const staysDeleted = "stays deleted; --overwrite declares it again"
@@ -155,27 +191,57 @@ func (n Name) compare(other Name) int {
 	return cmp.Or(cmp.Compare(n.Vhost, other.Vhost), cmp.Compare(n.Name, other.Name))
 }
 
-func (p *Plan) discard(queue Name, reasons []string) {
-	for _, why := range reasons {
-		p.Discards = append(p.Discards, Discard{queue, why, "queue"})
+// reason puts a risk of a change into the words of a plan.
+func (r Risk) reason(c *Transition) string {
+	var text string
+	switch r.Key {
+	case "max-age":
+		text = fmt.Sprintf("max-age in ms would be %d", r.Limit)
+	case "overflow":
+		text = "it would give up its oldest messages when full, instead of refusing new ones"
+	case "dead-letter-exchange":
+		text = "it would lose its dead-letter exchange"
+	case "dead-letter-strategy":
+		text = "it would no longer dead-letter at least once"
+	case "alternate-exchange":
+		text = "it would lose its alternate exchange"
+	case KeyDeadLetterRoute:
+		return "its dead-letter exchange " + r.Fate.obstacle()
+	case KeyAlternateRoute:
+		return "its alternate exchange " + r.Fate.obstacle()
+	default:
+		text = fmt.Sprintf("%s would be %d", r.Key, r.Limit)
 	}
+	sharesQueue := c.Arrives != nil && c.Holds.Messages() > 0
+	switch {
+	case r.When == Afterwards:
+	case sharesQueue && r.Key == "max-length":
+		text = fmt.Sprintf("the new messages would push out others, because max-length is %d", r.Limit)
+	case sharesQueue && r.Key == "max-length-bytes": // their size is not known
+		text = fmt.Sprintf("the new messages may push out others, because max-length-bytes is %d", r.Limit)
+	case c.Arrives != nil:
+		text += ", with " + amount(c.Arrives.Messages)
+	default:
+		text += ", with " + amount(c.Holds.Messages())
+	}
+	if r.Fate.Kind >= SomeKeys {
+		text += "; its dead-letter exchange " + r.Fate.obstacle()
+	}
+	if r.Fate.Target != "" {
+		text += fmt.Sprintf("; queue '%s' may not keep its dead letters (%s)", r.Fate.Target, r.Fate.TargetKey)
+	}
+	return text
 }
 
-// lostMessages puts the Risks of a change of settings into words.
-func lostMessages(was, is *effective, messages, bytes int64) (why []string) {
-	for _, r := range Risks(&was.Settings, &is.Settings, Contents{messages, messages, bytes}) {
-		reason := fmt.Sprintf("%s would be %d", r.Key, r.Limit)
-		switch r.Key {
-		case "max-age":
-			reason = fmt.Sprintf("max-age in ms would be %d", r.Limit)
-		case "dead-letter-exchange":
-			reason = "it would lose its dead-letter exchange"
-		case "dead-letter-strategy":
-			reason = "it would no longer dead-letter at least once"
-		}
-		why = append(why, reason+", with "+amount(messages))
+// obstacle names the exchange of a fate, and says why not all messages get past it.
+func (f Fate) obstacle() string {
+	switch f.Kind {
+	case NoExchange:
+		return fmt.Sprintf("'%s' would not exist", f.Exchange)
+	case NoQueue:
+		return fmt.Sprintf("'%s' would lead to no other queue", f.Exchange)
 	}
-	return why
+	return fmt.Sprintf("'%s' would route only the messages that match a binding", f.Exchange)
 }
 
 func amount(messages int64) string {

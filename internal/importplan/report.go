@@ -15,6 +15,7 @@ type Report struct {
 	Keeps    []string `json:"keeps"`    // objects that stay as they are on the target, although the incoming ones differ
 	Queues   []string `json:"queues"`   // effective settings, with one line for all queues that have the same
 	Discards []string `json:"discards"` // see Plan.Discards
+	Cautions []string `json:"cautions"` // see Plan.Cautions
 }
 
 // namedQueues is how many queues a line names.
@@ -48,7 +49,10 @@ func (p *Plan) Report(limit int) (r Report) {
 	for _, d := range p.Discards {
 		r.Discards = append(r.Discards, d.String())
 	}
-	for _, list := range []*[]string{&r.Updates, &r.Keeps, &r.Queues, &r.Discards} {
+	for _, d := range p.Cautions {
+		r.Cautions = append(r.Cautions, d.String())
+	}
+	for _, list := range []*[]string{&r.Updates, &r.Keeps, &r.Queues, &r.Discards, &r.Cautions} {
 		*list = atMost(*list, limit)
 	}
 	return r

@@ -10,11 +10,13 @@ import (
 
 	"amqpd/internal/generation"
 	"amqpd/internal/importer"
+	"amqpd/internal/importplan"
 	"amqpd/policy"
 )
 
 // This file decides from definitions whether the target keeps a queue's messages as well as the source does, in that queue
-// and wherever they may be dead-lettered. It asks neither broker.
+// and wherever they may be dead-lettered. It asks neither broker. importplan.Risks judges each queue, and this file checks
+// that the target routes the dead letters as the source does.
 
 // redeclare is the advice for a queue or exchange that has the wrong properties on the target.
 const redeclare = "delete it there, and pass --overwrite"
@@ -22,12 +24,13 @@ const redeclare = "delete it there, and pass --overwrite"
 // comparison has the inventories of the source and the target.
 type comparison struct{ from, to *inventory }
 
-// isLower compares two limits. A negative one is no limit.
-func isLower(limit, other int64) bool { return limit >= 0 && (other < 0 || limit < other) }
-
 // checkQueue returns why a queue or stream of the target may drop a message that the source's would keep. It leaves out
 // the length limits of queues, which the mover observes.
-func (c comparison) checkQueue(key queueKey) error {
+func (c comparison) checkQueue(key queueKey) error { return c.compareQueue(key, false) }
+
+// compareQueue is checkQueue. With getsDeadLetters, the length limits count too, because nothing holds dead letters back
+// when the queue is full.
+func (c comparison) compareQueue(key queueKey, getsDeadLetters bool) error {
 	from, to := c.from.queues[key], c.to.queues[key]
 	switch {
 	case to == nil && strings.HasPrefix(key.name, "amq."):
@@ -38,80 +41,85 @@ func (c comparison) checkQueue(key queueKey) error {
 		return errors.New("it is a stream on the target; " + redeclare)
 	case to.Type != "stream" && from.Type == "stream":
 		return errors.New("it is not a stream on the target; " + redeclare)
-	case to.Exclusive:
-		return errors.New("it is exclusive to a client of the target, and ends with that connection")
-	case from.Durable && !to.Durable:
-		return errors.New("it is not durable on the target, which would lose its messages at a restart; " + redeclare)
-	case to.AutoDelete && !from.AutoDelete:
-		return errors.New("it is auto-delete on the target, and would end with its last consumer; " + redeclare)
 	}
-	return c.checkSettings(key, c.compareLifetimes, compareDeadLettering)
-}
-
-// checkSettings compares a queue's settings on the source with all that it may have on the target.
-func (c comparison) checkSettings(key queueKey, checks ...func(was, is *policy.Settings) error) error {
-	was, possible := c.from.settings(key), c.to.possibleSettings(key)
+	possible := c.to.possibleSettings(key)
+	t := importplan.Transition{
+		Was:     importplan.Place{Settings: c.from.settings(key), Transient: !from.Durable, AutoDelete: from.AutoDelete},
+		Is:      importplan.Place{Transient: !to.Durable, AutoDelete: to.AutoDelete, Exclusive: to.Exclusive},
+		Arrives: &importplan.Arrival{Messages: importplan.Unknown, Bytes: importplan.Unknown, Deduplicated: true, DeadLetters: getsDeadLetters},
+	}
 	for i := range possible {
-		for _, check := range checks {
-			err := check(was, &possible[i])
-			if err != nil && len(possible) > 1 {
-				return fmt.Errorf("%w (with one of several policies that may apply there; give the right one a higher priority)", err)
-			}
-			if err != nil {
-				return err
-			}
+		t.Is.Settings = &possible[i]
+		err := cmp.Or(checkSameFirstHop(t.Was.Settings, t.Is.Settings), c.firstRisk(t))
+		if err != nil && len(possible) > 1 {
+			return fmt.Errorf("%w (with one of several policies that may apply there; give the right one a higher priority)", err)
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-func dropsSooner(format string, args ...any) error {
-	return fmt.Errorf("the target would drop its messages sooner than the source: %s there", fmt.Sprintf(format, args...))
-}
-
-func (c comparison) compareLifetimes(was, is *policy.Settings) error {
+// firstRisk returns the first of importplan.Risks that keeps a queue on the source, or nil.
+func (c comparison) firstRisk(t importplan.Transition) error {
+	was, is := t.Was.Settings, t.Is.Settings
 	// Every quorum queue gets this limit on the way to generation 4. warnOfGeneration says so.
 	newDefault := was.DeliveryLimit < 0 && is.DeliveryLimit == defaultDeliveryLimit && was.Kind == policy.Quorum &&
 		generation.DefaultDeliveryLimit.In(c.to.generation.Number) && !generation.DefaultDeliveryLimit.In(c.from.generation.Number)
-	switch {
-	case isLower(is.MessageTTL, was.MessageTTL):
-		return dropsSooner("message-ttl is %d ms", is.MessageTTL)
-	case isLower(is.Expires, was.Expires):
-		return dropsSooner("expires is %d ms", is.Expires)
-	case isLower(is.DeliveryLimit, was.DeliveryLimit) && !newDefault:
-		return dropsSooner("delivery-limit is %d", is.DeliveryLimit)
-	case isLower(is.MaxAge, was.MaxAge):
-		return dropsSooner("max-age is lower")
-	case is.Kind == policy.Stream && isLower(is.MaxBytes, was.MaxBytes):
-		return dropsSooner("max-length-bytes is lower")
-	case is.Deduplicate && (!was.Deduplicate || is.DeduplicateBy != was.DeduplicateBy):
-		return errors.New("the target would drop messages as duplicates that the source does not; compare its message-deduplication there")
+	for _, r := range importplan.Risks(t) {
+		moverObserves := strings.HasPrefix(r.Key, "max-length") && is.Kind != policy.Stream && !t.Arrives.DeadLetters
+		if moverObserves || (r.Key == "delivery-limit" && newDefault) {
+			continue
+		}
+		return explainRisk(r, was, is)
 	}
 	return nil
 }
 
-func compareDeadLettering(was, is *policy.Settings) error {
+// explainRisk says how the queue of the target would lose messages, and what to do about it.
+func explainRisk(r importplan.Risk, was, is *policy.Settings) error {
+	setting := fmt.Sprintf("%s is %d", r.Key, r.Limit)
+	switch r.Key {
+	case importplan.KeyExclusive:
+		return errors.New("it is exclusive to a client of the target, and ends with that connection")
+	case importplan.KeyTransient:
+		return errors.New("it is not durable on the target, which would lose its messages at a restart; " + redeclare)
+	case importplan.KeyAutoDelete:
+		return errors.New("it is auto-delete on the target, and would end with its last consumer; " + redeclare)
+	case "message-deduplication":
+		return errors.New("the target would drop messages as duplicates that the source does not; compare its message-deduplication there")
+	case "dead-letter-exchange":
+		return lacksDeadLetterExchange(was)
+	case "dead-letter-strategy":
+		return errors.New("it does not dead-letter at least once on the target; compare its dead-letter-strategy and overflow there")
+	case "message-ttl", "expires":
+		setting += " ms"
+	case "max-age":
+		setting = "max-age is lower"
+	case "max-length", "max-length-bytes":
+		if is.Kind == policy.Stream {
+			setting = "max-length-bytes is lower"
+		} else if is.Overflow != was.Overflow {
+			setting += " and overflow is " + is.Overflow.String()
+		}
+	}
+	return fmt.Errorf("the target would drop its messages sooner than the source: %s there", setting)
+}
+
+func lacksDeadLetterExchange(was *policy.Settings) error {
+	return fmt.Errorf("it does not have the dead-letter exchange '%s' on the target; compare its arguments and policy there", was.DeadLetterExchange)
+}
+
+// checkSameFirstHop fails if a queue of the target sends its dead letters elsewhere than the source's. That need not lose
+// messages, but applications would miss them, and follow could not compare the two routes.
+func checkSameFirstHop(was, is *policy.Settings) error {
 	switch {
-	case !was.DeadLetter:
-	case !is.DeadLetter || is.DeadLetterExchange != was.DeadLetterExchange:
-		return fmt.Errorf("it does not have the dead-letter exchange '%s' on the target; compare its arguments and policy there", was.DeadLetterExchange)
+	case !was.DeadLetter || !is.DeadLetter:
+	case is.DeadLetterExchange != was.DeadLetterExchange:
+		return lacksDeadLetterExchange(was)
 	case is.HasDeadLetterKey != was.HasDeadLetterKey || is.DeadLetterKey != was.DeadLetterKey:
 		return errors.New("it has another dead-letter routing key on the target; compare its arguments and policy there")
-	case was.AtLeastOnce() && !is.AtLeastOnce():
-		return errors.New("it does not dead-letter at least once on the target; compare its dead-letter-strategy and overflow there")
-	}
-	return nil
-}
-
-// compareLengths is for a queue that gets dead letters, which nothing holds back when the queue is full.
-func compareLengths(was, is *policy.Settings) error {
-	switch {
-	case isLower(is.MaxLength, was.MaxLength):
-		return dropsSooner("max-length is %d", is.MaxLength)
-	case isLower(is.MaxBytes, was.MaxBytes):
-		return dropsSooner("max-length-bytes is %d", is.MaxBytes)
-	case is.Overflow != was.Overflow && (is.MaxLength >= 0 || is.MaxBytes >= 0):
-		return dropsSooner("overflow is %s", is.Overflow)
 	}
 	return nil
 }
@@ -150,11 +158,7 @@ func (r *route) visitQueue(key queueKey) error {
 		return nil
 	}
 	r.queues[key] = true
-	err := r.checkQueue(key)
-	if err == nil {
-		err = r.checkSettings(key, compareLengths)
-	}
-	if err != nil {
+	if err := r.compareQueue(key, true); err != nil {
 		return fmt.Errorf("queue '%s': %w", key.name, err)
 	}
 	next, exists := r.firstHop(key)

@@ -137,7 +137,7 @@ func (m *migration) planQueue(key queueKey, state migrate.State) (*job, error) {
 		return nil, errors.New("the source has chosen its name, which cannot be declared on another broker")
 	case to == nil && m.imported.StaysDeleted(key.planned()):
 		return nil, errStaysDeleted
-	case isLower(limit, defaultDeliveryLimit) && !m.mover.Persist && state.Ready > 0:
+	case limit >= 0 && limit < defaultDeliveryLimit && !m.mover.Persist && state.Ready > 0:
 		return nil, fmt.Errorf("its delivery limit is %d: if this command failed or were killed, the source would drop a message "+
 			"that is on its last delivery; --ignore-delivery-limit accepts that risk, for one message at a time", limit)
 	}

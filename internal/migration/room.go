@@ -206,7 +206,7 @@ func (v *inventory) checkQueueLimits(role string, jobs []job, perJob int64) (lin
 	}
 	for vhost, limit := range v.maxQueues {
 		needed := queues[vhost] + perJob*running[vhost]
-		if running[vhost] > 0 && isLower(limit, needed) {
+		if running[vhost] > 0 && limit >= 0 && limit < needed {
 			lines = append(lines, fmt.Sprintf("vhost '%s': the move needs temporary queues; raise max-queues to %d on the %s", vhost, needed, role))
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/exchange"
 	"amqpd/internal/importer"
+	"amqpd/internal/importplan"
 	"amqpd/internal/nodeclient"
 	"amqpd/policy"
 )
@@ -43,11 +44,6 @@ func (v *inventory) mayMatch(b definedBinding, kind, key string) bool {
 		return v.topics[b.key].Matches([]byte(key))
 	}
 	return true
-}
-
-// builtInTypes has the exchanges of every virtual host, which definitions leave out.
-var builtInTypes = map[string]string{
-	"amq.direct": "direct", "amq.fanout": "fanout", "amq.topic": "topic", "amq.headers": "headers", "amq.match": "headers",
 }
 
 // readRouting fetches the exchanges and bindings of a node, and its limits on the number of queues.
@@ -103,8 +99,8 @@ func (v *inventory) addRouting(definitions object) {
 
 // exchange returns nil if there is no such exchange.
 func (v *inventory) exchange(key queueKey) *definedExchange {
-	if v.exchanges[key] == nil && builtInTypes[key.name] != "" {
-		v.exchanges[key] = &definedExchange{kind: builtInTypes[key.name], durable: true}
+	if v.exchanges[key] == nil && importplan.BuiltInTypes[key.name] != "" {
+		v.exchanges[key] = &definedExchange{kind: importplan.BuiltInTypes[key.name], durable: true}
 	}
 	return v.exchanges[key]
 }

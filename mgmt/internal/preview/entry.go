@@ -14,7 +14,8 @@ type Entry struct {
 	Effects []string `json:"effects"`
 	Before  *State   `json:"before"` // nil if the change creates it
 	After   *State   `json:"after"`
-	// Dropped is the number of messages that max-length removes. With max-length-bytes, more may go.
+	// Dropped is the number of messages that max-length removes at once, plus the waiting dead letters that are discarded.
+	// With max-length-bytes, more may go.
 	Dropped     int64    `json:"messages_dropped,omitempty"`
 	Warnings    []string `json:"warnings,omitempty"`
 	NotGoverned *Note    `json:"not_governed,omitempty"`
@@ -70,6 +71,7 @@ func (p *Preview) entry(o *object) (e Entry) {
 	alone := &group{}
 	alone.add(o)
 	for i := range o.losses {
+		alone.messages = o.losses[i].Messages
 		e.Warnings = append(e.Warnings, o.losses[i].sentence(alone))
 	}
 	if o.effects.has(NotGoverned) {

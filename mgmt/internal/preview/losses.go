@@ -1,27 +1,41 @@
 package preview
 
 import (
-	"slices"
-
 	"amqpd/broker"
+	"amqpd/cluster/meta"
+	"amqpd/exchange"
 	"amqpd/internal/importplan"
 	"amqpd/policy"
 )
 
-// loss is one way in which a change costs replicas or messages. Objects with the same loss share a warning.
+// This file hands a change to importplan.Risks, and files the answer. It has no rules about messages of its own.
+
+// loss is one way in which a change costs replicas or messages. Objects with the same loss, apart from the number of messages,
+// share a warning.
 type loss struct {
 	effect   Effect // DropsMessages, LosesReplicas or MayDropMessages
 	from, to int    // replicas
 	importplan.Risk
-	deadLettered bool // the messages go to the queue's dead-letter exchange
-	unknown      bool // the queue's leader has not said what it holds
+	unknown bool // the queue's leader has not said what it holds
 }
-
-var unknownContents = importplan.Contents{Messages: importplan.Unknown, Length: importplan.Unknown, Bytes: importplan.Unknown}
 
 func (o *object) addLoss(l loss) {
 	o.effects.addIf(true, l.effect)
 	o.losses = append(o.losses, l)
+}
+
+func (o *object) addRisks(risks []importplan.Risk, known bool) {
+	for _, r := range risks {
+		l := loss{effect: MayDropMessages, Risk: r, unknown: !known}
+		if r.When == importplan.AtOnce {
+			l.effect = DropsMessages
+			o.dropped += r.Messages
+		}
+		if !known {
+			l.Messages = 0
+		}
+		o.addLoss(l)
+	}
 }
 
 // findLosses adds the losses of a queue to o.
@@ -29,57 +43,103 @@ func (p *Preview) findLosses(o *object, before, after *broker.QueueOutcome) {
 	if after.Replicas < before.Replicas {
 		o.addLoss(loss{effect: LosesReplicas, from: before.Replicas, to: after.Replicas})
 	}
-	was, is := &before.Settings, &after.Settings
-	if refusesWhenFull(was) && dropsWhenFull(is) {
-		o.addLoss(loss{effect: MayDropMessages, Risk: importplan.Risk{Key: "overflow"}, deadLettered: is.DeadLetter})
-	}
-	risks := risksOf(was, is, unknownContents)
-	if len(risks) == 0 || p.change.Counts == nil { // so most previews never look at a queue's contents
+	if p.change.Counts == nil {
 		return
 	}
-	counts, known := p.change.Counts(before.Queue)
-	contents := importplan.Contents{
-		Messages: int64(counts.Messages()), Length: int64(counts.Ready + counts.Delayed + counts.Prepared), Bytes: counts.ReadyBytes + counts.WaitingBytes,
+	was, is := p.topologies(after.Queue.Vhost)
+	c := importplan.Transition{Was: was.place(before), Is: is.place(after), Holds: importplan.UnknownContents}
+	if len(importplan.Risks(c)) == 0 { // so most previews never look at a queue's contents
+		return
 	}
-	if known {
-		risks = risksOf(was, is, contents)
-	}
-	for _, r := range risks {
-		l := loss{effect: MayDropMessages, Risk: r, unknown: !known}
-		limitsLength := r.Key == "max-length" || r.Key == "max-length-bytes"
-		switch {
-		case !known || !limitsLength:
-		case is.Kind == policy.Stream: // retention removes only whole segments
-			if contents.Bytes <= r.Limit {
-				continue
-			}
-		case counts.Ready > 0: // a message that waits for its time is dropped only once it is ready
-			l.effect, l.deadLettered = DropsMessages, is.DeadLetter
-			if r.Key == "max-length" {
-				o.dropped = min(int64(counts.Ready), contents.Length-r.Limit)
-			}
-		}
-		o.addLoss(l)
-	}
+	var known bool
+	c.Holds, known = p.change.contents(before.Queue)
+	o.addRisks(importplan.Risks(c), known)
 }
 
-func hasLengthLimit(s *policy.Settings) bool {
-	return s.Kind != policy.Stream && (s.MaxLength >= 0 || s.MaxBytes >= 0)
+// findExchangeLosses adds the losses of an exchange to o.
+func (p *Preview) findExchangeLosses(o *object, before, after *policy.Policy) {
+	x := o.exchange
+	was, is := p.topologies(x.Vhost)
+	o.addRisks(importplan.Risks(importplan.Transition{
+		Was: importplan.Place{Settings: new(policy.ResolveExchange(x.Arguments, before)), Routes: was.routes},
+		Is:  importplan.Place{Settings: new(policy.ResolveExchange(x.Arguments, after)), Routes: is.routes},
+	}), true)
 }
 
-func refusesWhenFull(s *policy.Settings) bool {
-	return hasLengthLimit(s) && s.Overflow != policy.DropHead
-}
-
-func dropsWhenFull(s *policy.Settings) bool {
-	return hasLengthLimit(s) && s.Overflow == policy.DropHead
-}
-
-// risksOf leaves out the message TTL, because a new TTL applies only to messages that arrive afterwards.
-// An empty queue still has the risks of dead-lettering, because they cost the messages that arrive afterwards.
-func risksOf(was, is *policy.Settings, c importplan.Contents) []importplan.Risk {
-	if c.Messages == 0 {
-		return importplan.DeadLetterRisks(was, is)
+// contents returns what a queue holds, and whether that is known.
+func (c *Change) contents(d *meta.Queue) (importplan.Contents, bool) {
+	n, known := c.Counts(d)
+	if !known {
+		return importplan.UnknownContents, false
 	}
-	return slices.DeleteFunc(importplan.Risks(was, is, c), func(r importplan.Risk) bool { return r.Key == "message-ttl" })
+	return importplan.Contents{
+		Ready: int64(n.Ready), Unacked: int64(n.Unacked), Waiting: int64(n.Delayed + n.Prepared), Letters: int64(n.Letters),
+		Bytes: n.ReadyBytes + n.WaitingBytes, UnackedBytes: n.UnackedBytes,
+	}, true
+}
+
+// topology is one virtual host before or after a change. It implements importplan.Topology.
+type topology struct {
+	change *Change
+	view   *meta.View // change.Before or change.After
+	vhost  string
+	routes *importplan.Routes
+}
+
+func newTopology(c *Change, view *meta.View, vhost string) *topology {
+	t := &topology{change: c, view: view, vhost: vhost}
+	t.routes = importplan.NewRoutes(t)
+	return t
+}
+
+// topologies returns a virtual host before and after the change.
+func (p *Preview) topologies(vhost string) (before, after *topology) {
+	if p.before == nil || p.before.vhost != vhost { // the virtual hosts are compared one after the other
+		p.before, p.after = newTopology(&p.change, p.change.Before, vhost), newTopology(&p.change, p.change.After, vhost)
+	}
+	return p.before, p.after
+}
+
+func (t *topology) place(o *broker.QueueOutcome) importplan.Place {
+	q := o.Queue
+	return importplan.Place{Name: q.Name, Settings: &o.Settings, Transient: !q.Durable, AutoDelete: q.AutoDelete, Exclusive: q.Exclusive, Routes: t.routes}
+}
+
+// Exchange implements importplan.Topology.
+func (t *topology) Exchange(name string) (kind string, s policy.Settings, exists bool) {
+	x, exists := t.view.Exchange(t.vhost, name)
+	if !exists {
+		return "", s, false
+	}
+	before, applies := t.change.ExchangePolicy(x)
+	if t.view == t.change.Before {
+		applies = before
+	}
+	routing, _ := exchange.Exchange{Type: x.Type, Arguments: x.Arguments}.RoutesAs() // an unknown type counts as one that may match
+	return string(routing.Name), policy.ResolveExchange(x.Arguments, applies), true
+}
+
+// Bindings implements importplan.Topology.
+func (t *topology) Bindings(exchange string) (all []importplan.Binding) {
+	for b := range t.view.BindingsFrom(t.vhost, exchange) {
+		all = append(all, importplan.Binding{Key: b.Key, Destination: b.Destination, ToExchange: b.DestinationType == "exchange"})
+	}
+	return all
+}
+
+// HasQueue implements importplan.Topology.
+func (t *topology) HasQueue(name string) bool {
+	_, exists := t.view.Queue(t.vhost, name)
+	return exists
+}
+
+// Queue implements importplan.Topology. Only the topology after a change is asked.
+func (t *topology) Queue(name string) (importplan.Place, importplan.Contents) {
+	d, _ := t.view.Queue(t.vhost, name)
+	before, after := t.change.Queue(d)
+	var holds importplan.Contents
+	if before.Queue != nil && (after.Settings.MaxLength >= 0 || after.Settings.MaxBytes >= 0) {
+		holds, _ = t.change.contents(before.Queue)
+	}
+	return t.place(&after), holds
 }

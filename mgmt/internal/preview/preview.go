@@ -7,7 +7,6 @@ import (
 
 	"amqpd/broker"
 	"amqpd/cluster/meta"
-	"amqpd/internal/importplan"
 	"amqpd/policy"
 )
 
@@ -16,7 +15,7 @@ type Effect uint8
 
 // The effects. One object can have several.
 const (
-	DropsMessages   Effect = iota // a length limit removes messages at once
+	DropsMessages   Effect = iota // a length limit removes messages at once, or waiting dead letters are discarded
 	LosesReplicas                 // it has fewer replicas afterwards
 	MayDropMessages               // a setting can remove messages that the queue has now, or later ones that were safe
 	NotGoverned                   // a policy that is being set matches it, but does not apply
@@ -74,6 +73,8 @@ type Preview struct {
 
 	change  Change
 	objects []object // worst first, then queues before exchanges, then by virtual host and name
+
+	before, after *topology // of the virtual host that is being compared
 }
 
 // object is a queue or an exchange on which the change has an effect. It is small, because there may be very many. Entries
@@ -83,7 +84,7 @@ type object struct {
 	exchange *meta.Exchange
 	effects  effectSet
 	losses   []loss
-	dropped  int64          // messages that max-length removes
+	dropped  int64          // messages that are removed at once, as far as they can be counted
 	obstacle obstacle       // if it has the effect NotGoverned
 	had      *policy.Policy // the policy of a queue before the change, or nil
 }
@@ -187,8 +188,8 @@ func (p *Preview) compareExchange(x *meta.Exchange, s *subjects) *object {
 	same := nameOf(before) == nameOf(after) && reflect.DeepEqual(policy.InForceOnExchange(x.Arguments, before), policy.InForceOnExchange(x.Arguments, after))
 	o.effects.addIf(!same, Changes)
 	o.effects.addIf(s.isLeft(0, before, after), LeavesPolicy)
-	if policy.ResolveExchange(x.Arguments, before).HasAlternate && !policy.ResolveExchange(x.Arguments, after).HasAlternate {
-		o.addLoss(loss{effect: MayDropMessages, Risk: importplan.Risk{Key: "alternate-exchange"}})
+	if !same {
+		p.findExchangeLosses(o, before, after)
 	}
 	return o
 }

@@ -19,7 +19,7 @@ const (
 type group struct {
 	names             []string // the first maxNames
 	queues, exchanges int
-	dropped           int64
+	messages          int64 // the sum of their loss.Messages
 }
 
 func (g *group) add(o *object) {
@@ -31,7 +31,6 @@ func (g *group) add(o *object) {
 	} else {
 		g.exchanges++
 	}
-	g.dropped += o.dropped
 }
 
 func (g *group) size() int { return g.queues + g.exchanges }
@@ -72,7 +71,10 @@ func (p *Preview) Warnings() []string {
 	for i := range p.objects {
 		o := &p.objects[i]
 		for _, l := range o.losses {
-			all.add(key{l, o.vhost()}, o)
+			k := key{l, o.vhost()}
+			k.Messages = 0
+			all.add(k, o)
+			all.groups[k].messages += l.Messages
 		}
 	}
 	slices.SortStableFunc(all.keys, func(a, b key) int { return int(a.effect) - int(b.effect) })
@@ -81,9 +83,13 @@ func (p *Preview) Warnings() []string {
 		warnings = append(warnings, p.placed(k.vhost, k.sentence(all.groups[k])))
 	}
 	if rest := len(all.keys) - maxSentences; rest > 0 {
-		warnings = append(warnings, fmt.Sprintf("There %s not shown here.", either(rest == 1, "is 1 more warning that is", "are "+count(rest)+" more warnings that are")))
+		warnings = append(warnings, notShown(rest, "warning"))
 	}
 	return warnings
+}
+
+func notShown(rest int, noun string) string {
+	return fmt.Sprintf("There %s not shown here.", either(rest == 1, "is 1 more "+noun+" that is", "are "+count(rest)+" more "+noun+"s that are"))
 }
 
 // within begins a sentence with its virtual host, if the change can affect several.
@@ -97,43 +103,6 @@ func (p *Preview) placed(vhost, sentence string) string {
 		sentence = "the " + rest
 	}
 	return p.within(vhost) + sentence
-}
-
-// sentence describes a loss of the objects in g.
-func (l *loss) sentence(g *group) string {
-	one := g.size() == 1
-	its, it := either(one, "its", "their"), either(one, "it", "they")
-	switch l.effect {
-	case LosesReplicas:
-		text := fmt.Sprintf("%s will lose %d of %s %d replicas", g, l.from-l.to, its, l.from)
-		return text + either(l.to == 1, ", and will no longer survive the loss of a node.", ".")
-	case DropsMessages:
-		what := its + " oldest messages"
-		if l.Key == "max-length" {
-			what = plural(g.dropped, "message") + either(one, "", " in all")
-		}
-		return fmt.Sprintf("%s will %s %s at once, because %s will be %s.", g, either(l.deadLettered, "dead-letter", "drop"), what, l.Key, count(l.Limit))
-	}
-	var text string
-	switch l.Key {
-	case "expires":
-		text = fmt.Sprintf("will be deleted with %s messages once %s unused for %v", its, either(one, "it is", "they are"), millis(l.Limit))
-	case "delivery-limit":
-		text = fmt.Sprintf("will give up on messages that are requeued more than %s", plural(l.Limit, "time"))
-	case "dead-letter-exchange":
-		text = fmt.Sprintf("will lose %s dead-letter exchange, so %s will drop messages that are rejected or expire", its, it)
-	case "alternate-exchange":
-		return fmt.Sprintf("The %s %s will lose %s alternate exchange, so %s will drop messages that match no binding.", either(one, "exchange", "exchanges"), g, its, it)
-	case "dead-letter-strategy":
-		text = "will no longer dead-letter at least once, so dead letters can be lost"
-	case "overflow":
-		text = fmt.Sprintf("will %s %s oldest messages when full, instead of refusing new ones", either(l.deadLettered, "dead-letter", "drop"), its)
-	case "max-age":
-		text = fmt.Sprintf("may drop messages that are older than %v", millis(l.Limit))
-	default:
-		text = fmt.Sprintf("may drop %s oldest messages, because %s will be %s", its, l.Key, count(l.Limit))
-	}
-	return fmt.Sprintf("%s %s.%s", g, text, either(l.unknown, " What "+either(one, "the queue holds", "the queues hold")+" is not known now.", ""))
 }
 
 // Note explains why a policy does not apply to some objects that it matches, or why an import leaves some objects unchanged.

@@ -36,3 +36,31 @@ func TestPolicyWarnings(t *testing.T) {
 		n.Shows("/api/queues/%2F/orders", `"policy":`+shown)
 	}
 }
+
+// An import warns as set_policy does, and its dry run gives the same warning beforehand.
+func TestImportWarnings(t *testing.T) {
+	n := binary.StartCluster(t, 1, "--sync", "os").Nodes[0]
+	n.Ask("PUT", "/api/queues/%2F/invoices", `{"durable":true}`)
+	n.Ask("POST", "/api/exchanges/%2F/amq.default/publish", `{"properties":{},"routing_key":"invoices","payload":"m","payload_encoding":"string"}`)
+	const file = `{"policies":[{"vhost":"/","name":"cap","pattern":"^inv","definition":{"max-length":0}}]}`
+	const warning = "Warning: invoices will drop 1 message at once, because max-length will be 0.\n"
+	for _, c := range []struct {
+		file, flags   string
+		code          int
+		out, said     string
+		messagesAfter string
+	}{
+		{file, "--dry-run", 0, "add     1 policy", warning, "1"},
+		{file, "--dry-run --vhost /", 0, "nothing has changed", warning, "1"},
+		{`{"queues":5}`, "--dry-run", 65, "", "Error:", "1"},
+		{file, "", 0, "Successfully", warning, "0"},
+	} {
+		var out, said strings.Builder
+		args := append([]string{"--data-dir", n.Data(), "import_definitions", "-"}, strings.Fields(c.flags)...)
+		code := ctl.Run("amqpd ctl", args, ctl.IO{In: strings.NewReader(c.file), Out: &out, Err: &said})
+		if code != c.code || !strings.Contains(out.String(), c.out) || !strings.Contains(said.String(), c.said) {
+			t.Errorf("%s: code %d, with the output %q and the warning %q", c.flags, code, &out, &said)
+		}
+		n.Shows("/api/queues/%2F/invoices", `"messages":`+c.messagesAfter)
+	}
+}

@@ -75,6 +75,7 @@ func TestRedriveAll(t *testing.T) {
 	p.says("Position " + page.Messages[0].Position.String())
 	p.press("Redrive")
 	p.says("3 messages will be redriven")
+	p.says("3 to “work”")
 	p.press("Start redrive")
 	p.transfer("to their source queues")
 	p.says("The queue is empty")
@@ -102,4 +103,24 @@ func TestMoveWhatIsFound(t *testing.T) {
 	must.Eventually(t, "one message to be moved", func() bool { return n.ready("from") == 11 && n.ready("to") == 1 })
 	p.visit("messages", "/", "to")
 	p.until("the message", `document.querySelector('.payload pre')?.textContent.includes('"job": 7')`)
+}
+
+// The dialog shows what could drop the messages at their destination, and asks before it starts the transfer.
+func TestMoveAsksBeforeALoss(t *testing.T) {
+	n := start(t)
+	n.queue("from")
+	n.must(http.MethodPut, "/queues/%2F/small", map[string]any{"durable": true, "arguments": map[string]any{"x-max-length": 2}})
+	n.put("from", 5, `{"job":%d}`)
+	p := n.asGuest()
+	p.visit("messages", "/", "from")
+	p.press("Move or copy")
+	p.fill("Destination queue", "small")
+	p.says("so it would drop up to 3 of its oldest")
+	p.press("Start move")
+	p.says("Transfer the messages anyway?")
+	if left := n.ready("from"); left != 5 {
+		t.Errorf("before the answer, the source has %d messages", left)
+	}
+	p.press("Transfer anyway")
+	p.transfer("done")
 }

@@ -34,10 +34,9 @@ export function QueueMessages({ vhost, name, query: q }) {
   useEffect(() => { // a link from a finding does not know the queue's type
     if (queue?.type === 'stream') location.replace(messagesHref(queue));
   }, [queue?.type]);
-  const matches = { ready: found.messages.filter((m) => m.state === 'ready').length, all: found.cursor === null && (q.state || 'ready') === 'ready' };
   const target = may.operate() && { vhost, queue: name, changed: found.again };
   const dead = found.messages.some((m) => m.properties?.headers?.['x-death']);
-  const begin = (action) => ask(TransferDialog, { vhost, queue: name, action, filter, matches });
+  const begin = (action) => ask(TransferDialog, { vhost, queue: name, action, filter });
   return html`
     <${Page} title=${name} crumbs=${[['Messages', '#/messages'], [vhost, '#/messages']]} lead=${queue ? amounts(queue) : ' '}
       actions=${html`<a class="btn" href=${queueHref(vhost, name)}><${Icon} name="queues" />Queue details</a>

@@ -1,12 +1,12 @@
 /** The dialog to move, copy or redrive messages. The node runs the transfer, which continues after the page is closed. */
-import { html, useState } from '../core/dom.js';
+import { html, useState, useEffect } from '../core/dom.js';
 import { at, post } from '../core/api.js';
-import { usePoll, refresh } from '../core/poll.js';
+import { refresh } from '../core/poll.js';
 import { count, plural } from '../core/format.js';
 import { describe } from '../domain/search.js';
-import { Dialog, say } from '../ui/dialog.js';
+import { Dialog, confirm, say } from '../ui/dialog.js';
 import { Form, Field, Select, Radios, useForm } from '../ui/forms.js';
-import { Note } from '../ui/parts.js';
+import { Note, ErrorNote } from '../ui/parts.js';
 import { useNames } from '../ui/choices.js';
 
 const actions = [
@@ -15,8 +15,8 @@ const actions = [
   ['copy', 'Copy', 'Keep them and send copies elsewhere'],
 ];
 const returns = [
-  ['queue', 'Source queue', 'Only the queue that first dead-lettered the message gets it'],
-  ['exchange', 'Original exchange', 'Republished as at first: every bound queue gets the message again'],
+  ['queue', 'Source queue', 'Only the queue that gave the message up gets it'],
+  ['exchange', 'Original exchange', 'Republished as it reached that queue: every bound queue gets it again'],
 ];
 const all = ['all', 'All messages in the queue'];
 const promise = {
@@ -38,27 +38,104 @@ function body(f, filter) {
 
 const participles = { redrive: 'redriven', move: 'moved', copy: 'copied' };
 
-// amount says how many messages the transfer will take. A search that has not reached the end gives a range.
-function amount(f, ready, matches) {
-  const most = Math.min(ready, Number(f.limit) > 0 ? Number(f.limit) : ready);
-  const least = f.which === 'found' ? Math.min(most, matches.ready) : most;
-  const exact = least === most || matches.all;
-  return `${exact ? plural(least, 'message') : `Between ${count(least)} and ${plural(most, 'message')}`} will be ${participles[f.action]}`;
+const typing = 350; // ms after the last keystroke before the preview is requested
+const named = 5; // destinations that the dialog lists
+
+const withoutDestination = ({ destination: _, ...request }) => request;
+
+// During an upgrade, the queue may be led by a node whose release has no previews of transfers.
+const lacksPreviews = (error) => error.status === 405 || (error.status === 404 && !error.reason?.includes('NOT_FOUND'));
+
+/**
+ * Returns the broker's preview of a transfer, or neither data nor an error while the preview is being made.
+ * @param {string} path of the preview
+ * @param {object} request the transfer
+ * @param {boolean} complete false while the form has no destination; the messages are then only counted
+ */
+function usePreview(path, request, complete) {
+  const key = JSON.stringify([{ ...request, rate: undefined }, complete]);
+  const [state, set] = useState({ key: '', data: null, error: null });
+  useEffect(() => {
+    const abort = new AbortController();
+    const ask = (what) => post(path, what, { signal: abort.signal });
+    const load = async () => {
+      if (!complete) return ask(withoutDestination(request));
+      try {
+        return await ask(request);
+      } catch (error) {
+        if (error.name === 'AbortError' || !request.destination) throw error;
+        return ask(withoutDestination(request)); // the name may be half typed; starting the transfer reports the error
+      }
+    };
+    const timer = setTimeout(() => load().then(
+      (data) => set({ key, data, error: null }),
+      (error) => { if (error.name !== 'AbortError') set({ key, data: null, error }); },
+    ), state.key ? typing : 0);
+    return () => { clearTimeout(timer); abort.abort(); };
+  }, [key]);
+  return state.key === key ? state : { data: null, error: null };
 }
 
 /**
- * @param {{vhost: string, queue: string, action: string, filter: Record<string,string>, matches: {ready: number, all: boolean}, done: Function}} props
- * filter is the search on the page; matches is how many ready messages it has found, and whether those are all
+ * Asks the broker anew what could drop the messages, because the dialog may have been open for long.
+ * @param {string} path of the preview
+ * @param {object} request the transfer
+ * @returns {Promise<string[]>}
  */
-export function TransferDialog({ vhost, queue, action, filter, matches, done }) {
-  const ready = usePoll(`${at('queues', vhost, queue)}?columns=messages_ready`).data?.messages_ready;
+async function warningsFor(path, request) {
+  try {
+    return (await post(path, request)).warnings;
+  } catch (error) {
+    if (!lacksPreviews(error)) throw error;
+    return ['The queue’s node runs an older release, which cannot tell whether the destination keeps the messages.'];
+  }
+}
+
+/**
+ * Shows how many messages a transfer takes, where they go, and what could drop them there.
+ * @param {{action: string, preview: {data: ?object, error: ?Error}}} props
+ */
+function Outcome({ action, preview: { data, error } }) {
+  const least = data?.unexamined > 0 ? 'At least ' : '';
+  const amount = data && `${least}${plural(data.messages, 'message')} will be ${participles[action]}`;
+  const shown = data?.destinations.slice(0, named) ?? [];
+  const others = (data?.destination_count ?? 0) - shown.length;
+  return html`
+    <div class="wide stack" aria-live="polite">
+      ${error && !lacksPreviews(error) && html`<${ErrorNote} error=${error} />`}
+      <${Note} title=${amount || (!error && 'Counting the messages …')}>
+        ${shown.length > 0 && html`
+          <ul aria-label="Destinations">
+            ${shown.map((d) => html`
+              <li class="break">${count(d.messages)} to ${d.kind === 'exchange' && 'the exchange '}“${d.name}”</li>`)}
+            ${others > 0 && html`<li>and to ${plural(others, 'more queue')}</li>`}
+          </ul>`}
+        ${data?.notes.map((note) => html`<p>${note}</p>`)}
+        <p>${promise[action] || promise.move}</p>
+      <//>
+      ${data?.warnings.length > 0 && html`
+        <${Note} tone="warn" title="Messages can be lost">${data.warnings.map((w) => html`<p>${w}</p>`)}<//>`}
+    </div>`;
+}
+
+/**
+ * @param {{vhost: string, queue: string, action: string, filter: Record<string,string>, done: Function}} props
+ * filter is the search on the page
+ */
+export function TransferDialog({ vhost, queue, action, filter, done }) {
   const words = describe(filter);
   const [f, on] = useForm({ action, which: words ? 'found' : 'all', kind: 'queue', to: '', key: '', redriveTo: 'queue', rate: '', limit: '' });
   const [more, setMore] = useState(false);
   const names = useNames(f.kind === 'queue' ? 'queues' : 'exchanges', vhost);
   const cancel = html`<button type="button" class="btn" onClick=${() => done(false)}>Cancel</button>`;
+  const request = body(f, filter);
+  const previewPath = at('preview', 'queues', vhost, queue, 'transfers');
+  const preview = usePreview(previewPath, request, f.action === 'redrive' || f.to !== '');
   const send = async () => {
-    await post(at('queues', vhost, queue, 'transfers'), body(f, filter));
+    const run = () => post(at('queues', vhost, queue, 'transfers'), request);
+    const lost = await warningsFor(previewPath, request);
+    if (lost.length === 0) await run();
+    else if (!await confirm({ title: 'Transfer the messages anyway?', lost, action: 'Transfer anyway', run })) return;
     done(true);
     say('Transfer started', 'The page shows its progress.');
     refresh();
@@ -78,8 +155,7 @@ export function TransferDialog({ vhost, queue, action, filter, matches, done }) 
           <${Field} label="Maximum count" type="number" min="1" value=${f.limit} set=${on('limit')} placeholder="All" hint="messages" />
           <${Field} label="Maximum rate" type="number" min="1" value=${f.rate} set=${on('rate')} placeholder="Unlimited" hint="messages per second" />`
     : html`<p class="wide"><button type="button" class="btn quiet small edge" onClick=${() => setMore(true)}>Limit count or rate</button></p>`}
-        <div class="wide"><${Note} title=${ready !== undefined && amount(f, ready, matches)}>
-          ${promise[f.action] || promise.move} A message that cannot be transferred stays in the queue and is counted as failed.<//></div>
+        <${Outcome} action=${f.action} preview=${preview} />
       <//>
     <//>`;
 }

@@ -1,0 +1,117 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"amqpd/internal/importplan"
+	"amqpd/internal/nodeclient"
+	"amqpd/internal/terminal"
+)
+
+// transferPreview is the broker's answer to the question what a transfer would do.
+type transferPreview struct {
+	Messages, Failing, Unexamined int64
+	Destinations                  []transferDestination
+	DestinationCount              int `json:"destination_count"`
+	Warnings, Notes               []string
+}
+
+type transferDestination struct {
+	Kind     string `json:"kind"`
+	Name     string `json:"name"`
+	Messages int64  `json:"messages"`
+}
+
+// plan asks the broker what a transfer would do. destination is nil for a redrive.
+func (m *queueMove) plan(c *call, source, destination *queue, request transferRequest) (plan, error) {
+	var preview transferPreview
+	err := c.do(http.MethodPost, path("preview", "queues", c.vhost, source.Name, "transfers"), request, &preview)
+	if lacksRoute(err) {
+		preview, err = m.estimate(c, source, destination)
+	}
+	if err != nil {
+		return plan{}, err
+	}
+	p := plan{question: "Move the messages?", losses: preview.Warnings}
+	p.preview = object{
+		"queue": source.Name, "messages": preview.Messages, "failing": preview.Failing, "unexamined": preview.Unexamined, "transfer": request,
+		"destinations": append([]transferDestination{}, preview.Destinations...),
+		"warnings":     append([]string{}, preview.Warnings...), "notes": append([]string{}, preview.Notes...),
+	}
+	if m.dryRun || len(p.losses) > 0 {
+		p.effects = append(preview.describe(source.Name), preview.Notes...)
+	}
+	return p, nil
+}
+
+// lacksRoute reports whether a request has failed because the node runs a release that does not know the route.
+func lacksRoute(err error) bool {
+	return nodeclient.HasStatus(err, http.StatusMethodNotAllowed) || (nodeclient.HasStatus(err, http.StatusNotFound) && !refusedWith(err, "NOT_FOUND"))
+}
+
+// describe returns the lines that say how many messages would go where.
+func (p *transferPreview) describe(source string) []string {
+	amount := terminal.Counted(p.Messages, "message")
+	switch {
+	case p.Unexamined > 0 && p.Destinations == nil:
+		amount = "Up to " + amount
+	case p.Unexamined > 0:
+		amount = "At least " + amount
+	}
+	first := fmt.Sprintf("%s would move from %q", amount, source)
+	switch len(p.Destinations) {
+	case 0:
+		return []string{first + "."}
+	case 1:
+		return []string{first + " to " + p.Destinations[0].String() + "."}
+	}
+	lines := []string{first + ":"}
+	for _, d := range p.Destinations {
+		lines = append(lines, fmt.Sprintf("  %s to %s", terminal.Number(d.Messages), d))
+	}
+	if rest := p.DestinationCount - len(p.Destinations); rest > 0 {
+		lines = append(lines, "  and to "+terminal.Counted(int64(rest), "more queue"))
+	}
+	return lines
+}
+
+// String names the destination.
+func (d transferDestination) String() string {
+	if d.Kind == "exchange" {
+		return fmt.Sprintf("the delayed exchange %q", d.Name)
+	}
+	return fmt.Sprintf("%q", d.Name)
+}
+
+// estimate stands in for the preview of a node before 0.9.0, which may lead the source during an upgrade. It assumes that
+// all messages match, and can judge only a destination that the command line names.
+func (m *queueMove) estimate(c *call, source, destination *queue) (p transferPreview, err error) {
+	p.Unexamined, err = c.depth(source.Name)
+	p.Messages = min(p.Unexamined, cmp.Or(m.count, p.Unexamined))
+	p.Notes = []string{"The node runs a release before 0.9.0, which cannot count the matches or name their destinations."}
+	if err != nil || destination == nil {
+		return p, err
+	}
+	var keys []string
+	for _, r := range importplan.Risks(importplan.Transition{
+		Was: c.placeOf(source), Is: c.placeOf(destination),
+		Holds:   importplan.Contents{Ready: orZero(destination.Messages), Bytes: destination.Bytes},
+		Arrives: &importplan.Arrival{Messages: p.Messages, Bytes: source.Bytes},
+	}) {
+		if r.When < importplan.IfGivenUp {
+			keys = append(keys, r.Key)
+		}
+	}
+	if keys != nil {
+		p.Warnings = []string{fmt.Sprintf("The queue %q may not keep the messages (%s).", destination.Name, strings.Join(keys, ", "))}
+	}
+	return p, nil
+}
+
+func (c *call) placeOf(q *queue) importplan.Place {
+	settings, _ := q.resolve(c.generation())
+	return importplan.Place{Name: q.Name, Settings: &settings, Transient: !q.Durable, AutoDelete: q.AutoDelete, Exclusive: q.Exclusive}
+}
