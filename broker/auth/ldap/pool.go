@@ -122,6 +122,9 @@ func (p *Pool) Search(ctx context.Context, as Account, s Search) (found []Entry,
 // A slow request is never repeated: that would add to the load of the directory, and each repeated bind with a wrong
 // password would count towards the lockout of the account. Only a closed connection, or the answer that the server is
 // busy or unavailable, sends the request on to the next server.
+//
+// A server may answer checks although its database hangs. So as soon as a request has been silent for too long, later
+// requests begin with the next server, while the silent request keeps waiting.
 func (p *Pool) use(ctx context.Context, request func(*connection) error) error {
 	idle, first := p.take()
 	servers := slices.Concat(p.Servers[first:], p.Servers[:first])
@@ -130,19 +133,18 @@ func (p *Pool) use(ctx context.Context, request func(*connection) error) error {
 		if err != nil {
 			return err
 		}
-		sent, enough := time.Now(), silenceTimeout(ctx, 2)
+		chosen := slices.Index(p.Servers, c.server)
+		p.shiftPreference(first, chosen)
+		first = chosen
+		silence := time.AfterFunc(silenceTimeout(ctx, 2), func() { p.shiftPreference(chosen, (chosen+1)%len(p.Servers)) })
 		err = c.within(ctx, func() error { return request(c) })
+		silence.Stop()
 		if !broken(err) {
-			p.prefer(slices.Index(p.Servers, c.server))
 			c.question = ctx.Done()
 			p.put(c)
 			return err
 		}
 		c.close()
-		if ctx.Err() != nil && time.Since(sent) >= enough {
-			// The server may answer checks although its database hangs, so later requests begin with the next server.
-			p.prefer((slices.Index(p.Servers, c.server) + 1) % len(p.Servers))
-		}
 		if c != idle {
 			servers = slices.DeleteFunc(servers, func(server string) bool { return server == c.server })
 		}
@@ -170,11 +172,14 @@ func broken(err error) bool {
 		e.ResultCode == goldap.LDAPResultBusy || e.ResultCode == goldap.LDAPResultUnavailable)
 }
 
-// prefer makes later requests begin with the server at an index of Servers.
-func (p *Pool) prefer(index int) {
+// shiftPreference makes later requests begin with the server at index to, if they now begin with the one at index from.
+// Otherwise another request has changed the preference meanwhile, and an older request must not undo that.
+func (p *Pool) shiftPreference(from, to int) {
 	p.mu.Lock()
-	changed := p.preferred != index
-	p.preferred = index
+	changed := p.preferred == from && from != to
+	if changed {
+		p.preferred = to
+	}
 	p.mu.Unlock()
 	if changed {
 		p.CloseIdleConnections() // they lead to the previous server
@@ -193,10 +198,10 @@ func (p *Pool) take() (c *connection, first int) {
 	return c, p.preferred
 }
 
-// put keeps a connection for IdleTimeout, if there is room.
+// put keeps a connection for IdleTimeout, if there is room and its server is still the preferred one.
 func (p *Pool) put(c *connection) {
 	p.mu.Lock()
-	room := len(p.idle) < p.MaxIdle && p.IdleTimeout > 0
+	room := len(p.idle) < p.MaxIdle && p.IdleTimeout > 0 && c.server == p.Servers[p.preferred]
 	if room {
 		p.idle, c.expiry = append(p.idle, c), time.AfterFunc(p.IdleTimeout, func() { p.expire(c) })
 	}

@@ -18,7 +18,7 @@ import (
 func TestPool_CloseIdleConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ours, theirs := net.Pipe()
-		p, c := &Pool{MaxIdle: 1, IdleTimeout: time.Hour}, &connection{Conn: goldap.NewConn(ours, false), socket: ours}
+		p, c := &Pool{Servers: []string{"a"}, MaxIdle: 1, IdleTimeout: time.Hour}, &connection{Conn: goldap.NewConn(ours, false), socket: ours, server: "a"}
 		c.Start()
 		p.put(c)
 		began := time.Now()
@@ -198,6 +198,29 @@ func TestPool_LeavesAHungServerWithAShortTimeout(t *testing.T) {
 			cancel()
 		}
 	})
+}
+
+// Later logins do not wait for the timeout of the login that has met the hung server. That login's late answer, or its
+// timeout, does not lead them back.
+func TestPool_LeavesAHungServerWhileARequestWaits(t *testing.T) {
+	for _, delay := range []time.Duration{9 * time.Second, never} {
+		synctest.Test(t, func(t *testing.T) {
+			f := &fakeServers{servers: map[string]behaviour{"a": {bind: delay}}}
+			p := f.pool("a", "b")
+			defer p.CloseIdleConnections()
+			bind := func(ctx context.Context) error { return p.Bind(ctx, ann) }
+			go func() { _, _ = question(t, bind) }()
+			for _, pause := range []time.Duration{headStart + time.Millisecond, 20 * time.Second} {
+				time.Sleep(pause)
+				if took, err := question(t, bind); err != nil || took > 0 {
+					t.Errorf("delay %v: a login after %v: %v after %v", delay, pause, err, took)
+				}
+			}
+			if want := []string{"a bind", "b bind", "b bind"}; !slices.Equal(f.requests, want) {
+				t.Errorf("delay %v: requests %q, want %q", delay, f.requests, want)
+			}
+		})
+	}
 }
 
 func TestPool_ChecksOnceForEachQuestion(t *testing.T) {
