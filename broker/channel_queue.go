@@ -180,16 +180,18 @@ func (c *conn) endedQueue(id amqp.MethodID, name string) error {
 // is sent, if q was deleted.
 func (ch *channel) declared(q *queueRef, m *amqp.QueueDeclare) (alive bool, err error) {
 	renew := !m.Passive || (ch.c.origin.relayed && m.AutoDelete) // see counters
-	ready, consumers, alive, err := ch.counters(q, renew)
+	_, readyOnly := m.Arguments.Get(protocol.ReadyOnly)
+	readyOnly = readyOnly && m.Passive
+	ready, consumers, alive, err := ch.counters(q, renew, readyOnly)
 	if !alive || err != nil {
 		return alive, err
 	}
-	if here := q.here(); here != nil && !m.NoWait && !here.countIsFinal(ch.c.batch.now) {
+	if here := q.here(); here != nil && !m.NoWait && !readyOnly && !here.countIsFinal(ch.c.batch.now) {
 		if err := ch.c.awaitCount(here); err != nil {
 			return true, err
 		}
 		// x-expires counts from the answer. A lower count may be due to dead letters that the wait has not covered.
-		after, _, alive, err := ch.counters(q, renew)
+		after, _, alive, err := ch.counters(q, renew, false)
 		if !alive || err != nil {
 			return alive, err
 		}

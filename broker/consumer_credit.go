@@ -28,9 +28,9 @@ func (ch *channel) Flow(f protocol.Flow) error {
 func (ch *channel) basicCredit(m *amqp.BasicCredit) (err error) {
 	var ok amqp.BasicCreditOk
 	if k := ch.consumers[m.ConsumerTag]; k != nil {
-		ok.Available, _, _, err = ch.counters(k.ref, false)
+		ok.Available, _, _, err = ch.counters(k.ref, false, true)
 	} else if k := ch.remote[m.ConsumerTag]; k != nil {
-		ok.Available, _, _, err = ch.counters(k.ref, false)
+		ok.Available, _, _, err = ch.counters(k.ref, false, true)
 	} else if !ch.hasConsumer(m.ConsumerTag) {
 		err = amqp.PreconditionFailed(amqp.MethodBasicCredit, "unknown consumer tag '%s'", m.ConsumerTag)
 	}

@@ -155,9 +155,12 @@ func (ch *channel) deleteRemote(q *queueRef, m *amqp.QueueDelete) error {
 
 // counters returns the counts for declare-ok of a local or remote queue, and restarts its x-expires
 // countdown. alive is false if the queue was deleted. With renew it calls localQueue.renew first. A relay asks for that with the
-// flag auto-delete, which has no meaning in a passive declare.
-func (ch *channel) counters(q *queueRef, renew bool) (ready, consumers uint32, alive bool, err error) {
-	if n := ch.c.askCounts(q, renew); n.Known {
+// flag auto-delete, which has no meaning in a passive declare. readyOnly leaves out the queue's waiting dead letters.
+func (ch *channel) counters(q *queueRef, renew, readyOnly bool) (ready, consumers uint32, alive bool, err error) {
+	ask := &amqp.QueueDeclare{Queue: q.name, Passive: true, AutoDelete: renew}
+	if readyOnly {
+		ask.Arguments = amqp.Table{{Key: protocol.ReadyOnly, Value: amqp.Bool(true)}}
+	} else if n := ch.c.askCounts(q, renew); n.Known {
 		return uint32(n.Ready), uint32(n.Consumers), true, nil
 	}
 	if here := ch.find(q); here != nil {
@@ -168,13 +171,16 @@ func (ch *channel) counters(q *queueRef, renew bool) (ready, consumers uint32, a
 		}
 		ready, consumers, alive := here.declared(ch.c.batch)
 		if !alive && here.deposed() {
-			return ch.counters(q, renew)
+			return ch.counters(q, renew, readyOnly)
+		}
+		if readyOnly && q.stream == nil {
+			ready, _ = here.counters()
 		}
 		return uint32(ready), uint32(consumers), alive, nil
 	}
-	args, err := ch.askRemote(amqp.MethodQueueDeclare, q, &amqp.QueueDeclare{Queue: q.name, Passive: true, AutoDelete: renew})
+	args, err := ch.askRemote(amqp.MethodQueueDeclare, q, ask)
 	if err == errRelayLost {
-		return ch.counters(q, renew)
+		return ch.counters(q, renew, readyOnly)
 	}
 	if e, refused := err.(*amqp.Error); refused && e.Code == amqp.CodeNotFound && ch.c.b.deleted(q) {
 		return 0, 0, false, nil

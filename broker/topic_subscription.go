@@ -119,7 +119,7 @@ func (k topicSubscriber) Binding(b *meta.Binding) error { return k.ch.c.checkBin
 
 func (k topicSubscriber) Consumers(queue string) (n uint32, err error) {
 	if q := k.ch.c.vhost.queue(queue); q != nil {
-		_, n, _, err = k.ch.counters(q, false)
+		_, n, _, err = k.ch.counters(q, false, false)
 	}
 	return n, err
 }

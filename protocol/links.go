@@ -9,6 +9,10 @@ import (
 // ErrOverQuota is an error of LinkConn.AdmitInFlight.
 var ErrOverQuota = errors.New("a quota is used up")
 
+// ReadyOnly is an argument of a passive queue.declare. It asks for the number of messages that a consumer can get, without
+// the dead letters that wait in the queue. RabbitMQ and earlier releases ignore the arguments of a passive declare.
+const ReadyOnly = "x-amqpd-ready-only"
+
 // AMQP10 is the Protocol.Name of AMQP 1.0.
 const AMQP10 = "amqp10"
 

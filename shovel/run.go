@@ -18,6 +18,7 @@ import (
 	"amqpd/internal/link"
 	"amqpd/internal/pki"
 	"amqpd/internal/steady"
+	"amqpd/protocol"
 )
 
 const (
@@ -196,6 +197,11 @@ func (r *run) connect(ctx context.Context) error {
 		}
 	}
 	queue, err := r.declareSource(ctx, src)
+	if err == nil && r.deleteAfter == queueLength && queue.MessageCount > 0 {
+		// The count may include dead letters that wait in the queue. The shovel would take later messages in their place.
+		readyOnly := amqp.Table{{Key: protocol.ReadyOnly, Value: amqp.Bool(true)}}
+		err = src.Call(ctx, &amqp.QueueDeclare{Queue: queue.Queue, Passive: true, Arguments: readyOnly}, &queue)
+	}
 	if err != nil {
 		return fmt.Errorf("source: %w", err)
 	}

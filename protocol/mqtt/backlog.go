@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/protocol"
 )
 
 // backlog counts down the messages that were in the session's queues when a retained message was found. They may
@@ -47,8 +48,9 @@ func (c *conn) awaitsBacklog() bool {
 	if b.counted {
 		return true
 	}
+	readyOnly := amqp.Table{{Key: protocol.ReadyOnly, Value: amqp.Bool(true)}} // waiting dead letters are never delivered
 	for qos, exists := range c.session.queues {
-		if !exists || c.closed || c.define(&amqp.QueueDeclare{Queue: c.ownQueue(byte(qos)), Passive: true}) != nil {
+		if !exists || c.closed || c.define(&amqp.QueueDeclare{Queue: c.ownQueue(byte(qos)), Passive: true, Arguments: readyOnly}) != nil {
 			c.limitBacklog(qos, 0)
 		}
 	}

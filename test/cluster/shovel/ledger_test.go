@@ -186,6 +186,30 @@ func (s site) awaitMoved(name, from string) {
 }
 
 // The node that runs a shovel out of a quorum queue fails while a whole prefetch is unconfirmed.
+// A declare counts the dead letters that wait for a node. The shovel must not take later messages in their place, whether
+// it runs on the node of its source or not.
+func TestQueueLength_LeavesOutWaitingDeadLetters(t *testing.T) {
+	t.Parallel()
+	sites := startSites(t)
+	sites[2].queue("failed", nil)
+	for i, name := range []string{"near", "far"} {
+		sites[i].queue(name+".in", dying(amqp.Table{}, "failed"))
+		sites[0].queue(name+".out", nil)
+		sites[i].send("", name+".in", 0, 5)
+	}
+	sites[2].Stop()
+	for i, name := range []string{"near", "far"} {
+		sites[i].reject(name+".in", false)
+		must.Await(t, func() (bool, any) {
+			q, err := sites[i].Channel().QueueDeclarePassive(name+".in", true, false, false, false, nil)
+			return q.Messages == 5, err
+		})
+		sites[0].shovel(name, object{"src-uri": "amqp://guest:guest@" + sites[0].Addr, "src-delete-after": "queue-length"})
+		sites[0].awaitGone(name)
+		sites[0].expect(name+".out", 1, 5)
+	}
+}
+
 func TestLedger_Cluster(t *testing.T) {
 	t.Parallel()
 	eachOutage(t, func(t *testing.T, sites []site, far site, takeOut func(site) func()) {
