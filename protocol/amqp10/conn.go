@@ -99,21 +99,22 @@ type conn struct {
 	lastTx     uint64
 	rolledBack string // see rollbackCondition
 
-	busy        bool           // the reader is in Decode or a task
-	tasks       []func() error // that were posted meanwhile
-	admitted    bool           // the broker has admitted publishes during this Decode
-	inFlight    int            // bytes that were sent since the windows closed
-	parked      []parked
-	parkedBytes int
-	unparked    chan struct{} // closed and set to nil when overQuota ends
-	draining    bool          // a close waits for the frames before it
-	poll        *time.Timer   // see pollQuota
-	partial     int           // bytes of incomplete messages
-	inTx        int           // bytes of messages in transactions
-	scratch     *scratch      // nil between reads
-	coalescing  coalescing
-	flood       flood
-	settling    settling
+	busy            bool           // the reader is in Decode or a task
+	tasks           []func() error // that were posted meanwhile
+	admitted        bool           // the broker has admitted publishes during this Decode
+	inFlight        int            // bytes that were sent since the windows closed
+	parked          []parked
+	parkedBytes     int
+	unparked        chan struct{} // closed and set to nil when overQuota ends
+	draining        bool          // a close waits for the frames before it
+	poll            *time.Timer   // see pollQuota
+	partial         int           // bytes of incomplete messages
+	partialRequests int           // bytes that have arrived of incomplete messages to /management and to the coordinator
+	inTx            int           // bytes of messages in transactions
+	scratch         *scratch      // nil between reads
+	coalescing      coalescing
+	flood           flood
+	settling        settling
 
 	mu        sync.Mutex
 	sessions  []*session // by channel; written under mu

@@ -19,6 +19,9 @@ const (
 	maxState = 256
 	// maxUnanswered limits the links of a connection that the broker has detached, and the client has not.
 	maxUnanswered = 4096
+	// maxPartialRequests limits conn.partialRequests. No alarm holds back a request, because a delete or a commit may be what
+	// ends the alarm, so only this limit bounds their memory. The largest valid request has a table of arguments.
+	maxPartialRequests = 1 << 20
 
 	// keptBudget is the bytes of waiting deliveries in the process beyond which a connection may keep only keptAnyway.
 	keptBudget, keptShare = 512 << 20, 8
@@ -26,6 +29,9 @@ const (
 )
 
 var errKept = frame.Errorf(frame.LimitExceeded, "the node is short of memory for deliveries that wait for a session's window")
+
+var errRequestsTooLarge = frame.Errorf(frame.MessageTooLarge,
+	"the connection's incomplete requests to %s and to the transaction coordinator exceed %d bytes", managementAddress, maxPartialRequests)
 
 // keptByAll is the sum of conn.kept.
 var keptByAll atomic.Int64

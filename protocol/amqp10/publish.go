@@ -48,6 +48,8 @@ func (s *session) transfer(f *frame.Frame) error {
 		return nil
 	case most > 0 && len(l.partial)+len(f.Payload) > most:
 		return l.refuse(&t, frame.Errorf(frame.MessageTooLarge, "a message exceeds the limit of %d bytes", most))
+	case l.role != publisher && (t.More || !first) && s.c.partialRequests+len(f.Payload) > maxPartialRequests:
+		return l.refuse(&t, errRequestsTooLarge)
 	case first:
 		l.current = incoming{id: t.ID.N, format: t.Format}
 	}
@@ -88,8 +90,10 @@ func (l *inLink) assemble(payload []byte, more bool) error {
 		grown := append(c.settings.Memory.Get(max(need, 2*len(l.partial), frame.MinSize)), l.partial...)
 		l.dropPartial()
 		l.partial, c.partial = grown, c.partial+cap(grown)
+		l.countRequest(len(grown))
 	}
 	l.partial = append(l.partial, payload...)
+	l.countRequest(len(payload))
 	if more {
 		return nil
 	}
@@ -103,7 +107,15 @@ func (l *inLink) assemble(payload []byte, more bool) error {
 func (l *inLink) takePartial() (b []byte) {
 	b, l.partial = l.partial, nil
 	l.s.c.partial -= cap(b)
+	l.countRequest(-len(b))
 	return b
+}
+
+// countRequest adds to the connection's bytes of incomplete requests, unless the link publishes.
+func (l *inLink) countRequest(bytes int) {
+	if l.role != publisher {
+		l.s.c.partialRequests += bytes
+	}
 }
 
 func (l *inLink) dropPartial() {

@@ -473,6 +473,26 @@ func TestQuotaTraceAndMetrics(t *testing.T) {
 	c.receiver("other").drains(strings.Repeat("x", 1000), "parked")
 }
 
+// No alarm holds back a request, so the unfinished ones of all links share a limit. Finished and refused ones free their part.
+func unfinishedRequests(s setup) {
+	c := s.dial()
+	begin := func(l *link, kibibytes int) {
+		for range kibibytes / 4 {
+			l.transfer(frame.Transfer{More: true}, make([]byte, 4<<10))
+		}
+	}
+	for round := range 2 {
+		first := c.attach(named(fmt.Sprint("first", round), to("/management")))
+		second := c.attach(named(fmt.Sprint("second", round), frame.Attach{Target: (&frame.Terminus{Kind: frame.KindCoordinator}).Encode()}))
+		begin(first, 600)
+		begin(second, 600)
+		c.ends(frame.KindDetach, frame.MessageTooLarge)
+		begin(first, 400)
+		first.transfer(frame.Transfer{Aborted: true}, nil)
+	}
+	manager(c)("GET", "/queues/"+s.queue(), nil, "200")
+}
+
 func badCC(s setup) {
 	q := s.queue()
 	for _, cc := range []any{types.List{"a", uint64(1)}, types.List{types.Symbol("a")}, "a"} {

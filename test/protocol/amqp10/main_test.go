@@ -63,7 +63,7 @@ func TestBehaviour(t *testing.T) {
 			incompleteTransactions, refusedSubscription, vhostRefusals, permissionTaken,
 			subscriptionRights, namesWithABar, joinWhileLastLeaves, orderlyClose, deadLetters, absoluteExpiry, largeProperties,
 			jmsRefusals, jmsAddresses, refusedCommit, acceptAfterDetach, acrossSessions, successorKeepsOrder, convertedDeadLetter,
-			releasedWaits, outcomeKeepsTypes, badCC, nullInAFilter, retryTime, toldIfActive, rejectionInfo, firstCreditOfPython,
+			releasedWaits, outcomeKeepsTypes, badCC, unfinishedRequests, nullInAFilter, retryTime, toldIfActive, rejectionInfo, firstCreditOfPython,
 		} {
 			_, function, _ := strings.Cut(runtime.FuncForPC(reflect.ValueOf(test).Pointer()).Name(), ".")
 			t.Run(function+"/"+name, func(t *testing.T) {
