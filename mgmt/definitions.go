@@ -76,6 +76,9 @@ func (c *call) definitionsFile() (file []byte, redirect string, err error) {
 	if err != nil {
 		return nil, "", err
 	}
+	if err := c.affordObjects(text); err != nil {
+		return nil, "", err
+	}
 	kind, params, _ := mime.ParseMediaType(c.r.Header.Get("Content-Type"))
 	if kind != "multipart/form-data" {
 		if len(bytes.TrimSpace(text)) == 0 {

@@ -1,9 +1,11 @@
 package mgmt
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
+	"math"
 	"net/http"
 	"sync"
 	"time"
@@ -24,8 +26,11 @@ const (
 	// case is small values in arrays and objects.
 	decodeFactor = 32
 	// importFactor is the same for definitions. An import decodes one item at a time, but holds copies of the
-	// file, of a section, and of an item and its fields.
-	importFactor = 8
+	// file, of a section, and of an item and its fields. The worst case is a file that is one long string.
+	importFactor = 16
+	// objectCost is the most memory, in bytes, that one named object of a definitions file takes during an import. A queue
+	// needs that much although its text may have only 20 bytes.
+	objectCost = 2500
 	// firstRead is the initial size of a body's buffer, in bytes.
 	firstRead = 4 << 10
 	// maxLogin limits the body of an unauthenticated request, in bytes.
@@ -39,7 +44,7 @@ var (
 )
 
 // bodyBudget accounts for the memory of all request bodies, from the first byte read until the
-// response. One request at a time may exceed the budget. That request always makes progress, so large
+// response. One request at a time may exceed the budget, up to the memory limit. That request always makes progress, so large
 // requests cannot deadlock each other.
 type bodyBudget struct {
 	mu    sync.Mutex
@@ -139,7 +144,12 @@ func (c *call) routeBodySize() int64 {
 // readAll reads the request body, up to the route's limit. RabbitMQ 3.10 has no limit; the error text
 // is that of later releases (management-api §1).
 func (c *call) readAll() ([]byte, error) {
-	text, err := c.read(c.maxBodySize())
+	limit, affordable := c.maxBodySize(), c.affordableBodySize()
+	text, err := c.read(min(limit, affordable))
+	if err == errBodyTooLarge && affordable < limit && c.r.ContentLength <= limit {
+		err = badRequest("Exceeded HTTP request body size limit: the node's memory allows %d bytes for this request. "+
+			"Split it, or raise memory-limit", affordable)
+	}
 	if err != nil {
 		// Most clients send the whole body before they read the response.
 		_, _ = io.CopyN(io.Discard, c.r.Body, policy.MaxLargeBody)
@@ -191,6 +201,25 @@ func (c *call) bodyCost() int64 {
 		return importFactor
 	}
 	return decodeFactor
+}
+
+// affordableBodySize returns the largest body, in bytes, that the node can decode within its memory limit. A body of up to
+// policy.MaxBody always passes, so that a node with a tiny limit can still be managed. So does a block of a backup.
+func (c *call) affordableBodySize() int64 {
+	limit := int64(min(c.s.broker.Limits().Memory, math.MaxInt64))
+	if limit == 0 || c.route.media&(largeIn|messageIn) == 0 {
+		return math.MaxInt64
+	}
+	return max(limit/c.bodyCost(), policy.MaxBody)
+}
+
+// affordObjects refuses a definitions file with more objects than the memory limit has room for.
+func (c *call) affordObjects(file []byte) error {
+	limit, objects := c.s.broker.Limits().Memory, uint64(bytes.Count(file, []byte(`"name"`)))
+	if limit == 0 || len(file) <= policy.MaxBody || objects <= limit/objectCost {
+		return nil
+	}
+	return badRequest("the file has %d objects, and the node's memory allows %d in one request. Split it, or raise memory-limit", objects, limit/objectCost)
 }
 
 // takeBody reserves n more bytes for the call's body until the call ends.

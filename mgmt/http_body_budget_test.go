@@ -110,3 +110,21 @@ func TestBodies_CountTheCopiesOfAnImport(t *testing.T) {
 		t.Errorf("%d bytes are reserved: %v", c.taken.size, err)
 	}
 }
+
+func TestBodies_AnImportMustFitIntoTheMemoryLimit(t *testing.T) {
+	const allowed = 2 << 20
+	n := newNode(t)
+	n.broker.SetLimits(broker.Limits{Memory: allowed * importFactor})
+	for _, path := range []string{"/api/definitions", "/api/preview/definitions", "/api/import-plan"} {
+		if w := n.ask("POST", path, strings.Repeat(" ", allowed-2)+"{}"); w.Code >= 300 {
+			t.Errorf("%s refuses a file that fits: %s", path, w.Body)
+		}
+		if w := n.want(400, "", "POST", path, strings.Repeat(" ", allowed)+"{}"); !strings.Contains(w.Body.String(), "raise memory-limit") {
+			t.Errorf("%s does not name the remedy: %s", path, w.Body)
+		}
+		many := `{"queues":[` + strings.Repeat(`{"name":"q","vhost":"/"},`, 50_000) + `{"name":"q","vhost":"/"}]}`
+		if w := n.want(400, "", "POST", path, many); !strings.Contains(w.Body.String(), "50001 objects") {
+			t.Errorf("%s does not count the objects: %s", path, w.Body)
+		}
+	}
+}

@@ -33,6 +33,8 @@ type call struct {
 	enterable     map[string]bool // if set, the virtual hosts that the caller may use
 	definitions   *meta.View      // snapshot taken on first use
 	taken         reservation     // memory reserved for the body
+	hasTurn       bool            // see http_cpu.go
+	isLive        bool            // it computes a live topic, whose use of the CPUs has limits of its own
 }
 
 // path returns a decoded path variable, which the route must declare.
@@ -79,6 +81,9 @@ func (c *call) view() *meta.View {
 
 // all refreshes the wanted data from the other nodes and returns the cluster-wide view.
 func (c *call) all(want nodes.Want) *nodes.All {
+	if c.endTurn() {
+		defer c.resumeTurn()
+	}
 	c.s.nodes.Look(want)
 	return c.s.nodes
 }

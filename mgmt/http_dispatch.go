@@ -82,6 +82,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, prefix string) {
 		c.caller = s.broker.NewCaller(presence(r.Context()))
 	}
 	defer func() {
+		c.endTurn()
 		s.bodies.release(&c.taken)
 		fault := recover()
 		if fault == nil {

@@ -24,6 +24,9 @@ func single[T any](c *call, s shape.Of[T], row T) error { return c.item(s.Row(ro
 // items responds with all rows, in the given order or as sort= requests. Paging parameters are ignored
 // (management-api §4).
 func items[T any](c *call, s shape.Of[T], rows []T) error {
+	if err := c.takeTurnFor(len(rows)); err != nil {
+		return err
+	}
 	if err := sortRows(c, s, rows); err != nil {
 		return err
 	}
@@ -61,6 +64,9 @@ func pagedOf[T any](c *call, s shape.Of[T], rows []T, total, omitted int, names 
 	}
 	p, err := c.pageParameters()
 	if err != nil {
+		return err
+	}
+	if err := c.takeTurnFor(len(rows)); err != nil {
 		return err
 	}
 	if p.match != nil {

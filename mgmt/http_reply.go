@@ -84,8 +84,10 @@ type sender struct {
 	failed     error        // the client is gone; the rest is discarded
 }
 
-// more sends a full buffer of an unfinished response.
+// more sends a full buffer of an unfinished response. Such a long response is costly, so each further buffer needs a turn.
 func (o *sender) more(e *encoder) {
+	o.c.endTurn()
+	defer o.c.resumeTurn()
 	if !o.began {
 		o.begin(o.acceptsGzip())
 	}
@@ -128,6 +130,7 @@ func (o *sender) write(text []byte) {
 
 // finish sends the rest. A disconnected client is not an error, since there is nobody to report it to.
 func (o *sender) finish(e *encoder) error {
+	o.c.endTurn()
 	if !o.began {
 		compress := o.acceptsGzip() && len(e.Buf) > gzipFrom
 		if !compress {

@@ -16,6 +16,7 @@ import (
 	"amqpd/audit"
 	"amqpd/broker"
 	"amqpd/cluster"
+	"amqpd/internal/admission"
 	"amqpd/internal/outage"
 	"amqpd/kv"
 	"amqpd/mgmt/internal/history"
@@ -90,6 +91,7 @@ type Server struct {
 	unwatch  func()         // ends watchUsers
 	attempts attempts
 	bodies   bodyBudget
+	costly   admission.Line // see http_cpu.go
 
 	certificates map[string]func() (string, time.Time) // by listener protocol; nil without TLS
 	settings     Settings

@@ -155,7 +155,7 @@ func (s *Server) target(text string) (target, error) {
 func (s *Server) peek(topic *liveTopic, enterable map[string]bool) (status int, text []byte) {
 	t := topic.target
 	w := &capture{header: http.Header{}}
-	c := &call{s: s, w: w, enterable: enterable, control: http.NewResponseController(w), r: &http.Request{
+	c := &call{s: s, w: w, isLive: true, enterable: enterable, control: http.NewResponseController(w), r: &http.Request{
 		Method: http.MethodGet, URL: t.url, Header: http.Header{}, Body: http.NoBody, RequestURI: t.url.RequestURI(),
 	}}
 	segments, _ := splitPath(t.url.EscapedPath())

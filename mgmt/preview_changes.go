@@ -136,6 +136,9 @@ func (c *call) previewChange(change preview.Change) error {
 	if err != nil {
 		return err
 	}
+	if err := c.takeTurn(); err != nil {
+		return err
+	}
 	change.Counts = c.presentCounts()
 	p := preview.Of(change)
 	entries, total := p.Entries((page.number-1)*page.size, page.size, effects...)
@@ -143,9 +146,25 @@ func (c *call) previewChange(change preview.Change) error {
 		m("warnings", strs(p.Warnings())), m("notes", marshalled(p.Notes())), m("fixes", marshalled(p.Fixes(c.try))),
 		m("queues", previewTotals(&p.Queues)), m("exchanges", previewTotals(&p.Exchanges)),
 		m("filtered_count", integer(total)), m("page", integer(page.number)), m("page_size", integer(page.size)),
-		m("page_count", integer((total+page.size-1)/page.size)), m("items", marshalled(entries)),
+		m("page_count", integer((total+page.size-1)/page.size)), m("items", of(previewItems(entries))),
 	))
 }
+
+// previewItems is a page of a preview. The entries share the values of a policy in memory, but each repeats them in its
+// JSON text. So the entries are encoded and sent one at a time.
+type previewItems []preview.Entry
+
+// Write implements shape.Composite.
+func (items previewItems) Write(e *encoder, _ shape.Columns) {
+	e.Begin('[')
+	for i := range items {
+		e.Element(marshalled(&items[i]), nil)
+	}
+	e.End(']')
+}
+
+// Member implements shape.Composite.
+func (previewItems) Member(string) value { return missing }
 
 func (c *call) wantedEffects() (effects []preview.Effect, err error) {
 	for _, name := range strings.FieldsFunc(c.query("effect"), func(r rune) bool { return r == ',' }) {
@@ -198,8 +217,12 @@ func getPatternMatches(c *call) error {
 	if err := policy.ValidateScope(&p); err != nil {
 		return err
 	}
+	targets := c.policyTargets(v.Name)
+	if err := c.takeTurnFor(len(targets)); err != nil {
+		return err
+	}
 	matcher := policy.NewMatcher([]policy.Policy{p})
-	matched, err := filtered(c.policyTargets(v.Name), func(t policyTarget) bool { return matcher.Match(t.name, t.target) != nil })
+	matched, err := filtered(targets, func(t policyTarget) bool { return matcher.Match(t.name, t.target) != nil })
 	if err != nil {
 		return err
 	}

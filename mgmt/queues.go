@@ -505,6 +505,9 @@ func getQueues(c *call) error {
 		n += c.view().QueueCount(v.Name)
 	}
 	answer := c.queueContext(w, 0)
+	if err := c.takeTurnFor(n); err != nil {
+		return err
+	}
 	rows, all := make([]*queueRow, 0, n), make([]queueRow, 0, n)
 	for _, v := range vhosts {
 		for def := range c.view().Queues(v.Name) {

@@ -143,6 +143,8 @@ long.fairness = BENCH_MS=5000 $(RUN) 1h -run Fairness ./test/perf/bench
 # The worst delay of a steady flow beside a purge, a new limit, a move of 200 queues, a large commit or a TLS storm, and beside the RabbitMQ in RABBIT4.
 # It fails above a delay of MAX_MS, or a peak of MAX_MB.
 long.tails = TAILS_PERCENT=$(or $(PERCENT),100) TAILS_MAX_MS=$(or $(MAX_MS),1000) TAILS_MAX_MB=$(or $(MAX_MB),2000) TAILS_RABBITMQ=1 $(RUN) 2h ./test/perf/tails
+# The median confirm of one virtual host, while 16 clients list or preview the 5,000 queues of another.
+long.neighbours = TAILS_PERCENT=100 TAILS_MEDIAN_MS=$(or $(MEDIAN_MS),20) $(RUN) 10m -run 'Tails/^(lists|previews)$$' ./test/perf/tails
 # The stream protocol. STREAM_OTHER=host:5552 STREAM_OTHER_PID=n measures RabbitMQ beside it.
 long.stream-rates = STREAM_COUNT=5000000 $(RUN) 1h -run Rates ./test/protocol/streams
 # The CPU time per message over AMQP 1.0, beside the RabbitMQ that RABBITMQ_SERVER starts.
@@ -198,7 +200,7 @@ simulation: sim-search
 behaviour-mirrored suites-elsewhere slow engines image: tested
 ageing mixed-versions: tested releases
 # Speed is measured on the binary as it is shipped.
-TIMED = bench perftest request-costs fairness tails waiting connections login-burst backlog scale $(filter cloud% rates% %-rates,$(LONG))
+TIMED = bench perftest request-costs fairness tails neighbours waiting connections login-burst backlog scale $(filter cloud% rates% %-rates,$(LONG))
 $(TIMED): build
 $(TIMED): export GOFLAGS := $(USER_GOFLAGS)
 $(TIMED): export AMQPD_BINARY ?= $(CURDIR)/amqpd

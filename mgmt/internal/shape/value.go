@@ -248,13 +248,21 @@ func (v Value) At(path []string) Value {
 	return v
 }
 
-// Sortable prepares v for Compare. A composite is encoded, because it sorts by its JSON text.
+// Sortable prepares v for Compare. A composite is encoded, because it sorts by its JSON text. Only the start of
+// the text is kept, because each of thousands of rows may show the same large policy.
 func (v Value) Sortable() Value {
-	if v.kind == kindComposite {
-		v.s = v.JSON()
+	if v.kind != kindComposite {
+		return v
 	}
-	return v
+	text := v.JSON()
+	if len(text) > maxSortKey {
+		text = strings.Clone(text[:maxSortKey])
+	}
+	return Value{kind: kindComposite, s: text}
 }
+
+// maxSortKey is the number of bytes of a composite's JSON text that decide its order.
+const maxSortKey = 1 << 10
 
 // Compare orders values for sorted lists (management-api §4). Both must come from Sortable.
 func Compare(a, b Value) int {

@@ -2,8 +2,11 @@ package tails
 
 import (
 	"crypto/tls"
+	"fmt"
+	"io"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -28,6 +31,8 @@ var disturbances = []struct {
 	{"requeue", 1, requeue},
 	{"commit", 1, commit},
 	{"tls", 1, storm(3000)},
+	{"lists", 1, requests(http.MethodGet, "/api/queues/other", "")},
+	{"previews", 1, requests(http.MethodPost, "/api/preview/policies/other/p", `{"pattern":"","definition":{"max-length":10}}`)},
 	{"purge-3", 3, purge},
 	{"limit-3", 3, limit},
 	{"move-200-3", 3, moveMany},
@@ -165,4 +170,51 @@ func (x *trial) connectWithTLS() error {
 	}
 	x.Cleanup(hangUp)
 	return nil
+}
+
+// requests lets 16 clients repeat a costly request for ten seconds, in another virtual host that has 5,000 queues.
+func requests(method, path, body string) func(*trial) func() {
+	return func(x *trial) func() {
+		n := x.nodes[0]
+		queues := make([]string, x.scaled(5000))
+		for i := range queues {
+			queues[i] = fmt.Sprintf(`{"name":"q%d"}`, i)
+		}
+		n.Ask(http.MethodPut, "/api/vhosts/other", "{}")
+		n.Ask(http.MethodPost, "/api/definitions/other", `{"queues":[`+strings.Join(queues, ",")+`]}`)
+		return func() {
+			end := time.Now().Add(time.Duration(x.scaled(10_000)) * time.Millisecond)
+			var clients sync.WaitGroup
+			var answered atomic.Int64
+			for range 16 {
+				clients.Go(func() {
+					for time.Now().Before(end) && !x.Failed() {
+						x.discardAnswer(method, "http://guest:guest@"+n.HTTP+path, body)
+						answered.Add(1)
+					}
+				})
+			}
+			clients.Wait()
+			x.Logf("%d requests were answered", answered.Load())
+		}
+	}
+}
+
+// discardAnswer sends a request. It neither keeps nor unpacks the response, so that the clients leave the CPUs to the node.
+func (x *trial) discardAnswer(method, url, body string) {
+	r, err := http.NewRequest(method, url, strings.NewReader(body))
+	if err != nil {
+		x.Error(err)
+		return
+	}
+	r.Header.Set("Accept-Encoding", "gzip")
+	answer, err := http.DefaultClient.Do(r)
+	if err != nil {
+		x.Error(err)
+		return
+	}
+	defer answer.Body.Close()
+	if _, err := io.Copy(io.Discard, answer.Body); err != nil || answer.StatusCode != http.StatusOK {
+		x.Errorf("%s: %v", answer.Status, err)
+	}
 }

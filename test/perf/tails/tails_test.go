@@ -3,6 +3,7 @@ package tails
 import (
 	"fmt"
 	"log"
+	"math"
 	"os"
 	"strings"
 	"sync"
@@ -54,6 +55,7 @@ func TestTails(t *testing.T) {
 				t.Errorf("%d messages of the steady flow were nacked", got.nacks)
 			}
 			checkLimit(t, "TAILS_MAX_MS", got.worstMS)
+			checkLimit(t, "TAILS_MEDIAN_MS", got.medianMS)
 			checkLimit(t, "TAILS_MAX_MB", got.peakMB)
 		})
 		if d.nodes == 1 && os.Getenv("TAILS_RABBITMQ") != "" {
@@ -104,8 +106,8 @@ func startRabbitMQ(t *testing.T) *trial {
 
 // figures are what one disturbance has cost the steady flow, the bystanders and the first node.
 type figures struct {
-	nacks           int
-	worstMS, peakMB int64
+	nacks                     int
+	medianMS, worstMS, peakMB int64
 }
 
 // measure logs and returns the figures of one disturbance.
@@ -130,7 +132,9 @@ func (x *trial) measure(prepare func(*trial) func()) figures {
 			x.Error("a node was declared down")
 		}
 	}
-	return figures{nacks: seen.Nacks, worstMS: max(int64(percentile(100)), x.bystander.Milliseconds()), peakMB: n.Peak() / 1e6}
+	return figures{
+		nacks: seen.Nacks, medianMS: int64(math.Ceil(percentile(50))), worstMS: max(int64(percentile(100)), x.bystander.Milliseconds()), peakMB: n.Peak() / 1e6,
+	}
 }
 
 func (x *trial) scaled(n int) int { return n * int(node.Setting(x, "TAILS_PERCENT", 1)) / 100 }
