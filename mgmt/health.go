@@ -238,7 +238,7 @@ func getQuorumHealth(c *call) error {
 }
 
 // checkQueues fails with reason if any queue is critical. A single node always passes, because its
-// queues could not move anywhere.
+// queues could not move anywhere. The verdict covers all queues, but the response names only those that the caller may see.
 func (c *call) checkQueues(reason string, critical func(*meta.Queue, nodes.Copies) bool) error {
 	if len(slices.Collect(c.view().Nodes())) < 2 {
 		return c.healthy(m("reason", str("single node cluster")))
@@ -246,12 +246,17 @@ func (c *call) checkQueues(reason string, critical func(*meta.Queue, nodes.Copie
 	c.s.nodes.Stale() // CurrentElsewhere goes only by recent answers
 	c.s.nodes.Look(0)
 	var found []value
+	failed, viewer := false, c.viewer()
 	for q := range c.view().QueuesByID() {
-		if critical(q, c.s.nodes.Copies(q)) {
+		if !critical(q, c.s.nodes.Copies(q)) {
+			continue
+		}
+		failed = true
+		if viewer.Administrator || viewer.MayEnter(q.Vhost) {
 			found = append(found, failedQueue(q))
 		}
 	}
-	if found == nil {
+	if !failed {
 		return c.healthy()
 	}
 	return c.unhealthy(reason, m("queues", list(found...)))

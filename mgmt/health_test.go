@@ -55,3 +55,25 @@ func TestHealth_QuorumQueuesWithoutLeaders(t *testing.T) {
 		n.want(200, "", "GET", check+"all-vhosts", "", as("stranger"))
 	})
 }
+
+// Anybody learns that stopping the node would do harm, but only a user of a queue's virtual host learns its name.
+func TestHealth_CriticalQueuesAreNamedOnlyToTheirUsers(t *testing.T) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
+		n := apis[0]
+		n.addUser("stranger", []string{"monitoring"})
+		n.addUser("member", []string{"management"}, "/")
+		n.want(201, "", "PUT", "/api/policies/%2F/two", `{"pattern":"^mirrored$","definition":{"ha-mode":"nodes","ha-params":["amqpd@1","amqpd@3"]}}`)
+		n.want(201, "", "PUT", "/api/queues/%2F/mirrored", `{"durable":true}`)
+		n.want(201, "", "PUT", "/api/queues/%2F/quorum", `{"durable":true,"arguments":{"x-queue-type":"quorum"}}`)
+		w.Stop(2)
+		for check, queue := range map[string]string{"node-is-quorum-critical": "quorum", "node-is-mirror-sync-critical": "mirrored"} {
+			path := "/api/health/checks/" + check
+			w.Eventually("the queue is named to its user", func() bool {
+				return strings.Contains(n.ask("GET", path, "", as("member")).Body.String(), `"name":"`+queue+`"`)
+			})
+			if text := n.want(503, "", "GET", path, "", as("stranger")).Body.String(); !strings.Contains(text, `"queues":[]`) {
+				t.Errorf("%s tells a stranger: %s", check, text)
+			}
+		}
+	})
+}
