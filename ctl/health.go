@@ -1,9 +1,12 @@
 package ctl
 
 import (
+	"bytes"
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -31,11 +34,51 @@ func unhealthy(format string, args ...any) error {
 	return &failure{exitUnavailable, fmt.Sprintf(format, args...)}
 }
 
+// failCheck returns the failure of a health check. With --formatter json it prints RabbitMQ's object for a failed check
+// instead of the failure's text, with the given fields. Nothing else goes to standard error then, because scripts parse it.
+func (c *call) failCheck(fields object, failed error) error {
+	if c.formatter != "json" {
+		return failed
+	}
+	o := object{"result": "error", "message": strings.TrimPrefix(failed.Error(), "Error:\n")}
+	maps.Copy(o, fields)
+	var text bytes.Buffer
+	writeJSON(&text, o)
+	fmt.Fprintln(c.Err, text.String())
+	return &failure{exitUnavailable, ""}
+}
+
+// fieldOf returns a field of the response with which a health check of the API has failed.
+func fieldOf(r *apiError, name string) any {
+	var fields object
+	_ = json.Unmarshal(r.Body, &fields) // a response that is not JSON has no fields
+	return fields[name]
+}
+
+// queuesOf returns the queues that a failed health check of the API names, with the names that RabbitMQ's tools give their types.
+func queuesOf(r *apiError) []object {
+	answer := struct{ Queues []object }{[]object{}}
+	_ = json.Unmarshal(r.Body, &answer) // a response that is not JSON names no queues
+	for _, q := range answer.Queues {
+		q["type"] = fmt.Sprintf("rabbit_%v_queue", q["type"])
+	}
+	return answer.Queues
+}
+
+// refusedCheck returns the response if err says that a health check of the API has failed, and otherwise nil.
+func refusedCheck(err error) *apiError {
+	r, is := errors.AsType[*apiError](err)
+	if !is || r.Status != http.StatusServiceUnavailable {
+		return nil
+	}
+	return r
+}
+
 // checkRunning implements rabbitmq-diagnostics check_running.
 func checkRunning(c *call) error {
 	c.banner("Checking if RabbitMQ is running on node %s ...", c.node.Node)
 	if !c.node.Running {
-		return fail(exitUnavailable, "RabbitMQ on node %s is not running or has not fully booted yet (check with is_booting)", c.node.Node)
+		return c.failCheck(nil, fail(exitUnavailable, "RabbitMQ on node %s is not running or has not fully booted yet (check with is_booting)", c.node.Node))
 	}
 	return c.say("RabbitMQ on node %s is fully booted and running", c.node.Node)
 }
@@ -95,12 +138,12 @@ func alarms(c *call) error {
 
 // checkAlarms implements rabbitmq-diagnostics check_alarms.
 func checkAlarms(c *call) error {
-	return c.checkNoAlarm(true, "Node %s reported no alarms, local or clusterwide", "Node %s reported alarms:\n%s")
+	return c.checkNoAlarm(true, "Node %s reported no alarms, local or clusterwide", "Node %s reported alarms")
 }
 
 // checkLocalAlarms implements rabbitmq-diagnostics check_local_alarms.
 func checkLocalAlarms(c *call) error {
-	return c.checkNoAlarm(false, "Node %s reported no local alarms", "Node %s reported local alarms:\n%s")
+	return c.checkNoAlarm(false, "Node %s reported no local alarms", "Node %s reported local alarms")
 }
 
 // checkNoAlarm fails if the target node, or with all any node, has an alarm.
@@ -111,7 +154,20 @@ func (c *call) checkNoAlarm(all bool, okFormat, failFormat string) error {
 	case err != nil:
 		return err
 	case on != nil:
-		return unhealthy(failFormat, c.node.Node, strings.Join(on, "\n"))
+		local, global := []string{}, []string{}
+		for _, alarm := range on {
+			if strings.HasSuffix(alarm, " "+c.node.Node) {
+				local = append(local, alarm)
+			} else {
+				global = append(global, alarm)
+			}
+		}
+		heading := fmt.Sprintf(failFormat, c.node.Node)
+		fields := object{"message": heading, "local": local}
+		if all {
+			fields["global"] = global
+		}
+		return c.failCheck(fields, unhealthy("%s:\n%s", heading, strings.Join(on, "\n")))
 	}
 	return c.say(okFormat, c.node.Node)
 }
@@ -166,7 +222,12 @@ func checkPort(c *call) error {
 		return err
 	}
 	if !slices.ContainsFunc(list, func(e endpoint) bool { return e.Port == port }) {
-		return unhealthy("No listener for port %d is active on node %s. Found listeners that use the following ports: %s", port, c.node.Node, joined(list, portOf))
+		ports := make([]int, len(list))
+		for i, e := range list {
+			ports[i] = e.Port
+		}
+		return c.failCheck(object{"listeners": list, "missing": c.args[0], "ports": ports},
+			unhealthy("No listener for port %d is active on node %s. Found listeners that use the following ports: %s", port, c.node.Node, joined(list, portOf)))
 	}
 	return c.say("A listener for port %d is running on node %s.", port, c.node.Node)
 }
@@ -185,10 +246,15 @@ func checkProtocol(c *call) error {
 		return err
 	}
 	err = c.check(nil, "protocol-listener", protocol)
-	switch {
-	case hasStatus(err, http.StatusServiceUnavailable):
-		return fail(exitUnavailable, "No listener for protocol %s is active on node %s. Found listeners for the following protocols: %s",
-			protocol, c.node.Node, joined(list, protocolOf))
+	switch r := refusedCheck(err); {
+	case r != nil:
+		missing := fieldOf(r, "missing")
+		if names, isList := missing.([]any); isList && len(names) == 1 {
+			missing = names[0]
+		}
+		return c.failCheck(object{"listeners": list, "missing": missing, "protocols": fieldOf(r, "protocols")},
+			fail(exitUnavailable, "No listener for protocol %s is active on node %s. Found listeners for the following protocols: %s",
+				protocol, c.node.Node, joined(list, protocolOf)))
 	case err != nil:
 		return err
 	}
@@ -207,16 +273,18 @@ func checkPorts(c *call) error {
 		return err
 	}
 	var failed []string
+	var failures []endpoint
 	for _, e := range list {
 		conn, err := net.DialTimeout("tcp", c.addressOf(e), connectTimeout)
 		if err != nil {
-			failed = append(failed, e.String())
+			failed, failures = append(failed, e.String()), append(failures, e)
 			continue
 		}
 		_ = conn.Close()
 	}
 	if failed != nil {
-		return unhealthy("Connection to ports of the following listeners on node %s failed: \n%s", c.node.Node, strings.Join(failed, "\n"))
+		return c.failCheck(object{"failures": failures, "node": c.node.Node},
+			unhealthy("Connection to ports of the following listeners on node %s failed: \n%s", c.node.Node, strings.Join(failed, "\n")))
 	}
 	return c.say("Successfully connected to ports %s on node %s.", joined(list, portOf), c.node.Node)
 }
@@ -230,7 +298,7 @@ func (c *call) addressOf(e endpoint) string {
 func checkVhosts(c *call) error {
 	c.banner("Checking if all vhosts are running on node %s ...", c.node.Node)
 	if err := c.get("/api/health/checks/virtual-hosts", nil); err != nil {
-		return unhealthy("Some virtual hosts on node %s are down: %s", c.node.Node, err)
+		return c.failCheck(object{"down_vhosts": []string{}}, unhealthy("Some virtual hosts on node %s are down: %s", c.node.Node, err))
 	}
 	return c.say("Node %s reported all vhosts as running", c.node.Node)
 }
@@ -247,9 +315,10 @@ func checkCertificates(c *call) error {
 	if within == 1 {
 		unit = strings.TrimSuffix(unit, "s")
 	}
-	switch {
-	case hasStatus(err, http.StatusServiceUnavailable):
-		return unhealthy("There are certificates on node %s that expire within %d %s", c.node.Node, within, unit)
+	switch r := refusedCheck(err); {
+	case r != nil:
+		return c.failCheck(object{"expired": fieldOf(r, "expired")},
+			unhealthy("There are certificates on node %s that expire within %d %s", c.node.Node, within, unit))
 	case err != nil:
 		return fail(exitUsage, "%s", err)
 	}
@@ -268,7 +337,7 @@ func checkZones(c *call) error {
 	err := c.get(path("health", "checks", "zone-loss"), &answer)
 	switch {
 	case hasStatus(err, http.StatusServiceUnavailable):
-		return unhealthy("%s", err)
+		return c.failCheck(nil, unhealthy("%s", err))
 	case err != nil:
 		return err
 	case len(answer.Zones) == 0:
@@ -292,8 +361,13 @@ func (c *call) checkCritical(check, what, such, loss string) error {
 		for _, queue := range r.Queues {
 			lines = append(lines, fmt.Sprintf("%s would lose %s if node %s is stopped", queue, loss, c.node.Node))
 		}
-		return unhealthy("%s", strings.Join(lines, "\n"))
-	} else if err != nil {
+		fields := object{"message": fmt.Sprintf("Node %s reported local %s", c.node.Node, such), "queues": queuesOf(r)}
+		return c.failCheck(fields, unhealthy("%s", strings.Join(lines, "\n")))
+	}
+	if refusedCheck(err) != nil { // the user may see none of the queues
+		return c.failCheck(object{"queues": []object{}}, err)
+	}
+	if err != nil {
 		return err
 	}
 	if alone {

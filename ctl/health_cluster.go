@@ -12,7 +12,7 @@ import (
 func checkTargetSize(c *call) error {
 	c.banner("Checking if target cluster size has been reached on node %s ...", c.node.Node)
 	if err := c.check(nil, "reached-target-cluster-size"); err != nil {
-		return fail(exitUnavailable, "Target cluster size has not been reached on node %s: %s", c.node.Node, err)
+		return c.failCheck(nil, fail(exitUnavailable, "Target cluster size has not been reached on node %s: %s", c.node.Node, err))
 	}
 	return c.say("Target cluster size has been reached on node %s", c.node.Node)
 }
@@ -26,7 +26,7 @@ func checkStoreData(c *call) error { return c.checkStore("metadata-store", "init
 func (c *call) checkStore(check ...string) error {
 	c.banner("Checking if metadata store on node %s has finished initializing ...", c.node.Node)
 	if err := c.check(nil, check...); err != nil {
-		return fail(exitUnavailable, "Metadata store on node %s has not completed its initialization: %s", c.node.Node, err)
+		return c.failCheck(nil, fail(exitUnavailable, "Metadata store on node %s has not completed its initialization: %s", c.node.Node, err))
 	}
 	return c.say("Metadata store on node %s has completed its initialization", c.node.Node)
 }
@@ -41,7 +41,8 @@ func checkLeaders(c *call) error {
 	err := c.check(nil, slices.Concat([]string{"quorum-queues-without-elected-leaders"}, scope, []string{"pattern", cmp.Or(c.args[0], ".*")})...)
 	switch r := (*apiError)(nil); {
 	case errors.As(err, &r) && r.Queues != nil:
-		return unhealthy("These quorum queues have no leader that can confirm messages:\n%s", strings.Join(r.Queues, "\n"))
+		return c.failCheck(object{"queues": queuesOf(r)},
+			unhealthy("These quorum queues have no leader that can confirm messages:\n%s", strings.Join(r.Queues, "\n")))
 	case hasStatus(err, http.StatusNotFound):
 		return noVhost(c.vhost)
 	case err != nil:
@@ -64,15 +65,19 @@ func checkReplicasSynced(c *call) error {
 		return err
 	}
 	var behind []string
+	var details []object
 	for _, q := range queues {
 		for _, replica := range q.Copies {
 			if q.Type == "quorum" && replica.Node == c.node.Node && !replica.InSync {
-				behind = append(behind, "queue '"+q.Name+"' in vhost '"+q.Vhost+"'")
+				readable := "queue '" + q.Name + "' in vhost '" + q.Vhost + "'"
+				behind = append(behind, readable)
+				details = append(details, object{"name": q.Name, "readable_name": readable, "virtual_host": q.Vhost, "type": "rabbit_quorum_queue"})
 			}
 		}
 	}
 	if behind != nil {
-		return unhealthy("These quorum queues have a replica on node %s that is not in sync:\n%s", c.node.Node, strings.Join(behind, "\n"))
+		return c.failCheck(object{"queues": details},
+			unhealthy("These quorum queues have a replica on node %s that is not in sync:\n%s", c.node.Node, strings.Join(behind, "\n")))
 	}
 	return c.say("Node %s reported no queues with promotable replicas", c.node.Node)
 }
@@ -93,7 +98,7 @@ func checkReplicaContents(c *call) error {
 	err := c.get(path(append([]string{"health", "checks", "replica-contents"}, scope...)...), &answer)
 	switch {
 	case hasStatus(err, http.StatusServiceUnavailable):
-		return unhealthy("%s", err)
+		return c.failCheck(nil, unhealthy("%s", err))
 	case hasStatus(err, http.StatusNotFound):
 		return missing
 	case err != nil:

@@ -2,16 +2,19 @@ package ctl
 
 import (
 	"cmp"
+	"context"
 	"encoding/base64"
 	"errors"
 	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
+	"reflect"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"amqpd/internal/apitext"
 )
@@ -293,13 +296,69 @@ func rebalance(c *call) error {
 	if err := c.post("/api/rebalance/queues?"+query.Encode(), nil); err != nil {
 		return err
 	}
-	nodes, err := c.nodes()
+	table, err := c.awaitLeaders(len(query) == 1 && kind == "all")
 	if err != nil {
 		return err
 	}
+	return c.printAs("pretty_table", table)
+}
+
+const (
+	// rebalanceTimeout limits the wait for the leaders to move, unless --timeout is given.
+	rebalanceTimeout = time.Minute
+	// rebalanceQuiet is the time without a move after which the wait ends. The remaining leaders then wait for a replica to
+	// catch up, which can take hours.
+	rebalanceQuiet = 3 * time.Second
+)
+
+// awaitLeaders returns the table of leaders once they have moved, which they do in the background. The broker can say
+// whether all queues are balanced. For a selection of queues, only a table that has stopped changing shows that.
+func (c *call) awaitLeaders(allQueues bool) (table rows, err error) {
+	balanced, changedAt := false, time.Now()
+	err = c.wait(c.timeout(rebalanceTimeout), func() (bool, error) {
+		balanced = c.leadersAreBalanced()
+		now, err := c.leaderTable()
+		if !reflect.DeepEqual(now, table) {
+			table, changedAt = now, time.Now()
+		}
+		return (balanced && allQueues) || len(table.list) == 1 || time.Since(changedAt) >= rebalanceQuiet, err
+	})
+	if errors.Is(err, context.DeadlineExceeded) || (err == nil && allQueues && !balanced && len(table.list) > 1) {
+		c.banner("Some leaders have not moved yet. If their new replicas are still catching up, run the command again later.")
+		return table, nil
+	}
+	return table, err
+}
+
+// leadersAreBalanced reports whether another rebalance of all queues would leave each node with as many leaders as it has.
+// It is false if the node cannot tell.
+func (c *call) leadersAreBalanced() bool {
+	var preview struct {
+		Nodes []struct {
+			Leaders int
+			After   int `json:"leaders_after"`
+		}
+	}
+	if err := c.get("/api/rebalance/queues/preview?limit=0", &preview); err != nil {
+		return false
+	}
+	for _, n := range preview.Nodes {
+		if n.Leaders != n.After {
+			return false
+		}
+	}
+	return true
+}
+
+// leaderTable counts the replicated queues that each running node leads.
+func (c *call) leaderTable() (rows, error) {
+	nodes, err := c.nodes()
+	if err != nil {
+		return rows{}, err
+	}
 	queues, err := c.replicatedQueues()
 	if err != nil {
-		return err
+		return rows{}, err
 	}
 	r := rows{columns: []string{"Node name", "Number of quorum queues", "Number of replicated classic queues"}}
 	hasStreams := slices.ContainsFunc(queues, func(q replicated) bool { return q.Type == "stream" })
@@ -323,7 +382,7 @@ func rebalance(c *call) error {
 			r.list = append(r.list, []any{n.Name, quorum, classic, streams}[:len(r.columns)])
 		}
 	}
-	return c.printAs("pretty_table", r)
+	return r, nil
 }
 
 // reclaimMemory implements rabbitmq-queues reclaim_quorum_memory.

@@ -18,6 +18,7 @@ type Error struct {
 	Status int
 	Reason string
 	Queues []string // the queues that a health check names, in RabbitMQ's wording
+	Body   []byte   // the whole response, for its further fields
 }
 
 // Error returns the node's reason.
@@ -45,7 +46,7 @@ func readError(got *http.Response) error {
 	if reason == "" {
 		reason = got.Status
 	}
-	r := &Error{Status: got.StatusCode, Reason: reason}
+	r := &Error{Status: got.StatusCode, Reason: reason, Body: text}
 	for _, q := range told.Queues {
 		r.Queues = append(r.Queues, q.Name)
 	}
