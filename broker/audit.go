@@ -85,7 +85,7 @@ func (b *Broker) auditChange(who Actor, c meta.Command, names *meta.View, r *met
 	if !changed || !b.initial.Audit.Enabled(context.Background(), level) {
 		return
 	}
-	for _, c := range defs.Flatten(c, r.Passed) {
+	for _, c := range defs.Flatten(c, r.Unchanged) {
 		d := defs.Describe(c, names)
 		if who == nodeActor && d.Vhost == "" && meta.IsFindingRecord(d.Object) { // a mute has an entry of its own
 			continue

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -181,5 +182,22 @@ func TestAudit(t *testing.T) {
 				t.Errorf("%s %s: %d, logged %q; want %q", c.method, c.path, w.Code, text, want)
 			}
 		}
+	}
+}
+
+func TestAudit_AnImportRecordsOnlyWhatItChanges(t *testing.T) {
+	n, book := newLoggedNode(t)
+	n.addUser("app", nil, "/")
+	n.want(201, "", "PUT", "/api/policies/%2F/old", `{"pattern":"^q","definition":{"max-length":1}}`)
+	n.want(201, "", "PUT", "/api/parameters/federation-upstream/%2F/u", `{"value":{"uri":"amqp://"}}`)
+	n.want(204, "", "PUT", "/api/vhost-limits/%2F/max-queues", `{"value":5}`)
+	n.want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true}`)
+	n.want(201, "", "POST", "/api/bindings/%2F/e/amq.direct/q/q", `{}`)
+	file := n.want(200, "", "GET", "/api/definitions", "").Body.String()
+	book.take()
+	n.want(204, "", "POST", "/api/definitions", strings.Replace(file, `"max-length":1`, `"max-length":2`, 1))
+	actions := regexp.MustCompile(`action=\S+`).FindAllString(book.take(), -1)
+	if got := strings.Join(actions, " "); got != "action=policy.put action=definitions.import" {
+		t.Errorf("the import has the records %s", got)
 	}
 }

@@ -183,10 +183,13 @@ func (c Merge) apply(t *txn) error { return t.all(c.Commands, importSkips) }
 // all applies commands until one fails with an error that maySkip does not accept.
 func (t *txn) all(commands []Command, maySkip func(Command, error) bool) error {
 	for i, c := range commands {
-		err := errNested
+		err, before, repeats := errNested, t.result.effects(), t.next.repeats(c)
 		if !nested(c) {
 			t.result.Created, t.result.QueueID = false, 0
 			err = c.apply(t)
+		}
+		if repeats || t.result.effects() == before {
+			t.result.Unchanged = append(t.result.Unchanged, i)
 		}
 		switch {
 		case err == nil:

@@ -40,6 +40,9 @@ type Result struct {
 	// Passed lists the indexes of the commands that a Merge skipped, in ascending order.
 	Passed []int
 
+	// Unchanged lists the indexes of the commands of a Batch or Merge that had no effect, in ascending order. It includes Passed.
+	Unchanged []int
+
 	// Policies lists the virtual hosts whose policies or operator policies changed, without
 	// duplicates.
 	Policies []string
@@ -53,6 +56,15 @@ type Result struct {
 
 	// Links is set if a link was assigned or released.
 	Links bool
+}
+
+// effects counts what the commands have done so far, in no particular unit.
+func (r *Result) effects() int {
+	n := len(r.Changes) + len(r.Redefined) + len(r.Placed) + len(r.Nodes)
+	for _, o := range [...]*Objects{&r.Added, &r.Removed} {
+		n += len(o.Vhosts) + len(o.Users) + len(o.Exchanges) + len(o.Queues) + len(o.Bindings)
+	}
+	return n
 }
 
 // Objects lists objects by kind, in the order in which they were added or removed.

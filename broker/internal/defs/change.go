@@ -13,20 +13,23 @@ import (
 // Flatten returns the commands of a Batch or Merge, without those at the indexes in passed. Any other
 // command is returned by itself.
 func Flatten(c meta.Command, passed []int) []meta.Command {
+	var all []meta.Command
 	switch c := c.(type) {
 	case meta.Batch:
-		return c.Commands
+		all = c.Commands
 	case meta.Merge:
-		if len(passed) == 0 {
-			return c.Commands
-		}
-		rest, from := make([]meta.Command, 0, len(c.Commands)), 0
-		for _, i := range passed {
-			rest, from = append(rest, c.Commands[from:i]...), i+1
-		}
-		return append(rest, c.Commands[from:]...)
+		all = c.Commands
+	default:
+		return []meta.Command{c}
 	}
-	return []meta.Command{c}
+	if len(passed) == 0 {
+		return all
+	}
+	rest, from := make([]meta.Command, 0, len(all)), 0
+	for _, i := range passed {
+		rest, from = append(rest, all[from:i]...), i+1
+	}
+	return append(rest, all[from:]...)
 }
 
 // ChangesAccess reports whether a change may affect permissions.
