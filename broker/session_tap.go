@@ -45,6 +45,7 @@ type tap struct {
 	client *conn          // nil for another node
 	link   *clientid.Conn // nil for a client
 	due    atomic.Bool    // a batch or a tapWriter is about to flush out
+	keys   atomic.Int32   // the number of its subscriptions, for statistics
 
 	lagging             bool   // guarded by out.Mu: it has dropped messages, and not caught up since
 	delivered, reported uint64 // guarded by out.Mu; reported is the part that is in the ledgers
@@ -67,6 +68,7 @@ func (b *Broker) QueuelessCounts() (delivered, dropped uint64) {
 // addTap subscribes p to a key that it does not have yet.
 func (b *Broker) addTap(p *tap, k exchange.TapKey) {
 	b.taps.Add(&p.Tap, k)
+	p.keys.Add(1)
 	b.taps.memory.Add(footprint.OfKey(k.Key, nil))
 	if v := b.vhost(k.Vhost); v != nil {
 		v.router.MarkTapped(k.Exchange)
@@ -76,6 +78,7 @@ func (b *Broker) addTap(p *tap, k exchange.TapKey) {
 // removeTap undoes addTap.
 func (b *Broker) removeTap(p *tap, k exchange.TapKey) {
 	b.taps.Remove(&p.Tap, k)
+	p.keys.Add(-1)
 	b.taps.memory.Add(-footprint.OfKey(k.Key, nil))
 	if v := b.vhost(k.Vhost); v != nil {
 		v.exchanges.NoteSubscriberLeft(k.Exchange, b.clock())

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"sync"
 
+	"amqpd/broker/internal/openings"
 	"amqpd/protocol"
 )
 
@@ -36,8 +37,40 @@ type ClientGauges [numGauges]int
 // clientLedger accumulates ClientGauges from deltas.
 type clientLedger struct {
 	mu         sync.Mutex
-	gauges     ClientGauges   // guarded by mu
-	byProtocol map[string]int // guarded by mu: open connections
+	gauges     ClientGauges              // guarded by mu
+	byProtocol map[string]int            // guarded by mu: open connections
+	counts     map[string]ProtocolCounts // guarded by mu; by protocol too
+}
+
+// ProtocolCounts describes a node's clients of one protocol.
+type ProtocolCounts = openings.ProtocolCounts
+
+// ClientsByProtocol returns the counts of this node's clients as of the last call of Totals, by the names that
+// ConnectionsByProtocol uses. What was published through the HTTP API is under "".
+func (b *Broker) ClientsByProtocol() map[string]ProtocolCounts {
+	b.stats.clients.mu.Lock()
+	defer b.stats.clients.mu.Unlock()
+	return maps.Clone(b.stats.clients.counts)
+}
+
+// countByProtocol adds a delta to the counts of the connection's protocol.
+func (c *conn) countByProtocol(d ProtocolCounts) {
+	if d == (ProtocolCounts{}) {
+		return
+	}
+	name := ""
+	if s := c.session.Load(); s != nil {
+		name = s.client.Protocol
+	}
+	l := &c.b.stats.clients
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.counts == nil {
+		l.counts = map[string]ProtocolCounts{}
+	}
+	sum := l.counts[name]
+	sum.Add(&d)
+	l.counts[name] = sum
 }
 
 // ClientGauges returns the current sums. Like Totals it visits no idle connection.
@@ -108,6 +141,7 @@ func (b *Broker) VisitClients(cursor uint64, connection func(*ConnectionView), c
 type connTraffic struct {
 	received, sent, reads, writes uint64
 	gauges                        ClientGauges
+	publishers, consumers         int
 }
 
 // report adds the changes of the connection and its channels since the last call to the ledgers. It
@@ -122,7 +156,10 @@ func (c *conn) report() bool {
 	for _, ch := range c.lists.channels {
 		ch.reportLocked(s.in)
 	}
-	now := connTraffic{uint64(c.traffic.received.Load()), uint64(c.out.Written()), c.traffic.reads.Load(), c.out.Writes(), c.gauges(s)}
+	now := connTraffic{
+		received: uint64(c.traffic.received.Load()), sent: uint64(c.out.Written()), reads: c.traffic.reads.Load(), writes: c.out.Writes(), gauges: c.gauges(s),
+	}
+	now.publishers, now.consumers = c.roles(&now.gauges)
 	was := c.traffic.reported
 	c.traffic.reported = now
 	d := Totals{
@@ -138,8 +175,29 @@ func (c *conn) report() bool {
 		s.in.ledger.add(&d)
 		c.b.stats.ledger.add(&d)
 		c.b.stats.clients.move(s.client.Protocol, &now.gauges, &was.gauges)
+		c.countByProtocol(ProtocolCounts{
+			Publishers: now.publishers - was.publishers, Consumers: now.consumers - was.consumers, Queueless: d.Stats[DeliverNoAck],
+		})
 	}
 	return true
+}
+
+// roles returns how many publishers and consumers the connection counts as. As in RabbitMQ, an MQTT client is at most one
+// of each, whatever its subscriptions. REQUIRES out.Mu.
+func (c *conn) roles(g *ClientGauges) (publishers, consumers int) {
+	if c.traffic.finished.Load() {
+		return 0, 0
+	}
+	publishers, consumers = g[GaugePublishers]+g[gaugeStreamPublishers], g[gaugeSubscriptions]
+	var v ChannelView
+	for _, ch := range c.lists.channels[:c.lists.openChannels()] {
+		ch.viewState.fill(&v)
+		consumers += v.Consumers
+	}
+	if c.protocol == "mqtt" {
+		return min(publishers, 1), oneIf(consumers > 0 || (c.named != nil && c.named.tap.keys.Load() > 0))
+	}
+	return publishers, consumers
 }
 
 // gauges returns the connection's part of the sums. REQUIRES out.Mu.
@@ -206,4 +264,6 @@ func (ch *channel) reportLocked(v *vhost) {
 		v.ledger.add(&d)
 		ch.c.b.stats.ledger.add(&d)
 	}
+	p := d.Publishes()
+	ch.c.countByProtocol(ProtocolCounts{Published: p.All, InConfirmMode: p.InConfirmMode, Confirmed: p.Confirmed, Returned: p.Returned, Dropped: p.Dropped})
 }

@@ -410,7 +410,7 @@ func (q *localQueue) reportLocked() {
 	var now QueueCounts
 	q.countsLocked(&now)
 	q.updateDiscards(&now)
-	if q.moved { // the new leader counts its contents
+	if q.moved || q.core.Deleted() { // a new leader counts the contents, and the log of a deleted stream still has its length
 		now = now.cumulative()
 	}
 	for why, n := range q.letters.counts { // kinds.noteDeadLetters has already counted these

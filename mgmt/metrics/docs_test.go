@@ -34,7 +34,7 @@ var docsParts = []struct {
 }{
 	{"Identity", "", identityMetrics},
 	{"Node", "Metrics with `erlang` in their name report the closest equivalent in Go.", nodeMetrics},
-	{"Global counters", "Labels: `protocol`, and `queue_type` and `dead_letter_strategy` where RabbitMQ has them. Every combination has a sample from the start.", globalMetrics},
+	{"Global counters", "Labels: `protocol`, and `queue_type` and `dead_letter_strategy` where RabbitMQ has them. Every combination has a sample from the start. Queues count the routed, delivered and acknowledged messages, so those of AMQP 1.0 and MQTT are under `amqp091`.", globalMetrics},
 	{"Queues", "Labels per object: `vhost`, `queue`.", queueMetrics},
 	{"Streams", "Labels per object: `vhost`, `queue`, and `group` for a group. The node that leads a stream reports its offsets and groups, also those without members; the node of a connection reports its consumers. The `amqpd_stream_` metrics with these labels are not on `/metrics`.", streamMetrics},
 	{"Channels", "Labels per object: `channel` (the connection's name and the channel's number), `vhost`. RabbitMQ also splits these counters by exchange and queue; use the `exchange_*` and `queue_*` metrics for that.", channelMetrics},

@@ -1,6 +1,9 @@
 package metrics
 
 import (
+	"cmp"
+	"strings"
+
 	dto "github.com/prometheus/client_model/go"
 
 	"amqpd/broker"
@@ -17,15 +20,15 @@ var kindLabels = map[string]string{
 // globalMetrics are the node-wide counters that dashboards are built on. Every label combination has a
 // sample from the start, because rate() needs the first zero.
 var globalMetrics = []metric{
-	{rabbit, "global_messages_received_total", counter, "messages", "", "Messages published by clients", byPublisher(func(p broker.PublishCounts) uint64 { return p.All }, streamsPublished)},
-	{rabbit, "global_messages_received_confirm_total", counter, "messages", "", "Messages published on channels in confirm mode", byPublisher(func(p broker.PublishCounts) uint64 { return p.InConfirmMode }, streamsPublished)},
-	{rabbit, "global_messages_confirmed_total", counter, "messages", "", "Messages confirmed to publishers", byPublisher(func(p broker.PublishCounts) uint64 { return p.Confirmed }, func(s *scrape) float64 { return float64(s.streams.Confirmed) })},
-	{rabbit, "global_messages_routed_total", counter, "messages", "", "Messages routed to queues, counted once per queue, including dead-lettered messages", withStreams(routed, noneInStreams)},
-	{rabbit, "global_messages_unroutable_dropped_total", counter, "messages", "", "Unroutable messages dropped", byPublisher(func(p broker.PublishCounts) uint64 { return p.Dropped }, noneInStreams)},
-	{rabbit, "global_messages_unroutable_returned_total", counter, "messages", "", "Unroutable mandatory messages returned to publishers", byPublisher(func(p broker.PublishCounts) uint64 { return p.Returned }, noneInStreams)},
+	{rabbit, "global_messages_received_total", counter, "messages", "", "Messages published by clients", byProtocol(func(c *broker.ProtocolCounts) float64 { return float64(c.Published) })},
+	{rabbit, "global_messages_received_confirm_total", counter, "messages", "", "Messages published on channels in confirm mode", byProtocol(func(c *broker.ProtocolCounts) float64 { return float64(c.InConfirmMode) })},
+	{rabbit, "global_messages_confirmed_total", counter, "messages", "", "Messages confirmed to publishers", byProtocol(func(c *broker.ProtocolCounts) float64 { return float64(c.Confirmed) })},
+	{rabbit, "global_messages_routed_total", counter, "messages", "", "Messages routed to queues, counted once per queue, including dead-lettered messages", several(routedByProtocol)},
+	{rabbit, "global_messages_unroutable_dropped_total", counter, "messages", "", "Unroutable messages dropped", byProtocol(func(c *broker.ProtocolCounts) float64 { return float64(c.Dropped) })},
+	{rabbit, "global_messages_unroutable_returned_total", counter, "messages", "", "Unroutable mandatory messages returned to publishers", byProtocol(func(c *broker.ProtocolCounts) float64 { return float64(c.Returned) })},
 	{rabbit, "message_size_bytes", dto.MetricType_HISTOGRAM, "bytes", "", "Sizes of the bodies published by clients", several(messageSizes)},
-	{rabbit, "global_publishers", gauge, "channels", "", "Open channels that have published, and publishers of the stream protocol", withStreams(clientSum(broker.GaugePublishers), func(s *scrape) float64 { return float64(s.streams.Publishers) })},
-	{rabbit, "global_consumers", gauge, "consumers", "", "Consumers", withStreams(func(s *scrape) float64 { return float64(s.totals.Consumers) }, func(s *scrape) float64 { return float64(s.streams.Subscriptions) })},
+	{rabbit, "global_publishers", gauge, "channels", "", "Open channels that have published, and publishers of the stream protocol", byProtocol(func(c *broker.ProtocolCounts) float64 { return float64(c.Publishers) })},
+	{rabbit, "global_consumers", gauge, "consumers", "", "Consumers", byProtocol(func(c *broker.ProtocolCounts) float64 { return float64(c.Consumers) })},
 
 	{rabbit, "global_messages_delivered_total", counter, "messages", "", "Messages delivered to consumers or fetched with basic.get", onKind(broker.DeliverGet)},
 	{rabbit, "global_messages_delivered_consume_manual_ack_total", counter, "messages", "", "Messages delivered to consumers, with manual acknowledgement", onKind(broker.Deliver)},
@@ -51,27 +54,42 @@ func messageSizes(s *scrape, out *page) {
 	out.histogram(labelled("protocol", protocol), sizes.Counts[:], float64(sizes.Bytes), func(i int) float64 { return float64(sizes.Bound(i)) })
 }
 
-func noneInStreams(*scrape) float64 { return 0 }
-
-// byPublisher is withStreams with a sample for AMQP 1.0. Only channels can tell that apart, not queues.
-func byPublisher(count func(broker.PublishCounts) uint64, stream scalar) source {
-	return several(func(s *scrape, out *page) {
-		all, amqp10 := count(s.totals.Publishes()), count(s.totals.AMQP10)
-		out.add(labelled("protocol", protocol), float64(all-amqp10))
-		out.add(labelled("protocol", "amqp10"), float64(amqp10))
-		out.add(labelled("protocol", streamProtocol), stream(s))
-	})
+// routedByProtocol has everything under AMQP 0-9-1, because queues count these messages and do not know their protocols.
+func routedByProtocol(s *scrape, out *page) {
+	out.add(labelled("protocol", protocol), routed(s))
+	out.add(labelled("protocol", streamProtocol), 0)
 }
 
-// withStreams returns a source with one sample for the stream protocol, and one for all others.
-func withStreams(amqp, stream scalar) source {
-	return several(func(s *scrape, out *page) {
-		out.add(labelled("protocol", protocol), amqp(s))
-		out.add(labelled("protocol", streamProtocol), stream(s))
-	})
+// protocolLabels are the values of the protocol label, in the order of the samples.
+var protocolLabels = []string{protocol, "amqp10", "mqtt310", "mqtt311", "mqtt50", streamProtocol}
+
+// labelsByProtocol has the labels for the broker's names of protocols. As in RabbitMQ, STOMP and the HTTP API count as AMQP 0-9-1.
+var labelsByProtocol = map[string]string{
+	"AMQP 1-0": "amqp10", "MQTT 3-1": "mqtt310", "MQTT 3-1-1": "mqtt311", "MQTT 5-0": "mqtt50", "stream": streamProtocol,
 }
 
-func streamsPublished(s *scrape) float64 { return float64(s.streams.Published) }
+// clientsOf returns the counts of the clients with a protocol label.
+func (s *scrape) clientsOf(label string) *broker.ProtocolCounts {
+	var sum broker.ProtocolCounts
+	for name, counts := range s.protocols {
+		if cmp.Or(labelsByProtocol[strings.TrimPrefix(name, "Web ")], protocol) == label {
+			sum.Add(&counts)
+		}
+	}
+	if label == streamProtocol { // every message of that protocol is confirmed
+		sum.Published, sum.InConfirmMode, sum.Confirmed = s.streams.Published, s.streams.Published, s.streams.Confirmed
+	}
+	return &sum
+}
+
+// byProtocol returns a source with one sample for each protocol. A client counts on the node of its connection.
+func byProtocol(count func(*broker.ProtocolCounts) float64) source {
+	return several(func(s *scrape, out *page) {
+		for _, label := range protocolLabels {
+			out.add(labelled("protocol", label), count(s.clientsOf(label)))
+		}
+	})
+}
 
 // onKind returns a source with one sample per queue type, and one for the stream protocol.
 func onKind(c broker.Counter) source {
@@ -92,8 +110,10 @@ func onKind(c broker.Counter) source {
 			out.add(labelled("protocol", protocol, "queue_type", kindLabels[kind]), float64(sums[kind]))
 		}
 		out.add(labelled("protocol", streamProtocol, "queue_type", kindLabels["stream"]), float64(inChunks))
-		if delivered, _ := s.broker.QueuelessCounts(); delivered > 0 && (c == broker.DeliverGet || c == broker.DeliverNoAck) {
-			out.add(labelled("protocol", "mqtt", "queue_type", queuelessLabel), float64(delivered))
+		for _, label := range protocolLabels {
+			if delivered := s.clientsOf(label).Queueless; delivered > 0 && (c == broker.DeliverGet || c == broker.DeliverNoAck) {
+				out.add(labelled("protocol", label, "queue_type", queuelessLabel), float64(delivered))
+			}
 		}
 	})
 }

@@ -66,6 +66,7 @@ var nodeMetrics = []metric{
 	{rabbit, "disk_space_available_limit_bytes", gauge, "bytes", "node_metrics", "Free space below which publishers are blocked (disk-free-limit)", scalar(func(s *scrape) float64 { return float64(s.node.DiskLimit) })},
 	{rabbit, "erlang_processes_limit", gauge, "goroutines", "node_metrics", "RabbitMQ's default process limit; goroutines have no limit", scalar(func(*scrape) float64 { return goroutineLimit })},
 	{rabbit, "erlang_scheduler_run_queue", gauge, "goroutines", "node_metrics", "Goroutines waiting for a CPU", scalar(func(*scrape) float64 { return runnable() })},
+	{rabbit, "erlang_net_ticktime_seconds", gauge, "seconds", "node_metrics", "The setting cluster-net-ticktime", scalar(func(s *scrape) float64 { return s.node.NetTickTime.Seconds() })},
 	{rabbit, "erlang_uptime_seconds", gauge, "seconds", "node_metrics", "Time since the node started", scalar(func(s *scrape) float64 { return s.node.Uptime.Seconds() })},
 
 	{rabbit, "alarms_memory_used_watermark", untyped, "", "", "1 while the memory alarm is on", scalar(func(s *scrape) float64 { return truth(s.node.MemoryAlarm) })},

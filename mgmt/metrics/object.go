@@ -14,7 +14,7 @@ var objectMetrics = []metric{
 	{rabbit, "exchange_messages_confirmed_total", counter, "messages", "", "Messages published and confirmed, over all exchanges", total(broker.Confirm)},
 	{rabbit, "exchange_messages_unroutable_returned_total", counter, "messages", exchangeFamily, "Unroutable mandatory messages returned to publishers", summed{total(broker.ReturnUnroutable), perExchange(broker.ReturnUnroutable)}},
 	{rabbit, "exchange_messages_unroutable_dropped_total", counter, "messages", exchangeFamily, "Unroutable messages dropped", summed{total(broker.DropUnroutable), perExchange(broker.DropUnroutable)}},
-	{rabbit, "queue_exchange_messages_published_total", counter, "messages", "", "Messages routed from exchanges to queues, over all pairs", scalar(routed)},
+	{rabbit, "queue_exchange_messages_published_total", counter, "messages", "queue_exchange_metrics", "Messages routed to the queue, without the label exchange", queueCount(broker.Publish)},
 
 	{cluster, "vhost_status", gauge, "", "vhost_status", "1 while the virtual host is running", several(func(s *scrape, out *page) {
 		s.eachVhost(func(name string) { out.add(labelled("vhost", name), 1) })

@@ -32,3 +32,15 @@ func TestValues_Waiting(t *testing.T) {
 		}
 	}
 }
+
+func TestDetailed_FamiliesOfRabbitMQ4(t *testing.T) {
+	b, s := open(t)
+	declare(t, b, "q", nil)
+	publish(t, agent(t, b), "q", 2)
+	const path = "/metrics/detailed?family="
+	want(t, families(t, s, path+"queue_exchange_metrics"), 2, "rabbitmq_detailed_queue_exchange_messages_published_total", "vhost", "/", "queue", "q")
+	want(t, families(t, s, path+"node_metrics"), 60, "rabbitmq_detailed_erlang_net_ticktime_seconds")
+	for _, family := range []string{queueCoarse, queueConsumers, queueFine} {
+		want(t, families(t, s, path+family), 1, "rabbitmq_detailed_queue_info", "queue", "q")
+	}
+}

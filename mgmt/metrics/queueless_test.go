@@ -20,7 +20,7 @@ type subscriber struct {
 }
 
 func (s *subscriber) Decode(b []byte) (wire.Progress, error) {
-	err := cmp.Or(s.c.Login("PLAIN", []byte("\x00guest\x00guest")), s.c.Open("/", wire.Client{ID: "id"}))
+	err := cmp.Or(s.c.Login("PLAIN", []byte("\x00guest\x00guest")), s.c.Open("/", wire.Client{ID: "id", Protocol: "Web MQTT 5-0"}))
 	if err == nil {
 		err = cmp.Or(s.c.Sessions().Claim(), s.c.Sessions().Listen("q", "amq.topic", "#"))
 	}
@@ -40,7 +40,7 @@ func TestQueuelessSubscribers(t *testing.T) {
 	}
 	done := make(chan error, 1)
 	go func() {
-		_ = b.ServeProtocol(l, wire.Protocol{Name: "test", NewCodec: func(c wire.Conn) wire.Codec {
+		_ = b.ServeProtocol(l, wire.Protocol{Name: "mqtt", NewCodec: func(c wire.Conn) wire.Codec {
 			return &subscriber{amqp091.Protocol().NewCodec(c), c, done}
 		}})
 	}()
@@ -61,10 +61,13 @@ func TestQueuelessSubscribers(t *testing.T) {
 	text := get(t, s, http.MethodGet, "/metrics").Body.String()
 	for _, line := range []string{
 		`dead_lettered_maxlen_total{queue_type="rabbit_mqtt_qos0_queue",dead_letter_strategy="disabled"} 1` + "\n",
-		`delivered_total{protocol="mqtt",queue_type="rabbit_mqtt_qos0_queue"} `,
+		`delivered_total{protocol="mqtt50",queue_type="rabbit_mqtt_qos0_queue"} `,
 	} {
 		if !strings.Contains(text, "\nrabbitmq_global_messages_"+line) {
 			t.Errorf("no sample %s", line)
 		}
 	}
+	found := families(t, s, "/metrics")
+	want(t, found, 1, "rabbitmq_global_consumers", "protocol", "mqtt50")
+	want(t, found, 0, "rabbitmq_global_consumers", "protocol", "amqp091")
 }

@@ -32,6 +32,7 @@ type scrape struct {
 	streamErrors map[string]uint64
 	earliest     *broker.Oldest
 	clients      broker.ClientGauges
+	protocols    map[string]broker.ProtocolCounts
 	allQueues    *broker.QueueCounts
 	nodes        *nodes.Group
 
@@ -55,7 +56,7 @@ func newScrape(from *Server, r registry, endpoint string) *scrape {
 	return &scrape{
 		broker: b, dropped: from.dropped, certificates: from.certificates, health: from.health, registry: r, endpoint: endpoint,
 		definitions: b.Definitions(), node: b.Node(), totals: b.Totals(), churn: b.Churn(), store: b.Store(), kinds: b.KindTotals(),
-		clients: b.ClientGauges(), streams: b.StreamTotals(), streamErrors: maps.Collect(from.streams.Errors()),
+		clients: b.ClientGauges(), streams: b.StreamTotals(), streamErrors: maps.Collect(from.streams.Errors()), protocols: b.ClientsByProtocol(),
 	}
 }
 

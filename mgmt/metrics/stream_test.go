@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"amqpd/amqp"
+	"amqpd/cluster/meta"
 	wire "amqpd/protocol"
 )
 
@@ -37,4 +38,18 @@ func TestStreams(t *testing.T) {
 	if found["amqpd_stream_group_lag_messages"] != nil {
 		t.Error("/metrics has a sample per group")
 	}
+}
+
+func TestStreams_ADeletedStreamLeavesTheTotals(t *testing.T) {
+	b, s := open(t)
+	declare(t, b, "s", amqp.Table{{Key: "x-queue-type", Value: amqp.LongStr("stream")}})
+	publish(t, agent(t, b), "s", 5)
+	want(t, families(t, s, "/metrics"), 5, "rabbitmq_queue_messages_ready")
+	if err := b.Apply(meta.DeleteQueue{Vhost: "/", Name: "s"}); err != nil {
+		t.Fatal(err)
+	}
+	found := families(t, s, "/metrics")
+	want(t, found, 0, "rabbitmq_queue_messages_ready")
+	want(t, found, 0, "rabbitmq_queue_messages_bytes")
+	want(t, found, 5, "rabbitmq_queue_messages_published_total")
 }

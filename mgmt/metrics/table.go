@@ -75,13 +75,16 @@ func (m *metric) fullName(r registry) string {
 func (m *metric) shown(r registry, families []string) bool {
 	switch {
 	case r == detailed:
-		return m.family == always || slices.Contains(families, m.family) ||
-			m.family == queueConsumers && slices.Contains(families, queueFine)
+		isWanted := func(family string) bool { return slices.Contains(families, family) }
+		return m.family == always || isWanted(m.family) || slices.ContainsFunc(furtherFamilies[m.name], isWanted)
 	case m.space == cluster:
 		return false
 	}
 	return true
 }
+
+// furtherFamilies has the metrics that RabbitMQ serves in more than one family, by name.
+var furtherFamilies = map[string][]string{"queue_consumers": {queueFine}, "queue_info": {queueCoarse, queueConsumers}}
 
 // always is the family of metrics that every response of /metrics/detailed includes.
 const always = "*"

@@ -105,3 +105,25 @@ func (n *Counts) RefuseConnection(most Counts, who Client) *amqp.Error {
 	}
 	return nil
 }
+
+// ProtocolCounts describes a node's clients of one protocol.
+type ProtocolCounts struct {
+	Publishers, Consumers int // now
+
+	// Messages since the node started.
+	Published, InConfirmMode, Confirmed uint64
+	Returned, Dropped                   uint64 // the unroutable part of Published
+	Queueless                           uint64 // delivered to subscribers without a queue
+}
+
+// Add adds d to c.
+func (c *ProtocolCounts) Add(d *ProtocolCounts) {
+	c.Publishers += d.Publishers
+	c.Consumers += d.Consumers
+	c.Published += d.Published
+	c.InConfirmMode += d.InConfirmMode
+	c.Confirmed += d.Confirmed
+	c.Returned += d.Returned
+	c.Dropped += d.Dropped
+	c.Queueless += d.Queueless
+}
