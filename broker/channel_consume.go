@@ -36,6 +36,18 @@ func (ch *channel) basicQos(m *amqp.BasicQos) error {
 	return nil
 }
 
+// applyDefaultPrefetch gives a new channel the configured limits. AMQP 1.0 and MQTT have flow control of their own, and a
+// relay gets the limits of its client's channel.
+func (ch *channel) applyDefaultPrefetch() {
+	if (ch.c.protocol != "amqp" && ch.c.protocol != "stomp") || ch.c.origin.relayed {
+		return
+	}
+	o := ch.c.b.options.Load()
+	ch.prefetch = o.DefaultPrefetch
+	ch.limit.Store(int64(o.DefaultGlobalPrefetch))
+	ch.updateView()
+}
+
 // limitAll sets the channel-wide prefetch limit, or removes it if limit is 0. Existing unacknowledged
 // deliveries count immediately, including those from basic.get.
 func (ch *channel) limitAll(limit int64) {

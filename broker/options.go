@@ -61,12 +61,16 @@ type Options struct {
 
 	HoldUpgrade bool // use only what the previous release has, until Broker.FinalizeUpgrade
 
-	DefinitionsText  []byte   // content of Definitions, if the caller has already fetched it
-	SkipUnchanged    bool     // do not import Definitions again unless their content has changed
-	DefaultQueueType string   // for durable queues, unless the virtual host has a default; classic
-	SpreadLeaders    bool     // a new queue without a locator is led by the node that leads the fewest; by this node
-	QueueTypes       []string // queue types that clients may declare; all
-	Caps             Caps     // limits on connections, queues and so on
+	DefinitionsText  []byte // content of Definitions, if the caller has already fetched it
+	SkipUnchanged    bool   // do not import Definitions again unless their content has changed
+	DefaultQueueType string // for durable queues, unless the virtual host has a default; classic
+	SpreadLeaders    bool   // a new queue without a locator is led by the node that leads the fewest; by this node
+	QuorumReplicas   int    // of a new quorum queue whose arguments give no number; 3
+	// DefaultPrefetch and DefaultGlobalPrefetch are the limits for each consumer and for the whole channel, until a client of
+	// AMQP 0-9-1 or STOMP sets its own; none.
+	DefaultPrefetch, DefaultGlobalPrefetch uint16
+	QueueTypes                             []string // queue types that clients may declare; all
+	Caps                                   Caps     // limits on connections, queues and so on
 	// ParameterLimits has the largest number of parameters in the cluster, by component.
 	ParameterLimits  map[string]int
 	VhostLimits      []VhostLimits               // limits for new virtual hosts; the first matching rule applies

@@ -106,6 +106,7 @@ func (c *conn) Channel(number uint16) (protocol.Channel, error) {
 	}
 	c.forgetAnswers() // as in RabbitMQ, a new channel sees what a login backend has revoked
 	ch := newChannel(c, number)
+	ch.applyDefaultPrefetch()
 	c.channels[number] = ch
 	c.out.Mu.Lock()
 	c.lists.channels.add(ch)

@@ -8,6 +8,7 @@ import (
 
 	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/match"
+	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
 	"amqpd/policy"
 )
@@ -174,8 +175,10 @@ func (b *Broker) compiledPolicies(vhost string) *match.Policies {
 	return nil
 }
 
-// withPolicies returns c with the matching policies added to each declare in it.
+// withPolicies returns c with the matching policies added to each declare in it, and this node's defaults for placing a queue.
 func (b *Broker) withPolicies(c meta.Command) meta.Command {
-	spread := b.options.Load().SpreadLeaders && !b.node.Single()
-	return match.Attach(c, b.state.View(), b.Generation(), spread, b.compiledPolicies)
+	o := b.options.Load()
+	spread := o.SpreadLeaders && !b.node.Single()
+	replicas := o.QuorumReplicas * oneIf(b.node.Enabled(peer.FeatureDefaultReplicas))
+	return match.Attach(meta.WithDefaultReplicas(c, replicas), b.state.View(), b.Generation(), spread, b.compiledPolicies)
 }

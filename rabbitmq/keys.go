@@ -73,18 +73,31 @@ var keyRules = slices.Concat(backendRules, []keyRule{
 
 	{noEffect, "this configures Erlang, which amqpd does not use", `erlang.* hipe_compile background_gc_enabled background_gc_target_interval
 		sysmon_handler.* distribution.* delegate_count socket_writer.* default_worker_pool_size kernel.* sasl.* mnesia.* lager.*
-		ssl.* syslog.* vm_memory_calculation_strategy distributed_cookie os_mon.* config_entry_decoder.* credentials_obfuscation.*`},
+		ssl.* vm_memory_calculation_strategy distributed_cookie os_mon.* config_entry_decoder.* credentials_obfuscation.*`},
 	{noEffect, "amqpd tunes this automatically", `vm_memory_high_watermark_paging_ratio memory_monitor_interval
 		num_acceptors.$kind collect_statistics collect_statistics_interval lazy_queue_explicit_gc_run_operation_threshold
-		credit_flow_default_credit message_store_shutdown_timeout management.db_cache_multiplier raft.adaptive_failure_detector.*`},
-	{noEffect, ownCluster, `cluster_formation.* cluster_partition_handling.* cluster_keepalive_interval
-		mnesia_table_loading_retry_limit mnesia_table_loading_retry_timeout mnesia_table_loading_timeout
-		mirroring_sync_batch_size mirroring_sync_max_throughput metadata_store.* prevent_startup_if_node_was_reset`},
+		credit_flow_default_credit message_store_shutdown_timeout management.db_cache_multiplier raft.adaptive_failure_detector.*
+		mirroring_sync_batch_size mirroring_sync_max_throughput mirroring_flow_control classic_queue_flow_control
+		quorum_queue.commands_soft_limit stream_messages_soft_limit channel_tick_interval channel_operation_timeout writer_gc_threshold
+		dead_letter_worker_consumer_prefetch dead_letter_worker_publisher_confirm_timeout`},
+	{noEffect, "amqpd never removes a node by itself; use amqpd node remove", "cluster_formation.node_cleanup.*"},
+	{noEffect, "every node stores the definitions on its disk", "cluster_formation.node_type"},
+	{noEffect, ownCluster, "cluster_formation.* cluster_partition_handling.* cluster_keepalive_interval"},
+	{noEffect, "amqpd keeps the definitions in a Raft log of its own, which has no such timeout",
+		"mnesia_table_loading_retry_limit mnesia_table_loading_retry_timeout mnesia_table_loading_timeout metadata_store.*"},
+	{noEffect, "a node with an empty data directory starts, and joins its cluster as a new member", "prevent_startup_if_node_was_reset"},
+	{noEffect, "to let existing quorum queues grow, set the policy key target-group-size; quorum-queue-replicas sizes new ones",
+		"quorum_queue.continuous_membership_reconciliation.* " +
+			"quorum_membership_reconciliation_enabled quorum_membership_reconciliation_auto_remove quorum_membership_reconciliation_interval " +
+			"quorum_membership_reconciliation_trigger_interval quorum_membership_reconciliation_target_group_size"},
+	{noEffect, "amqpd always checksums what it stores", "quorum_queue.compute_checksums"},
+	{noEffect, "all queues keep their messages in one store below data-dir", "raft.data_dir"},
 	{noEffect, "replicas are spread over the values of the node tag zone, so give the tag that name", "quorum_queue.member_placement_tag"},
 	{noEffect, "amqpd has a different message store; see segment-size", `queue_index_embed_msgs_below queue_index_max_journal_entries
-		msg_store_file_size_limit msg_store_credit_disc_bound raft.* quorum_queue.* classic_queue.* stream_queue.*`},
+		msg_store_file_size_limit msg_store_credit_disc_bound raft.* classic_queue.default_version`},
+	{noEffect, "queues of this type have no such option in amqpd", "quorum_queue.* classic_queue.* stream_queue.*"},
 	{noEffect, "operator policies do not mirror queues; use a policy", below("default_policies.operator.$id.classic_queues", "ha_mode ha_params ha_sync_mode")},
-	{noEffect, "amqpd has one log, set by log-level, log-format and log-file; use logrotate to rotate it", "log.* management.http_log_dir http_dispatch.access_log_dir"},
+	{noEffect, "amqpd has one log, set by log-level, log-format and log-file; use logrotate to rotate it", "log.* syslog.* management.http_log_dir http_dispatch.access_log_dir"},
 	{noEffect, "the management API, the console and the metrics have no such option", below("management",
 		`cors.allow_origins cors.allow_origins.$name cors.max_age delegate_count disable_stats enable_queue_totals enable_uaa uaa_client_id uaa_location
 		http.hide_allow_header definitions.require_json_extension rates_mode sample_retention_policies.$section.$interval`) + " " +
@@ -99,12 +112,15 @@ var keyRules = slices.Concat(backendRules, []keyRule{
 		below("federation.exchanges federation.queues", "connection_close_timeout shutdown.link_batch_size shutdown.throttle_delay shutdown.timeout")},
 	{noEffect, "definitions are compared by SHA-256", "definitions.hashing.algorithm"},
 	{refused, "amqpd imports definitions from local files and over HTTPS", "definitions.*"},
-	{noEffect, "amqpd has no such plugin", `tracing.* channel_interceptor.* message_interceptors.* mqtt.message_interceptors.*
-		incoming_message_interceptors.* rabbitmq_tracing.* rabbitmq_sharding.*
-		rabbitmq_delayed_message_exchange.*`},
+	{noEffect, "amqpd has only the interceptors message-timestamp and message-routed-by",
+		"channel_interceptor.* message_interceptors.* mqtt.message_interceptors.* incoming_message_interceptors.*"},
+	{noEffect, "delayed exchanges are built in, and have no options", "rabbitmq_delayed_message_exchange.*"},
+	{noEffect, "amqpd has no such plugin", "tracing.* rabbitmq_tracing.* rabbitmq_sharding.*"},
 	{noEffect, "events always have the form of AMQP 0-9-1", "event_exchange.*"},
 	{noEffect, "amqpd reports its own product name and version", "product.name product.version motd_file"},
-	{noEffect, "amqpd has no such feature", `deprecated_features.* feature_flags.* vhost_restart_strategy licensing.*`},
+	{noEffect, "amqpd has no switch for this feature: clients may always use it, unless list_deprecated_features lists it", "deprecated_features.*"},
+	{noEffect, "all feature flags are always enabled", "feature_flags.*"},
+	{noEffect, "amqpd has no such feature", "vhost_restart_strategy licensing.*"},
 })
 
 // tlsKeys returns the keys of the given TLS options in every group that has them.

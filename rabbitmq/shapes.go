@@ -21,6 +21,7 @@ var shapes = map[string]func(value any) []under{
 	"rabbit.disk_free_limit":              limit,
 	"rabbit.cluster_nodes":                clusterNodes,
 	"rabbitmq_shovel.shovels":             shovels,
+	"rabbit.default_consumer_prefetch":    prefetch,
 	"rabbit.log_levels":                   logLevels,
 
 	"rabbitmq_auth_backend_cache.cached_backend":           cachedBackend,
@@ -60,6 +61,18 @@ func limit(value any) []under {
 		kind = ".relative"
 	}
 	return []under{{kind, plain(value)}}
+}
+
+// prefetch converts {Global, Count}. RabbitMQ gives each consumer that limit, and with Global the whole channel too.
+func prefetch(value any) []under {
+	pair, is := value.(tuple)
+	if !is || len(pair) != 2 {
+		return []under{{".count", plain(value)}}
+	}
+	if pair[0] == atom("true") {
+		return []under{{".count", plain(pair[1])}, {".global", plain(pair[1])}}
+	}
+	return []under{{".count", plain(pair[1])}}
 }
 
 // clusterNodes converts {[Node], disc} or a bare list of nodes.

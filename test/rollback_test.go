@@ -44,6 +44,9 @@ type decision struct {
 var sinceRelease = map[string]decision{
 	"FeatureAfter080": {harmless: "it is only announced"},
 
+	"FeatureDefaultReplicas":   {heldBy: "FeatureDefaultReplicas"},
+	"x-amqpd-default-replicas": {heldBy: "FeatureDefaultReplicas"},
+
 	"the upgrade from 0.8.0 is final": {harmless: "no node sets the format while the upgrade is held"},
 }
 

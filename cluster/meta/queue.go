@@ -153,6 +153,7 @@ func (t *txn) redefine(v *vhostState, q *Queue) {
 
 func (c PutQueue) apply(t *txn) error {
 	q := c.Queue
+	replicas := q.takeDefaultReplicas()
 	v, ok := t.vhost(q.Vhost)
 	if !ok {
 		return noVhost(q.Vhost)
@@ -174,7 +175,7 @@ func (c PutQueue) apply(t *txn) error {
 	q.Vhost = v.info.Name // share the string
 	q.Durable = q.Durable && !q.Exclusive
 	t.putQueue(v, &q)
-	t.place(v, &q, c.Found)
+	t.placeWith(v, &q, c.Found, replicas)
 	t.result.Created = true
 	t.result.QueueID = q.ID
 	t.result.Added.Queues = append(t.result.Added.Queues, &q)

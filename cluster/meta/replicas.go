@@ -2,8 +2,10 @@ package meta
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
+	"amqpd/amqp"
 	"amqpd/policy"
 )
 
@@ -31,6 +33,46 @@ const groupSize = 3
 // ReplicatedArgument gives a classic queue groupSize replicas, unless a policy has a ha-mode for it. Nodes of 0.4.0 ignore it,
 // so it may be set only when all are upgraded.
 const ReplicatedArgument = "x-amqpd-replicated"
+
+// replicasArgument carries a node's default number of replicas in a PutQueue. The queue does not keep the argument: the number
+// goes into its placement, so that the queue has exactly the arguments that its client has declared.
+const replicasArgument = "x-amqpd-default-replicas"
+
+// WithDefaultReplicas returns c with a number of replicas for each quorum queue that c declares, unless the queue's own
+// arguments give one. Nodes of 0.8.0 would place such a queue differently, so replicas must be 0 until all are upgraded.
+func WithDefaultReplicas(c Command, replicas int) Command {
+	each := func(commands []Command) []Command {
+		commands = slices.Clone(commands)
+		for i := range commands {
+			commands[i] = WithDefaultReplicas(commands[i], replicas)
+		}
+		return commands
+	}
+	switch c := c.(type) {
+	case Batch:
+		return Batch{each(c.Commands)}
+	case Merge:
+		return Merge{each(c.Commands)}
+	case PutQueue:
+		c.Queue.takeDefaultReplicas() // a client's argument of that name means nothing
+		if replicas > 0 && replicas != groupSize && c.Queue.Kind == policy.Quorum.String() {
+			c.Queue.Arguments = c.Queue.Arguments.With(replicasArgument, amqp.Long(int64(min(replicas, MaxNodes))))
+		}
+		return c
+	}
+	return c
+}
+
+// takeDefaultReplicas removes replicasArgument from a new queue, and returns its value or 0.
+func (q *Queue) takeDefaultReplicas() uint8 {
+	value, has := q.Arguments.Get(replicasArgument)
+	if !has {
+		return 0
+	}
+	q.Arguments = q.Arguments.Without(replicasArgument)
+	n, _ := value.Int()
+	return uint8(min(max(n, 0), MaxNodes))
+}
 
 // wishOf derives the Wish from a queue's settings.
 func wishOf(s *policy.Settings) Wish {
@@ -136,7 +178,10 @@ func (t *txn) placeAll(n *Node) {
 }
 
 // place gives a new queue its first placement.
-func (t *txn) place(v *vhostState, q *Queue, found Found) {
+func (t *txn) place(v *vhostState, q *Queue, found Found) { t.placeWith(v, q, found, 0) }
+
+// placeWith is place with a default number of replicas for a quorum queue. 0 means groupSize.
+func (t *txn) placeWith(v *vhostState, q *Queue, found Found, replicas uint8) {
 	if t.next.cluster == nil {
 		return
 	}
@@ -144,6 +189,9 @@ func (t *txn) place(v *vhostState, q *Queue, found Found) {
 	p := &Placement{Queue: q.ID, Version: 1, Wish: wishOf(&s)}
 	if s.Kind == policy.Stream { // a later policy's initial-cluster-size does not resize it
 		p.Copies = p.Wish.Copies
+	}
+	if s.Kind == policy.Quorum && s.InitialGroupSize == 0 {
+		p.Copies = replicas
 	}
 	want := t.wanted(q, p)
 	p.Leader = t.locate(q, want, cmp.Or(s.LeaderLocator, s.MasterLocator))

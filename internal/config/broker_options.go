@@ -55,6 +55,8 @@ func (c *Config) BrokerOptions() broker.Options {
 		Default:          first,
 		DefaultQueueType: c.defaultQueueType,
 		SpreadLeaders:    c.spreadLeaders,
+		QuorumReplicas:   int(c.quorumReplicas),
+		DefaultPrefetch:  c.prefetch, DefaultGlobalPrefetch: c.globalPrefetch,
 		QueueTypes:       c.queueTypes,
 		Interceptors:     c.interceptors,
 		EventVhost:       c.events.activeVhost(),

@@ -1,12 +1,14 @@
 package config
 
 import (
+	"math"
+
 	"amqpd/broker"
 	"amqpd/internal/config/parse"
 	"amqpd/rabbitmq"
 )
 
-// clientRows are the settings that change what publishes and declares do.
+// clientRows are the settings that change what publishes, declares and consumers do.
 var clientRows = []setting{
 	interceptorRow("message-timestamp", "set_header_timestamp", "rabbitmq_message_timestamp", func(i *broker.Interceptors) *broker.Intercept { return &i.Timestamp },
 		"its time of arrival, in the timestamp property and the header timestamp_in_ms"),
@@ -18,6 +20,27 @@ var clientRows = []setting{
 		doc:     "let clients declare an existing quorum queue as the classic queue that it replaced; only dead-lettering, expiry, TTL, length limits and single active consumer are compared",
 		rabbit:  rabbitKeys{keys: "quorum_queue.property_equivalence.relaxed_checks_on_redeclaration"},
 		set:     into(func(c *Config) *bool { return &c.relaxedRedeclare }, parse.Bool),
+	},
+	{
+		key: "quorum-queue-replicas", kind: "number", def: "3",
+		changes: immediately,
+		doc:     "replicas of a quorum queue that is declared in a cluster without x-quorum-initial-group-size; existing queues keep theirs",
+		rabbit:  rabbitKeys{keys: "quorum_queue.initial_cluster_size"},
+		set:     into(func(c *Config) *uint16 { return &c.quorumReplicas }, parse.Number[uint16](1, math.MaxUint16)),
+	},
+	{
+		key: "default-prefetch", kind: "number", def: "0",
+		changes: immediately,
+		doc:     "prefetch limit of each consumer on a new AMQP 0-9-1 or STOMP channel, until the client sets one; 0 for none",
+		rabbit:  rabbitKeys{keys: "default_consumer_prefetch.count"},
+		set:     into(func(c *Config) *uint16 { return &c.prefetch }, parse.Number[uint16](0, math.MaxUint16)),
+	},
+	{
+		key: "default-global-prefetch", kind: "number", def: "0",
+		changes: immediately,
+		doc:     "the same for the whole channel",
+		rabbit:  rabbitKeys{keys: "default_consumer_prefetch.global"},
+		set:     into(func(c *Config) *uint16 { return &c.globalPrefetch }, parse.Number[uint16](0, math.MaxUint16)),
 	},
 	{
 		key: "local-random-exchanges", kind: "switch", def: "true",

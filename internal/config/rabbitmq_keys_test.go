@@ -105,6 +105,27 @@ func TestKeys_RestrictionsInErlangTerms(t *testing.T) {
 	}
 }
 
+// A key that a setting obeys must not fall under a wildcard when it has its name of advanced.config.
+func TestKeys_ObeyedInErlangTermsToo(t *testing.T) {
+	for _, row := range keyRows(t) {
+		application, name, _ := strings.Cut(row[1], ".")
+		if !strings.HasPrefix(row[2], "obeyed") || strings.Contains(row[0], "$") || !strings.HasPrefix(application, "rabbit") {
+			continue
+		}
+		term, path := "other", strings.Split(name, ".")
+		for _, part := range slices.Backward(path[1:]) {
+			term = "[{" + part + "," + term + "}]"
+		}
+		entries, err := rabbitmq.Arguments(fmt.Sprintf("-%s %s %s", application, path[0], term), "test")
+		if err != nil {
+			t.Fatalf("%s: %v", row[1], err)
+		}
+		if len(entries) > 0 && !strings.HasPrefix(classOf(entries[0]), "obeyed") {
+			t.Errorf("%s is obeyed, but as %s it becomes %s, which is not", row[0], row[1], entries[0].Key)
+		}
+	}
+}
+
 // loadChecked returns the error with which a node would refuse to start.
 func loadChecked(t *testing.T, name, text string) error {
 	t.Helper()
@@ -201,5 +222,39 @@ func TestLoadConfig_RestrictionsThatAreObeyed(t *testing.T) {
 	} {
 		c, err := load(t, test.file, test.text)
 		wantTexts(t, c, err, test.want)
+	}
+}
+
+func TestKeys_DefaultsForQueuesAndConsumers(t *testing.T) {
+	for _, test := range []struct{ file, text, want string }{
+		{"r.conf", "", "3 0 0"},
+		{"r.conf", "quorum_queue.initial_cluster_size = 5", "5 0 0"},
+		{"r.config", "[{rabbit, [{quorum_cluster_size, 1}, {default_consumer_prefetch, {false, 250}}]}].", "1 250 0"},
+		{"r.config", "[{rabbit, [{default_consumer_prefetch, {true, 9}}]}].", "3 9 9"},
+	} {
+		c, err := load(t, test.file, test.text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		o := c.BrokerOptions()
+		if got := fmt.Sprint(o.QuorumReplicas, o.DefaultPrefetch, o.DefaultGlobalPrefetch); got != test.want {
+			t.Errorf("%s gives %s, want %s", test.text, got, test.want)
+		}
+	}
+}
+
+// A wildcard must not give a key the reason of its neighbours.
+func TestKeys_HaveTheirOwnReasons(t *testing.T) {
+	for key, want := range map[string]string{
+		"quorum_queue.continuous_membership_reconciliation.target_group_size": "target-group-size",
+		"quorum_queue.compute_checksums":                                      "checksums",
+		"raft.data_dir":                                                       "data-dir",
+		"cluster_formation.node_cleanup.interval":                             "never removes a node",
+		"message_interceptors.outgoing.timestamp.enabled":                     "message-timestamp",
+		"deprecated_features.permit.global_qos":                               "no switch",
+	} {
+		if why, _ := rabbitmq.Known(key); !strings.Contains(why, want) {
+			t.Errorf("%s has no effect, because %q", key, why)
+		}
 	}
 }

@@ -76,8 +76,11 @@ type Config struct {
 	queueTypes       []string // the types that may be declared
 	defaultQueueType string   // "" means classic
 	spreadLeaders    bool     // of new queues without a locator
-	Generation       int      // see package generation
-	TargetSize       uint16   // members that the startup probe waits for
+	quorumReplicas   uint16
+	prefetch         uint16 // the default for each consumer
+	globalPrefetch   uint16 // the default for each channel
+	Generation       int    // see package generation
+	TargetSize       uint16 // members that the startup probe waits for
 
 	interceptors     broker.Interceptors
 	events           eventSettings

@@ -168,6 +168,9 @@ func (c *codec) openChannel(s *subscription, prefetch uint16) (err error) {
 		return err
 	}
 	s.number, all.byChannel[all.last] = all.last, s
+	if prefetch == 0 { // the channel keeps the broker's default
+		return nil
+	}
 	return c.do(s.channel, &amqp.BasicQos{PrefetchCount: prefetch})
 }
 
