@@ -11,6 +11,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/handling"
+	"amqpd/internal/steady"
 )
 
 // TransferAction is what a transfer does with messages.
@@ -66,6 +67,8 @@ type TransferView struct {
 	Error    string  // latest error, or ""
 	Started  time.Time
 	Ended    time.Time // zero while the transfer is active
+	// PausedAt is when the transfer was last paused, in unix ms on the clock of queues. A node of 0.8.0 leaves it 0.
+	PausedAt int64 `json:",omitempty"`
 }
 
 const (
@@ -108,7 +111,7 @@ type transfer struct {
 	wake            chan struct{}     // capacity 1; signals a change of state
 
 	mu   sync.Mutex
-	view TransferView // guarded by mu; other goroutines change only State
+	view TransferView // guarded by mu; other goroutines change only State and PausedAt
 	rate rateMeter    // guarded by mu; measures view.Moved
 }
 
@@ -242,6 +245,9 @@ func (x *transfer) transition(to TransferState, from ...TransferState) bool {
 	defer x.mu.Unlock()
 	for _, state := range from {
 		if x.view.State == state {
+			if to == TransferPaused && state != TransferPaused {
+				x.view.PausedAt = steady.Now().UnixMilli()
+			}
 			x.view.State = to
 			select {
 			case x.wake <- struct{}{}:

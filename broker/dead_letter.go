@@ -51,9 +51,10 @@ type letterState struct {
 	progress chan struct{} // closed after the sender's next step; nil if nobody waits
 	storedAt store.LSN     // the local targets' copies of persistent dead letters are before this position
 
-	counts     [queue.Reasons]uint64 // of those that had an exchange, by reason
-	unroutable atomic.Uint64         // those for which the exchange had no queue
-	metQuota   atomic.Bool           // one has been parked because of max-stored-bytes
+	counts       [queue.Reasons]uint64  // of those that had an exchange, by reason
+	unroutable   atomic.Uint64          // those for which the exchange had no queue
+	unmatchedKey atomic.Pointer[string] // the routing key of the last at-least-once dead letter that found no queue
+	metQuota     atomic.Bool            // one has been parked because of max-stored-bytes
 }
 
 // deadLetterTarget holds a queue's dead-letter settings.

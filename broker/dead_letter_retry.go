@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"log/slog"
 	"slices"
 
@@ -360,6 +361,34 @@ func (x *retryList) conclude(t *batch, window []deadLetter) (more bool) {
 	}
 	x.q.forget(t, gone)
 	return taken > 0 || x.sweep.Active()
+}
+
+// StuckLetters describes the dead letters that wait in a queue for a retry.
+type StuckLetters = retry.Stuck
+
+// stuckLetters describes the longest retry list that needs an operator or a consumer, or returns nil. The other lists wait
+// only for this node or for late acks. REQUIRES mu.
+func (q *localQueue) stuckLetters() *StuckLetters {
+	var longest *retryList
+	for _, x := range q.letters.retries {
+		if !x.isAwaited() && (longest == nil || cmp.Or(cmp.Compare(len(x.list), len(longest.list)), cmp.Compare(x.to, longest.to)) > 0) {
+			longest = x
+		}
+	}
+	if longest == nil {
+		return nil
+	}
+	stuck := &StuckLetters{Messages: len(longest.list), Since: longest.movedAt}
+	if longest.to == 0 {
+		stuck.Key = *cmp.Or(q.letters.unmatchedKey.Load(), &q.letters.target.key)
+		return stuck
+	}
+	target, exists := q.b.state.View().QueueByID(longest.to)
+	if !exists { // the next retry routes them again
+		return nil
+	}
+	stuck.Target = target.Name
+	return stuck
 }
 
 // DeadLettersWaiting returns the number of dead letters that are waiting for a target queue.

@@ -80,7 +80,7 @@ func (m *mirrors) advanceBypassed(id uint64) error {
 		led.resume(t)
 		b.release(t)
 	}
-	m.logSetAside(id, q, messages)
+	m.noteSetAside(id, q, messages)
 	return m.raiseEpochs(map[uint64]uint64{next: epoch}) // a policy may give it replicas
 }
 

@@ -119,17 +119,21 @@ func (m *mirrors) setAside(id, number uint64) error {
 		}
 		if q, exists := b.state.View().QueueByID(next); exists && q.Home == b.node.ID() { // or else a client's queue got the ID
 			m.lockAndRenumber(map[uint64]uint64{id: 0, next: number})
-			m.logSetAside(id, q, messages)
+			m.noteSetAside(id, q, messages)
 			return m.skipLostEpochs(next, number) // a policy may give it replicas
 		}
 	}
 }
 
-// logSetAside logs that the replica of queue id has become the queue to.
-func (m *mirrors) logSetAside(id uint64, to *meta.Queue, messages uint64) {
+// noteSetAside logs that the replica of queue id has become the queue to, and records that origin in the new queue. The
+// messages are safe already, so a failure to record it stops nothing.
+func (m *mirrors) noteSetAside(id uint64, to *meta.Queue, messages uint64) {
 	origin := "unknown"
 	if q, exists := m.b.state.View().QueueByID(id); exists && id != to.ID {
 		origin = resource("queue", q.Vhost, q.Name)
+		if err := m.b.Apply(meta.RecordOrigin(to, q)); err != nil {
+			m.b.log.Warn("only this log has the origin of a recovered queue", slog.String("queue", to.Name), slog.Any("error", err))
+		}
 	}
 	m.b.log.Warn("a replica may have messages that the cluster has lost: they are in a new queue, from which you can move them back",
 		slog.String("vhost", to.Vhost), slog.String("queue", to.Name), slog.String("from", origin), slog.Uint64("messages", messages))

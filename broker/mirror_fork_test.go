@@ -25,7 +25,11 @@ func TestFork_SetsAReplicaAside(t *testing.T) {
 		c.Forked()
 		return w.join(c)
 	}})
-	k.wantGets(meta.RecoveredName(b.state.View().LastID()), "m")
+	recovered, _ := b.state.View().QueueByID(b.state.View().LastID())
+	if vhost, name, _ := meta.Origin(recovered.Arguments); vhost != "/" || name != "q" {
+		t.Errorf("the recovered queue has the origin %q in %q", name, vhost)
+	}
+	k.wantGets(meta.RecoveredName(recovered.ID), "m")
 	k.bye()
 }
 

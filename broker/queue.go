@@ -564,6 +564,7 @@ func (q *localQueue) configure(t *batch) (overflows bool) {
 		again = !q.gone && (d != q.def.Load() || f != q.policies.Load() || delivery != q.b.hasDelivery())
 		if !q.gone && !again {
 			q.keepTarget()
+			q.forgetCuredLosses(&s)
 			q.core.Configure(t.now, s, &t.fx)
 			overflows = t.fx.Died.ByReason[queue.MaxLen] > 0
 			q.letters.reconfigured = q.letters.reconfigured || t.fx.Died.All > 0

@@ -14,6 +14,7 @@ import (
 	"amqpd/broker/internal/trace"
 	"amqpd/cluster/meta"
 	"amqpd/internal/queuename"
+	"amqpd/policy"
 	"amqpd/protocol"
 	"amqpd/queue"
 )
@@ -120,6 +121,28 @@ func (q *localQueue) updateDiscards(c *QueueCounts) {
 	q.b.stats.discards.Update(q.useDiscards(), q.b.clock(), all, sent, c.traffic(q.letters.unroutable.Load()), c.Consumers > 0)
 }
 
+// forgetCuredLosses stops counting as recent the messages that a limit or a TTL has cost, if the settings s relax it.
+// Otherwise the queue would be reported as losing messages for minutes after the remedy. core must still have the old
+// settings. REQUIRES mu.
+func (q *localQueue) forgetCuredLosses(s *policy.Settings) {
+	relaxed := func(was, now int64) bool { return was >= 0 && (now < 0 || now > was) }
+	length, size, ttl := q.core.Limits()
+	roomier, longerLived := relaxed(length, s.MaxLength) || relaxed(size, s.MaxBytes), relaxed(ttl, s.MessageTTL)
+	if !roomier && !longerLived {
+		return
+	}
+	var counts QueueCounts
+	q.countsLocked(&counts)
+	q.updateDiscards(&counts)
+	if q.discards != nil && roomier {
+		q.discards.Forget(fate.MaxLen, fate.Refused)
+	}
+	if q.discards != nil && longerLived {
+		q.discards.Forget(fate.Expired)
+	}
+	q.touchLocked()
+}
+
 // asClient identifies the connection. Any goroutine may call it, except for an agent's connection.
 func (c *conn) asClient() fate.Client {
 	if s := c.session.Load(); s != nil {
@@ -166,17 +189,24 @@ func (c *conn) noteUnroutable(now int64, msgs []batchMessage) {
 	}
 }
 
-// noteIfUnroutable records a dead letter or a delayed message if an exchange has routed it nowhere, and it is dropped.
+// noteIfUnroutable records a dead letter or a delayed message if an exchange has routed it nowhere. It is then dropped,
+// unless it is dead-lettered at least once.
 func (t *batch) noteIfUnroutable(exchange string, m *batchMessage, queues []*queueRef) {
-	if len(queues) > 0 || m.taps != nil || m.deadLetter.from.atLeastOnce {
+	if len(queues) > 0 || m.taps != nil {
 		return
 	}
 	q := m.deadLetter.q
+	_, key, _ := amqp.SplitEnvelope(m.env)
+	if m.deadLetter.from.atLeastOnce {
+		if last := q.letters.unmatchedKey.Load(); last == nil || *last != string(key) {
+			q.letters.unmatchedKey.Store(new(string(key)))
+		}
+		return
+	}
 	q.letters.unroutable.Add(1)
 	t.b.stats.drops.Add(fate.NoRoute, 1)
 	e := q.traceEvent("unroutable")
 	e.Reason, e.Client = "dropped", fate.Client{Protocol: "internal", DeadLetteredBy: e.Queue}
-	_, key, _ := amqp.SplitEnvelope(m.env)
 	x := q.vhost.exchanges.Of(exchange)
 	x.Dropped.Add(1)
 	x.Unroutable.Note(t.now, key, &e.Client, 1, false)

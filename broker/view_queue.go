@@ -115,6 +115,8 @@ type QueueState struct {
 	// LettersWithoutExchange counts the dead letters that wait until the queue gets a dead-letter exchange again.
 	LettersWithoutExchange int `json:",omitempty"`
 
+	StuckLetters *StuckLetters `json:"-"` // nil unless dead letters wait for a retry; a leader of 0.8.0 sends none
+
 	ReadError string `json:",omitempty"` // why the queue waits for the disk, if reads fail
 
 	Oldest        Oldest `json:"-"`
@@ -265,6 +267,7 @@ func (q *localQueue) view(v *QueueView) {
 	v.NextSeq, v.HeadSeq = q.core.NextSeq(), q.core.Head()
 	v.ReadyHigh, v.ReadyReturned = q.core.Preferred()
 	v.LettersWithoutExchange = q.lettersWithoutExchange()
+	v.StuckLetters = q.stuckLetters()
 	v.ByPriority = q.core.ByPriority()
 	v.NextDelayed, v.LastDelayed = q.core.DelayedBetween()
 	if q.led != nil {

@@ -237,3 +237,62 @@ func TestIncident_APolicyEndsMirroring(t *testing.T) {
 		s.isHealthy()
 	})
 }
+
+func TestIncident_DeadLettersFillTheirQueue(t *testing.T) {
+	stage(t, func(s *scene) {
+		s.queue("payments", wire.Table{
+			"x-queue-type": "quorum", "x-message-ttl": 10, "x-max-length": 10, "x-overflow": "reject-publish",
+			"x-dead-letter-strategy": "at-least-once", "x-dead-letter-exchange": "amq.direct",
+		})
+		s.publish(20, "", "payments")
+		const cause = "because no binding of “amq.direct” matches the routing key “payments”. Add a binding"
+		s.finds("warning letters_stuck payments: 1[12] dead letters cannot leave, " + cause)
+		s.finds("critical queue_full payments: .*Dead letters take up the queue’s room, " + cause)
+		s.finds("critical losing payments: .*refused. Dead letters take up")
+
+		s.queue("failed", wire.Table{"x-max-length": 1, "x-overflow": "reject-publish"})
+		s.Must(s.declarer.QueueBind("failed", "payments", "amq.direct", false, nil))
+		s.Pass(time.Minute)
+		s.finds("letters_stuck payments: .*the queue “failed”, to which “amq.direct” routes them, does not accept them")
+	})
+}
+
+func TestIncident_ALossEndsWithItsLimit(t *testing.T) {
+	stage(t, func(s *scene) {
+		s.queue("orders", nil)
+		limit := func(status, length int) {
+			s.api.want(status, "", "PUT", "/api/policies/%2F/cap", fmt.Sprintf(`{"pattern":"^orders$","definition":{"max-length":%d}}`, length))
+		}
+		limit(201, 2)
+		s.publish(10, "", "orders")
+		limit(204, 1)
+		s.Pass(6 * time.Second)
+		s.finds("losing orders: .*dropped at the length limit")
+		limit(204, 1000)
+		s.publish(6, "", "orders")
+		if all := s.findings(); strings.Contains(all, "losing") {
+			s.T.Errorf("after the limit was raised:\n%s", all)
+		}
+	})
+}
+
+func TestIncident_ATransferStaysPaused(t *testing.T) {
+	stage(t, func(s *scene) {
+		s.queue("from", nil)
+		s.queue("to", nil)
+		s.publish(10, "", "from")
+		var transfer struct{ ID string }
+		started := s.api.ask("POST", "/api/queues/%2F/from/transfers", `{"action":"move","destination":{"queue":"to"},"rate":1}`)
+		s.Must(json.Unmarshal(started.Body.Bytes(), &transfer))
+		s.api.want(204, "", "POST", "/api/transfers/"+transfer.ID+"/pause", "")
+		s.Pass(time.Minute)
+		s.finds("info transfer_paused from: .*" + transfer.ID)
+		s.Pass(10 * time.Minute)
+		s.finds("warning transfer_paused from: ")
+		s.api.want(204, "", "POST", "/api/transfers/"+transfer.ID+"/resume", "")
+		s.Pass(time.Minute)
+		if all := s.findings(); strings.Contains(all, "transfer_paused") {
+			s.T.Errorf("after the transfer was resumed:\n%s", all)
+		}
+	})
+}

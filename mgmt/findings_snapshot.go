@@ -75,7 +75,7 @@ func (fs *findingSources) snapshot(s *Server) *findings.Snapshot {
 		Now: circumstances.Now, Date: s.clock(), Definitions: view,
 		Nodes: s.nodes.Nodes(), Members: members, Zones: nodes.Zones(view, members), TargetSize: s.targetSize, OtherGeneration: s.broker.OtherGeneration(),
 		Refusals: s.nodes.Refusals(), Disk: fs.disk.value, Limits: s.limitUse(), Unroutable: fs.unroutable.value, PublishRates: map[string]float64{},
-		ExchangePolicy: s.broker.ExchangePolicy, Routing: fs.routing, Outage: group.Outage, Paused: s.broker.Paused(),
+		ExchangePolicy: s.broker.ExchangePolicy, Routing: fs.routing, Outage: group.Outage, Paused: s.broker.Paused(), Transfers: s.nodes.Transfers(),
 	}
 	fs.routing.Observe(snapshot.Now, s.nodes.VisitExchanges)
 	for _, l := range fs.links.value {

@@ -53,6 +53,11 @@ func (q *Queue) Park(n int, size int64) {
 // Parked returns the number and the total body size of the messages counted by Park.
 func (q *Queue) Parked() (n int, size int64) { return q.left().parked, q.left().parkedBytes }
 
+// Limits returns the length limits in messages and in bytes, and the message TTL in milliseconds. Each is -1 if it is not set.
+func (q *Queue) Limits() (length, size, ttl int64) {
+	return q.rules.maxLength, q.rules.maxBytes, q.rules.ttl
+}
+
 // exceeds reports whether count or bytes is above the queue's limit.
 func (q *Queue) exceeds(count, bytes int64) bool {
 	return q.rules.maxLength >= 0 && count > q.rules.maxLength ||

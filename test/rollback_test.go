@@ -44,8 +44,10 @@ type decision struct {
 var sinceRelease = map[string]decision{
 	"FeatureAfter080": {harmless: "it is only announced"},
 
-	"FeatureDefaultReplicas":   {heldBy: "FeatureDefaultReplicas"},
-	"x-amqpd-default-replicas": {heldBy: "FeatureDefaultReplicas"},
+	"FeatureDefaultReplicas":       {heldBy: "FeatureDefaultReplicas"},
+	"x-amqpd-default-replicas":     {heldBy: "FeatureDefaultReplicas"},
+	"x-amqpd-recovered-from":       {harmless: "the release ignores an argument that it does not know"},
+	"x-amqpd-recovered-from-vhost": {harmless: "the release ignores an argument that it does not know"},
 
 	"the upgrade from 0.8.0 is final": {harmless: "no node sets the format while the upgrade is held"},
 }

@@ -140,6 +140,32 @@ func Recovered(q *Queue) bool {
 	return strings.HasPrefix(q.Name, RecoveredPrefix) && strings.HasPrefix(q.Name, RecoveredName(q.ID)) // most need no allocation
 }
 
+// The arguments in which a recovered queue keeps the name and the virtual host of the queue that its messages are from.
+const (
+	originArgument      = "x-amqpd-recovered-from"
+	originVhostArgument = "x-amqpd-recovered-from-vhost"
+)
+
+// RecordOrigin returns the command that notes in the recovered queue q where its messages are from.
+func RecordOrigin(q, origin *Queue) Command {
+	vhost, name, recovered := Origin(origin.Arguments)
+	if !recovered || !Recovered(origin) {
+		vhost, name = origin.Vhost, origin.DeclaredName()
+	}
+	return SetQueueArguments{Vhost: q.Vhost, Name: q.Name, ID: q.ID, Had: q.Arguments, Set: amqp.Table{
+		{Key: originArgument, Value: amqp.LongStr(name)}, {Key: originVhostArgument, Value: amqp.LongStr(vhost)},
+	}}
+}
+
+// Origin returns what RecordOrigin has noted in the arguments of a recovered queue.
+func Origin(arguments amqp.Table) (vhost, name string, known bool) {
+	nameValue, _ := arguments.Get(originArgument)
+	vhostValue, _ := arguments.Get(originVhostArgument)
+	name, known = nameValue.Str()
+	vhost, _ = vhostValue.Str()
+	return vhost, name, known
+}
+
 // skipIDs ensures that no ID up to last is assigned from now on.
 func (t *txn) skipIDs(last uint64) {
 	n := &t.next.queueIDs

@@ -18,6 +18,15 @@ type Account struct {
 	RefusedDead, RefusedSent uint64
 }
 
+// Forget takes the losses for some reasons out of the recent ones. The totals stay.
+func (a *Account) Forget(reasons ...int) {
+	for _, reason := range reasons {
+		a.Lost = max(a.Lost-a.ByReason[reason], 0)
+		a.ByReason[reason] = 0
+	}
+	a.Unrouted = min(a.Unrouted, a.Lost)
+}
+
 // Ledger sums the discards of a node's queues, including deleted ones. It is safe for concurrent use.
 type Ledger struct {
 	mu  sync.Mutex

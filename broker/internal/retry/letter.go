@@ -47,3 +47,12 @@ func (r *MissingRoute) HoldsBack(source, before, after uint64, routed bool) bool
 	}
 	return false
 }
+
+// Stuck describes the longest list of dead letters that wait in a queue for a retry. Nodes exchange it, so its fields keep
+// their names.
+type Stuck struct {
+	Messages int
+	Target   string // the queue that does not accept them, or "" if no binding matches them
+	Key      string // without a Target: the routing key of the last one that was tried
+	Since    int64  // when the list began, or a dead letter last left it, in unix ms
+}

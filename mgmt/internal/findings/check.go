@@ -32,6 +32,7 @@ type Snapshot struct {
 	Disk         broker.DiskUse
 	PublishRates map[string]float64 // by virtual host
 	Links        []Link
+	Transfers    []nodes.Transfer
 	Unroutable   []broker.Unroutable // the latest first
 	Refusals     []refusal.Row
 	Limits       []limit.Use
@@ -44,7 +45,7 @@ type Snapshot struct {
 // Check returns all findings, the most urgent first.
 func Check(s *Snapshot) []Finding {
 	all := slices.Concat(ofRefusals(s.Refusals, s.Now), ofLimits(s.Limits, s.Date), ofSigns(s.Nodes, s.Now),
-		ofCluster(s), ofNodes(s), ofUsage(s), ofLinks(s.Links), ofUnroutable(s), ofWebhooks(s.Nodes), ofBackups(s))
+		ofCluster(s), ofNodes(s), ofUsage(s), ofLinks(s.Links), ofUnroutable(s), ofWebhooks(s.Nodes), ofBackups(s), ofTransfers(s.Transfers, s.Now))
 	for q := range s.Queues {
 		all = q.appendFindings(all)
 	}

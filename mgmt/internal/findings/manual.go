@@ -51,6 +51,8 @@ var manualSections = map[string]string{
 	"recovered":           "run/recovery#a-lost-node-has-returned-what-are-the-amqpdrecovered-queues",
 	"missing_dlx":         "use/ttl-and-dead-letters#messages-do-not-arrive-in-the-dead-letter-queue",
 	"letters_without_dlx": "reference/dead-letters#when-you-remove-the-dead-letter-exchange",
+	"letters_stuck":       "use/ttl-and-dead-letters#messages-do-not-arrive-in-the-dead-letter-queue",
+	"transfer_paused":     "reference/http-api#transfers",
 	"queue_full":          onLengthLimits,
 	"losing":              "run/troubleshooting#messages-are-missing-where-did-they-go",
 	"redelivery":          "use/retry-and-delay#poison-messages",

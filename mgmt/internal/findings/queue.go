@@ -73,7 +73,7 @@ var (
 	streamRules = []queueRule{queueDown, minority, unreadable, paused, replicasBehind, replicasDown, recovered, streamLag}
 	queueRules  = []queueRule{
 		queueDown, minority, unreadable, paused, replicasBehind, replicasDown, notMirrored,
-		recovered, missingDLX, lettersWithoutDLX, losing, full, expiring, expiryBlocked,
+		recovered, missingDLX, lettersWithoutDLX, lettersStuck, losing, full, expiring, expiryBlocked,
 		noConsumers, growing, oldMessages, undecided,
 		redelivery, rejecting, unlimitedPrefetch, ignoredPrefetch, stuck, slowConsumer,
 	}
@@ -82,8 +82,8 @@ var (
 // backlogKinds are the causes and the effects of messages that are not consumed. On one queue they are one problem.
 var backlogKinds = map[*Kind]bool{
 	kindPaused: true, kindNoConsumers: true, kindStuck: true, kindHeld: true, kindSlow: true, kindRedelivery: true, kindUnlimited: true,
-	kindRejecting: true,
-	kindGrowing:   true, kindOld: true, kindNearlyFull: true, kindFull: true, kindLosing: true,
+	kindRejecting: true, kindLettersStuck: true,
+	kindGrowing: true, kindOld: true, kindNearlyFull: true, kindFull: true, kindLosing: true,
 }
 
 // Findings returns what is wrong with the queue, the most urgent first.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"amqpd/cluster/meta"
 	"amqpd/mgmt/nodes"
 )
 
@@ -14,6 +15,13 @@ func isDown(c *nodes.Copy) bool { return !c.Alive }
 // "leaderless", or as "minority" while the cluster has no majority.
 func (q *Queue) lacksLeader() bool {
 	return q.Condition == "down" || q.Condition == "leaderless" || (q.Condition == "minority" && q.State == "down")
+}
+
+// asksForReplicas reports whether the queue's type, arguments or policy give it replicas. A queue without any still lists two
+// nodes after its node was replaced: the lost one, and the empty one that is to take its place.
+func (q *Queue) asksForReplicas() bool {
+	_, replicated := q.Arguments.Get(meta.ReplicatedArgument)
+	return q.Kind != "classic" || replicated || q.settings().HAMode != ""
 }
 
 // forceLeadEmpty is the way back for a queue without replicas whose node does not return.
@@ -31,7 +39,7 @@ func queueDown(q *Queue) *Finding {
 	inSync := q.Replicas.Names(func(c *nodes.Copy) bool { return c.InSync })
 	restored := q.Replicas.Names(func(c *nodes.Copy) bool { return c.Outdated })
 	switch {
-	case len(q.Replicas) > 1 && len(lost) > 0:
+	case len(q.Replicas) > 1 && len(lost) > 0 && q.asksForReplicas():
 		f.Advice = "Its only in-sync replica was lost with " + lost[0] + ", which has been replaced. " +
 			"The other replicas may still have some or all of its messages. The queue’s page and “amqpd queue promote QUEUE --dry-run” show what each holds. " +
 			"An administrator can force-promote the best one, which brings the queue back with its bindings."
@@ -39,7 +47,7 @@ func queueDown(q *Queue) *Finding {
 		f.Advice = "Its only in-sync replica, on " + restored[0] + ", was restored from an older copy, so another replica may have more. " +
 			"Start the nodes that are down. If the queue stays down, an administrator can force-promote the best running replica, " +
 			"on the queue’s page or with “amqpd queue promote”."
-	case len(q.Replicas) > 1 && len(inSync) > 0:
+	case len(q.Replicas) > 1 && len(inSync) > 0 && len(lost) == 0:
 		f.Advice = "No client can use it until " + strings.Join(inSync, " or ") + " is back, because no other replica has all messages. " +
 			"If that is not possible, an administrator can force-promote the best running replica, on the queue’s page or with “amqpd queue promote”."
 	case len(lost) > 0:

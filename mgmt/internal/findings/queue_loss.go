@@ -77,6 +77,53 @@ func lettersWithoutDLX(q *Queue) *Finding {
 			"To discard them, name an exchange that does not exist. "+q.whereToSetKeys())
 }
 
+// lettersPatience is how long dead letters may wait without progress before that is a finding. A retry follows within it.
+const lettersPatience = 5 * time.Second
+
+// whyLettersWait says what keeps the queue's dead letters from leaving, and what to do. q.StuckLetters must not be nil.
+func (q *Queue) whyLettersWait() (cause, remedy string) {
+	exchange := quoted(cmp.Or(q.settings().DeadLetterExchange, "amq.default"))
+	switch stuck := q.StuckLetters; {
+	case stuck.Target != "":
+		return "the queue " + quoted(stuck.Target) + ", to which " + exchange + " routes them, does not accept them",
+			"Check whether that queue is full or down, or lacks disk space."
+	case q.MissingDLX:
+		return "the exchange " + exchange + " does not exist", "Declare the exchange and bind a queue to it."
+	case q.settings().DeadLetterExchange == "":
+		return "no queue has the name of their routing key " + quoted(stuck.Key), "Declare that queue, or correct the dead-letter routing key."
+	default:
+		return "no binding of " + exchange + " matches the routing key " + quoted(stuck.Key), "Add a binding, or correct the dead-letter routing key."
+	}
+}
+
+func lettersStuck(q *Queue) *Finding {
+	if q.StuckLetters == nil || q.MissingDLX || q.since(q.StuckLetters.Since) < lettersPatience {
+		return nil
+	}
+	cause, remedy := q.whyLettersWait()
+	return kindLettersStuck.found(Warning, plural(q.StuckLetters.Messages, "dead letter")+" cannot leave, because "+cause,
+		remedy+" The queue keeps the dead letters and tries again, and consumers skip them.")
+}
+
+// countedLetters returns the number and the size of the dead letters that count against the queue's length limits.
+func (q *Queue) countedLetters() (messages, bytes int64) {
+	if q.StuckLetters == nil || q.settings().Overflow == policy.DropHead {
+		return 0, 0
+	}
+	return int64(q.Letters), q.LettersBytes
+}
+
+// adviceOnLetters returns the advice for a queue at its limit if most of its messages are dead letters, or else "". Consuming
+// from such a queue makes no room.
+func (q *Queue) adviceOnLetters() string {
+	letters, _ := q.countedLetters()
+	if letters <= int64(q.Ready+q.Delayed+q.Prepared) {
+		return ""
+	}
+	cause, remedy := q.whyLettersWait()
+	return "Dead letters take up the queue’s room, because " + cause + ". " + remedy
+}
+
 // isRecovered reports whether a node has made the queue for messages that it has set aside.
 func (q *Queue) isRecovered() bool { return strings.HasPrefix(q.Name, meta.RecoveredPrefix) }
 
@@ -84,9 +131,15 @@ func recovered(q *Queue) *Finding {
 	if !q.isRecovered() || q.Messages() == 0 {
 		return nil
 	}
-	return kindRecovered.found(Warning, "Messages were set aside after force_boot or force_lead, or after a node was restored from an old copy",
-		"Their own queue may lack some of them. The log of the node that set them aside names that queue, unless its definition was lost. "+
-			"Move the messages back, which can repeat some, and then delete this queue.")
+	const cause = " were set aside after force_boot or force_lead, or after a node was restored from an old copy"
+	const remedy = "Move the messages back, which can repeat some, and then delete this queue."
+	vhost, name, known := meta.Origin(q.Arguments)
+	if !known {
+		return kindRecovered.found(Warning, "Messages"+cause,
+			"Their own queue may lack some of them. The log of the node that set them aside names that queue, unless its definition was lost. "+remedy)
+	}
+	return kindRecovered.found(Warning, "Messages of "+quoted(name)+" in the virtual host "+quoted(vhost)+cause,
+		"That queue may lack some of them. "+remedy+either(vhost != q.Vhost, " A move to another virtual host needs a shovel.", ""))
 }
 
 func losing(q *Queue) *Finding {
@@ -97,6 +150,8 @@ func losing(q *Queue) *Finding {
 	f := kindLosing.found(Critical, loss, losses[reason].advice).showing(losses[reason].clients)
 	switch {
 	case reason == "duplicate":
+	case reason == "refused" && q.adviceOnLetters() != "":
+		f.Advice = q.adviceOnLetters()
 	case reason == "unroutable":
 		f.Advice = "No binding of " + quoted(cmp.Or(q.settings().DeadLetterExchange, "amq.default")) + " matches them, so they are lost. " + f.Advice
 	case countOf(q.Discarded().DeadLettered, reason) > 0:
@@ -126,7 +181,9 @@ func share(used, most int64) float64 {
 }
 
 func full(q *Queue) *Finding {
-	length, bytes := int64(q.Ready+q.Delayed+q.Prepared), q.ReadyBytes+q.WaitingBytes
+	length, bytes := q.countedLetters()
+	length += int64(q.Ready + q.Delayed + q.Prepared)
+	bytes += q.ReadyBytes + q.WaitingBytes
 	if length == 0 {
 		return nil
 	}
@@ -138,7 +195,7 @@ func full(q *Queue) *Finding {
 	if byBytes > byLength {
 		use, key = size(bytes)+" of "+size(q.settings().MaxBytes), "max-length-bytes"
 	}
-	advice := "Consume them, or raise " + key + "."
+	advice := cmp.Or(q.adviceOnLetters(), "Consume them, or raise "+key+".")
 	displaces := q.settings().Overflow == policy.DropHead && q.Ready > 0
 	intended := displaces && !q.expectsConsumers() // a limit that refuses publishers is never only info
 	if byLength < 1 && byBytes < fullBytes {

@@ -217,3 +217,17 @@ func TestQueue_EveryReasonForALossHasWords(t *testing.T) {
 		}
 	}
 }
+
+func TestRecovered_NamesItsOrigin(t *testing.T) {
+	q := queueWith(waiting, argument("x-amqpd-recovered-from", amqp.LongStr("invoices")), argument("x-amqpd-recovered-from-vhost", amqp.LongStr("shop")))
+	q.Name = "amqpd.recovered.7"
+	wantFindings(t, []Finding{*recovered(q)}, "Messages of “invoices” in the virtual host “shop” were set aside.*needs a shovel")
+}
+
+func TestQueueDown_PromisesNoReplicasThatTheQueueNeverHad(t *testing.T) {
+	q := queueWith(condition("down"))
+	q.Replicas = nodes.Copies{{Node: "a", Lost: true, InSync: true}, {Node: "b", Alive: true}}
+	wantFindings(t, []Finding{*queueDown(q)}, "Its only replica was lost with a")
+	q.Kind = "quorum"
+	wantFindings(t, []Finding{*queueDown(q)}, "The other replicas may still have")
+}
