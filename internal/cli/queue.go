@@ -53,6 +53,7 @@ type queue struct {
 	Copies          []replica // nil if the leader has the only replica
 	Findings        []finding
 	ConsumerDetails []consumerDetails `json:"consumer_details"`
+	Connections     []queueConnection
 
 	response json.RawMessage
 }

@@ -26,7 +26,7 @@ var queueOrders = []string{"name", "messages", "consumers"}
 
 // queueListColumns are the fields that the table needs. All fields of 10,000 queues would be 20 MB.
 const queueListColumns = "name,vhost,type,state,unavailable,policy,copies,consumers,messages,messages_ready,messages_unacknowledged," +
-	"message_stats.publish_details.rate,message_stats.deliver_get_details.rate"
+	"messages_dlx,message_stats.publish_details.rate,message_stats.deliver_get_details.rate"
 
 func queueListCommand() *cobra.Command {
 	var l queueList
@@ -63,10 +63,11 @@ func (l *queueList) run(c *call, args []string) error {
 		return printResponses(c.out, list)
 	case len(list) > 0:
 		l.print(c, list)
+		noteDeadLetters(c, list)
 	case len(args) > 0 || l.kind != "" || l.unreplicated || l.allVhosts:
 		c.say("There are no such queues.")
 	default:
-		c.say("The virtual host %s has no queues. Create one with: amqpd queue declare NAME", c.vhost)
+		c.say("The virtual host %s has no queues. %s", c.vhost, adviseOnEmptyVhost(c))
 	}
 	c.warnOfOutage()
 	return nil
@@ -89,6 +90,44 @@ func printResponses(to io.Writer, list []*queue) error {
 	}
 	_, _ = out.WriteString(end)
 	return out.Flush()
+}
+
+// namesInNote limits the names that a sentence below the table lists.
+const namesInNote = 5
+
+// someNames joins the first few names, and counts the others.
+func someNames(names []string) string {
+	if len(names) <= namesInNote {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %s more", strings.Join(names[:namesInNote], ", "), terminal.Number(int64(len(names)-namesInNote)))
+}
+
+// adviseOnEmptyVhost names the virtual hosts in which the user can see queues, because the user has probably left out --vhost.
+func adviseOnEmptyVhost(c *call) string {
+	var queues []struct{ Vhost string }
+	if err := c.get(path("queues")+"?columns=vhost", &queues); err != nil || len(queues) == 0 {
+		return "Create one with: amqpd queue declare NAME"
+	}
+	vhosts := make([]string, len(queues))
+	for i, q := range queues {
+		vhosts[i] = q.Vhost
+	}
+	slices.Sort(vhosts)
+	return "These virtual hosts have queues: " + someNames(slices.Compact(vhosts)) + ". List them with --vhost NAME or --all-vhosts."
+}
+
+// noteDeadLetters names the queues that hold dead letters. No column counts those, so a queue that is full of them looks empty.
+func noteDeadLetters(c *call, list []*queue) {
+	var holders []string
+	for _, q := range list {
+		if q.DeadLetters > 0 {
+			holders = append(holders, fmt.Sprintf("%s (%s)", q.Name, terminal.Number(q.DeadLetters)))
+		}
+	}
+	if holders != nil {
+		c.say("Dead letters wait to leave %s. For details, run: amqpd queue show QUEUE", someNames(holders))
+	}
 }
 
 // fetch returns the queues that pass the filters.

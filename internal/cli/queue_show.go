@@ -31,6 +31,17 @@ type consumerDetails struct {
 	Prefetch int64  `json:"prefetch_count"`
 	Unacked  *int64 `json:"messages_unacknowledged"`
 	Channel  any    `json:"channel_details"` // an object, or [] without a channel
+
+	AckRequired bool    `json:"ack_required"`
+	Activity    string  `json:"activity_status"`
+	Rate        float64 `json:"consume_rate"`
+	OldestAge   int64   `json:"oldest_unacked_age_seconds"`
+}
+
+// queueConnection is an item of a queue's connections.
+type queueConnection struct {
+	Name       string
+	ClientName string `json:"user_provided_name"`
 }
 
 // shownRows limits the consumers and bindings that show prints.
@@ -55,7 +66,7 @@ func showQueue(c *call, args []string) error {
 	q.summary().Print(c.out)
 	c.printSection([]string{"SETTING", "VALUE", "FROM"}, settings)
 	c.printSection([]string{"REPLICA", "STATE"}, q.replicaRows())
-	c.printSection([]string{"CONSUMER", "USER", "CONNECTION", ">PREFETCH", ">UNACKED"}, q.consumerRows())
+	c.printSection([]string{"CONSUMER", "CLIENT", "USER", "CONNECTION", ">RATE", ">PREFETCH", ">UNACKED", ">OLDEST", "ACTIVITY"}, q.consumerRows())
 	var rows [][]string
 	for _, b := range bindings {
 		rows = append(rows, []string{b.Source, b.RoutingKey, formatPairs(b.Arguments)})
@@ -165,6 +176,10 @@ func (q *queue) replicaRows() (rows [][]string) {
 }
 
 func (q *queue) consumerRows() (rows [][]string) {
+	clientNames := map[string]string{}
+	for _, connection := range q.Connections {
+		clientNames[connection.Name] = connection.ClientName
+	}
 	for _, consumer := range q.ConsumerDetails {
 		channel, _ := consumer.Channel.(object)
 		user, _ := channel["user"].(string)
@@ -173,7 +188,17 @@ func (q *queue) consumerRows() (rows [][]string) {
 		if consumer.Prefetch == 0 {
 			prefetch = "no limit"
 		}
-		rows = append(rows, []string{consumer.Tag, user, connection, prefetch, formatCount(consumer.Unacked)})
+		unacked, oldest := formatCount(consumer.Unacked), ""
+		if !consumer.AckRequired {
+			unacked = "auto ack"
+		}
+		if orZero(consumer.Unacked) > 0 {
+			oldest = formatSeconds(consumer.OldestAge)
+		}
+		rows = append(rows, []string{
+			consumer.Tag, clientNames[connection], user, connection, rate{consumer.Rate}.String(), prefetch, unacked, oldest,
+			strings.ReplaceAll(consumer.Activity, "_", " "),
+		})
 	}
 	return firstRows(rows)
 }

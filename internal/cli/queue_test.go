@@ -149,6 +149,35 @@ func TestQueueShow_NamesTheSourceOfEachSetting(t *testing.T) {
 		"dead-letter-exchange own argument; overrides shared from policy p", "message-ttl 90,000 ms (1m 30s) policy p")
 }
 
+func TestQueueShow_NamesItsClients(t *testing.T) {
+	n := startNode(t)
+	n.ok("queue", "declare", "q", "--arg", "x-single-active-consumer=true")
+	for _, name := range []string{"render-1", "render-2"} {
+		conn, err := amqp.DialConfig("amqp://guest:guest@"+n.Addr("amqp"), amqp.Config{Properties: amqp.Table{"connection_name": name}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		ch, err := conn.Channel()
+		if err == nil {
+			_, err = ch.Consume("q", "tag", false, false, false, false, nil)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	contains(t, n.ok("queue", "show", "q").out, "tag render-1 guest", "0/s no limit 0 single active", "tag render-2 guest", "0/s no limit 0 waiting")
+}
+
+func TestQueueList_NamesTheVirtualHostsWithQueues(t *testing.T) {
+	n := startNode(t)
+	contains(t, n.ok("queue", "list").errOut, "Create one with")
+	n.api("PUT", "/api/vhosts/shop", object{}, nil)
+	n.ok("queue", "declare", "q", "--vhost", "shop")
+	contains(t, n.ok("queue", "list").errOut, "These virtual hosts have queues: shop.")
+	contains(t, n.as("management").ok("queue", "list").errOut, "Create one with")
+}
+
 func TestQueuePeek_TakesNothing(t *testing.T) {
 	n := startNode(t)
 	long := "x" + strings.Repeat("é", 500)
@@ -276,6 +305,7 @@ func TestQueue_ShowsDeadLettersThatWait(t *testing.T) {
 		"x-message-ttl": 1, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "missing",
 	}, "x\n")
 	n.eventually("1 waiting to be dead-lettered", "queue", "show", "q")
+	contains(t, n.ok("queue", "list").errOut, "Dead letters wait to leave q (1)")
 	if out := n.ok("queue", "show", "q").out; strings.Contains(out, "the oldest arrived") {
 		t.Errorf("the age of a waiting dead letter is not known, but shown:\n%s", out)
 	}
