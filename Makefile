@@ -210,6 +210,7 @@ sim-seeds: ## whole clusters under random faults, on simulated time
 	nice -n 19 go run ./test/sim -seeds 1-4 -twice
 	nice -n 19 go run ./test/sim -seeds 5-50
 	nice -n 19 go run ./test/sim -seeds 1-30 -flows pair,backlog,stream -faults shutdown,old-disk
+	nice -n 19 go run ./test/sim -seeds 1-6 -flows pair,stream-forced -faults force-lead
 simulate: sim-seeds # its older name
 
 # The seeds above are the known cases. These are new in each run.

@@ -192,6 +192,7 @@ func (n *node) Write(lines []byte) (int, error) {
 	for line := range strings.Lines(string(lines)) {
 		_, line, _ = strings.Cut(strings.TrimSpace(line), " ") // its time
 		n.w.logf("    %v %s", n, line)
+		n.w.checkSetAside(line)
 		n.checkLogged(line)
 		_, message, _ := strings.Cut(line, `msg="`)
 		message, _, _ = strings.Cut(message, `"`)

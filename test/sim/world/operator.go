@@ -7,6 +7,8 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -195,9 +197,56 @@ func replaceNode(i incident) {
 	release()
 }
 
-// forceLead shrinks a stream to one replica, whose node is then cut off. The operator promotes an empty replica, and
-// the old one returns.
+// forceLead has a promotion for each of two flows, if the seed has them.
 func forceLead(i incident) {
+	promoteBehind(i)
+	promoteEmptyStream(i)
+}
+
+// promoteBehind stops the mirror of the flow pair, and then its leader. Only the mirror returns, so the queue is down. The
+// operator tries to promote a node that has nothing, which would delete the mirror's messages. Then the leader returns.
+func promoteBehind(i incident) {
+	const name = "pair"
+	w, leader := i.w, i.w.leaderOf(name)
+	q, exists := w.definitions().Queue("/", name)
+	if !exists || leader == nil {
+		return
+	}
+	r := w.replicas[q.ID]
+	mirrorIndex := slices.IndexFunc(w.nodes, func(n *node) bool { return n != leader && r.inSync[n] })
+	if mirrorIndex < 0 {
+		return
+	}
+	mirror := w.nodes[mirrorIndex]
+	startMirror := mirror.keepDown((*node).stop)
+	w.await(time.Minute, func() bool { return !r.inSync[mirror] })
+	defer leader.keepDown((*node).stop)()
+	startMirror()
+	if !w.await(30*time.Second, func() bool { return mirror.server != nil && r.placement.Leader == 0 }) {
+		return // a new mirror was in sync in time, and leads
+	}
+	holdsMessages := func(n *node) bool {
+		live, _ := w.seams.Replica(n.broker, q.ID)
+		return lacking(nil, live) > 0
+	}
+	for _, n := range w.nodes {
+		if n.broker == nil || r.placement.Leader != 0 || r.inSync[n] || holdsMessages(n) || !holdsMessages(mirror) {
+			continue
+		}
+		err := mirror.request("POST", queuePath(name)+"/actions", object{"action": "force_lead", "node": n.name()}, nil)
+		w.logf("  operator at %v: force_lead %s %v: %v", mirror, name, n, err)
+		switch {
+		case err == nil:
+			w.violate("a replica that is behind is not promoted", "%v leads %s, although %v has more", n, name, mirror)
+		case strings.Contains(err.Error(), "is behind the replica"):
+			w.report.Events["promotions of an empty node refused as behind"]++
+		}
+	}
+}
+
+// promoteEmptyStream shrinks a stream to one replica, whose node is then cut off. The operator promotes an empty replica, and
+// the old one returns.
+func promoteEmptyStream(i incident) {
 	const path = "stream/%2F/" + forcedStream + "/replicas/"
 	w := i.w
 	i.node = w.leaderOf(forcedStream)
@@ -218,6 +267,7 @@ func forceLead(i incident) {
 		w.insist("POST", path+"add", object{"node": n.name()})
 	}
 	w.auditor.Forces(forcedStream)
+	w.promoted[forcedStream] = true
 	heirs[0].order("POST", queuePath(forcedStream)+"/actions", object{"action": "force_lead", "node": heirs[0].name()})
 	i.hold()
 }
@@ -225,7 +275,7 @@ func forceLead(i incident) {
 // promoteCarelessly tries to force-promote any node, until the broker accepts one. The audit then shows whether the broker
 // has refused the nodes that lack messages of the heir.
 func (w *World) promoteCarelessly(queue string) {
-	w.promoted = true
+	w.promoted[queue] = true
 	promoted := func() bool {
 		asked, chosen := w.anyNode(), w.anyNode()
 		err := asked.request("POST", queuePath(queue)+"/actions", object{"action": "force_lead", "node": chosen.name()}, nil)
@@ -243,15 +293,35 @@ func (w *World) promoteCarelessly(queue string) {
 	}
 }
 
+const onlyPromotionsRecover = "only a restored disk or a promotion of its own leads to a recovered queue"
+
+// setAsideLine matches a node's log line about a recovered queue, and has the name of the original queue as its group.
+var setAsideLine = regexp.MustCompile(`they are in a new queue.* from="?(?:queue '(.*)' in vhost|unknown)`)
+
+// checkSetAside is called for each line that a node logs. The definition of a recovered queue does not say where it comes from.
+func (w *World) checkSetAside(line string) {
+	if !strings.Contains(line, meta.RecoveredPrefix) || w.cameAfter(rewinds, 0) {
+		return
+	}
+	if match := setAsideLine.FindStringSubmatch(line); match != nil {
+		w.report.Events["replicas set aside by a promotion"]++
+		if !w.promoted[match[1]] {
+			w.violate(onlyPromotionsRecover, "%s", line)
+		}
+	}
+}
+
 // salvage is what docs/run/recovery.md tells an operator after the loss of a disk: to read the recovered queues, and
 // to promote the best replica of a queue whose only in-sync replica is gone.
 func (w *World) salvage() {
 	for q := range w.definitions().Queues("/") {
-		if meta.Recovered(q) && !w.cameAfter(rewinds, 0) && !w.promoted {
-			if q.Kind == "stream" && w.cameAfter(forces, 0) {
+		if meta.Recovered(q) && !w.cameAfter(rewinds, 0) {
+			if len(w.promoted) == 0 { // checkSetAside compares the queue itself
+				w.violate(onlyPromotionsRecover, "%s", q.Name)
+			}
+			if q.Kind == "stream" && len(w.promoted) == 1 && w.promoted[forcedStream] { // the operator has given up its messages
 				continue
 			}
-			w.violate("only a restored disk or a promotion leads to a recovered queue", "%s", q.Name)
 		}
 		// The offsets that readers had no longer hold either, so streams are read again.
 		if (meta.Recovered(q) || (q.Kind == "stream" && len(w.salvaged) > 0)) && !w.salvaged[q.Name] {

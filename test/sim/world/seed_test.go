@@ -13,6 +13,7 @@ import (
 	"amqpd/broker"
 	"amqpd/cluster"
 	"amqpd/disk"
+	"amqpd/internal/migration"
 	"amqpd/internal/steady"
 	"amqpd/mirror"
 	"amqpd/mirror/link"

@@ -34,7 +34,7 @@ type World struct {
 	traffic   []*traffic
 	replicas  map[uint64]*replicaRecord // by queue
 	salvaged  map[string]bool           // the recovered queues that the operator is reading
-	promoted  bool                      // the operator has begun to force-promote a replica after the loss of a disk
+	promoted  map[string]bool           // the queues for which the operator has begun to force-promote a replica
 	auditor   *audit.Auditor
 	lastView  *meta.View
 	detours   detours
@@ -61,7 +61,8 @@ type World struct {
 func New(p *Plan, o Options, s Seams) *World {
 	w := &World{
 		plan: p, options: o, seams: s, began: time.Now(), report: report.Report{Nodes: p.nodes, Events: map[string]int{}},
-		processes: []*node{nil}, replicas: map[uint64]*replicaRecord{}, salvaged: map[string]bool{}, round: &round{theme: &theme{}},
+		processes: []*node{nil}, replicas: map[uint64]*replicaRecord{}, salvaged: map[string]bool{}, promoted: map[string]bool{},
+		round: &round{theme: &theme{}},
 	}
 	w.attempts = map[string]*attempt{}
 	w.detours = detours{open: map[string][]detour{}, taken: map[string]time.Duration{}}
