@@ -161,6 +161,7 @@ type localQueue struct {
 	barrier         *barrier // guarded by mu: blocks some uses, or nil; see updateBarrier
 	awaitsForwarded bool     // guarded by mu: older publishes are still in a forwarder
 	syncWatched     bool     // guarded by mu: it is listed in Broker.syncWatch
+	mayDelay        bool     // guarded by mu: see onlyDelays
 
 	timer timer.Timer[*batch] // next expiry of a message or of the queue
 
@@ -212,6 +213,7 @@ func newLocalQueue(r *queueRef, core *queue.Queue) *localQueue {
 // keep records the settings that the broker acts on. core must have them already. REQUIRES mu.
 func (q *localQueue) keep(s *policy.Settings, policies appliedPolicies) {
 	q.appliedPolicies, q.letters.target, q.headers = policies, newDeadLetterTarget(*s), handling.NewRules(s)
+	q.mayDelay = s.DeadLetter && s.Health != policy.HealthStrict && !q.b.state.View().WasAttended(q.id)
 	q.countsDeliveries.Store(q.core.ShowsCount())
 	q.core.SetPaused(q.def.Load().Paused())
 }

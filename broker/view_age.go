@@ -167,9 +167,14 @@ func (b *Broker) Oldest() (all Oldest) {
 func (q *localQueue) reportOldest() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if !q.gone && q.led == nil {
-		q.b.stats.earliest.Set(q.id, q.b.stats.ages.Oldest(&q.arrivals, q.id, q.core), q.core.Unacked() > 0)
+	if q.gone || q.led != nil {
+		return
 	}
+	arrival := q.b.stats.ages.Oldest(&q.arrivals, q.id, q.core)
+	if q.onlyDelays() { // its messages are meant to get old
+		arrival = 0
+	}
+	q.b.stats.earliest.Set(q.id, arrival, q.core.Unacked() > 0)
 }
 
 // viewAges fills in Oldest, SlowestGroup and the verdicts on consumers. REQUIRES mu.

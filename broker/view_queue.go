@@ -37,7 +37,7 @@ type QueueCounts struct {
 
 	Delayed          int    `json:",omitempty"` // messages that wait for their time or for a retry
 	Prepared         int    `json:",omitempty"` // messages that wait for a decision
-	Backlog          int    `json:"-"`          // Ready, except in a stream
+	Backlog          int    `json:"-"`          // Ready, except in a stream or a queue that only delays by a TTL
 	Unattended       int    `json:"-"`          // Backlog, if the queue has no consumer
 	Paused           int    `json:"-"`          // 1 if the queue is paused
 	WaitingBytes     int64  `json:",omitempty"` // total body size of both
@@ -335,6 +335,9 @@ func (q *localQueue) countsLocked(c *QueueCounts) {
 		Delayed: s.Delayed, Prepared: s.Prepared, WaitingBytes: s.WaitingBytes,
 		Backlog: s.Ready, Unattended: s.Ready * oneIf(s.Consumers == 0), Paused: oneIf(q.core.Paused()),
 		Keys: s.Keys, Duplicates: s.Duplicates, DecisionsRefused: s.DecisionsRefused,
+	}
+	if q.onlyDelays() {
+		c.Backlog, c.Unattended = 0, 0
 	}
 	c.Letters, c.LettersBytes = q.core.AllLetters()
 	c.Stats[Publish], c.Stats[Ack] = s.Published, s.Acked

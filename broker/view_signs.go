@@ -45,6 +45,24 @@ func (b *Broker) Signs() Signs {
 // expiryLookahead is how many ready messages viewExpiries compares.
 const expiryLookahead = 64
 
+// onlyDelays reports whether the queue's messages just wait for their TTL, to be dead-lettered then. Such a queue never has a
+// consumer, so its messages are no backlog. A work queue can have the same settings, but has had consumers. The counts begin
+// anew with each leader, so mayDelay has what the cluster remembers of earlier consumers. REQUIRES mu.
+func (q *localQueue) onlyDelays() bool {
+	if !q.mayDelay || q.core.Consumers() > 0 || q.turnover.Left != 0 {
+		return false
+	}
+	s := q.core.Stats()
+	isPolled := s.GotNothing > 0 && s.Got+s.GotNoAck > 0
+	if isPolled || s.Unacked > 0 || s.Delivered+s.DeliveredNoAck > 0 {
+		return false
+	}
+	for first := range q.core.Peek() {
+		return first.Expiry != 0
+	}
+	return false
+}
+
 // viewExpiries fills in HeadExpiry and BlockedExpiry. REQUIRES mu.
 func (q *localQueue) viewExpiries(v *QueueState) {
 	if q.core.Consumers() > 0 {

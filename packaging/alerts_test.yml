@@ -102,6 +102,19 @@ tests:
             exp_annotations:
               summary: The queue orders (/) on n has been paused for an hour
               description: Resume it, if that was forgotten. The audit trail says who paused it.
+  # The old messages of a delay queue are no backlog.
+  - interval: 1m
+    input_series:
+      - {series: 'amqpd_queue_oldest_message_age_seconds{queue="delay"}', values: 7000x20}
+      - {series: 'amqpd_queue_oldest_unacked_age_seconds{queue="delay"}', values: 0x20}
+      - {series: 'amqpd_queue_messages_backlog{queue="delay"}', values: 0x20}
+      - {series: 'amqpd_queue_oldest_message_age_seconds{queue="work"}', values: 7000x20}
+      - {series: 'amqpd_queue_oldest_unacked_age_seconds{queue="work"}', values: 0x20}
+      - {series: 'amqpd_queue_messages_backlog{queue="work"}', values: 5x20}
+    promql_expr_test:
+      - expr: count by (queue) (ALERTS{alertname="AmqpdOldMessage", alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{queue="work"}', value: 1}]
   # All nodes report a finding, which fires once.
   - interval: 1m
     input_series:

@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"bytes"
 	"encoding/json"
 	"slices"
 	"strconv"
@@ -35,6 +36,21 @@ func (v *View) idPages(prefix string) map[string][]uint64 {
 
 // Attended returns the IDs that RecordAttended has stored. Some of their queues may have been deleted since.
 func (v *View) Attended() []uint64 { return v.recordedIDs(attendedPrefix) }
+
+// WasAttended reports whether Attended has an ID. It reads only that ID's page.
+func (v *View) WasAttended(id uint64) bool {
+	page, _ := v.globals.get(attendedPrefix + strconv.FormatUint(id/idsPerPage, 10))
+	if page == nil {
+		return false
+	}
+	wanted := strconv.AppendUint(nil, id, 10)
+	for number := range bytes.SplitSeq(bytes.Trim(page.Value, "[]"), []byte(",")) {
+		if bytes.Equal(number, wanted) {
+			return true
+		}
+	}
+	return false
+}
 
 // OnceMirrored returns the IDs that RecordOnceMirrored has stored. Some of their queues may have been deleted since.
 func (v *View) OnceMirrored() []uint64 { return v.recordedIDs(mirroredPrefix) }

@@ -46,9 +46,9 @@ var queueMetrics = []metric{
 	{rabbit, "queue_info", gauge, "", queueFine, "Always 1; the labels give the queue type", summed{nil, several(queueInfo)}},
 
 	{ours, "queue_messages_requeued_total", counter, "messages", queueFine, "Deliveries that came back unacknowledged; unlike redeliveries, not those that a failover flags", queueGauge(func(q *broker.QueueCounts) float64 { return float64(q.Requeued) })},
-	{ours, "queue_messages_backlog", gauge, "messages", queueFine, "Ready messages, without those that streams retain", queueGauge(func(q *broker.QueueCounts) float64 { return float64(q.Backlog) })},
-	{ours, "queue_messages_without_consumers", gauge, "messages", queueFine, "Ready messages in queues that have no consumer", queueGauge(func(q *broker.QueueCounts) float64 { return float64(q.Unattended) })},
-	{ours, "queue_oldest_message_age_seconds", gauge, "seconds", queueFine, "Age of the oldest ready or unacknowledged message; on /metrics, the maximum without streams", queueAge(func(o *broker.Oldest) int64 { return o.Message })},
+	{ours, "queue_messages_backlog", gauge, "messages", queueFine, "Ready messages, without those that streams retain or that only wait for their TTL in a delay queue", queueGauge(func(q *broker.QueueCounts) float64 { return float64(q.Backlog) })},
+	{ours, "queue_messages_without_consumers", gauge, "messages", queueFine, "Ready messages in queues that have no consumer, except delay queues", queueGauge(func(q *broker.QueueCounts) float64 { return float64(q.Unattended) })},
+	{ours, "queue_oldest_message_age_seconds", gauge, "seconds", queueFine, "Age of the oldest ready or unacknowledged message; on /metrics, the maximum without streams and delay queues", queueAge(func(o *broker.Oldest) int64 { return o.Message })},
 	{ours, "queue_oldest_unacked_age_seconds", gauge, "seconds", queueFine, "Age of the oldest delivery that a consumer holds; on /metrics, the maximum", queueAge(func(o *broker.Oldest) int64 { return o.Unacked })},
 	{ours, "queue_paused", gauge, "queues", queueFine, "Paused queues", queueGauge(func(q *broker.QueueCounts) float64 { return float64(q.Paused) })},
 	{ours, "queue_messages_discarded_total", counter, "messages", queueFine, "Messages that queues discarded or refused, by reason and by whether they were dead-lettered", several(discarded)},

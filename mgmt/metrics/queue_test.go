@@ -44,3 +44,24 @@ func TestDetailed_FamiliesOfRabbitMQ4(t *testing.T) {
 		want(t, families(t, s, path+family), 1, "rabbitmq_detailed_queue_info", "queue", "q")
 	}
 }
+
+func TestValues_DelayQueueHasNoBacklog(t *testing.T) {
+	b, s := open(t)
+	ttl, dlx := amqp.Field{Key: "x-message-ttl", Value: amqp.Long(1 << 30)}, amqp.Field{Key: "x-dead-letter-exchange", Value: amqp.LongStr("")}
+	fill := func(queue string, arguments amqp.Table, total float64) {
+		t.Helper()
+		declare(t, b, queue, arguments)
+		if _, err := agent(t, b).Publish(broker.Message{RoutingKey: queue}); err != nil {
+			t.Fatal(err)
+		}
+		found := families(t, s, "/metrics")
+		want(t, found, total, "amqpd_queue_messages_without_consumers")
+		want(t, found, total, "amqpd_queue_messages_backlog")
+	}
+	fill("delay", amqp.Table{ttl, dlx}, 0)
+	if oldest := b.Oldest().Message; oldest != 0 {
+		t.Errorf("the oldest message of the node is from %d", oldest)
+	}
+	fill("drops", amqp.Table{ttl}, 1)
+	fill("stays", amqp.Table{dlx}, 2)
+}

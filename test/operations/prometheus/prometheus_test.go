@@ -81,6 +81,13 @@ func TestRulesAndDashboardHaveData(t *testing.T) {
 	_, err := n.Channel().Consume("quorum", "", false, false, false, false, nil)
 	must.OK(t, err)
 
+	backups := amqpd.Command("backup", t.TempDir(), "--keep", "1", "--every", "1h", "--data-dir", n.Data())
+	must.OK(t, backups.Start())
+	t.Cleanup(func() {
+		_ = backups.Process.Kill()
+		_ = backups.Wait()
+	})
+
 	get := scrape(t, nodes)
 	queries := dashboardQueries(t)
 	must.Within(t, must.Timeout, func() error {
@@ -93,6 +100,36 @@ func TestRulesAndDashboardHaveData(t *testing.T) {
 		}
 		return err
 	})
+
+	for _, n := range nodes {
+		n.Kill()
+	}
+	must.Within(t, must.Timeout, func() error {
+		var answer struct{ Result []struct{ Value [2]any } }
+		err := get("query?query="+url.QueryEscape(queries[0]), &answer)
+		if err != nil || len(answer.Result) != 1 || answer.Result[0].Value[1] != "3" {
+			return errors.Join(err, fmt.Errorf("the panel Nodes down has %v for a dead cluster", answer))
+		}
+		return nil
+	})
+}
+
+// A work queue can have the settings of a delay queue. It must raise the alert, also when a restart has reset its counts.
+func TestWorkQueueIsNoDelayQueue(t *testing.T) {
+	n := amqpd.Start(t)
+	for _, queue := range []string{"delay", "work"} {
+		n.Ask("PUT", "/api/queues/%2F/"+queue, `{"durable":true,"arguments":{"x-message-ttl":86400000,"x-dead-letter-exchange":""}}`)
+	}
+	_, err := n.Channel().Consume("work", "", false, false, false, false, nil)
+	must.OK(t, err)
+	for _, queue := range []string{"delay", "work", "work"} {
+		n.Ask("POST", "/api/exchanges/%2F/amq.default/publish",
+			`{"properties":{"delivery_mode":2},"routing_key":"`+queue+`","payload":"m","payload_encoding":"string"}`)
+	}
+	n.Stop()
+	n.Restart()
+	metrics := string(node.Ask(t, n.Metrics, http.MethodGet, "/metrics", ""))
+	must.Equal(t, regexp.MustCompile(`(?m)^amqpd_queue_messages_without_consumers (.*)`).FindStringSubmatch(metrics)[1], "2")
 }
 
 var selector = regexp.MustCompile(`\b(up|(rabbitmq|amqpd)_\w+)(\{[^}]*\})?`)
