@@ -35,12 +35,12 @@ func consumeCommand() *cobra.Command {
 		Short: "Take messages from a queue, and print them",
 		Long: `Take messages from a queue, and print each body with a newline, until --count, --timeout, --idle or
 Ctrl-C. A message is removed from the queue only after it has been written, and in a pipe only after
-the next program has read it. To look at messages without taking them, use amqpd queue peek. A stream
-keeps its messages.
+the next program has read it. To look at messages without taking them, use amqpd queue peek. A
+stream keeps its messages.
 
-A program in a pipe reads ahead. If it fails or ends early, as head does, the messages that it has read
-and not used are lost. So use --count instead of head, and save messages to a file before you pass them
-on. To move messages to another queue, use amqpd queue move.`,
+A program in a pipe reads ahead. If it fails or ends early, as head does, the messages that it has
+read and not used are lost. So use --count instead of head, and save messages to a file before you
+pass them on. To move messages to another queue, use amqpd queue move.`,
 		Example: `  amqpd consume orders --count 3
   amqpd consume orders --idle 1s --json > saved.jsonl     # with properties; says if any are left
   amqpd consume events --offset first --timeout 10s       # a stream, from its start`,
