@@ -225,7 +225,8 @@ func TestNodeActions(t *testing.T) {
 		w.Eventually("it is down", func() bool { return strings.Contains(led(), "amqpd@3 away") })
 		b.want(204, "", "POST", "/api/queues/%2F/lost/actions", `{"action":"force_lead","node":"amqpd@1"}`)
 		w.Eventually("another node leads without its messages", func() bool { q := b.queue("lost"); return q.Node == "amqpd@1" && q.State == "running" })
-		b.want(400, `{"error":"bad_request","reason":"no other node has all messages of queue 'alone' in vhost '/'; queues=true deletes such queues"}`,
+		b.want(400, `{"error":"bad_request","reason":"no other node has all messages of queue 'alone' in vhost '/'; queues=true deletes such queues, `+
+			`also their replicas on running nodes. To keep a queue, first promote it with amqpd queue promote"}`,
 			"DELETE", "/api/nodes/amqpd@3", "")
 		b.want(204, "", "DELETE", "/api/nodes/amqpd@3?queues=true", "")
 		w.Eventually("it is forgotten", func() bool { return !strings.Contains(led(), "amqpd@3") })

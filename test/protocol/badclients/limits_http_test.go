@@ -87,6 +87,7 @@ var requests = map[string]string{
 	"PUT /api/queues/{vhost}/{queue}/resume":                      emptyBody,
 	"POST /api/queues/{vhost}/{queue}/messages":                   `{"action":"delete","positions":["$name"]}`,
 	"POST /api/queues/{vhost}/{queue}/transfers":                  `{"action":"copy","destination":{"queue":"n"},"filter":{"routing_key_pattern":"$name"}}`,
+	"POST /api/preview/queues/{vhost}/{queue}/transfers":          `{"action":"copy","destination":{"queue":"n"},"filter":{"routing_key_pattern":"$name"}}`,
 	"POST /api/queues/quorum/replicas/on/{node}/grow":             `{"vhost_pattern":"$pattern","queue_pattern":"$pattern","strategy":"all"}`,
 	"POST /api/definitions":                                       `{"queues":[{"name":"1$name","vhost":"/","arguments":{"x-a":$deep}}]}`,
 	"POST /api/definitions/{vhost}":                               `{"queues":[{"name":"2$name","arguments":{"x-a":$deep}}]}`,
