@@ -20,8 +20,8 @@ import (
 	"amqpd/internal/exitcode"
 )
 
-const benchExamples = `  amqpd bench                                     persistent messages through the local node
-  amqpd bench all --vs amqp://guest:guest@other   every scenario, on two brokers in turn
+const benchExamples = `  amqpd bench                                     # persistent messages through the local node
+  amqpd bench all --vs amqp://guest:guest@other   # every scenario, on two brokers in turn
   amqpd bench --size 1000 --rate 5000 --queue-type quorum`
 
 // benchURLVariable holds the default of --url, so that a password need not be on the command line.

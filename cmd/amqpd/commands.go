@@ -137,9 +137,9 @@ func completionCommand() *cobra.Command {
 		Short: "Print the script with which a shell completes commands and names",
 		Long: "Print the script with which a shell completes commands, flags, and the names of queues, exchanges,\n" +
 			"policies and nodes. bash needs the package bash-completion, and zsh needs compinit.",
-		Example: `  source <(amqpd completion bash)        in ~/.bashrc
-  source <(amqpd completion zsh)         in ~/.zshrc
-  amqpd completion fish | source         in ~/.config/fish/config.fish`,
+		Example: `  source <(amqpd completion bash)        # in ~/.bashrc
+  source <(amqpd completion zsh)         # in ~/.zshrc
+  amqpd completion fish | source         # in ~/.config/fish/config.fish`,
 		ValidArgs:             []string{"bash", "zsh", "fish"},
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {

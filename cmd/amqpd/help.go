@@ -16,9 +16,9 @@ import (
 const helpWidth = 100
 
 // examples open the help of the root command.
-const examples = `  amqpd                        run a node: AMQP on :5672, the console on :15672
-  amqpd queue declare orders   create a queue on the running node
-  amqpd ctl list_users         run a command of rabbitmqctl`
+const examples = `  amqpd                        # run a node: AMQP on :5672, the console on :15672
+  amqpd queue declare orders   # create a queue on the running node
+  amqpd ctl list_users         # run a command of rabbitmqctl`
 
 // commonSettings stands for all flags in the help of the root command.
 const commonSettings = `Common settings of a node ("amqpd help serve" explains all):

@@ -20,10 +20,10 @@ func helpCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "help [COMMAND | PAGE | WORDS]",
 		Short: "Print the help of a command or a page of the manual, or search the manual",
-		Example: `  amqpd help manual                 list all pages
-  amqpd help troubleshooting        print a page
+		Example: `  amqpd help manual                 # list all pages
+  amqpd help troubleshooting        # print a page
   amqpd help run/users#passwords    print one section
-  amqpd help poison message         list the pages that have these words`,
+  amqpd help poison message         # list the pages that have these words`,
 		DisableFlagParsing: true, // the name of a flag can be searched for
 		RunE:               runHelp,
 	}

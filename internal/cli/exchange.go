@@ -194,7 +194,7 @@ func exchangeDeleteCommand() *cobra.Command {
 		Short: "Delete an exchange with its bindings",
 		Long:  "Delete an exchange. Its queues and their messages stay. If it has bindings, the command asks.",
 		Example: `  amqpd exchange delete events
-  amqpd exchange delete events --dry-run     only print what would be lost`,
+  amqpd exchange delete events --dry-run     # only print what would be lost`,
 	}), connected(k.deleteExchange))
 }
 

@@ -60,7 +60,7 @@ func exchangeBindCommand() *cobra.Command {
 		Short: "Route messages from an exchange to a queue",
 		Long:  "Bind the queue DESTINATION to an exchange, with the routing key or pattern KEY.",
 		Example: `  amqpd exchange bind events orders 'order.*'
-  amqpd exchange bind broadcast audit                     a fanout exchange needs no key
+  amqpd exchange bind broadcast audit                     # a fanout exchange needs no key
   amqpd exchange bind by-header eu --arg x-match=all --arg region=eu
   amqpd exchange bind events billing '#' --to-exchange`,
 	}), connected(x.bind))

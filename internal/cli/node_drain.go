@@ -29,7 +29,7 @@ func nodeDrainCommand() *cobra.Command {
 		Long: "Hand the leadership of a node's queues to their other replicas, and say what stopping the node would\n" +
 			"still interrupt. The node keeps running. It stays drained until its next start, or until\n\"amqpd node resume\".",
 		Example: `  amqpd node drain amqpd@node2
-  amqpd node drain amqpd@node2 --move-queues     also move the queues that have no replicas
+  amqpd node drain amqpd@node2 --move-queues     # also move the queues that have no replicas
   amqpd node drain amqpd@node2 --dry-run`,
 	}
 	cmd.Flags().BoolVar(&d.moveQueues, "move-queues", false, "also move the queues without replicas to other nodes")

@@ -59,8 +59,8 @@ func nodeRemoveCommand() *cobra.Command {
 			"A node that is down is removed at once, unless it has the only complete replica of a queue.\n" +
 			"Keep such a queue with \"amqpd queue promote\" before you remove the node.",
 		Example: `  amqpd node remove amqpd@node4
-  amqpd node remove amqpd@node4 --dry-run           only print what would happen to the queues
-  amqpd node remove amqpd@node4 --delete-queues     a dead node, with the queues that only it has`,
+  amqpd node remove amqpd@node4 --dry-run           # only print what would happen to the queues
+  amqpd node remove amqpd@node4 --delete-queues     # a dead node, with the queues that only it has`,
 	}
 	cmd.Flags().BoolVar(&r.deleteQueues, "delete-queues", false, "if the node is down, delete the queues whose only complete replica it has, with their other replicas")
 	cmd.Flags().DurationVar(&r.timeout, "timeout", 0, "fail if the node is not removed within this `time`, such as 30m")

@@ -104,7 +104,7 @@ func policyDeleteCommand() *cobra.Command {
 		Short: "Delete a policy",
 		Long:  "Delete a policy. If queues would lose replicas or messages, the command asks.",
 		Example: `  amqpd policy delete day
-  amqpd policy delete day --dry-run     only print what would change`,
+  amqpd policy delete day --dry-run     # only print what would change`,
 	})), connected(k.deletePolicy))
 }
 

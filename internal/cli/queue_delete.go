@@ -16,8 +16,8 @@ func queuePurgeCommand() *cobra.Command {
 		Short: "Delete the messages of a queue, and keep the queue",
 		Long:  "Delete the messages of a queue, except for those that consumers hold. The command asks first.",
 		Example: `  amqpd queue purge orders
-  amqpd queue purge orders --dry-run     only print how many messages would be lost
-  amqpd queue purge orders --yes         in a script`,
+  amqpd queue purge orders --dry-run     # only print how many messages would be lost
+  amqpd queue purge orders --yes         # in a script`,
 	}), connected(k.purgeQueue))
 }
 
@@ -60,8 +60,8 @@ func queueDeleteCommand() *cobra.Command {
 		Short: "Delete a queue with its messages",
 		Long:  "Delete a queue with its messages and bindings. If it has messages or consumers, the command asks.",
 		Example: `  amqpd queue delete archive
-  amqpd queue delete archive --dry-run     only print what would be lost
-  amqpd queue delete archive --yes         in a script`,
+  amqpd queue delete archive --dry-run     # only print what would be lost
+  amqpd queue delete archive --yes         # in a script`,
 	}), connected(k.deleteQueue))
 }
 

@@ -36,9 +36,9 @@ func queueListCommand() *cobra.Command {
 		Long: "List the queues of a virtual host, or only those whose names contain TEXT.\n" +
 			"REPLICAS includes the leader; 2/3 means that two of three are running and in sync.",
 		Example: `  amqpd queue list
-  amqpd queue list orders              those with "orders" in their names
-  amqpd queue list --sort messages     the longest first
-  amqpd queue list --unreplicated      those that would not survive the loss of a node`,
+  amqpd queue list orders              # those with "orders" in their names
+  amqpd queue list --sort messages     # the longest first
+  amqpd queue list --unreplicated      # those that would not survive the loss of a node`,
 	}
 	cmd.Flags().BoolVar(&l.unreplicated, "unreplicated", false, "only queues with at most one running replica in sync")
 	cmd.Flags().StringVar(&l.kind, "type", "", "only queues of this `type`: classic, quorum or stream")

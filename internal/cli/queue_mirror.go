@@ -20,8 +20,8 @@ func queueMirrorCommand() *cobra.Command {
 		Long: "Give a classic queue three replicas, and wait until they are in sync. The command sets a policy for\n" +
 			"this one queue, with a copy of the settings that the queue has from its present policy.",
 		Example: `  amqpd queue mirror orders
-  amqpd queue mirror orders --dry-run                            only print the policy
-  amqpd policy set ha '^orders' ha-mode=exactly ha-params=3      mirror many queues instead`,
+  amqpd queue mirror orders --dry-run                            # only print the policy
+  amqpd policy set ha '^orders' ha-mode=exactly ha-params=3      # mirror many queues instead`,
 	}), connected(k.mirrorQueue))
 }
 

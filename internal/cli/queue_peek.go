@@ -70,7 +70,7 @@ func queuePeekCommand() *cobra.Command {
 			"redelivered. amqpd publish --json reads the output of --json, but headers lose their exact\n" +
 			"types that way. amqpd consume --json takes the messages, and keeps the types.",
 		Example: `  amqpd queue peek orders
-  amqpd queue peek orders --count 1 --full        the whole body, with properties and headers
+  amqpd queue peek orders --count 1 --full        # the whole body, with properties and headers
   amqpd queue peek orders.dead --header x-first-death-reason=rejected`,
 	}
 	cmd.Flags().IntVar(&p.count, "count", 10, "show at most this `number` of messages")

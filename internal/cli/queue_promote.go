@@ -19,7 +19,7 @@ func queuePromoteCommand() *cobra.Command {
 		Long: "Make the best running replica, or the replica on NODE, the leader of a queue that is down. The queue\n" +
 			"continues without the messages that this replica lacks. If the missing nodes can be started again,\n" +
 			"do that instead. A queue without replicas continues empty on NODE.",
-		Example: `  amqpd queue promote orders --dry-run       compare the replicas
+		Example: `  amqpd queue promote orders --dry-run       # compare the replicas
   amqpd queue promote orders
   amqpd queue promote orders amqpd@node2`,
 	}), connected(k.promoteQueue))
