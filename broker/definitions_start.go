@@ -384,6 +384,7 @@ func (b *Broker) readDefinitions(r io.Reader, o ImportOptions, log *slog.Logger,
 		WithoutEffect: func(object, what string) { note("definitions: kept, without effect here", object, what) },
 		Skipped:       skipped,
 		Passwords:     func(n int) { passwords = n },
+		KeepsHash:     auth.KeepsHash,
 		HashPassword: func(algorithm, password string) (string, string, error) {
 			if err := b.checkPassword(password); err != nil {
 				return "", "", err

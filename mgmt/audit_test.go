@@ -201,3 +201,17 @@ func TestAudit_AnImportRecordsOnlyWhatItChanges(t *testing.T) {
 		t.Errorf("the import has the records %s", got)
 	}
 }
+
+func TestAudit_AnImportRecordsOnlyChangedPasswords(t *testing.T) {
+	n, book := newLoggedNode(t)
+	book.take()
+	for _, step := range []struct {
+		password string
+		records  int
+	}{{"first", 1}, {"first", 0}, {"second", 1}, {"second", 0}} {
+		n.want(204, "", "POST", "/api/definitions", `{"users":[{"name":"app","tags":[],"password":"`+step.password+`"}]}`)
+		if trail := book.take(); strings.Count(trail, "action=user.put") != step.records {
+			t.Errorf("%+v: the import has the records %s", step, trail)
+		}
+	}
+}

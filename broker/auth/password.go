@@ -39,12 +39,14 @@ const (
 )
 
 // DefaultHashing is the scheme for new passwords, unless the node is configured otherwise.
-const DefaultHashing = "pbkdf2_sha256"
+const DefaultHashing = pbkdf2Name
+
+const pbkdf2Name = "pbkdf2_sha256"
 
 // Hashings lists all schemes. RabbitMQ's keep their names, so that its definitions can be imported and
 // exported. The list must not be modified.
 var Hashings = []Hashing{
-	pbkdf2SHA256(DefaultHashing, 100_000),
+	pbkdf2SHA256(pbkdf2Name, 100_000),
 	salted(rabbitSHA256, func(b []byte) []byte { h := sha256.Sum256(b); return h[:] }),
 	salted(rabbitSHA512, func(b []byte) []byte { h := sha512.Sum512(b); return h[:] }),
 	importOnly(salted(rabbitMD5, func(b []byte) []byte { h := md5.Sum(b); return h[:] })),
@@ -116,6 +118,26 @@ func VerifyPassword(u User, password string) bool {
 	}
 	h := hashingOf(u.HashingAlgorithm, stored)
 	return h != nil && h.verify(stored, password)
+}
+
+// KeepsHash reports whether a stored hash can stay in place of a fresh hash of password. The stored hash must be of the
+// same password and scheme, and have at least as many rounds. A hash with far more rounds is not verified, because a
+// batch of such hashes would take much longer than HashPasswordOf promises.
+func KeepsHash(algorithm, stored, fresh, password string) bool {
+	const maxCostFactor = 4
+	before, storedErr := base64.StdEncoding.DecodeString(stored)
+	after, freshErr := base64.StdEncoding.DecodeString(fresh)
+	h := hashingOf(algorithm, before)
+	if storedErr != nil || freshErr != nil || h == nil || h != hashingOf(algorithm, after) {
+		return false
+	}
+	if h.Name == pbkdf2Name {
+		had, wanted := binary.BigEndian.Uint32(before), binary.BigEndian.Uint32(after)
+		if had < wanted || had > maxCostFactor*wanted {
+			return false
+		}
+	}
+	return h.verify(before, password)
 }
 
 // rabbitSalt is the length of the salt in RabbitMQ's hashes:

@@ -152,3 +152,27 @@ func TestHashPasswordOf(t *testing.T) {
 		}
 	}
 }
+
+func TestKeepsHash(t *testing.T) {
+	for _, row := range []struct {
+		what, scheme, password string
+		batch                  int
+		kept                   bool
+	}{
+		{"the same password", DefaultHashing, "secret", 50, true},
+		{"a smaller batch", DefaultHashing, "secret", 25, true},
+		{"another password", DefaultHashing, "other", 50, false},
+		{"a weaker scheme", rabbitSHA256, "secret", 50, false},
+		{"fewer rounds", DefaultHashing, "secret", 100, false},
+		{"too many rounds to verify", DefaultHashing, "secret", 10, false},
+	} {
+		_, stored, storedErr := HashPasswordOf(row.scheme, row.password, row.batch)
+		algorithm, fresh, freshErr := HashPasswordOf(DefaultHashing, "secret", 50)
+		if err := errors.Join(storedErr, freshErr); err != nil {
+			t.Fatal(err)
+		}
+		if kept := KeepsHash(algorithm, stored, fresh, "secret"); kept != row.kept {
+			t.Errorf("the stored hash of %s: kept is %t", row.what, kept)
+		}
+	}
+}

@@ -56,6 +56,10 @@ type ImportOptions struct {
 	// is an error.
 	HashPassword func(algorithm, password string) (used, hash string, err error)
 
+	// KeepsHash, if not nil, reports whether an existing user's stored hash stays in place of the fresh one that
+	// HashPassword has made of password. Both hashes have the same algorithm.
+	KeepsHash func(algorithm, stored, fresh, password string) bool
+
 	// Passwords, if not nil, is called first with an upper bound on the number of HashPassword calls.
 	Passwords func(n int)
 }

@@ -47,6 +47,12 @@ func (im *importer) passwordHash(it *item, u *User) string {
 			it.fail("password", err)
 		}
 		u.HashingAlgorithm = algorithm
+		// Each hash has a new salt, so replacing the hash of an unchanged password would count as a change of the user.
+		old, exists := im.trial.next.User(u.Name)
+		mayKeep := exists && old.HashingAlgorithm == algorithm && im.options.KeepsHash != nil
+		if mayKeep && im.options.KeepsHash(algorithm, old.PasswordHash, hash, it.text("password")) {
+			return old.PasswordHash
+		}
 		return hash
 	case it.has("password_hash"):
 		hash := it.text("password_hash")
