@@ -265,6 +265,30 @@ func TestQueueRedrive_PassesOverADelayQueue(t *testing.T) {
 	n.holds("charge", "a", "b")
 }
 
+// No client may publish to an internal exchange, so the message goes straight to the queue that rejected it.
+func TestQueueRedrive_PassesOverAnInternalExchange(t *testing.T) {
+	n := startNode(t)
+	n.api(http.MethodPut, "/api/exchanges/%2F/due", object{"type": "fanout", "internal": true}, nil)
+	n.queueWith("dead", nil, "")
+	n.queueWith("charge", nil, "")
+	n.queueWith("mail", object{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}, "")
+	n.queueWith("delay", object{"x-message-ttl": 1, "x-dead-letter-exchange": "due"}, "")
+	for _, name := range []string{"mail", "charge"} {
+		n.api(http.MethodPost, "/api/bindings/%2F/e/due/q/"+name, object{}, nil)
+	}
+	n.fill("delay", "a", "b")
+	n.await(func() (bool, any) {
+		n.api(http.MethodPost, "/api/queues/%2F/mail/get", object{"count": 2, "ackmode": "reject_requeue_false", "encoding": "auto"}, nil)
+		out := n.ok("queue", "redrive", "dead", "--dry-run").out
+		return strings.Contains(out, `2 messages would move from "dead" to "mail".`), out
+	})
+	n.ok("queue", "redrive", "dead")
+	n.holds("dead")
+	n.holds("delay")
+	n.holds("mail", "a", "b")
+	n.holds("charge", "a", "b")
+}
+
 func TestQueueMove_AsksAboutAnExpiringDestination(t *testing.T) {
 	n := startNode(t)
 	n.ok("queue", "declare", "from")
