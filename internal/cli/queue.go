@@ -131,8 +131,11 @@ func (q *queue) replicas() (inSync, all int) {
 		if r.InSync && r.Running {
 			inSync++
 		}
+		if !r.Lost { // a replica that was lost with a replaced node is listed beside the one that takes its place
+			all++
+		}
 	}
-	return inSync, len(q.Copies)
+	return inSync, max(all, 1)
 }
 
 func (q *queue) isDown() bool {

@@ -30,3 +30,10 @@ func TestPromote_TellsALostReplicaFromItsReplacement(t *testing.T) {
 		t.Errorf("promoting the new node's empty replica gives: %v", err)
 	}
 }
+
+func TestReplicas_CountALostOneAndItsReplacementOnce(t *testing.T) {
+	q := &queue{State: "down", Copies: []replica{{Node: "amqpd@n2", Lost: true, InSync: true}, {Node: "amqpd@n2", Running: true, Wanted: true}}}
+	if inSync, all := q.replicas(); inSync != 0 || all != 1 {
+		t.Errorf("a queue that never had replicas shows %d/%d", inSync, all)
+	}
+}
