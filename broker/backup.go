@@ -7,6 +7,7 @@ import (
 
 	"amqpd/broker/internal/backup"
 	"amqpd/broker/internal/peer"
+	"amqpd/internal/archive"
 )
 
 // ErrUnavailable means that a backup or restore is not possible now, for example because a node is down.
@@ -25,6 +26,15 @@ func (b *Broker) BackupVhost(ctx context.Context, w io.Writer, vhost string, par
 	return b.backups.Write(ctx, w, backup.Options{Vhost: vhost, Partial: partial})
 }
 
+// WriteIncrement writes an archive with what a standby lacks. The request must have passed its Check. It fails with
+// errors.ErrUnsupported until all nodes are upgraded.
+func (b *Broker) WriteIncrement(ctx context.Context, w io.Writer, r *archive.Request) error {
+	if !b.node.Allows(peer.FeatureAfter080) {
+		return errors.ErrUnsupported
+	}
+	return b.backups.WriteIncrement(ctx, w, r)
+}
+
 // ExportState writes an archive for a migration. It has the state that no client can read: remembered keys, retained
 // messages, wills and sessions. It fails with errors.ErrUnsupported until all nodes are upgraded.
 func (b *Broker) ExportState(ctx context.Context, w io.Writer) error {
@@ -40,7 +50,9 @@ func (b *Broker) CheckBackups() error { return b.backups.Check() }
 // backupHost implements backup.Host.
 type backupHost struct{ *Broker }
 
-func (h backupHost) Snapshots() []backup.Snapshot { return h.snapshots() }
+func (h backupHost) Queues() []backup.Queue { return h.savedQueues() }
+
+func (h backupHost) Moves() uint64 { return h.moves.Passed() }
 
 func (h backupHost) StopMoves(ctx context.Context) error { return h.moves.Close(ctx) }
 

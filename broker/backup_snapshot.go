@@ -7,12 +7,15 @@ import (
 
 	"amqpd/broker/internal/backup"
 	"amqpd/broker/internal/handling"
+	"amqpd/internal/seqset"
 	"amqpd/message"
+	"amqpd/queue"
 	"amqpd/store"
+	"amqpd/stream"
 )
 
-// snapshots returns all messages of the node. The caller has closed the gate for moves.
-func (b *Broker) snapshots() (list []backup.Snapshot) {
+// savedQueues returns the queues, streams and delay queues of this node that a backup includes.
+func (b *Broker) savedQueues() (list []backup.Queue) {
 	for _, v := range b.allVhosts() {
 		v.mu.RLock()
 		queues, delayed := slices.Collect(maps.Values(v.queues)), slices.Collect(maps.Values(v.delayed))
@@ -20,54 +23,76 @@ func (b *Broker) snapshots() (list []backup.Snapshot) {
 		slices.SortFunc(queues, func(a, b *queueRef) int { return cmp.Compare(a.id, b.id) })
 		for _, r := range queues {
 			if q := r.here(); q != nil && backup.Includes(r.def.Load()) {
-				list = q.appendSnapshot(list)
+				list = append(list, savedQueue{q})
 			}
 		}
 		for _, d := range delayed {
 			for _, q := range d.local() {
-				list = q.appendDelayed(list)
+				list = append(list, savedQueue{q})
 			}
 		}
 	}
 	return list
 }
 
-// appendSnapshot adds the queue's messages to list, unless it is gone. Dead letters count as messages of the queue.
-func (q *localQueue) appendSnapshot(list []backup.Snapshot) []backup.Snapshot {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.gone {
-		return list
+// savedQueue implements backup.Queue.
+type savedQueue struct{ *localQueue }
+
+func (q savedQueue) Identity() backup.Identity {
+	def := q.def.Load()
+	if q.delays != nil {
+		return backup.Identity{ID: q.id, Vhost: def.Vhost, Leads: q.localQueue != q.delays.own}
 	}
-	if q.led != nil {
-		return append(list, q.streamSnapshot())
-	}
-	if q.hasLetters() {
-		list = append(list, backup.Snapshot{Part: backup.Part{ID: q.id, Departing: true}, Entries: slices.Values([]store.Entry{})})
-	}
-	queued, details := q.core.Snapshot(), q.headers != nil || q.core.Waiting() > 0
-	n := 0
-	for positions := range queued.Positions() {
-		q.b.store.RetainAll(positions)
-		n += len(positions)
-	}
-	return append(list, backup.Snapshot{
-		Part:     backup.Part{ID: q.id, Messages: int64(n), Leads: true, Details: details && n > 0 || q.core.Stats().Keys > 0},
-		Archived: handling.Archiver{Taken: q.b.clock()}.Archived, Keys: queued.Remembered(),
-		Entries: queued.All(),
-		Read:    func(r *store.Reader, e *store.Entry) ([]byte, error) { return q.read(r, e.Seq, e.Pos) },
-	})
+	return backup.Identity{ID: q.id, Vhost: def.Vhost, Name: def.Name, Leads: true}
 }
 
-// appendDelayed is appendSnapshot for a delay queue. A message that is already routed and waits for some of its
-// queues counts as a message of each of those.
-func (q *localQueue) appendDelayed(list []backup.Snapshot) []backup.Snapshot {
+func (q savedQueue) WithCore(f func(core *queue.Queue)) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.gone {
-		return list
+	if !q.gone && q.led == nil {
+		f(q.core)
 	}
-	routed := map[uint64]bool{} // by sequence number
+}
+
+func (q savedQueue) StreamLog() *stream.Log {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.gone || q.led == nil {
+		return nil
+	}
+	return q.led.log
+}
+
+// EndSnapshot counts dead letters as messages of the queue.
+func (q savedQueue) EndSnapshot(s *queue.Snapshot) (parts []backup.Snapshot) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	own := backup.Snapshot{Queued: s, Read: func(r *store.Reader, e *store.Entry) ([]byte, error) { return q.read(r, e.Seq, e.Pos) }}
+	var routed seqset.Set
+	switch {
+	case q.gone:
+		return nil
+	case q.led != nil:
+		return []backup.Snapshot{q.streamSnapshot()}
+	case q.delays != nil:
+		parts, routed = q.routedSnapshots()
+	case q.hasLetters():
+		parts = append(parts, backup.Snapshot{Part: backup.Part{ID: q.id, Departing: true}})
+	}
+	q.b.store.RetainAll(q.core.EndSnapshot(s, routed))
+	own.Part = backup.Part{ID: q.id, Messages: s.Messages, Leads: q.Identity().Leads}
+	own.Archived = handling.Archiver{}.Archived
+	if q.delays == nil {
+		mayWait := q.headers != nil || q.core.Waiting() > 0
+		own.Details = (mayWait && s.Messages > 0) || q.core.Stats().Keys > 0
+		own.Archived = handling.Archiver{Taken: q.b.clock()}.Archived
+	}
+	return append(parts, own)
+}
+
+// routedSnapshots returns the messages of a delay queue that are already routed, and wait for some of their queues. Each
+// counts as a message of each of those queues, and not as one of the delay queue. REQUIRES mu.
+func (q *localQueue) routedSnapshots() (parts []backup.Snapshot, routed seqset.Set) {
 	for to, x := range q.letters.retries {
 		if to == 0 || to == q.delays.queue().id {
 			continue
@@ -76,30 +101,15 @@ func (q *localQueue) appendDelayed(list []backup.Snapshot) []backup.Snapshot {
 		for i := range x.list {
 			l := &x.list[i]
 			q.b.store.Retain(l.Pos, 1)
-			entries[i], routed[l.Seq] = store.Entry{Pos: l.Pos, Flags: store.FlagRedelivered}, true
+			routed.Add(l.Seq)
+			entries[i] = store.Entry{Seq: uint64(i) + 1, Pos: l.Pos, Flags: store.FlagRedelivered}
 		}
-		list = append(list, backup.Snapshot{
-			Part: backup.Part{ID: to, Messages: int64(len(entries))}, Entries: slices.Values(entries),
+		parts = append(parts, backup.Snapshot{
+			Part: backup.Part{ID: to, Messages: int64(len(entries))}, Routed: entries,
 			Read: readReleased, Archived: handling.Archiver{}.Archived,
 		})
 	}
-	queued := q.core.Snapshot()
-	s := backup.Snapshot{
-		Part: backup.Part{ID: q.id, Leads: q != q.delays.own}, Archived: handling.Archiver{}.Archived,
-		Entries: func(yield func(store.Entry) bool) {
-			for e := range queued.All() {
-				if !routed[e.Seq] && !yield(e) {
-					return
-				}
-			}
-		},
-		Read: func(r *store.Reader, e *store.Entry) ([]byte, error) { return q.read(r, e.Seq, e.Pos) },
-	}
-	for e := range s.Entries {
-		q.b.store.Retain(e.Pos, 1)
-		s.Messages++
-	}
-	return append(list, s)
+	return parts, routed
 }
 
 // readReleased returns a delayed message as its queue would store it.

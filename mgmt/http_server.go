@@ -75,7 +75,9 @@ type Server struct {
 	routes []route
 	tree   *tree
 	static http.Handler // the console
-	prefix string       // Options.Prefix
+
+	incrementAudits incrementAudits
+	prefix          string // Options.Prefix
 
 	restrictions Restrictions
 	signOn       *SignOn

@@ -8,11 +8,12 @@ import (
 
 // The versions of the layout. A reader refuses later ones, so an archive has the lowest that it can.
 const (
-	plainFormat    = 1
-	streamsFormat  = 2
-	detailsFormat  = 3
-	retainedFormat = 4
-	clientsFormat  = 5
+	plainFormat     = 1
+	streamsFormat   = 2
+	detailsFormat   = 3
+	retainedFormat  = 4
+	clientsFormat   = 5
+	incrementFormat = 6
 )
 
 // The names of the members.
@@ -44,6 +45,8 @@ type Manifest struct {
 	Positions map[string]json.RawMessage `json:"positions,omitempty"`
 	// StateOnly marks an export for a migration. It has no messages of queues, streams or exchanges, and is no backup.
 	StateOnly bool `json:"state_only,omitempty"`
+	// Increment marks the answer to a standby, which is no backup either (increment.go).
+	Increment *Increment `json:"increment,omitempty"`
 }
 
 // Covers reports whether the archive has a virtual host, if that exists.

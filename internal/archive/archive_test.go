@@ -106,8 +106,8 @@ func TestSummary(t *testing.T) {
 	if err != nil || got.unreadable[0] != 1 {
 		t.Errorf("an unreadable message: %v, %v", got.unreadable, err)
 	}
-	later := bytes.Replace(write(t, 2, complete), []byte(`"format":1`), []byte(`"format":6`), 1)
-	if _, err := read(later); err == nil || !strings.Contains(err.Error(), "format 6") {
+	later := bytes.Replace(write(t, 2, complete), []byte(`"format":1`), []byte(`"format":7`), 1)
+	if _, err := read(later); err == nil || !strings.Contains(err.Error(), "format 7") {
 		t.Errorf("a later format: %v", err)
 	}
 }

@@ -27,6 +27,8 @@
 // A stream's block is a sequence of items instead (stream.go): a kind (1 byte), a value (uvarint), a size
 // (uvarint) and data. Delayed messages that were on their way to a stream are a queue of the same name.
 //
+// An increment is an archive with only what a standby lacks (increment.go).
+//
 // The checksum is the CRC-32C of each member's name and content. An archive is valid only if it ends
 // with a summary that matches it, so a truncated one never passes. Compression is left to the caller.
 package archive

@@ -95,21 +95,28 @@ func (m *Message) Append(block []byte) []byte {
 // Parse appends the messages of a block to list. Their payloads point into the block.
 func Parse(list []Message, block []byte) ([]Message, error) {
 	for f := varint.NewReader(block); f.Len() > 0; {
-		flags := f.Uint8()
-		m := Message{Redelivered: flags&flagRedelivered != 0, State: State(flags >> stateShift)}
-		m.Deliveries, m.Time = uint16(f.AtMost(math.MaxUint16)), f.Int63()
-		size := f.AtMost(MaxBlock)
-		if flags&flagDue != 0 {
-			m.Due = f.Int63()
-		}
-		if flags&flagKey != 0 {
-			copy(m.Key[:], f.Bytes(16))
-		}
-		m.Payload = f.Bytes(size)
-		if f.Failed() || !m.validState() {
+		m := parseMessage(&f)
+		if f.Failed() {
 			return nil, errBlock
 		}
 		list = append(list, m)
 	}
 	return list, nil
+}
+
+// parseMessage reads one message. It makes f fail if the message is malformed.
+func parseMessage(f *varint.Reader) Message {
+	flags := f.Uint8()
+	m := Message{Redelivered: flags&flagRedelivered != 0, State: State(flags >> stateShift)}
+	m.Deliveries, m.Time = uint16(f.AtMost(math.MaxUint16)), f.Int63()
+	size := f.AtMost(MaxBlock)
+	if flags&flagDue != 0 {
+		m.Due = f.Int63()
+	}
+	if flags&flagKey != 0 {
+		copy(m.Key[:], f.Bytes(16))
+	}
+	m.Payload = f.Bytes(size)
+	f.FailIf(!m.validState())
+	return m
 }

@@ -46,8 +46,8 @@ func NewReader(from io.Reader) (*Reader, error) {
 	if err := json.Unmarshal(r.content.Bytes(), &r.Manifest); err != nil {
 		return nil, fmt.Errorf("%s: %w", manifestName, err)
 	}
-	if r.Manifest.Format < plainFormat || r.Manifest.Format > clientsFormat {
-		return nil, fmt.Errorf("it has format %d, and this version of amqpd reads formats up to %d", r.Manifest.Format, clientsFormat)
+	if r.Manifest.Format < plainFormat || r.Manifest.Format > incrementFormat {
+		return nil, fmt.Errorf("it has format %d, and this version of amqpd reads formats up to %d", r.Manifest.Format, incrementFormat)
 	}
 	if err := r.expect(definitionsName); err != nil {
 		return nil, err
@@ -70,7 +70,11 @@ func (r *Reader) Next() (b Block, err error) {
 	if _, err := fmt.Sscanf(name, blockName, &b.Source, &number); err != nil || b.Source < 0 || b.Source >= len(r.found) {
 		return b, fmt.Errorf("unexpected member %q", name)
 	}
-	if b.Data = r.content.Bytes(); r.Manifest.Sources[b.Source].Stream {
+	b.Data = r.content.Bytes()
+	if r.Manifest.Increment != nil { // its blocks have other forms, and the standby counts what is in them
+		return b, nil
+	}
+	if r.Manifest.Sources[b.Source].Stream {
 		_, b.Messages, err = ParseItems(b.Data)
 	} else {
 		r.messages, err = Parse(r.messages[:0], b.Data)
@@ -96,7 +100,7 @@ func (r *Reader) verify() error {
 		return fmt.Errorf("%w: %s", ErrIncomplete, s.Error)
 	}
 	for i, source := range r.Manifest.Sources {
-		if r.found[i]+s.Unreadable[i]+s.Expired[i] != source.Messages {
+		if r.Manifest.Increment == nil && r.found[i]+s.Unreadable[i]+s.Expired[i] != source.Messages {
 			return fmt.Errorf("it has %d of the %d messages of %s", r.found[i], source.Messages, source)
 		}
 	}

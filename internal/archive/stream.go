@@ -23,6 +23,10 @@ const (
 	Sequence                 // Value is the sequence of the producer named Data
 	Offset                   // Value is the offset stored under the name Data
 	End                      // Value is the offset of the stream's next message
+
+	// Only an increment has these. It has sequences, stored offsets and the End only if no chunk is lacking.
+	Restart // comes first if the standby's chunks are not those of the stream, and must be dropped
+	Mark    // comes after the chunks; see StreamMark
 )
 
 // Append appends the item to a block.
@@ -32,10 +36,17 @@ func (it Item) Append(block []byte) []byte {
 }
 
 // ParseItems returns the items of a stream's block, whose data points into it, and the number of messages.
-func ParseItems(block []byte) (items []Item, messages int, err error) {
+func ParseItems(block []byte) (items []Item, messages int, err error) { return parseItems(block, End) }
+
+// ParseIncrementItems is ParseItems for a block of an increment.
+func ParseIncrementItems(block []byte) (items []Item, messages int, err error) {
+	return parseItems(block, Mark)
+}
+
+func parseItems(block []byte, last ItemKind) (items []Item, messages int, err error) {
 	for r := varint.NewReader(block); r.Len() > 0; {
 		kind, value, data := ItemKind(r.Uint8()), r.Uvarint(), r.Prefixed()
-		if r.Failed() || kind > End || kind == Chunk && value > math.MaxUint32 {
+		if r.Failed() || kind > last || (kind == Chunk && value > math.MaxUint32) {
 			return nil, 0, errBlock
 		}
 		items = append(items, Item{kind, value, data})

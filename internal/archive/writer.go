@@ -33,6 +33,9 @@ func NewWriter(to io.Writer, m Manifest, definitions []byte) (*Writer, error) {
 	if m.StateOnly || slices.ContainsFunc(m.Sources, func(s Source) bool { return s.Wills || s.Sessions }) {
 		m.Format = clientsFormat
 	}
+	if m.Increment != nil {
+		m.Format = incrementFormat
+	}
 	w := &Writer{tar: tar.NewWriter(to), created: m.Created.Truncate(time.Second)}
 	if err := w.addJSON(manifestName, m); err != nil {
 		return nil, err

@@ -79,7 +79,7 @@ func (c *call) checkCommonFlags() error {
 	case c.cmd.Flags().Changed("all-vhosts"):
 		c.say("--vhost has no effect: --all-vhosts chooses all virtual hosts")
 	case !c.isForWholeCluster():
-	case isDestructive(c.cmd.Name()):
+	case isDestructive(c.cmd.Name()), c.cmd.Parent().Name() == "standby":
 		return usageError("%s acts on all virtual hosts, so it cannot obey --vhost", c.cmd.CommandPath())
 	default:
 		c.say("--vhost has no effect: %s concerns all virtual hosts", c.cmd.CommandPath())

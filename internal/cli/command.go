@@ -27,6 +27,7 @@ func Commands() []*cobra.Command {
 		backupCommand(),
 		restoreCommand(),
 		migrateCommand(),
+		standbyCommand(),
 	}
 }
 

@@ -43,6 +43,7 @@ func TestEveryCommand_ObeysOrNamesTheCommonFlags(t *testing.T) {
 		"exchange delete": "x --dry-run",
 		"policy list":     "", "policy set": "p . max-length=5 --dry-run", "policy delete": "p --dry-run",
 		"node list": "", "node drain": "one@localhost --dry-run", "node resume": "one@localhost", "node remove": "one@localhost --dry-run",
+		"standby run": "copy", "standby status": t.TempDir(), "standby promote": "copy --dry-run", "standby switch": "copy --dry-run",
 	}
 	for _, line := range []string{"queue declare q", "queue declare other", "exchange declare x", "exchange bind x q key", "policy set p ^none max-length=9"} {
 		n.ok(strings.Fields(line)...)
@@ -58,10 +59,13 @@ func TestEveryCommand_ObeysOrNamesTheCommonFlags(t *testing.T) {
 		r := n.run("", append(line, "--vhost", "nowhere")...)
 		isObeyed := r.code != 0 && strings.Contains(r.errOut, "nowhere")
 		isNamed := strings.Contains(r.errOut, "--vhost has no effect") || strings.Contains(r.errOut, "cannot obey --vhost")
+		if words == "standby status" { // it obeys the flag together with --queue
+			isObeyed, isNamed = isNamed, false
+		}
 		if isObeyed == isNamed || isObeyed == cmd.Flags().Lookup("vhost").Hidden {
 			t.Errorf("%s --vhost nowhere: exit code %d\n%s%s", words, r.code, r.out, r.errOut)
 		}
-		if cmd.Flags().Lookup("json") == nil || words == "publish" { // for publish, the flag describes the input
+		if cmd.Flags().Lookup("json") == nil || words == "publish" || words == "standby run" { // there it describes the input, or the log
 			return
 		}
 		r = n.run("", append(line, "--json")...)
@@ -76,7 +80,7 @@ func TestEveryCommand_ObeysOrNamesTheCommonFlags(t *testing.T) {
 func TestEveryFlag_IsRead(t *testing.T) {
 	files := token.NewFileSet()
 	var sources []*ast.File
-	for _, folder := range []string{"cli", "backup", "restore", "migration", "importer", "nodeclient"} {
+	for _, folder := range []string{"cli", "backup", "restore", "migration", "importer", "nodeclient", "standby"} {
 		paths, _ := filepath.Glob("../" + folder + "/*.go")
 		for _, path := range paths {
 			file, err := parser.ParseFile(files, path, nil, 0)

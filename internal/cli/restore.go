@@ -13,6 +13,7 @@ import (
 	"amqpd/internal/importer"
 	"amqpd/internal/operation"
 	"amqpd/internal/restore"
+	"amqpd/internal/standby"
 	"amqpd/internal/terminal"
 )
 
@@ -24,6 +25,9 @@ const restoreHelp = `Check an archive of amqpd backup, and load it into a runnin
 
 The whole archive is checked first; if it is truncated or damaged, nothing changes. --check does
 only that, and needs no node. "-" reads standard input.
+
+DIR is the directory of a standby. The command takes the newest complete point, or with --at the
+newest one that is not later, and says which. All its messages are flagged as redelivered.
 
 The definitions are added to those of the node, or of its cluster, which may have any size. Then the
 messages are loaded. If a queue that gets messages already has some, nothing changes unless you
@@ -61,21 +65,24 @@ that connect to another broker stay paused afterwards, because the original node
 type restoreFlags struct {
 	restore.Options
 	yes bool
+	at  string
 }
 
 func restoreCommand() *cobra.Command {
 	var o restoreFlags
 	cmd := &cobra.Command{
-		Use:   "restore FILE",
+		Use:   "restore FILE|DIR",
 		Short: "Check an archive of amqpd backup, and load it into a running node or cluster",
 		Long:  restoreHelp,
 		Example: `  amqpd restore backup.tar.zst --check                    # only verify the file
   amqpd restore backup.tar.zst --replace --dry-run        # show what going back would purge
   amqpd restore backup.tar.zst --queue orders --append    # bring back the messages of one queue
-  amqpd restore backup.tar.zst --vhost shop --replace     # take one virtual host back`,
+  amqpd restore backup.tar.zst --vhost shop --replace     # take one virtual host back
+  amqpd restore copy --at 10m --queue orders --append     # undo a purge, from a standby`,
 	}
 	flags := cmd.Flags()
 	flags.StringArrayVar(&o.Queues, "queue", nil, "restore only the queue with this `name`; may be repeated")
+	flags.StringVar(&o.at, "at", "", atUsage)
 	flags.BoolVar(&o.Check, "check", false, "only verify the archive")
 	flags.BoolVar(&o.Replace, "replace", false, "purge the archive's queues first")
 	flags.BoolVar(&o.Append, "append", false, "add the messages behind those that are there")
@@ -104,6 +111,15 @@ func (o *restoreFlags) run(c *operationCall, args []string) error {
 	}
 	defer c.EndOnSignal()()
 	defer c.startTimeout()()
+	if standby.IsDirectory(o.Path) {
+		d, err := o.usePoint(c)
+		if err != nil {
+			return err
+		}
+		defer d.Close()
+	} else if c.cmd.Flags().Changed("at") {
+		return operation.Misused("--at needs the directory of a standby, and " + o.Path + " is no directory.")
+	}
 	if o.Check {
 		c.warnOfIdleFlags("--check changes nothing", "replace", "append", "links", "overwrite", "discard", "yes")
 		_, err := restore.Restore(&c.Run, o.Options)

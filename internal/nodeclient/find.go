@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -96,7 +95,7 @@ func (t Target) checkSameCluster(ctx context.Context, byURL *Client) error {
 	if err != nil {
 		return nil //nolint:nilerr // only the URL leads to a node
 	}
-	probe := &Client{Identity: byURL.Identity, Base: byURL.Base}
+	probe := &Client{Identity: byURL.Identity, Base: byURL.Base, http: byURL.http}
 	if errors.Is(probe.selectTarget(ctx, here.Node), errOtherNode) {
 		return fmt.Errorf("--url leads to %s, and --data-dir to %s; give only one of these flags", byURL.Node, here.Node)
 	}
@@ -274,8 +273,7 @@ func (n *Client) selectTarget(ctx context.Context, wanted string) error {
 // local connects to the node whose data directory is dir. Unless the user named that directory, a
 // missing socket is returned as a plain fs.ErrNotExist.
 func local(ctx context.Context, dir string, named bool) (*Client, error) {
-	n := &Client{Dir: dir, Base: &url.URL{Scheme: "http", Host: "node"}}
-	n.http.Transport = &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) { return Dial(dir) }}
+	n := OnSocket(dir)
 	err := n.Do(ctx, http.MethodGet, IdentityPath, nil, &n.Identity)
 	if err != nil && (named || !errors.Is(err, fs.ErrNotExist)) {
 		err = fmt.Errorf("no answer at %s: %w", filepath.Join(dir, SocketName), cause(err))
@@ -285,10 +283,15 @@ func local(ctx context.Context, dir string, named bool) (*Client, error) {
 
 // Remote connects to a management API by URL, as the user in the URL.
 func Remote(ctx context.Context, text string) (*Client, error) {
-	base, err := url.Parse(strings.TrimSuffix(text, "/"))
+	base, err := url.Parse(text)
 	if err != nil || base.Host == "" || (base.Scheme != "http" && base.Scheme != "https") {
 		return nil, ErrBadURL
 	}
 	n := &Client{Base: base, Identity: Identity{Running: true}}
+	n.http.Transport, err = TransportFor(base)
+	if err != nil {
+		return nil, err
+	}
+	base.RawQuery, base.Path, base.RawPath = "", strings.TrimSuffix(base.Path, "/"), strings.TrimSuffix(base.RawPath, "/")
 	return n, n.Do(ctx, http.MethodGet, "/api/overview?columns=node,rabbitmq_version,waits_for", nil, &n.Identity)
 }

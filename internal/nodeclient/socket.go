@@ -1,7 +1,10 @@
 package nodeclient
 
 import (
+	"context"
 	"net"
+	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -58,4 +61,11 @@ func Dial(dir string) (conn net.Conn, err error) {
 		return err
 	})
 	return conn, err
+}
+
+// OnSocket returns a client of whatever listens on the socket in dir. It does not connect yet.
+func OnSocket(dir string) *Client {
+	n := &Client{Dir: dir, Base: &url.URL{Scheme: "http", Host: "node"}}
+	n.http.Transport = &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) { return Dial(dir) }}
+	return n
 }

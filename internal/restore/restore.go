@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net/http"
 	"os"
 	"slices"
@@ -39,9 +40,11 @@ const (
 // Options says what is restored, and how.
 type Options struct {
 	importer.Choices
-	Path   string   // of the archive, or "-" for standard input
-	Vhost  string   // the only virtual host that changes, or "" for all
-	Queues []string // the only queues that change, in Vhost or else in "/"
+	Path string // of the archive, or "-" for standard input
+	// Archive opens the archive, as often as it is read. If it is set, Path only names the archive in messages.
+	Archive func() (io.ReadCloser, error)
+	Vhost   string   // the only virtual host that changes, or "" for all
+	Queues  []string // the only queues that change, in Vhost or else in "/"
 
 	Check   bool // only verify the archive, without a node
 	Replace bool // purge the archive's queues first
@@ -51,13 +54,35 @@ type Options struct {
 	// Agree is called before Replace purges anything, with a line for each purge. If it returns an error, nothing changes.
 	// It may be nil.
 	Agree func(purges []string) error
+	// BeforeChanges is called when all checks have passed. BeforeLogins is called when the messages and links of a whole archive
+	// are restored, but not yet the caller's own user. An error of either ends the restore. Both may be nil.
+	BeforeChanges, BeforeLogins func() error
+}
+
+// Incomplete is the error of a restore that has begun to change the target.
+type Incomplete struct {
+	Cause  error
+	Advice string // what the target has now, and how to go on
+}
+
+// Error returns the cause and the advice.
+func (e *Incomplete) Error() string { return e.Cause.Error() + "\n" + e.Advice }
+
+// Unwrap returns the cause.
+func (e *Incomplete) Unwrap() error { return e.Cause }
+
+// callHook calls a function of Options, unless it is nil.
+func callHook(hook func() error) error {
+	if hook == nil {
+		return nil
+	}
+	return hook()
 }
 
 // restoration is one run of amqpd restore.
 type restoration struct {
 	*operation.Run
 	Options
-	file     *os.File
 	manifest archive.Manifest // with only the sources that are restored
 	chosen   map[int]int      // the index in manifest.Sources, by a source's index in the archive
 	plan     *importplan.Plan
@@ -76,11 +101,14 @@ type restoration struct {
 // that it has restored, or that a dry run would restore.
 func Restore(run *operation.Run, o Options) (messages int64, err error) {
 	x := &restoration{Run: run, Options: o}
-	x.file, err = x.openArchive(x.Path)
-	if err != nil {
-		return 0, operation.Fail(operation.ExitData, "%v", err)
+	if x.Archive == nil {
+		file, err := x.openArchive(x.Path)
+		if err != nil {
+			return 0, operation.Fail(operation.ExitData, "%v", err)
+		}
+		defer file.Close()
+		x.Archive = func() (io.ReadCloser, error) { return io.NopCloser(io.NewSectionReader(file, 0, math.MaxInt64)), nil }
 	}
-	defer x.file.Close()
 	var checked *archive.Reader
 	err = x.read(func(from io.Reader) (err error) {
 		checked, err = backup.Verify(run, "Checking", from)
@@ -91,6 +119,9 @@ func Restore(run *operation.Run, o Options) (messages int64, err error) {
 	}
 	if checked.Manifest.StateOnly {
 		return 0, operation.Fail(operation.ExitData, "%s is an export for a migration, which has no messages. Nothing was changed.", x.Path)
+	}
+	if checked.Manifest.Increment != nil {
+		return 0, operation.Fail(operation.ExitData, "%s is an increment for a standby, and no backup. Nothing was changed.", x.Path)
 	}
 	messages = x.chooseSources(checked)
 	backup.WarnOfGaps(x.Err, checked)
@@ -152,10 +183,12 @@ var zstdMagic = []byte{0x28, 0xb5, 0x2f, 0xfd}
 
 // read passes the archive to use, from its start, and decompressed if it is compressed.
 func (x *restoration) read(use func(io.Reader) error) error {
-	if _, err := x.file.Seek(0, io.SeekStart); err != nil {
+	opened, err := x.Archive()
+	if err != nil {
 		return err
 	}
-	from := bufio.NewReaderSize(x.file, 256<<10)
+	defer opened.Close()
+	from := bufio.NewReaderSize(opened, 256<<10)
 	if head, _ := from.Peek(len(zstdMagic)); !bytes.Equal(head, zstdMagic) {
 		return use(from)
 	}
@@ -179,6 +212,9 @@ func (x *restoration) restore(definitions object) error {
 		return err
 	}
 	if err := x.askBeforePurges(); err != nil {
+		return err
+	}
+	if err := callHook(x.BeforeChanges); err != nil {
 		return err
 	}
 	if x.restoresDefinitions() {
@@ -216,14 +252,17 @@ func (x *restoration) restoreAll() error {
 	if err == nil {
 		err = pause.end(d.links)
 	}
+	if err == nil {
+		err = callHook(x.BeforeLogins)
+	}
 	if err != nil {
-		return fmt.Errorf("%w\nThe restore is incomplete. %s\nShovels and federation links stay paused until then, or until 'amqpd ctl resume_links'", err, x.advice())
+		return &Incomplete{err, "The restore is incomplete. " + x.advice() + "\nShovels and federation links stay paused until then, or until 'amqpd ctl resume_links'"}
 	}
 	d.late["global_parameters"] = x.plan.Record.Parameters() // in the same request, which may change the caller's password
 	late, _ := json.Marshal(d.late)                          // what was decoded can be encoded
 	err = x.importDefinitions(x.Ctx, late)
 	if err != nil {
-		err = fmt.Errorf("%w\nThe messages are restored, but perhaps not your own user and the limits of virtual hosts. %s", err, x.advice())
+		err = &Incomplete{fmt.Errorf("%w\nThe messages are restored, but perhaps not your own user and the limits of virtual hosts", err), x.advice()}
 	}
 	return errors.Join(err, x.checkNoneGone())
 }

@@ -22,22 +22,22 @@ func (k queueKey) String() string { return holdings.Queue.Named(k.vhost, k.name)
 func (k queueKey) asStream() string { return holdings.Stream.Named(k.vhost, k.name).String() }
 
 // restoresDefinitions reports whether all definitions of the archive or of one virtual host come back, rather than single queues.
-func (x *restoration) restoresDefinitions() bool { return len(x.Queues) == 0 }
+func (o *Options) restoresDefinitions() bool { return len(o.Queues) == 0 }
 
 // queueVhost returns the virtual host in which Options.Queues are.
-func (x *restoration) queueVhost() string { return cmp.Or(x.Vhost, "/") }
+func (o *Options) queueVhost() string { return cmp.Or(o.Vhost, "/") }
 
 // isWanted reports whether Options.Queues names a queue.
-func (x *restoration) isWanted(vhost, queue string) bool {
-	return vhost == x.queueVhost() && slices.Contains(x.Queues, queue)
+func (o *Options) isWanted(vhost, queue string) bool {
+	return vhost == o.queueVhost() && slices.Contains(o.Queues, queue)
 }
 
-// isInScope reports whether the messages of a source are restored.
-func (x *restoration) isInScope(s archive.Source) bool {
-	if x.restoresDefinitions() {
-		return x.Vhost == "" || s.Vhost == x.Vhost
+// Includes reports whether the messages of a source are restored.
+func (o *Options) Includes(s archive.Source) bool {
+	if o.restoresDefinitions() {
+		return o.Vhost == "" || s.Vhost == o.Vhost
 	}
-	return !s.Exchange && !s.InTable() && x.isWanted(s.Vhost, s.Name)
+	return !s.Exchange && !s.InTable() && o.isWanted(s.Vhost, s.Name)
 }
 
 // chooseSources reduces the manifest to the sources that are restored, and returns the number of their messages.
@@ -46,7 +46,7 @@ func (x *restoration) chooseSources(checked *archive.Reader) (messages int64) {
 	x.manifest.Sources = nil
 	x.chosen = map[int]int{}
 	for i, s := range checked.Manifest.Sources {
-		if x.isInScope(s) {
+		if x.Includes(s) {
 			x.chosen[i] = len(x.manifest.Sources)
 			x.manifest.Sources = append(x.manifest.Sources, s)
 			messages += s.Messages - checked.Unreadable[i] - checked.Expired[i]

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -24,6 +25,8 @@ import (
 const (
 	// failoverWait is how long a backup waits for all queues to have a leader that answers.
 	failoverWait = 15 * time.Second
+	// limitedAttempts is how long a backup tries to do with gateLimit. After that, the gates stay closed as long as it takes.
+	limitedAttempts = 10 * time.Second
 	// retryPause is the pause between two attempts to take the snapshots.
 	retryPause = 500 * time.Millisecond
 	// receiveTimeout is how long a node may take for its next block.
@@ -58,18 +61,21 @@ type attempt struct {
 	view       *meta.View // taken after the snapshots
 	manifest   archive.Manifest
 	tableParts []retained.Part
-	Options
+	request
+	isEarlier bool // a node is of release 0.8.0 or earlier, so all nodes use serviceEarlier
 }
 
 // member is the coordinator's connection to one node.
 type member struct {
-	id      string
-	name    string
-	conn    net.Conn
-	in      *gob.Decoder
-	out     *gob.Encoder
-	parts   []Part
-	sources []int // for each part, its index in the manifest; -1 if it is not wanted
+	id       string
+	name     string
+	run      string // see Service.run
+	conn     net.Conn
+	in       *gob.Decoder
+	out      *gob.Encoder
+	parts    []Part
+	gateHeld bool
+	sources  []int // for each part, its index in the manifest; -1 if it is not wanted
 }
 
 // prepare has all nodes that are up take their snapshots, and builds the manifest. retry reports whether
@@ -93,11 +99,8 @@ func (k *attempt) prepare() (retry bool, err error) {
 		}
 	}
 	k.manifest = archive.Manifest{Created: time.Now().UTC(), Cluster: k.host.ClusterName(), Vhost: k.Vhost, StateOnly: k.StateOnly, Positions: before.LinkPositions()}
-	send := func(n *member) error { return n.order(!k.StateOnly) }
-	for _, step := range []func(*member) error{k.connect, (*member).step, (*member).step, send} {
-		if err := k.each(step); err != nil {
-			return true, err
-		}
+	if err := k.takeSnapshots(before); err != nil {
+		return true, err
 	}
 	k.view = k.node.View()
 	for _, n := range k.nodes {
@@ -108,10 +111,12 @@ func (k *attempt) prepare() (retry bool, err error) {
 		}
 	}
 	replaced := false
+	var down []*meta.Queue
 	for _, q := range k.listSources() {
 		if _, existed := before.QueueByID(q.ID); !existed {
 			continue // it has no message from before the backup
 		}
+		down = append(down, q)
 		n, led, _ := k.view.HomeOf(q.ID)
 		p, _ := k.view.Placement(q.ID)
 		what := sourceOf(q).String()
@@ -128,7 +133,12 @@ func (k *attempt) prepare() (retry bool, err error) {
 	if k.table.HeldElsewhere() {
 		missing = append(missing, "the retained messages, unless the backup is taken through a node that is no witness")
 	}
-	k.tableParts = k.table.List(k.view, &k.manifest)
+	if k.Increment != nil {
+		k.listCopies(down)
+	}
+	if k.Increment == nil || k.Increment.Table {
+		k.tableParts = k.table.List(k.view, &k.manifest)
+	}
 	k.manifest.Missing = missing
 	if len(missing) == 0 {
 		return false, nil
@@ -141,6 +151,35 @@ func (k *attempt) prepare() (retry bool, err error) {
 		named += "; a node was replaced by one of the same name without its data, so promote or delete the queues that it had"
 	}
 	return retry, fmt.Errorf("%w: %s", errMissing, named)
+}
+
+// takeSnapshots leads all nodes through the steps of serviceBackup, up to the sending of the messages.
+func (k *attempt) takeSnapshots(before *meta.View) error {
+	if err := k.each(k.connect); err != nil {
+		return err
+	}
+	passed := k.request
+	if k.Increment != nil {
+		passed.Increment = k.describeRound(before)
+	}
+	begin := func(n *member) error { return n.begin(&passed) }
+	steps := []func(*member) error{begin, (*member).step, (*member).step, k.reopenGate}
+	if k.isEarlier {
+		steps = steps[1:]
+	}
+	for _, step := range steps {
+		if err := k.each(step); err != nil {
+			return err
+		}
+	}
+	held := !slices.ContainsFunc(k.nodes, func(n *member) bool { return !n.gateHeld })
+	switch {
+	case k.Increment != nil:
+		k.manifest.Increment.GateHeld = held
+	case !held:
+		return errors.New("messages moved between queues while a slow node took its snapshots")
+	}
+	return nil
 }
 
 // endedBetween reports whether the part is unusable because its queue has ended between two views. The dead letters
@@ -162,12 +201,13 @@ var errMissing = errors.New(apitext.BackupNodeDown)
 func (k *attempt) listSources() (uncovered []*meta.Queue) {
 	index := map[uint64]int{}
 	var queues []*meta.Queue
+	exclude := k.exclusion()
 	for v := range k.view.Vhosts() {
 		if !k.manifest.Covers(v.Name) {
 			continue
 		}
 		for q := range k.view.Queues(v.Name) {
-			if Includes(q) {
+			if Includes(q) && k.isWanted(Identity{Vhost: q.Vhost, Name: q.Name}, exclude) {
 				index[q.ID], queues = len(k.manifest.Sources), append(queues, q)
 				k.manifest.Sources = append(k.manifest.Sources, sourceOf(q))
 			}
@@ -218,8 +258,13 @@ func (k *attempt) listSources() (uncovered []*meta.Queue) {
 func (k *attempt) definitions() ([]byte, error) {
 	var all bytes.Buffer
 	err := meta.ExportWith(k.view, &all, meta.ExportOptions{RabbitMQVersion: k.host.RabbitMQVersion(), Typed: true, Retired: true})
-	if err != nil || k.Vhost == "" {
-		return all.Bytes(), err
+	switch {
+	case err != nil:
+		return nil, err
+	case k.Increment != nil:
+		return k.changedDefinitions(all.Bytes()), nil
+	case k.Vhost == "":
+		return all.Bytes(), nil
 	}
 	part, err := archive.PartOfVhost(all.Bytes(), k.Vhost)
 	if err != nil {
@@ -290,22 +335,49 @@ func (k *attempt) each(f func(*member) error) (first error) {
 	return first
 }
 
-// connect starts a node's side of the backup, and waits for the end of its first step.
+// connect starts a node's side of the backup, and waits for its first report.
 func (k *attempt) connect(n *member) (err error) {
+	service, serve := serviceBackup, k.serveBackup
+	if k.isEarlier {
+		service, serve = serviceEarlier, k.serveEarlier
+	}
 	if n.id == k.node.ID() {
 		var theirs net.Conn
 		n.conn, theirs = net.Pipe()
-		go k.node.Track(k.serveBackup)(cluster.Peer{}, theirs)
+		go k.node.Track(serve)(cluster.Peer{}, theirs)
 	} else {
 		ctx, cancel := context.WithTimeout(k.ctx, stepTimeout)
 		defer cancel()
-		if n.conn, err = k.node.Dial(ctx, n.id, serviceBackup); err != nil {
+		if n.conn, err = k.node.Dial(ctx, n.id, service); err != nil {
 			return err
 		}
 	}
 	context.AfterFunc(k.ctx, func() { _ = n.conn.Close() })
 	n.in, n.out = gob.NewDecoder(n.conn), gob.NewEncoder(n.conn)
-	return n.receive(new(stepReport), stepTimeout)
+	var r stepReport
+	err = n.receive(&r, stepTimeout)
+	n.run = r.Run
+	return err
+}
+
+// begin sends the request, and waits until the node has done the work that needs no closed gate.
+func (n *member) begin(r *request) error {
+	_ = n.conn.SetWriteDeadline(time.Now().Add(receiveTimeout))
+	if err := n.out.Encode(r); err != nil {
+		return err
+	}
+	return n.receive(new(stepReport), receiveTimeout)
+}
+
+// reopenGate orders the last step, in which the node first says whether its gate has held.
+func (k *attempt) reopenGate(n *member) error {
+	r := stepReport{GateHeld: k.isEarlier} // there a gate stays closed until this order
+	err := n.order(!k.StateOnly)
+	if err == nil && !k.isEarlier {
+		err = n.receive(&r, stepTimeout)
+	}
+	n.gateHeld = r.GateHeld
+	return err
 }
 
 // step orders the next step and waits for its end.

@@ -18,6 +18,7 @@ type Gate struct {
 	mu     sync.Mutex
 	holds  int           // guarded by mu: backups that have closed the gate
 	moving int           // guarded by mu: moves in progress
+	passed uint64        // guarded by mu: counts the callers that have found the gate open
 	idle   chan struct{} // guarded by mu: closed when moving reaches 0; nil if no one waits
 }
 
@@ -32,6 +33,7 @@ func (g *Gate) Enter() bool {
 		return false
 	}
 	g.moving++
+	g.passed++
 	return true
 }
 
@@ -39,7 +41,17 @@ func (g *Gate) Enter() bool {
 func (g *Gate) IsOpen() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if g.holds == 0 {
+		g.passed++ // a link takes this answer as the permission to acknowledge
+	}
 	return g.holds == 0
+}
+
+// Passed returns a number that grows whenever a message may have moved.
+func (g *Gate) Passed() uint64 {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.passed
 }
 
 // Busy reports whether a move is in progress.

@@ -23,6 +23,10 @@ type streamSnapshot struct {
 	deposed            func() bool
 	first, end         uint64 // offsets
 	sequences, offsets map[string]uint64
+
+	// Only for an increment.
+	held   *archive.StreamMark // nil if the standby has no chunk
+	budget int64               // in bytes
 }
 
 // OfStream takes the snapshot of a stream that this node leads, while nothing is appended to it. name is for
@@ -64,10 +68,27 @@ func (s *server) sendStream(r *stepReport) (err error) {
 		}
 		r.Block = it.Append(r.Block)
 	}
-	l := from.log
-	reader := l.Read(from.first)
+	l, next := from.log, from.first
+	if s.Increment != nil {
+		continues, failed := from.continuesHeld()
+		switch {
+		case failed != nil:
+			return failed
+		case continues:
+			next = from.held.Next
+		default:
+			add(archive.Item{Kind: archive.Restart})
+		}
+	}
+	reader := l.Read(next)
 	defer reader.Done()
-	for next := from.first; next < from.end && err == nil; {
+	var last *archive.StreamMark
+	lacking := false
+	for next < from.end && err == nil {
+		lacking = s.Increment != nil && (from.budget <= 0 || s.isLate())
+		if lacking {
+			break
+		}
 		var chunk stream.Record
 		failed := disk.Retry(func() (err error) {
 			chunk, err = reader.Next()
@@ -87,20 +108,65 @@ func (s *server) sendStream(r *stepReport) (err error) {
 		if first < from.end {
 			next = chunk.Next()
 			left -= int64(next - first)
+			from.budget -= int64(len(chunk))
+			last = &archive.StreamMark{First: first, Next: next, Time: chunk.Time()}
 			chunk = chunk.WithoutForgotten(from.sequences, from.offsets)
 			add(archive.Item{Kind: archive.Chunk, Value: next - first, Data: chunk.Postponed(steady.StampLag(chunk.Time()))})
 		}
 	}
-	for i, values := range []map[string]uint64{from.sequences, from.offsets} {
-		for _, name := range slices.Sorted(maps.Keys(values)) {
-			add(archive.Item{Kind: []archive.ItemKind{archive.Sequence, archive.Offset}[i], Value: values[name], Data: []byte(name)})
-		}
+	if s.Increment == nil {
+		r.Expired = left
+	} else if last != nil {
+		add(last.Item())
 	}
-	add(archive.Item{Kind: archive.End, Value: from.end})
-	r.Expired = left
+	if !lacking { // a stored offset must not point beyond the messages that have arrived
+		from.addTail(add)
+	}
 	if err == nil {
 		err = s.report(r, sendTimeout)
 	}
 	*r = stepReport{Block: r.Block[:0]}
 	return err
+}
+
+// addTail adds the items that follow a stream's chunks.
+func (s *streamSnapshot) addTail(add func(archive.Item)) {
+	for i, values := range []map[string]uint64{s.sequences, s.offsets} {
+		for _, name := range slices.Sorted(maps.Keys(values)) {
+			add(archive.Item{Kind: []archive.ItemKind{archive.Sequence, archive.Offset}[i], Value: values[name], Data: []byte(name)})
+		}
+	}
+	add(archive.Item{Kind: archive.End, Value: s.end})
+}
+
+// continuesHeld reports whether the stream still has the last chunk that the standby holds. Otherwise retention has removed all
+// that the standby holds, or the stream has lost its end and may have other messages at those offsets.
+func (s *streamSnapshot) continuesHeld() (bool, error) {
+	if s.held == nil || s.held.First < s.first || s.held.Next > s.end {
+		return false, nil
+	}
+	now := s.log.Stats()
+	if *s.held == (archive.StreamMark{First: now.LastChunk, Next: now.NextOffset, Time: now.LastTime}) { // an idle stream needs no read
+		return true, nil
+	}
+	reader := s.log.Read(s.held.First)
+	defer reader.Done()
+	var chunk stream.Record
+	err := disk.Retry(func() (err error) {
+		chunk, err = reader.Next()
+		return err
+	})
+	if err != nil && !errors.Is(err, stream.ErrDeleted) {
+		return false, fmt.Errorf("%s cannot be read: %w", s.name, err)
+	}
+	return chunk != nil && *s.held == archive.StreamMark{First: chunk.First(), Next: chunk.Next(), Time: chunk.Time()}, nil
+}
+
+// streamNeed estimates the bytes of a stream that follow a mark, which may be nil.
+func streamNeed(l *stream.Log, held *archive.StreamMark) int64 {
+	now := l.Stats()
+	if held == nil {
+		return now.Bytes
+	}
+	return int64(l.Between(min(held.Next, now.NextOffset), now.NextOffset)) * (now.Bytes / int64(max(now.Messages, 1)))
 }

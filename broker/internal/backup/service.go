@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"io"
 	"strings"
@@ -22,8 +23,10 @@ type Host interface {
 	// also after an error.
 	StopMoves(ctx context.Context) error
 	ResumeMoves()
-	// Snapshots returns all messages of the node. Moves are stopped.
-	Snapshots() []Snapshot
+	// Moves returns a number that grows whenever a message may have moved.
+	Moves() uint64
+	// Queues returns the queues of this node that a backup includes.
+	Queues() []Queue
 }
 
 // Table is the part of *retained.Table that a backup reads. The methods are documented there.
@@ -39,21 +42,26 @@ type Service struct {
 	host  Host
 	store *store.Store
 	table Table
+	run   string // tells this run of the broker from every other
 }
 
 // New returns the service of a node.
 func New(node *peer.Node, host Host, s *store.Store, table Table) *Service {
-	return &Service{node, host, s, table}
+	return &Service{node, host, s, table, rand.Text()}
 }
 
 // Serve offers the service to the other nodes.
-func (b *Service) Serve() { b.node.Handle(serviceBackup, b.serveBackup) }
+func (b *Service) Serve() {
+	b.node.Handle(serviceBackup, b.serveBackup)
+	b.node.Handle(serviceEarlier, b.serveEarlier)
+}
 
 // Options says what an archive has.
 type Options struct {
-	Vhost     string // only this virtual host; "" means the whole cluster
-	Partial   bool   // list the messages on nodes that are down as missing, instead of failing
-	StateOnly bool   // leave out the messages of queues and streams
+	Vhost     string           // only this virtual host; "" means the whole cluster
+	Partial   bool             // list the messages on nodes that are down as missing, instead of failing
+	StateOnly bool             // leave out the messages of queues and streams
+	Increment *archive.Request // only what a standby lacks; see WriteIncrement
 }
 
 // Write writes an archive. If messages are on a node that is down, it fails with peer.ErrUnavailable before it writes
@@ -62,11 +70,18 @@ func (b *Service) Write(ctx context.Context, w io.Writer, o Options) error {
 	if err := b.Check(); err != nil {
 		return err
 	}
-	for deadline := time.Now().Add(failoverWait); ; {
-		k := &attempt{Service: b, Options: o}
+	return b.write(ctx, w, o, failoverWait)
+}
+
+// write repeats the attempt to take the snapshots for at most the given time, and then writes the archive.
+func (b *Service) write(ctx context.Context, w io.Writer, o Options, wait time.Duration) error {
+	for began := time.Now(); ; {
+		k := &attempt{Service: b, request: request{Options: o}, isEarlier: !b.node.Allows(peer.FeatureAfter080)}
+		// A standby tries again in its next round, but a backup must succeed also where the nodes always need longer.
+		k.Limited = !k.isEarlier && (o.Increment != nil || time.Since(began) < limitedAttempts)
 		k.ctx, k.close = context.WithCancel(ctx)
 		retry, err := k.prepare()
-		retry = retry && time.Now().Before(deadline)
+		retry = retry && time.Since(began) < wait
 		if err == nil || (o.Partial && !retry && errors.Is(err, errMissing)) {
 			err := k.write(w)
 			k.close()

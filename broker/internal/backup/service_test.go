@@ -18,7 +18,9 @@ import (
 	"amqpd/cluster/meta"
 	"amqpd/disk"
 	"amqpd/internal/archive"
+	"amqpd/queue"
 	"amqpd/store"
+	"amqpd/stream"
 )
 
 // fakeHost is a node that leads the queue with its name, which has one message more than fits a block.
@@ -27,33 +29,52 @@ type fakeHost struct {
 	t       *testing.T
 	service *Service
 	stopped *atomic.Int32 // the nodes whose moves are stopped
+
+	slowness  time.Duration // how long the second node takes to stop its moves
+	moves     atomic.Uint64
+	stoppedAt time.Time
+	pauses    []time.Duration // how long the moves were stopped each time
 }
 
 const clusterSize, queued = 2, blockMessages + 1
 
 func (*fakeHost) ClusterName() string     { return "test" }
 func (*fakeHost) RabbitMQVersion() string { return "4.0.0" }
-func (h *fakeHost) ResumeMoves()          { h.stopped.Add(-1) }
+func (h *fakeHost) Moves() uint64         { return h.moves.Load() }
+func (h *fakeHost) Queues() []Queue       { return []Queue{h} }
+
+func (*fakeHost) WithCore(func(*queue.Queue)) {}
+func (*fakeHost) StreamLog() *stream.Log      { return nil }
 
 func (h *fakeHost) StopMoves(context.Context) error {
 	if h.Node.ID() != "0" {
-		time.Sleep(time.Second)
+		time.Sleep(h.slowness)
 	}
 	h.stopped.Add(1)
+	h.stoppedAt = time.Now()
 	return nil
 }
 
-func (h *fakeHost) Snapshots() []Snapshot {
-	if n := h.stopped.Load(); n != clusterSize && peer.IsUp(h.Node.View(), "1") {
-		h.t.Errorf("a snapshot is taken while only %d nodes have stopped their moves", n)
-	}
+// ResumeMoves lets a waiting dead letter pass at once.
+func (h *fakeHost) ResumeMoves() {
+	h.stopped.Add(-1)
+	h.pauses = append(h.pauses, time.Since(h.stoppedAt))
+	h.moves.Add(1)
+}
+
+func (h *fakeHost) Identity() Identity {
 	q, _ := h.Node.View().Queue("/", h.Node.Name())
+	return Identity{ID: q.ID, Vhost: "/", Name: q.Name, Leads: true}
+}
+
+// EndSnapshot gives each message the number of nodes whose moves are stopped as its body.
+func (h *fakeHost) EndSnapshot(*queue.Snapshot) []Snapshot {
 	entries := make([]store.Entry, queued)
 	for i := range entries {
-		entries[i].Pos = h.service.store.PutTransient(nil, nil, []byte("m"))
+		entries[i].Pos = h.service.store.PutTransient(nil, nil, []byte{byte(h.stopped.Load())})
 	}
 	return []Snapshot{{
-		Part: Part{ID: q.ID, Messages: queued, Leads: true}, Entries: slices.Values(entries),
+		Part: Part{ID: h.Identity().ID, Messages: queued, Leads: true}, Routed: entries,
 		Read:     func(r *store.Reader, e *store.Entry) ([]byte, error) { return r.Read(e.Pos) },
 		Archived: func(_ *store.Entry, payload []byte) archive.Message { return archive.Message{Payload: payload} },
 	}}
@@ -66,13 +87,13 @@ func (emptyTable) List(*meta.View, *archive.Manifest) []retained.Part { return n
 func (emptyTable) Write(*archive.Writer, []retained.Part) error       { return nil }
 
 // withService runs a test on a fake clock. Afterwards no node may have stopped moves or hold a message.
-func withService(t *testing.T, test func(t *testing.T, c *parttest.Cluster, s *Service)) {
+func withService(t *testing.T, slowness time.Duration, test func(t *testing.T, c *parttest.Cluster, s *Service)) {
 	synctest.Test(t, func(t *testing.T) {
 		c, stopped := parttest.NewCluster(t, clusterSize), new(atomic.Int32)
 		var services []*Service
 		for _, m := range c.Members {
 			c.Apply(t, meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: m.Node.Name(), Durable: true, Kind: "classic", Home: m.Node.ID()}})
-			h := &fakeHost{Member: m, t: t, stopped: stopped}
+			h := &fakeHost{Member: m, t: t, stopped: stopped, slowness: slowness}
 			h.service = New(m.Node, h, parttest.Store(t, disk.NewMemoryFS(), nil), emptyTable{})
 			h.service.store.RecoveryDone()
 			h.service.Serve()
@@ -100,6 +121,9 @@ func take(t *testing.T, s *Service, partial bool) (messages int, missing []strin
 		block, err = r.Next()
 		list, _ := archive.Parse(nil, block.Data)
 		messages += len(list)
+		if len(list) > 0 && int(list[0].Payload[len(list[0].Payload)-1]) != clusterSize && len(r.Manifest.Missing) == 0 {
+			t.Error("the backup has a snapshot from a moment at which a node was moving messages")
+		}
 	}
 	if !errors.Is(err, io.EOF) {
 		t.Fatal(err)
@@ -108,7 +132,7 @@ func take(t *testing.T, s *Service, partial bool) (messages int, missing []strin
 }
 
 func TestWrite_HasAllNodes(t *testing.T) {
-	withService(t, func(t *testing.T, _ *parttest.Cluster, s *Service) {
+	withService(t, gateLimit/2, func(t *testing.T, _ *parttest.Cluster, s *Service) {
 		if n, missing := take(t, s, false); n != clusterSize*queued || len(missing) > 0 {
 			t.Errorf("the backup has %d messages, and lacks %v", n, missing)
 		}
@@ -116,7 +140,7 @@ func TestWrite_HasAllNodes(t *testing.T) {
 }
 
 func TestWrite_NodeIsDown(t *testing.T) {
-	withService(t, func(t *testing.T, c *parttest.Cluster, s *Service) {
+	withService(t, gateLimit/2, func(t *testing.T, c *parttest.Cluster, s *Service) {
 		c.Apply(t, meta.FenceNode{ID: "1", Process: 1})
 		var file bytes.Buffer
 		if err := s.Write(t.Context(), &file, Options{}); !errors.Is(err, peer.ErrUnavailable) || file.Len() > 0 {
@@ -129,11 +153,49 @@ func TestWrite_NodeIsDown(t *testing.T) {
 }
 
 func TestWrite_ReaderHasGone(t *testing.T) {
-	withService(t, func(t *testing.T, _ *parttest.Cluster, s *Service) {
+	withService(t, gateLimit/2, func(t *testing.T, _ *parttest.Cluster, s *Service) {
 		r, w := io.Pipe()
 		_ = r.Close()
 		if err := s.Write(t.Context(), w, Options{}); !errors.Is(err, io.ErrClosedPipe) {
 			t.Errorf("got %v", err)
 		}
 	})
+}
+
+// A slow node must not hold up the dead letters of the others. A backup then tries again, and only in the end waits for that node.
+func TestWrite_BesideASlowNode(t *testing.T) {
+	withService(t, time.Second, func(t *testing.T, _ *parttest.Cluster, s *Service) {
+		if n, _ := take(t, s, false); n != clusterSize*queued {
+			t.Errorf("the backup has %d messages", n)
+		}
+		pauses := s.host.(*fakeHost).pauses
+		if len(pauses) < 3 || slices.Max(pauses[:len(pauses)-1]) > gateLimit {
+			t.Errorf("the fast node has stopped its moves for %v", pauses)
+		}
+	})
+}
+
+func TestWriteIncrement_BesideASlowNode(t *testing.T) {
+	withService(t, time.Second, func(t *testing.T, _ *parttest.Cluster, s *Service) {
+		var answer bytes.Buffer
+		if err := s.WriteIncrement(t.Context(), &answer, &archive.Request{Budget: 1}); err != nil {
+			t.Fatal(err)
+		}
+		r, err := archive.NewReader(&answer)
+		if pauses := s.host.(*fakeHost).pauses; err != nil || r.Manifest.Increment.GateHeld || !slices.Equal(pauses, []time.Duration{gateLimit}) {
+			t.Errorf("the fast node has stopped its moves for %v, and the manifest is %+v, %v", pauses, r.Manifest.Increment, err)
+		}
+	})
+}
+
+func TestShareBudget(t *testing.T) {
+	list := []*taking{{need: 5000}, {need: 0}, {need: 100}, {need: 0}, {need: 9000}}
+	shareBudget(list, 1100)
+	var shares []int64
+	for _, one := range list {
+		shares = append(shares, one.selected.Bytes)
+	}
+	if want := []int64{500, 275, 366, 275, 500}; !slices.Equal(shares, want) {
+		t.Errorf("got %v, want %v", shares, want)
+	}
 }

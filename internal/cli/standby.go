@@ -1,0 +1,117 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"os"
+	"os/signal"
+	"regexp"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"amqpd/internal/nodeclient"
+	"amqpd/internal/standby"
+)
+
+func standbyCommand() *cobra.Command {
+	return group(&cobra.Command{
+		Use:   "standby",
+		Short: "Keep a copy of a cluster in another site, with every point of the last day",
+		Long: "Keep a copy of a cluster in a directory of another site. The copy is seconds old and has every\n" +
+			"point of the last day, so it survives the loss of the site, and \"amqpd restore DIR --at TIME\"\n" +
+			"undoes a mistake. \"amqpd help standby\" has the guide.",
+		Example: `  amqpd standby run copy --url http://standby:secret@site-a:15672
+  amqpd standby status copy
+  amqpd standby promote copy --url http://admin:secret@site-b:15672`,
+	}, forWholeCluster(standbyRunCommand()), standbyStatusCommand(), forWholeCluster(standbyPromoteCommand()), forWholeCluster(standbySwitchCommand()))
+}
+
+// standbyRun holds the flags of amqpd standby run.
+type standbyRun struct{ standby.Options }
+
+func standbyRunCommand() *cobra.Command {
+	var s standbyRun
+	cmd := &cobra.Command{
+		Use:   "run DIR",
+		Short: "Copy a cluster into a directory, until a signal ends the command",
+		Long: `Fetch what the directory lacks every 10 seconds, and store it as a point. No publish waits for
+the standby, and nothing that happens on the primary can destroy a stored point.
+
+--url names nodes of the primary, with commas between them, and the standby follows whichever
+answers. A URL without a user gets the login of the first. The user needs the tag administrator.
+Put the URLs into AMQPD_URL to keep the password off the command line. For https, add
+?cacertfile=FILE to trust your own authority, and certfile and keyfile to show a certificate.
+
+The directory has your messages and password hashes, and only its owner can read its files.`,
+		Example: `  amqpd standby run copy --url http://standby:secret@a1:15672,http://a2:15672,http://a3:15672
+  amqpd standby run copy --url https://standby:secret@a1:15671 --keep 72h --exclude '^cache\.'`,
+	}
+	cmd.Flags().DurationVar(&s.Interval, "interval", standby.DefaultInterval, "the `duration` between two rounds")
+	cmd.Flags().DurationVar(&s.Keep, "keep", standby.DefaultKeep, "keep the points of this `duration` before the newest complete one")
+	cmd.Flags().StringVar(&s.Exclude, "exclude", "", "copy no messages of the queues whose names match this `pattern`")
+	newCommand(cmd, s.run)
+	cmd.Flags().Lookup("json").Usage = "write the log as JSON"
+	return cmd
+}
+
+func (s *standbyRun) run(c *call, args []string) (err error) {
+	if _, err := regexp.Compile(s.Exclude); err != nil {
+		return usageError("--exclude needs a regular expression: %v", err)
+	}
+	if s.Interval < 100*time.Millisecond || s.Keep <= 0 {
+		return usageError("--interval must be at least 100ms, and --keep more than 0")
+	}
+	s.Dir = args[0]
+	s.Primary, err = c.severalTargets()
+	if err != nil {
+		return err
+	}
+	s.Log = slog.New(slog.NewTextHandler(c.errOut, nil))
+	if c.json {
+		s.Log = slog.New(slog.NewJSONHandler(c.errOut, nil))
+	}
+	follower, err := standby.Start(s.Options)
+	if err != nil {
+		return err
+	}
+	signal.Ignore(syscall.SIGPIPE) // keep copying if the log's reader exits
+	ctx, stop := signal.NotifyContext(c.ctx, os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	context.AfterFunc(ctx, stop) // a second signal kills the process
+	s.Log.Info("the standby has started", slog.String("dir", s.Dir), slog.String("primary", strings.Join(follower.Status().Primary, ",")))
+	var serving sync.WaitGroup
+	serving.Go(func() {
+		if err := follower.Serve(ctx); err != nil { // some network file systems have no sockets
+			s.Log.Warn("the directory cannot have a socket, so amqpd standby switch will not work", slog.Any("error", err))
+		}
+	})
+	follower.Run(ctx)
+	serving.Wait()
+	s.Log.Info("the standby has stopped")
+	return follower.Close()
+}
+
+// severalTargets returns the nodes that the flags or AMQPD_URL name, for a command that takes a list of URLs.
+func (c *call) severalTargets() ([]nodeclient.Target, error) {
+	urls := c.target.URL
+	if c.target.DataDir == "" && c.target.Node == "" {
+		urls = cmp.Or(urls, os.Getenv("AMQPD_URL"))
+	}
+	if urls == "" {
+		return []nodeclient.Target{c.target}, nil
+	}
+	if c.target.Node != "" {
+		return nil, usageError("--url names the nodes for this command, so it excludes --node")
+	}
+	targets, err := standby.ParseURLs(urls)
+	if errors.Is(err, nodeclient.ErrBadURL) {
+		return nil, usageError("%v", err)
+	}
+	return targets, err
+}

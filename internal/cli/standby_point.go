@@ -1,0 +1,93 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"regexp"
+	"time"
+
+	"amqpd/internal/operation"
+	"amqpd/internal/standby"
+	"amqpd/internal/terminal"
+)
+
+// atUsage explains --at.
+const atUsage = "take the newest complete point up to this `time`: as in 2027-01-31T12:00:00Z, or 10m for 10 minutes ago"
+
+// parseAt returns the time that --at stands for, or the zero time if the flag was not given.
+func parseAt(text string, given bool) (time.Time, error) {
+	if !given {
+		return time.Time{}, nil
+	}
+	if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
+		return time.Now().Add(-ago), nil
+	}
+	at, err := time.Parse(time.RFC3339, text)
+	if err != nil || at.IsZero() {
+		return at, usageError("--at needs a time with its zone, such as 2027-01-31T12:00:00Z, or a duration such as 10m for 10 minutes ago; %q is neither", text)
+	}
+	return at, nil
+}
+
+// gapsOf returns a sentence for each way in which a complete point differs from the primary at its time.
+func gapsOf(e *standby.Export) (gaps []string) {
+	const mostNamed = 10
+	if e.Exclude != "" {
+		gaps = append(gaps, fmt.Sprintf("The point has no messages of the queues that match %s, because of --exclude.", e.Exclude))
+	}
+	for _, stale := range e.Stale[:min(len(e.Stale), mostNamed)] {
+		gaps = append(gaps, "Its node was down, so "+describeStale(stale)+".")
+	}
+	if more := len(e.Stale) - mostNamed; more > 0 {
+		gaps = append(gaps, fmt.Sprintf("The nodes of %s were down too.", terminal.Counted(int64(more), "other queue")))
+	}
+	return gaps
+}
+
+// usePoint makes amqpd restore read a point of a standby's directory instead of a file. The caller closes the directory.
+func (o *restoreFlags) usePoint(c *operationCall) (*standby.Directory, error) {
+	at, err := parseAt(o.at, c.cmd.Flags().Changed("at"))
+	if err != nil {
+		return nil, err
+	}
+	d, err := standby.Open(o.Path)
+	if err != nil {
+		return nil, operation.Fail(operation.ExitData, "%v", err)
+	}
+	export, err := o.exportPoint(d, at)
+	if err != nil {
+		d.Close()
+		return nil, operation.Fail(operation.ExitData, "%v. Nothing was changed.", err)
+	}
+	o.Archive = export.Open
+	told := c.Out
+	if c.NoBanners { // which point was taken is too important to leave out
+		told = c.Err
+	}
+	fmt.Fprintf(told, "Taking the point of %s.\n", timeAndAge(export.Time))
+	warnOfGaps(c.Err, d, export)
+	return d, nil
+}
+
+func (o *restoreFlags) exportPoint(d *standby.Directory, at time.Time) (*standby.Export, error) {
+	point, err := d.Choose(at)
+	if err != nil {
+		return nil, err
+	}
+	excluded, _ := regexp.Compile(point.Exclude) // the standby has checked it
+	for _, queue := range o.Queues {
+		if point.Exclude != "" && excluded.MatchString(queue) {
+			return nil, fmt.Errorf("the point has no messages of the queue %q, because the standby had --exclude %s", queue, point.Exclude)
+		}
+	}
+	return d.Export(point, standby.ExportOptions{Only: o.Includes})
+}
+
+func warnOfGaps(to io.Writer, d *standby.Directory, e *standby.Export) {
+	for _, damage := range d.Damaged {
+		fmt.Fprintln(to, "Warning:", damage)
+	}
+	for _, gap := range gapsOf(e) {
+		fmt.Fprintln(to, "Warning:", terminal.Printable(gap))
+	}
+}

@@ -1,0 +1,171 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"amqpd/internal/standby"
+	"amqpd/internal/terminal"
+)
+
+const discardUsage = "go on even if a queue's limits drop some of its messages on the target"
+
+// standbyPromotion holds the flags of amqpd standby promote.
+type standbyPromotion struct {
+	consent
+	at                                 string
+	incomplete, ignorePrimary, discard bool
+}
+
+func standbyPromoteCommand() *cobra.Command {
+	var p standbyPromotion
+	cmd := &cobra.Command{
+		Use:   "promote DIR",
+		Short: "After the loss of the primary, load the copy into an empty cluster",
+		Long: `Load the newest complete point into the empty cluster that --url names, and start its links to
+other brokers. The target refuses clients until it has all messages. If the command is interrupted,
+repeat it.
+
+What the primary has confirmed after that point is lost, and what was consumed since is delivered
+again. So the command refuses while the primary serves clients: "amqpd standby switch" loses
+nothing then. To rehearse, use "amqpd restore DIR", which starts no links.`,
+		Example: `  amqpd standby promote copy --url http://admin:secret@site-b:15672 --dry-run
+  amqpd standby promote copy --url http://admin:secret@site-b:15672`,
+	}
+	cmd.Flags().StringVar(&p.at, "at", "", atUsage)
+	cmd.Flags().BoolVar(&p.incomplete, "incomplete", false, "take the newest round, even if it lacks messages")
+	cmd.Flags().BoolVar(&p.ignorePrimary, "ignore-primary", false, "go on although something serves clients at the primary's address")
+	cmd.Flags().BoolVar(&p.discard, "discard", false, discardUsage)
+	return newCommand(p.addFlags(cmd), p.run)
+}
+
+func (p *standbyPromotion) run(c *call, args []string) error {
+	at, err := parseAt(p.at, c.cmd.Flags().Changed("at"))
+	if err != nil {
+		return err
+	}
+	if p.incomplete && !at.IsZero() {
+		return usageError("--at chooses among the complete points, so it excludes --incomplete")
+	}
+	site, stop, err := c.connectToNewSite(args[0], p.discard)
+	if err != nil {
+		return err
+	}
+	defer stop()
+	d, err := standby.Open(args[0])
+	if err != nil {
+		return err
+	}
+	defer d.Close()
+	export, promotion, err := p.plan(site, d, at)
+	if err == nil && p.dryRun {
+		err = site.try(export)
+	}
+	if err != nil {
+		return err
+	}
+	if proceed, err := c.confirm(p.consent, promotion); !proceed {
+		return err
+	}
+	messages, err := site.load(export)
+	switch {
+	case err != nil && site.isOpen:
+		return fmt.Errorf("%w. The target has all messages; do not promote again. If it is still closed, open it with amqpd standby reopen", err)
+	case err != nil && site.isLoading:
+		return fmt.Errorf("%w. The target stays closed to clients; repeat this command", err)
+	case err != nil:
+		return err
+	}
+	c.say("Point your clients at the new site. Run \"amqpd standby close --wait\" for the old site, so that it cannot serve clients if it returns.")
+	return c.report(object{"point": export.Point, "messages": messages}, "Promoted the point of %s, with %s.",
+		standby.FormatTime(export.Time), terminal.Counted(messages, "message"))
+}
+
+// plan chooses the point, checks both sites, and says what the promotion costs.
+func (p *standbyPromotion) plan(site *newSite, d *standby.Directory, at time.Time) (*standby.Export, plan, error) {
+	point, err := d.Choose(at)
+	var newest standby.Point
+	if points := d.Points(); len(points) > 0 {
+		newest = points[len(points)-1]
+	}
+	if p.incomplete && newest.Number != 0 {
+		point, err = newest, nil
+	}
+	if err != nil {
+		return nil, plan{}, err
+	}
+	status, isRunning := d.Status(site.ctx)
+	effects, err := p.checkPrimary(site, &status, isRunning)
+	if err != nil {
+		return nil, plan{}, err
+	}
+	export, err := d.Export(point, standby.ExportOptions{JumpStreams: true})
+	if err != nil {
+		return nil, plan{}, err
+	}
+	warnings, err := site.check(export)
+	if err != nil {
+		return nil, plan{}, err
+	}
+	if status.Point.Number == point.Number { // later rounds may have found the primary unchanged
+		point = status.Point
+	}
+	result := plan{question: "Promote this point?", preview: object{"point": point}}
+	result.effects = append(effects, fmt.Sprintf("The point of %s has %s in %s of the cluster %s.",
+		timeAndAge(point.Time), terminal.Counted(point.Messages-point.Lacking, "message"), terminal.Counted(point.Queues, "queue"), point.Cluster),
+		"The target gets the primary's definitions, users and passwords, and its shovels and federation links start.")
+	result.losses = slices.Concat([]string{fmt.Sprintf("Messages that the primary has confirmed after %s may be lost, and those that were consumed since are delivered again.",
+		standby.FormatTime(point.Began))}, gapsOf(export), warnings)
+	for _, damage := range d.Damaged {
+		result.losses = append(result.losses, damage.Error())
+	}
+	if !point.Complete {
+		result.losses = append(result.losses, "This round is not complete: "+describeLack(point)+".")
+	}
+	if newest.Number > point.Number && at.IsZero() {
+		added, err := d.Added(point, newest)
+		if err == nil {
+			result.hints = append(result.hints, fmt.Sprintf("The round of %s would add %s, but %s. --incomplete takes that round instead.",
+				standby.FormatTime(newest.Time), terminal.Counted(added, "message"), describeLack(newest)))
+		}
+	}
+	return export, result, nil
+}
+
+// describeLack says why a point is not complete.
+func describeLack(p standby.Point) string {
+	if p.Lacking > 0 {
+		return "it lacks " + terminal.Counted(p.Lacking, "message")
+	}
+	return "it may lack messages that were moving between queues"
+}
+
+// checkPrimary fails if the primary serves clients. Otherwise it returns what each of its nodes has answered.
+func (p *standbyPromotion) checkPrimary(site *newSite, status *standby.Status, isRunning bool) (answers []string, err error) {
+	serving := ""
+	for _, probe := range standby.ProbePrimary(site.ctx, status.Primary) {
+		if probe.Serves {
+			serving = probe.Host
+			answers = append(answers, fmt.Sprintf("Something serves clients at the primary's address %s.", probe.Host))
+		} else {
+			answers = append(answers, fmt.Sprintf("The primary's node %s serves no clients: %s.", probe.Host, probe.Says))
+		}
+	}
+	if len(status.Primary) == 0 { // the standby has reached the primary without a URL, or its status is lost
+		var state closedState
+		if isRunning && standby.Reach(site.dir).Closed(site.ctx, http.MethodGet, nil, &state) == nil && !state.Closed {
+			serving = "the address of the running standby"
+		}
+		answers = append(answers, "The directory has no URL of the primary, so make sure yourself that the primary serves no clients.")
+	}
+	if serving != "" && !p.ignorePrimary {
+		return nil, errors.New("the primary still serves clients at " + serving + ", so nothing was changed. amqpd standby switch moves it " +
+			"without a loss, and amqpd standby close stops it. If that address leads to another cluster now, add --ignore-primary")
+	}
+	return answers, nil
+}

@@ -1,0 +1,204 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"amqpd/internal/importer"
+	"amqpd/internal/nodeclient"
+	"amqpd/internal/operation"
+	"amqpd/internal/restore"
+	"amqpd/internal/standby"
+	"amqpd/internal/terminal"
+)
+
+const (
+	// loadingReason is why the target of a promotion or a switchover is closed until it has all messages. No client can have
+	// published to a cluster that is closed for this reason, so a repeated command may purge what an interrupted one has loaded.
+	loadingReason = "the copy of a standby is being loaded; if that was interrupted, repeat amqpd standby promote or switch"
+	// countWait is how long the target may take to report the messages that it has got.
+	countWait = 10 * time.Second
+)
+
+// closedState is the answer of standby.ClosedRoute.
+type closedState struct {
+	Closed bool
+	Reason string
+}
+
+// newSite is the cluster that takes the primary's place in a promotion or a switchover.
+type newSite struct {
+	*call
+	run     *operation.Run
+	dir     string
+	discard bool // see importer.Choices
+
+	isLoading bool // the cluster is closed with loadingReason
+	isOpen    bool // it has all messages, and has been opened
+}
+
+// connectToNewSite connects to the target. The caller ends the handling of signals with stop.
+func (c *call) connectToNewSite(dir string, discard bool) (site *newSite, stop func(), err error) {
+	if c.target.URL == "" && c.target.DataDir == "" { // on the standby's machine, AMQPD_URL usually names the primary
+		return nil, nil, usageError("name the cluster that takes the primary's place with --url or --data-dir; this command reads no variable for that")
+	}
+	if err := c.connect(); err != nil {
+		return nil, nil, err
+	}
+	run := &operation.Run{Ctx: c.ctx, Node: c.node, Out: c.errOut, Err: c.errOut, NoBanners: true}
+	stop = run.EndOnSignal()
+	c.ctx = run.Ctx
+	return &newSite{call: c, run: run, dir: dir, discard: discard}, stop, nil
+}
+
+// check fails if the target could not take a point. It returns warnings, and changes nothing.
+func (s *newSite) check(e *standby.Export) (warnings []string, err error) {
+	var state closedState
+	err = s.get(standby.ClosedRoute, &state)
+	if nodeclient.HasStatus(err, http.StatusNotFound) {
+		return nil, errors.New("the target needs amqpd 0.9.0 or later")
+	}
+	if err != nil {
+		return nil, err
+	}
+	s.isLoading = state.Closed && state.Reason == loadingReason
+	if s.isLoading { // its disk has a part of the point already
+		return []string{"An earlier promotion or switchover to this cluster was interrupted. What that has loaded will be replaced."}, nil
+	}
+	if err := s.checkEmpty(); err != nil {
+		return nil, err
+	}
+	return s.checkDisks(e.NeededBytes)
+}
+
+func (s *newSite) checkEmpty() error {
+	census, err := importer.TakeCensus(s.ctx, s.node)
+	if err != nil {
+		return err
+	}
+	var used []string
+	for source, counts := range census.Held {
+		if counts.Messages() > 0 {
+			used = append(used, source.String())
+		}
+	}
+	if len(used) > 0 {
+		return fmt.Errorf("the target %s must have no messages, but has some in %s, such as %s; nothing was changed. Check that it is the right cluster. "+
+			"If its messages are not needed, as after a rehearsal, start it with empty data directories",
+			s.node.ClusterName(s.ctx), terminal.Counted(int64(len(used)), "queue"), slices.Min(used))
+	}
+	return nil
+}
+
+// checkDisks fails if all disks together cannot hold one replica of everything, and warns if a single disk cannot.
+func (s *newSite) checkDisks(needed int64) (warnings []string, err error) {
+	var nodes []struct {
+		Name  string
+		Free  *int64 `json:"disk_free"`
+		Limit int64  `json:"disk_free_limit"`
+	}
+	if err := s.get("/api/nodes?columns=name,disk_free,disk_free_limit", &nodes); err != nil {
+		return nil, err
+	}
+	total := int64(0)
+	for _, n := range nodes {
+		if n.Free == nil {
+			continue
+		}
+		room := max(*n.Free-n.Limit, 0)
+		total += room
+		if room < needed {
+			warnings = append(warnings, fmt.Sprintf("The node %s has room for %s, and a replica of every queue takes %s.", n.Name, terminal.Size(room), terminal.Size(needed)))
+		}
+	}
+	if total < needed {
+		return nil, fmt.Errorf("the target's disks have room for %s, but the messages take %s; nothing was changed", terminal.Size(total), terminal.Size(needed))
+	}
+	return warnings, nil
+}
+
+// options returns those of the restore of a point.
+func (s *newSite) options(e *standby.Export) restore.Options {
+	return restore.Options{Choices: importer.Choices{Discard: s.discard}, Path: s.dir, Archive: e.Open, Replace: true, Links: true}
+}
+
+// try makes all checks of a restore, which reads the whole point.
+func (s *newSite) try(e *standby.Export) error {
+	o := s.options(e)
+	o.DryRun = true
+	_, err := restore.Restore(s.run, o)
+	return s.inOneLine(err)
+}
+
+// load closes the target, restores a point, compares the counts, and opens the target. The target opens before the caller's
+// own user is restored, because the caller's password may end with that.
+func (s *newSite) load(e *standby.Export) (messages int64, err error) {
+	o := s.options(e)
+	o.BeforeChanges = func() error {
+		wasLoading := s.isLoading
+		if err := s.do(http.MethodPut, standby.ClosedRoute, object{"reason": loadingReason}, nil); err != nil {
+			return err
+		}
+		s.isLoading = true
+		if wasLoading {
+			return nil
+		}
+		err := s.checkEmpty() // a client may have published since the first check
+		if err != nil && s.do(http.MethodDelete, standby.ClosedRoute, nil, nil) == nil {
+			s.isLoading = false
+		}
+		return err
+	}
+	o.BeforeLogins = func() error {
+		if err := s.compareCounts(e); err != nil {
+			return err
+		}
+		s.isOpen = true // even a request that fails may have taken effect
+		return s.do(http.MethodDelete, standby.ClosedRoute, nil, nil)
+	}
+	messages, err = restore.Restore(s.run, o)
+	return messages, s.inOneLine(err)
+}
+
+// compareCounts fails if a queue of the target has fewer messages than the point, although none of them can have expired.
+func (s *newSite) compareCounts(e *standby.Export) error {
+	var short string
+	err := s.run.Wait(countWait, func() (bool, error) {
+		census, err := importer.TakeCensus(s.ctx, s.node)
+		if err != nil {
+			return false, err
+		}
+		short = ""
+		for _, source := range e.Sources {
+			key := source.Source
+			key.Messages = 0
+			mayShrink := source.Expires || s.discard || key.InTable() || importer.IsRetiredSource(key)
+			counts, isCounted := census.Held[key] // the delayed messages that wait for a stream are not
+			if found := counts.Messages(); isCounted && !mayShrink && found < source.Messages-source.Damaged {
+				short = fmt.Sprintf("%s has %s on the target, but %s in the point", key, terminal.Counted(found, "message"), terminal.Number(source.Messages))
+			}
+		}
+		return short == "", nil
+	})
+	if errors.Is(err, context.DeadlineExceeded) && short != "" {
+		return errors.New(short)
+	}
+	return err
+}
+
+// inOneLine joins the lines of a restore's error. It leaves out the advice that is meant for amqpd restore.
+func (s *newSite) inOneLine(err error) error {
+	if err == nil {
+		return nil
+	}
+	if incomplete := (*restore.Incomplete)(nil); errors.As(err, &incomplete) {
+		err = incomplete.Cause
+	}
+	text := strings.NewReplacer("Error:\n", "", "\n", "; ").Replace(err.Error())
+	return errors.New(strings.TrimSuffix(text, "."))
+}

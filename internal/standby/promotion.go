@@ -1,0 +1,87 @@
+package standby
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"sync"
+
+	"amqpd/internal/archive"
+	"amqpd/internal/nodeclient"
+)
+
+// This file has what a promotion wants to know before it begins.
+
+// Probe is what one node of the primary has answered.
+type Probe struct {
+	Host   string
+	Serves bool   // it takes clients
+	Says   string // otherwise, why not
+}
+
+// ProbePrimary asks all nodes in Status.Primary whether they serve clients, which needs no login.
+func ProbePrimary(ctx context.Context, addresses []string) []Probe {
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	probes := make([]Probe, len(addresses))
+	var asking sync.WaitGroup
+	for i, address := range addresses {
+		asking.Go(func() { probes[i] = probe(ctx, address) })
+	}
+	asking.Wait()
+	return probes
+}
+
+func probe(ctx context.Context, address string) Probe {
+	u, err := url.Parse(address)
+	if err != nil {
+		return Probe{Host: address, Says: "its URL is invalid"}
+	}
+	p := Probe{Host: u.Host}
+	transport, err := nodeclient.TransportFor(u)
+	if err != nil {
+		p.Says = "it cannot be asked: " + err.Error()
+		return p
+	}
+	u.RawQuery = ""
+	request, _ := http.NewRequestWithContext(ctx, http.MethodGet, u.JoinPath("api/health/checks/is-in-service").String(), nil) // the URL is valid
+	answer, err := (&http.Client{Transport: transport}).Do(request)
+	if err != nil {
+		p.Says = "it does not answer: " + nodeclient.WithoutURL(err).Error()
+		return p
+	}
+	defer answer.Body.Close()
+	var health struct{ Reason string }
+	_ = json.NewDecoder(io.LimitReader(answer.Body, 1<<16)).Decode(&health) // a load balancer may answer instead of a node
+	p.Serves = answer.StatusCode == http.StatusOK
+	p.Says = fmt.Sprintf("it answers %q", cmp.Or(health.Reason, answer.Status))
+	return p
+}
+
+// Added returns the number of messages that a point has and an earlier point lacks.
+func (d *Directory) Added(earlier, later Point) (messages int64, err error) {
+	before, err := d.load(earlier.Number)
+	if err != nil {
+		return 0, err
+	}
+	after, err := d.load(later.Number)
+	if err != nil {
+		return 0, err
+	}
+	for key, c := range after.copies {
+		old := cmp.Or(before.copies[key], new(copied))
+		held := old.held()
+		for i := range c.pieces {
+			p := &c.pieces[i]
+			messages += p.live[archive.RankFront].Minus(held).Len() + p.live[archive.RankMessage].Minus(held).Len()
+			if p.Next > old.Mark.Next {
+				messages += p.Messages
+			}
+		}
+	}
+	return messages, nil
+}

@@ -1,0 +1,85 @@
+package mgmt
+
+import (
+	"encoding/json"
+	"errors"
+	"io"
+	"maps"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/klauspost/compress/zstd"
+
+	"amqpd/internal/archive"
+)
+
+// postIncrement handles POST /api/backup/increment. An error after the first byte is reported inside the archive.
+func postIncrement(c *call) error {
+	body, err := c.readAll()
+	if err != nil {
+		return err
+	}
+	var request archive.Request
+	err = json.Unmarshal(body, &request)
+	if err == nil {
+		err = request.Check()
+	}
+	if err != nil {
+		return badRequest("the request for an increment is invalid: %v", err)
+	}
+	_ = c.control.SetReadDeadline(time.Time{}) // its expiry would cancel the request
+	if c.s.incrementAudits.isDue(c.actor().User, time.Now()) {
+		c.audited("backup.increment", "", "", "")
+	}
+	w := &archiveWriter{c: c}
+	// One goroutine compresses, so that a standby takes at most one processor from the clients.
+	compressed, err := zstd.NewWriter(w, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(1<<20))
+	if err != nil {
+		return err
+	}
+	plain := &countingWriter{to: compressed}
+	err = c.s.broker.WriteIncrement(c.r.Context(), plain, &request)
+	switch {
+	case plain.written > 0:
+		_ = compressed.Close() // the standby notices an answer that is cut
+		return nil
+	case errors.Is(err, errors.ErrUnsupported):
+		return &apiError{http.StatusNotImplemented, "not_implemented", str("a standby needs amqpd 0.9.0 or later on all nodes")}
+	}
+	return backupError(err)
+}
+
+// countingWriter counts the bytes that pass through it.
+type countingWriter struct {
+	to      io.Writer
+	written int64
+}
+
+// Write implements io.Writer.
+func (w *countingWriter) Write(p []byte) (int, error) {
+	w.written += int64(len(p))
+	return w.to.Write(p)
+}
+
+// incrementAudits decides which increments the audit trail records. An increment can read every message, so the trail must
+// show who asks for them. But a standby asks every few seconds, and would push all other records out.
+type incrementAudits struct {
+	mu   sync.Mutex
+	last map[string]time.Time // guarded by mu: the latest record of each user, for an hour
+}
+
+// isDue reports whether a user's request gets a record, which happens once an hour.
+func (a *incrementAudits) isDue(user string, now time.Time) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	maps.DeleteFunc(a.last, func(_ string, at time.Time) bool { return now.Sub(at) >= time.Hour })
+	if _, recorded := a.last[user]; recorded {
+		return false
+	}
+	if a.last == nil {
+		a.last = map[string]time.Time{}
+	}
+	a.last[user] = now
+	return true
+}
