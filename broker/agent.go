@@ -234,7 +234,7 @@ type Publishing struct {
 // Publish publishes a message as mandatory and waits for its confirm: on return, every target queue
 // has stored the message as durably as it stores any. Size, Redelivered and Left are ignored. Besides
 // the errors of As, it returns 404 for a missing exchange, 403 for a missing permission or an internal
-// exchange, 406 for invalid properties, and amqp.ErrLongString.
+// exchange, 406 for invalid properties, amqp.ErrLongString and ErrClosed.
 func (a *Agent) Publish(m Message) (p Publishing, err error) {
 	envelope, err := amqp.AppendEnvelope(nil, m.Exchange, m.RoutingKey)
 	if err != nil {
@@ -251,6 +251,10 @@ func (a *Agent) Publish(m Message) (p Publishing, err error) {
 	if err := a.b.awaitCatchUp(context.Background()); err != nil {
 		return p, err
 	}
+	if err := a.b.entrance.begin(); err != nil {
+		return p, err
+	}
+	defer a.b.entrance.end()
 	err = a.withChannel(func(ch *channel) error {
 		ch.confirms.Selected = true
 		publish := amqp.Publish{
@@ -315,6 +319,10 @@ const getMaxBytes = 64 << 20
 // between requeues them. Bodies are truncated to maxBody bytes unless maxBody is negative. If the
 // bodies are large it returns fewer messages, but at least one.
 func (a *Agent) GetMessages(name string, count, maxBody int, how Settlement) (list []Message, err error) {
+	if err := a.b.entrance.begin(); err != nil {
+		return nil, err
+	}
+	defer a.b.entrance.end()
 	err = a.withChannel(func(ch *channel) error {
 		r, err := ch.gettable(name)
 		if err != nil {

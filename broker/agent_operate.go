@@ -81,6 +81,12 @@ func (a *Agent) act(name string, action MessageAction, positions []uint64, numbe
 	if !known {
 		return nil, amqp.PreconditionFailed(id, "unknown action '%s'", action)
 	}
+	if act == queue.CommitMessage || act == queue.RollBackMessage { // a switchover would lose the decision
+		if err := a.b.entrance.begin(); err != nil {
+			return nil, err
+		}
+		defer a.b.entrance.end()
+	}
 	err = a.withChannel(func(ch *channel) error {
 		r, err := ch.readable(id, name)
 		if err != nil {

@@ -60,6 +60,7 @@ type Broker struct {
 	definitions definitions
 	access      access
 	registry    registry
+	entrance    entrance
 
 	// Back-pressure and replies for clients.
 	alarms       alarms
@@ -189,6 +190,7 @@ func Open(o Options) (*Broker, error) {
 		w.Init(batchPool{b})
 	}
 	b.peers.forwarders.b = b
+	b.entrance.b = b
 	b.clients = clientid.New(b.node, clientHost{b})
 	b.access.authenticator = auth.NewAuthenticator(defs.Directory{State: b.state}, auth.Options{
 		LoopbackUsers: o.LoopbackUsers,
@@ -237,6 +239,7 @@ func Open(o Options) (*Broker, error) {
 		return nil, errors.Join(err, stopErr)
 	}
 	upgradeStart{b}.report()
+	b.entrance.report()
 	b.startWatchers()
 	b.declareEventExchange() // first, because the definitions may bind to it
 	if err := b.loadDefinitions(); err != nil {

@@ -81,6 +81,7 @@ type connLife struct {
 	deadline   *time.Timer // the handshake timeout, and then the timer of renewReader
 	renew      bool        // the reader is to continue on a new goroutine
 	ending     atomic.Bool // set by retire
+	shutOut    atomic.Bool // closing the cluster has ended the connection
 	inputEnded atomic.Bool // a read has failed
 	until      time.Time   // when a closing connection hangs up; zero before that
 	closeOnce  sync.Once

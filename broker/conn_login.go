@@ -257,6 +257,9 @@ func (b *Broker) enter(c *conn, name string) (*vhost, *amqp.Error) {
 	if b.Paused() {
 		return nil, pausedError()
 	}
+	if b.state.View().Closed() {
+		return nil, closedError()
+	}
 	if e := b.connectionCap(); e != nil {
 		return nil, e
 	}

@@ -190,8 +190,8 @@ type leaving struct {
 	consumers    []*consumer
 	held         []store.Range // unacknowledged deliveries
 	unsent       []store.Range // those among them that never reached the socket
-	nodeStops    bool          // the client is on another node, which shuts down
-	link         bool          // the client only carries messages: a shovel, a federation link or amqpd consume
+	nodeStops    bool          // the client is on another node, which shuts down, or the cluster is closed
+	link         bool          // its deliveries are not counted: it is a link or amqpd consume, or the cluster is closed
 	returned     bool          // see queue.Leaving
 	disconnected bool          // likewise
 }
@@ -250,6 +250,10 @@ func (c *conn) endChannels(chs ...*channel) {
 		}
 	}
 	c.endRelays(chs)
+	if c.origin.stops { // the client's node may know that the cluster is closed; see endRelays
+		c.batch.wait(c.b.CatchUpIfSlow)
+	}
+	shutOut := c.ShutOut()
 	t := c.batch
 	t.flush()
 	t.tick()
@@ -262,14 +266,17 @@ func (c *conn) endChannels(chs ...*channel) {
 	disconnected := c.origin.relayed && c.life.ending.Load() && !c.origin.closed // the client may still be there
 	for i := range l.list {
 		part := &l.list[i]
-		part.nodeStops, part.link, part.disconnected = c.origin.stops, c.caps.link || c.caps.uncounted, disconnected
+		part.nodeStops, part.disconnected = c.origin.stops || shutOut, disconnected
+		part.link = c.caps.link || c.caps.uncounted || shutOut
 		if part.queue.leave(t, part) {
 			unused = append(unused, part.queue)
 		}
 	}
 	t.publishDeadLetters()
 	t.finish()
-	if !disconnected && len(unused) > 0 {
+	if shutOut {
+		keepForNextConsumer(unused)
+	} else if !disconnected && len(unused) > 0 {
 		c.waitApart(func(t *batch) { c.b.deleteUnused(t, unused...) })
 	}
 }

@@ -84,7 +84,9 @@ func (c *conn) Open(vhost string, client protocol.Client) error {
 	}
 	v, e := c.b.enter(c, vhost)
 	if e != nil {
-		c.b.Audit(AuditEvent{Actor: c.actor(), Action: "vhost.enter", Vhost: vhost, Refused: e.Text})
+		if !c.ShutOut() { // the retries of all clients would push everything else out of the audit trail
+			c.b.Audit(AuditEvent{Actor: c.actor(), Action: "vhost.enter", Vhost: vhost, Refused: e.Text})
+		}
 		c.refusedEntry(vhost, e)
 		return e
 	}

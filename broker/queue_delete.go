@@ -76,6 +76,8 @@ func (q *localQueue) check(c condition, now int64) error {
 		return errInUse
 	case c.idle && q.b.life.held.halting.Load(): // the stop has disconnected its consumers, which wait for the next leader
 		return errInUse
+	case (c.idle || c.consumed) && q.b.state.View().Closed(): // its consumers wait for the cluster to reopen
+		return errInUse
 	}
 	return nil
 }

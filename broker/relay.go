@@ -250,6 +250,9 @@ func (c *conn) endRelays(chs []*channel) {
 	if len(c.remote.relays) == 0 {
 		return
 	}
+	if c.ShutOut() { // the queues' leaders must know that the cluster is closed before they lose this consumer
+		c.awaitPeers()
+	}
 	all := c.life.ending.Load()
 	ends := make(map[*relay]<-chan struct{}) // only the last close-ok on each relay matters
 	for _, r := range c.remote.relays {
@@ -294,7 +297,7 @@ func (r *relay) end() {
 	r.ended = true
 	r.c.out.Mu.Unlock()
 	m := amqp.ConnectionClose{ReplyCode: amqp.CodeReplySuccess}
-	if r.c.b.life.held.halting.Load() {
+	if r.c.b.life.held.halting.Load() || r.c.ShutOut() {
 		m.ReplyCode = amqp.CodeConnectionForced // see relayed.PeerStops
 	}
 	r.out.Append(methodRoom, func(b []byte) []byte { return m.Append(b, 0) })

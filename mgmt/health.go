@@ -311,8 +311,14 @@ func getStoreDataHealth(c *call) error {
 }
 
 // getInService handles GET /api/health/checks/is-in-service and ready-to-serve-clients. Load balancers
-// use them to keep new clients away from a draining node.
+// use them to keep new clients away from a draining node or a closed cluster.
+//
+// A readiness probe of Kubernetes passes closed=ok. A pod that is not ready leaves its Service, and with it goes the HTTP
+// API, through which a switchover takes its last copy and an operator reopens the cluster.
 func getInService(c *call) error {
+	if c.view().Closed() && c.r.URL.Query().Get("closed") != "ok" {
+		return c.unhealthy(broker.ErrClosed.Error()) // the check needs no login, so it does not say who or why
+	}
 	if c.draining(c.s.broker.ID()) {
 		return c.unhealthy("this rabbit node is not currently available to serve")
 	}

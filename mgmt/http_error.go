@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"amqpd/amqp"
+	"amqpd/broker"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/policy"
@@ -85,7 +86,7 @@ func (c *call) toAPIError(err error) *apiError {
 	if m := (*meta.Error)(nil); errors.As(err, &m) && !errors.Is(m, meta.ErrDecode) {
 		return fromMetaError(m)
 	}
-	if errors.Is(err, cluster.ErrNoLeader) || errors.Is(err, cluster.ErrUnknown) {
+	if errors.Is(err, cluster.ErrNoLeader) || errors.Is(err, cluster.ErrUnknown) || errors.Is(err, broker.ErrClosed) {
 		return &apiError{http.StatusServiceUnavailable, "service_unavailable", str(err.Error())}
 	}
 	c.s.log.Error("an HTTP request failed", "method", c.r.Method, "path", amqp.Cut(c.r.URL.EscapedPath(), maxLogged), "error", err)

@@ -137,7 +137,7 @@ var affectedPaths = map[string][]string{
 	"policy":      {"policies", "queues", "exchanges"},
 	"vhost-limit": {"vhost-limits"}, "user-limit": {"user-limits"},
 	"operator-policy": {"operator-policies", "queues"},
-	"parameter":       {"parameters"}, "global-parameter": {"global-parameters", "cluster-name"},
+	"parameter":       {"parameters"}, "global-parameter": {"global-parameters", "cluster-name", "closed"},
 	"topic-permission": {"topic-permissions", "users", "vhosts"},
 	"transfer":         {"transfers"},
 	"node":             {"nodes", "cluster", "queues"},

@@ -36,6 +36,11 @@ var definitionBodies = []requestBody{
 		example: `{"name":"shop"}`,
 	},
 	{
+		name: "CloseRequest", routes: []string{"PUT /api/closed"},
+		members: []input{{name: "reason", kind: "string", doc: "Why the cluster is closed, for other operators"}},
+		example: `{"reason":"switchover to the second site"}`,
+	},
+	{
 		name: "LimitRequest", routes: []string{"PUT /api/vhost-limits/{vhost}/{name}", "PUT /api/user-limits/{user}/{name}"},
 		members: []input{{name: "value", kind: "integer", doc: "The limit; a negative number means none", required: true}},
 		example: `{"value":100}`,

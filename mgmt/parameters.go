@@ -275,6 +275,9 @@ func putGlobalParameter(c *call) error {
 		return err
 	}
 	name := c.path("name")
+	if name == meta.ClosedParameter {
+		return errClosedParameter
+	}
 	if name == meta.ClusterName {
 		if _, err := b.mandatoryText("value"); err != nil {
 			return err
@@ -291,6 +294,9 @@ func putGlobalParameter(c *call) error {
 func deleteGlobalParameter(c *call) error {
 	if c.path("name") == meta.InternalClusterID {
 		return badRequest("the cluster's own identity cannot be deleted")
+	}
+	if c.path("name") == meta.ClosedParameter {
+		return errClosedParameter
 	}
 	return c.done(c.apply(meta.DeleteGlobalParameter{Name: c.path("name")}))
 }

@@ -116,6 +116,8 @@ var rights = []struct{ who, method, path, body string }{
 	{admins, "POST", "/rebalance/queues", ""},
 	{admins, "POST", "/upgrade/finalize", ""},
 	{admins, "PUT", "/cluster-name", ""},
+	{admins, "PUT", "/closed", ""},
+	{admins, "DELETE", "/closed", ""},
 	{admins, "PUT", "/settings/none", ""},
 	{admins, "PUT", "/vhosts/none", ""},
 	{admins, "DELETE", "/vhosts/none", ""},

@@ -49,6 +49,9 @@ var routes = []route{
 	{"GET", "/api/cluster/timeline", monitor, 0, onQueriedNode(getTimeline), "The latest failovers, as this node or node=NAME saw them; not in RabbitMQ"},
 	{"GET", "/api/upgrade", monitor, 0, getUpgrade, "Whether the upgrade is held, and the protections that wait; not in RabbitMQ"},
 	{"POST", "/api/upgrade/finalize", administrator, anyOut, finalizeUpgrade, "End the hold of an upgrade, after which no node can go back; not in RabbitMQ"},
+	{"GET", "/api/closed", anyLogin, live, getClosed, "Whether the cluster is closed to clients, by whom and why; not in RabbitMQ"},
+	{"PUT", "/api/closed", administrator, 0, putClosed, "End and refuse all clients, and pause links: {\"reason\":\"...\"}; not in RabbitMQ"},
+	{"DELETE", "/api/closed", administrator, 0, deleteClosed, "Reopen a closed cluster; not in RabbitMQ"},
 	{"GET", "/api/cluster-name", anyLogin, live, clusterName, "The cluster's name"},
 	{"PUT", "/api/cluster-name", administrator, 0, putClusterName, "Rename the cluster: {\"name\":\"...\"}"},
 
@@ -329,7 +332,7 @@ var routes = []route{
 	{"GET", "/api/health/checks/replica-contents", administrator, 0, getReplicaHealth, "Reads all replicated messages, and fails when a replica differs from its leader or cannot be compared; not in RabbitMQ"},
 	{"GET", "/api/health/checks/replica-contents/{vhost}", administrator, 0, getReplicaHealth, "The same in one virtual host; not in RabbitMQ"},
 	{"GET", "/api/health/checks/replica-contents/{vhost}/{queue}", administrator, 0, getReplicaHealth, "The same for one queue or stream; not in RabbitMQ"},
-	{"GET", "/api/health/checks/is-in-service", open, 0, getInService, "Fails when the node does not serve clients"},
+	{"GET", "/api/health/checks/is-in-service", open, 0, getInService, "Fails when the node does not serve clients; with closed=ok, a closed cluster passes"},
 	{"GET", "/api/health/checks/below-node-connection-limit", open, 0, getBelowConnectionLimit, "Fails when the node's connection limit is reached"},
 	{"GET", "/api/health/checks/reached-target-cluster-size", open, 0, getTargetSize, "Fails until the cluster has cluster-target-size members"},
 	{"GET", "/api/health/checks/ready-to-serve-clients", open, 0, getInService, "Fails when the node does not serve clients"},

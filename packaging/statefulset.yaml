@@ -90,7 +90,7 @@ spec:
             requests: {cpu: 500m, memory: 1Gi}
             limits: {memory: 1Gi}
           readinessProbe:
-            httpGet: {path: /api/health/checks/is-in-service, port: 15672}
+            httpGet: {path: "/api/health/checks/is-in-service?closed=ok", port: 15672}
             periodSeconds: 5
           lifecycle:
             preStop:

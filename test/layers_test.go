@@ -129,6 +129,7 @@ var layers = []layer{
 	{"docs", -1, nil},
 	{"internal/linked", -1, nil},
 	{"internal/apitext", -1, nil},
+	{"internal/closure", -1, nil},
 	{"internal/varint", -1, nil},
 	{"internal/steady", -1, []string{"golang.org/x/sys/unix"}},
 	{"internal/tick", -1, nil},

@@ -49,6 +49,10 @@ var sinceRelease = map[string]decision{
 	"x-amqpd-recovered-from":       {harmless: "the release ignores an argument that it does not know"},
 	"x-amqpd-recovered-from-vhost": {harmless: "the release ignores an argument that it does not know"},
 
+	"FeatureClosing":  {heldBy: "FeatureClosing"},
+	"internal_closed": {heldBy: "FeatureClosing"},
+	"closed":          {heldBy: "FeatureClosing"},
+
 	"the upgrade from 0.8.0 is final": {harmless: "no node sets the format while the upgrade is held"},
 }
 

@@ -136,10 +136,16 @@ func (c DeleteParameter) describe() Description {
 }
 
 func (c PutGlobalParameter) describe() Description {
+	if c.Parameter.Name == ClosedParameter {
+		return Description{"cluster.close", "", "", string(c.Parameter.Value)}
+	}
 	return Description{"global-parameter.put", "", c.Parameter.Name, ""}
 }
 
 func (c DeleteGlobalParameter) describe() Description {
+	if c.Name == ClosedParameter {
+		return Description{"cluster.reopen", "", "", ""}
+	}
 	return Description{"global-parameter.delete", "", c.Name, ""}
 }
 

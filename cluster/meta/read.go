@@ -205,7 +205,7 @@ func IsOwnRecord(name string) bool {
 	switch name {
 	case restartParameter, splitFenceParameter, birthsParameter, restoringParameter, delayQueuesParameter, queueEndsParameter, finalizedParameter:
 		return true
-	case LastBackupParameter:
+	case LastBackupParameter, ClosedParameter:
 		return true
 	}
 	return strings.HasPrefix(name, delayedPrefix) || strings.HasPrefix(name, lostPrefix) || strings.HasPrefix(name, departedPrefix) ||

@@ -13,3 +13,6 @@ const NeedsQueuesTrue = "; queues=true"
 
 // BackupNodeDown is part of the reason why a backup would be incomplete.
 const BackupNodeDown = "messages on a node that is down cannot be read"
+
+// Closed is part of the reason why a closed cluster refuses a client or a request, and fails the check is-in-service.
+const Closed = "the cluster is closed to clients"

@@ -377,6 +377,9 @@ func (c *conn) End() {
 	if c.session.refresh != nil {
 		c.session.refresh.Stop()
 	}
+	if c.isShutOut() { // the client has not failed, and will return when it can
+		c.will, c.session.sentAway = nil, true
+	}
 	steps := []func() error{c.settle}
 	if !c.broker.Sessions().Superseded() {
 		steps = append(steps, c.sendWill, c.leaveSession)

@@ -9,13 +9,14 @@ import (
 
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
+	"amqpd/internal/apitext"
 )
 
 // A restore pauses all links, and leaves those of its archive that reach another broker paused. Both are recorded in
 // the definitions, so they outlast a restart and an interrupted restore. A paused link keeps an owner and a status,
 // but its run does nothing, and so cleans up nothing upstream when it is deleted.
 
-// LinkPaused is the state of a link that waits for the end of a restore, or for the operator.
+// LinkPaused is the state of a link that waits for the end of a restore, for a closed cluster to reopen, or for the operator.
 const LinkPaused = "paused"
 
 const (
@@ -28,6 +29,7 @@ const (
 // The reasons for a pause.
 var (
 	errLinkRestoring = errors.New("a restore is running or was interrupted; complete it, or run 'amqpd ctl resume_links'")
+	errLinkClosed    = errors.New(apitext.Closed + "; the link starts after 'amqpd standby reopen'")
 	errLinkRestored  = errors.New("it was restored from a backup and connects to another broker; restart it, or run 'amqpd ctl resume_links'")
 )
 
@@ -55,6 +57,8 @@ func (w *wantedLink) pause(view *meta.View) error {
 		return errLinkRestoring
 	case w.paused:
 		return errLinkRestored
+	case view.Closed():
+		return errLinkClosed
 	}
 	return nil
 }
@@ -87,7 +91,10 @@ func (r *Runner) BeginRestore(ctx context.Context, apply Apply) (unfinished bool
 	}
 }
 
-func (r *Runner) linksAtRest(bool) bool {
+func (r *Runner) linksAtRest(bool) bool { return r.node.View().Restoring() && r.AtRest() }
+
+// AtRest reports whether every link of this node is paused or has ended.
+func (r *Runner) AtRest() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, l := range r.runs {
@@ -95,7 +102,7 @@ func (r *Runner) linksAtRest(bool) bool {
 			return false
 		}
 	}
-	return r.node.View().Restoring()
+	return true
 }
 
 // LinkPause says whether the links of a parameter are to be paused.

@@ -157,7 +157,7 @@ func (r *Runner) Follow(result *meta.Result, snapshot bool) {
 		switch {
 		case s.Kind == "global-parameter":
 			r.changeAll()
-			r.wake() // a restore also pauses static links
+			r.wake() // a restore and closing also pause static links
 		case s.Kind == "parameter":
 			r.changed[s.Vhost] |= settingsChanged | linksChanged
 		case s.Vhost != "":

@@ -8,7 +8,7 @@ import (
 )
 
 // During a disruption, clients may be trying in vain to use what this node serves: it has no majority, another node is silent,
-// or this process is frozen. Nothing counts as unused in that time.
+// this process is frozen, or the cluster is closed. Nothing counts as unused in that time.
 
 const (
 	// disruptionInterval is the time between two checks. After frozenAfter without one, the process has been frozen.
@@ -32,7 +32,7 @@ func (n *Node) WatchDisruptions() {
 
 // LastDisruption returns when the last disruption ended. That is now during one, and the zero time if there was none.
 func (n *Node) LastDisruption() time.Time {
-	ongoing := n.AnyNodeSilent()
+	ongoing := n.AnyNodeSilent() || n.View().Closed()
 	d := &n.disruption
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -60,6 +60,7 @@ const (
 	FeatureAfter070        // the node is newer than 0.7.0, and so says what its replicas hold
 	FeatureAfter080        // says only that the node is newer than 0.8.0
 	FeatureDefaultReplicas // a declare may carry its node's default number of replicas
+	FeatureClosing         // meta.ClosedParameter
 )
 
 // SharedSessions is the name of FeatureSharedSessions.
@@ -111,6 +112,7 @@ var featureNames = [...]string{
 	FeatureAfter070:        "after-0.7.0",
 	FeatureAfter080:        "after-0.8.0",
 	FeatureDefaultReplicas: "default-replicas",
+	FeatureClosing:         "closing",
 }
 
 // Enabled reports whether every member of the cluster has f, and no hold keeps it off.

@@ -30,6 +30,7 @@ type Protection struct {
 // need no hold.
 var Held = []Protection{
 	{FeatureDefaultReplicas, "New quorum queues get the number of replicas that the setting quorum-queue-replicas gives."},
+	{FeatureClosing, "The cluster can be closed to clients, for a switchover to a second site."},
 }
 
 // heldEarlier lists the features whose records release 0.6.0 misreads. That release opens the same format as 0.7.0, so only

@@ -143,6 +143,7 @@ func (s *wills) run(timer.NoBatch) {
 	for some := range slices.Chunk(ready, willsPerBatch) {
 		s.x.store.Throttle()
 		stale := s.x.node.MustCatchUp() || s.x.entries.InDoubt()
+		stale = stale || s.x.node.View().Closed() // the client cannot return to cancel its will
 		now := steady.Now().UnixMilli()
 		var turns []willTurn
 		for _, w := range some {

@@ -97,14 +97,15 @@ definitions-skip-unchanged: true
 {{ omit (include "amqpd.ports" . | fromJson) "cluster" "metrics" "metrics-tls" | toJson }}
 {{- end }}
 
-{{/* The action of the readiness probe. A kubelet has no client certificate. */}}
+{{/* The action of the readiness probe. A kubelet has no client certificate. The pods of a closed cluster stay ready,
+because a switchover and amqpd standby reopen reach the HTTP API through the Service. */}}
 {{- define "amqpd.readiness" -}}
 {{- $settings := include "amqpd.settings" . | fromJson }}
 {{- $ports := include "amqpd.ports" . | fromJson }}
 {{- if and $ports.http (ne (get $settings "http-tls") "true") -}}
-httpGet: {path: /api/health/checks/is-in-service, port: {{ $ports.http }}}
+httpGet: {path: "/api/health/checks/is-in-service?closed=ok", port: {{ $ports.http }}}
 {{- else if and (or $ports.https $ports.http) (not (get $settings "http-tls-ca")) -}}
-httpGet: {path: /api/health/checks/is-in-service, port: {{ or $ports.https $ports.http }}, scheme: HTTPS}
+httpGet: {path: "/api/health/checks/is-in-service?closed=ok", port: {{ or $ports.https $ports.http }}, scheme: HTTPS}
 {{- else -}}
 exec: {command: [rabbitmq-diagnostics, -q, check_running]}
 {{- end }}

@@ -1,0 +1,52 @@
+package mgmt
+
+import (
+	"errors"
+	"net/http"
+	"strings"
+	"time"
+
+	"amqpd/internal/closure"
+	"amqpd/mgmt/internal/shape"
+)
+
+// getClosed handles GET /api/closed.
+func getClosed(c *call) error {
+	s := closure.Parse(c.view().ClosedRecord())
+	since := shape.RawJSON([]byte("null"))
+	if s.Closed {
+		since = str(s.Since.UTC().Format(time.RFC3339))
+	}
+	return c.item(obj(m("closed", boolean(s.Closed)), m("reason", str(s.Reason)), m("user", str(s.User)), m("since", since)))
+}
+
+// putClosed handles PUT /api/closed.
+func putClosed(c *call) error {
+	b, err := c.body()
+	if err != nil {
+		return err
+	}
+	reason, err := b.text("reason", "")
+	if err != nil {
+		return err
+	}
+	if len(reason) > closure.MaxReason {
+		return badRequest("the reason is longer than %d bytes", closure.MaxReason)
+	}
+	_ = c.control.SetReadDeadline(time.Time{}) // its expiry would cancel the request
+	err = c.s.broker.CloseToClients(c.r.Context(), c.actor(), reason)
+	if errors.Is(err, errors.ErrUnsupported) {
+		why := strings.TrimPrefix(err.Error(), errors.ErrUnsupported.Error()+": ")
+		return &apiError{http.StatusNotImplemented, "not_implemented", str(why)}
+	}
+	return c.done(backupError(err))
+}
+
+// deleteClosed handles DELETE /api/closed.
+func deleteClosed(c *call) error {
+	return c.done(c.s.broker.ReopenToClients(c.r.Context(), c.actor()))
+}
+
+// errClosedParameter refuses a change of the closed state as a global parameter, which would skip the checks and the
+// waits of putClosed and deleteClosed.
+var errClosedParameter = badRequest("use /api/closed to close and reopen the cluster")
