@@ -94,6 +94,7 @@ var faults = []fault{
 	{"drain", planned, retire("drain")},
 	{"leave", planned | leaves, retire("leave")},
 	{"rolling-restart", procedure, rollingRestart},
+	{"close", procedure, closeAndReopen},
 	{"replace-node", procedure | leaves, replaceNode},
 	{"force-lead", procedure | forces | needsThree, forceLead},
 

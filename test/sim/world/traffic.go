@@ -269,6 +269,7 @@ func (t *traffic) answer(m *message, confirmed bool) {
 
 func (t *traffic) confirm(m *message) {
 	t.checkSynced(m)
+	t.w.checkOpen(m)
 	m.confirmed = t.w.now()
 	t.w.report.Confirmed++
 }

@@ -44,6 +44,7 @@ type World struct {
 
 	defining []*definition // those that durably waits for
 	lastExit time.Duration // of any node
+	closedAt time.Duration // when the cluster answered that it is closed; 0 unless it is
 
 	round         *round
 	roundBegan    time.Duration
