@@ -34,7 +34,9 @@ type plan struct {
 
 // confirm shows a plan, and reports whether to carry it out. After a dry run the answer is false without an error.
 func (c *call) confirm(k consent, p plan) (bool, error) {
-	c.where = c.place()
+	if c.where == "" { // standby close --wait asks before it has a node
+		c.where = c.place()
+	}
 	if k.dryRun && c.json {
 		return false, c.printJSON(p.preview)
 	}

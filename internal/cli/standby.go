@@ -29,7 +29,8 @@ func standbyCommand() *cobra.Command {
 		Example: `  amqpd standby run copy --url http://standby:secret@site-a:15672
   amqpd standby status copy
   amqpd standby promote copy --url http://admin:secret@site-b:15672`,
-	}, forWholeCluster(standbyRunCommand()), standbyStatusCommand(), forWholeCluster(standbyPromoteCommand()), forWholeCluster(standbySwitchCommand()))
+	}, forWholeCluster(standbyRunCommand()), standbyStatusCommand(), forWholeCluster(standbyPromoteCommand()), forWholeCluster(standbySwitchCommand()),
+		forWholeCluster(standbyCloseCommand()), forWholeCluster(standbyReopenCommand()))
 }
 
 // standbyRun holds the flags of amqpd standby run.

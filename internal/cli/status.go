@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"amqpd/internal/closure"
 	"amqpd/internal/nodeclient"
 	"amqpd/internal/terminal"
 )
@@ -51,6 +52,7 @@ type finding struct {
 // status is all that amqpd status shows.
 type status struct {
 	overview overview
+	closed   closure.State
 	cluster  *clusterState // nil without the tag monitoring
 	health   struct {
 		Partial  bool
@@ -71,6 +73,11 @@ func showStatus(c *call, _ []string) error {
 	}
 	if c.json {
 		return c.printJSON(s.responses)
+	}
+	if s.closed.Closed {
+		c.println("Closed to clients %s.", s.closed.Origin())
+		c.println("amqpd standby reopen opens the cluster. Do not open it if another site has taken over.")
+		c.println("")
 	}
 	s.totals().Print(c.out)
 	c.println("")
@@ -98,6 +105,10 @@ func (c *call) readStatus() (s *status, err error) {
 		scope = []string{c.vhost}
 	}
 	if s.responses["overview"], err = c.fetch(path("overview"), &s.overview); err != nil {
+		return nil, err
+	}
+	s.responses["closed"], err = c.fetch(path("closed"), &s.closed)
+	if err != nil && !lacksRoute(err) { // releases before 0.9.0 cannot be closed
 		return nil, err
 	}
 	switch state, err := c.cluster(); {

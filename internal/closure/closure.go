@@ -12,9 +12,9 @@ const MaxReason = 1000
 // State says whether a cluster is closed. The zero value is an open cluster.
 type State struct {
 	Closed bool      `json:"closed"`
-	Reason string    `json:"reason"` // may be empty
-	User   string    `json:"user"`   // who gave the reason
-	Since  time.Time `json:"since"`  // closing a closed cluster does not change it
+	Reason string    `json:"reason"`         // may be empty
+	User   string    `json:"user"`           // who gave the reason
+	Since  time.Time `json:"since,omitzero"` // closing a closed cluster does not change it
 }
 
 // Parse reads a stored record, which is nil while the cluster is open. A record that cannot be read still means closed.

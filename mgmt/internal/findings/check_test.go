@@ -83,6 +83,18 @@ func TestCheck_FindsALateBackup(t *testing.T) {
 	}
 }
 
+func TestCheck_AClosedClusterExplainsItsPausedLinks(t *testing.T) {
+	state, s := meta.New(), threeNodes()
+	value := []byte(`{"user":"ann","reason":"moving"}`)
+	_, err := state.Apply(meta.PutGlobalParameter{Parameter: meta.GlobalParameter{Name: meta.ClosedParameter, Value: value}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Definitions = state.View()
+	s.Links = []Link{{LinkStatus: broker.LinkStatus{State: broker.LinkPaused, Error: broker.ErrClosed.Error()}}}
+	wantFindings(t, Check(s), "^critical closed.*ann.*moving")
+}
+
 func TestCheck_LateRepliesAreNotices(t *testing.T) {
 	s := threeNodes()
 	s.Unroutable = []broker.Unroutable{

@@ -2,8 +2,10 @@ package findings
 
 import (
 	"cmp"
+	"strings"
 
 	"amqpd/broker"
+	"amqpd/internal/apitext"
 )
 
 // Link is the snapshot of a shovel or a federation link.
@@ -16,7 +18,7 @@ func ofLinks(links []Link) (list []Finding) {
 	for i := range links {
 		l := &links[i]
 		trouble := either(l.State == "running", l.Blocked, l.Error)
-		if trouble == "" {
+		if trouble == "" || (l.State == broker.LinkPaused && strings.Contains(trouble, apitext.Closed)) { // ofClosure covers all links
 			continue
 		}
 		f := kindLink.found(Critical, "The shovel moves no messages: "+trouble, "Its messages wait at the source.")

@@ -79,6 +79,20 @@ func TestForcePromote_ProposesTheBestReplica(t *testing.T) {
 	must.Eventually(t, "all messages", func() bool { return nodes[1].ready("orders") == 3 })
 }
 
+func TestClosedCluster_HasABannerForEveryUser(t *testing.T) {
+	n := start(t)
+	n.addTenant()
+	n.must(http.MethodPut, "/closed", map[string]any{"reason": "moving to site B"})
+	p := n.loggedIn("ann", "pw")
+	p.visit("queues")
+	p.says(`The cluster is closed to clients by "guest"`)
+	p.says("moving to site B")
+	p.says("amqpd standby reopen")
+	p.fits("closed", "")
+	n.must(http.MethodDelete, "/closed", nil)
+	p.lacks("closed to clients")
+}
+
 // Two nodes fail one after the other, and the third is then restarted.
 func TestWithoutAMajority(t *testing.T) {
 	nodes := cluster(t, 3)

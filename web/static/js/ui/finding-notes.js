@@ -12,7 +12,7 @@ const mostNotes = 10;
 const recent = 12 * 3_600_000; // ms within which a time needs no date
 
 /** Whether every page shows a finding. @param {object} f */
-export const isBanner = (f) => ['memory_alarm', 'disk_alarm', 'no_majority', 'node_down'].includes(f.kind);
+export const isBanner = (f) => ['closed', 'memory_alarm', 'disk_alarm', 'no_majority', 'node_down'].includes(f.kind);
 
 const pages = { vhost: 'usage', user: 'usage', disk: 'usage', limit: 'limits', link: 'links', node: 'cluster', cluster: 'cluster' };
 
