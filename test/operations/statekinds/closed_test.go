@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	amqp10 "github.com/Azure/go-amqp"
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"amqpd/internal/apitext"
@@ -219,6 +220,34 @@ func TestClosed_NodeThatWasDownComesBackClosed(t *testing.T) {
 	late.refusesClients()
 	late.reopen()
 	connect(t, late.Node)
+}
+
+// The clients must learn that they can try again: a refusal for good makes many libraries give up.
+func TestClosed_RefusesOtherProtocolsForNow(t *testing.T) {
+	t.Parallel()
+	c := connect(t, amqpd.Start(t, withMQTT, "--stomp-listen=127.0.0.1:0"))
+	session10, err := amqp10.Dial(t.Context(), "amqp://guest:guest@"+c.Listener("amqp"), nil)
+	must.OK(t, err)
+	defer session10.Close()
+	c.closeCluster("")
+	<-session10.Done()
+	c.equal(fmt.Sprint(session10.Err(), " is forced"), strings.Contains(session10.Err().Error(), "amqp:connection:forced"), true)
+
+	exchange := func(protocol, greeting string) string {
+		conn, err := net.Dial("tcp", c.Listener(protocol))
+		must.OK(t, err)
+		defer conn.Close()
+		must.OK(t, conn.SetDeadline(time.Now().Add(must.Timeout)))
+		_, err = io.WriteString(conn, greeting)
+		must.OK(t, err)
+		must.OK(t, conn.(*net.TCPConn).CloseWrite())
+		answer, _ := io.ReadAll(conn)
+		return string(answer)
+	}
+	rest := field("MQTT") + "\x04\xc2\x00\x00" + field("sensor") + field("guest") + field("guest")
+	c.equal("MQTT's server unavailable", exchange("mqtt", string([]byte{0x10, byte(len(rest))})+rest), "\x20\x02\x00\x03")
+	answer := exchange("stomp", "CONNECT\naccept-version:1.2\nlogin:guest\npasscode:guest\n\n\x00")
+	c.equal("STOMP's answer "+answer, strings.Contains(answer, apitext.Closed), true)
 }
 
 func TestClosed_OnlyThroughItsOwnRoute(t *testing.T) {
