@@ -139,6 +139,8 @@ var operationBodies = []requestBody{
 		members: []input{{name: "value", doc: "As in the settings file: a string, a number, a boolean or a list of these", required: true}},
 		example: `{"value":"2GiB"}`,
 	},
+	{routes: []string{"PUT /api/standbys/{id}"}, members: standbyInputs, example: `{"name":"dr1"}`},
+	{routes: []string{"POST /api/preview/undo"}, members: undoInputs, closed: true, example: `{"vhost":"/","queues":["orders"]}`},
 	{routes: []string{"PUT /api/health/mutes/{id}"}, members: muteInputs, closed: true, example: `{"seconds":3600,"reason":"planned import"}`},
 	{
 		name: "NodeActionRequest", routes: []string{"POST /api/nodes/{node}/actions"},

@@ -35,6 +35,8 @@ var rights = []struct{ who, method, path, body string }{
 	{monitors, "DELETE", "/auth/attempts/amqpd@1/source", ""},
 	{policymakers + " outsider", "PUT", "/health/mutes/0123456789abcdef", `{"seconds":60}`}, // see TestMutes_OfTenants
 	{policymakers + " outsider", "DELETE", "/health/mutes/0123456789abcdef", ""},
+	{admins, "PUT", "/standbys/ID1", `{"name":"dr1"}`},
+	{tenants + " reader writer configurer", "POST", "/preview/undo", `{"vhost":"/","queues":["q"]}`},
 
 	{configurers, "PUT", "/exchanges/%2F/new", `{"type":"direct"}`},
 	{configurers, "DELETE", "/exchanges/%2F/x", ""},

@@ -180,6 +180,11 @@ var routes = []route{
 	{"GET", "/api/preview/pattern/{vhost}", policies, 0, getPatternMatches, "How many queues and exchanges a policy's pattern would match; not in RabbitMQ"},
 	{"GET", "/api/preview/queues/{vhost}/{queue}/mirroring", policies, 0, getMirroringProposal, "A policy that would give one queue three replicas and keep its other settings; not in RabbitMQ"},
 
+	// Standbys (standbys.go).
+	{"GET", "/api/standbys", monitor, 0, getStandbys, "The last report of each standby, with its state; not in RabbitMQ"},
+	{"PUT", "/api/standbys/{id}", administrator, jsonIn, putStandby, "Store a standby's report; used by amqpd standby; not in RabbitMQ"},
+	{"POST", "/api/preview/undo", anyLogin, jsonIn, previewUndo, "Whether a standby could undo the purge or deletion of queues or a virtual host, and how; not in RabbitMQ"},
+
 	// Backups (backup.go).
 	{"GET", "/api/backup", administrator, anyOut, getBackup, "A tar file with all definitions and messages; ?partial=true leaves out nodes that are down, and ?vhost=NAME all other virtual hosts; not in RabbitMQ"},
 	{"POST", "/api/backup/increment", administrator, blockIn | anyOut, offWitness(postIncrement), "An archive with what a standby lacks, compressed with zstd; used by amqpd standby; not in RabbitMQ"},

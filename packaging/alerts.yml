@@ -261,3 +261,20 @@ groups:
         annotations:
           summary: "The last good backup is too old"
           description: "Read the log of amqpd backup, and check the space on its volume."
+      # The nodes have these metrics from a standby's reports, and keep them when the standby stops. A standby serves them too.
+      - alert: AmqpdStandbyBehind
+        expr: >-
+          time() - max by (broker_cluster, standby, id) (amqpd_standby_point_timestamp_seconds)
+          > 2 * max by (broker_cluster, standby, id) (amqpd_standby_interval_seconds) + 180
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The standby on {{ $labels.standby }} has no recent complete point"
+          description: "It has stopped, fails or is behind. Run amqpd standby status there, and read its log."
+      - alert: AmqpdStandbyFailing
+        expr: max by (broker_cluster, standby, id) (amqpd_standby_failing) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The standby on {{ $labels.standby }} reports an error"
+          description: "Run amqpd standby status there, and check the space on its volume."

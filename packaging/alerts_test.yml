@@ -83,12 +83,15 @@ tests:
       - {series: 'amqpd_cluster_applied_index{instance="well"}', values: 5000x720}
       - {series: 'amqpd_backup_last_success_timestamp_seconds{instance="ill"}', values: 1x720}
       - {series: 'amqpd_backup_interval_seconds{instance="ill"}', values: 300x720}
+      - {series: 'amqpd_standby_point_timestamp_seconds{instance="ill"}', values: 1x720}
+      - {series: 'amqpd_standby_interval_seconds{instance="ill"}', values: 10x720}
+      - {series: 'amqpd_standby_failing{instance="ill"}', values: 1x720}
     promql_expr_test:
       - expr: count(ALERTS{alertstate="firing", instance="well"})
         eval_time: 12h
       - expr: count(count by (alertname) (ALERTS{alertstate="firing"}))
         eval_time: 12h
-        exp_samples: [{value: 32}]
+        exp_samples: [{value: 34}]
   # With both scrape jobs, an alert comes once and names its queue.
   - interval: 1m
     input_series:
@@ -146,3 +149,24 @@ tests:
       - expr: count by (broker_cluster) (ALERTS{alertname="AmqpdBackupOld", alertstate="firing"})
         eval_time: 27h
         exp_samples: [{labels: '{broker_cluster="loop"}', value: 1}, {labels: '{broker_cluster="timer"}', value: 1}]
+  # A standby is missed when its point stops moving, or if it never gets one. Reports that come once a minute are in time.
+  - interval: 1m
+    input_series:
+      - {series: 'amqpd_standby_point_timestamp_seconds{standby="well",instance="a"}', values: 0+60x30}
+      - {series: 'amqpd_standby_interval_seconds{standby="well",instance="a"}', values: 10x30}
+      - {series: 'amqpd_standby_failing{standby="well",instance="a"}', values: 0 1 1 0x27}
+      - {series: 'amqpd_standby_point_timestamp_seconds{standby="stopped",instance="a"}', values: 0+60x10 600x19}
+      - {series: 'amqpd_standby_point_timestamp_seconds{standby="stopped",instance="b"}', values: 0+60x10 600x19}
+      - {series: 'amqpd_standby_interval_seconds{standby="stopped",instance="a"}', values: 10x30}
+      - {series: 'amqpd_standby_point_timestamp_seconds{standby="hourly",instance="a"}', values: 1x30}
+      - {series: 'amqpd_standby_interval_seconds{standby="hourly",instance="a"}', values: 3600x30}
+      - {series: 'amqpd_standby_point_timestamp_seconds{standby="full",instance="a"}', values: 0x30}
+      - {series: 'amqpd_standby_interval_seconds{standby="full",instance="a"}', values: 10x30}
+      - {series: 'amqpd_standby_failing{standby="full",instance="a"}', values: 1x30}
+    promql_expr_test:
+      - expr: count by (standby) (ALERTS{alertname=~"AmqpdStandby.*", alertstate="firing"})
+        eval_time: 14m
+        exp_samples: [{labels: '{standby="full"}', value: 2}]
+      - expr: count by (standby) (ALERTS{alertname=~"AmqpdStandby.*", alertstate="firing"})
+        eval_time: 17m
+        exp_samples: [{labels: '{standby="full"}', value: 2}, {labels: '{standby="stopped"}', value: 1}]

@@ -45,6 +45,7 @@ var layers = []layer{
 	{"internal/importer", 6, nil},
 	{"internal/backup", 6, []string{"github.com/klauspost/compress/zstd"}},
 	{"internal/operation", 3, nil},
+	{"internal/standbyreport", 3, nil},
 	{"internal/controlsocket", 3, nil},
 	{"internal/spelling", -1, nil},
 	{"internal/nodeclient", 2, nil},

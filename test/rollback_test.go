@@ -49,9 +49,10 @@ var sinceRelease = map[string]decision{
 	"x-amqpd-recovered-from":       {harmless: "the release ignores an argument that it does not know"},
 	"x-amqpd-recovered-from-vhost": {harmless: "the release ignores an argument that it does not know"},
 
-	"FeatureClosing":  {heldBy: "FeatureClosing"},
-	"internal_closed": {heldBy: "FeatureClosing"},
-	"closed":          {heldBy: "FeatureClosing"},
+	"FeatureClosing":    {heldBy: "FeatureClosing"},
+	"internal_closed":   {heldBy: "FeatureClosing"},
+	"closed":            {heldBy: "FeatureClosing"},
+	"internal_standby_": {harmless: "the release shows a standby's report as an ordinary global parameter, and reads nothing from it"},
 
 	"the upgrade from 0.8.0 is final": {harmless: "no node sets the format while the upgrade is held"},
 }

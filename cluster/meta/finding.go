@@ -11,9 +11,13 @@ const (
 	AnnouncedPrefix = "internal_announced_" // to the webhook
 )
 
-// IsFindingRecord reports whether a global parameter holds a record about a finding.
+// StandbyPrefix begins the name of the global parameter that holds the last report of a standby. The standby's ID follows.
+const StandbyPrefix = "internal_standby_"
+
+// IsFindingRecord reports whether a global parameter holds a record about a finding, or a standby's report, from which
+// findings are made.
 func IsFindingRecord(name string) bool {
-	return strings.HasPrefix(name, MutedPrefix) || strings.HasPrefix(name, AnnouncedPrefix)
+	return strings.HasPrefix(name, MutedPrefix) || strings.HasPrefix(name, AnnouncedPrefix) || strings.HasPrefix(name, StandbyPrefix)
 }
 
 // FindingRecords decodes the records with a prefix, by the IDs of their findings. It skips those that are not a T.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"amqpd/internal/standbyreport"
 	"amqpd/internal/terminal"
 )
 
@@ -44,13 +45,28 @@ func (k *consent) purgeQueue(c *call, args []string) error {
 	if held := orZero(q.Unacked); held > 0 {
 		loss += fmt.Sprintf(", except for the %s that consumers hold", terminal.Number(held))
 	}
-	if proceed, err := c.confirm(*k, plan{question: "Purge the queue?", losses: []string{loss + "."}, preview: result}); !proceed {
+	p := plan{question: "Purge the queue?", losses: []string{loss + "."}, hints: c.undoHints(q.Name), preview: result}
+	if proceed, err := c.confirm(*k, p); !proceed {
 		return err
 	}
 	if err := c.do(http.MethodDelete, path("queues", c.vhost, q.Name, "contents"), nil, nil); err != nil {
 		return c.orMissing(err, queues, q.Name)
 	}
 	return c.report(result, "Purged the queue %q.", q.Name)
+}
+
+// undoHints says whether a standby could bring back the messages of a queue. It says nothing if the cluster has no standby,
+// or if the node cannot tell, as one of an earlier release cannot.
+func (c *call) undoHints(queue string) []string {
+	var undo standbyreport.Undo
+	err := c.do(http.MethodPost, path("preview", "undo"), object{"vhost": c.vhost, "queues": []string{queue}}, &undo)
+	switch {
+	case err != nil || undo.Text == "":
+		return nil
+	case undo.Command == "":
+		return []string{undo.Text}
+	}
+	return []string{undo.Text, "To undo, run this on the standby, with the URL of this cluster: " + undo.Command}
 }
 
 func queueDeleteCommand() *cobra.Command {
@@ -83,6 +99,9 @@ func (k *consent) deleteQueue(c *call, args []string) error {
 		q.Messages = &depth
 	}
 	p := q.deletionPlan(len(bindings))
+	if len(p.losses) > 0 {
+		p.hints = c.undoHints(q.Name)
+	}
 	if proceed, err := c.confirm(*k, p); !proceed {
 		return err
 	}

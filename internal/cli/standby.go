@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"os/signal"
 	"regexp"
@@ -34,7 +36,10 @@ func standbyCommand() *cobra.Command {
 }
 
 // standbyRun holds the flags of amqpd standby run.
-type standbyRun struct{ standby.Options }
+type standbyRun struct {
+	standby.Options
+	metricsListen string
+}
 
 func standbyRunCommand() *cobra.Command {
 	var s standbyRun
@@ -56,6 +61,7 @@ The directory has your messages and password hashes, and only its owner can read
 	cmd.Flags().DurationVar(&s.Interval, "interval", standby.DefaultInterval, "the `duration` between two rounds")
 	cmd.Flags().DurationVar(&s.Keep, "keep", standby.DefaultKeep, "keep the points of this `duration` before the newest complete one")
 	cmd.Flags().StringVar(&s.Exclude, "exclude", "", "copy no messages of the queues whose names match this `pattern`")
+	cmd.Flags().StringVar(&s.metricsListen, "metrics-listen", "", "serve /metrics on this `address`, such as :15693, without a login")
 	newCommand(cmd, s.run)
 	cmd.Flags().Lookup("json").Usage = "write the log as JSON"
 	return cmd
@@ -77,6 +83,17 @@ func (s *standbyRun) run(c *call, args []string) (err error) {
 	if c.json {
 		s.Log = slog.New(slog.NewJSONHandler(c.errOut, nil))
 	}
+	var metrics net.Listener
+	if s.metricsListen != "" {
+		if _, _, err := net.SplitHostPort(s.metricsListen); err != nil {
+			return usageError("--metrics-listen needs an address with a port, such as :15693")
+		}
+		metrics, err = net.Listen("tcp", s.metricsListen)
+		if err != nil {
+			return fmt.Errorf("--metrics-listen: %s", err.Error()) // the error is not about a node
+		}
+		defer metrics.Close()
+	}
 	follower, err := standby.Start(s.Options)
 	if err != nil {
 		return err
@@ -92,6 +109,15 @@ func (s *standbyRun) run(c *call, args []string) (err error) {
 			s.Log.Warn("the directory cannot have a socket, so amqpd standby switch will not work", slog.Any("error", err))
 		}
 	})
+	serving.Go(func() { follower.Report(ctx) })
+	if metrics != nil {
+		s.Log.Info("the standby serves its metrics", slog.String("address", metrics.Addr().String()))
+		serving.Go(func() {
+			if err := follower.ServeMetrics(ctx, metrics); err != nil {
+				s.Log.Warn("the metrics are no longer served", slog.Any("error", err))
+			}
+		})
+	}
 	follower.Run(ctx)
 	serving.Wait()
 	s.Log.Info("the standby has stopped")

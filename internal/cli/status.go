@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"amqpd/internal/closure"
 	"amqpd/internal/nodeclient"
+	"amqpd/internal/standbyreport"
 	"amqpd/internal/terminal"
 )
 
@@ -63,6 +65,7 @@ type status struct {
 		Count int `json:"filtered_count"`
 		Items []struct{ Vhost, Name string }
 	}
+	standbys  []standbyreport.Shown // nil without the tag monitoring
 	responses map[string]json.RawMessage
 }
 
@@ -118,6 +121,14 @@ func (c *call) readStatus() (s *status, err error) {
 	case !nodeclient.HasStatus(err, http.StatusUnauthorized):
 		return nil, err
 	}
+	if s.cluster != nil {
+		switch response, err := c.fetch(path("standbys"), &s.standbys); {
+		case err == nil:
+			s.responses["standbys"] = response
+		case !nodeclient.HasStatus(err, http.StatusNotFound): // releases before 0.9.0 have no standbys
+			return nil, err
+		}
+	}
 	if !before080.MatchString(s.overview.Version) {
 		route := path(append([]string{"queues"}, scope...)...) + "?replicas=one&page=1&page_size=5&columns=vhost,name"
 		if s.responses["unreplicated"], err = c.fetch(route, &s.unreplicated); err != nil {
@@ -137,7 +148,19 @@ func (s *status) totals() *terminal.Table {
 	table.Add("Clients", terminal.Counted(o.Objects.Connections, "connection")+", "+terminal.Counted(o.Objects.Consumers, "consumer"))
 	table.Add("Messages", fmt.Sprintf("%s ready, %s unacknowledged", terminal.Number(o.Messages.Ready), terminal.Number(o.Messages.Unacked)))
 	table.Add("Rates", fmt.Sprintf("%v published, %v delivered, %v acknowledged", o.MessageStats.Publish, o.MessageStats.Deliver, o.MessageStats.Ack))
+	for i := range s.standbys {
+		table.Add("Standby", describeReport(&s.standbys[i]))
+	}
 	return table
+}
+
+// describeReport gives the age that the point had at the report. A standby that is well has newer points by now.
+func describeReport(s *standbyreport.Shown) string {
+	age := func(ms int64) time.Duration { return (time.Duration(ms) * time.Millisecond).Round(time.Second) }
+	if !s.HasPoint {
+		return fmt.Sprintf("%s is %s: it had no complete point at its report %s ago", s.Name, s.State, age(s.ReportAge))
+	}
+	return fmt.Sprintf("%s is %s: its last complete point was %s old at its report %s ago", s.Name, s.State, age(s.PointAge), age(s.ReportAge))
 }
 
 func (s *status) printUnreplicated(c *call) {

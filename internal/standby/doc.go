@@ -30,5 +30,6 @@
 //	follower.go        the running standby, with primary.go (its connection), round.go (one answer) and upkeep.go
 //	status.go          what a person or a monitor wants to know
 //	promotion.go       what a promotion asks first
+//	report.go          what the standby tells the primary about itself; metrics.go tells Prometheus
 //	control.go         the socket through which other commands reach the running standby
 package standby

@@ -44,6 +44,10 @@ func Differs(own *meta.View, c meta.Command, password string) (bool, error) {
 	if backedUp { // a timer may back up a node that was never used
 		same = append(same, meta.PutGlobalParameter{Parameter: *lastBackup})
 	}
+	for id := range meta.FindingRecords[struct{}](own, meta.StandbyPrefix) { // a standby may follow such a node too
+		report, _ := own.GlobalParameter(meta.StandbyPrefix + id)
+		same = append(same, meta.PutGlobalParameter{Parameter: *report})
+	}
 	for v := range own.Vhosts() {
 		if _, has := own.Exchange(v.Name, event.Exchange); has {
 			if _, usual := first.View().Vhost(v.Name); !usual {

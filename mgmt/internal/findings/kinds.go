@@ -36,6 +36,7 @@ var (
 	kindTickTime    = kind("net_ticktime", "node", 29, "Mixed values of cluster-net-ticktime", "net-ticktime")
 	kindClockSkew   = kind("clock_skew", "node", 30, "Wrong clocks", "clock skew")
 	kindBackupLate  = kind("backup_late", "cluster", 32, "Late backups", "late backup")
+	kindStandby     = kind("standby", "cluster", 33, "Standbys that are not current", "standby")
 	kindWebhook     = kind("webhook", "node", 31, "Webhooks that fail", "webhook")
 )
 

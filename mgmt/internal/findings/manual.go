@@ -36,6 +36,7 @@ var manualSections = map[string]string{
 	"net_ticktime": "reference/cluster#while-a-node-is-down",
 	"clock_skew":   "reference/cluster#if-health-reports-clock-skew",
 	"backup_late":  "run/backup#back-up-on-a-schedule",
+	"standby":      "run/standby#watch-the-standby",
 	"webhook":      "reference/alerts#the-webhook",
 
 	"quota":          "run/quotas#publishers-are-blocked-because-a-virtual-host-has-reached-its-quota",

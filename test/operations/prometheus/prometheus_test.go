@@ -81,6 +81,7 @@ func TestRulesAndDashboardHaveData(t *testing.T) {
 	_, err := n.Channel().Consume("quorum", "", false, false, false, false, nil)
 	must.OK(t, err)
 
+	n.Ask("PUT", "/api/standbys/ID1", `{"name":"dr1","interval":10000,"has_point":true}`)
 	backups := amqpd.Command("backup", t.TempDir(), "--keep", "1", "--every", "1h", "--data-dir", n.Data())
 	must.OK(t, backups.Start())
 	t.Cleanup(func() {

@@ -13,6 +13,7 @@ import { say } from '../ui/dialog.js';
 import { FindingNotes, pageOf } from '../ui/finding-notes.js';
 import { useFindings } from '../ui/findings.js';
 import { NodeState } from '../ui/node-state.js';
+import { Standbys } from '../ui/standbys.js';
 import { Timeline } from '../ui/timeline.js';
 import { zoneTitle } from '../domain/zones.js';
 import { NodeActions, RebalanceButton } from './node-actions.js';
@@ -26,6 +27,7 @@ export function Cluster() {
     <${Page} title="Cluster" lead="The nodes, and what depends on each of them."
       actions=${may.administer() && cluster.data?.clustered && html`<${RebalanceButton} />`}>
       ${may.monitor() && html`<${Loaded} poll=${cluster}>${(c) => html`<${Members} cluster=${c} nodes=${nodes.data || []} />`}<//>`}
+      ${may.monitor() && html`<${Standbys} />`}
       <${Timeline} />
       ${name.data && html`<${Rename} current=${name.data.name} />`}
     <//>`;

@@ -20,6 +20,7 @@ import { FindingNote, isBanner, pageOf } from '../ui/finding-notes.js';
 import { useFindings } from '../ui/findings.js';
 import { ClientURLs } from '../ui/client-urls.js';
 import { InDelayedExchanges } from '../ui/usage.js';
+import { Standbys } from '../ui/standbys.js';
 
 /** The page. */
 export function Overview() {
@@ -32,7 +33,7 @@ export function Overview() {
         ${o.listeners && isUnused(o) && html`<${FirstClient} />`}
         <${Totals} overview=${o} />
         <div class="grid two"><${QueuedChart} id="overview" object=${withoutStreams(o.queue_totals)} /><${RatesChart} id="overview" stats=${o.message_stats} /></div>
-        ${may.monitor() && html`<${Nodes} />`}
+        ${may.monitor() && html`<${Nodes} /><${Standbys} />`}
         <${Churn} rates=${o.churn_rates} />
         ${o.listeners && html`<${Ports} overview=${o} />`}
       `}<//>

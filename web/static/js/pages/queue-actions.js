@@ -9,6 +9,7 @@ import { setPref } from '../core/prefs.js';
 import { isUnreported, lastLength, waitsForNode, waysToDelete } from '../domain/availability.js';
 import { Menu } from '../ui/menu.js';
 import { Dialog, ask, attempt, confirm } from '../ui/dialog.js';
+import { Undo } from '../ui/undo.js';
 import { ChangeArguments } from './queue-arguments.js';
 
 const where = (q) => at('queues', q.vhost, q.name);
@@ -28,6 +29,8 @@ const Refusal = ({ title, text, ways = [], done }) => html`
     </div>
   <//>`;
 
+const undo = (q) => () => html`<${Undo} vhost=${q.vhost} queues=${[q.name]} />`;
+
 const unknownLoss = (q) => `an unknown number of messages. ${lastLength(q)}`;
 
 function purge(q) {
@@ -39,6 +42,7 @@ function purge(q) {
     text: 'Unacknowledged messages are kept. Purged messages are not dead-lettered.',
     lost: isUnreported(q) ? [unknownLoss(q)] : ['ready', 'delayed', 'prepared'].filter((state) => state === 'ready' || q[`messages_${state}`] > 0)
       .map((state) => plural(q[`messages_${state}`] ?? 0, `${state} message`)),
+    more: undo(q),
     run: () => del(`${where(q)}/contents`), said: `Queue “${q.name}” purged`, next: refresh,
   });
 }
@@ -55,6 +59,7 @@ function remove(q) {
   if (q.consumers > 0) lost.push(`${plural(q.consumers, 'consumer')} will be cancelled`);
   return confirm({
     title: `Delete the queue “${q.name}”?`, action: 'Delete queue', lost, word: isUnreported(q) || q.messages > 1000 ? q.name : undefined,
+    more: undo(q),
     run: () => del(where(q), { parts: [at('stream', q.vhost, q.name)] }), said: `Queue “${q.name}” deleted`, next: () => go(href(['queues'])),
   });
 }

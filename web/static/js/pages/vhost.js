@@ -13,6 +13,7 @@ import { QueuedChart, RatesChart, DataChart } from '../ui/rates.js';
 import { useFindings } from '../ui/findings.js';
 import { Permissions } from '../ui/permissions.js';
 import { confirm, attempt } from '../ui/dialog.js';
+import { Undo } from '../ui/undo.js';
 
 const start = (vhost, node) => attempt(() => post(at('vhosts', vhost, 'start', node)), 'Virtual host started').then(refresh);
 
@@ -50,6 +51,7 @@ export function VhostPage({ name }) {
       v ? plural(v.messages ?? 0, 'message') + (someDown ? ', and those in queues that are unavailable now' : '') : 'all its messages',
       'all its exchanges, bindings, policies, limits and permissions', 'clients in it are disconnected',
     ],
+    more: () => html`<${Undo} vhost=${name} />`,
     run: () => del(path, { parts: [at('queues', name)] }), said: `Virtual host “${name}” deleted`, next: () => go(href(['vhosts'])),
   });
   return html`
