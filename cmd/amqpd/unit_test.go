@@ -14,10 +14,10 @@ import (
 	"amqpd/internal/exitcode"
 )
 
-// unit reads packaging/amqpd.service into a map by key.
-func unit(t *testing.T) map[string]string {
+// unit reads a unit in the folder packaging into a map by key.
+func unit(t *testing.T, name string) map[string]string {
 	t.Helper()
-	text, err := os.ReadFile("../../packaging/amqpd.service")
+	text, err := os.ReadFile("../../packaging/" + name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +34,7 @@ func unit(t *testing.T) map[string]string {
 // RestartPreventExitStatus= to the way the process exits in each situation. It covers more ways to exit
 // than test/operations/engines tries under systemd itself.
 func TestUnit_RestartsOnlyWhenUseful(t *testing.T) {
-	u := unit(t)
+	u := unit(t, "amqpd.service")
 	if u["Restart"] != "on-failure" || u["StartLimitIntervalSec"] != "0" || !strings.Contains(u["After"]+u["Wants"], "network-online.target") {
 		t.Fatalf("the rules are others than this test knows: %v", u)
 	}
@@ -86,11 +86,25 @@ func TestUnit_RestartsOnlyWhenUseful(t *testing.T) {
 
 // The unit's command line is valid.
 func TestUnit_Command(t *testing.T) {
-	words := strings.Fields(unit(t)["ExecStart"])
+	words := strings.Fields(unit(t, "amqpd.service")["ExecStart"])
 	flags := pflag.NewFlagSet("unit", pflag.ContinueOnError)
 	config.AddFlags(flags)
 	if err := flags.Parse(words[1:]); err != nil || filepath.Base(words[0]) != "amqpd" || flags.NArg() > 0 {
 		t.Errorf("%q: %v", words, err)
+	}
+}
+
+// The standby's unit takes the primary from the environment. It is not restarted if that has a mistake.
+func TestUnit_Standby(t *testing.T) {
+	u := unit(t, "amqpd-standby.service")
+	line := strings.NewReplacer("/var/lib/"+u["StateDirectory"], t.TempDir(), "$STANDBY_FLAGS", "--keep 48h").Replace(u["ExecStart"])
+	cmd := amqpd(t, strings.Fields(line)[1:]...)
+	cmd.Env = append(cmd.Environ(), "AMQPD_URL=no-url")
+	var out strings.Builder
+	cmd.Stdout, cmd.Stderr = &out, &out
+	_ = cmd.Run() // the exit status is checked below
+	if cmd.ProcessState.String() != "exit status "+u["RestartPreventExitStatus"] || !strings.Contains(out.String(), "several such URLs") {
+		t.Errorf("%s ended with %v: %s", line, cmd.ProcessState, &out)
 	}
 }
 

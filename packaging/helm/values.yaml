@@ -90,6 +90,19 @@ backup:
   resources:
     requests: {cpu: 100m, memory: 256Mi}
 
+# A standby that copies the cluster of another site to its own volume; see docs/run/standby.md. With replicas: 0 the
+# release runs nothing else. After a disaster, raise replicas, and promote the standby into those nodes.
+standby:
+  enabled: false
+  # A Secret whose key url lists the primary's nodes: https://USER:PASSWORD@node1:15671,https://node2:15671
+  # Its other keys, such as a CA's certificate, are files in /etc/amqpd/primary.
+  existingSecret: ""
+  flags: [] # of amqpd standby run, such as --keep=48h
+  size: 20Gi # Kubernetes does not let an upgrade change this or the class
+  storageClass: ""
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+
 # How long each of the three steps before a pod stops may take. Two wait for other replicas to be in sync.
 stopStepSeconds: 60
 

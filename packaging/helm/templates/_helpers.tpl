@@ -13,6 +13,14 @@
 {app.kubernetes.io/name: amqpd-backup, app.kubernetes.io/instance: {{ quote .Release.Name }}}
 {{- end }}
 
+{{- define "amqpd.standbyName" -}}
+{{ include "amqpd.name" . | trunc 44 | trimSuffix "-" }}-standby
+{{- end }}
+
+{{- define "amqpd.standbyLabels" -}}
+{app.kubernetes.io/name: amqpd-standby, app.kubernetes.io/instance: {{ quote .Release.Name }}}
+{{- end }}
+
 {{- define "amqpd.secret" -}}
 {{ .Values.auth.existingSecret | default (include "amqpd.name" .) }}
 {{- end }}

@@ -22,6 +22,15 @@ spec:
       ports:
         - port: {{ (include "amqpd.ports" . | fromJson).cluster | default 25672 | int }}
     {{- end }}
+    {{- if and (.Values.standby | default dict).enabled $clients }}{{/* a promotion runs in the standby's pod */}}
+    - from:
+        - podSelector:
+            matchLabels: {{ include "amqpd.standbyLabels" . }}
+      ports:
+        {{- range $clients }}
+        - port: {{ . }}
+        {{- end }}
+    {{- end }}
     {{- range $peers, $ports := dict "clients" $clients "metrics" $metrics }}
     {{- if $ports }}{{/* a rule without ports would open all */}}
     - from: {{ get $policy $peers | default list | toJson }}

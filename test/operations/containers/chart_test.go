@@ -27,6 +27,7 @@ func TestChart_Values(t *testing.T) {
 	needHelm(t)
 	const onlyTLS = "tls.only=true,tls.existingSecret=c,"
 	const backup = "backup.enabled=true,backup.existingClaim=b,"
+	const standby = "standby.enabled=true,standby.existingSecret=primary,"
 	for _, c := range []struct {
 		values, has, lacks string // lacks is a list of words
 		refused            bool
@@ -49,6 +50,13 @@ func TestChart_Values(t *testing.T) {
 		{values: backup + "backup.keep=0", has: "keep", refused: true},
 		{values: backup + "settings.cluster-secret=s", has: "cluster-secret", refused: true},
 		{values: "backup.enabled=true", has: "backup.existingClaim", refused: true},
+		{values: "replicas=3", lacks: "standby"},
+		{values: standby + "replicas=0", has: `{name: AMQPD_URL, valueFrom: {secretKeyRef: {name: "primary", key: url}}}`},
+		{values: standby + "standby.flags={--keep=48h}", has: `args: ["--keep=48h"]`},
+		{values: standby + "standby.size=1Ti", has: "requests: {storage: 1Ti}"},
+		{values: standby + "serviceMonitor.enabled=true", has: `{port: metrics, interval: "30s"}`},
+		{values: standby + "networkPolicy.enabled=true", has: "            matchLabels: {app.kubernetes.io/name: amqpd-standby"},
+		{values: "standby.enabled=true", has: "standby.existingSecret", refused: true},
 		{values: "replicas=0,priorityClassName=high", has: `priorityClassName: "high"`},
 	} {
 		out, err := render("--set", c.values)

@@ -85,7 +85,7 @@ func TestImage_PackagesAndPorts(t *testing.T) {
 }
 
 func TestImage(t *testing.T) {
-	for _, name := range []string{"bitnami", "operator"} {
+	for _, name := range []string{"bitnami", "operator", "standby"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			runScenario(t, "testdata/image/"+name+".sh", "curl", "setpriv", "useradd")

@@ -51,7 +51,7 @@ does() {
 }
 retire() { chroot "$root" sh -c "systemctl disable $1; systemctl stop $1"; }
 
-stops=$'stop amqpd-backup\nstop amqpd'
+stops=$'stop amqpd-backup\nstop amqpd-standby\nstop amqpd'
 
 machine plain
 does 'start amqpd' enabled -i /run/amqpd.deb
@@ -65,6 +65,16 @@ does '' disabled -i /run/amqpd.deb
 does "$stops" disabled -P amqpd
 [ -e "$root/var/lib/amqpd/FORMAT" ] || fail "purging deletes the data"
 does 'start amqpd' enabled -i /run/amqpd.deb
+
+machine standby
+does 'start amqpd' enabled -i /run/amqpd.deb
+[ -s "$root/lib/systemd/system/amqpd-standby.service" ] || fail "the package lacks the standby's unit"
+chroot "$root" sh -c 'systemctl enable amqpd-standby; systemctl start amqpd-standby'
+install -D /dev/null "$root/var/lib/amqpd-standby/000000000001.full"
+does $'restart amqpd-standby\nrestart amqpd' enabled -i /run/amqpd.deb
+does "$stops" disabled -P amqpd
+[ -e "$root/var/lib/amqpd-standby/000000000001.full" ] || fail "purging deletes the standby's points"
+[ ! -L "$root/etc/systemd/system/multi-user.target.wants/amqpd-standby.service" ] || fail "purging leaves the standby enabled"
 
 machine forbidden
 printf '#!/bin/sh\nexit 101\n' | install /dev/stdin "$root/usr/sbin/policy-rc.d"
