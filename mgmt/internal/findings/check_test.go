@@ -127,6 +127,7 @@ func TestViewer_SeesWhatTheAPIWouldShow(t *testing.T) {
 		{Kind: kindRefusals, Vhost: "shop"}:              {false, true},
 		{Kind: kindNodeDown, Node: "a"}:                  {false, true},
 		{Kind: kindNoMajority}:                           {true, true},
+		{Kind: kindClosed}:                               {true, true},
 		{Kind: kindDiskAlarm, Node: "a"}:                 {true, true},
 	} {
 		f := &Finding{Key: key}

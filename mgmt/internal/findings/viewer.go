@@ -13,7 +13,7 @@ type Viewer struct {
 // Sees reports whether the viewer may know of a finding.
 func (v *Viewer) Sees(f *Finding) bool {
 	switch {
-	case v.Administrator, f.isAlarm(), f.IsLostMajority(): // these stop the clients of every tenant
+	case v.Administrator, f.isAlarm(), f.IsLostMajority(), f.Kind == kindClosed: // these stop the clients of every tenant
 		return true
 	case f.Subject == "queue", f.Subject == "exchange":
 		return v.MayEnter(f.Vhost)
