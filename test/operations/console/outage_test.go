@@ -90,7 +90,7 @@ func TestClosedCluster_HasABannerForEveryUser(t *testing.T) {
 	p.says("amqpd standby reopen")
 	p.fits("closed", "")
 	n.must(http.MethodDelete, "/closed", nil)
-	p.lacks("closed to clients")
+	p.until("the banner to go", "!document.body.innerText.includes('closed to clients')")
 }
 
 // Two nodes fail one after the other, and the third is then restarted.
