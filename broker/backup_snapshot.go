@@ -46,7 +46,10 @@ func (q savedQueue) Identity() backup.Identity {
 	return backup.Identity{ID: q.id, Vhost: def.Vhost, Name: def.Name, Leads: true}
 }
 
-func (q savedQueue) WithCore(f func(core *queue.Queue)) {
+func (q savedQueue) WithCore(f func(core *queue.Queue)) { q.readCore(f) }
+
+// readCore calls f under the queue's lock, unless the queue is a stream or is gone. f must not change the queue.
+func (q *localQueue) readCore(f func(core *queue.Queue)) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if !q.gone && q.led == nil {
@@ -63,8 +66,12 @@ func (q savedQueue) StreamLog() *stream.Log {
 	return q.led.log
 }
 
-// EndSnapshot counts dead letters as messages of the queue.
-func (q savedQueue) EndSnapshot(s *queue.Snapshot) (parts []backup.Snapshot) {
+func (q savedQueue) EndSnapshot(s *queue.Snapshot) []backup.Snapshot {
+	return q.endSnapshot(s, q.Identity().Leads)
+}
+
+// endSnapshot takes the last step of a snapshot. Dead letters count as messages of the queue.
+func (q *localQueue) endSnapshot(s *queue.Snapshot, leads bool) (parts []backup.Snapshot) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	own := backup.Snapshot{Queued: s, Read: func(r *store.Reader, e *store.Entry) ([]byte, error) { return q.read(r, e.Seq, e.Pos) }}
@@ -80,7 +87,7 @@ func (q savedQueue) EndSnapshot(s *queue.Snapshot) (parts []backup.Snapshot) {
 		parts = append(parts, backup.Snapshot{Part: backup.Part{ID: q.id, Departing: true}})
 	}
 	q.b.store.RetainAll(q.core.EndSnapshot(s, routed))
-	own.Part = backup.Part{ID: q.id, Messages: s.Messages, Leads: q.Identity().Leads}
+	own.Part = backup.Part{ID: q.id, Messages: s.Messages, Leads: leads}
 	own.Archived = handling.Archiver{}.Archived
 	if q.delays == nil {
 		mayWait := q.headers != nil || q.core.Waiting() > 0

@@ -189,6 +189,11 @@ var operationBodies = []requestBody{
 		}}},
 		example: `{"links":[{"vhost":"/","component":"shovel","name":"to-archive","paused":true}]}`,
 	},
+	{
+		name: "IncrementRequest", routes: []string{"POST /api/backup/increment"},
+		members: []input{{name: "budget", kind: "integer", doc: "The bytes of messages that each node may send. The other fields say what the standby holds"}},
+		example: `{"budget":67108864}`,
+	},
 	// The fields of this body are the names of the positions in a backup, so the schema allows any.
 	{name: "RestorePositionsRequest", routes: []string{"POST /api/restore/positions"}, example: `{}`},
 }

@@ -187,7 +187,7 @@ var routes = []route{
 
 	// Backups (backup.go).
 	{"GET", "/api/backup", administrator, anyOut, getBackup, "A tar file with all definitions and messages; ?partial=true leaves out nodes that are down, and ?vhost=NAME all other virtual hosts; not in RabbitMQ"},
-	{"POST", "/api/backup/increment", administrator, blockIn | anyOut, offWitness(postIncrement), "An archive with what a standby lacks, compressed with zstd; used by amqpd standby; not in RabbitMQ"},
+	{"POST", "/api/backup/increment", administrator, largeIn | anyOut, offWitness(postIncrement), "An archive with what a standby lacks, compressed with zstd; used by amqpd standby; not in RabbitMQ"},
 	{"POST", "/api/restore/queues/{vhost}/{queue}", administrator, blockIn | anyOut, onQueueLeader(restoreMessages), "Add a block of a backup to a queue; used by amqpd restore; not in RabbitMQ"},
 	{"POST", "/api/restore/exchanges/{vhost}/{exchange}", administrator, blockIn | anyOut, restoreMessages, "Add a block of a backup to a delayed exchange; used by amqpd restore; not in RabbitMQ"},
 	{"POST", "/api/restore/retained/{vhost}", administrator, blockIn | anyOut, offWitness(restoreRetained), "Retain the messages in a block of a backup; used by amqpd restore; not in RabbitMQ"},

@@ -68,6 +68,9 @@ type world struct {
 	ids      map[store.Key]*promised
 	newest   map[uint64]store.Pos // by group: the last delivery since the last crash
 	lastKey  uint64
+
+	afterStep func() // may be nil
+	crashes   int
 }
 
 // logged is a record of the log: an entry, or with only Seq set its settlement.
@@ -144,6 +147,9 @@ func (w *world) run() (err error) {
 			steps[w.rnd.IntN(len(steps))]()
 		}
 		w.perform()
+		if w.afterStep != nil {
+			w.afterStep()
+		}
 	}
 	w.drain()
 	return nil
@@ -204,6 +210,7 @@ func (w *world) lead() {
 
 // crash loses some of the unsafe records. Those that survive are not safe yet: they may be on one replica only.
 func (w *world) crash() {
+	w.crashes++
 	w.log = w.log[:w.safe+w.rnd.IntN(len(w.log)-w.safe+1)]
 	w.note("crash at record %d", len(w.log))
 	for _, m := range w.messages {

@@ -52,6 +52,9 @@ func TestHelp_ExamplesCanBePasted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	if err := os.Mkdir(filepath.Join(dir, "copy"), 0o700); err != nil {
+		t.Fatal(err)
+	}
 	var visit func(*cobra.Command)
 	visit = func(cmd *cobra.Command) {
 		for _, args := range pastedExamples(t, cmd, dir) {

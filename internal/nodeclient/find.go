@@ -91,10 +91,10 @@ func (t Target) Find(ctx context.Context) (*Client, error) {
 // of the two clusters the person means.
 func (t Target) checkSameCluster(ctx context.Context, byURL *Client) error {
 	here, err := local(ctx, t.DataDir, true)
-	defer here.Close()
 	if err != nil {
 		return nil //nolint:nilerr // only the URL leads to a node
 	}
+	defer here.Close()
 	probe := &Client{Identity: byURL.Identity, Base: byURL.Base, http: byURL.http}
 	if errors.Is(probe.selectTarget(ctx, here.Node), errOtherNode) {
 		return fmt.Errorf("--url leads to %s, and --data-dir to %s; give only one of these flags", byURL.Node, here.Node)

@@ -120,9 +120,10 @@ func (l *listing) load(number uint64) (*state, error) {
 // Directory is a standby's directory that is open for reading. A standby that runs meanwhile removes no file.
 type Directory struct {
 	*listing
-	lock    *os.File
-	points  []Point
-	Damaged []error // the files that were left out
+	lock       *os.File
+	points     []Point
+	Damaged    []error      // the files whose index is damaged
+	unreadable []storedFile // those, and the rounds that follow such a file or a missing one
 }
 
 // IsDirectory reports whether a path is a directory, and so may be that of a standby rather than an archive.
@@ -172,11 +173,12 @@ func (d *Directory) readPoints(visit func(storedFile, *index)) error {
 		last := len(d.points) - 1
 		follows := last >= 0 && d.points[last].Number+1 == f.number
 		if !f.isFull && !follows {
+			d.unreadable = append(d.unreadable, f)
 			continue
 		}
 		x, err := readIndex(d.path(f))
 		if errors.Is(err, errDamaged) {
-			d.Damaged = append(d.Damaged, err)
+			d.Damaged, d.unreadable = append(d.Damaged, err), append(d.unreadable, f)
 			continue
 		}
 		if err != nil {

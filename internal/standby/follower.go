@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -128,7 +129,11 @@ func (f *Follower) resume() error {
 		}
 	}
 	f.runs = f.state.runs
-	f.upkeep.points = d.points
+	f.upkeep.points = slices.Clone(d.points)
+	for _, file := range d.unreadable { // so that the first upkeep names them as lost
+		f.upkeep.points = append(f.upkeep.points, Point{Number: file.number, Time: file.modified})
+	}
+	slices.SortStableFunc(f.upkeep.points, func(a, b Point) int { return cmp.Compare(a.Number, b.Number) })
 	if newest, err := d.Choose(time.Time{}); err == nil {
 		f.status.Point = d.confirmed(newest, saved)
 	}

@@ -125,6 +125,7 @@ var requests = map[string]string{
 	"POST /api/restore/retained/{vhost}":                          `$name`,
 	"POST /api/restore/wills/{vhost}":                             `$name`,
 	"POST /api/restore/sessions/{vhost}":                          `$name`,
+	"POST /api/backup/increment":                                  `{"budget":1,"held":{"$name":{}}}`,
 	"POST /api/restore/begin":                                     emptyBody,
 	"POST /api/restore/positions":                                 `{"$name":1}`,
 	"POST /api/restore/end":                                       emptyBody,

@@ -1,0 +1,42 @@
+package statekinds
+
+import (
+	"testing"
+
+	"amqpd/internal/holdings"
+	"amqpd/internal/standby"
+	"amqpd/test/internal/points"
+)
+
+// The standby takes a point after each kind of state is made, and after each is used up. Every point equals a full backup.
+func TestStandby_EveryPointEqualsABackup(t *testing.T) {
+	t.Parallel()
+	c := connect(t, amqpd.Start(t, withMQTT))
+	s := points.Start(t, amqpd, points.URL(c.Node))
+	for _, k := range holdings.Kinds {
+		samples[k.Name].make(c)
+		s.Equals(c.Node)
+	}
+	_ = c.ch.Close()
+	for _, k := range holdings.Kinds {
+		samples[k.Name].check(connect(t, c.Node))
+		s.Equals(c.Node)
+	}
+}
+
+// A point that was taken under traffic brings back every kind, although the primary has used all of them up since.
+func TestStandby_RestoresAnEarlierPoint(t *testing.T) {
+	t.Parallel()
+	old, release := fill(t, amqpd.Start(t, withMQTT), every)
+	s := points.Start(t, amqpd, points.URL(old.Node))
+	traffic := startLedger(old)
+	owed, point := traffic.soFar(), s.Take()
+	traffic.stop()
+	release()
+	old.check(every)
+	s.Take()
+	c := connect(t, amqpd.Start(t, withMQTT))
+	c.run(0, "restore", s.Dir, "--at", standby.FormatTime(point.Time))
+	c.check(saved)
+	c.account(owed)
+}
