@@ -30,7 +30,7 @@ func (c *call) setLimits(text string, below ...string) error {
 		return fail(exitUnavailable, "JSON decoding error. Reason: badarg")
 	}
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
-		if err := c.put(path(append(slices.Clone(below), name)...), object{"value": wanted[name]}); err != nil {
+		if err := c.put(path(append(slices.Clone(below), name)...), object{"value": withUnit(name, wanted[name])}); err != nil {
 			return err
 		}
 	}

@@ -82,6 +82,7 @@ func (p *policies) set(c *call, what string) error {
 	if err != nil {
 		return err
 	}
+	value = withUnits(value)
 	body := object{"pattern": pattern, "definition": value, "priority": priority, "apply-to": cmp.Or(c.text("apply-to"), "all")}
 	preview := c.preview(path("preview", p.kind, c.vhost, name), body)
 	if err := c.set(path(p.kind, c.vhost, name), body); err != nil {

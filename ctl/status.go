@@ -145,8 +145,8 @@ func stringsOf[T any, P interface {
 	return lines
 }
 
-// units maps the values of --unit to bytes.
-var units = map[string]float64{"bytes": 1, "mb": 1e6, "gb": 1e9}
+// unitFactors maps the values of --unit to bytes.
+var unitFactors = map[string]float64{"bytes": 1, "mb": 1e6, "gb": 1e9}
 
 // formatSize formats a size in the requested unit.
 func (c *call) formatSize(n int64) string {
@@ -154,7 +154,7 @@ func (c *call) formatSize(n int64) string {
 	if unit == "bytes" {
 		return fmt.Sprintf("%d bytes", n)
 	}
-	text := strings.TrimRight(fmt.Sprintf("%.4f", float64(n)/units[unit]), "0")
+	text := strings.TrimRight(fmt.Sprintf("%.4f", float64(n)/unitFactors[unit]), "0")
 	if strings.HasSuffix(text, ".") {
 		text += "0"
 	}
@@ -163,7 +163,7 @@ func (c *call) formatSize(n int64) string {
 
 // checkUnit rejects an unknown --unit.
 func (c *call) checkUnit() error {
-	if unit := c.text("unit"); unit != "" && units[strings.ToLower(unit)] == 0 {
+	if unit := c.text("unit"); unit != "" && unitFactors[strings.ToLower(unit)] == 0 {
 		return c.misused(`"unit '` + unit + `' is not supported. Please use one of: bytes, mb, gb"`)
 	}
 	return nil

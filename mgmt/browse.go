@@ -36,7 +36,18 @@ var browseInputs = slices.Concat([]input{
 	{name: "state", kind: "string", doc: "Which messages are listed", choices: []string{"all", "ready", "unacknowledged", "delayed", "prepared"}},
 	{name: "truncate", kind: "integer", doc: "Maximum bytes of each body; default 50000"},
 	{name: "encoding", kind: "string", doc: "The encoding of bodies", choices: []string{"auto", "base64"}},
+	contentHeaderInput,
 }, filterInputs)
+
+var contentHeaderInput = input{name: "content_header", kind: "boolean", doc: "Also give the properties as an AMQP 0-9-1 content header in base64, which keeps the types of headers"}
+
+// withContentHeader adds a message's content header to its JSON form, if the query asks for that.
+func (c *call) withContentHeader(o object, properties *amqp.PropertyList, size uint64) object {
+	if c.query("content_header") != "true" {
+		return o
+	}
+	return append(o, m("content_header", str(base64.StdEncoding.EncodeToString(amqp.AppendHeaderPayload(nil, size, properties)))))
+}
 
 // getBrowse handles GET /api/queues/{vhost}/{queue}/browse, an amqpd extension. It returns one page of
 // a queue's messages without changing them.
@@ -62,7 +73,10 @@ func getBrowse(c *call) error {
 		cursor = str(strconv.FormatUint(page.Next, 10))
 	}
 	head := object{{Key: "total", Value: integer(page.Total)}, {Key: "examined", Value: integer(page.Examined)}, {Key: "cursor", Value: cursor}}
-	return c.respondPage(head, len(page.Messages), func(i int) object { return browsedObject(&page.Messages[i], encoding) })
+	return c.respondPage(head, len(page.Messages), func(i int) object {
+		msg := &page.Messages[i]
+		return c.withContentHeader(browsedObject(msg, encoding), &msg.Properties, uint64(msg.Size))
+	})
 }
 
 // respondPage answers with the members of head and n messages, which are encoded one at a time.

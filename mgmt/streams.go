@@ -197,6 +197,7 @@ var streamBrowseInputs = []input{
 	{name: "limit", kind: "integer", doc: "Messages per page, up to 500; default 50"},
 	{name: "truncate", kind: "integer", doc: "Maximum bytes of each body; default 50000"},
 	{name: "encoding", kind: "string", doc: "The encoding of bodies", choices: []string{"auto", "base64"}},
+	contentHeaderInput,
 }
 
 // getStreamMessages handles GET /api/stream/{vhost}/{queue}/messages, an amqpd extension.
@@ -222,7 +223,9 @@ func getStreamMessages(c *call, s *broker.StreamState) error {
 		cursor = integer(page[n-1].Offset + 1)
 	}
 	head := object{{Key: "first_offset", Value: integer(s.FirstOffset)}, {Key: "next_offset", Value: integer(s.NextOffset)}, {Key: "cursor", Value: cursor}}
-	return c.respondPage(head, len(page), func(i int) object { return streamMessageObject(&page[i], encoding) })
+	return c.respondPage(head, len(page), func(i int) object {
+		return c.withContentHeader(streamMessageObject(&page[i], encoding), &page[i].Properties, uint64(page[i].Size))
+	})
 }
 
 // browseStart returns the place in a stream that the query names.

@@ -28,7 +28,7 @@ type layer struct {
 var layers = []layer{
 	{"cmd/amqpd", 15, []string{"github.com/spf13/", "github.com/mattn/go-isatty"}},
 	{"ctl", 14, []string{"github.com/spf13/pflag"}},
-	{"internal/cli", 13, []string{"github.com/spf13/", "github.com/rabbitmq/amqp091-go", "golang.org/x/text/", "golang.org/x/sys/unix"}}, // above server, because its tests start nodes
+	{"internal/cli", 13, []string{"github.com/spf13/", "golang.org/x/term", "github.com/rabbitmq/amqp091-go", "golang.org/x/text/", "golang.org/x/sys/unix"}}, // above server, because its tests start nodes
 	{"server", 12, nil},
 	{"internal/config", 11, []string{"github.com/spf13/", "go.yaml.in/yaml/v3"}},
 	{"internal/config/login", 10, nil},
@@ -119,6 +119,7 @@ var layers = []layer{
 	{"internal/socket", 0, []string{"golang.org/x/sys/unix"}},
 	{"internal/archive", 1, nil},
 	{"internal/seqset", 0, nil},
+	{"internal/units", 2, nil},
 	{"internal/standby", 7, []string{"github.com/klauspost/compress/zstd"}},
 	{"kv", 0, []string{"go.etcd.io/bbolt"}},
 	{"schedule", 0, nil},

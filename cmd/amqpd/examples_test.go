@@ -26,7 +26,7 @@ func pastedExamples(t *testing.T, cmd *cobra.Command, dir string) (lines [][]str
 		t.Errorf("%s: the explanation needs a #: %s", cmd.CommandPath(), found)
 	}
 	record := filepath.Join(dir, "arguments")
-	script := `: > arguments; amqpd() { printf '%s\0' "$@" $'\n' >> arguments; }` + "\n" + strings.ReplaceAll(cmd.Example, "| source", "") + "\nwait"
+	script := `export MQ_PASSWORD=x; : > arguments; amqpd() { printf '%s\0' "$@" $'\n' >> arguments; }` + "\n" + strings.ReplaceAll(cmd.Example, "| source", "") + "\nwait"
 	shell := exec.Command("bash", "-e", "-c", script)
 	shell.Dir = dir
 	if out, err := shell.CombinedOutput(); err != nil {
@@ -86,7 +86,7 @@ func checkExample(t *testing.T, args []string, dir, data string) {
 		return
 	}
 	run := amqpd(t, args...)
-	run.Dir, run.Env = dir, append(run.Env, "AMQPD_DATA_DIR="+data)
+	run.Dir, run.Env = dir, append(run.Env, "AMQPD_DATA_DIR="+data, "XDG_CONFIG_HOME="+dir, "HOME="+dir)
 	var out strings.Builder
 	run.Stdout, run.Stderr = &out, &out
 	if err := run.Start(); err != nil {

@@ -28,7 +28,7 @@ const commonSettings = `Common settings of a node ("amqpd help serve" explains a
 var commandGroups = []struct{ title, names string }{
 	{"Queues and messages", "status queue exchange policy publish consume trace"},
 	{"Operations", "node ctl backup restore standby migrate check damaged bench"},
-	{"Setup", "serve config rabbitmq-server completion help version"},
+	{"Setup", "serve config context rabbitmq-server completion help version"},
 }
 
 // printRootHelp prints the help of amqpd itself, which fits on a screen.

@@ -37,6 +37,8 @@ type call struct {
 	target nodeclient.Target
 	vhost  string
 	json   bool
+	// isVhostGiven means that a flag or a context has named vhost. Otherwise connect may choose the user's only virtual host.
+	isVhostGiven bool
 
 	in     io.Reader
 	out    io.Writer // for results. On a terminal, out and errOut escape control characters
@@ -56,10 +58,7 @@ func (c *call) run(do action, args []string) error {
 	if !terminal.Is(c.out) {
 		c.out = results
 	}
-	err := c.checkCommonFlags()
-	if err == nil {
-		err = do(c, args)
-	}
+	err := do(c, args)
 	if c.node != nil {
 		c.node.Close()
 	}
@@ -88,6 +87,28 @@ func (c *call) checkCommonFlags() error {
 }
 
 func (c *call) isForWholeCluster() bool { return c.cmd.Flags().Lookup("vhost").Hidden }
+
+// useContext completes the target and the virtual host from a context, if the command line means one.
+func (c *call) useContext() error {
+	vhost, err := applyContext(c.cmd, &c.target, c.errOut)
+	c.isVhostGiven = c.cmd.Flags().Changed("vhost")
+	if vhost != "" && !c.isVhostGiven {
+		c.vhost, c.isVhostGiven = vhost, true
+	}
+	return err
+}
+
+// vhostIsGiven reports whether a flag or a context has named the virtual host.
+func (c *call) vhostIsGiven() bool { return c.isVhostGiven }
+
+// defaultVhost returns the only virtual host that the user can see, or else "/".
+func defaultVhost(ctx context.Context, node *nodeclient.Client) string {
+	var vhosts []struct{ Name string }
+	if node.Do(ctx, http.MethodGet, "/api/vhosts?columns=name", nil, &vhosts) == nil && len(vhosts) == 1 {
+		return cmp.Or(vhosts[0].Name, "/")
+	}
+	return "/"
+}
 
 // checkedWriter remembers that a write has failed.
 type checkedWriter struct {
@@ -121,6 +142,9 @@ func (c *call) connect() error {
 		return fmt.Errorf("the node %s is still starting", node.Node)
 	case !node.Running:
 		return fmt.Errorf("the broker of the node %s is stopped; start it with: amqpd ctl start_app", node.Node)
+	}
+	if !c.isVhostGiven && !c.isForWholeCluster() {
+		c.vhost = defaultVhost(ctx, node)
 	}
 	return nil
 }

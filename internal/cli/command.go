@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -24,10 +25,11 @@ func Commands() []*cobra.Command {
 		policyCommand(),
 		forWholeCluster(nodeCommand()),
 		traceCommand(),
-		backupCommand(),
-		restoreCommand(),
-		migrateCommand(),
+		withoutCurrentContext(backupCommand()),
+		withoutCurrentContext(restoreCommand()),
+		withoutCurrentContext(migrateCommand()),
 		standbyCommand(),
+		contextCommand(),
 	}
 }
 
@@ -113,7 +115,14 @@ func newCommand(cmd *cobra.Command, run action) *cobra.Command {
 	}
 	c.addCompletion()
 	cmd.SetFlagErrorFunc(flagError)
-	cmd.RunE = func(_ *cobra.Command, args []string) error { return c.run(run, args) }
+	cmd.RunE = func(_ *cobra.Command, args []string) error {
+		return c.run(func(c *call, args []string) error {
+			if err := cmp.Or(c.checkCommonFlags(), c.useContext()); err != nil {
+				return err
+			}
+			return run(c, args)
+		}, args)
+	}
 	return cmd
 }
 
@@ -122,6 +131,7 @@ func addTargetFlags(flags *pflag.FlagSet, target *nodeclient.Target) {
 	flags.StringVarP(&target.Node, "node", "n", "", "the node to ask, by `name`")
 	flags.StringVar(&target.DataDir, "data-dir", "", "the data `directory` of a node on this machine (or AMQPD_DATA_DIR)")
 	flags.StringVar(&target.URL, "url", "", "the `URL` of a node, as in http://user:password@host:15672 (or AMQPD_URL)")
+	flags.String("context", "", "the saved context to use, by `name` (or AMQPD_CONTEXT)")
 }
 
 // addCommonFlags adds flags that the help lists apart from the command's own.
@@ -130,6 +140,7 @@ func addCommonFlags(cmd *cobra.Command, common *pflag.FlagSet) {
 		f.Annotations = map[string][]string{annotation: nil}
 	})
 	cmd.Flags().AddFlagSet(common)
+	_ = cmd.RegisterFlagCompletionFunc("context", completeContexts) // the flag exists
 }
 
 // forWholeCluster marks a command that concerns all virtual hosts, with its verbs. The help leaves --vhost out. Earlier releases accepted

@@ -30,12 +30,15 @@ func TestCommands_FindTheNodeAndExplainMistakes(t *testing.T) {
 	local.fails("cannot reach a node", "queue", "list", "--data-dir", t.TempDir())
 }
 
-func TestCommands_NameTheFormOfAValue(t *testing.T) {
+func TestCommands_TakeUnitsAndNameTheFormOfAValue(t *testing.T) {
 	n := startNode(t)
-	n.fails("x-message-ttl=90000 for 1m30s", "queue", "declare", "q", "--arg", "x-message-ttl=90s")
-	n.fails("x-max-age=7D", "queue", "declare", "q", "--type", "stream", "--arg", "x-max-age=7d")
-	n.fails("a whole number of bytes", "policy", "set", "p", "^q", "max-length-bytes=1GB")
-	n.ok("queue", "declare", "q", "--type", "stream", "--arg", "x-max-age=7D")
+	n.fails("give a duration such as", "queue", "declare", "q", "--arg", "x-message-ttl=soon")
+	n.fails("give a size such as", "policy", "set", "p", "^q", "max-length-bytes=1G")
+	n.fails("give a whole number", "policy", "set", "p", "^q", "max-length=1k")
+	contains(t, n.ok("queue", "declare", "q", "--arg", "x-message-ttl=90s", "--json").out, `"x-message-ttl": 90000`)
+	contains(t, n.ok("queue", "declare", "s", "--type", "stream", "--arg", "x-max-age=7d", "--json").out, `"x-max-age": "7D"`)
+	contains(t, n.ok("policy", "set", "p", "^q", "max-length-bytes=1GB", "--json").out, `"max-length-bytes": 1000000000`)
+	contains(t, n.ok("policy", "set", "p", "^q", `{"expires":"1h"}`, "--json", "--yes").out, `"expires": 3600000`)
 }
 
 func TestCommands_SayThatTheBrokerIsRabbitMQ(t *testing.T) {

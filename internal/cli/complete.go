@@ -70,7 +70,7 @@ func (c *call) complete(list completer, typed string) ([]string, cobra.ShellComp
 	ctx, cancel := context.WithTimeout(context.Background(), completionTimeout)
 	defer cancel()
 	c.ctx = ctx
-	if list == nil || c.connect() != nil {
+	if list == nil || c.useContext() != nil || c.connect() != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	defer c.node.Close()

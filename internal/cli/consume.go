@@ -20,9 +20,10 @@ type consumeOptions struct {
 	count         int64 // 0 means no limit
 	timeout, idle time.Duration
 	prefetch      uint16
-	offset        any  // the value of x-stream-offset, or nil
-	endsQueue     bool // the queue is known to delete itself when this consumer ends
-	knowsType     bool // the HTTP API has told the queue's type
+	watched       string // the exchange that is watched instead of a queue
+	offset        any    // the value of x-stream-offset, or nil
+	endsQueue     bool   // the queue is known to delete itself when this consumer ends
+	knowsType     bool   // the HTTP API has told the queue's type
 	isStream      bool
 	mayBeStream   bool // the type is not known, and the first message has an offset, as a copy from a stream has too
 	consent
@@ -31,7 +32,7 @@ type consumeOptions struct {
 func consumeCommand() *cobra.Command {
 	o := &consumeOptions{}
 	cmd := newAMQPCommand(&cobra.Command{
-		Use:   "consume QUEUE",
+		Use:   "consume [QUEUE]",
 		Short: "Take messages from a queue, and print them",
 		Long: `Take messages from a queue, and print each body with a newline, until --count, --timeout, --idle or
 Ctrl-C. A message is removed from the queue only after it has been written, and in a pipe only after
@@ -40,19 +41,25 @@ stream keeps its messages.
 
 A program in a pipe reads ahead. If it fails or ends early, as head does, the messages that it has
 read and not used are lost. So use --count instead of head, and save messages to a file before you
-pass them on. To move messages to another queue, use amqpd queue move.`,
+pass them on. To move messages to another queue, use amqpd queue move.
+
+With --exchange, the argument is a binding key, and the command prints copies of the messages that
+are published from now on. Without a key it prints all, or for a direct exchange those with a key
+that is bound. Its temporary queue keeps the newest 10,000 messages or 64 MB for a slow reader.`,
 		Example: `  amqpd consume orders --count 3
   amqpd consume orders --idle 1s --json > saved.jsonl     # with properties; says if any are left
-  amqpd consume events --offset first --timeout 10s       # a stream, from its start`,
+  amqpd consume events --offset first --timeout 10s       # a stream, from its start
+  amqpd consume --exchange events 'order.*' --idle 1m     # watch an exchange, and take nothing`,
 	}, "print one JSON object for each message, with its properties; amqpd publish --json reads that form", o.run)
 	flags := cmd.Flags()
+	flags.StringVar(&o.watched, "exchange", "", "watch the exchange with this `name`, through a temporary queue")
 	flags.Int64VarP(&o.count, "count", "c", 0, "stop after this `number` of messages, and take no others")
 	flags.Func("timeout", "stop after this `time` in all, such as 30s", setTime(&o.timeout))
 	flags.Func("idle", "stop when no message has come for this `time`, such as 1s", setTime(&o.idle))
 	flags.Func("offset", "the `position` to start at in a stream: first, last, next (the default), an offset, an age such as 1h, "+
 		"or a time such as 2027-01-31T12:00:00Z", o.setOffset)
 	flags.Uint16Var(&o.prefetch, "prefetch", 500, "take at most this `number` of messages in advance; lower it for a stream of very large messages")
-	flags.BoolVarP(&o.yes, "yes", "y", false, "do not ask, even if the queue deletes itself with messages afterwards")
+	flags.BoolVarP(&o.yes, "yes", "y", false, "do not ask, even if that costs other consumers messages")
 	offer(cmd, "offset", "first", "last", "next")
 	return cmd
 }
@@ -88,11 +95,17 @@ func (o *consumeOptions) setOffset(text string) error {
 }
 
 func (o *consumeOptions) run(c *call, args []string) error {
-	queue := args[0]
-	switch err := checkLength("the name of the queue", queue); {
+	queue, watches := strings.Join(args, ""), c.cmd.Flags().Changed("exchange")
+	switch err := cmp.Or(checkLength("the name of the queue, or the key,", queue), checkLength("the name of the exchange", o.watched)); {
 	case err != nil:
 		return usageError("%v", err)
-	case queue == "":
+	case watches && (o.watched == "" || o.watched == "amq.default"):
+		return usageError("the default exchange takes no bindings, so it cannot be watched; use amqpd trace --queue NAME")
+	case watches && o.offset != nil:
+		return usageError("--offset is for streams, so it excludes --exchange")
+	case !watches && len(args) == 0:
+		return usageError("QUEUE is missing; the usage is: amqpd consume QUEUE, or amqpd consume --exchange NAME [KEY]")
+	case !watches && queue == "":
 		return usageError("the name of the queue is empty")
 	case c.cmd.Flags().Changed("count") && o.count < 1:
 		return usageError("--count must be at least 1")
@@ -104,7 +117,12 @@ func (o *consumeOptions) run(c *call, args []string) error {
 		return err
 	}
 	defer s.close()
-	if err := o.checkQueue(c, queue); err != nil {
+	if watches {
+		queue, err = o.watch(c, s, args)
+	} else {
+		err = o.checkQueue(c, queue)
+	}
+	if err != nil {
 		return err
 	}
 	k, err := c.startConsumer(s, queue, o)
@@ -126,7 +144,9 @@ func (o *consumeOptions) run(c *call, args []string) error {
 	case terminal.Is(c.errOut):
 		c.say("Consumed %s.", written)
 	}
-	k.reportRest()
+	if !watches {
+		k.reportRest()
+	}
 	return nil
 }
 

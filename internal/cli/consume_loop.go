@@ -85,6 +85,9 @@ func (k *consumer) fateOfRest(failed outputError) string {
 	if k.node == nil || k.isRabbitMQ() {
 		fate += " (in RabbitMQ, unless this was their last allowed delivery)"
 	}
+	if k.watched != "" {
+		return "the command took only copies, so nothing is lost"
+	}
 	if k.endsQueue {
 		fate = "the other messages are deleted with the queue, which has auto-delete"
 	}

@@ -3,6 +3,7 @@ package cli_test
 import (
 	"errors"
 	"net/http"
+	"os"
 	"strings"
 	"testing"
 
@@ -13,6 +14,12 @@ import (
 	"amqpd/internal/nodeclient"
 	"amqpd/server"
 )
+
+// TestMain keeps the tests away from the contexts of the person who runs them.
+func TestMain(m *testing.M) {
+	os.Setenv("XDG_CONFIG_HOME", os.DevNull)
+	os.Exit(m.Run())
+}
 
 // testNode is a node in the test's process.
 type testNode struct {

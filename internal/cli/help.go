@@ -31,7 +31,10 @@ func FlagHelp(cmd *cobra.Command, width int) string {
 	if own != "" {
 		own = "\nFlags:\n" + own
 	}
-	return own + "\nCommon flags:\n" + common
+	if common != "" {
+		common = "\nCommon flags:\n" + common
+	}
+	return own + common
 }
 
 // describeFlag returns the lines of one flag. The word in back quotes in the flag's usage names its value.

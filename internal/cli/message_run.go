@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"amqpd/internal/terminal"
+	"amqpd/internal/units"
 )
 
 // This file has what publish and consume share while they run: signals, a counter and times.
@@ -83,8 +84,8 @@ func parseDuration(text string, unit time.Duration) (time.Duration, error) {
 	if number, err := strconv.ParseFloat(text, 64); err == nil && number >= 0 && number*float64(unit) < math.MaxInt64 {
 		return time.Duration(number * float64(unit)), nil
 	}
-	d, err := time.ParseDuration(text)
-	if err != nil || d < 0 {
+	d, isValid := units.Duration(text)
+	if !isValid {
 		return 0, fmt.Errorf("%q is no time such as 500ms, 30s or 2h", text)
 	}
 	return d, nil

@@ -57,7 +57,7 @@ func migrateCommand() *cobra.Command {
 	addImportFlags(flags, &o.Choices)
 	return newOperation(cmd, "", func(c *operationCall, _ []string) error {
 		if c.vhost != "" {
-			return operation.Misused("migrate moves all virtual hosts of the source, so it cannot obey --vhost. Nothing was changed.")
+			return operation.Misused("migrate moves all virtual hosts of the source, so it cannot obey --vhost, or a context with a virtual host. Nothing was changed.")
 		}
 		if err := c.connect(); err != nil {
 			return err

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -112,7 +113,9 @@ func (c *operationCall) begin(args []string) error {
 	for _, warning := range c.Target.IdleFlags() {
 		fmt.Fprintln(c.Err, warning)
 	}
-	return nil
+	vhost, err := applyContext(c.cmd, &c.Target, c.Err)
+	c.vhost = cmp.Or(c.vhost, vhost)
+	return err
 }
 
 // warnOfIdleFlags says that the named flags have no effect, if they were given.
@@ -188,7 +191,9 @@ func (c *operationCall) end(err error) error {
 // RunOperation runs a command line of backup, restore, migrate or trace, and returns its exit code.
 func RunOperation(args []string, in io.Reader, out, errOut io.Writer) int {
 	root := &cobra.Command{Use: "amqpd", SilenceErrors: true, SilenceUsage: true}
-	root.AddCommand(backupCommand(), restoreCommand(), migrateCommand(), traceCommand())
+	for _, cmd := range []*cobra.Command{backupCommand(), restoreCommand(), migrateCommand(), traceCommand()} {
+		root.AddCommand(withoutCurrentContext(cmd))
+	}
 	root.SetArgs(append([]string{}, args...)) // cobra would replace nil with the arguments of the process
 	root.SetIn(in)
 	root.SetOut(out)

@@ -16,7 +16,7 @@ func policyCommand() *cobra.Command {
 	return group(&cobra.Command{
 		Use:   "policy",
 		Short: "Give many queues limits, a TTL, dead-lettering or replicas",
-		Example: `  amqpd policy set day '^orders' message-ttl=86400000
+		Example: `  amqpd policy set day '^orders' message-ttl=1d
   amqpd policy list
   amqpd policy delete day`,
 	}, policyListCommand(), policySetCommand(), policyDeleteCommand())

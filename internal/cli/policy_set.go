@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"amqpd/internal/units"
 	"amqpd/policy"
 )
 
@@ -32,10 +33,10 @@ func policySetCommand() *cobra.Command {
 			"PATTERN. Only the policy with the highest priority applies to a queue, so a new policy can end the\n" +
 			"mirroring that another one gave. If queues would lose replicas or messages, the command asks.\n" +
 			"\"amqpd help reference/arguments\" lists the keys. Times are in milliseconds.",
-		Example: `  amqpd policy set day '^orders' message-ttl=86400000 --priority 5 --keep-mirroring
+		Example: `  amqpd policy set day '^orders' message-ttl=1d --priority 5 --keep-mirroring
   amqpd policy set jobs '^jobs\.' max-length=10000 dead-letter-exchange=dead
   amqpd policy set ha '.*' ha-mode=exactly ha-params=3 --dry-run
-  amqpd policy set cap '.*' max-length-bytes=1000000000 --operator`,
+  amqpd policy set cap '.*' max-length-bytes=1GB --operator`,
 	}
 	cmd.Flags().Int64Var(&s.priority, "priority", 0, "the `number` that decides among matching policies; by default 0, or as before")
 	cmd.Flags().StringVar(&s.applyTo, "apply-to", "", "the `kind` of objects: "+strings.Join(policyTargets, ", ")+"; by default all, or as before")
@@ -110,6 +111,9 @@ func (s *policySet) draft(c *call, args []string, old *policyDraft) (*policyDraf
 		decoder.UseNumber()
 		if err := decoder.Decode(&draft.Definition); err != nil || !json.Valid([]byte(args[2])) {
 			return nil, usageError("the definition is not valid JSON; it can also be given as KEY=VALUE pairs")
+		}
+		if err := units.Convert(draft.Definition); err != nil {
+			return nil, usageError("%v", err)
 		}
 		return draft, nil
 	}

@@ -35,7 +35,7 @@ func queueDeclareCommand() *cobra.Command {
 		Example: `  amqpd queue declare orders
   amqpd queue declare payments --type quorum
   amqpd queue declare jobs --arg x-max-length=1000 --arg x-overflow=reject-publish
-  amqpd queue declare retry --arg x-message-ttl=5000 \
+  amqpd queue declare retry --arg x-message-ttl=5s \
       --arg x-dead-letter-exchange= --arg x-dead-letter-routing-key=jobs`,
 	}
 	cmd.Flags().StringVar(&d.kind, "type", "", "the `type`: classic, quorum or stream; by default that of the virtual host")

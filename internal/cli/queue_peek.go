@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/base64"
 	"encoding/json"
@@ -23,9 +24,10 @@ const (
 
 // queuePeek is amqpd queue peek, with its flags.
 type queuePeek struct {
-	count  int
-	full   bool
-	filter messageFilter
+	count     int
+	full, all bool
+	offset    string
+	filter    messageFilter
 }
 
 // messageFilter holds the flags that select messages.
@@ -39,6 +41,8 @@ func (f *messageFilter) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.routingKey, "routing-key", "", "only messages with this routing `key`")
 	cmd.Flags().StringVar(&f.body, "contains", "", "only messages whose body contains this `text`")
 }
+
+func (f *messageFilter) isSet() bool { return len(f.headers) > 0 || f.routingKey != "" || f.body != "" }
 
 // conditions returns the filter by the names of the API. An empty flag is refused, because an unset variable in a
 // script must not select every message.
@@ -67,55 +71,69 @@ func queuePeekCommand() *cobra.Command {
 		Use:   "peek QUEUE",
 		Short: "Show the oldest messages of a queue, without taking them",
 		Long: "Show the oldest messages of a queue or stream. They stay where they are, and are not marked as\n" +
-			"redelivered. amqpd publish --json reads the output of --json, but headers lose their exact\n" +
-			"types that way. amqpd consume --json takes the messages, and keeps the types.",
+			"redelivered. --all --json saves every match as one line with the exact types of its headers, in\n" +
+			"the form that amqpd publish --json reads. --json alone prints the fields of the HTTP API.",
 		Example: `  amqpd queue peek orders
   amqpd queue peek orders --count 1 --full        # the whole body, with properties and headers
-  amqpd queue peek orders.dead --header x-first-death-reason=rejected`,
+  amqpd queue peek orders.dead --header x-first-death-reason=rejected
+  amqpd queue peek orders.dead --all --json > saved.jsonl
+  amqpd queue peek events --offset 1h             # a stream, from an hour ago`,
 	}
 	cmd.Flags().IntVar(&p.count, "count", 10, "show at most this `number` of messages")
 	cmd.Flags().BoolVar(&p.full, "full", false, "show whole bodies, properties and headers")
+	cmd.Flags().BoolVar(&p.all, "all", false, "show every message that matches, instead of --count")
+	cmd.Flags().StringVar(&p.offset, "offset", "first", "the `position` to begin at in a stream: first, last, an offset, an age such as 1h, or a time such as 2027-01-31T12:00:00Z")
 	p.filter.addFlags(cmd)
 	return newCommand(cmd, connected(p.run))
 }
 
 // peeked is a message as the API shows it.
 type peeked struct {
-	State      string // "" in a stream
-	Offset     int64  // only in a stream
-	Exchange   string
-	RoutingKey string `json:"routing_key"`
-	Properties any    // an object, or [] if there are none
-	Payload    string
-	Encoding   string `json:"payload_encoding"`
-	Size       int64  `json:"payload_bytes"`
-	Unreadable bool
+	State                   string // "" in a stream
+	Offset                  int64  // only in a stream
+	Exchange                string
+	RoutingKey              string `json:"routing_key"`
+	Properties              any    // an object, or [] if there are none
+	Payload                 string
+	Encoding                string `json:"payload_encoding"`
+	Size                    int64  `json:"payload_bytes"`
+	Unreadable, Redelivered bool
+	ContentHeader           []byte `json:"content_header"` // only on request
 }
 
 func (p *queuePeek) run(c *call, args []string) error {
-	if p.count < 1 {
+	switch {
+	case p.count < 1:
 		return usageError("--count must be at least 1")
+	case p.all && c.cmd.Flags().Changed("count"):
+		return usageError("--all and --count exclude each other")
+	case p.all:
+		p.count = math.MaxInt
 	}
 	q, err := c.queue(args[0])
 	if err != nil {
 		return err
 	}
-	responses, more, err := p.fetch(c, q)
+	if p.all && c.json {
+		return p.saveAll(c, q)
+	}
+	responses := []json.RawMessage{}
+	more, err := p.fetch(c, q, func(page []json.RawMessage) error {
+		responses = append(responses, page...)
+		return nil
+	})
 	if err != nil {
 		return err
 	}
 	if c.json {
 		return c.printJSON(responses)
 	}
-	messages := make([]peeked, len(responses))
-	for i, response := range responses {
-		decoder := json.NewDecoder(strings.NewReader(string(response)))
-		decoder.UseNumber()
-		if err := decoder.Decode(&messages[i]); err != nil {
-			return err
-		}
-	}
+	messages, err := decodePeeked(responses)
 	switch {
+	case err != nil:
+		return err
+	case len(messages) == 0 && p.filter.isSet():
+		c.say("No message of the queue %q matches.", q.Name)
 	case len(messages) == 0:
 		c.say("The queue %q has no messages to show.", q.Name)
 	case p.full:
@@ -124,44 +142,112 @@ func (p *queuePeek) run(c *call, args []string) error {
 		printBeginnings(c, messages)
 	}
 	if more {
-		c.say("The queue has more than %s. --count shows more.", terminal.Counted(int64(len(messages)), "message"))
+		c.say("The queue has more than %s. --count or --all shows more.", terminal.Counted(int64(len(messages)), "message"))
 	}
 	return nil
 }
 
-// fetch returns up to p.count messages, and whether the queue has further ones.
-func (p *queuePeek) fetch(c *call, q *queue) (messages []json.RawMessage, more bool, err error) {
+func decodePeeked(responses []json.RawMessage) ([]peeked, error) {
+	messages := make([]peeked, len(responses))
+	for i, response := range responses {
+		decoder := json.NewDecoder(bytes.NewReader(response))
+		decoder.UseNumber()
+		if err := decoder.Decode(&messages[i]); err != nil {
+			return nil, err
+		}
+	}
+	return messages, nil
+}
+
+// saveAll prints a page at a time, so that a backlog need not fit into memory.
+func (p *queuePeek) saveAll(c *call, q *queue) error {
+	var saved, damaged int64
+	var lines bytes.Buffer
+	_, err := p.fetch(c, q, func(page []json.RawMessage) error {
+		messages, err := decodePeeked(page)
+		lines.Reset()
+		for i := 0; i < len(messages) && err == nil; i++ {
+			if messages[i].Unreadable {
+				damaged++
+				continue
+			}
+			err = messages[i].save(&lines)
+			saved++
+		}
+		if err == nil {
+			_, err = c.out.Write(lines.Bytes())
+		}
+		return err
+	})
+	switch {
+	case err != nil:
+		return fmt.Errorf("the output is incomplete: %w", err)
+	case damaged > 0:
+		return fmt.Errorf("the output has %s, but lacks %s that the node cannot read from its disk", terminal.Counted(saved, "message"), terminal.Number(damaged))
+	}
+	c.say("Saved %s. The queue still has them.", terminal.Counted(saved, "message"))
+	return nil
+}
+
+// startQuery adds the position of --offset to the query for a stream.
+func (p *queuePeek) startQuery(query url.Values) error {
+	_, notNumber := strconv.ParseUint(p.offset, 10, 63)
+	if notNumber == nil || p.offset == "first" || p.offset == "last" {
+		query.Set("offset", p.offset)
+		return nil
+	}
+	since, err := parseAt(p.offset, true)
+	if err != nil {
+		return usageError("--offset must be first, last, an offset, an age such as 1h, or a time such as 2027-01-31T12:00:00Z")
+	}
+	query.Set("timestamp", strconv.FormatInt(max(since.UnixMilli(), 0), 10))
+	return nil
+}
+
+// fetch passes up to p.count messages to use, a page at a time. It reports whether the queue has further ones.
+func (p *queuePeek) fetch(c *call, q *queue, use func(page []json.RawMessage) error) (more bool, err error) {
 	query, err := p.filter.conditions(c.cmd)
 	if err = cmp.Or(err, q.requireLeader()); err != nil {
-		return nil, false, err
+		return false, err
 	}
 	route, next := path("queues", c.vhost, q.Name, "browse"), "cursor"
-	if q.Type == "stream" {
-		if len(query) > 0 {
-			return nil, false, usageError("the messages of a stream cannot be filtered")
-		}
+	switch {
+	case q.Type == "stream" && len(query) > 0:
+		return false, usageError("the messages of a stream cannot be filtered")
+	case q.Type == "stream":
 		route, next = path("stream", c.vhost, q.Name, "messages"), "offset"
-		query.Set("offset", "first")
+		if err := p.startQuery(query); err != nil {
+			return false, err
+		}
+	case c.cmd.Flags().Changed("offset"):
+		return false, usageError("--offset is for streams, and %q is a %s queue", q.Name, q.Type)
 	}
 	query.Set("truncate", strconv.Itoa(peekBodyBytes))
 	if p.full || c.json {
 		query.Set("truncate", strconv.Itoa(math.MaxInt32))
 	}
-	messages = []json.RawMessage{}
-	for more = true; more && len(messages) < p.count; {
+	if p.all && c.json {
+		query.Set("content_header", "true")
+	}
+	more = true
+	for left := p.count; more && left > 0; {
 		var page struct {
 			Messages []json.RawMessage
 			Cursor   any // nil on the last page
 		}
-		query.Set("limit", strconv.Itoa(min(peekPage, p.count-len(messages))))
+		query.Set("limit", strconv.Itoa(min(peekPage, left)))
 		if err := c.get(route+"?"+query.Encode(), &page); err != nil {
-			return nil, false, c.orMissing(err, queues, q.Name)
+			return false, c.orMissing(err, queues, q.Name)
 		}
-		messages = append(messages, page.Messages...)
+		if err := use(page.Messages); err != nil {
+			return false, err
+		}
+		left -= len(page.Messages)
 		more = page.Cursor != nil
+		query.Del("timestamp")
 		query.Set(next, fmt.Sprint(page.Cursor))
 	}
-	return messages, more, nil
+	return more, nil
 }
 
 // body returns the body as text, or in base64 if it is not text. An ellipsis marks a body that was cut off.

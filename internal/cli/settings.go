@@ -4,14 +4,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"amqpd/internal/spelling"
 	"amqpd/internal/terminal"
+	"amqpd/internal/units"
 )
 
 // settingKey is an item of GET /api/policy-keys: a policy key, the argument with the same meaning, or both.
@@ -45,43 +44,30 @@ func parsePairs(pairs []string, known []settingKey) (object, error) {
 		case form == "nodes":
 			values[name] = strings.Split(text, ",")
 		default:
-			if err := checkText(name, text, form); err != nil {
+			value, err := parseText(name, text, form)
+			if err != nil {
 				return nil, err
 			}
-			values[name] = text
+			values[name] = value
 		}
 	}
 	return values, nil
 }
 
-// ageForm matches the value of max-age.
-var ageForm = regexp.MustCompile(`^\d+[YMDhms]$`)
-
-// checkText refuses a text for a key that takes another form. The broker would refuse it too, but in RabbitMQ's words, which do
-// not name the right form.
-func checkText(name, text, form string) error {
+// parseText returns the value of a key whose text is no JSON. It refuses a text for a key that takes another form. The broker
+// would refuse it too, but in RabbitMQ's words, which do not name the right form.
+func parseText(name, text, form string) (any, error) {
+	value, err := units.Value(name, text)
+	_, isText := value.(string)
 	switch {
-	case form == "age" && !ageForm.MatchString(text):
-		return usageError("%s cannot be %q; give a number and one of the units Y, M, D, h, m and s, as in %s=7D", name, text, name)
+	case err != nil:
+		return nil, usageError("%v", err)
 	case form == "boolean":
-		return usageError("%s cannot be %q; give true or false", name, text)
-	case form != "integer":
-		return nil
-	case strings.HasSuffix(name, "-bytes"):
-		return usageError("%s cannot be %q; give a whole number of bytes", name, text)
-	case !isMilliseconds(strings.TrimPrefix(name, "x-")):
-		return usageError("%s cannot be %q; give a whole number", name, text)
+		return nil, usageError("%s cannot be %q; give true or false", name, text)
+	case form == "integer" && isText:
+		return nil, usageError("%s cannot be %q; give a whole number", name, text)
 	}
-	example, err := time.ParseDuration(text)
-	if err != nil {
-		example = 30 * time.Second
-	}
-	return usageError("%s cannot be %q; give a whole number of milliseconds, as in %s=%d for %v", name, text, name, example.Milliseconds(), example)
-}
-
-// isMilliseconds reports whether a policy key takes a time.
-func isMilliseconds(key string) bool {
-	return strings.HasSuffix(key, "-ttl") || strings.HasSuffix(key, "-timeout") || slices.Contains([]string{"expires", "delayed-retry-min", "delayed-retry-max"}, key)
+	return value, nil
 }
 
 // parseArguments parses the values of --arg for a queue or exchange. The broker stores an unknown argument without acting
@@ -139,9 +125,9 @@ func formatSetting(key string, value any) string {
 	switch {
 	case err != nil:
 		return text
-	case strings.HasSuffix(key, "-bytes"):
+	case units.IsSize(key):
 		return terminal.Size(n)
-	case isMilliseconds(key):
+	case units.IsDuration(key):
 		if n < 1000 {
 			return text + " ms"
 		}
@@ -152,17 +138,17 @@ func formatSetting(key string, value any) string {
 
 // formatSeconds formats a duration in its two largest units, as in "2d 3h".
 func formatSeconds(seconds int64) string {
-	units := []struct {
+	steps := []struct {
 		name    string
 		seconds int64
 	}{{"d", 86400}, {"h", 3600}, {"m", 60}, {"s", 1}}
-	for i, unit := range units[:len(units)-1] {
+	for i, unit := range steps[:len(steps)-1] {
 		if seconds < unit.seconds {
 			continue
 		}
 		text := fmt.Sprint(seconds/unit.seconds, unit.name)
-		if rest := seconds % unit.seconds / units[i+1].seconds; rest > 0 {
-			text += fmt.Sprint(" ", rest, units[i+1].name)
+		if rest := seconds % unit.seconds / steps[i+1].seconds; rest > 0 {
+			text += fmt.Sprint(" ", rest, steps[i+1].name)
 		}
 		return text
 	}

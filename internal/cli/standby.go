@@ -31,7 +31,7 @@ func standbyCommand() *cobra.Command {
 		Example: `  amqpd standby run copy --url http://standby:secret@site-a:15672
   amqpd standby status copy
   amqpd standby promote copy --url http://admin:secret@site-b:15672`,
-	}, forWholeCluster(standbyRunCommand()), standbyStatusCommand(), forWholeCluster(standbyPromoteCommand()), forWholeCluster(standbySwitchCommand()),
+	}, forWholeCluster(withoutCurrentContext(standbyRunCommand())), standbyStatusCommand(), forWholeCluster(withoutCurrentContext(standbyPromoteCommand())), forWholeCluster(withoutCurrentContext(standbySwitchCommand())),
 		forWholeCluster(standbyCloseCommand()), forWholeCluster(standbyReopenCommand()))
 }
 

@@ -9,6 +9,7 @@ import (
 	"amqpd/internal/operation"
 	"amqpd/internal/standby"
 	"amqpd/internal/terminal"
+	"amqpd/internal/units"
 )
 
 // atUsage explains --at.
@@ -19,7 +20,7 @@ func parseAt(text string, given bool) (time.Time, error) {
 	if !given {
 		return time.Time{}, nil
 	}
-	if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
+	if ago, isDuration := units.Duration(text); isDuration {
 		return time.Now().Add(-ago), nil
 	}
 	at, err := time.Parse(time.RFC3339, text)

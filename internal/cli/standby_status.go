@@ -47,7 +47,7 @@ With --queue it shows that queue's depth over time. The row before a drop has th
 }
 
 // targetFlags are the flags of addTargetFlags.
-var targetFlags = []string{"node", "data-dir", "url"}
+var targetFlags = []string{"node", "data-dir", "url", "context"}
 
 func (s *standbyStatus) run(c *call, args []string) error {
 

@@ -45,7 +45,7 @@ type newSite struct {
 // connectToNewSite connects to the target. The caller ends the handling of signals with stop.
 func (c *call) connectToNewSite(dir string, discard bool) (site *newSite, stop func(), err error) {
 	if c.target.URL == "" && c.target.DataDir == "" { // on the standby's machine, AMQPD_URL usually names the primary
-		return nil, nil, usageError("name the cluster that takes the primary's place with --url or --data-dir; this command reads no variable for that")
+		return nil, nil, usageError("name the cluster that takes the primary's place with --url, --context or --data-dir; this command reads no variable for that")
 	}
 	if err := c.connect(); err != nil {
 		return nil, nil, err

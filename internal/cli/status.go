@@ -104,7 +104,7 @@ func showStatus(c *call, _ []string) error {
 func (c *call) readStatus() (s *status, err error) {
 	s = &status{responses: map[string]json.RawMessage{}}
 	var scope []string
-	if c.cmd.Flags().Changed("vhost") {
+	if c.isVhostGiven {
 		scope = []string{c.vhost}
 	}
 	if s.responses["overview"], err = c.fetch(path("overview"), &s.overview); err != nil {

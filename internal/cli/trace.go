@@ -64,9 +64,12 @@ func (t *tracer) run(c *operationCall, _ []string) error {
 	}
 	defer c.EndOnSignal()()
 	defer c.startTimeout()()
-	body, err := c.Node.Open(c.Ctx, path("trace", cmp.Or(c.vhost, "/"))+"?"+t.filter(c.cmd.Flags().Changed("exchange")).Encode())
+	if c.vhost == "" {
+		c.vhost = defaultVhost(c.Ctx, c.Node)
+	}
+	body, err := c.Node.Open(c.Ctx, path("trace", c.vhost)+"?"+t.filter(c.cmd.Flags().Changed("exchange")).Encode())
 	if nodeclient.HasStatus(err, http.StatusNotFound) {
-		return fmt.Errorf("%w\nThere is no virtual host %q that this user may trace", err, cmp.Or(c.vhost, "/"))
+		return fmt.Errorf("%w\nThere is no virtual host %q that this user may trace", err, c.vhost)
 	}
 	if err != nil {
 		return err

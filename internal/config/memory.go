@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strconv"
 
-	"amqpd/internal/config/parse"
+	"amqpd/internal/units"
 	"amqpd/memory"
 )
 
@@ -20,7 +20,7 @@ const (
 // scripts block publishers that way.
 func (c *Config) checkMemoryLimit() error {
 	if n := c.memoryLimit.bytes; n > 0 && n < leastMemoryLimit {
-		n, _ = parse.Bytes(c.texts["memory-limit"]) // as it was given
+		n, _ = units.Bytes(c.texts["memory-limit"]) // as it was given
 		return fmt.Errorf("%s: %d bytes would block all publishers, as an empty node needs %d MiB; give a unit, as in 512MiB",
 			c.sources["memory-limit"], n, EmptyNodeMemory>>20)
 	}
@@ -48,7 +48,7 @@ func parseMemoryLimit(text string) (memoryLimit, error) {
 	if f, err := strconv.ParseFloat(text, 64); err == nil && f > 0 && f <= 1 {
 		return memoryLimit{fraction: f}, nil
 	}
-	n, ok := parse.Bytes(text)
+	n, ok := units.Bytes(text)
 	if !ok {
 		return memoryLimit{}, errors.New("is neither a fraction such as 0.6 nor a size such as 2GiB")
 	}

@@ -3,13 +3,13 @@ package parse
 import (
 	"errors"
 	"fmt"
-	"math"
 	"net/url"
 	"strconv"
 	"strings"
 	"time"
 
 	"amqpd/broker/auth"
+	"amqpd/internal/units"
 	"amqpd/policy"
 )
 
@@ -121,17 +121,10 @@ func Duration(low, high time.Duration) func(string) (time.Duration, error) {
 	}
 }
 
-// units lists the suffixes of a size. A bare M or G is rejected on purpose: some tools read it as a
-// power of 1000 and others as a power of 1024.
-var units = []Choice[float64]{
-	{"kib", 1 << 10}, {"mib", 1 << 20}, {"gib", 1 << 30}, {"tib", 1 << 40},
-	{"kb", 1e3}, {"mb", 1e6}, {"gb", 1e9}, {"tb", 1e12}, {"b", 1}, {"", 1},
-}
-
 // Size accepts bytes from low to high: 1048576, 50MB, 1.5GiB.
 func Size(low, high uint64) func(string) (uint64, error) {
 	return func(text string) (uint64, error) {
-		n, ok := Bytes(text)
+		n, ok := units.Bytes(text)
 		if !ok {
 			return 0, errors.New("is not a size such as 1048576, 50MB or 2GiB")
 		}
@@ -148,23 +141,6 @@ func Narrow(parser func(string) (uint64, error)) func(string) (uint32, error) {
 		n, err := parser(text)
 		return uint32(n), err
 	}
-}
-
-// Bytes parses a decimal number with an optional suffix from units.
-func Bytes(text string) (uint64, bool) {
-	lower := strings.ToLower(strings.TrimSpace(text))
-	for _, u := range units {
-		digits, found := strings.CutSuffix(lower, u.word)
-		if !found {
-			continue
-		}
-		n, err := strconv.ParseFloat(strings.TrimSpace(digits), 64)
-		if err != nil || math.IsNaN(n) || n < 0 || n*u.value >= math.MaxInt64 {
-			return 0, false
-		}
-		return uint64(n * u.value), true
-	}
-	return 0, false
 }
 
 // List splits text at commas, trimming spaces and dropping empty items.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"amqpd/internal/config/parse"
+	"amqpd/internal/units"
 	"amqpd/rabbitmq"
 )
 
@@ -81,7 +82,7 @@ func VhostPoliciesOf(found []rabbitmq.Entry) (string, bool) {
 			definition[key] = millisecondsOr(value)
 		case "max-length-bytes", "max-in-memory-bytes":
 			definition[key] = value
-			if n, ok := parse.Bytes(confSizes.Replace(value)); ok {
+			if n, ok := units.Bytes(confSizes.Replace(value)); ok {
 				definition[key] = n
 			}
 		default:

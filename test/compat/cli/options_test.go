@@ -116,3 +116,12 @@ func TestOptions_WithoutNode(t *testing.T) {
 		c.expect(file+"list -e "+plugin+"$", 0, "^$")
 	}
 }
+
+func TestUnits(t *testing.T) {
+	c := commands{t, t.TempDir()}
+	binary.StartAt(t, c.dir, "--sync", "os")
+	c.expect(`set_policy p ^q {"message-ttl":"90s","max-length-bytes":"2KiB","dead-letter-routing-key":"1h"}`, 0, "")
+	c.expect("list_policies", 0, `"dead-letter-routing-key":"1h","max-length-bytes":2048,"message-ttl":90000`)
+	c.expect(`set_vhost_limits {"max-stored-bytes":"1GB"}`, 0, "")
+	c.expect("list_vhost_limits", 0, `"max-stored-bytes":1000000000`)
+}
