@@ -27,9 +27,12 @@ const commonSettings = `Common settings of a node ("amqpd help serve" explains a
 // commandGroups orders the commands in the help of the root command.
 var commandGroups = []struct{ title, names string }{
 	{"Queues and messages", "status queue exchange policy publish consume trace"},
-	{"Operations", "node ctl backup restore standby migrate check damaged bench"},
-	{"Setup", "serve config context rabbitmq-server completion help version"},
+	{"Operations", "node ctl backup restore standby migrate check"},
+	{"Setup", "serve config context help"},
 }
+
+// rareCommands are only named in the help of the root command, so that it fits on a screen.
+const rareCommands = "bench, completion, damaged, rabbitmq-server, version"
 
 // printRootHelp prints the help of amqpd itself, which fits on a screen.
 func printRootHelp(root *cobra.Command) {
@@ -43,6 +46,7 @@ func printRootHelp(root *cobra.Command) {
 			}
 		}
 	}
+	fmt.Fprintf(&b, "  also: %s\n", rareCommands)
 	fmt.Fprintf(root.OutOrStdout(), "%s\n%s\n%s\n%s\n", &b, commonSettings, toolsHelp, manualHelp)
 }
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"io"
+	"slices"
 	"strings"
 	"testing"
 
@@ -44,7 +45,7 @@ func TestHelp_RootIsShort(t *testing.T) {
 		t.Errorf("%d lines:\n%s", lines, &out)
 	}
 	for _, c := range rootCommand().Commands() {
-		if !strings.Contains(out.String(), commandLine(c)) {
+		if !strings.Contains(out.String(), commandLine(c)) && !slices.Contains(strings.Split(rareCommands, ", "), c.Name()) {
 			t.Errorf("%s is missing in commandGroups", c.Name())
 		}
 	}

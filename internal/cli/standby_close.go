@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -40,8 +41,8 @@ func standbyCloseCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "close",
 		Short: "End and refuse all clients of a cluster, until it is reopened",
-		Long: `End and refuse the clients of all protocols, and pause shovels and federation links. The cluster stays
-closed through restarts. Backups, restores and the console keep working.
+		Long: `End and refuse the clients of all protocols, and pause shovels and federation links. The cluster
+stays closed through restarts. Backups, restores and the console keep working.
 
 After a promotion, --wait closes the old site as soon as that answers again. It asks before it
 waits. Name the old nodes themselves, because a name that you move to the new site would close that.
@@ -98,8 +99,8 @@ func (s *standbyClose) close(c *call) error {
 // names the cluster by its addresses.
 func (s *standbyClose) fence(c *call, targets []nodeclient.Target) error {
 	addresses := addressesOf(targets)
-	if addresses == "" {
-		return usageError("--wait needs --url, --node or --data-dir, or it would close whichever node starts next on this machine")
+	if !slices.ContainsFunc(targetFlags, c.cmd.Flags().Changed) { // after a promotion, a variable or the current context may name the new site
+		return usageError("--wait needs a flag that names the old site: --url, --context, --node or --data-dir")
 	}
 	c.where = place("at "+addresses, "all virtual hosts")
 	p := plan{question: "Close the cluster as soon as it answers?", losses: closingLosses, preview: object{"waits_for": addresses}}
@@ -146,7 +147,7 @@ func mayPass(err error) bool {
 	return !errors.Is(err, nodeclient.ErrBadURL) && !errors.Is(err, errNoClosing)
 }
 
-// addressesOf names the nodes without their passwords. It returns "" if the user has named none.
+// addressesOf names the nodes without their passwords.
 func addressesOf(targets []nodeclient.Target) string {
 	var addresses []string
 	for _, t := range targets {
@@ -226,7 +227,7 @@ func standbyReopenCommand() *cobra.Command {
 		Use:   "reopen",
 		Short: "Let clients into a closed cluster again",
 		Long: `Admit clients again, and start the shovels and federation links that closing has paused. Never open
-a site whose messages another site is serving. --url may list several nodes, with commas between them.`,
+a site whose messages another site is serving. --url may list several nodes, with commas.`,
 		Example: `  amqpd standby reopen
   amqpd standby reopen --url http://admin:secret@a1:15672,http://a2:15672`,
 	}), func(c *call, _ []string) error { return c.reopen(k) })
