@@ -137,6 +137,26 @@ func (a *Agent) MayUseQueue(name string) error {
 	})
 }
 
+// MayConfigure checks the permission for declaring or deleting a queue or an exchange. kind is "queue" or "exchange".
+func (a *Agent) MayConfigure(kind, name string) error {
+	return a.withChannel(func(ch *channel) error {
+		if e := ch.c.authorize(amqp.MethodQueueDeclare, configure, kind, name); e != nil {
+			return e
+		}
+		return nil
+	})
+}
+
+// MayBind checks the permissions for adding or removing a binding. Its ends need not exist.
+func (a *Agent) MayBind(b meta.Binding) error {
+	return a.withChannel(func(ch *channel) error {
+		if e := ch.c.mayBind(bindMethods[b.DestinationType][0], &b); e != nil {
+			return e
+		}
+		return nil
+	})
+}
+
 // DeleteQueue deletes a queue, optionally only if it is unused or empty. A missing queue is not an
 // error.
 func (a *Agent) DeleteQueue(name string, ifUnused, ifEmpty bool) error {

@@ -140,6 +140,10 @@ var operationBodies = []requestBody{
 		example: `{"value":"2GiB"}`,
 	},
 	{routes: []string{"PUT /api/standbys/{id}"}, members: standbyInputs, example: `{"name":"dr1"}`},
+	{
+		name: "TopologyRequest", routes: []string{"POST /api/topology/plan", "PUT /api/topology/ownership"}, members: topologyInputs,
+		example: `{"name":"shop","vhost":"/","objects":[{"section":"queues","fields":{"vhost":"/","name":"invoices"}}]}`,
+	},
 	{routes: []string{"POST /api/preview/undo"}, members: undoInputs, closed: true, example: `{"vhost":"/","queues":["orders"]}`},
 	{routes: []string{"PUT /api/health/mutes/{id}"}, members: muteInputs, closed: true, example: `{"seconds":3600,"reason":"planned import"}`},
 	{

@@ -11,6 +11,7 @@ import (
 	"amqpd/cluster/meta"
 	"amqpd/federation"
 	"amqpd/internal/link"
+	"amqpd/internal/topology"
 	"amqpd/mgmt/internal/shape"
 	"amqpd/policy"
 	"amqpd/shovel"
@@ -261,10 +262,15 @@ func globalParameters(c *call) error {
 // globalParameter handles GET /api/global-parameters/{name}.
 func globalParameter(c *call) error {
 	p, exists := c.view().GlobalParameter(c.path("name"))
-	if !exists || meta.IsFindingRecord(p.Name) && !c.isAdministrator() { // it may be about another tenant
+	if !exists || (isAboutTenants(p.Name) && !c.isAdministrator()) {
 		return notFound()
 	}
 	return single(c, globalParameterShape, p)
+}
+
+// isAboutTenants reports whether a global parameter may say something about another tenant than the caller.
+func isAboutTenants(name string) bool {
+	return meta.IsFindingRecord(name) || strings.HasPrefix(name, topology.GlobalRecordPrefix)
 }
 
 // putGlobalParameter handles PUT /api/global-parameters/{name}. The value may be any JSON, except that

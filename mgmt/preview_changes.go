@@ -199,12 +199,14 @@ func previewTotals(t *preview.Totals) value {
 }
 
 // marshalled returns a value that package json encodes. It may hold only what JSON can express.
-func marshalled(v any) value {
+func marshalled(v any) value { return of(jsonText(v)) }
+
+func jsonText(v any) shape.JSONText {
 	text, err := json.Marshal(v)
 	if err != nil {
 		panic("BUG: " + err.Error())
 	}
-	return of(shape.JSONText(text))
+	return shape.JSONText(text)
 }
 
 // getPatternMatches handles GET /api/preview/pattern/{vhost}. It serves a form whose policy is still incomplete.

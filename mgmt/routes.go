@@ -180,6 +180,11 @@ var routes = []route{
 	{"GET", "/api/preview/pattern/{vhost}", policies, 0, getPatternMatches, "How many queues and exchanges a policy's pattern would match; not in RabbitMQ"},
 	{"GET", "/api/preview/queues/{vhost}/{queue}/mirroring", policies, 0, getMirroringProposal, "A policy that would give one queue three replicas and keep its other settings; not in RabbitMQ"},
 
+	// Topology as code (topology.go, topology_plan.go).
+	{"GET", "/api/topology/export/{vhost}", policies, 0, exportTopology, "A virtual host's objects without defaults and passwords; used by amqpd export; not in RabbitMQ"},
+	{"POST", "/api/topology/plan", policies, jsonIn | largeIn, planTopology, "The changes that make the broker match a file, and their losses; used by amqpd apply; not in RabbitMQ"},
+	{"PUT", "/api/topology/ownership", policies, jsonIn | largeIn, putOwnership, "Record that a name owns the objects of a file; used by amqpd apply; not in RabbitMQ"},
+
 	// Standbys (standbys.go).
 	{"GET", "/api/standbys", monitor, 0, getStandbys, "The last report of each standby, with its state; not in RabbitMQ"},
 	{"PUT", "/api/standbys/{id}", administrator, jsonIn, putStandby, "Store a standby's report; used by amqpd standby; not in RabbitMQ"},

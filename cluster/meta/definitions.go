@@ -70,12 +70,16 @@ const LimitsParameterName = "limits"
 // ComponentChecked holds the broker's marks on the parameters of links. They are neither listed nor exported.
 const ComponentChecked = "internal_checked"
 
+// ComponentApplied holds, for each name of amqpd apply, which objects of a virtual host that name owns. These records are
+// neither listed nor exported.
+const ComponentApplied = "internal_applied"
+
 // RuntimeParameters iterates over the parameters of a virtual host as RabbitMQ lists them: those from
 // Parameters, followed by the operator policies and the limits, which RabbitMQ treats as parameters.
 func (v *View) RuntimeParameters(vhost string) iter.Seq[*Parameter] {
 	return func(yield func(*Parameter) bool) {
 		for p := range v.Parameters(vhost) {
-			if p.Component != ComponentChecked && !yield(p) {
+			if p.Component != ComponentChecked && p.Component != ComponentApplied && !yield(p) {
 				return
 			}
 		}

@@ -52,6 +52,9 @@ func TestHelp_ExamplesCanBePasted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	if err := os.WriteFile(filepath.Join(dir, "shop.yaml"), []byte("queues: [{name: orders}]\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	if err := os.Mkdir(filepath.Join(dir, "copy"), 0o700); err != nil {
 		t.Fatal(err)
 	}

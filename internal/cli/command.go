@@ -23,6 +23,8 @@ func Commands() []*cobra.Command {
 		queueCommand(),
 		exchangeCommand(),
 		policyCommand(),
+		applyCommand(),
+		exportCommand(),
 		forWholeCluster(nodeCommand()),
 		traceCommand(),
 		withoutCurrentContext(backupCommand()),

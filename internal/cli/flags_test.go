@@ -33,7 +33,12 @@ func eachCommand(commands []*cobra.Command, visit func(words string, cmd *cobra.
 func TestEveryCommand_ObeysOrNamesTheCommonFlags(t *testing.T) {
 	n := startNode(t, "node-name", "one@localhost")
 	archive := filepath.Join(t.TempDir(), "backup")
+	file := filepath.Join(t.TempDir(), "topology.yaml")
+	if err := os.WriteFile(file, []byte("queues: [{name: q}]\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	samples := map[string]string{
+		"apply": file + " --name a --dry-run", "export": "",
 		"status": "", "publish": "q body", "consume": "q --count 1 --timeout 1s", "trace": "--timeout 1",
 		"backup": archive, "restore": archive + " --dry-run --append", "migrate": "",
 		"queue list": "", "queue show": "q", "queue declare": "q", "queue peek": "q", "queue move": "q other --dry-run",

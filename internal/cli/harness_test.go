@@ -24,13 +24,13 @@ func TestMain(m *testing.M) {
 // testNode is a node in the test's process.
 type testNode struct {
 	*server.Server
-	t     *testing.T
+	t     testing.TB
 	dir   string
 	flags []string // tell a command where the node is
 }
 
 // startNode starts a node. The settings are pairs of a name and a value.
-func startNode(t *testing.T, settings ...string) *testNode {
+func startNode(t testing.TB, settings ...string) *testNode {
 	t.Helper()
 	dir := t.TempDir()
 	all := map[string]string{"data-dir": dir, "password-hashing": "rabbit_password_hashing_sha256"} // the default hash is slow on purpose

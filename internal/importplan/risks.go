@@ -8,6 +8,9 @@ type Transition struct {
 	Was, Is Place
 	Holds   Contents // what the queue Is holds already
 	Arrives *Arrival // the messages that go from Was to Is; nil if both are the same queue or exchange
+
+	// Rerouted means that the change deletes queues, exchanges or bindings. A route can then end although no setting differs.
+	Rerouted bool
 }
 
 // Place is a queue or an exchange, with all that decides how long it keeps a message.
@@ -230,7 +233,7 @@ func (j *judge) deadLettering() {
 	if was.AtLeastOnce() && !is.AtLeastOnce() {
 		j.add(Risk{Key: "dead-letter-strategy", When: when})
 	}
-	if j.Arrives == nil && deadLetterHop(was) == deadLetterHop(is) {
+	if j.Arrives == nil && !j.Rerouted && deadLetterHop(was) == deadLetterHop(is) {
 		return
 	}
 	after := j.Is.Routes.reach(deadLetterHop(is), j.Is.Name)
@@ -246,7 +249,7 @@ func (j *judge) alternateExchange() {
 	case !was.HasAlternate:
 	case !is.HasAlternate:
 		j.add(Risk{Key: "alternate-exchange", When: Afterwards})
-	case was.AlternateExchange != is.AlternateExchange:
+	case was.AlternateExchange != is.AlternateExchange || j.Rerouted:
 		after := j.Is.Routes.reach(hop{exchange: is.AlternateExchange}, "")
 		if after.isWorseThan(j.Was.Routes.reach(hop{exchange: was.AlternateExchange}, "")) {
 			j.add(Risk{Key: KeyAlternateRoute, When: Afterwards, Fate: Fate{Kind: after, Exchange: is.AlternateExchange}})

@@ -38,6 +38,18 @@ func (o *object) addRisks(risks []importplan.Risk, known bool) {
 	}
 }
 
+// Endangers reports whether the change can cost messages that queues hold now, without any further act of a client.
+func (p *Preview) Endangers() bool {
+	for i := range p.objects {
+		for _, l := range p.objects[i].losses {
+			if l.effect != LosesReplicas && l.When <= importplan.Eventually {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // findLosses adds the losses of a queue to o.
 func (p *Preview) findLosses(o *object, before, after *broker.QueueOutcome) {
 	if after.Replicas < before.Replicas {
@@ -47,7 +59,7 @@ func (p *Preview) findLosses(o *object, before, after *broker.QueueOutcome) {
 		return
 	}
 	was, is := p.topologies(after.Queue.Vhost)
-	c := importplan.Transition{Was: was.place(before), Is: is.place(after), Holds: importplan.UnknownContents}
+	c := importplan.Transition{Was: was.place(before), Is: is.place(after), Holds: importplan.UnknownContents, Rerouted: p.change.Deletes}
 	if len(importplan.Risks(c)) == 0 { // so most previews never look at a queue's contents
 		return
 	}
@@ -63,6 +75,8 @@ func (p *Preview) findExchangeLosses(o *object, before, after *policy.Policy) {
 	o.addRisks(importplan.Risks(importplan.Transition{
 		Was: importplan.Place{Settings: new(policy.ResolveExchange(x.Arguments, before)), Routes: was.routes},
 		Is:  importplan.Place{Settings: new(policy.ResolveExchange(x.Arguments, after)), Routes: is.routes},
+
+		Rerouted: p.change.Deletes,
 	}), true)
 }
 

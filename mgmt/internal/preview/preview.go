@@ -57,6 +57,8 @@ type Change struct {
 	Only   *meta.Queue // if not nil, the only queue that it can affect
 	// Command is the meta.PutPolicy or meta.DeletePolicy of a change of one policy, and otherwise nil.
 	Command meta.Command
+	// Deletes means that the change deletes queues, exchanges or bindings, which can cut the routes of objects that do not change.
+	Deletes bool
 	// Counts returns what a queue holds, or false if its leader has not said so. It may be nil, to leave out the effects on messages.
 	Counts func(*meta.Queue) (broker.QueueCounts, bool)
 }
@@ -158,6 +160,8 @@ func (p *Preview) compareQueue(d *meta.Queue, s *subjects) {
 		o.effects.addIf(after.Replicas > before.Replicas, GainsReplicas)
 		o.effects.addIf(s.isLeft(0, before.Policy, after.Policy) || s.isLeft(1, before.OperatorPolicy, after.OperatorPolicy), LeavesPolicy)
 		p.findLosses(o, &before, &after)
+	} else if before.Queue != nil && p.change.Deletes {
+		p.findLosses(o, &before, &after)
 	}
 	p.objects = p.Queues.add(p.objects, o)
 }
@@ -188,7 +192,7 @@ func (p *Preview) compareExchange(x *meta.Exchange, s *subjects) *object {
 	same := nameOf(before) == nameOf(after) && reflect.DeepEqual(policy.InForceOnExchange(x.Arguments, before), policy.InForceOnExchange(x.Arguments, after))
 	o.effects.addIf(!same, Changes)
 	o.effects.addIf(s.isLeft(0, before, after), LeavesPolicy)
-	if !same {
+	if !same || p.change.Deletes {
 		p.findExchangeLosses(o, before, after)
 	}
 	return o

@@ -62,7 +62,10 @@ func (g *grouping[K]) add(key K, o *object) {
 
 // Warnings returns a sentence for each way in which the change costs replicas or messages, the worst first. A client should
 // ask before it makes a change that has any.
-func (p *Preview) Warnings() []string {
+func (p *Preview) Warnings() []string { return p.warnings(MayDropMessages) }
+
+// warnings returns the warnings about an effect, and about all that are worse.
+func (p *Preview) warnings(mildest Effect) []string {
 	type key struct {
 		loss
 		vhost string
@@ -71,6 +74,9 @@ func (p *Preview) Warnings() []string {
 	for i := range p.objects {
 		o := &p.objects[i]
 		for _, l := range o.losses {
+			if l.effect > mildest {
+				continue
+			}
 			k := key{l, o.vhost()}
 			k.Messages = 0
 			all.add(k, o)
@@ -87,6 +93,9 @@ func (p *Preview) Warnings() []string {
 	}
 	return warnings
 }
+
+// DropWarnings returns the warnings about messages that are removed at once.
+func (p *Preview) DropWarnings() []string { return p.warnings(DropsMessages) }
 
 func notShown(rest int, noun string) string {
 	return fmt.Sprintf("There %s not shown here.", either(rest == 1, "is 1 more "+noun+" that is", "are "+count(rest)+" more "+noun+"s that are"))

@@ -105,6 +105,8 @@ var requests = map[string]string{
 	"PUT /api/vhost-limits/{vhost}/{name}":                        `{"value":1000}`,
 	"PUT /api/user-limits/{user}/{name}":                          `{"value":1000}`,
 	"PUT /api/cluster-name":                                       `{"name":"$name"}`,
+	"POST /api/topology/plan":                                     `{"name":"a","objects":[{"section":"queues","fields":{"vhost":"/","name":"7$name","arguments":{"x-a":$deep}}}]}`,
+	"PUT /api/topology/ownership":                                 `{"name":"a","objects":[{"section":"queues","fields":{"vhost":"/","name":"7$name","arguments":{"x-a":$deep}}}]}`,
 	"PUT /api/health/mutes/{id}":                                  `{"seconds":1,"reason":"$name"}`,
 	"PUT /api/settings/{name}":                                    `{"value":"$name"}`,
 	"POST /api/queues/{vhost}/{queue}/actions":                    `{"action":"$name"}`,

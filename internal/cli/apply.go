@@ -1,0 +1,169 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"amqpd/internal/nodeclient"
+	"amqpd/internal/terminal"
+	"amqpd/internal/topology"
+)
+
+// applyOptions holds the flags of amqpd apply.
+type applyOptions struct {
+	consent
+	name                  string
+	check, prune, discard bool
+}
+
+func applyCommand() *cobra.Command {
+	var o applyOptions
+	cmd := &cobra.Command{
+		Use:   "apply FILE",
+		Short: "Make queues, exchanges, bindings and policies match a file",
+		Long: `Make the broker match a file of definitions in YAML or JSON, or standard input if FILE is -.
+The command prints its plan, and asks before it deletes or loses anything. Queues change in place.
+The broker remembers what was applied under each --name, and --prune deletes nothing else.
+"amqpd export" prints a file to begin with, and "amqpd help topology" is the guide.`,
+		Example: `  amqpd apply shop.yaml --name shop --dry-run           # only print the plan
+  amqpd apply shop.yaml --name shop --vhost staging     # add and change
+  amqpd apply shop.yaml --name shop --prune             # also delete what has left the file
+  amqpd apply shop.yaml --name shop --prune --check     # in CI: exit with 1 if they differ`,
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&o.name, "name", "", "the `name` that owns the file's objects; use the same in every run (required)")
+	flags.BoolVar(&o.check, "check", false, "change nothing, and exit with 1 if a run with the same flags would")
+	flags.BoolVar(&o.prune, "prune", false, "delete what was applied under this name and is no longer in the file")
+	flags.BoolVar(&o.discard, "discard", false, "allow the loss of messages that queues hold, and of a deleted queue's consumers")
+	return newCommand(o.addFlags(cmd), o.apply)
+}
+
+func (o *applyOptions) apply(c *call, args []string) error {
+	if o.name == "" {
+		return usageError("--name is missing; choose a name for this file's objects, such as the application's, and use it in every run")
+	}
+	file, err := c.readTopology(args[0])
+	if err != nil {
+		return err
+	}
+	if err := c.connect(); err != nil {
+		return err
+	}
+	request, err := file.Request(o.name, c.vhost, c.vhostIsGiven())
+	if err != nil {
+		return usageError("%s: %v", args[0], err)
+	}
+	request.Prune = o.prune
+	scope := "virtual hosts of the file"
+	if names := request.Vhosts(); len(names) == 1 {
+		c.vhost, scope = names[0], "virtual host "+names[0]
+	}
+	api := topology.API(c.do)
+	p, err := api.Plan(request)
+	if nodeclient.HasStatus(err, http.StatusBadRequest) {
+		return usageError("%s: %v", args[0], c.explain(err))
+	}
+	if err != nil {
+		return c.orOldRelease(err)
+	}
+	c.where = place(c.node.ClusterName(c.ctx), scope)
+	shown := o.shown(request, p, file.Notes)
+	if proceed, err := o.decide(c, p, shown); !proceed {
+		return err
+	}
+	if err := api.Run(request, p); err != nil {
+		return fmt.Errorf("%w; the same command continues from there", err)
+	}
+	if len(p.Steps) == 0 {
+		return c.report(shown.preview, "Nothing to change.")
+	}
+	return c.report(shown.preview, "Applied: %s added, %s changed, %s deleted.",
+		terminal.Number(int64(p.Count(topology.Add))), terminal.Number(int64(p.Count(topology.Change))), terminal.Number(int64(p.Count(topology.Delete))))
+}
+
+func (c *call) readTopology(name string) (*topology.File, error) {
+	var content []byte
+	var err error
+	if name == "-" {
+		content, err = io.ReadAll(c.in)
+	} else {
+		content, err = os.ReadFile(name)
+	}
+	if err != nil {
+		return nil, usageError("%v", err)
+	}
+	file, err := topology.Read(content, os.LookupEnv)
+	if err != nil {
+		return nil, usageError("%s: %v", name, err)
+	}
+	return file, nil
+}
+
+// orOldRelease explains the answer of a node that lacks the routes for apply and export.
+func (c *call) orOldRelease(err error) error {
+	isMissing := nodeclient.HasStatus(err, http.StatusNotFound) || nodeclient.HasStatus(err, http.StatusMethodNotAllowed)
+	if isMissing && !c.isRabbitMQ() && c.checkVhost() == nil {
+		return fmt.Errorf("%s needs amqpd 0.9.0 or later; ask an upgraded node", c.cmd.CommandPath())
+	}
+	return err
+}
+
+// shown returns a plan in the form that confirm shows. Its JSON form has no fields of objects, because those include passwords.
+func (o *applyOptions) shown(r *topology.Request, p *topology.Plan, fileNotes []string) plan {
+	shown := plan{question: "Apply these changes?", effects: p.Diff(r.Vhost == ""), losses: p.Warnings}
+	if n := p.Count(topology.Delete); n > 0 {
+		shown.losses = append(shown.losses, terminal.Counted(int64(n), "object")+" will be deleted.")
+	}
+	notes := append(append([]string{}, fileNotes...), p.Notes...)
+	for _, note := range notes {
+		shown.effects = append(shown.effects, "Note: "+note)
+	}
+	steps, unpruned := []object{}, []string{}
+	for _, s := range p.Steps {
+		steps = append(steps, object{"action": s.Action, "vhost": s.Home(), "object": s.String(), "details": append([]string{}, s.Details()...)})
+	}
+	for _, left := range p.Unpruned {
+		unpruned = append(unpruned, left.String())
+	}
+	if len(unpruned) > 0 {
+		const named = 5
+		list := strings.Join(unpruned[:min(len(unpruned), named)], "; ")
+		if len(unpruned) > named {
+			list += fmt.Sprintf("; and %d more", len(unpruned)-named)
+		}
+		shown.hints = append(shown.hints, "--prune would delete what is no longer in the file: "+list+".")
+	}
+	if p.Discards && !o.discard {
+		shown.hints = append(shown.hints, "This plan can lose messages or consumers, so it needs --discard.")
+	}
+	shown.preview = object{
+		"steps": steps, "unpruned": unpruned, "notes": notes, "warnings": append([]string{}, p.Warnings...), "needs_discard": p.Discards,
+	}
+	return shown
+}
+
+// decide shows a plan, and reports whether to carry it out.
+func (o *applyOptions) decide(c *call, p *topology.Plan, shown plan) (bool, error) {
+	switch {
+	case o.check || o.dryRun:
+		if len(p.Steps) == 0 {
+			shown.effects = append(shown.effects, "Nothing to change.")
+		}
+		_, err := c.confirm(consent{dryRun: true}, shown)
+		if err == nil && o.check && len(p.Steps) > 0 {
+			err = errors.New("the broker differs from the file in " + terminal.Counted(int64(len(p.Steps)), "object"))
+		}
+		return false, err
+	case p.Discards && !o.discard:
+		shown.hints = nil
+		_, _ = c.confirm(consent{yes: true}, shown) // only prints
+		return false, fmt.Errorf("nothing was changed, because messages or consumers could be lost; empty those queues first, or add --discard %s", c.where)
+	}
+	return c.confirm(o.consent, shown)
+}

@@ -1,0 +1,37 @@
+package cli
+
+import (
+	"github.com/spf13/cobra"
+
+	"amqpd/internal/terminal"
+	"amqpd/internal/topology"
+)
+
+func exportCommand() *cobra.Command {
+	return newCommand(&cobra.Command{
+		Use:   "export",
+		Short: "Print a virtual host's topology as a file for apply",
+		Long: `Print the exchanges, queues, bindings, policies, shovels and federation upstreams of a virtual host,
+as a file for "amqpd apply". It is sorted, and has no defaults, temporary objects or passwords.
+For all definitions with their users, see "amqpd ctl export_definitions".`,
+		Example: `  amqpd export --vhost shop > topology.yaml
+  amqpd export --vhost shop --json > topology.json`,
+	}, connected(export))
+}
+
+func export(c *call, _ []string) error {
+	x, err := topology.API(c.do).Export(c.vhost)
+	if err != nil {
+		return c.orOldRelease(err)
+	}
+	if x.Temporary > 0 {
+		c.say("Left out: %s, such as exclusive, auto-delete and transient queues.", terminal.Counted(int64(x.Temporary), "temporary object"))
+	}
+	if x.Administrated > 0 {
+		c.say("Left out: the operator policies and limits, which only an administrator may set.")
+	}
+	if c.json {
+		return c.printJSON(x.Definitions())
+	}
+	return x.WriteYAML(c.out)
+}

@@ -1,0 +1,88 @@
+package topology
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+var signs = map[Action]string{Add: "+", Change: "~", Delete: "-"}
+
+// Diff returns the plan's steps as lines of text, without passwords. If namesVhosts is set, each step names its virtual host.
+func (p *Plan) Diff(namesVhosts bool) (lines []string) {
+	for _, s := range p.Steps {
+		line := signs[s.Action] + " " + s.String()
+		if namesVhosts && s.Home() != "" {
+			line += fmt.Sprintf(" in %q", s.Home())
+		}
+		lines = append(lines, line)
+		for _, detail := range s.Details() {
+			lines = append(lines, "    "+detail)
+		}
+	}
+	return lines
+}
+
+// Details returns a line for each setting that a step gives an object or takes from it.
+func (s Step) Details() (lines []string) {
+	if s.Action == Delete {
+		return nil
+	}
+	before, after := s.settings(s.Before), s.settings(s.Fields)
+	all := maps.Clone(before)
+	maps.Copy(all, after)
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		was, had := before[name]
+		is, has := after[name]
+		f, _ := s.section().field(name)
+		shownWas, shownIs := encode(masked(was)), encode(masked(is))
+		switch {
+		case had && has && encode(was) == encode(is):
+		case s.Action == Add && f.usual != nil && encode(is) == encode(f.usual):
+		case s.Section == Users && name == "password":
+			lines = append(lines, "password: "+mask)
+		case !had:
+			lines = append(lines, name+": "+shownIs)
+		case !has:
+			lines = append(lines, name+": "+shownWas+" -> none")
+		case shownWas == shownIs:
+			lines = append(lines, name+": another password")
+		default:
+			lines = append(lines, name+": "+shownWas+" -> "+shownIs)
+		}
+	}
+	return lines
+}
+
+// settings returns the fields that do not name an object, with the members of its tables as fields of their own.
+func (s Step) settings(fields Table) Table {
+	flat := Table{}
+	for name, value := range fields {
+		members, isTable := value.(Table)
+		switch {
+		case slices.Contains(s.section().identity, name), name == "hashing_algorithm":
+		case isTable:
+			for member, value := range members {
+				flat[strings.TrimPrefix(name+"."+member, "value.")] = value
+			}
+		case name == "password", name == "password_hash":
+			if value != "" {
+				flat["password"] = value
+			}
+		default:
+			flat[name] = value
+		}
+	}
+	return flat
+}
+
+// Count returns the number of steps with an action.
+func (p *Plan) Count(a Action) (n int) {
+	for _, s := range p.Steps {
+		if s.Action == a {
+			n++
+		}
+	}
+	return n
+}

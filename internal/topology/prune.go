@@ -1,0 +1,100 @@
+package topology
+
+import (
+	"fmt"
+	"slices"
+)
+
+// maxKeptNotes limits the notes about objects that stay although the file no longer has them.
+const maxKeptNotes = 20
+
+// pruner decides which of the objects that have left a file can be deleted.
+type pruner struct {
+	doomed map[string]bool // by id
+	notes  []string
+}
+
+// leftovers returns the objects that the name owns, that its file no longer has, and whose deletion takes no other object
+// with it. Each comes before the objects that it needs. The plan gets a note for each one that must stay.
+func (p *Plan) leftovers(b *Broker, wanted map[string]Object) []Object {
+	x := pruner{doomed: map[string]bool{}}
+	var left []Object
+	for _, o := range b.Objects {
+		if id := o.id(); b.Owned[keyOf(id)] && wanted[id].Fields == nil && o.Section != Vhosts {
+			x.doomed[id] = true
+			left = append(left, o)
+		}
+	}
+	if len(left) == 0 {
+		return nil
+	}
+	left = sorted(left)
+	for _, o := range left {
+		if b.OfOthers.Has(o) {
+			x.keep(o, "another name owns it too")
+		} else if o.isLoginOf(b.Caller) {
+			x.keep(o, "you are that user")
+		}
+	}
+	all := sorted(b.Objects)
+	for _, o := range wanted {
+		all = append(all, o)
+	}
+	for kept := -1; kept != len(x.notes); { // a binding that stays can keep an exchange, and an exchange a binding
+		kept = len(x.notes)
+		x.keepNeeded(all)
+		x.keepLastBindings(all)
+	}
+	p.Notes = append(p.Notes, x.notes[:min(len(x.notes), maxKeptNotes)]...)
+	if more := len(x.notes) - maxKeptNotes; more > 0 {
+		p.Notes = append(p.Notes, fmt.Sprintf("%d more objects stay for such reasons.", more))
+	}
+	slices.Reverse(left)
+	return slices.DeleteFunc(left, func(o Object) bool { return !x.doomed[o.id()] })
+}
+
+func (x *pruner) keep(o Object, why string) {
+	if id := o.id(); x.doomed[id] {
+		delete(x.doomed, id)
+		x.notes = append(x.notes, fmt.Sprintf("The %s is no longer in the file, but stays, because %s.", o, why))
+	}
+}
+
+// keepNeeded keeps the ends of every binding that stays, and the user of every permission that stays.
+func (x *pruner) keepNeeded(all []Object) {
+	for _, o := range all {
+		if x.doomed[o.id()] {
+			continue
+		}
+		for _, needed := range o.needs() {
+			if x.doomed[needed.id()] {
+				x.keep(needed, fmt.Sprintf("the %s still needs it", o))
+			}
+		}
+	}
+}
+
+// keepLastBindings keeps a binding of each auto-delete exchange that stays, because the exchange would go with its last binding.
+func (x *pruner) keepLastBindings(all []Object) {
+	atRisk := map[string]bool{}
+	for _, o := range all {
+		if o.Section == Exchanges && o.Fields["auto_delete"] == true && !x.doomed[o.id()] {
+			atRisk[o.id()] = true
+		}
+	}
+	if len(atRisk) == 0 {
+		return
+	}
+	for _, doomed := range []bool{false, true} { // the bindings that stay anyway are counted first
+		for _, o := range all {
+			if o.Section != Bindings || x.doomed[o.id()] != doomed {
+				continue
+			}
+			source, _ := o.ends()
+			if atRisk[source.id()] {
+				x.keep(o, "its auto-delete exchange would be deleted with it")
+				delete(atRisk, source.id())
+			}
+		}
+	}
+}

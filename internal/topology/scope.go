@@ -1,0 +1,79 @@
+package topology
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// Request is what the command sends to a node, both for a plan and to record what a name owns.
+type Request struct {
+	Name    string   `json:"name"`
+	Vhost   string   `json:"vhost,omitempty"` // the only virtual host that the run concerns, or "" for a file of a whole broker
+	Objects []Object `json:"objects"`
+	Prune   bool     `json:"prune,omitempty"`
+}
+
+func (o Object) lacksVhost() bool {
+	return o.Vhost() == "" && slices.Contains(o.section().identity, "vhost")
+}
+
+// isForWholeBroker reports whether a file says where its objects belong. RabbitMQ's export of one virtual host names that
+// virtual host in its policies and parameters, so those do not count.
+func (f *File) isForWholeBroker() bool {
+	return slices.ContainsFunc(f.Objects, func(o Object) bool {
+		return o.section().global || (o.Vhost() != "" && o.Section != Policies && o.Section != Parameters)
+	}) || len(namedVhosts(f.Objects)) > 1
+}
+
+// namedVhosts returns the virtual hosts that objects define or refer to, in sorted order.
+func namedVhosts(objects []Object) []string {
+	names := map[string]bool{}
+	for _, o := range objects {
+		names[o.Vhost()] = true
+		if o.Section == Vhosts {
+			names[o.Name()] = true
+		}
+	}
+	delete(names, "")
+	return slices.Sorted(maps.Keys(names))
+}
+
+// Request gives each object of the file its virtual host. vhost is the command's virtual host, and isGiven tells whether the
+// user has chosen it. In that case, nothing outside that virtual host is touched.
+func (f *File) Request(name, vhost string, isGiven bool) (*Request, error) {
+	whole, named := f.isForWholeBroker(), namedVhosts(f.Objects)
+	if !isGiven && len(named) == 1 {
+		vhost = named[0]
+	}
+	r := &Request{Name: name, Objects: []Object{}}
+	if isGiven || !whole {
+		r.Vhost = vhost
+	}
+	for _, o := range f.Objects {
+		if o.lacksVhost() && !isGiven && len(named) > 1 {
+			return nil, o.Errorf("it needs the field vhost, because the file has several virtual hosts")
+		}
+		if o.lacksVhost() || !whole {
+			o = o.with("vhost", vhost)
+		}
+		if r.Vhost == "" || o.Home() == r.Vhost {
+			r.Objects = append(r.Objects, o)
+		}
+	}
+	if others := len(f.Objects) - len(r.Objects); others > 0 {
+		if len(r.Objects) == 0 {
+			return nil, fmt.Errorf("the file has nothing in the virtual host %s; leave out --vhost to apply it to %q", vhost, named)
+		}
+		f.Notes = append(f.Notes, fmt.Sprintf("Left out of the file: %d of its objects, which are outside the virtual host %s.", others, vhost))
+	}
+	return r, nil
+}
+
+// Vhosts returns the virtual hosts that the request names.
+func (r *Request) Vhosts() []string {
+	if r.Vhost != "" {
+		return []string{r.Vhost}
+	}
+	return namedVhosts(r.Objects)
+}
