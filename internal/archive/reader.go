@@ -21,6 +21,8 @@ type Reader struct {
 	// Unreadable and Expired count, by source, the messages that the backup lacks because they were damaged,
 	// and because they left a stream meanwhile. They are set at the end.
 	Unreadable, Expired map[int]int64
+	// Bytes has, by source, the size of the blocks that have been read. The bodies of their messages take no more than that.
+	Bytes []int64
 
 	from     io.Reader
 	tar      *tar.Reader
@@ -53,6 +55,7 @@ func NewReader(from io.Reader) (*Reader, error) {
 		return nil, err
 	}
 	r.Definitions, r.found = bytes.Clone(r.content.Bytes()), make([]int64, len(r.Manifest.Sources))
+	r.Bytes = make([]int64, len(r.Manifest.Sources))
 	return r, nil
 }
 
@@ -84,6 +87,7 @@ func (r *Reader) Next() (b Block, err error) {
 		return b, fmt.Errorf("%s: %w", name, err)
 	}
 	r.found[b.Source] += int64(b.Messages)
+	r.Bytes[b.Source] += int64(len(b.Data))
 	return b, nil
 }
 

@@ -37,7 +37,8 @@ choose:
              its definitions, as --overwrite does. If it is interrupted, run it again
   --append   add the messages behind those that are there
 
-On a terminal, --replace shows what it will purge, and asks. In a script it does not ask.
+On a terminal, --replace shows what it will purge, and asks, even if the output goes to a file. It
+does not ask if standard input is no terminal, as in a timer or a CI job.
 
 --vhost brings back only that virtual host. Other virtual hosts, users and global parameters stay as
 they are, also with --replace.
@@ -154,28 +155,27 @@ func (o *restoreFlags) scope() string {
 
 // askBeforePurges asks a person at a terminal. Earlier releases never asked, so a script goes on without an answer.
 func (o *restoreFlags) askBeforePurges(c *operationCall, purges []string, where string) error {
-	if !terminal.Is(c.Err) {
+	keyboard, screen := c.In, c.Err
+	isAttended := terminal.Is(keyboard) || (o.Path == "-" && terminal.Is(screen))
+	if !isAttended {
 		return nil
 	}
-	keyboard := c.In
-	if o.Path == "-" { // standard input has brought the archive
-		tty, err := os.Open("/dev/tty")
-		if err == nil {
-			defer tty.Close()
-			keyboard = tty
+	if !terminal.Is(keyboard) || !terminal.Is(screen) { // standard input has brought the archive, or the output goes to a log
+		tty, err := os.OpenFile("/dev/tty", os.O_RDWR, 0)
+		if err != nil {
+			return operation.Misused("there is no terminal to ask on, so nothing was changed. Add --yes to purge the queues.")
 		}
-	}
-	if !terminal.Is(keyboard) {
-		return nil
+		defer tty.Close()
+		keyboard, screen = tty, tty
 	}
 	if c.NoBanners || !terminal.Is(c.Out) { // the person has not seen the plan
 		for _, purge := range purges {
-			fmt.Fprintln(c.Err, "  purge  ", terminal.Printable(purge))
+			fmt.Fprintln(screen, "  purge  ", terminal.Printable(purge))
 		}
 	}
 	question := "Purge these messages, and all that arrive until then?"
 	if len(purges) == 0 {
 		question = "The archive's queues are empty now. Purge the messages that arrive until the restore begins?"
 	}
-	return ask(c.Ctx, keyboard, c.Err, question+" "+where)
+	return ask(c.Ctx, keyboard, screen, question+" "+where)
 }

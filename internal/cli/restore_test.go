@@ -96,3 +96,14 @@ func TestOperations_KeepTheirReleasedCommandLines(t *testing.T) {
 		}
 	}
 }
+
+func TestRestore_KnowsWhetherTheMessagesFitASizeLimit(t *testing.T) {
+	n := startNode(t)
+	n.queueWith("q", nil, numberLines(1, 20))
+	archive := filepath.Join(t.TempDir(), "backup")
+	n.ok("backup", archive)
+	n.ok("policy", "set", "cap", "q", "max-length-bytes=40")
+	n.fails("may push out others", "restore", archive, "--queue", "q", "--append")
+	n.ok("policy", "set", "cap", "q", "max-length-bytes=1MB")
+	contains(t, n.ok("restore", archive, "--queue", "q", "--append").out, "Restored 20 messages")
+}

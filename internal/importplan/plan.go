@@ -26,8 +26,8 @@ type Options struct {
 	OnlyAdd     bool // change no object that the target has, unless Overwrite is set
 	ServerNamed bool // the target takes queues with reserved names
 
-	// Arriving has the number of messages that will be loaded into each queue regardless of its limits.
-	Arriving map[Name]int64
+	// Arriving has the messages that will be loaded into each queue regardless of its limits.
+	Arriving map[Name]Arrival
 	Purges   bool // the queues in Arriving are emptied first, and streams and delayed exchanges are declared anew
 
 	// These are declared with their virtual hosts even if they were deleted, because messages wait for them.

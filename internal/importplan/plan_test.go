@@ -199,7 +199,7 @@ func TestMake_DiscardsOfArrivingMessages(t *testing.T) {
 	} {
 		q := Name{"v", "q"}
 		target := &Target{Definitions: parse(t, vhostV, queueQ, policyP(c.kept)), Queues: []Queue{{Name: q, Messages: c.there}}}
-		o := Options{OnlyAdd: true, Purges: c.purges, Arriving: map[Name]int64{q: 10}}
+		o := Options{OnlyAdd: true, Purges: c.purges, Arriving: map[Name]Arrival{q: {Messages: 10, Bytes: Unknown}}}
 		got := Make(target, parse(t, vhostV, queueQ, policyP(c.archived)), o).Report(9).Discards
 		if len(got) != min(1, len(c.want)) || !strings.Contains(strings.Join(got, ""), c.want) {
 			t.Errorf("%+v: %q", c, got)
@@ -211,7 +211,7 @@ func TestMake_DiscardsByRoutesThatStayDeleted(t *testing.T) {
 	const dlx = `'exchanges':[{'vhost':'v','name':'x','type':'fanout','durable':true}]`
 	q, bound := Name{"v", "q"}, strings.NewReplacer("amq.direct", "x", "'q'", "'dead'").Replace(boundQ)
 	both := strings.Replace(queueQ, "[", "[{'vhost':'v','name':'dead','durable':true},", 1)
-	loadsQ := Options{Arriving: map[Name]int64{q: 1}, NeededQueues: []Name{q}}
+	loadsQ := Options{Arriving: map[Name]Arrival{q: {Messages: 1, Bytes: Unknown}}, NeededQueues: []Name{q}}
 	for _, c := range []struct {
 		definition string
 		options    Options
@@ -352,7 +352,7 @@ func TestMake_PoliciesDoNotLimitARecoveredQueue(t *testing.T) {
 	queue := strings.Replace(queueQ, "'q'", "'"+name.Name+"'", 1)
 	incoming := parse(t, vhostV, queue, policyP("'max-length':1,'max-length-bytes':1,'message-ttl':1,'expires':1"))
 	for _, target := range []*Target{{}, {Definitions: parse(t, vhostV, queue), Queues: []Queue{{Name: name, Messages: 9, Bytes: 9}}}} {
-		r := Make(target, incoming, Options{Arriving: map[Name]int64{name: 9}}).Report(9)
+		r := Make(target, incoming, Options{Arriving: map[Name]Arrival{name: {Messages: 9, Bytes: Unknown}}}).Report(9)
 		if len(r.Discards) > 0 || len(r.Queues) != 1 || strings.Contains(r.Queues[0], " 1") {
 			t.Errorf("%+v", r)
 		}

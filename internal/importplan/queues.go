@@ -106,12 +106,13 @@ func (x *planner) resolveQueues(p *Plan, after *rules) {
 			change := queueChange{q.Name, own.shown(), is.shown()}
 			p.Resettled = append(p.Resettled, s.String()+": "+change.settings())
 		}
-		if x.Arriving[q.Name] == 0 {
+		arrives := x.Arriving[q.Name]
+		if arrives.Messages == 0 {
 			continue
 		}
 		c := Transition{
 			Was: x.ownRoutes().place(q.Name, &own.Settings), Is: routes.place(q.Name, &is.Settings),
-			Holds: holds[q.Name], Arrives: &Arrival{Messages: x.Arriving[q.Name], Bytes: Unknown},
+			Holds: holds[q.Name], Arrives: &arrives,
 		}
 		direct := is.DeadLetterExchange == "" && p.deleted[Name{q.Vhost, is.DeadLetterKey}]
 		if is.DeadLetter && (direct || cut[Name{q.Vhost, is.DeadLetterExchange}]) {
@@ -217,7 +218,7 @@ func (r Risk) reason(c *Transition) string {
 	case r.When == Afterwards:
 	case sharesQueue && r.Key == "max-length":
 		text = fmt.Sprintf("the new messages would push out others, because max-length is %d", r.Limit)
-	case sharesQueue && r.Key == "max-length-bytes": // their size is not known
+	case sharesQueue && r.Key == "max-length-bytes": // only an upper bound of their size is known
 		text = fmt.Sprintf("the new messages may push out others, because max-length-bytes is %d", r.Limit)
 	case c.Arrives != nil:
 		text += ", with " + amount(c.Arrives.Messages)

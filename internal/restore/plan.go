@@ -37,7 +37,7 @@ func (x *restoration) planDefinitions(definitions object) error {
 		return err
 	}
 	o := importplan.Options{
-		OnlyAdd: x.Append, Purges: x.Replace, Overwrite: x.Replace, ServerNamed: true, Arriving: map[importplan.Name]int64{},
+		OnlyAdd: x.Append, Purges: x.Replace, Overwrite: x.Replace, ServerNamed: true, Arriving: map[importplan.Name]importplan.Arrival{},
 	}
 	if !x.restoresDefinitions() {
 		o.Origin = definitions
@@ -55,11 +55,12 @@ func (x *restoration) planDefinitions(definitions object) error {
 	if err != nil {
 		return err
 	}
-	for _, s := range x.manifest.Sources {
+	for i, s := range x.manifest.Sources {
 		name := importplan.Name{Vhost: s.Vhost, Name: s.Name}
 		isQueue := !s.Exchange && !s.InTable()
 		if isQueue {
-			o.Arriving[name] += s.Messages
+			earlier := o.Arriving[name]
+			o.Arriving[name] = importplan.Arrival{Messages: earlier.Messages + s.Messages, Bytes: earlier.Bytes + x.bytes[i]}
 		}
 		switch {
 		case s.Messages == 0:

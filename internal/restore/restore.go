@@ -85,6 +85,7 @@ type restoration struct {
 	Options
 	manifest archive.Manifest // with only the sources that are restored
 	chosen   map[int]int      // the index in manifest.Sources, by a source's index in the archive
+	bytes    []int64          // an upper bound of the size of each source's messages, by the index in manifest.Sources
 	plan     *importplan.Plan
 	bar      *terminal.Progress
 	queues   map[queueKey]targetQueue // the target's, before the restore

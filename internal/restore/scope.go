@@ -49,6 +49,7 @@ func (x *restoration) chooseSources(checked *archive.Reader) (messages int64) {
 		if x.Includes(s) {
 			x.chosen[i] = len(x.manifest.Sources)
 			x.manifest.Sources = append(x.manifest.Sources, s)
+			x.bytes = append(x.bytes, checked.Bytes[i])
 			messages += s.Messages - checked.Unreadable[i] - checked.Expired[i]
 		}
 	}
