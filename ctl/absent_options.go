@@ -25,7 +25,7 @@ type absentOption struct {
 
 var absentOptions = []absentOption{
 	{"", "--aliases-file <path>", refusedOption, "aliases are not read; use the command's own name"},
-	{"", "--dry-run", refusedOption, "only import_definitions, amqpd migrate and amqpd restore have a dry run"},
+	{"", "--dry-run", refusedOption, "here only import_definitions has a dry run; the commands amqpd policy, queue, migrate and restore have one too"},
 	{"", "--mnesia-dir <path>", refusedOption, "name the node's data directory with --data-dir"},
 	{"", "--printer <printer> --file <path>", refusedOption, "results go to standard output; redirect it"},
 	{"", "--script-name <tool>", refusedOption, "amqpd ctl takes the commands of all tools"},

@@ -55,7 +55,7 @@ func (o *applyOptions) apply(c *call, args []string) error {
 	if err := c.connect(); err != nil {
 		return err
 	}
-	request, err := file.Request(o.name, c.vhost, c.vhostIsGiven())
+	request, err := file.Request(o.name, c.vhost, c.isVhostGiven)
 	if err != nil {
 		return usageError("%s: %v", args[0], err)
 	}

@@ -13,7 +13,8 @@ const backupHelp = `Write the definitions and messages of a running node or clus
 
 The archive has every message that was confirmed before the backup began and is still queued at its
 end. Clients carry on meanwhile. Any node of a cluster backs up the whole cluster. The file is a tar
-archive, compressed with zstd; "-" writes it to standard output.
+archive, compressed with zstd; "-" writes it to standard output. A complete archive replaces FILE,
+whatever that file was.
 
 The backup fails if messages are on a node that is down and have no replica. --partial leaves those
 messages out, and names their queues.
@@ -25,8 +26,8 @@ With --keep, FILE is a directory. The command adds an archive, reads it back fro
 only then removes all but the newest COUNT. An incomplete archive replaces none. --every repeats
 that at an interval such as 5m, through any failure, until a signal ends it.
 
-With --vhost, the archive has only that virtual host, and no users or global parameters. Such an
-archive replaces only others of the same virtual host, and does not count as the cluster's backup.`
+With --vhost, the archive has only that virtual host, and no users or global parameters, and it does
+not count as the cluster's backup. With --keep, it replaces only archives of the same virtual host.`
 
 func backupCommand() *cobra.Command {
 	var o backup.Options

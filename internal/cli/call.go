@@ -98,9 +98,6 @@ func (c *call) useContext() error {
 	return err
 }
 
-// vhostIsGiven reports whether a flag or a context has named the virtual host.
-func (c *call) vhostIsGiven() bool { return c.isVhostGiven }
-
 // defaultVhost returns the only virtual host that the user can see, or else "/".
 func defaultVhost(ctx context.Context, node *nodeclient.Client) string {
 	var vhosts []struct{ Name string }

@@ -110,7 +110,7 @@ func (a *contextAdd) run(c *call, file *contextFile, args []string) error {
 	a.URL, a.Password = portable(u), password
 	if !a.unchecked {
 		if err := a.check(c); err != nil {
-			return fmt.Errorf("%w. The context was not saved; --no-check saves it anyway", err)
+			return fmt.Errorf("the context was not saved, unless you add --no-check: %w", err)
 		}
 	}
 	file.Contexts[name] = a.savedContext

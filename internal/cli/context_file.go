@@ -164,7 +164,11 @@ func withoutCurrentContext(cmd *cobra.Command) *cobra.Command {
 // applyContext completes a target from the context that the command line means, and returns that context's virtual host, if it has one.
 func applyContext(cmd *cobra.Command, target *nodeclient.Target, errOut io.Writer) (vhost string, err error) {
 	name, chosen, err := chooseContext(cmd, *target)
-	if cmd.Annotations[onlyNamedContext] != "" && !cmd.Flags().Changed("context") {
+	ignoresContext := cmd.Annotations[onlyNamedContext] != "" && !cmd.Flags().Changed("context")
+	if flag := emptyTargetFlag(cmd, *target); flag != "" && (os.Getenv("AMQPD_URL") != "" || (name != "" && !ignoresContext)) {
+		return "", usageError("--%s is empty; leave the flag out if you mean the cluster of AMQPD_URL or of the context", flag)
+	}
+	if ignoresContext {
 		if name != "" && terminal.Is(errOut) {
 			fmt.Fprintf(errOut, "%s does not use the current context; add --context %s if you mean that cluster.\n", cmd.CommandPath(), terminal.Printable(name))
 		}
@@ -175,4 +179,18 @@ func applyContext(cmd *cobra.Command, target *nodeclient.Target, errOut io.Write
 	}
 	target.URL = chosen.withLogin()
 	return chosen.Vhost, nil
+}
+
+// emptyTargetFlag returns the flag that was meant to name the node, but is empty, as after a mistyped variable in a script.
+// It returns "" if there is no such flag, or if another flag names the node.
+func emptyTargetFlag(cmd *cobra.Command, target nodeclient.Target) string {
+	if cmp.Or(target.URL, target.DataDir, target.Node) != "" {
+		return ""
+	}
+	for _, name := range []string{"url", "data-dir", "node"} {
+		if flag := cmd.Flags().Lookup(name); flag != nil && flag.Changed && flag.Value.String() == "" {
+			return name
+		}
+	}
+	return ""
 }

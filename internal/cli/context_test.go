@@ -40,6 +40,7 @@ func TestContexts(t *testing.T) {
 	contains(t, person.ok("queue", "list", "--context", "staging").out, "lab classic") // the user's only virtual host
 	contains(t, staging.ok("queue", "list").out, "plain classic")                      // a flag wins, and shop does not apply
 	staging.fails("excludes --url and --data-dir", "queue", "list", "--context", "prod")
+	person.fails("--url is empty", "queue", "purge", "shop", "--yes", "--url", "")
 	t.Chdir(t.TempDir())
 	person.fails("no node runs here", "backup", "file") // a timer's backup must not follow the current context
 	person.fails("administrator", "backup", "file", "--context", "prod")

@@ -8,9 +8,8 @@ import (
 
 // publishNotes collects what the user must know although the broker has confirmed every message.
 type publishNotes struct {
-	queue            string // "" if the messages go to an exchange
-	duplicatesBefore int64
-	countsDuplicates bool // the HTTP API has told duplicatesBefore
+	queue  string      // "" if the messages go to an exchange
+	before *queueDrops // nil if the HTTP API cannot be asked
 
 	// The publisher's goroutine counts these messages.
 	rerouted atomic.Int64 // they had a header CC or BCC
@@ -19,18 +18,24 @@ type publishNotes struct {
 
 // newPublishNotes is called before the first message is sent.
 func (c *call) newPublishNotes(queue string) *publishNotes {
-	n := &publishNotes{queue: queue}
-	n.duplicatesBefore, n.countsDuplicates = c.droppedDuplicates(queue)
-	return n
+	return &publishNotes{queue: queue, before: c.queueDrops(queue)}
 }
 
-// droppedDuplicates returns how many duplicates a queue has dropped so far, if the HTTP API can be asked.
-func (c *call) droppedDuplicates(queue string) (n int64, known bool) {
-	var q struct {
-		Dropped int64 `json:"duplicates_dropped"`
+// queueDrops counts the messages that a queue has confirmed, and then has not kept.
+type queueDrops struct {
+	Duplicates int64 `json:"duplicates_dropped"`
+	Discarded  struct {
+		Pushed int64 `json:"maxlen"` // by newer messages, out of a full queue
+	} `json:"discarded"`
+}
+
+// queueDrops returns what a queue has dropped so far, or nil if the HTTP API cannot be asked.
+func (c *call) queueDrops(queue string) *queueDrops {
+	var drops queueDrops
+	if queue == "" || c.node == nil || c.get(path("queues", c.vhost, queue)+"?columns=name,duplicates_dropped,discarded", &drops) != nil {
+		return nil
 	}
-	known = queue != "" && c.node != nil && c.get(path("queues", c.vhost, queue)+"?columns=name,duplicates_dropped", &q) == nil
-	return q.Dropped, known
+	return &drops
 }
 
 // removeRouting removes the headers with which a saved message would reach further queues, beside those of the command line.
@@ -56,11 +61,17 @@ func (n *publishNotes) say(c *call) {
 		c.say("The header CC or BCC was removed from %s, because it would have routed copies to other queues.", terminal.Counted(rerouted, "message"))
 	}
 	const why = "A queue that deduplicates confirms and drops a message whose key it still knows. With x-cache-ttl, it also knows the keys of consumed messages."
-	dropped, known := c.droppedDuplicates(n.queue)
-	switch keyed := n.keyed.Load(); {
-	case known && n.countsDuplicates && dropped > n.duplicatesBefore:
-		c.say("Warning: meanwhile the queue has dropped %s. %s", terminal.Counted(dropped-n.duplicatesBefore, "duplicate"), why)
-	case (!known || !n.countsDuplicates) && keyed > 0:
-		c.say("Warning: %s had a deduplication key, and may have been dropped as duplicates. %s", terminal.Counted(keyed, "message"), why)
+	after := c.queueDrops(n.queue)
+	if n.before == nil || after == nil {
+		if keyed := n.keyed.Load(); keyed > 0 {
+			c.say("Warning: %s had a deduplication key, and may have been dropped as duplicates. %s", terminal.Counted(keyed, "message"), why)
+		}
+		return
+	}
+	if dropped := after.Duplicates - n.before.Duplicates; dropped > 0 {
+		c.say("Warning: meanwhile the queue has dropped %s. %s", terminal.Counted(dropped, "duplicate"), why)
+	}
+	if pushed := after.Discarded.Pushed - n.before.Discarded.Pushed; pushed > 0 {
+		c.say("Warning: the queue is at its length limit, and has meanwhile given up its oldest %s.", terminal.Counted(pushed, "message"))
 	}
 }

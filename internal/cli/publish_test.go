@@ -266,3 +266,9 @@ func BenchmarkMessages(b *testing.B) {
 	}
 	b.ReportMetric(float64(b.N*count)/b.Elapsed().Seconds(), "messages/s")
 }
+
+func TestPublish_WarnsIfAFullQueueGivesUpMessages(t *testing.T) {
+	n := startNode(t)
+	n.ok("queue", "declare", "q", "--arg", "x-max-length=5")
+	contains(t, n.run(numberLines(1, 20), "publish", "q").errOut, "given up its oldest 15 messages")
+}

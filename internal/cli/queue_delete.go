@@ -10,6 +10,9 @@ import (
 	"amqpd/internal/terminal"
 )
 
+// arrivalsAreLost completes the count in a question, because publishers go on while a person reads the question.
+const arrivalsAreLost = "Messages that arrive in the meantime will be lost too."
+
 func queuePurgeCommand() *cobra.Command {
 	var k consent
 	return newCommand(k.addFlags(&cobra.Command{
@@ -45,7 +48,7 @@ func (k *consent) purgeQueue(c *call, args []string) error {
 	if held := orZero(q.Unacked); held > 0 {
 		loss += fmt.Sprintf(", except for the %s that consumers hold", terminal.Number(held))
 	}
-	p := plan{question: "Purge the queue?", losses: []string{loss + "."}, hints: c.undoHints(q.Name), preview: result}
+	p := plan{question: "Purge the queue?", losses: []string{loss + ".", arrivalsAreLost}, hints: c.undoHints(q.Name), preview: result}
 	if proceed, err := c.confirm(*k, p); !proceed {
 		return err
 	}
@@ -100,6 +103,7 @@ func (k *consent) deleteQueue(c *call, args []string) error {
 	}
 	p := q.deletionPlan(len(bindings))
 	if len(p.losses) > 0 {
+		p.losses = append(p.losses, arrivalsAreLost)
 		p.hints = c.undoHints(q.Name)
 	}
 	if proceed, err := c.confirm(*k, p); !proceed {

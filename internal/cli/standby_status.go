@@ -50,7 +50,6 @@ With --queue it shows that queue's depth over time. The row before a drop has th
 var targetFlags = []string{"node", "data-dir", "url", "context"}
 
 func (s *standbyStatus) run(c *call, args []string) error {
-
 	c.warnOfIdleFlags("the command reads only the directory", targetFlags...)
 	if s.queue != "" {
 		return s.showDepths(c, args[0])
@@ -166,6 +165,7 @@ func (s *standbyStatus) showDepths(c *call, dir string) error {
 		}
 		table.Add(standby.FormatTime(d.Time), max(time.Since(d.Time), 0).Round(time.Second).String(), messages, change)
 	}
+	c.say("The queue %q in the virtual host %s:", s.queue, c.vhost)
 	table.Print(c.out)
 	if len(shown) < len(depths) {
 		c.say("These are %d of %s. CHANGE is since the previous point, even if that is not shown.", len(shown), terminal.Counted(int64(len(depths)), "point"))

@@ -67,7 +67,9 @@ func says(t *testing.T, out string, parts ...string) {
 	}
 }
 
-func purge(n *node.Node, queue string) { n.Ask(http.MethodDelete, "/api/queues/%2F/"+queue+"/contents", "") }
+func purge(n *node.Node, queue string) {
+	n.Ask(http.MethodDelete, "/api/queues/%2F/"+queue+"/contents", "")
+}
 
 func files(s *points.Standby, pattern string) []string {
 	paths, _ := filepath.Glob(filepath.Join(s.Dir, pattern))
