@@ -67,7 +67,7 @@ func (o *applyOptions) apply(c *call, args []string) error {
 	api := topology.API(c.do)
 	p, err := api.Plan(request)
 	if nodeclient.HasStatus(err, http.StatusBadRequest) {
-		return usageError("%s: %v", args[0], c.explain(err))
+		return usageError("%s: %s", args[0], erlangBinary.ReplaceAllString(c.explain(err).Error(), "$1"))
 	}
 	if err != nil {
 		return c.orOldRelease(err)

@@ -108,6 +108,7 @@ func TestApply_RefusesABadFileBeforeAnyChange(t *testing.T) {
 		first + "users: [{name: me}]\n": "only an administrator",
 
 		"{\"queues\": [\n{\"name\": \"a\",\n\"nme\": 1}]}":                                          `line 3: queues have no field "nme"`,
+		first + "    arguments: {expires: 5}\n":                                                     `did you mean "x-expires"?`,
 		first + "    arguments: {x-mesage-ttl: 5}\n":                                                `did you mean "x-message-ttl"?`,
 		first + "    arguments: {x-message-ttl: 5 parsecs}\n":                                       "line 3",
 		first + "    arguments: {x-max-length: 010}\n":                                              "line 3: 010 is ambiguous",

@@ -240,7 +240,7 @@ func (o Object) checkSpelling(old Object) error {
 			continue
 		}
 		near := spelling.Nearest(name, known)
-		if spelling.Edits(name, near) <= min(2, len(name)/5) {
+		if near == "x-"+name || spelling.Edits(name, near) <= min(2, len(name)/5) {
 			return o.Errorf("%q in its %s would have no effect; did you mean %q?", name, field, near)
 		}
 	}

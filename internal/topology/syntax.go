@@ -53,7 +53,7 @@ func parseYAML(content []byte) (*yaml.Node, error) {
 		}
 		switch {
 		case err != nil:
-			return nil, errors.New(strings.Join(strings.Fields(yamlPrefixes.Replace(err.Error())), " "))
+			return nil, yamlError(err)
 		case isNull(document.Content[0]):
 		case root != nil:
 			return nil, errorAt(&document, "a second document begins; put all definitions into one")
@@ -68,6 +68,12 @@ func parseYAML(content []byte) (*yaml.Node, error) {
 }
 
 var yamlPrefixes = strings.NewReplacer("yaml: ", "", "unmarshal errors:", "")
+
+// yamlError puts an error of the YAML library on one line, and adds the usual causes.
+func yamlError(err error) error {
+	reason := strings.Join(strings.Fields(yamlPrefixes.Replace(err.Error())), " ")
+	return fmt.Errorf("this is not valid YAML: %s; indent with spaces, and put quotes around a value that begins with * or another sign", reason)
+}
 
 // jsonParser converts JSON to nodes. The YAML library cannot do that, because it refuses some of JSON's escapes.
 type jsonParser struct {
