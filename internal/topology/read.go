@@ -13,6 +13,7 @@ import (
 
 	"amqpd/cluster/meta"
 	"amqpd/internal/spelling"
+	"amqpd/policy"
 )
 
 // File is a file of definitions.
@@ -229,11 +230,30 @@ func (o Object) checkFields() error {
 	return nil
 }
 
+// checkBounds refuses an object that no route of the HTTP API would take.
+func (o Object) checkBounds() error {
+	if len(o.Name()) > policy.MaxName {
+		return fmt.Errorf("a name may have at most %d bytes", policy.MaxName)
+	}
+	for name, value := range o.Fields {
+		if _, nests := value.(Table); !nests && name != "value" {
+			continue
+		}
+		if encoded := encode(value); len(encoded) > policy.MaxBody || policy.DeepJSON([]byte(encoded)) {
+			return fmt.Errorf("%.64s may have at most %d bytes and %d levels", name, policy.MaxBody, policy.MaxDepth)
+		}
+	}
+	return nil
+}
+
 // Check validates objects that a client has sent, and fills in their defaults.
 func Check(objects []Object) error {
 	for _, o := range objects {
 		if rankOf(o.Section) < 0 || o.Fields == nil {
 			return fmt.Errorf("an object of the section %.64q is invalid", o.Section)
+		}
+		if err := o.checkBounds(); err != nil {
+			return fmt.Errorf("line %d: %w", o.Line, err)
 		}
 		s := o.section()
 		for _, name := range slices.Sorted(maps.Keys(o.Fields)) {
