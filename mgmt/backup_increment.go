@@ -3,6 +3,7 @@ package mgmt
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"amqpd/internal/archive"
+	"amqpd/policy"
 )
 
 // postIncrement handles POST /api/backup/increment. An error after the first byte is reported inside the archive.
@@ -22,6 +24,9 @@ func postIncrement(c *call) error {
 	}
 	var request archive.Request
 	err = json.Unmarshal(body, &request)
+	if err == nil {
+		err = checkExcludeSize(request.Exclude)
+	}
 	if err == nil {
 		err = request.Check()
 	}
@@ -48,6 +53,14 @@ func postIncrement(c *call) error {
 		return &apiError{http.StatusNotImplemented, "not_implemented", str("a standby needs amqpd 0.9.0 or later on all nodes")}
 	}
 	return backupError(err)
+}
+
+// checkExcludeSize applies the limit of all regular expressions to a standby's --exclude, before a node compiles it.
+func checkExcludeSize(pattern string) error {
+	if err := policy.CheckPattern(pattern); policy.TooLarge(err) {
+		return fmt.Errorf("exclude: %w", err)
+	}
+	return nil
 }
 
 // countingWriter counts the bytes that pass through it.

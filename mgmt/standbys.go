@@ -44,6 +44,9 @@ func putStandby(c *call) error {
 	var report standbyreport.Report
 	err = json.Unmarshal(text, &report)
 	if err == nil {
+		err = checkExcludeSize(report.Exclude)
+	}
+	if err == nil {
 		err = report.Check(c.path("id"))
 	}
 	if err != nil {

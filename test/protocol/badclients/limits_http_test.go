@@ -127,7 +127,10 @@ var requests = map[string]string{
 	"POST /api/restore/retained/{vhost}":                          `$name`,
 	"POST /api/restore/wills/{vhost}":                             `$name`,
 	"POST /api/restore/sessions/{vhost}":                          `$name`,
-	"POST /api/backup/increment":                                  `{"budget":1,"held":{"$name":{}}}`,
+	"POST /api/backup/increment":                                  `{"budget":1,"exclude":"$pattern","held":{"$name":{}}}`,
+	"PUT /api/standbys/{id}":                                      `{"name":"$name","exclude":"$pattern"}`,
+	"POST /api/preview/undo":                                      `{"vhost":"$name","queues":["$name"]}`,
+	"PUT /api/closed":                                             `{"reason":$deep}`, // never valid, because closing would end the client that watches the node
 	"POST /api/restore/begin":                                     emptyBody,
 	"POST /api/restore/positions":                                 `{"$name":1}`,
 	"POST /api/restore/end":                                       emptyBody,
@@ -280,6 +283,8 @@ func TestLimits_EveryRoute(t *testing.T) {
 // freeText lists the fields that are not names, so that the name length limit does not apply.
 var freeText = map[string]bool{
 	"PUT /api/vhosts/{vhost} name": true, "PUT /api/cluster-name name": true, "PUT /api/users/{user} name": true,
+	"PUT /api/standbys/{id} name":     true,
+	"POST /api/backup/increment name": true, // the key of a copy, which the node only looks up
 }
 
 // ready creates the objects that the paths refer to, which the previous route may have deleted.
