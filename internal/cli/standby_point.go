@@ -30,6 +30,15 @@ func parseAt(text string, given bool) (time.Time, error) {
 	return at, nil
 }
 
+// describePoint names a point by its time, with its age. A round that finds the primary unchanged stores nothing, so the
+// newest point of an idle cluster has a second time: that of the last round, from which its age counts.
+func describePoint(p standby.Point, status *standby.Status) string {
+	if status.Point.Number != p.Number || !status.Point.Time.After(p.Time) {
+		return "point of " + timeAndAge(p.Time)
+	}
+	return "point of " + standby.FormatTime(p.Time) + ", which was still current at " + timeAndAge(status.Point.Time)
+}
+
 // gapsOf returns a sentence for each way in which a complete point differs from the primary at its time.
 func gapsOf(e *standby.Export) (gaps []string) {
 	const mostNamed = 10
@@ -65,7 +74,8 @@ func (o *restoreFlags) usePoint(c *operationCall) (*standby.Directory, error) {
 	if c.NoBanners { // which point was taken is too important to leave out
 		told = c.Err
 	}
-	fmt.Fprintf(told, "Taking the point of %s.\n", timeAndAge(export.Time))
+	status, _ := d.Status(c.cmd.Context())
+	fmt.Fprintf(told, "Taking the %s.\n", describePoint(export.Point, &status))
 	warnOfGaps(c.Err, d, export)
 	return d, nil
 }

@@ -1,10 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,11 +17,13 @@ import (
 
 const discardUsage = "go on even if a queue's limits drop some of its messages on the target"
 
-// standbyPromotion holds the flags of amqpd standby promote.
+// standbyPromotion holds the flags and the state of amqpd standby promote.
 type standbyPromotion struct {
 	consent
 	at                                 string
 	incomplete, ignorePrimary, discard bool
+
+	status standby.Status // of the directory, once plan has read it
 }
 
 func standbyPromoteCommand() *cobra.Command {
@@ -81,9 +85,17 @@ func (p *standbyPromotion) run(c *call, args []string) error {
 	case err != nil:
 		return err
 	}
-	c.say("Point your clients at the new site. Run \"amqpd standby close --wait\" for the old site, so that it cannot serve clients if it returns.")
-	return c.report(object{"point": export.Point, "messages": messages}, "Promoted the point of %s, with %s.",
-		standby.FormatTime(export.Time), terminal.Counted(messages, "message"))
+	c.say("Point your clients at the new site. So that the old site cannot serve clients if it returns, run this with a login of the old site:")
+	c.say("  %s", fencingCommand(p.status.Primary))
+	return c.report(object{"point": export.Point, "messages": messages}, "Promoted the %s, with %s.",
+		describePoint(export.Point, &p.status), terminal.Counted(messages, "message"))
+}
+
+// fencingCommand returns the command that closes the old site. The URLs of its nodes have no login, and may be unknown.
+func fencingCommand(primary []string) string {
+	urls := cmp.Or(strings.Join(primary, ","), "http://OLD-NODE:15672")
+	urls = strings.Replace(urls, "://", "://USER:PASSWORD@", 1) // the other URLs get the login of the first
+	return "amqpd standby close --wait --url '" + strings.ReplaceAll(urls, "'", "%27") + "'"
 }
 
 // plan chooses the point, checks both sites, and says what the promotion costs.
@@ -100,6 +112,7 @@ func (p *standbyPromotion) plan(site *newSite, d *standby.Directory, at time.Tim
 		return nil, plan{}, err
 	}
 	status, isRunning := d.Status(site.ctx)
+	p.status = status
 	effects, err := p.checkPrimary(site, &status, isRunning)
 	if err != nil {
 		return nil, plan{}, err
@@ -116,8 +129,8 @@ func (p *standbyPromotion) plan(site *newSite, d *standby.Directory, at time.Tim
 		point = status.Point
 	}
 	result := plan{question: "Promote this point?", preview: object{"point": point}}
-	result.effects = append(effects, fmt.Sprintf("The point of %s has %s in %s of the cluster %s.",
-		timeAndAge(point.Time), terminal.Counted(point.Messages-point.Lacking, "message"), terminal.Counted(point.Queues, "queue"), point.Cluster),
+	result.effects = append(effects, fmt.Sprintf("The cluster %s has %s in %s at the %s.", point.Cluster,
+		terminal.Counted(point.Messages-point.Lacking, "message"), terminal.Counted(point.Queues, "queue"), describePoint(export.Point, &status)),
 		"The target gets the primary's definitions, users and passwords, and its shovels and federation links start.")
 	result.losses = slices.Concat([]string{fmt.Sprintf("Messages that the primary has confirmed after %s may be lost, and those that were consumed since are delivered again.",
 		standby.FormatTime(point.Began))}, gapsOf(export), warnings)

@@ -97,6 +97,14 @@ func (s *standbySwitch) plan(site *newSite) (plan, error) {
 		return plan{}, err
 	}
 	defer d.Close()
+	status, _ := d.Status(site.ctx)
+	isPrimary, err := status.IsPrimary(site.ctx, site.node)
+	if err != nil {
+		return plan{}, err
+	}
+	if isPrimary {
+		return plan{}, errors.New("the target is the primary itself, so nothing was changed; --url names the empty cluster that takes the primary's place")
+	}
 	warnings, err := site.check(export)
 	if err == nil {
 		err = site.try(export)
@@ -121,13 +129,6 @@ func (s *standbySwitch) move(site *newSite) (messages int64, err error) {
 		return 0, fmt.Errorf("the primary cannot be closed: %s", err.Error())
 	}
 	site.say("The primary is closed.")
-	var target closedState
-	if err := site.get(standby.ClosedRoute, &target); err != nil {
-		return 0, err
-	}
-	if target.Reason == reason {
-		return 0, errors.New("the target is the primary itself")
-	}
 	d, export, err := s.takePoint(site)
 	if err != nil {
 		return 0, err

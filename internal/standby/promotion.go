@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"sync"
 
 	"amqpd/internal/archive"
@@ -60,6 +61,16 @@ func probe(ctx context.Context, address string) Probe {
 	p.Serves = answer.StatusCode == http.StatusOK
 	p.Says = fmt.Sprintf("it answers %q", cmp.Or(health.Reason, answer.Status))
 	return p
+}
+
+// IsPrimary reports whether a node's cluster is the one that has answered the standby's last round. It compares the
+// processes of the nodes, because a cluster that was restored from the primary has the primary's name and ID.
+func (s *Status) IsPrimary(ctx context.Context, node *nodeclient.Client) (same bool, err error) {
+	err = fetch(ctx, node, &archive.Request{Budget: 1, Exclude: "."}, func(answer *archive.Reader) error {
+		same = slices.ContainsFunc(answer.Manifest.Increment.Runs, func(run string) bool { return slices.Contains(s.Runs, run) })
+		return nil
+	})
+	return same, err
 }
 
 // Added returns the number of messages that a point has and an earlier point lacks.

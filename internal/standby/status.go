@@ -33,6 +33,7 @@ type Status struct {
 	Primary   []string `json:"primary,omitempty"` // the URLs of its nodes, without users and passwords
 	ClusterID string   `json:"cluster_id,omitempty"`
 	Cluster   string   `json:"cluster,omitempty"`
+	Runs      []string `json:"runs,omitempty"` // the processes that took part in the last round; see archive.Increment
 
 	// Point is the newest complete point, with the times of the latest round that found the primary in that state. Its
 	// number is 0 if there is none.
@@ -82,7 +83,7 @@ func (f *Follower) noteRound(p Point, failure error) {
 	s.LastRound, s.RoundError = time.Now(), oneLine(failure)
 	if failure == nil {
 		s.ClusterID, s.Cluster, s.Lacking, s.Behind = p.ClusterID, p.Cluster, p.Lacking, f.state.behind()
-		s.Stale = f.state.stale()
+		s.Runs, s.Stale = f.runs, f.state.stale()
 		s.Stale = s.Stale[:min(len(s.Stale), mostBehind)]
 		if p.Complete {
 			s.Point = p
