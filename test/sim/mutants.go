@@ -27,6 +27,7 @@ var subjects = []struct{ rules, flows, faults string }{
 	{"^removes-(delayed|record)", "delayed-exchange", ""},
 	{"^promise-cut-sequences", "stream", "isolate,abdications"},
 	{"^promise-", "", ""},
+	{"^standby-", "standby,standby-backlog,standby-stream,standby-renewed", ""},
 	{"^import-", "imported", "isolate,kill,freeze"},
 	{"^ends-", "tidied,expiring,auto-deleted", "isolate,freeze,links"},
 	{"^used-", "expiring,auto-deleted", "links,one-way,lead,abdications,kill"},

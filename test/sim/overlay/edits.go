@@ -4,7 +4,7 @@ package overlay
 var extended = []string{
 	"runtime", "internal/runtime/maps", "net", "time",
 	"amqpd/broker", "amqpd/cluster", "amqpd/disk", "amqpd/mirror", "amqpd/mirror/link", "amqpd/queue", "amqpd/server", "amqpd/stream",
-	"amqpd/internal/steady", "amqpd/store", "amqpd/internal/migration",
+	"amqpd/internal/steady", "amqpd/store", "amqpd/internal/migration", "amqpd/internal/standby",
 }
 
 var edits = []edit{
@@ -69,6 +69,11 @@ var edits = []edit{
 	begin("amqpd/disk/system*.go", "SystemFS.Settle", "return nil"),
 	begin("amqpd/stream/*.go", "saver.init", "s.o.checkpoint = newSimCheckpoint(s.files.dir)"),
 	after("amqpd/store/version.go", "node: rand.Text(), past: rollback.Release}", `; if SimUpgraded { own.past = rollback.Earlier }`),
+
+	// The standby has a real directory.
+	replace("amqpd/internal/standby/*.go", "disk.SystemFS{}", "simDisk{disk.SystemFS{}}"),
+	replace("amqpd/internal/standby/follower.go", "disk.MkdirAll(", "os.MkdirAll("),
+	replace("amqpd/internal/standby/file.go", ", w.file.Sync())", ")"),
 
 	// Package audit sees each step of replication.
 	begin("amqpd/broker/mirror*.go", "Broker.relocate", "b.simPlaced(r.id)"),
@@ -155,6 +160,7 @@ var edits = []edit{
 	begin("amqpd/store/*.go", "segment.worthSorting", "if SimTight && g.scatter.wasted > 0 && !g.sorted && g.liveFraction() > sparse/4 { return true }"),
 	replace("amqpd/store/log.go", ">= sealSize", ">= simShrunk(sealSize, 128)"),
 	replace("amqpd/store/commit_helpers.go", "< writeAheadSize", "< simShrunk(writeAheadSize, 256)"),
+	replace("amqpd/internal/standby/upkeep.go", "foldFiles = 10_000", "foldFiles = 8"),
 	replace("amqpd/queue/step.go", "stepEntries = 4096", "stepEntries = 4"),
 	replace("amqpd/queue/step.go", "= 4 << 20", "= 4 << 10"),
 	after("amqpd/broker/batch*.go", "q.core.EnforceLimits(t.now, fx)", "; if err := q.core.VerifyStep(fx); err != nil { panic(err) }"),

@@ -298,6 +298,13 @@ var flows = []flow{
 	},
 	{name: "federation", exchange: "upstream", start: federating, ownFormat: true, moves: true, fifo: true, varies: anyReplicated | anyTime},
 
+	// A standby.
+	{name: "standby", start: copied(consumers(1)), rules: ordered, fifo: true, varies: anyReplicated | anyUse},
+	{name: "standby-backlog", start: copied(consumers(1)), rules: ordered, late: true, fifo: true, varies: anyReplicated | anyRoute},
+	{name: "standby-stream", kind: "stream", arguments: smallSegments, start: copied(streamReaders), fifo: true, varies: anyRoute},
+	{name: "standby-unmirrored", kind: "classic", start: copied(consumers(1)), rules: flagged, unmirrored: true, late: true, varies: anyRoute},
+	{name: "standby-renewed", start: copiedRenewing, rules: flagged, temporary: true, late: true, varies: anyReplicated},
+
 	// Other protocols.
 	{
 		name: "amqp10", start: consumers(1), speaks: []protocol{overAMQP10}, rules: ordered, holds: []string{"original bytes of AMQP 1.0 messages"},

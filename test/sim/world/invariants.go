@@ -58,6 +58,7 @@ var invariants = []invariant{
 	{"every confirmed message arrives", afterRepair, 2 * time.Minute, eachFlow((*traffic).allArrived)},
 
 	{"a healthy cluster takes a backup", whileBusy, time.Minute, backupIsWhole},
+	{"a healthy cluster gives its standby a complete point", whileBusy, 2 * time.Minute, pointIsWhole},
 
 	{"the replicas end up equal and empty", atEnd, time.Minute, replicasAgree},
 	{"the mirrors end up with all receipts and commits", atEnd, time.Minute, func(w *World) error { return w.auditor.AtRest() }},

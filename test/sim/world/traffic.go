@@ -46,7 +46,6 @@ type message struct {
 	size            int
 	sent, confirmed time.Duration // confirmed is 0 until it is
 	delivered       time.Duration // when a consumer last worked on it
-	saved           time.Duration // when the last backup began that has it
 	delay           time.Duration // the least time that it takes
 	hasProperties   bool          // it was published with those of traffic.publishing
 	transient       bool          // it is not persistent

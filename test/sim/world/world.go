@@ -42,6 +42,8 @@ type World struct {
 	forced    forcedEra
 	attempts  map[string]*attempt // by the address of the client
 
+	secondSite *secondSite // nil unless a flow has a standby
+
 	defining []*definition // those that durably waits for
 	lastExit time.Duration // of any node
 	closedAt time.Duration // when the cluster answered that it is closed; 0 unless it is
@@ -257,6 +259,9 @@ func (w *World) must(err error) {
 }
 
 func (w *World) exit() {
+	if w.secondSite != nil {
+		_ = os.RemoveAll(w.secondSite.dir) // a leftover is small, and in the temporary directory
+	}
 	w.report.Digest, w.report.Simulated = w.network.Digest, w.now()
 	printReport(w.report)
 	syscall.Exit(0) // package testing forbids os.Exit(0)
