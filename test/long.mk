@@ -105,6 +105,8 @@ long.backlog = BACKLOG_COUNT=$(MESSAGES) $(RUN) 1h -skip 'NewCopy|Mirror|Backup|
 long.copies = BACKLOG_COUNT=$(MESSAGES) $(RUN) 1h -run 'NewCopy|Mirror' ./test/storage/backlog
 # Backs up a replicated queue of MESSAGES messages under load, and restores it on another cluster.
 long.backup = BACKLOG_COUNT=$(MESSAGES) $(RUN) 1h -run Backup ./test/storage/backlog
+# A standby's age and memory, its cost for clients, promotion, switchover, a flood and a slow link. ONLY names one subtest.
+long.standby = AMQPD_LONG=1 $(RUN) 15m -run 'Figures/$(ONLY)' ./test/perf/standby
 # 10,000 streams, and one of 20 GB: memory, the start after kill -9, a seek by time and a replay.
 long.streams = STREAMS_COUNT=10000 STREAMS_SECONDS=150 STREAM_MB=20000 $(RUN) 1h -run Stream ./test/storage/backlog
 # Millions of delayed and expiring messages: memory, accuracy, restart.

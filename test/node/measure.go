@@ -43,13 +43,19 @@ func procFile(t testing.TB, pid int, name string) string {
 // RSS returns the resident memory of the process in bytes.
 func (n *Node) RSS() int64 {
 	n.t.Helper()
-	return n.status(rssLine)
+	return memoryStatus(n.t, n.Pid(), rssLine)
 }
 
 // Peak returns the peak resident memory of the process, in bytes, since it started or since ResetPeak.
 func (n *Node) Peak() int64 {
 	n.t.Helper()
-	return n.status(peakLine)
+	return memoryStatus(n.t, n.Pid(), peakLine)
+}
+
+// PeakMemory returns the peak resident memory of process pid, in bytes.
+func PeakMemory(t testing.TB, pid int) int64 {
+	t.Helper()
+	return memoryStatus(t, pid, peakLine)
 }
 
 // ResetPeak resets Peak to the current resident memory.
@@ -126,15 +132,15 @@ func (n *Node) Profile(span time.Duration) string {
 }
 
 // status returns the size, in bytes, on the matching line of /proc/PID/status.
-func (n *Node) status(line *regexp.Regexp) int64 {
-	n.t.Helper()
-	status, err := os.ReadFile(procFile(n.t, n.Pid(), "status"))
+func memoryStatus(t testing.TB, pid int, line *regexp.Regexp) int64 {
+	t.Helper()
+	status, err := os.ReadFile(procFile(t, pid, "status"))
 	if err != nil {
-		n.t.Fatalf("amqpd has exited: %v", err)
+		t.Fatalf("amqpd has exited: %v", err)
 	}
 	m := line.FindSubmatch(status)
 	if m == nil {
-		n.t.Fatalf("amqpd has exited: its status has no %v:\n%s", line, status)
+		t.Fatalf("amqpd has exited: its status has no %v:\n%s", line, status)
 	}
 	kib, _ := strconv.ParseInt(string(m[1]), 10, 64)
 	return kib << 10

@@ -1,4 +1,3 @@
-// Package proxy has a TCP proxy whose connections a test can cut, or make lose what they carry.
 package proxy
 
 import (
@@ -10,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"amqpd/test/internal/must"
 )
@@ -19,13 +19,16 @@ type Options struct {
 	Host string      // the address to listen on; by default the target's
 	TLS  *tls.Config // makes the proxy speak TLS to its clients
 	Tap  io.Writer   // receives what is forwarded in either direction, concurrently
+
+	Delay         time.Duration // how long each byte travels, in either direction
+	BitsPerSecond int64         // the limit for each direction of each connection; 0 means none
 }
 
 // Proxy forwards connections until the test ends. Its address stays the same when its target restarts.
 type Proxy struct {
 	Addr string
 
-	tap                       io.Writer
+	options                   Options
 	dropRequests, dropReplies atomic.Bool
 
 	mu     sync.Mutex
@@ -52,7 +55,8 @@ func (o Options) New(t testing.TB, target string) *Proxy {
 	if o.TLS != nil {
 		l = tls.NewListener(l, o.TLS)
 	}
-	p := &Proxy{Addr: l.Addr().String(), tap: cmp.Or(o.Tap, io.Discard), target: target}
+	o.Tap = cmp.Or(o.Tap, io.Discard)
+	p := &Proxy{Addr: l.Addr().String(), options: o, target: target}
 	t.Cleanup(func() { l.Close(); p.Redirect("") })
 	go func() {
 		for client, err := l.Accept(); err == nil; client, err = l.Accept() {
@@ -89,11 +93,17 @@ func (p *Proxy) connect(client net.Conn) {
 }
 
 func (p *Proxy) forward(to, from net.Conn, drops func() bool) {
+	var onward io.Writer = to
+	if p.options.Delay != 0 || p.options.BitsPerSecond != 0 {
+		slow := newLine(to, p.options)
+		defer slow.drain()
+		onward = slow
+	}
 	for buf := make([]byte, 32<<10); ; {
 		n, err := from.Read(buf)
 		if n > 0 && !drops() {
-			_, _ = p.tap.Write(buf[:n])
-			_, _ = to.Write(buf[:n]) // the reader of that side notices its end
+			_, _ = p.options.Tap.Write(buf[:n])
+			_, _ = onward.Write(buf[:n]) // the reader of that side notices its end
 		}
 		if err != nil {
 			return
