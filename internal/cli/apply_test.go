@@ -263,3 +263,13 @@ func BenchmarkApply_Plan(b *testing.B) {
 		})
 	}
 }
+
+func TestApply_NamesWhatItTakesOver(t *testing.T) {
+	n := startNode(t)
+	n.ok("queue", "declare", "legacy")
+	export := n.ok("export").out
+	contains(t, n.applies(export, "shop"), `The queue "legacy" exists already. The name "shop" takes it over`)
+	if again := n.applies(export, "shop"); strings.Contains(again, "takes it over") {
+		t.Errorf("the name takes the queue over a second time:\n%s", again)
+	}
+}

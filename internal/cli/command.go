@@ -106,7 +106,7 @@ type action func(c *call, args []string) error
 func newCommand(cmd *cobra.Command, run action) *cobra.Command {
 	c := &call{cmd: cmd}
 	common := pflag.NewFlagSet("", pflag.ContinueOnError)
-	common.StringVarP(&c.vhost, "vhost", "p", "/", "the virtual host, by `name`")
+	common.StringVarP(&c.vhost, "vhost", "p", "/", "the virtual host, by `name`, if not the context's or your only one")
 	common.BoolVar(&c.json, "json", false, "print JSON, with the fields of the HTTP API")
 	addTargetFlags(common, &c.target)
 	addCommonFlags(cmd, common)

@@ -64,6 +64,7 @@ type Plan struct {
 func Make(r *Request, b *Broker) (*Plan, error) {
 	present, wanted := byID(b.Objects), map[string]Object{}
 	var steps []Step
+	var adopted []Object
 	for _, o := range sorted(r.Objects) {
 		id := o.id()
 		if first, isRepeated := wanted[id]; isRepeated {
@@ -85,8 +86,12 @@ func Make(r *Request, b *Broker) (*Plan, error) {
 		if step.Action != "" {
 			steps = append(steps, step)
 		}
+		if present[id].Fields != nil && !b.Owned.Has(o) && o.Section != Vhosts {
+			adopted = append(adopted, o)
+		}
 	}
 	p := &Plan{Steps: steps}
+	p.noteAdopted(r.Name, adopted)
 	for _, o := range p.leftovers(b, wanted) {
 		if r.Prune {
 			p.Steps = append(p.Steps, Step{Action: Delete, Object: o})

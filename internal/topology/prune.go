@@ -5,8 +5,19 @@ import (
 	"slices"
 )
 
-// maxKeptNotes limits the notes about objects that stay although the file no longer has them.
-const maxKeptNotes = 20
+// maxNotes limits the notes of one kind in a plan.
+const maxNotes = 20
+
+// noteAdopted names the objects that exist already and that the name is about to own. Somebody else may have made them, as
+// when the file is an export, and a later run with Request.Prune could delete them.
+func (p *Plan) noteAdopted(name string, adopted []Object) {
+	for _, o := range adopted[:min(len(adopted), maxNotes)] {
+		p.Notes = append(p.Notes, fmt.Sprintf("The %s exists already. The name %q takes it over, so --prune deletes it once it has left the file.", o, name))
+	}
+	if more := len(adopted) - maxNotes; more > 0 {
+		p.Notes = append(p.Notes, fmt.Sprintf("The name takes over %d more objects.", more))
+	}
+}
 
 // pruner decides which of the objects that have left a file can be deleted.
 type pruner struct {
@@ -45,8 +56,8 @@ func (p *Plan) leftovers(b *Broker, wanted map[string]Object) []Object {
 		x.keepNeeded(all)
 		x.keepLastBindings(all)
 	}
-	p.Notes = append(p.Notes, x.notes[:min(len(x.notes), maxKeptNotes)]...)
-	if more := len(x.notes) - maxKeptNotes; more > 0 {
+	p.Notes = append(p.Notes, x.notes[:min(len(x.notes), maxNotes)]...)
+	if more := len(x.notes) - maxNotes; more > 0 {
 		p.Notes = append(p.Notes, fmt.Sprintf("%d more objects stay for such reasons.", more))
 	}
 	slices.Reverse(left)
