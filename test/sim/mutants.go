@@ -27,7 +27,7 @@ var subjects = []struct{ rules, flows, faults string }{
 	{"^removes-(delayed|record)", "delayed-exchange", ""},
 	{"^promise-cut-sequences", "stream", "isolate,abdications"},
 	{"^promise-", "", ""},
-	{"^standby-", "standby,standby-backlog,standby-stream,standby-renewed", ""},
+	{"^standby-", "standby,standby-backlog", "power,stutter"}, // a round copies entries that a power cut then takes back
 	{"^import-", "imported", "isolate,kill,freeze"},
 	{"^ends-", "tidied,expiring,auto-deleted", "isolate,freeze,links"},
 	{"^used-", "expiring,auto-deleted", "links,one-way,lead,abdications,kill"},
