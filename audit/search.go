@@ -28,13 +28,13 @@ type Page struct {
 	Problem error
 }
 
-// Search returns the newest records that match q. At worst it reads the entire trail, which blocks the
-// writer goroutine but not the callers that add records.
+// Search returns the newest records that match q, without those of Observe. At worst it reads the entire trail,
+// which blocks the writer goroutine but not the callers that add records.
 func (t *Trail) Search(q Query) (p Page) {
 	q.Text, q.Before = strings.ToLower(q.Text), cmp.Or(q.Before, math.MaxUint64)
 	consider := func(id uint64, value []byte) (more bool) {
 		switch r := decode(id, value); {
-		case id >= q.Before || !q.matches(&r):
+		case id >= q.Before || r.Outcome == observed || !q.matches(&r):
 		case len(p.Records) < max(q.Limit, 1):
 			p.Records = append(p.Records, r)
 		default:
@@ -42,24 +42,42 @@ func (t *Trail) Search(q Query) (p Page) {
 		}
 		return p.Next == 0
 	}
+	p.Problem = t.descend(q.Before, consider)
+	return p
+}
+
+// Each calls visit with every record whose time is at least from and before to, including those of Observe. The record
+// that was added last comes first. The record is valid only during the call. The error is that of Page.Problem.
+func (t *Trail) Each(from, to time.Time, visit func(*Record)) error {
+	var r Record
+	return t.descend(math.MaxUint64, func(id uint64, value []byte) bool {
+		if at := timeOf(value); !at.Before(from) && at.Before(to) {
+			r = decode(id, value)
+			visit(&r)
+		}
+		return true
+	})
+}
+
+// descend calls consider with the pending records, and then with the stored ones whose ID is below before, until
+// consider returns false.
+func (t *Trail) descend(before uint64, consider func(id uint64, value []byte) (more bool)) error {
 	t.fileMu.Lock()
 	defer t.fileMu.Unlock()
 	err := t.load()
 	pending, _ := t.snapshot()
 	slices.SortFunc(pending, func(a, b entry) int { return cmp.Compare(b.id, a.id) })
-	for _, e := range pending {
-		if !consider(e.id, e.value) {
-			break
-		}
+	more := true
+	for i := 0; i < len(pending) && more; i++ {
+		more = consider(pending[i].id, pending[i].value)
 	}
-	if err == nil && p.Next == 0 {
-		err = t.db.Descend(key(q.Before), func(k, value []byte) bool {
-			_, ok := classOf(k, value)
-			return !ok || consider(binary.BigEndian.Uint64(k), value)
+	if err == nil && more {
+		err = t.db.Descend(key(before), func(k, value []byte) bool {
+			return !isRecord(k, value) || consider(binary.BigEndian.Uint64(k), value)
 		})
 	}
-	t.loaded, p.Problem = err == nil, cmp.Or(err, t.failure)
-	return p
+	t.loaded = err == nil
+	return cmp.Or(err, t.failure)
 }
 
 // matches reports whether r matches q. q.Text must be in lower case.

@@ -24,24 +24,6 @@ type entry struct {
 	value []byte
 }
 
-// backlog holds the pending entries of one class, oldest first.
-type backlog struct {
-	entries []entry
-	size    int // total cost of the entries
-}
-
-// dropWhile drops the oldest entry for as long as drop returns true.
-func (b *backlog) dropWhile(drop func(entry) bool) {
-	for len(b.entries) > 0 && drop(b.entries[0]) {
-		b.size -= cost(b.entries[0].value)
-		b.entries[0] = entry{}
-		b.entries = b.entries[1:]
-	}
-	if len(b.entries) == 0 {
-		b.entries = nil
-	}
-}
-
 // Trail is a slog.Handler that stores audit records of level info and above. It is safe for concurrent
 // use.
 type Trail struct {
@@ -53,15 +35,14 @@ type Trail struct {
 
 	// fileMu is held while the file is read or written. It is taken before mu.
 	fileMu   sync.Mutex
-	loaded   bool // stored and oldest match the file
+	loaded   bool // stored matches the file
 	numbered bool // pending IDs have been renumbered to follow those in the file
-	stored   [numClasses]int
-	oldest   [numClasses]uint64 // no stored record of the class has a lower ID
-	failure  error              // error of the last write
+	stored   [numClasses]shares
+	failure  error // error of the last write
 
 	mu      sync.Mutex
 	lastID  uint64
-	pending [numClasses]backlog
+	pending [numClasses]shares
 }
 
 // New returns a trail stored in db. It accepts records immediately, but does not access db until Start
@@ -82,15 +63,30 @@ func (t *Trail) WithGroup(string) slog.Handler { return t }
 // Handle adds a record. It never waits for the disk.
 func (t *Trail) Handle(_ context.Context, line slog.Record) error {
 	r := recordOf(&line)
-	value, c := r.encode(), r.class()
+	t.add(&r)
+	return nil
+}
+
+// Observe adds a record of something that the node has seen, such as an alarm or its own start. The time of the record may
+// lie in the past. Observe never waits for the disk.
+func (t *Trail) Observe(r Record) {
+	r.Outcome = observed
+	t.add(&r)
+}
+
+func (t *Trail) add(r *Record) {
+	value := r.encode()
+	c, action := kindOf(value)
 	t.mu.Lock()
 	t.lastID++
-	b := &t.pending[c]
-	b.entries, b.size = append(b.entries, entry{t.lastID, value}), b.size+cost(value)
-	b.dropWhile(func(entry) bool { return b.size > t.quotas[c] })
+	pending := &t.pending[c]
+	own := pending.add(action, cost(value))
+	own.entries = append(own.entries, entry{t.lastID, value})
+	for pending.size > t.quotas[c] {
+		pending.dropOldest(pending.largest())
+	}
 	t.mu.Unlock()
 	t.wakeWriter()
-	return nil
 }
 
 func (t *Trail) wakeWriter() {
@@ -159,7 +155,8 @@ func (t *Trail) write() (err error) {
 	pending, last := t.snapshot()
 	for _, e := range pending {
 		changes = append(changes, kv.Pair{Key: key(e.id), Value: e.value})
-		t.stored[e.value[0]] += cost(e.value)
+		c, action := kindOf(e.value)
+		t.stored[c].add(action, cost(e.value))
 	}
 	if len(changes) == 0 {
 		return nil
@@ -176,12 +173,14 @@ func (t *Trail) write() (err error) {
 	return nil
 }
 
-// snapshot returns the pending entries, grouped by class, and the last ID assigned.
+// snapshot returns the pending entries, grouped by action, and the last ID assigned.
 func (t *Trail) snapshot() (all []entry, last uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for c := range t.pending {
-		all = append(all, t.pending[c].entries...)
+		for _, s := range t.pending[c].byAction {
+			all = append(all, s.entries...)
+		}
 	}
 	return all, t.lastID
 }
@@ -191,24 +190,43 @@ func (t *Trail) written(last uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for c := range t.pending {
-		t.pending[c].dropWhile(func(e entry) bool { return e.id <= last })
+		for _, s := range t.pending[c].byAction {
+			for len(s.entries) > 0 && s.entries[0].id <= last {
+				t.pending[c].dropOldest(s)
+			}
+		}
 	}
 }
 
-// evict appends the deletions that bring class c within its quota. The caller holds fileMu.
+// evict appends the deletions that bring class c within its quota. They take the oldest records of the actions that use
+// the most space. The caller holds fileMu.
 func (t *Trail) evict(c class, changes []kv.Pair) ([]kv.Pair, error) {
-	if t.stored[c] <= t.quotas[c] {
+	stored := &t.stored[c]
+	if stored.size <= t.quotas[c] {
 		return changes, nil
 	}
-	err := t.db.Ascend(key(t.oldest[c]), func(k, value []byte) bool {
-		if its, ok := classOf(k, value); ok && its == c {
-			id := binary.BigEndian.Uint64(k)
-			changes = append(changes, kv.Pair{Key: key(id)})
-			t.stored[c], t.oldest[c] = t.stored[c]-cost(value), id+1
+	allowed := stored.fairShare(t.quotas[c])
+	for action, s := range stored.byAction {
+		if s.size <= allowed {
+			continue
 		}
-		return t.stored[c] > t.quotas[c]
-	})
-	return changes, err
+		err := t.db.Ascend(key(s.oldest), func(k, value []byte) bool {
+			if !isRecord(k, value) {
+				return true
+			}
+			id := binary.BigEndian.Uint64(k)
+			s.oldest = id + 1
+			if itsClass, itsAction := kindOf(value); itsClass == c && string(itsAction) == action {
+				changes = append(changes, kv.Pair{Key: key(id)})
+				stored.add(itsAction, -cost(value))
+			}
+			return s.size > allowed
+		})
+		if err != nil {
+			return changes, err
+		}
+	}
+	return changes, nil
 }
 
 // load scans the file to compute stored, on first use and after each failure. The caller holds fileMu.
@@ -216,11 +234,13 @@ func (t *Trail) load() error {
 	if t.loaded {
 		return nil
 	}
-	t.stored, t.oldest = [numClasses]int{}, [numClasses]uint64{}
+	t.stored = [numClasses]shares{}
 	var last uint64
 	err := t.db.Ascend(nil, func(k, value []byte) bool {
-		if c, ok := classOf(k, value); ok {
-			t.stored[c], last = t.stored[c]+cost(value), binary.BigEndian.Uint64(k)
+		if isRecord(k, value) {
+			c, action := kindOf(value)
+			t.stored[c].add(action, cost(value))
+			last = binary.BigEndian.Uint64(k)
 		}
 		return true
 	})
@@ -241,8 +261,10 @@ func (t *Trail) renumber(last uint64) {
 	defer t.mu.Unlock()
 	t.lastID += last
 	for c := range t.pending {
-		for i := range t.pending[c].entries {
-			t.pending[c].entries[i].id += last
+		for _, s := range t.pending[c].byAction {
+			for i := range s.entries {
+				s.entries[i].id += last
+			}
 		}
 	}
 }

@@ -196,3 +196,33 @@ func BenchmarkSearch(b *testing.B) {
 	b.ReportMetric(float64(info.Size())/1e6, "MB/file")
 	b.ReportMetric(float64(len(trail.Search(Query{Outcome: "done", Limit: 1 << 30}).Records)), "changes")
 }
+
+func TestTrail_StormOfOneActionEvictsNoOtherAction(t *testing.T) {
+	for _, writeEvery := range []int{1, 7, 1000} {
+		trail := open(t, filepath.Join(t.TempDir(), "a.db"))
+		trail.quotas = [numClasses]int{1000, 1000, 1000, 1000}
+		add(trail, "policy.put", "done", "cap")
+		trail.Observe(Record{Time: time.Now(), Action: "node.crash", Object: "crash"})
+		for i := range 100 {
+			add(trail, "queue.put", "done", fmt.Sprint(i))
+			add(trail, "queue.delete", "done", fmt.Sprint(i))
+			trail.Observe(Record{Time: time.Now(), Action: "finding.growing", Object: fmt.Sprint(i)})
+			if i%writeEvery == 0 {
+				write(t, trail)
+			}
+		}
+		write(t, trail)
+		want(t, trail, Query{Action: "policy"}, "cap")
+		want(t, trail, Query{Action: "node"}, "") // a search leaves out observations
+		var left []string
+		err := trail.Each(time.Time{}, time.Now().Add(time.Hour), func(r *Record) { left = append(left, r.Action+" "+r.Object) })
+		if err != nil || trail.db.Size() > 2000 {
+			t.Errorf("the file has %d bytes: %v", trail.db.Size(), err)
+		}
+		for _, record := range []string{"node.crash crash", "queue.put 99", "queue.delete 99", "finding.growing 99"} {
+			if !slices.Contains(left, record) {
+				t.Errorf("%s is not among %q", record, left)
+			}
+		}
+	}
+}

@@ -24,6 +24,7 @@ const (
 type findingsMonitor struct {
 	s       *Server
 	sampled chan struct{} // has an element if there is a new sample of the rates
+	alarmed chan struct{} // has an element if an alarm of this node has gone on or off
 	last    atomic.Pointer[checkResult]
 
 	checking chan struct{} // has an element during a check
@@ -41,6 +42,7 @@ type checkResult struct {
 
 func newFindingsMonitor(s *Server) *findingsMonitor {
 	mo := &findingsMonitor{s: s, sampled: make(chan struct{}, 1), checking: make(chan struct{}, 1)}
+	mo.alarmed = make(chan struct{}, 1)
 	mo.sources.routing = findings.NewRoutingWatch(steady.Now().UnixMilli())
 	mo.last.Store(&checkResult{Report: findings.Report{Partial: true}})
 	return mo
@@ -54,6 +56,15 @@ func (mo *findingsMonitor) wake() {
 	}
 }
 
+// AlarmChanged tells the server that an alarm of this node has gone on or off. The server then checks the findings at once,
+// so that the timeline also has an alarm that ends before the next sample. AlarmChanged does not wait.
+func (s *Server) AlarmChanged() {
+	select {
+	case s.findings.alarmed <- struct{}{}:
+	default:
+	}
+}
+
 // run checks in the background until the server stops.
 func (mo *findingsMonitor) run() {
 	for {
@@ -62,6 +73,8 @@ func (mo *findingsMonitor) run() {
 			counts := mo.s.broker.Definitions().Counts()
 			mo.notOlderThan(min(backgroundShare*mo.last.Load().cost, time.Duration(counts.Queues+counts.Vhosts)*reusePerObject))
 			mo.s.announcer.wake()
+		case <-mo.alarmed:
+			mo.current()
 		case <-mo.s.stopping:
 			return
 		}
@@ -83,6 +96,7 @@ func (mo *findingsMonitor) notOlderThan(age time.Duration) *findings.Report {
 	defer func() { <-mo.checking }()
 	if !mo.last.Load().began.After(oldest) {
 		mo.last.Store(mo.check())
+		mo.s.recorder.wake()
 	}
 	return mo.latest()
 }

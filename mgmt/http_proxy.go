@@ -106,10 +106,9 @@ func (c *call) on(n *nodes.Node, handle handler) error {
 	return c.proxyTo(n, c.w)
 }
 
-// proxyTo sends the request to node n and copies the response to w.
-func (c *call) proxyTo(n *nodes.Node, w http.ResponseWriter) error {
-	var failed error
-	r := c.r.Clone(context.WithValue(c.r.Context(), failedKey{}, &failed))
+// requestTo returns a copy of the request for node n, which names the caller instead of carrying credentials.
+func (c *call) requestTo(ctx context.Context, n *nodes.Node) *http.Request {
+	r := c.r.Clone(ctx)
 	r.URL = &url.URL{Scheme: "http", Host: n.ID, Path: c.r.URL.Path, RawPath: c.r.URL.RawPath, RawQuery: c.r.URL.RawQuery}
 	r.Host = n.ID
 	for _, own := range []string{"Authorization", "Cookie", "Connection"} { // Connection names hop-by-hop headers
@@ -126,6 +125,13 @@ func (c *call) proxyTo(n *nodes.Node, w http.ResponseWriter) error {
 	if c.isOperator {
 		r.Header.Set(proxiedOperator, "true")
 	}
+	return r
+}
+
+// proxyTo sends the request to node n and copies the response to w.
+func (c *call) proxyTo(n *nodes.Node, w http.ResponseWriter) error {
+	var failed error
+	r := c.requestTo(context.WithValue(c.r.Context(), failedKey{}, &failed), n)
 	for _, h := range headers {
 		w.Header().Del(h[0]) // the other node sets them
 	}

@@ -52,7 +52,7 @@ type Options struct {
 	// History stores the samples of rates and queue lengths across restarts. Stop closes it. If it is
 	// nil, samples are kept in memory only.
 	History *kv.DB
-	Audit   *audit.Trail // searched by GET /api/audit; may be nil
+	Audit   *audit.Trail // holds the audit trail and the timeline; may be nil
 
 	Restrictions Restrictions
 	SignOn       *SignOn // nil: the console has no login at an identity provider
@@ -105,6 +105,7 @@ type Server struct {
 	attendance   *attendance
 	mirroring    *mirroring
 	announcer    *announcer
+	recorder     recordWorker // writes the beginning and the end of findings to the trail
 	trail        *audit.Trail
 
 	http     *http.Server
@@ -143,6 +144,7 @@ func New(o Options) *Server {
 	s.sampler = history.NewSampler(s.nodes, s.clock, s.log)
 	s.findings = newFindingsMonitor(s)
 	s.attendance, s.mirroring = newAttendance(s), newMirroring(s)
+	s.startRecorder()
 	s.announcer = startAnnouncer(s, o.Webhook)
 	if o.History != nil {
 		s.archive = s.sampler.Restore(o.History, o.Broker.ID())
@@ -207,6 +209,7 @@ func (s *Server) Serve(l net.Listener) error {
 func (s *Server) Stop(ctx context.Context) {
 	s.sampling.Do(func() {}) // keeps a late Serve from starting the sampler
 	close(s.stopping)
+	s.recorder.stop()
 	s.announcer.stop()
 	s.attendance.stop()
 	s.mirroring.stop()

@@ -171,6 +171,7 @@ var nodeInputs = []input{{name: "node", kind: "string", doc: "The node to check;
 var routeQueries = map[string][]input{
 	"GET /api/health/findings":                 findingsInputs,
 	"GET /api/health/findings/{vhost}":         findingsInputs,
+	"GET /api/timeline":                        timelineInputs,
 	"GET /api/audit":                           auditInputs,
 	"GET /api/trace/{vhost}":                   traceInputs,
 	"GET /api/queues/{vhost}/{queue}/browse":   browseInputs,

@@ -46,7 +46,7 @@ var routes = []route{
 	{"POST", "/api/rebalance/queues", administrator, anyOut, rebalance, "Rebalance queues across the nodes"},
 	{"GET", "/api/rebalance/queues/preview", monitor, live, getRebalancePreview, "What a rebalance of all queues would move; not in RabbitMQ"},
 	{"GET", "/api/cluster", monitor, live, getCluster, "Each node's role and state, and the queues that depend on it; not in RabbitMQ"},
-	{"GET", "/api/cluster/timeline", monitor, 0, onQueriedNode(getTimeline), "The latest failovers, as this node or node=NAME saw them; not in RabbitMQ"},
+	{"GET", "/api/cluster/timeline", monitor, 0, onQueriedNode(getFailovers), "The latest failovers, as this node or node=NAME saw them; not in RabbitMQ"},
 	{"GET", "/api/upgrade", monitor, 0, getUpgrade, "Whether the upgrade is held, and the protections that wait; not in RabbitMQ"},
 	{"POST", "/api/upgrade/finalize", administrator, anyOut, finalizeUpgrade, "End the hold of an upgrade, after which no node can go back; not in RabbitMQ"},
 	{"GET", "/api/closed", anyLogin, live, getClosed, "Whether the cluster is closed to clients, by whom and why; not in RabbitMQ"},
@@ -64,7 +64,8 @@ var routes = []route{
 	{"PUT", "/api/health/mutes/{id}", policies, 0, putMute, "Mute a finding for a time: {\"seconds\":3600,\"reason\":\"...\"}; not in RabbitMQ"},
 	{"DELETE", "/api/health/mutes/{id}", policies, 0, deleteMute, "End the muting of a finding; not in RabbitMQ"},
 
-	// The audit trail (audit.go).
+	// The timeline and the audit trail (timeline.go, audit.go).
+	{"GET", "/api/timeline", anyLogin, 0, getTimeline, "What has happened on all nodes, as far as you may see it; paged, newest first; not in RabbitMQ"},
 	{"GET", "/api/audit", administrator, 0, onQueriedNode(getAudit), "Search the audit trail of this node, or of node=NAME; paged, newest first; not in RabbitMQ"},
 
 	// Virtual hosts (vhosts.go).

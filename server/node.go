@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"slices"
+	"time"
 
 	"amqpd/audit"
 	"amqpd/broker"
@@ -53,10 +54,11 @@ func openBroker(c *config.Config, p *process) (services, error) {
 	}
 	p.breaker.connect(clientSockets, b.Abort)
 	trail.Start()
+	life := beginLife(c.DataDir, trail, b.NodeName(), p.version, p.log)
 	watching, unwatch := context.WithCancel(p.ending)
 	go p.watchExpiries(watching, b.NodeName(), logins.TLS)
 	b.ReportLimits(p.limits.list)
-	opened := openedBroker{b, trail, logins, unwatch}
+	opened := openedBroker{Broker: b, trail: trail, life: life, logins: logins, unwatch: unwatch}
 	if c.ResetUser {
 		if err := resetDefaultUser(b, &o, p.log); err != nil {
 			ctx, cancel := context.WithTimeout(p.breaker.tripped, stopTimeout)
@@ -89,6 +91,7 @@ func openBroker(c *config.Config, p *process) (services, error) {
 		Restrictions: c.Restrictions, SignOn: logins.SignOn, TargetClusterSize: int(c.TargetSize), NodeTags: c.NodeTags,
 		OnDeparture: p.requestDeparture,
 	})
+	opened.api = api
 	return services{
 		node: opened,
 		api:  api,
@@ -148,6 +151,8 @@ func renameCluster(b *broker.Broker, name string) error {
 type openedBroker struct {
 	*broker.Broker
 	trail   *audit.Trail
+	life    *life
+	api     *mgmt.Server
 	logins  *login.Backends
 	unwatch context.CancelFunc // ends watchExpiries
 }
@@ -157,7 +162,19 @@ func (b openedBroker) Stop(ctx context.Context) error {
 	defer b.trail.Stop(ctx)
 	defer b.logins.Close()
 	b.unwatch()
-	return b.Broker.Stop(ctx)
+	began := time.Now()
+	err := b.Broker.Stop(ctx)
+	b.life.end(began, err)
+	return err
+}
+
+// SetAlarm also tells the API of a change, for the timeline.
+func (b openedBroker) SetAlarm(a broker.Alarm, on bool) {
+	before := b.OwnAlarms()
+	b.Broker.SetAlarm(a, on)
+	if b.OwnAlarms() != before {
+		b.api.AlarmChanged()
+	}
 }
 
 // storeClusterTags applies the cluster-tags setting.

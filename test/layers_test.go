@@ -60,6 +60,7 @@ var layers = []layer{
 	{"mgmt/internal/patch", 1, nil},
 	{"mgmt/internal/patch/patchtest", 0, nil},
 	{"mgmt/internal/termhash", 1, nil},
+	{"mgmt/internal/timeline", 2, nil},
 	{"mgmt/internal/webhook", 1, nil},
 	{"migrate", 3, []string{"github.com/rabbitmq/amqp091-go"}},
 	{"shovel", 6, nil},

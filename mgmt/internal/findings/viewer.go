@@ -13,7 +13,7 @@ type Viewer struct {
 // Sees reports whether the viewer may know of a finding.
 func (v *Viewer) Sees(f *Finding) bool {
 	switch {
-	case v.Administrator, f.isAlarm(), f.IsLostMajority(), f.Kind == kindClosed: // these stop the clients of every tenant
+	case v.Administrator, f.IsAlarm(), f.IsLostMajority(), f.Kind == kindClosed: // these stop the clients of every tenant
 		return true
 	case f.Subject == "queue", f.Subject == "exchange":
 		return v.MayEnter(f.Vhost)
@@ -43,10 +43,14 @@ func (v *Viewer) Redact(f *Finding) *Finding {
 	if f.culprit != "" && f.culprit != v.User {
 		shown.Summary, shown.Advice = f.publicSummary, f.publicAdvice
 	}
-	if f.isAlarm() || f.IsLostMajority() {
+	if f.IsAlarm() || f.IsLostMajority() {
 		shown.Advice, shown.Related = f.publicAdvice, nil
 	}
 	return &shown
 }
 
-func (f *Finding) isAlarm() bool { return f.Kind == kindMemoryAlarm || f.Kind == kindDiskAlarm }
+// IsNodeDown reports whether the finding says that a node is down.
+func (f *Finding) IsNodeDown() bool { return f.Kind == kindNodeDown }
+
+// IsAlarm reports whether the finding is a memory alarm or a disk alarm.
+func (f *Finding) IsAlarm() bool { return f.Kind == kindMemoryAlarm || f.Kind == kindDiskAlarm }

@@ -1,0 +1,212 @@
+package timeline
+
+import (
+	"cmp"
+	"encoding/json"
+	"strings"
+	"time"
+
+	"amqpd/audit"
+)
+
+// describe puts a record into words for a viewer who sees it.
+func describe(r *audit.Record, at Position, v *Viewer) Entry {
+	e := Entry{At: at, Event: Event{
+		ID: at.String(), Timestamp: at.Time, Kind: kindOf(r), Severity: info, Vhost: r.Vhost,
+		ObjectType: objectType(r), Object: r.Object, Node: nodeOf(r), Routine: isRoutine(r),
+	}}
+	if e.ObjectType == "node" {
+		e.Object = e.Node
+	}
+	if v.Administrator || v.Monitor || r.User == v.User {
+		e.User = r.User
+	}
+	switch {
+	case isFinding(r):
+		e.describeFinding(r, v)
+	case isFailover(r):
+		e.describeFailover(r)
+	case r.Node != "":
+		e.describeLife(r)
+	default:
+		e.describeAction(r, v)
+	}
+	return e
+}
+
+func (e *Entry) describeFinding(r *audit.Record, v *Viewer) {
+	var n note
+	_ = json.Unmarshal([]byte(r.Data), &n) // the file has checksums
+	words := n.Words
+	if n.Public != nil && !v.Administrator && !v.Monitor {
+		words = *n.Public
+	}
+	about := ""
+	if r.Object != "" && (e.ObjectType == "queue" || e.ObjectType == "exchange") {
+		about = capitalized(e.ObjectType) + " " + quoted(r.Object) + ": "
+	}
+	e.Subject, e.Phase = n.ID, n.Phase
+	if n.Phase != phaseEnd {
+		e.State, e.Severity = r.Severity, r.Severity
+		e.Text, e.Detail = about+words.Summary+".", words.Evidence
+		return
+	}
+	e.State, e.Since = phaseEnd, n.Since
+	lasted := (time.Duration(max(e.Timestamp-n.Since, 1000)) * time.Millisecond).Round(time.Second)
+	ended := "Ended after " + spaced.Replace(lasted.String())
+	switch n.Unseen {
+	case withNode:
+		ended += ", when the node went down"
+	case whileDown:
+		ended = "Ended while the node was down"
+	}
+	e.Text = ended + ": " + strings.Replace(about, "”: ", "”, ", 1) + words.Summary + "."
+}
+
+// spaced turns a duration such as 2m5s into 2 min 5 s.
+var spaced = strings.NewReplacer("h0m0s", " h", "m0s", " min", "h", " h ", "m", " min ", "s", " s")
+
+func (e *Entry) describeFailover(r *audit.Record) {
+	e.Subject, e.State = "node "+r.Object, r.Action+" "+r.Detail
+	switch r.Action {
+	case "failover.down":
+		e.Severity, e.Text = warning, "The cluster declared node "+r.Object+" down"
+	case "failover.up":
+		e.Text = "Node " + r.Object + " is back in the cluster"
+	default:
+		e.Text = "Node " + r.Object + " restarted before the cluster declared it down"
+	}
+	if r.Detail != "" {
+		e.Text += ": " + r.Detail
+	}
+	e.Text += "."
+}
+
+// describeLife describes what a node has recorded of its own start, stop or crash.
+func (e *Entry) describeLife(r *audit.Record) {
+	node := "Node " + r.Node
+	switch {
+	case r.Action == "node.crash":
+		e.Severity, e.Text = critical, node+" crashed: it ended without shutting down."
+		e.Detail = "This is the last time at which it is known to have run. It was killed, ran out of memory, or lost its machine. " +
+			"Its log and the system’s log may say which."
+	case r.Action == "node.stop" && r.Reason != "":
+		e.Severity, e.Text, e.Detail = critical, node+" stopped with an error.", r.Reason
+	case r.Action == "node.stop":
+		e.Text = node + " was stopped, and shut down cleanly."
+	case r.Reason != "":
+		e.Text, e.Detail = node+" started after a crash.", "Version "+r.Detail
+	default:
+		e.Text, e.Detail = node+" started.", "Version "+r.Detail
+	}
+}
+
+// describeAction describes what somebody has done, or was refused.
+func (e *Entry) describeAction(r *audit.Record, v *Viewer) {
+	who := "User " + quoted(e.User)
+	switch {
+	case r.Via == "node":
+		who = "The broker"
+	case r.User == "":
+		who = "A client"
+	case e.User == "":
+		who = "Another user"
+	case r.Via == "socket":
+		who = "The local operator " + quoted(e.User)
+	}
+	did, detail := deed(r)
+	if isRefusal(r) {
+		did, detail = "was refused access to "+quoted(cmp.Or(r.Object, r.Vhost)), ""
+	}
+	if isRefusal(r) && r.Action == "login" {
+		did = "was refused a login"
+	}
+	if r.Outcome == "refused" && !isRefusal(r) {
+		did += ", which failed"
+	}
+	if !e.Routine && (r.Outcome == "refused" || destructive[r.Action]) {
+		e.Severity = warning
+	}
+	e.Text = who + " " + did + "."
+	details := []string{r.Reason, detail}
+	if v.Administrator && r.Peer != "" && r.Via != "socket" { // addresses are in the audit trail, which only administrators read
+		details = append(details, "from "+r.Peer+" over "+strings.ToUpper(r.Via))
+	}
+	for _, text := range details {
+		if text != "" && e.Detail != "" {
+			e.Detail += " · "
+		}
+		e.Detail += text
+	}
+}
+
+// destructive lists the actions that can lose messages.
+var destructive = map[string]bool{"queue.purge": true, "queue.delete": true, "vhost.delete": true, "message.delete": true, "queue.force-lead": true}
+
+// deed says what an action did, and returns what is left to say of the record's detail.
+func deed(r *audit.Record) (did, detail string) {
+	object := quoted(r.Object)
+	switch r.Action {
+	case "queue.purge":
+		return "purged " + messages(field(r.Detail, "messages")) + " from queue " + object, ""
+	case "message.delete":
+		return "deleted " + messages(field(r.Detail, "messages")) + " from queue " + object, ""
+	case "transfer.end":
+		return "ran a " + field(r.Detail, "action") + " of " + messages(field(r.Detail, "moved")) + " from queue " + object, r.Detail
+	case "policy.put", "operator-policy.put":
+		_, definition, _ := strings.Cut(r.Detail, " definition=")
+		return "set " + nouns[noun(r.Action)] + " " + object + " to " + definition, strings.TrimSuffix(r.Detail, " definition="+definition)
+	}
+	if phrase, known := phrases[r.Action]; known && (r.Object != "" || !strings.Contains(phrase, "%")) {
+		return strings.Replace(phrase, "%", object, 1), r.Detail
+	}
+	first, verb, _ := strings.Cut(r.Action, ".")
+	switch what := cmp.Or(nouns[first], first) + " " + object; {
+	case r.Object == "":
+		return "ran " + r.Action, r.Detail
+	case verb == "put":
+		return "set " + what, r.Detail
+	case verb == "delete":
+		return "deleted " + what, r.Detail
+	}
+	return "ran " + r.Action + " on " + object, r.Detail
+}
+
+// nouns name the objects of the actions that end in put and delete.
+var nouns = map[string]string{
+	"policy": "policy", "operator-policy": "operator policy", "vhost": "virtual host", "global-parameter": "global parameter",
+	"permission": "the permissions of user", "topic-permission": "the topic permissions of user",
+	"vhost-limit": "a limit of virtual host", "user-limit": "a limit of user", "binding": "a binding of exchange",
+	"retained": "the retained message of topic",
+}
+
+// phrases describe the other common actions. A % stands for the object.
+var phrases = map[string]string{
+	"queue.put": "declared queue %", "exchange.put": "declared exchange %", "binding.put": "added a binding to exchange %",
+	"user.put": "created or changed user %", "vhost.put": "created or changed virtual host %", "setting.put": "changed the setting %",
+	"queue.pause": "paused queue %", "queue.resume": "resumed queue %", "queue.set-arguments": "changed the arguments of queue %",
+	"queue.move-lead": "moved the leader of queue %", "queue.force-lead": "promoted a replica of queue % that was not in sync",
+	"queue.rebalance": "rebalanced the queues", "transfer.begin": "began to transfer messages from queue %",
+	"message.publish": "published to %", "message.consume": "consumed from queue %", "trace.start": "started a trace",
+	"connection.close": "closed connection %", "connection.close-all": "closed the connections of user %",
+	"node.drain": "drained node %", "node.revive": "resumed node %", "node.forget": "removed node %", "node.register": "registered node %",
+	"cluster.close": "closed the cluster to clients", "cluster.reopen": "reopened the cluster",
+	"definitions.import": "imported definitions", "definitions.export": "exported the definitions",
+	"backup": "took a backup", "backup.increment": "took an incremental backup", "link.restart": "restarted link %",
+	"finding.mute": "muted a finding", "finding.unmute": "unmuted a finding", "login": "logged in", "logout": "logged out",
+}
+
+// messages turns the digits of a number into words such as "1,200 messages".
+func messages(digits string) string {
+	if digits == "1" {
+		return "1 message"
+	}
+	for i := len(digits) - 3; i > 0; i -= 3 {
+		digits = digits[:i] + "," + digits[i:]
+	}
+	return digits + " messages"
+}
+
+func quoted(name string) string { return "“" + name + "”" }
+
+func capitalized(word string) string { return strings.ToUpper(word[:1]) + word[1:] }
