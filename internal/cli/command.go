@@ -18,6 +18,7 @@ import (
 func Commands() []*cobra.Command {
 	return []*cobra.Command{
 		statusCommand(),
+		eventsCommand(),
 		publishCommand(),
 		consumeCommand(),
 		queueCommand(),

@@ -39,7 +39,7 @@ func TestEveryCommand_ObeysOrNamesTheCommonFlags(t *testing.T) {
 	}
 	samples := map[string]string{
 		"apply": file + " --name a --dry-run", "export": "",
-		"status": "", "publish": "q body", "consume": "q --count 1 --timeout 1s", "trace": "--timeout 1",
+		"status": "", "events": "--limit 1", "publish": "q body", "consume": "q --count 1 --timeout 1s", "trace": "--timeout 1",
 		"backup": archive, "restore": archive + " --dry-run --append", "migrate": "",
 		"queue list": "", "queue show": "q", "queue declare": "q", "queue peek": "q", "queue move": "q other --dry-run",
 		"queue redrive": "q --dry-run", "queue mirror": "q --dry-run", "queue promote": "q --dry-run", "queue purge": "q --dry-run",
