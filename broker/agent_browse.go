@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"slices"
 	"time"
 
 	"amqpd/amqp"
@@ -73,10 +74,15 @@ func (a *Agent) Browse(query BrowseQuery) (page BrowsePage, err error) {
 		if err != nil {
 			return err
 		}
+		match, err := query.Filter.compile(here.numbering(), ch.c.batch.now)
+		if err != nil {
+			return err
+		}
 		p := pager{
-			t: ch.c.batch, q: here, numbering: here.numbering(), match: query.Filter.compile(ch.c.batch.now), maxBody: query.MaxBody,
+			t: ch.c.batch, q: here, numbering: here.numbering(), match: match, maxBody: query.MaxBody,
 			at: span{from: query.From, newest: query.Newest}, limit: min(max(query.Limit, 1), browseMaxMessages),
 		}
+		match.narrow(&p.at)
 		p.fill()
 		page = p.page
 		return nil
@@ -252,6 +258,11 @@ type MessageFilter struct {
 	// latest dead-lettering. A message with neither matches no age. The resolution is one second, and
 	// 0 matches any age.
 	OlderThan, YoungerThan time.Duration
+	// DeathReason and DeathQueue say why a dead letter was given up, and by which queue. That is the queue to which a redrive
+	// returns the message. "" matches all.
+	DeathReason, DeathQueue string
+	Selector                string   // a JMS selector; "" matches all
+	Positions               []uint64 // values of Browsed.Position; an empty list matches all
 }
 
 // HeaderFilter requires a header.
@@ -277,23 +288,47 @@ const (
 type matcher struct {
 	MessageFilter
 	content   browse.Filter
-	indexOnly bool // the filter needs only the queue's index, not the message
+	indexOnly bool     // the filter needs only the queue's index, not the message
+	seqs      []uint64 // of Positions, in ascending order; 0 stands for a position that no message has
 }
 
-func (f MessageFilter) compile(now int64) matcher {
+// compile prepares the filter for the queue that has the given numbering. The error is 406 for an invalid selector.
+func (f MessageFilter) compile(numbering browse.Numbering, now int64) (matcher, error) {
+	selector, err := browse.Selector(f.Selector)
+	if err != nil {
+		return matcher{}, amqp.PreconditionFailed(0, "%v", err)
+	}
 	content := browse.Filter{
 		Exchange: f.Exchange, RoutingKey: f.RoutingKey, Pattern: browse.Pattern(f.RoutingPattern), MessageID: f.MessageID,
 		Body: []byte(f.Body), OlderThan: f.OlderThan, YoungerThan: f.YoungerThan, Now: now,
+		DeathReason: f.DeathReason, DeathQueue: f.DeathQueue, Selector: selector,
 	}
 	for _, h := range f.Headers {
 		content.Headers = append(content.Headers, browse.Header(h))
 	}
-	return matcher{f, content, content.Empty()}
+	m := matcher{MessageFilter: f, content: content, indexOnly: content.Empty()}
+	for _, position := range f.Positions {
+		m.seqs = append(m.seqs, numbering.Seq(position))
+	}
+	slices.Sort(m.seqs)
+	return m, nil
+}
+
+// narrow limits an ascending scan to the part of the queue that has the filter's positions.
+func (m *matcher) narrow(at *span) {
+	if len(m.seqs) == 0 || at.newest {
+		return
+	}
+	at.from = max(at.from, m.seqs[0])
+	if end := m.seqs[len(m.seqs)-1] + 1; at.end == 0 || end < at.end {
+		at.end = end
+	}
 }
 
 // entry checks the conditions that the queue's index can answer.
 func (m *matcher) entry(e *peeked) bool {
-	return (m.State == AnyState || m.State == e.state) &&
+	_, listed := slices.BinarySearch(m.seqs, e.Seq)
+	return (listed || len(m.seqs) == 0) && (m.State == AnyState || m.State == e.state) &&
 		(m.Redelivered == nil || *m.Redelivered == e.redelivered())
 }
 

@@ -22,6 +22,7 @@ const (
 	TransferMove    TransferAction = "move"
 	TransferCopy    TransferAction = "copy"
 	TransferRedrive TransferAction = "redrive" // moves dead-lettered messages back to their origin
+	TransferDelete  TransferAction = "delete"  // removes messages without dead-lettering them
 )
 
 // TransferRequest describes a transfer to start.
@@ -61,7 +62,7 @@ type TransferView struct {
 	State    TransferState
 	Total    int64   // messages in the queue at the start
 	Examined int64   // messages examined so far
-	Moved    int64   // messages moved or copied
+	Moved    int64   // messages moved, copied or deleted
 	Failed   int64   // messages that could not be moved and remain in the source
 	Rate     float64 // recent messages per second
 	Error    string  // latest error, or ""
@@ -160,8 +161,12 @@ func (a *Agent) newTransfer(ch *channel, ask TransferRequest, trial bool) (*tran
 	if err != nil {
 		return nil, err
 	}
+	match, err := ask.Filter.compile(here.numbering(), ch.c.batch.now)
+	if err != nil {
+		return nil, err
+	}
 	x := &transfer{
-		table: &a.b.transfers, agent: a, q: here, request: ask, match: ask.Filter.compile(ch.c.batch.now), trial: trial,
+		table: &a.b.transfers, agent: a, q: here, request: ask, match: match, trial: trial,
 		wake: make(chan struct{}, 1), stayed: map[uint64]uint64{},
 		view: TransferView{
 			TransferRequest: ask, Vhost: a.vhost.name, User: a.user.Name, State: TransferRunning, Started: time.Now(),
@@ -174,6 +179,7 @@ func (a *Agent) newTransfer(ch *channel, ask TransferRequest, trial bool) (*tran
 	}
 	x.rate.at = x.view.Started
 	x.at.end, x.view.Total = x.q.extent()
+	match.narrow(&x.at)
 	return x, nil
 }
 
@@ -185,8 +191,13 @@ func (a *Agent) checkTransfer(ch *channel, ask *TransferRequest) error {
 			return amqp.PreconditionFailed(0, "a redrive has no destination: every message says where it goes")
 		}
 		return nil
+	case ask.Action == TransferDelete:
+		if ask.ToQueue != nil || ask.ToExchange != nil || ask.RoutingKey != nil || ask.RedriveToQueue {
+			return amqp.PreconditionFailed(0, "a deletion has no destination")
+		}
+		return nil
 	case ask.Action != TransferMove && ask.Action != TransferCopy:
-		return amqp.PreconditionFailed(0, "unknown action '%s': use move, copy or redrive", ask.Action)
+		return amqp.PreconditionFailed(0, "unknown action '%s': use move, copy, redrive or delete", ask.Action)
 	case ask.RedriveToQueue:
 		return amqp.PreconditionFailed(0, "only a redrive can return messages to their source queue")
 	case (ask.ToQueue == nil) == (ask.ToExchange == nil):

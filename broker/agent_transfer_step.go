@@ -53,6 +53,8 @@ func (r *TransferRequest) describe(id string) string {
 // target formats the destination for the audit log.
 func (r *TransferRequest) target() string {
 	switch {
+	case r.Action == TransferDelete:
+		return "nowhere"
 	case r.ToQueue != nil:
 		return "queue:" + *r.ToQueue
 	case r.ToExchange != nil && r.RoutingKey != nil:
@@ -82,7 +84,7 @@ func (x *transfer) await() bool {
 			<-x.wake
 			continue
 		}
-		if _, cleared, on := x.agent.b.alarms.Wait(); on {
+		if _, cleared, on := x.agent.b.alarms.Wait(); on && x.request.Action != TransferDelete { // a deletion may be what ends the alarm
 			select {
 			case <-cleared:
 			case <-x.wake:
@@ -134,6 +136,9 @@ func (x *transfer) step() {
 		x.release(t)
 		return nil
 	})
+	if x.request.Action == TransferDelete && moved > 0 { // or a crash could bring back messages that were reported as deleted
+		b.awaitDurable(b.store.End())
+	}
 	if x.request.MaxRate > 0 && moved > 0 {
 		if x.next.Before(begin) {
 			x.next = begin
@@ -160,7 +165,7 @@ func (x *transfer) recheck(ch *channel) error {
 	if q.here() != x.q {
 		return amqp.NotFound(id, "%s was deleted", x.q.resource()).Because(amqp.CauseDeleted)
 	}
-	if x.request.Action == TransferRedrive || x.onlyCounts() {
+	if x.request.Action == TransferRedrive || x.request.Action == TransferDelete || x.onlyCounts() {
 		return nil
 	}
 	return ch.mayTransfer(&x.request)
@@ -232,7 +237,10 @@ func (x *transfer) examine(t *batch, e *peeked) (p pick, chosen bool) {
 
 // stays notes that a chosen message is not moved, so that the later ones of its group do not overtake it.
 func (x *transfer) stays(p *pick) {
-	if first, known := x.stayed[p.Group]; p.Group != 0 && x.request.Action != TransferCopy && (!known || p.Seq < first) {
+	if x.request.Action == TransferCopy || x.request.Action == TransferDelete {
+		return
+	}
+	if first, known := x.stayed[p.Group]; p.Group != 0 && (!known || p.Seq < first) {
 		x.stayed[p.Group] = p.Seq
 	}
 }
@@ -266,6 +274,12 @@ func (x *transfer) withhold(t *batch) {
 // send publishes the picks and waits until the persistent ones are on disk.
 // A message goes only once the one before it in its group has arrived.
 func (x *transfer) send(ch *channel) {
+	if x.request.Action == TransferDelete {
+		for i := range x.picks {
+			x.picks[i].arrived = x.picks[i].err == nil // a message that cannot be read may not be a match
+		}
+		return
+	}
 	logged := false
 	for rest := x.picks; len(rest) > 0; {
 		n := distinctGroups(rest)
@@ -385,7 +399,7 @@ func (x *transfer) end(t *batch, examined int) (moved int) {
 	}
 	if x.request.Action != TransferCopy {
 		t.tick()
-		x.q.endWithheld(t, gone, back, marked)
+		x.q.endWithheld(t, x.request.Action, gone, back, marked)
 	}
 	x.count(examined, moved, failed, problem)
 	x.table.count(x.request.Action, moved, failed)

@@ -98,7 +98,7 @@ func (x *transfer) tryPick(ch *channel, p *pick, plan *transferplan.Plan) {
 	switch {
 	case x.isBehindGroup(p):
 		p.err = errBehindGroup
-	case p.err != nil || x.onlyCounts():
+	case p.err != nil || x.onlyCounts() || x.request.Action == TransferDelete:
 	case p.payload == nil: // see reads
 		plan.Load(*x.request.ToQueue).Add(int64(p.Size), false, true)
 	default:

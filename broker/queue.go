@@ -509,13 +509,17 @@ func (q *localQueue) withhold(t *batch, picks []pick) (taken []pick) {
 
 // endWithheld removes the withheld messages in gone and requeues those in back. Those in marked get
 // the redelivered flag, because a target queue may have them.
-func (q *localQueue) endWithheld(t *batch, gone, back, marked []store.Range) {
+func (q *localQueue) endWithheld(t *batch, action TransferAction, gone, back, marked []store.Range) {
 	q.lockFor(toPublish)
 	defer q.mu.Unlock()
 	if q.gone {
 		return
 	}
-	q.core.TraceHeld(queue.Held{Ranges: gone}, "moved", &t.fx)
+	fate := "moved"
+	if action == TransferDelete {
+		fate = "deleted"
+	}
+	q.core.TraceHeld(queue.Held{Ranges: gone}, fate, &t.fx)
 	q.core.Remove(gone, &t.fx)
 	q.core.Mark(marked, &t.fx)
 	q.core.Reinstate(t.now, back, &t.fx)

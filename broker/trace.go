@@ -3,6 +3,7 @@ package broker
 import (
 	"encoding/json"
 
+	"amqpd/broker/internal/browse"
 	"amqpd/broker/internal/handling"
 	"amqpd/broker/internal/streamread"
 	"amqpd/broker/internal/trace"
@@ -22,8 +23,10 @@ type traceHost struct{ b *Broker }
 func (traceHost) Compile(conditions []byte) func(trace.Message) bool {
 	var f MessageFilter
 	err := json.Unmarshal(conditions, &f)
-	match := f.compile(0)
-	return func(m trace.Message) bool { return err == nil && match.content.Matches(m.Envelope, m.Header, m.Body) }
+	match, invalid := f.compile(browse.Numbering{}, 0)
+	return func(m trace.Message) bool {
+		return err == nil && invalid == nil && match.content.Matches(m.Envelope, m.Header, m.Body)
+	}
 }
 
 // Retain implements trace.Host.

@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -33,11 +34,22 @@ var browseInputs = slices.Concat([]input{
 	{name: "limit", kind: "integer", doc: "Messages per page, up to 500; default 50"},
 	{name: "cursor", kind: "string", doc: "The cursor returned with the previous page"},
 	{name: "order", kind: "string", doc: "Which messages come first", choices: []string{"oldest", "newest"}},
-	{name: "state", kind: "string", doc: "Which messages are listed", choices: []string{"all", "ready", "unacknowledged", "delayed", "prepared"}},
+	stateInput,
 	{name: "truncate", kind: "integer", doc: "Maximum bytes of each body; default 50000"},
 	{name: "encoding", kind: "string", doc: "The encoding of bodies", choices: []string{"auto", "base64"}},
 	contentHeaderInput,
 }, filterInputs)
+
+var stateInput = input{name: "state", kind: "string", doc: "Only messages in this state", choices: []string{"all", "ready", "unacknowledged", "delayed", "prepared"}}
+
+// messageState parses the state parameter.
+func (c *call) messageState() (broker.MessageState, error) {
+	state, known := browseStates[c.query("state")]
+	if !known {
+		return state, badRequest("Invalid value for state: %s. Use all, ready, unacknowledged, delayed or prepared.", c.query("state"))
+	}
+	return state, nil
+}
 
 var contentHeaderInput = input{name: "content_header", kind: "boolean", doc: "Also give the properties as an AMQP 0-9-1 content header in base64, which keeps the types of headers"}
 
@@ -108,6 +120,9 @@ func (c *call) bodyEncoding() (string, error) {
 // checkQueryNames rejects an unknown parameter, because ignoring a misspelt filter would present every
 // message as a match. It allows the login that any route takes, and "_", which clients add to defeat caches.
 func (c *call) checkQueryNames(inputs []input) error {
+	if _, err := url.ParseQuery(c.r.URL.RawQuery); err != nil { // the malformed condition would be dropped
+		return badRequest("The filter is malformed: %v.", err)
+	}
 	var known []string
 	for _, in := range inputs {
 		known = append(known, in.name)
@@ -140,9 +155,9 @@ func (c *call) browseQuery() (query broker.BrowseQuery, err error) {
 	if query.Filter, err = c.filter(); err != nil {
 		return query, err
 	}
-	state, known := browseStates[c.query("state")]
-	if !known {
-		return query, badRequest("Invalid value for state: %s. Use all, ready, unacknowledged, delayed or prepared.", c.query("state"))
+	state, err := c.messageState()
+	if err != nil {
+		return query, err
 	}
 	switch order := c.query("order"); order {
 	case "", "oldest":

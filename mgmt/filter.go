@@ -31,6 +31,10 @@ var filterFields = []filterField{
 	{input{name: "redelivered", kind: "boolean", doc: "The redelivered flag"}, oneText(setRedelivered), showRedelivered},
 	age("older_than", "Minimum age, in seconds", func(f *broker.MessageFilter) *time.Duration { return &f.OlderThan }),
 	age("younger_than", "Maximum age (exclusive), in seconds", func(f *broker.MessageFilter) *time.Duration { return &f.YoungerThan }),
+	textField("death_reason", "Why a dead letter was given up: rejected, expired, maxlen or delivery_limit", func(f *broker.MessageFilter) *string { return &f.DeathReason }),
+	textField("death_queue", "The queue that gave a dead letter up", func(f *broker.MessageFilter) *string { return &f.DeathQueue }),
+	textField("selector", "A JMS selector on headers and properties", func(f *broker.MessageFilter) *string { return &f.Selector }),
+	{input{name: "position", kind: "array", doc: "Up to 1000 positions of messages, from browse"}, setPositions, showPositions},
 }
 
 // filterInputs describes filterFields for the OpenAPI document.
@@ -140,6 +144,36 @@ func showRedelivered(f *broker.MessageFilter) value {
 	return boolean(*f.Redelivered)
 }
 
+// textField returns a condition whose value is a text that must not be empty.
+func textField(key, doc string, of func(f *broker.MessageFilter) *string) filterField {
+	set := oneText(func(f *broker.MessageFilter, text string) error {
+		if text == "" {
+			return badRequest("%s is empty and would match every message", key)
+		}
+		*of(f) = text
+		return nil
+	})
+	return filterField{input{name: key, kind: "string", doc: doc}, set, func(f *broker.MessageFilter) value {
+		return shape.StringOrMissing(*of(f))
+	}}
+}
+
+func setPositions(f *broker.MessageFilter, texts []string) (err error) {
+	f.Positions, err = parsePositions(texts)
+	return err
+}
+
+func showPositions(f *broker.MessageFilter) value {
+	if len(f.Positions) == 0 {
+		return missing
+	}
+	positions := make([]value, len(f.Positions))
+	for i, position := range f.Positions {
+		positions[i] = integer(position)
+	}
+	return list(positions...)
+}
+
 // age returns a condition on a message's age in seconds.
 func age(key, doc string, of func(f *broker.MessageFilter) *time.Duration) filterField {
 	set := oneText(func(f *broker.MessageFilter, text string) error {
@@ -232,7 +266,9 @@ func (b body) filter() (f broker.MessageFilter, err error) {
 		if err != nil {
 			return f, err
 		}
-		if len(texts) == 0 {
+		// An empty list of positions chooses no message, so setPositions must see it and refuse it.
+		_, isNamed := given[field.name]
+		if len(texts) == 0 && (!isNamed || field.name != "position") {
 			continue
 		}
 		if err := field.set(&f, texts); err != nil {

@@ -175,6 +175,7 @@ var routeQueries = map[string][]input{
 	"GET /api/audit":                           auditInputs,
 	"GET /api/trace/{vhost}":                   traceInputs,
 	"GET /api/queues/{vhost}/{queue}/browse":   browseInputs,
+	"GET /api/queues/{vhost}/{queue}/counts":   countsInputs,
 	"GET /api/stream/{vhost}/{queue}/messages": streamBrowseInputs,
 	"GET /api/stream/{vhost}/{queue}/tracking": trackingInputs,
 	"DELETE /api/stream/{vhost}/{queue}/names": deleteNamesInputs,

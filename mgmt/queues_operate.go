@@ -77,10 +77,18 @@ func postMessageAction(c *call) error {
 // positions returns the distinct positions of the body in ascending order.
 func (b body) positions() ([]uint64, error) {
 	texts, err := b.texts("positions")
-	if err != nil || len(texts) == 0 || len(texts) > maxChosen {
+	if err != nil {
+		texts = nil // parsePositions explains what is expected
+	}
+	return parsePositions(texts)
+}
+
+// parsePositions returns the distinct positions among texts in ascending order.
+func parsePositions(texts []string) (positions []uint64, err error) {
+	if len(texts) == 0 || len(texts) > maxChosen {
 		return nil, badRequest("positions must be a list of 1 to %d positions, as browse shows them.", maxChosen)
 	}
-	positions := make([]uint64, len(texts))
+	positions = make([]uint64, len(texts))
 	for i, text := range texts {
 		if positions[i], err = strconv.ParseUint(text, 10, 63); err != nil {
 			return nil, badRequest("%.64q is not the position of a message.", text)

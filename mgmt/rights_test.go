@@ -54,6 +54,8 @@ var rights = []struct{ who, method, path, body string }{
 	{readers, "POST", "/queues/%2F/q/get", `{"count":1,"ackmode":"ack_requeue_false","encoding":"auto"}`},
 	{readers, "POST", "/queues/%2F/q/messages", `{"action":"delete","positions":[1]}`},
 	{readers, "POST", "/queues/%2F/q/messages", `{"action":"deliver","positions":[1]}`},
+	{readers, "GET", "/queues/%2F/q/counts?by=death", ""},
+	{readers, "POST", "/queues/%2F/q/transfers", `{"action":"delete","filter":{"body":"none"}}`},
 	{readers, "DELETE", "/stream/%2F/s/names?type=offset&name=g", ""},
 	{writers, "DELETE", "/stream/%2F/s/names?type=producer&prefix=", ""},
 	{readers, "PUT", "/stream/%2F/s/offsets/g", `{"offset":"first"}`},

@@ -267,7 +267,8 @@ var routes = []route{
 	{"POST", "/api/queues/{vhost}/{queue}/messages", vhostLogin, jsonIn, onQueueNode(postMessageAction), "Delete, commit, roll back or deliver chosen messages: {\"action\":\"delete\",\"positions\":[7]}; not in RabbitMQ"},
 	{"POST", "/api/queues/{vhost}/{queue}/get", vhostLogin, 0, onQueueNode(postGet), "Get messages from a queue"},
 	{"GET", "/api/queues/{vhost}/{queue}/browse", vhostLogin, 0, onQueueNode(getBrowse), "Browse messages without consuming them: limit, cursor, order, state and filter conditions; not in RabbitMQ"},
-	{"POST", "/api/queues/{vhost}/{queue}/transfers", vhostLogin, jsonIn, onQueueNode(postTransfer), "Move, copy or redrive messages: {\"action\":\"move\",\"destination\":{\"queue\":\"q\"}}; not in RabbitMQ"},
+	{"GET", "/api/queues/{vhost}/{queue}/counts", vhostLogin, anyOut, onQueueNode(getCounts), "Server-sent events: the matching messages, counted by death, routing key or header; not in RabbitMQ"},
+	{"POST", "/api/queues/{vhost}/{queue}/transfers", vhostLogin, jsonIn, onQueueNode(postTransfer), "Move, copy, redrive or delete messages: {\"action\":\"move\",\"destination\":{\"queue\":\"q\"}}; not in RabbitMQ"},
 	{"POST", "/api/queues/{vhost}/{queue}/actions", administrator, 0, postQueueAction, "Move a queue's leader: {\"action\":\"lead\",\"node\":\"...\"}; force_lead promotes an unsynced replica and loses the messages it lacks, unless another running replica has more; sync and cancel_sync are as in RabbitMQ"},
 
 	// Replicas of quorum queues (replicas.go).

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
-	"net/url"
 	"slices"
 	"time"
 
@@ -52,9 +51,6 @@ func getTrace(c *call) error {
 }
 
 func (c *call) startTrace() (*broker.Trace, error) {
-	if _, err := url.ParseQuery(c.r.URL.RawQuery); err != nil {
-		return nil, badRequest("The filter is malformed: %v.", err)
-	}
 	if err := c.checkQueryNames(traceInputs); err != nil {
 		return nil, err
 	}

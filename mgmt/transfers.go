@@ -54,7 +54,7 @@ func integerOrNull(n int64) value {
 	return integer(n)
 }
 
-// destinationValue returns the transfer's destination, or null for a redrive.
+// destinationValue returns the transfer's destination, or null for a redrive or a deletion.
 func destinationValue(t *broker.TransferView) value {
 	switch {
 	case t.ToQueue != nil:
@@ -77,8 +77,8 @@ func destinationValue(t *broker.TransferView) value {
 // so that a misspelt condition cannot move every message.
 var (
 	transferInputs = []input{
-		{name: "action", kind: "string", doc: "What to do with the messages", choices: []string{"move", "copy", "redrive"}, required: true},
-		{name: "destination", kind: "object", doc: "The destination; not used by a redrive", members: destinationInputs},
+		{name: "action", kind: "string", doc: "What to do with the messages", choices: []string{"move", "copy", "redrive", "delete"}, required: true},
+		{name: "destination", kind: "object", doc: "The destination; not used by a redrive or a deletion", members: destinationInputs},
 		{name: "redrive_to", kind: "string", doc: "Redrive to the queue that gave the message up, or to the exchange through which it had reached that queue", choices: []string{"exchange", "queue"}},
 		{name: "filter", kind: "object", doc: "Which messages to transfer; default: all", members: filterInputs},
 		{name: "rate", kind: "integer", doc: "Maximum messages per second; default: unlimited"},
@@ -152,6 +152,9 @@ func (b body) transfer() (ask broker.TransferRequest, err error) {
 	}
 	if rate < 0 || ask.Limit < 0 {
 		return ask, badRequest("rate and limit cannot be negative")
+	}
+	if ask.Action == broker.TransferDelete && !b.has("filter") {
+		return ask, badRequest("a deletion needs a filter; {} deletes all ready messages")
 	}
 	ask.MaxRate = int(min(rate, maxTransferRate))
 	ask.Filter, err = b.filter()

@@ -107,6 +107,7 @@ var layers = []layer{
 	{"internal/topology", 3, []string{"go.yaml.in/yaml/v3"}},
 	{"internal/importplan", 5, nil},
 	{"internal/transferplan", 0, nil},
+	{"internal/messagecount", 0, nil},
 	{"internal/refusal", 2, nil},
 	{"internal/spent", 2, nil},
 	{"internal/mux", 1, nil},

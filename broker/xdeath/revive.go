@@ -40,6 +40,18 @@ func Revive(header []byte) (origin Death, revived []byte, err error) {
 	return origin, revived, err
 }
 
+// Cause returns why a message was given up, and by which queue, from its encoded headers. That queue is the one to which a redrive
+// returns the message. Both results are empty if the message was never dead-lettered.
+func Cause(headers []byte) (reason, queue string) {
+	v, _ := amqp.Lookup(headers, "x-death")
+	ds := Read(v.Value())
+	if len(ds) == 0 {
+		return "", ""
+	}
+	entry := ds.givingUp()
+	return text(entry, "reason"), text(entry, "queue")
+}
+
 // givingUp returns the entry of the queue that last gave the message up. A delay queue passes its messages on by letting them
 // expire, both before a worker's queue and after it in a retry loop. So an expiry counts only if the message has never been
 // dead-lettered for another reason, and then the newest expiry counts. REQUIRES: ds is not empty.

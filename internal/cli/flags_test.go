@@ -43,7 +43,7 @@ func TestEveryCommand_ObeysOrNamesTheCommonFlags(t *testing.T) {
 		"backup": archive, "restore": archive + " --dry-run --append", "migrate": "",
 		"queue list": "", "queue show": "q", "queue declare": "q", "queue peek": "q", "queue move": "q other --dry-run",
 		"queue redrive": "q --dry-run", "queue mirror": "q --dry-run", "queue promote": "q --dry-run", "queue purge": "q --dry-run",
-		"queue delete":  "q --dry-run",
+		"queue delete": "q --dry-run", "queue count": "q", "queue discard": "q --contains m --dry-run",
 		"exchange list": "", "exchange show": "x", "exchange declare": "x", "exchange bind": "x q key", "exchange unbind": "x q key --dry-run",
 		"exchange delete": "x --dry-run",
 		"policy list":     "", "policy set": "p . max-length=5 --dry-run", "policy delete": "p --dry-run",

@@ -20,7 +20,7 @@ func queueCommand() *cobra.Command {
   amqpd queue peek orders
   amqpd queue move orders archive`,
 	}, queueListCommand(), queueShowCommand(), queueDeclareCommand(), queuePeekCommand(), queueMoveCommand(), queueRedriveCommand(),
-		queueMirrorCommand(), queuePromoteCommand(), queuePurgeCommand(), queueDeleteCommand())
+		queueCountCommand(), queueDiscardCommand(), queueMirrorCommand(), queuePromoteCommand(), queuePurgeCommand(), queueDeleteCommand())
 }
 
 var queueTypes = []string{"classic", "quorum", "stream"}

@@ -21,7 +21,7 @@ import (
 // The broker moves the messages, in a transfer. It removes a message from the source only after the destination has
 // stored it, so the command holds no message and may be killed at any time.
 
-// queueMove is amqpd queue move or amqpd queue redrive, with its flags.
+// queueMove is amqpd queue move, redrive or discard, with its flags.
 type queueMove struct {
 	consent
 	filter      messageFilter
@@ -29,16 +29,16 @@ type queueMove struct {
 	toQueue     bool
 }
 
-func (m *queueMove) command(cmd *cobra.Command, run action) *cobra.Command {
-	cmd.Flags().Int64Var(&m.count, "count", 0, "move at most this `number` of messages")
-	cmd.Flags().Int64Var(&m.rate, "rate", 0, "move at most this `number` of messages per second")
+func (m *queueMove) command(verb string, cmd *cobra.Command, run action) *cobra.Command {
+	cmd.Flags().Int64Var(&m.count, "count", 0, verb+" at most this `number` of messages")
+	cmd.Flags().Int64Var(&m.rate, "rate", 0, verb+" at most this `number` of messages per second")
 	m.filter.addFlags(cmd)
 	return newCommand(m.addFlags(cmd), connected(run))
 }
 
 func queueMoveCommand() *cobra.Command {
 	var m queueMove
-	return m.command(&cobra.Command{
+	return m.command("move", &cobra.Command{
 		Use:   "move SOURCE DESTINATION",
 		Short: "Move messages from one queue to another",
 		Long: "Move the messages that are in the queue SOURCE now to the queue DESTINATION, oldest first.\n" +
@@ -61,10 +61,10 @@ func queueRedriveCommand() *cobra.Command {
 			"--dry-run counts the messages, and names the queues that would get them.",
 		Example: `  amqpd queue redrive orders.dead
   amqpd queue redrive orders.dead --to-queue --rate 100
-  amqpd queue redrive orders.dead --header x-first-death-reason=expired`,
+  amqpd queue redrive orders.dead --reason expired --source orders`,
 	}
 	cmd.Flags().BoolVar(&m.toQueue, "to-queue", false, "put each message only into the queue that gave it up")
-	return m.command(cmd, m.redrive)
+	return m.command("move", cmd, m.redrive)
 }
 
 // transferRequest says what a transfer does.
@@ -83,6 +83,14 @@ type transfer struct {
 	Total, Examined, Moved, Failed       int64
 
 	response json.RawMessage
+}
+
+// verbs returns the words for what the transfer does to messages.
+func (t *transfer) verbs() (do, doing, done string) {
+	if t.Action == "delete" {
+		return "delete", "Deleting", "deleted"
+	}
+	return "move", "Moving", "moved"
 }
 
 func (m *queueMove) move(c *call, args []string) error {
@@ -107,19 +115,25 @@ func (m *queueMove) redrive(c *call, args []string) error {
 	return m.run(c, args[0], nil, request)
 }
 
-// run plans a transfer and carries it out. destination is nil for a redrive.
-func (m *queueMove) run(c *call, name string, destination *queue, request transferRequest) error {
-	if err := m.complete(c.cmd, &request); err != nil {
-		return err
+// prepare adds the flags to a request, and returns the source queue if messages can be taken out of it.
+func (m *queueMove) prepare(c *call, name string, request *transferRequest) (*queue, error) {
+	if err := m.complete(c.cmd, request); err != nil {
+		return nil, err
 	}
 	source, err := c.queue(name)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if source.Type == "stream" {
-		return fmt.Errorf("%q is a stream, whose messages cannot be taken out; read them with amqpd consume", name)
+		return nil, fmt.Errorf("%q is a stream, whose messages cannot be taken out; read them with amqpd consume", name)
 	}
-	if err := source.requireLeader(); err != nil {
+	return source, source.requireLeader()
+}
+
+// run plans a transfer and carries it out. destination is nil for a redrive.
+func (m *queueMove) run(c *call, name string, destination *queue, request transferRequest) error {
+	source, err := m.prepare(c, name, &request)
+	if err != nil {
 		return err
 	}
 	where := "back to where they came from"
@@ -218,7 +232,8 @@ func (c *call) findTransfer(source string, request transferRequest) (*transfer, 
 
 // follow shows the progress of a transfer until it has ended, and fails unless it is done.
 func (c *call) follow(interrupted context.Context, t *transfer) error {
-	bar := terminal.NewSteps(c.errOut, "Moving", "message")
+	verb, doing, participle := t.verbs()
+	bar := terminal.NewSteps(c.errOut, doing, "message")
 	stopped := ""
 	err := c.poll(func() (done bool, err error) {
 		if t.response, err = c.fetch(path("transfers", t.ID), t); err != nil {
@@ -253,11 +268,13 @@ func (c *call) follow(interrupted context.Context, t *transfer) error {
 	}
 	moved := terminal.Counted(t.Moved, "message")
 	switch {
+	case err != nil && t.Action == "delete":
+		return fmt.Errorf("%w. At least %s had been %s; repeat the command to delete the rest", err, moved, participle)
 	case err != nil:
 		return fmt.Errorf("%w. At least %s had moved, and none is lost; repeat the command to move the rest", err, moved)
 	case t.State != "done":
 		why := cmp.Or(stopped, t.Error, "somebody stopped it")
-		return fmt.Errorf("the transfer ended after %s: %s. The others are still in %q; repeat the command to move them", moved, why, t.Queue)
+		return fmt.Errorf("the transfer ended after %s: %s. The others are still in %q; repeat the command to %s them", moved, why, t.Queue, verb)
 	}
 	return nil
 }
@@ -265,7 +282,8 @@ func (c *call) follow(interrupted context.Context, t *transfer) error {
 // checkNoneStayed fails if a transfer that is done has left messages behind which it should have moved.
 func (c *call) checkNoneStayed(t *transfer) error {
 	if t.Failed > 0 {
-		return fmt.Errorf("%s could not be moved, and stayed in %q. The last error was: %s", terminal.Counted(t.Failed, "message"), t.Queue, t.Error)
+		_, _, participle := t.verbs()
+		return fmt.Errorf("%s could not be %s, and stayed in %q. The last error was: %s", terminal.Counted(t.Failed, "message"), participle, t.Queue, t.Error)
 	}
 	skipped := min(t.Total, cmp.Or(t.Limit, t.Total)) - t.Moved
 	if skipped <= 0 || len(t.Filter) > 0 {

@@ -29,22 +29,29 @@ type transferDestination struct {
 func (m *queueMove) plan(c *call, source, destination *queue, request transferRequest) (plan, error) {
 	var preview transferPreview
 	err := c.do(http.MethodPost, path("preview", "queues", c.vhost, source.Name, "transfers"), request, &preview)
+	if lacksRoute(err) && m.filter.isNew() {
+		return plan{}, errOldLeader(source.Name, "obey --reason, --source or --selector")
+	}
 	if lacksRoute(err) {
 		preview, err = m.estimate(c, source, destination)
 	}
 	if err != nil {
 		return plan{}, err
 	}
-	p := plan{question: "Move the messages?", losses: preview.Warnings}
-	p.preview = object{
-		"queue": source.Name, "messages": preview.Messages, "failing": preview.Failing, "unexamined": preview.Unexamined, "transfer": request,
-		"destinations": append([]transferDestination{}, preview.Destinations...),
-		"warnings":     append([]string{}, preview.Warnings...), "notes": append([]string{}, preview.Notes...),
-	}
+	p := plan{question: "Move the messages?", losses: preview.Warnings, preview: preview.object(source.Name, request)}
 	if m.dryRun || len(p.losses) > 0 {
 		p.effects = append(preview.describe(source.Name), preview.Notes...)
 	}
 	return p, nil
+}
+
+// object returns what --dry-run --json prints.
+func (p *transferPreview) object(source string, request transferRequest) object {
+	return object{
+		"queue": source, "messages": p.Messages, "failing": p.Failing, "unexamined": p.Unexamined, "transfer": request,
+		"destinations": append([]transferDestination{}, p.Destinations...),
+		"warnings":     append([]string{}, p.Warnings...), "notes": append([]string{}, p.Notes...),
+	}
 }
 
 // lacksRoute reports whether a request has failed because the node runs a release that does not know the route.

@@ -30,41 +30,6 @@ type queuePeek struct {
 	filter    messageFilter
 }
 
-// messageFilter holds the flags that select messages.
-type messageFilter struct {
-	headers          []string
-	routingKey, body string
-}
-
-func (f *messageFilter) addFlags(cmd *cobra.Command) {
-	cmd.Flags().StringArrayVar(&f.headers, "header", nil, "only messages with this header, as `name[=value]`; may be repeated")
-	cmd.Flags().StringVar(&f.routingKey, "routing-key", "", "only messages with this routing `key`")
-	cmd.Flags().StringVar(&f.body, "contains", "", "only messages whose body contains this `text`")
-}
-
-func (f *messageFilter) isSet() bool { return len(f.headers) > 0 || f.routingKey != "" || f.body != "" }
-
-// conditions returns the filter by the names of the API. An empty flag is refused, because an unset variable in a
-// script must not select every message.
-func (f *messageFilter) conditions(cmd *cobra.Command) (url.Values, error) {
-	conditions := url.Values{}
-	for _, flag := range []struct {
-		name, parameter string
-		values          []string
-	}{{"header", "header", f.headers}, {"routing-key", "routing_key", []string{f.routingKey}}, {"contains", "body", []string{f.body}}} {
-		if !cmd.Flags().Changed(flag.name) {
-			continue
-		}
-		for _, value := range flag.values {
-			if value == "" {
-				return nil, usageError("--%s cannot be empty", flag.name)
-			}
-			conditions.Add(flag.parameter, value)
-		}
-	}
-	return conditions, nil
-}
-
 func queuePeekCommand() *cobra.Command {
 	var p queuePeek
 	cmd := &cobra.Command{
@@ -75,7 +40,7 @@ func queuePeekCommand() *cobra.Command {
 			"the form that amqpd publish --json reads. --json alone prints the fields of the HTTP API.",
 		Example: `  amqpd queue peek orders
   amqpd queue peek orders --count 1 --full        # the whole body, with properties and headers
-  amqpd queue peek orders.dead --header x-first-death-reason=rejected
+  amqpd queue peek orders.dead --reason rejected --source orders
   amqpd queue peek orders.dead --all --json > saved.jsonl
   amqpd queue peek events --offset 1h             # a stream, from an hour ago`,
 	}

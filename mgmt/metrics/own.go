@@ -31,7 +31,7 @@ var ownMetrics = []metric{
 	{ours, "dead_letters_waiting", gauge, "messages", "", "Dead-lettered messages waiting for a target queue to accept them", scalar(func(s *scrape) float64 { return float64(s.broker.DeadLettersWaiting()) })},
 	{ours, "transfers", gauge, "transfers", "", "Transfers of messages between queues, by state: running or paused", several(transfersNow)},
 	{ours, "transfers_ended_total", counter, "transfers", "", "Transfers that have ended, by state: done, stopped or failed", several(transfersEnded)},
-	{ours, "transfer_messages_total", counter, "messages", "", "Messages transferred, by action: move, copy or redrive", several(transferred)},
+	{ours, "transfer_messages_total", counter, "messages", "", "Messages transferred, by action: move, copy, redrive or delete", several(transferred)},
 	{ours, "transfer_messages_failed_total", counter, "messages", "", "Messages that could not be transferred and stayed in their queue", scalar(func(s *scrape) float64 { return float64(s.broker.TransferTotals().Failed) })},
 	{ours, "delayed_messages", gauge, "messages", "", "Messages held by x-delayed-message exchanges until they are due", scalar(func(s *scrape) float64 { return float64(s.broker.Delayed()) })},
 	{ours, "index_runs", gauge, "files", "", "Index run files, which record the live entries of sealed segments", scalar(func(s *scrape) float64 { return float64(s.store.IndexRuns) })},
@@ -108,7 +108,7 @@ func transfersEnded(s *scrape, out *page) {
 
 func transferred(s *scrape, out *page) {
 	t := s.broker.TransferTotals()
-	for _, action := range []broker.TransferAction{broker.TransferMove, broker.TransferCopy, broker.TransferRedrive} {
+	for _, action := range []broker.TransferAction{broker.TransferMove, broker.TransferCopy, broker.TransferRedrive, broker.TransferDelete} {
 		out.add(labelled("action", string(action)), float64(t.Moved[action]))
 	}
 }

@@ -2,23 +2,29 @@ package browse
 
 import (
 	"bytes"
+	"errors"
+	"strings"
 	"time"
 
 	"amqpd/amqp"
 	"amqpd/broker/xdeath"
 	"amqpd/exchange"
+	"amqpd/internal/selector"
 	"amqpd/message"
+	"amqpd/protocol"
 )
 
 // Filter holds conditions on the content of a message. A field with its zero value matches every message.
 type Filter struct {
-	Exchange, RoutingKey   *string
-	Pattern                *exchange.TopicPattern
-	Headers                []Header
-	MessageID              string
-	Body                   []byte // a part of it
-	OlderThan, YoungerThan time.Duration
-	Now                    int64 // unix ms, for the ages
+	Exchange, RoutingKey    *string
+	Pattern                 *exchange.TopicPattern
+	Headers                 []Header
+	DeathReason, DeathQueue string // see xdeath.Cause
+	Selector                *selector.Selector
+	MessageID               string
+	Body                    []byte // a part of it
+	OlderThan, YoungerThan  time.Duration
+	Now                     int64 // unix ms, for the ages
 }
 
 // Header requires a header and, with HasValue, its value.
@@ -36,10 +42,29 @@ func Pattern(text string) *exchange.TopicPattern {
 	return exchange.NewTopicPattern(text)
 }
 
+// Selector returns the Filter.Selector for the text of a JMS selector, which may be "".
+func Selector(text string) (*selector.Selector, error) {
+	if text == "" {
+		return nil, nil
+	}
+	// A selector sees every message as on its first delivery, so a test of these fields would select the wrong messages.
+	if strings.Contains(text, "JMSRedelivered") || strings.Contains(text, "JMSXDeliveryCount") {
+		return nil, errors.New("a selector cannot test earlier deliveries; use the condition redelivered")
+	}
+	s, err := selector.ForConsumer(amqp.Table{{Key: protocol.SelectorArgument, Value: amqp.LongStr(text)}})
+	switch {
+	case err != nil:
+		return nil, errors.New(strings.Replace(err.Error(), protocol.SelectorArgument, "selector", 1))
+	case s == nil:
+		return nil, errors.New("the selector is blank and would match every message")
+	}
+	return s, nil
+}
+
 // Empty reports whether f has no condition.
 func (f *Filter) Empty() bool {
 	return f.Exchange == nil && f.RoutingKey == nil && f.Pattern == nil && len(f.Headers) == 0 && len(f.Body) == 0 &&
-		f.MessageID == "" && !f.hasAge()
+		f.MessageID == "" && !f.hasAge() && f.DeathReason == "" && f.DeathQueue == "" && f.Selector == nil
 }
 
 func (f *Filter) hasAge() bool { return f.OlderThan > 0 || f.YoungerThan > 0 }
@@ -53,7 +78,18 @@ func (f *Filter) Matches(env, header, body []byte) bool {
 		(f.Pattern == nil || f.Pattern.Matches(key)) &&
 		(f.MessageID == "" || f.MessageID == string(message.Properties(header).MessageID)) &&
 		f.matchesHeader(header) &&
+		f.matchesDeath(header) &&
+		(f.Selector == nil || f.Selector.Matches(header, f.Now)) &&
 		bytes.Contains(body, f.Body)
+}
+
+// matchesDeath checks the conditions on why and where the message was dead-lettered.
+func (f *Filter) matchesDeath(header []byte) bool {
+	if f.DeathReason == "" && f.DeathQueue == "" {
+		return true
+	}
+	reason, queue := xdeath.Cause(message.Properties(header).Headers)
+	return (f.DeathReason == "" || f.DeathReason == reason) && (f.DeathQueue == "" || f.DeathQueue == queue)
 }
 
 // matchesHeader checks the conditions on headers and age.
@@ -103,9 +139,15 @@ const maxTime = 253_402_300_799
 
 // sameText reports whether a header value equals text, as a string or else as JSON.
 func sameText(v amqp.Value, text string) bool {
+	own, ok := textOf(v)
+	return ok && own == text
+}
+
+// textOf returns the text by which a condition names a header value.
+func textOf(v amqp.Value) (text string, ok bool) {
 	if s, ok := v.Str(); ok {
-		return s == text
+		return s, true
 	}
 	json, err := v.MarshalJSON()
-	return err == nil && string(json) == text
+	return string(json), err == nil
 }

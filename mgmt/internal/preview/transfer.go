@@ -43,7 +43,7 @@ func OfTransfer(c Change, source *meta.Queue, ask *broker.TransferRequest, plan 
 	slices.SortFunc(t.Destinations, func(a, b Destination) int {
 		return cmp.Or(cmp.Compare(b.Messages, a.Messages), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Kind, b.Kind))
 	})
-	t.explainCounts(&c, source, plan)
+	t.explainCounts(&c, source, ask.Action, plan)
 	vhost := newTopology(&c, c.After, source.Vhost)
 	_, from := c.Queue(source)
 	for _, d := range t.Destinations {
@@ -58,19 +58,25 @@ func OfTransfer(c Change, source *meta.Queue, ask *broker.TransferRequest, plan 
 }
 
 // explainCounts adds the notes about the messages that will stay in the source.
-func (t *Transfer) explainCounts(c *Change, source *meta.Queue, plan *transferplan.Plan) {
+func (t *Transfer) explainCounts(c *Change, source *meta.Queue, action broker.TransferAction, plan *transferplan.Plan) {
+	noun, done := "transfer", "transferred"
+	if action == broker.TransferDelete {
+		noun, done = "deletion", "deleted"
+	}
 	if plan.Failing > 0 {
-		t.Notes = append(t.Notes, fmt.Sprintf("%s cannot be transferred, and will stay in %s. The first stays because %s.",
-			plural(plan.Failing, "message"), quoted(source.Name), plan.Reason))
+		t.Notes = append(t.Notes, fmt.Sprintf("%s cannot be %s, and will stay in %s. The first stays because %s.",
+			plural(plan.Failing, "message"), done, quoted(source.Name), plan.Reason))
 	}
 	if plan.GivesUp {
-		t.Notes = append(t.Notes, "So many messages in a row will fail that the transfer will end early. Use a filter that leaves those messages out.")
+		t.Notes = append(t.Notes, "So many messages in a row will fail that the "+noun+" will end early. Use a filter that leaves those messages out.")
 	}
 	holds, _ := c.contents(source)
 	if skipped := holds.Unacked + holds.Waiting; skipped > 0 {
-		t.Notes = append(t.Notes, fmt.Sprintf("A transfer skips unacknowledged, delayed and prepared messages, of which %s has %s.", quoted(source.Name), count(skipped)))
+		t.Notes = append(t.Notes, fmt.Sprintf("A %s skips unacknowledged, delayed and prepared messages, of which %s has %s.", noun, quoted(source.Name), count(skipped)))
 	}
-	if plan.Unexamined > 0 {
+	if plan.Unexamined > 0 && action == broker.TransferDelete {
+		t.Notes = append(t.Notes, fmt.Sprintf("There was no time to examine the last %s, so more may match.", plural(plan.Unexamined, "message")))
+	} else if plan.Unexamined > 0 {
 		t.Notes = append(t.Notes, fmt.Sprintf("There was no time to examine the last %s, so more may be transferred, and to other queues.", plural(plan.Unexamined, "message")))
 	}
 }

@@ -1,0 +1,69 @@
+package cli
+
+import (
+	"fmt"
+	"net/http"
+
+	"github.com/spf13/cobra"
+
+	"amqpd/internal/terminal"
+)
+
+func queueDiscardCommand() *cobra.Command {
+	var m queueMove
+	return m.command("delete", &cobra.Command{
+		Use:   "discard QUEUE",
+		Short: "Delete the messages of a queue that match conditions",
+		Long: "Delete the ready messages that match all conditions, oldest first. They are not dead-lettered.\n" +
+			"The command counts the matches and asks first, and never deletes more than it has counted.\n" +
+			"To keep a copy, run amqpd queue peek --all --json with the same conditions before.",
+		Example: `  amqpd queue discard orders.dead --reason expired --source orders --dry-run
+  amqpd queue discard orders.dead --selector "tenant IN ('test', 'demo')" --yes`,
+	}, m.discard)
+}
+
+func (m *queueMove) discard(c *call, args []string) error {
+	request := transferRequest{Action: "delete"}
+	source, err := m.prepare(c, args[0], &request)
+	if err != nil {
+		return err
+	}
+	if !m.filter.isSet() {
+		return usageError("give a condition, such as --reason or --header; amqpd queue purge deletes all messages")
+	}
+	var preview transferPreview
+	err = c.do(http.MethodPost, path("preview", "queues", c.vhost, source.Name, "transfers"), request, &preview)
+	if lacksRoute(err) {
+		return errOldLeader(source.Name, "delete by conditions")
+	}
+	if err != nil {
+		return err
+	}
+	amount := terminal.Counted(preview.Messages, "message")
+	p := plan{
+		question: fmt.Sprintf("Delete %s from %q?", amount, source.Name), effects: preview.Notes,
+		preview: preview.object(source.Name, request),
+	}
+	if preview.Messages == 0 {
+		p.effects = append(p.effects, fmt.Sprintf("No ready message of the queue %q was found to match.", source.Name))
+	} else {
+		p.losses = []string{fmt.Sprintf("%s of the queue %q will be deleted, and not dead-lettered.", amount, source.Name)}
+	}
+	if proceed, err := c.confirm(m.consent, p); !proceed {
+		return err
+	}
+	t := &transfer{response: []byte(`{"moved":0}`)}
+	if preview.Messages > 0 {
+		request.Limit = preview.Messages // more matches may have arrived while the question was open
+		if t, err = m.carryOut(c, source.Name, request); err != nil {
+			return err
+		}
+	}
+	if err := c.report(t.response, "Deleted %s from %q.", terminal.Counted(t.Moved, "message"), source.Name); err != nil {
+		return err
+	}
+	if preview.Unexamined > 0 {
+		return fmt.Errorf("there was no time to examine the last %s; repeat the command", terminal.Counted(preview.Unexamined, "message"))
+	}
+	return c.checkNoneStayed(t)
+}
