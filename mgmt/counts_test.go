@@ -1,8 +1,11 @@
 package mgmt
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"strings"
 	"testing"
@@ -58,6 +61,29 @@ func TestCounts(t *testing.T) {
 	n.fill("long", 1200) // several steps
 	if report := n.counts("long", "by=header:odd"); fmt.Sprint(report.Groups[0].Values) != "[{{false } 600} {{true } 600}]" {
 		t.Errorf("a long queue: %+v", report)
+	}
+}
+
+// leavingClient is a client that closes its connection when it has got the first report.
+type leavingClient struct {
+	*httptest.ResponseRecorder
+	leave context.CancelFunc
+}
+
+func (c leavingClient) Flush() { c.leave() }
+
+func TestCounts_ReportsProgressAndEndsWithItsClient(t *testing.T) {
+	n := newNode(t)
+	n.fill("long", 1200)
+	ctx, leave := context.WithCancel(t.Context())
+	defer leave()
+	r := httptest.NewRequestWithContext(ctx, http.MethodGet, "/api/queues/%2F/long/counts", nil)
+	r.RemoteAddr = "127.0.0.1:1"
+	r.SetBasicAuth("guest", "guest")
+	w := leavingClient{httptest.NewRecorder(), leave}
+	n.ServeHTTP(w, r)
+	if got := w.Body.String(); !strings.HasPrefix(got, `data: {"total":1200,"examined":512,`) || strings.Contains(got, `"examined":1024`) || strings.Contains(got, `"done":true`) {
+		t.Errorf("the count has sent %s", got)
 	}
 }
 

@@ -73,7 +73,7 @@ func TestOpenAPI_Schemas(t *testing.T) {
 		t.Fatal(err)
 	}
 	body := transfer.RequestBody.Content["application/json"].Schema
-	if body.Type != "object" || len(body.Required) != 1 || len(body.Properties["action"].Enum) != 3 || *body.AdditionalProperties ||
+	if body.Type != "object" || len(body.Required) != 1 || len(body.Properties["action"].Enum) != 4 || *body.AdditionalProperties ||
 		len(body.Properties["destination"].Properties) != 3 || len(body.Properties["filter"].Properties) != len(filterFields) {
 		t.Errorf("a transfer is %+v", body)
 	}

@@ -7,7 +7,7 @@ func TestQueue_CountAndDiscard(t *testing.T) {
 	n.ok("queue", "declare", "q")
 	n.fill("q", "a", "b", "a", "c")
 	contains(t, n.ok("queue", "count", "q").out, "4 of 4 messages", "REASON", "(none)", "ROUTING KEY")
-	contains(t, n.ok("queue", "count", "q", "--by", "header:body", "--selector", "body <> 'c'").out, "3 of 4 messages", "2  a", "1  b")
+	contains(t, n.ok("queue", "count", "q", "--by", "header:body", "--selector", "body <> 'c'").out, "3 of 4 messages", "2 a", "1 b")
 	n.fails("cannot be counted by", "queue", "count", "q", "--by", "colour")
 
 	n.fails("give a condition", "queue", "discard", "q", "--yes")

@@ -13,7 +13,8 @@ func TestReplicated(t *testing.T) {
 		"QueueLife": TestQueueLife, "ChangeArguments": TestChangeArguments, "LiveRates": TestLiveRates,
 		"Redrive": TestRedrive, "RedriveAll": TestRedriveAll, "MoveWhatIsFound": TestMoveWhatIsFound,
 		"CloseConnection": TestCloseConnection, "SeesProblems": TestOperator_SeesProblems, "SeesTheCulprit": TestOperator_SeesTheCulprit,
-		"MonitoringUser": TestMonitoringUser,
+		"MonitoringUser": TestMonitoringUser, "RedriveOneCause": TestCounts_RedriveOneCause,
+		"DownloadCorrectAndDelete": TestCounts_DownloadCorrectAndDelete,
 	} {
 		t.Run(name, test)
 	}

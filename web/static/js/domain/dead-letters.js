@@ -5,6 +5,9 @@ const reasons = {
   'delivery-limit': 'Exceeded the delivery limit', delivery_limit: 'Exceeded the delivery limit',
 };
 
+/** A reason of x-death as text. @param {string} reason */
+export const reasonText = (reason) => (Object.hasOwn(reasons, reason) ? reasons[reason] : `Dead-lettered: ${reason}`);
+
 /**
  * @typedef {object} Death
  * @property {string} what the reason, as text
@@ -24,7 +27,7 @@ const reasons = {
 export function deathHistory(headers, name = 'x-death') {
   const deaths = Array.isArray(headers?.[name]) ? headers[name] : [];
   return [...deaths].reverse().filter((d) => d && typeof d === 'object').map((d) => ({
-    what: reasons[d.reason] || `Dead-lettered: ${d.reason}`,
+    what: reasonText(d.reason),
     queue: String(d.queue),
     exchange: String(d.exchange ?? ''),
     keys: [].concat(d['routing-keys'] || []).join(', '),

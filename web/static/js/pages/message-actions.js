@@ -1,9 +1,11 @@
-/** What an operator can do to single messages of a queue: delete them, decide them, or end their delay. */
+/** What an operator can do to single messages of a queue: delete them, decide them, end their delay, or send a copy. */
 import { html } from '../core/dom.js';
 import { at, post } from '../core/api.js';
 import { refresh } from '../core/poll.js';
 import { plural } from '../core/format.js';
-import { attempt, confirm, say } from '../ui/dialog.js';
+import { wholeMessages } from '../ui/browse.js';
+import { Dialog, ask, attempt, confirm, say } from '../ui/dialog.js';
+import { Publish } from '../ui/publish.js';
 
 const perRequest = 1000;
 
@@ -25,8 +27,8 @@ async function act({ vhost, queue, changed }, action, messages, said) {
 
 const deletable = (m) => m.state !== 'unacknowledged';
 
-/** @param {Target} target @param {object[]} messages */
-const remove = (target, messages) => confirm({
+/** Asks, and deletes the messages. @param {Target} target @param {object[]} messages */
+export const deleteMessages = (target, messages) => confirm({
   title: `Delete ${plural(messages.length, 'message')} from “${target.queue}”?`, action: messages.length === 1 ? 'Delete message' : 'Delete messages',
   text: 'Deleted messages are not dead-lettered.', run: () => act(target, 'delete', messages, 'deleted'),
   lost: [messages.length === 1 ? `1 message, at position ${messages[0].position}` : plural(messages.length, 'message')],
@@ -38,6 +40,21 @@ const rollBack = (target, m) => confirm({
   lost: ['the prepared message'], run: () => act(target, 'rollback', [m], 'rolled back'),
 });
 
+const CopyDialog = ({ vhost, message, done }) => html`
+  <${Dialog} title="Publish a corrected copy" wide done=${done}>
+    <p class="muted">The original stays in the queue. Every queue that is bound with this key gets the copy,
+      without the history of deaths.</p>
+    <${Publish} vhost=${vhost} exchange="" original=${message} />
+  <//>`;
+
+// editCopy reads the message again, because the list has only the beginning of a long body.
+async function editCopy({ vhost, queue }, m) {
+  for await (const page of wholeMessages(at('queues', vhost, queue, 'browse'), { position: [m.position] })) {
+    if (page.length > 0 && !page[0].unreadable) return ask(CopyDialog, { vhost, message: page[0] });
+  }
+  throw new Error('The message has left the queue, or cannot be read');
+}
+
 /** The buttons of one message. @param {{target: Target, message: object}} props */
 export const MessageActions = ({ target, message: m }) => deletable(m) && html`
   <div class="row">
@@ -46,12 +63,7 @@ export const MessageActions = ({ target, message: m }) => deletable(m) && html`
       <button type="button" class="btn small" onClick=${() => rollBack(target, m)}>Roll back</button>`}
     ${m.state === 'delayed' && html`
       <button type="button" class="btn small primary" onClick=${() => attempt(() => act(target, 'deliver', [m], 'made due'))}>Deliver now</button>`}
-    <button type="button" class="btn small danger" onClick=${() => remove(target, [m])}>Delete</button>
+    ${!m.unreadable && html`
+      <button type="button" class="btn small" onClick=${() => attempt(() => editCopy(target, m))}>Edit a copy</button>`}
+    <button type="button" class="btn small danger" onClick=${() => deleteMessages(target, [m])}>Delete</button>
   </div>`;
-
-/** A button that deletes the listed results of a search. @param {{target: Target, messages: object[]}} props */
-export function DeleteFound({ target, messages }) {
-  const chosen = messages.filter(deletable);
-  return chosen.length > 1 && html`
-    <button type="button" class="btn quiet small danger" onClick=${() => remove(target, chosen)}>Delete these ${chosen.length}</button>`;
-}

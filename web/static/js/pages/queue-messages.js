@@ -1,24 +1,25 @@
-/** A queue's messages: a searchable list, the selected message, and actions on all matches. */
+/** A queue's messages: counts, a searchable list, the selected message, and actions on all matches. */
 import { html, useState, useEffect, useRef, useMemo } from '../core/dom.js';
 import { at } from '../core/api.js';
 import { may } from '../core/session.js';
 import { usePoll } from '../core/poll.js';
 import { queueHref, messagesHref, patchQuery } from '../core/router.js';
 import { count, plural } from '../core/format.js';
-import { conditions, describe } from '../domain/search.js';
+import { clickedKeys, conditions, describe } from '../domain/search.js';
 import { Page, Empty, ErrorNote, Loaded, Meter } from '../ui/parts.js';
 import { Field, Select } from '../ui/forms.js';
 import { Icon } from '../ui/icons.js';
 import { MessageList } from '../ui/message-list.js';
 import { Transfers } from '../ui/transfers.js';
 import { useBrowse } from '../ui/browse.js';
-import { ask } from '../ui/dialog.js';
-import { TransferDialog } from './transfer-dialog.js';
-import { MessageActions, DeleteFound } from './message-actions.js';
+import { MessageActions } from './message-actions.js';
+import { MessageCounts, useCounts } from './message-counts.js';
+import { Selection } from './message-selection.js';
 
 const typing = 350; // ms after the last keystroke before the search starts
 
-const columns = 'name,vhost,type,messages,messages_ready,messages_unacknowledged,messages_delayed,messages_prepared,consumers';
+const columns = 'name,vhost,type,messages,messages_ready,messages_unacknowledged,messages_delayed,messages_prepared,'
+  + 'message_bytes,consumers';
 
 const also = (n, state) => (n > 0 ? `, ${count(n)} ${state}` : '');
 const amounts = (q) => `${plural(q.messages_ready ?? 0, 'message')} ready, ${count(q.messages_unacknowledged ?? 0)} unacknowledged`
@@ -34,29 +35,64 @@ export function QueueMessages({ vhost, name, query: q }) {
   useEffect(() => { // a link from a finding does not know the queue's type
     if (queue?.type === 'stream') location.replace(messagesHref(queue));
   }, [queue?.type]);
-  const target = may.operate() && { vhost, queue: name, changed: found.again };
-  const dead = found.messages.some((m) => m.properties?.headers?.['x-death']);
-  const begin = (action) => ask(TransferDialog, { vhost, queue: name, action, filter });
+  const counts = useCounts(queue, { ...filter, state: q.state }, q.by);
+  const [ticked, setTicked] = useState(new Set());
+  useEffect(() => setTicked(new Set()), [vhost, name, JSON.stringify(filter), q.state]);
+  const checked = found.messages.filter((m) => ticked.has(idOf(m)));
+  const checkAll = (on) => setTicked(new Set(on ? found.messages.map(idOf) : []));
+  const check = (m, on) => setTicked((old) => new Set([...old, idOf(m)].filter((id) => on || id !== idOf(m))));
+  const tick = (m) => html`
+    <label class="m-tick">
+      <input type="checkbox" aria-label=${`Check the message at position ${idOf(m)}`} checked=${ticked.has(idOf(m))}
+        onChange=${(e) => check(m, e.target.checked)} /></label>`;
+  const again = () => {
+    found.again();
+    counts.again();
+  };
+  const target = may.operate() && { vhost, queue: name, changed: again };
+  const matches = counts.report?.done ? counts.report.matched : undefined;
   return html`
     <${Page} title=${name} crumbs=${[['Messages', '#/messages'], [vhost, '#/messages']]} lead=${queue ? amounts(queue) : ' '}
-      actions=${html`<a class="btn" href=${queueHref(vhost, name)}><${Icon} name="queues" />Queue details</a>
-        ${may.operate() && html`<button type="button" class="btn" onClick=${() => begin('move')}><${Icon} name="exchanges" />Move or copy</button>
-        <button type="button" class=${dead ? 'btn primary' : 'btn'} onClick=${() => begin('redrive')}><${Icon} name="back" />Redrive</button>`}`}>
+      actions=${html`<a class="btn" href=${queueHref(vhost, name)}><${Icon} name="queues" />Queue details</a>`}>
       <${Loaded} poll=${poll}>${() => html`
-        <${Transfers} vhost=${vhost} queue=${name} ended=${found.again} />
+        <${Transfers} vhost=${vhost} queue=${name} ended=${again} />
         <section class="card" aria-label="Messages">
           <${Search} q=${q} />
-          <${Progress} found=${found} filter=${filter} target=${target} />
-          ${found.error && html`<div class="pad"><${ErrorNote} error=${found.error} retry=${found.again} /></div>`}
-          <${Found} found=${found} queue=${name} filter=${filter} target=${target} />
+          ${!found.error && (found.messages.length > 0 || Object.keys(filter).length > 0) && html`
+            <${MessageCounts} counts=${counts} q=${q} headers=${headerNames(found.messages)} />`}
+          <${Clicked} q=${q} />
+          <${Selection} vhost=${vhost} queue=${name} filter=${filter} state=${q.state} matches=${matches}
+            shown=${found.messages} checked=${checked} checkAll=${checkAll} target=${target} />
+          <${Progress} found=${found} filter=${filter} matches=${matches} again=${again} />
+          ${found.error && html`<div class="pad"><${ErrorNote} error=${found.error} retry=${again} /></div>`}
+          <${Found} found=${found} queue=${name} filter=${filter} target=${target} tick=${tick} />
         </section>`}<//>
     <//>`;
 }
 
+const idOf = (m) => String(m.position);
+const headerNames = (messages) => [...new Set(messages.flatMap((m) => Object.keys(m.properties?.headers ?? {})))];
+
+// Clicked shows the conditions that came from clicks on counts, each as a button that removes it.
+function Clicked({ q }) {
+  const keys = clickedKeys(q);
+  const words = (key) => describe(conditions({ [key]: q[key] }));
+  return keys.length > 0 && html`
+    <div class="found selection" role="group" aria-label="Conditions from the counts">
+      <span>Only messages</span>
+      ${keys.map((key) => html`
+        <button key=${key} type="button" class="btn small" aria-label=${`Remove the condition: ${words(key)}`}
+          onClick=${() => patchQuery({ [key]: '' })}>
+          <span class="clip">${words(key)}</span><${Icon} name="close" /></button>`)}
+    </div>`;
+}
+
 const states = [['', 'All'], ['ready', 'Ready'], ['unacknowledged', 'Unacknowledged'], ['delayed', 'Delayed'], ['prepared', 'Prepared']];
-const rarer = ['exchange', 'redelivered', 'older', 'younger'];
+const rarer = ['exchange', 'redelivered', 'older', 'younger', 'selector'];
 const searchable = ['body', 'id', 'key', 'header', ...rarer];
 const byTimestamp = 'By the timestamp property, or else the time of dead-lettering; not by the arrival that the rows show';
+const selectorHint = 'A JMS selector on headers, with AND, OR, NOT, IN and LIKE. '
+  + 'Put a name with dashes in double quotes, and a text in single quotes.';
 const orders = [['', 'Oldest first'], ['newest', 'Newest first']];
 const before = [['', 'Either'], ['true', 'Yes'], ['false', 'No']];
 
@@ -81,16 +117,20 @@ function Search({ q }) {
     set(wanted);
     patchQuery(wanted);
   };
+  const typeKey = (value) => { // a typed key replaces one from the counts
+    if (q.exact_key) now({ ...f, key: value, exact_key: '' });
+    else on('key')(value);
+  };
   const submit = (e) => {
     e.preventDefault();
     now(f);
   };
-  const clear = () => now({ ...f, ...Object.fromEntries(searchable.map((k) => [k, ''])) });
+  const clear = () => now({ ...f, ...Object.fromEntries([...searchable, ...clickedKeys(f)].map((k) => [k, ''])) });
   return html`
     <form class="search even" role="search" aria-label="Search messages" onSubmit=${submit}>
       <${Field} label="Body contains" value=${f.body || ''} set=${on('body')} placeholder="ord_88123" />
       <${Field} label="Message ID" value=${f.id || ''} set=${on('id')} />
-      <${Field} label="Routing key" value=${f.key || ''} set=${on('key')} placeholder="order.*.eu" />
+      <${Field} label="Routing key" value=${f.key || ''} set=${typeKey} placeholder="order.*.eu" />
       <${Field} label="Header" value=${f.header || ''} set=${on('header')} placeholder="name=value" />
       <${Select} label="State" value=${f.state || ''} set=${on('state', 0)} options=${states} />
       <${Select} label="Order" value=${f.order || ''} set=${on('order', 0)} options=${orders} />
@@ -98,7 +138,9 @@ function Search({ q }) {
         <${Field} label="Exchange" value=${f.exchange || ''} set=${on('exchange')} placeholder="amq.default" />
         <${Select} label="Redelivered" value=${f.redelivered || ''} set=${on('redelivered', 0)} options=${before} />
         <${Field} label="Older than (min)" type="number" min="0" value=${f.older || ''} set=${on('older')} title=${byTimestamp} />
-        <${Field} label="Younger than (min)" type="number" min="0" value=${f.younger || ''} set=${on('younger')} title=${byTimestamp} />`}
+        <${Field} label="Younger than (min)" type="number" min="0" value=${f.younger || ''} set=${on('younger')} title=${byTimestamp} />
+        <${Field} label="Selector" value=${f.selector || ''} set=${on('selector')} hint=${selectorHint} wide
+          placeholder="tenant IN ('a', 'b') AND attempt > 3" />`}
       <div class="row">
         <button type="button" class="btn quiet small" aria-expanded=${String(more)} onClick=${() => setMore(!more)}>
           ${more ? 'Fewer conditions' : 'More conditions'}</button>
@@ -108,19 +150,21 @@ function Search({ q }) {
     </form>`;
 }
 
-function Progress({ found: s, filter, target }) {
+function Progress({ found: s, filter, matches, again }) {
   const words = describe(filter);
-  const searching = words && s.total > 0;
+  const partial = words && matches > s.messages.length && !s.running;
+  const searching = words && s.total > 0 && !partial;
+  const amount = partial ? `${count(s.messages.length)} shown of ${plural(matches, 'message')}`
+    : `${plural(s.messages.length, 'message')} found`;
   return html`
     <div class="found" role="status">
-      <span>${words ? `${plural(s.messages.length, 'message')} found ${words}` : `${count(s.messages.length)} of ${plural(s.total ?? 0, 'message')} shown`}
+      <span>${words ? `${amount} ${words}` : `${count(s.messages.length)} of ${plural(s.total ?? 0, 'message')} shown`}
         ${searching && html` <span class="muted">· ${count(Math.min(s.examined, s.total))} of ${count(s.total)} scanned</span>`}</span>
       ${s.running && searching && html`<${Meter} value=${s.examined} max=${s.total} label="Messages scanned" tone="ok" />`}
       <span class="grow"></span>
-      ${target && searching && !s.running && html`<${DeleteFound} target=${target} messages=${s.messages} />`}
       ${s.running && s.examined > 0
     ? html`<button type="button" class="btn quiet small" onClick=${s.stop}><${Icon} name="stop" />Stop</button>`
-    : html`<button type="button" class="btn quiet small" onClick=${s.again} disabled=${s.running}><${Icon} name="refresh" />Refresh</button>`}
+    : html`<button type="button" class="btn quiet small" onClick=${again} disabled=${s.running}><${Icon} name="refresh" />Refresh</button>`}
     </div>`;
 }
 
@@ -138,10 +182,10 @@ function Nothing({ found: s, filter }) {
 }
 
 // Found does not number the rows, because such a number could be taken for a position.
-function Found({ found: s, queue, filter, target }) {
+function Found({ found: s, queue, filter, target, tick }) {
   if (s.messages.length === 0) return html`<${Nothing} found=${s} filter=${filter} />`;
   return html`
-    <${MessageList} messages=${s.messages} queue=${queue} idOf=${(m) => String(m.position)}
+    <${MessageList} messages=${s.messages} queue=${queue} idOf=${idOf} tick=${tick}
       actions=${(m) => target && html`<${MessageActions} target=${target} message=${m} />`}>
       ${s.cursor && html`
         <li class="row end pad">

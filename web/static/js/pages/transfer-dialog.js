@@ -30,7 +30,7 @@ function body(f, filter) {
   const b = { action: f.action };
   if (f.action === 'redrive') b.redrive_to = f.redriveTo;
   else b.destination = f.kind === 'queue' ? { queue: f.to } : { exchange: f.to, ...(f.key !== '' && { routing_key: f.key }) };
-  if (f.which === 'found') b.filter = { ...filter, ...(filter.header && { header: [filter.header] }) };
+  if (f.which === 'found') b.filter = { ...filter, ...(filter.header && { header: [filter.header].flat() }) };
   if (Number(f.rate) > 0) b.rate = Number(f.rate);
   if (Number(f.limit) > 0) b.limit = Number(f.limit);
   return b;
@@ -119,8 +119,8 @@ function Outcome({ action, preview: { data, error } }) {
 }
 
 /**
- * @param {{vhost: string, queue: string, action: string, filter: Record<string,string>, done: Function}} props
- * filter is the search on the page
+ * @param {{vhost: string, queue: string, action: string, filter: Record<string,*>, done: Function}} props
+ * filter is the search on the page, or the positions of its checked rows
  */
 export function TransferDialog({ vhost, queue, action, filter, done }) {
   const words = describe(filter);

@@ -1,10 +1,35 @@
 /** A hook that browses a queue page by page without consuming, however long the search takes. */
 import { useState, useEffect, useRef } from '../core/dom.js';
-import { get, query } from '../core/api.js';
+import { get } from '../core/api.js';
 
 const pageSize = 50;
 const rounds = 25; // requests per search; each scans at most 20,000 messages
 const nothing = { messages: [], cursor: '', examined: 0, total: undefined, running: true, error: null };
+
+/** Builds a query string without empty values. A list repeats its parameter. @param {Record<string,*>} values */
+export function searchQuery(values) {
+  const pairs = Object.entries(values).flatMap(([k, v]) => [v ?? ''].flat().map((one) => [k, String(one)]));
+  return `?${new URLSearchParams(pairs.filter(([, v]) => v !== ''))}`;
+}
+
+const positionsPerRequest = 100; // proxies limit the length of a URL
+const wholeBody = 2 ** 31 - 1;
+
+/**
+ * Yields all matches with their whole bodies, a page at a time.
+ * @param {string} path the browse endpoint @param {Record<string,*>} params its conditions
+ * @param {AbortSignal} [signal]
+ */
+export const wholeMessages = async function* (path, params, signal) {
+  for (let i = 0; i < (params.position?.length ?? 1); i += positionsPerRequest) {
+    const asked = { ...params, position: params.position?.slice(i, i + positionsPerRequest) };
+    for (let cursor = ''; cursor !== null;) {
+      const page = await get(path + searchQuery({ ...asked, limit: 500, truncate: wholeBody, cursor }), { signal });
+      yield page.messages;
+      cursor = page.cursor;
+    }
+  }
+};
 
 /**
  * @param {string} path the browse endpoint @param {object} params its conditions and order
@@ -24,7 +49,8 @@ export function useBrowse(path, params) {
     const want = s.messages.length + pageSize;
     try {
       for (let i = 0; i < rounds && s.running; i++) {
-        const a = await get(path + query({ ...params, limit: want - s.messages.length, cursor: s.cursor }), { signal: mine.signal });
+        const asked = searchQuery({ ...params, limit: want - s.messages.length, cursor: s.cursor });
+        const a = await get(path + asked, { signal: mine.signal });
         const messages = [...s.messages, ...a.messages];
         const running = i + 1 < rounds && a.cursor !== null && messages.length < want;
         s = { messages, cursor: a.cursor, examined: s.examined + a.examined, total: a.total, running, error: null };

@@ -7,9 +7,10 @@ import { Message, MessageTags } from './message.js';
 
 /**
  * @param {{messages: object[], queue: string, idOf: (m: object) => *, numberOf?: (m: object) => number,
- *   note?: (m: object) => string, actions?: (m: object) => *, children?: *}} props note gives a row's second line; children follow the last row
+ *   note?: (m: object) => string, actions?: (m: object) => *, tick?: (m: object) => *, children?: *}} props
+ * note gives a row's second line, and tick its checkbox; children follow the last row
  */
-export function MessageList({ messages, queue, idOf, numberOf, note = origin, actions, children }) {
+export function MessageList({ messages, queue, idOf, numberOf, note = origin, actions, tick, children }) {
   const wide = useMedia('(min-width: 64rem)'); // a message fits beside the list
   const [chosen, choose] = useState(null);
   const open = messages.find((m) => idOf(m) === chosen) || (wide ? messages[0] : undefined);
@@ -18,7 +19,7 @@ export function MessageList({ messages, queue, idOf, numberOf, note = origin, ac
     if (!to) return;
     e.preventDefault();
     const rows = [...e.currentTarget.querySelectorAll('.m-row')];
-    rows[rows.indexOf(document.activeElement) + to]?.focus();
+    rows[rows.indexOf(e.target.closest('li')?.querySelector('.m-row')) + to]?.focus();
   };
   const digits = count(numberOf?.(messages.at(-1))).length;
   return html`
@@ -26,7 +27,8 @@ export function MessageList({ messages, queue, idOf, numberOf, note = origin, ac
     <div class="found-list" style=${{ '--digits': `${digits}ch` }}>
       <ul onKeyDown=${keys}>
         ${messages.map((m) => html`
-          <li key=${idOf(m)}>
+          <li key=${idOf(m)} class=${tick && 'ticked'}>
+            ${tick?.(m)}
             <${Row} message=${m} number=${numberOf?.(m)} note=${note(m)} open=${m === open} choose=${() => choose(!wide && m === open ? null : idOf(m))}
               onFocus=${wide ? () => choose(idOf(m)) : undefined} />
             ${!wide && m === open && html`<${Message} message=${m} number=${numberOf?.(m)} here=${queue} actions=${actions?.(m)} />`}

@@ -1,4 +1,4 @@
-/** The list of transfers (move, copy, redrive), with progress and controls. */
+/** The list of transfers (move, copy, redrive, delete), with progress and controls. */
 import { html, useState, useEffect, useRef } from '../core/dom.js';
 import { at, post } from '../core/api.js';
 import { del } from '../core/deletion.js';
@@ -13,7 +13,8 @@ import { attempt } from './dialog.js';
 
 const paces = { busy: 1000, quiet: 10000 };
 const tones = { running: 'accent', paused: 'warn', done: 'ok', failed: 'bad', stopped: '' };
-const verbs = { move: 'Move', copy: 'Copy', redrive: 'Redrive' };
+const verbs = { move: 'Move', copy: 'Copy', redrive: 'Redrive', delete: 'Delete' };
+const participles = { copy: 'copied', delete: 'deleted' };
 const live = (t) => t.state === 'running' || t.state === 'paused';
 
 /**
@@ -41,7 +42,8 @@ export function Transfers({ vhost, queue, ended }) {
 }
 
 // where describes a transfer's destination.
-function where(t) {
+function where(t, linked) {
+  if (t.action === 'delete') return linked ? '' : 'from this queue';
   if (t.action === 'redrive') return t.redrive_to === 'queue' ? 'to their source queues' : 'to their original exchanges';
   const d = t.destination || {};
   if (d.queue !== undefined) return `to the queue ${d.queue}`;
@@ -58,8 +60,8 @@ function Transfer({ transfer: t, linked }) {
       <div class="row">
         <p class="grow">
           <span class="strong">${verbs[t.action] || t.action}</span>${' '}
-          ${linked && html`<a href=${href(['messages', t.vhost, t.queue])}>${t.queue}</a>`} ${where(t)}
-          ${words && html` <span class="muted">${words}</span>`}</p>
+          ${linked && html`<a href=${href(['messages', t.vhost, t.queue])}>${t.queue}</a>`} ${where(t, linked)}
+          ${words && html` <span class="muted">· messages ${words}</span>`}</p>
         <${Badge} tone=${tones[t.state]}>${t.state}<//>
         ${(may.administer() || session()?.name === t.user) && html`<${Controls} transfer=${t} />`}
       </div>
@@ -74,7 +76,7 @@ function Transfer({ transfer: t, linked }) {
 function progress(t) {
   const rest = left(t);
   return [
-    `${plural(t.moved, 'message')} ${t.action === 'copy' ? 'copied' : 'moved'}`,
+    `${plural(t.moved, 'message')} ${participles[t.action] ?? 'moved'}`,
     `${count(t.examined)} of ${count(t.total)} scanned`,
     t.state === 'running' && rate(t.rate),
     rest > 0 && `about ${duration(Math.ceil(rest / 1000) * 1000)} left`,
