@@ -14,7 +14,7 @@ import (
 // everyPage lists the URLs of the pages that exist on every node.
 var everyPage = [][]string{
 	{""}, {"connections"}, {"channels"}, {"exchanges"}, {"exchanges", "/", "amq.topic"}, {"queues"}, {"queues", "/", "seen"}, {"health"}, {"topology"}, {"messages"}, {"messages", "/", "seen"}, {"retained"},
-	{"admin"}, {"users"}, {"users", "guest"}, {"vhosts"}, {"vhosts", "/"}, {"policies"}, {"operator-policies"}, {"limits"}, {"usage"}, {"trace"}, {"links"}, {"definitions"}, {"audit"}, {"cluster"},
+	{"admin"}, {"users"}, {"users", "guest"}, {"vhosts"}, {"vhosts", "/"}, {"policies"}, {"operator-policies"}, {"limits"}, {"usage"}, {"trace"}, {"links"}, {"definitions"}, {"audit"}, {"cluster"}, {"timeline"},
 }
 
 // runAxe runs axe-core on the current page.

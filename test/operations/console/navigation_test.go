@@ -78,7 +78,7 @@ func TestKeyboard(t *testing.T) {
 	p.keys("guest")
 	p.keys(kb.Enter)
 	p.is("Overview")
-	for _, link := range []string{"Connections", "Channels", "Exchanges", "Queues", "Health", "Cluster", "Topology", "Messages", "Admin", "Users", "Virtual hosts", "Policies", "Limits", "Definitions", "Overview"} {
+	for _, link := range []string{"Connections", "Channels", "Exchanges", "Queues", "Health", "Timeline", "Cluster", "Topology", "Messages", "Admin", "Users", "Virtual hosts", "Policies", "Limits", "Definitions", "Overview"} {
 		backwards := chromedp.ModifierShift
 		p.tabTo("the link "+link, func(f focused) bool { return f.InNav && f.Name == link }, backwards)
 		p.keys(kb.Enter)

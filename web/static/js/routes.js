@@ -21,6 +21,7 @@ const table = [
   ['queues', page('queues', 'Queues')],
   ['queues/:vhost/:name', page('queue', 'QueuePage')],
   ['health', page('health', 'Health')],
+  ['timeline', page('timeline', 'TimelinePage')],
   ['usage', page('usage', 'Usage')],
   ['topology', page('topology', 'Topology')],
   ['messages', page('messages', 'Messages')],

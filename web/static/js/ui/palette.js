@@ -11,7 +11,7 @@ const pages = [
   ['Exchanges', 'exchanges', 'exchanges'], ['Queues', 'queues', 'queues'], ['Health', 'health', 'health'], ['Topology', 'topology', 'topology'],
   ['Cluster', 'cluster', 'node'], ['Messages', 'messages', 'messages'], ['Users', 'users', 'user'], ['Virtual hosts', 'vhosts', 'admin'],
   ['Policies', 'policies', 'admin'], ['Limits', 'limits', 'admin'], ['Links: shovels and federation', 'links', 'connections'],
-  ['Definitions', 'definitions', 'download'], ['Audit trail', 'audit', 'admin'],
+  ['Definitions', 'definitions', 'download'], ['Audit trail', 'audit', 'admin'], ['Timeline', 'timeline', 'timeline'],
   ['Usage: disk and quotas', 'usage', 'usage'], ['Retained messages', 'retained', 'messages'], ['Trace', 'trace', 'search'],
 ];
 const most = 6; // results per kind

@@ -59,7 +59,8 @@ const main = [
 ];
 /** @type {Link[]} */
 const extra = [
-  ['health', 'Health', 'health'], ['cluster', 'Cluster', 'node', ['cluster', 'nodes']], ['topology', 'Topology', 'topology'],
+  ['health', 'Health', 'health'], ['timeline', 'Timeline', 'timeline'],
+  ['cluster', 'Cluster', 'node', ['cluster', 'nodes']], ['topology', 'Topology', 'topology'],
   ['messages', 'Messages', 'messages', ['messages', 'stream', 'retained', 'trace']],
   ['usage', 'Usage', 'usage'],
 ];
