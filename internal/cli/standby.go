@@ -103,6 +103,9 @@ func (s *standbyRun) run(c *call, args []string) (err error) {
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal kills the process
 	s.Log.Info("the standby has started", slog.String("dir", s.Dir), slog.String("primary", strings.Join(follower.Status().Primary, ",")))
+	if follower.Status().Point.Time.IsZero() { // after a mistyped name or a missing mount, the earlier points are elsewhere
+		s.Log.Info("the directory has no point yet, so the standby copies everything")
+	}
 	var serving sync.WaitGroup
 	serving.Go(func() {
 		if err := follower.Serve(ctx); err != nil { // some network file systems have no sockets

@@ -45,7 +45,7 @@ nothing then. To rehearse, use "amqpd restore DIR", which starts no links.`,
 	cmd.Flags().BoolVar(&p.incomplete, "incomplete", false, "take the newest round, even if it lacks messages")
 	cmd.Flags().BoolVar(&p.ignorePrimary, "ignore-primary", false, "go on although something serves clients at the primary's address")
 	cmd.Flags().BoolVar(&p.discard, "discard", false, discardUsage)
-	return newCommand(p.addFlags(cmd), p.run)
+	return withNamedTarget(newCommand(p.addFlags(cmd), p.run))
 }
 
 func (p *standbyPromotion) run(c *call, args []string) error {

@@ -30,16 +30,20 @@ func standbySwitchCommand() *cobra.Command {
 target, closes the primary to clients, has the standby take a last point, loads that point, compares
 the counts and opens the target. It reaches the primary through the standby, which must be running.
 
-No confirmed message is lost. Clients can use neither site in between, and the primary stays closed.
-After a failure, the command says which site may be opened.`,
+No confirmed message is lost, except in queues that the standby excludes, which the plan names.
+Clients can use neither site in between, and the primary stays closed. After a failure, the command
+says which site may be opened.`,
 		Example: `  amqpd standby switch copy --url http://admin:secret@site-b:15672 --dry-run
   amqpd standby switch copy --url http://admin:secret@site-b:15672`,
 	}
 	cmd.Flags().BoolVar(&s.discard, "discard", false, discardUsage)
-	return newCommand(s.addFlags(cmd), s.run)
+	return withNamedTarget(newCommand(s.addFlags(cmd), s.run))
 }
 
 func (s *standbySwitch) run(c *call, args []string) error {
+	if !standby.IsDirectory(args[0]) {
+		return usageError("%s is not the directory of a standby", args[0])
+	}
 	site, stop, err := c.connectToNewSite(args[0], s.discard)
 	if err != nil {
 		return err
@@ -112,7 +116,7 @@ func (s *standbySwitch) plan(site *newSite) (plan, error) {
 	return plan{
 		question: "Switch over to this cluster?",
 		effects: []string{
-			fmt.Sprintf("The primary %s has %s in %s.", export.Cluster, terminal.Counted(export.Messages, "message"), terminal.Counted(export.Queues, "queue")),
+			fmt.Sprintf("The copy of the primary %s has %s in %s.", export.Cluster, terminal.Counted(export.Messages, "message"), terminal.Counted(export.Queues, "queue")),
 			"The target gets these with the primary's definitions, users and passwords, and its shovels and federation links start.",
 		},
 		losses: slices.Concat([]string{

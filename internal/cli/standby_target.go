@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"amqpd/internal/importer"
 	"amqpd/internal/nodeclient"
 	"amqpd/internal/operation"
@@ -40,6 +42,15 @@ type newSite struct {
 
 	isLoading bool // the cluster is closed with loadingReason
 	isOpen    bool // it has all messages, and has been opened
+}
+
+// withNamedTarget corrects the help of a command that calls connectToNewSite, which reads no variables.
+func withNamedTarget(cmd *cobra.Command) *cobra.Command {
+	for _, name := range targetFlags {
+		flag := cmd.Flags().Lookup(name)
+		flag.Usage, _, _ = strings.Cut(flag.Usage, " (or AMQPD_")
+	}
+	return cmd
 }
 
 // connectToNewSite connects to the target. The caller ends the handling of signals with stop.
