@@ -78,7 +78,9 @@ func (n *fixture) declareAll(arguments string, names ...string) {
 const (
 	mirrorOrders = `{"pattern":"^orders","definition":{"ha-mode":"all","ha-sync-mode":"automatic"}}`
 	ordersTTL    = `{"pattern":"^orders\\.","definition":{"message-ttl":3600000}}`
-	lostMirrors  = "orders.eu will lose 2 of its 3 replicas, and will no longer survive the loss of a node."
+	addMirroring = "Add mirroring to “ttl”: Only one policy applies to a queue. To mirror 1 queue and keep the settings of “ttl”, " +
+		"add the mirroring to that policy (ha-mode: all, ha-sync-mode: automatic)."
+	lostMirrors = "orders.eu will lose 2 of its 3 replicas, and will no longer survive the loss of a node."
 )
 
 func TestPreview_TieAndPriority(t *testing.T) {
@@ -87,16 +89,20 @@ func TestPreview_TieAndPriority(t *testing.T) {
 	n.want(201, "", "PUT", "/api/policies/%2F/ttl", ordersTTL)
 	p := n.wantSaid("/policies/%2F/ha-all", mirrorOrders,
 		"tie: “ha-all” will not apply to orders.eu. Only one policy applies, and “ttl” has the same priority, 0. In a tie, the name that sorts last wins.",
+		addMirroring,
 		"Use priority 1: With the priority 1, this policy applies instead of “ttl”. Repeat here the keys that must stay.")
 	if p.Queues["matched"] != 1 || p.Queues["governed"] != 0 || p.Queues["changes"] != 0 {
 		t.Errorf("the totals are %v", p.Queues)
 	}
-	if fixed := n.wantSaid("/policies/%2F/ha-all", asJSON(p.Fixes[0].Policy)); fixed.Queues["governed"] != 1 {
+	if fixed := n.wantSaid("/policies/%2F/ha-all", asJSON(p.Fixes[1].Policy)); fixed.Queues["governed"] != 1 {
 		t.Errorf("with the fix, the totals are %v", fixed.Queues)
 	}
-	n.declareAll("", "orders") // a broad policy below a narrow one needs no fix
-	n.wantSaid("/policies/%2F/z", `{"pattern":"^orders","priority":-1,"definition":{"ha-mode":"all"}}`,
-		"lower_priority: “z” will not apply to orders.eu. Only one policy applies, and “ttl” has the higher priority 0.")
+	n.declareAll("", "orders") // a broad policy below a narrow one needs no other priority
+	p = n.wantSaid("/policies/%2F/z", `{"pattern":"^orders","priority":-1,"definition":{"ha-mode":"all","ha-sync-mode":"automatic"}}`,
+		"lower_priority: “z” will not apply to orders.eu. Only one policy applies, and “ttl” has the higher priority 0.", addMirroring)
+	if merged := asJSON(p.Fixes[0].Policy); !strings.Contains(merged, `{"ha-mode":"all","ha-sync-mode":"automatic","message-ttl":3600000}`) {
+		t.Errorf("the fix is %s", merged)
+	}
 }
 
 func TestPreview_LossOfMirroring(t *testing.T) {

@@ -205,6 +205,8 @@ func (p *changePreview) hints(keepsMirroring bool) (hints []string) {
 		switch {
 		case fix.Kind == "keep_mirroring" && !keepsMirroring:
 			hints = append(hints, fix.Text+" The flag --keep-mirroring does that.")
+		case fix.Kind == "add_mirroring":
+			hints = append(hints, fmt.Sprintf("%s Set the policy %q to: %s", fix.Text, fix.Policy.Name, formatPairs(fix.Policy.Definition)))
 		case fix.Kind == "raise_priority":
 			hints = append(hints, fmt.Sprintf("%s Use --priority %d.", fix.Text, fix.Policy.Priority))
 		default:

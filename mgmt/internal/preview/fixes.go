@@ -13,7 +13,7 @@ import (
 	"amqpd/policy"
 )
 
-// Fix is a policy to set instead of the one that was previewed.
+// Fix is a policy to set instead of the one that was previewed, or for AddMirroring beside it.
 type Fix struct {
 	Kind   string        `json:"kind"`
 	Action string        `json:"action"` // a few words, as for a button
@@ -24,6 +24,7 @@ type Fix struct {
 // The kinds of fixes.
 const (
 	KeepMirroring = "keep_mirroring" // copy the mirroring keys of the policy that the queues have now
+	AddMirroring  = "add_mirroring"  // copy the mirroring keys into a policy that applies instead
 	AddKey        = "add_key"        // add the key without which classic queues ignore the policy
 	RemoveKeys    = "remove_keys"    // remove the keys for which a queue type ignores the policy
 	RaisePriority = "raise_priority" // outrank the policies that apply instead
@@ -42,6 +43,9 @@ func (p *Preview) Fixes(try Try) []Fix {
 	put, setsPolicy := p.change.Command.(meta.PutPolicy)
 	if !setsPolicy {
 		return fixes
+	}
+	if !put.Operator {
+		fixes = append(fixes, p.addMirroring(&put.Policy, try)...)
 	}
 	for _, propose := range []func(policy.Policy) *Fix{p.keepMirroring, p.supportKeys, p.raisePriority} {
 		draft := put.Policy
@@ -103,19 +107,69 @@ func (p *Preview) keepMirroring(draft policy.Policy) *Fix {
 	}
 	delete(draft.Definition, "ha-mode")
 	delete(draft.Definition, "ha-params")
-	var copied []string
-	for _, key := range slices.Sorted(maps.Keys(source.Definition)) {
-		if _, chosen := draft.Definition[key]; policy.IsMirroring(key) && !chosen {
-			draft.Definition[key] = source.Definition[key]
-			copied = append(copied, fmt.Sprint(key, ": ", source.Definition[key]))
-		}
-	}
-	keys := strings.Join(copied, ", ")
+	keys := copyMirroring(draft.Definition, source.Definition)
 	text := fmt.Sprintf("Only one policy applies to a queue. To keep the replicas, copy the mirroring keys of %s into this policy (%s).", quoted(source.Name), keys)
 	if source.Name == draft.Name {
 		text = fmt.Sprintf("To keep the replicas, leave the mirroring keys of this policy as they were (%s).", keys)
 	}
 	return &Fix{KeepMirroring, "Keep mirroring", text, draft}
+}
+
+// mostRivals limits the fixes of the kind AddMirroring, each of which costs a trial.
+const mostRivals = 3
+
+// addMirroring proposes to copy the mirroring keys of a draft into each policy that outranks the draft and does not mirror.
+// Raising the draft's priority would mirror the queues too, but would take the other policy's settings from them.
+func (p *Preview) addMirroring(draft *policy.Policy, try Try) (fixes []Fix) {
+	if draft.Definition["ha-mode"] == nil {
+		return nil
+	}
+	var rivals []*policy.Policy
+	wanted := map[string]int{} // the queues that each rival takes from the draft
+	for i := range p.objects {
+		o := &p.objects[i]
+		rival := o.obstacle.winner
+		if o.queue == nil || (o.obstacle.reason != Tie && o.obstacle.reason != LowerPriority) || rival.Definition["ha-mode"] != nil {
+			continue
+		}
+		if wanted[rival.Name] == 0 {
+			rivals = append(rivals, rival)
+		}
+		wanted[rival.Name]++
+	}
+	for _, rival := range rivals[:min(len(rivals), mostRivals)] {
+		merged := *rival
+		merged.Definition = maps.Clone(rival.Definition)
+		keys := copyMirroring(merged.Definition, draft.Definition)
+		command := meta.PutPolicy{Policy: merged}
+		trial, err := try(command)
+		if err != nil || policy.ValidatePolicy(merged, false) != nil {
+			continue
+		}
+		fixed := Of(Change{Trial: trial, Vhosts: p.change.Vhosts, Command: command})
+		if fixed.Queues.ByEffect[LeavesPolicy] > 0 { // their type ignores a policy that mirrors
+			continue
+		}
+		text := fmt.Sprintf("Only one policy applies to a queue. To mirror %s and keep the settings of %s, add the mirroring to that policy (%s).",
+			plural(wanted[rival.Name], "queue"), quoted(rival.Name), keys)
+		if others := fixed.Queues.Governed - wanted[rival.Name]; others > 0 {
+			text += fmt.Sprintf(" It also applies to %s.", plural(others, "other queue"))
+		}
+		fixes = append(fixes, Fix{AddMirroring, "Add mirroring to " + quoted(rival.Name), text, merged})
+	}
+	return fixes
+}
+
+// copyMirroring copies the mirroring keys that a definition lacks, and lists them with their values.
+func copyMirroring(to, from policy.Definition) string {
+	var copied []string
+	for _, key := range slices.Sorted(maps.Keys(from)) {
+		if _, chosen := to[key]; policy.IsMirroring(key) && !chosen {
+			to[key] = from[key]
+			copied = append(copied, fmt.Sprint(key, ": ", from[key]))
+		}
+	}
+	return strings.Join(copied, ", ")
 }
 
 // supportKeys makes the policy acceptable to a queue type that ignores it. A key is removed only if the policy has no use

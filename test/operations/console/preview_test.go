@@ -37,6 +37,23 @@ func TestPolicyForm_LosesATie(t *testing.T) {
 	n.Shows("/api/queues/%2F/orders.eu", `"policy":"ha-all"`)
 }
 
+// Mirroring a queue that has a dead-letter policy must not cost it the dead-lettering.
+func TestPolicyForm_AddsMirroringToTheWinner(t *testing.T) {
+	n := start(t)
+	n.queue("orders.eu")
+	n.must(http.MethodPut, "/policies/%2F/retry", map[string]any{"pattern": `^orders\.`, "definition": map[string]any{"dead-letter-exchange": "amq.fanout"}})
+	p := n.asGuest()
+	p.visit("policies")
+	p.fill("Name", "ha-all")
+	p.fill("Pattern", "^orders")
+	p.press("all nodes")
+	p.says("Add mirroring to “retry”")
+	p.fits("policy-add-mirroring", "")
+	p.press("Add mirroring to “retry”")
+	n.Shows("/api/queues/%2F/orders.eu", `"effective_policy_definition":\{"dead-letter-exchange":"amq.fanout","ha-mode":"all"\}`)
+	p.until("the offer to go", "!document.querySelector('.preview').innerText.includes('Add mirroring')")
+}
+
 // Nothing that removes replicas happens without a question, and a key that queues would ignore is explained with its fix.
 func TestPolicyForm_AsksBeforeReplicasGo(t *testing.T) {
 	n := cluster(t, 3)[0]

@@ -28,6 +28,9 @@ function reachText(preview) {
   return `${governed ? `It applies to ${governed}, but not` : 'It does not apply'} to ${passed} that it matches.`;
 }
 
+/** Whether a fix changes another policy, and so does not take the place of the one that was previewed. @param {object} fix */
+export const changesAnother = (fix) => fix.kind === 'add_mirroring';
+
 /**
  * Saves a policy. If that costs replicas or messages it asks first, and the user may choose a fix instead.
  * @param {string} path policies or operator-policies @param {object} policy
@@ -42,6 +45,9 @@ export async function savePolicy(path, policy, adopt) {
     await run();
   } else {
     const { done, fix } = await confirmChange(change, preview, { title: `Save the policy “${policy.name}”?`, action: 'Save anyway', run });
+    if (fix && changesAnother(fix)) {
+      return await savePolicy(path, fix.policy) && savePolicy(path, policy, adopt);
+    }
     if (fix) {
       adopt?.(fix.policy);
       return savePolicy(path, fix.policy, adopt);

@@ -4,9 +4,10 @@ import { at, get, query } from '../core/api.js';
 import { count, plural } from '../core/format.js';
 import { policyZones } from '../domain/zones.js';
 import { Note, ErrorNote } from '../ui/parts.js';
+import { attempt } from '../ui/dialog.js';
 import { useFindings } from '../ui/findings.js';
 import { previewOf, Notes, Fixes, Objects } from '../ui/change-preview.js';
-import { settingOf, objectsText } from './policy-actions.js';
+import { settingOf, objectsText, changesAnother, savePolicy } from './policy-actions.js';
 
 const typing = 250; // ms after the last keystroke before the broker is asked
 
@@ -41,6 +42,7 @@ function usePreview(path, draft, version) {
  */
 export function PolicyPreview({ path, draft, all, adopt }) {
   const { key, data, error, change, outdated } = usePreview(path, draft, all.filter((p) => p.vhost === draft.vhost));
+  const choose = (fix) => (changesAnother(fix) ? attempt(() => savePolicy(path, fix.policy)) : adopt(fix.policy));
   return html`
     <aside class=${cx('preview', outdated && 'outdated')} aria-label="Preview" aria-live="polite" aria-busy=${String(outdated)}>
       <h3>Before you save</h3>
@@ -52,7 +54,7 @@ export function PolicyPreview({ path, draft, all, adopt }) {
       ${change && html`
         ${data.warnings.map((w) => html`<${Note} key=${w} tone="bad" title=${w} />`)}
         <${Notes} notes=${data.notes} />
-        <${Fixes} fixes=${data.fixes} choose=${(fix) => adopt(fix.policy)} disabled=${outdated} />
+        <${Fixes} fixes=${data.fixes} choose=${choose} disabled=${outdated} />
         <${Totals} preview=${data} />
         <${Objects} key=${key} change=${change} first=${data} />`}
     </aside>`;

@@ -2,7 +2,7 @@
  * Shows the broker's preview of a change, and asks before a change that costs replicas or messages. The console has no
  * rules of its own about policies: every fact and every sentence about a queue comes from the preview.
  */
-import { html, useState, useEffect } from '../core/dom.js';
+import { html, cx, useState, useEffect } from '../core/dom.js';
 import { post, query } from '../core/api.js';
 import { queueHref, exchangeHref } from '../core/router.js';
 import { count } from '../core/format.js';
@@ -51,10 +51,12 @@ function noteTitle(n) {
 /** Says why a policy will not apply, or what an import leaves unchanged. @param {{notes: object[]}} props */
 export const Notes = ({ notes }) => notes.map((n) => html`<${Note} key=${n.text} tone="warn" title=${noteTitle(n)}>${n.text}<//>`);
 
-/** The broker's ways out, each with its button. @param {{fixes: object[], choose: (fix: object) => void, disabled?: boolean}} props */
+/** The broker's ways out, each with its button. The best comes first. @param {{fixes: object[], choose: (fix: object) => void, disabled?: boolean}} props */
 export const Fixes = ({ fixes, choose, disabled }) => fixes.map((fix) => html`
-  <div class="fix" key=${fix.kind}>
-    <p>${fix.text}</p><button type="button" class="btn primary" disabled=${disabled} onClick=${() => choose(fix)}>${fix.action}</button>
+  <div class="fix" key=${fix.action}>
+    <p>${fix.text}</p>
+    <button type="button" class=${cx('btn', fix.kind === fixes[0].kind && 'primary')} disabled=${disabled}
+      onClick=${() => choose(fix)}>${fix.action}</button>
   </div>`);
 
 /**
