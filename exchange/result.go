@@ -98,6 +98,9 @@ func (r *Result) visit(n *node) {
 // addAll records a set of matched destinations. If Queues is still empty, it skips the duplicate check
 // for queues, which makes a large fanout cheap.
 func (r *Result) addAll(set *targets) {
+	if !set.matched.Load() { // only the first message writes, so that the processors share the set's cache line
+		set.matched.Store(true)
+	}
 	if len(r.Queues) > 0 {
 		for i := range set.list {
 			r.add(set.list[i].dest)

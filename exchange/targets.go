@@ -1,5 +1,7 @@
 package exchange
 
+import "sync/atomic"
+
 // searchTargets is the size up to which a target set uses linear search. Larger sets keep an index.
 const searchTargets = 8
 
@@ -8,6 +10,9 @@ const searchTargets = 8
 type targets struct {
 	list  []target
 	index map[*destination]int // position in list; nil while the list is short
+
+	// matched means that a message has been routed to the set. Routing holds only the router's read lock.
+	matched atomic.Bool
 }
 
 type target struct {

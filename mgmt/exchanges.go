@@ -41,12 +41,18 @@ var exchangeNoStats = shape.Of[*exchangeRow]{
 var exchangeShape = append(exchangeNoStats[:len(exchangeNoStats):len(exchangeNoStats)],
 	shape.Field[*exchangeRow]{"message_stats", (*exchangeRow).messageStats})
 
-// singleExchangeShape adds two fields that RabbitMQ fills only with rates_mode detailed, and two that
+// singleExchangeShape adds two fields that RabbitMQ fills only with rates_mode detailed, and those that
 // are too expensive for a list.
 var singleExchangeShape = append(exchangeShape[:len(exchangeShape):len(exchangeShape)], shape.Of[*exchangeRow]{
 	{"incoming", func(*exchangeRow) value { return list() }},
 	{"outgoing", func(*exchangeRow) value { return list() }},
 	{"unroutable", (*exchangeRow).unroutable},
+	{"unmatched_keys", func(x *exchangeRow) value {
+		if keys := x.c.s.broker.UnmatchedKeys(x.Vhost, x.Name); len(keys) > 0 {
+			return strs(keys)
+		}
+		return missing
+	}},
 	{"messages_delayed", func(x *exchangeRow) value {
 		if n, delays := x.c.s.broker.DelayedInCluster(x.Vhost, x.Name); delays {
 			return integer(int64(n))

@@ -44,6 +44,7 @@ type decision struct {
 var sinceRelease = map[string]decision{
 	"FeatureAfter080": {harmless: "it is only announced"},
 	"snapshots":       {harmless: "the service stores nothing, and is used only while all nodes have FeatureAfter080"},
+	"unmatched-keys":  {harmless: "the service stores nothing, and only nodes with FeatureAfter080 are asked"},
 
 	"FeatureDefaultReplicas":       {heldBy: "FeatureDefaultReplicas"},
 	"x-amqpd-default-replicas":     {heldBy: "FeatureDefaultReplicas"},

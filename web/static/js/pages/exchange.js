@@ -104,7 +104,9 @@ function BindingsOf({ exchange: x, from, to }) {
       <${Fold} id="exchange.to" title="Bindings to this exchange" count=${to.data.length} flush><${Bindings} rows=${to.data} show="from" /><//>`}
     <${Fold} id="exchange.from" title="Bindings" count=${from.data?.length} flush side=${html`
       <a class="btn quiet small" href=${href(['topology'], { vhost: x.vhost, exchange: x.name })}><${Icon} name="topology" />Show topology</a>`}>
-      <${Loaded} poll=${from}>${(rows) => html`<${Bindings} rows=${rows} show="to" empty=${html`<${NoBindings} exchange=${x} />`} />`}<//>
+      <${Loaded} poll=${from}>${(rows) => html`
+        <${Bindings} rows=${rows} show="to" unmatched=${x.unmatched_keys}
+          empty=${html`<${NoBindings} exchange=${x} />`} />`}<//>
     <//>
     ${may.operate() && html`
       <${Fold} id="exchange.bind" title="Add binding from this exchange" open=${false}>

@@ -7,7 +7,7 @@ import { refresh } from '../core/poll.js';
 import { exchangeHref, queueHref } from '../core/router.js';
 import { exchangeLabel } from '../core/format.js';
 import { SmallTable } from './table.js';
-import { Empty } from './parts.js';
+import { Badge, Empty } from './parts.js';
 import { Form, Field, Select, useForm } from './forms.js';
 import { ArgumentsEditor, toObject } from './arguments.js';
 import { confirm, say } from './dialog.js';
@@ -35,20 +35,27 @@ function unbind(b) {
 const Unbind = ({ binding: b }) => html`
   <button type="button" class="btn danger small" onClick=${() => unbind(b)} aria-label=${`Unbind ${b.source} ${b.routing_key}`}>Unbind</button>`;
 
-const columns = (show) => [
+const unmatchedHint = 'No message has matched this key since the binding was added, or since the nodes started';
+
+const routingKey = (b, unmatched) => html`
+  <code class="clip wrapped">${b.routing_key}</code>
+  ${unmatched.has(b.routing_key) && html` <${Badge} tone="warn" title=${unmatchedHint}>no match yet<//>`}`;
+
+const columns = (show, unmatched) => [
   show === 'from' && { id: 'from', label: 'From', by: (b) => b.source, cell: source },
   show === 'to' && { id: 'to', label: 'To', by: (b) => b.destination, cell: target },
   show === 'to' && { id: 'kind', label: 'Kind', by: (b) => b.destination_type, cell: (b) => b.destination_type },
-  { id: 'key', label: 'Routing key', by: (b) => b.routing_key, cell: (b) => html`<code class="clip wrapped">${b.routing_key}</code>` },
+  { id: 'key', label: 'Routing key', by: (b) => b.routing_key, cell: (b) => routingKey(b, unmatched) },
   { id: 'arguments', label: 'Arguments', cell: (b) => Object.entries(b.arguments || {}).map(([k, v]) => html`<code>${k}: ${JSON.stringify(v)}</code> `) },
   may.operate() && { id: 'act', label: '', act: true, cell: (b) => b.source !== '' && html`<${Unbind} binding=${b} />` },
 ].filter(Boolean);
 
 const unbound = html`<${Empty} icon="exchanges" title="No bindings">It gets only messages that are addressed to it by name.<//>`;
 
-/** @param {{rows: object[], show: 'from'|'to', empty?: *}} props */
-export const Bindings = ({ rows, show, empty = unbound }) => html`
-  <${SmallTable} label=${show === 'from' ? 'Bindings to this' : 'Bindings from this'} columns=${columns(show)} rows=${rows}
+/** @param {{rows: object[], show: 'from'|'to', empty?: *, unmatched?: string[]}} props unmatched has keys to mark */
+export const Bindings = ({ rows, show, empty = unbound, unmatched = [] }) => html`
+  <${SmallTable} label=${show === 'from' ? 'Bindings to this' : 'Bindings from this'} rows=${rows}
+    columns=${columns(show, new Set(unmatched))}
     keyOf=${(b) => JSON.stringify([b.source, b.destination_type, b.destination, b.properties_key])} empty=${empty} stacks />`;
 
 /** Binds this queue to an exchange. @param {{vhost: string, queue: string}} props */
