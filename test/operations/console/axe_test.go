@@ -60,6 +60,7 @@ func TestAccessibility_Cluster(t *testing.T) {
 	p := nodes[0].asGuest()
 	check := p.loadAxe(axe)
 	p.visit("queues", "/", "orders")
+	p.press("Replicas")
 	nodes[2].Stop()
 	p.says("Replicas down: amqpd@n3")
 	p.says("Make leader")
@@ -129,12 +130,14 @@ func (p *page) examine(theme string, check func(where string)) {
 		check(theme + ": one of " + list)
 	}
 	p.visit("queues", "/", "seen")
-	for _, part := range []string{"Add binding to this queue", "Publish message", "Get messages"} {
-		p.fold(part)
+	for _, tab := range []string{"Clients", "Bindings", "Publish and get"} {
+		p.press(tab)
+		p.settles()
+		check(theme + ": the tab " + tab + " of a queue")
 	}
 	p.press("Get messages")
 	p.until("an answer", "document.querySelector('main [aria-live] > *')")
-	check(theme + ": all parts of a queue")
+	check(theme + ": a message that was got")
 	p.press("More actions")
 	check(theme + ": a menu")
 	p.press("Delete queue")

@@ -59,6 +59,9 @@ func TestBindings_ArePagedAndFiltered(t *testing.T) {
 	p := n.asGuest()
 	for label, page := range map[string][]string{"Bindings from this": {"exchanges", "/", "amq.direct"}, "Bindings to this": {"queues", "/", "orders"}} {
 		p.visit(page...)
+		if page[0] == "queues" {
+			p.press("Bindings")
+		}
 		p.says("key.0000")
 		p.until("a page of bounded length", "document.documentElement.scrollHeight < 6000")
 		p.press("Next page")

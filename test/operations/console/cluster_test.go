@@ -74,6 +74,7 @@ func TestSynchronise(t *testing.T) {
 	nodes[0].must(http.MethodPut, "/policies/%2F/ha", map[string]any{"pattern": "", "definition": map[string]any{"ha-mode": "all", "ha-sync-mode": "manual"}})
 	p := nodes[0].asGuest()
 	p.visit("queues", "/", "orders")
+	p.press("Replicas")
 	p.says("1 message behind")
 	p.press("Synchronise")
 	p.says("2 of 2 replicas in sync")
@@ -108,13 +109,15 @@ func TestMirroredQueue(t *testing.T) {
 		t.Helper()
 		p.until(fmt.Sprintf("%d replicas in sync", n), fmt.Sprintf("document.querySelector('table[aria-label=Replicas]')?.innerText.match(/in sync/g)?.length === %d", n))
 	}
+	p.press("Replicas")
 	inSync(2)
-	p.fold("Publish message")
+	p.press("Publish")
 	for i := range 3 {
 		p.fill("Payload", fmt.Sprintf("order %d", i))
 		p.press("Publish message")
 		must.Eventually(t, "the message", func() bool { return nodes[0].ready("orders") == i+1 })
 	}
+	p.press("Replicas")
 	p.press("Make leader: amqpd@n2")
 	const leader = "[...document.querySelectorAll('main tr')].find(r => r.textContent.includes('leader') && !r.querySelector('button'))?.textContent"
 	p.until("it to lead", leader+"?.includes('amqpd@n2')")
@@ -122,6 +125,8 @@ func TestMirroredQueue(t *testing.T) {
 	nodes[1].Kill()
 	p.until("another one to lead", "!"+leader+"?.includes('amqpd@n2')")
 	p.says("Replicas down: amqpd@n2")
+	p.press("Publish and get")
+	p.fill("Payload", "order 3")
 	p.press("Publish message")
 	must.Eventually(t, "the fourth message", func() bool { return nodes[0].ready("orders") == 4 })
 	p.press("Browse messages")
@@ -129,6 +134,7 @@ func TestMirroredQueue(t *testing.T) {
 	nodes[1].Launch()
 	nodes[1].AwaitReady()
 	p.visit("queues", "/", "orders")
+	p.press("Replicas")
 	inSync(2)
 }
 
@@ -144,6 +150,7 @@ func TestForcePromote(t *testing.T) {
 	nodes[0].must(http.MethodPost, "/exchanges/%2F/amq.default/publish", publish)
 	p := nodes[0].asGuest()
 	p.visit("queues", "/", "orders")
+	p.press("Replicas")
 	p.until("both replicas to be in sync", "document.querySelector('table[aria-label=Replicas]')?.innerText.match(/in sync/g)?.length === 1")
 	nodes[1].Kill()
 	p.says("Replicas down: amqpd@n2")

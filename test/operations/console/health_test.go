@@ -172,3 +172,19 @@ func TestHealth_EveryPageSaysWhenItIsUnknown(t *testing.T) {
 	p.visit("queues")
 	p.says("health is unknown")
 }
+
+// Equal findings share their advice, and a finding that one action ends has a button for it.
+func TestHealth_OneLineAndAButton(t *testing.T) {
+	n := start(t)
+	for _, name := range []string{"mail", "orders", "reports"} {
+		n.queue(name)
+		n.must(http.MethodPut, at("queues", "/", name, "pause"), nil)
+	}
+	p := n.asGuest()
+	p.visit("health")
+	p.says("reports: Deliveries are paused.")
+	p.until("the advice once", "document.querySelector('main').innerText.split('Consumers get nothing').length === 2")
+	p.fits("health-lines", "")
+	p.press("Resume reports")
+	p.until("the finding to end", "!document.querySelector('main .findings').innerText.includes('reports')")
+}

@@ -138,6 +138,7 @@ func (p *page) visitConsumer(name string) {
 		return
 	}
 	p.visit("queues", name, "consumed")
+	p.press("Clients")
 	p.until("the consumer's tag", "[...document.querySelectorAll('main td')].some(e => e.textContent === "+text(name)+")")
 	p.staysText("a consumer of " + name)
 	p.follow(address("connections") + "?" + query("filter", ""))

@@ -69,6 +69,7 @@ func TestIncident_Flood(t *testing.T) {
 	p := nodes[0].asGuest()
 	p.clickOn(`a[href="#/health"]`)
 	p.press("uploads")
+	p.press("Clients")
 	p.firstRow("Publishers", `upload-b.*\d\d\/s`)
 	p.fits("flood-queue", "Publishers")
 	p.clickOn(".culprits a")
@@ -104,6 +105,7 @@ func TestIncident_SlowConsumer(t *testing.T) {
 	p.clickOn(`a[href="#/health"]`)
 	p.says("1 of 3 consumers hung")
 	p.press("mail")
+	p.press("Clients")
 	p.firstRow("Consumers", `mailer-b.*\s0\/s\s+5\s+\d+ s`)
 	p.fits("slow-queue", "Consumers")
 	p.clickOn(".culprits a")
@@ -154,6 +156,7 @@ func TestIncident_FloodFromShortConnections(t *testing.T) {
 	p.visit("health")
 	p.press("search")
 	p.until("only the script to be blamed", `/^Now published by reindex [^,]*$/.test(document.querySelector('.culprits')?.innerText)`)
+	p.press("Clients")
 	p.firstRow("Publishers", `reindex.*guest at 127.*closed connections`)
 	p.fits("script-queue", "Publishers")
 }

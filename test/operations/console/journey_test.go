@@ -85,6 +85,7 @@ func TestJourney(t *testing.T) {
 	// The console and the client use the first node, so another one becomes the leader that dies.
 	p.press("1 queue")
 	p.press(queue)
+	p.press("Replicas")
 	p.press("Make leader: amqpd@n2")
 	nodes[0].Shows("/api/queues/%2F/"+queue, `"node":"amqpd@n2","leader":true`)
 	p.says("3 of 3 replicas in sync")

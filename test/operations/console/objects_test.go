@@ -31,7 +31,7 @@ func TestQueueLife(t *testing.T) {
 	p.fill("Name", "new/orders")
 	p.press("Add queue")
 	p.is("new/orders")
-	p.fold("Add binding to this queue")
+	p.press("Bindings")
 	p.fill("From exchange", "orders")
 	p.fill("Routing key", "order.#")
 	p.press("Bind")
@@ -50,6 +50,9 @@ func TestQueueLife(t *testing.T) {
 	p.fill("Routing key", "nowhere")
 	p.press("Publish message")
 	p.says("not routed")
+	p.lacks("no match yet")
+	n.must(http.MethodPost, at("bindings", "/", "e", "orders", "q", "new/orders"), map[string]any{"routing_key": "odrer.*"})
+	p.until("the mark", `/odrer\.\*\s+no match yet/.test(document.querySelector('main').innerText)`)
 
 	p.visit("queues", "/", "new/orders")
 	p.press("Browse messages")
@@ -58,7 +61,7 @@ func TestQueueLife(t *testing.T) {
 		t.Fatalf("%d messages after browsing, want 1", got)
 	}
 	p.visit("queues", "/", "new/orders")
-	p.fold("Get messages")
+	p.press("Publish and get")
 	p.fill("Ack mode", "ack_requeue_false")
 	p.press("Get messages")
 	p.says("order.17")

@@ -46,6 +46,7 @@ func TestOperator_SeesTheCulprit(t *testing.T) {
 	p.press("mail")
 	p.says("Held by mailer (10)")
 	p.until("one advice", "document.querySelectorAll('main .note').length === 1")
+	p.press("Clients")
 	p.until("the publisher", "document.querySelector('table[aria-label=Publishers]')?.innerText.includes('shop')")
 	p.until("the consumer", "document.querySelector('table[aria-label=Consumers]')?.innerText.includes('mailer')")
 	p.press("mailer")

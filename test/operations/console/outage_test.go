@@ -164,6 +164,7 @@ func TestQueueWithoutItsNode(t *testing.T) {
 	p.until("the messages to be counted", "document.querySelector('.kpis b')?.textContent === '3'")
 	nodes[2].Kill()
 	p.says("If the node is gone for good")
+	p.press("Clients")
 	p.says("The publishers are unknown")
 	p.says("The consumers are unknown")
 	p.fits("down-queue", "")

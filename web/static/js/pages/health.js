@@ -15,6 +15,7 @@ import { Timeline } from '../ui/timeline.js';
 import { UnroutableKeys } from '../ui/unroutable.js';
 import { zoneTitle } from '../domain/zones.js';
 import { useScope } from '../ui/shell.js';
+import { Remedy } from './health-remedies.js';
 import { Refusals } from './health-refusals.js';
 
 const few = 5; // findings listed per kind at first
@@ -66,10 +67,12 @@ function Summary({ report, quiet }) {
       <//><//>`}`;
 }
 
-// Group shows the advice once if it is the same for several findings. The node sends only the first of a large total.
+// Group shows the advice once if all its findings have the same. Otherwise only the first finding has its advice unfolded.
+// The node sends only the first findings of a large total.
 function Group({ heading, tone, findings, total = 0 }) {
   const [all, setAll] = useState(false);
-  const common = tone !== 'quiet' && findings.length > 1 && findings.every((f) => f.advice === findings[0].advice) && findings[0].advice;
+  const common = tone !== 'quiet' && findings.length > 1
+    && findings.every((f) => f.advice === findings[0].advice) && findings[0].advice;
   const shown = all ? findings : findings.slice(0, few);
   const hidden = findings.length - shown.length;
   return html`
@@ -79,7 +82,9 @@ function Group({ heading, tone, findings, total = 0 }) {
         <h2 class="grow">${heading} <span class="count">${count(Math.max(total, findings.length))}</span></h2>
         ${common && html`<p class="break">${withManualLinks(common)}</p>`}
       </header>
-      <ul>${shown.map((f) => html`<${Finding} key=${f.id} finding=${f} advice=${!common && f.advice} />`)}</ul>
+      <ul>${shown.map((f, i) => html`
+        <${Finding} key=${f.id} finding=${f} advice=${!common && f.advice} unfolded=${i === 0} />`)}
+      </ul>
       ${hidden > 0 && html`<p class="pad"><button type="button" class="btn quiet small edge" onClick=${() => setAll(true)}>Show ${count(hidden)} more</button></p>`}
       ${hidden === 0 && total > shown.length && html`<p class="pad muted small">and ${count(total - shown.length)} more</p>`}
     </section>`;
@@ -90,22 +95,31 @@ const withoutPage = ['queue_deleted', 'abandoned_queues']; // their name is not 
 
 // The subjects that a finding's summary does not name.
 const subjects = {
-  queue: (f) => html`<a class="strong" href=${queueHref(f.vhost, f.name)}>${f.name}</a>`,
+  queue: (f) => html`<a class="strong" href=${queueHref(f.vhost, f.name, { tab: f.clients && 'clients' })}>${f.name}</a>`,
   exchange: (f) => html`<a class="strong" href=${exchangeHref(f.vhost, f.name)}>${exchangeLabel(f.name)}</a>`,
   link: plainName,
 };
 
-function Finding({ finding: f, advice }) {
+function Finding({ finding: f, advice, unfolded }) {
+  const [isOpen, setOpen] = useState(unfolded);
   const { several } = useScope();
   const name = (f.vhost || f.name) && (withoutPage.includes(f.kind) ? plainName : subjects[f.subject])?.(f);
+  const hasMore = !f.muted_until && Boolean(advice || f.related?.length);
   return html`
     <li>
       <div class="grow break">
-        <p>${name || `${f.summary}.`} ${several && f.vhost && html`<${Badge}>${f.vhost}<//>`}</p>
-        <p class="muted small">${name && `${f.summary}. `}${f.muted_until ? `Muted until ${time(f.muted_until)}.` : withManualLinks(advice)}<${Related} finding=${f} /></p>
+        <p>
+          ${name}${name && ': '}${several && f.vhost && html`<${Badge}>${f.vhost}<//> `}${f.summary}.${' '}
+          ${f.muted_until && html`<span class="muted">Muted until ${time(f.muted_until)}.</span>`}
+        </p>
+        ${hasMore && isOpen && html`<p class="muted small">${withManualLinks(advice)}<${Related} finding=${f} /></p>`}
       </div>
       <div class="finding-side">
-        <${Since} finding=${f} />
+        <${Since} finding=${f} /><${Remedy} finding=${f} />
+        ${hasMore && html`
+          <button type="button" class="btn quiet small" aria-expanded=${String(isOpen)} onClick=${() => setOpen(!isOpen)}>
+            Details
+          </button>`}
         ${f.messages > 0 && html`<a class="btn small" href=${messagesHref(f)}>Messages</a>`}
         <${PageLink} finding=${f} /><${HelpLink} finding=${f} /><${MuteButton} finding=${f} />
       </div>

@@ -3,9 +3,8 @@ import { html } from '../core/dom.js';
 import { at, put } from '../core/api.js';
 import { del } from '../core/deletion.js';
 import { refresh } from '../core/poll.js';
-import { go, href } from '../core/router.js';
+import { go, href, patchQuery } from '../core/router.js';
 import { plural } from '../core/format.js';
-import { setPref } from '../core/prefs.js';
 import { isUnreported, lastLength, waitsForNode, waysToDelete } from '../domain/availability.js';
 import { Menu } from '../ui/menu.js';
 import { Dialog, ask, attempt, confirm } from '../ui/dialog.js';
@@ -14,7 +13,8 @@ import { ChangeArguments } from './queue-arguments.js';
 
 const where = (q) => at('queues', q.vhost, q.name);
 
-async function pause(q, paused) {
+/** Pauses or resumes the deliveries of a queue. @param {{vhost: string, name: string}} q @param {boolean} paused */
+export async function pause(q, paused) {
   await attempt(() => put(`${where(q)}/${paused ? 'pause' : 'resume'}`), `Queue “${q.name}” ${paused ? 'paused' : 'resumed'}`);
   refresh();
 }
@@ -64,9 +64,9 @@ function remove(q) {
   });
 }
 
-// showPublish opens the page's Publish section and moves the focus into it.
+// showPublish opens the tab with the publish form and moves the focus into it.
 function showPublish() {
-  setPref('fold.queue.publish', true);
+  patchQuery({ tab: 'publish' });
   requestAnimationFrame(() => {
     const form = document.querySelector('form[aria-label="Publish message"]');
     form?.scrollIntoView({ block: 'center' });

@@ -12,15 +12,18 @@ import { useScope } from '../ui/shell.js';
 import { Objects } from '../ui/change-preview.js';
 import { savePolicy, settingOf } from './policy-actions.js';
 
+/** Shows the policy that would mirror a queue, and saves it if the user agrees. @param {{vhost: string, name: string}} q */
+export const offerMirroring = (q) => attempt(async () => {
+  const proposal = await get(at('preview', 'queues', q.vhost, q.name, 'mirroring'));
+  await ask(MirrorDialog, { queue: q, proposal });
+});
+
 /** Says that a classic queue has no replicas, and offers to add them if there are nodes for them. @param {{queue: object}} props */
 export function NotMirrored({ queue: q }) {
   const { clustered } = useScope();
   const members = useFindings().cluster.data?.nodes.length ?? 0; // unlike clustered, this counts the nodes that are down
   const noMajority = useNoMajority();
-  const begin = useOneAtATime(() => attempt(async () => {
-    const proposal = await get(at('preview', 'queues', q.vhost, q.name, 'mirroring'));
-    await ask(MirrorDialog, { queue: q, proposal });
-  }));
+  const begin = useOneAtATime(() => offerMirroring(q));
   const waitsForNodes = !clustered && q.effective_policy_definition?.['ha-mode'];
   if (!clustered && members < 2) return null;
   if (q.type !== 'classic' || q.exclusive || q.copies || waitsForNodes || !may.makePolicies()) return null;

@@ -7,6 +7,7 @@ import { href, connectionHref, messagesHref } from '../core/router.js';
 import { bytes, count, duration, plural, time } from '../core/format.js';
 import { Page, Card, Facts, Fold, Loaded, State, Badge, Note, Help, Tile } from '../ui/parts.js';
 import { QueueState } from '../ui/queue-state.js';
+import { Tabs } from '../ui/tabs.js';
 import { Kpi } from '../ui/kpi.js';
 import { Icon } from '../ui/icons.js';
 import { useRange, RangePick } from '../ui/chart.js';
@@ -36,7 +37,6 @@ export function QueuePage({ vhost, name }) {
   const poll = usePoll(path + query({ ...range.params('lengths', 'msg_rates', 'data_rates'), last_known: true }));
   const bindings = usePoll(`${path}/bindings`);
   const q = poll.data;
-  const isStream = q?.type === 'stream';
   return html`
     <${Page} title=${name} crumbs=${[['Queues', '#/queues'], [vhost, href(['queues'])]]}
       tags=${q && html`<${QueueState} queue=${q} /><${Badge}>${q.type || 'classic'}<//><${Features} object=${q} />`}
@@ -48,31 +48,61 @@ export function QueuePage({ vhost, name }) {
         <${Outage} queue=${queue} />
         <${IgnoredPolicy} queue=${queue} />
         <${NotMirrored} queue=${queue} />
-        <${Discards} queue=${queue} />
-        ${isStream && html`<${Groups} queue=${queue} />`}
-        <div class="grid two"><${QueuedChart} id="queue" object=${queue} /><${RatesChart} id="queue" stats=${queue.message_stats} queue=${queue} /></div>
-        <${Fold} id="queue.consumers" title="Consumers" count=${isUnreported(queue) ? undefined : queue.consumer_details?.length ?? queue.consumers} flush>
-          ${isUnreported(queue) && !queue.consumer_details?.length
-    ? html`<${UnknownClients} what="consumers" />`
-    : html`<${Consumers} rows=${queue.consumer_details || []} of="queue" connections=${queue.connections} />`}
-          <${Getters} queue=${queue} />
-        <//>
-        <${Fold} id="queue.publishers" title="Publishers" count=${queue.hidden_clients || isUnreported(queue) ? undefined : publishersOf(queue).length} flush>
-          <${Publishers} queue=${queue} />
-        <//>
-        ${!hasCandidates(queue) && html`<${Replicas} queue=${queue} />`}
-        <div class="grid two"><${Details} queue=${queue} /><${isStream ? Extent : Amounts} queue=${queue} /></div>
-        <${Fold} id="queue.bindings" title="Bindings" count=${bindings.data?.length} flush>
-          <${Loaded} poll=${bindings}>${(rows) => html`<${Bindings} rows=${rows} show="from" />`}<//>
-        <//>
-        ${may.operate() && html`
-          <${Fold} id="queue.bind" title="Add binding to this queue" open=${false}><${BindQueue} vhost=${vhost} queue=${name} /><//>
-          <${Fold} id="queue.publish" title="Publish message" open=${false}><${Publish} vhost=${vhost} exchange="" queue=${name} /><//>
-          ${!isStream && html`<${Fold} id="queue.get" title="Get messages" open=${false}><${GetMessages} vhost=${vhost} queue=${name} /><//>`}`}
-        <${Breakdown} id="queue" parts=${[['Deliveries', queue.deliveries], ['Incoming', queue.incoming]]} />
+        <${Tabs} label="Parts of the queue’s page" tabs=${tabsOf(queue, bindings)} />
       `}<//>
     <//>`;
 }
+
+// The replicas stand above the tabs while the queue waits for a person to choose one of them.
+const tabsOf = (queue, bindings) => [
+  { id: 'overview', label: 'Activity', content: () => html`<${Activity} queue=${queue} />` },
+  { id: 'clients', label: 'Clients', content: () => html`<${Clients} queue=${queue} />` },
+  queue.copies && !hasCandidates(queue)
+    && { id: 'replicas', label: 'Replicas', count: queue.copies.length, content: () => html`<${Replicas} queue=${queue} />` },
+  {
+    id: 'bindings', label: 'Bindings', count: bindings.data?.length,
+    content: () => html`<${BindingsOf} queue=${queue} bindings=${bindings} />`,
+  },
+  may.operate() && {
+    id: 'publish', label: queue.type === 'stream' ? 'Publishing' : 'Publish and get',
+    content: () => html`<${PublishAndGet} queue=${queue} />`,
+  },
+].filter(Boolean);
+
+const Activity = ({ queue }) => html`
+  <${Discards} queue=${queue} />
+  ${queue.type === 'stream' && html`<${Groups} queue=${queue} />`}
+  <div class="grid two">
+    <${QueuedChart} id="queue" object=${queue} /><${RatesChart} id="queue" stats=${queue.message_stats} queue=${queue} />
+  </div>
+  <div class="grid two">
+    <${Details} queue=${queue} /><${queue.type === 'stream' ? Extent : Amounts} queue=${queue} />
+  </div>`;
+
+const Clients = ({ queue }) => html`
+  <${Fold} id="queue.consumers" title="Consumers" flush
+    count=${isUnreported(queue) ? undefined : queue.consumer_details?.length ?? queue.consumers}>
+    ${isUnreported(queue) && !queue.consumer_details?.length
+    ? html`<${UnknownClients} what="consumers" />`
+    : html`<${Consumers} rows=${queue.consumer_details || []} of="queue" connections=${queue.connections} />`}
+    <${Getters} queue=${queue} />
+  <//>
+  <${Fold} id="queue.publishers" title="Publishers" flush
+    count=${queue.hidden_clients || isUnreported(queue) ? undefined : publishersOf(queue).length}>
+    <${Publishers} queue=${queue} />
+  <//>
+  <${Breakdown} id="queue" parts=${[['Deliveries', queue.deliveries], ['Incoming', queue.incoming]]} />`;
+
+const BindingsOf = ({ queue, bindings }) => html`
+  <${Card} title="Bindings" flush>
+    <${Loaded} poll=${bindings}>${(rows) => html`<${Bindings} rows=${rows} show="from" />`}<//>
+  <//>
+  ${may.operate() && html`
+    <${Card} title="Add binding to this queue"><${BindQueue} vhost=${queue.vhost} queue=${queue.name} /><//>`}`;
+
+const PublishAndGet = ({ queue: { vhost, name, type } }) => html`
+  <${Card} title="Publish message"><${Publish} vhost=${vhost} exchange="" queue=${name} /><//>
+  ${type !== 'stream' && html`<${Card} title="Get messages"><${GetMessages} vhost=${vhost} queue=${name} /><//>`}`;
 
 // otherClients is the line below the number of consumers. It counts the publishers only if all of them are known.
 function otherClients(q) {
