@@ -122,7 +122,7 @@ func (c *call) ownPart(q *timeline.Query) timeline.Part {
 	return part
 }
 
-const noAnswer = "it did not answer in time"
+const noAnswer = "it did not answer"
 
 // fetchPart sends a request to another node. The part's Problem says why that failed.
 func (s *Server) fetchPart(r *http.Request) (part timeline.Part) {

@@ -29,12 +29,13 @@ type life struct {
 	stopped chan struct{}
 }
 
-// beginLife records the node's start, and a crash before it. The caller must have exclusive use of the data directory.
-func beginLife(dataDir string, trail *audit.Trail, node, version string, log *slog.Logger) *life {
+// beginLife records the node's start, and a crash before it. began is a time before this start has written to the trail.
+// The caller must have exclusive use of the data directory.
+func beginLife(dataDir string, began time.Time, trail *audit.Trail, node, version string, log *slog.Logger) *life {
 	l := &life{trail: trail, node: node, marker: filepath.Join(dataDir, store.HistoryDir, runningName), log: log, stopped: make(chan struct{})}
 	start := audit.Record{Time: time.Now(), Action: "node.start", Node: node, Detail: version}
 	if left, err := os.Stat(l.marker); err == nil {
-		trail.Observe(audit.Record{Time: lastSign(trail, left.ModTime(), start.Time), Action: "node.crash", Node: node})
+		trail.Observe(audit.Record{Time: lastSign(trail, left.ModTime(), began), Action: "node.crash", Node: node})
 		start.Reason = "crash"
 	}
 	trail.Observe(start)
@@ -51,13 +52,11 @@ func beginLife(dataDir string, trail *audit.Trail, node, version string, log *sl
 
 // lastSign returns the last time at which a crashed node is known to have run. A record may be later than the marker's
 // time, and a crash must not appear before what the node did.
-func lastSign(trail *audit.Trail, touched, now time.Time) time.Time {
-	last, until := touched, touched.Add(touchInterval)
-	if now.Before(until) {
-		until = now
-	}
-	_ = trail.Each(touched, until, func(r *audit.Record) { // without the file, the marker's time has to do
-		if r.Time.After(last) && r.Via != "node" { // the node's own actions may be those of this start
+func lastSign(trail *audit.Trail, touched, restarted time.Time) time.Time {
+	last := touched
+	_ = trail.Each(touched, restarted.Truncate(time.Millisecond), func(r *audit.Record) { // without the file, the marker's time has to do
+		isSameRun := r.Time.Sub(touched) <= touchInterval // a release that ignores the marker may have run since
+		if isSameRun && r.Time.After(last) {
 			last = r.Time
 		}
 	})

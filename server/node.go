@@ -45,6 +45,7 @@ func openBroker(c *config.Config, p *process) (services, error) {
 	}
 	trail := audit.New(historyfile.New(c.DataDir, historyfile.Audit, p.log))
 	o.Audit = slog.New(slog.NewMultiHandler(p.logs.auditHandler(), trail))
+	opening := time.Now()
 	b, err := broker.Open(o)
 	if errors.Is(err, broker.ErrWeakPassword) {
 		err = exitcode.AsUsage(err)
@@ -54,7 +55,7 @@ func openBroker(c *config.Config, p *process) (services, error) {
 	}
 	p.breaker.connect(clientSockets, b.Abort)
 	trail.Start()
-	life := beginLife(c.DataDir, trail, b.NodeName(), p.version, p.log)
+	life := beginLife(c.DataDir, opening, trail, b.NodeName(), p.version, p.log)
 	watching, unwatch := context.WithCancel(p.ending)
 	go p.watchExpiries(watching, b.NodeName(), logins.TLS)
 	b.ReportLimits(p.limits.list)

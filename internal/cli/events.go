@@ -251,20 +251,27 @@ func (l *eventLister) keepFollowing(c *call, query url.Values) error {
 	defer stop()
 	c.ctx = ctx
 	from, _ := strconv.ParseInt(query.Get("from"), 10, 64) // this command has written it
+	complete := from                                       // no node has unprinted events before this time
 	for failing := false; ; {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-time.After(followPause):
 		}
-		if len(l.missing) == 0 { // a missing node may come back with events from before it went away
-			for _, at := range l.printed {
-				from = max(from, at-followOverlap.Milliseconds())
-			}
-			maps.DeleteFunc(l.printed, func(_ string, at int64) bool { return at < from-followOverlap.Milliseconds() })
+		for _, at := range l.printed {
+			from = max(from, at-followOverlap.Milliseconds())
+		}
+		wereMissing := len(l.missing)
+		if wereMissing == 0 && !failing {
+			complete = from
+			maps.DeleteFunc(l.printed, func(_ string, at int64) bool { return at < complete-followOverlap.Milliseconds() })
 		}
 		query.Set("from", strconv.FormatInt(from, 10))
 		events, _, err := l.fetch(c, query, 0)
+		if err == nil && (failing || len(l.missing) < wereMissing) { // a node that is back has events of the time when it left
+			query.Set("from", strconv.FormatInt(complete, 10))
+			events, _, err = l.fetch(c, query, 0)
+		}
 		switch {
 		case ctx.Err() != nil:
 			return nil

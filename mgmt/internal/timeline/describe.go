@@ -53,14 +53,14 @@ func (e *Entry) describeFinding(r *audit.Record, v *Viewer) {
 	}
 	e.State, e.Since = phaseEnd, n.Since
 	lasted := (time.Duration(max(e.Timestamp-n.Since, 1000)) * time.Millisecond).Round(time.Second)
-	ended := "Ended after " + spaced.Replace(lasted.String())
+	ended := "ended after " + spaced.Replace(lasted.String())
 	switch n.Unseen {
 	case withNode:
 		ended += ", when the node went down"
 	case whileDown:
-		ended = "Ended while the node was down"
+		ended = "ended while the node was down"
 	}
-	e.Text = ended + ": " + strings.Replace(about, "”: ", "”, ", 1) + words.Summary + "."
+	e.Text = about + quoted(words.Summary) + " " + ended + "."
 }
 
 // spaced turns a duration such as 2m5s into 2 min 5 s.
@@ -88,8 +88,8 @@ func (e *Entry) describeLife(r *audit.Record) {
 	switch {
 	case r.Action == "node.crash":
 		e.Severity, e.Text = critical, node+" crashed: it ended without shutting down."
-		e.Detail = "This is the last time at which it is known to have run. It was killed, ran out of memory, or lost its machine. " +
-			"Its log and the system’s log may say which."
+		e.Detail = "This is the last time at which it is known to have run; the crash may have come a few seconds later. " +
+			"Usual causes are a kill, a lack of memory, or the loss of the machine. Check the node’s log and the system’s log."
 	case r.Action == "node.stop" && r.Reason != "":
 		e.Severity, e.Text, e.Detail = critical, node+" stopped with an error.", r.Reason
 	case r.Action == "node.stop":

@@ -114,7 +114,7 @@ func TestRecorder_BeginningRiseAndEnd(t *testing.T) {
 	recorder.Record(&Check{At: second(20), Partial: true})
 	recorder.Record(&Check{At: second(165)})
 	wantStory(t, all(t, Query{Limit: 10, NoRoutine: true}, administrator, trail),
-		"10 Queue “q”: No consumers.", "165 Ended after 2 min 40 s: Queue “q”, No consumers.")
+		"10 Queue “q”: No consumers.", "165 Queue “q”: “No consumers” ended after 2 min 40 s.")
 }
 
 func TestRecorder_AfterACrash(t *testing.T) {
@@ -123,12 +123,12 @@ func TestRecorder_AfterACrash(t *testing.T) {
 		Words: func() (full, public Words) { return Words{Summary: "Alarm"}, Words{Summary: "Alarm"} },
 	}
 	before := []string{"1 Alarm.", "1 Queue “gone”: No consumers.", "1 Queue “stays”: No consumers.",
-		"50 Node n crashed: it ended without shutting down.", "50 Ended after 49 s, when the node went down: Alarm."}
+		"50 Node n crashed: it ended without shutting down.", "50 “Alarm” ended after 49 s, when the node went down."}
 	for name, row := range map[string]struct {
 		peer time.Time
 		more []string
 	}{
-		"alone":          {more: []string{"1000 Ended while the node was down: Queue “gone”, No consumers.", "1005 Queue “new”: No consumers."}},
+		"alone":          {more: []string{"1000 Queue “gone”: “No consumers” ended while the node was down.", "1005 Queue “new”: No consumers."}},
 		"with a witness": {peer: second(0)},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -45,7 +45,7 @@ func TestTimeline_FiveIncidentsOfANight(t *testing.T) {
 	p.press("Timeline")
 	p.says("crashed: it ended without shutting down")
 	p.says("Publishers are blocked")
-	p.says("when the node went down: Memory alarm")
+	p.says("when the node went down")
 	p.says("User “guest” purged 12 messages from queue “orders”")
 	p.says("Its last consumer had the user “guest”")
 	p.says(`User “guest” set policy “cap” to {"max-length":5}`)

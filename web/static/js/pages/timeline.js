@@ -39,6 +39,9 @@ function localOf(moment) {
   return new Date(at.getTime() - at.getTimezoneOffset() * 60000).toISOString().slice(0, 19);
 }
 
+/** @param {string} list comma-separated kinds, each with a leading - if it is excluded */
+const kindsInWords = (list) => list.split(',').map((kind) => kind.replace(/^-/, 'without ')).join(', ');
+
 /** @param {Search} search */
 const show = (search) => go(href(['timeline'], search));
 
@@ -49,7 +52,8 @@ function Filters({ search }) {
   const vhosts = useVhosts();
   useEffect(() => set(shown), [JSON.stringify(search)]);
   const find = async () => show({ ...values, from: Date.parse(values.from) || '', to: Date.parse(values.to) || '' });
-  const options = kinds.some(([kind]) => kind === search.kind) ? kinds : [...kinds, [search.kind, search.kind]];
+  const isListed = kinds.some(([kind]) => kind === search.kind);
+  const options = isListed ? kinds : [...kinds, [search.kind, kindsInWords(search.kind)]];
   return html`
     <${Fold} id="timeline.filters" title="Filters" open=${false}>
       <${Form} label="Find events" button="Find events" send=${find}>
@@ -64,16 +68,12 @@ function Filters({ search }) {
     <//>`;
 }
 
-/** @param {string} kind with a leading - if it is excluded */
-const kindInWords = (kind) => (kind.startsWith('-') ? `without ${kind.slice(1)}` : kind);
-
 /**
  * Says in words what the list is restricted to, or returns ''.
  * @param {Search} search
  */
 function scopeOf(search) {
-  const kind = kinds.find(([value]) => value === search.kind)?.[1]
-    || search.kind.split(',').map(kindInWords).join(', ');
+  const kind = kinds.find(([value]) => value === search.kind)?.[1] || kindsInWords(search.kind);
   return [
     search.from && `from ${time(Number(search.from) || search.from)}`,
     search.to && `until ${time(Number(search.to) || search.to)}`,
