@@ -41,6 +41,9 @@ type Options struct {
 	// MayWrite, if not nil, is called before each write, and an error from it fails the write. It
 	// keeps expendable state from using up the last space on a disk.
 	MayWrite func() error
+	// Mapped is the size in bytes that the file may reach, if that is above 128 MiB. Pages that are read
+	// beyond this size stay in the resident memory of the process.
+	Mapped int
 }
 
 // DB is a key-value store in one file. It is safe for concurrent use; calls are serialized.
@@ -207,7 +210,7 @@ func (db *DB) open(create bool) (err error) {
 	switch _, err = os.Stat(db.path); {
 	case err == nil:
 		if db.summary, err = db.verifyPatiently(); err == nil {
-			db.file, err = openFile(db.path, false)
+			db.file, err = openFile(db.path, false, db.o.Mapped)
 		}
 		return err
 	case !errors.Is(err, fs.ErrNotExist):
@@ -219,7 +222,7 @@ func (db *DB) open(create bool) (err error) {
 	if err := disk.Mkdir(filepath.Dir(db.path), 0o750); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	if db.file, err = openFile(db.path, false); err != nil {
+	if db.file, err = openFile(db.path, false, db.o.Mapped); err != nil {
 		_ = os.Remove(db.path) // a partial file would look damaged
 	}
 	return err

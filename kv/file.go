@@ -31,25 +31,28 @@ const (
 	// growBy is the increment by which a file grows. bbolt's default of 16 MiB is far larger than most
 	// of these files.
 	growBy = 256 << 10
-	// mapped is the minimum size of a file's memory mapping.
-	mapped = 128 << 20
+	// leastMapped is the minimum size of a file's memory mapping.
+	leastMapped = 128 << 20
+	// unmapEvery is the number of bytes after which a verification releases the pages that it has read.
+	unmapEvery = 2 << 20
 )
 
 // file is an open bbolt file whose calls cannot crash the process.
 type file struct {
 	bolt     *bbolt.DB
 	os       *os.File // the descriptor that bolt uses
+	mapped   int      // the mapping has at least so many bytes
 	panicked bool     // bolt may still hold its locks, so it must not be called again
 	faulted  bool     // the panic was a fault in the mapping, which is also how a read fails there
 }
 
 // openFile opens a file, creating it unless readOnly is set. bbolt reads the freelist of a writable
 // file on open, so the caller must have checked it first.
-func openFile(path string, readOnly bool) (*file, error) {
-	f := &file{}
+func openFile(path string, readOnly bool, mapped int) (*file, error) {
+	f := &file{mapped: max(mapped, leastMapped)}
 	err := f.guard(func() (err error) {
 		f.bolt, err = bbolt.Open(path, 0o640, &bbolt.Options{
-			ReadOnly: readOnly, Timeout: lockTimeout, NoStatistics: true, InitialMmapSize: mapped,
+			ReadOnly: readOnly, Timeout: lockTimeout, NoStatistics: true, InitialMmapSize: f.mapped,
 			OpenFile: func(name string, flag int, mode os.FileMode) (_ *os.File, err error) {
 				f.os, err = disk.OpenFile(name, flag, mode)
 				return f.os, err
@@ -89,7 +92,7 @@ func openChecked(path string, forWriting bool) (*file, error) {
 	if err := readThrough(plain, info.Size()); err != nil {
 		return nil, err
 	}
-	f, err := openFile(path, true)
+	f, err := openFile(path, true, int(info.Size()))
 	if err != nil {
 		return nil, err
 	}
@@ -133,7 +136,7 @@ func (f *file) transact(writable bool, do func(*bbolt.Tx) error) error {
 			return err
 		}
 		err = do(tx)
-		unmapPages(f.bolt)
+		unmapPages(f.bolt, f.mapped)
 		if err == nil && writable {
 			return tx.Commit()
 		}

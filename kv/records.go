@@ -60,6 +60,7 @@ func verify(path string) (s summary, err error) {
 		}
 		c := pairs.Cursor()
 		var last []byte
+		var unmapped uint64
 		for key, sealed := c.First(); key != nil; key, sealed = c.Next() {
 			value, sum, err := unseal(key, sealed)
 			if err != nil {
@@ -69,6 +70,10 @@ func verify(path string) (s summary, err error) {
 				return damaged("its keys are out of order")
 			}
 			s, last = summary{s.size + uint64(len(key)+len(value)), s.sum + uint64(sum)}, key
+			if s.size-unmapped > unmapEvery {
+				unmapPages(f.bolt, f.mapped)
+				unmapped = s.size
+			}
 		}
 		if !bytes.Equal(stored.Get(summaryBucket), s.encode()) {
 			return damaged("its pairs do not add up to its summary")
