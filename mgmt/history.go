@@ -10,7 +10,18 @@ import (
 // windows parses the range parameters. fault is the error name for an invalid range, which depends on
 // the endpoint.
 func (c *call) windows(fault string) (history.Windows, error) {
-	w := history.Windows{Now: c.s.clock()}
+	w := history.Windows{Now: c.s.clock(), Past: fault != listRangeFault}
+	until := w.Now
+	if text := c.query(untilInput.name); text != "" {
+		asked, err := strconv.ParseInt(text, 10, 64)
+		if err != nil || asked <= 0 {
+			return w, &apiError{http.StatusBadRequest, fault, str("samples_until must be a Unix time in milliseconds")}
+		}
+		if !w.Past {
+			return w, &apiError{http.StatusBadRequest, fault, str("samples_until is not available for this list; ask for a single object")}
+		}
+		until = min(asked, until)
+	}
 	for _, p := range []struct {
 		name string
 		to   **history.Window
@@ -20,7 +31,7 @@ func (c *call) windows(fault string) (history.Windows, error) {
 		if ageErr != nil || stepErr != nil {
 			continue
 		}
-		found, ok := history.NewWindow(age, step, w.Now)
+		found, ok := history.NewWindow(age, step, until)
 		if !ok {
 			return w, &apiError{http.StatusBadRequest, fault,
 				str("Invalid range parameters: age " + strconv.FormatInt(age, 10) + ", incr " + strconv.FormatInt(step, 10))}
@@ -28,6 +39,31 @@ func (c *call) windows(fault string) (history.Windows, error) {
 		*p.to = found
 	}
 	return w, nil
+}
+
+// sampledPaths are the routes whose samples reach back eight days, with the kinds of samples that each has.
+var sampledPaths = map[string][]string{
+	"/api/overview":                     {"lengths", "msg_rates", "data_rates"},
+	"/api/vhosts/{vhost}":               {"lengths", "msg_rates", "data_rates"},
+	"/api/queues/{vhost}/{queue}":       {"lengths", "msg_rates"},
+	"/api/exchanges/{vhost}/{exchange}": {"msg_rates"},
+	"/api/nodes/{node}":                 {"node_stats"},
+}
+
+var untilInput = input{name: "samples_until", kind: "integer", doc: "The Unix time in milliseconds at which the samples end; by default now"}
+
+// sampleInputs describes the range parameters of a route for the OpenAPI document.
+func sampleInputs(r route) (inputs []input) {
+	kinds := sampledPaths[r.path]
+	if r.method != http.MethodGet || kinds == nil {
+		return nil
+	}
+	for _, kind := range kinds {
+		inputs = append(inputs,
+			input{name: kind + "_age", kind: "integer", doc: "The number of seconds that the samples cover; they are kept for eight days"},
+			input{name: kind + "_incr", kind: "integer", doc: "The number of seconds between samples, of which there may be 500"})
+	}
+	return append(inputs, untilInput)
 }
 
 // Error names for invalid range parameters: that of most endpoints, and that of the lists of queues,

@@ -23,7 +23,7 @@ type restarting struct {
 	test      *testing.T
 	dir, file string
 	now       int64 // Unix time
-	db        *kv.DB
+	db, week  *kv.DB
 	saver     *history.Archive
 	refuse    error // if set, writes fail with this error
 }
@@ -45,12 +45,14 @@ func (n *restarting) start() {
 	n.clock = func() int64 { return n.now * 1000 }
 	n.sampler = history.NewSampler(n.nodes, n.clock, n.log)
 	n.db = kv.New(n.file, kv.Options{MayWrite: func() error { return n.refuse }})
-	n.saver = n.sampler.Restore(n.db, b.ID())
+	n.week = kv.New(n.file+".week", kv.Options{MayWrite: func() error { return n.refuse }})
+	n.saver = n.sampler.Restore(n.db, n.week, b.ID())
 }
 
 // crash stops the node without a final save.
 func (n *restarting) crash() {
 	n.db.Close()
+	n.week.Close()
 	n.Stop(n.test.Context())
 	if err := n.broker.Stop(n.test.Context()); err != nil {
 		n.test.Error(err)

@@ -52,7 +52,10 @@ type Options struct {
 	// History stores the samples of rates and queue lengths across restarts. Stop closes it. If it is
 	// nil, samples are kept in memory only.
 	History *kv.DB
-	Audit   *audit.Trail // holds the audit trail and the timeline; may be nil
+	// Week stores eight days of coarser samples, and is used only together with History. Stop closes it. If it is nil, charts
+	// reach back as far as the samples in memory.
+	Week  *kv.DB
+	Audit *audit.Trail // holds the audit trail and the timeline; may be nil
 
 	Restrictions Restrictions
 	SignOn       *SignOn // nil: the console has no login at an identity provider
@@ -147,7 +150,7 @@ func New(o Options) *Server {
 	s.startRecorder()
 	s.announcer = startAnnouncer(s, o.Webhook)
 	if o.History != nil {
-		s.archive = s.sampler.Restore(o.History, o.Broker.ID())
+		s.archive = s.sampler.Restore(o.History, o.Week, o.Broker.ID())
 		go s.archive.Run()
 		s.startSampling()
 	}

@@ -226,6 +226,7 @@ func queryInputs(r route) []input {
 	if isChangePreview(r.method + " " + r.path) {
 		all = changePreviewInputs
 	}
+	all = slices.Concat(all, sampleInputs(r))
 	if r.media&(live|listOut|pagedOut) != 0 {
 		all = slices.Concat(all, columnInputs)
 	}

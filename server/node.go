@@ -88,7 +88,8 @@ func openBroker(c *config.Config, p *process) (services, error) {
 	api := mgmt.New(mgmt.Options{
 		Broker: b, Log: p.log, Certificate: p.certs.expiry(), WebCertificate: p.certs.webExpiry(), Certificates: p.certs.pluginExpiries(),
 		Settings: p.settings, Prefix: c.HTTPPrefix, Webhook: c.Webhook,
-		History: historyfile.New(c.DataDir, historyfile.Rates, p.log), Audit: trail,
+		History: historyfile.New(c.DataDir, historyfile.Rates, p.log), Week: historyfile.New(c.DataDir, historyfile.Week, p.log),
+		Audit:        trail,
 		Restrictions: c.Restrictions, SignOn: logins.SignOn, TargetClusterSize: int(c.TargetSize), NodeTags: c.NodeTags,
 		OnDeparture: p.requestDeparture,
 	})

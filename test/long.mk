@@ -115,6 +115,8 @@ long.delayed = AMQPD_LONG=1 $(RUN) 30m -run 'ByTheMillion|ExpireAtOnce|ExpireOne
 long.waiting = go test -run '^$$' -bench Memory -benchtime 1x ./queue && \
 	WAITING_COUNT=$(MESSAGES) $(RUN) 1h -run 'Waiting_(Delayed|Remembered)' ./test/storage/backlog && \
 	WAITING_COUNT=1000000 RATES_PAIRS=9 $(RUN) 1h -run Waiting_Rates ./test/storage/backlog
+# Eight days of charts for 10,000 queues, of which 1,000 are busy, on a fake clock: disk, memory and the time to read a chart.
+long.history = AMQPD_LONG=1 $(RUN) 30m -run Week_Figures ./mgmt/internal/history
 # The management API, previews, metrics and the sampler with 50,000 queues and 2,000 connections.
 long.scale = SCALE_QUEUES=50000 $(RUN) 30m ./test/perf/scale
 # Memory and CPU time of CONNECTIONS connections with a consumer each, idle for IDLE seconds.

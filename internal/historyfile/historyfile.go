@@ -16,6 +16,7 @@ import (
 // The files in store.HistoryDir. They are independent: losing one does not affect the others.
 const (
 	Rates = "rates.db"
+	Week  = "week.db"
 	Audit = "audit.db"
 	Ages  = "ages.db"
 )
@@ -24,9 +25,16 @@ const (
 // reserved for the store, which needs it to record acknowledgements and so free more.
 const historyHeadroom = 8 << 20
 
+// weekMapped is the size in bytes below which the file Week stays. The other files are much smaller.
+const weekMapped = 256 << 20
+
 // New returns one of the history databases, not yet opened.
 func New(dataDir, name string, log *slog.Logger) *kv.DB {
-	return kv.New(filepath.Join(dataDir, store.HistoryDir, name), kv.Options{Log: log, MayWrite: func() error {
+	mapped := 0
+	if name == Week {
+		mapped = weekMapped
+	}
+	return kv.New(filepath.Join(dataDir, store.HistoryDir, name), kv.Options{Log: log, Mapped: mapped, MayWrite: func() error {
 		if free, err := (disk.SystemFS{}).Free(dataDir); err == nil && free < historyHeadroom {
 			return fmt.Errorf("the disk has less than %d MiB free", historyHeadroom>>20)
 		}
@@ -37,7 +45,7 @@ func New(dataDir, name string, log *slog.Logger) *kv.DB {
 // Check warns about unreadable history files. They do not affect the exit code, because a node
 // starts without them.
 func Check(dataDir string, w io.Writer) {
-	for _, name := range []string{Rates, Audit, Ages} {
+	for _, name := range []string{Rates, Week, Audit, Ages} {
 		name = filepath.Join(store.HistoryDir, name)
 		switch err := kv.Check(filepath.Join(dataDir, name)); {
 		case errors.Is(err, kv.ErrDamaged):

@@ -32,6 +32,7 @@ const (
 type Archive struct {
 	s    *Sampler
 	db   *kv.DB
+	week *week  // nil if only db is saved
 	node string // this node's ID; queue IDs mean nothing on another node
 
 	unsaved       []*record // ordered by their first change since the last save
@@ -50,8 +51,8 @@ type record struct {
 	archive    *Archive
 	key        string
 	series     *series // nil if the object was deleted
-	dirty      bool    // the record is in Archive.unsaved
 	since      int64   // while dirty: the file is complete up to this Unix time
+	dirty      bool    // the record is in Archive.unsaved
 	stored     bool    // the file may contain the key
 	hasHistory bool    // the saved series includes history, not only values
 }
@@ -137,6 +138,9 @@ func (a *Archive) sampledAt(now int64) {
 func (a *Archive) clear() {
 	if a != nil {
 		a.unsaved, a.outdated = nil, true
+		if a.week != nil {
+			a.week.begin(a.s.nextSample())
+		}
 		a.saveSoon()
 	}
 }
@@ -149,10 +153,11 @@ func (a *Archive) saveSoon() {
 }
 
 // Run saves until Stop is called, then takes a final sample and saves once more. It closes the
-// database.
+// databases.
 func (a *Archive) Run() {
 	defer close(a.ended)
 	defer a.db.Close()
+	defer a.week.close()
 	for {
 		select {
 		case <-a.wake:
@@ -187,6 +192,7 @@ func (a *Archive) Wait(ctx context.Context) {
 // Save writes one batch and reports whether another is worth trying. A failed batch is retried after
 // the next sample; the database logs the cause.
 func (a *Archive) Save() (more bool) {
+	a.saveWeek()
 	full := a.db.Size() > archiveBytes
 	a.s.sampling.Lock()
 	outdated := a.outdated

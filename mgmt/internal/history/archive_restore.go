@@ -12,14 +12,18 @@ import (
 // file or the clock is wrong, and charts would freeze until the clock caught up.
 const clockSlack = 60
 
-// Restore loads the series saved in db and returns the archive, which is not running yet. node is this
-// node's ID. It must be called before the first sample.
-func (s *Sampler) Restore(db *kv.DB, node string) *Archive {
+// Restore loads the series saved in db and returns the archive, which is not running yet. weekDB has the summaries of the last
+// eight days, and may be nil. node is this node's ID. It must be called before the first sample.
+func (s *Sampler) Restore(db, weekDB *kv.DB, node string) *Archive {
 	s.sampling.Lock()
 	defer s.sampling.Unlock()
 	now := s.nextSample()
 	a := &Archive{s: s, db: db, node: node, sampled: now - Interval, saved: now, wake: make(chan struct{}, 1), stopping: make(chan struct{}), ended: make(chan struct{})}
-	s.archive = a
+	s.archive, a.week = a, s.openWeek(weekDB, node, now)
+	s.week.Store(a.week)
+	if a.week.hasEnded(now) { // while the node was down; restorer.decode summarizes that step
+		defer a.week.advance(now)
+	}
 
 	var h archiveHeader
 	err := db.Ascend([]byte(headerKey), func(_, value []byte) bool {
@@ -65,7 +69,7 @@ func (r *restorer) resume(key string, value []byte) bool {
 	s, rest := r.s, key[1:]
 	switch key[:1] {
 	case totalKey:
-		old, ok := decodeSeries(value, retainGlobal)
+		old, ok := r.decode(key, value, retainGlobal)
 		if ok {
 			old.resume(retainGlobal, r.now, s.total)
 			s.total = &old
@@ -73,7 +77,7 @@ func (r *restorer) resume(key string, value []byte) bool {
 		return ok
 	case nodePrefix:
 		name, exists := r.nodeNames[rest]
-		return exists && resumeIn(r, s.nodes, name, retainGlobal, "", value)
+		return exists && resumeIn(r, s.nodes, name, retainGlobal, key, value)
 	case vhostPrefix:
 		_, exists := r.view.Vhost(rest)
 		return exists && resumeIn(r, s.vhosts, rest, retainGlobal, key, value)
@@ -95,16 +99,27 @@ func (r *restorer) resume(key string, value []byte) bool {
 	return false
 }
 
-// resumeIn replaces the series under name in b with a saved one. The series gets a record unless key
-// is "".
+// decode decodes a saved series. If the week's open step ended while the node was down, it also summarizes that step. The
+// minutes before a crash would otherwise be missing from the charts.
+func (r *restorer) decode(key string, value []byte, keep retention) (series, bool) {
+	s, ok := decodeSeries(value, keep)
+	if ok && r.week.hasEnded(r.now) {
+		r.week.add(key, &s, keep)
+	}
+	return s, ok
+}
+
+// resumeIn replaces the series under name in b with a saved one. Nodes are saved with the totals, so their series
+// get no record.
 func resumeIn[K comparable](r *restorer, b seriesMap[K], name K, keep retention, key string, value []byte) bool {
-	old, ok := decodeSeries(value, keep)
+	old, ok := r.decode(key, value, keep)
 	if !ok {
 		return false
 	}
 	o := &objectSeries{series: old}
 	changed := o.resume(keep, r.now, b.find(name))
-	if b[name] = o; key != "" {
+	b[name] = o
+	if key[:1] != nodePrefix {
 		o.record = &record{archive: r.Archive, key: key, series: &o.series, stored: true, hasHistory: o.hasHistory()}
 		if changed {
 			o.record.markDirty()

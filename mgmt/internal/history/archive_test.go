@@ -22,11 +22,13 @@ func TestArchive_SavesInBoundedBatches(t *testing.T) {
 	all, db := nodes.New(b), kv.New(filepath.Join(t.TempDir(), "rates.db"), kv.Options{})
 	defer all.Stop()
 	defer db.Close()
+	weekDB := kv.New(filepath.Join(t.TempDir(), "week.db"), kv.Options{})
+	defer weekDB.Close()
 	const start = 1_800_000_000
 	now := int64(start)
 	open := func() (*Sampler, *Archive) {
 		s := NewSampler(all, func() int64 { return now * 1000 }, slog.New(slog.DiscardHandler))
-		return s, s.Restore(db, b.ID())
+		return s, s.Restore(db, weekDB, b.ID())
 	}
 	s, a := open()
 	now += Interval

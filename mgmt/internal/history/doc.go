@@ -4,6 +4,7 @@
 //	Sampler: one sample per Interval ─► series, in memory        sampler.go, series.go, track.go
 //	                                      ├─ Reader ─► Measurement   reader.go, measurement.go
 //	                                      └─ Archive ─► kv.DB        archive.go
+//	                                           └─ week ─► kv.DB      week.go, week_reader.go
 //
 // Terms:
 //
@@ -12,6 +13,8 @@
 //	series       all metrics of one object, with their history
 //	span         one resolution and how long it is kept (retention.go)
 //	track        one metric's history in one span
+//	week         the span of eight days, which is only on disk (week.go)
+//	summary      one metric's change and peak in one step of the week (peaks.go, week_format.go)
 //	window       the samples that a request asks for (window.go)
 //	measurement  a metric's value, rate and samples, ready to be written as JSON
 //	gap          a period without samples, while the node was down (gaps.go) or a queue's leader was (failovers.go)

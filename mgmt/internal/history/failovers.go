@@ -94,7 +94,7 @@ func (s *Sampler) sampleFailovers(view *meta.View, now int64) {
 func (s *Sampler) expireFailovers(view *meta.View, now int64) {
 	for id, f := range s.failovers {
 		_, exists := view.Placement(id)
-		if !exists || f.updated < now-retainBasic[len(retainBasic)-1].age {
+		if !exists || f.updated < now-weekAge {
 			delete(s.failovers, id)
 		}
 	}

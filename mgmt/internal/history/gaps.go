@@ -6,6 +6,9 @@ import "slices"
 // report. There are samples at both ends.
 type gap struct{ From, To int64 }
 
+// maxGaps limits a list of gaps, which a node that keeps crashing would fill. Beyond it the oldest two become one.
+const maxGaps = 1000
+
 // gaps is a list that readers share, so it is never modified in place.
 type gaps []gap
 
@@ -17,7 +20,7 @@ func (g gaps) cover(at int64) bool {
 // with returns g plus the newest gap, minus the gaps that are older than the longest retention. g must be sorted and
 // have no overlaps, and so is the result.
 func (g gaps) with(newest gap) gaps {
-	oldest := newest.To - retainGlobal[len(retainGlobal)-1].age
+	oldest := newest.To - weekAge
 	g = slices.DeleteFunc(slices.Clone(g), func(old gap) bool { return old.To < oldest })
 	for len(g) > 0 && g[len(g)-1].To > newest.From {
 		newest.From, g = min(newest.From, g[len(g)-1].From), g[:len(g)-1]
@@ -25,5 +28,10 @@ func (g gaps) with(newest gap) gaps {
 	if newest.To-newest.From <= Interval { // no sample is missing
 		return g
 	}
-	return append(g, newest)
+	g = append(g, newest)
+	if len(g) > maxGaps {
+		g[1].From = g[0].From
+		return g[1:]
+	}
+	return g
 }

@@ -23,6 +23,8 @@ type samples struct {
 	values  []int64 // oldest first
 	divisor []int64 // nil unless the metric is a quotient
 	gaps    gaps
+	peaks   []int64 // of the step before each sample, or noPeak; nil if no peaks are known
+	counter bool    // the peaks are increases within one Interval
 }
 
 // measure returns the measurement of metric f, whose current value is value. s may be nil. The caller
@@ -160,8 +162,15 @@ func (p *samples) Write(e *shape.Encoder, _ shape.Columns) {
 		}
 		e.Begin('{')
 		e.Member("sample", sample, nil)
-		at := p.first() + int64(i)*p.step
+		at := p.timeOf(i)
 		e.Member("timestamp", shape.Int(at*1000), nil)
+		switch {
+		case p.peaks == nil || p.peaks[i] == noPeak:
+		case p.counter:
+			e.Member("peak_rate", shape.Float(float64(p.peaks[i])/Interval), nil)
+		default:
+			e.Member("peak", shape.Int(p.peaks[i]), nil)
+		}
 		if p.gaps.cover(at) {
 			e.Member("gap", shape.Bool(true), nil)
 		}

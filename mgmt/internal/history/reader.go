@@ -15,7 +15,8 @@ type Reader struct {
 	series  *series // nil if the object has no samples
 	keep    retention
 	gaps    gaps
-	noRates bool // the counters have grown over an unknown time
+	past    *past // nil unless a window needs more than the samples in memory
+	noRates bool  // the counters have grown over an unknown time
 	// If ratesSent is true, the object is a client of another node, and sent has the rates that the other node has measured.
 	ratesSent bool
 	sent      nodes.Rates
@@ -31,6 +32,10 @@ func readerOf[K comparable](s *Sampler, b *seriesMap[K], key K, keep retention, 
 
 // Total returns a reader for the cluster-wide totals.
 func (s *Sampler) Total(w Windows) Reader {
+	return s.recentTotal(w).withPast(func() []string { return []string{totalKey} })
+}
+
+func (s *Sampler) recentTotal(w Windows) Reader {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return Reader{sampler: s, series: s.total, keep: retainGlobal, gaps: s.totalGaps, Windows: w}
@@ -39,8 +44,15 @@ func (s *Sampler) Total(w Windows) Reader {
 // Node returns a reader for a node.
 func (s *Sampler) Node(name string, w Windows) Reader {
 	r := readerOf(s, &s.nodes, name, retainGlobal, w.on(s.all, name))
-	r.gaps = s.Total(w).gaps // nodes are saved with the totals
-	return r
+	r.gaps = s.recentTotal(w).gaps // nodes are saved with the totals
+	return r.withPast(func() (keys []string) {
+		for _, n := range s.all.Nodes() {
+			if n.Name == name {
+				keys = append(keys, nodePrefix+n.ID)
+			}
+		}
+		return keys
+	})
 }
 
 // Link returns a reader for the link from one node to another.
@@ -50,11 +62,20 @@ func (s *Sampler) Link(from, to string, w Windows) Reader {
 
 // Vhost returns a reader for a virtual host.
 func (s *Sampler) Vhost(name string, w Windows) Reader {
-	return readerOf(s, &s.vhosts, name, retainGlobal, w)
+	return readerOf(s, &s.vhosts, name, retainGlobal, w).withPast(func() []string { return []string{vhostPrefix + name} })
 }
 
 // VhostSum returns a reader for the sum of several virtual hosts.
 func (s *Sampler) VhostSum(names []string, w Windows) Reader {
+	return s.recentVhostSum(names, w).withPast(func() (keys []string) {
+		for _, name := range names {
+			keys = append(keys, vhostPrefix+name)
+		}
+		return keys
+	})
+}
+
+func (s *Sampler) recentVhostSum(names []string, w Windows) Reader {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	sum := &series{}
@@ -68,7 +89,12 @@ func (s *Sampler) VhostSum(names []string, w Windows) Reader {
 
 // Exchange returns a reader for an exchange.
 func (s *Sampler) Exchange(vhost, name string, w Windows) Reader {
-	return readerOf(s, &s.exchanges, objectName{vhost, name}, retainBasic, w)
+	return readerOf(s, &s.exchanges, objectName{vhost, name}, retainBasic, w).withPast(func() []string {
+		if x, exists := s.all.Definitions().Exchange(vhost, name); !exists || !x.Durable {
+			return nil
+		}
+		return []string{exchangeKey(objectName{vhost, name})}
+	})
 }
 
 // Queue returns a reader for a queue that is led by the given node.
@@ -77,7 +103,12 @@ func (s *Sampler) Queue(id uint64, node string, w Windows) Reader {
 	if w.Lengths != nil || w.Messages != nil {
 		r.gaps = slices.Concat(r.gaps, s.failoversOf(id).allGaps())
 	}
-	return r
+	return r.withPast(func() []string {
+		if q, exists := s.all.Definitions().QueueByID(id); exists && !q.Durable {
+			return nil
+		}
+		return []string{queueKey(id)}
+	})
 }
 
 // Connection returns a reader for a connection to the given node.
@@ -103,9 +134,9 @@ func (s *Sampler) client(b *seriesMap[string], name, node string, w Windows) Rea
 	defer s.mu.RUnlock()
 	r.gaps = s.objectGaps
 	if sampled := (*b)[name]; sampled != nil {
-		r.series, r.noRates = &sampled.series, rateBase(r.Now) < sampled.discovered*1000
+		r.series, r.noRates = &sampled.series, rateBase(r.Now) < int64(sampled.discovered)*1000
 		if sampled.discovered != 0 {
-			r.gaps = gaps{{To: sampled.discovered}}
+			r.gaps = gaps{{To: int64(sampled.discovered)}}
 		}
 	}
 	return r
@@ -149,6 +180,9 @@ func (r *Reader) measure(f Metric, value int64, w *Window) Measurement {
 	}
 	if m.samples != nil {
 		m.samples.gaps = r.gaps
+		if r.past != nil {
+			r.extend(f, m.samples)
+		}
 	}
 	return m
 }
@@ -157,7 +191,7 @@ func (r *Reader) measure(f Metric, value int64, w *Window) Measurement {
 func (r *Reader) HasHistory(f Metric) bool {
 	r.sampler.mu.RLock()
 	defer r.sampler.mu.RUnlock()
-	return r.series.hasHistoryOf(metricTable[f].sum...)
+	return r.series.hasHistoryOf(metricTable[f].sum...) || r.past.has(f)
 }
 
 // SteadyRise returns the least by which metric f has risen in each of the last three steps, of that many seconds. After one
@@ -184,7 +218,9 @@ func (r *Reader) MeasureAll(readings []Reading, w *Window) Stats {
 func (r *Reader) MessageStats(counts *broker.Counters, groups ...Group) shape.Value {
 	r.sampler.mu.RLock()
 	defer r.sampler.mu.RUnlock()
-	moved := func(c broker.Counter) bool { return r.Messages != nil && r.series.hasHistoryOf(Metric(c)) }
+	moved := func(c broker.Counter) bool {
+		return r.Messages != nil && (r.series.hasHistoryOf(Metric(c)) || r.past.has(Metric(c)))
+	}
 	var all Stats
 	for _, g := range groups {
 		if !g.used(counts) && !slices.ContainsFunc(g, moved) {

@@ -31,6 +31,9 @@ func (r retention) shortened(halvings int) retention {
 	return short
 }
 
+// age returns the number of seconds that the longest span reaches back.
+func (r retention) age() int64 { return r[len(r)-1].age }
+
 // choose returns the index of the finest span that reaches back age seconds, or else that of the
 // longest span.
 func (r retention) choose(age int64) int {

@@ -3,6 +3,7 @@ package history
 import (
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"amqpd/broker"
@@ -35,6 +36,8 @@ type Sampler struct {
 	halvings int
 	archive  *Archive // nil if nothing is saved
 
+	week atomic.Pointer[week] // the archive's, for readers; nil if nothing is saved
+
 	mu          sync.RWMutex
 	total       *series           // cluster-wide; this and all below are guarded by mu
 	nodes       seriesMap[string] // by name
@@ -65,9 +68,9 @@ type Reading struct {
 // objectSeries is an object's series with its bookkeeping.
 type objectSeries struct {
 	series
-	at int64 // Unix time of the last update
+	at uint32 // Unix time of the last update; 32 bits keep the struct in a smaller size class
 	// discovered is the Unix time of the first sample of another node's client that is older than that sample, or 0.
-	discovered int64
+	discovered uint32
 	record     *record        // nil if the series is not saved
 	exchange   *meta.Exchange // identifies an exchange, which has no ID
 }
@@ -90,7 +93,8 @@ func (b seriesMap[K]) update(keep retention, key K, now int64, readings []Readin
 		s = &objectSeries{}
 		b[key] = s
 	}
-	if s.at = now; !s.update(keep, now, readings) {
+	s.at = uint32(now)
+	if !s.update(keep, now, readings) {
 		return nil
 	}
 	return s
@@ -108,7 +112,7 @@ func (b seriesMap[K]) drop(gone func(K, *objectSeries) bool) {
 
 // dropUnseen removes the objects that were last sampled before now.
 func (b seriesMap[K]) dropUnseen(now int64) {
-	b.drop(func(_ K, s *objectSeries) bool { return s.at < now })
+	b.drop(func(_ K, s *objectSeries) bool { return int64(s.at) < now })
 }
 
 // NewSampler returns a sampler whose baseline is the current values. clock returns Unix milliseconds.
@@ -150,6 +154,7 @@ func (s *Sampler) Sample(now int64) {
 	defer s.sampling.Unlock()
 	s.ticks++
 	defer s.archive.sampledAt(now)
+	s.archive.closeStep(now)
 	s.sampleNodes(now)
 	s.sampleObjects(now)
 	if s.ticks%sweepEvery == 0 {
@@ -191,6 +196,11 @@ func (s *Sampler) sampleObjects(now int64) {
 	for v := range view.Vhosts() {
 		if t, ok := s.all.VhostActivity(v.Name); ok {
 			s.archive.vhostChanged(v.Name, updateByName(s, &s.vhosts, retainGlobal, v.Name, now, vhostReadings(s.readings[:0], &t)))
+		}
+	}
+	for _, v := range s.vhosts {
+		if int64(v.at) < now {
+			v.record.forget()
 		}
 	}
 	dropUnseen(s, &s.vhosts, now)
@@ -257,7 +267,7 @@ func (s *Sampler) discover(b *seriesMap[string], name string, now int64, reading
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b.update(s.basic, name, baseline, readings)
-	(*b)[name].discovered = now
+	(*b)[name].discovered = uint32(now)
 }
 
 // sampleExchanges keeps an exchange's history for as long as its definition stays the same object.
@@ -266,6 +276,9 @@ func (s *Sampler) sampleExchanges(view *meta.View, now int64) {
 	s.mu.Lock()
 	s.exchanges.drop(func(name objectName, x *objectSeries) bool {
 		defined, exists := view.Exchange(name.vhost, name.name)
+		if !exists {
+			x.record.forget()
+		}
 		return !exists || defined != x.exchange
 	})
 	s.mu.Unlock()
@@ -289,7 +302,7 @@ func update[K comparable](s *Sampler, b *seriesMap[K], keep retention, key K, no
 // updateByName is update for an object identified only by name. If its counters have decreased, it is
 // a new object with the same name.
 func updateByName[K comparable](s *Sampler, b *seriesMap[K], keep retention, key K, now int64, readings []Reading) *objectSeries {
-	if old := (*b)[key]; old != nil && old.at != now && old.counterDecreased(readings) {
+	if old := (*b)[key]; old != nil && int64(old.at) != now && old.counterDecreased(readings) {
 		s.mu.Lock()
 		old.record.delete()
 		delete(*b, key)

@@ -113,7 +113,8 @@ func (s *series) put(keep retention, now int64, f Metric, value int64) bool {
 		if value == 0 {
 			return false
 		}
-		s.entries = append(s.entries, entry{metric: f})
+		// An object soon has all its metrics, so the spare capacity that append leaves would stay unused.
+		s.entries = append(append(make([]entry, 0, len(s.entries)+1), s.entries...), entry{metric: f})
 		l = &s.entries[len(s.entries)-1]
 	}
 	if value < l.value && !f.gauge() { // the counting node has restarted

@@ -49,8 +49,9 @@ func (t *track) put(at, value int64) {
 // makeRoom ensures that buf has room for one more change. It grows buf only a little, because the
 // bytes dropped from the front are freed only when buf is reallocated.
 func (t *track) makeRoom() {
-	if cap(t.buf)-len(t.buf) < 2*binary.MaxVarintLen64 {
-		t.buf = append(make([]byte, 0, len(t.buf)+len(t.buf)/8+2*binary.MaxVarintLen64), t.buf...)
+	const room = binary.MaxVarintLen64 + 2 // the number of steps fits into two bytes
+	if cap(t.buf)-len(t.buf) < room {
+		t.buf = append(make([]byte, 0, len(t.buf)+len(t.buf)/8+room), t.buf...)
 	}
 }
 

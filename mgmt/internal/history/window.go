@@ -16,10 +16,27 @@ type Window struct {
 // first returns the Unix time of the oldest sample.
 func (w *Window) first() int64 { return w.last - int64(w.n-1)*w.step }
 
+// timeOf returns the Unix time of the i-th sample, where 0 is the oldest.
+func (w *Window) timeOf(i int) int64 { return w.first() + int64(i)*w.step }
+
+// indexAfter returns the index of the first sample after Unix time at, or n if there is none.
+func (w *Window) indexAfter(at int64) int {
+	if at < w.first() {
+		return 0
+	}
+	return int(min((at-w.first())/w.step+1, int64(w.n)))
+}
+
+// isOlderThan reports whether the window begins clearly more than age seconds before now, in Unix milliseconds. A window of
+// that age may begin up to a minute earlier, because it ends at a whole step.
+func (w *Window) isOlderThan(age, now int64) bool { return w.first() < now/1000-age-60 }
+
 // Windows holds the sample windows that a query requests. The others are nil (management-api §5.1).
 type Windows struct {
 	Lengths, Messages, Data, Node *Window
 	Now                           int64 // Unix milliseconds; rates are computed up to this time
+	// Past lets readers use the week's file. That takes a scan for each object, which a long list cannot afford.
+	Past bool
 }
 
 // on returns w for an object on the given node, whose last report may be older than w.Now.

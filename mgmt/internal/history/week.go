@@ -1,0 +1,224 @@
+package history
+
+import (
+	"encoding/json"
+	"errors"
+	"slices"
+
+	"amqpd/kv"
+)
+
+const (
+	weekStep = 300       // seconds that one summary covers
+	weekAge  = 8 * 86400 // seconds for which summaries are kept
+	// weekBytes limits the chunks in the file, so that the file stays below 256 MiB. Above the limit, the oldest steps are
+	// deleted before they are eight days old.
+	weekBytes = 160 << 20
+	// weekBacklog limits the bytes that wait in memory while the file cannot be written.
+	weekBacklog = 4 << 20
+	// expireSteps limits the steps that one save deletes, which matters after a long downtime.
+	expireSteps = 256
+)
+
+// week is the coarsest span of the saved series. It is kept only on disk, so it costs no memory for each object: when a
+// step has ended, the samples in memory are summarized and appended to the file.
+//
+// It has its own file, because release 0.8.0 deletes the keys that it does not know from the archive's file.
+// Sampler.sampling guards the fields. Readers use only db and node, which never change.
+type week struct {
+	db   *kv.DB
+	node string
+
+	header   weekHeader         // includes the unsaved chunks
+	open     [weekShards][]byte // the chunks of the step after header.Until
+	unsaved  []kv.Pair
+	saved    int64 // header.Until as of the last save
+	dirty    bool  // the header has changed since the last save
+	outdated bool  // the file must be cleared
+}
+
+// readHeader returns the header in the file, and false if the file has nothing that this node can use.
+func (w *week) readHeader() (h weekHeader, ok bool, err error) {
+	err = w.db.Ascend([]byte(headerKey), func(_, value []byte) bool {
+		ok = json.Unmarshal(value, &h) == nil
+		return false
+	})
+	return h, ok && h.Layout == weekLayout && h.Node == w.node, err
+}
+
+// openWeek continues the file in db at Unix time now. It returns nil if db is nil.
+func (s *Sampler) openWeek(db *kv.DB, node string, now int64) *week {
+	if db == nil {
+		return nil
+	}
+	w := &week{db: db, node: node}
+	h, ok, err := w.readHeader()
+	switch {
+	case err != nil && !errors.Is(err, kv.ErrDamaged):
+		// The file may be readable later, so it is not cleared. Its steps then count as the eight days before now.
+		w.begin(now)
+		w.outdated = false
+		w.header.Since -= weekAge
+	case !ok:
+		w.begin(now)
+	case h.Until > now+clockSlack:
+		s.log.Warn("discarding the chart history of the last days, which is dated in the future; check the clock", "seconds_ahead", h.Until-now)
+		w.begin(now)
+	default:
+		w.header, w.saved = h, h.Until
+	}
+	return w
+}
+
+// close closes the database. w may be nil.
+func (w *week) close() {
+	if w != nil {
+		w.db.Close()
+	}
+}
+
+// begin discards everything, and starts with the step of the sample at Unix time now.
+func (w *week) begin(now int64) {
+	start := (now - 1) / weekStep * weekStep
+	w.header = weekHeader{Layout: weekLayout, Node: w.node, Since: start, Until: start}
+	w.saved = start
+	w.open, w.unsaved, w.dirty, w.outdated = [weekShards][]byte{}, nil, true, true
+}
+
+// hasEnded reports whether the open step ended before Unix time now. w may be nil.
+func (w *week) hasEnded(now int64) bool { return w != nil && now > w.header.Until+weekStep }
+
+// add summarizes the open step of the series that the archive saves under key.
+func (w *week) add(key string, s *series, keep retention) {
+	var buffer [128]byte
+	if summaries := s.summarize(buffer[:0], keep, w.header.Until+weekStep); len(summaries) > 0 {
+		w.appendObject(key, summaries)
+	}
+}
+
+// forget notes that an object was deleted, so that a new one of the same name starts without history. r may be nil.
+func (r *record) forget() {
+	if r != nil && r.archive.week != nil {
+		r.archive.week.appendObject(r.key, nil)
+	}
+}
+
+func (w *week) appendObject(key string, summaries []byte) {
+	name := weekName(key)
+	shard := shardOf(name)
+	w.open[shard] = appendObject(w.open[shard], name, summaries)
+}
+
+// advance closes the open step, and opens that of the sample at Unix time now.
+func (w *week) advance(now int64) {
+	h, backlog := &w.header, 0
+	for _, p := range w.unsaved {
+		backlog += len(p.Value)
+	}
+	recorded := h.Until
+	if backlog < weekBacklog {
+		recorded += weekStep
+		for shard, chunk := range w.open {
+			if chunk != nil {
+				w.unsaved = append(w.unsaved, kv.Pair{Key: chunkKey(byte(shard), recorded), Value: chunk})
+			}
+		}
+	}
+	h.Until = (now - 1) / weekStep * weekStep
+	if recorded < h.Until {
+		h.Gaps = h.Gaps.with(gap{recorded, h.Until + 1})
+	}
+	w.open, w.dirty = [weekShards][]byte{}, true
+}
+
+// closeStep summarizes the open step if it ended before Unix time now. That must happen before the sample for now is taken,
+// which may expire the step's samples. The caller holds Sampler.sampling.
+func (a *Archive) closeStep(now int64) {
+	if a == nil || !a.week.hasEnded(now) {
+		return
+	}
+	s, w := a.s, a.week
+	w.add(totalKey, s.total, retainGlobal)
+	for _, n := range s.all.Nodes() {
+		if sampled := s.nodes.find(n.Name); sampled != nil {
+			w.add(nodePrefix+n.ID, sampled, retainGlobal)
+		}
+	}
+	s.vhosts.addTo(w, retainGlobal)
+	s.queues.addTo(w, s.basic)
+	s.exchanges.addTo(w, s.basic)
+	w.advance(now)
+	a.saveSoon()
+}
+
+// addTo summarizes the series that are saved.
+func (b seriesMap[K]) addTo(w *week, keep retention) {
+	for _, o := range b {
+		if o.record != nil && o.hasHistory() {
+			w.add(o.record.key, &o.series, keep)
+		}
+	}
+}
+
+// saveWeek writes the steps that have ended, and deletes the oldest ones. After a failure, which the database logs, the
+// next save tries again.
+func (a *Archive) saveWeek() {
+	w := a.week
+	if w == nil {
+		return
+	}
+	a.s.sampling.Lock()
+	h, saved, chunks, dirty, outdated := w.header, w.saved, slices.Clone(w.unsaved), w.dirty, w.outdated
+	w.dirty, w.outdated = false, false
+	a.s.sampling.Unlock()
+
+	var err error
+	if outdated {
+		err = w.db.Clear()
+		outdated = err != nil
+	}
+	written := len(chunks)
+	if dirty && err == nil {
+		chunks = append(chunks, w.expire(&h)...)
+		if w.db.Size() == 0 { // a read may have found the file damaged, and set it aside
+			h.Since = max(h.Since, saved)
+		}
+		text, _ := json.Marshal(h) // cannot fail for numbers and a string
+		err = w.db.Write(append(chunks, kv.Pair{Key: []byte(headerKey), Value: text}))
+	}
+
+	a.s.sampling.Lock()
+	defer a.s.sampling.Unlock()
+	switch {
+	case w.outdated: // the sampler was reset in the meantime
+	case errors.Is(err, kv.ErrDamaged):
+		w.begin(a.sampled)
+	case err != nil:
+		w.dirty, w.outdated = w.dirty || dirty, outdated
+	case dirty:
+		w.header.Since, w.saved, w.unsaved = h.Since, h.Until, slices.Clone(w.unsaved[written:])
+	}
+}
+
+// expire advances h.Since, and returns the deletions of the steps before it.
+func (w *week) expire(h *weekHeader) (deletions []kv.Pair) {
+	oldest := h.Until - weekAge
+	if w.db.Size() > weekBytes {
+		oldest = max(oldest, min(h.Since+4*weekStep, h.Until-weekStep)) // more steps than arrive, so that the file shrinks
+	}
+	h.Since = max(h.Since, oldest)
+	for shard := range byte(weekShards) {
+		count := 0
+		// After an error, which the database logs, a later save finds the same chunks.
+		_ = w.db.Ascend([]byte{shard}, func(key, _ []byte) bool {
+			end, ok := parseChunkKey(shard, key)
+			if !ok || end > h.Since {
+				return false
+			}
+			deletions = append(deletions, kv.Pair{Key: slices.Clone(key)})
+			count++
+			return count < expireSteps
+		})
+	}
+	return deletions
+}

@@ -1,0 +1,210 @@
+package history
+
+import (
+	"slices"
+)
+
+// past is what the week's file has about the objects of one reader.
+type past struct {
+	now          int64                  // Unix milliseconds
+	since, until int64                  // the Unix times that the file covers
+	objects      []map[Metric][]summary // each list is oldest first
+}
+
+// withPast returns r with the summaries of the objects that the archive saves under the keys, if its windows need them.
+// Without keys, r only learns where its samples begin. The caller holds no lock, because this reads from disk.
+func (r Reader) withPast(keys func() []string) Reader {
+	if !r.Past {
+		return r
+	}
+	now := r.sampler.clock() // r.Now stands still while the object's node is down, but samples still expire
+	from, needed := r.oldestCoarse(now)
+	if !needed {
+		return r
+	}
+	r.past = &past{now: now}
+	if w := r.sampler.week.Load(); w != nil {
+		r.gaps = slices.Concat(r.gaps, w.read(r.past, keys(), from))
+	}
+	inMemory := r.past.now/1000 - r.keep.age() - r.keep[len(r.keep)-1].step
+	r.gaps = append(slices.Clip(r.gaps), gap{To: min(r.past.since, inMemory)}, gap{r.past.until, inMemory})
+	return r
+}
+
+// oldestCoarse returns the earliest time that a window needs from the week's file, and false if no window needs the file.
+func (w *Windows) oldestCoarse(now int64) (from int64, needed bool) {
+	from = now / 1000
+	for _, one := range []*Window{w.Lengths, w.Messages, w.Data, w.Node} {
+		if one != nil && (one.step > Interval || one.isOlderThan(retainBasic.age(), now)) {
+			from, needed = min(from, one.first()-one.step), true
+		}
+	}
+	return from, needed
+}
+
+// read fills p with the steps that end after Unix time from, and returns the gaps between them. If the file cannot be read,
+// which the database logs, p stays empty.
+func (w *week) read(p *past, keys []string, from int64) gaps {
+	if len(keys) == 0 {
+		return nil
+	}
+	h, ok, err := w.readHeader()
+	if !ok || err != nil {
+		return nil
+	}
+	var wanted [weekShards]map[string]map[Metric][]summary
+	var objects []map[Metric][]summary
+	for _, key := range keys {
+		name, object := weekName(key), map[Metric][]summary{}
+		shard := shardOf(name)
+		if wanted[shard] == nil {
+			wanted[shard] = map[string]map[Metric][]summary{}
+		}
+		wanted[shard][name], objects = object, append(objects, object)
+	}
+	for shard, byName := range wanted {
+		if byName != nil && w.readShard(byte(shard), byName, max(from, h.Since), h.Until) != nil {
+			return nil
+		}
+	}
+	p.since, p.until, p.objects = h.Since, h.Until, objects
+	return h.Gaps
+}
+
+// readSpan is the number of seconds whose steps are read in one call of the database. The pages that a call reads count as
+// resident memory until it returns.
+const readSpan = 6 * 3600
+
+func (w *week) readShard(shard byte, byName map[string]map[Metric][]summary, from, until int64) error {
+	for ; from < until; from += readSpan {
+		if err := w.readChunks(shard, byName, from, min(from+readSpan, until)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readChunks adds the summaries of the steps that end after from, and not after until.
+func (w *week) readChunks(shard byte, byName map[string]map[Metric][]summary, from, until int64) error {
+	return w.db.Ascend(chunkKey(shard, from+weekStep), func(key, chunk []byte) bool {
+		end, ok := parseChunkKey(shard, key)
+		if !ok || end > until {
+			return false
+		}
+		for len(chunk) > 0 {
+			var name, summaries []byte
+			name, chunk = cutField(chunk)
+			summaries, chunk = cutField(chunk)
+			switch object := byName[string(name)]; {
+			case object == nil:
+			case len(summaries) == 0:
+				clear(object)
+			default:
+				decodeSummaries(summaries, end, func(s summary) { object[s.metric] = append(object[s.metric], s) })
+			}
+		}
+		return true
+	})
+}
+
+// has reports whether f changed in the steps that were read. p may be nil.
+func (p *past) has(f Metric) bool {
+	return p != nil && slices.ContainsFunc(p.objects, func(o map[Metric][]summary) bool { return o[f] != nil })
+}
+
+// extend replaces the samples of f, which come from memory, where the week's file knows better, and adds the peaks. The caller
+// holds the sampler's lock.
+func (r *Reader) extend(f Metric, p *samples) {
+	row, s := &metricTable[f], r.series
+	if s == nil {
+		s = &series{}
+	}
+	if r.past.until != 0 && (p.step >= weekStep || p.isOlderThan(retainBasic.age(), r.past.now)) {
+		if row.per == 0 {
+			r.replace(s, f, &p.Window, p.values)
+		} else {
+			r.replace(s, row.sum[0], &p.Window, p.values)
+			r.replace(s, row.per, &p.Window, p.divisor)
+		}
+	}
+	if row.per == 0 && p.step > Interval {
+		p.peaks, p.counter = r.peaks(s, f, p), !f.gauge()
+	}
+}
+
+// replace sets the values of f in w from the week's file, and those that are newer than the file from the finest samples.
+func (r *Reader) replace(s *series, f Metric, w *Window, values []int64) {
+	p, sum := r.past, metricTable[f].sum
+	from, to := w.indexAfter(p.since-1), w.indexAfter(p.until)
+	if to < w.n {
+		copy(values[to:], s.values(r.keep, sum, &Window{last: w.last, step: w.step, n: w.n - to}, r.past.now))
+	}
+	// A summary says how far a value was from the object's last one in the file, which the samples in memory still have.
+	last := s.values(r.keep, sum, &Window{last: p.until, step: Interval, n: 1}, r.past.now)[0]
+	if list := p.objects[0][f]; f.gauge() && len(p.objects) == 1 && list != nil { // also right if those samples were lost
+		last = list[len(list)-1].after
+	}
+	for i := from; i < to; i++ {
+		values[i] = last
+	}
+	for _, object := range p.objects {
+		list := object[f]
+		var change int64
+		next := len(list) - 1
+		for i := to - 1; i >= from; i-- {
+			for ; next >= 0 && list[next].end > w.timeOf(i); next-- {
+				if f.gauge() {
+					change = list[len(list)-1].after - list[next].before
+				} else {
+					change += list[next].after
+				}
+			}
+			values[i] -= change
+		}
+	}
+	if f.gauge() {
+		for i := range values {
+			values[i] = max(values[i], 0)
+		}
+		return
+	}
+	// A counter that was idle for long has restarted at 0 in memory. Its samples must still rise, and not be negative.
+	for i := w.n - 2; i >= 0; i-- {
+		values[i] = min(values[i], values[i+1])
+	}
+	lowest := min(values[0], 0)
+	for i := range values {
+		values[i] -= lowest
+	}
+}
+
+// peaks returns the peak of f in the step before each sample. For a sum of virtual hosts, the file has only the peak of each
+// one, and the highest of those is used.
+func (r *Reader) peaks(s *series, f Metric, p *samples) []int64 {
+	peaks := slices.Repeat([]int64{noPeak}, p.n)
+	note := func(one peak) {
+		i := p.indexAfter(one.at - 1)
+		if i < p.n && one.at > p.first()-p.step && (peaks[i] == noPeak || f.exceeds(one.value, peaks[i])) {
+			peaks[i] = one.value
+		}
+	}
+	for _, object := range r.past.objects {
+		for _, one := range object[f] {
+			note(one.peak)
+		}
+	}
+	if sum := metricTable[f].sum; s.hasHistoryOf(sum...) {
+		fine, _ := NewWindow(r.keep[0].age, Interval, r.past.now)
+		peaksOf(f, fine, s.values(r.keep, sum, fine, r.past.now), func(one peak) {
+			if !r.gaps.cover(one.at) {
+				note(one)
+			}
+		})
+	}
+	for i, value := range p.values {
+		if f.gauge() && peaks[i] != noPeak && f.exceeds(value, peaks[i]) {
+			peaks[i] = value
+		}
+	}
+	return peaks
+}
