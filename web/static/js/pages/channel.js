@@ -5,7 +5,7 @@ import { usePoll } from '../core/poll.js';
 import { connectionHref } from '../core/router.js';
 import { count } from '../core/format.js';
 import { Page, Card, Facts, Fold, Loaded, State, Note } from '../ui/parts.js';
-import { useRange, RangePick } from '../ui/chart.js';
+import { useRange, RangePick } from '../ui/period.js';
 import { RatesChart } from '../ui/rates.js';
 import { Consumers } from '../ui/consumers.js';
 import { Breakdown } from '../ui/breakdown.js';

@@ -8,7 +8,7 @@ import { go, href } from '../core/router.js';
 import { bytes, time, plural } from '../core/format.js';
 import { Page, Card, Fold, Facts, Loaded, State, Empty } from '../ui/parts.js';
 import { SmallTable } from '../ui/table.js';
-import { useRange, RangePick } from '../ui/chart.js';
+import { useRange, RangePick } from '../ui/period.js';
 import { DataChart } from '../ui/rates.js';
 import { Form, Field } from '../ui/forms.js';
 import { confirm } from '../ui/dialog.js';

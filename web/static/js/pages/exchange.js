@@ -8,7 +8,7 @@ import { go, href } from '../core/router.js';
 import { exchangeLabel, plural } from '../core/format.js';
 import { Page, Card, Facts, Fold, Loaded, Note, Badge, Empty, Loading } from '../ui/parts.js';
 import { Icon } from '../ui/icons.js';
-import { useRange, RangePick } from '../ui/chart.js';
+import { useRange, RangePick } from '../ui/period.js';
 import { RatesChart } from '../ui/rates.js';
 import { Features, Explained, PolicyBadges } from '../ui/features.js';
 import { Bindings, BindExchange } from '../ui/bindings.js';
@@ -40,7 +40,7 @@ export function ExchangePage({ vhost, name }) {
   return html`
     <${Page} title=${title} crumbs=${[['Exchanges', '#/exchanges'], [vhost, href(['exchanges'])]]}
       tags=${x && html`<${Badge}>${x.type}<//><${Features} object=${x} />`} actions=${html`
-        <${RangePick} range=${range} />
+        <${RangePick} range=${range} object=${poll.data} />
         <a class="btn" href=${href(['trace'], { vhost, exchange: name })}><${Icon} name="search" />Trace</a>
         ${may.operate() && !/^amq\./.test(name) && html`
           <button type="button" class="btn danger" onClick=${remove}><${Icon} name="trash" />Delete exchange</button>`}`}>

@@ -6,7 +6,8 @@ import { usePoll } from '../core/poll.js';
 import { bytes, byteRate, count, duration, rate } from '../core/format.js';
 import { Page, Card, Facts, Fold, Loaded, Note } from '../ui/parts.js';
 import { SmallTable } from '../ui/table.js';
-import { Chart, useRange, RangePick } from '../ui/chart.js';
+import { Chart } from '../ui/chart.js';
+import { useRange, RangePick } from '../ui/period.js';
 import { Churn } from '../ui/churn.js';
 import { reset } from '../ui/reset.js';
 import { useFindings, useNoMajority } from '../ui/findings.js';
@@ -84,7 +85,7 @@ function Actions({ node: n, range }) {
 
 function Used({ node, row: [title, key, words, limit, format] }) {
   const bound = typeof node[limit] === 'number' ? `, ${words} ${format(node[limit])}` : '';
-  const series = [{ label: title, details: node[`${key}_details`], now: node[key] }];
+  const series = [{ label: title, details: node[`${key}_details`], now: node[key], low: key === 'disk_free' }];
   return html`<${Chart} id=${`node.${key}`} title=${title + bound} format=${format} series=${series} />`;
 }
 

@@ -11,7 +11,7 @@ import { Used, Memory, Disk, NodeName } from '../ui/used.js';
 import { NodeState } from '../ui/node-state.js';
 import { Kpi } from '../ui/kpi.js';
 import { SmallTable } from '../ui/table.js';
-import { RangePick, useRange } from '../ui/chart.js';
+import { RangePick, useRange } from '../ui/period.js';
 import { Churn } from '../ui/churn.js';
 import { QueuedChart, RatesChart } from '../ui/rates.js';
 import { reset } from '../ui/reset.js';
@@ -56,7 +56,11 @@ function FirstClient() {
 function withoutStreams(totals) {
   const { messages_ready_details: ready, messages_in_streams_details: kept } = totals || {};
   if (!kept) return totals || {};
-  const samples = ready.samples?.map((s, i) => ({ ...s, sample: s.sample - kept.samples[i].sample }));
+  const samples = ready.samples?.map((s, i) => {
+    const sample = s.sample - kept.samples[i].sample;
+    const inStreams = kept.samples[i].peak ?? kept.samples[i].sample;
+    return { ...s, sample, peak: s.peak && Math.max(sample, s.peak - inStreams) };
+  });
   return { ...totals, messages_ready: totals.messages_ready - totals.messages_in_streams, messages_ready_details: { rate: ready.rate - kept.rate, samples } };
 }
 

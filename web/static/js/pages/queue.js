@@ -10,7 +10,7 @@ import { QueueState } from '../ui/queue-state.js';
 import { Tabs } from '../ui/tabs.js';
 import { Kpi } from '../ui/kpi.js';
 import { Icon } from '../ui/icons.js';
-import { useRange, RangePick } from '../ui/chart.js';
+import { useRange, RangePick } from '../ui/period.js';
 import { QueuedChart, RatesChart } from '../ui/rates.js';
 import { Features, Explained, PolicyBadges } from '../ui/features.js';
 import { Bindings, BindQueue } from '../ui/bindings.js';
@@ -147,7 +147,7 @@ const IgnoredPolicy = ({ queue: { ignored_policy: policy } }) => policy && html`
   <${Note} tone="warn" title=${`The policy “${policy.name}” does not apply to this queue`}>${policy.text}<//>`;
 
 const Actions = ({ queue, vhost, name, range }) => html`
-  <${RangePick} range=${range} />
+  <${RangePick} range=${range} object=${queue} />
   <a class="btn" href=${messagesHref({ vhost, name, type: queue?.type })}><${Icon} name="messages" />Browse messages</a>
   <a class="btn" href=${href(['trace'], { vhost, queue: name })}>Trace</a>
   ${queue && may.operate() && html`<${QueueActions} queue=${queue} />`}`;

@@ -8,7 +8,7 @@ import { bytes, plural } from '../core/format.js';
 import { tagList } from '../domain/users.js';
 import { Page, Card, Facts, Loaded, State, Badge } from '../ui/parts.js';
 import { Icon } from '../ui/icons.js';
-import { useRange, RangePick } from '../ui/chart.js';
+import { useRange, RangePick } from '../ui/period.js';
 import { QueuedChart, RatesChart, DataChart } from '../ui/rates.js';
 import { useFindings } from '../ui/findings.js';
 import { Permissions } from '../ui/permissions.js';

@@ -1,38 +1,13 @@
-/** A time series chart. Its legend shows the latest values and toggles the curves. */
+/** A time series chart. Its legend shows the latest values and toggles the curves. Dragging chooses a period. */
 import { html, useEffect, useRef, useMemo } from '../core/dom.js';
 import { usePref } from '../core/prefs.js';
-import { bytes, byteRate, rate, clock, count, short } from '../core/format.js';
+import { bytes, byteRate, rate, clock, count, duration, short, time } from '../core/format.js';
 import { useTheme } from './theme.js';
 import { Help } from './parts.js';
 import { Icon } from './icons.js';
+import { shown, sampleSteps } from './period.js';
+import { eventMarks, EventList } from './chart-events.js';
 import uPlot from '../../vendor/uplot.js';
-
-const finestStep = 5; // seconds between the node's samples
-
-/** Time ranges: [id, short label, label, seconds, seconds between samples]. */
-const ranges = [
-  ['1m', '1 min', 'last minute', 60, 5],
-  ['10m', '10 min', 'last ten minutes', 600, 5],
-  ['1h', '1 h', 'last hour', 3600, 60],
-  ['8h', '8 h', 'last eight hours', 28800, 600],
-  ['24h', '1 d', 'last day', 86400, 1800],
-];
-
-/**
- * The selected time range of a page's charts, with its API query.
- * @param {string} id
- */
-export function useRange(id) {
-  const [chosen, set] = usePref(`range.${id}`, '1m');
-  const [, , , age, incr] = ranges.find((r) => r[0] === chosen) || ranges[0];
-  const params = (...kinds) => Object.fromEntries(kinds.flatMap((k) => [[`${k}_age`, age], [`${k}_incr`, incr]]));
-  return { chosen, set, params };
-}
-
-/** The time range selector for a page header. @param {{range: object}} props */
-export const RangePick = ({ range }) => html`
-  <div class="segments" role="group" aria-label="Time range of the charts">${ranges.map(([id, text, label]) => html`
-    <button key=${id} type="button" aria-pressed=${String(id === range.chosen)} title=${label} onClick=${() => range.set(id)}>${text}</button>`)}</div>`;
 
 /**
  * @typedef {object} Series
@@ -40,6 +15,7 @@ export const RangePick = ({ range }) => html`
  * @property {object|undefined} details the API's KEY_details object, with samples
  * @property {number|null} [now] the newest value; null if it is not known
  * @property {number} [colour] its place in the palette, from 1
+ * @property {boolean} [low] the peaks are the lowest values, as for free disk space
  * @property {boolean} [rates] draw the change per second instead of the samples
  */
 
@@ -48,6 +24,7 @@ export const RangePick = ({ range }) => html`
 /**
  * Converts samples (newest first) to a map from time in seconds to value, oldest first. The value is null
  * where it is not known. A new leader counts from zero, so a rate across a gap or a change of leader is not known either.
+ * Where a sample stands for a longer step, the value is the step's peak.
  * @param {{details?: object, rates?: boolean}} series rates: the change per second instead of the samples
  * @param {LeaderChange[]} [changes]
  * @returns {Map<number, number|null>}
@@ -57,17 +34,23 @@ export function points({ details, rates }, changes = []) {
   const out = new Map();
   for (let i = samples.length - 1; i >= 0; i--) {
     const at = Math.round(samples[i].timestamp / 1000);
-    if (samples[i].gap) out.set(at, null);
+    // Below the coarse step the node knows only some peaks of a rate, and mixing those with averages would draw a saw.
+    const peak = rates ? (stepOf(samples) >= sampleSteps.coarse ? samples[i].peak_rate : undefined) : samples[i].peak;
+    if (peak !== undefined) out.set(at, peak);
+    else if (samples[i].gap) out.set(at, null);
     else if (!rates) out.set(at, samples[i].sample);
     else if (i < samples.length - 1) {
       const seconds = (samples[i].timestamp - samples[i + 1].timestamp) / 1000;
       const restarted = samples[i + 1].gap || changes.some((c) => c.timestamp === samples[i].timestamp);
-      if (restarted && seconds <= finestStep) out.set(at, null);
+      if (restarted && seconds <= sampleSteps.fine) out.set(at, null);
       else if (seconds > 0) out.set(at, Math.max(0, (samples[i].sample - samples[i + 1].sample) / seconds));
     }
   }
   return out;
 }
+
+// stepOf returns the seconds between samples.
+const stepOf = (samples) => (samples?.length > 1 ? (samples[0].timestamp - samples[1].timestamp) / 1000 : 0);
 
 // align puts all curves on one time axis, as uPlot requires. uPlot breaks a curve at null and
 // bridges undefined.
@@ -91,12 +74,16 @@ export function Chart({ id, title, series, format, empty = 'Nothing to draw yet'
   const plot = useRef(null);
   const data = useMemo(() => align(present, changes), [series]);
   const shape = present.map((s) => s.label).join('|') + theme + height;
-  const marked = changes.filter((c) => c.timestamp / 1000 >= data[0][0]);
-  const latest = useRef({ data, marked });
-  latest.current = { data, marked };
+  const { range } = shown;
+  const until = range?.period.until;
+  const inView = (e) => e.timestamp / 1000 >= data[0][0] && e.timestamp <= (until ?? Infinity);
+  const marked = changes.filter(inView);
+  const events = range?.events.list.filter(inView) || [];
+  const latest = useRef({ data, marked, events });
+  latest.current = { data, marked, events };
   useEffect(() => {
     if (!holder.current || present.length === 0) return undefined;
-    const settings = options(holder.current, height, present, hidden, format, () => latest.current.marked);
+    const settings = options(holder.current, height, present, hidden, format, () => latest.current);
     const made = new (/** @type {*} */ (uPlot))(settings, latest.current.data, holder.current);
     plot.current = made;
     const box = holder.current;
@@ -114,10 +101,14 @@ export function Chart({ id, title, series, format, empty = 'Nothing to draw yet'
       const show = !hidden.includes(s.label);
       if (plot.current && plot.current.series[i + 1]?.show !== show) plot.current.setSeries(i + 1, { show });
     });
-  }, [data, hidden]);
+  }, [data, hidden, range?.events.list[0]?.id, events.length]);
   const flip = (label) => setHidden(hidden.includes(label) ? hidden.filter((l) => l !== label) : [...hidden, label]);
   const broken = data.some((curve) => curve.includes(null));
-  const words = present.map((s) => `${s.label} ${format(value(s))}`).join(', ');
+  const step = stepOf(present[0]?.details.samples);
+  const coarse = range && step >= sampleSteps.coarse;
+  // The present value says nothing about a period in the past.
+  const figure = (s, i) => (until ? extreme(s, data[i + 1], format) : format(value(s)));
+  const words = present.map((s, i) => `${s.label} ${figure(s, i)}`).join(', ');
   return html`
     <figure class=${big ? 'card chart big' : 'card chart'}>
       <figcaption>
@@ -130,24 +121,34 @@ export function Chart({ id, title, series, format, empty = 'Nothing to draw yet'
     : html`<div class="plot" ref=${holder} role="img" aria-label=${`${title}: ${words}`}></div>`}
       <div class="legend">${present.map((s, i) => html`
         <button key=${s.label} type="button" aria-pressed=${String(!hidden.includes(s.label))} onClick=${() => flip(s.label)}>
-          <i style=${{ '--swatch': `var(${paint(s, i)})` }}></i>${s.label} <b>${format(value(s))}</b></button>`)}
+          <i style=${{ '--swatch': `var(${paint(s, i)})` }}></i>${s.label} <b>${figure(s, i)}</b></button>`)}
       </div>
-      ${(broken || marked.length > 0) && html`
+      ${(broken || coarse || marked.length > 0) && html`
         <p class="chart-notes">
           ${marked.length > 0 && html`<span class="leader-change">${changesText(marked)}</span>`}
           ${broken && html`<span>Gaps: no data around a restart or failover, or before sampling began</span>`}
+          ${coarse && html`<span>Each point is the peak of ${duration(step * 1000)}</span>`}
         </p>`}
+      ${events.length > 0 && html`<${EventList} events=${events} range=${range} from=${data[0][0] * 1000} />`}
     </figure>`;
 }
 
 /** @param {LeaderChange[]} changes oldest first */
 function changesText(changes) {
   const { node, timestamp } = changes.at(-1);
-  return `${changes.length > 1 ? `${changes.length} new leaders, last` : 'New leader'} ${node} at ${clock(timestamp)}`;
+  const when = Date.now() - timestamp < 3600_000 ? clock(timestamp) : time(timestamp);
+  return `${changes.length > 1 ? `${changes.length} new leaders, last` : 'New leader'} ${node} at ${when}`;
 }
 
 const heights = { usual: 190, big: 420 }; // --plot in base.css
 const value = (s) => (s.now !== undefined ? s.now : s.rates ? s.details?.rate : s.details?.samples?.[0]?.sample);
+
+// extreme describes the highest value of a curve, or the lowest if the series says that low values matter.
+function extreme({ low }, values, format) {
+  const known = values.filter(Number.isFinite);
+  if (known.length === 0) return format(undefined);
+  return low ? `min ${format(Math.min(...known))}` : `max ${format(Math.max(...known))}`;
+}
 
 const paint = (series, i) => `--chart-${series.colour || (i % 8) + 1}`;
 
@@ -163,18 +164,32 @@ function curve(series, i, few, hidden, token) {
 // room returns the width that an axis needs for its labels.
 const room = (u, words) => (words ? Math.max(...words.map((w) => String(w).length)) * 6.5 + 14 : 40);
 
-function options(holder, height, series, hidden, format, changes) {
+function options(holder, height, series, hidden, format, latest) {
   const css = getComputedStyle(document.documentElement);
   const token = (name) => css.getPropertyValue(name).trim();
   const axis = { stroke: token('--muted'), font: `11px ${token('--font')}`, grid: { stroke: token('--chart-grid'), width: 1 }, ticks: { show: false } };
   return {
-    width: holder.clientWidth || 400, height, legend: { show: false }, cursor: { y: false, points: { size: 6 } }, padding: [8, 4, 0, 0],
+    width: holder.clientWidth || 400, height, legend: { show: false }, padding: [8, 4, 0, 0],
+    cursor: { y: false, points: { size: 6 }, drag: { x: Boolean(shown.range), y: false, setScale: false, dist: 8 } },
+    hooks: { setSelect: [chooseSelection] },
     scales: { y: { range: (u, min, max) => [0, Math.max(max * 1.1, 1)] } },
     axes: [{ ...axis, space: 84, size: 26, values: times },
       { ...axis, size: room, space: 34, incrs: steps(format), values: (u, ticks) => ticks.map((t) => format(t)) }],
     series: [{}, ...series.map((s, i) => curve(s, i, series.length < 4, hidden, token))],
-    plugins: [tip(series, format), leaderLines(changes, token('--muted'))],
+    plugins: [
+      tip(series, format, () => latest().events),
+      leaderLines(() => latest().marked, token('--muted')),
+      eventMarks(() => latest().events, token),
+    ],
   };
+}
+
+// chooseSelection makes the part of a chart that was dragged over the period of the page.
+function chooseSelection(u) {
+  const { left, width } = u.select;
+  if (width < 1) return;
+  shown.range?.choose(u.posToVal(left, 'x') * 1000, u.posToVal(left + width, 'x') * 1000);
+  u.setSelect({ left: 0, top: 0, width: 0, height: 0 }, false);
 }
 
 /** Draws a dashed line at each change of leader. @param {() => LeaderChange[]} changes @param {string} colour */
@@ -197,11 +212,16 @@ function leaderLines(changes, colour) {
   return { hooks: { draw } };
 }
 
-// times formats the ticks of the time axis, omitting those that an edge would clip.
+// times formats the ticks of the time axis, omitting those that an edge would clip. Midnight is shown as its date.
 function times(u, ticks) {
+  const second = u.scales.x.max - u.scales.x.min < 400 ? '2-digit' : undefined;
   /** @type {Intl.DateTimeFormatOptions} */
-  const style = u.scales.x.max - u.scales.x.min < 400 ? { hour: 'numeric', minute: '2-digit', second: '2-digit' } : { hour: 'numeric', minute: '2-digit' };
-  return ticks.map((t) => (u.valToPos(t, 'x') < 12 || u.valToPos(t, 'x') > u.over.clientWidth - 26 ? '' : new Date(t * 1000).toLocaleTimeString([], style)));
+  const style = { hour: 'numeric', minute: '2-digit', second };
+  const text = (d) => (d.getHours() + d.getMinutes() + d.getSeconds() === 0
+    ? d.toLocaleDateString([], { month: 'short', day: 'numeric' })
+    : d.toLocaleTimeString([], style));
+  const clipped = (t) => u.valToPos(t, 'x') < 12 || u.valToPos(t, 'x') > u.over.clientWidth - 26;
+  return ticks.map((t) => (clipped(t) ? '' : text(new Date(t * 1000))));
 }
 
 const decades = (from, to, marks) => Array.from({ length: to - from }, (_, i) => marks.map((m) => m * 10 ** (from + i))).flat();
@@ -214,8 +234,8 @@ function steps(format) {
   return format === rate ? decades(-1, 12, [1, 2, 5]) : undefined;
 }
 
-// tip shows the values under the pointer, as text nodes.
-function tip(series, format) {
+// tip shows the values and events under the pointer, as text nodes.
+function tip(series, format, events) {
   const box = document.createElement('div');
   box.className = 'chart-tip';
   return {
@@ -227,8 +247,13 @@ function tip(series, format) {
         box.hidden = false;
         const at = (i) => u.data[i + 1][idx];
         const lines = series.map((s, i) => (u.series[i + 1].show && Number.isFinite(at(i)) ? `${s.label}  ${format(at(i))}` : '')).filter(Boolean);
-        box.textContent = [new Date(u.data[0][idx] * 1000).toLocaleTimeString(), ...lines].join('\n');
-        box.style.left = `${left > u.over.clientWidth / 2 ? left - box.offsetWidth - 12 : left + 12}px`;
+        const position = (e) => u.valToPos(Math.min(e.timestamp / 1000, u.scales.x.max), 'x');
+        const near = events().filter((e) => Math.abs(position(e) - left) < 8);
+        const happened = near.slice(0, 3).map((e) => `▾ ${clock(e.timestamp)} ${e.text}`);
+        if (near.length > 3) happened.push(`and ${near.length - 3} more`);
+        box.textContent = [time(u.data[0][idx] * 1000), ...lines, ...happened].join('\n');
+        const beside = left > u.over.clientWidth / 2 ? left - box.offsetWidth - 12 : left + 12;
+        box.style.left = `${Math.max(0, beside)}px`;
       },
     },
   };

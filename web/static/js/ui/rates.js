@@ -30,7 +30,7 @@ const whileDown = 'No data: the queue’s node is down';
 const lacksLeader = (q) => isDown(q) || (q?.state === 'minority' && q.messages === undefined);
 
 // moves reports whether a counter changed in the selected range.
-const moves = (d) => d?.rate > 0 || d?.samples?.some((x) => x.sample !== d.samples[0].sample);
+const moves = (d) => d?.rate > 0 || d?.samples?.some((x) => x.sample !== d.samples[0].sample || x.peak_rate > 0);
 
 /**
  * A chart series for a counter's rate per second.

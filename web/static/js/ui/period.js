@@ -1,0 +1,155 @@
+/**
+ * The period that a page's charts show. The address has it, either as range=1h or as from and to in Unix milliseconds.
+ * Without those, a page shows the range that was last chosen for its kind.
+ */
+import { html, useEffect, useState } from '../core/dom.js';
+import { usePref } from '../core/prefs.js';
+import { go, href, patchQuery, useRoute } from '../core/router.js';
+import { ask, Dialog } from './dialog.js';
+import { Field, Form } from './forms.js';
+import { useEvents } from './chart-events.js';
+
+const hour = 3600;
+const eightDays = 8 * 24 * hour;
+const mostSteps = 480; // the API allows 500
+
+/** The seconds between the node's samples: for ten minutes, for an hour, and for eight days. */
+export const sampleSteps = { fine: 5, minute: 60, coarse: 300 };
+
+/** @type {[id: string, text: string, label: string, seconds: number][]} */
+const ranges = [
+  ['1m', '1 min', 'last minute', 60],
+  ['10m', '10 min', 'last ten minutes', 600],
+  ['1h', '1 h', 'last hour', hour],
+  ['8h', '8 h', 'last eight hours', 8 * hour],
+  ['24h', '1 d', 'last day', 24 * hour],
+  ['8d', '8 d', 'last eight days', eightDays],
+];
+
+// stepFor returns the finest step that the node has for a period that began age seconds ago.
+function stepFor(age, length) {
+  if (age <= 600) return sampleSteps.fine;
+  if (age <= hour) return sampleSteps.minute;
+  return Math.ceil(length / mostSteps / sampleSteps.coarse) * sampleSteps.coarse;
+}
+
+/**
+ * @typedef {object} Period
+ * @property {number} age its length in seconds
+ * @property {number} step the seconds between samples
+ * @property {number} [until] its end in Unix milliseconds; without it the period ends now
+ */
+
+/**
+ * The part of the address's from and to for which there can be samples, widened to whole steps.
+ * @param {Record<string,string>} query @param {number} reach in seconds
+ * @returns {Period|null}
+ */
+function fixedPeriod(query, reach) {
+  const now = Date.now() / 1000;
+  const from = Math.max(Number(query.from) / 1000, now - reach);
+  const to = Math.min(query.to ? Number(query.to) / 1000 : now, now);
+  if (!query.from || !(from < to)) return null;
+  const step = stepFor(Math.min(Math.ceil(now - from), reach), to - from);
+  const end = Math.ceil(to / step) * step;
+  const whole = Math.floor(Math.min(end, now) / step) - Math.floor(from / step); // the node sends only whole steps
+  return { age: Math.max(whole, 3) * step, step, until: end * 1000 };
+}
+
+/** What the charts need to know about the current page. A page without a choice of period leaves it null. */
+export const shown = { range: null };
+
+/**
+ * The selected period of a page's charts, with its API query.
+ * @param {string} id the kind of page
+ */
+export function useRange(id) {
+  const { segments, query } = useRoute();
+  const [usual, remember] = usePref(`range.${id}`, '1m');
+  const [transient, setTransient] = useState(id === 'connection' || id === 'channel');
+  const reach = transient ? hour : eightDays;
+  const offered = ranges.filter((r) => r[3] <= reach);
+  const wanted = ranges.find((r) => r[0] === query.range) || ranges.find((r) => r[0] === usual) || ranges[0];
+  const [name, , , seconds] = offered.includes(wanted) ? wanted : offered.at(-1);
+  const fixed = fixedPeriod(query, reach);
+  /** @type {Period} */
+  const period = fixed || { age: seconds, step: stepFor(seconds, seconds) };
+  const events = useEvents(id, segments, period);
+  const range = {
+    chosen: fixed ? null : name,
+    refused: Boolean(query.from) && !fixed,
+    period, offered, reach, events, setTransient,
+    set: (next) => {
+      remember(next);
+      patchQuery({ range: next, from: '', to: '' });
+    },
+    // A chosen period is a new entry in the browser's history, so that Back zooms out again.
+    choose: (from, to) => go(href(segments, { ...query, range: '', from: Math.round(from), to: Math.round(to) })),
+    params: (...kinds) => ({
+      ...Object.fromEntries(kinds.flatMap((k) => [[`${k}_age`, period.age], [`${k}_incr`, period.step]])),
+      ...(period.until && { samples_until: period.until }),
+    }),
+  };
+  shown.range = range;
+  useEffect(() => () => {
+    if (shown.range?.setTransient === setTransient) shown.range = null; // the next page may have set its own
+  }, []);
+  return range;
+}
+
+/** @param {Period} period @returns {[number, number]} its beginning and end in Unix milliseconds */
+function bounds({ age, until = Date.now() }) {
+  return [until - age * 1000, until];
+}
+
+const brief = new Intl.DateTimeFormat([], { month: 'short', day: 'numeric', hour: 'numeric', minute: '2-digit' });
+const reachText = (reach) => (reach === hour ? 'one hour' : 'eight days');
+
+/**
+ * The period selector for a page header.
+ * @param {{range: object, object?: {durable?: boolean}}} props object is the page's queue or exchange, which has only
+ * an hour of samples unless it is durable
+ */
+export function RangePick({ range, object }) {
+  const durable = object?.durable;
+  useEffect(() => {
+    if (durable !== undefined) range.setTransient(!durable);
+  }, [durable]);
+  const [from, to] = bounds(range.period);
+  return html`
+    <div class="segments period" role="group" aria-label="Time range of the charts">
+      ${range.offered.map(([id, text, label]) => html`
+        <button key=${id} type="button" aria-pressed=${String(id === range.chosen)} title=${label}
+          onClick=${() => range.set(id)}>${text}</button>`)}
+      <button type="button" aria-pressed=${String(!range.chosen)} aria-haspopup="dialog" title="Choose a period"
+        onClick=${() => ask(PeriodDialog, { range })}>${range.chosen ? 'Period' : brief.formatRange(from, to)}</button>
+    </div>
+    ${range.refused && html`
+      <span class="muted" role="status">
+        The period in the address has no samples. They are kept for ${reachText(range.reach)}.</span>`}`;
+}
+
+// localText formats Unix milliseconds for an input of the type datetime-local.
+const localText = (ms) => new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
+
+function PeriodDialog({ range, done }) {
+  const [oldest] = useState(Date.now() - range.reach * 1000);
+  const [begins, ends] = bounds(range.period);
+  const [from, setFrom] = useState(localText(Math.max(begins, oldest)));
+  const [to, setTo] = useState(localText(Math.min(ends, Date.now())));
+  const [first, last] = [new Date(from).getTime(), new Date(to).getTime()];
+  const fault = last <= first ? 'The end must be after the beginning.' : undefined;
+  const limits = { type: 'datetime-local', required: true, min: localText(oldest), max: localText(Date.now()) };
+  const send = async () => {
+    done(true);
+    range.choose(first, last);
+  };
+  return html`
+    <${Dialog} title="Choose a period" done=${done}>
+      <p>Samples are kept for ${reachText(range.reach)}. You can also drag over a chart.</p>
+      <${Form} send=${send} button="Show period" disabled=${Boolean(fault)}>
+        <${Field} label="From" value=${from} set=${setFrom} ...${limits} />
+        <${Field} label="To" value=${to} set=${setTo} fault=${fault} ...${limits} />
+      <//>
+    <//>`;
+}
