@@ -107,3 +107,19 @@ func TestCounts_DownloadCorrectAndDelete(t *testing.T) {
 	p.says("corrected")
 	p.says(`{"hop":1}`)
 }
+
+// The focus selects a row, so Tab must reach the buttons of a message without passing the rows below it.
+func TestMessages_TabKeepsTheSelectedMessage(t *testing.T) {
+	n := start(t)
+	n.queue("orders")
+	n.put("orders", 5, "order %d")
+	p := n.asGuest()
+	p.visit("messages", "/", "orders")
+	p.says("order 4")
+	p.tabTo("the first row", func(f focused) bool { return strings.HasPrefix(f.Name, "order 0") })
+	p.keys(kb.ArrowDown)
+	const isSecond = "document.querySelector('.found-one').innerText.includes('order 1')"
+	p.until("the second message", isSecond)
+	p.tabTo("its button", func(f focused) bool { return f.Name == "Delete" })
+	p.until("the second message to stay", isSecond)
+}

@@ -43,7 +43,7 @@ const rollBack = (target, m) => confirm({
 const CopyDialog = ({ vhost, message, done }) => html`
   <${Dialog} title="Publish a corrected copy" wide done=${done}>
     <p class="muted">The original stays in the queue. Every queue that is bound with this key gets the copy,
-      without the history of deaths.</p>
+      without the history of deaths. That queue’s TTL and limits apply to the copy again.</p>
     <${Publish} vhost=${vhost} exchange="" original=${message} />
   <//>`;
 

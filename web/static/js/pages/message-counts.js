@@ -2,7 +2,7 @@
 import { html, useState, useEffect, useRef } from '../core/dom.js';
 import { at, get } from '../core/api.js';
 import { patchQuery } from '../core/router.js';
-import { count, plural } from '../core/format.js';
+import { clock, count, plural } from '../core/format.js';
 import { reasonText } from '../domain/dead-letters.js';
 import { withHeader } from '../domain/search.js';
 import { searchQuery } from '../ui/browse.js';
@@ -51,7 +51,7 @@ export function useCounts(queue, params, header) {
     const show = (running, error = null) => abort.current === mine && set({ report, running, error, path });
     const onLines = (lines) => {
       const last = lines.findLast((line) => line.startsWith('data: '));
-      if (last) report = JSON.parse(last.slice('data: '.length));
+      if (last) report = { ...JSON.parse(last.slice('data: '.length)), at: Date.now() };
       show(true);
     };
     show(true);
@@ -78,7 +78,7 @@ function status({ report: r, running }) {
   if (!r) return running ? 'Counting …' : 'Not counted. A count reads every message of the queue.';
   const damaged = r.unreadable > 0 ? ` ${plural(r.unreadable, 'message')} could not be read.` : '';
   const hint = r.matched > 0 ? ' Click a count to select its messages.' : '';
-  if (r.done) return `Matching: ${count(r.matched)} of ${plural(r.examined, 'message')}.${damaged}${hint}`;
+  if (r.done) return `Matching: ${count(r.matched)} of ${plural(r.examined, 'message')}, at ${clock(r.at)}.${damaged}${hint}`;
   return `${running ? 'Counting' : 'Incomplete'}: ${count(r.examined)} of ${plural(r.total, 'message')} read.`;
 }
 

@@ -90,6 +90,7 @@ export function Selection({ vhost, queue, filter, state, matches, shown, checked
     (signal, report) => download(vhost, queue, { ...chosen, state }, signal, report)));
   const removeAll = useOneAtATime(() => task.run('Counting the matches …',
     (signal) => deleteMatches(vhost, queue, filter, signal)));
+  if (shown.length === 0 && matches === 0 && !task.progress) return null;
   const amount = matches === undefined ? 'All' : `All ${count(matches)}`;
   const all = `${amount} ${searches || state ? 'matching' : 'in the queue'}`;
   return html`

@@ -41,10 +41,10 @@ export function QueueMessages({ vhost, name, query: q }) {
   const checked = found.messages.filter((m) => ticked.has(idOf(m)));
   const checkAll = (on) => setTicked(new Set(on ? found.messages.map(idOf) : []));
   const check = (m, on) => setTicked((old) => new Set([...old, idOf(m)].filter((id) => on || id !== idOf(m))));
-  const tick = (m) => html`
+  const tick = (m, tabIndex) => html`
     <label class="m-tick">
       <input type="checkbox" aria-label=${`Check the message at position ${idOf(m)}`} checked=${ticked.has(idOf(m))}
-        onChange=${(e) => check(m, e.target.checked)} /></label>`;
+        tabindex=${tabIndex} onChange=${(e) => check(m, e.target.checked)} /></label>`;
   const again = () => {
     found.again();
     counts.again();

@@ -7,7 +7,8 @@ import { Message, MessageTags } from './message.js';
 
 /**
  * @param {{messages: object[], queue: string, idOf: (m: object) => *, numberOf?: (m: object) => number,
- *   note?: (m: object) => string, actions?: (m: object) => *, tick?: (m: object) => *, children?: *}} props
+ *   note?: (m: object) => string, actions?: (m: object) => *, tick?: (m: object, tabIndex: number) => *,
+ *   children?: *}} props
  * note gives a row's second line, and tick its checkbox; children follow the last row
  */
 export function MessageList({ messages, queue, idOf, numberOf, note = origin, actions, tick, children }) {
@@ -21,6 +22,9 @@ export function MessageList({ messages, queue, idOf, numberOf, note = origin, ac
     const rows = [...e.currentTarget.querySelectorAll('.m-row')];
     rows[rows.indexOf(e.target.closest('li')?.querySelector('.m-row')) + to]?.focus();
   };
+  // The focus selects a row. If Tab stopped at every row, it would select the last one on its way to the message's
+  // buttons, and Delete would hit that message. So Tab stops at the selected row, and the arrow keys reach the rest.
+  const tabIndex = (m) => (wide && m !== open ? -1 : 0);
   const digits = count(numberOf?.(messages.at(-1))).length;
   return html`
     <h2 class="sr">Messages</h2>
@@ -28,9 +32,9 @@ export function MessageList({ messages, queue, idOf, numberOf, note = origin, ac
       <ul onKeyDown=${keys}>
         ${messages.map((m) => html`
           <li key=${idOf(m)} class=${tick && 'ticked'}>
-            ${tick?.(m)}
+            ${tick?.(m, tabIndex(m))}
             <${Row} message=${m} number=${numberOf?.(m)} note=${note(m)} open=${m === open} choose=${() => choose(!wide && m === open ? null : idOf(m))}
-              onFocus=${wide ? () => choose(idOf(m)) : undefined} />
+              onFocus=${wide ? () => choose(idOf(m)) : undefined} tabIndex=${tabIndex(m)} />
             ${!wide && m === open && html`<${Message} message=${m} number=${numberOf?.(m)} here=${queue} actions=${actions?.(m)} />`}
           </li>`)}
         ${children}
@@ -50,10 +54,11 @@ function origin(m) {
   return [!m.unreadable && exchangeLabel(m.exchange), m.properties?.message_id, m.properties?.content_type].filter(Boolean).join(' · ');
 }
 
-function Row({ message: m, number, note, open, choose, onFocus }) {
+function Row({ message: m, number, note, open, choose, onFocus, tabIndex }) {
   const arrived = m.arrived_at ?? m.timestamp; // the latter in a stream
   return html`
-    <button type="button" class="m-row" aria-expanded=${String(open)} onClick=${choose} onFocus=${onFocus}>
+    <button type="button" class="m-row" aria-expanded=${String(open)} onClick=${choose} onFocus=${onFocus}
+      tabindex=${tabIndex}>
       ${number !== undefined && html`<span class="m-no">${count(number)}</span>`}
       <span class="m-main">
         <code class="clip">${excerpt(m)}</code>
