@@ -14,7 +14,7 @@ import { FindingNotes, pageOf } from '../ui/finding-notes.js';
 import { useFindings } from '../ui/findings.js';
 import { NodeState } from '../ui/node-state.js';
 import { Standbys } from '../ui/standbys.js';
-import { Timeline } from '../ui/timeline.js';
+import { Failovers } from '../ui/failovers.js';
 import { zoneTitle } from '../domain/zones.js';
 import { NodeActions, RebalanceButton } from './node-actions.js';
 
@@ -28,7 +28,7 @@ export function Cluster() {
       actions=${may.administer() && cluster.data?.clustered && html`<${RebalanceButton} />`}>
       ${may.monitor() && html`<${Loaded} poll=${cluster}>${(c) => html`<${Members} cluster=${c} nodes=${nodes.data || []} />`}<//>`}
       ${may.monitor() && html`<${Standbys} />`}
-      <${Timeline} />
+      <${Failovers} />
       ${name.data && html`<${Rename} current=${name.data.name} />`}
     <//>`;
 }

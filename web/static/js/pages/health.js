@@ -11,7 +11,7 @@ import { useFindings, toneOf } from '../ui/findings.js';
 import { withManualLinks } from '../ui/manual-links.js';
 import { HelpLink, PageLink, Related, Since, isBanner } from '../ui/finding-notes.js';
 import { MuteButton } from '../ui/mute.js';
-import { Timeline } from '../ui/timeline.js';
+import { Failovers } from '../ui/failovers.js';
 import { UnroutableKeys } from '../ui/unroutable.js';
 import { zoneTitle } from '../domain/zones.js';
 import { useScope } from '../ui/shell.js';
@@ -28,7 +28,8 @@ export function Health() {
   const groups = group(active.filter((f) => !isBanner(f)), (f) => `${f.kind} ${f.severity === 'info'}`, (f) => f);
   const muted = (data?.findings || []).filter((f) => f.muted_until);
   return html`
-    <${Page} title="Health" lead="What the broker has found wrong, the worst first.">
+    <${Page} title="Health" lead="What the broker has found wrong, the worst first."
+      actions=${html`<a class="btn" href="#/timeline">What happened earlier</a>`}>
       ${!error && (data ? html`<${Summary} report=${data} quiet=${active.length === 0} />` : html`<${Loading} what="Checking the broker" />`)}
       ${[...groups].map(([key, list]) => html`
         <${Group} key=${key} heading=${headingOf(list[0])} tone=${toneOf(list[0])} findings=${list} total=${totalOf(list[0], data)} />`)}
@@ -37,7 +38,7 @@ export function Health() {
       <${UnroutableKeys} rows=${unroutable?.slice(0, 2 * few)} />
       ${cluster.data?.zones?.length > 0 && html`
         <${Card} title="If a zone is lost"><${Facts} items=${cluster.data.zones.map((z) => [zoneTitle(z), z.impact])} /><//>`}
-      <${Timeline} />
+      <${Failovers} />
     <//>`;
 }
 

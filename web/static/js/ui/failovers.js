@@ -19,8 +19,8 @@ const columns = [
   { id: 'detail', label: 'Queues', cell: (e) => (e.detail || withoutDetail(e)).split('; ').map((part) => html`<div>${part}</div>`) },
 ];
 
-/** The timeline, once there is an event. Reading it searches the audit trail, so it is fetched only when the nodes change. */
-export function Timeline() {
+/** The list, once it has a row. Reading it searches the audit trail, so it is fetched only when the nodes change. */
+export function Failovers() {
   const cluster = useFindings().cluster.data;
   const poll = usePoll(cluster?.clustered ? '/cluster/timeline' : null, { once: true });
   useEffect(() => poll.again(), [String(cluster?.nodes.map((n) => [n.running, n.since, n.copies_in_sync === 0])), cluster?.queues_down]);
