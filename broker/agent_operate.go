@@ -113,15 +113,21 @@ func (a *Agent) act(name string, action MessageAction, positions []uint64, numbe
 				Detail: fmt.Sprintf("messages=%d positions=%v", len(done), done),
 			})
 		}
-		t.end()
-		a.b.awaitDurable(a.b.store.End())
-		if !q.awaitFollowers(t, (*mirror.Leader).AwaitPublished) || !q.awaitChanges(t) || q.deposed() {
-			return amqp.PreconditionFailed(id, "the change has reached too few nodes of %s: look at the messages again", q.resource()).
-				Because(amqp.CauseUnavailable)
-		}
-		return nil
+		return q.awaitOperation(t)
 	})
 	return done, err
+}
+
+// awaitOperation waits until an operator's change to messages is on disk and on the replicas. After an error, a failover may
+// undo the change.
+func (q *localQueue) awaitOperation(t *batch) error {
+	t.end()
+	q.b.awaitDurable(q.b.store.End())
+	if !q.awaitFollowers(t, (*mirror.Leader).AwaitPublished) || !q.awaitChanges(t) || q.deposed() {
+		return amqp.PreconditionFailed(amqp.MethodQueuePurge, "the change has reached too few nodes of %s: look at the messages again", q.resource()).
+			Because(amqp.CauseUnavailable)
+	}
+	return nil
 }
 
 func (q *localQueue) act(t *batch, action queue.Action, positions []uint64, n browse.Numbering, mayDecide bool) (done []uint64) {

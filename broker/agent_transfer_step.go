@@ -136,9 +136,6 @@ func (x *transfer) step() {
 		x.release(t)
 		return nil
 	})
-	if x.request.Action == TransferDelete && moved > 0 { // or a crash could bring back messages that were reported as deleted
-		b.awaitDurable(b.store.End())
-	}
 	if x.request.MaxRate > 0 && moved > 0 {
 		if x.next.Before(begin) {
 			x.next = begin
@@ -400,6 +397,15 @@ func (x *transfer) end(t *batch, examined int) (moved int) {
 	if x.request.Action != TransferCopy {
 		t.tick()
 		x.q.endWithheld(t, x.request.Action, gone, back, marked)
+	}
+	// A crash or a failover must not bring back messages that were reported as deleted, so the wait comes before the counters and
+	// the state. It also covers replicas that announceDeparture has not reached. A deposed leader finds its queue empty, which
+	// must not pass for the end of the deletion.
+	if x.request.Action == TransferDelete && (moved > 0 || x.q.deposed()) {
+		if err := x.q.awaitOperation(t); err != nil {
+			x.fail(err)
+			return 0
+		}
 	}
 	x.count(examined, moved, failed, problem)
 	x.table.count(x.request.Action, moved, failed)
