@@ -39,6 +39,8 @@ type TransferRequest struct {
 	Filter         MessageFilter // State is ignored, because only ready messages are moved
 	MaxRate        int           // messages per second, or 0 for no limit
 	Limit          int64         // number of messages, or 0 for all
+	// LastPosition, unless it is 0, spares the messages that arrived after the one at this position, which may have left since.
+	LastPosition uint64 `json:",omitempty"`
 }
 
 // TransferState is the state of a transfer.
@@ -99,6 +101,7 @@ type transfer struct {
 	trial   bool // it only finds out where the messages would go; see TryTransfer
 
 	at              span              // part of the queue that remains to be scanned
+	lastCounted     uint64            // in a trial: the sequence number of the last message that would go
 	failedInRow     int               // messages that failed since the last success
 	next            time.Time         // earliest time of the next step under MaxRate or a quota
 	overQuota       bool              // a message of this step has found no room in the virtual host
@@ -179,6 +182,15 @@ func (a *Agent) newTransfer(ch *channel, ask TransferRequest, trial bool) (*tran
 	}
 	x.rate.at = x.view.Started
 	x.at.end, x.view.Total = x.q.extent()
+	if ask.LastPosition != 0 {
+		// A position of another queue, or one that a restart or a failover has made void, gives 0 or a number not yet assigned.
+		last := here.numbering().Seq(ask.LastPosition)
+		if last == 0 || last >= x.at.end {
+			return nil, amqp.PreconditionFailed(0, "%s does not know the position %d, perhaps because of a restart or a failover: "+
+				"count the messages again", here.resource(), ask.LastPosition)
+		}
+		x.at.end = last + 1
+	}
 	match.narrow(&x.at)
 	return x, nil
 }

@@ -29,6 +29,9 @@ func (a *Agent) TryTransfer(ctx context.Context, ask TransferRequest) (*transfer
 			break
 		}
 	}
+	if plan.Moving > 0 {
+		plan.LastPosition = x.q.numbering().Position(x.lastCounted)
+	}
 	return plan, err
 }
 
@@ -115,6 +118,7 @@ func (x *transfer) tryPick(ch *channel, p *pick, plan *transferplan.Plan) {
 		return
 	}
 	plan.Moving++
+	x.lastCounted = p.Seq
 	x.failedInRow = 0
 	for _, q := range queues {
 		load := plan.Load(q.name)

@@ -113,3 +113,25 @@ func TestTransfers_DeleteOnlyTheMatches(t *testing.T) {
 		t.Errorf("browsing by position: %+v", page)
 	}
 }
+
+func TestTransfers_DeleteNothingAfterTheLastPositionOfThePreview(t *testing.T) {
+	n := newNode(t)
+	n.deadLetters()
+	all := n.browse("/api/queues/%2F/dead/browse").Messages
+	last := all[2].Position
+	w := n.want(200, "", "POST", "/api/preview/queues/%2F/dead/transfers", `{"action":"delete","filter":{},"limit":3}`)
+	if want := fmt.Sprintf(`"last_position":%d,`, last); !strings.Contains(w.Body.String(), want) {
+		t.Fatalf("the preview is %s, want %s", w.Body, want)
+	}
+	const request = `{"action":"delete","filter":{},"limit":3,"last_position":%v}`
+	for _, void := range []any{0, -1, 1, `"x"`, all[8].Position + 1, last + 1<<47} {
+		n.want(400, "", "POST", "/api/queues/%2F/dead/transfers", fmt.Sprintf(request, void))
+	}
+	n.want(200, "", "POST", "/api/queues/%2F/dead/messages", fmt.Sprintf(`{"action":"delete","positions":[%d]}`, last))
+	for range 2 { // neither the first deletion nor its repetition may spend the rest of its limit
+		n.awaitTransfer(n.transfer("dead", fmt.Sprintf(request, last)).ID, "done")
+		if got := n.payloads("dead"); got != "3 4 5 6 7 8" {
+			t.Fatalf("the deletion leaves %s", got)
+		}
+	}
+}

@@ -37,6 +37,7 @@ func previewTransfer(c *call) error {
 	return c.item(obj(
 		m("messages", integer(p.Messages)), m("failing", integer(p.Failing)), m("unexamined", integer(p.Unexamined)),
 		m("destinations", marshalled(p.Destinations)), m("destination_count", integer(p.DestinationCount)),
+		m("last_position", integerOrNull(int64(plan.LastPosition))),
 		m("warnings", strs(p.Warnings)), m("notes", strs(p.Notes)),
 	))
 }

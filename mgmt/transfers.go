@@ -29,6 +29,7 @@ var transferShape = shape.Of[*broker.TransferView]{
 	{"filter", func(t *broker.TransferView) value { return of(filterObject(&t.Filter)) }},
 	{"rate_limit", func(t *broker.TransferView) value { return integerOrNull(int64(t.MaxRate)) }},
 	{"limit", func(t *broker.TransferView) value { return integerOrNull(t.Limit) }},
+	{"last_position", func(t *broker.TransferView) value { return integerOrNull(int64(t.LastPosition)) }},
 	{"user", func(t *broker.TransferView) value { return str(t.User) }},
 	{"state", func(t *broker.TransferView) value { return str(string(t.State)) }},
 	{"total", func(t *broker.TransferView) value { return integer(t.Total) }},
@@ -83,6 +84,7 @@ var (
 		{name: "filter", kind: "object", doc: "Which messages to transfer; default: all", members: filterInputs},
 		{name: "rate", kind: "integer", doc: "Maximum messages per second; default: unlimited"},
 		{name: "limit", kind: "integer", doc: "Maximum number of messages; default: all"},
+		{name: "last_position", kind: "integer", doc: "Spare the messages after this position, which a preview returns"},
 	}
 	destinationInputs = []input{
 		{name: "queue", kind: "string", doc: "Put them in this queue, keeping their exchange and routing key"},
@@ -153,6 +155,14 @@ func (b body) transfer() (ask broker.TransferRequest, err error) {
 	if rate < 0 || ask.Limit < 0 {
 		return ask, badRequest("rate and limit cannot be negative")
 	}
+	last, err := b.integer("last_position", 0)
+	if err != nil {
+		return ask, err
+	}
+	if b.has("last_position") && last < 1 {
+		return ask, badRequest("last_position is not the position of a message")
+	}
+	ask.LastPosition = uint64(last)
 	if ask.Action == broker.TransferDelete && !b.has("filter") {
 		return ask, badRequest("a deletion needs a filter; {} deletes all ready messages")
 	}

@@ -15,7 +15,7 @@ func queueDiscardCommand() *cobra.Command {
 		Use:   "discard QUEUE",
 		Short: "Delete the messages of a queue that match conditions",
 		Long: "Delete the ready messages that match all conditions, oldest first. They are not dead-lettered.\n" +
-			"The command counts the matches and asks first, and never deletes more than it has counted.\n" +
+			"The command counts the matches and asks first, and deletes neither more nor newer ones than it has counted.\n" +
 			"To keep a copy, run amqpd queue peek --all --json with the same conditions before.",
 		Example: `  amqpd queue discard orders.dead --reason expired --source orders --dry-run
   amqpd queue discard orders.dead --selector "tenant IN ('test', 'demo')" --yes`,
@@ -54,7 +54,8 @@ func (m *queueMove) discard(c *call, args []string) error {
 	}
 	t := &transfer{response: []byte(`{"moved":0}`)}
 	if preview.Messages > 0 {
-		request.Limit = preview.Messages // more matches may have arrived while the question was open
+		// The position spares matches that arrive after the count. The limit is for older messages that consumers return meanwhile.
+		request.LastPosition, request.Limit = preview.LastPosition, preview.Messages
 		if t, err = m.carryOut(c, source.Name, request); err != nil {
 			return err
 		}

@@ -1,6 +1,11 @@
 package cli_test
 
-import "testing"
+import (
+	"bytes"
+	"io"
+	"slices"
+	"testing"
+)
 
 func TestQueue_CountAndDiscard(t *testing.T) {
 	n := startNode(t)
@@ -19,4 +24,29 @@ func TestQueue_CountAndDiscard(t *testing.T) {
 	n.holds("q", "a", "b", "a", "c")
 	contains(t, n.ok("queue", "discard", "q", "--selector", "body IN ('a', 'c')", "--yes").out, "Deleted 3 messages", "(cluster ")
 	n.holds("q", "b")
+}
+
+// onWarning is an output that calls a function when a command prints a warning, which is just before it would ask.
+type onWarning func()
+
+func (f onWarning) Write(text []byte) (int, error) {
+	if bytes.HasPrefix(text, []byte("Warning: ")) {
+		f()
+	}
+	return len(text), nil
+}
+
+func TestQueue_DiscardSparesMatchesThatArriveAfterTheCount(t *testing.T) {
+	n := startNode(t)
+	n.ok("queue", "declare", "q")
+	n.fill("q", "old 1", "old 2")
+	replace := onWarning(func() {
+		n.ok("queue", "purge", "q", "--yes")
+		n.fill("q", "new 1", "new 2")
+	})
+	args := slices.Concat(n.flags, []string{"queue", "discard", "q", "--contains", " ", "--yes"})
+	if err := execute(t.Context(), nil, io.Discard, replace, args...); err != nil {
+		t.Fatal(err)
+	}
+	n.holds("q", "new 1", "new 2")
 }

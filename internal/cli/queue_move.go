@@ -69,11 +69,12 @@ func queueRedriveCommand() *cobra.Command {
 
 // transferRequest says what a transfer does.
 type transferRequest struct {
-	Action      string `json:"action"`
-	Destination object `json:"destination,omitempty"`
-	RedriveTo   string `json:"redrive_to,omitempty"`
-	Filter      object `json:"filter"`
-	Limit       int64  `json:"limit,omitempty"`
+	Action       string `json:"action"`
+	Destination  object `json:"destination,omitempty"`
+	RedriveTo    string `json:"redrive_to,omitempty"`
+	Filter       object `json:"filter"`
+	Limit        int64  `json:"limit,omitempty"`
+	LastPosition uint64 `json:"last_position,omitempty"`
 }
 
 // transfer is a transfer as the API shows it.

@@ -15,7 +15,8 @@ import (
 type transferPreview struct {
 	Messages, Failing, Unexamined int64
 	Destinations                  []transferDestination
-	DestinationCount              int `json:"destination_count"`
+	DestinationCount              int    `json:"destination_count"`
+	LastPosition                  uint64 `json:"last_position"`
 	Warnings, Notes               []string
 }
 

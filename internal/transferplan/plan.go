@@ -4,6 +4,7 @@ package transferplan
 type Plan struct {
 	Moving       int64            // messages that would leave, or be copied
 	Destinations map[string]*Load // by the name of the queue
+	LastPosition uint64           // of the last message that Moving counts, or 0
 
 	Failing int64  // messages that match, but would stay in the source
 	Reason  string // why the first of those would stay

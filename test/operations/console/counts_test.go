@@ -123,3 +123,20 @@ func TestMessages_TabKeepsTheSelectedMessage(t *testing.T) {
 	p.tabTo("its button", func(f focused) bool { return f.Name == "Delete" })
 	p.until("the second message to stay", isSecond)
 }
+
+func TestCounts_DeletionSparesMatchesThatArriveAfterTheCount(t *testing.T) {
+	n := start(t)
+	n.threeCauses()
+	p := n.asGuest()
+	p.visit("messages", "/", "graveyard")
+	p.press("More conditions")
+	p.fill("Selector", "tenant IS NULL")
+	p.says("All 4 matching")
+	p.press("Delete all matches")
+	p.says("Delete 4 messages")
+	n.must(http.MethodDelete, "/queues/%2F/graveyard/contents", nil)
+	n.put("graveyard", 2, "new %d")
+	p.press("Delete 4 messages")
+	p.transfer("0 messages deleted")
+	must.Eventually(t, "the new messages to be ready", func() bool { return n.ready("graveyard") == 2 })
+}

@@ -57,6 +57,7 @@ func TestConditions_AnOldLeaderRefuses(t *testing.T) {
 			}
 			for _, body := range []string{
 				`{"action":"delete","filter":{}}`,
+				`{"action":"move","destination":{"queue":"other"},"last_position":1}`,
 				`{"action":"move","destination":{"queue":"other"},"filter":{"position":[1]}}`,
 				`{"action":"move","destination":{"queue":"other"},"filter":{"death_reason":"expired"}}`,
 			} {

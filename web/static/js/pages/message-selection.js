@@ -13,7 +13,7 @@ import { deleteMessages } from './message-actions.js';
 
 const maxDownload = 2 ** 30; // bytes; the browser holds the file until it is complete
 
-// deleteMatches asks with the number of matches, and deletes no more than that, even if further ones arrive meanwhile.
+// deleteMatches asks with the number of matches, and deletes neither more nor newer ones than it has counted.
 async function deleteMatches(vhost, queue, filter, signal) {
   const request = { action: 'delete', filter };
   const preview = await post(at('preview', 'queues', vhost, queue, 'transfers'), request, { signal });
@@ -22,11 +22,12 @@ async function deleteMatches(vhost, queue, filter, signal) {
     return;
   }
   const amount = plural(preview.messages, 'message');
+  const bounds = { limit: preview.messages, last_position: preview.last_position };
   confirm({
     title: `Delete ${amount} from “${queue}”?`, action: `Delete ${amount}`, lost: [`${amount} ${describe(filter)}`],
     text: [`The queue is in the virtual host “${vhost}”. Deleted messages are not dead-lettered.`, ...preview.notes]
       .join(' '),
-    run: () => post(at('queues', vhost, queue, 'transfers'), { ...request, limit: preview.messages }),
+    run: () => post(at('queues', vhost, queue, 'transfers'), { ...request, ...bounds }),
     said: 'Deletion started', next: refresh,
   });
 }
