@@ -80,6 +80,9 @@ func (r *restorer) resume(key string, value []byte) bool {
 		return exists && resumeIn(r, s.nodes, name, retainGlobal, key, value)
 	case vhostPrefix:
 		_, exists := r.view.Vhost(rest)
+		if !exists {
+			r.forget(key)
+		}
 		return exists && resumeIn(r, s.vhosts, rest, retainGlobal, key, value)
 	case queuePrefix:
 		if len(rest) != 8 {
@@ -91,6 +94,9 @@ func (r *restorer) resume(key string, value []byte) bool {
 	case exchangePrefix:
 		name, ok := parseExchangeKey(rest)
 		x, exists := r.view.Exchange(name.vhost, name.name)
+		if !exists {
+			r.forget(key)
+		}
 		if ok = ok && exists && resumeIn(r, s.exchanges, name, retainBasic, key, value); ok {
 			s.exchanges[name].exchange = x
 		}
@@ -98,6 +104,9 @@ func (r *restorer) resume(key string, value []byte) bool {
 	}
 	return false
 }
+
+// forget notes in the week's file that an object was deleted while the node was down.
+func (r *restorer) forget(key string) { (&record{archive: r.Archive, key: key}).forget() }
 
 // decode decodes a saved series. If the week's open step ended while the node was down, it also summarizes that step. The
 // minutes before a crash would otherwise be missing from the charts.

@@ -304,6 +304,7 @@ func update[K comparable](s *Sampler, b *seriesMap[K], keep retention, key K, no
 func updateByName[K comparable](s *Sampler, b *seriesMap[K], keep retention, key K, now int64, readings []Reading) *objectSeries {
 	if old := (*b)[key]; old != nil && int64(old.at) != now && old.counterDecreased(readings) {
 		s.mu.Lock()
+		old.record.forget()
 		old.record.delete()
 		delete(*b, key)
 		s.mu.Unlock()

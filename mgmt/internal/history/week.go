@@ -18,6 +18,8 @@ const (
 	weekBacklog = 4 << 20
 	// expireSteps limits the steps that one save deletes, which matters after a long downtime.
 	expireSteps = 256
+	// clockPatience is how many seconds recording waits for a clock that is behind the file; see rewind.
+	clockPatience = 3600
 )
 
 // week is the coarsest span of the saved series. It is kept only on disk, so it costs no memory for each object: when a
@@ -33,8 +35,10 @@ type week struct {
 	open     [weekShards][]byte // the chunks of the step after header.Until
 	unsaved  []kv.Pair
 	saved    int64 // header.Until as of the last save
-	dirty    bool  // the header has changed since the last save
+	dirty    bool  // the header or the open step has changed since the last save
 	outdated bool  // the file must be cleared
+	// behindSince is the Unix time since which the clock has been over clockPatience behind header.Until, or 0.
+	behindSince int64
 }
 
 // readHeader returns the header in the file, and false if the file has nothing that this node can use.
@@ -61,13 +65,27 @@ func (s *Sampler) openWeek(db *kv.DB, node string, now int64) *week {
 		w.header.Since -= weekAge
 	case !ok:
 		w.begin(now)
-	case h.Until > now+clockSlack:
-		s.log.Warn("discarding the chart history of the last days, which is dated in the future; check the clock", "seconds_ahead", h.Until-now)
-		w.begin(now)
 	default:
+		if h.Until > now+clockSlack {
+			s.log.Warn("pausing the chart history of the last days, which is dated in the future; check the clock", "seconds_ahead", h.Until-now)
+		}
 		w.header, w.saved = h, h.Until
+		w.loadOpen()
 	}
 	return w
+}
+
+// loadOpen reads the chunks of the open step, which have the deletions that forget noted before the node stopped.
+func (w *week) loadOpen() {
+	for shard := range byte(weekShards) {
+		wanted := chunkKey(shard, w.header.Until+weekStep)
+		_ = w.db.Ascend(wanted, func(key, chunk []byte) bool { // the database logs an error
+			if slices.Equal(key, wanted) {
+				w.open[shard] = slices.Clone(chunk)
+			}
+			return false
+		})
+	}
 }
 
 // close closes the database. w may be nil.
@@ -85,6 +103,35 @@ func (w *week) begin(now int64) {
 	w.open, w.unsaved, w.dirty, w.outdated = [weekShards][]byte{}, nil, true, true
 }
 
+// rewind gives up the steps after Unix time now if the clock has been far behind them for clockPatience, and reports whether
+// it did. No step ends while the clock is behind the file. If the clock is wrong, it is usually corrected soon, and nothing is
+// lost. If it stays behind, the file was written with a wrong clock, and waiting could take years.
+func (w *week) rewind(now int64) bool {
+	h := &w.header
+	if h.Until <= now+clockPatience {
+		w.behindSince = 0
+		return false
+	}
+	if w.behindSince == 0 || now < w.behindSince {
+		w.behindSince = now
+	}
+	if now-w.behindSince < clockPatience {
+		return false
+	}
+	h.Until = (now - 1) / weekStep * weekStep
+	h.Since = min(h.Since, h.Until)
+	h.Gaps = slices.DeleteFunc(slices.Clone(h.Gaps), func(g gap) bool { return g.From >= h.Until })
+	if last := len(h.Gaps) - 1; last >= 0 {
+		h.Gaps[last].To = min(h.Gaps[last].To, h.Until+1)
+	}
+	w.unsaved = slices.DeleteFunc(w.unsaved, func(p kv.Pair) bool {
+		end, _ := parseChunkKey(p.Key[0], p.Key)
+		return end > h.Until
+	})
+	w.saved, w.dirty, w.behindSince = min(w.saved, h.Until), true, 0
+	return true
+}
+
 // hasEnded reports whether the open step ended before Unix time now. w may be nil.
 func (w *week) hasEnded(now int64) bool { return w != nil && now > w.header.Until+weekStep }
 
@@ -100,6 +147,7 @@ func (w *week) add(key string, s *series, keep retention) {
 func (r *record) forget() {
 	if r != nil && r.archive.week != nil {
 		r.archive.week.appendObject(r.key, nil)
+		r.archive.week.dirty = true
 	}
 }
 
@@ -168,7 +216,16 @@ func (a *Archive) saveWeek() {
 		return
 	}
 	a.s.sampling.Lock()
+	if w.rewind(a.sampled) {
+		a.s.log.Warn("deleting the chart history that is dated in the future, because the clock has stayed behind it for an hour")
+	}
 	h, saved, chunks, dirty, outdated := w.header, w.saved, slices.Clone(w.unsaved), w.dirty, w.outdated
+	written := len(chunks)
+	for shard, chunk := range w.open { // only deletions so far, of which readers must learn before the step ends
+		if chunk != nil {
+			chunks = append(chunks, kv.Pair{Key: chunkKey(byte(shard), h.Until+weekStep), Value: slices.Clone(chunk)})
+		}
+	}
 	w.dirty, w.outdated = false, false
 	a.s.sampling.Unlock()
 
@@ -177,9 +234,8 @@ func (a *Archive) saveWeek() {
 		err = w.db.Clear()
 		outdated = err != nil
 	}
-	written := len(chunks)
 	if dirty && err == nil {
-		chunks = append(chunks, w.expire(&h)...)
+		chunks = slices.Concat(w.deleteAfter(saved), chunks, w.expire(&h))
 		if w.db.Size() == 0 { // a read may have found the file damaged, and set it aside
 			h.Since = max(h.Since, saved)
 		}
@@ -198,6 +254,22 @@ func (a *Archive) saveWeek() {
 	case dirty:
 		w.header.Since, w.saved, w.unsaved = h.Since, h.Until, slices.Clone(w.unsaved[written:])
 	}
+}
+
+// deleteAfter returns the deletions of the steps that end after Unix time at. Those are the open step, which is
+// written again, and the steps that rewind has given up.
+func (w *week) deleteAfter(at int64) (deletions []kv.Pair) {
+	for shard := range byte(weekShards) {
+		// The database logs an error, which the write that follows meets too.
+		_ = w.db.Ascend(chunkKey(shard, at+weekStep), func(key, _ []byte) bool {
+			_, ok := parseChunkKey(shard, key)
+			if ok {
+				deletions = append(deletions, kv.Pair{Key: slices.Clone(key)})
+			}
+			return ok
+		})
+	}
+	return deletions
 }
 
 // expire advances h.Since, and returns the deletions of the steps before it.

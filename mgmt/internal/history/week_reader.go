@@ -1,14 +1,56 @@
 package history
 
 import (
+	"maps"
 	"slices"
 )
 
-// past is what the week's file has about the objects of one reader.
+// past is what the week's file has about the sum of the objects of one reader. The objects are added up while they are read,
+// so its size does not depend on their number.
 type past struct {
-	now          int64                  // Unix milliseconds
-	since, until int64                  // the Unix times that the file covers
-	objects      []map[Metric][]summary // each list is oldest first
+	now          int64                      // Unix milliseconds
+	since, until int64                      // the Unix times that the file covers
+	steps        map[Metric]map[int64]*step // by the Unix time of their end
+	last         map[Metric]int64           // the newest value of each gauge; nil for several objects
+}
+
+// step is what one metric of all objects did during one step.
+type step struct {
+	change int64
+	peak   peak // the highest of the objects' peaks
+}
+
+// pastObject is the state of one object while the file is read from its newest step to its oldest.
+type pastObject struct {
+	gauges  map[Metric]int64 // the values before the oldest step so far
+	deleted bool             // older steps belong to an earlier object of the same name
+}
+
+// add adds an object's summary, which is older than the object's other summaries so far.
+func (p *past) add(o *pastObject, s summary) {
+	if s.metric >= numMetrics {
+		return
+	}
+	if s.metric.gauge() {
+		if next, ok := o.gauges[s.metric]; ok {
+			s.after = next // differs if the gauge changed in a step that was not recorded
+		} else if p.last != nil {
+			p.last[s.metric] = s.after
+		}
+		o.gauges[s.metric] = s.before
+	}
+	if p.steps[s.metric] == nil {
+		p.steps[s.metric] = map[int64]*step{}
+	}
+	sum := p.steps[s.metric][s.end]
+	if sum == nil {
+		sum = &step{peak: s.peak}
+		p.steps[s.metric][s.end] = sum
+	}
+	sum.change += s.after - s.before
+	if s.metric.exceeds(s.peak.value, sum.peak.value) {
+		sum.peak = s.peak
+	}
 }
 
 // withPast returns r with the summaries of the objects that the archive saves under the keys, if its windows need them.
@@ -52,22 +94,25 @@ func (w *week) read(p *past, keys []string, from int64) gaps {
 	if !ok || err != nil {
 		return nil
 	}
-	var wanted [weekShards]map[string]map[Metric][]summary
-	var objects []map[Metric][]summary
+	var wanted [weekShards]map[string]*pastObject
 	for _, key := range keys {
-		name, object := weekName(key), map[Metric][]summary{}
+		name := weekName(key)
 		shard := shardOf(name)
 		if wanted[shard] == nil {
-			wanted[shard] = map[string]map[Metric][]summary{}
+			wanted[shard] = map[string]*pastObject{}
 		}
-		wanted[shard][name], objects = object, append(objects, object)
+		wanted[shard][name] = &pastObject{gauges: map[Metric]int64{}}
+	}
+	sum := past{now: p.now, since: h.Since, until: h.Until, steps: map[Metric]map[int64]*step{}}
+	if len(keys) == 1 {
+		sum.last = map[Metric]int64{}
 	}
 	for shard, byName := range wanted {
-		if byName != nil && w.readShard(byte(shard), byName, max(from, h.Since), h.Until) != nil {
+		if byName != nil && w.readShard(&sum, byte(shard), byName, max(from, h.Since)) != nil {
 			return nil
 		}
 	}
-	p.since, p.until, p.objects = h.Since, h.Until, objects
+	*p = sum
 	return h.Gaps
 }
 
@@ -75,9 +120,11 @@ func (w *week) read(p *past, keys []string, from int64) gaps {
 // resident memory until it returns.
 const readSpan = 6 * 3600
 
-func (w *week) readShard(shard byte, byName map[string]map[Metric][]summary, from, until int64) error {
-	for ; from < until; from += readSpan {
-		if err := w.readChunks(shard, byName, from, min(from+readSpan, until)); err != nil {
+// readShard adds the steps that end after from to p. It reads the newest first, so that it learns of an object's deletion
+// before it has added the steps of the deleted object.
+func (w *week) readShard(p *past, shard byte, byName map[string]*pastObject, from int64) error {
+	for until := p.until + weekStep; until > from; until -= readSpan { // the open step has the latest deletions
+		if err := w.readChunks(p, shard, byName, max(from, until-readSpan), until); err != nil {
 			return err
 		}
 	}
@@ -85,32 +132,34 @@ func (w *week) readShard(shard byte, byName map[string]map[Metric][]summary, fro
 }
 
 // readChunks adds the summaries of the steps that end after from, and not after until.
-func (w *week) readChunks(shard byte, byName map[string]map[Metric][]summary, from, until int64) error {
-	return w.db.Ascend(chunkKey(shard, from+weekStep), func(key, chunk []byte) bool {
+func (w *week) readChunks(p *past, shard byte, byName map[string]*pastObject, from, until int64) error {
+	return w.db.Descend(chunkKey(shard, until+weekStep), func(key, chunk []byte) bool {
 		end, ok := parseChunkKey(shard, key)
-		if !ok || end > until {
+		if !ok || end <= from {
 			return false
 		}
+		var deleted []*pastObject // summaries that follow a deletion in the same chunk are those of the new object
 		for len(chunk) > 0 {
 			var name, summaries []byte
 			name, chunk = cutField(chunk)
 			summaries, chunk = cutField(chunk)
 			switch object := byName[string(name)]; {
-			case object == nil:
+			case object == nil || object.deleted:
 			case len(summaries) == 0:
-				clear(object)
-			default:
-				decodeSummaries(summaries, end, func(s summary) { object[s.metric] = append(object[s.metric], s) })
+				deleted = append(deleted, object)
+			case end <= p.until:
+				decodeSummaries(summaries, end, func(s summary) { p.add(object, s) })
 			}
+		}
+		for _, object := range deleted {
+			object.deleted = true
 		}
 		return true
 	})
 }
 
 // has reports whether f changed in the steps that were read. p may be nil.
-func (p *past) has(f Metric) bool {
-	return p != nil && slices.ContainsFunc(p.objects, func(o map[Metric][]summary) bool { return o[f] != nil })
-}
+func (p *past) has(f Metric) bool { return p != nil && p.steps[f] != nil }
 
 // extend replaces the samples of f, which come from memory, where the week's file knows better, and adds the peaks. The caller
 // holds the sampler's lock.
@@ -141,26 +190,15 @@ func (r *Reader) replace(s *series, f Metric, w *Window, values []int64) {
 	}
 	// A summary says how far a value was from the object's last one in the file, which the samples in memory still have.
 	last := s.values(r.keep, sum, &Window{last: p.until, step: Interval, n: 1}, r.past.now)[0]
-	if list := p.objects[0][f]; f.gauge() && len(p.objects) == 1 && list != nil { // also right if those samples were lost
-		last = list[len(list)-1].after
+	if saved, ok := p.last[f]; ok { // also right if those samples were lost
+		last = saved
 	}
-	for i := from; i < to; i++ {
-		values[i] = last
-	}
-	for _, object := range p.objects {
-		list := object[f]
-		var change int64
-		next := len(list) - 1
-		for i := to - 1; i >= from; i-- {
-			for ; next >= 0 && list[next].end > w.timeOf(i); next-- {
-				if f.gauge() {
-					change = list[len(list)-1].after - list[next].before
-				} else {
-					change += list[next].after
-				}
-			}
-			values[i] -= change
+	ends := slices.Sorted(maps.Keys(p.steps[f]))
+	for i, next := to-1, len(ends)-1; i >= from; i-- {
+		for ; next >= 0 && ends[next] > w.timeOf(i); next-- {
+			last -= p.steps[f][ends[next]].change
 		}
+		values[i] = last
 	}
 	if f.gauge() {
 		for i := range values {
@@ -188,10 +226,8 @@ func (r *Reader) peaks(s *series, f Metric, p *samples) []int64 {
 			peaks[i] = one.value
 		}
 	}
-	for _, object := range r.past.objects {
-		for _, one := range object[f] {
-			note(one.peak)
-		}
+	for _, one := range r.past.steps[f] {
+		note(one.peak)
 	}
 	if sum := metricTable[f].sum; s.hasHistoryOf(sum...) {
 		fine, _ := NewWindow(r.keep[0].age, Interval, r.past.now)

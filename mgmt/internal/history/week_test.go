@@ -2,6 +2,7 @@ package history
 
 import (
 	"log/slog"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -97,6 +98,116 @@ func TestWeek_ContinuesThroughAFailover(t *testing.T) {
 	for i := 1; i < p.n; i++ {
 		if p.values[i] <= p.values[i-1] || p.peaks[i] <= 0 || p.gaps.cover(p.timeOf(i)) {
 			t.Errorf("sample %d is %d after %d, with the peak %d", i, p.values[i], p.values[i-1], p.peaks[i])
+		}
+	}
+}
+
+// savedSteps returns what the week's file has about the sum of some objects.
+func (f *farm) savedSteps(keys ...string) *past {
+	p := &past{}
+	f.archive.week.read(p, keys, 0)
+	return p
+}
+
+// restart replaces the sampler with one that continues the same files at Unix time now.
+func (f *farm) restart(now int64) {
+	a := f.archive
+	a.Save()
+	f.now, f.Sampler = now, NewSampler(f.all, f.clock, f.log)
+	f.Restore(a.db, a.week.db, a.node)
+}
+
+// setReady samples the ready messages of a virtual host, and lets one step pass.
+func (f *farm) setReady(ready map[string]int64) {
+	for name, value := range ready {
+		f.archive.vhostChanged(name, f.vhosts.update(retainGlobal, name, f.now+Interval, []Reading{{Ready, value}}))
+	}
+	f.run(weekStep, 60)
+}
+
+func TestWeek_SurvivesAClockThatIsBehind(t *testing.T) {
+	f := newFarm(t)
+	f.declare(1, 1)
+	f.run(6*3600, 60)
+	steps := func() int { return len(f.savedSteps(queueKey(0)).steps[Metric(broker.Publish)]) }
+	right, before := f.now, steps()
+	f.restart(right - 365*86400)
+	f.run(1800, 60)
+	f.restart(right)
+	if after := steps(); before == 0 || after < before {
+		t.Fatalf("%d of %d steps are left after the clock was corrected", after, before)
+	}
+
+	f.restart(right - 4*3600) // this clock stays, so the file's last three hours go after one hour
+	f.run(clockPatience+600, 60)
+	f.busy = nil
+	f.run(3600, 60)
+	if p := f.savedSteps(queueKey(0)); p.until != f.now-weekStep || steps() < 36 || steps() > 39 {
+		t.Errorf("the file has %d steps, and ends %d s before now", steps(), f.now-p.until)
+	}
+}
+
+func TestWeek_AddsUpVhostsWithoutTheDeletedOnes(t *testing.T) {
+	f := newFarm(t)
+	f.setReady(map[string]int64{"a": 10, "b": 500})
+	f.vhosts["b"].record.forget()
+	delete(f.vhosts, "b")
+	f.setReady(map[string]int64{"a": 30, "b": 2})
+	f.setReady(map[string]int64{"a": 5})
+	f.run(weekStep, 60)
+	w, _ := NewWindow(4*weekStep, weekStep, f.now*1000)
+	r := f.VhostSum([]string{"a", "b"}, Windows{Lengths: w, Now: f.now * 1000, Past: true})
+	p := r.Measure(Ready, 7, w).samples
+	if !slices.Equal(p.values, []int64{0, 10, 32, 7, 7}) || slices.Max(p.peaks) != 32 || len(r.past.steps[Ready]) != 3 {
+		t.Errorf("the values are %v with the peaks %v, from %d steps", p.values, p.peaks, len(r.past.steps[Ready]))
+	}
+}
+
+func TestWeek_ForgetsAVhostThatWasDeletedWhileTheNodeWasDown(t *testing.T) {
+	f := newFarm(t)
+	f.setReady(map[string]int64{"gone": 10})
+	f.run(weekStep, 60)
+	if !f.savedSteps(vhostPrefix + "gone").has(Ready) {
+		t.Fatal("nothing was saved")
+	}
+	f.restart(f.now + 3600)
+	f.archive.Save()
+	if f.savedSteps(vhostPrefix + "gone").has(Ready) {
+		t.Error("a new virtual host of that name would have the history")
+	}
+}
+
+func TestWeek_ForgetsAtOnceAVhostThatWasReplacedBetweenTwoSamples(t *testing.T) {
+	f := newFarm(t)
+	publish := Metric(broker.Publish)
+	sample := func(count int64) {
+		f.archive.vhostChanged("v", updateByName(f.Sampler, &f.vhosts, retainGlobal, "v", f.now+Interval, []Reading{{publish, count}}))
+	}
+	isSaved := func() bool {
+		f.archive.Save()
+		return f.savedSteps(vhostPrefix + "v").has(publish)
+	}
+	sample(100)
+	f.run(weekStep+60, 60)
+	if !isSaved() {
+		t.Fatal("nothing was saved")
+	}
+	sample(0)
+	if isSaved() {
+		t.Error("the new virtual host has the history of the old one")
+	}
+	f.restart(f.now + 3600)
+	if isSaved() {
+		t.Error("the history is back after a restart")
+	}
+}
+
+func TestWindow_IndexInTheLongestWindow(t *testing.T) {
+	const now = 1_800_000_000
+	for _, step := range []int64{math.MaxInt64, math.MaxInt64 / 7} {
+		w, _ := NewWindow(math.MaxInt64, step, now*1000)
+		if before, after := w.indexAfter(w.last-1), w.indexAfter(now+weekStep); before != w.n-1 || after != w.n {
+			t.Errorf("the indexes are %d and %d in a window of %d samples", before, after, w.n)
 		}
 	}
 }

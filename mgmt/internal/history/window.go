@@ -24,7 +24,10 @@ func (w *Window) indexAfter(at int64) int {
 	if at < w.first() {
 		return 0
 	}
-	return int(min((at-w.first())/w.step+1, int64(w.n)))
+	if at >= w.last { // also keeps the difference below from overflowing in a very long window
+		return w.n
+	}
+	return int((at-w.first())/w.step) + 1
 }
 
 // isOlderThan reports whether the window begins clearly more than age seconds before now, in Unix milliseconds. A window of
