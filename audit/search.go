@@ -2,6 +2,7 @@ package audit
 
 import (
 	"cmp"
+	"context"
 	"encoding/binary"
 	"math"
 	"slices"
@@ -47,16 +48,21 @@ func (t *Trail) Search(q Query) (p Page) {
 }
 
 // Each calls visit with every record whose time is at least from and before to, including those of Observe. The record
-// that was added last comes first. The record is valid only during the call. The error is that of Page.Problem.
-func (t *Trail) Each(from, to time.Time, visit func(*Record)) error {
+// that was added last comes first. The record is valid only during the call. The scan stops when ctx ends.
+// The error is that of Page.Problem, or else that of ctx.
+func (t *Trail) Each(ctx context.Context, from, to time.Time, visit func(*Record)) error {
 	var r Record
-	return t.descend(math.MaxUint64, func(id uint64, value []byte) bool {
+	err := t.descend(math.MaxUint64, func(id uint64, value []byte) bool {
+		if ctx.Err() != nil {
+			return false
+		}
 		if at := timeOf(value); !at.Before(from) && at.Before(to) {
 			r = decode(id, value)
 			visit(&r)
 		}
 		return true
 	})
+	return cmp.Or(err, ctx.Err())
 }
 
 // descend calls consider with the pending records, and then with the stored ones whose ID is below before, until

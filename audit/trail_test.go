@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -215,7 +216,7 @@ func TestTrail_StormOfOneActionEvictsNoOtherAction(t *testing.T) {
 		want(t, trail, Query{Action: "policy"}, "cap")
 		want(t, trail, Query{Action: "node"}, "") // a search leaves out observations
 		var left []string
-		err := trail.Each(time.Time{}, time.Now().Add(time.Hour), func(r *Record) { left = append(left, r.Action+" "+r.Object) })
+		err := trail.Each(t.Context(), time.Time{}, time.Now().Add(time.Hour), func(r *Record) { left = append(left, r.Action+" "+r.Object) })
 		if err != nil || trail.db.Size() > 2000 {
 			t.Errorf("the file has %d bytes: %v", trail.db.Size(), err)
 		}
@@ -224,5 +225,23 @@ func TestTrail_StormOfOneActionEvictsNoOtherAction(t *testing.T) {
 				t.Errorf("%s is not among %q", record, left)
 			}
 		}
+	}
+}
+
+func TestEach_StopsWhenTheContextEnds(t *testing.T) {
+	db := kv.New(filepath.Join(t.TempDir(), "audit.db"), kv.Options{})
+	defer db.Close()
+	trail := New(db)
+	add(trail, "queue.put", "done", "a")
+	add(trail, "queue.put", "done", "b")
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	visits := 0
+	err := trail.Each(ctx, time.Time{}, time.Now().Add(time.Hour), func(*Record) {
+		visits++
+		cancel()
+	})
+	if visits != 1 || err == nil {
+		t.Errorf("%d visits, and the error %v", visits, err)
 	}
 }

@@ -96,7 +96,7 @@ func (c *call) sendJSON(v any) error {
 	return c.respond(http.StatusOK, func(e *encoder) { e.Value(jsonOf(v), nil) })
 }
 
-// ownPart reads this node's trail with the caller's permissions.
+// ownPart reads this node's trail with the caller's permissions. That scans the whole file, so it takes a turn.
 func (c *call) ownPart(q *timeline.Query) timeline.Part {
 	if c.s.trail == nil {
 		return timeline.Part{Problem: "it keeps no history"}
@@ -109,7 +109,11 @@ func (c *call) ownPart(q *timeline.Query) timeline.Part {
 		}
 		v.MayEnter = func(vhost string) bool { return enterable[vhost] }
 	}
-	part := timeline.Read(c.s.trail, c.s.broker.NodeName(), q, &timeline.Viewer{
+	if c.takeTurn() != nil {
+		return timeline.Part{Problem: noAnswer}
+	}
+	defer c.endTurn()
+	part := timeline.Read(c.r.Context(), c.s.trail, c.s.broker.NodeName(), q, &timeline.Viewer{
 		User: v.User, Administrator: v.Administrator, Monitor: v.Monitor, Policymaker: c.tags.Has(auth.Policymaker), MayEnter: v.MayEnter,
 		SeesFinding: func(code, vhost, user string) bool {
 			i := slices.IndexFunc(findings.Kinds, func(k *findings.Kind) bool { return k.Code == code })

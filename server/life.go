@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"log/slog"
@@ -54,7 +55,7 @@ func beginLife(dataDir string, began time.Time, trail *audit.Trail, node, versio
 // time, and a crash must not appear before what the node did.
 func lastSign(trail *audit.Trail, touched, restarted time.Time) time.Time {
 	last := touched
-	_ = trail.Each(touched, restarted.Truncate(time.Millisecond), func(r *audit.Record) { // without the file, the marker's time has to do
+	_ = trail.Each(context.Background(), touched, restarted.Truncate(time.Millisecond), func(r *audit.Record) { // without the file, the marker's time has to do
 		isSameRun := r.Time.Sub(touched) <= touchInterval // a release that ignores the marker may have run since
 		if isSameRun && r.Time.After(last) {
 			last = r.Time

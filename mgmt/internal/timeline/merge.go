@@ -8,6 +8,7 @@ const copyWindow = 45_000
 
 // Merge returns one page of the events in the parts, newest first, and the cursor of the next page, or "".
 func Merge(parts []Part, q *Query) (events []Event, cursor string) {
+	dropDeleted(parts)
 	var entries []*Entry
 	var horizon Position
 	for _, part := range parts {

@@ -1,6 +1,8 @@
 package timeline
 
 import (
+	"context"
+	"math"
 	"regexp"
 	"slices"
 	"strings"
@@ -36,21 +38,25 @@ type Part struct {
 	// entries go further back, so that Merge can recognize copies.
 	Horizon Position
 	Problem string // why the node's trail is incomplete, or ""
+	// Deleted has the Unix ms at which each of the viewer's virtual hosts was last deleted through this node. It is empty for
+	// an administrator.
+	Deleted map[string]int64 `json:",omitempty"`
 }
 
 // Entry is an event with what Merge needs to know of it.
 type Entry struct {
 	Event
 	At      Position
+	Began   int64  // Unix ms; see began
 	Subject string `json:",omitempty"` // of a shared event: the finding, or the node that failed
 	State   string `json:",omitempty"` // what has become of the subject
 }
 
 // Read returns the part of the node with the given name and trail.
 //
-// It reads the whole period, because records are not in the order of their times: a crash is recorded at the next start,
-// and a clock can be set back.
-func Read(trail *audit.Trail, node string, q *Query, v *Viewer) Part {
+// It reads the whole trail, because records are not in the order of their times: a crash is recorded at the next start,
+// and a clock can be set back. If ctx ends before that, the part has a Problem.
+func Read(ctx context.Context, trail *audit.Trail, node string, q *Query, v *Viewer) Part {
 	until := q.To
 	if q.Before != (Position{}) {
 		until = min(until, q.Before.Time+1)
@@ -58,8 +64,16 @@ func Read(trail *audit.Trail, node string, q *Query, v *Viewer) Part {
 	f := filter{Query: q, patterns: map[string]bool{}}
 	var own, shared []match
 	var part Part
-	err := trail.Each(time.UnixMilli(q.From-copyWindow), time.UnixMilli(until), func(r *audit.Record) {
+	from, to := q.From-copyWindow, until
+	if !v.Administrator { // a virtual host may have been deleted outside the period
+		from, to = 0, math.MaxInt64
+	}
+	err := trail.Each(ctx, time.UnixMilli(from), time.UnixMilli(to), func(r *audit.Record) {
+		part.noteDeletion(r, v)
 		at := Position{r.Time.UnixMilli(), r.ID, node}
+		if at.Time < q.From-copyWindow || at.Time >= until {
+			return
+		}
 		if q.Before != (Position{}) && at.compare(q.Before) >= 0 {
 			return
 		}
@@ -67,7 +81,7 @@ func Read(trail *audit.Trail, node string, q *Query, v *Viewer) Part {
 		if !isShared && (at.Time < q.From || at.compare(part.Horizon) < 0) {
 			return
 		}
-		if isHidden(r, node) || !f.matches(r) || !v.sees(r) {
+		if isHidden(r, node) || !f.matches(r) || !v.sees(r) || part.hasDeletedSince(r.Vhost, at.Time) {
 			return
 		}
 		if isShared {
@@ -86,7 +100,9 @@ func Read(trail *audit.Trail, node string, q *Query, v *Viewer) Part {
 	shared = part.keepNewestShared(shared, q)
 	for _, matches := range [][]match{own, shared} {
 		for i := range matches {
-			part.Entries = append(part.Entries, describe(&matches[i].record, matches[i].at, v))
+			entry := describe(&matches[i].record, matches[i].at, v)
+			entry.Began = began(&matches[i].record)
+			part.Entries = append(part.Entries, entry)
 		}
 	}
 	return part

@@ -1,6 +1,7 @@
 package timeline
 
 import (
+	"context"
 	"encoding/json"
 	"math"
 	"slices"
@@ -91,7 +92,8 @@ type Recorder struct {
 func NewRecorder(trail *audit.Trail, started time.Time) *Recorder {
 	rec := &Recorder{trail: trail, started: started, open: map[string]*openFinding{}}
 	seen := map[string]bool{}
-	_ = trail.Each(time.Time{}, time.UnixMilli(math.MaxInt64), func(r *audit.Record) { // an unreadable trail shows no open findings
+	// An unreadable trail shows no open findings.
+	_ = trail.Each(context.Background(), time.Time{}, time.UnixMilli(math.MaxInt64), func(r *audit.Record) {
 		if rec.down.IsZero() && (r.Action == "node.stop" || r.Action == "node.crash") {
 			rec.down = r.Time
 		}

@@ -51,7 +51,7 @@ func all(t testing.TB, q Query, v *Viewer, trails ...*audit.Trail) (events []Eve
 	for {
 		var parts []Part
 		for i, trail := range trails {
-			parts = append(parts, Read(trail, fmt.Sprint("node-", i), &q, v))
+			parts = append(parts, Read(t.Context(), trail, fmt.Sprint("node-", i), &q, v))
 		}
 		page, cursor := Merge(parts, &q)
 		events = append(events, page...)
@@ -196,7 +196,7 @@ func BenchmarkRead_FullTrail(b *testing.B) {
 		q.To, q.Limit = math.MaxInt64, 1000
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
-				if events, _ := Merge([]Part{Read(trail, "n", &q, administrator)}, &q); len(events) == 0 {
+				if events, _ := Merge([]Part{Read(b.Context(), trail, "n", &q, administrator)}, &q); len(events) == 0 {
 					b.Fatal("no events")
 				}
 			}
