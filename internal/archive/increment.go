@@ -26,6 +26,10 @@ type Request struct {
 	Table       bool            `json:"table,omitempty"`       // also send the retained messages and the wills
 	Exclude     string          `json:"exclude,omitempty"`     // a regular expression for the names of queues to leave out
 	Held        map[string]Held `json:"held,omitempty"`        // by Copy.Key
+
+	// HoldGate lifts the limit on how long dead letters wait for the snapshots. Without it, a cluster that always needs longer
+	// would never get a complete point.
+	HoldGate bool `json:"hold_gate,omitempty"`
 }
 
 // Held is what a standby has of one copy.
@@ -79,6 +83,8 @@ type Increment struct {
 	Definitions string `json:"definitions"`
 	// Copies describes the first sources of the manifest.
 	Copies []Copy `json:"copies"`
+	// Unreached names the delayed and retained messages that only a node which is down has, in words for an operator.
+	Unreached []string `json:"unreached,omitempty"`
 	// DownNodes has the IDs of the nodes that did not take part.
 	DownNodes []string `json:"down_nodes,omitempty"`
 }

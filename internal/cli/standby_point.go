@@ -46,7 +46,14 @@ func gapsOf(e *standby.Export) (gaps []string) {
 		gaps = append(gaps, fmt.Sprintf("The point has no messages of the queues that match %s, because of --exclude.", e.Exclude))
 	}
 	for _, stale := range e.Stale[:min(len(e.Stale), mostNamed)] {
-		gaps = append(gaps, "Its node was down, so "+describeStale(stale)+".")
+		gap := "Its node was down, so " + describeStale(stale) + "."
+		if stale.Lacking > 0 {
+			gap += " An earlier point may have a whole copy, which amqpd restore --at --queue brings back."
+		}
+		gaps = append(gaps, gap)
+	}
+	if e.Unreached != "" {
+		gaps = append(gaps, "A node was down, so the point may lack "+e.Unreached+".")
 	}
 	if more := len(e.Stale) - mostNamed; more > 0 {
 		gaps = append(gaps, fmt.Sprintf("The nodes of %s were down too.", terminal.Counted(int64(more), "other queue")))

@@ -87,6 +87,9 @@ func (*standbySwitch) takePoint(site *newSite) (*standby.Directory, *standby.Exp
 	if err == nil && len(export.Stale) > 0 {
 		err = fmt.Errorf("a node of the primary is down, so %s; a switchover would lose its later messages", describeStale(export.Stale[0]))
 	}
+	if err == nil && export.Unreached != "" {
+		err = fmt.Errorf("a node of the primary is down, so a switchover could lose %s", export.Unreached)
+	}
 	if err != nil {
 		d.Close()
 		return nil, nil, err

@@ -32,6 +32,8 @@ const (
 	tableInterval = time.Minute
 	// retryPause is the longest pause after a round that has failed, or whose gate did not hold.
 	retryPause = 2 * time.Second
+	// gateFailures is the number of rounds in a row whose gate may fail, before the next round sets archive.Request.HoldGate.
+	gateFailures = 5
 	// lockName is the file that a running standby has locked.
 	lockName = ".lock"
 )
@@ -62,6 +64,7 @@ type Follower struct {
 	notes     map[string]seqset.Set // guarded by turn: by key. After a restart, the messages with notes are simply sent again
 	lastTable time.Time             // guarded by turn
 	confirmed time.Time             // guarded by turn: the time of the latest round
+	unheld    int                   // guarded by turn: the rounds in a row that lacked nothing, but whose gate did not hold
 
 	mu     sync.Mutex
 	status Status // guarded by mu
@@ -187,6 +190,7 @@ func (f *Follower) Round(ctx context.Context, withTable bool) (Point, error) {
 	defer f.turn.Unlock()
 	request := f.request()
 	request.Table = request.Table || withTable
+	request.HoldGate = f.unheld >= gateFailures
 	var point Point
 	err := f.primary.try(ctx, func(node *nodeclient.Client) error {
 		began := time.Now()
@@ -195,6 +199,10 @@ func (f *Follower) Round(ctx context.Context, withTable bool) (Point, error) {
 			return err
 		})
 	})
+	f.unheld++
+	if err != nil || point.Complete || point.Lacking > 0 {
+		f.unheld = 0
+	}
 	if ctx.Err() == nil {
 		f.noteRound(point, err)
 	}

@@ -22,7 +22,8 @@ type Point struct {
 
 	ClusterID string `json:"cluster_id"`
 	Cluster   string `json:"cluster"`
-	Exclude   string `json:"exclude,omitempty"` // the pattern of the queues whose messages are left out
+	Exclude   string `json:"exclude,omitempty"`   // the pattern of the queues whose messages are left out
+	Unreached string `json:"unreached,omitempty"` // see archive.Increment
 }
 
 // index ends a file, and says what its frames mean. For a full file, the point before it is empty.

@@ -10,8 +10,10 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
+	"amqpd/cluster/meta"
 	"amqpd/internal/archive"
 	"amqpd/internal/seqset"
 )
@@ -116,6 +118,9 @@ func (r *round) findEarlier(a *arrival) {
 	if a.earlier != nil {
 		same := a.earlier.Source
 		same.Messages = a.Source.Messages
+		if strings.HasPrefix(a.Source.Name, meta.RetiredPrefix) { // a queue that is retired keeps its ID and its entries
+			same.Name = a.Source.Name
+		}
 		if same == a.Source {
 			return
 		}
@@ -286,6 +291,7 @@ func (r *round) endTable(a *arrival) error {
 func (r *round) end() {
 	x, increment := &r.index, r.manifest.Increment
 	x.ClusterID, x.Cluster, x.Runs, x.Positions = increment.ClusterID, r.manifest.Cluster, increment.Runs, r.manifest.Positions
+	x.Unreached = strings.Join(increment.Unreached, ", ")
 	unlisted := maps.Clone(r.before.copies)
 	for i := range r.arrivals {
 		a := &r.arrivals[i]
@@ -343,7 +349,7 @@ func (r *round) changesAnything() bool {
 	x, before := &r.index, r.before
 	samePositions := len(x.Positions)+len(before.positions) == 0 || reflect.DeepEqual(x.Positions, before.positions)
 	return x.Definitions != nil || len(x.Changes)+len(x.Removed) > 0 || !samePositions ||
-		(x.Complete && !before.Complete) || x.Exclude != before.Exclude
+		(x.Complete && !before.Complete) || x.Exclude != before.Exclude || x.Unreached != before.Unreached
 }
 
 // notes returns the notes that the standby knows after the round, by the key of their copy.

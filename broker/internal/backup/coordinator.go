@@ -102,6 +102,9 @@ func (k *attempt) prepare() (retry bool, err error) {
 	if err := k.takeSnapshots(before); err != nil {
 		return true, err
 	}
+	if k.Increment != nil {
+		k.manifest.Increment.Unreached = slices.Clone(missing)
+	}
 	k.view = k.node.View()
 	for _, n := range k.nodes {
 		for _, p := range n.parts {
@@ -177,7 +180,7 @@ func (k *attempt) takeSnapshots(before *meta.View) error {
 	case k.Increment != nil:
 		k.manifest.Increment.GateHeld = held
 	case !held:
-		return errors.New("messages moved between queues while a slow node took its snapshots")
+		return errMoved
 	}
 	return nil
 }
@@ -194,7 +197,10 @@ func (p Part) endedBetween(before, after *meta.View) bool {
 	return is.Retired() && (!existed || !was.Retired())
 }
 
-var errMissing = errors.New(apitext.BackupNodeDown)
+var (
+	errMissing = errors.New(apitext.BackupNodeDown)
+	errMoved   = errors.New("messages moved between queues while a slow node took its snapshots")
+)
 
 // listSources fills in the manifest's sources and maps the nodes' parts to them. It returns the queues
 // that no node has a snapshot of.

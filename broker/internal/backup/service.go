@@ -64,6 +64,15 @@ type Options struct {
 	Increment *archive.Request // only what a standby lacks; see WriteIncrement
 }
 
+// limitsGate reports whether an attempt reopens the gate after gateLimit. A backup must succeed also where the nodes always
+// need longer, so it gives the limit up after a while. A standby decides that for itself, from its earlier rounds.
+func (o *Options) limitsGate(sinceFirstAttempt time.Duration) bool {
+	if o.Increment != nil {
+		return !o.Increment.HoldGate
+	}
+	return sinceFirstAttempt < limitedAttempts
+}
+
 // Write writes an archive. If messages are on a node that is down, it fails with peer.ErrUnavailable before it writes
 // anything, unless the archive may be partial.
 func (b *Service) Write(ctx context.Context, w io.Writer, o Options) error {
@@ -77,11 +86,10 @@ func (b *Service) Write(ctx context.Context, w io.Writer, o Options) error {
 func (b *Service) write(ctx context.Context, w io.Writer, o Options, wait time.Duration) error {
 	for began := time.Now(); ; {
 		k := &attempt{Service: b, request: request{Options: o}, isEarlier: !b.node.Allows(peer.FeatureAfter080)}
-		// A standby tries again in its next round, but a backup must succeed also where the nodes always need longer.
-		k.Limited = !k.isEarlier && (o.Increment != nil || time.Since(began) < limitedAttempts)
+		k.Limited = !k.isEarlier && o.limitsGate(time.Since(began))
 		k.ctx, k.close = context.WithCancel(ctx)
 		retry, err := k.prepare()
-		retry = retry && time.Since(began) < wait
+		retry = retry && (time.Since(began) < wait || (k.Limited && errors.Is(err, errMoved))) // until an attempt had no limit
 		if err == nil || (o.Partial && !retry && errors.Is(err, errMissing)) {
 			err := k.write(w)
 			k.close()

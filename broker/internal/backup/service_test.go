@@ -188,6 +188,35 @@ func TestWriteIncrement_BesideASlowNode(t *testing.T) {
 	})
 }
 
+func TestWriteIncrement_HoldsTheGateOnRequest(t *testing.T) {
+	withService(t, time.Second, func(t *testing.T, _ *parttest.Cluster, s *Service) {
+		var answer bytes.Buffer
+		if err := s.WriteIncrement(t.Context(), &answer, &archive.Request{Budget: 1, HoldGate: true}); err != nil {
+			t.Fatal(err)
+		}
+		if r, err := archive.NewReader(&answer); err != nil || !r.Manifest.Increment.GateHeld {
+			t.Errorf("the gate did not hold beside a slow node: %v", err)
+		}
+	})
+}
+
+func TestWriteIncrement_NamesWhatOnlyADownNodeHas(t *testing.T) {
+	withService(t, gateLimit/2, func(t *testing.T, c *parttest.Cluster, s *Service) {
+		c.Apply(t, meta.RecordDelayed("1", true), meta.FenceNode{ID: "1", Process: 1})
+		var answer bytes.Buffer
+		if err := s.WriteIncrement(t.Context(), &answer, &archive.Request{Budget: 1}); err != nil {
+			t.Fatal(err)
+		}
+		r, err := archive.NewReader(&answer)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := r.Manifest.Increment.Unreached; len(got) != 1 || !strings.HasPrefix(got[0], "the delayed messages on") {
+			t.Errorf("the increment names %q", got)
+		}
+	})
+}
+
 func TestShareBudget(t *testing.T) {
 	list := []*taking{{need: 5000}, {need: 0}, {need: 100}, {need: 0}, {need: 9000}}
 	shareBudget(list, 1100)

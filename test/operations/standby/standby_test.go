@@ -184,6 +184,22 @@ func TestRollback_OfThePrimarysDisk(t *testing.T) {
 	says(t, strings.Join(s.Read(before)["queue 'q' in vhost '/'"], " "), "lost/9")
 }
 
+// A queue that ends while it has dead letters is retired under another name, and keeps the entries that the standby holds.
+func TestRetiredQueue_ContinuesItsCopy(t *testing.T) {
+	t.Parallel()
+	n := amqpd.Start(t)
+	fill(t, n, "pay", amqp.Table{
+		"x-queue-type": "quorum", "x-message-ttl": 0, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "missing",
+		"x-dead-letter-strategy": "at-least-once", "x-overflow": "reject-publish",
+	}, "p", 3, 10)
+	n.Shows("/api/queues/%2F/pay", `"messages_dlx":3`)
+	s := points.Start(t, amqpd, points.URL(n))
+	s.Equals(n)
+	n.Ask(http.MethodPatch, "/api/queues/%2F/pay/arguments", `{"arguments":{"x-expires":100}}`)
+	n.Shows("/api/queues?columns=name", `amq\.retired\.`)
+	must.Equal(t, s.Equals(n).Messages, 3)
+}
+
 func TestAnotherCluster_ChangesNoFile(t *testing.T) {
 	t.Parallel()
 	n, other := amqpd.Start(t), amqpd.Start(t)
