@@ -90,7 +90,7 @@ func putSetting(c *call) error {
 	}
 	for _, s := range c.s.settings.Settings() {
 		if s.Name == name {
-			c.audited("setting.put", "", name, "value="+s.Value) // the displayed value, which hides secrets
+			c.audited("setting.put", "", name, "value="+s.Value+" node="+c.s.broker.NodeName()) // the displayed value, which hides secrets
 		}
 	}
 	return c.noContent()

@@ -177,9 +177,7 @@ func (s *Sampler) sampleNodes(now int64) {
 		s.archive.totalChanged()
 	}
 	for i := range list {
-		if list[i].Known {
-			s.nodes.update(retainGlobal, list[i].Name, now, NodeReadings(&list[i]))
-		}
+		s.sampleNode(&list[i], now)
 		for j := range list[i].Links {
 			l := &list[i].Links[j]
 			s.links.update(retainGlobal, linkName{list[i].Name, l.Node}, now, LinkReadings(l))
@@ -187,6 +185,26 @@ func (s *Sampler) sampleNodes(now int64) {
 	}
 	s.nodes.dropUnseen(now)
 	s.links.dropUnseen(now)
+}
+
+// absentNode has the readings of a member that does not answer. A node that runs never has 0 of any of these.
+var absentNode = []Reading{{Files, 0}, {Sockets, 0}, {Processes, 0}, {Memory, 0}, {DiskFree, 0}}
+
+// sampleNode records one member. A member that is down keeps its history, because the minutes before a crash are what an
+// operator looks for. REQUIRES mu.
+func (s *Sampler) sampleNode(n *nodes.Node, now int64) {
+	past := s.nodes.find(n.Name)
+	if !n.Known {
+		if past != nil {
+			s.nodes.update(retainGlobal, n.Name, now, absentNode)
+		}
+		return
+	}
+	readings := NodeReadings(n)
+	if past != nil {
+		past.restartCounters(readings)
+	}
+	s.nodes.update(retainGlobal, n.Name, now, readings)
 }
 
 // sampleObjects records the connections and queues that changed. It drops deleted objects, except

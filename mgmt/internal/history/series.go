@@ -78,6 +78,15 @@ func (s *series) counterDecreased(readings []Reading) bool {
 	return false
 }
 
+// restartCounters lets the history of each counter that has decreased go on rising. Its process has restarted, and counts from zero.
+func (s *series) restartCounters(readings []Reading) {
+	for _, r := range readings {
+		if l := s.entry(r.metric); l != nil && r.value < l.value && !r.metric.gauge() {
+			l.rebase(0)
+		}
+	}
+}
+
 // rebase sets a counter to value without causing a jump in its history.
 func (l *entry) rebase(value int64) {
 	if l.tracks != nil {

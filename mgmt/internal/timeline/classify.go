@@ -27,6 +27,11 @@ func isRefusal(r *audit.Record) bool {
 	return r.Outcome == "refused" && r.Action != "backup" && r.Action != "transfer.end"
 }
 
+// isBulkDeletion reports whether a record is the beginning or the end of a transfer that deletes the matches.
+func isBulkDeletion(r *audit.Record) bool {
+	return noun(r.Action) == "transfer" && field(r.Detail, "action") == "delete"
+}
+
 // isByHand reports whether a person or a script has acted, as opposed to an application or the node.
 func isByHand(r *audit.Record) bool { return r.Via == "http" || r.Via == "socket" }
 
@@ -80,13 +85,15 @@ func nodeOf(r *audit.Record) string {
 func isRoutine(r *audit.Record) bool {
 	switch {
 	case isFinding(r):
-		return r.Severity == info
+		return r.Severity == info && r.Action != findingPrefix+"losing" // a limit that drops messages may be a mistake
 	case isFailover(r):
 		return r.Action != "failover.down" && r.Detail == "" // the node's own record of its start says more
 	case r.Outcome == "refused":
 		return isRefusal(r)
 	case r.Via == "node":
 		return true
+	case isBulkDeletion(r): // after a crash, its beginning is its only record
+		return false
 	}
 	switch r.Action {
 	case "login", "logout", "queue.put", "exchange.put", "binding.put", "message.publish", "message.consume", "trace.start",

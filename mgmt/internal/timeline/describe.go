@@ -124,7 +124,7 @@ func (e *Entry) describeAction(r *audit.Record, v *Viewer) {
 	if r.Outcome == "refused" && !isRefusal(r) {
 		did += ", which failed"
 	}
-	if !e.Routine && (r.Outcome == "refused" || destructive[r.Action]) {
+	if !e.Routine && (r.Outcome == "refused" || destructive[r.Action] || isBulkDeletion(r)) {
 		e.Severity = warning
 	}
 	e.Text = who + " " + did + "."
@@ -151,7 +151,14 @@ func deed(r *audit.Record) (did, detail string) {
 		return "purged " + messages(field(r.Detail, "messages")) + " from queue " + object, ""
 	case "message.delete":
 		return "deleted " + messages(field(r.Detail, "messages")) + " from queue " + object, ""
+	case "transfer.begin":
+		if isBulkDeletion(r) {
+			return "began to delete messages from queue " + object, ""
+		}
 	case "transfer.end":
+		if isBulkDeletion(r) {
+			return "deleted " + messages(field(r.Detail, "moved")) + " from queue " + object, r.Detail
+		}
 		return "ran a " + field(r.Detail, "action") + " of " + messages(field(r.Detail, "moved")) + " from queue " + object, r.Detail
 	case "policy.put", "operator-policy.put":
 		_, definition, _ := strings.Cut(r.Detail, " definition=")

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"amqpd/test/internal/must"
+
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 )
@@ -74,4 +76,27 @@ func TestTimeline_FiveIncidentsOfANight(t *testing.T) {
 	p.press("Reset filters")
 	p.press("Queue orders")
 	p.is("orders")
+}
+
+// The minutes before a crash are what an operator looks for, so the other nodes must not forget them.
+func TestCharts_KeepThePastOfANodeThatCrashed(t *testing.T) {
+	nodes := cluster(t, 3)
+	const memory = "/api/nodes/amqpd@n2?node_stats_age=600&node_stats_incr=5&columns=mem_used_details"
+	const used, absent = `"sample":[1-9]\d*,[^{]*\{`, `"sample":0,[^{]*\{`
+	nodes[0].Shows(memory, used+used)
+	nodes[1].Kill()
+	nodes[0].Shows("/api/nodes/amqpd@n2", `"running":false`)
+	down := time.Now().UnixMilli()
+	must.Eventually(t, "a sample without the node", func() bool {
+		var own struct {
+			Memory struct{ Samples []struct{ Timestamp int64 } } `json:"mem_used_details"`
+		}
+		nodes[0].api(http.MethodGet, "/nodes/amqpd@n1?node_stats_age=5&node_stats_incr=5", nil, &own)
+		return len(own.Memory.Samples) > 1 && own.Memory.Samples[1].Timestamp > down
+	})
+	nodes[1].Restart()
+	nodes[0].Shows(memory, used+"("+absent+")+"+used)
+	p := nodes[0].asGuest()
+	p.visit("nodes", "amqpd@n2")
+	p.says("Gaps: no data")
 }

@@ -23,7 +23,7 @@ const foldFrom = 4;
 const foldGap = 15 * 60 * 1000;
 
 /** @param {TimelineEvent} e */
-const likeness = (e) => [e.kind, e.phase, e.severity, e.vhost, e.user].join('\n');
+const likeness = (e) => [e.kind, e.phase, e.severity, e.vhost, e.user, e.text.endsWith('after a crash.')].join('\n');
 
 /**
  * Folds each series of similar events into one row, so that a storm does not bury what else happened.

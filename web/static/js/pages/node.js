@@ -83,9 +83,18 @@ function Actions({ node: n, range }) {
     ${may.administer() && member && html`<${NodeActions} node=${member} />`}`;
 }
 
+// withGaps returns the history of a figure. The samples have no memory where the node was down, or had not joined yet. Those
+// are gaps, because a line at zero would suggest a full disk.
+function withGaps(node, key) {
+  const details = node[`${key}_details`];
+  const isAbsent = (i) => node.mem_used_details?.samples?.[i]?.sample === 0;
+  const samples = details?.samples?.map((s, i) => (isAbsent(i) ? { timestamp: s.timestamp, sample: 0, gap: true } : s));
+  return details && { ...details, samples };
+}
+
 function Used({ node, row: [title, key, words, limit, format] }) {
   const bound = typeof node[limit] === 'number' ? `, ${words} ${format(node[limit])}` : '';
-  const series = [{ label: title, details: node[`${key}_details`], now: node[key], low: key === 'disk_free' }];
+  const series = [{ label: title, details: withGaps(node, key), now: node[key], low: key === 'disk_free' }];
   return html`<${Chart} id=${`node.${key}`} title=${title + bound} format=${format} series=${series} />`;
 }
 
