@@ -55,6 +55,45 @@ func purging(t *traffic) {
 	}()
 }
 
+// discarding has a backlog whose messages an operator counts now and then, and deletes a little later.
+func discarding(t *traffic) {
+	t.mayRemove = t.mayBePurged
+	consumers(1)(t)
+	go func() {
+		for time.Sleep(3 * time.Second); !t.w.ending; t.rest(anyOf(time.Second, 4*time.Second, 40*time.Second)) {
+			err := t.discard(t.w.anyNode())
+			t.w.logf("  operator: deletes the counted messages of %s: %v", t.name, err)
+		}
+	}()
+}
+
+// discard does what amqpd queue discard does. No message that was sent after the count may be lost, and a deletion that is
+// reported as done must have removed for good what was confirmed before the count.
+func (t *traffic) discard(n *node) error {
+	route, request := queuePath(t.name)+"/transfers", object{"action": "delete", "filter": object{}}
+	var preview struct {
+		LastPosition uint64 `json:"last_position"`
+	}
+	began := t.w.now()
+	if err := n.request("POST", "preview/"+route, request, &preview); err != nil || preview.LastPosition == 0 {
+		return err
+	}
+	t.purged = t.w.now()
+	time.Sleep(rand.N(2 * time.Second)) // the question is open
+	request["last_position"] = preview.LastPosition
+	var transfer struct{ ID, State string }
+	err := n.request("POST", route, request, &transfer)
+	for err == nil && transfer.State == "running" {
+		time.Sleep(20 * time.Millisecond)
+		err = n.request("GET", "transfers/"+transfer.ID, nil, &transfer)
+	}
+	if transfer.State == "done" {
+		t.purgedBefore(began)
+		t.w.logf("  operator: the deletion from %s is done", t.name)
+	}
+	return err
+}
+
 // renewal is something that a client removes and restores, again and again.
 type renewal struct {
 	name            string

@@ -150,6 +150,7 @@ var flows = []flow{
 	// Queues that remove messages.
 	{name: "short-lived", expiration: lifetime, start: shortLived, rules: ordered, late: true, varies: anyReplicated | anyRoute},
 	{name: "purged", start: purging, rules: flagged, late: true, fifo: true, varies: anyReplicated | anyUse},
+	{name: "discarded", start: discarding, rules: flagged, late: true, fifo: true, varies: anyReplicated},
 	{
 		name: "poisoned", start: poisoned, arguments: object{
 			"x-delivery-limit": deliveryLimit, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "poisoned.out",

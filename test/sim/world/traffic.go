@@ -27,7 +27,7 @@ type traffic struct {
 
 	opened        time.Duration   // when its consumers began
 	interruptions []time.Duration // when one of them ended
-	purged        time.Duration   // when a leader last purged its queue
+	purged        time.Duration   // when a leader last purged its queue, or counted messages for a deletion
 	atomic        bool            // no fault can leave a message in two of its queues
 	rereading     bool            // its stream is being read once more
 
