@@ -221,7 +221,9 @@ func (w *World) readRecovered(q *meta.Queue) {
 		return receive(ch, q.Name, arguments, func(d amqp.Delivery) error {
 			if len(d.Body) > 0 && string(d.Body) != tenantFiller {
 				m := w.identify(d.Body)
-				m.arrived = m.arrived || !meta.Recovered(q) || !w.confirmedInForcedEra(m)
+				if !m.arrived && (!meta.Recovered(q) || !w.confirmedInForcedEra(m)) {
+					m.arrived, m.delivered = true, w.now() // a publish that was resent to the new leader may still arrive there
+				}
 			}
 			return d.Ack(false)
 		})
