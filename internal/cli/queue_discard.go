@@ -15,8 +15,8 @@ func queueDiscardCommand() *cobra.Command {
 		Use:   "discard QUEUE",
 		Short: "Delete the messages of a queue that match conditions",
 		Long: "Delete the ready messages that match all conditions, oldest first. They are not dead-lettered.\n" +
-			"The command counts the matches and asks first, and deletes neither more nor newer ones than it has counted.\n" +
-			"To keep a copy, run amqpd queue peek --all --json with the same conditions before.",
+			"The command counts the matches and asks first. It deletes neither more nor newer messages than it\n" +
+			"has counted. To keep a copy, first run amqpd queue peek --all --json with the same conditions.",
 		Example: `  amqpd queue discard orders.dead --reason expired --source orders --dry-run
   amqpd queue discard orders.dead --selector "tenant IN ('test', 'demo')" --yes`,
 	}, m.discard)

@@ -108,7 +108,7 @@ var samples = map[string]sample{
 	}, func(c *client) {
 		c.equal("the bytes are kept", bytes.HasSuffix(native.Take(c.t, c.Addr, "/queues/native"), native.Bare("exact")), true)
 	}},
-	"stream messages": {"Chunk End", func(c *client) {
+	"stream messages": {"Chunk End Restart Mark", func(c *client) {
 		c.declare("log", stream)
 		c.put("log", "0", nil)
 	}, func(c *client) {
