@@ -119,7 +119,7 @@ func TestNodeIsReplaced(t *testing.T) {
 	nodes[2].Restart()
 	p := nodes[0].asGuest()
 	p.visit("queues", "/", "mail")
-	p.says("Its only in-sync replica was lost with amqpd@n3")
+	p.says("Its only replica was lost with amqpd@n3")
 	p.until("the button", "(() => { const e = document.querySelector('[aria-label^=\"Force promote\"]'); e?.click(); return !!e; })()")
 	p.fill("Type “mail” to confirm", "mail")
 	p.press("Force promote")
