@@ -50,6 +50,7 @@ var edits = []edit{
 	begin("os/exec.go", "Getpid", "return 1"),
 	begin("amqpd/memory/*.go", "Resident", "return 64 << 20, nil"),
 	begin("amqpd/memory/*.go", "Total", "return 4 << 30"),
+	replace("amqpd/broker/view_queue.go", "int64(q.core.Footprint())", "0"), // it varies between runs, and changes the size of reports
 	begin("amqpd/broker/internal/procstat/*.go", "ReadRuntime", "return"),
 	replace("amqpd/broker/view_*.go", "runtime.NumGoroutine()", "0"),
 	begin("amqpd/broker/internal/procstat/*.go", "DescriptorLimit", "return 65536"),
