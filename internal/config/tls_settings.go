@@ -106,6 +106,15 @@ func (g TLSGroup) keys(options string) string {
 	return strings.Join(keys, " ")
 }
 
+// sharedDoc returns the description of a setting that means the same in every group. Only the group of AMQP has the
+// full text. The other groups refer to that text, and name the setting of their own that key goes with.
+func (g TLSGroup) sharedDoc(key, belongsTo, full string) string {
+	if g.Prefix == MessagingTLS.Prefix {
+		return full
+	}
+	return "like " + MessagingTLS.Prefix + key + ", for " + g.Prefix + belongsTo
+}
+
 // rows returns the group's settings.
 func (g TLSGroup) rows() []setting {
 	text := func(field func(*TLSSettings) *string, parser func(string) (string, error)) func(*Config, string) error {
@@ -133,12 +142,16 @@ func (g TLSGroup) rows() []setting {
 			set:    text(func(s *TLSSettings) *string { return &s.CA }, parse.Text),
 		},
 		{
-			key: "issuers", kind: "path", doc: "PEM file with CA certificates that complete the chain of " + g.Prefix + "cert, as those of " + g.Prefix + "ca do, but are not trusted",
+			key: "issuers", kind: "path",
+			doc: g.sharedDoc("issuers", "cert",
+				"PEM file with CA certificates that complete the chain of tls-cert, as those of tls-ca do, but are not trusted"),
 			rabbit: rabbitKeys{keys: g.keys("cacertfile"), text: rabbitconf.IssuersOf},
 			set:    text(func(s *TLSSettings) *string { return &s.Issuers }, parse.Text),
 		},
 		{
-			key: "depth", kind: "number", doc: "maximum number of intermediate certificates between the peer's certificate and the root in " + g.Prefix + "ca; empty allows any",
+			key: "depth", kind: "number",
+			doc: g.sharedDoc("depth", "ca",
+				"maximum number of intermediate certificates between the peer's certificate and the root in tls-ca; empty allows any"),
 			rabbit: rabbitKeys{keys: g.keys("depth")},
 			set:    into(func(c *Config) **int { return &g.Field(c).Depth }, parse.ChainDepth),
 		},
@@ -191,15 +204,16 @@ func (g TLSGroup) revocationRows() []setting {
 	return []setting{
 		{
 			key: g.Prefix + "crl-check", kind: "off|peer|chain|best-effort", def: "off", changes: g.changes,
-			doc: "reject peers with a revoked certificate: peer checks the peer's certificate " +
-				"and chain also the intermediate ones, and both need a current list from each issuer; best-effort checks the " +
-				"chain against the available lists",
+			doc: g.sharedDoc("crl-check", "ca", "reject peers with a revoked certificate: peer checks the peer's certificate "+
+				"and chain also the intermediate ones, and both need a current list from each issuer; best-effort checks the "+
+				"chain against the available lists"),
 			rabbit: rabbitKeys{keys: g.keys("crl_check"), text: rabbitconf.Each(rabbitconf.CRLCheckOf)},
 			set:    into(func(c *Config) *pki.CRLCheck { return &g.Field(c).Revocation }, parse.OneOf(parse.CRLChecks)),
 		},
 		{
 			key: g.Prefix + "crl", kind: "list", changes: g.changes,
-			doc:    "files with revocation lists in PEM or DER, or directories of them; a changed file is reread at the next handshake",
+			doc: g.sharedDoc("crl", "crl-check",
+				"files with revocation lists in PEM or DER, or directories of them; a changed file is reread at the next handshake"),
 			rabbit: rabbitKeys{keys: g.keys("crl_sources.$index crl_sources.$index.path crl_check"), text: rabbitconf.CRLSourcesOf},
 			set:    into(func(c *Config) *[]string { return &g.Field(c).CRL }, parse.CRLPaths),
 		},
