@@ -21,6 +21,7 @@ const (
 	hoard     = 100     // unacknowledged messages per consumer
 	longHold  = 5 * time.Minute
 
+	// Consumers that leave with their hoards less than deploymentGap apart make the finding a warning.
 	deploymentGap = 2 * time.Minute
 )
 

@@ -75,7 +75,10 @@ func groupRefusals(rows []refusal.Row, keyOf func(*refusal.Row) string) (groups 
 	return groups
 }
 
-// repeats counts occasions and not refusals, so that a burst from many connections is one.
+// repeats counts occasions and not refusals, so that a burst from many connections is one. Refusals repeat if a minute
+// has four that are 3 seconds apart or three that are 20 seconds apart, if three successive minutes have one each, or
+// if an hour has three that are about 2 minutes apart. Correct clients overlap for a moment when they reconnect, so
+// that class needs ten in a minute, or must persist.
 func (g *refusalGroup) repeats(class refusal.Class) bool {
 	switch class {
 	case refusal.Blameless:
@@ -87,6 +90,7 @@ func (g *refusalGroup) repeats(class refusal.Class) bool {
 	return g.Minutes&threeInARow == threeInARow || g.Seconds.Occasions(3) >= 4 || g.Seconds.Occasions(20) >= 3 || g.Minutes.Occasions(2) >= 3
 }
 
+// persists reports whether an hour has six refusals that are about 2 minutes apart.
 func (g *refusalGroup) persists() bool { return g.Minutes.Occasions(2) >= 6 }
 
 // describe says who was refused, from where, how often and with which text.

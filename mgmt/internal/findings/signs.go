@@ -14,6 +14,7 @@ const (
 	leakRises  = 6
 	leakQuiet  = 15 * time.Minute
 	// A fleet that starts or reconnects through a load balancer looks the same at first, but not for lastingRises.
+	// Either kind of leak is a warning only once the count has also doubled.
 	lastingRises = 30
 
 	// The channels of one connection belong to one process, so a growing fleet cannot explain more channels. The

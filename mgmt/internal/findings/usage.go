@@ -6,6 +6,7 @@ import (
 )
 
 const (
+	// A virtual host without a rate limit floods the cluster if it reaches both floodRate and floodShare.
 	floodRate  = 1000 // messages per second
 	floodShare = 0.8  // of all publishes
 
