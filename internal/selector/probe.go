@@ -18,6 +18,7 @@ const maxWanted = 8
 var probeSeed = maphash.MakeSeed()
 
 // Probe returns nil if the selector makes no such demand.
+// Of the parts of an AND, the Probe takes the first that allows the fewest values.
 func (s *Selector) Probe() *Probe {
 	facts := s.root.facts(func(list []fact) int { return len(list) })
 	if len(facts) == 0 || len(facts) > maxWanted {

@@ -22,7 +22,7 @@ type outLink struct {
 	single          bool // its queue has a single active consumer
 	replicated      bool // it reads a quorum queue or a stream
 	copies          bool // its messages stay in their queue or stream
-	startsLate      bool // see firstCreditDelay
+	startsLate      bool // it reads a stream for a client that looks like Proton for Python; see firstCreditDelay
 	// forReplies means that its messages come from no queue, so they wait for credit here.
 	forReplies     bool
 	consume        *amqp.BasicConsume // that has started the consumer
