@@ -37,6 +37,10 @@ type appendLog struct {
 	wakeSealer  func() // likewise
 	arm         func() // schedules a delayed wake; must not block either
 
+	// tail is endLocked for callers without mu. Every batch of publishes reads it several times, and would otherwise wait
+	// for the appends of all other connections.
+	tail atomic.Uint64
+
 	mu       sync.Mutex
 	seg      *segment // the segment being appended to
 	chunk    *chunk   // the last chunk of seg
@@ -95,15 +99,23 @@ func (l *appendLog) offset() uint32 { return l.freeEnd - uint32(len(l.free)) }
 // endLocked returns the LSN of the end of the last record. The caller holds mu.
 func (l *appendLog) endLocked() LSN { return l.seg.base + LSN(l.offset()) }
 
-func (l *appendLog) end() LSN {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.endLocked()
-}
+// end returns the LSN of the end of the last record. While a group is open, that may be inside the group, and then it
+// becomes durable with the whole group.
+func (l *appendLog) end() LSN { return LSN(l.tail.Load()) }
+
+// showEnd lets end cover all records that are reserved. The caller holds mu.
+func (l *appendLog) showEnd() { l.tail.Store(uint64(l.endLocked())) }
 
 // record reserves a record and writes its header. It returns the record's offset in seg and the n
 // payload bytes for the caller to fill. The caller holds mu.
 func (l *appendLog) record(k kind, n int) (off uint32, payload []byte) {
+	off, payload = l.reserve(k, n)
+	l.showEnd()
+	return off, payload
+}
+
+// reserve is record for one of many, and saves an atomic operation. The caller holds mu, and calls showEnd after the last.
+func (l *appendLog) reserve(k kind, n int) (off uint32, payload []byte) {
 	size := recordHeaderSize + n
 	if size > len(l.free) {
 		l.extend(size)
@@ -272,6 +284,7 @@ func (l *appendLog) startSegment(h segmentHeader) {
 	l.newChunk(segmentHeaderSize)
 	h.put(l.free)
 	l.free = l.free[segmentHeaderSize:]
+	l.showEnd()
 }
 
 // newChunk closes the current chunk and starts a new one at its end. The caller holds mu.

@@ -37,11 +37,12 @@ func (s *Store) PutAll(ps *Puts) {
 			held = 0
 		}
 		var off uint32
-		off, p.payload = l.record(kindMessage, p.size())
+		off, p.payload = l.reserve(kindMessage, p.size())
 		*p.pos = makePos(l.seg.id, off)
 		held++
 	}
 	l.seg.retain(held)
+	l.showEnd()
 	running := l.copies
 	running.running.Add(1)
 	l.mu.Unlock()

@@ -73,6 +73,8 @@ func (l *appendLog) verify() error {
 		return fmt.Errorf("log: %d bytes in memory, %d counted", bytes, l.resident.bytes)
 	case l.endLocked() < l.takenEnd:
 		return fmt.Errorf("log: ends at %d, taken to %d", l.endLocked(), l.takenEnd)
+	case l.end() != l.endLocked():
+		return fmt.Errorf("log: ends at %d, but shows %d", l.endLocked(), l.end())
 	case l.freeEnd > l.seg.size:
 		return fmt.Errorf("log: may grow to %d in a segment of %d", l.freeEnd, l.seg.size)
 	}
