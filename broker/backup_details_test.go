@@ -202,6 +202,7 @@ func TestBackup_UndecidedMessageExpiresMeanwhile(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		s.restore(t, b)
 		wantNacked(t, k.burst("q", interval(0, 1), keyed("x-commit")), interval(0, 1))
+		synctest.Wait() // a worker sends the dead letter, and the nack does not wait for that
 		k.wantGets("dead", "0")
 	})
 }
