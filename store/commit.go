@@ -175,12 +175,12 @@ func (c *committer) step(to goal) {
 		return
 	}
 	c.committed.Store(c.reached())
+	c.window.Committed(c.reached(), time.Since(began))
 	if len(c.kicks) > 0 || callers > fewCallers { // the next commit is due, or will be before all are told
 		signal(c.commits)
 	} else {
-		defer c.announce()
+		c.announce() // before the rest, which the waiting client does not need
 	}
-	c.window.Committed(c.reached(), time.Since(began))
 	c.log.evict(int(c.budget.Load()), c.evictable())
 	if c.cur != nil && c.cur.id != c.preparing && c.log.halfFull(c.cur) {
 		c.preparing = c.cur.id

@@ -110,6 +110,23 @@ func TestLoneCommitsCostOneOperation(t *testing.T) {
 	}
 }
 
+// All confirms wait for a sync that has zeros to write, so no sync has many.
+func TestZerosComeInSmallSteps(t *testing.T) {
+	onDevice(t, func(t *testing.T, d *device) {
+		var most atomic.Int64
+		d.onSync.Store(new(func(dirty int) error {
+			most.Store(max(most.Load(), int64(dirty)))
+			return nil
+		}))
+		for range 300 {
+			d.Wait(d.publish(8000))
+		}
+		if most.Load() < minZeroed || most.Load() > 256<<10 {
+			t.Errorf("the largest sync had %d bytes", most.Load())
+		}
+	})
+}
+
 func TestRareCommitsWriteNoZeros(t *testing.T) {
 	onDevice(t, func(t *testing.T, d *device) {
 		for range 100 {

@@ -18,8 +18,10 @@ const (
 	// A series has at least seriesLength small commits, at most seriesPause apart. An idle node has none.
 	seriesLength = 16
 	seriesPause  = time.Second
-	// Zeros are written for zeroedCommits commits, but at most maxZeroed bytes, because a confirm waits for them.
-	zeroedCommits = 256
+	// Zeros are written for zeroedCommits commits, and at least minZeroed bytes. More would save few journal commits, and all
+	// confirms wait meanwhile: a cloud volume takes 8 ms to write 1 MiB, which would be the 99th percentile of their latency.
+	zeroedCommits = 24
+	minZeroed     = 128 << 10
 	maxZeroed     = 1 << 20
 )
 
@@ -78,7 +80,7 @@ func (c *committer) zeroAhead() error {
 		return nil
 	}
 	mean := max(c.series.bytes/c.series.commits, bytes)
-	c.zeroed = c.cur.pageEnd(end + uint32(min(zeroedCommits*mean, maxZeroed)))
+	c.zeroed = c.cur.pageEnd(end + uint32(min(max(zeroedCommits*mean, minZeroed), maxZeroed)))
 	// One large write would be cached as one large page, which each later sync would have to scan.
 	for off := end; off < c.zeroed; off += filePage {
 		_, err := c.file.WriteAt(zeros[:min(filePage, c.zeroed-off)], int64(off))

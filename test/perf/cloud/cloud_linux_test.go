@@ -72,6 +72,7 @@ var rows = []struct {
 }{
 	{"the disk itself: writing and syncing a file", false, (*subject).plainFile},
 	{"a lone confirm, 1 KB: disk operations", true, (*subject).loneConfirm},
+	{"16 connections that each wait for a confirm, 1 KB: rate; median; p99", true, (*subject).waitingConnections},
 	{"100 messages a second without confirms: writes a message", true, (*subject).trickle},
 	{"one cold queue of 100, 1 KB: disk time a message", false, func(s *subject, kind string) string { return s.cold(kind, 100, 2000, 1000) }},
 	{"a cold queue alone, 2 KB: disk time a message", false, func(s *subject, kind string) string { return s.cold(kind, 1, 50_000, 2000) }},
@@ -94,6 +95,32 @@ func (s *subject) loneConfirm(kind string) string {
 	c.publish(100, 1000, 0, "lone")
 	u := s.measure(func() { c.publish(count, 1000, 0, "lone") })
 	return fmt.Sprintf("%.2f", float64(u.reads+u.writes)/float64(count))
+}
+
+func (s *subject) waitingConnections(kind string) string {
+	defer s.remove("waiting")
+	const connections = 16
+	var clients []*client
+	for range connections {
+		clients = append(clients, confirming(s.t, s.node, kind, "waiting"))
+	}
+	count := s.scaled(3000)
+	times := make([]time.Duration, connections*count)
+	u := s.measure(func() {
+		var publishing sync.WaitGroup
+		for i, c := range clients {
+			publishing.Go(func() {
+				for n := range count {
+					began := time.Now()
+					c.publish(1, 1000, 0, "waiting")
+					times[i*count+n] = time.Since(began)
+				}
+			})
+		}
+		publishing.Wait()
+	})
+	slices.Sort(times)
+	return fmt.Sprintf("%.0f/s; %.1f ms; %.1f ms", float64(len(times))/u.wall.Seconds(), ms(times[len(times)/2]), ms(times[len(times)*99/100]))
 }
 
 func (s *subject) trickle(kind string) string {
