@@ -375,9 +375,7 @@ func (t *batch) finish() {
 	}
 	t.reader.Done()
 	t.delivery = protocol.Delivery{}
-	for i := 0; i < len(t.acked); i++ {
-		t.acked[i].End(1)
-	}
+	confirm.EndAll(t.acked)
 	t.acked = emptied(t.acked)
 	if len(t.appended) > 0 {
 		t.announceAppends()

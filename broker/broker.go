@@ -311,7 +311,7 @@ func (b *Broker) awaitDurable(lsn store.LSN) {
 // durable is the store's callback after each commit.
 func (b *Broker) durable(upTo store.LSN) {
 	b.streams.durable(upTo)
-	b.waiters.wake(upTo)
+	b.waiters.wake()
 	b.mirrors.durable()
 }
 

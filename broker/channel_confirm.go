@@ -7,6 +7,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/confirm"
+	"amqpd/internal/spread"
 	"amqpd/store"
 )
 
@@ -155,19 +156,22 @@ func (w *waiters) add(c *conn) {
 }
 
 // wake sends the ready confirms of every waiting connection. Only the store calls it, never twice at once.
-func (w *waiters) wake(durable store.LSN) {
+func (w *waiters) wake() {
 	w.mu.Lock()
 	conns := w.conns
 	w.conns = w.spare[:0]
 	w.mu.Unlock()
-	for i, c := range conns {
-		c.lists.waiting.Store(false)
-		c.confirmDurable(durable)
-		conns[i] = nil
-	}
+	spread.Each(conns, confirm.WritesPerGoroutine, (*conn).committed)
+	clear(conns)
 	w.mu.Lock()
 	w.spare = conns[:0]
 	w.mu.Unlock()
+}
+
+// committed sends c's ready confirms after a commit. If some still wait, that registers c for the next commit.
+func (c *conn) committed() {
+	c.lists.waiting.Store(false)
+	c.confirmDurable(c.b.store.Durable())
 }
 
 // confirmSelect turns on publisher confirms. The first publish after the first select has tag 1

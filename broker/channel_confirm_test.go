@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/confirm"
 	"amqpd/disk"
 	"amqpd/protocol"
 )
@@ -33,6 +34,37 @@ func TestNoConfirmAfterChannelClose(t *testing.T) {
 		k.channel(3)
 		call[amqp.ChannelCloseOk](k, 3, &amqp.ChannelClose{})
 	}
+}
+
+// One commit answers more connections than one goroutine writes to. Each gets its confirms in order, although some others
+// read nothing.
+func TestConfirms_ManyConnectionsBesideSomeThatDoNotRead(t *testing.T) {
+	t.Parallel()
+	var slow stalled
+	timed(t, Options{SegmentSize: 1 << 20, FS: &disk.FaultyFS{FS: disk.NewMemoryFS(), Before: slow.before}}, func(t *testing.T, b *Broker, k *client) {
+		k.guest().durable(1, "q", nil)
+		clients := make([]*client, 5*confirm.WritesPerGoroutine)
+		for i := range clients {
+			clients[i] = pipe(t, b).guest()
+			clients[i].confirms(1)
+		}
+		for tag := uint64(1); tag <= 3; tag++ {
+			release := slow.stall()
+			for _, c := range clients {
+				c.publish(1, "", "q", persistent, "m")
+			}
+			synctest.Wait()
+			release()
+			for i, c := range clients {
+				if i%3 == 0 {
+					continue // this client never reads
+				}
+				if got := want[amqp.BasicAck](c, 1).DeliveryTag; got != tag {
+					t.Fatalf("client %d got the confirm %d, want %d", i, got, tag)
+				}
+			}
+		}
+	})
 }
 
 // The store may be durable before the committer reports it. The channel then confirms by itself and

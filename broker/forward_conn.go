@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/broker/internal/confirm"
 	"amqpd/broker/internal/fate"
 	"amqpd/broker/internal/forwardwire"
 	"amqpd/broker/internal/peer"
@@ -263,7 +264,7 @@ func (f *forwarder) ack(upTo uint64, refused []byte) error {
 		f.mu.Unlock()
 		return fmt.Errorf("%w: %d, between %d and %d", peer.ErrBadReply, upTo, f.acked, f.last)
 	}
-	var over []ackRange
+	var over []*confirm.Acks
 	f.acked = upTo
 	n := 0
 	for ; n < len(f.waiting) && f.waiting[n].from <= upTo; n++ {
@@ -278,7 +279,7 @@ func (f *forwarder) ack(upTo uint64, refused []byte) error {
 			f.waiting[n].from = upTo + 1
 			break
 		}
-		over = append(over, w)
+		over = append(over, w.acks)
 	}
 	f.waiting = append(f.waiting[:0], f.waiting[n:]...)
 	f.drop(upTo)
@@ -286,9 +287,7 @@ func (f *forwarder) ack(upTo uint64, refused []byte) error {
 	f.releaseHolds()
 	f.mu.Unlock()
 	f.window.Done(upTo)
-	for _, w := range over {
-		w.acks.End(1)
-	}
+	confirm.EndAll(over)
 	return nil
 }
 

@@ -138,6 +138,7 @@ var layers = []layer{
 	{"internal/varint", -1, nil},
 	{"internal/steady", -1, []string{"golang.org/x/sys/unix"}},
 	{"internal/tick", -1, nil},
+	{"internal/spread", -1, nil},
 	{"internal/admission", -1, nil},
 	{"internal/rollback", -1, nil},
 	{"internal/outage", -1, nil},

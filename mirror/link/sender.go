@@ -214,34 +214,3 @@ func (s *Sender) read() error {
 		return nil
 	})
 }
-
-// synced passes an acknowledgement on to the queues' leaders.
-func (s *Sender) synced(m *mirror.Synced) {
-	type place struct {
-		queue uint64
-		join  uint32
-		at    mirror.Place
-	}
-	var places []place
-	s.mu.Lock()
-	s.flight.Synced(m, func(queue uint64, join uint32, at mirror.Place) {
-		if n := len(places); n > 0 && places[n-1].queue == queue && places[n-1].join == join {
-			places[n-1].at = places[n-1].at.Max(at) // a part may not count, but the earlier ones still do
-			return
-		}
-		places = append(places, place{queue, join, at})
-	})
-	s.window.Done(m.N)
-	more := s.pace.synced(m.N) || s.windowFull
-	s.windowFull = false
-	s.mu.Unlock()
-	if more {
-		s.Hurry()
-	}
-	for _, r := range m.Refused {
-		s.leads.Leader(r.Queue, func(now int64, l *mirror.Leader, fx *mirror.Effects) { l.Refused(now, s.node, r.Join, fx) })
-	}
-	for _, p := range places {
-		s.leads.Leader(p.queue, func(now int64, l *mirror.Leader, fx *mirror.Effects) { l.Synced(now, s.node, p.join, p.at, fx) })
-	}
-}

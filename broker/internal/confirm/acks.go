@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"amqpd/broker/internal/task"
+	"amqpd/internal/spread"
 )
 
 // Waiter is a connection whose confirms wait for Acks.
@@ -41,14 +42,38 @@ func NewAcks(to any) *Acks {
 
 // End counts n ranges as acknowledged. The last one ends all waits, and sends the waiting confirms.
 func (a *Acks) End(n int32) {
+	if a.count(n) && a.Waiter != nil {
+		a.Waiter.Acknowledged()
+	}
+}
+
+// WritesPerGoroutine is the number of connections to which one goroutine writes confirms, when many get them at once.
+const WritesPerGoroutine = 8
+
+// EndAll is End(1) for each counter in list, whose contents it overwrites. It counts all acks before it sends any confirm,
+// so a connection with several batches in the list gets one write.
+func EndAll(list []*Acks) {
+	waiting := list[:0]
+	for _, a := range list {
+		if !a.count(1) || a.Waiter == nil {
+			continue
+		}
+		if len(waiting) == 0 || waiting[len(waiting)-1].Waiter != a.Waiter {
+			waiting = append(waiting, a)
+		}
+	}
+	spread.Each(waiting, WritesPerGoroutine, func(a *Acks) { a.Waiter.Acknowledged() })
+}
+
+// count counts n ranges as acknowledged. If they were the last, it wakes the goroutines and the task that wait, and
+// returns true.
+func (a *Acks) count(n int32) bool {
 	if a.Left.Add(-n) > 0 {
-		return
+		return false
 	}
 	close(a.Done)
 	a.Signal.Fire()
-	if a.Waiter != nil {
-		a.Waiter.Acknowledged()
-	}
+	return true
 }
 
 // Refuse records that the destination has nacked the message at index msg of the batch.

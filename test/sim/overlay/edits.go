@@ -160,6 +160,7 @@ var edits = []edit{
 	begin("amqpd/store/*.go", "Store.SetLimits", "transientMemory, s.memory.mangle = chunkSize, SimTight"),
 	begin("amqpd/store/*.go", "segment.worthSorting", "if SimTight && g.scatter.wasted > 0 && !g.sorted && g.liveFraction() > sparse/4 { return true }"),
 	replace("amqpd/store/log.go", ">= sealSize", ">= simShrunk(sealSize, 128)"),
+	replace("amqpd/broker/internal/confirm/acks.go", "WritesPerGoroutine = 8", "WritesPerGoroutine = 2"),
 	replace("amqpd/store/commit_helpers.go", "< writeAheadSize", "< simShrunk(writeAheadSize, 256)"),
 	replace("amqpd/internal/standby/upkeep.go", "foldFiles = 10_000", "foldFiles = 8"),
 	replace("amqpd/queue/step.go", "stepEntries = 4096", "stepEntries = 4"),

@@ -62,6 +62,21 @@ func onward(t *traffic) {
 	t.drain(t.name + ".out")
 }
 
+// crowded has many publishers that each wait for every confirm. They often publish at the same moment, so that one sync or
+// one answer of a replica confirms on many connections, which a node then shares among goroutines.
+func crowded(t *traffic) {
+	const publishers = 10
+	for i := range publishers {
+		t.w.client(fmt.Sprintf("publisher %d of %s", i, t.name), portAMQP, confirming(func(ch *amqp.Channel) error {
+			return t.oneByOne(func(m *message) (bool, error) {
+				time.Sleep(3*time.Second - t.w.now()%(3*time.Second))
+				return true, t.publishAndWait(ch, t.publishing(m))
+			})
+		}))
+	}
+	t.drain(t.name)
+}
+
 // retryDelay is the least wait of a message that the flow retried has requeued.
 const retryDelay = 200 * time.Millisecond
 

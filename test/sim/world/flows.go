@@ -95,6 +95,7 @@ var flows = []flow{
 		name: "single-active", arguments: object{"x-single-active-consumer": true}, start: consumers(2), rules: flagged, seamless: true,
 		fifo: true, varies: anyReplicated | anyRoute | anyClient,
 	},
+	{name: "crowded", start: crowded, rules: flagged, ownFormat: true, varies: anyReplicated},
 	{name: "paused", start: paused, rules: ordered, fifo: true, varies: anyReplicated | anyRoute},
 	{name: "large", start: consumers(1), rules: ordered, large: largeBody, fifo: true, varies: anyReplicated | anyRoute | anyClient},
 	{
