@@ -69,7 +69,7 @@ func WriteChart(w io.Writer, rows []Row) error {
 		text(plotLeft-16, y, "end", r.Scenario.Name)
 		if q := r.ratios(); q != nil {
 			fmt.Fprintf(&svg, "<line class=\"gap\" x1=\"%.0f\" x2=\"%.0f\" y1=\"%.0f\" y2=\"%.0[3]f\"/>\n", xOf(r.plotted(0)), xOf(r.plotted(1)), y)
-			text(chartWidth-16, y, "end", times(q.Rate)+" times")
+			text(chartWidth-16, y, "end", times(q.main(&r.Scenario))+" times")
 		}
 		for k := range r.Results {
 			mark(k, xOf(r.plotted(k)), y)

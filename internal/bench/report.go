@@ -43,6 +43,15 @@ func (r *Row) ratios() *ratios {
 	return q
 }
 
+// main returns the one ratio that the Markdown table and the chart show. Paced producers reach the same rate on both brokers,
+// so there the latency decides.
+func (q *ratios) main(s *Scenario) float64 {
+	if s.Rate > 0 {
+		return cmp.Or(q.Latency, q.Rate)
+	}
+	return q.Rate
+}
+
 // latency returns the latency that a table shows, or nil. At full speed with many unconfirmed messages there is none,
 // because it would only reflect their number.
 func (r *Row) latency(result *Result) *Latency {
@@ -119,7 +128,7 @@ func WriteMarkdown(w io.Writer, rows []Row) error {
 			head, line = append(head, result.Broker), append(line, cell)
 		}
 		if q := r.ratios(); q != nil {
-			head, line = append(head, "times better"), append(line, times(cmp.Or(q.Latency, q.Rate)))
+			head, line = append(head, "times better"), append(line, times(q.main(&r.Scenario)))
 		}
 		if i == 0 {
 			lines = append(lines, head, slices.Repeat([]string{"---"}, len(head)))

@@ -167,7 +167,7 @@ func TestRatesAgainst(t *testing.T) {
 	}
 }
 
-// TestBesideRabbitMQ runs all loads on amqpd and on RabbitMQ, and rewrites the table, the chart and the README's rate.
+// TestBesideRabbitMQ runs all loads on amqpd and on RabbitMQ, and rewrites the table, the chart and the README's rates.
 func TestBesideRabbitMQ(t *testing.T) {
 	server := os.Getenv("RABBITMQ_SERVER")
 	if server == "" {
@@ -196,8 +196,14 @@ func TestBesideRabbitMQ(t *testing.T) {
 		t.Fatal(err)
 	}
 	replace(t, page, `(<!-- make bench -->\n)(\|.*\n)+`, table.String())
-	replace(t, readme, `(passes\s+\*\*)[0-9,]+`, bench.Count(rows[len(singleLoads())-1].Results[0].Delivered)) // libraryLoad
-	replace(t, readme, `(client,\s+and\s+\*\*)[0-9,]+`, bench.Count(rows[0].Results[0].Delivered))
+	const bothRates = `\*\*[0-9,]+\*\* \(RabbitMQ: [0-9,]+\)`
+	replace(t, readme, `(passes\s+)`+bothRates, headline(rows[len(singleLoads())-1])) // libraryLoad
+	replace(t, readme, `(client,\s+and\s+)`+bothRates, headline(rows[0]))
+}
+
+// headline returns the rates of both brokers as the README gives them.
+func headline(r bench.Row) string {
+	return "**" + bench.Count(r.Results[0].Delivered) + "** (RabbitMQ: " + bench.Count(r.Results[1].Delivered) + ")"
 }
 
 // replace replaces what follows the first group of pattern in a file.
