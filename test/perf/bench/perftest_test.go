@@ -18,17 +18,23 @@ import (
 	"amqpd/test/node"
 )
 
+// sixteenThreads makes PerfTest run its consumers on 16 threads. It takes two for each processor, and a thread that waits for
+// the commit of one channel serves no other. With four threads, the row would measure PerfTest instead of the broker.
+const sixteenThreads = "-XX:ActiveProcessorCount=8"
+
 var perfTestLoads = []struct {
 	nodes        int
 	about, flags string
+	java         string // options of the JVM
 }{
-	{1, "a classic queue", "-f persistent -c 200"},
-	{1, "a quorum queue", "-qq -c 200"},
-	{1, "one confirm at a time", "-qq -c 1"},
-	{1, "transactions on 16 channels", "-qq -X 16 -Y 16 -m 1 -n 1"},
-	{3, "a quorum queue", "-qq -c 200"},
-	{3, "one confirm at a time", "-qq -c 1"},
-	{3, "50 slow publishers", "-qq -c 1 -x 50 -y 10 -r 20"},
+	{1, "a classic queue", "-f persistent -c 200", ""},
+	{1, "a quorum queue", "-qq -c 200", ""},
+	{1, "one confirm at a time", "-qq -c 1", ""},
+	{1, "transactions on 16 channels, with 16 consumer threads", "-qq -X 16 -Y 16 -m 1 -n 1", sixteenThreads},
+	{1, "the same with 4 consumer threads", "-qq -X 16 -Y 16 -m 1 -n 1", "-XX:ActiveProcessorCount=2"},
+	{3, "a quorum queue", "-qq -c 200", ""},
+	{3, "one confirm at a time", "-qq -c 1", ""},
+	{3, "50 slow publishers", "-qq -c 1 -x 50 -y 10 -r 20", ""},
 }
 
 // TestPerfTest runs RabbitMQ's own load generator against both brokers, and rewrites its table in the docs.
@@ -47,8 +53,8 @@ func TestPerfTest(t *testing.T) {
 					continue
 				}
 				flags := fmt.Sprintf("%s -s 1000 -q 200 -ad false -u queue%d", l.flags, i)
-				ownRate, ownCPU := perfTest(t, own, flags)
-				otherRate, otherCPU := perfTest(t, other, flags)
+				ownRate, ownCPU := perfTest(t, own, l.java, flags)
+				otherRate, otherCPU := perfTest(t, other, l.java, flags)
 				table += fmt.Sprintf("| %d | %s | `%s` | %s/s, %s µs | %s/s, %s µs | %.1f |\n", count, l.about, l.flags,
 					bench.Count(ownRate), bench.Count(ownCPU), bench.Count(otherRate), bench.Count(otherCPU), otherCPU/ownCPU)
 			}
@@ -76,9 +82,9 @@ func perfTestClasspath(t *testing.T) string {
 var perfTestReport = regexp.MustCompile(`received: (\d+) msg/s`)
 
 // perfTest returns the messages received per second, and the CPU time of all nodes for each in microseconds.
-func perfTest(t *testing.T, nodes []process, flags string) (rate, cpu float64) {
+func perfTest(t *testing.T, nodes []process, java, flags string) (rate, cpu float64) {
 	const warmUp, measured = 5, 5 // seconds
-	cmd := exec.Command("java", strings.Fields("com.rabbitmq.perf.PerfTest -z 60 -h amqp://"+nodes[0].address+" "+flags)...)
+	cmd := exec.Command("java", strings.Fields(java+" com.rabbitmq.perf.PerfTest -z 60 -h amqp://"+nodes[0].address+" "+flags)...)
 	cmd.Stderr, cmd.SysProcAttr = os.Stderr, system.Child()
 	out, err := cmd.StdoutPipe()
 	must.OK(t, err)
