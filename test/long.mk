@@ -142,6 +142,8 @@ long.rates-against = RATES_BASE=$(BASE) $(RUN) 1h -run RatesAgainst ./test/perf/
 long.commit-rates = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run CommitRates ./test/perf/bench
 # The CPU time of operations that a client waits for, beside RabbitMQ and a server that does only the unavoidable I/O.
 long.request-costs = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run RequestCosts ./test/perf/bench
+# With 256 connections that each wait for their confirms: the CPU time in each section that all queues share, and the ceiling for 16 cores.
+long.serial-costs = AMQPD_LONG=1 $(RUN) 15m -run SerialCosts ./test/perf/bench
 # The shares of 64 producers and of 64 consumers, and the latency of a paced client beside a flood.
 long.fairness = BENCH_MS=5000 $(RUN) 1h -run Fairness ./test/perf/bench
 # The worst delay of a steady flow beside a purge, a new limit, a move of 200 queues, a large commit or a TLS storm, and beside the RabbitMQ in RABBIT4.
@@ -204,7 +206,7 @@ simulation: sim-search
 behaviour-mirrored suites-elsewhere slow engines image: tested
 ageing mixed-versions: tested releases
 # Speed is measured on the binary as it is shipped.
-TIMED = bench perftest request-costs fairness tails neighbours waiting connections login-burst backlog scale $(filter cloud% rates% %-rates,$(LONG))
+TIMED = bench perftest request-costs serial-costs fairness tails neighbours waiting connections login-burst backlog scale $(filter cloud% rates% %-rates,$(LONG))
 $(TIMED): build
 $(TIMED): export GOFLAGS := $(USER_GOFLAGS)
 $(TIMED): export AMQPD_BINARY ?= $(CURDIR)/amqpd
