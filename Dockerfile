@@ -9,6 +9,7 @@ COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
 RUN CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o /amqpd ./cmd/amqpd && packaging/install /amqpd /programs
+RUN go run ./internal/licences >/LICENSES.txt
 
 # Both variants include CA certificates for loading definitions over HTTPS, Python for rabbitmqadmin, and the
 # programs that probes, hooks and entry points written for RabbitMQ's and Bitnami's images call. The user has
@@ -25,6 +26,7 @@ RUN groupadd --system --gid 999 rabbitmq \
 # The default is repeated because buildah 1.28 ignores that of ARG when it decides which stages to skip.
 FROM ${VARIANT:-debian}
 COPY --from=build /programs /usr/bin
+COPY --from=build /LICENSES.txt /usr/share/amqpd/
 COPY packaging/docker-entrypoint.sh /usr/local/bin/
 COPY packaging/10-defaults.conf /etc/rabbitmq/conf.d/
 COPY packaging/liblog.sh /opt/bitnami/scripts/

@@ -133,6 +133,7 @@ var layers = []layer{
 	{"internal/manual", 0, []string{"github.com/yuin/goldmark", "github.com/kljensen/snowball/"}},
 	{"docs", -1, nil},
 	{"internal/linked", -1, nil},
+	{"internal/licences", -1, nil},
 	{"internal/apitext", -1, nil},
 	{"internal/closure", -1, nil},
 	{"internal/varint", -1, nil},

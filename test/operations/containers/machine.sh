@@ -4,6 +4,7 @@
 #   $WORK      an empty directory
 #   $TREE      the repository
 #   $PROGRAMS  amqpd and its links
+#   $LICENSES  the file with the licence texts
 #   $BUILD     the commands that build the image from the Dockerfile; they use run and copy
 #   $CALLER_PATH  the test's own PATH, which may have Helm and the programs of Kubernetes
 set -eu
@@ -45,6 +46,7 @@ imitate() {
 	copy() { mkdir -p "$WORK/image$2" && cp -RP "$1" "$WORK/image$2"; }
 	IMAGE_ENV=()
 	eval "$BUILD"
+	cmp "$LICENSES" "$WORK/image/usr/share/amqpd/LICENSES.txt" || fail "the image lacks the licence texts"
 	umount -l "$WORK/image"
 }
 # build prepares the image and the network of the pods.

@@ -47,6 +47,25 @@ func words(list []instruction, verb string) (all []string) {
 	return all
 }
 
+// built maps the results of the Dockerfile's build stage to their stand-ins in machine.sh.
+var built = map[string]string{"/programs": "$PROGRAMS/.", "/LICENSES.txt": "$LICENSES"}
+
+// licences collects the licence texts as the build stage does, and returns the path of the file.
+func licences(t *testing.T) string {
+	t.Helper()
+	c := exec.Command("go", "-C", "../../..", "run", "./internal/licences")
+	c.Stderr = t.Output()
+	text, err := c.Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	path := filepath.Join(t.TempDir(), "LICENSES.txt")
+	if err := os.WriteFile(path, text, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
 // buildScript translates the Debian variant of the Dockerfile into commands for machine.sh. It skips
 // apt-get, because this machine's packages are used.
 func buildScript(t *testing.T) string {
@@ -58,7 +77,11 @@ func buildScript(t *testing.T) string {
 		case i.verb == "RUN" && fields[0] != "apt-get":
 			fmt.Fprintf(&b, "run '%s'\n", strings.ReplaceAll(i.rest, "'", `'\''`))
 		case i.verb == "COPY" && fields[0] == "--from=build":
-			fmt.Fprintf(&b, "copy \"$PROGRAMS/.\" %s\n", fields[2])
+			from, ok := built[fields[1]]
+			if !ok {
+				t.Fatalf("nothing stands in for %s of the build stage", fields[1])
+			}
+			fmt.Fprintf(&b, "copy \"%s\" %s\n", from, fields[2])
 		case i.verb == "COPY":
 			fmt.Fprintf(&b, "copy \"$TREE/%s\" %s\n", fields[0], fields[1])
 		case i.verb == "ENV":
@@ -115,6 +138,7 @@ func runScenario(t *testing.T, scenario string, programs ...string) {
 	defer cancel()
 	c := exec.CommandContext(ctx, "unshare", namespaces("bash", "machine.sh", scenario)...)
 	c.Env = []string{"PATH=" + os.Getenv("PATH"), "CALLER_PATH=" + os.Getenv("PATH"), "WORK=" + t.TempDir(), "TREE=" + tree, "PROGRAMS=" + install(t), "BUILD=" + buildScript(t)}
+	c.Env = append(c.Env, "LICENSES="+licences(t))
 	out, err := c.CombinedOutput()
 	if exit := (*exec.ExitError)(nil); errors.As(err, &exit) && exit.ExitCode() == noOverlay {
 		t.Skipf("no overlay file system here: %s", out)

@@ -41,18 +41,22 @@ golang_image() {
 	grep -o 'golang:[0-9.]*' "$1/Dockerfile"
 }
 
-# build_image TAG [TREE BINARY] builds the unchanged Dockerfile. To save minutes, its `go build` only copies the binary.
+# build_image TAG [TREE BINARY] builds the unchanged Dockerfile. To save minutes, its `go build` only copies the binary,
+# and its `go run` prints the licence texts that were collected outside the sandbox.
 build_image() {
 	local tree=${2:-$TREE} context=$WORK/golang
 	mkdir -p "$context"
 	cp "${3:-$BINARY}" "$context/prebuilt"
+	cp "$ENGINES/LICENSES.txt" "$context"
 	install /dev/stdin "$context/go" <<-'END'
 		#!/bin/sh
 		[ "$1" != build ] || cp /usr/local/bin/prebuilt /amqpd
+		[ "$1" != run ] || cat /collected.txt
 	END
 	cat >"$context/Dockerfile" <<-END
 		FROM debian:stable-slim
 		COPY go prebuilt /usr/local/bin/
+		COPY LICENSES.txt /collected.txt
 	END
 	docker build -q -t "$(golang_image "$tree")" "$context"
 	docker build -t "$1" "$tree"

@@ -3,7 +3,7 @@
 # build_package TREE BINARY VERSION makes the Debian package that the machine sees as /root/packages/amqpd_VERSION.deb.
 build_package() {
 	mkdir -p "$WORK/packages"
-	DPKG_DEB_COMPRESSOR_TYPE=none "$1/packaging/package-deb" "$2" "$3" "$(dpkg --print-architecture)" "$WORK/packages/amqpd_$3.deb"
+	DPKG_DEB_COMPRESSOR_TYPE=none "$1/packaging/package-deb" "$2" "$3" "$(dpkg --print-architecture)" "$WORK/packages/amqpd_$3.deb" "$ENGINES/LICENSES.txt"
 }
 
 MACHINE_URL=amqp://ledger:secret@10.200.0.1:5672/

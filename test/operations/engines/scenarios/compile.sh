@@ -17,6 +17,7 @@ docker build --network none -t amqpd "$TREE"
 say "the image is built after $((SECONDS - began)) s"
 
 start_node -p 5672:5672 -v amqpd:/var/lib/rabbitmq amqpd
+docker exec mq grep -q github.com/hashicorp/raft /usr/share/amqpd/LICENSES.txt
 start_ledger amqp://guest:guest@10.200.0.1:5672/
 step "a restart" docker restart mq
 check_ledger amqp://guest:guest@10.200.0.1:5672/

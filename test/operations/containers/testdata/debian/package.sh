@@ -1,7 +1,7 @@
 # Installs, upgrades and removes the Debian package with dpkg and Debian's helpers. systemd does not run: systemctl
 # is a stub that keeps the state of units in files and records its calls.
 export DPKG_DEB_COMPRESSOR_TYPE=none
-"$TREE/packaging/package-deb" "$PROGRAMS/amqpd" 2.0 all "$WORK/amqpd.deb"
+"$TREE/packaging/package-deb" "$PROGRAMS/amqpd" 2.0 all "$WORK/amqpd.deb" "$LICENSES"
 
 # other NAME CONTROL POSTINST FILE… makes version 1.0 of a package with empty files.
 other() {
@@ -55,6 +55,7 @@ stops=$'stop amqpd-backup\nstop amqpd-standby\nstop amqpd'
 
 machine plain
 does 'start amqpd' enabled -i /run/amqpd.deb
+cmp "$LICENSES" "$root/usr/share/amqpd/LICENSES.txt" || fail "the package lacks the licence texts"
 does 'restart amqpd' enabled -i /run/amqpd.deb
 does "$stops" disabled -r amqpd
 does 'restart amqpd' enabled -i /run/amqpd.deb
