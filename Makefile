@@ -4,6 +4,7 @@
 # golangci-lint runs vet, staticcheck and the other linters in .golangci.yml. Go builds it on first
 # use, which takes a minute and a half, and caches it.
 GOLANGCI = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+GOVULNCHECK = golang.org/x/vuln/cmd/govulncheck@v1.11.0
 # The timeout for the tests of one package, long enough for a slow and busy laptop. PATIENCE is its older name.
 TEST_TIMEOUT ?= $(or $(PATIENCE),40m)
 VERSION ?= $(shell sed -n 's/^var version = "\(.*\)"/\1/p' cmd/amqpd/version.go)
@@ -22,7 +23,7 @@ build package: export GOFLAGS := $(USER_GOFLAGS)
 .PHONY: run cluster build package profile docs help test test-rest test-all suites unit lint api clients system long
 .PHONY: ci machine sim-build sim-seeds sim-drawn sim-mutant race-nodes vet-macos linters prerequisites skips last-release older-release
 .PHONY: source-checks console-types gate-race gate-processes gate-rolling gate-seeds gate-clients gate-skips
-.PHONY: simulate fetch fetch-modules tested releases unit-race unit-in-cluster behaviour-4
+.PHONY: simulate fetch fetch-modules tested releases unit-race unit-in-cluster behaviour-4 vulnerabilities
 
 run: tested ## one node on this machine, until Ctrl-C
 	@./amqpd
@@ -162,6 +163,10 @@ linters:
 # Vet needs only the types of what it compiles, so that is not optimized.
 vet-macos:
 	GOGC=400 GOOS=darwin GOARCH=arm64 CGO_ENABLED=0 go vet -gcflags='all=-N -l -dwarf=false' ./...
+
+# This is not part of the gate, because it needs the network and its result changes without a commit.
+vulnerabilities: ## ask Go's vulnerability database about the code that amqpd calls
+	CGO_ENABLED=0 GOGC=400 go run $(GOVULNCHECK) ./cmd/amqpd
 
 api: ## check that every exported Go name of a release still works
 	test/compat/goapi/check

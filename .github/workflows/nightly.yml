@@ -34,3 +34,5 @@ jobs:
         with:
           go-version-file: go.mod
       - run: make --keep-going sim-search sim-mutants FIRST_SEED="${GITHUB_RUN_NUMBER}000"
+  vulnerabilities:
+    uses: ./.github/workflows/vulnerabilities.yml

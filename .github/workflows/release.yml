@@ -21,8 +21,12 @@ jobs:
           go-version-file: go.mod
       - run: git config --global --add safe.directory "$PWD"
       - run: make test-all
+  vulnerabilities:
+    uses: ./.github/workflows/vulnerabilities.yml
+  image:
+    uses: ./.github/workflows/image.yml
   package:
-    needs: test-all
+    needs: [test-all, vulnerabilities, image]
     runs-on: ubuntu-latest
     permissions:
       contents: write
@@ -33,7 +37,8 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          go-version: "1.26" # its newest patch release; go.mod names the oldest, which lacks the security fixes
+          check-latest: true
       - run: make package VERSION="${GITHUB_REF_NAME#v}"
       - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes "See CHANGELOG.md." dist/*
         env:
