@@ -106,7 +106,7 @@ var edits = []edit{
 
 	// The world follows each message through the stores and onto the disks.
 	after("amqpd/store/log.go", "type appendLog struct {", "sim simLog"),
-	begin("amqpd/store/*.go", "appendLog.record", "defer l.simRecorded(k, &off, &payload)"),
+	begin("amqpd/store/*.go", "appendLog.reserve", "defer l.simRecorded(k, &off, &payload)"),
 	begin("amqpd/store/*.go", "appendLog.appendLocked", "defer l.simAppended(k, p)"),
 	begin("amqpd/store/*.go", "appendLog.dropChunk", "l.simComplete(0, c)"),
 	begin("amqpd/store/*.go", "Group.End", "g.s.log.simReport()"),
