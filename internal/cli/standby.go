@@ -102,7 +102,7 @@ func (s *standbyRun) run(c *call, args []string) (err error) {
 	ctx, stop := signal.NotifyContext(c.ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal kills the process
-	s.Log.Info("the standby has started", slog.String("dir", s.Dir), slog.String("primary", strings.Join(follower.Status().Primary, ",")))
+	s.Log.Info("the standby has started", slog.String("dir", s.Dir), slog.String("primary", strings.Join(s.Addresses(), ",")))
 	if follower.Status().Point.Time.IsZero() { // after a mistyped name or a missing mount, the earlier points are elsewhere
 		s.Log.Info("the directory has no point yet, so the standby copies everything")
 	}

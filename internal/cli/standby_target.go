@@ -53,7 +53,8 @@ func withNamedTarget(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// connectToNewSite connects to the target. The caller ends the handling of signals with stop.
+// connectToNewSite connects to the target, and locks the directory against a second command of this kind. The caller ends that
+// and the handling of signals with stop.
 func (c *call) connectToNewSite(dir string, discard bool) (site *newSite, stop func(), err error) {
 	if c.target.URL == "" && c.target.DataDir == "" { // on the standby's machine, AMQPD_URL usually names the primary
 		return nil, nil, usageError("name the cluster that takes the primary's place with --url, --context or --data-dir; this command reads no variable for that")
@@ -61,8 +62,16 @@ func (c *call) connectToNewSite(dir string, discard bool) (site *newSite, stop f
 	if err := c.connect(); err != nil {
 		return nil, nil, err
 	}
+	release, err := standby.LockForMove(dir)
+	if err != nil {
+		return nil, nil, err
+	}
 	run := &operation.Run{Ctx: c.ctx, Node: c.node, Out: c.errOut, Err: c.errOut, NoBanners: true}
-	stop = run.EndOnSignal()
+	stopSignals := run.EndOnSignal()
+	stop = func() {
+		stopSignals()
+		release()
+	}
 	c.ctx = run.Ctx
 	return &newSite{call: c, run: run, dir: dir, discard: discard}, stop, nil
 }

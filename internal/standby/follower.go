@@ -49,6 +49,16 @@ type Options struct {
 	Log      *slog.Logger
 }
 
+// Addresses returns the URLs of the primary's nodes, without their users and passwords.
+func (o *Options) Addresses() (addresses []string) {
+	for _, target := range o.Primary {
+		if address := withoutLogin(target); address != "" {
+			addresses = append(addresses, address)
+		}
+	}
+	return addresses
+}
+
 // Follower is the running standby.
 type Follower struct {
 	Options
@@ -110,10 +120,9 @@ func (f *Follower) resume() error {
 	}
 	saved, _ := readStatus(f.Dir) // a new directory has none
 	f.status = Status{ID: cmp.Or(saved.ID, rand.Text()[:8]), Interval: f.Interval, Keep: f.Keep, Exclude: f.Exclude}
-	for _, target := range f.Primary {
-		if address := withoutLogin(target); address != "" {
-			f.status.Primary = append(f.status.Primary, address)
-		}
+	f.status.Primary = f.Addresses()
+	if saved.ClusterID != "" { // a promotion asks these addresses, so a mistyped URL must not replace those that have worked
+		f.status.Primary = saved.Primary
 	}
 	d, err := Open(f.Dir)
 	if err != nil {

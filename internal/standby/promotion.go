@@ -4,18 +4,42 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
+	"path/filepath"
 	"slices"
 	"sync"
 
+	"amqpd/disk"
 	"amqpd/internal/archive"
 	"amqpd/internal/nodeclient"
 )
 
 // This file has what a promotion wants to know before it begins.
+
+// movingName is the file that a promotion or a switchover has locked.
+const movingName = ".moving"
+
+// LockForMove keeps a second promotion or switchover from using the directory until the caller calls release. The second would
+// take the first one's half-loaded target for the remains of an interrupted command, and purge it. A directory that has no
+// points needs no lock, and one that cannot be written, such as a snapshot of the standby's disk, is used without the lock.
+func LockForMove(dir string) (release func(), err error) {
+	if l, _ := listFiles(dir); l == nil || len(l.files) == 0 {
+		return func() {}, nil
+	}
+	lock, err := disk.SystemFS{}.Lock(filepath.Join(dir, movingName), "")
+	if errors.As(err, new(*disk.LockedError)) {
+		return nil, fmt.Errorf("another amqpd standby promote or switch is using %s, perhaps waiting for an answer in another terminal; nothing was changed", dir)
+	}
+	return func() {
+		if lock != nil {
+			_ = lock.Close() // nothing was written
+		}
+	}, nil
+}
 
 // Probe is what one node of the primary has answered.
 type Probe struct {

@@ -30,7 +30,7 @@ type Status struct {
 	Keep     time.Duration `json:"keep_ns"`
 	Exclude  string        `json:"exclude,omitempty"`
 
-	Primary   []string `json:"primary,omitempty"` // the URLs of its nodes, without users and passwords
+	Primary   []string `json:"primary,omitempty"` // Options.Addresses, as of the last round that has succeeded
 	ClusterID string   `json:"cluster_id,omitempty"`
 	Cluster   string   `json:"cluster,omitempty"`
 	Runs      []string `json:"runs,omitempty"` // the processes that took part in the last round; see archive.Increment
@@ -83,7 +83,7 @@ func (f *Follower) noteRound(p Point, failure error) {
 	s.LastRound, s.RoundError = time.Now(), oneLine(failure)
 	if failure == nil {
 		s.ClusterID, s.Cluster, s.Lacking, s.Behind = p.ClusterID, p.Cluster, p.Lacking, f.state.behind()
-		s.Runs, s.Stale = f.runs, f.state.stale()
+		s.Primary, s.Runs, s.Stale = f.Addresses(), f.runs, f.state.stale()
 		s.Stale = s.Stale[:min(len(s.Stale), mostBehind)]
 		if p.Complete {
 			s.Point = p

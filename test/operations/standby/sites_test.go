@@ -282,6 +282,36 @@ func TestSwitch_RefusesThePrimaryAsItsTarget(t *testing.T) {
 	must.OK(t, client.Qos(1, 0, false))
 }
 
+func TestSwitch_IsNotRepeatedUnawares(t *testing.T) {
+	t.Parallel()
+	n, first, second := amqpd.Start(t), amqpd.Start(t), amqpd.Start(t)
+	fill(t, n, "q", nil, "m", 10, 10)
+	s := points.Start(t, amqpd, points.URL(n))
+	s.Take()
+	release, err := standby.LockForMove(s.Dir) // as a command does while its question is open
+	must.OK(t, err)
+	for _, command := range []string{"switch", "promote"} {
+		says(t, run(t, 1, "standby", command, s.Dir, "--yes", "--url", points.URL(first)), "another amqpd standby promote or switch is using")
+	}
+	release()
+	if out := run(t, 0, "standby", "switch", s.Dir, "--yes", "--url", points.URL(first)); strings.Contains(out, "closed already") {
+		t.Errorf("the first switchover warns of an earlier one:\n%s", out)
+	}
+	says(t, run(t, 0, "standby", "switch", s.Dir, "--dry-run", "--url", points.URL(second)), "closed already", "switched over to", "opens a second site")
+}
+
+// A standby that was last started with a wrong URL still knows where its primary is.
+func TestPromote_AsksTheAddressThatHasWorked(t *testing.T) {
+	t.Parallel()
+	n, other, spare := amqpd.Start(t), amqpd.Start(t), amqpd.Start(t)
+	s := points.Start(t, amqpd, points.URL(n))
+	s.Take()
+	s.Restart(points.URL(other))
+	must.Eventually(t, "the standby refuses", func() bool { return strings.Contains(s.Status().RoundError, "use a new directory") })
+	other.Kill()
+	says(t, run(t, 1, "standby", "promote", s.Dir, "--yes", "--url", points.URL(spare)), "the primary still serves clients at "+n.HTTP)
+}
+
 // A round that changes nothing writes no file, so the point of an idle cluster is more recent than its file says.
 func TestPoint_OfAnIdleClusterHasBothTimes(t *testing.T) {
 	t.Parallel()
