@@ -27,6 +27,8 @@ type queueMove struct {
 	filter      messageFilter
 	count, rate int64
 	toQueue     bool
+
+	guard *overflowGuard // nil unless the command watches its destination
 }
 
 func (m *queueMove) command(verb string, cmd *cobra.Command, run action) *cobra.Command {
@@ -148,7 +150,13 @@ func (m *queueMove) run(c *call, name string, destination *queue, request transf
 	if proceed, err := c.confirm(m.consent, p); !proceed {
 		return err
 	}
+	if destination != nil && len(p.losses) == 0 {
+		m.guard = newOverflowGuard(c, destination.Name)
+	}
 	t, err := m.carryOut(c, name, request)
+	if overflow := m.guard.check(); overflow != nil && t != nil {
+		return fmt.Errorf("%w. The move ended after %s; the others are still in %q", overflow, terminal.Counted(t.Moved, "message"), name)
+	}
 	if err != nil {
 		return err
 	}
@@ -186,7 +194,7 @@ func (m *queueMove) carryOut(c *call, source string, request transferRequest) (*
 	}
 	if earlier != nil {
 		c.say("The same transfer is under way already. Following it.")
-		if err := c.follow(interrupted, earlier); err != nil || request.Limit > 0 {
+		if err := c.follow(interrupted, earlier, m.guard); err != nil || request.Limit > 0 {
 			return earlier, err
 		}
 	}
@@ -198,7 +206,7 @@ func (m *queueMove) carryOut(c *call, source string, request transferRequest) (*
 	if err := c.do(http.MethodPost, path("queues", c.vhost, source, "transfers"), body, t); err != nil {
 		return nil, err
 	}
-	err = c.follow(interrupted, t)
+	err = c.follow(interrupted, t, m.guard)
 	if earlier != nil {
 		t.Moved += earlier.Moved
 		t.Total += earlier.Moved
@@ -232,7 +240,7 @@ func (c *call) findTransfer(source string, request transferRequest) (*transfer, 
 }
 
 // follow shows the progress of a transfer until it has ended, and fails unless it is done.
-func (c *call) follow(interrupted context.Context, t *transfer) error {
+func (c *call) follow(interrupted context.Context, t *transfer, guard *overflowGuard) error {
 	verb, doing, participle := t.verbs()
 	bar := terminal.NewSteps(c.errOut, doing, "message")
 	stopped := ""
@@ -255,6 +263,8 @@ func (c *call) follow(interrupted context.Context, t *transfer) error {
 			stopped = "it was interrupted"
 		case t.State == "paused" && t.Error != "": // the destination is full, and may stay so
 			stopped = t.Error
+		case guard.check() != nil:
+			stopped = "the destination is at its length limit"
 		default:
 			return false, nil
 		}

@@ -4,7 +4,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -208,6 +210,26 @@ func TestQueueMove_FailsIfMessagesStay(t *testing.T) {
 	n.holds("to", "c", "a", "e", "f")
 	n.holds("full", "b")
 	n.holds("from", "d")
+}
+
+// The destination has room for all messages when the move begins, and gets a limit while the move runs.
+func TestQueueMove_StopsWhenTheDestinationOverflows(t *testing.T) {
+	n := startNode(t)
+	n.ok("queue", "declare", "from")
+	n.ok("queue", "declare", "to")
+	n.fill("from", slices.Repeat([]string{"m"}, 200)...)
+	var moving sync.WaitGroup
+	moving.Go(func() {
+		n.fails("has reached its length limit during the move", "queue", "move", "from", "to", "--rate", "5")
+	})
+	n.await(func() (bool, any) {
+		var transfers []struct{ Moved int }
+		n.api(http.MethodGet, "/api/transfers", nil, &transfers)
+		return len(transfers) > 0 && transfers[0].Moved > 0, transfers
+	})
+	n.api(http.MethodPut, "/api/policies/%2F/cap", object{"pattern": "^to$", "definition": object{"max-length": 1}}, nil)
+	moving.Wait()
+	contains(t, n.ok("queue", "peek", "from").out, "ready")
 }
 
 func TestQueueMove_FollowsTheTransferOfAKilledCommand(t *testing.T) {
