@@ -54,6 +54,15 @@ func (c *QueueCounts) Bytes() int64 {
 	return c.ReadyBytes + c.UnackedBytes + c.LettersBytes + c.WaitingBytes
 }
 
+// Transient returns the number of transient messages, without dead letters. A persistent dead letter can count in both
+// Letters and Persistent, so the result can be too low while such letters wait.
+func (c *QueueCounts) Transient() int { return max(c.Messages()-c.Letters-c.Persistent, 0) }
+
+// TransientBytes returns the total body size of the messages that Transient counts.
+func (c *QueueCounts) TransientBytes() int64 {
+	return max(c.Bytes()-c.LettersBytes-c.PersistentBytes, 0)
+}
+
 // cumulative returns c with only the activity counters, and zero contents.
 func (c QueueCounts) cumulative() QueueCounts {
 	c.Ready, c.ReadyBytes, c.Unacked, c.UnackedBytes = 0, 0, 0, 0

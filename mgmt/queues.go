@@ -278,14 +278,11 @@ var queueShape = slices.Concat(queueDefinition, omitIfQueueUnknown(queueLengthFi
 	{"message_bytes", func(q *queueRow) value { return integer(q.now().Bytes()) }},
 	{"message_bytes_ready", func(q *queueRow) value { return integer(q.now().ReadyBytes) }},
 	{"message_bytes_unacknowledged", func(q *queueRow) value { return integer(q.now().UnackedBytes) }},
-	{"message_bytes_ram", func(q *queueRow) value {
-		v := q.now()
-		return integer(v.Bytes() - v.LettersBytes - v.PersistentBytes)
-	}},
+	{"message_bytes_ram", func(q *queueRow) value { return integer(q.now().TransientBytes()) }},
 	{"message_bytes_persistent", func(q *queueRow) value { return integer(q.now().PersistentBytes) }},
 	{"message_bytes_paged_out", classic(func(*queueRow) value { return integer(0) })},
 	{"message_bytes_dlx", deadLettering(func(q *queueRow) value { return integer(q.now().LettersBytes) })},
-	{"messages_ram", func(q *queueRow) value { v := q.now(); return integer(v.Messages() - v.Letters - v.Persistent) }},
+	{"messages_ram", func(q *queueRow) value { return integer(q.now().Transient()) }},
 	{"messages_persistent", func(q *queueRow) value { return integer(q.now().Persistent) }},
 	{"messages_ready_ram", classic(func(q *queueRow) value { v := q.now(); return integer(max(v.Ready-v.Persistent, 0)) })},
 	{"messages_unacknowledged_ram", classic(func(q *queueRow) value {

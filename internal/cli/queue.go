@@ -150,8 +150,8 @@ func (q *queue) requireLeader() error {
 	return fmt.Errorf("the queue %q is down, because its leader cannot be reached; start the missing nodes, or see amqpd queue promote --help if they are gone for good", q.Name)
 }
 
-// depth asks a queue's leader for the number of messages in any state. The counts of a queue on another node are
-// up to a second old, which is too old for the decision whether anything would be lost.
+// depth asks a queue's leader for the number of messages in any state, without the dead letters that wait. The counts of a
+// queue on another node are up to a second old, which is too old for the decision whether anything would be lost.
 func (c *call) depth(name string) (int64, error) {
 	var page struct{ Total int64 }
 	err := c.get(path("queues", c.vhost, name, "browse")+"?limit=1&truncate=0", &page)

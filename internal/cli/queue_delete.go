@@ -41,6 +41,10 @@ func (k *consent) purgeQueue(c *call, args []string) error {
 		return err
 	}
 	result := object{"vhost": c.vhost, "name": q.Name, "messages": depth, "messages_unacknowledged": q.Unacked}
+	letters := terminal.Counted(q.DeadLetters, "dead letter")
+	if depth == 0 && q.DeadLetters > 0 {
+		return c.report(result, "The queue %q has nothing to purge. A purge keeps the %s waiting in it.", q.Name, letters)
+	}
 	if depth == 0 { // a purge could only delete what arrives now, and nobody has agreed to that
 		return c.report(result, "The queue %q is empty already.", q.Name)
 	}
@@ -99,7 +103,7 @@ func (k *consent) deleteQueue(c *call, args []string) error {
 		return err
 	}
 	if depth, err := c.depth(q.Name); err == nil { // a deletion does not need the permission to read
-		q.Messages = &depth
+		q.Messages = new(depth + q.DeadLetters)
 	}
 	p := q.deletionPlan(len(bindings))
 	if len(p.losses) > 0 {
@@ -134,6 +138,9 @@ func (q *queue) deletionPlan(bindings int) plan {
 		p.losses = append(p.losses, fmt.Sprintf("The queue %q has %s, which will be lost.", q.Name, terminal.Counted(*q.Messages, "message")))
 	default:
 		p.effects = append(p.effects, fmt.Sprintf("The queue %q is empty.", q.Name))
+	}
+	if q.DeadLetters > 0 {
+		p.losses = append(p.losses, fmt.Sprintf("That includes %s waiting for delivery.", terminal.Counted(q.DeadLetters, "dead letter")))
 	}
 	if consumers := orZero(q.Consumers); consumers > 0 {
 		p.losses = append(p.losses, fmt.Sprintf("It has %s, which will be cancelled.", terminal.Counted(consumers, "consumer")))
