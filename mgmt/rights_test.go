@@ -39,8 +39,10 @@ var rights = []struct{ who, method, path, body string }{
 	{tenants + " reader writer configurer", "POST", "/preview/undo", `{"vhost":"/","queues":["q"]}`},
 
 	{configurers, "PUT", "/exchanges/%2F/new", `{"type":"direct"}`},
+	{configurers, "POST", "/preview/exchanges/%2F/x/deletion", ""},
 	{configurers, "DELETE", "/exchanges/%2F/x", ""},
 	{configurers, "PUT", "/queues/%2F/new", `{"durable":true}`},
+	{configurers, "POST", "/preview/queues/%2F/q/deletion", ""},
 	{configurers, "DELETE", "/queues/%2F/q", ""},
 	{configurers, "PATCH", "/queues/%2F/q/arguments", `{"arguments":{"x-max-length":9}}`},
 	{configurers, "POST", "/preview/queues/%2F/q/arguments", `{"arguments":{"x-max-length":9}}`},
@@ -64,6 +66,7 @@ var rights = []struct{ who, method, path, body string }{
 	{tenants, "POST", "/preview/queues/%2F/q/transfers", `{"action":"move","destination":{"queue":"s"}}`},
 	{tenants, "POST", "/queues/%2F/q/transfers", `{"action":"move","destination":{"queue":"s"}}`},
 	{tenants, "POST", "/bindings/%2F/e/x/q/q", `{}`},
+	{tenants, "POST", "/preview/bindings/%2F/e/x/q/q/k/deletion", ""},
 	{tenants, "DELETE", "/bindings/%2F/e/x/q/q/k", ""},
 	{tenants, "PUT", "/stream/super-streams/%2F/other", `{"partitions":1}`},
 

@@ -192,7 +192,8 @@ func exchangeDeleteCommand() *cobra.Command {
 	return newCommand(k.addFlags(&cobra.Command{
 		Use:   "delete EXCHANGE",
 		Short: "Delete an exchange with its bindings",
-		Long:  "Delete an exchange. Its queues and their messages stay. If it has bindings, the command asks.",
+		Long: "Delete an exchange. Its queues and their messages stay. If it has bindings, the command asks.\n" +
+			"It also asks if a queue with messages would lose its dead-letter route.",
 		Example: `  amqpd exchange delete events
   amqpd exchange delete events --dry-run     # only print what would be lost`,
 	}), connected(k.deleteExchange))
@@ -208,11 +209,13 @@ func (k *consent) deleteExchange(c *call, args []string) error {
 		return fmt.Errorf("the exchange %q is built in, and cannot be deleted", name)
 	}
 	p := x.deletionPlan()
+	isUnused := len(p.losses) == 0
+	route := path("exchanges", c.vhost, name)
+	p.losses = append(p.losses, c.cutRoutes(route)...)
 	if proceed, err := c.confirm(*k, p); !proceed {
 		return err
 	}
-	route := path("exchanges", c.vhost, name)
-	if len(p.losses) == 0 && !k.yes { // nobody has agreed to lose a binding that is added meanwhile
+	if isUnused && !k.yes { // nobody has agreed to lose a binding that is added meanwhile
 		route += "?if-unused=true"
 	}
 	if err := c.do(http.MethodDelete, route, nil, nil); err != nil {

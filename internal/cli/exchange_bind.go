@@ -71,7 +71,8 @@ func exchangeUnbindCommand() *cobra.Command {
 	return newCommand(x.addFlags(x.command(&cobra.Command{
 		Use:   "unbind EXCHANGE DESTINATION [KEY]",
 		Short: "Remove a binding",
-		Long:  "Remove the binding with the routing key KEY. The messages that are in the queue stay.",
+		Long: "Remove the binding with the routing key KEY. The messages that are in the queue stay.\n" +
+			"The command asks if a queue with messages would lose its dead-letter route.",
 		Example: `  amqpd exchange unbind events orders 'order.*'
   amqpd exchange unbind by-header eu --arg x-match=all --arg region=eu`,
 	})), connected(x.unbind))
@@ -143,10 +144,12 @@ func (x *exchangeBinding) unbind(c *call, args []string) error {
 	if source.AutoDelete && len(source.outgoing) == 1 {
 		p.losses = []string{fmt.Sprintf("This is the last binding of the auto-delete exchange %q, which will be deleted too.", wanted.Source)}
 	}
+	route += strings.TrimPrefix(path(existing[i].PropertiesKey), "/api")
+	p.losses = append(p.losses, c.cutRoutes(route)...)
 	if proceed, err := c.confirm(x.consent, p); !proceed {
 		return err
 	}
-	if err := c.do(http.MethodDelete, route+strings.TrimPrefix(path(existing[i].PropertiesKey), "/api"), nil, nil); err != nil {
+	if err := c.do(http.MethodDelete, route, nil, nil); err != nil {
 		return err
 	}
 	return c.report(existing[i], "Removed the binding of %s with the key %s.", ends, keys[i])

@@ -81,7 +81,8 @@ func queueDeleteCommand() *cobra.Command {
 	return newCommand(k.addFlags(&cobra.Command{
 		Use:   "delete QUEUE",
 		Short: "Delete a queue with its messages",
-		Long:  "Delete a queue with its messages and bindings. If it has messages or consumers, the command asks.",
+		Long: "Delete a queue with its messages and bindings. If it has messages or consumers, the command asks.\n" +
+			"It also asks if a queue with messages would lose its dead-letter route.",
 		Example: `  amqpd queue delete archive
   amqpd queue delete archive --dry-run     # only print what would be lost
   amqpd queue delete archive --yes         # in a script`,
@@ -106,15 +107,17 @@ func (k *consent) deleteQueue(c *call, args []string) error {
 		q.Messages = new(depth + q.DeadLetters)
 	}
 	p := q.deletionPlan(len(bindings))
-	if len(p.losses) > 0 {
+	isIdle := len(p.losses) == 0
+	if !isIdle {
 		p.losses = append(p.losses, arrivalsAreLost)
 		p.hints = c.undoHints(q.Name)
 	}
+	route := path("queues", c.vhost, q.Name)
+	p.losses = append(p.losses, c.cutRoutes(route)...)
 	if proceed, err := c.confirm(*k, p); !proceed {
 		return err
 	}
-	route := path("queues", c.vhost, q.Name)
-	if len(p.losses) == 0 && !k.yes { // nobody has agreed to lose a message that arrives meanwhile
+	if isIdle && !k.yes { // nobody has agreed to lose a message that arrives meanwhile
 		route += "?if-empty=true&strict=true"
 	}
 	err = c.do(http.MethodDelete, route, nil, nil)

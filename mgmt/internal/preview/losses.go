@@ -24,8 +24,11 @@ func (o *object) addLoss(l loss) {
 	o.losses = append(o.losses, l)
 }
 
-func (o *object) addRisks(risks []importplan.Risk, known bool) {
+func (p *Preview) addRisks(o *object, risks []importplan.Risk, known bool) {
 	for _, r := range risks {
+		if p.change.OnlyHeld && r.When == importplan.Afterwards {
+			continue
+		}
 		l := loss{effect: MayDropMessages, Risk: r, unknown: !known}
 		if r.When == importplan.AtOnce {
 			l.effect = DropsMessages
@@ -65,14 +68,14 @@ func (p *Preview) findLosses(o *object, before, after *broker.QueueOutcome) {
 	}
 	var known bool
 	c.Holds, known = p.change.contents(before.Queue)
-	o.addRisks(importplan.Risks(c), known)
+	p.addRisks(o, importplan.Risks(c), known)
 }
 
 // findExchangeLosses adds the losses of an exchange to o.
 func (p *Preview) findExchangeLosses(o *object, before, after *policy.Policy) {
 	x := o.exchange
 	was, is := p.topologies(x.Vhost)
-	o.addRisks(importplan.Risks(importplan.Transition{
+	p.addRisks(o, importplan.Risks(importplan.Transition{
 		Was: importplan.Place{Settings: new(policy.ResolveExchange(x.Arguments, before)), Routes: was.routes},
 		Is:  importplan.Place{Settings: new(policy.ResolveExchange(x.Arguments, after)), Routes: is.routes},
 

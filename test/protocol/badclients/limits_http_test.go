@@ -100,6 +100,8 @@ var requests = map[string]string{
 	"POST /api/preview/policies/{vhost}/{name}/deletion":          emptyBody,
 	"POST /api/preview/operator-policies/{vhost}/{name}/deletion": emptyBody,
 	"POST /api/preview/queues/{vhost}/{queue}/arguments":          `{"arguments":{"x-a":$deep}}`,
+	"POST /api/preview/queues/{vhost}/{queue}/deletion":           emptyBody,
+	"POST /api/preview/exchanges/{vhost}/{exchange}/deletion":     emptyBody,
 	"POST /api/upgrade/finalize":                                  emptyBody,
 	"POST /api/all-configuration":                                 `{"exchanges":[{"name":"$name","vhost":"/","type":"topic"}]}`,
 	"PUT /api/vhost-limits/{vhost}/{name}":                        `{"value":1000}`,
@@ -138,6 +140,8 @@ var requests = map[string]string{
 	"POST /api/transfers/{id}/pause":                              emptyBody,
 	"POST /api/transfers/{id}/resume":                             emptyBody,
 	"POST /api/transfers/{id}/stop":                               emptyBody,
+
+	"POST /api/preview/bindings/{vhost}/e/{source}/{type}/{destination}/{properties}/deletion": emptyBody,
 }
 
 // api is a client of a node's management API.

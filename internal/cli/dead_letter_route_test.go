@@ -1,0 +1,61 @@
+package cli_test
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"strings"
+	"testing"
+)
+
+// routeCuts are the commands that cut the route which withDeadLetterRoute creates.
+var routeCuts = [][]string{{"queue", "delete", "dead"}, {"exchange", "unbind", "dlx", "dead"}, {"exchange", "delete", "dlx"}}
+
+// withDeadLetterRoute creates the queue "source", whose dead letters go to the queue "dead". They get there through a binding
+// of the exchange "dlx", which has no other.
+func (n *testNode) withDeadLetterRoute(lines string) {
+	n.ok("exchange", "declare", "dlx", "--type", "fanout")
+	n.ok("queue", "declare", "dead")
+	n.ok("exchange", "bind", "dlx", "dead")
+	n.queueWith("source", object{"x-dead-letter-exchange": "dlx"}, lines)
+}
+
+func TestDeletions_AskBeforeCuttingADeadLetterRoute(t *testing.T) {
+	n := startNode(t)
+	user := n.as("management")
+	n.withDeadLetterRoute("")
+	for _, cut := range routeCuts {
+		if r := user.ok(append(cut, "--dry-run")...); strings.Contains(r.out, "source") {
+			t.Errorf("%q warns of an empty queue:\n%s", cut, r.out)
+		}
+	}
+	n.ok("publish", "source", "x")
+	for _, cut := range routeCuts {
+		contains(t, user.fails("add --yes", cut...).errOut, "source will drop messages")
+	}
+	user.ok("queue", "delete", "dead", "--yes")
+}
+
+// A node of 0.8.0 lacks the routes of these previews.
+func TestDeletions_WorkWithoutAPreview(t *testing.T) {
+	n := startNode(t)
+	n.as("management")
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: n.Addr("http")})
+	for _, status := range []int{http.StatusMethodNotAllowed, http.StatusNotFound, http.StatusUnauthorized} {
+		front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if strings.HasPrefix(r.URL.Path, "/api/preview/") {
+				w.WriteHeader(status)
+				return
+			}
+			proxy.ServeHTTP(w, r)
+		}))
+		t.Cleanup(front.Close)
+		old := *n
+		old.flags = []string{"--url", "http://management:secret@" + front.Listener.Addr().String()}
+		n.withDeadLetterRoute("x\n")
+		old.ok("exchange", "unbind", "dlx", "dead")
+		old.ok("exchange", "delete", "dlx")
+		old.ok("queue", "delete", "dead")
+	}
+}

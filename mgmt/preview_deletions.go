@@ -1,0 +1,61 @@
+package mgmt
+
+import (
+	"amqpd/cluster/meta"
+	"amqpd/mgmt/internal/preview"
+)
+
+// The deletion of a queue, an exchange or a binding can cut the dead-letter route of another queue. These previews name
+// the queues whose present messages are then at risk. They do not count what the deleted object itself holds.
+
+// previewQueueDeletion handles POST /api/preview/queues/{vhost}/{queue}/deletion.
+func previewQueueDeletion(c *call) error {
+	q, a, err := c.queueAndAgent()
+	if err != nil {
+		return err
+	}
+	if err := a.MayConfigure("queue", q.Name); err != nil {
+		return err
+	}
+	return c.previewDeletion(meta.DeleteQueue{Vhost: q.Vhost, Name: q.Name})
+}
+
+// previewExchangeDeletion handles POST /api/preview/exchanges/{vhost}/{exchange}/deletion.
+func previewExchangeDeletion(c *call) error {
+	x, exists := c.view().Exchange(c.path("vhost"), c.exchange("exchange"))
+	if !exists {
+		return notFound()
+	}
+	a, err := c.agent()
+	if err != nil {
+		return err
+	}
+	if err := a.MayConfigure("exchange", x.Name); err != nil {
+		return err
+	}
+	return c.previewDeletion(meta.DeleteExchange{Vhost: x.Vhost, Name: x.Name})
+}
+
+// previewUnbinding handles POST /api/preview/bindings/{vhost}/e/{source}/{type}/{destination}/{properties}/deletion.
+func previewUnbinding(c *call) error {
+	b, err := c.bindingOfPath()
+	if err != nil {
+		return err
+	}
+	a, err := c.agent()
+	if err != nil {
+		return err
+	}
+	if err := a.MayBind(*b); err != nil {
+		return err
+	}
+	return c.previewDeletion(meta.Unbind{Binding: *b})
+}
+
+func (c *call) previewDeletion(command meta.Command) error {
+	trial, err := c.try(command)
+	if err != nil {
+		return err
+	}
+	return c.previewChange(preview.Change{Trial: trial, Vhosts: []string{c.path("vhost")}, Deletes: true, OnlyHeld: true})
+}
