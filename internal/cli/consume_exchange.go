@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/internal/terminal"
 )
 
 // amqpd consume --exchange binds a queue of its own. For most exchanges that only adds a copy, but a binding can also take
@@ -82,21 +84,30 @@ func (o *consumeOptions) checkExchange(c *call, given []string) (keys []string, 
 		return nil, fmt.Errorf("the exchange %q is of the type %s and gives each message to only one queue, so this command would take "+
 			"messages away from the others; use amqpd trace --exchange, which only looks", x.Name, kind)
 	}
-	var bound []string
-	for _, b := range x.outgoing {
-		bound = append(bound, b.RoutingKey)
-	}
-	slices.Sort(bound)
-	bound = slices.Compact(bound)
 	keys = keysOr(given, "#")
 	if kind == "direct" && len(given) == 0 { // no key matches all others
-		keys = bound
+		keys = boundKeys(x.outgoing)
 		if len(keys) == 0 {
 			return nil, usageError("the direct exchange %q has no bindings whose keys could be watched; give a KEY", x.Name)
 		}
 	}
-	isRoutedAnyway := len(bound) > 0 && (kind == "fanout" || (kind != "headers" && !slices.ContainsFunc(keys, func(key string) bool { return !slices.Contains(bound, key) })))
-	return keys, o.askBeforeWatching(c, x, isRoutedAnyway)
+	return keys, o.askBeforeWatching(c, x, kind, keys)
+}
+
+// boundKeys returns the different keys of some bindings.
+func boundKeys(bindings []binding) []string {
+	var bound []string
+	for _, b := range bindings {
+		bound = append(bound, b.RoutingKey)
+	}
+	slices.Sort(bound)
+	return slices.Compact(bound)
+}
+
+// isRoutedAnyway reports whether every message that matches the keys also matches one of the bindings of an exchange.
+func isRoutedAnyway(kind string, keys []string, bindings []binding) bool {
+	bound := boundKeys(bindings)
+	return len(bound) > 0 && (kind == "fanout" || (kind != "headers" && !slices.ContainsFunc(keys, func(key string) bool { return !slices.Contains(bound, key) })))
 }
 
 // keysOr returns the given keys, or else a default.
@@ -107,20 +118,23 @@ func keysOr(given []string, otherwise string) []string {
 	return given
 }
 
-// askBeforeWatching asks if the temporary binding changes what other clients get. isRoutedAnyway means that every message
-// which the binding matches has another binding too.
-func (o *consumeOptions) askBeforeWatching(c *call, x *exchange, isRoutedAnyway bool) error {
+// askBeforeWatching asks if the temporary binding changes what other clients get.
+func (o *consumeOptions) askBeforeWatching(c *call, x *exchange, kind string, keys []string) error {
 	p := plan{question: "Watch the exchange anyway?", hints: []string{"amqpd trace --exchange shows the same messages, and changes nothing."}}
-	alternate := x.Arguments["alternate-exchange"]
-	if alternate == nil && x.Policy != "" {
-		var policy struct{ Definition object }
-		if err := c.get(path("policies", c.vhost, x.Policy), &policy); err != nil {
-			return errors.Join(fmt.Errorf("cannot tell whether the policy %q gives the exchange an alternate exchange", x.Policy), err)
-		}
-		alternate = policy.Definition["alternate-exchange"]
+	alternate, err := c.alternateOf(x)
+	if err != nil {
+		return err
 	}
-	if alternate != nil && !isRoutedAnyway {
+	if alternate != nil && !isRoutedAnyway(kind, keys, x.outgoing) {
 		p.losses = append(p.losses, fmt.Sprintf("Messages that match no other binding will come to this command, and will not reach the alternate exchange %q.", alternate))
+	}
+	toQueues := slices.DeleteFunc(slices.Clone(x.outgoing), func(b binding) bool { return b.DestinationType != "queue" })
+	if !isRoutedAnyway(kind, keys, toQueues) { // a binding to an exchange may lead to no queue
+		losses, err := c.takenDeadLetters(x.Name)
+		if err != nil {
+			return err
+		}
+		p.losses = append(p.losses, losses...)
 	}
 	if x.AutoDelete && len(x.outgoing) == 0 {
 		p.losses = append(p.losses, fmt.Sprintf("The exchange %q has auto-delete, so it is deleted when this command ends, unless it has another binding by then.", x.Name))
@@ -128,6 +142,78 @@ func (o *consumeOptions) askBeforeWatching(c *call, x *exchange, isRoutedAnyway 
 	if len(p.losses) == 0 {
 		return nil
 	}
-	_, err := c.confirm(o.consent, p)
+	_, err = c.confirm(o.consent, p)
 	return err
+}
+
+// alternateOf returns the name of an exchange's alternate exchange, or nil.
+func (c *call) alternateOf(x *exchange) (any, error) {
+	alternate := x.Arguments["alternate-exchange"]
+	if alternate != nil || x.Policy == "" {
+		return alternate, nil
+	}
+	var policy struct{ Definition object }
+	if err := c.get(path("policies", c.vhost, x.Policy), &policy); err != nil {
+		return nil, errors.Join(fmt.Errorf("cannot tell whether the policy %q gives the exchange an alternate exchange", x.Policy), err)
+	}
+	return policy.Definition["alternate-exchange"], nil
+}
+
+// takenDeadLetters warns of the queues whose at-least-once dead letters can reach the watched exchange. Such a queue keeps a
+// dead letter until there is a route for it, and the temporary queue would be that route.
+func (c *call) takenDeadLetters(watched string) ([]string, error) {
+	var all []struct {
+		Name      string
+		Arguments object
+		Policy    any   `json:"effective_policy_definition"` // RabbitMQ has a list in place of an empty object
+		Letters   int64 `json:"messages_dlx"`
+	}
+	if err := c.get(path("queues", c.vhost)+"?columns=name,arguments,effective_policy_definition,messages_dlx", &all); err != nil {
+		return nil, err
+	}
+	var names []string
+	var waiting int64
+	leads := map[string]bool{} // by dead-letter exchange
+	for _, q := range all {
+		policy, _ := q.Policy.(object)
+		if q.Arguments["x-dead-letter-strategy"] != "at-least-once" && policy["dead-letter-strategy"] != "at-least-once" {
+			continue
+		}
+		first, hasArgument := q.Arguments["x-dead-letter-exchange"].(string)
+		if !hasArgument {
+			first, _ = policy["dead-letter-exchange"].(string)
+		}
+		if _, isKnown := leads[first]; !isKnown {
+			leads[first] = c.leadsTo(first, watched, map[string]bool{})
+		}
+		if leads[first] {
+			names = append(names, q.Name)
+			waiting += q.Letters
+		}
+	}
+	if names == nil {
+		return nil, nil
+	}
+	return []string{fmt.Sprintf("The at-least-once dead letters of %s that have no other route will come to this command, and will be gone; %s wait now.",
+		listed(names, len(names)), terminal.Number(waiting))}, nil
+}
+
+// leadsTo reports whether bindings and alternate exchanges, as far as the user can see them, lead from one exchange to another.
+func (c *call) leadsTo(from, to string, seen map[string]bool) bool {
+	if from == to {
+		return true
+	}
+	if from == "" || seen[from] {
+		return false
+	}
+	seen[from] = true
+	x, err := c.exchange(from)
+	if err != nil { // a dead-letter exchange need not exist
+		return false
+	}
+	alternate, _ := c.alternateOf(x) // the user may not be allowed to read policies
+	if name, hasAlternate := alternate.(string); hasAlternate && c.leadsTo(name, to, seen) {
+		return true
+	}
+	return slices.ContainsFunc(x.outgoing, func(b binding) bool { return b.DestinationType == "exchange" && c.leadsTo(b.Destination, to, seen) })
 }
