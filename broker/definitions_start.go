@@ -300,6 +300,8 @@ type ImportOptions struct {
 	Vhost    string
 	// ServerNamed also imports durable queues with server-generated names, as a restore needs.
 	ServerNamed bool
+	// KeepClusterID leaves the cluster's ID as it is, even if the file has another.
+	KeepClusterID bool
 }
 
 // Import adds definitions in RabbitMQ's format and removes nothing (management-api §13.2). The whole
@@ -379,7 +381,7 @@ func (b *Broker) readDefinitions(r io.Reader, o ImportOptions, log *slog.Logger,
 		log.Warn(message, slog.String("object", object), slog.String("why", why))
 	}
 	options := meta.ImportOptions{
-		PerVhost: o.PerVhost, Vhost: o.Vhost, ServerNamed: o.ServerNamed, Home: b.store.Node(),
+		PerVhost: o.PerVhost, Vhost: o.Vhost, ServerNamed: o.ServerNamed, KeepClusterID: o.KeepClusterID, Home: b.store.Node(),
 		ExchangeType: b.KnownExchangeType, QueueType: b.allowsQueueType, DefaultQueueType: b.options.Load().DefaultQueueType,
 		WithoutEffect: func(object, what string) { note("definitions: kept, without effect here", object, what) },
 		Skipped:       skipped,

@@ -24,6 +24,9 @@ type ImportOptions struct {
 	// Otherwise they are skipped, because no client can redeclare them.
 	ServerNamed bool
 
+	// KeepClusterID skips the global parameter with the cluster's ID.
+	KeepClusterID bool
+
 	// Home is the Home of the imported queues.
 	Home string
 

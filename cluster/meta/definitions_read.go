@@ -233,6 +233,9 @@ func (im *importer) globalParameter(it *item) []Command {
 	if p.Name == ClusterName || p.Name == InternalClusterID {
 		it.text("value") // must be a string
 	}
+	if p.Name == InternalClusterID && im.options.KeepClusterID {
+		return nil
+	}
 	return []Command{PutGlobalParameter{p}}
 }
 

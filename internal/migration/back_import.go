@@ -27,7 +27,7 @@ func (m *migration) importSingly(ctx context.Context, p *importplan.Plan) error 
 	}
 	var sent, missing []importplan.Change
 	for _, change := range p.Changes() {
-		err = m.target.Do(ctx, http.MethodPost, "/api/definitions", change.Definitions, nil)
+		err = m.target.Do(ctx, http.MethodPost, importRoute, change.Definitions, nil)
 		refusal := (*nodeclient.Error)(nil)
 		switch {
 		case err == nil:

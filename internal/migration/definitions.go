@@ -109,6 +109,9 @@ func (m *migration) interrupted(target *importplan.Target) (names []importplan.N
 	return names
 }
 
+// importRoute also gives the target the ID of the source's cluster, which an ordinary import into a cluster in use does not.
+const importRoute = "/api/definitions?identity=true"
+
 // importDefinitions carries out a plan on the target.
 func (m *migration) importDefinitions(ctx context.Context, p *importplan.Plan) error {
 	if m.back {
@@ -117,7 +120,7 @@ func (m *migration) importDefinitions(ctx context.Context, p *importplan.Plan) e
 		}
 		return m.recordOnSource(ctx, p)
 	}
-	err := m.target.Do(ctx, http.MethodPost, "/api/definitions", p.Definitions, nil)
+	err := m.target.Do(ctx, http.MethodPost, importRoute, p.Definitions, nil)
 	if err != nil {
 		return explainRefusal(err)
 	}

@@ -127,7 +127,7 @@ type Note struct {
 
 // Notes names what an import leaves unchanged, and explains the effect NotGoverned. There is one note for all objects that have the same reason.
 func (p *Preview) Notes() []Note {
-	all, notes := p.obstacles(), append([]Note{}, p.existingNotes()...)
+	all, notes := p.obstacles(), append(p.renamingNotes(), p.existingNotes()...)
 	for _, k := range all.keys[:min(len(all.keys), maxSentences)] {
 		notes = append(notes, p.note(k, all.groups[k]))
 	}

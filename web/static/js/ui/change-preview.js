@@ -42,6 +42,7 @@ function noteTitle(n) {
       return `${count(n.count)} ${one ? `${noun} ignores` : `${noun}s ignore`} it`;
     }
     case 'exists': return 'Left unchanged, although the file differs';
+    case 'renames': return 'The cluster gets another name';
     case 'tie': return `Loses a tie with “${n.winner}”`;
     case 'lower_priority': return `Shadowed by “${n.winner}”`;
     default: return 'The policy has no effect';
