@@ -13,7 +13,9 @@ import (
 	"path/filepath"
 	"strings"
 
+	"amqpd/internal/backup"
 	"amqpd/internal/importer"
+	"amqpd/internal/operation"
 )
 
 // exportDefinitions implements rabbitmqctl export_definitions. The file is written atomically.
@@ -42,16 +44,19 @@ func exportDefinitions(c *call) error {
 		return c.badArgument(": Directory " + filepath.Dir(file) + " does not exist")
 	}
 	c.banner(`Exporting definitions in JSON to a file at "%s" ...`, file)
-	f, err := os.CreateTemp(filepath.Dir(file), "."+filepath.Base(file)+"-*")
-	if err != nil {
+	isCreated := false
+	_, _, err := backup.ReplaceFile(file, func(w io.Writer) (complete bool, err error) {
+		isCreated = true
+		return true, c.get(route, io.MultiWriter(w, &exported))
+	})
+	if refusal := (*operation.Failure)(nil); errors.As(err, &refusal) {
+		return &failure{refusal.Code, refusal.Text}
+	}
+	if err != nil && !isCreated {
 		return fail(exitData, "%s", err)
 	}
-	err = errors.Join(c.get(route, io.MultiWriter(f, &exported)), f.Chmod(0o600), f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), file)
-	}
 	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
+		return err
 	}
 	c.warnOfHashes(&exported)
 	return nil

@@ -57,7 +57,7 @@ func Write(run *operation.Run, o Options) error {
 	}
 	for attempt := 1; ; attempt++ {
 		var r *archive.Reader
-		written, size, err := replaceFile(name, func(w io.Writer) (complete bool, err error) {
+		written, size, err := ReplaceFile(name, func(w io.Writer) (complete bool, err error) {
 			r, err = c.download(w)
 			return err == nil && c.checkComplete(r) == nil, err
 		})
@@ -164,9 +164,9 @@ func Verify(run *operation.Run, label string, from io.Reader) (*archive.Reader, 
 	return nil, context.Cause(run.Ctx)
 }
 
-// replaceFile makes name a file with what write produces, and returns its name and size. An earlier file stays
+// ReplaceFile makes name a file with what write produces, and returns its name and size. An earlier file stays
 // until the new one is complete and on disk. Only the owner may read it, since it has password hashes.
-func replaceFile(name string, write func(io.Writer) (complete bool, err error)) (written string, size int64, err error) {
+func ReplaceFile(name string, write func(io.Writer) (complete bool, err error)) (written string, size int64, err error) {
 	written = name
 	if target, err := filepath.EvalSymlinks(name); err == nil {
 		name = target
@@ -191,7 +191,7 @@ func replaceFile(name string, write func(io.Writer) (complete bool, err error)) 
 	}
 	size, err = f.Seek(0, io.SeekCurrent)
 	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return "", 0, fmt.Errorf("cannot write the archive: %w", err)
+		return "", 0, fmt.Errorf("cannot write %s: %w", name, err)
 	}
 	if err := os.Rename(f.Name(), name); err != nil {
 		return "", 0, err
