@@ -95,3 +95,18 @@ func TestUsageErrors_RepeatNoPassword(t *testing.T) {
 		}
 	}
 }
+
+func TestEmptyTargetFlag_DoesNotFallBackToTheVariable(t *testing.T) {
+	mock := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		t.Errorf("the cluster of AMQPD_URL was asked for %s", r.URL)
+	}))
+	defer mock.Close()
+	t.Setenv("AMQPD_URL", mock.URL)
+	for _, flag := range []string{"--url", "--data-dir", "--node"} {
+		var out strings.Builder
+		code := Run(personalTool, []string{flag, "", "purge_queue", "orders"}, IO{Out: &out, Err: &out})
+		if code != exitUsage || !strings.Contains(out.String(), flag+" is empty") {
+			t.Errorf("%s: exit code %d\n%s", flag, code, &out)
+		}
+	}
+}

@@ -15,6 +15,7 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"amqpd/internal/nodeclient"
 	"amqpd/internal/terminal"
@@ -165,7 +166,7 @@ func withoutCurrentContext(cmd *cobra.Command) *cobra.Command {
 func applyContext(cmd *cobra.Command, target *nodeclient.Target, errOut io.Writer) (vhost string, err error) {
 	name, chosen, err := chooseContext(cmd, *target)
 	ignoresContext := cmd.Annotations[onlyNamedContext] != "" && !cmd.Flags().Changed("context")
-	if flag := emptyTargetFlag(cmd, *target); flag != "" && (os.Getenv("AMQPD_URL") != "" || (name != "" && !ignoresContext)) {
+	if flag := EmptyTargetFlag(cmd.Flags(), *target); flag != "" && (os.Getenv("AMQPD_URL") != "" || (name != "" && !ignoresContext)) {
 		return "", usageError("--%s is empty; leave the flag out if you mean the cluster of AMQPD_URL or of the context", flag)
 	}
 	if ignoresContext {
@@ -181,14 +182,14 @@ func applyContext(cmd *cobra.Command, target *nodeclient.Target, errOut io.Write
 	return chosen.Vhost, nil
 }
 
-// emptyTargetFlag returns the flag that was meant to name the node, but is empty, as after a mistyped variable in a script.
+// EmptyTargetFlag returns the flag that was meant to name the node, but is empty, as after a mistyped variable in a script.
 // It returns "" if there is no such flag, or if another flag names the node.
-func emptyTargetFlag(cmd *cobra.Command, target nodeclient.Target) string {
+func EmptyTargetFlag(flags *pflag.FlagSet, target nodeclient.Target) string {
 	if cmp.Or(target.URL, target.DataDir, target.Node) != "" {
 		return ""
 	}
 	for _, name := range []string{"url", "data-dir", "node"} {
-		if flag := cmd.Flags().Lookup(name); flag != nil && flag.Changed && flag.Value.String() == "" {
+		if flag := flags.Lookup(name); flag != nil && flag.Changed && flag.Value.String() == "" {
 			return name
 		}
 	}
