@@ -28,6 +28,7 @@ const asCommand = "TEST_RUNS_AMQPD"
 func TestMain(m *testing.M) {
 	if os.Getenv(asCommand) != "" {
 		go panicWhenTold()
+		hasTerminal = os.Getenv(asIfOnTerminal) != ""
 		main()
 		return
 	}

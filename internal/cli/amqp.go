@@ -51,7 +51,7 @@ func (s *session) close() {
 
 // newAMQPCommand is newCommand for a command that speaks AMQP, for which --url and --json have another meaning.
 func newAMQPCommand(cmd *cobra.Command, jsonUsage string, run action) *cobra.Command {
-	cmd = newCommand(cmd, endsWithTerminal(run))
+	cmd = newCommand(cmd, run)
 	cmd.Flags().Lookup("json").Usage = jsonUsage
 	cmd.Flags().Lookup("url").Usage = "the `URL` of a node, as in http://user:password@host:15672, " +
 		"or of any broker, as in amqp://user:password@host:5672 (or AMQPD_URL)"

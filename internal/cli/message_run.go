@@ -19,26 +19,6 @@ import (
 // signalGrace is how long a command waits after a signal for the work that it has begun.
 const signalGrace = 3 * time.Second
 
-// ignoresHangup is true if the process was started with SIGHUP ignored, as by nohup. It is set before main ignores the signal.
-var ignoresHangup = signal.Ignored(syscall.SIGHUP)
-
-// endsWithTerminal returns an action whose context ends with SIGHUP. Otherwise a command would go on after its terminal has
-// closed, and would take the application's messages. The signal often comes twice, so a second one does not kill the process.
-func endsWithTerminal(run action) action {
-	return func(c *call, args []string) error {
-		if ignoresHangup {
-			return run(c, args)
-		}
-		outer := c.ctx
-		ctx, release := signal.NotifyContext(outer, syscall.SIGHUP)
-		defer release()
-		c.ctx = ctx
-		err := run(c, args)
-		c.ctx = outer // explaining an error may need requests
-		return err
-	}
-}
-
 // watchSignals returns a context that ends with SIGINT or SIGTERM, or with the command's context. A second signal kills the process.
 func (c *call) watchSignals() (ctx context.Context, release func()) {
 	ctx, release = signal.NotifyContext(c.ctx, os.Interrupt, syscall.SIGTERM)

@@ -122,7 +122,7 @@ func TestConsume_OutputFails(t *testing.T) {
 	must.Equal(t, ready(t, n), 2)
 }
 
-// A closed terminal sends SIGHUP, which all other commands ignore.
+// A closed terminal sends SIGHUP. Unlike most commands, consume obeys it even if none of its streams is a terminal.
 func TestConsume_EndsWithItsTerminalUnlessUnderNohup(t *testing.T) {
 	t.Parallel()
 	n := amqpd.Start(t)

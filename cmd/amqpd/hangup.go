@@ -1,0 +1,48 @@
+package main
+
+import (
+	"os"
+	"os/signal"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"amqpd/internal/terminal"
+)
+
+// ignoresHangup is true if the process was started with SIGHUP ignored, as by nohup. It is set before main ignores the signal.
+var ignoresHangup = signal.Ignored(syscall.SIGHUP)
+
+// hasTerminal is true if a standard stream of the process is a terminal.
+var hasTerminal = terminal.Is(os.Stdin) || terminal.Is(os.Stdout) || terminal.Is(os.Stderr)
+
+// endsWithHangup reports whether SIGHUP ends a command. A closed terminal sends that signal, but so do log rotation scripts,
+// to every amqpd process. So a command without a terminal, such as a backup that a timer has started, goes on.
+func endsWithHangup(cmd *cobra.Command, onTerminal bool) bool {
+	switch cmd.CommandPath() {
+	case "amqpd", "amqpd serve", "amqpd rabbitmq-server", "amqpd standby run":
+		return false
+	case "amqpd publish", "amqpd consume": // their streams are often pipes, and a forgotten consumer takes an application's messages
+		return true
+	}
+	return onTerminal
+}
+
+// endWithTerminal turns the first SIGHUP into SIGTERM, which every command treats as it treats Ctrl-C. A closed terminal often
+// sends SIGHUP twice, and a second SIGTERM would kill the command while it cleans up.
+func endWithTerminal(cmd *cobra.Command) (stop func()) {
+	if ignoresHangup || !endsWithHangup(cmd, hasTerminal) {
+		return func() {}
+	}
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	done := make(chan struct{})
+	go func() {
+		select {
+		case <-hangups:
+			_ = syscall.Kill(os.Getpid(), syscall.SIGTERM) // a process may always signal itself
+		case <-done:
+		}
+	}()
+	return func() { close(done) }
+}
