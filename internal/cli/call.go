@@ -86,7 +86,10 @@ func (c *call) checkCommonFlags() error {
 	return nil
 }
 
-func (c *call) isForWholeCluster() bool { return c.cmd.Flags().Lookup("vhost").Hidden }
+func (c *call) isForWholeCluster() bool {
+	flag := c.cmd.Flags().Lookup("vhost") // some verbs of amqpd context lack it
+	return flag != nil && flag.Hidden
+}
 
 // useContext completes the target and the virtual host from a context, if the command line means one.
 func (c *call) useContext() error {

@@ -56,7 +56,7 @@ func (c *call) explain(err error) error {
 	if !errors.As(err, &refusal) {
 		return err
 	}
-	if refusal.Status == http.StatusNotFound || refusal.Status == http.StatusUnauthorized {
+	if (refusal.Status == http.StatusNotFound || refusal.Status == http.StatusUnauthorized) && !c.isForWholeCluster() {
 		if missing := c.checkVhost(); missing != nil {
 			return missing
 		}
