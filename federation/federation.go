@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 
 	"amqpd/amqp"
@@ -114,6 +115,27 @@ func exchangeLinks(d broker.LinkDefinitions) (specs []broker.LinkSpec) {
 		}
 	}
 	return specs
+}
+
+// DiscardedUpstreams returns the upstreams on which a change of the definitions deletes the queue of an exchange's link, with
+// the messages that wait there. was and is are the exchange's policies in the views before and after the change, or nil.
+func DiscardedUpstreams(x *meta.Exchange, before, after *meta.View, was, is *policy.Policy) (names []string) {
+	if _, isHelper := x.Arguments.Get(argPurpose); was == nil || x.Name == "" || x.Internal || isHelper {
+		return nil
+	}
+	var remaining []*upstream
+	if _, stays := after.Exchange(x.Vhost, x.Name); stays && is != nil {
+		remaining = upstreamsOf(after, is)
+	}
+	for _, old := range upstreamsOf(before, was) {
+		isSameLink := func(u *upstream) bool {
+			return u.name == old.name && cmp.Or(u.exchange, x.Name) == cmp.Or(old.exchange, x.Name)
+		}
+		if !old.keepResources && !slices.ContainsFunc(remaining, isSameLink) {
+			names = append(names, old.name)
+		}
+	}
+	return names
 }
 
 func queueLinks(d broker.LinkDefinitions) (specs []broker.LinkSpec) {

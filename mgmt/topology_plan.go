@@ -11,6 +11,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker"
 	"amqpd/cluster/meta"
+	"amqpd/federation"
 	"amqpd/internal/importplan"
 	"amqpd/internal/terminal"
 	"amqpd/internal/topology"
@@ -171,6 +172,8 @@ func (t *planTrial) deletion(o topology.Object) []meta.Command {
 	switch {
 	case o.IsPolicy():
 		return []meta.Command{meta.DeletePolicy{Vhost: vhost, Name: o.Name(), Operator: o.Section == topology.Parameters}}
+	case o.Text("component") == federation.ComponentUpstream, o.Text("component") == federation.ComponentSet:
+		return []meta.Command{meta.DeleteParameter{Vhost: vhost, Component: o.Text("component"), Name: o.Name()}}
 	case o.Section == topology.Queues:
 		return []meta.Command{meta.DeleteQueue{Vhost: vhost, Name: o.Name()}}
 	case o.Section == topology.Exchanges:
@@ -196,11 +199,13 @@ func (t *planTrial) preview() error {
 	if len(t.commands) == 0 {
 		return nil
 	}
-	final, err := t.previewOf(t.commands, t.plan.Count(topology.Delete) > 0)
+	trial, err := t.c.try(meta.Merge{Commands: t.commands})
 	if err != nil {
 		return err
 	}
+	final := t.previewOf(trial, t.plan.Count(topology.Delete) > 0)
 	t.plan.Warnings, t.plan.Discards = final.Warnings(), final.Endangers()
+	t.warnOfEndedLinks(trial)
 	for _, note := range final.Notes() {
 		t.plan.Notes = append(t.plan.Notes, note.Text)
 	}
@@ -211,11 +216,11 @@ func (t *planTrial) preview() error {
 		if t.c.r.Context().Err() != nil {
 			return errClientLeft
 		}
-		p, err := t.previewOf(t.commands[:s.commands], false)
+		trial, err := t.c.try(meta.Merge{Commands: t.commands[:s.commands]})
 		if err != nil {
 			return err
 		}
-		for _, warning := range p.DropWarnings() {
+		for _, warning := range t.previewOf(trial, false).DropWarnings() {
 			if !slices.Contains(t.plan.Warnings, warning) {
 				t.discards("After the change of the %s, and before the changes that follow: %s", s.after, warning)
 				return nil
@@ -225,12 +230,8 @@ func (t *planTrial) preview() error {
 	return nil
 }
 
-func (t *planTrial) previewOf(commands []meta.Command, deletes bool) (*preview.Preview, error) {
-	trial, err := t.c.try(meta.Merge{Commands: commands})
-	if err != nil {
-		return nil, err
-	}
-	return preview.Of(preview.Change{Trial: trial, Vhosts: t.vhosts, Deletes: deletes, Counts: t.counts}), nil
+func (t *planTrial) previewOf(trial *broker.Trial, deletes bool) *preview.Preview {
+	return preview.Of(preview.Change{Trial: trial, Vhosts: t.vhosts, Deletes: deletes, Counts: t.counts})
 }
 
 // holdsMessages reports whether any queue that the request concerns may have messages.
@@ -263,6 +264,20 @@ func (t *planTrial) warnOfDeletions() {
 		if held := t.contentsOf(s.Object); held != "" {
 			s.Discards = true
 			t.discards("The %s will be deleted with %s.", s.Object, held)
+		}
+	}
+}
+
+// warnOfEndedLinks names the federation links that the plan ends. Such a link deletes its queue on the other broker, where this
+// broker cannot count the messages.
+func (t *planTrial) warnOfEndedLinks(trial *broker.Trial) {
+	for _, vhost := range t.vhosts {
+		for x := range trial.Before.Exchanges(vhost) {
+			was, is := trial.ExchangePolicy(x)
+			for _, upstream := range federation.DiscardedUpstreams(x, trial.Before, trial.After, was, is) {
+				t.discards("A federation link of the exchange %q in the virtual host %s will end, and delete its queue on the upstream %q "+
+					"with any messages that wait there.", x.Name, vhost, upstream)
+			}
 		}
 	}
 }

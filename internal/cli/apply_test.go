@@ -146,6 +146,58 @@ func TestApply_NamesLosses(t *testing.T) {
 	n.refuses("before the changes that follow", fmt.Sprintf(file, "x-overflow: reject-publish", "max-length: 1"), "shop", "--yes")
 }
 
+func TestApply_NamesTheLossOfDelayedMessages(t *testing.T) {
+	n := startNode(t)
+	const file = `exchanges: [{name: later, type: x-delayed-message, arguments: {x-delayed-type: %s}}, {name: next, type: fanout}]
+queues: [{name: a}, {name: b}]
+bindings: [%s]
+`
+	const toA, toB = "{source: later, destination: a, routing_key: a}", "{source: later, destination: b, routing_key: b}"
+	const toNext = "{source: later, destination: next, destination_type: exchange}"
+	for i, c := range []struct {
+		kind, before, after string
+		loses               bool
+	}{
+		{"fanout", toA, "", true},
+		{"fanout", toA, toB, false},
+		{"fanout", toNext + ", {source: next, destination: a}", toNext, true},
+		{"direct", toA + ", " + toB, toB, true},
+		{"direct", toA + ", {source: next, destination: a}", toA + ", " + toB, false},
+		{"headers", "{source: later, destination: a, arguments: {k: old}}", "{source: later, destination: a, arguments: {k: new}}", true},
+	} {
+		team := n.team("dev", fmt.Sprint("v", i), ".*")
+		team.flags = append(team.flags, "--vhost", fmt.Sprint("v", i))
+		team.applies(fmt.Sprintf(file, c.kind, c.before), "shop")
+		after, flags := fmt.Sprintf(file, c.kind, c.after), []string{"--prune", "--yes"}
+		if c.loses {
+			team.refuses("later may drop the delayed messages", after, "shop", flags...)
+			flags = append(flags, "--discard")
+		}
+		team.applies(after, "shop", flags...)
+	}
+}
+
+func TestApply_NamesTheLossOfAnUpstreamQueue(t *testing.T) {
+	n := startNode(t)
+	const exchange = "exchanges: [{name: fed, type: fanout}]\n"
+	const policy = "policies: [{name: fed, pattern: ^fed$, definition: {federation-upstream: up}}]\n"
+	upstream := func(more string) string {
+		return fmt.Sprintf("parameters: [{component: federation-upstream, name: up, value: {uri: 'amqp://%s/none'%s}}]\n", n.Addr("amqp"), more)
+	}
+	n.applies(exchange+policy+upstream(""), "shop")
+	for _, file := range []string{
+		exchange,
+		exchange + policy,
+		exchange + upstream(""),
+		policy + upstream(""),
+		exchange + policy + upstream(", exchange: other"),
+	} {
+		n.refuses(`its queue on the upstream "up"`, file, "shop", "--prune", "--yes")
+	}
+	n.applies(exchange+policy+upstream(", resource-cleanup-mode: never"), "shop")
+	n.applies(exchange, "shop", "--prune", "--yes")
+}
+
 func TestApply_PrunesNothingOfOthers(t *testing.T) {
 	n := startNode(t)
 	const shared = "queues: [{name: shared}]\n"

@@ -18,6 +18,7 @@ type Place struct {
 	Name                             string
 	Settings                         *policy.Settings
 	Transient, AutoDelete, Exclusive bool
+	Delays                           bool    // it is an exchange that keeps messages, and routes them only when they are due
 	Routes                           *Routes // of its virtual host. If nil, every exchange is assumed to lead to a queue
 }
 
@@ -58,6 +59,7 @@ const (
 	KeyWaitingLetters  = "waiting dead letters" // at-least-once dead letters that wait for their targets are discarded
 	KeyDeadLetterRoute = "dead-letter route"    // the dead-letter exchange no longer leads to a queue
 	KeyAlternateRoute  = "alternate route"      // the same for the alternate exchange
+	KeyDelayedRoute    = "delayed route"        // the messages that wait in a delayed exchange lose a binding on their way
 	KeyTransient       = "transient"
 	KeyAutoDelete      = "auto-delete"
 	KeyExclusive       = "exclusive"
@@ -92,6 +94,7 @@ func Risks(c Transition) []Risk {
 	if c.Arrives == nil {
 		j.overflow()
 		j.alternateExchange()
+		j.delayedRoute()
 	}
 	if c.Arrives == nil || j.affected > 0 {
 		j.deadLettering()
@@ -253,6 +256,25 @@ func (j *judge) alternateExchange() {
 		after := j.Is.Routes.reach(hop{exchange: is.AlternateExchange}, "")
 		if after.isWorseThan(j.Was.Routes.reach(hop{exchange: was.AlternateExchange}, "")) {
 			j.add(Risk{Key: KeyAlternateRoute, When: Afterwards, Fate: Fate{Kind: after, Exchange: is.AlternateExchange}})
+		}
+	}
+}
+
+// delayedRoute judges an exchange whose waiting messages were confirmed, but have not been routed yet. Their number and their
+// routing keys are not known, so any binding that they lose counts, unless every message still reaches a queue.
+func (j *judge) delayedRoute() {
+	if !j.Is.Delays {
+		return
+	}
+	start := hop{exchange: j.Is.Name}
+	if j.Is.Routes.reach(start, "") == DeadLettered || j.Was.Routes.reach(start, "") == NoQueue {
+		return
+	}
+	remaining := j.Is.Routes.follow(start).bindings
+	for b := range j.Was.Routes.follow(start).bindings {
+		if !remaining[b] {
+			j.add(Risk{Key: KeyDelayedRoute, When: Eventually})
+			return
 		}
 	}
 }

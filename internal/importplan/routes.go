@@ -23,6 +23,7 @@ type Topology interface {
 type Binding struct {
 	Key, Destination string
 	ToExchange       bool
+	Arguments        string // as JSON. They only tell bindings apart, so a topology may leave them out if no binding is deleted
 }
 
 // Routes finds out which queues a dead letter or an unroutable message can reach. It remembers its answers, because many
@@ -52,7 +53,14 @@ func deadLetterHop(s *policy.Settings) hop {
 // route is where the messages of a hop can end up.
 type route struct {
 	targets  []target
-	anyQueue bool // they reach the default exchange with their own keys
+	anyQueue bool                    // they reach the default exchange with their own keys
+	bindings map[sourcedBinding]bool // all that they can pass
+}
+
+// sourcedBinding is a binding with the name of its source.
+type sourcedBinding struct {
+	source string
+	Binding
 }
 
 // target is a queue on a route.
@@ -96,7 +104,7 @@ func (p Place) SendsDeadLettersTo(queue string) bool {
 
 func (r *Routes) follow(h hop) *route {
 	if r.found[h] == nil {
-		r.found[h] = &route{}
+		r.found[h] = &route{bindings: map[sourcedBinding]bool{}}
 		r.visit(r.found[h], h, true, map[visit]bool{})
 	}
 	return r.found[h]
@@ -127,6 +135,7 @@ func (r *Routes) visit(found *route, h hop, certain bool, seen map[visit]bool) {
 	}
 	all, some := x.matches(h)
 	for i, b := range slices.Concat(all, some) {
+		found.bindings[sourcedBinding{h.exchange, b}] = true
 		takesAll := certain && i < len(all)
 		switch {
 		case b.ToExchange:

@@ -41,7 +41,9 @@ func newDefinedRoutes(r *rules, existing []Queue, imports ...Definitions) *defin
 		}
 		for _, it := range itemsOf(definitions, bindings) {
 			source := Name{text(it["vhost"]), text(it["source"])}
-			d.bindings[source] = append(d.bindings[source], Binding{text(it["routing_key"]), text(it["destination"]), it["destination_type"] == "exchange"})
+			d.bindings[source] = append(d.bindings[source], Binding{
+				Key: text(it["routing_key"]), Destination: text(it["destination"]), ToExchange: it["destination_type"] == "exchange",
+			})
 		}
 	}
 	return d

@@ -42,6 +42,8 @@ func (l *loss) sentence(g *group) string {
 		text = fmt.Sprintf("will lose %s alternate exchange, so %s will drop messages that match no binding", its, it)
 	case importplan.KeyAlternateRoute:
 		return fmt.Sprintf("%s %s drop messages that match no binding. %s", subject, either(l.Fate.Drops(), "will", "may"), obstruction("alternate exchange", l.Fate))
+	case importplan.KeyDelayedRoute:
+		text = fmt.Sprintf("may drop the delayed messages that wait in %s, because a binding on their way is removed", either(one, "it", "them"))
 	default:
 		text = "may lose messages because of " + l.Key
 	}

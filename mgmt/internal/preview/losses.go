@@ -77,7 +77,9 @@ func (p *Preview) findExchangeLosses(o *object, before, after *policy.Policy) {
 	was, is := p.topologies(x.Vhost)
 	p.addRisks(o, importplan.Risks(importplan.Transition{
 		Was: importplan.Place{Settings: new(policy.ResolveExchange(x.Arguments, before)), Routes: was.routes},
-		Is:  importplan.Place{Settings: new(policy.ResolveExchange(x.Arguments, after)), Routes: is.routes},
+		Is: importplan.Place{
+			Name: x.Name, Settings: new(policy.ResolveExchange(x.Arguments, after)), Routes: is.routes, Delays: x.Type == "x-delayed-message",
+		},
 
 		Rerouted: p.change.Deletes,
 	}), true)
@@ -139,7 +141,9 @@ func (t *topology) Exchange(name string) (kind string, s policy.Settings, exists
 // Bindings implements importplan.Topology.
 func (t *topology) Bindings(exchange string) (all []importplan.Binding) {
 	for b := range t.view.BindingsFrom(t.vhost, exchange) {
-		all = append(all, importplan.Binding{Key: b.Key, Destination: b.Destination, ToExchange: b.DestinationType == "exchange"})
+		all = append(all, importplan.Binding{
+			Key: b.Key, Destination: b.Destination, ToExchange: b.DestinationType == "exchange", Arguments: string(b.Arguments.AppendJSON(nil)),
+		})
 	}
 	return all
 }
