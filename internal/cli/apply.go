@@ -77,6 +77,11 @@ func (o *applyOptions) apply(c *call, args []string) error {
 	if proceed, err := o.decide(c, p, shown); !proceed {
 		return err
 	}
+	if wasAsked := !o.yes && len(shown.losses) > 0; wasAsked && !p.Discards {
+		if err := checkStillHarmless(c, api, request); err != nil {
+			return err
+		}
+	}
 	if err := api.Run(request, p); err != nil {
 		return fmt.Errorf("%w; the same command continues from there", err)
 	}
@@ -85,6 +90,16 @@ func (o *applyOptions) apply(c *call, args []string) error {
 	}
 	return c.report(shown.preview, "Applied: %s added, %s changed, %s deleted.",
 		terminal.Number(int64(p.Count(topology.Add))), terminal.Number(int64(p.Count(topology.Change))), terminal.Number(int64(p.Count(topology.Delete))))
+}
+
+// checkStillHarmless plans a request again after a question, because messages may have arrived while the question was open.
+func checkStillHarmless(c *call, api topology.API, request *topology.Request) error {
+	p, err := api.Plan(request)
+	if err != nil || !p.Discards {
+		return err
+	}
+	_, _ = c.confirm(consent{yes: true}, plan{losses: p.Warnings}) // only prints
+	return fmt.Errorf("nothing was changed, because the plan can now lose messages or consumers; repeat the command to see the new plan %s", c.where)
 }
 
 func (c *call) readTopology(name string) (*topology.File, error) {
