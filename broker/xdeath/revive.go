@@ -2,6 +2,7 @@ package xdeath
 
 import (
 	"errors"
+	"slices"
 
 	"amqpd/amqp"
 )
@@ -52,14 +53,20 @@ func Cause(headers []byte) (reason, queue string) {
 	return text(entry, "reason"), text(entry, "queue")
 }
 
-// givingUp returns the entry of the queue that last gave the message up. A delay queue passes its messages on by letting them
-// expire, both before a worker's queue and after it in a retry loop. So an expiry counts only if the message has never been
-// dead-lettered for another reason, and then the newest expiry counts. REQUIRES: ds is not empty.
+// givingUp returns the entry of the queue that gave the message up. That is the first queue which dead-lettered the message,
+// because the later ones are dead-letter queues that pass it on. Delay queues are the exception. They let their messages
+// expire, so an expiry counts only if there is no other reason, and then the newest counts. If a consumer fails on the message
+// right after a delay, that consumer's queue is a further attempt, and takes the place of the earlier queue.
+// REQUIRES: ds is not empty.
 func (ds Deaths) givingUp() amqp.Table {
-	for _, entry := range ds {
-		if text(entry, "reason") != "expired" {
-			return entry
+	chosen, isFound, wasDelayed := ds[0], false, false
+	for _, entry := range slices.Backward(ds) { // the oldest comes first
+		reason := text(entry, "reason")
+		isFurtherAttempt := wasDelayed && (reason == "rejected" || reason == "delivery_limit")
+		wasDelayed = reason == "expired"
+		if isFurtherAttempt || (!isFound && !wasDelayed) {
+			chosen, isFound = entry, true
 		}
 	}
-	return ds[0]
+	return chosen
 }

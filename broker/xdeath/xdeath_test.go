@@ -293,6 +293,13 @@ func TestRevive_PassesOverDelayQueues(t *testing.T) {
 		"delay:expired work:maxlen":                               "work",
 		"delay:expired work:delivery_limit parked:expired":        "work",
 		"work:rejected retry:expired work:rejected retry:expired": "work",
+		"work:rejected dead:maxlen":                               "work",
+		"work:maxlen dead:maxlen":                                 "work",
+		"work:rejected dead:rejected":                             "work",
+		"work:rejected dead:delivery_limit":                       "work",
+		"work:rejected dead:expired parked:maxlen":                "work",
+		"delay:expired work:rejected dead:maxlen":                 "work",
+		"work:rejected retry:expired work:rejected dead:maxlen":   "work",
 		"first:rejected retry:expired second:rejected":            "second",
 	} {
 		var list amqp.PropertyList
