@@ -1,6 +1,7 @@
 package cli_test
 
 import (
+	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -106,4 +107,26 @@ func TestRestore_KnowsWhetherTheMessagesFitASizeLimit(t *testing.T) {
 	n.fails("may push out others", "restore", archive, "--queue", "q", "--append")
 	n.ok("policy", "set", "cap", "q", "max-length-bytes=1MB")
 	contains(t, n.ok("restore", archive, "--queue", "q", "--append").out, "Restored 20 messages")
+}
+
+// A node can hold more definitions than its memory limit allows in one request.
+func TestRestore_SendsLargeDefinitionsInParts(t *testing.T) {
+	n, spare := twoTeams(t), startNode(t, "memory-limit", "32MB")
+	for _, team := range []string{"a", "b"} { // the spare node has a memory alarm, so a restore of messages would wait
+		n.ok("queue", "purge", "q", "-p", team, "--yes")
+	}
+	var bindings []object
+	for i := range 2500 {
+		bindings = append(bindings, object{
+			"vhost": "b", "source": "amq.direct", "destination": "q", "routing_key": fmt.Sprint(i), "arguments": object{"note": strings.Repeat("x", 1000)},
+		})
+	}
+	n.api(http.MethodPost, "/api/definitions", object{"bindings": bindings}, nil)
+	archive := filepath.Join(t.TempDir(), "backup")
+	n.ok("backup", archive)
+
+	spare.ok("restore", archive)
+	if got, want := spare.definitions(), n.definitions(); got != want {
+		t.Errorf("the restored definitions differ: they have %d bytes, and the original has %d", len(got), len(want))
+	}
 }

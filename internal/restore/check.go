@@ -124,7 +124,7 @@ func (x *restoration) tryDefinitions() error {
 	parameters := append([]map[string]any{}, importer.SectionItems(tried, "parameters")...) // not nil, which would be null in JSON
 	tried["parameters"] = slices.DeleteFunc(parameters, func(p map[string]any) bool { return p["component"] == "vhost-limits" })
 	all, _ := json.Marshal(tried) // what was decoded can be encoded
-	err := x.postDefinitions(x.Ctx, "import-plan", all)
+	err := x.sendDefinitions(x.Ctx, trialRoute, all)
 	if nodeclient.HasStatus(err, http.StatusNotFound) || nodeclient.HasStatus(err, http.StatusMethodNotAllowed) { // 0.5.0 lacks the route
 		return nil
 	}

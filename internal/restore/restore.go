@@ -261,7 +261,7 @@ func (x *restoration) restoreAll() error {
 	}
 	d.late["global_parameters"] = x.plan.Record.Parameters() // in the same request, which may change the caller's password
 	late, _ := json.Marshal(d.late)                          // what was decoded can be encoded
-	err = x.importDefinitions(x.Ctx, late)
+	err = explainRefusal(x.postDefinitions(x.Ctx, importRoute, late))
 	if err != nil {
 		err = &Incomplete{fmt.Errorf("%w\nThe messages are restored, but perhaps not your own user and the limits of virtual hosts", err), x.advice()}
 	}
@@ -328,19 +328,6 @@ func splitDefinitions(definitions []byte, user string) (d stagedDefinitions, err
 	}
 	d.early, _ = json.Marshal(sections)
 	return d, nil
-}
-
-func (x *restoration) importDefinitions(ctx context.Context, definitions []byte) error {
-	return x.postDefinitions(ctx, "definitions", definitions)
-}
-
-// postDefinitions sends definitions to the route that imports them, or to the one that only tries that.
-func (x *restoration) postDefinitions(ctx context.Context, route string, definitions []byte) error {
-	err := x.Node.Do(ctx, http.MethodPost, nodeclient.Path(route)+"?server_named=true", bytes.NewReader(definitions), nil)
-	if nodeclient.HasStatus(err, http.StatusBadRequest) {
-		return operation.Fail(operation.ExitData, "the node refuses the archive's definitions: %s", err)
-	}
-	return err
 }
 
 // loadAll reads the archive once for each pass that has anything to load. It calls prepare before every pass.

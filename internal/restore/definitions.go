@@ -1,0 +1,140 @@
+package restore
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"amqpd/internal/nodeclient"
+	"amqpd/internal/operation"
+)
+
+// The route that imports definitions, and the route that only tries that.
+const (
+	importRoute = "definitions"
+	trialRoute  = "import-plan"
+)
+
+// importOrder lists the sections of definitions in the order in which a node imports them. An object comes after all that it needs.
+var importOrder = []string{
+	"users", "vhosts", "permissions", "topic_permissions", "exchanges", "global_parameters", "policies", "parameters", "queues", "bindings",
+}
+
+func (x *restoration) importDefinitions(ctx context.Context, definitions []byte) error {
+	return x.sendDefinitions(ctx, importRoute, definitions)
+}
+
+// sendDefinitions sends definitions to a route. A node can hold more definitions than it accepts in one request, so what it
+// refuses as too large is sent in two halves. The halves keep the order of a single import, so an interruption between them
+// leaves the same state as an interrupted import.
+func (x *restoration) sendDefinitions(ctx context.Context, route string, definitions []byte) error {
+	refusal := x.postDefinitions(ctx, route, definitions)
+	if !isTooLarge(refusal) {
+		return explainRefusal(refusal)
+	}
+	halves, err := halve(definitions, route == trialRoute)
+	if err != nil {
+		return err
+	}
+	for _, half := range halves {
+		if len(half) >= len(definitions) { // a single object is too large
+			return explainRefusal(refusal)
+		}
+		if err := x.sendDefinitions(ctx, route, half); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// postDefinitions sends definitions in a single request.
+func (x *restoration) postDefinitions(ctx context.Context, route string, definitions []byte) error {
+	return x.Node.Do(ctx, http.MethodPost, nodeclient.Path(route)+"?server_named=true", bytes.NewReader(definitions), nil)
+}
+
+// isTooLarge reports whether a node has refused a request for its number of bytes or objects.
+func isTooLarge(err error) bool {
+	if !nodeclient.HasStatus(err, http.StatusBadRequest) {
+		return false
+	}
+	return strings.Contains(err.Error(), "request body size limit") || strings.Contains(err.Error(), "the node's memory allows")
+}
+
+func explainRefusal(err error) error {
+	if nodeclient.HasStatus(err, http.StatusBadRequest) {
+		return operation.Fail(operation.ExitData, "the node refuses the archive's definitions: %s", err)
+	}
+	return err
+}
+
+// sectionItems has the items of definitions by their sections.
+type sectionItems map[string][]json.RawMessage
+
+// halve divides the items of definitions, in the order of an import. A trial of the first half creates nothing, so for a
+// trial the second half repeats the users and virtual hosts that it needs.
+func halve(definitions []byte, forTrial bool) (halves [2][]byte, err error) {
+	var fields map[string]json.RawMessage
+	if err := json.Unmarshal(definitions, &fields); err != nil {
+		return halves, err
+	}
+	first, second, count := sectionItems{}, sectionItems{}, 0
+	for _, section := range importOrder {
+		var items []json.RawMessage
+		if text, exists := fields[section]; exists {
+			if err := json.Unmarshal(text, &items); err != nil {
+				return halves, err
+			}
+		}
+		delete(fields, section)
+		second[section] = items
+		count += len(items)
+	}
+	room := count / 2
+	for _, section := range importOrder {
+		items := second[section]
+		taken := min(room, len(items))
+		first[section], second[section] = items[:taken], items[taken:]
+		room -= taken
+	}
+	if forTrial {
+		second.repeatNeeded(first)
+	}
+	return [2][]byte{first.encode(fields), second.encode(fields)}, nil
+}
+
+// repeatNeeded adds those users and virtual hosts of earlier that an item of s names.
+func (s sectionItems) repeatNeeded(earlier sectionItems) {
+	type names struct{ Name, User, Vhost string }
+	namesOf := func(item json.RawMessage) (n names) {
+		_ = json.Unmarshal(item, &n) // the node names what is invalid
+		return n
+	}
+	needed := map[string]map[string]bool{"users": {}, "vhosts": {}}
+	for _, items := range s {
+		for _, item := range items {
+			n := namesOf(item)
+			needed["users"][n.User] = true
+			needed["vhosts"][n.Vhost] = true
+		}
+	}
+	for section, isNeeded := range needed {
+		repeated := slices.DeleteFunc(slices.Clone(earlier[section]), func(item json.RawMessage) bool { return !isNeeded[namesOf(item).Name] })
+		s[section] = append(repeated, s[section]...)
+	}
+}
+
+// encode returns definitions with the items of s, and with other fields such as the broker's version.
+func (s sectionItems) encode(others map[string]json.RawMessage) []byte {
+	fields := maps.Clone(others)
+	for section, items := range s {
+		if len(items) > 0 {
+			fields[section], _ = json.Marshal(items) // what was decoded can be encoded
+		}
+	}
+	text, _ := json.Marshal(fields)
+	return text
+}
