@@ -74,7 +74,7 @@ groups:
         expr: >-
           amqpd_queue_oldest_message_age_seconds{queue!=""} > 3600
           unless (amqpd_queue_messages_backlog == 0 and amqpd_queue_oldest_unacked_age_seconds == 0)
-          or on (instance) amqpd_queue_oldest_message_age_seconds > 3600
+          or on (instance) amqpd_queue_oldest_message_age_seconds{queue=""} > 3600
         for: 5m
         labels: {severity: warning}
         annotations:

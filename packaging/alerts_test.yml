@@ -118,6 +118,16 @@ tests:
       - expr: count by (queue) (ALERTS{alertname="AmqpdOldMessage", alertstate="firing"})
         eval_time: 10m
         exp_samples: [{labels: '{queue="work"}', value: 1}]
+  # The same holds with both scrape jobs, if no other queue of the node has an old message.
+  - interval: 1m
+    input_series:
+      - {series: 'amqpd_queue_oldest_message_age_seconds{job="amqpd",instance="n"}', values: 0x20}
+      - {series: 'amqpd_queue_oldest_message_age_seconds{job="amqpd-queues",instance="n",queue="delay"}', values: 7000x20}
+      - {series: 'amqpd_queue_oldest_unacked_age_seconds{job="amqpd-queues",instance="n",queue="delay"}', values: 0x20}
+      - {series: 'amqpd_queue_messages_backlog{job="amqpd-queues",instance="n",queue="delay"}', values: 0x20}
+    alert_rule_test:
+      - alertname: AmqpdOldMessage
+        eval_time: 10m
   # All nodes report a finding, which fires once.
   - interval: 1m
     input_series:
