@@ -17,8 +17,9 @@ type VhostPart struct {
 	LeftOut     int // the number of items of other virtual hosts
 	Unowned     int // the number of items that should name a virtual host and do not, as in the export of a single one
 
-	vhost   string
-	shovels []string
+	vhost         string
+	shovels       []string
+	otherSettings int // how many items of LeftOut are policies and parameters
 }
 
 // PartOfVhost picks the items of one virtual host from definitions. It does not change the text of an item, so numbers
@@ -43,6 +44,9 @@ func PartOfVhost(definitions []byte, vhost string) (*VhostPart, error) {
 		part.Items += len(kept)
 		sections[section], _ = json.Marshal(kept) // what was decoded can be encoded
 	}
+	if part.Unowned > 0 { // the export of a single virtual host still names that one in its policies and parameters
+		part.LeftOut -= part.otherSettings
+	}
 	part.Definitions, _ = json.Marshal(sections)
 	return part, nil
 }
@@ -58,6 +62,9 @@ func (p *VhostPart) takes(section string, item json.RawMessage) bool {
 		switch {
 		case fields.Vhost != "":
 			p.LeftOut++
+			if section == "policies" || section == "parameters" {
+				p.otherSettings++
+			}
 		case section != "users" && section != "global_parameters":
 			p.Unowned++
 		}
