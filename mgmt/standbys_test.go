@@ -34,9 +34,9 @@ func TestStandbys_ReportIsHiddenAndCanBeForgotten(t *testing.T) {
 	}
 	n.addUser("tenant", []string{"policymaker"}, "/")
 	n.want(401, "", "GET", "/api/standbys", "", as("tenant"))
-	n.want(404, "", "GET", "/api/global-parameters/internal_standby_ID1", "", as("tenant"))
-	n.want(401, "", "DELETE", "/api/global-parameters/internal_standby_ID1", "", as("tenant"))
-	n.want(204, "", "DELETE", "/api/global-parameters/internal_standby_ID1", "")
+	n.want(404, "", "GET", "/api/global-parameters/internal_imported_standby_ID1", "", as("tenant"))
+	n.want(401, "", "DELETE", "/api/global-parameters/internal_imported_standby_ID1", "", as("tenant"))
+	n.want(204, "", "DELETE", "/api/global-parameters/internal_imported_standby_ID1", "")
 	n.want(200, "[]", "GET", "/api/standbys", "")
 }
 
@@ -46,7 +46,7 @@ func TestStandbys_BadAndManyReports(t *testing.T) {
 		n.wantPart(400, "invalid", "PUT", "/api/standbys/ID1", body)
 	}
 	n.wantPart(400, "letters and digits", "PUT", "/api/standbys/a%20b", wellStandby)
-	n.want(201, "", "PUT", "/api/global-parameters/internal_standby_X", `{"value":{"id":"X","name":"a","exclude":"("}}`)
+	n.want(201, "", "PUT", "/api/global-parameters/internal_imported_standby_X", `{"value":{"id":"X","name":"a","exclude":"("}}`)
 	n.want(200, "[]", "GET", "/api/standbys", "")
 
 	for i := range standbyreport.MostStandbys + 3 {

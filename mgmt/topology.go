@@ -141,8 +141,8 @@ func (a *application) readBroker() error {
 		}
 		a.vhosts, a.broker.Objects = append(a.vhosts, v.Name), append(a.broker.Objects, objects...)
 		for p := range a.view.Parameters(v.Name) {
-			if p.Component == meta.ComponentApplied {
-				a.recordOf(p.Name).Add(p.Value)
+			if owner, isRecord := strings.CutPrefix(p.Name, meta.AppliedPrefix); isRecord && p.Component == meta.ComponentChecked {
+				a.recordOf(owner).Add(p.Value)
 			}
 		}
 	}
@@ -289,9 +289,10 @@ func (a *application) recordCommand(home string, record topology.Record) meta.Co
 			stored = p.Value
 		}
 	} else {
-		put = meta.PutParameter{Parameter: meta.Parameter{Vhost: home, Component: meta.ComponentApplied, Name: a.Name, Value: value}}
-		remove = meta.DeleteParameter{Vhost: home, Component: meta.ComponentApplied, Name: a.Name}
-		if p, exists := a.view.Parameter(home, meta.ComponentApplied, a.Name); exists {
+		name := meta.AppliedPrefix + a.Name
+		put = meta.PutParameter{Parameter: meta.Parameter{Vhost: home, Component: meta.ComponentChecked, Name: name, Value: value}}
+		remove = meta.DeleteParameter{Vhost: home, Component: meta.ComponentChecked, Name: name}
+		if p, exists := a.view.Parameter(home, meta.ComponentChecked, name); exists {
 			stored = p.Value
 		}
 	}

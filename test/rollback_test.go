@@ -51,12 +51,9 @@ var sinceRelease = map[string]decision{
 	"x-amqpd-recovered-from":       {harmless: "the release ignores an argument that it does not know"},
 	"x-amqpd-recovered-from-vhost": {harmless: "the release ignores an argument that it does not know"},
 
-	"FeatureClosing":    {heldBy: "FeatureClosing"},
-	"internal_closed":   {heldBy: "FeatureClosing"},
-	"closed":            {heldBy: "FeatureClosing"},
-	"internal_standby_": {harmless: "the release shows a standby's report as an ordinary global parameter, and reads nothing from it"},
-
-	"internal_applied": {harmless: "the release shows what a name of amqpd apply owns as a parameter without effect, in the virtual host of those objects"},
+	"FeatureClosing":  {heldBy: "FeatureClosing"},
+	"internal_closed": {heldBy: "FeatureClosing"},
+	"closed":          {heldBy: "FeatureClosing"},
 
 	"the upgrade from 0.8.0 is final": {harmless: "no node sets the format while the upgrade is held"},
 }

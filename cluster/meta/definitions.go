@@ -70,16 +70,17 @@ const LimitsParameterName = "limits"
 // ComponentChecked holds the broker's marks on the parameters of links. They are neither listed nor exported.
 const ComponentChecked = "internal_checked"
 
-// ComponentApplied holds, for each name of amqpd apply, which objects of a virtual host that name owns. These records are
-// neither listed nor exported.
-const ComponentApplied = "internal_applied"
+// AppliedPrefix, followed by a name of amqpd apply, names the parameter that says which objects of a virtual host that name
+// owns. Its component is ComponentChecked, because 0.8.0 lists and exports all others. A node of 0.8.0 may take the
+// record for an unused mark and delete it, after which amqpd apply prunes nothing until the file has been applied again.
+const AppliedPrefix = "applied_"
 
 // RuntimeParameters iterates over the parameters of a virtual host as RabbitMQ lists them: those from
 // Parameters, followed by the operator policies and the limits, which RabbitMQ treats as parameters.
 func (v *View) RuntimeParameters(vhost string) iter.Seq[*Parameter] {
 	return func(yield func(*Parameter) bool) {
 		for p := range v.Parameters(vhost) {
-			if p.Component != ComponentChecked && p.Component != ComponentApplied && !yield(p) {
+			if p.Component != ComponentChecked && !yield(p) {
 				return
 			}
 		}

@@ -12,7 +12,8 @@ const (
 )
 
 // StandbyPrefix begins the name of the global parameter that holds the last report of a standby. The standby's ID follows.
-const StandbyPrefix = "internal_standby_"
+// It begins with ImportRecordPrefix so that 0.8.0 neither lists nor exports it.
+const StandbyPrefix = ImportRecordPrefix + "standby_"
 
 // IsFindingRecord reports whether a global parameter holds a record about a finding, or a standby's report, from which
 // findings are made.

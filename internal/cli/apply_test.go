@@ -121,7 +121,7 @@ func TestApply_RefusesABadFileBeforeAnyChange(t *testing.T) {
 		first + "bindings:\n  - source: orders\n    destination: new\n    routing_key: #\n":         "needs quotes",
 		first + "policies: [{name: p, pattern: a, definition: {colour: 1}}]\n":                      `line 3: policy "p"`,
 		first + "parameters: [{component: shovel, name: s, value: {src-uri: 'amqp://'}}]\n":         `line 3: shovel "s"`,
-		first + "parameters: [{component: internal_applied, name: other, value: ''}]\n":             "no such component",
+		first + "parameters: [{component: internal_checked, name: other, value: ''}]\n":             "no such component",
 		first + "parameters: [{component: shovel, name: s, value: {src-uri: '${UNSET_SECRET}'}}]\n": "UNSET_SECRET is empty or not set",
 	} {
 		n.refuses(cause, file, "shop", "--prune", "--yes", "--discard")
@@ -214,6 +214,16 @@ func TestApply_PrunesNothingOfOthers(t *testing.T) {
 	contains(t, n.applies("queues: []\n", "b", "--prune", "--yes"), `- queue "shared"`) // the other name has given it up
 }
 
+// A link that enters another virtual host makes the broker delete the marks that it no longer needs. The records of apply are
+// stored beside those marks, because 0.8.0 hides that component, and must stay.
+func TestApply_RecordIsHiddenAmongTheMarksOfLinks(t *testing.T) {
+	n := startNode(t)
+	n.applies("queues: [{name: q}]\n", "shop")
+	n.api(http.MethodPut, "/api/vhosts/other", object{}, nil)
+	n.api(http.MethodPut, "/api/parameters/federation-upstream/%2F/up", object{"value": object{"uri": "amqp:///other"}}, nil)
+	contains(t, n.applies("queues: []\n", "shop", "--prune", "--yes"), "1 deleted")
+}
+
 func TestApply_KeepsTeamsApart(t *testing.T) {
 	n := startNode(t)
 	red, blue, far := n.team("red", "shop", "^red"), n.team("blue", "shop", "^blue"), n.team("far", "elsewhere", ".*")
@@ -225,7 +235,7 @@ func TestApply_KeepsTeamsApart(t *testing.T) {
 	contains(t, far.applies("queues: []\n", "app", "--prune"), "Nothing to change")
 	contains(t, n.applies("queues: [{name: q, vhost: elsewhere}]\n", "app", "--prune"), "0 deleted")
 	contains(t, red.applies("queues: []\n", "app", "--prune", "--yes"), `- queue "red.1"`)
-	if text := n.definitions(); strings.Contains(text, "internal_applied") || strings.Contains(text, "internal_imported") {
+	if text := n.definitions(); strings.Contains(text, "internal_checked") || strings.Contains(text, "internal_imported") {
 		t.Errorf("an export has records of ownership:\n%s", text)
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 // GlobalRecordPrefix begins the name of the global parameter that says which objects of the whole broker a name owns. Every
 // release hides a parameter with this prefix from lists and exports. The records for the objects of a virtual host are
-// parameters of that virtual host, with the component meta.ComponentApplied, so they are deleted with it.
+// parameters of that virtual host, whose names begin with meta.AppliedPrefix, so they are deleted with it.
 const GlobalRecordPrefix = meta.ImportRecordPrefix + "by_"
 
 const keyBytes = 8

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
+	"strings"
 
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
@@ -100,7 +101,8 @@ func (r *Runner) deleteOrphanedMarks(vhost string) {
 	}
 	var orphans []meta.Command
 	for p := range view.Parameters(vhost) {
-		if p.Component == meta.ComponentChecked && !used[p.Name] && len(orphans) < peer.CommandsPerProposal {
+		isMark := p.Component == meta.ComponentChecked && !strings.HasPrefix(p.Name, meta.AppliedPrefix)
+		if isMark && !used[p.Name] && len(orphans) < peer.CommandsPerProposal {
 			orphans = append(orphans, meta.DeleteParameter{Vhost: vhost, Component: p.Component, Name: p.Name})
 		}
 	}

@@ -40,5 +40,5 @@ func TestStandby_CardAndQuestions(t *testing.T) {
 	p.press("Forget")
 	p.press("Forget standby")
 	p.says("Standby forgotten")
-	n.gone("/global-parameters/internal_standby_ID1")
+	n.gone("/global-parameters/internal_imported_standby_ID1")
 }

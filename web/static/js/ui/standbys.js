@@ -33,7 +33,7 @@ const forget = (s) => confirm({
   title: `Forget the standby on ${s.name}?`,
   text: 'Its finding and its metrics end. Its files stay, and it appears again if it reports.',
   action: 'Forget standby',
-  run: () => request('DELETE', at('global-parameters', `internal_standby_${s.id}`)),
+  run: () => request('DELETE', at('global-parameters', `internal_imported_standby_${s.id}`)),
   said: 'Standby forgotten',
   next: refresh,
 });

@@ -22,5 +22,5 @@ kept node $login || fail "the purge is not undone"
 
 stop standby
 reported stopped || fail "the primary does not know that the standby has stopped"
-is 1 sh -c 'echo "$0" | grep -o "standby\.add\|internal_standby" | wc -l' "$(api node $login GET audit)"
+is 1 sh -c 'echo "$0" | grep -o "standby\.add\|internal_imported_standby" | wc -l' "$(api node $login GET audit)"
 stop node
