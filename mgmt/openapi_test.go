@@ -9,6 +9,10 @@ import (
 	"testing"
 )
 
+func TestOpenAPI_NamesEveryStateOfAQueue(t *testing.T) {
+	newNode(t).wantPart(200, "running, down, leaderless, minority, paused or syncing", "GET", "/api/openapi.json", "")
+}
+
 // Lists accept the query parameters that the OpenAPI document declares.
 func TestOpenAPI_QueriesAreTrue(t *testing.T) {
 	n := newNode(t)

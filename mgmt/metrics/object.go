@@ -14,7 +14,7 @@ var objectMetrics = []metric{
 	{rabbit, "exchange_messages_confirmed_total", counter, "messages", "", "Messages published and confirmed, over all exchanges", total(broker.Confirm)},
 	{rabbit, "exchange_messages_unroutable_returned_total", counter, "messages", exchangeFamily, "Unroutable mandatory messages returned to publishers", summed{total(broker.ReturnUnroutable), perExchange(broker.ReturnUnroutable)}},
 	{rabbit, "exchange_messages_unroutable_dropped_total", counter, "messages", exchangeFamily, "Unroutable messages dropped", summed{total(broker.DropUnroutable), perExchange(broker.DropUnroutable)}},
-	{rabbit, "queue_exchange_messages_published_total", counter, "messages", "queue_exchange_metrics", "Messages routed to the queue, without the label exchange", queueCount(broker.Publish)},
+	{rabbit, "queue_exchange_messages_published_total", counter, "messages", "queue_exchange_metrics", "Messages routed to queues; per queue only on /metrics/detailed", several(routedByView)},
 
 	{cluster, "vhost_status", gauge, "", "vhost_status", "1 while the virtual host is running", several(func(s *scrape, out *page) {
 		s.eachVhost(func(name string) { out.add(labelled("vhost", name), 1) })
@@ -27,6 +27,16 @@ var objectMetrics = []metric{
 		return float64(n)
 	})},
 	{cluster, "exchange_name", gauge, "", "exchange_names", "1 for each exchange", eachExchange(func(*scrape, *meta.Exchange) float64 { return 1 })},
+}
+
+// routedByView has the messages that exchanges have routed to queues. Released dashboards read one series without labels on
+// /metrics/per-object, where queue_messages_published_total has the count of each queue.
+func routedByView(s *scrape, out *page) {
+	if s.registry == detailed {
+		queueCount(broker.Publish).samples(s, out)
+		return
+	}
+	scalar(routed).samples(s, out)
 }
 
 // total returns a source with the node's total of a counter.

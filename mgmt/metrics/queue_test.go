@@ -45,6 +45,15 @@ func TestDetailed_FamiliesOfRabbitMQ4(t *testing.T) {
 	}
 }
 
+func TestPerObject_RoutedMessagesAreOneSum(t *testing.T) {
+	b, s := open(t)
+	for _, name := range []string{"a", "b"} {
+		declare(t, b, name, nil)
+		publish(t, agent(t, b), name, 2)
+	}
+	want(t, families(t, s, "/metrics/per-object"), 4, "rabbitmq_queue_exchange_messages_published_total")
+}
+
 func TestValues_DelayQueueHasNoBacklog(t *testing.T) {
 	b, s := open(t)
 	ttl, dlx := amqp.Field{Key: "x-message-ttl", Value: amqp.Long(1 << 30)}, amqp.Field{Key: "x-dead-letter-exchange", Value: amqp.LongStr("")}
