@@ -61,11 +61,16 @@ func (b *Broker) FinalizeUpgrade(who Actor) error {
 	if err != nil {
 		return err
 	}
-	if !b.node.UpgradeHeld() {
+	if b.node.UpgradeHeld() {
+		err = b.ApplyFor(who, meta.FinalizeUpgrade(rollback.Release))
+	} else {
 		b.awaitDurable(b.definedAt()) // another call may have just ended the hold
-		return nil
 	}
-	return b.ApplyFor(who, meta.FinalizeUpgrade(rollback.Release))
+	if err == nil && !b.node.FollowHold() {
+		const why = "the hold has ended, but the node cannot record that in its data directory; see its log, and repeat the command"
+		return &meta.Error{Err: meta.ErrInUse, Kind: "node", Why: why}
+	}
+	return err
 }
 
 // checkFinalize returns why the members cannot finalize their upgrade, or nil.

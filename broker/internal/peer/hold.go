@@ -134,13 +134,15 @@ func (n *Node) StartAlone(wanted, skipped bool) {
 	n.applyHold()
 }
 
-// FollowHold ends the hold if a change of definitions has finalized the upgrade. It also repeats a failed Options.Finalize.
-func (n *Node) FollowHold() {
+// FollowHold ends the hold if a change of definitions has finalized the upgrade. It also repeats a failed Options.Finalize,
+// and returns false if that has failed again.
+func (n *Node) FollowHold() (recorded bool) {
 	n.hold.mu.Lock()
 	defer n.hold.mu.Unlock()
 	if n.hold.wanted || n.hold.failed {
 		n.applyHold()
 	}
+	return !n.hold.failed
 }
 
 // setAvailable turns on the given features, except for those that the members hold.

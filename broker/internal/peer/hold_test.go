@@ -133,9 +133,14 @@ func TestFinalize_ComesBeforeTheFeatures(t *testing.T) {
 	members.list[1] = member("b")
 	n.ReadFeatures()
 	check("the disk is full", 1, false)
+	if n.FollowHold() {
+		t.Error("FollowHold reports success although the disk is still full")
+	}
 	result = nil
-	n.FollowHold()
-	check("the disk has room", 2, true)
+	if !n.FollowHold() {
+		t.Error("FollowHold reports a failure although the disk has room")
+	}
+	check("the disk has room", 3, true)
 	n.ReadFeatures()
-	check("the format is raised", 2, true)
+	check("the format is raised", 3, true)
 }
