@@ -94,6 +94,8 @@ func (n *node) knowsLeader(queue string) bool {
 // tidying has a client that empties the queue, and deletes it with if-empty just as the publisher sends more.
 func tidying(t *traffic) {
 	w := t.w
+	// The client acknowledges at the end of a visit. Without a limit, it would time out on the backlog of a flood at each visit.
+	const mostPerVisit = 100
 	// A message that a client holds does not count for if-empty, so each basic.get without an answer may cost one.
 	unanswered := map[*round]int{}
 	t.mayRemove = func(*message) bool {
@@ -107,15 +109,17 @@ func tidying(t *traffic) {
 		if err := t.declareOwn(ch); err != nil {
 			return err
 		}
-		for {
+		for taken := 1; ; taken++ {
 			d, found, err := ch.Get(t.name, false)
 			if err != nil && !noSuchQueue(err) {
 				unanswered[w.round]++
 			}
-			if !found {
+			if found {
+				t.deliver(d.Body, d.Redelivered).arrived = true
+			}
+			if !found || taken == mostPerVisit {
 				return errors.Join(err, ch.Ack(0, true), ch.Close())
 			}
-			t.deliver(d.Body, d.Redelivered).arrived = true
 		}
 	}
 	remove := func(ch *amqp.Channel) error {
