@@ -17,18 +17,19 @@ var ignoresHangup = signal.Ignored(syscall.SIGHUP)
 var hasTerminal = terminal.Is(os.Stdin) || terminal.Is(os.Stdout) || terminal.Is(os.Stderr)
 
 // endsWithHangup reports whether SIGHUP ends a command. A closed terminal sends that signal, but so do log rotation scripts,
-// to every amqpd process. So a command without a terminal, such as a backup that a timer has started, goes on.
+// to every amqpd process. Most commands go on, because a lost SSH connection must not leave a restore, a migration or a
+// switchover half done, nor end the wait that fences an old site. Those end that take messages, or would never end by themselves.
 func endsWithHangup(cmd *cobra.Command, onTerminal bool) bool {
 	switch cmd.CommandPath() {
-	case "amqpd", "amqpd serve", "amqpd rabbitmq-server", "amqpd standby run":
-		return false
 	case "amqpd publish", "amqpd consume": // their streams are often pipes, and a forgotten consumer takes an application's messages
 		return true
+	case "amqpd events", "amqpd queue discard":
+		return onTerminal
 	}
-	return onTerminal
+	return false
 }
 
-// endWithTerminal turns the first SIGHUP into SIGTERM, which every command treats as it treats Ctrl-C. A closed terminal often
+// endWithTerminal turns the first SIGHUP into SIGTERM, which these commands treat as they treat Ctrl-C. A closed terminal often
 // sends SIGHUP twice, and a second SIGTERM would kill the command while it cleans up.
 func endWithTerminal(cmd *cobra.Command) (stop func()) {
 	if ignoresHangup || !endsWithHangup(cmd, hasTerminal) {

@@ -49,8 +49,11 @@ func TestRun_EndsWithItsTerminal(t *testing.T) {
 	}
 }
 
-func TestHangup_DoesNotEndAServer(t *testing.T) {
-	for line, want := range map[string]bool{"": false, "serve": false, "rabbitmq-server": false, "standby run": false, "queue move": true} {
+func TestHangup_DoesNotEndAServerOrAHalfDoneJob(t *testing.T) {
+	for line, want := range map[string]bool{
+		"": false, "serve": false, "rabbitmq-server": false, "standby run": false, "standby switch": false, "standby close": false,
+		"restore": false, "migrate": false, "queue move": false, "queue discard": true, "consume": true,
+	} {
 		command, _, err := rootCommand().Find(strings.Fields(line))
 		if err != nil || endsWithHangup(command, true) != want {
 			t.Errorf("amqpd %s: want %t, %v", line, want, err)
