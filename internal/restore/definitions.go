@@ -74,14 +74,14 @@ func explainRefusal(err error) error {
 // sectionItems has the items of definitions by their sections.
 type sectionItems map[string][]json.RawMessage
 
-// halve divides the items of definitions, in the order of an import. A trial of the first half creates nothing, so for a
-// trial the second half repeats the users and virtual hosts that it needs.
+// halve divides the items of definitions, in the order of an import. A trial creates nothing, so there the users and virtual
+// hosts that other items name are not divided. Each half gets those that its own items need.
 func halve(definitions []byte, forTrial bool) (halves [2][]byte, err error) {
 	var fields map[string]json.RawMessage
 	if err := json.Unmarshal(definitions, &fields); err != nil {
 		return halves, err
 	}
-	first, second, count := sectionItems{}, sectionItems{}, 0
+	first, second := sectionItems{}, sectionItems{}
 	for _, section := range importOrder {
 		var items []json.RawMessage
 		if text, exists := fields[section]; exists {
@@ -91,6 +91,13 @@ func halve(definitions []byte, forTrial bool) (halves [2][]byte, err error) {
 		}
 		delete(fields, section)
 		second[section] = items
+	}
+	var needed sectionItems
+	if forTrial {
+		needed, second = second.splitOff(second.names())
+	}
+	count := 0
+	for _, items := range second {
 		count += len(items)
 	}
 	room := count / 2
@@ -100,31 +107,49 @@ func halve(definitions []byte, forTrial bool) (halves [2][]byte, err error) {
 		first[section], second[section] = items[:taken], items[taken:]
 		room -= taken
 	}
-	if forTrial {
-		second.repeatNeeded(first)
+	for _, half := range []sectionItems{first, second} {
+		own, _ := needed.splitOff(half.names())
+		for section, items := range own {
+			half[section] = slices.Concat(items, half[section])
+		}
 	}
 	return [2][]byte{first.encode(fields), second.encode(fields)}, nil
 }
 
-// repeatNeeded adds those users and virtual hosts of earlier that an item of s names.
-func (s sectionItems) repeatNeeded(earlier sectionItems) {
-	type names struct{ Name, User, Vhost string }
-	namesOf := func(item json.RawMessage) (n names) {
-		_ = json.Unmarshal(item, &n) // the node names what is invalid
-		return n
-	}
-	needed := map[string]map[string]bool{"users": {}, "vhosts": {}}
+// itemNames has the fields by which an item is named, and names others.
+type itemNames struct{ Name, User, Vhost string }
+
+func namesOf(item json.RawMessage) (n itemNames) {
+	_ = json.Unmarshal(item, &n) // the node names what is invalid
+	return n
+}
+
+// names returns the users and the virtual hosts that the items of s refer to, by their sections.
+func (s sectionItems) names() map[string]map[string]bool {
+	names := map[string]map[string]bool{"users": {}, "vhosts": {}}
 	for _, items := range s {
 		for _, item := range items {
 			n := namesOf(item)
-			needed["users"][n.User] = true
-			needed["vhosts"][n.Vhost] = true
+			names["users"][n.User] = true
+			names["vhosts"][n.Vhost] = true
 		}
 	}
-	for section, isNeeded := range needed {
-		repeated := slices.DeleteFunc(slices.Clone(earlier[section]), func(item json.RawMessage) bool { return !isNeeded[namesOf(item).Name] })
-		s[section] = append(repeated, s[section]...)
+	return names
+}
+
+// splitOff divides s into the items that have one of the given names, and the rest.
+func (s sectionItems) splitOff(names map[string]map[string]bool) (named, rest sectionItems) {
+	named, rest = sectionItems{}, sectionItems{}
+	for section, items := range s {
+		for _, item := range items {
+			if names[section] != nil && names[section][namesOf(item).Name] {
+				named[section] = append(named[section], item)
+			} else {
+				rest[section] = append(rest[section], item)
+			}
+		}
 	}
+	return named, rest
 }
 
 // encode returns definitions with the items of s, and with other fields such as the broker's version.
