@@ -112,17 +112,9 @@ func (s *standbySwitch) plan(site *newSite) (plan, error) {
 	if isPrimary {
 		return plan{}, errors.New("the target is the primary itself, so nothing was changed; --url names the empty cluster that takes the primary's place")
 	}
-	var primary closedState
-	if err := standby.Reach(site.dir).Closed(site.ctx, http.MethodGet, nil, &primary); err != nil {
-		return plan{}, fmt.Errorf("the primary cannot be asked whether it is closed: %s", err.Error())
-	}
 	warnings, err := site.check(export)
 	if err == nil {
 		err = site.try(export)
-	}
-	if primary.Closed && !site.isLoading {
-		warnings = append(warnings, fmt.Sprintf("The primary is closed already, with the reason %q. If another cluster has taken its place, "+
-			"this switchover opens a second site, which lacks what that cluster has got since.", primary.Reason))
 	}
 	return plan{
 		question: "Switch over to this cluster?",

@@ -93,7 +93,12 @@ func (s *newSite) check(e *standby.Export) (warnings []string, err error) {
 	if err := s.checkEmpty(); err != nil {
 		return nil, err
 	}
-	return s.checkDisks(e.NeededBytes)
+	warnings, err = s.checkDisks(e.NeededBytes)
+	if earlier := standby.LastMove(s.dir); earlier != "" {
+		warnings = append(warnings, fmt.Sprintf("This copy was loaded before, into the cluster %s. If that cluster has taken the primary's "+
+			"place, this command opens a second site, which lacks what that cluster has got since.", earlier))
+	}
+	return warnings, err
 }
 
 func (s *newSite) checkEmpty() error {
@@ -158,7 +163,7 @@ func (s *newSite) try(e *standby.Export) error {
 // load closes the target, restores a point, compares the counts, and opens the target. The target opens before the caller's
 // own user is restored, because the caller's password may end with that.
 func (s *newSite) load(e *standby.Export) (messages int64, err error) {
-	o := s.options(e)
+	o, name := s.options(e), s.node.ClusterName(s.ctx) // the restore gives the cluster the primary's name
 	o.BeforeChanges = func() error {
 		wasLoading := s.isLoading
 		if err := s.do(http.MethodPut, standby.ClosedRoute, object{"reason": loadingReason}, nil); err != nil {
@@ -178,6 +183,7 @@ func (s *newSite) load(e *standby.Export) (messages int64, err error) {
 		if err := s.compareCounts(e); err != nil {
 			return err
 		}
+		standby.NoteMove(s.dir, name)
 		s.isOpen = true // even a request that fails may have taken effect
 		return s.do(http.MethodDelete, standby.ClosedRoute, nil, nil)
 	}

@@ -16,6 +16,7 @@
 //	000000000041.full    point 41, with all that it needs
 //	000000000042.round   what has changed between the points 41 and 42
 //	status.json          what the running standby knows besides the points; it may be lost
+//	moved.txt            the cluster that a promotion or a switchover has last opened, so that a second one warns
 //
 // A round that changes nothing writes no file. A file is synced, gets its name, and never changes again, so no answer of
 // the primary and no crash can harm a stored point. A point is read from the nearest full file before it and the rounds in

@@ -9,9 +9,12 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
+	"time"
 
 	"amqpd/disk"
 	"amqpd/internal/archive"
@@ -20,8 +23,23 @@ import (
 
 // This file has what a promotion wants to know before it begins.
 
-// movingName is the file that a promotion or a switchover has locked.
-const movingName = ".moving"
+const (
+	// movingName is the file that a promotion or a switchover has locked.
+	movingName = ".moving"
+	// movedName is the file that says where the last promotion or switchover has opened a new site.
+	movedName = "moved.txt"
+)
+
+// NoteMove records that a cluster has taken the primary's place. The note only causes a warning, so a failure is ignored.
+func NoteMove(dir, cluster string) {
+	_ = os.WriteFile(filepath.Join(dir, movedName), fmt.Appendf(nil, "%s at %s\n", cluster, FormatTime(time.Now())), 0o600)
+}
+
+// LastMove returns the cluster and the time of the last call of NoteMove, or "" if there was none.
+func LastMove(dir string) string {
+	text, _ := os.ReadFile(filepath.Join(dir, movedName)) // most directories have none
+	return strings.TrimSpace(string(text))
+}
 
 // LockForMove keeps a second promotion or switchover from using the directory until the caller calls release. The second would
 // take the first one's half-loaded target for the remains of an interrupted command, and purge it. A directory that has no

@@ -294,10 +294,12 @@ func TestSwitch_IsNotRepeatedUnawares(t *testing.T) {
 		says(t, run(t, 1, "standby", command, s.Dir, "--yes", "--url", points.URL(first)), "another amqpd standby promote or switch is using")
 	}
 	release()
-	if out := run(t, 0, "standby", "switch", s.Dir, "--yes", "--url", points.URL(first)); strings.Contains(out, "closed already") {
+	if out := run(t, 0, "standby", "switch", s.Dir, "--yes", "--url", points.URL(first)); strings.Contains(out, "loaded before") {
 		t.Errorf("the first switchover warns of an earlier one:\n%s", out)
 	}
-	says(t, run(t, 0, "standby", "switch", s.Dir, "--dry-run", "--url", points.URL(second)), "closed already", "switched over to", "opens a second site")
+	for _, command := range []string{"switch", "promote"} {
+		says(t, run(t, 0, "standby", command, s.Dir, "--dry-run", "--url", points.URL(second)), "loaded before", "opens a second site")
+	}
 }
 
 // A standby that was last started with a wrong URL still knows where its primary is.
