@@ -28,7 +28,7 @@ type queueMove struct {
 	count, rate int64
 	toQueue     bool
 
-	guard *overflowGuard // nil unless the command watches its destination
+	guard overflowGuard
 }
 
 func (m *queueMove) command(verb string, cmd *cobra.Command, run action) *cobra.Command {
@@ -143,19 +143,17 @@ func (m *queueMove) run(c *call, name string, destination *queue, request transf
 	if destination != nil {
 		where = fmt.Sprintf("to %q", destination.Name)
 	}
-	p, err := m.plan(c, source, destination, request)
+	p, preview, err := m.plan(c, source, destination, request)
 	if err != nil {
 		return err
 	}
 	if proceed, err := c.confirm(m.consent, p); !proceed {
 		return err
 	}
-	if destination != nil && len(p.losses) == 0 {
-		m.guard = newOverflowGuard(c, destination.Name)
-	}
+	m.guard.watch(c, preview)
 	t, err := m.carryOut(c, name, request)
-	if overflow := m.guard.check(); overflow != nil && t != nil {
-		return fmt.Errorf("%w. The move ended after %s; the others are still in %q", overflow, terminal.Counted(t.Moved, "message"), name)
+	if overflow := m.guard.check(c); overflow != nil && t != nil {
+		return fmt.Errorf("%w. The move has ended after %s, and took no more from %q", overflow, terminal.Counted(t.Moved, "message"), name)
 	}
 	if err != nil {
 		return err
@@ -194,7 +192,7 @@ func (m *queueMove) carryOut(c *call, source string, request transferRequest) (*
 	}
 	if earlier != nil {
 		c.say("The same transfer is under way already. Following it.")
-		if err := c.follow(interrupted, earlier, m.guard); err != nil || request.Limit > 0 {
+		if err := c.follow(interrupted, earlier, &m.guard); err != nil || request.Limit > 0 {
 			return earlier, err
 		}
 	}
@@ -206,7 +204,7 @@ func (m *queueMove) carryOut(c *call, source string, request transferRequest) (*
 	if err := c.do(http.MethodPost, path("queues", c.vhost, source, "transfers"), body, t); err != nil {
 		return nil, err
 	}
-	err = c.follow(interrupted, t, m.guard)
+	err = c.follow(interrupted, t, &m.guard)
 	if earlier != nil {
 		t.Moved += earlier.Moved
 		t.Total += earlier.Moved
@@ -263,7 +261,7 @@ func (c *call) follow(interrupted context.Context, t *transfer, guard *overflowG
 			stopped = "it was interrupted"
 		case t.State == "paused" && t.Error != "": // the destination is full, and may stay so
 			stopped = t.Error
-		case guard.check() != nil:
+		case guard.check(c) != nil:
 			stopped = "the destination is at its length limit"
 		default:
 			return false, nil

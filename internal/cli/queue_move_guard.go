@@ -2,36 +2,43 @@ package cli
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
+	"amqpd/internal/apitext"
 	"amqpd/internal/terminal"
 )
 
-// overflowGuard watches the destination of a move that had room when the move began, so that the user was asked nothing. A second
-// move, a publisher or a new policy may fill that queue meanwhile, and then each moved message would push out another.
+// mostWatched limits the destinations of a redrive that an overflowGuard watches, because each costs a request at every poll.
+const mostWatched = 10
+
+// overflowGuard watches the destinations of a transfer that had room when it began, so that the user was not asked about their
+// length limits. A second transfer, a publisher or a new policy may fill such a queue meanwhile, and then each moved message
+// would push out another. The zero value watches nothing.
 type overflowGuard struct {
-	*call
-	destination string
-	before      int64 // the messages that the queue had given up to its length limit when the move began
+	before map[string]int64 // by queue: the messages that it had given up to its length limit when the transfer began
 }
 
-// newOverflowGuard returns nil if the queue's counts cannot be read.
-func newOverflowGuard(c *call, destination string) *overflowGuard {
-	drops := c.queueDrops(destination)
-	if drops == nil {
-		return nil
+// watch begins to watch the destinations of a preview, unless the preview has warned of a length limit.
+func (g *overflowGuard) watch(c *call, preview *transferPreview) {
+	if slices.ContainsFunc(preview.Warnings, func(w string) bool { return strings.Contains(w, apitext.HoldsAtMost) }) {
+		return
 	}
-	return &overflowGuard{c, destination, drops.Discarded.Pushed}
+	g.before = map[string]int64{}
+	for _, d := range preview.Destinations[:min(len(preview.Destinations), mostWatched)] {
+		if drops := c.queueDrops(d.Name); drops != nil && d.Kind == "queue" {
+			g.before[d.Name] = drops.Discarded.Pushed
+		}
+	}
 }
 
-// check fails once the destination has given up messages to its length limit. g may be nil.
-func (g *overflowGuard) check() error {
-	if g == nil {
-		return nil
+// check fails once a destination has given up messages to its length limit.
+func (g *overflowGuard) check(c *call) error {
+	for queue, before := range g.before {
+		if drops := c.queueDrops(queue); drops != nil && drops.Discarded.Pushed > before {
+			return fmt.Errorf("%q has reached its length limit during the move, and has given up its oldest %s",
+				queue, terminal.Counted(drops.Discarded.Pushed-before, "message"))
+		}
 	}
-	drops := g.queueDrops(g.destination)
-	if drops == nil || drops.Discarded.Pushed <= g.before {
-		return nil
-	}
-	return fmt.Errorf("%q has reached its length limit during the move, and has given up its oldest %s",
-		g.destination, terminal.Counted(drops.Discarded.Pushed-g.before, "message"))
+	return nil
 }

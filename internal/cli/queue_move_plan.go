@@ -27,23 +27,23 @@ type transferDestination struct {
 }
 
 // plan asks the broker what a transfer would do. destination is nil for a redrive.
-func (m *queueMove) plan(c *call, source, destination *queue, request transferRequest) (plan, error) {
+func (m *queueMove) plan(c *call, source, destination *queue, request transferRequest) (plan, *transferPreview, error) {
 	var preview transferPreview
 	err := c.do(http.MethodPost, path("preview", "queues", c.vhost, source.Name, "transfers"), request, &preview)
 	if lacksRoute(err) && m.filter.isNew() {
-		return plan{}, errOldLeader(source.Name, "obey --reason, --source or --selector")
+		return plan{}, nil, errOldLeader(source.Name, "obey --reason, --source or --selector")
 	}
 	if lacksRoute(err) {
 		preview, err = m.estimate(c, source, destination)
 	}
 	if err != nil {
-		return plan{}, err
+		return plan{}, nil, err
 	}
 	p := plan{question: "Move the messages?", losses: preview.Warnings, preview: preview.object(source.Name, request)}
 	if m.dryRun || len(p.losses) > 0 {
 		p.effects = append(preview.describe(source.Name), preview.Notes...)
 	}
-	return p, nil
+	return p, &preview, nil
 }
 
 // object returns what --dry-run --json prints.

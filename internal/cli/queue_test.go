@@ -216,11 +216,11 @@ func TestQueueMove_FailsIfMessagesStay(t *testing.T) {
 func TestQueueMove_StopsWhenTheDestinationOverflows(t *testing.T) {
 	n := startNode(t)
 	n.ok("queue", "declare", "from")
-	n.ok("queue", "declare", "to")
+	n.ok("queue", "declare", "to", "--arg", "x-expires=600000") // agreeing to this risk is no agreement to an overflow
 	n.fill("from", slices.Repeat([]string{"m"}, 200)...)
 	var moving sync.WaitGroup
 	moving.Go(func() {
-		n.fails("has reached its length limit during the move", "queue", "move", "from", "to", "--rate", "5")
+		n.fails("has reached its length limit during the move", "queue", "move", "from", "to", "--rate", "5", "--yes")
 	})
 	n.await(func() (bool, any) {
 		var transfers []struct{ Moved int }

@@ -7,6 +7,7 @@ import (
 
 	"amqpd/broker"
 	"amqpd/cluster/meta"
+	"amqpd/internal/apitext"
 	"amqpd/internal/importplan"
 	"amqpd/internal/transferplan"
 )
@@ -134,13 +135,13 @@ func needsConsent(r importplan.Risk, ask *broker.TransferRequest, destination im
 func arrivalLoss(r importplan.Risk) string {
 	switch r.Key {
 	case "max-length":
-		text := fmt.Sprintf("holds at most %s, so it would %s ", plural(r.Limit, "message"), verb(r.Fate))
+		text := fmt.Sprintf("%s %s, so it would %s ", apitext.HoldsAtMost, plural(r.Limit, "message"), verb(r.Fate))
 		if r.Messages >= importplan.Unknown {
 			return text + "its oldest if it is too full, which is not known now"
 		}
 		return text + "up to " + count(r.Messages) + " of its oldest"
 	case "max-length-bytes":
-		return fmt.Sprintf("holds at most %s, so it would %s its oldest messages", plural(r.Limit, "byte"), verb(r.Fate))
+		return fmt.Sprintf("%s %s, so it would %s its oldest messages", apitext.HoldsAtMost, plural(r.Limit, "byte"), verb(r.Fate))
 	case "message-ttl":
 		return fmt.Sprintf("will %s the messages that are not consumed within %s", verb(r.Fate), millis(r.Limit))
 	case "max-age":
