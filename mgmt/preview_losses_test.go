@@ -62,6 +62,29 @@ func TestPreview_FollowsDeadLetters(t *testing.T) {
 	n.wantSaid("/policies/%2F/ae", fmt.Sprintf(ae, "new"), "The exchange unbound will drop messages that match no binding. The alternate exchange “new” does not exist.")
 }
 
+// Without a dead-letter routing key, each dead letter keeps its own key, so any binding of a direct exchange may be needed.
+func TestPreview_DeletionBehindASharedDeadLetterExchange(t *testing.T) {
+	n := newNode(t)
+	n.want(201, "", "PUT", "/api/exchanges/%2F/dlx", `{"type":"direct"}`)
+	n.declareAll(`"x-dead-letter-exchange":"dlx"`, "work", "empty")
+	n.declareAll("", "work.dead", "empty.dead", "spare")
+	n.want(201, "", "POST", "/api/bindings/%2F/e/dlx/q/work.dead", `{"routing_key":"work"}`)
+	n.want(201, "", "POST", "/api/bindings/%2F/e/dlx/q/empty.dead", `{"routing_key":"empty"}`)
+	const deletion, unbinding = "/queues/%2F/work.dead/deletion", "/bindings/%2F/e/dlx/q/work.dead/work/deletion"
+	n.wantSaid(deletion, "")
+
+	n.publish("work", "m", "true")
+	const warning = "work may drop messages that are rejected or expire. " +
+		"The dead-letter exchange “dlx” routes each by its own routing key or headers, and drops those that match no other queue."
+	n.wantSaid(deletion, "", warning)
+	n.wantSaid(unbinding, "", warning)
+	n.wantSaid("/queues/%2F/spare/deletion", "")
+
+	n.want(201, "", "POST", "/api/bindings/%2F/e/dlx/q/spare", `{"routing_key":"work"}`)
+	n.wantSaid(deletion, "")
+	n.wantSaid(unbinding, "")
+}
+
 func TestPreview_MessagesThatAreNotReady(t *testing.T) {
 	inCluster(t, 1, func(w *memcluster.Cluster, apis []*fixture) {
 		n := apis[0]

@@ -57,7 +57,7 @@ type Risk struct {
 // The keys of risks that are no policy keys.
 const (
 	KeyWaitingLetters  = "waiting dead letters" // at-least-once dead letters that wait for their targets are discarded
-	KeyDeadLetterRoute = "dead-letter route"    // the dead-letter exchange no longer leads to a queue
+	KeyDeadLetterRoute = "dead-letter route"    // the dead-letter exchange no longer leads to a queue, for some messages or for all
 	KeyAlternateRoute  = "alternate route"      // the same for the alternate exchange
 	KeyDelayedRoute    = "delayed route"        // the messages that wait in a delayed exchange lose a binding on their way
 	KeyTransient       = "transient"
@@ -240,9 +240,23 @@ func (j *judge) deadLettering() {
 		return
 	}
 	after := j.Is.Routes.reach(deadLetterHop(is), j.Is.Name)
-	if after != DeadLettered && after.isWorseThan(j.Was.Routes.reach(deadLetterHop(was), j.Was.Name)) {
+	if after == DeadLettered {
+		return
+	}
+	before := j.Was.Routes.reach(deadLetterHop(was), j.Was.Name)
+	if after.isWorseThan(before) || (before == SomeKeys && j.losesDeadLetterKey()) {
 		j.add(Risk{Key: KeyDeadLetterRoute, When: when, Fate: Fate{Kind: after, Exchange: is.DeadLetterExchange, Kept: is.AtLeastOnce()}})
 	}
+}
+
+// losesDeadLetterKey reports whether a deletion removes a binding that the messages of a queue may need as dead letters. Their
+// routing keys are not known, so any binding counts. Many queues can share a dead-letter exchange, so empty queues do not count.
+func (j *judge) losesDeadLetterKey() bool {
+	start := deadLetterHop(j.is)
+	if !j.Rerouted || j.affected == 0 || start != deadLetterHop(j.was) {
+		return false
+	}
+	return j.Is.Routes.follow(start).lacksKeyOf(j.Was.Routes.follow(start))
 }
 
 // alternateExchange judges an exchange that will drop the messages that match none of its bindings.

@@ -55,6 +55,24 @@ type route struct {
 	targets  []target
 	anyQueue bool                    // they reach the default exchange with their own keys
 	bindings map[sourcedBinding]bool // all that they can pass
+	lacksKey map[*route]bool         // the answers of lacksKeyOf
+}
+
+// lacksKeyOf reports whether an earlier route has a binding for which r has none with the same source, key and arguments.
+func (r *route) lacksKeyOf(earlier *route) bool {
+	if lacks, known := r.lacksKey[earlier]; known {
+		return lacks
+	}
+	type match struct{ source, key, arguments string }
+	lost := map[match]bool{}
+	for b := range earlier.bindings {
+		lost[match{b.source, b.Key, b.Arguments}] = true
+	}
+	for b := range r.bindings {
+		delete(lost, match{b.source, b.Key, b.Arguments})
+	}
+	r.lacksKey[earlier] = len(lost) > 0
+	return len(lost) > 0
 }
 
 // sourcedBinding is a binding with the name of its source.
@@ -104,7 +122,7 @@ func (p Place) SendsDeadLettersTo(queue string) bool {
 
 func (r *Routes) follow(h hop) *route {
 	if r.found[h] == nil {
-		r.found[h] = &route{bindings: map[sourcedBinding]bool{}}
+		r.found[h] = &route{bindings: map[sourcedBinding]bool{}, lacksKey: map[*route]bool{}}
 		r.visit(r.found[h], h, true, map[visit]bool{})
 	}
 	return r.found[h]
