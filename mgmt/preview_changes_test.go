@@ -373,3 +373,23 @@ func TestPreview_RestrictedOperatorPolicies(t *testing.T) {
 	n.want(405, "", "POST", "/api/preview/operator-policies/%2F/cap", cappingPolicy)
 	n.want(200, "", "POST", "/api/preview/policies/%2F/operator-policies", cappingPolicy)
 }
+
+func TestPreview_EndOfAFederationLink(t *testing.T) {
+	n := newNode(t)
+	const upstream = "/api/parameters/federation-upstream/%2F/up"
+	const federate = `{"pattern":%q,"definition":{"federation-upstream":"up"}}`
+	n.want(201, "", "PUT", "/api/vhosts/other", "{}")
+	n.want(201, "", "PUT", upstream, `{"value":{"uri":"amqp:///other"}}`)
+	n.want(201, "", "PUT", "/api/exchanges/%2F/fed.a", `{"type":"fanout"}`)
+	n.want(201, "", "PUT", "/api/exchanges/%2F/fed.b", `{"type":"fanout"}`)
+	n.want(201, "", "PUT", "/api/policies/%2F/fed", fmt.Sprintf(federate, "^fed"))
+
+	n.wantSaid("/policies/%2F/fed/deletion", "",
+		`The federation links of the exchanges fed.a and fed.b will end, and delete their queues on the upstream "up" with any messages that wait there.`)
+	n.wantSaid("/policies/%2F/fed", fmt.Sprintf(federate, "^fed.a"),
+		`The federation link of the exchange fed.b will end, and delete its queue on the upstream "up" with any messages that wait there.`)
+	n.wantSaid("/policies/%2F/fed", fmt.Sprintf(federate, "^fed."))
+
+	n.want(204, "", "PUT", upstream, `{"value":{"uri":"amqp:///other","resource-cleanup-mode":"never"}}`)
+	n.wantSaid("/policies/%2F/fed/deletion", "")
+}

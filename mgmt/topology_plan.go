@@ -205,7 +205,9 @@ func (t *planTrial) preview() error {
 	}
 	final := t.previewOf(trial, t.plan.Count(topology.Delete) > 0)
 	t.plan.Warnings, t.plan.Discards = final.Warnings(), final.Endangers()
-	t.warnOfEndedLinks(trial)
+	for _, warning := range final.EndedLinks() {
+		t.discards("%s", warning)
+	}
 	for _, note := range final.Notes() {
 		t.plan.Notes = append(t.plan.Notes, note.Text)
 	}
@@ -264,20 +266,6 @@ func (t *planTrial) warnOfDeletions() {
 		if held := t.contentsOf(s.Object); held != "" {
 			s.Discards = true
 			t.discards("The %s will be deleted with %s.", s.Object, held)
-		}
-	}
-}
-
-// warnOfEndedLinks names the federation links that the plan ends. Such a link deletes its queue on the other broker, where this
-// broker cannot count the messages.
-func (t *planTrial) warnOfEndedLinks(trial *broker.Trial) {
-	for _, vhost := range t.vhosts {
-		for x := range trial.Before.Exchanges(vhost) {
-			was, is := trial.ExchangePolicy(x)
-			for _, upstream := range federation.DiscardedUpstreams(x, trial.Before, trial.After, was, is) {
-				t.discards("A federation link of the exchange %q in the virtual host %s will end, and delete its queue on the upstream %q "+
-					"with any messages that wait there.", x.Name, vhost, upstream)
-			}
 		}
 	}
 }

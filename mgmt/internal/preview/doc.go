@@ -1,7 +1,7 @@
 // Package preview says what a change of policies, queue arguments or definitions would do, before it is made. The console
 // and the commands only show its answer, and have no rules of their own.
 //
-//	command ─► broker.Trial ─► Of ─► Preview ─► Warnings, Notes   sentences for a person    words.go, loss_words.go
+//	command ─► broker.Trial ─► Of ─► Preview ─► Warnings, Notes   sentences for a person    words.go, loss_words.go, links.go
 //	           a scratch copy         │          Entries           a page of the details     entry.go
 //	                                  └────────► Fixes             better policies           fixes.go
 //	transfer ─► broker.Agent.TryTransfer ─► OfTransfer             destinations and losses   transfer.go
