@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"amqpd/audit"
+	"amqpd/disk"
 	"amqpd/store"
 )
 
@@ -40,11 +41,7 @@ func beginLife(dataDir string, began time.Time, trail *audit.Trail, node, versio
 		start.Reason = "crash"
 	}
 	trail.Observe(start)
-	err := os.MkdirAll(filepath.Dir(l.marker), 0o700)
-	if err == nil {
-		err = os.WriteFile(l.marker, nil, 0o600)
-	}
-	if err != nil {
+	if err := disk.WriteFile(l.marker, nil, 0o600); err != nil {
 		log.Warn("the timeline will not show a crash of this node", "error", err)
 	}
 	go l.keepTouching()

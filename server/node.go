@@ -54,6 +54,7 @@ func openBroker(c *config.Config, p *process) (services, error) {
 		return services{}, err
 	}
 	p.breaker.connect(clientSockets, b.Abort)
+	historyfile.Prepare(c.DataDir)
 	trail.Start()
 	life := beginLife(c.DataDir, opening, trail, b.NodeName(), p.version, p.log)
 	watching, unwatch := context.WithCancel(p.ending)

@@ -28,6 +28,12 @@ const historyHeadroom = 8 << 20
 // weekMapped is the size in bytes below which the file Week stays. The other files are much smaller.
 const weekMapped = 256 << 20
 
+// Prepare creates the directory of the history before the goroutines start that write into it. If root runs the node, a new
+// directory gets its owner a moment after it exists, and a file that is created in that moment would stay root's.
+func Prepare(dataDir string) {
+	_ = disk.Mkdir(filepath.Join(dataDir, store.HistoryDir), 0o750) // it usually exists, and each writer reports its own failure
+}
+
 // New returns one of the history databases, not yet opened.
 func New(dataDir, name string, log *slog.Logger) *kv.DB {
 	mapped := 0

@@ -32,7 +32,7 @@ const (
 
 // NoteMove records that a cluster has taken the primary's place. The note only causes a warning, so a failure is ignored.
 func NoteMove(dir, cluster string) {
-	_ = os.WriteFile(filepath.Join(dir, movedName), fmt.Appendf(nil, "%s at %s\n", cluster, FormatTime(time.Now())), 0o600)
+	_ = disk.WriteFile(filepath.Join(dir, movedName), fmt.Appendf(nil, "%s at %s\n", cluster, FormatTime(time.Now())), 0o600)
 }
 
 // LastMove returns the cluster and the time of the last call of NoteMove, or "" if there was none.
