@@ -11,6 +11,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/internal/rollback"
 	"amqpd/test/internal/faults"
 	"amqpd/test/internal/mixed"
 	"amqpd/test/internal/must"
@@ -105,7 +106,7 @@ func keysWaitForAll(t *testing.T, nodes []*node.Node, upgraded int) {
 	}
 	kept, format, declare := []string{"1", "1", "1"}, "format 2", http.StatusBadRequest
 	if upgraded == len(nodes) {
-		kept, format, declare = kept[:1], "format 7", http.StatusCreated
+		kept, format, declare = kept[:1], "format "+strconv.Itoa(rollback.Format+1), http.StatusCreated
 	}
 	for _, n := range nodes {
 		repeat(n)

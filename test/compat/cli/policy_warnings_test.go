@@ -13,12 +13,13 @@ func TestPolicyWarnings(t *testing.T) {
 	n := binary.StartCluster(t, 2, "--sync", "os").Nodes[0]
 	n.Ask("PUT", "/api/queues/%2F/orders", `{"durable":true}`)
 	n.Ask("POST", "/api/exchanges/%2F/amq.default/publish", `{"properties":{},"routing_key":"orders","payload":"m","payload_encoding":"string"}`)
+	const addMirroring = `Hint: .*add the mirroring to that policy.*\{"ha-mode":"all","message-ttl":60000\}\n`
 	for _, c := range []struct{ line, warning, policy string }{
 		{`set_policy mirror ^orders {"ha-mode":"all"}`, "", "mirror"},
 		{`set_policy ttl ^orders {"message-ttl":60000}`, `Warning: orders will lose 1 of its 2 replicas.*\nHint: .*\{"ha-mode":"all","message-ttl":60000\}\n`, "ttl"},
-		{`set_policy ha ^orders {"ha-mode":"all"}`, `Warning: “ha” will not apply to orders.*\nHint: .*--priority 1 .*\n`, "ttl"},
+		{`set_policy ha ^orders {"ha-mode":"all"}`, `Warning: “ha” will not apply to orders.*\n` + addMirroring + `Hint: .*--priority 1 .*\n`, "ttl"},
 		{`set_policy ha ^orders {"max-length":9} --priority=-1`, "", "ttl"},
-		{`set_policy ha ^orders {"ha-mode":"all"} --priority=-1`, `Warning: “ha” will not apply to orders.*higher priority 0\.\nHint: .*\n`, "ttl"},
+		{`set_policy ha ^orders {"ha-mode":"all"} --priority=-1`, `Warning: “ha” will not apply to orders.*higher priority 0\.\n` + addMirroring + `Hint: .*--priority 1 .*\n`, "ttl"},
 		{`clear_policy ha`, "", "ttl"},
 		{`clear_policy ttl`, "", "mirror"},
 		{`set_operator_policy cap ^orders {"max-length":0}`, `Warning: orders will drop 1 message at once, because max-length will be 0\.\n`, "mirror"},
