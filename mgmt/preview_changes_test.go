@@ -386,8 +386,10 @@ func TestPreview_EndOfAFederationLink(t *testing.T) {
 
 	n.wantSaid("/policies/%2F/fed/deletion", "",
 		`The federation links of the exchanges fed.a and fed.b will end, and delete their queues on the upstream "up" with any messages that wait there.`)
-	n.wantSaid("/policies/%2F/fed", fmt.Sprintf(federate, "^fed.a"),
-		`The federation link of the exchange fed.b will end, and delete its queue on the upstream "up" with any messages that wait there.`)
+	const endOfB = `The federation link of the exchange fed.b will end, and delete its queue on the upstream "up" with any messages that wait there.`
+	n.wantSaid("/policies/%2F/fed", fmt.Sprintf(federate, "^fed.a"), endOfB)
+	n.wantSaid("/exchanges/%2F/fed.b/deletion", "", endOfB)
+	n.wantSaid("/definitions/%2F", `{"policies":[{"name":"fed","pattern":"^fed.a","definition":{"federation-upstream":"up"}}]}`, endOfB)
 	n.wantSaid("/policies/%2F/fed", fmt.Sprintf(federate, "^fed."))
 
 	n.want(204, "", "PUT", upstream, `{"value":{"uri":"amqp:///other","resource-cleanup-mode":"never"}}`)

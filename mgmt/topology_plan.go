@@ -205,9 +205,6 @@ func (t *planTrial) preview() error {
 	}
 	final := t.previewOf(trial, t.plan.Count(topology.Delete) > 0)
 	t.plan.Warnings, t.plan.Discards = final.Warnings(), final.Endangers()
-	for _, warning := range final.EndedLinks() {
-		t.discards("%s", warning)
-	}
 	for _, note := range final.Notes() {
 		t.plan.Notes = append(t.plan.Notes, note.Text)
 	}

@@ -13,7 +13,7 @@ import (
 var withoutPreview = []int{http.StatusBadRequest, http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed}
 
 // cutRoutes returns the node's warnings about queues with messages that lose their dead-letter route if an object is
-// deleted. route is the object's path in the API.
+// deleted, and about the federation links that then end. route is the object's path in the API.
 func (c *call) cutRoutes(route string) []string {
 	var preview struct{ Warnings []string }
 	err := c.do(http.MethodPost, "/api/preview"+strings.TrimPrefix(route, "/api")+"/deletion", nil, &preview)

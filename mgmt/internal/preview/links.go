@@ -6,9 +6,9 @@ import (
 	"amqpd/federation"
 )
 
-// EndedLinks returns warnings about the federation links that the change ends. Such a link deletes its queue on the other
+// endedLinks returns warnings about the federation links that the change ends. Such a link deletes its queue on the other
 // broker, where this broker cannot count the messages. Exchanges with the same upstream share a warning.
-func (p *Preview) EndedLinks() (warnings []string) {
+func (p *Preview) endedLinks() (warnings []string) {
 	type key struct{ vhost, upstream string }
 	var all grouping[key]
 	c := &p.change

@@ -50,7 +50,7 @@ func (p *Preview) Endangers() bool {
 			}
 		}
 	}
-	return false
+	return len(p.endedLinks()) > 0
 }
 
 // findLosses adds the losses of a queue to o.

@@ -61,14 +61,8 @@ func (g *grouping[K]) add(key K, o *object) {
 }
 
 // Warnings returns a sentence for each way in which the change costs replicas or messages, the worst first. A client should
-// ask before it makes a change that has any. For a change of one policy, the warnings include EndedLinks.
-func (p *Preview) Warnings() []string {
-	warnings := p.warnings(MayDropMessages)
-	if p.change.Command != nil {
-		warnings = append(warnings, p.EndedLinks()...)
-	}
-	return warnings
-}
+// ask before it makes a change that has any.
+func (p *Preview) Warnings() []string { return append(p.warnings(MayDropMessages), p.endedLinks()...) }
 
 // warnings returns the warnings about an effect, and about all that are worse.
 func (p *Preview) warnings(mildest Effect) []string {
