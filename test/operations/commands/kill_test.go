@@ -120,8 +120,12 @@ func TestNodeRemove_SurvivesKills(t *testing.T) {
 		load(t, leaves, book, queue, queue, 1000)
 	}
 	remove := []string{"node", "remove", "amqpd@n4", "--yes", "--data-dir", stays.Data()}
+	// Only the list of nodes counts. The cluster itself keeps the name of the node that bootstrapped it, which may be this one.
 	isMember := func() bool {
-		return strings.Contains(string(stays.Ask("GET", "/api/cluster", "")), `"name":"amqpd@n4"`)
+		return strings.Contains(string(stays.Ask("GET", "/api/cluster?columns=nodes", "")), `"name":"amqpd@n4"`)
+	}
+	if !isMember() {
+		t.Fatal("the node is not listed before its removal")
 	}
 
 	// The node crashes halfway. Its queue without replicas must outlast any number of repetitions.
