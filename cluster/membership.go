@@ -101,7 +101,8 @@ func (l *leadership) remove(id string) error {
 }
 
 // keepMembership asks to rejoin when the cluster has a leader that does not contact this node. That
-// happens after the node was removed, or replaced by a member with the same name.
+// happens after the node was removed, or replaced by a member with the same name. A node that still has no log
+// says so again, because the leader that admitted it may have been of another branch of the history (rejoin.go).
 func (n *Node) keepMembership() {
 	for {
 		select {
@@ -109,14 +110,14 @@ func (n *Node) keepMembership() {
 		case <-n.ctx.Done():
 			return
 		}
-		if time.Since(n.LeaseUntil()) < silenceLimit {
+		if time.Since(n.LeaseUntil()) < silenceLimit && !n.isEmpty() {
 			continue
 		}
 		for _, other := range n.formation.findLeader(n.ctx, n.clusterID()) {
 			if other.Cluster != n.clusterID() || other.Leader == "" {
 				continue
 			}
-			if err := n.formation.join(n.ctx, other, false); err != nil {
+			if err := n.formation.join(n.ctx, other, n.isEmpty()); err != nil {
 				n.formation.logWaiting("asks to rejoin the cluster", "of", other.Name, "because", err)
 			}
 			break

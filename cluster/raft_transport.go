@@ -213,6 +213,8 @@ func (n *Node) vetRequest(request any) error {
 	switch r := request.(type) {
 	case *raft.AppendEntriesRequest:
 		return n.vetEntries(r)
+	case *raft.InstallSnapshotRequest:
+		return n.vetFirstSnapshot(r)
 	case *raft.RequestPreVoteRequest:
 		return n.vetCandidate(logEnd{r.LastLogTerm, r.LastLogIndex})
 	case *raft.RequestVoteRequest:

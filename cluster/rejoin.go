@@ -10,6 +10,10 @@ import (
 // A member that has lost its log is demoted, and catches up from the leader's snapshot. Raft obeys the latest configuration
 // that a node has, however old. With a snapshot from before its demotion the member would be a voter again, in a cluster's
 // first snapshot even the only one. If it then lost the leader, it would elect itself and serve the state of that time.
+//
+// Both sides prevent that. The leader that has demoted the member takes a new snapshot for it. The member refuses a vote in its first
+// snapshot, because a leader of another branch of the history (fork.go) knows nothing of the demotion. Such a leader appears when
+// a majority of the old voters returns after a force boot.
 
 var errOldSnapshot = errors.New("the snapshot is from before the node lost its vote")
 
@@ -24,6 +28,18 @@ func (n *Node) vetSnapshot(to raft.ServerID, s *raft.InstallSnapshotRequest) err
 	}
 	return errors.Join(errOldSnapshot, n.takeSnapshot(s.LastLogIndex))
 }
+
+// vetFirstSnapshot returns an error if a snapshot would give this node a vote although it has lost its log. If the sender stays
+// the leader, keepMembership asks it for a demotion.
+func (n *Node) vetFirstSnapshot(s *raft.InstallSnapshotRequest) error {
+	if n.isEmpty() && hasVote(s.Configuration, raft.ServerID(n.config.ID)) {
+		return errOldSnapshot
+	}
+	return nil
+}
+
+// isEmpty reports whether this node has applied none of its cluster's history, which always begins with a snapshot.
+func (n *Node) isEmpty() bool { return n.fsm.index() == 0 }
 
 // lastDemotion returns the index of the last entry after a snapshot that takes a node's vote away, or 0.
 func (n *Node) lastDemotion(id raft.ServerID, s *raft.InstallSnapshotRequest) (demoted uint64, err error) {

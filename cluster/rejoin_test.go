@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -43,20 +44,42 @@ func TestRejoin_FounderIsCutOffAfterTheSnapshot(t *testing.T) {
 		}
 		a.kill()
 		w.leader(b, c)
-		a = w.restartWithoutLog(a)
-		for began := time.Now(); a.fsm.index() == 0; pass(w.network.Delay / 2) {
-			if time.Since(began) > 10*time.Second {
-				t.Fatal("it gets no snapshot")
-			}
-		}
-		w.cut("a")
-		pass(10 * time.Second)
-		if a.leadershipNow() != nil {
-			t.Fatalf("it leads a cluster of its own, with %q", a.recorder.lines())
-		}
-		w.network.Mend()
-		w.ready(a)
-		w.until("three vote", func() bool { return b.Status().Voters == 3 })
-		w.same(a, b, c)
+		cutOffAfterSnapshot(t, w, w.restartWithoutLog(a), b, c)
 	})
+}
+
+// After a force boot the returning nodes may elect a leader of their own, which does not know that the force-booted node has
+// admitted the founder without a vote. The founder must not take that leader's first snapshot either.
+func TestRejoin_FounderWasAdmittedByAnotherLeader(t *testing.T) {
+	situation(t, func(t *testing.T, w *testCluster, a, b, c *testNode) {
+		a.kill()
+		w.leader(b, c)
+		if err := setAside(a.fs, testDir); err != nil {
+			t.Fatal(err)
+		}
+		admitted := testLog(t, a.fs)
+		if err := errors.Join(admitted.remember(keyCluster, []byte(b.clusterID())), admitted.Close()); err != nil {
+			t.Fatal(err)
+		}
+		cutOffAfterSnapshot(t, w, w.start("a", nil), b, c)
+	})
+}
+
+// cutOffAfterSnapshot isolates the founder a as soon as it has installed a snapshot. It must not lead, and must catch up later.
+func cutOffAfterSnapshot(t *testing.T, w *testCluster, a, b, c *testNode) {
+	t.Helper()
+	for began := time.Now(); a.fsm.index() == 0; pass(w.network.Delay / 2) {
+		if time.Since(began) > 10*time.Second {
+			t.Fatal("it gets no snapshot")
+		}
+	}
+	w.cut("a")
+	pass(10 * time.Second)
+	if a.leadershipNow() != nil {
+		t.Fatalf("it leads a cluster of its own, with %q", a.recorder.lines())
+	}
+	w.network.Mend()
+	w.ready(a)
+	w.until("three vote", func() bool { return b.Status().Voters == 3 })
+	w.same(a, b, c)
 }
