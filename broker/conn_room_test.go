@@ -22,6 +22,7 @@ var shortages = map[string]shortage{
 		fs.Limit(fs.Used())
 		filler := pipe(t, b).guest()
 		filler.durable(1, "filler", nil)
+		synctest.Wait() // the store may find the disk full after the declare already, and Full must not change under a publish
 		for !b.store.Full() {
 			filler.publish(1, "", "filler", persistent, string(make([]byte, 50<<10)))
 			time.Sleep(time.Second)
