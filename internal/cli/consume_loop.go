@@ -201,7 +201,7 @@ func (k *consumer) writeBatch(ctx context.Context, d *amqp.Delivery) error {
 // format adds a delivery to the output's batch.
 func (k *consumer) format(d *amqp.Delivery) error {
 	if d == nil {
-		return fmt.Errorf("the broker cancelled the consumer, because the queue %q was deleted or its node is down", k.queue)
+		return k.cancelledByBroker()
 	}
 	offset, hasOffset := d.Headers["x-stream-offset"]
 	if k.offset != nil && !hasOffset { // the user expects the messages to stay
@@ -225,6 +225,11 @@ func (k *consumer) format(d *amqp.Delivery) error {
 	k.largest, k.lastOffset = max(k.largest, len(d.Body)), offset
 	k.output.endMessage()
 	return nil
+}
+
+// cancelledByBroker returns the error for a queue that has gone away while the command consumed from it.
+func (k *consumer) cancelledByBroker() error {
+	return fmt.Errorf("the broker cancelled the consumer, because the queue %q was deleted or its node is down", k.queue)
 }
 
 // acknowledge acknowledges all messages up to a delivery tag.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -121,7 +122,13 @@ func (k *consumer) subscribe(prefetch int64) error {
 	}
 	deliveries, err := k.ch.Consume(k.queue, sub.tag, false, false, false, false, k.arguments())
 	if err != nil {
-		return k.ch.explain(err)
+		err = k.ch.explain(err)
+		refusal := (*amqp.Error)(nil)
+		if previous != nil && errors.As(err, &refusal) && refusal.Code == amqp.NotFound {
+			// The queue has gone, and the previous subscription with it. The command has only not read that cancel yet.
+			return k.cancelledByBroker()
+		}
+		return err
 	}
 	k.sub = sub
 	go func() {

@@ -182,12 +182,27 @@ func TestMessages_LeaveAnAuditRecord(t *testing.T) {
 
 func TestConsume_FailsIfTheBrokerEndsIt(t *testing.T) {
 	n := startNode(t)
-	n.queueWith("q", nil, "1\n")
-	var out liveText
-	b := n.inBackground(nil, &out, "consume", "q")
-	out.await(t, "1\n")
-	n.api(http.MethodDelete, "/api/queues/%2F/q", nil, nil)
-	b.expectFailure(t, "cancelled the consumer")
+
+	// The queue is deleted while the command writes the first message. With a prefetch count of 1, the command then reads
+	// the broker's cancel. With a higher one, it first asks for a larger subscription, which the broker refuses.
+	for _, prefetch := range []string{"1", "500"} {
+		n.queueWith("q", nil, "1\n")
+		var out liveText
+		deleted := make(chan struct{})
+		waiting := writerFunc(func(b []byte) (int, error) {
+			written, err := out.Write(b)
+			select {
+			case <-deleted:
+			case <-t.Context().Done():
+			}
+			return written, err
+		})
+		b := n.inBackground(nil, waiting, "consume", "q", "--prefetch", prefetch)
+		out.await(t, "1\n")
+		n.api(http.MethodDelete, "/api/queues/%2F/q", nil, nil)
+		close(deleted)
+		b.expectFailure(t, "cancelled the consumer", "1 message written")
+	}
 
 	// The node stops between the last write and its acknowledgement.
 	n.queueWith("q", nil, "1\n")
