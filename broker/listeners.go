@@ -48,6 +48,9 @@ func (b *Broker) Listeners() []Listener {
 	b.registry.mu.Lock()
 	list := slices.Clone(b.registry.announced)
 	for l, name := range b.registry.listeners {
+		if socket.IsAnnounced(l) {
+			continue
+		}
 		v := Listener{Protocol: name}
 		v.Host, v.Port = hostPort(l.Addr())
 		list = append(list, v)

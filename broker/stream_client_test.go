@@ -7,6 +7,7 @@ import (
 
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
+	"amqpd/internal/socket"
 	"amqpd/message"
 	"amqpd/stream"
 )
@@ -89,5 +90,27 @@ func TestListeners_AClosedOneIsNotListed(t *testing.T) {
 	l.Close()
 	if err := b.Serve(l); err != nil || len(b.Listeners()) != before {
 		t.Errorf("got %v, %v", b.Listeners(), err)
+	}
+}
+
+// The owner of a listener withdraws it before the goroutine that accepts has noticed the close.
+func TestListeners_AWithdrawnOneIsNotListed(t *testing.T) {
+	t.Parallel()
+	b := open(t, Options{})
+	before := len(b.Listeners())
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.Announce("amqp", l.Addr())
+	go func() { _ = b.Serve(socket.Announced{Listener: l}) }()
+	nc, err := net.Dial("tcp", l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	newClient(t, nc).guest() // so Serve has begun
+	b.Withdraw(l.Addr())
+	if listed := b.Listeners(); len(listed) != before {
+		t.Errorf("the port is still listed: %v", listed)
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"amqpd/cluster"
 	"amqpd/internal/admission"
 	"amqpd/internal/outage"
+	"amqpd/internal/socket"
 	"amqpd/kv"
 	"amqpd/mgmt/internal/history"
 	"amqpd/mgmt/nodes"
@@ -198,7 +199,9 @@ func (s *Server) Serve(l net.Listener) error {
 	if p, ok := l.(interface{ Protocol() string }); ok {
 		protocol = p.Protocol()
 	}
-	s.broker.Announce(protocol, l.Addr())
+	if !socket.IsAnnounced(l) {
+		s.broker.Announce(protocol, l.Addr())
+	}
 	s.startSampling()
 	err := s.http.Serve(plainListener{l, s.broker.Refusals()})
 	if errors.Is(err, http.ErrServerClosed) || errors.Is(err, net.ErrClosed) {

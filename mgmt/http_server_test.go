@@ -4,6 +4,8 @@ import (
 	"net"
 	"sync"
 	"testing"
+
+	"amqpd/internal/socket"
 )
 
 // asked is a listener that signals when its address is requested.
@@ -51,5 +53,21 @@ func TestServer_ListenerClosed(t *testing.T) {
 	l.Close()
 	if err := <-served; err != nil {
 		t.Errorf("Serve: %v", err)
+	}
+}
+
+// The owner of a listener may close and withdraw it before Serve has begun.
+func TestServer_DoesNotListAWithdrawnListener(t *testing.T) {
+	n := newNode(t)
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	l.Close()
+	if err := n.Serve(socket.Announced{Listener: l}); err != nil {
+		t.Errorf("Serve: %v", err)
+	}
+	if listed := n.broker.Listeners(); len(listed) > 0 {
+		t.Errorf("the closed port is listed: %v", listed)
 	}
 }

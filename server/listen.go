@@ -162,7 +162,7 @@ func (p *process) openListener(kind listenerKind, address string, headerTimeout 
 		p.log.Info("listening with TLS", "status", "started TLS (SSL) listener on "+l.Addr().String()) // RabbitMQ's text, which Testcontainers waits for
 	}
 	p.serving.Go(func() {
-		if err := kind.serve(l); err != nil && !errors.Is(err, net.ErrClosed) {
+		if err := kind.serve(socket.Announced{Listener: l}); err != nil && !errors.Is(err, net.ErrClosed) {
 			select {
 			case p.broken <- fmt.Errorf("serve %s: %w", l.Addr(), err):
 			default: // one failure is enough to stop the node
@@ -206,7 +206,7 @@ func (p *process) consoleURL(c *config.Config) string {
 	return "off"
 }
 
-// secured is a TLS listener that reports its protocol name.
+// secured is a TLS listener.
 type secured struct {
 	net.Listener
 	handshakes *socket.Handshakes
@@ -224,9 +224,6 @@ func (s secured) Accept() (net.Conn, error) {
 	}
 	return s.handshakes.Server(conn), nil
 }
-
-// Protocol returns RabbitMQ's name for the listener's protocol.
-func (s secured) Protocol() string { return s.protocol }
 
 // either returns f if wanted is true, and nil otherwise.
 func either[F any](wanted bool, f func(*certificates) F) func(*certificates) F {

@@ -35,17 +35,8 @@ func (p *process) servePlugin(c *config.Config, l config.PluginListener, open ne
 		l.Open = p.limits.addListener(limit.Key{Limit: setting, Scope: limit.Listener, Name: open.Addr().String(), Node: c.NodeName}, most)
 		defer p.limits.removeListener(l.Open)
 	}
-	return p.node.ServeProtocol(named{open, l.Protocol}, c.Served(l, p.node.Definitions))
+	return p.node.ServeProtocol(open, c.Served(l, p.node.Definitions))
 }
-
-// named is a listener that reports its protocol name.
-type named struct {
-	net.Listener
-	protocol string
-}
-
-// Protocol returns RabbitMQ's name for the listener's protocol.
-func (n named) Protocol() string { return n.protocol }
 
 // streamAddress completes the address that clients are told for a list of listeners. It is zero if none is
 // open. configured has their addresses as they were written.

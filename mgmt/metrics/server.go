@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"amqpd/broker"
+	"amqpd/internal/socket"
 	"amqpd/protocol/stream"
 )
 
@@ -124,7 +125,9 @@ func (s *Server) Serve(l net.Listener) error {
 	if p, ok := l.(interface{ Protocol() string }); ok {
 		protocol = p.Protocol()
 	}
-	s.broker.Announce(protocol, l.Addr())
+	if !socket.IsAnnounced(l) {
+		s.broker.Announce(protocol, l.Addr())
+	}
 	err := s.http.Serve(l)
 	if errors.Is(err, http.ErrServerClosed) || errors.Is(err, net.ErrClosed) {
 		return nil

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -22,6 +23,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/broker"
 	"amqpd/cluster/meta"
+	"amqpd/internal/socket"
 )
 
 // open starts a broker and its metrics server.
@@ -375,5 +377,21 @@ func publish(t testing.TB, a *broker.Agent, key string, n int) {
 		if _, err := a.Publish(broker.Message{RoutingKey: key, Body: fmt.Appendf(nil, "message %d", i)}); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+// The owner of a listener may close and withdraw it before Serve has begun.
+func TestServer_DoesNotListAWithdrawnListener(t *testing.T) {
+	b, s := open(t)
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	l.Close()
+	if err := s.Serve(socket.Announced{Listener: l}); err != nil {
+		t.Errorf("Serve: %v", err)
+	}
+	if listed := b.Listeners(); len(listed) > 0 {
+		t.Errorf("the closed port is listed: %v", listed)
 	}
 }
