@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	cdppage "github.com/chromedp/cdproto/page"
 	"github.com/chromedp/chromedp"
 )
 
@@ -60,6 +61,22 @@ func TestDeepLink(t *testing.T) {
 	p := n.open()
 	var ignored string
 	p.eval("location.hash = "+text(address("queues", "/", "deep")), &ignored)
+	p.login("guest", "guest")
+	p.is("deep")
+}
+
+// A component subscribes to changes of the address only after the browser has painted it. It must not miss a change before that.
+func TestDeepLink_BeforeTheFirstPaint(t *testing.T) {
+	n := start(t)
+	n.queue("deep")
+	p := n.open()
+	// DOMContentLoaded follows the first render at once. Setting location.hash would leave the time of the event to the browser.
+	p.run(command(cdppage.AddScriptToEvaluateOnNewDocument, cdppage.AddScriptToEvaluateOnNewDocumentParams{Source: `
+		document.addEventListener('DOMContentLoaded', () => {
+			history.replaceState(null, '', ` + text(address("queues", "/", "deep")) + `);
+			window.dispatchEvent(new HashChangeEvent('hashchange'));
+		});`}))
+	p.reload()
 	p.login("guest", "guest")
 	p.is("deep")
 }

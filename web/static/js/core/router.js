@@ -53,10 +53,12 @@ export function patchQuery(patch) {
 
 /** The current route, as returned by parseHash. */
 export function useRoute() {
-  const [route, set] = useState(() => parseHash(location.hash));
+  const rendered = location.hash;
+  const [route, set] = useState(() => parseHash(rendered));
   useEffect(() => {
     const listener = () => set(parseHash(location.hash));
     window.addEventListener('hashchange', listener);
+    if (location.hash !== rendered) listener(); // an effect runs only after the paint, so it may have missed an event
     return () => window.removeEventListener('hashchange', listener);
   }, []);
   return route;

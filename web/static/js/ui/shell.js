@@ -182,6 +182,7 @@ function usePulse() {
   useEffect(() => {
     const listener = () => again((n) => n + 1);
     pulse.listeners.add(listener);
+    listener(); // the pulse may have changed since the render
     return () => pulse.listeners.delete(listener);
   }, []);
   return pulse;

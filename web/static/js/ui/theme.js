@@ -17,6 +17,7 @@ export function useTheme() {
   useEffect(() => {
     const listener = () => { applyTheme(); again((n) => n + 1); };
     system.addEventListener('change', listener);
+    listener(); // the system's theme may have changed since the render
     return () => system.removeEventListener('change', listener);
   }, []);
   applyTheme();
