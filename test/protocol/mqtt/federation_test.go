@@ -23,6 +23,8 @@ func TestFederation_SubscribersWithoutAQueue(t *testing.T) {
 	for i, name := range []string{"a", "b", "c"} {
 		s := dial(t, at[i], hello{id: name}).subscribe(name+"/+", 0)
 		must.Eventually(t, "the binding upstream", func() bool { return bound(name + ".*") })
+		// The upstream lists a binding a moment before it routes by it. It writes the audit record after both.
+		up.AwaitLog(`key=\"` + name + `.*\"`)
 		p.publish(message{topic: name + "/x", qos: 1, payload: name})
 		s.receive(name)
 		s.bye()
