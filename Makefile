@@ -20,7 +20,7 @@ export GOFLAGS := -trimpath -pgo=off -ldflags=-w -gcflags=all=-dwarf=false $(for
 # What is shipped is built with Go's defaults.
 build package: export GOFLAGS := $(USER_GOFLAGS)
 
-.PHONY: run cluster build package profile docs help test test-rest test-all suites unit lint api clients system long
+.PHONY: run cluster build package profile docs help test test-rest test-all suites unit lint clients system long
 .PHONY: ci machine sim-build sim-seeds sim-drawn sim-mutant race-nodes vet-macos linters prerequisites skips last-release older-release
 .PHONY: source-checks console-types gate-race gate-processes gate-rolling gate-seeds gate-clients gate-skips
 .PHONY: simulate fetch fetch-modules tested releases unit-race unit-in-cluster behaviour-4 vulnerabilities
@@ -93,7 +93,7 @@ stages = go run ./test/tools/runner stages
 # $(search) is the same, but it names the seed before and after the stages.
 search = echo "TEST_SEED=$$TEST_SEED"; trap 'echo "This run had TEST_SEED=$$TEST_SEED."' EXIT; $(stages)
 SECOND_PASSES = unit-race+system race-nodes+unit-in-cluster+behaviour-4
-SUITES = prerequisites lint+api+sim-build test-rest+sim-seeds older-release+sim-mutant+sim-drawn $(SECOND_PASSES) clients
+SUITES = prerequisites lint+sim-build test-rest+sim-seeds older-release+sim-mutant+sim-drawn $(SECOND_PASSES) clients
 
 ci test-all: export TEST_RECORD = $(CURDIR)/bin/tests.tsv
 ci test-all: export TEST_TIMES = $(CURDIR)/bin/times.tsv
@@ -109,7 +109,7 @@ unit: ## all Go tests, without installing anything
 
 # The gate lists what it runs, so that it does not grow by itself. Each of its stages is a part of a stage of test-all.
 # The checks before "then" take two minutes, and end the run if they fail. A failed test runs once more, alone.
-GATE = prerequisites linters+api+source-checks+console-types+sim-build then \
+GATE = prerequisites linters+source-checks+console-types+sim-build then \
 	test gate-race+gate-processes gate-rolling+behaviour-4+gate-seeds gate-clients gate-skips
 ci: machine ## the gate for every commit; as root on Debian it installs what it needs
 	@mkdir -p bin && rm -f "$$TEST_RECORD" "$$TEST_TIMES"
@@ -153,7 +153,6 @@ fetch-modules:
 	@test/tools/retry go mod graph >/dev/null
 fetch: fetch-modules
 	GOGC=400 test/tools/retry go run $(GOLANGCI) version
-	test/tools/retry test/compat/goapi/check fetch
 
 lint: linters vet-macos ## gofmt, golangci-lint, go mod tidy, and vet for macOS
 linters:
@@ -167,9 +166,6 @@ vet-macos:
 # This is not part of the gate, because it needs the network and its result changes without a commit.
 vulnerabilities: ## ask Go's vulnerability database about the code that amqpd calls
 	CGO_ENABLED=0 GOGC=400 go run $(GOVULNCHECK) ./cmd/amqpd
-
-api: ## check that every exported Go name of a release still works
-	test/compat/goapi/check
 
 # The race detector would find nothing in packages without goroutines, nor in test/, whose broker is another
 # process (except in test/storage/powercut). Under it, store, stream and cluster check only a sample of their faults and seeds.

@@ -102,15 +102,11 @@ type entrance struct {
 // checkFeature returns why the cluster cannot be closed yet, or nil.
 func (e *entrance) checkFeature() error {
 	node := e.b.node
-	switch {
-	case node.Allows(peer.FeatureClosing):
+	if node.Allows(peer.FeatureClosing) {
 		return nil
-	case !node.Single() && len(node.Lacking(peer.FeatureClosing)) > 0:
-		return fmt.Errorf("%w: the cluster cannot be closed while nodes have an earlier release, which would go on serving clients: upgrade or remove %s",
-			errors.ErrUnsupported, strings.Join(node.Lacking(peer.FeatureClosing), ", "))
 	}
-	return fmt.Errorf("%w: the cluster cannot be closed while the upgrade is held, because the earlier release would serve clients again: "+
-		"run 'amqpd ctl finalize_upgrade' first", errors.ErrUnsupported)
+	return fmt.Errorf("%w: the cluster cannot be closed while nodes have an earlier release, which would go on serving clients: upgrade or remove %s",
+		errors.ErrUnsupported, strings.Join(node.Lacking(peer.FeatureClosing), ", "))
 }
 
 // begin admits a request of an agent that lets messages in or out. Unless it fails, the caller must call end.

@@ -32,6 +32,7 @@ var formats = []struct {
 	{what: "some messages have a trailer with their original bytes of AMQP 1.0"},            // 6
 	{what: "the upgrade from 0.7.0 is final"},                                               // 7
 	{what: "the upgrade from 0.8.0 is final"},                                               // 8
+	{what: "the upgrade from 0.9.0 is final"},                                               // 9
 }
 
 const (

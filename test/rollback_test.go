@@ -23,14 +23,14 @@ type formatList struct {
 var directoryFormats = formatList{"formats of the data directory", `^store/version\.go$`, `\{what: "([^"]+)"`, rollback.Format}
 
 var formatLists = []formatList{
-	{"features", `^broker/internal/peer/features\.go$`, `(?m)^\t(Feature\w+):`, 42},
+	{"features", `^broker/internal/peer/features\.go$`, `(?m)^\t(Feature\w+):`, 45},
 	{"Raft commands", `^cluster/meta/command\.go$`, `(?m)^\t\d+: +(\w+)\{\},`, 60},
 	{"optional fields of definitions", `^cluster/meta/`, `if (.+) \|\| \w+\.reading && len\(\w+\.buf\) > 0`, 6},
-	{"records and marks in the definitions", `^cluster/meta/`, `"((?:internal_|x-amqpd-)[\w-]+)"`, 27},
+	{"records and marks in the definitions", `^cluster/meta/`, `"((?:internal_|x-amqpd-)[\w-]+)"`, 31},
 	directoryFormats,
 	{"kinds of store records", `^store/format\.go$`, `(?m)^\t(kind[A-Z]\w+)\s+(?:kind|//)`, 9},
 	{"files of the data directory", `^store/`, `\w+(?:Name|Dir) += "([^"]+)"`, 12},
-	{"services between nodes", `^(broker|cluster|mgmt|mirror)/`, `\b[sS]ervice\w* += "([^"]+)"`, 49},
+	{"services between nodes", `^(broker|cluster|mgmt|mirror)/`, `\b[sS]ervice\w* += "([^"]+)"`, 52},
 	{"acks of forwarded messages", `^broker/internal/forwardwire/ack\.go$`, `(?m)^\t(Ack\w+) +(?:= iota|//)`, 6},
 	{"encodings in their first version", `^(cluster|broker|protocol|stream|mirror|internal/archive|internal/lww)/`, `\b(\w+(?:Version|Format)) += 1\b`, 6},
 }
@@ -42,20 +42,9 @@ type decision struct {
 }
 
 var sinceRelease = map[string]decision{
-	"FeatureAfter080": {harmless: "it is only announced"},
-	"snapshots":       {harmless: "the service stores nothing, and is used only while all nodes have FeatureAfter080"},
-	"unmatched-keys":  {harmless: "the service stores nothing, and only nodes with FeatureAfter080 are asked"},
+	"FeatureAfter090": {harmless: "it is only announced"},
 
-	"FeatureDefaultReplicas":       {heldBy: "FeatureDefaultReplicas"},
-	"x-amqpd-default-replicas":     {heldBy: "FeatureDefaultReplicas"},
-	"x-amqpd-recovered-from":       {harmless: "the release ignores an argument that it does not know"},
-	"x-amqpd-recovered-from-vhost": {harmless: "the release ignores an argument that it does not know"},
-
-	"FeatureClosing":  {heldBy: "FeatureClosing"},
-	"internal_closed": {heldBy: "FeatureClosing"},
-	"closed":          {heldBy: "FeatureClosing"},
-
-	"the upgrade from 0.8.0 is final": {harmless: "no node sets the format while the upgrade is held"},
+	"the upgrade from 0.9.0 is final": {harmless: "no node sets the format while the upgrade is held"},
 }
 
 // Whoever adds a feature or a format must hold it during a held upgrade, or say why the last release does not mind it.

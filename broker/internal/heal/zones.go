@@ -55,6 +55,9 @@ func RequiredFeatures(view *meta.View) (features []string) {
 	if view.Finalized("0.7.0") {
 		features = append(features, peer.FeatureAfter070.String())
 	}
+	if view.Finalized("0.8.0") {
+		features = append(features, peer.FeatureAfter080.String(), peer.FeatureDefaultReplicas.String(), peer.FeatureClosing.String())
+	}
 	if view.Finalized(rollback.Release) {
 		features = append(features, peer.ThisVersion.String())
 		features = append(features, peer.HeldNames()...)

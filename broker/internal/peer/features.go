@@ -61,6 +61,7 @@ const (
 	FeatureAfter080        // says only that the node is newer than 0.8.0
 	FeatureDefaultReplicas // a declare may carry its node's default number of replicas
 	FeatureClosing         // meta.ClosedParameter
+	FeatureAfter090        // the node is newer than 0.9.0, and understands what that release does not between nodes
 )
 
 // SharedSessions is the name of FeatureSharedSessions.
@@ -113,6 +114,7 @@ var featureNames = [...]string{
 	FeatureAfter080:        "after-0.8.0",
 	FeatureDefaultReplicas: "default-replicas",
 	FeatureClosing:         "closing",
+	FeatureAfter090:        "after-0.9.0",
 }
 
 // Enabled reports whether every member of the cluster has f, and no hold keeps it off.

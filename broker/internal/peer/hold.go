@@ -28,10 +28,7 @@ type Protection struct {
 
 // Held lists the features that a hold keeps off. TestRollback_EveryFormatIsDecided in package test names the new ones that
 // need no hold.
-var Held = []Protection{
-	{FeatureDefaultReplicas, "New quorum queues get the number of replicas that the setting quorum-queue-replicas gives."},
-	{FeatureClosing, "The cluster can be closed to clients, for a switchover to a second site."},
-}
+var Held = []Protection{}
 
 // heldEarlier lists the features whose records release 0.6.0 misreads. That release opens the same format as 0.7.0, so only
 // Options.Finalize keeps it out. These features therefore stay off if that call fails, and during the hold of a single node
@@ -43,7 +40,7 @@ var heldEarlier = []Protection{
 
 // ThisVersion is the feature that tells an upgraded member from one of rollback.Release, even if Held is empty.
 // Its value changes with each release, so code that needs a service of a certain release names that release's feature instead.
-const ThisVersion = FeatureAfter080
+const ThisVersion = FeatureAfter090
 
 // isFinal reports whether there is no way back: the operator has finalized, or the Raft log has a held feature's command.
 func isFinal(view *meta.View) bool {

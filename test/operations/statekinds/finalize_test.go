@@ -71,7 +71,6 @@ func TestFinalize_SingleNode(t *testing.T) {
 	c.prints(`"held":true`, "cluster_status", "--formatter=json")
 	c.equal("the metric of the hold", strings.Contains(c.metrics(), "\namqpd_upgrade_held 1\n"), true)
 	c.namesWhatWaits()
-	c.answers(http.StatusNotImplemented, "finalize_upgrade", http.MethodPut, "closed", "{}")
 	c.oweLetter()
 
 	c.prints("The upgrade is final", "finalize_upgrade")
@@ -95,7 +94,6 @@ func TestFinalize_Cluster(t *testing.T) {
 	restartAs(holder, amqpd, holdUpgrade)
 	c := connect(t, plain)
 	c.refusesToFinalize("upgrade or remove amqpd@n3")
-	c.answers(http.StatusNotImplemented, "upgrade or remove amqpd@n3", http.MethodPut, "closed", "{}")
 	restartAs(last, amqpd)
 	last.Shows("/api/upgrade", isHeld, `"held_by":\["amqpd@n2"\]`)
 	holder.Stop()

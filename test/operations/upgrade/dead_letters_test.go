@@ -34,6 +34,7 @@ var letterSources = map[string][]letterSource{
 	},
 	"testdata/format-6-0.7.0-letters": notedSources,
 	"testdata/format-7-0.8.0-letters": notedSources,
+	"testdata/format-8-0.9.0-letters": notedSources,
 }
 
 // notedSources has the queues of the releases that write notes.
