@@ -31,7 +31,7 @@ func TestStreamCommands(t *testing.T) {
 		if text, known := streamAPI[r.URL.Path]; known {
 			_, _ = io.WriteString(w, text)
 		} else {
-			http.NotFound(w, r)
+			http.Error(w, `{"error":"Object Not Found","reason":"Not Found"}`, http.StatusNotFound)
 		}
 	}))
 	defer api.Close()

@@ -155,7 +155,7 @@ func (c *call) openBesideAPI() (*session, error) {
 			listeners = append(listeners, l)
 		}
 	}
-	addresses := amqpURLs(c.node.Base, listeners)
+	addresses := amqpURLs(c.node, listeners)
 	if len(addresses) == 0 && len(listeners) > 0 && c.node.Base.Scheme == "https" {
 		return nil, errors.New("the URL asks for TLS, but the node has no AMQP port with TLS; " +
 			"to send the password and the messages unencrypted, use --url amqp://user:password@host:5672")
@@ -183,12 +183,15 @@ func (c *call) openBesideAPI() (*session, error) {
 	return nil, fmt.Errorf("%w; if clients use another address, %s", first, amqpURLHint)
 }
 
-// amqpURLs returns the URLs of the listeners on the host of an HTTP API. An https URL never leads to a listener without TLS.
-func amqpURLs(api *url.URL, listeners []amqpListener) (addresses []string) {
+// amqpURLs returns the URLs of the listeners on the host of an HTTP API. An https URL never leads to a listener without TLS,
+// and passes its certificate files on.
+func amqpURLs(node *nodeclient.Client, listeners []amqpListener) (addresses []string) {
+	api := node.Base
 	add := func(protocol, scheme string) {
 		for _, l := range listeners {
 			if l.Protocol == protocol {
 				address := url.URL{Scheme: scheme, User: api.User, Host: net.JoinHostPort(api.Hostname(), strconv.Itoa(l.Port))}
+				address.RawQuery = node.TLSFiles.Encode()
 				addresses = append(addresses, address.String())
 			}
 		}

@@ -51,7 +51,7 @@ func TestCommands_SayThatTheBrokerIsRabbitMQ(t *testing.T) {
 		case "/api/queues///q":
 			_, _ = io.WriteString(w, `{"name":"q","state":"running","messages":1}`)
 		default:
-			http.NotFound(w, r)
+			http.Error(w, `{"error":"Object Not Found","reason":"Not Found"}`, http.StatusNotFound)
 		}
 	}))
 	defer rabbit.Close()

@@ -45,7 +45,7 @@ func TestDeletions_WorkWithoutAPreview(t *testing.T) {
 	for _, status := range []int{http.StatusMethodNotAllowed, http.StatusNotFound, http.StatusUnauthorized} {
 		front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if strings.HasPrefix(r.URL.Path, "/api/preview/") {
-				w.WriteHeader(status)
+				http.Error(w, `{"error":"refused","reason":"refused"}`, status)
 				return
 			}
 			proxy.ServeHTTP(w, r)

@@ -1,11 +1,8 @@
 package cli
 
 import (
-	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"slices"
 	"strings"
@@ -295,7 +292,7 @@ func (r *nodeRemove) say(note string) {
 // depart tells the node to stop. If the node itself has answered the request, it also reports its removal.
 func (r *nodeRemove) depart(c *call) (removed bool, err error) {
 	var answer struct{ Removed bool }
-	err = c.postOverHTTP1(path("nodes", r.name, "actions"), `{"action":"depart"}`, &answer)
+	err = c.do(http.MethodPost, path("nodes", r.name, "actions"), object{"action": "depart"}, &answer)
 	switch {
 	case nodeclient.HasStatus(err, http.StatusConflict) || isGone(err): // the next step sees the new state
 		return false, nil
@@ -324,36 +321,4 @@ func (r *nodeRemove) forget(c *call) error {
 		return err
 	}
 	return passingError{err}
-}
-
-// postOverHTTP1 sends a POST request that does not use HTTP/2, which only a URL with https would. A node can answer
-// after its HTTP server has stopped only if the request has the connection to itself.
-func (c *call) postOverHTTP1(route, body string, answer any) error {
-	if c.node.Base.Scheme != "https" {
-		return c.do(http.MethodPost, route, strings.NewReader(body), answer)
-	}
-	ctx, cancel := context.WithTimeout(c.ctx, requestTimeout)
-	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, c.node.Base.String()+route, strings.NewReader(body))
-	if err != nil {
-		return err
-	}
-	request.Header.Set("Content-Type", "application/json")
-	client := http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, Protocols: onlyHTTP1()}}
-	response, err := client.Do(request)
-	if err != nil {
-		return nodeclient.WithoutURL(err)
-	}
-	defer response.Body.Close()
-	if response.StatusCode >= http.StatusMultipleChoices {
-		reason, _ := io.ReadAll(io.LimitReader(response.Body, 1<<16)) // the status is enough without it
-		return &nodeclient.Error{Status: response.StatusCode, Reason: string(reason)}
-	}
-	return json.NewDecoder(response.Body).Decode(answer)
-}
-
-func onlyHTTP1() *http.Protocols {
-	protocols := new(http.Protocols)
-	protocols.SetHTTP1(true)
-	return protocols
 }

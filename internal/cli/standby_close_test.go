@@ -71,3 +71,22 @@ func TestStandbyClose_WaitsUntilTheSiteAnswers(t *testing.T) {
 	contains(t, n.ok("standby", "close", "--wait", "--yes", "--reason", "fenced").errOut, "Waiting for the cluster")
 	n.wantClosed(true, "fenced")
 }
+
+// An ingress answers 404 while the site behind it is down, and a login gateway answers 401 or redirects.
+func TestStandbyClose_WaitsThroughTheAnswersOfAProxy(t *testing.T) {
+	n := startNode(t).as("administrator")
+	toNode := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: n.Addr("http")})
+	statuses := []int{http.StatusNotFound, http.StatusUnauthorized}
+	var requests atomic.Int64
+	ingress := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if i := int(requests.Add(1)) - 1; i < len(statuses) {
+			http.Error(w, "<html>no endpoints</html>", statuses[i])
+			return
+		}
+		toNode.ServeHTTP(w, r)
+	}))
+	defer ingress.Close()
+	n.flags = []string{"--url", "http://administrator:secret@" + ingress.Listener.Addr().String()}
+	contains(t, n.ok("standby", "close", "--wait", "--yes").errOut, `a proxy or another server has answered "404 Not Found"`)
+	n.wantClosed(true, "")
+}

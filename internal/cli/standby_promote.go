@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -43,7 +42,7 @@ nothing then. To rehearse, use "amqpd restore DIR", which starts no links.`,
 	}
 	cmd.Flags().StringVar(&p.at, "at", "", atUsage)
 	cmd.Flags().BoolVar(&p.incomplete, "incomplete", false, "take the newest round, even if it lacks messages")
-	cmd.Flags().BoolVar(&p.ignorePrimary, "ignore-primary", false, "go on although something serves clients at the primary's address")
+	cmd.Flags().BoolVar(&p.ignorePrimary, "ignore-primary", false, "go on although something serves clients at the primary's address, or may do so")
 	cmd.Flags().BoolVar(&p.discard, "discard", false, discardUsage)
 	return withNamedTarget(newCommand(p.addFlags(cmd), p.run))
 }
@@ -111,9 +110,9 @@ func (p *standbyPromotion) plan(site *newSite, d *standby.Directory, at time.Tim
 	if err != nil {
 		return nil, plan{}, err
 	}
-	status, isRunning := d.Status(site.ctx)
+	status, _ := d.Status(site.ctx)
 	p.status = status
-	effects, err := p.checkPrimary(site, &status, isRunning)
+	effects, err := p.checkPrimary(site, &status)
 	if err != nil {
 		return nil, plan{}, err
 	}
@@ -158,27 +157,17 @@ func describeLack(p standby.Point) string {
 	return "it may lack messages that were moving between queues"
 }
 
-// checkPrimary fails if the primary serves clients. Otherwise it returns what each of its nodes has answered.
-func (p *standbyPromotion) checkPrimary(site *newSite, status *standby.Status, isRunning bool) (answers []string, err error) {
-	serving := ""
-	for _, probe := range standby.ProbePrimary(site.ctx, status.Primary) {
-		if probe.Serves {
-			serving = probe.Host
-			answers = append(answers, fmt.Sprintf("Something serves clients at the primary's address %s.", probe.Host))
-		} else {
-			answers = append(answers, fmt.Sprintf("The primary's node %s serves no clients: %s.", probe.Host, probe.Says))
-		}
-	}
-	if len(status.Primary) == 0 { // the standby has reached the primary without a URL, or its status is lost
-		var state closedState
-		if isRunning && standby.Reach(site.dir).Closed(site.ctx, http.MethodGet, nil, &state) == nil && !state.Closed {
-			serving = "the address of the running standby"
-		}
-		answers = append(answers, "The directory has no URL of the primary, so make sure yourself that the primary serves no clients.")
-	}
-	if serving != "" && !p.ignorePrimary {
-		return nil, errors.New("the primary still serves clients at " + serving + ", so nothing was changed. amqpd standby switch moves it " +
+// checkPrimary fails if the primary serves clients, or may do so. Otherwise it returns what each of its nodes has answered.
+func (p *standbyPromotion) checkPrimary(site *newSite, status *standby.Status) (answers []string, err error) {
+	primary := standby.ProbePrimary(site.ctx, site.dir, status.Primary)
+	switch {
+	case p.ignorePrimary:
+	case primary.Serving != "":
+		return nil, errors.New("the primary still serves clients at " + primary.Serving + ", so nothing was changed. amqpd standby switch moves it " +
 			"without a loss, and amqpd standby close stops it. If that address leads to another cluster now, add --ignore-primary")
+	case primary.Doubt != "":
+		return nil, errors.New("it is unknown whether the primary still serves clients (" + primary.Doubt + "), so nothing was changed. " +
+			"If you are sure that the primary is down, add --ignore-primary")
 	}
-	return answers, nil
+	return primary.Answers, nil
 }

@@ -117,7 +117,7 @@ func TestImportSingly_Refusal(t *testing.T) {
 		_ = json.NewDecoder(r.Body).Decode(&body)
 		switch {
 		case r.URL.Path != "/api/definitions":
-			http.NotFound(w, r)
+			http.Error(w, `{"error":"Object Not Found","reason":"Not Found"}`, http.StatusNotFound)
 		case r.Method == http.MethodGet:
 			_ = json.NewEncoder(w).Encode(object{"users": users})
 		case body["users"] == nil:

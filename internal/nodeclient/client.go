@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"sync/atomic"
 )
 
 // IdentityPath is where a node's control server returns its Identity.
@@ -23,8 +24,11 @@ type Client struct {
 	Dir       string   // the data directory, if the client uses the socket
 	ViaPeer   bool     // the target is another node of the cluster than the node that answers
 	ViaCookie bool     // connected through the cluster port, with the secret
+	// TLSFiles has the parameters cacertfile, certfile and keyfile of the URL, which Base lacks.
+	TLSFiles url.Values
 
-	http http.Client
+	http           http.Client
+	sawNodeHeaders atomic.Bool // see isNodeSuccess
 }
 
 // Identity is what a node reports on its socket, whether or not its broker is running.
@@ -86,14 +90,11 @@ func (n *Client) Send(ctx context.Context, method, path string, header http.Head
 	}
 	r.Header = header
 	r.Header.Set("Content-Type", "application/json")
-	got, err := n.http.Do(r)
+	got, err := n.exchange(r)
 	if err != nil {
 		return err
 	}
 	defer got.Body.Close()
-	if got.StatusCode >= 300 {
-		return readError(got)
-	}
 	switch to := answer.(type) {
 	case nil:
 		return nil
@@ -117,15 +118,35 @@ func (n *Client) Stream(ctx context.Context, method, path string, body io.Reader
 	if err != nil {
 		return nil, err
 	}
-	got, err := n.http.Do(request)
+	got, err := n.exchange(request)
 	if err != nil {
 		return nil, WithoutURL(err)
 	}
-	if got.StatusCode != http.StatusOK {
-		defer got.Body.Close()
-		return nil, readError(got)
-	}
 	return got.Body, nil
+}
+
+// exchange sends a request, and returns the response if that is a success from the node. The node's refusal is an Error, and
+// anybody else's answer is a ProxyError.
+func (n *Client) exchange(request *http.Request) (*http.Response, error) {
+	got, err := n.http.Do(request)
+	if err != nil {
+		n.http.CloseIdleConnections() // whatever has broken this connection has probably broken the idle connections too
+		return nil, err
+	}
+	isDirect := n.Dir != "" || n.ViaCookie
+	isSuccess := got.StatusCode < http.StatusMultipleChoices
+	if isSuccess && (isDirect || n.isNodeSuccess(got)) {
+		return got, nil
+	}
+	defer got.Body.Close()
+	if isSuccess {
+		return nil, newProxyError(got)
+	}
+	refusal := readError(got)
+	if isDirect || isNodeRefusal(got, refusal.Body) {
+		return nil, refusal
+	}
+	return nil, newProxyError(got)
 }
 
 // AddressOf returns the address at which this machine reaches a listener of the node. For a listener on all interfaces,

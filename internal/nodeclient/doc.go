@@ -5,7 +5,8 @@
 //
 //	socket.go   the socket in the node's data directory, for root and the node's user
 //	cookie.go   the cluster port, with the cluster's secret
-//	find.go     a URL of the management API, as the user in that URL
+//	remote.go   a URL of the management API, as the user in that URL
 //
+// A URL may lead through a proxy, whose own answers must never be taken for the node's (proxy.go).
 // A node whose data directory is in none of the usual places announces it under the node's name (announce.go).
 package nodeclient

@@ -24,14 +24,14 @@ type Error struct {
 // Error returns the node's reason.
 func (r *Error) Error() string { return r.Reason }
 
-// HasStatus reports whether err is an error response with the given status.
+// HasStatus reports whether err is an error response from the node with the given status.
 func HasStatus(err error, status int) bool {
 	r := (*Error)(nil)
 	return errors.As(err, &r) && r.Status == status
 }
 
 // readError reads an error response.
-func readError(got *http.Response) error {
+func readError(got *http.Response) *Error {
 	text, _ := io.ReadAll(io.LimitReader(got.Body, 64<<20))
 	told := struct {
 		Reason any
@@ -43,7 +43,7 @@ func readError(got *http.Response) error {
 	if json.Unmarshal(text, &told) == nil && told.Reason != nil {
 		reason = inspect(told.Reason)
 	}
-	if reason == "" {
+	if reason == "" || strings.HasPrefix(reason, "<") { // a proxy can replace the node's text with a page of HTML
 		reason = got.Status
 	}
 	r := &Error{Status: got.StatusCode, Reason: reason, Body: text}

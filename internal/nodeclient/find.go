@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -279,19 +278,4 @@ func local(ctx context.Context, dir string, named bool) (*Client, error) {
 		err = fmt.Errorf("no answer at %s: %w", filepath.Join(dir, SocketName), cause(err))
 	}
 	return n, err
-}
-
-// Remote connects to a management API by URL, as the user in the URL.
-func Remote(ctx context.Context, text string) (*Client, error) {
-	base, err := url.Parse(text)
-	if err != nil || base.Host == "" || (base.Scheme != "http" && base.Scheme != "https") {
-		return nil, ErrBadURL
-	}
-	n := &Client{Base: base, Identity: Identity{Running: true}}
-	n.http.Transport, err = TransportFor(base)
-	if err != nil {
-		return nil, err
-	}
-	base.RawQuery, base.Path, base.RawPath = "", strings.TrimSuffix(base.Path, "/"), strings.TrimSuffix(base.RawPath, "/")
-	return n, n.Do(ctx, http.MethodGet, "/api/overview?columns=node,rabbitmq_version,waits_for", nil, &n.Identity)
 }

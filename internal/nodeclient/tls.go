@@ -5,19 +5,40 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/url"
 	"os"
+	"time"
 )
 
-// TransportFor returns the transport for the URL of a management API. As an AMQP URL does, an https URL can name files in
-// the parameters cacertfile, certfile and keyfile. Without cacertfile, the system's authorities are trusted.
-func TransportFor(address *url.URL) (http.RoundTripper, error) {
-	files := address.Query()
-	if len(files) == 0 {
-		return http.DefaultTransport, nil
+// transportFor returns a new transport for the URL of a management API.
+//
+// The transport speaks only HTTP/1.1, in which a request that times out closes its connection. HTTP/2 would keep the
+// connection, and if a firewall has forgotten that connection, all later requests would time out too. Also, a node that leaves
+// its cluster can answer after its HTTP server has stopped only if the request has the connection to itself.
+func transportFor(address *url.URL) (*http.Transport, error) {
+	config, err := tlsConfig(address)
+	if err != nil {
+		return nil, err
 	}
-	if address.Scheme != "https" {
+	protocols := new(http.Protocols)
+	protocols.SetHTTP1(true)
+	return &http.Transport{
+		Proxy:               http.ProxyFromEnvironment,
+		DialContext:         (&net.Dialer{Timeout: 30 * time.Second}).DialContext,
+		TLSClientConfig:     config,
+		TLSHandshakeTimeout: 10 * time.Second,
+		IdleConnTimeout:     90 * time.Second,
+		Protocols:           protocols,
+	}, nil
+}
+
+// tlsConfig returns the TLS settings of a URL. As an AMQP URL does, an https URL can name files in the parameters
+// cacertfile, certfile and keyfile. Without cacertfile, the system's authorities are trusted.
+func tlsConfig(address *url.URL) (*tls.Config, error) {
+	files := address.Query()
+	if len(files) > 0 && address.Scheme != "https" {
 		return nil, errors.New("only an https URL takes parameters")
 	}
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
@@ -43,5 +64,5 @@ func TransportFor(address *url.URL) (http.RoundTripper, error) {
 		}
 		config.Certificates = []tls.Certificate{pair}
 	}
-	return &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: config}, nil
+	return config, nil
 }

@@ -3,17 +3,12 @@ package standby
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"amqpd/disk"
@@ -57,52 +52,6 @@ func LockForMove(dir string) (release func(), err error) {
 			_ = lock.Close() // nothing was written
 		}
 	}, nil
-}
-
-// Probe is what one node of the primary has answered.
-type Probe struct {
-	Host   string
-	Serves bool   // it takes clients
-	Says   string // otherwise, why not
-}
-
-// ProbePrimary asks all nodes in Status.Primary whether they serve clients, which needs no login.
-func ProbePrimary(ctx context.Context, addresses []string) []Probe {
-	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
-	defer cancel()
-	probes := make([]Probe, len(addresses))
-	var asking sync.WaitGroup
-	for i, address := range addresses {
-		asking.Go(func() { probes[i] = probe(ctx, address) })
-	}
-	asking.Wait()
-	return probes
-}
-
-func probe(ctx context.Context, address string) Probe {
-	u, err := url.Parse(address)
-	if err != nil {
-		return Probe{Host: address, Says: "its URL is invalid"}
-	}
-	p := Probe{Host: u.Host}
-	transport, err := nodeclient.TransportFor(u)
-	if err != nil {
-		p.Says = "it cannot be asked: " + err.Error()
-		return p
-	}
-	u.RawQuery = ""
-	request, _ := http.NewRequestWithContext(ctx, http.MethodGet, u.JoinPath("api/health/checks/is-in-service").String(), nil) // the URL is valid
-	answer, err := (&http.Client{Transport: transport}).Do(request)
-	if err != nil {
-		p.Says = "it does not answer: " + nodeclient.WithoutURL(err).Error()
-		return p
-	}
-	defer answer.Body.Close()
-	var health struct{ Reason string }
-	_ = json.NewDecoder(io.LimitReader(answer.Body, 1<<16)).Decode(&health) // a load balancer may answer instead of a node
-	p.Serves = answer.StatusCode == http.StatusOK
-	p.Says = fmt.Sprintf("it answers %q", cmp.Or(health.Reason, answer.Status))
-	return p
 }
 
 // IsPrimary reports whether a node's cluster is the one that has answered the standby's last round. It compares the

@@ -123,7 +123,7 @@ func messageAfterTheCopy(t *testing.T, likeRabbitMQ bool, reason string) {
 	})
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasSuffix(r.URL.Path, "/tracking") && (likeRabbitMQ || down.Load()) {
-			http.NotFound(w, r)
+			http.Error(w, `{"error":"Object Not Found","reason":"Not Found"}`, http.StatusNotFound)
 			return
 		}
 		if r.URL.Query().Has("enable_queue_totals") {
