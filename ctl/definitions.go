@@ -49,8 +49,8 @@ func exportDefinitions(c *call) error {
 		isCreated = true
 		return true, c.get(route, io.MultiWriter(w, &exported))
 	})
-	if refusal := (*operation.Failure)(nil); errors.As(err, &refusal) {
-		return &failure{refusal.Code, refusal.Text}
+	if operation.CodeOf(err) == operation.ExitUsage {
+		return fail(exitUsage, "%s", err)
 	}
 	if err != nil && !isCreated {
 		return fail(exitData, "%s", err)

@@ -4,9 +4,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"strconv"
 	"strings"
 	"time"
+
+	"amqpd/internal/units"
 )
 
 // The exit codes of health, which are those of monitoring plugins.
@@ -124,21 +125,12 @@ func (r *healthReport) rows() rows {
 
 // muteFinding implements amqpd ctl mute_finding.
 func muteFinding(c *call) error {
-	span, err := durationOrDays(c.args[1])
-	if err != nil {
+	span, isValid := units.Duration(c.args[1])
+	if !isValid {
 		return c.badArgument(". The duration must be like 30m, 12h or 7d.")
 	}
 	c.banner("Muting finding %s for %s ...", c.args[0], c.args[1])
 	return c.put(path("health", "mutes", c.args[0]), object{"seconds": int64(span / time.Second), "reason": c.text("reason")})
-}
-
-func durationOrDays(text string) (time.Duration, error) {
-	number, inDays := strings.CutSuffix(text, "d")
-	if !inDays {
-		return time.ParseDuration(text)
-	}
-	days, err := strconv.ParseUint(number, 10, 16)
-	return time.Duration(days) * 24 * time.Hour, err
 }
 
 // unmuteFinding implements amqpd ctl unmute_finding.

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,7 +9,6 @@ import (
 	"time"
 
 	"amqpd/internal/nodeclient"
-	"amqpd/internal/operation"
 )
 
 // node is a client of one node's management API.
@@ -61,9 +61,21 @@ func (c *call) needsApp(state, do, with string) error {
 	return &failure{exitUsage, fmt.Sprintf(text, state, do, with) + c.howTo()}
 }
 
-// unreachable returns the failure for a node that cannot be reached.
+// unreachable returns the failure for a node that cannot be reached. The text begins like that of RabbitMQ's tools,
+// because scripts look for those words.
 func (c *call) unreachable(why error) error {
-	return &failure{exitUnavailable, operation.UnreachableText(c.wanted, why)}
+	const text = `Error: unable to perform an operation on node '%s'. Please see diagnostics information and suggestions below.
+
+%v
+
+Most common reasons for this are:
+
+ * The node is not running, or not ready yet: see its log
+ * Its data directory is another one: name it with --data-dir or AMQPD_DATA_DIR
+ * It runs on another machine or in another container: name it with -n rabbit@host and give this command its cookie,
+   or name its management API with --url http://user:password@host:15672
+ * This user may not reach it: only root and the user that runs the node may`
+	return &failure{exitUnavailable, fmt.Sprintf(text, cmp.Or(c.wanted, "amqpd"), why)}
 }
 
 // asUsageFailure gives the error for a malformed URL the form of a usage failure. Other errors are unchanged.

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"amqpd/internal/cli"
 	"amqpd/internal/nodeclient"
 	"amqpd/internal/terminal"
 )
@@ -64,9 +63,6 @@ type call struct {
 
 // Run executes one command line of a tool and returns its exit code.
 func Run(tool string, args []string, std IO) int {
-	if tool == "amqpd" { // earlier releases ran backup, restore, migrate and trace through this function
-		return cli.RunOperation(args, std.In, std.Out, std.Err)
-	}
 	std.Out, std.Err = terminal.Guarded(std.Out), terminal.Guarded(std.Err)
 	c := &call{ctx: context.Background(), IO: std, tool: tool, given: args}
 	defer func() { c.node.close() }()

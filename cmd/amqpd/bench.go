@@ -18,6 +18,7 @@ import (
 
 	"amqpd/internal/bench"
 	"amqpd/internal/exitcode"
+	"amqpd/internal/units"
 )
 
 const benchExamples = `  amqpd bench                                     # persistent messages through the local node
@@ -58,7 +59,8 @@ func benchCommand() *cobra.Command {
 	f.StringVar(&o.otherURL, "vs", "", "the URL of a second broker, to compare the first with")
 	f.IntSliceVar(&o.pids, "pid", nil, "the broker's processes on this machine, to measure their CPU time")
 	f.IntSliceVar(&o.otherPids, "vs-pid", nil, "likewise for the second broker")
-	f.DurationVar(&o.duration, "duration", 10*time.Second, "how long each run is measured, after a warm-up of up to a second")
+	o.duration = 10 * time.Second
+	f.Var(units.DurationFlag(&o.duration), "duration", "how long each run is measured, after a warm-up of up to a second")
 	f.IntVar(&o.rounds, "rounds", 1, "runs of each scenario on each broker, of which the median is shown")
 	f.StringVar(&o.format, "format", "text", "text, json, markdown, or svg for a chart of the rates")
 	addScenarioFlags(f, &bench.Scenarios()[0])

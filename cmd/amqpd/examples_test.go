@@ -14,7 +14,6 @@ import (
 
 	"amqpd/internal/cli"
 	"amqpd/internal/exitcode"
-	"amqpd/internal/operation"
 )
 
 // explanationWithoutHash matches words behind a command that a shell would pass as arguments.
@@ -99,7 +98,7 @@ func checkExample(t *testing.T, args []string, dir, data string) {
 	defer cancel()
 	context.AfterFunc(ctx, func() { _ = run.Process.Kill() })
 	_ = run.Wait()
-	if code := run.ProcessState.ExitCode(); code == exitcode.Usage || code == operation.ExitUsage {
+	if code := run.ProcessState.ExitCode(); code == exitcode.Usage {
 		t.Errorf("amqpd %q: exit code %d\n%s", args, code, &out)
 	}
 }

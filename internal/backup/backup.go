@@ -64,7 +64,7 @@ func Write(run *operation.Run, o Options) error {
 		switch {
 		case err == nil:
 			WarnOfGaps(c.Err, r)
-			c.Banner("Wrote %s to %s (%s) in %s.", Contents(r), written, terminal.Size(size), time.Since(began).Round(10*time.Millisecond))
+			c.Report(result(r, written), "Wrote %s to %s (%s) in %s.", Contents(r), written, terminal.Size(size), time.Since(began).Round(10*time.Millisecond))
 			return c.checkComplete(r)
 		case c.Ctx.Err() != nil:
 			return fmt.Errorf("no backup was written: %w", context.Cause(c.Ctx))
@@ -73,6 +73,11 @@ func Write(run *operation.Run, o Options) error {
 		}
 		fmt.Fprintf(c.Err, "Warning: %v; starting again\n", err)
 	}
+}
+
+// result describes a written archive for --json.
+func result(r *archive.Reader, file string) map[string]any {
+	return map[string]any{"file": file, "messages": archived(r)}
 }
 
 // checkComplete returns an error if an archive lacks damaged messages, unless --partial allows that.

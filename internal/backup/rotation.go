@@ -54,7 +54,8 @@ func (c *job) rotateBackups(s Schedule, silence *time.Timer) (written bool, err 
 		return false, err
 	}
 	WarnOfGaps(c.Err, r)
-	c.Banner("Wrote and verified %s in %s.", Contents(r), filepath.Join(dir.path, added.name))
+	file := filepath.Join(dir.path, added.name)
+	c.Report(result(r, file), "Wrote and verified %s in %s.", Contents(r), file)
 	if added.kind == incompleteBackup {
 		fmt.Fprintln(c.Err, "Warning: an incomplete archive replaces no other, and does not count as the last good backup")
 		return true, c.checkComplete(r)

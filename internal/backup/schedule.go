@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"amqpd/internal/nodeclient"
 	"amqpd/internal/operation"
 )
 
@@ -23,10 +24,12 @@ type Schedule struct {
 	Keep    int           // the number of archives
 	Every   time.Duration // 0 means once
 	Timeout time.Duration // for each backup; 0 means none
+	// Connect connects to the node. Each backup has a new connection, because the node may have restarted or moved.
+	Connect func(context.Context) (*nodeclient.Client, error)
 }
 
 // Rotate adds an archive to a directory, and removes the oldest. With an interval it repeats that through all failures,
-// until the run's context ends. It connects to the node anew for each backup.
+// until the run's context ends.
 func Rotate(run *operation.Run, o Options, s Schedule) error {
 	c := &job{run, o}
 	retry := backupRetry
@@ -61,16 +64,16 @@ func (c *job) backupRound(s Schedule) (written bool, err error) {
 	defer silence.Stop()
 	if s.Timeout > 0 {
 		timeout := time.AfterFunc(s.Timeout, func() {
-			cancel(operation.Fail(operation.ExitTimeout, "the backup has taken over %d s", int(s.Timeout.Seconds())))
+			cancel(operation.Fail(operation.ExitTimeout, "the backup has taken over %v", s.Timeout))
 		})
 		defer timeout.Stop()
 	}
 	run := *c.Run
 	run.Ctx = ctx
 	round := &job{&run, c.Options}
-	err = round.Connect()
-	defer round.Close()
+	round.Node, err = s.Connect(ctx)
 	if err == nil {
+		defer round.Node.Close()
 		written, err = round.rotateBackups(s, silence)
 	}
 	if err != nil && !written && ctx.Err() != nil {

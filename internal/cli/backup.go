@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"amqpd/internal/backup"
-	"amqpd/internal/operation"
+	"amqpd/internal/units"
 )
 
 const backupHelp = `Write the definitions and messages of a running node or cluster to one archive.
@@ -42,10 +42,13 @@ func backupCommand() *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&o.Partial, "partial", false, "leave out the messages that are damaged, or on a node that is down")
 	cmd.Flags().IntVar(&s.Keep, "keep", 0, "write to a directory, and keep this `count` of archives")
-	cmd.Flags().DurationVar(&s.Every, "every", 0, "with --keep, repeat the backup after this `duration`")
+	cmd.Flags().Var(units.DurationFlag(&s.Every), "every", "with --keep, repeat the backup after this `duration`")
 	return newOperation(cmd, "back up only the virtual host with this `name`", func(c *operationCall, args []string) error {
 		o.Path, o.Vhost = args[0], c.vhost
-		defer c.EndOnSignal()()
+		if o.Path == "-" && c.json {
+			return usageError("the archive goes to standard output, which excludes --json")
+		}
+		defer c.endOnSignal()()
 		if cmd.Flags().Changed("keep") || cmd.Flags().Changed("every") {
 			return c.rotateBackups(o, s)
 		}
@@ -53,19 +56,19 @@ func backupCommand() *cobra.Command {
 			return err
 		}
 		defer c.startTimeout()()
-		return backup.Write(&c.Run, o)
+		return backup.Write(&c.work, o)
 	})
 }
 
 func (c *operationCall) rotateBackups(o backup.Options, s backup.Schedule) error {
 	switch {
 	case s.Keep < 1:
-		return operation.Misused("--keep needs the number of archives to keep, at least 1.")
+		return usageError("--keep needs the number of archives to keep, at least 1")
 	case o.Path == "-":
-		return operation.Misused("--keep needs a directory, not standard output.")
+		return usageError("--keep needs a directory, not standard output")
 	case c.cmd.Flags().Changed("every") && s.Every < time.Second:
-		return operation.Misused("--every needs a duration of at least 1s, such as 5m or 24h.")
+		return usageError("--every needs a duration of at least 1s, such as 5m or 24h")
 	}
-	s.Timeout = c.timeout()
-	return backup.Rotate(&c.Run, o, s)
+	s.Timeout, s.Connect = c.timeout, c.reachBroker
+	return backup.Rotate(&c.work, o, s)
 }

@@ -75,10 +75,12 @@ func (c *call) checkCommonFlags() error {
 	}
 	switch {
 	case !c.cmd.Flags().Changed("vhost"):
+	case c.vhost == "": // an empty variable in a script must not choose another virtual host, or all of them
+		return usageError("--vhost cannot be empty; the default virtual host is /")
 	case c.cmd.Flags().Changed("all-vhosts"):
 		c.say("--vhost has no effect: --all-vhosts chooses all virtual hosts")
 	case !c.isForWholeCluster():
-	case isDestructive(c.cmd.Name()), c.cmd.Parent().Name() == "standby":
+	case isDestructive(c.cmd.Name()), c.cmd.Parent().Name() == "standby", c.cmd.Name() == "migrate":
 		return usageError("%s acts on all virtual hosts, so it cannot obey --vhost", c.cmd.CommandPath())
 	default:
 		c.say("--vhost has no effect: %s concerns all virtual hosts", c.cmd.CommandPath())
@@ -86,9 +88,10 @@ func (c *call) checkCommonFlags() error {
 	return nil
 }
 
+// isForWholeCluster reports whether the command concerns all virtual hosts: always, or as an operation without --vhost.
 func (c *call) isForWholeCluster() bool {
 	flag := c.cmd.Flags().Lookup("vhost") // some verbs of amqpd context lack it
-	return flag != nil && flag.Hidden
+	return flag != nil && (flag.Hidden || c.vhost == "")
 }
 
 // useContext completes the target and the virtual host from a context, if the command line means one.
@@ -126,25 +129,53 @@ func (w *checkedWriter) Write(b []byte) (int, error) {
 }
 
 // connect finds the node, and fails unless its broker is running.
-func (c *call) connect() error {
-	if c.vhost == "" {
-		return usageError("--vhost cannot be empty; the default virtual host is /")
+func (c *call) connect() (err error) {
+	c.node, err = c.reach(c.ctx)
+	if err != nil {
+		return err
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, connectTimeout)
+	if err := checkRunning(c.node); err != nil {
+		return err
+	}
+	if !c.isVhostGiven && !c.isForWholeCluster() {
+		ctx, cancel := context.WithTimeout(c.ctx, connectTimeout)
+		defer cancel()
+		c.vhost = defaultVhost(ctx, c.node)
+	}
+	return nil
+}
+
+// reach opens a connection to the node, whose broker may be stopped.
+func (c *call) reach(ctx context.Context) (*nodeclient.Client, error) {
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	node, err := c.target.Find(ctx)
 	if err != nil {
-		return explainUnreachable(err)
+		return nil, explainUnreachable(err)
 	}
-	c.node = node
+	return node, nil
+}
+
+// reachBroker opens a further connection to the node, for a command that outlives restarts of the node.
+func (c *call) reachBroker(ctx context.Context) (*nodeclient.Client, error) {
+	node, err := c.reach(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkRunning(node); err != nil {
+		node.Close()
+		return nil, err
+	}
+	return node, nil
+}
+
+// checkRunning fails unless the node's broker is running.
+func checkRunning(node *nodeclient.Client) error {
 	switch {
 	case node.Booting:
 		return fmt.Errorf("the node %s is still starting", node.Node)
 	case !node.Running:
 		return fmt.Errorf("the broker of the node %s is stopped; start it with: amqpd ctl start_app", node.Node)
-	}
-	if !c.isVhostGiven && !c.isForWholeCluster() {
-		c.vhost = defaultVhost(ctx, node)
 	}
 	return nil
 }

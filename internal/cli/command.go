@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"amqpd/internal/nodeclient"
@@ -30,7 +31,7 @@ func Commands() []*cobra.Command {
 		traceCommand(),
 		withoutCurrentContext(backupCommand()),
 		withoutCurrentContext(restoreCommand()),
-		withoutCurrentContext(migrateCommand()),
+		forWholeCluster(withoutCurrentContext(migrateCommand())),
 		standbyCommand(),
 		contextCommand(),
 	}
@@ -134,6 +135,7 @@ func addTargetFlags(flags *pflag.FlagSet, target *nodeclient.Target) {
 	flags.StringVarP(&target.Node, "node", "n", "", "the node to ask, by `name`")
 	flags.StringVar(&target.DataDir, "data-dir", "", "the data `directory` of a node on this machine (or AMQPD_DATA_DIR)")
 	flags.StringVar(&target.URL, "url", "", "the `URL` of a node, as in http://user:password@host:15672 (or AMQPD_URL)")
+	flags.StringVar(&target.Cookie, "erlang-cookie", "", "the cluster's `secret`, for a --node on another machine")
 	flags.String("context", "", "the saved context to use, by `name` (or AMQPD_CONTEXT)")
 }
 
@@ -190,6 +192,10 @@ func checkArguments(cmd *cobra.Command, args []string) error {
 // flagError turns an error of the flag parser into a sentence with a remedy.
 func flagError(cmd *cobra.Command, err error) error {
 	hint := "see " + cmd.CommandPath() + " --help"
+	var invalid *pflag.InvalidValueError
+	if errors.As(err, &invalid) && !errors.As(err, new(*strconv.NumError)) { // the flag's own parser says what it takes
+		return usageError("--%s cannot be %q; %v", invalid.GetFlag().Name, invalid.GetValue(), invalid.Unwrap())
+	}
 	unknown := (*pflag.NotExistError)(nil)
 	if !errors.As(err, &unknown) {
 		return usageError("%v; %s", err, hint)

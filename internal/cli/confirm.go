@@ -13,6 +13,9 @@ import (
 	"amqpd/internal/terminal"
 )
 
+// errNoConsent is the error of a command whose question was not answered with yes.
+var errNoConsent = errors.New("nothing was changed")
+
 // consent holds the flags of a command that can drop messages or replicas.
 type consent struct{ yes, dryRun bool }
 
@@ -60,7 +63,7 @@ func (c *call) confirm(k consent, p plan) (bool, error) {
 	case k.yes || len(p.losses) == 0:
 		return true, nil
 	case !terminal.Is(c.in) || !terminal.Is(c.errOut):
-		return false, fmt.Errorf("nothing was changed, because there is no terminal to ask on; add --yes to accept the warnings above %s", c.where)
+		return false, fmt.Errorf("%w, because there is no terminal to ask on; add --yes to accept the warnings above %s", errNoConsent, c.where)
 	}
 	err := ask(c.ctx, c.in, c.errOut, p.question+" "+c.where)
 	return err == nil, err
@@ -98,5 +101,5 @@ func ask(ctx context.Context, keyboard io.Reader, screen io.Writer, question str
 	case <-ctx.Done():
 		fmt.Fprintln(screen)
 	}
-	return errors.New("nothing was changed")
+	return errNoConsent
 }

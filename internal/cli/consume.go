@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"amqpd/internal/terminal"
+	"amqpd/internal/units"
 )
 
 // consumeOptions holds the flags of amqpd consume.
@@ -67,7 +68,7 @@ that is bound. Its temporary queue keeps the newest 10,000 messages or 64 MB for
 // setTime returns the parser of a flag for a time. A plain number means seconds.
 func setTime(to *time.Duration) func(string) error {
 	return func(text string) (err error) {
-		*to, err = parseDuration(text, time.Second)
+		*to, err = units.DurationOrNumber(text, time.Second)
 		if err == nil && *to == 0 {
 			err = errors.New("the time must be more than 0")
 		}
@@ -75,7 +76,7 @@ func setTime(to *time.Duration) func(string) error {
 	}
 }
 
-// streamAge matches an age in the units of x-stream-offset, or in days with a small d.
+// streamAge matches an age in the units of x-stream-offset. The broker counts such an age back from its own clock.
 var streamAge = regexp.MustCompile(`^\d+[YMDdhms]$`)
 
 func (o *consumeOptions) setOffset(text string) error {
@@ -83,14 +84,15 @@ func (o *consumeOptions) setOffset(text string) error {
 		o.offset = offset
 		return nil
 	}
-	if moment, err := time.Parse(time.RFC3339, text); err == nil {
-		o.offset = moment
+	if text == "first" || text == "last" || text == "next" || streamAge.MatchString(text) {
+		o.offset = strings.ReplaceAll(text, "d", "D")
 		return nil
 	}
-	if text != "first" && text != "last" && text != "next" && !streamAge.MatchString(text) {
+	moment, err := units.Time(text, time.Now())
+	if err != nil {
 		return errors.New("it must be first, last, next, an offset, an age such as 1h, or a time such as 2027-01-31T12:00:00Z")
 	}
-	o.offset = strings.ReplaceAll(text, "d", "D")
+	o.offset = moment
 	return nil
 }
 

@@ -245,7 +245,7 @@ func TestConsume_RefusesMistakesInTheCommandLine(t *testing.T) {
 	n.fails("at least 1", "consume", "orders", "--count", "0")
 	n.fails("at least 1", "consume", "orders", "--prefetch", "0")
 	n.fails("more than 0", "consume", "orders", "--timeout", "0")
-	n.fails("is no time", "consume", "orders", "--idle", "soon")
+	n.fails("give a duration", "consume", "orders", "--idle", "soon")
 	n.expectBodies("orders", "x")
 }
 

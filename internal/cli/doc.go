@@ -5,7 +5,7 @@
 // These files are shared:
 //
 //	command.go   the list of commands, their common flags, and the checks of their arguments
-//	operation.go the same for backup, restore, migrate and trace, whose work is in packages of their own
+//	operation.go what backup, restore and migrate add to that: a timeout, quiet output, and finer exit codes
 //	call.go      one run of a command: its connection, its requests and its output
 //	context_file.go  the saved contexts, and which of flags, variables and contexts names the node
 //	errors.go    errors as sentences that name the object and the remedy

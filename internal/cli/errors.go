@@ -12,6 +12,7 @@ import (
 
 	"amqpd/internal/exitcode"
 	"amqpd/internal/nodeclient"
+	"amqpd/internal/operation"
 	"amqpd/internal/spelling"
 	"amqpd/internal/terminal"
 )
@@ -21,10 +22,16 @@ func usageError(format string, args ...any) error {
 	return exitcode.AsUsage(errors.New(terminal.Printable(nodeclient.HidePasswords(fmt.Sprintf(format, args...)))))
 }
 
-// finalError turns an action's error into one printable line with an exit code.
+// finalError turns an action's error into one printable line with an exit code. The failure of an operation may list many
+// queues, one on each line, so finalError prints such a failure itself.
 func (c *call) finalError(err error) error {
 	if err == nil || exitcode.IsUsage(err) {
 		return err
+	}
+	var failure *operation.Failure
+	if errors.As(err, &failure) {
+		fmt.Fprintln(c.errOut, "amqpd: "+nodeclient.HidePasswords(failure.Text))
+		return exitcode.Printed(failure.Code)
 	}
 	text := c.explain(err).Error()
 	if c.node != nil && c.node.WaitsFor != "" { // the lack of a majority has probably caused the failure

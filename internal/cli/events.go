@@ -123,47 +123,23 @@ func (l *eventLister) query(now time.Time) (url.Values, error) {
 	}
 	query := url.Values{"queue": {l.queue}, "exchange": {l.exchange}, "kind": {l.kind}}
 	query.Set("routine", strconv.FormatBool(l.routine || (l.kind != "" && !strings.HasPrefix(l.kind, "-"))))
-	from, err := parseMoment("--since", l.since, now)
+	from, err := units.Time(l.since, now)
 	if err != nil {
-		return nil, err
+		return nil, usageError("--since cannot be %q; %v", l.since, err)
 	}
 	query.Set("from", strconv.FormatInt(from.UnixMilli(), 10))
 	if l.until == "" {
 		return query, nil
 	}
-	to, err := parseMoment("--until", l.until, now)
+	to, err := units.Time(l.until, now)
 	if err != nil {
-		return nil, err
+		return nil, usageError("--until cannot be %q; %v", l.until, err)
 	}
 	if to.Before(from) {
 		return nil, usageError("--until is earlier than --since, which is %s", l.since)
 	}
 	query.Set("to", strconv.FormatInt(to.UnixMilli(), 10))
 	return query, nil
-}
-
-// parseMoment reads the value of --since or --until. A time of day means the last time that the clock showed it.
-func parseMoment(flag, text string, now time.Time) (time.Time, error) {
-	if age, valid := units.Duration(text); valid {
-		return now.Add(-age), nil
-	}
-	for _, layout := range []string{time.RFC3339, time.DateTime, "2006-01-02 15:04", "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
-		if at, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
-			return at, nil
-		}
-	}
-	for _, layout := range []string{time.TimeOnly, "15:04"} {
-		clock, err := time.Parse(layout, text)
-		if err != nil {
-			continue
-		}
-		at := time.Date(now.Year(), now.Month(), now.Day(), clock.Hour(), clock.Minute(), clock.Second(), 0, now.Location())
-		if at.After(now) {
-			at = at.AddDate(0, 0, -1)
-		}
-		return at, nil
-	}
-	return now, usageError(`%s must be an age such as 90m or 7d, or a time such as 22:30 or "2026-01-31 22:30", not %q`, flag, text)
 }
 
 // fetch returns the newest events, newest first, and whether there are more than limit. A limit of 0 means all.

@@ -35,7 +35,7 @@ func TestEvents(t *testing.T) {
 	if err != nil || purge.Kind != "queue.purge" || purge.Object != "orders" {
 		t.Errorf("%+v: %v", purge, err)
 	}
-	n.fails("--since must be an age", "events", "--since", "night")
+	n.fails(`--since cannot be "night"; give an age`, "events", "--since", "night")
 	n.fails("--until is earlier", "events", "--until", "2d")
 	n.fails("cannot obey --until", "events", "--follow", "--until", "1h")
 }

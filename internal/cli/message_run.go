@@ -3,18 +3,15 @@ package cli
 import (
 	"context"
 	"fmt"
-	"math"
 	"os"
 	"os/signal"
-	"strconv"
 	"syscall"
 	"time"
 
 	"amqpd/internal/terminal"
-	"amqpd/internal/units"
 )
 
-// This file has what publish and consume share while they run: signals, a counter and times.
+// This file has what publish and consume share while they run: signals and a counter.
 
 // signalGrace is how long a command waits after a signal for the work that it has begun.
 const signalGrace = 3 * time.Second
@@ -57,16 +54,4 @@ func (k *counter) end() {
 		fmt.Fprint(terminal.Unguarded(k.call.errOut), eraseLine)
 		k.drawn = false
 	}
-}
-
-// parseDuration reads a time such as 1m30s, or a plain number of the given unit.
-func parseDuration(text string, unit time.Duration) (time.Duration, error) {
-	if number, err := strconv.ParseFloat(text, 64); err == nil && number >= 0 && number*float64(unit) < math.MaxInt64 {
-		return time.Duration(number * float64(unit)), nil
-	}
-	d, isValid := units.Duration(text)
-	if !isValid {
-		return 0, fmt.Errorf("%q is no time such as 500ms, 30s or 2h", text)
-	}
-	return d, nil
 }

@@ -1,6 +1,9 @@
 package cli
 
 import (
+	"context"
+	"errors"
+
 	"github.com/spf13/cobra"
 
 	"amqpd/internal/migration"
@@ -57,20 +60,23 @@ func migrateCommand() *cobra.Command {
 	addImportFlags(flags, &o.Choices)
 	return newOperation(cmd, "", func(c *operationCall, _ []string) error {
 		if c.vhost != "" {
-			return operation.Misused("migrate moves all virtual hosts of the source, so it cannot obey --vhost, or a context with a virtual host. Nothing was changed.")
+			return usageError("migrate moves all virtual hosts, so it cannot obey a context with the virtual host %s", c.vhost)
 		}
 		if err := c.connect(); err != nil {
 			return err
 		}
 		defer c.startTimeout()()
-		c.Banner("This node belongs to the cluster %s. All virtual hosts are moved.", c.Node.ClusterName(c.Ctx))
-		messages, err := migration.Migrate(&c.Run, o)
+		c.work.Banner("This node belongs to the cluster %s. All virtual hosts are moved.", c.node.ClusterName(c.work.Ctx))
+		messages, err := migration.Migrate(&c.work, o)
+		result := object{"messages": messages, "dry_run": o.DryRun}
 		switch {
-		case err != nil:
+		case errors.Is(err, context.DeadlineExceeded):
 			return err
+		case err != nil: // a refusal may come from the other broker, so it must not be explained as one of this node
+			return operation.Fail(operation.CodeOf(err), "%v", err)
 		case o.DryRun:
-			return c.result("Would move %d messages.", messages)
+			return c.report(result, "Would move %d messages.", messages)
 		}
-		return c.result("Moved %d messages.", messages)
+		return c.report(result, "Moved %d messages.", messages)
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"amqpd/internal/terminal"
+	"amqpd/internal/units"
 )
 
 // handoverTimeout is how long a drain may hand over no queue before the command gives up.
@@ -33,7 +34,7 @@ func nodeDrainCommand() *cobra.Command {
   amqpd node drain amqpd@node2 --dry-run`,
 	}
 	cmd.Flags().BoolVar(&d.moveQueues, "move-queues", false, "also move the queues without replicas to other nodes")
-	cmd.Flags().DurationVar(&d.timeout, "timeout", 0, "fail if the queues have not moved within this `time`, such as 5m")
+	cmd.Flags().Var(units.TimeoutFlag(&d.timeout), "timeout", "fail if the queues have not moved within this `time`, such as 5m")
 	return newCommand(d.addFlags(cmd), connected(d.run))
 }
 

@@ -13,6 +13,7 @@ import (
 	"amqpd/internal/apitext"
 	"amqpd/internal/nodeclient"
 	"amqpd/internal/terminal"
+	"amqpd/internal/units"
 )
 
 // A running node is removed in three steps: it is told to leave, which moves its replicas away; once no queue needs
@@ -60,7 +61,7 @@ func nodeRemoveCommand() *cobra.Command {
   amqpd node remove amqpd@node4 --delete-queues     # a dead node, with the queues that only it has`,
 	}
 	cmd.Flags().BoolVar(&r.deleteQueues, "delete-queues", false, "if the node is down, delete the queues whose only complete replica it has, with their other replicas")
-	cmd.Flags().DurationVar(&r.timeout, "timeout", 0, "fail if the node is not removed within this `time`, such as 30m")
+	cmd.Flags().Var(units.TimeoutFlag(&r.timeout), "timeout", "fail if the node is not removed within this `time`, such as 30m")
 	return newCommand(r.addFlags(cmd), connected(r.run))
 }
 

@@ -1,208 +1,74 @@
 package cli
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
-	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"amqpd/internal/exitcode"
-	"amqpd/internal/nodeclient"
 	"amqpd/internal/operation"
-	"amqpd/internal/terminal"
+	"amqpd/internal/units"
 )
 
-// The commands backup, restore, migrate and trace are older than the other commands of this package, and run from
-// scripts and timers. So they keep the flags, the error texts and the exit codes of RabbitMQ's tools, with which they
-// were released.
-
-// operationCall is one run of such a command.
+// operationCall is one run of backup, restore or migrate. These commands differ from the others in two ways. Their work is
+// done by a package of its own, which gets an operation.Run. And because timers and scripts run them, their exit codes
+// tell a damaged input from a node that is down.
 type operationCall struct {
-	operation.Run
-	cmd *cobra.Command
-
-	vhost         string // "" unless --vhost is given
-	quiet, silent bool
-	formatter     string
-	seconds       int
+	*call
+	work    operation.Run
+	timeout time.Duration // 0 means none
 }
 
-// idleFlags are the switches and the flag that earlier releases accepted for these commands, although they had no effect.
-var idleFlags = []struct{ name, letter, why string }{
-	{"longnames", "l", "node names may always contain dots"},
-	{"no-table-headers", "", "the command prints no table"},
-	{"version", "", "amqpd version prints the version"},
-	{"enabled-plugins-file", "", "the command reads no list of plugins"},
-}
-
-// newOperation gives cmd the flags that all operations take, and makes it run an action.
+// newOperation is newCommand for an operation. An operation covers all virtual hosts, unless --vhost or a context names one.
+// vhostUsage explains that flag.
 func newOperation(cmd *cobra.Command, vhostUsage string, action func(c *operationCall, args []string) error) *cobra.Command {
-	c := &operationCall{cmd: cmd}
-	flags := cmd.Flags()
-	flags.SortFlags = false
-	flags.VisitAll(func(f *pflag.Flag) { addNegation(flags, f) })
-	flags.StringVarP(&c.vhost, "vhost", "p", "", vhostUsage)
-	flags.Lookup("vhost").Hidden = vhostUsage == ""
-	common := pflag.NewFlagSet("", pflag.ContinueOnError)
-	addTargetFlags(common, &c.Target)
-	common.StringVar(&c.Target.Cookie, "erlang-cookie", "", "the cluster's `secret`, for a --node on another machine")
-	common.BoolVarP(&c.quiet, "quiet", "q", false, "print only the result and the warnings")
-	common.BoolVarP(&c.silent, "silent", "s", false, "the same as --quiet")
-	common.StringVar(&c.formatter, "formatter", "", "the `form` of the result: json, or erlang")
-	common.IntVarP(&c.seconds, "timeout", "t", 0, "give up after so many `seconds`")
-	addCommonFlags(cmd, common)
-	for _, idle := range idleFlags {
-		if idle.name == "enabled-plugins-file" {
-			flags.String(idle.name, "", "")
-		} else {
-			flags.BoolP(idle.name, idle.letter, false, "")
+	var o operationCall
+	cmd.Flags().BoolVarP(&o.work.Quiet, "quiet", "q", false, "print no plan and no progress, only warnings and errors")
+	cmd.Flags().VarP(units.TimeoutFlag(&o.timeout), "timeout", "t", "give up after this `duration`, such as 90s or 2h")
+	newCommand(cmd, func(c *call, args []string) error {
+		o.call = c
+		o.work.Ctx, o.work.In, o.work.Out, o.work.Err, o.work.JSON = c.ctx, c.in, c.out, c.errOut, c.json
+		err := action(&o, args)
+		c.ctx = cmd.Context() // the action has ended the context of endOnSignal, but explain may have to ask the node
+		if err == nil || exitcode.IsUsage(err) || errors.Is(err, errNoConsent) {
+			return err
 		}
-		flags.Lookup(idle.name).Hidden = true
-	}
-	flags.BoolP("help", "?", false, "")
-	cmd.Annotations = map[string]string{annotation: "operation"}
-	cmd.Args = cobra.ArbitraryArgs
-	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return c.end(flagError(cmd, err)) })
-	cmd.RunE = func(_ *cobra.Command, args []string) error {
-		defer c.Close()
-		err := c.begin(args)
-		if err == nil {
-			err = action(c, args)
+		if o.timeout > 0 && errors.Is(err, context.DeadlineExceeded) {
+			return operation.Fail(operation.ExitTimeout, "%s did not finish within the --timeout of %v: %v", cmd.Name(), o.timeout, err)
 		}
-		return c.end(err)
-	}
+		return operation.Fail(operation.CodeOf(err), "%v", c.explain(err))
+	})
+	vhost := cmd.Flags().Lookup("vhost")
+	vhost.Usage, vhost.DefValue = vhostUsage, ""
+	_ = vhost.Value.Set("") // a string flag takes any value
+	cmd.Flags().Lookup("json").Usage = "print the result as JSON, and the plan on standard error"
 	return cmd
 }
 
-// addNegation defines --no-NAME for a switch, as RabbitMQ's tools do.
-func addNegation(flags *pflag.FlagSet, f *pflag.Flag) {
-	if f.Value.Type() == "bool" {
-		flags.BoolFunc("no-"+f.Name, "", func(string) error { return f.Value.Set("false") })
-		flags.Lookup("no-" + f.Name).Hidden = true
+// connect connects the operation to the node, and warns if the node has no majority.
+func (c *operationCall) connect() error {
+	err := c.call.connect()
+	if c.node != nil && c.node.WaitsFor != "" {
+		c.say("Warning: %s", c.node.WaitsFor)
 	}
-}
-
-// begin checks the command line, and sets up the run.
-func (c *operationCall) begin(args []string) error {
-	c.Ctx = c.cmd.Context()
-	c.In = c.cmd.InOrStdin()
-	c.Out, c.Err = terminal.Guarded(c.cmd.OutOrStdout()), terminal.Guarded(c.cmd.ErrOrStderr())
-	c.NoProgress = c.quiet || c.silent
-	c.NoBanners = c.NoProgress || c.formatter == "json" || c.formatter == "csv"
-	c.Target.DialTimeout = c.timeout()
-	c.Target.Lenient = true
-	if err := checkArguments(c.cmd, args); err != nil {
-		return err
-	}
-	if c.cmd.Flags().Changed("vhost") && c.vhost == "" { // an empty variable in a script must not widen the command to all virtual hosts
-		return operation.Misused("--vhost cannot be empty.")
-	}
-	for _, idle := range idleFlags {
-		c.warnOfIdleFlags(idle.why, idle.name)
-	}
-	if c.formatter != "json" && c.formatter != "erlang" && c.formatter != "csv" {
-		c.warnOfIdleFlags("the command prints no table", "formatter")
-	}
-	for _, warning := range c.Target.IdleFlags() {
-		fmt.Fprintln(c.Err, warning)
-	}
-	vhost, err := applyContext(c.cmd, &c.Target, c.Err)
-	c.vhost = cmp.Or(c.vhost, vhost)
+	c.work.Node = c.node
 	return err
 }
 
-// warnOfIdleFlags says that the named flags have no effect, if they were given.
-func (c *operationCall) warnOfIdleFlags(why string, names ...string) {
-	for _, name := range names {
-		if c.cmd.Flags().Changed(name) {
-			fmt.Fprintf(c.Err, "--%s has no effect: %s\n", name, why)
-		}
-	}
-}
-
-func (c *operationCall) timeout() time.Duration {
-	return time.Duration(max(c.seconds, 0)) * time.Second
-}
-
-// startTimeout makes the run's context end after --timeout.
-func (c *operationCall) startTimeout() (stop func()) {
-	if c.timeout() == 0 {
-		return func() {}
-	}
-	c.Ctx, stop = context.WithTimeout(c.Ctx, c.timeout())
+// endOnSignal makes SIGINT and SIGTERM end the operation, and any question that the operation asks.
+func (c *operationCall) endOnSignal() (stop func()) {
+	stop = c.work.EndOnSignal()
+	c.ctx = c.work.Ctx
 	return stop
 }
 
-// connect connects to the node, and warns if the node has no majority.
-func (c *operationCall) connect() error {
-	if err := c.Connect(); err != nil {
-		return err
+// startTimeout makes the operation end after --timeout.
+func (c *operationCall) startTimeout() (stop func()) {
+	if c.timeout == 0 {
+		return func() {}
 	}
-	if c.Node.WaitsFor != "" && !c.NoBanners {
-		fmt.Fprintln(c.Err, "Warning: "+terminal.Printable(c.Node.WaitsFor))
-	}
-	return nil
-}
-
-// result prints the sentence that ends an operation, in the form that --formatter selects.
-func (c *operationCall) result(format string, args ...any) error {
-	text := fmt.Sprintf(format, args...)
-	switch c.formatter {
-	case "json":
-		encoded, _ := json.Marshal(object{"message": text, "result": "ok"}) // strings can always be encoded
-		text = string(encoded)
-	case "erlang":
-		text = "<<" + strconv.Quote(text) + ">>"
-	}
-	_, err := fmt.Fprintln(c.Out, text)
-	return err
-}
-
-// end prints an action's error, which may have several lines, and returns its exit code.
-func (c *operationCall) end(err error) error {
-	if err == nil {
-		return nil
-	}
-	if exitcode.IsUsage(err) {
-		err = operation.Misused(err.Error())
-	}
-	f := &operation.Failure{Code: operation.ExitUnavailable, Text: "Error:\n" + err.Error()}
-	if errors.Is(err, context.DeadlineExceeded) && c.timeout() > 0 && c.Node != nil {
-		f.Code = operation.ExitTimeout
-		f.Text = fmt.Sprintf("Error: operation %s on node %s timed out. Timeout value used: %d", c.cmd.Name(), c.Node.Node, c.timeout().Milliseconds())
-	} else {
-		_ = errors.As(err, &f)
-	}
-	to := terminal.Guarded(c.cmd.ErrOrStderr())
-	fmt.Fprintln(to, nodeclient.HidePasswords(f.Text))
-	if c.Node != nil && c.Node.WaitsFor != "" && (c.NoBanners || !c.Node.Running) { // otherwise connect has said it
-		fmt.Fprintln(to, "\n"+terminal.Printable(c.Node.WaitsFor))
-	}
-	return exitcode.Printed(f.Code)
-}
-
-// RunOperation runs a command line of backup, restore, migrate or trace, and returns its exit code.
-func RunOperation(args []string, in io.Reader, out, errOut io.Writer) int {
-	root := &cobra.Command{Use: "amqpd", SilenceErrors: true, SilenceUsage: true}
-	for _, cmd := range []*cobra.Command{backupCommand(), restoreCommand(), migrateCommand(), traceCommand()} {
-		root.AddCommand(withoutCurrentContext(cmd))
-	}
-	root.SetArgs(append([]string{}, args...)) // cobra would replace nil with the arguments of the process
-	root.SetIn(in)
-	root.SetOut(out)
-	root.SetErr(errOut)
-	err := root.Execute()
-	var code exitcode.Printed
-	if err != nil && !errors.As(err, &code) {
-		fmt.Fprintln(errOut, err)
-		return operation.ExitUsage
-	}
-	return int(code)
+	c.work.Ctx, stop = context.WithTimeout(c.work.Ctx, c.timeout)
+	return stop
 }

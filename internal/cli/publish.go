@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"amqpd/internal/terminal"
+	"amqpd/internal/units"
 )
 
 var exchanges = kind{"exchange", "exchanges", "amqpd exchange list"}
@@ -150,9 +151,9 @@ func (o *publishOptions) parseExpiration() error {
 	if o.properties.Expiration == "" {
 		return nil
 	}
-	ttl, err := parseDuration(o.properties.Expiration, time.Millisecond)
+	ttl, err := units.DurationOrNumber(o.properties.Expiration, time.Millisecond)
 	if err != nil {
-		return fmt.Errorf("--expiration: %w", err)
+		return fmt.Errorf("--expiration cannot be %q; %w", o.properties.Expiration, err)
 	}
 	o.properties.Expiration = strconv.FormatInt(ttl.Milliseconds(), 10)
 	return nil

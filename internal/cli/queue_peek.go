@@ -10,11 +10,13 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
 	"amqpd/internal/terminal"
+	"amqpd/internal/units"
 )
 
 const (
@@ -161,7 +163,7 @@ func (p *queuePeek) startQuery(query url.Values) error {
 		query.Set("offset", p.offset)
 		return nil
 	}
-	since, err := parseAt(p.offset, true)
+	since, err := units.Time(p.offset, time.Now())
 	if err != nil {
 		return usageError("--offset must be first, last, an offset, an age such as 1h, or a time such as 2027-01-31T12:00:00Z")
 	}

@@ -2,8 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"fmt"
-	"os"
 	"slices"
 	"time"
 
@@ -11,10 +9,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"amqpd/internal/importer"
-	"amqpd/internal/operation"
 	"amqpd/internal/restore"
 	"amqpd/internal/standby"
 	"amqpd/internal/terminal"
+	"amqpd/internal/units"
 )
 
 const importHelp = `The plan for the definitions is printed first, and --dry-run stops there. What was changed or
@@ -37,8 +35,8 @@ choose:
              its definitions, as --overwrite does. If it is interrupted, run it again
   --append   add the messages behind those that are there
 
-On a terminal, --replace shows what it will purge, and asks, even if the output goes to a file. It
-does not ask if standard input is no terminal, as in a timer or a CI job.
+--replace shows what it will purge, and asks. Without a terminal, as in a timer or when standard
+input brings the archive, it needs --yes.
 
 --vhost brings back only that virtual host. Other virtual hosts, users and global parameters stay as
 they are, also with --replace.
@@ -66,7 +64,7 @@ that connect to another broker stay paused afterwards, because the original node
 type restoreFlags struct {
 	restore.Options
 	yes bool
-	at  string
+	at  time.Time // zero for the newest point
 }
 
 func restoreCommand() *cobra.Command {
@@ -83,7 +81,7 @@ func restoreCommand() *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.StringArrayVar(&o.Queues, "queue", nil, "restore only the queue with this `name`; may be repeated")
-	flags.StringVar(&o.at, "at", "", atUsage)
+	flags.Var(units.TimeFlag(&o.at), "at", atUsage)
 	flags.BoolVar(&o.Check, "check", false, "only verify the archive")
 	flags.BoolVar(&o.Replace, "replace", false, "purge the archive's queues first")
 	flags.BoolVar(&o.Append, "append", false, "add the messages behind those that are there")
@@ -106,11 +104,11 @@ func (o *restoreFlags) run(c *operationCall, args []string) error {
 	o.Queues = slices.Compact(o.Queues)
 	switch {
 	case o.Replace && o.Append:
-		return operation.Misused("--replace and --append exclude each other.")
+		return usageError("--replace and --append exclude each other")
 	case len(o.Queues) > 0 && (o.Overwrite || o.Links):
-		return operation.Misused("--queue restores no other definitions and no links, so it excludes --overwrite and --links.")
+		return usageError("--queue restores no other definitions and no links, so it excludes --overwrite and --links")
 	}
-	defer c.EndOnSignal()()
+	defer c.endOnSignal()()
 	defer c.startTimeout()()
 	if standby.IsDirectory(o.Path) {
 		d, err := o.usePoint(c)
@@ -119,30 +117,39 @@ func (o *restoreFlags) run(c *operationCall, args []string) error {
 		}
 		defer d.Close()
 	} else if c.cmd.Flags().Changed("at") {
-		return operation.Misused("--at needs the directory of a standby, and " + o.Path + " is no directory.")
+		return usageError("--at needs the directory of a standby, and %s is no directory", o.Path)
 	}
 	if o.Check {
-		c.warnOfIdleFlags("--check changes nothing", "replace", "append", "links", "overwrite", "discard", "yes")
-		_, err := restore.Restore(&c.Run, o.Options)
-		return err
+		return o.check(c)
 	}
 	if err := c.connect(); err != nil { // before the archive is verified, which may take minutes
 		return err
 	}
-	where := place(c.Node.ClusterName(c.Ctx), o.scope())
+	c.where = place(c.node.ClusterName(c.work.Ctx), o.scope())
 	if !o.yes {
-		o.Agree = func(purges []string) error { return o.askBeforePurges(c, purges, where) }
+		o.Agree = c.confirmPurges
 	}
 	began := time.Now()
-	messages, err := restore.Restore(&c.Run, o.Options)
+	messages, err := restore.Restore(&c.work, o.Options)
 	if err != nil {
 		return err
 	}
+	result, counted := object{"messages": messages, "dry_run": o.DryRun}, terminal.Counted(messages, "message")
 	if o.DryRun {
-		return c.result("Dry run: would restore %s. %s", terminal.Counted(messages, "message"), where)
+		return c.report(result, "Dry run: would restore %s.", counted)
 	}
-	c.Banner("Restored %s in %s. %s", terminal.Counted(messages, "message"), time.Since(began).Round(10*time.Millisecond), where)
+	c.work.Report(result, "Restored %s in %s. %s", counted, time.Since(began).Round(10*time.Millisecond), c.where)
 	return nil
+}
+
+// check verifies the archive without a node.
+func (o *restoreFlags) check(c *operationCall) error {
+	c.warnOfIdleFlags("--check changes nothing", "replace", "append", "links", "overwrite", "discard", "yes")
+	messages, err := restore.Restore(&c.work, o.Options)
+	if err != nil || !c.json {
+		return err
+	}
+	return c.printJSON(object{"messages": messages})
 }
 
 // scope names the virtual hosts that the restore changes.
@@ -153,29 +160,17 @@ func (o *restoreFlags) scope() string {
 	return "virtual host " + cmp.Or(o.Vhost, "/")
 }
 
-// askBeforePurges asks a person at a terminal. Earlier releases never asked, so a script goes on without an answer.
-func (o *restoreFlags) askBeforePurges(c *operationCall, purges []string, where string) error {
-	keyboard, screen := c.In, c.Err
-	isAttended := terminal.Is(keyboard) || (o.Path == "-" && terminal.Is(screen))
-	if !isAttended {
-		return nil
+// confirmPurges asks before --replace purges. purges has a line for each queue that has messages now.
+func (c *operationCall) confirmPurges(purges []string) error {
+	p := plan{
+		question: "Purge the queues, and restore the archive?",
+		losses:   []string{"--replace purges the archive's queues, with all messages that arrive until the restore begins."},
 	}
-	if !terminal.Is(keyboard) || !terminal.Is(screen) { // standard input has brought the archive, or the output goes to a log
-		tty, err := os.OpenFile("/dev/tty", os.O_RDWR, 0)
-		if err != nil {
-			return operation.Misused("there is no terminal to ask on, so nothing was changed. Add --yes to purge the queues.")
-		}
-		defer tty.Close()
-		keyboard, screen = tty, tty
-	}
-	if c.NoBanners || !terminal.Is(c.Out) { // the person has not seen the plan
+	if c.work.Quiet || !terminal.Is(c.work.Text()) { // the person has not seen these lines in the plan
 		for _, purge := range purges {
-			fmt.Fprintln(screen, "  purge  ", terminal.Printable(purge))
+			p.effects = append(p.effects, "  purge   "+purge)
 		}
 	}
-	question := "Purge these messages, and all that arrive until then?"
-	if len(purges) == 0 {
-		question = "The archive's queues are empty now. Purge the messages that arrive until the restore begins?"
-	}
-	return ask(c.Ctx, keyboard, screen, question+" "+where)
+	_, err := c.confirm(consent{}, p)
+	return err
 }

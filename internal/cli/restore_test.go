@@ -1,6 +1,7 @@
 package cli_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"os"
@@ -48,12 +49,12 @@ func TestRestore_OfOneVhostChangesNoOther(t *testing.T) {
 
 	n.fails("the archive has no vhost 'c'", "restore", archive, "--replace", "-p", "c")
 	n.fails("--vhost cannot be empty", "restore", archive, "--replace", "-p", "")
-	contains(t, n.ok("restore", archive, "--replace", "-p", "a").out, "purge queue 'q' in vhost 'a': 2 messages now", "virtual host a)")
+	contains(t, n.ok("restore", archive, "--replace", "--yes", "-p", "a").out, "purge queue 'q' in vhost 'a': 2 messages now", "virtual host a)")
 	n.wantBodies("a", "old")
 	n.wantBodies("b", "old new")
 	contains(t, n.ok("policy", "list", "-p", "a").out, "10")
 	contains(t, n.ok("policy", "list", "-p", "b").out, "20")
-	contains(t, n.ok("restore", archive, "--replace", "-p", "b").errOut, "the permissions of these users are left out")
+	contains(t, n.ok("restore", archive, "--replace", "--yes", "-p", "b").errOut, "the permissions of these users are left out")
 }
 
 func TestBackup_OfOneVhostHasNoOther(t *testing.T) {
@@ -80,22 +81,47 @@ func TestScheduledBackup_OfOneVhostReplacesOnlyItsOwn(t *testing.T) {
 	}
 }
 
-func TestOperations_KeepTheirReleasedCommandLines(t *testing.T) {
+func TestOperations_HaveTheFlagsAndExitCodesOfTheManual(t *testing.T) {
 	n := startNode(t)
-	archive := filepath.Join(t.TempDir(), "backup")
-	r := n.ok("backup", "-q", "-l", "--no-partial", "-t", "60", archive)
-	if r.out != "" || r.errOut != "--longnames has no effect: node names may always contain dots\n" {
-		t.Errorf("got %q and %q", r.out, r.errOut)
+	n.queueWith("q", nil, numberLines(1, 3))
+	archive, damaged := filepath.Join(t.TempDir(), "backup"), filepath.Join(t.TempDir(), "damaged")
+	r := n.ok("backup", "-q", "-t", "60", archive)
+	if r.out != "" || r.errOut != "" {
+		t.Errorf("with --quiet, got %q and %q", r.out, r.errOut)
 	}
-	contains(t, n.ok("restore", archive, "--dry-run", "--formatter", "json").out, `{"message":"Dry run: would restore 0 messages.`)
-	if err := os.WriteFile(archive, []byte("damaged"), 0o600); err != nil {
+	for _, line := range []string{"backup " + archive, "restore --check " + archive, "restore --append --dry-run " + archive, "restore --append " + archive} {
+		var result struct{ Messages int }
+		err := json.Unmarshal([]byte(n.ok(strings.Fields(line+" --json --timeout 1m")...).out), &result)
+		if err != nil || result.Messages != 3 {
+			t.Errorf("%s --json: got %+v, %v", line, result, err)
+		}
+	}
+	if err := os.WriteFile(damaged, []byte("damaged"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for line, code := range map[string]int{"backup": 64, "backup f --keep x": 64, "restore f --nonsense": 64, "migrate -p a": 64, "restore " + archive: 65} {
-		if r := n.run("", strings.Fields(line)...); r.code != code || !strings.HasPrefix(r.errOut, "Error") {
+	for line, code := range map[string]int{
+		"backup": 78, "backup f --keep x": 78, "backup - --json": 78, "restore f --nonsense": 78, "migrate -p a": 78, "migrate": 78,
+		"restore " + damaged: 65, "restore " + archive: 65, "backup -t 1ns " + archive: 75, "backup --node absent " + archive: 69,
+	} {
+		if r := n.run("", strings.Fields(line)...); r.code != code {
 			t.Errorf("%s: exit code %d, want %d\n%s", line, r.code, code, r.errOut)
 		}
 	}
+}
+
+func TestRestore_ReplaceNeedsYesWithoutATerminal(t *testing.T) {
+	n := twoTeams(t)
+	archive := filepath.Join(t.TempDir(), "backup")
+	n.ok("backup", archive)
+	n.ok("publish", "q", "new", "-p", "a")
+	r := n.fails("add --yes", "restore", archive, "--replace", "--quiet")
+	contains(t, r.errOut, "queue 'q' in vhost 'a': 2 messages now")
+	if r.code != 1 {
+		t.Errorf("exit code %d, want 1 as for every question", r.code)
+	}
+	n.wantBodies("a", "old new")
+	n.ok("restore", archive, "--replace", "--yes")
+	n.wantBodies("a", "old")
 }
 
 func TestRestore_KnowsWhetherTheMessagesFitASizeLimit(t *testing.T) {

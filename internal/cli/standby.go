@@ -19,6 +19,7 @@ import (
 
 	"amqpd/internal/nodeclient"
 	"amqpd/internal/standby"
+	"amqpd/internal/units"
 )
 
 func standbyCommand() *cobra.Command {
@@ -42,7 +43,7 @@ type standbyRun struct {
 }
 
 func standbyRunCommand() *cobra.Command {
-	var s standbyRun
+	s := standbyRun{Options: standby.Options{Interval: standby.DefaultInterval, Keep: standby.DefaultKeep}}
 	cmd := &cobra.Command{
 		Use:   "run DIR",
 		Short: "Copy a cluster into a directory, until a signal ends the command",
@@ -56,10 +57,10 @@ Put the URLs into AMQPD_URL to keep the password off the command line. For https
 
 The directory has your messages and password hashes, and only its owner can read its files.`,
 		Example: `  amqpd standby run copy --url http://standby:secret@a1:15672,http://a2:15672,http://a3:15672
-  amqpd standby run copy --url https://standby:secret@a1:15671 --keep 72h --exclude '^cache\.'`,
+  amqpd standby run copy --url https://standby:secret@a1:15671 --keep 7d --exclude '^cache\.'`,
 	}
-	cmd.Flags().DurationVar(&s.Interval, "interval", standby.DefaultInterval, "the `duration` between two rounds")
-	cmd.Flags().DurationVar(&s.Keep, "keep", standby.DefaultKeep, "keep the points of this `duration` before the newest complete one")
+	cmd.Flags().Var(units.DurationFlag(&s.Interval), "interval", "the `duration` between two rounds")
+	cmd.Flags().Var(units.DurationFlag(&s.Keep), "keep", "keep the points of this `duration` before the newest complete one")
 	cmd.Flags().StringVar(&s.Exclude, "exclude", "", "copy no messages of the queues whose names match this `pattern`")
 	cmd.Flags().StringVar(&s.metricsListen, "metrics-listen", "", "serve /metrics on this `address`, such as :15693, without a login")
 	newCommand(cmd, s.run)

@@ -4,31 +4,14 @@ import (
 	"fmt"
 	"io"
 	"regexp"
-	"time"
 
 	"amqpd/internal/operation"
 	"amqpd/internal/standby"
 	"amqpd/internal/terminal"
-	"amqpd/internal/units"
 )
 
 // atUsage explains --at.
-const atUsage = "take the newest complete point up to this `time`: as in 2027-01-31T12:00:00Z, or 10m for 10 minutes ago"
-
-// parseAt returns the time that --at stands for, or the zero time if the flag was not given.
-func parseAt(text string, given bool) (time.Time, error) {
-	if !given {
-		return time.Time{}, nil
-	}
-	if ago, isDuration := units.Duration(text); isDuration {
-		return time.Now().Add(-ago), nil
-	}
-	at, err := time.Parse(time.RFC3339, text)
-	if err != nil || at.IsZero() {
-		return at, usageError("--at needs a time with its zone, such as 2027-01-31T12:00:00Z, or a duration such as 10m for 10 minutes ago; %q is neither", text)
-	}
-	return at, nil
-}
+const atUsage = "take the newest complete point up to this `time`, such as 22:30, 2027-01-31T12:00:00Z, or 10m for 10 minutes ago"
 
 // describePoint names a point by its time, with its age. A round that finds the primary unchanged stores nothing, so the
 // newest point of an idle cluster has a second time: that of the last round, from which its age counts.
@@ -63,32 +46,28 @@ func gapsOf(e *standby.Export) (gaps []string) {
 
 // usePoint makes amqpd restore read a point of a standby's directory instead of a file. The caller closes the directory.
 func (o *restoreFlags) usePoint(c *operationCall) (*standby.Directory, error) {
-	at, err := parseAt(o.at, c.cmd.Flags().Changed("at"))
-	if err != nil {
-		return nil, err
-	}
 	d, err := standby.Open(o.Path)
 	if err != nil {
 		return nil, operation.Fail(operation.ExitData, "%v", err)
 	}
-	export, err := o.exportPoint(d, at)
+	export, err := o.exportPoint(d)
 	if err != nil {
 		d.Close()
 		return nil, operation.Fail(operation.ExitData, "%v. Nothing was changed.", err)
 	}
 	o.Archive = export.Open
-	told := c.Out
-	if c.NoBanners { // which point was taken is too important to leave out
-		told = c.Err
+	told := c.work.Text()
+	if c.work.Quiet { // which point was taken is too important to leave out
+		told = c.errOut
 	}
 	status, _ := d.Status(c.cmd.Context())
 	fmt.Fprintf(told, "Taking the %s.\n", describePoint(export.Point, &status))
-	warnOfGaps(c.Err, d, export)
+	warnOfGaps(c.errOut, d, export)
 	return d, nil
 }
 
-func (o *restoreFlags) exportPoint(d *standby.Directory, at time.Time) (*standby.Export, error) {
-	point, err := d.Choose(at)
+func (o *restoreFlags) exportPoint(d *standby.Directory) (*standby.Export, error) {
+	point, err := d.Choose(o.at)
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 
 	"amqpd/internal/standby"
 	"amqpd/internal/terminal"
+	"amqpd/internal/units"
 )
 
 const discardUsage = "go on even if a queue's limits drop some of its messages on the target"
@@ -19,7 +20,7 @@ const discardUsage = "go on even if a queue's limits drop some of its messages o
 // standbyPromotion holds the flags and the state of amqpd standby promote.
 type standbyPromotion struct {
 	consent
-	at                                 string
+	at                                 time.Time // zero for the newest point
 	incomplete, ignorePrimary, discard bool
 
 	status standby.Status // of the directory, once plan has read it
@@ -40,7 +41,7 @@ nothing then. To rehearse, use "amqpd restore DIR", which starts no links.`,
 		Example: `  amqpd standby promote copy --url http://admin:secret@site-b:15672 --dry-run
   amqpd standby promote copy --url http://admin:secret@site-b:15672`,
 	}
-	cmd.Flags().StringVar(&p.at, "at", "", atUsage)
+	cmd.Flags().Var(units.TimeFlag(&p.at), "at", atUsage)
 	cmd.Flags().BoolVar(&p.incomplete, "incomplete", false, "take the newest round, even if it lacks messages")
 	cmd.Flags().BoolVar(&p.ignorePrimary, "ignore-primary", false, "go on although something serves clients at the primary's address, or may do so")
 	cmd.Flags().BoolVar(&p.discard, "discard", false, discardUsage)
@@ -48,11 +49,7 @@ nothing then. To rehearse, use "amqpd restore DIR", which starts no links.`,
 }
 
 func (p *standbyPromotion) run(c *call, args []string) error {
-	at, err := parseAt(p.at, c.cmd.Flags().Changed("at"))
-	if err != nil {
-		return err
-	}
-	if p.incomplete && !at.IsZero() {
+	if p.incomplete && !p.at.IsZero() {
 		return usageError("--at chooses among the complete points, so it excludes --incomplete")
 	}
 	site, stop, err := c.connectToNewSite(args[0], p.discard)
@@ -65,7 +62,7 @@ func (p *standbyPromotion) run(c *call, args []string) error {
 		return err
 	}
 	defer d.Close()
-	export, promotion, err := p.plan(site, d, at)
+	export, promotion, err := p.plan(site, d, p.at)
 	if err == nil && p.dryRun {
 		err = site.try(export)
 	}

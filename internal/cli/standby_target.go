@@ -225,6 +225,6 @@ func (s *newSite) inOneLine(err error) error {
 	if incomplete := (*restore.Incomplete)(nil); errors.As(err, &incomplete) {
 		err = incomplete.Cause
 	}
-	text := strings.NewReplacer("Error:\n", "", "\n", "; ").Replace(err.Error())
+	text := strings.ReplaceAll(err.Error(), "\n", "; ")
 	return errors.New(strings.TrimSuffix(text, "."))
 }

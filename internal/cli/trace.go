@@ -4,10 +4,10 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
-	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
@@ -15,14 +15,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/nodeclient"
-	"amqpd/internal/operation"
+	"amqpd/internal/units"
 )
 
 const traceHelp = `Follow messages from publish to acknowledgement or discard.
 
 The command prints a line for each step of the matching messages, on all nodes, until Ctrl-C,
---timeout or --count events. --formatter json prints one object for each line.`
+--timeout or --count events. --json prints one object for each line.`
 
 // traceFields lists the fields of an event that a line shows, in order.
 var traceFields = []string{
@@ -34,6 +33,7 @@ var traceFields = []string{
 type tracer struct {
 	exchange, queue, key, header, messageID string
 	count                                   int
+	timeout                                 time.Duration
 }
 
 func traceCommand() *cobra.Command {
@@ -42,7 +42,7 @@ func traceCommand() *cobra.Command {
 		Use:   "trace",
 		Short: "Follow messages from publish to acknowledgement or discard",
 		Long:  traceHelp,
-		Example: `  amqpd trace --queue orders --timeout 10
+		Example: `  amqpd trace --queue orders --timeout 10s
   amqpd trace --exchange events --key 'order.*' --count 20`,
 	}
 	flags := cmd.Flags()
@@ -52,31 +52,31 @@ func traceCommand() *cobra.Command {
 	flags.StringVar(&t.header, "header", "", "only messages with this header, as a `name` or name=value")
 	flags.StringVar(&t.messageID, "message-id", "", "only messages with this `id`")
 	flags.IntVar(&t.count, "count", 0, "end after this `number` of events")
-	return newOperation(cmd, "the virtual host, by `name`; the default is /", t.run)
+	flags.VarP(units.TimeoutFlag(&t.timeout), "timeout", "t", "end after this `duration`, such as 30s")
+	return newCommand(cmd, t.run)
 }
 
-func (t *tracer) run(c *operationCall, _ []string) error {
+func (t *tracer) run(c *call, _ []string) error {
 	if t.count < 0 {
-		return operation.Misused("--count must be a number of events.")
+		return usageError("--count must be a number of events")
 	}
 	if err := c.connect(); err != nil {
 		return err
 	}
-	defer c.EndOnSignal()()
-	defer c.startTimeout()()
-	if c.vhost == "" {
-		c.vhost = defaultVhost(c.Ctx, c.Node)
+	ctx, release := c.watchSignals()
+	defer release()
+	if t.timeout > 0 {
+		var cancel func()
+		ctx, cancel = context.WithTimeout(ctx, t.timeout)
+		defer cancel()
 	}
-	body, err := c.Node.Open(c.Ctx, path("trace", c.vhost)+"?"+t.filter(c.cmd.Flags().Changed("exchange")).Encode())
-	if nodeclient.HasStatus(err, http.StatusNotFound) {
-		return fmt.Errorf("%w\nThere is no virtual host %q that this user may trace", err, c.vhost)
-	}
+	body, err := c.node.Open(ctx, path("trace", c.vhost)+"?"+t.filter(c.cmd.Flags().Changed("exchange")).Encode())
 	if err != nil {
 		return err
 	}
 	defer body.Close()
 	lines := bufio.NewScanner(body)
-	for seen := 0; lines.Scan() && c.Ctx.Err() == nil; {
+	for seen := 0; lines.Scan() && ctx.Err() == nil; {
 		text, isEvent := bytes.CutPrefix(lines.Bytes(), []byte("data: "))
 		if !isEvent {
 			continue
@@ -89,10 +89,10 @@ func (t *tracer) run(c *operationCall, _ []string) error {
 			return fmt.Errorf("the trace has ended: %v", e["reason"])
 		}
 		line := string(text)
-		if c.formatter != "json" {
+		if !c.json {
 			line = traceLine(e)
 		}
-		if _, err := fmt.Fprintln(c.Out, line); err != nil {
+		if _, err := fmt.Fprintln(c.out, line); err != nil {
 			return err
 		}
 		if e["digest"] != nil { // not a notice
@@ -102,7 +102,7 @@ func (t *tracer) run(c *operationCall, _ []string) error {
 			return nil
 		}
 	}
-	if c.Ctx.Err() != nil {
+	if ctx.Err() != nil {
 		return nil
 	}
 	return fmt.Errorf("the trace broke off: %w", cmp.Or(lines.Err(), io.ErrUnexpectedEOF))

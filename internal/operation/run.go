@@ -1,9 +1,8 @@
 package operation
 
 import (
-	"cmp"
 	"context"
-	"errors"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -21,57 +20,15 @@ const pollPause = 100 * time.Millisecond
 
 // Run is one run of an operation.
 type Run struct {
-	Ctx    context.Context
-	Target nodeclient.Target
-	Node   *nodeclient.Client // nil until Connect has succeeded
+	Ctx  context.Context
+	Node *nodeclient.Client
 
 	In       io.Reader
 	Out, Err io.Writer
-	// NoBanners leaves out the lines that say what is being done. NoProgress leaves out the progress bars.
-	NoBanners, NoProgress bool
-}
-
-// Connect finds the node, and fails unless its broker is running. The caller ends the connection with Close.
-func (r *Run) Connect() error {
-	node, err := r.Target.Find(r.Ctx)
-	if errors.Is(err, nodeclient.ErrBadURL) {
-		return Fail(ExitUsage, "%v", err)
-	}
-	if err != nil {
-		return &Failure{ExitUnavailable, UnreachableText(r.Target.Node, err)}
-	}
-	r.Node = node
-	const needsBroker = "Error: this command requires the 'rabbit' app to be running on the target node. "
-	switch {
-	case node.Booting && node.WaitsFor != "": // start_app would not help
-		return &Failure{ExitUsage, needsBroker + "Node " + node.Node + " has been started, and waits for its cluster."}
-	case !node.Running:
-		return &Failure{ExitUsage, needsBroker + "Start it with 'rabbitmqctl start_app'."}
-	}
-	return nil
-}
-
-// UnreachableText explains why the node with a name, which may be empty, cannot be reached. It begins like the text of
-// RabbitMQ's tools, because scripts look for those words.
-func UnreachableText(node string, why error) string {
-	return fmt.Sprintf(`Error: unable to perform an operation on node '%s'. Please see diagnostics information and suggestions below.
-
-%v
-
-Most common reasons for this are:
-
- * The node is not running, or not ready yet: see its log
- * Its data directory is another one: name it with --data-dir or AMQPD_DATA_DIR
- * It runs on another machine or in another container: name it with -n rabbit@host and give this command its cookie,
-   or name its management API with --url http://user:password@host:15672
- * This user may not reach it: only root and the user that runs the node may`, cmp.Or(node, "amqpd"), why)
-}
-
-// Close closes the connection to the node, if there is one.
-func (r *Run) Close() {
-	if r.Node != nil {
-		r.Node.Close()
-	}
+	// NoBanners leaves out the lines that say what is being done. Quiet also leaves out the progress bars.
+	Quiet, NoBanners bool
+	// JSON makes Report print a JSON object. All other lines then go to Err.
+	JSON bool
 }
 
 // EndOnSignal makes SIGINT and SIGTERM end the run's context, so that the operation can clean up. A second signal kills
@@ -84,14 +41,30 @@ func (r *Run) EndOnSignal() (stop func()) {
 
 // Banner prints a line that says what is being done, unless the operator has asked for quiet output.
 func (r *Run) Banner(format string, args ...any) {
-	if !r.NoBanners {
-		fmt.Fprintf(r.Out, format+"\n", args...)
+	if !r.Quiet && !r.NoBanners {
+		fmt.Fprintf(r.Text(), format+"\n", args...)
+	}
+}
+
+// Text returns the stream for the lines that are meant for a person.
+func (r *Run) Text() io.Writer {
+	if r.JSON {
+		return r.Err
+	}
+	return r.Out
+}
+
+// Report announces a finished piece of work with a banner. With JSON, it also prints the result on one line.
+func (r *Run) Report(result map[string]any, format string, args ...any) {
+	r.Banner(format, args...)
+	if r.JSON {
+		_ = json.NewEncoder(r.Out).Encode(result) // the command notices a failed write to Out
 	}
 }
 
 // NewProgress starts a progress bar on standard error, unless the operator has asked for quiet output.
 func (r *Run) NewProgress(label string, total int64) *terminal.Progress {
-	if r.NoProgress {
+	if r.Quiet {
 		return terminal.NewProgress(io.Discard, label, total)
 	}
 	return terminal.NewProgress(r.Err, label, total)

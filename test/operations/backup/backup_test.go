@@ -109,7 +109,7 @@ func TestIncompleteBackupFails(t *testing.T) {
 	run(t, nil, 0, args("restore", "--check", file), "and 20 messages")
 	run(t, n, 65, args("backup", "-"), "incomplete: it lacks 1 message")
 	run(t, n, 0, args("backup", "--partial", file), "and 19 messages")
-	run(t, n, 0, args("restore", "--replace", file+".incomplete"), "and 19 messages", "Restored 19 messages")
+	run(t, n, 0, args("restore", "--replace", "--yes", file+".incomplete"), "and 19 messages", "Restored 19 messages")
 }
 
 func TestDamagedArchiveChangesNothing(t *testing.T) {
@@ -165,7 +165,7 @@ func TestTargetWithMessages(t *testing.T) {
 	want(3, 1, 1)
 	run(t, n, 0, args("restore", "--append", file))
 	want(6, 1, 2)
-	run(t, n, 0, args("restore", "--replace", file))
+	run(t, n, 0, args("restore", "--replace", "--yes", file))
 	n.Kill()
 	n.Restart()
 	want(3, 0, 1)
@@ -197,7 +197,7 @@ func TestPipeBetweenRemoteNodes(t *testing.T) {
 	source.Ask(http.MethodPut, "/api/users/admin", `{"password":"old","tags":"administrator"}`)
 	target.Ask(http.MethodPut, "/api/users/admin", `{"password":"new","tags":"administrator"}`)
 	target.Ask(http.MethodPut, "/api/users/viewer", `{"password":"v","tags":"monitoring"}`)
-	run(t, nil, 69, args("backup", "-", "--url", "http://viewer:v@"+target.HTTP), "Not administrator")
+	run(t, nil, 69, args("backup", "-", "--url", "http://viewer:v@"+target.HTTP), "needs the tag administrator")
 	target.AwaitLog("object=/api/backup")
 	backup := amqpd.Command("backup", "-", "--url", "http://admin:old@"+source.HTTP)
 	restore := amqpd.Command("restore", "-", "--url", "http://admin:new@"+target.HTTP)
@@ -225,7 +225,7 @@ func TestRestoreWaitsForAnAlarm(t *testing.T) {
 		return bytes.Contains(n.Ask(http.MethodGet, "/api/nodes", ""), []byte(`"disk_free_alarm":true`))
 	})
 	run(t, n, 0, args("backup", file))
-	restore := amqpd.Command("restore", "--replace", file, "--data-dir", n.Data())
+	restore := amqpd.Command("restore", "--replace", "--yes", file, "--data-dir", n.Data())
 	said, err := restore.StderrPipe()
 	must.OK(t, err)
 	must.OK(t, restore.Start())

@@ -26,7 +26,7 @@ func TestMixedVersions(t *testing.T) {
 		fill(t, home, "classic", nil, 1, 10)
 		home.Ask(http.MethodDelete, "/api/queues/%2F/quorum/contents", "")
 		home.Retain("/", map[string]string{"door": "shut"})
-		run(t, other, 0, args("restore", "--replace", file), "301 messages")
+		run(t, other, 0, args("restore", "--replace", "--yes", file), "301 messages")
 		for _, n := range nodes {
 			if classic, quorum := ready(t, n, "classic"), ready(t, n, "quorum"); classic != count || quorum != count {
 				t.Errorf("the queues have %d and %d messages", classic, quorum)

@@ -57,7 +57,7 @@ func TestQueue_BringsBackOnlyTheNamedQueues(t *testing.T) {
 		run(t, n, 0, restore, "Restored 12 messages")
 		must.Equal(t, definitionsOf(t, n), want)
 		run(t, n, 65, restore, "queue 'quorum' in vhost '/' already has 4 messages", "Nothing was changed")
-		run(t, n, 0, append(slices.Clone(restore), "--replace"), "Restored 12 messages")
+		run(t, n, 0, append(slices.Clone(restore), "--replace", "--yes"), "Restored 12 messages")
 		must.Equal(t, definitionsOf(t, n), want)
 		run(t, n, 0, args("restore", "--queue", "quorum", "--append", file), "Restored 4 messages")
 
@@ -82,7 +82,7 @@ func TestQueue_SaysWhatItCannotBringBack(t *testing.T) {
 	run(t, nil, 65, args("restore", "--check", "--queue", "carts", file), "in vhost 'shop', which --vhost selects")
 	run(t, nil, 0, args("restore", "--check", "--queue", "other", file), "6 messages for queue 'other'")
 	run(t, n, 65, args("restore", "--queue", "carts", "--vhost", "shop", file), "the node has no vhost 'shop'")
-	run(t, n, 64, args("restore", "--queue", "mirrored", "--overwrite", file), "excludes --overwrite")
+	run(t, n, 78, args("restore", "--queue", "mirrored", "--overwrite", file), "excludes --overwrite")
 	run(t, n, 65, args("restore", "--queue", "mirrored", file), "max-length would be 2, with 3 messages", "--discard")
 	must.Equal(t, definitionsOf(t, n), before)
 
@@ -105,7 +105,7 @@ func TestQueue_ReplacedStreamKeepsItsAutoDeleteExchange(t *testing.T) {
 	run(t, n, 0, args("backup", file))
 	must.OK(t, ch.QueueBind("log", "newer", "amq.topic", false, nil))
 	want := definitionsOf(t, n)
-	run(t, n, 0, args("restore", "--queue", "log", "--replace", file), "Restored 5 messages")
+	run(t, n, 0, args("restore", "--queue", "log", "--replace", "--yes", file), "Restored 5 messages")
 	must.Equal(t, definitionsOf(t, n), want)
 }
 
@@ -128,6 +128,6 @@ func TestQueue_KilledAndRepeatedPausesNoLink(t *testing.T) {
 	fill(t, n, "from", nil, 2, 10)
 	must.Eventually(t, "the shovel moves messages", func() bool { return ready(t, n, "to") == 2 })
 
-	run(t, n, 0, args("restore", "--queue", "lost", "--replace", file), "Restored 1,000 messages")
+	run(t, n, 0, args("restore", "--queue", "lost", "--replace", "--yes", file), "Restored 1,000 messages")
 	expectQueue(t, n, "lost", count)
 }

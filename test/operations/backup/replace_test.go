@@ -81,7 +81,7 @@ func killAndRepeat(t *testing.T, nodes ...*node.Node) {
 	definitions := definitionsOf(t, n)
 	restore := func() time.Duration {
 		began := time.Now()
-		run(t, n, 0, args("restore", "--replace", file))
+		run(t, n, 0, args("restore", "--replace", "--yes", file))
 		return time.Since(began)
 	}
 	took := restore() // this also leaves a record of the import, as a migration does
@@ -100,7 +100,7 @@ func killAndRepeat(t *testing.T, nodes ...*node.Node) {
 			}
 		}
 		for range 1 + random.IntN(3) {
-			command := amqpd.Command("restore", "--replace", file, "--data-dir", nodes[random.IntN(len(nodes))].Data())
+			command := amqpd.Command("restore", "--replace", "--yes", file, "--data-dir", nodes[random.IntN(len(nodes))].Data())
 			must.OK(t, command.Start())
 			time.AfterFunc(time.Duration(random.Float64()*float64(took)), func() { command.Process.Kill() })
 			command.Wait()
@@ -133,7 +133,7 @@ func TestReplace_AloneResetsAVirtualHost(t *testing.T) {
 	changed := definitionsOf(t, n)
 	run(t, n, 0, args("restore", file))
 	must.Equal(t, definitionsOf(t, n), changed)
-	run(t, n, 0, args("restore", "--replace", file))
+	run(t, n, 0, args("restore", "--replace", "--yes", file))
 	must.Equal(t, definitionsOf(t, n), archived)
 }
 
@@ -159,7 +159,7 @@ func TestReplace_PlanNamesPurgesLoginsAndOmissions(t *testing.T) {
 		"delete them and restore with --replace:\nexchange 'orders' in vhost '/'\nWarning: unacknowledged", "\nqueue 'empty' in vhost '/': 1 message\n",
 	}
 	run(t, n, 0, args("restore", "--replace", "--dry-run", file), plan...)
-	run(t, n, 0, args("restore", "--replace", file), plan...)
+	run(t, n, 0, args("restore", "--replace", "--yes", file), plan...)
 	run(t, n, 0, args("ctl", "authenticate_user", "app", "p"))
 }
 
@@ -167,7 +167,7 @@ func TestReplace_PlanNamesPurgesLoginsAndOmissions(t *testing.T) {
 func refuses(t *testing.T, n *node.Node, code int, why string, arguments ...string) {
 	t.Helper()
 	run(t, n, code, append(args("restore", "--replace", "--dry-run"), arguments...), why)
-	run(t, n, code, append(args("restore", "--replace"), arguments...), why)
+	run(t, n, code, append(args("restore", "--replace", "--yes"), arguments...), why)
 	must.Equal(t, ready(t, n, "newer"), 1)
 }
 
@@ -209,7 +209,7 @@ func TestReplace_ChecksBeforeItPurges(t *testing.T) {
 	fill(t, n, "q", nil, 0, 0)
 	refuses(t, n, 65, "the archive has undecided messages for it", file)
 	n.Ask(http.MethodDelete, "/api/queues/%2F/q", "")
-	run(t, n, 0, args("restore", "--replace", file, asAdmin), "Restored 2 messages")
+	run(t, n, 0, args("restore", "--replace", "--yes", file, asAdmin), "Restored 2 messages")
 }
 
 func TestReplace_PurgesNothingWhileAQueueIsDown(t *testing.T) {
@@ -240,7 +240,7 @@ func TestOddNames(t *testing.T) {
 		n.Ask(http.MethodPost, "/api/definitions", fmt.Sprintf(`{"queues":[{"vhost":%q,"name":%[1]q,"type":"stream"}]}`, name))
 	}
 	run(t, n, 0, args("backup", file))
-	run(t, n, 0, args("restore", "--replace", file))
+	run(t, n, 0, args("restore", "--replace", "--yes", file))
 	for _, name := range names {
 		must.Equal(t, ready(t, n, name), 2)
 	}

@@ -47,7 +47,7 @@ func TestRetired_ReplaceKeepsOneCopy(t *testing.T) {
 		run(t, n, 0, args("restore", "--append", file), "Restored 8 messages")
 		n.Ask(http.MethodPut, "/api/vhost-limits/%2F/max-queues", `{"value":2}`)
 		for range 2 {
-			run(t, n, 0, args("restore", "--replace", file), "Restored 8 messages")
+			run(t, n, 0, args("restore", "--replace", "--yes", file), "Restored 8 messages")
 		}
 		n.Ask(http.MethodDelete, "/api/vhost-limits/%2F/max-queues", "")
 		must.Equal(t, []int{ready(t, n, "orders"), deliverRetired(t, n)}, []int{3, 5})
@@ -77,7 +77,7 @@ func TestRetired_AnotherQueueWithTheSameNumberStays(t *testing.T) {
 	must.Equal(t, retiredQueues(to), retiredQueues(from))
 	run(t, from, 0, args("backup", file))
 	run(t, to, 0, args("restore", file))
-	run(t, to, 0, args("restore", "--replace", file))
+	run(t, to, 0, args("restore", "--replace", "--yes", file))
 	must.Equal(t, deliverRetired(t, to), 7)
 }
 

@@ -68,7 +68,7 @@ func TestKeepRemovesOnlyItsOwnOldArchives(t *testing.T) {
 	fill(t, n, "q", nil, 3, 10)
 	run(t, n, 0, args("backup", filepath.Join(dir, "amqpd-manual.tar.zst")))
 	for _, wrong := range []string{"--keep=0", "--keep=x", "--every=5m", "--keep=1 --every=5", "--keep=1 --every="} {
-		run(t, n, 64, append(args("backup", dir), strings.Fields(wrong)...))
+		run(t, n, 78, append(args("backup", dir), strings.Fields(wrong)...))
 	}
 	if reportsBackup(t, n) {
 		t.Error("the metric exists without a scheduled backup")

@@ -53,7 +53,7 @@ func TestStreamsMoveBetweenClustersOfOtherSizes(t *testing.T) {
 	run(t, nodes[0], 0, args("restore", "--append", file))
 	run(t, nodes[2], 0, args("backup", file), "608 messages")
 
-	run(t, single, 0, args("restore", "--replace", file), "Restored 608 messages")
+	run(t, single, 0, args("restore", "--replace", "--yes", file), "Restored 608 messages")
 	expectStream(t, single, "s", 2*count, count)
 	must.OK(t, single.Channel().Publish("super", "1", false, false, amqp.Publishing{MessageId: "0"}))
 	expectStream(t, single, "super-1", 5, 2)

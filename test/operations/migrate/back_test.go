@@ -361,9 +361,9 @@ func TestWayBack_WrongArguments(t *testing.T) {
 		code  int
 		flags []string
 	}{
-		"--to and --to-http name": {64, []string{"--to", url}},
-		"cannot be combined":      {64, []string{"--to", url, "--to-http", api, "--from", url}},
-		"the target is this node": {64, []string{"--to", url, "--to-http", api}},
+		"--to and --to-http name": {78, []string{"--to", url}},
+		"cannot be combined":      {78, []string{"--to", url, "--to-http", api, "--from", url}},
+		"the target is this node": {78, []string{"--to", url, "--to-http", api}},
 		"password is refused":     {exitLeft, []string{"--to", "amqp://guest:wrong@" + n.Addr, "--to-http", api}},
 	} {
 		out, code := amqpd.Run(t, append([]string{"migrate", "--data-dir", n.Data()}, c.flags...)...)

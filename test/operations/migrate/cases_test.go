@@ -224,7 +224,7 @@ var cases = map[string]func(t *testing.T, p *pair){
 	"the target is refused as its own source": func(_ *testing.T, p *pair) {
 		p.target.fill("q", false, nil, numbered(3))
 		p.source = p.target
-		p.expect(64, nil, "the source is this node")
+		p.expect(78, nil, "the source is this node")
 	},
 }
 

@@ -57,7 +57,7 @@ func TestRetired_IsInABackupOfAFullVhost(t *testing.T) {
 	}
 	run(n, "backup")
 	for _, to := range []*node.Node{n, amqpd.Start(t)} {
-		run(to, "restore", "--replace")
+		run(to, "restore", "--replace", "--yes")
 		to.Ask(http.MethodDelete, "/api/"+sizeLimit, "")
 		c := dial(t, to, "/")
 		for _, name := range []string{"a", "b", "c"} {

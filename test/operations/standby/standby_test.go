@@ -94,11 +94,11 @@ func TestUndo_OfAPurgeAndADeletion(t *testing.T) {
 	says(t, run(t, 1, "standby", "status", s.Dir, "--queue", "order"), `did you mean "orders"?`)
 	restore := []string{"restore", s.Dir, "--data-dir", n.Data()}
 	says(t, run(t, 65, append(restore, "--at", "1h")...), "no complete point", "its oldest is from")
-	says(t, run(t, 64, append(restore, "--at", "yesterday")...), "--at needs a time")
+	says(t, run(t, 78, append(restore, "--at", "yesterday")...), `--at cannot be "yesterday"`)
 	says(t, run(t, 65, append(restore, "--queue", "cache", "--replace")...), "--exclude")
 	says(t, run(t, 0, append(restore, "--at", at, "--queue", "orders", "--queue", "bills", "--append")...), "Taking the point of", "Restored 320 messages")
 	n.Shows("/api/queues/%2F/orders", `"messages":301`)
-	says(t, run(t, 0, append(restore, "--replace")...), "--exclude")
+	says(t, run(t, 0, append(restore, "--replace", "--yes")...), "--exclude")
 	n.Shows("/api/queues/%2F/cache", `"messages":5`) // the point has nothing that could replace them
 }
 

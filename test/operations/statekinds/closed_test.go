@@ -191,7 +191,7 @@ func TestClosed_RefusesMessagesButCanBeRestored(t *testing.T) {
 			c.equal(path+" has the record", strings.Contains(string(c.Ask(http.MethodGet, path, "")), "internal_closed"), false)
 		}
 
-		other.run(0, "restore", "--replace", file)
+		other.run(0, "restore", "--replace", "--yes", file)
 		c.shows("audit?action=cluster.close", "first")
 		home.Kill()
 		home.Restart()

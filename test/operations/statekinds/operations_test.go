@@ -58,7 +58,7 @@ func TestRollback(t *testing.T) {
 	must.OK(c.t, c.ch.QueueBind("ready", "newer", "later", false, nil))
 	must.OK(c.t, c.ch.ExchangeBind("later", "newer", "amq.direct", false, nil))
 	bindings := string(c.Ask(http.MethodGet, "/api/bindings", ""))
-	c.run(0, "restore", "--replace", file)
+	c.run(0, "restore", "--replace", "--yes", file)
 	traffic.advance()
 	traffic.stop()
 	c.equal("bindings", string(c.Ask(http.MethodGet, "/api/bindings", "")), bindings)
@@ -179,7 +179,7 @@ func TestRestore_PausesLinks(t *testing.T) {
 	c = connect(t, c.Node)
 	states("paused", "paused", "paused")
 
-	out := c.run(0, "restore", "--replace", file)
+	out := c.run(0, "restore", "--replace", "--yes", file)
 	c.equal(out, strings.Contains(out, "shovel 'pull' in vhost '/' is paused") && strings.Contains(out, "resume_links"), true)
 	states("paused", "running", "paused")
 	c.run(0, "ctl", "restart_shovel", "pull")
