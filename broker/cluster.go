@@ -45,6 +45,7 @@ type Cluster interface {
 	Tell(news []byte) error
 	Forget(ctx context.Context, id string) error
 	Drain(ctx context.Context) error
+	Resign(ctx context.Context) error
 	Close() error
 	Visit(ctx context.Context, service string) (net.Conn, error)
 }
@@ -96,6 +97,15 @@ func (b *Broker) Yield(ctx context.Context) error {
 		return nil
 	}
 	return b.cluster.Drain(ctx)
+}
+
+// Resign gives up this node's Raft vote before the node stops for good, so that the stop cannot cost the other members
+// their majority. It does nothing while a leader of release 0.9.0 might get the request.
+func (b *Broker) Resign(ctx context.Context) error {
+	if !b.node.Enabled(peer.FeatureAfter090) {
+		return nil
+	}
+	return b.cluster.Resign(ctx)
 }
 
 // Join adds the node to a cluster, like cluster.Start. The broker fills in the parts of the Config

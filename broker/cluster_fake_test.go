@@ -133,6 +133,7 @@ func (n *testNode) Serve(context.Context) error      { return nil }
 func (n *testNode) Spread(context.Context)           { n.spreads.Add(1) }
 func (n *testNode) AppliedEverywhere() uint64        { return n.everywhere.Load() }
 func (n *testNode) LeaseUntil() time.Time            { return time.Time{} }
+func (n *testNode) Resign(context.Context) error     { return nil }
 func (n *testNode) Drain(context.Context) error      { return nil }
 
 func (n *testNode) LeaseResumed() time.Time {

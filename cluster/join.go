@@ -191,7 +191,7 @@ func (n *Node) serveMeet(peer Peer, conn net.Conn) {
 			r.Refused = n.formation.yield(peer.ID, a)
 		case "withdraw":
 			n.formation.withdraw(peer.ID, a)
-		case "join", "remove": // the others may still take a node that has lost its log for their leader
+		case "join", "remove", "resign": // the others may still take a node that has lost its log for their leader
 			r.Refused = notLeading
 		}
 	} else {
@@ -203,7 +203,7 @@ func (n *Node) serveMeet(peer Peer, conn net.Conn) {
 		} else if addresses := n.addressesOf(leader); leader != "" && len(addresses) > 0 {
 			r.Leader, _ = shiftPort(addresses[0], 1)
 		}
-		if q.Ask == "join" || q.Ask == "remove" {
+		if q.Ask == "join" || q.Ask == "remove" || q.Ask == "resign" {
 			r.Refused = leading.change(peer, q)
 		}
 	}

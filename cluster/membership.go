@@ -16,16 +16,19 @@ import (
 // try the leader.
 const notLeading = "this node does not lead the cluster"
 
-// change handles a join or remove request. It returns the reason for a refusal, or "". l is nil if
+// change handles a request to join, remove or resign. It returns the reason for a refusal, or "". l is nil if
 // this node is not the leader.
 func (l *leadership) change(peer Peer, q question) string {
 	if l == nil || !l.knowsMembers() {
 		return notLeading
 	}
 	var err error
-	if q.Ask == "remove" {
+	switch q.Ask {
+	case "remove":
 		err = l.remove(q.Target)
-	} else {
+	case "resign":
+		err = l.resign(peer.ID)
+	default:
 		err = l.join(peer, q)
 	}
 	switch err {

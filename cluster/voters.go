@@ -32,6 +32,7 @@ type possibleVoter struct {
 	voter   bool
 	leader  bool
 	witness bool
+	up      bool
 	ready   bool // up, caught up and not draining
 	gone    bool // down for a long time, or draining
 }
@@ -153,6 +154,7 @@ func (l *leadership) possibleVoters() []possibleVoter {
 		c := possibleVoter{id: id, host: host, zone: state.About.zone(), voter: server.Suffrage == raft.Voter, leader: id == l.id, witness: state.About.Witness}
 		heartbeat, silent := l.lastHeartbeat(id)
 		here := state.Present && silent < leaseTime
+		c.up = here
 		c.ready = here && !heartbeat.Draining && heartbeat.Applied > 0 && heartbeat.Applied+voterLag >= committed
 		c.gone = here && heartbeat.Draining || silent > replaceAfter
 		all = append(all, c)

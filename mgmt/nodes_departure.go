@@ -2,6 +2,7 @@ package mgmt
 
 import (
 	"bytes"
+	"context"
 	"io"
 	"net"
 	"net/http"
@@ -18,6 +19,9 @@ import (
 // the connection away from the server, and answers after the removal. A proxied request and HTTP/2 do not allow that.
 // Such a request gets 202 at once.
 
+// resignTimeout is how long a departure waits for the other nodes to take over the vote.
+const resignTimeout = 10 * time.Second
+
 // postDeparture handles the action depart, on the node that departs.
 func postDeparture(c *call) error {
 	name := c.s.broker.NodeName()
@@ -32,6 +36,12 @@ func postDeparture(c *call) error {
 		return unavailable("the cluster has no majority, so it cannot remove a node")
 	case all[i].InSync > 0 || len(all[i].HeldAlone) > 0:
 		return &apiError{http.StatusConflict, "conflict", str("node '" + name + "' still has data that the other nodes need")}
+	}
+	ctx, cancel := context.WithTimeout(c.r.Context(), resignTimeout)
+	defer cancel()
+	err := c.s.broker.Resign(ctx)
+	if err != nil {
+		return unavailable("node '" + name + "' cannot give up its vote: " + err.Error())
 	}
 	c.audited("node.depart", "", name, "")
 	if !c.proxied() {
