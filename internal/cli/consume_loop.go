@@ -15,10 +15,11 @@ import (
 	"amqpd/internal/terminal"
 )
 
-// A message passes three steps, and each step has a counter:
+// A message passes four steps, and each step has a counter:
 //
 //	written   the message is in the output (consume_output.go)
-//	taken     the message has left the pipe, or the output is no pipe
+//	read      the message has left the pipe, or the output is no pipe
+//	taken     the reader of a pipe has come back for the next message, or consume_last.go has decided without that
 //	acked     the broker may remove the message; consume_prefetch.go can delay this for a moment
 //
 // Only this command consumes on its channel, so the delivery tags count from 1, and each counter is also a delivery tag.
@@ -26,6 +27,9 @@ import (
 // stallTime is how long the command waits for another message before it sends the acknowledgements that it has held back.
 // The next message may depend on them, as it does in a message group.
 const stallTime = 50 * time.Millisecond
+
+// pipeBurst is how many messages may pass through a pipe before they are acknowledged.
+const pipeBurst = 64
 
 // consumer is one run of amqpd consume.
 type consumer struct {
@@ -38,6 +42,7 @@ type consumer struct {
 	sub     *subscription
 	output  *output
 	acked   int64
+	last    lastMessage
 
 	largest    int       // the size of the largest body so far, in bytes
 	resizeAt   time.Time // acknowledgements are not held back for a new prefetch count before this time
@@ -72,7 +77,7 @@ func (k *consumer) consume() error {
 	signal.Notify(brokenPipes, syscall.SIGPIPE)
 	defer signal.Stop(brokenPipes)
 	err := k.writeAll(ctx)
-	err = cmp.Or(err, k.output.awaitReader())
+	err = cmp.Or(err, k.finishOutput())
 	if failed := (outputError{}); errors.As(err, &failed) {
 		return fmt.Errorf("%w; %s", err, k.fateOfRest(failed))
 	}
@@ -91,26 +96,27 @@ func (k *consumer) fateOfRest(failed outputError) string {
 	if k.endsQueue {
 		fate = "the other messages are deleted with the queue, which has auto-delete"
 	}
-	if failed == errReaderEnded && k.output.taken > 0 {
-		fate += ", but those that the reader took and did not use are lost"
-	}
-	if failed == errReaderEnded {
-		fate += ". Use --count instead of head"
+	if failed == errReaderEnded && k.output.taken < k.output.read {
+		fate += ", and so does the last message that it has read"
 	}
 	return fate
 }
 
 // writeAll writes and acknowledges messages until ctx ends or a limit is reached, which is no error.
 func (k *consumer) writeAll(ctx context.Context) error {
-	progress := k.newCounter("Consumed", k.output.isFile)
+	progress := k.newCounter("Consumed", k.output.file != nil)
 	defer progress.end()
 	idle, stall := after(k.idle), (<-chan time.Time)(nil)
-	for ctx.Err() == nil && (k.count == 0 || k.output.taken < k.count) {
+	for ctx.Err() == nil && (k.count == 0 || k.output.read < k.count) {
 		deliveries := k.inbox.ordered
-		if k.hasWrittenCount() {
-			deliveries, stall = nil, nil
+		var look <-chan struct{}
+		if k.output.awaitsReader() {
+			deliveries, look = nil, always
 		}
-		takenBefore := k.output.taken
+		if k.hasWrittenCount() {
+			stall = nil
+		}
+		before := k.output.read + k.output.taken
 		var err error
 		select {
 		case <-ctx.Done():
@@ -119,9 +125,11 @@ func (k *consumer) writeAll(ctx context.Context) error {
 		case <-progress.due:
 			progress.show(k.output.written)
 		case first := <-deliveries:
-			err = k.writeBatch(ctx, first)
-		case <-k.output.nextLook():
+			err = k.writeWaiting(ctx, first)
+		case <-look:
 			err = k.output.look()
+		case <-k.lastDue():
+			err = k.decideLast()
 		case <-stall:
 			stall = nil
 			err = k.releaseHeld()
@@ -131,7 +139,7 @@ func (k *consumer) writeAll(ctx context.Context) error {
 			}
 			idle = after(k.idle)
 		}
-		if err == nil && k.output.taken > takenBefore {
+		if err == nil && k.output.read+k.output.taken > before {
 			err = k.advance()
 			idle, stall = after(k.idle), nil
 			if k.acked < k.output.taken {
@@ -144,6 +152,13 @@ func (k *consumer) writeAll(ctx context.Context) error {
 	}
 	return nil
 }
+
+// always is a channel that never blocks.
+var always = func() <-chan struct{} {
+	closed := make(chan struct{})
+	close(closed)
+	return closed
+}()
 
 func (k *consumer) hasWrittenCount() bool { return k.count > 0 && k.output.written >= k.count }
 
@@ -159,7 +174,7 @@ func after(d time.Duration) <-chan time.Time {
 // count while the broker waits for acknowledgements. If the queue still has messages, the broker may only have stood still
 // for a moment, so it gets the same time once more.
 func (k *consumer) isIdle() bool {
-	if len(k.inbox.ordered) > 0 || k.acked < k.output.written {
+	if len(k.inbox.ordered) > 0 || k.output.awaitsReader() || k.acked < k.output.taken {
 		return false
 	}
 	if k.isStream || k.doubtedAt == k.output.written {
@@ -181,13 +196,26 @@ func (k *consumer) readyMessages() (int64, error) {
 	return int64(q.Messages), inWords(err)
 }
 
+// writeWaiting writes a delivery. A pipe takes one message at a time, so for as long as its reader keeps up, some of the
+// deliveries that wait follow, and share one acknowledgement.
+func (k *consumer) writeWaiting(ctx context.Context, d *amqp.Delivery) error {
+	for written := 1; ; written++ {
+		err := k.writeBatch(ctx, d)
+		goesOn := k.output.pipe != nil && written < pipeBurst && len(k.inbox.ordered) > 0 && !k.hasWrittenCount()
+		if err != nil || !goesOn || k.output.awaitsReader() {
+			return err
+		}
+		d = <-k.inbox.ordered
+	}
+}
+
 // writeBatch writes a delivery, together with those that wait behind it.
 func (k *consumer) writeBatch(ctx context.Context, d *amqp.Delivery) error {
 	var failure error
 	for {
 		failure = k.format(d)
 		batched := k.output.written + k.output.batched
-		if failure != nil || len(k.inbox.ordered) == 0 || batched == k.count || k.output.batch.Len() >= batchBytes {
+		if failure != nil || len(k.inbox.ordered) == 0 || batched == k.count || k.output.isFull() {
 			break
 		}
 		d = <-k.inbox.ordered
@@ -223,7 +251,7 @@ func (k *consumer) format(d *amqp.Delivery) error {
 		batch.WriteByte('\n')
 	}
 	k.largest, k.lastOffset = max(k.largest, len(d.Body)), offset
-	k.output.endMessage()
+	k.output.batched++
 	return nil
 }
 

@@ -16,10 +16,12 @@ import (
 )
 
 const (
-	// batchBytes is the size at which a batch of messages is written without waiting for more.
-	batchBytes = 32 << 10
-	// No event tells that a pipe was read, so the command looks. The pauses grow while the reader takes nothing.
-	minLookPause = 50 * time.Microsecond
+	// batchBytes is the size at which a batch of messages is written without waiting for more. A file gets larger batches,
+	// because each one is synced.
+	batchBytes     = 32 << 10
+	fileBatchBytes = 4 << 20
+	// While the reader takes nothing, the pauses between two looks at its pipe grow from the first value to the second.
+	minLookPause = 20 * time.Microsecond
 	maxLookPause = 50 * time.Millisecond
 )
 
@@ -32,25 +34,26 @@ func (e outputError) Unwrap() error { return e.error }
 var (
 	errReaderEnded   = outputError{errors.New("the reader of the output has ended")}
 	errReaderStopped = outputError{errors.New("the reader of the output was not reading when the command had to end, " +
-		"and may still find unacknowledged messages in the pipe")}
+		"and may still find an unacknowledged message in the pipe")}
 )
 
-// output writes messages in batches, and knows how many of them have reached their reader.
+// output writes messages, and knows how many of them are safe with their reader.
 //
-// A write to a pipe succeeds as long as the kernel has room, even if the reader never reads. So a message counts as taken only
-// when all its bytes have left the pipe.
+// A message in a regular file is safe once the file is synced. A pipe or a socket needs more care. A write to it succeeds even
+// if nobody ever reads, and a reader takes all that is there at once, although it may end after the first line, as head does.
+// So such an output holds only one message at a time. A reader that comes back for the next message has dealt with the one
+// before, and only then does that one count as taken.
 type output struct {
-	to     io.Writer
-	pipe   *os.File // the file behind to, if it is a pipe
-	isFile bool     // a regular file. A terminal or a program in a pipeline would mix its lines with a counter
+	to   io.Writer
+	file *os.File // the regular file behind to, or nil
+	pipe *pipe    // the pipe or socket behind to, or nil
 
 	batch   bytes.Buffer
 	batched int64 // the messages in batch
 	written int64 // messages
-	taken   int64 // messages
+	read    int64 // the messages that have left the pipe
+	taken   int64 // the messages that may be acknowledged
 
-	size   int64   // the bytes that were written
-	ends   []int64 // for each message that is not taken, the size of the output up to its end
 	pause  time.Duration
 	failed bool // it is useless to wait for the reader
 }
@@ -63,105 +66,116 @@ func newOutput(to, raw io.Writer) *output {
 		return o
 	}
 	info, err := file.Stat()
-	o.isFile = err == nil && info.Mode().IsRegular()
-	if err == nil && info.Mode()&fs.ModeNamedPipe != 0 {
-		o.pipe = file
+	switch {
+	case err != nil: // the first write reports it
+	case info.Mode().IsRegular():
+		o.file = file
+	case info.Mode()&(fs.ModeNamedPipe|fs.ModeSocket) != 0:
+		o.pipe = newPipe(file, info.Mode()&fs.ModeSocket != 0)
 	}
 	return o
 }
 
-// endMessage marks the end of a message that was added to the batch.
-func (o *output) endMessage() {
-	o.ends = append(o.ends, o.size+int64(o.batch.Len()))
-	o.batched++
+// isFull reports whether the batch must be written before it gets another message.
+func (o *output) isFull() bool {
+	switch {
+	case o.pipe != nil:
+		return o.batched > 0
+	case o.file != nil:
+		return o.batch.Len() >= fileBatchBytes
+	}
+	return o.batch.Len() >= batchBytes
 }
+
+// awaitsReader reports whether the pipe still holds a message, so that the next one must wait.
+func (o *output) awaitsReader() bool { return o.read < o.written }
 
 // flush writes the batch. A reader that has stopped can block the write forever, so the end of ctx abandons the write.
 func (o *output) flush(ctx context.Context) error {
 	if o.batched == 0 {
 		return nil
 	}
-	var n int
+	done := make(chan error, 1)
+	go func() { done <- o.write() }()
 	var err error
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		n, err = o.to.Write(o.batch.Bytes())
-	}()
 	select {
-	case <-done:
+	case err = <-done:
 	case <-ctx.Done():
 		select {
-		case <-done:
+		case err = <-done:
 		case <-time.After(signalGrace):
-			o.failed = true
-			_ = o.look() // the pipe also has a part of this batch, so fewer messages count as taken, but never more
-			return errReaderStopped
+			err = errReaderStopped
 		}
 	}
-	o.size += int64(n)
-	if err == nil {
-		o.written += o.batched
-		o.batched = 0
-		o.batch.Reset()
-		return o.look()
+	if err != nil {
+		o.failed = true
+		return err
 	}
-	o.failed = true
-	_ = o.look() // the error of the write says more
-	if errors.Is(err, syscall.EPIPE) {
+	o.written += o.batched
+	o.batched = 0
+	o.batch.Reset()
+	if o.pipe == nil {
+		o.read, o.taken = o.written, o.written
+		return nil
+	}
+	o.pause = minLookPause
+	return o.look()
+}
+
+func (o *output) write() error {
+	_, err := o.to.Write(o.batch.Bytes())
+	if err == nil && o.file != nil {
+		err = o.file.Sync()
+	}
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, syscall.EPIPE), errors.Is(err, syscall.ECONNRESET):
 		return errReaderEnded
 	}
 	return outputError{fmt.Errorf("cannot write the output: %w", err)}
 }
 
-// look updates taken. It fails if the reader has ended and has left messages in the pipe. The bytes of other programs that write
-// to the same pipe can only make a message count later.
+// look waits a moment for the reader to empty the pipe, and updates read and taken. It fails if the reader has ended and has
+// left the message in the pipe. The bytes of other programs that write to the same pipe can only make a message count later.
 func (o *output) look() error {
-	var unread int64
-	var readerEnded bool
-	if o.pipe != nil {
-		var err error
-		unread, readerEnded, err = inspectPipe(o.pipe)
-		if err != nil {
-			o.failed = true
-			return outputError{fmt.Errorf("cannot tell how much of the output was read: %w", err)}
-		}
-	}
+	isEmpty, readerEnded, err := o.pipe.inspect(o.pause)
 	o.pause = min(2*o.pause, maxLookPause)
-	for len(o.ends) > 0 && o.ends[0] <= o.size-unread {
-		o.ends = o.ends[1:]
-		o.taken++
-		o.pause = minLookPause
-	}
-	if readerEnded && o.taken < o.written {
+	switch {
+	case err != nil:
+		o.failed = true
+		return outputError{fmt.Errorf("cannot tell whether the output was read: %w", err)}
+	case isEmpty:
+		o.read, o.taken = o.written, o.written-1
+	case readerEnded:
 		o.failed = true
 		return errReaderEnded
 	}
 	return nil
 }
 
-// nextLook says when to call look. It returns nil if the reader has taken all messages.
-func (o *output) nextLook() <-chan time.Time {
-	if o.taken >= o.written {
-		return nil
+// holdsLast reports whether the reader has read the last message, which does not count as taken yet.
+func (o *output) holdsLast() bool { return o.taken < o.read && !o.awaitsReader() && !o.failed }
+
+// releaseLast lets the last message count as taken although no other has followed it, unless the reader has ended.
+func (o *output) releaseLast() error {
+	_, readerEnded, _ := o.pipe.inspect(0) // look has just succeeded
+	if readerEnded {
+		return errReaderEnded
 	}
-	return time.After(o.pause)
+	o.taken = o.read
+	return nil
 }
 
-// awaitReader waits until the reader has taken all messages, for as long as the reader takes some within signalGrace.
+// awaitReader gives the reader signalGrace to take the message that is in the pipe.
 func (o *output) awaitReader() error {
-	lastProgress := time.Now()
-	for !o.failed && o.taken < o.written {
-		if time.Since(lastProgress) > signalGrace {
+	for began := time.Now(); !o.failed && o.awaitsReader(); {
+		if time.Since(began) > signalGrace {
 			return errReaderStopped
 		}
-		<-o.nextLook()
-		before := o.taken
-		if err := o.look(); err != nil {
+		err := o.look()
+		if err != nil {
 			return err
-		}
-		if o.taken > before {
-			lastProgress = time.Now()
 		}
 	}
 	return nil

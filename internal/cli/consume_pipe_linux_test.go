@@ -3,12 +3,16 @@ package cli_test
 import (
 	"bufio"
 	"io"
+	"net/http"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
+
+	"golang.org/x/sys/unix"
 )
 
-func newPipe(t *testing.T) (reader, writer *os.File) {
+func osPipe(t *testing.T) (reader, writer *os.File) {
 	reader, writer, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
@@ -20,27 +24,76 @@ func newPipe(t *testing.T) (reader, writer *os.File) {
 	return reader, writer
 }
 
-func TestConsume_AcknowledgesOnlyWhatLeftThePipe(t *testing.T) {
+// socketPair returns what Node.js gives a child process in place of a pipe.
+func socketPair(t *testing.T) (reader, writer *os.File) {
+	ends, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	reader, writer = os.NewFile(uintptr(ends[0]), "reader"), os.NewFile(uintptr(ends[1]), "writer")
+	t.Cleanup(func() {
+		_ = reader.Close()
+		_ = writer.Close()
+	})
+	return reader, writer
+}
+
+// The reader has a large buffer, as head has, and ends after some lines. It may have failed at its last line, so that one stays too.
+func TestConsume_AcknowledgesOnlyWhatItsReaderHas(t *testing.T) {
 	n := startNode(t)
-	for _, flags := range [][]string{nil, {"--idle", "1ms"}, {"--count", "5"}} {
-		for _, read := range []string{"1", "1\n2\n3"} { // the last message is read without its newline
-			n.queueWith("q", nil, numberLines(1, 5))
-			reader, writer := newPipe(t)
-			b := n.inBackground(nil, writer, append([]string{"consume", "q"}, flags...)...)
-			if _, err := io.ReadFull(reader, make([]byte, len(read))); err != nil {
-				t.Fatal(err)
+	for _, open := range []func(*testing.T) (reader, writer *os.File){osPipe, socketPair} {
+		for _, flags := range [][]string{nil, {"--idle", "1m"}, {"--count", "50"}, {"--prefetch", "1"}} {
+			for _, lines := range []int{0, 1, 3, 40} {
+				n.queueWith("q", nil, numberLines(1, 50))
+				reader, writer := open(t)
+				b := n.inBackground(nil, writer, append([]string{"consume", "q"}, flags...)...)
+				scanner := bufio.NewScanner(reader)
+				for range lines {
+					scanner.Scan()
+				}
+				awaitInput(t, reader)
+				_ = reader.Close()
+				b.expectFailure(t, "the reader of the output has ended", "stay in the queue")
+				n.expectBodies("q", strings.Fields(numberLines(max(lines, 1), 50))...)
 			}
-			_ = reader.Close()
-			b.expectFailure(t, "the reader of the output has ended", "stay in the queue")
-			n.expectBodies("q", strings.Fields(numberLines(1+strings.Count(read, "\n"), 5))...)
 		}
 	}
+}
+
+// awaitInput waits until the command has written something that the reader has not read.
+func awaitInput(t *testing.T, reader *os.File) {
+	for {
+		ready, err := unix.Poll([]unix.PollFd{{Fd: int32(reader.Fd()), Events: unix.POLLIN}}, 60_000)
+		if ready == 1 {
+			return
+		}
+		if err != syscall.EINTR {
+			t.Fatal("the command writes nothing:", err)
+		}
+	}
+}
+
+// The broker sends the next message of a group only after the acknowledgement of the last.
+func TestConsume_PassesAGroupThroughAPipe(t *testing.T) {
+	n := startNode(t)
+	n.api(http.MethodPut, "/api/queues/%2F/q", object{"durable": true, "arguments": object{"x-group-by": "account"}}, nil)
+	n.run(numberLines(1, 200), "publish", "q", "--header", "account=a")
+	reader, writer := osPipe(t)
+	b := n.inBackground(nil, writer, "consume", "q", "--count", "200")
+	want := numberLines(1, 200)
+	got := make([]byte, len(want))
+	_, err := io.ReadFull(reader, got)
+	if err != nil || string(got) != want {
+		t.Fatalf("%v: %.200q", err, got)
+	}
+	b.expectSuccess(t)
+	n.expectBodies("q")
 }
 
 func TestConsume_PassesAllMessagesThroughAPipeInOrder(t *testing.T) {
 	n := startNode(t)
 	n.queueWith("q", nil, numberLines(1, 5001))
-	reader, writer := newPipe(t)
+	reader, writer := osPipe(t)
 	b := n.inBackground(nil, writer, "consume", "q", "--count", "5000")
 	want := numberLines(1, 5000)
 	got := make([]byte, len(want))
@@ -58,7 +111,7 @@ func TestConsume_TimeoutEndsTheWaitForAReader(t *testing.T) {
 			t.Parallel()
 			n := startNode(t)
 			n.queueWith("q", nil, body)
-			_, writer := newPipe(t)
+			_, writer := osPipe(t)
 			n.inBackground(nil, writer, "consume", "q", "--timeout", "2s").expectFailure(t, "was not reading", "(0 messages written")
 			n.expectBodies("q", body)
 		})

@@ -2,7 +2,14 @@
 
 package cli
 
-import "os"
+import (
+	"os"
+	"time"
+)
 
-// inspectPipe reports an empty pipe, because only Linux tells the writer how much is unread.
-func inspectPipe(*os.File) (unread int64, readerEnded bool, err error) { return 0, false, nil }
+// pipe is never made on these systems, because only Linux tells the writer how much is unread.
+type pipe struct{}
+
+func newPipe(*os.File, bool) *pipe { return nil }
+
+func (*pipe) inspect(time.Duration) (isEmpty, readerEnded bool, err error) { return true, false, nil }

@@ -70,10 +70,15 @@ func (k *consumer) wantsResize() bool {
 	return k.nextPrefetch() > k.sub.prefetch || k.fittingMessages() < k.sub.prefetch/2
 }
 
+// isSubscriptionFull reports whether the broker sends no further message until it gets an acknowledgement.
+func (k *consumer) isSubscriptionFull() bool {
+	return k.output.written >= max(k.acked, k.sub.before)+k.sub.prefetch
+}
+
 // advance is called when the output has taken messages. It acknowledges those that need not be held back.
 func (k *consumer) advance() error {
 	if k.wantsResize() {
-		isFull := k.output.written >= max(k.acked, k.sub.before)+k.sub.prefetch
+		isFull := k.isSubscriptionFull()
 		if !isFull && time.Now().After(k.resizeAt) {
 			return nil // without acknowledgements, the subscription fills up
 		}
@@ -97,7 +102,7 @@ func (k *consumer) lastSafeAck() int64 {
 
 // releaseHeld sends the acknowledgements that advance has held back, because no more messages come.
 func (k *consumer) releaseHeld() error {
-	if len(k.inbox.ordered) > 0 || k.output.taken < k.output.written { // the output causes the pause, and advance is still to come
+	if len(k.inbox.ordered) > 0 || k.output.awaitsReader() { // the output causes the pause, and advance is still to come
 		return nil
 	}
 	k.resizeAt = time.Now().Add(resizePause)

@@ -60,7 +60,7 @@ func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
 
 func TestConsume_KeepsWhatItCouldNotWrite(t *testing.T) {
 	n := startNode(t)
-	for failure, want := range map[error]string{syscall.ENOSPC: "no space left", syscall.EPIPE: "Use --count instead of head"} {
+	for failure, want := range map[error]string{syscall.ENOSPC: "no space left", syscall.EPIPE: "the reader of the output has ended"} {
 		n.queueWith("q", nil, "1\n2\n3\n4\n")
 		out := writerFunc(func(b []byte) (int, error) {
 			if string(b) == "3\n" {

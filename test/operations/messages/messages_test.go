@@ -109,8 +109,8 @@ func TestConsume_OutputFails(t *testing.T) {
 	c.expectFailure("no space left on device")
 
 	for want, end := range map[string]func(*command, io.Closer){
-		"Use --count instead of head": func(_ *command, output io.Closer) { _ = output.Close() },
-		"was not reading":             func(c *command, _ io.Closer) { c.signal(syscall.SIGINT) },
+		"the reader of the output has ended": func(_ *command, output io.Closer) { _ = output.Close() },
+		"was not reading":                    func(c *command, _ io.Closer) { c.signal(syscall.SIGINT) },
 	} {
 		c := newCommand(t, "consume", "q", "--data-dir", n.Data())
 		output := c.startWithOutput()
