@@ -444,8 +444,9 @@ const importedHash = "imported_definition_hash"
 // importDefinitions imports each file of Options.Definitions.
 func (b *Broker) importDefinitions() error {
 	awaitNodes := sync.OnceFunc(b.node.AwaitPlannedNodes)
+	options := ImportOptions{KeepClusterID: b.state.View().InUse()}
 	err := b.definitionsFiles().Each(func(name string, f io.Reader) error {
-		commands, err := b.readDefinitions(f, ImportOptions{}, b.log, nil)
+		commands, err := b.readDefinitions(f, options, b.log, nil)
 		if err != nil {
 			return err
 		}

@@ -61,7 +61,7 @@ func (c *call) importOptions() (broker.ImportOptions, error) {
 	o := broker.ImportOptions{ServerNamed: c.query("server_named") == "true"}
 	if !c.has("vhost") {
 		// The target of a restore, which sets server_named, or of a migration takes the place of the file's cluster.
-		o.KeepClusterID = !o.ServerNamed && c.query("identity") != "true" && isInUse(c.view())
+		o.KeepClusterID = !o.ServerNamed && c.query("identity") != "true" && c.view().InUse()
 		return o, nil
 	}
 	o.PerVhost, o.Vhost = true, c.path("vhost")
@@ -70,16 +70,6 @@ func (c *call) importOptions() (broker.ImportOptions, error) {
 		return o, noVhost()
 	}
 	return o, nil
-}
-
-// isInUse reports whether a cluster has a queue or a standby. A standby stops following a cluster whose ID has changed.
-func isInUse(view *meta.View) bool {
-	for vhost := range view.Vhosts() {
-		for range view.Queues(vhost.Name) {
-			return true
-		}
-	}
-	return len(meta.FindingRecords[struct{}](view, meta.StandbyPrefix)) > 0
 }
 
 // definitionsFile returns the definitions of a request: the body itself, or the file field of a form.

@@ -44,6 +44,8 @@ type decision struct {
 var sinceRelease = map[string]decision{
 	"FeatureAfter090": {harmless: "it is only announced"},
 
+	"internal_imported_lineage": {harmless: "the release keeps, and never exports, a global parameter with that prefix"},
+
 	"the upgrade from 0.9.0 is final": {harmless: "no node sets the format while the upgrade is held"},
 }
 

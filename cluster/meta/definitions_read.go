@@ -233,7 +233,7 @@ func (im *importer) globalParameter(it *item) []Command {
 	if p.Name == ClusterName || p.Name == InternalClusterID {
 		it.text("value") // must be a string
 	}
-	if p.Name == InternalClusterID && im.options.KeepClusterID {
+	if p.Name == LineageParameter || (p.Name == InternalClusterID && im.options.KeepClusterID) {
 		return nil
 	}
 	return []Command{PutGlobalParameter{p}}

@@ -72,6 +72,8 @@ func (r *Request) Check() error {
 // Increment is the part of a manifest that only an increment has.
 type Increment struct {
 	ClusterID string `json:"cluster_id"`
+	// Lineage is the value of meta.LineageParameter. A node of 0.9.0 sends none.
+	Lineage string `json:"lineage,omitempty"`
 	// Runs has a random ID for the process of each node that took part.
 	Runs []string `json:"runs"`
 	// Continued means that a process of Request.Runs took part. Otherwise all disks may have been rolled back since, so

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"amqpd/cluster/meta"
 	"amqpd/internal/controlsocket"
 	"amqpd/internal/nodeclient"
 )
@@ -89,25 +88,12 @@ func (f *Follower) WithPrimary(ctx context.Context, use func(*nodeclient.Client)
 	p := primary{targets: f.Primary}
 	defer p.close()
 	return p.try(ctx, func(node *nodeclient.Client) error {
-		id, err := ClusterID(ctx, node)
-		if known := f.Status().ClusterID; err == nil && known != "" && id != known {
-			return errors.New("the node belongs to another cluster than the points of this standby")
-		}
-		if err != nil {
+		known := f.Status()
+		if err := known.checkNode(ctx, node); err != nil {
 			return err
 		}
 		return use(node)
 	})
-}
-
-// ClusterID returns the ID of a node's cluster. A restore gives its target the ID of the archive's cluster.
-func ClusterID(ctx context.Context, node *nodeclient.Client) (string, error) {
-	var parameter struct{ Value string }
-	err := node.Do(ctx, http.MethodGet, nodeclient.Path("global-parameters", meta.InternalClusterID), nil, &parameter)
-	if nodeclient.HasStatus(err, http.StatusNotFound) {
-		return "", nil
-	}
-	return parameter.Value, err
 }
 
 // Running is a client of the standby that runs in a directory.

@@ -130,9 +130,10 @@ func (f *Follower) resume() error {
 	}
 	defer d.Close()
 	f.number, f.state = d.highest, newState()
-	f.status.ClusterID, f.status.Cluster = saved.ClusterID, saved.Cluster
+	f.status.ClusterID, f.status.Lineage, f.status.Cluster = saved.ClusterID, saved.Lineage, saved.Cluster
 	if n := len(d.points); n > 0 {
-		f.status.ClusterID, f.status.Cluster = d.points[n-1].ClusterID, d.points[n-1].Cluster
+		last := &d.points[n-1]
+		f.status.ClusterID, f.status.Lineage, f.status.Cluster = last.ClusterID, cmp.Or(last.Lineage, saved.Lineage), last.Cluster
 	}
 	if d.chain(d.highest) != nil { // otherwise upkeep names the damage, and the first round copies anew
 		f.state, err = d.load(d.highest)
@@ -245,9 +246,9 @@ func (f *Follower) store(increment *archive.Reader, request *archive.Request, be
 		now = f.state.Time.Add(time.Millisecond)
 	}
 	known := f.Status()
-	if found := increment.Manifest.Increment.ClusterID; known.ClusterID != "" && found != known.ClusterID {
-		return Point{}, fmt.Errorf("the node belongs to the cluster %s with the ID %s, but this directory has the points of %s with the ID %s; "+
-			"use a new directory for another cluster", increment.Manifest.Cluster, found, known.Cluster, known.ClusterID)
+	found := increment.Manifest.Increment
+	if err := known.checkPrimary(found.Lineage, found.ClusterID); err != nil {
+		return Point{}, err
 	}
 	r := &round{before: f.state, confirmed: cmp.Or(f.confirmed, f.state.Time), hasTable: request.Table, file: &fileWriter{dir: f.Dir}}
 	defer r.file.close()
@@ -256,6 +257,7 @@ func (f *Follower) store(increment *archive.Reader, request *archive.Request, be
 	}
 	x := &r.index
 	x.Number, x.Began, x.Time, x.Exclude = f.state.Number, began, now, f.Exclude
+	x.Lineage = cmp.Or(found.Lineage, known.Lineage)
 	if r.changesAnything() {
 		x.Number = f.number + 1
 		if err := f.commit(r); err != nil {

@@ -21,6 +21,7 @@ type Point struct {
 	Lacking  int64 `json:"lacking"`  // the messages and remembered keys that have not arrived yet
 
 	ClusterID string `json:"cluster_id"`
+	Lineage   string `json:"lineage,omitempty"` // see identity.go
 	Cluster   string `json:"cluster"`
 	Exclude   string `json:"exclude,omitempty"`   // the pattern of the queues whose messages are left out
 	Unreached string `json:"unreached,omitempty"` // see archive.Increment

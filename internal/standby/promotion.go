@@ -55,7 +55,7 @@ func LockForMove(dir string) (release func(), err error) {
 }
 
 // IsPrimary reports whether a node's cluster is the one that has answered the standby's last round. It compares the
-// processes of the nodes, because a cluster that was restored from the primary has the primary's name and ID.
+// processes of the nodes, because a primary of 0.9.0 has no lineage, and a restored cluster has the primary's name and ID.
 func (s *Status) IsPrimary(ctx context.Context, node *nodeclient.Client) (same bool, err error) {
 	err = fetch(ctx, node, &archive.Request{Budget: 1, Exclude: "."}, func(answer *archive.Reader) error {
 		same = slices.ContainsFunc(answer.Manifest.Increment.Runs, func(run string) bool { return slices.Contains(s.Runs, run) })

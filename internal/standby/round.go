@@ -1,7 +1,6 @@
 package standby
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -71,9 +70,11 @@ func (r *round) read(from *archive.Reader) error {
 		}
 		a := &r.arrivals[b.Source]
 		if a != previous {
-			err = r.endTable(previous)
+			if err := r.endTable(previous); err != nil {
+				return err
+			}
 		}
-		if err := cmp.Or(err, r.take(a, b.Data)); err != nil {
+		if err := r.take(a, b.Data); err != nil {
 			return fmt.Errorf("%s: %w", a.Source, err)
 		}
 		previous = a
@@ -148,13 +149,16 @@ func (r *round) beginCopy(a *arrival, c *archive.Copy) error {
 		return err
 	}
 	a.notes, err = seqset.Unpack(c.Notes, archive.MaxHeldWords)
+	if err != nil {
+		return err
+	}
 	held := a.earlier.held()
 	if len(kept.Minus(held)) > 0 {
 		return errors.New("the primary takes entries for held that the standby does not have")
 	}
 	a.Gone = held.Minus(kept).Pack()
 	a.Lacking = c.Entries - kept.Len()
-	return err
+	return nil
 }
 
 // whileDown returns the facts of a copy whose node has not answered.
@@ -176,8 +180,11 @@ func (r *round) storeDefinitions(definitions []byte) error {
 		return errors.New("the definitions do not match their digest")
 	}
 	f, err := r.file.add(definitions)
+	if err != nil {
+		return err
+	}
 	r.index.Definitions = &f
-	return err
+	return nil
 }
 
 // take stores one block of the increment.
@@ -191,6 +198,9 @@ func (r *round) take(a *arrival, data []byte) error {
 		return r.takeStream(a, data)
 	}
 	b, records, err := r.file.addRecords(data)
+	if err != nil {
+		return err
+	}
 	a.Blocks = append(a.Blocks, b)
 	a.Lacking -= int64(len(records))
 	for i := range records {
@@ -200,7 +210,7 @@ func (r *round) take(a *arrival, data []byte) error {
 			}
 		}
 	}
-	return err
+	return nil
 }
 
 func (r *round) takeStream(a *arrival, data []byte) error {
@@ -250,8 +260,11 @@ func (r *round) endStream(a *arrival) error {
 		return nil
 	}
 	b, err := r.file.addBlock(tail)
+	if err != nil {
+		return err
+	}
 	a.Tail, a.TailSum = []block{b}, sum
-	return err
+	return nil
 }
 
 func (r *round) takeTable(a *arrival, data []byte) error {
@@ -264,9 +277,12 @@ func (r *round) takeTable(a *arrival, data []byte) error {
 	}
 	a.tableSum.Write(data)
 	b, err := r.file.addBlock(data)
+	if err != nil {
+		return err
+	}
 	b.Messages = int64(len(entries))
 	a.Tail = append(a.Tail, b)
-	return err
+	return nil
 }
 
 // endTable takes the blocks of a table out of the file again if the copy has the same. They are the file's last frames, because
@@ -349,7 +365,7 @@ func (r *round) changesAnything() bool {
 	x, before := &r.index, r.before
 	samePositions := len(x.Positions)+len(before.positions) == 0 || reflect.DeepEqual(x.Positions, before.positions)
 	return x.Definitions != nil || len(x.Changes)+len(x.Removed) > 0 || !samePositions ||
-		(x.Complete && !before.Complete) || x.Exclude != before.Exclude || x.Unreached != before.Unreached
+		(x.Complete && !before.Complete) || x.Exclude != before.Exclude || x.Unreached != before.Unreached || x.Lineage != before.Lineage
 }
 
 // notes returns the notes that the standby knows after the round, by the key of their copy.

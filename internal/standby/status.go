@@ -32,6 +32,7 @@ type Status struct {
 
 	Primary   []string `json:"primary,omitempty"` // Options.Addresses, as of the last round that has succeeded
 	ClusterID string   `json:"cluster_id,omitempty"`
+	Lineage   string   `json:"lineage,omitempty"` // see identity.go
 	Cluster   string   `json:"cluster,omitempty"`
 	Runs      []string `json:"runs,omitempty"` // the processes that took part in the last round; see archive.Increment
 
@@ -82,7 +83,8 @@ func (f *Follower) noteRound(p Point, failure error) {
 	before := *s
 	s.LastRound, s.RoundError = time.Now(), oneLine(failure)
 	if failure == nil {
-		s.ClusterID, s.Cluster, s.Lacking, s.Behind = p.ClusterID, p.Cluster, p.Lacking, f.state.behind()
+		s.ClusterID, s.Lineage, s.Cluster = p.ClusterID, p.Lineage, p.Cluster
+		s.Lacking, s.Behind = p.Lacking, f.state.behind()
 		s.Primary, s.Runs, s.Stale = f.Addresses(), f.runs, f.state.stale()
 		s.Stale = s.Stale[:min(len(s.Stale), mostBehind)]
 		if p.Complete {

@@ -26,7 +26,7 @@ func (b *Service) WriteIncrement(ctx context.Context, w io.Writer, r *archive.Re
 // describeRound fills in the manifest's Increment, once the nodes have said which processes they are. It returns the request
 // that the nodes get.
 func (k *attempt) describeRound(view *meta.View) *archive.Request {
-	round := &archive.Increment{}
+	round := &archive.Increment{Lineage: k.host.Lineage()}
 	if id, known := view.GlobalParameter(meta.InternalClusterID); known {
 		_ = json.Unmarshal(id.Value, &round.ClusterID) // a cluster without a valid ID is compared by ""
 	}

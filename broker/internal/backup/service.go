@@ -19,6 +19,8 @@ import (
 type Host interface {
 	ClusterName() string
 	RabbitMQVersion() string
+	// Lineage returns the value of meta.LineageParameter, which it creates if necessary.
+	Lineage() string
 	// StopMoves stops messages from moving between queues, and waits for those on their way. ResumeMoves follows,
 	// also after an error.
 	StopMoves(ctx context.Context) error

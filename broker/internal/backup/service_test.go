@@ -39,6 +39,7 @@ type fakeHost struct {
 const clusterSize, queued = 2, blockMessages + 1
 
 func (*fakeHost) ClusterName() string     { return "test" }
+func (*fakeHost) Lineage() string         { return "disks" }
 func (*fakeHost) RabbitMQVersion() string { return "4.0.0" }
 func (h *fakeHost) Moves() uint64         { return h.moves.Load() }
 func (h *fakeHost) Queues() []Queue       { return []Queue{h} }

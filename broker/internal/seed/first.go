@@ -48,6 +48,9 @@ func Differs(own *meta.View, c meta.Command, password string) (bool, error) {
 		report, _ := own.GlobalParameter(meta.StandbyPrefix + id)
 		same = append(same, meta.PutGlobalParameter{Parameter: *report})
 	}
+	if lineage, exists := own.GlobalParameter(meta.LineageParameter); exists {
+		same = append(same, meta.PutGlobalParameter{Parameter: *lineage})
+	}
 	for v := range own.Vhosts() {
 		if _, has := own.Exchange(v.Name, event.Exchange); has {
 			if _, usual := first.View().Vhost(v.Name); !usual {

@@ -259,3 +259,57 @@ func TestIncrement_RefusesABadRequest(t *testing.T) {
 		}
 	}
 }
+
+// An empty cluster with the primary's definitions has the primary's name and ID, but none of its messages.
+func TestIdentity_IsNotGivenByDefinitions(t *testing.T) {
+	t.Parallel()
+	n := amqpd.Start(t)
+	fill(t, n, "q", nil, "m", 10, 10)
+	s := points.Start(t, amqpd, points.URL(n), "--keep=1ms")
+	point := s.Take()
+	file := filepath.Join(t.TempDir(), "definitions.json")
+	must.OK(t, os.WriteFile(file, n.Ask(http.MethodGet, "/api/definitions", ""), 0o600))
+	refuses := func(other *node.Node) {
+		t.Helper()
+		s.Restart(points.URL(other))
+		must.Await(t, func() (bool, any) {
+			_, err := standby.Reach(s.Dir).TakePoint(t.Context())
+			return err != nil && strings.Contains(err.Error(), "but not the disks"), err
+		})
+		if standby.Reach(s.Dir).Closed(t.Context(), http.MethodPut, struct{}{}, nil) == nil {
+			t.Error("the standby has closed a cluster that is not its primary")
+		}
+		must.Equal(t, s.Status().Point.Number, point.Number)
+		must.Equal(t, len(s.Read(point)["queue 'q' in vhost '/'"]), 10)
+	}
+	wiped := amqpd.Start(t, "--definitions", file)
+	wiped.Ask(http.MethodPost, "/api/definitions", `{"global_parameters":[{"name":"internal_imported_lineage","value":"`+point.Lineage+`"}]}`)
+	s.Kill()
+	must.OK(t, os.Remove(filepath.Join(s.Dir, "status.json"))) // the points alone say which cluster they are from
+	refuses(wiped)
+
+	for _, command := range []string{"stop_app", "reset", "start_app"} {
+		run(t, 0, "ctl", "--data-dir", n.Data(), command)
+	}
+	run(t, 0, "ctl", "--data-dir", n.Data(), "import_definitions", file)
+	n.Stop()
+	n.Restart()
+	refuses(n)
+}
+
+func TestIdentity_SurvivesForeignDefinitionsAndGrowth(t *testing.T) {
+	t.Parallel()
+	n := amqpd.Start(t)
+	fill(t, n, "q", nil, "m", 10, 10)
+	s := points.Start(t, amqpd, points.URL(n))
+	first := s.Take()
+	file := filepath.Join(t.TempDir(), "definitions.json")
+	must.OK(t, os.WriteFile(file, []byte(`{"global_parameters":[{"name":"internal_cluster_id","value":"staging"}]}`), 0o600))
+	n.Stop()
+	grown := amqpd.NewCluster(t, node.Loopback(1)).Add(n.Data(), "--definitions", file)
+	grown.Restart()
+	s.Restart(points.URL(grown))
+	must.Equal(t, s.Equals(grown).ClusterID, first.ClusterID)
+	grown.Ask(http.MethodPut, "/api/global-parameters/internal_cluster_id", `{"value":"renamed"}`)
+	must.Equal(t, s.Equals(grown).Lineage, first.Lineage)
+}
