@@ -54,10 +54,13 @@ func (q *Queue) readNotes(c *chunk, d *details, fx *Effects) {
 	q.tables.keys.preload(d.key.values)
 	for set := (d.key.has | d.about.has) &^ d.letterNotes(); set != 0; set &= set - 1 {
 		seq := c.seq(lowest(set))
-		if key := d.key.get(seq); key != noKey {
+		switch key, about := d.key.get(seq), d.about.get(seq); {
+		case key != noKey:
 			q.readKey(seq, key, fx)
-		} else {
-			q.readReturnNote(seq, d.about.get(seq), d.due.get(seq), fx)
+		case about == excessMark:
+			q.readExcessNote(seq, fx)
+		default:
+			q.readReturnNote(seq, about, d.due.get(seq), fx)
 		}
 	}
 }

@@ -37,6 +37,9 @@
 // The consumers of a closing channel or connection are removed in one step (leave.go), so that none of
 // them receives a message that another one held.
 //
+// Only a publish pushes a message out of a full queue, or a requeue after publishes have filled the place. The queue refuses
+// a transferred message instead, and keeps what a restore or a closing cluster adds beyond its limits (excess.go).
+//
 // # Waiting, keys and groups
 //
 // A message waits while it is delayed, prepared or before its retry. A key makes a repeated message a duplicate,

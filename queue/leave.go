@@ -21,6 +21,8 @@ type Leaving struct {
 	// NodeStops means that the consumers leave because their node shuts down. Leave then ignores the
 	// delivery limit, as Halt does.
 	NodeStops bool
+	// ShutOut means that the consumers leave because the cluster is closed. A full queue keeps their messages as an excess.
+	ShutOut bool
 	// Returned means that the messages were only looked at, which retries do not take for a failure.
 	Returned bool
 	// Uncounted means that the consumers only carried the messages. They are marked as redelivered, but neither wait
@@ -44,6 +46,9 @@ func (q *Queue) Leave(now int64, l Leaving, fx *Effects) {
 	if l.Disconnected && q.rules.disconnectedTimeout > 0 && len(l.Held) > 0 {
 		q.awaitReconnect(now, l, fx)
 		return
+	}
+	if l.ShutOut && len(l.Held) > 0 {
+		q.keepExcess(now, amount{}, fx)
 	}
 	q.removeConsumers(now, l.Consumers)
 	q.TraceHeld(Held{Ranges: l.Held}, "requeued", fx)

@@ -20,7 +20,17 @@ func (q *Queue) refuses(size uint32) bool {
 // PushesOut reports whether one more message would make a drop-head queue drop another.
 func (q *Queue) PushesOut(size uint32) bool {
 	count, bytes := q.length()
-	return q.rules.limited && !q.rules.rejects && q.exceeds(count+1, bytes+int64(size))
+	return q.rules.dropsHead() && q.exceeds(count+1, bytes+int64(size))
+}
+
+// refusesMessage is refuses for a message that is offered. A transferred message must not push another one out of a drop-head
+// queue, neither now nor when the unacknowledged messages return, so those count too. REQUIRES: rules.limited.
+func (q *Queue) refusesMessage(m *Message) bool {
+	if !m.Transferred || q.rules.rejects {
+		return q.refuses(m.Size)
+	}
+	total := q.total()
+	return q.exceeds(total.count+1, total.bytes+int64(m.Size))
 }
 
 // length returns the number and the total body size of the ready and waiting messages.
@@ -59,14 +69,14 @@ func (q *Queue) Limits() (length, size, ttl int64) {
 }
 
 // exceeds reports whether count or bytes is above the queue's limit.
-func (q *Queue) exceeds(count, bytes int64) bool {
-	return q.rules.maxLength >= 0 && count > q.rules.maxLength ||
-		q.rules.maxBytes >= 0 && bytes > q.rules.maxBytes
-}
+func (q *Queue) exceeds(count, bytes int64) bool { return amount{count, bytes}.over(q.rules.limits()) }
 
 // refuse rejects a published message. With reject-publish-dlx and a dead-letter exchange it also
 // dead-letters the message, unless the sender keeps it.
 func (q *Queue) refuse(now int64, m *Message, fx *Effects) Outcome {
+	if m.Transferred { // the transfer tries again, so no publisher has lost a message
+		return Refused
+	}
 	q.counts.Refused++
 	if !q.rules.rejectsToDLX || m.Elsewhere {
 		return Refused
@@ -103,14 +113,14 @@ func (q *Queue) EnforceLimits(now int64, fx *Effects) {
 // maxSpared limits the messages by which a queue exceeds its limits while consumers wait for the disk.
 const maxSpared = 1 << 16
 
-// dropOverflow drops messages from the head until a drop-head queue is within its limits, and reports
-// whether it dropped any. The head is the next message to be delivered, so the highest priority is
+// dropOverflow drops messages from the head until a drop-head queue is within its limits, or has only the excess that it keeps,
+// and reports whether it dropped any. The head is the next message to be delivered, so the highest priority is
 // dropped first. Nothing is dropped while a consumer is waiting for the ceiling to advance, for expiry to finish, or
 // for the head to become safe or to be read, unless an earlier step has begun to.
 func (q *Queue) dropOverflow(fx *Effects) bool {
 	begun := q.shedding
 	q.shedding = false
-	if !q.rules.limited || q.rules.rejects || q.suspended || !q.exceeds(q.length()) {
+	if !q.rules.dropsHead() || q.suspended || !q.overflows(amount{}) {
 		return false
 	}
 	awaited := q.ring.ready > 0 && (q.unfinished || q.stopped(q.headLevel())) && q.rotation.front() != nil || q.readsForConsumer()
@@ -118,12 +128,12 @@ func (q *Queue) dropOverflow(fx *Effects) bool {
 		q.limitsDue = true
 		return false
 	}
-	var spared, sparedBytes int64 // what consumers would have taken, if it were in memory
+	var spared amount // what consumers would have taken, if it were in memory
 	if q.stall.cause == forDelivery && q.ring.ready > 0 {
-		spared = int64(q.Demand(min(q.ring.ready, maxSpared)))
-		sparedBytes, q.limitsDue = spared*(q.readyBytes/int64(q.Ready())+1), true
+		spared.count = int64(q.Demand(min(q.ring.ready, maxSpared)))
+		spared.bytes, q.limitsDue = spared.count*(q.readyBytes/int64(q.Ready())+1), true
 	}
-	for count, bytes := q.length(); q.Ready() > 0 && q.exceeds(count-spared, bytes-sparedBytes); count, bytes = q.length() {
+	for q.Ready() > 0 && q.overflows(spared) {
 		if !q.spend(fx) {
 			q.shedding = true
 			break
@@ -136,6 +146,10 @@ func (q *Queue) dropOverflow(fx *Effects) bool {
 		level := q.headLevel()
 		q.dropHead(level, MaxLen, fx)
 		q.endTurn(level)
+	}
+	if q.hasExcess() {
+		x := &q.tables.excess
+		x.slack = max(x.kept.bytes-q.total().bytes, 0)
 	}
 	q.trim(fx)
 	return true

@@ -10,6 +10,7 @@ import "amqpd/store"
 //	return   About, Deliveries, Due        with its message, or after the next return note
 //	key      Key, its outcome, Expiry      when the key is forgotten, or after the next note on that key
 //	letter   About, Group, the reason      with the last of its messages (letter_notes.go)
+//	excess   the queue's length limits     when the queue is within its limits again (excess.go)
 //
 // The Expiry of a return note is no time, but the message's freeReturns: those that did not count as
 // deliveries. Releases and generations that know only one count ignore it, so they never drop a message for those.

@@ -199,6 +199,7 @@ func (q *Queue) Configure(now int64, s policy.Settings, fx *Effects) {
 	before := q.rules.expires
 	q.rules = q.kind.rules(&s)
 	q.enter(now, fx)
+	q.reviewExcess(fx)
 	q.firstDisconnected().shorten(q.rules.disconnectedTimeout)
 	if q.rules.expires != before {
 		q.Touch(now)
@@ -219,8 +220,9 @@ type Message struct {
 	Persistent  bool      // delivery mode 2
 	Redelivered bool      // it may have been delivered before it reached this Queue
 	Elsewhere   bool      // the sender keeps it if it is refused, so it is not dead-lettered here
-	Restored    bool      // it comes from a backup and was accepted once, so a full queue does not refuse it
-	Admitted    bool      // a Trial has accepted it, so a full queue does not refuse it either
+	Transferred bool      // an operator moves or copies it, so a full queue refuses it rather than drop its head
+	Restored    bool      // it comes from a backup and was accepted once, so a full queue keeps it as an excess
+	Admitted    bool      // a Trial has accepted it, so a full queue does not refuse it
 	Deliveries  uint16    // times that it was requeued before its backup
 	Waited      uint32    // ms of its TTL that passed before it reached the queue
 
@@ -275,8 +277,11 @@ func (q *Queue) Offer(now int64, m *Message, fx *Effects) Outcome {
 	if q.deadlines {
 		q.expireHeads(now, fx)
 	}
-	if q.rules.limited && !m.Restored && !m.Admitted && q.refuses(m.Size) {
+	if q.rules.limited && !m.Restored && !m.Admitted && q.refusesMessage(m) {
 		return q.refuse(now, m, fx)
+	}
+	if m.Restored {
+		q.keepExcess(now, amount{1, int64(m.Size)}, fx)
 	}
 	q.counts.Published++
 	if q.ring.views != nil {
@@ -384,6 +389,9 @@ func (q *Queue) topLevel() uint8 {
 func (q *Queue) trim(fx *Effects) {
 	if q.tables != nil {
 		q.followDepartures(fx)
+	}
+	if q.hasExcess() {
+		q.shrinkExcess(fx)
 	}
 	q.ring.trim()
 	if q.summary != nil && q.summary.outlived(q.ring.live) {

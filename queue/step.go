@@ -112,7 +112,7 @@ func (q *Queue) resumeWork(now int64, fx *Effects) {
 // ResumeOverflow is for a restored queue with a dead-letter exchange. If the queue exceeds its length limits, the next Ticks
 // dead-letter the excess before anything is delivered, because a failure may have interrupted that. REQUIRES: Begin.
 func (q *Queue) ResumeOverflow() {
-	if q.stepped && q.rules.deadLetter && !q.rules.rejects && q.exceeds(q.length()) {
+	if q.stepped && q.rules.deadLetter && q.rules.dropsHead() && q.overflows(amount{}) {
 		q.unfinished, q.shedding = true, true
 	}
 }

@@ -31,6 +31,7 @@ type tables struct {
 	groups       groupTable
 	sticky       stickyTable
 	safety       safety
+	excess       excess
 	disconnected *disconnected // the first of a list, or nil
 
 	left []departure // since the last call of followDepartures
@@ -101,6 +102,9 @@ func (q *Queue) offerDetailed(now int64, m *Message, fx *Effects) Outcome {
 		d.Key, flags = noKey, 0
 	}
 	q.expireHeads(now, fx) // not earlier, so that Knows was right
+	if m.Restored {
+		q.keepExcess(now, amount{1, int64(m.Size)}, fx)
+	}
 	if d.Seq = q.ring.next; m.Due > now || flags&flagPrepared != 0 {
 		d.Due = max(m.Due, now)
 	}
@@ -108,7 +112,7 @@ func (q *Queue) offerDetailed(now int64, m *Message, fx *Effects) Outcome {
 	// unless its first delay is yet to end.
 	instant := (q.rules.ttl == 0 || m.TTL == 0) && (d.Due > now && m.Deliveries == 0 || d.Key != noKey && !m.Restored)
 	waits := d.Due != 0 || instant
-	if q.rules.limited && !m.Restored && !m.Admitted && (q.refuses(m.Size) || waits && q.fullOfWaiting(m.Size)) {
+	if q.rules.limited && !m.Restored && !m.Admitted && (q.refusesMessage(m) || (waits && q.fullOfWaiting(m.Size))) {
 		return q.refuse(now, m, fx)
 	}
 	q.counts.Published++

@@ -405,7 +405,8 @@ func (w *world) transfer() {
 	var gone, back []store.Range
 	for _, seq := range w.q.Withhold(w.now, seqs) {
 		m := w.messages[positions[seq]-1]
-		if w.checkDecided(m); w.rnd.IntN(2) == 0 {
+		w.checkDecided(m, max(w.now, w.q.Due(seq))) // a transfer takes the due time along
+		if w.rnd.IntN(2) == 0 {
 			back = appendSeq(back, seq)
 		} else {
 			gone, m.hasLeft = appendSeq(gone, seq), true
@@ -505,14 +506,14 @@ func (w *world) perform() {
 	}
 }
 
-func (w *world) checkDecided(m *sent) {
+func (w *world) checkDecided(m *sent, deliveredAt int64) {
 	switch {
-	case w.now < m.notBefore && m.Role == Plain:
-		fail("message %d is %d ms early", m.Pos, m.notBefore-w.now)
+	case deliveredAt < m.notBefore && m.Role == Plain:
+		fail("message %d is %d ms early", m.Pos, m.notBefore-deliveredAt)
 	case m.Role == Plain:
 	case m.id.rolledBack && w.now < m.id.until:
 		fail("message %d was rolled back and delivered", m.Pos)
-	case m.Role == Prepare && !m.id.commitSent || w.now < m.notBefore:
+	case (m.Role == Prepare && !m.id.commitSent) || deliveredAt < m.notBefore:
 		fail("message %d is undecided or early", m.Pos)
 	}
 }
@@ -520,7 +521,7 @@ func (w *world) checkDecided(m *sent) {
 func (w *world) deliver(d Delivery) {
 	m := w.messages[d.Pos-1]
 	w.note("deliver %d", d.Pos)
-	w.checkDecided(m)
+	w.checkDecided(m, w.now)
 	m.delivered = true
 	w.promise(m, w.now-1000)
 	if m.Group != 0 {

@@ -394,6 +394,10 @@ func (q *Queue) verifyEntry(seq uint64, d *details) error {
 		if set := d.group.get(seq) & q.LiveAt(about>>slotBits); set == 0 || set&^q.ring.chunkOf(about).dead != 0 {
 			return fmt.Errorf("letter note %d has the entries %x, which must be dead letters", seq, set)
 		}
+	case about == excessMark:
+		if q.tables.excess.note != seq {
+			return fmt.Errorf("note %d is not that of the excess, which is %d", seq, q.tables.excess.note)
+		}
 	case about != 0 && key == noKey && q.ring.detailsOf(about).returnNote.get(about) != seq:
 		return fmt.Errorf("note %d is not the return note of %d", seq, about)
 	case q.ring.marked(seq, markRemembered) && q.tables.keys.find(key, &q.ring) != seq:

@@ -105,7 +105,7 @@ func (q *Queue) proceed(seq uint64, fx *Effects) {
 		if e.flags&flagCancellable != 0 {
 			q.commit(seq, fx)
 		}
-	case d.key.get(seq) != noKey && max(seq, d.keyNote.get(seq)) >= q.safe():
+	case q.keyIsUnsafe(seq):
 		t.safety.await(seq, q.ring.next)
 	default:
 		e.flags &^= flagInstant
@@ -178,18 +178,38 @@ func (q *Queue) fullOfWaiting(size uint32) bool {
 	return !q.rules.rejects && q.exceeds(int64(q.Waiting())+1, q.tables.waitingBytes+int64(size))
 }
 
-// readyToWithhold makes the blocked messages among seqs ready, so that Withhold can take them. For a claim it
-// does the same with waiting ones, which an earlier leader had already delivered.
+// Due returns the time before which message seq is not delivered, or 0 if it never had one.
+func (q *Queue) Due(seq uint64) int64 { return q.ring.detailsOf(seq).due.get(seq) }
+
+// Undecided reports whether an entry of Browse is a prepared or cancellable message that has not been committed.
+func (q *Queue) Undecided(e *store.Entry) bool {
+	return entryFlags(e.Flags)&flagPrepared != 0 && q.ring.detailsOf(e.Seq).keyNote.get(e.Seq) == 0
+}
+
+// keyIsUnsafe reports whether a failover could still lose the key of message seq, or its commit.
+func (q *Queue) keyIsUnsafe(seq uint64) bool {
+	d := q.ring.detailsOf(seq)
+	return d.key.get(seq) != noKey && max(seq, d.keyNote.get(seq)) >= q.safe()
+}
+
+// readyToWithhold makes the blocked and the waiting messages among seqs ready, so that Withhold can take them. It leaves out those
+// that are undecided. A claim is for messages that an earlier leader had already delivered.
 func (q *Queue) readyToWithhold(now int64, seqs []uint64, claim bool) {
 	for _, seq := range seqs {
-		if !q.ring.marked(seq, markBlocked) && !(claim && q.ring.marked(seq, markWaiting)) {
+		waits := q.ring.marked(seq, markWaiting)
+		if !waits && !q.ring.marked(seq, markBlocked) {
+			continue
+		}
+		if !claim && waits && q.keyIsUnsafe(seq) {
 			continue
 		}
 		if claim && !q.suspended && q.groupIsHeld(seq) { // the claim is late, and an older message was delivered again
 			continue
 		}
 		if e := q.ring.at(seq); !e.expired(now) && !q.undecided(seq, e) {
-			e.flags &^= flagInstant
+			if claim || !waits { // otherwise Reinstate may have to go on with the wait
+				e.flags &^= flagInstant
+			}
 			q.hold(seq, e)
 			q.requeueInPlace([]store.Range{{From: seq, To: seq}}, false)
 		}

@@ -12,7 +12,8 @@ import (
 //
 // seqs must be in ascending order. The result lists the withheld entries and reuses the memory of
 // seqs. Entries that are not ready are skipped, as are expired ones, which are removed when they reach
-// the head. Messages behind the head of their group count as ready.
+// the head. Messages behind the head of their group count as ready, and so do those that wait
+// for their due time, but not those that wait for a decision.
 func (q *Queue) Withhold(now int64, seqs []uint64) (taken []uint64) {
 	if t := q.tables; t != nil {
 		if !t.built || q.safe() < t.safety.inherited { // the message may be undecided on another node
@@ -74,18 +75,29 @@ func (q *Queue) takeUnexpired(now int64, c *chunk, set uint64) uint64 {
 }
 
 // Reinstate makes withheld entries ready again at their original positions, without marking them as
-// redelivered, and resumes delivery. The ranges must cover only withheld entries and numbers that are
+// redelivered, and resumes delivery. An entry that is not due yet goes on waiting. The ranges must cover only withheld entries and numbers that are
 // no longer in the queue. A failed delivery passed to SetAside also counts as withheld.
 func (q *Queue) Reinstate(now int64, rs []store.Range, fx *Effects) {
 	if q.enter(now, fx); q.tables != nil {
 		for _, seq := range q.heldIn(rs) {
 			q.endClaim(q.ring.detailsOf(seq).group.get(seq), seq)
-			q.place(seq)
+			q.reinstateDetailed(seq, fx)
 		}
 	} else if q.requeueInPlace(rs, false) == 0 {
 		return
 	}
 	q.serveAgain(now, fx)
+}
+
+// reinstateDetailed is Reinstate for one entry of a queue with tables.
+func (q *Queue) reinstateDetailed(seq uint64, fx *Effects) {
+	e := q.ring.at(seq)
+	if q.Due(seq) <= q.tables.now && e.flags&flagInstant == 0 {
+		q.place(seq)
+		return
+	}
+	q.wait(seq, e)
+	q.proceed(seq, fx)
 }
 
 // Mark sets the redelivered flag on withheld entries that later messages have overtaken, because order
